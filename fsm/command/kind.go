@@ -235,8 +235,12 @@ const (
 	// optional fields of entries and rows are written only from Format 4 on.
 	Format4 uint64 = 4
 
+	// Format5 tightens authorization rules and takes the wording of errors out of the state
+	// digest. As with Format4, every changed rule and every new field is gated on it.
+	Format5 uint64 = 5
+
 	// MaxFormat is the newest Format that this binary understands.
-	MaxFormat = Format4
+	MaxFormat = Format5
 )
 
 // MinFormat returns the Format from which on the kind may be proposed and applied.

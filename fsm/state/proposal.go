@@ -120,7 +120,7 @@ func (x *tx) checkOpenLimit() Outcome {
 // tryPlan executes the command on a temporary copy of the state.
 func (x *tx) tryPlan(p *lifecycle.Proposal, body command.Body) Outcome {
 	head := *x.head
-	y := &tx{cold: x.cold, hotTx: hotTx{rows: rows{x.freeze()}}, clock: x.clock, index: x.index, head: &head, hash: x.hash}
+	y := &tx{cold: x.cold, hotTx: hotTx{rows: rows{x.freeze()}}, clock: x.clock, index: x.index, head: &head, hash: x.hash, dryRun: x.dryRun}
 	return y.executePlan(p, body)
 }
 

@@ -154,7 +154,7 @@ func DryRun(v *View, cmd *command.Command) Outcome {
 func DryRunFence(v *View, cmd *command.Command) (Outcome, *lifecycle.Fence) {
 	m := &Machine{hot: v.hot, meta: v.root.Meta}
 	file := &lazy{cold: v.cold}
-	x := &tx{cold: file, hotTx: hotTx{rows: rows{m.hot}}, clock: m.meta.Clock, index: m.meta.Index + 1, head: &cmd.Header}
+	x := &tx{cold: file, hotTx: hotTx{rows: rows{m.hot}}, clock: m.meta.Clock, index: m.meta.Index + 1, head: &cmd.Header, dryRun: true}
 	if o := m.admit(x, cmd); !o.OK() {
 		return o, nil
 	}

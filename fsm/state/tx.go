@@ -85,6 +85,17 @@ type tx struct {
 	alongSeen     int                      // certificates read to find them
 	alongRecorded int                      // how many of along have a leaf
 	silenced      lifecycle.KeyID          // a timestamp key of which an instance has just lost its certificate; "" = none
+
+	dryRun bool // the result is discarded, so other nodes need not agree with it
+}
+
+// enforces reports whether a restriction that format introduced applies. Apply must wait for
+// the cluster to reach that format, or old and new nodes would diverge. A dry run need not, so
+// an upgraded leader rejects the command before proposing it.
+//
+// Use it only to reject. To write a new field or row, check the cluster's Format.
+func (x *tx) enforces(format uint64) bool {
+	return x.dryRun || x.Cluster().Format >= format
 }
 
 // put writes a row. It must be a new copy, because rows returned by get are shared.

@@ -206,7 +206,7 @@ func (x *tx) revokeUnrecorded(c *command.RevokeUnrecorded) Outcome {
 // to sign without an announcement. The log decides again after the signature.
 func (v *View) MayIssue(at lifecycle.Instant, node lifecycle.NodeID, it *command.IssueItem) (g GroupOutcome, err error) {
 	err = v.cold(func(r Reader) error {
-		x := &tx{cold: r, hotTx: hotTx{rows: rows{v.hot}}, clock: max(v.Clock(), at), index: v.Position().Index + 1}
+		x := &tx{cold: r, hotTx: hotTx{rows: rows{v.hot}}, clock: max(v.Clock(), at), index: v.Position().Index + 1, dryRun: true}
 		o := x.checkNeedsNoAnnouncement(it)
 		if o.OK() {
 			o = x.checkMayIssue(x.Node(node), it)
