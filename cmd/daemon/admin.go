@@ -78,10 +78,18 @@ func withSocketPeer(ctx context.Context, c net.Conn) context.Context {
 
 func (d *Daemon) adminHandler() http.Handler {
 	m := http.NewServeMux()
-	m.HandleFunc("POST "+adminPathSeal, onSocket(d, "chancery seal --local", d.sealHere))
-	m.HandleFunc("POST "+adminPathRescue, onSocket(d, "chancery principal rescue", d.rescue))
-	m.HandleFunc("POST "+adminPathBackup, onSocket(d, "chancery backup now", d.backupHere))
+	for path, h := range d.adminRoutes() {
+		m.HandleFunc("POST "+path, h)
+	}
 	return m
+}
+
+func (d *Daemon) adminRoutes() map[string]http.HandlerFunc {
+	return map[string]http.HandlerFunc{
+		adminPathSeal:   onSocket(d, "chancery seal --local", d.sealHere),
+		adminPathRescue: onSocket(d, "chancery principal rescue", d.rescue),
+		adminPathBackup: onSocket(d, "chancery backup now", d.backupHere),
+	}
 }
 
 // onSocket serves a request of root or the node's own user, who has typed the command.

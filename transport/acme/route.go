@@ -5,7 +5,9 @@ import (
 	"encoding/json"
 	"encoding/pem"
 	"fmt"
+	"maps"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -36,6 +38,9 @@ var routes = map[string]route{
 	"authz":        {named: true, answer: (*call).authorization},
 	"cert":         {named: true, answer: (*call).certificate},
 }
+
+// Resources returns the names of the resources below /acme/ISSUER/.
+func Resources() []string { return slices.Sorted(maps.Keys(routes)) }
 
 func atLeader(path string) bool {
 	parts := strings.SplitN(strings.TrimPrefix(path, Prefix), "/", 3)

@@ -2,6 +2,7 @@ package api
 
 import (
 	"reflect"
+	"slices"
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/access"
@@ -137,6 +138,21 @@ func routes() []*route {
 			summary: "The description of the public listener, for clients of verifiers", media: wire.TypeJSON, handle: (*call).openAPIPublic},
 		&route{name: "openapi", verb: access.OfRoute("openapi"), kind: open, method: "GET", pattern: wire.PathOpenAPI,
 			summary: "This description", media: wire.TypeJSON, handle: (*call).openAPI})
+}
+
+// Endpoint describes a route of the API.
+type Endpoint struct {
+	Method, Pattern string
+	Query           []string // accepted parameters
+}
+
+// Endpoints returns every route of the API by its operation id.
+func Endpoints() map[string]Endpoint {
+	all := map[string]Endpoint{}
+	for _, r := range routes() {
+		all[r.name] = Endpoint{Method: r.method, Pattern: r.pattern, Query: slices.Clone(r.query)}
+	}
+	return all
 }
 
 func keyRoutes() []*route {

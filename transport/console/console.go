@@ -11,7 +11,9 @@ import (
 	"encoding/base64"
 	"encoding/hex"
 	"fmt"
+	"maps"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -55,17 +57,27 @@ type Session func(ctx context.Context, remote, token string, index uint64) (time
 
 // New makes the handler of everything under wire.PathConsole.
 func New(session Session, clock func() time.Time) http.Handler {
-	mux, page := http.NewServeMux(), file(document())
-	mux.Handle("GET "+wire.PathConsole+"{$}", page)
-	mux.Handle("GET "+strings.TrimSuffix(wire.PathConsole, "/"), page)
-	d := &door{session: session, clock: clock, open: map[string]entry{}}
-	mux.HandleFunc("POST "+wire.PathConsoleCode, d.code)
-	mux.HandleFunc("POST "+wire.PathConsoleSession, d.enter)
+	mux := http.NewServeMux()
+	for pattern, h := range routes(file(document()), &door{session: session, clock: clock, open: map[string]entry{}}) {
+		mux.Handle(pattern, h)
+	}
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		transport.WriteError(w, wire.Errorf(wire.NotFound, "the console has no path %.100q", r.URL.Path).WithHint("GET "+wire.PathConsole))
 	})
 	return mux
 }
+
+func routes(page http.Handler, d *door) map[string]http.Handler {
+	return map[string]http.Handler{
+		"GET " + wire.PathConsole + "{$}":                  page,
+		"GET " + strings.TrimSuffix(wire.PathConsole, "/"): page,
+		"POST " + wire.PathConsoleCode:                     http.HandlerFunc(d.code),
+		"POST " + wire.PathConsoleSession:                  http.HandlerFunc(d.enter),
+	}
+}
+
+// Patterns returns the method and path of every route of the console.
+func Patterns() []string { return slices.Sorted(maps.Keys(routes(nil, nil))) }
 
 func read(name string) []byte {
 	b, err := source.ReadFile("page/" + name)

@@ -19,6 +19,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/chancery-project/chancery/fsm/ledger"
@@ -43,6 +44,8 @@ type Server struct {
 	mux *http.ServeMux
 	log *slog.Logger
 	srv *http.Server
+
+	verbs []string
 }
 
 // NewServer makes a server without handlers.
@@ -56,6 +59,7 @@ func NewServer(log *slog.Logger) *Server {
 
 // Handle registers the handler of a verb.
 func Handle[Req, Resp any](s *Server, verb string, fn func(ctx context.Context, from From, req Req) (Resp, error)) {
+	s.verbs = append(s.verbs, verb)
 	s.mux.HandleFunc("POST "+pathPrefix+verb, func(w http.ResponseWriter, r *http.Request) {
 		p, ok := tlsmux.PeerFrom(r.Context())
 		if !ok || p.NodeID == "" {
@@ -78,6 +82,9 @@ func Handle[Req, Resp any](s *Server, verb string, fn func(ctx context.Context, 
 		}
 	})
 }
+
+// Verbs returns the names of the registered RPCs.
+func (s *Server) Verbs() []string { return slices.Clone(s.verbs) }
 
 func decode(r io.Reader, v any) error {
 	b, err := io.ReadAll(io.LimitReader(r, maxBodyBytes+1))

@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"time"
 
@@ -69,6 +70,7 @@ type Public struct {
 	discovery http.HandlerFunc // below the path of any token issuer, which no pattern of mux matches
 
 	timestamps *transport.RouteMetrics
+	patterns   []string
 }
 
 // call is one request. It belongs to one goroutine.
@@ -124,8 +126,8 @@ func newPublic(c Config) *Public {
 	p := &Public{Config: c, mux: http.NewServeMux(), reader: &transport.Reader{Ledger: c.Ledger}, stamper: transport.NewStamper(c.Node),
 		addresses: transport.NewBuckets(c.PerAddress, nil), counters: transport.NewMetrics(c.Metrics)}
 	p.dispatch = transport.Dispatch(p.mux)
-	p.ocsp = p.counters.Route("public " + wire.PathOCSP)
-	if p.timestamps = p.counters.Route("public " + wire.PathTimestamp); c.Timestamps != nil {
+	p.ocsp = p.register(wire.PathOCSP)
+	if p.timestamps = p.register(wire.PathTimestamp); c.Timestamps != nil {
 		p.mux.HandleFunc(wire.PathTimestamp, p.serveTimestamp)
 	}
 	p.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
@@ -151,6 +153,15 @@ func (p *Public) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	p.dispatch.ServeHTTP(w, r)
 }
 
+// register records a route and returns the metrics that serve requires for it.
+func (p *Public) register(pattern string) *transport.RouteMetrics {
+	p.patterns = append(p.patterns, pattern)
+	return p.counters.Route("public " + pattern)
+}
+
+// Patterns returns the path patterns of all routes except those of ACME.
+func (p *Public) Patterns() []string { return slices.Clone(p.patterns) }
+
 func (p *Public) handle(pattern string, handle func(*call) error) {
 	p.mux.HandleFunc(pattern, p.handler(pattern, handle))
 }
@@ -158,7 +169,7 @@ func (p *Public) handle(pattern string, handle func(*call) error) {
 // handler makes a route for GET and HEAD. Unknown query parameters are ignored, because caches
 // and probes add their own (?t=1, ?verbose).
 func (p *Public) handler(pattern string, handle func(*call) error) http.HandlerFunc {
-	m := p.counters.Route("public " + pattern)
+	m := p.register(pattern)
 	answer := func(c *call) error {
 		if err := c.admit(); err != nil {
 			return err

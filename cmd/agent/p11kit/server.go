@@ -6,6 +6,8 @@ import (
 	"hash"
 	"io"
 	"log/slog"
+	"maps"
+	"slices"
 
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -104,6 +106,9 @@ var calls = map[uint32]call{
 	44: {"uay", "", (*conn).signUpdate},
 	45: {"ufy", "ay", (*conn).signFinal},
 }
+
+// Calls returns the protocol numbers of the supported PKCS #11 functions.
+func Calls() []uint32 { return slices.Sorted(maps.Keys(calls)) }
 
 // answer carries out one call. An error ends the connection.
 func (c *conn) answer(body []byte) ([]byte, error) {
