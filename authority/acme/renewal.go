@@ -100,12 +100,12 @@ func (d *Service) renewalID(serial []byte) string {
 }
 
 // checkReplaces finds the certificate that an order says it replaces.
-func (d *Service) checkReplaces(s *sender, id string) ([]byte, error) {
+func (d *Service) checkReplaces(s *sender, id string, names []string) ([]byte, error) {
 	c, err := findCertificate(d.Ledger.View(), string(s.account.Account.Issuer), id)
 	switch {
 	case err != nil:
 		return nil, err
-	case c.Requester != s.account.Principal:
+	case !d.mayReplace(s.account, c, names):
 		return nil, refuse(Unauthorized, "the certificate %s, which the order replaces, is somebody else's", c.Serial)
 	case c.ReplacedBy != nil:
 		return nil, refuse(AlreadyReplaced, "the certificate %s was replaced by %s", c.Serial, *c.ReplacedBy)

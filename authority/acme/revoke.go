@@ -32,7 +32,7 @@ func change(c authority.Caller, m []byte) (authority.Request, error) {
 	return authority.Request{Caller: c, RequestID: id.String(), Digest: sha256.Sum256(m)}, nil
 }
 
-// Revoke revokes a certificate for an account whose principal may, or for whoever holds the
+// Revoke revokes a certificate for an account that is authorized to, or for whoever holds the
 // certificate's own private key. It runs on the leader.
 func (d *Service) Revoke(ctx context.Context, m Message) error {
 	s, err := d.verify(ctx, &m)
@@ -73,14 +73,15 @@ func (d *Service) Revoke(ctx context.Context, m Message) error {
 		return err
 	case c == nil || string(c.Issuer) != m.Issuer || !bytes.Equal(der, ours): // anybody can write one with this serial
 		return refuse(NotFound, "issuer %s has no such certificate", m.Issuer)
-	case c.State == lifecycle.CertRevoked:
+	case c.State == lifecycle.CertRevoked && (!reason.IsCompromise() || c.Revocation.Reason.IsCompromise()):
 		return refuse(AlreadyRevoked, "the certificate was revoked at %s (%s)", c.Revocation.At, c.Revocation.Reason)
 	}
 	caller := authority.Caller{Principal: c.Requester, Remote: s.remote}
-	if s.account != nil {
+	if !s.holdsKey(cert) {
+		if err := d.authorizeRevocation(v, s, c, reason); err != nil {
+			return err
+		}
 		caller = s.caller()
-	} else if !bytes.Equal(s.spki, cert.RawSubjectPublicKeyInfo) {
-		return refuse(Unauthorized, "sign with an account that may revoke the certificate, or with its own private key")
 	}
 	req, err := change(caller, s.payload)
 	if err != nil {

@@ -148,7 +148,7 @@ func (d *Service) NewOrder(ctx context.Context, m Message) (*Order, error) {
 		return nil, err
 	}
 	if in.Replaces != "" {
-		if o.Replaces, err = d.checkReplaces(s, in.Replaces); err != nil {
+		if o.Replaces, err = d.checkReplaces(s, in.Replaces, o.Names); err != nil {
 			return nil, err
 		}
 	}
@@ -386,7 +386,7 @@ func (d *Service) Certificate(ctx context.Context, m Message, text string) (ders
 	switch {
 	case err != nil:
 		return nil, err
-	case c == nil || string(c.Issuer) != m.Issuer || c.Requester != s.account.Principal:
+	case c == nil || string(c.Issuer) != m.Issuer || !mayDownload(s.account, c):
 		return nil, refuse(NotFound, "there is no certificate %s of this account", serial)
 	}
 	found, err := issuing.WithChain(v, c)

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 	"strings"
 
@@ -71,6 +72,27 @@ func (v *View) FindCertificates(q CertQuery) (page CertPage, err error) {
 		return f.err
 	})
 	return page, err
+}
+
+// AllCertificates iterates over all pages of a query. It stops after yielding an error.
+func (v *View) AllCertificates(q CertQuery) iter.Seq2[*lifecycle.Certificate, error] {
+	return func(yield func(*lifecycle.Certificate, error) bool) {
+		for q := q; ; {
+			page, err := v.FindCertificates(q)
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+			for _, c := range page.Certificates {
+				if !yield(c, nil) {
+					return
+				}
+			}
+			if q.Cursor = page.Next; q.Cursor == "" {
+				return
+			}
+		}
+	}
 }
 
 // Affected lists the valid certificates of an issuer's instances on a node at a time: those

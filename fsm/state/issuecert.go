@@ -54,7 +54,7 @@ func (x *tx) announceAll(c *command.IssueIntents) (groups []GroupOutcome, done i
 			groups[i] = GroupOutcome{Code: o.Code, Detail: o.Detail}
 			continue
 		}
-		row := certificateOf(it)
+		row := x.certificateOf(it)
 		row.State, row.IntentAt, row.Index = lifecycle.CertIntent, x.now(), x.index
 		row.DeadlineAt, row.TokenID, row.Admission = it.DeadlineAt, it.TokenID, it.Admission
 		x.putAnnounced(row)

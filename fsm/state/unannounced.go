@@ -60,7 +60,7 @@ func (x *tx) issueOne(node *lifecycle.Node, it *command.SignedItem) (*lifecycle.
 	if c := x.certificate(it.Serial); c != nil {
 		return nil, x.answerAgain(c, it)
 	}
-	row := certificateOf(&it.IssueItem)
+	row := x.certificateOf(&it.IssueItem)
 	if same, err := matches(row, it.DER); err != nil {
 		return nil, refuse(Invalid, name, "%v", err)
 	} else if !same {
@@ -93,11 +93,27 @@ func (x *tx) certifier(node lifecycle.NodeID, kid string) *KIDRow {
 }
 
 // certificateOf returns the row of a certificate without its state.
-func certificateOf(it *command.IssueItem) *lifecycle.Certificate {
+func (x *tx) certificateOf(it *command.IssueItem) *lifecycle.Certificate {
 	return &lifecycle.Certificate{Serial: it.Serial, Issuer: it.Issuer, IssuerKID: it.KID, Profile: it.Profile, ProfileHash: it.ProfileHash,
 		TBSHash: it.TBSHash, Subject: it.Subject, DNS: it.DNS, IPs: it.IPs, URIs: it.URIs, Emails: it.Emails, Logins: it.Logins, Hosts: it.Hosts,
 		NotBefore: it.NotBefore, NotAfter: it.NotAfter, Requester: it.Requester, RequestID: it.RequestID, SPKIHash: it.SPKIHash,
-		Replaces: it.Replaces, ByReplaced: it.ByCertificate, Instance: it.Instance}
+		Replaces: it.Replaces, ByReplaced: it.ByCertificate, Instance: it.Instance, Account: x.orderingAccount(it)}
+}
+
+// orderingAccount returns the ACME account to record for a certificate, or "" for none.
+func (x *tx) orderingAccount(it *command.IssueItem) string {
+	if x.Cluster().Format < command.Format5 {
+		return ""
+	}
+	if it.ByCertificate {
+		if old := x.certificate(*it.Replaces); old != nil {
+			return old.Account
+		}
+	}
+	if t := get[lifecycle.Token](x.hot, TableTokens, it.TokenID); t != nil && t.Account != nil {
+		return t.ID
+	}
+	return ""
 }
 
 // answerAgain returns the answer to a repeat.

@@ -68,11 +68,13 @@ func (journal) Begin(context.Context, ...audit.Record) (func(context.Context) er
 	return func(context.Context) error { return nil }, nil
 }
 
-func newFixture(t *testing.T) *fixture {
+func newFixture(t *testing.T) *fixture { return newFixtureWithFormat(t, command.MaxFormat) }
+
+func newFixtureWithFormat(t *testing.T, format uint64) *fixture {
 	clock := ledgertest.NewClock()
 	clock.Advance(time.Since(clock.Now())) // request ids carry the real time
 	f := &fixture{T: t, ledger: ledgertest.New(t, ledgertest.WithClock(clock)), secrets: [][]byte{bytes.Repeat([]byte{7}, 32)}, prover: new(prove.Prover)}
-	ledgertest.GenesisIn(t, f.ledger, command.MaxFormat, "n1", "node2")
+	ledgertest.GenesisIn(t, f.ledger, format, "n1", "node2")
 	began := time.Now()
 	elapsed := func() time.Duration { return time.Since(began) }
 	store := hsmtest.Soft(t)
