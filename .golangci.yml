@@ -1,4 +1,4 @@
-# For those who use golangci-lint (v2). `make check` runs gofmt, go vet and a pinned
+# `make lint` applies this to new code. `make check` runs gofmt, go vet and a pinned
 # staticcheck, and the tests in integration/ hold the rules that are ours: import
 # arrows, purity of the state machine, and methods of hashicorp/raft that mislead.
 version: "2"

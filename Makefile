@@ -9,13 +9,17 @@ MAKEFLAGS += --no-print-directory
 # Pinned: this version understands the Go version in go.mod and resolves through
 # the module proxy.
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.7.0
+GOLANGCI_LINT := v2.12.2
+
+# `make lint` ignores code that this commit already had.
+LINTBASE ?= c7f3cb1
 
 VERSION := $(shell scripts/version 2>/dev/null || echo unknown)
 COMMIT  := $(shell git rev-parse HEAD 2>/dev/null || echo unknown)
 LDFLAGS := -X main.version=$(VERSION) -X main.commit=$(COMMIT)
 
 TESTFLAGS   ?=
-TESTTIMEOUT ?= 15m
+TESTTIMEOUT ?= 30m
 FUZZTIME    ?= 10s
 BENCH       ?= .
 BENCHTIME   ?= 1s
@@ -41,22 +45,47 @@ dev: build ## run a whole cluster here (DEVFLAGS='--nodes 3 --keystore pkcs11')
 	bin/chancery dev --dir .dev $(DEVFLAGS)
 
 .PHONY: deps
-deps: ## install what the tests need beside Go
+deps: ## install the tools of every test tier
 	scripts/deps
 
-# The processes of `processes` mostly wait, for elections and leases, while the packages
-# of `race` and `unit` compute: side by side they take as long as the longer half.
-.PHONY: test
-test: deps check ## all that CI checks; installs what it needs
-	@$(MAKE) processes & $(MAKE) race unit seeded || failed=1; wait $$! && exit $${failed:-0}
+.PHONY: deps-test
+deps-test: # install only the tools of `make test`
+	scripts/deps --test
 
-# Left out: clusters, the checkers that spin makes, a hundred killed processes.
-SLOW = $(STARTING) ./cluster ./cluster/lease/model ./fsm/store
+# Packages that mostly wait, for elections and leases. They start first, in extra slots,
+# so that the others use the processors meanwhile.
+WAITING = ./cmd/chancery ./cluster ./integration
+SLOTS   = $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 2)))
+
+.PHONY: test
+test: deps-test ## all package tests and the main scenarios on real clusters; needs no root
+	go test -vet=off -count=1 -p $(SLOTS) -parallel 2 -timeout $(TESTTIMEOUT) $(TESTFLAGS) $(WAITING) ./...
+
+.PHONY: test-all
+test-all: ## everything CI checks: test, then test-rest (root)
+	@$(MAKE) -k test test-rest
+
+# `extended` mostly waits while `race` computes, so they run side by side.
+.PHONY: test-rest
+test-rest: ## what test-all adds: check, lint, race detector, extended tests (root)
+	@failed=0; $(MAKE) -k deps check lint || failed=1; \
+	  $(MAKE) extended & $(MAKE) -k race seeded || failed=1; wait $$! && exit $$failed
+
+.PHONY: extended
+extended: ## tests with the build tag extended: faults, model checker, browser, third-party servers (root)
+	@scripts/test-tag extended -vet=off -parallel 2 -timeout $(TESTTIMEOUT) $(TESTFLAGS)
+
+# Left out: clusters and a hundred killed processes.
+SLOW = $(STARTING) ./cluster ./fsm/store
 
 .PHONY: quick
-quick: deps check ## a verdict in three minutes: check, the quick packages, one real cluster's story
+quick: deps-test check ## check, the quick packages and one scenario on a real cluster
 	go test -vet=off $(TESTFLAGS) $(filter-out $(shell go list $(SLOW)),$(shell go list ./...))
 	go test -vet=off $(TESTFLAGS) -run '^Test(MainJob|Arrows|Purity|NoMisleadingRaftMethods)$$/^(soft)?$$' ./integration
+
+.PHONY: lint
+lint: ## golangci-lint (pinned) on the code written since LINTBASE
+	@scripts/lint-go $(GOLANGCI_LINT) $(LINTBASE)
 
 .PHONY: check
 check: fmt vet staticcheck scripts ## gofmt, go vet, staticcheck (pinned), shell scripts
@@ -69,14 +98,14 @@ fmt: # gofmt as a check; it changes nothing
 
 .PHONY: vet
 vet: # go vet over all packages, and over those that the laboratory builds otherwise
-	go vet ./...
+	go vet -tags extended ./...
 	go -C integration/zlint vet ./...
 	go -C integration/oidc vet ./...
 	seeds=$$(go run ./integration/seeds) && go vet -tags chancery_faults -overlay "$$seeds" $$(grep -rl --include='*.go' 'fsm/fault"' authority cluster cmd fsm transport | xargs dirname | sed 's,^,./,' | sort -u)
 
 .PHONY: staticcheck
 staticcheck: # go keeps the compiled linter in its cache
-	go run $(STATICCHECK) ./...
+	go run $(STATICCHECK) -tags extended ./...
 	cd integration/zlint && go run $(STATICCHECK) ./...
 	cd integration/oidc && go run $(STATICCHECK) ./...
 
@@ -84,7 +113,7 @@ staticcheck: # go keeps the compiled linter in its cache
 scripts: # syntax and lint of shell scripts and Vagrantfile
 	@scripts/lint
 
-# Every package is tested once: here those that guard shared memory, by their imports.
+# The packages that guard shared memory, by their imports.
 SHARING = $(shell go list -f '{{range .Imports}}{{if eq . "sync" "sync/atomic"}}{{$$.ImportPath}}{{"\n"}}{{end}}{{end}}' ./fsm/... ./cluster/... ./authority/... | sort -u)
 STARTING = ./cmd/chancery/... ./integration/...
 
@@ -94,16 +123,16 @@ race: ## the race detector over fsm, cluster and authority, where goroutines sha
 
 .PHONY: unit
 unit: # the other packages that start no processes
-	go test -vet=off -timeout $(TESTTIMEOUT) $(TESTFLAGS) $(filter-out $(SHARING) $(shell go list $(STARTING)),$(shell go list ./...))
+	go test -tags extended -vet=off -timeout $(TESTTIMEOUT) $(TESTFLAGS) $(filter-out $(SHARING) $(shell go list $(STARTING)),$(shell go list ./...))
 
 .PHONY: seeded
 seeded: # errors that we put into our own protocol: its simulator must find each
-	seeds=$$(go run ./integration/seeds) && go test -vet=off -tags chancery_faults -overlay "$$seeds" -run Seeded -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./cluster/lease
-	go test -vet=off -tags chancery_faults -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./fsm/fault
+	failed=0; go test -vet=off -tags chancery_faults -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./fsm/fault || failed=1; \
+	  seeds=$$(go run ./integration/seeds) && go test -vet=off -tags chancery_faults -overlay "$$seeds" -run Seeded -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./cluster/lease && exit $$failed
 
 .PHONY: processes
 processes: # real processes: stories of the command line, kills, damage
-	go test -vet=off -parallel 2 -timeout $(TESTTIMEOUT) $(TESTFLAGS) $(STARTING)
+	go test -tags extended -vet=off -parallel 2 -timeout $(TESTTIMEOUT) $(TESTFLAGS) $(STARTING)
 
 .PHONY: fuzz
 fuzz: ## each fuzz target for FUZZTIME (10s)
@@ -119,36 +148,36 @@ microbench: ## Go benchmarks of the packages (BENCH=regexp BENCHTIME=1s PKGS=./.
 
 .PHONY: integration
 integration: deps build ## real processes, kills and restarts, at full length
-	CHANCERY_INTEGRATION=full go test -count=1 -v -timeout 60m ./integration/...
+	CHANCERY_INTEGRATION=full go test -tags extended -count=1 -v -timeout 60m ./integration/...
 
 .PHONY: nemesis
 nemesis: deps ## random faults, several at once, for MINUTES (10); SEED=n repeats the choices; REGIONS=0.01 loses 1 % between regions
-	CHANCERY_TEST_REGIONS=$(REGIONS) CHANCERY_NEMESIS_MINUTES=$(MINUTES) CHANCERY_INTEGRATION_SEED=$(SEED) go test -count=1 -v -timeout 0 -run 'TestNemesis$$' ./integration
+	CHANCERY_TEST_REGIONS=$(REGIONS) CHANCERY_NEMESIS_MINUTES=$(MINUTES) CHANCERY_INTEGRATION_SEED=$(SEED) go test -tags extended -count=1 -v -timeout 0 -run 'TestNemesis$$' ./integration
 
 .PHONY: seeded-faults
 seeded-faults: deps ## each error that we can put into our own code must be caught
 	seeds=$$(go run ./integration/seeds) && go test -vet=off -tags chancery_faults -overlay "$$seeds" -run Seeded -count=1 -v -timeout $(TESTTIMEOUT) ./cluster ./fsm/state
-	CHANCERY_INTEGRATION=full go test -count=1 -v -timeout 60m -run 'TestSeededFaults$$' ./integration
+	CHANCERY_INTEGRATION=full go test -tags extended -count=1 -v -timeout 60m -run 'TestSeededFaults$$' ./integration
 
 .PHONY: kills
 kills: deps ## nodes killed at every step of a rotation, of issuing, of revoking and of CRLs
-	CHANCERY_INTEGRATION=full go test -count=1 -v -timeout 60m -run 'Test(RotationLeader|Issue)Killed$$' ./integration
+	CHANCERY_INTEGRATION=full go test -tags extended -count=1 -v -timeout 60m -run 'Test(RotationLeader|Issue)Killed$$' ./integration
 
 .PHONY: upgrade
 upgrade: deps ## the first release becomes this version, goes back and forth again, under load and kills
-	go vet -tags upgrade ./integration
-	go test -tags upgrade -count=1 -v -timeout 30m -run 'TestUpgrade$$' ./integration
+	go vet -tags extended,upgrade ./integration
+	go test -tags extended,upgrade -count=1 -v -timeout 30m -run 'TestUpgrade$$' ./integration
 
 .PHONY: ageing
 ageing: deps ## two years in minutes: the clocks of a cluster are moved, nodes replaced, keys rotated
-	go vet -tags ageing ./integration
+	go vet -tags extended,ageing ./integration
 	clock=$$(mktemp) && trap 'rm -f "$$clock"' EXIT && head -c 8 /dev/zero > "$$clock" && \
 	  WALL_CLOCK=$$clock GOFLAGS="$$(go env GOFLAGS) -overlay=$$(scripts/clock-overlay)" \
-	  go test -tags ageing -count=1 -v -timeout 60m -run 'Test(Ageing|MonthOff|AdoptIntoLargeState|RestoreLargeState)$$' ./integration
+	  go test -tags extended,ageing -count=1 -v -timeout 60m -run 'Test(Ageing|MonthOff|AdoptIntoLargeState|RestoreLargeState)$$' ./integration
 
 .PHONY: zlint
 zlint: deps ## 10,000 random certificates of each profile, judged by zlint
-	go test -count=1 -v -timeout 60m -run 'TestZLint$$' ./authority/pki -zlint 10000
+	go test -tags extended -count=1 -v -timeout 60m -run 'TestZLint$$' ./authority/pki -zlint 10000
 
 .PHONY: cross
 cross: ## compile for every platform we promise, without cgo

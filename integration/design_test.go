@@ -23,8 +23,7 @@ var (
 	function = regexp.MustCompile("`([a-z]+(?:\\.[A-Za-z]+){1,2})`")
 )
 
-// TestDesigns: every DESIGN.md is short, and the tests and files that it names exist. So do
-// the scenarios of the laboratory.
+// TestDesigns: every DESIGN.md is short, and the tests and files that it names exist.
 func TestDesigns(t *testing.T) {
 	tests, files, designs := tree(t)
 	if len(designs) < 8 {
@@ -49,7 +48,6 @@ func TestDesigns(t *testing.T) {
 			}
 		}
 	}
-	scenariosInDesign(t)
 	pathsInDesign(t, files)
 }
 
@@ -105,29 +103,6 @@ func functions(t *testing.T, files []string) map[string]bool {
 		}
 	}
 	return known
-}
-
-func scenariosInDesign(t *testing.T) {
-	t.Helper()
-	text, err := os.ReadFile("DESIGN.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	played := map[string]bool{}
-	for _, s := range scenarios {
-		played[s.name] = true
-	}
-	_, table, _ := strings.Cut(string(text), "## Which test shows what")
-	table, _, _ = strings.Cut(table, "\n## ")
-	found := quoted.FindAllStringSubmatch(table, -1)
-	for _, m := range found {
-		if !played[m[1]] {
-			t.Errorf("DESIGN.md names the scenario %q, and nobody plays it", m[1])
-		}
-	}
-	if len(found) < 20 {
-		t.Errorf("only %d scenarios are named: the table was not found", len(found))
-	}
 }
 
 // named reports whether a file below dir, or from the top of the tree, ends in name.

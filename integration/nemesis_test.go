@@ -1,3 +1,5 @@
+//go:build extended
+
 package integration
 
 import (
@@ -131,7 +133,7 @@ func (s *scenarioRun) restart(n *node) {
 }
 
 // TestNemesis breaks two to four things at once, each for one to ten seconds, again
-// and again, for as many minutes as the environment says; then checks the history. In `make test`
+// and again, for as many minutes as the environment says; then checks the history. In `make test-all`
 // it is a quarter of a minute.
 func TestNemesis(t *testing.T) {
 	t.Parallel()

@@ -1,3 +1,5 @@
+//go:build extended
+
 package integration
 
 import (
@@ -48,7 +50,7 @@ type startedScenario struct {
 // scenario breaks something and looks what happens. scenarioRun repairs it.
 type scenario struct {
 	name string
-	long bool // not in `make test`
+	long bool // not in `make test-all`
 	run  func(*scenarioRun)
 }
 

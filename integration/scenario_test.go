@@ -1,3 +1,5 @@
+//go:build extended
+
 package integration
 
 import "github.com/chancery-project/chancery/fsm/fault"

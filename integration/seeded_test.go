@@ -1,3 +1,5 @@
+//go:build extended
+
 package integration
 
 import (
@@ -17,7 +19,7 @@ import (
 type seededFault struct {
 	fault    string
 	scenario *faultScenario
-	quick    bool // also in `make test`
+	quick    bool // also in `make test-all`
 }
 
 // faultScenario is a scenario made for one error, or for two that show in the same way.

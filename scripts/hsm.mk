@@ -9,5 +9,5 @@ hsm: deps ## the PKCS#11 driver on SoftHSM, NSS and a TPM, or on the one you nam
 .PHONY: hsm-clusters
 hsm-clusters: deps ## whole clusters on SoftHSM, NSS and a TPM: sign, rotate, revoke, issue, miss a token
 	@scripts/deps-hsm
-	go vet -tags devices ./integration
-	scripts/with-tpm go test -tags devices -vet=off -count=1 -v -run 'TestDevices$$' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./integration
+	go vet -tags extended,devices ./integration
+	scripts/with-tpm go test -tags extended,devices -vet=off -count=1 -v -run 'TestDevices$$' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./integration

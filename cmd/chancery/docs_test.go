@@ -17,10 +17,15 @@ import (
 	"time"
 )
 
-// TestPages types what the pages for users say and wants what they show: one page after
+// TestPages runs the pages that need no ACME client and no JDK. TestAllPages adds the others.
+func TestPages(t *testing.T) {
+	runPages(t, "acme.md", "artifacts.md")
+}
+
+// runPages types what the pages for users say and wants what they show: one page after
 // the other, behind the README's first steps, on one cluster and in one directory, as
 // somebody who reads all of them does. lost.md takes a node out and comes last.
-func TestPages(t *testing.T) {
+func runPages(t *testing.T, except ...string) {
 	if testing.Short() {
 		t.Log("-short: no cluster is started")
 		return
@@ -30,6 +35,7 @@ func TestPages(t *testing.T) {
 	if err != nil || len(pages) == 0 {
 		t.Fatalf("no pages: %v", err)
 	}
+	pages = slices.DeleteFunc(pages, func(page string) bool { return slices.Contains(except, filepath.Base(page)) })
 	last := func(page string) int { return strings.Index(page, "lost.md") }
 	slices.SortStableFunc(pages, func(a, b string) int { return last(a) - last(b) })
 	env, dir := append(os.Environ(), startCluster(t)...), t.TempDir()

@@ -1,4 +1,4 @@
-//go:build !clientonly && !windows
+//go:build extended && !clientonly && !windows
 
 package main
 
