@@ -149,8 +149,7 @@ type issuance struct {
 	request       *pki.Request
 	digest        []byte
 	verb          string
-	byCertificate bool // the requester proved to hold the key of the certificate to renew
-	version       uint64
+	byCertificate bool      // the requester proved to hold the key of the certificate to renew
 	ssh           *SSHOrder // nil = X.509
 	announced     bool      // the log learns of it before it is signed
 
@@ -168,9 +167,6 @@ func (s *Service) issue(ctx context.Context, j *issuance) (*Issued, error) {
 	req := signing.Request{Caller: j.Caller, ID: j.RequestID, Key: j.Issuer, ReceivedAt: j.ReceivedAt}
 	sig, err := s.sign(ctx, j, signing.Structure{Verb: j.verb, Purpose: purpose, Make: func(m signing.Authorization) ([]byte, error) { return draft(m, j) }},
 		func(st signing.Structure) (signing.Signature, error) {
-			if j.byCertificate {
-				return s.Signer.SignAsNode(ctx, req, j.version, st)
-			}
 			return s.Signer.SignStructure(ctx, req, st)
 		})
 	if err != nil {

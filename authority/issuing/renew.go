@@ -15,7 +15,8 @@ import (
 )
 
 // Renewal is a request for the successor of a certificate. A signature with the key of
-// the old certificate is the only credential it needs.
+// the old certificate is the only credential it needs, but its requester must still be
+// allowed to sign with the issuer.
 type Renewal struct {
 	Serial     lifecycle.Serial
 	CSR        []byte // of the successor; may have the same key
@@ -65,7 +66,7 @@ func (s *Service) Renew(ctx context.Context, r Renewal) (is *Issued, err error) 
 		if version == 0 {
 			return nil, authority.Refuse(state.NoActiveVersion, "chancery key show "+string(old.Issuer), "issuer %s signs nothing now", old.Issuer)
 		}
-		return s.issue(ctx, &issuance{Order: order, request: req, digest: digest[:], verb: "cert.renew", byCertificate: true, version: version})
+		return s.issue(ctx, &issuance{Order: order, request: req, digest: digest[:], verb: "cert.renew", byCertificate: true})
 	})
 }
 

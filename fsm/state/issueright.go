@@ -184,5 +184,17 @@ func (x *tx) checkRenewal(c *lifecycle.Certificate) Outcome {
 	if k := x.Key(c.Issuer); k == nil || !k.Policy.AllowsCaller(c.Requester) {
 		return refuse(Denied, c.Requester, "the policy of %s does not name the principal among its callers", c.Issuer)
 	}
+	if p := x.principal(c.Requester); x.enforces(command.Format5) && (p == nil || !p.SignsWith(c.Issuer)) {
+		return refuse(Denied, c.Requester, "renewal requires the signer role: chancery principal grant %s --role signer:%s", c.Requester, c.Issuer)
+	}
+	if old.Account == "" { // always so before format 5
+		return Outcome{}
+	}
+	switch t := get[lifecycle.Token](x.hot, TableTokens, old.Account); {
+	case t == nil || t.RevokedAt != 0:
+		return refuse(Denied, c.Requester, "ACME account %s, which ordered the certificate, was revoked: order a new certificate", old.Account)
+	case t.Account.Unbound:
+		return refuse(Denied, c.Requester, "the certificate's names must be validated again: renew it with the ACME client")
+	}
 	return Outcome{}
 }
