@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/authority/report"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
@@ -27,6 +28,9 @@ func TestInstanceCertificates(t *testing.T) {
 		}
 		return n
 	}
+	restricted := pki.Builtin("code").Terms
+	restricted.Names = []lifecycle.NameRule{{Requester: "ci"}} // must not affect the cluster's own certificates
+	f.ledger.Must(t, &command.SetProfile{Name: "code", Terms: restricted})
 	before := dependents()
 	for name, purpose := range map[lifecycle.KeyID]lifecycle.Purpose{"tsa": lifecycle.ForTimestamp, "release": lifecycle.ForCode} {
 		f.ledger.Must(t, &command.CreateKey{Name: name, Purpose: purpose, Alg: lifecycle.ES256, Custody: lifecycle.Distributed, Owner: "o", Reason: "r", Issuer: "corp",

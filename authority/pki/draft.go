@@ -142,10 +142,7 @@ func commonName(o Order, names *Names) (string, error) {
 		if len(asked) > lifecycle.MaxSubjectBytes || !lifecycle.Printable(asked) {
 			return "", fmt.Errorf("%w: a common name of %d bytes or with control characters: at most %d bytes are allowed", ErrName, len(asked), lifecycle.MaxSubjectBytes)
 		}
-		if asked != o.Requester.Name && !slices.Contains(names.DNS, asked) && !slices.Contains(names.Emails, asked) && !administersIssuer(o.Requester) {
-			return "", fmt.Errorf("%w: the common name %q is neither the requester's name nor one of the names asked for", ErrName, asked)
-		}
-		return asked, nil
+		return asked, authorizeCommonName(o, asked, names)
 	}
 	return "", nil
 }

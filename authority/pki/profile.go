@@ -62,7 +62,7 @@ var builtin = func() map[string]*Profile {
 		"timestamp": {Usage: []string{"digitalSignature"}, ExtendedUsage: []string{"timeStamping"}, Keys: modern,
 			DefaultValidity: 10 * 365 * lifecycle.Day, MaxValidity: 10 * 366 * lifecycle.Day, CommonName: "request", Names: anything(), NamesOptional: true},
 		lifecycle.ProfileOCSP: {Usage: []string{"digitalSignature"}, ExtendedUsage: []string{"OCSPSigning"}, Keys: modern,
-			DefaultValidity: 30 * lifecycle.Day, MaxValidity: 30 * lifecycle.Day, CommonName: "request", NamesOptional: true, OCSPNoCheck: true},
+			DefaultValidity: 30 * lifecycle.Day, MaxValidity: 30 * lifecycle.Day, CommonName: "request", Names: anything(), NamesOptional: true, OCSPNoCheck: true},
 		lifecycle.ProfileSSHLogin: {Usage: []string{usageSSHLogin}, ExtendedUsage: sshExtensions, Keys: append(slices.Clone(modern), KeyRSA2048),
 			DefaultValidity: 8 * lifecycle.Hour, MaxValidity: 7 * lifecycle.Day, Names: anyLogin()},
 		lifecycle.ProfileSSHHost: {Usage: []string{usageSSHHost}, Keys: append(slices.Clone(modern), KeyRSA2048),
@@ -118,8 +118,8 @@ func checkProfile(t *lifecycle.ProfileTerms) error {
 	if t.OCSPNoCheck && !slices.Contains(t.ExtendedUsage, "OCSPSigning") {
 		return errors.New("ocsp_no_check is for OCSP responders: add OCSPSigning to extended_usage, or leave it out")
 	}
-	if t.CommonName == "request" && len(t.Names) == 0 && !t.NamesOptional {
-		return errors.New("no rule gives anybody a name, and names_optional is not set: nobody could get a certificate")
+	if LacksRules(t) {
+		return errors.New(`it has no rules, so every request would be refused: add a [[names]] table, for example with requester = "role:operator"`)
 	}
 	for i := range t.Names {
 		if err := checkRule(&t.Names[i]); err != nil {
@@ -127,6 +127,12 @@ func checkProfile(t *lifecycle.ProfileTerms) error {
 		}
 	}
 	return nil
+}
+
+// LacksRules reports whether a profile is meant for requests that need no name pattern, but has
+// no rule that admits a requester. Earlier releases stored such profiles.
+func LacksRules(t *lifecycle.ProfileTerms) bool {
+	return len(t.Names) == 0 && (t.NamesOptional || t.CommonName == "request")
 }
 
 func checkUsages(t *lifecycle.ProfileTerms) error {

@@ -35,14 +35,12 @@ func ruleFor(rules []lifecycle.NameRule, r Requester) *lifecycle.NameRule {
 	return nil
 }
 
-// allow returns an error for the first name that the requester may not have.
+// allow returns an error for the first name that the requester may not have. A requester
+// without a rule is refused even if it requests no name: the key usage alone has value.
 func allow(profile string, rules []lifecycle.NameRule, r Requester, n *Names) error {
-	if n.Empty() {
-		return nil
-	}
 	rule := ruleFor(rules, r)
 	if rule == nil {
-		return fmt.Errorf("%w: profile %s has no rule that gives %s any name: add one with chancery profile set %s", ErrName, profile, r.Name, profile)
+		return fmt.Errorf("%w: profile %s has no rule that gives %s a certificate: add one with chancery profile set %s", ErrName, profile, r.Name, profile)
 	}
 	for _, l := range []struct {
 		kind    string

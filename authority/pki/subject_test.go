@@ -30,6 +30,8 @@ func TestCommonNameUnderConstraints(t *testing.T) {
 	}
 	above, issuer := file("root.pem", root.Cert.Raw), file("ca.pem", ca.Cert.Raw)
 	signer := Requester{Name: "web-01", Roles: []lifecycle.Role{lifecycle.Signer}}
+	client := Builtin("client").Terms
+	client.Names = append(anything(), lifecycle.NameRule{Requester: signer.Name})
 	for _, c := range []struct {
 		name  string // asked for; "" = the requester's
 		who   Requester
@@ -49,7 +51,7 @@ func TestCommonNameUnderConstraints(t *testing.T) {
 		{name: "192.0.2.1", who: operator, want: "looks like an address"},
 		{who: signer}, // may have no DNS name, and OpenSSL takes it
 	} {
-		d, err := ca.Draft(Order{Request: request(t, keyOf(t, KeyP256), c.name, c.names), Requester: c.who, Profile: Builtin("client"), Serial: serial(t), Now: now})
+		d, err := ca.Draft(Order{Request: request(t, keyOf(t, KeyP256), c.name, c.names), Requester: c.who, Profile: NewProfile("client", 1, client), Serial: serial(t), Now: now})
 		if c.want != "" {
 			if err == nil || !strings.Contains(err.Error(), c.want) {
 				t.Errorf("%q: %v, want %q", c.name, err, c.want)

@@ -1,0 +1,41 @@
+package pki
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// authorizeCommonName checks a requested common name. Every requester may use its own name or
+// one of the certificate's alternative names. Admins and operators may use other text, but a
+// host name or address must match their rule, because verifiers fall back to the common name.
+func authorizeCommonName(o Order, cn string, names *Names) error {
+	if cn == "" || cn == o.Requester.Name || slices.Contains(commonNameCandidates(names), cn) {
+		return nil
+	}
+	if !administersIssuer(o.Requester) {
+		return fmt.Errorf("%w: the common name %q is neither the requester's name nor one of the names asked for", ErrName, cn)
+	}
+	implied := impliedNames(cn)
+	if err := allow(o.Profile.Name, o.Profile.Terms.Names, o.Requester, &implied); err != nil {
+		return fmt.Errorf("common name %q: %w", cn, err)
+	}
+	return nil
+}
+
+// commonNameCandidates returns the alternative names in order of preference.
+func commonNameCandidates(n *Names) []string {
+	return slices.Concat(n.Emails, n.DNS, n.URIs, n.IPs)
+}
+
+// impliedNames returns the email address, IP address or qualified host name that cn spells, if any.
+func impliedNames(cn string) Names {
+	if !strings.ContainsAny(cn, ".:@") {
+		return Names{}
+	}
+	email := Names{Emails: []string{cn}}
+	if names, err := email.Normalize(); err == nil {
+		return names
+	}
+	return namedBySubject(strings.TrimSuffix(cn, "."))
+}
