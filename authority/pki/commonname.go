@@ -4,7 +4,30 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
+
+// defaultCommonName returns the common name for a request that has none, or "" if no name fits.
+// Servers map it to an account, so a certificate for somebody else must not name the requester.
+func defaultCommonName(r Requester, names *Names) string {
+	if names.Empty() || !administersIssuer(r) && namesOnlyRequester(r, names) {
+		return r.Name
+	}
+	for _, name := range commonNameCandidates(names) {
+		if len(name) <= lifecycle.MaxSubjectBytes {
+			return name
+		}
+	}
+	return ""
+}
+
+// namesOnlyRequester reports whether every name has the form REQUESTER.domain or REQUESTER@domain.
+func namesOnlyRequester(r Requester, n *Names) bool {
+	return len(n.URIs)+len(n.IPs) == 0 &&
+		!slices.ContainsFunc(n.DNS, func(name string) bool { return !strings.HasPrefix(name, r.Name+".") }) &&
+		!slices.ContainsFunc(n.Emails, func(name string) bool { return !strings.HasPrefix(name, r.Name+"@") })
+}
 
 // authorizeCommonName checks a requested common name. Every requester may use its own name or
 // one of the certificate's alternative names. Admins and operators may use other text, but a
@@ -23,9 +46,10 @@ func authorizeCommonName(o Order, cn string, names *Names) error {
 	return nil
 }
 
-// commonNameCandidates returns the alternative names in order of preference.
+// commonNameCandidates returns the alternative names in order of preference. It omits IP
+// addresses, which verifiers would check against DNS name constraints.
 func commonNameCandidates(n *Names) []string {
-	return slices.Concat(n.Emails, n.DNS, n.URIs, n.IPs)
+	return slices.Concat(n.Emails, n.DNS, n.URIs)
 }
 
 // impliedNames returns the email address, IP address or qualified host name that cn spells, if any.

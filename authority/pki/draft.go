@@ -138,7 +138,7 @@ func commonName(o Order, names *Names) (string, error) {
 		}
 		return "", nil
 	case "request":
-		asked = cmp.Or(asked, o.Requester.Name)
+		asked = cmp.Or(asked, defaultCommonName(o.Requester, names))
 		if len(asked) > lifecycle.MaxSubjectBytes || !lifecycle.Printable(asked) {
 			return "", fmt.Errorf("%w: a common name of %d bytes or with control characters: at most %d bytes are allowed", ErrName, len(asked), lifecycle.MaxSubjectBytes)
 		}

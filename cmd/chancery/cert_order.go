@@ -193,6 +193,7 @@ func issuedView(c *wire.IssuedCertificate) view {
 	v.pair("profile", c.Profile)
 	v.pair("valid", when(c.NotBefore)+" to "+when(c.NotAfter))
 	v.pair("renew after", when(c.RenewAfter))
+	v.pair("subject", c.Subject)
 	return v
 }
 

@@ -78,11 +78,16 @@ func (c *call) issued(is *issuing.Issued) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	parsed, err := x509.ParseCertificate(is.DER)
+	if err != nil {
+		return nil, err
+	}
 	c.markReplay(is.Replayed)
 	v := c.Service.View()
 	c.snap.View, c.recorded = v, is.Index
 	w := wire.IssuedCertificate{Serial: is.Serial.String(), Node: nodeName(v, is.Node), Profile: is.Profile, PEM: pemOf(is.DER), Index: is.Index, RequestID: c.requestID,
 		NotBefore: wire.Time(cert.NotBefore), NotAfter: wire.Time(cert.NotAfter), Position: transport.Position(v.Position())}
+	w.Subject = parsed.Subject.String()
 	w.RenewAfter = wire.Time(lifecycle.RenewAfter(cert.NotBefore, cert.NotAfter))
 	if len(is.Chain) > 0 {
 		w.Issuer, w.IssuerKID = string(is.Chain[0].Issuer), is.Chain[0].KID

@@ -190,6 +190,7 @@ type IssuedCertificate struct {
 	RequestID   string   `json:"request_id"`
 	RenewedFrom string   `json:"renewed_from,omitempty"`
 	Position    Position `json:"position"`
+	Subject     string   `json:"subject"` // distinguished name, such as CN=alice; empty if the certificate has none
 }
 
 // Certificate is what the cluster knows about one certificate.

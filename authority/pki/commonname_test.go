@@ -1,0 +1,42 @@
+package pki
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+)
+
+func TestDefaultCommonName(t *testing.T) {
+	ca := newRoot(t, lifecycle.ES256).issuing(t, lifecycle.ES256, nil)
+	rule := anything()[0]
+	rule.Requester = "*"
+	admin := Requester{Name: "admin", Roles: []lifecycle.Role{lifecycle.Admin}}
+	for _, tt := range []struct {
+		requester Requester
+		names     Names
+		want      string
+	}{
+		{admin, Names{Emails: []string{"user@corp.test"}}, "user@corp.test"},
+		{admin, Names{Emails: []string{"user@corp.test"}, DNS: []string{"a.corp.test"}}, "user@corp.test"},
+		{admin, Names{DNS: []string{"admin.corp.test"}}, "admin.corp.test"},
+		{admin, Names{IPs: []string{"127.0.0.1"}}, ""},
+		{admin, Names{DNS: []string{strings.Repeat("a", 60) + ".corp.test"}}, ""},
+		{admin, Names{}, "admin"},
+		{webSigner, Names{URIs: []string{"spiffe://corp.test/db"}}, "spiffe://corp.test/db"},
+		{webSigner, Names{Emails: []string{"user@corp.test"}}, "user@corp.test"},
+		{webSigner, Names{DNS: []string{"web-011.corp.test"}}, "web-011.corp.test"},
+		{webSigner, Names{DNS: []string{"web-01.corp.test"}}, "web-01"},
+	} {
+		// A renewal requests the previous common name explicitly.
+		for _, cn := range []string{"", tt.want} {
+			d, err := ca.Draft(Order{Request: request(t, keyOf(t, KeyP256), cn, tt.names), Requester: tt.requester, Profile: clientProfile(rule), Serial: serial(t), Now: now})
+			if err != nil {
+				t.Fatalf("%s requests %v: %v", tt.requester.Name, tt.names, err)
+			}
+			if got := ca.sign(t, d).Subject.CommonName; got != tt.want {
+				t.Errorf("%s requests %v: common name %q, want %q", tt.requester.Name, tt.names, got, tt.want)
+			}
+		}
+	}
+}
