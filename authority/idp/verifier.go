@@ -71,6 +71,9 @@ func notOne(t *token, found []*lifecycle.Principal) error {
 			}
 		}
 		example := lifecycle.Identity{IDP: t.idp.Name, Claims: []lifecycle.Claim{{Name: "sub", Value: subject}}}
+		if example.LacksTenant(t.idp.Issuer) {
+			example = example.WithTenant(t.idp.Issuer, "<ID>")
+		}
 		return fmt.Errorf("no principal has the claims of this token of %s; an admin gives it to one with: chancery principal grant NAME --jwt '%.300s'", t.idp.Name, example)
 	}
 	names := make([]string, len(found))

@@ -32,6 +32,9 @@ func (x *tx) addIDP(c *command.AddIDP) Outcome {
 	case old == nil && x.freeze().table(TableIDPs).Len() >= lifecycle.MaxIDPs:
 		return refuse(LimitReached, c.Name, "there are %d identity providers: no more are allowed", lifecycle.MaxIDPs)
 	}
+	if o := x.checkIssuerChange(old, c.Issuer); !o.OK() {
+		return o
+	}
 	row, kind := c.Row(), "idp.added"
 	row.Created, row.KeysAt = x.origin(), x.now()
 	narrows := x.shareIssuer(&row)
@@ -119,7 +122,7 @@ func (x *tx) recordIDPKeys(c *command.RecordIDPKeys) Outcome {
 	return Outcome{Subject: c.Name}
 }
 
-// checkIdentities refuses identities of unknown providers.
+// checkIdentities refuses identities of unknown providers, and new ones that lack a tenant.
 func (x *tx) checkIdentities(r *command.PrincipalRecord) Outcome {
 	if format := x.Cluster().Format; len(r.Identities) > 0 && format < command.Format4 {
 		return refuse(FormatTooLow, r.Name, "tokens of identity providers need format %d, the cluster is at %d: it rises by itself a day after the last node was upgraded", command.Format4, format)
@@ -129,7 +132,7 @@ func (x *tx) checkIdentities(r *command.PrincipalRecord) Outcome {
 			return refuse(IDPNotFound, i.IDP, "there is no identity provider of this name: chancery idp add comes first")
 		}
 	}
-	return Outcome{}
+	return x.checkTenants(r)
 }
 
 func (x *tx) putIdentities(p *lifecycle.Principal) {
@@ -198,14 +201,15 @@ func (r rows) IDP(name string) *lifecycle.IDP { return get[lifecycle.IDP](r.hot,
 func (v *View) IDPs() []*lifecycle.IDP        { return list[lifecycle.IDP](v.hot, TableIDPs, "") }
 
 // Identified returns the principals that match a token of an identity provider with these
-// claims. More than one is a mistake in the configuration.
+// claims. More than one is a mistake in the configuration. An identity that lacks a tenant
+// matches no token.
 func (v *View) Identified(idp string, claims []lifecycle.Claim) (found []*lifecycle.Principal) {
 	for _, c := range claims {
 		for _, r := range list[NameRow](v.hot, TableIdentities, identityPrefix(idp, c)) {
 			p := v.Principal(r.Name)
 			known := slices.Contains(found, p)
 			for _, i := range p.Identities {
-				if !known && i.IDP == idp && i.Matches(claims) {
+				if !known && i.IDP == idp && i.Matches(claims) && !i.LacksTenant(v.IDP(idp).Issuer) {
 					found, known = append(found, p), true
 				}
 			}

@@ -1,0 +1,92 @@
+package lifecycle
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+const githubActions = "token.actions.githubusercontent.com"
+
+// tenantClaims returns the claims that identify one customer of a multi-tenant issuer, with the
+// recommended one first. It returns nil for any other issuer.
+//
+// Apply depends on this table, so changing it after a release requires a new state format.
+func tenantClaims(issuer string) []string {
+	switch canonicalIssuer(issuer) {
+	case githubActions:
+		// Not job_workflow_ref: any repository can call a public reusable workflow.
+		// Not actor: a user can trigger workflows in a stranger's repository.
+		return []string{"repository_id", "repository", "repository_owner_id", "repository_owner", "enterprise_id", "enterprise", "workflow_ref"}
+	case "gitlab.com":
+		return []string{"project_id", "project_path", "namespace_id", "namespace_path", "job_project_id", "job_project_path", "job_namespace_id", "job_namespace_path", "sub"}
+	case "agent.buildkite.com":
+		return []string{"organization_slug", "organization_id", "pipeline_id", "sub"}
+	case "app.terraform.io", "app.eu.terraform.io":
+		return []string{"terraform_organization_id", "terraform_organization_name", "terraform_project_id", "terraform_workspace_id", "terraform_full_workspace", "sub"}
+	case "oidc.vercel.com":
+		return []string{"owner_id", "owner", "project_id", "sub"}
+	case "accounts.google.com":
+		return []string{"sub", "email", "hd"}
+	}
+	return nil
+}
+
+// canonicalIssuer reduces equivalent spellings of an issuer URL to one. It keeps the path,
+// which GitHub Enterprise and Vercel use for issuers that belong to one customer.
+func canonicalIssuer(issuer string) string {
+	hostPort, path, _ := strings.Cut(strings.TrimPrefix(strings.ToLower(issuer), "https://"), "/")
+	host, _, _ := strings.Cut(hostPort, ":")
+	host = strings.TrimSuffix(host, ".")
+	if strings.Trim(path, "/.") == "" {
+		return host
+	}
+	return host + "/" + path
+}
+
+// githubSubjectHasTenant inspects a subject of the form key:value:key:value. A repository can
+// customize its subject, so one such as "environment:production" is available to everybody.
+func githubSubjectHasTenant(subject string) bool {
+	for parts := strings.Split(subject, ":"); len(parts) >= 2; {
+		switch key := parts[0]; {
+		case key == "pull_request": // has no value
+			parts = parts[1:]
+		case parts[1] != "" && (key == "repo" || slices.Contains(tenantClaims(githubActions), key)):
+			return true
+		default:
+			parts = parts[2:]
+		}
+	}
+	return false
+}
+
+// LacksTenant reports whether issuer is multi-tenant and the identity would match the tokens
+// of any of its customers.
+func (i Identity) LacksTenant(issuer string) bool {
+	names := tenantClaims(issuer)
+	return names != nil && !slices.ContainsFunc(i.Claims, func(c Claim) bool {
+		if c.Name == "sub" && canonicalIssuer(issuer) == githubActions {
+			return githubSubjectHasTenant(c.Value)
+		}
+		return c.Value != "" && slices.Contains(names, c.Name)
+	})
+}
+
+// CheckTenant returns an error that lists the accepted claims if the identity lacks a tenant.
+func (i Identity) CheckTenant(issuer string) error {
+	if !i.LacksTenant(issuer) {
+		return nil
+	}
+	return fmt.Errorf("rule '%s' does not restrict the repository or owner, and anybody can get tokens from %s: add one of the claims %s",
+		i, issuer, strings.Join(tenantClaims(issuer), ", "))
+}
+
+// WithTenant returns the identity with the issuer's recommended tenant claim set to value. It
+// returns the identity unchanged if the issuer is not multi-tenant.
+func (i Identity) WithTenant(issuer, value string) Identity {
+	if names := tenantClaims(issuer); names != nil {
+		others := slices.DeleteFunc(slices.Clone(i.Claims), func(c Claim) bool { return c.Name == names[0] })
+		i.Claims = append([]Claim{{Name: names[0], Value: value}}, others...)
+	}
+	return i
+}
