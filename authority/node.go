@@ -169,10 +169,29 @@ func (s *Service) QuarantineNode(ctx context.Context, req Request, name, reason 
 	status := lifecycle.Quarantined
 	if undo {
 		status = lifecycle.Member
+	} else if s.resignBeforeQuarantine(ctx, req, name) {
+		return Result{}, ledger.ErrNotLeader // the next leader handles the request
 	}
 	return s.nodeChange(ctx, req, name, func(n *lifecycle.Node) command.Body {
 		return &command.SetNodeStatus{ID: n.ID, Status: status, Reason: reason}
 	}, nil)
+}
+
+// resignBeforeQuarantine transfers leadership if an authorized request is about to quarantine this
+// leader, and reports whether it did. That avoids an election timeout. A failed transfer does not
+// hold up the quarantine: the followers then depose this node.
+func (s *Service) resignBeforeQuarantine(ctx context.Context, req Request, name string) bool {
+	v := s.View()
+	n, err := FindNode(v, name)
+	if err != nil || n.ID != s.ledger.NodeID() || req.DryRun || !s.ledger.Leadership().Self || !hasOtherVoter(v, n) ||
+		!access.Decide(v.Principal(req.Caller.Principal), access.NodeEdit, "").Allowed {
+		return false
+	}
+	if err := s.members.TransferLeadership(ctx, ""); err != nil {
+		s.log.Warn("transfer leadership before the quarantine", "node", n.Name, "err", err)
+		return false
+	}
+	return true
 }
 
 // RemoveSpec says which node to remove.

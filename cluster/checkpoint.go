@@ -93,7 +93,7 @@ func (n *Node) compare(mark state.Mark) (done bool) {
 
 // outvoted stops a leader whose state differs from that of the majority.
 func (n *Node) outvoted(mark state.Mark, others string) {
-	if err := n.raft.LeadershipTransfer().Error(); err != nil {
+	if err := n.transferToAny(); err != nil {
 		n.Logger.Warn("hand leadership over before stopping", "err", err)
 	}
 	n.Fatal(&state.Divergence{Index: mark.Index, What: "state", Mine: fmt.Sprintf("%d %x %x", mark.LogSize, mark.Root, mark.Digest), Ours: others})

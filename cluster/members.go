@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"context"
 	"maps"
 	"slices"
 	"strings"
@@ -266,43 +265,6 @@ func (n *Node) AddressOf(id lifecycle.NodeID) (string, bool) {
 }
 
 func (n *Node) resolve(id raft.ServerID) (string, bool) { return n.AddressOf(nodeOf(id)) }
-
-// Members returns all members that this node knows, for a node that is behind.
-func (n *Node) Members() map[lifecycle.NodeID]Seed {
-	out := map[lifecycle.NodeID]Seed{}
-	for _, row := range n.View().Nodes() {
-		if row.Status != lifecycle.Removed {
-			out[row.ID] = Seed{Incarnation: row.Incarnation, Address: row.Addrs.Node}
-		}
-	}
-	return out
-}
-
-// learnMembers asks the known members for others. Otherwise a node that was away while
-// another one joined and became leader would refuse its leader for ever.
-func (n *Node) learnMembers(ctx context.Context) {
-	known := map[lifecycle.NodeID]bool{n.ID: true}
-	for id := range n.Members() {
-		known[id] = true
-	}
-	for _, id := range n.peers.seedIDs() {
-		known[id] = true
-	}
-	var asked sync.WaitGroup
-	for id := range known {
-		if id == n.ID {
-			continue
-		}
-		asked.Go(func() {
-			ctx, cancel := context.WithTimeout(ctx, n.pace().round)
-			defer cancel()
-			if more, err := n.Peers.Members(ctx, id); err == nil { // otherwise it is down or behind itself
-				n.peers.addSeeds(more)
-			}
-		})
-	}
-	asked.Wait()
-}
 
 // Status describes the cluster as this node knows it.
 type Status struct {

@@ -117,7 +117,7 @@ func (n *Node) TransferLeadership(ctx context.Context, to lifecycle.NodeID) erro
 
 func (n *Node) startTransfer(to lifecycle.NodeID) error {
 	if to == "" {
-		return n.raft.LeadershipTransfer().Error()
+		return n.transferToAny()
 	}
 	row := n.View().Node(to)
 	if row == nil {

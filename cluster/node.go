@@ -72,6 +72,8 @@ type Streams struct {
 type Seed struct {
 	Incarnation string `json:"incarnation"`
 	Address     string `json:"address"`
+	Ineligible  bool   `json:"ineligible,omitempty"` // it may not lead
+	Index       uint64 `json:"index,omitempty"`      // of the last membership change; 0 if an older release wrote the seed
 }
 
 // Node is one node of the cluster: Raft, the state machine, its lease, and what it knows
@@ -88,6 +90,8 @@ type Node struct {
 	refresh     *coalescer[readPoint] // runs newReadPoint
 	confirm     *coalescer[uint64]    // runs confirmRound: the confirmed term
 	peers       *registry
+	eligibility eligibility
+	raftStarted atomic.Bool // raft is set; the transport starts earlier
 	trips       trips
 	freshest    atomic.Pointer[readPoint]
 	holder      *lease.Holder
@@ -174,7 +178,7 @@ func nodeOf(id raft.ServerID) lifecycle.NodeID {
 // made the directory.
 func Start(c Config) (*Node, error) {
 	c.defaults()
-	n := &Node{Config: c, lead: newLeadership(), peers: newRegistry(c.Seeds),
+	n := &Node{Config: c, lead: newLeadership(), peers: newRegistry(c.Seeds), eligibility: eligibility{initial: c.Seeds},
 		proposals: make(chan struct{}, maxProposals), fences: newFences(), guardWriter: newGuardWriter(),
 		holder: lease.NewHolder(c.ID, c.Clock, lease.DefaultTiming()), rates: lease.NewRateCheck(c.Clock), voter: lease.NewVoter(c.Clock)}
 	n.watchdog = NewWatchdog(StoreLimit, time.Now, func(reason string) { c.Fatal(fmt.Errorf("%s: %w", reason, errDisk)) })
@@ -257,11 +261,12 @@ func (n *Node) open() (err error) {
 	n.holder.Advance(machine.Position().Index) // this process has released nothing yet
 	n.transport = StartTransport(TransportConfig{Local: n.serverID, Address: raft.ServerAddress(n.Address), Listener: n.Streams.Listener,
 		Identify: n.Streams.Identify, Dial: n.Streams.Dial, Resolve: n.resolve, Member: n.memberServer,
-		Votes: n.votes, Logger: raftLogger(n.Logger)})
+		Votes: n.votes, CheckLeader: n.checkEligible, Logger: raftLogger(n.Logger)})
 	n.raft, err = raft.NewRaft(n.raftConfig(), &watchedFSM{FSM: machine, fatal: n.Fatal, drop: n.holder.Drop, forsake: n.Dir.Forsake}, logs, logs, machine.Snapshots(), n.transport)
 	if err != nil {
 		return errors.Join(fmt.Errorf("start raft: %w", err), n.transport.Close())
 	}
+	n.raftStarted.Store(true)
 	n.gatherer = newGatherer(n.raft.Apply)
 	if err := n.refuseAlone(why); err != nil {
 		return errors.Join(err, n.raft.Shutdown().Error())
@@ -306,7 +311,7 @@ func (n *Node) Close() error {
 	n.GiveUpLease("it is stopping")
 	n.writeLastGuard()
 	if n.Leadership().Self {
-		if err := n.raft.LeadershipTransfer().Error(); err != nil {
+		if err := n.transferToAny(); err != nil {
 			n.Logger.Debug("hand leadership over", "err", err)
 		}
 	}

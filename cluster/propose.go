@@ -23,6 +23,9 @@ func (n *Node) Propose(ctx context.Context, cmd *command.Command) (state.Outcome
 	if !n.Leadership().Ready {
 		return state.Outcome{}, ledger.ErrNotLeader
 	}
+	if distrusted(n.View().Node(n.ID)) && n.checkEligible(n.serverID) != nil {
+		return state.Outcome{}, ledger.ErrNotLeader // the followers would reject the entry
+	}
 	if offset, off := n.clockOff(); off {
 		return state.Outcome{}, fmt.Errorf("%w: by %d ms", ledger.ErrClock, offset.Milliseconds())
 	}

@@ -34,12 +34,15 @@ type TransportConfig struct {
 	Member func(raft.ServerID) bool
 	// Votes reports whether this node may take part in elections; nil = it may.
 	Votes func() bool
+	// CheckLeader returns an error unless a member may lead or stand for election, which every
+	// Raft RPC implies. If it is nil, all members may.
+	CheckLeader func(raft.ServerID) error
 
 	Timeout time.Duration // for one RPC; 0 = 10 s
 	Logger  hclog.Logger
 }
 
-// Transport is raft.NetworkTransport with five differences.
+// Transport is raft.NetworkTransport with these differences.
 //
 // The fast path for heartbeats is off: with it, heartbeats overtake the main loop, and
 // committed logs have diverged (hashicorp/raft #695).
@@ -54,6 +57,8 @@ type TransportConfig struct {
 // the embedded one only makes outgoing connections.
 //
 // An entry without a valid digest is refused before Raft sees it.
+//
+// RPCs are accepted only from servers that are eligible to lead.
 //
 // A node on probation takes part in no election.
 //

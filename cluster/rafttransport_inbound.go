@@ -186,6 +186,11 @@ func (in *inbound) check(rpc raft.RPC) error {
 	if !in.transport.config.Member(in.from) {
 		return fmt.Errorf("%w: server %s is not a member", ErrSender, in.from)
 	}
+	if check := in.transport.config.CheckLeader; check != nil && !isWarming(rpc.Command) {
+		if err := check(in.from); err != nil {
+			return err
+		}
+	}
 	if request, ok := rpc.Command.(*raft.AppendEntriesRequest); ok {
 		for _, entry := range request.Entries {
 			if err := checkEntry(entry); err != nil {

@@ -261,6 +261,7 @@ func (n *Node) keepFresh(ctx context.Context) {
 			}
 		}
 		n.tendClock()
+		n.resignIfQuarantined()
 		changed := n.LeadershipChanged()
 		wait := time.NewTimer(next)
 		select {
@@ -289,6 +290,7 @@ func (n *Node) renew(ctx context.Context) error {
 	n.publish(&p)
 	n.endProbation()
 	n.peers.dropSeeds() // a state this new contains all members and their incarnations
+	n.eligibility.reset()
 	return nil
 }
 
@@ -337,7 +339,7 @@ func (n *Node) tendClock() {
 }
 
 func (n *Node) handOver() {
-	if err := n.raft.LeadershipTransfer().Error(); err != nil {
+	if err := n.transferToAny(); err != nil {
 		n.Logger.Warn("hand leadership over", "node", n.ID.Short(), "err", err)
 	}
 }

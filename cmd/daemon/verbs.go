@@ -55,7 +55,7 @@ func serveVerbs(s *peer.Server, n *cluster.Node, svc *authority.Service, i *node
 		return n.HandleFence(ctx, from.Node, req)
 	})
 	peer.Handle(s, verbMembers, func(context.Context, peer.From, empty) (map[lifecycle.NodeID]cluster.Seed, error) {
-		return n.Members(), nil
+		return n.HandleMembers(), nil
 	})
 	peer.Handle(s, verbBind, func(ctx context.Context, from peer.From, b provision.Binding) (state.Outcome, error) {
 		return bind(ctx, svc.Peer(from.Node, from.Remote), b)

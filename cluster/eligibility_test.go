@@ -1,0 +1,211 @@
+package cluster
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+)
+
+// farTerm is higher than any term that elections in a test reach.
+const farTerm = 1 << 20
+
+func (m *member) rpcHeader() raft.RPCHeader {
+	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(m.node.Load().serverID), Addr: []byte(m.name)}
+}
+
+// wantRejected sends every Raft RPC from one member to another, which must reject them all.
+func wantRejected(t *testing.T, from, to *member) {
+	t.Helper()
+	via, id, h := from.node.Load().transport.NetworkTransport, to.node.Load().serverID, from.rpcHeader()
+	via.CloseStreams() // pooled connections may predate a restart
+	for rpc, err := range map[string]error{
+		"AppendEntries":   via.AppendEntries(id, "", &raft.AppendEntriesRequest{RPCHeader: h, Term: farTerm}, new(raft.AppendEntriesResponse)),
+		"InstallSnapshot": via.InstallSnapshot(id, "", &raft.InstallSnapshotRequest{RPCHeader: h, SnapshotVersion: raft.SnapshotVersionMax + 1, Term: farTerm}, new(raft.InstallSnapshotResponse), strings.NewReader("")),
+		"TimeoutNow":      via.TimeoutNow(id, "", &raft.TimeoutNowRequest{RPCHeader: h}, new(raft.TimeoutNowResponse)),
+		"RequestVote":     via.RequestVote(id, "", &raft.RequestVoteRequest{RPCHeader: h, Term: farTerm, LeadershipTransfer: true}, new(raft.RequestVoteResponse)),
+		"RequestPreVote":  via.RequestPreVote(id, "", &raft.RequestPreVoteRequest{RPCHeader: h, Term: farTerm}, new(raft.RequestPreVoteResponse)),
+	} {
+		if err == nil || !strings.Contains(err.Error(), "not eligible to lead") {
+			t.Errorf("%s from %s to %s: got %v, want a rejection", rpc, from.name, to.name, err)
+		}
+	}
+	if term := to.node.Load().raft.CurrentTerm(); term >= farTerm {
+		t.Errorf("%s adopted term %d", to.name, term)
+	}
+}
+
+// setStatus sets a member's status at the leader of among, and waits until all of among know it.
+func (l *lab) setStatus(m *member, status lifecycle.NodeStatus, among ...*member) {
+	l.t.Helper()
+	for _, other := range among {
+		l.eventually(fmt.Sprintf("%s knows that %s is %s", other.name, m.name, status), func() bool {
+			has := func(at *member) bool {
+				row := at.node.Load().View().Node(m.id)
+				return row != nil && row.Status == status
+			}
+			if leader := l.leaderOf(among...); !has(leader) {
+				if _, err := leader.propose(l.t.Context(), &command.SetNodeStatus{ID: m.id, Status: status, Reason: "test"}); err != nil {
+					return false
+				}
+			}
+			return has(other)
+		})
+	}
+}
+
+// elect makes m the leader of among.
+func (l *lab) elect(m *member, among ...*member) {
+	l.t.Helper()
+	l.eventually(m.name+" leads", func() bool {
+		leader := l.leaderOf(among...)
+		if err := leader.node.Load().TransferLeadership(l.t.Context(), m.id); err != nil {
+			return false
+		}
+		return leader == m
+	})
+}
+
+func TestEligibilityByRoleAndStatus(t *testing.T) {
+	// v: voter, n: non-voter, p: promoted in Raft only, d: drained voter, q: quarantined voter, r: removed
+	for roles, want := range map[string]string{
+		"vvn": "++-", "vvp": "+++", "vvd": "+++", "vvq": "++-", "vdq": "++-", "vvr": "++-", "vvvqq": "+++--",
+		"q": "+", "vq": "++", "vqq": "+++", "vqqn": "+++-", "vqr": "++-",
+	} {
+		var rows []*lifecycle.Node
+		var raftVoters []raft.ServerID
+		for i, role := range roles {
+			row := &lifecycle.Node{ID: lifecycle.NodeID(fmt.Sprint(i)), Status: lifecycle.Member, Voter: strings.ContainsRune("vdq", role)}
+			switch role {
+			case 'd':
+				row.Status, row.DrainedUntil = lifecycle.Quarantined, 1
+			case 'q':
+				row.Status = lifecycle.Quarantined
+			case 'r':
+				row.Status = lifecycle.Removed
+			}
+			if role != 'n' {
+				raftVoters = append(raftVoters, raft.ServerID(row.ServerID()))
+			}
+			rows = append(rows, row)
+		}
+		r := rosterOf(rows, raftVoters)
+		for i, row := range rows {
+			if got := r.eligible(row.ID); got != (want[i] == '+') {
+				t.Errorf("%s: node %d: eligible = %v", roles, i, got)
+			}
+		}
+	}
+}
+
+func TestNonvoterCannotLead(t *testing.T) {
+	l := newCluster(t, 3)
+	replica := l.join()
+	token, _ := l.write()
+	l.awaitRow(token, l.all()...)
+	voter := l.others(replica, l.leader())[0]
+	voter.node.Load().learnMembers(t.Context())
+	wantRejected(t, replica, voter)
+
+	// A node that has no state yet relies on its seeds.
+	empty := l.newMember()
+	empty.seeds = voter.node.Load().Members()
+	empty.start()
+	if err := empty.node.Load().checkEligible(replica.node.Load().serverID); !errors.Is(err, errIneligible) {
+		t.Errorf("a new node checks the non-voter: %v", err)
+	}
+	if err := empty.node.Load().checkEligible(voter.node.Load().serverID); err != nil {
+		t.Errorf("a new node checks a voter: %v", err)
+	}
+}
+
+func TestQuarantinedLeaderIsDeposed(t *testing.T) {
+	l := newCluster(t, 3)
+	old := l.leader()
+	l.setStatus(old, lifecycle.Quarantined, l.all()...)
+	token, _ := l.writeAmong(l.others(old)...)
+	l.awaitRow(token, l.all()...)
+	for _, m := range l.others(old) {
+		wantRejected(t, old, m)
+	}
+	l.setStatus(old, lifecycle.Member, l.all()...)
+	l.elect(old, l.all()...)
+}
+
+// The follower still accepts this leader, so only the leader's own transfer ends its term.
+func TestQuarantinedLeaderOfTwoResigns(t *testing.T) {
+	l := newCluster(t, 2)
+	old := l.leader()
+	l.setStatus(old, lifecycle.Quarantined, l.all()...)
+	token, _ := l.writeAmong(l.others(old)...)
+	l.awaitRow(token, old)
+}
+
+func TestFullyQuarantinedClusterCanBeReleased(t *testing.T) {
+	l := newCluster(t, 3)
+	for _, status := range []lifecycle.NodeStatus{lifecycle.Quarantined, lifecycle.Member} {
+		for _, m := range l.all() {
+			l.setStatus(m, status, l.all()...)
+		}
+	}
+	token, _ := l.write()
+	l.awaitRow(token, l.all()...)
+}
+
+func TestNewVoterNeedsTwoWitnesses(t *testing.T) {
+	l := newCluster(t, 3)
+	spare := l.join()
+	token, _ := l.write()
+	l.awaitRow(token, l.all()...)
+	lagging := l.others(l.leader(), spare)[0]
+	for _, m := range l.others(lagging) {
+		l.network.cut(raftPath, m, lagging)
+	}
+	l.network.cut(raftPath, lagging, l.others(lagging)...)
+	second := l.others(lagging, spare)[0]
+	l.network.cut(bothPaths, lagging, second)
+	l.promote(spare)
+	l.elect(spare, l.others(lagging)...)
+	token, _ = l.writeAmong(l.others(lagging)...)
+	l.awaitRow(token, l.others(lagging)...)
+
+	l.network.cut(0, spare, lagging)
+	lagging.node.Load().learnMembers(t.Context())
+	wantRejected(t, spare, lagging)
+
+	l.network.heal()
+	l.awaitRow(token, lagging)
+}
+
+func TestStaleWitnessCannotLiftQuarantine(t *testing.T) {
+	l := newCluster(t, 3)
+	token, _ := l.write()
+	l.awaitRow(token, l.all()...)
+	leader := l.leader()
+	suspect, witness := l.others(leader)[0], l.others(leader)[1]
+	l.network.cut(raftPath, leader, witness)
+	l.network.cut(raftPath, suspect, witness)
+	l.network.cut(raftPath, witness, leader, suspect)
+	l.setStatus(suspect, lifecycle.Quarantined, leader, suspect)
+	l.network.cut(bothPaths, leader, suspect)
+	l.eventually("the leader steps down", func() bool { return !leader.node.Load().Leadership().Self })
+	leader.node.Load().learnMembers(t.Context())
+	wantRejected(t, suspect, leader)
+}
+
+func TestSeedsOfOlderReleaseAdmitLeader(t *testing.T) {
+	l := newCluster(t, 2)
+	m := l.newMember()
+	m.open()
+	token, _ := l.write()
+	l.must(&command.JoinNode{TokenID: token, Node: m.nodeRecord()})
+	l.addServer(m, l.others(m)...)
+	m.seeds = l.leader().node.Load().HandleMembers() // no roles and no index
+	m.start()
+	l.awaitRow(token, m)
+}

@@ -1,0 +1,51 @@
+package cluster
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+)
+
+var errNoSuccessor = errors.New("every other voter is quarantined or does not respond")
+
+// transferToAny starts a leadership transfer to a voter that is not quarantined.
+func (n *Node) transferToAny() error {
+	v := n.View()
+	if !slices.ContainsFunc(n.voters(), func(id lifecycle.NodeID) bool { return id != n.ID && distrusted(v.Node(id)) }) {
+		return n.raft.LeadershipTransfer().Error() // Raft knows best whose log is longest
+	}
+	next := n.successor()
+	if next == "" {
+		return errNoSuccessor
+	}
+	return n.startTransfer(next)
+}
+
+// successor returns the other voter that is not quarantined and responded most recently, or "" if
+// none is responding.
+func (n *Node) successor() (best lifecycle.NodeID) {
+	v, latest := n.View(), n.Elapsed()-clockHeardFor
+	for _, id := range n.voters() {
+		if at, ok := n.peers.lastHeard(id); ok && at > latest && id != n.ID && !distrusted(v.Node(id)) {
+			best, latest = id, at
+		}
+	}
+	return best
+}
+
+// resignIfQuarantined transfers leadership away from a quarantined leader. Followers that already
+// reject it ignore the transfer, and hold an election instead.
+func (n *Node) resignIfQuarantined() {
+	if !n.Leadership().Self || !distrusted(n.View().Node(n.ID)) {
+		return
+	}
+	next := n.successor()
+	if next == "" {
+		return
+	}
+	n.Logger.Warn("this leader is quarantined: transferring leadership", "node", n.ID.Short(), "to", next.Short())
+	if err := n.startTransfer(next); err != nil {
+		n.Logger.Warn("transfer leadership", "node", n.ID.Short(), "err", err)
+	}
+}
