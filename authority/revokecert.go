@@ -36,12 +36,20 @@ func (s *Service) revokeCertificates(ctx context.Context, req Request, issuer st
 	if requestedAll(req.Caller.Principal, found) {
 		verb = access.CertRevokeOwn
 	}
-	return s.change(ctx, req, verb, lifecycle.KeyID(issuer), func(*state.View) (command.Body, []command.RowRef, error) {
+	return s.change(ctx, req, verb, lifecycle.KeyID(issuer), func(v *state.View) (command.Body, []command.RowRef, error) {
 		if err := checkIssuer(issuer, serials, found); err != nil {
 			return nil, nil, err
 		}
 		if err := checkNoCACerts(items, found); err != nil && !ca {
 			return nil, nil, err
+		}
+		for i := range items {
+			if !items[i].Reason.IsCompromise() {
+				continue
+			}
+			if items[i].Scope, err = compromiseScope(v, req.Caller.Principal, found[i]); err != nil {
+				return nil, nil, err
+			}
 		}
 		return &command.RevokeCertificates{Items: items}, nil, nil
 	})

@@ -30,8 +30,24 @@ func reasonOf(w Withdrawal) lifecycle.Reason {
 }
 
 func (p *planner) revoke(w Withdrawal, reason lifecycle.Reason) {
+	scopes := map[lifecycle.Serial]lifecycle.CompromiseScope{}
+	for _, c := range w.Certificates {
+		scopes[c.Serial] = c.Scope
+	}
+	scoped, narrowed := p.trial.View().Cluster().Format >= command.Format5, false
 	for _, s := range w.Serials {
-		p.certs = append(p.certs, command.RevokeItem{Serial: s, Reason: reason, Comment: w.Detail})
+		it := command.RevokeItem{Serial: s, Reason: reason, Comment: w.Detail}
+		switch {
+		case !reason.IsCompromise():
+		case scoped:
+			it.Scope = scopes[s]
+		case scopes[s].Limited(): // an older format would block the key for every principal
+			it.Reason, narrowed = lifecycle.Unspecified, true
+		}
+		p.certs = append(p.certs, it)
+	}
+	if narrowed {
+		p.look(w, "the backup's state format cannot limit a compromise, so the SSH key is not blocked: revoke the certificate again with --reason keyCompromise")
 	}
 }
 
@@ -45,7 +61,7 @@ func (p *planner) certificates() {
 			p.err = err
 			return
 		}
-		if c != nil && (c.State != lifecycle.CertRevoked || it.Reason.IsCompromise() && !c.Revocation.Reason.IsCompromise()) {
+		if c != nil && (c.State != lifecycle.CertRevoked || c.Revocation.EscalatedBy(it.Reason, it.Scope)) {
 			items[it.Serial] = it
 		}
 	}

@@ -59,6 +59,8 @@ type Certificate struct {
 	NotBefore lifecycle.Instant `json:"not_before"`
 	NotAfter  lifecycle.Instant `json:"not_after"`
 	Requester string            `json:"requester"`
+
+	Scope lifecycle.CompromiseScope `json:"scope,omitempty"`
 }
 
 // describe describes the revoked certificates of a leaf. Those that have expired are not in
@@ -72,9 +74,14 @@ func describe(v *state.View, l *state.Leaf) (out []Certificate, err error) {
 		if err != nil {
 			return nil, err
 		}
-		if c != nil {
-			out = append(out, Certificate{c.Serial, c.IssuerKID, c.Node, c.TBSHash, c.NotBefore, c.NotAfter, c.Requester})
+		if c == nil {
+			continue
 		}
+		scope := lifecycle.ScopeUnset
+		if c.Revocation != nil {
+			scope = c.Revocation.Scope
+		}
+		out = append(out, Certificate{c.Serial, c.IssuerKID, c.Node, c.TBSHash, c.NotBefore, c.NotAfter, c.Requester, scope})
 	}
 	return out, nil
 }

@@ -205,9 +205,14 @@ type RevokeItem struct {
 	Reason       lifecycle.Reason  `cbor:"2,keyasint"`
 	InvalidityAt lifecycle.Instant `cbor:"3,keyasint,omitempty"` // since when somebody else may have the key; 0 = unknown
 	Comment      string            `cbor:"4,keyasint,omitempty"`
+
+	Scope lifecycle.CompromiseScope `cbor:"5,keyasint,omitempty"` // from Format 5 on
 }
 
 func (it *RevokeItem) check() error {
+	if it.Scope > lifecycle.ScopeCluster || it.Scope != lifecycle.ScopeUnset && !it.Reason.IsCompromise() {
+		return fmt.Errorf("scope %d is not valid for reason %.40q", it.Scope, it.Reason)
+	}
 	if err := checkSerial(it.Serial); err != nil {
 		return err
 	}

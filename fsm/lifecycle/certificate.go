@@ -42,6 +42,8 @@ type CertRevocation struct {
 	Comment      string  `cbor:"5,keyasint,omitempty" json:"comment,omitempty"`
 	Index        uint64  `cbor:"6,keyasint" json:"index"`
 	Unrecorded   bool    `cbor:"7,keyasint,omitempty" json:"unrecorded,omitempty"` // its record came too late or never: nobody got it
+
+	Scope CompromiseScope `cbor:"8,keyasint,omitempty" json:"scope,omitempty"` // from Format 5 on
 }
 
 // Certificate describes a certificate that an instance of an issuer has signed or may have

@@ -13,7 +13,8 @@ import (
 )
 
 // From format 4 on, a public key with a compromised private key is never certified again,
-// by any issuer, and all its certificates are revoked together.
+// by any issuer, and all its certificates are revoked together. From format 5 on, a
+// lifecycle.CompromiseScope can limit both effects.
 //
 // The index of public keys may have a mark in front of a key's certificates, with a serial
 // of zeros, which no certificate has. Most keys have none, and their certificates tell
@@ -70,10 +71,13 @@ func (x *tx) checkNotCompromised(name string, spkiHash, mark []byte, serials []l
 // whyCompromised returns why a public key counts as compromised.
 func whyCompromised(mark []byte, serials []lifecycle.Serial, read func(lifecycle.Serial) *lifecycle.Certificate) (because string, found bool) {
 	if len(mark) > 0 {
-		return "the public key was reported as compromised", mark[0] == keyCompromised
+		if mark[0] != keyCompromised {
+			return "", false
+		}
+		return "the public key was reported as compromised", true
 	}
 	for _, s := range serials {
-		if c := read(s); c != nil && c.Revocation != nil && c.Revocation.Reason.IsCompromise() {
+		if c := read(s); c != nil && c.Revocation != nil && c.Revocation.Reason.IsCompromise() && !c.Revocation.Scope.Limited() {
 			return fmt.Sprintf("the public key is that of certificate %s, which was revoked at %s (%s)", s, c.Revocation.At, c.Revocation.Reason), true
 		}
 	}
@@ -148,7 +152,8 @@ func (x *tx) revokeSameKey(c *lifecycle.Certificate) {
 	if x.Cluster().Format < command.Format4 || len(c.SPKIHash) == 0 { // of a certificate that was never recorded, only the serial may be known
 		return
 	}
-	x.markCompromisedKey(c.SPKIHash)
+	scope := c.Revocation.Scope
+	x.markCompromisedKey(scopedKeyHash(scope, c.SPKIHash, c.Requester, c.Issuer))
 	_, serials := keyRows(x.cold, c.SPKIHash, maxKeyCerts)
 	slices.Reverse(serials)
 	for _, s := range serials {
@@ -159,9 +164,9 @@ func (x *tx) revokeSameKey(c *lifecycle.Certificate) {
 			continue
 		}
 		x.alongSeen++
-		it := &command.RevokeItem{Serial: s, Reason: c.Revocation.Reason, InvalidityAt: c.Revocation.InvalidityAt,
+		it := &command.RevokeItem{Serial: s, Reason: c.Revocation.Reason, InvalidityAt: c.Revocation.InvalidityAt, Scope: scope,
 			Comment: "its public key is that of certificate " + c.Serial.String()}
-		if other, o := x.findRevocable(it); o.OK() {
+		if other, o := x.findRevocable(it); o.OK() && scope.Covers(c, other) {
 			x.putRevocation(other, x.certRevocation(it))
 			x.along = append(x.along, other)
 		}

@@ -14,7 +14,7 @@ func (x *tx) revokeCertificates(c *command.RevokeCertificates) Outcome {
 	x.expect(2 * len(c.Items))
 	for i := range c.Items {
 		it := &c.Items[i]
-		if x.revokedWithKey(it.Serial) {
+		if x.revokedWithKey(it.Serial) && it.Scope <= x.certificate(it.Serial).Revocation.Scope {
 			continue // an earlier item has revoked it, because it has the same public key
 		}
 		row, o := x.findRevocable(it)
@@ -41,7 +41,7 @@ func (x *tx) revokeOne(row *lifecycle.Certificate, it *command.RevokeItem) {
 }
 
 func (x *tx) certRevocation(it *command.RevokeItem) lifecycle.CertRevocation {
-	return lifecycle.CertRevocation{Reason: it.Reason, At: x.now(), By: x.head.Actor, InvalidityAt: it.InvalidityAt, Comment: it.Comment, Index: x.index}
+	return lifecycle.CertRevocation{Reason: it.Reason, At: x.now(), By: x.head.Actor, InvalidityAt: it.InvalidityAt, Comment: it.Comment, Index: x.index, Scope: it.Scope}
 }
 
 // recordRevocations completes an entry about many certificates: with an outcome for each,
@@ -98,11 +98,13 @@ func (x *tx) findRevocable(it *command.RevokeItem) (*lifecycle.Certificate, Outc
 	switch {
 	case c == nil:
 		return nil, refuse(CertificateNotFound, name, "no certificate has this serial")
+	case it.Scope != lifecycle.ScopeUnset && x.Cluster().Format < command.Format5:
+		return nil, refuse(FormatTooLow, name, "a compromise scope requires format %d", command.Format5)
 	case x.clock > c.NotAfter && !x.staysOnCRL(c):
 		return nil, refuse(CertificateExpired, name, "the certificate ended at %s by itself", c.NotAfter)
 	case it.Reason == lifecycle.CertificateHold && c.State != lifecycle.CertIssued:
 		return nil, refuse(CertificateRevoked, name, "the certificate is %s: only an issued one can be put on hold", c.State)
-	case c.State == lifecycle.CertRevoked && (!it.Reason.IsCompromise() || c.Revocation.Reason.IsCompromise()):
+	case c.State == lifecycle.CertRevoked && !c.Revocation.EscalatedBy(it.Reason, it.Scope):
 		return nil, refuse(CertificateRevoked, name, "the certificate was revoked at %s (%s)", c.Revocation.At, c.Revocation.Reason)
 	}
 	return c, Outcome{}

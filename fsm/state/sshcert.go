@@ -25,7 +25,7 @@ func (x *tx) checkSSHFormat(name string, needed bool) Outcome {
 	return Outcome{}
 }
 
-// checkSSH checks the signer and the expiry of an SSH certificate.
+// checkSSH checks the signer, the expiry and the subject key of an SSH certificate.
 func (x *tx) checkSSH(_ *lifecycle.Issuer, it *command.IssueItem) Outcome {
 	name := it.Serial.String()
 	k, holder := x.Key(it.Issuer), x.holder(it.KID)
@@ -39,7 +39,7 @@ func (x *tx) checkSSH(_ *lifecycle.Issuer, it *command.IssueItem) Outcome {
 	case it.NotAfter <= x.clock:
 		return refuse(CertificateExpired, name, "it would have ended at %s already", it.NotAfter)
 	}
-	return Outcome{}
+	return x.checkScopedCompromise(it)
 }
 
 // matchesSSH compares an SSH certificate with what was announced.

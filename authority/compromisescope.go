@@ -1,0 +1,32 @@
+package authority
+
+import (
+	"github.com/chancery-project/chancery/authority/access"
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
+)
+
+// compromiseScope returns how far a principal's report that the key of c is compromised may
+// reach. It fails if the log cannot limit the revocation to that scope.
+func compromiseScope(v *state.View, principal string, c *lifecycle.Certificate) (lifecycle.CompromiseScope, error) {
+	scope := lifecycle.ScopeRequester
+	switch p := v.Principal(principal); {
+	case access.Decide(p, access.CertRevoke, "*").Allowed: // only a grant on all keys matches
+		scope = lifecycle.ScopeCluster
+	case access.Decide(p, access.CertRevoke, c.Issuer).Allowed:
+		scope = lifecycle.ScopeIssuer
+	}
+	format := v.Cluster().Format
+	switch {
+	case c.SSH() && format >= command.Format5:
+		return scope, nil
+	case c.SSH() && scope.Limited():
+		return 0, Refuse(state.FormatTooLow, "revoke it now with --reason superseded, and ask an admin to report the compromise",
+			"at state format %d a compromise blocks an SSH key for every principal, which requires the admin or operator role on all keys: nothing was revoked", format)
+	case scope == lifecycle.ScopeRequester && c.Revocation != nil && c.Revocation.Unrecorded:
+		// The request may have been rejected because the key belongs to another principal.
+		return 0, Refuse(state.CertificateRevoked, "ask an operator to report the compromise", "certificate %s was never released and is already revoked", c.Serial)
+	}
+	return lifecycle.ScopeUnset, nil
+}
