@@ -23,8 +23,9 @@ const (
 )
 
 // RevocationList returns the OpenSSH key revocation list for a key of purpose ssh: a section
-// for each CA key with revoked certificates, and the revoked CA keys. It is the same on every
-// node. It is not signed, because OpenSSH ignores signatures of such lists.
+// for each CA key with revoked certificates, the revoked CA keys, and compromised subject
+// keys. It is the same on every node.
+// It is not signed, because OpenSSH ignores signatures of such lists.
 func RevocationList(view *state.View, name lifecycle.KeyID) ([]byte, error) {
 	k := view.Key(name)
 	if k == nil {
@@ -32,6 +33,10 @@ func RevocationList(view *state.View, name lifecycle.KeyID) ([]byte, error) {
 	}
 	if k.Purpose != lifecycle.ForSSH {
 		return nil, fmt.Errorf("%w: %s is of purpose %s", ErrNoList, name, k.Purpose)
+	}
+	compromised, err := findCompromisedKeys(view, name)
+	if err != nil {
+		return nil, err
 	}
 	var sections, revokedCAs []byte
 	var newest uint64
@@ -46,6 +51,7 @@ func RevocationList(view *state.View, name lifecycle.KeyID) ([]byte, error) {
 				return nil, err
 			}
 			ca := key.Marshal()
+			newest = max(newest, view.CertTally(i.KID).RevokedIndex)
 			if r := cmp.Or(i.Revocation, v.Revocation); r != nil || v.Distrusted {
 				revokedCAs = appendString(revokedCAs, ca)
 				if r != nil {
@@ -53,7 +59,7 @@ func RevocationList(view *state.View, name lifecycle.KeyID) ([]byte, error) {
 				}
 				continue // with all its certificates
 			}
-			serials, err := revokedSerials(view, i.KID)
+			serials, err := revokedSerials(view, i.KID, compromised.serials[i.KID])
 			if err != nil {
 				return nil, err
 			}
@@ -62,11 +68,10 @@ func RevocationList(view *state.View, name lifecycle.KeyID) ([]byte, error) {
 				section = appendString(append(section, krlSerialList), serials)
 				sections = appendString(append(sections, krlCertificates), section)
 			}
-			newest = max(newest, view.CertTally(i.KID).RevokedIndex)
 		}
 	}
-	if len(revokedCAs) > 0 {
-		sections = appendString(append(sections, krlExplicitKeys), revokedCAs)
+	if keys := slices.Concat(revokedCAs, compromised.keys); len(keys) > 0 {
+		sections = appendString(append(sections, krlExplicitKeys), keys)
 	}
 	b := binary.BigEndian.AppendUint64(nil, krlMagic)
 	b = binary.BigEndian.AppendUint32(b, krlVersion)
@@ -77,9 +82,8 @@ func RevocationList(view *state.View, name lifecycle.KeyID) ([]byte, error) {
 	return append(b, sections...), nil
 }
 
-// revokedSerials returns the serial numbers on an instance's list, sorted, 8 bytes each.
-func revokedSerials(view *state.View, kid string) ([]byte, error) {
-	var serials []uint64
+// revokedSerials returns serials and those on an instance's list, sorted, 8 bytes each.
+func revokedSerials(view *state.View, kid string, serials []uint64) ([]byte, error) {
 	if _, err := view.EachRevoked(kid, func(e state.RevokedEntry) bool {
 		serials = append(serials, e.Serial.SSH())
 		return true
@@ -88,7 +92,7 @@ func revokedSerials(view *state.View, kid string) ([]byte, error) {
 	}
 	slices.Sort(serials)
 	b := make([]byte, 0, 8*len(serials))
-	for _, s := range serials {
+	for _, s := range slices.Compact(serials) {
 		b = binary.BigEndian.AppendUint64(b, s)
 	}
 	return b, nil

@@ -1,5 +1,10 @@
 package lifecycle
 
+import (
+	"bytes"
+	"slices"
+)
+
 // OIDs of CRL entry extensions, RFC 5280 section 5.3.
 var (
 	oidReasonCode     = [3]byte{0x55, 0x1d, 0x15} // 2.5.29.21
@@ -24,6 +29,14 @@ func EncodeCRLEntry(serial Serial, at Instant, reason Reason, invalidity Instant
 		entry = appendElement(entry, derSequence, extensions)
 	}
 	return appendElement(make([]byte, 0, len(entry)+4), derSequence, entry)
+}
+
+// IsCompromiseEntry reports whether a result of EncodeCRLEntry gives a compromise as its reason.
+func IsCompromiseEntry(entry []byte) bool {
+	const serialEnd = 2 + 2 + SerialBytes // entries are short enough for one-byte lengths
+	_, value, _ := bytes.Cut(entry[min(serialEnd, len(entry)):], oidReasonCode[:])
+	const codeAt = 4 // after the headers of the OCTET STRING and the ENUMERATED
+	return len(value) > codeAt && slices.ContainsFunc(Reasons, func(r Reason) bool { return r.IsCompromise() && r.Code() == int(value[codeAt]) })
 }
 
 // appendExtension appends an Extension that is not critical.

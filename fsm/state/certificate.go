@@ -121,6 +121,8 @@ func (x *tx) putRevocation(c *lifecycle.Certificate, r lifecycle.CertRevocation)
 	put := x.coldPut
 	if c.Revocation == nil {
 		put = x.coldAdd // it is not on the CRL
+	} else if x.Cluster().Format >= command.Format5 && !x.onCRL(c) {
+		t.OnCRL++ // it was pruned
 	}
 	switch c.State {
 	case lifecycle.CertIntent:
@@ -255,8 +257,9 @@ func (x *tx) pruneRevoked(c *command.PruneRevoked) Outcome {
 
 func (x *tx) prunable(c *lifecycle.Certificate) bool {
 	is := x.Issuer(c.Issuer)
-	if is == nil {
-		return x.clock > c.NotAfter.Add(sshListedAfter) // an SSH certificate
+	if is == nil { // an SSH certificate
+		stays := x.enforces(command.Format5) && c.Revocation.Reason.IsCompromise()
+		return !stays && x.clock > c.NotAfter.Add(sshListedAfter)
 	}
 	crl := get[lifecycle.CRLState](x.hot, TableCRLs, crlKey(c.IssuerKID, 0))
 	return crl != nil && crl.ThisUpdate > c.NotAfter && x.clock > c.NotAfter.Add(is.CRLEvery) && !x.staysOnCRL(c)

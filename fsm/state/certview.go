@@ -253,7 +253,7 @@ func eachRevoked(r Reader, kid string, fn func(RevokedEntry) bool) {
 func (v *View) Prunable(kid string, limit int) (out []lifecycle.Serial, err error) {
 	if v.SSHKeyOf(kid) != nil {
 		_, err = v.EachRevoked(kid, func(e RevokedEntry) bool {
-			if v.Clock() > e.NotAfter.Add(sshListedAfter) {
+			if v.Clock() > e.NotAfter.Add(sshListedAfter) && !lifecycle.IsCompromiseEntry(e.DER) {
 				out = append(out, e.Serial)
 			}
 			return len(out) < limit

@@ -156,6 +156,7 @@ func (x *tx) revokeSameKey(c *lifecycle.Certificate) {
 	x.markCompromisedKey(scopedKeyHash(scope, c.SPKIHash, c.Requester, c.Issuer))
 	_, serials := keyRows(x.cold, c.SPKIHash, maxKeyCerts)
 	slices.Reverse(serials)
+	listed := map[lifecycle.KeyID]bool{c.Issuer: true}
 	for _, s := range serials {
 		if len(x.along) >= maxAlong || x.alongSeen >= maxAlongSeen {
 			return
@@ -167,6 +168,12 @@ func (x *tx) revokeSameKey(c *lifecycle.Certificate) {
 		it := &command.RevokeItem{Serial: s, Reason: c.Revocation.Reason, InvalidityAt: c.Revocation.InvalidityAt, Scope: scope,
 			Comment: "its public key is that of certificate " + c.Serial.String()}
 		if other, o := x.findRevocable(it); o.OK() && scope.Covers(c, other) {
+			// One entry per CA key is enough for its KRL to cover the expired certificates.
+			// Revoking them all would use up maxAlong before other keys' live ones.
+			if other.SSH() && x.clock > other.NotAfter && listed[other.Issuer] {
+				continue
+			}
+			listed[other.Issuer] = true
 			x.putRevocation(other, x.certRevocation(it))
 			x.along = append(x.along, other)
 		}

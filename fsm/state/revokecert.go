@@ -95,12 +95,15 @@ func certReason(c *lifecycle.Certificate) string {
 func (x *tx) findRevocable(it *command.RevokeItem) (*lifecycle.Certificate, Outcome) {
 	c := x.certificate(it.Serial)
 	name := it.Serial.String()
+	lateSSH := c != nil && c.SSH() && x.clock > c.NotAfter && x.Cluster().Format >= command.Format5
 	switch {
 	case c == nil:
 		return nil, refuse(CertificateNotFound, name, "no certificate has this serial")
 	case it.Scope != lifecycle.ScopeUnset && x.Cluster().Format < command.Format5:
 		return nil, refuse(FormatTooLow, name, "a compromise scope requires format %d", command.Format5)
-	case x.clock > c.NotAfter && !x.staysOnCRL(c):
+	case lateSSH && !it.Reason.IsCompromise():
+		return nil, refuse(CertificateExpired, name, "the certificate expired at %s: it can only be revoked with --reason keyCompromise", c.NotAfter)
+	case !lateSSH && x.clock > c.NotAfter && !x.staysOnCRL(c):
 		return nil, refuse(CertificateExpired, name, "the certificate ended at %s by itself", c.NotAfter)
 	case it.Reason == lifecycle.CertificateHold && c.State != lifecycle.CertIssued:
 		return nil, refuse(CertificateRevoked, name, "the certificate is %s: only an issued one can be put on hold", c.State)

@@ -13,7 +13,8 @@ import (
 // signs no CRL.
 
 // sshListedAfter is how long a revoked SSH certificate stays on the revocation list after it
-// has expired. Servers with slow clocks may still accept it.
+// has expired. Servers with slow clocks may still accept it. A compromised one stays forever,
+// because git accepts an expired certificate on a backdated commit.
 const sshListedAfter = lifecycle.Day
 
 // checkSSHFormat refuses SSH certificates while the cluster's format is too old, because

@@ -90,6 +90,11 @@ func TestSSHCertificateIsRecorded(t *testing.T) {
 	again.item.SPKIHash = f.item.SPKIHash
 	p.each(p.ok(&command.IssueIntents{Node: p.nodes[0], Items: []command.IssueItem{again.item}}), state.KeyCompromised)
 
+	superseded := p.sshForm("web-01", "web")
+	p.announce(superseded.item)
+	p.recordSSH(superseded, "")
+	c = p.cert(superseded.item.Serial)
+	p.ok(revokeCert(lifecycle.Superseded, c.Serial))
 	prune := &command.PruneRevoked{Serials: []lifecycle.Serial{c.Serial}}
 	p.pass(9 * lifecycle.Hour)
 	if o := p.system(prune); o.OK() {
@@ -102,6 +107,9 @@ func TestSSHCertificateIsRecorded(t *testing.T) {
 	}
 	if o := p.system(prune); !o.OK() {
 		t.Error(o)
+	}
+	if o := p.system(&command.PruneRevoked{Serials: []lifecycle.Serial{f.item.Serial}}); o.OK() {
+		t.Error("the compromised certificate was pruned")
 	}
 	if _, listed := p.crl(c.IssuerKID)[c.Serial]; listed {
 		p.Errorf("%s is still listed", c.Serial)

@@ -1,0 +1,115 @@
+package publish
+
+import (
+	"crypto/x509"
+	"fmt"
+
+	"golang.org/x/crypto/ssh"
+
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
+)
+
+// compromisedKeys is what the KRL of a CA key contains besides its revoked serials.
+//
+// Git checks a certificate at the date that the commit claims, so a stolen key can be used
+// with any certificate it ever had. Listing the public key covers them all, but also locks
+// out its plain authorized_keys entries. Only an operator's report may do that; for any
+// other, the KRL lists all of the requester's certificates for the key.
+type compromisedKeys struct {
+	keys    []byte              // body of an explicit-key section
+	serials map[string][]uint64 // by kid of the CA instance
+}
+
+func findCompromisedKeys(view *state.View, name lifecycle.KeyID) (*compromisedKeys, error) {
+	certs, err := compromisedCertificates(view, name)
+	if err != nil {
+		return nil, err
+	}
+	type report struct{ keyHash, requester string }
+	out, seen := &compromisedKeys{serials: map[string][]uint64{}}, map[report]bool{}
+	for _, c := range certs {
+		q := state.CertQuery{Issuer: name, SPKIHash: c.SPKIHash}
+		if c.Revocation.Scope < lifecycle.ScopeIssuer {
+			q.Requester = c.Requester
+		}
+		r := report{string(q.SPKIHash), q.Requester}
+		if seen[r] || r.keyHash == "" { // the key of an unrecorded certificate is unknown
+			continue
+		}
+		seen[r] = true
+		if err := out.add(view, q); err != nil {
+			return nil, fmt.Errorf("list the key of certificate %s: %w", c.Serial, err)
+		}
+	}
+	return out, nil
+}
+
+// add lists the certificates that match q, by their public key if q covers all requesters.
+func (k *compromisedKeys) add(view *state.View, q state.CertQuery) error {
+	for c, err := range view.AllCertificates(q) {
+		if err != nil {
+			return err
+		}
+		if q.Requester == "" {
+			key, err := listableKey(view, c.Serial)
+			if err != nil {
+				return err
+			}
+			if key != nil {
+				k.keys = appendString(k.keys, key)
+				return nil
+			}
+		}
+		k.serials[c.IssuerKID] = append(k.serials[c.IssuerKID], c.Serial.SSH())
+	}
+	return nil
+}
+
+func compromisedCertificates(view *state.View, name lifecycle.KeyID) ([]*lifecycle.Certificate, error) {
+	var serials []lifecycle.Serial
+	for _, v := range view.Versions(name) {
+		for _, i := range view.Instances(name, v.Number) {
+			if _, err := view.EachRevoked(i.KID, func(e state.RevokedEntry) bool {
+				if lifecycle.IsCompromiseEntry(e.DER) {
+					serials = append(serials, e.Serial)
+				}
+				return true
+			}); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return view.CertificatesOf(serials)
+}
+
+// listableKey returns a certificate's public key. It returns nil if the certificate was never
+// stored, or if the key is one of the cluster's SSH CAs: listing that would revoke everything
+// the CA has signed.
+func listableKey(view *state.View, serial lifecycle.Serial) ([]byte, error) {
+	blob, err := view.CertificateDER(serial)
+	if err != nil || blob == nil {
+		return nil, err
+	}
+	cert, err := lifecycle.ReadSSHCertificate(blob)
+	if err != nil || isSSHCA(view, cert.Key) {
+		return nil, err
+	}
+	return cert.Key, nil
+}
+
+// isSSHCA reports whether a public key belongs to an instance of an SSH CA key. A key that
+// cannot be converted to a kid does not.
+func isSSHCA(view *state.View, blob []byte) bool {
+	parsed, err := ssh.ParsePublicKey(blob)
+	key, ok := parsed.(ssh.CryptoPublicKey)
+	if err != nil || !ok {
+		return false
+	}
+	spki, err := x509.MarshalPKIXPublicKey(key.CryptoPublicKey())
+	if err != nil {
+		return false
+	}
+	kid, err := Thumbprint(spki)
+	return err == nil && view.SSHKeyOf(kid) != nil
+}
