@@ -3,10 +3,8 @@ package cluster
 import (
 	"context"
 	"crypto"
-	"crypto/ecdsa"
 	"crypto/ed25519"
 	"crypto/rand"
-	"crypto/rsa"
 	"crypto/sha256"
 	"crypto/x509"
 	"errors"
@@ -18,7 +16,7 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/cluster/clock"
-	"github.com/chancery-project/chancery/cluster/identity"
+	"github.com/chancery-project/chancery/fsm/epoch"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -52,15 +50,11 @@ const (
 func EpochStatement(v *state.View, last uint64, gone []lifecycle.NodeID, at time.Time) string {
 	c := v.Cluster()
 	var b strings.Builder
-	fmt.Fprintf(&b, "%sbase: entry %d\nat: %s\n", epochHead(c.ID, c.Epoch+1), last, at.UTC().Format(time.RFC3339))
+	fmt.Fprintf(&b, "%sbase: entry %d\nat: %s\n", epoch.StatementPrefix(c.ID, c.Epoch+1), last, at.UTC().Format(time.RFC3339))
 	for _, id := range gone {
 		fmt.Fprintf(&b, "%s\n", goneLine(id))
 	}
 	return b.String()
-}
-
-func epochHead(cluster string, epoch uint64) string {
-	return fmt.Sprintf("chancery-epoch/1\ncluster: %s\nepoch: %d\n", cluster, epoch)
 }
 
 func goneLine(id lifecycle.NodeID) string { return "gone: " + string(id) }
@@ -71,7 +65,7 @@ func SignEpoch(v *state.View, key crypto.Signer, statement string) (admin string
 	if spki, err = x509.MarshalPKIXPublicKey(key.Public()); err != nil {
 		return "", nil, nil, fmt.Errorf("encode the public key: %w", err)
 	}
-	if admin, err = adminWith(v, spki); err != nil {
+	if admin, err = epoch.Admin(v, spki); err != nil {
 		return "", nil, nil, err
 	}
 	input, hash := sha256.Sum256([]byte(statement)), crypto.SHA256
@@ -86,52 +80,16 @@ func SignEpoch(v *state.View, key crypto.Signer, statement string) (admin string
 	return admin, spki, signature, nil
 }
 
-// adminWith returns the admin of the whole cluster who has a client certificate for a key.
-func adminWith(v *state.View, spki []byte) (string, error) {
-	public, err := x509.ParsePKIXPublicKey(spki)
-	if err != nil {
-		return "", fmt.Errorf("read the public key of an admin: %w", err)
-	}
-	hash, err := identity.SPKIHash(public)
-	if err != nil {
-		return "", err
-	}
-	p := v.PrincipalByCert(hash)
-	if p == nil || p.RevokedAt != 0 || !slices.ContainsFunc(p.Grants, func(g lifecycle.Grant) bool { return g.Role == lifecycle.Admin && g.Keys == "*" }) {
-		return "", errors.New("this is not the key of an admin's client certificate")
-	}
-	return p.Name, nil
-}
-
 // checkEpoch verifies by this node's state that a newer epoch began without it.
 func (n *Node) checkEpoch(v *state.View, r *lifecycle.Recovery) error {
 	c := v.Cluster()
 	if c == nil || r == nil || r.Epoch <= c.Epoch {
 		return errors.New("no newer epoch")
 	}
-	if !strings.HasPrefix(r.Statement, epochHead(c.ID, r.Epoch)) || !slices.Contains(strings.Split(r.Statement, "\n"), goneLine(n.ID)) {
+	if !slices.Contains(strings.Split(r.Statement, "\n"), goneLine(n.ID)) {
 		return errors.New("the statement is about something else")
 	}
-	if _, err := adminWith(v, r.SPKI); err != nil {
-		return err
-	}
-	public, err := x509.ParsePKIXPublicKey(r.SPKI)
-	if err != nil {
-		return fmt.Errorf("read the public key of an admin: %w", err)
-	}
-	sum, ok := sha256.Sum256([]byte(r.Statement)), false
-	switch k := public.(type) {
-	case *ecdsa.PublicKey:
-		ok = ecdsa.VerifyASN1(k, sum[:], r.Signature)
-	case *rsa.PublicKey:
-		ok = rsa.VerifyPKCS1v15(k, crypto.SHA256, sum[:], r.Signature) == nil
-	case ed25519.PublicKey:
-		ok = ed25519.Verify(k, []byte(r.Statement), r.Signature)
-	}
-	if !ok {
-		return errors.New("the signature of the statement does not verify")
-	}
-	return nil
+	return epoch.Verify(v, r.Epoch, r)
 }
 
 // epochReport is the answer to a node that knows itself as a member.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"strings"
 	"sync"
@@ -37,6 +38,9 @@ type TransportConfig struct {
 	// CheckLeader returns an error unless a member may lead or stand for election, which every
 	// Raft RPC implies. If it is nil, all members may.
 	CheckLeader func(raft.ServerID) error
+	// CheckSnapshot reads an incoming snapshot that covers the log up to index, and returns an error
+	// if it must not be stored. If it is nil, all snapshots are.
+	CheckSnapshot func(index uint64, r io.Reader) error
 
 	Timeout time.Duration // for one RPC; 0 = 10 s
 	Logger  hclog.Logger
@@ -58,7 +62,8 @@ type TransportConfig struct {
 //
 // An entry without a valid digest is refused before Raft sees it.
 //
-// RPCs are accepted only from servers that are eligible to lead.
+// RPCs are accepted only from servers that are eligible to lead, and snapshots only if they
+// continue this node's history.
 //
 // A node on probation takes part in no election.
 //

@@ -156,7 +156,7 @@ func (in *inbound) forward() {
 				continue
 			}
 			select {
-			case t.consume <- rpc:
+			case t.consume <- t.checkedSnapshot(rpc):
 			case <-t.done:
 				return
 			}

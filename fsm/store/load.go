@@ -30,7 +30,7 @@ var errUnwritten = errors.New("rows could not be written")
 
 // load writes the rows of a snapshot into an empty file. One goroutine reads and hashes the
 // next part while another one inserts the current one.
-func load(db *bolt.DB, rd *snapshot.Reader) error {
+func load(db *bolt.DB, rd *snapshot.Reader, current *state.View) error {
 	parts, gone := make(chan *part), make(chan struct{})
 	var failed error // the writer's error, valid after gone is closed
 	go func() {
@@ -47,7 +47,7 @@ func load(db *bolt.DB, rd *snapshot.Reader) error {
 			return errUnwritten
 		}
 	}
-	err := rd.Rows(func(t state.Table, key string, row []byte) error {
+	err := rd.RowsContinuing(current, rd.Header.Index, func(t state.Table, key string, row []byte) error {
 		if len(p.rows) > 0 && len(p.bytes)+len(key)+len(row) > loadBytes {
 			if err := hand(); err != nil {
 				return err

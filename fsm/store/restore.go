@@ -20,9 +20,9 @@ import (
 // The new file is written beside the old one, verified and synced before it replaces the old
 // one. Readers of the old file can finish.
 //
-// After snapshot.ErrDamaged, snapshot.ErrNewer, ErrForeign, ErrOldEpoch, ErrClosed or an
-// error of r, the old state stays in use. A *state.Divergence, or ErrStorage after the file
-// was renamed, ends the Store.
+// After snapshot.ErrDamaged, snapshot.ErrNewer, state.ErrDiscontinuous, ErrForeign, ErrOldEpoch,
+// ErrClosed or an error of r, the old state stays in use. A *state.Divergence, or ErrStorage
+// after the file was renamed, ends the Store.
 func (s *Store) Restore(r io.Reader) (snapshot.Header, bool, error) {
 	s.committing.Lock()
 	defer s.committing.Unlock()
@@ -97,7 +97,7 @@ func (s *Store) fill(db *bolt.DB, rd *snapshot.Reader) (*state.Machine, error) {
 	if err := s.step("restore: load"); err != nil {
 		return nil, err
 	}
-	if err := load(db, rd); err != nil {
+	if err := load(db, rd, s.View()); err != nil {
 		return nil, err
 	}
 	machine, err := loadMachine(db)

@@ -1,0 +1,56 @@
+package cluster
+
+import (
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/chancery-project/chancery/fsm/snapshot"
+	"github.com/chancery-project/chancery/fsm/state"
+)
+
+// checkSnapshot reads a snapshot from the leader, and returns an error unless it continues this
+// node's history.
+func (n *Node) checkSnapshot(index uint64, r io.Reader) error {
+	rd, err := snapshot.NewReader(r)
+	if err != nil {
+		return err
+	}
+	err = rd.RowsContinuing(n.View(), index, func(state.Table, string, []byte) error { return nil })
+	if errors.Is(err, state.ErrDiscontinuous) {
+		return fmt.Errorf("%w. If the cluster was recovered without this node, run here: chancery node rebuild; otherwise the leader may be compromised", err)
+	}
+	return err
+}
+
+// checkedSnapshot returns rpc with a stream that fails at its end if CheckSnapshot rejects it.
+//
+// Raft stores a snapshot before the state machine sees it, and keeps it even if the restore fails.
+// It would displace a valid snapshot and become the state after a power failure. Raft discards it
+// only if the transfer fails.
+func (t *Transport) checkedSnapshot(rpc raft.RPC) raft.RPC {
+	request, ok := rpc.Command.(*raft.InstallSnapshotRequest)
+	if !ok || t.config.CheckSnapshot == nil {
+		return rpc
+	}
+	source := rpc.Reader
+	r, w := io.Pipe()
+	rpc.Reader = r
+	finished := make(chan struct{})
+	t.work.Go(func() {
+		defer close(finished)
+		err := t.config.CheckSnapshot(request.LastLogIndex, io.TeeReader(source, w))
+		_, drainErr := io.Copy(io.Discard, source) // the connection's next RPC follows
+		w.CloseWithError(errors.Join(err, drainErr))
+	})
+	t.work.Go(func() {
+		select {
+		case <-finished:
+		case <-t.done: // Raft may never read the stream
+			w.CloseWithError(raft.ErrTransportShutdown)
+		}
+	})
+	return rpc
+}

@@ -1,0 +1,66 @@
+// Package epoch verifies the statement with which an admin authorizes a recovery to start a new
+// epoch.
+package epoch
+
+import (
+	"crypto"
+	"crypto/ecdsa"
+	"crypto/ed25519"
+	"crypto/rsa"
+	"crypto/sha256"
+	"crypto/x509"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
+)
+
+// StatementPrefix returns the first lines of the statement for an epoch.
+func StatementPrefix(cluster string, epoch uint64) string {
+	return fmt.Sprintf("chancery-epoch/1\ncluster: %s\nepoch: %d\n", cluster, epoch)
+}
+
+// Admin returns the name of the cluster-wide admin whose client certificate has the public key.
+func Admin(v *state.View, spki []byte) (string, error) {
+	hash := sha256.Sum256(spki)
+	p := v.PrincipalByCert(hex.EncodeToString(hash[:]))
+	if p == nil || p.RevokedAt != 0 || !slices.ContainsFunc(p.Grants, func(g lifecycle.Grant) bool { return g.Role == lifecycle.Admin && g.Keys == "*" }) {
+		return "", errors.New("this is not the key of an admin's client certificate")
+	}
+	return p.Name, nil
+}
+
+// Verify checks that an admin of v signed r's statement, and that it starts the given epoch of
+// v's cluster.
+func Verify(v *state.View, epoch uint64, r *lifecycle.Recovery) error {
+	if r == nil || len(r.Signature) == 0 {
+		return errors.New("no admin signed the recovery")
+	}
+	if !strings.HasPrefix(r.Statement, StatementPrefix(v.Cluster().ID, epoch)) {
+		return errors.New("the statement is for another cluster or epoch")
+	}
+	if _, err := Admin(v, r.SPKI); err != nil {
+		return err
+	}
+	public, err := x509.ParsePKIXPublicKey(r.SPKI)
+	if err != nil {
+		return fmt.Errorf("read the public key of an admin: %w", err)
+	}
+	sum, ok := sha256.Sum256([]byte(r.Statement)), false
+	switch k := public.(type) {
+	case *ecdsa.PublicKey:
+		ok = ecdsa.VerifyASN1(k, sum[:], r.Signature)
+	case *rsa.PublicKey:
+		ok = rsa.VerifyPKCS1v15(k, crypto.SHA256, sum[:], r.Signature) == nil
+	case ed25519.PublicKey:
+		ok = ed25519.Verify(k, []byte(r.Statement), r.Signature)
+	}
+	if !ok {
+		return errors.New("the signature of the statement does not verify")
+	}
+	return nil
+}
