@@ -29,11 +29,15 @@ type JoinToken struct {
 	Addresses []string          `json:"addresses"`
 	Pins      []string          `json:"pins"`             // hex SHA-256 of CA certificates, DER
 	Adopts    bool              `json:"adopts,omitempty"` // the machine has the key store of a replaced node
+
+	// Signs is set if the proof needs a signature. An older release cannot join such a cluster, and
+	// quotes the field's name in its error.
+	Signs bool `json:"requires_newer_version,omitempty"`
 }
 
 // NewJoinToken adds the members' addresses to a join secret.
 func NewJoinToken(v *state.View, j JoinSecret) JoinToken {
-	t := JoinToken{Cluster: v.Cluster().ID, ID: j.ID, Secret: j.Secret[:], ExpiresAt: j.ExpiresAt, Adopts: j.Adopts}
+	t := JoinToken{Cluster: v.Cluster().ID, ID: j.ID, Secret: j.Secret[:], ExpiresAt: j.ExpiresAt, Adopts: j.Adopts, Signs: j.Signs}
 	for _, n := range v.Nodes() {
 		if n.Status == lifecycle.Member && n.Voter {
 			sum := sha256.Sum256(n.CACert)

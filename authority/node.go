@@ -3,10 +3,7 @@ package authority
 import (
 	"cmp"
 	"context"
-	"crypto/hmac"
 	"crypto/rand"
-	"crypto/sha256"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -25,31 +22,13 @@ import (
 // JoinTokenTTL is the default lifetime of a join token.
 const JoinTokenTTL = 10 * lifecycle.Minute
 
-// JoinSecret is what the holder of a join token knows. The log has only its JoinMACKey,
-// which can check a proof but does not reveal the secret.
+// JoinSecret is what the holder of a join token knows. See JoinMACKey for what the state stores.
 type JoinSecret struct {
 	ID        string
 	Secret    [16]byte
 	ExpiresAt lifecycle.Instant
 	Adopts    bool // the new node has the key store of the node that it replaces
-}
-
-// JoinMACKey is the key of the proof of a join token.
-func JoinMACKey(secret [16]byte) [32]byte {
-	return sha256.Sum256(append([]byte("chancery-join/1\x00"), secret[:]...))
-}
-
-// JoinProof is the HMAC that proves possession of the join token. It covers all that the
-// new node says about itself, so that nobody on the way can change it.
-func JoinProof(macKey [32]byte, clusterID string, n command.NodeRecord) []byte {
-	m := hmac.New(sha256.New, macKey[:])
-	body := command.Marshal(n)
-	var size [8]byte
-	binary.BigEndian.PutUint64(size[:], uint64(len(clusterID)))
-	m.Write(size[:])
-	m.Write([]byte(clusterID))
-	m.Write(body)
-	return m.Sum(nil)
+	Signs     bool // the proof needs a signature
 }
 
 // CreateJoinToken makes a token with which one node can join. The secret is returned only
@@ -68,7 +47,13 @@ func (s *Service) CreateJoinToken(ctx context.Context, req Request, spec TokenSp
 			return nil, nil, err
 		}
 		j.ExpiresAt, j.Adopts = s.Now().Add(ttl), place.Adopts
-		return &command.AddJoinToken{ID: j.ID, MACKey: key[:], ExpiresAt: j.ExpiresAt, Place: place}, nil, nil
+		add := &command.AddJoinToken{ID: j.ID, ExpiresAt: j.ExpiresAt, Place: place}
+		if j.Signs = v.Cluster().Format >= command.Format5; j.Signs {
+			add.PublicKey = joinPublicKey(key)
+		} else {
+			add.MACKey = key[:]
+		}
+		return add, nil, nil
 	})
 	if err != nil || r.DryRun || r.Outcome.Replayed {
 		return r, JoinSecret{}, err
@@ -84,7 +69,7 @@ func (s *Service) Join(ctx context.Context, tokenID string, record command.NodeR
 	}
 	v := s.View()
 	t := v.JoinToken(tokenID)
-	ok := t != nil && hmac.Equal(JoinProof([32]byte(t.MACKey), v.Cluster().ID, record), proof)
+	ok := t != nil && validJoinProof(t, v.Cluster().ID, record, proof)
 	if err := s.recordNode(ctx, record.ID, "node:"+record.Name, "node.join", remote, ok); err != nil {
 		return state.Outcome{}, err
 	}

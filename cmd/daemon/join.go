@@ -39,7 +39,7 @@ type joinRequest struct {
 	TokenID string             `json:"token_id"`
 	Node    command.NodeRecord `json:"node"`
 	SPKI    []byte             `json:"spki"`  // DER, of the identity key; its hash is Node.ID
-	Proof   []byte             `json:"proof"` // HMAC over Node, by the token's secret
+	Proof   []byte             `json:"proof"` // see authority.JoinProof
 }
 
 // joinResponse is the answer: the new member's certificate, or the node to ask instead.
@@ -92,7 +92,7 @@ func Join(ctx context.Context, c Config, r JoinRequest) (w Welcome, err error) {
 		return w, fmt.Errorf("join: %w", err)
 	}
 	req := joinRequest{TokenID: t.ID, Node: p.record(c, r.Version), SPKI: spki}
-	req.Proof = authority.JoinProof(authority.JoinMACKey([16]byte(t.Secret)), t.Cluster, req.Node)
+	req.Proof = t.Proof(req.Node)
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
 	resp, err := askToJoin(ctx, t.Addresses, func(addr string) (joinResponse, error) { return joinOnce(ctx, t, addr, req) })

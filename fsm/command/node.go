@@ -59,12 +59,17 @@ type AddJoinToken struct {
 	ID        string            `cbor:"1,keyasint"`
 	MACKey    []byte            `cbor:"2,keyasint"`
 	ExpiresAt lifecycle.Instant `cbor:"3,keyasint"`
-	Place     lifecycle.Place   `cbor:"4,keyasint,omitzero"` // from Format 4 on
+	Place     lifecycle.Place   `cbor:"4,keyasint,omitzero"`                    // from Format 4 on
+	PublicKey []byte            `cbor:"5,keyasint,omitempty" json:",omitempty"` // Ed25519; replaces MACKey from Format 5 on
 }
 
 func (*AddJoinToken) Kind() Kind { return KindAddJoinToken }
 
 func (c *AddJoinToken) Check() error {
+	if len(c.PublicKey) > 0 {
+		const ed25519Size = 32
+		return cmp.Or(tokenID(c.ID), checkPlace(c.Place), size("token public key", len(c.PublicKey), ed25519Size, ed25519Size), size("token MAC key", len(c.MACKey), 0, 0))
+	}
 	return cmp.Or(tokenID(c.ID), checkPlace(c.Place), size("token MAC key", len(c.MACKey), sha256.Size, sha256.Size))
 }
 

@@ -147,9 +147,10 @@ func (t *Token) Ended(now Instant) bool { return now >= t.ExpiresAt }
 type JoinToken struct {
 	Rev       uint64  `cbor:"1,keyasint"`
 	ID        string  `cbor:"2,keyasint"`
-	MACKey    []byte  `cbor:"3,keyasint"` // SHA-256 of the secret: enough to verify a proof, but not to make a token
+	MACKey    []byte  `cbor:"3,keyasint"` // verifies a proof, and can also create one; empty if PublicKey is set
 	ExpiresAt Instant `cbor:"4,keyasint"`
 	Created   Origin  `cbor:"5,keyasint"`
 	UsedBy    NodeID  `cbor:"6,keyasint,omitempty"`
 	Place     Place   `cbor:"7,keyasint,omitzero"`
+	PublicKey []byte  `cbor:"8,keyasint,omitempty"` // Ed25519, verifies a proof; from format 5 on
 }

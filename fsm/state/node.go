@@ -32,10 +32,13 @@ func (x *tx) addJoinToken(c *command.AddJoinToken) Outcome {
 	if c.ExpiresAt <= x.now() {
 		return refuse(TokenExpired, c.ID, "the join token would expire before it exists")
 	}
+	if format := x.Cluster().Format; len(c.PublicKey) > 0 && format < command.Format5 {
+		return refuse(FormatTooLow, c.ID, "a join token with a public key needs format %d, and the cluster is at %d", command.Format5, format)
+	}
 	if o := x.checkPlace(c); !o.OK() {
 		return o
 	}
-	put(x, TableJoinTokens, c.ID, &lifecycle.JoinToken{ID: c.ID, MACKey: c.MACKey, ExpiresAt: c.ExpiresAt, Created: x.origin(), Place: c.Place})
+	put(x, TableJoinTokens, c.ID, &lifecycle.JoinToken{ID: c.ID, MACKey: c.MACKey, PublicKey: c.PublicKey, ExpiresAt: c.ExpiresAt, Created: x.origin(), Place: c.Place})
 	x.record(Leaf{Kind: "node.token_created", Detail: c.ID})
 	return Outcome{Subject: c.ID}
 }

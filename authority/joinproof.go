@@ -1,0 +1,62 @@
+package authority
+
+import (
+	"crypto/ed25519"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/binary"
+	"slices"
+
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+)
+
+// JoinMACKey derives the key of a join token from its secret. From format 5 on it is an Ed25519
+// seed, and the state stores only the public key. Earlier formats store the key itself, so anyone
+// who can read their state can use an open token.
+func JoinMACKey(secret [16]byte) [32]byte {
+	return sha256.Sum256(append([]byte("chancery-join/1\x00"), secret[:]...))
+}
+
+// JoinProof proves possession of a join token, and binds it to everything that the new node says
+// about itself. It is an HMAC, for tokens of earlier formats, followed by an Ed25519 signature.
+func JoinProof(macKey [32]byte, clusterID string, n command.NodeRecord) []byte {
+	message := joinMessage(clusterID, n)
+	return append(joinMAC(macKey[:], message), ed25519.Sign(ed25519.NewKeyFromSeed(macKey[:]), message)...)
+}
+
+// Proof returns the proof with which node n joins. It omits the signature unless the token needs
+// one, because a leader of an older release would reject it.
+func (t JoinToken) Proof(n command.NodeRecord) []byte {
+	proof := JoinProof(JoinMACKey([16]byte(t.Secret)), t.Cluster, n)
+	if !t.Signs {
+		return proof[:sha256.Size]
+	}
+	return proof
+}
+
+func joinMessage(clusterID string, n command.NodeRecord) []byte {
+	return slices.Concat(binary.BigEndian.AppendUint64(nil, uint64(len(clusterID))), []byte(clusterID), command.Marshal(n))
+}
+
+func joinMAC(key, message []byte) []byte {
+	m := hmac.New(sha256.New, key)
+	m.Write(message)
+	return m.Sum(nil)
+}
+
+func joinPublicKey(seed [32]byte) ed25519.PublicKey {
+	return ed25519.NewKeyFromSeed(seed[:]).Public().(ed25519.PublicKey)
+}
+
+// validJoinProof reports whether proof was created for n with the secret of t.
+func validJoinProof(t *lifecycle.JoinToken, clusterID string, n command.NodeRecord, proof []byte) bool {
+	if len(proof) < sha256.Size {
+		return false
+	}
+	message, mac, signature := joinMessage(clusterID, n), proof[:sha256.Size], proof[sha256.Size:]
+	if len(t.PublicKey) == ed25519.PublicKeySize {
+		return ed25519.Verify(t.PublicKey, message, signature)
+	}
+	return len(t.MACKey) == sha256.Size && hmac.Equal(joinMAC(t.MACKey, message), mac)
+}
