@@ -53,10 +53,8 @@ func openReadOnly(path string) (db *bolt.DB, err error) {
 		return nil, fmt.Errorf("open state file: %w", classify(err))
 	}
 	err = db.View(func(tx *bolt.Tx) error {
-		for _, t := range state.Tables {
-			if tx.Bucket([]byte(t)) == nil {
-				return fmt.Errorf("open state file: %w: it has no table %s: start the node once with this version", ErrDamaged, t)
-			}
+		if tx.Bucket([]byte(state.TableMeta)) == nil {
+			return fmt.Errorf("open state file: %w: it has no table %s", ErrDamaged, state.TableMeta)
 		}
 		return nil
 	})

@@ -40,6 +40,9 @@ func (r *rows) bucket(t state.Table) *bolt.Bucket {
 		return b
 	}
 	b := r.tx.Bucket([]byte(t))
+	if b == nil && r.tx.DB().IsReadOnly() {
+		return nil // the file of an older release; the digest shows whether rows are missing
+	}
 	if b == nil {
 		panic(writeError{fmt.Errorf("table %s: %w", t, ErrDamaged)}) // makeTables has created all of them
 	}
@@ -64,10 +67,19 @@ func fill(t state.Table) float64 {
 	return bolt.DefaultFillPercent
 }
 
-func (r *rows) Get(t state.Table, key string) []byte { return r.bucket(t).Get([]byte(key)) }
+func (r *rows) Get(t state.Table, key string) []byte {
+	if b := r.bucket(t); b != nil {
+		return b.Get([]byte(key))
+	}
+	return nil
+}
 
 func (r *rows) Ascend(t state.Table, from string, fn func(key string, row []byte) bool) {
-	c, n := r.bucket(t).Cursor(), 0
+	b := r.bucket(t)
+	if b == nil {
+		return
+	}
+	c, n := b.Cursor(), 0
 	for k, v := c.Seek([]byte(from)); k != nil; k, v = c.Next() {
 		if !fn(string(k), v) {
 			return
