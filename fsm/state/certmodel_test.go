@@ -32,7 +32,7 @@ func TestCertificatesAgree(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			rs[i] = &replica{m, b}
+			rs[i] = &replica{m: m, b: b}
 		}
 		d.view = rs[0].view()
 		law := &certLaw{t: t, rows: map[lifecycle.Serial]*lifecycle.Certificate{}, given: map[lifecycle.Serial]bool{}, pruned: map[lifecycle.Serial]bool{}, asked: map[string]answered{}}

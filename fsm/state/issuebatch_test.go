@@ -105,7 +105,7 @@ func alike(t rapid.TB, r *replica, cmd *command.Command) state.Outcome {
 	if err != nil {
 		t.Fatal(err)
 	}
-	other, c := &replica{m, b}, cmd.Body.(*command.GatherIssuance)
+	other, c := &replica{m: m, b: b}, cmd.Body.(*command.GatherIssuance)
 	var want []state.Outcome
 	for _, part := range apart(r.view(), cmd.Header, c) {
 		want = append(want, one(t, other, part))
@@ -154,7 +154,7 @@ func TestGatheredIssuanceIsWhatItWouldBeAlone(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		r := &replica{m, b}
+		r := &replica{m: m, b: b}
 		d.view = r.view()
 		for range 20 {
 			cmd := d.command()
@@ -179,7 +179,7 @@ func (p *pki) replica() *replica {
 	if err != nil {
 		p.Fatal(err)
 	}
-	return &replica{m, b}
+	return &replica{m: m, b: b}
 }
 
 // share applies one entry of records and announcements to a copy of the state.

@@ -1,6 +1,7 @@
 package state_test
 
 import (
+	"errors"
 	"fmt"
 
 	"pgregory.net/rapid"
@@ -14,9 +15,12 @@ import (
 type replica struct {
 	m *state.Machine
 	b *ledgertest.Memory
+
+	lastView *state.View // at the previous restart
+	lastRows state.Reader
 }
 
-func newReplica() *replica { return &replica{state.NewMachine(), ledgertest.NewMemory()} }
+func newReplica() *replica { return &replica{m: state.NewMachine(), b: ledgertest.NewMemory()} }
 
 // restart throws away what is in memory and loads the rows again.
 func (r *replica) restart(t *rapid.T) {
@@ -27,6 +31,16 @@ func (r *replica) restart(t *rapid.T) {
 		t.Fatalf("restart: %v", err)
 	}
 	r.m, r.b = m, b
+
+	// Either of two states of one history must accept a snapshot of the other.
+	rows := b.Snapshot()
+	view := state.NewView(m.Root(), func(read func(state.Reader) error) error { return read(rows) })
+	if r.lastView != nil {
+		if err := errors.Join(checkContinuity(r.lastView, view, rows), checkContinuity(view, r.lastView, r.lastRows)); err != nil {
+			t.Fatalf("states %d and %d: %v", r.lastView.Position().Index, m.Index(), err)
+		}
+	}
+	r.lastView, r.lastRows = view, rows
 }
 
 func (r *replica) view() *state.View {
