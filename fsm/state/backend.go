@@ -51,6 +51,9 @@ const (
 	TableLogHashes     Table = "loghashes"     // RFC 6962 stored-hash number; likewise
 )
 
+// TableOperationDetails has the wording of outcomes, by the keys of TableOperations. No hash covers it.
+const TableOperationDetails Table = "operationdetails"
+
 const (
 	// Certificates. The index tables follow from the rows of the certificates. The keys of
 	// an index row end in the serial, and its value is empty unless noted.
@@ -77,12 +80,12 @@ var Tables = []Table{TableMeta, TableCluster, TableNodes, TableKeys, TableVersio
 	TableConsumers, TableDependents, TableConfirmations, TableDeliveries,
 	TableIssuers, TableCACerts, TableProfiles, TableCRLs, TableResponders, TableTallies,
 	TableCertificates, TableCertDERs, TableRevoked, TableCertNames, TableCertRequesters, TableCertKeys, TableCertExpiry, TableCertIntents, TableCertRequests,
-	TableSigned, TableLedgers, TableIDPs, TableIdentities, TableLostVersions, TableRecorded, TableOperations, TableLog, TableLogHashes}
+	TableSigned, TableLedgers, TableIDPs, TableIdentities, TableLostVersions, TableRecorded, TableOperations, TableOperationDetails, TableLog, TableLogHashes}
 
 // Hot reports whether the table's rows are also kept decoded in memory.
 func (t Table) Hot() bool {
 	switch t {
-	case TableMeta, TableCertificates, TableRevoked, TableLostVersions, TableOperations, TableLog, TableLogHashes:
+	case TableMeta, TableCertificates, TableRevoked, TableLostVersions, TableOperations, TableOperationDetails, TableLog, TableLogHashes:
 		return false
 	}
 	return !t.Index()
@@ -102,7 +105,7 @@ func (t Table) Index() bool {
 // Digested reports whether the set hash of the state covers the table.
 func (t Table) Digested() bool {
 	switch t {
-	case TableMeta, TableLog, TableLogHashes:
+	case TableMeta, TableOperationDetails, TableLog, TableLogHashes:
 		return false
 	}
 	return !t.Index()

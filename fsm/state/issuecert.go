@@ -130,7 +130,7 @@ func (x *tx) recordAll(c *command.RecordIssued) []GroupOutcome {
 			continue
 		}
 		if o := x.checkIssueRight(node, x.holder(row.IssuerKID).Version, row); !o.OK() {
-			x.putRevocation(row, x.unrecorded("signed, and not given out: "+o.Detail))
+			x.putRevocation(row, x.unrecorded("signed, and not given out: "+x.storedReason(o)))
 			groups[i] = GroupOutcome{Code: o.Code, Detail: o.Detail}
 			late = append(late, row)
 			continue

@@ -54,6 +54,7 @@ func (x *tx) replay() (o Outcome, done bool) {
 	if err := command.Unmarshal(b, &op); err != nil {
 		panic(&Corruption{Index: x.index, Err: err})
 	}
+	op.Outcome.restoreDetails(x.coldGet(TableOperationDetails, operationKey(h.Actor, h.RequestID)))
 	return op.Answer(h.RequestDigest), true
 }
 
@@ -79,8 +80,9 @@ func (x *tx) remember(kind command.Kind, o Outcome) {
 
 func (x *tx) putOperation(kind command.Kind, o Outcome) {
 	h := x.head
-	op := Operation{Rev: x.index, RequestID: h.RequestID, Actor: h.Actor, Digest: h.RequestDigest, Kind: kind, At: h.At, Outcome: o}
-	x.coldAdd(TableOperations, operationKey(h.Actor, h.RequestID), command.Marshal(&op)) // replay found none
+	key := operationKey(h.Actor, h.RequestID)
+	op := Operation{Rev: x.index, RequestID: h.RequestID, Actor: h.Actor, Digest: h.RequestDigest, Kind: kind, At: h.At, Outcome: x.storeDetails(key, o)}
+	x.coldAdd(TableOperations, key, command.Marshal(&op)) // replay found none
 	if at, err := command.RequestTime(h.RequestID); err == nil && (x.requested == 0 || at < x.requested) {
 		x.requested = at
 	}
@@ -127,6 +129,9 @@ func (x *tx) evict(t Table, n int, timeOf func(key string) (lifecycle.Instant, e
 	})
 	for _, key := range old {
 		x.coldDrop(t, key)
+		if t == TableOperations {
+			x.coldDrop(TableOperationDetails, key)
+		}
 	}
 	return first
 }

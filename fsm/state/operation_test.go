@@ -105,7 +105,7 @@ func TestRequestIDsOutOfTime(t *testing.T) {
 	}
 }
 
-// TestRefusalIsRememberedAndNothingElse: the row of the operation is the one trace.
+// TestRefusalIsRememberedAndNothingElse: the operation and its wording are the only traces.
 func TestRefusalIsRememberedAndNothingElse(t *testing.T) {
 	f := newFixture(t)
 	before, id := dump(f.l.Rows()), uuid(f.l.Clock().At(), 1)
@@ -114,7 +114,7 @@ func TestRefusalIsRememberedAndNothingElse(t *testing.T) {
 		t.Fatalf("outcome %+v", first)
 	}
 	added := diff(before, dump(f.l.Rows()))
-	if bytes.Count([]byte(added), []byte("\n")) != 1 || added[:len("+ operations ")] != "+ operations " {
+	if bytes.Count([]byte(added), []byte("\n")) != 2 || added[:len("+ operations ")] != "+ operations " || !bytes.Contains([]byte(added), []byte("\n+ operationdetails ")) {
 		t.Errorf("the refusal left:\n%s", added)
 	}
 	f.bound(1)

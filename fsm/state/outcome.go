@@ -7,9 +7,9 @@ import (
 )
 
 // Outcome is the result of an entry, the same on every node. Subject names the row
-// ("ci/3"). Detail is a sentence that may be shown to people. It is remembered in a row that the
-// state digest covers. So a released sentence must not change: during an upgrade, old and new
-// nodes would have different states.
+// ("ci/3"). Detail is a sentence that may be shown to people. Up to format 4 the state digest
+// covers it, so its wording in those formats must not change: during an upgrade, old and new nodes
+// would have different states.
 type Outcome struct {
 	Code     Code            `cbor:"1,keyasint,omitempty"`
 	Subject  string          `cbor:"2,keyasint,omitempty"`

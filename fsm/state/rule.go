@@ -35,6 +35,9 @@ func (x *tx) checkTokenRules(c *command.AddToken) Outcome {
 	if p == nil || p.Name == x.head.Actor || !governs(p.Grants) && !x.signsByLogin(p) || x.clusterRule(lifecycle.ApprovePrincipals) == nil {
 		return Outcome{}
 	}
+	if x.Cluster().Format < command.Format4 { // the state digest covers the wording
+		return refuse(Denied, p.Name, "while a rule guards %s nobody makes a token for another admin, operator or approver: %s uses chancery login --ssh-key", lifecycle.ApprovePrincipals, p.Name)
+	}
 	return refuse(Denied, p.Name, "while a rule guards %s nobody makes a token for another admin, operator or approver, or for a signer with an SSH key: %s uses chancery login --ssh-key", lifecycle.ApprovePrincipals, p.Name)
 }
 

@@ -73,7 +73,7 @@ func (x *tx) issueOne(node *lifecycle.Node, it *command.SignedItem) (*lifecycle.
 	}
 	x.coldAdd(TableCertDERs, serialKey(it.Serial), it.DER)
 	if !o.OK() {
-		x.addRevoked(row, x.unrecorded("signed, and not given out: "+o.Detail))
+		x.addRevoked(row, x.unrecorded("signed, and not given out: "+x.storedReason(o)))
 		return row, o
 	}
 	x.addIssued(row, it)

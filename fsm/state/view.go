@@ -187,7 +187,11 @@ func (v *View) Operation(actor, id string) (op *Operation, err error) {
 			return nil
 		}
 		op = new(Operation)
-		return command.Unmarshal(b, op)
+		if err := command.Unmarshal(b, op); err != nil {
+			return err
+		}
+		op.Outcome.restoreDetails(r.Get(TableOperationDetails, operationKey(actor, id)))
+		return nil
 	})
 	return op, err
 }
@@ -195,11 +199,12 @@ func (v *View) Operation(actor, id string) (op *Operation, err error) {
 // Operations calls fn for remembered requests, oldest first, from id on.
 func (v *View) Operations(from string, fn func(*Operation) bool) error {
 	return v.cold(func(r Reader) (err error) {
-		r.Ascend(TableOperations, from, func(_ string, b []byte) bool {
+		r.Ascend(TableOperations, from, func(key string, b []byte) bool {
 			op := new(Operation)
 			if err = command.Unmarshal(b, op); err != nil {
 				return false
 			}
+			op.Outcome.restoreDetails(r.Get(TableOperationDetails, key))
 			return fn(op)
 		})
 		return err
