@@ -152,7 +152,11 @@ func (n *Node) checkEligible(server raft.ServerID) error {
 	if r := n.leaderRoster(v); r.eligible(id) || n.eligibility.confirmedSince(id, r.index()) {
 		return nil
 	}
-	return fmt.Errorf("%w: node %s is %w", ErrSender, id.Short(), errIneligible)
+	err := fmt.Errorf("%w: node %s is %w", ErrSender, id.Short(), errIneligible)
+	if v.Cluster() == nil {
+		return fmt.Errorf("%w. If the voters that this node knew are gone, join it again: chancery node token --adopt NAME", err)
+	}
+	return err
 }
 
 // Members returns all members that this node knows, as seeds for a node without a state.
