@@ -117,7 +117,9 @@ func (s *Service) AddIDP(ctx context.Context, req Request, c *command.AddIDP) (R
 		}
 		if len(c.Keys) == 0 {
 			keys, err := idp.Fetch(ctx, &row)
-			if err != nil {
+			if c.Replace && errors.Is(err, idp.ErrNoKeys) {
+				keys = lifecycle.EmptyIDPKeys()
+			} else if err != nil {
 				return nil, nil, Refuse(state.Invalid, "name a file with the keys if no node can reach them: --jwks FILE", "fetch the keys of %s: %v: nothing was changed", c.Name, err)
 			}
 			c.Keys = keys
@@ -202,7 +204,10 @@ func (s *Service) fetchIDP(ctx context.Context, name string) error {
 		return fmt.Errorf("%s is no identity provider whose keys are fetched", name)
 	}
 	keys, err := idp.Fetch(ctx, p)
-	if err != nil {
+	if errors.Is(err, idp.ErrNoKeys) {
+		s.log.Warn("identity provider publishes no signing key; rejecting its tokens", "idp", name, "err", err)
+		keys = lifecycle.EmptyIDPKeys()
+	} else if err != nil {
 		return err
 	}
 	if !lifecycle.KeysLost(p.Keys, keys) && !lifecycle.KeysLost(keys, p.Keys) {

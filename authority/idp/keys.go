@@ -44,6 +44,9 @@ func fitting(public any) []jose.SignatureAlgorithm {
 	return nil
 }
 
+// ErrNoKeys reports a valid JWK set without a signing key: the provider has withdrawn all keys.
+var ErrNoKeys = errors.New("the JWK set has no key that verifies tokens")
+
 // ParseKeys reads a JWK set. It skips keys that do not verify tokens, such as encryption keys
 // and the X.509 authorities of a SPIFFE bundle.
 func ParseKeys(b []byte) ([]lifecycle.IDPKey, error) {
@@ -69,12 +72,22 @@ func ParseKeys(b []byte) ([]lifecycle.IDPKey, error) {
 		}
 	}
 	if len(keys) == 0 {
-		return nil, fmt.Errorf("the JWK set has no key that verifies tokens: %w", why)
+		if set.Keys == nil || slices.ContainsFunc(set.Keys, lacksKeyType) {
+			return nil, errors.New(`not a valid JWK set: "keys" must be an array of JWKs`)
+		}
+		return nil, fmt.Errorf("%w: %w", ErrNoKeys, why)
 	}
 	slices.SortFunc(keys, func(a, b lifecycle.IDPKey) int { // the provider's order has no meaning
 		return cmp.Or(cmp.Compare(a.KID, b.KID), bytes.Compare(a.SPKI, b.SPKI), cmp.Compare(a.Alg, b.Alg))
 	})
 	return keys, nil
+}
+
+func lacksKeyType(raw json.RawMessage) bool {
+	var jwk struct {
+		Type string `json:"kty"`
+	}
+	return json.Unmarshal(raw, &jwk) != nil || jwk.Type == ""
 }
 
 func parseKey(raw json.RawMessage) (k lifecycle.IDPKey, err error) {

@@ -109,6 +109,9 @@ func (x *tx) recordIDPKeys(c *command.RecordIDPKeys) Outcome {
 	row := *old
 	row.Keys, row.KeysAt = c.Keys, x.now()
 	lost := lifecycle.KeysLost(old.Keys, row.Keys)
+	if x.Cluster().Format >= command.Format5 { // replacing the placeholder of an empty set loses nothing
+		lost = lifecycle.KeysLost(old.PublicKeys(), row.Keys)
+	}
 	if lost {
 		row.Narrowed = x.index
 		x.openFence("idp.keys_changed", "", nil, c.Name)

@@ -2,6 +2,7 @@ package api
 
 import (
 	"cmp"
+	"errors"
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/idp"
@@ -13,7 +14,7 @@ import (
 func idpView(p *lifecycle.IDP) wire.IDP {
 	w := wire.IDP{Name: p.Name, Issuer: p.Issuer, Audience: p.Audience, Source: p.Source, Keys: []wire.IDPKey{}, KeysAt: wire.Time(p.KeysAt), Created: origin(p.Created)}
 	w.Source = cmp.Or(w.Source, "discovery")
-	for _, k := range p.Keys {
+	for _, k := range p.PublicKeys() {
 		w.Keys = append(w.Keys, wire.IDPKey{KID: k.KID, Alg: wire.Text(k.Alg)})
 	}
 	return w
@@ -39,7 +40,9 @@ func (c *call) addIDP(req authority.Request, in *wire.AddIDP) (any, error) {
 		return nil, wire.Errorf(wire.Invalid, "the keys are given, or fetched from an address, not both")
 	case in.JWKS != "":
 		keys, err := idp.ParseKeys([]byte(in.JWKS))
-		if err != nil {
+		if in.Replace && errors.Is(err, idp.ErrNoKeys) {
+			keys = lifecycle.EmptyIDPKeys()
+		} else if err != nil {
 			return nil, wire.Errorf(wire.Invalid, "jwks: %v", err)
 		}
 		body.Source, body.Keys = lifecycle.FixedKeys, keys
