@@ -28,21 +28,20 @@ func (s *Service) GrantPrincipal(ctx context.Context, req Request, r command.Pri
 // UngrantPrincipal removes the roles and credentials of r from a principal.
 func (s *Service) UngrantPrincipal(ctx context.Context, req Request, r command.PrincipalRecord) (Result, error) {
 	return s.editPrincipal(ctx, req, r, func(now *command.PrincipalRecord) error {
-		before := credentials(now)
+		if !containsAll(now.Grants, r.Grants, same) || !containsAll(now.SSHKeys, r.SSHKeys, sameSSHKey) ||
+			!containsAll(now.Certs, r.Certs, same) || !containsAll(now.Identities, r.Identities, lifecycle.Identity.Same) {
+			return Refuse(state.Invalid, "chancery principal show "+r.Name, "%s does not have all that shall be taken from it: nothing was changed", r.Name)
+		}
 		now.Grants = difference(now.Grants, r.Grants, same)
 		now.SSHKeys = difference(now.SSHKeys, r.SSHKeys, sameSSHKey)
 		now.Certs = difference(now.Certs, r.Certs, same)
 		now.Identities = difference(now.Identities, r.Identities, lifecycle.Identity.Same)
-		if before-credentials(now) != credentials(&r) {
-			return Refuse(state.Invalid, "chancery principal show "+r.Name, "%s does not have all that shall be taken from it: nothing was changed", r.Name)
-		}
 		return nil
 	})
 }
 
-// credentials counts what a principal can lose.
-func credentials(r *command.PrincipalRecord) int {
-	return len(r.Grants) + len(r.SSHKeys) + len(r.Certs) + len(r.Identities)
+func containsAll[T any](list, wanted []T, same func(a, b T) bool) bool {
+	return len(difference(slices.Clone(wanted), list, same)) == 0
 }
 
 // editPrincipal edits the current row, and starts again if the row changes meanwhile. So it
