@@ -72,6 +72,8 @@ func (c *call) showStatus() (any, error) {
 	p.webhooks()
 	p.keys()
 	p.certificates()
+	p.profiles()
+	p.identityProviders()
 	p.log()
 	return out, nil
 }

@@ -1,0 +1,79 @@
+package api
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/chancery-project/chancery/authority/idp/idptest"
+	"github.com/chancery-project/chancery/authority/pki"
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+func wantHints(t *testing.T, n *node, caller, code string, want ...string) {
+	t.Helper()
+	var got []string
+	for _, p := range get[wire.Status](t, n.ask(caller, "GET", wire.PathStatus, nil)).Problems {
+		if p.Code == code {
+			got = append(got, p.Hint)
+		}
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("%s as %s: got hints %q, want %q", code, caller, got, want)
+	}
+}
+
+func addGitHubFromFile(t *testing.T, n *node) wire.AddIDP {
+	t.Helper()
+	add := wire.AddIDP{Name: "github", Issuer: "https://token.actions.githubusercontent.com", Audience: "chancery", JWKS: string(idptest.New(t).Keys())}
+	get[wire.Operation](t, n.ask("admin", "POST", wire.PathIDPs, add))
+	return add
+}
+
+func TestStatusListsRuleWithoutTenant(t *testing.T) {
+	n := startIn(t, command.Format4)
+	addGitHubFromFile(t, n)
+	rule := lifecycle.Identity{IDP: "github", Claims: []lifecycle.Claim{{Name: "environment", Value: "ann's"}}}
+	refused(t, n.ask("admin", "POST", wire.PathPrincipals, wire.AddPrincipal{Name: "job", JWTs: []string{rule.String()}}), wire.Invalid)
+	// An older leader accepted it, even twice.
+	n.ledger.Must(t, &command.AddPrincipal{Principal: command.PrincipalRecord{Name: "job", Kind: lifecycle.Service, Identities: []lifecycle.Identity{rule, rule}}})
+	wantHints(t, n, "admin", "jwt_rule_invalid",
+		`chancery principal ungrant job --jwt 'github environment=ann'\''s' && chancery principal grant job --jwt 'github repository_id=<ID> environment=ann'\''s'`)
+	wantHints(t, n, "signer", "jwt_rule_invalid")
+	for _, change := range []wire.AddPrincipal{
+		{Name: "job", Add: true, Roles: []string{"signer:ci"}},
+		{Name: "job", Take: true, JWTs: []string{rule.String()}},
+		{Name: "job", Add: true, JWTs: []string{"github repository_id=1 environment=ann's"}},
+	} {
+		get[wire.Operation](t, n.ask("admin", "POST", wire.PathPrincipals, change))
+	}
+	wantHints(t, n, "admin", "jwt_rule_invalid")
+}
+
+func TestStatusListsProfileWithoutRules(t *testing.T) {
+	n := startIn(t, command.Format4)
+	wantHints(t, n, "admin", "profile_invalid")
+	terms := pki.Builtin("client").Terms
+	terms.Names = nil
+	n.ledger.Must(t, &command.SetProfile{Name: "vpn", Terms: terms})
+	wantHints(t, n, "admin", "profile_invalid",
+		`chancery profile show vpn -o json | jq '.terms.names = [{requester: "role:admin"}, {requester: "role:operator"}]' | chancery profile set vpn --file -`)
+	terms.Names = []lifecycle.NameRule{{Requester: "role:admin"}}
+	n.ledger.Must(t, &command.SetProfile{Name: "vpn", Terms: terms})
+	wantHints(t, n, "admin", "profile_invalid")
+}
+
+func TestStatusListsProviderWithoutKeys(t *testing.T) {
+	for _, format := range []uint64{command.Format4, command.Format5} {
+		n := startIn(t, format)
+		add := addGitHubFromFile(t, n)
+		wantHints(t, n, "admin", "idp_no_keys")
+		add.Replace, add.JWKS = true, `{"keys":[]}`
+		get[wire.Operation](t, n.ask("admin", "POST", wire.PathIDPs, add))
+		wantHints(t, n, "admin", "idp_no_keys", "check the source of its keys: chancery idp show github")
+		if p := get[wire.IDP](t, n.ask("admin", "GET", wire.Path(wire.PathIDP, "github"), nil)); len(p.Keys) != 0 {
+			t.Errorf("format %d: got keys %v, want none", format, p.Keys)
+		}
+	}
+}
