@@ -33,10 +33,16 @@ func printCSV(w io.Writer, v view, forSpreadsheet bool) error {
 			names = append(names, columnName(part))
 		}
 	}
+	if v.csvName != "" {
+		names = append(names, v.csvName)
+	}
 	if err := c.Write(names); err != nil {
 		return err
 	}
-	for _, row := range v.rows {
+	for n, row := range v.rows {
+		if v.csvName != "" {
+			row = append(slices.Clip(row), v.names[n])
+		}
 		var cells []string
 		for i, cell := range row {
 			parts := []string{cell}

@@ -216,7 +216,7 @@ func keyHistory(s *session) error {
 
 func eventsView(value any, items []wire.Event) view {
 	v := view{value: value, wide: 7, head: []string{"AT", "KIND", "SUBJECT", "NODE", "BY", "CHANGE", "REASON", "ID", "KID", "REQUEST", "DETAIL"},
-		divide: map[string]division{"ID": {"-", "epoch", "index"}}}
+		divide: map[string]division{"ID": {"-", "epoch", "index"}}, csvName: "id"}
 	for _, e := range items {
 		v.add(e.ID, eventCells(&e)...)
 	}

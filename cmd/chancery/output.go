@@ -40,6 +40,9 @@ type view struct {
 	// divide lists the columns that hold two values, by heading. CSV has a column for each
 	// value, because spreadsheets read 3/3 and 1-12 as dates.
 	divide map[string]division
+
+	// csvName is the heading of a last CSV column that holds each row's name, or "" for none.
+	csvName string
 }
 
 // division names the two columns of a value such as 3/3.
