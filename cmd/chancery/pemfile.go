@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"crypto"
 	"crypto/x509"
 	"encoding/pem"
@@ -26,6 +27,23 @@ func (s *session) certificateFile(file string, acts bool) (*x509.Certificate, er
 	if err != nil {
 		return nil, err
 	}
+	return s.selectCertificate(file, b, acts)
+}
+
+// clientCertificateFile reads the certificate that a client authenticates with. It accepts a
+// lone self-signed certificate even if it is a CA's, because openssl req -x509 sets CA:TRUE.
+func (s *session) clientCertificateFile(file string) (*x509.Certificate, error) {
+	b, err := s.read(file, userinput.MaxCertificateFile)
+	if err != nil {
+		return nil, err
+	}
+	if certs, err := userinput.Certificates(file, b); err == nil && len(certs) == 1 && certs[0].IsCA && bytes.Equal(certs[0].RawSubject, certs[0].RawIssuer) {
+		return certs[0], nil
+	}
+	return s.selectCertificate(file, b, true)
+}
+
+func (s *session) selectCertificate(file string, b []byte, acts bool) (*x509.Certificate, error) {
 	if s.Bool("ca-cert") {
 		return userinput.CA(file, b)
 	}

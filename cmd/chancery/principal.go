@@ -180,7 +180,7 @@ func certHash(s *session, word string) (string, error) {
 	if raw := unhex(strings.TrimSpace(word)); len(raw) == sha256.Size {
 		return hex.EncodeToString(raw), nil
 	}
-	cert, err := s.certificateFile(word, true)
+	cert, err := s.clientCertificateFile(word)
 	if err != nil {
 		return "", err
 	}
