@@ -51,8 +51,23 @@ func readSignature(s *session) (signature, error) {
 		return signature{}, err
 	}
 	sig, err := parseSignature(s.String("sig"), b)
+	if err != nil {
+		return signature{}, cmp.Or(showDamagedSignature(s, err), err)
+	}
 	sig.kid = cmp.Or(s.String("kid"), sig.kid)
-	return sig, err
+	return sig, nil
+}
+
+// showDamagedSignature prints "valid": false for scripts that read the JSON result.
+func showDamagedSignature(s *session, cause error) error {
+	if s.format != formatJSON {
+		return nil
+	}
+	why := wire.Text(cause.Error())
+	if s.Bool("offline") {
+		return s.show(view{value: offlineResult{Key: s.arg(0), Why: why}})
+	}
+	return s.show(view{value: wire.Verification{Key: s.arg(0), Status: wire.Unknown, Why: why}})
 }
 
 // formatsToTry: the file does not say whether the signature is DER or r||s, and a signature
