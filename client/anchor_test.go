@@ -6,12 +6,15 @@ import (
 	"strconv"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
-func TestAnchorIsMonotone(t *testing.T) {
+func TestAnchorIsMonotone(t *testing.T) { synctest.Test(t, testAnchorIsMonotone) }
+
+func testAnchorIsMonotone(t *testing.T) {
 	var index atomic.Uint64
 	node := startNode(t, func(w http.ResponseWriter, r *http.Request) { answer(w, 1, index.Load(), wire.Key{Name: "ci"}) })
 	c := newClient(t, Config{Addrs: []string{node.URL}, Timeout: 200 * time.Millisecond})
@@ -38,7 +41,9 @@ func TestAnchorIsMonotone(t *testing.T) {
 	}
 }
 
-func TestWentBackTriesAnotherNode(t *testing.T) {
+func TestWentBackTriesAnotherNode(t *testing.T) { synctest.Test(t, testWentBackTriesAnotherNode) }
+
+func testWentBackTriesAnotherNode(t *testing.T) {
 	old := startNode(t, func(w http.ResponseWriter, r *http.Request) { answer(w, 1, 3, wire.Key{Name: "old"}) })
 	fresh := startNode(t, func(w http.ResponseWriter, r *http.Request) { answer(w, 1, 8, wire.Key{Name: "fresh"}) })
 	c := newClient(t, Config{Addrs: []string{old.URL, fresh.URL}})
@@ -49,7 +54,9 @@ func TestWentBackTriesAnotherNode(t *testing.T) {
 	}
 }
 
-func TestEpochChange(t *testing.T) {
+func TestEpochChange(t *testing.T) { synctest.Test(t, testEpochChange) }
+
+func testEpochChange(t *testing.T) {
 	var epoch atomic.Uint64
 	epoch.Store(1)
 	node := startNode(t, func(w http.ResponseWriter, r *http.Request) { answer(w, epoch.Load(), 50, wire.Key{}) })
@@ -91,7 +98,9 @@ func TestRecoveredEpoch(t *testing.T) {
 	}
 }
 
-func TestServerSaysEpochChanged(t *testing.T) {
+func TestServerSaysEpochChanged(t *testing.T) { synctest.Test(t, testServerSaysEpochChanged) }
+
+func testServerSaysEpochChanged(t *testing.T) {
 	node := startNode(t, func(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusPreconditionFailed)
 		_, _ = w.Write([]byte(`{"code":"epoch_changed","message":"x","position":{"epoch":4,"index":1,"log_size":0,"log_root":""}}`)) // seen by the client

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -13,7 +14,9 @@ import (
 )
 
 // TestCertificateStatus: what a node says is believed as far as it is signed.
-func TestCertificateStatus(t *testing.T) {
+func TestCertificateStatus(t *testing.T) { synctest.Test(t, testCertificateStatus) }
+
+func testCertificateStatus(t *testing.T) {
 	ca := newStatusCAAt(t, time.Now(), ourCluster)
 	serial := "01" + strings.Repeat("ab", lifecycle.SerialBytes-1)
 	typ := func(typ string) map[string]any {

@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/chancery-project/chancery/transport/wire"
@@ -11,7 +12,9 @@ import (
 
 // TestNextAfterTheWait: what was waited for is not proposed to be waited for, and what the
 // first answer alone proposes is kept.
-func TestNextAfterTheWait(t *testing.T) {
+func TestNextAfterTheWait(t *testing.T) { synctest.Test(t, testNextAfterTheWait) }
+
+func testNextAfterTheWait(t *testing.T) {
 	node := startNode(t, func(w http.ResponseWriter, r *http.Request) {
 		op := wire.Operation{RequestID: "r-1", Verb: "node remove", Reached: wire.Committed, Next: []string{"chancery wait r-1 --for fenced", "chancery issuer affected corp --node n3"}}
 		if r.Method == http.MethodGet {

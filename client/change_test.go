@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/chancery-project/chancery/transport/wire"
@@ -11,7 +12,9 @@ import (
 
 // TestSilentLeader: a node that takes a revocation and never answers does not use up the
 // time that the caller wants to wait for the fence. The next one is told the same request.
-func TestSilentLeader(t *testing.T) {
+func TestSilentLeader(t *testing.T) { synctest.Test(t, testSilentLeader) }
+
+func testSilentLeader(t *testing.T) {
 	silent := startNode(t, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
 	var asked int
 	other := startNode(t, func(w http.ResponseWriter, r *http.Request) {
@@ -42,7 +45,9 @@ func TestSilentLeader(t *testing.T) {
 }
 
 // TestWaitBesideHangingNode: the fence waits for a node that hangs, and the client need not.
-func TestWaitBesideHangingNode(t *testing.T) {
+func TestWaitBesideHangingNode(t *testing.T) { synctest.Test(t, testWaitBesideHangingNode) }
+
+func testWaitBesideHangingNode(t *testing.T) {
 	fenced := wire.Operation{Verb: "suspend", Reached: wire.Committed, Fenced: &wire.Reached{}}
 	leader := startNode(t, func(w http.ResponseWriter, r *http.Request) {
 		op := fenced

@@ -5,19 +5,22 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
-	"net"
 	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/chancery-project/chancery/internal/memnet"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
-func TestFailover(t *testing.T) {
+func TestFailover(t *testing.T) { synctest.Test(t, testFailover) }
+
+func testFailover(t *testing.T) {
 	good := startNode(t, operating("rotate"))
 	busy := startNode(t, refusing(wire.NoLease))
 	c := newClient(t, Config{Addrs: []string{deadAddr(t), busy.URL, good.URL}})
@@ -44,7 +47,9 @@ func TestFailover(t *testing.T) {
 	}
 }
 
-func TestRefusalIsFinal(t *testing.T) {
+func TestRefusalIsFinal(t *testing.T) { synctest.Test(t, testRefusalIsFinal) }
+
+func testRefusalIsFinal(t *testing.T) {
 	first, second := startNode(t, refusing(wire.KeyRevoked)), startNode(t, operating("rotate"))
 	c := newClient(t, Config{Addrs: []string{first.URL, second.URL}})
 	_, err := c.Rotate(t.Context(), "ci", wire.Rotate{})
@@ -56,7 +61,9 @@ func TestRefusalIsFinal(t *testing.T) {
 	}
 }
 
-func TestUnavailable(t *testing.T) {
+func TestUnavailable(t *testing.T) { synctest.Test(t, testUnavailable) }
+
+func testUnavailable(t *testing.T) {
 	c := newClient(t, Config{Addrs: []string{deadAddr(t)}})
 	_, err := c.Rotate(t.Context(), "ci", wire.Rotate{})
 	var gone *Unavailable
@@ -66,23 +73,24 @@ func TestUnavailable(t *testing.T) {
 }
 
 // TestNothingSentInTime: a node that is frozen takes connections and says nothing.
-func TestNothingSentInTime(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+func TestNothingSentInTime(t *testing.T) { synctest.Test(t, testNothingSentInTime) }
+
+func testNothingSentInTime(t *testing.T) {
+	l := memnet.Listen()
 	t.Cleanup(func() { _ = l.Close() }) // nobody else uses it
 	c := newClient(t, Config{Addrs: []string{"https://" + l.Addr().String()}, CA: x509.NewCertPool()})
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
-	_, err = c.Rotate(ctx, "ci", wire.Rotate{})
+	_, err := c.Rotate(ctx, "ci", wire.Rotate{})
 	var gone *Unavailable
 	if !errors.As(err, &gone) || !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), l.Addr().String()+": no answer in time") {
 		t.Errorf("err = %v", err)
 	}
 }
 
-func TestOutcomeUnknown(t *testing.T) {
+func TestOutcomeUnknown(t *testing.T) { synctest.Test(t, testOutcomeUnknown) }
+
+func testOutcomeUnknown(t *testing.T) {
 	gone := startNode(t, hangUp)
 	c := newClient(t, Config{Addrs: []string{gone.URL}, Timeout: 300 * time.Millisecond})
 	_, err := c.Revoke(t.Context(), "ci", wire.Revoke{Reason: "keyCompromise"})
@@ -105,7 +113,9 @@ func TestOutcomeUnknown(t *testing.T) {
 
 // TestUnknownThenRefused: after an attempt whose fate is unknown, a refusal that
 // the first attempt need not have met settles nothing; one by the state does.
-func TestUnknownThenRefused(t *testing.T) {
+func TestUnknownThenRefused(t *testing.T) { synctest.Test(t, testUnknownThenRefused) }
+
+func testUnknownThenRefused(t *testing.T) {
 	for code, settles := range map[wire.Code]bool{wire.Denied: false, wire.IllegalTransition: true} {
 		c := newClient(t, Config{Addrs: []string{startNode(t, hangUp).URL, startNode(t, refusing(code)).URL}})
 		_, err := c.Suspend(t.Context(), "ci", wire.VersionVerb{})
@@ -124,7 +134,9 @@ func TestUnknownThenRefused(t *testing.T) {
 	}
 }
 
-func TestCancelled(t *testing.T) {
+func TestCancelled(t *testing.T) { synctest.Test(t, testCancelled) }
+
+func testCancelled(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	node := startNode(t, func(w http.ResponseWriter, r *http.Request) {
 		cancel()
@@ -143,7 +155,9 @@ func TestCancelled(t *testing.T) {
 
 // TestGivenUpAfterRefusals: who gives up in the middle of an attempt learns what the nodes
 // answered until then.
-func TestGivenUpAfterRefusals(t *testing.T) {
+func TestGivenUpAfterRefusals(t *testing.T) { synctest.Test(t, testGivenUpAfterRefusals) }
+
+func testGivenUpAfterRefusals(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	asked := 0
 	node := startNode(t, func(w http.ResponseWriter, r *http.Request) {
@@ -165,7 +179,9 @@ func TestGivenUpAfterRefusals(t *testing.T) {
 	}
 }
 
-func TestRedirect(t *testing.T) {
+func TestRedirect(t *testing.T) { synctest.Test(t, testRedirect) }
+
+func testRedirect(t *testing.T) {
 	leader := startNode(t, operating("rotate"))
 	follower := startNode(t, func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Location", leader.URL+"/v1/somewhere/else?x=1")
@@ -188,7 +204,9 @@ func TestRedirect(t *testing.T) {
 
 // TestRedirectToDeadLeader: until a new leader is elected, followers point to the old
 // one. They are alive, so the call waits for the election instead of giving up.
-func TestRedirectToDeadLeader(t *testing.T) {
+func TestRedirectToDeadLeader(t *testing.T) { synctest.Test(t, testRedirectToDeadLeader) }
+
+func testRedirectToDeadLeader(t *testing.T) {
 	dead := deadAddr(t)
 	var asked atomic.Int32
 	follower := startNode(t, func(w http.ResponseWriter, r *http.Request) {
@@ -205,7 +223,9 @@ func TestRedirectToDeadLeader(t *testing.T) {
 	}
 }
 
-func TestRedirectLoop(t *testing.T) {
+func TestRedirectLoop(t *testing.T) { synctest.Test(t, testRedirectLoop) }
+
+func testRedirectLoop(t *testing.T) {
 	var a, b *fakeNode
 	point := func(to **fakeNode) http.HandlerFunc {
 		return func(w http.ResponseWriter, r *http.Request) {
@@ -226,7 +246,9 @@ func TestRedirectLoop(t *testing.T) {
 
 // TestCredentialsStayInTheCluster: a redirect to a server that the cluster's CA
 // does not vouch for, or to plain HTTP, never sees the token.
-func TestCredentialsStayInTheCluster(t *testing.T) {
+func TestCredentialsStayInTheCluster(t *testing.T) { synctest.Test(t, testCredentialsStayInTheCluster) }
+
+func testCredentialsStayInTheCluster(t *testing.T) {
 	plain := startNode(t, operating("rotate"))
 	var location string
 	node := quietTLS(t, nil, func(w http.ResponseWriter, r *http.Request) {
@@ -249,7 +271,9 @@ func TestCredentialsStayInTheCluster(t *testing.T) {
 	}
 }
 
-func TestTLS(t *testing.T) {
+func TestTLS(t *testing.T) { synctest.Test(t, testTLS) }
+
+func testTLS(t *testing.T) {
 	node := quietTLS(t, nil, operating("rotate"))
 	ca := filepath.Join(t.TempDir(), "ca.pem")
 	if err := os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: node.Certificate().Raw}), 0o600); err != nil {
@@ -284,7 +308,9 @@ func TestConfig(t *testing.T) {
 	}
 }
 
-func TestTokenFile(t *testing.T) {
+func TestTokenFile(t *testing.T) { synctest.Test(t, testTokenFile) }
+
+func testTokenFile(t *testing.T) {
 	node := startNode(t, operating("rotate"))
 	file := filepath.Join(t.TempDir(), "token")
 	write := func(s string, at time.Time) {
@@ -296,7 +322,7 @@ func TestTokenFile(t *testing.T) {
 		}
 	}
 	write("chy_one\n", time.Unix(1000, 0))
-	c, err := New(Config{Addrs: []string{node.URL}, TokenFile: file})
+	c, err := New(Config{Addrs: []string{node.URL}, TokenFile: file, Dial: memnet.Dial})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -318,7 +344,9 @@ func TestTokenFile(t *testing.T) {
 
 // TestPatience: whoever has another way to stop a key does not look for a leader until
 // the time is up.
-func TestPatience(t *testing.T) {
+func TestPatience(t *testing.T) { synctest.Test(t, testPatience) }
+
+func testPatience(t *testing.T) {
 	n := startNode(t, refusing(wire.NotLeader))
 	c := newClient(t, Config{Addrs: []string{n.URL, deadAddr(t)}, Timeout: time.Minute}) // the quorum is lost because nodes are
 	began := time.Now()

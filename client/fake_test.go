@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chancery-project/chancery/internal/memnet"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -23,10 +24,17 @@ type fakeNode struct {
 	seen []*http.Request
 }
 
+// newServer returns an unstarted in-memory server. Tests that use one run under synctest,
+// because the client's timeouts and its choice of a node depend on the clock.
+func newServer(handler http.Handler) *httptest.Server {
+	return &httptest.Server{Listener: memnet.Listen(), Config: &http.Server{Handler: handler}}
+}
+
 func startNode(t *testing.T, handle http.HandlerFunc) *fakeNode {
 	t.Helper()
 	n := new(fakeNode)
-	n.Server = httptest.NewServer(n.record(handle))
+	n.Server = newServer(n.record(handle))
+	n.Start()
 	t.Cleanup(n.Server.Close)
 	return n
 }
@@ -55,7 +63,8 @@ func (n *fakeNode) requests() []*http.Request {
 // deadAddr is an address where nobody listens.
 func deadAddr(t *testing.T) string {
 	t.Helper()
-	s := httptest.NewServer(http.NotFoundHandler())
+	s := newServer(http.NotFoundHandler())
+	s.Start()
 	s.Close()
 	return s.URL
 }
@@ -64,6 +73,9 @@ func newClient(t *testing.T, cfg Config) *Client {
 	t.Helper()
 	if cfg.Timeout == 0 {
 		cfg.Timeout = 5 * time.Second
+	}
+	if cfg.Dial == nil {
+		cfg.Dial = memnet.Dial
 	}
 	if cfg.Token == "" {
 		cfg.Token = "chy_test"
@@ -106,7 +118,7 @@ func hangUp(w http.ResponseWriter, _ *http.Request) { panic(http.ErrAbortHandler
 // quietTLS is a TLS server that keeps failed handshakes to itself.
 func quietTLS(t *testing.T, cfg *tls.Config, handle http.HandlerFunc) *httptest.Server {
 	t.Helper()
-	s := httptest.NewUnstartedServer(handle)
+	s := newServer(handle)
 	s.Config.ErrorLog = log.New(io.Discard, "", 0)
 	s.TLS = cfg
 	s.StartTLS()

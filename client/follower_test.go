@@ -16,6 +16,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/chancery-project/chancery/transport/wire"
@@ -186,7 +187,9 @@ func step(t *testing.T, f *Follower) *wire.Confirmed {
 
 // TestFollowerConfirms what it has installed, once, and tells good canaries from broken
 // ones, those of a key that it does not have from both.
-func TestFollowerConfirms(t *testing.T) {
+func TestFollowerConfirms(t *testing.T) { synctest.Test(t, testFollowerConfirms) }
+
+func testFollowerConfirms(t *testing.T) {
 	cluster := newFakeCluster(t)
 	f, v := cluster.follow(t)
 	done := step(t, f)
@@ -217,7 +220,9 @@ func TestFollowerConfirms(t *testing.T) {
 
 // TestFollowerConfirmsAgain at the next look while something is missing, and before half
 // of a confirmation's life is left otherwise.
-func TestFollowerConfirmsAgain(t *testing.T) {
+func TestFollowerConfirmsAgain(t *testing.T) { synctest.Test(t, testFollowerConfirmsAgain) }
+
+func testFollowerConfirmsAgain(t *testing.T) {
 	cluster := newFakeCluster(t)
 	f, _ := cluster.follow(t)
 	for _, lacks := range []func(c *wire.Confirmed){func(c *wire.Confirmed) { c.Unproven = []string{"k"} }, func(c *wire.Confirmed) { c.Current = false }} {
@@ -237,7 +242,9 @@ func TestFollowerConfirmsAgain(t *testing.T) {
 
 // TestFollowerKeepsTheLastSet whatever comes instead of a newer one: nothing, a forgery,
 // an older one.
-func TestFollowerKeepsTheLastSet(t *testing.T) {
+func TestFollowerKeepsTheLastSet(t *testing.T) { synctest.Test(t, testFollowerKeepsTheLastSet) }
+
+func testFollowerKeepsTheLastSet(t *testing.T) {
 	cluster := newFakeCluster(t)
 	f, v := cluster.follow(t)
 	old := cluster.keys[0]
@@ -274,6 +281,10 @@ func TestFollowerKeepsTheLastSet(t *testing.T) {
 // TestFollowerSaysNothingThatIsNotSo: no confirmation of what could not be installed, or
 // is not what is in use.
 func TestFollowerSaysNothingThatIsNotSo(t *testing.T) {
+	synctest.Test(t, testFollowerSaysNothingThatIsNotSo)
+}
+
+func testFollowerSaysNothingThatIsNotSo(t *testing.T) {
 	cluster := newFakeCluster(t)
 	f, v := cluster.follow(t)
 	v.fails = errors.New("nginx -s reload: exit status 1")
@@ -314,7 +325,9 @@ func TestFollowerSaysNothingThatIsNotSo(t *testing.T) {
 
 // TestFollowerRuns over a cluster that is away and comes back, until its context ends,
 // and leaves nothing behind.
-func TestFollowerRuns(t *testing.T) {
+func TestFollowerRuns(t *testing.T) { synctest.Test(t, testFollowerRuns) }
+
+func testFollowerRuns(t *testing.T) {
 	cluster := newFakeCluster(t)
 	f, _ := cluster.follow(t)
 	f.Every = time.Millisecond

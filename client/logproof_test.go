@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"strconv"
 	"testing"
+	"testing/synctest"
 
 	"golang.org/x/mod/sumdb/tlog"
 
@@ -111,7 +112,9 @@ func TestForgedLogProofs(t *testing.T) {
 	}
 }
 
-func TestProofsAreAskedFor(t *testing.T) {
+func TestProofsAreAskedFor(t *testing.T) { synctest.Test(t, testProofsAreAskedFor) }
+
+func testProofsAreAskedFor(t *testing.T) {
 	m := newMemoryLog(t, 9)
 	node := startNode(t, func(w http.ResponseWriter, r *http.Request) {
 		p := wire.LogProof{Position: wire.Position{Epoch: 1, Index: 40, LogSize: 9, LogRoot: m.root(t, 9)}}

@@ -7,14 +7,18 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/chancery-project/chancery/internal/memnet"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
 // TestNearest: a client signs with the nearest node, leaves it while it has no lease, and
 // comes back to it.
-func TestNearest(t *testing.T) {
+func TestNearest(t *testing.T) { synctest.Test(t, testNearest) }
+
+func testNearest(t *testing.T) {
 	var ill atomic.Bool
 	signing := func(w http.ResponseWriter, _ *http.Request) {
 		answer(w, 1, 10, wire.Signature{KID: "kid"})
@@ -30,11 +34,11 @@ func TestNearest(t *testing.T) {
 		if addr == far.Listener.Addr().String() {
 			time.Sleep(2 * farTrip) // the distance
 		}
-		return new(net.Dialer).DialContext(ctx, network, addr)
+		return memnet.Dial(ctx, network, addr)
 	}})
 	signUntil := func(what string, reached func() bool) {
 		t.Helper()
-		for deadline := time.Now().Add(30 * time.Second); !reached(); {
+		for deadline := time.Now().Add(30 * time.Second); !reached(); time.Sleep(10 * time.Millisecond) {
 			if _, err := c.Sign(t.Context(), "ci", wire.SignRequest{Message: []byte("m")}); err != nil {
 				t.Fatal(err)
 			}
@@ -48,9 +52,12 @@ func TestNearest(t *testing.T) {
 	signUntil("the other one does", func() bool { return c.Addrs()[0] == far.URL })
 	ill.Store(false)
 	signUntil("the nearest signs again", func() bool { return c.Addrs()[0] == near.URL })
+	time.Sleep(dialTimeout) // lets a background measurement finish
 }
 
-func TestDistances(t *testing.T) {
+func TestDistances(t *testing.T) { synctest.Test(t, testDistances) }
+
+func testDistances(t *testing.T) {
 	nodes := []string{"https://far:1", "https://b:1", "https://a:1", "https://new:1"}
 	first := map[string]int{}
 	for range 64 {

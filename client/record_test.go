@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -42,7 +43,9 @@ func eventLog(t *testing.T) http.HandlerFunc {
 	}
 }
 
-func TestWatchResumes(t *testing.T) {
+func TestWatchResumes(t *testing.T) { synctest.Test(t, testWatchResumes) }
+
+func testWatchResumes(t *testing.T) {
 	node := startNode(t, eventLog(t))
 	c := newClient(t, Config{Addrs: []string{node.URL}})
 	var got []string
@@ -62,7 +65,9 @@ func TestWatchResumes(t *testing.T) {
 	}
 }
 
-func TestWatchEnds(t *testing.T) {
+func TestWatchEnds(t *testing.T) { synctest.Test(t, testWatchEnds) }
+
+func testWatchEnds(t *testing.T) {
 	c := newClient(t, Config{Addrs: []string{startNode(t, refusing(wire.Denied)).URL}})
 	n := 0
 	for _, err := range c.Watch(t.Context(), "") {
@@ -87,7 +92,9 @@ func TestWatchEnds(t *testing.T) {
 	}
 }
 
-func TestWaitFor(t *testing.T) {
+func TestWaitFor(t *testing.T) { synctest.Test(t, testWaitFor) }
+
+func testWaitFor(t *testing.T) {
 	var asked atomic.Int64
 	node := startNode(t, func(w http.ResponseWriter, r *http.Request) {
 		op := wire.Operation{RequestID: "r", Reached: wire.Committed}
@@ -108,7 +115,9 @@ func TestWaitFor(t *testing.T) {
 	}
 }
 
-func TestAll(t *testing.T) {
+func TestAll(t *testing.T) { synctest.Test(t, testAll) }
+
+func testAll(t *testing.T) {
 	node := startNode(t, func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Query().Get(wire.QueryCursor) == "" {
 			answer(w, 1, 1, wire.List[wire.KeySummary]{Items: []wire.KeySummary{{Name: "a", State: lifecycle.Active}, {Name: "b", State: lifecycle.Active}}, Next: "b"})
@@ -125,7 +134,9 @@ func TestAll(t *testing.T) {
 	}
 }
 
-func TestSnapshotStreams(t *testing.T) {
+func TestSnapshotStreams(t *testing.T) { synctest.Test(t, testSnapshotStreams) }
+
+func testSnapshotStreams(t *testing.T) {
 	node := startNode(t, func(w http.ResponseWriter, r *http.Request) { _, _ = io.WriteString(w, "the snapshot") }) // seen by the client
 	c := newClient(t, Config{Addrs: []string{node.URL}})
 	s, err := c.Snapshot(t.Context())
@@ -138,7 +149,9 @@ func TestSnapshotStreams(t *testing.T) {
 	}
 }
 
-func TestLoginSignsChallengesOnly(t *testing.T) {
+func TestLoginSignsChallengesOnly(t *testing.T) { synctest.Test(t, testLoginSignsChallengesOnly) }
+
+func testLoginSignsChallengesOnly(t *testing.T) {
 	for text, ok := range map[string]bool{wire.LoginPreamble + "nonce: 1\n": true, "chancery/approve/v1\n": false} {
 		node := startNode(t, func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Path == wire.PathChallenge {

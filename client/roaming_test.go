@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -71,7 +72,9 @@ func (s *signers) node(t *testing.T, name string) *fakeNode {
 	})
 }
 
-func TestRoamingSigner(t *testing.T) {
+func TestRoamingSigner(t *testing.T) { synctest.Test(t, testRoamingSigner) }
+
+func testRoamingSigner(t *testing.T) {
 	s := newSigners(t)
 	n1, n2 := s.node(t, "n1"), s.node(t, "n2")
 	c := newClient(t, Config{Addrs: []string{n1.URL, n2.URL}, SignDeadline: 300 * time.Millisecond})
@@ -122,7 +125,9 @@ func TestRoamingSigner(t *testing.T) {
 }
 
 // TestSignerWaitsForItsLease: a pinned signer cannot go elsewhere, so it comes back.
-func TestSignerWaitsForItsLease(t *testing.T) {
+func TestSignerWaitsForItsLease(t *testing.T) { synctest.Test(t, testSignerWaitsForItsLease) }
+
+func testSignerWaitsForItsLease(t *testing.T) {
 	s := newSigners(t)
 	n1, n2 := s.node(t, "n1"), s.node(t, "n2")
 	c := newClient(t, Config{Addrs: []string{n1.URL, n2.URL}})

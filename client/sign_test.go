@@ -18,6 +18,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -39,7 +40,9 @@ func foreignTLS(t *testing.T) *tls.Config {
 	return &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}}
 }
 
-func TestSignDiscardsLateAnswers(t *testing.T) {
+func TestSignDiscardsLateAnswers(t *testing.T) { synctest.Test(t, testSignDiscardsLateAnswers) }
+
+func testSignDiscardsLateAnswers(t *testing.T) {
 	slow := startNode(t, func(w http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
 	good := startNode(t, func(w http.ResponseWriter, r *http.Request) { answer(w, 1, 1, wire.Signature{KID: "k"}) })
 	c := newClient(t, Config{Addrs: []string{slow.URL, good.URL}, SignDeadline: 60 * time.Millisecond})
@@ -95,7 +98,9 @@ func signingNode(t *testing.T, name string, key *ecdsa.PrivateKey, others ...*ec
 	})
 }
 
-func TestSigner(t *testing.T) {
+func TestSigner(t *testing.T) { synctest.Test(t, testSigner) }
+
+func testSigner(t *testing.T) {
 	mine, other := newKey(t), newKey(t)
 	n1, n2 := signingNode(t, "n1", mine, other), signingNode(t, "other", other)
 	c := newClient(t, Config{Addrs: []string{n1.URL, n2.URL}})
@@ -137,7 +142,9 @@ func TestSigner(t *testing.T) {
 }
 
 // TestSignerFindsTheMovedInstance: the node went to another address.
-func TestSignerFindsTheMovedInstance(t *testing.T) {
+func TestSignerFindsTheMovedInstance(t *testing.T) { synctest.Test(t, testSignerFindsTheMovedInstance) }
+
+func testSignerFindsTheMovedInstance(t *testing.T) {
 	key := newKey(t)
 	n1 := signingNode(t, "n1", key)
 	c := newClient(t, Config{Addrs: []string{n1.URL, startNode(t, refusing(wire.InstanceNotHere)).URL}})
@@ -154,6 +161,10 @@ func TestSignerFindsTheMovedInstance(t *testing.T) {
 }
 
 func TestSignerRefusesAnotherInstance(t *testing.T) {
+	synctest.Test(t, testSignerRefusesAnotherInstance)
+}
+
+func testSignerRefusesAnotherInstance(t *testing.T) {
 	key := newKey(t)
 	honest := signingNode(t, "n1", key)
 	c := newClient(t, Config{Addrs: []string{honest.URL}})

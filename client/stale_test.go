@@ -4,13 +4,16 @@ import (
 	"errors"
 	"net/http"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
 // TestReadsWithoutAQuorum end soon, and old answers are to be had by whoever asks for them.
-func TestReadsWithoutAQuorum(t *testing.T) {
+func TestReadsWithoutAQuorum(t *testing.T) { synctest.Test(t, testReadsWithoutAQuorum) }
+
+func testReadsWithoutAQuorum(t *testing.T) {
 	n := startNode(t, func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get(wire.HeaderConsistency) != wire.Stale {
 			refuse(w, wire.IsStale)

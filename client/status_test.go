@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -36,7 +37,9 @@ func statusClient(t *testing.T, ca *statusCA, nodes ...*fakeNode) *Client {
 	return newClient(t, cfg)
 }
 
-func TestKeyStatus(t *testing.T) {
+func TestKeyStatus(t *testing.T) { synctest.Test(t, testKeyStatus) }
+
+func testKeyStatus(t *testing.T) {
 	ca := newStatusCAAt(t, time.Now(), ourCluster)
 	n := startNode(t, ca.says(nil))
 	c := statusClient(t, ca, n)
@@ -72,7 +75,9 @@ func TestKeyStatus(t *testing.T) {
 
 // TestStatusFailsClosed: whatever a single node answers, nothing comes of it but an
 // error, and another node's good answer is found behind it.
-func TestStatusFailsClosed(t *testing.T) {
+func TestStatusFailsClosed(t *testing.T) { synctest.Test(t, testStatusFailsClosed) }
+
+func testStatusFailsClosed(t *testing.T) {
 	ca := newStatusCAAt(t, time.Now(), ourCluster)
 	unknownCA := newStatusCAAt(t, time.Now(), ourCluster)
 	recorded := claims()
@@ -130,7 +135,9 @@ func TestStatusFailsClosed(t *testing.T) {
 	}
 }
 
-func TestStatusPrefersWhoKnows(t *testing.T) {
+func TestStatusPrefersWhoKnows(t *testing.T) { synctest.Test(t, testStatusPrefersWhoKnows) }
+
+func testStatusPrefersWhoKnows(t *testing.T) {
 	ca := newStatusCAAt(t, time.Now(), ourCluster)
 	stale := startNode(t, ca.says(func(_ *http.Request, c *wire.StatusClaims) { c.Status, c.Freshness = wire.Indeterminate, wire.Stale }))
 	revoked := startNode(t, ca.says(func(_ *http.Request, c *wire.StatusClaims) { c.Status, c.Freshness = wire.Revoked, wire.Stale }))
@@ -147,7 +154,9 @@ func TestStatusPrefersWhoKnows(t *testing.T) {
 }
 
 // TestStatusAfterARestore: the refusal is not believed, the signed answer is.
-func TestStatusAfterARestore(t *testing.T) {
+func TestStatusAfterARestore(t *testing.T) { synctest.Test(t, testStatusAfterARestore) }
+
+func testStatusAfterARestore(t *testing.T) {
 	ca := newStatusCAAt(t, time.Now(), ourCluster)
 	restored := ca.says(func(_ *http.Request, c *wire.StatusClaims) { c.Position = wire.Position{Epoch: 2, Index: 9} })
 	n := startNode(t, func(w http.ResponseWriter, r *http.Request) {
@@ -169,7 +178,9 @@ func TestStatusAfterARestore(t *testing.T) {
 	}
 }
 
-func TestPublicListenersAreFound(t *testing.T) {
+func TestPublicListenersAreFound(t *testing.T) { synctest.Test(t, testPublicListenersAreFound) }
+
+func testPublicListenersAreFound(t *testing.T) {
 	ca := newStatusCAAt(t, time.Now(), ourCluster)
 	api := startNode(t, func(w http.ResponseWriter, _ *http.Request) {
 		answer(w, 1, 40, wire.List[wire.Node]{Items: []wire.Node{{Name: "gone", Status: lifecycle.Removed, Addrs: lifecycle.Addrs{Public: "192.0.2.1:7601"}},
@@ -191,12 +202,15 @@ func TestPublicListenersAreFound(t *testing.T) {
 	}
 }
 
-func TestTrustSet(t *testing.T) {
+func TestTrustSet(t *testing.T) { synctest.Test(t, testTrustSet) }
+
+func testTrustSet(t *testing.T) {
 	ca := newStatusCAAt(t, time.Now(), ourCluster)
 	jwks, kid := keySetOf(t, p256(t))
 	var lie atomic.Bool
 	n := startNode(t, func(w http.ResponseWriter, r *http.Request) {
 		about := claims().Statement
+		about.AsOf = wire.AsTime(time.Now())
 		about.Subject, about.Nonce, about.ExpiresAt = wire.TrustSetSubject("ci"), r.URL.Query().Get("nonce"), wire.AsTime(time.Now().Add(time.Minute))
 		h := ca.header()
 		h["typ"] = wire.TypTrustSet
