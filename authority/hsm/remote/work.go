@@ -3,6 +3,7 @@
 package remote
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -75,6 +76,10 @@ func (s *server) work(j *job) {
 func (s *server) sign(j *job) {
 	signature, err := s.store.Sign(j.ctx, j.ref, j.input)
 	s.forget(j.call)
+	if errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, hsm.ErrBusy) && !errors.Is(err, hsm.ErrUnavailable) {
+		// The deadline expired on the way to the driver. For the caller that is part of the queue.
+		err = fmt.Errorf("%w: %w", hsm.ErrBusy, err)
+	}
 	if err != nil {
 		s.fail(j.call, err)
 		return
