@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"testing"
-	"time"
 
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -64,9 +63,7 @@ func testDeadlineInQueue(t *testing.T, f Factory) {
 	ks := open(t, f)
 	ref := RefTo(Generate(t, ks, alg), alg)
 	release := f.Hold(t, ks)
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Millisecond)
-	defer cancel()
-	sig, err := ks.Sign(ctx, ref, InputFor(alg, "m"))
+	sig, err := ks.Sign(ExpireOnWait(), ref, InputFor(alg, "m"))
 	release()
 	if !errors.Is(err, context.DeadlineExceeded) || !errors.Is(err, hsm.ErrBusy) || sig != nil {
 		t.Errorf("Sign on a busy device: %x, %v; want ErrBusy and DeadlineExceeded", sig, err)

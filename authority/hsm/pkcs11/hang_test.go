@@ -14,35 +14,49 @@ import (
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
-// hangingStore signs into a device that does not answer.
+// hangingStore opens a store whose time limit expires only through backdate.
 func hangingStore(t *testing.T, tokens *faulty, exits chan string) (*Store, hsm.Ref) {
 	t.Helper()
 	cfg := tokens.Config("a")
-	// Generated with the usual patience: on a busy machine it may take longer than
-	// the short one below allows.
-	patient := open(t, cfg)
-	ref := hsmtest.RefTo(hsmtest.Generate(t, patient, lifecycle.ES256), lifecycle.ES256)
-	if err := patient.Close(); err != nil {
-		t.Fatal(err)
-	}
-	cfg.Concurrency, cfg.QueueMax, cfg.AbandonAfter = 2, 8, 300*time.Millisecond
+	cfg.Concurrency, cfg.QueueMax, cfg.AbandonAfter = 2, 8, time.Hour
 	cfg.Exit = func(reason string) { exits <- reason }
 	s := open(t, cfg)
+	ref := hsmtest.RefTo(hsmtest.Generate(t, s, lifecycle.ES256), lifecycle.ES256)
 	hsmtest.SignAndVerify(t, s, ref, "before")
-	s.signers.paces = newPaces(cfg.Concurrency) // a busy machine is not the subject
 	return s, ref
 }
 
-// abandon signs with a deadline that will pass.
-func abandon(t *testing.T, s *Store, ref hsm.Ref) error {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Millisecond)
-	defer cancel()
-	sig, err := s.Sign(ctx, ref, hsmtest.InputFor(ref.Alg, "m"))
-	if !errors.Is(err, context.DeadlineExceeded) || sig != nil {
-		t.Errorf("Sign into a hung device: %x, %v", sig, err)
+// backdate makes the hanging calls of a lane older by d.
+func backdate(l *lane, d time.Duration) {
+	for _, w := range l.workers {
+		if w.sinceAt.Load() != 0 {
+			w.sinceAt.Add(-int64(d))
+		}
 	}
-	return err
+}
+
+// abandon starts a call and expires its deadline once it hangs in the device.
+func abandon(t *testing.T, tokens *faulty, call func(context.Context) error) {
+	t.Helper()
+	ctx, expire := hsmtest.ManualDeadline()
+	before, result := tokens.count(t, "hang"), make(chan error, 1)
+	go func() { result <- call(ctx) }()
+	eventually(t, "the call hangs", func() bool { return tokens.count(t, "hang") > before })
+	expire()
+	if err := <-result; !errors.Is(err, context.DeadlineExceeded) || !errors.Is(err, hsm.ErrUnavailable) {
+		t.Errorf("call into a hung device: %v, want DeadlineExceeded and ErrUnavailable", err)
+	}
+}
+
+// failingSign returns a call that must not produce a signature.
+func failingSign(t *testing.T, s *Store, ref hsm.Ref) func(context.Context) error {
+	return func(ctx context.Context) error {
+		sig, err := s.Sign(ctx, ref, hsmtest.InputFor(ref.Alg, "m"))
+		if sig != nil {
+			t.Errorf("a hung device signed: %x", sig)
+		}
+		return err
+	}
 }
 
 func TestHungDeviceEndsTheProcess(t *testing.T) {
@@ -50,21 +64,24 @@ func TestHungDeviceEndsTheProcess(t *testing.T) {
 	exits := make(chan string, 1)
 	s, ref := hangingStore(t, tokens, exits)
 	tokens.set(t, "hang.C_Sign", 0)
-	for inside := 0; inside < 2; { // a slow scheduler may shed a call in the queue
-		if err := abandon(t, s, ref); errors.Is(err, hsm.ErrUnavailable) {
-			inside++
-		}
+	sign := failingSign(t, s, ref)
+	for range 2 {
+		abandon(t, tokens, sign)
 	}
 	// Both slots are taken by calls nobody waits for any more.
-	if err := abandon(t, s, ref); !errors.Is(err, hsm.ErrBusy) {
-		t.Errorf("third call: %v, want ErrBusy", err)
+	if err := sign(hsmtest.ExpireOnWait()); !errors.Is(err, hsm.ErrBusy) || !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("third call: %v, want ErrBusy and DeadlineExceeded", err)
 	}
+	if reason := s.hung(); reason != "" {
+		t.Errorf("before the time limit: %s", reason)
+	}
+	backdate(s.signers, s.cfg.AbandonAfter)
 	select {
 	case reason := <-exits:
 		if !strings.Contains(reason, "all 2 calls") {
 			t.Errorf("reason: %s", reason)
 		}
-	case <-time.After(20 * time.Second):
+	case <-time.After(time.Minute):
 		t.Error("the process would go on with a hung device")
 	}
 	tokens.clear(t, "hang.C_Sign") // lets the threads go, so that Close can finish
@@ -75,8 +92,8 @@ func TestOneHungCallDoesNotEndTheProcess(t *testing.T) {
 	exits := make(chan string, 1)
 	s, ref := hangingStore(t, tokens, exits)
 	tokens.set(t, "hang.C_Sign", 0)
-	for !errors.Is(abandon(t, s, ref), hsm.ErrUnavailable) {
-	}
+	abandon(t, tokens, failingSign(t, s, ref))
+	backdate(s.signers, s.cfg.AbandonAfter)
 	limit := int64(s.cfg.AbandonAfter)
 	stuck := func() (n int) {
 		for _, w := range s.signers.workers {
@@ -108,18 +125,23 @@ func TestHungGenerationEndsTheProcess(t *testing.T) {
 	exits := make(chan string, 1)
 	s, ref := hangingStore(t, tokens, exits)
 	tokens.set(t, "hang.C_GenerateKeyPair", 0)
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Millisecond)
-	defer cancel()
-	if _, err := s.Generate(ctx, hsmtest.SpecFor(t, lifecycle.ES256)); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("Generate into a hung device: %v", err)
-	}
+	spec := hsmtest.SpecFor(t, lifecycle.ES256)
+	abandon(t, tokens, func(ctx context.Context) error {
+		_, err := s.Generate(ctx, spec)
+		return err
+	})
 	hsmtest.SignAndVerify(t, s, ref, "beside it")
+	backdate(s.admin, (exclusivePatience-1)*s.cfg.AbandonAfter)
+	if reason := s.hung(); reason != "" {
+		t.Errorf("before the time limit: %s", reason)
+	}
+	backdate(s.admin, s.cfg.AbandonAfter)
 	select {
 	case reason := <-exits:
 		if !strings.Contains(reason, "generation") {
 			t.Errorf("reason: %s", reason)
 		}
-	case <-time.After(20 * time.Second):
+	case <-time.After(time.Minute):
 		t.Error("the process would go on without ever making a key")
 	}
 	tokens.clear(t, "hang.C_GenerateKeyPair")

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/miekg/pkcs11"
@@ -220,18 +221,20 @@ func TestNeighbourOfFailures(t *testing.T) {
 	ref := hsmtest.RefTo(hsmtest.Generate(t, s, lifecycle.ES256), lifecycle.ES256)
 	hsmtest.SignAndVerify(t, s, ref, "before")
 	epoch := s.conn.epoch
-	done, signed := make(chan struct{}), make(chan int)
+	var signed atomic.Int64
+	done, stopped := make(chan struct{}), make(chan struct{})
 	go func() {
-		for n := 0; ; n++ {
+		for ; ; signed.Add(1) {
 			select {
 			case <-done:
-				signed <- n
+				close(stopped)
 				return
 			default:
 				hsmtest.SignAndVerify(t, s, ref, "beside a failure")
 			}
 		}
 	}()
+	eventually(t, "the neighbor is signing", func() bool { return signed.Load() > 0 })
 	unknown := tokens.Config("b")
 	unknown.TokenLabel = "c"
 	mustRefuse(t, unknown)
@@ -249,9 +252,7 @@ func TestNeighbourOfFailures(t *testing.T) {
 		t.Errorf("other init_args: %v", err)
 	}
 	close(done)
-	if n := <-signed; n == 0 {
-		t.Error("nothing was signed meanwhile")
-	}
+	<-stopped
 	hsmtest.SignAndVerify(t, s, ref, "after")
 	if s.conn.epoch != epoch {
 		t.Error("the neighbour had to connect again")

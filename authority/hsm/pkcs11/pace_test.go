@@ -5,7 +5,6 @@ package pkcs11
 import (
 	"context"
 	"errors"
-	"fmt"
 	"testing"
 	"time"
 
@@ -48,77 +47,38 @@ func TestSlowDevice(t *testing.T) {
 	cfg.Concurrency = 2
 	s := open(t, cfg)
 	ref := hsmtest.RefTo(hsmtest.Generate(t, s, lifecycle.ES256), lifecycle.ES256)
-	tokens.set(t, "slow.C_Sign", 500)
-	for range 20 {
-		still := standstill()
-		wrong := crowd(t, s, ref)
-		switch longest := still(); {
-		case wrong == nil:
-			return
-		case longest < 200*time.Millisecond:
-			t.Fatal(errors.Join(wrong...))
-		}
+	tokens.set(t, "slow.C_Sign", 50)
+	hsmtest.SignAndVerify(t, s, ref, "m")
+	p := s.signers.paces[ref.Alg]
+	if got := p.expected(0); got < 50*time.Millisecond {
+		t.Fatalf("measured %v for a call of at least 50ms", got)
 	}
-	t.Fatal("this machine stands still all the time")
-}
 
-// crowd has twelve callers ask a device that takes half a second for each, and returns what is
-// wrong with its answers.
-func crowd(t *testing.T, s *Store, ref hsm.Ref) (wrong []error) {
-	t.Helper()
-	for range 2 { // how slow it is has to be seen
-		hsmtest.SignAndVerify(t, s, ref, "m")
-	}
-	const callers, patience = 12, 1800 * time.Millisecond
-	type answer struct {
-		err  error
-		took time.Duration
-	}
-	answers := make(chan answer, callers)
+	// At an hour for each call, two slots finish six calls before the deadline.
+	p.average[0].Store(int64(time.Hour))
+	p.seenAt.Store(stamp() + int64(time.Hour)) // the measurement does not expire during the test
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Hour+30*time.Minute)
+	defer cancel()
+	const callers, admitted = 12, 6
+	tokens.set(t, "hang.C_Sign", 0)
+	results := make(chan error, callers)
 	for range callers {
 		go func() {
-			ctx, cancel := context.WithTimeout(context.Background(), patience)
-			defer cancel()
-			start := time.Now()
-			_, err := s.Sign(ctx, ref, hsmtest.InputFor(lifecycle.ES256, "m"))
-			answers <- answer{err, time.Since(start)}
+			_, err := s.Sign(ctx, ref, hsmtest.InputFor(ref.Alg, "m"))
+			results <- err
 		}()
 	}
-	signed, refused := 0, 0
-	for range callers {
-		a := <-answers
-		busy, _ := errors.AsType[*hsm.Busy](a.err)
-		switch {
-		case a.err == nil:
-			signed++
-		case busy != nil && (busy.After <= 0 || busy.After > time.Minute || a.took > patience/2):
-			wrong = append(wrong, fmt.Errorf("refused after %v, to come again in %v", a.took, busy.After))
-		case errors.Is(a.err, hsm.ErrBusy):
-			refused++
-		default:
-			wrong = append(wrong, fmt.Errorf("asked for nothing: %w", a.err))
+	eventually(t, "the excess calls are refused", func() bool { return len(results) >= callers-admitted })
+	for range callers - admitted {
+		err := <-results
+		if busy, ok := errors.AsType[*hsm.Busy](err); !ok || !errors.Is(err, hsm.ErrBusy) || busy.After < 3*time.Hour || busy.After > 5*time.Hour {
+			t.Errorf("excess call: %v, want Busy for 3 to 5 hours", err)
 		}
 	}
-	if signed < 2 || refused < callers/3 {
-		wrong = append(wrong, fmt.Errorf("%d signed, %d refused", signed, refused))
-	}
-	return wrong
-}
-
-// standstill measures the longest time for which this process did not run until it is asked.
-func standstill() (longest func() time.Duration) {
-	end, most := make(chan struct{}), make(chan time.Duration)
-	go func() {
-		var gap time.Duration
-		for last := time.Now(); ; {
-			select {
-			case <-end:
-				most <- max(gap, time.Since(last))
-				return
-			case <-time.After(10 * time.Millisecond):
-			}
-			gap, last = max(gap, time.Since(last)), time.Now()
+	tokens.clear(t, "hang.C_Sign")
+	for range admitted {
+		if err := <-results; err != nil {
+			t.Errorf("admitted call: %v", err)
 		}
-	}()
-	return func() time.Duration { close(end); return <-most }
+	}
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/miekg/pkcs11"
@@ -98,9 +99,14 @@ func TestRecoveriesAreSpaced(t *testing.T) {
 	if n := tokens.logins(t) - before; n < 1 || n > 10 { // ten would take 50 s of failures
 		t.Errorf("%d recoveries for 50 failures at once", n)
 	}
+}
+
+func TestRecoveryBackoff(t *testing.T) { synctest.Test(t, testRecoveryBackoff) }
+
+func testRecoveryBackoff(t *testing.T) {
 	for want, recoveries := range map[time.Duration]int{0: 0, firstPause: 1, 4 * firstPause: 3, lastPause: 60} {
 		m := &module{recoveries: recoveries, recoveredAt: time.Now()}
-		if got := m.pause(); got > want || got < want-5*time.Second {
+		if got := m.pause(); got != want {
 			t.Errorf("pause after %d recoveries: %v, want %v", recoveries, got, want)
 		}
 	}

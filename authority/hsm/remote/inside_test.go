@@ -8,6 +8,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/authority/hsm/hsmtest"
@@ -129,6 +130,12 @@ func openInside(t testing.TB, c hsm.Config, now func(*inside)) *Store {
 	return s
 }
 
+// withLongGrace makes a canceled call wait for the driver's response on a slow machine too.
+func withLongGrace(s *Store) *Store {
+	s.session.Load().grace = time.Minute
+	return s
+}
+
 func TestConformance(t *testing.T) {
 	hsmtest.Run(t, func(t *testing.T) hsmtest.Factory {
 		c := hsmtest.SoftConfig(t)
@@ -139,7 +146,7 @@ func TestConformance(t *testing.T) {
 				if change != nil {
 					change(&c)
 				}
-				return openInside(t, c, func(p *inside) { now = p })
+				return withLongGrace(openInside(t, c, func(p *inside) { now = p }))
 			},
 			Hold: func(testing.TB, hsm.KeyStore) func() { return now.store.hold() },
 		}

@@ -25,6 +25,7 @@ type session struct {
 	conn    *socket
 	link    *link
 	bound   int
+	grace   time.Duration
 
 	mu    sync.Mutex // protects the fields below
 	calls map[uint64]*call
@@ -51,7 +52,7 @@ const openingCall = 1
 var calls = sync.Pool{New: func() any { return &call{done: make(chan struct{}, 1)} }}
 
 func newSession(p process, conn *socket, bound int) *session {
-	return &session{process: p, conn: conn, link: newLink(conn), bound: bound, calls: map[uint64]*call{}, ended: make(chan struct{})}
+	return &session{process: p, conn: conn, link: newLink(conn), bound: bound, grace: grace, calls: map[uint64]*call{}, ended: make(chan struct{})}
 }
 
 // enter adds a call to the table, so that the reader can deliver its answer.
@@ -140,7 +141,7 @@ func (s *session) abandon(ctx context.Context, c *call, id uint64) error {
 	select {
 	case <-c.done:
 		return nil
-	case <-time.After(grace):
+	case <-time.After(s.grace):
 	}
 	if !s.remove(id) {
 		<-c.done // it was answered just before

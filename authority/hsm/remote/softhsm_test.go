@@ -17,7 +17,6 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/authority/hsm/hsmtest"
@@ -112,13 +111,15 @@ func (f *faulty) clear(t testing.TB, name string) {
 }
 
 // logins counts the calls of C_Login, of all processes.
-func (f *faulty) logins(t testing.TB) int {
+func (f *faulty) logins(t testing.TB) int { return f.count(t, "C_Login") }
+
+func (f *faulty) count(t testing.TB, call string) int {
 	t.Helper()
 	calls, err := os.ReadFile(filepath.Join(f.dir, "calls"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	return strings.Count(string(calls), "C_Login\n")
+	return strings.Count(string(calls), call+"\n")
 }
 
 func (f *faulty) open(t testing.TB, change func(*hsm.Config)) *Store {
@@ -137,10 +138,7 @@ func (f *faulty) open(t testing.TB, change func(*hsm.Config)) *Store {
 // hold lets a generation stand still in the device, in front of which all others wait.
 func (f *faulty) hold(t testing.TB, ks hsm.KeyStore) (release func()) {
 	t.Helper()
-	objects, err := ks.Inventory(hsmtest.Context(t))
-	if err != nil || len(objects) == 0 {
-		t.Fatalf("%d keys to try with, %v", len(objects), err)
-	}
+	before := f.count(t, "hang")
 	f.set(t, "rv.C_GenerateKeyPair", 0x62) // CKR_KEY_SIZE_RANGE: nothing is made in the end
 	f.set(t, "hang.C_GenerateKeyPair", 0)
 	ended := make(chan error)
@@ -148,12 +146,7 @@ func (f *faulty) hold(t testing.TB, ks hsm.KeyStore) (release func()) {
 		_, err := ks.Generate(context.Background(), hsmtest.SpecFor(t, lifecycle.ES256))
 		ended <- err
 	}()
-	eventually(t, "calls wait for the device", func() bool {
-		ctx, cancel := context.WithTimeout(context.Background(), 20*time.Millisecond)
-		defer cancel()
-		_, err := ks.Sign(ctx, hsmtest.RefTo(objects[0], lifecycle.ES256), hsmtest.InputFor(lifecycle.ES256, "m"))
-		return errors.Is(err, hsm.ErrBusy)
-	})
+	eventually(t, "the generation hangs", func() bool { return f.count(t, "hang") > before })
 	return func() {
 		f.clear(t, "hang.C_GenerateKeyPair")
 		if err := <-ended; !errors.Is(err, hsm.ErrUnsupported) {
@@ -167,7 +160,9 @@ func TestConformanceSoftHSM(t *testing.T) {
 	hsmtest.Run(t, func(t *testing.T) hsmtest.Factory {
 		tokens := newFaulty(t)
 		return hsmtest.Factory{
-			Open: func(t testing.TB, change func(*hsm.Config)) hsm.KeyStore { return tokens.open(t, change) },
+			Open: func(t testing.TB, change func(*hsm.Config)) hsm.KeyStore {
+				return withLongGrace(tokens.open(t, change))
+			},
 			Hold: tokens.hold,
 		}
 	})
@@ -190,15 +185,20 @@ func signsAgain(t *testing.T, s *Store, ref hsm.Ref) {
 // happened, and signs with every key afterwards. The PIN is offered once to each process.
 func TestFatalModule(t *testing.T) {
 	tokens := newFaulty(t)
-	s := tokens.open(t, func(c *hsm.Config) { c.Concurrency, c.AbandonAfter = 1, 2*time.Second })
-	closeAtEnd(t, s)
+	s := tokens.open(t, nil)
 	ref := hsmtest.RefTo(hsmtest.Generate(t, s, lifecycle.ES256), lifecycle.ES256)
 	other := hsmtest.RefTo(hsmtest.Generate(t, s, lifecycle.ES384), lifecycle.ES384)
+	if err := s.Close(); err != nil {
+		t.Fatal(err)
+	}
+	tokens.set(t, shortLimitFault, 1) // the only call of this process is the one that hangs
+	s = tokens.open(t, func(c *hsm.Config) { c.Concurrency = 1 })
+	closeAtEnd(t, s)
 	for i, c := range []struct{ fault, why string }{
+		{"hang.C_Sign", "have been inside the PKCS#11 module for more than 100ms"},
 		{"crash.C_Sign", "the PKCS#11 library crashed (abort)"},
 		{"segv.C_Sign", "the PKCS#11 library crashed (segmentation violation)"},
 		{"exit.C_Sign", "ended by itself (exit status 3)"},
-		{"hang.C_Sign", "have been inside the PKCS#11 module for more than 2s"},
 	} {
 		tokens.set(t, c.fault, 1)
 		_, err := s.Sign(hsmtest.Context(t), ref, hsmtest.InputFor(ref.Alg, "m"))
@@ -210,7 +210,7 @@ func TestFatalModule(t *testing.T) {
 		}
 		signsAgain(t, s, ref)
 		signsAgain(t, s, other)
-		if n := tokens.logins(t); s.Restarts() != uint64(i+1) || n != i+2 {
+		if n := tokens.logins(t); s.Restarts() != uint64(i+1) || n != i+3 {
 			t.Errorf("%s: %d restarts, %d logins", c.fault, s.Restarts(), n)
 		}
 	}
@@ -270,9 +270,15 @@ func TestChild(t *testing.T) {
 	}
 	hsmtest.SignAndVerify(t, s, ref, "after the signals")
 	tokens.set(t, "hang.C_Sign", 0)
-	ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
-	defer cancel()
-	if _, err := s.Sign(ctx, ref, hsmtest.InputFor(ref.Alg, "m")); !errors.Is(err, context.DeadlineExceeded) {
+	ctx, expire := hsmtest.ManualDeadline()
+	result := make(chan error, 1)
+	go func() {
+		_, err := s.Sign(ctx, ref, hsmtest.InputFor(ref.Alg, "m"))
+		result <- err
+	}()
+	eventually(t, "the call hangs", func() bool { return tokens.count(t, "hang") == 1 })
+	expire()
+	if err := <-result; !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("into a hanging library: %v", err)
 	}
 	now := s.session.Load()

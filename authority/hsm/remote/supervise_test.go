@@ -164,7 +164,10 @@ func TestEndsInsideALogin(t *testing.T) {
 
 // TestEndsOutsideALogin: any other failure is tried again without end, and says when.
 func TestEndsOutsideALogin(t *testing.T) {
+	var s *Store
+	var said []string
 	s, started, first := ending(t, func(n int, p *inside, c hsm.Config) error {
+		said = append(said, s.Health().Why)
 		if n > mostUnsure+2 {
 			return nil
 		}
@@ -172,9 +175,7 @@ func TestEndsOutsideALogin(t *testing.T) {
 		return fmt.Errorf("%w: the token is not there", hsm.ErrUnavailable)
 	})
 	first.kill()
-	said := map[string]bool{}
 	eventually(t, "it works again", func() bool {
-		said[s.Health().Why] = true
 		return started.Load() > mostUnsure+2 && s.Health().OK
 	})
 	all := fmt.Sprint(said)

@@ -25,7 +25,8 @@
  *   nosession     C_GenerateKeyPair makes no key that ends with its session
  *   deny          C_GetAttributeValue says false for this attribute type
  *   deny2         and for this one
- *   calls         the module appends the names of the logins and ends it sees
+ *   calls         the module appends the names of the logins and ends it sees,
+ *                 and "hang" for each call that starts to hang
  *
  * Codes are decimal. $CHANCERY_FAULT_MODULE is the module behind.
  *
@@ -77,12 +78,26 @@ static int number(const char *kind, const char *name, word *n)
 	return ok;
 }
 
+static void note(const char *name)
+{
+	char p[4200];
+	FILE *out;
+	path(p, sizeof p, "", "calls");
+	out = fopen(p, "a");
+	if (out) {
+		fprintf(out, "%s\n", name);
+		fclose(out);
+	}
+}
+
 /* misbehave returns 1 when the call must return *rv instead of being made. */
 static int misbehave(const char *name, word *rv)
 {
 	char p[4200];
 	word ms;
 	path(p, sizeof p, "hang.", name);
+	if (access(p, F_OK) == 0)
+		note("hang");
 	while (access(p, F_OK) == 0)
 		usleep(1000);
 	if (number("slow.", name, &ms))
@@ -167,18 +182,6 @@ static word C_SignInit(ARGS)
 	if (before && number("", "swap", &ignored))
 		c = before;
 	return PASS(SIGN_INIT);
-}
-
-static void note(const char *name)
-{
-	char p[4200];
-	FILE *out;
-	path(p, sizeof p, "", "calls");
-	out = fopen(p, "a");
-	if (out) {
-		fprintf(out, "%s\n", name);
-		fclose(out);
-	}
 }
 
 static word C_Finalize(ARGS)
