@@ -16,6 +16,7 @@ type Options struct {
 	Logger       *slog.Logger     // slog.Default when nil
 	SegmentBytes int64            // size at which a new segment begins; 16 MiB when 0
 	FlushDelay   time.Duration    // the longest that AppendAsync lets a record wait for a sync; 1 s when 0
+	QueryWait    time.Duration    // the longest that Query waits for queued records to be synced; FlushDelay when 0
 
 	disk disk // tests only
 }
@@ -27,6 +28,8 @@ type Journal struct {
 	clock func() time.Time
 	log   *slog.Logger
 	delay time.Duration
+
+	queryWait time.Duration
 
 	wake    chan struct{} // capacity 1: the queue is not empty
 	closing chan struct{}
@@ -175,7 +178,7 @@ func (j *Journal) settle() {
 		j.pool.Put(w)
 		return // the journal is closed or broken, so nothing more will be written
 	}
-	patience := time.NewTimer(j.delay)
+	patience := time.NewTimer(j.queryWait)
 	defer patience.Stop()
 	select {
 	case <-w.done:

@@ -23,6 +23,9 @@ func open(t testing.TB, dir string, o Options) *Journal {
 	if o.Node == "" {
 		o.Node = "n1"
 	}
+	if o.QueryWait == 0 {
+		o.QueryWait = time.Minute
+	}
 	if o.Logger == nil {
 		o.Logger = quiet()
 	}

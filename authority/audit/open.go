@@ -37,7 +37,7 @@ func Open(dir string, o Options) (*Journal, error) {
 		return nil, err
 	}
 	j := &Journal{
-		dir: dir, node: o.Node, clock: o.Clock, log: o.Logger, delay: o.FlushDelay,
+		dir: dir, node: o.Node, clock: o.Clock, log: o.Logger, delay: o.FlushDelay, queryWait: o.QueryWait,
 		wake:     make(chan struct{}, 1),
 		closing:  make(chan struct{}),
 		ended:    make(chan struct{}),
@@ -76,6 +76,9 @@ func (o *Options) complete() error {
 	o.SegmentBytes = cmp.Or(o.SegmentBytes, defaultSegmentBytes)
 	if o.FlushDelay <= 0 {
 		o.FlushDelay = defaultFlushDelay
+	}
+	if o.QueryWait <= 0 {
+		o.QueryWait = o.FlushDelay
 	}
 	if o.disk == nil {
 		o.disk = osDisk{}

@@ -19,35 +19,39 @@ import (
 func TestProofOpensTheGate(t *testing.T) {
 	for _, alg := range []lifecycle.Algorithm{lifecycle.ES256, lifecycle.ES384, lifecycle.EdDSA, lifecycle.PS256} { // RS256 differs from PS256 in the HSM alone
 		t.Run(string(alg), func(t *testing.T) {
-			f := build(t, alg).published()
-			for n, instance := range []string{"web-1", "web-2"} {
-				c := f.challenge(n, eu, instance) // the second on a node that does not lead
-				if len(c.KIDs) != 4 || len(c.Missing) != 0 || len(c.Proven) != 0 || !strings.HasPrefix(c.ID, string(f.seats[n].id)+".") {
-					t.Fatalf("challenge %+v", c)
-				}
-				for kid, good := range f.verified(c) {
-					if len(good) != signing.CanaryItems/2 {
-						t.Errorf("kid %s: %d of %d canaries verify", kid, len(good), signing.CanaryItems)
+			simulate(t, func(t *testing.T) {
+				f := build(t, alg).published()
+				for n, instance := range []string{"web-1", "web-2"} {
+					c := f.challenge(n, eu, instance) // the second on a node that does not lead
+					if len(c.KIDs) != 4 || len(c.Missing) != 0 || len(c.Proven) != 0 || !strings.HasPrefix(c.ID, string(f.seats[n].id)+".") {
+						t.Fatalf("challenge %+v", c)
+					}
+					for kid, good := range f.verified(c) {
+						if len(good) != signing.CanaryItems/2 {
+							t.Errorf("kid %s: %d of %d canaries verify", kid, len(good), signing.CanaryItems)
+						}
+					}
+					r := f.confirm(f.statement(eu, instance, c))
+					if !r.Recorded || !r.Current || len(r.Proven) != 4 || len(r.Unproven) != 0 || r.Have != n+1 || r.Expect != 2 || r.ExpiresAt != f.now().Add(lifecycle.Day) {
+						t.Errorf("receipt %+v", r)
+					}
+					if open := f.holdouts(lifecycle.GateActivate, 2) == 0; open != (n == 1) {
+						t.Errorf("after %d instances the gate is open: %t", n+1, open)
 					}
 				}
-				r := f.confirm(f.statement(eu, instance, c))
-				if !r.Recorded || !r.Current || len(r.Proven) != 4 || len(r.Unproven) != 0 || r.Have != n+1 || r.Expect != 2 || r.ExpiresAt != f.now().Add(lifecycle.Day) {
-					t.Errorf("receipt %+v", r)
+				if c := f.challenge(0, eu, "web-1"); c.ID != "" || len(c.Proven) != 4 {
+					t.Errorf("what is proven is asked again: %+v", c)
 				}
-				if open := f.holdouts(lifecycle.GateActivate, 2) == 0; open != (n == 1) {
-					t.Errorf("after %d instances the gate is open: %t", n+1, open)
-				}
-			}
-			if c := f.challenge(0, eu, "web-1"); c.ID != "" || len(c.Proven) != 4 {
-				t.Errorf("what is proven is asked again: %+v", c)
-			}
+			})
 		})
 	}
 }
 
 // TestCanaryIsNothingElse: a signature over a canary must not be of use as anything a
 // verifier accepts.
-func TestCanaryIsNothingElse(t *testing.T) {
+func TestCanaryIsNothingElse(t *testing.T) { simulate(t, testCanaryIsNothingElse) }
+
+func testCanaryIsNothingElse(t *testing.T) {
 	f := build(t, lifecycle.ES256).published()
 	seen := map[string]bool{}
 	for _, k := range f.challenge(0, eu, "web-1").KIDs {
@@ -70,7 +74,9 @@ func TestCanaryIsNothingElse(t *testing.T) {
 }
 
 // TestChallengeIsSingleUseAndBound: replayed, expired, somebody else's, made up.
-func TestChallengeIsSingleUseAndBound(t *testing.T) {
+func TestChallengeIsSingleUseAndBound(t *testing.T) { simulate(t, testChallengeIsSingleUseAndBound) }
+
+func testChallengeIsSingleUseAndBound(t *testing.T) {
 	f := build(t, lifecycle.ES256).published()
 	f.register("other", lifecycle.Required, 1)
 	c := f.challenge(1, eu, "web-1")
@@ -104,7 +110,9 @@ func TestChallengeIsSingleUseAndBound(t *testing.T) {
 }
 
 // TestWrongAnswers: one wrong kid spoils the whole statement, and the challenge.
-func TestWrongAnswers(t *testing.T) {
+func TestWrongAnswers(t *testing.T) { simulate(t, testWrongAnswers) }
+
+func testWrongAnswers(t *testing.T) {
 	f := build(t, lifecycle.ES256).published()
 	for name, spoil := range map[string]func(map[string][]int, string){
 		"canary_failed: one is missing": func(v map[string][]int, kid string) { v[kid] = v[kid][1:] },
@@ -128,7 +136,8 @@ func TestWrongAnswers(t *testing.T) {
 		if code == "invalid" && len(st.Verified) > 64 {
 			code = "unknown_kid" // seen before it is counted
 		}
-		t.Run(name, func(*testing.T) { f.no(code, st) })
+		t.Log(name)
+		f.no(code, st)
 	}
 	if n := len(f.l.View().Confirmations(eu)); n != 0 {
 		t.Errorf("%d confirmations came of wrong answers", n)
@@ -159,7 +168,9 @@ func many() map[string][]int {
 }
 
 // TestNodeThatIsDown: its kid is missing and the others can be proven.
-func TestNodeThatIsDown(t *testing.T) {
+func TestNodeThatIsDown(t *testing.T) { simulate(t, testNodeThatIsDown) }
+
+func testNodeThatIsDown(t *testing.T) {
 	f := build(t, lifecycle.ES256).published()
 	f.peers.down[f.seats[1].id] = true
 	c := f.challenge(0, eu, "web-1")
@@ -177,7 +188,9 @@ func TestNodeThatIsDown(t *testing.T) {
 }
 
 // TestQuarantinedNodeSignsNoCanary, and nobody is asked for its kids any more.
-func TestQuarantinedNodeSignsNoCanary(t *testing.T) {
+func TestQuarantinedNodeSignsNoCanary(t *testing.T) { simulate(t, testQuarantinedNodeSignsNoCanary) }
+
+func testQuarantinedNodeSignsNoCanary(t *testing.T) {
 	f := build(t, lifecycle.ES256).published()
 	kid := f.l.View().Instance(ci, 2, f.seats[1].id).KID
 	canary := signing.Canary{Consumer: eu, Instance: "web-1", Key: ci, KID: kid, Nonce: strings.Repeat("0", 32)}
@@ -194,7 +207,9 @@ func TestQuarantinedNodeSignsNoCanary(t *testing.T) {
 }
 
 // TestMemoryOfChallengesIsBounded: one consumer under ever new names forgets its own.
-func TestMemoryOfChallengesIsBounded(t *testing.T) {
+func TestMemoryOfChallengesIsBounded(t *testing.T) { simulate(t, testMemoryOfChallengesIsBounded) }
+
+func testMemoryOfChallengesIsBounded(t *testing.T) {
 	f := build(t, lifecycle.EdDSA)
 	f.register("other", lifecycle.Required, 1)
 	kept := f.challenge(0, "other", "web-1")

@@ -137,7 +137,9 @@ func TestRepeatsCostNothing(t *testing.T) {
 
 // TestManyShareAnEntry: however many come, there is no more than an entry in each
 // gathering time, and each is told what became of its own.
-func TestManyShareAnEntry(t *testing.T) {
+func TestManyShareAnEntry(t *testing.T) { simulate(t, testManyShareAnEntry) }
+
+func testManyShareAnEntry(t *testing.T) {
 	const many = 3000
 	f := build(t, lifecycle.ES256)
 	f.l.Must(t, &command.UpdateConsumer{Consumer: command.ConsumerRecord{Name: eu, Owner: "deploy", Class: lifecycle.Required, Expect: many, Keys: []lifecycle.KeyID{ci}, Lifetime: lifecycle.Day}})

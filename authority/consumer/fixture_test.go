@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/chancery-project/chancery/authority"
@@ -298,4 +299,14 @@ func (f *fixture) setBatchInterval(d time.Duration) {
 	c := f.services[0].Config
 	c.BatchInterval = d
 	f.services[0] = consumer.New(c)
+}
+
+// simulate runs a test on a fake clock, so that the service's timeouts do not expire on a
+// slow machine.
+func simulate(t *testing.T, test func(*testing.T)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		defer time.Sleep(time.Second) // lets the batcher's goroutine exit
+		test(t)
+	})
 }

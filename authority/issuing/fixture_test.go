@@ -121,7 +121,7 @@ func (f *fixture) restart() {
 		f.dir = f.t.TempDir()
 	}
 	var err error
-	if f.journal, err = audit.Open(f.dir, audit.Options{Node: "n1", Clock: f.ledger.Clock().Now, FlushDelay: time.Millisecond}); err != nil {
+	if f.journal, err = audit.Open(f.dir, audit.Options{Node: "n1", Clock: f.ledger.Clock().Now, FlushDelay: time.Millisecond, QueryWait: time.Minute}); err != nil {
 		f.t.Fatal(err)
 	}
 	f.t.Cleanup(func() { _ = f.journal.Close() }) // closing it again does nothing

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/chancery-project/chancery/fsm/command"
@@ -58,7 +59,9 @@ func TestGoneInstance(t *testing.T) {
 
 // TestSweeperWakes: the CA certificate of a key in other hands is revoked by the entry that
 // says so, not at the sweeper's next round.
-func TestSweeperWakes(t *testing.T) {
+func TestSweeperWakes(t *testing.T) { synctest.Test(t, testSweeperWakes) }
+
+func testSweeperWakes(t *testing.T) {
 	f := build(t)
 	f.keep()
 	sweeper := Sweeper{Ledger: f.ledger, Clock: f.ledger.Clock().Now, Log: slog.New(slog.DiscardHandler)} // a clock that stands still: nothing becomes due by time

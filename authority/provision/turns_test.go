@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/chancery-project/chancery/authority/hsm"
@@ -97,7 +98,9 @@ func (w *trio) ready(name lifecycle.KeyID) (n int) {
 
 // TestOneSlowDeviceAfterTheOther: two nodes sign while the third makes its pair, also when
 // several keys are made at once and with a kind of key that turned out to be slow.
-func TestOneSlowDeviceAfterTheOther(t *testing.T) {
+func TestOneSlowDeviceAfterTheOther(t *testing.T) { synctest.Test(t, testOneSlowDeviceAfterTheOther) }
+
+func testOneSlowDeviceAfterTheOther(t *testing.T) {
 	w := newTrio(t, 60*time.Millisecond)
 	w.keyOf("a", lifecycle.RS256, 2048)
 	w.keyOf("b", lifecycle.RS256, 2048)
@@ -108,7 +111,9 @@ func TestOneSlowDeviceAfterTheOther(t *testing.T) {
 }
 
 // TestFastDevicesDoNotWait: where a pair takes no time nobody waits for anybody.
-func TestFastDevicesDoNotWait(t *testing.T) {
+func TestFastDevicesDoNotWait(t *testing.T) { synctest.Test(t, testFastDevicesDoNotWait) }
+
+func testFastDevicesDoNotWait(t *testing.T) {
 	w := newTrio(t, 0)
 	release := w.stores[0].Hang(hsmtest.OpGenerate)
 	defer release()
@@ -118,7 +123,9 @@ func TestFastDevicesDoNotWait(t *testing.T) {
 
 // TestWhoIsAwayIsNotWaitedFor: neither a node that is not heard, nor, for longer than a
 // call to a device may take, one whose device hangs.
-func TestWhoIsAwayIsNotWaitedFor(t *testing.T) {
+func TestWhoIsAwayIsNotWaitedFor(t *testing.T) { synctest.Test(t, testWhoIsAwayIsNotWaitedFor) }
+
+func testWhoIsAwayIsNotWaitedFor(t *testing.T) {
 	w := newTrio(t, time.Millisecond)
 	release := w.stores[0].Hang(hsmtest.OpGenerate)
 	defer release()
@@ -134,7 +141,9 @@ func TestWhoIsAwayIsNotWaitedFor(t *testing.T) {
 }
 
 // TestWhoCannotIsNotWaitedFor: a node that has said why it makes no pair holds up nobody.
-func TestWhoCannotIsNotWaitedFor(t *testing.T) {
+func TestWhoCannotIsNotWaitedFor(t *testing.T) { synctest.Test(t, testWhoCannotIsNotWaitedFor) }
+
+func testWhoCannotIsNotWaitedFor(t *testing.T) {
 	w := newTrio(t, time.Millisecond)
 	w.stores[0].Fail(hsmtest.OpGenerate, hsm.ErrUnsupported, -1)
 	w.keyOf("a", lifecycle.RS256, 2048)

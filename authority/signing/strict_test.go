@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/chancery-project/chancery/authority"
@@ -164,7 +165,9 @@ func TestStrictSwitchedOnWhileSigning(t *testing.T) {
 }
 
 // TestLateRecord gives up when the request is too old, whatever becomes of the record.
-func TestLateRecord(t *testing.T) {
+func TestLateRecord(t *testing.T) { synctest.Test(t, testLateRecord) }
+
+func testLateRecord(t *testing.T) {
 	f := strict(t)
 	f.signer.MaxAge = 50 * time.Millisecond
 	f.record = func(ctx context.Context, _ []command.SignatureGroup) (state.Outcome, error) {

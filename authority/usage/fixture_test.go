@@ -55,7 +55,7 @@ func kid(node int) string { return fmt.Sprintf("%042d", node) + "A" }
 func (f *fixture) start() {
 	f.Helper()
 	quiet := slog.New(slog.NewTextHandler(io.Discard, nil))
-	j, err := audit.Open(f.dir, audit.Options{Node: "alpha", Logger: quiet, Clock: f.l.Clock().Now, FlushDelay: time.Millisecond})
+	j, err := audit.Open(f.dir, audit.Options{Node: "alpha", Logger: quiet, Clock: f.l.Clock().Now, FlushDelay: time.Millisecond, QueryWait: time.Minute})
 	if err != nil {
 		f.Fatal(err)
 	}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	xocsp "golang.org/x/crypto/ocsp"
@@ -285,7 +286,9 @@ func TestOvertaken(t *testing.T) {
 }
 
 // Revoked while many ask: whoever asks after the state shows it is told.
-func TestRevokedUnderLoad(t *testing.T) {
+func TestRevokedUnderLoad(t *testing.T) { synctest.Test(t, testRevokedUnderLoad) }
+
+func testRevokedUnderLoad(t *testing.T) {
 	f := build(t)
 	leaves := make([]*pkitest.Leaf, 20)
 	for i := range leaves {
