@@ -17,11 +17,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"github.com/chancery-project/chancery/internal/memnet"
 )
 
 // onePort serves h over TLS and plain HTTP on one port until the test ends.
-func onePort(t *testing.T, h http.Handler, o ServerOptions) (address string, trust *tls.Config) {
+func onePort(t *testing.T, l net.Listener, h http.Handler, o ServerOptions) (address string, trust *tls.Config) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -38,10 +41,6 @@ func onePort(t *testing.T, h http.Handler, o ServerOptions) (address string, tru
 	}
 	pool := x509.NewCertPool()
 	pool.AddCert(leaf)
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
 	o.TLS, o.PlainToo = &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}}, true
 	ctx, cancel := context.WithCancel(context.Background())
 	served := make(chan error, 1)
@@ -61,13 +60,17 @@ func TestOnePortSpeaksBoth(t *testing.T) {
 	if err := os.WriteFile(file, []byte(large), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	address, trust := onePort(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	address, trust := onePort(t, l, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/large" {
 			http.ServeFile(w, r, file)
 			return
 		}
 		_, _ = fmt.Fprintf(w, "%s %t", r.Proto, r.TLS != nil)
-	}), ServerOptions{})
+	}), ServerOptions{HeaderTimeout: time.Minute})
 	transport := &http.Transport{TLSClientConfig: trust, ForceAttemptHTTP2: true}
 	defer transport.CloseIdleConnections()
 	web := &http.Client{Transport: transport}
@@ -100,11 +103,13 @@ func TestOnePortSpeaksBoth(t *testing.T) {
 
 // TestSilentConnections: whoever connects and says nothing takes places like everybody
 // else, is the first to go, and goes by itself in the end.
-func TestSilentConnections(t *testing.T) {
-	address, _ := onePort(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "ok") }),
+func TestSilentConnections(t *testing.T) { synctest.Test(t, testSilentConnections) }
+
+func testSilentConnections(t *testing.T) {
+	address, _ := onePort(t, memnet.Listen(), http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "ok") }),
 		ServerOptions{MaxConnections: 2, HeaderTimeout: 2 * time.Second})
 	dial := func() net.Conn {
-		c, err := net.Dial("tcp", address)
+		c, err := memnet.Dial(t.Context(), "tcp", address)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -121,7 +126,6 @@ func TestSilentConnections(t *testing.T) {
 		}
 	}
 	first := dial()
-	time.Sleep(10 * time.Millisecond) // the order in which two arrive is the kernel's
 	second := dial()
 	third := dial()
 	ended(first) // made room for the third

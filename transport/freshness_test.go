@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/chancery-project/chancery/fsm/ledger"
@@ -42,7 +43,9 @@ func TestLevels(t *testing.T) {
 
 // TestPositionsAskedFor: a position of another epoch is refused at once, one that may come
 // is waited for.
-func TestPositionsAskedFor(t *testing.T) {
+func TestPositionsAskedFor(t *testing.T) { synctest.Test(t, testPositionsAskedFor) }
+
+func testPositionsAskedFor(t *testing.T) {
 	l := ledgertest.New(t)
 	ledgertest.Genesis(t, l)
 	r := &Reader{Ledger: l}

@@ -10,12 +10,14 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
+	"github.com/chancery-project/chancery/internal/memnet"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -54,11 +56,10 @@ func TestConnections(t *testing.T) {
 	}
 }
 
-func TestServeEndsInOrder(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+func TestServeEndsInOrder(t *testing.T) { synctest.Test(t, testServeEndsInOrder) }
+
+func testServeEndsInOrder(t *testing.T) {
+	l := memnet.Listen()
 	inside, release := make(chan struct{}), make(chan struct{})
 	h := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		close(inside)
@@ -71,7 +72,8 @@ func TestServeEndsInOrder(t *testing.T) {
 	go func() { served <- Serve(ctx, l, h, ServerOptions{OnShutdown: func() { close(shutdown) }}) }()
 	body := make(chan string, 1)
 	go func() {
-		resp, err := http.Get("http://" + l.Addr().String())
+		client := &http.Client{Transport: &http.Transport{DialContext: memnet.Dial}}
+		resp, err := client.Get("http://" + l.Addr().String())
 		if err != nil {
 			body <- err.Error()
 			return
@@ -94,11 +96,10 @@ func TestServeEndsInOrder(t *testing.T) {
 
 // TestSlowBody: a body that drips in holds a connection no longer than its time, whether
 // the handler reads it or not.
-func TestSlowBody(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+func TestSlowBody(t *testing.T) { synctest.Test(t, testSlowBody) }
+
+func testSlowBody(t *testing.T) {
+	l := memnet.Listen()
 	h := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/read" {
 			if _, err := io.ReadAll(r.Body); err != nil {
@@ -116,7 +117,7 @@ func TestSlowBody(t *testing.T) {
 		}
 	})
 	for _, path := range []string{"/read", "/ignore"} {
-		c, err := net.Dial("tcp", l.Addr().String())
+		c, err := memnet.Dial(t.Context(), "tcp", l.Addr().String())
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -34,7 +34,7 @@ func (alone) ReportFetches(context.Context, lifecycle.NodeID, []consumer.Fetch) 
 // in secrets.
 func consuming(t *testing.T) *node {
 	t.Helper()
-	n := start(t, func(c *Config) {
+	n := startInMemory(t, func(c *Config) {
 		c.Consumers = consumer.New(consumer.Config{Ledger: c.Service.Ledger(), Signer: c.Signer, Peers: alone{}, Audit: c.Journal, Clock: c.Clock, Log: c.Logger})
 	})
 	n.create(createCI)
@@ -127,7 +127,9 @@ func verifiedItems(c wire.CanaryChallenge, spki map[string][]byte) map[string][]
 	return out
 }
 
-func TestConfirmationOverTheAPI(t *testing.T) {
+func TestConfirmationOverTheAPI(t *testing.T) { simulate(t, testConfirmationOverTheAPI) }
+
+func testConfirmationOverTheAPI(t *testing.T) {
 	n := enrolled(t)
 	challenge, confirmations := wire.Path(wire.PathCanaryChallenge, "deploy-eu"), wire.Path(wire.PathConfirmations, "deploy-eu")
 	before := get[wire.Key](t, n.ask("admin", "GET", wire.Path(wire.PathKey, "ci"), nil)).Consumers
@@ -168,7 +170,9 @@ func TestConfirmationOverTheAPI(t *testing.T) {
 	}
 }
 
-func TestBadConfirmationsOverTheAPI(t *testing.T) {
+func TestBadConfirmationsOverTheAPI(t *testing.T) { simulate(t, testBadConfirmationsOverTheAPI) }
+
+func testBadConfirmationsOverTheAPI(t *testing.T) {
 	n := enrolled(t)
 	challenge, confirmations := wire.Path(wire.PathCanaryChallenge, "deploy-eu"), wire.Path(wire.PathConfirmations, "deploy-eu")
 	digest, spki := n.loadKeys()

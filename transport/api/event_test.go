@@ -81,7 +81,7 @@ func next(t *testing.T, from <-chan sent) sent {
 			t.Fatal("the stream ended")
 		}
 		return s
-	case <-time.After(20 * time.Second):
+	case <-time.After(time.Minute):
 		t.Fatal("no event came")
 	}
 	return sent{}
@@ -132,7 +132,7 @@ func TestEventStream(t *testing.T) {
 		if open {
 			t.Error("events after the principal was revoked")
 		}
-	case <-time.After(20 * time.Second):
+	case <-time.After(time.Minute):
 		t.Error("the stream of a revoked principal goes on")
 	}
 	refused(t, n.ask("admin", "GET", wire.PathEvents+"?from=7-1", nil), wire.EpochChanged)

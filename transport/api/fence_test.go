@@ -98,8 +98,10 @@ func TestRevokeLevelByLevel(t *testing.T) {
 }
 
 // TestNarrowingWaitsByDefault: whoever names no level is answered when it is fenced.
-func TestNarrowingWaitsByDefault(t *testing.T) {
-	n := start(t)
+func TestNarrowingWaitsByDefault(t *testing.T) { simulate(t, testNarrowingWaitsByDefault) }
+
+func testNarrowingWaitsByDefault(t *testing.T) {
+	n := startInMemory(t)
 	n.create(createCI)
 	n.hold()
 	p := n.ledger.View().Key("ci").Policy

@@ -130,7 +130,7 @@ func startIn(t testing.TB, format uint64, opts ...option) *node {
 // serve puts an API in front of a ledger.
 func serve(t testing.TB, l *ledgertest.Ledger, opts ...option) *node {
 	t.Helper()
-	journal, err := audit.Open(t.TempDir(), audit.Options{Node: "n1", Clock: l.Clock().Now, FlushDelay: time.Millisecond})
+	journal, err := audit.Open(t.TempDir(), audit.Options{Node: "n1", Clock: l.Clock().Now, FlushDelay: time.Millisecond, QueryWait: time.Minute})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/chancery-project/chancery/transport/wire"
@@ -66,13 +67,16 @@ func TestLimits(t *testing.T) {
 	}
 }
 
-func TestMinIndexWaits(t *testing.T) {
-	n := start(t)
+func TestMinIndexWaits(t *testing.T) { simulate(t, testMinIndexWaits) }
+
+func testMinIndexWaits(t *testing.T) {
+	n := startInMemory(t)
 	here := n.ledger.View().Position().Index
 	done := make(chan reply, 1)
 	go func() {
 		done <- n.ask("admin", "GET", wire.PathKeys, nil, wire.HeaderMinIndex, fmt.Sprint(here+1), wire.HeaderMinEpoch, "1")
 	}()
+	synctest.Wait()
 	get[wire.Operation](t, n.ask("admin", "POST", wire.PathKeys, createCI))
 	if l := get[wire.List[wire.KeySummary]](t, <-done); len(l.Items) != 1 {
 		t.Errorf("a read asked for a position and was answered from before it: %+v", l)
@@ -130,14 +134,16 @@ func TestSlowHeaderIsCutOff(t *testing.T) {
 	if _, err := io.WriteString(conn, "GET /v1/keys HTTP/1.1\r\nHost: x\r\n"); err != nil {
 		t.Fatal(err)
 	}
-	_ = conn.SetReadDeadline(time.Now().Add(20 * time.Second))
+	_ = conn.SetReadDeadline(time.Now().Add(time.Minute))
 	if _, err := io.ReadAll(conn); errors.Is(err, context.DeadlineExceeded) || err != nil && strings.Contains(err.Error(), "timeout") {
 		t.Errorf("a header that never ends holds the connection: %v", err)
 	}
 }
 
 func TestSlowBody(t *testing.T) {
-	n := start(t, func(c *Config) { c.Limits.Server.BodyTimeout = 50 * time.Millisecond })
+	n := start(t, func(c *Config) {
+		c.Limits.Server.HeaderTimeout, c.Limits.Server.BodyTimeout = time.Minute, 50*time.Millisecond
+	})
 	conn, err := net.Dial("tcp", n.listen(nil))
 	if err != nil {
 		t.Fatal(err)
@@ -155,7 +161,7 @@ func TestSlowBody(t *testing.T) {
 }
 
 func TestBrokenBody(t *testing.T) {
-	n := start(t)
+	n := start(t, func(c *Config) { c.Limits.Server.HeaderTimeout, c.Limits.Server.BodyTimeout = time.Minute, time.Minute })
 	conn, err := net.Dial("tcp", n.listen(nil))
 	if err != nil {
 		t.Fatal(err)

@@ -18,9 +18,11 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/internal/memnet"
 	"github.com/chancery-project/chancery/transport/tlsmux"
 )
 
@@ -61,13 +63,10 @@ func pair(t *testing.T, lifetime time.Duration) (c *Client, server, caller lifec
 	callerCert, caller := certify(t, lifetime)
 	member := func(id lifecycle.NodeID) bool { return id == server || id == caller }
 	quiet := slog.New(slog.DiscardHandler)
-	there, here := tlsmux.New(tlsmux.Config{Member: member, Logger: quiet}), tlsmux.New(tlsmux.Config{Member: member, Logger: quiet})
+	there, here := tlsmux.New(tlsmux.Config{Member: member, Logger: quiet}), tlsmux.New(tlsmux.Config{Member: member, Logger: quiet, Dial: memnet.Dial})
 	there.SetCertificate(serverCert)
 	here.SetCertificate(callerCert)
-	port, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	port := memnet.Listen()
 	if err := there.Start(port); err != nil {
 		t.Fatal(err)
 	}
@@ -105,7 +104,9 @@ func ask(t *testing.T, c *Client, node lifecycle.NodeID, verb, text string) (ans
 	return Call[question, answer](ctx, c, node, verb, question{text})
 }
 
-func TestCallerIsWhoItsKeySays(t *testing.T) {
+func TestCallerIsWhoItsKeySays(t *testing.T) { synctest.Test(t, testCallerIsWhoItsKeySays) }
+
+func testCallerIsWhoItsKeySays(t *testing.T) {
 	c, server, caller := pair(t, time.Hour)
 	got, err := ask(t, c, server, "echo", "hello")
 	if err != nil || got != (answer{caller, "hello", false}) {
@@ -117,7 +118,9 @@ func TestCallerIsWhoItsKeySays(t *testing.T) {
 	}
 }
 
-func TestRefusalsKeepTheirMeaning(t *testing.T) {
+func TestRefusalsKeepTheirMeaning(t *testing.T) { synctest.Test(t, testRefusalsKeepTheirMeaning) }
+
+func testRefusalsKeepTheirMeaning(t *testing.T) {
 	c, server, _ := pair(t, time.Hour)
 	for code, want := range sentinels {
 		_, err := ask(t, c, server, "fail-"+code, "")
@@ -137,7 +140,9 @@ func TestRefusalsKeepTheirMeaning(t *testing.T) {
 	}
 }
 
-func TestLimits(t *testing.T) {
+func TestLimits(t *testing.T) { synctest.Test(t, testLimits) }
+
+func testLimits(t *testing.T) {
 	c, server, _ := pair(t, time.Hour)
 	if _, err := ask(t, c, server, "echo", strings.Repeat("x", maxBodyBytes)); err == nil {
 		t.Error("an oversize message is read")

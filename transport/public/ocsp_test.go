@@ -74,7 +74,9 @@ func TestOCSPOverHTTP(t *testing.T) {
 	der := r.request(r.good)
 	text := base64.StdEncoding.EncodeToString(der)
 	var last http.Header
+	var sent time.Time
 	for _, path := range []string{"/" + text, "//" + text, "/" + url.PathEscape(text), "/" + url.QueryEscape(text), "/" + strings.TrimRight(text, "=")} {
+		sent = time.Now()
 		answer, err := http.Get(r.URL + wire.PathOCSP + path)
 		if err != nil {
 			t.Fatal(err)
@@ -99,7 +101,7 @@ func TestOCSPOverHTTP(t *testing.T) {
 		t.Errorf("Cache-Control: %s", last.Get("Cache-Control"))
 	}
 	expires, err := http.ParseTime(last.Get("Expires"))
-	if err != nil || time.Now().Add(time.Duration(age)*time.Second).After(expires) {
+	if err != nil || sent.Add(time.Duration(age)*time.Second).After(expires) {
 		t.Errorf("kept for %d s, and it expires at %s", age, expires)
 	}
 	if w := r.ask(http.MethodGet, wire.PathOCSP+"/"+url.PathEscape(text), "If-None-Match", last.Get("Etag")); w.Code != http.StatusNotModified || w.Body.Len() != 0 {

@@ -10,11 +10,14 @@ import (
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
+// DialFunc opens a connection, like net.Dialer.DialContext.
+type DialFunc func(ctx context.Context, network, address string) (net.Conn, error)
+
 // Dial connects to a member. The node at the address must have the key of want; otherwise the
 // error wraps ErrIdentity. The certificate's text and dates do not matter. In TLS 1.3, the
 // first read returns an error if the server refuses this node's own certificate.
 func (m *Mux) Dial(ctx context.Context, address, proto string, want lifecycle.NodeID) (*Conn, error) {
-	return dial(ctx, address, &tls.Config{
+	return dial(ctx, m.config.Dial, address, &tls.Config{
 		NextProtos: []string{proto},
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			return m.currentCertificate()
@@ -31,7 +34,7 @@ func (m *Mux) Dial(ctx context.Context, address, proto string, want lifecycle.No
 // DialJoin connects to a cluster that this node does not belong to yet. verify gets the
 // server's chain and must compare it with the CA in the join token.
 func DialJoin(ctx context.Context, address string, verify func(chain []*x509.Certificate) error) (*Conn, error) {
-	return dial(ctx, address, &tls.Config{
+	return dial(ctx, new(net.Dialer).DialContext, address, &tls.Config{
 		NextProtos: []string{Join},
 		VerifyConnection: func(state tls.ConnectionState) error {
 			return verify(state.PeerCertificates)
@@ -39,12 +42,12 @@ func DialJoin(ctx context.Context, address string, verify func(chain []*x509.Cer
 	})
 }
 
-func dial(ctx context.Context, address string, config *tls.Config) (*Conn, error) {
+func dial(ctx context.Context, connect DialFunc, address string, config *tls.Config) (*Conn, error) {
 	config.MinVersion = tls.VersionTLS13
 	// Neither chain nor host name prove anything here. VerifyConnection checks the key.
 	config.InsecureSkipVerify = true //nolint:gosec // see above
 	proto := config.NextProtos[0]
-	raw, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+	raw, err := connect(ctx, "tcp", address)
 	if err != nil {
 		return nil, err
 	}

@@ -61,6 +61,8 @@ type Config struct {
 	// it, so it must not block.
 	Member func(lifecycle.NodeID) bool
 	Logger *slog.Logger
+	// Dial opens the connections of Mux.Dial. If nil, a net.Dialer is used.
+	Dial DialFunc
 
 	HandshakeTimeout time.Duration // 5 s
 	MaxHandshakes    int           // 256, at once
@@ -103,6 +105,9 @@ type Mux struct {
 // New makes a Mux. It serves nothing before Start and SetCertificate.
 func New(config Config) *Mux {
 	config.Logger = cmp.Or(config.Logger, slog.New(slog.DiscardHandler))
+	if config.Dial == nil {
+		config.Dial = new(net.Dialer).DialContext
+	}
 	setDefault(&config.HandshakeTimeout, 5*time.Second)
 	setDefault(&config.MaxHandshakes, 256)
 	setDefault(&config.MaxPerHost, 64)

@@ -18,11 +18,13 @@ import (
 	"os"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/internal/memnet"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -94,7 +96,18 @@ type cluster struct {
 	members *members
 }
 
+// start serves on a TCP port.
 func start(t *testing.T, config Config) *cluster {
+	t.Helper()
+	port, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	config.HandshakeTimeout = time.Hour
+	return startOn(t, port, config)
+}
+
+func startOn(t *testing.T, port net.Listener, config Config) *cluster {
 	t.Helper()
 	c := &cluster{server: newNode(t), client: newNode(t), members: &members{ids: map[lifecycle.NodeID]bool{}}}
 	c.members.set(c.server.id, true)
@@ -102,12 +115,8 @@ func start(t *testing.T, config Config) *cluster {
 	config.Member = c.members.has
 	c.mux = New(config)
 	c.mux.SetCertificate(c.server.cert)
-	c.dialer = New(Config{Member: c.members.has})
+	c.dialer = New(Config{Member: c.members.has, Dial: config.Dial})
 	c.dialer.SetCertificate(c.client.cert)
-	port, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
 	c.address = port.Addr().String()
 	if err := c.mux.Start(port); err != nil {
 		t.Fatal(err)
@@ -122,7 +131,7 @@ func start(t *testing.T, config Config) *cluster {
 }
 
 func (c *cluster) dial(t *testing.T, proto string) (*Conn, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	conn, err := c.dialer.Dial(ctx, c.address, proto, c.server.id)
 	if err == nil {
@@ -145,7 +154,7 @@ func (c *cluster) accept(t *testing.T, proto string) *Conn {
 }
 
 func readHello(conn net.Conn) error {
-	if err := conn.SetReadDeadline(time.Now().Add(10 * time.Second)); err != nil {
+	if err := conn.SetReadDeadline(time.Now().Add(time.Minute)); err != nil {
 		return err
 	}
 	buf := make([]byte, 5)
@@ -221,7 +230,7 @@ func TestNoClientCertificate(t *testing.T) {
 
 func TestJoinNeedsNoIdentity(t *testing.T) {
 	c := start(t, Config{})
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	pin := errors.New("wrong pin")
 	if _, err := DialJoin(ctx, c.address, func([]*x509.Certificate) error { return pin }); !errors.Is(err, pin) {
@@ -274,7 +283,7 @@ func TestFloodOfStrangers(t *testing.T) {
 	if err := readHello(member); err != nil {
 		t.Errorf("a member: %v", err)
 	}
-	if err := first.SetReadDeadline(time.Now().Add(10 * time.Second)); err != nil {
+	if err := first.SetReadDeadline(time.Now().Add(time.Minute)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := io.Copy(io.Discard, first); errors.Is(err, os.ErrDeadlineExceeded) {
@@ -347,11 +356,13 @@ func TestGarbage(t *testing.T) {
 
 // TestSlowLoris holds every place of one host with silent connections. A client
 // from another host is served meanwhile, and the places come back by timeout.
-func TestSlowLoris(t *testing.T) {
-	c := start(t, Config{MaxPerHost: 4, MaxHandshakes: 8, HandshakeTimeout: 500 * time.Millisecond})
+func TestSlowLoris(t *testing.T) { synctest.Test(t, testSlowLoris) }
+
+func testSlowLoris(t *testing.T) {
+	c := startOn(t, memnet.Listen(), Config{Dial: memnet.Dial, MaxPerHost: 4, MaxHandshakes: 8, HandshakeTimeout: 500 * time.Millisecond})
 	var silent []net.Conn
 	for range 6 {
-		conn, err := net.Dial("tcp", c.address)
+		conn, err := memnet.Dial(t.Context(), "tcp", c.address)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -360,7 +371,7 @@ func TestSlowLoris(t *testing.T) {
 	}
 	waitFor(t, "connections beyond the limit to be closed", func() bool { return c.mux.Counters().Busy == 2 })
 
-	raw, err := (&net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}).Dial("tcp", c.address)
+	raw, err := memnet.DialFrom(t.Context(), &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}, c.address)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -371,8 +382,8 @@ func TestSlowLoris(t *testing.T) {
 	}
 	waitFor(t, "silent handshakes to time out", func() bool { return c.mux.Counters().Failed == 4 })
 	for _, conn := range silent {
-		conn.SetReadDeadline(time.Now().Add(10 * time.Second))
-		if _, err := conn.Read(make([]byte, 1)); err == nil || errors.Is(err, context.DeadlineExceeded) {
+		conn.SetReadDeadline(time.Now().Add(time.Minute))
+		if _, err := conn.Read(make([]byte, 1)); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Errorf("silent connection was not closed: %v", err)
 		}
 	}
@@ -440,8 +451,8 @@ func TestRecheck(t *testing.T) {
 	c.members.set(c.client.id, false)
 	c.mux.Recheck()
 	for _, conn := range []net.Conn{conn, second} {
-		conn.SetReadDeadline(time.Now().Add(10 * time.Second))
-		if _, err := io.ReadAll(conn); errors.Is(err, context.DeadlineExceeded) {
+		conn.SetReadDeadline(time.Now().Add(time.Minute))
+		if _, err := io.ReadAll(conn); errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Error("connection of a removed node stays open")
 		}
 	}
@@ -526,7 +537,7 @@ func TestCloseEndsEverything(t *testing.T) {
 		t.Errorf("Accept after Close: %v", err)
 	}
 	for _, conn := range []net.Conn{served, queued, silent} {
-		conn.SetReadDeadline(time.Now().Add(10 * time.Second))
+		conn.SetReadDeadline(time.Now().Add(time.Minute))
 		var timeout net.Error
 		if _, err := io.ReadAll(conn); errors.As(err, &timeout) && timeout.Timeout() {
 			t.Error("a connection outlives the Mux")
