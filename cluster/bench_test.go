@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"net"
 	"slices"
 	"testing"
 	"time"
@@ -11,7 +12,9 @@ import (
 // not what a cluster gives.
 
 func benchmarkLab(b *testing.B) *lab {
-	l := newLabFor(b)
+	l := newLab(b)
+	l.network.listen = func() (net.Listener, error) { return net.Listen("tcp", "127.0.0.1:0") }
+	l.network.connect = new(net.Dialer).DialContext
 	l.grow(3)
 	l.awaitFresh(l.all()...)
 	return l

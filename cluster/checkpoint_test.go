@@ -20,6 +20,10 @@ func watchful(t *testing.T, n int) *lab {
 func (m *member) confirmed() state.Mark { return m.node.Load().View().Confirmed() }
 
 func TestAgreeingClusterRecordsCheckpoints(t *testing.T) {
+	simulate(t, testAgreeingClusterRecordsCheckpoints)
+}
+
+func testAgreeingClusterRecordsCheckpoints(t *testing.T) {
 	l := watchful(t, 3)
 	_, index := l.write()
 	for _, m := range l.all() {
@@ -45,7 +49,9 @@ func TestAgreeingClusterRecordsCheckpoints(t *testing.T) {
 
 // TestAlteredStateFileStopsTheNode: found by reading the file at start, before
 // anything was compared.
-func TestAlteredStateFileStopsTheNode(t *testing.T) {
+func TestAlteredStateFileStopsTheNode(t *testing.T) { simulate(t, testAlteredStateFileStopsTheNode) }
+
+func testAlteredStateFileStopsTheNode(t *testing.T) {
 	l := newCluster(t, 3)
 	f := l.others(l.leader())[0]
 	token, _ := l.write()
@@ -61,7 +67,9 @@ func TestAlteredStateFileStopsTheNode(t *testing.T) {
 	l.writeAmong(l.others(f)...)
 }
 
-func TestDivergedFollowerStops(t *testing.T) {
+func TestDivergedFollowerStops(t *testing.T) { simulate(t, testDivergedFollowerStops) }
+
+func testDivergedFollowerStops(t *testing.T) {
 	l := watchful(t, 3)
 	f := l.others(l.leader())[0]
 	token, _ := l.write()
@@ -74,7 +82,9 @@ func TestDivergedFollowerStops(t *testing.T) {
 
 // TestDivergenceInAQuietCluster: the state was altered after the last checkpoint, and nobody
 // changes anything after that.
-func TestDivergenceInAQuietCluster(t *testing.T) {
+func TestDivergenceInAQuietCluster(t *testing.T) { simulate(t, testDivergenceInAQuietCluster) }
+
+func testDivergenceInAQuietCluster(t *testing.T) {
 	l := watchful(t, 3)
 	token, index := l.write()
 	l.eventually("only the record of a checkpoint follows the write", func() bool {
@@ -90,7 +100,9 @@ func TestDivergenceInAQuietCluster(t *testing.T) {
 }
 
 // TestDivergedLeaderStops: two voters agree against their leader.
-func TestDivergedLeaderStops(t *testing.T) {
+func TestDivergedLeaderStops(t *testing.T) { simulate(t, testDivergedLeaderStops) }
+
+func testDivergedLeaderStops(t *testing.T) {
 	l := watchful(t, 3)
 	token, _ := l.write()
 	l.awaitRow(token, l.all()...)

@@ -44,8 +44,10 @@ func (h *history) before(at time.Duration) (out []ack) {
 // crash and leadership moves. A linearizable read holds every write acknowledged
 // before it began; a bounded one every write acknowledged before its as-of time;
 // and nothing acknowledged is ever lost.
-func TestReadsUnderChurn(t *testing.T) {
-	seed := uint64(time.Now().UnixNano())
+func TestReadsUnderChurn(t *testing.T) { simulate(t, testReadsUnderChurn) }
+
+func testReadsUnderChurn(t *testing.T) {
+	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	l := newCluster(t, 3)
 	l.oneLeaderPerTerm()
@@ -120,7 +122,7 @@ func (l *lab) writeInto(ctx context.Context, h *history) {
 			o, err := m.proposeAt(limited, n, c)
 			cancel()
 			if err == nil && o.OK() {
-				h.add(c.ID, time.Since(processStart))
+				h.add(c.ID, l.elapsed())
 			}
 		}
 		time.Sleep(time.Millisecond) // a client that does not spin
@@ -139,7 +141,7 @@ func (l *lab) readAgainst(ctx context.Context, h *history, chance *rand.Rand) {
 			f = bounded
 		}
 		limited, cancel := context.WithTimeout(ctx, 2*time.Second)
-		began := time.Since(processStart)
+		began := l.elapsed()
 		s, err := n.Read(limited, f)
 		cancel()
 		switch {

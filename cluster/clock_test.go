@@ -66,7 +66,9 @@ func TestClockOffsetAfterOursWasSet(t *testing.T) {
 
 // TestDated: whoever leads, a node whose clock is set wrong dates nothing from that
 // moment on, and again when it is right.
-func TestDated(t *testing.T) {
+func TestDated(t *testing.T) { simulate(t, testDated) }
+
+func testDated(t *testing.T) {
 	l := newCluster(t, 3)
 	leader := l.leader()
 	follower := l.others(leader)[0]
@@ -113,7 +115,9 @@ func TestDated(t *testing.T) {
 	}
 }
 
-func TestLeaderWithWrongClockHandsOver(t *testing.T) {
+func TestLeaderWithWrongClockHandsOver(t *testing.T) { simulate(t, testLeaderWithWrongClockHandsOver) }
+
+func testLeaderWithWrongClockHandsOver(t *testing.T) {
 	l := newCluster(t, 3)
 	wrong := l.leader()
 	wrong.offset.Store(int64(10 * time.Second))
@@ -130,7 +134,9 @@ func TestLeaderWithWrongClockHandsOver(t *testing.T) {
 }
 
 // TestClockSetWhileItAsks: a proof has one time, though the clock is set between two readings.
-func TestClockSetWhileItAsks(t *testing.T) {
+func TestClockSetWhileItAsks(t *testing.T) { simulate(t, testClockSetWhileItAsks) }
+
+func testClockSetWhileItAsks(t *testing.T) {
 	l := newCluster(t, 2)
 	leader := l.leader()
 	follower := l.others(leader)[0]
@@ -147,6 +153,10 @@ func TestClockSetWhileItAsks(t *testing.T) {
 // TestLeaderWithWrongClockProposesNothing, not even before it has handed leadership
 // over. Long leases make that rare, and when it has come to it the next leader is tried.
 func TestLeaderWithWrongClockProposesNothing(t *testing.T) {
+	simulate(t, testLeaderWithWrongClockProposesNothing)
+}
+
+func testLeaderWithWrongClockProposesNothing(t *testing.T) {
 	l := newLab(t)
 	l.settings.Lease = 60 * lifecycle.Second
 	l.refresh = time.Hour
@@ -175,7 +185,9 @@ func TestLeaderWithWrongClockProposesNothing(t *testing.T) {
 
 // TestLongStop: after two days without a cluster every command would lie too far
 // ahead of the state's clock.
-func TestLongStop(t *testing.T) {
+func TestLongStop(t *testing.T) { simulate(t, testLongStop) }
+
+func testLongStop(t *testing.T) {
 	l := newCluster(t, 2)
 	before := l.leader().node.Load().View().Clock()
 	for _, m := range l.all() {

@@ -4,7 +4,9 @@ import "testing"
 
 // TestFollowersHearOfALoneCommit: raft would tell the followers of a commit with the next
 // entry, or after a CommitTimeout, which here is longer than the test waits.
-func TestFollowersHearOfALoneCommit(t *testing.T) {
+func TestFollowersHearOfALoneCommit(t *testing.T) { simulate(t, testFollowersHearOfALoneCommit) }
+
+func testFollowersHearOfALoneCommit(t *testing.T) {
 	l := newLab(t)
 	l.grow(3)
 	l.commit = 2 * patience

@@ -12,7 +12,9 @@ import (
 )
 
 // TestDamagedEntryStopsTheNode: one bit, in each part of an entry.
-func TestDamagedEntryStopsTheNode(t *testing.T) {
+func TestDamagedEntryStopsTheNode(t *testing.T) { simulate(t, testDamagedEntryStopsTheNode) }
+
+func testDamagedEntryStopsTheNode(t *testing.T) {
 	l := newCluster(t, 3)
 	var index uint64
 	for range 3 {
@@ -57,7 +59,9 @@ func TestDamagedEntryStopsTheNode(t *testing.T) {
 }
 
 // TestHungDiskEndsTheProcess: one call to the store that does not come back.
-func TestHungDiskEndsTheProcess(t *testing.T) {
+func TestHungDiskEndsTheProcess(t *testing.T) { simulate(t, testHungDiskEndsTheProcess) }
+
+func testHungDiskEndsTheProcess(t *testing.T) {
 	l := newCluster(t, 1)
 	m := l.leader()
 	released := make(chan struct{})
@@ -92,7 +96,9 @@ func (l *lab) replaceServer(m *member, old raft.ServerID) {
 
 // TestRebuild: a node that lost its log comes back as a new server without a vote,
 // and nothing can come back as the old one.
-func TestRebuild(t *testing.T) {
+func TestRebuild(t *testing.T) { simulate(t, testRebuild) }
+
+func testRebuild(t *testing.T) {
 	l := newCluster(t, 3)
 	m := l.others(l.leader())[0]
 	token, _ := l.write()

@@ -121,7 +121,9 @@ func (l *lab) outcomes(f *lifecycle.Fence) string {
 	return strings.Join(out, ", ")
 }
 
-func TestEveryNodeAcknowledges(t *testing.T) {
+func TestEveryNodeAcknowledges(t *testing.T) { simulate(t, testEveryNodeAcknowledges) }
+
+func testEveryNodeAcknowledges(t *testing.T) {
 	l := leasing(t, 3)
 	r := l.withdraw(l.principal())
 	f := l.leader().fenced(r)
@@ -160,41 +162,45 @@ func TestEveryNodeAcknowledges(t *testing.T) {
 func TestCallersLearnOfAFenceBeforeItsRecord(t *testing.T) {
 	for _, timing := range []string{lifecycle.TimingLocal, lifecycle.TimingWAN} {
 		t.Run(timing, func(t *testing.T) {
-			l := newLab(t)
-			l.settings.Timing = timing
-			l.grow(3)
-			l.noReleaseBehindAFence()
-			l.awaitLease(l.all()...)
-			l.eventually("every node has stopped", func() bool { // another leader would record it
-				n := l.leader().node.Load()
-				n.fences.mu.Lock()
-				f := n.fences.fencing
-				n.fences.mu.Unlock()
-				if f == nil { // it begins with the first fence
-					l.withdraw(l.principal())
-					return false
-				}
-				f.fenced.mu.Lock()
-				f.fenced.room = 0
-				f.fenced.mu.Unlock()
-				r := l.withdraw(l.principal())
-				within, cancel := context.WithTimeout(l.t.Context(), time.Second)
-				defer cancel()
-				told := n.AwaitFence(within, r)
-				nodes, complete := n.Fencing(r)
-				if n.View().Fence(r).FencedAt != 0 || len(nodes) != 3 || slices.ContainsFunc(nodes, func(o lease.Outcome) bool { return o.Outcome != lifecycle.Acked }) {
-					return false
-				}
-				if want := timing == lifecycle.TimingWAN; told != want || (complete != 0) != want {
-					t.Errorf("callers are told %v, complete %d", told, complete)
-				}
-				return true
+			simulate(t, func(t *testing.T) {
+				l := newLab(t)
+				l.settings.Timing = timing
+				l.grow(3)
+				l.noReleaseBehindAFence()
+				l.awaitLease(l.all()...)
+				l.eventually("every node has stopped", func() bool { // another leader would record it
+					n := l.leader().node.Load()
+					n.fences.mu.Lock()
+					f := n.fences.fencing
+					n.fences.mu.Unlock()
+					if f == nil { // it begins with the first fence
+						l.withdraw(l.principal())
+						return false
+					}
+					f.fenced.mu.Lock()
+					f.fenced.room = 0
+					f.fenced.mu.Unlock()
+					r := l.withdraw(l.principal())
+					within, cancel := context.WithTimeout(l.t.Context(), time.Second)
+					defer cancel()
+					told := n.AwaitFence(within, r)
+					nodes, complete := n.Fencing(r)
+					if n.View().Fence(r).FencedAt != 0 || len(nodes) != 3 || slices.ContainsFunc(nodes, func(o lease.Outcome) bool { return o.Outcome != lifecycle.Acked }) {
+						return false
+					}
+					if want := timing == lifecycle.TimingWAN; told != want || (complete != 0) != want {
+						t.Errorf("callers are told %v, complete %d", told, complete)
+					}
+					return true
+				})
 			})
 		})
 	}
 }
 
-func TestUnheardNodeRunsOut(t *testing.T) {
+func TestUnheardNodeRunsOut(t *testing.T) { simulate(t, testUnheardNodeRunsOut) }
+
+func testUnheardNodeRunsOut(t *testing.T) {
 	l := leasing(t, 3)
 	leader := l.leader()
 	cut := l.others(leader)[0]
@@ -231,7 +237,9 @@ func TestUnheardNodeRunsOut(t *testing.T) {
 }
 
 // TestTwoFencesAtOnce: one node hears of neither at first, and then of both.
-func TestTwoFencesAtOnce(t *testing.T) {
+func TestTwoFencesAtOnce(t *testing.T) { simulate(t, testTwoFencesAtOnce) }
+
+func testTwoFencesAtOnce(t *testing.T) {
 	l := leasing(t, 3)
 	f := l.others(l.leader())[0]
 	rest := l.others(f) // on a busy machine they may change places
@@ -255,26 +263,28 @@ func TestNextLeaderGoesOn(t *testing.T) {
 		"killed, and back at once": func(_ *lab, leader *member) { leader.crash(); leader.start() },
 	} {
 		t.Run(name, func(t *testing.T) {
-			l := leasing(t, 3)
-			leader := l.leader()
-			who := l.principal()
-			l.network.cut(peerPath, leader, l.others(leader)...) // it asks, and nobody hears
-			r := l.withdraw(who, leader)
-			how(l, leader)
-			l.network.cut(0, leader, l.others(leader)...)
-			next := l.others(leader)
-			if name == "killed, and back at once" {
-				next = l.all()
-			}
-			l.leaderOf(next...)
-			got := next[0].fenced(r)
-			if len(got.Nodes) != 3 {
-				t.Errorf("%s", l.outcomes(got))
-			}
-			if n := leader.node.Load(); n != nil && n.View().Position().Index < r && leader.usable() == nil {
-				t.Error("the former leader may sign with what was withdrawn")
-			}
-			l.eventually("it is settled", func() bool { return next[0].node.Load().View().Fence(r).SettledAt != 0 })
+			simulate(t, func(t *testing.T) {
+				l := leasing(t, 3)
+				leader := l.leader()
+				who := l.principal()
+				l.network.cut(peerPath, leader, l.others(leader)...) // it asks, and nobody hears
+				r := l.withdraw(who, leader)
+				how(l, leader)
+				l.network.cut(0, leader, l.others(leader)...)
+				next := l.others(leader)
+				if name == "killed, and back at once" {
+					next = l.all()
+				}
+				l.leaderOf(next...)
+				got := next[0].fenced(r)
+				if len(got.Nodes) != 3 {
+					t.Errorf("%s", l.outcomes(got))
+				}
+				if n := leader.node.Load(); n != nil && n.View().Position().Index < r && leader.usable() == nil {
+					t.Error("the former leader may sign with what was withdrawn")
+				}
+				l.eventually("it is settled", func() bool { return next[0].node.Load().View().Fence(r).SettledAt != 0 })
+			})
 		})
 	}
 }
@@ -282,6 +292,10 @@ func TestNextLeaderGoesOn(t *testing.T) {
 // TestNextLeaderWaitsForLeasesItNeverSaw: the node that is cut off got its lease from
 // the leader that is gone.
 func TestNextLeaderWaitsForLeasesItNeverSaw(t *testing.T) {
+	simulate(t, testNextLeaderWaitsForLeasesItNeverSaw)
+}
+
+func testNextLeaderWaitsForLeasesItNeverSaw(t *testing.T) {
 	l := newLab(t)
 	l.settings.Lease, l.settings.RequestAge = 8*lifecycle.Second, lifecycle.Second
 	l.grow(3)
@@ -308,7 +322,9 @@ func TestNextLeaderWaitsForLeasesItNeverSaw(t *testing.T) {
 
 // TestElectionTakesNoAdditionalTime: the next leader counts from the last lease that the silent one
 // may have granted, as the other voters remember it.
-func TestElectionTakesNoAdditionalTime(t *testing.T) {
+func TestElectionTakesNoAdditionalTime(t *testing.T) { simulate(t, testElectionTakesNoAdditionalTime) }
+
+func testElectionTakesNoAdditionalTime(t *testing.T) {
 	l := newLab(t)
 	l.settings.Lease = 20 * lifecycle.Second
 	l.grow(3)
@@ -334,7 +350,9 @@ func TestElectionTakesNoAdditionalTime(t *testing.T) {
 
 // TestNonvotersCannotConfirmALease: three of five servers are on the leader's side,
 // and one of three voters.
-func TestNonvotersCannotConfirmALease(t *testing.T) {
+func TestNonvotersCannotConfirmALease(t *testing.T) { simulate(t, testNonvotersCannotConfirmALease) }
+
+func testNonvotersCannotConfirmALease(t *testing.T) {
 	l := leasing(t, 3)
 	side := []*member{l.join(), l.join(), l.leader()}
 	for _, m := range side[:2] {
@@ -357,7 +375,9 @@ func TestNonvotersCannotConfirmALease(t *testing.T) {
 
 // TestStarvedNodeHasNoLease: calls reach it and entries do not. It hears of the entry only
 // while it still takes the leader for one: a write that was slower than that is made again.
-func TestStarvedNodeHasNoLease(t *testing.T) {
+func TestStarvedNodeHasNoLease(t *testing.T) { simulate(t, testStarvedNodeHasNoLease) }
+
+func testStarvedNodeHasNoLease(t *testing.T) {
 	l := leasing(t, 3)
 	l.eventually("it says why", func() bool {
 		leader := l.leader()
@@ -373,7 +393,9 @@ func TestStarvedNodeHasNoLease(t *testing.T) {
 }
 
 // TestStarvedNodeDoesNotAcknowledge: it hears of the fence and not of the entry.
-func TestStarvedNodeDoesNotAcknowledge(t *testing.T) {
+func TestStarvedNodeDoesNotAcknowledge(t *testing.T) { simulate(t, testStarvedNodeDoesNotAcknowledge) }
+
+func testStarvedNodeDoesNotAcknowledge(t *testing.T) {
 	l := leasing(t, 3)
 	leader := l.leader()
 	f := l.others(leader)[0]
@@ -391,7 +413,9 @@ func TestStarvedNodeDoesNotAcknowledge(t *testing.T) {
 	l.awaitLease(f)
 }
 
-func TestRestartEndsTheLease(t *testing.T) {
+func TestRestartEndsTheLease(t *testing.T) { simulate(t, testRestartEndsTheLease) }
+
+func testRestartEndsTheLease(t *testing.T) {
 	l := leasing(t, 3)
 	f := l.others(l.leader())[0]
 	before := f.node.Load().holder.Status(0).Boot
@@ -411,7 +435,9 @@ func TestRestartEndsTheLease(t *testing.T) {
 
 // TestQuarantineAndRemoval: a node is removed when nothing that it could sign with is
 // out any more, and fences do not wait for it then.
-func TestQuarantineAndRemoval(t *testing.T) {
+func TestQuarantineAndRemoval(t *testing.T) { simulate(t, testQuarantineAndRemoval) }
+
+func testQuarantineAndRemoval(t *testing.T) {
 	l := leasing(t, 4)
 	leader := l.leader()
 	gone := l.others(leader)[0]

@@ -3,6 +3,7 @@ package cluster
 import (
 	"errors"
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -17,6 +18,7 @@ import (
 type slowRaft struct {
 	commit time.Duration
 	begun  time.Time
+	mu     sync.Mutex               // groups may be applied concurrently
 	got    map[string]time.Duration // since begun
 }
 
@@ -33,6 +35,8 @@ func (f slowFuture) Response() any {
 }
 
 func (r *slowRaft) apply(data []byte, _ time.Duration) raft.ApplyFuture {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	now := time.Now()
 	r.got[string(data)] = now.Sub(r.begun)
 	f := slowFuture{at: now.Add(r.commit), code: state.Code(data)}

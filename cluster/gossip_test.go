@@ -50,7 +50,7 @@ func within(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); !ok(); time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatalf("%s: not within 20 s", what)
+			t.Fatalf("%s: not within a minute", what)
 		}
 	}
 }
@@ -58,6 +58,7 @@ func within(t *testing.T, what string, ok func() bool) {
 // TestGossip: members hear of each other, where they are, and of a leave; asking goes
 // on while memberlist writes to its own records (run it with -race).
 func TestGossip(t *testing.T) {
+	t.Parallel()
 	key := bytes.Repeat([]byte{7}, 32)
 	a, _ := startGossip(t, "a", key)
 	defer a.Close()
@@ -87,7 +88,7 @@ func TestGossip(t *testing.T) {
 			if done = true; err != nil {
 				t.Error(err)
 			}
-		default:
+		case <-time.After(time.Millisecond):
 		}
 	}
 	if got := a.Hint("nobody"); got != "" {

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/chancery-project/chancery/fsm/command"
@@ -20,7 +21,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
-// patience bounds every wait of these tests, on a busy machine.
+// patience bounds every wait of these tests.
 const patience = 40 * time.Second
 
 // lab is a cluster in this process: real stores, real Raft, and a network whose
@@ -34,6 +35,8 @@ type lab struct {
 	settings lifecycle.Settings
 	network  *network
 	root     string // made before the clean-up is registered, and so removed after it
+	started  time.Time
+	readings atomic.Int64 // calls of elapsed
 	tokens   atomic.Int64
 	record   lockedBuffer
 
@@ -41,15 +44,25 @@ type lab struct {
 	members []*member
 }
 
-func newLab(t *testing.T) *lab {
+// simulate runs a parallel test on a fake clock, which advances only while every goroutine
+// is blocked. A slow processor or disk therefore causes no election and expires no lease.
+// Loops in the test must sleep, and it cannot have subtests or use real sockets.
+func simulate(t *testing.T, test func(*testing.T)) {
 	t.Helper()
 	t.Parallel()
-	return newLabFor(t)
+	synctest.Test(t, test)
 }
 
-func newLabFor(t testing.TB) *lab {
+// elapsed returns the age of the lab. Like a real clock and unlike the fake one, it never
+// returns the same value twice, so that it orders events.
+func (l *lab) elapsed() time.Duration {
+	return time.Since(l.started) + time.Duration(l.readings.Add(1))
+}
+
+// newLab returns a lab without members. Tests call it inside simulate.
+func newLab(t testing.TB) *lab {
 	t.Helper()
-	l := &lab{t: t, timeout: time.Second, refresh: 100 * time.Millisecond, format: command.MaxFormat, settings: lifecycle.DefaultSettings(), network: newNetwork(), root: t.TempDir()}
+	l := &lab{t: t, started: time.Now(), timeout: time.Second, refresh: 100 * time.Millisecond, format: command.MaxFormat, settings: lifecycle.DefaultSettings(), network: newNetwork(), root: t.TempDir()}
 	t.Cleanup(func() {
 		for _, m := range l.all() {
 			m.stop()
@@ -312,14 +325,32 @@ func (m *member) read(f ledger.Freshness) (ledger.Snapshot, error) {
 
 // lockedBuffer keeps the log of a test for when it fails.
 type lockedBuffer struct {
-	mu  sync.Mutex
-	buf []byte
+	mu      sync.Mutex
+	buf     []byte
+	watches map[string]chan struct{}
+}
+
+// watch returns a channel that is closed when text is next logged.
+func (b *lockedBuffer) watch(text string) <-chan struct{} {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.watches == nil {
+		b.watches = map[string]chan struct{}{}
+	}
+	b.watches[text] = make(chan struct{})
+	return b.watches[text]
 }
 
 func (b *lockedBuffer) Write(p []byte) (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.buf = append(b.buf, p...)
+	for text, logged := range b.watches {
+		if strings.Contains(string(p), text) {
+			close(logged)
+			delete(b.watches, text)
+		}
+	}
 	return len(p), nil
 }
 

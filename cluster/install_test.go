@@ -5,6 +5,8 @@ import (
 	"io"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -27,7 +29,9 @@ func (m *member) compact() {
 
 // TestSnapshotInstall brings a node that is behind everything in the logs up to
 // date, while it is being read.
-func TestSnapshotInstall(t *testing.T) {
+func TestSnapshotInstall(t *testing.T) { simulate(t, testSnapshotInstall) }
+
+func testSnapshotInstall(t *testing.T) {
 	l := newCluster(t, 3)
 	f := l.others(l.leader())[0]
 	f.stop()
@@ -41,6 +45,7 @@ func TestSnapshotInstall(t *testing.T) {
 		m.compact()
 	}
 	last, _ := l.writeAmong(rest...)
+	installing := l.record.watch("copied to local snapshot")
 	f.start()
 	stop, done := make(chan struct{}), make(chan int)
 	go func() {
@@ -50,7 +55,11 @@ func TestSnapshotInstall(t *testing.T) {
 			select {
 			case <-stop:
 				return
-			default:
+			case <-installing: // read without a pause until the state is replaced
+				if f.node.Load().fsm.Generation() > 1 {
+					installing = nil
+				}
+			case <-time.After(time.Millisecond):
 			}
 			s, err := f.node.Load().Read(t.Context(), bounded)
 			if err == nil && s.Fresh && s.JoinToken(last) == nil {
@@ -66,9 +75,10 @@ func TestSnapshotInstall(t *testing.T) {
 	}()
 	l.awaitRow(last, f)
 	l.awaitFresh(f)
+	synctest.Wait()
 	close(stop)
-	if reads := <-done; reads == 0 {
-		t.Error("nothing was read")
+	if reads := <-done; reads == 0 || installing != nil {
+		t.Error("nothing was read during the install")
 	}
 	if g := f.node.Load().fsm.Generation(); g != 2 {
 		t.Errorf("generation %d: no snapshot was installed", g)
@@ -84,7 +94,9 @@ func TestSnapshotInstall(t *testing.T) {
 // TestSnapshotInstallDuringAFence withdraws while a follower hears calls and gets no
 // entry, and then sends it a snapshot in place of the entry: the fence waits for it, and
 // so does a follower that was sent the open fence in a snapshot and leads next.
-func TestSnapshotInstallDuringAFence(t *testing.T) {
+func TestSnapshotInstallDuringAFence(t *testing.T) { simulate(t, testSnapshotInstallDuringAFence) }
+
+func testSnapshotInstallDuringAFence(t *testing.T) {
 	l := newLab(t)
 	l.settings.Lease, l.settings.RequestAge = 6*lifecycle.Second, lifecycle.Second
 	l.grow(3)
@@ -152,11 +164,14 @@ func TestSnapshotInstallDuringAFence(t *testing.T) {
 // TestFruitlessInstallsStopTheNode sends one snapshot after another to a follower,
 // as the leader of a livelock would, over the leader's own transport. The follower
 // stops, and its next start is that of a new server with nothing in it.
-func TestFruitlessInstallsStopTheNode(t *testing.T) {
+func TestFruitlessInstallsStopTheNode(t *testing.T) { simulate(t, testFruitlessInstallsStopTheNode) }
+
+func testFruitlessInstallsStopTheNode(t *testing.T) {
 	l := newCluster(t, 3)
 	leader := l.leader()
 	f := l.others(leader)[0]
 	install := func() error {
+		time.Sleep(time.Millisecond) // Raft names a snapshot after the current millisecond
 		n := leader.node.Load()
 		snapshots, err := n.fsm.Snapshots().List()
 		if err != nil || len(snapshots) == 0 {
@@ -222,7 +237,9 @@ func TestFruitlessInstallsStopTheNode(t *testing.T) {
 
 // TestFailedInstallsCount: no progress either. A node that has started over before, or
 // cannot write down that it will, asks for a person.
-func TestFailedInstallsCount(t *testing.T) {
+func TestFailedInstallsCount(t *testing.T) { simulate(t, testFailedInstallsCount) }
+
+func testFailedInstallsCount(t *testing.T) {
 	l := newCluster(t, 1)
 	var why error
 	g := &watchedFSM{FSM: l.leader().node.Load().fsm, fatal: func(reason error) { why = reason }, drop: func(string) {}, forsake: func() error { return disk.ErrSetAside }}

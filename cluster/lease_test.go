@@ -23,7 +23,9 @@ func (m *member) observed() lease.Observed {
 
 // TestReasonsToHoldNoLease: the node drops its lease by itself, says why, and has it
 // back when the reason has gone.
-func TestReasonsToHoldNoLease(t *testing.T) {
+func TestReasonsToHoldNoLease(t *testing.T) { simulate(t, testReasonsToHoldNoLease) }
+
+func testReasonsToHoldNoLease(t *testing.T) {
 	l := leasing(t, 3)
 	for i, m := range l.all() {
 		var set func(string)
@@ -49,7 +51,9 @@ func TestReasonsToHoldNoLease(t *testing.T) {
 	}
 }
 
-func TestLeaseEndsByItsHoldersClock(t *testing.T) {
+func TestLeaseEndsByItsHoldersClock(t *testing.T) { simulate(t, testLeaseEndsByItsHoldersClock) }
+
+func testLeaseEndsByItsHoldersClock(t *testing.T) {
 	l := leasing(t, 3)
 	f := l.others(l.leader())[0]
 	l.eventually("it is cut off while its lease is out", func() bool {
@@ -64,7 +68,9 @@ func TestLeaseEndsByItsHoldersClock(t *testing.T) {
 	}
 }
 
-func TestGivenUpForGood(t *testing.T) {
+func TestGivenUpForGood(t *testing.T) { simulate(t, testGivenUpForGood) }
+
+func testGivenUpForGood(t *testing.T) {
 	l := leasing(t, 3)
 	m := l.leader()
 	m.node.Load().GiveUpLease("it is stopping")
@@ -78,7 +84,9 @@ func TestGivenUpForGood(t *testing.T) {
 
 // TestWrongRateHoldsNoLease: by its own count its leases would last a third longer
 // than they do.
-func TestWrongRateHoldsNoLease(t *testing.T) {
+func TestWrongRateHoldsNoLease(t *testing.T) { simulate(t, testWrongRateHoldsNoLease) }
+
+func testWrongRateHoldsNoLease(t *testing.T) {
 	l := leasing(t, 3)
 	f := l.others(l.leader())[0]
 	f.run(75)
@@ -92,7 +100,9 @@ func TestWrongRateHoldsNoLease(t *testing.T) {
 }
 
 // TestLeaderWithWrongRateHandsOver: nobody can rely on how it waits.
-func TestLeaderWithWrongRateHandsOver(t *testing.T) {
+func TestLeaderWithWrongRateHandsOver(t *testing.T) { simulate(t, testLeaderWithWrongRateHandsOver) }
+
+func testLeaderWithWrongRateHandsOver(t *testing.T) {
 	l := leasing(t, 3)
 	wrong := l.leader()
 	wrong.run(130)
@@ -114,7 +124,9 @@ func TestLeaderWithWrongRateHandsOver(t *testing.T) {
 
 // TestLeaderRefusesLeases is the judgement of a request that names the truth but for
 // one thing.
-func TestLeaderRefusesLeases(t *testing.T) {
+func TestLeaderRefusesLeases(t *testing.T) { simulate(t, testLeaderRefusesLeases) }
+
+func testLeaderRefusesLeases(t *testing.T) {
 	l := leasing(t, 2)
 	leader := l.leader()
 	f := l.others(leader)[0]
@@ -130,14 +142,12 @@ func TestLeaderRefusesLeases(t *testing.T) {
 		"other epoch":   {func(o *lease.Observed) { o.Epoch++ }, "epoch"},
 		"other cluster": {func(o *lease.Observed) { o.Cluster = strings.Repeat("cd", 16) }, "cluster"},
 	} {
-		t.Run(name, func(t *testing.T) {
-			o := leader.observed() // at an equal index
-			c.change(&o)
-			r := lease.NewHolder(f.id, f.clock, lease.DefaultTiming()).Ask(o)
-			if g := n.recordLease(f.id, term, &r); g.grantor != nil || !strings.Contains(g.refused, c.want) {
-				t.Errorf("granted %v, refused %q", g.grantor != nil, g.refused)
-			}
-		})
+		o := leader.observed() // at an equal index
+		c.change(&o)
+		r := lease.NewHolder(f.id, f.clock, lease.DefaultTiming()).Ask(o)
+		if g := n.recordLease(f.id, term, &r); g.grantor != nil || !strings.Contains(g.refused, c.want) {
+			t.Errorf("%s: granted %v, refused %q", name, g.grantor != nil, g.refused)
+		}
 	}
 	r := lease.NewHolder(f.id, f.clock, lease.DefaultTiming()).Ask(f.observed())
 	if g := n.recordLease(leader.id, term, &r); g.grantor != nil {
@@ -153,7 +163,9 @@ func TestLeaderRefusesLeases(t *testing.T) {
 	}
 }
 
-func TestFenceRequestsAreChecked(t *testing.T) {
+func TestFenceRequestsAreChecked(t *testing.T) { simulate(t, testFenceRequestsAreChecked) }
+
+func testFenceRequestsAreChecked(t *testing.T) {
 	l := leasing(t, 2)
 	leader := l.leader()
 	f := l.others(leader)[0].node.Load()
@@ -178,7 +190,9 @@ func TestFenceRequestsAreChecked(t *testing.T) {
 }
 
 // TestSnapshotEndsTheLease: it was for the state that is replaced.
-func TestSnapshotEndsTheLease(t *testing.T) {
+func TestSnapshotEndsTheLease(t *testing.T) { simulate(t, testSnapshotEndsTheLease) }
+
+func testSnapshotEndsTheLease(t *testing.T) {
 	l := newCluster(t, 1)
 	var dropped []string
 	g := &watchedFSM{FSM: l.leader().node.Load().fsm, fatal: func(error) {}, drop: func(why string) { dropped = append(dropped, why) }, forsake: func() error { return nil }}
@@ -207,7 +221,9 @@ func TestElectionIsDatedOnce(t *testing.T) {
 
 // TestShorterLeaseHoldsAtOnce: leases that are out are cut, and fences wait for the
 // longer ones until the entry that shortened them is fenced.
-func TestShorterLeaseHoldsAtOnce(t *testing.T) {
+func TestShorterLeaseHoldsAtOnce(t *testing.T) { simulate(t, testShorterLeaseHoldsAtOnce) }
+
+func testShorterLeaseHoldsAtOnce(t *testing.T) {
 	l := newLab(t)
 	l.settings.Lease = 20 * lifecycle.Second
 	l.grow(2)

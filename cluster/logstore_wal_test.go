@@ -447,7 +447,9 @@ func TestCopiedInTime(t *testing.T) {
 
 // TestWriteAheadFromFormat4: before, an older binary may have to start with the log; and the
 // setting of a node keeps it as it was.
-func TestWriteAheadFromFormat4(t *testing.T) {
+func TestWriteAheadFromFormat4(t *testing.T) { simulate(t, testWriteAheadFromFormat4) }
+
+func testWriteAheadFromFormat4(t *testing.T) {
 	l := newLab(t)
 	l.format = command.Format4 - 1
 	l.grow(3)

@@ -8,7 +8,7 @@ import (
 )
 
 // TestMain lets more tests wait at a time than there are processors, because these
-// tests spend their time waiting for elections.
+// tests spend their time waiting for the disk.
 func TestMain(m *testing.M) {
 	flag.Parse()
 	if err := flag.Set("test.parallel", "8"); err != nil {

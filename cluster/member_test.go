@@ -115,10 +115,8 @@ func (m *member) crash() {
 	m.lab.network.isolate(m, false)
 }
 
-var processStart = time.Now()
-
 func (m *member) elapsed() time.Duration {
-	return time.Since(processStart) + time.Duration(m.jump.Load())
+	return m.lab.elapsed() + time.Duration(m.jump.Load())
 }
 
 func (m *member) wall() time.Time { return time.Now().Add(time.Duration(m.offset.Add(m.step.Load()))) }
@@ -144,7 +142,7 @@ func (m *member) run(percent time.Duration) {
 
 // clock is the one that leases are counted with.
 func (m *member) clock() lease.Reading {
-	d := time.Since(processStart) + time.Hour
+	d := time.Since(m.lab.started) + time.Hour
 	if r := m.rate.Load(); r != nil {
 		d = r.reading + time.Since(r.since)*r.percent/100
 	}

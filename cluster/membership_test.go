@@ -10,7 +10,9 @@ import (
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
-func TestTransferLeadership(t *testing.T) {
+func TestTransferLeadership(t *testing.T) { simulate(t, testTransferLeadership) }
+
+func testTransferLeadership(t *testing.T) {
 	l := newCluster(t, 3)
 	spare := l.join()
 	leader := l.leader()
@@ -51,7 +53,9 @@ func TestTransferLeadership(t *testing.T) {
 	l.write()
 }
 
-func TestMembershipIsRepeatable(t *testing.T) {
+func TestMembershipIsRepeatable(t *testing.T) { simulate(t, testMembershipIsRepeatable) }
+
+func testMembershipIsRepeatable(t *testing.T) {
 	l := newCluster(t, 2)
 	m := l.join()
 	n := l.leader().node.Load()
@@ -98,7 +102,9 @@ func TestMembershipIsRepeatable(t *testing.T) {
 
 // TestRemovedNodeCannotDisturb: it was cut off when it was removed, so it does not
 // know, and goes on standing for election.
-func TestRemovedNodeCannotDisturb(t *testing.T) {
+func TestRemovedNodeCannotDisturb(t *testing.T) { simulate(t, testRemovedNodeCannotDisturb) }
+
+func testRemovedNodeCannotDisturb(t *testing.T) {
 	l := newCluster(t, 3)
 	leader := l.leader()
 	out := l.others(leader)[0]
@@ -135,7 +141,9 @@ func TestRemovedNodeCannotDisturb(t *testing.T) {
 
 // TestRemovedNodeStops: it was off when it was removed. One node that says so, or several
 // that say nothing, do not stop it; the majority of those it knows does.
-func TestRemovedNodeStops(t *testing.T) {
+func TestRemovedNodeStops(t *testing.T) { simulate(t, testRemovedNodeStops) }
+
+func testRemovedNodeStops(t *testing.T) {
 	l := newCluster(t, 3)
 	leader := l.leader()
 	out := l.others(leader)[0]
@@ -177,7 +185,9 @@ func refusesLinearizable(t *testing.T, m *member) {
 
 // TestStrandedFollower: while it was away a node that it has never heard of joined
 // and came to lead. It refuses that node until it has asked those it knows.
-func TestStrandedFollower(t *testing.T) {
+func TestStrandedFollower(t *testing.T) { simulate(t, testStrandedFollower) }
+
+func testStrandedFollower(t *testing.T) {
 	l := newCluster(t, 3)
 	away := l.others(l.leader())[0]
 	away.stop()
@@ -203,7 +213,9 @@ func TestStrandedFollower(t *testing.T) {
 	}
 }
 
-func TestHintsOnlyMoveAddresses(t *testing.T) {
+func TestHintsOnlyMoveAddresses(t *testing.T) { simulate(t, testHintsOnlyMoveAddresses) }
+
+func testHintsOnlyMoveAddresses(t *testing.T) {
 	l := newCluster(t, 2)
 	m := l.leader()
 	n := m.node.Load()

@@ -26,7 +26,9 @@ func (m *member) scrape() map[string]float64 {
 	return out
 }
 
-func TestMetricsAndStatus(t *testing.T) {
+func TestMetricsAndStatus(t *testing.T) { simulate(t, testMetricsAndStatus) }
+
+func testMetricsAndStatus(t *testing.T) {
 	l := newCluster(t, 3)
 	leader := l.leader()
 	away := l.others(leader)[0]

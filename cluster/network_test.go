@@ -10,6 +10,7 @@ import (
 
 	"github.com/chancery-project/chancery/cluster/lease"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/internal/memnet"
 )
 
 // path says which messages a cut concerns: those of raft, or the calls of Peers; or
@@ -23,9 +24,13 @@ const (
 	bothPaths = raftPath | peerPath
 )
 
-// network connects the members of a lab over loopback TCP. A link is cut for whoever
+// network connects the members of a lab in memory. A link is cut for whoever
 // begins an exchange: who cannot call may still answer.
 type network struct {
+	// Benchmarks replace these with TCP.
+	listen  func() (net.Listener, error)
+	connect func(ctx context.Context, network, address string) (net.Conn, error)
+
 	mu     sync.Mutex
 	ports  map[*member]net.Listener
 	addrs  map[string]string // advertised -> listening
@@ -39,7 +44,8 @@ type network struct {
 }
 
 func newNetwork() *network {
-	return &network{ports: map[*member]net.Listener{}, addrs: map[string]string{}, callee: map[string]lifecycle.NodeID{},
+	return &network{listen: func() (net.Listener, error) { return memnet.Listen(), nil }, connect: memnet.Dial,
+		ports: map[*member]net.Listener{}, addrs: map[string]string{}, callee: map[string]lifecycle.NodeID{},
 		cuts: map[[2]*member]path{}, alone: map[*member]bool{}, conns: map[net.Conn][2]*member{}, asked: map[*member]int{}}
 }
 
@@ -47,7 +53,7 @@ var errCut = errors.New("the link is cut")
 
 // attach gives a member a port.
 func (w *network) attach(m *member) Streams {
-	port, err := net.Listen("tcp", "127.0.0.1:0")
+	port, err := w.listen()
 	if err != nil {
 		m.lab.t.Fatal(err)
 	}
@@ -78,7 +84,9 @@ func (w *network) dial(from *member, address string, node lifecycle.NodeID, time
 	if to == nil || !ok || to.name != address || w.blocked(from, to, raftPath) {
 		return nil, errCut
 	}
-	c, err := net.DialTimeout("tcp", target, timeout)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	c, err := w.connect(ctx, "tcp", target)
 	if err != nil {
 		return nil, err
 	}
@@ -126,7 +134,7 @@ func (c *wire) Close() error {
 // identify plays the part of TLS. The dialler may not have written its name down
 // yet when the other end is accepted.
 func (w *network) identify(c net.Conn) lifecycle.NodeID {
-	for deadline := time.Now().Add(5 * time.Second); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
 		w.mu.Lock()
 		id, ok := w.callee[c.RemoteAddr().String()]
 		w.mu.Unlock()

@@ -8,7 +8,9 @@ import (
 	"github.com/chancery-project/chancery/fsm/ledger"
 )
 
-func TestClusterGrowsAndFailsOver(t *testing.T) {
+func TestClusterGrowsAndFailsOver(t *testing.T) { simulate(t, testClusterGrowsAndFailsOver) }
+
+func testClusterGrowsAndFailsOver(t *testing.T) {
 	l := newCluster(t, 3)
 	leader := l.leader()
 	servers, err := leader.node.Load().Servers()
@@ -52,7 +54,9 @@ func TestClusterGrowsAndFailsOver(t *testing.T) {
 	}
 }
 
-func TestWholeClusterRestarts(t *testing.T) {
+func TestWholeClusterRestarts(t *testing.T) { simulate(t, testWholeClusterRestarts) }
+
+func testWholeClusterRestarts(t *testing.T) {
 	l := newCluster(t, 3)
 	token, _ := l.write()
 	l.restart()
@@ -66,7 +70,9 @@ func TestWholeClusterRestarts(t *testing.T) {
 }
 
 // TestChanged waits for an entry by the channel alone.
-func TestChanged(t *testing.T) {
+func TestChanged(t *testing.T) { simulate(t, testChanged) }
+
+func testChanged(t *testing.T) {
 	l := newCluster(t, 1)
 	n := l.leader().node.Load()
 	at := n.View().Position().Index
@@ -83,7 +89,9 @@ func TestChanged(t *testing.T) {
 	}
 }
 
-func TestCloseRefuses(t *testing.T) {
+func TestCloseRefuses(t *testing.T) { simulate(t, testCloseRefuses) }
+
+func testCloseRefuses(t *testing.T) {
 	l := newCluster(t, 1)
 	m := l.leader()
 	n := m.node.Load()

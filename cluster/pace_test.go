@@ -8,7 +8,9 @@ import (
 )
 
 // TestTimingProfile: the profile is changed on a running cluster, there and back, while rights end.
-func TestTimingProfile(t *testing.T) {
+func TestTimingProfile(t *testing.T) { simulate(t, testTimingProfile) }
+
+func testTimingProfile(t *testing.T) {
 	l := newCluster(t, 3)
 	l.noReleaseBehindAFence()
 	l.awaitLease(l.all()...)
@@ -35,7 +37,9 @@ func TestTimingProfile(t *testing.T) {
 
 // TestWarmConnections: every node knows the round trips to the voters, and nobody takes the
 // sender of a message that keeps a connection open for the leader.
-func TestWarmConnections(t *testing.T) {
+func TestWarmConnections(t *testing.T) { simulate(t, testWarmConnections) }
+
+func testWarmConnections(t *testing.T) {
 	l := newCluster(t, 3)
 	for _, m := range l.all() {
 		n := m.node.Load()

@@ -54,22 +54,24 @@ func TestPartialPartitions(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			l := newCluster(t, 3)
-			l.oneLeaderPerTerm()
-			before, _ := l.write()
-			leader := l.leader()
-			cut(l, leader, l.others(leader))
-			var tokens []string
-			for range 20 {
-				token, _ := l.write()
-				tokens = append(tokens, token)
-			}
-			l.network.heal()
-			after, _ := l.write()
-			for _, token := range append(tokens, before, after) {
-				l.awaitRow(token, l.all()...)
-			}
-			l.awaitFresh(l.all()...)
+			simulate(t, func(t *testing.T) {
+				l := newCluster(t, 3)
+				l.oneLeaderPerTerm()
+				before, _ := l.write()
+				leader := l.leader()
+				cut(l, leader, l.others(leader))
+				var tokens []string
+				for range 20 {
+					token, _ := l.write()
+					tokens = append(tokens, token)
+				}
+				l.network.heal()
+				after, _ := l.write()
+				for _, token := range append(tokens, before, after) {
+					l.awaitRow(token, l.all()...)
+				}
+				l.awaitFresh(l.all()...)
+			})
 		})
 	}
 }

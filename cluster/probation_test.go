@@ -42,7 +42,9 @@ func (l *lab) refusals() int { return strings.Count(l.record.String(), errNoVote
 
 // TestOldDirectoryElectsNobody: two of three nodes have an acknowledged change. One of them
 // dies, and the other one's data directory is put back from before the change.
-func TestOldDirectoryElectsNobody(t *testing.T) {
+func TestOldDirectoryElectsNobody(t *testing.T) { simulate(t, testOldDirectoryElectsNobody) }
+
+func testOldDirectoryElectsNobody(t *testing.T) {
 	l := newCluster(t, 3)
 	l.guarded()
 	leader := l.leader()
@@ -82,7 +84,9 @@ func (l *lab) joinedRow() string { token, _ := l.write(); return token }
 func (l *lab) rowAmong(members ...*member) string { token, _ := l.writeAmong(members...); return token }
 
 // TestGuardIsGone: the volume of the guard is not there, or the node is alone.
-func TestGuardIsGone(t *testing.T) {
+func TestGuardIsGone(t *testing.T) { simulate(t, testGuardIsGone) }
+
+func testGuardIsGone(t *testing.T) {
 	l := newLab(t)
 	l.timeout /= 4
 	l.grow(1)
@@ -120,7 +124,9 @@ func TestGuardIsGone(t *testing.T) {
 
 // TestGuardComesLater: after a power cut the tokens start later than the nodes. A node whose
 // directory is older than its guard does not vote all the same.
-func TestGuardComesLater(t *testing.T) {
+func TestGuardComesLater(t *testing.T) { simulate(t, testGuardComesLater) }
+
+func testGuardComesLater(t *testing.T) {
 	l := newCluster(t, 3)
 	l.guarded()
 	old := l.others(l.leader())[0]
@@ -161,7 +167,9 @@ func TestGuardComesLater(t *testing.T) {
 
 // TestGuardOfAnotherNode: a node that takes over a token finds the guard of the one before. It
 // is no reason to stop, also when the node dies before it has written its own.
-func TestGuardOfAnotherNode(t *testing.T) {
+func TestGuardOfAnotherNode(t *testing.T) { simulate(t, testGuardOfAnotherNode) }
+
+func testGuardOfAnotherNode(t *testing.T) {
 	l := newLab(t)
 	l.timeout /= 4
 	l.grow(1)

@@ -13,7 +13,9 @@ import (
 
 // TestProposeWhileCutOff: the entry is in the old leader's log and nobody else's.
 // It may not be called failed, and here it is lost.
-func TestProposeWhileCutOff(t *testing.T) {
+func TestProposeWhileCutOff(t *testing.T) { simulate(t, testProposeWhileCutOff) }
+
+func testProposeWhileCutOff(t *testing.T) {
 	l := newCluster(t, 3)
 	old := l.leader()
 	rest := l.others(old)
@@ -39,7 +41,9 @@ func TestProposeWhileCutOff(t *testing.T) {
 }
 
 // TestProposeGivenUp: whoever gives up does not know, and here it is committed.
-func TestProposeGivenUp(t *testing.T) {
+func TestProposeGivenUp(t *testing.T) { simulate(t, testProposeGivenUp) }
+
+func testProposeGivenUp(t *testing.T) {
 	l := newCluster(t, 1)
 	m := l.leader()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -54,7 +58,9 @@ func TestProposeGivenUp(t *testing.T) {
 	l.eventually("all tokens back", func() bool { return len(m.node.Load().proposals) == 0 })
 }
 
-func TestProposalsAreBounded(t *testing.T) {
+func TestProposalsAreBounded(t *testing.T) { simulate(t, testProposalsAreBounded) }
+
+func testProposalsAreBounded(t *testing.T) {
 	l := newCluster(t, 1)
 	m := l.leader()
 	n := m.node.Load()
@@ -72,27 +78,28 @@ func TestProposalsAreBounded(t *testing.T) {
 
 // TestCloseWhileProposing: everybody gets an answer, and what was acknowledged is
 // with the others.
-func TestCloseWhileProposing(t *testing.T) {
+func TestCloseWhileProposing(t *testing.T) { simulate(t, testCloseWhileProposing) }
+
+func testCloseWhileProposing(t *testing.T) {
 	l := newCluster(t, 3)
-	var leads atomic.Pointer[member] // on a busy machine one after the other
-	leads.Store(l.leader())
+	leader := l.leader()
+	n := leader.node.Load()
+	var closed atomic.Bool
+	busy := make(chan struct{})
 	var mu sync.Mutex
 	var acknowledged []string
 	var callers sync.WaitGroup
 	for range 16 {
 		callers.Go(func() {
-			for {
+			for !closed.Load() {
 				c := l.joinToken()
-				leader := leads.Load()
-				n := leader.node.Load()
-				if n == nil { // the test has ended
-					return
-				}
 				o, err := leader.proposeAt(t.Context(), n, c)
 				switch {
 				case err == nil && o.OK():
 					mu.Lock()
-					acknowledged = append(acknowledged, c.ID)
+					if acknowledged = append(acknowledged, c.ID); len(acknowledged) == 100 {
+						close(busy)
+					}
 					mu.Unlock()
 				case errors.Is(err, ledger.ErrStopped):
 					return
@@ -105,16 +112,15 @@ func TestCloseWhileProposing(t *testing.T) {
 			}
 		})
 	}
-	l.eventually("some writes", func() bool {
-		leads.Store(l.leader())
-		mu.Lock()
-		defer mu.Unlock()
-		return len(acknowledged) > 100
-	})
-	leader := leads.Load()
-	if err := leader.node.Load().Close(); err != nil {
+	select {
+	case <-busy:
+	case <-time.After(patience):
+		t.Error("timed out waiting for 100 writes")
+	}
+	if err := n.Close(); err != nil {
 		t.Error(err)
 	}
+	closed.Store(true)
 	callers.Wait()
 	next := l.leaderOf(l.others(leader)...)
 	for _, token := range acknowledged {
@@ -126,7 +132,9 @@ func TestCloseWhileProposing(t *testing.T) {
 
 // TestCloseWaitsForAnswers: raft forgets what waits in its channel when it shuts
 // down, so it has to run until everybody has been answered.
-func TestCloseWaitsForAnswers(t *testing.T) {
+func TestCloseWaitsForAnswers(t *testing.T) { simulate(t, testCloseWaitsForAnswers) }
+
+func testCloseWaitsForAnswers(t *testing.T) {
 	l := newCluster(t, 1)
 	m := l.leader()
 	n := m.node.Load()

@@ -31,41 +31,43 @@ func TestPipelineEndsWithARefusal(t *testing.T) {
 		"later term": {Term: 2, Success: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			d := newDirectory()
-			a, b := newStation(t, d, "aa"), newStation(t, d, "bb")
-			b.responder(t, func(n int) *raft.AppendEntriesResponse {
-				if n == 3 {
-					return last
+			simulate(t, func(t *testing.T) {
+				d := newDirectory()
+				a, b := newStation(t, d, "aa"), newStation(t, d, "bb")
+				b.responder(t, func(n int) *raft.AppendEntriesResponse {
+					if n == 3 {
+						return last
+					}
+					return &raft.AppendEntriesResponse{Term: 1, Success: true}
+				})
+				p, err := a.transport.AppendEntriesPipeline(b.id, "")
+				if err != nil {
+					t.Fatal(err)
 				}
-				return &raft.AppendEntriesResponse{Term: 1, Success: true}
-			})
-			p, err := a.transport.AppendEntriesPipeline(b.id, "")
-			if err != nil {
-				t.Fatal(err)
-			}
-			ended := make(chan error, 1)
-			go func() {
-				for {
-					if _, err := p.AppendEntries(&raft.AppendEntriesRequest{RPCHeader: a.header(), Term: 1}, new(raft.AppendEntriesResponse)); err != nil {
-						ended <- err
-						return
+				ended := make(chan error, 1)
+				go func() {
+					for {
+						if _, err := p.AppendEntries(&raft.AppendEntriesRequest{RPCHeader: a.header(), Term: 1}, new(raft.AppendEntriesResponse)); err != nil {
+							ended <- err
+							return
+						}
+					}
+				}()
+				for n := 1; n <= 3; n++ {
+					f := answered(t, p)
+					if got := f.Response(); n < 3 && (!got.Success || got.Term != 1) || n == 3 && (got.Success != last.Success || got.Term != last.Term) {
+						t.Errorf("answer %d: %+v", n, got)
 					}
 				}
-			}()
-			for n := 1; n <= 3; n++ {
-				f := answered(t, p)
-				if got := f.Response(); n < 3 && (!got.Success || got.Term != 1) || n == 3 && (got.Success != last.Success || got.Term != last.Term) {
-					t.Errorf("answer %d: %+v", n, got)
+				select {
+				case <-ended:
+				case <-time.After(10 * time.Second):
+					t.Fatal("the sender waits for somebody to take answers")
 				}
-			}
-			select {
-			case <-ended:
-			case <-time.After(10 * time.Second):
-				t.Fatal("the sender waits for somebody to take answers")
-			}
-			if err := p.Close(); err != nil {
-				t.Errorf("close it once more: %v", err)
-			}
+				if err := p.Close(); err != nil {
+					t.Errorf("close it once more: %v", err)
+				}
+			})
 		})
 	}
 }
@@ -83,7 +85,9 @@ func answered(t *testing.T, p raft.AppendPipeline) raft.AppendFuture {
 
 // TestBrokenPipelineIsNoSignOfLife: raft counts whatever comes out of a pipeline as
 // contact with the follower, so nothing may come out when the connection breaks.
-func TestBrokenPipelineIsNoSignOfLife(t *testing.T) {
+func TestBrokenPipelineIsNoSignOfLife(t *testing.T) { simulate(t, testBrokenPipelineIsNoSignOfLife) }
+
+func testBrokenPipelineIsNoSignOfLife(t *testing.T) {
 	d := newDirectory()
 	a, b := newStation(t, d, "aa"), newStation(t, d, "bb")
 	reached, broken := make(chan struct{}), make(chan struct{})
@@ -119,7 +123,9 @@ func TestBrokenPipelineIsNoSignOfLife(t *testing.T) {
 }
 
 // TestClosedTransportHasNoPipelines, neither open ones nor new ones.
-func TestClosedTransportHasNoPipelines(t *testing.T) {
+func TestClosedTransportHasNoPipelines(t *testing.T) { simulate(t, testClosedTransportHasNoPipelines) }
+
+func testClosedTransportHasNoPipelines(t *testing.T) {
 	d := newDirectory()
 	a, b := newStation(t, d, "aa"), newStation(t, d, "bb")
 	b.answer(t)
@@ -140,7 +146,9 @@ func TestClosedTransportHasNoPipelines(t *testing.T) {
 
 // TestCommittedIsTold: the followers learn of a commit behind the entry, and raft, which
 // did not ask, gets no answer to it, not even a refusal.
-func TestCommittedIsTold(t *testing.T) {
+func TestCommittedIsTold(t *testing.T) { simulate(t, testCommittedIsTold) }
+
+func testCommittedIsTold(t *testing.T) {
 	d := newDirectory()
 	a, b := newStation(t, d, "aa"), newStation(t, d, "bb")
 	told := make(chan *raft.AppendEntriesRequest, 1)

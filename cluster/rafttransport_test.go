@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -21,6 +22,7 @@ import (
 
 	"github.com/chancery-project/chancery/cluster/identity"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/internal/memnet"
 	"github.com/chancery-project/chancery/transport/tlsmux"
 )
 
@@ -95,13 +97,10 @@ func newStation(t *testing.T, d *directory, incarnation string) *station {
 	if err != nil {
 		t.Fatal(err)
 	}
-	port, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	port := memnet.Listen()
 	s := &station{id: raft.ServerID(string(key.NodeID()) + "." + incarnation), address: port.Addr().String()}
 	d.set(s.id, s.address)
-	s.mux = tlsmux.New(tlsmux.Config{Member: d.node})
+	s.mux = tlsmux.New(tlsmux.Config{Member: d.node, Dial: memnet.Dial})
 	s.mux.SetCertificate(certify(t, key))
 	if err := s.mux.Start(port); err != nil {
 		t.Fatal(err)
@@ -157,6 +156,10 @@ func (s *station) header() raft.RPCHeader {
 }
 
 func TestTransportKeepsOptionalInterfaces(t *testing.T) {
+	simulate(t, testTransportKeepsOptionalInterfaces)
+}
+
+func testTransportKeepsOptionalInterfaces(t *testing.T) {
 	s := newStation(t, newDirectory(), "aa")
 	var transport raft.Transport = s.transport
 	if _, ok := transport.(raft.WithPreVote); !ok {
@@ -175,7 +178,9 @@ func TestTransportKeepsOptionalInterfaces(t *testing.T) {
 
 // TestHeartbeatGoesThroughConsumer: with raft's own SetHeartbeatHandler in effect
 // the handler would be called instead.
-func TestHeartbeatGoesThroughConsumer(t *testing.T) {
+func TestHeartbeatGoesThroughConsumer(t *testing.T) { simulate(t, testHeartbeatGoesThroughConsumer) }
+
+func testHeartbeatGoesThroughConsumer(t *testing.T) {
 	d := newDirectory()
 	a, b := newStation(t, d, "aa"), newStation(t, d, "bb")
 	b.transport.SetHeartbeatHandler(func(rpc raft.RPC) { t.Error("fast path taken"); rpc.Respond(nil, nil) })
@@ -190,7 +195,9 @@ func TestHeartbeatGoesThroughConsumer(t *testing.T) {
 	}
 }
 
-func TestTransportRefusesRPC(t *testing.T) {
+func TestTransportRefusesRPC(t *testing.T) { simulate(t, testTransportRefusesRPC) }
+
+func testTransportRefusesRPC(t *testing.T) {
 	d := newDirectory()
 	a, b := newStation(t, d, "aa"), newStation(t, d, "bb")
 	count := b.answer(t)
@@ -227,7 +234,9 @@ func TestTransportRefusesRPC(t *testing.T) {
 }
 
 // TestTransportRefusesConnection speaks the preamble by hand with a real key.
-func TestTransportRefusesConnection(t *testing.T) {
+func TestTransportRefusesConnection(t *testing.T) { simulate(t, testTransportRefusesConnection) }
+
+func testTransportRefusesConnection(t *testing.T) {
 	d := newDirectory()
 	a, b := newStation(t, d, "aa"), newStation(t, d, "bb")
 	count := b.answer(t)
@@ -255,7 +264,7 @@ func TestTransportRefusesConnection(t *testing.T) {
 		_ = enc.Encode(&raft.AppendEntriesRequest{RPCHeader: a.header(), Term: 1}) // the server may have closed already
 		_ = w.Flush()                                                              // likewise
 		c.SetReadDeadline(time.Now().Add(10 * time.Second))
-		if n, err := c.Read(make([]byte, 1)); n != 0 || err == nil || errors.Is(err, context.DeadlineExceeded) {
+		if n, err := c.Read(make([]byte, 1)); n != 0 || err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Errorf("%s: answered or left open (%d, %v)", name, n, err)
 		}
 		c.Close()
@@ -294,7 +303,9 @@ func (f *tape) len() int                            { f.mu.Lock(); defer f.mu.Un
 
 // TestRaftOverTransport runs three real servers on these layers: an election with
 // pre-vote, writes, and then every stored entry of every server has its digest.
-func TestRaftOverTransport(t *testing.T) {
+func TestRaftOverTransport(t *testing.T) { simulate(t, testRaftOverTransport) }
+
+func testRaftOverTransport(t *testing.T) {
 	d := newDirectory()
 	var stations []*station
 	var configuration raft.Configuration

@@ -3,13 +3,16 @@ package cluster
 import (
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
 )
 
 // TestWindow: a longer link has more requests on their way, and the end of a pipeline ends the wait.
-func TestWindow(t *testing.T) {
+func TestWindow(t *testing.T) { synctest.Test(t, testWindow) }
+
+func testWindow(t *testing.T) {
 	w := newWindow()
 	fill := func(want int) chan error {
 		t.Helper()

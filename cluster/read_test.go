@@ -42,7 +42,9 @@ func (l *lab) awaitFresh(members ...*member) {
 	}
 }
 
-func TestEveryNodeReads(t *testing.T) {
+func TestEveryNodeReads(t *testing.T) { simulate(t, testEveryNodeReads) }
+
+func testEveryNodeReads(t *testing.T) {
 	l := newCluster(t, 3)
 	reader := l.join() // without a vote
 	l.awaitFresh(l.all()...)
@@ -65,7 +67,9 @@ func TestEveryNodeReads(t *testing.T) {
 
 // TestBoundedReadsCostNoRoundTrip cuts a follower's questions off, so that one asked
 // by a read would not be answered, and counts them.
-func TestBoundedReadsCostNoRoundTrip(t *testing.T) {
+func TestBoundedReadsCostNoRoundTrip(t *testing.T) { simulate(t, testBoundedReadsCostNoRoundTrip) }
+
+func testBoundedReadsCostNoRoundTrip(t *testing.T) {
 	l := newCluster(t, 3)
 	f := l.others(l.leader())[0]
 	token, index := l.write()
@@ -88,7 +92,9 @@ func TestBoundedReadsCostNoRoundTrip(t *testing.T) {
 	}
 }
 
-func TestReadAtPosition(t *testing.T) {
+func TestReadAtPosition(t *testing.T) { simulate(t, testReadAtPosition) }
+
+func testReadAtPosition(t *testing.T) {
 	l := newCluster(t, 2)
 	m := l.others(l.leader())[0]
 	l.awaitFresh(m)
@@ -122,7 +128,9 @@ func TestReadAtPosition(t *testing.T) {
 	}
 }
 
-func TestCutOffFollowerIsStale(t *testing.T) {
+func TestCutOffFollowerIsStale(t *testing.T) { simulate(t, testCutOffFollowerIsStale) }
+
+func testCutOffFollowerIsStale(t *testing.T) {
 	l := newCluster(t, 3)
 	f := l.others(l.leader())[0]
 	l.awaitFresh(f)
@@ -149,7 +157,9 @@ func TestCutOffFollowerIsStale(t *testing.T) {
 
 // TestLeaderAmongNonvoters: three of five servers are on its side, and one of three
 // voters. raft's VerifyLeader would pass here.
-func TestLeaderAmongNonvoters(t *testing.T) {
+func TestLeaderAmongNonvoters(t *testing.T) { simulate(t, testLeaderAmongNonvoters) }
+
+func testLeaderAmongNonvoters(t *testing.T) {
 	l := newCluster(t, 3)
 	side := []*member{l.join(), l.join(), l.leader()}
 	l.awaitFresh(side...)
@@ -178,7 +188,9 @@ func TestLeaderAmongNonvoters(t *testing.T) {
 
 // TestStarvedReplication cuts what the leader replicates and leaves the calls of
 // peers alive: the read index comes, the entries do not.
-func TestStarvedReplication(t *testing.T) {
+func TestStarvedReplication(t *testing.T) { simulate(t, testStarvedReplication) }
+
+func testStarvedReplication(t *testing.T) {
 	l := newCluster(t, 3)
 	leader := l.leader()
 	f := l.others(leader)[0]
@@ -199,7 +211,9 @@ func TestStarvedReplication(t *testing.T) {
 
 // TestHeartbeatsAreNoFreshness lets a follower hear its leader as ever, and keeps the
 // entries from it: it has no reason to ask for an election, and must not say good.
-func TestHeartbeatsAreNoFreshness(t *testing.T) {
+func TestHeartbeatsAreNoFreshness(t *testing.T) { simulate(t, testHeartbeatsAreNoFreshness) }
+
+func testHeartbeatsAreNoFreshness(t *testing.T) {
 	l := newCluster(t, 3)
 	var f *member
 	var token string
@@ -234,7 +248,9 @@ func TestHeartbeatsAreNoFreshness(t *testing.T) {
 	}
 }
 
-func TestRestartedAloneIsNeverFresh(t *testing.T) {
+func TestRestartedAloneIsNeverFresh(t *testing.T) { simulate(t, testRestartedAloneIsNeverFresh) }
+
+func testRestartedAloneIsNeverFresh(t *testing.T) {
 	l := newCluster(t, 3)
 	f := l.others(l.leader())[0]
 	token, _ := l.write()

@@ -9,7 +9,9 @@ import (
 
 // TestReadIndexNeedsTheReadyTerm: a node that regained leadership and is still
 // called Ready for its former term may lack what others acknowledged in between.
-func TestReadIndexNeedsTheReadyTerm(t *testing.T) {
+func TestReadIndexNeedsTheReadyTerm(t *testing.T) { simulate(t, testReadIndexNeedsTheReadyTerm) }
+
+func testReadIndexNeedsTheReadyTerm(t *testing.T) {
 	l := newCluster(t, 1)
 	n := l.leader().node.Load()
 	term := n.Leadership().Term
@@ -26,6 +28,10 @@ func TestReadIndexNeedsTheReadyTerm(t *testing.T) {
 // TestConfirmationIsOfTheIncarnation: a node that was rebuilt has forgotten the
 // terms it knew as a voter.
 func TestConfirmationIsOfTheIncarnation(t *testing.T) {
+	simulate(t, testConfirmationIsOfTheIncarnation)
+}
+
+func testConfirmationIsOfTheIncarnation(t *testing.T) {
 	l := newCluster(t, 2)
 	leader := l.leader()
 	n, other := leader.node.Load(), l.others(leader)[0].node.Load()
@@ -41,7 +47,9 @@ func TestConfirmationIsOfTheIncarnation(t *testing.T) {
 	}
 }
 
-func TestPeerQuestionsAreChecked(t *testing.T) {
+func TestPeerQuestionsAreChecked(t *testing.T) { simulate(t, testPeerQuestionsAreChecked) }
+
+func testPeerQuestionsAreChecked(t *testing.T) {
 	l := newCluster(t, 2)
 	leader := l.leader()
 	follower := l.others(leader)[0]

@@ -48,7 +48,9 @@ func (m *member) beginEpoch(begin *command.BeginEpoch, key crypto.Signer) {
 }
 
 // TestRecover: one of three goes on, with what it has.
-func TestRecover(t *testing.T) {
+func TestRecover(t *testing.T) { simulate(t, testRecover) }
+
+func testRecover(t *testing.T) {
 	l := newCluster(t, 3)
 	l.guarded()
 	m, lost := l.leader(), []lifecycle.NodeID(nil)

@@ -39,7 +39,9 @@ func (m *member) shows(other *member, name string) (r Remains, revoked bool) {
 
 // TestRemainsBesideOwnEntries: a leader that was cut off has entries of its own, where the
 // others have a revocation.
-func TestRemainsBesideOwnEntries(t *testing.T) {
+func TestRemainsBesideOwnEntries(t *testing.T) { simulate(t, testRemainsBesideOwnEntries) }
+
+func testRemainsBesideOwnEntries(t *testing.T) {
 	l := newCluster(t, 3)
 	who := l.principal()
 	old := l.leader()
@@ -94,7 +96,9 @@ func TestRemainsBesideOwnEntries(t *testing.T) {
 }
 
 // TestRemainsOfACompactedLog: what the log of the other node has lost is in its state.
-func TestRemainsOfACompactedLog(t *testing.T) {
+func TestRemainsOfACompactedLog(t *testing.T) { simulate(t, testRemainsOfACompactedLog) }
+
+func testRemainsOfACompactedLog(t *testing.T) {
 	l := newCluster(t, 3)
 	who := l.principal()
 	leader := l.leader()

@@ -7,6 +7,7 @@ import (
 	"crypto/elliptic"
 	"crypto/rand"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/chancery-project/chancery/cluster/identity"
@@ -22,27 +23,24 @@ func TestSeededRecoveryFaults(t *testing.T) {
 		fault.NoGuardCheck: playOldDisk, fault.NoHold: playUnanswered, fault.CompleteNow: playCutOff, fault.NoEpochQuestion: playFormerVoters,
 	} {
 		t.Run("without "+name, func(t *testing.T) {
-			if wrong := play(threeFor(t)); wrong != "" {
-				t.Error(wrong)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				if wrong := play(newCluster(t, 3)); wrong != "" {
+					t.Error(wrong)
+				}
+			})
 		})
 		t.Run(name, func(t *testing.T) {
-			fault.Seed(name, true)
-			defer fault.Seed(name, false)
-			wrong := play(threeFor(t))
-			if wrong == "" {
-				t.Fatal("NOT CAUGHT")
-			}
-			t.Log(wrong)
+			synctest.Test(t, func(t *testing.T) {
+				fault.Seed(name, true)
+				defer fault.Seed(name, false)
+				wrong := play(newCluster(t, 3))
+				if wrong == "" {
+					t.Fatal("NOT CAUGHT")
+				}
+				t.Log(wrong)
+			})
 		})
 	}
-}
-
-// threeFor is newCluster for tests that switch something for the whole process.
-func threeFor(t *testing.T) *lab {
-	l := newLabFor(t)
-	l.grow(3)
-	return l
 }
 
 // playOldDisk: a node whose disk is older than an acknowledged change, and one that was down

@@ -3,7 +3,9 @@ package cluster
 import "testing"
 
 // TestSurvey: who has gone is known at once, and who is there is heard without a leader.
-func TestSurvey(t *testing.T) {
+func TestSurvey(t *testing.T) { simulate(t, testSurvey) }
+
+func testSurvey(t *testing.T) {
 	l := newCluster(t, 4)
 	all := l.all()
 	look := func() Status { return all[0].node.Load().Survey(t.Context()) }

@@ -4,6 +4,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -59,7 +60,9 @@ func TestWatchdogForgivesStoppedProcess(t *testing.T) {
 	}
 }
 
-func TestWatchdogRuns(t *testing.T) {
+func TestWatchdogRuns(t *testing.T) { synctest.Test(t, testWatchdogRuns) }
+
+func testWatchdogRuns(t *testing.T) {
 	fired := make(chan string, 1)
 	w := NewWatchdog(20*time.Millisecond, time.Now, func(r string) { fired <- r })
 	w.Start()
