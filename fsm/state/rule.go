@@ -15,6 +15,10 @@ func (x *tx) checkApprovalRules(body command.Body) Outcome {
 		return x.checkTokenRules(c)
 	case *command.RevokePrincipal:
 		return x.checkRevocationRules(c)
+	case *command.SetProfile:
+		if o := x.checkLoginApproval(c); !o.OK() {
+			return o
+		}
 	}
 	rule := x.ruleFor(body)
 	if rule == nil {
@@ -190,7 +194,7 @@ func (x *tx) pkiRule(body command.Body) *lifecycle.ApprovalRule {
 		if p := x.Profile(c.Name); p != nil {
 			old = &p.ProfileTerms
 		}
-		if !c.Terms.Widens(old) {
+		if !c.Terms.Widens(old) && (x.Cluster().Format < command.Format5 || !x.addsLogins(c)) {
 			return nil
 		}
 		return x.clusterRule(lifecycle.ApproveProfiles)
