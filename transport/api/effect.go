@@ -62,7 +62,7 @@ func effects(v *state.View, a requested, body command.Body, o state.Outcome) []s
 			say("the rotation of %s would be paused, or the next version would be made at once", a.key)
 		}
 	case command.KindRevokePrincipal:
-		say("%s would be nobody from then on: its tokens end, its certificates and SSH keys are refused, and the name never comes back", a.subject)
+		say("%s would be nobody from then on: its tokens end, its certificates and SSH keys no longer log in to this cluster, and the name never comes back", a.subject)
 	}
 	bodyEffects(say, v, body)
 	if len(out) == 0 {

@@ -131,6 +131,8 @@ func (a *API) progress(op *wire.Operation, v *state.View, k command.Kind, levels
 	case command.KindReplace:
 		a.replaced(op, v, levels, at, o)
 		return
+	case command.KindRevokePrincipal:
+		a.describeLiveCertificates(op, v, o.Subject)
 	case command.KindRevokeCertificates, command.KindReleaseCertificates:
 		op.Published = certsPublished(v, v.Issuer(o.Key), o.Index, at)
 	}
@@ -191,6 +193,9 @@ func (c *call) plan(v *state.View, a requested, r authority.Result) *wire.Operat
 		op.Effects = append([]string{"it would wait for people: " + r.Approvals}, op.Effects...)
 	}
 	op.Next = []string{}
+	if a.kind == command.KindRevokePrincipal {
+		c.describeLiveCertificates(op, v, a.subject)
+	}
 	k := v.Key(lifecycle.KeyID(a.key))
 	if k != nil && (a.kind == command.KindRevoke || a.kind == command.KindReplace) {
 		if a.kind == command.KindReplace {

@@ -64,6 +64,15 @@ type Operation struct {
 	ExpiresAt        Time                 `json:"expires_at,omitzero"`
 	Error            *Error               `json:"error,omitempty"` // why it was refused; a repeated request gets the same
 	Position         Position             `json:"position"`
+
+	LiveCertificates *LiveCertificates `json:"live_certificates,omitempty"` // principal revoke
+}
+
+// LiveCertificates counts a principal's certificates that are neither expired nor revoked.
+type LiveCertificates struct {
+	X509       int  `json:"x509"`
+	SSH        int  `json:"ssh"`
+	Incomplete bool `json:"incomplete,omitempty"` // the counts are lower bounds
 }
 
 // Reached is one level of an operation. At is null until it is reached.
