@@ -8,6 +8,7 @@ import (
 	"math"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -62,8 +63,6 @@ func (c cluster) up(t *testing.T, m *member, unclean bool, bootstrap []raft.Serv
 	}
 	conf := raft.DefaultConfig()
 	conf.LocalID, conf.Logger = m.id, hclog.NewNullLogger()
-	const patience = 2 * time.Second // less flakes on a busy machine
-	conf.HeartbeatTimeout, conf.ElectionTimeout, conf.LeaderLeaseTimeout = patience, patience, patience
 	conf.NoSnapshotRestoreOnStart, conf.SnapshotThreshold, conf.TrailingLogs = true, math.MaxUint64, 2
 	_, m.transport = raft.NewInmemTransport(raft.ServerAddress(m.id))
 	for _, other := range c {
@@ -168,7 +167,9 @@ func keys(from, to int) (out [][]byte) {
 // TestCluster drives the state machine by the real Raft through its whole life:
 // apply, snapshot, install on a newcomer, restart, a machine that stopped, and a
 // node that missed so much that it is sent a snapshot.
-func TestCluster(t *testing.T) {
+func TestCluster(t *testing.T) { synctest.Test(t, testCluster) }
+
+func testCluster(t *testing.T) {
 	c := cluster{newMember(t, 1), newMember(t, 2), newMember(t, 3)}
 	t.Cleanup(func() {
 		for _, m := range c {

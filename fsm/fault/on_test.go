@@ -160,10 +160,10 @@ func TestClock(t *testing.T) {
 		t.Errorf("the clock jumped by %s when its rate changed", l.raw.out-l.raw.in)
 	}
 	before, _ := Raw(l.raw.in), Boot(l.boot.in)
-	gap := Boot(l.boot.in) - Raw(l.raw.in)
+	was := l
 	bend(Distortion{BootMS: 60_000})
 	l = bent.Load()
-	if grown := Boot(l.boot.in) - Raw(l.raw.in) - gap; (grown - time.Minute).Abs() > 10*time.Millisecond {
+	if grown := Boot(l.boot.in) - was.boot.at(l.boot.in) - (Raw(l.raw.in) - was.raw.at(l.raw.in)); grown != time.Minute {
 		t.Errorf("a suspend of a minute shows as %s", grown)
 	}
 	if Raw(l.raw.in) < before {

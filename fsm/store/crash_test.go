@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	bolt "go.etcd.io/bbolt"
 
@@ -217,12 +218,19 @@ func child(dir, at string) {
 		}
 		return
 	}
-	for i := int(s.Position().Index); i < len(script); i += 3 {
+	// A life has a fixed share of the script, however late the parent kills it.
+	const share = childKeys / 6
+	first := int(s.Position().Index)
+	for i := first; i < first+share; i += 3 {
 		_, err = s.ApplyBatch(batch(uint64(i+1), script[i:min(i+3, len(script))]))
 		fail(err)
 		applied.Store(s.Position().Index)
+		if i > first+share/2 && written.Load() <= uint64(first) { // the background commits lag behind
+			fail(s.commit())
+		}
 		fmt.Println(s.Position().Index, written.Load())
 	}
+	time.Sleep(5 * time.Minute) // until it is killed
 }
 
 func startChild(t *testing.T, dir, at string) (*exec.Cmd, io.ReadCloser) {

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	bolt "go.etcd.io/bbolt"
@@ -283,7 +284,9 @@ func TestFullDisk(t *testing.T) {
 	}
 }
 
-func TestSyncLoop(t *testing.T) {
+func TestSyncLoop(t *testing.T) { synctest.Test(t, testSyncLoop) }
+
+func testSyncLoop(t *testing.T) {
 	var mu sync.Mutex
 	var fail error
 	synced, fatal := make(chan struct{}, 100), make(chan error, 1)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/chancery-project/chancery/fsm/command"
@@ -105,7 +106,9 @@ func TestReadLevels(t *testing.T) {
 	}
 }
 
-func TestReadWaitsForPosition(t *testing.T) {
+func TestReadWaitsForPosition(t *testing.T) { synctest.Test(t, testReadWaitsForPosition) }
+
+func testReadWaitsForPosition(t *testing.T) {
 	l := ledgertest.New(t)
 	ledgertest.Genesis(t, l)
 	want := l.Position()
@@ -116,6 +119,7 @@ func TestReadWaitsForPosition(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	got := make(chan error, 1)
 	go func() { _, err := l.Read(ctx, want); got <- err }()
+	synctest.Wait()
 	l.Must(t, settings("https://1"))
 	l.Must(t, settings("https://2"))
 	if err := <-got; err != nil {
