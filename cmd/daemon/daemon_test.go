@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -18,6 +17,7 @@ import (
 	"github.com/chancery-project/chancery/authority/hsm/softkey"
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cluster/disk"
+	"github.com/chancery-project/chancery/internal/testport"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -36,12 +36,7 @@ func configure(t *testing.T, name string) Config {
 	}
 	var addr [5]string
 	for i := range addr {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		addr[i] = l.Addr().String()
-		defer l.Close()
+		addr[i] = testport.Reserve(t)
 	}
 	text := fmt.Sprintf("node_name = %q\ndata_dir = \"data\"\n[listen]\napi = %q\npublic = %q\nnode = %q\ngossip = %q\nmetrics = %q\n[tls]\nplain_public = true\n[keystore]\ndriver = \"soft\"\nkey_file = \"seal.key\"\n[log]\nlevel = \"warn\"\n",
 		name, addr[0], addr[1], addr[2], addr[3], addr[4])

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -27,6 +28,7 @@ type Cluster struct {
 	configs  []daemon.Config
 	nodes    []*process
 	release  []func() // release the ports that are reserved for a node
+	claims   []net.PacketConn
 	stopping chan struct{}
 	stopOnce sync.Once
 }
@@ -54,7 +56,12 @@ func Run(ctx context.Context, o Options, version string, ready func()) (err erro
 	if err := os.Remove(o.env()); err != nil && !os.IsNotExist(err) {
 		return fmt.Errorf("remove the old env file: %w", err)
 	}
-	defer func() { err = errors.Join(err, c.end()) }()
+	defer func() {
+		err = errors.Join(err, c.end())
+		for _, u := range c.claims {
+			err = errors.Join(err, u.Close())
+		}
+	}()
 	setup, cancel := context.WithTimeout(ctx, setupTimeout)
 	defer cancel()
 	if err := c.setUp(setup); err != nil {
@@ -87,6 +94,7 @@ func (c *Cluster) setUp(ctx context.Context) error {
 		for _, addr := range addrs {
 			given[addr] = true // perhaps from an earlier run
 		}
+		c.claims = append(c.claims, claim(conf.Listen.API, conf.Listen.Public, conf.Listen.Node, conf.Listen.Metrics)...)
 		release := hold(addrs)
 		defer release()
 		c.release = append(c.release, release)

@@ -164,15 +164,27 @@ func hold(addrs []string) (release func()) {
 	}
 }
 
-func isFree(addr string) bool {
-	l, err := net.Listen("tcp", addr)
-	if err != nil {
-		return false
+// claim binds the UDP ports with the numbers of a node's TCP listeners. Other development
+// clusters then do not choose these numbers while the node is stopped.
+func claim(addrs ...string) (claims []net.PacketConn) {
+	for _, a := range addrs {
+		if u, err := net.ListenPacket("udp", a); err == nil { // a port in use has the same effect
+			claims = append(claims, u)
+		}
 	}
-	defer l.Close()
+	return claims
+}
+
+// isFree tries UDP first, so that it never binds the TCP port of a claimed address.
+func isFree(addr string) bool {
 	u, err := net.ListenPacket("udp", addr)
 	if err != nil {
 		return false
 	}
-	return u.Close() == nil
+	defer u.Close()
+	l, err := net.Listen("tcp", addr)
+	if err != nil {
+		return false
+	}
+	return l.Close() == nil
 }

@@ -4,6 +4,8 @@ import (
 	"net"
 	"strconv"
 	"testing"
+
+	"github.com/chancery-project/chancery/internal/testport"
 )
 
 // TestFreeAddresses: no port is given twice, though none of them is taken yet, and none
@@ -52,10 +54,7 @@ func TestFreeAddressesTaken(t *testing.T) {
 
 // TestHold: nobody else finds the ports of a node free before it has started.
 func TestHold(t *testing.T) {
-	addrs, err := freeAddresses(5, map[string]bool{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	addrs := []string{testport.Reserve(t), testport.Reserve(t)}
 	release := hold(addrs)
 	for _, a := range addrs {
 		if isFree(a) {
@@ -68,4 +67,19 @@ func TestHold(t *testing.T) {
 			t.Errorf("%s was given back and is not free", a)
 		}
 	}
+}
+
+func TestClaimLeavesTheTCPPortToTheNode(t *testing.T) {
+	addr := testport.Reserve(t)
+	for _, u := range claim(addr) {
+		defer u.Close()
+	}
+	if isFree(addr) {
+		t.Errorf("%s is claimed and reported as free", addr)
+	}
+	l, err := net.Listen("tcp", addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
 }
