@@ -235,7 +235,7 @@ func (n *node) await(what string, wanted func(event) bool) event {
 	}
 	in, line := bufio.NewReader(f), []byte(nil)
 	inside := end > 0 // what comes first is the end of the line before
-	for deadline := time.Now().Add(20 * time.Second); time.Now().Before(deadline); {
+	for deadline := time.Now().Add(patience); time.Now().Before(deadline); {
 		part, err := in.ReadBytes('\n')
 		if line = append(line, part...); err == io.EOF { // the rest is still to come
 			time.Sleep(time.Millisecond)

@@ -137,7 +137,7 @@ func TestEmergencyUnderLoad(t *testing.T) {
 		})
 	}
 	for version := uint64(1); version <= 5; version++ {
-		op, err := c.admin.Replace(ctx(t), "busy", wire.Replace{Emergency: true, Versions: []uint64{version}, Reason: lifecycle.KeyCompromise}, client.Wait(wire.Fenced, 10*time.Second))
+		op, err := c.admin.Replace(ctx(t), "busy", wire.Replace{Emergency: true, Versions: []uint64{version}, Reason: lifecycle.KeyCompromise}, client.Wait(wire.Fenced, patience))
 		if err != nil || !op.Has(wire.Fenced) || op.NewVersion != version+1 {
 			t.Fatalf("replace version %d: %+v, %v", version, op, err)
 		}

@@ -25,6 +25,7 @@ func TestNodeJoinsAndLeaves(t *testing.T) {
 	c := startCluster(t, 3)
 	c.createKey("ci", `{"lead":"2s"}`)
 	c.createKey("svc", `{"lead":"2s"}`)
+	c.createKey("slow", `{"lead":"1h"}`)
 	before := kids(c, "ci", 1)
 
 	n4 := c.join()
@@ -35,17 +36,17 @@ func TestNodeJoinsAndLeaves(t *testing.T) {
 		t.Fatalf("rotate svc: %v", err)
 	}
 	c.promote(n4)
-	first, early := untilSigned(c, n4, "ci")
+	c.mustSign(n4, "ci")
+	first := time.Now()
 	i := instance(c, "ci", 1, n4)
 	if i == nil || i.Condition != lifecycle.Ready {
 		t.Fatalf("the instance of n4 is %+v", i)
 	}
-	if early[wire.InstanceNotHere] == 0 {
-		t.Errorf("n4 was refused for %v, never because its instance waits for the lead", early)
-	}
+	c.mustRefuse(n4, "slow", "may sign from")
 	if published := i.PublishedAt.Time(); first.Before(published.Add(lead)) {
 		t.Errorf("n4 signed %s after its key was published, before the lead of %s", first.Sub(published), lead)
 	}
+	c.agree()
 	for _, n := range c.nodes {
 		if set := jwks(t, c, n, "ci"); !strings.Contains(set, string(i.KID)) {
 			t.Errorf("%s does not publish the kid of n4: %s", n.name, set)
@@ -68,23 +69,6 @@ func TestNodeJoinsAndLeaves(t *testing.T) {
 		return ""
 	})
 	leave(c, n4, before)
-}
-
-// untilSigned asks the node again and again; it returns when the first signature was
-// asked for, and counts why it was refused before.
-func untilSigned(c *lab, n *node, key string) (at time.Time, refused map[wire.Code]int) {
-	c.t.Helper()
-	refused = map[wire.Code]int{}
-	eventually(c.t, 20*time.Second, n.name+" signs with "+key, func() string {
-		at = time.Now()
-		if _, err := c.sign(n, key, "x"); err != nil {
-			refused[wire.CodeOf(err)]++
-			return err.Error()
-		}
-		at = time.Now() // it was released between the two; the later is the fair one
-		return ""
-	})
-	return at, refused
 }
 
 // leave takes the node out: first its right to sign, then its membership.
@@ -164,7 +148,7 @@ func jwks(t *testing.T, c *lab, n *node, key string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, err := prober.Transport.RoundTrip(req) // a busy machine takes longer than a probe may
+	r, err := prober.Do(req)
 	if err != nil {
 		t.Fatal(err)
 	}

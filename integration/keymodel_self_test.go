@@ -7,7 +7,6 @@ import (
 	"maps"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/anishathalye/porcupine"
 
@@ -74,7 +73,7 @@ func TestKeyModel(t *testing.T) {
 			if c.good {
 				want = porcupine.Ok
 			}
-			got, info := porcupine.CheckOperationsVerbose(keyModel, c.ops, 10*time.Second)
+			got, info := porcupine.CheckOperationsVerbose(keyModel, c.ops, patience)
 			if got != want {
 				t.Errorf("the history is %s, want %s", got, want)
 			}

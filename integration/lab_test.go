@@ -5,15 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"text/template"
@@ -21,6 +18,7 @@ import (
 
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/integration/netlab"
+	"github.com/chancery-project/chancery/internal/testport"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -180,7 +178,10 @@ func (c *lab) place(p *process, dir string) (addresses []string) {
 	if c.net != nil {
 		return c.placeOnHost(p, dir)
 	}
-	return freeAddresses(c.t, 5)
+	for range 5 {
+		addresses = append(addresses, testport.Reserve(c.t))
+	}
+	return addresses
 }
 
 // join lets one more node in by a token, and starts it: a member without rights.
@@ -301,7 +302,7 @@ func (c *lab) waitReady(n *node, query string) {
 	})
 }
 
-var prober = &http.Client{Timeout: time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
+var prober = &http.Client{Timeout: patience, Transport: &http.Transport{DisableKeepAlives: true}}
 
 // web speaks HTTP to the cluster's public listeners.
 func (c *lab) web() *http.Client {
@@ -398,7 +399,7 @@ func (c *lab) mustSign(n *node, key string) *wire.Signature {
 	var s *wire.Signature
 	eventually(c.t, 15*time.Second, n.name+" signs with "+key, func() string {
 		var err error
-		if s, err = c.sign(n, key, "message for "+key); err != nil {
+		if s, err = c.admin.Sign(ctx(c.t), key, wire.SignRequest{Message: []byte("message for " + key)}, client.At(n.api)); err != nil {
 			return err.Error()
 		}
 		return ""
@@ -460,35 +461,4 @@ func ctx(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	t.Cleanup(cancel)
 	return ctx
-}
-
-// given are the addresses of all nodes of this run: one that is down still has its own.
-var given sync.Map
-
-// freeAddresses finds loopback ports that are free for TCP and for UDP, which gossip
-// needs, below the range from which the kernel takes ports for outgoing connections:
-// a node that is down must find its port free when it comes back. Those below 22000 are
-// for development clusters, which other tests start at the same time.
-func freeAddresses(t *testing.T, n int) (out []string) {
-	t.Helper()
-	for try := 0; len(out) < n && try < 1000; try++ {
-		addr := net.JoinHostPort("127.0.0.1", strconv.Itoa(22000+rand.IntN(10000)))
-		l, err := net.Listen("tcp", addr)
-		if err != nil {
-			continue
-		}
-		defer l.Close()
-		u, err := net.ListenPacket("udp", addr)
-		if err != nil {
-			continue
-		}
-		defer u.Close()
-		if _, taken := given.LoadOrStore(addr, true); !taken {
-			out = append(out, addr)
-		}
-	}
-	if len(out) < n {
-		t.Fatalf("only %d of %d ports are free", len(out), n)
-	}
-	return out
 }

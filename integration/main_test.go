@@ -30,8 +30,20 @@ var (
 	buildDir string
 )
 
+// configDir replaces the user's own. Commands store the last log position there, so that a
+// command sees the changes of the one before it on any node.
+var configDir string
+
 func TestMain(m *testing.M) {
+	var err error
+	if configDir, err = os.MkdirTemp("", "chancery-config-"); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
 	code := m.Run()
+	if err := os.RemoveAll(configDir); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+	}
 	if buildDir != "" {
 		if err := os.RemoveAll(buildDir); err != nil {
 			fmt.Fprintln(os.Stderr, "remove the built program:", err)
@@ -138,7 +150,7 @@ func must(t *testing.T, env []string, args ...string) ended {
 }
 
 func cleanEnv() []string {
-	var out []string
+	out := []string{"CHANCERY_CONFIG_DIR=" + configDir}
 	for _, e := range os.Environ() {
 		if !strings.HasPrefix(e, "CHANCERY_") && !strings.HasPrefix(e, "SOFTHSM2_CONF=") {
 			out = append(out, e)

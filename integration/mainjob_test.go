@@ -68,7 +68,7 @@ func (d *devCluster) mainJob() {
 		}
 	}
 	eventually(t, 30*time.Second, "the node that was dead says that the key is revoked", func() string {
-		r := d.do("sign", "ci", "--in", file, "--out", d.path("late.sig"), "--addr", d.addr(dead), "--timeout", "2s")
+		r := d.do("sign", "ci", "--in", file, "--out", d.path("late.sig"), "--addr", d.addr(dead))
 		if r.code == 0 {
 			t.Fatal("the node that was dead signs with a revoked key")
 		}
@@ -82,19 +82,23 @@ func (d *devCluster) mainJob() {
 // leader is the number of the node that leads.
 func (d *devCluster) leader() int {
 	d.t.Helper()
-	var nodes wire.List[wire.Node]
-	d.json(&nodes, "node", "list")
-	for _, n := range nodes.Items {
-		if n.Leader {
-			number, err := strconv.Atoi(strings.TrimPrefix(n.Name, "n"))
-			if err != nil {
-				d.t.Fatal(err)
+	var name string
+	eventually(d.t, patience, "a leader", func() string {
+		var nodes wire.List[wire.Node]
+		d.json(&nodes, "node", "list")
+		for _, n := range nodes.Items {
+			if n.Leader {
+				name = n.Name
+				return ""
 			}
-			return number
 		}
+		return "no node leads"
+	})
+	number, err := strconv.Atoi(strings.TrimPrefix(name, "n"))
+	if err != nil {
+		d.t.Fatal(err)
 	}
-	d.t.Fatal("nobody leads")
-	return 0
+	return number
 }
 
 // tokenAt has a JWT signed by a node at addr and verified, by go-jose alone, with the JWK Set
@@ -107,9 +111,10 @@ func (d *devCluster) tokenAt(addr, key string, live []int) {
 		t.Fatal(err)
 	}
 	token := strings.TrimSpace(d.must("jwt", "sign", key, "--claims", claims, "--ttl", "5m", "--addr", addr))
-	web := &http.Client{Timeout: 10 * time.Second}
+	web := &http.Client{Timeout: patience}
 	defer web.CloseIdleConnections()
 	for _, j := range live {
+		d.must("key", "show", key, "--addr", d.addr(j)) // returns once the node has caught up
 		r := &relyingParty{web: web, url: d.public(j) + wire.Path(wire.PathKeyJWKS, key)}
 		if err := r.verify(token); err != nil {
 			t.Errorf("%s, signed at %s, verified with what node %d serves: %v", key, addr, j, err)

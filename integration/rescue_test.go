@@ -59,6 +59,7 @@ func TestRescue(t *testing.T) {
 	case <-time.After(time.Minute):
 		t.Fatalf("it does not end:\n%s", text())
 	}
+	c.agree()
 	env := []string{"CHANCERY_ADDRS=" + second.api, "CHANCERY_CA=" + filepath.Join(credential, "ca.pem"),
 		"CHANCERY_CERT=" + filepath.Join(credential, "admin.crt"), "CHANCERY_CERT_KEY=" + filepath.Join(credential, "admin.key")}
 	must(t, env, "principal", "add", "next", "--role", "auditor")

@@ -29,6 +29,7 @@ func TestRotationUnderTraffic(t *testing.T) {
 	for _, n := range c.nodes {
 		c.waitReady(n, "?for=sign")
 	}
+	c.agree()
 	stop := make(chan struct{})
 	var verified atomic.Int64
 	var parties sync.WaitGroup
@@ -55,7 +56,7 @@ func TestRotationUnderTraffic(t *testing.T) {
 			}
 		})
 	}
-	eventually(t, 90*time.Second, "four rotations", func() string {
+	eventually(t, 5*patience, "four rotations", func() string {
 		k, err := c.admin.Key(ctx(t), "jwt", client.Consistency(wire.Linearizable))
 		if err != nil {
 			return err.Error()
@@ -63,12 +64,12 @@ func TestRotationUnderTraffic(t *testing.T) {
 		if k.ActiveVersion < 5 {
 			return fmt.Sprintf("version %d is active", k.ActiveVersion)
 		}
+		if n := verified.Load(); n < 100 {
+			return fmt.Sprintf("only %d tokens were verified", n)
+		}
 		return ""
 	})
 	close(stop)
 	parties.Wait()
-	if n := verified.Load(); n < 100 {
-		t.Errorf("only %d tokens were verified", n)
-	}
 	t.Logf("%d tokens verified through four rotations", verified.Load())
 }

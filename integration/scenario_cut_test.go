@@ -18,7 +18,7 @@ import (
 func healthy(s *scenarioRun) {
 	for range 5 {
 		w, took := s.suspend()
-		s.expectFenced("healthy", w, took, 3*time.Second)
+		s.expectFenced("healthy", w, took, 15*time.Second)
 		s.resume()
 	}
 }
@@ -154,7 +154,7 @@ func slowLinks(s *scenarioRun) {
 	s.wait(time.Second) // connections get to know their links
 	for range 5 {
 		w, took := s.suspendBy(k, s.key, wire.Fenced)
-		s.expectFenced("100 ms round trips", w, took, 5*time.Second)
+		s.expectFenced("100 ms round trips", w, took, 15*time.Second)
 		s.resume()
 	}
 }

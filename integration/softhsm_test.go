@@ -141,7 +141,7 @@ func (d *devCluster) configured(i int, key string) string {
 func (d *devCluster) signs(i int) {
 	d.t.Helper()
 	eventually(d.t, 20*time.Second, "n"+strconv.Itoa(i)+" signs", func() string {
-		r := d.do("sign", "ci", "--in", d.path("release.tar"), "--out", d.path("again.sig"), "--addr", d.addr(i), "--timeout", "2s")
+		r := d.do("sign", "ci", "--in", d.path("release.tar"), "--out", d.path("again.sig"), "--addr", d.addr(i))
 		if r.code != 0 {
 			return r.stderr
 		}

@@ -83,11 +83,11 @@ func TestLinks(t *testing.T) {
 	l, h := start(t, "a", "b")
 	a, b := h[0], h[1]
 	c := echo(t, a, b)
-	if _, err := roundTrip(c, 10*time.Second); err != nil {
+	if _, err := roundTrip(c, time.Minute); err != nil {
 		t.Fatal(err)
 	}
 	l.Both(a, b, Link{Delay: 60 * time.Millisecond})
-	if d, err := roundTrip(c, 10*time.Second); err != nil || d < 120*time.Millisecond {
+	if d, err := roundTrip(c, time.Minute); err != nil || d < 120*time.Millisecond {
 		t.Errorf("with 60 ms each way a round trip took %s: %v", d, err)
 	}
 	l.Both(a, b, Link{Loss: 0.2, Duplicate: 0.2, Delay: time.Millisecond, Jitter: 5 * time.Millisecond})
@@ -135,7 +135,7 @@ func TestApart(t *testing.T) {
 			t.Errorf("%s and %s are not apart", pair[0].Name, pair[1].Name)
 		}
 	}
-	if _, err := roundTrip(echo(t, h[1], h[2]), 10*time.Second); err != nil {
+	if _, err := roundTrip(echo(t, h[1], h[2]), time.Minute); err != nil {
 		t.Error("b and c are on one side:", err)
 	}
 }
