@@ -117,6 +117,11 @@ func run(args []string, in io.Reader, out, errOut io.Writer) int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	defer context.AfterFunc(ctx, stop)() // a second Ctrl-C ends the process at once
+	return runContext(ctx, args, in, out, errOut)
+}
+
+// runContext is run without signal handling.
+func runContext(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer) int {
 	app := newApp(in, out, errOut)
 	if len(args) > 1 && args[1] == completeWord {
 		return complete(app, args[2:], out)

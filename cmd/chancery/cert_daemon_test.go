@@ -219,7 +219,7 @@ func TestExecute(t *testing.T) {
 		"true":                                 "",
 		`sh -c 'test "$X" = "1 2"'`:            "",
 		`sh -c "echo no such server; exit 3"`:  "exit code 3: no such server",
-		"sleep 60":                             "did not end within",
+		"sleep 3600":                           "did not end within",
 		"/nonexistent/program":                 "--exec:",
 		"sh -c 'yes | head -c 100000; exit 1'": "exit code 1",
 	} {
@@ -227,7 +227,11 @@ func TestExecute(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		err = execute(ctx, words, 2*time.Second, "X=1 2")
+		timeout := patience
+		if line == "sleep 3600" {
+			timeout = 100 * time.Millisecond
+		}
+		err = execute(ctx, words, timeout, "X=1 2")
 		if (err == nil) != (want == "") || err != nil && (!strings.Contains(err.Error(), want) || len(err.Error()) > 2*maxShown) {
 			t.Errorf("%s: %v", line, err)
 		}

@@ -105,11 +105,8 @@ func TestKeyOfRefusedRequest(t *testing.T) {
 	for code, kept := range map[wire.Code]bool{"certificate_refused": false, wire.Denied: false, wire.NotRecorded: true, wire.OutcomeUnknown: true} {
 		dir := t.TempDir()
 		d := &desk{answer: refuseAs(code)}
-		more := ""
-		if kept { // it is asked for until the time is up
-			more = "--timeout 700ms"
-		}
-		if got, _ := d.issue(t, dir, more); got.code == exitDone || (fileText(t, dir+"/a.key") != "") != kept {
+		got := briefly(t, d.handle, "cert issue --issuer corp --dns a.test --out "+dir+"/a.pem --key-out "+dir+"/a.key")
+		if got.code == exitDone || (fileText(t, dir+"/a.key") != "") != kept {
 			t.Errorf("%s: key kept: %t; %+v", code, !kept, got)
 		}
 	}
@@ -203,7 +200,7 @@ func TestKeysAreNotWrittenOver(t *testing.T) {
 	for _, line := range []string{issue + " --out DIR/a.key", issue + " --root-out DIR/a.key", issue + " --root-out DIR/b.key", issue + " --root-out DIR/link", issue + " --out DIR/both.pem",
 		sign + " --out DIR/a.key", sign + " --out DIR/c.pem --root-out DIR/a.key",
 		renew + " --out DIR/a.key", renew + " --root-out DIR/link", renew + " --daemon --root-out DIR/both.pem"} {
-		got := against(t, d.handle, strings.ReplaceAll(line, "DIR", dir)+" --timeout 700ms")
+		got := against(t, d.handle, strings.ReplaceAll(line, "DIR", dir))
 		if got.code != exitRefused && got.code != exitUsage || len(d.ids) != 0 || fileText(t, dir+"/a.key") != key || fileText(t, dir+"/b.key") != "" || !strings.HasSuffix(fileText(t, dir+"/both.pem"), key) {
 			t.Errorf("%s: %+v, asked %v", line, got, d.ids)
 		}

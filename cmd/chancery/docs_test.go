@@ -46,7 +46,6 @@ func runPages(t *testing.T, except ...string) {
 			env = append(env, "PATH="+filepath.Dir(cluster)+":"+os.Getenv("PATH"))
 		}
 	}
-	env = append(env, "CHANCERY_CONFIG_DIR="+filepath.Join(dir, "config"))
 	firstSteps(t, dir, env)
 	for _, page := range pages {
 		text, err := os.ReadFile(page)

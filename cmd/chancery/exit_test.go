@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -65,7 +64,7 @@ func TestForeignCAHint(t *testing.T) {
 
 // TestLostWhileWaiting: what is committed stays so when no node answers any more.
 func TestLostWhileWaiting(t *testing.T) {
-	c, err := client.New(client.Config{Addrs: []string{"http://127.0.0.1:1"}, Token: "chy_test", Timeout: time.Second})
+	c, err := client.New(client.Config{Addrs: []string{"http://127.0.0.1:1"}, Token: "chy_test"})
 	if err != nil {
 		t.Fatal(err)
 	}

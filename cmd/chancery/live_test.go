@@ -21,6 +21,12 @@ func TestLive(t *testing.T) {
 	liveStories(t, "testdata/live")
 }
 
+// TestClusterCommands has its own cluster, because it moves the leader, changes settings and
+// lists the most recent operations.
+func TestClusterCommands(t *testing.T) {
+	liveStories(t, "testdata/cluster")
+}
+
 // liveStories runs the stories of a folder against a cluster that they share.
 func liveStories(t *testing.T, dir string, flags ...string) {
 	t.Helper()
@@ -36,7 +42,9 @@ func liveStories(t *testing.T, dir string, flags ...string) {
 		}
 		for _, kv := range env {
 			k, v, _ := strings.Cut(kv, "=")
-			e.Setenv(k, v)
+			if k != "CHANCERY_CONFIG_DIR" { // each script has its own
+				e.Setenv(k, v)
+			}
 		}
 		return nil
 	}})
@@ -74,7 +82,7 @@ func startCluster(t *testing.T, flags ...string) []string {
 	if t.Failed() {
 		t.FailNow()
 	}
-	return append(readEnv(t, filepath.Join(cluster, "env")), "DEV="+cluster)
+	return append(readEnv(t, filepath.Join(cluster, "env")), "DEV="+cluster, "CHANCERY_CONFIG_DIR="+filepath.Join(dir, "config"))
 }
 
 func copyProgram(t *testing.T, from, to string) {

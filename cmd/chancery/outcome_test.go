@@ -31,7 +31,7 @@ func TestRunStoppedWhileWaiting(t *testing.T) {
 				}
 				select {
 				case <-r.Context().Done(): // the command has let go of the connection
-				case <-time.After(10 * time.Second):
+				case <-time.After(patience):
 				}
 				close(stopped)
 			case known:

@@ -2,7 +2,6 @@ package main
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
 	"encoding/pem"
 	"fmt"
@@ -12,9 +11,10 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
+	"testing/synctest"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/internal/memnet"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -43,16 +43,24 @@ func againstArgs(t *testing.T, handle http.HandlerFunc, args ...string) outcome 
 	return outcome{code, out.String(), errOut.String()}
 }
 
-// briefly is against with a short --timeout. If this machine stood still for so long that no
-// answer came in time, the command gets more.
-func briefly(t *testing.T, handle http.HandlerFunc, line string) outcome {
+// briefly is against for commands that run into their timeout. It uses a fake clock, which
+// advances only while the command and the node both wait.
+func briefly(t *testing.T, handle http.HandlerFunc, line string) (got outcome) {
 	t.Helper()
-	for limit := 300 * time.Millisecond; ; limit *= 4 {
-		got := against(t, handle, line+" --timeout "+limit.String())
-		if limit > patience || !strings.Contains(got.err, "no answer in time") && !strings.Contains(got.err, context.DeadlineExceeded.Error()) {
-			return got
-		}
-	}
+	t.Setenv("CHANCERY_CONFIG_DIR", t.TempDir())
+	dialNode = memnet.Dial
+	defer func() { dialNode = nil }()
+	synctest.Test(t, func(t *testing.T) {
+		node := &httptest.Server{Listener: memnet.Listen(), Config: &http.Server{Handler: handle}}
+		node.Start()
+		defer node.Close()
+		// The timeout is no multiple of a polling interval, so it never expires during a request.
+		args := strings.Fields("chancery " + line + " --timeout 2513ms --addr " + node.URL)
+		var out, errOut bytes.Buffer
+		code := runContext(t.Context(), args, strings.NewReader(""), &out, &errOut)
+		got = outcome{code, out.String(), errOut.String()}
+	})
+	return got
 }
 
 func respond(w http.ResponseWriter, v any) {
@@ -229,11 +237,7 @@ func TestRunWatchesStatus(t *testing.T) {
 		}
 		respond(w, wire.Status{Cluster: "prod", Problems: []wire.Problem{{Severity: wire.Warning, Message: "svc is overdue", Hint: "chancery key rotate svc"}}})
 	}
-	var got outcome
-	for limit := 2500 * time.Millisecond; asked < 2 && limit < patience; limit *= 2 { // this machine may stand still for so long
-		asked = 0
-		got = against(t, node, "status --watch --timeout "+limit.String())
-	}
+	got := briefly(t, node, "status --watch")
 	// A cluster in trouble is what one watches for: a refusal does not end it.
 	if got.code != exitDone || !strings.Contains(got.out, "WARNING: svc is overdue") || !strings.Contains(got.out, "next: chancery key rotate svc") || asked < 2 {
 		t.Errorf("asked %d times: %+v", asked, got)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net"
 	"os"
 	"slices"
 	"strings"
@@ -103,6 +104,9 @@ func (s *session) setTimeout(d time.Duration) {
 	s.ctx, s.cancel = context.WithTimeout(s.Context.Context, d)
 }
 
+// dialNode connects to a node; nil means TCP. Tests that run on a fake clock replace it.
+var dialNode func(ctx context.Context, network, addr string) (net.Conn, error)
+
 // client connects to the cluster that the flags, the environment or the context name.
 func (s *session) client() (*client.Client, error) {
 	if s.conn != nil {
@@ -118,7 +122,7 @@ func (s *session) client() (*client.Client, error) {
 	conn, err := client.New(client.Config{
 		Addrs: s.profile.Addrs, Public: s.profile.Public, CAFile: s.profile.CA,
 		CertFile: s.profile.Cert, KeyFile: s.profile.CertKey, TokenFile: s.profile.TokenFile,
-		Timeout: s.timeout, Patience: readPatience, Stale: s.Bool("stale"), OnAnswer: s.tellAge,
+		Timeout: s.timeout, Patience: readPatience, Stale: s.Bool("stale"), OnAnswer: s.tellAge, Dial: dialNode,
 		Logger: slog.New(slog.NewTextHandler(s.err, &slog.HandlerOptions{Level: level})),
 	})
 	if err != nil {

@@ -5,6 +5,7 @@ package main
 import (
 	"fmt"
 	"net"
+	"net/netip"
 	"os"
 	"os/exec"
 	"os/user"
@@ -12,6 +13,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/chancery-project/chancery/internal/testport"
 )
 
 // TestOpenSSH lets Debian's ssh, sshd and git work with certificates of a cluster: logins and
@@ -146,12 +149,7 @@ func (s *sshShell) follow() {
 // serve starts sshd on loopback. As root it wants a directory for its unprivileged half.
 func (s *sshShell) serve() {
 	s.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		s.Fatal(err)
-	}
-	s.port = l.Addr().(*net.TCPAddr).Port
-	_ = l.Close() // for sshd to take
+	s.port = int(netip.MustParseAddrPort(testport.Reserve(s.T)).Port())
 	s.run(fmt.Sprintf(`test $(id -u) != 0 || mkdir -p /run/sshd
 cat > sshd_config <<END
 ListenAddress 127.0.0.1:%d
@@ -172,7 +170,7 @@ END`, s.port))
 			_ = c.Close()
 			return
 		}
-		if time.Since(began) > 10*time.Second {
+		if time.Since(began) > patience {
 			log, _ := os.ReadFile(filepath.Join(s.dir, "sshd.log")) // best effort
 			s.Fatalf("sshd does not answer: %v\n%s", err, log)
 		}
