@@ -189,6 +189,9 @@ func (s *Service) planAndPropose(ctx context.Context, known *state.View, req Req
 		if err != nil {
 			return Result{}, err
 		}
+		if err := authorizeReferences(v, caller, body); err != nil {
+			return Result{}, err
+		}
 		planned = body
 		reads = append(reads, state.RefPrincipal(caller))
 		if t := v.Token(req.Caller.TokenID); t != nil {

@@ -182,6 +182,9 @@ func (s *Service) execute(ctx context.Context, p *lifecycle.Proposal) error {
 	if err != nil {
 		return fmt.Errorf("open the plan of %s: %w", p.ID, err)
 	}
+	if err := authorizeReferences(v, asker, body); err != nil {
+		return err
+	}
 	if d, ok := body.(*command.ScheduleDestroy); ok {
 		if k := v.Key(d.Key); k != nil { // the waiting period starts now
 			d.DestroyAt = s.Now().Add(max(lifecycle.Milliseconds(d.DestroyAt-p.OpenedAt), k.Policy.DestroyWait+1))

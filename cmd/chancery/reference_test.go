@@ -212,6 +212,14 @@ func rolesPage() string {
 	}
 	markdownTable(&b, head, rows)
 	b.WriteString("*own*: for what is the caller's own. Rules can ask for [approvals](../approvals.md) on top.\n")
+	b.WriteString("\n## Roles for some keys\n\n" +
+		"| right or action | what it needs |\n" +
+		"|---|---|\n" +
+		"| `cert.read`, `consumer.read` | the role for any key; it shows all issuers, certificates and consumers |\n" +
+		"| `key create --issuer` | also `key.create` on the issuer |\n" +
+		"| create an issuer below a parent, or change its subject, name constraints, path length or CA lifetime | also `issuer.write` on the parent |\n" +
+		"| enable or change ACME challenges | also `token.write`, for all keys |\n" +
+		"| publish a token key with an `https` issuer | also `key.policy` on every published key whose issuer has the same URL path |\n")
 	return b.String()
 }
 
