@@ -33,6 +33,8 @@ type Caller struct {
 	Remote    string
 	Admission lifecycle.Admission // for credentials other than tokens of this cluster: the check of the credential, on which the right to sign depends
 	Shown     string              // issuer, subject and id of an identity provider's token, for the journal
+
+	parent sessionParent
 }
 
 // TokenPrefix is the prefix of every bearer token, so that secret scanners find leaked
@@ -87,7 +89,14 @@ func byToken(v *state.View, c Credential, now lifecycle.Instant) (Caller, error)
 	if p == nil || p.RevokedAt != 0 {
 		return Caller{}, fmt.Errorf("%w: the token's principal was revoked", ErrUnauthenticated)
 	}
-	return Caller{Principal: p.Name, TokenID: t.ID, Remote: c.Remote}, nil
+	caller := Caller{Principal: p.Name, TokenID: t.ID, Remote: c.Remote}
+	if session {
+		var err error
+		if caller.parent, err = parseSessionParent(c.Token, t); err != nil || caller.ParentRevoked(v) {
+			return Caller{}, fmt.Errorf("%w: the credential that opened this session was revoked or changed: run chancery console again", ErrUnauthenticated)
+		}
+	}
+	return caller, nil
 }
 
 // HashToken returns the hash under which a token is stored. A plain hash is enough, because

@@ -55,6 +55,9 @@ func (s *Service) CreateToken(ctx context.Context, req Request, principal, label
 func (s *Service) makeToken(ctx context.Context, req Request, verb access.Verb, prefix, principal, label string, ttl lifecycle.Milliseconds) (Result, string, error) {
 	id := randomHex(8)
 	token := prefix + id + "_" + randomSecret()
+	if prefix == SessionPrefix {
+		token += sessionSuffix(req.Caller)
+	}
 	hash := HashToken(token)
 	r, err := s.change(ctx, req, verb, "", func(v *state.View) (command.Body, []command.RowRef, error) {
 		return &command.AddToken{ID: id, Principal: principal, Hash: hash[:], Label: label, ExpiresAt: s.Now().Add(ttl)}, nil, nil

@@ -140,7 +140,7 @@ func (c *call) poll(first uint64, hold time.Duration) (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		if len(part.items) > 0 || part.next < c.snap.Position().LogSize || hold == 0 || !c.nextState(deadline.C) {
+		if len(part.items) > 0 || part.next < c.snap.Position().LogSize || hold == 0 || !c.nextState(deadline.C) || !c.stillAllowed() {
 			return c.eventList(part), nil
 		}
 		first = part.next
@@ -228,7 +228,7 @@ func (c *call) stillAllowed() bool {
 	c.snap.View = c.Service.View()
 	if c.caller.TokenID != "" {
 		t := c.snap.Token(c.caller.TokenID)
-		if t == nil || t.RevokedAt != 0 || c.now() >= t.ExpiresAt {
+		if t == nil || t.RevokedAt != 0 || c.now() >= t.ExpiresAt || c.caller.ParentRevoked(c.snap.View) {
 			return false
 		}
 	} else if c.caller.Admission.IDP == "" && c.checkValidity() != nil {
