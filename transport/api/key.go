@@ -79,11 +79,12 @@ func pageOfKeys[T any](c *call, limit int, item func(*lifecycle.Key) (T, bool)) 
 	out := listOf(c, []T{}, "")
 	me, seen := c.snap.Principal(c.caller.Principal), 0
 	c.snap.EachKey(lifecycle.KeyID(c.query.Get(wire.QueryCursor)), func(k *lifecycle.Key) bool {
-		if seen++; seen > maxScan || len(out.Items) == limit {
+		readable := access.Decide(me, access.KeyRead, k.ID).Allowed
+		if seen++; seen > maxScan || readable && len(out.Items) == limit { // the cursor reveals the name
 			out.Next = wire.Text(k.ID)
 			return false
 		}
-		if access.Decide(me, access.KeyRead, k.ID).Allowed {
+		if readable {
 			if w, ok := item(k); ok {
 				out.Items = append(out.Items, w)
 			}
