@@ -82,7 +82,7 @@ func (p *Peer) Rescue(ctx context.Context, ask RescueAsk) (RescueState, error) {
 			"nobody asks for an admin by the code %.40q", ask.Code)
 	}
 	out := RescueState{Name: now.Name, Needs: countVoters(v)/2 + 1}
-	agreed := p.s.rescues.names(ask.Code)
+	agreed := p.s.rescues.names(v, ask.Code)
 	if out.By = agreed; len(agreed) < out.Needs {
 		return out, nil
 	}
@@ -130,12 +130,15 @@ func (r *rescues) confirm(ask RescueAsk, n *lifecycle.Node, now lifecycle.Instan
 	return one.ask, true
 }
 
-func (r *rescues) names(code string) (out []string) {
+// names returns the nodes that have confirmed and are still voters outside quarantine.
+func (r *rescues) names(v *state.View, code string) (out []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if one := r.open[code]; one != nil {
-		for _, name := range one.by {
-			out = append(out, name)
+		for id, name := range one.by {
+			if n := v.Node(id); n != nil && n.Voter && n.Status == lifecycle.Member {
+				out = append(out, name)
+			}
 		}
 	}
 	slices.Sort(out)

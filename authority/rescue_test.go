@@ -70,3 +70,20 @@ func TestRescuePassesNoRuleBy(t *testing.T) {
 		t.Errorf("she is an admin: %+v", s)
 	}
 }
+
+func TestRescueDropsConfirmationOfQuarantinedVoter(t *testing.T) {
+	f := build(t)
+	third := ledgertest.Join(t, f.ledger, "node3")
+	for _, id := range []lifecycle.NodeID{f.node2, third} {
+		f.ledger.Must(t, &command.SetNodeRoles{ID: id, Voter: true, Signer: true})
+	}
+	cert := strings.Repeat("ab", 32)
+	ask := authority.RescueAsk{Code: authority.RescueCode(f.ledger.View().Cluster().ID, "eve", cert), Name: "eve", Cert: cert}
+	if _, err := f.service.Peer(f.node2, "").Rescue(ctx, ask); err != nil {
+		t.Fatal(err)
+	}
+	f.ledger.Must(t, &command.SetNodeStatus{ID: f.node2, Status: lifecycle.Quarantined})
+	if s, err := f.service.Peer(third, "").Rescue(ctx, ask); err != nil || s.Done || len(s.By) != 1 {
+		t.Errorf("got %+v, %v; want one confirmation and no admin", s, err)
+	}
+}
