@@ -61,7 +61,11 @@ func Plan(v *state.View, self lifecycle.NodeID, now lifecycle.Instant) (tasks []
 			}
 		}
 	}
-	return append(append(tasks, instanceTasks(v, self, now)...), responderTasks(v, self, now)...)
+	tasks = slices.Concat(tasks, instanceTasks(v, self, now), responderTasks(v, self, now))
+	// A quarantined node could use a certified key outside the cluster's control.
+	return slices.DeleteFunc(tasks, func(t Task) bool {
+		return t.Node.Distrusted() || t.Instance != nil && v.Node(t.Instance.Node).Distrusted()
+	})
 }
 
 // due reports whether an instance needs a CA certificate. It needs a newer one when half
