@@ -183,6 +183,7 @@ func (d *Daemon) background(f func()) { d.running.Go(f) }
 // startPeers starts the server for other nodes.
 func (d *Daemon) startPeers() error {
 	d.peers = peer.NewServer(d.log)
+	d.peers.Authorize = d.authorizePeer
 	serveVerbs(d.peers, d.node, d.service, d.issuer, d.ring, d.journal)
 	serveACME(d.peers, d.acmeHTTP, d.acmeRing, d.node.View)
 	serveConsumers(d.peers, d.signer, d.consumers)

@@ -41,6 +41,9 @@ type From struct {
 
 // Server serves the calls of other nodes.
 type Server struct {
+	// Authorize, if set before Serve, is called before every handler. An error denies the call.
+	Authorize func(from From, verb string) error
+
 	mux *http.ServeMux
 	log *slog.Logger
 	srv *http.Server
@@ -66,12 +69,19 @@ func Handle[Req, Resp any](s *Server, verb string, fn func(ctx context.Context, 
 			writeError(w, fmt.Errorf("%w: no node identity", errDenied))
 			return
 		}
+		from := From{Node: p.NodeID, Remote: r.RemoteAddr, Expired: p.Expired(time.Now())}
+		if s.Authorize != nil {
+			if err := s.Authorize(from, verb); err != nil {
+				writeError(w, fmt.Errorf("%w: %w", errDenied, err))
+				return
+			}
+		}
 		var req Req
 		if err := decode(r.Body, &req); err != nil {
 			writeError(w, err)
 			return
 		}
-		resp, err := fn(r.Context(), From{Node: p.NodeID, Remote: r.RemoteAddr, Expired: p.Expired(time.Now())}, req)
+		resp, err := fn(r.Context(), from, req)
 		if err != nil {
 			writeError(w, err)
 			return
