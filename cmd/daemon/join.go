@@ -199,11 +199,20 @@ type joinHandler struct {
 	log     *slog.Logger
 }
 
+var joinRoutes = map[string]func(*joinHandler, http.ResponseWriter, *http.Request){
+	"GET " + standingPath: (*joinHandler).serveRemovalStatus,
+	"POST " + joinPath:    (*joinHandler).serveJoin,
+}
+
 func (d *joinHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if r.URL.Path == standingPath && r.Method == http.MethodGet {
-		d.serveRemovalStatus(w, r)
-		return
+	serve, ok := joinRoutes[r.Method+" "+r.URL.Path]
+	if !ok {
+		serve = (*joinHandler).serveJoin // which rejects other paths in the protocol's format
 	}
+	serve(d, w, r)
+}
+
+func (d *joinHandler) serveJoin(w http.ResponseWriter, r *http.Request) {
 	var req joinRequest
 	dec := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxJoinBytes))
 	dec.DisallowUnknownFields()
