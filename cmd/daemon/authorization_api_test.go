@@ -1,0 +1,329 @@
+//go:build linux
+
+package daemon
+
+import (
+	"cmp"
+	"crypto/ecdsa"
+	"crypto/rand"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/uuid"
+
+	"github.com/chancery-project/chancery/authority/issuing"
+	"github.com/chancery-project/chancery/authority/pki/pkitest"
+	"github.com/chancery-project/chancery/transport/api"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+// apiRow describes a request to a route of the API. Its strings may contain tenant variables.
+type apiRow struct {
+	name   string // operation id, optionally followed by ": " and a variant
+	object string // {name} in the path, optionally followed by a query
+	body   string
+	edits  string // for PUT: the field of the current object that body is merged into
+	shows  string // text without which a success counts as hidden
+	want   expect
+}
+
+func (f *tenantFixture) apiMatrix() matrix {
+	const (
+		keyManagers = asOwner | asAdmin | asOperator
+		keyReaders  = asOwner | globalRoles
+		auditors    = asAdmin | asAuditor
+		outsiders   = asOtherTenant | asOtherSession | noRole
+
+		// A principal without roles can still follow the requests that it made.
+		proposalReaders  = keyManagers | asSession | asApprover | asAuditor | asRoleRemoved
+		operationReaders = asOwner | asSession | auditors | asRoleRemoved
+		notAuditors      = asOperator | asApprover | asSigner | asConsumer
+
+		comment = `{"comment":"test"}`
+		reason  = `{"reason":"test"}`
+		newKey  = `{"name":"$t-new","alg":"ES256",` + ownerAndReason
+		profile = `{"terms":{"usage":["digitalSignature"],"extended_usage":["serverAuth"],"keys":["P-256"],"default_validity":"1d","max_validity":"1d","names":[{"requester":"$t","dns":["**"]}]}}`
+	)
+	only := func(callers callerSet) expect { return expect{allowed: callers} }
+	keyList := expect{allowed: keyReaders | asSession, hidden: outsiders}
+	eventList := expect{allowed: keyReaders | asSession, hidden: asOtherTenant | asOtherSession}
+	needsProfileRule := expect{allowed: asOwner, "certificate_refused": asSigner}
+
+	table := []apiRow{
+		{name: "live", want: only(allUsers)},
+		{name: "ready", want: only(allUsers)},
+		{name: "openapi", want: only(allUsers)},
+		{name: "openapi.public", want: only(allUsers)},
+
+		{name: "key.create", body: newKey + `,"purpose":"artifact"}`, want: only(keyManagers)},
+		{name: "key.create: certified by own issuer", body: newKey + `,"purpose":"code","issuer":"$t-ca"}`, want: only(keyManagers)},
+		{name: "key.create: certified by another's issuer", body: newKey + `,"purpose":"code","issuer":"bob-ca"}`, want: only(asAdmin | asOperator)},
+		{name: "key.create: own token issuer", body: newKey + `,"purpose":"token","policy":{"publish":true,"issuer":"https://127.0.0.1/$t"}}`, want: only(keyManagers)},
+		{name: "key.create: another's token issuer", body: newKey + `,"purpose":"token","policy":{"publish":true,"issuer":"https://127.0.0.1/bob"}}`, want: only(asAdmin | asOperator)},
+		{name: "key.create: another's token issuer respelled", body: newKey + `,"purpose":"token","policy":{"publish":true,"issuer":"https://127.0.0.1/%62ob/"}}`, want: only(asAdmin | asOperator)},
+		{name: "key.list", shows: "$t-key", want: keyList},
+		{name: "key.list: cursor names another's key", object: "?limit=1&cursor=alice-tsa", shows: "bob-", want: expect{allowed: globalRoles | asOtherTenant | asOtherSession, hidden: asOwner | asSession | noRole}},
+		{name: "key.show", object: "$t-key", want: only(keyReaders | asSession)},
+		{name: "key.versions", object: "$t-key", want: only(keyReaders)},
+		{name: "key.history", object: "$t-key", want: only(keyReaders | asSession)},
+		{name: "key.export", object: "$t-key", want: only(keyReaders)},
+		{name: "key.policy.get", object: "$t-key", want: only(keyReaders)},
+		{name: "key.policy.set", object: "$t-jwt", edits: "policy", body: `{"max_ttl":"1m"}`, want: only(keyManagers)},
+		{name: "key.policy.set: another's token issuer", object: "$t-jwt", edits: "policy", body: `{"issuer":"https://127.0.0.1/bob"}`, want: only(asAdmin | asOperator)},
+		{name: "key.confirm", object: "$t-key", body: `{"business_reason":"test"}`, want: only(keyManagers)},
+		{name: "key.rotate", object: "$t-key", body: comment, want: only(keyManagers)},
+		{name: "key.activate", object: "$t-rotating", body: `{"early":true,"comment":"test"}`, want: only(keyManagers)},
+		{name: "key.suspend", object: "$t-key", body: comment, want: only(keyManagers | asApprover)},
+		{name: "key.resume", object: "$t-suspended", body: comment, want: only(keyManagers)},
+		{name: "key.deactivate", object: "$t-key", body: comment, want: only(keyManagers)},
+		{name: "key.revoke", object: "$t-key", body: `{"reason":"keyCompromise"}`, want: only(keyManagers | asApprover)},
+		{name: "key.revoke: kid of another key", object: "bob-key", body: `{"reason":"keyCompromise","kid":"$kid"}`, want: expect{"instance_not_found": asOtherTenant | asAdmin | asOperator | asApprover}},
+		{name: "key.destroy", object: "$t-revoked", body: `{"version":1,"comment":"test"}`, want: only(keyManagers)},
+		{name: "key.replace", object: "$t-key", body: `{"emergency":true,"reason":"keyCompromise"}`, want: only(keyManagers)},
+
+		{name: "rotation.list", shows: "$t-rotating", want: keyList},
+		{name: "rotation.list: soon", object: "?state=soon", shows: "$t-", want: keyList},
+		{name: "rotation.show", object: "$t-rotating", want: only(keyReaders | asSession)},
+		{name: "rotation.pause", object: "$t-key", body: reason, want: only(keyManagers)},
+		{name: "rotation.resume", object: "$t-suspended", body: comment, want: only(keyManagers)},
+		{name: "rotation.skip", object: "$t-rotating", body: comment, want: only(keyManagers)},
+		{name: "rotation.rollback", object: "$t-rotating", body: comment, want: only(keyManagers)},
+
+		{name: "key.sign", object: "$t-key", body: signBody, want: only(asOwner | asSigner)},
+		{name: "key.sign: batch", object: "$t-key", body: `{"items":[` + signBody + `]}`, want: only(asOwner | asSigner)},
+		{name: "key.sign: kid of another key", object: "bob-key", body: `{"message":"aGk=","kid":"$kid"}`, want: expect{"instance_not_here": anyRole | noRole}},
+		{name: "key.sign: with a CA key", object: "$t-ca", body: signBody, want: expect{"wrong_purpose": asOwner | asSigner}},
+		{name: "key.sign: with an SSH CA key", object: "$t-ssh", body: signBody, want: expect{"wrong_purpose": asOwner | asSigner}},
+		{name: "key.sign: with a timestamp key", object: "$t-tsa", body: signBody, want: expect{"wrong_purpose": asOwner | asSigner}},
+		{name: "key.jwt", object: "$t-jwt", body: `{"claims":{"sub":"test","aud":"test"}}`, want: only(asOwner | asSigner)},
+		{name: "key.verify", object: "$t-key", body: `{"message":"aGk=","signature":"MAYCAQECAQE="}`, want: only(keyReaders)},
+		{name: "ssh.sign", object: "$t-ssh", body: `{"public_key":$sshKey,"hosts":["$t.test"]}`, want: only(asOwner | asSigner)},
+		{name: "ssh.sign: login root", object: "$t-ssh", body: `{"public_key":$sshKey,"logins":["root"]}`, want: needsProfileRule},
+
+		{name: "principal.list", shows: "$t", want: only(auditors)},
+		{name: "principal.show", object: "$t", want: only(auditors | asOwner | asRoleRemoved)},
+		{name: "principal.add", body: `{"name":"$t-new","roles":["signer:$t-key"]}`, want: only(asAdmin)},
+		{name: "principal.add: grant", body: `{"name":"$t","add":true,"roles":["signer:*"]}`, want: only(asAdmin)},
+		{name: "principal.add: ungrant", body: `{"name":"$t","take":true,"roles":["signer:$t-*"]}`, want: only(asAdmin)},
+		{name: "principal.revoke", object: "$t", body: `{}`, want: only(asAdmin)},
+		{name: "token.list", object: "?principal=$t", shows: "$token", want: expect{allowed: asOwner | asAdmin, hidden: asOtherTenant | asAuditor | notAuditors}},
+		{name: "token.show", object: "$token", want: expect{allowed: asOwner | asAdmin, "token_not_found": asOtherTenant | asAuditor | notAuditors}},
+		{name: "token.create", body: `{"principal":"$t"}`, want: only(asAdmin)},
+		{name: "token.revoke", object: "$token", body: `{}`, want: only(asOwner | asAdmin)},
+		{name: "acme.bind", body: `{"principal":"$t","issuer":"$t-ca"}`, want: only(asAdmin)},
+		{name: "acme.rotate-secret", body: `{}`, want: only(asAdmin)},
+		{name: "idp.list", want: only(auditors)},
+		{name: "idp.show", object: "ci", want: only(auditors)},
+		{name: "idp.add", body: fmt.Sprintf(`{"name":"new","issuer":"%s/new","audience":"chancery","jwks":%q}`, f.idp.URL, f.idp.Keys()), want: only(asAdmin)},
+		{name: "idp.remove", object: "ci", body: `{}`, want: only(asAdmin)},
+		{name: "login.challenge", body: `{"principal":"$t"}`, want: only(allUsers)},
+		{name: "auth.whoami", want: only(anyRole | noRole | sessions)},
+		{name: "auth.can-i", body: `{"verb":"sign","key":"$t-key"}`, want: only(anyRole | noRole)},
+		{name: "auth.session", body: `{}`, want: only(anyRole)},
+		{name: "auth.renew: with a token", body: `{}`, want: expect{"invalid": anyRole | noRole}},
+
+		{name: "node.list", want: only(anyRole | sessions)},
+		{name: "node.show", object: "n2", want: only(anyRole)},
+		{name: "node.orphans", object: "n1", want: only(anyRole)},
+		{name: "node.token", body: `{}`, want: only(asAdmin)},
+		{name: "node.promote", object: "n2", body: `{"signer":true}`, want: only(asAdmin)},
+		{name: "node.quarantine", object: "n2", body: reason, want: only(asAdmin)},
+		{name: "node.quarantine: drain", object: "n2", body: `{"reason":"test","drain":"1h"}`, want: only(asAdmin)},
+		{name: "node.unseal", object: "n2", body: reason, want: only(asAdmin)},
+		{name: "node.remove", object: "n2", body: reason, want: only(asAdmin)},
+		{name: "node.reprovision", object: "n1", body: `{"all":true}`, want: only(asAdmin)},
+		{name: "cluster.transfer-leader", body: `{}`, want: only(asAdmin)},
+		{name: "cluster.show", want: only(anyRole)},
+		{name: "cluster.set", edits: "settings", body: `{"insecure_trust_anchors":true}`, want: only(asAdmin)},
+		{name: "cluster.rotate-gossip-key", body: `{}`, want: only(asAdmin)},
+		// In a new cluster these have nothing to do, which only authorized callers are told.
+		{name: "node.remove-orphan", object: "n1", body: `{"id":"0123456789abcdef0123456789abcdef","reason":"test"}`, want: expect{"instance_not_found": asAdmin}},
+		{name: "cluster.raise-format", body: `{}`, want: expect{"format_refused": asAdmin}},
+		{name: "cluster.confirm-recovery", body: comment, want: expect{"conflict": asAdmin | asOperator}},
+		// This route only refers the caller to the local command.
+		{name: "node.rebuild", object: "n2", body: reason, want: expect{"not_available": anyRole | noRole}},
+
+		{name: "issuer.create", body: newKey + `,"kind":"issuing","parent":"$t-ca"}`, want: only(asOwner | asAdmin)},
+		{name: "issuer.create: below another's issuer", body: newKey + `,"kind":"issuing","parent":"bob-ca"}`, want: only(asAdmin)},
+		{name: "issuer.create: ACME accounts of another principal", body: newKey + `,"kind":"root","node":"n1","terms":` + challengeTerms("global-signer") + `}`, want: only(asAdmin)},
+		{name: "issuer.set", object: "$t-sub", body: `{"ocsp_valid":"2h"}`, want: only(asOwner | asAdmin)},
+		{name: "issuer.set: lift constraints below another's issuer", object: "$t-sub", body: `{"names":{}}`, want: only(asAdmin)},
+		{name: "issuer.set: ACME accounts of another principal", object: "$t-ca", body: challengeTerms("global-signer"), want: only(asAdmin)},
+		{name: "issuer.csr", object: "$t-external", body: `{}`, want: only(keyManagers)},
+		{name: "issuer.import", object: "$t-external", body: `{"certificate":$caPEM}`, want: only(asOwner | asAdmin)},
+		{name: "profile.set", object: "$t-new", body: profile, want: only(asAdmin)},
+		{name: "profile.put", object: "$t-new", body: profile, want: only(asAdmin)},
+		{name: "profile.drop", object: "server", body: comment, want: only(asAdmin)},
+		{name: "cert.issue", object: "$t-ca", body: `{"profile":"server","csr":$csr,"dns":["$t.test"]}`, want: only(asOwner | asSigner)},
+		{name: "cert.issue: code signing", object: "$t-ca", body: `{"profile":"code","csr":$csr}`, want: needsProfileRule},
+		{name: "cert.issue: timestamping", object: "$t-ca", body: `{"profile":"timestamp","csr":$csr,"ttl":"1d"}`, want: needsProfileRule},
+		{name: "cert.issue: OCSP responder", object: "$t-ca", body: `{"profile":"ocsp","csr":$csr}`, want: expect{"profile_not_found": asOwner | asSigner}},
+		{name: "cert.revoke-one", object: "$serial", body: `{"reason":"superseded"}`, want: only(keyManagers)},
+		{name: "cert.revoke-one: SSH", object: "$sshSerial", body: `{"reason":"superseded"}`, want: only(keyManagers)},
+		{name: "cert.revoke", body: `{"issuer":"$t-ca","serials":["$serial"],"reason":"superseded"}`, want: only(keyManagers)},
+		{name: "cert.revoke: through another issuer", body: `{"issuer":"bob-ca","serials":["$serial"],"reason":"superseded"}`, want: expect{"certificate_not_found": keyManagers | asOtherTenant}},
+		{name: "cert.release", body: `{"issuer":"$t-ca","serials":["$heldSerial"]}`, want: only(keyManagers)},
+		{name: "cert.release: through another issuer", body: `{"issuer":"bob-ca","serials":["$heldSerial"]}`, want: expect{"certificate_not_found": asOtherTenant | asAdmin | asOperator}},
+		// cert.read and consumer.read are not limited to the keys of a role.
+		{name: "issuer.list", shows: "$t-ca", want: only(anyRole)},
+		{name: "issuer.show", object: "$t-ca", want: only(anyRole)},
+		{name: "issuer.affected", object: "$t-ca?node=n1", want: only(anyRole)},
+		{name: "profile.list", want: only(anyRole)},
+		{name: "profile.show", object: "server", want: only(anyRole)},
+		{name: "cert.list", object: "?issuer=$t-ca", shows: "$serial", want: only(anyRole | sessions)},
+		{name: "cert.show", object: "$serial", want: only(anyRole | sessions)},
+		{name: "report.certificates", want: only(anyRole | sessions)},
+		{name: "consumer.list", shows: "$t-app", want: only(keyManagers | asOtherTenant | asApprover | asAuditor | sessions)},
+		{name: "consumer.show", object: "$t-app", want: only(keyManagers | asOtherTenant | asApprover | asAuditor | sessions)},
+
+		{name: "consumer.register", body: `{"name":"$t-new","owner":"me","keys":["$t-key"]}`, want: only(keyManagers)},
+		{name: "consumer.register: for another's key too", body: `{"name":"$t-new","owner":"me","keys":["$t-key","bob-key"]}`, want: only(asAdmin | asOperator)},
+		{name: "consumer.register: under a principal's name", body: `{"name":"admin","owner":"me","keys":["$t-key"]}`, want: expect{"already_exists": keyManagers}},
+		{name: "consumer.change", object: "$t-app", body: `{"owner":"me","keys":["$t-key"],"enrol":true}`, want: only(keyManagers)},
+		{name: "consumer.change: to another's key", object: "$t-app", body: `{"owner":"me","keys":["bob-key"],"enrol":true}`, want: only(asAdmin | asOperator)},
+		{name: "consumer.retire", object: "$t-app", body: comment, want: only(keyManagers)},
+		{name: "consumer.waive", object: "$t-app", body: `{"key":"$t-key","version":1,"gate":"withdraw","comment":"test"}`, want: only(keyManagers)},
+		{name: "consumer.challenge: without the consumer's token", object: consumerChallenge},
+		{name: "consumer.confirm: without the consumer's token", object: "$t-app", body: confirmBody},
+
+		{name: "proposal.list", shows: "$proposal", want: expect{allowed: proposalReaders, hidden: outsiders&^asRoleRemoved | asSigner | asConsumer}},
+		{name: "proposal.show", object: "$proposal", want: only(proposalReaders)},
+		{name: "proposal.statement", object: "$proposal", want: only(proposalReaders)},
+		{name: "proposal.reject", object: "$proposal", body: comment, want: only(asApprover)},
+		{name: "proposal.withdraw", object: "$proposal", body: comment, want: only(asOwner)},
+
+		{name: "operation.list", object: "?principal=$t", shows: "$operation", want: expect{allowed: operationReaders, hidden: outsiders&^asRoleRemoved | notAuditors}},
+		{name: "operation.show", object: "$operation", want: expect{allowed: operationReaders, "operation_not_found": outsiders&^asRoleRemoved | notAuditors}},
+		{name: "event.list", object: "?key=$t-key", shows: "$t-key", want: eventList},
+		{name: "event.list: about principals", object: "?kind=principal", shows: "global-admin", want: expect{allowed: auditors, hidden: asOwner | asOtherTenant | sessions | notAuditors}},
+		{name: "status", shows: "$t-suspended", want: eventList},
+		{name: "log.list", want: only(auditors)},
+		{name: "log.proof", object: "?leaf=1", want: only(auditors)},
+		{name: "audit.list", object: "?key=$t-key", want: only(auditors)},
+		{name: "audit.check", want: only(auditors)},
+		{name: "report.inventory", want: only(auditors | asOperator)},
+		{name: "report.rotation", want: only(auditors | asOperator)},
+		{name: "report.dependents", object: "$t-key", want: only(auditors | asOperator)},
+		{name: "report.revocations", shows: "$t-revoked", want: keyList},
+		{name: "report.signatures", object: "$t-key", want: only(auditors)},
+		{name: "snapshot.save", want: only(asAdmin)},
+	}
+	m := matrix{entryPoints: slices.Sorted(maps.Keys(apiEndpoints)), rejections: expect{unauthenticated: noCredential}}
+	for _, row := range table {
+		m.rows = append(m.rows, matrixRow{row.name, allUsers, row.want, func(t *testing.T, c callerSet) response {
+			return f.callAPI(t, f.credential(c), f.target(c), row)
+		}})
+	}
+	m.rows = slices.Concat(m.rows, f.credentialRows(), f.effectRows())
+	return m
+}
+
+const (
+	signBody          = `{"message":"aGk="}`
+	confirmBody       = `{"key":"$t-key","instance":"host","digest":"$digest"}`
+	consumerChallenge = "$t-app?key=$t-key&instance=host"
+)
+
+var apiEndpoints = api.Endpoints()
+
+// callAPI sends the request of a row for the objects of a tenant. A change is sent as a dry run,
+// which keeps the objects intact. If that is rejected, the real request must be rejected too.
+func (f *tenantFixture) callAPI(t *testing.T, as credential, o *tenant, row apiRow) response {
+	entry, _, _ := strings.Cut(row.name, ": ")
+	route := apiEndpoints[entry]
+	name, query, _ := strings.Cut(o.expand(t, row.object), "?")
+	target, body := f.apiURL(wire.Path(route.Pattern, name)), o.expand(t, row.body)
+	var header []string
+	if route.Method == http.MethodPut {
+		current, h := f.roundTrip(t, credential{cert: &f.adminCert}, http.MethodGet, target, "")
+		header = []string{"If-Match", h.Get("ETag")}
+		if row.edits != "" {
+			var fields map[string]json.RawMessage
+			noError(t, json.Unmarshal(fromJSON[map[string]json.RawMessage](t, current)[row.edits], &fields))
+			noError(t, json.Unmarshal([]byte(body), &fields))
+			body = fmt.Sprintf("{%q:%s}", row.edits, toJSON(t, fields))
+		}
+	}
+	var plan response
+	if slices.Contains(route.Query, wire.QueryPlan) {
+		if plan, _ = f.roundTrip(t, as, route.Method, target+"?plan=true&"+query, body, header...); plan.outcome == allowed {
+			return plan
+		}
+	}
+	r, _ := f.roundTrip(t, as, route.Method, target+"?"+query, body, header...)
+	if plan.outcome != "" && plan.outcome != r.outcome {
+		t.Errorf("got %q for the dry run, but %q for the request", plan.outcome, r.outcome)
+	}
+	return r.showing(o.expand(t, row.shows))
+}
+
+// credentialRows cover the credentials other than a principal's token. Each caller presents
+// the one that belongs to its own tenant.
+func (f *tenantFixture) credentialRows() []matrixRow {
+	with := func(pick func(*tenant) credential, row apiRow) matrixRow {
+		return matrixRow{row.name, allTenants, row.want, func(t *testing.T, c callerSet) response {
+			return f.callAPI(t, pick(f.tenants[c]), f.target(c), row)
+		}}
+	}
+	clientCert := func(o *tenant) credential { return credential{cert: o.clientCert} }
+	jwt := func(o *tenant) credential { return credential{token: f.idp.Token("chancery", "sub", o.name)} }
+	cookie := func(o *tenant) credential { return credential{cookie: o.session} }
+	consumerToken := func(o *tenant) credential { return credential{token: o.consumerToken} }
+	enrolmentToken := func(o *tenant) credential { return credential{token: o.enrolmentToken} }
+	owner := expect{allowed: asOwner}
+	const othersProof = allTenants &^ (asOwner | asRoleRemoved)
+
+	return []matrixRow{
+		with(clientCert, apiRow{name: "key.sign: client certificate", object: "$t-key", body: signBody, want: owner}),
+		with(clientCert, apiRow{name: "key.rotate: client certificate", object: "$t-key", body: `{}`, want: owner}),
+		with(clientCert, apiRow{name: "auth.renew", body: `{}`, want: expect{allowed: asOwner | asOtherTenant | noRole}}),
+		with(jwt, apiRow{name: "key.sign: identity provider", object: "$t-key", body: signBody, want: owner}),
+		with(jwt, apiRow{name: "key.rotate: identity provider", object: "$t-key", body: `{}`, want: owner}),
+		with(cookie, apiRow{name: "key.show: console cookie", object: "$t-key", want: owner}),
+		with(cookie, apiRow{name: "key.sign: console cookie", object: "$t-key", body: signBody, want: expect{unauthenticated: allTenants}}),
+		with(consumerToken, apiRow{name: "consumer.challenge", object: consumerChallenge, want: owner}),
+		with(consumerToken, apiRow{name: "consumer.confirm", object: "$t-app", body: confirmBody, want: owner}),
+		with(consumerToken, apiRow{name: "consumer.show: consumer token", object: "$t-app", want: expect{allowed: asOwner | asRoleRemoved}}),
+		with(enrolmentToken, apiRow{name: "auth.whoami: enrolment token", want: expect{unauthenticated: allTenants}}),
+		// The owner comes last, because it uses up the token.
+		{"consumer.enrol: without its token", othersProof, expect{"login_failed": othersProof}, f.enrolConsumer},
+		{"consumer.enrol", asOwner, owner, f.enrolConsumer},
+		{"login", allTenants, expect{allowed: asOwner, "login_failed": othersProof}, f.login},
+		{"cert.renew", allTenants, expect{allowed: asOwner, denied: allTenants &^ asOwner}, f.renewLeaf},
+		{"key.resume: break glass without being listed", anyRole, nil, func(t *testing.T, c callerSet) response {
+			defer f.requireApprovals(t)()
+			return f.callAPI(t, f.credential(c), f.target(c), apiRow{name: "key.resume", object: "$t-suspended?break_glass=test", body: `{"comment":"test"}`})
+		}},
+		{"proposal.approve", allUsers, expect{allowed: asApprover}, f.approve},
+	}
+}
+
+func (f *tenantFixture) enrolConsumer(t *testing.T, c callerSet) response {
+	secret := cmp.Or(f.tenants[c].enrolmentToken, wire.EnrolPrefix+rand.Text())
+	return f.post(t, credential{}, "/v1/consumers/"+f.target(c).name+"-app/enrol", toJSON(t, wire.Enrol{EnrolmentToken: secret}))
+}
+
+func (f *tenantFixture) login(t *testing.T, c callerSet) response {
+	text := fromJSON[wire.Challenge](t, f.post(t, credential{}, "/v1/login/challenge", f.target(c).expand(t, `{"principal":"$t"}`))).Challenge
+	return f.post(t, credential{}, "/v1/login", toJSON(t, wire.LoginRequest{Challenge: text, Signature: signSSHSIG(t, f.tenants[c].sshKey, wire.LoginNamespace, text)}))
+}
+
+func (f *tenantFixture) renewLeaf(t *testing.T, c callerSet) response {
+	o, id, now := f.target(c), must(uuid.NewV7())(t).String(), f.n1.service.Now()
+	csr := pemText("CERTIFICATE REQUEST", csrOf(t, pkitest.Key(t)))
+	proof := must(ecdsa.SignASN1(rand.Reader, f.tenants[c].leafKey, sha256Of(issuing.RenewalStatement(o.leaf.Raw, id, now, []byte(csr)))))(t)
+	return f.post(t, credential{}, o.expand(t, "/v1/certificates/$serial/renew"),
+		toJSON(t, wire.RenewCertificate{CSR: csr, At: wire.Time(now), Proof: proof}), wire.HeaderRequestID, id)
+}
+
+func (f *tenantFixture) approve(t *testing.T, c callerSet) response {
+	o := f.target(c)
+	text := f.callAPI(t, f.credential(asAdmin), o, apiRow{name: "proposal.statement", object: "$proposal"}).body
+	body := toJSON(t, wire.Approve{Signature: signSSHSIG(t, f.tenants[c].sshKey, wire.ApprovalNamespace, text)})
+	return f.callAPI(t, f.credential(c), o, apiRow{name: "proposal.approve", object: "$proposal", body: body})
+}
