@@ -20,7 +20,9 @@ type Peers interface {
 	Fence(ctx context.Context, node lifecycle.NodeID, req lease.FenceRequest) (lease.FenceAck, error)
 }
 
-// ConfirmReq asks a voter whether it knows of a term later than the leader's.
+// ConfirmReq asks a voter whether it knows of a term later than the leader's. With Term 0 it
+// requests only the report. That must not count as a confirmation, because the next leader's
+// fences wait for one lease from the last confirmation.
 type ConfirmReq struct {
 	Nonce  string           `json:"nonce"`
 	Term   uint64           `json:"term"`

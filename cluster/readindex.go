@@ -230,6 +230,9 @@ func (n *Node) HandleConfirm(_ context.Context, from lifecycle.NodeID, req Confi
 		return ConfirmResp{}, errNoVote
 	}
 	resp := ConfirmResp{Nonce: req.Nonce, Node: n.ID, Server: string(n.serverID), Report: n.report()}
+	if req.Term == 0 {
+		return resp, nil
+	}
 	term, quiet := n.confirmTerm()
 	resp.Term = term
 	if c := n.View().Cluster(); c != nil && c.Format >= command.Format4 {

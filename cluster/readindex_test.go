@@ -3,6 +3,7 @@ package cluster
 import (
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/chancery-project/chancery/fsm/ledger"
 )
@@ -96,4 +97,27 @@ func TestHungVoterCostsLittle(t *testing.T) {
 	if !r.ask("a") {
 		t.Error("an answer makes room")
 	}
+}
+
+// TestReportRequestConfirmsNoTerm checks that reports, which nodes exchange during an
+// election, do not make the next leader wait longer for leases of the previous term.
+func TestReportRequestConfirmsNoTerm(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		l := newCluster(t, 3)
+		leader := l.leader()
+		from, to := l.others(leader)[0].node.Load(), l.others(leader)[1].node.Load()
+		l.network.cut(peerPath, leader, l.others(leader)...)
+		time.Sleep(time.Second)
+		if _, err := from.askReport(t.Context(), to.ID); err != nil {
+			t.Fatal(err)
+		}
+		nextTerm := func() (uint64, string) { return to.raft.CurrentTerm() + 1, to.electorate() }
+		if _, quiet := to.voter.Confirm(nextTerm); quiet < time.Second {
+			t.Errorf("last confirmation was %v ago, want at least 1s", quiet)
+		}
+		resp, err := to.HandleConfirm(t.Context(), from.ID, ConfirmReq{Leader: from.ID})
+		if err != nil || resp.Term != 0 || resp.Quiet != 0 {
+			t.Errorf("response has term %d, quiet %v, error %v; want none", resp.Term, resp.Quiet, err)
+		}
+	})
 }

@@ -101,13 +101,13 @@ func (s *surveyor) ask(ctx context.Context, n *Node) map[lifecycle.NodeID]answer
 	return answers
 }
 
-// askReport asks one node for its report, with the question that a leader asks.
+// askReport asks one node for its report, with a ConfirmReq that has no term.
 func (n *Node) askReport(ctx context.Context, id lifecycle.NodeID) (Report, error) {
 	if !n.peers.ask(id) {
 		return Report{}, context.DeadlineExceeded // it has too many unanswered questions
 	}
 	defer n.peers.asked(id)
-	req := ConfirmReq{Nonce: rand.Text(), Term: n.raft.CurrentTerm(), Leader: n.ID}
+	req := ConfirmReq{Nonce: rand.Text(), Leader: n.ID}
 	resp, err := n.Peers.Confirm(ctx, id, req)
 	if err != nil && ctx.Err() == nil { // the connection may belong to an earlier process
 		resp, err = n.Peers.Confirm(ctx, id, req)
