@@ -103,7 +103,9 @@ func TestEligibilityByRoleAndStatus(t *testing.T) {
 	}
 }
 
-func TestNonvoterCannotLead(t *testing.T) {
+func TestNonvoterCannotLead(t *testing.T) { simulate(t, testNonvoterCannotLead) }
+
+func testNonvoterCannotLead(t *testing.T) {
 	l := newCluster(t, 3)
 	replica := l.join()
 	token, _ := l.write()
@@ -124,7 +126,9 @@ func TestNonvoterCannotLead(t *testing.T) {
 	}
 }
 
-func TestQuarantinedLeaderIsDeposed(t *testing.T) {
+func TestQuarantinedLeaderIsDeposed(t *testing.T) { simulate(t, testQuarantinedLeaderIsDeposed) }
+
+func testQuarantinedLeaderIsDeposed(t *testing.T) {
 	l := newCluster(t, 3)
 	old := l.leader()
 	l.setStatus(old, lifecycle.Quarantined, l.all()...)
@@ -138,7 +142,9 @@ func TestQuarantinedLeaderIsDeposed(t *testing.T) {
 }
 
 // The follower still accepts this leader, so only the leader's own transfer ends its term.
-func TestQuarantinedLeaderOfTwoResigns(t *testing.T) {
+func TestQuarantinedLeaderOfTwoResigns(t *testing.T) { simulate(t, testQuarantinedLeaderOfTwoResigns) }
+
+func testQuarantinedLeaderOfTwoResigns(t *testing.T) {
 	l := newCluster(t, 2)
 	old := l.leader()
 	l.setStatus(old, lifecycle.Quarantined, l.all()...)
@@ -147,6 +153,10 @@ func TestQuarantinedLeaderOfTwoResigns(t *testing.T) {
 }
 
 func TestFullyQuarantinedClusterCanBeReleased(t *testing.T) {
+	simulate(t, testFullyQuarantinedClusterCanBeReleased)
+}
+
+func testFullyQuarantinedClusterCanBeReleased(t *testing.T) {
 	l := newCluster(t, 3)
 	for _, status := range []lifecycle.NodeStatus{lifecycle.Quarantined, lifecycle.Member} {
 		for _, m := range l.all() {
@@ -157,7 +167,9 @@ func TestFullyQuarantinedClusterCanBeReleased(t *testing.T) {
 	l.awaitRow(token, l.all()...)
 }
 
-func TestNewVoterNeedsTwoWitnesses(t *testing.T) {
+func TestNewVoterNeedsTwoWitnesses(t *testing.T) { simulate(t, testNewVoterNeedsTwoWitnesses) }
+
+func testNewVoterNeedsTwoWitnesses(t *testing.T) {
 	l := newCluster(t, 3)
 	spare := l.join()
 	token, _ := l.write()
@@ -183,6 +195,10 @@ func TestNewVoterNeedsTwoWitnesses(t *testing.T) {
 }
 
 func TestStaleWitnessCannotLiftQuarantine(t *testing.T) {
+	simulate(t, testStaleWitnessCannotLiftQuarantine)
+}
+
+func testStaleWitnessCannotLiftQuarantine(t *testing.T) {
 	l := newCluster(t, 3)
 	token, _ := l.write()
 	l.awaitRow(token, l.all()...)
@@ -199,6 +215,10 @@ func TestStaleWitnessCannotLiftQuarantine(t *testing.T) {
 }
 
 func TestSeedsOfOlderReleaseAdmitLeader(t *testing.T) {
+	simulate(t, testSeedsOfOlderReleaseAdmitLeader)
+}
+
+func testSeedsOfOlderReleaseAdmitLeader(t *testing.T) {
 	l := newCluster(t, 2)
 	m := l.newMember()
 	m.open()

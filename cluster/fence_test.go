@@ -15,8 +15,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
-// shortLease is long enough that a busy machine renews it, and short enough to wait
-// for its end.
+// shortLease is the lease of tests that wait for one to expire.
 const shortLease = 2 * lifecycle.Second
 
 // leasing is a cluster of n voters whose leases are short, with a watch on the
@@ -242,7 +241,7 @@ func TestTwoFencesAtOnce(t *testing.T) { simulate(t, testTwoFencesAtOnce) }
 func testTwoFencesAtOnce(t *testing.T) {
 	l := leasing(t, 3)
 	f := l.others(l.leader())[0]
-	rest := l.others(f) // on a busy machine they may change places
+	rest := l.others(f)
 	a, b := l.principal(), l.principal()
 	l.network.isolate(f, true)
 	first, second := l.withdraw(a, rest...), l.withdraw(b, rest...)

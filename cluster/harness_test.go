@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
@@ -23,6 +24,10 @@ import (
 
 // patience bounds every wait of these tests.
 const patience = 40 * time.Second
+
+// pollInterval is not a round number, so that on the fake clock a test does not wake at the
+// same instant as the nodes' timers.
+const pollInterval = 5*time.Millisecond + time.Microsecond
 
 // lab is a cluster in this process: real stores, real Raft, and a network whose
 // links can be cut. Its clocks can be set.
@@ -99,6 +104,8 @@ func (l *lab) grow(n int) {
 	for range n - 1 {
 		l.promote(l.join())
 	}
+	// Voters notice a change of the voters at their next refresh.
+	time.Sleep(min(2*l.refresh, l.timeout) + pollInterval)
 }
 
 func (l *lab) all() []*member {
@@ -149,7 +156,7 @@ func (l *lab) eventually(what string, ok func() bool) {
 		if time.Now().After(deadline) {
 			l.t.Fatalf("waited in vain for %s", what)
 		}
-		time.Sleep(5 * time.Millisecond)
+		time.Sleep(pollInterval)
 	}
 }
 
@@ -352,6 +359,13 @@ func (b *lockedBuffer) Write(p []byte) (int, error) {
 		}
 	}
 	return len(p), nil
+}
+
+// count returns how often text was logged.
+func (b *lockedBuffer) count(text string) int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return bytes.Count(b.buf, []byte(text))
 }
 
 func (b *lockedBuffer) String() string {

@@ -56,12 +56,10 @@ func TestLeaseEndsByItsHoldersClock(t *testing.T) { simulate(t, testLeaseEndsByI
 func testLeaseEndsByItsHoldersClock(t *testing.T) {
 	l := leasing(t, 3)
 	f := l.others(l.leader())[0]
-	l.eventually("it is cut off while its lease is out", func() bool {
-		l.network.heal()
-		l.awaitLease(f)
-		l.network.isolate(f, true)
-		return f.usable() == nil
-	})
+	l.network.isolate(f, true)
+	if err := f.usable(); err != nil {
+		t.Fatalf("before its end: %v", err)
+	}
 	f.leap.Add(int64(shortLease) * int64(time.Millisecond))
 	if err := f.usable(); err == nil || !strings.Contains(err.Error(), "ran out") {
 		t.Errorf("past its end: %v", err)

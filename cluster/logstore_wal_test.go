@@ -249,8 +249,9 @@ func TestCompactionInShortCalls(t *testing.T) {
 }
 
 // TestFullWAL: the file is replaced when it is full, and the log goes on.
-func TestFullWAL(t *testing.T) {
-	t.Parallel()
+func TestFullWAL(t *testing.T) { simulate(t, testFullWAL) }
+
+func testFullWAL(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "log.db")
 	s, _ := openAhead(t, path)
 	var files []*walFile
@@ -276,8 +277,9 @@ func TestFullWAL(t *testing.T) {
 
 // TestWALOnAFullDisk: entries go to bbolt while there is room, and to nobody otherwise. Neither
 // stops the node, and it uses the write-ahead file again when there is room.
-func TestWALOnAFullDisk(t *testing.T) {
-	t.Parallel()
+func TestWALOnAFullDisk(t *testing.T) { simulate(t, testWALOnAFullDisk) }
+
+func testWALOnAFullDisk(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "log.db")
 	s, stop := openAhead(t, path)
 	mustStore(t, s, entries(1, 1))
@@ -305,8 +307,9 @@ func TestWALOnAFullDisk(t *testing.T) {
 }
 
 // TestFailedWAL: a failed write or sync stops the node, and is not repeated.
-func TestFailedWAL(t *testing.T) {
-	t.Parallel()
+func TestFailedWAL(t *testing.T) { simulate(t, testFailedWAL) }
+
+func testFailedWAL(t *testing.T) {
 	for what, fail := range map[string]func(*walFile, error){
 		"write": func(w *walFile, err error) { w.writeAt = func([]byte, int64) (int, error) { return 0, err } },
 		"sync":  func(w *walFile, err error) { w.sync = func() error { return err } },
@@ -427,8 +430,9 @@ func TestReadsBesideCopies(t *testing.T) {
 }
 
 // TestCopiedInTime: bbolt gets an entry although nothing follows it.
-func TestCopiedInTime(t *testing.T) {
-	t.Parallel()
+func TestCopiedInTime(t *testing.T) { simulate(t, testCopiedInTime) }
+
+func testCopiedInTime(t *testing.T) {
 	s, _ := openAhead(t, filepath.Join(t.TempDir(), "log.db"))
 	mustStore(t, s, entries(1, 2))
 	for deadline := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {

@@ -124,15 +124,15 @@ func testRemovedNodeCannotDisturb(t *testing.T) {
 		}
 	}
 	l.network.heal()
-	l.network.cut(peerPath, out, rest...)                           // else it hears that it was removed, and stops
-	l.eventually("a term that outlasts its attempts", func() bool { // a busy machine may change the leader by itself
-		term := l.leaderOf(rest...).node.Load().Leadership().Term
-		refused := func() int { return strings.Count(l.record.String(), "is not a member") }
-		before := refused()
-		l.eventually("the removed node stands for election and is refused", func() bool { return refused() > before+1 })
-		token, _ = l.writeAmong(rest...)
-		return l.leaderOf(rest...).node.Load().Leadership().Term == term
-	})
+	l.network.cut(peerPath, out, rest...) // else it hears that it was removed, and stops
+	term := l.leaderOf(rest...).node.Load().Leadership().Term
+	refused := func() int { return l.record.count("is not a member") }
+	before := refused()
+	l.eventually("the removed node stands for election and is refused", func() bool { return refused() > before+1 })
+	token, _ = l.writeAmong(rest...)
+	if got := l.leaderOf(rest...).node.Load().Leadership().Term; got != term {
+		t.Errorf("the term changed from %d to %d", term, got)
+	}
 	if out.has(token) {
 		t.Error("the removed node is still told")
 	}

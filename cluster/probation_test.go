@@ -38,7 +38,7 @@ func (m *member) copyAside() (putBack func()) {
 }
 
 // refusals counts how often a member was refused a vote.
-func (l *lab) refusals() int { return strings.Count(l.record.String(), errNoVote.Error()) }
+func (l *lab) refusals() int { return l.record.count(errNoVote.Error()) }
 
 // TestOldDirectoryElectsNobody: two of three nodes have an acknowledged change. One of them
 // dies, and the other one's data directory is put back from before the change.

@@ -215,26 +215,17 @@ func TestHeartbeatsAreNoFreshness(t *testing.T) { simulate(t, testHeartbeatsAreN
 
 func testHeartbeatsAreNoFreshness(t *testing.T) {
 	l := newCluster(t, 3)
-	var f *member
-	var token string
-	for try := 0; ; try++ {
-		leader := l.leader()
-		f = l.others(leader)[0]
-		l.awaitFresh(f)
-		l.network.cut(entryPath, leader, f)
-		token, _ = l.writeAmong(l.others(f)...)
-		heard := l.network.starved.Load()
-		l.eventually("it goes on hearing heartbeats, or nobody leads", func() bool {
-			return l.network.starved.Load() > heard+5 || f.node.Load().Leadership().Leader != leader.id
-		})
-		lead := f.node.Load().Leadership()
-		if lead.Leader == leader.id {
-			break
-		}
-		if try == 3 { // once may be a machine that stood still
-			t.Fatalf("it follows %q", lead.Leader.Short())
-		}
-		l.network.heal()
+	leader := l.leader()
+	f := l.others(leader)[0]
+	l.awaitFresh(f)
+	l.network.cut(entryPath, leader, f)
+	token, _ := l.writeAmong(l.others(f)...)
+	heard := l.network.starved.Load()
+	l.eventually("it goes on hearing heartbeats, or nobody leads", func() bool {
+		return l.network.starved.Load() > heard+5 || f.node.Load().Leadership().Leader != leader.id
+	})
+	if lead := f.node.Load().Leadership(); lead.Leader != leader.id {
+		t.Fatalf("it follows %q", lead.Leader.Short())
 	}
 	f.pastBound()
 	refusesFresh(t, f)

@@ -12,7 +12,9 @@ import (
 
 // A voter offers an old snapshot as if it covered the whole log. If it were stored, it would
 // become the state after a power failure.
-func TestRollbackSnapshotIsNotStored(t *testing.T) {
+func TestRollbackSnapshotIsNotStored(t *testing.T) { simulate(t, testRollbackSnapshotIsNotStored) }
+
+func testRollbackSnapshotIsNotStored(t *testing.T) {
 	l := newCluster(t, 3)
 	sender := l.leader()
 	receiver := l.others(sender)[0]
