@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/chancery-project/chancery/fsm/command"
@@ -85,7 +86,7 @@ func (r *running) eventually(what string, cond func() bool) {
 	r.t.Helper()
 	for deadline := time.Now().Add(time.Minute); !cond(); time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
-			r.t.Fatalf("%s: not within 10 s", what)
+			r.t.Fatalf("%s: not within a minute", what)
 		}
 	}
 }
@@ -123,7 +124,9 @@ func (r *running) state(version uint64) lifecycle.State {
 	return 0
 }
 
-func TestLoopCarriesARotationThrough(t *testing.T) {
+func TestLoopCarriesARotationThrough(t *testing.T) { synctest.Test(t, testLoopCarriesARotationThrough) }
+
+func testLoopCarriesARotationThrough(t *testing.T) {
 	r := start(t, newFixture(t))
 	pol := tokenPolicy()
 	pol.RotateEvery, pol.Lead = 2*lifecycle.Hour, lifecycle.Hour
@@ -148,7 +151,9 @@ func TestLoopCarriesARotationThrough(t *testing.T) {
 	}
 }
 
-func TestLoopSleepsUntilTheStepIsDue(t *testing.T) {
+func TestLoopSleepsUntilTheStepIsDue(t *testing.T) { synctest.Test(t, testLoopSleepsUntilTheStepIsDue) }
+
+func testLoopSleepsUntilTheStepIsDue(t *testing.T) {
 	r := start(t, newFixture(t))
 	r.create("k", tokenPolicy(), r.nodes...)
 	r.bind("k", 1, r.nodes[0])
@@ -164,7 +169,9 @@ func TestLoopSleepsUntilTheStepIsDue(t *testing.T) {
 	}
 }
 
-func TestOnlyTheLeaderProposes(t *testing.T) {
+func TestOnlyTheLeaderProposes(t *testing.T) { synctest.Test(t, testOnlyTheLeaderProposes) }
+
+func testOnlyTheLeaderProposes(t *testing.T) {
 	f := newFixture(t)
 	f.create("k", tokenPolicy(), f.nodes...)
 	f.bind("k", 1, f.nodes...)
@@ -180,7 +187,9 @@ func TestOnlyTheLeaderProposes(t *testing.T) {
 
 // A step that fails is repeated after a pause, not at once, and a lost answer does
 // no harm.
-func TestLoopRestsAfterAFailure(t *testing.T) {
+func TestLoopRestsAfterAFailure(t *testing.T) { synctest.Test(t, testLoopRestsAfterAFailure) }
+
+func testLoopRestsAfterAFailure(t *testing.T) {
 	f := newFixture(t)
 	f.create("k", tokenPolicy(), f.nodes...)
 	f.bind("k", 1, f.nodes...)
@@ -227,7 +236,9 @@ func TestPassIsSkippedUntilSomethingHappens(t *testing.T) {
 	}
 }
 
-func TestManyKeysInOnePass(t *testing.T) {
+func TestManyKeysInOnePass(t *testing.T) { synctest.Test(t, testManyKeysInOnePass) }
+
+func testManyKeysInOnePass(t *testing.T) {
 	f := newFixture(t)
 	const keys = 3 * proposers
 	for n := range keys {
