@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chancery-project/chancery/internal/memnet"
+	"github.com/chancery-project/chancery/fsm/fsmtest/memnet"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/cluster/lease"
+	"github.com/chancery-project/chancery/fsm/fsmtest/memnet"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
-	"github.com/chancery-project/chancery/internal/memnet"
 )
 
 // path says which messages a cut concerns: those of raft, or the calls of Peers; or

@@ -21,8 +21,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/chancery-project/chancery/cluster/identity"
+	"github.com/chancery-project/chancery/fsm/fsmtest/memnet"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
-	"github.com/chancery-project/chancery/internal/memnet"
 	"github.com/chancery-project/chancery/transport/tlsmux"
 )
 

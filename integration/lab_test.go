@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/client"
+	"github.com/chancery-project/chancery/fsm/fsmtest/testport"
 	"github.com/chancery-project/chancery/integration/netlab"
-	"github.com/chancery-project/chancery/internal/testport"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 

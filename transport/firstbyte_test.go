@@ -20,7 +20,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/chancery-project/chancery/internal/memnet"
+	"github.com/chancery-project/chancery/fsm/fsmtest/memnet"
 )
 
 // onePort serves h over TLS and plain HTTP on one port until the test ends.

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chancery-project/chancery/internal/testport"
+	"github.com/chancery-project/chancery/fsm/fsmtest/testport"
 )
 
 // TestOpenSSH lets Debian's ssh, sshd and git work with certificates of a cluster: logins and

@@ -17,7 +17,7 @@ import (
 	"github.com/chancery-project/chancery/authority/hsm/softkey"
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cluster/disk"
-	"github.com/chancery-project/chancery/internal/testport"
+	"github.com/chancery-project/chancery/fsm/fsmtest/testport"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/chancery-project/chancery/internal/testport"
+	"github.com/chancery-project/chancery/fsm/fsmtest/testport"
 )
 
 // TestFreeAddresses: no port is given twice, though none of them is taken yet, and none

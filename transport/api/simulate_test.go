@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/chancery-project/chancery/internal/memnet"
+	"github.com/chancery-project/chancery/fsm/fsmtest/memnet"
 )
 
 // simulate runs a test on a fake clock. The clock starts at the real time, because request

@@ -21,8 +21,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/chancery-project/chancery/fsm/fsmtest/memnet"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
-	"github.com/chancery-project/chancery/internal/memnet"
 	"github.com/chancery-project/chancery/transport/tlsmux"
 )
 

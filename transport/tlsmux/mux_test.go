@@ -23,8 +23,8 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/chancery-project/chancery/fsm/fsmtest/memnet"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
-	"github.com/chancery-project/chancery/internal/memnet"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
