@@ -2,6 +2,7 @@ package api
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/chancery-project/chancery/authority/idp/idptest"
@@ -35,7 +36,9 @@ func TestStatusListsRuleWithoutTenant(t *testing.T) {
 	n := startIn(t, command.Format4)
 	addGitHubFromFile(t, n)
 	rule := lifecycle.Identity{IDP: "github", Claims: []lifecycle.Claim{{Name: "environment", Value: "ann's"}}}
-	refused(t, n.ask("admin", "POST", wire.PathPrincipals, wire.AddPrincipal{Name: "job", JWTs: []string{rule.String()}}), wire.Invalid)
+	if e := refused(t, n.ask("admin", "POST", wire.PathPrincipals, wire.AddPrincipal{Name: "job", JWTs: []string{rule.String()}}), wire.Invalid); !strings.Contains(e.Message, "repository") {
+		t.Errorf("the error does not name the missing claim: %s", e.Message)
+	}
 	// An older leader accepted it, even twice.
 	n.ledger.Must(t, &command.AddPrincipal{Principal: command.PrincipalRecord{Name: "job", Kind: lifecycle.Service, Identities: []lifecycle.Identity{rule, rule}}})
 	wantHints(t, n, "admin", "jwt_rule_invalid",

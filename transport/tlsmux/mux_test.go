@@ -382,7 +382,9 @@ func testSlowLoris(t *testing.T) {
 	}
 	waitFor(t, "silent handshakes to time out", func() bool { return c.mux.Counters().Failed == 4 })
 	for _, conn := range silent {
-		conn.SetReadDeadline(time.Now().Add(time.Minute))
+		if err := conn.SetReadDeadline(time.Now().Add(time.Minute)); err != nil {
+			t.Fatal(err)
+		}
 		if _, err := conn.Read(make([]byte, 1)); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Errorf("silent connection was not closed: %v", err)
 		}
@@ -451,7 +453,9 @@ func TestRecheck(t *testing.T) {
 	c.members.set(c.client.id, false)
 	c.mux.Recheck()
 	for _, conn := range []net.Conn{conn, second} {
-		conn.SetReadDeadline(time.Now().Add(time.Minute))
+		if err := conn.SetReadDeadline(time.Now().Add(time.Minute)); err != nil {
+			t.Fatal(err)
+		}
 		if _, err := io.ReadAll(conn); errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Error("connection of a removed node stays open")
 		}
@@ -537,7 +541,9 @@ func TestCloseEndsEverything(t *testing.T) {
 		t.Errorf("Accept after Close: %v", err)
 	}
 	for _, conn := range []net.Conn{served, queued, silent} {
-		conn.SetReadDeadline(time.Now().Add(time.Minute))
+		if err := conn.SetReadDeadline(time.Now().Add(time.Minute)); err != nil {
+			t.Fatal(err)
+		}
 		var timeout net.Error
 		if _, err := io.ReadAll(conn); errors.As(err, &timeout) && timeout.Timeout() {
 			t.Error("a connection outlives the Mux")
