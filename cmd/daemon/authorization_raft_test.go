@@ -4,17 +4,14 @@ package daemon
 
 import (
 	"bytes"
-	"errors"
 	"net"
-	"reflect"
-	"slices"
 	"sync"
 	"testing"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/chancery-project/chancery/cluster"
+	"github.com/chancery-project/chancery/cluster/rafttest"
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/snapshot"
@@ -68,86 +65,58 @@ func newRaftFixture(t *testing.T) *raftFixture {
 	return f
 }
 
-// raftCall is one RPC to n1.
-type raftCall struct {
-	*cluster.Transport
-	to     raft.ServerID
-	header raft.RPCHeader
-	term   uint64 // later than any that n1 knows
-}
-
 func (f *raftFixture) matrix() matrix {
-	const leaders = asVoter | asDrained
-	install := func(build func(*testing.T) []byte) func(*testing.T, raftCall) error {
-		return func(t *testing.T, c raftCall) error { return f.installSnapshot(t, c, build(t)) }
+	type rpc func(*testing.T, *rafttest.Client) error
+	message := func(send func(*rafttest.Client) error) rpc {
+		return func(_ *testing.T, c *rafttest.Client) error { return send(c) }
 	}
-	m := matrix{rejections: expect{disconnected: asAnonymous | asRemovedNode}}
-	for _, row := range []struct {
-		name string
-		want expect
-		send func(*testing.T, raftCall) error
-	}{
-		{"AppendEntries", expect{allowed: leaders}, func(_ *testing.T, c raftCall) error {
-			return c.AppendEntries(c.to, "", &raft.AppendEntriesRequest{RPCHeader: c.header, Term: c.term}, new(raft.AppendEntriesResponse))
-		}},
-		{"RequestVote", expect{allowed: leaders}, func(_ *testing.T, c raftCall) error {
-			return c.RequestVote(c.to, "", &raft.RequestVoteRequest{RPCHeader: c.header, Term: c.term}, new(raft.RequestVoteResponse))
-		}},
-		{"RequestPreVote", expect{allowed: leaders}, func(_ *testing.T, c raftCall) error {
-			return c.RequestPreVote(c.to, "", &raft.RequestPreVoteRequest{RPCHeader: c.header, Term: c.term}, new(raft.RequestPreVoteResponse))
-		}},
-		{"InstallSnapshot: truncated lifecycle log", expect{"forked log": leaders}, install(func(*testing.T) []byte { return f.beforeRevocation })},
-		{"InstallSnapshot: revocation undone", expect{"revocation undone": leaders}, install(f.snapshotWithoutRevocation)},
-		{"InstallSnapshot", expect{allowed: leaders}, install(f.snapshot)},
-		{"TimeoutNow", expect{allowed: leaders}, func(_ *testing.T, c raftCall) error {
-			return c.TimeoutNow(c.to, "", &raft.TimeoutNowRequest{RPCHeader: c.header}, new(raft.TimeoutNowResponse))
-		}},
-	} {
-		m.rows = append(m.rows,
-			matrixRow{row.name + ": in another node's name", allNodes, nil, func(t *testing.T, c callerSet) response {
-				call := f.connect(t, c)
-				call.header.ID = []byte(call.to)
-				return f.result(t, row.send(t, call))
-			}},
-			matrixRow{row.name, allNodes, row.want, func(t *testing.T, c callerSet) response { return f.result(t, row.send(t, f.connect(t, c))) }})
-	}
-	// An RPC is a method of the transport that takes a message.
-	for method := range reflect.TypeFor[*cluster.Transport]().Methods() {
-		if slices.ContainsFunc(slices.Collect(method.Type.Ins()), func(in reflect.Type) bool { return in.Implements(reflect.TypeFor[raft.WithRPCHeader]()) }) {
-			m.entryPoints = append(m.entryPoints, method.Name)
+	install := func(build func(*testing.T) []byte) rpc {
+		return func(t *testing.T, c *rafttest.Client) error {
+			data := build(t)
+			index := max(f.view().Position().Index, must(snapshot.NewReader(bytes.NewReader(data)))(t).Header.Index)
+			return c.InstallSnapshot(index, f.view().Nodes(), data)
 		}
+	}
+	m := matrix{entryPoints: rafttest.RPCs(), rejections: expect{disconnected: asAnonymous | asRemovedNode}}
+	leaders := expect{allowed: asVoter | asDrained}
+	for _, row := range []struct {
+		name    string
+		callers callerSet
+		want    expect
+		send    rpc
+	}{
+		{"AppendEntries", allNodes, leaders, message((*rafttest.Client).AppendEntries)},
+		{"RequestVote", allNodes, leaders, message((*rafttest.Client).RequestVote)},
+		{"RequestPreVote", allNodes, leaders, message((*rafttest.Client).RequestPreVote)},
+		{"TimeoutNow", allNodes, leaders, message((*rafttest.Client).TimeoutNow)},
+		{"InstallSnapshot", allNodes, leaders, install(f.snapshot)},
+		{"InstallSnapshot: truncated lifecycle log", asVoter, expect{"forked log": asVoter}, install(func(*testing.T) []byte { return f.beforeRevocation })},
+		{"InstallSnapshot: revocation undone", asVoter, expect{"revocation undone": asVoter}, install(f.snapshotWithoutRevocation)},
+	} {
+		impersonate := func(t *testing.T, c callerSet) response {
+			from := f.connect(t, c)
+			from.Sender = f.view().Node(f.n1.id())
+			return f.result(t, row.send(t, from))
+		}
+		send := func(t *testing.T, c callerSet) response { return f.result(t, row.send(t, f.connect(t, c))) }
+		m.rows = append(m.rows, matrixRow{row.name + ": in another node's name", row.callers, nil, impersonate}, matrixRow{row.name, row.callers, row.want, send})
 	}
 	return m
 }
 
-func (f *raftFixture) serverID(n authzNode) raft.ServerID {
-	return raft.ServerID(f.view().Node(n.id()).ServerID())
-}
-
-// connect returns a transport with the caller's identity. An unknown node claims to be the voter.
-func (f *raftFixture) connect(t *testing.T, c callerSet) raftCall {
+// connect returns a client with the caller's identity. An unknown node claims to be the voter.
+func (f *raftFixture) connect(t *testing.T, c callerSet) *rafttest.Client {
 	n, mux := f.nodes[c], muxAs(t, f.nodes[c])
 	if c == asAnonymous {
 		n = f.nodes[asVoter]
 	}
-	transport := cluster.StartTransport(cluster.TransportConfig{Local: f.serverID(n), Listener: mux.Listener(tlsmux.Raft), Timeout: authzTimeout,
-		Resolve: func(raft.ServerID) (string, bool) { return f.n1.config.Advertise.Node, true },
-		Dial: func(address string, id lifecycle.NodeID, _ time.Duration) (net.Conn, error) {
-			conn, err := mux.Dial(t.Context(), address, tlsmux.Raft, id)
-			return writeTolerantConn{conn}, err
-		}})
-	t.Cleanup(func() { noError(t, transport.Close()) })
-	f.term += 1000
-	return raftCall{transport, f.serverID(f.n1),
-		raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(f.serverID(n)), Addr: []byte(n.config.Advertise.Node)}, f.term}
-}
-
-// writeTolerantConn lets the caller read why n1 closed the connection in the middle of a request.
-type writeTolerantConn struct{ net.Conn }
-
-func (c writeTolerantConn) Write(p []byte) (int, error) {
-	_, _ = c.Conn.Write(p) // the next read fails too
-	return len(p), nil
+	dial := func(address string, id lifecycle.NodeID, _ time.Duration) (net.Conn, error) {
+		return mux.Dial(t.Context(), address, tlsmux.Raft, id)
+	}
+	from := rafttest.NewClient(t, cluster.Streams{Listener: mux.Listener(tlsmux.Raft), Dial: dial}, f.view().Node(n.id()), f.view().Node(f.n1.id()))
+	f.term += 1000 // later than any term that n1 has reached
+	from.Term = f.term
+	return from
 }
 
 func (f *raftFixture) result(t *testing.T, err error) response {
@@ -165,33 +134,13 @@ func (f *raftFixture) result(t *testing.T, err error) response {
 	}.classify(err.Error())
 }
 
-func (f *raftFixture) installSnapshot(t *testing.T, c raftCall, data []byte) error {
-	var members raft.Configuration
-	for id, votes := range must(f.n1.node.Servers())(t) {
-		server := raft.Server{ID: raft.ServerID(id), Address: raft.ServerAddress(id), Suffrage: raft.Nonvoter}
-		if votes {
-			server.Suffrage = raft.Voter
-		}
-		members.Servers = append(members.Servers, server)
-	}
-	index := f.view().Position().Index
-	var resp raft.InstallSnapshotResponse
-	err := c.InstallSnapshot(c.to, "", &raft.InstallSnapshotRequest{RPCHeader: c.header, SnapshotVersion: raft.SnapshotVersionMax, Term: c.term,
-		LastLogIndex: index, LastLogTerm: c.term, Configuration: raft.EncodeConfiguration(members), ConfigurationIndex: index, Size: int64(len(data))},
-		&resp, bytes.NewReader(data))
-	if err == nil && !resp.Success {
-		return errors.New("the snapshot was ignored")
-	}
-	return err
-}
-
 func (f *raftFixture) snapshot(t *testing.T) []byte {
 	var b bytes.Buffer
 	noError(t, f.n1.node.WriteSnapshot(t.Context(), &b))
 	return b.Bytes()
 }
 
-// snapshotWithoutRevocation is n1's state, with its whole log, in which one row is outdated.
+// snapshotWithoutRevocation is n1's state at a later index, with the whole log but one outdated row.
 func (f *raftFixture) snapshotWithoutRevocation(t *testing.T) []byte {
 	load := func(data []byte) *ledgertest.Memory {
 		rows := ledgertest.NewMemory()
@@ -205,8 +154,12 @@ func (f *raftFixture) snapshotWithoutRevocation(t *testing.T) []byte {
 	oldSum, _ := state.Scan(rows)
 	rows.Put(state.TablePrincipals, "revoked", load(f.beforeRevocation).Get(state.TablePrincipals, "revoked"))
 	newSum, _ := state.Scan(rows)
-	rows.Put(state.TableMeta, "meta", bytes.Replace(rows.Get(state.TableMeta, "meta"), oldSum[:], newSum[:], 1))
+	meta := bytes.Replace(rows.Get(state.TableMeta, "meta"), oldSum[:], newSum[:], 1)
+	index := must(state.ParseMeta(meta))(t).Index
+	rows.Put(state.TableMeta, "meta", bytes.Replace(meta, command.Marshal(index), command.Marshal(index+100), 1))
 	var b bytes.Buffer
-	must(snapshot.Write(&b, rows))(t)
+	if got := must(snapshot.Write(&b, rows))(t).Index; got != index+100 {
+		t.Fatalf("the forged snapshot has index %d, want %d", got, index+100)
+	}
 	return b.Bytes()
 }
