@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -20,13 +19,11 @@ import (
 // while the other voters are not a majority: then the cluster needs their logs to elect anyone.
 //
 // A node that is behind may not know that its leader has become eligible. It learns that from two
-// voters that it considers eligible, or from the only other one.
+// voters that it considers eligible, or from the only other one. If a single voter confirms it, the
+// node asks the leader to transfer leadership to that voter.
 
 // errIneligible rejects a Raft RPC from a member that may not lead.
 var errIneligible = errors.New("not eligible to lead: as far as this node knows, it has no vote or is quarantined")
-
-// witnessesNeeded is how many known voters must confirm that another node is eligible.
-const witnessesNeeded = 2
 
 // roster is the membership at one point of the log.
 type roster map[lifecycle.NodeID]Seed
@@ -44,11 +41,6 @@ func (r roster) eligible(id lifecycle.NodeID) bool {
 	return ok && !s.Ineligible
 }
 
-// distrusted reports whether a node is quarantined other than by a drain.
-func distrusted(row *lifecycle.Node) bool {
-	return row != nil && row.Status == lifecycle.Quarantined && row.DrainedUntil == 0
-}
-
 // rosterOf returns the members among rows. A promotion reaches Raft's configuration before the
 // node table, so a vote in either counts.
 func rosterOf(rows []*lifecycle.Node, raftVoters []raft.ServerID) roster {
@@ -61,7 +53,7 @@ func rosterOf(rows []*lifecycle.Node, raftVoters []raft.ServerID) roster {
 		index = max(index, row.Rev)
 		if row.Status != lifecycle.Removed && votes(row) {
 			voters++
-			if !distrusted(row) {
+			if !row.Distrusted() {
 				trusted++
 			}
 		}
@@ -70,7 +62,7 @@ func rosterOf(rows []*lifecycle.Node, raftVoters []raft.ServerID) roster {
 	for _, row := range rows {
 		if row.Status != lifecycle.Removed {
 			r[row.ID] = Seed{Incarnation: row.Incarnation, Address: row.Addrs.Node, Index: index,
-				Ineligible: !votes(row) || distrusted(row) && 2*trusted > voters}
+				Ineligible: !votes(row) || row.Distrusted() && 2*trusted > voters}
 		}
 	}
 	return r
@@ -82,6 +74,20 @@ type eligibility struct {
 	mu        sync.Mutex
 	initial   roster                      // Config.Seeds; never modified
 	confirmed map[lifecycle.NodeID]uint64 // the index that the node's witnesses had applied
+	addresses map[lifecycle.NodeID]string // of unconfirmed voters, for outgoing requests only
+}
+
+func (e *eligibility) address(id lifecycle.NodeID) (string, bool) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	address, ok := e.addresses[id]
+	return address, ok
+}
+
+func (e *eligibility) setAddresses(addresses map[lifecycle.NodeID]string) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.addresses = addresses
 }
 
 func (e *eligibility) initialRoster() roster {
@@ -110,7 +116,7 @@ func (e *eligibility) confirm(id lifecycle.NodeID, applied uint64) {
 func (e *eligibility) reset() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.initial, e.confirmed = nil, nil
+	e.initial, e.confirmed, e.addresses = nil, nil, nil
 }
 
 // newestRoster returns the membership according to v. While the node replays the log, v describes
@@ -133,7 +139,7 @@ func (n *Node) leaderRoster(v *state.View) roster {
 	if initial := n.eligibility.initialRoster(); initial.index() == 0 {
 		index := r.index()
 		for id, s := range initial {
-			if row := v.Node(id); row == nil || row.Status != lifecycle.Removed && !distrusted(row) {
+			if row := v.Node(id); row == nil || row.Status != lifecycle.Removed && !row.Distrusted() {
 				s.Index = index
 				r[id] = s
 			}
@@ -161,91 +167,3 @@ func (n *Node) checkEligible(server raft.ServerID) error {
 
 // Members returns all members that this node knows, as seeds for a node without a state.
 func (n *Node) Members() map[lifecycle.NodeID]Seed { return n.newestRoster(n.View()) }
-
-// HandleMembers tells a node that is behind which members are eligible to lead. It sets only the
-// fields that older releases accept.
-func (n *Node) HandleMembers() map[lifecycle.NodeID]Seed {
-	out := map[lifecycle.NodeID]Seed{}
-	for id, s := range n.Members() {
-		if !s.Ineligible {
-			out[id] = Seed{Incarnation: s.Incarnation, Address: s.Address}
-		}
-	}
-	return out
-}
-
-// testimony is a voter's list of eligible leaders.
-type testimony struct {
-	witness lifecycle.NodeID
-	applied uint64 // the list is at least this recent
-	members roster
-}
-
-// learnMembers asks the known voters who is eligible. Otherwise a node that was away while another
-// one was promoted and elected would reject its leader forever.
-func (n *Node) learnMembers(ctx context.Context) {
-	known := n.leaderRoster(n.View())
-	var witnesses []lifecycle.NodeID
-	for id := range known {
-		if id != n.ID && known.eligible(id) {
-			witnesses = append(witnesses, id)
-		}
-	}
-	needed := min(witnessesNeeded, len(witnesses))
-	confirmations := map[raft.ServerID][]testimony{}
-	for _, t := range n.collectTestimony(ctx, witnesses) {
-		for id, s := range t.members {
-			switch {
-			case s.Ineligible || id == n.ID:
-			case known.eligible(id): // its incarnation may be new; it must still prove its key
-				if id == t.witness {
-					n.peers.addSeeds(roster{id: s})
-				}
-			case t.applied >= known.index(): // an older witness may have missed a quarantine
-				server := serverID(id, s.Incarnation)
-				confirmations[server] = append(confirmations[server], t)
-			}
-		}
-	}
-	for server, by := range confirmations {
-		id := nodeOf(server)
-		if len(by) < needed {
-			n.Logger.Warn("cannot follow a new voter: only one known voter confirms it", "voter", id.Short(), "confirmed_by", by[0].witness.Short(),
-				"next", "if this node stays behind, make the confirming node the leader: chancery node transfer-leader NAME")
-			continue
-		}
-		applied := by[0].applied
-		for _, t := range by {
-			applied = min(applied, t.applied)
-		}
-		n.peers.addSeeds(roster{id: by[0].members[id]})
-		n.eligibility.confirm(id, applied)
-	}
-}
-
-// collectTestimony queries the witnesses concurrently and omits those that do not respond.
-func (n *Node) collectTestimony(ctx context.Context, witnesses []lifecycle.NodeID) (out []testimony) {
-	ctx, cancel := context.WithTimeout(ctx, 2*n.pace().round)
-	defer cancel()
-	var (
-		wg sync.WaitGroup
-		mu sync.Mutex // protects out
-	)
-	for _, id := range witnesses {
-		wg.Go(func() {
-			report, err := n.askReport(ctx, id)
-			if err != nil {
-				return
-			}
-			members, err := n.Peers.Members(ctx, id)
-			if err != nil {
-				return
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			out = append(out, testimony{witness: id, applied: report.Index, members: members})
-		})
-	}
-	wg.Wait()
-	return out
-}

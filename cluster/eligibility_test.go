@@ -181,6 +181,7 @@ func testNewVoterNeedsTwoWitnesses(t *testing.T) {
 	l.network.cut(raftPath, lagging, l.others(lagging)...)
 	second := l.others(lagging, spare)[0]
 	l.network.cut(bothPaths, lagging, second)
+	l.network.cut(bothPaths, lagging, spare) // it cannot request a transfer
 	l.promote(spare)
 	l.elect(spare, l.others(lagging)...)
 	token, _ = l.writeAmong(l.others(lagging)...)
@@ -190,7 +191,7 @@ func testNewVoterNeedsTwoWitnesses(t *testing.T) {
 	lagging.node.Load().learnMembers(t.Context())
 	wantRejected(t, spare, lagging)
 
-	l.network.heal()
+	l.network.cut(0, lagging, second)
 	l.awaitRow(token, lagging)
 }
 
@@ -228,4 +229,56 @@ func testSeedsOfOlderReleaseAdmitLeader(t *testing.T) {
 	m.seeds = l.leader().node.Load().HandleMembers() // no roles and no index
 	m.start()
 	l.awaitRow(token, m)
+}
+
+func TestLaggardWithOneWitnessCatchesUp(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		l := newCluster(t, 3)
+		token, _ := l.write()
+		l.awaitRow(token, l.all()...)
+		lost := l.leader()
+		lagging, witness := l.others(lost)[0], l.others(lost)[1]
+		lagging.stop()
+		added := l.joinVia(lost, witness)
+		l.promote(added)
+		l.elect(added, lost, witness, added)
+		if err := added.node.Load().RemoveServer(t.Context(), string(lost.node.Load().serverID)); err != nil {
+			t.Fatal(err)
+		}
+		lost.stop()
+		token, _ = l.writeAmong(witness, added)
+		lagging.start()
+		l.awaitRow(token, lagging)
+	})
+}
+
+func TestRequestedTransferIsRestricted(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		l := newCluster(t, 3)
+		replica, leader := l.join(), l.leader()
+		voter, suspect := l.others(leader)[0], l.others(leader)[1]
+		l.setStatus(suspect, lifecycle.Quarantined, l.all()...)
+		request := func(from, to *member, applied uint64) error {
+			_, err := leader.node.Load().HandleReadIndex(t.Context(), from.id, ReadIndexReq{Report: Report{Node: from.id, Index: applied}, TransferTo: to.id})
+			return err
+		}
+		for name, err := range map[string]error{
+			"from a quarantined node": request(suspect, voter, 0),
+			"to a quarantined node":   request(replica, suspect, 0),
+			"to the requester":        request(voter, voter, 0),
+			"from a current node":     request(replica, voter, leader.node.Load().View().Position().Index),
+		} {
+			if !errors.Is(err, errTransferDenied) {
+				t.Errorf("%s: got %v", name, err)
+			}
+		}
+		if err := request(replica, voter, 0); err != nil {
+			t.Fatal(err)
+		}
+		l.leaderOf(voter)
+		l.elect(leader, l.all()...)
+		if err := request(replica, voter, 0); !errors.Is(err, errTransferDenied) {
+			t.Errorf("second request: got %v", err)
+		}
+	})
 }

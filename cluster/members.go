@@ -260,8 +260,10 @@ func (n *Node) AddressOf(id lifecycle.NodeID) (string, bool) {
 	if row := n.View().Node(id); row != nil && row.Status != lifecycle.Removed {
 		return row.Addrs.Node, true
 	}
-	s, ok := n.peers.seed(id)
-	return s.Address, ok
+	if s, ok := n.peers.seed(id); ok {
+		return s.Address, true
+	}
+	return n.eligibility.address(id)
 }
 
 func (n *Node) resolve(id raft.ServerID) (string, bool) { return n.AddressOf(nodeOf(id)) }

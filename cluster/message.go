@@ -50,6 +50,10 @@ type ReadIndexReq struct {
 	Nonce   string         `json:"nonce"`
 	Report  Report         `json:"report"`
 	Lease   *lease.Request `json:"lease,omitempty"`
+
+	// TransferTo is set by a node that cannot verify that the receiver is eligible to lead, and
+	// names a voter that it can follow. The response is empty. Older releases reject the request.
+	TransferTo lifecycle.NodeID `json:"transfer_to,omitempty"`
 }
 
 // ReadIndexResp answers it, together with the leader's reports about all nodes, so that

@@ -91,7 +91,8 @@ type Node struct {
 	confirm     *coalescer[uint64]    // runs confirmRound: the confirmed term
 	peers       *registry
 	eligibility eligibility
-	raftStarted atomic.Bool // raft is set; the transport starts earlier
+	transferAt  atomic.Int64 // Elapsed time before which no requested transfer is granted
+	raftStarted atomic.Bool  // raft is set; the transport starts earlier
 	trips       trips
 	freshest    atomic.Pointer[readPoint]
 	holder      *lease.Holder

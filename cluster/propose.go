@@ -23,7 +23,7 @@ func (n *Node) Propose(ctx context.Context, cmd *command.Command) (state.Outcome
 	if !n.Leadership().Ready {
 		return state.Outcome{}, ledger.ErrNotLeader
 	}
-	if distrusted(n.View().Node(n.ID)) && n.checkEligible(n.serverID) != nil {
+	if n.View().Node(n.ID).Distrusted() && n.checkEligible(n.serverID) != nil {
 		return state.Outcome{}, ledger.ErrNotLeader // the followers would reject the entry
 	}
 	if offset, off := n.clockOff(); off {

@@ -116,6 +116,9 @@ func (n *Node) HandleReadIndex(ctx context.Context, from lifecycle.NodeID, req R
 	if req.Report.Node != from {
 		return ReadIndexResp{}, fmt.Errorf("%w: node %s reports for node %s", errSender, from.Short(), req.Report.Node.Short())
 	}
+	if req.TransferTo != "" {
+		return ReadIndexResp{}, n.transferForLaggard(req.Report, req.TransferTo)
+	}
 	n.hear(req.Report)
 	asked := n.recordLease(from, lead.Term, req.Lease)
 	index, err := n.confirmedIndex(ctx, lead.Term)
