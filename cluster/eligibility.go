@@ -155,14 +155,16 @@ func (n *Node) checkEligible(server raft.ServerID) error {
 	if row != nil && row.Voter && row.Status == lifecycle.Member && n.eligibility.initialRoster() == nil {
 		return nil // nearly every RPC ends here
 	}
-	if r := n.leaderRoster(v); r.eligible(id) || n.eligibility.confirmedSince(id, r.index()) {
+	if r := n.leaderRoster(v); r.eligible(id) || n.eligibility.confirmedSince(id, r.index()) || n.acceptedByOperator(id) {
 		return nil
 	}
-	err := fmt.Errorf("%w: node %s is %w", ErrSender, id.Short(), errIneligible)
-	if v.Cluster() == nil {
-		return fmt.Errorf("%w. If the voters that this node knew are gone, join it again: chancery node token --adopt NAME", err)
-	}
-	return err
+	return fmt.Errorf("%w: node %s is %w. If this node is out of date and stays so, and you trust that node, start this one once with: chancery server --accept-leader %s",
+		ErrSender, id.Short(), errIneligible, id)
+}
+
+// acceptedByOperator reports whether Config.AcceptLeader applies to a node.
+func (n *Node) acceptedByOperator(id lifecycle.NodeID) bool {
+	return id == n.AcceptLeader && n.freshest.Load() == nil
 }
 
 // Members returns all members that this node knows, as seeds for a node without a state.

@@ -282,3 +282,29 @@ func TestRequestedTransferIsRestricted(t *testing.T) {
 		}
 	})
 }
+
+// Only the released node itself can tell the lagging one about the release, which proves nothing.
+func TestAcceptLeaderAfterMissedRelease(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		l := newCluster(t, 3)
+		lost := l.leader()
+		released, lagging := l.others(lost)[0], l.others(lost)[1]
+		l.setStatus(released, lifecycle.Quarantined, l.all()...)
+		lagging.stop()
+		l.setStatus(released, lifecycle.Member, lost, released)
+		lost.crash()
+		lagging.start()
+		lagging.node.Load().learnMembers(t.Context())
+		wantRejected(t, released, lagging)
+
+		lagging.stop()
+		lagging.acceptLeader = released.id
+		lagging.start()
+		l.awaitFresh(lagging)
+
+		lost.start()
+		l.awaitFresh(lost)
+		l.setStatus(released, lifecycle.Quarantined, l.all()...)
+		wantRejected(t, released, lagging)
+	})
+}

@@ -38,6 +38,7 @@ type member struct {
 
 	guard        guard.Store
 	withoutGuard bool
+	acceptLeader lifecycle.NodeID
 	syncBolt     bool
 
 	mu     sync.Mutex
@@ -69,7 +70,7 @@ func (m *member) tryStart() error {
 		Logger:  slog.New(slog.NewTextHandler(&l.record, &slog.HandlerOptions{Level: slog.LevelDebug})).With("at", m.name),
 		Elapsed: m.elapsed, Wall: m.wall, Fatal: m.fatal, Hint: m.heard, RaftTimeout: l.timeout, CommitTimeout: l.commit, RefreshEvery: l.refresh,
 		Clock: m.clock, WaitForReleases: m.waitForReleases, Hold: func() string { return text(&m.hold) },
-		Guard: m.guard, WithoutGuard: m.withoutGuard, SyncBolt: m.syncBolt,
+		Guard: m.guard, WithoutGuard: m.withoutGuard, SyncBolt: m.syncBolt, AcceptLeader: m.acceptLeader,
 		HSM: func() (bool, string) { why := text(&m.hsm); return why == "", why },
 	})
 	if err != nil {

@@ -45,6 +45,10 @@ type Config struct {
 	Guard        guard.Store // shows whether the data directory is an older copy; nil = there is none
 	WithoutGuard bool        // vote although the guard disagrees, because a person has decided so
 
+	// AcceptLeader is a node that an operator has declared eligible to lead, until this node's state
+	// is fresh for the first time. It is empty if there is none.
+	AcceptLeader lifecycle.NodeID
+
 	// WaitForReleases returns when no release check uses a state older than the given one,
 	// and no cache serves an outdated "good" answer. It must not wait for devices, disks or
 	// peers. nil = this node releases nothing.

@@ -38,7 +38,7 @@ func (n *Node) learnMembers(ctx context.Context) {
 	known := n.leaderRoster(n.View())
 	var witnesses []lifecycle.NodeID
 	for id := range known {
-		if id != n.ID && known.eligible(id) {
+		if id != n.ID && (known.eligible(id) || n.acceptedByOperator(id)) {
 			witnesses = append(witnesses, id)
 		}
 	}
@@ -48,6 +48,8 @@ func (n *Node) learnMembers(ctx context.Context) {
 		for id, s := range t.members {
 			switch {
 			case s.Ineligible || id == n.ID:
+			case n.acceptedByOperator(id):
+				n.peers.addSeeds(roster{id: s})
 			case known.eligible(id): // its incarnation may be new; it must still prove its key
 				if id == t.witness {
 					n.peers.addSeeds(roster{id: s})

@@ -16,6 +16,7 @@ import (
 
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/cmd/daemon"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
 func configFlag() cli.Flag {
@@ -33,6 +34,7 @@ func serverCommand() *cli.Command {
 		Flags: []cli.Flag{configFlag(),
 			&cli.BoolFlag{Name: "check-config", Usage: "read the configuration, say what is wrong with it, and end"},
 			&cli.BoolFlag{Name: "without-guard", Usage: "vote although the rollback guard is gone or knows of a newer data directory: changes that only this node had are lost"},
+			&cli.StringFlag{Name: "accept-leader", Usage: "accept the node with this `ID` as leader until caught up, if this node missed its promotion or release"},
 			&cli.BoolFlag{Name: "end-with-stdin", Usage: "end when standard input closes", Hidden: true}},
 		Action: func(c *cli.Context) error {
 			conf, err := loadConfig(c)
@@ -42,6 +44,11 @@ func serverCommand() *cli.Command {
 			if c.Bool("check-config") {
 				fmt.Fprintf(c.App.ErrWriter, "%s is in order: node %s, data in %s\n", c.String("config"), conf.NodeName, conf.DataDir)
 				return nil
+			}
+			if c.IsSet("accept-leader") {
+				if err := conf.AcceptLeader(lifecycle.NodeID(c.String("accept-leader"))); err != nil {
+					return err
+				}
 			}
 			if c.Bool("without-guard") {
 				conf.WithoutGuard()

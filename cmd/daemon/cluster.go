@@ -13,6 +13,16 @@ import (
 	"github.com/chancery-project/chancery/transport/tlsmux"
 )
 
+// AcceptLeader lets the node follow id until it has caught up, even if its state says that id has
+// no vote or is quarantined.
+func (c *Config) AcceptLeader(id lifecycle.NodeID) error {
+	if err := lifecycle.CheckNodeID(id); err != nil {
+		return fmt.Errorf("--accept-leader needs a full node id, as in this node's log or `chancery node list -o json`: %w", err)
+	}
+	c.acceptLeader = id
+	return nil
+}
+
 // startCluster opens the node port and the Raft node on it.
 func (d *Daemon) startCluster() (err error) {
 	id := d.files.key.NodeID()
@@ -23,7 +33,7 @@ func (d *Daemon) startCluster() (err error) {
 	}
 	raftListener := d.mux.Listener(tlsmux.Raft)
 	node, err := cluster.Start(cluster.Config{ID: id, Dir: d.files.dir, Address: d.config.Advertise.Node, Logger: d.log, Elapsed: elapsed,
-		Peers: caller{d.client}, Seeds: d.files.member.Seeds, Report: d.report, Hint: d.hint,
+		Peers: caller{d.client}, Seeds: d.files.member.Seeds, Report: d.report, Hint: d.hint, AcceptLeader: d.config.acceptLeader,
 		WaitForReleases: d.waitForReleases, Hold: d.whyNoLease, HSM: d.keyStoreHolds, Guard: d.config.guardStore(d.store), WithoutGuard: d.config.withoutGuard, SyncBolt: !d.config.WriteAhead,
 		Streams: cluster.Streams{Listener: raftListener, Identify: identify, Dial: d.dialRaft}})
 	if err != nil {

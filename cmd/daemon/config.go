@@ -38,6 +38,7 @@ type Config struct {
 	Log        Log       `toml:"log"`
 
 	withoutGuard bool
+	acceptLeader lifecycle.NodeID
 }
 
 // Listen has the addresses on which the node listens.
