@@ -314,6 +314,9 @@ func (s *Service) TransferLeadership(ctx context.Context, req Request, name stri
 		if err != nil {
 			return Result{}, err
 		}
+		if n.Voter && n.Status == lifecycle.Quarantined {
+			return Result{}, Refuse(state.NotAVoter, "chancery node quarantine "+name+" --release", "node %s is quarantined or drained", n.Name)
+		}
 		if !n.Voter || n.Status != lifecycle.Member {
 			return Result{}, Refuse(state.NotAVoter, "chancery node promote "+name, "node %s has no vote", n.Name)
 		}

@@ -166,7 +166,7 @@ func (n *Node) stopIfFormer(name string, r EpochReport) {
 		n.Logger.Warn("a node speaks of a newer epoch and does not prove it", "node", name, "err", err)
 		return
 	}
-	n.Fatal(fmt.Errorf("%w: epoch %d began at %s, says %s. Run here: chancery node rebuild; then, as an admin: chancery node quarantine --release, and chancery node promote",
+	n.Fatal(fmt.Errorf("%w: epoch %d began at %s, says %s. Run here: chancery node rebuild; then, as an admin: chancery node quarantine NAME --release, and chancery node promote NAME",
 		errFormerEpoch, r.Recovery.Epoch, r.Recovery.Began.At, name))
 }
 

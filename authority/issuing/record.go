@@ -57,6 +57,9 @@ func refuseUnsigned(it *command.IssueItem, g state.GroupOutcome) error {
 	hint := "chancery issuer show " + string(it.Issuer)
 	if g.Code == state.KeyCompromised || g.Code == state.KeyReused {
 		hint = "chancery cert issue makes a new key pair"
+		if len(it.Logins)+len(it.Hosts) > 0 {
+			hint = "generate a new key pair: ssh-keygen -t ed25519"
+		}
 	}
 	return authority.Refuse(g.Code, hint, "the log refuses the certificate: %s: nothing was signed", g.Detail)
 }
