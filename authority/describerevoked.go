@@ -62,7 +62,7 @@ func (w *RevokedCertificate) sameKey(v *state.View) error {
 		case c.Serial == w.Serial:
 		case r != nil && r.Index == w.Revocation.Index:
 			w.AlsoRevoked = append(w.AlsoRevoked, c.Serial)
-		case r == nil && v.Clock() <= c.NotAfter:
+		case r == nil && v.Clock() <= c.NotAfter && w.Revocation.Scope.Covers(w.Certificate, c):
 			w.StillValid = append(w.StillValid, c.Serial)
 		}
 	}

@@ -143,3 +143,16 @@ func TestRejectedRequestDoesNotProveCompromise(t *testing.T) {
 	}
 	f.revokeAs("web-01", lifecycle.KeyCompromise, state.CertificateRevoked, &Issued{Serial: page.Certificates[0].Serial})
 }
+
+func TestSignerIsNotToldToRevokeOthersCertificates(t *testing.T) {
+	f := buildSSHTenants(t, command.Format5)
+	key := subjectKey(t)
+	f.mustSignSSH("alice", "people", key)
+	copied := f.mustSignSSH("bob", "people", key)
+	f.revokeAs("bob", lifecycle.KeyCompromise, "", copied)
+	service := authority.New(authority.Config{Ledger: f.ledger, Audit: f.journal, Clock: f.ledger.Clock().Now})
+	got, err := service.DescribeRevoked(f.ledger.View(), []lifecycle.Serial{copied.Serial})
+	if err != nil || len(got) != 1 || len(got[0].StillValid) != 0 {
+		t.Errorf("got %+v, %v; want one certificate and none left to revoke", got, err)
+	}
+}
