@@ -117,7 +117,7 @@ func newCmdIssuerSet() *cmdutil.Command {
 				"allow ACME accounts that have no external account binding to use the "+
 					"comma-separated challenge `TYPES` (http-01, dns-01, tls-alpn-01); '' disables "+
 					"challenges"),
-			cmdutil.String("acme-networks", "restrict challenge validation to the comma-separated networks `CIDRS`"),
+			cmdutil.String("acme-networks", "validate challenges only in these networks (comma-separated `CIDRS`)"),
 			cmdutil.String("acme-as", "grant the permissions of `PRINCIPAL` to ACME accounts that have no external "+
 				"account binding").
 				Complete(cmdutil.PrincipalNames),

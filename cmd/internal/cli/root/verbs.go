@@ -185,7 +185,7 @@ var exitMeanings = [...]string{
 	cmdutil.ExitOK:          "success",
 	cmdutil.ExitRefused:     "the request was rejected or the input is invalid",
 	cmdutil.ExitUsage:       "usage error, such as an unknown flag or a missing argument",
-	cmdutil.ExitUnavailable: "the cluster is unavailable, or a wait timed out while the operation continues",
+	cmdutil.ExitUnavailable: "the cluster is unavailable, or the command timed out; the operation may still complete",
 	cmdutil.ExitUnknown:     "the outcome is unknown; retry safely with the printed --request-id",
 	cmdutil.ExitCheckFailed: "a verification or status check failed",
 	cmdutil.ExitPending:     "the change is waiting for approval",
