@@ -48,6 +48,7 @@ func (s *Service) Replace(ctx context.Context, req Request, spec ReplaceSpec) (R
 		if err := s.checkNotReplaced(v, k, spec); err != nil {
 			return nil, nil, err
 		}
+		k = v.KeyForReplacement(k)
 		if err := checkHolder(v, k, reason); err != nil {
 			return nil, nil, err
 		}

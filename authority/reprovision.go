@@ -109,7 +109,8 @@ func LostInstances(v *state.View, node lifecycle.NodeID, all bool) map[lifecycle
 }
 
 // instancesToRevoke extends LostInstances for a compromise, which also exposes the copies of shared
-// keys that were revoked earlier: revocation leaves them in the key store.
+// keys that were revoked earlier: revocation leaves them in the key store. It also exposes the
+// transport key of an open `key share` request.
 func instancesToRevoke(v *state.View, node lifecycle.NodeID, spec ReprovisionSpec) map[lifecycle.KeyID][]uint64 {
 	gone := LostInstances(v, node, spec.All)
 	if reason, err := lifecycle.ParseReason(spec.Reason); err != nil || !reason.IsCompromise() {
@@ -123,6 +124,12 @@ func instancesToRevoke(v *state.View, node lifecycle.NodeID, spec ReprovisionSpe
 		}
 		return true
 	})
+	for _, t := range v.Transfers() {
+		if t.Node == node && t.Open() && t.Opened.Index != v.Version(t.Key, t.Version).Created.Index && !slices.Contains(gone[t.Key], t.Version) {
+			gone[t.Key] = append(gone[t.Key], t.Version)
+			slices.Sort(gone[t.Key])
+		}
+	}
 	return gone
 }
 

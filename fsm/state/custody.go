@@ -118,7 +118,7 @@ func (x *tx) addHolder(v *lifecycle.Version, node lifecycle.NodeID) {
 	if !slices.Contains(v.Shared.Holders, node) {
 		x.updateShared(v.Key, v.Number, func(s *lifecycle.SharedVersion) { s.Holders = withNode(s.Holders, node) })
 	}
-	if k := *x.Key(v.Key); v.Number == k.Newest && v.RolledBackAt == 0 && !k.PlacedOn(node) {
+	if k := *x.Key(v.Key); v.Number == k.Newest && !neverActivated(v) && !k.PlacedOn(node) {
 		k.Sharing = &lifecycle.Sharing{Nodes: withNode(k.Sharing.Nodes, node), EscrowKey: k.Sharing.EscrowKey}
 		x.putKey(k)
 	}
@@ -129,6 +129,12 @@ func (x *tx) addHolder(v *lifecycle.Version, node lifecycle.NodeID) {
 func AcceptsHolders(k *lifecycle.Key, v *lifecycle.Version) bool {
 	upholds := k.Purpose == lifecycle.ForCertificate && v.ActivatedAt != 0 && v.MayUphold()
 	return v.Shared != nil && !v.Erasing && !v.Distrusts() && (acceptsInstances(v) || upholds)
+}
+
+// Restorable reports whether a node can receive a version that has lost all its holders: from
+// escrow, the imported file or another HSM.
+func (r rows) Restorable(v *lifecycle.Version) bool {
+	return AcceptsHolders(r.Key(v.Key), v) && (v.Shared.Escrow != nil || v.Provenance().External()) && len(r.PublicKeys(v)) > 0
 }
 
 // MayAdopt reports whether a node becomes a holder of an adopted version as soon as it finds the
@@ -215,21 +221,59 @@ func (x *tx) registerSharedKey(v *lifecycle.Version, first *lifecycle.Instance) 
 	return Outcome{}
 }
 
-// restoreCustody undoes the change of custody by a version that was rolled back. Otherwise later
-// versions would still go to its holders and its escrow key.
-func (x *tx) restoreCustody(v *lifecycle.Version) {
-	k := *x.Key(v.Key)
-	if v.Shared == nil || v.Shared.PreviousCustody == "" || v.Number != k.Newest {
-		return
+// neverActivated reports whether a version was retired before its activation.
+func neverActivated(v *lifecycle.Version) bool { return retired(v) && v.ActivatedAt == 0 }
+
+// restoreCustody undoes the change of custody by a pending version that this entry has retired.
+// Otherwise later versions would still go to its holders and its escrow key. before is the version
+// as the entry found it.
+func (x *tx) restoreCustody(before *lifecycle.Version) {
+	if before.Shared != nil && awaitsActivation(before) && retired(x.Version(before.Key, before.Number)) {
+		x.putKey(x.withPreviousCustody(before, x.otherSigns(before)))
+	}
+}
+
+// withPreviousCustody returns the key of v with the custody that it had before v. An earlier
+// escrow key returns only while an earlier version is in use, because a leak of that escrow key
+// may be why the version was revoked.
+func (r rows) withPreviousCustody(v *lifecycle.Version, earlierInUse bool) lifecycle.Key {
+	k := *r.Key(v.Key)
+	if v.Shared == nil || v.Shared.PreviousCustody == "" || v.Number != k.Newest || k.Custody != lifecycle.Shared {
+		return k
+	}
+	if previous := v.Shared.PreviousSharing; previous != nil && previous.EscrowKey != nil && !earlierInUse {
+		return k
 	}
 	k.Custody, k.Sharing = v.Shared.PreviousCustody, v.Shared.PreviousSharing
-	for _, old := range x.Versions(k.ID) {
+	if k.Custody != lifecycle.Singleton {
+		return k
+	}
+	for _, old := range r.Versions(k.ID) {
 		// Another node may have adopted a singleton's key store in the meantime.
-		if own := x.Instances(k.ID, old.Number); k.Custody == lifecycle.Singleton && !retired(old) && len(own) > 0 {
+		if own := r.Instances(k.ID, old.Number); old.Shared == nil && len(own) > 0 && (k.Node == "" || r.Node(own[0].Node).Status != lifecycle.Removed) {
 			k.Node = own[0].Node
 		}
 	}
-	x.putKey(k)
+	return k
+}
+
+// KeyForReplacement returns k with the custody of its emergency replacement. A replacement revokes
+// the pending version, and with it that version's change of custody.
+func (r rows) KeyForReplacement(k *lifecycle.Key) *lifecycle.Key {
+	if v := r.Version(k.ID, k.Newest); v != nil && awaitsActivation(v) {
+		return new(r.withPreviousCustody(v, false))
+	}
+	return k
+}
+
+// instanceOrIncoming returns a node's instance. If the node has none but a transfer to it is open,
+// it returns a pending instance that is not stored. Revoking that instance stops the transfer.
+func (x *tx) instanceOrIncoming(v *lifecycle.Version, node lifecycle.NodeID) *lifecycle.Instance {
+	i := x.Instance(v.Key, v.Number, node)
+	if t := x.OpenTransfer(v.Key, v.Number, node); i == nil && t != nil {
+		return &lifecycle.Instance{Key: v.Key, Version: v.Number, Node: node, CKAID: t.CKAID, Condition: lifecycle.Pending, IntentAt: t.Opened.At}
+	}
+	return i
 }
 
 // revokeCopy prepares the revocation of one holder's copy, and returns the command to apply to it.

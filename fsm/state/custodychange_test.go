@@ -21,7 +21,28 @@ func (f *fixture) completeTransfers(version uint64) {
 	}
 }
 
-func TestRollbackRestoresCustody(t *testing.T) {
+func TestRetiringPendingVersionRestoresCustody(t *testing.T) {
+	for name, retire := range map[string]func(*fixture){
+		"rollback": func(f *fixture) { f.ok(&command.RollBack{Key: ci, Version: 2, Comment: "wrong escrow key"}) },
+		"revoke":   func(f *fixture) { f.ok(&command.Revoke{Key: ci, Versions: []uint64{2}, Reason: lifecycle.Superseded}) },
+		"deactivate": func(f *fixture) {
+			f.ok(suspend(2))
+			f.ok(&command.DeactivateVersion{Key: ci, Version: 2})
+		},
+	} {
+		t.Run(name, func(t *testing.T) { checkCustodyRestored(t, false, retire) })
+	}
+}
+
+func TestRevokingAllVersionsRestoresCustodyExceptEscrow(t *testing.T) {
+	checkCustodyRestored(t, true, func(f *fixture) { f.ok(&command.Revoke{Key: ci, Reason: lifecycle.Superseded}) })
+	checkCustodyRestored(t, true, func(f *fixture) {
+		f.ok(&command.Replace{Key: ci, Version: 3, Instances: intents(ci, 3, f.nodes[1]), Reason: lifecycle.Superseded})
+	})
+}
+
+func checkCustodyRestored(t *testing.T, keepsNewEscrow bool, retire func(*fixture)) {
+	t.Helper()
 	for _, custody := range []lifecycle.Custody{lifecycle.Distributed, lifecycle.Singleton, lifecycle.Shared} {
 		f := newFixture(t)
 		c := newKey(ci, f.nodes[1])
@@ -39,10 +60,13 @@ func TestRollbackRestoresCustody(t *testing.T) {
 		f.ok(&command.ActivateVersion{Key: ci, Version: 1})
 		f.ok(f.rotationToShared())
 		f.completeTransfers(2)
-		f.ok(&command.RollBack{Key: ci, Version: 2, Comment: "wrong escrow key"})
+		retire(f)
+		if keepsNewEscrow && c.Sharing != nil {
+			c.Sharing = escrowed()
+		}
 		k := f.l.View().Key(ci)
 		if k.Custody != custody || k.Node != c.Node || (k.Sharing == nil) != (c.Sharing == nil) || k.Sharing != nil && k.Sharing.EscrowKeyHash() != c.Sharing.EscrowKeyHash() {
-			t.Errorf("%s key after the rollback: custody %s, node %q, sharing %+v", custody, k.Custody, k.Node, k.Sharing)
+			t.Errorf("%s key afterwards: custody %s, node %q, sharing %+v", custody, k.Custody, k.Node, k.Sharing)
 		}
 		f.ok(as(f.instance(2, 2), f.heir(2, "heir"))) // the key may have no Sharing now
 	}
@@ -90,5 +114,32 @@ func TestContinuityAcceptsAdoptionOfResharedCopy(t *testing.T) {
 	f.ok(as(f.instance(1, 1), f.heir(1, "heir")))
 	if err := checkContinuity(lagging, f.l.View(), f.l.Rows()); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestNodeRevocationStopsTransferToNewHolder(t *testing.T) {
+	for steps := range 3 { // requested, announced, delivered
+		f := newFixture(t)
+		f.ok(newDealtKey(ci, f.nodes[:2]...))
+		f.completeTransfers(1)
+		f.ok(&command.ActivateVersion{Key: ci, Version: 1})
+		share := &command.ShareKey{Key: ci, Version: 1, Instance: intents(ci, 1, f.nodes[2])[0]}
+		f.ok(share)
+		for range steps {
+			f.stepTransfers()
+		}
+		transfer := f.l.View().OpenTransfer(ci, 1, f.nodes[2])
+		next := nextTransferStep(f.l.View(), transfer)
+		if transfer.Envelope != nil { // the node may already have the key
+			f.no(state.IllegalTransition, &command.Revoke{Key: ci, Node: f.nodes[2], Reason: lifecycle.KeyCompromise})
+		}
+		f.ok(&command.Revoke{Key: ci, Node: f.nodes[2], Reason: lifecycle.Superseded})
+		f.no(state.IllegalTransition, next)
+		f.ok(&command.CloseTransfer{TransferRef: command.RefOf(transfer), Reason: f.l.View().TransferObstacle(transfer)})
+		f.signs(1, 0, 1)
+
+		f.ok(share)
+		f.completeTransfers(1)
+		f.signs(1, 0, 1, 2)
 	}
 }

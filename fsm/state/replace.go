@@ -25,6 +25,7 @@ func (x *tx) replace(c *command.Replace) Outcome {
 	if a := old.Active; a != 0 && len(c.Versions) > 0 && !slices.Contains(c.Versions, a) {
 		return refuse(IllegalTransition, subject(c.Key, a), "this version signs and is not among those to replace: name it too, or only revoke the others")
 	}
+	next := x.KeyForReplacement(old)
 	done, o := x.revokeReplaced(c)
 	if !o.OK() {
 		return o
@@ -32,6 +33,7 @@ func (x *tx) replace(c *command.Replace) Outcome {
 	x.retirePredecessors(old, c.Version) // a suspended version that was not named becomes deactivated when its suspension ends
 	k := *x.Key(c.Key)
 	k.Newest = c.Version
+	k.Custody, k.Node, k.Sharing = next.Custody, next.Node, next.Sharing
 	x.putKey(k)
 	if o := x.addVersion(&k, lifecycle.Version{Number: c.Version, Emergency: true}, "", nil, c.Instances); !o.OK() {
 		return o

@@ -30,6 +30,7 @@ func (x *tx) revoke(c *command.Revoke) Outcome {
 			continue
 		}
 		if o := x.revokeVersion(c, v); o.OK() {
+			x.restoreCustody(v)
 			done = append(done, v.Number)
 		} else if named {
 			return o
@@ -129,7 +130,7 @@ func (x *tx) revokeInstances(c *command.Revoke) Outcome {
 		if len(c.Versions) > 0 && !slices.Contains(c.Versions, v.Number) {
 			continue
 		}
-		old := x.Instance(c.Key, v.Number, c.Node)
+		old := x.instanceOrIncoming(v, c.Node)
 		if old == nil || old.Condition == lifecycle.InstanceBad || old.Condition == lifecycle.Erased {
 			continue
 		}

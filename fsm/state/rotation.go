@@ -118,7 +118,7 @@ func (x *tx) rollBack(c *command.RollBack) Outcome {
 	if k.Pause == nil && (k.Policy.RotateEvery > 0 || v.Shared != nil && v.Created.By == systemActor) { // otherwise the plan would make the next version at once
 		x.pause(x.Key(k.ID), subject(k.ID, v.Number)+" was rolled back: "+c.Comment)
 	}
-	x.restoreCustody(&v)
+	x.restoreCustody(old)
 	x.openFence("key.rolled_back", k.ID, []uint64{v.Number}, "")
 	return accepted(k.ID, v.Number)
 }

@@ -298,6 +298,7 @@ func (x *tx) changeState(key lifecycle.KeyID, n uint64, verb lifecycle.Verb, kin
 	}
 	x.record(Leaf{Kind: kind, Key: k.ID, Version: v.Number, Before: old.State.String(), After: v.State.String(), Detail: comment})
 	if verb != lifecycle.Resume {
+		x.restoreCustody(old)
 		x.openFence(kind, k.ID, []uint64{v.Number}, "")
 	}
 	return accepted(k.ID, v.Number)
