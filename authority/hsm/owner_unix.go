@@ -15,8 +15,8 @@ func checkOwner(what, path string, info os.FileInfo) error {
 		return fmt.Errorf("%w: owner of %s %s is unknown", ErrSecretFile, what, path)
 	}
 	if owner := int(stat.Uid); owner != 0 && owner != os.Geteuid() {
-		return fmt.Errorf("%w: %s %s belongs to user %d, not to this one (%d). Run: chown %d %s",
-			ErrSecretFile, what, path, owner, os.Geteuid(), os.Geteuid(), path)
+		return fmt.Errorf("%w: %s %s belongs to user %d, not to this one (%d). The file must belong to the user that runs the node. Run this command as that user",
+			ErrSecretFile, what, path, owner, os.Geteuid())
 	}
 	return nil
 }

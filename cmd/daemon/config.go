@@ -37,6 +37,7 @@ type Config struct {
 	Limits     Limits    `toml:"limits"`
 	Log        Log       `toml:"log"`
 
+	pin          []byte // read by SwitchUser if only root can read pin_file
 	withoutGuard bool
 	acceptLeader lifecycle.NodeID
 }
@@ -389,7 +390,7 @@ func (c *Config) addrs() lifecycle.Addrs {
 func (c *Config) keyStoreConfig(dir, clusterID string) hsm.Config {
 	k := c.KeyStore
 	return hsm.Config{Driver: k.Driver, Module: k.Module, TokenLabel: k.TokenLabel, TokenSerial: k.TokenSerial, TokenURI: k.TokenURI,
-		PINFile: k.PINFile, InitArgs: k.InitArgs,
+		PINFile: k.PINFile, PIN: slices.Clone(c.pin), InitArgs: k.InitArgs,
 		Dir: dir, DataDir: c.DataDir, KeyFile: k.KeyFile, PassphraseFile: k.PassphraseFile, ClusterID: clusterID, NodeName: c.NodeName,
 		Concurrency: k.Concurrency, QueueMax: k.QueueMax}
 }

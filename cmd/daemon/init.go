@@ -22,6 +22,7 @@ import (
 	"github.com/chancery-project/chancery/cluster/disk"
 	"github.com/chancery-project/chancery/cluster/identity"
 	"github.com/chancery-project/chancery/cluster/keyring"
+	"github.com/chancery-project/chancery/cmd/internal/sudo"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
@@ -47,7 +48,7 @@ func Init(ctx context.Context, c Config, adminOut, version string, log *slog.Log
 	case !blank:
 		return "", fmt.Errorf("found a cluster: %s is not empty: choose another data_dir, or, if an earlier init failed in it, remove it first", c.DataDir)
 	}
-	if err := checkAdminOut(adminOut); err != nil {
+	if err := sudo.AsCaller(func() error { return checkAdminOut(adminOut) }); err != nil {
 		return "", err
 	}
 	var raw [16]byte
@@ -77,7 +78,7 @@ func Init(ctx context.Context, c Config, adminOut, version string, log *slog.Log
 	if err != nil {
 		return "", err
 	}
-	if err := writeAdmin(adminOut, bundle, admin, key); err != nil {
+	if err := sudo.AsCaller(func() error { return writeAdmin(adminOut, bundle, admin, key) }); err != nil {
 		return "", err
 	}
 	return clusterID, p.finish(leaf, bundle, [][]byte{keyring.NewKey()}, membership{ClusterID: clusterID, ClusterName: c.Cluster.Name, NodeName: c.NodeName})
@@ -131,7 +132,7 @@ func checkAdminOut(dir string) error {
 			return fmt.Errorf("found a cluster: %s holds %s already: choose another --admin-out", dir, name)
 		}
 	}
-	if err := os.MkdirAll(dir, disk.DirMode); err != nil {
+	if err := sudo.MkdirAll(dir, disk.DirMode); err != nil {
 		return fmt.Errorf("found a cluster: --admin-out takes no files: %w", err)
 	}
 	trial, err := os.CreateTemp(dir, ".trial-*")
@@ -156,6 +157,9 @@ func writeAdmin(dir string, bundle *identity.Bundle, cert *x509.Certificate, key
 		{"admin.key", pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), 0o600},
 	} {
 		if err := disk.WriteFileAtomic(filepath.Join(dir, f.name), f.data, f.mode); err != nil {
+			return fmt.Errorf("write the admin's credential: %w", err)
+		}
+		if err := sudo.ChownToCaller(filepath.Join(dir, f.name)); err != nil {
 			return fmt.Errorf("write the admin's credential: %w", err)
 		}
 	}

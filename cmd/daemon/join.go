@@ -21,6 +21,7 @@ import (
 	"github.com/chancery-project/chancery/cluster/identity"
 	"github.com/chancery-project/chancery/cluster/keyring"
 	"github.com/chancery-project/chancery/cluster/nodecert"
+	"github.com/chancery-project/chancery/cmd/internal/sudo"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -71,7 +72,11 @@ type JoinRequest struct {
 // Join makes this node a member, with an empty data directory and a token from a file. The
 // node then starts with `chancery server`, at first without a vote.
 func Join(ctx context.Context, c Config, r JoinRequest) (w Welcome, err error) {
-	text, err := readTokenFile(r.TokenFile)
+	var text string
+	err = sudo.AsCaller(func() (err error) {
+		text, err = readTokenFile(r.TokenFile)
+		return err
+	})
 	if err != nil {
 		return w, err
 	}
@@ -81,6 +86,10 @@ func Join(ctx context.Context, c Config, r JoinRequest) (w Welcome, err error) {
 	}
 	if r.Adopt && !t.Adopts {
 		return w, errors.New("join: the token lets a new node in, and --adopt is for one that has the HSM of a node before it: make the token with `chancery node token --adopt NAME`")
+	}
+	if founded(c.DataDir) {
+		return w, fmt.Errorf("join: the data directory %s belongs to a cluster already. If this node has just joined, start it. "+
+			"To join again after a recovery or removal, stop the node, move the directory aside and retry with the same join token", c.DataDir)
 	}
 	p, err := newNodeFiles(c, t.Cluster, time.Now())
 	if err != nil {

@@ -18,6 +18,7 @@ import (
 	"github.com/chancery-project/chancery/authority/hsm/remote"
 	"github.com/chancery-project/chancery/cluster"
 	"github.com/chancery-project/chancery/cluster/disk"
+	"github.com/chancery-project/chancery/cmd/internal/sudo"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -104,7 +105,11 @@ func (o *RecoverOptions) begin(s *cluster.Survivor, begin *command.BeginEpoch, p
 		}
 	}
 	head := s.Head(admin, now)
-	withdraw, err := o.withdrawals(s, head, begin, plan)
+	var withdraw []command.Body
+	err := sudo.AsCaller(func() (err error) { // the service user may be unable to read the evidence
+		withdraw, err = o.withdrawals(s, head, begin, plan)
+		return err
+	})
 	if err != nil {
 		return err
 	}

@@ -37,7 +37,11 @@ func Restore(ctx context.Context, c Config, o RestoreOptions, log *slog.Logger) 
 	}
 	if o.Key == nil {
 		// The plan is made from the same files, in a directory of its own.
-		if c.DataDir, err = os.MkdirTemp(filepath.Dir(filepath.Clean(c.DataDir)), ".chancery-plan-"); err != nil {
+		c.DataDir, err = os.MkdirTemp(filepath.Dir(filepath.Clean(c.DataDir)), ".chancery-plan-")
+		if errors.Is(err, os.ErrPermission) { // the service user owns only the data directory itself
+			c.DataDir, err = os.MkdirTemp("", "chancery-plan-")
+		}
+		if err != nil {
 			return plan, fmt.Errorf("restore: make a place for the plan: %w", err)
 		}
 		defer func() { err = errors.Join(err, os.RemoveAll(c.DataDir)) }()

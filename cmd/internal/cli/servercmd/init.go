@@ -32,7 +32,7 @@ func NewCmdInit() *cmdutil.Command {
 }
 
 func runInit(c *cli.Context) error {
-	conf, err := loadConfig(c)
+	conf, err := loadConfigAsService(c)
 	if err != nil {
 		return err
 	}
@@ -42,7 +42,7 @@ func runInit(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(c.App.ErrWriter, "cluster %s (%s) was created on %s.\nThe admin's credential is in %s. Move admin.key off this server; a node needs it only during recover or restore.\nNext: chancery server --config %s\n",
-		conf.Cluster.Name, id, conf.NodeName, c.String("admin-out"), c.String("config"))
+	fmt.Fprintf(c.App.ErrWriter, "cluster %s (%s) was created on %s.\nThe admin's credential is in %s. Move admin.key off this server; a node needs it only during recover or restore.\nNext: %s\n",
+		conf.Cluster.Name, id, conf.NodeName, c.String("admin-out"), startCommand(c))
 	return nil
 }

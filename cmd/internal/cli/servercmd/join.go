@@ -35,7 +35,7 @@ func NewCmdJoin() *cmdutil.Command {
 }
 
 func runJoin(c *cli.Context) error {
-	conf, err := loadConfig(c)
+	conf, err := loadConfigAsService(c)
 	if err != nil {
 		return err
 	}
@@ -48,7 +48,7 @@ func runJoin(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(c.App.ErrWriter, "%s is a member%s.\nNext: chancery server --config %s\n", conf.NodeName, rolesText(w), c.String("config"))
+	fmt.Fprintf(c.App.ErrWriter, "%s is a member%s.\nNext: %s\n", conf.NodeName, rolesText(w), startCommand(c))
 	if !w.Signer || w.Vote == "" {
 		fmt.Fprintf(c.App.ErrWriter, "Then, as an admin: chancery node promote %s\n", conf.NodeName)
 	}
@@ -73,7 +73,7 @@ func NewCmdNodeRebuild() *cmdutil.Command {
 }
 
 func runNodeRebuild(c *cli.Context) error {
-	conf, err := loadConfig(c)
+	conf, err := loadConfigAsService(c)
 	if err != nil {
 		return err
 	}
@@ -84,8 +84,8 @@ func runNodeRebuild(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(c.App.ErrWriter, "the old log and state of %s are in %s.\nNext: chancery server --config %s\nThen, as an admin, to give it its vote back: chancery node promote %s\n",
-		conf.NodeName, aside, c.String("config"), conf.NodeName)
+	fmt.Fprintf(c.App.ErrWriter, "the old log and state of %s are in %s.\nNext: %s\nThen, as an admin, to give it its vote back: chancery node promote %s\n",
+		conf.NodeName, aside, startCommand(c), conf.NodeName)
 	return nil
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/daemon"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/cmd/internal/sudo"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
@@ -48,7 +49,10 @@ func newCmdKeystoreCreateKeyFile() *cmdutil.Command {
 }
 
 func runKeystoreCreateKeyFile(c *cli.Context) error {
-	return softkey.CreateKeyFile(c.Args().First())
+	if err := softkey.CreateKeyFile(c.Args().First()); err != nil {
+		return err
+	}
+	return sudo.ChownToService(c.Args().First())
 }
 
 func newCmdKeystoreServe() *cmdutil.Command {
@@ -81,7 +85,7 @@ func newCmdKeystoreCheck() *cmdutil.Command {
 }
 
 func checkKeyStore(c *cli.Context) (err error) {
-	conf, err := loadConfig(c)
+	conf, err := loadConfigAsService(c)
 	if err != nil {
 		return err
 	}

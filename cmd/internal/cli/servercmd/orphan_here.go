@@ -27,7 +27,7 @@ func newCmdKeystoreOrphans() *cmdutil.Command {
 }
 
 func orphansHere(s *cmdutil.Session) error {
-	conf, err := loadConfig(s.Context)
+	conf, err := loadConfigAsService(s.Context)
 	if err != nil {
 		return err
 	}

@@ -70,6 +70,9 @@ func runRecover(s *cmdutil.Session) error {
 	if o.Key, err = adminKey(s); err != nil {
 		return err
 	}
+	if err := conf.SwitchUser(s.ErrOut); err != nil {
+		return err
+	}
 	o.Evidence, o.EvidenceDir = evidence(s), s.String("evidence")
 	plan, err := daemon.Recover(s.Ctx, conf, o, errorLog(s))
 	if err != nil {

@@ -3,9 +3,12 @@
 package servercmd
 
 import (
+	"os"
+
 	"github.com/chancery-project/chancery/authority/backup"
 	"github.com/chancery-project/chancery/cmd/daemon"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/cmd/internal/sudo"
 )
 
 // NewCmdRestore returns the restore command.
@@ -64,6 +67,9 @@ func runRestore(s *cmdutil.Session) error {
 	if o.Key, err = adminKey(s); err != nil {
 		return err
 	}
+	if err := conf.SwitchUser(s.ErrOut); err != nil {
+		return err
+	}
 	o.Evidence, o.EvidenceDir = evidence(s), s.String("evidence")
 	progress := s.StartProgress("reading the backup")
 	o.Snapshot = &progressReader{backup: b, progress: progress}
@@ -115,7 +121,12 @@ func runClusterCA(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
-	return s.WriteFile(s.String("out"), bundle, 0o644)
+	out := s.String("out")
+	_, missing := os.Lstat(out)
+	if err := s.WriteFile(out, bundle, 0o644); err != nil || missing == nil || out == "" || out == "-" {
+		return err
+	}
+	return sudo.ChownToCaller(out)
 }
 
 // backupFile returns the FILE of the command line, or the newest backup that this node has.

@@ -61,6 +61,9 @@ func runServer(c *cli.Context) error {
 	if c.Bool("without-guard") {
 		conf.WithoutGuard()
 	}
+	if err := conf.DropRoot(); err != nil {
+		return err
+	}
 	ctx, stop := signal.NotifyContext(c.Context, syscall.SIGTERM, os.Interrupt)
 	defer stop()
 	defer surviveSignals()()
@@ -101,7 +104,7 @@ func notify(state string) {
 
 func configFlag() cmdutil.Flag {
 	return cmdutil.String("config", "read the node's configuration from `FILE`").
-		Default("/etc/chancery/chancery.toml").Env("CHANCERY_CONFIG")
+		Default(packageConfig).Env("CHANCERY_CONFIG")
 }
 
 func socketFlag() cmdutil.Flag {
