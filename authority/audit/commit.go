@@ -3,6 +3,7 @@ package audit
 import (
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"runtime"
 )
@@ -11,6 +12,7 @@ import (
 type tail struct {
 	disk     disk
 	file     file
+	info     os.FileInfo // of file
 	header   header
 	seq      uint64
 	hash     hexHash
@@ -96,6 +98,7 @@ func (j *Journal) write(batch []*waiter) error {
 	j.mu.Lock()
 	if err == nil {
 		j.headSeq, j.headHash = j.tail.seq, j.tail.hash
+		j.segment = j.tail.info
 		j.count(batch)
 		j.mu.Unlock()
 		return nil
@@ -254,6 +257,9 @@ func (t *tail) begin(path string, lines []byte) error {
 	}
 	if err == nil {
 		err = t.disk.rename(path+partialSuffix, path)
+	}
+	if err == nil {
+		t.info, err = os.Stat(path)
 	}
 	if err != nil {
 		t.file = nil

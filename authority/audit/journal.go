@@ -47,6 +47,7 @@ type Journal struct {
 	failure  error  // set once: the journal is broken or closed
 	headSeq  uint64 // of the last synced record
 	headHash hexHash
+	segment  os.FileInfo     // the file of the last synced record; nil before the first
 	opened   Head            // last record on the disk when the journal was opened
 	uses     map[string]*Use // by kid, since the journal was opened
 

@@ -44,6 +44,7 @@ func PlainName(path string, note Note) string {
 	name := strings.TrimSuffix(filepath.Base(path), suffix)
 	switch note.Kind {
 	case Journal:
+		name = name[max(0, strings.Index(name, journalPrefix)):] // see preserveCopies
 		number, _, _ := strings.Cut(strings.TrimPrefix(name, journalPrefix), "-")
 		return segmentPrefix + number + segmentSuffix
 	case Withdrawals:

@@ -80,6 +80,9 @@ const hookRetry = time.Minute
 // runHooks runs the hook for new files until ctx ends. Files whose run failed are handed over
 // again.
 func (s *Service) runHooks(ctx context.Context) {
+	for _, f := range s.memory.get().FailedUploads {
+		s.announce(f)
+	}
 	var files []string
 	for {
 		var again <-chan time.Time
@@ -112,9 +115,14 @@ func (s *Service) runHooks(ctx context.Context) {
 		s.troubles.set(&s.troubles.upload, err)
 		if err == nil {
 			files = nil
-			continue
+		} else {
+			s.Log.Warn("the hook for backups failed; it is run again", "files", len(files), "err", err)
 		}
-		s.Log.Warn("the hook for backups failed; it is run again", "files", len(files), "err", err)
+		if !slices.Equal(files, s.memory.get().FailedUploads) {
+			if err := s.memory.change(func(m *memory) { m.FailedUploads = slices.Clone(files) }); err != nil {
+				s.Log.Warn("cannot save the list of failed uploads", "err", err)
+			}
+		}
 	}
 }
 

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"io"
@@ -30,11 +31,31 @@ func (s *Service) copyJournal(ctx context.Context, c *lifecycle.Cluster, to []ag
 	}
 	for i, name := range names {
 		path := filepath.Join(s.Dir, journalPrefix+strings.TrimSuffix(strings.TrimPrefix(name, segmentPrefix), segmentSuffix)+tail(s.Node, c.ID))
-		if was, err := noteOf(path); err == nil && was.Kind == Journal && !was.Open {
-			continue
+		if was, err := noteOf(path); err == nil && was.Kind == Journal {
+			intact, err := s.segmentContains(name, was)
+			if err == nil && !intact {
+				err = s.preserveCopies(filepath.Base(path), c.ID)
+			}
+			if err != nil {
+				return err
+			}
+			if intact && !was.Open && i < len(names)-1 {
+				continue
+			}
+		}
+		var records bytes.Buffer
+		if err := audit.CopySegment(&records, s.Journal, name); err != nil {
+			return err
 		}
 		note := Note{Kind: Journal, Cluster: c.ID, Node: s.Node, At: lifecycle.Instant(s.Clock().UnixMilli()), Open: i == len(names)-1}
-		if _, err := s.write(ctx, path, to, note, func(w io.Writer) error { return audit.CopySegment(w, s.Journal, name) }); err != nil {
+		note.SegmentSize = int64(records.Len())
+		if note.SegmentEnd, err = hashSegmentEnd(bytes.NewReader(records.Bytes()), note.SegmentSize); err != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+		if _, err := s.write(ctx, path, to, note, func(w io.Writer) error {
+			_, err := io.Copy(w, struct{ io.Reader }{&records}) // in pieces, because w throttles between writes
+			return err
+		}); err != nil {
 			return err
 		}
 		s.announce(path)

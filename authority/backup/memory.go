@@ -20,6 +20,8 @@ type memory struct {
 	Size    int64     `json:"size,omitempty"`   // of its file
 	Epoch   uint64    `json:"epoch,omitempty"`  // of Leaf; 0 = there is none yet
 	Leaf    uint64    `json:"leaf,omitempty"`   // withdrawals before this leaf of the log are in the directory
+
+	FailedUploads []string `json:"failed_uploads,omitempty"` // files to pass to the hook again after a restart
 }
 
 const memoryVersion = 1

@@ -122,7 +122,12 @@ func (s *Service) checkNewest() error {
 	}
 	file := filepath.Join(s.Dir, m.File)
 	i, err := os.Stat(file)
-	if errors.Is(err, fs.ErrNotExist) || err == nil && i.Size() == m.Size {
+	if errors.Is(err, fs.ErrNotExist) {
+		if _, err = os.Stat(s.Dir); err == nil {
+			return nil
+		}
+	}
+	if err == nil && i.Size() == m.Size {
 		return nil
 	}
 	if err == nil {

@@ -1,0 +1,30 @@
+package audit
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+)
+
+// CheckStorage returns an error if new records would not survive a restart. Unlike Err, it
+// detects that the open segment was deleted or replaced, in which case writes still succeed.
+func (j *Journal) CheckStorage() error {
+	j.mu.Lock()
+	open, err := j.segment, j.failure
+	j.mu.Unlock()
+	if err != nil || open == nil {
+		return err
+	}
+	found, err := os.Stat(filepath.Join(j.dir, open.Name()))
+	if os.IsNotExist(err) || err == nil && !os.SameFile(open, found) {
+		return fmt.Errorf("%s was deleted, moved or replaced while the node was running", open.Name())
+	}
+	return err
+}
+
+// SegmentCreated returns the creation time in a segment's header.
+func SegmentCreated(dir, name string) (time.Time, error) {
+	h, err := firstLine(dir, segment{name: name})
+	return h.at, err
+}
