@@ -92,6 +92,12 @@ func (c *Client) Audit(ctx context.Context, opts ...Option) (wire.List[wire.Audi
 	return list[wire.AuditRecord](ctx, c, wire.PathAudit, opts)
 }
 
+// AcknowledgeJournalLoss stops Status and AuditCheck from reporting the audit records that a node
+// has lost so far.
+func (c *Client) AcknowledgeJournalLoss(ctx context.Context, node string, a wire.AcknowledgeJournalLoss, opts ...Option) (*wire.Operation, error) {
+	return c.operate(ctx, wire.PathAcknowledgeLoss, node, a, opts)
+}
+
 // AuditCheck makes a node verify its own journal.
 func (c *Client) AuditCheck(ctx context.Context, opts ...Option) (*wire.AuditCheck, error) {
 	return one[wire.AuditCheck](ctx, c, wire.PathAuditCheck, opts)

@@ -89,6 +89,10 @@ type Report struct {
 	UnreachableIDPs map[string]string `json:"unreachable_idps,omitempty"`
 	KeyStore        KeyStoreReport    `json:"keystore"`
 	Lease           LeaseReport       `json:"lease"`
+
+	// From Format 5 on.
+	AuditError  string `json:"audit_error,omitempty"`
+	NoBackupDir bool   `json:"no_backup_dir,omitempty"`
 }
 
 // LeaseReport describes a node's right to release signatures, as the node itself measures it.

@@ -176,6 +176,7 @@ var Table = []Row{
 	{Route: "log.proof", Right: LogRead},
 	{Route: "audit.list", Words: words("audit list", "audit export"), Right: AuditRead},
 	{Route: "audit.check", Words: words("audit verify"), Right: AuditRead},
+	{Route: "audit.acknowledge", Words: words("audit acknowledge"), Right: NodeEdit, Kind: command.KindAcknowledgeJournalLoss},
 	{Route: "status", Words: words("status"), Right: StatusRead},
 	{Route: "report.inventory", Words: words("report inventory"), Right: ReportRead},
 	{Route: "report.rotation", Words: words("report rotation"), Right: ReportRead},

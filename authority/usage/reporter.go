@@ -94,7 +94,11 @@ func (r *Reporter) Run(ctx context.Context) {
 			r.Log.Warn("the count of what this node signed is not in the log yet", "err", err)
 		}
 		failing = err != nil
-		background.Wait(ctx, r.Every)
+		wait := r.Every
+		if errors.Is(err, ledger.ErrNotLeader) { // usual after a start, when a lost journal is detected
+			wait = min(wait, time.Second)
+		}
+		background.Wait(ctx, wait)
 	}
 }
 

@@ -231,6 +231,7 @@ func (f *tenantFixture) apiMatrix() matrix {
 		{name: "log.proof", object: "?leaf=1", want: only(auditors)},
 		{name: "audit.list", object: "?key=$t-key", want: only(auditors)},
 		{name: "audit.check", want: only(auditors)},
+		{name: "audit.acknowledge", object: "n2", body: comment, want: expect{"conflict": asAdmin}},
 		{name: "report.inventory", want: only(auditors | asOperator)},
 		{name: "report.rotation", want: only(auditors | asOperator)},
 		{name: "report.dependents", object: "$t-key", want: only(auditors | asOperator)},

@@ -92,6 +92,7 @@ func TestPrometheusRules(t *testing.T) {
 	described := make(chan *prometheus.Desc, 64) // a fresh node has no issuers and no backups, and shows nothing of them
 	new(pkiCollector).Describe(described)
 	new(healthCollector).Describe(described)
+	evidenceCollector{}.Describe(described)
 	backupMetrics{}.Describe(described)
 	close(described)
 	for d := range described {

@@ -33,10 +33,10 @@ func (d *Daemon) registerMetrics() {
 	counter("keystore_restarts_total", "Restarts of the PKCS#11 module's process.", func() float64 { return float64(restarts(d.store)) })
 	gauge("disk_reserve_ok", "0 if the data_dir disk is full and the node accepts only revocations and similar restrictions.", func() float64 { return one(!d.full.Load()) })
 	gauge("audit_head_seq", "Sequence number of the newest audit record on disk.", func() float64 { return float64(d.journal.Head().Seq) })
-	gauge("audit_ok", "1 while the audit journal can be written.", func() float64 { return one(d.journal.Err() == nil) })
+	gauge("audit_ok", "1 while the audit journal can be written.", func() float64 { return one(d.journal.CheckStorage() == nil) })
 	gauge("cluster_log_size", "Number of events in the log.", func() float64 { return float64(d.node.View().Position().LogSize) })
 	d.metrics.MustRegister(d.node.Collector(), &findings{view: d.node.View, clock: time.Now}, newPKICollector(d.node, d.issuing, d.crls, d.responder),
-		&healthCollector{cluster: d.clusterHealth})
+		&healthCollector{cluster: d.clusterHealth}, evidenceCollector{d})
 	gauge("cluster_certificate_expires_seconds", "Time until this node's certificate expires.", func() float64 {
 		return time.Until(d.cert.Leaf().NotAfter).Seconds()
 	})

@@ -65,6 +65,7 @@ func nodeHealth(r cluster.Report, state string) api.NodeHealth {
 	h := api.NodeHealth{State: state, Version: r.Version, AppliedIndex: r.Index, Orphans: r.KeyStore.Orphans, Missing: r.KeyStore.Missing,
 		Keystore: hsm.Health{OK: r.KeyStore.OK, Why: r.KeyStore.Why}, CertExpiresAt: time.UnixMilli(r.CertExpiresMS), DiskFull: r.DiskFull,
 		Probation: r.Probation, GuardTrouble: r.GuardTrouble, BackupTrouble: r.BackupTrouble, UnreachableIDPs: r.UnreachableIDPs}
+	h.Storage.AuditError, h.Storage.NoBackupDir = r.AuditError, r.NoBackupDir
 	if r.StalenessMS >= 0 {
 		stale := time.Duration(r.StalenessMS+r.AgeMS) * time.Millisecond
 		h.Staleness = &stale

@@ -119,6 +119,8 @@ const (
 	KindAnnounceResponder Kind = 132
 
 	KindRevokeUnrecorded Kind = 133
+
+	KindAcknowledgeJournalLoss Kind = 140
 )
 
 var registry = map[Kind]struct {
@@ -224,6 +226,8 @@ var registry = map[Kind]struct {
 	KindDealKey:              {"DealKey", func() Body { return new(DealKey) }},
 	KindCloseTransfer:        {"CloseTransfer", func() Body { return new(CloseTransfer) }},
 	KindConfirmCleanup:       {"ConfirmCleanup", func() Body { return new(ConfirmCleanup) }},
+
+	KindAcknowledgeJournalLoss: {"AcknowledgeJournalLoss", func() Body { return new(AcknowledgeJournalLoss) }},
 }
 
 // New returns an empty command of the kind, nil for an unknown kind.
@@ -272,7 +276,7 @@ func MinFormat(k Kind) uint64 {
 	case KindAddAccount, KindChangeAccount, KindRecordAuthorization, KindRotateACMESecret, KindAddIDP, KindRemoveIDP, KindRecordIDPKeys, KindConfirmRecovery,
 		KindRecordLostVersions, KindIssueCertificates, KindRevokeUnrecorded:
 		return Format4
-	case KindImportCRL, KindCrossSignRoot, KindMoveIssuer:
+	case KindImportCRL, KindCrossSignRoot, KindMoveIssuer, KindAcknowledgeJournalLoss:
 		return Format5
 	case KindShareKey, KindAnnounceTransportKey, KindDealKey, KindCloseTransfer, KindConfirmCleanup:
 		return Format5

@@ -25,6 +25,18 @@ type LedgerHead struct {
 	At       Instant       `cbor:"5,keyasint"` // by the node's clock: all earlier records are counted
 	Released uint64        `cbor:"6,keyasint"` // by all instances of the node, in total
 	Breaks   []LedgerBreak `cbor:"7,keyasint,omitempty"`
+
+	// Acknowledged is the index of the entry that acknowledged all earlier breaks. From Format 5 on.
+	Acknowledged uint64 `cbor:"8,keyasint,omitempty"`
+}
+
+// UnacknowledgedBreak returns the latest break, or nil if there is none or an admin has
+// acknowledged it. h may be nil.
+func (h *LedgerHead) UnacknowledgedBreak() *LedgerBreak {
+	if h == nil || len(h.Breaks) == 0 || h.Breaks[len(h.Breaks)-1].Index < h.Acknowledged {
+		return nil
+	}
+	return &h.Breaks[len(h.Breaks)-1]
 }
 
 // LedgerBreak records that a node has lost its signature journal and begun a new one: the

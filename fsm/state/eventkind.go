@@ -21,6 +21,7 @@ var eventKinds = []string{
 	EventKeyAbandoned, "key.activated", "key.confirmed", "key.created", "key.deactivated", "key.destroy_cancelled", "key.destroy_scheduled", "key.destroyed", "key.erasing",
 	EventKeyExposed, "key.fenced", "key.policy_changed", "key.prepared", "key.published", "key.replaced", "key.resumed", "key.revoked", "key.rolled_back", "key.settled",
 	EventKeyShared, "key.suspended", "key.withdrawn",
+	EventLedgerAcknowledged,
 	"node.fenced", "node.joined", "node.quarantined", "node.readmitted", "node.rebuilt", "node.removed", "node.roles_changed", "node.sealed", "node.settled",
 	"node.token_created", "node.unsealed", "node.updated",
 	"principal.added", "principal.changed", "principal.fenced", "principal.revoked", "principal.settled",

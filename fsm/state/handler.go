@@ -99,6 +99,7 @@ func init() {
 		on((*tx).rotateACMESecret),
 		on((*tx).beginEpoch),
 		on((*tx).confirmRecovery),
+		on((*tx).acknowledgeJournalLoss),
 		on((*tx).recordLostVersions),
 		on((*tx).rotateGossipKey),
 		on((*tx).createIssuer),

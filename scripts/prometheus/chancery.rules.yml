@@ -188,6 +188,22 @@ groups:
           summary: "The backups of {{ $labels.instance }} are failing or overdue."
           command: chancery status
 
+      - alert: ChanceryNoBackupNode
+        expr: max(chancery_evidence_problems{code="no_backup_node"}) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Backups are enabled, but no running node has a backup directory.
+          command: chancery status
+
+      - alert: ChanceryAuditRecordsLost
+        expr: max(chancery_evidence_problems{code="audit_records_lost"}) > 0
+        for: 0m
+        labels: {severity: warning}
+        annotations:
+          summary: "The audit journals of {{ $value }} nodes were deleted, truncated or replaced."
+          command: chancery status
+
       - alert: ChanceryFenceOpen
         expr: max(chancery_cluster_fences_open) > 0
         for: 1m
@@ -217,7 +233,7 @@ groups:
         for: 0m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} cannot write its audit journal, so it rejects requests."
+          summary: "{{ $labels.instance }} is not storing audit records."
           command: chancery audit verify
 
       - alert: ChanceryWallClockWrong

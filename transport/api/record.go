@@ -131,30 +131,6 @@ func AuditRecord(e audit.Entry) wire.AuditRecord {
 		Digest: e.Digest, Index: e.Index, Prev: e.Prev, Hash: e.Hash}
 }
 
-// checkAudit verifies the whole hash chain, which a query does anyway.
-func (c *call) checkAudit() (any, error) {
-	j, err := c.journal()
-	if err != nil {
-		return nil, err
-	}
-	out := wire.AuditCheck{Node: c.Node}
-	for e, err := range j.Query(audit.Filter{}) {
-		if err != nil {
-			out.Why = wire.Text(err.Error())
-			return out, nil
-		}
-		if c.r.Context().Err() != nil {
-			return nil, c.r.Context().Err()
-		}
-		out.Records, out.HeadSeq, out.Head = out.Records+1, e.Seq, e.Hash
-	}
-	out.OK = true
-	if err := j.Err(); err != nil {
-		out.OK, out.Why = false, wire.Text(err.Error())
-	}
-	return out, nil
-}
-
 // inventory lists all instances of all keys that the caller may read.
 func (c *call) inventory() (any, error) {
 	format, limit, err := c.reportPage()

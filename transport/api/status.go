@@ -47,6 +47,8 @@ type NodeHealth struct {
 	BackupTrouble string // why its backups are not in order
 
 	UnreachableIDPs map[string]string // why it could not fetch the keys of identity providers
+
+	Storage health.Storage
 }
 
 func (c *call) showStatus() (any, error) {
@@ -69,6 +71,7 @@ func (c *call) showStatus() (any, error) {
 	p.quorum(leadership.Leader)
 	p.recoveryUnconfirmed()
 	p.distance()
+	p.auditAndBackups()
 	p.openFences()
 	p.approvals()
 	p.webhooks()

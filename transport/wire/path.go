@@ -61,6 +61,7 @@ const (
 	PathPromote         = "/v1/nodes/{name}/promote"
 	PathQuarantine      = "/v1/nodes/{name}/quarantine"
 	PathUnseal          = "/v1/nodes/{name}/unseal"
+	PathAcknowledgeLoss = "/v1/nodes/{name}/acknowledge-journal-loss"
 	PathRemoveNode      = "/v1/nodes/{name}/remove"
 	PathRebuild         = "/v1/nodes/{name}/rebuild"
 	PathReprovision     = "/v1/nodes/{name}/reprovision"

@@ -78,6 +78,11 @@ type AuditRecord struct {
 	Hash      string `json:"hash"`
 }
 
+// AcknowledgeJournalLoss acknowledges that a node lost audit records.
+type AcknowledgeJournalLoss struct {
+	Comment string `json:"comment"`
+}
+
 // AuditCheck is the result of a node's check of its own journal.
 type AuditCheck struct {
 	Node    string `json:"node"`

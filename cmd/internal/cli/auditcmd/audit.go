@@ -27,6 +27,7 @@ func NewCmdAudit() *cmdutil.Command {
 			newCmdAuditList(),
 			newCmdAuditVerify(),
 			newCmdAuditExport(),
+			newCmdAuditAcknowledge(),
 		},
 	}
 }

@@ -81,6 +81,7 @@ var eventTexts = map[string]string{
 	"key.shared":                  "The first node proved that it holds a shared version's private key.",
 	"key.suspended":               "A version was suspended.",
 	"key.withdrawn":               "A version was removed from the trust set.",
+	"ledger.acknowledged":         "An admin acknowledged that a node lost audit records.",
 	"node.fenced":                 "A node is confirmed to have stopped signing.",
 	"node.joined":                 "A node joined the cluster.",
 	"node.quarantined":            "A node was quarantined or drained.",

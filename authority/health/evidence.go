@@ -1,0 +1,75 @@
+package health
+
+import (
+	"fmt"
+
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
+)
+
+// Codes of problems with audit journals and backups.
+const (
+	AuditJournalFailed Code = "audit_journal_failed"
+	AuditRecordsLost   Code = "audit_records_lost"
+	NoBackupNode       Code = "no_backup_node"
+)
+
+// EvidenceCodes lists the codes that EvidenceProblems returns.
+var EvidenceCodes = []Code{AuditJournalFailed, AuditRecordsLost, NoBackupNode}
+
+// Storage is what a running node reports about its audit journal and backups. The zero value
+// raises no problem, because nodes of older releases report nothing.
+type Storage struct {
+	AuditError  string
+	NoBackupDir bool
+}
+
+// EvidenceProblem is a loss of audit records, or a failure to keep audit records or backups.
+type EvidenceProblem struct {
+	Problem
+	Node string // empty if the problem affects the whole cluster
+}
+
+// EvidenceProblems checks the members of v. running has the reports of the nodes that respond.
+func EvidenceProblems(v *state.View, running map[lifecycle.NodeID]Storage) []EvidenceProblem {
+	var problems []EvidenceProblem
+	responding, writers := 0, 0
+	for _, n := range v.Nodes() {
+		if n.Status == lifecycle.Removed {
+			continue
+		}
+		if p, lost := JournalLoss(v, n); lost {
+			problems = append(problems, EvidenceProblem{p, n.Name})
+		}
+		storage, ok := running[n.ID]
+		if !ok {
+			continue
+		}
+		responding++
+		if !storage.NoBackupDir {
+			writers++
+		}
+		if storage.AuditError != "" {
+			problems = append(problems, EvidenceProblem{Node: n.Name, Problem: Problem{Code: AuditJournalFailed, Critical: true,
+				Message: fmt.Sprintf("%s is not storing audit records: %s", n.Name, storage.AuditError),
+				Hint:    fmt.Sprintf("fix the cause, then run on %s: systemctl restart chancery", n.Name)}})
+		}
+	}
+	if c := v.Cluster(); c != nil && c.Settings.Backup != nil && responding > 0 && writers == 0 {
+		problems = append(problems, EvidenceProblem{Problem: Problem{Code: NoBackupNode,
+			Message: "backups are enabled but are not being written, because no running node has a backup directory",
+			Hint:    "on at least two nodes, set dir under [backup] in chancery.toml and restart the node"}})
+	}
+	return problems
+}
+
+// JournalLoss returns the latest loss of n's audit records, unless an admin has acknowledged it.
+func JournalLoss(v *state.View, n *lifecycle.Node) (p Problem, lost bool) {
+	b := v.LedgerHead(n.ID).UnacknowledgedBreak()
+	if b == nil {
+		return Problem{}, false
+	}
+	return Problem{Code: AuditRecordsLost,
+		Message: fmt.Sprintf("%s lost audit records: its journal was deleted, truncated or replaced between %s and %s", n.Name, b.KnownAt, b.At),
+		Hint:    fmt.Sprintf("find the cause, then run: chancery audit acknowledge %s --comment TEXT", n.Name)}, true
+}

@@ -1,0 +1,26 @@
+package state
+
+import (
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+)
+
+// EventLedgerAcknowledged records that an admin acknowledged the loss of audit records.
+const EventLedgerAcknowledged = "ledger.acknowledged"
+
+// acknowledgeJournalLoss keeps the breaks, because reports must still show the gap.
+func (x *tx) acknowledgeJournalLoss(c *command.AcknowledgeJournalLoss) Outcome {
+	n, o := x.findMember(c.Node)
+	if !o.OK() {
+		return o
+	}
+	old := get[lifecycle.LedgerHead](x.hot, TableLedgers, string(c.Node))
+	if old.UnacknowledgedBreak() == nil {
+		return refuse(Conflict, n.Name, "the node has no loss of audit records to acknowledge")
+	}
+	head := *old
+	head.Acknowledged = x.index
+	put(x, TableLedgers, string(c.Node), &head)
+	x.record(Leaf{Kind: EventLedgerAcknowledged, Node: n.ID, Detail: c.Comment})
+	return Outcome{Subject: n.Name}
+}

@@ -1,0 +1,84 @@
+package api
+
+import (
+	"encoding/hex"
+	"fmt"
+
+	"github.com/chancery-project/chancery/authority"
+	"github.com/chancery-project/chancery/authority/audit"
+	"github.com/chancery-project/chancery/authority/health"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+// EvidenceProblems reports audit records and backups that were lost or are not being kept.
+func (s ClusterStatus) EvidenceProblems(v *state.View) []health.EvidenceProblem {
+	running := map[lifecycle.NodeID]health.Storage{}
+	for id, h := range s.Nodes {
+		if h.State != unreachable {
+			running[id] = h.Storage
+		}
+	}
+	return health.EvidenceProblems(v, running)
+}
+
+func (p *problems) auditAndBackups() {
+	for _, found := range p.known.EvidenceProblems(p.snap.View) {
+		w := wireProblem(found.Problem)
+		w.Subject = found.Node
+		p.problem(p.status, w)
+	}
+}
+
+func (c *call) checkAudit() (any, error) {
+	j, err := c.journal()
+	if err != nil {
+		return nil, err
+	}
+	out := wire.AuditCheck{Node: c.Node}
+	if err := c.verifyJournal(j, &out); err != nil {
+		out.Why = wire.Text(err.Error())
+	}
+	out.OK = out.Why == ""
+	return out, c.r.Context().Err()
+}
+
+// verifyJournal counts the records into out. A replaced journal has a valid hash chain too, so
+// the chain must also match the last record that this node committed to the Raft log.
+func (c *call) verifyJournal(j *audit.Journal, out *wire.AuditCheck) error {
+	self := c.Service.Ledger().NodeID()
+	var committed audit.Head
+	if h := c.snap.LedgerHead(self); h != nil {
+		committed = audit.Head{Seq: h.Seq, Hash: hex.EncodeToString(h.Hash)}
+	}
+	for e, err := range j.Query(audit.Filter{}) {
+		if err != nil {
+			return err
+		}
+		if err := c.r.Context().Err(); err != nil {
+			return err
+		}
+		if e.Seq == committed.Seq && e.Hash != committed.Hash {
+			return fmt.Errorf("record %d differs from the record that the node reported to the cluster", e.Seq)
+		}
+		out.Records, out.HeadSeq, out.Head = out.Records+1, e.Seq, e.Hash
+	}
+	if err := j.CheckStorage(); err != nil {
+		return err
+	}
+	if out.HeadSeq < committed.Seq {
+		return fmt.Errorf("the journal ends at record %d, but the node reported record %d to the cluster", out.HeadSeq, committed.Seq)
+	}
+	if n := c.snap.Node(self); n != nil {
+		if p, lost := health.JournalLoss(c.snap.View, n); lost {
+			return fmt.Errorf("%s; %s", p.Message, p.Hint)
+		}
+	}
+	return nil
+}
+
+func (c *call) acknowledgeJournalLoss(req authority.Request, in *wire.AcknowledgeJournalLoss) (any, error) {
+	r, err := c.Service.AcknowledgeJournalLoss(c.r.Context(), req, c.name(), in.Comment)
+	return c.operation(requested{subject: c.name(), comment: in.Comment}, r, err)
+}
