@@ -16,6 +16,7 @@ import (
 	"github.com/chancery-project/chancery/authority/pki/pkitest"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
 )
 
 func caTemplate(name string) *x509.Certificate {
@@ -102,6 +103,44 @@ func TestImportedCAWaitsForItsWholeCRL(t *testing.T) {
 	}
 }
 
+func TestImportedCRLKeepsRelease(t *testing.T) {
+	c, old := newCluster(t), externalCA(t, nil, "Old CA", nil)
+	c.importCA("old", old, nil)
+	list := lifecycle.ImportedCRL{SHA256: make([]byte, 32), ThisUpdate: 9000, Entries: 1}
+	for _, leaf := range []chain{{externalLeaf(old, 2, pkitest.Key(t))}, c.issue(c.live(), "old")} {
+		sel := c.selection(leaf[0])
+		upload := func(at lifecycle.Instant, reason lifecycle.Reason) {
+			list.Number++
+			must(c.ImportCRL(t.Context(), c.as("ada"), &command.ImportCRL{Issuer: "old", CRL: list,
+				Entries: []lifecycle.CRLEntry{{Serial: sel.Presented[0].ID.Serial, At: at, Reason: reason}}}))
+			c.run(2)
+		}
+		for _, at := range []lifecycle.Instant{1000, 2000} { // another date is another hold
+			upload(at, lifecycle.CertificateHold)
+			c.verify(leaf, "old", revoked)
+			must(c.ReleaseSelection(t.Context(), c.as("ada"), sel, ""))
+			upload(at, lifecycle.CertificateHold)
+			c.verify(leaf, "old", accepted)
+		}
+		upload(2000, lifecycle.Superseded)
+		c.verify(leaf, "old", revoked)
+	}
+}
+
+func TestRevokedCAIsRetriedOnlyIfAnotherNodeCanIssue(t *testing.T) {
+	c := newRollover(t, 1)
+	for i, node := range c.nodes {
+		must(c.revoke("ada", lifecycle.CertificateHold, c.issue(node, "corp")[1]))
+		want := state.NoCACertificate
+		if i == len(c.nodes)-1 {
+			want = state.KeySuspended
+		}
+		if _, err := c.tryIssue(node, "corp", "a.test", pkitest.Key(t)); authority.CodeOf(err) != want {
+			t.Errorf("with %d CA certificates on hold: %v, want %s", i+1, err, want)
+		}
+	}
+}
+
 func TestImportedCertificatesAreNeverRenewed(t *testing.T) {
 	c, old := newCluster(t), externalCA(t, nil, "Old CA", nil)
 	c.importCA("old", old, nil)
@@ -149,6 +188,9 @@ func TestImportedIntermediateObeysItsRoot(t *testing.T) {
 	c.verify(leaf, "root", revoked)
 	_, err = c.tryIssue(c.live(), "sub", "web.corp.test", pkitest.Key(t))
 	wantError(t, err, "on the CRL")
+	if code := authority.CodeOf(err); code != state.KeyRevoked {
+		t.Errorf("code = %s, want key_revoked, which clients do not retry", code)
+	}
 }
 
 func TestCompromisedImportedIntermediateReachesItsRootsCRL(t *testing.T) {

@@ -188,6 +188,9 @@ func (s *Service) draft(m signing.Authorization, j *issuance) ([]byte, error) {
 	if j.ca == nil {
 		return nil, noCACertificate(m.View, m.Key.ID)
 	}
+	if err := checkIssuerNotRevoked(m.View, j.ca); err != nil {
+		return nil, err
+	}
 	ca, err := s.prepareCA(m.View, j.ca)
 	if err != nil {
 		return nil, err

@@ -78,18 +78,22 @@ const (
 // TableUntracked has the revocations of certificates without a row, by binary kid and serial number.
 const TableUntracked Table = "untracked"
 
+// TableImportedHolds has the date of each hold that came from an imported CRL, by the keys of
+// TableUntracked. A row outlives the release of its hold.
+const TableImportedHolds Table = "importedholds"
+
 // Tables lists every table in the order snapshots use.
 var Tables = []Table{TableMeta, TableCluster, TableNodes, TableKeys, TableVersions, TableInstances, TableKIDs, TableTransfers,
 	TablePrincipals, TableCerts, TableTokens, TableSecrets, TableJoinTokens, TableFences, TableProposals,
 	TableConsumers, TableDependents, TableConfirmations, TableDeliveries,
 	TableIssuers, TableCACerts, TableProfiles, TableCRLs, TableResponders, TableTallies,
 	TableCertificates, TableCertDERs, TableRevoked, TableCertNames, TableCertRequesters, TableCertKeys, TableCertExpiry, TableCertIntents, TableCertRequests,
-	TableSigned, TableLedgers, TableIDPs, TableIdentities, TableLostVersions, TableUntracked, TableRecorded, TableOperations, TableOperationDetails, TableLog, TableLogHashes}
+	TableSigned, TableLedgers, TableIDPs, TableIdentities, TableLostVersions, TableUntracked, TableImportedHolds, TableRecorded, TableOperations, TableOperationDetails, TableLog, TableLogHashes}
 
 // Hot reports whether the table's rows are also kept decoded in memory.
 func (t Table) Hot() bool {
 	switch t {
-	case TableMeta, TableCertificates, TableRevoked, TableUntracked, TableLostVersions, TableOperations, TableOperationDetails, TableLog, TableLogHashes:
+	case TableMeta, TableCertificates, TableRevoked, TableUntracked, TableImportedHolds, TableLostVersions, TableOperations, TableOperationDetails, TableLog, TableLogHashes:
 		return false
 	}
 	return !t.Index()

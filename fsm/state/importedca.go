@@ -166,6 +166,9 @@ func (x *tx) importEntries(c *command.ImportCRL, kid string) {
 	var tracked []*lifecycle.Certificate
 	for _, e := range c.Entries {
 		id := lifecycle.UntrackedID{KID: kid, Serial: e.Serial}
+		if e.Reason == lifecycle.CertificateHold && !x.markImportedHold(id, e.At) {
+			continue
+		}
 		if row := x.trackedRow(id); row != nil {
 			it := &command.RevokeItem{Serial: row.Serial, Reason: e.Reason, InvalidityAt: e.InvalidityAt, Comment: detail}
 			if e.Reason.IsCompromise() && (row.Revocation == nil || !row.Revocation.Reason.IsCompromise()) {
@@ -188,6 +191,17 @@ func (x *tx) importEntries(c *command.ImportCRL, kid string) {
 	x.recordCertificates("cert.revoked", detail, tracked)
 	x.recordSameKey()
 	x.fenceSilenced()
+}
+
+// markImportedHold reports whether a hold is imported for the first time. The previous CA does not
+// learn of a release, so its later CRLs repeat the hold with the same date.
+func (x *tx) markImportedHold(id lifecycle.UntrackedID, at lifecycle.Instant) bool {
+	key, date := untrackedKey(id), command.Marshal(at)
+	if bytes.Equal(x.coldGet(TableImportedHolds, key), date) {
+		return false
+	}
+	x.coldPut(TableImportedHolds, key, date)
+	return true
 }
 
 // followImportedCA updates the imported intermediate, if any, whose certificate id identifies.
