@@ -15,6 +15,7 @@ const (
 type ServedCRL struct {
 	Number                 uint64
 	ThisUpdate, NextUpdate lifecycle.Instant
+	AtIndex                uint64 // it reflects the log at least up to this entry; 0 if unknown
 }
 
 // CRL is the condition of one CA certificate's CRL.
@@ -76,7 +77,7 @@ func (c Cluster) CRL(ca *lifecycle.CACert) CRL {
 
 func (c Cluster) served(row *lifecycle.CRLState) ServedCRL {
 	if c.Served == nil {
-		return ServedCRL{row.Number, row.ThisUpdate, row.NextUpdate}
+		return ServedCRL{row.Number, row.ThisUpdate, row.NextUpdate, row.AtIndex}
 	}
 	return c.Served(row.KID, row.Shard)
 }
@@ -95,10 +96,10 @@ func (c Cluster) PublishedAt(kid string, index uint64) lifecycle.Instant {
 			return 0
 		case served.Number >= row.Number:
 			at = max(at, row.AllocatedAt)
-		case served.ThisUpdate > c.entryTime(index):
-			// The state describes only the newest CRL. thisUpdate is backdated, so this older
-			// one was signed well after the entry.
-			at = max(at, served.ThisUpdate)
+		case served.AtIndex >= index, served.ThisUpdate > c.entryTime(index).Add(state.MaxClockStep+scheduleGrace):
+			// The state describes only the newest CRL. The date of an older one is weak evidence,
+			// because an import or a fast clock can put thisUpdate ahead of the signing time.
+			at = max(at, min(served.ThisUpdate, c.Now))
 		default:
 			return 0
 		}

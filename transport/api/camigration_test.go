@@ -30,7 +30,7 @@ func TestCAMigrationRoutes(t *testing.T) {
 		return get[wire.Issuer](t, c.ask("admin", "GET", wire.Path(wire.PathIssuer, name), nil))
 	}
 
-	list := wire.ImportedCRL{SHA256: make([]byte, 32), Number: 7, ThisUpdate: 1000, Entries: 1}
+	list := wire.ImportedCRL{SHA256: make([]byte, 32), Number: 7, ThisUpdate: wire.AsTime(c.clock.Now().Add(time.Minute)), Entries: 1}
 	get[wire.Operation](t, c.ask("admin", "POST", wire.PathIssuers, wire.CreateIssuer{Name: "old", Owner: "pki", Reason: "test", CRL: &list,
 		Sharing: &wire.Sharing{Nodes: []string{"n1"}, Object: "pkcs11:id=%07", PublicKey: cert.RawSubjectPublicKeyInfo, Chain: [][]byte{der}}}))
 	transfer, shared := c.ledger.View().TransfersOf("old")[0], c.ledger.View().Version("old", 1).Shared
@@ -50,7 +50,15 @@ func TestCAMigrationRoutes(t *testing.T) {
 	for _, serial := range []lifecycle.RawSerial{"", "2", "0002", "0A"} {
 		_ = refused(t, upload(serial), wire.Invalid)
 	}
-	get[wire.Operation](t, upload("02"))
+	// The imported CRL dates its successors ahead, which must not count as proof of publication.
+	for range 2 {
+		op := get[wire.Operation](t, upload("02"))
+		c.wantPublication(op, false, false)
+		c.reserveCRL(shared.KID)
+		c.wantPublication(op, false, false)
+		c.signCRLs()
+		c.wantPublication(op, true, false)
+	}
 	get[wire.Operation](t, c.ask("admin", "POST", crossSign, wire.CrossSign{By: "old"}))
 	get[wire.Operation](t, c.ask("admin", "POST", move, wire.MoveIssuer{Parent: "old"}))
 	if old := show("old"); old.RootsPEM != pemOf(der) || old.Instances[0].OnCRL != 1 {

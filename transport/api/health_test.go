@@ -74,10 +74,10 @@ const testCRLValidity = 6 * time.Hour
 func (c *pkiCluster) reserveCRL(kid string) *crl.Facts {
 	v, now := c.ledger.View(), c.clock.Now()
 	f := &crl.Facts{Number: 1, ThisUpdate: now.Add(-5 * time.Minute), NextUpdate: now.Add(testCRLValidity)}
-	if last := v.CRLState(kid, 0); last != nil {
-		f.Number = last.Number + 1
-	}
-	c.ledger.Must(c.t, &command.AllocateCRL{Node: v.CACertByKID(kid).Node, KID: kid, Number: f.Number, TBSHash: f.TBSHash[:],
+	last := v.PreviousCRL(kid, 0)
+	f.Number += last.Number
+	f.ThisUpdate = wire.Time(max(last.ThisUpdate, instantOf(f.ThisUpdate))).Time()
+	c.ledger.Must(c.t, &command.AllocateCRL{Node: v.InstancesByKID(kid)[0].Node, KID: kid, Number: f.Number, TBSHash: f.TBSHash[:],
 		ThisUpdate: instantOf(f.ThisUpdate), NextUpdate: instantOf(f.NextUpdate), AtIndex: v.Position().Index})
 	return f
 }
@@ -94,10 +94,11 @@ func (c *pkiCluster) signCRLs() {
 		}
 	}
 	for _, ca := range c.ledger.View().CACerts("") {
-		if _, down := c.down.Load(ca.Node); !down && ca.Revocation == nil {
+		if _, down := c.down.Load(ca.Node); !down && c.ledger.View().CATrusted(ca, c.clock.At()) {
 			if err := c.api.CRLs.Put(ca.KID, 0, c.reserveCRL(ca.KID), nil); err != nil {
 				c.t.Fatal(err)
 			}
+			c.api.CRLs.RecordIndex(c.ledger.View().CRLState(ca.KID, 0))
 		}
 	}
 }

@@ -135,7 +135,7 @@ func (c *call) progress(op *wire.Operation, v *state.View, k command.Kind, level
 		return
 	case command.KindRevokePrincipal:
 		c.describeLiveCertificates(op, v, o.Subject)
-	case command.KindRevokeCertificates, command.KindReleaseCertificates:
+	case command.KindRevokeCertificates, command.KindReleaseCertificates, command.KindImportCRL:
 		op.Published = certsPublished(v, v.Issuer(o.Key), o.Index, at)
 		c.describePublication(op, v, k, o)
 	}

@@ -22,7 +22,7 @@ const crlPollInterval = 25 * time.Millisecond
 
 // changesCRL reports whether the level "published" of a command refers to CRLs.
 func changesCRL(k command.Kind) bool {
-	return k == command.KindRevokeCertificates || k == command.KindReleaseCertificates || k == command.KindRevoke
+	return k == command.KindRevokeCertificates || k == command.KindReleaseCertificates || k == command.KindRevoke || k == command.KindImportCRL
 }
 
 // waitLevels returns the values that ?wait= accepts for a command.
@@ -35,12 +35,13 @@ func waitLevels(k command.Kind) []authority.Level {
 
 // publication is the progress of a change towards the CRLs that this node serves.
 type publication struct {
-	at       lifecycle.Instant   // the newest CRL that has the change
-	pending  []*lifecycle.CACert // CAs whose CRL lacks it
-	external []*lifecycle.CACert // revoked CAs that only an external parent can list
+	at        lifecycle.Instant   // the newest CRL that has the change
+	pending   []*lifecycle.CACert // CAs whose CRL lacks it
+	external  []*lifecycle.CACert // revoked CAs that only an external parent can list
+	importing bool                // more batches of an imported CRL must arrive first
 }
 
-func (p *publication) complete() bool { return len(p.pending)+len(p.external) == 0 }
+func (p *publication) complete() bool { return len(p.pending)+len(p.external) == 0 && !p.importing }
 
 // require adds the CRL of ca, which must reflect the log entry at index.
 func (p *publication) require(h health.Cluster, ca *lifecycle.CACert, index uint64) {
@@ -63,6 +64,16 @@ func certPublication(h health.Cluster, o state.Outcome, kids map[string]bool) pu
 			p.require(h, ca, o.Index)
 		}
 	}
+	return p
+}
+
+// importPublication follows a batch of an imported CRL.
+func importPublication(h health.Cluster, o state.Outcome) (p publication) {
+	ca := h.View.CACert(o.Key, lifecycle.ImportedVersion, "")
+	if ca == nil {
+		return publication{importing: true}
+	}
+	p.require(h, ca, o.Index)
 	return p
 }
 
@@ -146,6 +157,8 @@ func (c *call) publicationTracker(k command.Kind, o state.Outcome, requestID str
 			return publication{}
 		case k == command.KindRevoke || k == command.KindReplace:
 			return caPublication(h, o)
+		case k == command.KindImportCRL:
+			return importPublication(h, o)
 		}
 		p := certPublication(h, o, kids)
 		if !p.complete() && kids == nil {
@@ -194,7 +207,7 @@ func (c *call) describePublication(op *wire.Operation, v *state.View, k command.
 	}
 	// The first response to a certificate revocation precedes its CRL, and must not be delayed
 	// by reading the log or polling an unreachable node.
-	if k == command.KindRevokeCertificates && c.r.Method == http.MethodPost && !o.Replayed && c.level != authority.Published {
+	if (k == command.KindRevokeCertificates || k == command.KindImportCRL) && c.r.Method == http.MethodPost && !o.Replayed && c.level != authority.Published {
 		markPending(op)
 		return
 	}

@@ -105,6 +105,9 @@ func (m *Maker) RunDue(ctx context.Context) (next time.Duration) {
 // update brings one list up to date.
 func (m *Maker) update(ctx context.Context, v *state.View, is *lifecycle.Issuer, ca *lifecycle.CACert, shard uint64) time.Duration {
 	own := v.InstanceByKID(ca.KID, m.Ledger.NodeID()) != nil
+	row := v.CRLState(ca.KID, shard)
+	m.Store.RecordIndex(row)       // for a CRL that this node has signed or loaded from disk
+	defer m.Store.RecordIndex(row) // for one that it fetches now
 	wait, err := rest, error(nil)
 	switch {
 	case ca.Shared():

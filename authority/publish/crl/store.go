@@ -24,7 +24,8 @@ type Published struct {
 	SizeBytes              int64
 	ETag                   string // quoted
 
-	path string
+	path    string
+	atIndex uint64 // see Store.RecordIndex
 }
 
 // Store keeps the newest list of each instance in a file, because a list with a million

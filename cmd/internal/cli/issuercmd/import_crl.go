@@ -26,9 +26,11 @@ func newCmdIssuerImportCRL() *cmdutil.Command {
 		Description: `
 			Use this command to finish an interrupted import, or to add revocations that the
 			previous CA made after the import. The command verifies the CRL and never removes a
-			revocation. A CRL may have up to 250,000 entries and be up to 64 MiB.`,
+			revocation. It waits until the nodes serve a CRL with the imported entries.
+
+			A CRL may have up to 250,000 entries and be up to 64 MiB.`,
 		Examples: []string{"chancery issuer import-crl old --crl old.crl"},
-		Flags:    []cmdutil.Flag{crlFlag().Required(), operation.NoWaitIssuerFlag()},
+		Flags:    []cmdutil.Flag{crlFlag().Required(), operation.CRLWaitFlag(), operation.NoWaitIssuerFlag()},
 		Complete: []cmdutil.Completer{cmdutil.IssuerNames},
 		Mutates:  true,
 		Run:      importCRL,

@@ -145,6 +145,9 @@ func FinishIssuer(s *cmdutil.Session, name string, op *wire.Operation, err error
 				op.Warnings = append(op.Warnings, fmt.Sprintf("issuer %s may not be usable yet: %v", name, err))
 				op.Next = append(op.Next, "chancery key wait "+name)
 			}
+			if op.AwaitsCRL() {
+				return PrintAfterCRL(s, op, View)
+			}
 		}
 		return s.Print(View(op))
 	}, op, err, level)
