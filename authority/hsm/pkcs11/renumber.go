@@ -20,5 +20,8 @@ func (w *worker) renumberHandles() {
 	if all, err := w.handles(nil); err == nil && (len(all) == 0 || slices.Contains(all, 1)) {
 		return
 	}
-	_ = m.reinitialize(w.store) // Health reports a failure, and watch retries
+	// The destruction itself has finished. Health reports this failure, and watch retries.
+	if err := m.reinitialize(w.store); err != nil {
+		w.store.log.Error("cannot reconnect to the PKCS#11 token after destroying an object", "node", w.store.cfg.NodeName, "err", err)
+	}
 }

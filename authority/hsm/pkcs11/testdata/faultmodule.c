@@ -14,6 +14,7 @@
  *   unreadable    C_GetTokenInfo fails for tokens whose label begins with this character
  *   nomechanism   C_GetMechanismInfo does not know this mechanism
  *   maker         C_GetTokenInfo names another manufacturer than SoftHSM
+ *   tpm           C_GetInfo reports the manufacturer of tpm2-pkcs11
  *   state         number that C_GetSessionInfo reports as the session's state
  *   twins         C_GetTokenInfo gives every token the same serial
  *   refuse        C_GenerateKeyPair refuses templates with this attribute type ...
@@ -43,7 +44,7 @@ typedef unsigned long word;
 typedef word (*entry)(word, word, word, word, word, word, word, word);
 
 enum {
-	FINALIZE = 1, GET_MECHANISM_INFO = 8, GET_ATTRIBUTE_VALUE = 24,
+	FINALIZE = 1, GET_INFO = 2, GET_MECHANISM_INFO = 8, GET_ATTRIBUTE_VALUE = 24,
 	OPEN_SESSION = 12, GET_SESSION_INFO = 15, LOGIN = 18, DESTROY_OBJECT = 22,
 	GET_TOKEN_INFO = 6, FIND_OBJECTS_INIT = 26, FIND_OBJECTS = 27,
 	SIGN_INIT = 42, SIGN = 43, GENERATE_KEY_PAIR = 59,
@@ -194,6 +195,14 @@ static word C_Finalize(ARGS)
 	return PASS(FINALIZE);
 }
 
+static word C_GetInfo(ARGS)
+{
+	word rv = PASS(GET_INFO), ignored;
+	if (rv == 0 && number("", "tpm", &ignored))
+		memcpy((char *)a + 2, "tpm2-software", 13); /* manufacturerID follows the version */
+	return rv;
+}
+
 static word C_GetMechanismInfo(ARGS)
 {
 	word mechanism;
@@ -324,6 +333,7 @@ word C_GetFunctionList(struct list **out)
 	ours.call[GET_ATTRIBUTE_VALUE] = C_GetAttributeValue;
 	ours.call[OPEN_SESSION] = C_OpenSession;
 	ours.call[GET_SESSION_INFO] = C_GetSessionInfo;
+	ours.call[GET_INFO] = C_GetInfo;
 	ours.call[LOGIN] = C_Login;
 	ours.call[DESTROY_OBJECT] = C_DestroyObject;
 	ours.call[GET_TOKEN_INFO] = C_GetTokenInfo;
