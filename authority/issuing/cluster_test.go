@@ -251,6 +251,9 @@ func (c *cluster) activate(name lifecycle.KeyID, key crypto.Signer) {
 		if ver.Provenance() == lifecycle.Dealt {
 			deal.Dealer = c.nodes[0].id
 		}
+		if ver.Shared.EscrowKey != nil {
+			deal.Escrow = []byte("escrow envelope")
+		}
 		c.log.Must(c.t, deal)
 	}
 	for _, i := range c.View().Instances(name, 1) {

@@ -3,6 +3,7 @@ package issuing_test
 import (
 	"bytes"
 	"crypto/rand"
+	"crypto/rsa"
 	"crypto/x509"
 	"testing"
 	"time"
@@ -164,5 +165,34 @@ func TestSharedExternalIssuerNeedsOneCertificate(t *testing.T) {
 		if !m.down && !bytes.Equal(c.issue(m, "corp")[1].Raw, der) {
 			t.Errorf("node %d issues under another CA certificate", n)
 		}
+	}
+}
+
+func TestCAWithoutHoldersIsRevokedUnlessRestorable(t *testing.T) {
+	escrowKey := spkiOf(must(rsa.GenerateKey(rand.Reader, 3072)))
+	for _, sharing := range []*authority.SharingSpec{{NoEscrow: true}, {EscrowKey: escrowKey}} {
+		c := newCluster(t)
+		c.createIssuer("root", "", lifecycle.Shared, 1)
+		must(c.CreateIssuer(t.Context(), c.as("ada"), authority.IssuerSpec{Kind: "issuing", Parent: "root", Key: keySpec("corp", sharing)}))
+		c.activate("corp", pkitest.Key(t))
+		leaf := c.issue(c.live(), "corp")[0]
+		for _, m := range c.nodes {
+			c.log.Must(t, &command.Revoke{Key: "corp", Node: m.id, Reason: lifecycle.CessationOfOperation})
+		}
+		wantRevoked := func(when string, at lifecycle.Instant, want bool) {
+			t.Helper()
+			got := false
+			for _, body := range must(issuing.Due(c.View(), at, false)) {
+				got = got || body.Kind() == command.KindRevokeCertificates
+			}
+			if got != want {
+				t.Errorf("escrow %t, %s: revoked = %t", !sharing.NoEscrow, when, got)
+			}
+		}
+		crlExpired := issuing.LastCRL(c.View(), c.ca("corp")).Add(lifecycle.Hour)
+		wantRevoked("active", crlExpired, sharing.NoEscrow)
+		c.log.Must(t, &command.DeactivateVersion{Key: "corp", Version: 1})
+		wantRevoked("deactivated", crlExpired, sharing.NoEscrow)
+		wantRevoked("no longer needed", lifecycle.Instant(leaf.NotAfter.UnixMilli()).Add(lifecycle.Hour), true)
 	}
 }

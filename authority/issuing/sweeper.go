@@ -185,10 +185,23 @@ func caRevocationReason(v *state.View, ca *lifecycle.CACert, ver *lifecycle.Vers
 		return lifecycle.CACompromise, "the instance was revoked: its key may be in other hands", true
 	}
 	restoring := len(v.OpenTransfers(ca.Issuer, ca.Version)) > 0
-	if at, gone := VerifiableUntil(v, ca); gone && now > at && !restoring {
+	if at, gone := VerifiableUntil(v, ca); gone && now > max(at, RestorableUntil(v, ca)) && !restoring {
 		return lifecycle.CessationOfOperation, "the instance is gone, and its last CRL ended at " + at.String(), true
 	}
 	return "", "", false
+}
+
+// RestorableUntil returns until when a CA without holders is not revoked, because `key share` can
+// bring its key back and certificates may depend on it. It returns 0 if the key cannot come back.
+// Verifiers meanwhile see an expired CRL, as they do while all holders are down.
+func RestorableUntil(v *state.View, ca *lifecycle.CACert) lifecycle.Instant {
+	switch ver := v.Version(ca.Issuer, ca.Version); {
+	case !v.Restorable(ver):
+		return 0
+	case ver.State == lifecycle.Deactivated && !ver.Provenance().External():
+		return v.ListedUntil(ca.Issuer, ca.Version)
+	}
+	return ca.NotAfter
 }
 
 // VerifiableUntil returns when verifiers stop accepting the certificates of an instance

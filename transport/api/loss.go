@@ -95,7 +95,7 @@ func (c *call) lostIssuer(l *wire.Loss, v *state.View, ca *lifecycle.CACert, nod
 	switch {
 	case is == nil:
 	case is.Kind == lifecycle.IssuingIssuer:
-		w.Parent, w.RevokedAt = string(is.Parent), w.CRLUntil
+		w.Parent, w.RevokedAt = string(is.Parent), max(w.CRLUntil, wire.Time(issuing.RestorableUntil(v, ca)))
 	case is.Kind == lifecycle.ExternalIssuer:
 		w.Next = fmt.Sprintf("have the CA that signed it revoke serial %s after %s", w.Serial, w.CRLUntil)
 	}
