@@ -35,7 +35,7 @@ func (s *Service) CreateIssuer(ctx context.Context, req Request, spec IssuerSpec
 	var warnings []string
 	r, err := s.change(ctx, req, access.IssuerEdit, lifecycle.KeyID(spec.Key.Name), func(v *state.View) (command.Body, []command.RowRef, error) {
 		if old := v.Key(lifecycle.KeyID(spec.Key.Name)); old != nil {
-			return nil, nil, Refuse(state.AlreadyExists, "choose another name: names are never reused", "key %s exists since %s", old.ID, old.Created.At)
+			return nil, nil, nameTakenError(v, old)
 		}
 		existing, err := spec.existingCA(s.Now())
 		if err != nil {
@@ -43,6 +43,9 @@ func (s *Service) CreateIssuer(ctx context.Context, req Request, spec IssuerSpec
 		}
 		c, err := s.planIssuer(v, spec, existing)
 		if err != nil {
+			return nil, nil, err
+		}
+		if err := s.checkHoldersAvailable(ctx, v, &c.Key); err != nil {
 			return nil, nil, err
 		}
 		warnings, err = s.checkKeyStores(v, &c.Key)

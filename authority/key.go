@@ -57,7 +57,10 @@ func (s *Service) CreateKey(ctx context.Context, req Request, spec KeySpec) (Res
 			return nil, nil, &Denied{Why: "to have " + spec.Issuer + " certify the key: " + d.Why}
 		}
 		if old := v.Key(c.Name); old != nil {
-			return nil, nil, Refuse(state.AlreadyExists, "choose another name: names are never reused", "key %s exists since %s", old.ID, old.Created.At)
+			return nil, nil, nameTakenError(v, old)
+		}
+		if err := s.checkHoldersAvailable(ctx, v, c); err != nil {
+			return nil, nil, err
 		}
 		warnings, err = s.checkKeyStores(v, c)
 		return c, []command.RowRef{{Table: string(state.TableKeys), Key: spec.Name}}, err

@@ -37,6 +37,9 @@ type Config struct {
 	Full    func() bool    // whether the disk is full, so that only changes that end rights are accepted; nil = never
 	Offered func() Offered // nil = nothing is known
 
+	// Unavailable returns the nodes that are unreachable or whose key store has failed. It may be nil.
+	Unavailable func(context.Context) []lifecycle.NodeID
+
 	// RefreshIDP asks the leader, another node, for the newest keys of an identity provider.
 	RefreshIDP func(ctx context.Context, name string) (state.Outcome, error)
 
@@ -58,6 +61,8 @@ type Service struct {
 	logins  *challenges
 	rescues rescues
 
+	unavailable func(context.Context) []lifecycle.NodeID // may be nil
+
 	verifier   idp.Verifier
 	idpFetches idpFetches
 	askLeader  func(ctx context.Context, name string) (state.Outcome, error) // Config.RefreshIDP
@@ -68,7 +73,7 @@ type Service struct {
 
 // New makes a Service; it starts nothing.
 func New(c Config) *Service {
-	s := &Service{ledger: c.Ledger, members: c.Members, audit: c.Audit, gossip: c.Gossip, acme: c.ACME, full: c.Full, offered: c.Offered, clock: c.Clock, log: c.Logger, askLeader: c.RefreshIDP}
+	s := &Service{ledger: c.Ledger, members: c.Members, audit: c.Audit, gossip: c.Gossip, acme: c.ACME, full: c.Full, offered: c.Offered, unavailable: c.Unavailable, clock: c.Clock, log: c.Logger, askLeader: c.RefreshIDP}
 	if s.full == nil {
 		s.full = func() bool { return false }
 	}

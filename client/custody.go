@@ -172,9 +172,13 @@ func (c *Client) pendingImport(ctx context.Context, in Import) ([]wire.Transfer,
 // import has ended meanwhile; its operation then has the outcome.
 func (c *Client) deliverImport(ctx context.Context, in Import) (*wire.Operation, error) {
 	for began := time.Now(); ; {
-		pending, err := c.pendingImport(ctx, in)
+		// An interruption must not end this request, because cancelling the import needs its result.
+		pending, err := c.pendingImport(context.WithoutCancel(ctx), in)
 		if err != nil || len(pending) == 0 {
 			return nil, err
+		}
+		if errors.Is(ctx.Err(), context.Canceled) {
+			return nil, c.cancelImport(ctx, &pending[0], fmt.Errorf("the import was interrupted: %w", ctx.Err()))
 		}
 		late := slices.IndexFunc(pending, func(t wire.Transfer) bool { return t.TransportKey == nil })
 		if late < 0 {
@@ -184,7 +188,7 @@ func (c *Client) deliverImport(ctx context.Context, in Import) (*wire.Operation,
 			}
 			return c.DeliverEnvelopes(ctx, in.Name, envelopes)
 		}
-		if wait(ctx, minPoll) != nil || time.Since(began) > importTimeout {
+		if wait(ctx, minPoll) != nil && !errors.Is(ctx.Err(), context.Canceled) || time.Since(began) > importTimeout {
 			return nil, c.cancelImport(ctx, &pending[late], fmt.Errorf("node %s did not create a transport key in time: start it, or select the holders with --node", pending[late].Node))
 		}
 	}

@@ -99,6 +99,11 @@ func (r *history) create(k *client.Client, name, policy string) string {
 		req.Sharing = &wire.Sharing{NoEscrow: true}
 	}
 	_, err := k.CreateKey(context.Background(), req, client.Wait(wire.Committed, 0))
+	if req.Sharing != nil && wire.CodeOf(err) == wire.NotReady { // a holder is down, which the model of a key does not know
+		r.countRefusal(op.verb, err)
+		pause(r.ctx, 200*time.Millisecond)
+		return ""
+	}
 	if r.changed(op, call, err, 0) && r.awaitActive(k, name, 1) {
 		return name
 	}

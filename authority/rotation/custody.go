@@ -35,7 +35,7 @@ func (p *planner) transferWaitsFor(t *lifecycle.Transfer) string {
 	case s.Provenance == lifecycle.Adopted:
 		return "the node to look for the object"
 	case t.TransportKey == nil:
-		return "the node's transport key (start the node, quarantine it, or select the holders with --node)"
+		return "the node's transport key (the node must be running)"
 	case t.Envelope != nil:
 		return "the node to unwrap its envelope"
 	case len(s.Holders) == 0 && slices.ContainsFunc(p.view.OpenTransfers(t.Key, t.Version), func(o *lifecycle.Transfer) bool { return o.TransportKey == nil }):
@@ -44,6 +44,18 @@ func (p *planner) transferWaitsFor(t *lifecycle.Transfer) string {
 		return "a holder to generate the key"
 	}
 	return "the client to deliver an envelope"
+}
+
+// unreadyHint returns the next command for an instance that a version waits for.
+func (p *planner) unreadyHint(v *lifecycle.Version, i *lifecycle.Instance, node string) string {
+	share := fmt.Sprintf("chancery key share %s --version %d --node ", v.Key, v.Number)
+	switch t := p.view.OpenTransfer(v.Key, v.Number, i.Node); {
+	case t != nil && t.TransportKey == nil:
+		return "if " + node + " is down, start it, or cancel the transfer: " + share + node + " --cancel"
+	case t == nil && p.view.Restorable(v):
+		return share + "NODE --request FILE"
+	}
+	return "chancery node show " + node
 }
 
 // Replenishes reports whether a version is rotated automatically when it loses holders. That is

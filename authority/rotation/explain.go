@@ -149,7 +149,7 @@ func (p *planner) unready(k *lifecycle.Key, v *lifecycle.Version, instances []*l
 		case i.Detail != "":
 			w.Detail += ": " + i.Detail
 		}
-		w.Hint = "chancery node show " + w.Name
+		w.Hint = p.unreadyHint(v, i, w.Name)
 		out = append(out, w)
 	}
 	if len(instances) == 0 || len(out) == 0 && k.Policy.MinReady > len(instances) {

@@ -3,10 +3,12 @@
 package daemon
 
 import (
+	"context"
 	"crypto"
 	"crypto/ecdsa"
 	"crypto/x509"
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 
@@ -37,6 +39,18 @@ func TestImportedKeySurvivesItsHolder(t *testing.T) {
 	}
 	if op := must(f.admin.WaitFor(ctx, created.RequestID, wire.Activated, nil))(t); op.Error == nil || f.view().Key("rel") != nil {
 		t.Fatalf("the cancelled import reports %+v, or has left its key", op)
+	}
+
+	// An interrupted import is cancelled, and blames no node.
+	interrupted, interrupt := context.WithCancel(ctx)
+	defer interrupt()
+	other = in
+	other.Create = func(opts ...client.Option) (*wire.Operation, error) {
+		defer interrupt()
+		return in.Create(opts...)
+	}
+	if _, err := f.admin.ImportKey(interrupted, other); !errors.Is(err, context.Canceled) || f.view().Key("rel") != nil {
+		t.Fatalf("the interrupted import reports %v, or has left its key", err)
 	}
 
 	if op := must(f.admin.ImportKey(ctx, in, client.Wait(wire.Activated, authzTimeout)))(t); !op.Has(wire.Activated) {
@@ -71,6 +85,17 @@ func TestImportedKeySurvivesItsHolder(t *testing.T) {
 	pollUntil(t, "both holders have reported their signatures", func() bool { return len(f.view().Tallies("rel")) == 2 })
 	n2.shutdown()
 	sign()
+
+	// A holder that is down rejects a new shared key, and leaves its name free.
+	pollUntil(t, "n2 is unreachable", func() bool { return slices.Contains(f.n1.unavailableNodes(ctx), n2.id()) })
+	next := wire.CreateKey{Name: "next", Purpose: lifecycle.ForArtifact, Owner: "me", BusinessReason: "test", Sharing: &wire.Sharing{NoEscrow: true}}
+	_, keyErr := f.admin.CreateKey(ctx, next)
+	_, issuerErr := f.admin.CreateIssuer(ctx, wire.CreateIssuer{Name: "next", Kind: lifecycle.RootIssuer, Owner: "me", Reason: "test", Sharing: next.Sharing})
+	if wire.CodeOf(keyErr) != wire.NotReady || wire.CodeOf(issuerErr) != wire.NotReady {
+		t.Errorf("got %v and %v, want not_ready", keyErr, issuerErr)
+	}
+	next.Sharing.Nodes = []string{"n1"}
+	must(f.admin.CreateKey(ctx, next, client.Wait(wire.Committed, 0)))(t)
 
 	f.setup(t, "/v1/consumers", `{"name":"app","owner":"me","keys":["rel"]}`)
 	if c := must(f.n1.consumers.Challenge(ctx, f.view(), f.view().Consumer("app"), "rel", "host"))(t); len(c.KIDs) != 1 || len(c.Missing) != 0 {

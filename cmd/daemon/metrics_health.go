@@ -3,6 +3,7 @@ package daemon
 import (
 	"context"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -43,6 +44,10 @@ type healthCollector struct {
 func (d *Daemon) clusterHealth() health.Cluster {
 	status, v := d.clusterStatus(context.Background()), d.node.View() // the survey has its own timeout
 	return health.Cluster{View: v, Now: lifecycle.Instant(time.Now().UnixMilli()), Outages: status.Outages(v), Served: d.crls.Served}
+}
+
+func (d *Daemon) unavailableNodes(ctx context.Context) []lifecycle.NodeID {
+	return slices.Collect(maps.Keys(d.clusterStatus(ctx).Outages(d.node.View())))
 }
 
 // Describe implements prometheus.Collector.
