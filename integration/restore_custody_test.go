@@ -9,42 +9,116 @@ import (
 	"encoding/pem"
 	"errors"
 	"os"
+	"slices"
+	"strings"
 	"testing"
+	"time"
+
+	"github.com/chancery-project/chancery/transport/wire"
 )
 
 // TestRestoreSharedKeyFromEscrow loses every data directory and key store. A snapshot and the
 // escrow key bring back the public key that verifiers have pinned.
 func TestRestoreSharedKeyFromEscrow(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 1)
+	c := startCluster(t, 3)
 	n := c.nodes[0]
 	env := []string{"CHANCERY_ADDRS=" + n.api, "CHANCERY_CA=" + c.path("ca.pem"), "CHANCERY_CERT=" + c.path("admin", "admin.crt"), "CHANCERY_CERT_KEY=" + c.path("admin", "admin.key")}
+	chancery := func(line string, more ...string) string {
+		t.Helper()
+		return must(t, env, append(strings.Fields(line), more...)...).stdout
+	}
+	awaitProblem := func(severity, code, subject, text string) {
+		t.Helper()
+		eventually(t, time.Minute, code+" of "+subject, func() string {
+			s, err := c.admin.Status(ctx(t))
+			if err == nil && slices.ContainsFunc(s.Problems, func(p wire.Problem) bool {
+				return p.Severity == severity && p.Code == code && p.Subject == subject && strings.Contains(p.Message+p.Hint, text)
+			}) {
+				return ""
+			}
+			return "status: " + run(t, env, "status").stdout
+		})
+	}
+	wantNoHolders := func(code string) {
+		t.Helper()
+		chancery("node wait n1") // it does not wait for a copy that only an admin can restore
+		awaitProblem(wire.Critical, code, "ci", "key share ci --version 1 --node n1")
+		awaitProblem(wire.Warning, "no_key_pair", "ci", "key share ci --version 2 --node n1")
+		awaitProblem(wire.Critical, "crl_expired", "corp-root", "key share corp-root --version 1 --node n1")
+		status := chancery("status")
+		if t.Log(status); strings.Contains(status, "start n2") || strings.Contains(status, "--adopt n1") {
+			t.Error("status suggests a node that is gone")
+		}
+		if r := run(t, env, "key", "wait", "ci", "--version", "1", "--timeout", "1s"); r.code != 3 {
+			t.Errorf("key wait without a holder: %+v", r)
+		}
+	}
 	writeEscrowKey(t, c.path("escrow.key"), c.path("escrow.pub"))
-	must(t, env, "key", "create", "ci", "--purpose", "artifact", "--custody", "shared", "--escrow", c.path("escrow.pub"), "--owner", "ops@example.test", "--reason", "releases")
+	shared := []string{"--custody", "shared", "--escrow", c.path("escrow.pub"), "--owner", "ops@example.test", "--reason", "releases"}
+	chancery("key create ci --purpose artifact", shared...)
+	chancery("issuer create corp --permit-dns corp.test", shared...)
+	chancery("key rotate ci --wait published --timeout 3m")
+	c.createKey("distributed", "")
+	c.mustSign(n, "distributed")
 	c.mustSign(n, "ci")
-	pinned := must(t, env, "key", "export", "ci", "--format", "jwks").stdout
-	must(t, env, "snapshot", "save", c.path("state.snap"))
+	pinned := chancery("key export ci --format jwks")
+	chancery("snapshot save", c.path("state.snap"))
 
-	n.kill()
-	if err := os.RemoveAll(n.data()); err != nil {
-		t.Fatal(err)
+	for _, n := range c.nodes {
+		n.kill()
+		if err := os.RemoveAll(n.data()); err != nil {
+			t.Fatal(err)
+		}
 	}
 	must(t, nil, "restore", c.path("state.snap"), "--config", n.config, "--sign-as", c.path("admin", "admin.key"), "--nothing-withdrawn")
 	n.start(t)
 	must(t, nil, "cluster", "ca", "--config", n.config, "--out", c.path("ca.pem"))
 	c.admin.Close()
-	c.admin = c.client()
-	must(t, env, "node", "wait", n.name) // it does not wait for a copy that only an admin can restore
+	c.admin = c.client(n)
+	wantNoHolders("key_unavailable")
 	c.mustRefuse(n, "ci", "has no instance")
 
-	must(t, env, "key", "export", "ci", "--format", "escrow", "--out", c.path("ci.escrow"))
-	must(t, env, "key", "share", "ci", "--node", n.name, "--request", c.path("request"))
-	must(t, nil, "key", "rewrap", c.path("request"), "--file", c.path("ci.escrow"), "--escrow-key", c.path("escrow.key"), "--out", c.path("envelope"))
-	must(t, env, "key", "share", "ci", "--node", n.name, "--envelope", c.path("envelope"))
-	must(t, env, "node", "wait", n.name)
+	for name, flag := range map[string]string{"n2": "--replace", "n3": "--adopt"} {
+		chancery("node token --signer", flag, name, "--out", c.path(name+".token"))
+	}
+	c.nodes[1].must("join", "--config", c.nodes[1].config, "--token-file", c.path("n2.token"))
+	c.nodes[1].start(t)
+	c.nodes[2].must("join", "--adopt", "--config", c.nodes[2].config, "--token-file", c.path("n3.token"))
+	c.nodes[2].start(t)
+	chancery("cluster ca --out", c.path("ca.pem"))
+	chancery("node wait n2")
+	eventually(t, time.Minute, "node wait explains an adoption of an empty key store", func() string {
+		if r := run(t, env, "node", "wait", "n3", "--timeout", "2s"); !strings.Contains(r.stderr, "--replace n3") {
+			return "output: " + r.stdout + r.stderr
+		}
+		return ""
+	})
+	wantNoHolders("no_key_pair")
+	awaitProblem(wire.Warning, "node_keys_pending", "n2", "cannot sign with distributed")
+	if status := chancery("status"); !strings.Contains(status, "(unusable keys: 4)") {
+		t.Errorf("the SIGNS column hides the unusable keys:\n%s", status)
+	}
+
+	for _, key := range []string{"ci", "corp-root", "corp"} {
+		escrow, request, envelope := c.path(key+".escrow"), c.path(key+".req"), c.path(key+".env")
+		chancery("key export --format escrow", key, "--out", escrow)
+		chancery("key share --node n1", key, "--request", request)
+		chancery("key rewrap", request, "--file", escrow, "--escrow-key", c.path("escrow.key"), "--out", envelope)
+		chancery("key share --node n1", key, "--envelope", envelope)
+		chancery("key wait --version 1 --timeout 2m", key)
+	}
 	c.mustSign(n, "ci")
-	if got := must(t, env, "key", "export", "ci", "--format", "jwks").stdout; got != pinned {
+	if got := chancery("key export ci --format jwks"); got != pinned {
 		t.Errorf("trust set after the restore:\n%s\nwant:\n%s", got, pinned)
+	}
+	chancery("key revoke ci --node n1 --reason superseded")
+	k, err := c.admin.Key(ctx(t), "ci")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if past := k.Versions[1].Shared.PastHolders; !slices.Equal(past, []string{"n1", "n2", "n3"}) {
+		t.Errorf("past holders = %q", past)
 	}
 }
 

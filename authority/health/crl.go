@@ -28,6 +28,9 @@ type CRL struct {
 	Overdue    bool              // the scheduled successor has not appeared
 	Expired    bool
 	Outdated   bool // it lacks a committed revocation or release
+	Missing    bool // it was signed, but this node has no copy, as after a restore
+
+	restoreHint string
 }
 
 // Blocked reports whether no running node can sign the next CRL.
@@ -49,7 +52,7 @@ func (l CRL) RecoveryHint() string {
 	if l.Suspended {
 		return "chancery key resume " + string(l.CA.Issuer)
 	}
-	return l.Holders.RecoveryHint()
+	return alternatives(l.restoreHint, l.Holders.RecoveryHint())
 }
 
 // CRL returns the condition of a CA certificate's CRL.
@@ -57,6 +60,7 @@ func (c Cluster) CRL(ca *lifecycle.CACert) CRL {
 	l := CRL{CA: ca, Holders: c.CAHolders(ca)}
 	if ver := c.View.Version(ca.Issuer, ca.Version); ver != nil {
 		l.Suspended = ver.State == lifecycle.Suspended
+		l.restoreHint = c.restoreHint(ver, l.Holders)
 	}
 	if index := c.View.CertTally(ca.KID).RevokedIndex; index != 0 {
 		l.Outdated = c.PublishedAt(ca.KID, index) == 0
@@ -66,7 +70,9 @@ func (c Cluster) CRL(ca *lifecycle.CACert) CRL {
 		return l
 	}
 	l.SignedAt, l.NextUpdate = row.AllocatedAt, row.NextUpdate
-	if served := c.served(row); served.Number != 0 && served.Number != row.Number {
+	served := c.served(row)
+	l.Missing = served.Number == 0
+	if !l.Missing && served.Number != row.Number {
 		// A number is reserved before its CRL is signed, and verifiers only see what was signed.
 		l.SignedAt, l.NextUpdate = served.ThisUpdate.Add(lifecycle.Backdate), served.NextUpdate
 	}

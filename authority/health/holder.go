@@ -22,6 +22,7 @@ type HolderState string
 const (
 	Running        HolderState = "running"
 	Unreachable    HolderState = "unreachable"
+	GivenUp        HolderState = "given_up" // unreachable, and left out when the cluster was restored or recovered
 	KeyStoreFailed HolderState = "keystore_failed"
 	Drained        HolderState = "drained"
 	Quarantined    HolderState = "quarantined"
@@ -50,6 +51,7 @@ type Holder struct {
 	Node     *lifecycle.Node
 	Instance *lifecycle.Instance
 	State    HolderState
+	Replaced bool // the node was removed, and a member has its name or its key store
 }
 
 // Holders is a list of holders, sorted by node name.
@@ -60,7 +62,7 @@ func (c Cluster) Holders(key lifecycle.KeyID, version uint64) Holders {
 	var holders Holders
 	for _, i := range c.View.Instances(key, version) {
 		if n := c.View.Node(i.Node); n != nil && i.KID != "" && i.Condition != lifecycle.Pending {
-			holders = append(holders, Holder{n, i, c.holderState(n, i)})
+			holders = append(holders, Holder{n, i, c.holderState(n, i), c.replaced(n)})
 		}
 	}
 	slices.SortFunc(holders, func(a, b Holder) int { return cmp.Compare(a.Node.Name, b.Node.Name) })
@@ -84,8 +86,21 @@ func (c Cluster) holderState(n *lifecycle.Node, i *lifecycle.Instance) HolderSta
 	return c.nodeState(n, i.Key)
 }
 
+func (c Cluster) replaced(old *lifecycle.Node) bool {
+	return old.Status == lifecycle.Removed && slices.ContainsFunc(c.View.Nodes(), func(n *lifecycle.Node) bool {
+		return n.Status != lifecycle.Removed && (n.Name == old.Name || n.Predecessor == old.ID)
+	})
+}
+
+func (c Cluster) givenUp(n *lifecycle.Node) bool {
+	r := c.View.Cluster().Recovery
+	return r != nil && n.Status == lifecycle.Quarantined && n.QuarantineIndex <= r.Began.Index && slices.Contains(r.Gone, n.ID)
+}
+
 func (c Cluster) nodeState(n *lifecycle.Node, key lifecycle.KeyID) HolderState {
 	switch {
+	case c.Outages[n.ID] == Unreachable && c.givenUp(n):
+		return GivenUp
 	case c.Outages[n.ID] != "":
 		return c.Outages[n.ID]
 	case n.Status == lifecycle.Quarantined && n.DrainedUntil != 0:
@@ -116,6 +131,11 @@ func (hs Holders) Remaining() Holders {
 	return slices.DeleteFunc(slices.Clone(hs), func(h Holder) bool { return h.State == Removed || h.State == Retired })
 }
 
+// intact returns the remaining holders that the cluster still expects to have the key.
+func (hs Holders) intact() Holders {
+	return slices.DeleteFunc(hs.Remaining(), func(h Holder) bool { return h.State == Missing || h.State == GivenUp })
+}
+
 // relevant omits former holders while others remain.
 func (hs Holders) relevant() Holders {
 	if remaining := hs.Remaining(); len(remaining) > 0 {
@@ -127,6 +147,7 @@ func (hs Holders) relevant() Holders {
 var holderPhrases = map[HolderState]string{
 	Running:        "is running",
 	Unreachable:    "is unreachable",
+	GivenUp:        "was left out of the recovered cluster",
 	KeyStoreFailed: "cannot use its key store",
 	Drained:        "is drained",
 	Quarantined:    "is quarantined",
@@ -141,19 +162,25 @@ var holderPhrases = map[HolderState]string{
 func (hs Holders) String() string {
 	var parts []string
 	for _, h := range hs.relevant() {
-		parts = append(parts, h.Node.Name+" "+holderPhrases[h.State])
+		part := h.Node.Name + " " + holderPhrases[h.State]
+		if h.Replaced {
+			part = h.Node.Name + " was replaced"
+		}
+		parts = append(parts, part)
 	}
-	return cmp.Or(strings.Join(parts, ", "), "no node has the key")
+	return cmp.Or(strings.Join(slices.Compact(parts), ", "), "no node has the key")
 }
 
 // RecoveryHint returns how to bring a holder back, or "" if that is impossible.
 func (hs Holders) RecoveryHint() string {
-	for _, h := range hs.relevant() {
+	for _, h := range slices.Concat(hs.intact(), hs.relevant()) {
 		switch name := h.Node.Name; h.State {
 		case Unreachable:
 			return "start " + name + "; " + AdoptHint(name)
-		case Removed:
-			return AdoptHint(name)
+		case Removed, GivenUp:
+			if !h.Replaced {
+				return AdoptHint(name)
+			}
 		case Drained:
 			return "chancery node resume " + name
 		case Quarantined:

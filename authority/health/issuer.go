@@ -44,7 +44,7 @@ func (c Cluster) revokedLink(ca *lifecycle.CACert) *Deadline {
 }
 
 func (c Cluster) revocationStuck(l CRL) bool {
-	if !l.Outdated || l.Expired && len(l.Holders.Remaining()) == 0 { // verifiers reject all its certificates for good
+	if !l.Outdated || l.Expired && len(l.Holders.Remaining()) == 0 && l.restoreHint == "" { // verifiers reject all its certificates for good
 		return false
 	}
 	return l.Blocked() || l.Overdue || c.Now > c.entryTime(c.View.CertTally(l.CA.KID).RevokedIndex).Add(revocationGrace)
@@ -54,7 +54,7 @@ func (c Cluster) staleCRL(l CRL) Problem {
 	p := Problem{Code: CRLExpiring, Key: l.CA.Issuer, Deadline: l.NextUpdate, Hint: l.RecoveryHint()}
 	name, lost := caName(l.CA), len(l.Holders.Remaining()) == 0
 	if lost {
-		p.Hint = alternatives(p.Hint, shareHint(c.View.Version(l.CA.Issuer, l.CA.Version), "NODE"), c.reissueHint(l.CA))
+		p.Hint = alternatives(p.Hint, c.reissueHint(l.CA))
 	}
 	const effect = "verifiers that check CRLs reject every certificate below it"
 	switch {
@@ -64,6 +64,9 @@ func (c Cluster) staleCRL(l CRL) Problem {
 	case l.Expired:
 		p.Code, p.Critical = CRLExpired, true
 		p.Message = fmt.Sprintf("the CRL of %s expired at %s (%s): %s", name, l.NextUpdate, l.Reason(), effect)
+	case l.Missing:
+		p.Code, p.Critical, p.Deadline = CRLExpired, true, 0
+		p.Message = fmt.Sprintf("this node has no CRL of %s to serve (%s): verifiers that fetch the CRL here reject every certificate below that CA", name, l.Reason())
 	case lost:
 		p.Code, p.Critical = ReissueDeadline, l.NextUpdate < c.Now.Add(lifecycle.Day)
 		p.Message = fmt.Sprintf("certificates below %s stop verifying %s, when its last CRL expires (%s)", name, c.countdown(l.NextUpdate), l.Reason())
@@ -75,12 +78,9 @@ func (c Cluster) staleCRL(l CRL) Problem {
 
 // PublishHint returns how to make verifiers reject a certificate that is missing from l.
 func (c Cluster) PublishHint(l CRL) string {
-	share := shareHint(c.View.Version(l.CA.Issuer, l.CA.Version), "NODE")
 	switch kind := c.View.Issuer(l.CA.Issuer).Kind; {
 	case len(l.Holders.Remaining()) > 0:
 		return l.RecoveryHint()
-	case share != "":
-		return alternatives(l.RecoveryHint(), share)
 	case kind == lifecycle.RootIssuer:
 		return alternatives(l.RecoveryHint(), newRootHint)
 	case kind == lifecycle.IssuingIssuer:

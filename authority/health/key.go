@@ -39,20 +39,21 @@ func (c Cluster) availability(k *lifecycle.Key, active *lifecycle.Version) []Pro
 	if len(holders) == 0 || holders.Running() > 0 {
 		return nil
 	}
-	issuer := c.View.Issuer(k.ID)
+	issuer, hint := c.View.Issuer(k.ID), alternatives(c.restoreHint(active, holders), holders.RecoveryHint())
 	if len(holders.Remaining()) == 0 {
 		if c.generating(k) {
 			return nil
 		}
 		if heir := c.adopter(holders); heir != nil {
-			return []Problem{{Code: NoKeyPair, Key: k.ID, Hint: alternatives("chancery node wait "+heir.Name, shareHint(active, heir.Name)),
+			return []Problem{{Code: NoKeyPair, Critical: true, Key: k.ID,
+				Hint:    alternatives("if its HSM has the key: chancery node wait "+heir.Name, c.restoreHint(active, holders), ReplacementHint(k, issuer, false)),
 				Message: fmt.Sprintf("no node can sign with %s: %s has not found version %d in its key store yet", k.ID, heir.Name, k.Active)}}
 		}
 		stays := slices.ContainsFunc(holders, func(h Holder) bool { return h.Node.Status != lifecycle.Removed })
-		return []Problem{{Code: NoKeyPair, Critical: true, Key: k.ID, Hint: alternatives(holders.RecoveryHint(), shareHint(active, "NODE"), ReplacementHint(k, issuer, stays)),
+		return []Problem{{Code: NoKeyPair, Critical: true, Key: k.ID, Hint: alternatives(hint, ReplacementHint(k, issuer, stays)),
 			Message: fmt.Sprintf("no node has a key pair of %s version %d: %s", k.ID, k.Active, holders)}}
 	}
-	p := Problem{Code: KeyUnavailable, Critical: true, Key: k.ID, Hint: holders.RecoveryHint(),
+	p := Problem{Code: KeyUnavailable, Critical: true, Key: k.ID, Hint: hint,
 		Message: fmt.Sprintf("no running node can sign with %s: %s", k.ID, holders)}
 	if issuer != nil && issuer.Kind == lifecycle.RootIssuer {
 		p.Critical = !c.hasChild(issuer) // its issuers keep working until its CRL expires

@@ -29,10 +29,43 @@ func (c Cluster) sharedProblems(k *lifecycle.Key, ver *lifecycle.Version) []Prob
 		}
 	}
 	signsCRLs := state.AcceptsHolders(k, ver) && c.Now <= c.View.ListedUntil(k.ID, ver.Number)
-	if ver.Number == k.Active || signsCRLs {
+	pending := ver.State == lifecycle.PreActivation
+	if pending {
+		problems = append(problems, c.pendingWithoutHolder(k, ver)...)
+	}
+	if ver.Number == k.Active || signsCRLs || pending && ver.PublishedAt != 0 {
 		problems = append(problems, c.redundancy(k, ver)...)
 	}
 	return problems
+}
+
+// pendingWithoutHolder reports a version that lost all its holders before its activation.
+func (c Cluster) pendingWithoutHolder(k *lifecycle.Key, ver *lifecycle.Version) []Problem {
+	holders := c.Holders(k.ID, ver.Number)
+	if len(holders) == 0 || len(holders.intact()) > 0 {
+		return nil
+	}
+	discard := fmt.Sprintf("discard the version: chancery key revoke %s --version %d --reason superseded", k.ID, ver.Number)
+	return []Problem{{Code: NoKeyPair, Key: k.ID, Hint: alternatives(c.restoreHint(ver, holders), holders.RecoveryHint(), discard),
+		Message: fmt.Sprintf("no node holds %s version %d, which is waiting to be activated: %s", k.ID, ver.Number, holders)}}
+}
+
+// restoreHint returns how to give a running signer a version that has no intact holder. It returns
+// "" if there is such a holder, or no source for a copy.
+func (c Cluster) restoreHint(ver *lifecycle.Version, holders Holders) string {
+	if len(holders.intact()) > 0 || !c.View.Restorable(ver) {
+		return ""
+	}
+	var running []string
+	for _, n := range c.View.Nodes() {
+		if c.nodeState(n, ver.Key) == Running {
+			running = append(running, n.Name)
+		}
+	}
+	if len(running) == 0 {
+		return shareHint(ver, "NODE")
+	}
+	return shareHint(ver, slices.Min(running))
 }
 
 func (c Cluster) stuckTransfer(t *lifecycle.Transfer, ver *lifecycle.Version, n *lifecycle.Node) Problem {
@@ -51,7 +84,7 @@ func (c Cluster) stuckTransfer(t *lifecycle.Transfer, ver *lifecycle.Version, n 
 
 // redundancy reports a shared version that has fewer holders than intended, but at least one.
 func (c Cluster) redundancy(k *lifecycle.Key, ver *lifecycle.Version) []Problem {
-	holders := slices.DeleteFunc(c.Holders(k.ID, ver.Number).Remaining(), func(h Holder) bool { return h.State == Missing })
+	holders := c.Holders(k.ID, ver.Number).intact()
 	// Rotation restores an intermediate, so its previous version only needs to keep a holder.
 	issuer, newest := c.View.Issuer(k.ID), c.View.Version(k.ID, k.Newest)
 	superseded := issuer != nil && issuer.Kind == lifecycle.IssuingIssuer && (ver.Number != k.Active || newest.State == lifecycle.PreActivation)
@@ -73,6 +106,8 @@ func (c Cluster) redundancy(k *lifecycle.Key, ver *lifecycle.Version) []Problem 
 		switch {
 		case shareHint(ver, node) != "":
 			return shareHint(ver, node)
+		case ver.State == lifecycle.PreActivation:
+			return fmt.Sprintf("without escrow, only a new public key can reach other nodes: chancery rotation rollback %s --comment TEXT, then rotate again", k.ID)
 		case superseded:
 			return fmt.Sprintf("renew its certificates before replacing %s: chancery cert list --issuer %s --status current", holders[0].Node.Name, k.ID)
 		}

@@ -66,6 +66,7 @@ func (r *Reconciler) inventory(ctx context.Context, view *state.View, mine []hol
 		}
 	}
 	s.NotInherited = r.bindAllInherited(ctx, view, byID)
+	s.ForeignStore = r.foreignStore
 	r.discoverAdopted(ctx, view, slices.DeleteFunc(adopted, func(v *lifecycle.Version) bool { return r.inherited[versionID{v.Key, v.Number}] }))
 	maps.DeleteFunc(byID, func(id lifecycle.CKAID, _ []hsm.Object) bool { return inTransfer(view, id) })
 	for _, o := range r.strayTransportKeys(ctx, view) {

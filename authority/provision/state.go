@@ -32,6 +32,8 @@ type State struct {
 	// NotInherited has the predecessor's key pairs that the node no longer expects to adopt.
 	// The map is never modified.
 	NotInherited map[lifecycle.CKAID]bool
+	// ForeignStore is true if the node joined to adopt a key store, but found none of its key pairs.
+	ForeignStore bool
 }
 
 // State returns the state of the partition at the last pass.

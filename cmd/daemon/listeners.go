@@ -33,7 +33,7 @@ func (d *Daemon) startListeners(ctx context.Context) error {
 			return d.api.Session(ctx, remote, token, index)
 		}, time.Now)
 	}
-	d.api = api.New(api.Config{Pages: pages, Node: d.config.NodeName, Service: d.service, Signer: d.signer, Issuing: d.issuing, ACME: d.acme, Consumers: d.consumers, Sets: d.sets, Logger: d.log, Metrics: d.metrics, Ready: d.readyFor,
+	d.api = api.New(api.Config{Pages: pages, Node: d.config.NodeName, Version: d.version, Service: d.service, Signer: d.signer, Issuing: d.issuing, ACME: d.acme, Consumers: d.consumers, Sets: d.sets, Logger: d.log, Metrics: d.metrics, Ready: d.readyFor,
 		ForwardTransport: &http.Transport{TLSClientConfig: d.clientTLS(), MaxIdleConnsPerHost: 64, IdleConnTimeout: 50 * time.Second, ForceAttemptHTTP2: false},
 		PublicURL:        d.publicURL(), Journal: d.journal, ReadJournal: d.readJournal, Tally: d.usage.Count, Cluster: d.clusterStatus, Fencing: d.fencing, AwaitFence: d.node.AwaitFence, Partition: d.provision, Snapshot: d.node.WriteSnapshot, EncodeJoinToken: d.encodeJoinToken, Certify: d.certify,
 		Inventory: d.provision.State, CRLs: d.crls,

@@ -37,6 +37,7 @@ import (
 // unless the field says otherwise.
 type Config struct {
 	Node      string // this node's name
+	Version   string // this node's release; "" = unknown
 	Service   *authority.Service
 	Signer    *signing.Signer
 	Issuing   *issuing.Service  // nil = this node issues no certificates

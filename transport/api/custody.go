@@ -125,6 +125,8 @@ func sharedView(v *state.View, ver *lifecycle.Version) *wire.SharedVersion {
 	}
 	slices.Sort(w.Holders)
 	slices.Sort(w.PastHolders)
+	slices.Sort(w.Exposed)
+	w.PastHolders, w.Exposed = slices.Compact(w.PastHolders), slices.Compact(w.Exposed) // replacements reuse node names
 	return w
 }
 

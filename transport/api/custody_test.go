@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"crypto/rsa"
 	"crypto/x509"
+	"strings"
 	"testing"
 
 	"github.com/chancery-project/chancery/authority/hsm/envelope"
@@ -39,6 +40,9 @@ func TestImportAndShareRoutes(t *testing.T) {
 	create := createCI
 	create.Sharing = &wire.Sharing{Nodes: []string{"n1"}, EscrowKey: recipient, PublicKey: must(x509.MarshalPKIXPublicKey(key.Public()))}
 	get[wire.Operation](t, n.ask("admin", "POST", wire.PathKeys, create))
+	if e := refused(t, n.ask("admin", "POST", wire.PathKeys, create), wire.AlreadyExists); !strings.Contains(e.Hint, "key share ci --node n1 --cancel") {
+		t.Errorf("hint for a key that is still being created: %q", e.Hint)
+	}
 	row := n.ledger.View().TransfersOf("ci")[0]
 	n.ledger.Must(t, &command.AnnounceTransportKey{TransferRef: command.RefOf(row), SPKI: recipient})
 	transfer := onlyTransfer("n1", wire.TransferAnnounced)
@@ -73,5 +77,21 @@ func TestCanIAdopt(t *testing.T) {
 	const scopedAdmin = "signer"
 	if !allowed("admin", "key adopt") || allowed(scopedAdmin, "key adopt") || !allowed(scopedAdmin, "key import") {
 		t.Error("adoption must require an admin of all keys, and import only an admin of the key")
+	}
+}
+
+func TestNodeIsReadyOnceItsReleaseIsRecorded(t *testing.T) {
+	n := start(t)
+	n.api.Version = "v9"
+	pending := func() string {
+		return strings.Join(get[wire.Node](t, n.ask("admin", "GET", wire.Path(wire.PathNode, "n1"), nil)).Readiness.Pending, ", ")
+	}
+	if got := pending(); !strings.Contains(got, "release v9") {
+		t.Errorf("after the upgrade, the node waits for %q", got)
+	}
+	row := n.ledger.View().NodeByName("n1")
+	n.ledger.Must(t, &command.UpdateNode{ID: row.ID, Addrs: row.Addrs, Driver: row.Driver, MaxFormat: command.MaxFormat, Version: "v9"})
+	if got := pending(); got != "" {
+		t.Errorf("after its report, the node waits for %q", got)
 	}
 }

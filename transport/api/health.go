@@ -92,7 +92,7 @@ func (c *call) describeCAs(issuer lifecycle.KeyID) []wire.CAHealth {
 		}
 		l := h.CRL(ca)
 		w := wire.CAHealth{KID: ca.KID, Version: ca.Version, Holders: []wire.Holder{}, Revoked: h.DistrustedAt(ca) != 0, InUse: c.caDependents.InUse(h, ca),
-			CRL: wire.CRLHealth{SignedAt: wire.Time(l.SignedAt), NextUpdate: wire.Time(l.NextUpdate), Blocked: l.Blocked(), Overdue: l.Overdue, Expired: l.Expired, Outdated: l.Outdated}}
+			CRL: wire.CRLHealth{SignedAt: wire.Time(l.SignedAt), NextUpdate: wire.Time(l.NextUpdate), Blocked: l.Blocked(), Overdue: l.Overdue, Expired: l.Expired, Outdated: l.Outdated, Missing: l.Missing}}
 		for _, link := range health.Chain(h.View, ca) {
 			w.Chain = append(w.Chain, wire.ChainLink{Issuer: string(link.Issuer), KID: link.KID, Subject: link.Subject, NotAfter: wire.Time(link.NotAfter)})
 		}

@@ -18,9 +18,10 @@ const maxProblems = 200
 // keyProblems are the problems of all keys in one state. Finding them is most of the work for
 // a status.
 type keyProblems struct {
-	counts  wire.KeyCounts
-	found   []wire.Problem // of keys: Subject is the name of the key
-	outages health.Outages
+	counts   wire.KeyCounts
+	found    []wire.Problem // of keys: Subject is the name of the key
+	outages  health.Outages
+	unusable unusableKeys
 }
 
 const maxKeyProblems = 10 * maxProblems // more, because a caller may see only some of them
@@ -31,6 +32,7 @@ func (p *problems) keys() {
 	p.keyProblems.evictIf(func(of keyProblems) bool { return !maps.Equal(of.outages, p.outages) })
 	of, _ := p.keyProblems.get(p.call, now, func() (keyProblems, int, error) { return p.ofKeys(now) }) // ofKeys returns no error
 	p.status.Keys = of.counts
+	p.reportUnusable(of.unusable)
 	for _, n := range of.found {
 		if !p.hasRoom(n, maxProblems) {
 			return
@@ -50,8 +52,10 @@ func (p *problems) mayRead(id lifecycle.KeyID) bool {
 func (p *problems) ofKeys(now lifecycle.Instant) (of keyProblems, keys int, err error) {
 	all := &problems{call: p.call, status: &wire.Status{}, known: p.known}
 	counts, cluster := &all.status.Keys, p.liveHealth(p.snap.View)
+	unusable, nodes := unusableKeys{}, p.snap.Nodes()
 	p.snap.EachKey("", func(k *lifecycle.Key) bool {
 		counts.Total++
+		unusable.collect(p.snap.View, nodes, k)
 		late := overdue(p.snap.View, k, now)
 		if late {
 			counts.Overdue++
@@ -70,5 +74,5 @@ func (p *problems) ofKeys(now lifecycle.Instant) (of keyProblems, keys int, err 
 		}
 		return true
 	})
-	return keyProblems{*counts, all.status.Problems, cluster.Outages}, counts.Total, nil
+	return keyProblems{*counts, all.status.Problems, cluster.Outages, unusable}, counts.Total, nil
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/issuing"
 	"github.com/chancery-project/chancery/authority/publish"
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -74,12 +75,19 @@ func (c *call) nodeReadiness(n *lifecycle.Node, inheritable []*lifecycle.Instanc
 		return nil
 	}
 	pending, empty := []string{}, false
+	if c.Version != "" && !n.Distrusted() && (n.Version != c.Version || n.MaxFormat < command.MaxFormat) {
+		pending = append(pending, "the cluster to record its release "+c.Version)
+	}
 	if !n.Voter && n.Vote == lifecycle.VoteSoon {
 		pending = append(pending, "promotion to voter")
 	}
 	if n.Signs() {
 		if toAdopt := c.countAwaited(inheritable); toAdopt > 0 {
-			pending = append(pending, fmt.Sprintf("adoption of %d key pairs", toAdopt))
+			what := fmt.Sprintf("adoption of %d key pairs", toAdopt)
+			if c.Inventory != nil && c.Inventory().ForeignStore {
+				what += " that are not in its key store (connect the old HSM, or join again with chancery node token --replace " + n.Name + ")"
+			}
+			pending = append(pending, what)
 		}
 		if !c.inventoryRecorded(n.ID) {
 			pending = append(pending, "an inventory of its key store")

@@ -48,7 +48,7 @@ type ChainLink struct {
 // Holder is a node that has, or had, a private key.
 type Holder struct {
 	Node  string `json:"node"`
-	State string `json:"state"` // running, unreachable, keystore_failed, drained, quarantined, sealed, not_signer, missing, retired or removed
+	State string `json:"state"` // running, unreachable, given_up, keystore_failed, drained, quarantined, sealed, not_signer, missing, retired or removed
 }
 
 // CRLHealth describes the CRL that the responding node serves. The times are null before the first.
@@ -59,6 +59,7 @@ type CRLHealth struct {
 	Overdue    bool `json:"overdue"`
 	Expired    bool `json:"expired"`
 	Outdated   bool `json:"outdated"` // it lacks a committed revocation or release
+	Missing    bool `json:"missing"`  // it was signed, but the responding node has no copy
 }
 
 // AwaitsCRL reports whether the operation is committed but missing from a CRL.

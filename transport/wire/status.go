@@ -52,6 +52,9 @@ type NodeStatus struct {
 	CertExpiresAt Time                 `json:"cert_expires_at"`
 	Region        string               `json:"region,omitempty"`
 	RoundTripMS   *int64               `json:"round_trip_ms,omitempty"` // from the answering node; of voters only
+
+	// UnusableKeys counts the caller's active keys that the node is meant to hold but cannot sign with.
+	UnusableKeys int `json:"unusable_keys,omitempty"`
 }
 
 // Lease is a node's right to release signatures.

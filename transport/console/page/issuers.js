@@ -8,6 +8,7 @@ function crlState({ crl, revoked, in_use }) {
   if (crl.outdated && !crl.expired) return crl.blocked ? ['red', 'lacks a revocation'] : ['amber', 'being updated'];
   if (!in_use && (crl.blocked || crl.overdue)) return ['idle', 'no longer needed'];
   if (crl.expired) return ['red', 'expired'];
+  if (crl.missing) return [crl.blocked ? 'red' : 'amber', 'missing on this node'];
   if (!crl.next_update) return ['amber', 'not signed yet'];
   return crl.blocked ? ['amber', 'cannot be re-signed'] : crl.overdue ? ['amber', 'overdue'] : ['ok', 'current'];
 }

@@ -3,7 +3,7 @@
 async function nodesPage() {
   const [s, members] = await Promise.all([need('status'), may('nodes')]), q = s.quorum, about = new Map((members?.items || []).map(n => [n.node, n]));
   const heading = !s.leader ? 'No node leads: nothing can be changed' : q.can_lose > 0 ? 'The cluster can lose ' + many(q.can_lose, 'more node') : 'Losing one more node would stop all changes';
-  const row = n => [[a('nodes/' + address(n.node), b(n.node)), soft(' ', n.status === 'member' ? n.state : n.status)], signs(n) ? [mark(), 'yes'] : n.lease.usable ? [mark('amber'), 'not known', small('it may, until its lease ends')] : [mark(n.roles.includes('signer') ? 'red' : 'idle'), 'no', n.lease.why && small(n.lease.why)],
+  const row = n => [[a('nodes/' + address(n.node), b(n.node)), soft(' ', n.status === 'member' ? n.state : n.status)], signs(n) ? [mark(), 'yes', n.unusable_keys && small('except with ', many(n.unusable_keys, 'key'))] : n.lease.usable ? [mark('amber'), 'not known', small('it may, until its lease ends')] : [mark(n.roles.includes('signer') ? 'red' : 'idle'), 'no', n.lease.why && small(n.lease.why)],
     n.lease.usable && n.lease.expires_in_ms != null ? 'in ' + span(n.lease.expires_in_ms) : 'no lease', n.staleness_ms == null ? 'not known' : span(n.staleness_ms) + ' old', [number(n.applied_index), s.position.index > n.applied_index && small(number(s.position.index - n.applied_index), ' behind')],
     silent(n) ? soft('not known') : n.keystore.ok ? n.keystore.driver + ', works' : h('span', { class: 'red' }, n.keystore.why || 'not heard'), n.clock_offset_ms == null ? 'not known' : (n.clock_offset_ms < 0 ? '−' : '') + span(n.clock_offset_ms), at(n.cert_expires_at)];
   const one = n => {

@@ -152,11 +152,15 @@ func millis(ms *int64) string {
 }
 
 func signs(n *wire.NodeStatus) string {
+	except := ""
+	if n.UnusableKeys > 0 {
+		except = fmt.Sprintf(" (unusable keys: %d)", n.UnusableKeys)
+	}
 	if n.Lease.Usable && n.Lease.ExpiresInMS != nil {
-		return fmt.Sprintf("yes, %d ms", *n.Lease.ExpiresInMS)
+		return fmt.Sprintf("yes, %d ms%s", *n.Lease.ExpiresInMS, except)
 	}
 	if n.Lease.Usable {
-		return "yes"
+		return "yes" + except
 	}
 	return strings.TrimSuffix("no: "+brief(string(n.Lease.Why)), ": ")
 }

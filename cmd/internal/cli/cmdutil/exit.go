@@ -122,6 +122,9 @@ func describeRefusal(err error) ErrorInfo {
 		case refused.HTTPStatus() == http.StatusServiceUnavailable:
 			out.Exit = ExitUnavailable
 		}
+		if unknownToServer(refused) {
+			out.Hint = "a node may run an older release than this client; check the versions with chancery status, and upgrade every node"
+		}
 		if refused.Code == wire.Unauthenticated && out.Hint == "" {
 			out.Hint = "log in with chancery login --ssh-key FILE, or pass --token-file"
 		}
@@ -135,6 +138,13 @@ func describeRefusal(err error) ErrorInfo {
 		}
 	}
 	return out
+}
+
+// unknownToServer reports whether a node did not recognize a request's route or one of its fields.
+// Released nodes have no separate code for that, so it matches their messages.
+func unknownToServer(e *wire.Error) bool {
+	return e.Code == wire.Malformed && strings.HasPrefix(e.Message, "unknown field ") ||
+		e.Code == wire.NotFound && e.Hint == "GET "+wire.PathOpenAPI
 }
 
 // PrintError prints an error and returns the exit code.

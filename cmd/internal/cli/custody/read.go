@@ -16,6 +16,11 @@ import (
 
 const maxPasswordFile = 4096
 
+// FormatError reports that a file was read but is not a key file. Password errors are not of this type.
+type FormatError struct{ error }
+
+func (e FormatError) Unwrap() error { return e.error }
+
 // ReadKey reads a private key file, with the password from PasswordFlag or the terminal. It
 // first disables core dumps for the rest of the process.
 func ReadKey(s *cmdutil.Session, name string) (keyfile.File, error) {
@@ -30,8 +35,16 @@ func ReadKey(s *cmdutil.Session, name string) (keyfile.File, error) {
 		return keyfile.File{}, err
 	}
 	defer clear(data)
+	encrypted := false
 	// Not s.Ctx, whose timeout could expire while the user types.
-	return keyfile.Parse(s.Context.Context, name, data, func() (string, error) { return readPassword(s, name) })
+	file, err := keyfile.Parse(s.Context.Context, name, data, func() (string, error) {
+		encrypted = true
+		return readPassword(s, name)
+	})
+	if err != nil && !encrypted {
+		err = FormatError{err}
+	}
+	return file, err
 }
 
 func readPassword(s *cmdutil.Session, keyName string) (string, error) {

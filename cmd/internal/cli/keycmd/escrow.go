@@ -4,6 +4,7 @@ import (
 	"crypto"
 	"crypto/rsa"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -91,10 +92,10 @@ func runKeyRewrap(s *cmdutil.Session) error {
 func readSharedKey(s *cmdutil.Session, name, escrowKeyName string) (crypto.Signer, error) {
 	if escrowKeyName == "" {
 		file, err := custody.ReadKey(s, name)
-		if err != nil {
+		if errors.As(err, new(custody.FormatError)) {
 			return nil, fmt.Errorf("%w (an escrow envelope requires --escrow-key)", err)
 		}
-		return file.Key, nil
+		return file.Key, err
 	}
 	sealed, err := s.ReadFile(name, envelope.MaxSize)
 	if err != nil {

@@ -11,9 +11,9 @@ func newCmdKeyWait() *cmdutil.Command {
 		Args:    "NAME",
 		Summary: "wait until a key version is published, active or withdrawn",
 		Description: `
-			The command checks every node that it can reach. For an issuer, it also waits for the
-			version's CA certificates, CRLs and OCSP responders. If --timeout expires first, the
-			exit code is 3.`,
+			The command checks every node that it can reach. An active version must also have a key
+			pair on a signing node. For an issuer, the command also waits for the version's CA
+			certificates, CRLs and OCSP responders. If --timeout expires first, the exit code is 3.`,
 		Examples: []string{
 			"chancery key wait web --timeout 2h",
 			"chancery key wait web --version 1 --for withdrawn",

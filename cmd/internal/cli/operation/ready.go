@@ -243,6 +243,8 @@ func versionPending(key *wire.Key, version uint64, stage Stage) (string, error) 
 		return "", wire.Errorf(wire.VersionNotFound, "%s has no version %d", key.Name, version).WithHint("%s", hint)
 	}
 	switch reached, missed := stage.reached(key.Versions[i]); {
+	case reached && stage == Active && !slices.ContainsFunc(key.Versions[i].Instances, func(i wire.Instance) bool { return i.MaySign }):
+		return fmt.Sprintf("%s version %d is active, but no node can sign with it (see chancery status)", key.Name, version), nil
 	case reached:
 		return "", nil
 	case missed:

@@ -24,7 +24,7 @@ func slowIssuer(requests *atomic.Int32, pending func(n int32) bool) http.Handler
 			clitest.Respond(w, wire.Key{Name: "corp", Purpose: lifecycle.ForCertificate, Versions: []wire.Version{
 				{Version: 1, State: lifecycle.Compromised},
 				{Version: 2, State: lifecycle.Deactivated, InTrustSet: true},
-				{Version: 3, State: lifecycle.Active, InTrustSet: true},
+				{Version: 3, State: lifecycle.Active, InTrustSet: true, Instances: []wire.Instance{{Condition: lifecycle.Ready, MaySign: !strings.HasSuffix(r.URL.Path, "/lost")}}},
 				{Version: 4, State: lifecycle.PreActivation, InTrustSet: true},
 			}})
 		case pending(requests.Add(1)):
@@ -72,6 +72,7 @@ func TestWaitExitCodes(t *testing.T) {
 		{"key wait corp", cmdutil.ExitUnavailable, "version 4 is not active yet"},
 		{"key wait corp --for published", cmdutil.ExitOK, ""},
 		{"key wait corp --version 3", cmdutil.ExitUnavailable, "n1 is waiting for a CRL"},
+		{"key wait lost --version 3", cmdutil.ExitUnavailable, "no node can sign"},
 		{"key wait corp --version 2", cmdutil.ExitRefused, "cannot become active"},
 		{"key wait corp --version 9", cmdutil.ExitRefused, "no version 9"},
 		{"key wait corp --version 1 --for withdrawn", cmdutil.ExitOK, ""},
@@ -131,6 +132,18 @@ func TestNodeWait(t *testing.T) {
 		}, "node wait n1")
 		if got.Code != c.code || !strings.Contains(got.Stderr, c.stderr) {
 			t.Errorf("%+v: %+v", c.node, got)
+		}
+	}
+}
+
+func TestOlderNodeGetsUpgradeHint(t *testing.T) {
+	for refusal, want := range map[*wire.Error]bool{
+		wire.Errorf(wire.Malformed, `unknown field "sharing"`):                                                    true,
+		wire.Errorf(wire.NotFound, `there is no path "/v1/keys/k/transfers"`).WithHint("GET " + wire.PathOpenAPI): true,
+		wire.Errorf(wire.NotFound, "no such webhook"):                                                             false,
+	} {
+		if hint := cmdutil.DescribeError(refusal).Hint; strings.Contains(hint, "upgrade every node") != want {
+			t.Errorf("%v: hint %q", refusal, hint)
 		}
 	}
 }

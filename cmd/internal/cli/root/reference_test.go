@@ -251,6 +251,8 @@ func rolesPage() string {
 		"|---|---|\n" +
 		"| `cert.read`, `consumer.read` | a role on any one key is enough to see all issuers, certificates and consumers |\n" +
 		"| `key create --issuer` | also `key.create` on the issuer |\n" +
+		"| create, import or convert to a shared key | `key.custody` on the key, and on its issuer or parent |\n" +
+		"| `key adopt`, `issuer create --object` | admin of all keys, because adoption can reach any object in the HSM |\n" +
 		"| create an issuer below a parent, or change its subject, name constraints, path length or CA lifetime | also `issuer.write` on the parent |\n" +
 		"| move an issuer, or cross-sign a root | also `issuer.write` on the new parent or the signing root |\n" +
 		"| enable or change ACME challenges | also `token.write`, for all keys |\n" +
