@@ -1,7 +1,10 @@
 package command
 
 import (
+	"bytes"
 	"cmp"
+	"crypto/sha256"
+	"errors"
 	"fmt"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -15,9 +18,24 @@ type UntrackedItem struct {
 	At           lifecycle.Instant         `cbor:"3,keyasint,omitempty" json:"at"` // the original date of a restored revocation; 0 = now
 	InvalidityAt lifecycle.Instant         `cbor:"4,keyasint,omitempty" json:"invalidity_at,omitempty"`
 	Comment      string                    `cbor:"5,keyasint,omitempty" json:"comment,omitempty"`
-	NotAfter     lifecycle.Instant         `cbor:"6,keyasint,omitempty" json:"not_after,omitempty"` // 0 = unknown
-	SPKIHash     []byte                    `cbor:"7,keyasint,omitempty" json:"spki_hash,omitempty"` // nil = unknown
-	Scope        lifecycle.CompromiseScope `cbor:"8,keyasint,omitempty" json:"scope,omitempty"`     // required for a compromise of a known key
+	NotAfter     lifecycle.Instant         `cbor:"6,keyasint,omitempty" json:"not_after,omitempty"`   // 0 = unknown
+	SPKIHash     []byte                    `cbor:"7,keyasint,omitempty" json:"spki_hash,omitempty"`   // nil = unknown
+	Scope        lifecycle.CompromiseScope `cbor:"8,keyasint,omitempty" json:"scope,omitempty"`       // only for a compromise
+	Requester    string                    `cbor:"9,keyasint,omitempty" json:"requester,omitempty"`   // required for ScopeRequester
+	SSHKey       []byte                    `cbor:"10,keyasint,omitempty" json:"ssh_key,omitempty"`    // the public key, for the KRL to list after a compromise
+	SSHKeyID     []byte                    `cbor:"11,keyasint,omitempty" json:"ssh_key_id,omitempty"` // the KRL lists it in place of the serial number 0
+}
+
+// Limits of an UntrackedItem.
+const (
+	maxSSHKeyBytes   = 4096 // twice the largest RSA key of OpenSSH
+	maxSSHKeyIDBytes = 1024
+)
+
+// NewUntrackedItem returns the item that recreates a revocation.
+func NewUntrackedItem(id lifecycle.UntrackedID, r *lifecycle.UntrackedRevocation) UntrackedItem {
+	return UntrackedItem{ID: id, Reason: r.Reason, At: r.At, InvalidityAt: r.InvalidityAt, Comment: r.Comment, NotAfter: r.NotAfter,
+		SPKIHash: r.SPKIHash, Scope: r.Scope, Requester: r.Requester, SSHKey: r.SSHKey, SSHKeyID: r.SSHKeyID}
 }
 
 func (it *UntrackedItem) check() error {
@@ -26,15 +44,18 @@ func (it *UntrackedItem) check() error {
 			return err
 		}
 	}
-	valid := it.Scope == lifecycle.ScopeUnset
-	if it.SPKIHash != nil && it.Reason.IsCompromise() {
-		valid = it.Scope == lifecycle.ScopeIssuer || it.Scope == lifecycle.ScopeCluster
-	}
-	if !valid {
+	switch key := sha256.Sum256(it.SSHKey); {
+	case it.Scope > lifecycle.ScopeCluster, it.Scope != lifecycle.ScopeUnset && !it.Reason.IsCompromise():
 		return fmt.Errorf("scope %d is not valid for reason %.40q", it.Scope, it.Reason)
+	case len(it.SSHKey) > 0 && !bytes.Equal(key[:], it.SPKIHash):
+		return errors.New("the SSH key does not match its hash")
+	case bytes.IndexByte(it.SSHKeyID, 0) >= 0: // OpenSSH would reject the whole KRL
+		return errors.New("an SSH key ID must not contain a NUL byte")
 	}
 	_, err := lifecycle.ParseReason(string(it.Reason))
-	return cmp.Or(err, checkUntrackedID(it.ID), checkDates(it.At, it.InvalidityAt, it.NotAfter), text("comment", it.Comment, false))
+	return cmp.Or(err, checkUntrackedID(it.ID), checkDates(it.At, it.InvalidityAt, it.NotAfter), text("comment", it.Comment, false),
+		text("requester", it.Requester, it.Scope == lifecycle.ScopeRequester),
+		size("SSH key", len(it.SSHKey), 0, maxSSHKeyBytes), size("SSH key ID", len(it.SSHKeyID), 0, maxSSHKeyIDBytes))
 }
 
 func checkUntrackedID(id lifecycle.UntrackedID) error {

@@ -1,6 +1,7 @@
 package lifecycle
 
 import (
+	"encoding/binary"
 	"encoding/hex"
 	"fmt"
 )
@@ -24,6 +25,13 @@ func ParseRawSerial(text string) (RawSerial, error) {
 func (s RawSerial) Bytes() []byte {
 	b, _ := hex.DecodeString(string(s))
 	return b
+}
+
+// SSH returns the serial number on a KRL: the last 64 bits. Only those are in the serial field
+// of an SSH certificate; the bytes before them keep certificates apart that share that field.
+func (s RawSerial) SSH() uint64 {
+	b := append(make([]byte, 8), s.Bytes()...)
+	return binary.BigEndian.Uint64(b[len(b)-8:])
 }
 
 // Check verifies that s is canonical.
@@ -53,6 +61,10 @@ type UntrackedRevocation struct {
 	// These are zero if the certificate is known only from an imported CRL.
 	NotAfter Instant `cbor:"2,keyasint,omitempty"`
 	SPKIHash []byte  `cbor:"3,keyasint,omitempty"`
+
+	Requester string `cbor:"4,keyasint,omitempty"` // "" = unknown
+	SSHKey    []byte `cbor:"5,keyasint,omitempty"` // the compromised public key of an SSH certificate
+	SSHKeyID  []byte `cbor:"6,keyasint,omitempty"` // identifies an SSH certificate with serial number 0
 }
 
 // State returns CertHeld or CertRevoked.

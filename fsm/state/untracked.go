@@ -10,6 +10,8 @@ import (
 )
 
 // A certificate is on its CRL through either TableRevoked or TableUntracked, never both.
+// It is in both tables only if its row lacks the public key and that key was reported as
+// compromised; see revokeKeyless.
 
 func untrackedKey(id lifecycle.UntrackedID) string {
 	return kidBytes(id.KID) + string(id.Serial.Bytes())
@@ -19,16 +21,14 @@ func (x *tx) untracked(id lifecycle.UntrackedID) *lifecycle.UntrackedRevocation 
 	return coldRow[lifecycle.UntrackedRevocation](x, TableUntracked, untrackedKey(id))
 }
 
-// findUntrackedCA returns the CA that signed an untracked certificate.
-func (x *tx) findUntrackedCA(id lifecycle.UntrackedID) (*lifecycle.CACert, Outcome) {
-	ca := x.caCertByKID(id.KID)
-	switch {
-	case ca == nil:
-		return nil, refuse(IssuerNotFound, id.KID, "no CA has this kid")
-	case x.trackedRow(id) != nil:
-		return nil, refuse(Conflict, string(id.Serial), "the certificate has a record: specify it by serial number")
+// findUntrackedIssuer returns the X.509 issuer or SSH CA that has a kid.
+func (x *tx) findUntrackedIssuer(kid string) (lifecycle.KeyID, Outcome) {
+	if holder := x.holder(kid); holder != nil {
+		if p := x.Key(holder.Key).Purpose; p == lifecycle.ForCertificate || p == lifecycle.ForSSH {
+			return holder.Key, Outcome{}
+		}
 	}
-	return ca, Outcome{}
+	return "", refuse(IssuerNotFound, kid, "no CA has this kid")
 }
 
 // trackedRow returns the certificate's row, or nil if it is indeed untracked.
@@ -43,28 +43,51 @@ func (x *tx) trackedRow(id lifecycle.UntrackedID) *lifecycle.Certificate {
 
 // revokeUntracked revokes one certificate. The outcome's Key is its issuer.
 func (x *tx) revokeUntracked(it *command.UntrackedItem) Outcome {
-	ca, o := x.findUntrackedCA(it.ID)
+	issuer, o := x.findUntrackedIssuer(it.ID.KID)
 	if !o.OK() {
 		return o
 	}
-	row, o := x.putUntracked(it)
+	var row *lifecycle.UntrackedRevocation
+	if tracked := x.trackedRow(it.ID); tracked != nil {
+		row, o = x.revokeKeyless(tracked, *it)
+	} else {
+		row, o = x.putUntracked(it)
+	}
 	if !o.OK() {
 		return o
 	}
 	x.followImportedCA(it.ID, &row.CertRevocation)
-	x.record(Leaf{Kind: "cert.revoked", Key: ca.Issuer, KID: ca.KID, Untracked: []lifecycle.RawSerial{it.ID.Serial},
+	x.record(Leaf{Kind: "cert.revoked", Key: issuer, KID: it.ID.KID, Untracked: []lifecycle.RawSerial{it.ID.Serial},
 		Reason: string(it.Reason), Detail: it.Comment, After: row.State().String()})
 	if it.Reason.IsCompromise() {
-		x.revokeKeyOf(&lifecycle.Certificate{Issuer: ca.Issuer, SPKIHash: it.SPKIHash, Revocation: &row.CertRevocation}, string(it.ID.Serial))
+		x.revokeKeyOf(&lifecycle.Certificate{Issuer: issuer, Requester: it.Requester, SPKIHash: it.SPKIHash, Revocation: &row.CertRevocation}, string(it.ID.Serial))
 	}
-	return Outcome{Key: ca.Issuer}
+	return Outcome{Key: issuer}
+}
+
+// revokeKeyless reports a compromise for a row of RevokeUnrecorded, which has no public key.
+// The key goes into TableUntracked, because a key in a row implies a proof of possession.
+func (x *tx) revokeKeyless(c *lifecycle.Certificate, it command.UntrackedItem) (*lifecycle.UntrackedRevocation, Outcome) {
+	if len(c.SPKIHash) > 0 || c.Revocation == nil || !it.Reason.IsCompromise() {
+		return nil, refuse(Conflict, string(it.ID.Serial), "the certificate has a record: specify it by serial number")
+	}
+	it.At = min(cmp.Or(it.At, c.Revocation.At), c.Revocation.At)
+	t := x.tally(it.ID.KID)
+	revoked, onCRL := t.Revoked, t.OnCRL
+	row, o := x.putUntracked(&it)
+	if o.OK() {
+		t.Revoked, t.OnCRL = revoked, onCRL // the row is already counted
+		x.putRevocation(c, row.CertRevocation)
+	}
+	return row, o
 }
 
 // putUntracked adds a certificate to its CRL, or escalates its revocation.
 func (x *tx) putUntracked(it *command.UntrackedItem) (*lifecycle.UntrackedRevocation, Outcome) {
 	row := &lifecycle.UntrackedRevocation{NotAfter: it.NotAfter, SPKIHash: it.SPKIHash, CertRevocation: lifecycle.CertRevocation{
 		Reason: it.Reason, At: min(cmp.Or(it.At, x.now()), x.now()), By: x.head.Actor, InvalidityAt: it.InvalidityAt,
-		Comment: it.Comment, Index: x.index, Scope: it.Scope}}
+		Comment: it.Comment, Index: x.index, Scope: it.Scope},
+		Requester: it.Requester, SSHKey: it.SSHKey, SSHKeyID: it.SSHKeyID}
 	old, t := x.untracked(it.ID), x.tally(it.ID.KID)
 	switch {
 	case old == nil && row.State() == lifecycle.CertHeld:
@@ -88,7 +111,7 @@ func (x *tx) putUntracked(it *command.UntrackedItem) (*lifecycle.UntrackedRevoca
 
 // releaseUntracked ends the hold of one certificate. The outcome's Key is its issuer.
 func (x *tx) releaseUntracked(id lifecycle.UntrackedID, comment string) Outcome {
-	ca, o := x.findUntrackedCA(id)
+	issuer, o := x.findUntrackedIssuer(id.KID)
 	if !o.OK() {
 		return o
 	}
@@ -101,9 +124,9 @@ func (x *tx) releaseUntracked(id lifecycle.UntrackedID, comment string) Outcome 
 	t.OnCRL--
 	t.RevokedIndex = x.index
 	x.followImportedCA(id, nil)
-	x.record(Leaf{Kind: "cert.released", Key: ca.Issuer, KID: ca.KID, Untracked: []lifecycle.RawSerial{id.Serial},
+	x.record(Leaf{Kind: "cert.released", Key: issuer, KID: id.KID, Untracked: []lifecycle.RawSerial{id.Serial},
 		Detail: comment, After: lifecycle.CertIssued.String()})
-	return Outcome{Key: ca.Issuer}
+	return Outcome{Key: issuer}
 }
 
 // withUntracked completes an entry that has n untracked certificates, whose outcomes follow
@@ -132,7 +155,7 @@ func (x *tx) withUntracked(tracked Outcome, groups []GroupOutcome, n int, apply 
 
 // Untracked returns the revocation of an untracked certificate, or nil if there is none.
 func (v *View) Untracked(id lifecycle.UntrackedID) (row *lifecycle.UntrackedRevocation, err error) {
-	if v.CertTally(id.KID).OnCRL == 0 {
+	if v.CertTally(id.KID).RevokedIndex == 0 {
 		return nil, nil
 	}
 	err = v.cold(func(r Reader) error {
@@ -147,6 +170,29 @@ func (v *View) Untracked(id lifecycle.UntrackedID) (row *lifecycle.UntrackedRevo
 		return nil, fmt.Errorf("read the revocation of certificate %s: %w", id.Serial, err)
 	}
 	return row, nil
+}
+
+// EachUntracked calls fn for every untracked revocation of a CA key, in order of serial number.
+// fn must not read from the View.
+func (v *View) EachUntracked(kid string, fn func(lifecycle.RawSerial, *lifecycle.UntrackedRevocation)) error {
+	prefix, ok := kidRaw(kid)
+	if !ok {
+		return nil
+	}
+	return v.cold(func(r Reader) (err error) {
+		r.Ascend(TableUntracked, prefix, func(key string, b []byte) bool {
+			serial, ok := strings.CutPrefix(key, prefix)
+			if !ok {
+				return false
+			}
+			row := new(lifecycle.UntrackedRevocation)
+			if err = command.Unmarshal(b, row); err == nil {
+				fn(lifecycle.NewRawSerial([]byte(serial)), row)
+			}
+			return err == nil
+		})
+		return err
+	})
 }
 
 // EachCRLEntry calls fn with the serial number and DER entry of every certificate on a CA key's
@@ -170,6 +216,9 @@ func (v *View) EachCRLEntry(kid string, fn func(serial, entry []byte) bool) (ind
 		r.Ascend(TableUntracked, prefix, func(key string, b []byte) bool {
 			if !more || !strings.HasPrefix(key, prefix) {
 				return false
+			}
+			if len(key)-len(prefix) == lifecycle.SerialBytes && r.Get(TableRevoked, key) != nil {
+				return true
 			}
 			var row lifecycle.UntrackedRevocation
 			if err = command.Unmarshal(b, &row); err != nil {
