@@ -89,6 +89,27 @@ type RecordLostVersions struct {
 
 	// Compromised lists the kids of those that must not be imported again. From Format 5 on.
 	Compromised []string `cbor:"2,keyasint,omitempty"`
+
+	// These place the versions of CRLs and KRLs above the lost ones. From Format 5 on.
+	At   lifecycle.Instant `cbor:"3,keyasint,omitempty"` // wall time of the recovery; the header's time may lag
+	CRLs []LostCRL         `cbor:"4,keyasint,omitempty"`
+}
+
+// LostCRL has the highest CRL numbers of a CA key in the evidence of a recovery; 0 = none.
+type LostCRL struct {
+	KID      string `cbor:"1,keyasint"`
+	Number   uint64 `cbor:"2,keyasint,omitempty"` // allocated by the cluster
+	Imported uint64 `cbor:"3,keyasint,omitempty"` // of an imported CRL
+}
+
+// maxLostCRLNumber leaves room for the numbers that follow.
+const maxLostCRLNumber uint64 = 3 << 62
+
+func (c LostCRL) check() error {
+	if n := max(c.Number, c.Imported); n > maxLostCRLNumber {
+		return fmt.Errorf("CRL number %d exceeds %d", n, maxLostCRLNumber)
+	}
+	return checkKID(c.KID)
 }
 
 // Kind implements Body.
@@ -98,6 +119,14 @@ func (*RecordLostVersions) Kind() Kind { return KindRecordLostVersions }
 func (c *RecordLostVersions) Check() error {
 	if err := count("lost versions", len(c.Versions), MaxListItems); err != nil {
 		return err
+	}
+	if err := cmp.Or(checkDates(c.At), count("lost CRLs", len(c.CRLs), MaxListItems)); err != nil {
+		return err
+	}
+	for _, crl := range c.CRLs {
+		if err := crl.check(); err != nil {
+			return err
+		}
 	}
 	for _, kid := range c.Compromised {
 		if err := checkKID(kid); err != nil {

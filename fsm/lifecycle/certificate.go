@@ -210,6 +210,9 @@ type CertTally struct {
 	// revoked one that expires later is on it. Both are maintained from Format 4 on.
 	Lasting     bool    `cbor:"12,keyasint,omitempty"`
 	PrunedUntil Instant `cbor:"13,keyasint,omitempty"`
+
+	// CRLOffset stands in for the number of an imported CRL that a recovery lost. From Format 5 on.
+	CRLOffset uint64 `cbor:"14,keyasint,omitempty"`
 }
 
 // MatchGlob reports whether s matches a pattern, in which '*' matches any characters or none.

@@ -111,6 +111,9 @@ type Recovery struct {
 	// HoldsAll lets keys wait whose policy has SignAfterRecovery, because much may be lost: the
 	// epoch began with a backup, or evidence names rights that could not be withdrawn again.
 	HoldsAll bool `cbor:"9,keyasint,omitempty"`
+	// WallTime is when the recovery ran. Began.At is earlier if the state was over a day old.
+	// From Format 5 on.
+	WallTime Instant `cbor:"10,keyasint,omitempty"`
 }
 
 // LostVersion names a version that the log does not know any more.

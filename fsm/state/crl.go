@@ -30,7 +30,7 @@ func (x *tx) allocateCRL(c *command.AllocateCRL) Outcome {
 	}
 	done := Outcome{Subject: name, Key: holder.Key, Versions: []uint64{holder.Version}}
 	last, signer := x.PreviousCRL(c.KID, c.Shard), x.sharedSigner(c.Node, c.KID)
-	next := nextCRLNumber(x.Cluster(), &last)
+	next := x.nextCRLNumber(c.KID, &last)
 	switch {
 	case is.IsImported(holder.Version) && x.caCertByKID(c.KID) == nil:
 		return refuse(NoCACertificate, name, "the import of the CA's previous CRL is incomplete")
@@ -58,20 +58,9 @@ func (x *tx) allocateCRL(c *command.AllocateCRL) Outcome {
 	return done
 }
 
-// recoveryCRLGap is what CRL numbers skip after a recovery. The last reservation may be lost,
-// although a list with its number was signed.
-const recoveryCRLGap = 1000
-
-func nextCRLNumber(c *lifecycle.Cluster, last *lifecycle.CRLState) uint64 {
-	if last.Number > 0 && c.Recovery != nil && last.Rev < c.Recovery.Began.Index {
-		return last.Number + recoveryCRLGap
-	}
-	return last.Number + 1
-}
-
-// NextCRLNumber returns the number of the list that follows last.
+// NextCRLNumber returns the number of the list that follows last, whose KID must be set.
 func (v *View) NextCRLNumber(last *lifecycle.CRLState) uint64 {
-	return nextCRLNumber(v.Cluster(), last)
+	return v.nextCRLNumber(last.KID, last)
 }
 
 func (x *tx) announceResponder(c *command.AnnounceResponder) Outcome {

@@ -95,6 +95,9 @@ func (x *tx) recordLostVersions(c *command.RecordLostVersions) Outcome {
 	if x.Cluster().Recovery == nil {
 		return refuse(Conflict, "", "this log has lost nothing: its epoch did not begin with a recovery")
 	}
+	if o := x.recordLostSequences(c); !o.OK() {
+		return o
+	}
 	for _, kid := range c.Compromised {
 		if o := x.checkCustodyFormat(kid); !o.OK() {
 			return o

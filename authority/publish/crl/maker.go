@@ -238,6 +238,7 @@ func (m *Maker) signNow(ctx context.Context, v *state.View, is *lifecycle.Issuer
 // draft makes the next list from one state.
 func (m *Maker) draft(v *state.View, is *lifecycle.Issuer, ca *lifecycle.CACert, cert *x509.Certificate, alg lifecycle.Algorithm, shard uint64) (*Draft, *command.AllocateCRL, error) {
 	before := new(v.PreviousCRL(ca.KID, shard))
+	before.KID = ca.KID // unset before the first CRL
 	l := &List{Issuer: Issuer{Subject: cert.RawSubject, KeyID: cert.SubjectKeyId, Alg: alg}, Number: v.NextCRLNumber(before)}
 	l.setValidity(lifecycle.Instant(m.Clock().UnixMilli()), ca, before, is.CRLValid)
 	l.ExpiredSince = expiredSince(ca, v.CertTally(ca.KID))

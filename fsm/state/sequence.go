@@ -1,0 +1,87 @@
+package state
+
+import (
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+)
+
+// Verifiers order CRLs, KRLs and SPIFFE bundles by a number. A recovery loses an unknown part
+// of the history, which may contain other recoveries of the same or an older backup. Only the
+// wall clock is known to have advanced, so the numbers continue from the time of the recovery,
+// in a unit that passes faster than they grow.
+
+const (
+	// recoveryCRLGap is the least that CRL numbers skip, and all they skip before format 5.
+	recoveryCRLGap = 1000
+	// maxEntriesPerMilli exceeds the rate of any Raft log, and keeps a Sequence below 2^53 for JSON.
+	maxEntriesPerMilli = 1000
+)
+
+func recoveryMillis(r *lifecycle.Recovery) uint64 { return uint64(max(r.Began.At, r.WallTime)) }
+
+// Sequence converts the index of a log entry to a number that also increases across recoveries.
+func (v *View) Sequence(index uint64) uint64 {
+	r := v.Cluster().Recovery
+	if r == nil {
+		return index
+	}
+	return recoveryMillis(r)*maxEntriesPerMilli + max(index, r.Began.Index) - r.Began.Index
+}
+
+func (r rows) nextCRLNumber(kid string, last *lifecycle.CRLState) uint64 {
+	c, next := r.Cluster(), last.Number+1
+	if c.Recovery == nil {
+		return next
+	}
+	if last.Number > 0 && last.Rev < c.Recovery.Began.Index {
+		next = last.Number + recoveryCRLGap
+	}
+	return max(next, r.minCRLNumber(kid))
+}
+
+// minCRLNumber returns the lowest number that no lost CRL of a CA key can have.
+func (r rows) minCRLNumber(kid string) uint64 {
+	c := r.Cluster()
+	if c.Format < command.Format5 || c.Recovery == nil {
+		return 0
+	}
+	var offset uint64
+	if t := get[lifecycle.CertTally](r.hot, TableTallies, kid); t != nil {
+		offset = t.CRLOffset
+	}
+	if v := r.VersionByKID(kid); v != nil {
+		if is := r.Issuer(v.Key); is != nil && is.IsImported(v.Number) && is.Imported.CRL != nil {
+			offset = max(offset, is.Imported.CRL.Number)
+		}
+	}
+	return offset + recoveryMillis(c.Recovery)
+}
+
+// CRLPredatesRecovery reports whether the last recovery may have lost a successor of a CRL.
+func (v *View) CRLPredatesRecovery(kid string, shard, number uint64) bool {
+	c, row := v.Cluster(), v.CRLState(kid, shard)
+	return c.Recovery != nil && (row == nil || row.Rev < c.Recovery.Began.Index || number < v.minCRLNumber(kid))
+}
+
+// recordLostSequences stores the time of a recovery and the CRL numbers in its evidence. A kid
+// need not be known, because its key may be imported again.
+func (x *tx) recordLostSequences(c *command.RecordLostVersions) Outcome {
+	row := *x.Cluster()
+	if (c.At != 0 || len(c.CRLs) > 0) && row.Format < command.Format5 {
+		return refuse(FormatTooLow, "", "recording lost CRL numbers requires format %d", command.Format5)
+	}
+	if recovery := *row.Recovery; c.At > recovery.WallTime {
+		recovery.WallTime, row.Recovery = c.At, &recovery
+		put(x, TableCluster, clusterKey, &row)
+	}
+	for _, lost := range c.CRLs {
+		t := x.tally(lost.KID)
+		t.CRLOffset = max(t.CRLOffset, lost.Imported)
+		x.putTallies()
+		if lost.Number >= x.minCRLNumber(lost.KID) { // an import left no evidence, or a clock was wrong
+			x.tally(lost.KID).CRLOffset = lost.Number
+			x.putTallies()
+		}
+	}
+	return Outcome{}
+}

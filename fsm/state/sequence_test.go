@@ -1,0 +1,58 @@
+package state_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
+)
+
+func (p *pki) allocateNextCRL() uint64 {
+	v := p.l.View()
+	last := v.PreviousCRL(p.kid(corp, 1, 0), 0)
+	last.KID = p.kid(corp, 1, 0)
+	number := v.NextCRLNumber(&last)
+	p.ok(p.crlCommand(number, "next"))
+	return number
+}
+
+func TestNumbersIncreaseAcrossRestores(t *testing.T) {
+	for name, lost := range map[string]command.LostCRL{"no evidence": {}, "import": {Imported: lifecycle.MaxImportedCRLNumber}, "allocation": {Number: 1 << 50}} {
+		t.Run(name, func(t *testing.T) {
+			lastCRL, lastSequence := max(lost.Imported, lost.Number)+5000, uint64(1<<30)
+			// The same backup twice, then one from before the first CRL, then a newer one.
+			for i, crlsInBackup := range []int{1, 1, 0, 3} {
+				p := newPKI(t)
+				start := p.now()
+				for range crlsInBackup {
+					p.l.Pass(t, time.Hour)
+					p.allocateNextCRL()
+				}
+				lost.KID = p.kid(corp, 1, 0)
+				p.ok(&command.BeginEpoch{Epoch: 2, Incarnation: "0011223344556677"})
+				p.ok(&command.RecordLostVersions{At: start.Add(7*lifecycle.Day + lifecycle.Milliseconds(i)*lifecycle.Second), CRLs: []command.LostCRL{lost}})
+				first, sequence := p.allocateNextCRL(), p.l.View().Sequence(1)
+				if first <= lastCRL || sequence <= lastSequence {
+					t.Fatalf("restore %d: CRL %d follows %d, sequence %d follows %d", i, first, lastCRL, sequence, lastSequence)
+				}
+				lastCRL = p.allocateNextCRL()
+				lastSequence = p.l.View().Sequence(p.l.View().Position().Index)
+				if lastCRL != first+1 || lastSequence <= sequence {
+					t.Fatalf("after restore %d: CRL %d follows %d, sequence %d follows %d", i, lastCRL, first, lastSequence, sequence)
+				}
+			}
+		})
+	}
+}
+
+func TestFormat4KeepsFixedCRLGap(t *testing.T) {
+	p := newPKIWithFormat(t, command.Format4)
+	p.allocateNextCRL()
+	p.ok(&command.BeginEpoch{Epoch: 2, Incarnation: "0011223344556677"})
+	p.no(state.FormatTooLow, &command.RecordLostVersions{At: p.now()})
+	if n := p.allocateNextCRL(); n != 1001 {
+		t.Errorf("got CRL %d, want 1001", n)
+	}
+}
