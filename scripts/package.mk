@@ -10,7 +10,7 @@ package: ## Debian package, archives, list of modules and container image (root)
 	@cd dist && sha256sum chancery_* > SHA256SUMS && cat SHA256SUMS
 
 .PHONY: package-test
-package-test: ## install the Debian package on three machines without Go, and upgrade it (root)
+package-test: ## install the Debian package on test machines, follow the recovery runbooks, upgrade it (root)
 	@scripts/deps gcc:gcc,libc6-dev dh:debhelper mmdebstrap:mmdebstrap systemd-nspawn:systemd-container ip:iproute2
 	@scripts/package-debian
 	@scripts/package-test

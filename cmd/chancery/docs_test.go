@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -117,6 +118,7 @@ type pageRun struct {
 	dir     string   // working directory
 	env     []string // later entries take precedence
 	replace []string // pairs of placeholder and value, applied to commands and expected output
+	shell   string   // program that starts bash; "" means bash itself
 
 	scratch string // holds the commands and their output
 	stdin   io.Writer
@@ -158,7 +160,7 @@ func (p *pageRun) startShell(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = stdout.Close() }() // the shell has its own copy
-	shell := exec.Command("bash")
+	shell := exec.Command(cmp.Or(p.shell, "bash"))
 	shell.Dir, shell.Env, shell.Stdout = p.dir, append(p.env, "TESTDATA="+testdata), stdout
 	shell.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	stdin, err := shell.StdinPipe()
@@ -168,7 +170,7 @@ func (p *pageRun) startShell(t *testing.T) {
 	if err := shell.Start(); err != nil {
 		t.Fatal(err)
 	}
-	p.scratch, p.stdin, p.codes = t.TempDir(), stdin, codes
+	p.scratch, p.stdin, p.codes = cmp.Or(p.scratch, t.TempDir()), stdin, codes
 	t.Cleanup(func() {
 		// Stops background jobs too. The shell runs its EXIT trap, or has exited already.
 		_ = syscall.Kill(-shell.Process.Pid, syscall.SIGTERM)
@@ -218,6 +220,10 @@ func (p *pageRun) exec(script string, errexit bool) (code int, output string, er
 	}
 	in, out := filepath.Join(dir, "command"), filepath.Join(dir, "output")
 	if err := os.WriteFile(in, []byte(script+"\n"), 0o600); err != nil {
+		return 0, "", err
+	}
+	// The shell may belong to another user.
+	if err := errors.Join(os.Chmod(dir, 0o777), os.Chmod(in, 0o644)); err != nil {
 		return 0, "", err
 	}
 	if _, err := fmt.Fprintf(p.stdin, ". %q >%q 2>&1 </dev/null; echo $?; set +e\n", in, out); err != nil {

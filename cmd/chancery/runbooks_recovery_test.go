@@ -7,5 +7,5 @@ import "testing"
 // TestRecoveryRunbooks runs the procedures that wait for several leases and elections.
 func TestRecoveryRunbooks(t *testing.T) {
 	t.Parallel()
-	runScenario(t, "recovery.txt")
+	runScenario(t, "recovery.txt", startHosts(t))
 }

@@ -17,27 +17,29 @@ func TestRunbooks(t *testing.T) {
 		return
 	}
 	t.Parallel()
-	admin := runScenario(t, "routine.txt")
+	admin := runScenario(t, "routine.txt", startHosts(t))
 	noSecretsInBackups(t, admin.dir, admin.getenv("DEV"))
 	foreignBundleIsNoticed(t, admin)
 }
 
-// TestRunbooksAreCovered fails if no test runs the commands of a section.
+// TestRunbooksAreCovered fails if no test runs the commands of a section. Disaster recovery must
+// be run on the installed package.
 func TestRunbooksAreCovered(t *testing.T) {
 	scenarios := readPage(t, "testdata/runbooks/routine.txt") + readPage(t, "testdata/runbooks/recovery.txt")
-	packageTest := readPage(t, "../../scripts/package-test")
-	for link, section := range readRunbooks(t) {
-		if !strings.Contains(scenarios, "\nfollow "+link+"\n") && !strings.Contains(packageTest, `follow "`+section.title+`"`) {
+	installed := readPage(t, "testdata/runbooks/package.txt")
+	for link := range readRunbooks(t) {
+		switch line := "\nfollow " + link + "\n"; {
+		case strings.Contains(installed, line):
+		case strings.HasPrefix(link, "disaster-recovery.md#"):
+			t.Errorf("testdata/runbooks/package.txt lacks the line %q", "follow "+link)
+		case !strings.Contains(scenarios, line):
 			t.Errorf("no scenario in testdata/runbooks has the line %q", "follow "+link)
 		}
 	}
 }
 
-// runbook is a section of a page that has commands.
-type runbook struct {
-	title string
-	steps []step
-}
+// runbook is the commands of one section of a page.
+type runbook []step
 
 // readRunbooks returns the runbooks by link, such as "backups.md#enable-backups".
 func readRunbooks(t *testing.T) map[string]runbook {
@@ -58,7 +60,7 @@ func readRunbooks(t *testing.T) map[string]runbook {
 			if len(steps) > 0 {
 				title, _, _ := strings.Cut(section, "\n")
 				anchor := strings.ReplaceAll(notInAnchors.ReplaceAllString(strings.ToLower(title), ""), " ", "-")
-				runbooks[filepath.Base(page)+"#"+anchor] = runbook{title, steps}
+				runbooks[filepath.Base(page)+"#"+anchor] = steps
 			}
 		}
 	}
@@ -74,15 +76,20 @@ func readPage(t *testing.T, path string) string {
 	return string(text)
 }
 
-// runScenario runs a file from testdata/runbooks on a new cluster and returns the admin's shell.
+// runScenario runs a file from testdata/runbooks on the hosts and returns the admin's shell.
 // Apart from comments, a scenario has three kinds of lines:
 //
 //	HOST$ COMMAND            causes a failure, performs a manual step, or checks a result
 //	follow LINK before TEXT  runs a runbook up to the next command that contains TEXT
 //	follow LINK              runs the rest of a runbook
-func runScenario(t *testing.T, name string) *pageRun {
+//
+// A follow line may end in "with OLD NEW ...", to run the commands for another node or key.
+func runScenario(t *testing.T, name string, hosts map[string]*pageRun) *pageRun {
 	t.Helper()
-	runbooks, hosts := readRunbooks(t), startHosts(t)
+	runbooks := readRunbooks(t)
+	for _, host := range hosts {
+		host.run(t, step{command: readPage(t, "testdata/runbooks/checks.sh"), hidden: true})
+	}
 	run := func(file string, s step) {
 		host := hosts[s.host]
 		if host == nil {
@@ -102,8 +109,10 @@ func runScenario(t *testing.T, name string) *pageRun {
 			run(name, step{line: i + 1, host: host, command: command, hidden: true})
 			continue
 		}
+		target, names, _ := strings.Cut(target, " with ")
+		rename := strings.NewReplacer(strings.Fields(names)...)
 		link, stop, partial := strings.Cut(target, " before ")
-		steps := runbooks[link].steps[done[link]:]
+		steps := runbooks[link][done[link]:]
 		n := len(steps)
 		if partial {
 			n = slices.IndexFunc(steps, func(s step) bool { return strings.Contains(s.command, stop) })
@@ -112,11 +121,23 @@ func runScenario(t *testing.T, name string) *pageRun {
 			t.Fatalf("%s:%d: no commands match %q", name, i+1, target)
 		}
 		for _, s := range steps[:n] {
+			s.host, s.command = rename.Replace(s.host), rename.Replace(s.command)
 			run(link, s)
 		}
-		done[link] = (done[link] + n) % len(runbooks[link].steps)
+		done[link] = (done[link] + n) % len(runbooks[link])
 	}
 	return hosts["admin"]
+}
+
+var hostNames = []string{"admin", "app", "n1", "n2", "n3"}
+
+// readerInput replaces what the reader types, or copies from an earlier command's output.
+var readerInput = []string{
+	"/dev/stdin", "typed",
+	"RECIPIENT", `'"$recipient"'`,
+	"--confirm CODE", `--confirm "$code"`,
+	// This command waits for one on another host.
+	"rescue --out rescued", "rescue --out rescued 2>rescue.log &",
 }
 
 // startHosts starts a SoftHSM cluster and a shell for each prompt. A node's directory stands in for
@@ -125,7 +146,7 @@ func startHosts(t *testing.T) map[string]*pageRun {
 	t.Helper()
 	cluster := startCluster(t, "--keystore", "pkcs11")
 	hosts := map[string]*pageRun{}
-	for _, name := range []string{"admin", "app", "n1", "n2", "n3"} {
+	for _, name := range hostNames {
 		p := &pageRun{name: "hosts", dir: t.TempDir(), env: os.Environ()}
 		p.useCluster(cluster)
 		root := filepath.Join(p.getenv("DEV"), name)
@@ -142,13 +163,8 @@ func startHosts(t *testing.T) map[string]*pageRun {
 			" /var/backups/chancery", " "+root+"/backups",
 			" /run/", " "+root+"/run/",
 			" /srv/", " "+root+"/srv/",
-			"http://pki.eu.example.com:7601", "${CHANCERY_PUBLIC%%,*}",
-			// What the reader types, or copies from an earlier command's output.
-			"/dev/stdin", "typed",
-			"RECIPIENT", `'"$recipient"'`,
-			"--confirm CODE", `--confirm "$code"`,
-			// This command waits for one on another host.
-			"rescue --out rescued", "rescue --out rescued 2>rescue.log &")
+			"http://pki.eu.example.com:7601", "${CHANCERY_PUBLIC%%,*}")
+		p.replace = append(p.replace, readerInput...)
 		p.startShell(t)
 		hosts[name] = p
 	}

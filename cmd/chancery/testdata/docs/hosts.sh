@@ -4,6 +4,7 @@
 # Only the admin has a credential, and nodes have no client settings.
 unset CHANCERY_CERT CHANCERY_CERT_KEY CHANCERY_CA
 export CHANCERY_CONFIG_DIR=$HOME/.config/chancery
+PUBLIC=${CHANCERY_PUBLIC%%,*}
 case $HOST in
 admin)
 	mkdir admin
@@ -21,10 +22,8 @@ esac
 sudo() {
 	case $* in
 	# These act on the local node only if --config is given, which CHANCERY_CONFIG would hide.
-	'-u chancery chancery node '*) env -u CHANCERY_CONFIG "${@:3}" ;;
-	'-u chancery chancery '*) "${@:3}" ;;
-	'chancery backup now' | 'chancery principal rescue '* | 'systemctl '* | 'install '* | "rm -r $DEV/"*) "$@" ;;
-	'chown -R chancery '*) ls -d "${@:4}" ;;
+	'chancery node '*) env -u CHANCERY_CONFIG "$@" ;;
+	'chancery '* | 'systemctl '* | 'install '* | "rm -r $DEV/"*) "$@" ;;
 	'apt install ./chancery_'*) systemctl restart chancery ;;
 	*)
 		echo "not expected to run as root: $*"
@@ -77,36 +76,3 @@ scp() {
 crash() { chancery dev kill "$HOST" --dir "$DEV"; }
 wipe_disk() { rm -r "$DEV/$HOST/data"; }
 wipe_hsm() { find "$DEV/$HOST/tokens" -name '*-*.object' -delete; }
-
-# shows PATTERN COMMAND... checks that a command prints a matching line.
-shows() {
-	local output
-	output=$("${@:2}" 2>&1) || true
-	grep -Eq -- "$1" <<<"$output" || {
-		echo "no line matches $1: $output"
-		return 1
-	}
-}
-
-create_keys() {
-	chancery key create release --purpose artifact --owner release@example.com --reason releases
-	chancery issuer create corp-root --root --node n1 --owner pki@example.com --reason TLS
-	chancery issuer create corp --parent corp-root --owner pki@example.com --reason TLS
-	echo '{"lead": "1s"}' >lead.json
-	chancery key policy set corp --policy lead.json
-	chancery key policy set release --policy lead.json
-	chancery issuer show corp --roots root.pem
-	echo release >app.tar
-}
-
-# issue NAME ADDRESS writes NAME.pem and NAME.key.
-issue() { chancery cert issue --issuer corp --dns "$1.corp.test" --out "$1.pem" --key-out "$1.key" --addr "$2"; }
-
-# sign KEY ADDRESS writes KEY.sig.
-sign() { chancery sign "$1" --in app.tar --out "$1.sig" --addr "$2"; }
-
-# verify_with_crls FILE checks a chain against the CRLs that n1 serves.
-verify_with_crls() {
-	curl -fsS "${CHANCERY_PUBLIC%%,*}"/crl/{corp,corp-root}.pem >crls.pem &&
-		openssl verify -crl_check_all -CAfile root.pem -CRLfile crls.pem -untrusted "$1" "$1"
-}

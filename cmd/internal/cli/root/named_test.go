@@ -259,7 +259,7 @@ func TestNamedFindsMistakes(t *testing.T) {
 func TestExamplesCanBeTyped(t *testing.T) {
 	app := newCmdRoot()
 	check := func(where, line string) {
-		_, line, _ = strings.Cut(strings.TrimPrefix(line, "sudo -u chancery "), "chancery ")
+		_, line, _ = strings.Cut(strings.TrimPrefix(line, "sudo "), "chancery ")
 		if err := typed(app, line); err != nil {
 			t.Errorf("%s: chancery %s: %v", where, line, err)
 		}

@@ -64,7 +64,7 @@ func NewCmdNodeRebuild() *cmdutil.Command {
 			Select the node with --config or CHANCERY_CONFIG. You can then omit NAME. The command
 			moves the node's log and state aside. The node keeps its identity, keys and audit
 			journal.`,
-		Examples: []string{"sudo -u chancery chancery node rebuild --config /etc/chancery/chancery.toml"},
+		Examples: []string{"sudo chancery node rebuild --config /etc/chancery/chancery.toml"},
 		Flags: []cmdutil.Flag{
 			configFlag(),
 		},
