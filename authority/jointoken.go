@@ -39,7 +39,7 @@ type JoinToken struct {
 func NewJoinToken(v *state.View, j JoinSecret) JoinToken {
 	t := JoinToken{Cluster: v.Cluster().ID, ID: j.ID, Secret: j.Secret[:], ExpiresAt: j.ExpiresAt, Adopts: j.Adopts, Signs: j.Signs}
 	for _, n := range v.Nodes() {
-		if n.Status == lifecycle.Member && n.Voter {
+		if n.Voter && !n.Distrusted() {
 			sum := sha256.Sum256(n.CACert)
 			t.Addresses, t.Pins = append(t.Addresses, n.Addrs.Node), append(t.Pins, hex.EncodeToString(sum[:]))
 		}

@@ -3,6 +3,10 @@ package authority
 import (
 	"reflect"
 	"testing"
+
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
 // FuzzParseJoinToken: a file that somebody hands to an operator makes no panic, and what
@@ -27,4 +31,14 @@ func FuzzParseJoinToken(f *testing.F) {
 			t.Errorf("%q is another token when written again", text)
 		}
 	})
+}
+
+func TestJoinTokenPinsDrainedVoter(t *testing.T) {
+	l := ledgertest.New(t)
+	ledgertest.Genesis(t, l, "n1", "n2", "n3")
+	l.Must(t, &command.SetNodeStatus{ID: ledgertest.NodeID("n2"), Status: lifecycle.Quarantined, Until: l.Clock().At().Add(lifecycle.Hour)})
+	l.Must(t, &command.SetNodeStatus{ID: ledgertest.NodeID("n3"), Status: lifecycle.Quarantined})
+	if pins := NewJoinToken(l.View(), JoinSecret{}).Pins; len(pins) != 2 {
+		t.Errorf("got %d pins, want those of n1 and n2", len(pins))
+	}
 }

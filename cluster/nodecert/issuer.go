@@ -81,12 +81,11 @@ func (i *Issuer) Bundle() (*identity.Bundle, error) {
 	return bundle.With(certs...)
 }
 
-// Orphaned reports whether the certificate's issuer was removed, or is a quarantined non-voter like
-// the nodes that a recovery excludes. Join tokens do not pin its CA, so renewal is due at once.
+// Orphaned reports whether the certificate's issuer is quarantined or no longer a voter. Join tokens
+// do not pin its CA, so renewal is due at once.
 func (i *Issuer) Orphaned(leaf *x509.Certificate) bool {
 	return slices.ContainsFunc(i.View().Nodes(), func(n *lifecycle.Node) bool {
-		excluded := n.Status == lifecycle.Quarantined && !n.Voter
-		if n.Status != lifecycle.Removed && !excluded {
+		if n.Voter && !n.Distrusted() {
 			return false
 		}
 		c, err := x509.ParseCertificate(n.CACert)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/cluster/identity"
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
@@ -107,12 +108,20 @@ func TestRemovedIssuer(t *testing.T) {
 		}
 	}
 	trusts(2, "two members")
+	if !m.Orphaned(leaf) {
+		t.Error("a certificate from a non-voter is not due")
+	}
+	m.ledger.Must(t, &command.SetNodeRoles{ID: id, Voter: true})
 	if m.Orphaned(leaf) {
-		t.Error("the issuer is a member")
+		t.Error("the issuer is a voter")
+	}
+	m.ledger.Must(t, &command.SetNodeStatus{ID: id, Status: lifecycle.Quarantined, Until: m.ledger.Clock().At().Add(lifecycle.Hour)})
+	if m.Orphaned(leaf) {
+		t.Error("the issuer is only drained")
 	}
 	m.set(t, id, lifecycle.Quarantined)
 	if !m.Orphaned(leaf) {
-		t.Error("a certificate from a quarantined non-voter is not due")
+		t.Error("a certificate from a quarantined voter is not due")
 	}
 	m.set(t, id, lifecycle.Removed)
 	if !m.Orphaned(leaf) {
