@@ -133,6 +133,14 @@ func newCmdNodeResume() *cmdutil.Command {
 }
 
 func runNodeResume(s *cmdutil.Session) error {
+	n, err := cmdutil.Call(s, cmdutil.WithArg((*client.Client).Node, s.Arg(0)), client.Consistency(wire.Linearizable))
+	if err != nil {
+		return err
+	}
+	if n.Status == lifecycle.Quarantined && n.DrainedUntil == 0 {
+		return wire.Errorf(wire.IllegalTransition, "node %s is quarantined, not drained", n.Name).
+			WithHint("if you trust the node again: chancery node quarantine %s --release", n.Name)
+	}
 	return operation.Run(s, "", cmdutil.WithName(s, (*client.Client).Quarantine, wire.Quarantine{Release: true, Reason: s.String("reason")}))
 }
 
