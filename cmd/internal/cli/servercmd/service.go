@@ -28,7 +28,7 @@ func startCommand(c *cli.Context) string {
 	_, noSystemd := os.Stat("/run/systemd/system")
 	_, noUnit := os.Stat("/lib/systemd/system/chancery.service")
 	if c.String("config") == packageConfig && noSystemd == nil && noUnit == nil {
-		return "sudo systemctl enable --now chancery"
+		return "sudo systemctl start chancery && sudo systemctl enable chancery"
 	}
 	return "chancery server --config " + c.String("config")
 }
