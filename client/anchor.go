@@ -1,6 +1,7 @@
 package client
 
 import (
+	"errors"
 	"net/http"
 	"strconv"
 
@@ -33,6 +34,32 @@ func (c *Client) ReAnchor() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.anchor = anchor{}
+}
+
+// acceptRecovery reports whether err is a change to a newer epoch that Config.OnRecovery accepts.
+func (c *Client) acceptRecovery(err error) bool {
+	changed, ok := errors.AsType[*EpochChanged](err)
+	if !ok || changed.Now < changed.Was || c.cfg.OnRecovery == nil {
+		return false
+	}
+	c.recoveryMu.Lock()
+	defer c.recoveryMu.Unlock()
+	if epoch, _ := c.Seen(); epoch >= changed.Now {
+		return true // accepted by a concurrent call
+	}
+	if !c.cfg.OnRecovery(*changed) {
+		return false
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.anchor = anchor{epoch: changed.Now}
+	return true
+}
+
+// missedRecovery reports whether err comes from a node that is still in an earlier epoch.
+func missedRecovery(err error) bool {
+	changed, ok := errors.AsType[*EpochChanged](err)
+	return ok && changed.Now < changed.Was
 }
 
 // includes reports whether the cluster was recovered and still has everything that was seen.

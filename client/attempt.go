@@ -19,9 +19,20 @@ import (
 // errSlow ends an attempt that exceeded its time.
 var errSlow = errors.New("no answer in time")
 
-// attempt sends the request to one address. redirect is the address that the node points to,
-// "" = none.
+// attempt is send, retried once if the cluster was recovered and the caller accepts that.
 func (t *attempts) attempt(ctx context.Context, base string) (r result, redirect string) {
+	if r, redirect = t.send(ctx, base); t.client.acceptRecovery(r.err) {
+		r, redirect = t.send(ctx, base)
+	}
+	if missedRecovery(r.err) {
+		r.retry, r.answered = true, false // try the other nodes, but do not wait for this one
+	}
+	return r, redirect
+}
+
+// send sends the request to one address. redirect is the address that the node points to,
+// "" = none.
+func (t *attempts) send(ctx context.Context, base string) (r result, redirect string) {
 	cl := t.call
 	defer func() {
 		if errors.Is(r.err, errSlow) || errors.Is(r.err, ErrLate) {
@@ -115,7 +126,12 @@ func (t *attempts) answer(ctx context.Context, base string, resp *http.Response,
 			return result{err: err, retry: !final(err), answered: true}, ""
 		}
 	} else if err := t.client.observe(resp.Header, asked, cl.read); err != nil {
-		return result{err: err, retry: errors.Is(err, ErrWentBack), answered: true}, ""
+		if !cl.mutation || !errors.Is(err, ErrEpoch) || missedRecovery(err) {
+			t.uncertain = t.uncertain || cl.mutation
+			return result{err: err, retry: errors.Is(err, ErrWentBack), answered: true}, ""
+		}
+		// An older server applies a change without checking the epoch, so the call has succeeded.
+		t.client.acceptRecovery(err)
 	}
 	if err := decodeAnswer(resp, b, t.out); err != nil {
 		t.uncertain = true
@@ -157,9 +173,6 @@ func (t *attempts) refusal(resp *http.Response, asked anchor) result {
 		// something else.
 		return result{err: e, retry: resp.StatusCode != http.StatusBadRequest, answered: true, after: retryAfter(resp)}
 	}
-	if err := t.client.observe(resp.Header, asked, false); err != nil {
-		return result{err: err}
-	}
 	switch {
 	case e.Code == wire.OutcomeUnknown, e.Code == wire.Internal,
 		resp.StatusCode == http.StatusBadGateway, resp.StatusCode == http.StatusGatewayTimeout:
@@ -169,6 +182,9 @@ func (t *attempts) refusal(resp *http.Response, asked anchor) result {
 		if e.Position != nil && e.Position.Epoch != asked.epoch {
 			return result{err: &EpochChanged{Was: asked.epoch, Now: e.Position.Epoch}}
 		}
+	}
+	if err := t.client.observe(resp.Header, asked, false); err != nil {
+		return result{err: err}
 	}
 	// The server has already repeated the planning of a change that conflicts, so a further
 	// attempt is up to the caller. For a signature, a conflict means that the key changed and

@@ -59,6 +59,10 @@ type Config struct {
 	Stale bool
 	// OnAnswer is called for every answer, like the option of that name. It may be nil.
 	OnAnswer func(addr string, h http.Header)
+	// OnRecovery is called when the cluster was recovered or restored and may have lost changes
+	// that this client has seen. If it returns true, the client continues in the new epoch. If it
+	// is nil or returns false, calls fail with *EpochChanged. It must not send requests.
+	OnRecovery func(EpochChanged) bool
 	// SignDeadline is the age limit for signatures: one that arrives later than this after
 	// its request was sent is discarded. 0 = 2 s. It must not exceed the cluster's
 	// request_age, because *settled* would then not cover this client.
@@ -86,6 +90,8 @@ type Client struct {
 	log   *slog.Logger
 	roots *x509.CertPool // the cluster's CA bundle, nil = unknown
 	trips *distances     // to the nodes
+
+	recoveryMu sync.Mutex // serializes calls of OnRecovery
 
 	mu     sync.Mutex
 	nodes  []string // base URLs; the first is tried first

@@ -65,7 +65,10 @@ func (e *Unavailable) Unwrap() error { return e.Err }
 type EpochChanged struct{ Was, Now uint64 }
 
 func (e *EpochChanged) Error() string {
-	return fmt.Sprintf("the cluster is in epoch %d, this client knows epoch %d: it was restored; look at its state, then anchor again", e.Now, e.Was)
+	if e.Now < e.Was {
+		return fmt.Sprintf("the node is still in epoch %d, but a recovery has started epoch %d", e.Now, e.Was)
+	}
+	return fmt.Sprintf("the cluster is in epoch %d, this client knows epoch %d: it was recovered or restored, and recent changes may be lost", e.Now, e.Was)
 }
 
 // Is makes errors.Is(err, ErrEpoch) true.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/fsm/ledger"
+	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -42,6 +43,20 @@ func ParseFreshness(h http.Header, linearizable bool) (f ledger.Freshness, err e
 	}
 	f.MinEpoch, err = number(h, wire.HeaderMinEpoch)
 	return f, err
+}
+
+// CheckEpoch returns ledger.ErrEpoch if the request's position belongs to another epoch than v,
+// unless the recovery kept that position.
+func CheckEpoch(h http.Header, v *state.View) error {
+	epoch, err := number(h, wire.HeaderMinEpoch)
+	if err != nil || epoch == 0 || epoch == v.Position().Epoch {
+		return err
+	}
+	index, err := number(h, wire.HeaderMinIndex)
+	if c := v.Cluster(); err != nil || c != nil && c.Recovery.Includes(epoch, index) {
+		return err
+	}
+	return ledger.ErrEpoch
 }
 
 // parseLevel reads stale, bounded, bounded=2s or linearizable.

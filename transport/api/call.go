@@ -217,11 +217,12 @@ func (c *call) prepareChange() error {
 	return c.requireLeader()
 }
 
+// requireLeader checks that this node leads the history that the caller has seen.
 func (c *call) requireLeader() error {
 	if l := c.Service.Ledger().Leadership(); !l.Self || !l.Ready {
 		return ledger.ErrNotLeader
 	}
-	return nil
+	return transport.CheckEpoch(c.r.Header, c.Service.View())
 }
 
 // takeRequestID takes the caller's request id or makes one. It stays the same on every node

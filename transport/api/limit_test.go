@@ -54,6 +54,7 @@ func TestLimits(t *testing.T) {
 		{"linear is no consistency", n.ask("admin", "GET", wire.PathKeys, nil, wire.HeaderConsistency, "linear"), wire.Invalid},
 		{"min index is no number", n.ask("admin", "GET", wire.PathKeys, nil, wire.HeaderMinIndex, "-1"), wire.Invalid},
 		{"min index of another cluster", n.ask("admin", "GET", wire.PathKeys, nil, wire.HeaderMinIndex, "99999999999"), wire.Behind},
+		{"a change in another epoch", n.ask("admin", "POST", wire.PathKeys, createCI, wire.HeaderMinIndex, "1", wire.HeaderMinEpoch, "9"), wire.EpochChanged},
 		{"another epoch", n.ask("admin", "GET", wire.PathKeys, nil, wire.HeaderMinIndex, "1", wire.HeaderMinEpoch, "9"), wire.EpochChanged},
 	} {
 		t.Run(c.name, func(t *testing.T) {

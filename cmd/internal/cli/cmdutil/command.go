@@ -1,13 +1,10 @@
 package cmdutil
 
 import (
-	"errors"
 	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
-
-	"github.com/chancery-project/chancery/client"
 )
 
 // A Command declares a command. Parsing, help, completion and the reference derive from it.
@@ -142,11 +139,7 @@ func (c *Command) execute(ctx *cli.Context) error {
 		return err
 	}
 	defer s.close()
-	err = s.addCause(c.Run(s))
-	if _, ok := errors.AsType[*client.EpochChanged](err); ok {
-		err = errors.Join(err, forgetPosition(s.Profile))
-	}
-	return err
+	return s.addCause(c.Run(s))
 }
 
 func (c *Command) checkArgs(name string, args []string) error {

@@ -4,8 +4,8 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
-	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
 
@@ -57,7 +57,7 @@ func anchor(c *client.Client, p config.Context) {
 func keepPosition(c *client.Client, p config.Context) error {
 	file := positionFile(p)
 	epoch, index := c.Seen()
-	if old := readPosition(file); file == "" || epoch == 0 || old.Epoch == epoch && old.Index >= index {
+	if old := readPosition(file); file == "" || epoch == 0 || old.Epoch > epoch || old.Epoch == epoch && old.Index >= index {
 		return nil
 	}
 	b, err := json.Marshal(seenPosition{epoch, index})
@@ -67,11 +67,19 @@ func keepPosition(c *client.Client, p config.Context) error {
 	return ReplacePrivateFile(file, b, osfile.SyncNone) // it may be lost in a power failure
 }
 
-// forgetPosition removes the position after the cluster was restored. The error has been
-// shown, and the next command starts with the new epoch.
-func forgetPosition(p config.Context) error {
-	if err := os.Remove(positionFile(p)); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("remove the cached log position: %w", err)
+// onRecovery warns that the cluster was recovered, and lets the command continue. A command that
+// has already received a response stops instead, so that it does not mix two histories, unless it
+// runs until it is stopped. The warning is printed in every output format, because it comes once.
+func (s *Session) onRecovery(e client.EpochChanged) bool {
+	if s.responded.Load() && !s.longRunning {
+		return false
 	}
-	return nil
+	_, _ = fmt.Fprintf(s.ErrOut, "warning: the cluster was recovered or restored and is now in epoch %d. "+
+		"Changes that this client has seen may be lost. Check recent revocations: chancery log list\n", e.Now)
+	return true
+}
+
+func (s *Session) onResponse(addr string, h http.Header) {
+	s.responded.Store(true)
+	s.tellAge(addr, h)
 }

@@ -10,6 +10,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -37,6 +38,8 @@ type Session struct {
 	Conn        *client.Client
 	flags       []Flag
 	aged        bool // the user was told that the answer may be old
+	responded   atomic.Bool
+	longRunning bool // NoTimeout was called
 }
 
 func newSession(c *cli.Context, flags []Flag) (*Session, error) {
@@ -85,6 +88,7 @@ func (s *Session) close() {
 
 // NoTimeout removes the default time limit, for commands that run until they are stopped.
 func (s *Session) NoTimeout() {
+	s.longRunning = true
 	if s.IsSet("timeout") {
 		return
 	}
@@ -120,7 +124,7 @@ func (s *Session) Client() (*client.Client, error) {
 	conn, err := client.New(client.Config{
 		Addrs: s.Profile.Addrs, Public: s.Profile.Public, CAFile: s.Profile.CA,
 		CertFile: s.Profile.Cert, KeyFile: s.Profile.CertKey, TokenFile: s.Profile.TokenFile,
-		Timeout: s.Timeout, Patience: readPatience, Stale: s.Bool("stale"), OnAnswer: s.tellAge, Dial: DialNode,
+		Timeout: s.Timeout, Patience: readPatience, Stale: s.Bool("stale"), OnAnswer: s.onResponse, OnRecovery: s.onRecovery, Dial: DialNode,
 		Logger: slog.New(slog.NewTextHandler(s.ErrOut, &slog.HandlerOptions{Level: level})),
 	})
 	if err != nil {

@@ -1,0 +1,36 @@
+package client
+
+import (
+	"errors"
+	"net/http"
+	"testing"
+	"testing/synctest"
+
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+func TestAppliedChangeSucceedsInNewEpoch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		node := startNode(t, func(w http.ResponseWriter, _ *http.Request) { answer(w, 2, 5, wire.Operation{}) })
+		c := newClient(t, Config{Addrs: []string{node.URL}})
+		c.Anchor(1, 9)
+		if _, err := c.Quarantine(t.Context(), "n2", wire.Quarantine{}); err != nil {
+			t.Errorf("applied change: %v", err)
+		}
+		if _, err := c.Key(t.Context(), "ci"); !errors.Is(err, ErrEpoch) {
+			t.Errorf("next read: got %v, want ErrEpoch", err)
+		}
+	})
+}
+
+func TestNodeThatMissedRecoveryIsSkipped(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		old := startNode(t, func(w http.ResponseWriter, _ *http.Request) { answer(w, 1, 9, wire.Key{Name: "old"}) })
+		recovered := startNode(t, func(w http.ResponseWriter, _ *http.Request) { answer(w, 2, 5, wire.Key{Name: "new"}) })
+		c := newClient(t, Config{Addrs: []string{old.URL, recovered.URL}, OnRecovery: func(EpochChanged) bool { return true }})
+		c.Anchor(2, 5)
+		if k, err := c.Key(t.Context(), "ci"); err != nil || k.Name != "new" {
+			t.Errorf("got %+v, %v", k, err)
+		}
+	})
+}
