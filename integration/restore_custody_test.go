@@ -58,6 +58,7 @@ func TestRestoreSharedKeyFromEscrow(t *testing.T) {
 	shared := []string{"--custody", "shared", "--escrow", c.path("escrow.pub"), "--owner", "ops@example.test", "--reason", "releases"}
 	chancery("key create ci --purpose artifact", shared...)
 	chancery("issuer create corp --permit-dns corp.test", shared...)
+	chancery("cert issue --issuer corp --profile client --dns app.corp.test --out", c.path("app.pem"), "--key-out", c.path("app.key"))
 	chancery("key rotate ci --wait published --timeout 3m")
 	c.createKey("distributed", "")
 	c.mustSign(n, "distributed")

@@ -59,7 +59,7 @@ func (p *problems) reportUnusable(all unusableKeys) {
 			waiting = slices.Replace(waiting, maxNames, len(waiting), fmt.Sprintf("and %d more", len(waiting)-maxNames))
 		}
 		if len(waiting) > 0 {
-			p.add(wire.Warning, "node_keys_pending", n.Node, "keep the other signers running until then; for details: chancery key show "+waiting[0],
+			p.add(wire.Warning, "node_keys_pending", n.Node, "until then, keep the nodes that can sign running; to list them: chancery key show "+waiting[0],
 				"%s cannot sign with %s yet: verifiers have until %s to load the node's new public keys", n.Node, strings.Join(waiting, ", "), until)
 		}
 	}
