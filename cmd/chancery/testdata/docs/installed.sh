@@ -29,8 +29,8 @@ fingerprint() {
 	sudo sh -c 'cat /etc/chancery/* /var/lib/chancery/softhsm/softhsm2.conf /var/lib/chancery/data/identity/*.key' | sha256sum
 }
 
-# pin NODE saves the node's public key, and signs_as_pinned NODE checks a new signature against it.
-pin() { chancery key export release --node "$1" --format pem >"$1.pub"; }
+# pin NODE [FLAG...] saves the node's public key, and signs_as_pinned NODE verifies a new signature.
+pin() { chancery key export release --node "$1" "${@:2}" >"$1.pub"; }
 signs_as_pinned() {
 	sign release "$1.example.com:7600" && openssl dgst -sha256 -verify "$1.pub" -signature release.sig app.tar
 }
