@@ -99,6 +99,9 @@ func describeRefusal(err error) ErrorInfo {
 	case errors.As(err, &epoch):
 		out.Code = string(wire.EpochChanged)
 		out.Hint = "later commands will use the restored cluster; review it first: chancery status"
+		if epoch.Now < epoch.Was {
+			out.Hint = "connect to the recovered node with --addr; if you abandoned that recovery, delete the seen-*.json files next to contexts.json"
+		}
 	case errors.As(err, &gone):
 		out.Code, out.Exit, out.Retryable = "unavailable", ExitUnavailable, true
 		out.Hint = "check --addr and that the nodes are running: chancery status"
