@@ -62,8 +62,8 @@ func addBackupDir(t *testing.T, n *node, dir string) {
 	}
 }
 
-// asAdmin returns the environment in which the command line connects to nodes as the admin.
-func (c *lab) asAdmin(nodes ...*node) []string {
+// adminEnvFor returns the environment in which the command line connects to nodes as the admin.
+func (c *lab) adminEnvFor(nodes ...*node) []string {
 	var addrs []string
 	for _, n := range nodes {
 		addrs = append(addrs, n.api)
@@ -76,7 +76,7 @@ func (c *lab) asAdmin(nodes ...*node) []string {
 func (c *lab) enableBackups() {
 	c.t.Helper()
 	recipient := must(c.t, nil, "backup", "create-key", c.path("backup.key"), "-o", "name").stdout
-	must(c.t, c.asAdmin(c.nodes...), "cluster", "set", fmt.Sprintf(`backup={"recipients": [%q]}`, strings.TrimSpace(recipient)))
+	must(c.t, c.adminEnvFor(c.nodes...), "cluster", "set", fmt.Sprintf(`backup={"recipients": [%q]}`, strings.TrimSpace(recipient)))
 }
 
 func TestStatusReportsLostEvidence(t *testing.T) {
@@ -90,7 +90,7 @@ func TestStatusReportsLostEvidence(t *testing.T) {
 	}
 	fails := func(want string, args ...string) {
 		t.Helper()
-		if r := run(t, c.asAdmin(n), args...); r.code == 0 || !strings.Contains(r.stderr, want) {
+		if r := run(t, c.adminEnvFor(n), args...); r.code == 0 || !strings.Contains(r.stderr, want) {
 			t.Fatalf("%v: exit %d, want a failure with %q\n%s", args, r.code, want, r.stderr)
 		}
 	}
@@ -116,8 +116,8 @@ func TestStatusReportsLostEvidence(t *testing.T) {
 		fails("audit journal", "audit", "verify")
 		awaitEvidenceProblems(t, n, health.AuditRecordsLost)
 		fails("chancery audit acknowledge n1", "audit", "verify")
-		must(t, c.asAdmin(n), acknowledge...)
+		must(t, c.adminEnvFor(n), acknowledge...)
 		awaitEvidenceProblems(t, n)
-		must(t, c.asAdmin(n), "audit", "verify")
+		must(t, c.adminEnvFor(n), "audit", "verify")
 	}
 }

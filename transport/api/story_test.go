@@ -174,6 +174,10 @@ func TestStoryOfARotation(t *testing.T) {
 	n.ledger.Must(t, &seal)
 	get[wire.Node](t, n.ask("admin", "GET", wire.Path(wire.PathNode, "n1"), nil))
 	done(wire.Path(wire.PathUnseal, "n1"), wire.Unseal{Reason: "over"})
+	for _, anew := range []bool{false, true} {
+		n.ledger.Must(t, &command.ReportTally{Node: n.ledger.NodeID(), Seq: 1, Hash: make([]byte, 32), At: n.clock.At(), Anew: anew})
+	}
+	done(wire.Path(wire.PathAcknowledgeLoss, "n1"), wire.AcknowledgeJournalLoss{Comment: "deleted"})
 
 	_, key, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
@@ -228,7 +232,8 @@ func (n *node) examples() (bodies map[string]string, named func(*route) string) 
 		"consumer.register": `{"name":"c","owner":"o@example.com","keys":["ci"]}`, "consumer.change": `{"owner":"o@example.com","keys":["ci"]}`,
 		"consumer.waive": `{"key":"ci","version":1,"gate":"activate","comment":"c"}`, "consumer.confirm": `{"key":"ci","instance":"i","digest":"d"}`,
 		"proposal.approve": `{"signature":"x"}`, "cert.renew": `{"csr":"x","at":"2026-01-01T00:00:00Z","proof":"AA=="}`,
-		"token.create": `{"principal":"admin"}`, "acme.bind": `{"principal":"signer","issuer":"root"}`, "node.promote": `{"voter":true}`, "node.unseal": `{"reason":"r"}`, "node.remove-orphan": `{"id":"000102030405060708090a0b0c0d0e0f"}`,
+		"audit.acknowledge": `{"comment":"c"}`,
+		"token.create":      `{"principal":"admin"}`, "acme.bind": `{"principal":"signer","issuer":"root"}`, "node.promote": `{"voter":true}`, "node.unseal": `{"reason":"r"}`, "node.remove-orphan": `{"id":"000102030405060708090a0b0c0d0e0f"}`,
 		"issuer.create": `{"name":"y","kind":"root","node":"n1","owner":"a@example.com","business_reason":"r"}`, "issuer.set": `{"crl_every":"2h"}`,
 		"issuer.import": `{"certificate":` + quoted(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ca.DER})) + `}`,
 		"cert.issue":    `{"profile":"server","csr":` + quoted([]byte(request(n.t, newKey(n.t), "a.example.com"))) + `}`, "cert.revoke-one": `{"reason":"superseded"}`,
