@@ -11,5 +11,5 @@ func ChainDeadline(d *health.Deadline, now lifecycle.Instant) *wire.ChainDeadlin
 	if d == nil {
 		return nil
 	}
-	return &wire.ChainDeadline{At: wire.Time(d.At), Passed: now >= d.At, Cause: string(d.Cause), Detail: d.String()}
+	return &wire.ChainDeadline{At: wire.Time(d.At), Passed: now >= d.At, Cause: string(d.Cause), Detail: d.String(), OriginalChain: d.Original}
 }

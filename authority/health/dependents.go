@@ -2,6 +2,7 @@ package health
 
 import (
 	"slices"
+	"strconv"
 	"sync"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -15,13 +16,19 @@ import (
 // The zero value is ready, and it is safe for concurrent use.
 type Dependents struct {
 	mu       sync.Mutex
-	searches map[string]search // by kid
+	searches map[searchID]search
+}
+
+type searchID struct {
+	kid      string
+	original bool // only certificates whose original chain fails
 }
 
 type search struct {
-	epoch, issuedIndex uint64 // the search restarts when either changes
-	cursor             string
-	complete           bool
+	epoch    uint64
+	inputs   string // the search restarts when these or the epoch change
+	cursor   string
+	complete bool
 }
 
 // InUse reports whether verifiers need the CRL of ca.
@@ -56,38 +63,45 @@ func (d *Dependents) usedDirectly(c Cluster, ca *lifecycle.CACert) bool {
 
 // hasUnrenewed reports whether ca may have a valid leaf certificate without a successor.
 func (d *Dependents) hasUnrenewed(c Cluster, ca *lifecycle.CACert) bool {
-	tally, epoch := c.View.CertTally(ca.KID), c.View.Position().Epoch
+	tally := c.View.CertTally(ca.KID)
 	if c.Now > tally.LastNotAfter {
 		return false
 	}
+	_, complete := d.findUnrenewed(NewValidity(c.View, c.Now), searchID{kid: ca.KID}, strconv.FormatUint(tally.IssuedIndex, 10), state.DefaultCertPage)
+	return !complete
+}
+
+// findUnrenewed continues a search by one page. complete means that no certificate matches. After a
+// read error the search stays incomplete.
+func (d *Dependents) findUnrenewed(v *Validity, id searchID, inputs string, limit int) (found *lifecycle.Certificate, complete bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	s := d.searches[ca.KID]
-	if s.epoch != epoch || s.issuedIndex != tally.IssuedIndex {
-		s = search{epoch: epoch, issuedIndex: tally.IssuedIndex}
+	c, s := v.cluster, d.searches[id]
+	if epoch := c.View.Position().Epoch; s.epoch != epoch || s.inputs != inputs {
+		s = search{epoch: epoch, inputs: inputs}
 	}
 	if s.complete {
-		return false
+		return nil, true
 	}
-	page, err := c.View.FindCertificates(state.CertQuery{KID: ca.KID, From: c.Now, To: tally.LastNotAfter, Cursor: s.cursor,
+	page, err := c.View.FindCertificates(state.CertQuery{KID: id.kid, From: c.Now, To: c.View.CertTally(id.kid).LastNotAfter, Cursor: s.cursor, Limit: limit,
 		States: []lifecycle.CertState{lifecycle.CertIssued, lifecycle.CertHeld}})
-	if err != nil {
-		return true
+	if err != nil || v.Err() != nil {
+		return nil, false
 	}
 	for _, cert := range page.Certificates {
-		if cert.State != lifecycle.CertHeld && !cert.ToRenew() {
+		if cert.State != lifecycle.CertHeld && !cert.ToRenew() || id.original && v.originalDeadline(cert) == nil {
 			continue
 		}
-		if reissued, err := NewValidity(c.View, c.Now).Reissued(cert); err != nil || !reissued {
-			return true
+		if reissued, err := v.Reissued(cert); err != nil || !reissued {
+			return cert, false
 		}
 	}
 	s.cursor, s.complete = page.Next, page.Next == ""
 	if d.searches == nil {
-		d.searches = map[string]search{}
+		d.searches = map[searchID]search{}
 	}
-	d.searches[ca.KID] = s
-	return !s.complete
+	d.searches[id] = s
+	return nil, s.complete
 }
 
 // Reissued reports whether another certificate covers all names of cert and verifies for longer.

@@ -8,16 +8,20 @@ import (
 
 const newRootHint = "create a new root and issuers under it: docs/operations/disaster-recovery.md#lost-root-ca"
 
+const renewHint = "renew or revoke them: chancery cert list --status late"
+
 // IssuerProblems returns the problems of all CA certificates and their CRLs.
 func (c Cluster) IssuerProblems(dependents *Dependents) []Problem {
 	var problems []Problem
+	validity := NewValidity(c.View, c.Now)
 	for _, ca := range c.View.CACerts("") {
 		if c.Now > ca.NotAfter {
 			continue
 		}
-		if d := c.revokedLink(ca); d != nil && dependents.hasUnrenewed(c, ca) {
-			problems = append(problems, Problem{Code: Unverifiable, Critical: true, Key: ca.Issuer, Deadline: d.At, Hint: c.reissueHint(d.CA),
-				Message: fmt.Sprintf("certificates of %s stopped verifying at %s and have not been renewed: %s", caName(ca), d.At, d)})
+		if d := c.revokedLink(ca); d == nil {
+			problems = append(problems, validity.originalChainProblems(ca, dependents)...)
+		} else if dependents.hasUnrenewed(c, ca) {
+			problems = append(problems, unverifiable(ca, d, c.reissueHint(d.CA)))
 		}
 		if c.DistrustedAt(ca) != 0 {
 			continue
@@ -32,6 +36,11 @@ func (c Cluster) IssuerProblems(dependents *Dependents) []Problem {
 		}
 	}
 	return problems
+}
+
+func unverifiable(ca *lifecycle.CACert, d *Deadline, hint string) Problem {
+	return Problem{Code: Unverifiable, Critical: true, Key: ca.Issuer, Deadline: d.At, Hint: hint,
+		Message: fmt.Sprintf("certificates of %s stopped verifying at %s and have not been renewed: %s", caName(ca), d.At, d)}
 }
 
 func (c Cluster) revokedLink(ca *lifecycle.CACert) *Deadline {
@@ -92,7 +101,7 @@ func (c Cluster) PublishHint(l CRL) string {
 func (c Cluster) reissueHint(ca *lifecycle.CACert) string {
 	switch {
 	case c.View.Issuer(ca.Issuer).Kind != lifecycle.RootIssuer:
-		return "renew or revoke them: chancery cert list --status late"
+		return renewHint
 	case c.DistrustedAt(ca) != 0:
 		return "replace the root: docs/operations/key-compromise.md#root-ca"
 	}

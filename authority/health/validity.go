@@ -1,8 +1,8 @@
 package health
 
 import (
-	"crypto/sha256"
 	"fmt"
+	"slices"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -24,10 +24,27 @@ type Deadline struct {
 	Since lifecycle.Instant // the revocation, or the signing of the last CRL
 	Cause Cause
 	CA    *lifecycle.CACert // the link of the chain that fails first
+
+	Original bool // the link is in the chain that came with the certificate, which has been replaced
+}
+
+// earlier returns the earlier deadline, or a if they are equal. Either may be nil.
+func earlier(a, b *Deadline) *Deadline {
+	if a == nil || b != nil && b.At < a.At {
+		return b
+	}
+	return a
 }
 
 // String describes the cause. It names no node, because anonymous clients can read it.
 func (d *Deadline) String() string {
+	if d.Original {
+		return "in the originally delivered chain, " + d.describeCause()
+	}
+	return d.describeCause()
+}
+
+func (d *Deadline) describeCause() string {
 	switch d.Cause {
 	case CARevoked:
 		return fmt.Sprintf("CA %q was revoked", d.CA.Subject)
@@ -58,32 +75,47 @@ func Chain(v *state.View, ca *lifecycle.CACert) []*lifecycle.CACert {
 type Validity struct {
 	cluster Cluster
 	byKID   map[string]*Deadline
+	byLink  map[string]*Deadline
 	history map[string][]*lifecycle.Certificate
+	err     error
 }
 
 // NewValidity returns a Validity for one state and time.
 func NewValidity(v *state.View, now lifecycle.Instant) *Validity {
-	return &Validity{cluster: Cluster{View: v, Now: now}, byKID: map[string]*Deadline{}, history: map[string][]*lifecycle.Certificate{}}
+	return &Validity{cluster: Cluster{View: v, Now: now}, byKID: map[string]*Deadline{}, byLink: map[string]*Deadline{},
+		history: map[string][]*lifecycle.Certificate{}}
 }
 
-// ChainDeadline returns the earliest deadline in the chain of kid, or nil if there is none.
+// Err returns the read error, if any, that may have hidden the deadline of an original chain.
+func (v *Validity) Err() error { return v.err }
+
+// linkDeadline returns the deadline of ca itself, without the CAs above it.
+func (v *Validity) linkDeadline(ca *lifecycle.CACert) *Deadline {
+	d, ok := v.byLink[ca.KID]
+	if !ok {
+		d = v.cluster.deadline(ca)
+		v.byLink[ca.KID] = d
+	}
+	return d
+}
+
+// ChainDeadline returns the earliest deadline in the current chain of kid, or nil if there is none.
 func (v *Validity) ChainDeadline(kid string) *Deadline {
 	first, ok := v.byKID[kid]
 	if ok {
 		return first
 	}
 	for _, ca := range Chain(v.cluster.View, v.cluster.View.CACertByKID(kid)) {
-		if d := v.cluster.deadline(ca); d != nil && (first == nil || d.At < first.At) {
-			first = d
-		}
+		first = earlier(first, v.linkDeadline(ca))
 	}
 	v.byKID[kid] = first
 	return first
 }
 
-// Deadline returns when cert stops verifying, or nil if it verifies until it expires.
+// Deadline returns when the current or the original chain of cert stops verifying, or nil if both
+// verify until cert expires.
 func (v *Validity) Deadline(cert *lifecycle.Certificate) *Deadline {
-	if d := v.ChainDeadline(cert.IssuerKID); d != nil && d.At < cert.NotAfter {
+	if d := earlier(v.ChainDeadline(cert.IssuerKID), v.originalDeadline(cert)); d != nil && d.At < cert.NotAfter {
 		return d
 	}
 	return nil
@@ -97,7 +129,16 @@ func (v *Validity) End(cert *lifecycle.Certificate) lifecycle.Instant {
 	return cert.NotAfter
 }
 
-// Failing returns the CAs with unexpired certificates that have a deadline.
+// Deadlines returns every deadline that a certificate issued by ca can have.
+func (v *Validity) Deadlines(ca *lifecycle.CACert) []*Deadline {
+	all := v.formerDeadlines(ca)
+	if d := v.ChainDeadline(ca.KID); d != nil {
+		all = append(all, d)
+	}
+	return all
+}
+
+// Failing returns the CAs whose unexpired certificates may have a deadline.
 func (v *Validity) Failing() []*lifecycle.CACert {
 	var failing []*lifecycle.CACert
 	for _, ca := range v.cluster.View.CACerts("") {
@@ -105,7 +146,7 @@ func (v *Validity) Failing() []*lifecycle.CACert {
 		if last < v.cluster.Now {
 			continue
 		}
-		if d := v.ChainDeadline(ca.KID); d != nil && d.At < last {
+		if slices.ContainsFunc(v.Deadlines(ca), func(d *Deadline) bool { return d.At < last }) {
 			failing = append(failing, ca)
 		}
 	}
@@ -171,9 +212,9 @@ func (v *Validity) EarlyRenewal(cert *lifecycle.Certificate) (w Window, ok bool)
 	}
 	d := v.Deadline(cert)
 	if d == nil {
-		if d = v.originalChainDeadline(cert, ca); d == nil {
-			return Window{}, false
-		}
+		return Window{}, false
+	}
+	if d.Original {
 		// Not at once, because the new root may still be missing from trust stores.
 		return d.lateWindow(), true
 	}
@@ -200,40 +241,6 @@ func (v *Validity) hasBetterCA(issuer lifecycle.KeyID, d *Deadline) bool {
 		}
 	}
 	return false
-}
-
-// originalChainDeadline covers a certificate whose CA has been certified by another parent since.
-// The certificate is valid with the new chain, but its server still sends the original one.
-func (v *Validity) originalChainDeadline(cert *lifecycle.Certificate, ca *lifecycle.CACert) *Deadline {
-	for _, link := range Chain(v.cluster.View, ca) {
-		if link.BoundAt < cert.IssuedAt || link.ParentKID == link.KID {
-			continue
-		}
-		var original lifecycle.Certificate
-		for _, c := range v.certificatesOfCA(link) {
-			if original.Index < c.Index && c.Index < cert.Index {
-				original = *c
-			}
-		}
-		if d := v.ChainDeadline(original.IssuerKID); d != nil && d.At < cert.NotAfter {
-			return d
-		}
-	}
-	return nil
-}
-
-// certificatesOfCA returns the CA certificates that the cluster has issued for the key of ca.
-func (v *Validity) certificatesOfCA(ca *lifecycle.CACert) []*lifecycle.Certificate {
-	certs, ok := v.history[ca.KID]
-	if holders := v.cluster.View.InstancesByKID(ca.KID); !ok && len(holders) > 0 {
-		hash := sha256.Sum256(holders[0].SPKI)
-		// After a read error, the regular schedule applies until the client's next request.
-		if page, err := v.cluster.View.FindCertificates(state.CertQuery{SPKIHash: hash[:], Profile: lifecycle.ProfileCA}); err == nil {
-			certs = page.Certificates
-		}
-		v.history[ca.KID] = certs
-	}
-	return certs
 }
 
 // Late reports whether cert should already have been renewed. Unlike EarlyRenewal it also

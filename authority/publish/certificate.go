@@ -45,6 +45,11 @@ func CertificateStatus(view *state.View, serial lifecycle.Serial, now lifecycle.
 		return out, nil
 	}
 	out.Issuer, out.IssuerKID, out.NotBefore, out.NotAfter, out.Revocation = c.Issuer, c.IssuerKID, c.NotBefore, c.NotAfter, c.Revocation
+	validity := health.NewValidity(view, now)
+	out.Deadline = validity.Deadline(c)
+	if err := validity.Err(); err != nil {
+		return out, err
+	}
 	ca := view.CACertByKID(c.IssuerKID)
 	if c.SSH() {
 		ca = &lifecycle.CACert{Issuer: c.Issuer, Version: c.Version, Node: c.Node} // the key pair itself
@@ -55,7 +60,6 @@ func CertificateStatus(view *state.View, serial lifecycle.Serial, now lifecycle.
 			return out, nil
 		}
 	}
-	out.Deadline = health.NewValidity(view, now).Deadline(c)
 	switch caRevoked := health.CARevocation(view, c.IssuerKID); {
 	case c.State == lifecycle.CertRevoked:
 		out.Answer = Revoked

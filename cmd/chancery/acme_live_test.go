@@ -41,11 +41,9 @@ func TestACMEClients(t *testing.T) {
 	s.run("certbot --config-dir spread --work-dir spread --logs-dir spread renew --force-renewal --no-random-sleep-on-renew")
 	s.lego(balancer, "later")
 	// One certificate for each order: the loss of the leader has nothing signed twice. What was signed
-	// while this machine stood still is too old to be given out, and is revoked. Certificates from n2
-	// have no revocation of their own, but are reported as revoked because their CA is.
+	// while this machine stood still is too old to be given out, and is revoked.
 	s.run(`chancery cert list -o json > list.json
-jq -e '[.items[] | select(.requester == "web-01")] | length < 11 and (map(select(.revocation == null)) |
-  length == 8 and all(.status == (if .issuer_node == "n2" then "revoked" else "good" end)))' list.json || { cat list.json; exit 1; }`)
+jq -e '[.items[] | select(.requester == "web-01") | .status] | (map(select(. == "good")) | length == 8) and length < 11' list.json || { cat list.json; exit 1; }`)
 }
 
 // acmeShell is where the clients run.

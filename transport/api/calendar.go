@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport"
@@ -65,20 +66,26 @@ func (c *call) withDeadlines(ending []toRenew, until lifecycle.Instant) ([]toRen
 	var early []toRenew
 	validity, moved := c.validity(), map[lifecycle.Serial]bool{}
 	for _, ca := range validity.Failing() {
-		at := validity.ChainDeadline(ca.KID).At
+		at := slices.MinFunc(validity.Deadlines(ca), func(a, b *health.Deadline) int { return cmp.Compare(a.At, b.At) }).At
 		if at > until {
 			continue
 		}
 		for cert, err := range c.snap.AllCertificates(state.CertQuery{KID: ca.KID, From: max(c.now(), at+1), ToRenew: true, Limit: state.MaxCertPage}) {
-			reissued := false
-			if err == nil && len(moved) < maxLate {
+			if err != nil {
+				return nil, err
+			}
+			d, reissued := validity.Deadline(cert), false
+			if d == nil || d.At > until {
+				continue
+			}
+			if len(moved) < maxLate {
 				reissued, err = validity.Reissued(cert)
 			}
 			if err != nil {
 				return nil, err
 			}
 			if moved[cert.Serial] = true; !reissued {
-				early = append(early, toRenew{cert.Serial, at, validity.Late(cert)})
+				early = append(early, toRenew{cert.Serial, d.At, validity.Late(cert)})
 			}
 		}
 	}
@@ -86,7 +93,7 @@ func (c *call) withDeadlines(ending []toRenew, until lifecycle.Instant) ([]toRen
 		ending = append(slices.DeleteFunc(ending, func(e toRenew) bool { return moved[e.serial] }), early...)
 		slices.SortStableFunc(ending, func(a, b toRenew) int { return cmp.Compare(a.notAfter, b.notAfter) })
 	}
-	return ending, nil
+	return ending, validity.Err()
 }
 
 // toRenew is a certificate that somebody has to renew.

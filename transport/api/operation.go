@@ -207,6 +207,7 @@ func (c *call) plan(v *state.View, a requested, r authority.Result) *wire.Operat
 		op.Nodes, op.StillTrusting = []wire.NodeOutcome{}, []wire.Dependent{}
 		op.Published = &wire.PublishedAt{WithinMS: int64(k.Policy.LongestCached())}
 		op.BlastRadius = c.blastRadius(v, k, op.Versions, a.since.Instant())
+		c.describeDistrust(op, v, r.Change)
 	}
 	if r.Fence != nil {
 		c.describePlannedFence(op, v, r.Fence)

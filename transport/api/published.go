@@ -3,6 +3,7 @@ package api
 import (
 	"fmt"
 
+	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -21,7 +22,7 @@ func (a *API) revoked(op *wire.Operation, v *state.View, id lifecycle.KeyID, at 
 	case k.Active == 0 && op.Reason.IsCompromise():
 		op.Next = append(op.Next, fmt.Sprintf("chancery key replace %s --emergency --reason %s", id, op.Reason))
 	case k.Active == 0:
-		op.Next = append(op.Next, "chancery key rotate "+string(id))
+		op.Next = append(op.Next, health.SuccessorHint(v, id))
 	}
 }
 

@@ -20,14 +20,12 @@ func (c *call) validity() *health.Validity {
 }
 
 // applyDeadline corrects the description of a certificate whose chain fails before it expires.
+// Status stays as it is: clients take "revoked" to mean that the certificate has its own revocation.
 func (c *call) applyDeadline(w *wire.Certificate, cert *lifecycle.Certificate) {
 	if window, early := c.validity().EarlyRenewal(cert); early {
 		w.RenewAfter = min(w.RenewAfter, wire.Time(window.From))
 	}
 	w.Deadline = transport.ChainDeadline(c.validity().Deadline(cert), c.now())
-	if w.Status == wire.Good && health.CARevocation(c.snap.View, cert.IssuerKID) != nil {
-		w.Status = wire.Revoked
-	}
 }
 
 // showRenewal needs no credential, like ACME renewal information: a host that renews with its
@@ -57,7 +55,7 @@ func (c *call) findByEnd(q state.CertQuery) (state.CertPage, error) {
 	if to != 0 {
 		lastExpiry := to // the index is ordered by expiry, which may be later than the deadline
 		for _, ca := range c.validity().Failing() {
-			if at := c.validity().ChainDeadline(ca.KID).At; from <= at && at <= to {
+			if slices.ContainsFunc(c.validity().Deadlines(ca), func(d *health.Deadline) bool { return from <= d.At && d.At <= to }) {
 				lastExpiry = max(lastExpiry, c.snap.CertTally(ca.KID).LastNotAfter)
 			}
 		}
@@ -68,5 +66,5 @@ func (c *call) findByEnd(q state.CertQuery) (state.CertPage, error) {
 		end := c.validity().End(cert)
 		return end < from || to != 0 && end > to
 	})
-	return page, err
+	return page, cmp.Or(err, c.validity().Err())
 }

@@ -16,6 +16,9 @@ type ChainDeadline struct {
 	Passed bool   `json:"passed"`
 	Cause  string `json:"cause"` // ca_revoked, ca_key_lost or crl_overdue
 	Detail string `json:"detail"`
+	// OriginalChain is set if the cause is in the chain that was delivered with the certificate,
+	// and the issuer has another chain now.
+	OriginalChain bool `json:"original_chain,omitempty"`
 }
 
 // RenewalInfo reports whether a certificate must be renewed ahead of its regular schedule.

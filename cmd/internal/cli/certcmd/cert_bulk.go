@@ -56,8 +56,7 @@ func (b *bulk) add(c *wire.Certificate) {
 		return
 	}
 	b.seen[c.Serial] = true
-	onlyCARevoked := c.Status == wire.Revoked && c.Revocation == nil && c.Deadline != nil // OCSP may still report it as good
-	if c.Status != "good" && !onlyCARevoked && (c.Status != wire.CertificateOnHold || b.hold) {
+	if c.Status != "good" && (c.Status != wire.CertificateOnHold || b.hold) {
 		b.Skipped[c.Status]++
 		return
 	}

@@ -1,0 +1,150 @@
+package health
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
+)
+
+// A move, a renewal or a new parent key replaces a CA's certificate. Servers keep sending the chain
+// that came with their own certificate, so that original chain can fail while the current one works.
+
+// originalDeadline returns when the chain that was delivered with cert fails. It returns nil if
+// that chain is still the current one, or outlasts cert.
+func (v *Validity) originalDeadline(cert *lifecycle.Certificate) *Deadline {
+	if cert.Instance != "" || cert.Profile == lifecycle.ProfileCA || cert.Profile == lifecycle.ProfileOCSP {
+		return nil // the cluster serves its own certificates with the current chain
+	}
+	var first *Deadline
+	ca, replaced := v.cluster.View.CACertByKID(cert.IssuerKID), false
+	for n := 0; ca != nil && ca.ParentKID != ca.KID && n < maxChain; n++ {
+		parent := ca.ParentKID
+		if old := v.deliveredWith(cert, ca); old != nil {
+			parent, replaced = old.IssuerKID, true
+			first = earlier(first, revocationDeadline(ca, old))
+		}
+		if ca = v.cluster.View.CACertByKID(parent); ca != nil && replaced {
+			first = earlier(first, v.linkDeadline(ca))
+		}
+	}
+	if first == nil || first.At >= cert.NotAfter {
+		return nil
+	}
+	d := *first
+	d.Original = true
+	return &d
+}
+
+// deliveredWith returns the certificate that ca had when cert was issued, or nil for its current one.
+func (v *Validity) deliveredWith(cert *lifecycle.Certificate, ca *lifecycle.CACert) (last *lifecycle.Certificate) {
+	if ca.BoundAt < cert.IssuedAt {
+		return nil
+	}
+	for _, c := range v.certificatesOfCA(ca) {
+		// A CA certificate is recorded first, and bound to its key by a later entry.
+		unbound := isCurrent(ca, c) && ca.BoundAt > cert.IssuedAt
+		if c.Index < cert.Index && !unbound && (last == nil || last.Index < c.Index) {
+			last = c
+		}
+	}
+	if last != nil && isCurrent(ca, last) {
+		return nil
+	}
+	return last
+}
+
+// formerDeadlines returns the deadlines that only replaced chains of ca have.
+func (v *Validity) formerDeadlines(ca *lifecycle.CACert) (all []*Deadline) {
+	links := Chain(v.cluster.View, ca)
+	for n := 0; n < len(links); n++ {
+		for _, old := range v.certificatesOfCA(links[n]) {
+			if isCurrent(links[n], old) || old.NotAfter < v.cluster.Now {
+				continue
+			}
+			all = append(all, revocationDeadline(links[n], old))
+			for _, above := range Chain(v.cluster.View, v.cluster.View.CACertByKID(old.IssuerKID)) {
+				if !slices.Contains(links, above) {
+					links, all = append(links, above), append(all, v.linkDeadline(above))
+				}
+			}
+		}
+	}
+	return slices.DeleteFunc(all, func(d *Deadline) bool { return d == nil })
+}
+
+// certificatesOfCA returns the certificates that the parents of an intermediate have issued for it.
+func (v *Validity) certificatesOfCA(ca *lifecycle.CACert) []*lifecycle.Certificate {
+	certs, ok := v.history[ca.KID]
+	if ok || v.cluster.View.Issuer(ca.Issuer).Kind != lifecycle.IssuingIssuer {
+		return certs
+	}
+	facts, _ := lifecycle.ReadCertificate(ca.DER) // Apply has parsed it
+	hash := sha256.Sum256(facts.SPKI)
+	for c, err := range v.cluster.View.AllCertificates(state.CertQuery{SPKIHash: hash[:], Profile: lifecycle.ProfileCA}) {
+		if err != nil {
+			v.err = fmt.Errorf("read the CA certificates of %s: %w", ca.Issuer, err)
+			break
+		}
+		if c.IssuedAt != 0 { // not merely announced
+			certs = append(certs, c)
+		}
+	}
+	v.history[ca.KID] = certs
+	return certs
+}
+
+func isCurrent(ca *lifecycle.CACert, c *lifecycle.Certificate) bool {
+	return bytes.Equal(ca.Serial, c.Serial[:])
+}
+
+func revocationDeadline(ca *lifecycle.CACert, c *lifecycle.Certificate) *Deadline {
+	if c.Revocation == nil {
+		return nil
+	}
+	return &Deadline{At: c.Revocation.At, Since: c.Revocation.At, Cause: CARevoked, CA: ca}
+}
+
+// originalChainProblems reports unrenewed certificates of ca whose original chain fails.
+func (v *Validity) originalChainProblems(ca *lifecycle.CACert, dependents *Dependents) []Problem {
+	c := v.cluster
+	if c.Now > c.View.CertTally(ca.KID).LastNotAfter {
+		return nil
+	}
+	deadlines := v.formerDeadlines(ca)
+	if len(deadlines) == 0 {
+		return nil
+	}
+	// New certificates get the current chain, so issuing does not restart the search.
+	var inputs []lifecycle.Instant
+	for _, link := range Chain(c.View, ca) {
+		inputs = append(inputs, link.BoundAt)
+	}
+	for _, d := range deadlines {
+		inputs = append(inputs, d.At)
+	}
+	cert, complete := dependents.findUnrenewed(v, searchID{ca.KID, true}, fmt.Sprint(inputs), state.MaxCertPage)
+	if complete {
+		return nil
+	}
+	p := Problem{Code: Unverifiable, Key: ca.Issuer, Hint: renewHint}
+	if cert == nil {
+		p.Message = fmt.Sprintf("still searching for certificates of %s that were issued with a chain that fails: %s", caName(ca), deadlines[0])
+		return []Problem{p}
+	}
+	d := v.originalDeadline(cert)
+	p.Deadline = d.At
+	p.Message = fmt.Sprintf("certificates of %s stop verifying %s: %s", caName(ca), c.countdown(d.At), d)
+	switch {
+	case d.At <= c.Now:
+		p = unverifiable(ca, d, renewHint)
+	case d.Cause == CAKeyLost:
+		p.Code, p.Critical = ReissueDeadline, d.At < c.Now.Add(lifecycle.Day)
+	default:
+		p.Code = CRLExpiring
+	}
+	return []Problem{p}
+}

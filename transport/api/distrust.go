@@ -1,0 +1,47 @@
+package api
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/chancery-project/chancery/authority/access"
+	"github.com/chancery-project/chancery/authority/health"
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+// describeDistrust warns about the certificates that a planned revocation of a CA key would break.
+func (c *call) describeDistrust(op *wire.Operation, v *state.View, change command.Body) {
+	cas := slices.DeleteFunc(v.CACerts(lifecycle.KeyID(op.Key)), func(ca *lifecycle.CACert) bool {
+		return !slices.Contains(op.Versions, ca.Version) || !distrusts(change, ca)
+	})
+	if len(cas) == 0 {
+		return
+	}
+	impact, err := health.DistrustImpact(v, c.now(), cas)
+	if impact == (health.Impact{}) {
+		return
+	}
+	warning := fmt.Sprintf("certificates with %s in their chain would stop verifying; not renewed yet: %d", op.Key, impact.Count)
+	if impact.Incomplete {
+		warning += " or more"
+	}
+	if cert := impact.Example; cert != nil && access.Decide(v.Principal(c.caller.Principal), access.CertRead, cert.Issuer).Allowed {
+		warning += fmt.Sprintf(", including %s (%s)", nameOf(cert), cert.Serial)
+	}
+	if err != nil {
+		warning += fmt.Sprintf(" (counting failed: %v)", err)
+	}
+	op.Warnings = append(op.Warnings, warning)
+}
+
+// distrusts reports whether revoking or replacing the version of ca makes verifiers reject ca.
+func distrusts(change command.Body, ca *lifecycle.CACert) bool {
+	r, ok := change.(*command.Revoke)
+	if replace, isReplace := change.(*command.Replace); isReplace {
+		r, ok = replace.Revocation(), true
+	}
+	return ok && (r.Distrust || r.Reason.IsCompromise()) && (r.Node == "" || r.Node == ca.Node || ca.Shared() && r.Reason.IsCompromise() && !r.KeepShared)
+}
