@@ -60,10 +60,16 @@ func planImport(v *state.View, c *command.CreateIssuer, ca *pki.ExistingCA, crl 
 	return err
 }
 
-// ImportCRL adds a batch of revocations to an imported CA. The client has verified the CRL,
-// which may be too large for one request. A batch can only add revocations.
+// ImportCRL adds a batch of revocations to an imported CA. A batch can only add revocations, so the
+// leader relies on the client to verify the CRL, except as described at NeedsCRLFile.
 func (s *Service) ImportCRL(ctx context.Context, req Request, batch *command.ImportCRL) (Result, error) {
-	return s.change(ctx, req, access.IssuerEdit, batch.Issuer, func(*state.View) (command.Body, []command.RowRef, error) {
-		return batch, nil, nil
+	return s.ImportCRLWithPart(ctx, req, batch, nil)
+}
+
+// ImportCRLWithPart is ImportCRL for a request that may also contain a part of the CRL file.
+func (s *Service) ImportCRLWithPart(ctx context.Context, req Request, batch *command.ImportCRL, part *CRLPart) (Result, error) {
+	defer func() { s.approvedCRLs.evict(s.View()) }()
+	return s.change(ctx, req, access.IssuerEdit, batch.Issuer, func(v *state.View) (command.Body, []command.RowRef, error) {
+		return batch, nil, s.approvedCRLs.check(v, batch, part, s.Now())
 	})
 }

@@ -24,7 +24,7 @@ type pens map[string]ssh.Signer
 
 // governed puts the resuming of keys under two of ann, ben and op, and people and
 // rules under one of ann and ben.
-func (f *fixture) governed() pens {
+func (f *fixture) governed(more ...lifecycle.ApprovalVerb) pens {
 	f.t.Helper()
 	keys := pens{}
 	roles := map[string][]lifecycle.Grant{
@@ -48,6 +48,9 @@ func (f *fixture) governed() pens {
 		{Verb: lifecycle.ApproveDestroy, Needs: 1, Approvers: []string{"ann"}},
 		{Verb: lifecycle.ApprovePrincipals, Needs: 1, Approvers: []string{"ann", "ben"}},
 		{Verb: lifecycle.ApproveCluster, Needs: 1, Approvers: []string{"ann", "ben"}}}
+	for _, verb := range more {
+		set.Approvals = append(set.Approvals, lifecycle.ApprovalRule{Verb: verb, Needs: 1, Approvers: []string{"ben"}})
+	}
 	set.BreakGlass = []string{"admin"}
 	f.ledger.Must(f.t, &command.SetSettings{Settings: set})
 	return keys

@@ -61,6 +61,8 @@ type Service struct {
 	logins  *challenges
 	rescues rescues
 
+	approvedCRLs approvedCRLs
+
 	unavailable func(context.Context) []lifecycle.NodeID // may be nil
 
 	verifier   idp.Verifier

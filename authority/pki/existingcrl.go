@@ -24,6 +24,7 @@ type ExistingCRL struct {
 	Info     lifecycle.ImportedCRL
 	Entries  []lifecycle.CRLEntry
 	Warnings []string
+	DER      []byte
 }
 
 // x509.ParseRevocationList rejects version 1 CRLs, which openssl ca writes unless it is
@@ -86,7 +87,7 @@ func ReadExistingCRL(name string, file []byte, ca *x509.Certificate, now time.Ti
 			return nil, fmt.Errorf("%s contains several CRLs of %q: pass only the newest full CRL", name, ca.Subject)
 		}
 		sum := sha256.Sum256(der)
-		found = &ExistingCRL{Info: lifecycle.ImportedCRL{SHA256: sum[:]}}
+		found = &ExistingCRL{Info: lifecycle.ImportedCRL{SHA256: sum[:]}, DER: der}
 		if err := found.read(&tbs, now); err != nil {
 			return nil, fmt.Errorf("%s: %w", name, err)
 		}

@@ -23,7 +23,7 @@ func (c *call) importCRL(req authority.Request, in *wire.ImportCRL) (any, error)
 	for _, e := range in.Entries {
 		batch.Entries = append(batch.Entries, lifecycle.CRLEntry{Serial: e.Serial, At: e.RevokedAt.Instant(), Reason: e.Reason, InvalidityAt: e.InvalidityAt.Instant()})
 	}
-	r, err := c.Service.ImportCRL(c.r.Context(), req, batch)
+	r, err := c.Service.ImportCRLWithPart(c.r.Context(), req, batch, (*authority.CRLPart)(in.Part))
 	return c.operation(requested{key: c.name()}, r, err)
 }
 
@@ -52,7 +52,8 @@ func describeOrigin(w *wire.Issuer, v *state.View, is *lifecycle.Issuer) {
 	}
 	slices.Sort(w.Holders)
 	if is.Imported != nil {
-		w.Imported = &wire.ImportedCA{PEM: pemOf(v.Version(k.ID, lifecycle.ImportedVersion).Shared.Chain[0]), MissingEntries: is.MissingCRLEntries()}
+		w.Imported = &wire.ImportedCA{PEM: pemOf(v.Version(k.ID, lifecycle.ImportedVersion).Shared.Chain[0]), MissingEntries: is.MissingCRLEntries(),
+			NeedsCRLFile: authority.NeedsCRLFile(v, is)}
 		if crl := is.Imported.CRL; crl != nil {
 			w.Imported.CRL = &wire.ImportedCRL{SHA256: crl.SHA256, Number: crl.Number, ThisUpdate: wire.Time(crl.ThisUpdate), Entries: crl.Entries}
 		}

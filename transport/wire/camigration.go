@@ -53,6 +53,15 @@ type ImportCRL struct {
 	CRL     ImportedCRL `json:"crl"`
 	Offset  uint64      `json:"offset,omitempty"` // position of the first entry on the CRL
 	Entries []CRLEntry  `json:"entries,omitempty"`
+	Part    *CRLPart    `json:"part,omitempty"`
+}
+
+// CRLPart is a range of bytes of a DER-encoded CRL. If ImportedCA.NeedsCRLFile is set, send all
+// parts in order, in requests without entries, before the first entry.
+type CRLPart struct {
+	Offset uint64 `json:"offset"`
+	Data   []byte `json:"data"`
+	Last   bool   `json:"last"`
 }
 
 // ImportedCA describes the CA that an issuer was created from.
@@ -60,6 +69,7 @@ type ImportedCA struct {
 	PEM            string       `json:"pem"`             // the certificate as it was imported
 	CRL            *ImportedCRL `json:"crl"`             // null if it had none
 	MissingEntries uint64       `json:"missing_entries"` // of that CRL, still to be uploaded
+	NeedsCRLFile   bool         `json:"needs_crl_file"`  // the import was approved, so the leader verifies that CRL
 }
 
 // CrossSign has another root certify the root in the path.

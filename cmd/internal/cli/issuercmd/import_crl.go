@@ -89,6 +89,10 @@ func uploadCRL(s *cmdutil.Session, c *client.Client, name string, list *pki.Exis
 	custody.ExtendTimeout(s)
 	progress := s.StartProgress("importing the CRL")
 	defer progress.Stop()
+	if err := uploadCRLFile(s, c, name, list); err != nil {
+		s.Notef("the CRL was not imported; to retry, run: %s", importCRLHint(s, name))
+		return nil, err
+	}
 	for offset := 0; ; offset += wire.MaxCRLBatch {
 		progress.Setf("%d of %d entries", offset, len(list.Entries))
 		end := min(offset+wire.MaxCRLBatch, len(list.Entries))
@@ -107,4 +111,23 @@ func uploadCRL(s *cmdutil.Session, c *client.Client, name string, list *pki.Exis
 			return op, err
 		}
 	}
+}
+
+// uploadCRLFile sends the CRL itself if the leader has to verify it.
+func uploadCRLFile(s *cmdutil.Session, c *client.Client, name string, list *pki.ExistingCRL) error {
+	is, err := c.Issuer(s.Ctx, name)
+	if err != nil || is.Imported == nil || !is.Imported.NeedsCRLFile {
+		return err
+	}
+	var opts []client.Option
+	if s.Bool("plan") {
+		opts = append(opts, client.Plan())
+	}
+	const size = wire.MaxAdminBytes / 2 // leaves room for base64
+	for offset := 0; offset < len(list.DER) && err == nil; offset += size {
+		end := min(offset+size, len(list.DER))
+		part := &wire.CRLPart{Offset: uint64(offset), Data: list.DER[offset:end], Last: end == len(list.DER)}
+		_, err = c.ImportCRL(s.Ctx, name, wire.ImportCRL{CRL: describeCRL(list), Part: part}, opts...)
+	}
+	return err
 }
