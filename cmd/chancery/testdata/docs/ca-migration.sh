@@ -51,8 +51,14 @@ check_import() {
 	refused 'is unknown' chancery cert status server.pem
 	chancery issuer import-crl legacy --crl legacy.crl
 	chancery issuer list -o csv | grep '^legacy,root,.*,2105,.*,shared,imported,n1 n2 n3'
-	chancery cert revoke server.pem --reason certificateHold
+	printf 'R\t491231000000Z\t200101000000Z,certificateHold\tC8\tunknown\t/CN=server\n' >>index
+	openssl ca -config ca.cnf -cert ca.pem -keyfile ca.key -gencrl -out hold.crl
+	chancery issuer import-crl legacy --crl hold.crl
+	refused 'certificate revoked' verify legacy ca.pem server.pem
 	chancery cert release server.pem
+	verify legacy ca.pem server.pem
+	chancery issuer import-crl legacy --crl hold.crl
+	verify legacy ca.pem server.pem
 }
 
 check_revocation() {
@@ -95,6 +101,9 @@ check_adoption() {
 	chancery issuer show hsm | grep 'provenance: *adopted'
 	issue hsm below
 	verify hsm ca.pem below.pem
+	chancery cert revoke hsm.pem --ca-cert --reason certificateHold
+	refused 'hsm cannot issue' issue hsm held
+	chancery cert release hsm.pem
 }
 
 create_office() {
@@ -105,6 +114,7 @@ create_office() {
 
 check_both_roots() {
 	cp app.pem crossed.pem
+	issue office forgotten
 	awk '/BEGIN/{n++} n==2' app.pem >issuer.pem
 	for root in old-root.pem new-root.pem; do
 		verify office $root app.pem
@@ -117,10 +127,15 @@ check_move() {
 	verify office new-root.pem app.pem
 	verify office new-root.pem crossed.pem
 	verify office old-root.pem crossed.pem
+	chancery key revoke office-root --reason superseded --distrust --plan 2>&1 | grep '1, including forgotten.test'
 }
 
 check_retirement() {
-	eventually refused 'certificate revoked' verify office new-root.pem crossed.pem
+	refused 'certificate revoked' verify office new-root.pem crossed.pem
+	refused 'is unverifiable' chancery cert status forgotten.pem
+	chancery cert list --status late | grep forgotten.test
+	chancery cert renew forgotten.pem --key-file forgotten.key
+	verify office new-root.pem forgotten.pem
 	verify office new-root.pem app.pem
 	chancery issuer show office --roots roots.pem
 	cmp roots.pem new-root.pem
