@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"strconv"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
@@ -54,7 +55,7 @@ func (in *intentLines) importedCA(ca *lifecycle.ImportedCA) {
 		in.text("crl-sha256", hex.EncodeToString(ca.CRL.SHA256))
 		in.number("crl-number", int64(ca.CRL.Number))
 		in.text("crl-this-update", ca.CRL.ThisUpdate.String())
-		in.number("crl-entries", int64(ca.CRL.Entries))
+		in.text("crl-entries", strconv.FormatUint(ca.CRL.Entries, 10)) // also 0, which skips the upload
 	}
 }
 
