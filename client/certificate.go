@@ -50,6 +50,7 @@ type CertificateStatus struct {
 }
 
 // Good reports whether the certificate may be trusted. It is false for every other status.
+// It ignores Deadline, which reports when verifiers that check CRLs reject the chain.
 func (s *CertificateStatus) Good() bool {
 	return s != nil && s.CertificateClaims.Status == wire.Good
 }
