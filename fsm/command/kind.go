@@ -92,6 +92,7 @@ const (
 	KindBeginEpoch         Kind = 105
 	KindConfirmRecovery    Kind = 106
 	KindRecordLostVersions Kind = 107
+	KindReapplyWithdrawals Kind = 108
 
 	KindCreateIssuer Kind = 110
 	KindBindCACert   Kind = 111
@@ -198,6 +199,7 @@ var registry = map[Kind]struct {
 	KindBeginEpoch:          {"BeginEpoch", func() Body { return new(BeginEpoch) }},
 	KindConfirmRecovery:     {"ConfirmRecovery", func() Body { return new(ConfirmRecovery) }},
 	KindRecordLostVersions:  {"RecordLostVersions", func() Body { return new(RecordLostVersions) }},
+	KindReapplyWithdrawals:  {"ReapplyWithdrawals", func() Body { return new(ReapplyWithdrawals) }},
 	KindCreateIssuer:        {"CreateIssuer", func() Body { return new(CreateIssuer) }},
 	KindBindCACert:          {"BindCACert", func() Body { return new(BindCACert) }},
 	KindSetIssuer:           {"SetIssuer", func() Body { return new(SetIssuer) }},
@@ -276,7 +278,7 @@ func MinFormat(k Kind) uint64 {
 	case KindAddAccount, KindChangeAccount, KindRecordAuthorization, KindRotateACMESecret, KindAddIDP, KindRemoveIDP, KindRecordIDPKeys, KindConfirmRecovery,
 		KindRecordLostVersions, KindIssueCertificates, KindRevokeUnrecorded:
 		return Format4
-	case KindImportCRL, KindCrossSignRoot, KindMoveIssuer, KindAcknowledgeJournalLoss:
+	case KindReapplyWithdrawals, KindImportCRL, KindCrossSignRoot, KindMoveIssuer, KindAcknowledgeJournalLoss:
 		return Format5
 	case KindShareKey, KindAnnounceTransportKey, KindDealKey, KindCloseTransfer, KindConfirmCleanup:
 		return Format5

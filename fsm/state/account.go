@@ -38,7 +38,7 @@ func (x *tx) addAccount(c *command.AddAccount) Outcome {
 	put(x, TableTokens, c.ID, &lifecycle.Token{ID: c.ID, Principal: p.Name, Hash: hash[:], Label: "ACME account at " + string(c.Issuer), ExpiresAt: command.MaxInstant,
 		Created: x.origin(), Account: &lifecycle.Account{Issuer: c.Issuer, SPKI: c.SPKI, Contact: c.Contact, Unbound: c.Unbound}})
 	put(x, TableSecrets, hex.EncodeToString(hash[:]), &NameRow{Name: c.ID})
-	x.record(Leaf{Kind: "token.created", After: p.Name, Detail: c.ID + ", ACME account at " + string(c.Issuer)})
+	x.record(Leaf{Kind: EventTokenCreated, After: p.Name, Detail: c.ID + ", ACME account at " + string(c.Issuer)})
 	return Outcome{Subject: c.ID}
 }
 
@@ -86,10 +86,10 @@ func (x *tx) changeAccount(c *command.ChangeAccount) Outcome {
 	if rekeyed {
 		x.drop(TableSecrets, hex.EncodeToString(old.Hash))
 		put(x, TableSecrets, hex.EncodeToString(t.Hash), &NameRow{Name: t.ID})
-		x.openFence("token.changed", "", nil, t.ID)
+		x.openFence(EventTokenChanged, "", nil, t.ID)
 		what = "ACME account with another key"
 	}
-	x.record(Leaf{Kind: "token.changed", Detail: t.ID + ", " + what})
+	x.record(Leaf{Kind: EventTokenChanged, Detail: t.ID + ", " + what})
 	return Outcome{Subject: t.ID}
 }
 
@@ -127,7 +127,7 @@ func (x *tx) recordAuthorization(c *command.RecordAuthorization) Outcome {
 	if r.Detail != "" {
 		detail += ", " + r.Detail
 	}
-	x.record(Leaf{Kind: "token.authorized", After: t.Principal, Detail: detail})
+	x.record(Leaf{Kind: EventTokenAuthorized, After: t.Principal, Detail: detail})
 	return Outcome{Subject: t.ID}
 }
 
@@ -154,7 +154,7 @@ func (x *tx) rotateACMESecret(c *command.RotateACMESecret) Outcome {
 	}
 	row.ACMESecret = &next
 	put(x, TableCluster, clusterKey, &row)
-	x.record(Leaf{Kind: "cluster.acme_secret_rotated", Before: before, After: hex.EncodeToString(c.Digest)})
+	x.record(Leaf{Kind: EventClusterACMESecretRotated, Before: before, After: hex.EncodeToString(c.Digest)})
 	return Outcome{}
 }
 

@@ -88,7 +88,7 @@ var Tables = []Table{TableMeta, TableCluster, TableNodes, TableKeys, TableVersio
 	TableConsumers, TableDependents, TableConfirmations, TableDeliveries,
 	TableIssuers, TableCACerts, TableProfiles, TableCRLs, TableResponders, TableTallies,
 	TableCertificates, TableCertDERs, TableRevoked, TableCertNames, TableCertRequesters, TableCertKeys, TableCertExpiry, TableCertIntents, TableCertRequests,
-	TableSigned, TableLedgers, TableIDPs, TableIdentities, TableLostVersions, TableUntracked, TableImportedHolds, TableRecorded, TableOperations, TableOperationDetails, TableLog, TableLogHashes}
+	TableSigned, TableLedgers, TableIDPs, TableIdentities, TableLostVersions, TableUntracked, TableImportedHolds, TableWithdrawals, TableRecorded, TableOperations, TableOperationDetails, TableLog, TableLogHashes}
 
 // Hot reports whether the table's rows are also kept decoded in memory.
 func (t Table) Hot() bool {
@@ -104,7 +104,7 @@ func (t Table) Hot() bool {
 // (SumHash).
 func (t Table) Index() bool {
 	switch t {
-	case TableRecorded, TableCertDERs, TableCertNames, TableCertRequesters, TableCertKeys, TableCertExpiry, TableCertIntents, TableCertRequests:
+	case TableWithdrawals, TableRecorded, TableCertDERs, TableCertNames, TableCertRequesters, TableCertKeys, TableCertExpiry, TableCertIntents, TableCertRequests:
 		return true
 	}
 	return false

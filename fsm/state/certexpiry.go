@@ -29,7 +29,7 @@ func (x *tx) warnExpiring(c *command.WarnExpiring) Outcome {
 		if at := markOf(cert); !c.From.Before(at) || c.To.Before(at) {
 			return refuse(Invalid, s.String(), "the certificate ends at %s, which is not between the places", cert.NotAfter)
 		}
-		x.record(Leaf{Kind: "cert.expiring", Key: cert.Issuer, KID: cert.IssuerKID, Serials: []lifecycle.Serial{s}, Detail: "it ends at " + cert.NotAfter.String() + " and has no successor"})
+		x.record(Leaf{Kind: EventCertExpiring, Key: cert.Issuer, KID: cert.IssuerKID, Serials: []lifecycle.Serial{s}, Detail: "it ends at " + cert.NotAfter.String() + " and has no successor"})
 	}
 	row.Warned = &c.To
 	put(x, TableCluster, clusterKey, &row)

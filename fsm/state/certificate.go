@@ -221,7 +221,7 @@ func (x *tx) abandonIntents(c *command.AbandonIntents) Outcome {
 			done = append(done, row)
 		}
 	}
-	return x.recordRevocations("cert.revoked", why, done, groups, c.Serials[0])
+	return x.recordRevocations(EventCertRevoked, why, done, groups, c.Serials[0])
 }
 
 // unrecorded returns the revocation of a certificate that was not given out.
@@ -253,7 +253,7 @@ func (x *tx) pruneRevoked(c *command.PruneRevoked) Outcome {
 		return refuse(AlreadyExists, c.Serials[0].String(), "none of the certificates can leave its CRL now")
 	}
 	x.putTallies()
-	x.record(Leaf{Kind: "crl.pruned", Count: len(done), Digest: serialsDigest(len(done), func(i int) (lifecycle.Serial, []byte) { return done[i], nil })})
+	x.record(Leaf{Kind: EventCRLPruned, Count: len(done), Digest: serialsDigest(len(done), func(i int) (lifecycle.Serial, []byte) { return done[i], nil })})
 	return Outcome{}
 }
 

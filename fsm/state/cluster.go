@@ -40,8 +40,8 @@ func (x *tx) init(c *command.Init) Outcome {
 	n := x.newNode(c.Node)
 	n.Voter, n.Signer = true, true
 	x.putNode(n)
-	x.record(Leaf{Kind: "cluster.created", Detail: c.Name, After: c.ClusterID})
-	x.record(Leaf{Kind: "node.joined", Node: n.ID, After: string(n.Status), Detail: n.Name})
+	x.record(Leaf{Kind: EventClusterCreated, Detail: c.Name, After: c.ClusterID})
+	x.record(Leaf{Kind: EventNodeJoined, Node: n.ID, After: string(n.Status), Detail: n.Name})
 	if o := x.writePrincipal(c.Admin); !o.OK() {
 		return o
 	}
@@ -75,7 +75,7 @@ func (x *tx) raiseFormat(c *command.RaiseFormat) Outcome {
 	before := strconv.FormatUint(row.Format, 10)
 	row.Format = c.Format
 	put(x, TableCluster, clusterKey, &row)
-	x.record(Leaf{Kind: "cluster.format_raised", Before: before, After: strconv.FormatUint(c.Format, 10)})
+	x.record(Leaf{Kind: EventClusterFormatRaised, Before: before, After: strconv.FormatUint(c.Format, 10)})
 	return Outcome{}
 }
 
@@ -94,7 +94,7 @@ func (x *tx) setSettings(c *command.SetSettings) Outcome {
 	row.Settings = c.Settings
 	put(x, TableCluster, clusterKey, &row)
 	x.keepDeliveries(c.Settings.Webhooks)
-	x.record(Leaf{Kind: "cluster.settings_changed"})
+	x.record(Leaf{Kind: EventClusterSettingsChanged})
 	return Outcome{}
 }
 
@@ -112,7 +112,7 @@ func (x *tx) rotateGossipKey(c *command.RotateGossipKey) Outcome {
 	}
 	row.GossipKey = &next
 	put(x, TableCluster, clusterKey, &row)
-	x.record(Leaf{Kind: "cluster.gossip_key_rotated", Before: before, After: hex.EncodeToString(c.Digest)})
+	x.record(Leaf{Kind: EventClusterGossipKeyRotated, Before: before, After: hex.EncodeToString(c.Digest)})
 	return Outcome{}
 }
 

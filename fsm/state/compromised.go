@@ -192,7 +192,7 @@ func (x *tx) revokedWithKey(s lifecycle.Serial) bool {
 // recordSameKey adds the leaves of certificates that were revoked because of their key.
 func (x *tx) recordSameKey() {
 	if n := len(x.along); n > x.alongRecorded {
-		x.recordCertificates("cert.revoked", "", x.along[x.alongRecorded:])
+		x.recordCertificates(EventCertRevoked, "", x.along[x.alongRecorded:])
 		x.alongRecorded = n
 	}
 }

@@ -194,10 +194,10 @@ func (in *confirmationBatch) recordProgress(t tallied) {
 	if t.news == 0 {
 		return
 	}
-	f, kind := &in.sets[t.set], "consumer.loaded"
+	f, kind := &in.sets[t.set], EventConsumerLoaded
 	have := in.loaded(t.consumer, f)
 	if t.before < t.consumer.Expect && have >= t.consumer.Expect {
-		kind = "consumer.confirmed"
+		kind = EventConsumerConfirmed
 	}
 	in.record(Leaf{Kind: kind, Consumer: t.consumer.Name, Key: f.set.Key, After: f.set.Digest, Detail: progress(t.consumer, have)})
 }
@@ -246,10 +246,10 @@ func (x *tx) lapseConfirmations(c *command.LapseConfirmations) Outcome {
 		return refuse(AlreadyExists, "", "none of the confirmations has lapsed: they were renewed, or another entry said so")
 	}
 	for _, p := range order {
-		con, kind := x.Consumer(p.name), "consumer.silent"
+		con, kind := x.Consumer(p.name), EventConsumerSilent
 		have := x.countValid(p.name, p.key)
 		if before[p] >= con.Expect && have < con.Expect {
-			kind = "consumer.lapsed"
+			kind = EventConsumerLapsed
 		}
 		x.record(Leaf{Kind: kind, Consumer: con.Name, Key: p.key, Detail: progress(con, have) + "; owner " + con.Owner})
 	}

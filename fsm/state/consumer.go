@@ -52,7 +52,7 @@ func (x *tx) registerConsumer(c *command.RegisterConsumer) Outcome {
 	}
 	put(x, TableConsumers, r.Name, &lifecycle.Consumer{Name: r.Name, Owner: r.Owner, Contact: r.Contact, Class: r.Class, Expect: r.Expect,
 		Keys: r.Keys, Lifetime: r.Lifetime, EnrolHash: c.Enrolment.Hash, EnrolExpiresAt: c.Enrolment.ExpiresAt, Created: x.origin()})
-	x.record(Leaf{Kind: "consumer.registered", Consumer: r.Name, After: string(r.Class), Detail: "owner " + r.Owner})
+	x.record(Leaf{Kind: EventConsumerRegistered, Consumer: r.Name, After: string(r.Class), Detail: "owner " + r.Owner})
 	x.writePrincipal(consumerPrincipal(&r))
 	return Outcome{Subject: r.Name}
 }
@@ -110,7 +110,7 @@ func (x *tx) updateConsumer(c *command.UpdateConsumer) Outcome {
 		return o
 	}
 	put(x, TableConsumers, r.Name, &now)
-	x.record(Leaf{Kind: "consumer.changed", Consumer: r.Name, Before: string(old.Class), After: string(r.Class), Detail: "owner " + r.Owner})
+	x.record(Leaf{Kind: EventConsumerChanged, Consumer: r.Name, Before: string(old.Class), After: string(r.Class), Detail: "owner " + r.Owner})
 	if p := x.principal(r.Name); p != nil && !slices.Equal(old.Keys, r.Keys) {
 		next := consumerPrincipal(&r)
 		next.SSHKeys, next.Certs = p.SSHKeys, p.Certs
@@ -130,7 +130,7 @@ func (x *tx) retireConsumer(c *command.RetireConsumer) Outcome {
 	now.EnrolHash, now.EnrolExpiresAt, now.Waivers = nil, 0, nil
 	x.dependOn(c.Name, old.Keys, nil)
 	put(x, TableConsumers, c.Name, &now)
-	x.record(Leaf{Kind: "consumer.retired", Consumer: c.Name, Before: string(old.Class), Reason: c.Comment, Detail: "owner " + old.Owner})
+	x.record(Leaf{Kind: EventConsumerRetired, Consumer: c.Name, Before: string(old.Class), Reason: c.Comment, Detail: "owner " + old.Owner})
 	if x.principal(c.Name) != nil {
 		return x.revokePrincipal(&command.RevokePrincipal{Name: c.Name})
 	}
@@ -158,7 +158,7 @@ func (x *tx) enrolConsumer(c *command.EnrolConsumer) Outcome {
 	now := *old
 	now.EnrolHash, now.EnrolExpiresAt, now.EnrolledAt = nil, 0, x.now()
 	put(x, TableConsumers, now.Name, &now)
-	x.record(Leaf{Kind: "consumer.enrolled", Consumer: now.Name, Detail: c.TokenID})
+	x.record(Leaf{Kind: EventConsumerEnrolled, Consumer: now.Name, Detail: c.TokenID})
 	o = x.addToken(&command.AddToken{ID: c.TokenID, Principal: now.Name, Hash: c.TokenHash, Label: c.Label, ExpiresAt: c.ExpiresAt})
 	if o.OK() {
 		o.Subject = now.Name
@@ -189,7 +189,7 @@ func (x *tx) waiveConsumer(c *command.WaiveConsumer) Outcome {
 	}
 	now.Waivers = append(now.Waivers, lifecycle.Waiver{Key: c.Key, Version: c.Version, Gate: c.Gate, Until: c.Until, By: x.head.Actor, At: x.now(), Comment: c.Comment})
 	put(x, TableConsumers, now.Name, &now)
-	x.record(Leaf{Kind: "consumer.waived", Consumer: now.Name, Key: c.Key, Version: c.Version, After: string(c.Gate), Reason: c.Comment, Detail: "until " + c.Until.String()})
+	x.record(Leaf{Kind: EventConsumerWaived, Consumer: now.Name, Key: c.Key, Version: c.Version, After: string(c.Gate), Reason: c.Comment, Detail: "until " + c.Until.String()})
 	return Outcome{Subject: now.Name, Key: c.Key, Versions: []uint64{c.Version}}
 }
 

@@ -49,7 +49,7 @@ func (x *tx) allocateCRL(c *command.AllocateCRL) Outcome {
 	}
 	put(x, TableCRLs, crlKey(c.KID, c.Shard), &lifecycle.CRLState{Issuer: holder.Key, KID: c.KID, Shard: c.Shard, Number: c.Number, TBSHash: c.TBSHash,
 		ThisUpdate: c.ThisUpdate, NextUpdate: c.NextUpdate, Entries: c.Entries, AtIndex: c.AtIndex, AllocatedAt: x.now(), Signer: signer})
-	l := Leaf{Kind: "crl.allocated", Key: holder.Key, Version: holder.Version, KID: c.KID, Node: c.Node, Detail: "number " + strconv.FormatUint(c.Number, 10),
+	l := Leaf{Kind: EventCRLAllocated, Key: holder.Key, Version: holder.Version, KID: c.KID, Node: c.Node, Detail: "number " + strconv.FormatUint(c.Number, 10),
 		Count: int(c.Entries), Digest: hex.EncodeToString(c.TBSHash)}
 	if c.Shard > 0 {
 		l.Detail += " of shard " + strconv.FormatUint(c.Shard, 10)
@@ -75,7 +75,7 @@ func (x *tx) announceResponder(c *command.AnnounceResponder) Outcome {
 	n.ResponderKey = c.SPKI
 	x.putNode(n)
 	sum := sha256.Sum256(c.SPKI)
-	x.record(Leaf{Kind: "responder.announced", Node: c.Node, Digest: hex.EncodeToString(sum[:])})
+	x.record(Leaf{Kind: EventResponderAnnounced, Node: c.Node, Digest: hex.EncodeToString(sum[:])})
 	return Outcome{Subject: n.Name}
 }
 
@@ -107,6 +107,6 @@ func (x *tx) bindResponder(c *command.BindResponder) Outcome {
 	}
 	put(x, TableResponders, place, &lifecycle.Responder{IssuerKID: cert.IssuerKID, Node: c.Node, SPKIHash: cert.SPKIHash,
 		Serial: c.Serial, DER: bytes.Clone(der), NotBefore: cert.NotBefore, NotAfter: cert.NotAfter, BoundAt: x.now()})
-	x.record(Leaf{Kind: "responder.bound", Key: cert.Issuer, KID: cert.IssuerKID, Node: c.Node, Serials: []lifecycle.Serial{c.Serial}})
+	x.record(Leaf{Kind: EventResponderBound, Key: cert.Issuer, KID: cert.IssuerKID, Node: c.Node, Serials: []lifecycle.Serial{c.Serial}})
 	return Outcome{Subject: name}
 }

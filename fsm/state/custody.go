@@ -9,17 +9,6 @@ import (
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
-// Events of shared custody.
-const (
-	EventKeyShared         = "key.shared"    // the first holder has proven possession
-	EventKeyAbandoned      = "key.abandoned" // no node received a new version
-	EventKeyExposed        = "key.exposed"   // the key store of a holder was compromised
-	EventTransferOpened    = "transfer.opened"
-	EventTransferAnnounced = "transfer.announced"
-	EventTransferDelivered = "transfer.delivered"
-	EventTransferClosed    = "transfer.closed"
-)
-
 func (x *tx) checkCustodyFormat(name string) Outcome {
 	if format := x.Cluster().Format; format < command.Format5 {
 		return refuse(FormatTooLow, name, "shared custody requires format %d and the cluster is at %d: upgrade every node, then run chancery cluster raise-format", command.Format5, format)
@@ -191,7 +180,7 @@ func (x *tx) bindShared(c *command.BindInstance, v *lifecycle.Version) Outcome {
 		}
 	}
 	x.addHolder(v, c.Node)
-	x.record(Leaf{Kind: "instance.ready", Key: i.Key, Version: i.Version, KID: i.KID, Node: i.Node,
+	x.record(Leaf{Kind: EventInstanceReady, Key: i.Key, Version: i.Version, KID: i.KID, Node: i.Node,
 		Before: lifecycle.Pending.String(), After: i.Condition.String(), Detail: i.Driver})
 	x.activateUrgent(x.Key(v.Key), x.Version(v.Key, v.Number), c.Node)
 	return accepted(v.Key, v.Number)

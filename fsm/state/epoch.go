@@ -57,8 +57,8 @@ func (x *tx) beginEpoch(c *command.BeginEpoch) Outcome {
 	}
 	row.Recovery = &lifecycle.Recovery{Epoch: c.Epoch, Began: x.origin(), Gone: c.Gone, Held: c.Held, Statement: c.Statement, SPKI: c.SPKI, Signature: c.Signature, Base: c.Base, HoldsAll: c.HoldsAll}
 	put(x, TableCluster, clusterKey, &row)
-	x.record(Leaf{Kind: "epoch.changed", Node: me.ID, Before: before, After: strconv.FormatUint(c.Epoch, 10)})
-	x.openFence("epoch.changed", "", nil, me.Name)
+	x.record(Leaf{Kind: EventEpochChanged, Node: me.ID, Before: before, After: strconv.FormatUint(c.Epoch, 10)})
+	x.openFence(EventEpochChanged, "", nil, me.Name)
 	return Outcome{Subject: row.Name}
 }
 
@@ -80,12 +80,12 @@ func (x *tx) addRestored(c *command.BeginEpoch) Outcome {
 		gone.RemovedAt, gone.Voter, gone.Signer = x.now(), false, false
 		if old.Status != lifecycle.Removed {
 			x.putNode(gone)
-			x.record(Leaf{Kind: "node.removed", Node: old.ID, Before: string(old.Status), After: string(gone.Status), Detail: old.Name})
+			x.record(Leaf{Kind: EventNodeRemoved, Node: old.ID, Before: string(old.Status), After: string(gone.Status), Detail: old.Name})
 			x.markInstancesLost(&gone, false)
 		}
 	}
 	x.putNode(n)
-	x.record(Leaf{Kind: "node.joined", Node: n.ID, After: string(n.Status), Detail: n.Name})
+	x.record(Leaf{Kind: EventNodeJoined, Node: n.ID, After: string(n.Status), Detail: n.Name})
 	return Outcome{}
 }
 
@@ -133,7 +133,7 @@ func (x *tx) confirmRecovery(c *command.ConfirmRecovery) Outcome {
 	recovery.Held = false
 	row.Recovery = &recovery
 	put(x, TableCluster, clusterKey, &row)
-	x.record(Leaf{Kind: "epoch.confirmed", Detail: c.Comment})
+	x.record(Leaf{Kind: EventEpochConfirmed, Detail: c.Comment})
 	return Outcome{Subject: row.Name}
 }
 

@@ -18,32 +18,45 @@ import (
 
 var looksLikeKind = regexp.MustCompile(`^[a-z]+\.[a-z_]+$`)
 
-// producers are the kinds of leaves that stand in the code of this package.
+// producers returns the event kinds that the code of this package emits.
 func producers(t *testing.T) map[string]bool {
 	t.Helper()
 	files, err := os.ReadDir(".")
 	if err != nil {
 		t.Fatal(err)
 	}
-	out := map[string]bool{}
+	constants, used := map[string]string{}, map[string]bool{}
 	for _, f := range files {
-		if name := f.Name(); !strings.HasSuffix(name, ".go") || strings.HasSuffix(name, "_test.go") || name == "eventkind.go" {
+		name := f.Name()
+		if !strings.HasSuffix(name, ".go") || strings.HasSuffix(name, "_test.go") || name == "withdrawal_legacy.go" {
 			continue
 		}
-		tree, err := parser.ParseFile(token.NewFileSet(), f.Name(), nil, 0)
+		tree, err := parser.ParseFile(token.NewFileSet(), name, nil, 0)
 		if err != nil {
 			t.Fatal(err)
 		}
-		ast.Inspect(tree, func(n ast.Node) bool {
-			if lit, ok := n.(*ast.BasicLit); ok && lit.Kind == token.STRING {
-				if s, err := strconv.Unquote(lit.Value); err == nil && looksLikeKind.MatchString(s) {
-					out[s] = true
+		registry := name == "eventregistry.go"
+		for n := range ast.Preorder(tree) {
+			switch n := n.(type) {
+			case *ast.ValueSpec:
+				if registry && n.Names[0].IsExported() {
+					constants[n.Names[0].Name] = strings.Trim(n.Values[0].(*ast.BasicLit).Value, `"`)
+				}
+			case *ast.Ident:
+				used[n.Name] = used[n.Name] || !registry
+			case *ast.BasicLit:
+				if s, err := strconv.Unquote(n.Value); err == nil && looksLikeKind.MatchString(s) && !registry {
+					t.Errorf("%s: declare and classify %s in eventregistry.go, and use the constant", name, s)
 				}
 			}
-			return true
-		})
+		}
 	}
-	delete(out, "ledger.broken") // a code, not a kind
+	out := map[string]bool{}
+	for name, kind := range constants {
+		if used[name] {
+			out[kind] = true
+		}
+	}
 	// What is put together: how far a fence is, and how a proposal ended.
 	for _, cause := range []string{"cluster.settings_changed", "epoch.changed", "idp.removed", "instance.lost", "issuer.changed", "key.revoked", "node.quarantined", "principal.revoked", "token.revoked"} {
 		if !out[cause] {
@@ -81,7 +94,7 @@ func TestEventKinds(t *testing.T) {
 // TestCheckEventKind: what the interface names is known, or the answer says why it does
 // not come.
 func TestCheckEventKind(t *testing.T) {
-	const promised = `key.{created,published,activated,suspended,resumed,revoked,fenced,settled,destroyed} instance.{ready,lost,compromised} rotation.{waiting}
+	const promised = `key.{created,published,activated,suspended,resumed,revoked,fenced,settled,destroyed} instance.{ready,lost,compromised} rotation.{waiting} ledger.{broken}
 		consumer.{confirmed,lapsed} proposal.{opened,approved,rejected,expired} cert.{issued,revoked,expiring} node.{joined,quarantined,removed}`
 	for _, list := range strings.Fields(promised) {
 		group, names, _ := strings.Cut(strings.TrimSuffix(list, "}"), ".{")

@@ -174,7 +174,7 @@ func (x *tx) shortenTerms(row *lifecycle.Cluster, next lifecycle.Settings) {
 	}
 	row.LeaseCeiling, row.AgeCeiling = max(row.LeaseCeiling, oldLease), max(row.AgeCeiling, oldAge)
 	row.CeilingIndex = x.index
-	x.openFence("cluster.settings_changed", "", nil, "")
+	x.openFence(EventClusterSettingsChanged, "", nil, "")
 }
 
 func (x *tx) endLeaseCeiling(f *lifecycle.Fence) {
@@ -235,4 +235,4 @@ func (v *View) RemovalFence(index uint64) (found *lifecycle.Fence) {
 }
 
 // quarantined is the cause of the fence of a quarantine.
-const quarantined = "node.quarantined"
+const quarantined = EventNodeQuarantined

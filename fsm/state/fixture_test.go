@@ -99,7 +99,9 @@ func rootOf(t testing.TB, r state.Reader) tlog.Hash {
 // ok applies a command that must be accepted.
 func (f *fixture) ok(body command.Body, reads ...command.RowRef) state.Outcome {
 	f.Helper()
-	return f.l.Must(f, body, reads...)
+	o := f.l.Must(f, body, reads...)
+	f.checkWithdrawals(body, o.Index)
+	return o
 }
 
 // no applies a command that must be refused with the code, with a sentence for the

@@ -248,8 +248,8 @@ func TestSkipMovesTheIndexAlone(t *testing.T) {
 func TestLoadRefusesWhatItCannotRead(t *testing.T) {
 	f := newFixture(t).active(1)
 	for _, table := range state.Tables {
-		if table == state.TableLog || table == state.TableLogHashes || table == state.TableOperations {
-			continue
+		if !table.Hot() && table != state.TableMeta {
+			continue // not loaded; the store verifies these in its scan
 		}
 		key := ""
 		f.l.Rows().Ascend(table, "", func(k string, _ []byte) bool { key = k; return false })

@@ -101,6 +101,7 @@ func init() {
 		on((*tx).confirmRecovery),
 		on((*tx).acknowledgeJournalLoss),
 		on((*tx).recordLostVersions),
+		on((*tx).reapplyWithdrawals),
 		on((*tx).rotateGossipKey),
 		on((*tx).createIssuer),
 		on((*tx).bindCACert),

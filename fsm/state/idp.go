@@ -35,11 +35,11 @@ func (x *tx) addIDP(c *command.AddIDP) Outcome {
 	if o := x.checkIssuerChange(old, c.Issuer); !o.OK() {
 		return o
 	}
-	row, kind := c.Row(), "idp.added"
+	row, kind := c.Row(), EventIDPAdded
 	row.Created, row.KeysAt = x.origin(), x.now()
 	narrows := x.shareIssuer(&row)
 	if old != nil {
-		kind, row.Created, row.Narrowed = "idp.changed", old.Created, old.Narrowed
+		kind, row.Created, row.Narrowed = EventIDPChanged, old.Created, old.Narrowed
 		if !lifecycle.KeysLost(old.Keys, row.Keys) && !lifecycle.KeysLost(row.Keys, old.Keys) {
 			row.KeysAt = old.KeysAt
 		}
@@ -96,8 +96,8 @@ func (x *tx) removeIDP(c *command.RemoveIDP) Outcome {
 		lost++
 	}
 	x.drop(TableIDPs, c.Name)
-	x.record(Leaf{Kind: "idp.removed", Before: c.Name, Detail: fmt.Sprintf("%s; principals that had it: %d", old.Issuer, lost)})
-	x.openFence("idp.removed", "", nil, c.Name)
+	x.record(Leaf{Kind: EventIDPRemoved, Before: c.Name, Detail: fmt.Sprintf("%s; principals that had it: %d", old.Issuer, lost)})
+	x.openFence(EventIDPRemoved, "", nil, c.Name)
 	return Outcome{Subject: c.Name}
 }
 
@@ -114,14 +114,14 @@ func (x *tx) recordIDPKeys(c *command.RecordIDPKeys) Outcome {
 	}
 	if lost {
 		row.Narrowed = x.index
-		x.openFence("idp.keys_changed", "", nil, c.Name)
+		x.openFence(EventIDPKeysChanged, "", nil, c.Name)
 	}
 	put(x, TableIDPs, c.Name, &row)
 	detail := "keys were added"
 	if lost {
 		detail = "keys were withdrawn"
 	}
-	x.record(Leaf{Kind: "idp.keys_changed", After: c.Name, Detail: detail})
+	x.record(Leaf{Kind: EventIDPKeysChanged, After: c.Name, Detail: detail})
 	return Outcome{Subject: c.Name}
 }
 

@@ -12,9 +12,6 @@ import (
 // all entries of its CRL have arrived. Without that row it signs no certificate, CRL or OCSP
 // responder, so verifiers never see a status that omits an imported revocation.
 
-// EventCRLImported marks the last batch of an imported CRL.
-const EventCRLImported = "crl.imported"
-
 // checkImportedCA validates the certificate of a CA that is about to be imported.
 func (x *tx) checkImportedCA(c *command.CreateIssuer) Outcome {
 	if c.Imported == nil {
@@ -87,7 +84,7 @@ func (x *tx) installImportedCA(name lifecycle.KeyID) {
 	t := x.tally(ca.KID)
 	t.LastNotAfter, t.PrunedUntil = ca.NotAfter, x.now()
 	x.putTallies()
-	x.record(Leaf{Kind: "issuer.certified", Key: name, Version: ca.Version, KID: ca.KID, Detail: "CN=" + ca.Subject + " until " + ca.NotAfter.String() + ", imported"})
+	x.record(Leaf{Kind: EventIssuerCertified, Key: name, Version: ca.Version, KID: ca.KID, Detail: "CN=" + ca.Subject + " until " + ca.NotAfter.String() + ", imported"})
 }
 
 // linkImportedParents links each external CA to the imported CA that signed it, whichever of the
@@ -186,9 +183,9 @@ func (x *tx) importEntries(c *command.ImportCRL, kid string) {
 	x.tally(kid).RevokedIndex = x.index // even without new entries, the next CRL must overtake the imported number
 	x.putTallies()
 	if len(added) > 0 {
-		x.record(Leaf{Kind: "cert.revoked", Key: c.Issuer, KID: kid, Count: len(added), Untracked: added, Detail: detail})
+		x.record(Leaf{Kind: EventCertRevoked, Key: c.Issuer, KID: kid, Count: len(added), Untracked: added, Detail: detail})
 	}
-	x.recordCertificates("cert.revoked", detail, tracked)
+	x.recordCertificates(EventCertRevoked, detail, tracked)
 	x.recordSameKey()
 	x.fenceSilenced()
 }

@@ -22,7 +22,7 @@ func (x *tx) planInstances(c *command.PlanInstances) Outcome {
 		return o
 	}
 	for _, in := range c.Instances {
-		x.record(Leaf{Kind: "instance.planned", Key: k.ID, Version: v.Number, Node: in.Node, After: lifecycle.Pending.String()})
+		x.record(Leaf{Kind: EventInstancePlanned, Key: k.ID, Version: v.Number, Node: in.Node, After: lifecycle.Pending.String()})
 	}
 	return Outcome{Subject: subject(k.ID, v.Number), Key: k.ID, Versions: []uint64{v.Number}}
 }
@@ -108,7 +108,7 @@ func (x *tx) bindInstance(c *command.BindInstance) Outcome {
 	x.publishInstance(k, v, &i)
 	x.putInstance(i)
 	put(x, TableKIDs, i.KID, &KIDRow{Key: i.Key, Version: i.Version, Node: i.Node})
-	x.record(Leaf{Kind: "instance.ready", Key: i.Key, Version: i.Version, KID: i.KID, Node: i.Node,
+	x.record(Leaf{Kind: EventInstanceReady, Key: i.Key, Version: i.Version, KID: i.KID, Node: i.Node,
 		Before: old.Condition.String(), After: i.Condition.String(), Detail: i.Driver})
 	x.activateUrgent(k, v, c.Node)
 	return done
@@ -148,7 +148,7 @@ func (x *tx) reportCondition(c *command.ReportCondition) Outcome {
 		}
 		x.publishInstance(k, v, &i)
 		x.putInstance(i)
-		x.record(Leaf{Kind: "instance.ready", Key: i.Key, Version: i.Version, KID: i.KID, Node: i.Node,
+		x.record(Leaf{Kind: EventInstanceReady, Key: i.Key, Version: i.Version, KID: i.KID, Node: i.Node,
 			Before: old.Condition.String(), After: i.Condition.String(), Detail: c.Detail})
 		return done
 	}
@@ -172,7 +172,7 @@ func (x *tx) admitInstance(c *command.AdmitInstance) Outcome {
 	i := *old
 	i.AdmittedAt = x.now()
 	x.putInstance(i)
-	x.record(Leaf{Kind: "instance.admitted", Key: i.Key, Version: i.Version, KID: i.KID, Node: i.Node})
+	x.record(Leaf{Kind: EventInstanceAdmitted, Key: i.Key, Version: i.Version, KID: i.KID, Node: i.Node})
 	return Outcome{Subject: name, Key: k.ID, Versions: []uint64{v.Number}}
 }
 
@@ -192,7 +192,7 @@ func (x *tx) confirmErased(c *command.ConfirmErased) Outcome {
 	i := *old
 	i.Condition, i.ErasedAt, i.Detail = lifecycle.Erased, x.now(), c.Evidence
 	x.putInstance(i)
-	x.record(Leaf{Kind: "instance.erased", Key: i.Key, Version: i.Version, KID: i.KID, Node: i.Node,
+	x.record(Leaf{Kind: EventInstanceErased, Key: i.Key, Version: i.Version, KID: i.KID, Node: i.Node,
 		Before: old.Condition.String(), After: i.Condition.String(), Detail: c.Evidence})
 	x.finishErasure(v)
 	return done
@@ -220,7 +220,7 @@ func (x *tx) finishErasure(old *lifecycle.Version) {
 	}
 	v.State, v.SinceAt, v.Erasing = next, x.now(), false
 	x.putVersion(v)
-	leaf := Leaf{Kind: "key.destroyed", Key: v.Key, Version: v.Number, Before: old.State.String(), After: v.State.String()}
+	leaf := Leaf{Kind: EventKeyDestroyed, Key: v.Key, Version: v.Number, Before: old.State.String(), After: v.State.String()}
 	if unconfirmed != "" {
 		leaf.Detail = "not confirmed on removed nodes:" + unconfirmed
 	}

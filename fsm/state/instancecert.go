@@ -109,7 +109,7 @@ func (x *tx) followInstance(c *lifecycle.Certificate) {
 // timestamps: the instance has lost its right to sign.
 func (x *tx) fenceSilenced() {
 	if x.silenced != "" {
-		x.openFence("cert.revoked", x.silenced, nil, "")
+		x.openFence(EventCertRevoked, x.silenced, nil, "")
 		x.silenced = ""
 	}
 }
@@ -131,5 +131,5 @@ func (x *tx) revokeInstanceCertificates(i *lifecycle.Instance, rev *lifecycle.Re
 		}
 	}
 	x.putTallies()
-	x.recordCertificates("cert.revoked", "", done)
+	x.recordCertificates(EventCertRevoked, "", done)
 }

@@ -43,7 +43,7 @@ func placeless(t rapid.TB, r *replica) string {
 	var b strings.Builder
 	v := r.view()
 	for _, table := range state.Tables {
-		if table == state.TableMeta || table == state.TableLog || table == state.TableLogHashes {
+		if table == state.TableMeta || table == state.TableLog || table == state.TableLogHashes || table == state.TableWithdrawals {
 			continue
 		}
 		r.b.Ascend(table, "", func(key string, row []byte) bool {

@@ -150,14 +150,14 @@ func (x *tx) recordAll(c *command.RecordIssued) []GroupOutcome {
 // issued, with a digest over their sums, and those of the late ones, which were revoked.
 func (x *tx) recordIssuance(node lifecycle.NodeID, issued []*lifecycle.Certificate, sums [][sha256.Size]byte, late []*lifecycle.Certificate) {
 	if len(issued) > 0 {
-		l := Leaf{Kind: "cert.issued", Node: node, Count: len(issued),
+		l := Leaf{Kind: EventCertIssued, Node: node, Count: len(issued),
 			Digest: serialsDigest(len(issued), func(i int) (lifecycle.Serial, []byte) { return issued[i].Serial, sums[i][:] })}
 		for _, row := range issued {
 			l.Serials = append(l.Serials, row.Serial)
 		}
 		x.record(l)
 	}
-	x.recordCertificates("cert.revoked", "", late)
+	x.recordCertificates(EventCertRevoked, "", late)
 }
 
 // putIssued changes a certificate's state to issued.

@@ -27,7 +27,7 @@ func (x *tx) createIssuer(c *command.CreateIssuer) Outcome {
 		return o
 	}
 	put(x, TableIssuers, string(c.Key.Name), &lifecycle.Issuer{Name: c.Key.Name, Kind: c.Of, Parent: c.Parent, IssuerTerms: c.Terms, Created: x.origin(), Imported: c.Imported})
-	x.record(Leaf{Kind: "issuer.created", Key: c.Key.Name, Detail: issuerDetail(c.Of, c.Parent, &c.Terms)})
+	x.record(Leaf{Kind: EventIssuerCreated, Key: c.Key.Name, Detail: issuerDetail(c.Of, c.Parent, &c.Terms)})
 	return o
 }
 
@@ -78,9 +78,9 @@ func (x *tx) setIssuer(c *command.SetIssuer) Outcome {
 	row.IssuerTerms = c.Terms
 	put(x, TableIssuers, string(row.Name), &row)
 	if x.Cluster().Format >= command.Format4 && row.Narrows(&old.IssuerTerms) {
-		x.openFence("issuer.changed", row.Name, nil, "")
+		x.openFence(EventIssuerChanged, row.Name, nil, "")
 	}
-	x.record(Leaf{Kind: "issuer.changed", Key: row.Name, Detail: issuerDetail(row.Kind, row.Parent, &row.IssuerTerms)})
+	x.record(Leaf{Kind: EventIssuerChanged, Key: row.Name, Detail: issuerDetail(row.Kind, row.Parent, &row.IssuerTerms)})
 	return Outcome{Subject: string(row.Name), Key: row.Name}
 }
 
@@ -152,7 +152,7 @@ func (x *tx) bindCACert(c *command.BindCACert) Outcome {
 	}
 	x.putCACert(*row)
 	x.linkImportedParents()
-	x.record(Leaf{Kind: "issuer.certified", Key: c.Issuer, Version: c.Version, KID: i.KID, Node: c.Node, Detail: "CN=" + c.Subject + " until " + row.NotAfter.String()})
+	x.record(Leaf{Kind: EventIssuerCertified, Key: c.Issuer, Version: c.Version, KID: i.KID, Node: c.Node, Detail: "CN=" + c.Subject + " until " + row.NotAfter.String()})
 	return done
 }
 
@@ -242,7 +242,7 @@ func (x *tx) setProfile(c *command.SetProfile) Outcome {
 		before = fmt.Sprint(old.Version)
 	}
 	put(x, TableProfiles, c.Name, &row)
-	x.record(Leaf{Kind: "profile.set", Detail: c.Name, Before: before, After: fmt.Sprint(row.Version)})
+	x.record(Leaf{Kind: EventProfileSet, Detail: c.Name, Before: before, After: fmt.Sprint(row.Version)})
 	return Outcome{Subject: c.Name}
 }
 
@@ -254,6 +254,6 @@ func (x *tx) dropProfile(c *command.DropProfile) Outcome {
 	row := *old
 	row.Dropped, row.Set = true, x.origin()
 	put(x, TableProfiles, c.Name, &row)
-	x.record(Leaf{Kind: "profile.dropped", Detail: c.Name, Before: fmt.Sprint(old.Version)})
+	x.record(Leaf{Kind: EventProfileDropped, Detail: c.Name, Before: fmt.Sprint(old.Version)})
 	return Outcome{Subject: c.Name}
 }

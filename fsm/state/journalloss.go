@@ -5,9 +5,6 @@ import (
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
-// EventLedgerAcknowledged records that an admin acknowledged the loss of audit records.
-const EventLedgerAcknowledged = "ledger.acknowledged"
-
 // acknowledgeJournalLoss keeps the breaks, because reports must still show the gap.
 func (x *tx) acknowledgeJournalLoss(c *command.AcknowledgeJournalLoss) Outcome {
 	n, o := x.findMember(c.Node)

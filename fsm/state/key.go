@@ -37,7 +37,7 @@ func (x *tx) createKey(c *command.CreateKey) Outcome {
 	}
 	x.putKey(k)
 	x.addCertified(&k)
-	x.record(Leaf{Kind: "key.created", Key: k.ID, Detail: fmt.Sprintf("%s %s for %s: %s", k.Purpose, k.Alg, k.Owner, k.Reason)})
+	x.record(Leaf{Kind: EventKeyCreated, Key: k.ID, Detail: fmt.Sprintf("%s %s for %s: %s", k.Purpose, k.Alg, k.Owner, k.Reason)})
 	return x.addVersion(&k, lifecycle.Version{Number: 1}, "", c.Sharing, c.Instances)
 }
 
@@ -46,7 +46,7 @@ func (x *tx) createKey(c *command.CreateKey) Outcome {
 func (x *tx) addVersion(k *lifecycle.Key, v lifecycle.Version, comment string, sharing *command.Sharing, intents []command.Intent) Outcome {
 	v.Key, v.State, v.SinceAt, v.Created = k.ID, lifecycle.PreActivation, x.now(), x.origin()
 	x.putVersion(v)
-	x.record(Leaf{Kind: "key.prepared", Key: k.ID, Version: v.Number, After: v.State.String(), Detail: comment})
+	x.record(Leaf{Kind: EventKeyPrepared, Key: k.ID, Version: v.Number, After: v.State.String(), Detail: comment})
 	if sharing == nil && k.Sharing != nil {
 		sharing = &command.Sharing{Sharing: *k.Sharing, Provenance: lifecycle.Dealt}
 	}
@@ -117,10 +117,10 @@ func (x *tx) setPolicy(c *command.SetPolicy) Outcome {
 		k.Labels = c.Labels
 	}
 	x.putKey(k)
-	x.record(Leaf{Kind: "key.policy_changed", Key: k.ID, Before: strconv.FormatUint(old.PolicyVersion, 10), After: strconv.FormatUint(k.PolicyVersion, 10),
+	x.record(Leaf{Kind: EventKeyPolicyChanged, Key: k.ID, Before: strconv.FormatUint(old.PolicyVersion, 10), After: strconv.FormatUint(k.PolicyVersion, 10),
 		Detail: "owner " + k.Owner + ": " + k.Reason})
 	if k.Policy.Narrows(old.Policy) {
-		x.openFence("key.policy_changed", k.ID, nil, "")
+		x.openFence(EventKeyPolicyChanged, k.ID, nil, "")
 	}
 	return Outcome{Subject: string(k.ID), Key: k.ID}
 }
@@ -139,7 +139,7 @@ func (x *tx) confirmPurpose(c *command.ConfirmPurpose) Outcome {
 	k := *old
 	k.Reason, k.ConfirmBy = c.Reason, c.ConfirmBy
 	x.putKey(k)
-	x.record(Leaf{Kind: "key.confirmed", Key: k.ID, Before: old.ConfirmBy.String(), After: k.ConfirmBy.String(), Detail: fmt.Sprintf("owner %s: %s", k.Owner, k.Reason)})
+	x.record(Leaf{Kind: EventKeyConfirmed, Key: k.ID, Before: old.ConfirmBy.String(), After: k.ConfirmBy.String(), Detail: fmt.Sprintf("owner %s: %s", k.Owner, k.Reason)})
 	return Outcome{Subject: string(k.ID), Key: k.ID}
 }
 

@@ -16,6 +16,8 @@ const MaxClockStep = lifecycle.Day
 type Root struct {
 	hot  *hot
 	Meta Meta
+
+	lastWithdrawal uint64
 }
 
 // Machine applies entries in index order. It belongs to one goroutine.
@@ -29,6 +31,8 @@ type Machine struct {
 	// remembered is the time of the oldest remembered operation or earlier, 0 = not looked up
 	// yet. Until that operation is old enough to be forgotten, no entry looks for it.
 	remembered lifecycle.Instant
+
+	lastWithdrawal uint64 // see View.LastWithdrawal; not replicated
 }
 
 // NewMachine starts from an empty state.
@@ -44,7 +48,7 @@ func LoadMachine(r Reader) (*Machine, error) {
 	if !ok {
 		return m, nil
 	}
-	m.meta = meta
+	m.meta, m.lastWithdrawal = meta, meta.Index
 	if m.edge, err = loadEdge(r, meta.LogSize); err != nil {
 		return nil, fmt.Errorf("load the state: %w", err)
 	}
@@ -71,7 +75,9 @@ func LoadMachine(r Reader) (*Machine, error) {
 }
 
 // Root returns the current state.
-func (m *Machine) Root() *Root { return &Root{hot: m.hot, Meta: m.meta} }
+func (m *Machine) Root() *Root {
+	return &Root{hot: m.hot, Meta: m.meta, lastWithdrawal: m.lastWithdrawal}
+}
 
 // Index is the last entry that was handled.
 func (m *Machine) Index() uint64 { return m.meta.Index }
@@ -127,6 +133,9 @@ func (m *Machine) step(x *tx, b Backend, cmd *command.Command) Outcome {
 		return o
 	}
 	o.Index = x.index
+	if x.recordWithdrawals() {
+		m.lastWithdrawal = x.index
+	}
 	x.remember(cmd.Body.Kind(), o)
 	m.flush(x, b)
 	m.checkpoint(cmd)

@@ -39,7 +39,7 @@ func (x *tx) addJoinToken(c *command.AddJoinToken) Outcome {
 		return o
 	}
 	put(x, TableJoinTokens, c.ID, &lifecycle.JoinToken{ID: c.ID, MACKey: c.MACKey, PublicKey: c.PublicKey, ExpiresAt: c.ExpiresAt, Created: x.origin(), Place: c.Place})
-	x.record(Leaf{Kind: "node.token_created", Detail: c.ID})
+	x.record(Leaf{Kind: EventNodeTokenCreated, Detail: c.ID})
 	return Outcome{Subject: c.ID}
 }
 
@@ -85,7 +85,7 @@ func (x *tx) joinNode(c *command.JoinNode) Outcome {
 		n.Predecessor = t.Place.Replaces
 	}
 	x.putNode(n)
-	x.record(Leaf{Kind: "node.joined", Node: n.ID, After: string(n.Status), Detail: n.Name})
+	x.record(Leaf{Kind: EventNodeJoined, Node: n.ID, After: string(n.Status), Detail: n.Name})
 	return Outcome{Subject: n.Name}
 }
 
@@ -99,11 +99,11 @@ func (x *tx) updateNode(c *command.UpdateNode) Outcome {
 	if x.Cluster().Format >= command.Format4 {
 		n.Region = c.Region
 	}
-	leaf := Leaf{Kind: "node.updated", Node: n.ID, Detail: n.Name}
+	leaf := Leaf{Kind: EventNodeUpdated, Node: n.ID, Detail: n.Name}
 	if c.Incarnation != "" && c.Incarnation != n.Incarnation {
 		// A node with a wiped data directory has forgotten its votes, so it must not keep
 		// its vote.
-		leaf.Kind, leaf.Before, leaf.After = "node.rebuilt", n.Incarnation, c.Incarnation
+		leaf.Kind, leaf.Before, leaf.After = EventNodeRebuilt, n.Incarnation, c.Incarnation
 		n.Incarnation, n.Voter = c.Incarnation, false
 	}
 	x.putNode(n)
@@ -123,9 +123,9 @@ func (x *tx) setNodeRoles(c *command.SetNodeRoles) Outcome {
 	}
 	x.putNode(n)
 	if old.Signer && !n.Signer {
-		x.openFence("node.roles_changed", "", nil, n.Name)
+		x.openFence(EventNodeRolesChanged, "", nil, n.Name)
 	}
-	x.record(Leaf{Kind: "node.roles_changed", Node: n.ID, Before: roles(old), After: roles(&n), Detail: n.Name})
+	x.record(Leaf{Kind: EventNodeRolesChanged, Node: n.ID, Before: roles(old), After: roles(&n), Detail: n.Name})
 	return Outcome{Subject: n.Name}
 }
 
@@ -167,13 +167,13 @@ func (x *tx) setNodeStatus(c *command.SetNodeStatus) Outcome {
 	}
 	n := *old
 	n.Status, n.QuarantineIndex, n.DrainedUntil = c.Status, 0, c.Until
-	kind := "node.readmitted"
+	kind := EventNodeReadmitted
 	switch c.Status {
 	case lifecycle.Quarantined:
-		kind, n.QuarantineIndex = "node.quarantined", x.index
+		kind, n.QuarantineIndex = EventNodeQuarantined, x.index
 		x.openFence(kind, "", nil, n.Name)
 	case lifecycle.Removed:
-		kind = "node.removed"
+		kind = EventNodeRemoved
 		n.RemovedAt, n.Voter, n.Signer = x.now(), false, false
 	}
 	x.putNode(n)
@@ -219,7 +219,7 @@ func (x *tx) markLost(old *lifecycle.Instance, detail string) {
 	i := *old
 	i.Condition, i.Detail = lifecycle.Lost, detail
 	x.putInstance(i)
-	x.record(Leaf{Kind: "instance.lost", Key: i.Key, Version: i.Version, KID: i.KID, Node: i.Node,
+	x.record(Leaf{Kind: EventInstanceLost, Key: i.Key, Version: i.Version, KID: i.KID, Node: i.Node,
 		Before: old.Condition.String(), After: i.Condition.String(), Detail: detail})
 }
 

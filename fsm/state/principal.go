@@ -31,10 +31,10 @@ func (x *tx) writePrincipal(r command.PrincipalRecord) Outcome {
 		return o
 	}
 	p := lifecycle.Principal{Name: r.Name, Kind: r.Kind, Grants: r.Grants, SSHKeys: r.SSHKeys, Certs: r.Certs, Identities: r.Identities, Created: x.origin()}
-	kind, narrows, known := "principal.added", false, []lifecycle.Identity(nil)
+	kind, narrows, known := EventPrincipalAdded, false, []lifecycle.Identity(nil)
 	replaced := get[lifecycle.Principal](x.hot, TablePrincipals, r.Name)
 	if old := replaced; old != nil {
-		kind, p.Created, p.Narrowed, known = "principal.changed", old.Created, old.Narrowed, old.Identities
+		kind, p.Created, p.Narrowed, known = EventPrincipalChanged, old.Created, old.Narrowed, old.Identities
 		x.dropCerts(old)
 		x.dropIdentities(old)
 		lost := missing(old.Certs, p.Certs) || lifecycle.IdentitiesLost(old.Identities, p.Identities)
@@ -95,8 +95,8 @@ func (x *tx) revokePrincipal(c *command.RevokePrincipal) Outcome {
 	put(x, TablePrincipals, p.Name, &p)
 	x.dropCerts(old)
 	x.dropIdentities(old)
-	x.record(Leaf{Kind: "principal.revoked", Before: p.Name})
-	x.openFence("principal.revoked", "", nil, p.Name)
+	x.record(Leaf{Kind: EventPrincipalRevoked, Before: p.Name})
+	x.openFence(EventPrincipalRevoked, "", nil, p.Name)
 	for _, t := range list[lifecycle.Token](x.freeze(), TableTokens, "") {
 		if t.Principal == c.Name && t.RevokedAt == 0 {
 			x.endToken(t)
@@ -137,7 +137,7 @@ func (x *tx) addToken(c *command.AddToken) Outcome {
 	}
 	put(x, TableTokens, c.ID, &lifecycle.Token{ID: c.ID, Principal: c.Principal, Hash: c.Hash, Label: c.Label, ExpiresAt: c.ExpiresAt, Created: x.origin()})
 	put(x, TableSecrets, hash, &NameRow{Name: c.ID})
-	x.record(Leaf{Kind: "token.created", After: c.Principal, Detail: c.ID})
+	x.record(Leaf{Kind: EventTokenCreated, After: c.Principal, Detail: c.ID})
 	return Outcome{Subject: c.ID}
 }
 
@@ -150,7 +150,7 @@ func (x *tx) revokeToken(c *command.RevokeToken) Outcome {
 		return refuse(IllegalTransition, c.ID, "the token was revoked at %s", t.RevokedAt)
 	}
 	x.endToken(t)
-	x.openFence("token.revoked", "", nil, t.ID)
+	x.openFence(EventTokenRevoked, "", nil, t.ID)
 	return Outcome{Subject: c.ID}
 }
 
@@ -159,5 +159,5 @@ func (x *tx) endToken(old *lifecycle.Token) {
 	t.RevokedAt = x.now()
 	put(x, TableTokens, t.ID, &t)
 	x.drop(TableSecrets, hex.EncodeToString(t.Hash))
-	x.record(Leaf{Kind: "token.revoked", Before: t.Principal, Detail: t.ID})
+	x.record(Leaf{Kind: EventTokenRevoked, Before: t.Principal, Detail: t.ID})
 }

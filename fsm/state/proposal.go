@@ -96,7 +96,7 @@ func (x *tx) openProposal(c *command.OpenProposal) Outcome {
 		return refuse(NotEnoughApprovers, c.ID, "%d approvals are needed and %d of the rule's approvers could give one: whoever asks cannot approve, nor can who was revoked or has no SSH key", p.Needs, n)
 	}
 	x.putProposal(p)
-	x.record(Leaf{Kind: "proposal.opened", Key: p.Key, Proposal: p.ID, After: string(p.Status), Reason: p.Reason,
+	x.record(Leaf{Kind: EventProposalOpened, Key: p.Key, Proposal: p.ID, After: string(p.Status), Reason: p.Reason,
 		Digest: p.IntentDigest, Detail: string(verb) + " " + subject})
 	return Outcome{Subject: p.ID, Key: p.Key, Proposal: p.ID}
 }
@@ -143,7 +143,7 @@ func (x *tx) approve(c *command.Approve) Outcome {
 		p.Status = lifecycle.ProposalApproved
 	}
 	x.putProposal(p)
-	x.record(Leaf{Kind: "proposal.approved", Key: p.Key, Proposal: p.ID, Before: string(old.Status), After: string(p.Status),
+	x.record(Leaf{Kind: EventProposalApproved, Key: p.Key, Proposal: p.ID, Before: string(old.Status), After: string(p.Status),
 		Digest: p.IntentDigest, Detail: who + " " + key.Fingerprint()})
 	return Outcome{Subject: p.ID, Key: p.Key, Proposal: p.ID}
 }
@@ -256,7 +256,7 @@ func (x *tx) breakGlass(c *command.BreakGlass) Outcome {
 	}
 	verb, subject, lines, _ := command.IntentOf(body)
 	key, _ := command.Target(body)
-	x.record(Leaf{Kind: "proposal.break_glass", Key: key, Reason: c.Reason, Digest: command.IntentDigest(lines), Detail: string(verb) + " " + subject})
+	x.record(Leaf{Kind: EventProposalBreakGlass, Key: key, Reason: c.Reason, Digest: command.IntentDigest(lines), Detail: string(verb) + " " + subject})
 	o := handle(x, body)
 	if !o.OK() {
 		return o

@@ -35,9 +35,6 @@ func (x *tx) checkFound(k *lifecycle.Key, i *lifecycle.Instance, attributes []st
 	return x.checkProtected(k, i.Version, i.Node, i.Driver, attributes)
 }
 
-// EventAttributesChanged records that a node corrected the attributes of a key pair in use.
-const EventAttributesChanged = "instance.attributes_changed"
-
 // updatesAttributes reports whether attributes may replace those of a ready instance. They can
 // withdraw the evidence for a requirement, but never add it.
 func (x *tx) updatesAttributes(i *lifecycle.Instance, attributes []string) bool {

@@ -9,7 +9,7 @@ import (
 )
 
 // causeReplaced is the kind of a replacement's leaf and the cause of its fence.
-const causeReplaced = "key.replaced"
+const causeReplaced = EventKeyReplaced
 
 // replace revokes versions and makes a new one in a single entry. After it no older version
 // can sign. The new one is published and activated by BindInstance as soon as one node has

@@ -84,7 +84,7 @@ func (x *tx) bindInherited(c *command.BindInstance, old *lifecycle.Instance) Out
 		moved.Node = c.Node
 		x.putKey(moved)
 	}
-	x.record(Leaf{Kind: "instance.ready", Key: i.Key, Version: i.Version, KID: i.KID, Node: i.Node,
+	x.record(Leaf{Kind: EventInstanceReady, Key: i.Key, Version: i.Version, KID: i.KID, Node: i.Node,
 		Before: old.Condition.String(), After: i.Condition.String(), Detail: i.Detail})
 	return Outcome{Subject: name, Key: k.ID, Versions: []uint64{v.Number}}
 }

@@ -45,9 +45,9 @@ func (x *tx) revoke(c *command.Revoke) Outcome {
 
 func revokedKind(c *command.Revoke) string {
 	if c.Reason == lifecycle.CertificateHold {
-		return "key.suspended"
+		return EventKeySuspended
 	}
-	return "key.revoked"
+	return EventKeyRevoked
 }
 
 func (x *tx) revokeVersion(c *command.Revoke, old *lifecycle.Version) Outcome {
@@ -113,7 +113,7 @@ func (x *tx) markBad(old *lifecycle.Instance, rev *lifecycle.Revocation) {
 		x.markInstanceKey(&i)
 	}
 	x.revokeInstanceCertificates(&i, rev)
-	x.record(Leaf{Kind: "instance.compromised", Key: i.Key, Version: i.Version, KID: i.KID, Node: i.Node,
+	x.record(Leaf{Kind: EventInstanceCompromised, Key: i.Key, Version: i.Version, KID: i.KID, Node: i.Node,
 		Before: old.Condition.String(), After: i.Condition.String(), Reason: string(rev.Reason)})
 }
 
@@ -152,7 +152,7 @@ func (x *tx) revokeInstances(c *command.Revoke) Outcome {
 			i := *old
 			i.Condition, i.Revocation, i.Detail = lifecycle.Lost, rev, "revoked: "+string(c.Reason)
 			x.putInstance(i)
-			x.record(Leaf{Kind: "instance.lost", Key: i.Key, Version: i.Version, KID: i.KID, Node: i.Node,
+			x.record(Leaf{Kind: EventInstanceLost, Key: i.Key, Version: i.Version, KID: i.KID, Node: i.Node,
 				Before: old.Condition.String(), After: i.Condition.String(), Reason: string(c.Reason), Detail: c.Comment})
 		}
 		done = append(done, v.Number)
@@ -160,9 +160,9 @@ func (x *tx) revokeInstances(c *command.Revoke) Outcome {
 	if len(done) == 0 {
 		return refuse(InstanceNotFound, string(c.Key), "node %s holds no instance that could be revoked", c.Node.Short())
 	}
-	cause := "instance.lost"
+	cause := EventInstanceLost
 	if c.Reason.IsCompromise() || c.Distrust {
-		cause = "instance.compromised"
+		cause = EventInstanceCompromised
 	}
 	x.openFence(cause, c.Key, done, node.Name)
 	return accepted(c.Key, done...)

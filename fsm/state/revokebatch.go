@@ -53,7 +53,7 @@ func (x *tx) revokeFor(r *command.RevocationRequest) Outcome {
 		return o
 	}
 	x.revokeOne(row, &r.Item)
-	x.recordCertificate("cert.revoked", "", row)
+	x.recordCertificate(EventCertRevoked, "", row)
 	x.recordSameKey()
 	x.fenceSilenced()
 	return Outcome{Subject: r.Item.Serial.String(), Key: row.Issuer, Groups: make([]GroupOutcome, 1)}

@@ -106,11 +106,7 @@ func TestGatheredIsWhatItWouldBeAlone(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			entry, err := cmd.Encode()
-			if err != nil {
-				t.Fatal(err)
-			}
-			o := m.Apply(b, m.Index()+1, 0, entry)
+			o := m.ApplyCommand(b, m.Index()+1, 0, cmd) // without the entry's digest, which withdrawal records quote
 			if i == 1 {
 				o = o.Requests[0]
 			}

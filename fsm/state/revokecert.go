@@ -27,7 +27,7 @@ func (x *tx) revokeCertificates(c *command.RevokeCertificates) Outcome {
 	}
 	var o Outcome
 	if len(c.Items) > 0 {
-		o = x.recordRevocations("cert.revoked", "", done, groups, c.Items[0].Serial)
+		o = x.recordRevocations(EventCertRevoked, "", done, groups, c.Items[0].Serial)
 	}
 	o = x.withUntracked(o, groups, len(c.Untracked), func(i int) Outcome { return x.revokeUntracked(&c.Untracked[i]) })
 	x.recordSameKey()
@@ -145,7 +145,7 @@ func (x *tx) releaseCertificates(c *command.ReleaseCertificates) Outcome {
 	}
 	var o Outcome
 	if len(c.Serials) > 0 {
-		o = x.recordRevocations("cert.released", c.Comment, done, groups, c.Serials[0])
+		o = x.recordRevocations(EventCertReleased, c.Comment, done, groups, c.Serials[0])
 	}
 	return x.withUntracked(o, groups, len(c.Untracked), func(i int) Outcome { return x.releaseUntracked(c.Untracked[i], c.Comment) })
 }

@@ -8,13 +8,6 @@ import (
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
-// Events of a root rollover.
-const (
-	EventCrossSignRequested = "issuer.cross_sign_requested"
-	EventCrossSigned        = "issuer.cross_signed"
-	EventIssuerMoved        = "issuer.moved"
-)
-
 func (x *tx) crossSignRoot(c *command.CrossSignRoot) Outcome {
 	name := string(c.Issuer)
 	for _, id := range []lifecycle.KeyID{c.Issuer, c.By} {

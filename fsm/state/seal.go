@@ -31,7 +31,7 @@ func (x *tx) reportSeal(c *command.ReportSeal) Outcome {
 	}
 	n.Seals = append(n.Seals, lifecycle.Seal{ID: c.ID, Key: c.Key, Reason: c.Reason, At: c.SealedAt, By: c.By})
 	x.putNode(n)
-	x.record(Leaf{Kind: "node.sealed", Key: c.Key, Node: n.ID, After: c.ID, Reason: c.Reason, Detail: n.Name + " by " + c.By + " at " + c.SealedAt.String()})
+	x.record(Leaf{Kind: EventNodeSealed, Key: c.Key, Node: n.ID, After: c.ID, Reason: c.Reason, Detail: n.Name + " by " + c.By + " at " + c.SealedAt.String()})
 	return Outcome{Subject: n.Name}
 }
 
@@ -52,6 +52,6 @@ func (x *tx) liftSeal(c *command.LiftSeal) Outcome {
 	lifted := n.Seal(c.ID)
 	lifted.LiftedAt, lifted.LiftedBy = x.now(), x.head.Actor
 	x.putNode(n)
-	x.record(Leaf{Kind: "node.unsealed", Key: lifted.Key, Node: n.ID, Before: c.ID, Reason: c.Reason, Detail: n.Name})
+	x.record(Leaf{Kind: EventNodeUnsealed, Key: lifted.Key, Node: n.ID, Before: c.ID, Reason: c.Reason, Detail: n.Name})
 	return Outcome{Subject: n.Name}
 }

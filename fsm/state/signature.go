@@ -13,7 +13,7 @@ import (
 const maxLeafItems = 64
 
 // leafRecorded is the kind of their leaves.
-const leafRecorded = "signature.recorded"
+const leafRecorded = EventSignatureRecorded
 
 // recordSignatures decides about each request by itself. For an accepted one it writes a
 // leaf, and an index row for each signature. As it runs for every signature of a strict

@@ -44,7 +44,7 @@ func (x *tx) reportTally(c *command.ReportTally) Outcome {
 		head.Seq, head.Hash, head.At = c.Seq, c.Hash, max(head.At, c.At)
 	}
 	put(x, TableLedgers, string(c.Node), &head)
-	x.record(Leaf{Kind: "signature.tallied", Node: n.ID, Count: int(head.Released - released), Digest: hex.EncodeToString(c.Hash),
+	x.record(Leaf{Kind: EventSignatureTallied, Node: n.ID, Count: int(head.Released - released), Digest: hex.EncodeToString(c.Hash),
 		After: strconv.FormatUint(c.Seq, 10), Detail: n.Name})
 	return Outcome{Subject: n.Name}
 }
@@ -53,7 +53,7 @@ func (x *tx) reportTally(c *command.ReportTally) Outcome {
 func (x *tx) breakLedger(n *lifecycle.Node, head, old *lifecycle.LedgerHead, c *command.ReportTally) {
 	kept := old.Breaks[max(0, len(old.Breaks)+1-maxLedgerBreaks):]
 	head.Breaks = append(slices.Clone(kept), lifecycle.LedgerBreak{At: c.At, KnownAt: old.At, Seq: old.Seq, Index: x.index})
-	x.record(Leaf{Kind: "ledger.broken", Node: n.ID, Before: strconv.FormatUint(old.Seq, 10), After: strconv.FormatUint(c.Seq, 10), Digest: hex.EncodeToString(old.Hash),
+	x.record(Leaf{Kind: EventLedgerBroken, Node: n.ID, Before: strconv.FormatUint(old.Seq, 10), After: strconv.FormatUint(c.Seq, 10), Digest: hex.EncodeToString(old.Hash),
 		Detail: n.Name + " has another ledger: the one before was accounted for up to " + old.At.String()})
 }
 

@@ -21,7 +21,7 @@ type Trial struct {
 // NewTrial begins with the state of a View.
 func NewTrial(v *View) (*Trial, error) {
 	file := &lazy{cold: v.cold}
-	t := &Trial{machine: Machine{hot: v.hot, meta: v.root.Meta}, file: file, rows: trialRows{file, map[Table]tree.Tree[[]byte]{}}}
+	t := &Trial{machine: Machine{hot: v.hot, meta: v.root.Meta, lastWithdrawal: v.root.lastWithdrawal}, file: file, rows: trialRows{file, map[Table]tree.Tree[[]byte]{}}}
 	var err error
 	if t.machine.edge, err = loadEdge(file, v.root.Meta.LogSize); file.err != nil {
 		err = file.err

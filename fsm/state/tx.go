@@ -86,6 +86,8 @@ type tx struct {
 	alongRecorded int                      // how many of along have a leaf
 	silenced      lifecycle.KeyID          // a timestamp key of which an instance has just lost its certificate; "" = none
 
+	reapplied []lifecycle.Withdrawal // records of lost entries that this entry carries
+
 	dryRun bool // the result is discarded, so other nodes need not agree with it
 }
 

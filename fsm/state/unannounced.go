@@ -216,7 +216,7 @@ func (x *tx) revokeUnrecorded(c *command.RevokeUnrecorded) Outcome {
 		done = append(done, row)
 	}
 	x.putTallies()
-	x.recordCertificates("cert.revoked", revocation.Comment, done)
+	x.recordCertificates(EventCertRevoked, revocation.Comment, done)
 	return Outcome{Groups: groups}
 }
 

@@ -57,7 +57,7 @@ func (x *tx) revokeUntracked(it *command.UntrackedItem) Outcome {
 		return o
 	}
 	x.followImportedCA(it.ID, &row.CertRevocation)
-	x.record(Leaf{Kind: "cert.revoked", Key: issuer, KID: it.ID.KID, Untracked: []lifecycle.RawSerial{it.ID.Serial},
+	x.record(Leaf{Kind: EventCertRevoked, Key: issuer, KID: it.ID.KID, Untracked: []lifecycle.RawSerial{it.ID.Serial},
 		Reason: string(it.Reason), Detail: it.Comment, After: row.State().String()})
 	if it.Reason.IsCompromise() {
 		x.revokeKeyOf(&lifecycle.Certificate{Issuer: issuer, Requester: it.Requester, SPKIHash: it.SPKIHash, Revocation: &row.CertRevocation}, string(it.ID.Serial))
@@ -124,7 +124,7 @@ func (x *tx) releaseUntracked(id lifecycle.UntrackedID, comment string) Outcome 
 	t.OnCRL--
 	t.RevokedIndex = x.index
 	x.followImportedCA(id, nil)
-	x.record(Leaf{Kind: "cert.released", Key: issuer, KID: id.KID, Untracked: []lifecycle.RawSerial{id.Serial},
+	x.record(Leaf{Kind: EventCertReleased, Key: issuer, KID: id.KID, Untracked: []lifecycle.RawSerial{id.Serial},
 		Detail: comment, After: lifecycle.CertIssued.String()})
 	return Outcome{Key: issuer}
 }

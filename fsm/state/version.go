@@ -120,7 +120,7 @@ func (x *tx) publish(old *lifecycle.Version) *lifecycle.Version {
 			x.putInstance(i)
 		}
 	}
-	x.record(Leaf{Kind: "key.published", Key: v.Key, Version: v.Number, Before: v.State.String(), After: v.State.String()})
+	x.record(Leaf{Kind: EventKeyPublished, Key: v.Key, Version: v.Number, Before: v.State.String(), After: v.State.String()})
 	return &v
 }
 
@@ -205,7 +205,7 @@ func (x *tx) activate(k *lifecycle.Key, v *lifecycle.Version, early bool, commen
 		v = x.publish(v)
 	}
 	if retired := x.retirePredecessors(k, v.Number); retired != 0 {
-		x.openFence("key.deactivated", k.ID, []uint64{retired}, "")
+		x.openFence(EventKeyDeactivated, k.ID, []uint64{retired}, "")
 	}
 	now, o := x.transition(v, lifecycle.Activate, func(v *lifecycle.Version) { v.ActivatedAt = x.now() })
 	if !o.OK() {
@@ -214,7 +214,7 @@ func (x *tx) activate(k *lifecycle.Key, v *lifecycle.Version, early bool, commen
 	if x.admitPublished(k, &now, early) == 0 {
 		return refuse(LeadNotPassed, subject(k.ID, v.Number), "no instance that is ready has been published for the lead of %s", k.Policy.Lead)
 	}
-	x.record(Leaf{Kind: "key.activated", Key: k.ID, Version: v.Number, Before: v.State.String(), After: now.State.String(), Detail: comment})
+	x.record(Leaf{Kind: EventKeyActivated, Key: k.ID, Version: v.Number, Before: v.State.String(), After: now.State.String(), Detail: comment})
 	return accepted(k.ID, v.Number)
 }
 
@@ -239,7 +239,7 @@ func (x *tx) retirePredecessors(k *lifecycle.Key, successor uint64) (active uint
 		switch {
 		case old.State == lifecycle.Active:
 			v, _ := x.transition(old, lifecycle.Deactivate, nil)
-			x.record(Leaf{Kind: "key.deactivated", Key: k.ID, Version: v.Number, Before: old.State.String(), After: v.State.String(), Detail: "succeeded"})
+			x.record(Leaf{Kind: EventKeyDeactivated, Key: k.ID, Version: v.Number, Before: old.State.String(), After: v.State.String(), Detail: "succeeded"})
 			active = v.Number
 		case old.State == lifecycle.Suspended && old.SuspendedFrom == lifecycle.Active:
 			v := *old
@@ -265,11 +265,11 @@ func (x *tx) admitPublished(k *lifecycle.Key, v *lifecycle.Version, early bool) 
 }
 
 func (x *tx) suspendVersion(c *command.SuspendVersion) Outcome {
-	return x.changeState(c.Key, c.Version, lifecycle.Suspend, "key.suspended", c.Comment)
+	return x.changeState(c.Key, c.Version, lifecycle.Suspend, EventKeySuspended, c.Comment)
 }
 
 func (x *tx) deactivateVersion(c *command.DeactivateVersion) Outcome {
-	return x.changeState(c.Key, c.Version, lifecycle.Deactivate, "key.deactivated", c.Comment)
+	return x.changeState(c.Key, c.Version, lifecycle.Deactivate, EventKeyDeactivated, c.Comment)
 }
 
 func (x *tx) resumeVersion(c *command.ResumeVersion) Outcome {
@@ -280,7 +280,7 @@ func (x *tx) resumeVersion(c *command.ResumeVersion) Outcome {
 	if v.State == lifecycle.Suspended && v.SuspendedFrom == lifecycle.Active && k.Active != 0 {
 		return refuse(IllegalTransition, subject(k.ID, v.Number), "version %d is active meanwhile: deactivate this one instead", k.Active)
 	}
-	return x.changeState(c.Key, c.Version, lifecycle.Resume, "key.resumed", c.Comment)
+	return x.changeState(c.Key, c.Version, lifecycle.Resume, EventKeyResumed, c.Comment)
 }
 
 func (x *tx) changeState(key lifecycle.KeyID, n uint64, verb lifecycle.Verb, kind, comment string) Outcome {
@@ -326,7 +326,7 @@ func (x *tx) withdrawVersion(c *command.WithdrawVersion) Outcome {
 	v := *old
 	x.withdraw(&v)
 	x.putVersion(v)
-	x.record(Leaf{Kind: "key.withdrawn", Key: k.ID, Version: v.Number, Before: v.State.String(), After: v.State.String(), Detail: c.Comment})
+	x.record(Leaf{Kind: EventKeyWithdrawn, Key: k.ID, Version: v.Number, Before: v.State.String(), After: v.State.String(), Detail: c.Comment})
 	return accepted(k.ID, v.Number)
 }
 
@@ -351,7 +351,7 @@ func (x *tx) scheduleDestroy(c *command.ScheduleDestroy) Outcome {
 		}
 		v.DestroyAt, v.Kept = 0, true
 		x.putVersion(v)
-		x.record(Leaf{Kind: "key.destroy_cancelled", Key: k.ID, Version: v.Number, Detail: c.Comment})
+		x.record(Leaf{Kind: EventKeyDestroyCancelled, Key: k.ID, Version: v.Number, Detail: c.Comment})
 		return accepted(k.ID, v.Number)
 	}
 	if _, ok := lifecycle.Next(old.State, lifecycle.Destroy, 0); !ok {
@@ -371,7 +371,7 @@ func (x *tx) scheduleDestroy(c *command.ScheduleDestroy) Outcome {
 	}
 	v.DestroyAt = c.DestroyAt
 	x.putVersion(v)
-	x.record(Leaf{Kind: "key.destroy_scheduled", Key: k.ID, Version: v.Number, After: c.DestroyAt.String(), Detail: c.Comment})
+	x.record(Leaf{Kind: EventKeyDestroyScheduled, Key: k.ID, Version: v.Number, After: c.DestroyAt.String(), Detail: c.Comment})
 	return accepted(k.ID, v.Number)
 }
 
@@ -398,7 +398,7 @@ func (x *tx) beginErasure(c *command.BeginErasure) Outcome {
 	}
 	x.withdraw(&v)
 	x.putVersion(v)
-	x.record(Leaf{Kind: "key.erasing", Key: k.ID, Version: v.Number, Before: v.State.String(), After: v.State.String()})
+	x.record(Leaf{Kind: EventKeyErasing, Key: k.ID, Version: v.Number, Before: v.State.String(), After: v.State.String()})
 	x.finishErasure(&v) // all instances may have been removed with their nodes
 	return accepted(k.ID, v.Number)
 }

@@ -1,0 +1,249 @@
+package state
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"slices"
+
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+)
+
+func incompleteRecord() Outcome {
+	return needsReview("an older release wrote this evidence, which does not say everything that changed")
+}
+
+func notFullyReapplied() Outcome {
+	return needsReview("the change could not be reapplied in full: repeat it")
+}
+
+func (x *tx) reapplyToPrincipal(w *lifecycle.Withdrawal) Outcome {
+	p := get[lifecycle.Principal](x.hot, TablePrincipals, w.Name)
+	switch {
+	case p == nil || w.CreatedAt != 0 && w.CreatedAt != p.Created.At:
+		return unknownSubject()
+	case p.RevokedAt != 0:
+		return unchanged()
+	case w.Kind == lifecycle.PrincipalRevoked:
+		return x.revokeOrRestrict(p)
+	case w.Remaining == nil:
+		return incompleteRecord()
+	case w.Partial:
+		limit := principalAccess(p)
+		limit.Grants = w.Remaining.Grants
+		x.narrowPrincipal(p, *limit)
+		return incompleteRecord()
+	}
+	return x.narrowPrincipal(p, *w.Remaining)
+}
+
+// revokeOrRestrict revokes a principal. One that the cluster depends on loses its API tokens and
+// all other roles instead.
+func (x *tx) revokeOrRestrict(p *lifecycle.Principal) Outcome {
+	revoke := &command.RevokePrincipal{Name: p.Name}
+	o := x.checkRevocationRules(revoke)
+	if o.OK() {
+		o = x.run(revoke)
+	}
+	if o.OK() {
+		return o
+	}
+	for _, t := range list[lifecycle.Token](x.freeze(), TableTokens, "") {
+		if t.Principal == p.Name && t.RevokedAt == 0 {
+			x.revokeToken(&command.RevokeToken{ID: t.ID})
+		}
+	}
+	limit := principalAccess(p)
+	limit.Grants = nil
+	x.narrowPrincipal(p, *limit)
+	return needsReview("%s; its tokens are revoked; of its roles it keeps %v", o.Detail, x.principal(p.Name).Grants)
+}
+
+// narrowPrincipal removes the roles and credentials that limit lacks, except those without which
+// no admin could confirm the recovery.
+func (x *tx) narrowPrincipal(p *lifecycle.Principal, limit lifecycle.Remaining) Outcome {
+	if !principalExceeds(p, &limit) {
+		return unchanged()
+	}
+	keep := limit
+	if x.lastAdmin(p.Name) {
+		keep.Grants = slices.Concat(keep.Grants, grantsOf(lifecycle.Admin, p.Grants))
+	}
+	if !x.checkRevocationRules(&command.RevokePrincipal{Name: p.Name}).OK() {
+		keep.Grants = slices.Concat(keep.Grants, grantsOf(lifecycle.Approver, p.Grants))
+		if len(lifecycle.Intersect(p.SSHKeys, keep.SSHKeys)) == 0 {
+			keep.SSHKeys = p.SSHKeys
+		}
+	}
+	if r := x.Cluster().Recovery; r != nil {
+		signer := sha256.Sum256(r.SPKI)
+		keep.Certs = slices.Concat(keep.Certs, []string{hex.EncodeToString(signer[:])})
+	}
+	if principalExceeds(p, &keep) {
+		o := x.writePrincipal(command.PrincipalRecord{Name: p.Name, Kind: p.Kind,
+			Grants:     lifecycle.IntersectFunc(p.Grants, keep.Grants, lifecycle.Grant.Covers),
+			SSHKeys:    lifecycle.Intersect(p.SSHKeys, keep.SSHKeys),
+			Certs:      lifecycle.Intersect(p.Certs, keep.Certs),
+			Identities: lifecycle.IntersectFunc(p.Identities, keep.Identities, lifecycle.Identity.Same)})
+		if !o.OK() {
+			return needsReview("%s", o.Detail)
+		}
+	}
+	if principalExceeds(x.principal(p.Name), &limit) {
+		return needsReview("the principal keeps a removed role or credential that is needed to administer the cluster: replace it, then remove it again")
+	}
+	return Outcome{}
+}
+
+func (x *tx) reapplyToToken(w *lifecycle.Withdrawal) Outcome {
+	old := get[lifecycle.Token](x.hot, TableTokens, w.Name)
+	switch {
+	case old == nil:
+		return unknownSubject()
+	case old.RevokedAt != 0:
+		return unchanged()
+	case w.Kind != lifecycle.AuthorizationDeactivated:
+		// A rekeyed account is revoked too, because installing its new key would grant access.
+		return x.run(&command.RevokeToken{ID: old.ID})
+	case old.Account == nil:
+		return unchanged()
+	}
+	t, account := *old, *old.Account
+	t.Account, account.Authorizations = &account, nil // the client proves its names again
+	for _, a := range old.Account.Authorizations {
+		if a.Status != lifecycle.NameProved {
+			account.Authorizations = append(account.Authorizations, a)
+		}
+	}
+	put(x, TableTokens, t.ID, &t)
+	return Outcome{}
+}
+
+func (x *tx) reapplyToConsumer(w *lifecycle.Withdrawal) Outcome {
+	old := x.Consumer(w.Name)
+	switch {
+	case old == nil:
+		return unknownSubject()
+	case len(old.EnrolHash) == 0:
+		return unchanged()
+	}
+	c := *old
+	c.EnrolHash, c.EnrolExpiresAt, c.EnrolledAt = nil, 0, x.now()
+	put(x, TableConsumers, c.Name, &c)
+	return Outcome{}
+}
+
+func (x *tx) reapplyToProposal(w *lifecycle.Withdrawal) Outcome {
+	p := x.Proposal(w.Name)
+	switch {
+	case p == nil:
+		return unknownSubject()
+	case p.Status == lifecycle.ProposalExecuted:
+		return needsReview("the proposal was canceled, but here it has been executed")
+	case p.Status.Ended():
+		return unchanged()
+	}
+	x.endProposal(p, lifecycle.ProposalRejected, "reapplied from evidence")
+	return Outcome{}
+}
+
+func (x *tx) reapplyToProvider(w *lifecycle.Withdrawal) Outcome {
+	old := x.IDP(w.Name)
+	switch {
+	case old == nil:
+		return unknownSubject()
+	case w.Kind == lifecycle.ProviderRemoved:
+		return x.run(&command.RemoveIDP{Name: old.Name})
+	case w.Remaining == nil || w.Remaining.Provider == nil:
+		return incompleteRecord()
+	}
+	limit, o := w.Remaining.Provider, unchanged()
+	if lifecycle.KeysLost(old.PublicKeys(), limit.Keys) {
+		keys := lifecycle.IntersectFunc(old.Keys, limit.Keys, lifecycle.IDPKey.Same)
+		if len(keys) == 0 {
+			keys = lifecycle.EmptyIDPKeys()
+		}
+		o = x.run(&command.AddIDP{Replace: true, Name: old.Name, Issuer: old.Issuer, Audience: old.Audience, Source: old.Source, CA: old.CA, Keys: keys})
+	}
+	if !sameProviderSettings(old, limit) || !old.Fetched() && x.IDP(w.Name).PublicKeys() == nil {
+		return notFullyReapplied()
+	}
+	return o
+}
+
+func (x *tx) reapplyToProfile(w *lifecycle.Withdrawal) Outcome {
+	old := x.Profile(w.Name)
+	switch {
+	case old == nil:
+		return unknownSubject()
+	case w.Kind == lifecycle.ProfileDropped:
+		// Dropping the row could expose a wider built-in profile, which this package cannot see.
+		return needsReview("the profile was deleted: delete it again")
+	case w.Remaining == nil || w.Remaining.Profile == nil:
+		return incompleteRecord()
+	case !old.Exceeds(w.Remaining.Profile):
+		return unchanged()
+	}
+	limit := w.Remaining.Profile
+	terms := old.Intersect(limit)
+	if o := x.run(&command.SetProfile{Name: old.Name, Terms: terms}); !o.OK() {
+		return o
+	}
+	if terms.Exceeds(limit) || limit.Exceeds(&terms) {
+		return notFullyReapplied()
+	}
+	return Outcome{}
+}
+
+func (x *tx) reapplyToPolicy(w *lifecycle.Withdrawal) Outcome {
+	k := x.Key(w.Key)
+	switch {
+	case k == nil:
+		return unknownSubject()
+	case w.Remaining == nil || w.Remaining.Policy == nil:
+		return incompleteRecord()
+	case !policyExceeds(&k.Policy, w.Remaining.Policy):
+		return unchanged()
+	}
+	policy := k.Policy.Intersect(*w.Remaining.Policy)
+	if policy.Narrows(k.Policy) {
+		if o := x.run(&command.SetPolicy{Key: k.ID, Policy: policy}); !o.OK() {
+			return o
+		}
+	}
+	if policyExceeds(&policy, w.Remaining.Policy) {
+		return notFullyReapplied()
+	}
+	return Outcome{}
+}
+
+func (x *tx) reapplyToIssuer(w *lifecycle.Withdrawal) Outcome {
+	old := x.Issuer(w.Key)
+	switch {
+	case old == nil:
+		return unknownSubject()
+	case w.Remaining == nil || w.Remaining.Issuer == nil:
+		return incompleteRecord()
+	case !issuerExceeds(&old.IssuerTerms, w.Remaining.Issuer):
+		return unchanged()
+	}
+	terms := old.Intersect(w.Remaining.Issuer)
+	if o := x.run(&command.SetIssuer{Issuer: old.Name, Terms: terms}); !o.OK() {
+		return o
+	}
+	if issuerExceeds(&terms, w.Remaining.Issuer) {
+		return notFullyReapplied()
+	}
+	return Outcome{}
+}
+
+// reviewCluster reports changes that cannot be reapplied without trusting a new approver or secret.
+func (x *tx) reviewCluster(w *lifecycle.Withdrawal) Outcome {
+	switch c := x.Cluster(); {
+	case w.Kind == lifecycle.ACMESecretRevoked && c.ACMESecret != nil:
+		return needsReview("the ACME secret was revoked: rotate it again")
+	case w.Kind == lifecycle.ApprovalsChanged && (w.Remaining == nil || !sameApprovals(c.Settings.Approvals, w.Remaining.Approvals)):
+		return needsReview("the cluster's approval rules were changed: repeat the change")
+	}
+	return unchanged()
+}

@@ -1,0 +1,88 @@
+package state
+
+import (
+	"cmp"
+
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+)
+
+func (x *tx) reapplyToCertificate(w *lifecycle.Withdrawal) Outcome {
+	c := w.Certificate
+	r := lifecycle.CertRevocation{Reason: w.Reason, At: x.clock, By: x.head.Actor, InvalidityAt: w.InvalidityAt,
+		Comment: w.Comment, Index: x.index, Scope: c.Scope}
+	x.clock = max(x.clock, w.At) // when other certificates for the key were revoked
+	ban := &lifecycle.Certificate{Issuer: w.Key, Requester: c.Requester, SPKIHash: c.KeyHash, Revocation: &r}
+
+	var o Outcome
+	serial, _ := lifecycle.SerialOf(c.ID.Serial.Bytes()) // no row has the zero serial
+	switch row := x.certificate(serial); {
+	case row != nil && cmp.Or(c.ID.KID, row.IssuerKID) == row.IssuerKID:
+		if merged, changed := mergeRevocations(row.Revocation, r); changed {
+			if row.Revocation != nil {
+				row.Revocation.At = merged.At // putRevocation keeps this date
+			}
+			x.putRevocation(row, merged)
+			x.recordCertificate(EventCertRevoked, "", row)
+		}
+		if len(row.SPKIHash) > 0 {
+			ban.Issuer, ban.Requester, ban.SPKIHash = row.Issuer, row.Requester, row.SPKIHash
+		} else if len(c.KeyHash) > 0 && c.ID.KID != "" && w.Reason.IsCompromise() {
+			o = x.reapplyToUntracked(c, *row.Revocation) // stores the key for the KRL
+		}
+	case x.holder(c.ID.KID) == nil:
+		o = needsReview("this state predates the CA key: if you recover or import that key again, revoke its certificates again")
+	default:
+		o = x.reapplyToUntracked(c, r)
+	}
+	if w.Reason.IsCompromise() {
+		x.revokeKeyOf(ban, string(c.ID.Serial))
+		if o.OK() && w.Partial && len(ban.SPKIHash) == 0 {
+			return needsReview("the certificate is revoked, but an older release did not record its public key: to ban the key, revoke the certificate's file again")
+		}
+	}
+	return o
+}
+
+func (x *tx) reapplyToUntracked(c *lifecycle.WithdrawnCertificate, r lifecycle.CertRevocation) Outcome {
+	if old := x.untracked(c.ID); old != nil {
+		merged, changed := mergeRevocations(&old.CertRevocation, r)
+		if !changed {
+			return Outcome{}
+		}
+		if old.State() == lifecycle.CertRevoked { // revokeUntracked cannot change its date
+			old.CertRevocation = merged
+			if len(old.SPKIHash) == 0 {
+				old.SPKIHash, old.Requester, old.SSHKey, old.SSHKeyID = c.KeyHash, c.Requester, c.SSHKey, c.SSHKeyID
+			}
+			x.coldPut(TableUntracked, untrackedKey(c.ID), command.Marshal(old))
+			x.tally(c.ID.KID).RevokedIndex = x.index
+			x.followImportedCA(c.ID, &merged)
+			return Outcome{}
+		}
+	}
+	return x.revokeUntracked(&command.UntrackedItem{ID: c.ID, Reason: r.Reason, At: r.At, InvalidityAt: r.InvalidityAt, Comment: r.Comment,
+		NotAfter: c.NotAfter, SPKIHash: c.KeyHash, Scope: c.Scope, Requester: c.Requester, SSHKey: c.SSHKey, SSHKeyID: c.SSHKeyID})
+}
+
+// mergeRevocations combines a certificate's revocation, which may be nil, with a reapplied one. The
+// result has the stronger reason and the earlier dates.
+func mergeRevocations(old *lifecycle.CertRevocation, r lifecycle.CertRevocation) (merged lifecycle.CertRevocation, changed bool) {
+	switch {
+	case old == nil:
+		return r, true
+	case r.Reason == lifecycle.CertificateHold:
+		return *old, false
+	case old.Reason == lifecycle.CertificateHold:
+		return r, true
+	}
+	merged = *old
+	if old.EscalatedBy(r.Reason, r.Scope) || r.At < old.At && !r.EscalatedBy(old.Reason, old.Scope) {
+		merged = r
+	}
+	merged.At = min(old.At, r.At)
+	merged.InvalidityAt = min(cmp.Or(old.InvalidityAt, r.InvalidityAt), cmp.Or(r.InvalidityAt, old.InvalidityAt))
+	changed = merged != *old
+	merged.Index = r.Index
+	return merged, changed
+}
