@@ -1,17 +1,12 @@
 package backup
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
-	"math"
 	"os"
-	"path/filepath"
 	"slices"
-	"strings"
 
 	"filippo.io/age"
 
@@ -20,94 +15,97 @@ import (
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
-// Withdrawal is a right that somebody took away, as a leaf of the lifecycle log says it.
+// Withdrawal is a withdrawal record and its source.
 type Withdrawal struct {
-	*state.Leaf
-	Epoch uint64
-	File  string // in which it was found
-	By    string // name of the node that signed the file
+	*state.Leaf // summarizes Record; read only if Record is nil
+	Epoch       uint64
+	File        string // in which it was found
+	By          string // name of the node that signed the file
 
-	Certificates   []Certificate           // that the event is about
-	UntrackedItems []command.UntrackedItem // likewise
+	Certificates []Certificate // that Leaf is about
+
+	Record *lifecycle.Withdrawal
+	Signer lifecycle.NodeID // ID of the node By
 }
 
 // Evidence is what a directory says about withdrawals that a state does not know of. Both
-// lists are in the order of the log, each withdrawal once.
+// lists are in the order of the log.
 type Evidence struct {
-	Proven    []Withdrawal // signed by a member that the state knows
+	Proven    []Withdrawal // signed by a member that the state knows, each withdrawal once
 	Unproven  []Withdrawal // signed by somebody else, such as a node that joined later: enough to suspend, not to revoke
 	Refused   []Refused    // files that are not believed at all
 	Contained int          // files whose entries the state has already
+	Files     int          // withdrawal files that were read and verified
+
+	visited map[string]bool // real paths of the directories that were searched
 }
 
 // Refused is a file that is not believed, and why.
 type Refused struct{ File, Why string }
 
-// ReadEvidence reads the withdrawals in a directory and verifies them against a state, such
+// ReadEvidence reads the withdrawals in a directory tree and verifies them against a state, such
 // as that of an older backup. identity is as for Open, and not needed if the directory has no
 // such file. Files of backups and journals are left alone.
 func ReadEvidence(dir string, identity io.Reader, v *state.View) (*Evidence, error) {
-	if v.Cluster() == nil {
-		return nil, errors.New("read withdrawals: the state has no cluster")
-	}
-	files, err := os.ReadDir(dir)
-	if err != nil {
-		return nil, fmt.Errorf("read withdrawals: %w", err)
-	}
-	files = slices.DeleteFunc(files, func(f fs.DirEntry) bool {
-		return !f.Type().IsRegular() || !strings.HasPrefix(f.Name(), withdrawalsPrefix) || !strings.HasSuffix(f.Name(), suffix)
-	})
 	e := new(Evidence)
-	if len(files) == 0 {
-		return e, nil
-	}
-	if identity == nil {
-		return nil, fmt.Errorf("%s: %w", filepath.Join(dir, files[0].Name()), errNoIdentity)
-	}
-	identities, err := readIdentities(identity)
-	if err != nil {
+	if err := e.AddDir(dir, identity, v); err != nil {
 		return nil, err
 	}
-	for _, f := range files {
-		if err := e.add(filepath.Join(dir, f.Name()), identities, v); err != nil {
-			e.Refused = append(e.Refused, Refused{f.Name(), err.Error()})
-		}
-	}
-	e.sort()
 	return e, nil
 }
 
-func (e *Evidence) sort() {
-	e.Proven, e.Unproven = inOrder(e.Proven), inOrder(e.Unproven)
-	e.Unproven = slices.DeleteFunc(e.Unproven, func(w Withdrawal) bool {
-		_, proven := slices.BinarySearchFunc(e.Proven, w, compare)
-		return proven
-	})
+// AddDir is like ReadEvidence. It skips directories that e has already searched.
+func (e *Evidence) AddDir(dir string, identity io.Reader, v *state.View) error {
+	if v.Cluster() == nil {
+		return errors.New("read withdrawals: the state has no cluster")
+	}
+	if e.visited == nil {
+		e.visited = map[string]bool{}
+	}
+	found := search{root: dir, visited: e.visited}
+	if err := found.walk(""); err != nil {
+		return fmt.Errorf("read withdrawals: %w", err)
+	}
+	e.Refused = append(e.Refused, found.unreadable...)
+	if len(found.files) == 0 {
+		return nil
+	}
+	if identity == nil {
+		return fmt.Errorf("%s: %w", found.path(found.files[0]), errNoIdentity)
+	}
+	identities, err := readIdentities(identity)
+	if err != nil {
+		return err
+	}
+	for _, name := range found.files {
+		if err := e.addFile(found.path(name), name, identities, v); err != nil {
+			e.Refused = append(e.Refused, Refused{name, err.Error()})
+		} else {
+			e.Files++
+		}
+	}
+	e.sort()
+	return nil
 }
 
 // AddHistory adds what another history of the cluster withdraws after an entry, and a state does
 // not know of. file says where it was found. node is the one that had it; "" = nobody knows.
 func (e *Evidence) AddHistory(v, other *state.View, after uint64, file string, node lifecycle.NodeID) error {
-	first, err := other.LeafAfter(after)
-	if err != nil {
-		return err
-	}
-	f, _, err := collect(other, first, math.MaxInt)
-	if err != nil {
-		return err
-	}
-	leaves := make([]*state.Leaf, len(f.leaves))
-	for i, raw := range f.leaves {
-		if leaves[i], err = state.ParseLeaf([]byte(raw)); err != nil {
-			return err
-		}
-	}
-	err = e.take(v, statement{Epoch: other.Position().Epoch, Node: node, Certificates: f.certificates, Untracked: f.untracked}, leaves, file)
-	e.sort()
-	return err
+	var records []lifecycle.Withdrawal
+	err := other.Withdrawals(after, func(_ uint64, w *lifecycle.Withdrawal) bool {
+		records = append(records, *w)
+		return true
+	})
+	return errors.Join(err, e.AddRecords(v, records, file, node))
 }
 
-func (e *Evidence) add(path string, identities []age.Identity, v *state.View) error {
+// AddRecords adds the records that a state lacks. The caller has verified that they come from node.
+func (e *Evidence) AddRecords(v *state.View, records []lifecycle.Withdrawal, file string, node lifecycle.NodeID) error {
+	defer e.sort()
+	return e.take(v, records, file, node)
+}
+
+func (e *Evidence) addFile(path, name string, identities []age.Identity, v *state.View) error {
 	f, err := os.Open(path)
 	if err != nil {
 		return err
@@ -117,7 +115,7 @@ func (e *Evidence) add(path string, identities []age.Identity, v *state.View) er
 	if err != nil {
 		return err
 	}
-	s, leaves, err := readStatement(r)
+	s, err := readStatement(r)
 	if err != nil {
 		return err
 	}
@@ -125,66 +123,64 @@ func (e *Evidence) add(path string, identities []age.Identity, v *state.View) er
 	if s.Cluster != c.ID {
 		return fmt.Errorf("it is of cluster %s, and the state is of %s (%s)", s.Cluster, c.ID, c.Name)
 	}
-	return e.take(v, s, leaves, filepath.Base(path))
+	return e.take(v, s.Records, name, s.Node)
 }
 
-// take adds the leaves that the log of a state does not have.
-func (e *Evidence) take(v *state.View, s statement, leaves []*state.Leaf, file string) error {
-	by, proven := s.Node.Short(), false
-	if n := v.Node(s.Node); n != nil {
-		by, proven = n.Name, n.Status == lifecycle.Member
+// take adds the records that a state lacks. An invalid record does not hide the others.
+func (e *Evidence) take(v *state.View, records []lifecycle.Withdrawal, file string, node lifecycle.NodeID) (invalid error) {
+	by, list := node.Short(), &e.Unproven
+	if n := v.Node(node); n != nil {
+		if by = n.Name; n.Status == lifecycle.Member {
+			list = &e.Proven
+		}
 	}
-	contained, untracked := true, indexUntracked(s.Untracked)
-	for _, l := range leaves {
-		if known, err := has(v, l); err != nil {
-			return err
-		} else if known {
+	before := len(*list)
+	for i := range records {
+		if err := command.CheckWithdrawal(&records[i]); err != nil {
+			invalid = fmt.Errorf("%w: record %d: %w", errFormat, i+1, err)
 			continue
 		}
-		contained = false
-		if w := (Withdrawal{l, s.Epoch, file, by, about(l, s.Certificates), untracked.of(l)}); proven {
-			e.Proven = append(e.Proven, w)
-		} else {
-			e.Unproven = append(e.Unproven, w)
+		known, err := v.HasWithdrawal(&records[i])
+		if err != nil {
+			return err
+		}
+		if !known {
+			w := newWithdrawal(&records[i], file, by)
+			w.Signer = node
+			*list = append(*list, w)
 		}
 	}
-	if contained {
+	if len(*list) == before && invalid == nil {
 		e.Contained++
 	}
-	return nil
+	return invalid
 }
 
-// has reports whether the log of a state has this very leaf. Its index alone proves nothing: a
-// leader that was cut off may have other entries at the end of its log.
-func has(v *state.View, l *state.Leaf) (found bool, err error) {
-	n, err := v.LeafAfter(l.Index - 1)
-	if err != nil {
-		return false, err
-	}
-	raw := l.Encode()
-	err = v.Leaves(n, func(_ uint64, o *state.Leaf, b []byte) bool {
-		found = bytes.Equal(b, raw)
-		return !found && o.Index == l.Index
+// sort orders both lists and removes duplicates. Unproven records are merged only per signer, so
+// that a forged copy cannot displace a real one.
+func (e *Evidence) sort() {
+	proven := map[string]int{}
+	e.Proven = unique(withRecords(e.Proven), proven, func(w Withdrawal) string { return w.Record.ID() })
+	e.Unproven = slices.DeleteFunc(withRecords(e.Unproven), func(w Withdrawal) bool {
+		_, found := proven[w.Record.ID()]
+		return found
 	})
-	return found, err
+	e.Unproven = unique(e.Unproven, map[string]int{}, func(w Withdrawal) string { return string(w.Signer) + w.Record.ID() })
 }
 
-// about returns the certificates that a leaf names.
-func about(l *state.Leaf, all []Certificate) (out []Certificate) {
-	for _, c := range all {
-		if slices.Contains(l.Serials, c.Serial) {
-			out = append(out, c)
+// unique returns one withdrawal per key in log order, preferring full records to partial ones. It
+// adds the keys to seen.
+func unique(list []Withdrawal, seen map[string]int, key func(Withdrawal) string) (out []Withdrawal) {
+	for _, w := range list {
+		k := key(w)
+		if i, found := seen[k]; !found {
+			seen[k], out = len(out), append(out, w)
+		} else if out[i].Record.Partial && !w.Record.Partial {
+			out[i] = w
 		}
 	}
+	slices.SortStableFunc(out, func(a, b Withdrawal) int {
+		return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.Record.Index, b.Record.Index))
+	})
 	return out
-}
-
-// compare orders withdrawals as the log does. Several nodes write the same ones.
-func compare(a, b Withdrawal) int {
-	return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.Index, b.Index), cmp.Compare(a.Sub, b.Sub), bytes.Compare(a.Encode(), b.Encode()))
-}
-
-func inOrder(list []Withdrawal) []Withdrawal {
-	slices.SortFunc(list, compare)
-	return slices.CompactFunc(list, func(a, b Withdrawal) bool { return compare(a, b) == 0 })
 }

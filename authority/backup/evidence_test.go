@@ -83,15 +83,15 @@ func TestEvidenceIsNotBelievedBlindly(t *testing.T) {
 	old := n.ledger.View()
 	n.revokePrincipals("carol")
 	v := n.ledger.View()
-	found, next, err := collect(v, old.Position().LogSize, readLeaves)
-	leaves := found.leaves
-	if err != nil || len(leaves) != 1 {
-		t.Fatalf("%q, %v", leaves, err)
+	found, next, err := collect(v, old.Position().LogSize, readBytes)
+	records := found.records
+	if err != nil || len(records) != 1 {
+		t.Fatalf("%v, %v", records, err)
 	}
 	_, recipient := newIdentity(t)
 	recipients := n.ledger.View().Cluster().Settings.Backup.Recipients
 	statementOf := func(change func(*statement)) []byte {
-		s := statement{Version: statementVersion, Cluster: v.Cluster().ID, Epoch: 1, Node: n.ledger.NodeID(), To: next, Index: v.Position().Index, Leaves: leaves}
+		s := statement{Version: statementVersion, Cluster: v.Cluster().ID, Epoch: 1, Node: n.ledger.NodeID(), To: next, Index: v.Position().Index, Records: records}
 		change(&s)
 		b, err := signStatement(n.key, s)
 		if err != nil {
@@ -101,11 +101,11 @@ func TestEvidenceIsNotBelievedBlindly(t *testing.T) {
 	}
 	good := statementOf(func(*statement) {})
 	stranger, id := nodeKey(t)
-	other, err := signStatement(stranger, statement{Version: statementVersion, Cluster: v.Cluster().ID, Epoch: 1, Node: id, To: next, Index: v.Position().Index, Leaves: leaves})
+	other, err := signStatement(stranger, statement{Version: statementVersion, Cluster: v.Cluster().ID, Epoch: 1, Node: id, To: next, Index: v.Position().Index, Records: records})
 	if err != nil {
 		t.Fatal(err)
 	}
-	pretends, err := signStatement(stranger, statement{Version: statementVersion, Cluster: v.Cluster().ID, Epoch: 1, Node: n.ledger.NodeID(), Index: v.Position().Index, Leaves: leaves})
+	pretends, err := signStatement(stranger, statement{Version: statementVersion, Cluster: v.Cluster().ID, Epoch: 1, Node: n.ledger.NodeID(), Index: v.Position().Index, Records: records})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -123,9 +123,9 @@ func TestEvidenceIsNotBelievedBlindly(t *testing.T) {
 		"truncated":          {whole[:len(whole)-9], "cut short or damaged", 0, 0, 0},
 		"for somebody else":  {encrypted(t, good, note, recipient), "encrypted for other recipients", 0, 0, 0},
 		"of another cluster": {encrypted(t, statementOf(func(s *statement) { s.Cluster = strings.Repeat("0", 32) }), note, recipients...), "it is of cluster 0000", 0, 0, 0},
-		"older":              {encrypted(t, statementOf(func(s *statement) { s.Index, s.Leaves = old.Position().Index, nil }), note, recipients...), "", 0, 0, 1},
+		"older":              {encrypted(t, statementOf(func(s *statement) { s.Index, s.Records = old.Position().Index, nil }), note, recipients...), "", 0, 0, 1},
 		"no withdrawal": {encrypted(t, statementOf(func(s *statement) {
-			s.Leaves = []string{strings.Replace(leaves[0], "principal.revoked", "principal.added", 1)}
+			s.Records = []lifecycle.Withdrawal{{Kind: "principal-added", Name: "carol"}}
 		}), note, recipients...), errFormat.Error(), 0, 0, 0},
 		"something else": {encrypted(t, []byte("hello"), note, recipients...), errFormat.Error(), 0, 0, 0},
 	} {

@@ -16,8 +16,8 @@ import (
 const (
 	gather     = 200 * time.Millisecond // so that withdrawals at the same time share a write
 	followWait = 5 * time.Second        // after an error
-	fullFile   = 256 << 10              // bytes of leaves after which a new file begins
-	readLeaves = 8 << 20                // bytes of leaves that are read at once
+	fullFile   = 256 << 10              // bytes of records after which a new file begins
+	readBytes  = 4 << 20                // bytes of records that are read at once
 )
 
 // withdrawn is the file of withdrawals that grows at present. Each write replaces it as a
@@ -33,6 +33,7 @@ type withdrawn struct {
 // not wait for the fence: by then the file should be there.
 func (s *Service) follow(ctx context.Context) {
 	w := new(withdrawn)
+	defer s.flush(ctx, w)
 	for ctx.Err() == nil {
 		v := s.Ledger.View()
 		err := s.writeWithdrawals(ctx, v, w)
@@ -55,6 +56,21 @@ func (s *Service) follow(ctx context.Context) {
 	}
 }
 
+// flush writes the withdrawals that are still pending when the node stops.
+func (s *Service) flush(ctx context.Context, w *withdrawn) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.stopWait)
+	defer cancel()
+	for v := s.Ledger.View(); ; {
+		if err := s.writeWithdrawals(ctx, v, w); err != nil {
+			s.Log.Warn("withdrawals were not written before the shutdown", "dir", s.Dir, "err", err)
+			return
+		}
+		if ctx.Err() != nil || s.memory.get().Leaf >= v.Position().LogSize {
+			return
+		}
+	}
+}
+
 // writeWithdrawals writes what was withdrawn up to v.
 func (s *Service) writeWithdrawals(ctx context.Context, v *state.View, w *withdrawn) error {
 	from, err := s.nextLeaf(v)
@@ -69,8 +85,8 @@ func (s *Service) writeWithdrawals(ctx context.Context, v *state.View, w *withdr
 	if err != nil {
 		return err
 	}
-	more, next, err := collect(v, from, readLeaves)
-	if err != nil || len(more.leaves) == 0 {
+	more, next, err := collect(v, from, readBytes)
+	if err != nil || len(more.records) == 0 {
 		s.memory.reach(next)
 		return err
 	}
@@ -78,9 +94,9 @@ func (s *Service) writeWithdrawals(ctx context.Context, v *state.View, w *withdr
 	if w.name == "" || w.size >= fullFile || w.begun.Before(s.memory.get().Written) {
 		*w = withdrawn{name: fileName(withdrawalsPrefix, now, s.Node, c.ID), begun: now, from: from}
 	}
+	all := found{append(w.records, more.records...), w.size + more.size}
 	text, err := signStatement(s.Key, statement{Version: statementVersion, Cluster: c.ID, Epoch: at.Epoch, Node: s.Ledger.NodeID(),
-		From: w.from, To: next, Index: at.Index, Leaves: append(w.leaves, more.leaves...), Certificates: append(w.certificates, more.certificates...),
-		Untracked: append(w.untracked, more.untracked...)})
+		From: w.from, To: next, Index: at.Index, Records: all.records})
 	if err != nil {
 		return err
 	}
@@ -91,7 +107,7 @@ func (s *Service) writeWithdrawals(ctx context.Context, v *state.View, w *withdr
 	if _, err := s.write(ctx, path, to, note, func(out io.Writer) error { _, err := out.Write(text); return err }); err != nil {
 		return err
 	}
-	w.found = found{append(w.leaves, more.leaves...), append(w.certificates, more.certificates...), append(w.untracked, more.untracked...), w.size + more.size}
+	w.found = all
 	s.announce(path)
 	return s.memory.change(func(m *memory) { m.Leaf = next })
 }
@@ -104,12 +120,15 @@ func (s *Service) nextLeaf(v *state.View) (uint64, error) {
 		return m.Leaf, nil
 	}
 	leaf := v.Position().LogSize
-	if m.Epoch != 0 && c.Recovery != nil {
+	// A restored node has no memory, but its files must include what the restore reapplied.
+	if self := v.Node(s.Ledger.NodeID()); c.Recovery != nil && (m.Epoch != 0 || self != nil && self.Joined.Index == c.Recovery.Began.Index) {
 		n, err := v.LeafAfter(c.Recovery.Base)
 		if err != nil {
 			return 0, err
 		}
-		leaf = min(m.Leaf, n)
+		if leaf = n; m.Epoch != 0 {
+			leaf = min(m.Leaf, n)
+		}
 	}
 	err := s.memory.change(func(now *memory) {
 		if now.Epoch == m.Epoch { // nobody else was faster

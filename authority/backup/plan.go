@@ -1,10 +1,10 @@
 package backup
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"slices"
-	"strings"
-	"time"
 
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -18,7 +18,12 @@ type Plan struct {
 	Manual   []Manual                // what an admin has to look at
 	Lost     []lifecycle.LostVersion // withdrawn ones that the state does not have
 
-	Compromised []string // kids that were compromised and that the state does not have
+	Compromised []string          // kids that were compromised and that the state does not have
+	CRLs        []command.LostCRL // numbers of imported CRLs
+
+	Withdrawn    int  // versions, certificates, principals and other subjects that lose trust again
+	Suspended    int  // versions and certificates that are suspended without proof
+	RaisesFormat bool // Commands raises the state to format 5, which can keep the original dates
 }
 
 // Manual is a withdrawal that the plan repeats only in part, or not at all.
@@ -28,185 +33,185 @@ type Manual struct {
 	Next string // command with which an admin goes on
 }
 
-// Plan makes the commands for a state, and tries them there in their order. It leaves out what
-// the state does not have, such as a key that was created later, and what has ended there
-// already. If the state refuses a withdrawal, a stronger one takes its place, or else an admin
-// has to look. What is not proven only suspends.
-//
-// A deactivation by a rotation is left out too: the successor may be lost, and nobody would
-// sign. The rotation goes on by itself.
+// Plan returns the commands that reapply the evidence, and applies them to the trial. Unproven
+// evidence can only suspend a version or put a certificate on hold.
 func (e *Evidence) Plan(t *state.Trial, head command.Header) (Plan, error) {
-	p := &planner{trial: t, head: head, done: map[string]bool{}}
-	for i, w := range e.Proven {
-		if !sameEntry(e.Proven, i) && !released(e.Proven, i) {
-			p.proven(w)
-		}
+	p := &planner{trial: t, head: head, reported: map[string]bool{}}
+	proven, err := outstanding(t.View(), e.Proven, false)
+	if err != nil {
+		return Plan{}, err
 	}
-	p.unrecorded()
-	p.certificates()
-	proven := len(p.commands)
-	for _, w := range e.Unproven {
-		p.suspend(w)
+	unproven, err := outstanding(t.View(), e.Unproven, true)
+	if err != nil || len(proven)+len(unproven) == 0 {
+		return Plan{}, err
 	}
-	p.certificates()
-	return Plan{p.commands, proven, p.manual, e.lost(t.View()), e.compromisedKIDs(t.View())}, p.err
+	p.noteLost(proven, unproven)
+	if err := p.raiseFormat(); err != nil {
+		return Plan{}, fmt.Errorf("raise the state format: %w", err)
+	}
+	if p.Withdrawn, err = p.reapply(proven); err != nil {
+		return Plan{}, err
+	}
+	p.Proven = len(p.Commands)
+	holds, err := p.precautions(unproven)
+	if err != nil {
+		return Plan{}, err
+	}
+	p.Suspended, err = p.reapply(holds)
+	return p.Plan, err
 }
 
-// lost returns the withdrawn versions that a state does not have. Their key pairs may be in the
-// key stores, so what nobody can prove counts too.
-func (e *Evidence) lost(v *state.View) (out []lifecycle.LostVersion) {
-	named := map[lifecycle.LostVersion]bool{}
-	for _, w := range slices.Concat(e.Proven, e.Unproven) {
-		switch w.Kind {
-		case "key.revoked", "key.suspended", "instance.compromised":
-			l := lifecycle.LostVersion{Key: w.Key, Version: w.Version}
-			if v.Version(w.Key, w.Version) == nil && !named[l] {
-				named[l], out = true, append(out, l)
-			}
+// outstanding returns the withdrawals that the state lacks and that no later record has lifted. If
+// sameSigner is set, a node can lift only what it has reported itself.
+func outstanding(v *state.View, all []Withdrawal, sameSigner bool) (out []Withdrawal, err error) {
+	lifts := map[string][]Withdrawal{}
+	for _, w := range slices.Backward(withRecords(all)) {
+		target := w.Record.Target()
+		if w.Record.Kind.Lifts() {
+			lifts[target] = append(lifts[target], w)
+			continue
+		}
+		known, err := v.HasWithdrawal(w.Record)
+		if err != nil {
+			return nil, err
+		}
+		lifted := slices.ContainsFunc(lifts[target], func(l Withdrawal) bool {
+			return w.Record.LiftedBy(l.Record) && (!sameSigner || l.Signer == w.Signer)
+		})
+		if !known && !lifted {
+			out = append(out, w)
 		}
 	}
-	return out
-}
-
-// compromisedKIDs returns the compromised kids that a state does not have, so that it can reject
-// their import. Older formats cannot record them.
-func (e *Evidence) compromisedKIDs(v *state.View) (kids []string) {
-	if v.Cluster().Format < command.Format5 {
-		return nil
-	}
-	for _, w := range e.Proven {
-		if w.Kind == "instance.compromised" && w.KID != "" && v.VersionByKID(w.KID) == nil {
-			kids = append(kids, w.KID)
-		}
-	}
-	slices.Sort(kids)
-	return slices.Compact(kids)
+	slices.Reverse(out)
+	return out, nil
 }
 
 type planner struct {
-	trial     *state.Trial
-	head      command.Header
-	err       error // of the trial: the plan is of no use
-	commands  []command.Body
-	manual    []Manual
-	done      map[string]bool // versions that are suspended without proof
-	certs     []command.RevokeItem
-	unknown   []Certificate // revoked ones that the state has no record of
-	untracked []command.UntrackedItem
+	Plan
+	trial    *state.Trial
+	head     command.Header
+	reported map[string]bool
+	affected map[string]bool // by the current call of reapply
 }
 
-// sameEntry reports whether a leaf follows from another one of its entry: a compromised
-// version has compromised instances, a revoked principal has revoked tokens, and a version
-// that becomes active replaces the one before. Leaves of one entry stand side by side.
-func sameEntry(all []Withdrawal, i int) bool {
-	var causes []string
-	w := all[i]
-	switch w.Kind {
-	case "instance.compromised":
-		causes = []string{"key.revoked"}
-	case "token.revoked":
-		causes = []string{"principal.revoked"}
-	case "key.deactivated":
-		causes = []string{"key.activated", "key.replaced"}
-	}
-	same := func(o Withdrawal) bool { return o.Epoch == w.Epoch && o.Index == w.Index }
-	from, to := i, i+1
-	for from > 0 && same(all[from-1]) {
-		from--
-	}
-	for to < len(all) && same(all[to]) {
-		to++
-	}
-	return slices.ContainsFunc(all[from:to], func(o Withdrawal) bool { return slices.Contains(causes, o.Kind) })
+// do adds a command that the state must accept.
+func (p *planner) do(body command.Body) (state.Outcome, error) {
+	o, err := p.trial.Do(&command.Command{Header: p.head, Body: body})
+	p.Commands = append(p.Commands, body)
+	return o, errors.Join(err, o.Err())
 }
 
-// released reports whether a later event has ended a suspension.
-func released(all []Withdrawal, i int) bool {
-	w := all[i]
-	return w.Kind == "key.suspended" && slices.ContainsFunc(all[i+1:], func(o Withdrawal) bool {
-		return o.Kind == "key.resumed" && o.Key == w.Key && o.Version == w.Version
-	})
-}
-
-func (p *planner) proven(w Withdrawal) {
-	end := &command.Revoke{Key: w.Key, Versions: []uint64{w.Version}, Reason: lifecycle.CessationOfOperation, Comment: w.Detail} // possible in every state
-	switch w.Kind {
-	case "key.revoked":
-		c := revocation(w)
-		if now := p.trial.View().Version(w.Key, w.Version); now == nil || now.Revocation == nil || now.Revocation.Reason != c.Reason {
-			p.repeat(w, c)
-		}
-	case "instance.compromised", "instance.lost":
-		if w.Reason != "" { // else the pair was only missing
-			c := revocation(w)
-			c.Node = w.Node
-			p.repeat(w, c)
-		}
-	case state.EventKeyExposed:
-		c := revocation(w)
-		c.Node, c.KeepShared = w.Node, true
-		p.repeat(w, c)
-	case "key.suspended":
-		p.repeat(w, &command.SuspendVersion{Key: w.Key, Version: w.Version, Comment: w.Detail})
-	case "key.deactivated":
-		p.repeat(w, &command.DeactivateVersion{Key: w.Key, Version: w.Version, Comment: w.Detail}, end)
-	case "key.rolled_back":
-		end.Comment = w.Reason
-		p.repeat(w, &command.RollBack{Key: w.Key, Version: w.Version, Comment: w.Reason}, end)
-	case "principal.revoked":
-		p.repeat(w, &command.RevokePrincipal{Name: w.Before})
-	case "token.revoked":
-		p.repeat(w, &command.RevokeToken{ID: w.Detail})
-	case "idp.removed":
-		p.repeat(w, &command.RemoveIDP{Name: w.Before})
-	case "cert.revoked":
-		p.revoke(w, reasonOf(w))
-		p.revokeUntracked(w, true)
-		p.unknown = append(p.unknown, w.Certificates...)
-	case "cert.released":
-		p.releaseUntracked(w)
-		p.certs = slices.DeleteFunc(p.certs, func(i command.RevokeItem) bool {
-			return i.Reason == lifecycle.CertificateHold && slices.Contains(w.Serials, i.Serial)
-		})
-	case "key.policy_changed", "principal.changed", "token.changed", "idp.changed", "issuer.changed":
-		if !stands(p.trial.View(), w) {
-			return
-		}
-		if w.Kind == "principal.changed" {
-			p.narrowed(w.After, w.Detail)
-		}
-		p.look(w, "the log does not say all that this took away")
+func (p *planner) raiseFormat() error {
+	v := p.trial.View()
+	if p.RaisesFormat = v.Cluster().Format < command.Format5; !p.RaisesFormat {
+		return nil
 	}
-	// Nodes need nothing: the new epoch quarantines all that it does not begin with.
-}
-
-// suspend stops what a withdrawal without proof is about, so that somebody can look.
-func (p *planner) suspend(w Withdrawal) {
-	switch w.Kind {
-	case "key.revoked", "key.suspended", "instance.compromised":
-		if version := fmt.Sprintf("%s/%d", w.Key, w.Version); !p.done[version] {
-			p.done[version] = true
-			p.repeat(w, &command.SuspendVersion{Key: w.Key, Version: w.Version, Comment: "an unproven withdrawal in " + w.File})
-		}
-	case "cert.revoked":
-		p.revoke(w, lifecycle.CertificateHold)
-		p.revokeUntracked(w, false)
-	case "principal.revoked", "token.revoked", "idp.removed":
-		if stands(p.trial.View(), w) {
-			p.look(w, "no member that this state knows has signed it")
+	if n := v.Node(p.head.Node); n != nil && n.MaxFormat < command.Format5 { // its server last ran an older release
+		update := &command.UpdateNode{ID: n.ID, Addrs: n.Addrs, MaxFormat: command.MaxFormat, Version: n.Version, Driver: n.Driver, Region: n.Region}
+		if _, err := p.do(update); err != nil {
+			return err
 		}
 	}
+	_, err := p.do(&command.RaiseFormat{Format: command.Format5})
+	return err
 }
 
-// revocation reads what Apply wrote into the leaf: the comment, and behind it further facts.
-func revocation(w Withdrawal) *command.Revoke {
-	c := &command.Revoke{Key: w.Key, Versions: []uint64{w.Version}, Reason: lifecycle.Reason(w.Reason)}
-	c.Comment, c.Distrust = strings.CutSuffix(w.Detail, " (distrusted)")
-	const since = " (compromised since "
-	if i := strings.LastIndex(c.Comment, since); i >= 0 && strings.HasSuffix(c.Comment, ")") {
-		if at, err := time.Parse(time.RFC3339, c.Comment[i+len(since):len(c.Comment)-1]); err == nil {
-			c.Comment, c.CompromisedSince = c.Comment[:i], lifecycle.Instant(at.UnixMilli())
+// noteLost lists what the state does not have but must remember. The key pairs of a lost version
+// may still be in the key stores, so unproven evidence blocks the version too.
+func (p *planner) noteLost(proven, unproven []Withdrawal) {
+	v, seen := p.trial.View(), map[lifecycle.LostVersion]bool{}
+	for _, w := range slices.Concat(proven, unproven) {
+		l := lifecycle.LostVersion{Key: w.Record.Key, Version: w.Record.Version}
+		if w.Record.BlocksVersion() && v.Version(l.Key, l.Version) == nil && !seen[l] {
+			seen[l], p.Lost = true, append(p.Lost, l)
 		}
 	}
-	return c
+	for _, w := range proven {
+		for _, k := range w.Record.PublicKeys {
+			if w.Record.Kind == lifecycle.CRLImported {
+				p.CRLs = append(p.CRLs, command.LostCRL{KID: k.KID, Imported: w.Record.CRLNumber})
+			} else if w.Record.Reason.IsCompromise() && v.VersionByKID(k.KID) == nil {
+				p.Compromised = append(p.Compromised, k.KID)
+			}
+		}
+	}
+	slices.Sort(p.Compromised)
+	p.Compromised = slices.Compact(p.Compromised)
+}
+
+// reapply adds the commands for a list, and returns how many subjects they affect.
+func (p *planner) reapply(list []Withdrawal) (int, error) {
+	p.affected = map[string]bool{}
+	for len(list) > 0 {
+		batch := p.nextBatch(list)
+		o, err := p.do(batch)
+		if err != nil {
+			return 0, fmt.Errorf("reapply %s: %w", list[0].Record, err)
+		}
+		for i, g := range o.Groups {
+			if g.Code == state.OK {
+				p.affected[list[i].Record.Target()] = true
+			}
+			if err := p.review(list[i], g); err != nil {
+				return 0, err
+			}
+		}
+		list = list[len(batch.Records):]
+	}
+	return len(p.affected), nil
+}
+
+// maxBatch keeps a batch's search for other certificates of compromised keys within the limits of
+// one entry.
+const maxBatch = 128
+
+// nextBatch returns a command for the start of list. An entry has one fence, so the batch ends at
+// the first record that may open one.
+func (p *planner) nextBatch(list []Withdrawal) *command.ReapplyWithdrawals {
+	v, batch, size := p.trial.View(), new(command.ReapplyWithdrawals), 0
+	for i, w := range list[:min(len(list), maxBatch)] {
+		r := w.Record
+		if size += len(command.Marshal(r)); i > 0 && size > command.MaxEntryBytes/2 {
+			break
+		}
+		batch.Records = append(batch.Records, *r)
+		if lost := r.BlocksVersion() && v.WithdrawnVersion(r) == nil; r.Certificate == nil && !lost {
+			break
+		}
+	}
+	return batch
+}
+
+// precautions returns reversible substitutes for unproven withdrawals, and reports those that have
+// none. The substitutes have no entry, so proof that turns up later is still applied.
+func (p *planner) precautions(unproven []Withdrawal) (holds []Withdrawal, err error) {
+	v := p.trial.View()
+	for _, w := range unproven {
+		r := w.Record
+		hold := lifecycle.Withdrawal{Kind: r.Kind, Key: r.Key, At: min(cmp.Or(r.RevokedAt, r.At), p.head.At),
+			Comment: fmt.Sprintf("an unproven withdrawal in %+.80q", w.File)}
+		switch {
+		case r.BlocksVersion():
+			if version := v.WithdrawnVersion(r); version != nil {
+				hold.Kind, hold.Key, hold.Version = lifecycle.VersionSuspended, version.Key, version.Number
+				w.Record = &hold
+				holds = append(holds, w)
+			}
+		case r.Kind == lifecycle.CertificateRevoked:
+			c := *r.Certificate
+			c.Scope = lifecycle.ScopeUnset
+			hold.Reason, hold.Certificate = lifecycle.CertificateHold, &c
+			w.Record = &hold
+			holds = append(holds, w)
+		default:
+			o := state.DryRun(v, &command.Command{Header: p.head, Body: &command.ReapplyWithdrawals{Records: []lifecycle.Withdrawal{*r}}})
+			if !o.OK() {
+				return nil, fmt.Errorf("check %s: %w", r, o.Err())
+			}
+			if g := o.Groups[0]; g.Code == state.OK || g.NeedsReview() || overridesBuiltin(r, g) {
+				p.report(w, "no member that this state knows has signed it")
+			}
+		}
+	}
+	return holds, nil
 }

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"golang.org/x/crypto/ssh"
 
@@ -49,14 +48,7 @@ func (n *node) bind(name lifecycle.KeyID, version uint64) {
 // planOn makes the plan for a state.
 func planOn(t *testing.T, e *Evidence, v *state.View) Plan {
 	t.Helper()
-	trial, err := state.NewTrial(v)
-	if err != nil {
-		t.Fatal(err)
-	}
-	plan, err := e.Plan(trial, command.Header{At: v.Clock(), Actor: "restore"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	plan, _ := restoreOn(t, e, v)
 	return plan
 }
 
@@ -130,8 +122,8 @@ func TestPlanWithdrawsAgain(t *testing.T) {
 	if v.Principal("carol").RevokedAt == 0 || v.Principal("dave").RevokedAt != 0 || v.Token("token-carol").RevokedAt == 0 || v.Token("token-dave").RevokedAt == 0 {
 		t.Error("principals and tokens are not as they were")
 	}
-	if len(plan.Commands) != 6 || len(plan.Manual) > 0 {
-		t.Errorf("%d commands, by hand %v", len(plan.Commands), plan.Manual)
+	if plan.Withdrawn != 6 || len(plan.Manual) > 0 {
+		t.Errorf("%d withdrawn, by hand %v", plan.Withdrawn, plan.Manual)
 	}
 	if again := planOn(t, e, v); len(again.Commands) > 0 {
 		t.Errorf("a second plan has %d commands: %+v", len(again.Commands), again.Commands[0])
@@ -141,8 +133,10 @@ func TestPlanWithdrawsAgain(t *testing.T) {
 	restored = ledgertest.New(t, ledgertest.WithNode(n.ledger.NodeID()), ledgertest.WithState(old))
 	plan = planOn(t, e, restored.View())
 	for _, body := range plan.Commands {
-		if _, is := body.(*command.SuspendVersion); !is {
-			t.Errorf("without proof: %s", body.Kind())
+		for _, w := range body.(*command.ReapplyWithdrawals).Records {
+			if w.Kind != lifecycle.VersionSuspended {
+				t.Errorf("without proof: %s", &w)
+			}
 		}
 		restored.Must(t, body)
 	}
@@ -173,58 +167,20 @@ func TestPlanRevokesCertificates(t *testing.T) {
 	}
 	apply(append([][]byte{fsmtest.Genesis()}, fsmtest.PKI()...)...)
 	before := apply(fsmtest.RaiseFormat(int(index) + 1))
-	backup := rows.Snapshot()
 	intents, record := fsmtest.Issue(0, batch)
 	old := apply(intents, record)
 	at := fsmtest.CertAt(batch, batch)
 	v := apply(fsmtest.Revoke(0, 3, batch, at), fsmtest.Revoke(10, 20, batch, at)) // three leaves, and one for twenty
-	found, _, err := collect(v, old.Position().LogSize, readLeaves)
-	if err != nil || len(found.leaves) != 4 || len(found.certificates) != 23 {
-		t.Fatalf("%+v, %v", found, err)
-	}
-	e := new(Evidence)
-	for _, raw := range found.leaves {
-		l, err := state.ParseLeaf([]byte(raw))
-		if err != nil {
-			t.Fatal(err)
+	for name, backup := range map[string]*state.View{"with rows": old, "without rows": before} {
+		e := historyOf(t, backup, v, fsmtest.NodeID)
+		plan, restored := restoreOn(t, e, backup)
+		if plan.Withdrawn != 23 || len(plan.Commands) != 1 {
+			t.Errorf("%s: %d withdrawn by %d commands, want 23 by 1", name, plan.Withdrawn, len(plan.Commands))
 		}
-		e.Proven = append(e.Proven, Withdrawal{Leaf: l, Epoch: 1, Certificates: about(l, found.certificates)})
-	}
-	plan := planOn(t, e, old)
-	if len(plan.Commands) != 1 {
-		t.Fatalf("%d commands", len(plan.Commands))
-	}
-	items := plan.Commands[0].(*command.RevokeCertificates).Items
-	for _, it := range items {
-		if it.Reason != lifecycle.Superseded {
-			t.Errorf("%s is revoked for %s", it.Serial, it.Reason)
+		checkSameCRL(t, fsmtest.IssuerKID, restored, v)
+		if again := planOn(t, e, v); len(again.Commands) > 0 {
+			t.Errorf("the newest state is told to %+v", again.Commands)
 		}
-	}
-	if len(items) != 23 {
-		t.Errorf("%d certificates", len(items))
-	}
-	if err := plan.Commands[0].Check(); err != nil {
-		t.Error(err)
-	}
-	if again := planOn(t, e, v); len(again.Commands) > 0 {
-		t.Errorf("the newest state is told to %+v", again.Commands)
-	}
-
-	plan = planOn(t, e, before) // which has none of the certificates
-	l := ledgertest.New(t, ledgertest.WithNode(fsmtest.NodeID), ledgertest.WithState(backup))
-	l.Clock().Advance(time.Duration(at-l.Clock().At()) * time.Millisecond)
-	for _, body := range plan.Commands {
-		l.Must(t, body)
-	}
-	for _, c := range found.certificates {
-		row, err := l.View().Certificate(c.Serial)
-		if err != nil || row == nil || row.State != lifecycle.CertRevoked || row.NotAfter != c.NotAfter || row.IssuerKID != fsmtest.IssuerKID {
-			t.Fatalf("%s is %+v, %v", c.Serial, row, err)
-		}
-	}
-	listed := 0
-	if _, err := l.View().EachRevoked(fsmtest.IssuerKID, func(state.RevokedEntry) bool { listed++; return true }); err != nil || listed != 23 {
-		t.Errorf("%d are on the CRL, %v", listed, err)
 	}
 }
 

@@ -17,80 +17,24 @@ import (
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
-// withdraws reports whether an event takes a right away, or gives one back that an earlier
-// file may have taken away.
-func withdraws(kind string) bool {
-	switch kind {
-	case "key.revoked", "key.suspended", "key.deactivated", "key.rolled_back", "key.policy_changed",
-		"instance.compromised", "instance.lost", state.EventKeyExposed,
-		"cert.revoked", "principal.revoked", "principal.changed", "token.revoked", "token.changed",
-		"idp.changed", "idp.removed", "issuer.changed",
-		"node.quarantined", "node.removed", "node.roles_changed",
-		"key.resumed", "cert.released", "node.readmitted":
-		return true
-	}
-	return false
-}
-
-// explains reports whether an event says why a version was deactivated in the same entry.
-func explains(kind string) bool { return kind == "key.activated" || kind == "key.replaced" }
-
 // statement is what a node says about the withdrawals in a range of the lifecycle log.
 type statement struct {
 	Version int              `json:"version"`
 	Cluster string           `json:"cluster"`
 	Epoch   uint64           `json:"epoch"`
 	Node    lifecycle.NodeID `json:"node"`
-	From    uint64           `json:"from"`   // first leaf that was looked at
-	To      uint64           `json:"to"`     // the leaf after the last one
-	Index   uint64           `json:"index"`  // entry of the state that was looked at
-	Leaves  []string         `json:"leaves"` // those that withdraw something, as they are in the log
+	From    uint64           `json:"from"`  // first leaf that was looked at
+	To      uint64           `json:"to"`    // the leaf after the last one
+	Index   uint64           `json:"index"` // entry of the state that was looked at
 
-	// Certificates describe those that were revoked. A state from before their issue has no
-	// other record of them.
+	Records []lifecycle.Withdrawal `json:"records,omitempty"`
+
+	// Version 1 has these instead of Records; see legacyRecords.
+	Leaves       []string      `json:"leaves,omitempty"`
 	Certificates []Certificate `json:"certificates,omitempty"`
-
-	// Untracked describes the revoked certificates that never had a row.
-	Untracked []command.UntrackedItem `json:"untracked,omitempty"`
 }
 
-// Certificate is what a CRL and OCSP need to know of a revoked certificate.
-type Certificate struct {
-	Serial    lifecycle.Serial  `json:"serial"`
-	KID       string            `json:"kid"`  // of the instance that signed it
-	Node      lifecycle.NodeID  `json:"node"` // of that instance
-	Digest    []byte            `json:"digest"`
-	NotBefore lifecycle.Instant `json:"not_before"`
-	NotAfter  lifecycle.Instant `json:"not_after"`
-	Requester string            `json:"requester"`
-
-	Scope lifecycle.CompromiseScope `json:"scope,omitempty"`
-}
-
-// describe describes the revoked certificates of a leaf. Those that have expired are not in
-// the state any more.
-func describe(v *state.View, l *state.Leaf) (out []Certificate, err error) {
-	if l.Kind != "cert.revoked" {
-		return nil, nil
-	}
-	for _, s := range l.Serials {
-		c, err := v.Certificate(s)
-		if err != nil {
-			return nil, err
-		}
-		if c == nil {
-			continue
-		}
-		scope := lifecycle.ScopeUnset
-		if c.Revocation != nil {
-			scope = c.Revocation.Scope
-		}
-		out = append(out, Certificate{c.Serial, c.IssuerKID, c.Node, c.TBSHash, c.NotBefore, c.NotAfter, c.Requester, scope})
-	}
-	return out, nil
-}
-
-const statementVersion = 1
+const statementVersion = 2
 
 // signed is the content of a file of withdrawals.
 type signed struct {
@@ -127,71 +71,64 @@ var (
 const maxWithdrawalsBytes = 64 << 20
 
 // readStatement reads a statement and verifies that the node which it names has signed it.
-func readStatement(r io.Reader) (s statement, leaves []*state.Leaf, err error) {
+func readStatement(r io.Reader) (s statement, err error) {
 	b, err := io.ReadAll(io.LimitReader(r, maxWithdrawalsBytes+1))
 	if err != nil {
-		return s, nil, err
+		return s, err
 	}
 	var file signed
 	if len(b) > maxWithdrawalsBytes || json.Unmarshal(b, &file) != nil {
-		return s, nil, errFormat
+		return s, errFormat
 	}
 	public, err := x509.ParsePKIXPublicKey(file.SPKI)
 	if err != nil {
-		return s, nil, errFormat
+		return s, errFormat
 	}
 	key, is := public.(*ecdsa.PublicKey)
 	sum := sha256.Sum256([]byte(signedPrefix + file.Statement))
 	if !is || !ecdsa.VerifyASN1(key, sum[:], file.Signature) {
-		return s, nil, errForged
+		return s, errForged
 	}
-	if err := json.Unmarshal([]byte(file.Statement), &s); err != nil || s.Version != statementVersion {
-		return s, nil, fmt.Errorf("%w, or a newer version has written it", errFormat)
+	if err := json.Unmarshal([]byte(file.Statement), &s); err != nil || s.Version < 1 || s.Version > statementVersion {
+		return s, fmt.Errorf("%w, or a newer version has written it", errFormat)
 	}
 	if id := sha256.Sum256(file.SPKI); hex.EncodeToString(id[:]) != string(s.Node) {
-		return s, nil, errForged
+		return s, errForged
 	}
-	for _, raw := range s.Leaves {
-		l, err := state.ParseLeaf([]byte(raw))
-		if err != nil || !withdraws(l.Kind) && !explains(l.Kind) {
-			return s, nil, errFormat
-		}
-		leaves = append(leaves, l)
+	if s.Version == 1 {
+		s.Records, err = legacyRecords(s)
 	}
-	return s, leaves, nil
+	return s, err
 }
 
-// found is what a range of the log says of withdrawals.
+// found has the records of a range of the log.
 type found struct {
-	leaves       []string
-	certificates []Certificate
-	untracked    []command.UntrackedItem
-	size         int // bytes of the leaves
+	records []lifecycle.Withdrawal
+	size    int // of their CBOR encoding, in bytes
 }
 
-// collect returns the leaves from number from on that withdraw something, and the number of
-// the leaf after the last one that it has looked at.
+// collect returns the records of whole entries, starting at a leaf number, until their size
+// reaches limit. next is the first leaf that they do not cover.
 func collect(v *state.View, from uint64, limit int) (f found, next uint64, err error) {
-	next, last := from, uint64(0)
-	var revoked []*state.Leaf
-	err = v.Leaves(from, func(n uint64, l *state.Leaf, raw []byte) bool {
-		next = n + 1
-		if withdraws(l.Kind) || explains(l.Kind) && l.Index == last {
-			f.leaves, last = append(f.leaves, string(raw)), l.Index
-			f.size += len(raw) + untrackedBytes*len(l.Untracked)
-			revoked = append(revoked, l)
-		}
-		return f.size < limit
-	})
-	for _, l := range revoked {
-		if err != nil {
-			break
-		}
-		var certs []Certificate
-		certs, err = describe(v, l)
-		f.certificates = append(f.certificates, certs...)
-		items, failed := describeUntracked(v, l)
-		f.untracked, err = append(f.untracked, items...), errors.Join(err, failed)
+	if from >= v.Position().LogSize {
+		return f, from, nil
 	}
-	return f, next, err
+	var last uint64
+	if err := v.Leaves(from, func(_ uint64, l *state.Leaf, _ []byte) bool { last = l.Index - 1; return false }); err != nil {
+		return f, from, err
+	}
+	full := false
+	err = v.Withdrawals(last, func(index uint64, w *lifecycle.Withdrawal) bool {
+		if full = f.size >= limit && index != last; !full {
+			f.records, f.size, last = append(f.records, *w), f.size+len(command.Marshal(w)), index
+		}
+		return !full
+	})
+	if next = v.Position().LogSize; err == nil && full {
+		next, err = v.LeafAfter(last)
+	}
+	if err != nil {
+		return found{}, from, err
+	}
+	return f, next, nil
 }

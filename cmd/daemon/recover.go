@@ -1,7 +1,6 @@
 package daemon
 
 import (
-	"cmp"
 	"context"
 	"crypto"
 	"errors"
@@ -86,11 +85,12 @@ func unrecorded(journal string, v *state.View) (out []Signed, err error) {
 // Found says what files with withdrawals, and the logs of other nodes, have changed in a recovery.
 type Found struct {
 	Logs      []string `json:"logs"`      // of other nodes that were read, and how much of them
-	Withdrawn int      `json:"withdrawn"` // commands that withdraw again what a member had recorded
-	Suspended int      `json:"suspended"` // commands that suspend what nobody can prove
+	Withdrawn int      `json:"withdrawn"` // versions, certificates and other subjects that lose trust again
+	Suspended int      `json:"suspended"` // versions and certificates that are suspended without proof
 	Lost      int      `json:"lost"`      // versions that were withdrawn, and that the state does not have
 	Look      []string `json:"look"`      // what an admin has to look at
 	Refused   []string `json:"refused"`   // files that are not believed, and why
+	Files     int      `json:"files"`     // withdrawal files that were read
 }
 
 // begin completes the plan and, with a key, begins the epoch: an admin signs it, and it
@@ -146,9 +146,9 @@ func (o *RecoverOptions) withdrawals(s *cluster.Survivor, head command.Header, b
 	if a := t.View().Principal(head.Actor); o.Key != nil && a != nil && a.RevokedAt != 0 {
 		return nil, fmt.Errorf("the evidence says that %s was revoked later: name the key of another admin: --sign-as", a.Name)
 	}
-	found := &Found{Logs: append([]string{}, logs...), Withdrawn: p.Proven, Suspended: len(p.Commands) - p.Proven, Lost: len(p.Lost), Look: []string{}, Refused: []string{}}
+	found := &Found{Logs: append([]string{}, logs...), Files: e.Files, Withdrawn: p.Withdrawn, Suspended: p.Suspended, Lost: len(p.Lost), Look: []string{}, Refused: []string{}}
 	for _, m := range p.Manual {
-		found.Look = append(found.Look, fmt.Sprintf("%s %s, at %s by %s: %s. Next: %s", m.Kind, cmp.Or(string(m.Key), m.After, m.Before, m.Detail), m.At, m.Actor, m.Why, m.Next))
+		found.Look = append(found.Look, fmt.Sprintf("%s %s, at %s by %s: %s. Next: %s", m.Kind, m.Record.Subject(), m.At, m.Actor, m.Why, m.Next))
 	}
 	for _, r := range e.Refused {
 		found.Refused = append(found.Refused, r.File+": "+r.Why)
@@ -158,6 +158,9 @@ func (o *RecoverOptions) withdrawals(s *cluster.Survivor, head command.Header, b
 	}
 	for part := range slices.Chunk(p.Compromised, command.MaxListItems) {
 		p.Commands = append(p.Commands, &command.RecordLostVersions{Compromised: part})
+	}
+	for part := range slices.Chunk(p.CRLs, command.MaxListItems) {
+		p.Commands = append(p.Commands, &command.RecordLostVersions{CRLs: part})
 	}
 	if plan.Evidence = found; len(p.Manual) > 0 {
 		begin.Held, begin.HoldsAll = true, true

@@ -14,19 +14,22 @@ import (
 )
 
 // addRemains adds to the evidence what data directories of other nodes show: dir itself, or
-// those in it. They may be damaged, and copies may be old, so no such node counts as a voter.
+// those below it. They may be damaged, and copies may be old, so no such node counts as a voter.
 // It returns a line about each.
 func addRemains(s *cluster.Survivor, dir string, e *backup.Evidence) (lines []string, err error) {
-	inside, err := os.ReadDir(dir)
+	if dir == "" {
+		return nil, nil
+	}
+	dirs, err := backup.FindDataDirs(dir)
 	if err != nil {
 		return nil, err
 	}
-	dirs := []string{dir}
-	for _, f := range inside {
-		dirs = append(dirs, filepath.Join(dir, f.Name()))
+	own, err := os.Stat(s.Dir.Root())
+	if err != nil {
+		return nil, err
 	}
 	for _, d := range dirs {
-		if i, err := os.Stat(filepath.Join(d, "raft")); err != nil || !i.IsDir() {
+		if i, err := os.Stat(d); err == nil && os.SameFile(i, own) {
 			continue
 		}
 		line, err := addRemainsOf(s, d, e)

@@ -16,11 +16,14 @@ func (s *Session) Identity() (io.Reader, error) {
 	if file == "" {
 		return nil, nil
 	}
-	b, err := s.ReadFile(file, userinput.MaxKeyFile)
-	if err != nil {
-		return nil, err
+	if s.identity == nil {
+		b, err := s.ReadFile(file, userinput.MaxKeyFile)
+		if err != nil {
+			return nil, err
+		}
+		s.identity = b
 	}
-	return bytes.NewReader(b), nil
+	return bytes.NewReader(s.identity), nil
 }
 
 // OpenBackup opens a backup with the identity of --identity.

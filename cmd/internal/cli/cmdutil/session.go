@@ -37,7 +37,8 @@ type Session struct {
 	Profile     config.Context // the cluster and the caller's credentials
 	Conn        *client.Client
 	flags       []Flag
-	aged        bool // the user was told that the answer may be old
+	identity    []byte // content of --identity, which may be a pipe
+	aged        bool   // the user was told that the answer may be old
 	responded   atomic.Bool
 	longRunning bool // NoTimeout was called
 }

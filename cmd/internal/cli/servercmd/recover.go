@@ -9,11 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/chancery-project/chancery/authority/backup"
 	"github.com/chancery-project/chancery/cmd/daemon"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
-	"github.com/chancery-project/chancery/fsm/state"
 )
 
 // NewCmdRecover returns the recover command.
@@ -73,7 +71,7 @@ func runRecover(s *cmdutil.Session) error {
 	if err := conf.SwitchUser(s.ErrOut); err != nil {
 		return err
 	}
-	o.Evidence, o.EvidenceDir = evidence(s), s.String("evidence")
+	o.Evidence, o.EvidenceDir = evidence(s, conf.Backup.Dir), s.String("evidence")
 	plan, err := daemon.Recover(s.Ctx, conf, o, errorLog(s))
 	if err != nil {
 		return err
@@ -90,29 +88,6 @@ func adminKey(s *cmdutil.Session) (crypto.Signer, error) {
 		return nil, cmdutil.Usagef("specify --sign-as with the private key of an admin's client certificate, or preview with --plan")
 	default:
 		return s.ReadPrivateKey(file)
-	}
-}
-
-// evidence reads the directory of --evidence. It is nil without the flag.
-func evidence(s *cmdutil.Session) func(*state.View) (*backup.Evidence, error) {
-	dir := s.String("evidence")
-	if dir == "" {
-		return nil
-	}
-	return func(v *state.View) (*backup.Evidence, error) {
-		if s.String("identity") == "" {
-			e, err := backup.ReadEvidence(dir, nil, v)
-			if err != nil {
-				err = cmdutil.Usagef("--evidence: %v", err)
-			}
-			return e, err
-		}
-		identity, err := s.Open(s.String("identity"))
-		if err != nil {
-			return nil, err
-		}
-		defer identity.Close() // read only
-		return backup.ReadEvidence(dir, identity, v)
 	}
 }
 
@@ -151,6 +126,7 @@ func recoveryView(p daemon.RecoveryPlan) output.View {
 		v.AddField("keys", fmt.Sprintf("%d, which sign as soon as the node runs", p.Keys))
 	}
 	if e := p.Evidence; e != nil {
+		v.AddField("evidence files", fmt.Sprintf("%d read", e.Files))
 		for _, l := range e.Logs {
 			v.AddField("read", l)
 		}
@@ -186,5 +162,5 @@ func signAsFlag() cmdutil.Flag {
 
 func evidenceFlag() cmdutil.Flag {
 	return cmdutil.String("evidence",
-		"reapply revocations found in `DIR`, which holds backups or data directories of lost nodes")
+		"reapply revocations from the withdrawal files and data directories under `DIR`; the backup directory is always searched")
 }

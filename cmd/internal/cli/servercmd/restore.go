@@ -70,7 +70,7 @@ func runRestore(s *cmdutil.Session) error {
 	if err := conf.SwitchUser(s.ErrOut); err != nil {
 		return err
 	}
-	o.Evidence, o.EvidenceDir = evidence(s), s.String("evidence")
+	o.Evidence, o.EvidenceDir = evidence(s, conf.Backup.Dir), s.String("evidence")
 	progress := s.StartProgress("reading the backup")
 	o.Snapshot = &progressReader{backup: b, progress: progress}
 	plan, err := daemon.Restore(s.Ctx, conf, o, errorLog(s))

@@ -1,0 +1,92 @@
+package backup
+
+import (
+	"cmp"
+
+	"github.com/chancery-project/chancery/authority/pki"
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
+)
+
+// review handles what the state machine could not reapply. It does not know the built-in profiles,
+// so they are compared here.
+func (p *planner) review(w Withdrawal, g state.GroupOutcome) error {
+	r := w.Record
+	switch {
+	case overridesBuiltin(r, g):
+		if r.Remaining != nil && r.Remaining.Profile != nil && !r.Remaining.Profile.Exceeds(&pki.Builtin(r.Name).Terms) {
+			return p.doOrReport(w, &command.SetProfile{Name: r.Name, Terms: *r.Remaining.Profile})
+		}
+		p.report(w, "the built-in profile applies again: repeat the change")
+	case !g.NeedsReview():
+	case r.Kind == lifecycle.ProfileDropped && pki.Builtin(r.Name) == nil:
+		return p.doOrReport(w, &command.DropProfile{Name: r.Name})
+	default:
+		p.report(w, g.Detail)
+	}
+	return nil
+}
+
+// overridesBuiltin reports whether r changed a profile for which the state uses the built-in one.
+func overridesBuiltin(r *lifecycle.Withdrawal, g state.GroupOutcome) bool {
+	return r.Kind == lifecycle.ProfileNarrowed && g.Code == state.NotFound && pki.Builtin(r.Name) != nil
+}
+
+// doOrReport adds an ordinary command, which approval rules may reject.
+func (p *planner) doOrReport(w Withdrawal, body command.Body) error {
+	if o := state.DryRun(p.trial.View(), &command.Command{Header: p.head, Body: body}); !o.OK() {
+		p.report(w, o.Detail)
+		return nil
+	}
+	p.affected[w.Record.Target()] = true
+	_, err := p.do(body)
+	return err
+}
+
+// report adds a manual step, once per subject. The certificates of a lost CA key share one step.
+func (p *planner) report(w Withdrawal, why string) {
+	subject := w.Record.Target()
+	if c := w.Record.Certificate; c != nil && p.trial.View().VersionByKID(c.ID.KID) == nil {
+		subject = c.ID.KID
+	}
+	if !p.reported[subject] {
+		p.reported[subject] = true
+		p.Manual = append(p.Manual, Manual{Withdrawal: w, Why: why, Next: "chancery " + nextCommand(w.Record)})
+	}
+}
+
+func nextCommand(w *lifecycle.Withdrawal) string {
+	name := cmp.Or(w.Name, string(w.Key))
+	switch w.Kind {
+	case lifecycle.CertificateRevoked:
+		return "cert revoke --help"
+	case lifecycle.PolicyNarrowed:
+		return "key policy get " + name
+	case lifecycle.IssuerNarrowed:
+		return "issuer show " + name
+	case lifecycle.PrincipalRevoked:
+		return "principal revoke " + name
+	case lifecycle.PrincipalNarrowed:
+		return "principal show " + name
+	case lifecycle.TokenRevoked, lifecycle.AccountRekeyed, lifecycle.AuthorizationDeactivated:
+		return "token revoke " + name
+	case lifecycle.ProviderRemoved:
+		return "idp remove " + name
+	case lifecycle.ProviderNarrowed:
+		return "idp show " + name
+	case lifecycle.ProfileNarrowed, lifecycle.ProfileDropped:
+		return "profile show " + name
+	case lifecycle.EnrollmentClosed:
+		return "consumer show " + name
+	case lifecycle.ProposalCanceled:
+		return "proposal show " + name
+	case lifecycle.ApprovalsChanged:
+		return "cluster show"
+	case lifecycle.ACMESecretRevoked:
+		return "acme rotate-secret --at-once"
+	case lifecycle.NodeQuarantined, lifecycle.NodeRemoved, lifecycle.NodeSealed:
+		return "node list"
+	}
+	return "key show " + name
+}
