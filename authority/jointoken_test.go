@@ -35,10 +35,13 @@ func FuzzParseJoinToken(f *testing.F) {
 
 func TestJoinTokenPinsDrainedVoter(t *testing.T) {
 	l := ledgertest.New(t)
-	ledgertest.Genesis(t, l, "n1", "n2", "n3")
-	l.Must(t, &command.SetNodeStatus{ID: ledgertest.NodeID("n2"), Status: lifecycle.Quarantined, Until: l.Clock().At().Add(lifecycle.Hour)})
-	l.Must(t, &command.SetNodeStatus{ID: ledgertest.NodeID("n3"), Status: lifecycle.Quarantined})
+	ids := ledgertest.Genesis(t, l, "leader", "drained", "quarantined")
+	for _, id := range ids[1:] {
+		l.Must(t, &command.SetNodeRoles{ID: id, Voter: true, Signer: true})
+	}
+	l.Must(t, &command.SetNodeStatus{ID: ids[1], Status: lifecycle.Quarantined, Until: l.Clock().At().Add(lifecycle.Hour)})
+	l.Must(t, &command.SetNodeStatus{ID: ids[2], Status: lifecycle.Quarantined})
 	if pins := NewJoinToken(l.View(), JoinSecret{}).Pins; len(pins) != 2 {
-		t.Errorf("got %d pins, want those of n1 and n2", len(pins))
+		t.Errorf("got %d pins, want those of the leader and the drained voter", len(pins))
 	}
 }
