@@ -43,7 +43,7 @@ func (d *Daemon) startBackups(ctx context.Context) {
 		Dir: c.Dir, Hook: c.Hook, HookTime: time.Duration(c.HookSeconds) * time.Second, Journal: d.files.dir.Audit(), Memory: filepath.Join(d.files.dir.Root(), backupsFile),
 		Save: writeOwn, Clock: time.Now, Log: d.log})
 	d.backups.Store(s)
-	d.background(func() { s.Run(ctx) })
+	d.backingUp.Go(func() { s.Run(ctx) })
 	d.metrics.MustRegister(backupMetrics{s})
 }
 

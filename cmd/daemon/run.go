@@ -89,6 +89,7 @@ type Daemon struct {
 	admin     *http.Server
 	cancel    context.CancelFunc
 	running   sync.WaitGroup
+	backingUp sync.WaitGroup
 	seeds     map[lifecycle.NodeID]cluster.Seed // the members as last written; used by registerNode only
 	failed    chan error
 
@@ -242,6 +243,7 @@ func (d *Daemon) stop(clean bool) error {
 		note(d.peers.Close())
 	}
 	note(d.stopGossip())
+	d.backingUp.Wait() // it reads the state for its last withdrawals
 	if d.node != nil {
 		note(d.node.Close())
 	}
