@@ -92,7 +92,7 @@ func (w *upgradeWatch) read(v *state.View, now lifecycle.Instant) (done bool, er
 	if w.next < end {
 		err = v.Leaves(w.next, func(n uint64, leaf *state.Leaf, _ []byte) bool {
 			switch leaf.Kind {
-			case "node.joined", "node.updated", "node.rebuilt":
+			case state.EventNodeJoined, state.EventNodeUpdated, state.EventNodeRebuilt:
 				w.last = max(w.last, leaf.At)
 			}
 			w.next = n + 1

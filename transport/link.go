@@ -25,7 +25,7 @@ func ConsoleLink(v *state.View, page ...string) string {
 // eventLink returns the link to the object of an event.
 func eventLink(v *state.View, l *state.Leaf) string {
 	switch {
-	case l.Kind == "key.revoked", l.Kind == "key.replaced":
+	case l.Kind == state.EventKeyRevoked, l.Kind == state.EventKeyReplaced:
 		return ConsoleLink(v, "revocations", string(l.Key), strconv.FormatUint(l.Index, 10))
 	case strings.HasPrefix(l.Kind, "proposal."):
 		return ConsoleLink(v, "approvals", l.Proposal)

@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -35,6 +36,6 @@ func (c *comparison) consumer(was, is *lifecycle.Consumer) {
 			Next: register(is.Name + "-2"), Note: "its name is gone for good; the way on is another name, and it has to enrol again"})
 	case is.RetiredAt == 0 && (was.Owner != is.Owner || was.Contact != is.Contact || was.Class != is.Class || was.Expect != is.Expect || was.Lifetime != is.Lifetime || !slices.Equal(was.Keys, is.Keys)):
 		c.add(Change{Subject: "consumer " + is.Name, What: fmt.Sprintf("is %s for %v, expects %d, owner %s", is.Class, is.Keys, is.Expect, is.Owner),
-			Acts: c.is.acts(is.Name, "consumer.changed"), Undo: register(is.Name, "--replace")})
+			Acts: c.is.acts(is.Name, state.EventConsumerChanged), Undo: register(is.Name, "--replace")})
 	}
 }

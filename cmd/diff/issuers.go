@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
 )
 
 // issuer compares the terms of an issuer. The key of the same name has all the rest.
@@ -16,7 +17,7 @@ func (c *comparison) issuer(was, is *lifecycle.Issuer) {
 	if len(fields) == 0 {
 		return
 	}
-	ch := Change{Subject: "issuer " + string(is.Name), What: changed(fields), Acts: c.is.acts(string(is.Name), "issuer.changed")}
+	ch := Change{Subject: "issuer " + string(is.Name), What: changed(fields), Acts: c.is.acts(string(is.Name), state.EventIssuerChanged)}
 	words := []string{"issuer", "set", string(is.Name)}
 	for _, f := range fields {
 		flags := termFlags(f.name, &was.IssuerTerms)

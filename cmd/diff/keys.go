@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
 )
 
 const finalEnd = "a revocation is final"
@@ -36,9 +37,9 @@ func (c *comparison) key(was, is *lifecycle.Key) {
 	switch {
 	case was.Pause == nil && is.Pause != nil:
 		p := is.Pause
-		c.add(Change{Subject: "key " + name, What: "has a paused rotation: " + p.Reason, Acts: c.is.acts(name, "rotation.paused"), Undo: typed("rotation", "resume", name)})
+		c.add(Change{Subject: "key " + name, What: "has a paused rotation: " + p.Reason, Acts: c.is.acts(name, state.EventRotationPaused), Undo: typed("rotation", "resume", name)})
 	case was.Pause != nil && is.Pause == nil:
-		c.add(Change{Subject: "key " + name, What: "has a rotation that goes on", Acts: c.is.acts(name, "rotation.resumed"), Undo: typed("rotation", "pause", name, "--reason", was.Pause.Reason)})
+		c.add(Change{Subject: "key " + name, What: "has a rotation that goes on", Acts: c.is.acts(name, state.EventRotationResumed), Undo: typed("rotation", "pause", name, "--reason", was.Pause.Reason)})
 	}
 }
 
@@ -92,7 +93,7 @@ func (c *comparison) policy(was, is *lifecycle.Key) {
 	if what == "" {
 		return
 	}
-	ch := Change{Subject: "key " + name, What: what, Acts: c.is.acts(name, "key.policy_changed", "key.confirmed"), Note: note}
+	ch := Change{Subject: "key " + name, What: what, Acts: c.is.acts(name, state.EventKeyPolicyChanged, state.EventKeyConfirmed), Note: note}
 	switch {
 	case len(fields) > 0:
 		ch.Undo = fed([]string{object(fields)}, words...)

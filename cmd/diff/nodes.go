@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -20,15 +21,15 @@ func (c *comparison) node(was, is *lifecycle.Node) {
 	case was == nil:
 		ch = Change{What: "joined", Acts: origin(is.Joined), Next: typed("node", "remove", is.Name), Note: newNode}
 	case is.Status == lifecycle.Removed && was.Status != lifecycle.Removed:
-		ch = Change{What: "was removed", Acts: acts("node.removed"), Next: typed("node", "token", "--print-command"), Note: newNode}
+		ch = Change{What: "was removed", Acts: acts(state.EventNodeRemoved), Next: typed("node", "token", "--print-command"), Note: newNode}
 	case is.Status == lifecycle.Quarantined && was.Status == lifecycle.Member && c.givenUp(is.ID):
-		ch = Change{What: "was given up by a recovery", Acts: c.is.acts("", "epoch.changed"), Next: typed("node", "remove", is.Name, "--lost", "--plan")}
+		ch = Change{What: "was given up by a recovery", Acts: c.is.acts("", state.EventEpochChanged), Next: typed("node", "remove", is.Name, "--lost", "--plan")}
 	case is.Status == lifecycle.Quarantined && was.Status == lifecycle.Member && is.DrainedUntil != 0:
-		ch = Change{What: "was drained until " + is.DrainedUntil.String(), Acts: acts("node.quarantined"), Undo: typed("node", "resume", is.Name)}
+		ch = Change{What: "was drained until " + is.DrainedUntil.String(), Acts: acts(state.EventNodeQuarantined), Undo: typed("node", "resume", is.Name)}
 	case is.Status == lifecycle.Quarantined && was.Status == lifecycle.Member:
-		ch = Change{What: "was quarantined", Acts: acts("node.quarantined"), Undo: typed("node", "quarantine", is.Name, "--release")}
+		ch = Change{What: "was quarantined", Acts: acts(state.EventNodeQuarantined), Undo: typed("node", "quarantine", is.Name, "--release")}
 	case is.Status == lifecycle.Member && was.Status == lifecycle.Quarantined:
-		ch = Change{What: "is not quarantined any more", Acts: acts("node.readmitted"), Undo: typed("node", "quarantine", is.Name)}
+		ch = Change{What: "is not quarantined any more", Acts: acts(state.EventNodeReadmitted), Undo: typed("node", "quarantine", is.Name)}
 	}
 	if ch.What != "" {
 		if ch.Subject == "" {
@@ -53,7 +54,7 @@ func (c *comparison) roles(was, is *lifecycle.Node) {
 		role    string
 		was, is bool
 	}{{"voter", was.Voter, is.Voter}, {"signer", was.Signer, is.Signer}} {
-		ch := Change{Subject: "node " + is.Name, Acts: c.is.acts(string(is.ID), "node.roles_changed")}
+		ch := Change{Subject: "node " + is.Name, Acts: c.is.acts(string(is.ID), state.EventNodeRolesChanged)}
 		switch {
 		case r.is && !r.was:
 			ch.What, ch.Note = "became a "+r.role, "only chancery node remove ends that"

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -40,7 +41,7 @@ func (c *comparison) principal(was, is *lifecycle.Principal) {
 // gained and what it lost are two changes, so that one can stay.
 func (c *comparison) rights(was, is *lifecycle.Principal) {
 	before, after := rights(was), rights(is)
-	acts := c.is.acts(is.Name, "principal.changed", "idp.removed")
+	acts := c.is.acts(is.Name, state.EventPrincipalChanged, state.EventIDPRemoved)
 	if gained := after.without(before); !gained.empty() {
 		c.add(Change{Subject: "principal " + is.Name, What: "gained " + quote(gained.words()), Acts: acts, Undo: gained.command("principal", "ungrant", is.Name)})
 	}
@@ -104,11 +105,11 @@ func (h holdings) command(words ...string) string {
 func (c *comparison) idp(was, is *lifecycle.IDP) {
 	switch {
 	case is == nil:
-		c.add(Change{Subject: "identity provider " + was.Name, What: "was removed", Acts: c.is.acts(was.Name, "idp.removed"), Undo: addIDP(was), Note: keysNote(was)})
+		c.add(Change{Subject: "identity provider " + was.Name, What: "was removed", Acts: c.is.acts(was.Name, state.EventIDPRemoved), Undo: addIDP(was), Note: keysNote(was)})
 	case was == nil:
 		c.add(Change{Subject: "identity provider " + is.Name, What: "was added: " + is.Issuer, Acts: origin(is.Created), Undo: typed("idp", "remove", is.Name)})
 	case was.Issuer != is.Issuer || was.Audience != is.Audience || was.Source != is.Source || was.CA != is.CA:
-		c.add(Change{Subject: "identity provider " + is.Name, What: "was changed: " + is.Issuer + " for " + is.Audience, Acts: c.is.acts(is.Name, "idp.changed"),
+		c.add(Change{Subject: "identity provider " + is.Name, What: "was changed: " + is.Issuer + " for " + is.Audience, Acts: c.is.acts(is.Name, state.EventIDPChanged),
 			Undo: addIDP(was, "--replace"), Note: keysNote(was)})
 	}
 }

@@ -2,6 +2,7 @@ package diff
 
 import (
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
 )
 
 func (c *comparison) profile(was, is *lifecycle.Profile) {
@@ -13,12 +14,12 @@ func (c *comparison) profile(was, is *lifecycle.Profile) {
 	case there(was) && is == nil:
 		c.add(Change{Subject: "profile " + was.Name, What: gone, Undo: set(was)})
 	case there(was) && is.Dropped:
-		c.add(Change{Subject: "profile " + is.Name, What: "was dropped", Acts: c.is.acts(is.Name, "profile.dropped"), Undo: set(was)})
+		c.add(Change{Subject: "profile " + is.Name, What: "was dropped", Acts: c.is.acts(is.Name, state.EventProfileDropped), Undo: set(was)})
 	case !there(was) && there(is):
 		c.add(Change{Subject: "profile " + is.Name, What: "was added", Acts: origin(is.Set), Undo: typed("profile", "drop", is.Name)})
 	case there(was):
 		if fields := differences(was.ProfileTerms, is.ProfileTerms); len(fields) > 0 {
-			c.add(Change{Subject: "profile " + is.Name, What: changed(fields), Acts: c.is.acts(is.Name, "profile.set"), Undo: set(was)})
+			c.add(Change{Subject: "profile " + is.Name, What: changed(fields), Acts: c.is.acts(is.Name, state.EventProfileSet), Undo: set(was)})
 		}
 	}
 }

@@ -3,15 +3,17 @@ package diff
 import (
 	"fmt"
 	"strings"
+
+	"github.com/chancery-project/chancery/fsm/state"
 )
 
 func (c *comparison) settings() {
 	was, is := &c.was.cluster, &c.is.cluster
 	if was.Epoch != is.Epoch {
-		c.add(Change{Subject: "cluster", What: fmt.Sprintf("epoch %d became %d", was.Epoch, is.Epoch), Acts: c.is.acts("", "epoch.changed"), Note: "a recovery is not undone"})
+		c.add(Change{Subject: "cluster", What: fmt.Sprintf("epoch %d became %d", was.Epoch, is.Epoch), Acts: c.is.acts("", state.EventEpochChanged), Note: "a recovery is not undone"})
 	}
 	if was.Format != is.Format {
-		c.add(Change{Subject: "cluster", What: fmt.Sprintf("format %d became %d", was.Format, is.Format), Acts: c.is.acts("", "cluster.format_raised"), Note: "older versions cannot read it"})
+		c.add(Change{Subject: "cluster", What: fmt.Sprintf("format %d became %d", was.Format, is.Format), Acts: c.is.acts("", state.EventClusterFormatRaised), Note: "older versions cannot read it"})
 	}
 	var terms []difference // they depend on each other: a lease is at least as long as the age of a request
 	for _, f := range differences(was.Settings, is.Settings) {
@@ -32,7 +34,7 @@ func (c *comparison) setting(fields ...difference) {
 		plain = plain && f.was[0] != '[' && string(f.was) != "null" && !strings.ContainsAny(string(f.was), ` \{`)
 		words = append(words, f.name+"="+strings.Trim(string(f.was), `"`))
 	}
-	ch := Change{Subject: "settings", What: changed(fields), Acts: c.is.acts("", "cluster.settings_changed"), Undo: typed(words...)}
+	ch := Change{Subject: "settings", What: changed(fields), Acts: c.is.acts("", state.EventClusterSettingsChanged), Undo: typed(words...)}
 	if !plain {
 		ch.Undo = fed([]string{object(fields)}, "cluster", "set", "--file", "-")
 	}

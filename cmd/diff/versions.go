@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
 )
 
 // version compares a version of a key that both states have.
@@ -30,14 +31,14 @@ func (c *comparison) version(was, is *lifecycle.Version) {
 		}
 		ch.Next, ch.Note = c.wayOn(is.Key, finalEnd)
 	case is.State == lifecycle.Suspended && was.State != lifecycle.Suspended:
-		ch.What, ch.Acts, ch.Undo = "was suspended", acts("key.suspended"), of("resume")
+		ch.What, ch.Acts, ch.Undo = "was suspended", acts(state.EventKeySuspended), of("resume")
 	case was.State == lifecycle.Suspended && is.State == was.SuspendedFrom:
-		ch.What, ch.Acts, ch.Undo = "was resumed", acts("key.resumed"), of("suspend")
+		ch.What, ch.Acts, ch.Undo = "was resumed", acts(state.EventKeyResumed), of("suspend")
 	case is.State == lifecycle.Deactivated && was.State != lifecycle.Deactivated && is.RolledBackAt == 0:
-		ch.What, ch.Acts = "does not sign any more", acts("key.deactivated")
+		ch.What, ch.Acts = "does not sign any more", acts(state.EventKeyDeactivated)
 		ch.Next, ch.Note = c.wayOn(is.Key, "a version that was deactivated signs no more")
 	case is.State == lifecycle.Destroyed && was.State != lifecycle.Destroyed:
-		ch.What, ch.Acts = "was destroyed", acts("key.destroyed", "key.destroy_scheduled")
+		ch.What, ch.Acts = "was destroyed", acts(state.EventKeyDestroyed, state.EventKeyDestroyScheduled)
 		ch.Next, ch.Note = c.wayOn(is.Key, "its private keys are erased")
 	}
 	if ch.What != "" {
@@ -45,9 +46,9 @@ func (c *comparison) version(was, is *lifecycle.Version) {
 	}
 	switch {
 	case is.DestroyAt != 0 && was.DestroyAt == 0 && !is.Erasing:
-		c.add(Change{Subject: ch.Subject, What: "will be destroyed from " + is.DestroyAt.String() + " on", Acts: acts("key.destroy_scheduled"), Undo: of("destroy", "--cancel")})
+		c.add(Change{Subject: ch.Subject, What: "will be destroyed from " + is.DestroyAt.String() + " on", Acts: acts(state.EventKeyDestroyScheduled), Undo: of("destroy", "--cancel")})
 	case is.DestroyAt == 0 && was.DestroyAt != 0:
-		c.add(Change{Subject: ch.Subject, What: "will not be destroyed", Acts: acts("key.destroy_cancelled"), Next: of("destroy", "--yes"), Note: "what is erased does not come back"})
+		c.add(Change{Subject: ch.Subject, What: "will not be destroyed", Acts: acts(state.EventKeyDestroyCancelled), Next: of("destroy", "--yes"), Note: "what is erased does not come back"})
 	}
 }
 

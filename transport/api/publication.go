@@ -123,7 +123,7 @@ func (c *call) changedKIDs(v *state.View, o state.Outcome, requestID string) map
 	var serials []lifecycle.Serial
 	err := eachLeafOf(v, o.Index, func(l *state.Leaf) {
 		switch {
-		case l.RequestID != requestID || l.Kind != "cert.revoked" && l.Kind != "cert.released":
+		case l.RequestID != requestID || l.Kind != state.EventCertRevoked && l.Kind != state.EventCertReleased:
 		case l.KID != "":
 			kids[l.KID] = true
 		default:

@@ -22,7 +22,7 @@ func titleOf(k command.Kind) string {
 }
 
 // titles distinguish requests that enter the same kind of command, by their effect.
-var titles = map[string]string{"key.destroy_cancelled": "destroy cancel", "node.quarantined": "node quarantine", "node.readmitted": "node release", "node.removed": "node remove"}
+var titles = map[string]string{state.EventKeyDestroyCancelled: "destroy cancel", state.EventNodeQuarantined: "node quarantine", state.EventNodeReadmitted: "node release", state.EventNodeRemoved: "node remove"}
 
 // rememberedOperation describes a remembered request. Its details come from the lifecycle log.
 func (c *call) rememberedOperation(v *state.View, op *state.Operation) (*wire.Operation, error) {
@@ -57,7 +57,7 @@ func (c *call) rememberedOperation(v *state.View, op *state.Operation) (*wire.Op
 		case w.Reason == "" && w.Comment == "": // for instance of a quarantine, in the words of the caller
 			w.Comment = l.Reason
 		}
-		if l.Kind == "key.destroy_cancelled" {
+		if l.Kind == state.EventKeyDestroyCancelled {
 			levels = levels[:1]
 		}
 		if title := titles[l.Kind]; title != "" {

@@ -135,9 +135,9 @@ func (c *call) addDetails(r *wire.KeyRevocation) error {
 			return
 		}
 		switch l.Kind {
-		case "key.replaced":
+		case state.EventKeyReplaced:
 			r.NewVersion, r.RequestID = wire.Number(l.Version), wire.Text(l.RequestID)
-		case "key.revoked", "instance.compromised", "instance.lost":
+		case state.EventKeyRevoked, state.EventInstanceCompromised, state.EventInstanceLost:
 			r.RequestID = wire.Text(l.RequestID)
 		}
 	})
