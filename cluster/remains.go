@@ -64,10 +64,17 @@ func (s *Survivor) Remains(dir string, fn func(v *state.View, committed uint64) 
 		}
 		return fn(t.View(), committed)
 	}
-	if theirs[s.Last+1] == nil && (r.Damaged || r.Last > s.Last) { // the state file may have what the log has lost
+	gap := theirs[s.Last+1] == nil && (r.Damaged || r.Last > s.Last) // the state file may have what the log has lost
+	if recovery := s.View.Cluster().Recovery; gap || recovery != nil {
 		called := false
 		err := store.Inspect(filepath.Join(dir, "state"), func(v *state.View) error {
-			if c := v.Cluster(); c == nil || c.ID != s.View.Cluster().ID || v.Position().Index <= s.Last {
+			c := v.Cluster()
+			if c == nil || c.ID != s.View.Cluster().ID {
+				return nil
+			}
+			// Entries of another epoch would affect other subjects if applied to this node's state.
+			otherEpoch := recovery != nil && (c.Recovery == nil || c.Recovery.Statement != recovery.Statement)
+			if !otherEpoch && (!gap || v.Position().Index <= s.Last) {
 				return nil
 			}
 			called, r.Last = true, max(r.Last, v.Position().Index)

@@ -11,6 +11,7 @@ import (
 	"github.com/chancery-project/chancery/cluster/identity"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
+	"github.com/chancery-project/chancery/fsm/store"
 )
 
 // addRemains adds to the evidence what data directories of other nodes show: dir itself, or
@@ -58,7 +59,19 @@ func addRemainsOf(s *cluster.Survivor, dir string, e *backup.Evidence) (string, 
 			name = n.Name
 		}
 	}
-	r, err := s.Remains(dir, func(v *state.View, committed uint64) error { return e.AddHistory(s.View, v, committed, dir, id) })
+	// The state file may have withdrawals whose log entries are damaged. If it cannot be opened, only
+	// the Raft log is read.
+	opened := false
+	err := store.Inspect(filepath.Join(dir, "state"), func(v *state.View) error {
+		if opened = v.Cluster() != nil; !opened {
+			return nil
+		}
+		return e.AddState(s.View, v, dir, id)
+	})
+	if opened && err != nil {
+		return "", err
+	}
+	r, err := s.Remains(dir, func(v *state.View, _ uint64) error { return e.AddState(s.View, v, dir, id) })
 	switch {
 	case err != nil:
 		return "", err
