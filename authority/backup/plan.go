@@ -149,7 +149,7 @@ func (p *planner) reapply(list []Withdrawal) (int, error) {
 			return 0, fmt.Errorf("reapply %s: %w", list[0].Record, err)
 		}
 		for i, g := range o.Groups {
-			if g.Code == state.OK {
+			if g.Reapplied() {
 				p.affected[list[i].Record.Target()] = true
 			}
 			if err := p.review(list[i], g); err != nil {

@@ -15,6 +15,11 @@ func (g GroupOutcome) NeedsReview() bool {
 	return g.Code != OK && g.Code != AlreadyExists && g.Code != NotFound
 }
 
+// Reapplied reports whether the record took effect, which does not rule out NeedsReview.
+func (g GroupOutcome) Reapplied() bool { return g.Code == OK || g.Code == NotConfirmed }
+
+func appliedWithCaveat(caveat string) Outcome { return Outcome{Code: NotConfirmed, Detail: caveat} }
+
 func unchanged() Outcome      { return Outcome{Code: AlreadyExists} }
 func unknownSubject() Outcome { return Outcome{Code: NotFound} }
 

@@ -31,7 +31,9 @@ func (x *tx) reapplyToPrincipal(w *lifecycle.Withdrawal) Outcome {
 	case w.Partial:
 		limit := principalAccess(p)
 		limit.Grants = w.Remaining.Grants
-		x.narrowPrincipal(p, *limit)
+		if x.narrowPrincipal(p, *limit).OK() {
+			return appliedWithCaveat("its roles are restricted again, but evidence from an older release does not say whether it also lost credentials")
+		}
 		return incompleteRecord()
 	}
 	return x.narrowPrincipal(p, *w.Remaining)
@@ -68,6 +70,9 @@ func (x *tx) narrowPrincipal(p *lifecycle.Principal, limit lifecycle.Remaining) 
 	keep := limit
 	if x.lastAdmin(p.Name) {
 		keep.Grants = slices.Concat(keep.Grants, grantsOf(lifecycle.Admin, p.Grants))
+		if len(lifecycle.Intersect(p.Certs, keep.Certs)) == 0 {
+			keep.Certs = p.Certs
+		}
 	}
 	if !x.checkRevocationRules(&command.RevokePrincipal{Name: p.Name}).OK() {
 		keep.Grants = slices.Concat(keep.Grants, grantsOf(lifecycle.Approver, p.Grants))
@@ -189,8 +194,11 @@ func (x *tx) reapplyToProfile(w *lifecycle.Withdrawal) Outcome {
 	if o := x.run(&command.SetProfile{Name: old.Name, Terms: terms}); !o.OK() {
 		return o
 	}
-	if terms.Exceeds(limit) || limit.Exceeds(&terms) {
+	if terms.Exceeds(limit) {
 		return notFullyReapplied()
+	}
+	if limit.Exceeds(&terms) {
+		return appliedWithCaveat("the profile is restricted again, but lacks what the change added: repeat the change")
 	}
 	return Outcome{}
 }

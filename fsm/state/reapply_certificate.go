@@ -24,6 +24,8 @@ func (x *tx) reapplyToCertificate(w *lifecycle.Withdrawal) Outcome {
 			}
 			x.putRevocation(row, merged)
 			x.recordCertificate(EventCertRevoked, "", row)
+		} else if w.Reason == lifecycle.CertificateHold {
+			return unchanged()
 		}
 		if len(row.SPKIHash) > 0 {
 			ban.Issuer, ban.Requester, ban.SPKIHash = row.Issuer, row.Requester, row.SPKIHash
@@ -38,7 +40,7 @@ func (x *tx) reapplyToCertificate(w *lifecycle.Withdrawal) Outcome {
 	if w.Reason.IsCompromise() {
 		x.revokeKeyOf(ban, string(c.ID.Serial))
 		if o.OK() && w.Partial && len(ban.SPKIHash) == 0 {
-			return needsReview("the certificate is revoked, but an older release did not record its public key: to ban the key, revoke the certificate's file again")
+			return appliedWithCaveat("the certificate is revoked, but an older release did not record its public key: to ban the key, revoke the certificate's file again")
 		}
 	}
 	return o
@@ -47,7 +49,10 @@ func (x *tx) reapplyToCertificate(w *lifecycle.Withdrawal) Outcome {
 func (x *tx) reapplyToUntracked(c *lifecycle.WithdrawnCertificate, r lifecycle.CertRevocation) Outcome {
 	if old := x.untracked(c.ID); old != nil {
 		merged, changed := mergeRevocations(&old.CertRevocation, r)
-		if !changed {
+		if r.Reason == lifecycle.CertificateHold {
+			return unchanged()
+		}
+		if !changed && (len(old.SPKIHash) > 0 || len(c.KeyHash) == 0) {
 			return Outcome{}
 		}
 		if old.State() == lifecycle.CertRevoked { // revokeUntracked cannot change its date
