@@ -35,13 +35,9 @@ func CertificateStatus(view *state.View, serial lifecycle.Serial, now lifecycle.
 		return out, fmt.Errorf("look up a certificate: %w", err)
 	}
 	if c == nil {
-		for _, ca := range view.CACerts("") { // the cluster's own serial numbers are unique across CAs
-			if status, err := untrackedStatus(view, ca, lifecycle.NewRawSerial(serial[:]), fresh); err != nil || status.Revocation != nil {
-				return status, err
-			}
-		}
+		return untrackedStatusBySerial(view, serial, fresh)
 	}
-	if c == nil || c.State == lifecycle.CertIntent {
+	if c.State == lifecycle.CertIntent {
 		return out, nil
 	}
 	out.Issuer, out.IssuerKID, out.NotBefore, out.NotAfter, out.Revocation = c.Issuer, c.IssuerKID, c.NotBefore, c.NotAfter, c.Revocation

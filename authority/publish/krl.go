@@ -2,25 +2,15 @@ package publish
 
 import (
 	"cmp"
-	"encoding/binary"
 	"fmt"
-	"slices"
 
+	"github.com/chancery-project/chancery/authority/publish/krl"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
 // KRL is the format of OpenSSH's key revocation lists (PROTOCOL.krl).
 const KRL Format = "krl"
-
-// Constants of PROTOCOL.krl.
-const (
-	krlMagic        = 0x5353484b524c0a00 // "SSHKRL\n\0"
-	krlVersion      = 1
-	krlCertificates = 1
-	krlExplicitKeys = 2
-	krlSerialList   = 0x20
-)
 
 // RevocationList returns the OpenSSH key revocation list for a key of purpose ssh: a section
 // for each CA key with revoked certificates, the revoked CA keys, and compromised subject
@@ -38,7 +28,7 @@ func RevocationList(view *state.View, name lifecycle.KeyID) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	var sections, revokedCAs []byte
+	list := krl.List{Comment: "chancery key " + string(name)}
 	var newest uint64
 	at := k.Created.At
 	for _, v := range view.Versions(name) {
@@ -50,58 +40,46 @@ func RevocationList(view *state.View, name lifecycle.KeyID) ([]byte, error) {
 			ca := key.Marshal()
 			newest = max(newest, view.CertTally(i.KID).RevokedIndex)
 			if r := cmp.Or(i.KIDRevocation(v), v.Revocation); r != nil || v.Distrusted {
-				revokedCAs = appendString(revokedCAs, ca)
+				list.Keys = append(list.Keys, ca)
 				if r != nil {
 					newest, at = max(newest, r.Index), max(at, r.At)
 				}
 				continue // with all its certificates
 			}
-			serials, err := revokedSerials(view, i.KID, compromised.serials[i.KID])
+			certs, err := revokedCertificates(view, i.KID)
 			if err != nil {
 				return nil, err
 			}
-			if len(serials) > 0 {
-				section := appendString(appendString(nil, ca), nil)
-				section = appendString(append(section, krlSerialList), serials)
-				sections = appendString(append(sections, krlCertificates), section)
-			}
+			certs.CA, certs.Serials = ca, append(certs.Serials, compromised.serials[i.KID]...)
+			list.CAs = append(list.CAs, certs)
 		}
 	}
-	if keys := slices.Concat(revokedCAs, compromised.keys); len(keys) > 0 {
-		sections = appendString(append(sections, krlExplicitKeys), keys)
-	}
-	b := binary.BigEndian.AppendUint64(nil, krlMagic)
-	b = binary.BigEndian.AppendUint32(b, krlVersion)
-	b = binary.BigEndian.AppendUint64(b, newest)
-	b = binary.BigEndian.AppendUint64(b, uint64(at/1000))
-	b = binary.BigEndian.AppendUint64(b, 0) // flags
-	b = appendString(appendString(b, nil), []byte("chancery key "+string(name)))
-	return append(b, sections...), nil
+	list.Keys = append(list.Keys, compromised.keys...)
+	list.Version, list.Generated = view.Sequence(newest), uint64(at/1000)
+	return list.Marshal(), nil
 }
 
-// revokedSerials returns serials and those on an instance's list, sorted, 8 bytes each.
-func revokedSerials(view *state.View, kid string, serials []uint64) ([]byte, error) {
+// revokedCertificates returns the entries of one CA key, tracked or not.
+func revokedCertificates(view *state.View, kid string) (certs krl.Certificates, err error) {
 	if _, err := view.EachRevoked(kid, func(e state.RevokedEntry) bool {
-		serials = append(serials, e.Serial.SSH())
+		certs.Serials = append(certs.Serials, e.Serial.SSH())
 		return true
 	}); err != nil {
-		return nil, err
+		return certs, err
 	}
-	slices.Sort(serials)
-	b := make([]byte, 0, 8*len(serials))
-	for _, s := range slices.Compact(serials) {
-		b = binary.BigEndian.AppendUint64(b, s)
-	}
-	return b, nil
-}
-
-func appendString(b, s []byte) []byte {
-	return append(binary.BigEndian.AppendUint32(b, uint32(len(s))), s...)
+	err = view.EachUntracked(kid, func(serial lifecycle.RawSerial, r *lifecycle.UntrackedRevocation) {
+		if n := serial.SSH(); n != 0 {
+			certs.Serials = append(certs.Serials, n)
+		} else {
+			certs.KeyIDs = append(certs.KeyIDs, r.SSHKeyID)
+		}
+	})
+	return certs, err
 }
 
 // cachedList is a revocation list with the rows that it was made from.
 type cachedList struct {
-	epoch uint64
+	base  uint64 // of the version; changes with each recovery
 	rows  rowStamp
 	lists rowStamp // of the revoked certificates: last change, and number
 	list  []byte
@@ -113,7 +91,7 @@ func (c *Cache) RevocationList(view *state.View, name lifecycle.KeyID) ([]byte, 
 	if k == nil {
 		return RevocationList(view, name)
 	}
-	now := &cachedList{epoch: view.Position().Epoch}
+	now := &cachedList{base: view.Sequence(0)}
 	now.rows.key(view, k)
 	for _, v := range view.Versions(name) {
 		for _, i := range view.Instances(name, v.Number) {
@@ -122,7 +100,7 @@ func (c *Cache) RevocationList(view *state.View, name lifecycle.KeyID) ([]byte, 
 		}
 	}
 	if old, ok := c.lists.Load(name); ok {
-		if old := old.(*cachedList); old.epoch == now.epoch && old.rows == now.rows && old.lists == now.lists {
+		if old := old.(*cachedList); old.base == now.base && old.rows == now.rows && old.lists == now.lists {
 			return old.list, nil
 		}
 	}

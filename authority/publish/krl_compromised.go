@@ -17,7 +17,7 @@ import (
 // out its plain authorized_keys entries. Only an operator's report may do that; for any
 // other, the KRL lists all of the requester's certificates for the key.
 type compromisedKeys struct {
-	keys    []byte              // body of an explicit-key section
+	keys    [][]byte
 	serials map[string][]uint64 // by kid of the CA instance
 }
 
@@ -28,6 +28,19 @@ func findCompromisedKeys(view *state.View, name lifecycle.KeyID) (*compromisedKe
 	}
 	type report struct{ keyHash, requester string }
 	out, seen := &compromisedKeys{serials: map[string][]uint64{}}, map[report]bool{}
+	untracked, err := untrackedCompromises(view, name)
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range untracked {
+		switch {
+		case r.Scope < lifecycle.ScopeIssuer && r.Requester == "": // covers no other certificate
+		case r.Scope >= lifecycle.ScopeIssuer && len(r.SSHKey) > 0 && !isSSHCA(view, r.SSHKey):
+			out.keys = append(out.keys, r.SSHKey)
+		default:
+			certs = append(certs, &lifecycle.Certificate{SPKIHash: r.SPKIHash, Requester: r.Requester, Revocation: &r.CertRevocation})
+		}
+	}
 	for _, c := range certs {
 		q := state.CertQuery{Issuer: name, SPKIHash: c.SPKIHash}
 		if c.Revocation.Scope < lifecycle.ScopeIssuer {
@@ -57,7 +70,7 @@ func (k *compromisedKeys) add(view *state.View, q state.CertQuery) error {
 				return err
 			}
 			if key != nil {
-				k.keys = appendString(k.keys, key)
+				k.keys = append(k.keys, key)
 				return nil
 			}
 		}
@@ -83,6 +96,21 @@ func compromisedCertificates(view *state.View, name lifecycle.KeyID) ([]*lifecyc
 	return view.CertificatesOf(serials)
 }
 
+func untrackedCompromises(view *state.View, name lifecycle.KeyID) (found []*lifecycle.UntrackedRevocation, err error) {
+	for _, v := range view.Versions(name) {
+		for _, i := range view.PublicKeys(v) {
+			if err := view.EachUntracked(i.KID, func(_ lifecycle.RawSerial, r *lifecycle.UntrackedRevocation) {
+				if r.Reason.IsCompromise() {
+					found = append(found, r)
+				}
+			}); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return found, nil
+}
+
 // listableKey returns a certificate's public key. It returns nil if the certificate was never
 // stored, or if the key is one of the cluster's SSH CAs: listing that would revoke everything
 // the CA has signed.
@@ -98,18 +126,24 @@ func listableKey(view *state.View, serial lifecycle.Serial) ([]byte, error) {
 	return cert.Key, nil
 }
 
-// isSSHCA reports whether a public key belongs to an instance of an SSH CA key. A key that
-// cannot be converted to a kid does not.
 func isSSHCA(view *state.View, blob []byte) bool {
-	parsed, err := ssh.ParsePublicKey(blob)
-	key, ok := parsed.(ssh.CryptoPublicKey)
-	if err != nil || !ok {
-		return false
+	key, err := ssh.ParsePublicKey(blob)
+	return err == nil && FindSSHCA(view, key) != nil
+}
+
+// FindSSHCA returns an instance of the SSH CA that has a public key, or nil if there is none.
+func FindSSHCA(view *state.View, public ssh.PublicKey) *lifecycle.Instance {
+	key, ok := public.(ssh.CryptoPublicKey)
+	if !ok {
+		return nil
 	}
 	spki, err := x509.MarshalPKIXPublicKey(key.CryptoPublicKey())
 	if err != nil {
-		return false
+		return nil
 	}
 	kid, err := Thumbprint(spki)
-	return err == nil && view.SSHKeyOf(kid) != nil
+	if err != nil {
+		return nil
+	}
+	return view.SSHKeyOf(kid)
 }

@@ -15,7 +15,7 @@ const spiffeRefresh = 300
 
 // SPIFFEBundle returns the trust bundle of a SPIFFE trust domain: the CA certificates of an
 // issuer's instances, and the keys of token keys. Who reads it says which belong together.
-// Its sequence number is the last log entry that changed one of their rows.
+// Its sequence number follows the last log entry that changed one of their rows.
 func SPIFFEBundle(view *state.View, issuer lifecycle.KeyID, tokens []lifecycle.KeyID, now lifecycle.Instant) ([]byte, error) {
 	var rows rowStamp
 	b, n := []byte(`{"keys":[`), 0
@@ -59,7 +59,7 @@ func SPIFFEBundle(view *state.View, issuer lifecycle.KeyID, tokens []lifecycle.K
 		}
 	}
 	b = append(b, `],"spiffe_sequence":`...)
-	b = strconv.AppendUint(b, rows.newest, 10)
+	b = strconv.AppendUint(b, view.Sequence(rows.newest), 10)
 	return append(b, `,"spiffe_refresh_hint":`+strconv.Itoa(spiffeRefresh)+`}`...), nil
 }
 

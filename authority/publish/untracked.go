@@ -13,15 +13,15 @@ import (
 // The result has no Issuer if there is none. A certificate without a row is never Good.
 func CertificateStatusByIssuer(view *state.View, issuerHash [sha256.Size]byte, serial lifecycle.RawSerial, now lifecycle.Instant, fresh bool) (Certificate, error) {
 	for _, ca := range view.CACerts("") {
-		if facts, err := lifecycle.ReadCertificate(ca.DER); err != nil || sha256.Sum256(facts.Subject) != issuerHash {
+		if !hasSubject(ca, issuerHash) {
 			continue
 		}
 		if own, ok := lifecycle.SerialOf(serial.Bytes()); ok {
-			if status, err := CertificateStatus(view, own, now, fresh); err != nil || status.IssuerKID == ca.KID {
+			if status, err := CertificateStatus(view, own, now, fresh); err != nil || hasSubject(view.CACertByKID(status.IssuerKID), issuerHash) {
 				return status, err
 			}
 		}
-		status, err := untrackedStatus(view, ca, serial, fresh)
+		status, err := untrackedStatus(view, ca.Issuer, ca.KID, serial, fresh)
 		for _, r := range []*lifecycle.CertRevocation{view.CACompromise(ca), health.CARevocation(view, ca.KID)} {
 			if r != nil && status.Answer != Revoked {
 				status.Answer, status.Revocation = Revoked, r
@@ -32,10 +32,39 @@ func CertificateStatusByIssuer(view *state.View, issuerHash [sha256.Size]byte, s
 	return Certificate{Answer: absent(fresh)}, nil
 }
 
-func untrackedStatus(view *state.View, ca *lifecycle.CACert, serial lifecycle.RawSerial, fresh bool) (Certificate, error) {
-	out := Certificate{Answer: absent(fresh), Issuer: ca.Issuer, IssuerKID: ca.KID}
+func hasSubject(ca *lifecycle.CACert, hash [sha256.Size]byte) bool {
+	if ca == nil {
+		return false
+	}
+	facts, err := lifecycle.ReadCertificate(ca.DER)
+	return err == nil && sha256.Sum256(facts.Subject) == hash
+}
+
+// SignsOnlyInCluster reports whether no one can have a copy of a private key, so that the
+// cluster has validated everything that the key signed.
+func SignsOnlyInCluster(v *lifecycle.Version) bool {
+	return v.Shared == nil || v.Shared.Provenance == lifecycle.Dealt && v.Shared.EscrowKey == nil
+}
+
+// untrackedStatusBySerial finds an untracked revocation without knowing its CA. It ignores
+// the keys that can sign outside the cluster, where they may copy another CA's serial number.
+func untrackedStatusBySerial(view *state.View, serial lifecycle.Serial, fresh bool) (Certificate, error) {
+	for _, t := range view.CertTallies() {
+		v := view.VersionByKID(t.KID)
+		if v == nil || !SignsOnlyInCluster(v) {
+			continue
+		}
+		if status, err := untrackedStatus(view, v.Key, t.KID, lifecycle.NewRawSerial(serial[:]), fresh); err != nil || status.Revocation != nil {
+			return status, err
+		}
+	}
+	return Certificate{Answer: absent(fresh), Serial: serial}, nil
+}
+
+func untrackedStatus(view *state.View, issuer lifecycle.KeyID, kid string, serial lifecycle.RawSerial, fresh bool) (Certificate, error) {
+	out := Certificate{Answer: absent(fresh), Issuer: issuer, IssuerKID: kid}
 	out.Serial, _ = lifecycle.SerialOf(serial.Bytes())
-	r, err := view.Untracked(lifecycle.UntrackedID{KID: ca.KID, Serial: serial})
+	r, err := view.Untracked(lifecycle.UntrackedID{KID: kid, Serial: serial})
 	if r == nil {
 		return out, err
 	}

@@ -151,7 +151,7 @@ func (m *Maker) due(v *state.View, is *lifecycle.Issuer, ca *lifecycle.CACert, s
 	}
 	age, have := m.age(listID{ca.KID, shard}, row), m.Store.Get(ca.KID, shard)
 	lost := have == nil || have.Number != row.Number || !bytes.Equal(have.TBSHash[:], row.TBSHash)
-	if lost {
+	if lost || v.CRLPredatesRecovery(ca.KID, shard, row.Number) {
 		return max(gather-age, 0)
 	}
 	if v.CertTally(ca.KID).RevokedIndex > row.AtIndex {
@@ -204,6 +204,9 @@ func (m *Maker) signOwn(ctx context.Context, v *state.View, is *lifecycle.Issuer
 
 // signNow signs the next CRL with this node's instance.
 func (m *Maker) signNow(ctx context.Context, v *state.View, is *lifecycle.Issuer, ca *lifecycle.CACert, shard uint64) (time.Duration, error) {
+	if v.KeyAwaitsConfirmation(ca.Issuer) {
+		return rest, nil
+	}
 	version := v.Version(ca.Issuer, ca.Version)
 	i := v.Instance(ca.Issuer, ca.Version, m.Ledger.NodeID())
 	if version == nil || i == nil || !v.MayUphold(i, version) || m.Clock().After(time.UnixMilli(int64(ca.NotAfter))) {
