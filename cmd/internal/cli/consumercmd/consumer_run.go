@@ -133,13 +133,13 @@ func runConsumer(s *cmdutil.Session) error {
 	f.Loaded = func() ([]byte, error) { return s.ReadFile(out, maxKeySetFile) }
 	var files *sshdFiles
 	if s.String("format") == "ssh" {
-		files = &sshdFiles{s: s, client: f.Client, key: f.Key, keys: out, revoked: cmp.Or(s.String("revoked-out"), out+".krl")}
+		files = &sshdFiles{s: s, log: f.Log, client: f.Client, key: f.Key, keys: out, revoked: cmp.Or(s.String("revoked-out"), out+".krl")}
 		f.Install, f.Loaded = files.install, files.loaded
 	}
 	if !s.Bool("once") {
 		s.NoTimeout()
 		if files != nil {
-			go files.follow(s.Ctx, f.Every, f.Log)
+			go files.follow(s.Ctx, f.Every)
 		}
 		return f.Run(s.Ctx)
 	}

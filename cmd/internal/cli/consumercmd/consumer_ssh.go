@@ -8,10 +8,12 @@ import (
 	"io/fs"
 	"log/slog"
 	"os"
+	"sync"
 	"time"
 
 	"golang.org/x/crypto/ssh"
 
+	"github.com/chancery-project/chancery/authority/publish/krl"
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -25,6 +27,9 @@ type sshdFiles struct {
 	key     string
 	keys    string // TrustedUserCAKeys
 	revoked string // RevokedKeys
+	log     *slog.Logger
+
+	mu sync.Mutex // serializes updates of the revocation list
 
 	text, jwks []byte // what was written into keys, and the trust set that it was made of
 }
@@ -67,17 +72,36 @@ func (f *sshdFiles) keepRevoked(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("fetch the revocation list: %w", err)
 	}
-	if old, err := os.ReadFile(f.revoked); err == nil && bytes.Equal(old, list) {
-		return nil
-	} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	return f.writeRevoked(list)
+}
+
+// writeRevoked stores a revocation list. If the file has a later version, which happens after
+// a response from a lagging node, it keeps the entries of both. Ignoring the response instead
+// would block new revocations if the cluster's versions had started over.
+func (f *sshdFiles) writeRevoked(list []byte) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	old, err := os.ReadFile(f.revoked)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("read the revocation list: %w", err)
+	}
+	fetched, errFetched := krl.Parse(list)
+	stored, errStored := krl.Parse(old)
+	if errFetched == nil && errStored == nil && stored.Comment == fetched.Comment && stored.Version > fetched.Version {
+		f.log.Warn("the cluster's revocation list is older than the file; keeping the entries of both",
+			"file", f.revoked, "file_version", stored.Version, "cluster_version", fetched.Version)
+		stored.Merge(fetched)
+		list = stored.Marshal()
+	}
+	if bytes.Equal(old, list) {
+		return nil
 	}
 	return cmdutil.ReplacePublicFile(f.revoked, list)
 }
 
 // follow looks for new revocations until ctx ends. While no node answers, the last list
 // stays.
-func (f *sshdFiles) follow(ctx context.Context, every time.Duration, log *slog.Logger) {
+func (f *sshdFiles) follow(ctx context.Context, every time.Duration) {
 	for {
 		select {
 		case <-ctx.Done():
@@ -85,7 +109,7 @@ func (f *sshdFiles) follow(ctx context.Context, every time.Duration, log *slog.L
 		case <-time.After(every):
 		}
 		if err := f.keepRevoked(ctx); err != nil && ctx.Err() == nil {
-			log.Warn("cannot update the revocation list; will retry", "key", f.key, "err", err)
+			f.log.Warn("cannot update the revocation list; will retry", "key", f.key, "err", err)
 		}
 	}
 }
