@@ -1,8 +1,10 @@
 package public
 
 import (
+	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
+	"net/http"
 	"strings"
 
 	"golang.org/x/mod/sumdb/tlog"
@@ -14,7 +16,7 @@ import (
 var (
 	textType   = []string{"text/plain; charset=utf-8"}
 	binaryType = []string{wire.TypeBinary}
-	forEver    = []string{"public, max-age=31536000, immutable"}
+	revalidate = []string{"public, no-cache"}
 )
 
 // checkpoint serves the tree head as the body of a C2SP checkpoint: origin, size and root,
@@ -43,8 +45,8 @@ func checkpointText(cluster string, p state.Position) []byte {
 // tileHeight is that of C2SP tlog-tiles: 256 hashes in a tile.
 const tileHeight = 8
 
-// tile serves hashes, <level>/<index>[.p/<width>]. Leaves never change, so a tile never
-// changes either, even a partial one.
+// tile serves hashes, <level>/<index>[.p/<width>]. A recovery rewrites the log from an earlier
+// point, and a backup of any age can be restored, so caches must revalidate every tile.
 func (c *call) tile() error {
 	path := c.r.PathValue("tile")
 	if strings.HasPrefix(path, "entries/") {
@@ -64,7 +66,13 @@ func (c *call) tile() error {
 	}
 	h := c.w.Header()
 	c.stamper.View(h, v)
-	h["Cache-Control"] = forEver
+	etag := fmt.Sprintf(`"%x"`, sha256.Sum256(b))
+	h["Cache-Control"], h["Etag"] = revalidate, []string{etag}
+	if matches(c.r.Header["If-None-Match"], etag) {
+		c.status = http.StatusNotModified
+		c.w.WriteHeader(c.status)
+		return nil
+	}
 	c.body(binaryType, b)
 	return nil
 }

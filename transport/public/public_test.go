@@ -282,7 +282,7 @@ func TestLog(t *testing.T) {
 		t.Errorf("inclusion of leaf 17: %v", err)
 	}
 	w := s.ask("GET", "/log/tile/0/000")
-	if w.Code != 200 || w.Body.Len() != 256*32 || !strings.Contains(w.Header().Get("Cache-Control"), "immutable") {
+	if w.Code != 200 || w.Body.Len() != 256*32 || w.Header().Get("Cache-Control") != "public, no-cache" {
 		t.Errorf("tile: %d, %d bytes", w.Code, w.Body.Len())
 	}
 	for _, bad := range []string{"0/001", "0/001.p/45", "0/002", "1/000", "0/0", "x", "0/x001", "data/000", "9/000.p/1", "63/000.p/1", "0/x999/x999/x999/x999/x999/x999/999", "0/000.p/0", "0/000.p/256", "-1/000"} {
