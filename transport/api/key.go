@@ -228,6 +228,9 @@ func (c *call) exportKey() (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := transport.CheckConfirmed(c.snap.View, k.ID); err != nil {
+		return nil, err
+	}
 	sel := publish.Selection{KID: c.query.Get(wire.QueryKID)}
 	if sel.Version, err = c.number(wire.QueryVersion, 0); err != nil {
 		return nil, err

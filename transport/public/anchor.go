@@ -12,6 +12,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
+	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -21,7 +22,11 @@ func (c *call) wellKnown() error { return c.serveSet(c.Sets.WellKnown) }
 // keySet serves the trust set of one key.
 func (c *call) keySet() error {
 	return c.serveSet(func(v *state.View) (*publish.TrustSet, error) {
-		return c.Sets.Set(v, lifecycle.KeyID(c.r.PathValue("name")))
+		key := lifecycle.KeyID(c.r.PathValue("name"))
+		if err := transport.CheckConfirmed(v, key); err != nil {
+			return nil, err
+		}
+		return c.Sets.Set(v, key)
 	})
 }
 
@@ -62,6 +67,9 @@ func (c *call) readSets() (snap setSnapshot, err error) {
 // it was current. Every plan for a key waits for such caches, so verifiers learn of no change
 // later than it says.
 func (c *call) lasting(snap setSnapshot, set *publish.TrustSet) (maxAge time.Duration, err error) {
+	if err := checkSetConfirmed(snap.View, set); err != nil {
+		return 0, err
+	}
 	switch {
 	case snap.Fresh:
 		maxAge = set.MaxAge(instant(c.Clock()))
@@ -172,7 +180,11 @@ func (c *call) revocationList() error {
 	if err := c.anchorsAllowed(snap); err != nil {
 		return err
 	}
-	list, err := c.Sets.RevocationList(snap.View, lifecycle.KeyID(c.r.PathValue("name")))
+	key := lifecycle.KeyID(c.r.PathValue("name"))
+	if err := transport.CheckConfirmed(snap.View, key); err != nil {
+		return err
+	}
+	list, err := c.Sets.RevocationList(snap.View, key)
 	if errors.Is(err, publish.ErrNoList) {
 		return wire.Errorf(wire.NotFound, "%v", err)
 	}
@@ -199,6 +211,9 @@ func (c *call) keyFile() error {
 		return wire.Errorf(wire.NotFound, "there is no path %.100q", c.r.URL.Path)
 	}
 	key := lifecycle.KeyID(c.r.PathValue("name"))
+	if err := transport.CheckConfirmed(snap.View, key); err != nil {
+		return err
+	}
 	found, err := publish.Select(snap.View, key, publish.Selection{KID: kid})
 	if err != nil {
 		return err

@@ -45,6 +45,9 @@ func (c *call) issuerFile() error {
 		return wire.Errorf(wire.NotFound, "there is no issuer %.63q", string(name))
 	}
 	if file == "chain.pem" {
+		if err := transport.CheckConfirmed(snap.View, name); err != nil {
+			return err
+		}
 		if is.Kind == lifecycle.RootIssuer {
 			if err := c.anchorsAllowed(snap); err != nil {
 				return err
@@ -72,6 +75,9 @@ func (c *call) roots() error {
 	if err := c.anchorsAllowed(snap); err != nil {
 		return err
 	}
+	if err := checkRootsConfirmed(snap.View); err != nil {
+		return err
+	}
 	return c.certificates(snap, publish.Roots(snap.View, instant(c.Clock())))
 }
 
@@ -96,6 +102,9 @@ func (c *call) list() error {
 	ca := c.Ledger.View().CACertByKID(crl.InstanceKID(kid))
 	if c.CRLs == nil || !ok || ca == nil || string(ca.Issuer) != c.r.PathValue("name") {
 		return wire.Errorf(wire.NotFound, "there is no path %.100q", c.r.URL.Path)
+	}
+	if err := checkCRLCurrent(c.Ledger.View(), ca, c.CRLs.Get(kid, shard)); err != nil {
+		return err
 	}
 	p, f, err := c.CRLs.Open(kid, shard)
 	if err != nil {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -60,6 +61,9 @@ func (c *call) spiffeBundle(name lifecycle.KeyID) error {
 	}
 	if len(tokens) > maxBundleKeys {
 		return wire.Errorf(wire.Invalid, "%d token keys: a bundle has at most %d", len(tokens), maxBundleKeys)
+	}
+	if err := transport.CheckConfirmed(snap.View, append(tokens, lifecycle.KeyID(c.r.PathValue("name")))...); err != nil {
+		return err
 	}
 	bundle, err := publish.SPIFFEBundle(snap.View, name, tokens, instant(c.Clock()))
 	if err != nil {

@@ -94,6 +94,9 @@ func (c *call) openLists(v *state.View, name lifecycle.KeyID) (open []openList, 
 				return open, err
 			}
 			for _, kid := range kids {
+				if err := checkCRLCurrent(v, ca, c.CRLs.Get(kid, 0)); err != nil {
+					return open, err
+				}
 				p, f, err := c.CRLs.Open(kid, 0)
 				if err != nil {
 					return open, err

@@ -194,6 +194,9 @@ func (c *call) signedSet() error {
 	if err != nil {
 		return err
 	}
+	if err := transport.CheckConfirmed(snap.View, key); err != nil {
+		return err
+	}
 	set, err := c.Sets.Set(snap.View, key)
 	if err != nil {
 		return err
