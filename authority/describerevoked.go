@@ -38,7 +38,7 @@ func (s *Service) DescribeRevoked(v *state.View, serials []lifecycle.Serial) ([]
 		if ca := v.CACertByKID(c.IssuerKID); ca != nil {
 			w.IssuerSubject = ca.Subject
 		}
-		if r := c.Revocation; r != nil && r.Reason.IsCompromise() {
+		if r := c.Revocation; r != nil && r.Reason.IsCompromise() && len(c.SPKIHash) > 0 {
 			if err := w.sameKey(v); err != nil {
 				return nil, err
 			}

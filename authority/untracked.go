@@ -3,65 +3,15 @@ package authority
 import (
 	"bytes"
 	"context"
-	"crypto/sha256"
 	"crypto/x509"
 	"slices"
 
 	"github.com/chancery-project/chancery/authority/access"
-	"github.com/chancery-project/chancery/authority/pki"
+	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
-
-// PresentedCertificate is a certificate from a caller whose signature by one of the cluster's
-// CA keys has been verified.
-type PresentedCertificate struct {
-	Cert *x509.Certificate
-	CA   *lifecycle.CACert
-	ID   lifecycle.UntrackedID
-}
-
-// IdentifyCertificate finds the CA key that signed a certificate.
-func IdentifyCertificate(v *state.View, cert *x509.Certificate) (PresentedCertificate, error) {
-	facts, err := lifecycle.ReadCertificate(cert.Raw)
-	if err != nil {
-		return PresentedCertificate{}, Refuse(state.Invalid, "", "certificate %q: %v", cert.Subject, err)
-	}
-	ca, err := signingCA(v, cert)
-	switch {
-	case err != nil:
-		return PresentedCertificate{}, err
-	case ca == nil:
-		return PresentedCertificate{}, Refuse(state.CertificateNotFound, "chancery issuer list",
-			"this cluster did not issue the certificate %q: none of its CA keys signed it (issuer %q)", cert.Subject, cert.Issuer)
-	case pki.SignedBy(cert, cert):
-		return PresentedCertificate{}, Refuse(state.Invalid, "remove it from trust stores, and run chancery key revoke "+string(ca.Issuer), "a root's own certificate cannot be put on a CRL")
-	}
-	return PresentedCertificate{cert, ca, lifecycle.UntrackedID{KID: ca.KID, Serial: lifecycle.NewRawSerial(facts.Serial)}}, nil
-}
-
-// signingCA returns the CA whose key signed a certificate, or nil.
-func signingCA(v *state.View, cert *x509.Certificate) (*lifecycle.CACert, error) {
-	signed := func(der []byte) bool {
-		parent, err := x509.ParseCertificate(der)
-		return err == nil && pki.SignedBy(cert, parent)
-	}
-	all := v.CACerts("")
-	if i := slices.IndexFunc(all, func(ca *lifecycle.CACert) bool { return signed(ca.DER) }); i >= 0 {
-		return all[i], nil
-	}
-	for _, ca := range all { // former names are rare, and are read from disk
-		former, err := v.FormerCAs(ca)
-		if err != nil {
-			return nil, err
-		}
-		if slices.ContainsFunc(former, signed) {
-			return ca, nil
-		}
-	}
-	return nil, nil
-}
 
 // CertificateSelection specifies certificates of one issuer, by serial number or in full.
 type CertificateSelection struct {
@@ -71,18 +21,18 @@ type CertificateSelection struct {
 }
 
 // resolve splits a selection into rows, sorted by serial number, and untracked certificates.
-func (sel *CertificateSelection) resolve(v *state.View) (rows []*lifecycle.Certificate, untracked []PresentedCertificate, err error) {
+// If needKey is set, a row without a public key does not count.
+func (sel *CertificateSelection) resolve(v *state.View, needKey bool) (rows []*lifecycle.Certificate, untracked []PresentedCertificate, err error) {
 	serials := slices.Clone(sel.Serials)
 	for _, p := range sel.Presented {
-		if string(p.CA.Issuer) != sel.Issuer {
-			return nil, nil, Refuse(state.CertificateNotFound, "specify the certificates of one issuer at a time", "issuer %s did not sign the certificate %q", sel.Issuer, p.Cert.Subject)
+		if string(p.Issuer) != sel.Issuer {
+			return nil, nil, Refuse(state.CertificateNotFound, "specify the certificates of one issuer at a time", "issuer %s did not sign the certificate %q", sel.Issuer, p.name())
 		}
-		serial, _ := lifecycle.SerialOf(p.ID.Serial.Bytes()) // no row has the zero serial
-		switch row, err := v.Certificate(serial); {
+		switch row, err := p.row(v); {
 		case err != nil:
 			return nil, nil, err
-		case row != nil && row.IssuerKID == p.ID.KID:
-			serials = append(serials, serial)
+		case row != nil && (!needKey || len(row.SPKIHash) > 0):
+			serials = append(serials, row.Serial)
 		default:
 			untracked = append(untracked, p)
 		}
@@ -111,7 +61,7 @@ func (s *Service) RevokeSelection(ctx context.Context, req Request, sel Certific
 		return Result{}, err
 	}
 	return s.change(ctx, req, access.CertRevoke, lifecycle.KeyID(sel.Issuer), func(v *state.View) (command.Body, []command.RowRef, error) {
-		rows, untracked, err := sel.resolve(v)
+		rows, untracked, err := sel.resolve(v, spec.Reason.IsCompromise())
 		if err != nil {
 			return nil, nil, err
 		}
@@ -123,7 +73,10 @@ func (s *Service) RevokeSelection(ctx context.Context, req Request, sel Certific
 			return nil, nil, err
 		}
 		for _, p := range untracked {
-			it, err := s.untrackedItem(v.Principal(req.Caller.Principal), p, spec)
+			it, err := s.untrackedItem(p, spec)
+			if err == nil && spec.Reason.IsCompromise() {
+				it.Scope, err = untrackedScope(v, req.Caller.Principal, p, it.SPKIHash)
+			}
 			if err != nil {
 				return nil, nil, err
 			}
@@ -133,29 +86,63 @@ func (s *Service) RevokeSelection(ctx context.Context, req Request, sel Certific
 	})
 }
 
-func (s *Service) untrackedItem(caller *lifecycle.Principal, p PresentedCertificate, spec CertRevocationSpec) (command.UntrackedItem, error) {
-	key := sha256.Sum256(p.Cert.RawSubjectPublicKeyInfo)
-	it := command.UntrackedItem{ID: p.ID, Reason: spec.Reason, InvalidityAt: spec.InvalidityAt, Comment: spec.Comment,
-		NotAfter: lifecycle.Instant(p.Cert.NotAfter.UnixMilli()), SPKIHash: key[:]}
+// keyHolderActor is the actor of RevokeByKeyHolder. It is not a valid principal name.
+const keyHolderActor = "acme:key-holder"
+
+// RevokeByKeyHolder revokes an untracked certificate for a sender that has proven possession of
+// its private key. It needs no principal, because the certificate's requester is unknown.
+func (s *Service) RevokeByKeyHolder(ctx context.Context, req Request, p PresentedCertificate, reason lifecycle.Reason) (Result, error) {
+	it, err := s.untrackedItem(p, CertRevocationSpec{Reason: reason})
+	if err != nil {
+		return Result{}, err
+	}
+	if reason.IsCompromise() {
+		it.Scope = lifecycle.ScopeCluster
+	}
+	req.Caller.Principal = keyHolderActor
+	o, err := s.proposeAs(ctx, keyHolderActor, &command.RevokeCertificates{Untracked: []command.UntrackedItem{it}})
+	s.recordOutcome(req, access.CertRevokeOwn, p.Issuer, o, err)
+	return Result{RequestID: req.RequestID, Outcome: o}, err
+}
+
+func (s *Service) untrackedItem(p PresentedCertificate, spec CertRevocationSpec) (command.UntrackedItem, error) {
+	it := p.item(spec.Reason)
+	it.InvalidityAt, it.Comment = spec.InvalidityAt, spec.Comment
+	expired := it.NotAfter != 0 && s.Now() > it.NotAfter
 	switch {
+	case p.SSH != nil && expired && !spec.Reason.IsCompromise():
+		return it, Refuse(state.CertificateExpired, "", "the certificate expired at %s: it can only be revoked with --reason keyCompromise", it.NotAfter)
+	case p.SSH != nil:
 	case p.Cert.IsCA && !spec.CA && spec.Reason != lifecycle.CACompromise:
 		return it, Refuse(state.Invalid, "chancery cert revoke --ca-cert", "%q is a CA certificate: revoking it invalidates every certificate below it", p.Cert.Subject)
-	case s.Now() > it.NotAfter && !lifecycle.SignsForLater(p.Cert.Raw):
+	case expired && !lifecycle.SignsForLater(p.Cert.Raw):
 		return it, Refuse(state.CertificateExpired, "", "the certificate %q expired at %s", p.Cert.Subject, it.NotAfter)
-	case !spec.Reason.IsCompromise():
-	case access.Decide(caller, access.CertRevoke, "*").Allowed:
-		it.Scope = lifecycle.ScopeCluster
-	default:
-		// With a copy of an imported CA's key, a tenant can certify another tenant's public key.
-		it.Scope = lifecycle.ScopeIssuer
 	}
 	return it, nil
+}
+
+// untrackedScope is compromiseScope for an operator of an untracked certificate's issuer. The
+// report reaches other issuers only if the cluster verified a CSR for the public key.
+func untrackedScope(v *state.View, principal string, p PresentedCertificate, keyHash []byte) (lifecycle.CompromiseScope, error) {
+	switch {
+	case access.Decide(v.Principal(principal), access.CertRevoke, "*").Allowed:
+		return lifecycle.ScopeCluster, nil
+	case p.SSH != nil, p.Cert.IsCA, slices.Contains(p.Cert.ExtKeyUsage, x509.ExtKeyUsageOCSPSigning), !publish.SignsOnlyInCluster(v.VersionByKID(p.ID.KID)):
+		return lifecycle.ScopeIssuer, nil
+	}
+	// A CSR can be copied, and without the row nothing kept a second requester from using the key.
+	for other, err := range v.AllCertificates(state.CertQuery{SPKIHash: keyHash}) {
+		if err != nil || other.Issuer != p.Issuer {
+			return lifecycle.ScopeIssuer, err
+		}
+	}
+	return lifecycle.ScopeCluster, nil
 }
 
 // ReleaseSelection ends the hold of certificates whether or not the state has their rows.
 func (s *Service) ReleaseSelection(ctx context.Context, req Request, sel CertificateSelection, comment string) (Result, error) {
 	return s.change(ctx, req, access.CertRelease, lifecycle.KeyID(sel.Issuer), func(v *state.View) (command.Body, []command.RowRef, error) {
-		rows, untracked, err := sel.resolve(v)
+		rows, untracked, err := sel.resolve(v, false)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -172,7 +159,10 @@ func (s *Service) ReleaseSelection(ctx context.Context, req Request, sel Certifi
 
 // DescribeRevoked is Service.DescribeRevoked for a presented certificate.
 func (p PresentedCertificate) DescribeRevoked(v *state.View) (RevokedCertificate, error) {
-	w := RevokedCertificate{Certificate: &lifecycle.Certificate{Issuer: p.CA.Issuer, Subject: p.Cert.Subject.CommonName}, IssuerSubject: p.CA.Subject}
+	w := RevokedCertificate{Certificate: &lifecycle.Certificate{Issuer: p.Issuer, Subject: p.name()}, IssuerSubject: string(p.Issuer)}
+	if ca := v.CACertByKID(p.ID.KID); ca != nil {
+		w.IssuerSubject = ca.Subject
+	}
 	r, err := v.Untracked(p.ID)
 	if r == nil || r.SPKIHash == nil || !r.Reason.IsCompromise() {
 		return w, err

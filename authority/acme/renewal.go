@@ -2,6 +2,7 @@ package acme
 
 import (
 	"encoding/base64"
+	"errors"
 	"strings"
 	"time"
 
@@ -90,6 +91,9 @@ func (d *Service) renewalID(serial []byte) string {
 // checkReplaces finds the certificate that an order says it replaces.
 func (d *Service) checkReplaces(s *sender, id string, names []string) ([]byte, error) {
 	c, err := findCertificate(d.Ledger.View(), string(s.account.Account.Issuer), id)
+	if p, ok := errors.AsType[*Problem](err); ok && p.Kind == NotFound && mayBeUntracked(d.Ledger.View(), s.account.Account.Issuer, id) {
+		return nil, nil // there is no row to mark, and the order is authorized like any other
+	}
 	switch {
 	case err != nil:
 		return nil, err

@@ -71,7 +71,9 @@ func (d *Service) Revoke(ctx context.Context, m Message) error {
 	switch {
 	case err != nil:
 		return err
-	case c == nil || string(c.Issuer) != m.Issuer || !bytes.Equal(der, ours): // anybody can write one with this serial
+	case c == nil || !bytes.Equal(der, ours): // anybody can write one with this serial
+		return d.revokeUntracked(ctx, s, m.Issuer, cert, reason)
+	case string(c.Issuer) != m.Issuer:
 		return refuse(NotFound, "issuer %s has no such certificate", m.Issuer)
 	case c.State == lifecycle.CertRevoked && (!reason.IsCompromise() || c.Revocation.Reason.IsCompromise()):
 		return refuse(AlreadyRevoked, "the certificate was revoked at %s (%s)", c.Revocation.At, c.Revocation.Reason)

@@ -300,7 +300,7 @@ func (c *cluster) issue(m *member, issuer string) chain {
 func (c *cluster) selection(certs ...*x509.Certificate) (sel authority.CertificateSelection) {
 	for _, cert := range certs {
 		p := must(authority.IdentifyCertificate(c.View(), cert))
-		sel.Issuer, sel.Presented = string(p.CA.Issuer), append(sel.Presented, p)
+		sel.Issuer, sel.Presented = string(p.Issuer), append(sel.Presented, p)
 	}
 	return sel
 }
@@ -373,7 +373,7 @@ func (c *cluster) checkCRLs(path []*x509.Certificate, lists [][]byte) string {
 // checkOCSP checks the response of every running node.
 func (c *cluster) checkOCSP(cert *x509.Certificate, want int) {
 	c.t.Helper()
-	issuer := must(x509.ParseCertificate(c.selection(cert).Presented[0].CA.DER))
+	issuer := must(x509.ParseCertificate(c.View().CACertByKID(c.selection(cert).Presented[0].ID.KID).DER))
 	for n, m := range c.nodes {
 		if m.down {
 			continue

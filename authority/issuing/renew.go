@@ -80,7 +80,10 @@ func (s *Service) checkRenewal(v *state.View, r *Renewal) (*lifecycle.Certificat
 	if err != nil {
 		return nil, nil, err
 	}
-	if old == nil || der == nil || old.Profile == lifecycle.ProfileCA || old.Profile == lifecycle.ProfileOCSP || old.SSH() {
+	if der == nil {
+		return nil, nil, authority.Refuse(state.CertificateNotFound, "chancery cert issue", "serial %s: %s", r.Serial, UntrackedRenewalRule)
+	}
+	if old == nil || old.Profile == lifecycle.ProfileCA || old.Profile == lifecycle.ProfileOCSP || old.SSH() {
 		return nil, nil, authority.Refuse(state.CertificateNotFound, "chancery cert list", "no certificate with serial %s can be renewed", r.Serial)
 	}
 	cert, err := x509.ParseCertificate(der)
@@ -88,11 +91,8 @@ func (s *Service) checkRenewal(v *state.View, r *Renewal) (*lifecycle.Certificat
 		return nil, nil, fmt.Errorf("read certificate %s: %w", r.Serial, err)
 	}
 	now := s.now()
-	if skew := r.At - now; skew > lifecycle.Instant(maxProofAge) || -skew > lifecycle.Instant(maxProofAge) {
-		return nil, nil, &authority.Denied{Why: fmt.Sprintf("the proof is of %s and it is %s: set the clock, or make a new proof", r.At, now)}
-	}
-	if err := checkProof(cert, RenewalStatement(der, r.RequestID, r.At, r.CSR), r.Proof); err != nil {
-		return nil, nil, &authority.Denied{Why: "the proof was not made with the key of certificate " + r.Serial.String()}
+	if err := r.verify(cert, now); err != nil {
+		return nil, nil, err
 	}
 	switch {
 	case old.Revocation != nil:
@@ -101,6 +101,17 @@ func (s *Service) checkRenewal(v *state.View, r *Renewal) (*lifecycle.Certificat
 		return nil, nil, authority.Refuse(state.CertificateExpired, "chancery cert issue", "certificate %s ended at %s: it can no longer ask for itself", r.Serial, old.NotAfter)
 	}
 	return old, cert, nil
+}
+
+// verify checks that the proof is recent and was made with the key of cert.
+func (r *Renewal) verify(cert *x509.Certificate, now lifecycle.Instant) error {
+	if skew := r.At - now; skew > lifecycle.Instant(maxProofAge) || -skew > lifecycle.Instant(maxProofAge) {
+		return &authority.Denied{Why: fmt.Sprintf("the proof is of %s and it is %s: set the clock, or make a new proof", r.At, now)}
+	}
+	if err := checkProof(cert, RenewalStatement(cert.Raw, r.RequestID, r.At, r.CSR), r.Proof); err != nil {
+		return &authority.Denied{Why: fmt.Sprintf("the proof was not made with the key of certificate %x", cert.SerialNumber.Bytes())}
+	}
+	return nil
 }
 
 // checkProof verifies a signature over a message with a certificate's key.

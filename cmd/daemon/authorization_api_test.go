@@ -321,12 +321,22 @@ func (f *tenantFixture) credentialRows() []matrixRow {
 		{"consumer.enrol", asOwner, owner, f.enrolConsumer},
 		{"login", allTenants, expect{allowed: asOwner, "login_failed": othersProof}, f.login},
 		{"cert.renew", allTenants, expect{allowed: asOwner, denied: allTenants &^ asOwner}, f.renewLeaf},
+		{"cert.renew: presented certificate", allUsers, expect{allowed: asOwner | asSigner}, f.renewPresentedLeaf},
 		{"key.resume: break glass without being listed", anyRole, nil, func(t *testing.T, c callerSet) response {
 			defer f.requireApprovals(t)()
 			return f.callAPI(t, f.credential(c), f.target(c), apiRow{name: "key.resume", object: "$t-suspended?break_glass=test", body: `{"comment":"test"}`})
 		}},
 		{"proposal.approve", allUsers, expect{allowed: asApprover}, f.approve},
 	}
+}
+
+// renewPresentedLeaf gives every caller the certificate's key, which must not be enough.
+func (f *tenantFixture) renewPresentedLeaf(t *testing.T, c callerSet) response {
+	o, id, now := f.target(c), must(uuid.NewV7())(t).String(), f.n1.service.Now()
+	csr := pemText("CERTIFICATE REQUEST", csrOf(t, pkitest.Key(t)))
+	proof := must(ecdsa.SignASN1(rand.Reader, o.leafKey, sha256Of(issuing.RenewalStatement(o.leaf.Raw, id, now, []byte(csr)))))(t)
+	in := wire.RenewCertificate{CSR: csr, At: wire.Time(now), Proof: proof, Certificate: pemText("CERTIFICATE", o.leaf.Raw), Profile: "server"}
+	return f.post(t, f.credential(c), o.expand(t, "/v1/certificates/$serial/renew"), toJSON(t, in), wire.HeaderRequestID, id)
 }
 
 func (f *tenantFixture) enrolConsumer(t *testing.T, c callerSet) response {

@@ -47,6 +47,7 @@ type fixture struct {
 	ledger  *ledgertest.Ledger
 	service *authority.Service
 	acme    *acme.Service
+	store   hsm.KeyStore
 	nodes   [2]*Handler
 	prover  *prove.Prover // of the leader; it is set before the first message
 	secrets [][]byte
@@ -78,6 +79,7 @@ func newFixtureWithFormat(t *testing.T, format uint64) *fixture {
 	began := time.Now()
 	elapsed := func() time.Duration { return time.Since(began) }
 	store := hsmtest.Soft(t)
+	f.store = store
 	signer := signing.New(signing.Config{Ledger: f.ledger, Lease: f.ledger, Store: store, Audit: journal{}, Clock: clock.Now, Elapsed: elapsed, MaxAge: time.Minute,
 		Record: func(context.Context, []command.SignatureGroup) (state.Outcome, error) {
 			t.Error("a certificate was recorded as a signature")

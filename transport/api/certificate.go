@@ -56,6 +56,12 @@ func (c *call) renewCertificate(in *wire.RenewCertificate) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	if in.Certificate != "" {
+		return c.renewPresented(service, in)
+	}
+	if in.Profile != "" {
+		return nil, wire.Errorf(wire.Invalid, "profile requires certificate")
+	}
 	serial, err := lifecycle.ParseSerial(c.name())
 	if err != nil {
 		return nil, wire.Errorf(wire.Invalid, "%v", err)

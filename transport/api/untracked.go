@@ -2,14 +2,17 @@ package api
 
 import (
 	"cmp"
+	"errors"
 
 	"github.com/chancery-project/chancery/authority"
+	"github.com/chancery-project/chancery/authority/issuing"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/userinput"
+	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
-// selectCertificates verifies the PEM certificates of a request. The issuer defaults to theirs.
+// selectCertificates verifies the X.509 and SSH certificates of a request. The issuer defaults to theirs.
 func (c *call) selectCertificates(issuer string, serials, pems []string) (sel authority.CertificateSelection, err error) {
 	if len(pems) > wire.MaxPresentedCertificates {
 		return sel, wire.Errorf(wire.Invalid, "certificates: got %d, at most %d are allowed", len(pems), wire.MaxPresentedCertificates)
@@ -20,21 +23,50 @@ func (c *call) selectCertificates(issuer string, serials, pems []string) (sel au
 		}
 	}
 	for _, text := range pems {
-		certs, err := userinput.Certificates("certificates", []byte(text))
-		if err != nil {
-			return sel, wire.Errorf(wire.Invalid, "%v", err)
-		}
-		if len(certs) > 1 || userinput.HoldsPrivateKey([]byte(text)) {
-			return sel, wire.Errorf(wire.Invalid, "certificates: each element must be one certificate, without its chain or private key")
-		}
-		p, err := authority.IdentifyCertificate(c.Service.View(), certs[0])
+		p, err := c.identifyCertificate(text)
 		if err != nil {
 			return sel, err
 		}
 		sel.Presented = append(sel.Presented, p)
 	}
-	sel.Issuer = cmp.Or(issuer, string(sel.Presented[0].CA.Issuer))
+	sel.Issuer = cmp.Or(issuer, string(sel.Presented[0].Issuer))
 	return sel, nil
+}
+
+func (c *call) identifyCertificate(text string) (p authority.PresentedCertificate, err error) {
+	if cert, err := userinput.SSHCertificate("certificate", []byte(text)); err == nil {
+		return authority.IdentifySSHCertificate(c.Service.View(), cert)
+	}
+	certs, err := userinput.Certificates("certificate", []byte(text))
+	if err != nil {
+		return p, wire.Errorf(wire.Invalid, "%v", err)
+	}
+	if len(certs) > 1 || userinput.HoldsPrivateKey([]byte(text)) {
+		return p, wire.Errorf(wire.Invalid, "each value must be one certificate, without its chain or private key")
+	}
+	return authority.IdentifyCertificate(c.Service.View(), certs[0])
+}
+
+// renewPresented renews a certificate without a row. Unlike other renewals, it needs a caller.
+func (c *call) renewPresented(service *issuing.Service, in *wire.RenewCertificate) (any, error) {
+	r := issuing.UntrackedRenewal{Profile: in.Profile, Renewal: issuing.Renewal{CSR: []byte(in.CSR), Proof: in.Proof, At: in.At.Instant(),
+		RequestID: c.requestID, TTL: in.TTL, ReceivedAt: service.Elapsed()}}
+	err := c.identify(transport.AddressOf(c.r.RemoteAddr))
+	if errors.Is(err, authority.ErrUnauthenticated) {
+		return nil, wire.Errorf(wire.Unauthenticated, "%s", issuing.UntrackedRenewalRule).WithHint("run chancery cert renew again with that caller's credentials")
+	}
+	if err != nil {
+		return nil, err
+	}
+	if r.Old, err = c.identifyCertificate(in.Certificate); err != nil {
+		return nil, err
+	}
+	r.Caller = c.caller
+	is, err := service.RenewUntracked(c.r.Context(), r)
+	if err != nil {
+		return nil, err
+	}
+	return c.issued(is)
 }
 
 func (c *call) revokePresented(req authority.Request, in *wire.RevokeCertificates) (any, error) {

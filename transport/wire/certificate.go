@@ -193,6 +193,11 @@ type RenewCertificate struct {
 	At    Time                   `json:"at"`
 	Proof []byte                 `json:"proof"` // base64
 	TTL   lifecycle.Milliseconds `json:"ttl,omitempty"`
+
+	// Certificate is the old certificate in PEM, if the cluster has no record of it. The request
+	// then needs a caller who may request its names. Profile is needed if several profiles fit.
+	Certificate string `json:"certificate,omitempty"`
+	Profile     string `json:"profile,omitempty"`
 }
 
 // IssuedCertificate is a certificate with the other certificates that a server needs.
@@ -293,8 +298,8 @@ type RevokeCertificates struct {
 	Comment      string           `json:"comment,omitempty"`
 	CA           bool             `json:"ca,omitempty"` // the certificates are CA certificates
 
-	// Certificates specifies more certificates in PEM, one each. They need no record if one of
-	// the issuer's keys signed them. With these, issuer may be empty.
+	// Certificates specifies more certificates in PEM or OpenSSH format, one each. They need no
+	// record if one of the issuer's keys signed them. With these, issuer may be empty.
 	Certificates []string `json:"certificates,omitempty"`
 }
 

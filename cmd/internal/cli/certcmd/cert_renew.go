@@ -34,6 +34,10 @@ func newCmdCertRenew() *cmdutil.Command {
 			certificate's chain. If a CA is revoked or can no longer sign its CRL, the certificate
 			is renewed early.
 
+			The cluster has no record of certificates that were issued after a restored backup or
+			before their CA was imported. To renew one of those, you also need credentials that may
+			request the certificate's names.
+
 			The --exec command runs without a shell. The environment variable CHANCERY_CERT_FILE
 			contains the certificate's path. A failed --exec command is retried on the next run.
 			With --daemon, the --exec command also runs at startup.`,
@@ -46,6 +50,8 @@ func newCmdCertRenew() *cmdutil.Command {
 			certificateOutFlag().DefaultText("replace the input file"),
 			rootOutFlag(),
 			ttlFlag(),
+			cmdutil.String("profile", "apply `PROFILE` if the cluster has no record of the certificate").
+				DefaultText("the only profile that fits").Complete(cmdutil.ProfileNames),
 			cmdutil.String("renew-at", "renew only after `FRACTION` of the lifetime has passed, such as 2/3, 0.5 or 70%").
 				DefaultText("immediately, or 2/3 with --daemon"),
 			cmdutil.Bool("daemon", "keep running and renew the certificate whenever it is due"),
@@ -160,10 +166,6 @@ func successor(s *cmdutil.Session, ctx context.Context, cert *x509.Certificate, 
 	if err != nil {
 		return nil, err
 	}
-	serial, ok := lifecycle.SerialOf(cert.SerialNumber.Bytes())
-	if !ok {
-		return nil, fmt.Errorf("certificate %x was not issued by Chancery", cert.SerialNumber)
-	}
 	c, err := s.Client()
 	if err != nil {
 		return nil, err
@@ -173,7 +175,15 @@ func successor(s *cmdutil.Session, ctx context.Context, cert *x509.Certificate, 
 	if err != nil {
 		return nil, err
 	}
-	return c.RenewCertificate(ctx, serial.String(), wire.RenewCertificate{CSR: string(csr), At: wire.Time(at), Proof: proof, TTL: ttl}, client.WithRequestID(id))
+	in := wire.RenewCertificate{CSR: string(csr), At: wire.Time(at), Proof: proof, TTL: ttl}
+	if serial, ok := lifecycle.SerialOf(cert.SerialNumber.Bytes()); ok {
+		issued, err := c.RenewCertificate(ctx, serial.String(), in, client.WithRequestID(id))
+		if wire.CodeOf(err) != wire.CertificateNotFound {
+			return issued, err
+		}
+	}
+	in.Certificate, in.Profile = encodeCertificate(cert), s.String("profile")
+	return c.RenewCertificate(ctx, cert.SerialNumber.Text(16), in, client.WithRequestID(id))
 }
 
 // prove signs a statement with a private key, in the usual form for its algorithm.

@@ -57,15 +57,11 @@ func certStatus(s *cmdutil.Session) error {
 	if s.IsSet("max-age") {
 		opts = append(opts, client.Consistency(wire.BoundedBy(s.Duration("max-age"))))
 	}
-	request := cmdutil.WithArg((*client.Client).CertificateStatus, n.serial)
-	if n.serial == "" {
-		request = cmdutil.WithArg((*client.Client).CertificateStatusByIssuer, n.cert)
-	}
-	answer, err := cmdutil.Call(s, request, opts...)
+	answer, err := fetchStatus(s, n, opts)
 	if err != nil {
 		return cmdutil.VerificationError(err)
 	}
-	if n.serial == "" && answer.Status == wire.Unknown {
+	if answer.Status == wire.Unknown && (n.serial == "" || answer.Issuer != "") {
 		if answer.Issuer == "" {
 			return fmt.Errorf("the certificate in %s was not issued by Chancery or by an imported CA: %s", n.file, userinput.Described(n.cert))
 		}
@@ -76,6 +72,18 @@ func certStatus(s *cmdutil.Session) error {
 		return err
 	}
 	return cmdutil.CheckFailedf("certificate %s is %s", answer.Serial, status)
+}
+
+// fetchStatus identifies a certificate by its issuer where possible, because two CAs can use one
+// serial number. Older servers and CAs that were renamed need the serial number alone.
+func fetchStatus(s *cmdutil.Session, n named, opts []client.Option) (*client.CertificateStatus, error) {
+	if n.cert != nil {
+		answer, err := cmdutil.Call(s, cmdutil.WithArg((*client.Client).CertificateStatusByIssuer, n.cert), opts...)
+		if unknownCA := wire.CodeOf(err) == wire.NotFound || err == nil && answer.Issuer == ""; !unknownCA || n.serial == "" {
+			return answer, err
+		}
+	}
+	return cmdutil.Call(s, cmdutil.WithArg((*client.Client).CertificateStatus, n.serial), opts...)
 }
 
 // verifiedCertificate is the JSON output: the signed claims, the proof, and that this program

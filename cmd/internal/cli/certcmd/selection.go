@@ -4,7 +4,10 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
+	"os"
 	"slices"
+
+	"golang.org/x/crypto/ssh"
 
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
@@ -16,9 +19,10 @@ import (
 
 // selection has the certificates that the arguments of cert revoke or cert release specify.
 type selection struct {
-	issuer    string // "" if only the server can tell
-	rows      []*wire.Certificate
-	untracked []*x509.Certificate // from files, without a record in the cluster
+	issuer       string // "" if only the server can tell
+	rows         []*wire.Certificate
+	untracked    []*x509.Certificate // from files, without a record in the cluster
+	untrackedSSH []*ssh.Certificate
 }
 
 // selectArguments looks up the arguments and checks that their records have one issuer.
@@ -27,22 +31,65 @@ func selectArguments(s *cmdutil.Session, c *client.Client) (sel selection, err e
 		return sel, cmdutil.Usagef("specify at least one certificate, by serial number or file")
 	}
 	for _, arg := range s.Args().Slice() {
+		if cert := sshCertificateIn(s, arg); cert != nil {
+			if err := sel.addSSH(s, cert); err != nil {
+				return sel, err
+			}
+			continue
+		}
 		n, err := certificateOf(s, arg, true)
 		if err != nil {
 			return sel, err
 		}
 		switch row, err := row(s, c, n); {
-		case n.cert != nil && wire.CodeOf(err) == wire.CertificateNotFound:
+		case n.cert != nil && needsFile(row, err):
 			sel.untracked = append(sel.untracked, n.cert)
 		case err != nil:
 			return sel, err
-		case sel.issuer != "" && sel.issuer != row.Issuer:
-			return sel, cmdutil.Usagef("the certificates have different issuers, %s and %s: run the command once per issuer, or revoke them with --file", sel.issuer, row.Issuer)
 		default:
-			sel.issuer, sel.rows = row.Issuer, append(sel.rows, row)
+			if err := sel.addRow(row); err != nil {
+				return sel, err
+			}
 		}
 	}
 	return sel, nil
+}
+
+func (sel *selection) addRow(row *wire.Certificate) error {
+	if sel.issuer != "" && sel.issuer != row.Issuer {
+		return cmdutil.Usagef("the certificates have different issuers, %s and %s: run the command once per issuer, or revoke them with --file", sel.issuer, row.Issuer)
+	}
+	sel.issuer, sel.rows = row.Issuer, append(sel.rows, row)
+	return nil
+}
+
+// needsFile reports whether a lookup found no record, or a revocation without the public key.
+func needsFile(row *wire.Certificate, err error) bool {
+	return wire.CodeOf(err) == wire.CertificateNotFound || err == nil && row.Revocation != nil && row.SPKISHA256 == ""
+}
+
+// sshCertificateIn returns the SSH certificate in a regular file, or nil. It does not consume pipes.
+func sshCertificateIn(s *cmdutil.Session, file string) *ssh.Certificate {
+	if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() {
+		return nil
+	}
+	cert, err := readSSHCertificate(s, file)
+	if err != nil {
+		return nil
+	}
+	return cert
+}
+
+func readSSHCertificate(s *cmdutil.Session, file string) (*ssh.Certificate, error) {
+	b, err := s.ReadFile(file, cmdutil.MaxSSHFile)
+	if err != nil {
+		return nil, err
+	}
+	return userinput.SSHCertificate(file, b)
+}
+
+func encodeCertificate(cert *x509.Certificate) string {
+	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert.Raw}))
 }
 
 // fields returns the parts of a request that specify the certificates.
@@ -51,7 +98,10 @@ func (sel selection) fields() (issuer string, serials, certificates []string) {
 		serials = append(serials, row.Serial)
 	}
 	for _, cert := range sel.untracked {
-		certificates = append(certificates, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert.Raw})))
+		certificates = append(certificates, encodeCertificate(cert))
+	}
+	for _, cert := range sel.untrackedSSH {
+		certificates = append(certificates, string(ssh.MarshalAuthorizedKey(cert)))
 	}
 	return sel.issuer, serials, certificates
 }
@@ -68,5 +118,11 @@ func (sel selection) describe(v *output.View, issuer string) {
 	}
 	for _, cert := range sel.untracked {
 		v.AddField("certificate", userinput.Described(cert)+", issued by "+issuer)
+	}
+	for _, cert := range sel.untrackedSSH {
+		v.AddField("certificate", fmt.Sprintf("key ID %q, SSH serial %d, issued by %s", cert.KeyId, cert.Serial, issuer))
+		if cert.Serial == 0 {
+			v.AddField("note", "the certificate has no serial number, so the change applies to all of the CA's certificates with that key ID")
+		}
 	}
 }

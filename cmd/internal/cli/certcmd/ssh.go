@@ -1,7 +1,6 @@
 package certcmd
 
 import (
-	"fmt"
 	"strings"
 
 	"golang.org/x/crypto/ssh"
@@ -111,11 +110,16 @@ func signSSH(s *cmdutil.Session) error {
 
 func newCmdSSHRevoke() *cmdutil.Command {
 	return &cmdutil.Command{
-		Name:        "revoke",
-		Args:        "FILE",
-		Summary:     "revoke an SSH certificate",
-		Description: "Servers reject the certificate once they have fetched the updated revocation list.",
-		Examples:    []string{"chancery ssh revoke ~/.ssh/id_ed25519-cert.pub --reason keyCompromise"},
+		Name:    "revoke",
+		Args:    "FILE",
+		Summary: "revoke an SSH certificate",
+		Description: `
+			Servers reject the certificate once they have fetched the updated revocation list.
+
+			If the cluster has no record of the certificate, you need the admin or operator role on
+			the CA key. Servers also reject the CA's other certificates with the same serial number.
+			If the serial number is 0, servers reject those with the same key ID instead.`,
+		Examples: []string{"chancery ssh revoke ~/.ssh/id_ed25519-cert.pub --reason keyCompromise"},
 		Flags: []cmdutil.Flag{
 			cmdutil.RevocationReasonFlag().Default(string(lifecycle.Unspecified)),
 			cmdutil.CommentFlag(),
@@ -125,31 +129,35 @@ func newCmdSSHRevoke() *cmdutil.Command {
 	}
 }
 
-// revokeSSH finds the certificate by the name that sshd logs, and by nothing that somebody
-// could have written into the file beside it.
 func revokeSSH(s *cmdutil.Session) error {
-	file := s.Arg(0)
-	b, err := s.ReadFile(file, cmdutil.MaxSSHFile)
+	cert, err := readSSHCertificate(s, s.Arg(0))
 	if err != nil {
 		return err
 	}
-	cert, err := userinput.SSHCertificate(file, b)
-	if err != nil {
+	in := wire.RevokeCertificates{Comment: s.String("comment")}
+	if in.Reason, err = s.RevocationReason(); err != nil {
 		return err
 	}
-	reason, err := s.RevocationReason()
-	if err != nil {
+	var sel selection
+	if err := sel.addSSH(s, cert); err != nil {
 		return err
 	}
-	serial, err := pki.ParseSSHKeyID(cert.KeyId)
-	if err != nil || serial.SSH() != cert.Serial {
-		return fmt.Errorf("the certificate in %s was not issued by Chancery: its name is %.80q", file, cert.KeyId)
-	}
-	row, err := cmdutil.Call(s, cmdutil.WithArg((*client.Client).Certificate, serial.String()))
-	if err != nil {
-		return err
-	}
-	in := wire.RevokeCertificates{Issuer: row.Issuer, Serials: []string{row.Serial}, Reason: reason, Comment: s.String("comment")}
+	in.Issuer, in.Serials, in.Certificates = sel.fields()
 	op, err := cmdutil.Call(s, cmdutil.WithArg((*client.Client).RevokeCertificates, in), operation.WaitOptions(s, wire.Committed)...)
-	return finishNaming(s, selection{rows: []*wire.Certificate{row}}, op, err)
+	return finishNaming(s, sel, op, err)
+}
+
+// addSSH looks up the record of a certificate by the serial number in its key ID.
+func (sel *selection) addSSH(s *cmdutil.Session, cert *ssh.Certificate) error {
+	if serial, err := pki.ParseSSHKeyID(cert.KeyId); err == nil && serial.SSH() == cert.Serial {
+		switch row, err := cmdutil.Call(s, cmdutil.WithArg((*client.Client).Certificate, serial.String())); {
+		case needsFile(row, err):
+		case err != nil:
+			return err
+		case strings.HasPrefix(row.SSH, strings.TrimSpace(string(ssh.MarshalAuthorizedKey(cert)))): // anyone can copy a key ID
+			return sel.addRow(row)
+		}
+	}
+	sel.untrackedSSH = append(sel.untrackedSSH, cert)
+	return nil
 }

@@ -1,0 +1,89 @@
+package issuing
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/chancery-project/chancery/authority"
+	"github.com/chancery-project/chancery/authority/pki"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
+)
+
+// UntrackedRenewalRule explains why a certificate's key alone cannot renew it.
+const UntrackedRenewalRule = "the cluster has no record of this certificate, so renewing it requires a caller who may request its names"
+
+// UntrackedRenewal is a Renewal of a certificate without a row. Its requester is unknown and may
+// have been revoked, so the request is authorized like a new order by Caller.
+type UntrackedRenewal struct {
+	Renewal
+	Old     authority.PresentedCertificate
+	Caller  authority.Caller
+	Profile string // "" = the only one that fits
+}
+
+// RenewUntracked issues a certificate with the issuer and names of an untracked one.
+func (s *Service) RenewUntracked(ctx context.Context, r UntrackedRenewal) (*Issued, error) {
+	v := s.Ledger.View()
+	if err := r.check(v, s.now()); err != nil {
+		return nil, err
+	}
+	req, err := pki.ParseCSR(r.CSR)
+	if err != nil {
+		return nil, authority.Refuse(state.Invalid, "", "%v", err)
+	}
+	req.CommonName = r.Old.Cert.Subject.CommonName
+	names := pki.CertificateNames(r.Old.Cert)
+	if r.Profile == "" {
+		if r.Profile, err = r.findProfile(v, names); err != nil {
+			return nil, err
+		}
+	}
+	return s.Issue(ctx, Order{Caller: r.Caller, RequestID: r.RequestID, ReceivedAt: r.ReceivedAt, Issuer: string(r.Old.Issuer),
+		Profile: r.Profile, CSR: r.CSR, Parsed: req, Names: names, OnlyNames: true, TTL: r.TTL})
+}
+
+func (r *UntrackedRenewal) check(v *state.View, now lifecycle.Instant) error {
+	cert := r.Old.Cert
+	if cert == nil || cert.IsCA {
+		return authority.Refuse(state.Invalid, "", "CA and SSH certificates cannot be renewed")
+	}
+	if err := r.verify(cert, now); err != nil {
+		return err
+	}
+	if p := v.Principal(r.Caller.Principal); p == nil || !p.SignsWith(r.Old.Issuer) {
+		return &authority.Denied{Why: UntrackedRenewalRule + ": " + r.Caller.Principal + " may not sign with " + string(r.Old.Issuer)}
+	}
+	revocation, err := r.Old.Revocation(v)
+	switch notAfter := lifecycle.Instant(cert.NotAfter.UnixMilli()); {
+	case revocation != nil:
+		return authority.Refuse(state.CertificateRevoked, "chancery cert issue", "the certificate was revoked at %s (%s)", revocation.At, revocation.Reason)
+	case now > notAfter:
+		return authority.Refuse(state.CertificateExpired, "chancery cert issue", "the certificate expired at %s", notAfter)
+	}
+	return err
+}
+
+// findProfile returns the profile that has the old certificate's usages and allows the caller its
+// names. A certificate does not contain the name of its profile.
+func (r *UntrackedRenewal) findProfile(v *state.View, names pki.Names) (string, error) {
+	candidates := pki.Builtins()
+	for _, p := range v.Profiles() {
+		candidates = append(candidates, p.Name)
+	}
+	slices.Sort(candidates)
+	caller := requester(v, r.Old.Issuer, r.Caller.Principal)
+	candidates = slices.DeleteFunc(slices.Compact(candidates), func(name string) bool {
+		p, err := Profile(v, name)
+		return err != nil || !p.HasUsagesOf(r.Old.Cert) || p.Allows(caller, names) != nil
+	})
+	const hint = "select a profile with chancery cert renew --profile"
+	switch len(candidates) {
+	case 0:
+		return "", authority.Refuse(state.CertificateRefused, hint, "%s: no profile with the same key usages allows %s those names", UntrackedRenewalRule, caller.Name)
+	case 1:
+		return candidates[0], nil
+	}
+	return "", authority.Refuse(state.Invalid, hint, "the cluster has no record of this certificate, and several profiles fit: %s", strings.Join(candidates, ", "))
+}
