@@ -101,6 +101,12 @@ func TestImportedCAWaitsForItsWholeCRL(t *testing.T) {
 	if served = must(x509.ParseRevocationList(c.live().crl(kid, 0))); served.Number.Int64() != 9001 || len(served.RevokedCertificateEntries) != 3 {
 		t.Errorf("after a later import: CRL %d with %d entries", served.Number, len(served.RevokedCertificateEntries))
 	}
+	c.run(1)
+	for _, n := range c.nodes {
+		if got, want := n.crls.Served(kid, 0).AtIndex, c.View().CRLState(kid, 0).AtIndex; got != want {
+			t.Errorf("node %s serves a CRL of log index %d, want %d", n.id.Short(), got, want)
+		}
+	}
 }
 
 func TestImportedCRLKeepsRelease(t *testing.T) {

@@ -43,7 +43,7 @@ func checkIssuerNotRevoked(v *state.View, ca *lifecycle.CACert) error {
 	}
 	code, hint := state.KeyRevoked, "chancery key rotate "+string(ca.Issuer)
 	if r.Reason == lifecycle.CertificateHold {
-		code, hint = state.KeySuspended, "chancery cert release CA_CERT_FILE"
+		code, hint = state.KeySuspended, "chancery cert release FILE --ca-cert"
 	}
 	return authority.Refuse(code, hint, "%s cannot issue: its CA certificate has been on the CRL since %s (%s)", ca.Issuer, r.At, r.Reason)
 }

@@ -103,7 +103,7 @@ check_adoption() {
 	verify hsm ca.pem below.pem
 	chancery cert revoke hsm.pem --ca-cert --reason certificateHold
 	refused 'hsm cannot issue' issue hsm held
-	chancery cert release hsm.pem
+	chancery cert release hsm.pem --ca-cert
 }
 
 create_office() {
