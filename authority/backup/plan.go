@@ -125,12 +125,15 @@ func (p *planner) noteLost(proven, unproven []Withdrawal) {
 		if w.Record.BlocksVersion() && v.Version(l.Key, l.Version) == nil && !seen[l] {
 			seen[l], p.Lost = true, append(p.Lost, l)
 		}
+		for _, k := range w.Record.PublicKeys { // skipping CRL numbers is harmless, so it needs no proof
+			if w.Record.Kind == lifecycle.CRLImported {
+				p.CRLs = append(p.CRLs, command.LostCRL{KID: k.KID, Imported: min(w.Record.CRLNumber, lifecycle.MaxImportedCRLNumber)})
+			}
+		}
 	}
 	for _, w := range proven {
 		for _, k := range w.Record.PublicKeys {
-			if w.Record.Kind == lifecycle.CRLImported {
-				p.CRLs = append(p.CRLs, command.LostCRL{KID: k.KID, Imported: w.Record.CRLNumber})
-			} else if w.Record.Reason.IsCompromise() && v.VersionByKID(k.KID) == nil {
+			if w.Record.Reason.IsCompromise() && v.VersionByKID(k.KID) == nil {
 				p.Compromised = append(p.Compromised, k.KID)
 			}
 		}

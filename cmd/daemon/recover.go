@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -105,9 +106,17 @@ func (o *RecoverOptions) begin(s *cluster.Survivor, begin *command.BeginEpoch, p
 		}
 	}
 	head := s.Head(admin, now)
+	t, err := s.Try(head, begin)
+	if err != nil {
+		return err
+	}
+	first, err := backup.AdvanceSequences(t, head, now)
+	if err != nil {
+		return err
+	}
 	var withdraw []command.Body
-	err := sudo.AsCaller(func() (err error) { // the service user may be unable to read the evidence
-		withdraw, err = o.withdrawals(s, head, begin, plan)
+	err = sudo.AsCaller(func() (err error) { // the service user may be unable to read the evidence
+		withdraw, err = o.withdrawals(s, t, head, begin, plan)
 		return err
 	})
 	if err != nil {
@@ -118,12 +127,12 @@ func (o *RecoverOptions) begin(s *cluster.Survivor, begin *command.BeginEpoch, p
 	if o.Key == nil {
 		return nil
 	}
-	return s.Begin(head, begin, withdraw...)
+	return s.Begin(head, begin, append(first, withdraw...)...)
 }
 
 // withdrawals returns the commands for what evidence says, as the new epoch accepts them. If it
 // does not accept all, every key waits until an admin has looked.
-func (o *RecoverOptions) withdrawals(s *cluster.Survivor, head command.Header, begin *command.BeginEpoch, plan *RecoveryPlan) ([]command.Body, error) {
+func (o *RecoverOptions) withdrawals(s *cluster.Survivor, t *state.Trial, head command.Header, begin *command.BeginEpoch, plan *RecoveryPlan) ([]command.Body, error) {
 	if o.Evidence == nil {
 		return nil, nil
 	}
@@ -135,16 +144,19 @@ func (o *RecoverOptions) withdrawals(s *cluster.Survivor, head command.Header, b
 	if err != nil {
 		return nil, fmt.Errorf("read the data directories of other nodes: %w", err)
 	}
-	t, err := s.Try(head, begin)
-	if err != nil {
-		return nil, err
-	}
 	p, err := e.Plan(t, head)
 	if err != nil {
 		return nil, fmt.Errorf("plan what is withdrawn again: %w", err)
 	}
 	if a := t.View().Principal(head.Actor); o.Key != nil && a != nil && a.RevokedAt != 0 {
 		return nil, fmt.Errorf("the evidence says that %s was revoked later: name the key of another admin: --sign-as", a.Name)
+	}
+	if o.EvidenceDir != "" {
+		served, err := e.ReadCRLNumbers(s.View, os.DirFS(o.EvidenceDir))
+		if err != nil {
+			return nil, fmt.Errorf("read the CRLs in the evidence: %w", err)
+		}
+		p.CRLs = append(p.CRLs, served...)
 	}
 	found := &Found{Logs: append([]string{}, logs...), Files: e.Files, Withdrawn: p.Withdrawn, Suspended: p.Suspended, Lost: len(p.Lost), Look: []string{}, Refused: []string{}}
 	for _, m := range p.Manual {

@@ -1,0 +1,55 @@
+package backup
+
+import (
+	"crypto/rand"
+	"crypto/x509"
+	"math/big"
+	"slices"
+	"testing"
+	"testing/fstest"
+	"time"
+
+	"github.com/chancery-project/chancery/authority/pki/pkitest"
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
+	"github.com/chancery-project/chancery/fsm/state"
+)
+
+func TestAdvanceSequencesFromOldBackup(t *testing.T) {
+	l := ledgertest.New(t)
+	ledgertest.GenesisIn(t, l, command.Format4, "n1")
+	l.Must(t, &command.BeginEpoch{Epoch: 2, Incarnation: "0011223344556677"})
+	last := l.View().Sequence(0)
+	for _, age := range []time.Duration{100 * time.Hour, 101 * time.Hour} { // the header's time is the same for both
+		trial, err := state.NewTrial(l.View())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := AdvanceSequences(trial, command.Header{At: l.Clock().At(), Actor: "admin", Node: l.NodeID()}, l.Clock().Now().Add(age)); err != nil {
+			t.Fatal(err)
+		}
+		next := trial.View().Sequence(0)
+		if next <= last {
+			t.Errorf("sequence %d follows %d", next, last)
+		}
+		last = next
+	}
+}
+
+func TestReadCRLNumbers(t *testing.T) {
+	p, other := pkitest.NewPKI(t, 1), pkitest.NewPKI(t, 1)
+	sign := func(ca *pkitest.CA, exponent uint) *fstest.MapFile {
+		now := p.Ledger.Clock().Now()
+		der, err := x509.CreateRevocationList(rand.Reader, &x509.RevocationList{Number: new(big.Int).Lsh(big.NewInt(1), exponent), ThisUpdate: now, NextUpdate: now.Add(time.Hour)}, ca.Cert, ca.Key)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return &fstest.MapFile{Data: der}
+	}
+	var e Evidence
+	got, err := e.ReadCRLNumbers(p.Ledger.View(), fstest.MapFS{"n2/crls/a.crl": sign(p.Root, 50), "foreign.crl": sign(other.Root, 60),
+		"huge.crl": sign(p.Root, 70), "damaged.crl": {Data: []byte("x")}})
+	if want := []command.LostCRL{{KID: p.Root.KID, Number: 1 << 50}}; err != nil || !slices.Equal(got, want) || len(e.Refused) != 2 {
+		t.Errorf("got %v, %v, refused %v; want %v and two refused files", got, err, e.Refused, want)
+	}
+}
