@@ -136,6 +136,26 @@ func RevokeUntracked(serial lifecycle.RawSerial, at lifecycle.Instant) []byte {
 	return node(at, &command.RevokeCertificates{Untracked: []command.UntrackedItem{{ID: id, Reason: lifecycle.Superseded}}})
 }
 
+// ImportHold returns the entries that adopt another CA and import a CRL with one hold.
+func ImportHold(at lifecycle.Instant) [][]byte {
+	spki := sequence([]byte("the public key of an adopted CA"))
+	sum := sha256.Sum256(spki)
+	kid, in := base64.RawURLEncoding.EncodeToString(sum[:]), command.Intent{Node: NodeID, CKAID: lifecycle.CKAID{2}}
+	der, _ := Certificate(lifecycle.NewSerial(at, [13]byte{}), spki, at, at.Add(lifecycle.Day))
+	der = bytes.Replace(der, []byte("a subject"), []byte("legacy CA"), 1) // CA subjects must be unique
+	key := command.CreateKey{Name: "legacy", Purpose: lifecycle.ForCertificate, Alg: lifecycle.ES256, Custody: lifecycle.Shared, Owner: "platform", Reason: "certificates",
+		Policy: lifecycle.DefaultPolicy(lifecycle.ForCertificate, lifecycle.ES256), Instances: []command.Intent{in},
+		Sharing: &command.Sharing{Provenance: lifecycle.Adopted, Object: "pkcs11:id=%02", SPKI: spki, KID: kid, Chain: [][]byte{der}}}
+	key.Policy.RotateEvery = 0
+	return [][]byte{
+		node(at, &command.CreateIssuer{Key: key, Of: lifecycle.ExternalIssuer, Terms: lifecycle.DefaultIssuerTerms(lifecycle.ExternalIssuer, "legacy CA"),
+			Imported: &lifecycle.ImportedCA{Subject: "legacy CA"}}),
+		node(at, &command.BindInstance{Key: key.Name, Version: 1, Node: NodeID, CKAID: in.CKAID, SPKI: spki, KID: kid, Driver: "soft"}),
+		node(at, &command.ImportCRL{Issuer: key.Name, CRL: lifecycle.ImportedCRL{SHA256: sum[:], ThisUpdate: at, Entries: 1},
+			Entries: []lifecycle.CRLEntry{{Serial: "02", At: at, Reason: lifecycle.CertificateHold}}}),
+	}
+}
+
 // Gathered is the entry of as many requests as Revoke revokes certificates.
 func Gathered(first, n, batch int, at lifecycle.Instant) []byte {
 	c := &command.GatherRevocations{}

@@ -23,8 +23,10 @@ func certified() [][]byte {
 	intents, _ := fsmtest.Issue(64, 32)
 	script = append(script, fsmtest.Record(3, fsmtest.CertAt(32, 32)))
 	begin, lost := fsmtest.Lost(fsmtest.CertAt(96, 32))
-	return append(script, fsmtest.Revoke(0, 8, 32, fsmtest.CertAt(64, 32)), intents,
-		fsmtest.RaiseFormat(len(script)), fsmtest.RevokeUntracked("02", fsmtest.CertAt(64, 32)), begin, lost)
+	script = append(script, fsmtest.Revoke(0, 8, 32, fsmtest.CertAt(64, 32)), intents,
+		fsmtest.RaiseFormat(len(script)), fsmtest.RevokeUntracked("02", fsmtest.CertAt(64, 32)))
+	script = append(script, fsmtest.ImportHold(fsmtest.CertAt(64, 32))...)
+	return append(script, begin, lost)
 }
 
 func hasCertificates(t *testing.T, s *Store) {
