@@ -92,7 +92,7 @@ func (x *tx) addRestored(c *command.BeginEpoch) Outcome {
 // recordLostVersions keeps the names of withdrawn versions that this log does not know. Like all
 // versions they are never forgotten.
 func (x *tx) recordLostVersions(c *command.RecordLostVersions) Outcome {
-	if x.Cluster().Recovery == nil {
+	if row := x.Cluster(); row.Recovery == nil && row.Format < command.Format5 { // later, node reapply uses it too
 		return refuse(Conflict, "", "this log has lost nothing: its epoch did not begin with a recovery")
 	}
 	if o := x.recordLostSequences(c); !o.OK() {

@@ -63,7 +63,7 @@ func TestBeginEpoch(t *testing.T) {
 }
 
 // TestLostVersions: versions that the log has lost are named in as many entries as they need,
-// and only by a log that has lost something.
+// and in format 4 only after a recovery.
 func TestLostVersions(t *testing.T) {
 	f := newFixture(t).active(1)
 	name := func(versions ...uint64) *command.RecordLostVersions {
@@ -73,7 +73,7 @@ func TestLostVersions(t *testing.T) {
 		}
 		return c
 	}
-	f.no(state.Conflict, name(2))
+	newFixtureWithFormat(t, command.Format4).no(state.Conflict, name(2))
 	f.ok(&command.BeginEpoch{Epoch: 2, Incarnation: "0011223344556677"})
 	f.ok(name(1, 2))
 	f.ok(name(4, 2))

@@ -30,10 +30,7 @@ func (v *View) Sequence(index uint64) uint64 {
 
 func (r rows) nextCRLNumber(kid string, last *lifecycle.CRLState) uint64 {
 	c, next := r.Cluster(), last.Number+1
-	if c.Recovery == nil {
-		return next
-	}
-	if last.Number > 0 && last.Rev < c.Recovery.Began.Index {
+	if c.Recovery != nil && last.Number > 0 && last.Rev < c.Recovery.Began.Index {
 		next = last.Number + recoveryCRLGap
 	}
 	return max(next, r.minCRLNumber(kid))
@@ -42,12 +39,15 @@ func (r rows) nextCRLNumber(kid string, last *lifecycle.CRLState) uint64 {
 // minCRLNumber returns the lowest number that no lost CRL of a CA key can have.
 func (r rows) minCRLNumber(kid string) uint64 {
 	c := r.Cluster()
-	if c.Format < command.Format5 || c.Recovery == nil {
+	if c.Format < command.Format5 {
 		return 0
 	}
 	var offset uint64
 	if t := get[lifecycle.CertTally](r.hot, TableTallies, kid); t != nil {
 		offset = t.CRLOffset
+	}
+	if c.Recovery == nil { // a rolled-back disk has lost entries, and another node knew their numbers
+		return offset + 1
 	}
 	if v := r.VersionByKID(kid); v != nil {
 		if is := r.Issuer(v.Key); is != nil && is.IsImported(v.Number) && is.Imported.CRL != nil {
@@ -63,6 +63,20 @@ func (v *View) CRLPredatesRecovery(kid string, shard, number uint64) bool {
 	return c.Recovery != nil && (row == nil || row.Rev < c.Recovery.Began.Index || number < v.minCRLNumber(kid))
 }
 
+// CRLNumbersAfter returns the highest number of each CA key that has allocated a CRL after an entry.
+func (v *View) CRLNumbersAfter(index uint64) (numbers []command.LostCRL) {
+	for _, row := range list[lifecycle.CRLState](v.hot, TableCRLs, "") { // ordered by kid
+		switch last := len(numbers) - 1; {
+		case row.Rev <= index:
+		case last >= 0 && numbers[last].KID == row.KID:
+			numbers[last].Number = max(numbers[last].Number, row.Number)
+		default:
+			numbers = append(numbers, command.LostCRL{KID: row.KID, Number: row.Number})
+		}
+	}
+	return numbers
+}
+
 // recordLostSequences stores the time of a recovery and the CRL numbers in its evidence. A kid
 // need not be known, because its key may be imported again.
 func (x *tx) recordLostSequences(c *command.RecordLostVersions) Outcome {
@@ -70,7 +84,8 @@ func (x *tx) recordLostSequences(c *command.RecordLostVersions) Outcome {
 	if (c.At != 0 || len(c.CRLs) > 0) && row.Format < command.Format5 {
 		return refuse(FormatTooLow, "", "recording lost CRL numbers requires format %d", command.Format5)
 	}
-	if recovery := *row.Recovery; c.At > recovery.WallTime {
+	if row.Recovery != nil && c.At > row.Recovery.WallTime {
+		recovery := *row.Recovery
 		recovery.WallTime, row.Recovery = c.At, &recovery
 		put(x, TableCluster, clusterKey, &row)
 	}

@@ -151,7 +151,8 @@ func (m *Maker) due(v *state.View, is *lifecycle.Issuer, ca *lifecycle.CACert, s
 	}
 	age, have := m.age(listID{ca.KID, shard}, row), m.Store.Get(ca.KID, shard)
 	lost := have == nil || have.Number != row.Number || !bytes.Equal(have.TBSHash[:], row.TBSHash)
-	if lost || v.CRLPredatesRecovery(ca.KID, shard, row.Number) {
+	superseded := v.NextCRLNumber(row) > row.Number+1 // by a CRL whose log entry was lost
+	if lost || superseded || v.CRLPredatesRecovery(ca.KID, shard, row.Number) {
 		return max(gather-age, 0)
 	}
 	if v.CertTally(ca.KID).RevokedIndex > row.AtIndex {
