@@ -54,11 +54,6 @@ func (n *Node) handleEndedRights(v *state.View) {
 		n.holder.Drop(why)
 	}
 	open, unsettled := v.OpenFences(), v.UnsettledFences()
-	for _, f := range [][]*lifecycle.Fence{unsettled, open} {
-		if len(f) > 0 { // they are in the order of the log
-			n.guardWriter.seen(f[len(f)-1].Index)
-		}
-	}
 	if len(open) > 0 {
 		if newest := open[len(open)-1].Index; newest > w.seen {
 			w.seen = newest

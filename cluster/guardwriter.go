@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/chancery-project/chancery/cluster/guard"
@@ -16,36 +15,32 @@ const (
 	guardTimeout = 5 * time.Second  // for one access to the guard
 	guardPause   = time.Second      // between two writes
 	guardRetry   = 10 * time.Second // after a failed write
-	guardEvery   = 10 * time.Minute // for a write without the end of a right
+	guardEvery   = 10 * time.Minute // for a write that nothing requested
 )
 
 // guardWriter keeps the rollback guard up to date. A fence does not wait for it.
 type guardWriter struct {
-	narrowed atomic.Uint64 // newest entry that took a right away
-	due      chan struct{} // holds one token after narrowed has changed
+	due chan struct{} // holds one token while a write is requested
 
 	mu      sync.Mutex // protects the fields below
 	busy    bool       // a write is running
 	written uint64
+	floor   uint64 // the guard's index at the start
 	trouble string // of the last write, "" = it succeeded
 	never   bool   // the guard cannot be stored there
 }
 
 func newGuardWriter() guardWriter { return guardWriter{due: make(chan struct{}, 1)} }
 
-// seen records an entry that took a right away.
-func (w *guardWriter) seen(index uint64) {
-	if w.narrowed.Load() >= index {
-		return
-	}
-	w.narrowed.Store(index) // only watchState writes it
+// wake requests a write. Requests that arrive during a write or guardPause share the next one.
+func (w *guardWriter) wake() {
 	select {
 	case w.due <- struct{}{}:
 	default:
 	}
 }
 
-// keepGuard writes the guard after the end of a right, and regularly. It does nothing on
+// keepGuard writes the guard on request, and regularly. It does nothing on
 // probation, because the guard is then newer than the log.
 func (n *Node) keepGuard(ctx context.Context) {
 	if n.Guard == nil {
@@ -84,7 +79,7 @@ func (n *Node) writeGuard(ctx context.Context) (ok bool) {
 	v := n.View()
 	at := n.applied(v)
 	w.mu.Lock()
-	if w.busy || w.never || at == 0 || at == w.written {
+	if w.busy || w.never || at == 0 || at < w.floor || at == w.written {
 		defer w.mu.Unlock()
 		return w.never || at != 0 && at == w.written && !w.busy
 	}

@@ -100,6 +100,9 @@ func (n *Node) whyNoOwnLease() string {
 	if why := n.leaving.Load(); why != nil {
 		return *why
 	}
+	if n.Conflict() != nil {
+		return errConflict.Error()
+	}
 	if err := n.fsm.Err(); err != nil {
 		return err.Error()
 	}

@@ -91,8 +91,10 @@ type Report struct {
 	Lease           LeaseReport       `json:"lease"`
 
 	// From Format 5 on.
-	AuditError  string `json:"audit_error,omitempty"`
-	NoBackupDir bool   `json:"no_backup_dir,omitempty"`
+	AuditError  string    `json:"audit_error,omitempty"`
+	NoBackupDir bool      `json:"no_backup_dir,omitempty"`
+	Conflict    *Conflict `json:"conflict,omitempty"`
+	Rollback    string    `json:"rollback,omitempty"`
 }
 
 // LeaseReport describes a node's right to release signatures, as the node itself measures it.

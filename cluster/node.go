@@ -16,6 +16,7 @@ import (
 
 	"github.com/chancery-project/chancery/cluster/disk"
 	"github.com/chancery-project/chancery/cluster/guard"
+	"github.com/chancery-project/chancery/cluster/internal/commitfile"
 	"github.com/chancery-project/chancery/cluster/lease"
 	"github.com/chancery-project/chancery/fsm"
 	"github.com/chancery-project/chancery/fsm/ledger"
@@ -114,6 +115,11 @@ type Node struct {
 	unread      *guard.Log // with what a guard is compared that could not be read at the start; only keepGuard uses it then
 	epochs      epochs
 	guardWriter guardWriter
+	commits     *commitfile.File
+	conflict    conflictState
+	rolledBack  atomic.Bool   // the data directory may have a record of a rollback
+	leaderIndex atomic.Uint64 // of the newest read point, applied or not
+	startedAt   time.Duration // Elapsed time
 	proposals   chan struct{} // tokens that limit how many proposals wait for a commit
 	gatherer    *gatherer
 	cancel      context.CancelFunc
@@ -193,7 +199,7 @@ func Start(c Config) (*Node, error) {
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	n.cancel = cancel
+	n.cancel, n.startedAt = cancel, n.Elapsed()
 	n.refresh = newCoalescer(n.newReadPoint)
 	n.confirm = newCoalescer(n.confirmRound)
 	n.releases = newCoalescer(n.waitForReleases)
@@ -210,6 +216,7 @@ func Start(c Config) (*Node, error) {
 	n.running.Go(func() { n.keepCheckpoints(ctx) })
 	n.running.Go(func() { n.keepSnapshots(ctx) })
 	n.running.Go(func() { n.keepGuard(ctx) })
+	n.running.Go(func() { n.keepCommitIndex(ctx) })
 	n.running.Go(func() { n.keepEpoch(ctx) })
 	return n, nil
 }
@@ -251,9 +258,22 @@ func (n *Node) open() (err error) {
 	if err := n.Dir.Rebuilt(); err != nil {
 		return err
 	}
+	conflict, err := ReadConflict(n.Dir)
+	if err != nil {
+		return err
+	}
+	n.conflict.current.Store(conflict)
+	n.rolledBack.Store(readRollback(n.Dir) != "")
+	truncated, err := n.replayCommitted(logs, machine)
+	if err != nil {
+		return err
+	}
 	why, err := n.checkGuard(logs, machine, newest)
 	if err != nil {
 		return err
+	}
+	if truncated != "" {
+		why, n.unread = truncated, nil // reading the guard cannot end this probation
 	}
 	if why != "" {
 		n.Logger.Error("this node votes only once another leader has brought it up to date", "node", n.ID.Short(), "reason", why)
@@ -266,8 +286,9 @@ func (n *Node) open() (err error) {
 	n.holder.Advance(machine.Position().Index) // this process has released nothing yet
 	n.transport = StartTransport(TransportConfig{Local: n.serverID, Address: raft.ServerAddress(n.Address), Listener: n.Streams.Listener,
 		Identify: n.Streams.Identify, Dial: n.Streams.Dial, Resolve: n.resolve, Member: n.memberServer,
-		Votes: n.votes, CheckLeader: n.checkEligible, CheckSnapshot: n.checkSnapshot, Logger: raftLogger(n.Logger)})
-	n.raft, err = raft.NewRaft(n.raftConfig(), &watchedFSM{FSM: machine, fatal: n.Fatal, drop: n.holder.Drop, forsake: n.Dir.Forsake}, logs, logs, machine.Snapshots(), n.transport)
+		Votes: n.votes, CheckLeader: n.checkLeader, CheckEntries: n.checkEntries, CheckSnapshot: n.checkSnapshot, Logger: raftLogger(n.Logger)})
+	watched := &watchedFSM{FSM: machine, fatal: n.Fatal, drop: n.holder.Drop, forsake: n.Dir.Forsake}
+	n.raft, err = raft.NewRaft(n.raftConfig(), durableFSM{watched, n}, logs, logs, machine.Snapshots(), n.transport)
 	if err != nil {
 		return errors.Join(fmt.Errorf("start raft: %w", err), n.transport.Close())
 	}
@@ -324,8 +345,9 @@ func (n *Node) Close() error {
 	n.running.Wait()
 	n.waitForProposals()
 	err := n.raft.Shutdown().Error()
+	n.syncCommitIndex()
 	n.watchdog.Stop()
-	return errors.Join(err, n.fsm.Close(), n.logs.Close())
+	return errors.Join(err, n.commits.Close(), n.fsm.Close(), n.logs.Close())
 }
 
 // waitForProposals waits until Raft has answered all proposals. A leader without a quorum

@@ -100,6 +100,14 @@ func (n *Node) compareGuard(record guard.Record, held guard.Log) error {
 	if errors.Is(err, guard.ErrForeign) && !n.Dir.Guarded() {
 		return nil // a new node that has the token of another one
 	}
+	if errors.Is(err, guard.ErrOlder) {
+		n.recordRollback(err.Error())
+	}
+	if err == nil && record.Incarnation == held.Incarnation { // the state may be behind the guard, which must not move back
+		n.guardWriter.mu.Lock()
+		defer n.guardWriter.mu.Unlock()
+		n.guardWriter.floor = record.Index
+	}
 	return err
 }
 
@@ -153,6 +161,7 @@ func (n *Node) refuseAlone(why string) error {
 func (n *Node) endProbation() {
 	if was := n.probation.end(); was != "" {
 		n.Logger.Info("this node is up to date and votes again", "node", n.ID.Short(), "reason_before", was)
+		n.guardWriter.wake()
 	}
 }
 

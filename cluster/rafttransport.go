@@ -38,6 +38,9 @@ type TransportConfig struct {
 	// CheckLeader returns an error unless a member may lead or stand for election, which every
 	// Raft RPC implies. If it is nil, all members may.
 	CheckLeader func(raft.ServerID) error
+	// CheckEntries returns an error if a request must not reach Raft, or the index from which the
+	// leader must resend its log first. If it is nil or returns zero values, Raft gets the request.
+	CheckEntries func(*raft.AppendEntriesRequest) (resendFrom uint64, err error)
 	// CheckSnapshot reads an incoming snapshot that covers the log up to index, and returns an error
 	// if it must not be stored. If it is nil, all snapshots are.
 	CheckSnapshot func(index uint64, r io.Reader) error

@@ -155,6 +155,9 @@ func (in *inbound) forward() {
 				rpc.Respond(nil, errNoVote)
 				continue
 			}
+			if t.rejectEntries(rpc) {
+				continue
+			}
 			select {
 			case t.consume <- t.checkedSnapshot(rpc):
 			case <-t.done:
@@ -164,6 +167,24 @@ func (in *inbound) forward() {
 			return
 		}
 	}
+}
+
+// rejectEntries responds to a request that CheckEntries keeps from Raft, and reports whether it did.
+func (t *Transport) rejectEntries(rpc raft.RPC) bool {
+	request, ok := rpc.Command.(*raft.AppendEntriesRequest)
+	if !ok || t.config.CheckEntries == nil {
+		return false
+	}
+	switch resendFrom, err := t.config.CheckEntries(request); {
+	case err != nil:
+		rpc.Respond(nil, err)
+	case resendFrom != 0:
+		rpc.Respond(&raft.AppendEntriesResponse{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax},
+			Term: request.Term, LastLog: resendFrom - 1, NoRetryBackoff: true}, nil)
+	default:
+		return false
+	}
+	return true
 }
 
 func isElection(command any) bool {

@@ -44,6 +44,7 @@ func (n *Node) newReadPoint(ctx context.Context) (p readPoint, err error) {
 	case lead.Self && lead.Ready:
 		asked := n.recordLease(n.ID, lead.Term, n.askLease(lead))
 		if p.index, err = n.confirmedIndex(ctx, lead.Term); err == nil {
+			n.endConflict() // a majority has accepted this node's log
 			grant, refused := n.grant(asked, lead.Term)
 			n.takeLease(n.ID, grant, refused)
 		}
@@ -51,6 +52,8 @@ func (n *Node) newReadPoint(ctx context.Context) (p readPoint, err error) {
 		return p, err
 	case lead.Self || lead.Leader == "":
 		return p, ledger.ErrNotLeader
+	case n.Conflict() != nil: // the leader's indexes refer to other entries
+		return p, fmt.Errorf("%w: %w", ledger.ErrStale, errConflict)
 	}
 	req := ReadIndexReq{Nonce: rand.Text(), Report: n.report(), Lease: n.askLease(lead)}
 	if c := n.View().Cluster(); c != nil {
@@ -229,7 +232,7 @@ func (n *Node) HandleConfirm(_ context.Context, from lifecycle.NodeID, req Confi
 	if req.Leader != from {
 		return ConfirmResp{}, fmt.Errorf("%w: node %s asks in the name of node %s", errSender, from.Short(), req.Leader.Short())
 	}
-	if n.probation.reason() != "" {
+	if req.Term != 0 && n.probation.reason() != "" {
 		return ConfirmResp{}, errNoVote
 	}
 	resp := ConfirmResp{Nonce: req.Nonce, Node: n.ID, Server: string(n.serverID), Report: n.report()}
@@ -290,6 +293,7 @@ func (n *Node) renew(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	n.leaderIndex.Store(p.index)
 	if err := n.reach(ctx, p.index); err != nil {
 		return err
 	}

@@ -3,6 +3,7 @@ package cluster
 import (
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"time"
 
@@ -186,6 +187,10 @@ func (s *Survivor) Begin(head command.Header, body *command.BeginEpoch, more ...
 	}
 	term, err := s.newTerm()
 	if err != nil {
+		return err
+	}
+	// The new epoch commits exactly this log, whatever an earlier leader had.
+	if err := errors.Join(os.RemoveAll(s.Dir.CommitIndex()), os.RemoveAll(s.Dir.Conflict())); err != nil {
 		return err
 	}
 	if err := s.Dir.PlanRecovery(body.Incarnation); err != nil {

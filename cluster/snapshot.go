@@ -38,6 +38,9 @@ func (n *Node) Snapshot() error {
 
 // WriteSnapshot makes a snapshot and writes it to w. Its reader verifies it.
 func (n *Node) WriteSnapshot(_ context.Context, w io.Writer) error {
+	if n.fsm.Replaying() || n.Leadership().Leader == "" { // Raft may be unable to take a snapshot
+		return n.writeState(w)
+	}
 	if err := n.checkSpace(); err != nil {
 		return fmt.Errorf("cut a snapshot: %w", err)
 	}
@@ -58,6 +61,17 @@ func (n *Node) WriteSnapshot(_ context.Context, w io.Writer) error {
 		return fmt.Errorf("write the snapshot: %w", err)
 	}
 	return nil
+}
+
+// writeState writes the current state as a snapshot, without involving Raft.
+func (n *Node) writeState(w io.Writer) error {
+	pinned, err := n.fsm.Pin()
+	if err != nil {
+		return err
+	}
+	defer pinned.Release()
+	_, err = pinned.Write(w)
+	return err
 }
 
 // Pin holds the newest state for a backup, until its Release.

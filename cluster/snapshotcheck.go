@@ -18,8 +18,16 @@ func (n *Node) checkSnapshot(index uint64, r io.Reader) error {
 	if err != nil {
 		return err
 	}
-	err = rd.RowsContinuing(n.View(), index, func(state.Table, string, []byte) error { return nil })
+	v := n.View()
+	err = rd.RowsContinuing(v, index, func(state.Table, string, []byte) error { return nil })
+	if c := n.Conflict(); err == nil && c != nil && index >= c.Applied {
+		n.endConflict()
+	}
 	if errors.Is(err, state.ErrDiscontinuous) {
+		if rd.Header.ClusterID == v.Cluster().ID && rd.Header.Epoch == v.Position().Epoch {
+			n.beginConflict(v.Position().Index)
+			return fmt.Errorf("%w: %w", err, errConflict)
+		}
 		return fmt.Errorf("%w. If the cluster was recovered without this node, run here: chancery node rebuild; otherwise the leader may be compromised", err)
 	}
 	return err

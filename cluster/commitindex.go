@@ -1,0 +1,96 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/chancery-project/chancery/cluster/clock"
+	"github.com/chancery-project/chancery/cluster/internal/commitfile"
+	"github.com/chancery-project/chancery/fsm"
+	"github.com/chancery-project/chancery/fsm/command"
+)
+
+// commitSyncEvery limits how long the commit index of an ordinary entry stays in memory.
+const commitSyncEvery = time.Second
+
+// replayCommitted applies the entries that this node knew to be committed when it stopped. If the
+// log has lost some of them, it returns that as a reason for probation.
+func (n *Node) replayCommitted(logs *LogStore, machine *fsm.FSM) (why string, err error) {
+	var committed commitfile.Entry
+	if n.commits, committed, err = commitfile.Open(n.Dir.CommitIndex()); err != nil || committed.Index <= machine.Position().Index {
+		return "", err
+	}
+	var l raft.Log
+	switch err := logs.GetLog(committed.Index, &l); {
+	case err != nil && !errors.Is(err, raft.ErrLogNotFound):
+		return "", err
+	case err == nil && commitEntry(&l) == committed:
+		n.Logger.Info("replaying committed entries", "from", machine.Position().Index+1, "to", committed.Index)
+		return "", machine.Replay(logs, committed.Index)
+	case n.WithoutGuard:
+		return "", nil
+	}
+	why = fmt.Sprintf("its Raft log lacks entry %d, which the node had applied", committed.Index)
+	n.recordRollback(why)
+	return why, nil
+}
+
+// commitEntry identifies an entry whose digest LogStore has set or verified.
+func commitEntry(l *raft.Log) commitfile.Entry {
+	return commitfile.Entry{Index: l.Index, Digest: [32]byte(l.Extensions[1:])}
+}
+
+// durableFSM keeps the commit index and the rollback guard up to date with the state machine.
+type durableFSM struct {
+	*watchedFSM
+	node *Node
+}
+
+// ApplyBatch syncs the commit index of a withdrawal or CRL allocation before it returns, and so
+// before a leader acknowledges the entry.
+func (d durableFSM) ApplyBatch(logs []*raft.Log) []any {
+	before := d.View()
+	outcomes := d.watchedFSM.ApplyBatch(logs)
+	after, last := d.View(), logs[len(logs)-1]
+	if last.Index != after.Position().Index { // Raft is repeating old entries, or the FSM has stopped
+		return outcomes
+	}
+	d.node.commits.Set(commitEntry(last))
+	first := before.Position().Index == 0 // the guard still describes the directory before a rebuild
+	if first || after.LastWithdrawal() > before.Position().Index || slices.ContainsFunc(logs, allocatesCRL) {
+		d.node.guardWriter.wake()
+		d.node.syncCommitIndex()
+	}
+	return outcomes
+}
+
+func allocatesCRL(l *raft.Log) bool { return command.PeekKind(l.Data) == command.KindAllocateCRL }
+
+// Apply implements raft.FSM.
+func (d durableFSM) Apply(l *raft.Log) any { return d.ApplyBatch([]*raft.Log{l})[0] }
+
+// Restore updates the rollback guard, because a snapshot may contain withdrawals.
+func (d durableFSM) Restore(r io.ReadCloser) error {
+	defer d.node.guardWriter.wake()
+	return d.watchedFSM.Restore(r)
+}
+
+func (n *Node) keepCommitIndex(ctx context.Context) {
+	for range clock.Every(ctx, commitSyncEvery) {
+		n.syncCommitIndex()
+	}
+}
+
+// syncCommitIndex stops the node if the disk fails or hangs. A full disk must not stop revocations.
+func (n *Node) syncCommitIndex() {
+	defer n.watchdog.End(n.watchdog.Begin("SyncCommitIndex"))
+	if err := n.logs.write("the commit index", n.commits.Sync); noRoom(err) {
+		n.Logger.Warn("the commit index was not stored", "err", err)
+	}
+}
