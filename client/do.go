@@ -56,7 +56,7 @@ func (c *Client) do(ctx context.Context, cl *call, out any) (io.ReadCloser, erro
 			dead = 0
 		}
 		code := wire.CodeOf(t.refused)
-		leaderless := cl.patience > 0 && time.Since(began) > cl.patience && (code == wire.NotLeader || code == wire.IsStale)
+		leaderless := cl.patience > 0 && time.Since(began) > cl.patience && (code == wire.NotLeader || code == wire.IsStale || code == wire.Behind)
 		if leaderless || dead == deadRounds || !t.sleep(ctx, pauses.next(round)) {
 			return nil, t.noAnswerError(ctx)
 		}

@@ -67,8 +67,22 @@ func watchStatus(s *cmdutil.Session) error {
 	}
 }
 
+// readStatus falls back to a stale read if no node reaches the log position that an earlier
+// command has seen. Without a quorum, no node ever would.
 func readStatus(s *cmdutil.Session) (*wire.Status, error) {
-	return cmdutil.Call(s, (*client.Client).Status)
+	st, err := cmdutil.Call(s, (*client.Client).Status, client.Patience(time.Second))
+	if wire.CodeOf(err) != wire.Behind {
+		return st, err
+	}
+	if st, err = cmdutil.Call(s, (*client.Client).Status, client.Consistency(wire.Stale)); err != nil {
+		return nil, err
+	}
+	if _, seen := s.Conn.Seen(); st.Position.Index < seen {
+		st.Problems = append(st.Problems, wire.Problem{Severity: wire.Warning, Code: string(wire.Behind), Subject: st.AnsweredBy,
+			Message: fmt.Sprintf("%s is missing changes: it is at entry %d, and this client has already seen entry %d", st.AnsweredBy, st.Position.Index, seen),
+			Hint:    "start any stopped nodes, which may have those changes"})
+	}
+	return st, nil
 }
 
 func showStatus(s *cmdutil.Session) error {
