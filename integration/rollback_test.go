@@ -1,13 +1,16 @@
 package integration
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/cluster/guard"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -92,6 +95,20 @@ func TestOldDiskBringsNoKeyBack(t *testing.T) {
 		}
 		return ""
 	})
+	awaitWarning := func(want bool) {
+		eventually(t, patience, fmt.Sprint("status reports the rollback: ", want), func() string {
+			s, err := c.admin.Status(ctx(t))
+			if err != nil || want != slices.ContainsFunc(s.Problems, func(p wire.Problem) bool { return p.Code == string(health.DiskRolledBack) }) {
+				return fmt.Sprint(s, err)
+			}
+			return ""
+		})
+	}
+	awaitWarning(true)
+	if err := os.Remove(old.data("rollback-detected")); err != nil {
+		t.Fatal(err)
+	}
+	awaitWarning(false)
 	informed.kill()
 	eventually(t, 20*time.Second, "a write by the other two", func() string {
 		_, err := c.admin.CreateToken(ctx(t), wire.CreateToken{Principal: "admin", Label: "written by the other two"})

@@ -114,6 +114,7 @@ var Table = []Row{
 	{Route: "node.remove", Words: words("node remove"), Right: NodeEdit, Kind: command.KindSetNodeStatus, Ends: Fenced},
 	{Route: "node.unseal", Name: "node unseal", Words: words("unseal"), Right: NodeUnseal, Kind: command.KindLiftSeal, Governed: true},
 	{Route: "node.rebuild", Words: words("node rebuild")}, // the node asks for it by itself
+	{Route: "node.reapply", Words: words("node reapply"), Right: NodeEdit},
 	{Route: "node.reprovision", Words: words("node reprovision"), Right: NodeEdit},
 	{Route: "node.orphans", Words: words("node orphans"), Right: NodeRead},
 	{Route: "node.remove-orphan", Name: "node remove-orphan", Right: NodeEdit},

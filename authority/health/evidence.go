@@ -15,19 +15,23 @@ const (
 )
 
 // EvidenceCodes lists the codes that EvidenceProblems returns.
-var EvidenceCodes = []Code{AuditJournalFailed, AuditRecordsLost, NoBackupNode}
+var EvidenceCodes = []Code{AuditJournalFailed, AuditRecordsLost, NoBackupNode, EntriesLost, DiskRolledBack}
 
-// Storage is what a running node reports about its audit journal and backups. The zero value
+// Storage is what a running node reports about its logs and backups. The zero value
 // raises no problem, because nodes of older releases report nothing.
 type Storage struct {
 	AuditError  string
 	NoBackupDir bool
+	Lost        *LostEntries
+	Rollback    string // describes a detected rollback of the data directory
 }
 
 // EvidenceProblem is a loss of audit records, or a failure to keep audit records or backups.
 type EvidenceProblem struct {
 	Problem
 	Node string // empty if the problem affects the whole cluster
+
+	Confidential string // continues Message for callers who may read the event log
 }
 
 // EvidenceProblems checks the members of v. running has the reports of the nodes that respond.
@@ -39,12 +43,13 @@ func EvidenceProblems(v *state.View, running map[lifecycle.NodeID]Storage) []Evi
 			continue
 		}
 		if p, lost := JournalLoss(v, n); lost {
-			problems = append(problems, EvidenceProblem{p, n.Name})
+			problems = append(problems, EvidenceProblem{Problem: p, Node: n.Name})
 		}
 		storage, ok := running[n.ID]
 		if !ok {
 			continue
 		}
+		problems = append(problems, storage.historyProblems(n.Name)...)
 		responding++
 		if !storage.NoBackupDir {
 			writers++

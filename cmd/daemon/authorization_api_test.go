@@ -150,6 +150,7 @@ func (f *tenantFixture) apiMatrix() matrix {
 		{name: "node.quarantine: drain", object: "n2", body: `{"reason":"test","drain":"1h"}`, want: only(asAdmin)},
 		{name: "node.unseal", object: "n2", body: reason, want: only(asAdmin)},
 		{name: "node.remove", object: "n2", body: reason, want: only(asAdmin)},
+		{name: "node.reapply", object: "n1", body: `{}`, want: expect{"precondition_failed": asAdmin}},
 		{name: "node.reprovision", object: "n1", body: `{"all":true}`, want: only(asAdmin)},
 		{name: "cluster.transfer-leader", body: `{}`, want: only(asAdmin)},
 		{name: "cluster.show", want: only(anyRole)},

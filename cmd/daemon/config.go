@@ -38,6 +38,7 @@ type Config struct {
 	Log        Log       `toml:"log"`
 
 	pin          []byte // read by SwitchUser if only root can read pin_file
+	discardLost  bool   // see DiscardLostEntries
 	withoutGuard bool
 	acceptLeader lifecycle.NodeID
 }

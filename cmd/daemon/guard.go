@@ -132,6 +132,7 @@ func (g tokenGuard) Save(ctx context.Context, record []byte) error {
 func (d *Daemon) reportTrouble(r *cluster.Report) {
 	if c := d.node.View().Cluster(); c != nil && c.Format >= command.Format4 {
 		r.Probation, r.GuardTrouble = d.node.Probation(), d.node.GuardTrouble()
+		d.reportHistory(r, c.Format)
 		if s := d.backups.Load(); s != nil {
 			r.BackupTrouble = s.Trouble()
 		}

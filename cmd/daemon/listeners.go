@@ -13,6 +13,7 @@ import (
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/timestamp"
+	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/api"
@@ -36,7 +37,7 @@ func (d *Daemon) startListeners(ctx context.Context) error {
 	d.api = api.New(api.Config{Pages: pages, Node: d.config.NodeName, Version: d.version, Service: d.service, Signer: d.signer, Issuing: d.issuing, ACME: d.acme, Consumers: d.consumers, Sets: d.sets, Logger: d.log, Metrics: d.metrics, Ready: d.readyFor,
 		ForwardTransport: &http.Transport{TLSClientConfig: d.clientTLS(), MaxIdleConnsPerHost: 64, IdleConnTimeout: 50 * time.Second, ForceAttemptHTTP2: false},
 		PublicURL:        d.publicURL(), Journal: d.journal, ReadJournal: d.readJournal, Tally: d.usage.Count, Cluster: d.clusterStatus, Fencing: d.fencing, AwaitFence: d.node.AwaitFence, Partition: d.provision, Snapshot: d.node.WriteSnapshot, EncodeJoinToken: d.encodeJoinToken, Certify: d.certify,
-		Inventory: d.provision.State, CRLs: d.crls,
+		Inventory: d.provision.State, CRLs: d.crls, LostEntries: caller{d.client},
 		Limits: api.Limits{PerPrincipal: rate(d.config.Limits.RequestsPerSecond), Server: limits}})
 	d.caches.add(d.api.Drop)
 	callers, err := net.Listen("tcp", d.config.Listen.API)
@@ -124,16 +125,22 @@ func signsAtAll(row *lifecycle.Node) error {
 	return fmt.Errorf("this node may not sign: node %s has not got the role signer", row.Name)
 }
 
-// readyFor returns why this node cannot answer reads (what = "") or sign (what = "sign"), for
-// load balancers.
+// readyFor returns why this node cannot answer reads (what = ""), answer them from a fresh state,
+// or sign, for load balancers.
 func (d *Daemon) readyFor(what string) error {
 	v := d.node.View()
 	row := v.Node(d.node.NodeID())
 	if row == nil || row.Status == lifecycle.Removed {
 		return errors.New("this node is not a member yet")
 	}
-	if what != "sign" {
-		return nil
+	switch what {
+	case "":
+		return d.node.CheckCaughtUp()
+	case transport.ReadyForFresh:
+		if _, err := d.node.Read(context.Background(), ledger.Freshness{Level: ledger.Bounded}); err != nil { // does not wait
+			return err
+		}
+		return d.node.CheckClock()
 	}
 	if err := signsAtAll(row); err != nil {
 		return err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/cluster"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -66,6 +67,10 @@ func nodeHealth(r cluster.Report, state string) api.NodeHealth {
 		Keystore: hsm.Health{OK: r.KeyStore.OK, Why: r.KeyStore.Why}, CertExpiresAt: time.UnixMilli(r.CertExpiresMS), DiskFull: r.DiskFull,
 		Probation: r.Probation, GuardTrouble: r.GuardTrouble, BackupTrouble: r.BackupTrouble, UnreachableIDPs: r.UnreachableIDPs}
 	h.Storage.AuditError, h.Storage.NoBackupDir = r.AuditError, r.NoBackupDir
+	h.Storage.Rollback = r.Rollback
+	if c := r.Conflict; c != nil {
+		h.Storage.Lost = &health.LostEntries{Count: c.Count, Withdrawals: c.Withdrawals, Reapplied: c.Reapplied}
+	}
 	if r.StalenessMS >= 0 {
 		stale := time.Duration(r.StalenessMS+r.AgeMS) * time.Millisecond
 		h.Staleness = &stale

@@ -63,6 +63,7 @@ func serveVerbs(s *peer.Server, n *cluster.Node, svc *authority.Service, i *node
 	peer.Handle(s, verbBindAll, func(ctx context.Context, from peer.From, list []provision.Binding) ([]string, error) {
 		return bindAll(ctx, svc.Peer(from.Node, from.Remote), list)
 	})
+	serveLostEntries(s, n)
 	for _, p := range nodeProposals {
 		p.serve(s, svc)
 	}

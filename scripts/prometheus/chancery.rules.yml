@@ -204,6 +204,22 @@ groups:
           summary: "The audit journals of {{ $value }} nodes were deleted, truncated or replaced."
           command: chancery status
 
+      - alert: ChanceryEntriesLost
+        expr: max(chancery_evidence_problems{code="entries_lost"}) > 0
+        for: 0m
+        labels: {severity: critical}
+        annotations:
+          summary: The cluster has lost committed changes, which may include revocations.
+          command: chancery status
+
+      - alert: ChanceryDiskRolledBack
+        expr: max(chancery_evidence_problems{code="disk_rolled_back"}) > 0
+        for: 0m
+        labels: {severity: warning}
+        annotations:
+          summary: A node has started from an outdated copy of its data directory.
+          command: chancery status
+
       - alert: ChanceryFenceOpen
         expr: max(chancery_cluster_fences_open) > 0
         for: 1m

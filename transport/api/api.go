@@ -83,6 +83,8 @@ type Config struct {
 	Inventory func() provision.State
 	// CRLs holds the CRLs that this node serves; nil = unknown.
 	CRLs *crl.Store
+	// LostEntries reaches nodes that have entries which the leader lacks.
+	LostEntries authority.LostEntries
 	// Snapshot streams a snapshot of the state.
 	Snapshot func(ctx context.Context, w io.Writer) error
 	// Certify makes a certificate for a principal's public key; nil = this node cannot.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/chancery-project/chancery/authority"
+	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/audit"
 	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -27,6 +28,9 @@ func (p *problems) auditAndBackups() {
 	for _, found := range p.known.EvidenceProblems(p.snap.View) {
 		w := wireProblem(found.Problem)
 		w.Subject = found.Node
+		if found.Confidential != "" && access.Decide(p.me, access.LogRead, "").Allowed {
+			w.Message += "; " + found.Confidential
+		}
 		p.problem(p.status, w)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"net/http"
 
 	"github.com/chancery-project/chancery/authority/access"
+	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -20,8 +21,8 @@ func (c *call) live() (any, error) { return c.healthAnswer(nil), nil }
 
 func (c *call) ready() (any, error) {
 	what := c.query.Get(queryFor)
-	if what != "" && what != "sign" {
-		return nil, wire.Errorf(wire.Invalid, "%s: %.20q is nothing a node can be ready for; leave it out, or ask for sign", queryFor, what)
+	if err := transport.CheckReadyFor(what); err != nil {
+		return nil, err
 	}
 	if c.Ready == nil {
 		return c.healthAnswer(nil), nil

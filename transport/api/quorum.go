@@ -13,6 +13,7 @@ import (
 func (p *problems) quorum(leader lifecycle.NodeID) {
 	q := &p.status.Quorum
 	var silent, spare []string
+	idle := 0 // voters that respond but cannot help to commit
 	for _, n := range p.snap.Nodes() {
 		switch {
 		case n.Status == lifecycle.Removed:
@@ -22,13 +23,16 @@ func (p *problems) quorum(leader lifecycle.NodeID) {
 			q.Voters++
 			if p.known.Reachable == nil || p.known.Reachable[n.ID] {
 				q.Reachable++
+				if h := p.known.Nodes[n.ID]; h.Probation != "" || h.Storage.Lost != nil {
+					idle++
+				}
 			} else {
 				silent = append(silent, n.Name)
 			}
 		}
 	}
 	need := q.Voters/2 + 1
-	q.CanLose = max(0, q.Reachable-need)
+	q.CanLose = max(0, q.Reachable-idle-need)
 	switch {
 	case q.Reachable < need:
 		code := "no_quorum"

@@ -133,7 +133,7 @@ func routes() []*route {
 	for _, group := range [][]*route{keyRoutes(), custodyRoutes(), rotationRoutes(), signRoutes(), accessRoutes(), nodeRoutes(), issuerRoutes(), certificateRoutes(), consumerRoutes(), proposalRoutes(), recordRoutes()} {
 		all = append(all, group...)
 	}
-	return append(all, probing("live", wire.PathLive, "Whether the process answers", (*call).live), probing("ready", wire.PathReady, "Whether the node can answer reads, or with for=sign sign", (*call).ready, queryFor),
+	return append(all, probing("live", wire.PathLive, "Whether the process answers", (*call).live), probing("ready", wire.PathReady, "Whether the node can serve reads; for=fresh also requires a quorum, and for=sign the ability to sign", (*call).ready, queryFor),
 		&route{name: "openapi.public", verb: access.OfRoute("openapi.public"), kind: open, method: "GET", pattern: pathOpenAPIPublic,
 			summary: "The description of the public listener, for clients of verifiers", media: wire.TypeJSON, handle: (*call).openAPIPublic},
 		&route{name: "openapi", verb: access.OfRoute("openapi"), kind: open, method: "GET", pattern: wire.PathOpenAPI,
@@ -224,6 +224,7 @@ func nodeRoutes() []*route {
 		changing("node.unseal", wire.PathUnseal, "Let a node sign again that was sealed on its own machine", (*call).unsealNode),
 		changing("node.remove", wire.PathRemoveNode, "Take a node out", (*call).removeNode),
 		changing("node.rebuild", wire.PathRebuild, "Let a node with a wiped data directory come back", (*call).rebuildNode),
+		changing("node.reapply", wire.PathReapply, "Reapply the revocations that only this node still has", (*call).reapplyNode).answers(of[wire.Reapplied]()),
 		changing("node.reprovision", wire.PathReprovision, "Give up what a node's key store has lost, and have new key pairs made", (*call).reprovisionNode).answers(of[wire.Reprovisioned]()),
 		reading[wire.List[wire.Orphan]]("node.orphans", wire.PathOrphans, "Key pairs in this node's key store that nothing needs", (*call).listOrphans).servesStale(),
 		posting("node.remove-orphan", wire.PathRemoveOrphan, "Destroy one of them, by its whole id", (*call).removeOrphan).ofKind(sign, wire.MaxLoginBytes).answers(of[wire.RemovedOrphan]()),

@@ -64,7 +64,7 @@ func publicRoutes() []*route {
 		r.anybody = true
 	}
 	return append(list, probing("live", wire.PathLive, "Whether the process answers", nil),
-		probing("ready", wire.PathReady, "Whether the node can answer reads, or with for=sign sign", nil, queryFor))
+		probing("ready", wire.PathReady, "Whether the node can serve reads; for=fresh also requires a quorum, and for=sign the ability to sign", nil, queryFor))
 }
 
 func describePublic() object {

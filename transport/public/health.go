@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -19,8 +20,8 @@ func (c *call) live() error { return c.health(nil) }
 // ready reports whether this node can answer reads or, with ?for=sign, also sign.
 func (c *call) ready() error {
 	what := c.r.URL.Query().Get("for")
-	if what != "" && what != "sign" {
-		return wire.Errorf(wire.Invalid, "for: %.20q is nothing a node can be ready for; leave it out, or ask for sign", what)
+	if err := transport.CheckReadyFor(what); err != nil {
+		return err
 	}
 	if c.Ready == nil {
 		return c.health(nil)

@@ -64,6 +64,7 @@ const (
 	PathAcknowledgeLoss = "/v1/nodes/{name}/acknowledge-journal-loss"
 	PathRemoveNode      = "/v1/nodes/{name}/remove"
 	PathRebuild         = "/v1/nodes/{name}/rebuild"
+	PathReapply         = "/v1/nodes/{name}/reapply"
 	PathReprovision     = "/v1/nodes/{name}/reprovision"
 	PathOrphans         = "/v1/nodes/{name}/orphans"
 	PathRemoveOrphan    = "/v1/nodes/{name}/remove-orphan"

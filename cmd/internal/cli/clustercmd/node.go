@@ -36,6 +36,7 @@ func NewCmdNode() *cmdutil.Command {
 			newCmdNodeReprovision(),
 			newCmdNodeOrphans(),
 			newCmdNodeTransferLeader(),
+			newCmdNodeReapply(),
 			newCmdNodeRebuild(),
 		},
 	}

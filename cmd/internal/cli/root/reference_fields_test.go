@@ -227,7 +227,9 @@ func portsPage(t *testing.T) string {
 		"success, or 503 with the reason in the body.")
 	markdownTable(&b, []string{"Path", "Meaning of 200"}, [][]string{
 		{inCode(wire.PathLive), "The process is running and does not need a restart."},
-		{inCode(wire.PathReady), "The node's state is current, so a load balancer can send it requests."}})
+		{inCode(wire.PathReady), "The node is not catching up with a leader. This probe also passes without a quorum, so that CRLs and public keys stay reachable."},
+		{inCode(wire.PathReady + "?for=fresh"), "A quorum has recently confirmed the node's state, and the node's clock is accurate."},
+		{inCode(wire.PathReady + "?for=sign"), "The node can sign."}})
 	b.WriteString("## Limits\n\n")
 	var rows [][]string
 	for _, l := range constants(t, "../../../../transport/wire/limits.go") {

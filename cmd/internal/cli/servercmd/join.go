@@ -67,6 +67,7 @@ func NewCmdNodeRebuild() *cmdutil.Command {
 		Examples: []string{"sudo chancery node rebuild --config /etc/chancery/chancery.toml"},
 		Flags: []cmdutil.Flag{
 			configFlag(),
+			cmdutil.Bool("discard-lost-entries", "rebuild even if the node has revocations that the cluster has lost"),
 		},
 		RunLocal: runNodeRebuild,
 	}
@@ -79,6 +80,9 @@ func runNodeRebuild(c *cli.Context) error {
 	}
 	if name := c.Args().First(); name != "" && !strings.EqualFold(name, conf.NodeName) {
 		return cmdutil.Usagef("%s configures node %s, not %s: run the command on that node, or omit --config and CHANCERY_CONFIG", c.String("config"), conf.NodeName, name)
+	}
+	if c.Bool("discard-lost-entries") {
+		conf.DiscardLostEntries()
 	}
 	aside, err := daemon.Rebuild(conf)
 	if err != nil {

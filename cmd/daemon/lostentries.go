@@ -1,0 +1,75 @@
+package daemon
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/chancery-project/chancery/authority/lostentries"
+	"github.com/chancery-project/chancery/cluster"
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/transport/peer"
+)
+
+const (
+	verbLostEntries   = "lost-entries"
+	verbMarkReapplied = "mark-reapplied"
+)
+
+func serveLostEntries(s *peer.Server, n *cluster.Node) {
+	peer.Handle(s, verbLostEntries, func(_ context.Context, _ peer.From, req lostentries.Request) (lostentries.Response, error) {
+		if n.Conflict() == nil {
+			return lostentries.Response{}, nil
+		}
+		return lostentries.Serve(n.View(), req)
+	})
+	peer.Handle(s, verbMarkReapplied, func(context.Context, peer.From, empty) (empty, error) {
+		return empty{}, n.MarkReapplied()
+	})
+}
+
+// Source implements authority.LostEntries.
+func (c caller) Source(id lifecycle.NodeID) lostentries.Source {
+	return func(ctx context.Context, req lostentries.Request) (lostentries.Response, error) {
+		return peer.Call[lostentries.Request, lostentries.Response](ctx, c.client, id, verbLostEntries, req)
+	}
+}
+
+// MarkReapplied implements authority.LostEntries.
+func (c caller) MarkReapplied(ctx context.Context, id lifecycle.NodeID) error {
+	_, err := peer.Call[empty, empty](ctx, c.client, id, verbMarkReapplied, empty{})
+	return err
+}
+
+// reportHistory adds a conflict with the leader and a detected rollback. In format 4 it uses the
+// closest fields that the previous release accepts.
+func (d *Daemon) reportHistory(r *cluster.Report, format uint64) {
+	conflict, rollback := d.node.Conflict(), d.node.Rollback()
+	if format >= command.Format5 {
+		r.Conflict, r.Rollback = conflict, rollback
+		return
+	}
+	if conflict != nil {
+		r.Probation = fmt.Sprintf("the cluster has lost entries that this node has applied; run: chancery node reapply %s", d.config.NodeName)
+	}
+	if rollback != "" {
+		r.GuardTrouble = cmp.Or(r.GuardTrouble, rollback+"; to dismiss this warning, delete "+d.files.dir.Rollback())
+	}
+}
+
+// DiscardLostEntries lets Rebuild proceed although the node has entries that the cluster lacks.
+func (c *Config) DiscardLostEntries() { c.discardLost = true }
+
+// checkNoLostEntries protects the only copy of a lost revocation from Rebuild.
+func (c *Config) checkNoLostEntries(files *nodeFiles) error {
+	if c.discardLost {
+		return nil
+	}
+	conflict, err := cluster.ReadConflict(files.dir)
+	if err != nil || conflict == nil || conflict.Reapplied {
+		return err
+	}
+	return fmt.Errorf("rebuild: %s has entries that the cluster has lost, which may include revocations. "+
+		"Start the node and run: chancery node reapply %[1]s. To rebuild anyway, add --discard-lost-entries", c.NodeName)
+}
