@@ -119,6 +119,9 @@ func TestRestore(t *testing.T) {
 			t.Fatalf("%s signs before anybody has confirmed the recovery: %+v", key, s)
 		}
 	}
+	if r := run(t, env(first.api), "key", "export", "ci"); r.code == 0 || !strings.Contains(r.stderr, "confirm-recovery") {
+		t.Errorf("key export before the confirmation: %d %s", r.code, r.stderr)
+	}
 	if r := run(t, env(first.api), "status"); !strings.Contains(r.stdout, "revoke again what is missing, then: chancery cluster confirm-recovery") {
 		t.Errorf("status says nothing of it:\n%s", r.stdout)
 	}

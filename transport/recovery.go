@@ -15,6 +15,6 @@ func CheckConfirmed(v *state.View, keys ...lifecycle.KeyID) error {
 	if !v.AwaitsConfirmation() || len(keys) > 0 && !slices.ContainsFunc(keys, v.KeyAwaitsConfirmation) {
 		return nil
 	}
-	return wire.Errorf(wire.IsStale, "the cluster was recovered and may lack revocations, so it does not serve public keys or revocation lists yet").
+	return wire.Errorf(wire.RecoveryUnconfirmed, "the cluster was recovered and may lack revocations, so it does not serve public keys or revocation lists yet").
 		WithHint("repeat any missing revocations, then run chancery cluster confirm-recovery")
 }

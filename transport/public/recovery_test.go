@@ -34,7 +34,7 @@ func TestHeldKeysAreNotServed(t *testing.T) {
 	s.wantStatus(http.StatusOK, paths...)
 	s.ledger.Must(t, &command.BeginEpoch{Epoch: 2, Incarnation: "0011223344556677", Held: true})
 	s.wantStatus(http.StatusServiceUnavailable, paths...)
-	s.refused(s.ask(http.MethodGet, wire.Path(wire.PathTrustSet, "web")), wire.IsStale)
+	s.refused(s.ask(http.MethodGet, wire.Path(wire.PathTrustSet, "web")), wire.RecoveryUnconfirmed)
 	s.wantStatus(http.StatusOK, wire.Path(wire.PathKeyJWKS, "fast"), "/issuers/fast/spiffe.json")
 	s.ledger.Must(t, &command.ConfirmRecovery{Epoch: 2, Comment: "checked"})
 	s.wantStatus(http.StatusOK, paths...)

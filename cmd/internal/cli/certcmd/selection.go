@@ -44,6 +44,9 @@ func selectArguments(s *cmdutil.Session, c *client.Client) (sel selection, err e
 		switch row, err := row(s, c, n); {
 		case n.cert != nil && needsFile(row, err):
 			sel.untracked = append(sel.untracked, n.cert)
+		case wire.CodeOf(err) == wire.CertificateNotFound:
+			return sel, wire.Errorf(wire.CertificateNotFound, "no certificate has the serial %s", n.serial).
+				WithHint("check chancery cert list; if the cluster has lost the record, pass the certificate's file instead")
 		case err != nil:
 			return sel, err
 		default:
