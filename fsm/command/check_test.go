@@ -75,6 +75,9 @@ func TestNamesAreCheckedEverywhere(t *testing.T) {
 				if body.Kind() == KindInit && path == ".Format" {
 					return // older binaries say nothing of it
 				}
+				if path == ".Records.Version" && v.IsZero() {
+					return // the withdrawal is not about a key version
+				}
 				if strings.HasSuffix(path, ".Version") || strings.HasSuffix(path, "Format") || strings.HasSuffix(path, "MarkIndex") {
 					refuse(path, v, reflect.ValueOf(uint64(0)))
 				}

@@ -155,6 +155,7 @@ func examples() []Body {
 		&RotateACMESecret{Digest: filled(0xbc), AtOnce: true},
 		&BeginEpoch{Epoch: 2, Incarnation: "0011223344556677", Gone: []lifecycle.NodeID{nodeA}, Held: true, Statement: "chancery epoch", SPKI: filled(0xbc), Signature: filled(0xbd), Base: 1200},
 		&ConfirmRecovery{Epoch: 2, Comment: "nothing was revoked"},
+		&RecordLostVersions{Versions: []lifecycle.LostVersion{{Key: "ci", Version: 3}, {Key: "release", Version: 1}}},
 		&ReapplyWithdrawals{Records: []lifecycle.Withdrawal{
 			{Kind: lifecycle.CertificateRevoked, Epoch: 1, Index: 7, Entry: "0123456789abcdef", At: 3000, By: "ada", Key: "corp",
 				Reason: lifecycle.KeyCompromise, Comment: "leaked", RevokedAt: 2000, InvalidityAt: 1000,
@@ -164,7 +165,6 @@ func examples() []Body {
 				Remaining: &lifecycle.Remaining{Grants: []lifecycle.Grant{{Role: lifecycle.Signer, Keys: "ci"}}}},
 			{Kind: lifecycle.VersionRevoked, Key: "ci", Version: 2, Distrust: true},
 		}},
-		&RecordLostVersions{Versions: []lifecycle.LostVersion{{Key: "ci", Version: 3}, {Key: "release", Version: 1}}},
 		&CreateIssuer{Key: CreateKey{Name: "corp", Purpose: lifecycle.ForCertificate, Alg: lifecycle.ES256, Custody: lifecycle.Distributed, Owner: "platform",
 			Reason: "certificates of the build farm", Policy: lifecycle.Policy{JWKSMaxAge: 5 * lifecycle.Minute, VerifyOneIn: 1, Strict: true}, Instances: intents},
 			Of: lifecycle.IssuingIssuer, Parent: "root", Terms: exampleIssuerTerms()},
