@@ -70,7 +70,10 @@ func newPeerFixture(t *testing.T) *peerFixture {
 	}
 	f.createKey(t, "pending", `"purpose":"artifact"`) // the stopped nodes have yet to bind their instances
 	pollUntil(t, "n1 has bound its instance", func() bool { return f.view().Instance("pending", 1, f.n1.id()).KID != "" })
-	f.createKey(t, "shared", `"purpose":"artifact","sharing":{"no_escrow":true}`) // and to announce their transport keys
+	// They also have yet to announce transport keys. n1's own service rejects holders that are down.
+	unaware := authority.New(authority.Config{Ledger: f.n1.node, Audit: f.n1.journal, Clock: time.Now, Logger: f.n1.log})
+	must(unaware.CreateKey(t.Context(), authority.Request{Caller: authority.Caller{Principal: f.view().Key("pending").Created.By}},
+		authority.KeySpec{Name: "shared", Purpose: "artifact", Owner: "me", Reason: "test", Sharing: &authority.SharingSpec{NoEscrow: true}}))(t)
 	pollUntil(t, "n1 has a transport key", func() bool { return f.transferTo(f.n1).TransportKey != nil })
 	for _, n := range f.nodes {
 		it := f.signedItem(t, n)
