@@ -40,13 +40,17 @@ const (
 	// ignore it, they elect one of their own in that time.
 	rejectTimeouts = 30
 
+	// searchStep is how many entries the leader is sent back at a time. They fit in one request.
+	searchStep = 128
+
 	maxNamedWithdrawals = 10
 )
 
 type conflictState struct {
 	current  atomic.Pointer[Conflict]
-	mu       sync.Mutex // serializes changes of current and its file
-	rejected sync.Map   // raft.ServerID to the Elapsed time until which its RPCs are rejected
+	mu       sync.Mutex  // serializes changes of current and its file
+	compared atomic.Bool // since the start, a leader has shown the last applied entry
+	rejected sync.Map    // raft.ServerID to the Elapsed time until which its RPCs are rejected
 }
 
 // ReadConflict returns the conflict that is recorded in a data directory, or nil.
@@ -90,6 +94,7 @@ func (n *Node) storeConflict(c *Conflict) error {
 }
 
 func (n *Node) beginConflict(index uint64) {
+	n.syncCommitIndex() // the entries must still count as applied after a power failure
 	n.conflict.mu.Lock()
 	defer n.conflict.mu.Unlock()
 	if old := n.Conflict(); old != nil && old.Index <= index {
@@ -142,7 +147,8 @@ func (n *Node) checkLeader(from raft.ServerID) error {
 // has lost its vote can elect a second leader in the same term.
 func (n *Node) checkEntries(req *raft.AppendEntriesRequest) (resendFrom uint64, err error) {
 	applied, conflict := n.fsm.Position().Index, n.Conflict()
-	if conflict == nil && (len(req.Entries) == 0 || req.Entries[0].Index > applied) {
+	heartbeat := req.PrevLogEntry == 0 && len(req.Entries) == 0
+	if heartbeat || conflict == nil && n.conflict.compared.Load() && req.PrevLogEntry >= applied {
 		return 0, nil
 	}
 	if !n.raftStarted.Load() {
@@ -151,34 +157,50 @@ func (n *Node) checkEntries(req *raft.AppendEntriesRequest) (resendFrom uint64, 
 	if req.Term < n.raft.CurrentTerm() {
 		return 0, nil // a deposed leader may lack entries, and Raft rejects it
 	}
+	proof := applied // the entry that the leader must show
+	if conflict != nil {
+		proof = conflict.Index
+	}
 	var own raft.Log
-	if conflict != nil && req.PrevLogEntry >= conflict.Index {
-		if n.logs.GetLog(conflict.Index, &own) == nil && n.logMatchesSnapshots(conflict.Index) {
-			return conflict.Index, nil // make this leader show the disputed entry
-		}
-		if applied > conflict.Applied { // only Raft's comparison of terms was possible
+	switch {
+	case req.PrevLogEntry >= proof && n.canCompareFrom(proof):
+		return proof, nil
+	case req.PrevLogEntry >= proof: // only Raft's comparison of terms is possible
+		n.conflict.compared.Store(true)
+		if conflict != nil && applied > conflict.Applied {
 			n.endConflict()
 		}
-	}
-	if n.logs.GetLog(req.PrevLogEntry, &own) == nil && own.Term != req.PrevLogTerm {
+	case n.logs.GetLog(req.PrevLogEntry, &own) == nil && own.Term != req.PrevLogTerm:
 		return 0, nil // Raft makes the leader go back to the first difference
 	}
-	shared := false
-	for _, entry := range req.Entries {
+	proven := false
+	for i, entry := range req.Entries {
 		switch {
 		case entry.Index > applied || n.logs.GetLog(entry.Index, &own) != nil:
 		case bytes.Equal(own.Extensions, entry.Extensions):
-			shared = shared || conflict != nil && entry.Index >= conflict.Index
+			proven = entry.Index >= proof
 		case n.logMatchesSnapshots(entry.Index):
-			n.conflict.rejected.Store(raft.ServerID(req.ID), n.Elapsed()+rejectTimeouts*n.RaftTimeout)
 			n.beginConflict(entry.Index)
+			earlier := max(entry.Index, searchStep+2) - searchStep
+			if i == 0 && n.Conflict() != conflict && earlier < entry.Index && n.canCompareFrom(earlier) {
+				return earlier, nil // the first difference may precede this request
+			}
+			n.conflict.rejected.Store(raft.ServerID(req.ID), n.Elapsed()+rejectTimeouts*n.RaftTimeout)
 			return 0, errConflict
 		}
 	}
-	if shared {
+	if proven {
+		n.conflict.compared.Store(true)
 		n.endConflict()
 	}
 	return 0, nil
+}
+
+// canCompareFrom reports whether the log has an applied entry and its predecessor, without which
+// Raft would reject a request that starts at that entry.
+func (n *Node) canCompareFrom(index uint64) bool {
+	var l raft.Log
+	return index > 1 && n.logs.GetLog(index-1, &l) == nil && n.logs.GetLog(index, &l) == nil && n.logMatchesSnapshots(index-1)
 }
 
 // logMatchesSnapshots reports whether the log's entry at an applied index is the one that was

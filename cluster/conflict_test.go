@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -73,6 +74,24 @@ func TestAppliedEntriesAreNeverTruncated(t *testing.T) {
 	}
 }
 
+// Raft sees no difference if the other history has the same term at the witness's last entry.
+func TestConflictHiddenBehindEqualTerms(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		l := newCluster(t, 3)
+		m := loseRevocation(l, 1)
+		for range 20 {
+			l.write()
+		}
+		leader := l.leader()
+		l.handOver(leader, l.others(m, leader)...)
+		m.start()
+		l.eventually("a conflict that names the revocation", func() bool {
+			c := m.node.Load().Conflict()
+			return c != nil && c.Count == 1
+		})
+	})
+}
+
 func TestSnapshotWithoutAppliedEntriesIsAConflict(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		l := newCluster(t, 3)
@@ -105,12 +124,13 @@ func TestConflictEndsWhenLeaderHasTheEntries(t *testing.T) {
 		entry := &raft.Log{Index: index, Term: term, Type: raft.LogNoop}
 		setDigest(entry)
 		req := &raft.AppendEntriesRequest{RPCHeader: followers[1].rpcHeader(), Term: term - 1, PrevLogEntry: index - 1, PrevLogTerm: term, Entries: []*raft.Log{entry}}
-		if _, err := n.checkEntries(req); err != nil {
+		if _, err := n.checkEntries(req); err != nil || n.Conflict() != nil {
 			t.Fatalf("request of a deposed leader: %v", err)
 		}
 		req.Term = term
-		if _, err := n.checkEntries(req); !errors.Is(err, errConflict) {
-			t.Fatalf("got %v, want %v", err, errConflict)
+		synctest.Wait() // no request of the real leader is in flight
+		if _, err := n.checkEntries(req); n.Conflict() == nil {
+			t.Fatalf("no conflict: %v", err)
 		}
 		l.awaitRow(l.joinedRow(), followers...)
 		if c, err := ReadConflict(n.Dir); c != nil || err != nil || n.Conflict() != nil {

@@ -20,6 +20,9 @@ func (n *Node) checkSnapshot(index uint64, r io.Reader) error {
 	}
 	v := n.View()
 	err = rd.RowsContinuing(v, index, func(state.Table, string, []byte) error { return nil })
+	if err == nil {
+		n.conflict.compared.Store(true) // the leader may not have the entry that checkEntries asked for
+	}
 	if c := n.Conflict(); err == nil && c != nil && index >= c.Applied {
 		n.endConflict()
 	}

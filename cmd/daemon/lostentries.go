@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"os"
+	"path/filepath"
 
 	"github.com/chancery-project/chancery/authority/lostentries"
 	"github.com/chancery-project/chancery/cluster"
@@ -61,15 +63,16 @@ func (d *Daemon) reportHistory(r *cluster.Report, format uint64) {
 // DiscardLostEntries lets Rebuild proceed although the node has entries that the cluster lacks.
 func (c *Config) DiscardLostEntries() { c.discardLost = true }
 
-// checkNoLostEntries protects the only copy of a lost revocation from Rebuild.
-func (c *Config) checkNoLostEntries(files *nodeFiles) error {
-	if c.discardLost {
-		return nil
-	}
+// releaseLostEntries prepares Rebuild, unless the node may have the only copy of a revocation.
+func (c *Config) releaseLostEntries(files *nodeFiles) error {
 	conflict, err := cluster.ReadConflict(files.dir)
-	if err != nil || conflict == nil || conflict.Reapplied {
+	if err != nil || conflict == nil {
 		return err
 	}
-	return fmt.Errorf("rebuild: %s has entries that the cluster has lost, which may include revocations. "+
-		"Start the node and run: chancery node reapply %[1]s. To rebuild anyway, add --discard-lost-entries", c.NodeName)
+	if !conflict.Reapplied && !c.discardLost {
+		return fmt.Errorf("rebuild: %s has entries that the cluster has lost, which may include revocations. "+
+			"Start the node and run: chancery node reapply %[1]s. To rebuild anyway, add --discard-lost-entries", c.NodeName)
+	}
+	// The backup position refers to the lost history, and would skip withdrawals of the cluster's.
+	return os.RemoveAll(filepath.Join(files.dir.Root(), backupsFile))
 }

@@ -18,7 +18,7 @@ func Rebuild(c Config) (aside string, err error) {
 	if len(p.member.Seeds) < 2 {
 		return "", errors.New("rebuild: this node knows of no other node, so there is nobody to get the state from again")
 	}
-	if err := c.checkNoLostEntries(p); err != nil {
+	if err := c.releaseLostEntries(p); err != nil {
 		return "", err
 	}
 	if aside, err = p.dir.SetAside(); err != nil {
