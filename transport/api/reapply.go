@@ -2,12 +2,16 @@ package api
 
 import (
 	"github.com/chancery-project/chancery/authority"
+	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
 func (c *call) reapplyNode(req authority.Request, _ *wire.Reapply) (any, error) {
 	if c.LostEntries == nil {
+		if err := c.may(access.NodeEdit, ""); err != nil {
+			return nil, err
+		}
 		return nil, wire.Errorf(wire.NotAvailable, "this node cannot read the entries of other nodes")
 	}
 	r, err := c.Service.Reapply(c.r.Context(), req, c.name(), c.LostEntries)
