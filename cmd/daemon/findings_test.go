@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -102,7 +103,7 @@ func TestPrometheusRules(t *testing.T) {
 	for _, k := range reports.Kinds {
 		codes[string(k.Code)] = k.About != reports.AboutDependent // those are not counted
 	}
-	for _, code := range health.Codes {
+	for _, code := range slices.Concat(health.Codes, health.EvidenceCodes) {
 		codes[string(code)] = true
 	}
 	seen := map[string]bool{}
