@@ -86,6 +86,8 @@ func (c *Client) observe(h http.Header, asked anchor, read bool) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
+	case c.anchor.epoch == 0 && read && h.Get(wire.HeaderFreshness) == wire.Stale && h.Get(wire.HeaderAsOf) == "":
+		// No leader has confirmed this node's state yet, so it may be replaying an old epoch.
 	case c.anchor.epoch == 0:
 		c.anchor = anchor{epoch, index}
 	case c.anchor.epoch != epoch && includes(h, c.anchor):

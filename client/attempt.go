@@ -183,8 +183,10 @@ func (t *attempts) refusal(resp *http.Response, asked anchor) result {
 			return result{err: &EpochChanged{Was: asked.epoch, Now: e.Position.Epoch}}
 		}
 	}
-	if err := t.client.observe(resp.Header, asked, false); err != nil {
-		return result{err: err}
+	if asked.epoch != 0 || !e.Retryable { // a node that cannot serve may be replaying an old epoch
+		if err := t.client.observe(resp.Header, asked, false); err != nil {
+			return result{err: err}
+		}
 	}
 	// The server has already repeated the planning of a change that conflicts, so a further
 	// attempt is up to the caller. For a signature, a conflict means that the key changed and

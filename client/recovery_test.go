@@ -34,3 +34,26 @@ func TestNodeThatMissedRecoveryIsSkipped(t *testing.T) {
 		}
 	})
 }
+
+func TestReplayingNodeDoesNotAnchorNewClient(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		replaying := startNode(t, func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set(wire.HeaderFreshness, wire.Stale)
+			if r.URL.Path == wire.PathStatus {
+				answer(w, 1, 9, wire.Status{})
+				return
+			}
+			w.Header().Set(wire.HeaderEpoch, "1")
+			w.Header().Set(wire.HeaderIndex, "9")
+			refuse(w, wire.IsStale)
+		})
+		current := startNode(t, func(w http.ResponseWriter, _ *http.Request) { answer(w, 3, 50, wire.Key{}) })
+		c := newClient(t, Config{Addrs: []string{replaying.URL, current.URL}})
+		if _, err := c.Status(t.Context(), At(replaying.URL)); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := c.Key(t.Context(), "ci"); err != nil {
+			t.Error(err)
+		}
+	})
+}
