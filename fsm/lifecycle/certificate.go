@@ -213,6 +213,8 @@ type CertTally struct {
 
 	// CRLOffset stands in for the number of an imported CRL that a recovery lost. From Format 5 on.
 	CRLOffset uint64 `cbor:"14,keyasint,omitempty"`
+	// LostCRLNumber is the highest number that is known to have been used by a lost entry.
+	LostCRLNumber uint64 `cbor:"15,keyasint,omitempty"`
 }
 
 // MatchGlob reports whether s matches a pattern, in which '*' matches any characters or none.

@@ -42,19 +42,27 @@ func (r rows) minCRLNumber(kid string) uint64 {
 	if c.Format < command.Format5 {
 		return 0
 	}
-	var offset uint64
+	var lost uint64
 	if t := get[lifecycle.CertTally](r.hot, TableTallies, kid); t != nil {
-		offset = t.CRLOffset
+		lost = t.LostCRLNumber
 	}
 	if c.Recovery == nil { // a rolled-back disk has lost entries, and another node knew their numbers
-		return offset + 1
+		return lost + 1
+	}
+	return max(lost+1, r.crlOffset(kid)+recoveryMillis(c.Recovery))
+}
+
+// crlOffset returns by how much the CRL numbers of a CA key may be ahead of the clock.
+func (r rows) crlOffset(kid string) (offset uint64) {
+	if t := get[lifecycle.CertTally](r.hot, TableTallies, kid); t != nil {
+		offset = t.CRLOffset
 	}
 	if v := r.VersionByKID(kid); v != nil {
 		if is := r.Issuer(v.Key); is != nil && is.IsImported(v.Number) && is.Imported.CRL != nil {
 			offset = max(offset, is.Imported.CRL.Number)
 		}
 	}
-	return offset + recoveryMillis(c.Recovery)
+	return offset
 }
 
 // CRLPredatesRecovery reports whether the last recovery may have lost a successor of a CRL.
@@ -89,14 +97,19 @@ func (x *tx) recordLostSequences(c *command.RecordLostVersions) Outcome {
 		recovery.WallTime, row.Recovery = c.At, &recovery
 		put(x, TableCluster, clusterKey, &row)
 	}
+	now := uint64(x.clock)
+	if row.Recovery != nil {
+		now = max(now, recoveryMillis(row.Recovery))
+	}
 	for _, lost := range c.CRLs {
 		t := x.tally(lost.KID)
-		t.CRLOffset = max(t.CRLOffset, lost.Imported)
-		x.putTallies()
-		if lost.Number >= x.minCRLNumber(lost.KID) { // an import left no evidence, or a clock was wrong
-			x.tally(lost.KID).CRLOffset = lost.Number
-			x.putTallies()
+		t.CRLOffset, t.LostCRLNumber = max(t.CRLOffset, lost.Imported), max(t.LostCRLNumber, lost.Number, lost.Imported)
+		// Raise the offset only if an import left no evidence or a clock was wrong. Restoring an
+		// older backup would forget it.
+		if lost.Number >= max(t.CRLOffset, x.crlOffset(lost.KID))+now {
+			t.CRLOffset = lost.Number
 		}
 	}
+	x.putTallies()
 	return Outcome{}
 }

@@ -56,3 +56,15 @@ func TestFormat4KeepsFixedCRLGap(t *testing.T) {
 		t.Errorf("got CRL %d, want 1001", n)
 	}
 }
+
+// A larger jump would put the numbers ahead of the clock, so the next restore would lower them.
+func TestLostCRLsOfSameEpochAreSkippedExactly(t *testing.T) {
+	p := newPKI(t)
+	p.ok(&command.BeginEpoch{Epoch: 2, Incarnation: "0011223344556677"})
+	lost := p.allocateNextCRL() + 5
+	p.l.Pass(t, time.Minute)
+	p.ok(&command.RecordLostVersions{CRLs: []command.LostCRL{{KID: p.kid(corp, 1, 0), Number: lost}}})
+	if n := p.allocateNextCRL(); n != lost+1 {
+		t.Errorf("got CRL %d, want %d", n, lost+1)
+	}
+}

@@ -109,7 +109,7 @@ func intentLife() lifecycle.Milliseconds {
 	{file: "cluster/lease.go", at: "Before: ends.Add(-longestLease(v))", instead: "Before: map[bool]time.Time{false: ends.Add(-longestLease(v)), true: n.Wall()}[fault.On(fault.CompleteNow)]"},
 	{file: "cluster/epoch.go", at: "\tif r.Recovery == nil {", instead: "\tif r.Recovery == nil || fault.On(fault.NoEpochQuestion) {"},
 	{file: "cluster/epoch.go", at: "\tif len(said) < 2 {", instead: "\tif len(said) < 2 || fault.On(fault.NoEpochQuestion) {"},
-	{file: "fsm/state/sequence.go", at: "\tif c.Recovery == nil {", instead: "\tif c.Recovery == nil || fault.On(fault.CRLNumberAgain) {"},
+	{file: "fsm/state/sequence.go", at: "\tc, next := r.Cluster(), last.Number+1\n", after: "\tif fault.On(fault.CRLNumberAgain) {\n\t\treturn next\n\t}\n"},
 
 	// Records each release: by which state, and a time before the check read it, because the
 	// process can be stopped at any moment after that.
