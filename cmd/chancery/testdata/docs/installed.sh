@@ -44,8 +44,10 @@ shared_root_certifies() {
 	openssl verify -x509_strict -crl_check_all -CAfile shared-root.pem -CRLfile crls.pem -untrusted "$1.pem" "$1.pem"
 }
 
-# ocsp FILE prints the verified OCSP status of a certificate of the issuer corp.
-ocsp() {
+# ocsp FILE prints the verified OCSP status of a certificate of the issuer corp. It retries while
+# the responder waits for its certificate from a node that has just rejoined.
+ocsp() { eventually query_ocsp "$1" && grep -v ' Update: ' ocsp.txt; }
+query_ocsp() {
 	awk '/BEGIN/ {n++} n == 2' "$1" >issuer.pem
-	openssl ocsp -CAfile <(cat root.pem issuer.pem) -issuer issuer.pem -cert "$1" -url "$PUBLIC/ocsp" | grep -v ' Update: '
+	openssl ocsp -CAfile <(cat root.pem issuer.pem) -issuer issuer.pem -cert "$1" -url "$PUBLIC/ocsp" >ocsp.txt
 }
