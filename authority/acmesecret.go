@@ -20,12 +20,32 @@ func (s *Service) RotateACMESecret(ctx context.Context, req Request, atOnce bool
 			return nil, nil, Refuse(state.NotAvailable, "chancery cluster show", "this node keeps no ACME secrets")
 		}
 		c := v.Cluster()
-		digest, err := s.newKey(req, s.acme, newestACMESecret(c))
+		digest, err := s.newACMESecret(req, c, atOnce)
 		if err != nil {
 			return nil, nil, err
 		}
 		return &command.RotateACMESecret{Digest: digest, AtOnce: atOnce}, []command.RowRef{state.RefCluster(c)}, nil
 	})
+}
+
+// evictingRing is a KeyRing that can discard secrets. It is separate because KeyRing is released.
+type evictingRing interface {
+	MakeRoom(keep lifecycle.ACMESecret) error
+}
+
+// newACMESecret generates the next secret. Secrets that are revoked, or that this rotation revokes,
+// do not count towards the ring's limit.
+func (s *Service) newACMESecret(req Request, c *lifecycle.Cluster, atOnce bool) ([]byte, error) {
+	if ring, ok := s.acme.(evictingRing); ok && c.ACMESecret != nil && !req.DryRun {
+		keep := *c.ACMESecret
+		if atOnce {
+			keep.Former = nil
+		}
+		if err := ring.MakeRoom(keep); err != nil {
+			return nil, err
+		}
+	}
+	return s.newKey(req, s.acme, newestACMESecret(c))
 }
 
 func newestACMESecret(c *lifecycle.Cluster) *lifecycle.SharedKey {
@@ -67,7 +87,7 @@ func (t *acmeSecretTask) run(ctx context.Context, s *Service, v *state.View, now
 	if now < due {
 		return due
 	}
-	digest, err := s.newKey(Request{}, s.acme, newest)
+	digest, err := s.newACMESecret(Request{}, c, false)
 	if err == nil {
 		_, err = s.proposeAs(ctx, systemActor, &command.RotateACMESecret{Digest: digest}, state.RefCluster(c))
 	}

@@ -1,6 +1,8 @@
 package keyring
 
 import (
+	"bytes"
+	"slices"
 	"time"
 
 	"github.com/chancery-project/chancery/fsm/command"
@@ -47,6 +49,27 @@ func (r *Ring) Accepted(s *lifecycle.ACMESecret, now lifecycle.Instant) ([][]byt
 		return append(former, newest), nil
 	}
 	return append([][]byte{newest}, former...), nil
+}
+
+// MakeRoom evicts secrets that s does not list from a full ring, so that NewKey can succeed.
+func (r *Ring) MakeRoom(s lifecycle.ACMESecret) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if len(r.keys) < maxKeys {
+		return nil
+	}
+	var kept [][]byte
+	for i, key := range r.keys {
+		former := slices.ContainsFunc(s.Former, func(f lifecycle.FormerSecret) bool { return bytes.Equal(f.Digest, r.digests[i]) })
+		// A secret that is newer than s is either in use, and first, or was added last.
+		if former || r.names(&s.Newest, key) || bytes.Equal(key, r.drawn) || i == 0 || i == len(r.keys)-1 {
+			kept = append(kept, key)
+		}
+	}
+	if len(kept) == len(r.keys) {
+		return nil
+	}
+	return r.set(kept)
 }
 
 // named returns the key with a digest, nil = this node does not have it.

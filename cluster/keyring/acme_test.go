@@ -26,6 +26,33 @@ func openACME(t *testing.T) *Ring {
 	return r
 }
 
+func TestMakeRoomEvictsOnlyRevokedSecrets(t *testing.T) {
+	r := openACME(t)
+	var s lifecycle.ACMESecret
+	rotate := func() error {
+		if err := r.MakeRoom(s); err != nil {
+			return err
+		}
+		digest, err := r.NewKey(s.Newest.Digest)
+		if err == nil {
+			s.Former = append(s.Former, lifecycle.FormerSecret{Digest: s.Newest.Digest})
+			s.Newest.Digest = digest
+		}
+		return err
+	}
+	for i := range maxKeys + 1 {
+		if err := rotate(); (err != nil) != (i == maxKeys) {
+			t.Fatalf("rotation %d with all secrets accepted: %v", i, err)
+		}
+	}
+	for i := range 2 * maxKeys {
+		s.Former = nil
+		if err := rotate(); err != nil || r.named(s.Former[0].Digest) == nil {
+			t.Fatalf("rotation %d with older secrets revoked failed or evicted the current one: %v", i, err)
+		}
+	}
+}
+
 // TestACMESecrets: the log decides which secrets are accepted. A node without the newest has
 // none, whatever else its ring holds.
 func TestACMESecrets(t *testing.T) {
