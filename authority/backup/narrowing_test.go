@@ -199,6 +199,24 @@ func FuzzEvidence(f *testing.F) {
 	})
 }
 
+func TestRevokedACMESecretIsReportedUntilRotated(t *testing.T) {
+	n := newNode(t)
+	rotate := func(l *ledgertest.Ledger, secret byte, atOnce bool) {
+		l.Pass(t, time.Minute)
+		l.Must(t, &command.RotateACMESecret{Digest: bytes.Repeat([]byte{secret}, 32), AtOnce: atOnce})
+	}
+	rotate(n.ledger, 1, false)
+	survivor := ledgertest.New(t, ledgertest.WithNode(n.ledger.NodeID()), ledgertest.WithClock(n.ledger.Clock()), ledgertest.WithState(n.ledger.Rows()))
+	rotate(n.ledger, 2, true)
+	for i, atOnce := range []bool{false, true} {
+		rotate(survivor, byte(3+i), atOnce)
+		plan := planOn(t, historyOf(t, survivor.View(), n.ledger.View(), n.ledger.NodeID()), survivor.View())
+		if (len(plan.Manual) == 0) != atOnce {
+			t.Errorf("after a rotation with atOnce = %t: manual steps %+v", atOnce, plan.Manual)
+		}
+	}
+}
+
 func TestEvidenceSparesReusedVersionNumber(t *testing.T) {
 	n := newNode(t)
 	n.activeKey("ci")

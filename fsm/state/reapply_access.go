@@ -249,6 +249,9 @@ func (x *tx) reapplyToIssuer(w *lifecycle.Withdrawal) Outcome {
 func (x *tx) reviewCluster(w *lifecycle.Withdrawal) Outcome {
 	switch c := x.Cluster(); {
 	case w.Kind == lifecycle.ACMESecretRevoked && c.ACMESecret != nil:
+		if c.ACMESecret.Newest.Rotated.At > w.At && len(c.ACMESecret.Former) == 0 {
+			return unchanged() // only a later secret is accepted
+		}
 		return needsReview("the ACME secret was revoked: rotate it again")
 	case w.Kind == lifecycle.ApprovalsChanged && (w.Remaining == nil || !sameApprovals(c.Settings.Approvals, w.Remaining.Approvals)):
 		return needsReview("the cluster's approval rules were changed: repeat the change")
