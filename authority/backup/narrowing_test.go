@@ -114,6 +114,8 @@ func narrowings(v *state.View) []narrowing {
 		{"authorization deactivated", append(withAccount, authorization(lifecycle.NameProved)), bodies{authorization(lifecycle.NameGivenUp)},
 			func(v *state.View) bool { return len(v.Token(account).Account.Authorizations) == 0 }, false},
 		{"node quarantined", nil, bodies{quarantine}, signs, true},
+		{"non-signing node quarantined", bodies{&command.SetNodeRoles{ID: node, Voter: true}}, bodies{quarantine},
+			func(v *state.View) bool { return v.Node(node).Status == lifecycle.Member }, true},
 		{"node readmitted", nil, bodies{quarantine, &command.SetNodeStatus{ID: node, Status: lifecycle.Member}}, signs, false},
 	}
 }

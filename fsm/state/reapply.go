@@ -227,13 +227,14 @@ func (x *tx) reapplyToInstance(w *lifecycle.Withdrawal, v *lifecycle.Version) Ou
 	return x.run(revoke)
 }
 
-// reviewNode reports a node that lost trust but can sign in this state, itself or through the node
+// reviewNode reports a node that lost trust but is a member in this state, itself or through the node
 // that took over its key store. After a recovery that is the only node, so it is not stopped.
 func (x *tx) reviewNode(w *lifecycle.Withdrawal) Outcome {
 	for _, n := range list[lifecycle.Node](x.freeze(), TableNodes, "") {
 		inherits := n.Predecessor == w.Node && n.ID == x.head.Node
-		if n.Signs() && (n.ID == w.Node || inherits) && n.Seal(w.Name) == nil {
-			return needsReview("node %s was stopped from signing but can sign here: check that its key store is safe", n.Name)
+		member := n.Status == lifecycle.Member || n.DrainedUntil != 0 // a drain expires
+		if member && (n.ID == w.Node || inherits) && n.Seal(w.Name) == nil {
+			return needsReview("node %s is trusted again: check that the node and its key store are safe, or repeat the change", n.Name)
 		}
 	}
 	return unchanged()
