@@ -219,6 +219,33 @@ func TestRevokedACMESecretIsReportedUntilRotated(t *testing.T) {
 	}
 }
 
+func TestRestoreReportsSealsInTheBackup(t *testing.T) {
+	n := newNode(t)
+	const open, lifted = "0000000000000001", "0000000000000002"
+	old := ledgertest.NodeID("node2")
+	for _, id := range []string{open, lifted} {
+		n.ledger.Must(t, &command.ReportSeal{Node: old, ID: id, By: "root", SealedAt: n.ledger.Clock().At()})
+	}
+	n.ledger.Must(t, &command.SetNodeStatus{ID: old, Status: lifecycle.Quarantined})
+	backup := n.ledger.View()
+	node := ledgertest.Record(ledgertest.NodeID("restored"), "node2")
+	restored := ledgertest.New(t, ledgertest.WithNode(node.ID), ledgertest.WithState(n.ledger.Rows()))
+	begin := &command.BeginEpoch{Epoch: 2, Incarnation: node.Incarnation, Node: &node, Replaces: old}
+	restored.Must(t, begin)
+	n.ledger.Must(t, &command.LiftSeal{Node: old, ID: lifted})
+
+	e := historyOf(t, backup, n.ledger.View(), n.ledger.NodeID())
+	e.Proven = append(Restrictions(backup.Node(old), backup.Clock()), e.Proven...)
+	trial, err := state.NewTrial(restored.View())
+	if err != nil {
+		t.Fatal(err)
+	}
+	plan, err := e.Plan(trial, restored.Command(begin).Header)
+	if err != nil || len(plan.Manual) != 2 || plan.Manual[0].Record.Name != open || plan.Manual[1].Kind != state.EventNodeQuarantined {
+		t.Errorf("got %+v, %v; want the open seal and the quarantine", plan.Manual, err)
+	}
+}
+
 func TestEvidenceSparesReusedVersionNumber(t *testing.T) {
 	n := newNode(t)
 	n.activeKey("ci")

@@ -90,3 +90,24 @@ func nextCommand(w *lifecycle.Withdrawal) string {
 	}
 	return "key show " + name
 }
+
+// Restrictions returns the seals and the quarantine of a node, which may be nil. A restored node
+// takes over that node's key store without them, so the plan must report them. They belong at the
+// start of Evidence.Proven, where later records can lift them.
+func Restrictions(n *lifecycle.Node, at lifecycle.Instant) (list []Withdrawal) {
+	if n == nil {
+		return nil
+	}
+	const source = "the backup"
+	for _, s := range n.Seals {
+		if s.LiftedAt == 0 {
+			r := &lifecycle.Withdrawal{Kind: lifecycle.NodeSealed, Node: n.ID, Name: s.ID, Key: s.Key, At: s.At, By: s.By}
+			list = append(list, newWithdrawal(r, source, n.Name))
+		}
+	}
+	if n.Status == lifecycle.Quarantined && n.DrainedUntil == 0 {
+		r := &lifecycle.Withdrawal{Kind: lifecycle.NodeQuarantined, Node: n.ID, Name: n.Name, At: at, By: source}
+		list = append(list, newWithdrawal(r, source, n.Name))
+	}
+	return list
+}

@@ -133,13 +133,16 @@ func (o *RecoverOptions) begin(s *cluster.Survivor, begin *command.BeginEpoch, p
 // withdrawals returns the commands for what evidence says, as the new epoch accepts them. If it
 // does not accept all, every key waits until an admin has looked.
 func (o *RecoverOptions) withdrawals(s *cluster.Survivor, t *state.Trial, head command.Header, begin *command.BeginEpoch, plan *RecoveryPlan) ([]command.Body, error) {
-	if o.Evidence == nil {
+	e, inherited := new(backup.Evidence), backup.Restrictions(s.View.Node(begin.Replaces), s.View.Clock())
+	if o.Evidence != nil {
+		var err error
+		if e, err = o.Evidence(s.View); err != nil {
+			return nil, err
+		}
+	} else if len(inherited) == 0 {
 		return nil, nil
 	}
-	e, err := o.Evidence(s.View)
-	if err != nil {
-		return nil, err
-	}
+	e.Proven = append(inherited, e.Proven...)
 	logs, err := addRemains(s, o.EvidenceDir, e)
 	if err != nil {
 		return nil, fmt.Errorf("read the data directories of other nodes: %w", err)
