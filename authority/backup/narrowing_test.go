@@ -71,6 +71,10 @@ func narrowings(v *state.View) []narrowing {
 		return &command.RecordAuthorization{Account: account, Result: lifecycle.Authorization{
 			ID: make([]byte, lifecycle.AuthorizationIDBytes), Name: "a.test", Status: status, Until: v.Clock().Add(lifecycle.Hour)}}
 	}
+	deactivated := func(v *state.View) bool {
+		all := v.Token(account).Account.Authorizations
+		return len(all) == 1 && all[0].Status == lifecycle.NameGivenUp
+	}
 	node := v.Nodes()[1].ID
 	quarantine := &command.SetNodeStatus{ID: node, Status: lifecycle.Quarantined}
 	signs := func(v *state.View) bool { return v.Node(node).Signs() }
@@ -111,8 +115,8 @@ func narrowings(v *state.View) []narrowing {
 			func(v *state.View) bool { return v.Token(account).RevokedAt != 0 }, false},
 		{"account contact changed", withAccount, bodies{&command.ChangeAccount{ID: account, SPKI: []byte("old"), Contact: []string{"mailto:a@a.test"}}},
 			func(v *state.View) bool { return v.Token(account).RevokedAt == 0 }, false},
-		{"authorization deactivated", append(withAccount, authorization(lifecycle.NameProved)), bodies{authorization(lifecycle.NameGivenUp)},
-			func(v *state.View) bool { return len(v.Token(account).Account.Authorizations) == 0 }, false},
+		{"authorization deactivated", append(withAccount, authorization(lifecycle.NameProved)), bodies{authorization(lifecycle.NameGivenUp)}, deactivated, false},
+		{"authorization without a proof deactivated", withAccount, bodies{authorization(lifecycle.NameGivenUp)}, deactivated, false},
 		{"node quarantined", nil, bodies{quarantine}, signs, true},
 		{"non-signing node quarantined", bodies{&command.SetNodeRoles{ID: node, Voter: true}}, bodies{quarantine},
 			func(v *state.View) bool { return v.Node(node).Status == lifecycle.Member }, true},

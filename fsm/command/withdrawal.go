@@ -46,6 +46,7 @@ func CheckWithdrawal(w *lifecycle.Withdrawal) error {
 	err := cmp.Or(checkDates(w.At, w.RevokedAt, w.InvalidityAt, w.CreatedAt),
 		text("entry", w.Entry, false), text("actor", w.By, false), text("key", string(w.Key), false),
 		text("name", w.Name, false), text("comment", w.Comment, false),
+		count("authorizations", len(w.Deactivated), lifecycle.MaxAuthorizations),
 		count("public keys", len(w.PublicKeys), MaxListItems), size("withdrawal", len(Marshal(w)), 1, maxWithdrawalBytes))
 	if w.Node != "" {
 		err = cmp.Or(err, lifecycle.CheckNodeID(w.Node))

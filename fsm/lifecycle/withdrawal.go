@@ -122,6 +122,9 @@ type Withdrawal struct {
 	// Partial marks a record from an older release's evidence file. It has no key hashes, no
 	// certificate invalidity date, and only Grants in Remaining.
 	Partial bool `cbor:"21,keyasint,omitempty" json:"partial,omitempty"`
+
+	// Deactivated has the ACME authorizations for AuthorizationDeactivated.
+	Deactivated []Authorization `cbor:"22,keyasint,omitempty" json:"deactivated,omitempty"`
 }
 
 // WithdrawnKey identifies one public key of a version.

@@ -113,15 +113,17 @@ func (x *tx) reapplyToToken(w *lifecycle.Withdrawal) Outcome {
 	case old.Account == nil:
 		return unchanged()
 	}
-	t, account := *old, *old.Account
-	t.Account, account.Authorizations = &account, nil // the client proves its names again
-	for _, a := range old.Account.Authorizations {
-		if a.Status != lifecycle.NameProved {
-			account.Authorizations = append(account.Authorizations, a)
+	o := unchanged()
+	for _, a := range w.Deactivated {
+		if slices.ContainsFunc(old.Account.Authorizations, func(known lifecycle.Authorization) bool { return sameEncoding(known, a) }) {
+			continue
+		}
+		x.clock, a.At, a.Status = a.At, 0, lifecycle.NameGivenUp // a record must never validate a name
+		if o = x.run(&command.RecordAuthorization{Account: old.ID, Result: a}); !o.OK() {
+			break
 		}
 	}
-	put(x, TableTokens, t.ID, &t)
-	return Outcome{}
+	return o
 }
 
 func (x *tx) reapplyToConsumer(w *lifecycle.Withdrawal) Outcome {

@@ -202,7 +202,7 @@ func (d *detector) token(old, now *lifecycle.Token) {
 	default:
 		all := now.Account.Authorizations
 		if len(all) > 0 && all[len(all)-1].Status == lifecycle.NameGivenUp && !sameEncoding(all, old.Account.Authorizations) {
-			d.add(lifecycle.Withdrawal{Kind: lifecycle.AuthorizationDeactivated, Name: now.ID})
+			d.add(lifecycle.Withdrawal{Kind: lifecycle.AuthorizationDeactivated, Name: now.ID, Deactivated: all[len(all)-1:]})
 		}
 	}
 }

@@ -204,6 +204,12 @@ func (v *View) completeLegacy(r Reader, w *lifecycle.Withdrawal) error {
 		if t := v.Token(w.Name); t != nil {
 			w.RevokedAt = t.RevokedAt
 		}
+	case lifecycle.AuthorizationDeactivated:
+		if t := v.Token(w.Name); t != nil && t.Account != nil {
+			w.Deactivated = slices.DeleteFunc(slices.Clone(t.Account.Authorizations), func(a lifecycle.Authorization) bool {
+				return a.Status != lifecycle.NameGivenUp
+			})
+		}
 	case lifecycle.ProviderNarrowed:
 		w.Remaining, present = &lifecycle.Remaining{Provider: v.IDP(w.Name)}, v.IDP(w.Name) != nil
 	case lifecycle.ProfileNarrowed:
