@@ -12,8 +12,9 @@ import (
 
 // unusableKey is an active key that a signer is meant to hold but cannot sign with.
 type unusableKey struct {
-	key   lifecycle.KeyID
-	until lifecycle.Instant // the end of the pre-publication period; 0 if there is another cause
+	key     lifecycle.KeyID
+	until   lifecycle.Instant // the end of the pre-publication period; 0 if there is another cause
+	signers int               // how many other nodes can sign with the key
 }
 
 // unusableKeys lists such keys by node.
@@ -24,22 +25,28 @@ func (u unusableKeys) collect(v *state.View, nodes []*lifecycle.Node, k *lifecyc
 	if active == nil {
 		return
 	}
+	signers, unusable := 0, map[lifecycle.NodeID]lifecycle.Instant{}
 	for _, n := range nodes {
 		if !n.Signs() || !k.PlacedOn(n.ID) {
 			continue
 		}
 		switch i := v.Instance(k.ID, k.Active, n.ID); {
 		case i != nil && i.WaitsForLead():
-			u[n.ID] = append(u[n.ID], unusableKey{k.ID, i.PublishedAt.Add(k.Policy.Lead)})
+			unusable[n.ID] = i.PublishedAt.Add(k.Policy.Lead)
 		case i == nil, !i.MaySign(active), n.SealedFor(k.ID) != nil,
 			k.Purpose == lifecycle.ForCertificate && v.CACert(k.ID, k.Active, n.ID) == nil:
-			u[n.ID] = append(u[n.ID], unusableKey{key: k.ID})
+			unusable[n.ID] = 0
+		default:
+			signers++
 		}
+	}
+	for node, until := range unusable {
+		u[node] = append(u[node], unusableKey{k.ID, until, signers})
 	}
 }
 
-// reportUnusable counts each node's unusable keys that the caller may read, and warns about those
-// in their pre-publication period.
+// reportUnusable counts each node's unusable keys that the caller may read. A pre-publication period
+// follows every join, so it is a problem only for a key that would not survive the loss of a node.
 func (p *problems) reportUnusable(all unusableKeys) {
 	const maxNames = 5
 	for i := range p.status.Nodes {
@@ -51,7 +58,7 @@ func (p *problems) reportUnusable(all unusableKeys) {
 				continue
 			}
 			n.UnusableKeys++
-			if u.until > p.now() {
+			if u.until > p.now() && u.signers < 2 {
 				waiting, until = append(waiting, string(u.key)), max(until, u.until)
 			}
 		}
