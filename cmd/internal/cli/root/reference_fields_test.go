@@ -227,7 +227,7 @@ func portsPage(t *testing.T) string {
 		"success, or 503 with the reason in the body.")
 	markdownTable(&b, []string{"Path", "Meaning of 200"}, [][]string{
 		{inCode(wire.PathLive), "The process is running and does not need a restart."},
-		{inCode(wire.PathReady), "The node is not catching up with a leader. This probe also passes without a quorum, so that CRLs and public keys stay reachable."},
+		{inCode(wire.PathReady), "The node is not catching up with a leader. This probe also passes without a quorum, so that CRLs and public keys stay reachable. Without a quorum, a node serves a JWKS or KRL until its cache lifetime ends or the node restarts. After that, requests need the header `Chancery-Consistency: stale`."},
 		{inCode(wire.PathReady + "?for=fresh"), "A quorum has recently confirmed the node's state, and the node's clock is accurate."},
 		{inCode(wire.PathReady + "?for=sign"), "The node can sign."}})
 	b.WriteString("## Limits\n\n")
