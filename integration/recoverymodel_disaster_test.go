@@ -208,6 +208,8 @@ func (m *recoveryModel) rollBackDiskAndGuard(withdraw func()) {
 	image, fork, recorded := m.diskImage(old), m.tick(), len(m.subjects)
 	withdraw()
 	m.awaitEffects(m.survivor)
+	before, err := m.admin.Status(ctx(m.t), client.At(m.survivor.api))
+	m.noError(err)
 	m.killAll()
 	m.returnToImage(old, image)
 	m.noError(file.Save(ctx(m.t), record))
@@ -216,7 +218,7 @@ func (m *recoveryModel) rollBackDiskAndGuard(withdraw func()) {
 	old.start(m.t)
 	away.start(m.t)
 	m.reconnect(old, away)
-	m.catchUp(old)
+	m.passTerm(before.Term) // otherwise the survivor can win an election, and nothing is lost
 	m.survivor.start(m.t)
 	m.retry("status reports the lost entries", func() error {
 		s, err := m.admin.Status(ctx(m.t))
@@ -248,6 +250,21 @@ func (m *recoveryModel) rollBackDiskAndGuard(withdraw func()) {
 		}
 	}
 	m.awaitEffects(m.survivor)
+}
+
+// passTerm has the running nodes commit an entry in a Raft term after the given one.
+func (m *recoveryModel) passTerm(term uint64) {
+	for {
+		leader := m.leader()
+		s, err := m.admin.Status(ctx(m.t), client.At(leader.api))
+		m.noError(err)
+		if s.Term > term {
+			m.createToken("prober")
+			return
+		}
+		leader.stop(m.t)
+		leader.start(m.t)
+	}
 }
 
 func (m *recoveryModel) returnToImage(n *node, image string) {
