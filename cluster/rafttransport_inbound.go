@@ -158,6 +158,7 @@ func (in *inbound) forward() {
 			if t.rejectEntries(rpc) {
 				continue
 			}
+			limitCommitIndex(rpc)
 			select {
 			case t.consume <- t.checkedSnapshot(rpc):
 			case <-t.done:
@@ -185,6 +186,14 @@ func (t *Transport) rejectEntries(rpc raft.RPC) bool {
 		return false
 	}
 	return true
+}
+
+// limitCommitIndex keeps a request from committing entries beyond its own. hashicorp/raft commits up
+// to the end of the follower's log, which after a resend may still hold a deposed leader's entries.
+func limitCommitIndex(rpc raft.RPC) {
+	if r, ok := rpc.Command.(*raft.AppendEntriesRequest); ok {
+		r.LeaderCommitIndex = min(r.LeaderCommitIndex, r.PrevLogEntry+uint64(len(r.Entries)))
+	}
 }
 
 func isElection(command any) bool {
