@@ -26,11 +26,10 @@ func (n *Node) replayCommitted(logs *LogStore, machine *fsm.FSM) (why string, er
 	if n.commits, committed, err = commitfile.Open(n.Dir.CommitIndex()); err != nil || committed.Index <= machine.Position().Index {
 		return "", err
 	}
-	var l raft.Log
-	switch err := logs.GetLog(committed.Index, &l); {
-	case err != nil && !errors.Is(err, raft.ErrLogNotFound):
+	switch found, err := hasEntry(logs, committed); {
+	case err != nil:
 		return "", err
-	case err == nil && commitEntry(&l) == committed:
+	case found:
 		n.Logger.Info("replaying committed entries", "from", machine.Position().Index+1, "to", committed.Index)
 		return "", machine.Replay(logs, committed.Index)
 	case n.WithoutGuard:
@@ -39,6 +38,27 @@ func (n *Node) replayCommitted(logs *LogStore, machine *fsm.FSM) (why string, er
 	why = fmt.Sprintf("its Raft log lacks entry %d, which the node had applied", committed.Index)
 	n.recordRollback(why)
 	return why, nil
+}
+
+// checkCommitted returns an error if the log has lost entries that the node had applied.
+func (s *Survivor) checkCommitted() error {
+	_, committed, err := commitfile.Open(s.Dir.CommitIndex()) // holds no file until Sync
+	if err != nil || committed.Index <= s.machine.Position().Index {
+		return err
+	}
+	if found, err := hasEntry(s.logs, committed); err != nil || found {
+		return err
+	}
+	return errOlderDisk(fmt.Sprintf("the Raft log lacks entry %d, which this node had applied", committed.Index))
+}
+
+func hasEntry(logs *LogStore, e commitfile.Entry) (bool, error) {
+	var l raft.Log
+	err := logs.GetLog(e.Index, &l)
+	if errors.Is(err, raft.ErrLogNotFound) {
+		return false, nil
+	}
+	return err == nil && commitEntry(&l) == e, err
 }
 
 // commitEntry identifies an entry whose digest LogStore has set or verified.

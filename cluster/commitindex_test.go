@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -117,6 +118,10 @@ func TestLogShorterThanCommitIndexStartsProbation(t *testing.T) {
 		time.Sleep(commitSyncEvery + pollInterval)
 		m.cutPower()
 		restoreLog()
+		m.open()
+		if _, err := OpenSurvivor(Config{ID: m.id, Dir: m.dir, Logger: slog.New(slog.DiscardHandler)}); err == nil || !strings.Contains(err.Error(), "lacks entry") {
+			t.Fatalf("recovery from the short log: %v", err)
+		}
 		l.network.isolate(m, true)
 		m.start()
 		if why := m.node.Load().Probation(); !strings.Contains(why, "lacks entry") {

@@ -78,6 +78,11 @@ func OpenSurvivor(config Config) (s *Survivor, err error) {
 	if why, err := n.checkGuard(s.logs, s.machine, newest); err != nil || why != "" {
 		return s, errors.Join(err, errOlderDisk(why))
 	}
+	if !config.WithoutGuard {
+		if err := s.checkCommitted(); err != nil {
+			return s, err
+		}
+	}
 	if err := s.readEnd(); err != nil {
 		return s, err
 	}
