@@ -30,15 +30,13 @@ type Remains struct {
 
 // Remains reads the data directory of another node, which may be damaged, and does not change
 // it. It calls fn with the state to which that node's log leads, as far as the log can be read.
-// Entries up to committed are the same in both histories. Later ones may never have been
-// committed, so fn must only look for what they withdraw.
-func (s *Survivor) Remains(dir string, fn func(v *state.View, committed uint64) error) (r Remains, err error) {
+// Its last entries may never have been committed, so fn must only look for what they withdraw.
+func (s *Survivor) Remains(dir string, fn func(*state.View) error) (r Remains, err error) {
 	theirs, err := readRemains(filepath.Join(dir, "raft", "log.db"))
 	r.Damaged = err != nil
 	for i := range theirs {
 		r.Last = max(r.Last, i)
 	}
-	committed := s.machine.Position().Index
 	// use applies this node's entries up to common, and then those of the other one.
 	use := func(from *state.View, common uint64) error {
 		t, err := state.NewTrial(from)
@@ -62,7 +60,7 @@ func (s *Survivor) Remains(dir string, fn func(v *state.View, committed uint64) 
 			r.Unread += i - at - 1
 			at = i
 		}
-		return fn(t.View(), committed)
+		return fn(t.View())
 	}
 	gap := theirs[s.Last+1] == nil && (r.Damaged || r.Last > s.Last) // the state file may have what the log has lost
 	if recovery := s.View.Cluster().Recovery; gap || recovery != nil {

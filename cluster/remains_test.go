@@ -23,7 +23,7 @@ func (m *member) shows(other *member, name string) (r Remains, revoked bool) {
 	t := m.lab.t
 	t.Helper()
 	s := m.survivor()
-	r, err := s.Remains(other.root, func(v *state.View, _ uint64) error {
+	r, err := s.Remains(other.root, func(v *state.View) error {
 		revoked = v.Principal(name).RevokedAt != 0
 		return nil
 	})

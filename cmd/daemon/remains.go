@@ -71,7 +71,7 @@ func addRemainsOf(s *cluster.Survivor, dir string, e *backup.Evidence) (string, 
 	if opened && err != nil {
 		return "", err
 	}
-	r, err := s.Remains(dir, func(v *state.View, _ uint64) error { return e.AddState(s.View, v, dir, id) })
+	r, err := s.Remains(dir, func(v *state.View) error { return e.AddState(s.View, v, dir, id) })
 	switch {
 	case err != nil:
 		return "", err
