@@ -46,10 +46,10 @@ func ParseFreshness(h http.Header, linearizable bool) (f ledger.Freshness, err e
 }
 
 // CheckEpoch returns ledger.ErrEpoch if the request's position belongs to another epoch than v,
-// unless the recovery kept that position.
-func CheckEpoch(h http.Header, v *state.View) error {
+// unless the recovery kept that position. With allowLost, only a later epoch is an error.
+func CheckEpoch(h http.Header, v *state.View, allowLost bool) error {
 	epoch, err := number(h, wire.HeaderMinEpoch)
-	if err != nil || epoch == 0 || epoch == v.Position().Epoch {
+	if err != nil || epoch == 0 || epoch == v.Position().Epoch || allowLost && epoch < v.Position().Epoch {
 		return err
 	}
 	index, err := number(h, wire.HeaderMinIndex)
