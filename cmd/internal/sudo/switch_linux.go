@@ -21,7 +21,13 @@ func Switch(u User) error {
 	if err != nil {
 		return fmt.Errorf("switch to user %s: %w", u.Name, err)
 	}
-	return nil
+	return disableDumps()
+}
+
+// disableDumps must follow each change of the effective or file system user ID, because the kernel
+// then resets the flag to fs.suid_dumpable.
+func disableDumps() error {
+	return os.NewSyscallError("prctl", unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0))
 }
 
 // DropRoot makes an earlier Switch permanent.
@@ -52,7 +58,12 @@ func AsCaller(f func() error) (err error) {
 	defer func() {
 		if failed := unix.Setfsuid(previous); failed != nil {
 			err = errors.Join(err, os.NewSyscallError("setfsuid", failed))
+		} else if failed := disableDumps(); failed != nil {
+			err = errors.Join(err, failed)
 		}
 	}()
+	if err := disableDumps(); err != nil {
+		return err
+	}
 	return f()
 }

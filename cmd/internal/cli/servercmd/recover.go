@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/cmd/daemon"
+	"github.com/chancery-project/chancery/cmd/guard"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 )
@@ -46,6 +47,9 @@ func NewCmdRecover() *cmdutil.Command {
 }
 
 func runRecover(s *cmdutil.Session) error {
+	if err := guard.Secrets(); err != nil { // for --sign-as and --identity
+		return err
+	}
 	conf, err := loadConfig(s.Context)
 	if err != nil {
 		return err

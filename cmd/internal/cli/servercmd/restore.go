@@ -7,6 +7,7 @@ import (
 
 	"github.com/chancery-project/chancery/authority/backup"
 	"github.com/chancery-project/chancery/cmd/daemon"
+	"github.com/chancery-project/chancery/cmd/guard"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/sudo"
 )
@@ -41,6 +42,9 @@ func NewCmdRestore() *cmdutil.Command {
 }
 
 func runRestore(s *cmdutil.Session) error {
+	if err := guard.Secrets(); err != nil { // for --sign-as and --identity
+		return err
+	}
 	s.NoTimeout() // a large state takes long
 	file, err := backupFile(s)
 	if err != nil {
