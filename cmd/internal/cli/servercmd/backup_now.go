@@ -60,6 +60,7 @@ type checkedBackup struct {
 	Format       uint64    `json:"format"`
 	Node         string    `json:"node,omitempty"`
 	Origin       string    `json:"origin"`
+	Warning      string    `json:"warning,omitempty"`
 	Encrypted    bool      `json:"encrypted"`
 	Keys         int       `json:"keys"`
 	Certificates uint64    `json:"certificates"`
@@ -89,9 +90,9 @@ func origin(s *cmdutil.Session, i backup.Info) (string, error) {
 	return i.Node + ", as " + s.Profile.CA + " proves", nil
 }
 
-func backupView(name, origin string, i backup.Info) output.View {
+func backupView(name, origin, warning string, i backup.Info) output.View {
 	c := checkedBackup{File: name, Cluster: i.Name, ClusterID: i.Cluster, Time: wire.Time(i.Clock), Epoch: i.Epoch, Entry: i.Index, Format: i.Format,
-		Node: i.Node, Origin: origin, Encrypted: i.Encrypted, Keys: i.Keys, Certificates: i.Certificates, SizeBytes: i.SizeBytes}
+		Node: i.Node, Origin: origin, Warning: warning, Encrypted: i.Encrypted, Keys: i.Keys, Certificates: i.Certificates, SizeBytes: i.SizeBytes}
 	v := output.View{Value: c, Names: []string{name}}
 	v.AddField("backup", name)
 	v.AddField("check", "ok")
@@ -104,6 +105,9 @@ func backupView(name, origin string, i backup.Info) output.View {
 	v.AddField("size", fmt.Sprintf("%d bytes", i.SizeBytes))
 	if !i.Encrypted {
 		v.AddField("encrypted", "no")
+	}
+	if warning != "" {
+		v.AddField("warning", warning)
 	}
 	return v
 }

@@ -59,8 +59,12 @@ func runRestore(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
+	warning := unverifiedWarning(s, b.Info)
+	if warning != "" {
+		s.Notef("warning: %s", warning)
+	}
 	if s.Bool("check") {
-		return s.Print(backupView(file, origin, b.Info))
+		return s.Print(backupView(file, origin, warning, b.Info))
 	}
 	s.Notef("%s was made by: %s", file, origin)
 	conf, err := loadConfig(s.Context)
@@ -82,7 +86,30 @@ func runRestore(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
-	return s.Print(recoveryView(plan))
+	v := recoveryView(plan)
+	v.Value = restorePlan{plan, warning}
+	if warning != "" {
+		v.AddField("warning", warning)
+	}
+	return s.Print(v)
+}
+
+// restorePlan is the JSON output of restore.
+type restorePlan struct {
+	daemon.RecoveryPlan
+	Warning string `json:"warning,omitempty"`
+}
+
+// unverifiedWarning returns "" if origin has verified the backup's signer.
+func unverifiedWarning(s *cmdutil.Session, i backup.Info) string {
+	const risk = "A forged backup can add admins and undo revocations."
+	switch {
+	case i.Signer == nil:
+		return "the backup is NOT SIGNED, so --ca cannot verify it. " + risk + " Use this file only if nobody else could have changed it."
+	case s.Profile.CA == "":
+		return "the backup's signer was NOT VERIFIED. " + risk + " Pass the cluster's CA bundle with --ca."
+	}
+	return ""
 }
 
 // progressReader shows how much of a backup has been read.
