@@ -89,7 +89,8 @@ func (f *sshdFiles) writeRevoked(list []byte) error {
 	stored, errStored := krl.Parse(old)
 	if errFetched == nil && errStored == nil && stored.Comment == fetched.Comment && stored.Version > fetched.Version {
 		f.log.Warn("the cluster's revocation list is older than the file; keeping the entries of both",
-			"file", f.revoked, "file_version", stored.Version, "cluster_version", fetched.Version)
+			"file", f.revoked, "file_version", stored.Version, "cluster_version", fetched.Version,
+			"hint", "if the cluster was replaced, overwrite the file with the new cluster's list")
 		stored.Merge(fetched)
 		list = stored.Marshal()
 	}
