@@ -32,12 +32,6 @@ const (
 	maxSSHKeyIDBytes = 1024
 )
 
-// NewUntrackedItem returns the item that recreates a revocation.
-func NewUntrackedItem(id lifecycle.UntrackedID, r *lifecycle.UntrackedRevocation) UntrackedItem {
-	return UntrackedItem{ID: id, Reason: r.Reason, At: r.At, InvalidityAt: r.InvalidityAt, Comment: r.Comment, NotAfter: r.NotAfter,
-		SPKIHash: r.SPKIHash, Scope: r.Scope, Requester: r.Requester, SSHKey: r.SSHKey, SSHKeyID: r.SSHKeyID}
-}
-
 func (it *UntrackedItem) check() error {
 	if it.SPKIHash != nil {
 		if err := hash("SPKI hash", it.SPKIHash); err != nil {
