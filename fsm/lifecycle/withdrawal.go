@@ -196,6 +196,10 @@ func (w *Withdrawal) ID() string { return fmt.Sprintf("%d %s %s", w.Index, w.Ent
 func (w *Withdrawal) LiftedBy(later *Withdrawal) bool {
 	permanent := w.Kind == CertificateRevoked && w.Reason != CertificateHold
 	otherSubject := w.CreatedAt != 0 && later.CreatedAt != 0 && w.CreatedAt != later.CreatedAt
+	// Target may ignore the CA, but the owner of an imported CA can copy another CA's serial number.
+	if a, b := w.Certificate, later.Certificate; a != nil && b != nil && a.ID.KID != "" && b.ID.KID != "" {
+		otherSubject = a.ID.KID != b.ID.KID
+	}
 	return later.Kind.lifted() == w.Kind && !permanent && !otherSubject &&
 		w.Target() == later.Target() && w.RevokedAt <= later.RevokedAt
 }
