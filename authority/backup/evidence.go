@@ -130,7 +130,7 @@ func (e *Evidence) addFile(path, name string, identities []age.Identity, v *stat
 func (e *Evidence) take(v *state.View, records []lifecycle.Withdrawal, file string, node lifecycle.NodeID) (invalid error) {
 	by, list := node.Short(), &e.Unproven
 	if n := v.Node(node); n != nil {
-		if by = n.Name; n.Status == lifecycle.Member {
+		if by = n.Name; n.Trusted() {
 			list = &e.Proven
 		}
 	}

@@ -4,11 +4,14 @@ import (
 	"bytes"
 	"fmt"
 	"maps"
+	"slices"
 	"testing"
 	"time"
 
+	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/pki/pkitest"
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -171,5 +174,58 @@ func TestRestoreUntrackedRevocations(t *testing.T) {
 	plan, v := restoreOn(t, historyOf(t, n.ledger.View(), afterHold, n.ledger.NodeID()), n.ledger.View())
 	if len(plan.Manual) != 1 || !isBanned(t, v, stolen.SPKIHash) {
 		t.Errorf("without the CA: got %+v, want one manual step and a banned key", plan.Manual)
+	}
+}
+
+// The owner of an imported CA can sign a certificate with any serial number.
+func TestReleaseByAnotherCADoesNotLiftHold(t *testing.T) {
+	p := pkitest.NewPKIWithFormat(t, command.Format5, 1)
+	serial := p.Issue(0, "a.test").Serial()
+	backup := p.Ledger.View()
+	p.Revoke(serial, lifecycle.CertificateHold)
+	other := lifecycle.UntrackedID{KID: p.Root.KID, Serial: lifecycle.NewRawSerial(serial[:])}
+	p.Ledger.Must(t, &command.RevokeCertificates{Untracked: []command.UntrackedItem{{ID: other, Reason: lifecycle.CertificateHold}}})
+	p.Ledger.Must(t, &command.ReleaseCertificates{Untracked: []lifecycle.UntrackedID{other}})
+
+	plan, v := restoreOn(t, historyOf(t, backup, p.Ledger.View(), p.Nodes[0]), backup)
+	if got := certificateOf(t, v, serial).State; got != lifecycle.CertHeld || plan.Withdrawn != 1 {
+		t.Errorf("the certificate is %s after %d withdrawals, want one hold", got, plan.Withdrawn)
+	}
+}
+
+func TestEvidenceOfDrainedNodeIsProven(t *testing.T) {
+	p := pkitest.NewPKIWithFormat(t, command.Format5, 2)
+	serial := p.Issue(0, "a.test").Serial()
+	p.Ledger.Must(t, &command.SetNodeStatus{ID: p.Nodes[1], Status: lifecycle.Quarantined, Until: p.Ledger.Clock().At().Add(lifecycle.Hour)})
+	backup := p.Ledger.View()
+	p.Revoke(serial, lifecycle.KeyCompromise)
+	_, v := restoreOn(t, historyOf(t, backup, p.Ledger.View(), p.Nodes[1]), backup)
+	if got := certificateOf(t, v, serial).State; got != lifecycle.CertRevoked {
+		t.Errorf("the certificate is %s, want revoked", got)
+	}
+}
+
+func TestStatusReportsReappliedRevocationThatNoNodeCanPublish(t *testing.T) {
+	p := pkitest.NewPKIWithFormat(t, command.Format5, 2)
+	now := p.Ledger.Clock().At()
+	p.Ledger.Must(t, &command.AllocateCRL{Node: p.Nodes[1], KID: p.Corp[1].KID, Number: 1, TBSHash: make([]byte, 32),
+		ThisUpdate: now, NextUpdate: now.Add(lifecycle.Day), AtIndex: p.Ledger.View().Position().Index})
+	recoverFirstNode := func() *state.View {
+		l := ledgertest.New(t, ledgertest.WithNode(p.Nodes[0]), ledgertest.WithClock(p.Ledger.Clock()), ledgertest.WithState(p.Ledger.Rows()))
+		l.Must(t, &command.BeginEpoch{Epoch: 2, Incarnation: "0011223344556677", Gone: p.Nodes[1:]})
+		return l.View()
+	}
+	withoutRow, serial, withRow := recoverFirstNode(), p.Issue(1, "a.test").Serial(), recoverFirstNode()
+	p.Revoke(serial, lifecycle.Superseded)
+	reported := func(v *state.View) bool {
+		return slices.ContainsFunc(health.Cluster{View: v, Now: v.Clock()}.IssuerProblems(new(health.Dependents)), func(p health.Problem) bool {
+			return p.Code == health.RevocationUnpublished && p.Critical
+		})
+	}
+	for name, before := range map[string]*state.View{"without a row": withoutRow, "with a row": withRow} {
+		_, after := restoreOn(t, historyOf(t, before, p.Ledger.View(), p.Nodes[0]), before)
+		if reported(before) || !reported(after) {
+			t.Errorf("%s: reported = %t before the revocation and %t after it", name, reported(before), reported(after))
+		}
 	}
 }

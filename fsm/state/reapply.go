@@ -232,8 +232,7 @@ func (x *tx) reapplyToInstance(w *lifecycle.Withdrawal, v *lifecycle.Version) Ou
 func (x *tx) reviewNode(w *lifecycle.Withdrawal) Outcome {
 	for _, n := range list[lifecycle.Node](x.freeze(), TableNodes, "") {
 		inherits := n.Predecessor == w.Node && n.ID == x.head.Node
-		member := n.Status == lifecycle.Member || n.DrainedUntil != 0 // a drain expires
-		if member && (n.ID == w.Node || inherits) && n.Seal(w.Name) == nil {
+		if n.Trusted() && (n.ID == w.Node || inherits) && n.Seal(w.Name) == nil {
 			return needsReview("node %s is trusted again: check that the node and its key store are safe, or repeat the change", n.Name)
 		}
 	}
