@@ -25,7 +25,7 @@ const (
 type Request struct {
 	TreeSize  uint64  `json:"tree_size,omitempty"`  // the hash of this many events
 	Records   *Cursor `json:"records,omitempty"`    // a page of withdrawals
-	CRLsAfter *uint64 `json:"crls_after,omitempty"` // the CRL numbers allocated after this entry
+	CRLsAfter *uint64 `json:"crls_after,omitempty"` // the CRL numbers allocated after this entry, and Sequence
 }
 
 // Cursor is a position among the withdrawals: Skip records into the entries that follow After.
@@ -41,6 +41,7 @@ type Response struct {
 	Records  [][]byte          `json:"records,omitempty"` // CBOR
 	Next     *Cursor           `json:"next,omitempty"`
 	CRLs     []command.LostCRL `json:"crls,omitempty"`
+	Sequence uint64            `json:"sequence,omitempty"`
 }
 
 // Source sends a request to the node.
@@ -53,7 +54,7 @@ func Serve(v *state.View, req Request) (resp Response, err error) {
 	case req.Records != nil:
 		resp.Records, resp.Next, err = page(v, *req.Records)
 	case req.CRLsAfter != nil:
-		resp.CRLs = v.CRLNumbersAfter(*req.CRLsAfter)
+		resp.CRLs, resp.Sequence = v.CRLNumbersAfter(*req.CRLsAfter), v.Sequence(v.Position().Index)
 	case req.TreeSize <= v.Position().LogSize:
 		resp.TreeHash, err = tlog.TreeHash(int64(req.TreeSize), v.Hashes())
 	}
@@ -82,8 +83,9 @@ func page(v *state.View, from Cursor) (records [][]byte, next *Cursor, err error
 
 // History is what a node has applied since its log and the cluster's diverged.
 type History struct {
-	Records []*lifecycle.Withdrawal
-	CRLs    []command.LostCRL
+	Records  []*lifecycle.Withdrawal
+	CRLs     []command.LostCRL
+	Sequence uint64 // the highest version that a KRL may have had
 }
 
 // ErrNoConflict means that the node has not found entries that the leader lacks.
@@ -107,7 +109,7 @@ func (s Source) Fetch(ctx context.Context, v *state.View) (History, error) {
 	if err != nil {
 		return History{}, err
 	}
-	h, size := History{CRLs: resp.CRLs}, 0
+	h, size := History{CRLs: resp.CRLs, Sequence: resp.Sequence}, 0
 	for next := (&Cursor{After: after}); next != nil; next = resp.Next {
 		if resp, err = s.get(ctx, Request{Records: next}); err != nil {
 			return History{}, err

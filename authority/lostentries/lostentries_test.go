@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/authority/pki/pkitest"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
@@ -97,11 +98,37 @@ func TestReapplyKeepsDatesAndCRLNumbers(t *testing.T) {
 	}
 }
 
-func TestQuarantinedNodeCausesOnlyHolds(t *testing.T) {
+func TestReapplyAdvancesKRLVersions(t *testing.T) {
 	f := newFork(t, command.Format5, 1)
-	plan := f.reapply(t, lifecycle.Quarantined)
-	if r := certificate(t, f.cluster.View(), f.serials[0]).Revocation; r == nil || r.Reason != lifecycle.CertificateHold || len(plan.Review) == 0 {
-		t.Errorf("revocation = %+v, review %q", r, plan.Review)
+	f.reapply(t, lifecycle.Member)
+	got, lost := f.cluster.View().Sequence(0), f.witness.Sequence(f.witness.Position().Index)
+	if got <= lost {
+		t.Errorf("the lowest version is %d, want more than %d", got, lost)
+	}
+	if f.reapply(t, lifecycle.Member); f.cluster.View().Sequence(0) != got {
+		t.Error("a retry changes the versions again")
+	}
+}
+
+func TestUntrustedNodeCausesOnlyHolds(t *testing.T) {
+	for _, status := range []lifecycle.NodeStatus{lifecycle.Quarantined, lifecycle.Removed} {
+		f := newFork(t, command.Format5, 1)
+		plan := f.reapply(t, status)
+		if r := certificate(t, f.cluster.View(), f.serials[0]).Revocation; r == nil || r.Reason != lifecycle.CertificateHold || len(plan.Review) == 0 {
+			t.Errorf("%s: revocation = %+v, review %q", status, r, plan.Review)
+		}
+		if got := f.cluster.View().Sequence(0); got != 0 {
+			t.Errorf("%s: KRL versions start at %d", status, got)
+		}
+	}
+}
+
+func TestUntrustedNodeCannotAdvanceCRLNumbers(t *testing.T) {
+	f := newFork(t, command.Format5, 1)
+	h := History{Records: []*lifecycle.Withdrawal{{Kind: lifecycle.CRLImported, CRLNumber: 1 << 50, PublicKeys: []lifecycle.WithdrawnKey{{KID: f.kid}}}}}
+	plan, err := h.Plan(f.cluster.View(), &lifecycle.Node{Name: "witness", Status: lifecycle.Quarantined}, f.cluster.Command(nil).Header)
+	if err != nil || len(plan.Commands) > 0 {
+		t.Errorf("got %d commands, %v; want none", len(plan.Commands), err)
 	}
 }
 
@@ -122,6 +149,25 @@ func TestFetchRejectsBadResponses(t *testing.T) {
 		_, err := Source(func(context.Context, Request) (Response, error) { return resp, nil }).Fetch(t.Context(), v)
 		if err == nil || errors.Is(err, ErrNoConflict) == resp.Conflict {
 			t.Errorf("%+v: %v", resp, err)
+		}
+	}
+}
+
+func TestLostProfileOverrideIsReportedUntilRepeated(t *testing.T) {
+	l := newFork(t, command.Format5, 1).cluster
+	terms := pki.Builtin("server").Terms
+	terms.Names = []lifecycle.NameRule{{Requester: "web", DNS: []string{"a.test"}}}
+	h := History{Records: []*lifecycle.Withdrawal{{Kind: lifecycle.ProfileNarrowed, Index: 1000, Name: "server", Remaining: &lifecycle.Remaining{Profile: &terms}}}}
+	for run, want := range []int{1, 1, 0} {
+		if want == 0 {
+			l.Must(t, &command.SetProfile{Name: "server", Terms: terms})
+		}
+		plan, err := h.Plan(l.View(), &lifecycle.Node{Name: "witness", Status: lifecycle.Member}, l.Command(nil).Header)
+		if err != nil || len(plan.Review) != want {
+			t.Fatalf("run %d: review %q, %v; want %d items", run, plan.Review, err, want)
+		}
+		for _, body := range plan.Commands {
+			l.Must(t, body)
 		}
 	}
 }

@@ -93,7 +93,13 @@ type RecordLostVersions struct {
 	// These place the versions of CRLs and KRLs above the lost ones. From Format 5 on.
 	At   lifecycle.Instant `cbor:"3,keyasint,omitempty"` // wall time of the recovery; the header's time may lag
 	CRLs []LostCRL         `cbor:"4,keyasint,omitempty"`
+
+	// Sequence is the highest KRL version of the lost entries, or 0 if unknown. From Format 5 on.
+	Sequence uint64 `cbor:"5,keyasint,omitempty"`
 }
+
+// maxLostSequence leaves room below 2^53, the limit of integers in JSON.
+const maxLostSequence uint64 = 3 << 51
 
 // LostCRL has the highest CRL numbers of a CA key in the evidence of a recovery; 0 = none.
 type LostCRL struct {
@@ -122,6 +128,9 @@ func (c *RecordLostVersions) Check() error {
 	}
 	if err := cmp.Or(checkDates(c.At), count("lost CRLs", len(c.CRLs), MaxListItems)); err != nil {
 		return err
+	}
+	if c.Sequence > maxLostSequence {
+		return fmt.Errorf("sequence number %d exceeds %d", c.Sequence, maxLostSequence)
 	}
 	for _, crl := range c.CRLs {
 		if err := crl.check(); err != nil {

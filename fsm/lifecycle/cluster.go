@@ -96,7 +96,18 @@ type Cluster struct {
 
 	ACMESecret *ACMESecret `cbor:"21,keyasint,omitempty"` // nil = no issuer has used ACME yet; from Format 4 on
 	Recovery   *Recovery   `cbor:"30,keyasint,omitempty"` // how this epoch began; nil = by init
+
+	SequenceFloor *SequenceFloor `cbor:"31,keyasint,omitempty"` // nil until node reapply sets it; from Format 5 on
 }
+
+// SequenceFloor keeps KRL versions and SPIFFE sequence numbers above those of lost entries.
+type SequenceFloor struct {
+	Index  uint64 `cbor:"1,keyasint"`
+	Number uint64 `cbor:"2,keyasint"` // of the entry at Index
+}
+
+// At returns the lowest sequence number of a log entry. Each entry after f.Index adds one.
+func (f SequenceFloor) At(index uint64) uint64 { return f.Number + max(index, f.Index) - f.Index }
 
 // Recovery is how an epoch began without most of the voters of the one before.
 type Recovery struct {

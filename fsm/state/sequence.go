@@ -20,12 +20,15 @@ const (
 func recoveryMillis(r *lifecycle.Recovery) uint64 { return uint64(max(r.Began.At, r.WallTime)) }
 
 // Sequence converts the index of a log entry to a number that also increases across recoveries.
-func (v *View) Sequence(index uint64) uint64 {
-	r := v.Cluster().Recovery
-	if r == nil {
-		return index
+func (r rows) Sequence(index uint64) uint64 {
+	c, number := r.Cluster(), index
+	if c.Recovery != nil {
+		number = lifecycle.SequenceFloor{Index: c.Recovery.Began.Index, Number: recoveryMillis(c.Recovery) * maxEntriesPerMilli}.At(index)
 	}
-	return recoveryMillis(r)*maxEntriesPerMilli + max(index, r.Began.Index) - r.Began.Index
+	if c.SequenceFloor != nil {
+		number = max(number, c.SequenceFloor.At(index))
+	}
+	return number
 }
 
 func (r rows) nextCRLNumber(kid string, last *lifecycle.CRLState) uint64 {
@@ -85,16 +88,20 @@ func (v *View) CRLNumbersAfter(index uint64) (numbers []command.LostCRL) {
 	return numbers
 }
 
-// recordLostSequences stores the time of a recovery and the CRL numbers in its evidence. A kid
+// recordLostSequences stores the time of a recovery and the numbers in its evidence. A kid
 // need not be known, because its key may be imported again.
 func (x *tx) recordLostSequences(c *command.RecordLostVersions) Outcome {
 	row := *x.Cluster()
-	if (c.At != 0 || len(c.CRLs) > 0) && row.Format < command.Format5 {
+	if (c.At != 0 || c.Sequence != 0 || len(c.CRLs) > 0) && row.Format < command.Format5 {
 		return refuse(FormatTooLow, "", "recording lost CRL numbers requires format %d", command.Format5)
 	}
 	if row.Recovery != nil && c.At > row.Recovery.WallTime {
 		recovery := *row.Recovery
 		recovery.WallTime, row.Recovery = c.At, &recovery
+		put(x, TableCluster, clusterKey, &row)
+	}
+	if c.Sequence != 0 && c.Sequence >= x.Sequence(0) {
+		row.SequenceFloor = &lifecycle.SequenceFloor{Index: x.index, Number: max(c.Sequence+1, x.Sequence(x.index))}
 		put(x, TableCluster, clusterKey, &row)
 	}
 	now := uint64(x.clock)

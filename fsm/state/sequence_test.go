@@ -52,6 +52,7 @@ func TestFormat4KeepsFixedCRLGap(t *testing.T) {
 	p.allocateNextCRL()
 	p.ok(&command.BeginEpoch{Epoch: 2, Incarnation: "0011223344556677"})
 	p.no(state.FormatTooLow, &command.RecordLostVersions{At: p.now()})
+	p.no(state.FormatTooLow, &command.RecordLostVersions{Sequence: 1})
 	if n := p.allocateNextCRL(); n != 1001 {
 		t.Errorf("got CRL %d, want 1001", n)
 	}
@@ -66,5 +67,29 @@ func TestLostCRLsOfSameEpochAreSkippedExactly(t *testing.T) {
 	p.ok(&command.RecordLostVersions{CRLs: []command.LostCRL{{KID: p.kid(corp, 1, 0), Number: lost}}})
 	if n := p.allocateNextCRL(); n != lost+1 {
 		t.Errorf("got CRL %d, want %d", n, lost+1)
+	}
+}
+
+func TestSequenceIncreasesAfterLostEntries(t *testing.T) {
+	p := newPKI(t)
+	newest := func() uint64 { return p.l.View().Sequence(p.l.View().Position().Index) }
+	for epoch := uint64(2); epoch < 4; epoch++ {
+		// The cluster may be behind the lost history, or may have overtaken it.
+		for _, ahead := range []int64{500, -1} {
+			p.allocateNextCRL()
+			before := newest()
+			lost := uint64(int64(before) + ahead)
+			p.ok(&command.RecordLostVersions{Sequence: lost})
+			lowest := p.l.View().Sequence(0)
+			if p.allocateNextCRL(); lowest <= max(before, lost) || newest() <= lowest {
+				t.Fatalf("got %d and then %d, after %d and the lost %d", lowest, newest(), before, lost)
+			}
+		}
+		before := newest()
+		p.l.Pass(t, time.Minute)
+		p.ok(&command.BeginEpoch{Epoch: epoch, Incarnation: "0011223344556677"})
+		if got := p.l.View().Sequence(0); got <= before {
+			t.Fatalf("got %d after a recovery, want more than %d", got, before)
+		}
 	}
 }
