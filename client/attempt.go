@@ -193,6 +193,7 @@ func (t *attempts) refusal(resp *http.Response, asked anchor) result {
 	// nothing was released: ask again.
 	changing := t.call.deadline == 0
 	retry := e.Retryable && !(e.Code == wire.Conflict && changing) && e.Code != wire.CheckpointStale &&
+		e.Code != wire.RecoveryUnconfirmed && // it lasts until an admin acts
 		!(t.call.pinned != "" && e.Code == wire.InstanceNotHere)
 	return result{err: e, retry: retry, answered: true, after: retryAfter(resp)}
 }

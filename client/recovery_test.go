@@ -3,6 +3,7 @@ package client
 import (
 	"errors"
 	"net/http"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 
@@ -54,6 +55,20 @@ func TestReplayingNodeDoesNotAnchorNewClient(t *testing.T) {
 		}
 		if _, err := c.Key(t.Context(), "ci"); err != nil {
 			t.Error(err)
+		}
+	})
+}
+
+func TestUnconfirmedRecoveryIsNotRetried(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var requests atomic.Int64
+		node := startNode(t, func(w http.ResponseWriter, _ *http.Request) {
+			requests.Add(1)
+			refuse(w, wire.RecoveryUnconfirmed)
+		})
+		_, err := newClient(t, Config{Addrs: []string{node.URL}}).Key(t.Context(), "ci")
+		if wire.CodeOf(err) != wire.RecoveryUnconfirmed || requests.Load() != 1 {
+			t.Errorf("got %v after %d requests", err, requests.Load())
 		}
 	})
 }

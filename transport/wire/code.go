@@ -260,7 +260,7 @@ var Codes = []CodeInfo{
 	{NotInitialised, http.StatusServiceUnavailable, true, "the cluster has not been bootstrapped"},
 	{NotLeader, http.StatusServiceUnavailable, true, "no leader is known to this node"},
 	{IsStale, http.StatusServiceUnavailable, true, "this node's state is out of date"},
-	{RecoveryUnconfirmed, http.StatusServiceUnavailable, false, "public keys and revocation lists are not served until an admin confirms the recovery"},
+	{RecoveryUnconfirmed, http.StatusServiceUnavailable, true, "public keys and revocation lists are not served until an admin confirms the recovery"},
 	{Busy, http.StatusServiceUnavailable, true, "too many requests are queued"},
 	{ClockUnsure, http.StatusServiceUnavailable, true, "the leader or the signing node has too much clock skew"},
 	{Stopping, http.StatusServiceUnavailable, true, "the node is stopping"},
