@@ -21,6 +21,8 @@ type memory struct {
 	Epoch   uint64    `json:"epoch,omitempty"`  // of Leaf; 0 = there is none yet
 	Leaf    uint64    `json:"leaf,omitempty"`   // withdrawals before this leaf of the log are in the directory
 
+	RecoveryEpoch uint64 `json:"recovery_epoch,omitempty"` // of the last confirmed recovery that is in a backup
+
 	FailedUploads []string `json:"failed_uploads,omitempty"` // files to pass to the hook again after a restart
 }
 

@@ -64,7 +64,10 @@ func (s *Service) backUp(ctx context.Context, v *state.View, to []age.Recipient)
 		return w, fmt.Errorf("write a backup to %s: %w", s.Dir, err)
 	}
 	now := s.Clock()
-	return w, s.memory.change(func(m *memory) { m.Written, m.File, m.Size = now, filepath.Base(w.File), w.Size })
+	return w, s.memory.change(func(m *memory) {
+		m.Written, m.File, m.Size = now, filepath.Base(w.File), w.Size
+		m.RecoveryEpoch = confirmedRecovery(v)
+	})
 }
 
 var errStalled = errors.New("the disk does not answer")

@@ -145,9 +145,21 @@ func (s *Service) due(now time.Time) bool {
 	if v.Cluster() == nil {
 		return false
 	}
+	if epoch := confirmedRecovery(v); epoch != 0 && epoch != s.memory.get().RecoveryEpoch {
+		return true // restoring an earlier backup would undo the recovery and its manual review
+	}
 	every, _ := s.terms()
 	last, turn := s.lastWritten(now), time.Duration(s.turn(v))*min(every/turnShare, longestTurn)
 	return last.Before(now.Add(-turn).Truncate(every).Add(turn - every/2))
+}
+
+// confirmedRecovery returns the epoch of the last recovery, or 0 if there was none or it awaits
+// confirmation.
+func confirmedRecovery(v *state.View) uint64 {
+	if r := v.Cluster().Recovery; r != nil && !r.Held {
+		return r.Epoch
+	}
+	return 0
 }
 
 // lastWritten returns the time of the newest backup, zero if there is none. A time in the
