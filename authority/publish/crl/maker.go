@@ -299,6 +299,9 @@ func (m *Maker) fetchOther(ctx context.Context, v *state.View, ca *lifecycle.CAC
 	signer := cmp.Or(row.Signer, ca.Node)
 	der, err := m.Fetch(ctx, signer, ca.KID, shard)
 	if err != nil {
+		if isAbandoned(v, ca, signer) {
+			return rest, nil
+		}
 		return 0, fmt.Errorf("fetch CRL %d from node %s: %w", row.Number, signer.Short(), err)
 	}
 	f, err := Read(der)
@@ -312,6 +315,13 @@ func (m *Maker) fetchOther(ctx context.Context, v *state.View, ca *lifecycle.CAC
 		return 0, err
 	}
 	return rest, m.Store.Put(ca.KID, shard, f, der)
+}
+
+// isAbandoned reports whether a CA key is revoked and the signer of its last CRL is removed or
+// quarantined. No node can replace that CRL, so a warning would never end.
+func isAbandoned(v *state.View, ca *lifecycle.CACert, signer lifecycle.NodeID) bool {
+	version, n := v.Version(ca.Issuer, ca.Version), v.Node(signer)
+	return version != nil && version.Distrusts() && (n == nil || !n.Trusted())
 }
 
 func issuerOf(v *state.View, ca *lifecycle.CACert) (*x509.Certificate, lifecycle.Algorithm, error) {

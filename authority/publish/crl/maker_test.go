@@ -349,3 +349,22 @@ func TestMakerShards(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestMakerStopsWarningAboutRevokedCAOfLostNode(t *testing.T) {
+	f := buildMaker(t)
+	var log bytes.Buffer
+	f.maker.Logger = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	kid, now := f.Corp[1].KID, f.Ledger.Clock().At()
+	f.Ledger.Must(t, &command.AllocateCRL{Node: f.Nodes[1], KID: kid, Number: 1, TBSHash: make([]byte, 32),
+		ThisUpdate: now, NextUpdate: now.Add(lifecycle.Day), AtIndex: 1})
+	f.Ledger.Must(t, &command.SetNodeStatus{ID: f.Nodes[1], Status: lifecycle.Quarantined})
+	f.Ledger.Pass(t, time.Minute)
+	if f.maker.RunDue(t.Context()); !strings.Contains(log.String(), kid) {
+		t.Error("no warning about the missing CRL of a valid CA")
+	}
+	log.Reset()
+	f.Ledger.Must(t, &command.Revoke{Key: pkitest.CorpName, Reason: lifecycle.CACompromise})
+	if f.maker.RunDue(t.Context()); strings.Contains(log.String(), kid) {
+		t.Errorf("warning about a revoked CA: %s", &log)
+	}
+}
