@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/chancery-project/chancery/authority/health"
@@ -105,17 +106,27 @@ func TestStatusReportsLostEvidence(t *testing.T) {
 	awaitEvidenceProblems(t, n)
 
 	acknowledge := []string{"audit", "acknowledge", n.name, "--comment", "deleted by a test"}
-	for range 2 { // an acknowledgement does not cover the next loss
+	for round := range 2 { // an acknowledgement does not cover the next loss
 		fails("no loss of audit records", acknowledge...)
 		if err := os.RemoveAll(n.data("audit")); err != nil {
 			t.Fatal(err)
 		}
+		if _, err := c.sign(n, "ci", "without a journal"); wire.CodeOf(err) != wire.AuditUnavailable {
+			t.Fatalf("sign without a journal: %v, want audit_unavailable", err)
+		}
 		awaitEvidenceProblems(t, n, health.AuditJournalFailed)
 		fails("audit journal", "audit", "verify")
-		restart()
-		fails("audit journal", "audit", "verify")
-		awaitEvidenceProblems(t, n, health.AuditRecordsLost)
-		fails("chancery audit acknowledge n1", "audit", "verify")
+		n.send(syscall.SIGTERM)
+		if n.wait(t, patience) == 0 {
+			t.Error("a node with a failed journal exited with code 0")
+		}
+		n.start(t)
+		c.waitReady(n, "?for=sign")
+		if round == 0 { // the other round acknowledges without waiting for the node's report
+			fails("checked only the journal of n1", "audit", "verify")
+			awaitEvidenceProblems(t, n, health.AuditRecordsLost)
+			fails("chancery audit acknowledge n1", "audit", "verify")
+		}
 		must(t, c.adminEnvFor(n), acknowledge...)
 		awaitEvidenceProblems(t, n)
 		must(t, c.adminEnvFor(n), "audit", "verify")

@@ -154,6 +154,9 @@ func (t *tail) append(batch []*waiter, j *Journal) error {
 	if err := t.file.Datasync(); err != nil {
 		return fmt.Errorf("sync audit records: %w", err)
 	}
+	if err := j.checkLinked(t.info); err != nil {
+		return err
+	}
 	t.seq, t.hash = seq, hash
 	t.size += int64(len(out))
 	t.records += records

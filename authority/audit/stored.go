@@ -8,7 +8,7 @@ import (
 )
 
 // CheckStorage returns an error if new records would not survive a restart. Unlike Err, it
-// detects that the open segment was deleted or replaced, in which case writes still succeed.
+// detects a deleted or replaced segment before the next record is written.
 func (j *Journal) CheckStorage() error {
 	j.mu.Lock()
 	open, err := j.segment, j.failure
@@ -16,6 +16,12 @@ func (j *Journal) CheckStorage() error {
 	if err != nil || open == nil {
 		return err
 	}
+	return j.checkLinked(open)
+}
+
+// checkLinked fails if the open segment is no longer in the journal's directory. Writes to a
+// deleted file still succeed.
+func (j *Journal) checkLinked(open os.FileInfo) error {
 	found, err := os.Stat(filepath.Join(j.dir, open.Name()))
 	if os.IsNotExist(err) || err == nil && !os.SameFile(open, found) {
 		return fmt.Errorf("%s was deleted, moved or replaced while the node was running", open.Name())

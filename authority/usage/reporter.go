@@ -279,6 +279,9 @@ func (r *Reporter) startJournal(ctx context.Context, opened audit.Head, base map
 // report commits what has changed since the last report.
 func (r *Reporter) report(ctx context.Context) error {
 	now := r.Clock() // before the counts: every key that was used until now is in them
+	if r.Journal.CheckStorage() != nil {
+		now = r.reportedAt // a loss is dated from the last report, so that time must precede it
+	}
 	_, head, uses := r.Journal.Uses()
 	base, fresh := *r.base.Load(), map[string]Count{}
 	var items []command.TallyItem

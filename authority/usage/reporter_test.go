@@ -133,3 +133,21 @@ func TestRewrittenJournalIsABreak(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestReportAfterJournalLossKeepsEarlierDate(t *testing.T) {
+	f := newFixture(t)
+	f.sign("r1", "bob", true)
+	f.wantCount(1, 0)
+	before := f.l.View().LedgerHead(f.nodes[0]).At
+	f.sign("r2", "bob", true)
+	if err := os.RemoveAll(f.dir); err != nil {
+		t.Fatal(err)
+	}
+	f.l.Clock().Advance(time.Minute)
+	if err := f.t.Step(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if head := f.l.View().LedgerHead(f.nodes[0]); head.At != before || head.Released != 2 {
+		t.Errorf("got %d signatures at %s, want 2 at %s", head.Released, head.At, before)
+	}
+}

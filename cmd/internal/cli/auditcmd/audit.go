@@ -205,6 +205,9 @@ func verifyAudit(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
+	if s.String("node") == "" {
+		s.Notef("checked only the journal of %s; to check another node's journal, add --node NAME", a.Node)
+	}
 	return showAuditCheck(s, a)
 }
 
