@@ -118,6 +118,7 @@ type Node struct {
 	commits     *commitfile.File
 	conflict    conflictState
 	rolledBack  atomic.Bool   // the data directory may have a record of a rollback
+	oldDisk     atomic.Bool   // this process detected a rollback
 	leaderIndex atomic.Uint64 // of the newest read point, applied or not
 	startedAt   time.Duration // Elapsed time
 	proposals   chan struct{} // tokens that limit how many proposals wait for a commit

@@ -152,12 +152,18 @@ func testGuardComesLater(t *testing.T) {
 		if m.node.Load().Probation() == "" {
 			t.Errorf("%s votes without having read its guard", m.name)
 		}
+		if n := m.node.Load(); n.CheckRollback() != nil || n.WasRolledBack() {
+			t.Errorf("%s treats an unreadable guard as a rollback", m.name)
+		}
 	}
 	l.network.isolate(old, true) // or a leader might bring it up to date before it has read its guard
 	if err := os.Rename(away, kept); err != nil {
 		t.Fatal(err)
 	}
 	l.eventually("the older directory is noticed", func() bool { return strings.Contains(l.record.String(), "this node goes on without a vote") })
+	if old.node.Load().CheckRollback() == nil {
+		t.Error("CheckRollback passes after the guard has shown a rollback")
+	}
 	l.network.isolate(old, false)
 	l.awaitRow(token, l.all()...)
 	l.eventually("all vote", func() bool {

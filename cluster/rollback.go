@@ -17,8 +17,23 @@ func (n *Node) recordRollback(why string) {
 	if err := disk.WriteFileAtomic(n.Dir.Rollback(), []byte(text), disk.FileMode); err != nil {
 		n.Logger.Error("record the rollback of the data directory", "err", err)
 	}
+	n.oldDisk.Store(true)
 	n.rolledBack.Store(true)
 }
+
+var errRolledBack = errors.New("this node's disk was rolled back, and the node has not caught up yet")
+
+// CheckRollback fails from the detection of a rollback until the node has caught up. A guard that
+// is missing or unreadable does not count as a detection.
+func (n *Node) CheckRollback() error {
+	if n.oldDisk.Load() && n.Probation() != "" {
+		return errRolledBack
+	}
+	return nil
+}
+
+// WasRolledBack reports whether a rollback was on record at startup or has been detected since.
+func (n *Node) WasRolledBack() bool { return n.rolledBack.Load() }
 
 // Rollback describes a detected rollback of the data directory. It returns "" if there was none,
 // or if an operator has deleted the record.

@@ -2,6 +2,7 @@ package integration
 
 import (
 	"fmt"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -75,6 +76,11 @@ func TestOldDiskBringsNoKeyBack(t *testing.T) {
 			t.Fatalf("%s signs with a revoked key: %+v", n.name, s)
 		}
 	}
+	for _, path := range []string{wire.PathReady, "/crl/corp.pem"} {
+		if status, body, err := fetchBody(old.public, path); status != http.StatusServiceUnavailable || !strings.Contains(string(body), "rolled back") {
+			t.Errorf("GET %s on the old disk: %d %s, %v; want 503", path, status, body, err)
+		}
+	}
 
 	// If the node that has the revocation is lost for good, neither of them founds an epoch in which the key signs.
 	old.kill()
@@ -104,6 +110,7 @@ func TestOldDiskBringsNoKeyBack(t *testing.T) {
 			return ""
 		})
 	}
+	c.waitReady(old, "")
 	awaitWarning(true)
 	if err := os.Remove(old.data("rollback-detected")); err != nil {
 		t.Fatal(err)

@@ -56,7 +56,7 @@ func (d *Daemon) startListeners(ctx context.Context) error {
 	}
 	config := public.Config{Node: d.config.NodeName, Ledger: d.node, Sets: d.sets, Attestor: d.attestor, Logger: d.log, Metrics: d.metrics,
 		PublicURL: d.publicURL(), Ready: d.readyFor, Fetched: d.consumers.NoteFetch, CRLs: d.crls, OCSP: d.responder, PerAddress: rate(d.config.Limits.AnonymousPerSecond), ACME: d.acmeHTTP,
-		Timestamps: timestamp.New(d.node, d.signer, time.Now)}
+		CRLGate: d.crlGate, Timestamps: timestamp.New(d.node, d.signer, time.Now)}
 	pub := public.New(config)
 	d.caches.add(pub.Drop)
 	options := limits
@@ -133,6 +133,11 @@ func (d *Daemon) readyFor(what string) error {
 	if row == nil || row.Status == lifecycle.Removed {
 		return errors.New("this node is not a member yet")
 	}
+	if what != transport.ReadyForSign {
+		if err := d.crlGate.CheckReady(); err != nil {
+			return err
+		}
+	}
 	switch what {
 	case "":
 		return d.node.CheckCaughtUp()
@@ -148,7 +153,7 @@ func (d *Daemon) readyFor(what string) error {
 	if h := d.store.Health(); !h.OK {
 		return fmt.Errorf("the key store: %s", h.Why)
 	}
-	if err := d.journal.Err(); err != nil {
+	if err := d.journal.CheckStorage(); err != nil {
 		return err
 	}
 	return d.signer.Lease.Usable(v)

@@ -45,6 +45,7 @@ func (d *Daemon) startPublishing(ctx context.Context) (err error) {
 	if d.crls, err = crl.OpenStore(filepath.Join(d.files.dir.Root(), crlDir), writeOwn); err != nil {
 		return err
 	}
+	d.crlGate = crl.NewRollbackGate(d.node, d.crls)
 	dialer := &net.Dialer{Timeout: dialTimeout} // an unreachable node must not delay the lists of the others
 	d.fetcher = &http.Client{Transport: &http.Transport{DialContext: dialer.DialContext, TLSClientConfig: d.clientTLS(), IdleConnTimeout: 50 * time.Second}}
 	key, err := responderKey(filepath.Join(d.files.dir.Identity(), responderFile), writeOwn)

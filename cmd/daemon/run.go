@@ -73,6 +73,7 @@ type Daemon struct {
 	acme      *acme.Service
 	acmeHTTP  *acmehttp.Handler
 	crls      *crl.Store
+	crlGate   *crl.RollbackGate
 	responder *ocsp.Responder
 	fetcher   *http.Client // for the public listeners of other nodes
 	usage     *usage.Reporter

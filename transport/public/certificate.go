@@ -98,6 +98,9 @@ func (c *call) certificates(snap ledger.Snapshot, ders [][]byte) error {
 // list serves a CRL from this node's disk: all of it, a range, or "not modified". A CRL
 // contains its own dates, so the age of the state does not matter.
 func (c *call) list() error {
+	if err := c.CRLGate.CheckNode(); err != nil {
+		return rollbackError(err)
+	}
 	kid, shard, ok := crl.ParseFile(c.r.PathValue("file"))
 	ca := c.Ledger.View().CACertByKID(crl.InstanceKID(kid))
 	if c.CRLs == nil || !ok || ca == nil || string(ca.Issuer) != c.r.PathValue("name") {
@@ -105,6 +108,9 @@ func (c *call) list() error {
 	}
 	if err := checkCRLCurrent(c.Ledger.View(), ca, c.CRLs.Get(kid, shard)); err != nil {
 		return err
+	}
+	if err := c.CRLGate.Check(kid, shard); err != nil {
+		return rollbackError(err)
 	}
 	p, f, err := c.CRLs.Open(kid, shard)
 	if err != nil {

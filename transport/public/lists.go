@@ -25,6 +25,9 @@ const pathLists = "/crl/{file}" // {name}.pem
 // lists serves the CRLs of all instances of an issuer and of the CAs above it, in PEM,
 // because servers that read a CRL file need one for each certificate of a chain.
 func (c *call) lists() error {
+	if err := c.CRLGate.CheckNode(); err != nil {
+		return rollbackError(err)
+	}
 	name, ok := strings.CutSuffix(c.r.PathValue("file"), ".pem")
 	v := c.Ledger.View()
 	if c.CRLs == nil || !ok || v.Issuer(lifecycle.KeyID(name)) == nil {
@@ -96,6 +99,12 @@ func (c *call) openLists(v *state.View, name lifecycle.KeyID) (open []openList, 
 			for _, kid := range kids {
 				if err := checkCRLCurrent(v, ca, c.CRLs.Get(kid, 0)); err != nil {
 					return open, err
+				}
+				if err := c.CRLGate.Check(kid, 0); err != nil {
+					if len(v.CASigners(ca)) == 0 {
+						continue // may never be replaced, so it must not block the other CRLs
+					}
+					return open, rollbackError(err)
 				}
 				p, f, err := c.CRLs.Open(kid, 0)
 				if err != nil {

@@ -39,6 +39,8 @@ type Config struct {
 	Attestor *publish.Attestor
 	// CRLs are the lists to serve; nil = none.
 	CRLs *crl.Store
+	// CRLGate withholds outdated CRLs after a disk rollback. It may be nil.
+	CRLGate *crl.RollbackGate
 	// OCSP answers requests at /ocsp; nil = this path does not exist.
 	OCSP *ocsp.Responder
 	// Timestamps answers requests at /tsa/; nil = this path does not exist.

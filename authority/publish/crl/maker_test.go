@@ -368,3 +368,18 @@ func TestMakerStopsWarningAboutRevokedCAOfLostNode(t *testing.T) {
 		t.Errorf("warning about a revoked CA: %s", &log)
 	}
 }
+
+func TestMakerFetchesOwnLastCRLAfterRollback(t *testing.T) {
+	f := buildMaker(t)
+	kid, oldDisk := f.Corp[0].KID, f.dir
+	f.tend(0, 1)
+	f.dir = t.TempDir()
+	f.open()
+	f.tend(time.Minute, 2)
+	last := f.list(kid).Raw
+	f.Ledger.Must(t, &command.Revoke{Key: pkitest.CorpName, Reason: lifecycle.CACompromise})
+	f.dir = oldDisk
+	f.open()
+	f.maker.Fetch = func(context.Context, lifecycle.NodeID, string, uint64) ([]byte, error) { return last, nil }
+	f.tend(time.Minute, 2)
+}
