@@ -1,9 +1,11 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/chancery-project/chancery/authority"
@@ -43,7 +45,14 @@ func (c *call) listOrphans() (any, error) {
 	if err := c.ownPartition(); err != nil {
 		return nil, err
 	}
-	return listOf(c, Orphans(c.Node, c.Partition.Orphans()), ""), nil
+	var visible []provision.Orphan
+	for _, o := range c.Partition.Orphans() {
+		name, _, _ := strings.Cut(o.Label, "/") // for a key that the log has lost
+		if access.Decide(c.snap.Principal(c.caller.Principal), access.KeyRead, cmp.Or(o.Key, lifecycle.KeyID(name))).Allowed {
+			visible = append(visible, o)
+		}
+	}
+	return listOf(c, Orphans(c.Node, visible), ""), nil
 }
 
 // Orphans converts a node's orphans to their JSON form.

@@ -75,3 +75,25 @@ func TestOrphans(t *testing.T) {
 		t.Errorf("removed on a state that nobody confirmed: %d %s", r.status, r.body)
 	}
 }
+
+func TestOrphansAreLimitedToReadableKeys(t *testing.T) {
+	p := new(partition)
+	n := start(t, func(c *Config) { c.Partition = p })
+	for _, tt := range []struct {
+		caller, label string
+		key           lifecycle.KeyID
+		want          int
+	}{
+		{"signer", "ci/1", "ci", 1},
+		{"signer", "ci/2", "", 1},
+		{"signer", "ci/1", "other", 0},
+		{"signer", "other/1", "", 0},
+		{"signer", "", "", 0},
+		{"auditor", "", "", 1},
+	} {
+		p.orphan = provision.Orphan{Label: tt.label, Key: tt.key, FirstSeenAt: 1767355200000, Attributes: []string{"CKA_SIGN=true"}}
+		if l := get[wire.List[wire.Orphan]](t, n.ask(tt.caller, "GET", wire.Path(wire.PathOrphans, "n1"), nil)); len(l.Items) != tt.want {
+			t.Errorf("%+v: got %+v", tt, l.Items)
+		}
+	}
+}
