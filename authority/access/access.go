@@ -166,7 +166,7 @@ func Decide(p *lifecycle.Principal, verb Verb, key lifecycle.KeyID) Decision {
 			return Decision{Allowed: true}
 		}
 	}
-	if r.scope == aboutKey || r.scope == aboutChange && key != "" {
+	if key != "" && (r.scope == aboutKey || r.scope == aboutChange) {
 		return Decision{Why: fmt.Sprintf("%s has none of the roles %v on key %q: an admin can grant one with `chancery principal grant %s --role ROLE:%s`", p.Name, r.roles, string(key), p.Name, string(key))}
 	}
 	return Decision{Why: fmt.Sprintf("%s has none of the roles %v for all keys, which %s needs", p.Name, r.roles, verb)}

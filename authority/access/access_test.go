@@ -1,6 +1,7 @@
 package access
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -89,5 +90,11 @@ func TestEveryVerbHasARule(t *testing.T) {
 	}
 	if len(rules) != len(Verbs) {
 		t.Errorf("%d rules for %d verbs", len(rules), len(Verbs))
+	}
+}
+
+func TestDenialWithoutKeyNamesAllKeys(t *testing.T) {
+	if d := Decide(person("admin:b-*"), KeyConfirm, ""); d.Allowed || !strings.Contains(d.Why, "for all keys") {
+		t.Errorf("got %+v, want a denial for all keys", d)
 	}
 }
