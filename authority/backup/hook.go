@@ -55,22 +55,21 @@ func (l *lastLine) String() string {
 	return strings.ToValidUTF8(text[:min(len(text), maxHookOutput)], "")
 }
 
-// announce hands a new file to the hook. If too many are waiting, the oldest is dropped here
-// and stays in the directory.
+// announce queues a new or changed file for the hook. The queue survives a restart.
 func (s *Service) announce(path string) {
 	if len(s.Hook) == 0 {
 		return
 	}
-	for {
-		select {
-		case s.files <- path:
-			return
-		default:
-		}
-		select {
-		case <-s.files:
-		default:
-		}
+	s.updateUploads(func(queue []string) []string { return append(queue, path) })
+	select {
+	case s.queued <- struct{}{}:
+	default:
+	}
+}
+
+func (s *Service) updateUploads(update func(queue []string) []string) {
+	if err := s.memory.change(func(m *memory) { m.PendingUploads = update(m.PendingUploads) }); err != nil {
+		s.Log.Warn("cannot save the list of pending uploads", "err", err)
 	}
 }
 
@@ -80,58 +79,45 @@ const hookRetry = time.Minute
 // runHooks runs the hook for new files until ctx ends. Files whose run failed are handed over
 // again.
 func (s *Service) runHooks(ctx context.Context) {
-	for _, f := range s.memory.get().FailedUploads {
-		s.announce(f)
-	}
-	var files []string
-	for {
-		var again <-chan time.Time
-		if len(files) > 0 {
-			again = time.After(hookRetry)
-		}
+	for len(s.Hook) > 0 && ctx.Err() == nil {
+		s.uploadPending(ctx)
 		select {
 		case <-ctx.Done():
-			return
-		case f := <-s.files:
-			files = append(files, f)
-			for more := true; more && len(files) < maxHookFiles; {
-				select {
-				case f := <-s.files:
-					files = append(files, f)
-				default:
-					more = false
-				}
-			}
-		case <-again:
+		case <-s.queued:
+		case <-time.After(hookRetry):
 		}
-		files = present(files)
-		if len(files) == 0 {
-			continue
-		}
-		err := runHook(ctx, s.Hook, files, s.HookTime)
+	}
+}
+
+// uploadPending passes all queued files to the hook in batches. Failed batches stay in the queue.
+func (s *Service) uploadPending(ctx context.Context) {
+	taken := s.memory.get().PendingUploads
+	if len(taken) == 0 {
+		return
+	}
+	var failed []string
+	for batch := range slices.Chunk(present(taken), maxHookFiles) {
+		err := runHook(ctx, s.Hook, batch, s.HookTime)
 		if ctx.Err() != nil {
 			return
 		}
-		s.troubles.set(&s.troubles.upload, err)
-		if err == nil {
-			files = nil
-		} else {
-			s.Log.Warn("the hook for backups failed; it is run again", "files", len(files), "err", err)
+		if len(failed) == 0 { // a later success must not hide a failure
+			s.troubles.set(&s.troubles.upload, err)
 		}
-		if !slices.Equal(files, s.memory.get().FailedUploads) {
-			if err := s.memory.change(func(m *memory) { m.FailedUploads = slices.Clone(files) }); err != nil {
-				s.Log.Warn("cannot save the list of failed uploads", "err", err)
-			}
+		if err != nil {
+			s.Log.Warn("the hook for backups failed; it is run again", "files", len(batch), "err", err)
+			failed = append(failed, batch...)
 		}
 	}
+	s.updateUploads(func(queue []string) []string { return append(failed, queue[len(taken):]...) })
 }
 
 // present returns each file once, the newest last, without those that were removed meanwhile.
 func present(files []string) (out []string) {
 	for i, f := range files {
-		if _, err := os.Stat(f); err == nil && !slices.Contains(files[i+1:], f) {
+		if _, err := os.Stat(f); !errors.Is(err, os.ErrNotExist) && !slices.Contains(files[i+1:], f) {
 			out = append(out, f)
 		}
 	}
-	return out[max(0, len(out)-maxHookFiles):]
+	return out
 }

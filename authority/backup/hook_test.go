@@ -6,6 +6,7 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -59,4 +60,24 @@ func TestFailedHookIsTrouble(t *testing.T) {
 	until(t, "trouble", func() bool { return strings.Contains(n.Trouble(), "the hook failed") })
 	stop()
 	<-done
+}
+
+func TestHookGetsWholeBacklog(t *testing.T) {
+	const files = maxHookFiles + 20
+	n, local, remote := newNode(t), t.TempDir(), t.TempDir()
+	n.Hook = []string{"/bin/sh", "-c", "exit 1"}
+	for i := range files {
+		path := filepath.Join(local, strconv.Itoa(i))
+		if err := os.WriteFile(path, nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		n.announce(path)
+	}
+	n.Service = New(n.Config) // restart before the first attempt
+	n.uploadPending(t.Context())
+	n.Hook = []string{"/bin/sh", "-c", `[ $# -le 100 ] && cp "$@" "$0"`, remote}
+	n.uploadPending(t.Context())
+	if got, err := os.ReadDir(remote); err != nil || len(got) != files {
+		t.Errorf("uploaded %d of %d files: %v", len(got), files, err)
+	}
 }

@@ -80,7 +80,7 @@ func TestDeletedBackupDirIsReported(t *testing.T) {
 	}
 }
 
-func TestFailedUploadIsRetriedAfterRestart(t *testing.T) {
+func TestPendingUploadIsRetriedAfterRestart(t *testing.T) {
 	n := newNode(t)
 	runUntil := func(what string, done func() bool) {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -97,7 +97,7 @@ func TestFailedUploadIsRetriedAfterRestart(t *testing.T) {
 	remote := t.TempDir()
 	n.Hook = []string{"/bin/sh", "-c", `cp "$@" "$0"`, remote}
 	n.Service = New(n.Config)
-	runUntil("the upload", func() bool { return len(n.memory.get().FailedUploads) == 0 })
+	runUntil("the upload", func() bool { return len(n.memory.get().PendingUploads) == 0 })
 	if _, err := os.Stat(filepath.Join(remote, filepath.Base(written.File))); err != nil {
 		t.Error(err)
 	}

@@ -23,7 +23,7 @@ type memory struct {
 
 	RecoveryEpoch uint64 `json:"recovery_epoch,omitempty"` // of the last confirmed recovery that is in a backup
 
-	FailedUploads []string `json:"failed_uploads,omitempty"` // files to pass to the hook again after a restart
+	PendingUploads []string `json:"failed_uploads,omitempty"` // files for which the hook has not succeeded yet
 }
 
 const memoryVersion = 1

@@ -55,7 +55,7 @@ type Service struct {
 	writing  sync.Mutex // one backup at a time
 	memory   remembered
 	troubles troubles
-	files    chan string // new ones, for the hook
+	queued   chan struct{} // signals a new file for the hook
 
 	write    func(ctx context.Context, path string, to []age.Recipient, note Note, fill func(io.Writer) error) (int64, error)
 	stalled  time.Duration // how long a disk may take for one piece of a backup
@@ -64,7 +64,7 @@ type Service struct {
 
 // New returns a Service. Run starts it.
 func New(c Config) *Service {
-	s := &Service{Config: c, files: make(chan string, maxHookFiles), memory: remembered{path: c.Memory, save: c.Save},
+	s := &Service{Config: c, queued: make(chan struct{}, 1), memory: remembered{path: c.Memory, save: c.Save},
 		write: writeFile, stalled: time.Minute, stopWait: 5 * time.Second}
 	if err := s.memory.load(c.Clock()); err != nil {
 		s.Log.Warn("this node does not remember its backups, and writes a new one", "err", err)
