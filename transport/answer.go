@@ -90,7 +90,7 @@ func (s *Stamper) position(h http.Header, v *state.View) {
 		at = &stamp{epoch: p.Epoch, index: p.Index,
 			epochs: []string{strconv.FormatUint(p.Epoch, 10)}, indexes: []string{strconv.FormatUint(p.Index, 10)}}
 		if c := v.Cluster(); c != nil && c.Recovery != nil {
-			at.former = []string{wire.EventID(c.Recovery.Epoch-1, c.Recovery.Base)}
+			at.former = []string{wire.EventID(c.Recovery.BaseEpoch(), c.Recovery.Base)}
 		}
 		s.at.Store(at)
 	}

@@ -37,7 +37,7 @@ func (h History) Plan(v *state.View, node *lifecycle.Node, head command.Header) 
 		all = append(all, backup.Withdrawal{Record: w, Epoch: w.Epoch, File: "the log of " + node.Name, By: node.Name, Signer: node.ID})
 	}
 	if v.Cluster().Format < command.Format5 { // raising it prevents a downgrade, so an admin must decide
-		if len(p.Missing)+len(h.CRLs) > 0 {
+		if len(p.Missing)+len(h.CRLs) > 0 || v.HasUsableJoinToken() {
 			p.Review = []string{"nothing can be reapplied in this state format: run chancery cluster raise-format, then retry"}
 		}
 		return p, nil
@@ -61,7 +61,10 @@ func (h History) Plan(v *state.View, node *lifecycle.Node, head command.Header) 
 	if !node.Trusted() { // numbers can never be lowered again
 		planned.CRLs, h.CRLs, h.Sequence = nil, nil, 0
 	}
-	// These come first: a retry would not plan them again, and the next CRL must not reuse a number.
+	if v.HasUsableJoinToken() { // a lost entry may have used it
+		p.Commands = append(p.Commands, &command.RecordLostVersions{DropJoinTokens: true})
+	}
+	// These precede the withdrawals: a retry would not plan them again, and the next CRL must not reuse a number.
 	for part := range slices.Chunk(append(planned.CRLs, h.CRLs...), command.MaxListItems) {
 		p.Commands = append(p.Commands, &command.RecordLostVersions{CRLs: part})
 	}

@@ -26,6 +26,9 @@ type BeginEpoch struct {
 	// Replaces is the node whose key store Node has, "" = none. It is removed.
 	Replaces lifecycle.NodeID `cbor:"11,keyasint,omitempty"`
 	HoldsAll bool             `cbor:"12,keyasint,omitempty"` // Held is for every key, whatever its policy says
+	// Skipped counts the epochs between the state's and Epoch, which lost histories have used. If it
+	// is set, the entry raises the state to Format 5.
+	Skipped uint64 `cbor:"13,keyasint,omitempty"`
 }
 
 // Kind implements Body.
@@ -35,6 +38,9 @@ func (*BeginEpoch) Kind() Kind { return KindBeginEpoch }
 func (c *BeginEpoch) Check() error {
 	if c.Epoch < 2 {
 		return errors.New("a new epoch has a number above 1")
+	}
+	if c.Skipped > c.Epoch-2 {
+		return fmt.Errorf("epoch %d cannot follow %d skipped epochs", c.Epoch, c.Skipped)
 	}
 	if err := cmp.Or(lowerHex("incarnation", c.Incarnation, 16), printable("statement", strings.ReplaceAll(c.Statement, "\n", ""))); err != nil {
 		return err
@@ -96,6 +102,9 @@ type RecordLostVersions struct {
 
 	// Sequence is the highest KRL version of the lost entries, or 0 if unknown. From Format 5 on.
 	Sequence uint64 `cbor:"5,keyasint,omitempty"`
+
+	// DropJoinTokens deletes the unused join tokens, which lost entries may have used. From Format 5 on.
+	DropJoinTokens bool `cbor:"6,keyasint,omitempty"`
 }
 
 // maxLostSequence leaves room below 2^53, the limit of integers in JSON.

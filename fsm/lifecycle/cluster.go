@@ -125,7 +125,12 @@ type Recovery struct {
 	// WallTime is when the recovery ran. Began.At is earlier if the state was over a day old.
 	// From Format 5 on.
 	WallTime Instant `cbor:"10,keyasint,omitempty"`
+	// Skipped counts the epochs just before Epoch that are not in this history. From Format 5 on.
+	Skipped uint64 `cbor:"11,keyasint,omitempty"`
 }
+
+// BaseEpoch returns the epoch that Base belongs to.
+func (r *Recovery) BaseEpoch() uint64 { return r.Epoch - r.Skipped - 1 }
 
 // LostVersion names a version that the log does not know any more.
 type LostVersion struct {
@@ -142,7 +147,7 @@ func (r *Recovery) Holds(k *Key) bool {
 // Includes reports whether a position of the epoch before is part of this history. Whoever
 // has seen it can go on.
 func (r *Recovery) Includes(epoch, index uint64) bool {
-	return r != nil && epoch+1 == r.Epoch && index <= r.Base
+	return r != nil && epoch == r.BaseEpoch() && index <= r.Base
 }
 
 // SharedKey is the public information about a secret that all members share. Members pass the

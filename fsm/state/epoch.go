@@ -1,6 +1,7 @@
 package state
 
 import (
+	"slices"
 	"strconv"
 
 	"github.com/chancery-project/chancery/fsm/command"
@@ -13,7 +14,7 @@ import (
 // Open fences stay open. Their parties are quarantined, and the leader waits out every lease
 // that was granted before its election.
 func (x *tx) beginEpoch(c *command.BeginEpoch) Outcome {
-	if now := x.Cluster().Epoch; c.Epoch != now+1 {
+	if now := x.Cluster().Epoch; c.Epoch-c.Skipped != now+1 {
 		return refuse(Conflict, "", "epoch %d cannot follow epoch %d", c.Epoch, now)
 	}
 	if c.Node != nil {
@@ -38,11 +39,15 @@ func (x *tx) beginEpoch(c *command.BeginEpoch) Outcome {
 		}
 		x.putNode(n)
 	}
+	format := uint64(command.Format4)
+	if c.Skipped > 0 {
+		format = command.Format5
+	}
 	n := *me
-	n.Incarnation, n.Voter, n.MaxFormat = c.Incarnation, true, max(n.MaxFormat, command.Format4)
+	n.Incarnation, n.Voter, n.MaxFormat = c.Incarnation, true, max(n.MaxFormat, format)
 	x.putNode(n)
-	if x.Cluster().Format < command.Format4 {
-		if o := x.raiseFormat(&command.RaiseFormat{Format: command.Format4}); !o.OK() {
+	if x.Cluster().Format < format {
+		if o := x.raiseFormat(&command.RaiseFormat{Format: format}); !o.OK() {
 			return o
 		}
 	}
@@ -55,7 +60,7 @@ func (x *tx) beginEpoch(c *command.BeginEpoch) Outcome {
 	if c.Node != nil { // nobody has the secrets that the members shared
 		row.GossipKey, row.ACMESecret = nil, nil
 	}
-	row.Recovery = &lifecycle.Recovery{Epoch: c.Epoch, Began: x.origin(), Gone: c.Gone, Held: c.Held, Statement: c.Statement, SPKI: c.SPKI, Signature: c.Signature, Base: c.Base, HoldsAll: c.HoldsAll}
+	row.Recovery = &lifecycle.Recovery{Epoch: c.Epoch, Began: x.origin(), Gone: c.Gone, Held: c.Held, Statement: c.Statement, SPKI: c.SPKI, Signature: c.Signature, Base: c.Base, HoldsAll: c.HoldsAll, Skipped: c.Skipped}
 	put(x, TableCluster, clusterKey, &row)
 	x.record(Leaf{Kind: EventEpochChanged, Node: me.ID, Before: before, After: strconv.FormatUint(c.Epoch, 10)})
 	x.openFence(EventEpochChanged, "", nil, me.Name)
@@ -95,6 +100,16 @@ func (x *tx) recordLostVersions(c *command.RecordLostVersions) Outcome {
 	if row := x.Cluster(); row.Recovery == nil && row.Format < command.Format5 { // later, node reapply uses it too
 		return refuse(Conflict, "", "this log has lost nothing: its epoch did not begin with a recovery")
 	}
+	if c.DropJoinTokens {
+		if x.Cluster().Format < command.Format5 {
+			return refuse(FormatTooLow, "", "dropping join tokens requires format %d", command.Format5)
+		}
+		for _, t := range list[lifecycle.JoinToken](x.freeze(), TableJoinTokens, "") {
+			if t.UsedBy == "" {
+				x.drop(TableJoinTokens, t.ID)
+			}
+		}
+	}
 	if o := x.recordLostSequences(c); !o.OK() {
 		return o
 	}
@@ -110,6 +125,13 @@ func (x *tx) recordLostVersions(c *command.RecordLostVersions) Outcome {
 		}
 	}
 	return Outcome{Subject: x.Cluster().Name}
+}
+
+// HasUsableJoinToken reports whether a join token is neither used nor expired.
+func (v *View) HasUsableJoinToken() bool {
+	return slices.ContainsFunc(list[lifecycle.JoinToken](v.hot, TableJoinTokens, ""), func(t *lifecycle.JoinToken) bool {
+		return t.UsedBy == "" && v.Clock() <= t.ExpiresAt
+	})
 }
 
 // LostVersion reports whether a version was revoked or suspended before the log lost it.

@@ -1,6 +1,8 @@
 package state_test
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"testing"
 
 	"github.com/chancery-project/chancery/fsm/command"
@@ -178,5 +180,51 @@ func TestBeginEpochFromBackup(t *testing.T) {
 	f.ok(&command.BindInstance{Key: ci, Version: 1, Node: me.ID, CKAID: pair.CKAID, SPKI: pair.SPKI, KID: pair.KID, Driver: pair.Driver, Attributes: pair.Attributes})
 	if taken := f.l.View().Instance(ci, 1, me.ID); taken == nil || taken.KID != pair.KID || taken.Condition != lifecycle.Ready {
 		t.Errorf("taken over: %+v", taken)
+	}
+}
+
+func TestBeginEpochSkipsLostEpochs(t *testing.T) {
+	for _, format := range []uint64{3, command.Format4, command.Format5} {
+		f := newFixtureWithFormat(t, format)
+		f.no(state.Conflict, &command.BeginEpoch{Epoch: 4, Skipped: 1, Incarnation: "0011223344556677"})
+		f.ok(&command.BeginEpoch{Epoch: 3, Skipped: 1, Base: 5, Incarnation: "0011223344556677"})
+		c := f.l.View().Cluster()
+		if c.Epoch != 3 || c.Format != command.Format5 {
+			t.Errorf("from format %d: epoch %d, format %d", format, c.Epoch, c.Format)
+		}
+		if r := c.Recovery; !r.Includes(1, 5) || r.Includes(1, 6) || r.Includes(2, 5) {
+			t.Errorf("%+v must include only epoch 1 up to entry 5", r)
+		}
+	}
+}
+
+func TestDropJoinTokensRequiresFormat5(t *testing.T) {
+	f := newFixtureWithFormat(t, command.Format4)
+	f.ok(&command.BeginEpoch{Epoch: 2, Incarnation: "0011223344556677"})
+	f.no(state.FormatTooLow, &command.RecordLostVersions{DropJoinTokens: true})
+}
+
+func TestRecoverySignerIsSparedOnlyDuringRecovery(t *testing.T) {
+	for _, held := range []bool{false, true} {
+		f, spki := newFixture(t), []byte("public key")
+		grants := []lifecycle.Grant{{Role: lifecycle.Admin, Keys: "*"}}
+		certs := []string{fmt.Sprintf("%064x", 1), fmt.Sprintf("%x", sha256.Sum256(spki))}
+		f.ok(&command.AddPrincipal{Principal: command.PrincipalRecord{Name: "rescuer", Kind: lifecycle.Person, Grants: grants, Certs: certs}})
+		reapply := func(when string, want int) {
+			t.Helper()
+			f.ok(&command.ReapplyWithdrawals{Records: []lifecycle.Withdrawal{{Kind: lifecycle.PrincipalNarrowed, Name: "rescuer",
+				Remaining: &lifecycle.Remaining{Grants: grants, Certs: certs[:1]}}}})
+			if got := len(f.l.View().Principal("rescuer").Certs); got != want {
+				t.Errorf("held %t, %s: %d certificate keys, want %d", held, when, got, want)
+			}
+		}
+		f.ok(&command.BeginEpoch{Epoch: 2, Incarnation: "0011223344556677", Held: held, SPKI: spki})
+		reapply("in the recovery", 2)
+		f.pass(lifecycle.Second)
+		if held {
+			reapply("before the confirmation", 2)
+			f.ok(&command.ConfirmRecovery{Epoch: 2})
+		}
+		reapply("after the recovery", 1)
 	}
 }

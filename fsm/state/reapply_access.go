@@ -80,7 +80,9 @@ func (x *tx) narrowPrincipal(p *lifecycle.Principal, limit lifecycle.Remaining) 
 			keep.SSHKeys = p.SSHKeys
 		}
 	}
-	if r := x.Cluster().Recovery; r != nil {
+	// The recovery's own entries share its timestamp. They are planned before Held is decided, so
+	// their outcome must not depend on Held.
+	if r := x.Cluster().Recovery; r != nil && (r.Held || x.head.At <= r.Began.At) {
 		signer := sha256.Sum256(r.SPKI)
 		keep.Certs = slices.Concat(keep.Certs, []string{hex.EncodeToString(signer[:])})
 	}
