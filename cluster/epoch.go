@@ -48,9 +48,13 @@ const (
 
 // EpochStatement is the text that an admin signs to begin an epoch.
 func EpochStatement(v *state.View, last uint64, gone []lifecycle.NodeID, at time.Time) string {
-	c := v.Cluster()
+	return StatementForEpoch(v, v.Cluster().Epoch+1, last, gone, at)
+}
+
+// StatementForEpoch is like EpochStatement, for a recovery that may skip epochs.
+func StatementForEpoch(v *state.View, number, last uint64, gone []lifecycle.NodeID, at time.Time) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%sbase: entry %d\nat: %s\n", epoch.StatementPrefix(c.ID, c.Epoch+1), last, at.UTC().Format(time.RFC3339))
+	fmt.Fprintf(&b, "%sbase: entry %d\nat: %s\n", epoch.StatementPrefix(v.Cluster().ID, number), last, at.UTC().Format(time.RFC3339))
 	for _, id := range gone {
 		fmt.Fprintf(&b, "%s\n", goneLine(id))
 	}

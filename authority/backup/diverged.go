@@ -18,6 +18,7 @@ func (e *Evidence) AddState(v, other *state.View, file string, node lifecycle.No
 	if c := other.Cluster(); c == nil || c.ID != v.Cluster().ID {
 		return errors.New("the state belongs to another cluster")
 	}
+	e.noteEpoch(v, other.Position().Epoch, node)
 	shared := sort.Search(int(min(v.Position().LogSize, other.Position().LogSize)), func(leaf int) bool {
 		ours, ourErr := tlog.TreeHash(int64(leaf+1), v.Hashes())
 		theirs, theirErr := tlog.TreeHash(int64(leaf+1), other.Hashes())

@@ -37,6 +37,8 @@ type Evidence struct {
 	Contained int          // files whose entries the state has already
 	Files     int          // withdrawal files that were read and verified
 
+	provenEpoch, unprovenEpoch uint64 // the highest of any source
+
 	visited map[string]bool // real paths of the directories that were searched
 }
 
@@ -45,7 +47,7 @@ type Refused struct{ File, Why string }
 
 // ReadEvidence reads the withdrawals in a directory tree and verifies them against a state, such
 // as that of an older backup. identity is as for Open, and not needed if the directory has no
-// such file. Files of backups and journals are left alone.
+// such file. Of a backup, only the epoch is read.
 func ReadEvidence(dir string, identity io.Reader, v *state.View) (*Evidence, error) {
 	e := new(Evidence)
 	if err := e.AddDir(dir, identity, v); err != nil {
@@ -67,6 +69,12 @@ func (e *Evidence) AddDir(dir string, identity io.Reader, v *state.View) error {
 		return fmt.Errorf("read withdrawals: %w", err)
 	}
 	e.Refused = append(e.Refused, found.unreadable...)
+	for _, name := range found.backups {
+		// The header is unauthenticated. A backup without a readable one is not evidence.
+		if note, err := noteOf(found.path(name)); err == nil && note.Cluster == v.Cluster().ID {
+			e.noteEpoch(v, note.Epoch, "")
+		}
+	}
 	if len(found.files) == 0 {
 		return nil
 	}
@@ -91,6 +99,7 @@ func (e *Evidence) AddDir(dir string, identity io.Reader, v *state.View) error {
 // AddHistory adds what another history of the cluster withdraws after an entry, and a state does
 // not know of. file says where it was found. node is the one that had it; "" = nobody knows.
 func (e *Evidence) AddHistory(v, other *state.View, after uint64, file string, node lifecycle.NodeID) error {
+	e.noteEpoch(v, other.Position().Epoch, node)
 	var records []lifecycle.Withdrawal
 	err := other.Withdrawals(after, func(_ uint64, w *lifecycle.Withdrawal) bool {
 		records = append(records, *w)
@@ -123,6 +132,7 @@ func (e *Evidence) addFile(path, name string, identities []age.Identity, v *stat
 	if s.Cluster != c.ID {
 		return fmt.Errorf("it is of cluster %s, and the state is of %s (%s)", s.Cluster, c.ID, c.Name)
 	}
+	e.noteEpoch(v, s.Epoch, s.Node)
 	return e.take(v, s.Records, name, s.Node)
 }
 
@@ -140,6 +150,7 @@ func (e *Evidence) take(v *state.View, records []lifecycle.Withdrawal, file stri
 			invalid = fmt.Errorf("%w: record %d: %w", errFormat, i+1, err)
 			continue
 		}
+		e.noteEpoch(v, records[i].Epoch, node)
 		known, err := v.HasWithdrawal(&records[i])
 		if err != nil {
 			return err

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"cmp"
+	"fmt"
 
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/command"
@@ -60,7 +61,11 @@ func nextCommand(w *lifecycle.Withdrawal) string {
 	name := cmp.Or(w.Name, string(w.Key))
 	switch w.Kind {
 	case lifecycle.CertificateRevoked:
-		return "cert revoke --help"
+		return fmt.Sprintf("cert revoke FILE --reason %s (FILE is the certificate with serial number %s)", w.Reason, w.Subject())
+	case lifecycle.CertificateReleased:
+		return "cert release " + w.Subject()
+	case lifecycle.VersionResumed:
+		return fmt.Sprintf("key resume %s --version %d", w.Key, w.Version)
 	case lifecycle.PolicyNarrowed:
 		return "key policy get " + name
 	case lifecycle.IssuerNarrowed:

@@ -13,6 +13,7 @@ type search struct {
 	visited map[string]bool
 
 	files      []string // withdrawal files, relative to root
+	backups    []string // state files, relative to root
 	dataDirs   []string
 	unreadable []Refused
 }
@@ -47,6 +48,8 @@ func (s *search) walk(dir string) error {
 			err = s.walk(name)
 		case info.Mode().IsRegular() && strings.HasPrefix(lower, withdrawalsPrefix) && strings.HasSuffix(lower, suffix):
 			s.files = append(s.files, name)
+		case info.Mode().IsRegular() && strings.HasPrefix(lower, statePrefix) && strings.HasSuffix(lower, suffix):
+			s.backups = append(s.backups, name)
 		}
 		if err != nil {
 			s.unreadable = append(s.unreadable, Refused{name, err.Error()})

@@ -92,15 +92,30 @@ type Found struct {
 	Look      []string `json:"look"`      // what an admin has to look at
 	Refused   []string `json:"refused"`   // files that are not believed, and why
 	Files     int      `json:"files"`     // withdrawal files that were read
+
+	NotLifted []string `json:"not_lifted,omitempty"` // holds and suspensions whose end was lost
 }
 
 // begin completes the plan and, with a key, begins the epoch: an admin signs it, and it
 // withdraws first what the evidence names.
 func (o *RecoverOptions) begin(s *cluster.Survivor, begin *command.BeginEpoch, plan *RecoveryPlan, now time.Time) error {
+	var e *backup.Evidence
+	var logs []string
+	err := sudo.AsCaller(func() (err error) { // the service user may be unable to read the evidence
+		e, logs, err = o.readEvidence(s, begin)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if e != nil {
+		begin.Skipped = e.LostEpochs(s.View)
+		begin.Epoch += begin.Skipped
+		plan.Epoch = begin.Epoch
+	}
 	admin := "restore"
 	if o.Key != nil {
-		var err error
-		begin.Statement = cluster.EpochStatement(s.View, s.Last, begin.Gone, now)
+		begin.Statement = cluster.StatementForEpoch(s.View, begin.Epoch, s.Last, begin.Gone, now)
 		if admin, begin.SPKI, begin.Signature, err = cluster.SignEpoch(s.View, o.Key, begin.Statement); err != nil {
 			return err
 		}
@@ -115,8 +130,8 @@ func (o *RecoverOptions) begin(s *cluster.Survivor, begin *command.BeginEpoch, p
 		return err
 	}
 	var withdraw []command.Body
-	err = sudo.AsCaller(func() (err error) { // the service user may be unable to read the evidence
-		withdraw, err = o.withdrawals(s, t, head, begin, plan)
+	err = sudo.AsCaller(func() (err error) { // for the CRLs in the evidence
+		withdraw, err = o.withdrawals(s, e, logs, t, head, begin, plan)
 		return err
 	})
 	if err != nil {
@@ -130,22 +145,29 @@ func (o *RecoverOptions) begin(s *cluster.Survivor, begin *command.BeginEpoch, p
 	return s.Begin(head, begin, append(first, withdraw...)...)
 }
 
-// withdrawals returns the commands for what evidence says, as the new epoch accepts them. If it
-// does not accept all, every key waits until an admin has looked.
-func (o *RecoverOptions) withdrawals(s *cluster.Survivor, t *state.Trial, head command.Header, begin *command.BeginEpoch, plan *RecoveryPlan) ([]command.Body, error) {
+// readEvidence returns the evidence, or nil if there is none, and a line about each data directory.
+func (o *RecoverOptions) readEvidence(s *cluster.Survivor, begin *command.BeginEpoch) (e *backup.Evidence, logs []string, err error) {
 	e, inherited := new(backup.Evidence), backup.Restrictions(s.View.Node(begin.Replaces), s.View.Clock())
 	if o.Evidence != nil {
-		var err error
 		if e, err = o.Evidence(s.View); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 	} else if len(inherited) == 0 {
-		return nil, nil
+		return nil, nil, nil
 	}
 	e.Proven = append(inherited, e.Proven...)
-	logs, err := addRemains(s, o.EvidenceDir, e)
+	logs, err = addRemains(s, o.EvidenceDir, e)
 	if err != nil {
-		return nil, fmt.Errorf("read the data directories of other nodes: %w", err)
+		return nil, nil, fmt.Errorf("read the data directories of other nodes: %w", err)
+	}
+	return e, logs, nil
+}
+
+// withdrawals returns the commands for what evidence says, as the new epoch accepts them. If it
+// does not accept all, every key waits until an admin has looked.
+func (o *RecoverOptions) withdrawals(s *cluster.Survivor, e *backup.Evidence, logs []string, t *state.Trial, head command.Header, begin *command.BeginEpoch, plan *RecoveryPlan) ([]command.Body, error) {
+	if e == nil {
+		return nil, nil
 	}
 	p, err := e.Plan(t, head)
 	if err != nil {
@@ -163,7 +185,14 @@ func (o *RecoverOptions) withdrawals(s *cluster.Survivor, t *state.Trial, head c
 	}
 	found := &Found{Logs: append([]string{}, logs...), Files: e.Files, Withdrawn: p.Withdrawn, Suspended: p.Suspended, Lost: len(p.Lost), Look: []string{}, Refused: []string{}}
 	for _, m := range p.Manual {
-		found.Look = append(found.Look, fmt.Sprintf("%s %s, at %s by %s: %s. Next: %s", m.Kind, m.Record.Subject(), m.At, m.Actor, m.Why, m.Next))
+		found.Look = append(found.Look, describeManual(m))
+	}
+	lifts, err := e.LostLifts(t.View())
+	if err != nil {
+		return nil, fmt.Errorf("list the holds and suspensions that apply again: %w", err)
+	}
+	for _, m := range lifts {
+		found.NotLifted = append(found.NotLifted, describeManual(m))
 	}
 	for _, r := range e.Refused {
 		found.Refused = append(found.Refused, r.File+": "+r.Why)
@@ -181,6 +210,10 @@ func (o *RecoverOptions) withdrawals(s *cluster.Survivor, t *state.Trial, head c
 		begin.Held, begin.HoldsAll = true, true
 	}
 	return p.Commands, nil
+}
+
+func describeManual(m backup.Manual) string {
+	return fmt.Sprintf("%s %s, at %s by %s: %s. Next: %s", m.Kind, m.Record.Subject(), m.At, m.Actor, m.Why, m.Next)
 }
 
 // recoverDialTimeout is enough for a machine in another region that runs.
