@@ -144,6 +144,9 @@ func recoveryView(p daemon.RecoveryPlan) output.View {
 		for _, l := range e.Look {
 			v.AddField("look at", l)
 		}
+		for _, l := range e.NotLifted {
+			v.AddField("not lifted", l)
+		}
 		for _, f := range e.Refused {
 			v.AddField("not believed", f)
 		}
