@@ -132,6 +132,13 @@ func TestRevocationsSurviveOnOneNode(t *testing.T) {
 		return ""
 	})
 	cli("status", "CRITICAL", "version-revoked ci/1", "chancery node reapply n1")
+	eventually(t, patience, "the witness reports the cause", func() string {
+		r := run(t, c.adminEnvFor(witness), "status")
+		if !strings.Contains(r.stdout, "has lost committed changes") || strings.Contains(r.stdout, "nothing can be changed") {
+			return r.stdout + r.stderr
+		}
+		return ""
+	})
 	witness.stop(t)
 	if r := run(t, c.env, "node", "rebuild", "--config", witness.config); r.code == 0 || !strings.Contains(r.stderr, "node reapply") {
 		t.Fatalf("rebuild before reapply: exit %d: %s", r.code, r.stderr)

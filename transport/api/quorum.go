@@ -34,6 +34,8 @@ func (p *problems) quorum(leader lifecycle.NodeID) {
 	need := q.Voters/2 + 1
 	q.CanLose = max(0, q.Reachable-idle-need)
 	switch {
+	case leader == "" && q.Reachable >= need && p.known.Nodes[p.Service.Ledger().NodeID()].Storage.Lost != nil:
+		// This node ignores the leader, which may still accept changes. entries_lost reports the cause.
 	case q.Reachable < need:
 		code := "no_quorum"
 		if leader == "" {
