@@ -22,6 +22,7 @@ type memory struct {
 	Leaf    uint64    `json:"leaf,omitempty"`   // withdrawals before this leaf of the log are in the directory
 
 	RecoveryEpoch uint64 `json:"recovery_epoch,omitempty"` // of the last confirmed recovery that is in a backup
+	Inventory     string `json:"inventory,omitempty"`      // inventoryDigest of the newest backup
 
 	PendingUploads []string `json:"failed_uploads,omitempty"` // files for which the hook has not succeeded yet
 }

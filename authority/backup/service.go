@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"filippo.io/age"
+	"golang.org/x/time/rate"
 
 	"github.com/chancery-project/chancery/authority/background"
 	"github.com/chancery-project/chancery/fsm/ledger"
@@ -57,6 +58,9 @@ type Service struct {
 	troubles troubles
 	queued   chan struct{} // signals a new file for the hook
 
+	changedAt   time.Time // when unscheduledDue first saw a change that no snapshot has
+	unscheduled *rate.Limiter
+
 	write    func(ctx context.Context, path string, to []age.Recipient, note Note, fill func(io.Writer) error) (int64, error)
 	stalled  time.Duration // how long a disk may take for one piece of a backup
 	stopWait time.Duration // for a disk that does not answer
@@ -65,7 +69,8 @@ type Service struct {
 // New returns a Service. Run starts it.
 func New(c Config) *Service {
 	s := &Service{Config: c, queued: make(chan struct{}, 1), memory: remembered{path: c.Memory, save: c.Save},
-		write: writeFile, stalled: time.Minute, stopWait: 5 * time.Second}
+		write: writeFile, stalled: time.Minute, stopWait: 5 * time.Second,
+		unscheduled: rate.NewLimiter(rate.Every(unscheduledEvery), unscheduledBurst)}
 	if err := s.memory.load(c.Clock()); err != nil {
 		s.Log.Warn("this node does not remember its backups, and writes a new one", "err", err)
 	}
@@ -145,12 +150,9 @@ func (s *Service) due(now time.Time) bool {
 	if v.Cluster() == nil {
 		return false
 	}
-	if epoch := confirmedRecovery(v); epoch != 0 && epoch != s.memory.get().RecoveryEpoch {
-		return true // restoring an earlier backup would undo the recovery and its manual review
-	}
 	every, _ := s.terms()
 	last, turn := s.lastWritten(now), time.Duration(s.turn(v))*min(every/turnShare, longestTurn)
-	return last.Before(now.Add(-turn).Truncate(every).Add(turn - every/2))
+	return last.Before(now.Add(-turn).Truncate(every).Add(turn-every/2)) || s.unscheduledDue(v, now)
 }
 
 // confirmedRecovery returns the epoch of the last recovery, or 0 if there was none or it awaits

@@ -1,0 +1,61 @@
+package backup
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/chancery-project/chancery/authority/pki/pkitest"
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+)
+
+func TestUnscheduledSnapshotsAreDebouncedAndLimited(t *testing.T) {
+	n := newNode(t)
+	check := func(when string, want bool) {
+		t.Helper()
+		if got := n.due(n.Clock()); got != want {
+			t.Fatalf("%s: due = %t, want %t", when, got, want)
+		}
+		if want {
+			n.now()
+		}
+		n.ledger.Clock().Advance(lookEvery)
+	}
+	n.now()
+	for i := range unscheduledBurst + 1 {
+		ledgertest.Join(t, n.ledger, fmt.Sprint("new", i))
+		if i == 0 {
+			n.Service = New(n.Config) // a restart must not forget the change
+		}
+		check("right after a join", false)
+		check(fmt.Sprint("after join ", i), i < unscheduledBurst)
+	}
+	n.ledger.Clock().Advance(unscheduledEvery)
+	check("once the limit allows it", true)
+	n.Service = New(n.Config)
+	check("after a restart", false)
+	check("without a change", false)
+}
+
+func TestInventoryDigest(t *testing.T) {
+	p := pkitest.NewPKIWithFormat(t, command.Format5, 1)
+	before := inventoryDigest(p.Ledger.View())
+	p.Revoke(p.Issue(0, "a.test").Serial(), lifecycle.Superseded)
+	if inventoryDigest(p.Ledger.View()) != before {
+		t.Error("a leaf certificate triggers a snapshot")
+	}
+	p.CrossSignedRoot("next", 0)
+	if inventoryDigest(p.Ledger.View()) == before {
+		t.Error("a new CA key triggers no snapshot")
+	}
+
+	n := newNode(t)
+	before = inventoryDigest(n.ledger.View())
+	n.ledger.Must(t, &command.CreateKey{Name: "k", Purpose: lifecycle.ForArtifact, Alg: lifecycle.ES256, Custody: lifecycle.Shared,
+		Sharing: &command.Sharing{Provenance: lifecycle.Adopted, Object: "pkcs11:id=%07", SPKI: []byte("k"), KID: p.Root.KID},
+		Owner:   "o", Reason: "r", Policy: lifecycle.DefaultPolicy(lifecycle.ForArtifact, lifecycle.ES256), Instances: n.intents("k", 1)})
+	if inventoryDigest(n.ledger.View()) == before {
+		t.Error("a new shared key triggers no snapshot")
+	}
+}
