@@ -16,6 +16,7 @@ type Plan struct {
 	Commands []command.Body          // in the order in which they are applied
 	Proven   int                     // how many of them withdraw what is proven; they come first
 	Manual   []Manual                // what an admin has to look at
+	Unproven []Manual                // withdrawals for which a suspension or hold stands in
 	Lost     []lifecycle.LostVersion // withdrawn ones that the state does not have
 
 	Compromised []string          // kids that were compromised and that the state does not have
@@ -57,7 +58,10 @@ func (e *Evidence) Plan(t *state.Trial, head command.Header) (Plan, error) {
 	if err != nil {
 		return Plan{}, err
 	}
-	p.Suspended, err = p.reapply(holds)
+	if p.Suspended, err = p.reapply(holds); err != nil {
+		return Plan{}, err
+	}
+	err = p.listUnproven(unproven)
 	return p.Plan, err
 }
 

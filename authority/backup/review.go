@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
+	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -47,13 +48,13 @@ func (p *planner) doOrReport(w Withdrawal, body command.Body) error {
 
 // report adds a manual step, once per subject. The certificates of a lost CA key share one step.
 func (p *planner) report(w Withdrawal, why string) {
-	subject := w.Record.Target()
+	subject, next := w.Record.Target(), nextCommand(w.Record)
 	if c := w.Record.Certificate; c != nil && p.trial.View().VersionByKID(c.ID.KID) == nil {
-		subject = c.ID.KID
+		subject, next = c.ID.KID, health.LostCACommand(p.trial.View(), w.Record)
 	}
 	if !p.reported[subject] {
 		p.reported[subject] = true
-		p.Manual = append(p.Manual, Manual{Withdrawal: w, Why: why, Next: "chancery " + nextCommand(w.Record)})
+		p.Manual = append(p.Manual, Manual{Withdrawal: w, Why: why, Next: "chancery " + next})
 	}
 }
 

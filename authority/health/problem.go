@@ -16,6 +16,7 @@ const (
 	CRLExpiring           Code = "crl_expiring"
 	CRLExpired            Code = "crl_expired"
 	RevocationUnpublished Code = "revocation_unpublished"
+	RevocationLost        Code = "revocation_lost"
 	ReissueDeadline       Code = "reissue_deadline"
 	Unverifiable          Code = "certificates_unverifiable"
 	KeyUnavailable        Code = "key_unavailable"
@@ -32,7 +33,7 @@ const (
 
 // Codes lists every Code.
 var Codes = []Code{CRLExpiring, CRLExpired, RevocationUnpublished, ReissueDeadline, Unverifiable, KeyUnavailable, NoKeyPair, PinnedKeyRotates,
-	KeyWrappable, HolderMissing, SingleHolder, SharedKeyExposed, TransferStuck, CRLImportIncomplete, ImportedCertExpiring}
+	KeyWrappable, HolderMissing, SingleHolder, SharedKeyExposed, TransferStuck, CRLImportIncomplete, ImportedCertExpiring, RevocationLost}
 
 // Problem is a condition of one key or issuer that needs an operator.
 type Problem struct {

@@ -93,6 +93,7 @@ type Found struct {
 	Refused   []string `json:"refused"`   // files that are not believed, and why
 	Files     int      `json:"files"`     // withdrawal files that were read
 
+	Unproven  []string `json:"unproven,omitempty"`   // withdrawals for which a suspension or hold stands in
 	NotLifted []string `json:"not_lifted,omitempty"` // holds and suspensions whose end was lost
 }
 
@@ -186,6 +187,9 @@ func (o *RecoverOptions) withdrawals(s *cluster.Survivor, e *backup.Evidence, lo
 	found := &Found{Logs: append([]string{}, logs...), Files: e.Files, Withdrawn: p.Withdrawn, Suspended: p.Suspended, Lost: len(p.Lost), Look: []string{}, Refused: []string{}}
 	for _, m := range p.Manual {
 		found.Look = append(found.Look, describeManual(m))
+	}
+	for _, m := range p.Unproven {
+		found.Unproven = append(found.Unproven, describeManual(m))
 	}
 	lifts, err := e.LostLifts(t.View())
 	if err != nil {

@@ -74,6 +74,9 @@ func CheckWithdrawal(w *lifecycle.Withdrawal) error {
 	case c.ID.KID != "":
 		err = cmp.Or(err, checkKID(c.ID.KID))
 	}
+	if c.CA != nil {
+		err = cmp.Or(err, checkKID(c.CA.KID), c.CA.Serial.Check())
+	}
 	return cmp.Or(err, c.ID.Serial.Check(), checkDates(c.NotAfter), optionalHash(c.KeyHash), text("requester", c.Requester, false),
 		size("SSH key", len(c.SSHKey), 0, maxSSHKeyBytes), size("SSH key ID", len(c.SSHKeyID), 0, maxSSHKeyIDBytes))
 }

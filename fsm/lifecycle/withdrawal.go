@@ -142,6 +142,9 @@ type WithdrawnCertificate struct {
 	Scope     CompromiseScope `cbor:"5,keyasint,omitempty" json:"scope,omitempty"`
 	SSHKey    []byte          `cbor:"6,keyasint,omitempty" json:"ssh_key,omitempty"`
 	SSHKeyID  []byte          `cbor:"7,keyasint,omitempty" json:"ssh_key_id,omitempty"`
+
+	// CA identifies the issuing CA's own certificate. It is nil unless a CA of this cluster signed it.
+	CA *UntrackedID `cbor:"8,keyasint,omitempty" json:"ca,omitempty"`
 }
 
 // Remaining is what the subject still allowed after it was narrowed. It is an upper bound:

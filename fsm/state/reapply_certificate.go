@@ -33,7 +33,8 @@ func (x *tx) reapplyToCertificate(w *lifecycle.Withdrawal) Outcome {
 			o = x.reapplyToUntracked(c, *row.Revocation) // stores the key for the KRL
 		}
 	case x.holder(c.ID.KID) == nil:
-		o = needsReview("this state predates the CA key: if you recover or import that key again, revoke its certificates again")
+		x.keepLostCARevocation(w)
+		o = needsReview("this state predates the CA key, so the cluster cannot publish the status of any certificate that the key signed")
 	default:
 		o = x.reapplyToUntracked(c, r)
 	}

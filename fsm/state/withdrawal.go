@@ -16,6 +16,7 @@ const TableWithdrawals Table = "withdrawals"
 
 // Other keys of TableWithdrawals. They sort after all records.
 const (
+	lostCAPrefix        = "\xfd" // see keepLostCARevocation
 	withdrawalsStartKey = "\xfe" // the entry at which the cluster reached format 5
 	reappliedPrefix     = "\xff" // followed by the SHA-256 of a reapplied record's ID
 )

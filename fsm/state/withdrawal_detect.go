@@ -78,7 +78,12 @@ type detector struct {
 	found []lifecycle.Withdrawal
 }
 
-func (d *detector) add(w lifecycle.Withdrawal) { d.found = append(d.found, w) }
+func (d *detector) add(w lifecycle.Withdrawal) {
+	if c := w.Certificate; c != nil {
+		c.CA = d.intermediateID(c.ID.KID)
+	}
+	d.found = append(d.found, w)
+}
 
 // isNew reports whether this entry created the revocation.
 func (d *detector) isNew(r *lifecycle.Revocation) bool { return r != nil && r.Index == d.index }

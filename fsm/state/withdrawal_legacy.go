@@ -248,6 +248,7 @@ func (v *View) completeLegacyCertificate(r Reader, w *lifecycle.Withdrawal) erro
 		return err
 	}
 	w.Key, w.Certificate = cmp.Or(w.Key, c.Issuer), describeCertificate(c, r.Get)
+	w.Certificate.CA = v.intermediateID(c.IssuerKID)
 	switch now := c.Revocation; {
 	case w.Kind == lifecycle.CertificateReleased:
 	case now != nil && now.Index == w.Index:

@@ -70,7 +70,7 @@ func (p *problems) issuers() {
 		}
 	}
 	for _, problem := range found {
-		if w := wireProblem(problem); visible[problem.Key] && p.hasRoom(w, maxProblems) {
+		if w := wireProblem(problem); (visible[problem.Key] || p.mayRead(problem.Key)) && p.hasRoom(w, maxProblems) {
 			w.Link = transport.ConsoleLink(p.snap.View, "issuers", w.Subject)
 			p.problem(p.status, w)
 		}

@@ -138,6 +138,9 @@ func recoveryView(p daemon.RecoveryPlan) output.View {
 		if e.Suspended > 0 {
 			v.AddField("suspended", fmt.Sprintf("%d: no member that this state knows has signed that they were withdrawn", e.Suspended))
 		}
+		for _, l := range e.Unproven {
+			v.AddField("unproven", l)
+		}
 		if e.Lost > 0 {
 			v.AddField("lost", fmt.Sprintf("%d versions that were withdrawn, and that this state does not have: their key pairs cannot sign again", e.Lost))
 		}
