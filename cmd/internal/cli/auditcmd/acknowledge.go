@@ -19,7 +19,7 @@ func newCmdAuditAcknowledge() *cmdutil.Command {
 		Description: `
 			If a node's audit journal is deleted, truncated or replaced, "chancery status" reports a
 			problem and "chancery audit verify" fails. Find the cause, then run this command to clear
-			both. The loss stays in the log and in signature reports.`,
+			both. The cluster's log and signature reports still show that records were lost.`,
 		Examples: []string{"chancery audit acknowledge n3 --comment 'deleted by a cleanup job'"},
 		Flags:    []cmdutil.Flag{cmdutil.CommentFlag().Required()},
 		Complete: []cmdutil.Completer{cmdutil.NodeNames},

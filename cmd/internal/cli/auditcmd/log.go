@@ -43,10 +43,10 @@ func newCmdLogShow() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:     "show",
 		Args:     "NUMBER",
-		Summary:  "print an event exactly as it was hashed",
+		Summary:  "print an event's exact bytes, so that you can check its hash",
 		Examples: []string{"chancery log show 17"},
 		Flags: []cmdutil.Flag{
-			cmdutil.Bool("prove", "request and verify a Merkle inclusion proof"),
+			cmdutil.Bool("prove", "verify that the event is in the log, using a Merkle proof"),
 		},
 		Run: showLeaf,
 	}
@@ -152,7 +152,7 @@ func newCmdLogVerify() *cmdutil.Command {
 			dataDirFlag(),
 			cmdutil.String("file", "verify the log dump in `FILE`; requires --root"),
 			cmdutil.String("root", "expect the Merkle root to be `HASH`, the base64 value printed by an earlier check"),
-			cmdutil.Uint64("size", "specify that the log had `N` events when --root was recorded"),
+			cmdutil.Uint64("size", "use `N` as the log's size at the earlier check; goes with --root"),
 		},
 		Run: verifyLog,
 	}

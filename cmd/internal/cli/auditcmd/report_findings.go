@@ -56,7 +56,7 @@ func newCmdReportDependents() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:     "dependents",
 		Args:     "NAME",
-		Summary:  "list the signers and verifiers that depend on a key",
+		Summary:  "list who can sign with a key and which verifiers depend on it",
 		Examples: []string{"chancery report dependents ci"},
 		Complete: []cmdutil.Completer{cmdutil.KeyNames},
 		Run:      runReportDependents,

@@ -80,7 +80,7 @@ func newCmdACMEBind() *cmdutil.Command {
 			"chancery acme bind web-01 --issuer corp --out web-01.eab",
 		},
 		Flags: []cmdutil.Flag{
-			cmdutil.String("issuer", "bind the account to `ISSUER`").Required().Complete(cmdutil.IssuerNames),
+			cmdutil.String("issuer", "let the account request certificates from `ISSUER`").Required().Complete(cmdutil.IssuerNames),
 			cmdutil.String("ttl", "expire the binding if no client uses it within `DURATION`").DefaultText("24h"),
 			cmdutil.String("out", "write ACME_EAB_KID and ACME_EAB_HMAC_KEY to a new `FILE` with mode 0600").
 				DefaultText("stdout"),

@@ -270,11 +270,11 @@ func certHash(s *cmdutil.Session, word string) (string, error) {
 
 func grantFlags(verb string) []cmdutil.Flag {
 	return []cmdutil.Flag{
-		cmdutil.StringSlice("role", verb+" `ROLE`, optionally limited to a key pattern, such as signer:ci-*").
+		cmdutil.StringSlice("role", verb+" `ROLE`, such as signer, or signer:ci-* for only the keys named ci-*").
 			Complete(cmdutil.Words(lifecycle.Roles...)),
 		cmdutil.StringSlice("ssh-key", verb+" the SSH public key in `FILE`, used for login and approvals"),
 		cmdutil.StringSlice("jwt",
-			verb+" a JWT `IDENTITY`: a provider and claims that must all match, such as 'github repository_id=123'"),
+			verb+" a JWT `IDENTITY`: an identity provider's name and the claims that the caller's JWT must have, such as 'github repository_id=123'"),
 		cmdutil.StringSlice("cert-of", verb+" the client certificate `CERT`: a file, or the hex SHA-256 of its public key"),
 		cmdutil.CACertFlag(),
 		cmdutil.ProposalCommentFlag(),

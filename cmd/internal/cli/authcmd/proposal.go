@@ -90,9 +90,9 @@ func newCmdProposalShow() *cmdutil.Command {
 		Summary:  "show a proposal and its effects",
 		Examples: []string{"chancery proposal show p-81c0ffee0001"},
 		Flags: []cmdutil.Flag{
-			cmdutil.Bool("statement", "print only the statement that approvers sign"),
+			cmdutil.Bool("statement", "print only the text that approvers sign"),
 			cmdutil.String("out",
-				"write the statement to `FILE`; safer than shell redirection, which may change its encoding").
+				"write the text that approvers sign to `FILE`; safer than shell redirection, which may change its encoding").
 				DefaultText("stdout"),
 		},
 		Complete: []cmdutil.Completer{proposalIDs},

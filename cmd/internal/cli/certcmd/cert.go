@@ -98,7 +98,7 @@ func newCmdCertList() *cmdutil.Command {
 					"current":   "good and not yet renewed",
 					"late":      "overdue for renewal",
 					"revoked":   "revoked permanently",
-					"on_hold":   "revoked until released",
+					"on_hold":   "revoked temporarily; undo with 'chancery cert release'",
 					"expired":   "past its expiry date",
 					"announced": "logged before signing, but not yet issued",
 				}).Lenient().Query(wire.QueryState),

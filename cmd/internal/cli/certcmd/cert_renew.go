@@ -34,9 +34,8 @@ func newCmdCertRenew() *cmdutil.Command {
 			certificate's chain. If a CA is revoked or can no longer sign its CRL, the certificate
 			is renewed early.
 
-			The cluster has no record of certificates that were issued after a restored backup or
-			before their CA was imported. To renew one of those, you also need credentials that may
-			request the certificate's names.
+			After a restore or a CA import, the cluster may have no record of a certificate. To renew
+			that certificate, you must also log in as a principal that may request its names.
 
 			The --exec command runs without a shell. The environment variable CHANCERY_CERT_FILE
 			contains the certificate's path. A failed --exec command is retried on the next run.
@@ -51,7 +50,7 @@ func newCmdCertRenew() *cmdutil.Command {
 			rootOutFlag(),
 			ttlFlag(),
 			cmdutil.String("profile", "apply `PROFILE` if the cluster has no record of the certificate").
-				DefaultText("the only profile that fits").Complete(cmdutil.ProfileNames),
+				DefaultText("the only profile that matches the certificate's usages and names").Complete(cmdutil.ProfileNames),
 			cmdutil.String("renew-at", "renew only after `FRACTION` of the lifetime has passed, such as 2/3, 0.5 or 70%").
 				DefaultText("immediately, or 2/3 with --daemon"),
 			cmdutil.Bool("daemon", "keep running and renew the certificate whenever it is due"),

@@ -117,8 +117,8 @@ func newCmdSSHRevoke() *cmdutil.Command {
 			Servers reject the certificate once they have fetched the updated revocation list.
 
 			If the cluster has no record of the certificate, you need the admin or operator role on
-			the CA key. Servers also reject the CA's other certificates with the same serial number.
-			If the serial number is 0, servers reject those with the same key ID instead.`,
+			the CA key. The revocation then applies to all of the CA's certificates
+			with that serial number. A certificate with serial number 0 is revoked by its key ID instead.`,
 		Examples: []string{"chancery ssh revoke ~/.ssh/id_ed25519-cert.pub --reason keyCompromise"},
 		Flags: []cmdutil.Flag{
 			cmdutil.RevocationReasonFlag().Default(string(lifecycle.Unspecified)),

@@ -80,7 +80,7 @@ func runClusterCA(s *cmdutil.Session) error {
 func newCmdClusterRaiseFormat() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:    "raise-format",
-		Summary: "finish an upgrade by enabling the newest state format",
+		Summary: "finish an upgrade by switching the cluster's data to the newest format",
 		Description: `
 			Older versions of Chancery cannot read the new format, so you cannot downgrade
 			afterward. If you do not run this command, the cluster enables the new format
@@ -118,7 +118,7 @@ func runClusterConfirmRecovery(s *cmdutil.Session) error {
 func newCmdClusterRotateGossipKey() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:        "rotate-gossip-key",
-		Summary:     "rotate the key that encrypts gossip between nodes",
+		Summary:     "rotate the key that encrypts node discovery traffic (gossip)",
 		Description: "The nodes switch to the new key automatically.",
 		Examples:    []string{"chancery cluster rotate-gossip-key"},
 		Mutates:     true,

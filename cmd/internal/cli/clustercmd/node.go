@@ -158,7 +158,7 @@ func newCmdNodeRemove() *cmdutil.Command {
 			"chancery node remove n2 --lost --reason 'hardware failure'",
 		},
 		Flags: []cmdutil.Flag{
-			cmdutil.Bool("lost", "record that the node's key store is also lost"),
+			cmdutil.Bool("lost", "record that the node's private keys are lost, as after an HSM failure"),
 			reasonFlag(),
 			cmdutil.YesFlag(),
 			operation.FenceWaitFlag(),
@@ -270,7 +270,7 @@ func newCmdNodeToken() *cmdutil.Command {
 			cmdutil.String("ttl", "expire the join token after `DURATION`").DefaultText("10m"),
 			cmdutil.String("out", "write the join token to a new `FILE` with mode 0600").DefaultText("stdout"),
 			cmdutil.Bool("print-command", "print the commands to run on the new machine"),
-			cmdutil.String("replace", "remove `NODE` when the new node joins, and give its roles to the new node").
+			cmdutil.String("replace", "remove `NODE` when the new node joins, and make the new node a voter or signer in its place").
 				Complete(cmdutil.NodeNames),
 			cmdutil.String("adopt", "replace a `NODE` that lost its disk, and reuse the key pairs in that node's HSM").
 				Complete(cmdutil.NodeNames),

@@ -13,14 +13,14 @@ func newCmdNodeReapply() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:    "reapply",
 		Args:    "NAME",
-		Summary: "reapply the revocations that only one node still has",
+		Summary: "recover lost revocations from a node that still has them",
 		Description: `
 			If a voter's disk is rolled back undetected, the cluster can lose committed changes. A
 			node that still has those changes stops replicating, and chancery status reports
 			entries_lost. While that node is running, this command copies its revocations and other
-			restrictions to the cluster, with their original dates. It also invalidates all unused
+			restrictions, such as suspensions, to the cluster with their original dates. It also invalidates all unused
 			join tokens. Other changes stay lost. Rebuild the node afterwards.
-			The output lists at most 1,000 restrictions.`,
+			The output lists at most 1,000 of the recovered changes.`,
 		Examples: []string{"chancery node reapply n1 --plan", "chancery node reapply n1"},
 		Flags:    []cmdutil.Flag{cmdutil.YesFlag()},
 		Complete: []cmdutil.Completer{cmdutil.NodeNames},

@@ -20,7 +20,7 @@ func NewCmdUnseal() *cmdutil.Command {
 		Examples: []string{"chancery unseal n2 --reason 'investigation found no intrusion'"},
 		Flags: []cmdutil.Flag{
 			reasonFlag().Required(),
-			cmdutil.String("id", "lift the seal with this `ID`, as listed by 'chancery node show'").
+			cmdutil.String("id", "cancel the emergency stop (seal) with this `ID`, as listed by 'chancery node show'").
 				DefaultText("the node's only seal"),
 			operation.ApprovalWaitFlag(),
 			operation.BreakGlassFlag(),

@@ -41,7 +41,7 @@ func newCmdConsumerShow() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:     "show",
 		Args:     "NAME",
-		Summary:  "show a consumer and its confirmations",
+		Summary:  "show a consumer and the public keys that it has confirmed loading",
 		Examples: []string{"chancery consumer show eu"},
 		Complete: []cmdutil.Completer{consumerNames},
 		Run:      cmdutil.ShowAction((*client.Client).Consumer, consumerView),
@@ -81,16 +81,16 @@ func newCmdConsumerRegister() *cmdutil.Command {
 		Flags: []cmdutil.Flag{
 			cmdutil.Text("owner", "record `OWNER` as the person or team responsible for the consumer"),
 			cmdutil.StringSlice("key", "register the consumer as a verifier of `KEY`").Complete(cmdutil.KeyNames),
-			cmdutil.Text("contact", "record the `ADDRESS` to contact if the consumer falls behind"),
+			cmdutil.Text("contact", "record the `ADDRESS` to contact if the consumer is late loading new keys"),
 			cmdutil.Enum("class", "set the consumer's `CLASS`", lifecycle.ConsumerClasses...).
 				Lenient().DefaultText("required").
 				Explain(map[string]string{
-					string(lifecycle.Required): "rotations wait for the consumer to confirm",
-					string(lifecycle.Advisory): "the consumer is reported if it falls behind, but rotations do not wait",
+					string(lifecycle.Required): "rotations wait until the consumer has loaded the new keys",
+					string(lifecycle.Advisory): "Chancery reports if the consumer is late loading new keys, but rotations do not wait",
 					string(lifecycle.Observer): "the consumer is only listed as depending on the key",
 				}),
-			cmdutil.Int("expect", "require confirmations from `N` machines that run the consumer", 0).DefaultText("1"),
-			cmdutil.String("lifetime", "expire confirmations after `DURATION`").DefaultText("24h"),
+			cmdutil.Int("expect", "require `N` of the consumer's machines to confirm that they loaded the keys", 0).DefaultText("1"),
+			cmdutil.String("lifetime", "require the consumer to confirm its loaded keys at least every `DURATION`").DefaultText("24h"),
 			cmdutil.String("out", "write the enrolment token to a new `FILE` with mode 0600").DefaultText("stdout"),
 			cmdutil.Bool("replace", "update an existing consumer; settings that you omit keep their current values"),
 			cmdutil.Bool("again", "update an existing consumer and create a new enrolment token"),
@@ -337,7 +337,7 @@ func newCmdConsumerWaive() *cmdutil.Command {
 			cmdutil.Uint64("version", "unblock the rotation step for key version `N`").Required(),
 			cmdutil.Enum("gate", "unblock the rotation step named `GATE`", lifecycle.Gates...).
 				Lenient().Default(string(lifecycle.GateActivate)),
-			cmdutil.String("for", "waive the consumer's confirmation for `DURATION`").DefaultText("7d"),
+			cmdutil.String("for", "stop waiting for this consumer for `DURATION`").DefaultText("7d"),
 			cmdutil.CommentFlag().Required(),
 			operation.ApprovalWaitFlag(),
 			operation.BreakGlassFlag(),

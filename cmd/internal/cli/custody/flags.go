@@ -35,7 +35,7 @@ func ThroughHostFlag() cmdutil.Flag {
 
 // ObjectFlag selects the private key to adopt.
 func ObjectFlag() cmdutil.Flag {
-	return cmdutil.String("object", "adopt the private key at the PKCS#11 `URI`, such as pkcs11:object=LABEL")
+	return cmdutil.String("object", "use the existing HSM key at the PKCS#11 `URI`, such as pkcs11:object=LABEL")
 }
 
 // PublicKeyFlag supplies the public half of an imported or adopted key.

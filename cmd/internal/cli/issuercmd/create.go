@@ -42,7 +42,7 @@ func newCmdIssuerCreate() *cmdutil.Command {
 			cmdutil.String("parent", "create an intermediate CA signed by `ISSUER`").Complete(cmdutil.IssuerNames),
 			cmdutil.Bool("external",
 				"create an intermediate CA signed outside Chancery; continue with 'chancery issuer csr'"),
-			cmdutil.Enum("custody", "choose the custody `MODE`",
+			cmdutil.Enum("custody", "use `MODE` to choose where private keys are stored",
 				lifecycle.Shared, lifecycle.Singleton, lifecycle.Distributed).
 				Explain(map[string]string{
 					string(lifecycle.Shared):      "the same key pair on every node",

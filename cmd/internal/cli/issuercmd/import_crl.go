@@ -22,7 +22,7 @@ func newCmdIssuerImportCRL() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:    "import-crl",
 		Args:    "NAME",
-		Summary: "import the revocations of an imported CA",
+		Summary: "import the CRL of a CA that you migrated to Chancery",
 		Description: `
 			Use this command to finish an interrupted import, or to add revocations that the
 			previous CA made after the import. The command verifies the CRL and never removes a

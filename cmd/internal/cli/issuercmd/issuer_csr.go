@@ -31,7 +31,7 @@ func newCmdIssuerCSR() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:    "csr",
 		Args:    "NAME",
-		Summary: "create certificate signing requests for an external CA",
+		Summary: "create certificate signing requests to send to an external CA",
 		Description: `
 			Have the external CA sign each request, then add the certificates with 'chancery issuer
 			import'.`,

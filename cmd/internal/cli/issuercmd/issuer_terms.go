@@ -106,18 +106,18 @@ func newCmdIssuerSet() *cmdutil.Command {
 		Flags: slices.Concat(caCertificateFlags(), []cmdutil.Flag{
 			cmdutil.String("crl-every", "reissue CRLs at least every `DURATION`, such as 24h"),
 			cmdutil.String("crl-valid", "expire CRLs after `DURATION`, which must be at least twice --crl-every"),
-			cmdutil.Bool("shard-crl", "publish partitioned CRLs in addition to the full CRL"),
+			cmdutil.Bool("shard-crl", "publish the CRL in smaller parts as well as in full"),
 			cmdutil.String("ocsp-valid", "expire OCSP responses after `DURATION`"),
-			cmdutil.Bool("strict-issuance", "record each certificate in the log both before and after signing it"),
+			cmdutil.Bool("strict-issuance", "record each certificate in the Raft log before signing it, so that none can go unrecorded"),
 			cmdutil.String("acme",
-				"enable ACME for the comma-separated `PROFILES`, of which the first is the default; '' disables ACME").
+				"offer these `PROFILES` over ACME (comma-separated, default first); pass '' to disable ACME").
 				Complete(cmdutil.ProfileNames),
 			cmdutil.String("acme-terms", "require new ACME accounts to accept the terms of service at `URL`"),
 			cmdutil.String("acme-challenges",
 				"allow ACME accounts that have no external account binding to use the "+
 					"comma-separated challenge `TYPES` (http-01, dns-01, tls-alpn-01); '' disables "+
 					"challenges"),
-			cmdutil.String("acme-networks", "validate challenges only in these networks (comma-separated `CIDRS`)"),
+			cmdutil.String("acme-networks", "connect only to hosts in the comma-separated `CIDRS` to validate ACME challenges"),
 			cmdutil.String("acme-as", "grant the permissions of `PRINCIPAL` to ACME accounts that have no external "+
 				"account binding").
 				Complete(cmdutil.PrincipalNames),
@@ -148,7 +148,7 @@ func setIssuer(s *cmdutil.Session) error {
 func caCertificateFlags() []cmdutil.Flag {
 	return []cmdutil.Flag{
 		cmdutil.String("cn",
-			"set the CA's common name to `NAME` instead of the issuer's name; per-node CAs append their short key ID"),
+			"set the CA's common name to `NAME` instead of the issuer's name; if each node has its own CA key, a short key ID is appended"),
 		cmdutil.String("organization", "set the organization in the CA's subject to `NAME`"),
 		cmdutil.Int("path-len",
 			"allow at most `N` levels of CAs below this one; by default, a new root allows 1 "+

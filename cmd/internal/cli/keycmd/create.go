@@ -21,7 +21,7 @@ var creatablePurposes = []lifecycle.Purpose{
 
 var purposeMeanings = map[string]string{
 	string(lifecycle.ForArtifact):  "files and digests",
-	string(lifecycle.ForCode):      "code, with each signature recorded in the log",
+	string(lifecycle.ForCode):      "software releases; the cluster's log records every signature",
 	string(lifecycle.ForToken):     "JWTs, such as access tokens",
 	string(lifecycle.ForAssertion): "JWT assertions",
 	string(lifecycle.ForSSH):       "SSH certificates",
@@ -51,7 +51,7 @@ func newCmdKeyCreate() *cmdutil.Command {
 			cmdutil.AlgorithmFlag(lifecycle.Algorithms...),
 			cmdutil.Int("bits", "generate an RSA key of `N` bits, from 2048 to 4096", 0).DefaultText("3072"),
 			cmdutil.Bool("if-absent", "succeed if the key already exists with the same purpose, algorithm and issuer"),
-			cmdutil.Enum("custody", "choose the custody `MODE`", lifecycle.Distributed, lifecycle.Singleton, lifecycle.Shared).
+			cmdutil.Enum("custody", "use `MODE` to choose where private keys are stored", lifecycle.Distributed, lifecycle.Singleton, lifecycle.Shared).
 				Explain(custodyMeanings).Lenient().DefaultText("distributed"),
 			cmdutil.StringSlice("node", "store a singleton or shared key only on `NODE`").
 				PipedValue("NODE").Complete(cmdutil.NodeNames),
@@ -71,7 +71,7 @@ func newKeyFlags(own []cmdutil.Flag) []cmdutil.Flag {
 	}
 	optional := []cmdutil.Flag{
 		cmdutil.String("issuer",
-			"certify each key pair with `ISSUER`; required for timestamp keys, and for keys "+
+			"issue a certificate for each key pair from the CA `ISSUER`; required for timestamp keys, and for keys "+
 				"used with jarsigner or osslsigncode").
 			Complete(cmdutil.IssuerNames),
 		cmdutil.StringSlice("label", "add the label `KEY=VALUE`"),

@@ -42,7 +42,7 @@ func newCmdKeyRewrap() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:    "rewrap",
 		Args:    "REQUEST",
-		Summary: "encrypt a shared key for a new holder, offline",
+		Summary: "encrypt a shared key offline, for delivery to another node",
 		Description: `
 			REQUEST is the file from 'chancery key share --request'. The command decrypts the key in
 			memory and encrypts it for the transport key, the node's single-use wrapping key in the

@@ -19,7 +19,7 @@ func newCmdKeyImport() *cmdutil.Command {
 		Summary: "import a private key from a file",
 		Description: `
 			The command sends an encrypted copy of the key to each signing node, so the key has
-			shared custody. The file may be encrypted and may contain the key's certificate chain.
+			shared custody (the same key pair on each node). The file may be encrypted and may contain the key's certificate chain.
 			The file can be at most 1 MiB.
 
 			To share the key with another node later, you need the original file or an escrow copy.
@@ -45,7 +45,7 @@ func newCmdKeyAdopt() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:    "adopt",
 		Args:    "NAME",
-		Summary: "adopt a private key that is already in an HSM",
+		Summary: "register a private key that is already in an HSM",
 		Description: `
 			Each signing node searches its own PKCS#11 token for the private key. If the private key
 			matches the public key, the node becomes a holder of the key. The private key must be

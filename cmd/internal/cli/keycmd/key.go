@@ -94,7 +94,7 @@ func newCmdKeyShow() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:     "show",
 		Args:     "NAME",
-		Summary:  "show a key with its versions and instances",
+		Summary:  "show a key, its versions and each node's key pairs",
 		Examples: []string{"chancery key show ci"},
 		Complete: []cmdutil.Completer{cmdutil.KeyNames},
 		Run:      cmdutil.ShowAction((*client.Client).Key, keyView),
@@ -122,7 +122,7 @@ func newCmdKeyConfirm() *cmdutil.Command {
 			business_reason_confirm sets the interval. This command records the review.`,
 		Examples: []string{"chancery key confirm ci --reason 'release tarballs are still signed'"},
 		Flags: []cmdutil.Flag{
-			cmdutil.Text("reason", "record `TEXT` as the current business reason").Required(),
+			cmdutil.Text("reason", "record `TEXT` as the reason why the key is still needed").Required(),
 			cmdutil.FutureTime("until", "schedule the next review for `TIME`"),
 		},
 		Complete: []cmdutil.Completer{cmdutil.KeyNames},

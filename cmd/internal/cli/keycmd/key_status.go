@@ -23,7 +23,7 @@ func newCmdKeyStatus() *cmdutil.Command {
 		Examples: []string{"chancery key status ci"},
 		Flags: []cmdutil.Flag{
 			cmdutil.String("kid", "check the public key with the full key ID `KID` instead of NAME"),
-			cmdutil.Duration("max-age", "accept a good status only if it is at most `DURATION` old", 5*time.Second),
+			cmdutil.Duration("max-age", "reject a 'good' response that is older than `DURATION`", 5*time.Second),
 			cmdutil.PublicFlag(),
 		},
 		Complete: []cmdutil.Completer{cmdutil.KeyNames},

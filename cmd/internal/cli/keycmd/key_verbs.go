@@ -36,7 +36,7 @@ func newCmdKeyRotate() *cmdutil.Command {
 			cmdutil.CommentFlag(),
 			operation.WaitFlag(wire.Committed, wire.Prepared, wire.Published, wire.Activated).Default(wire.Prepared),
 			operation.BreakGlassFlag(),
-			cmdutil.Enum("custody", "change the custody to `MODE`", lifecycle.Shared),
+			cmdutil.Enum("custody", "convert the key to this custody `MODE`", lifecycle.Shared),
 			custody.HoldersFlag(),
 		}, custody.EscrowFlags()...),
 		Complete: []cmdutil.Completer{cmdutil.KeyNames},
@@ -209,7 +209,7 @@ func newCmdKeyRevoke() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:    "revoke",
 		Args:    "NAME",
-		Summary: "revoke a key, a version or an instance",
+		Summary: "revoke a key, a key version or one node's key pair",
 		Description: `
 			Only a revocation with the reason certificateHold can be undone. Use --plan to preview
 			the effects of a revocation.
@@ -224,8 +224,8 @@ func newCmdKeyRevoke() *cmdutil.Command {
 		Flags: []cmdutil.Flag{
 			cmdutil.RevocationReasonFlag().Required(),
 			cmdutil.Uint64("version", "revoke only version `N`").DefaultText("all versions"),
-			cmdutil.Text("instance", "revoke only the instance with key ID `KID`; the first 8 characters are enough"),
-			cmdutil.String("node", "revoke only the instances on `NODE`").Complete(cmdutil.NodeNames),
+			cmdutil.Text("instance", "revoke only the key pair with key ID `KID`; the first 8 characters are enough"),
+			cmdutil.String("node", "revoke only the key pairs on `NODE`").Complete(cmdutil.NodeNames),
 			compromisedSinceFlag(),
 			distrustFlag(),
 			confirmFlag(),
@@ -301,7 +301,7 @@ func lostPairs(s *cmdutil.Session, name string) (map[string]string, error) {
 }
 
 func versionFlag() cmdutil.Flag {
-	return cmdutil.Uint64("version", "select version `N`").DefaultText("the only eligible version")
+	return cmdutil.Uint64("version", "select version `N`").DefaultText("chosen automatically if only one qualifies")
 }
 
 func compromisedSinceFlag() cmdutil.Flag {
@@ -309,7 +309,7 @@ func compromisedSinceFlag() cmdutil.Flag {
 }
 
 func distrustFlag() cmdutil.Flag {
-	return cmdutil.Bool("distrust", "remove the public keys from the trust set immediately, whatever the reason")
+	return cmdutil.Bool("distrust", "stop publishing the revoked public keys now, even if --reason is not a compromise")
 }
 
 func selectedVersion(s *cmdutil.Session) wire.VersionVerb {

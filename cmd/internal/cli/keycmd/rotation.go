@@ -41,7 +41,7 @@ func newCmdRotationList() *cmdutil.Command {
 			cmdutil.Enum("state", "filter by `STATE`",
 				wire.RotationsWaiting, wire.RotationsPaused, wire.RotationsSoon, wire.RotationsAll).
 				Explain(map[string]string{
-					wire.RotationsWaiting: "blocked, for example by a consumer",
+					wire.RotationsWaiting: "blocked, for example until a verifier loads the new key",
 					wire.RotationsPaused:  "paused by an operator",
 					wire.RotationsSoon:    "upcoming, ordered by the date of the next step",
 					wire.RotationsAll:     "every key",
@@ -195,7 +195,7 @@ func newCmdRotationSkip() *cmdutil.Command {
 			"chancery rotation skip ci --gate activate --comment 'the region is down'",
 		},
 		Flags: []cmdutil.Flag{
-			cmdutil.Enum("gate", "skip the wait at `GATE`", lifecycle.Gates...).DefaultText("the pending gate"),
+			cmdutil.Enum("gate", "skip the wait before the rotation step `GATE`", lifecycle.Gates...).DefaultText("the step that is waiting"),
 			versionFlag(),
 			cmdutil.CommentFlag().Required(),
 			operation.ApprovalWaitFlag(),

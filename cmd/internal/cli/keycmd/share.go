@@ -23,7 +23,7 @@ func newCmdKeyShare() *cmdutil.Command {
 		Summary: "share a key or issuer with another node",
 		Description: `
 			Nodes cannot export a shared key, so you need its escrow copy or the imported file.
-			First save the node's request with --request. Then encrypt the key for that node with
+			First use --request to save a single-use public key from the node. Then encrypt the key for that node with
 			'chancery key rewrap', which works offline. Finally, send the result with --envelope.
 
 			If the key was adopted from an HSM, omit --request and --envelope. The node searches its
@@ -34,10 +34,10 @@ func newCmdKeyShare() *cmdutil.Command {
 		},
 		Flags: []cmdutil.Flag{
 			cmdutil.String("node", "give `NODE` a copy of the key").Required().Complete(cmdutil.NodeNames),
-			cmdutil.String("request", "write the node's request to `FILE`"),
+			cmdutil.String("request", "start sharing: write the node's single-use public key to `FILE`, for 'chancery key rewrap'"),
 			cmdutil.String("envelope", "send the encrypted key in `FILE` to the node; create the file with 'chancery key"+
 				" rewrap'"),
-			cmdutil.Bool("cancel", "cancel the node's request and destroy its transport key"),
+			cmdutil.Bool("cancel", "cancel sharing, and destroy the single-use key that --request created on the node"),
 			cmdutil.Uint64("version", "share version `N`").DefaultText("the active version"),
 			custody.ThroughHostFlag(),
 			cmdutil.ProposalCommentFlag(),

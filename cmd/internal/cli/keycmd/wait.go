@@ -9,10 +9,9 @@ func newCmdKeyWait() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:    "wait",
 		Args:    "NAME",
-		Summary: "wait until a key version is published, active or withdrawn",
+		Summary: "wait until a key version is published, signing or no longer published",
 		Description: `
-			The command checks every node that it can reach. An active version must also have a key
-			pair on a signing node. For an issuer, the command also waits for the version's CA
+			The command checks every node that it can reach. A version counts as active only once a node can sign with it. For an issuer, the command also waits for the version's CA
 			certificates, CRLs and OCSP responders. If --timeout expires first, the exit code is 3.`,
 		Examples: []string{
 			"chancery key wait web --timeout 2h",

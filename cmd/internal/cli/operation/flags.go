@@ -12,13 +12,13 @@ var Levels = []string{
 }
 
 var levelMeanings = map[string]string{
-	wire.Committed:    "the change is stored in the log",
-	wire.Approved:     "the change is approved and applied",
+	wire.Committed:    "the cluster has stored the request",
+	wire.Approved:     "the request has any approvals it needs, and is applied",
 	wire.Prepared:     "the new key pairs exist",
-	wire.Published:    "verifiers can fetch the change",
+	wire.Published:    "nodes serve the updated public keys or CRLs",
 	wire.Activated:    "the new version is signing",
 	wire.Fenced:       "every node enforces the change or has stopped signing",
-	wire.Settled:      "in-flight signatures are no longer accepted",
+	wire.Settled:      "signing requests that began before the change have finished or timed out",
 	wire.AllConfirmed: "all required consumers have loaded the change",
 	wire.Destroyed:    "the private keys are erased",
 }

@@ -172,5 +172,5 @@ func signAsFlag() cmdutil.Flag {
 
 func evidenceFlag() cmdutil.Flag {
 	return cmdutil.String("evidence",
-		"reapply revocations from the withdrawal files and data directories under `DIR`; the backup directory is always searched")
+		"recover revocations from the withdrawals-* backup files and node data directories under `DIR`; the backup directory is always searched")
 }
