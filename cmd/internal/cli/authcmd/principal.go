@@ -274,7 +274,7 @@ func grantFlags(verb string) []cmdutil.Flag {
 			Complete(cmdutil.Words(lifecycle.Roles...)),
 		cmdutil.StringSlice("ssh-key", verb+" the SSH public key in `FILE`, used for login and approvals"),
 		cmdutil.StringSlice("jwt",
-			verb+" a JWT `IDENTITY`: an identity provider's name and the claims that the caller's JWT must have, such as 'github repository_id=123'"),
+			verb+" a JWT `IDENTITY`, written as a provider name followed by claims, such as 'github repository_id=123'"),
 		cmdutil.StringSlice("cert-of", verb+" the client certificate `CERT`: a file, or the hex SHA-256 of its public key"),
 		cmdutil.CACertFlag(),
 		cmdutil.ProposalCommentFlag(),

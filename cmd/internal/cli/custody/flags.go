@@ -29,8 +29,7 @@ func PasswordFlag() cmdutil.Flag {
 
 // ThroughHostFlag allows a plaintext key in a node's memory.
 func ThroughHostFlag() cmdutil.Flag {
-	return cmdutil.Bool("through-host", "let a node decrypt an Ed25519 key in memory if the node's HSM cannot unwrap the "+
-		"key")
+	return cmdutil.Bool("through-host", "decrypt an Ed25519 key in the node's memory if its HSM cannot import encrypted keys")
 }
 
 // ObjectFlag selects the private key to adopt.

@@ -71,7 +71,7 @@ func newKeyFlags(own []cmdutil.Flag) []cmdutil.Flag {
 	}
 	optional := []cmdutil.Flag{
 		cmdutil.String("issuer",
-			"issue a certificate for each key pair from the CA `ISSUER`; required for timestamp keys, and for keys "+
+			"use the CA `ISSUER` to issue certificates for this key; required for timestamp keys, and for keys "+
 				"used with jarsigner or osslsigncode").
 			Complete(cmdutil.IssuerNames),
 		cmdutil.StringSlice("label", "add the label `KEY=VALUE`"),

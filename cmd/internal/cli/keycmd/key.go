@@ -118,8 +118,7 @@ func newCmdKeyConfirm() *cmdutil.Command {
 		Args:    "NAME",
 		Summary: "confirm that a key is still needed",
 		Description: `
-			Each key's business reason needs a regular review. The cluster setting
-			business_reason_confirm sets the interval. This command records the review.`,
+			Owners must regularly review why each key exists. To change how often, set business_reason_confirm with 'chancery cluster set'. This command records the review.`,
 		Examples: []string{"chancery key confirm ci --reason 'release tarballs are still signed'"},
 		Flags: []cmdutil.Flag{
 			cmdutil.Text("reason", "record `TEXT` as the reason why the key is still needed").Required(),
