@@ -180,7 +180,7 @@ func newCmdAuditVerify() *cmdutil.Command {
 		Examples: []string{"chancery audit verify --node n1"},
 		Flags: slices.Concat(journalFlags(), []cmdutil.Flag{
 			cmdutil.String("anchor",
-				"check that the journal still contains the record `HEAD`, the SEQ:HASH printed by an earlier check; requires --dir"),
+				"check that the journal still contains the record `HEAD`; pass the SEQ:HASH that an earlier check printed; requires --dir"),
 		}),
 		Run: verifyAudit,
 	}

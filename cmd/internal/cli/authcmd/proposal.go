@@ -92,7 +92,7 @@ func newCmdProposalShow() *cmdutil.Command {
 		Flags: []cmdutil.Flag{
 			cmdutil.Bool("statement", "print only the text that approvers sign"),
 			cmdutil.String("out",
-				"write the text that approvers sign to `FILE`; safer than shell redirection, which may change its encoding").
+				"write the text that approvers sign to `FILE`; safer than shell redirection, which may re-encode the text").
 				DefaultText("stdout"),
 		},
 		Complete: []cmdutil.Completer{proposalIDs},

@@ -96,7 +96,7 @@ func newCmdCertList() *cmdutil.Command {
 				Explain(map[string]string{
 					"good":      "neither expired nor revoked",
 					"current":   "good and not yet renewed",
-					"late":      "overdue for renewal",
+					"late":      "overdue for renewal, or affected by a problem in its CA chain",
 					"revoked":   "revoked permanently",
 					"on_hold":   "revoked temporarily; undo with 'chancery cert release'",
 					"expired":   "past its expiry date",

@@ -35,7 +35,7 @@ func newCmdCertRenew() *cmdutil.Command {
 			is renewed early.
 
 			After a restore or a CA import, the cluster may have no record of a certificate. To renew
-			that certificate, you must also log in as a principal that may request its names.
+			that certificate, you must also log in as a principal that may request the names in the certificate.
 
 			The --exec command runs without a shell. The environment variable CHANCERY_CERT_FILE
 			contains the certificate's path. A failed --exec command is retried on the next run.

@@ -58,7 +58,7 @@ func newCmdCertRevoke() *cmdutil.Command {
 			argument. One of the cluster's CA keys must have signed the certificate. You also need
 			the admin or operator role on the issuer.
 
-			With --file or filters, the command asks for confirmation. It also skips CA and OCSP
+			With --file or filters, the command asks for confirmation and skips CA and OCSP
 			responder certificates. To include those certificates, add --ca-cert or select them with
 			--profile.`,
 		Examples: []string{

@@ -17,7 +17,7 @@ func newCmdNodeReapply() *cmdutil.Command {
 		Description: `
 			If a voter's disk is rolled back undetected, the cluster can lose committed changes. A
 			node that still has those changes stops replicating, and chancery status reports
-			entries_lost. While that node is running, this command copies its revocations and other
+			entries_lost. Leave that node running. This command copies the node's revocations and other
 			restrictions, such as suspensions, to the cluster with their original dates. It also invalidates all unused
 			join tokens. Other changes stay lost. Rebuild the node afterwards.
 			The output lists at most 1,000 of the recovered changes.`,

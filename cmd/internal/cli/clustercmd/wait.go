@@ -13,7 +13,7 @@ func newCmdNodeWait() *cmdutil.Command {
 		Description: `
 			A node is ready when it has caught up with the leader. If the node is being promoted to
 			voter, the promotion must also be complete. A signer must also have checked its key
-			store and must hold a signing lease. These two checks are skipped while a node is drained or quarantined.
+			store and must hold a signing lease. A drained or quarantined signer needs neither the key store check nor the lease.
 
 			The command connects to the node's own API address. If the node is not ready within
 			--timeout, the exit code is 3. If the node was removed or has lost all its key pairs,

@@ -182,7 +182,7 @@ func registered(s *cmdutil.Session, reg *wire.ConsumerRegistration, err error, f
 func newCmdConsumerList() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:     "list",
-		Summary:  "list consumers and unregistered clients that fetch public keys",
+		Summary:  "list consumers, plus any unregistered clients that fetch public keys",
 		Examples: []string{"chancery consumer list"},
 		Flags: []cmdutil.Flag{
 			cmdutil.String("key", "list only the consumers of `KEY`").Complete(cmdutil.KeyNames),

@@ -169,6 +169,6 @@ func instanceFlags() []cmdutil.Flag {
 	return []cmdutil.Flag{
 		cmdutil.String("key", "use the trust set of `KEY`").
 			DefaultText("the consumer's only key").Complete(cmdutil.KeyNames),
-		cmdutil.Text("instance", "identify this instance of the consumer as `NAME`").DefaultText("the host name"),
+		cmdutil.Text("instance", "identify this machine as `NAME` in confirmations").DefaultText("the host name"),
 	}
 }

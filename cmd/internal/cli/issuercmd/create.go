@@ -25,8 +25,7 @@ func newCmdIssuerCreate() *cmdutil.Command {
 			Use --root, --parent or --external to create a single CA instead. With --custody shared,
 			every node holds the CA keys, so they survive the loss of a node.
 
-			To take over an existing CA, pass its key and certificate with --file, or with --object
-			and --public-key. In both cases, you must also pass --crl or --no-crl.
+			To take over an existing CA, pass its key and certificate with --file. If the key is in an HSM, pass the key with --object and the certificate with --public-key. In both cases, you must also pass --crl or --no-crl.
 
 			The command waits up to 20 seconds for every reachable node to serve the new CA, and
 			prints a warning if a node is not ready.`,
@@ -51,7 +50,7 @@ func newCmdIssuerCreate() *cmdutil.Command {
 				}),
 			cmdutil.String("node", "store the root's key on `NODE`; for a shared key, give a comma-separated list of"+
 				" nodes").
-				DefaultText("the first signing node, or all if shared").Complete(cmdutil.NodeNames),
+				DefaultText("the first signing node; all signing nodes for a shared key").Complete(cmdutil.NodeNames),
 			cmdutil.AlgorithmFlag(lifecycle.ES256, lifecycle.ES384, lifecycle.RS256, lifecycle.PS256).Lenient(),
 			cmdutil.Int("bits", "generate an RSA key of `N` bits, 3072 or 4096", 0).DefaultText("3072"),
 		}, custody.IssuerFlags(), []cmdutil.Flag{

@@ -110,14 +110,14 @@ func newCmdIssuerSet() *cmdutil.Command {
 			cmdutil.String("ocsp-valid", "expire OCSP responses after `DURATION`"),
 			cmdutil.Bool("strict-issuance", "record each certificate in the Raft log before signing it, so that none can go unrecorded"),
 			cmdutil.String("acme",
-				"offer these `PROFILES` over ACME (comma-separated, default first); pass '' to disable ACME").
+				"offer the comma-separated `PROFILES` over ACME; the first is the default; pass '' to disable ACME").
 				Complete(cmdutil.ProfileNames),
 			cmdutil.String("acme-terms", "require new ACME accounts to accept the terms of service at `URL`"),
 			cmdutil.String("acme-challenges",
-				"allow ACME accounts that have no external account binding to use the "+
+				"let ACME accounts without an external account binding use the "+
 					"comma-separated challenge `TYPES` (http-01, dns-01, tls-alpn-01); '' disables "+
 					"challenges"),
-			cmdutil.String("acme-networks", "connect only to hosts in the comma-separated `CIDRS` to validate ACME challenges"),
+			cmdutil.String("acme-networks", "restrict ACME validation connections to the comma-separated `CIDRS`"),
 			cmdutil.String("acme-as", "grant the permissions of `PRINCIPAL` to ACME accounts that have no external "+
 				"account binding").
 				Complete(cmdutil.PrincipalNames),

@@ -23,7 +23,7 @@ func newCmdIssuerCrossSign() *cmdutil.Command {
 		Args:    "NAME",
 		Summary: "cross-sign a root with another root",
 		Description: `
-			NAME is the root to cross-sign. Afterwards, its new and renewed certificates chain to
+			NAME is the root to cross-sign. Afterwards, new and renewed certificates under NAME chain to
 			both roots, so verifiers may trust either one. If NAME has one level of intermediates,
 			the root in --by needs a path length of at least 2. To undo the cross-signing, revoke
 			the cross-certificate.`,

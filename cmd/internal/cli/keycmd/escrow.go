@@ -45,10 +45,10 @@ func newCmdKeyRewrap() *cmdutil.Command {
 		Summary: "encrypt a shared key offline, for delivery to another node",
 		Description: `
 			REQUEST is the file from 'chancery key share --request'. The command decrypts the key in
-			memory and encrypts it for the transport key, the node's single-use wrapping key in the
+			memory and encrypts it for the node. It uses the node's single-use transport key, which is in the
 			request. The command does not contact the cluster.
 
-			Anyone who can replace the request can obtain the key. Before you deliver the output,
+			Anyone who can replace the request file can obtain the shared key. Before you deliver the output,
 			check that this command and 'chancery key share' printed the same transport key.`,
 		Examples: []string{
 			"chancery key rewrap n4.req --file root.escrow --escrow-key escrow.key --out n4.env",

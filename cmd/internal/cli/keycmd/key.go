@@ -277,7 +277,7 @@ func newCmdKeyExport() *cmdutil.Command {
 			cmdutil.Enum("format", "write the keys in `FORMAT`", "pem", "der", "jwks", "ssh", "krl", formatEscrow).
 				Default("pem").Query(wire.QueryFormat),
 			cmdutil.Uint64("version", "export only version `N`").Query(wire.QueryVersion),
-			cmdutil.String("kid", "export only the key ID `KID`; the first 8 characters are enough").Query(wire.QueryKID),
+			cmdutil.String("kid", "export only the public key whose ID is `KID`; the first 8 characters are enough").Query(wire.QueryKID),
 			cmdutil.String("node", "export only the public keys of `NODE`").
 				Query(wire.QueryNode).Complete(cmdutil.NodeNames),
 			cmdutil.String("out", "write to `FILE`").DefaultText("stdout"),

@@ -22,7 +22,7 @@ func newCmdKeyStatus() *cmdutil.Command {
 			code is 5 for any status other than "good".`,
 		Examples: []string{"chancery key status ci"},
 		Flags: []cmdutil.Flag{
-			cmdutil.String("kid", "check the public key with the full key ID `KID` instead of NAME"),
+			cmdutil.String("kid", "check the public key whose full ID is `KID`; omit NAME"),
 			cmdutil.Duration("max-age", "reject a 'good' response that is older than `DURATION`", 5*time.Second),
 			cmdutil.PublicFlag(),
 		},

@@ -22,7 +22,7 @@ func newCmdKeyRotate() *cmdutil.Command {
 			after the pre-publication period, which is the lead field of the key's policy.
 
 			With --custody shared, the new version and all later versions use shared custody. For a
-			key that is already shared, use the same flag to change the escrow key or the nodes that
+			key that is already shared, also pass --escrow to change the escrow key, or --node to change the nodes that
 			hold the key.`,
 		Examples: []string{
 			"chancery key rotate ci",
@@ -36,7 +36,7 @@ func newCmdKeyRotate() *cmdutil.Command {
 			cmdutil.CommentFlag(),
 			operation.WaitFlag(wire.Committed, wire.Prepared, wire.Published, wire.Activated).Default(wire.Prepared),
 			operation.BreakGlassFlag(),
-			cmdutil.Enum("custody", "convert the key to this custody `MODE`", lifecycle.Shared),
+			cmdutil.Enum("custody", "change the key's custody to `MODE`", lifecycle.Shared),
 			custody.HoldersFlag(),
 		}, custody.EscrowFlags()...),
 		Complete: []cmdutil.Completer{cmdutil.KeyNames},

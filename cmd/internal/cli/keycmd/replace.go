@@ -21,7 +21,7 @@ func newCmdKeyReplace() *cmdutil.Command {
 		},
 		Flags: []cmdutil.Flag{
 			cmdutil.Bool("emergency",
-				"activate the new version without waiting for verifiers to load it or for unreachable nodes (required)"),
+				"activate the new version without waiting for verifiers or unreachable nodes (required)"),
 			cmdutil.RevocationReasonFlag().Required(),
 			cmdutil.Uint64Slice("version", "revoke only version `N`").DefaultText("all versions"),
 			compromisedSinceFlag(),

@@ -23,7 +23,7 @@ func newCmdKeyShare() *cmdutil.Command {
 		Summary: "share a key or issuer with another node",
 		Description: `
 			Nodes cannot export a shared key, so you need its escrow copy or the imported file.
-			First use --request to save a single-use public key from the node. Then encrypt the key for that node with
+			First use --request to get the node's single-use transport key. Then encrypt the shared key for that node with
 			'chancery key rewrap', which works offline. Finally, send the result with --envelope.
 
 			If the key was adopted from an HSM, omit --request and --envelope. The node searches its

@@ -172,5 +172,5 @@ func signAsFlag() cmdutil.Flag {
 
 func evidenceFlag() cmdutil.Flag {
 	return cmdutil.String("evidence",
-		"recover revocations from the withdrawals-* backup files and node data directories under `DIR`; the backup directory is always searched")
+		"search `DIR` for withdrawals-* backup files and node data directories, and recover their revocations; the backup directory is always searched")
 }

@@ -25,7 +25,7 @@ func NewCmdSeal() *cmdutil.Command {
 		Flags: []cmdutil.Flag{
 			cmdutil.Bool("local", "confirm that you want to seal only this machine's node (required)"),
 			cmdutil.Text("reason", "record `TEXT` in the log once the cluster is reachable").Required(),
-			cmdutil.String("key", "stop signing only with `KEY`").DefaultText("all keys").Complete(cmdutil.KeyNames),
+			cmdutil.String("key", "seal only `KEY`, so that other keys keep signing").DefaultText("all keys").Complete(cmdutil.KeyNames),
 			configFlag(),
 			socketFlag(),
 		},

@@ -36,7 +36,7 @@ func NewCmdServer() *cmdutil.Command {
 			cmdutil.Bool("without-guard",
 				"vote in Raft even if the data directory may be an old copy; this can lose committed changes"),
 			cmdutil.String("accept-leader",
-				"accept the node with this `ID` as leader, even if this node's outdated state lists it as a non-voter "+
+				"accept the leader with this `ID`, even if outdated local state lists that leader as a non-voter "+
 					"or as quarantined"),
 			cmdutil.Bool("end-with-stdin", "exit when stdin closes").Hidden(),
 		},
