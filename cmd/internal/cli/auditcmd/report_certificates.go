@@ -43,6 +43,6 @@ func runReportCertificates(s *cmdutil.Session) error {
 		}
 		v.AddRow(d.Day, d.Day, strconv.Itoa(d.Ending), strconv.Itoa(d.Late), strings.Join(names, " "), strings.Join(requesters, " "))
 	}
-	s.Notef("expiring before %s and not yet renewed: %d; overdue for renewal, or affected by a problem in its CA chain: %d", output.Time(r.Until), r.Ending, r.Late)
+	s.Notef("expiring before %s and not yet renewed: %d; overdue for renewal: %d", output.Time(r.Until), r.Ending, r.Late)
 	return s.Print(v)
 }
