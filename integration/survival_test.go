@@ -139,9 +139,10 @@ func TestSurvivalStatusOfDefaultCustody(t *testing.T) {
 	s.sh(renew, "renewed", s.nodes[1].api)
 	s.advance(4 * oneDay)
 	s.do("the lost CA is revoked", func() error {
-		_, err := s.try(`chancery cert list --name forgotten.corp.test | grep -w revoked`)
+		_, err := s.try(`grep -E '^status: +revoked' <<<"$(chancery cert status forgotten.pem --public http://%s)"`, root.public)
 		return err
 	})
+	s.expect("unverifiable", `chancery cert list --name forgotten.corp.test`)
 	s.awaitCRLs()
 	s.wantCritical("certificates_unverifiable corp")
 	s.checkNginx(root, map[string]string{"renewed": nginxAccepts, "forgotten": "FAILED", "revoked": "FAILED"})
