@@ -74,16 +74,29 @@ func certStatus(s *cmdutil.Session) error {
 	return cmdutil.CheckFailedf("certificate %s is %s", answer.Serial, status)
 }
 
-// fetchStatus identifies a certificate by its issuer where possible, because two CAs can use one
-// serial number. Older servers and CAs that were renamed need the serial number alone.
+// fetchStatus prefers the response for the serial number alone, whose subject scripts expect. Two
+// CAs can use one serial number, so the response for the certificate's issuer wins if they differ.
 func fetchStatus(s *cmdutil.Session, n named, opts []client.Option) (*client.CertificateStatus, error) {
-	if n.cert != nil {
-		answer, err := cmdutil.Call(s, cmdutil.WithArg((*client.Client).CertificateStatusByIssuer, n.cert), opts...)
-		if unknownCA := wire.CodeOf(err) == wire.NotFound || err == nil && answer.Issuer == ""; !unknownCA || n.serial == "" {
-			return answer, err
-		}
+	issuerRequest := cmdutil.WithArg((*client.Client).CertificateStatusByIssuer, n.cert)
+	if n.serial == "" {
+		return cmdutil.Call(s, issuerRequest, opts...)
 	}
-	return cmdutil.Call(s, cmdutil.WithArg((*client.Client).CertificateStatus, n.serial), opts...)
+	bySerial, err := cmdutil.Call(s, cmdutil.WithArg((*client.Client).CertificateStatus, n.serial), opts...)
+	if err != nil || n.cert == nil {
+		return bySerial, err
+	}
+	byIssuer, err := cmdutil.Call(s, issuerRequest, opts...)
+	switch {
+	case wire.CodeOf(err) == wire.NotFound: // an older server
+		return bySerial, nil
+	case err != nil:
+		return nil, err
+	case byIssuer.Issuer == "": // a renamed CA
+		return bySerial, nil
+	case byIssuer.IssuerKID == bySerial.IssuerKID && byIssuer.Status == bySerial.Status:
+		return bySerial, nil
+	}
+	return byIssuer, nil
 }
 
 // verifiedCertificate is the JSON output: the signed claims, the proof, and that this program
