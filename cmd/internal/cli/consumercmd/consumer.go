@@ -334,7 +334,7 @@ func newCmdConsumerWaive() *cmdutil.Command {
 		},
 		Flags: []cmdutil.Flag{
 			cmdutil.String("key", "unblock the rotation of `KEY`").Required().Complete(cmdutil.KeyNames),
-			cmdutil.Uint64("version", "unblock the rotation step for key version `N`").Required(),
+			cmdutil.Uint64("version", "unblock version `N`: the new version for --gate activate, the old one for withdraw").Required(),
 			cmdutil.Enum("gate", "unblock the rotation step named `GATE`", lifecycle.Gates...).
 				Lenient().Default(string(lifecycle.GateActivate)),
 			cmdutil.String("for", "stop waiting for this consumer for `DURATION`").DefaultText("7d"),

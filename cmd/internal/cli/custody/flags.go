@@ -29,7 +29,7 @@ func PasswordFlag() cmdutil.Flag {
 
 // ThroughHostFlag allows a plaintext key in a node's memory.
 func ThroughHostFlag() cmdutil.Flag {
-	return cmdutil.Bool("through-host", "decrypt an Ed25519 key in the node's memory if its HSM cannot import encrypted keys")
+	return cmdutil.Bool("through-host", "unwrap an Ed25519 key in software if the HSM cannot unwrap it")
 }
 
 // ObjectFlag selects the private key to adopt.

@@ -23,7 +23,7 @@ var purposeMeanings = map[string]string{
 	string(lifecycle.ForArtifact):  "files and digests",
 	string(lifecycle.ForCode):      "software releases; the cluster's log records every signature",
 	string(lifecycle.ForToken):     "JWTs, such as access tokens",
-	string(lifecycle.ForAssertion): "JWT assertions",
+	string(lifecycle.ForAssertion): "JWTs that authenticate a client (RFC 7523)",
 	string(lifecycle.ForSSH):       "SSH certificates",
 	string(lifecycle.ForTimestamp): "RFC 3161 timestamps",
 }
@@ -53,7 +53,7 @@ func newCmdKeyCreate() *cmdutil.Command {
 			cmdutil.Bool("if-absent", "succeed if the key already exists with the same purpose, algorithm and issuer"),
 			cmdutil.Enum("custody", "use `MODE` to choose where private keys are stored", lifecycle.Distributed, lifecycle.Singleton, lifecycle.Shared).
 				Explain(custodyMeanings).Lenient().DefaultText("distributed"),
-			cmdutil.StringSlice("node", "store a singleton or shared key only on `NODE`").
+			cmdutil.StringSlice("node", "store the key on `NODE`; applies to singleton and shared custody").
 				PipedValue("NODE").Complete(cmdutil.NodeNames),
 		}, custody.EscrowFlags()...)),
 		Mutates: true,

@@ -26,8 +26,7 @@ func newCmdKeyShare() *cmdutil.Command {
 			First use --request to get the node's single-use transport key. Then encrypt the shared key for that node with
 			'chancery key rewrap', which works offline. Finally, send the result with --envelope.
 
-			If the key was adopted from an HSM, omit --request and --envelope. The node searches its
-			own HSM for the key.`,
+			If the key was adopted from an HSM, first copy it to the new node's HSM with the vendor's tools. Then run this command without --request or --envelope.`,
 		Examples: []string{
 			"chancery key share root --node n4 --request n4.req",
 			"chancery key share root --node n4 --envelope n4.env",

@@ -9,7 +9,7 @@ func newCmdKeyWait() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:    "wait",
 		Args:    "NAME",
-		Summary: "wait until a key version is published, signing or no longer published",
+		Summary: "wait until a key version reaches a rotation stage",
 		Description: `
 			The command checks every node that it can reach. A version counts as active only once a node can sign with it. For an issuer, the command also waits for the version's CA
 			certificates, CRLs and OCSP responders. If --timeout expires first, the exit code is 3.`,

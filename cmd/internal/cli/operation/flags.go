@@ -12,8 +12,8 @@ var Levels = []string{
 }
 
 var levelMeanings = map[string]string{
-	wire.Committed:    "the cluster has stored the request",
-	wire.Approved:     "the request has any approvals it needs, and is applied",
+	wire.Committed:    "the change is stored on a majority of the voters",
+	wire.Approved:     "the change is applied, after approval if required",
 	wire.Prepared:     "the new key pairs exist",
 	wire.Published:    "nodes serve the updated public keys or CRLs",
 	wire.Activated:    "the new version is signing",
