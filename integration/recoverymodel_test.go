@@ -182,7 +182,9 @@ func (m *recoveryModel) runRound(d disaster) {
 	for _, s := range others() {
 		m.step(s)
 	}
-	m.awaitEffects(m.survivor)
+	for _, n := range m.nodes { // each needs the newest CRLs before the disaster stops their signer
+		m.awaitEffects(n)
+	}
 	m.agree()
 
 	d.run(m, func() {
