@@ -23,7 +23,7 @@ var purposeMeanings = map[string]string{
 	string(lifecycle.ForArtifact):  "files and digests",
 	string(lifecycle.ForCode):      "software releases; the cluster's log records every signature",
 	string(lifecycle.ForToken):     "JWTs, such as access tokens",
-	string(lifecycle.ForAssertion): "JWTs that authenticate a client (RFC 7523)",
+	string(lifecycle.ForAssertion): "JWTs that authenticate a client; same defaults as token",
 	string(lifecycle.ForSSH):       "SSH certificates",
 	string(lifecycle.ForTimestamp): "RFC 3161 timestamps",
 }
