@@ -192,7 +192,7 @@ func (t *Transport) rejectEntries(rpc raft.RPC) bool {
 // to the end of the follower's log, which after a resend may still hold a deposed leader's entries.
 func limitCommitIndex(rpc raft.RPC) {
 	if r, ok := rpc.Command.(*raft.AppendEntriesRequest); ok {
-		r.LeaderCommitIndex = min(r.LeaderCommitIndex, r.PrevLogEntry+uint64(len(r.Entries)))
+		r.LeaderCommitIndex = min(r.LeaderCommitIndex, r.PrevLogEntry+uint64(len(r.Entries))) //nolint:forbidigo // a request field, not Raft.CommitIndex
 	}
 }
 

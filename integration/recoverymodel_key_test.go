@@ -244,7 +244,7 @@ func (m *recoveryModel) seal(n *node, key string) (id string) {
 			return err
 		}
 		for _, seal := range row.Seals {
-			if string(seal.Key) == key && seal.LiftedAt == 0 {
+			if seal.Key == key && seal.LiftedAt == 0 {
 				id = seal.ID
 				return nil
 			}

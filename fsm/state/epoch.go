@@ -39,7 +39,7 @@ func (x *tx) beginEpoch(c *command.BeginEpoch) Outcome {
 		}
 		x.putNode(n)
 	}
-	format := uint64(command.Format4)
+	format := command.Format4
 	if c.Skipped > 0 {
 		format = command.Format5
 	}

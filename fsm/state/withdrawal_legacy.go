@@ -115,7 +115,7 @@ func parseRevocationDetail(w *lifecycle.Withdrawal) {
 	}
 	// This package cannot import time, but formatted instants sort chronologically.
 	text := w.Comment[i+len(since):]
-	low, high := lifecycle.Instant(1), lifecycle.Instant(command.MaxInstant)
+	low, high := lifecycle.Instant(1), command.MaxInstant
 	for low < high {
 		if mid := low + (high-low)/2; mid.String()+")" < text {
 			low = mid + 1

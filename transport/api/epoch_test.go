@@ -14,8 +14,8 @@ func TestRevocationIgnoresLostPosition(t *testing.T) {
 	lost := []string{wire.HeaderMinEpoch, "1", wire.HeaderMinIndex, "9999"}
 	path, body := wire.Path(wire.PathRevoke, "ci"), `{"reason": "keyCompromise"}`
 
-	refused(t, n.ask("admin", "POST", wire.PathConfirmRecovery, wire.ConfirmRecovery{Comment: "checked"}, lost...), wire.EpochChanged)
-	refused(t, n.ask("admin", "POST", path, body, wire.HeaderMinEpoch, "3"), wire.EpochChanged) // this node missed a recovery
+	_ = refused(t, n.ask("admin", "POST", wire.PathConfirmRecovery, wire.ConfirmRecovery{Comment: "checked"}, lost...), wire.EpochChanged)
+	_ = refused(t, n.ask("admin", "POST", path, body, wire.HeaderMinEpoch, "3"), wire.EpochChanged) // this node missed a recovery
 	get[wire.Operation](t, n.ask("admin", "POST", path, body, lost...))
 	if n.ledger.View().Version("ci", 1).Revocation == nil {
 		t.Error("the key was not revoked")
