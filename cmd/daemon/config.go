@@ -122,7 +122,7 @@ type Log struct {
 const maxConfigBytes = 1 << 20
 
 // clusterWide are settings that people expect in this file, although they are in the log.
-var clusterWide = []string{"lease", "public_url", "checkpoint_every", "max_token_ttl", "insecure_trust_anchors", "webhooks", "approval", "retention", "policy", "timing", "leader_regions", "region_urls"}
+var clusterWide = []string{"lease", "public_url", "checkpoint_every", "max_token_ttl", "insecure_trust_anchors", "webhooks", "approval", "retention", "policy", "timing", "leader_regions", "region_urls", "audit_retention", "certificate_retention"}
 
 // LoadConfig reads the file, applies the environment and checks the result. Errors name the
 // key and suggest a correct value.

@@ -164,6 +164,7 @@ func checkSettings(s lifecycle.Settings) error {
 		s.CheckWebhooks(),
 		s.Backup.Check(),
 		s.CheckDistance(),
+		s.CheckRetention(),
 	); err != nil {
 		return err
 	}

@@ -254,6 +254,8 @@ func (in *intentLines) settings(s lifecycle.Settings) {
 	in.text("timing", s.Timing)
 	in.texts("leader-regions", s.LeaderRegions)
 	in.texts("region-urls", s.RegionURLs)
+	in.duration("audit-retention", s.AuditRetention)
+	in.duration("certificate-retention", s.CertificateRetention)
 }
 
 // webhooks adds two lines for each webhook. The CA appears as a digest, because its text has

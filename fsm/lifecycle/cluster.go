@@ -35,6 +35,13 @@ type Settings struct {
 	// RegionURLs are base addresses of published links that are near to one region. Each entry
 	// is REGION=URL. Nodes of the region put theirs before PublicURL. From Format 4 on.
 	RegionURLs []string `cbor:"22,keyasint,omitempty" json:"region_urls,omitempty"`
+
+	// AuditRetention is how long nodes keep audit records. 0 = forever. From Format 5 on.
+	AuditRetention Milliseconds `cbor:"23,keyasint,omitempty" json:"audit_retention,omitempty"`
+
+	// CertificateRetention is how long certificates are kept after they expire. 0 = forever.
+	// From Format 5 on.
+	CertificateRetention Milliseconds `cbor:"24,keyasint,omitempty" json:"certificate_retention,omitempty"`
 }
 
 // Timing profiles.

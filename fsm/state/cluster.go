@@ -33,6 +33,9 @@ func (x *tx) init(c *command.Init) Outcome {
 	if o := checkDistance(format, lifecycle.Settings{}, c.Settings); !o.OK() {
 		return o
 	}
+	if o := checkRetentionFormat(format, c.Settings); !o.OK() {
+		return o
+	}
 	put(x, TableCluster, clusterKey, &lifecycle.Cluster{
 		ID: c.ClusterID, Name: c.Name, Epoch: 1, Format: format, Settings: c.Settings, Created: x.origin(),
 	})
@@ -90,6 +93,9 @@ func (x *tx) setSettings(c *command.SetSettings) Outcome {
 	if o := checkDistance(row.Format, row.Settings, c.Settings); !o.OK() {
 		return o
 	}
+	if o := checkRetentionFormat(row.Format, c.Settings); !o.OK() {
+		return o
+	}
 	x.shortenTerms(&row, c.Settings)
 	row.Settings = c.Settings
 	put(x, TableCluster, clusterKey, &row)
@@ -124,6 +130,14 @@ func checkDistance(format uint64, old, now lifecycle.Settings) Outcome {
 	}
 	if format < command.Format4 {
 		return refuse(FormatTooLow, "", "timing, leader_regions and region_urls need format %d, the cluster is at %d: it rises by itself a day after the last node was upgraded", command.Format4, format)
+	}
+	return Outcome{}
+}
+
+// checkRetentionFormat rejects retention periods while a voter may not support them.
+func checkRetentionFormat(format uint64, s lifecycle.Settings) Outcome {
+	if format < command.Format5 && (s.AuditRetention != 0 || s.CertificateRetention != 0) {
+		return refuse(FormatTooLow, "", "audit_retention and certificate_retention require format %d, and the cluster is at %d: upgrade every node, then run chancery cluster raise-format", command.Format5, format)
 	}
 	return Outcome{}
 }

@@ -163,6 +163,11 @@ func clusterView(cl *wire.Cluster) (output.View, error) {
 	}
 	lease, age := cl.Settings.SigningTerms()
 	fields["lease"], fields["request_age"] = lease.String(), age.String()
+	for _, name := range retentionSettings {
+		if fields[name] == nil {
+			fields[name] = keepForever
+		}
+	}
 	for _, name := range output.SortedKeys(fields) {
 		v.AddField(name, output.Cell(fields[name]))
 	}
@@ -286,6 +291,8 @@ func settingValue(name, value string) (any, error) {
 		return nil, err
 	}
 	switch typ := SettingTypes()[name]; {
+	case slices.Contains(retentionSettings, name) && (value == "" || strings.EqualFold(value, keepForever)):
+		return lifecycle.Milliseconds(0), nil
 	case typ.Kind() == reflect.Bool:
 		word, _ := userinput.Word(value, "true", "false", "yes", "no", "on", "off", "1", "0")
 		if word == "" {

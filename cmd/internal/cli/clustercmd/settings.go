@@ -8,6 +8,11 @@ import (
 // A Setting documents a cluster setting for help and the reference.
 type Setting struct{ Name, Description, Default string }
 
+// keepForever is how the command line writes a retention period that is not set.
+const keepForever = "forever"
+
+var retentionSettings = []string{"audit_retention", "certificate_retention"}
+
 // Settings returns every cluster setting, the most used first.
 func Settings() []Setting {
 	defaults := lifecycle.DefaultSettings()
@@ -36,6 +41,10 @@ func Settings() []Setting {
 		{"webhooks", "endpoints that receive events; set with --file", "none"},
 		{"backup", "backup interval, retention and encryption recipients, such as " +
 			`'{"every": "6h", "keep": "14d", "recipients": ["age1..."]}'`, "none"},
+		{"audit_retention", "how long nodes keep audit records: at least 1d, or forever; " +
+			"a record is deleted only after it is backed up", keepForever},
+		{"certificate_retention", "how long certificates are kept after they expire: at least 1d, or forever; " +
+			"a certificate is deleted only after it is backed up", keepForever},
 	}
 }
 
