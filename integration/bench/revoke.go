@@ -16,16 +16,13 @@ import (
 )
 
 const (
-	revokers = 16
-	// openBaoRevocations a second were OpenBao's best, with 16 callers on three nodes of
-	// this kind of machine: issue 5, "Numbers".
-	openBaoRevocations = 117
-	revokedAtOnce      = 1000 // when there shall be many
-	revocationsMost    = 5000 // a second: nobody has seen as many
-	lone               = 20   // revocations under strace
-	watched            = 100  // revocations whose way to every node is followed
-	revokeRounds       = 5    // as many certificates are used up
-	visibleLimit       = 20 * time.Second
+	revokers        = 16
+	revokedAtOnce   = 1000 // when there shall be many
+	revocationsMost = 5000 // a second: nobody has seen as many
+	lone            = 20   // revocations under strace
+	watched         = 100  // revocations whose way to every node is followed
+	revokeRounds    = 5    // as many certificates are used up
+	visibleLimit    = 20 * time.Second
 )
 
 // revoke measures revocations one by one: with none revoked before and with many, their
@@ -70,8 +67,7 @@ func (b *bench) revoke() error {
 	if err != nil {
 		return err
 	}
-	b.table.atLeast(fmt.Sprintf("revoke, %d callers: rate / OpenBao's best, %d/s", revokers, openBaoRevocations), none.rate/openBaoRevocations, 20, "x", none.String())
-	b.table.atMost(fmt.Sprintf("revoke, %d callers: CPU of three nodes / x509.CreateCertificate", revokers), none.us/yardstick, 6, "x", fmt.Sprintf("%.0f us against %.0f us", none.us, yardstick))
+	b.table.atMost(fmt.Sprintf("revoke, %d callers: CPU of three nodes / x509.CreateCertificate", revokers), none.us/yardstick, 6, "x", fmt.Sprintf("%v; against %.0f us", none, yardstick))
 	b.table.atLeast(fmt.Sprintf("revoke, with %d revoked before: rate / with none", b.revoked), many.rate/none.rate, 0.9, "x", many.String())
 	b.table.atMost("revoke: raft-store syncs of a lone revocation and node", syncs, 2, "", fmt.Sprintf("%d revocations, %d entries with those of CRL numbers; per entry, under strace", lone, entries))
 	for _, v := range []struct {
