@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -113,7 +114,7 @@ func (b *bench) startCluster(name, keystore string) (*cluster, error) {
 	ready := make(chan struct{})
 	var once sync.Once
 	go func() {
-		c.done <- dev.Run(ctx, dev.Options{Dir: c.dir, Nodes: nodes, KeyStore: keystore, Binary: self, Say: b.say}, "bench", func() { once.Do(func() { close(ready) }) })
+		c.done <- dev.Run(ctx, dev.Options{Dir: c.dir, Nodes: nodes, KeyStore: keystore, Binary: cmp.Or(b.binary, self), Say: b.say}, "bench", func() { once.Do(func() { close(ready) }) })
 	}()
 	select {
 	case <-ready:

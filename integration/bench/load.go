@@ -121,6 +121,8 @@ func (c *caller) finish(status, length int) error {
 		if _, err := c.r.ReadSlice('\n'); err != nil { // the empty line after the last chunk
 			return err
 		}
+	case status == http.StatusNoContent:
+		c.body = c.body[:0]
 	case length < 0:
 		return fmt.Errorf("status %d without a length", status)
 	default:
@@ -164,7 +166,7 @@ func number(b []byte) int {
 // load keeps callers busy against one target, or several in turn.
 type load struct {
 	callers []*caller
-	next    func(caller, turn int) []byte // the request of a caller's turn
+	next    func(caller, turn int) []byte // the request of a caller's turn; nil ends the caller's run
 	seen    func(caller int, body []byte) // looks at each answer; nil = nobody does
 	turns   []int
 }
@@ -201,7 +203,11 @@ func (l *load) run(d time.Duration) (done int, took time.Duration, err error) {
 	for i, c := range l.callers {
 		wg.Go(func() {
 			for time.Since(start) < d && failed.Load() == nil {
-				if err := c.do(l.next(i, l.turns[i])); err != nil {
+				request := l.next(i, l.turns[i])
+				if request == nil {
+					return
+				}
+				if err := c.do(request); err != nil {
 					if lost.Add(1) > count.Load()/mostLost+int64(len(l.callers)) || !passes(err) {
 						failed.CompareAndSwap(nil, &err)
 						return
@@ -249,4 +255,16 @@ func (l *load) cpu(d time.Duration, pid int) (float64, error) {
 		return 0, err
 	}
 	return float64((after - before).Microseconds()) / float64(max(n, 1)), nil
+}
+
+// handshake completes the TLS handshakes, which would otherwise be part of the first requests.
+func (l *load) handshake() error {
+	for _, c := range l.callers {
+		if conn, ok := c.conn.(*tls.Conn); ok {
+			if err := conn.Handshake(); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }

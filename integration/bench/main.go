@@ -29,12 +29,14 @@ type options struct {
 	renewals     int
 	profile      string // directory for CPU profiles of the servers, "" = none
 	verbose      bool
+	binary       string // that the nodes run, "" = this program
 }
 
 // roles are what a child process of this program can be.
 var roles = map[string]func([]string) error{
 	"server": serveNode, "bare-sign": bareSign, "raw-sign": rawSign, "bare-read": bareRead, "bare-raft": bareRaft,
 	"pki-state": pkiStateChild, "backup": backupChild,
+	"peers":    comparePeers,
 	"keystore": func([]string) error { return daemon.ServeKeyStore() }, // a node's, of this same program
 }
 

@@ -50,16 +50,21 @@ func (b *bench) startPKI() (*pkiCluster, error) {
 		return nil, err
 	}
 	b.pki = &pkiCluster{cluster: c}
-	for _, is := range []wire.CreateIssuer{{Name: issuerName + "-root", Kind: "root", Node: "n1"}, {Name: issuerName, Kind: "issuing", Parent: issuerName + "-root"}} {
-		is.Owner, is.Reason = "bench@example.com", "measure"
-		if _, err := c.client.CreateIssuer(b.ctx, is); err != nil {
-			return nil, fmt.Errorf("make the issuer %s: %w", is.Name, err)
-		}
-	}
-	if err := b.pki.wait(b, issuerName); err != nil {
+	if err := b.pki.createIssuer(b); err != nil {
 		return nil, err
 	}
 	return b.pki, b.pki.prepare()
+}
+
+// createIssuer creates a root and an issuing CA, and waits until the latter is ready.
+func (p *pkiCluster) createIssuer(b *bench) error {
+	for _, is := range []wire.CreateIssuer{{Name: issuerName + "-root", Kind: "root", Node: "n1"}, {Name: issuerName, Kind: "issuing", Parent: issuerName + "-root"}} {
+		is.Owner, is.Reason = "bench@example.com", "measure"
+		if _, err := p.client.CreateIssuer(b.ctx, is); err != nil {
+			return fmt.Errorf("create the issuer %s: %w", is.Name, err)
+		}
+	}
+	return p.wait(b, issuerName)
 }
 
 // wait until each instance has its CA certificate, a CRL and the responders.

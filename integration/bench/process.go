@@ -13,6 +13,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // child is a yardstick that runs as a process of its own. It says one line when it
@@ -99,12 +101,8 @@ func selfCPU() time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// ticksPerSecond is USER_HZ, which Linux has fixed for user space.
-const ticksPerSecond = 100
-
 // cpuOf is the CPU time that a process has used, in user and kernel mode, all its
-// threads together, with that of its children: a node's key store is one. Its grain is
-// 10 ms.
+// threads together, with that of its children: a node's key store is one.
 func cpuOf(pid int) (time.Duration, error) {
 	sum, err := cpuAlone(pid)
 	if err != nil {
@@ -135,24 +133,14 @@ func cpuOf(pid int) (time.Duration, error) {
 }
 
 func cpuAlone(pid int) (time.Duration, error) {
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	if err != nil {
-		return 0, fmt.Errorf("read the CPU time: %w", err)
+	// This is the clock that clock_getcpuclockid(3) returns. /proc has only ticks of 10 ms,
+	// which is too coarse for an idle server.
+	const schedClock = 2
+	var ts unix.Timespec
+	if err := unix.ClockGettime(int32(^pid<<3|schedClock), &ts); err != nil {
+		return 0, fmt.Errorf("read the CPU time of process %d: %w", pid, err)
 	}
-	// proc(5): the second field is a name in parentheses; utime and stime are 14 and 15.
-	fields := strings.Fields(string(b[strings.LastIndexByte(string(b), ')')+1:]))
-	if len(fields) < 13 {
-		return 0, fmt.Errorf("read the CPU time: %d fields", len(fields))
-	}
-	var ticks int64
-	for _, f := range fields[11:13] {
-		n, err := strconv.ParseInt(f, 10, 64)
-		if err != nil {
-			return 0, fmt.Errorf("read the CPU time: %w", err)
-		}
-		ticks += n
-	}
-	return time.Duration(ticks) * time.Second / ticksPerSecond, nil
+	return time.Duration(ts.Nano()), nil
 }
 
 // residentMiB is the resident memory of a process, and how much of it is anonymous: the

@@ -1,0 +1,135 @@
+//go:build linux && cgo
+
+package main
+
+import (
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/go-jose/go-jose/v4"
+	"golang.org/x/crypto/ssh"
+
+	"github.com/chancery-project/chancery/client"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/userinput"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+// chanceryProduct creates the keys and the issuer, all with default settings.
+func (b *bench) chanceryProduct(name string, c *cluster, in *inputs) (*product, error) {
+	keys := map[string]*jose.JSONWebKeySet{}
+	for key, purpose := range map[string]lifecycle.Purpose{"sig": "artifact", "jwt": "token", "ssh": lifecycle.ForSSH} {
+		set, err := b.createExported(c, key, purpose)
+		if err != nil {
+			return nil, fmt.Errorf("create key %s: %w", key, err)
+		}
+		keys[key] = set
+	}
+	var sshCAs []ssh.PublicKey
+	for _, k := range keys["ssh"].Keys {
+		public, err := ssh.NewPublicKey(k.Key)
+		if err != nil {
+			return nil, err
+		}
+		sshCAs = append(sshCAs, public)
+	}
+	// afterLeader selects the leader for 0 and a follower for 1.
+	afterLeader := func(offset int, listener func(node int) *target) func() (*target, error) {
+		return func() (*target, error) {
+			node, err := c.leader(b.ctx)
+			if err != nil || node == 0 {
+				return nil, errors.Join(errors.New("cannot find the leader"), err)
+			}
+			return listener((node-1+offset)%nodes + 1), nil
+		}
+	}
+	leader := afterLeader(0, c.api)
+	ca := &peerCA{serials: map[string]bool{}, ocspPath: wire.PathOCSP, responder: afterLeader(0, func(node int) *target {
+		return &target{address: c.public(node).address, tls: c.api(node).tls} // with TLS, like Vault's
+	})}
+	if err := b.createPeerIssuer(c, ca); err != nil {
+		return nil, err
+	}
+	issue := func(profile string, ttl time.Duration, revocable bool) *workload {
+		return &workload{target: leader, calls: pooled(poolSize, func(t *target, i int) call {
+			body := wire.IssueCertificate{Profile: profile, CSR: in.csrs[i].pem, TTL: lifecycle.Milliseconds(ttl.Milliseconds())}
+			return jsonCall(t, "POST", wire.Path(wire.PathIssueCertificate, issuerName), body, func(r *wire.IssuedCertificate) error {
+				return ca.check(in.csrs[i], r.PEM, revocable)
+			})
+		})}
+	}
+	ca.issue = issue("server", 72*time.Hour, true)
+
+	return &product{name: name, cpu: c.cpu, cluster: c, workloads: map[operation]*workload{
+		opSign: {target: leader, calls: pooled(poolSize, func(t *target, i int) call {
+			return jsonCall(t, "POST", wire.Path(wire.PathSign, "sig"), wire.SignRequest{Message: in.messages[i]}, func(r *wire.Signature) error {
+				found := keys["sig"].Key(r.KID)
+				if len(found) == 0 {
+					return errors.New("unknown kid")
+				}
+				return checkSignature(found[0].Key, in.messages[i], r.Signature)
+			})
+		})},
+		opJWT: {target: leader, calls: pooled(poolSize, func(t *target, i int) call {
+			body := wire.JWTRequest{Claims: fmt.Appendf(nil, `{"sub":"user-%d","aud":%q}`, i, audience), TTL: lifecycle.Milliseconds((5 * time.Minute).Milliseconds())}
+			return jsonCall(t, "POST", wire.Path(wire.PathJWT, "jwt"), body, func(r *wire.JWT) error { return checkJWT(keys["jwt"], r.Token) })
+		})},
+		opCert:      ca.issue,
+		opShortCert: issue("workload", 24*time.Hour, false),
+		opSSH: {target: leader, calls: pooled(poolSize, func(t *target, i int) call {
+			body := wire.SignSSH{PublicKey: string(ssh.MarshalAuthorizedKey(in.sshKeys[i])), Logins: []string{sshLogin}}
+			return jsonCall(t, "POST", wire.Path(wire.PathSSH, "ssh"), body, func(r *wire.SSHCertificate) error {
+				return checkSSHCertificate(sshCAs, in.sshKeys[i], r.Certificate)
+			})
+		})},
+		opOCSP: ca.ocspWorkload(),
+		opMetadata: {target: afterLeader(1, c.api), calls: pooled(1, func(t *target, _ int) call {
+			return jsonCall(t, "GET", wire.Path(wire.PathKey, "sig"), nil, func(r *struct{ Name string }) error { return checkName(r.Name, "sig") })
+		})},
+		opRevoke: ca.revokeWorkload(leader, func(t *target, serial []byte) call {
+			body := wire.RevokeCertificates{Issuer: issuerName, Serials: []string{hex.EncodeToString(serial)}, Reason: lifecycle.Superseded}
+			return jsonCall(t, "POST", wire.PathRevokeCertificates, body, func(r *wire.Operation) error {
+				if !r.Has(wire.Committed) {
+					return errors.New("the revocation is not committed")
+				}
+				return nil
+			})
+		}),
+	}}, nil
+}
+
+// createExported creates an ES256 key and returns its public keys.
+func (b *bench) createExported(c *cluster, name string, purpose lifecycle.Purpose) (*jose.JSONWebKeySet, error) {
+	k := wire.CreateKey{Name: name, Purpose: purpose, Alg: lifecycle.ES256, Owner: "bench@example.com", BusinessReason: "measure"}
+	if _, err := c.client.CreateKey(b.ctx, k, client.Wait(wire.Activated, time.Minute)); err != nil {
+		return nil, err
+	}
+	doc, err := c.client.Export(b.ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	set := new(jose.JSONWebKeySet)
+	return set, json.Unmarshal(doc, set)
+}
+
+// createPeerIssuer creates the issuer and adds its certificates to ca.
+func (b *bench) createPeerIssuer(c *cluster, ca *peerCA) error {
+	if err := (&pkiCluster{cluster: c}).createIssuer(b); err != nil {
+		return err
+	}
+	issuer, err := c.client.Issuer(b.ctx, issuerName)
+	if err != nil {
+		return err
+	}
+	for _, i := range issuer.Instances {
+		certs, err := userinput.Certificates("the issuer", []byte(i.PEM))
+		if err != nil {
+			return err
+		}
+		ca.certs = append(ca.certs, certs[0])
+	}
+	return nil
+}
