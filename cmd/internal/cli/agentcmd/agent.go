@@ -25,10 +25,10 @@ func NewCmdAgent() *cmdutil.Command {
 			"chancery agent --ssh people --login deploy --foreground --dir /run/user/1000/chancery",
 		},
 		Flags: []cmdutil.Flag{
-			cmdutil.String("ssh", "serve a temporary SSH key whose certificate is signed by `KEY` and renewed automatically").
+			cmdutil.String("ssh", "act as an ssh-agent, with automatically renewed certificates from the SSH CA `KEY`").
 				Complete(cmdutil.KeyNames),
 			cmdutil.StringSlice("login", "request SSH access as `USER`").DefaultText("your principal's name"),
-			cmdutil.String("pkcs11", "serve `KEY` through p11-kit-client.so to tools such as jarsigner and osslsigncode").
+			cmdutil.String("pkcs11", "let PKCS#11 tools such as jarsigner sign with `KEY`, through p11-kit-client.so").
 				Complete(cmdutil.KeyNames),
 			cmdutil.Bool("foreground", "run in the foreground, for example under systemd"),
 			cmdutil.String("dir", "create the sockets in `DIR`, which must be private to you").

@@ -18,7 +18,9 @@ func newCmdAuditAcknowledge() *cmdutil.Command {
 		Summary: "acknowledge that a node lost audit records",
 		Description: `
 			If a node's audit journal is deleted, truncated or replaced, "chancery status" reports a
-			problem and "chancery audit verify" fails. Find the cause, then run this command so that both succeed again. The cluster's log and signature reports still show that records were lost.`,
+			problem and "chancery audit verify" fails. Find the cause, then run this command to
+			clear those errors. The cluster's log and signature reports still show that records were
+			lost.`,
 		Examples: []string{"chancery audit acknowledge n3 --comment 'deleted by a cleanup job'"},
 		Flags:    []cmdutil.Flag{cmdutil.CommentFlag().Required()},
 		Complete: []cmdutil.Completer{cmdutil.NodeNames},

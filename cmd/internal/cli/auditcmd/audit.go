@@ -22,7 +22,7 @@ func NewCmdAudit() *cmdutil.Command {
 		Name:        "audit",
 		Category:    cmdutil.CategoryAudit,
 		Summary:     "read and verify a node's audit journal",
-		Description: "Each node records its own access decisions and signatures in a hash-chained journal.",
+		Description: "Each node keeps its own audit log, called the audit journal. It records the requests that the node allowed or denied, and the signatures that it made.",
 		Subcommands: []*cmdutil.Command{
 			newCmdAuditList(),
 			newCmdAuditVerify(),
@@ -176,11 +176,11 @@ func auditView(value any, items []wire.AuditRecord) output.View {
 func newCmdAuditVerify() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:     "verify",
-		Summary:  "verify an audit journal's hash chain",
+		Summary:  "check that a node's audit journal has not been tampered with",
 		Examples: []string{"chancery audit verify --node n1"},
 		Flags: slices.Concat(journalFlags(), []cmdutil.Flag{
 			cmdutil.String("anchor",
-				"check that the journal still contains the record `HEAD`; pass the SEQ:HASH that an earlier check printed; requires --dir"),
+				"fail unless the journal contains the record `HEAD`, given as SEQ:HASH from an earlier run; requires --dir"),
 		}),
 		Run: verifyAudit,
 	}
@@ -247,8 +247,8 @@ func showAuditCheck(s *cmdutil.Session, a *wire.AuditCheck) error {
 func journalFlags() []cmdutil.Flag {
 	return []cmdutil.Flag{
 		cmdutil.String("node", "read the journal of `NODE`").
-			DefaultText("the node that responds").Complete(cmdutil.NodeNames),
-		cmdutil.String("dir", "read from `DIR`, a stopped node's audit directory, instead of querying the cluster"),
+			DefaultText("the node that you connect to").Complete(cmdutil.NodeNames),
+		cmdutil.String("dir", "work offline, using the audit journal files in `DIR`"),
 	}
 }
 

@@ -22,7 +22,7 @@ func NewCmdLog() *cmdutil.Command {
 		Name:        "log",
 		Category:    cmdutil.CategoryAudit,
 		Summary:     "read and verify the tamper-evident log of changes",
-		Description: "The log stores each event as a leaf of an RFC 6962 Merkle tree.",
+		Description: "The log has an event for every change to the cluster. To make tampering detectable, the events are hashed into a Merkle tree (RFC 6962).",
 		Subcommands: []*cmdutil.Command{
 			newCmdLogList(),
 			newCmdLogShow(),
@@ -141,18 +141,19 @@ func extendLog(s *cmdutil.Session) error {
 func newCmdLogVerify() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:    "verify",
-		Summary: "verify the log against its Merkle root",
+		Summary: "check that the log has not been tampered with",
 		Description: `
-			By default, the command downloads every event and recomputes the root. If you pass the
-			--size and --root from an earlier check, the command verifies a proof instead. The proof
-			shows that the log still starts with exactly the events that it had at the earlier
-			check.`,
+			The command downloads every event and recomputes the log's Merkle root hash. It prints
+			the root hash and the number of events (leaves).
+
+			To check later that none of those events has changed, pass the printed values with
+			--root and --size. This check uses a Merkle proof, so it does not download the events.`,
 		Examples: []string{"chancery log verify"},
 		Flags: []cmdutil.Flag{
 			dataDirFlag(),
 			cmdutil.String("file", "verify the log dump in `FILE`; requires --root"),
-			cmdutil.String("root", "expect the Merkle root to be `HASH`, the base64 value printed by an earlier check"),
-			cmdutil.Uint64("size", "use `N` as the log's size at the earlier check; goes with --root"),
+			cmdutil.String("root", "compare the log with the root `HASH` that an earlier run printed"),
+			cmdutil.Uint64("size", "check only the first `N` events, the count that an earlier run printed; use with --root"),
 		},
 		Run: verifyLog,
 	}
@@ -273,5 +274,5 @@ func fromFlag() cmdutil.Flag {
 }
 
 func dataDirFlag() cmdutil.Flag {
-	return cmdutil.String("dir", "read from `DIR`, a stopped node's data directory, instead of querying the cluster")
+	return cmdutil.String("dir", "work offline, using a stopped node's data directory `DIR`")
 }

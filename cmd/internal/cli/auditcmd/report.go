@@ -29,7 +29,7 @@ func NewCmdReport() *cmdutil.Command {
 func newCmdReportInventory() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:     "inventory",
-		Summary:  "list every key pair with its node, its purpose and whether it is extractable",
+		Summary:  "list every key pair, where it is stored, and whether it can be exported",
 		Examples: []string{"chancery report inventory -o csv > keys.csv"},
 		Flags: []cmdutil.Flag{
 			cmdutil.LimitFlag(),

@@ -13,7 +13,7 @@ import (
 func newCmdReportCertificates() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:    "certificates",
-		Summary: "count the certificates that need renewal, by expiry date",
+		Summary: "count the certificates that need renewal, grouped by expiry date",
 		Examples: []string{
 			"chancery report certificates",
 			"chancery report certificates --expires-before 90d",

@@ -13,9 +13,10 @@ import (
 
 func newCmdReportRotation() *cmdutil.Command {
 	return &cmdutil.Command{
-		Name:     "rotation",
-		Summary:  "list key policy violations and the compliance controls they affect",
-		Examples: []string{"chancery report rotation"},
+		Name:        "rotation",
+		Summary:     "list keys that violate their policy, such as those overdue for rotation",
+		Description: "With -o wide, the report also shows the compliance controls that each violation affects.",
+		Examples:    []string{"chancery report rotation"},
 		Flags: []cmdutil.Flag{
 			cmdutil.LimitFlag(),
 			cmdutil.CursorFlag(),

@@ -12,7 +12,7 @@ import (
 func newCmdReportRevocations() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:     "revocations",
-		Summary:  "list key revocations and the consumers that still trust revoked keys",
+		Summary:  "list revoked keys and the verifiers that still trust them",
 		Examples: []string{"chancery report revocations --key ci"},
 		Flags: []cmdutil.Flag{
 			cmdutil.String("key", "filter by `KEY`").Query(wire.QueryKey).Complete(cmdutil.KeyNames),

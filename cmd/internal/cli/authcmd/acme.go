@@ -49,14 +49,14 @@ func runACMERevoke(s *cmdutil.Session) error {
 func newCmdACMERotateSecret() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:    "rotate-secret",
-		Summary: "rotate the secret that protects ACME bindings, orders and nonces",
+		Summary: "rotate the secret that the nodes use to authenticate ACME requests",
 		Description: `
 			By default, the previous secret is accepted for another week. If a node was compromised,
 			add --at-once to reject the previous secret immediately. Accounts and certificates are
 			not affected.`,
 		Examples: []string{"chancery acme rotate-secret --at-once"},
 		Flags: []cmdutil.Flag{
-			cmdutil.Bool("at-once", "invalidate unused bindings and pending orders immediately"),
+			cmdutil.Bool("at-once", "reject the old secret now, which invalidates pending orders and unused account bindings"),
 		},
 		Mutates: true,
 		Run:     runACMERotateSecret,
@@ -73,8 +73,8 @@ func newCmdACMEBind() *cmdutil.Command {
 		Args:    "PRINCIPAL",
 		Summary: "create an external account binding (EAB) for an ACME client",
 		Description: `
-			The binding lets a client register one account.
-			That account acts as PRINCIPAL when it requests certificates.`,
+			A client can use the binding to register one ACME account. That account gets the
+			permissions of PRINCIPAL.`,
 		Examples: []string{
 			"chancery issuer set corp --acme server",
 			"chancery acme bind web-01 --issuer corp --out web-01.eab",

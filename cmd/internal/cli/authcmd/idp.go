@@ -93,8 +93,8 @@ func newCmdIDPAdd() *cmdutil.Command {
 		Args:    "NAME",
 		Summary: "add an identity provider",
 		Description: `
-			To give a caller access, run 'chancery principal add' with the --jwt option, which maps
-			the claims in the caller's JWT to a principal.`,
+			Adding a provider grants no access by itself. To grant access, run 'chancery principal
+			add' and list the JWT claims to match in --jwt.`,
 		Examples: []string{
 			"chancery idp add github --issuer https://token.actions.githubusercontent.com --audience chancery",
 			"chancery idp add k8s --issuer https://kubernetes.default.svc --audience chancery --jwks k8s.jwks",
@@ -106,7 +106,7 @@ func newCmdIDPAdd() *cmdutil.Command {
 			cmdutil.String("ca", "verify the provider's TLS certificate with the CA in `FILE`").
 				DefaultText("the nodes' system roots"),
 			cmdutil.String("jwks",
-				"load the provider's public keys from `SOURCE`, an HTTPS URL or a file; a file is read only once").
+				"load the provider's JWKS from `SOURCE`, which is an HTTPS URL or a file to upload once").
 				DefaultText("OIDC discovery"),
 			cmdutil.Bool("replace", "replace an existing provider's settings"),
 			cmdutil.ProposalCommentFlag(),

@@ -270,12 +270,12 @@ func certHash(s *cmdutil.Session, word string) (string, error) {
 
 func grantFlags(verb string) []cmdutil.Flag {
 	return []cmdutil.Flag{
-		cmdutil.StringSlice("role", verb+" `ROLE`, such as signer, or signer:ci-* for only the keys named ci-*").
+		cmdutil.StringSlice("role", verb+" `ROLE`, such as signer; to limit a role to some keys, write signer:ci-*").
 			Complete(cmdutil.Words(lifecycle.Roles...)),
 		cmdutil.StringSlice("ssh-key", verb+" the SSH public key in `FILE`, used for login and approvals"),
 		cmdutil.StringSlice("jwt",
-			verb+" a JWT `IDENTITY`, written as a provider name followed by claims, such as 'github repository_id=123'"),
-		cmdutil.StringSlice("cert-of", verb+" the client certificate `CERT`: a file, or the hex SHA-256 of its public key"),
+			verb+" a workload `IDENTITY`: an identity provider and the JWT claims to match, such as 'github repository_id=123'"),
+		cmdutil.StringSlice("cert-of", verb+" a client certificate; `CERT` is a file, or the SHA-256 of the public key in hex"),
 		cmdutil.CACertFlag(),
 		cmdutil.ProposalCommentFlag(),
 		operation.FenceOrApprovalWaitFlag(),

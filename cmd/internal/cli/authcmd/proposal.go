@@ -36,7 +36,7 @@ func newCmdProposalList() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:        "list",
 		Summary:     "list pending proposals",
-		Description: "To list all proposals that are no longer pending, use --state ended.",
+		Description: "A proposal is a change that needs approval. To list past proposals, use --state ended.",
 		Examples:    []string{"chancery proposal list"},
 		Flags: []cmdutil.Flag{
 			cmdutil.Enum("state", "filter by `STATE`",
@@ -92,7 +92,7 @@ func newCmdProposalShow() *cmdutil.Command {
 		Flags: []cmdutil.Flag{
 			cmdutil.Bool("statement", "print only the text that approvers sign"),
 			cmdutil.String("out",
-				"write the text that approvers sign to `FILE`; safer than shell redirection, which may re-encode the text").
+				"write the text that approvers sign to `FILE`, byte for byte").
 				DefaultText("stdout"),
 		},
 		Complete: []cmdutil.Completer{proposalIDs},
@@ -151,9 +151,9 @@ func newCmdProposalApprove() *cmdutil.Command {
 		Args:    "ID",
 		Summary: "approve a proposal by signing it with your SSH key",
 		Description: `
-			The text that you sign is called the statement. If your SSH key is on another machine,
-			export the statement with 'chancery proposal show' and sign it on that machine with
-			ssh-keygen. Then pass the signature file to this command with --signature.`,
+			If your SSH key is on another machine, first save the text to sign with 'chancery
+			proposal show' and --statement. Sign that file with ssh-keygen on the other machine.
+			Then pass the signature to this command with --signature.`,
 		Examples: []string{"chancery proposal approve p-81c0ffee0001 --ssh-key ~/.ssh/id_ed25519"},
 		Flags: []cmdutil.Flag{
 			sshKeyFlag().DefaultText("your registered key in ssh-agent"),

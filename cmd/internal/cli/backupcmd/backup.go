@@ -96,9 +96,9 @@ func newCmdBackupCreateKey() *cmdutil.Command {
 		Args:    "FILE",
 		Summary: "generate a backup encryption key",
 		Description: `
-			The command writes the private key to FILE and prints the public key. Add the public key
-			to the list of recipients in the cluster setting named 'backup'. Store FILE away from
-			the nodes.`,
+			The command writes the private key to FILE and prints the public key. To use the key,
+			add the public key to "recipients" in the cluster setting named 'backup'. Store FILE
+			away from the nodes.`,
 		Examples: []string{"chancery backup create-key backup.key"},
 		Run:      createBackupKey,
 	}

@@ -96,11 +96,11 @@ func newCmdCertList() *cmdutil.Command {
 				Explain(map[string]string{
 					"good":      "neither expired nor revoked",
 					"current":   "good and not yet renewed",
-					"late":      "overdue for renewal, or affected by a problem in its CA chain",
+					"late":      "overdue for renewal, or issued by a CA that is revoked or cannot update its CRL",
 					"revoked":   "revoked permanently",
 					"on_hold":   "revoked temporarily; undo with 'chancery cert release'",
 					"expired":   "past its expiry date",
-					"announced": "logged before signing, but not yet issued",
+					"announced": "requested, but not yet issued",
 				}).Lenient().Query(wire.QueryState),
 		}, filterFlags(), []cmdutil.Flag{
 			cmdutil.FutureTime("expires-after", "select certificates that expire after `TIME`").Query(wire.QueryLasts),

@@ -30,12 +30,11 @@ func newCmdCertRenew() *cmdutil.Command {
 		Summary: "renew a certificate",
 		Description: `
 			The certificate's private key authenticates the request, so no other credential is
-			needed. With --renew-at or --daemon, the command also checks the CAs in the
-			certificate's chain. If a CA is revoked or can no longer sign its CRL, the certificate
-			is renewed early.
+			needed. With --renew-at or --daemon, the certificate is renewed early if a CA in its
+			chain has been revoked. The same happens if a CA can no longer update its CRL.
 
-			After a restore or a CA import, the cluster may have no record of a certificate. To renew
-			that certificate, you must also log in as a principal that may request the names in the certificate.
+			After a restore or a CA import, the cluster may have no record of a certificate. In that
+			case, you also need credentials that allow you to request the certificate's names.
 
 			The --exec command runs without a shell. The environment variable CHANCERY_CERT_FILE
 			contains the certificate's path. A failed --exec command is retried on the next run.
@@ -50,7 +49,7 @@ func newCmdCertRenew() *cmdutil.Command {
 			rootOutFlag(),
 			ttlFlag(),
 			cmdutil.String("profile", "apply `PROFILE` if the cluster has no record of the certificate").
-				DefaultText("the only profile that matches the certificate's usages and names").Complete(cmdutil.ProfileNames),
+				DefaultText("detected from the certificate").Complete(cmdutil.ProfileNames),
 			cmdutil.String("renew-at", "renew only after `FRACTION` of the lifetime has passed, such as 2/3, 0.5 or 70%").
 				DefaultText("immediately, or 2/3 with --daemon"),
 			cmdutil.Bool("daemon", "keep running and renew the certificate whenever it is due"),

@@ -54,11 +54,11 @@ func newCmdCertRevoke() *cmdutil.Command {
 			prints a warning and succeeds. With --wait published, the command instead keeps waiting
 			and fails at the timeout.
 
-			To revoke a certificate that is missing from the cluster's records, pass it as a FILE
-			argument. One of the cluster's CA keys must have signed the certificate. You also need
-			the admin or operator role on the issuer.
+			The cluster may have no record of a certificate that its CA issued, for example after a
+			restore. To revoke such a certificate, pass its FILE as an argument. You need the admin
+			or operator role on the issuer.
 
-			With --file or filters, the command asks for confirmation and skips CA and OCSP
+			When you use --file or filters, the command asks for confirmation. It skips CA and OCSP
 			responder certificates. To include those certificates, add --ca-cert or select them with
 			--profile.`,
 		Examples: []string{

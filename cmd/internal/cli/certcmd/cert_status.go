@@ -21,9 +21,9 @@ func newCmdCertStatus() *cmdutil.Command {
 		Args:    "SERIAL|FILE",
 		Summary: "check a certificate's revocation status",
 		Description: `
-			By default, a node returns a signed status, which is verified against the cluster's CA
-			bundle. The exit code is 5 for any status other than "good". If the cluster has no
-			record of issuing or revoking the certificate, the status is "unknown".`,
+			By default, the command queries a node and verifies the node's signature on the
+			response. The exit code is 5 for any status other than "good". If the cluster has no
+			record of the certificate, the status is "unknown".`,
 		Examples: []string{"chancery cert status db.pem"},
 		Flags: []cmdutil.Flag{
 			cmdutil.Duration("max-age", "reject a 'good' response that is older than `DURATION`", 5*time.Second),

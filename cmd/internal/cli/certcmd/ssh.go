@@ -33,14 +33,14 @@ func newCmdSSHSign() *cmdutil.Command {
 		Name:        "sign",
 		Args:        "KEY",
 		Summary:     "issue an SSH user or host certificate",
-		Description: "Specify --login for a user certificate or --host for a host certificate.",
+		Description: "Specify --login for a user certificate or --host for a host certificate. You may always request a login that matches your own Chancery user name.",
 		Examples: []string{
 			"chancery ssh sign people --public-key ~/.ssh/id_ed25519.pub --login deploy --out ~/.ssh/id_ed25519-cert.pub",
 			"chancery ssh sign hosts --public-key /etc/ssh/ssh_host_ed25519_key.pub --host web-1.example.com",
 		},
 		Flags: []cmdutil.Flag{
 			cmdutil.String("public-key", "certify the SSH public key in `FILE`").Required(),
-			cmdutil.StringSlice("login", "allow logging in as `USER`; you may always request your own principal's name"),
+			cmdutil.StringSlice("login", "make the certificate valid for the Unix account `USER`"),
 			cmdutil.StringSlice("host", "certify the key for `HOST`, a name or IP address"),
 			ttlFlag().DefaultText("8h with --login, 30d with --host"),
 			cmdutil.String("out", "write the certificate to `FILE`").DefaultText("NAME-cert.pub next to the public key"),
@@ -117,8 +117,9 @@ func newCmdSSHRevoke() *cmdutil.Command {
 			Servers reject the certificate once they have fetched the updated revocation list.
 
 			If the cluster has no record of the certificate, you need the admin or operator role on
-			the CA key. The revocation then applies to all of the CA's certificates
-			with that serial number. A certificate with serial number 0 is revoked by its key ID instead.`,
+			the CA key. In that case, Chancery revokes every certificate from that CA with the same
+			serial number. If the serial number is 0, Chancery matches certificates by key ID
+			instead.`,
 		Examples: []string{"chancery ssh revoke ~/.ssh/id_ed25519-cert.pub --reason keyCompromise"},
 		Flags: []cmdutil.Flag{
 			cmdutil.RevocationReasonFlag().Default(string(lifecycle.Unspecified)),

@@ -76,7 +76,7 @@ func newCmdNodeQuarantine() *cmdutil.Command {
 			"chancery node quarantine n2 --release",
 		},
 		Flags: []cmdutil.Flag{
-			cmdutil.Bool("release", "lift the quarantine"),
+			cmdutil.Bool("release", "end the quarantine"),
 			reasonFlag(),
 			operation.FenceWaitFlag(),
 		},
@@ -96,7 +96,7 @@ func newCmdNodeDrain() *cmdutil.Command {
 		Name:        "drain",
 		Args:        "NAME",
 		Summary:     "pause signing on a node for maintenance",
-		Description: "If the node is the leader, it hands over leadership. A drained voter still votes.",
+		Description: "If the node is the leader, it hands over leadership. A drained node still counts toward the quorum.",
 		Examples:    []string{"chancery node drain n2 --for 2h --reason 'new kernel'"},
 		Flags: []cmdutil.Flag{
 			cmdutil.String("for", "resume automatically after `DURATION`, at most 7d").DefaultText(defaultDrain.String()),
@@ -270,9 +270,9 @@ func newCmdNodeToken() *cmdutil.Command {
 			cmdutil.String("ttl", "expire the join token after `DURATION`").DefaultText("10m"),
 			cmdutil.String("out", "write the join token to a new `FILE` with mode 0600").DefaultText("stdout"),
 			cmdutil.Bool("print-command", "print the commands to run on the new machine"),
-			cmdutil.String("replace", "remove `NODE` when the new node joins, and make the new node a voter or signer in its place").
+			cmdutil.String("replace", "replace `NODE`, which is removed when the new node joins and takes over its duties").
 				Complete(cmdutil.NodeNames),
-			cmdutil.String("adopt", "replace a `NODE` that lost its disk, and reuse the key pairs in that node's HSM").
+			cmdutil.String("adopt", "let a `NODE` that lost its disk rejoin with the keys that are still in its HSM").
 				Complete(cmdutil.NodeNames),
 			cmdutil.Bool("voter", "promote the new node to voter once it has caught up"),
 			cmdutil.Bool("signer", "allow the new node to hold keys and sign"),
@@ -364,5 +364,5 @@ func promoteNode(s *cmdutil.Session) error {
 }
 
 func reasonFlag() cmdutil.Flag {
-	return cmdutil.Text("reason", "record `TEXT` in the log")
+	return cmdutil.Text("reason", "record `TEXT` as the reason in the cluster's log")
 }

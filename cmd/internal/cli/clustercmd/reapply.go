@@ -15,12 +15,15 @@ func newCmdNodeReapply() *cmdutil.Command {
 		Args:    "NAME",
 		Summary: "recover lost revocations from a node that still has them",
 		Description: `
-			If a voter's disk is rolled back undetected, the cluster can lose committed changes. A
-			node that still has those changes stops replicating, and chancery status reports
-			entries_lost. Leave that node running. This command copies the node's revocations and other
-			restrictions, such as suspensions, to the cluster with their original dates. It also invalidates all unused
-			join tokens. Other changes stay lost. Rebuild the node afterwards.
-			The output lists at most 1,000 of the recovered changes.`,
+			Use this command when 'chancery status' reports entries_lost. That problem means that a
+			disk was rolled back and the cluster lost recent changes. The node NAME still has those
+			changes, so leave it running.
+
+			The command copies revocations, suspensions and other restrictions from that node to the
+			cluster. They keep their original dates. Other changes are not recovered. The command
+			also invalidates all unused join tokens. Its output lists at most 1,000 changes.
+
+			Afterwards, reset the node with 'chancery node rebuild'.`,
 		Examples: []string{"chancery node reapply n1 --plan", "chancery node reapply n1"},
 		Flags:    []cmdutil.Flag{cmdutil.YesFlag()},
 		Complete: []cmdutil.Completer{cmdutil.NodeNames},

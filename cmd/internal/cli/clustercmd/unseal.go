@@ -16,11 +16,11 @@ func NewCmdUnseal() *cmdutil.Command {
 		Name:     "unseal",
 		Args:     "NODE",
 		Category: cmdutil.CategoryCluster,
-		Summary:  "allow a sealed node to sign again",
+		Summary:  "let a node sign again after an emergency stop (seal)",
 		Examples: []string{"chancery unseal n2 --reason 'investigation found no intrusion'"},
 		Flags: []cmdutil.Flag{
 			reasonFlag().Required(),
-			cmdutil.String("id", "cancel the emergency stop (seal) with this `ID`, as listed by 'chancery node show'").
+			cmdutil.String("id", "select the seal to remove by `ID`, if the node has several; see 'chancery node show'").
 				DefaultText("the node's only seal"),
 			operation.ApprovalWaitFlag(),
 			operation.BreakGlassFlag(),

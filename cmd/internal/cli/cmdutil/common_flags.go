@@ -4,11 +4,11 @@ import "github.com/chancery-project/chancery/fsm/lifecycle"
 
 // PublicFlag selects the listeners that serve signed statuses.
 func PublicFlag() Flag {
-	return StringSlice("public", "get the status from a node's public `URL`, which needs no credentials").SessionEnv("CHANCERY_PUBLIC")
+	return StringSlice("public", "check the status without credentials, using a node's public `URL`").SessionEnv("CHANCERY_PUBLIC")
 }
 
 // CommentFlag records a comment in the log.
-func CommentFlag() Flag { return Text("comment", "record `TEXT` in the log") }
+func CommentFlag() Flag { return Text("comment", "add the comment `TEXT` to the cluster's log") }
 
 // ProposalCommentFlag is --comment for changes whose comment is stored only in a proposal.
 func ProposalCommentFlag() Flag {
@@ -20,7 +20,7 @@ func LimitFlag() Flag { return Int("limit", "return at most `N` items", 0) }
 
 // CursorFlag selects the page of ListAll.
 func CursorFlag() Flag {
-	return String("cursor", "continue from the `CURSOR` printed with the previous page")
+	return String("cursor", "fetch the next page, using the `CURSOR` that the previous page printed")
 }
 
 // YesFlag skips Session.Confirm.
@@ -31,7 +31,7 @@ func IdentityFlag() Flag { return String("identity", "decrypt backups with the p
 
 // CACertFlag makes Session.ReadCertificate select the CA certificate in a file.
 func CACertFlag() Flag {
-	return Bool("ca-cert", "select the CA certificate in the file instead of the leaf certificate")
+	return Bool("ca-cert", "use the CA certificate, not the leaf, from a certificate chain file")
 }
 
 // RevocationReasonFlag is the flag that Session.RevocationReason validates and reads.

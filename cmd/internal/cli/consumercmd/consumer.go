@@ -22,8 +22,9 @@ func NewCmdConsumer() *cmdutil.Command {
 		Category: cmdutil.CategoryKeys,
 		Summary:  "register verifiers and track which public keys they have loaded",
 		Description: `
-			A consumer is a registered verifier. Rotations wait until every required consumer
-			confirms that it has loaded the new public keys.`,
+			A consumer is a service that verifies a key's signatures and is registered with
+			Chancery. It reports which public keys it has loaded. By default, a rotation waits until
+			every consumer has loaded the new public keys.`,
 		Subcommands: []*cmdutil.Command{
 			newCmdConsumerRegister(),
 			newCmdConsumerList(),
@@ -41,7 +42,7 @@ func newCmdConsumerShow() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:     "show",
 		Args:     "NAME",
-		Summary:  "show a consumer and the public keys that it has confirmed loading",
+		Summary:  "show a registered verifier and the public keys that it has loaded",
 		Examples: []string{"chancery consumer show eu"},
 		Complete: []cmdutil.Completer{consumerNames},
 		Run:      cmdutil.ShowAction((*client.Client).Consumer, consumerView),
@@ -52,7 +53,7 @@ func newCmdConsumerRetire() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:     "retire",
 		Args:     "NAME",
-		Summary:  "retire a consumer so that rotations no longer wait for it",
+		Summary:  "unregister a verifier so that rotations no longer wait for it",
 		Examples: []string{"chancery consumer retire eu --comment 'the region was closed'"},
 		Flags: []cmdutil.Flag{
 			cmdutil.CommentFlag(),
@@ -73,7 +74,7 @@ func newCmdConsumerRegister() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:        "register",
 		Args:        "NAME",
-		Summary:     "register a consumer and print its one-time enrolment token",
+		Summary:     "register a verifier and print its one-time enrolment token",
 		Description: "To register a new consumer, specify both --owner and --key.",
 		Examples: []string{
 			"chancery consumer register eu --owner web@example.com --key web --out eu.enrolment",
@@ -81,16 +82,16 @@ func newCmdConsumerRegister() *cmdutil.Command {
 		Flags: []cmdutil.Flag{
 			cmdutil.Text("owner", "record `OWNER` as the person or team responsible for the consumer"),
 			cmdutil.StringSlice("key", "register the consumer as a verifier of `KEY`").Complete(cmdutil.KeyNames),
-			cmdutil.Text("contact", "record the `ADDRESS` to contact if the consumer is late loading new keys"),
-			cmdutil.Enum("class", "set the consumer's `CLASS`", lifecycle.ConsumerClasses...).
+			cmdutil.Text("contact", "record a contact `ADDRESS`, for when this verifier holds up a rotation"),
+			cmdutil.Enum("class", "choose whether rotations wait for this verifier, by `CLASS`", lifecycle.ConsumerClasses...).
 				Lenient().DefaultText("required").
 				Explain(map[string]string{
 					string(lifecycle.Required): "rotations wait until the consumer has loaded the new keys",
-					string(lifecycle.Advisory): "Chancery reports if the consumer is late loading new keys, but rotations do not wait",
-					string(lifecycle.Observer): "the consumer is only listed as depending on the key",
+					string(lifecycle.Advisory): "rotations do not wait, but Chancery reports it if the consumer falls behind",
+					string(lifecycle.Observer): "rotations do not wait; the consumer only appears in reports",
 				}),
-			cmdutil.Int("expect", "require `N` of the consumer's machines to confirm that they loaded the keys", 0).DefaultText("1"),
-			cmdutil.String("lifetime", "require the consumer to confirm its loaded keys at least every `DURATION`").DefaultText("24h"),
+			cmdutil.Int("expect", "make rotations wait until `N` of this verifier's machines have loaded the new keys", 0).DefaultText("1"),
+			cmdutil.String("lifetime", "require the verifier to report which keys it has loaded at least every `DURATION`").DefaultText("24h"),
 			cmdutil.String("out", "write the enrolment token to a new `FILE` with mode 0600").DefaultText("stdout"),
 			cmdutil.Bool("replace", "update an existing consumer; settings that you omit keep their current values"),
 			cmdutil.Bool("again", "update an existing consumer and create a new enrolment token"),
@@ -182,7 +183,7 @@ func registered(s *cmdutil.Session, reg *wire.ConsumerRegistration, err error, f
 func newCmdConsumerList() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:     "list",
-		Summary:  "list consumers, plus any unregistered clients that fetch public keys",
+		Summary:  "list registered verifiers and other clients that fetch public keys",
 		Examples: []string{"chancery consumer list"},
 		Flags: []cmdutil.Flag{
 			cmdutil.String("key", "list only the consumers of `KEY`").Complete(cmdutil.KeyNames),
@@ -265,7 +266,7 @@ func newCmdConsumerEnrol() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:    "enrol",
 		Args:    "NAME",
-		Summary: "exchange an enrolment token for the consumer's API token",
+		Summary: "exchange a one-time enrolment token for a verifier's API token",
 		Description: `
 			Run this command on the verifier's machine. It writes the API token to the --out file.
 			In later commands, pass that file with --token-file.`,
@@ -328,16 +329,16 @@ func newCmdConsumerWaive() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:    "waive",
 		Args:    "NAME",
-		Summary: "let one rotation step proceed without a consumer's confirmation",
+		Summary: "let a rotation continue without waiting for one verifier",
 		Examples: []string{
 			"chancery consumer waive eu --key web --version 2 --comment 'the region is down'",
 		},
 		Flags: []cmdutil.Flag{
 			cmdutil.String("key", "unblock the rotation of `KEY`").Required().Complete(cmdutil.KeyNames),
-			cmdutil.Uint64("version", "unblock version `N`: the new version for --gate activate, the old one for withdraw").Required(),
-			cmdutil.Enum("gate", "unblock the rotation step named `GATE`", lifecycle.Gates...).
+			cmdutil.Uint64("version", "unblock version `N`, the version that is waiting to be activated or withdrawn").Required(),
+			cmdutil.Enum("gate", "unblock this step (`GATE`) of the rotation", lifecycle.Gates...).
 				Lenient().Default(string(lifecycle.GateActivate)),
-			cmdutil.String("for", "stop waiting for this consumer for `DURATION`").DefaultText("7d"),
+			cmdutil.String("for", "keep the waiver in effect for `DURATION`").DefaultText("7d"),
 			cmdutil.CommentFlag().Required(),
 			operation.ApprovalWaitFlag(),
 			operation.BreakGlassFlag(),

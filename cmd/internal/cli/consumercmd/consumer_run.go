@@ -46,10 +46,10 @@ func newCmdConsumerConfirm() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:     "confirm",
 		Args:     "NAME",
-		Summary:  "confirm that a verifier has loaded a trust set",
+		Summary:  "report that a verifier has loaded a set of public keys",
 		Examples: []string{"chancery consumer confirm eu --jwks web.jwks"},
 		Flags: slices.Concat([]cmdutil.Flag{
-			cmdutil.String("jwks", "confirm that the verifier has loaded the trust set in `FILE`").Required(),
+			cmdutil.String("jwks", "report that the verifier has loaded the JWKS in `FILE`").Required(),
 		}, instanceFlags()),
 		Complete: []cmdutil.Completer{consumerNames},
 		Run:      confirmConsumer,
@@ -93,17 +93,17 @@ func newCmdConsumerRun() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:    "run",
 		Args:    "NAME",
-		Summary: "keep a verifier's trust set file up to date",
+		Summary: "keep a local file of trusted public keys up to date",
 		Description: `
-			Whenever the trust set changes, the command replaces the file atomically, runs the --exec
-			command, and confirms the update to the cluster.`,
+			When the public keys change, the command replaces the file atomically and runs the
+			--exec command. It then tells the cluster that this verifier has the new keys.`,
 		Examples: []string{"chancery consumer run eu --out web.jwks"},
 		Flags: slices.Concat([]cmdutil.Flag{
-			cmdutil.String("out", "write the trust set to `FILE`").Required(),
-			cmdutil.Enum("format", "write the trust set in `FORMAT`", "jwks", "ssh").Default("jwks"),
-			cmdutil.String("revoked-out", "write sshd's RevokedKeys list to `FILE`; applies only to --format ssh").
+			cmdutil.String("out", "write the public keys to `FILE`").Required(),
+			cmdutil.Enum("format", "write the public keys in `FORMAT`", "jwks", "ssh").Default("jwks"),
+			cmdutil.String("revoked-out", "write the SSH key revocation list (KRL) to `FILE`; use with --format ssh").
 				DefaultText("the --out path plus .krl"),
-			cmdutil.String("exec", "run the shell `COMMAND` after each update; CHANCERY_JWKS holds the updated file's path"),
+			cmdutil.String("exec", "run the shell `COMMAND` after each update, with the file's path in CHANCERY_JWKS"),
 			cmdutil.Duration("exec-timeout", "stop the --exec command after `DURATION`", 30*time.Second),
 			cmdutil.Duration("every", "check for changes every `DURATION`", 10*time.Second),
 			cmdutil.Bool("once", "update once and exit"),
@@ -167,8 +167,8 @@ func installKeys(s *cmdutil.Session, ctx context.Context, file string, jwks []by
 
 func instanceFlags() []cmdutil.Flag {
 	return []cmdutil.Flag{
-		cmdutil.String("key", "use the trust set of `KEY`").
+		cmdutil.String("key", "use the public keys of `KEY`").
 			DefaultText("the consumer's only key").Complete(cmdutil.KeyNames),
-		cmdutil.Text("instance", "identify this machine as `NAME` in confirmations").DefaultText("the host name"),
+		cmdutil.Text("instance", "identify this machine to the cluster as `NAME`").DefaultText("the host name"),
 	}
 }

@@ -12,8 +12,8 @@ import (
 // EscrowFlags declares --escrow and --no-escrow.
 func EscrowFlags() []cmdutil.Flag {
 	return []cmdutil.Flag{
-		cmdutil.String("escrow", "encrypt a recovery copy of the shared key with the RSA public key in `FILE`"),
-		cmdutil.Bool("no-escrow", "keep no recovery copy of the shared key"),
+		cmdutil.String("escrow", "keep a recovery copy of the key, encrypted with the RSA public key in `FILE`"),
+		cmdutil.Bool("no-escrow", "do not keep a recovery copy of the key"),
 	}
 }
 
@@ -29,17 +29,17 @@ func PasswordFlag() cmdutil.Flag {
 
 // ThroughHostFlag allows a plaintext key in a node's memory.
 func ThroughHostFlag() cmdutil.Flag {
-	return cmdutil.Bool("through-host", "unwrap an Ed25519 key in software if the HSM cannot unwrap it")
+	return cmdutil.Bool("through-host", "let nodes decrypt an Ed25519 key in memory if their HSM cannot import it encrypted")
 }
 
 // ObjectFlag selects the private key to adopt.
 func ObjectFlag() cmdutil.Flag {
-	return cmdutil.String("object", "use the existing HSM key at the PKCS#11 `URI`, such as pkcs11:object=LABEL")
+	return cmdutil.String("object", "find the key in the HSM by its PKCS#11 `URI`, such as pkcs11:object=LABEL")
 }
 
 // PublicKeyFlag supplies the public half of an imported or adopted key.
 func PublicKeyFlag() cmdutil.Flag {
-	return cmdutil.String("public-key", "read the existing key's certificate chain or public key from `FILE`")
+	return cmdutil.String("public-key", "read the key's certificate chain or public key from `FILE`")
 }
 
 // IssuerFlags declares every flag that Load reads.

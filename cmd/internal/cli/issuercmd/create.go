@@ -25,7 +25,9 @@ func newCmdIssuerCreate() *cmdutil.Command {
 			Use --root, --parent or --external to create a single CA instead. With --custody shared,
 			every node holds the CA keys, so they survive the loss of a node.
 
-			To take over an existing CA, pass its key and certificate with --file. If the key is in an HSM, pass the key with --object and the certificate with --public-key. In both cases, you must also pass --crl or --no-crl.
+			To import an existing CA, pass its key and certificate with --file. If the key is in an
+			HSM, use --object for the key and --public-key for the certificate. An import also
+			requires either --crl or --no-crl.
 
 			The command waits up to 20 seconds for every reachable node to serve the new CA, and
 			prints a warning if a node is not ready.`,
@@ -41,21 +43,20 @@ func newCmdIssuerCreate() *cmdutil.Command {
 			cmdutil.String("parent", "create an intermediate CA signed by `ISSUER`").Complete(cmdutil.IssuerNames),
 			cmdutil.Bool("external",
 				"create an intermediate CA signed outside Chancery; continue with 'chancery issuer csr'"),
-			cmdutil.Enum("custody", "use `MODE` to choose where private keys are stored",
+			cmdutil.Enum("custody", "choose which nodes store the private key, by custody `MODE`",
 				lifecycle.Shared, lifecycle.Singleton, lifecycle.Distributed).
 				Explain(map[string]string{
 					string(lifecycle.Shared):      "the same key pair on every node",
 					string(lifecycle.Singleton):   "one key pair on one node; the default for a root",
 					string(lifecycle.Distributed): "a separate key pair on each node; the default for other CAs",
 				}),
-			cmdutil.String("node", "store the root's key on `NODE`; for a shared key, give a comma-separated list of"+
-				" nodes").
-				DefaultText("the first signing node; all signing nodes for a shared key").Complete(cmdutil.NodeNames),
+			cmdutil.String("node", "store the root's key on `NODE`; with --custody shared, list several nodes separated by commas").
+				DefaultText("the first signing node, or all of them if shared").Complete(cmdutil.NodeNames),
 			cmdutil.AlgorithmFlag(lifecycle.ES256, lifecycle.ES384, lifecycle.RS256, lifecycle.PS256).Lenient(),
 			cmdutil.Int("bits", "generate an RSA key of `N` bits, 3072 or 4096", 0).DefaultText("3072"),
 		}, custody.IssuerFlags(), []cmdutil.Flag{
 			crlFlag(),
-			cmdutil.Bool("no-crl", "confirm that the existing CA has never revoked a certificate"),
+			cmdutil.Bool("no-crl", "import without a CRL, because the CA has never revoked a certificate"),
 			operation.NoWaitIssuerFlag(),
 			operation.BreakGlassFlag(),
 		}, caCertificateFlags()),

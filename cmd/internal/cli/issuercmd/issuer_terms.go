@@ -106,20 +106,17 @@ func newCmdIssuerSet() *cmdutil.Command {
 		Flags: slices.Concat(caCertificateFlags(), []cmdutil.Flag{
 			cmdutil.String("crl-every", "reissue CRLs at least every `DURATION`, such as 24h"),
 			cmdutil.String("crl-valid", "expire CRLs after `DURATION`, which must be at least twice --crl-every"),
-			cmdutil.Bool("shard-crl", "publish the CRL in smaller parts as well as in full"),
+			cmdutil.Bool("shard-crl", "publish partitioned CRLs in addition to the full CRL"),
 			cmdutil.String("ocsp-valid", "expire OCSP responses after `DURATION`"),
-			cmdutil.Bool("strict-issuance", "record each certificate in the Raft log before signing it, so that none can go unrecorded"),
+			cmdutil.Bool("strict-issuance", "log each certificate before signing it, so that a crash cannot leave one unrecorded"),
 			cmdutil.String("acme",
-				"offer the comma-separated `PROFILES` over ACME; the first is the default; pass '' to disable ACME").
+				"enable ACME for the comma-separated `PROFILES`, default profile first; '' disables ACME").
 				Complete(cmdutil.ProfileNames),
 			cmdutil.String("acme-terms", "require new ACME accounts to accept the terms of service at `URL`"),
 			cmdutil.String("acme-challenges",
-				"let ACME accounts without an external account binding use the "+
-					"comma-separated challenge `TYPES` (http-01, dns-01, tls-alpn-01); '' disables "+
-					"challenges"),
-			cmdutil.String("acme-networks", "restrict ACME validation connections to the comma-separated `CIDRS`"),
-			cmdutil.String("acme-as", "grant the permissions of `PRINCIPAL` to ACME accounts that have no external "+
-				"account binding").
+				"accept the comma-separated ACME challenge `TYPES` (http-01, dns-01, tls-alpn-01); '' disables challenges"),
+			cmdutil.String("acme-networks", "validate ACME challenges only for addresses in the comma-separated `CIDRS`"),
+			cmdutil.String("acme-as", "give ACME clients that use challenges the permissions of `PRINCIPAL`").
 				Complete(cmdutil.PrincipalNames),
 			operation.ApprovalWaitFlag(),
 			operation.BreakGlassFlag(),
@@ -148,11 +145,10 @@ func setIssuer(s *cmdutil.Session) error {
 func caCertificateFlags() []cmdutil.Flag {
 	return []cmdutil.Flag{
 		cmdutil.String("cn",
-			"set the CA's common name to `NAME` instead of the issuer's name; if each node has its own CA key, a short key ID is appended"),
+			"use `NAME` as the CA's common name instead of the issuer's name; per-node CA certificates add a key ID to it"),
 		cmdutil.String("organization", "set the organization in the CA's subject to `NAME`"),
 		cmdutil.Int("path-len",
-			"allow at most `N` levels of CAs below this one; by default, a new root allows 1 "+
-				"and any other new issuer allows 0", 0),
+			"allow at most `N` levels of CAs below this one; a new root defaults to 1, other CAs to 0", 0),
 		cmdutil.StringSlice("permit-dns", "restrict certificates to `DOMAIN` and its subdomains"),
 		cmdutil.StringSlice("permit-ip", "restrict certificates to IP addresses in `CIDR`, such as 10.0.0.0/8"),
 		cmdutil.String("validity", "expire CA certificates after `DURATION`, such as 365d"),

@@ -20,8 +20,8 @@ func NewCmdProfile() *cmdutil.Command {
 		Category: cmdutil.CategoryCertificates,
 		Summary:  "manage certificate profiles",
 		Description: `
-			A profile defines a certificate's key types, usages and lifetime, and which names each
-			principal may request.`,
+			A profile is a certificate template. It sets the key types, usages and lifetime. It also
+			controls who may request which names.`,
 		Subcommands: []*cmdutil.Command{
 			newCmdProfileList(),
 			newCmdProfileShow(),
@@ -89,12 +89,11 @@ func runProfileSet(s *cmdutil.Session) error {
 
 func newCmdProfileDrop() *cmdutil.Command {
 	return &cmdutil.Command{
-		Name:    "drop",
-		Args:    "NAME",
-		Summary: "delete a profile",
-		Description: "If you delete a profile that overrides a built-in profile, the built-in profile " +
-			"applies again.",
-		Examples: []string{"chancery profile drop web"},
+		Name:        "drop",
+		Args:        "NAME",
+		Summary:     "delete a profile",
+		Description: "If a built-in profile has the same name, that built-in profile applies again.",
+		Examples:    []string{"chancery profile drop web"},
 		Flags: []cmdutil.Flag{
 			cmdutil.ProposalCommentFlag(),
 			operation.ApprovalWaitFlag(),

@@ -23,9 +23,9 @@ func newCmdIssuerCrossSign() *cmdutil.Command {
 		Args:    "NAME",
 		Summary: "cross-sign a root with another root",
 		Description: `
-			NAME is the root to cross-sign. Afterwards, new and renewed certificates under NAME chain to
-			both roots, so verifiers may trust either one. If NAME has one level of intermediates,
-			the root in --by needs a path length of at least 2. To undo the cross-signing, revoke
+			NAME is the root to cross-sign. Certificates that are issued or renewed afterwards chain
+			to both roots, so verifiers can trust either root. If NAME has an intermediate CA below
+			it, the --by root needs a path length of at least 2. To undo the cross-signing, revoke
 			the cross-certificate.`,
 		Examples: []string{"chancery issuer cross-sign corp-root --by corp-root2"},
 		Flags:    rolloverFlags(cmdutil.String("by", "sign with the root `ISSUER`")),
@@ -43,9 +43,9 @@ func newCmdIssuerMove() *cmdutil.Command {
 		Args:    "NAME",
 		Summary: "move an intermediate CA to another parent",
 		Description: `
-			The new parent certifies the issuer's existing keys. Existing certificates stay valid.
-			New and renewed certificates chain to the new parent, so verifiers must trust the new
-			parent's root before you move the issuer.`,
+			The CA keeps its keys and gets new CA certificates from the new parent. Existing
+			certificates stay valid. New and renewed certificates chain to the new parent. Before
+			you run this command, make sure that verifiers trust the new parent's root.`,
 		Examples: []string{"chancery issuer move corp --parent corp-root2"},
 		Flags:    rolloverFlags(cmdutil.String("parent", "use `ISSUER` as the new parent")),
 		Complete: []cmdutil.Completer{cmdutil.IssuerNames},

@@ -21,9 +21,9 @@ var creatablePurposes = []lifecycle.Purpose{
 
 var purposeMeanings = map[string]string{
 	string(lifecycle.ForArtifact):  "files and digests",
-	string(lifecycle.ForCode):      "software releases; the cluster's log records every signature",
+	string(lifecycle.ForCode):      "software releases, with every signature recorded in the cluster's log",
 	string(lifecycle.ForToken):     "JWTs, such as access tokens",
-	string(lifecycle.ForAssertion): "JWTs that authenticate a client; same defaults as token",
+	string(lifecycle.ForAssertion): "JWTs that authenticate a client, such as OAuth client assertions",
 	string(lifecycle.ForSSH):       "SSH certificates",
 	string(lifecycle.ForTimestamp): "RFC 3161 timestamps",
 }
@@ -51,9 +51,9 @@ func newCmdKeyCreate() *cmdutil.Command {
 			cmdutil.AlgorithmFlag(lifecycle.Algorithms...),
 			cmdutil.Int("bits", "generate an RSA key of `N` bits, from 2048 to 4096", 0).DefaultText("3072"),
 			cmdutil.Bool("if-absent", "succeed if the key already exists with the same purpose, algorithm and issuer"),
-			cmdutil.Enum("custody", "use `MODE` to choose where private keys are stored", lifecycle.Distributed, lifecycle.Singleton, lifecycle.Shared).
+			cmdutil.Enum("custody", "choose which nodes store the private key, by custody `MODE`", lifecycle.Distributed, lifecycle.Singleton, lifecycle.Shared).
 				Explain(custodyMeanings).Lenient().DefaultText("distributed"),
-			cmdutil.StringSlice("node", "store the key on `NODE`; applies to singleton and shared custody").
+			cmdutil.StringSlice("node", "store the key on `NODE`; requires --custody singleton or shared").
 				PipedValue("NODE").Complete(cmdutil.NodeNames),
 		}, custody.EscrowFlags()...)),
 		Mutates: true,
@@ -71,8 +71,7 @@ func newKeyFlags(own []cmdutil.Flag) []cmdutil.Flag {
 	}
 	optional := []cmdutil.Flag{
 		cmdutil.String("issuer",
-			"use the CA `ISSUER` to issue certificates for this key; required for timestamp keys, and for keys "+
-				"used with jarsigner or osslsigncode").
+			"get a certificate for this key from the CA `ISSUER`; needed for timestamps, jarsigner and osslsigncode").
 			Complete(cmdutil.IssuerNames),
 		cmdutil.StringSlice("label", "add the label `KEY=VALUE`"),
 		cmdutil.String("policy", "override the default policy with the fields in `FILE` (JSON, TOML or YAML)"),

@@ -42,21 +42,22 @@ func newCmdKeyRewrap() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:    "rewrap",
 		Args:    "REQUEST",
-		Summary: "encrypt a shared key offline, for delivery to another node",
+		Summary: "encrypt a shared key for a new node, offline",
 		Description: `
-			REQUEST is the file from 'chancery key share --request'. The command decrypts the key in
-			memory and encrypts it for the node. It uses the node's single-use transport key, which is in the
-			request. The command does not contact the cluster.
+			REQUEST is the file from 'chancery key share --request'. That file contains the node's
+			transport key, which is a single-use public key. The command decrypts the shared key in
+			memory, then encrypts it with the transport key. The command does not contact the
+			cluster.
 
-			Anyone who can replace the request file can obtain the shared key. Before you deliver the output,
-			check that this command and 'chancery key share' printed the same transport key.`,
+			An attacker who replaces the request file could obtain the shared key. This command and
+			'chancery key share' both print the transport key's fingerprint. Compare the two
+			fingerprints before you upload the output.`,
 		Examples: []string{
 			"chancery key rewrap n4.req --file root.escrow --escrow-key escrow.key --out n4.env",
 			"chancery key rewrap n4.req --file ca.p12 --out n4.env",
 		},
 		Flags: []cmdutil.Flag{
-			cmdutil.String("file", "read the key from `FILE`, which is either the key's escrow copy or the file that"+
-				" you imported").Required(),
+			cmdutil.String("file", "read the key from `FILE`: its recovery (escrow) copy, or the file that you imported").Required(),
 			cmdutil.String("escrow-key", "decrypt the escrow copy with the private key in `FILE`"),
 			custody.PasswordFlag(),
 			cmdutil.String("out", "write the encrypted key to `FILE`").Required(),

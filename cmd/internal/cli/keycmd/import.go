@@ -18,12 +18,12 @@ func newCmdKeyImport() *cmdutil.Command {
 		Args:    "NAME",
 		Summary: "import a private key from a file",
 		Description: `
-			The command sends an encrypted copy of the key to each signing node, so the key has
-			shared custody (the same key pair on each node). The file may be encrypted and may contain the key's certificate chain.
-			The file can be at most 1 MiB.
+			The command encrypts the key and sends a copy to each signing node. The file may be
+			password-protected, and may include the key's certificate chain. The size limit is 1
+			MiB.
 
-			To share the key with another node later, you need the original file or an escrow copy.
-			To import a CA, use 'chancery issuer create --file'.`,
+			To copy the key to a new node later, you will need the original file or a recovery copy
+			(see --escrow). To import a CA, use 'chancery issuer create --file'.`,
 		Examples: []string{
 			"chancery key import apt --purpose artifact --file key.pem --owner release@example.com --reason 'sign packages'",
 			"chancery key import win --purpose code --file win.pfx --password-file pw --owner release@example.com --reason 'sign installers'",
@@ -47,9 +47,9 @@ func newCmdKeyAdopt() *cmdutil.Command {
 		Args:    "NAME",
 		Summary: "register a private key that is already in an HSM",
 		Description: `
-			Each signing node searches its own PKCS#11 token for the private key. If the private key
-			matches the public key, the node becomes a holder of the key. The private key must be
-			non-extractable. Chancery never modifies or erases an adopted key.`,
+			Each signing node looks for the private key in its own HSM. Every node that finds the
+			key can then sign with it. The private key must be non-extractable. Chancery never
+			modifies or erases an adopted key.`,
 		Examples: []string{
 			"chancery key adopt win --purpose code --object 'pkcs11:object=bought' --public-key chain.pem --owner release@example.com --reason 'sign installers'",
 		},

@@ -19,8 +19,9 @@ func NewCmdKey() *cmdutil.Command {
 		Category: cmdutil.CategoryKeys,
 		Summary:  "create, rotate and revoke signing keys",
 		Description: `
-			A key has numbered versions, one of which is active and signs. An instance is one node's
-			key pair for a version. The trust set holds the public keys that verifiers should accept.`,
+			Each rotation creates a new version of a key. Only the active version signs. By default,
+			each node has its own key pair for a version, called an instance. A key's trust set is
+			the set of public keys that verifiers should accept, published as a JWKS.`,
 		Subcommands: []*cmdutil.Command{
 			newCmdKeyCreate(),
 			newCmdKeyImport(),
@@ -67,7 +68,7 @@ func newCmdKeyList() *cmdutil.Command {
 			cmdutil.String("selector", "filter by label `SELECTOR`, such as team=release,tier!=dev").
 				Alias("l").Query(wire.QuerySelector),
 			cmdutil.Enum("purpose", "filter by `PURPOSE`", lifecycle.Purposes...).Lenient().Query(wire.QueryPurpose),
-			cmdutil.Enum("state", "filter by the `STATE` of the active or newest version", stateNames()...).
+			cmdutil.Enum("state", "filter by the `STATE` of each key's current version", stateNames()...).
 				Lenient().Query(wire.QueryState),
 			cmdutil.Text("owner", "filter by `OWNER`").Query(wire.QueryOwner),
 			cmdutil.String("match", "search names, owners and business reasons for `TEXT`").Query(wire.QueryMatch),
@@ -118,7 +119,9 @@ func newCmdKeyConfirm() *cmdutil.Command {
 		Args:    "NAME",
 		Summary: "confirm that a key is still needed",
 		Description: `
-			Owners must regularly review why each key exists. To change how often, set business_reason_confirm with 'chancery cluster set'. This command records the review.`,
+			Owners must regularly review whether their keys are still needed. This command records
+			such a review. The cluster setting business_reason_confirm sets how often a review is
+			due.`,
 		Examples: []string{"chancery key confirm ci --reason 'release tarballs are still signed'"},
 		Flags: []cmdutil.Flag{
 			cmdutil.Text("reason", "record `TEXT` as the reason why the key is still needed").Required(),
@@ -263,11 +266,11 @@ func newCmdKeyExport() *cmdutil.Command {
 		Args:    "NAME",
 		Summary: "export a key's public keys",
 		Description: `
-			Without a filter, the command exports the key's current trust set. For sshd, use the ssh
-			format for TrustedUserCAKeys and the krl format for RevokedKeys.
+			By default, the command exports every public key that verifiers should currently accept.
+			For sshd, use the ssh format for TrustedUserCAKeys and the krl format for RevokedKeys.
 
-			Admins can export a shared key's encrypted recovery copy with --format escrow. Only the
-			offline escrow key can decrypt the copy.`,
+			If the key was created with --escrow, an admin can export its encrypted recovery copy
+			with --format escrow. To decrypt the copy, you need the private escrow key.`,
 		Examples: []string{
 			"chancery key export ci --format jwks > ci.jwks",
 			"chancery key export ci --node n1 --format pem > n1.pem",

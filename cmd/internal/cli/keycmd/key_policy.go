@@ -74,8 +74,8 @@ func newCmdKeyPolicySet() *cmdutil.Command {
 		Args:    "NAME",
 		Summary: "change a key's policy, owner, business reason or labels",
 		Description: `
-			The policy file does not have to be complete: list the fields that you want to change.
-			You can also pass the edited output of 'chancery key policy get'.`,
+			In the policy file, list only the fields that you want to change. You can also pass the
+			edited output of 'chancery key policy get'.`,
 		Examples: []string{"chancery key policy set ci --policy policy.json --plan"},
 		Flags: []cmdutil.Flag{
 			cmdutil.String("policy", "read policy fields from `FILE` (JSON, TOML or YAML)"),

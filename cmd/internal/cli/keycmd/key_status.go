@@ -18,11 +18,11 @@ func newCmdKeyStatus() *cmdutil.Command {
 		Args:    "[NAME]",
 		Summary: "check whether a key can be trusted now",
 		Description: `
-			The status is signed by a node and verified against the cluster's CA bundle. The exit
-			code is 5 for any status other than "good".`,
+			A node signs the response, and the command verifies that signature. The exit code is 5
+			for any status other than "good".`,
 		Examples: []string{"chancery key status ci"},
 		Flags: []cmdutil.Flag{
-			cmdutil.String("kid", "check the public key whose full ID is `KID`; omit NAME"),
+			cmdutil.String("kid", "look up the key by its full key ID `KID` instead of by NAME"),
 			cmdutil.Duration("max-age", "reject a 'good' response that is older than `DURATION`", 5*time.Second),
 			cmdutil.PublicFlag(),
 		},

@@ -19,11 +19,11 @@ func newCmdKeyRotate() *cmdutil.Command {
 		Summary: "create the next version of a key",
 		Description: `
 			The new version is published first, so that verifiers can load it. It starts signing
-			after the pre-publication period, which is the lead field of the key's policy.
+			after a delay, which is set by the "lead" field of the key's policy.
 
-			With --custody shared, the new version and all later versions use shared custody. For a
-			key that is already shared, also pass --escrow to change the escrow key, or --node to change the nodes that
-			hold the key.`,
+			To give every node the same key pair from now on, pass --custody shared. You can also
+			use --custody shared on a key that is already shared, to change its --escrow or --node
+			settings.`,
 		Examples: []string{
 			"chancery key rotate ci",
 			"chancery key rotate ci --wait active --timeout 2h",
@@ -31,12 +31,11 @@ func newCmdKeyRotate() *cmdutil.Command {
 		},
 		Flags: append([]cmdutil.Flag{
 			cmdutil.Bool("from-keystores",
-				"recover a version that was lost in a restore, using the key pairs that remain in"+
-					" the nodes' key stores"),
+				"recover a key version that a restored backup lacks but the nodes' HSMs still have"),
 			cmdutil.CommentFlag(),
 			operation.WaitFlag(wire.Committed, wire.Prepared, wire.Published, wire.Activated).Default(wire.Prepared),
 			operation.BreakGlassFlag(),
-			cmdutil.Enum("custody", "change the key's custody to `MODE`", lifecycle.Shared),
+			cmdutil.Enum("custody", "change how the key is stored, to custody `MODE`", lifecycle.Shared),
 			custody.HoldersFlag(),
 		}, custody.EscrowFlags()...),
 		Complete: []cmdutil.Completer{cmdutil.KeyNames},
@@ -80,7 +79,7 @@ func newCmdKeyActivate() *cmdutil.Command {
 		Flags: []cmdutil.Flag{
 			versionFlag(),
 			cmdutil.Bool("early",
-				"skip the pre-publication period, although verifiers may not have the new key yet; requires --comment"),
+				"activate now, even if verifiers have not had time to fetch the new key; requires --comment"),
 			cmdutil.CommentFlag(),
 			operation.FenceOrApprovalWaitFlag().Default(wire.Committed),
 			operation.BreakGlassFlag(),
@@ -144,12 +143,11 @@ func runKeyResume(s *cmdutil.Session) error {
 
 func newCmdKeyDeactivate() *cmdutil.Command {
 	return &cmdutil.Command{
-		Name:    "deactivate",
-		Args:    "NAME",
-		Summary: "stop signing with a version permanently",
-		Description: "Existing signatures remain verifiable during the verify window, a grace period " +
-			"set in the key's policy.",
-		Examples: []string{"chancery key deactivate ci --version 1"},
+		Name:        "deactivate",
+		Args:        "NAME",
+		Summary:     "stop signing with a version permanently",
+		Description: "Existing signatures still verify for a grace period, which is set by verify_window in the key's policy.",
+		Examples:    []string{"chancery key deactivate ci --version 1"},
 		Flags: []cmdutil.Flag{
 			versionFlag(),
 			cmdutil.CommentFlag(),
@@ -171,8 +169,8 @@ func newCmdKeyDestroy() *cmdutil.Command {
 		Args:    "NAME",
 		Summary: "schedule a version's private keys for erasure",
 		Description: `
-			The keys are erased after the waiting period in the key's policy. Until then, --cancel
-			stops the erasure.`,
+			The keys are erased after a delay, which is set by destroy_wait in the key's policy.
+			Until then, you can stop the erasure with --cancel.`,
 		Examples: []string{
 			"chancery key destroy ci --version 1",
 			"chancery key destroy ci --version 1 --cancel",
@@ -214,9 +212,9 @@ func newCmdKeyRevoke() *cmdutil.Command {
 			Only a revocation with the reason certificateHold can be undone. Use --plan to preview
 			the effects of a revocation.
 
-			If the reason is a compromise, the public keys leave the trust set immediately.
-			Otherwise, existing signatures remain verifiable during the verify window, a grace
-			period set in the key's policy.`,
+			If the reason is a compromise, existing signatures stop verifying immediately. With any
+			other reason, they still verify for a grace period. That period is set by verify_window
+			in the key's policy.`,
 		Examples: []string{
 			"chancery key revoke ci --reason keyCompromise --comment 'laptop stolen'",
 			"chancery key revoke ci --reason keyCompromise --plan",
@@ -301,7 +299,7 @@ func lostPairs(s *cmdutil.Session, name string) (map[string]string, error) {
 }
 
 func versionFlag() cmdutil.Flag {
-	return cmdutil.Uint64("version", "select version `N`").DefaultText("chosen automatically if only one qualifies")
+	return cmdutil.Uint64("version", "select version `N`").DefaultText("automatic, if only one version is eligible")
 }
 
 func compromisedSinceFlag() cmdutil.Flag {
@@ -309,7 +307,7 @@ func compromisedSinceFlag() cmdutil.Flag {
 }
 
 func distrustFlag() cmdutil.Flag {
-	return cmdutil.Bool("distrust", "stop publishing the revoked public keys now, even if --reason is not a compromise")
+	return cmdutil.Bool("distrust", "stop publishing the public keys now, with no grace period for existing signatures")
 }
 
 func selectedVersion(s *cmdutil.Session) wire.VersionVerb {

@@ -13,8 +13,8 @@ func newCmdKeyReplace() *cmdutil.Command {
 		Args:    "NAME",
 		Summary: "revoke a key and activate a new version immediately",
 		Description: `
-			Use this command in an emergency. Verifiers reject new signatures until they reload the
-			trust set. For a planned change, use 'chancery key rotate'.`,
+			Use this command in an emergency. Verifiers reject new signatures until they have
+			fetched the new public keys. For a planned change, use 'chancery key rotate'.`,
 		Examples: []string{
 			"chancery key replace ci --emergency --reason keyCompromise --plan",
 			"chancery key replace ci --emergency --reason keyCompromise --comment 'found in a public repository'",

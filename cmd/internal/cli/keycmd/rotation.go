@@ -19,8 +19,9 @@ func NewCmdRotation() *cmdutil.Command {
 		Category: cmdutil.CategoryKeys,
 		Summary:  "monitor and control key rotations",
 		Description: `
-			A rotation passes two checkpoints, called gates. At the "activate" gate, the new version
-			starts signing. At the "withdraw" gate, the old version leaves the trust set.`,
+			A rotation waits for verifiers at two steps, called gates. The "activate" gate comes
+			before the new version starts signing. The "withdraw" gate comes before the old version
+			is removed from the published keys.`,
 		Subcommands: []*cmdutil.Command{
 			newCmdRotationList(),
 			newCmdRotationShow(),
@@ -195,7 +196,7 @@ func newCmdRotationSkip() *cmdutil.Command {
 			"chancery rotation skip ci --gate activate --comment 'the region is down'",
 		},
 		Flags: []cmdutil.Flag{
-			cmdutil.Enum("gate", "skip the wait before the rotation step `GATE`", lifecycle.Gates...).DefaultText("the step that is waiting"),
+			cmdutil.Enum("gate", "skip the wait at this `GATE`", lifecycle.Gates...).DefaultText("the step that is waiting"),
 			versionFlag(),
 			cmdutil.CommentFlag().Required(),
 			operation.ApprovalWaitFlag(),

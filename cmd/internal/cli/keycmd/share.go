@@ -20,23 +20,26 @@ func newCmdKeyShare() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:    "share",
 		Args:    "NAME",
-		Summary: "share a key or issuer with another node",
+		Summary: "copy a shared key or CA key to another node",
 		Description: `
-			Nodes cannot export a shared key, so you need its escrow copy or the imported file.
-			First use --request to get the node's single-use transport key. Then encrypt the shared key for that node with
-			'chancery key rewrap', which works offline. Finally, send the result with --envelope.
+			Nodes cannot export private keys. You must supply the key yourself, either from its
+			recovery (escrow) copy or from the file that you imported.
 
-			If the key was adopted from an HSM, first copy it to the new node's HSM with the vendor's tools. Then run this command without --request or --envelope.`,
+			First, run this command with --request to get a single-use public key from the node.
+			Next, run 'chancery key rewrap' offline to encrypt your key for that node. Finally, run
+			this command with --envelope to upload the result.
+
+			If the key was adopted from an HSM, first copy it to the new node's HSM with the
+			vendor's tools. Then run this command without --request or --envelope.`,
 		Examples: []string{
 			"chancery key share root --node n4 --request n4.req",
 			"chancery key share root --node n4 --envelope n4.env",
 		},
 		Flags: []cmdutil.Flag{
 			cmdutil.String("node", "give `NODE` a copy of the key").Required().Complete(cmdutil.NodeNames),
-			cmdutil.String("request", "start sharing: write the node's single-use public key to `FILE`, for 'chancery key rewrap'"),
-			cmdutil.String("envelope", "send the encrypted key in `FILE` to the node; create the file with 'chancery key"+
-				" rewrap'"),
-			cmdutil.Bool("cancel", "cancel sharing, and destroy the single-use key that --request created on the node"),
+			cmdutil.String("request", "write the request `FILE` that 'chancery key rewrap' needs"),
+			cmdutil.String("envelope", "upload the encrypted key `FILE` that 'chancery key rewrap' wrote"),
+			cmdutil.Bool("cancel", "cancel an earlier --request"),
 			cmdutil.Uint64("version", "share version `N`").DefaultText("the active version"),
 			custody.ThroughHostFlag(),
 			cmdutil.ProposalCommentFlag(),

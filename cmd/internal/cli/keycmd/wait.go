@@ -11,14 +11,16 @@ func newCmdKeyWait() *cmdutil.Command {
 		Args:    "NAME",
 		Summary: "wait until a key version reaches a rotation stage",
 		Description: `
-			The command checks every node that it can reach. A version counts as active only once a node can sign with it. For an issuer, the command also waits for the version's CA
-			certificates, CRLs and OCSP responders. If --timeout expires first, the exit code is 3.`,
+			The command checks every node that it can reach. A version is "published" when verifiers
+			can fetch it, and "active" when a node can sign with it. It is "withdrawn" when it is no
+			longer published. For a CA key, the command also waits until CA certificates, CRLs and
+			OCSP are ready. If --timeout expires first, the exit code is 3.`,
 		Examples: []string{
 			"chancery key wait web --timeout 2h",
 			"chancery key wait web --version 1 --for withdrawn",
 		},
 		Flags: []cmdutil.Flag{
-			cmdutil.Enum("for", "wait for `STAGE`", operation.Published, operation.Active, operation.Withdrawn).
+			cmdutil.Enum("for", "wait until the version reaches `STAGE`", operation.Published, operation.Active, operation.Withdrawn).
 				Default(string(operation.Active)),
 			cmdutil.Uint64("version", "wait for version `N`").DefaultText("the newest"),
 		},

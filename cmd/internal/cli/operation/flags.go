@@ -12,14 +12,14 @@ var Levels = []string{
 }
 
 var levelMeanings = map[string]string{
-	wire.Committed:    "the change is stored on a majority of the voters",
-	wire.Approved:     "the change is applied, after approval if required",
+	wire.Committed:    "a majority of the voting nodes has stored the change",
+	wire.Approved:     "the change has received any approvals that it needs, and is applied",
 	wire.Prepared:     "the new key pairs exist",
 	wire.Published:    "nodes serve the updated public keys or CRLs",
 	wire.Activated:    "the new version is signing",
-	wire.Fenced:       "every node enforces the change or has stopped signing",
-	wire.Settled:      "signing requests that began before the change have finished or timed out",
-	wire.AllConfirmed: "all required consumers have loaded the change",
+	wire.Fenced:       "every node has applied the change or stopped signing",
+	wire.Settled:      "signing requests that were already in progress have finished or timed out",
+	wire.AllConfirmed: "the registered verifiers (required consumers) have loaded the change",
 	wire.Destroyed:    "the private keys are erased",
 }
 
@@ -46,6 +46,5 @@ func FenceOrApprovalWaitFlag() cmdutil.Flag {
 // BreakGlassFlag bypasses approval rules.
 func BreakGlassFlag() cmdutil.Flag {
 	return cmdutil.Text("break-glass",
-		"bypass approval and log `REASON`; allowed only for admins listed in the "+
-			"break_glass setting")
+		"skip approval in an emergency, giving a `REASON`; you must be listed in the cluster setting break_glass")
 }

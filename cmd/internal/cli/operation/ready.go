@@ -155,7 +155,7 @@ func FinishIssuer(s *cmdutil.Session, name string, op *wire.Operation, err error
 
 // NoWaitIssuerFlag disables the additional wait of FinishIssuer.
 func NoWaitIssuerFlag() cmdutil.Flag {
-	return cmdutil.Bool("no-wait", "return without waiting for CA certificates, CRLs and OCSP responders")
+	return cmdutil.Bool("no-wait", "return without waiting until the nodes are ready to serve the CA")
 }
 
 // AwaitPublication extends the level "published" from the node that reported it to every reachable

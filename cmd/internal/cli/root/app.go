@@ -170,9 +170,9 @@ func globalFlags() []cmdutil.Flag {
 		cmdutil.String("token-file", "authenticate with the API token or JWT in `FILE`").SessionEnv("CHANCERY_TOKEN_FILE"),
 		cmdutil.Enum("output", "print results in `FORMAT`", output.Formats...).SessionEnv("CHANCERY_OUTPUT").Alias("o"),
 		cmdutil.String("timeout", "stop waiting after `DURATION`").SessionEnv("CHANCERY_TIMEOUT").DefaultText("1m"),
-		cmdutil.String("request-id", "identify the request by `ID`; reuse the ID to retry without applying a change twice").SessionEnv("CHANCERY_REQUEST_ID"),
+		cmdutil.String("request-id", "use `ID` as an idempotency key, so that a retry cannot apply a change twice").SessionEnv("CHANCERY_REQUEST_ID"),
 		cmdutil.Bool("plan", "preview a change without applying it").Alias("dry-run"),
-		cmdutil.Bool("stale", "allow outdated results, so that reads work without a quorum"),
+		cmdutil.Bool("stale", "accept results that may be out of date; works even without a quorum"),
 		cmdutil.Bool("verbose", "log each request attempt to stderr"),
 	}
 }

@@ -20,7 +20,7 @@ import (
 func NewCmdBackupNow() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:     "now",
-		Summary:  "back up this machine's node now",
+		Summary:  "take a backup of the local node now",
 		Examples: []string{"sudo chancery backup now"},
 		Flags: []cmdutil.Flag{
 			configFlag(),

@@ -28,7 +28,7 @@ func NewCmdJoin() *cmdutil.Command {
 			configFlag(),
 			cmdutil.String("token-file", "read the join token from `FILE`, or - for stdin").Required(),
 			cmdutil.Bool("adopt",
-				"reuse a lost node's key pairs in this HSM; the join token must also be created with --adopt"),
+				"reuse the keys that are already in this node's HSM; needs a join token created with --adopt"),
 		},
 		RunLocal: runJoin,
 	}
@@ -67,7 +67,7 @@ func NewCmdNodeRebuild() *cmdutil.Command {
 		Examples: []string{"sudo chancery node rebuild --config /etc/chancery/chancery.toml"},
 		Flags: []cmdutil.Flag{
 			configFlag(),
-			cmdutil.Bool("discard-lost-entries", "rebuild even if the node has revocations that the cluster has lost"),
+			cmdutil.Bool("discard-lost-entries", "rebuild even if this node has the only copy of some revocations"),
 		},
 		RunLocal: runNodeRebuild,
 	}

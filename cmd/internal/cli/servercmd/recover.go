@@ -32,12 +32,12 @@ func NewCmdRecover() *cmdutil.Command {
 			configFlag(),
 			cmdutil.String("gone", "remove the comma-separated `NODES`; list every node except this one"),
 			cmdutil.String("others-stopped",
-				"specify the `TIME` when the last of the other nodes stopped; include seconds, as in 2026-12-18T09:30:15Z"),
+				"declare that all other nodes had stopped by `TIME`, such as 2026-12-18T09:30:15Z"),
 			signAsFlag(),
 			evidenceFlag(),
 			cmdutil.IdentityFlag(),
 			cmdutil.Bool("nothing-withdrawn",
-				"assert that this node received every revocation and suspension, so that keys can sign immediately"),
+				"resume signing immediately; use only if this node has every revocation and suspension"),
 			cmdutil.Bool("without-guard",
 				"continue even if the data directory was restored from an old copy"),
 		},
@@ -167,10 +167,10 @@ func recoveryView(p daemon.RecoveryPlan) output.View {
 
 func signAsFlag() cmdutil.Flag {
 	return cmdutil.String("sign-as",
-		"authorize the recovery with `FILE`, the private key of an admin's client certificate")
+		"authorize the recovery with the admin's private key in `FILE`, such as admin.key")
 }
 
 func evidenceFlag() cmdutil.Flag {
 	return cmdutil.String("evidence",
-		"search `DIR` for withdrawals-* backup files and node data directories, and recover their revocations; the backup directory is always searched")
+		"recover revocations from the backup files and node data directories in `DIR`, as well as from the backup directory")
 }

@@ -24,9 +24,9 @@ func NewCmdPrincipalRescue() *cmdutil.Command {
 		Name:    "rescue",
 		Summary: "create a new admin after all admin credentials are lost",
 		Description: `
-			On one voter, run the command as root with --out. The command prints a code and waits.
-			Then, on other voters, run the command as root and pass that code with --confirm.
-			Continue until a majority of the voters has agreed.`,
+			You need root access to a majority of the voting nodes. On the first node, run the
+			command with --out. It prints a code and waits. On the other nodes, run the command with
+			--confirm and that code.`,
 		Examples: []string{
 			"chancery principal rescue --out admin",
 			"chancery principal rescue --confirm 2b7x-k3qd-m5fa-77pe",

@@ -34,7 +34,7 @@ func NewCmdRestore() *cmdutil.Command {
 			evidenceFlag(),
 			cmdutil.Bool("check", "verify and summarize the backup without restoring it"),
 			cmdutil.Bool("nothing-withdrawn",
-				"assert that nothing was revoked or suspended after the backup, so keys can sign immediately"),
+				"resume signing immediately; use only if nothing was revoked or suspended after the backup"),
 		},
 		Mutates: true,
 		Run:     runRestore,

@@ -16,15 +16,15 @@ func NewCmdSeal() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:        "seal",
 		Category:    cmdutil.CategoryServer,
-		Summary:     "stop signing immediately on this machine's node",
+		Summary:     "stop the local node from signing immediately",
 		Description: "This emergency stop works without a quorum. To let the node sign again, use 'chancery unseal'.",
 		Examples: []string{
 			"chancery seal --local --reason 'suspected intrusion'",
 			"chancery seal --local --key ci --reason 'unexpected signatures'",
 		},
 		Flags: []cmdutil.Flag{
-			cmdutil.Bool("local", "confirm that you want to seal only this machine's node (required)"),
-			cmdutil.Text("reason", "record `TEXT` in the log once the cluster is reachable").Required(),
+			cmdutil.Bool("local", "confirm that only the local node will stop signing (required)"),
+			cmdutil.Text("reason", "record `TEXT` as the reason for the emergency stop").Required(),
 			cmdutil.String("key", "seal only `KEY`, so that other keys keep signing").DefaultText("all keys").Complete(cmdutil.KeyNames),
 			configFlag(),
 			socketFlag(),

@@ -34,10 +34,9 @@ func NewCmdServer() *cmdutil.Command {
 			configFlag(),
 			cmdutil.Bool("check-config", "validate the configuration and exit"),
 			cmdutil.Bool("without-guard",
-				"vote in Raft even if the data directory may be an old copy; this can lose committed changes"),
+				"skip the check for a rolled-back data directory; the cluster may lose committed changes"),
 			cmdutil.String("accept-leader",
-				"accept the leader with this `ID`, even if outdated local state lists that leader as a non-voter "+
-					"or as quarantined"),
+				"trust the leader `ID` that this node rejects as 'not eligible to lead'"),
 			cmdutil.Bool("end-with-stdin", "exit when stdin closes").Hidden(),
 		},
 		RunLocal: runServer,

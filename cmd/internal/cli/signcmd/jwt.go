@@ -105,7 +105,7 @@ func newCmdJWTVerify() *cmdutil.Command {
 		Description: "Without TOKEN, the JWT is read from stdin. Specify either --key or --jwks.",
 		Examples:    []string{`chancery jwt verify --key web "$(cat token.jwt)"`},
 		Flags: []cmdutil.Flag{
-			cmdutil.String("key", "verify online against `KEY`").Complete(cmdutil.KeyNames),
+			cmdutil.String("key", "ask the cluster to verify the JWT against `KEY`").Complete(cmdutil.KeyNames),
 			cmdutil.String("jwks", "verify offline against the JWKS in `FILE`"),
 		},
 		Run: verifyJWT,

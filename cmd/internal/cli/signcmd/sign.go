@@ -30,8 +30,8 @@ func NewCmdSign() *cmdutil.Command {
 		Summary:  "sign a file or a digest",
 		Description: `
 			The signature covers exactly the input bytes, with no added prefix. By default, the
-			signature is printed as base64. With --out, it is written as DER for ECDSA and as raw
-			bytes otherwise.`,
+			signature is printed as base64. With --out, an ECDSA signature is written as DER, and
+			other signatures as raw bytes.`,
 		Examples: []string{
 			"chancery sign ci --in hello.txt --out hello.sig",
 			"tar c src | chancery sign ci --in - --out src.sig",

@@ -24,8 +24,8 @@ func NewCmdVerify() *cmdutil.Command {
 		Summary:  "verify a signature",
 		Description: `
 			The signature may be DER, raw, base64, hex, PEM, a JWS or a JSON bundle. The exit code
-			is 5 if the signature does not verify. Offline verification cannot detect revocations
-			that are newer than the JWKS file.`,
+			is 5 if the signature does not verify. With --offline, the command cannot tell if the
+			key was revoked after you downloaded the JWKS file.`,
 		Examples: []string{
 			"chancery verify ci --in hello.txt --sig hello.sig",
 			"chancery verify ci --in hello.txt --sig hello.sig --offline --jwks ci.jwks",
@@ -34,7 +34,7 @@ func NewCmdVerify() *cmdutil.Command {
 			cmdutil.String("in", "read the signed data from `FILE`, or - for stdin").Required(),
 			cmdutil.String("sig", "read the signature from `FILE`").Required(),
 			cmdutil.Bool("digest", "treat the input as a precomputed digest, in binary or hex"),
-			cmdutil.String("kid", "accept only signatures by the key ID `KID`; the first 8 characters are enough"),
+			cmdutil.String("kid", "require a signature from the key with ID `KID`; the first 8 characters are enough"),
 			cmdutil.Bool("offline", "verify without contacting the cluster; requires --jwks"),
 			cmdutil.String("jwks", "read the trusted public keys from the JWKS in `FILE`; requires --offline"),
 			cmdutil.PublicFlag(),
