@@ -43,6 +43,11 @@ func (p *Peer) RevokeUnrecorded(ctx context.Context, c *command.RevokeUnrecorded
 	return p.propose(ctx, "certificate.unrecorded", c.Node, c)
 }
 
+// ReserveUnstored records until when the node's unstored certificates may be valid.
+func (p *Peer) ReserveUnstored(ctx context.Context, c *command.ReserveUnstored) (state.Outcome, error) {
+	return p.propose(ctx, "certificate.reserve", c.Node, c)
+}
+
 func (p *Peer) proposeIssuance(ctx context.Context, verb string, about lifecycle.NodeID, c command.Body) (state.Outcome, error) {
 	n, err := p.identify(ctx, verb, about)
 	if err != nil {

@@ -199,9 +199,16 @@ func instanceByKey(v *state.View, issuer lifecycle.KeyID, spki []byte) *lifecycl
 
 // SetProfile adds or replaces a certificate profile.
 func (s *Service) SetProfile(ctx context.Context, req Request, name string, terms lifecycle.ProfileTerms) (Result, error) {
-	return s.change(ctx, req, access.ProfileEdit, "", func(*state.View) (command.Body, []command.RowRef, error) {
+	return s.change(ctx, req, access.ProfileEdit, "", func(v *state.View) (command.Body, []command.RowRef, error) {
 		if err := pki.CheckProfile(&terms); err != nil {
 			return nil, nil, Refuse(state.Invalid, "", "%v", err)
+		}
+		if terms.Stored() {
+			terms.Store = nil // the default has one encoding, which older nodes can read
+		}
+		// A proposal is logged before the command's handler sees it.
+		if err := v.CheckStoreFormat(name, &terms).Err(); err != nil {
+			return nil, nil, err
 		}
 		return &command.SetProfile{Name: name, Terms: terms}, nil, nil
 	})

@@ -137,6 +137,9 @@ func (t *attempts) answer(ctx context.Context, base string, resp *http.Response,
 		t.uncertain = true
 		return result{err: err}, ""
 	}
+	if isUnstored(t.out) && elapsed(started, time.Now()) > t.client.cfg.SignDeadline {
+		return result{err: ErrLate, retry: true, answered: true}, ""
+	}
 	if cl.answer != nil {
 		cl.answer(base, resp.Header)
 	}
@@ -238,4 +241,16 @@ type stream struct {
 func (s *stream) Close() error {
 	defer s.done()
 	return s.ReadCloser.Close()
+}
+
+// isUnstored reports whether a response is an unstored certificate, which has the same deadline as
+// a signature.
+func isUnstored(response any) bool {
+	switch r := response.(type) {
+	case *wire.IssuedCertificate:
+		return r.Unstored
+	case *wire.SSHCertificate:
+		return r.Unstored
+	}
+	return false
 }

@@ -147,9 +147,9 @@ var Table = []Row{
 	{Route: "issuer.affected", Words: words("issuer affected"), Right: CertRead},
 	{Route: "profile.list", Words: words("profile list"), Right: CertRead},
 	{Route: "profile.show", Words: words("profile show"), Right: CertRead},
-	{Route: "profile.set", Words: words("profile set"), Right: ProfileEdit, Kind: command.KindSetProfile, Governed: true},
-	{Route: "profile.put", Name: "profile set", Right: ProfileEdit, Kind: command.KindSetProfile, Governed: true},
-	{Route: "profile.drop", Words: words("profile drop"), Right: ProfileEdit, Kind: command.KindDropProfile, Governed: true},
+	{Route: "profile.set", Words: words("profile set"), Right: ProfileEdit, Kind: command.KindSetProfile, Ends: Fenced, Governed: true},
+	{Route: "profile.put", Name: "profile set", Right: ProfileEdit, Kind: command.KindSetProfile, Ends: Fenced, Governed: true},
+	{Route: "profile.drop", Words: words("profile drop"), Right: ProfileEdit, Kind: command.KindDropProfile, Ends: Fenced, Governed: true},
 
 	{Route: "ssh.sign", Words: words("ssh sign", "agent"), Right: KeySign},
 	{Route: "cert.issue", Words: words("cert issue", "cert sign"), Right: KeySign},

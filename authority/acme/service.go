@@ -343,7 +343,7 @@ func (d *Service) Finalize(ctx context.Context, m Message, text string) (*Order,
 		return nil, err
 	}
 	ask := issuing.Order{Caller: s.caller(), Issuer: o.Issuer, Profile: o.Profile,
-		CSR: csr, Parsed: request, Names: o.names(), OnlyNames: true}
+		CSR: csr, Parsed: request, Names: o.names(), OnlyNames: true, Store: true} // the client downloads it later, from any node
 	if len(o.Replaces) > 0 {
 		serial := lifecycle.Serial(o.Replaces)
 		ask.Replaces = &serial

@@ -67,6 +67,9 @@ func (d *Dependents) hasUnrenewed(c Cluster, ca *lifecycle.CACert) bool {
 	if c.Now > tally.LastNotAfter {
 		return false
 	}
+	if tally.HasUnstored(c.Now) {
+		return true
+	}
 	_, complete := d.findUnrenewed(NewValidity(c.View, c.Now), searchID{kid: ca.KID}, strconv.FormatUint(tally.IssuedIndex, 10), state.DefaultCertPage)
 	return !complete
 }

@@ -15,6 +15,8 @@ type Impact struct {
 	Count      int
 	Example    *lifecycle.Certificate // nil if Count is 0
 	Incomplete bool                   // there may be more
+
+	UnstoredUntil lifecycle.Instant // uncounted, unstored certificates may be valid until then; 0 = none
 }
 
 // DistrustImpact finds the certificates that have one of cas in their current or original chain.
@@ -25,6 +27,9 @@ func DistrustImpact(view *state.View, now lifecycle.Instant, cas []*lifecycle.CA
 	}
 	planned := func(d *Deadline) bool { return d != nil && slices.Contains(cas, d.CA) }
 	for _, ca := range v.Failing() {
+		if t := view.CertTally(ca.KID); t.HasUnstored(now) && slices.ContainsFunc(v.Deadlines(ca), planned) {
+			impact.UnstoredUntil = max(impact.UnstoredUntil, t.UnstoredUntil)
+		}
 		q := state.CertQuery{KID: ca.KID, From: now, ToRenew: true, Limit: state.MaxCertPage}
 		for more := slices.ContainsFunc(v.Deadlines(ca), planned); more; more = q.Cursor != "" {
 			page, err := view.FindCertificates(q)

@@ -128,7 +128,7 @@ func (v *Validity) originalChainProblems(ca *lifecycle.CACert, dependents *Depen
 	}
 	cert, complete := dependents.findUnrenewed(v, searchID{ca.KID, true}, fmt.Sprint(inputs), state.MaxCertPage)
 	if complete {
-		return nil
+		return v.unstoredChainProblems(ca, deadlines)
 	}
 	p := Problem{Code: Unverifiable, Key: ca.Issuer, Hint: renewHint}
 	if cert == nil {

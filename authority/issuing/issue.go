@@ -32,6 +32,7 @@ type Order struct {
 	OnlyNames  bool                   // use Names instead of those in CSR
 	TTL        lifecycle.Milliseconds // 0 = the profile's default
 	Replaces   *lifecycle.Serial      // renews this one
+	Store      bool                   // store the certificate even if the profile has store = false
 }
 
 // digest identifies the content of an order. A request id that is used again with another
@@ -50,7 +51,7 @@ func (o *Order) digest() [32]byte {
 	return [32]byte(h.Sum(nil))
 }
 
-// Issued is a certificate that the log has recorded.
+// Issued is a certificate that may be given to its requester.
 type Issued struct {
 	Serial   lifecycle.Serial
 	DER      []byte              // of an SSH certificate its wire format
@@ -60,6 +61,10 @@ type Issued struct {
 	Index    uint64           // of the entry that recorded it
 	Replayed bool             // of an earlier request with the same id
 	Position state.Position
+
+	// An unstored certificate must be written to the caller by Deadline, a reading of Config.Elapsed.
+	Unstored bool
+	Deadline time.Duration
 }
 
 // intentLife is the time after which a certificate that was announced and not recorded is
@@ -149,9 +154,10 @@ type issuance struct {
 	request       *pki.Request
 	digest        []byte
 	verb          string
-	byCertificate bool      // the requester proved to hold the key of the certificate to renew
-	ssh           *SSHOrder // nil = X.509
-	announced     bool      // the log learns of it before it is signed
+	byCertificate bool          // the requester proved to hold the key of the certificate to renew
+	ssh           *SSHOrder     // nil = X.509
+	announced     bool          // the log learns of it before it is signed
+	unstored      *unstoredCert // nil = the log records it
 
 	draft *pki.Draft
 	item  command.IssueItem
@@ -164,6 +170,9 @@ func (s *Service) issue(ctx context.Context, j *issuance) (*Issued, error) {
 	if j.ssh != nil {
 		draft, purpose = s.draftSSH, lifecycle.ForSSH
 	}
+	if j.skipsLog(s.Ledger.View()) {
+		j.unstored = new(unstoredCert)
+	}
 	req := signing.Request{Caller: j.Caller, ID: j.RequestID, Key: j.Issuer, ReceivedAt: j.ReceivedAt}
 	sig, err := s.sign(ctx, j, signing.Structure{Verb: j.verb, Purpose: purpose, Make: func(m signing.Authorization) ([]byte, error) { return draft(m, j) }},
 		func(st signing.Structure) (signing.Signature, error) {
@@ -172,7 +181,8 @@ func (s *Service) issue(ctx context.Context, j *issuance) (*Issued, error) {
 	if err != nil {
 		return nil, err
 	}
-	done := &Issued{Serial: j.draft.Serial, DER: j.der, Profile: j.Profile, Node: sig.Node, Index: sig.RecordIndex, Position: sig.Position}
+	done := &Issued{Serial: j.draft.Serial, DER: j.der, Profile: j.Profile, Node: sig.Node, Index: sig.RecordIndex, Position: sig.Position,
+		Unstored: j.unstored != nil, Deadline: sig.Deadline}
 	if j.ca != nil {
 		done.Chain = Chain(s.Ledger.View(), j.ca)
 	}
@@ -201,7 +211,7 @@ func (s *Service) draft(m signing.Authorization, j *issuance) ([]byte, error) {
 	}
 	now := s.now()
 	j.draft, err = ca.Draft(pki.Order{Request: j.request, Requester: requester(m.View, m.Key.ID, j.Caller.Principal), Profile: profile,
-		Serial: s.newSerial(), Now: now, TTL: j.TTL})
+		Serial: s.newSerial(), Now: now, TTL: j.TTL, Unstored: j.unstored != nil})
 	if err != nil {
 		return nil, refuseDraft(j.Issuer, err)
 	}
@@ -247,7 +257,7 @@ func Allows(v *state.View, issuer lifecycle.KeyID, principal, profile string, na
 // Profile finds a configured or built-in profile.
 func Profile(v *state.View, name string) (*pki.Profile, error) {
 	if p := v.Profile(name); p != nil {
-		return pki.NewProfile(p.Name, p.Version, p.ProfileTerms), nil
+		return &pki.Profile{Name: p.Name, Version: p.Version, Terms: p.ProfileTerms, Hash: [sha256.Size]byte(p.Hash)}, nil
 	}
 	if p := pki.Builtin(name); p != nil && name != lifecycle.ProfileOCSP {
 		return p, nil
@@ -273,7 +283,7 @@ func refuseDraft(issuer string, err error) error {
 }
 
 // sign has a certificate signed and recorded. The log learns of it before the signature if it
-// must, and otherwise with the record alone.
+// must, and otherwise with the record alone. It never learns of an unstored one.
 func (s *Service) sign(ctx context.Context, j *issuance, st signing.Structure, do func(signing.Structure) (signing.Signature, error)) (signing.Signature, error) {
 	if err := s.waitRecovered(ctx); err != nil {
 		return signing.Signature{}, err
@@ -281,8 +291,14 @@ func (s *Service) sign(ctx context.Context, j *issuance, st signing.Structure, d
 	st.Detail = func() string {
 		return audit.CertificateDetail(j.item.Serial.String(), time.UnixMilli(int64(j.item.NotAfter)), j.Caller.Shown)
 	}
-	st.Record = func(ctx context.Context, sig []byte) (uint64, error) { return s.recordOne(ctx, j, sig) }
+	st.Record = func(ctx context.Context, sig []byte) (uint64, error) {
+		if j.unstored != nil {
+			return 0, s.assembleUnstored(j, sig)
+		}
+		return s.recordOne(ctx, j, sig)
+	}
 	if j.announced = mustAnnounce(s.Ledger.View(), lifecycle.KeyID(j.Issuer), j.Profile); j.announced {
+		j.unstored = nil
 		st.Announce = func(ctx context.Context) error { return s.announceOne(ctx, &j.item) }
 		return do(st)
 	}
@@ -292,14 +308,23 @@ func (s *Service) sign(ctx context.Context, j *issuance, st signing.Structure, d
 		if err != nil {
 			return nil, err
 		}
+		if j.unstored != nil {
+			return tbs, s.prepareUnstored(ctx, m, j)
+		}
 		return tbs, s.checkIssue(m.View, &j.item)
 	}
+	st.CheckRelease = j.checkRelease
 	st.Detail = func() string {
+		if j.unstored != nil {
+			return j.unstored.detail
+		}
 		s.unsettled.add(j.unrecorded(s.now()), s.Journal)
 		return detail()
 	}
 	sig, err := do(st)
-	s.unsettled.end(j.item.Serial, j.der != nil || errors.Is(err, authority.ErrAudit)) // without the journal's record nothing was signed
+	if j.unstored == nil {
+		s.unsettled.end(j.item.Serial, j.der != nil || errors.Is(err, authority.ErrAudit)) // without the journal's record nothing was signed
+	}
 	return sig, err
 }
 

@@ -11,6 +11,9 @@
 // revoked at its deadline, even if its node never returns. Before format 4 that holds for all
 // certificates.
 //
+// A profile with store = false skips the log entry. Its certificates are released like plain
+// signatures: the audit journal has their only record, and the release check replaces Apply's.
+//
 // Threat model: requesters are authenticated elsewhere and may ask for anything. The node
 // that signs checks the request with package pki; the state machine checks the requester's
 // right again for the announcement and for the record. A stolen node can sign only with
@@ -54,6 +57,7 @@ type Service struct {
 	signedUnannounced batch.Batcher[command.SignedItem, recorded]
 	counted           counts
 	unsettled         unsettled
+	reserving         chan struct{} // capacity 1: held while a ReserveUnstored is in flight
 
 	mu  sync.Mutex // guards the fields below
 	cas map[string]*preparedCA
@@ -77,7 +81,7 @@ const (
 
 // New makes a Service; it starts nothing. The service issues nothing before Run or Recover.
 func New(c Config) *Service {
-	s := &Service{Config: c, cas: map[string]*preparedCA{}, counted: counts{of: map[CountKey]Count{}}, unsettled: newUnsettled()}
+	s := &Service{Config: c, cas: map[string]*preparedCA{}, counted: counts{of: map[CountKey]Count{}}, unsettled: newUnsettled(), reserving: make(chan struct{}, 1)}
 	s.announced = batch.Batcher[command.IssueItem, state.GroupOutcome]{Process: s.announce, InFlight: maxInFlight, MaxItems: entryCertificates,
 		MaxWeight: entryBytes, Weigh: weigh}
 	s.signedAnnounced = batch.Batcher[command.IssuedItem, recorded]{Process: s.recordAnnounced, InFlight: maxInFlight, MaxItems: entryCertificates,

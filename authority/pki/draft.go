@@ -50,6 +50,7 @@ type Order struct {
 	Serial    lifecycle.Serial
 	Now       lifecycle.Instant
 	TTL       lifecycle.Milliseconds // 0 = the profile's default
+	Unstored  bool                   // the cluster will have no record of it
 }
 
 // ErrOrder is wrapped by every refusal of an order, except those about its names or its
@@ -124,6 +125,9 @@ func (ca *CA) leaf(o Order) (*x509.Certificate, Names, error) {
 	}
 	setUsage(t, p, o.Request.KeyType)
 	ca.setRevocation(t, p)
+	if o.Unstored {
+		t.OCSPServer = nil // the responder would say "unknown", which verifiers reject
+	}
 	return t, names, nil
 }
 

@@ -146,7 +146,15 @@ func checkUsages(t *lifecycle.ProfileTerms) error {
 			return err
 		}
 	}
+	if !t.Stored() && !onlyTLS(t) {
+		return errors.New("store = false requires an extended_usage of only serverAuth or clientAuth, and no contentCommitment: other certificates may be verified after they expire")
+	}
 	return nil
+}
+
+func onlyTLS(t *lifecycle.ProfileTerms) bool {
+	other := func(usage string) bool { return usage != "serverAuth" && usage != "clientAuth" }
+	return len(t.ExtendedUsage) > 0 && !slices.ContainsFunc(t.ExtendedUsage, other) && !slices.Contains(t.Usage, "contentCommitment")
 }
 
 // usages are the bits of KeyUsage that a leaf may have, see RFC 5280 section 4.2.1.3.

@@ -223,7 +223,8 @@ func (d *Draft) assembleSSH(signature []byte) ([]byte, error) {
 		c.Signature.Blob = ssh.Marshal(struct{ R, S *big.Int }{r, s})
 	}
 	blob := c.Marshal()
-	if !bytes.HasPrefix(blob, d.TBS) || c.SignatureKey.Verify(d.TBS, c.Signature) != nil {
+	// The signer has verified the signature. Only an RSA key could have used another padding or hash.
+	if !bytes.HasPrefix(blob, d.TBS) || c.SignatureKey.Type() == ssh.KeyAlgoRSA && c.SignatureKey.Verify(d.TBS, c.Signature) != nil {
 		return nil, fmt.Errorf("%w: put together it does not verify", ErrOrder)
 	}
 	return blob, nil

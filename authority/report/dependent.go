@@ -72,6 +72,9 @@ func Dependents(v *state.View, k *lifecycle.Key, now lifecycle.Instant) (out []D
 			if t := v.CertTally(i.KID); t.Issued > t.Revoked {
 				out = append(out, Dependent{Kind: DependentCerts, Name: i.KID, Count: t.Issued - t.Revoked, Effect: fmt.Sprintf("%d certificates were issued and not revoked", t.Issued-t.Revoked)})
 			}
+			if t := v.CertTally(i.KID); t.HasUnstored(now) {
+				out = append(out, Dependent{Kind: DependentCerts, Name: i.KID, Effect: fmt.Sprintf("an unknown number of unstored certificates may be valid until %s", t.UnstoredUntil)})
+			}
 		}
 		for _, i := range v.Instances(k.ID, ver.Number) {
 			if t := v.Tally(k.ID, ver.Number, i.Node); k.Purpose == lifecycle.ForTimestamp && t != nil && t.Released > 0 {

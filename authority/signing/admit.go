@@ -19,6 +19,8 @@ type job struct {
 	view    *state.View
 	right   state.SigningRight // according to view
 	grounds state.RightRows    // rows on which right depends
+
+	checkRelease func(*state.View) error // see Structure.CheckRelease
 }
 
 func (j *job) position() state.Position { return j.view.Position() }

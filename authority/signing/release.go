@@ -98,6 +98,11 @@ func (s *Signer) verifyRelease(j *job) (releasedAt time.Duration, err error) {
 	if err := s.recheckRight(v, j); err != nil {
 		return 0, err
 	}
+	if j.checkRelease != nil {
+		if err := j.checkRelease(v); err != nil {
+			return 0, err
+		}
+	}
 	fault.Reached(fault.InRelease)
 	// The age is checked last, so that any time for which the process was stopped counts.
 	return s.checkAge(j)

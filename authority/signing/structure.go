@@ -44,6 +44,10 @@ type Structure struct {
 	// index of the entry, 0 if there is none. nil = the signature is recorded if the key is
 	// strict.
 	Record func(ctx context.Context, signature []byte) (entry uint64, err error)
+
+	// CheckRelease adds to the release check, and gets the newest state. It must not do I/O,
+	// because fences wait for it. nil = the signer's own checks are enough.
+	CheckRelease func(*state.View) error
 }
 
 // SignAsNode signs a structure for the node itself. The version may be retired: the
@@ -73,7 +77,7 @@ func (s *Signer) SignStructure(ctx context.Context, req Request, st Structure) (
 	if err != nil {
 		return Signature{}, err
 	}
-	j.verb = st.Verb
+	j.verb, j.checkRelease = st.Verb, st.CheckRelease
 	if err := st.checkPurpose(j.right.Key); err != nil {
 		return Signature{}, s.refused(req, err)
 	}

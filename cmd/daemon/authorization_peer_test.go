@@ -213,6 +213,9 @@ func (f *peerFixture) matrix() matrix {
 		{verb: "issue-certificates", want: signers, otherName: true, otherKeys: true, request: func(t *testing.T, s subject) string {
 			return toJSON(t, command.IssueCertificates{Node: s.name.id(), Items: []command.SignedItem{f.signedItem(t, s.keys)}})
 		}},
+		{verb: "reserve-unstored", want: signers, otherName: true, otherKeys: true, request: func(t *testing.T, s subject) string {
+			return toJSON(t, command.ReserveUnstored{Node: s.name.id(), KID: f.signedItem(t, s.keys).KID, Until: now()})
+		}},
 		// The last shard is one that n1 does not allocate by itself meanwhile.
 		{verb: "allocate-crl", want: signers, otherName: true, otherKeys: true, request: func(t *testing.T, s subject) string {
 			return toJSON(t, command.AllocateCRL{Node: s.name.id(), KID: f.rootOf(s.keys).KID, Shard: command.MaxCRLShards, Number: 1, TBSHash: digest,

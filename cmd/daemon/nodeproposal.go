@@ -33,6 +33,7 @@ var nodeProposals = []nodeProposal{
 	proposalBy("record-issued", (*authority.Peer).RecordIssued),
 	proposalBy("issue-certificates", (*authority.Peer).IssueCertificates),
 	proposalBy("revoke-unrecorded", (*authority.Peer).RevokeUnrecorded),
+	proposalBy("reserve-unstored", (*authority.Peer).ReserveUnstored),
 	proposalBy("bind-ca-certificate", (*authority.Peer).BindCACert),
 	proposalBy("announce-responder", (*authority.Peer).AnnounceResponder),
 	proposalBy("bind-responder", (*authority.Peer).BindResponder),

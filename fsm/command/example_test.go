@@ -216,6 +216,7 @@ func examples() []Body {
 		&AnnounceResponder{Node: nodeB, SPKI: []byte{0x30, 0x03, 0x02, 0x01, 0x09}},
 		&RevokeUnrecorded{Node: nodeA, Items: []UnrecordedItem{{Serial: exampleSerial(8), KID: exampleKID, Digest: filled(0x23), At: 1767355200500, NotAfter: 1769947200000,
 			Requester: "web-01", RequestID: "019b7dd0-2c7b-7000-8000-000000000007"}}},
+		&ReserveUnstored{Node: nodeA, KID: exampleKID, Until: 1769947200000},
 		&AcknowledgeJournalLoss{Node: nodeA, Comment: "deleted by a cleanup job"},
 	}
 }

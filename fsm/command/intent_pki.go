@@ -87,6 +87,9 @@ func (in *intentLines) profile(c *SetProfile) {
 	in.flag("names-optional", t.NamesOptional)
 	in.flag("no-revocation", t.NoRevocation)
 	in.flag("ocsp-no-check", t.OCSPNoCheck)
+	if !t.Stored() {
+		in.text("store", "false")
+	}
 }
 
 // nameRule formats a rule as one line. It quotes names because they may contain spaces.

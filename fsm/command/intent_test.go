@@ -54,6 +54,7 @@ func approvable() []Body {
 		case *SetProfile:
 			c.Terms.Names = []lifecycle.NameRule{{Requester: "web-*", DNS: []string{"*.a.test", "b.test"}, IPs: []string{"10.0.0.0/8"}, URIs: []string{"spiffe://a/*"}, Emails: []string{"*@a.test"}, Logins: []string{"deploy"}},
 				{Requester: "*", DNS: []string{"c.test"}, IPs: []string{"::/0"}, URIs: []string{"https://c.test"}, Emails: []string{"c@c.test"}, Logins: []string{"root"}}}
+			c.Terms.Store = new(true)
 			out = append(out, c)
 		case *BindCACert:
 			c.Above = [][]byte{exampleCertificate()}

@@ -120,6 +120,7 @@ const (
 	KindAnnounceResponder Kind = 132
 
 	KindRevokeUnrecorded Kind = 133
+	KindReserveUnstored  Kind = 139
 
 	KindAcknowledgeJournalLoss Kind = 140
 )
@@ -219,6 +220,7 @@ var registry = map[Kind]struct {
 	KindGatherIssuance:      {"GatherIssuance", func() Body { return new(GatherIssuance) }},
 	KindIssueCertificates:   {"IssueCertificates", func() Body { return new(IssueCertificates) }},
 	KindRevokeUnrecorded:    {"RevokeUnrecorded", func() Body { return new(RevokeUnrecorded) }},
+	KindReserveUnstored:     {"ReserveUnstored", func() Body { return new(ReserveUnstored) }},
 	KindAllocateCRL:         {"AllocateCRL", func() Body { return new(AllocateCRL) }},
 	KindBindResponder:       {"BindResponder", func() Body { return new(BindResponder) }},
 	KindAnnounceResponder:   {"AnnounceResponder", func() Body { return new(AnnounceResponder) }},
@@ -280,7 +282,7 @@ func MinFormat(k Kind) uint64 {
 		return Format4
 	case KindReapplyWithdrawals, KindImportCRL, KindCrossSignRoot, KindMoveIssuer, KindAcknowledgeJournalLoss:
 		return Format5
-	case KindShareKey, KindAnnounceTransportKey, KindDealKey, KindCloseTransfer, KindConfirmCleanup:
+	case KindShareKey, KindAnnounceTransportKey, KindDealKey, KindCloseTransfer, KindConfirmCleanup, KindReserveUnstored:
 		return Format5
 	}
 	return formatFirst

@@ -136,7 +136,7 @@ func TestEveryProfileFieldWidens(t *testing.T) {
 			func(p *ProfileTerms) { p.Names = p.Names[1:] }, func(p *ProfileTerms) { p.Names[1].IPs = []string{"::/0"} },
 			func(p *ProfileTerms) { p.Names[1].URIs = []string{"**"} }, func(p *ProfileTerms) { p.Names[1].Emails = []string{"*"} }},
 		"NamesOptional": {func(p *ProfileTerms) { p.NamesOptional = true }}, "NoRevocation": {func(p *ProfileTerms) { p.NoRevocation = true }},
-		"OCSPNoCheck": {func(p *ProfileTerms) { p.OCSPNoCheck = true }},
+		"OCSPNoCheck": {func(p *ProfileTerms) { p.OCSPNoCheck = true }}, "Store": {func(p *ProfileTerms) { p.Store = new(false) }},
 	}
 	for i := range reflect.TypeFor[ProfileTerms]().NumField() {
 		name := reflect.TypeFor[ProfileTerms]().Field(i).Name

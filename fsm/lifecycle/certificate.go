@@ -215,6 +215,17 @@ type CertTally struct {
 	CRLOffset uint64 `cbor:"14,keyasint,omitempty"`
 	// LostCRLNumber is the highest number that is known to have been used by a lost entry.
 	LostCRLNumber uint64 `cbor:"15,keyasint,omitempty"`
+
+	// UnstoredUntil is an upper bound on the expiry of certificates from profiles with
+	// store = false. LastNotAfter includes it, and the counts do not. From Format 5 on.
+	UnstoredUntil Instant `cbor:"20,keyasint,omitempty"`
+	// UnstoredValidity is an upper bound on their lifetime.
+	UnstoredValidity Milliseconds `cbor:"21,keyasint,omitempty"`
+}
+
+// HasUnstored reports whether an unstored certificate may be valid at now.
+func (t *CertTally) HasUnstored(now Instant) bool {
+	return t.UnstoredUntil != 0 && now <= t.UnstoredUntil
 }
 
 // MatchGlob reports whether s matches a pattern, in which '*' matches any characters or none.

@@ -69,6 +69,9 @@ func (p *ProfileTerms) Intersect(limit *ProfileTerms) ProfileTerms {
 	out.ExtendedUsage = intersectNonEmpty(p.ExtendedUsage, limit.ExtendedUsage)
 	out.MaxValidity, out.DefaultValidity = min(p.MaxValidity, limit.MaxValidity), min(p.DefaultValidity, limit.DefaultValidity)
 	out.Backdate, out.NamesOptional = min(p.Backdate, limit.Backdate), p.NamesOptional && limit.NamesOptional
+	if limit.Stored() {
+		out.Store = nil
+	}
 	out.Names = slices.Clone(p.Names)
 	for i, r := range p.Names {
 		if i >= len(limit.Names) || limit.Names[i].Requester != r.Requester {

@@ -27,7 +27,14 @@ type ProfileTerms struct {
 	NamesOptional   bool         `cbor:"9,keyasint,omitempty" json:"names_optional,omitempty" toml:"names_optional,omitempty"` // a certificate may have no subject alternative name
 	NoRevocation    bool         `cbor:"10,keyasint,omitempty" json:"no_revocation,omitempty" toml:"no_revocation,omitempty"`  // noRevAvail for every lifetime; certificates of 24 h or less always have it
 	OCSPNoCheck     bool         `cbor:"11,keyasint,omitempty" json:"ocsp_no_check,omitempty" toml:"ocsp_no_check,omitempty"`  // RFC 6960 section 4.2.2.2.1
+	Store           *bool        `cbor:"12,keyasint,omitempty" json:"store,omitempty" toml:"store,omitempty"`                  // nil = true; from Format 5 on
 }
+
+// Stored reports whether the state records the profile's certificates.
+func (p *ProfileTerms) Stored() bool { return p.Store == nil || *p.Store }
+
+// MaxUnstoredValidity is the longest max_validity of a profile with store = false.
+const MaxUnstoredValidity = 7 * Day
 
 // Profile is a stored profile. It replaces a built-in one with the same name.
 type Profile struct {
@@ -76,6 +83,9 @@ func (p *ProfileTerms) Check() error {
 	}
 	if p.MaxValidity < Minute || p.MaxValidity > maxCertValidity {
 		return fmt.Errorf("max_validity = %s: allowed are %s to %s", p.MaxValidity, Minute, maxCertValidity)
+	}
+	if !p.Stored() && p.MaxValidity > MaxUnstoredValidity {
+		return fmt.Errorf("store = false requires a max_validity of at most %s, got %s", MaxUnstoredValidity, p.MaxValidity)
 	}
 	if p.DefaultValidity < Minute || p.DefaultValidity > p.MaxValidity {
 		return fmt.Errorf("default_validity = %s: allowed are %s to max_validity = %s", p.DefaultValidity, Minute, p.MaxValidity)

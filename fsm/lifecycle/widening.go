@@ -48,7 +48,7 @@ func (p *ProfileTerms) Widens(old *ProfileTerms) bool {
 		return true
 	case !within(p.Keys, old.Keys), p.MaxValidity > old.MaxValidity, p.DefaultValidity > old.DefaultValidity, p.Backdate > old.Backdate:
 		return true
-	case p.CommonName != old.CommonName, p.NoRevocation != old.NoRevocation, p.OCSPNoCheck != old.OCSPNoCheck:
+	case p.CommonName != old.CommonName, p.NoRevocation != old.NoRevocation, p.OCSPNoCheck != old.OCSPNoCheck, old.Stored() && !p.Stored():
 		return true
 	case p.NamesOptional && !old.NamesOptional, len(p.Names) != len(old.Names): // the first matching rule is used, so without it the next one applies
 		return true

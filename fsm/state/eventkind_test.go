@@ -58,7 +58,7 @@ func producers(t *testing.T) map[string]bool {
 		}
 	}
 	// What is put together: how far a fence is, and how a proposal ended.
-	for _, cause := range []string{"cluster.settings_changed", "epoch.changed", "idp.removed", "instance.lost", "issuer.changed", "key.revoked", "node.quarantined", "principal.revoked", "token.revoked"} {
+	for _, cause := range []string{"cluster.settings_changed", "epoch.changed", "idp.removed", "instance.lost", "issuer.changed", "key.revoked", "node.quarantined", "principal.revoked", "profile.set", "token.revoked"} {
 		if !out[cause] {
 			t.Errorf("nothing makes %s", cause)
 		}

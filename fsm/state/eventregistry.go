@@ -96,7 +96,9 @@ const (
 	EventPrincipalRevoked         = "principal.revoked"
 	EventPrincipalSettled         = "principal.settled"
 	EventProfileDropped           = "profile.dropped"
+	EventProfileFenced            = "profile.fenced"
 	EventProfileSet               = "profile.set"
+	EventProfileSettled           = "profile.settled"
 	EventProposalApproved         = "proposal.approved"
 	EventProposalBreakGlass       = "proposal.break_glass"
 	EventProposalExecuted         = "proposal.executed"
@@ -219,7 +221,9 @@ var eventRegistry = map[string]lifecycle.WithdrawalKind{
 	EventPrincipalRevoked:         lifecycle.PrincipalRevoked,
 	EventPrincipalSettled:         noWithdrawal,
 	EventProfileDropped:           lifecycle.ProfileDropped,
+	EventProfileFenced:            noWithdrawal,
 	EventProfileSet:               lifecycle.ProfileNarrowed,
+	EventProfileSettled:           noWithdrawal,
 	EventProposalApproved:         noWithdrawal,
 	EventProposalBreakGlass:       noWithdrawal,
 	EventProposalExecuted:         noWithdrawal,

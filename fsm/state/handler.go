@@ -115,6 +115,7 @@ func init() {
 		on((*tx).recordIssued),
 		on((*tx).issueCertificates),
 		on((*tx).revokeUnrecorded),
+		on((*tx).reserveUnstored),
 		on((*tx).revokeCertificates),
 		on((*tx).releaseCertificates),
 		on((*tx).abandonIntents),

@@ -234,6 +234,9 @@ func (x *tx) setProfile(c *command.SetProfile) Outcome {
 	if o := x.checkSSHFormat(c.Name, slices.ContainsFunc(c.Terms.Names, func(r lifecycle.NameRule) bool { return len(r.Logins) > 0 })); !o.OK() {
 		return o
 	}
+	if o := x.CheckStoreFormat(c.Name, &c.Terms); !o.OK() {
+		return o
+	}
 	hash := command.ProfileHash(c.Name, &c.Terms)
 	row := lifecycle.Profile{Name: c.Name, Version: 1, ProfileTerms: c.Terms, Hash: hash[:], Set: x.origin()}
 	before := ""

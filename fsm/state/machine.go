@@ -179,7 +179,11 @@ func execute(x *tx, cmd *command.Command) Outcome {
 	if o := x.checkApprovalRules(cmd.Body); !o.OK() {
 		return o
 	}
-	return handle(x, cmd.Body)
+	o := handle(x, cmd.Body)
+	if o.OK() {
+		x.fenceUnstored()
+	}
+	return o
 }
 
 // flush adds the changes of the tx to the state.

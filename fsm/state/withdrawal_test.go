@@ -31,7 +31,7 @@ var (
 		OpenProposal ExpireProposals RegisterConsumer RecordConfirmations LapseConfirmations WaiveConsumer
 		PauseRotation ResumeRotation NoteWaiting RotateGossipKey ConfirmRecovery RecordLostVersions
 		CreateIssuer BindCACert CrossSignRoot MoveIssuer IssueIntents PruneRevoked WarnExpiring
-		AllocateCRL BindResponder AnnounceResponder`)
+		ReserveUnstored AllocateCRL BindResponder AnnounceResponder`)
 )
 
 func TestEveryCommandIsClassified(t *testing.T) {

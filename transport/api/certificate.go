@@ -100,7 +100,16 @@ func (c *call) issued(is *issuing.Issued) (any, error) {
 		w.Issuer, w.IssuerKID = string(is.Chain[0].Issuer), is.Chain[0].KID
 		w.ChainPEM, w.RootPEM = pathPEM(is.Chain)
 	}
-	return w, nil
+	w.Unstored = is.Unstored
+	return w, c.boundRelease(is)
+}
+
+// boundRelease gives an unstored certificate the write deadline of a signature.
+func (c *call) boundRelease(is *issuing.Issued) error {
+	if !is.Unstored {
+		return nil
+	}
+	return transport.BoundRelease(c.w, c.Signer, is.Deadline)
 }
 
 // pathPEM returns the result of issuing.Path in PEM.
@@ -150,7 +159,11 @@ func (c *call) certificateRow() (*lifecycle.Certificate, error) {
 	}
 	row, err := c.snap.Certificate(serial)
 	if err == nil && row == nil {
-		err = wire.Errorf(wire.CertificateNotFound, "no certificate has the serial %s", serial).WithHint("chancery cert list")
+		hint := "chancery cert list"
+		if c.unstoredWarnings(c.snap.View, "") != nil {
+			hint = "if its profile has store = false, only the audit journal records it: chancery audit list"
+		}
+		err = wire.Errorf(wire.CertificateNotFound, "no certificate has the serial %s", serial).WithHint("%s", hint)
 	}
 	return row, err
 }

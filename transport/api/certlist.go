@@ -49,7 +49,9 @@ func (c *call) listCertificates() (any, error) {
 	if err == nil && onlyLate {
 		page.Certificates, err = c.filterLate(page.Certificates)
 	}
-	return c.foundCertificates(page, err)
+	list, err := c.foundCertificates(page, err)
+	list.Warnings = c.unstoredWarnings(c.snap.View, q.Issuer)
+	return list, err
 }
 
 // certificatesOf returns the certificates with the requested serial numbers, in the requested
@@ -131,6 +133,7 @@ func (c *call) affected() (any, error) {
 	for i, row := range page.Certificates {
 		list.Items[i].Reissue = reissue(c.snap.View, row)
 	}
+	list.Warnings = c.unstoredWarnings(c.snap.View, is.Name)
 	return list, nil
 }
 

@@ -25,7 +25,7 @@ func (c *call) describeDistrust(op *wire.Operation, v *state.View, change comman
 		return
 	}
 	warning := fmt.Sprintf("certificates with %s in their chain would stop verifying; not renewed yet: %d", op.Key, impact.Count)
-	if impact.Incomplete {
+	if impact.Incomplete || impact.UnstoredUntil != 0 {
 		warning += " or more"
 	}
 	if cert := impact.Example; cert != nil && access.Decide(v.Principal(c.caller.Principal), access.CertRead, cert.Issuer).Allowed {
@@ -35,6 +35,9 @@ func (c *call) describeDistrust(op *wire.Operation, v *state.View, change comman
 		warning += fmt.Sprintf(" (counting failed: %v)", err)
 	}
 	op.Warnings = append(op.Warnings, warning)
+	if impact.UnstoredUntil != 0 {
+		op.Warnings = append(op.Warnings, health.UnstoredWarning(impact.UnstoredUntil))
+	}
 }
 
 // distrusts reports whether revoking or replacing the version of ca makes verifiers reject ca.

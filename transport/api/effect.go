@@ -185,6 +185,9 @@ func newProfile(say func(string, ...any), c *command.SetProfile) {
 	}
 	say("profile %s would be added%s: certificates for %s (%s), for keys %s, that live at most %s",
 		c.Name, place, use, strings.Join(t.Usage, ", "), strings.Join(t.Keys, ", "), t.MaxValidity)
+	if !t.Stored() {
+		say("its certificates would not be stored: only the audit journals would record them")
+	}
 	for _, r := range t.Names {
 		say("%s could have the names %s", r.Requester, strings.Join(slices.Concat(r.DNS, r.IPs, r.URIs, r.Emails), ", "))
 	}

@@ -15,8 +15,13 @@ const maxLiveCertPages = 20
 // count is only a warning, because the revocation has already been committed.
 func (a *API) describeLiveCertificates(op *wire.Operation, v *state.View, principal string) {
 	live, err := countLiveCertificates(v, principal, lifecycle.Instant(a.Clock().UnixMilli()))
+	unstored, none := a.unstoredWarnings(v, ""), live == wire.LiveCertificates{}
+	live.Incomplete = live.Incomplete || unstored != nil
 	op.LiveCertificates = &live
-	if live == (wire.LiveCertificates{}) {
+	if none {
+		for _, w := range unstored {
+			op.Warnings = append(op.Warnings, fmt.Sprintf("%s has no valid stored certificates; %s", principal, w))
+		}
 		return
 	}
 	warning := fmt.Sprintf("%d X.509 and %d SSH certificates issued to %s stay valid until they expire or are revoked", live.X509, live.SSH, principal)
@@ -26,7 +31,7 @@ func (a *API) describeLiveCertificates(op *wire.Operation, v *state.View, princi
 	if err != nil {
 		warning += fmt.Sprintf(" (counting failed: %v)", err)
 	}
-	op.Warnings = append(op.Warnings, warning)
+	op.Warnings = append(append(op.Warnings, warning), unstored...)
 	op.Next = append(op.Next, fmt.Sprintf("chancery cert revoke --requester %s --reason %s", principal, lifecycle.PrivilegeWithdrawn))
 }
 

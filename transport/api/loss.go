@@ -40,7 +40,7 @@ func (c *call) lossOf(v *state.View, n *lifecycle.Node, gone map[lifecycle.KeyID
 					lost.Next = fmt.Sprintf("no CRL of %s can say so any more: docs/operations/disaster-recovery.md#lost-root-ca", above.Issuer)
 				}
 			}
-			if lost.Certificates > 0 && (l.Deadline == 0 || lost.CRLUntil < l.Deadline) {
+			if (lost.Certificates > 0 || v.CertTally(ca.KID).HasUnstored(c.now())) && (l.Deadline == 0 || lost.CRLUntil < l.Deadline) {
 				l.Deadline = lost.CRLUntil
 			}
 			l.Issuers = append(l.Issuers, lost)
@@ -109,6 +109,9 @@ func (c *call) lostIssuer(l *wire.Loss, v *state.View, ca *lifecycle.CACert, nod
 
 // toReissue counts the valid certificates of an instance that have no successor.
 func (c *call) toReissue(l *wire.Loss, v *state.View, ca *lifecycle.CACert) (n int) {
+	if t := v.CertTally(ca.KID); t.HasUnstored(c.now()) {
+		l.Unknown = append(l.Unknown, fmt.Sprintf("%s: %s", ca.Issuer, health.UnstoredWarning(t.UnstoredUntil)))
+	}
 	q := state.CertQuery{Issuer: ca.Issuer, KID: ca.KID, From: c.now(), States: []lifecycle.CertState{lifecycle.CertIssued, lifecycle.CertHeld}, Limit: state.MaxCertPage}
 	for looked := 0; ; {
 		page, err := v.FindCertificates(q)

@@ -137,6 +137,11 @@ func (c *call) progress(op *wire.Operation, v *state.View, k command.Kind, level
 		c.describeLiveCertificates(op, v, o.Subject)
 	case command.KindRevokeCertificates, command.KindReleaseCertificates, command.KindImportCRL:
 		op.Published = certsPublished(v, v.Issuer(o.Key), o.Index, at)
+		if k == command.KindRevokeCertificates && op.Reason.IsCompromise() {
+			for _, w := range c.unstoredWarnings(v, "") {
+				op.Warnings = append(op.Warnings, "other certificates may have the same public key: "+w)
+			}
+		}
 		c.describePublication(op, v, k, o)
 	}
 	if len(levels) <= 1 {

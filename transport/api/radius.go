@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -81,6 +82,17 @@ const mostCertificates = 20 * state.MaxCertPage
 
 // certificates counts the valid certificates that the versions have signed.
 func (c *call) certificates(v *state.View, k *lifecycle.Key, versions []uint64, unknown func(string, ...any)) (n int) {
+	var unstored lifecycle.Instant
+	for _, number := range versions {
+		for _, i := range v.Instances(k.ID, number) {
+			if t := v.CertTally(i.KID); t.HasUnstored(c.now()) {
+				unstored = max(unstored, t.UnstoredUntil)
+			}
+		}
+	}
+	if unstored != 0 {
+		unknown("%s", health.UnstoredWarning(unstored))
+	}
 	cursor := ""
 	for looked := 0; ; {
 		page, err := v.Affected(k.ID, "", c.now(), cursor, state.MaxCertPage)

@@ -38,8 +38,11 @@ func (c *call) signSSH(in *wire.SignSSH) (any, error) {
 	if facts.Host {
 		w.Logins, w.Hosts = nil, facts.Names
 	}
-	w.Certificate, err = sshLine(is.DER)
-	return w, err
+	if w.Certificate, err = sshLine(is.DER); err != nil {
+		return nil, err
+	}
+	w.Unstored = is.Unstored
+	return w, c.boundRelease(is)
 }
 
 // sshLine returns an SSH certificate in its file format, followed by the name that sshd logs.

@@ -217,7 +217,8 @@ type IssuedCertificate struct {
 	RequestID   string   `json:"request_id"`
 	RenewedFrom string   `json:"renewed_from,omitempty"`
 	Position    Position `json:"position"`
-	Subject     string   `json:"subject"` // distinguished name, such as CN=alice; empty if the certificate has none
+	Subject     string   `json:"subject"`            // distinguished name, such as CN=alice; empty if the certificate has none
+	Unstored    bool     `json:"unstored,omitempty"` // the cluster has no record of it, and index is 0
 }
 
 // Certificate is what the cluster knows about one certificate.

@@ -49,6 +49,7 @@ type List[T any] struct {
 	Next     Text      `json:"next"`
 	Position *Position `json:"position,omitempty"`
 	AsOf     Time      `json:"as_of,omitzero"`
+	Warnings []string  `json:"warnings,omitempty"` // what the list does not cover
 }
 
 // MarshalJSON writes an empty page as [] and not as null.

@@ -25,4 +25,5 @@ type SSHCertificate struct {
 	Index       uint64   `json:"index"`
 	RequestID   string   `json:"request_id"`
 	Position    Position `json:"position"`
+	Unstored    bool     `json:"unstored,omitempty"` // the cluster has no record of it, and index is 0
 }

@@ -42,7 +42,7 @@ type bulk struct {
 	Sample     []string       `json:"sample"`
 	Spared     []string       `json:"spared,omitempty"` // the first CA and OCSP responder certificates that were left out
 	Requests   []string       `json:"requests,omitempty"`
-	Warnings   []string       `json:"warnings,omitempty"` // why a revocation is not on a CRL
+	Warnings   []string       `json:"warnings,omitempty"` // what the selection does not cover, or why a revocation is not on a CRL
 
 	serials map[string][]string // by issuer
 	seen    map[string]bool
@@ -245,6 +245,9 @@ func filtered(s *cmdutil.Session, c *client.Client, b *bulk) error {
 			for i := range page.Items {
 				b.add(&page.Items[i])
 			}
+			if cursor == "" && status == "good" {
+				b.Warnings = append(b.Warnings, page.Warnings...)
+			}
 			progress.Setf("finding certificates: %d", b.Count)
 			cursor, more = string(page.Next), page.Next != ""
 		}
@@ -288,8 +291,13 @@ func revokeBatches(s *cmdutil.Session, c *client.Client, in wire.RevokeCertifica
 	}
 	progress.Setf("waiting for the CRLs")
 	for _, op := range committed {
-		if err := operation.AwaitCRL(s, op); err != nil || len(op.Warnings) > 0 {
-			b.Warnings = op.Warnings
+		err := operation.AwaitCRL(s, op)
+		for _, w := range op.Warnings {
+			if !slices.Contains(b.Warnings, w) {
+				b.Warnings = append(b.Warnings, w)
+			}
+		}
+		if err != nil || len(op.Warnings) > 0 && op.AwaitsCRL() {
 			return errors.Join(waiting, err)
 		}
 	}

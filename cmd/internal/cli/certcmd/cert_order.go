@@ -223,6 +223,9 @@ func issuedView(c *wire.IssuedCertificate) output.View {
 	v.AddField("valid", output.Time(c.NotBefore)+" to "+output.Time(c.NotAfter))
 	v.AddField("renew after", output.Time(c.RenewAfter))
 	v.AddField("subject", c.Subject)
+	if c.Unstored {
+		v.AddField("stored", "no; keep the file to revoke it")
+	}
 	return v
 }
 

@@ -46,6 +46,11 @@ func ListAll[T any](s *Session, list Request[wire.List[T]], filters ...client.Op
 	if err != nil {
 		return all, err
 	}
+	defer func() {
+		for _, w := range all.Warnings {
+			s.Notef("%s", w)
+		}
+	}()
 	page := func(limit int, cursor string) (wire.List[T], error) {
 		return list(c, s.Ctx, append([]client.Option{client.Page(limit, cursor)}, filters...)...)
 	}

@@ -102,6 +102,8 @@ var eventTexts = map[string]string{
 	"principal.revoked":           "A principal was revoked.",
 	"principal.settled":           "Clients no longer accept signatures that were in flight at `principal.fenced`.",
 	"profile.dropped":             "A certificate profile was deleted.",
+	"profile.fenced":              "Every node has stopped issuing unstored certificates under a profile's previous settings.",
+	"profile.settled":             "Clients no longer accept unstored certificates that were in flight at `profile.fenced`.",
 	"profile.set":                 "A certificate profile was created or replaced.",
 	"proposal.approved":           "A proposal received an approval.",
 	"proposal.break_glass":        "An admin bypassed an approval rule.",

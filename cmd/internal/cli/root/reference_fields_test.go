@@ -56,6 +56,7 @@ var fieldTexts = map[string]string{
 	"names_optional":   "Allow certificates without a subject alternative name.",
 	"no_revocation":    "Mark certificates as having no revocation information (RFC 9608). Certificates valid for 24 hours or less are marked regardless, unless they are only for client authentication.",
 	"ocsp_no_check":    "Tell clients not to check an OCSP responder's own certificate for revocation (RFC 6960, section 4.2.2.2.1).",
+	"store":            "Set to `false` to issue certificates without storing them in the cluster. The default is `true`.",
 	"requester":        "Principals that the rule applies to: a name, a pattern, `role:ROLE`, or `*` for anyone allowed to issue.",
 	"dns":              "Allowed DNS name patterns. `*` matches one label and `**` any number of labels.",
 	"ips":              "Allowed IP addresses and networks, such as `10.0.0.0/8`.",
