@@ -73,7 +73,7 @@ func Dependents(v *state.View, k *lifecycle.Key, now lifecycle.Instant) (out []D
 				out = append(out, Dependent{Kind: DependentCerts, Name: i.KID, Count: t.Issued - t.Revoked, Effect: fmt.Sprintf("%d certificates were issued and not revoked", t.Issued-t.Revoked)})
 			}
 			if t := v.CertTally(i.KID); t.HasUnstored(now) {
-				out = append(out, Dependent{Kind: DependentCerts, Name: i.KID, Effect: fmt.Sprintf("an unknown number of unstored certificates may be valid until %s", t.UnstoredUntil)})
+				out = append(out, Dependent{Kind: DependentCerts, Name: i.KID, Class: "unstored", Effect: fmt.Sprintf("an unknown number of unstored certificates may be valid until %s", t.UnstoredUntil)})
 			}
 		}
 		for _, i := range v.Instances(k.ID, ver.Number) {

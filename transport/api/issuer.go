@@ -54,7 +54,7 @@ func (c *call) setIssuer(req authority.Request, in *wire.IssuerTerms) (any, erro
 		return nil, err
 	}
 	r, err := c.Service.SetIssuer(c.r.Context(), req, c.name(), in.Over(is.IssuerTerms))
-	return c.operation(requested{key: c.name(), final: true}, r, err)
+	return c.operation(requested{key: c.name()}, r, err)
 }
 
 func (c *call) importCACert(req authority.Request, in *wire.ImportCACert) (any, error) {
@@ -233,11 +233,11 @@ func (c *call) profileView(p *pki.Profile) wire.Profile {
 func (c *call) setProfile(req authority.Request, in *wire.SetProfile) (any, error) {
 	req.Comment = in.Comment
 	r, err := c.Service.SetProfile(c.r.Context(), req, c.name(), in.Terms)
-	return c.operation(requested{subject: c.name(), final: true}, r, err)
+	return c.operation(requested{subject: c.name()}, r, err)
 }
 
 func (c *call) dropProfile(req authority.Request, in *wire.DropProfile) (any, error) {
 	req.Comment = in.Comment
 	r, err := c.Service.DropProfile(c.r.Context(), req, c.name())
-	return c.operation(requested{subject: c.name(), final: true}, r, err)
+	return c.operation(requested{subject: c.name()}, r, err)
 }

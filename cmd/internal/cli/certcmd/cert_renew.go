@@ -35,6 +35,7 @@ func newCmdCertRenew() *cmdutil.Command {
 
 			After a restore or a CA import, the cluster may have no record of a certificate. In that
 			case, you also need credentials that allow you to request the certificate's names.
+			The same applies if its profile has store = false. Such certificates are not renewed early.
 
 			The --exec command runs without a shell. The environment variable CHANCERY_CERT_FILE
 			contains the certificate's path. A failed --exec command is retried on the next run.

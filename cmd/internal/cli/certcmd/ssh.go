@@ -105,6 +105,9 @@ func signSSH(s *cmdutil.Session) error {
 	v.AddField("hosts", strings.Join(cert.Hosts, " "))
 	v.AddField("key", cert.Key+", instance of "+cert.Node)
 	v.AddField("valid", output.Time(cert.NotBefore)+" to "+output.Time(cert.NotAfter))
+	if cert.Unstored {
+		v.AddField("stored", "no; keep the file to revoke it")
+	}
 	return s.Print(v)
 }
 

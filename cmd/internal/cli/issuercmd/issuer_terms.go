@@ -118,7 +118,7 @@ func newCmdIssuerSet() *cmdutil.Command {
 			cmdutil.String("acme-networks", "validate ACME challenges only for addresses in the comma-separated `CIDRS`"),
 			cmdutil.String("acme-as", "give ACME clients that use challenges the permissions of `PRINCIPAL`").
 				Complete(cmdutil.PrincipalNames),
-			operation.ApprovalWaitFlag(),
+			operation.FenceOrApprovalWaitFlag(),
 			operation.BreakGlassFlag(),
 		}),
 		Complete: []cmdutil.Completer{cmdutil.IssuerNames},

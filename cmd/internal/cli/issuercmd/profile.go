@@ -63,14 +63,20 @@ func newCmdProfileSet() *cmdutil.Command {
 		Name:    "set",
 		Args:    "NAME",
 		Summary: "create or replace a profile",
+		Description: `
+			With --store=false, the cluster keeps no record of the profile's certificates outside
+			the audit journal. Issuing is faster and uses less disk space, but you need a
+			certificate's file to revoke it. Without --file, the rest of the profile is unchanged.`,
 		Examples: []string{
 			"chancery profile show server -o toml > web.toml",
 			"chancery profile set web --file web.toml",
+			"chancery profile set ssh-login --store=false",
 		},
 		Flags: []cmdutil.Flag{
 			profileFileFlag(),
+			cmdutil.Bool("store", "store the profile's certificates in the cluster").DefaultText("as in the file, or true"),
 			cmdutil.ProposalCommentFlag(),
-			operation.ApprovalWaitFlag(),
+			operation.FenceOrApprovalWaitFlag(),
 			operation.BreakGlassFlag(),
 		},
 		Complete: []cmdutil.Completer{cmdutil.ProfileNames},
@@ -80,11 +86,35 @@ func newCmdProfileSet() *cmdutil.Command {
 }
 
 func runProfileSet(s *cmdutil.Session) error {
-	terms, err := profileFile(s)
+	terms, err := baseProfile(s)
 	if err != nil {
 		return err
 	}
+	if s.IsSet("store") {
+		terms.Store = new(s.Bool("store"))
+	}
+	if terms.Stored() {
+		terms.Store = nil // older servers reject the field
+	}
+	if err := pki.CheckProfile(&terms); err != nil {
+		return err
+	}
 	return operation.RunAndWait(s, cmdutil.WithName(s, (*client.Client).SetProfile, wire.SetProfile{Terms: terms, Comment: s.String("comment")}))
+}
+
+// baseProfile returns the settings in --file, or the profile's current settings.
+func baseProfile(s *cmdutil.Session) (lifecycle.ProfileTerms, error) {
+	switch {
+	case s.String("file") != "":
+		return profileFile(s)
+	case !s.IsSet("store"):
+		return lifecycle.ProfileTerms{}, cmdutil.Usagef("profile set requires --file FILE or --store")
+	}
+	p, err := cmdutil.Call(s, cmdutil.WithArg((*client.Client).Profile, s.Arg(0)), client.Consistency(wire.Linearizable))
+	if err != nil {
+		return lifecycle.ProfileTerms{}, err
+	}
+	return p.Terms, nil
 }
 
 func newCmdProfileDrop() *cmdutil.Command {
@@ -96,7 +126,7 @@ func newCmdProfileDrop() *cmdutil.Command {
 		Examples:    []string{"chancery profile drop web"},
 		Flags: []cmdutil.Flag{
 			cmdutil.ProposalCommentFlag(),
-			operation.ApprovalWaitFlag(),
+			operation.FenceOrApprovalWaitFlag(),
 			operation.BreakGlassFlag(),
 		},
 		Complete: []cmdutil.Completer{cmdutil.ProfileNames},
@@ -115,7 +145,7 @@ func newCmdProfileCheck() *cmdutil.Command {
 		Summary:  "validate a profile file offline",
 		Examples: []string{"chancery profile check --file web.toml"},
 		Flags: []cmdutil.Flag{
-			profileFileFlag(),
+			profileFileFlag().Required(),
 		},
 		Run: runProfileCheck,
 	}
@@ -124,6 +154,9 @@ func newCmdProfileCheck() *cmdutil.Command {
 func runProfileCheck(s *cmdutil.Session) error {
 	terms, err := profileFile(s)
 	if err != nil {
+		return err
+	}
+	if err := pki.CheckProfile(&terms); err != nil {
 		return err
 	}
 	v := output.View{Value: terms}
@@ -143,10 +176,7 @@ func profileFile(s *cmdutil.Session) (t lifecycle.ProfileTerms, err error) {
 	} else {
 		err = f.Decode(&t)
 	}
-	if err != nil {
-		return t, err
-	}
-	return t, pki.CheckProfile(&t)
+	return t, err
 }
 
 func profileVersion(p *wire.Profile) string {
@@ -167,10 +197,12 @@ func profileView(p *wire.Profile) output.View {
 	for _, r := range p.Terms.Names {
 		v.AddField("names of "+r.Requester, output.OrDash(strings.Join(append(append(append(append([]string{}, r.DNS...), r.IPs...), r.URIs...), r.Emails...), " ")))
 	}
+	if !p.Terms.Stored() {
+		v.AddField("store", "false")
+	}
 	return v
 }
 
 func profileFileFlag() cmdutil.Flag {
-	return cmdutil.String("file", "read the profile from `FILE` (JSON, TOML or YAML), or - for stdin").
-		Alias("f").Required()
+	return cmdutil.String("file", "read the profile from `FILE` (JSON, TOML or YAML), or - for stdin").Alias("f")
 }
