@@ -180,7 +180,7 @@ func newCmdAuditVerify() *cmdutil.Command {
 		Examples: []string{"chancery audit verify --node n1"},
 		Flags: slices.Concat(journalFlags(), []cmdutil.Flag{
 			cmdutil.String("anchor",
-				"fail unless the journal contains the record `HEAD`, given as SEQ:HASH from an earlier run; requires --dir"),
+				"check that the journal still contains `HEAD`, the SEQ:HASH value that an earlier run printed; requires --dir"),
 		}),
 		Run: verifyAudit,
 	}

@@ -153,7 +153,7 @@ func newCmdLogVerify() *cmdutil.Command {
 			dataDirFlag(),
 			cmdutil.String("file", "verify the log dump in `FILE`; requires --root"),
 			cmdutil.String("root", "compare the log with the root `HASH` that an earlier run printed"),
-			cmdutil.Uint64("size", "check only the first `N` events, the count that an earlier run printed; use with --root"),
+			cmdutil.Uint64("size", "check the first `N` events against --root; use the count that an earlier run printed"),
 		},
 		Run: verifyLog,
 	}

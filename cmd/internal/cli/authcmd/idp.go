@@ -94,7 +94,8 @@ func newCmdIDPAdd() *cmdutil.Command {
 		Summary: "add an identity provider",
 		Description: `
 			Adding a provider grants no access by itself. To grant access, run 'chancery principal
-			add' and list the JWT claims to match in --jwt.`,
+			add' and list the JWT claims to match in --jwt. If you pass a file to --jwks, it is read
+			only once.`,
 		Examples: []string{
 			"chancery idp add github --issuer https://token.actions.githubusercontent.com --audience chancery",
 			"chancery idp add k8s --issuer https://kubernetes.default.svc --audience chancery --jwks k8s.jwks",
@@ -106,7 +107,7 @@ func newCmdIDPAdd() *cmdutil.Command {
 			cmdutil.String("ca", "verify the provider's TLS certificate with the CA in `FILE`").
 				DefaultText("the nodes' system roots"),
 			cmdutil.String("jwks",
-				"load the provider's JWKS from `SOURCE`, which is an HTTPS URL or a file to upload once").
+				"load the provider's public keys from `SOURCE`, an HTTPS URL or a local JWKS file").
 				DefaultText("OIDC discovery"),
 			cmdutil.Bool("replace", "replace an existing provider's settings"),
 			cmdutil.ProposalCommentFlag(),

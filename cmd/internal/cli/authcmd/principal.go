@@ -270,11 +270,11 @@ func certHash(s *cmdutil.Session, word string) (string, error) {
 
 func grantFlags(verb string) []cmdutil.Flag {
 	return []cmdutil.Flag{
-		cmdutil.StringSlice("role", verb+" `ROLE`, such as signer; to limit a role to some keys, write signer:ci-*").
+		cmdutil.StringSlice("role", verb+" `ROLE`, such as signer (for all keys) or signer:ci-* (for matching keys)").
 			Complete(cmdutil.Words(lifecycle.Roles...)),
 		cmdutil.StringSlice("ssh-key", verb+" the SSH public key in `FILE`, used for login and approvals"),
 		cmdutil.StringSlice("jwt",
-			verb+" a workload `IDENTITY`: an identity provider and the JWT claims to match, such as 'github repository_id=123'"),
+			verb+" a JWT login `IDENTITY` in the form 'PROVIDER CLAIM=VALUE', such as 'github repository_id=123'"),
 		cmdutil.StringSlice("cert-of", verb+" a client certificate; `CERT` is a file, or the SHA-256 of the public key in hex"),
 		cmdutil.CACertFlag(),
 		cmdutil.ProposalCommentFlag(),

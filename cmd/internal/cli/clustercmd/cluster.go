@@ -203,8 +203,8 @@ func newCmdClusterSet() *cmdutil.Command {
 		Args:    "[NAME=VALUE] ...",
 		Summary: "change cluster settings",
 		Description: `
-			If you use --file, it is enough to list the settings that you want to change. You can
-			also pass an edited copy of the output of 'chancery cluster show'.`,
+			With --file, list only the settings that you want to change. You can also pass an edited
+			copy of the output of 'chancery cluster show'.`,
 		Examples: []string{
 			"chancery cluster set max_token_ttl=90d",
 			"chancery cluster set public_url=http://pki.example.com lease=5s",

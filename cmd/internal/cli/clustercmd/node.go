@@ -270,7 +270,7 @@ func newCmdNodeToken() *cmdutil.Command {
 			cmdutil.String("ttl", "expire the join token after `DURATION`").DefaultText("10m"),
 			cmdutil.String("out", "write the join token to a new `FILE` with mode 0600").DefaultText("stdout"),
 			cmdutil.Bool("print-command", "print the commands to run on the new machine"),
-			cmdutil.String("replace", "replace `NODE`, which is removed when the new node joins and takes over its duties").
+			cmdutil.String("replace", "make the new node a replacement for `NODE`, and remove the old node").
 				Complete(cmdutil.NodeNames),
 			cmdutil.String("adopt", "let a `NODE` that lost its disk rejoin with the keys that are still in its HSM").
 				Complete(cmdutil.NodeNames),

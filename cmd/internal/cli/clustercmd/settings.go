@@ -19,8 +19,7 @@ func Settings() []Setting {
 	lease, age := defaults.SigningTerms()
 	wanLease, _ := lifecycle.Settings{Timing: lifecycle.TimingWAN}.SigningTerms()
 	return []Setting{
-		{"public_url", "base URL in certificates and responses, such as http://pki.example.com; " +
-			"this URL should route to every node, because many clients try only the first URL", "each node's own address"},
+		{"public_url", "base URL for CRL, OCSP and JWKS links, such as http://pki.example.com; it should route to every node", "each node's own address"},
 		{"public_urls", "comma-separated fallback base URLs, in the order that clients should try them",
 			"every voter's public address"},
 		{"console_url", "base URL for console links in status and events, such as https://console.example.com:7600",
@@ -28,14 +27,14 @@ func Settings() []Setting {
 		{"lease", "how long a node may keep signing after losing contact with the leader",
 			lease.String() + ", or " + wanLease.String() + " with timing=wan"},
 		{"request_age", "time limit for a signing request; a signature that takes longer is discarded", age.String()},
-		{"timing", "timeout preset: local, or wan for round trips of up to 300 ms between nodes", lifecycle.TimingLocal},
+		{"timing", "preset for timeouts: local for one site, or wan for round trips of up to 300 ms between nodes", lifecycle.TimingLocal},
 		{"leader_regions", "comma-separated regions where the leader should run, in order of preference", "any region"},
-		{"region_urls", "comma-separated REGION=URL pairs; a node lists its own region's base URL first", "none"},
+		{"region_urls", "base URL for each region, as comma-separated REGION=URL pairs; certificates list the issuing node's URL first", "none"},
 		{"max_token_ttl", "maximum lifetime of an API token", defaults.MaxTokenTTL.String()},
-		{"business_reason_confirm", "how often each key's business reason must be reconfirmed, or 0 for never",
+		{"business_reason_confirm", "how often owners must confirm that their keys are still needed, or 0 for never",
 			defaults.BusinessReasonConfirm.String()},
-		{"checkpoint_every", "how often the nodes compare their state digests", defaults.CheckpointEvery.String()},
-		{"insecure_trust_anchors", "whether trust anchors are also served over plain HTTP", "false"},
+		{"checkpoint_every", "how often the nodes check that they all have the same data", defaults.CheckpointEvery.String()},
+		{"insecure_trust_anchors", "whether root certificates and public keys are also served over plain HTTP", "false"},
 		{"approvals", "rules for which changes require approval, and from whom; set with --file", "none"},
 		{"break_glass", "comma-separated admins who may bypass approval; each use is logged as an event", "none"},
 		{"webhooks", "endpoints that receive events; set with --file", "none"},

@@ -11,10 +11,10 @@ func newCmdNodeWait() *cmdutil.Command {
 		Args:    "NAME",
 		Summary: "wait until a node is ready after starting or joining",
 		Description: `
-			A node is ready when it has caught up with the leader. A node that is joining as a voter
-			must also have become one. A signing node must also have checked its key store and
-			received permission to sign from the leader. The command does not wait for that on a
-			drained or quarantined node.
+			A node is ready when it has caught up with the leader. If the node is being promoted to
+			voter, the promotion must also be complete. A signing node must also have checked its
+			key store and received permission to sign from the leader. Drained and quarantined nodes
+			do not need to meet these last two conditions.
 
 			The command connects to the node's own API address. If the node is not ready within
 			--timeout, the exit code is 3. If the node was removed or has lost all its key pairs,

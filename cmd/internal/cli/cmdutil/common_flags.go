@@ -31,7 +31,7 @@ func IdentityFlag() Flag { return String("identity", "decrypt backups with the p
 
 // CACertFlag makes Session.ReadCertificate select the CA certificate in a file.
 func CACertFlag() Flag {
-	return Bool("ca-cert", "use the CA certificate, not the leaf, from a certificate chain file")
+	return Bool("ca-cert", "if the file contains a chain, use its CA certificate instead of the leaf")
 }
 
 // RevocationReasonFlag is the flag that Session.RevocationReason validates and reads.

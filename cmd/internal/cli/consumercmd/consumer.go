@@ -82,8 +82,8 @@ func newCmdConsumerRegister() *cmdutil.Command {
 		Flags: []cmdutil.Flag{
 			cmdutil.Text("owner", "record `OWNER` as the person or team responsible for the consumer"),
 			cmdutil.StringSlice("key", "register the consumer as a verifier of `KEY`").Complete(cmdutil.KeyNames),
-			cmdutil.Text("contact", "record a contact `ADDRESS`, for when this verifier holds up a rotation"),
-			cmdutil.Enum("class", "choose whether rotations wait for this verifier, by `CLASS`", lifecycle.ConsumerClasses...).
+			cmdutil.Text("contact", "record the `ADDRESS` to contact if this verifier blocks a rotation"),
+			cmdutil.Enum("class", "use `CLASS` to choose whether rotations wait for this verifier", lifecycle.ConsumerClasses...).
 				Lenient().DefaultText("required").
 				Explain(map[string]string{
 					string(lifecycle.Required): "rotations wait until the consumer has loaded the new keys",
@@ -91,7 +91,7 @@ func newCmdConsumerRegister() *cmdutil.Command {
 					string(lifecycle.Observer): "rotations do not wait; the consumer only appears in reports",
 				}),
 			cmdutil.Int("expect", "make rotations wait until `N` of this verifier's machines have loaded the new keys", 0).DefaultText("1"),
-			cmdutil.String("lifetime", "require the verifier to report which keys it has loaded at least every `DURATION`").DefaultText("24h"),
+			cmdutil.String("lifetime", "require a report from the verifier at least every `DURATION`").DefaultText("24h"),
 			cmdutil.String("out", "write the enrolment token to a new `FILE` with mode 0600").DefaultText("stdout"),
 			cmdutil.Bool("replace", "update an existing consumer; settings that you omit keep their current values"),
 			cmdutil.Bool("again", "update an existing consumer and create a new enrolment token"),
@@ -336,7 +336,7 @@ func newCmdConsumerWaive() *cmdutil.Command {
 		Flags: []cmdutil.Flag{
 			cmdutil.String("key", "unblock the rotation of `KEY`").Required().Complete(cmdutil.KeyNames),
 			cmdutil.Uint64("version", "unblock version `N`, the version that is waiting to be activated or withdrawn").Required(),
-			cmdutil.Enum("gate", "unblock this step (`GATE`) of the rotation", lifecycle.Gates...).
+			cmdutil.Enum("gate", "unblock the rotation step `GATE`", lifecycle.Gates...).
 				Lenient().Default(string(lifecycle.GateActivate)),
 			cmdutil.String("for", "keep the waiver in effect for `DURATION`").DefaultText("7d"),
 			cmdutil.CommentFlag().Required(),

@@ -49,7 +49,7 @@ func IssuerFlags() []cmdutil.Flag {
 
 // HoldersFlag selects the nodes that hold a shared key.
 func HoldersFlag() cmdutil.Flag {
-	return cmdutil.StringSlice("node", "store the shared key only on `NODE`").Complete(cmdutil.NodeNames)
+	return cmdutil.StringSlice("node", "store the key only on `NODE`").Complete(cmdutil.NodeNames)
 }
 
 // splitNodes expands comma-separated names.

@@ -43,7 +43,7 @@ func newCmdIssuerCreate() *cmdutil.Command {
 			cmdutil.String("parent", "create an intermediate CA signed by `ISSUER`").Complete(cmdutil.IssuerNames),
 			cmdutil.Bool("external",
 				"create an intermediate CA signed outside Chancery; continue with 'chancery issuer csr'"),
-			cmdutil.Enum("custody", "choose which nodes store the private key, by custody `MODE`",
+			cmdutil.Enum("custody", "use `MODE` to choose which nodes store the private key",
 				lifecycle.Shared, lifecycle.Singleton, lifecycle.Distributed).
 				Explain(map[string]string{
 					string(lifecycle.Shared):      "the same key pair on every node",

@@ -110,7 +110,7 @@ func newCmdIssuerSet() *cmdutil.Command {
 			cmdutil.String("ocsp-valid", "expire OCSP responses after `DURATION`"),
 			cmdutil.Bool("strict-issuance", "log each certificate before signing it, so that a crash cannot leave one unrecorded"),
 			cmdutil.String("acme",
-				"enable ACME for the comma-separated `PROFILES`, default profile first; '' disables ACME").
+				"enable ACME with these comma-separated `PROFILES`; the first one is the default, and '' disables ACME").
 				Complete(cmdutil.ProfileNames),
 			cmdutil.String("acme-terms", "require new ACME accounts to accept the terms of service at `URL`"),
 			cmdutil.String("acme-challenges",
@@ -145,7 +145,7 @@ func setIssuer(s *cmdutil.Session) error {
 func caCertificateFlags() []cmdutil.Flag {
 	return []cmdutil.Flag{
 		cmdutil.String("cn",
-			"use `NAME` as the CA's common name instead of the issuer's name; per-node CA certificates add a key ID to it"),
+			"set the CA's common name to `NAME`; if each node has its own CA key, a key ID is appended"),
 		cmdutil.String("organization", "set the organization in the CA's subject to `NAME`"),
 		cmdutil.Int("path-len",
 			"allow at most `N` levels of CAs below this one; a new root defaults to 1, other CAs to 0", 0),

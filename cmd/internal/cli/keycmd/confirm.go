@@ -8,7 +8,7 @@ import (
 
 // confirmFlag is off by default, because incident scripts may run on a terminal and must not block.
 func confirmFlag() cmdutil.Flag {
-	return cmdutil.Bool("confirm", "ask you to type the key's name before revoking it").Env("CHANCERY_CONFIRM")
+	return cmdutil.Bool("confirm", "require typing the key's name to confirm the revocation").Env("CHANCERY_CONFIRM")
 }
 
 func confirmRevocation(s *cmdutil.Session) error {

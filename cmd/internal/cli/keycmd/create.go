@@ -51,7 +51,7 @@ func newCmdKeyCreate() *cmdutil.Command {
 			cmdutil.AlgorithmFlag(lifecycle.Algorithms...),
 			cmdutil.Int("bits", "generate an RSA key of `N` bits, from 2048 to 4096", 0).DefaultText("3072"),
 			cmdutil.Bool("if-absent", "succeed if the key already exists with the same purpose, algorithm and issuer"),
-			cmdutil.Enum("custody", "choose which nodes store the private key, by custody `MODE`", lifecycle.Distributed, lifecycle.Singleton, lifecycle.Shared).
+			cmdutil.Enum("custody", "use `MODE` to choose which nodes store the private key", lifecycle.Distributed, lifecycle.Singleton, lifecycle.Shared).
 				Explain(custodyMeanings).Lenient().DefaultText("distributed"),
 			cmdutil.StringSlice("node", "store the key on `NODE`; requires --custody singleton or shared").
 				PipedValue("NODE").Complete(cmdutil.NodeNames),
@@ -71,7 +71,7 @@ func newKeyFlags(own []cmdutil.Flag) []cmdutil.Flag {
 	}
 	optional := []cmdutil.Flag{
 		cmdutil.String("issuer",
-			"get a certificate for this key from the CA `ISSUER`; needed for timestamps, jarsigner and osslsigncode").
+			"get a certificate for this key from the CA `ISSUER`; timestamp keys and tools such as jarsigner need one").
 			Complete(cmdutil.IssuerNames),
 		cmdutil.StringSlice("label", "add the label `KEY=VALUE`"),
 		cmdutil.String("policy", "override the default policy with the fields in `FILE` (JSON, TOML or YAML)"),

@@ -22,7 +22,7 @@ func newCmdKeyStatus() *cmdutil.Command {
 			for any status other than "good".`,
 		Examples: []string{"chancery key status ci"},
 		Flags: []cmdutil.Flag{
-			cmdutil.String("kid", "look up the key by its full key ID `KID` instead of by NAME"),
+			cmdutil.String("kid", "look up the key by `KID`, its full key ID, instead of by name"),
 			cmdutil.Duration("max-age", "reject a 'good' response that is older than `DURATION`", 5*time.Second),
 			cmdutil.PublicFlag(),
 		},

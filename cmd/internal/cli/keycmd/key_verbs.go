@@ -31,11 +31,11 @@ func newCmdKeyRotate() *cmdutil.Command {
 		},
 		Flags: append([]cmdutil.Flag{
 			cmdutil.Bool("from-keystores",
-				"recover a key version that a restored backup lacks but the nodes' HSMs still have"),
+				"after a restore, recover a newer key version from the nodes' HSMs"),
 			cmdutil.CommentFlag(),
 			operation.WaitFlag(wire.Committed, wire.Prepared, wire.Published, wire.Activated).Default(wire.Prepared),
 			operation.BreakGlassFlag(),
-			cmdutil.Enum("custody", "change how the key is stored, to custody `MODE`", lifecycle.Shared),
+			cmdutil.Enum("custody", "switch the key to `MODE`, so that every node has the same key pair", lifecycle.Shared),
 			custody.HoldersFlag(),
 		}, custody.EscrowFlags()...),
 		Complete: []cmdutil.Completer{cmdutil.KeyNames},

@@ -196,7 +196,7 @@ func newCmdRotationSkip() *cmdutil.Command {
 			"chancery rotation skip ci --gate activate --comment 'the region is down'",
 		},
 		Flags: []cmdutil.Flag{
-			cmdutil.Enum("gate", "skip the wait at this `GATE`", lifecycle.Gates...).DefaultText("the step that is waiting"),
+			cmdutil.Enum("gate", "stop waiting and run the rotation step `GATE`", lifecycle.Gates...).DefaultText("the step that is waiting"),
 			versionFlag(),
 			cmdutil.CommentFlag().Required(),
 			operation.ApprovalWaitFlag(),

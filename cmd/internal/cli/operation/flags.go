@@ -46,5 +46,5 @@ func FenceOrApprovalWaitFlag() cmdutil.Flag {
 // BreakGlassFlag bypasses approval rules.
 func BreakGlassFlag() cmdutil.Flag {
 	return cmdutil.Text("break-glass",
-		"skip approval in an emergency, giving a `REASON`; you must be listed in the cluster setting break_glass")
+		"skip the required approvals and record `REASON`; you must be an admin listed in the break_glass setting")
 }

@@ -155,7 +155,7 @@ func FinishIssuer(s *cmdutil.Session, name string, op *wire.Operation, err error
 
 // NoWaitIssuerFlag disables the additional wait of FinishIssuer.
 func NoWaitIssuerFlag() cmdutil.Flag {
-	return cmdutil.Bool("no-wait", "return without waiting until the nodes are ready to serve the CA")
+	return cmdutil.Bool("no-wait", "do not wait for the nodes to be ready to use the CA")
 }
 
 // AwaitPublication extends the level "published" from the node that reported it to every reachable

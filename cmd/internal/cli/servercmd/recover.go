@@ -30,9 +30,9 @@ func NewCmdRecover() *cmdutil.Command {
 		},
 		Flags: []cmdutil.Flag{
 			configFlag(),
-			cmdutil.String("gone", "remove the comma-separated `NODES`; list every node except this one"),
+			cmdutil.String("gone", "remove these comma-separated `NODES`, which must be all nodes except this one"),
 			cmdutil.String("others-stopped",
-				"declare that all other nodes had stopped by `TIME`, such as 2026-12-18T09:30:15Z"),
+				"give the `TIME` when the last of the other nodes stopped, to the second, such as 2026-12-18T09:30:15Z"),
 			signAsFlag(),
 			evidenceFlag(),
 			cmdutil.IdentityFlag(),
@@ -172,5 +172,5 @@ func signAsFlag() cmdutil.Flag {
 
 func evidenceFlag() cmdutil.Flag {
 	return cmdutil.String("evidence",
-		"recover revocations from the backup files and node data directories in `DIR`, as well as from the backup directory")
+		"also recover revocations from `DIR`, which holds backup files or data directories from other nodes")
 }

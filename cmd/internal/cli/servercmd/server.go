@@ -36,7 +36,7 @@ func NewCmdServer() *cmdutil.Command {
 			cmdutil.Bool("without-guard",
 				"skip the check for a rolled-back data directory; the cluster may lose committed changes"),
 			cmdutil.String("accept-leader",
-				"trust the leader `ID` that this node rejects as 'not eligible to lead'"),
+				"accept the node with this `ID` as leader, despite a 'not eligible to lead' error"),
 			cmdutil.Bool("end-with-stdin", "exit when stdin closes").Hidden(),
 		},
 		RunLocal: runServer,
