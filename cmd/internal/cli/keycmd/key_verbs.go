@@ -31,7 +31,7 @@ func newCmdKeyRotate() *cmdutil.Command {
 		},
 		Flags: append([]cmdutil.Flag{
 			cmdutil.Bool("from-keystores",
-				"after a restore, recover a newer key version from the nodes' HSMs"),
+				"recover a key version that was lost in a restore, using the keys still in the nodes' HSMs"),
 			cmdutil.CommentFlag(),
 			operation.WaitFlag(wire.Committed, wire.Prepared, wire.Published, wire.Activated).Default(wire.Prepared),
 			operation.BreakGlassFlag(),

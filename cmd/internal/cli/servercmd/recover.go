@@ -172,5 +172,5 @@ func signAsFlag() cmdutil.Flag {
 
 func evidenceFlag() cmdutil.Flag {
 	return cmdutil.String("evidence",
-		"also recover revocations from `DIR`, which holds backup files or data directories from other nodes")
+		"recover revocations from `DIR`, which holds other nodes' backup files or data directories")
 }
