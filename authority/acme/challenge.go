@@ -86,7 +86,7 @@ func (d *Service) Prove(ctx context.Context, m Message, id string) (*Authorizati
 
 // checkProof looks at the name and records what it found.
 func (d *Service) checkProof(ctx context.Context, s *sender, a *authorization, kind, token string) error {
-	if !d.attempts.take("account "+a.Account, d.Clock()) {
+	if !d.attempts.take(a.Account, d.Clock()) {
 		return &Problem{Kind: RateLimited, Detail: fmt.Sprintf("an account can try %d challenges a minute", perMinute), Again: minute}
 	}
 	print, err := s.key.Thumbprint(crypto.SHA256)
@@ -142,12 +142,10 @@ func (d *Service) unbound(is *lifecycle.Issuer, m *Message, s *sender) (*command
 	if is.ACMEChallenges == nil {
 		return nil, refuse(ExternalAccountRequired, "issuer %s opens an account with a binding only: `chancery acme bind PRINCIPAL --issuer %s --out FILE` makes one", is.Name, is.Name)
 	}
-	host, _, err := net.SplitHostPort(m.Remote)
-	if err != nil {
-		host = m.Remote
-	}
-	if !d.attempts.take("address "+host, d.Clock()) {
-		return nil, &Problem{Kind: RateLimited, Detail: fmt.Sprintf("%d accounts a minute can be opened from one address", perMinute), Again: minute}
+	if d.LimitAccounts != nil {
+		if err := d.LimitAccounts(m.Remote); err != nil {
+			return nil, err
+		}
 	}
 	hash := lifecycle.AccountHash(is.Name, s.spki)
 	return &command.AddAccount{ID: fmt.Sprintf("%x", hash[:16]), Principal: is.ACMEChallenges.Principal, Unbound: true}, nil

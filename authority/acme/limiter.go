@@ -6,8 +6,7 @@ import (
 	"time"
 )
 
-// perMinute is how many challenges an account may try, and how many accounts without a
-// binding an address may open: more than any client needs.
+// perMinute is how many challenges an account may try: more than any client needs.
 const (
 	perMinute = 10
 	minute    = time.Minute

@@ -28,6 +28,10 @@ type Config struct {
 	Prover    *prove.Prover
 	Clock     func() time.Time
 	Elapsed   func() time.Duration // what the signer ages requests by
+
+	// LimitAccounts is called for each new account without a binding, and rejects it with an
+	// error. A binding needs no limit, because it opens one account. nil = no limit.
+	LimitAccounts func(remote string) error
 }
 
 // Service answers clients of the protocol on one node.

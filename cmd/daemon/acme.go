@@ -16,7 +16,8 @@ import (
 
 // startACME makes the ACME service and its HTTP handler.
 func (d *Daemon) startACME() {
-	d.acme = acme.New(acme.Config{Ledger: d.node, Authority: d.service, Issuing: d.issuing, Secrets: d.acmeSecrets, Clock: time.Now, Elapsed: elapsed})
+	d.acme = acme.New(acme.Config{Ledger: d.node, Authority: d.service, Issuing: d.issuing, Secrets: d.acmeSecrets, Clock: time.Now, Elapsed: elapsed,
+		LimitAccounts: quota("new ACME accounts", d.config.Limits.ACMEAccountsPerHour, time.Hour).Take})
 	d.acmeHTTP = acmehttp.New(acmehttp.Config{Service: d.acme, Leading: d.leading, Relay: d.relayACME, PerAddress: rate(d.config.Limits.AnonymousPerSecond), Logger: d.log})
 }
 

@@ -105,11 +105,15 @@ type Backup struct {
 	HookSeconds int `toml:"hook_seconds"` // after which it is stopped
 }
 
-// Limits of the listeners; 0 = the default.
+// Limits of the listeners. A rate of 0 means no limit.
 type Limits struct {
 	Connections        int     `toml:"connections"`
 	RequestsPerSecond  float64 `toml:"requests_per_second"`  // per principal
 	AnonymousPerSecond float64 `toml:"anonymous_per_second"` // per remote address, public listener
+
+	// Quotas per remote address; see transport.Quota.
+	TimestampsPerMinute int `toml:"timestamps_per_minute"`
+	ACMEAccountsPerHour int `toml:"acme_accounts_per_hour"`
 }
 
 // Log configures the log, which goes to stderr.
@@ -133,6 +137,7 @@ func LoadConfig(path string, environ []string) (Config, error) {
 		Listen:     Listen{API: ":7600", Public: ":7601", Node: ":7602", Gossip: ":7603", Metrics: "127.0.0.1:7604"},
 		KeyStore:   KeyStore{Driver: hsm.DriverSoft, Process: processChild},
 		Backup:     Backup{HookSeconds: 600},
+		Limits:     Limits{TimestampsPerMinute: 6000, ACMEAccountsPerHour: 1000},
 		Log:        Log{Format: "text", Level: "info"},
 	}
 	text, err := readText(path, maxConfigBytes)
@@ -301,6 +306,9 @@ func (c *Config) check() error {
 	}
 	if (c.TLS.BrowserCert == "") != (c.TLS.BrowserKey == "") {
 		return errors.New("tls: browser_cert and browser_key belong together: name both files, or none")
+	}
+	if c.Limits.TimestampsPerMinute < 0 || c.Limits.ACMEAccountsPerHour < 0 {
+		return errors.New("limits: timestamps_per_minute and acme_accounts_per_hour must not be negative; use 0 for no limit")
 	}
 	if c.Log.Format != "text" && c.Log.Format != "json" {
 		return fmt.Errorf("log.format: %q is neither text nor json", c.Log.Format)

@@ -7,6 +7,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"net/http"
 	"time"
@@ -56,7 +57,8 @@ func (d *Daemon) startListeners(ctx context.Context) error {
 	}
 	config := public.Config{Node: d.config.NodeName, Ledger: d.node, Sets: d.sets, Attestor: d.attestor, Logger: d.log, Metrics: d.metrics,
 		PublicURL: d.publicURL(), Ready: d.readyFor, Fetched: d.consumers.NoteFetch, CRLs: d.crls, OCSP: d.responder, PerAddress: rate(d.config.Limits.AnonymousPerSecond), ACME: d.acmeHTTP,
-		CRLGate: d.crlGate, Timestamps: timestamp.New(d.node, d.signer, time.Now)}
+		CRLGate: d.crlGate, Timestamps: timestamp.New(d.node, d.signer, time.Now),
+		TimestampQuota: quota("timestamp requests", d.config.Limits.TimestampsPerMinute, time.Minute)}
 	pub := public.New(config)
 	d.caches.add(pub.Drop)
 	options := limits
@@ -84,6 +86,12 @@ func rate(perSecond float64) transport.Rate {
 		return transport.Rate{}
 	}
 	return transport.Rate{PerSecond: perSecond, Burst: max(1, int(perSecond))}
+}
+
+// quota allows each address n requests per period, which may all arrive at once.
+func quota(what string, n int, period time.Duration) *transport.Quota {
+	n = min(n, math.MaxInt32) // the total is a multiple of it
+	return transport.NewQuota(what, transport.Rate{PerSecond: float64(n) / period.Seconds(), Burst: n}, nil)
 }
 
 // clientTLS returns the TLS configuration for connections to the API of other nodes. Each

@@ -20,6 +20,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/transport"
 )
 
 type issuerTerms = lifecycle.IssuerTerms
@@ -181,10 +182,14 @@ func TestUnboundAccounts(t *testing.T) {
 	refused(t, other.post(base+"/new-order", dns("db.corp.test")), acme.Unauthorized, "without a binding")
 	refused(t, f.client().post(base+"/new-account", map[string]any{}), acme.ExternalAccountRequired, "acme bind")
 	f.open(lifecycle.DNS01)
-	for range 7 {
-		f.stranger()
+	f.acme.LimitAccounts = transport.NewQuota("accounts", transport.Rate{PerSecond: 1.0 / 60, Burst: 2}, f.ledger.Clock().Now).Take
+	f.stranger()
+	f.stranger()
+	r := f.client().post(base+"/new-account", map[string]any{})
+	refused(t, r, acme.RateLimited, "too many accounts from this address")
+	if after := r.header.Get("Retry-After"); r.status != http.StatusTooManyRequests || after != "60" {
+		t.Errorf("got %d with Retry-After %q", r.status, after)
 	}
-	refused(t, f.client().post(base+"/new-account", map[string]any{}), acme.RateLimited, "a minute")
 }
 
 // TestUselessNetworks: an issuer that checks names only where nothing is ever asked would refuse

@@ -45,6 +45,8 @@ type Config struct {
 	OCSP *ocsp.Responder
 	// Timestamps answers requests at /tsa/; nil = this path does not exist.
 	Timestamps *timestamp.Service
+	// TimestampQuota limits timestamps, each of which adds to the audit journal; nil = no limit.
+	TimestampQuota *transport.Quota
 	// ACME serves all paths below /acme/; nil = they do not exist.
 	ACME http.Handler
 	// PublicURL is the address of this listener, with https if it has TLS.

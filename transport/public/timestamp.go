@@ -50,6 +50,9 @@ func (c *call) answerTimestamp() error {
 	if err != nil {
 		return transport.Failure(err)
 	}
+	if err := c.TimestampQuota.Take(c.r.RemoteAddr); err != nil {
+		return err
+	}
 	ts, err := c.Timestamps.Stamp(c.r.Context(), timestamp.Request{Key: string(name), DER: der, Remote: c.r.RemoteAddr, ReceivedAt: received})
 	if err != nil {
 		return c.refuseTimestamp(err)

@@ -18,6 +18,7 @@ import (
 	"github.com/chancery-project/chancery/authority/timestamp"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -83,4 +84,34 @@ func TestTimestamp(t *testing.T) {
 	clock = nil
 	p.Ledger.Must(t, &command.Revoke{Key: pkitest.TSAName, Reason: lifecycle.KeyCompromise})
 	ask("POST", "tsa", typ, query, 200, "was revoked (keyCompromise)")
+}
+
+func TestTimestampQuota(t *testing.T) {
+	p := pkitest.NewPKI(t, 1)
+	p.TimestampKey(lifecycle.ES256, nil)
+	signer := sign.New(sign.Config{Ledger: p.Ledger, Lease: p.Ledger, Store: p.Store, Audit: noJournal{}, Clock: time.Now, MaxAge: time.Minute,
+		Elapsed: func() time.Duration { return 0 }})
+	server := httptest.NewServer(New(Config{Node: "n1", Ledger: p.Ledger, Timestamps: timestamp.New(p.Ledger, signer, time.Now),
+		TimestampQuota: transport.NewQuota("timestamp requests", transport.Rate{PerSecond: 0.5, Burst: 1}, p.Ledger.Clock().Now)}))
+	defer server.Close()
+	query, err := hex.DecodeString(timestampQuery)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []struct {
+		status     int
+		retryAfter string
+	}{{http.StatusOK, ""}, {http.StatusTooManyRequests, "2"}} {
+		r, err := http.Post(server.URL+wire.Path(wire.PathTimestamp, "tsa"), wire.TypeTimestampQuery, bytes.NewReader(query))
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.Body.Close()
+		if after := r.Header.Get("Retry-After"); r.StatusCode != want.status || after != want.retryAfter {
+			t.Errorf("got %d with Retry-After %q, want %+v", r.StatusCode, after, want)
+		}
+	}
+	if n := signer.Released.Load(); n != 1 {
+		t.Errorf("%d timestamps were signed, want 1", n)
+	}
 }
