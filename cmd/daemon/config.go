@@ -28,6 +28,7 @@ type Config struct {
 	WriteAhead bool      `toml:"write_ahead"` // see cluster.Config.SyncBolt
 	Guard      string    `toml:"guard"`       // where the rollback guard is: "token", "file:DIR" or "off"
 	Console    bool      `toml:"console"`     // pages for browsers on the API listener
+	Pprof      bool      `toml:"pprof"`       // Go profiles on the metrics listener
 	Listen     Listen    `toml:"listen"`
 	Advertise  Advertise `toml:"advertise"`
 	TLS        TLS       `toml:"tls"`
@@ -306,6 +307,9 @@ func (c *Config) check() error {
 	}
 	if (c.TLS.BrowserCert == "") != (c.TLS.BrowserKey == "") {
 		return errors.New("tls: browser_cert and browser_key belong together: name both files, or none")
+	}
+	if c.Pprof && c.Listen.Metrics == "off" {
+		return errors.New("pprof requires the metrics listener: set listen.metrics to an address")
 	}
 	if c.Limits.TimestampsPerMinute < 0 || c.Limits.ACMEAccountsPerHour < 0 {
 		return errors.New("limits: timestamps_per_minute and acme_accounts_per_hour must not be negative; use 0 for no limit")

@@ -75,6 +75,9 @@ func (d *Daemon) startListeners(ctx context.Context) error {
 		return fmt.Errorf("listen for metrics: %w", err)
 	}
 	metrics := public.Metrics(config, d.metrics)
+	if d.config.Pprof {
+		metrics = withProfiles(metrics)
+	}
 	d.serve("metrics", func() error {
 		return transport.Serve(ctx, scrapers, metrics, transport.ServerOptions{MaxConnections: maxScrapers, Logger: d.log})
 	})

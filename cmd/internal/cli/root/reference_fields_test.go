@@ -118,6 +118,7 @@ var configTexts = map[string]string{
 	"region":                        "Region of this node, such as `eu-west`. The `leader_regions` and `region_urls` settings refer to it.",
 	"guard":                         "Location of the [rollback guard](../operations/backups.md#rollback-guard): `token`, `file:DIR` on another volume, or `off`. By default, the PKCS#11 token stores it if it can.",
 	"console":                       "Serve the [console](../guides/console.md) on the API listener.",
+	"pprof":                         "Serve the Go profiles `profile` (CPU), `heap`, `allocs` and `goroutine` under `/debug/pprof/` on the metrics listener. They contain call stacks and counts, but no memory contents.",
 	"listen.api":                    "TLS listener for the command line and API clients.",
 	"listen.public":                 "Listener for public keys, CRLs, OCSP, signed statuses and health probes.",
 	"listen.node":                   "Listener for Raft and other traffic between nodes.",
