@@ -95,6 +95,8 @@ type Report struct {
 	NoBackupDir bool      `json:"no_backup_dir,omitempty"`
 	Conflict    *Conflict `json:"conflict,omitempty"`
 	Rollback    string    `json:"rollback,omitempty"`
+
+	DiskFullInMS int64 `json:"disk_full_in_ms,omitempty"` // 0 = no forecast
 }
 
 // LeaseReport describes a node's right to release signatures, as the node itself measures it.

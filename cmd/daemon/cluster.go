@@ -8,6 +8,7 @@ import (
 
 	"github.com/chancery-project/chancery/cluster"
 	"github.com/chancery-project/chancery/cluster/nodecert"
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/peer"
 	"github.com/chancery-project/chancery/transport/tlsmux"
@@ -73,6 +74,9 @@ func (d *Daemon) report(r *cluster.Report) {
 	r.Version = d.version
 	r.CertExpiresMS = d.cert.Leaf().NotAfter.UnixMilli()
 	r.DiskFull = d.full.Load()
+	if c := d.node.View().Cluster(); c != nil && c.Format >= command.Format5 { // older nodes reject the field
+		r.DiskFullInMS = d.diskForecast().FullIn.Milliseconds()
+	}
 	d.reportTrouble(r)
 	h := d.store.Health()
 	r.KeyStore = cluster.KeyStoreReport{Driver: d.store.Driver(), OK: h.OK, Why: h.Why}

@@ -95,6 +95,7 @@ type Daemon struct {
 	failed    chan error
 
 	spaceTrouble string
+	forecast     atomic.Pointer[disk.Forecast] // see diskForecast
 }
 
 // Signer returns the signer of this node, for programs that run a node without its
@@ -177,6 +178,7 @@ func (d *Daemon) start(ctx context.Context) (err error) {
 	d.background(func() { d.ring.Follow(background, d.node, d.secretsOf(verbGossipKey)) })
 	d.background(func() { d.acmeRing.Follow(background, d.node, d.secretsOf(verbACMESecret)) })
 	d.background(func() { d.tendSpace(background) })
+	d.background(func() { d.forecastDisk(background) })
 	return d.startListeners(background)
 }
 

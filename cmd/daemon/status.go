@@ -68,6 +68,9 @@ func nodeHealth(r cluster.Report, state string) api.NodeHealth {
 		Probation: r.Probation, GuardTrouble: r.GuardTrouble, BackupTrouble: r.BackupTrouble, UnreachableIDPs: r.UnreachableIDPs}
 	h.Storage.AuditError, h.Storage.NoBackupDir = r.AuditError, r.NoBackupDir
 	h.Storage.Rollback = r.Rollback
+	if r.DiskFullInMS > 0 {
+		h.DiskFullIn = new(time.Duration(r.DiskFullInMS) * time.Millisecond)
+	}
 	if c := r.Conflict; c != nil {
 		h.Storage.Lost = &health.LostEntries{Count: c.Count, Withdrawals: c.Withdrawals, Reapplied: c.Reapplied}
 	}

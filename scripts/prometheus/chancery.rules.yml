@@ -244,6 +244,22 @@ groups:
           summary: "{{ $value }} key pairs in the partition of {{ $labels.instance }} belong to no key version."
           command: chancery node orphans
 
+      - alert: ChanceryDiskFilling
+        expr: chancery_disk_full_in_seconds < 14 * 86400
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} will be full within two weeks."
+          command: chancery status
+
+      - alert: ChanceryDiskAlmostFull
+        expr: chancery_disk_full_in_seconds < 2 * 86400 or chancery_disk_reserve_ok == 0
+        for: 0m
+        labels: {severity: critical}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is full, or will be within two days."
+          command: chancery status
+
       - alert: ChanceryAuditBroken
         expr: chancery_audit_ok == 0
         for: 0m

@@ -318,3 +318,23 @@ func TestNoKeyPair(t *testing.T) {
 		t.Errorf("after its removal: %+v", found)
 	}
 }
+
+func TestStatusForecastsFullDisk(t *testing.T) {
+	var status ClusterStatus
+	n := start(t, func(c *Config) { c.Cluster = func(context.Context) ClusterStatus { return status } })
+	healthy := NodeHealth{State: "follower", LeaseUsable: true, Keystore: hsm.Health{OK: true}}
+	for days, want := range map[int]string{1: wire.Critical, 13: wire.Warning, 14: ""} {
+		filling := healthy
+		filling.DiskFullIn = new(time.Duration(days) * 24 * time.Hour)
+		status.Nodes = map[lifecycle.NodeID]NodeHealth{n.ledger.NodeID(): filling, ledgertest.NodeID("node2"): healthy}
+		s, got := get[wire.Status](t, n.ask("signer", "GET", wire.PathStatus, nil)), ""
+		for _, p := range s.Problems {
+			if p.Code == "disk_filling" {
+				got = p.Severity
+			}
+		}
+		if in := s.Nodes[0].DiskFullInMS; got != want || in == nil || *in != filling.DiskFullIn.Milliseconds() || s.Nodes[1].DiskFullInMS != nil {
+			t.Errorf("%d days: got severity %q and %+v, want %q", days, got, s.Nodes, want)
+		}
+	}
+}

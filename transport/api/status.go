@@ -42,9 +42,10 @@ type NodeHealth struct {
 	ClockOffset   *time.Duration
 	CertExpiresAt time.Time
 	DiskFull      bool
-	Probation     string // why it does not vote, "" = it votes
-	GuardTrouble  string // why its rollback guard is behind
-	BackupTrouble string // why its backups are not in order
+	DiskFullIn    *time.Duration // forecast
+	Probation     string         // why it does not vote, "" = it votes
+	GuardTrouble  string         // why its rollback guard is behind
+	BackupTrouble string         // why its backups are not in order
 
 	UnreachableIDPs map[string]string // why it could not fetch the keys of identity providers
 
@@ -198,7 +199,7 @@ func sealedWhole(n *lifecycle.Node) bool {
 
 func nodeStatus(n *lifecycle.Node, h NodeHealth, heard bool, leader lifecycle.NodeID) wire.NodeStatus {
 	w := wire.NodeStatus{Node: n.Name, ID: string(n.ID), Status: n.Status, Roles: nodeRoleNames(n), State: h.State, Version: n.Version,
-		AppliedIndex: h.AppliedIndex, StalenessMS: ms(h.Staleness), ClockOffsetMS: ms(h.ClockOffset), CertExpiresAt: wire.AsTime(h.CertExpiresAt),
+		AppliedIndex: h.AppliedIndex, StalenessMS: ms(h.Staleness), ClockOffsetMS: ms(h.ClockOffset), CertExpiresAt: wire.AsTime(h.CertExpiresAt), DiskFullInMS: ms(h.DiskFullIn),
 		Lease:    wire.Lease{Usable: h.LeaseUsable, ExpiresInMS: ms(h.LeaseExpires), Why: wire.Text(h.LeaseWhy)},
 		Keystore: wire.Keystore{Driver: n.Driver, OK: h.Keystore.OK, Orphans: h.Orphans, Missing: h.Missing, Why: wire.Text(h.Keystore.Why)}}
 	if h.Version != "" {
@@ -239,6 +240,7 @@ func (p *problems) health(n *lifecycle.Node, h NodeHealth, heard bool) {
 	if h.DiskFull {
 		p.add(wire.Critical, "disk_full", n.Name, "free some space under data_dir on "+n.Name, "the disk of %s is full: it withdraws from what it held in reserve, and does nothing else", n.Name)
 	}
+	p.diskFilling(n, h)
 	if h.Probation != "" {
 		p.add(wire.Critical, "not_voting", n.Name, "start the other nodes; it votes again once one of them has brought it up to date",
 			"%s does not vote, because it may lack acknowledged changes: %s", n.Name, h.Probation)
@@ -270,6 +272,25 @@ func (p *problems) health(n *lifecycle.Node, h NodeHealth, heard bool) {
 	if !h.CertExpiresAt.IsZero() && h.CertExpiresAt.Before(p.Clock().Add(48*time.Hour)) {
 		p.add(wire.Warning, "certificate_expiring", n.Name, "look at its log, on "+n.Name+": journalctl -u chancery", "the node certificate of %s expires at %s and was not renewed", n.Name, wire.AsTime(h.CertExpiresAt))
 	}
+}
+
+// The shipped Prometheus rules use the same thresholds.
+const (
+	diskWarning  = 14 * 24 * time.Hour
+	diskCritical = 2 * 24 * time.Hour
+)
+
+// diskFilling reports a disk that is forecast to be full soon.
+func (p *problems) diskFilling(n *lifecycle.Node, h NodeHealth) {
+	if h.DiskFull || h.DiskFullIn == nil || *h.DiskFullIn >= diskWarning {
+		return
+	}
+	severity := wire.Warning
+	if *h.DiskFullIn < diskCritical {
+		severity = wire.Critical
+	}
+	p.add(severity, "disk_filling", n.Name, "enlarge the data_dir volume of "+n.Name+", or keep less history: chancery cluster set audit_retention=DURATION",
+		"at its current rate of growth, the disk of %s is full in %.1f days, and the node then stops signing", n.Name, h.DiskFullIn.Hours()/24)
 }
 
 // lease reports a node that cannot sign, unless another problem explains it: without a leader

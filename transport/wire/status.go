@@ -55,6 +55,9 @@ type NodeStatus struct {
 
 	// UnusableKeys counts the caller's active keys that the node is meant to hold but cannot sign with.
 	UnusableKeys int `json:"unusable_keys,omitempty"`
+
+	// DiskFullInMS estimates when the data volume is full. It is absent if that is more than a year away or not known yet.
+	DiskFullInMS *int64 `json:"disk_full_in_ms,omitempty"`
 }
 
 // Lease is a node's right to release signatures.

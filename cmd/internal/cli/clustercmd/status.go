@@ -10,6 +10,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -139,6 +140,12 @@ func statusText(st *wire.Status) string {
 			rows[i+1] = append(rows[i+1], output.OrDash(n.Region), millis(n.RoundTripMS))
 		}
 	}
+	if slices.ContainsFunc(st.Nodes, func(n wire.NodeStatus) bool { return n.DiskFullInMS != nil }) {
+		rows[0] = append(rows[0], "DISK FULL IN")
+		for i, n := range st.Nodes {
+			rows[i+1] = append(rows[i+1], formatDays(n.DiskFullInMS))
+		}
+	}
 	_ = output.WriteColumns(&b, rows, len(rows[0]), "  ") // a strings.Builder never fails
 	return b.String()
 }
@@ -163,6 +170,13 @@ func millis(ms *int64) string {
 		return "-"
 	}
 	return fmt.Sprintf("%d ms", *ms)
+}
+
+func formatDays(ms *int64) string {
+	if ms == nil {
+		return "-"
+	}
+	return fmt.Sprintf("%.1f days", float64(*ms)/float64(lifecycle.Day))
 }
 
 func signs(n *wire.NodeStatus) string {
