@@ -282,7 +282,7 @@ func (d *Draft) Assemble(signature []byte) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: put it together: %w", ErrOrder, err)
 	}
-	if cert, err := x509.ParseCertificate(der); err != nil || !bytes.Equal(cert.RawTBSCertificate, d.TBS) {
+	if cert, err := lifecycle.ReadCertificate(der); err != nil || !bytes.Equal(cert.TBS, d.TBS) {
 		return nil, fmt.Errorf("%w: put together it is none: %w", ErrOrder, err)
 	}
 	return der, nil
