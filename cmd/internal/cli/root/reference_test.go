@@ -210,6 +210,7 @@ func profilesPage(t *testing.T) string {
 		rows = append(rows, []string{inCode(name), strings.Join(p.ExtendedUsage, ", "), p.DefaultValidity.String(), p.MaxValidity.String(), strings.Join(p.Keys, ", ")})
 	}
 	markdownTable(&b, []string{"Profile", "Extended usage", "Default lifetime", "Maximum lifetime", "Key types"}, rows)
+	writeUnstoredSection(&b)
 	return b.String()
 }
 
