@@ -137,7 +137,7 @@ func (t *attempts) answer(ctx context.Context, base string, resp *http.Response,
 		t.uncertain = true
 		return result{err: err}, ""
 	}
-	if isUnstored(t.out) && elapsed(started, time.Now()) > t.client.cfg.SignDeadline {
+	if elapsed(started, time.Now()) > t.client.cfg.SignDeadline && discardUnstored(t.out) {
 		return result{err: ErrLate, retry: true, answered: true}, ""
 	}
 	if cl.answer != nil {
@@ -243,14 +243,20 @@ func (s *stream) Close() error {
 	return s.ReadCloser.Close()
 }
 
-// isUnstored reports whether a response is an unstored certificate, which has the same deadline as
-// a signature.
-func isUnstored(response any) bool {
+// discardUnstored clears a late response if it is an unstored certificate, which has the same
+// deadline as a signature. It reports whether it did.
+func discardUnstored(response any) bool {
 	switch r := response.(type) {
 	case *wire.IssuedCertificate:
-		return r.Unstored
+		if r.Unstored {
+			*r = wire.IssuedCertificate{}
+			return true
+		}
 	case *wire.SSHCertificate:
-		return r.Unstored
+		if r.Unstored {
+			*r = wire.SSHCertificate{}
+			return true
+		}
 	}
 	return false
 }
