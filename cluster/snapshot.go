@@ -86,16 +86,21 @@ func (n *Node) LastSnapshotAt() time.Time {
 	return time.UnixMilli(at)
 }
 
-// keepSnapshots makes a snapshot when enough bytes were applied since the last one.
+// snapshotInterval bounds how much of the log a node replays after a power failure.
+const snapshotInterval = 6 * time.Hour
+
+// keepSnapshots takes a snapshot every snapshotInterval, and sooner if the log grows quickly.
 func (n *Node) keepSnapshots(ctx context.Context) {
+	last := n.Wall().Round(0)
 	for range clock.Every(ctx, 10*time.Second) {
-		if n.fsm.Replaying() || !n.fsm.SnapshotDue() {
+		if n.fsm.Replaying() || n.Wall().Sub(last).Abs() < snapshotInterval && !n.fsm.SnapshotDue() {
 			continue
 		}
 		if err := n.Snapshot(); err != nil {
 			n.Logger.Warn("cut a snapshot", "node", n.ID.Short(), "err", err)
 			continue
 		}
-		n.snapshotAt.Store(n.Wall().UnixMilli())
+		last = n.Wall().Round(0)
+		n.snapshotAt.Store(last.UnixMilli())
 	}
 }

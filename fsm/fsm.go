@@ -156,8 +156,16 @@ func (f *FSM) Snapshots() raft.SnapshotStore { return f.snapshots }
 // is refused until then. (Raft returns ErrReplaying only as text.)
 func (f *FSM) Replaying() bool { return f.seen.Load() < f.store.Position().Index }
 
-// SnapshotDue reports whether enough was applied since the newest snapshot.
-func (f *FSM) SnapshotDue() bool { return f.store.SnapshotDue() }
+// SnapshotDue reports whether the entries since the newest snapshot amount to 64 MiB and to half of
+// that snapshot. The state's current size would not do, because it can grow faster than the log.
+func (f *FSM) SnapshotDue() bool {
+	if !f.store.SnapshotDue() {
+		return false
+	}
+	sizes, sizesErr := f.store.Sizes()
+	list, err := f.snapshots.List()
+	return sizesErr == nil && (err != nil || len(list) == 0 || sizes.AppliedBytes >= list[0].Size/2)
+}
 
 // Sizes of the state file.
 func (f *FSM) Sizes() (store.Sizes, error) { return f.store.Sizes() }

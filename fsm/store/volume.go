@@ -34,12 +34,5 @@ func (s *Store) Sizes() (Sizes, error) {
 	return Sizes{FileBytes: tx.Size(), FreeBytes: free, AppliedBytes: s.volume.applied.Load()}, nil
 }
 
-// SnapshotDue reports whether enough was applied since the newest snapshot: 64 MiB, or half
-// the size of the state if that is more.
-func (s *Store) SnapshotDue() bool {
-	if s.volume.applied.Load() < minSnapshotBytes {
-		return false
-	}
-	z, err := s.Sizes()
-	return err == nil && z.AppliedBytes >= (z.FileBytes-z.FreeBytes)/2
-}
+// SnapshotDue reports whether enough was applied since the newest snapshot to consider another.
+func (s *Store) SnapshotDue() bool { return s.volume.applied.Load() >= minSnapshotBytes }
