@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/chancery-project/chancery/fsm/archive"
 	"github.com/chancery-project/chancery/fsm/snapshot"
 	"github.com/chancery-project/chancery/fsm/store"
 )
@@ -19,6 +20,7 @@ type Options struct {
 	Unclean   bool               // the machine has stopped while it was open: make it again
 	Snapshots raft.SnapshotStore // this node's
 	Log       raft.LogStore      // this node's; only its first and last index are read
+	Archive   *archive.Dir       // nil = archive.Beside Dir
 	Logger    *slog.Logger       // nil = slog.Default
 	Stop      func(reason error) // called once; must not call Close; nil = Exit
 }
@@ -53,7 +55,7 @@ func Start(o Options) (*FSM, error) {
 // open opens the state file. It moves a damaged one away and makes an empty one, because
 // snapshots and log contain everything.
 func open(o Options, fatal func(error)) (*store.Store, error) {
-	so := store.Options{Unclean: o.Unclean, Logger: o.Logger, Fatal: fatal}
+	so := store.Options{Unclean: o.Unclean, Logger: o.Logger, Fatal: fatal, Archive: o.Archive}
 	if o.Unclean {
 		o.Logger.Warn("the machine stopped while the state file was open: making it again from snapshot and log")
 	}

@@ -218,6 +218,10 @@ func examples() []Body {
 			Requester: "web-01", RequestID: "019b7dd0-2c7b-7000-8000-000000000007"}}},
 		&ReserveUnstored{Node: nodeA, KID: exampleKID, Until: 1769947200000},
 		&AcknowledgeJournalLoss{Node: nodeA, Comment: "deleted by a cleanup job"},
+		&ArchiveHistory{Of: lifecycle.CertificateArchive, Serials: []lifecycle.Serial{exampleSerial(1)}, Seal: true},
+		&ReleaseArchive{ID: lifecycle.ArchiveID{Kind: lifecycle.LogArchive, Number: 3}, Voters: []lifecycle.NodeID{nodeA, nodeB}},
+		&DeleteArchive{Number: 3, BackedUpBy: nodeA},
+		&CollectTokens{IDs: []string{"tok-0001"}},
 	}
 }
 

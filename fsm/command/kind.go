@@ -123,6 +123,11 @@ const (
 	KindReserveUnstored  Kind = 139
 
 	KindAcknowledgeJournalLoss Kind = 140
+
+	KindArchiveHistory Kind = 150
+	KindReleaseArchive Kind = 151
+	KindDeleteArchive  Kind = 152
+	KindCollectTokens  Kind = 153
 )
 
 var registry = map[Kind]struct {
@@ -232,6 +237,11 @@ var registry = map[Kind]struct {
 	KindConfirmCleanup:       {"ConfirmCleanup", func() Body { return new(ConfirmCleanup) }},
 
 	KindAcknowledgeJournalLoss: {"AcknowledgeJournalLoss", func() Body { return new(AcknowledgeJournalLoss) }},
+
+	KindArchiveHistory: {"ArchiveHistory", func() Body { return new(ArchiveHistory) }},
+	KindReleaseArchive: {"ReleaseArchive", func() Body { return new(ReleaseArchive) }},
+	KindDeleteArchive:  {"DeleteArchive", func() Body { return new(DeleteArchive) }},
+	KindCollectTokens:  {"CollectTokens", func() Body { return new(CollectTokens) }},
 }
 
 // New returns an empty command of the kind, nil for an unknown kind.
@@ -283,6 +293,8 @@ func MinFormat(k Kind) uint64 {
 	case KindReapplyWithdrawals, KindImportCRL, KindCrossSignRoot, KindMoveIssuer, KindAcknowledgeJournalLoss:
 		return Format5
 	case KindShareKey, KindAnnounceTransportKey, KindDealKey, KindCloseTransfer, KindConfirmCleanup, KindReserveUnstored:
+		return Format5
+	case KindArchiveHistory, KindReleaseArchive, KindDeleteArchive, KindCollectTokens:
 		return Format5
 	}
 	return formatFirst

@@ -46,6 +46,11 @@ func NewChecker() *Checker {
 
 // Row adds a row. It does not keep the slices.
 func (c *Checker) Row(t state.Table, key string, row []byte) error {
+	if base, ok, err := state.ParseLogBase(t, key, row); err != nil {
+		return fmt.Errorf("check row %s/%q: %w", t, key, err)
+	} else if ok { // the log root also verifies this edge
+		c.tree.size, c.tree.roots, c.nHashes = base.Size, base.Edge, uint64(tlog.StoredHashCount(int64(base.Size)))
+	}
 	switch {
 	case t.Index():
 		c.derived.Add(t, key, row)

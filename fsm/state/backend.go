@@ -88,12 +88,13 @@ var Tables = []Table{TableMeta, TableCluster, TableNodes, TableKeys, TableVersio
 	TableConsumers, TableDependents, TableConfirmations, TableDeliveries,
 	TableIssuers, TableCACerts, TableProfiles, TableCRLs, TableResponders, TableTallies,
 	TableCertificates, TableCertDERs, TableRevoked, TableCertNames, TableCertRequesters, TableCertKeys, TableCertExpiry, TableCertIntents, TableCertRequests,
-	TableSigned, TableLedgers, TableIDPs, TableIdentities, TableLostVersions, TableUntracked, TableImportedHolds, TableWithdrawals, TableRecorded, TableOperations, TableOperationDetails, TableLog, TableLogHashes}
+	TableSigned, TableLedgers, TableIDPs, TableIdentities, TableLostVersions, TableUntracked, TableImportedHolds, TableWithdrawals, TableRecorded,
+	TableAccountUse, TableArchives, TableArchiveBlocks, TableOperations, TableOperationDetails, TableLog, TableLogHashes}
 
 // Hot reports whether the table's rows are also kept decoded in memory.
 func (t Table) Hot() bool {
 	switch t {
-	case TableMeta, TableCertificates, TableRevoked, TableUntracked, TableImportedHolds, TableLostVersions, TableOperations, TableOperationDetails, TableLog, TableLogHashes:
+	case TableMeta, TableCertificates, TableRevoked, TableUntracked, TableImportedHolds, TableLostVersions, TableArchives, TableOperations, TableOperationDetails, TableLog, TableLogHashes:
 		return false
 	}
 	return !t.Index()
@@ -104,7 +105,8 @@ func (t Table) Hot() bool {
 // (SumHash).
 func (t Table) Index() bool {
 	switch t {
-	case TableWithdrawals, TableRecorded, TableCertDERs, TableCertNames, TableCertRequesters, TableCertKeys, TableCertExpiry, TableCertIntents, TableCertRequests:
+	case TableWithdrawals, TableRecorded, TableCertDERs, TableCertNames, TableCertRequesters, TableCertKeys, TableCertExpiry, TableCertIntents, TableCertRequests,
+		TableAccountUse, TableArchiveBlocks:
 		return true
 	}
 	return false

@@ -27,6 +27,7 @@ type CertQuery struct {
 	From, To  lifecycle.Instant // NotAfter lies in here, both ends included
 	Late      lifecycle.Instant // should have been renewed by then and was not, see Certificate.Late; 0 = any
 	ToRenew   bool              // somebody has to renew it: see Certificate.ToRenew
+	Archived  bool              // also search the archive, after the state
 	Cursor    string            // Next of the previous page
 	Limit     int               // of the page; 0 = DefaultCertPage, at most MaxCertPage
 }
@@ -50,7 +51,7 @@ type CertPage struct {
 var ErrCursor = errors.New("the cursor is not one of this query")
 
 // FindCertificates returns one page. Later pages may have certificates that were issued in
-// the meantime, and never one twice.
+// the meantime. A certificate appears twice only if it is archived during the search.
 func (v *View) FindCertificates(q CertQuery) (page CertPage, err error) {
 	f := &finder{v: v, q: &q, kids: v.kidsOf(&q), page: &page, limit: q.Limit}
 	switch {
@@ -62,14 +63,21 @@ func (v *View) FindCertificates(q CertQuery) (page CertPage, err error) {
 	f.plan()
 	if q.Cursor != "" {
 		raw, err := base64.RawURLEncoding.DecodeString(q.Cursor)
+		if at, ok := parseArchiveCursor(string(raw)); ok && err == nil && q.Archived {
+			err = v.history(func(h *history) error { return f.searchArchive(h, at) })
+			return page, err
+		}
 		if err != nil || !strings.HasPrefix(string(raw), string(f.table)+"\x00"+f.prefix) {
 			return page, ErrCursor
 		}
 		f.from = string(raw[len(f.table)+1:])
 	}
-	err = v.cold(func(r Reader) error {
-		r.Ascend(f.table, f.from, func(key string, b []byte) bool { return f.look(r, key, b) })
-		return f.err
+	err = v.history(func(h *history) error {
+		h.r.Ascend(f.table, f.from, func(key string, b []byte) bool { return f.look(h.r, key, b) })
+		if f.err != nil || page.Next != "" || !q.Archived {
+			return f.err
+		}
+		return f.searchArchive(h, archiveCursor{file: h.head.CertificateFiles})
 	})
 	return page, err
 }

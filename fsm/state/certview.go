@@ -182,6 +182,10 @@ func (v *View) readCertificate(r Reader, s lifecycle.Serial) (*lifecycle.Certifi
 	if b == nil {
 		return nil, nil
 	}
+	return v.decodeCertificate(s, b)
+}
+
+func (v *View) decodeCertificate(s lifecycle.Serial, b []byte) (*lifecycle.Certificate, error) {
 	c := new(lifecycle.Certificate)
 	if err := command.Unmarshal(b, c); err != nil {
 		return nil, fmt.Errorf("read certificate %s: %w", s, err)

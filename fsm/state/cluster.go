@@ -75,6 +75,9 @@ func (x *tx) raiseFormat(c *command.RaiseFormat) Outcome {
 		x.markInstanceKeys()
 		x.notePruned()
 	}
+	if row.Format < command.Format5 && c.Format >= command.Format5 {
+		x.startAccountUse()
+	}
 	before := strconv.FormatUint(row.Format, 10)
 	row.Format = c.Format
 	put(x, TableCluster, clusterKey, &row)

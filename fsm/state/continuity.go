@@ -23,6 +23,9 @@ type Continuity struct {
 	through uint64 // the other state must reflect every entry up to this index
 	rules   []finalRow
 	byRow   map[rowID]int // position in rules
+
+	logSize  uint64 // number of events that both states must share
+	longAway bool   // the other state may have archived events that this node never saw
 }
 
 // finalRow is a constraint on one row of the other state.
@@ -37,13 +40,14 @@ type finalRow struct {
 func NewContinuity(v *View, other Position, clock lifecycle.Instant) (*Continuity, error) {
 	mine := v.Position()
 	c := &Continuity{through: other.Index, byRow: map[rowID]int{}}
+	c.longAway = clock > v.Clock().Add(EventGrace/2)
 	if other.Epoch != mine.Epoch {
 		c.through = mine.Index // indexes of different epochs are not comparable
-	} else if err := c.keepLog(v, other); err != nil {
+	} else if err := errors.Join(c.keepLog(v, other), c.keepArchives(v)); err != nil {
 		return nil, err
 	}
 	c.keepKeys(v)
-	c.keepCredentials(v)
+	c.keepCredentials(v, clock)
 	err := v.cold(func(r Reader) error {
 		if c.through >= mine.Index { // these rows do not record when they were written
 			c.keepMarks(r)
@@ -58,6 +62,9 @@ func NewContinuity(v *View, other Position, clock lifecycle.Instant) (*Continuit
 
 // Row checks one row of the other state.
 func (c *Continuity) Row(t Table, key string, row []byte) error {
+	if base, ok, _ := ParseLogBase(t, key, row); ok && c.logSize > 0 { // a malformed row waives nothing
+		return c.archivedLog(base)
+	}
 	i, ok := c.byRow[rowID{t, key}]
 	if !ok {
 		return nil
@@ -84,6 +91,9 @@ var errForkedLog = fmt.Errorf("%w: its lifecycle log does not extend this node's
 func (f *finalRow) violation() error {
 	if f.id.table == TableLogHashes {
 		return errForkedLog
+	}
+	if f.id.table == TableArchives {
+		return fmt.Errorf("%w: it changes or omits a sealed archive file", ErrDiscontinuous)
 	}
 	return fmt.Errorf("%w: it undoes the revocation in row %s/%q", ErrDiscontinuous, f.id.table, f.id.key)
 }
@@ -121,6 +131,7 @@ func (c *Continuity) keepLog(v *View, other Position) error {
 	if other.LogSize < size {
 		return errForkedLog
 	}
+	c.logSize = size
 	_, err := tlog.TreeHash(int64(size), tlog.HashReaderFunc(func(indexes []int64) ([]tlog.Hash, error) {
 		hashes, err := v.Hashes().ReadHashes(indexes)
 		for i := range hashes {
@@ -168,7 +179,7 @@ func (c *Continuity) keepKeys(v *View) {
 	}
 }
 
-func (c *Continuity) keepCredentials(v *View) {
+func (c *Continuity) keepCredentials(v *View, clock lifecycle.Instant) {
 	for _, old := range list[lifecycle.Principal](v.hot, TablePrincipals, "") {
 		if old.RevokedAt != 0 {
 			c.add(old.Rev, finalRow{id: rowID{TablePrincipals, old.Name}, required: true,
@@ -177,7 +188,7 @@ func (c *Continuity) keepCredentials(v *View) {
 	}
 	for _, old := range list[lifecycle.Token](v.hot, TableTokens, "") {
 		if old.RevokedAt != 0 {
-			c.add(old.Rev, finalRow{id: rowID{TableTokens, old.ID}, required: true,
+			c.add(old.Rev, finalRow{id: rowID{TableTokens, old.ID}, required: !mayBeCollected(old, clock),
 				holds: onDecoded(func(now *lifecycle.Token) bool { return now.RevokedAt != 0 })})
 		}
 	}
@@ -195,7 +206,7 @@ func (c *Continuity) keepCertificates(r Reader, clock lifecycle.Instant) (err er
 			return false
 		}
 		if permanent(old.Revocation) {
-			c.add(old.Rev, finalRow{id: rowID{TableCertificates, serial}, required: true, holds: revoked})
+			c.add(old.Rev, finalRow{id: rowID{TableCertificates, serial}, required: !mayLeaveState(&old, clock) || lifecycle.SignsForLater(r.Get(TableCertDERs, serial)), holds: revoked})
 			c.add(old.Rev, finalRow{id: rowID{TableRevoked, key}, required: clock <= old.NotAfter, holds: func(row []byte) bool {
 				return bytes.Contains(row, bytes.TrimLeft([]byte(serial), "\x00"))
 			}})

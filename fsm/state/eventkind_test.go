@@ -108,7 +108,7 @@ func TestCheckEventKind(t *testing.T) {
 		}
 	}
 	for kind, why := range map[string]string{"hsm": "chancery status", "hsm.missing": "instance.lost", "hsm.orphan": "chancery status", "hsm.locked": "chancery status",
-		"key.revokd": "key.revoked", "nonsense": "begin with one of cert, ", "nonsense.x": "begin with one of", "key.": "those of key", "": "begin with one of", "*": "begin with"} {
+		"key.revokd": "key.revoked", "nonsense": "begin with one of archive, cert, ", "nonsense.x": "begin with one of", "key.": "those of key", "": "begin with one of", "*": "begin with"} {
 		if err := CheckEventKind(kind); err == nil || !strings.Contains(fmt.Sprint(err), why) {
 			t.Errorf("%q: %v", kind, err)
 		}

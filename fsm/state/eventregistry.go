@@ -5,6 +5,8 @@ import "github.com/chancery-project/chancery/fsm/lifecycle"
 // The kinds of events, described in docs/reference/events.md. They are hashed into the log and are
 // never renamed. The constants are untyped because Leaf.Kind is a string.
 const (
+	EventArchiveDeleted           = "archive.deleted"
+	EventArchiveSealed            = "archive.sealed"
 	EventCertExpiring             = "cert.expiring"
 	EventCertIssued               = "cert.issued"
 	EventCertReleased             = "cert.released"
@@ -116,6 +118,7 @@ const (
 	EventSignatureTallied         = "signature.tallied"
 	EventTokenAuthorized          = "token.authorized"
 	EventTokenChanged             = "token.changed"
+	EventTokenCollected           = "token.collected"
 	EventTokenCreated             = "token.created"
 	EventTokenFenced              = "token.fenced"
 	EventTokenRevoked             = "token.revoked"
@@ -130,6 +133,8 @@ const noWithdrawal lifecycle.WithdrawalKind = ""
 
 // eventRegistry has every kind of event, with the kind of withdrawal that it can report.
 var eventRegistry = map[string]lifecycle.WithdrawalKind{
+	EventArchiveDeleted:           noWithdrawal,
+	EventArchiveSealed:            noWithdrawal,
 	EventCertExpiring:             noWithdrawal,
 	EventCertIssued:               noWithdrawal,
 	EventCertReleased:             lifecycle.CertificateReleased,
@@ -241,6 +246,7 @@ var eventRegistry = map[string]lifecycle.WithdrawalKind{
 	EventSignatureTallied:         noWithdrawal,
 	EventTokenAuthorized:          lifecycle.AuthorizationDeactivated,
 	EventTokenChanged:             lifecycle.AccountRekeyed,
+	EventTokenCollected:           noWithdrawal,
 	EventTokenCreated:             noWithdrawal,
 	EventTokenFenced:              noWithdrawal,
 	EventTokenRevoked:             lifecycle.TokenRevoked,

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -22,6 +23,8 @@ type fixture struct {
 	testing.TB
 	l     *ledgertest.Ledger
 	nodes []lifecycle.NodeID
+
+	archivedEvents [][]byte // no longer in the rows
 }
 
 const ci lifecycle.KeyID = "ci"
@@ -36,7 +39,7 @@ func newFixtureWithFormat(t testing.TB, format uint64) *fixture {
 	t.Helper()
 	f := &fixture{TB: t, l: ledgertest.New(t)}
 	f.nodes = ledgertest.GenesisIn(t, f.l, format, "alpha", "beta", "gamma")
-	t.Cleanup(func() { checkSums(t, f.l.View().Position(), f.digest(), f.l.Rows()) })
+	t.Cleanup(func() { checkSums(t, f.l.View().Position(), f.digest(), f.l.Rows(), f.archivedEvents...) })
 	return f
 }
 
@@ -48,7 +51,7 @@ func (f *fixture) digest() []byte {
 }
 
 // checkSums compares what Apply kept up to date with what the rows say.
-func checkSums(t testing.TB, pos state.Position, digest []byte, r state.Reader) {
+func checkSums(t testing.TB, pos state.Position, digest []byte, r state.Reader, archivedEvents ...[]byte) {
 	t.Helper()
 	m, err := state.LoadMachine(r)
 	if err != nil {
@@ -59,7 +62,7 @@ func checkSums(t testing.TB, pos state.Position, digest []byte, r state.Reader) 
 	if got := meta.Digest(); string(got[:]) != string(digest) {
 		t.Errorf("the incremental digest is %x, a scan gives %x", digest, got)
 	}
-	if got := rootOf(t, r); got != pos.LogRoot {
+	if got := rootOf(t, r, archivedEvents...); got != pos.LogRoot {
 		t.Errorf("log root %x, the leaves give %x", pos.LogRoot, got)
 	}
 }
@@ -77,9 +80,9 @@ func scan(r state.Reader) (s sums) {
 
 // rootOf computes the RFC 6962 root from the leaves alone, recursively, as section
 // 2.1 of the RFC defines it.
-func rootOf(t testing.TB, r state.Reader) tlog.Hash {
+func rootOf(t testing.TB, r state.Reader, archived ...[]byte) tlog.Hash {
 	t.Helper()
-	var leaves [][]byte
+	leaves := slices.Clone(archived)
 	r.Ascend(state.TableLog, "", func(_ string, b []byte) bool { leaves = append(leaves, b); return true })
 	var tree func([][]byte) tlog.Hash
 	tree = func(d [][]byte) tlog.Hash {

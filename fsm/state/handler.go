@@ -126,6 +126,10 @@ func init() {
 		on((*tx).allocateCRL),
 		on((*tx).bindResponder),
 		on((*tx).announceResponder),
+		on((*tx).archiveHistory),
+		on((*tx).releaseArchive),
+		on((*tx).deleteArchive),
+		on((*tx).collectTokens),
 	} {
 		handlers[h.kind] = h.do
 	}

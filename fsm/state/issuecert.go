@@ -169,6 +169,7 @@ func (x *tx) putIssued(c *lifecycle.Certificate) {
 	t.IssuedIndex = x.index
 	x.putCertificate(c)
 	x.noteReplaced(c)
+	x.noteAccountUse(c)
 }
 
 // noteReplaced links the certificate that an issued one renews to it.

@@ -16,7 +16,7 @@ func TestEdgeIsTheTreeOfTlog(t *testing.T) {
 	var want []tlog.Hash
 	for size := range uint64(300) {
 		record := fmt.Appendf(nil, "record %d", size)
-		stored, err := tlog.StoredHashes(int64(size), record, hashReader{rows})
+		stored, err := tlog.StoredHashes(int64(size), record, &history{r: rows})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -30,7 +30,7 @@ func TestEdgeIsTheTreeOfTlog(t *testing.T) {
 				t.Fatalf("leaf %d: stored hash %d is another", size, i)
 			}
 		}
-		root, err := tlog.TreeHash(int64(size+1), hashReader{rows})
+		root, err := tlog.TreeHash(int64(size+1), &history{r: rows})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -34,14 +34,21 @@ func (x *tx) noteRecorded(items []command.SignatureItem) {
 // Recorded returns the leaf that records a signature of a strict key, by the SHA-256 of the
 // signature, nil if this state has none. A newer state may have one, so use a linearizable
 // View before you conclude that there is none.
-func (v *View) Recorded(sum [sha256.Size]byte) (*Leaf, error) {
+func (v *View) Recorded(sum [sha256.Size]byte) (*Leaf, error) { return v.RecordedSince(sum, 0) }
+
+// RecordedSince is like Recorded, but skips archive files that end before the entry since.
+func (v *View) RecordedSince(sum [sha256.Size]byte, since uint64) (*Leaf, error) {
 	var index uint64
 	var sub int
-	err := v.cold(func(r Reader) error {
-		if b := r.Get(TableRecorded, string(sum[:])); len(b) == recordedBytes {
+	err := v.history(func(h *history) (err error) {
+		b := h.r.Get(TableRecorded, string(sum[:]))
+		if b == nil {
+			b, err = h.archivedSignature(string(sum[:]), since)
+		}
+		if len(b) == recordedBytes {
 			index, sub = binary.BigEndian.Uint64(b), int(binary.BigEndian.Uint16(b[8:]))
 		}
-		return nil
+		return err
 	})
 	if err != nil || index == 0 || index > v.Position().Index {
 		return nil, err

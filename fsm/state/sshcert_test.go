@@ -35,11 +35,16 @@ func newSSH(t testing.TB) *pki {
 
 func (p *pki) sshForm(requester string, logins ...string) sshForm {
 	p.Helper()
-	public, private, err := ed25519.GenerateKey(rand.Reader)
+	_, private, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
 		p.Fatal(err)
 	}
-	key, err := ssh.NewPublicKey(public)
+	return p.sshFormWithKey(requester, private, logins...)
+}
+
+func (p *pki) sshFormWithKey(requester string, private ed25519.PrivateKey, logins ...string) sshForm {
+	p.Helper()
+	key, err := ssh.NewPublicKey(private.Public())
 	if err != nil {
 		p.Fatal(err)
 	}

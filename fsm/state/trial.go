@@ -16,12 +16,13 @@ type Trial struct {
 	machine Machine
 	file    *lazy
 	rows    trialRows
+	archive ArchiveFiles
 }
 
 // NewTrial begins with the state of a View.
 func NewTrial(v *View) (*Trial, error) {
 	file := &lazy{cold: v.cold}
-	t := &Trial{machine: Machine{hot: v.hot, meta: v.root.Meta, lastWithdrawal: v.root.lastWithdrawal}, file: file, rows: trialRows{file, map[Table]tree.Tree[[]byte]{}}}
+	t := &Trial{machine: Machine{hot: v.hot, meta: v.root.Meta, lastWithdrawal: v.root.lastWithdrawal}, file: file, rows: trialRows{file, map[Table]tree.Tree[[]byte]{}}, archive: v.files}
 	var err error
 	if t.machine.edge, err = loadEdge(file, v.root.Meta.LogSize); file.err != nil {
 		err = file.err
@@ -78,7 +79,7 @@ func (t *Trial) View() *View {
 			t.rows.above[name] = above.Fork()
 		}
 	}
-	return NewView(t.machine.Root(), func(read func(Reader) error) error { return read(&rows) })
+	return NewView(t.machine.Root(), func(read func(Reader) error) error { return read(&rows) }).WithArchive(t.archive)
 }
 
 // trialRows are rows in memory over those of a file. nil is a row that was deleted.

@@ -165,6 +165,7 @@ func (x *tx) addIssued(c *lifecycle.Certificate, it *command.SignedItem) {
 		t.LastNotAfter = max(t.LastNotAfter, c.NotAfter)
 	}
 	x.noteReplaced(c)
+	x.noteAccountUse(c)
 	x.noteLasting(t, c, it.DER)
 	x.certifyInstance(c, it.DER)
 }
@@ -197,6 +198,7 @@ func (x *tx) revokeUnrecorded(c *command.RevokeUnrecorded) Outcome {
 	}
 	groups := make([]GroupOutcome, len(c.Items))
 	var done []*lifecycle.Certificate
+	archivedUntil := x.archiveHead().LastExpiry
 	for i := range c.Items {
 		it := &c.Items[i]
 		holder := x.certifier(node.ID, it.KID)
@@ -206,6 +208,8 @@ func (x *tx) revokeUnrecorded(c *command.RevokeUnrecorded) Outcome {
 			continue
 		case x.coldGet(TableCertificates, serialKey(it.Serial)) != nil:
 			continue // the log knows it
+		case it.NotAfter <= archivedUntil:
+			continue // it expired long ago, and its row may be in the archive
 		case x.untracked(lifecycle.UntrackedID{KID: it.KID, Serial: lifecycle.NewRawSerial(it.Serial[:])}) != nil:
 			continue // it is already on the CRL
 		}

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"encoding/hex"
 	"fmt"
 	"strings"
@@ -21,10 +22,12 @@ type View struct {
 	rows
 	root *Root
 	cold Cold
+
+	files ArchiveFiles // nil if the View has no archive directory
 }
 
 // NewView returns a View of a root.
-func NewView(r *Root, cold Cold) *View { return &View{rows{r.hot}, r, cold} }
+func NewView(r *Root, cold Cold) *View { return &View{rows: rows{r.hot}, root: r, cold: cold} }
 
 // Position of the state.
 func (v *View) Position() Position { return v.root.Meta.Position() }
@@ -212,54 +215,42 @@ func (v *View) Operations(from string, fn func(*Operation) bool) error {
 }
 
 // Leaves calls fn for the leaves from number first up to the View's log size, until fn
-// returns false.
+// returns false. Like LeafAfter and Hashes, it reads archive files if it has to.
 func (v *View) Leaves(first uint64, fn func(n uint64, leaf *Leaf, raw []byte) bool) error {
 	size := v.Position().LogSize
-	return v.cold(func(r Reader) (err error) {
-		r.Ascend(TableLog, number(first), func(key string, b []byte) bool {
-			n := parseNumber(key)
+	return v.history(func(h *history) error {
+		var malformed error
+		err := h.events(first, func(n uint64, b []byte) bool {
 			if n >= size {
 				return false
 			}
-			var leaf *Leaf
-			if leaf, err = ParseLeaf(b); err != nil {
-				err = fmt.Errorf("read leaf %d: %w", n, err)
+			leaf, err := ParseLeaf(b)
+			if err != nil {
+				malformed = fmt.Errorf("read leaf %d: %w", n, err)
 				return false
 			}
 			return fn(n, leaf, append([]byte(nil), b...))
 		})
-		return err
+		return cmp.Or(err, malformed)
 	})
 }
 
 // LeafAfter returns the number of the first leaf whose entry index is greater than index.
 // It uses bisection, because indexes only increase along the log.
 func (v *View) LeafAfter(index uint64) (n uint64, err error) {
-	lo, hi := uint64(0), v.Position().LogSize
-	err = v.cold(func(r Reader) error {
-		for lo < hi {
-			mid := lo + (hi-lo)/2
-			leaf, err := ParseLeaf(r.Get(TableLog, number(mid)))
-			if err != nil {
-				return fmt.Errorf("read leaf %d: %w", mid, err)
-			}
-			if leaf.Index > index {
-				hi = mid
-			} else {
-				lo = mid + 1
-			}
-		}
-		return nil
+	err = v.history(func(h *history) (err error) {
+		n, err = h.eventAfter(index, v.Position().LogSize)
+		return err
 	})
-	return lo, err
+	return n, err
 }
 
 // Hashes reads stored hashes of the lifecycle log (tlog numbering), for proofs
 // and tiles.
 func (v *View) Hashes() tlog.HashReader {
 	return tlog.HashReaderFunc(func(indexes []int64) (out []tlog.Hash, err error) {
-		err = v.cold(func(r Reader) error {
-			out, err = hashReader{r}.ReadHashes(indexes)
+		err = v.history(func(h *history) (err error) {
+			out, err = h.ReadHashes(indexes)
 			return err
 		})
 		return out, err

@@ -3,8 +3,10 @@ package state
 import (
 	"cmp"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -69,17 +71,14 @@ func (v *View) LastWithdrawal() uint64 { return v.root.lastWithdrawal }
 // fn must not read the View's state file.
 func (v *View) Withdrawals(after uint64, fn func(index uint64, w *lifecycle.Withdrawal) bool) error {
 	last := v.Position().Index
-	firstLeaf, err := v.LeafAfter(after)
-	if err != nil {
-		return fmt.Errorf("read withdrawals: %w", err)
-	}
-	err = v.cold(func(r Reader) (err error) {
-		legacyEnd := last
+	err := v.history(func(h *history) (err error) {
+		r, legacyEnd := h.r, last
 		if start := r.Get(TableWithdrawals, withdrawalsStartKey); start != nil {
 			legacyEnd = min(last, parseNumber(string(start))-1)
 		}
-		if more, err := v.legacyWithdrawals(r, firstLeaf, legacyEnd, fn); err != nil || !more {
-			return err
+		more, legacyErr := v.legacyWithdrawals(h, after, legacyEnd, fn)
+		if !more && !errors.Is(legacyErr, ErrArchiveUnavailable) { // a lost file must not hide the later records
+			return legacyErr
 		}
 		r.Ascend(TableWithdrawals, number(after+1), func(key string, row []byte) bool {
 			if key >= number(last+1) {
@@ -89,7 +88,7 @@ func (v *View) Withdrawals(after uint64, fn func(index uint64, w *lifecycle.With
 			err = command.Unmarshal(row, w)
 			return err == nil && fn(parseNumber(key[:8]), w)
 		})
-		return err
+		return cmp.Or(err, legacyErr)
 	})
 	if err != nil {
 		return fmt.Errorf("read withdrawals: %w", err)
@@ -101,21 +100,37 @@ func (v *View) Withdrawals(after uint64, fn func(index uint64, w *lifecycle.With
 // index alone would not show that, because histories diverge.
 func (v *View) HasWithdrawal(w *lifecycle.Withdrawal) (found bool, err error) {
 	err = v.cold(func(r Reader) error {
-		found = r.Get(TableWithdrawals, reappliedKey(w)) != nil
+		found = r.Get(TableWithdrawals, reappliedKey(w)) != nil || w.Index <= v.Position().Index && hasRecordOf(r, w)
 		return nil
 	})
 	if err != nil || found || w.Index == 0 || w.Index > v.Position().Index {
 		return found, err
 	}
 	first, err := v.LeafAfter(w.Index - 1)
-	if err != nil {
-		return false, err
+	if err == nil {
+		err = v.Leaves(first, func(_ uint64, l *Leaf, _ []byte) bool {
+			found = l.Index == w.Index && shortEntry(l.Command) == w.Entry
+			return false
+		})
 	}
-	err = v.Leaves(first, func(_ uint64, l *Leaf, _ []byte) bool {
-		found = l.Index == w.Index && shortEntry(l.Command) == w.Entry
-		return false
-	})
+	if errors.Is(err, ErrArchiveUnavailable) {
+		return false, nil // applying a withdrawal twice is safe, and a recovery must not need the archive
+	}
 	return found, err
+}
+
+// hasRecordOf reports whether the state has a record from w's entry. Records are never archived.
+func hasRecordOf(r Reader, w *lifecycle.Withdrawal) (found bool) {
+	prefix := number(w.Index)
+	r.Ascend(TableWithdrawals, prefix, func(key string, row []byte) bool {
+		var stored lifecycle.Withdrawal
+		if !strings.HasPrefix(key, prefix) || command.Unmarshal(row, &stored) != nil {
+			return false
+		}
+		found = stored.Index == w.Index && stored.Entry == w.Entry
+		return !found
+	})
+	return found
 }
 
 // EventFor returns the kind of event that usually reports a kind of withdrawal.

@@ -142,13 +142,20 @@ func legacyCertReason(l *Leaf) lifecycle.Reason {
 	return lifecycle.Unspecified
 }
 
-// legacyWithdrawals implements Withdrawals from a leaf number up to an entry. more is false if fn
+// legacyWithdrawals implements Withdrawals for the entries after one and up to another. more is false if fn
 // stopped the iteration.
-func (v *View) legacyWithdrawals(r Reader, firstLeaf, lastEntry uint64, fn func(uint64, *lifecycle.Withdrawal) bool) (more bool, err error) {
+func (v *View) legacyWithdrawals(h *history, after, lastEntry uint64, fn func(uint64, *lifecycle.Withdrawal) bool) (more bool, err error) {
+	if after >= lastEntry {
+		return true, nil
+	}
+	firstLeaf, err := h.eventAfter(after, v.Position().LogSize)
+	if err != nil {
+		return false, err
+	}
 	var entry []*Leaf
 	flush := func() bool {
 		for _, w := range LegacyWithdrawals(v.Position().Epoch, entry) {
-			if err = v.completeLegacy(r, &w); err != nil || w.Kind != "" && !fn(w.Index, &w) {
+			if err = v.completeLegacy(h.r, &w); err != nil || w.Kind != "" && !fn(w.Index, &w) {
 				return false
 			}
 		}
@@ -156,7 +163,7 @@ func (v *View) legacyWithdrawals(r Reader, firstLeaf, lastEntry uint64, fn func(
 		return true
 	}
 	more = true
-	r.Ascend(TableLog, number(firstLeaf), func(_ string, b []byte) bool {
+	readErr := h.events(firstLeaf, func(_ uint64, b []byte) bool {
 		var l *Leaf
 		if l, err = ParseLeaf(b); err != nil || l.Index > lastEntry {
 			return false
@@ -167,6 +174,7 @@ func (v *View) legacyWithdrawals(r Reader, firstLeaf, lastEntry uint64, fn func(
 		entry = append(entry, l)
 		return more
 	})
+	err = cmp.Or(err, readErr)
 	more = more && err == nil && flush()
 	return more, err
 }

@@ -31,7 +31,8 @@ var (
 		OpenProposal ExpireProposals RegisterConsumer RecordConfirmations LapseConfirmations WaiveConsumer
 		PauseRotation ResumeRotation NoteWaiting RotateGossipKey ConfirmRecovery RecordLostVersions
 		CreateIssuer BindCACert CrossSignRoot MoveIssuer IssueIntents PruneRevoked WarnExpiring
-		ReserveUnstored AllocateCRL BindResponder AnnounceResponder`)
+		ReserveUnstored AllocateCRL BindResponder AnnounceResponder
+		ArchiveHistory ReleaseArchive DeleteArchive CollectTokens`)
 )
 
 func TestEveryCommandIsClassified(t *testing.T) {

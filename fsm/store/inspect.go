@@ -8,6 +8,7 @@ import (
 
 	bolt "go.etcd.io/bbolt"
 
+	"github.com/chancery-project/chancery/fsm/archive"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -37,7 +38,7 @@ func Inspect(dir string, fn func(*state.View) error) (err error) {
 	if err := p.sound(context.Background()); err != nil {
 		return fmt.Errorf("inspect state file: %w", err)
 	}
-	return fn(state.NewView(p.root, func(read func(state.Reader) error) error { return read(newRows(tx)) }))
+	return fn(state.NewView(p.root, func(read func(state.Reader) error) error { return read(newRows(tx)) }).WithArchive(archive.Beside(dir)))
 }
 
 // openReadOnly opens the file for reading, and converts bbolt's panics about a damaged file

@@ -14,6 +14,7 @@ import (
 
 	bolt "go.etcd.io/bbolt"
 
+	"github.com/chancery-project/chancery/fsm/archive"
 	"github.com/chancery-project/chancery/fsm/osfile"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -44,6 +45,7 @@ type Options struct {
 	MmapBytes int           // 0 = DefaultMmapBytes
 	Logger    *slog.Logger  // nil = slog.Default
 	Fatal     func(error)   // called by the sync loop after a failed sync; required; must not call Close
+	Archive   *archive.Dir  // nil = archive.Beside the state directory
 
 	commitEvery time.Duration // tests only; 0 = commitEvery
 
@@ -100,6 +102,9 @@ func Open(dir string, o Options) (*Store, error) {
 	if o.Logger == nil {
 		o.Logger = slog.Default()
 	}
+	if o.Archive == nil {
+		o.Archive = archive.Beside(dir)
+	}
 	if o.commitEvery == 0 {
 		o.commitEvery = commitEvery
 	}
@@ -149,7 +154,7 @@ func (s *Store) path(name string) string { return filepath.Join(s.dir, name) }
 
 // publish must be called with mu held, or before the Store is shared.
 func (s *Store) publish(root *state.Root, gen *generation, above, below recent) {
-	s.current.Store(&published{view: state.NewView(root, s.read), root: root, gen: gen, above: above, below: below})
+	s.current.Store(&published{view: state.NewView(root, s.read).WithArchive(s.opts.Archive), root: root, gen: gen, above: above, below: below})
 	s.watch.publish(root.Meta.Index)
 }
 

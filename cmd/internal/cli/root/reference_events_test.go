@@ -11,6 +11,8 @@ import (
 
 // eventTexts describes every kind of event.
 var eventTexts = map[string]string{
+	"archive.deleted":             "An archive file of expired certificates was backed up and then deleted, because it was past `certificate_retention`.",
+	"archive.sealed":              "Old history was moved from the state to an archive file. The event contains the file's hash.",
 	"cert.expiring":               "Certificates expire soon and have not been renewed.",
 	"cert.issued":                 "A certificate was issued.",
 	"cert.released":               "A certificate was released from hold.",
@@ -122,6 +124,7 @@ var eventTexts = map[string]string{
 	"signature.tallied":           "Nodes reported their signature counts.",
 	"token.authorized":            "An ACME challenge succeeded or failed.",
 	"token.changed":               "An ACME account's key or contacts were changed.",
+	"token.collected":             "An expired API token or an unused ACME account was removed.",
 	"token.created":               "An API token or ACME account was created.",
 	"token.fenced":                "Every node has stopped signing for a revoked API token or ACME account.",
 	"token.revoked":               "An API token or ACME account was revoked.",
