@@ -105,8 +105,11 @@ func (w *upgradeWatch) read(v *state.View, now lifecycle.Instant) (done bool, er
 // leafAt finds the first leaf that is not older than at, by bisection: times never decrease
 // along the log.
 func leafAt(v *state.View, size uint64, at lifecycle.Instant) (uint64, error) {
-	lo, hi := uint64(0), size
-	for lo < hi {
+	lo, err := v.ArchivedEvents() // all of them are older
+	if err != nil {
+		return 0, err
+	}
+	for hi := size; lo < hi; {
 		mid := lo + (hi-lo)/2
 		var found lifecycle.Instant
 		if err := v.Leaves(mid, func(_ uint64, leaf *state.Leaf, _ []byte) bool { found = leaf.At; return false }); err != nil {

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"sort"
 
 	"golang.org/x/mod/sumdb/tlog"
 
@@ -19,15 +18,18 @@ func (e *Evidence) AddState(v, other *state.View, file string, node lifecycle.No
 		return errors.New("the state belongs to another cluster")
 	}
 	e.noteEpoch(v, other.Position().Epoch, node)
-	shared := sort.Search(int(min(v.Position().LogSize, other.Position().LogSize)), func(leaf int) bool {
-		ours, ourErr := tlog.TreeHash(int64(leaf+1), v.Hashes())
-		theirs, theirErr := tlog.TreeHash(int64(leaf+1), other.Hashes())
-		err = errors.Join(err, ourErr, theirErr)
-		return ours != theirs
+	shared, err := v.SharedEvents(other.Position().LogSize, func(size uint64) (tlog.Hash, error) {
+		return tlog.TreeHash(int64(size), other.Hashes())
 	})
+	var f found
+	if err == nil {
+		f, _, err = collect(other, shared, math.MaxInt)
+	}
+	if errors.Is(err, state.ErrArchiveUnavailable) { // the records themselves are never archived
+		return e.AddHistory(v, other, 0, file, node)
+	}
 	if err != nil {
 		return fmt.Errorf("compare the logs: %w", err)
 	}
-	f, _, err := collect(other, uint64(shared), math.MaxInt)
-	return errors.Join(err, e.AddRecords(v, f.records, file, node))
+	return e.AddRecords(v, f.records, file, node)
 }

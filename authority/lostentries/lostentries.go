@@ -7,7 +7,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sort"
 
 	"golang.org/x/mod/sumdb/tlog"
 
@@ -134,19 +133,14 @@ func (s Source) Fetch(ctx context.Context, v *state.View) (History, error) {
 // lastSharedEntry returns the entry of the last event that both logs have. The node does not
 // know it if the leader has sent a snapshot instead of entries.
 func (s Source) lastSharedEntry(ctx context.Context, v *state.View) (index uint64, err error) {
-	shared := sort.Search(int(v.Position().LogSize), func(i int) bool {
-		if err != nil {
-			return true
-		}
-		ours, hashErr := tlog.TreeHash(int64(i)+1, v.Hashes())
-		theirs, getErr := s.get(ctx, Request{TreeSize: uint64(i) + 1})
-		err = errors.Join(hashErr, getErr)
-		return ours != theirs.TreeHash
+	shared, err := v.SharedEvents(v.Position().LogSize, func(size uint64) (tlog.Hash, error) {
+		resp, err := s.get(ctx, Request{TreeSize: size})
+		return resp.TreeHash, err
 	})
 	if err != nil || shared == 0 {
 		return 0, err
 	}
-	err = v.Leaves(uint64(shared)-1, func(_ uint64, l *state.Leaf, _ []byte) bool {
+	err = v.Leaves(shared-1, func(_ uint64, l *state.Leaf, _ []byte) bool {
 		index = l.Index
 		return false
 	})

@@ -35,7 +35,13 @@ func CertificateStatus(view *state.View, serial lifecycle.Serial, now lifecycle.
 		return out, fmt.Errorf("look up a certificate: %w", err)
 	}
 	if c == nil {
-		return untrackedStatusBySerial(view, serial, fresh)
+		status, err := untrackedStatusBySerial(view, serial, fresh)
+		if err != nil || status.Revocation != nil {
+			return status, err
+		}
+		if c, _, err = view.ArchivedCertificate(serial); c == nil || err != nil {
+			return status, nil // without its archive file, an expired certificate is unknown
+		}
 	}
 	if c.State == lifecycle.CertIntent {
 		return out, nil

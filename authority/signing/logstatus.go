@@ -2,7 +2,9 @@ package signing
 
 import (
 	"crypto/sha256"
+	"errors"
 	"fmt"
+	"math"
 
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -32,13 +34,20 @@ func FindRecord(v *state.View, d Verdict, sig []byte) (LogStatus, error) {
 	if r := d.Revocation; r != nil && r.Reason.IsCompromise() {
 		s.CompromisedSince = r.CompromisedSince
 	}
-	leaf, err := v.Recorded(sha256.Sum256(sig))
+	since := ver.Created.Index
+	if !k.Policy.Strict { // the record is optional, and not worth a search of the archive
+		since = math.MaxUint64
+	}
+	leaf, err := v.RecordedSince(sha256.Sum256(sig), since)
 	if err == nil && leaf == nil {
 		if other, ok := otherForm(k.Alg, sig); ok {
-			if leaf, err = v.Recorded(sha256.Sum256(other)); leaf != nil {
+			if leaf, err = v.RecordedSince(sha256.Sum256(other), since); leaf != nil {
 				s.Why = "the log has it with the other of the two values that s may take: somebody rewrote it, which takes no key"
 			}
 		}
+	}
+	if errors.Is(err, state.ErrArchiveUnavailable) && !k.Policy.Strict {
+		err = nil
 	}
 	switch {
 	case err != nil:

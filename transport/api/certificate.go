@@ -131,7 +131,7 @@ func (c *call) showCertificate() (any, error) {
 	}
 	w := c.certificate(row)
 	w.Position, w.AsOf = new(transport.Position(c.snap.Position())), wire.AsTime(c.snap.AsOf)
-	der, err := c.snap.CertificateDER(row.Serial)
+	der, err := c.certificateDER(row)
 	if err != nil || der == nil {
 		return w, err
 	}
@@ -157,7 +157,7 @@ func (c *call) certificateRow() (*lifecycle.Certificate, error) {
 	if err != nil {
 		return nil, wire.Errorf(wire.Invalid, "%v", err)
 	}
-	row, err := c.snap.Certificate(serial)
+	row, err := c.snap.CertificateOrArchived(serial)
 	if err == nil && row == nil {
 		hint := "chancery cert list"
 		if c.unstoredWarnings(c.snap.View, "") != nil {

@@ -20,7 +20,7 @@ func (c *call) listCertificates() (any, error) {
 		return nil, err
 	}
 	q := state.CertQuery{Name: c.query.Get(wire.QueryName), Requester: c.query.Get(wire.QueryActor), Issuer: lifecycle.KeyID(c.query.Get(wire.QueryIssuer)),
-		Profile: c.query.Get(wire.QueryProfile), Cursor: c.query.Get(wire.QueryCursor), Limit: min(limit, state.MaxCertPage)}
+		Profile: c.query.Get(wire.QueryProfile), Cursor: c.query.Get(wire.QueryCursor), Limit: min(limit, state.MaxCertPage), Archived: true}
 	if q.Node, err = c.nodeID(c.query.Get(wire.QueryNode)); err != nil {
 		return nil, err
 	}
@@ -64,7 +64,7 @@ func (c *call) certificatesOf() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	found, err := c.snap.CertificatesOf(serials)
+	found, err := c.certificatesOrArchived(serials)
 	return c.foundCertificates(state.CertPage{Certificates: slices.DeleteFunc(found, func(row *lifecycle.Certificate) bool { return row == nil })}, err)
 }
 

@@ -34,6 +34,13 @@ func (c *call) revokeCertificates(req authority.Request, in *wire.RevokeCertific
 // revoke revokes certificates and describes them in the answer, so that a caller with a wrong
 // serial number notices it.
 func (c *call) revoke(req authority.Request, issuer string, items []command.RevokeItem, ca bool) (any, error) {
+	sel := authority.CertificateSelection{Issuer: issuer}
+	for _, item := range items {
+		sel.Serials = append(sel.Serials, item.Serial)
+	}
+	if sel = c.selectArchived(sel); len(sel.Presented) > 0 {
+		return c.revokeSelection(req, sel, authority.CertRevocationSpec{Reason: items[0].Reason, InvalidityAt: items[0].InvalidityAt, Comment: items[0].Comment, CA: ca})
+	}
 	do := c.Service.RevokeCertificates
 	if ca {
 		do = c.Service.RevokeCACertificates

@@ -74,9 +74,12 @@ func (c *call) revokePresented(req authority.Request, in *wire.RevokeCertificate
 	if err != nil {
 		return nil, err
 	}
-	spec := authority.CertRevocationSpec{Reason: in.Reason, InvalidityAt: in.InvalidityAt.Instant(), Comment: in.Comment, CA: in.CA}
+	return c.revokeSelection(req, c.selectArchived(sel), authority.CertRevocationSpec{Reason: in.Reason, InvalidityAt: in.InvalidityAt.Instant(), Comment: in.Comment, CA: in.CA})
+}
+
+func (c *call) revokeSelection(req authority.Request, sel authority.CertificateSelection, spec authority.CertRevocationSpec) (any, error) {
 	r, err := c.Service.RevokeSelection(c.r.Context(), req, sel, spec)
-	answer, err := c.operation(requested{key: sel.Issuer, reason: in.Reason, comment: in.Comment}, r, err)
+	answer, err := c.operation(requested{key: sel.Issuer, reason: spec.Reason, comment: spec.Comment}, r, err)
 	op, ok := answer.(*wire.Operation)
 	if err != nil || !ok {
 		return answer, err

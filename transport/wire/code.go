@@ -136,6 +136,7 @@ const (
 	KeystoreLocked      Code = "keystore_locked"
 	AuditUnavailable    Code = "audit_unavailable"
 	DiskFull            Code = "disk_full"
+	ArchiveUnavailable  Code = "archive_unavailable"
 	TooLate             Code = "too_late"
 	Sealed              Code = "sealed"
 	NotRecorded         Code = "not_recorded"
@@ -270,6 +271,7 @@ var Codes = []CodeInfo{
 	{KeystoreBusy, http.StatusServiceUnavailable, true, "the key store's queue is full"},
 	{KeystoreUnavailable, http.StatusServiceUnavailable, true, "the key store is not responding"},
 	{KeystoreLocked, http.StatusServiceUnavailable, true, "the PKCS#11 token rejected the PIN; an operator must correct it"},
+	{ArchiveUnavailable, http.StatusServiceUnavailable, true, "the request needs archived history, and the node's copy of that archive file is missing or damaged"},
 	{DiskFull, http.StatusServiceUnavailable, true, "the leader's disk is full; only revocations and similar restrictions are accepted"},
 	{AuditUnavailable, http.StatusServiceUnavailable, true, "the request was rejected because the audit journal cannot be written"},
 	{TooLate, http.StatusServiceUnavailable, true, "the signing request timed out; no signature was returned"},

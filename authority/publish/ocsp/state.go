@@ -242,6 +242,11 @@ func (s *State) Look(ctx context.Context, kid string, serials []lifecycle.Serial
 				return Basis{}, err
 			}
 		}
+		if c == nil && out[i].Status == Unknown {
+			if c, _, err := snap.ArchivedCertificate(serial); err == nil { // otherwise it stays unknown
+				out[i] = certStatus(c, kid)
+			}
+		}
 		if down && (out[i].Status == Good || out[i].Reason == lifecycle.CertificateHold) {
 			out[i] = fell.certStatus
 		}
