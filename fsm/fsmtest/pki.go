@@ -180,9 +180,19 @@ func Lost(at lifecycle.Instant) (begin, lost []byte) {
 		node(at, &command.RecordLostVersions{Versions: []lifecycle.LostVersion{{Key: Issuer, Version: 2}}})
 }
 
+// Archive returns the entries that advance the clock until certificate n has long expired, and then
+// archive it.
+func Archive(n, batch int) [][]byte {
+	at := CertAt(n, batch).Add(100 * lifecycle.Day)
+	return [][]byte{node(at, &command.AdvanceClock{Readings: []command.ClockReading{{Node: NodeID, At: at}}}),
+		encodeAs("system", at, &command.ArchiveHistory{Of: lifecycle.CertificateArchive, Serials: []lifecycle.Serial{CertSerial(n, batch)}})}
+}
+
 // node makes the entry of a node's verb: it has no request id.
-func node(at lifecycle.Instant, body command.Body) []byte {
-	b, err := (&command.Command{Header: command.Header{At: at, Actor: "node:n1", Node: NodeID}, Body: body}).Encode()
+func node(at lifecycle.Instant, body command.Body) []byte { return encodeAs("node:n1", at, body) }
+
+func encodeAs(actor string, at lifecycle.Instant, body command.Body) []byte {
+	b, err := (&command.Command{Header: command.Header{At: at, Actor: actor, Node: NodeID}, Body: body}).Encode()
 	if err != nil {
 		panic(err) // a script is constant
 	}

@@ -90,7 +90,7 @@ func TestAlteredCertificatesAreFound(t *testing.T) {
 				continue
 			}
 			s := open(t, t.TempDir(), Options{})
-			apply(t, s, batch(1, certified()))
+			apply(t, s, batch(1, append(certified(), fsmtest.Archive(8, 32)...)))
 			altered := false
 			tamper(t, s, func(tx *bolt.Tx) error {
 				b := tx.Bucket([]byte(table))
