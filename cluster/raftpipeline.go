@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -26,6 +27,8 @@ type pipeline struct {
 	window    *window
 
 	sending sync.Mutex    // held by Raft's sender or a notice
+	told    progress      // by the last request, if it had no entries; guarded by sending
+	toldAt  time.Time     // guarded by sending
 	noticed sync.Map      // *raft.AppendEntriesRequest: notices without an answer
 	room    chan struct{} // tokens that limit the number of waiting notices
 }
@@ -79,10 +82,38 @@ func (p *pipeline) relay() {
 	}
 }
 
-// AppendEntries sends a request of Raft.
+// progress is all that an AppendEntries request without entries tells a follower.
+type progress struct{ term, lastIndex, lastTerm, commitIndex uint64 }
+
+// repeatEvery is how often an idle pipeline repeats its last request, which finds a broken connection.
+const repeatEvery = 500 * time.Millisecond
+
+// AppendEntries sends a request of Raft, unless it only repeats the previous one. An idle leader
+// repeats it after every CommitTimeout. Heartbeats use another connection and are not affected.
+// A distant follower gets every request, because they stand in for heartbeats that a lossy link delays.
+//
+// There is no future for a skipped request. Raft takes futures only from Consumer.
 func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	p.sending.Lock()
 	defer p.sending.Unlock()
+	select {
+	case <-p.closed:
+		return nil, raft.ErrPipelineShutdown
+	default:
+	}
+	var tells progress
+	if len(args.Entries) == 0 {
+		tells = progress{args.Term, args.PrevLogEntry, args.PrevLogTerm, args.LeaderCommitIndex}
+		if tells == p.told && time.Since(p.toldAt) < repeatEvery && p.window.isNear() {
+			return nil, nil
+		}
+	}
+	p.told, p.toldAt = tells, time.Now()
+	return p.send(args, resp)
+}
+
+// send needs the lock sending.
+func (p *pipeline) send(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	if err := p.window.enter(); err != nil {
 		return nil, err
 	}
@@ -93,7 +124,10 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 func (p *pipeline) notify(args *raft.AppendEntriesRequest) {
 	defer func() { <-p.room }()
 	p.noticed.Store(args, true)
-	if _, err := p.AppendEntries(args, new(raft.AppendEntriesResponse)); err != nil {
+	p.sending.Lock()
+	_, err := p.send(args, new(raft.AppendEntriesResponse))
+	p.sending.Unlock()
+	if err != nil {
 		p.noticed.Delete(args)
 		_ = p.Close() // Raft's sender gets the same error
 	}

@@ -46,8 +46,8 @@ func TestPipelineEndsWithARefusal(t *testing.T) {
 				}
 				ended := make(chan error, 1)
 				go func() {
-					for {
-						if _, err := p.AppendEntries(&raft.AppendEntriesRequest{RPCHeader: a.header(), Term: 1}, new(raft.AppendEntriesResponse)); err != nil {
+					for i := uint64(0); ; i++ { // a repeated request would not be sent
+						if _, err := p.AppendEntries(&raft.AppendEntriesRequest{RPCHeader: a.header(), Term: 1, LeaderCommitIndex: i}, new(raft.AppendEntriesResponse)); err != nil {
 							ended <- err
 							return
 						}
@@ -190,5 +190,52 @@ func testCommittedIsTold(t *testing.T) {
 	}
 	if f := answered(t, p); f.Request() != sent || !f.Response().Success {
 		t.Errorf("raft was answered %+v", f.Response())
+	}
+}
+
+func TestPipelineSkipsRepeatedEmptyRequests(t *testing.T) {
+	entry := &raft.Log{Index: 1, Term: 1, Type: raft.LogNoop}
+	setDigest(entry)
+	for name, c := range map[string]struct {
+		trip, pause time.Duration
+		second      raft.AppendEntriesRequest
+		sent        bool
+	}{
+		"repeated":          {second: raft.AppendEntriesRequest{Term: 1}},
+		"repeated later":    {pause: repeatEvery, second: raft.AppendEntriesRequest{Term: 1}, sent: true},
+		"repeated, distant": {trip: nearTrip, second: raft.AppendEntriesRequest{Term: 1}, sent: true},
+		"new commit index":  {second: raft.AppendEntriesRequest{Term: 1, LeaderCommitIndex: 1}, sent: true},
+		"new entry":         {second: raft.AppendEntriesRequest{Term: 1, Entries: []*raft.Log{entry}}, sent: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T) {
+				d := newDirectory()
+				a, b := newStation(t, d, "aa"), newStation(t, d, "bb")
+				b.responder(t, func(int) *raft.AppendEntriesResponse {
+					time.Sleep(c.trip)
+					return &raft.AppendEntriesResponse{Term: 1, Success: true}
+				})
+				p, err := a.transport.AppendEntriesPipeline(b.id, "")
+				if err != nil {
+					t.Fatal(err)
+				}
+				send := func(r *raft.AppendEntriesRequest) {
+					r.RPCHeader = a.header()
+					if _, err := p.AppendEntries(r, new(raft.AppendEntriesResponse)); err != nil {
+						t.Fatal(err)
+					}
+				}
+				send(&raft.AppendEntriesRequest{Term: 1})
+				answered(t, p)
+				time.Sleep(c.pause)
+				send(&c.second)
+				send(&raft.AppendEntriesRequest{Term: 1, LeaderCommitIndex: 2})
+				if sent := answered(t, p).Request() == &c.second; sent != c.sent {
+					t.Errorf("sent = %v, want %v", sent, c.sent)
+				} else if sent {
+					answered(t, p)
+				}
+			})
+		})
 	}
 }

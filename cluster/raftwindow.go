@@ -9,7 +9,7 @@ import (
 
 const (
 	// inFlight is how many AppendEntries requests to a near follower may be unanswered. Raft sends
-	// an empty one at least every two CommitTimeouts, and this package sends notices, so there
+	// empty ones to report commits, and this package sends notices, so there
 	// must be room for the next entry. With more, a follower with a slow disk would queue what it
 	// could store in one batch.
 	inFlight = 8
@@ -36,6 +36,13 @@ func newWindow() *window {
 
 func (w *window) limit() int {
 	return min(inFlight*int(1+w.trip/nearTrip), maxInFlight)
+}
+
+// isNear reports whether the link is short, or has not been measured yet.
+func (w *window) isNear() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.trip < nearTrip
 }
 
 // enter waits until another request may be sent.
