@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/chancery-project/chancery/cluster/clock"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -62,8 +63,6 @@ func (n *Node) watchLeadership(ctx context.Context) {
 	})
 	n.raft.RegisterObserver(o)
 	defer n.raft.DeregisterObserver(o)
-	tick := time.NewTicker(n.RaftTimeout / 4)
-	defer tick.Stop()
 	for {
 		n.observe()
 		select {
@@ -71,7 +70,7 @@ func (n *Node) watchLeadership(ctx context.Context) {
 			n.lead.set(ledger.Leadership{})
 			return
 		case <-seen:
-		case <-tick.C:
+		case <-time.After(clock.UntilTick(n.RaftTimeout / 5)):
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/chancery-project/chancery/cluster/clock"
 	"github.com/chancery-project/chancery/cluster/disk"
 	"github.com/chancery-project/chancery/cluster/lease"
 	"github.com/chancery-project/chancery/fsm/ledger"
@@ -48,8 +49,6 @@ func (n *Node) GiveUpLease(why string) {
 // tendLease gives up the lease if there is a reason, and otherwise records it for a recovery.
 // keepFresh requests the next one.
 func (n *Node) tendLease(ctx context.Context) {
-	tick := time.NewTicker(checkLeaseEvery)
-	defer tick.Stop()
 	noted := n.Elapsed()
 	for {
 		if why := n.whyNoOwnLease(); why != "" {
@@ -62,7 +61,7 @@ func (n *Node) tendLease(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-time.After(clock.UntilTick(checkLeaseEvery)):
 		}
 	}
 }

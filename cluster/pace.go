@@ -64,8 +64,11 @@ func (n *Node) turn() int {
 // more than a round trip. So the node that completes the majority is elected at its first attempt.
 func (n *Node) watchLeader(ctx context.Context) {
 	for range clock.Every(ctx, n.RaftTimeout/20) {
+		if !n.waitUntilFar(ctx) {
+			return
+		}
 		p := n.freshest.Load()
-		if !n.isFar() || p == nil || n.Elapsed()-p.begun < n.RaftTimeout || n.Leadership().Self {
+		if p == nil || n.Elapsed()-p.begun < n.RaftTimeout || n.Leadership().Self {
 			continue
 		}
 		c := n.raft.ReloadableConfig()
@@ -79,6 +82,21 @@ func (n *Node) watchLeader(ctx context.Context) {
 		}
 		if err != nil {
 			n.Logger.Error("have raft look for the leader", "node", n.ID.Short(), "err", err)
+		}
+	}
+}
+
+// waitUntilFar blocks until the cluster has the WAN timing profile. It returns false if ctx ends first.
+func (n *Node) waitUntilFar(ctx context.Context) bool {
+	for {
+		changed := n.fsm.Changed(n.fsm.Position().Index)
+		if n.isFar() {
+			return true
+		}
+		select {
+		case <-ctx.Done():
+			return false
+		case <-changed:
 		}
 	}
 }

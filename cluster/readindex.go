@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/chancery-project/chancery/cluster/clock"
 	"github.com/chancery-project/chancery/cluster/lease"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger"
@@ -257,7 +258,7 @@ func (n *Node) keepFresh(ctx context.Context) {
 		n.leaseDue.Store(true)
 		next := min(n.RefreshEvery, leaseTiming(n.View()).Renew)
 		if err := n.renew(ctx); err == nil {
-			failing = 0
+			failing, next = 0, clock.UntilTick(next) // nodes that ask together share a round of confirmations
 		} else {
 			next = n.RefreshEvery / 4 // the next leader may be Ready soon
 			switch now := n.Elapsed(); {

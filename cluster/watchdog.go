@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"github.com/chancery-project/chancery/cluster/clock"
 )
 
 // StoreLimit is the longest time for one call to the Raft log or stable store. A leader
@@ -100,11 +102,9 @@ func (w *Watchdog) look() (reason string) {
 func (w *Watchdog) Start() {
 	go func() {
 		defer close(w.done)
-		tick := time.NewTicker(w.interval)
-		defer tick.Stop()
 		for {
 			select {
-			case <-tick.C:
+			case <-time.After(clock.UntilTick(w.interval)):
 				w.Look()
 			case <-w.stop:
 				return

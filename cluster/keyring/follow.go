@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/chancery-project/chancery/cluster/clock"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -23,8 +24,6 @@ type Fetch func(context.Context, lifecycle.NodeID) ([][]byte, error)
 
 // Follow keeps the ring at the key that the log names, until ctx ends.
 func (r *Ring) Follow(ctx context.Context, l ledger.Ledger, fetch Fetch) {
-	tick := time.NewTicker(followEvery)
-	defer tick.Stop()
 	logged := ""
 	for {
 		before := r.generation(l.View())
@@ -36,7 +35,7 @@ func (r *Ring) Follow(ctx context.Context, l ledger.Ledger, fetch Fetch) {
 			logged = err.Error()
 			r.log.Warn("this node does not have the newest "+r.purpose.Name+" and tries again", "err", err)
 		}
-		if !r.pause(ctx, l, before, tick.C) {
+		if !r.pause(ctx, l, before, time.After(clock.UntilTick(followEvery))) {
 			return
 		}
 	}

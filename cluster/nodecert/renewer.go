@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/chancery-project/chancery/cluster/clock"
 	"github.com/chancery-project/chancery/cluster/identity"
 )
 
@@ -31,7 +32,8 @@ type Renewer struct {
 func (r *Renewer) Run(ctx context.Context) {
 	var warned time.Time
 	for {
-		wait, err := checkEvery, r.Renew(ctx)
+		err := r.Renew(ctx)
+		wait := clock.UntilTick(checkEvery)
 		switch leaf := r.Current(); {
 		case leaf == nil:
 			wait = firstWait

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"time"
 
+	"github.com/chancery-project/chancery/cluster/clock"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -20,8 +21,6 @@ const introduceEvery = 2 * time.Second
 // gossip connected.
 func (d *Daemon) registerNode(ctx context.Context) {
 	d.seeds = d.files.member.Seeds
-	tick := time.NewTicker(introduceEvery)
-	defer tick.Stop()
 	for {
 		if err := d.registerOnce(ctx); err != nil {
 			d.log.Debug("introduce this node", "err", err)
@@ -33,7 +32,7 @@ func (d *Daemon) registerNode(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-time.After(clock.UntilTick(introduceEvery)):
 		}
 	}
 }
