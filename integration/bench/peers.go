@@ -26,7 +26,9 @@ const (
 	opJWT
 	opCert
 	opShortCert
+	opUnstoredCert
 	opSSH
+	opUnstoredSSH
 	opOCSP
 	opMetadata
 	opRevoke
@@ -47,7 +49,9 @@ var peerRows = []peerRow{
 	{"sign-1", "sign, one caller", opSign, 1, 1.25},
 	{"cert", "stored certificate", opCert, 32, 3},
 	{"cert-24h", "24 h certificate, stored by Chancery only", opShortCert, 32, 0},
+	{"cert-unstored", "24 h certificate, store = false", opUnstoredCert, 32, 2},
 	{"ssh", "SSH certificate, stored by Chancery only", opSSH, 32, 0},
+	{"ssh-unstored", "SSH certificate, store = false", opUnstoredSSH, 32, 1.5},
 	{"ocsp", "OCSP", opOCSP, 32, 9.7},
 	{"metadata", "metadata on a follower", opMetadata, 32, 9.3},
 	{"revoke", "revoke", opRevoke, revokers, 9},
@@ -221,7 +225,7 @@ func (c *comparison) measureRow(row peerRow, products []*product) ([][]sample, e
 			if err = errors.Join(err, c.ctx.Err()); err != nil {
 				return nil, fmt.Errorf("%s: %w", p.name, err)
 			}
-			c.say("%-10s round %d %-8s %7.0f/s %6.0f us", row.name, round, p.name, s.rate, s.cpu)
+			c.say("%-13s round %d %-8s %7.0f/s %6.0f us", row.name, round, p.name, s.rate, s.cpu)
 			if round > 0 {
 				samples[i] = append(samples[i], s)
 			}
@@ -248,7 +252,7 @@ func (c *comparison) measureIdle(products []*product) ([][]float64, error) {
 			}
 			if round > 0 {
 				used[i] = append(used[i], 1000*float64(now-previous[i])/float64(time.Since(start)))
-				c.say("%-10s round %d %-8s %7.1f ms/s", idleRow, round, p.name, used[i][round-1])
+				c.say("%-13s round %d %-8s %7.1f ms/s", idleRow, round, p.name, used[i][round-1])
 			}
 			previous[i] = now
 		}

@@ -53,15 +53,23 @@ func (b *bench) chanceryProduct(name string, c *cluster, in *inputs) (*product, 
 	if err := b.createPeerIssuer(c, ca); err != nil {
 		return nil, err
 	}
-	issue := func(profile string, ttl time.Duration, revocable bool) *workload {
-		return &workload{target: leader, calls: pooled(poolSize, func(t *target, i int) call {
+	issue := func(profile string, ttl time.Duration, stored bool) *workload {
+		return b.withStore(c, profile, stored, &workload{target: leader, calls: pooled(poolSize, func(t *target, i int) call {
 			body := wire.IssueCertificate{Profile: profile, CSR: in.csrs[i].pem, TTL: lifecycle.Milliseconds(ttl.Milliseconds())}
 			return jsonCall(t, "POST", wire.Path(wire.PathIssueCertificate, issuerName), body, func(r *wire.IssuedCertificate) error {
-				return ca.check(in.csrs[i], r.PEM, revocable)
+				return errors.Join(checkStored(!r.Unstored, stored), ca.check(in.csrs[i], r.PEM, profile == "server"))
 			})
-		})}
+		})})
 	}
 	ca.issue = issue("server", 72*time.Hour, true)
+	issueSSH := func(stored bool) *workload {
+		return b.withStore(c, lifecycle.ProfileSSHLogin, stored, &workload{target: leader, calls: pooled(poolSize, func(t *target, i int) call {
+			body := wire.SignSSH{PublicKey: string(ssh.MarshalAuthorizedKey(in.sshKeys[i])), Logins: []string{sshLogin}}
+			return jsonCall(t, "POST", wire.Path(wire.PathSSH, "ssh"), body, func(r *wire.SSHCertificate) error {
+				return errors.Join(checkStored(!r.Unstored, stored), checkSSHCertificate(sshCAs, in.sshKeys[i], r.Certificate))
+			})
+		})})
+	}
 
 	return &product{name: name, cpu: c.cpu, cluster: c, workloads: map[operation]*workload{
 		opSign: {target: leader, calls: pooled(poolSize, func(t *target, i int) call {
@@ -77,15 +85,12 @@ func (b *bench) chanceryProduct(name string, c *cluster, in *inputs) (*product, 
 			body := wire.JWTRequest{Claims: fmt.Appendf(nil, `{"sub":"user-%d","aud":%q}`, i, audience), TTL: lifecycle.Milliseconds((5 * time.Minute).Milliseconds())}
 			return jsonCall(t, "POST", wire.Path(wire.PathJWT, "jwt"), body, func(r *wire.JWT) error { return checkJWT(keys["jwt"], r.Token) })
 		})},
-		opCert:      ca.issue,
-		opShortCert: issue("workload", 24*time.Hour, false),
-		opSSH: {target: leader, calls: pooled(poolSize, func(t *target, i int) call {
-			body := wire.SignSSH{PublicKey: string(ssh.MarshalAuthorizedKey(in.sshKeys[i])), Logins: []string{sshLogin}}
-			return jsonCall(t, "POST", wire.Path(wire.PathSSH, "ssh"), body, func(r *wire.SSHCertificate) error {
-				return checkSSHCertificate(sshCAs, in.sshKeys[i], r.Certificate)
-			})
-		})},
-		opOCSP: ca.ocspWorkload(),
+		opCert:         ca.issue,
+		opShortCert:    issue("workload", 24*time.Hour, true),
+		opUnstoredCert: issue("workload", 24*time.Hour, false),
+		opSSH:          issueSSH(true),
+		opUnstoredSSH:  issueSSH(false),
+		opOCSP:         ca.ocspWorkload(),
 		opMetadata: {target: afterLeader(1, c.api), calls: pooled(1, func(t *target, _ int) call {
 			return jsonCall(t, "GET", wire.Path(wire.PathKey, "sig"), nil, func(r *struct{ Name string }) error { return checkName(r.Name, "sig") })
 		})},
@@ -99,6 +104,33 @@ func (b *bench) chanceryProduct(name string, c *cluster, in *inputs) (*product, 
 			})
 		}),
 	}}, nil
+}
+
+// withStore makes w set the store option of a profile before each round, because the rows with and
+// without it share the profile.
+func (b *bench) withStore(c *cluster, profile string, store bool, w *workload) *workload {
+	calls := w.calls
+	w.calls = func(t *target) ([]call, error) {
+		p, err := c.client.Profile(b.ctx, profile)
+		if err != nil {
+			return nil, err
+		}
+		if p.Terms.Stored() != store {
+			p.Terms.Store = &store
+			if _, err := c.client.SetProfile(b.ctx, profile, wire.SetProfile{Terms: p.Terms}); err != nil {
+				return nil, fmt.Errorf("set profile %s: %w", profile, err)
+			}
+		}
+		return calls(t)
+	}
+	return w
+}
+
+func checkStored(got, want bool) error {
+	if got != want {
+		return fmt.Errorf("stored is %v, want %v", got, want)
+	}
+	return nil
 }
 
 // createExported creates an ES256 key and returns its public keys.

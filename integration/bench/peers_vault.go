@@ -118,6 +118,12 @@ func (v *vaultCluster) product(in *inputs) (*product, error) {
 		})}
 	}
 	ca.issue = issue("stored", true)
+	issueSSH := &workload{target: leader, calls: pooled(poolSize, func(t *target, i int) call {
+		body := vaultObject{"public_key": string(ssh.MarshalAuthorizedKey(in.sshKeys[i])), "valid_principals": sshLogin}
+		return jsonCall(t, "POST", "/v1/ssh/sign/bench", body, func(r *vaultResponse) error {
+			return checkSSHCertificate([]ssh.PublicKey{sshCA}, in.sshKeys[i], r.Data.SignedKey)
+		})
+	})}
 
 	return &product{name: "Vault", cpu: v.cpu, workloads: map[operation]*workload{
 		opSign: {target: leader, calls: pooled(poolSize, func(t *target, i int) call {
@@ -132,15 +138,12 @@ func (v *vaultCluster) product(in *inputs) (*product, error) {
 		opJWT: {target: v.afterLeader(0, s.entityToken.Auth.ClientToken), calls: pooled(1, func(t *target, _ int) call {
 			return jsonCall(t, "GET", "/v1/identity/oidc/token/bench", nil, func(r *vaultResponse) error { return checkJWT(&s.jwks, r.Data.Token) })
 		})},
-		opCert:      ca.issue,
-		opShortCert: issue("unstored", false),
-		opSSH: {target: leader, calls: pooled(poolSize, func(t *target, i int) call {
-			body := vaultObject{"public_key": string(ssh.MarshalAuthorizedKey(in.sshKeys[i])), "valid_principals": sshLogin}
-			return jsonCall(t, "POST", "/v1/ssh/sign/bench", body, func(r *vaultResponse) error {
-				return checkSSHCertificate([]ssh.PublicKey{sshCA}, in.sshKeys[i], r.Data.SignedKey)
-			})
-		})},
-		opOCSP: ca.ocspWorkload(),
+		opCert:         ca.issue,
+		opShortCert:    issue("unstored", false),
+		opUnstoredCert: issue("unstored", false),
+		opSSH:          issueSSH,
+		opUnstoredSSH:  issueSSH,
+		opOCSP:         ca.ocspWorkload(),
 		opMetadata: {target: v.afterLeader(1, s.token.Auth.ClientToken), calls: pooled(1, func(t *target, _ int) call {
 			return jsonCall(t, "GET", "/v1/transit/keys/sig", nil, func(r *vaultResponse) error { return checkName(r.Data.Name, "sig") })
 		})},
