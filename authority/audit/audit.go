@@ -20,6 +20,10 @@
 // zero, so readers recognize them. After a stop of the machine, some sectors of the last
 // unacknowledged write may be missing: see torn.
 //
+// Sealing. Seal replaces a closed segment with a compressed file, from which the original lines
+// can be restored exactly. Searches trust the file's summary to skip records; Verify checks it
+// against them. Prune deletes the oldest sealed segments and records that in the chain.
+//
 // Concurrency model. Any goroutine may append. Callers encode their own records. One
 // goroutine numbers, chains and writes all records that were queued during the previous
 // sync, with one write and one fdatasync. So a single record costs one sync, and many share
@@ -61,6 +65,7 @@ const (
 	Start        Kind = "start"         // the node began to serve
 	Stop         Kind = "stop"          // the node stopped cleanly
 	Recovered    Kind = "recovered"     // Open dropped an incomplete last line
+	Pruned       Kind = "pruned"        // retention deleted the records up to the one with the number Index and the hash Digest
 )
 
 // Record is one event. Empty strings and zero numbers are left out of the stored

@@ -69,7 +69,7 @@ func unsettled(dir string, upTo uint64, query func(Filter) iter.Seq2[Entry, erro
 			yield(Entry{}, err)
 			return
 		}
-		for e, err := range query(Filter{AfterSeq: after}) {
+		for e, err := range query(Filter{AfterSeq: after, certificates: true}) {
 			if _, _, ok := e.Certificate(); err == nil && !ok {
 				continue
 			}
@@ -87,18 +87,8 @@ func settledUpTo(dir string, upTo uint64) (seq uint64, err error) {
 		return 0, err
 	}
 	for i, s := range slices.Backward(list) {
-		found := false
-		w := &walk{dir: dir}
-		err := w.segment(s, i == len(list)-1, nil, func(e *Entry) error {
-			if e.Kind == Settled {
-				seq, found = e.Index, true
-			}
-			if e.Seq >= upTo {
-				return errStopWalk
-			}
-			return nil
-		})
-		if err != nil && !errors.Is(err, errStopWalk) {
+		seq, found, err := lastSettled(dir, s, i == len(list)-1, upTo)
+		if err != nil {
 			return 0, fmt.Errorf("look for certificates that were being signed: %w", err)
 		}
 		if found {
@@ -106,4 +96,33 @@ func settledUpTo(dir string, upTo uint64) (seq uint64, err error) {
 		}
 	}
 	return 0, nil
+}
+
+// lastSettled returns the Index of the last Settled record in a segment.
+func lastSettled(dir string, s segment, last bool, upTo uint64) (seq uint64, found bool, err error) {
+	f, err := openSegment(dir, s)
+	if err != nil {
+		return 0, false, err
+	}
+	defer f.Close() // read only
+	if f.sealed != nil {
+		if f.sealed.Settled == nil {
+			return 0, false, nil
+		}
+		return *f.sealed.Settled, true, nil
+	}
+	w := &walk{dir: dir}
+	err = w.plainSegment(s, f.file, last, nil, func(e *Entry) error {
+		if e.Kind == Settled {
+			seq, found = e.Index, true
+		}
+		if e.Seq >= upTo {
+			return errStopWalk
+		}
+		return nil
+	})
+	if errors.Is(err, errStopWalk) {
+		err = nil
+	}
+	return seq, found, err
 }

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 )
 
 // tail is the end of the chain. Only the committer uses it between Open and Close.
@@ -113,7 +114,11 @@ func (j *Journal) write(batch []*waiter) error {
 
 // append chains, writes and syncs a batch: one write, one sync.
 func (t *tail) append(batch []*waiter, j *Journal) error {
-	if t.file == nil || t.size >= t.limit && t.records > 0 {
+	if !slices.ContainsFunc(batch, func(w *waiter) bool { return len(w.ends) > 0 }) {
+		// Only readers wait. Rotating now would make a header's hash the hash of the head.
+		return nil
+	}
+	if t.file == nil || t.records > 0 && (t.size >= t.limit || j.rotateNext.Load()) {
 		if err := t.rotate(j); err != nil {
 			return err
 		}
@@ -132,9 +137,6 @@ func (t *tail) append(batch []*waiter, j *Journal) error {
 	}
 	if t.out = out; cap(out) > maxIdleBufferBytes {
 		t.out = nil
-	}
-	if records == 0 {
-		return nil // somebody waits for the earlier records
 	}
 	// If the process or machine stops before the end of the sync, the file has a part of
 	// out: a beginning after a killed process, any sectors after a stop of the machine.
@@ -212,6 +214,7 @@ func (t *tail) rotate(j *Journal) error {
 		return fmt.Errorf("begin audit segment: %w", err)
 	}
 	t.header, t.hash, t.records = h, h.hash, 0
+	j.rotateNext.Store(false)
 	return nil
 }
 

@@ -4,12 +4,10 @@ import (
 	"bytes"
 	"errors"
 	"io"
-	"os"
-	"path/filepath"
 )
 
 // SegmentNames returns the file names of the segments in dir, in the order of the chain. Only
-// the last one can still change.
+// the last one can still change. A sealed segment has the name that it had before.
 func SegmentNames(dir string) (names []string, err error) {
 	list, err := listSegments(dir)
 	for _, s := range list {
@@ -21,11 +19,19 @@ func SegmentNames(dir string) (names []string, err error) {
 // CopySegment copies the whole lines of a segment. It leaves out reserved space, and a line
 // that is being written.
 func CopySegment(w io.Writer, dir, name string) error {
-	f, err := os.Open(filepath.Join(dir, name))
+	f, err := openSegment(dir, segment{name: name, plain: true})
 	if err != nil {
 		return err
 	}
-	defer f.Close()                     // read only
+	defer f.Close() // read only
+	if f.sealed != nil {
+		_, err := io.Copy(w, f.sealed.lines())
+		return err
+	}
+	return copyLines(w, f.file, name)
+}
+
+func copyLines(w io.Writer, f io.Reader, name string) error {
 	buf := make([]byte, 2*maxLineBytes) // whole lines are written, and the rest is moved to the beginning
 	for kept := 0; ; {
 		n, err := f.Read(buf[kept:])

@@ -1,7 +1,6 @@
 package audit
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
 
@@ -15,6 +14,8 @@ type disk interface {
 	create(path string) (file, error)
 	// rename renames a file durably.
 	rename(from, to string) error
+	// remove deletes a file durably.
+	remove(path string) error
 }
 
 // file is a segment that is being written.
@@ -41,15 +42,14 @@ func (osDisk) rename(from, to string) error {
 	if err := os.Rename(from, to); err != nil {
 		return err
 	}
-	dir, err := os.Open(filepath.Dir(to))
-	if err != nil {
+	return osfile.SyncDir(filepath.Dir(to))
+}
+
+func (osDisk) remove(path string) error {
+	if err := os.Remove(path); err != nil {
 		return err
 	}
-	defer dir.Close() // read only
-	if err := dir.Sync(); err != nil {
-		return fmt.Errorf("sync directory: %w", err)
-	}
-	return nil
+	return osfile.SyncDir(filepath.Dir(path))
 }
 
 type osFile struct{ *os.File }

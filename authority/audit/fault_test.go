@@ -43,6 +43,8 @@ func (d *tapDisk) rename(from, to string) error {
 	return osDisk{}.rename(from, to)
 }
 
+func (d *tapDisk) remove(path string) error { return osDisk{}.remove(path) }
+
 func (d *tapDisk) set(change func(*tapDisk)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

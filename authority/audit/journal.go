@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -36,6 +37,11 @@ type Journal struct {
 	ended   chan struct{} // the committer has returned
 	pool    sync.Pool     // of *waiter
 	pages   pages
+
+	disk        disk
+	catalog     catalog
+	maintenance sync.Mutex  // held while Seal or Prune changes the directory
+	rotateNext  atomic.Bool // the next record starts a new segment
 
 	// mu guards what callers and the committer share. Nobody holds it during I/O.
 	mu       sync.Mutex

@@ -46,6 +46,7 @@ func Open(dir string, o Options) (*Journal, error) {
 		headHash: t.hash,
 		opened:   Head{Seq: t.seq, Hash: string(t.hash[:])},
 		uses:     map[string]*Use{},
+		disk:     o.disk,
 		tail:     t,
 		lock:     held,
 	}
@@ -98,8 +99,11 @@ func openTail(dir string, o Options) (tail, int64, error) {
 		return t, 0, err
 	}
 	list, err := listSegments(dir)
-	if err != nil || len(list) == 0 {
-		return t, 0, err // if there is no segment, the first record creates one
+	if err != nil {
+		return t, 0, err
+	}
+	if len(list) == 0 {
+		return t, 0, removeStart(dir) // the first record creates a segment
 	}
 	last := list[len(list)-1]
 	w, good, err := readTail(dir, list)
@@ -114,6 +118,9 @@ func openTail(dir string, o Options) (tail, int64, error) {
 		return t, w.tornBytes, nil
 	}
 	t.header, t.hash, t.records = w.header, w.head, int(w.seq-w.header.firstSeq+1)
+	if !last.plain {
+		return t, 0, nil // the segments after it were lost; the first append begins a new one
+	}
 	if err := t.begin(filepath.Join(dir, last.name), good); err != nil {
 		return t, 0, fmt.Errorf("rewrite audit segment: %w", err)
 	}
@@ -137,7 +144,8 @@ func readTail(dir string, list []segment) (*walk, []byte, error) {
 	if err := w.segments(list[len(list)-1:], keep, nil); err != nil {
 		return nil, nil, err
 	}
-	if len(list) == 1 {
+	// A missing or altered sealed segment does not stop the node: CheckSealed reports it.
+	if len(list) == 1 || !list[len(list)-2].plain {
 		return w, good.Bytes(), nil
 	}
 	before, err := lastLineHash(dir, list[len(list)-2])

@@ -14,6 +14,7 @@ import (
 var (
 	errLineForm   = errors.New("is not a canonical audit line")
 	errLineHash   = errors.New("does not match its own hash")
+	errLinkLine   = errors.New("does not follow the line before it")
 	errLinkBefore = errors.New("does not follow the segment before it")
 )
 

@@ -1,14 +1,9 @@
 package audit
 
 import (
-	"bufio"
 	"errors"
-	"fmt"
-	"io"
 	"iter"
 	"math"
-	"os"
-	"path/filepath"
 	"sort"
 	"time"
 )
@@ -24,14 +19,17 @@ type Filter struct {
 	Until     time.Time // before
 	AfterSeq  uint64    // only records with a higher number, to continue after a page
 	Limit     int       // maximum number of records
+
+	certificates bool // sealed blocks that announce no certificate may be skipped
 }
 
 // Query returns the matching records of the journal in dir, in order, and checks the chain.
 // It ends with an error where the chain is broken, and ignores an incomplete last line. It
-// reads one line at a time, starting in the segment that contains AfterSeq. It is for a
-// stopped node; for a running one use Journal.Query.
+// reads one line at a time, starting in the segment that contains AfterSeq, and skips
+// the parts of sealed segments that their summaries rule out. It is for a stopped node; for a
+// running one use Journal.Query.
 func Query(dir string, f Filter) iter.Seq2[Entry, error] {
-	return query(dir, f, math.MaxUint64, new(pages))
+	return query(dir, f, math.MaxUint64, new(pages), nil)
 }
 
 // Query is like the function Query, for a running node. It includes all records that were
@@ -42,42 +40,50 @@ func (j *Journal) Query(f Filter) iter.Seq2[Entry, error] {
 		j.settle()
 		// Everything up to this head was written before. Later lines may be incomplete and
 		// are not read.
-		query(j.dir, f, j.Head().Seq, &j.pages)(yield)
+		query(j.dir, f, j.Head().Seq, &j.pages, &j.catalog)(yield)
 	}
 }
 
-func query(dir string, f Filter, upTo uint64, p *pages) iter.Seq2[Entry, error] {
+func query(dir string, f Filter, upTo uint64, p *pages, c *catalog) iter.Seq2[Entry, error] {
 	return func(yield func(Entry, error) bool) {
-		if f.AfterSeq >= upTo || upTo == 0 {
-			return
-		}
-		list, err := listSegments(dir)
-		if err != nil {
-			yield(Entry{}, err)
-			return
-		}
-		if list, err = sinceSegments(dir, from(list, f.AfterSeq+1), f.Since); err != nil {
-			yield(Entry{}, err)
-			return
-		}
 		found := 0
-		w := &walk{dir: dir, from: p.after(f.AfterSeq, list)}
-		defer func() { p.keep(w.at) }()
-		err = w.segments(list, nil, func(e *Entry) error {
-			if f.matches(e) {
-				if found++; !yield(*e, nil) || found == f.Limit {
-					return errStopWalk
-				}
-			}
-			if e.Seq >= upTo {
-				return errStopWalk
-			}
-			return nil
+		w := &walk{dir: dir, filter: &f, upTo: upTo, catalog: c}
+		err := w.query(p, func(e *Entry) bool {
+			found++
+			return yield(*e, nil) && found != f.Limit
 		})
 		if err != nil {
 			yield(Entry{}, err)
 		}
 	}
+}
+
+// query calls more with the records that match w.filter, until it returns false.
+func (w *walk) query(p *pages, more func(*Entry) bool) error {
+	f := w.filter
+	if f.AfterSeq >= w.upTo {
+		return nil
+	}
+	list, err := listSegments(w.dir)
+	if err != nil || len(list) == 0 {
+		return err
+	}
+	if f.AfterSeq+1 < list[0].firstSeq && !createdLongBefore(w.dir, list[0], f.Since) {
+		if err := checkStart(w.dir, list[0]); w.tolerate != nil && errors.Is(err, ErrBroken) {
+			w.tolerate(err)
+		} else if err != nil {
+			return err
+		}
+	}
+	list = sinceSegments(w.dir, from(list, f.AfterSeq+1), f.Since, w.catalog)
+	w.from = p.after(f.AfterSeq, list)
+	defer func() { p.keep(w.at) }()
+	return w.segments(list, nil, func(e *Entry) error {
+		if e.Seq > w.upTo || f.matches(e) && !more(e) || e.Seq == w.upTo {
+			return errStopWalk
+		}
+		return nil
+	})
 }
 
 // from removes the segments that end before seq.
@@ -90,50 +96,49 @@ func from(list []segment, seq uint64) []segment {
 // time still finds all records then.
 const clockSlack = time.Hour
 
-// sinceSegments removes the segments that ended long enough before a time. A segment begins
-// after all records of the earlier ones were made.
-func sinceSegments(dir string, list []segment, at time.Time) ([]segment, error) {
-	if at.IsZero() {
-		return list, nil
-	}
-	for len(list) > 1 {
-		h, err := firstLine(dir, list[1])
-		if err != nil {
-			return nil, err
+// sinceSegments removes the leading segments that have no record at or after a time. A summary
+// proves that. For plain, damaged and lost segments, the next segment must be old enough.
+func sinceSegments(dir string, list []segment, at time.Time, c *catalog) []segment {
+	for ; len(list) > 1 && !at.IsZero(); list = list[1:] {
+		if !list[0].plain {
+			e, err := c.describe(dir, list[0])
+			if err == nil && e.maxAt >= at.UnixMilli() {
+				break
+			}
+			if err == nil && e.lastSeq+1 == list[1].firstSeq {
+				continue
+			}
 		}
-		if !h.at.Before(at.Add(-clockSlack)) {
+		if !createdLongBefore(dir, list[1], at) {
 			break
 		}
-		list = list[1:]
 	}
-	return list, nil
+	return list
 }
 
-// firstLine reads a segment's header.
-func firstLine(dir string, s segment) (header, error) {
-	f, err := os.Open(filepath.Join(dir, s.name))
-	if err != nil {
-		return header{}, fmt.Errorf("open audit segment: %w", err)
-	}
-	defer f.Close() // read only
-	line, err := bufio.NewReader(io.LimitReader(f, maxLineBytes)).ReadBytes('\n')
-	if err != nil {
-		return header{}, &BrokenError{File: s.name, Line: 1, Err: errors.New("is not there: the segment has no header")}
-	}
-	h, err := parseHeader(line[:len(line)-1])
-	if err != nil {
-		return h, &BrokenError{File: s.name, Line: 1, Err: err}
-	}
-	return h, nil
+// createdLongBefore reports whether all records before s are older than at. A segment begins
+// after all records of the earlier ones were made. If s is unreadable, the walk reports that.
+func createdLongBefore(dir string, s segment, at time.Time) bool {
+	h, err := firstLine(dir, s)
+	return err == nil && h.at.Before(at.Add(-clockSlack))
 }
 
 func (f *Filter) matches(e *Entry) bool {
 	return e.Seq > f.AfterSeq &&
-		(f.Key == "" || f.Key == e.Key) &&
-		(f.Version == 0 || f.Version == e.Version) &&
-		(f.KID == "" || f.KID == e.KID) &&
-		(f.Principal == "" || f.Principal == e.Principal) &&
+		f.matchesUse(e.Key, e.Version, e.KID, e.Principal) &&
 		(f.Node == "" || f.Node == e.Node) &&
 		(f.Since.IsZero() || !e.At.Before(f.Since)) &&
 		(f.Until.IsZero() || e.At.Before(f.Until))
+}
+
+func (f *Filter) matchesUse(key string, version uint64, kid, principal string) bool {
+	return (f.Key == "" || f.Key == key) &&
+		(f.Version == 0 || f.Version == version) &&
+		(f.KID == "" || f.KID == kid) &&
+		(f.Principal == "" || f.Principal == principal)
+}
+
+// overlaps reports whether the filter may select a time from minAt to maxAt, in Unix milliseconds.
+func (f *Filter) overlaps(minAt, maxAt int64) bool {
+	return !time.UnixMilli(maxAt).Before(f.Since) && (f.Until.IsZero() || time.UnixMilli(minAt).Before(f.Until))
 }

@@ -218,3 +218,12 @@ func TestPages(t *testing.T) {
 		t.Errorf("%d places", n)
 	}
 }
+
+func TestQueryOfFullSegmentKeepsHead(t *testing.T) {
+	j := open(t, t.TempDir(), Options{SegmentBytes: 1})
+	appendN(t, j, 1)
+	head := j.Head()
+	if _, err := queryAll(j, Filter{}); err != nil || j.Head() != head {
+		t.Errorf("after a query the head is %v, want %v: %v", j.Head(), head, err)
+	}
+}

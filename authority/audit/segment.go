@@ -1,10 +1,12 @@
 package audit
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -75,8 +77,16 @@ func parseHeader(line []byte) (header, error) {
 
 // segment is a file of the chain, identified by its name.
 type segment struct {
-	name     string
+	name     string // without sealedSuffix
 	firstSeq uint64
+	plain    bool // it was not sealed when it was listed
+}
+
+func (s segment) fileName() string {
+	if s.plain {
+		return s.name
+	}
+	return s.name + sealedSuffix
 }
 
 func segmentName(firstSeq uint64) string {
@@ -86,13 +96,35 @@ func segmentName(firstSeq uint64) string {
 // listSegments returns the segments of a directory in the order of the chain. It ignores
 // files with other names.
 func listSegments(dir string) ([]segment, error) {
-	files, err := os.ReadDir(dir) // sorted by name; all numbers have the same length
+	// One pass can miss both names of a segment that is being sealed. A second pass then finds
+	// the sealed file.
+	var list []segment
+	for range 2 {
+		found, err := readSegmentNames(dir)
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, found...)
+	}
+	slices.SortFunc(list, func(a, b segment) int {
+		// Of two files for one segment, the plain one comes first and is used.
+		if order := cmp.Compare(a.firstSeq, b.firstSeq); order != 0 {
+			return order
+		}
+		return strings.Compare(a.fileName(), b.fileName())
+	})
+	return slices.CompactFunc(list, func(a, b segment) bool { return a.firstSeq == b.firstSeq }), nil
+}
+
+func readSegmentNames(dir string) ([]segment, error) {
+	files, err := os.ReadDir(dir)
 	if err != nil {
 		return nil, fmt.Errorf("list audit segments: %w", err)
 	}
 	var out []segment
 	for _, f := range files {
-		number, ok := strings.CutPrefix(f.Name(), segmentPrefix)
+		name, sealed := strings.CutSuffix(f.Name(), sealedSuffix)
+		number, ok := strings.CutPrefix(name, segmentPrefix)
 		if !ok || f.IsDir() {
 			continue
 		}
@@ -100,10 +132,10 @@ func listSegments(dir string) ([]segment, error) {
 			continue
 		}
 		first, err := strconv.ParseUint(number, 10, 64)
-		if err != nil || segmentName(first) != f.Name() {
+		if err != nil || segmentName(first) != name {
 			return nil, &BrokenError{File: f.Name(), Err: errors.New("has a name that no segment can have")}
 		}
-		out = append(out, segment{f.Name(), first})
+		out = append(out, segment{name, first, !sealed})
 	}
 	return out, nil
 }

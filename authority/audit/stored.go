@@ -31,6 +31,6 @@ func (j *Journal) checkLinked(open os.FileInfo) error {
 
 // SegmentCreated returns the creation time in a segment's header.
 func SegmentCreated(dir, name string) (time.Time, error) {
-	h, err := firstLine(dir, segment{name: name})
+	h, err := firstLine(dir, segment{name: name, plain: true})
 	return h.at, err
 }

@@ -84,7 +84,7 @@ func (j *Journal) UseOf(kid string) Use {
 }
 
 // Oldest returns the number of the first record in the journal, and the time when its segment
-// began. The number is 1 unless older segments were moved away, and 0 if there is no record
+// began. The number is 1 unless older segments were pruned or moved away, and 0 if there is no record
 // yet.
 func (j *Journal) Oldest() (seq uint64, begunAt time.Time, err error) {
 	list, err := listSegments(j.dir)
@@ -93,4 +93,10 @@ func (j *Journal) Oldest() (seq uint64, begunAt time.Time, err error) {
 	}
 	h, err := firstLine(j.dir, list[0])
 	return h.firstSeq, h.at, err
+}
+
+// PrunedThrough returns the time of the newest record that Prune has deleted, or zero.
+func (j *Journal) PrunedThrough() (time.Time, error) {
+	start, err := readStart(j.dir)
+	return start.PrunedThrough, err
 }

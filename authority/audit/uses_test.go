@@ -74,9 +74,9 @@ func TestQuerySincePassesOverOldSegments(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	kept, err := sinceSegments(dir, list, since)
-	if err != nil || len(kept) >= len(list)-4 {
-		t.Errorf("%d of %d segments are read, %v", len(kept), len(list), err)
+	kept := sinceSegments(dir, list, since, nil)
+	if len(kept) >= len(list)-4 {
+		t.Errorf("%d of %d segments are read", len(kept), len(list))
 	}
 }
 

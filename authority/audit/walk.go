@@ -3,16 +3,25 @@ package audit
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"math"
 	"os"
-	"path/filepath"
 )
 
-// walk reads segments line by line and checks the chain. It keeps one line in memory.
+// walk reads segments line by line and checks the chain. It keeps one line in memory, or one
+// block of a sealed segment.
 type walk struct {
+	ctx      context.Context // nil = the walk is never canceled
+	filter   *Filter         // lets it skip parts of sealed segments; nil = it verifies them
+	upTo     uint64          // no segment is begun after this record; 0 = no limit
+	catalog  *catalog        // nil unless the journal is open
+	counter  Visitor         // may accept counts instead of records; nil = it does not
+	tolerate func(error)     // receives each ErrBroken; nil = the first one ends the walk
+	blocks   blockBuffer
+
 	dir  string
 	done int // number of segments that were begun
 
@@ -36,23 +45,55 @@ var errStopWalk = errors.New("stop")
 // included, and visit with each record. keep may be nil.
 func (w *walk) segments(list []segment, keep func([]byte) error, visit func(*Entry) error) error {
 	for i, s := range list {
-		err := w.segment(s, i == len(list)-1, keep, visit)
-		if errors.Is(err, errStopWalk) {
-			return nil
+		if w.upTo != 0 && s.firstSeq > w.upTo && w.seq >= w.upTo {
+			break
 		}
-		if err != nil {
+		err := w.segment(s, i == len(list)-1, keep, visit)
+		if w.tolerate != nil && errors.Is(err, errLinkBefore) {
+			w.tolerate(err)
+			w.done = 0
+			err = w.segment(s, i == len(list)-1, keep, visit)
+		}
+		switch {
+		case errors.Is(err, errStopWalk):
+			return nil
+		case w.tolerate != nil && errors.Is(err, ErrBroken):
+			w.tolerate(err)
+			w.done, w.from = 0, nil
+		case err != nil:
 			return err
 		}
 	}
 	return nil
 }
 
+func (w *walk) interrupted() error {
+	if w.ctx == nil {
+		return nil
+	}
+	return w.ctx.Err()
+}
+
+// segment reads one segment. It does not call keep for a sealed one.
 func (w *walk) segment(s segment, last bool, keep func([]byte) error, visit func(*Entry) error) error {
-	f, err := os.Open(filepath.Join(w.dir, s.name))
+	if err := w.interrupted(); err != nil {
+		return err
+	}
+	if w.done > 0 && s.firstSeq > w.seq+1 {
+		return missingBefore(s, w.seq+1)
+	}
+	f, err := openSegment(w.dir, s)
 	if err != nil {
-		return fmt.Errorf("open audit segment: %w", err)
+		return err
 	}
 	defer f.Close() // read only
+	if f.sealed != nil {
+		return w.sealedSegment(s, f, visit)
+	}
+	return w.plainSegment(s, f.file, last, keep, visit)
+}
+
+func (w *walk) plainSegment(s segment, f *os.File, last bool, keep func([]byte) error, visit func(*Entry) error) (err error) {
 	r := bufio.NewReaderSize(f, maxLineBytes)
 	w.goodBytes, w.tornBytes = 0, 0
 	line := 1
@@ -161,6 +202,10 @@ func (w *walk) line(s segment, number int, raw []byte, visit func(*Entry) error)
 	if number == 1 {
 		return w.readHeader(s, raw)
 	}
+	return w.record(raw, visit)
+}
+
+func (w *walk) record(raw []byte, visit func(*Entry) error) error {
 	var e Entry
 	var err error
 	if e, w.scratch, err = parseLine(raw, w.scratch); err != nil {
@@ -168,7 +213,7 @@ func (w *walk) line(s segment, number int, raw []byte, visit func(*Entry) error)
 	}
 	switch {
 	case e.Prev != string(w.head[:]):
-		return errors.New("does not follow the line before it")
+		return errLinkLine
 	case e.Seq != w.seq+1:
 		return fmt.Errorf("has seq %d where %d was due", e.Seq, w.seq+1)
 	case e.Node != w.header.node:
@@ -202,29 +247,4 @@ func (w *walk) readHeader(s segment, raw []byte) error {
 	}
 	w.header, w.head = h, h.hash
 	return nil
-}
-
-// lastLineHash returns the hash in the last line of a segment, without reading the other
-// lines.
-func lastLineHash(dir string, s segment) (hexHash, error) {
-	var h hexHash
-	f, err := os.Open(filepath.Join(dir, s.name))
-	if err != nil {
-		return h, fmt.Errorf("open audit segment: %w", err)
-	}
-	defer f.Close() // read only
-	info, err := f.Stat()
-	if err != nil {
-		return h, fmt.Errorf("stat audit segment: %w", err)
-	}
-	tail := make([]byte, min(info.Size(), int64(len(h)+len("\"}\n"))))
-	if _, err := f.ReadAt(tail, info.Size()-int64(len(tail))); err != nil {
-		return h, fmt.Errorf("read audit segment %s: %w", s.name, err)
-	}
-	hash, ok := bytes.CutSuffix(tail, []byte("\"}\n"))
-	if !ok || len(hash) != len(h) {
-		return h, &BrokenError{File: s.name, Err: errors.New("does not end in a whole line, and another segment follows")}
-	}
-	copy(h[:], hash)
-	return h, nil
 }

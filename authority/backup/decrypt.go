@@ -8,11 +8,13 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/chancery-project/chancery/authority/audit"
 	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
 // Decrypt returns the content of any file of a backup directory. The reader returns an error
-// at its end if the file is not whole. identity is as for Open.
+// at its end if the file is not whole. identity is as for Open. The copy of a sealed audit
+// segment is decompressed, so that all journal copies give JSON Lines.
 func Decrypt(path string, identity io.Reader) (Note, io.ReadCloser, error) {
 	if identity == nil {
 		return Note{}, nil, errNoIdentity
@@ -28,6 +30,9 @@ func Decrypt(path string, identity io.Reader) (Note, io.ReadCloser, error) {
 	note, r, err := decrypt(f, identities)
 	if err == nil && note.Kind == "" {
 		err = errNoNote
+	}
+	if err == nil && note.SealedHash != "" {
+		r, err = audit.Unseal(PlainName(path, note), r)
 	}
 	if err != nil {
 		return note, nil, fmt.Errorf("%s: %w", path, errors.Join(err, f.Close()))

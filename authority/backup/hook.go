@@ -97,7 +97,7 @@ func (s *Service) uploadPending(ctx context.Context) {
 	}
 	var failed []string
 	for batch := range slices.Chunk(present(taken), maxHookFiles) {
-		err := runHook(ctx, s.Hook, batch, s.HookTime)
+		err := s.upload(ctx, batch)
 		if ctx.Err() != nil {
 			return
 		}
@@ -110,6 +110,13 @@ func (s *Service) uploadPending(ctx context.Context) {
 		}
 	}
 	s.updateUploads(func(queue []string) []string { return append(failed, queue[len(taken):]...) })
+}
+
+// upload runs the hook. Runs never overlap.
+func (s *Service) upload(ctx context.Context, files []string) error {
+	s.uploading.Lock()
+	defer s.uploading.Unlock()
+	return runHook(ctx, s.Hook, files, s.HookTime)
 }
 
 // present returns each file once, the newest last, without those that were removed meanwhile.

@@ -31,17 +31,12 @@ func hashSegmentEnd(segment io.ReaderAt, size int64) ([]byte, error) {
 
 // segmentContains reports whether a segment still has every record of an earlier copy. A new
 // journal reuses the segment names of the one that was lost.
-func (s *Service) segmentContains(name string, copied Note) (bool, error) {
+func (s *Service) segmentContains(segment io.ReaderAt, name string, copied Note) (bool, error) {
 	if copied.SegmentSize <= 0 { // written by an older release
 		created, err := audit.SegmentCreated(s.Journal, name)
 		return created.UnixMilli() <= int64(copied.At), err
 	}
-	f, err := os.Open(filepath.Join(s.Journal, name))
-	if err != nil {
-		return false, err
-	}
-	defer f.Close()
-	end, err := hashSegmentEnd(f, copied.SegmentSize)
+	end, err := hashSegmentEnd(segment, copied.SegmentSize)
 	if errors.Is(err, io.EOF) {
 		return false, nil
 	}

@@ -32,8 +32,9 @@ type Note struct {
 	Index   uint64            `json:"index"`          // newest entry that the file knows of; 0 for a journal
 	Open    bool              `json:"open,omitempty"` // a journal's segment that has grown since
 
-	SegmentSize int64  `json:"segment_size,omitempty"` // of a journal copy before encryption
+	SegmentSize int64  `json:"segment_size,omitempty"` // of a journal copy's lines, uncompressed
 	SegmentEnd  []byte `json:"segment_end,omitempty"`  // see hashSegmentEnd
+	SealedHash  string `json:"sealed_hash,omitempty"`  // set if the copy is a sealed file: the hash of its last record
 
 	Signer    []byte `json:"signer,omitempty"` // DER certificate of the node that has signed the state
 	Signature []byte `json:"signature,omitempty"`

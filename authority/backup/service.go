@@ -53,10 +53,11 @@ type Config struct {
 // Service writes the backups of one node.
 type Service struct {
 	Config
-	writing  sync.Mutex // one backup at a time
-	memory   remembered
-	troubles troubles
-	queued   chan struct{} // signals a new file for the hook
+	writing   sync.Mutex // one backup at a time
+	uploading sync.Mutex // one run of the hook at a time
+	memory    remembered
+	troubles  troubles
+	queued    chan struct{} // signals a new file for the hook
 
 	changedAt   time.Time // when unscheduledDue first saw a change that no snapshot has
 	unscheduled *rate.Limiter

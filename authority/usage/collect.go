@@ -132,6 +132,10 @@ func nodeReport(v *state.View, id lifecycle.NodeID, ask Query) NodeReport {
 	return r
 }
 
+// creationSlack is how long before a key's creation time a node with a slow clock may date its
+// signatures.
+const creationSlack = time.Hour
+
 // setState says what the node's answer, or its silence, is worth.
 func (n *NodeReport) setState(v *state.View, ask Query, a Answer, err error) {
 	if err != nil {
@@ -141,7 +145,7 @@ func (n *NodeReport) setState(v *state.View, ask Query, a Answer, err error) {
 		}
 		return
 	}
-	n.Answer, n.State, n.KnownAt = a, Complete, lifecycle.Instant(a.Through.UnixMilli())
+	n.Answer, n.State, n.KnownAt = a, Complete, lifecycle.Instant(max(0, a.Through.UnixMilli()))
 	partly := func(format string, args ...any) {
 		n.State = Partial
 		if n.Why != "" {
@@ -166,10 +170,17 @@ func (n *NodeReport) setState(v *state.View, ask Query, a Answer, err error) {
 			partly("its journal ends at line %d, and line %d was reported: it was cut off", a.HeadSeq, h.Seq)
 		}
 	}
-	if a.FirstSeq > 1 && a.FirstAt.After(ask.Since) {
+	k := v.Key(lifecycle.KeyID(ask.Key))
+	switch {
+	case a.FirstSeq <= 1:
+	case !a.PrunedThrough.IsZero():
+		predatesKey := k != nil && a.PrunedThrough.Before(wall(k.Created.At).Add(-creationSlack))
+		if !a.PrunedThrough.Before(ask.Since) && !predatesKey {
+			partly("audit_retention deleted its records up to %s: use a later --since, or search the backups of its journal", a.PrunedThrough.UTC().Format(time.RFC3339))
+		}
+	case a.FirstAt.After(ask.Since):
 		partly("its journal begins at %s: older parts were moved away", a.FirstAt.UTC().Format(time.RFC3339))
 	}
-	k := v.Key(lifecycle.KeyID(ask.Key))
 	whole := ask.Summary && ask.Until.IsZero() && a.Cut == "" && a.Rewritten == "" && k != nil && !ask.Since.After(wall(k.Created.At))
 	if whole && n.Tallied > a.Released+a.Open {
 		n.Missing = n.Tallied - a.Released - a.Open

@@ -21,7 +21,7 @@ const (
 	maxCallers  = 200 // callers told apart; the rest is counted together
 	maxOpenUses = 100_000
 	maxDays     = 400 // counted, the newest ones
-	// SearchTimeout bounds the reading of one node's journal: some three million records.
+	// SearchTimeout bounds the reading of one node's journal.
 	SearchTimeout = 8 * time.Second
 )
 
@@ -84,10 +84,13 @@ type Answer struct {
 	HeadHash  string        `json:"head_hash"`  // likewise
 	Cut       string        `json:"cut"`        // why it stopped before the end, "" = it did not
 	Rewritten string        `json:"unreadable"` // why the journal cannot be believed from Through on, "" = its chain holds
+
+	// PrunedThrough is the time of the newest record that audit_retention has deleted. From format 5 on.
+	PrunedThrough time.Time `json:"pruned_through,omitzero"`
 }
 
 // Search reads this node's journal, without delaying signatures. It checks the hash chain
-// on the way: if Rewritten is empty, the journal is as it was written.
+// of the records that it reads, and relies on the summaries of sealed segments for the others.
 func Search(ctx context.Context, j *audit.Journal, node lifecycle.NodeID, ask Query, now time.Time) (Answer, error) {
 	if err := lifecycle.CheckName("key", ask.Key); err != nil {
 		return Answer{}, fmt.Errorf("search the journal: %w", err)
@@ -100,25 +103,34 @@ func Search(ctx context.Context, j *audit.Journal, node lifecycle.NodeID, ask Qu
 	_, head, _ := j.Uses()
 	s := &search{ask: ask, node: node, open: map[signatureID][]Entry{}, callers: map[string]*CallerCount{}, days: map[string]uint64{},
 		out: Answer{Through: now, HeadSeq: head.Seq, HeadHash: head.Hash, Callers: []CallerCount{}, Entries: []Entry{}, OpenUses: []Entry{}}}
-	var err error
-	if s.out.FirstSeq, s.out.FirstAt, err = j.Oldest(); err != nil {
-		return s.unreadable(err)
-	}
 	// Intents are looked for from before the range: their outcomes stand in it.
-	from := ask.Since
-	if !from.IsZero() {
-		from = from.Add(-time.Minute)
+	filter := audit.Filter{Key: ask.Key, Version: ask.Version, KID: ask.KID, AfterSeq: ask.AfterSeq}
+	if !ask.Since.IsZero() {
+		filter.Since = ask.Since.Add(-time.Minute)
 	}
-	for e, err := range j.Query(audit.Filter{AfterSeq: ask.AfterSeq, Since: from}) {
+	if !ask.Summary {
+		filter.Until = ask.Until // only open uses depend on later records
+	}
+	reached, err := j.Scan(ctx, filter, s)
+	if err != nil && ctx.Err() == nil {
+		return Answer{}, fmt.Errorf("search the journal: %w", err)
+	}
+	if err != nil {
+		s.out.Cut = "it is large, and was read no further in the time there is: ask for less, with a later --since"
+		if s.out.Rewritten == "" {
+			s.out.Through = reached
+		}
+	}
+	// These are read last, so that they cover segments that were deleted during the scan.
+	var startErr, prunedErr error
+	s.out.FirstSeq, s.out.FirstAt, startErr = j.Oldest()
+	s.out.PrunedThrough, prunedErr = j.PrunedThrough()
+	for _, err := range []error{startErr, prunedErr} {
+		if err != nil && !errors.Is(err, audit.ErrBroken) {
+			return Answer{}, fmt.Errorf("search the journal: %w", err)
+		}
 		if err != nil {
-			return s.unreadable(err)
-		}
-		if e.Seq%1024 == 0 && ctx.Err() != nil {
-			s.out.Cut, s.out.Through = "it is large, and was read no further in the time there is: ask for less, with a later --since", e.At
-			break
-		}
-		if s.take(&e) {
-			break
+			s.Broken(err)
 		}
 	}
 	return s.end(), nil
@@ -135,11 +147,14 @@ type search struct {
 	callers map[string]*CallerCount
 	days    map[string]uint64
 	out     Answer
+
+	countsInRange bool // the segment that is being added up lies in the range
 }
 
-func (s *search) unreadable(err error) (Answer, error) {
-	if !errors.Is(err, audit.ErrBroken) {
-		return Answer{}, fmt.Errorf("search the journal: %w", err)
+// Broken implements audit.Visitor. The answer describes the first damage.
+func (s *search) Broken(err error) {
+	if s.out.Rewritten != "" {
+		return
 	}
 	s.out.Rewritten = err.Error()
 	if n := len(s.out.Entries); n > 0 {
@@ -147,12 +162,27 @@ func (s *search) unreadable(err error) (Answer, error) {
 	} else {
 		s.out.Through = s.ask.Since
 	}
-	return s.end(), nil
 }
 
-// take handles one record and reports whether the search is complete.
-func (s *search) take(e *audit.Entry) (enough bool) {
-	if e.KID == "" || e.Key != s.ask.Key || s.ask.Version != 0 && e.Version != s.ask.Version || s.ask.KID != "" && e.KID != s.ask.KID {
+// AcceptCounts implements audit.Visitor. Counts are enough for a segment outside the range, and
+// for one inside it once the page is full.
+func (s *search) AcceptCounts(first, last time.Time) bool {
+	s.countsInRange = s.within(first) && s.within(last)
+	outside := last.Before(s.ask.Since) || !s.ask.Until.IsZero() && !first.Before(s.ask.Until)
+	return s.ask.Summary && (outside || s.countsInRange && len(s.out.Entries) == s.ask.Limit)
+}
+
+// AddReleased implements audit.Visitor.
+func (s *search) AddReleased(principal, day string, count uint64) {
+	if s.countsInRange {
+		s.markNextPage()
+		s.count(principal, day, count)
+	}
+}
+
+// Record implements audit.Visitor.
+func (s *search) Record(e *audit.Entry) (enough bool) {
+	if e.KID == "" {
 		return false
 	}
 	p := signatureID{e.RequestID, e.KID, e.Digest}
@@ -186,9 +216,7 @@ func (s *search) removeOpen(p signatureID) {
 
 func (s *search) released(e *audit.Entry) (enough bool) {
 	if len(s.out.Entries) == s.ask.Limit {
-		if s.out.Next == 0 && s.ask.Limit > 0 {
-			s.out.Next = s.out.Entries[s.ask.Limit-1].Seq
-		}
+		s.markNextPage()
 		if !s.ask.Summary {
 			return true
 		}
@@ -196,17 +224,28 @@ func (s *search) released(e *audit.Entry) (enough bool) {
 		s.out.Entries = append(s.out.Entries, s.entry(e))
 	}
 	if s.ask.Summary {
-		s.out.Released++
-		if s.ask.ByDay {
-			s.days[e.At.UTC().Format(time.DateOnly)]++
-		}
-		if c := s.caller(e.Principal); c != nil {
-			c.Released++
-		} else {
-			s.out.Others++
-		}
+		s.count(e.Principal, e.At.UTC().Format(time.DateOnly), 1)
 	}
 	return false
+}
+
+// markNextPage notes that more signatures follow the full page.
+func (s *search) markNextPage() {
+	if s.ask.Limit > 0 {
+		s.out.Next = s.out.Entries[s.ask.Limit-1].Seq
+	}
+}
+
+func (s *search) count(principal, day string, released uint64) {
+	s.out.Released += released
+	if s.ask.ByDay {
+		s.days[day] += released
+	}
+	if c := s.caller(principal); c != nil {
+		c.Released += released
+	} else {
+		s.out.Others += released
+	}
 }
 
 // caller returns the counts of a caller, nil if there are too many callers.
