@@ -29,17 +29,19 @@ type Journal interface {
 // Timing of Run.
 const (
 	settleEvery   = 30 * time.Second
-	settlePause   = 200 * time.Millisecond // after a request ended without a record; others may end with it
-	recoverWithin = time.Minute            // for one attempt after the start
-	maxUnsettled  = 5000                   // records in the journal since the newest Settled one
-	recoveredWait = time.Second            // how long a request waits for the first settlement
+	settlePause   = 200 * time.Millisecond       // after a request ended without a record; others may end with it
+	recoverWithin = time.Minute                  // for one attempt after the start
+	maxUnsettled  = 5000                         // records in the journal since the newest Settled one
+	maxPostponed  = int(time.Hour / settleEvery) // times that a quiet node puts off a Settled record, which audit_retention waits for
+	recoveredWait = time.Second                  // how long a request waits for the first settlement
 )
 
 // unsettled are the certificates that this node's journal announces and the log may not have.
 type unsettled struct {
-	mu     sync.Mutex // guards the fields below
-	of     map[lifecycle.Serial]*unsettledCert
-	marked uint64 // the newest Settled record is about this one
+	mu        sync.Mutex // guards the fields below
+	of        map[lifecycle.Serial]*unsettledCert
+	marked    uint64 // the newest Settled record is about this one
+	postponed int    // times since then that there was something to mark
 
 	lost      chan struct{} // capacity 1: a request ended without a record
 	recovered chan struct{} // closed when nothing is left from before the start
@@ -106,7 +108,10 @@ func (u *unsettled) settledUpTo(head uint64) (seq uint64, due bool) {
 	for _, c := range u.of {
 		seq = min(seq, c.after)
 	}
-	return seq, seq >= u.marked+maxUnsettled
+	if seq > u.marked+1 { // more than the Settled record itself
+		u.postponed++
+	}
+	return seq, seq >= u.marked+maxUnsettled || u.postponed >= maxPostponed
 }
 
 // Run settles what this node signed before it stopped, lets it issue certificates after that,
@@ -251,7 +256,7 @@ func (s *Service) markSettled(must bool) {
 		return // the next start reads more of the journal
 	}
 	s.unsettled.mu.Lock()
-	s.unsettled.marked = seq
+	s.unsettled.marked, s.unsettled.postponed = seq, 0
 	s.unsettled.mu.Unlock()
 }
 
