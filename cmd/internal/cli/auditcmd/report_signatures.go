@@ -22,6 +22,7 @@ func newCmdReportSignatures() *cmdutil.Command {
 			cmdutil.Uint64("version", "filter by key version `N`").Query(wire.QueryVersion),
 			cmdutil.String("kid", "filter by the key ID `KID`; the first 8 characters are enough").Query(wire.QueryKID),
 			cmdutil.Bool("all", "fetch all pages instead of only the first"),
+			cmdutil.Bool("require-complete", "exit with code 5 if the report may be missing signatures"),
 			cmdutil.LimitFlag(),
 			cmdutil.CursorFlag(),
 		},
@@ -54,7 +55,19 @@ func reportSignatures(s *cmdutil.Session) error {
 		return err
 	}
 	completeness(s, r)
+	if s.Bool("require-complete") && !r.Complete {
+		return cmdutil.CheckFailedf("the report is not complete: %s", strings.Join(incompleteNodes(r), "; "))
+	}
 	return nil
+}
+
+func incompleteNodes(r *wire.SignatureReport) (reasons []string) {
+	for _, n := range r.Nodes {
+		if n.State != wire.LedgerComplete {
+			reasons = append(reasons, n.Node+": "+string(n.Why))
+		}
+	}
+	return reasons
 }
 
 // addSilent adds the nodes that did not answer the request for a later page.
