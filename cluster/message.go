@@ -96,6 +96,9 @@ type Report struct {
 	Conflict    *Conflict `json:"conflict,omitempty"`
 	Rollback    string    `json:"rollback,omitempty"`
 
+	AuditDamage           string `json:"audit_damage,omitempty"`
+	AuditRetentionBlocked string `json:"audit_retention_blocked,omitempty"`
+
 	DiskFullInMS int64 `json:"disk_full_in_ms,omitempty"` // 0 = no forecast
 }
 

@@ -12,10 +12,13 @@ const (
 	AuditJournalFailed Code = "audit_journal_failed"
 	AuditRecordsLost   Code = "audit_records_lost"
 	NoBackupNode       Code = "no_backup_node"
+
+	AuditJournalDamaged   Code = "audit_journal_damaged"
+	AuditRetentionBlocked Code = "audit_retention_blocked"
 )
 
 // EvidenceCodes lists the codes that EvidenceProblems returns.
-var EvidenceCodes = []Code{AuditJournalFailed, AuditRecordsLost, NoBackupNode, EntriesLost, DiskRolledBack}
+var EvidenceCodes = []Code{AuditJournalFailed, AuditRecordsLost, NoBackupNode, EntriesLost, DiskRolledBack, AuditJournalDamaged, AuditRetentionBlocked}
 
 // Storage is what a running node reports about its logs and backups. The zero value
 // raises no problem, because nodes of older releases report nothing.
@@ -24,6 +27,9 @@ type Storage struct {
 	NoBackupDir bool
 	Lost        *LostEntries
 	Rollback    string // describes a detected rollback of the data directory
+
+	AuditDamage           string // describes a missing or altered segment
+	AuditRetentionBlocked string // why audit_retention cannot delete records
 }
 
 // EvidenceProblem is a loss of audit records, or a failure to keep audit records or backups.
@@ -50,6 +56,7 @@ func EvidenceProblems(v *state.View, running map[lifecycle.NodeID]Storage) []Evi
 			continue
 		}
 		problems = append(problems, storage.historyProblems(n.Name)...)
+		problems = append(problems, storage.journalProblems(n.Name)...)
 		responding++
 		if !storage.NoBackupDir {
 			writers++
@@ -64,6 +71,20 @@ func EvidenceProblems(v *state.View, running map[lifecycle.NodeID]Storage) []Evi
 		problems = append(problems, EvidenceProblem{Problem: Problem{Code: NoBackupNode,
 			Message: "backups are enabled but are not being written, because no running node has a backup directory",
 			Hint:    "on at least two nodes, set dir under [backup] in chancery.toml and restart the node"}})
+	}
+	return problems
+}
+
+func (s Storage) journalProblems(node string) (problems []EvidenceProblem) {
+	if s.AuditDamage != "" {
+		problems = append(problems, EvidenceProblem{Node: node, Problem: Problem{Code: AuditJournalDamaged,
+			Message: fmt.Sprintf("a file of the audit journal of %s is missing or altered: %s", node, s.AuditDamage),
+			Hint:    "find the cause, then restore the segment into the node's audit directory: chancery backup decrypt"}})
+	}
+	if s.AuditRetentionBlocked != "" {
+		problems = append(problems, EvidenceProblem{Node: node, Problem: Problem{Code: AuditRetentionBlocked,
+			Message: fmt.Sprintf("audit_retention is set, but %s cannot delete audit records: %s", node, s.AuditRetentionBlocked),
+			Hint:    "fix the cause, or keep all records: chancery cluster set audit_retention=forever"}})
 	}
 	return problems
 }

@@ -144,6 +144,9 @@ func (d *Daemon) reportTrouble(r *cluster.Report) {
 			if err := d.journal.CheckStorage(); err != nil {
 				r.AuditError = err.Error()
 			}
+			if s := d.auditMaintenance.Load(); s != nil {
+				r.AuditDamage, r.AuditRetentionBlocked = s.Damage(), s.RetentionBlocked()
+			}
 		}
 	}
 }

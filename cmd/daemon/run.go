@@ -19,6 +19,7 @@ import (
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/acme"
 	"github.com/chancery-project/chancery/authority/audit"
+	"github.com/chancery-project/chancery/authority/audit/maintenance"
 	"github.com/chancery-project/chancery/authority/backup"
 	"github.com/chancery-project/chancery/authority/consumer"
 	"github.com/chancery-project/chancery/authority/hsm"
@@ -94,6 +95,8 @@ type Daemon struct {
 	seeds     map[lifecycle.NodeID]cluster.Seed // the members as last written; used by registerNode only
 	failed    chan error
 
+	auditMaintenance atomic.Pointer[maintenance.Service] // nil until the node has started
+
 	spaceTrouble string
 	forecast     atomic.Pointer[disk.Forecast] // see diskForecast
 }
@@ -158,6 +161,7 @@ func (d *Daemon) start(ctx context.Context) (err error) {
 		return err
 	}
 	d.startBackups(background)
+	d.startAuditMaintenance(background)
 	if err = d.startAdmin(); err != nil {
 		return err
 	}

@@ -67,6 +67,7 @@ func nodeHealth(r cluster.Report, state string) api.NodeHealth {
 		Keystore: hsm.Health{OK: r.KeyStore.OK, Why: r.KeyStore.Why}, CertExpiresAt: time.UnixMilli(r.CertExpiresMS), DiskFull: r.DiskFull,
 		Probation: r.Probation, GuardTrouble: r.GuardTrouble, BackupTrouble: r.BackupTrouble, UnreachableIDPs: r.UnreachableIDPs}
 	h.Storage.AuditError, h.Storage.NoBackupDir = r.AuditError, r.NoBackupDir
+	h.Storage.AuditDamage, h.Storage.AuditRetentionBlocked = r.AuditDamage, r.AuditRetentionBlocked
 	h.Storage.Rollback = r.Rollback
 	if r.DiskFullInMS > 0 {
 		h.DiskFullIn = new(time.Duration(r.DiskFullInMS) * time.Millisecond)

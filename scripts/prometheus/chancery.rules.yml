@@ -204,6 +204,22 @@ groups:
           summary: "The audit journals of {{ $value }} nodes were deleted, truncated or replaced."
           command: chancery status
 
+      - alert: ChanceryAuditJournalDamaged
+        expr: max(chancery_evidence_problems{code="audit_journal_damaged"}) > 0
+        for: 0m
+        labels: {severity: warning}
+        annotations:
+          summary: "The audit journals of {{ $value }} nodes have a missing or altered file."
+          command: chancery status
+
+      - alert: ChanceryAuditRetentionBlocked
+        expr: max(chancery_evidence_problems{code="audit_retention_blocked"}) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} nodes cannot delete the audit records that are older than audit_retention."
+          command: chancery status
+
       - alert: ChanceryEntriesLost
         expr: max(chancery_evidence_problems{code="entries_lost"}) > 0
         for: 0m

@@ -56,17 +56,17 @@ func (c *call) verifyJournal(j *audit.Journal, out *wire.AuditCheck) error {
 	if h := c.snap.LedgerHead(self); h != nil {
 		committed = audit.Head{Seq: h.Seq, Hash: hex.EncodeToString(h.Hash)}
 	}
-	for e, err := range j.Query(audit.Filter{}) {
-		if err != nil {
-			return err
-		}
-		if err := c.r.Context().Err(); err != nil {
-			return err
-		}
-		if e.Seq == committed.Seq && e.Hash != committed.Hash {
-			return fmt.Errorf("record %d differs from the record that the node reported to the cluster", e.Seq)
-		}
-		out.Records, out.HeadSeq, out.Head = out.Records+1, e.Seq, e.Hash
+	differs := false
+	r, err := j.Verify(c.r.Context(), func(e *audit.Entry) {
+		differs = differs || e.Seq == committed.Seq && e.Hash != committed.Hash
+	})
+	out.Records, out.HeadSeq, out.Head = r.Records, r.Head.Seq, r.Head.Hash
+	out.FirstSeq, out.FirstAt, out.Pruned = r.FirstSeq, wire.AsTime(r.FirstAt), r.Pruned
+	if differs {
+		return fmt.Errorf("record %d differs from the record that the node reported to the cluster", committed.Seq)
+	}
+	if err != nil {
+		return err
 	}
 	if err := j.CheckStorage(); err != nil {
 		return err

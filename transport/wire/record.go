@@ -91,6 +91,10 @@ type AuditCheck struct {
 	Head    string `json:"head"` // hash of the last record, hex: store it elsewhere
 	HeadSeq uint64 `json:"head_seq"`
 	Why     Text   `json:"why"` // set unless ok
+
+	FirstSeq uint64 `json:"first_seq"` // of the oldest record; 0 if unknown
+	FirstAt  Time   `json:"first_at"`  // when its segment was created
+	Pruned   bool   `json:"pruned"`    // audit_retention deleted the records before first_seq
 }
 
 // InventoryItem is one instance in the inventory.

@@ -154,7 +154,7 @@ func auditView(value any, items []wire.AuditRecord) output.View {
 	for _, r := range items {
 		result := "allowed"
 		switch audit.Kind(r.Kind) {
-		case audit.Start, audit.Stop, audit.Recovered:
+		case audit.Start, audit.Stop, audit.Recovered, audit.Pruned:
 			result = "-" // no node was asked
 		default:
 			if !r.Allowed {
@@ -224,7 +224,8 @@ func verifyAuditDir(s *cmdutil.Session, dir string) error {
 	if err != nil && !errors.Is(err, audit.ErrBroken) {
 		return err
 	}
-	a := &wire.AuditCheck{Node: r.Node, OK: err == nil, Records: r.Records, Head: r.Head.Hash, HeadSeq: r.Head.Seq}
+	a := &wire.AuditCheck{Node: r.Node, OK: err == nil, Records: r.Records, Head: r.Head.Hash, HeadSeq: r.Head.Seq,
+		FirstSeq: r.FirstSeq, FirstAt: wire.AsTime(r.FirstAt), Pruned: r.Pruned}
 	if err != nil {
 		a.Why = wire.Text(err.Error())
 	}
@@ -238,10 +239,22 @@ func showAuditCheck(s *cmdutil.Session, a *wire.AuditCheck) error {
 	v.AddField("head", fmt.Sprintf("%d:%s", a.HeadSeq, a.Head))
 	if a.OK {
 		v.AddField("check", "ok")
+		if a.FirstSeq > 1 {
+			v.AddField("starts", journalStart(a))
+		}
 		return s.Print(v)
 	}
 	v.AddField("check", string(a.Why))
 	return errors.Join(s.Print(v), cmdutil.CheckFailedf("the audit journal's hash chain is broken: %s", a.Why))
+}
+
+// journalStart describes where a journal starts whose oldest records are gone.
+func journalStart(a *wire.AuditCheck) string {
+	earlier := "earlier records are absent, and the journal does not record their deletion"
+	if a.Pruned {
+		earlier = "audit_retention deleted the earlier records"
+	}
+	return fmt.Sprintf("%s, at record %d; %s", output.Time(a.FirstAt), a.FirstSeq, earlier)
 }
 
 func journalFlags() []cmdutil.Flag {
