@@ -81,7 +81,7 @@ func (s *Signer) acceptSignature(j *job, item *Item, tbs, sig []byte, err error)
 		return
 	}
 	if n := j.verifyOneIn(); n == 1 || s.verified.Add(1)%n == 0 {
-		if err := hsm.VerifySignature(j.right.Key.Alg, j.right.Instance.SPKI, tbs, sig); err != nil {
+		if err := s.verifier.Verify(j.right.Key.Alg, j.right.Instance.SPKI, tbs, sig); err != nil {
 			// A wrong signature can mean a wrong key or a fault attack, and an ECDSA one
 			// can reveal the private key. So it is never released.
 			clear(sig)
