@@ -105,7 +105,7 @@ func sinceSegments(dir string, list []segment, at time.Time, c *catalog) []segme
 			if err == nil && e.maxAt >= at.UnixMilli() {
 				break
 			}
-			if err == nil && e.lastSeq+1 == list[1].firstSeq {
+			if err == nil && e.lastSeq+1 == list[1].firstSeq || errors.Is(err, ErrPruned) {
 				continue
 			}
 		}

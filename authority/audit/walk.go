@@ -57,6 +57,8 @@ func (w *walk) segments(list []segment, keep func([]byte) error, visit func(*Ent
 		switch {
 		case errors.Is(err, errStopWalk):
 			return nil
+		case w.filter != nil && w.done == 0 && errors.Is(err, ErrPruned):
+			w.from = nil // as if the query had started a moment later
 		case w.tolerate != nil && errors.Is(err, ErrBroken):
 			w.tolerate(err)
 			w.done, w.from = 0, nil

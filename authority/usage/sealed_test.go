@@ -111,6 +111,20 @@ func TestReportContinuesPastMissingSegment(t *testing.T) {
 	}
 }
 
+func TestOldDamageLeavesRecentReportComplete(t *testing.T) {
+	f := newSegmentedFixture(t)
+	f.signMany(10)
+	f.seal()
+	rewrite(t, filepath.Join(f.dir, "audit-00000000000000000001.jsonl.zst"), func(b []byte) []byte { return b[:100] })
+	f.l.Clock().Advance(3 * time.Hour)
+	if r := f.collect(usage.Query{}, "", silent); r.Complete || f.ownReport(r).KnownAt != 0 {
+		t.Errorf("whole history: %+v", f.ownReport(r))
+	}
+	if r := f.collect(usage.Query{Since: f.l.Clock().Now().Add(-time.Minute)}, "", silent); !r.Complete {
+		t.Errorf("last minute: %s", f.ownReport(r).Why)
+	}
+}
+
 func (f *fixture) ownReport(r usage.Report) usage.NodeReport {
 	return r.Nodes[slices.IndexFunc(r.Nodes, func(n usage.NodeReport) bool { return n.ID == f.nodes[0] })]
 }

@@ -122,16 +122,12 @@ func Search(ctx context.Context, j *audit.Journal, node lifecycle.NodeID, ask Qu
 		}
 	}
 	// These are read last, so that they cover segments that were deleted during the scan.
-	var startErr, prunedErr error
-	s.out.FirstSeq, s.out.FirstAt, startErr = j.Oldest()
-	s.out.PrunedThrough, prunedErr = j.PrunedThrough()
-	for _, err := range []error{startErr, prunedErr} {
-		if err != nil && !errors.Is(err, audit.ErrBroken) {
-			return Answer{}, fmt.Errorf("search the journal: %w", err)
-		}
-		if err != nil {
-			s.Broken(err)
-		}
+	s.out.FirstSeq, s.out.FirstAt, err = j.Oldest()
+	if err != nil && !errors.Is(err, audit.ErrBroken) { // the scan has reported damage in the range
+		return Answer{}, fmt.Errorf("search the journal: %w", err)
+	}
+	if s.out.PrunedThrough, err = j.PrunedThrough(); err != nil {
+		s.Broken(err)
 	}
 	return s.end(), nil
 }
