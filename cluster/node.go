@@ -19,6 +19,7 @@ import (
 	"github.com/chancery-project/chancery/cluster/internal/commitfile"
 	"github.com/chancery-project/chancery/cluster/lease"
 	"github.com/chancery-project/chancery/fsm"
+	"github.com/chancery-project/chancery/fsm/archive"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -28,8 +29,9 @@ import (
 type Config struct {
 	ID      lifecycle.NodeID
 	Dir     *disk.Dir
-	Streams Streams // raft's connections
-	Peers   Peers   // calls to other nodes
+	Archive *archive.Dir // nil = a new one for the directory in Dir
+	Streams Streams      // raft's connections
+	Peers   Peers        // calls to other nodes
 	Seeds   map[lifecycle.NodeID]Seed
 	Address string // advertised node address
 	Logger  *slog.Logger
@@ -126,6 +128,7 @@ type Node struct {
 	cancel      context.CancelFunc
 	running     sync.WaitGroup
 	snapshotAt  atomic.Int64 // unix milliseconds
+	reloading   sync.Mutex   // held between reading and changing Raft's configuration
 	closed      atomic.Bool
 }
 
@@ -240,7 +243,7 @@ func (n *Node) open() (err error) {
 	if err != nil {
 		return err
 	}
-	machine, err := fsm.Start(fsm.Options{Dir: n.Dir.State(), Unclean: n.Dir.Unclean(), Snapshots: files, Log: logs, Logger: n.Logger, Stop: n.Fatal})
+	machine, err := fsm.Start(fsm.Options{Dir: n.Dir.State(), Unclean: n.Dir.Unclean(), Snapshots: files, Log: logs, Archive: n.Archive, Logger: n.Logger, Stop: n.Fatal})
 	if err != nil {
 		return err
 	}

@@ -35,6 +35,8 @@ func (n *Node) isFar() bool {
 
 // followPace gives Raft the timeouts of the cluster's timing profile if it has others.
 func (n *Node) followPace() {
+	n.reloading.Lock()
+	defer n.reloading.Unlock()
 	now, want := n.raft.ReloadableConfig(), n.pace().follow
 	if n.isFar() {
 		want += time.Duration(n.turn()) * n.RaftTimeout * 3 / 10
@@ -71,8 +73,10 @@ func (n *Node) watchLeader(ctx context.Context) {
 		if p == nil || n.Elapsed()-p.begun < n.RaftTimeout || n.Leadership().Self {
 			continue
 		}
+		n.reloading.Lock()
 		c := n.raft.ReloadableConfig()
 		if c.ElectionTimeout <= n.RaftTimeout {
+			n.reloading.Unlock()
 			continue // followPace is about to change it
 		}
 		c.HeartbeatTimeout = c.ElectionTimeout
@@ -80,6 +84,7 @@ func (n *Node) watchLeader(ctx context.Context) {
 		if c.HeartbeatTimeout -= time.Millisecond; err == nil {
 			err = n.raft.ReloadConfig(c) // Raft looks when this timeout becomes shorter
 		}
+		n.reloading.Unlock()
 		if err != nil {
 			n.Logger.Error("have raft look for the leader", "node", n.ID.Short(), "err", err)
 		}

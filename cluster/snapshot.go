@@ -89,6 +89,24 @@ func (n *Node) LastSnapshotAt() time.Time {
 // snapshotInterval bounds how much of the log a node replays after a power failure.
 const snapshotInterval = 6 * time.Hour
 
+// minTrailingLogs lets a follower that is briefly behind catch up without a snapshot.
+const minTrailingLogs = 256
+
+// limitTrailingLogs makes the next snapshot keep only the entries since the previous one. A fixed
+// number could be weeks of large entries, which every start reads and every new node replays.
+func (n *Node) limitTrailingLogs() error {
+	list, err := n.fsm.Snapshots().List()
+	if err != nil || len(list) == 0 {
+		return err
+	}
+	since := max(n.fsm.Position().Index, list[0].Index) - list[0].Index
+	n.reloading.Lock()
+	defer n.reloading.Unlock()
+	config := n.raft.ReloadableConfig()
+	config.TrailingLogs = min(since+minTrailingLogs, trailingLogs)
+	return n.raft.ReloadConfig(config)
+}
+
 // keepSnapshots takes a snapshot every snapshotInterval, and sooner if the log grows quickly.
 func (n *Node) keepSnapshots(ctx context.Context) {
 	last := n.Wall().Round(0)
@@ -96,7 +114,7 @@ func (n *Node) keepSnapshots(ctx context.Context) {
 		if n.fsm.Replaying() || n.Wall().Sub(last).Abs() < snapshotInterval && !n.fsm.SnapshotDue() {
 			continue
 		}
-		if err := n.Snapshot(); err != nil {
+		if err := errors.Join(n.limitTrailingLogs(), n.Snapshot()); err != nil {
 			n.Logger.Warn("cut a snapshot", "node", n.ID.Short(), "err", err)
 			continue
 		}
