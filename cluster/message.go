@@ -99,6 +99,9 @@ type Report struct {
 	AuditDamage           string `json:"audit_damage,omitempty"`
 	AuditRetentionBlocked string `json:"audit_retention_blocked,omitempty"`
 
+	ArchiveProblem string `json:"archive_problem,omitempty"`
+	ArchiveOverdue int    `json:"archive_overdue,omitempty"`
+
 	DiskFullInMS int64 `json:"disk_full_in_ms,omitempty"` // 0 = no forecast
 }
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/chancery-project/chancery/authority/audit"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
@@ -52,6 +53,8 @@ func PlainName(path string, note Note) string {
 		name = name[max(0, strings.Index(name, journalPrefix)):] // see preserveCopies
 		number, _, _ := strings.Cut(strings.TrimPrefix(name, journalPrefix), "-")
 		return segmentPrefix + number + segmentSuffix
+	case Archive:
+		return strings.TrimSuffix(filepath.Base(note.ArchiveFile), lifecycle.ArchiveSuffix) + lifecycle.ArchiveSuffix
 	case Withdrawals:
 		return name + ".json"
 	}

@@ -1,11 +1,12 @@
 // Package backup writes and reads what a cluster needs after its disks are lost.
 //
-// A backup directory has three kinds of files, all encrypted with age (age-encryption.org/v1)
+// A backup directory has four kinds of files, all encrypted with age (age-encryption.org/v1)
 // for the recipients in the cluster's settings:
 //
 //   - the replicated state, in the format of package snapshot
 //   - withdrawals: what was revoked since, signed by the node that wrote it
 //   - closed segments of a node's audit journal
+//   - archive files (package archive), each copied once
 //
 // Whoever has an identity can read them without Chancery: `age -d` gives the plain file. A
 // note in the header says what the file is, without an identity (see Note).

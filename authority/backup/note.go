@@ -18,6 +18,7 @@ const (
 	State       Kind = "state"
 	Withdrawals Kind = "withdrawals"
 	Journal     Kind = "journal"
+	Archive     Kind = "archive"
 )
 
 // Note describes an encrypted file. It stands in the file's header, so a node can recognise
@@ -35,6 +36,8 @@ type Note struct {
 	SegmentSize int64  `json:"segment_size,omitempty"` // of a journal copy's lines, uncompressed
 	SegmentEnd  []byte `json:"segment_end,omitempty"`  // see hashSegmentEnd
 	SealedHash  string `json:"sealed_hash,omitempty"`  // set if the copy is a sealed file: the hash of its last record
+
+	ArchiveFile string `json:"archive_file,omitempty"` // the name of an archive file before encryption
 
 	Signer    []byte `json:"signer,omitempty"` // DER certificate of the node that has signed the state
 	Signature []byte `json:"signature,omitempty"`

@@ -21,8 +21,8 @@ type Written struct {
 	Size  int64  // of the encrypted file
 }
 
-// Now writes a backup, copies the audit journal, and then removes backups that are older than
-// the cluster keeps them.
+// Now writes a backup, copies the audit journal and the archive, and then removes backups that are
+// older than the cluster keeps them.
 func (s *Service) Now(ctx context.Context) (w Written, err error) {
 	s.writing.Lock()
 	defer s.writing.Unlock()
@@ -38,7 +38,7 @@ func (s *Service) Now(ctx context.Context) (w Written, err error) {
 		return w, err
 	}
 	s.announce(w.File)
-	return w, errors.Join(s.copyJournal(ctx, c, to), s.removeOld(c, w))
+	return w, errors.Join(s.copyJournal(ctx, c, to), s.copyArchives(ctx, c, to), s.removeOld(c, w))
 }
 
 // ErrNoRecipients is returned as long as nobody could decrypt a backup.

@@ -19,6 +19,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/chancery-project/chancery/authority/background"
+	"github.com/chancery-project/chancery/fsm/archive"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/snapshot"
@@ -44,7 +45,8 @@ type Config struct {
 	Hook     []string                 // program and arguments that are run for new files; empty = none
 	HookTime time.Duration            // after which it is stopped
 	Journal  string                   // directory of the audit journal
-	Memory   string                   // file in the data directory
+	Archive  *archive.Dir
+	Memory   string // file in the data directory
 	Save     func(path string, b []byte) error
 	Clock    func() time.Time
 	Log      *slog.Logger
@@ -109,6 +111,8 @@ func (s *Service) keepSchedule(ctx context.Context) {
 				_, err = s.Now(ctx)
 			} else if err = s.checkNewest(); err == nil && s.troubles.get(&s.troubles.journal) != nil {
 				err = s.retryJournal(ctx)
+			} else if err == nil && s.troubles.get(&s.troubles.archive) != nil {
+				err = s.retryArchives(ctx)
 			}
 			if err != nil && ctx.Err() == nil && !errors.Is(err, ErrNoRecipients) {
 				s.Log.Warn("a backup failed, and is tried again", "dir", s.Dir, "err", err)

@@ -8,10 +8,10 @@ import (
 
 // troubles are the last errors, nil where the last attempt succeeded.
 type troubles struct {
-	mu                                  sync.Mutex
-	state, journal, withdrawals, upload error
-	began                               time.Time // when the present write of withdrawals began; zero = there is none
-	failed                              uint64    // attempts
+	mu                                           sync.Mutex
+	state, journal, archive, withdrawals, upload error
+	began                                        time.Time // when the present write of withdrawals began; zero = there is none
+	failed                                       uint64    // attempts
 }
 
 func (t *troubles) set(which *error, err error) {
@@ -59,6 +59,8 @@ func (s *Service) Trouble() string {
 		why = "two backups were missed: the last one is of " + last.UTC().Format(time.RFC3339)
 	case t.journal != nil:
 		why = t.journal.Error()
+	case t.archive != nil:
+		why = t.archive.Error()
 	case t.upload != nil:
 		why = "the hook failed, and is run again: " + t.upload.Error()
 	}

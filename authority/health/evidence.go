@@ -15,10 +15,14 @@ const (
 
 	AuditJournalDamaged   Code = "audit_journal_damaged"
 	AuditRetentionBlocked Code = "audit_retention_blocked"
+
+	ArchiveFileUnavailable      Code = "archive_file_unavailable"
+	CertificateRetentionBlocked Code = "certificate_retention_blocked"
 )
 
 // EvidenceCodes lists the codes that EvidenceProblems returns.
-var EvidenceCodes = []Code{AuditJournalFailed, AuditRecordsLost, NoBackupNode, EntriesLost, DiskRolledBack, AuditJournalDamaged, AuditRetentionBlocked}
+var EvidenceCodes = []Code{AuditJournalFailed, AuditRecordsLost, NoBackupNode, EntriesLost, DiskRolledBack, AuditJournalDamaged, AuditRetentionBlocked,
+	ArchiveFileUnavailable, CertificateRetentionBlocked}
 
 // Storage is what a running node reports about its logs and backups. The zero value
 // raises no problem, because nodes of older releases report nothing.
@@ -30,6 +34,9 @@ type Storage struct {
 
 	AuditDamage           string // describes a missing or altered segment
 	AuditRetentionBlocked string // why audit_retention cannot delete records
+
+	ArchiveProblem string // describes missing, altered or recently repaired archive files
+	ArchiveOverdue int    // files that certificate_retention should have deleted
 }
 
 // EvidenceProblem is a loss of audit records, or a failure to keep audit records or backups.
@@ -43,7 +50,7 @@ type EvidenceProblem struct {
 // EvidenceProblems checks the members of v. running has the reports of the nodes that respond.
 func EvidenceProblems(v *state.View, running map[lifecycle.NodeID]Storage) []EvidenceProblem {
 	var problems []EvidenceProblem
-	responding, writers := 0, 0
+	responding, writers, overdue := 0, 0, 0
 	for _, n := range v.Nodes() {
 		if n.Status == lifecycle.Removed {
 			continue
@@ -57,6 +64,12 @@ func EvidenceProblems(v *state.View, running map[lifecycle.NodeID]Storage) []Evi
 		}
 		problems = append(problems, storage.historyProblems(n.Name)...)
 		problems = append(problems, storage.journalProblems(n.Name)...)
+		if storage.ArchiveProblem != "" {
+			problems = append(problems, EvidenceProblem{Node: n.Name, Problem: Problem{Code: ArchiveFileUnavailable,
+				Message: fmt.Sprintf("on %s, %s", n.Name, storage.ArchiveProblem),
+				Hint:    "check the node's disk. If no node has a valid copy, restore the file into one node's archive directory: chancery backup decrypt"}})
+		}
+		overdue = max(overdue, storage.ArchiveOverdue)
 		responding++
 		if !storage.NoBackupDir {
 			writers++
@@ -66,6 +79,11 @@ func EvidenceProblems(v *state.View, running map[lifecycle.NodeID]Storage) []Evi
 				Message: fmt.Sprintf("%s is not storing audit records: %s", n.Name, storage.AuditError),
 				Hint:    fmt.Sprintf("fix the cause, then run on %s: systemctl restart chancery", n.Name)}})
 		}
+	}
+	if overdue > 0 {
+		problems = append(problems, EvidenceProblem{Problem: Problem{Code: CertificateRetentionBlocked,
+			Message: fmt.Sprintf("%d archive files are past certificate_retention, but are kept because no node has backed them up", overdue),
+			Hint:    "enable or fix backups, or keep all certificates: chancery cluster set certificate_retention=forever"}})
 	}
 	if c := v.Cluster(); c != nil && c.Settings.Backup != nil && responding > 0 && writers == 0 {
 		problems = append(problems, EvidenceProblem{Problem: Problem{Code: NoBackupNode,

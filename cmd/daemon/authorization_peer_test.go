@@ -213,6 +213,9 @@ func (f *peerFixture) matrix() matrix {
 		{verb: "issue-certificates", want: signers, otherName: true, otherKeys: true, request: func(t *testing.T, s subject) string {
 			return toJSON(t, command.IssueCertificates{Node: s.name.id(), Items: []command.SignedItem{f.signedItem(t, s.keys)}})
 		}},
+		{verb: "write-archive", want: expect{noArchive: trustedNodes}, request: literal(`{"id":{"kind":"log","number":1}}`)},
+		{verb: "read-archive", want: expect{noArchive: trustedNodes}, request: literal(`{"id":{"kind":"log","number":1}}`)},
+		{verb: "back-up-archive", want: expect{noArchive: trustedNodes}, request: literal(`{"id":{"kind":"certificates","number":1}}`)},
 		{verb: "reserve-unstored", want: signers, otherName: true, otherKeys: true, request: func(t *testing.T, s subject) string {
 			return toJSON(t, command.ReserveUnstored{Node: s.name.id(), KID: f.signedItem(t, s.keys).KID, Until: now()})
 		}},
@@ -267,11 +270,15 @@ const notDestroyed outcome = "not destroyed"
 // incomplete is likewise an error about a step of a transfer that only an authorized node gets.
 const incomplete outcome = "incomplete"
 
+// noArchive is likewise an error that only an authorized node gets.
+const noArchive outcome = "no such archive file"
+
 var peerErrors = errorMessages{
 	denied: {"may not do", "is quarantined", "the sender is not who", "wrong_sender", "only members get", "gets no status certificate",
 		"its own certificate only", "has no say", "the node may not sign", "has no instance", "cannot use its instance",
 		"signed by its own instance", "was not signed by node", "another node announced it", "is not a member"},
 	incomplete:   {"the envelope for node", "has not announced", "a transport key must be"},
+	noArchive:    {"has no archive file"},
 	notDestroyed: {"nobody asked for this version to be erased"},
 }
 

@@ -40,7 +40,7 @@ func (d *Daemon) startBackups(ctx context.Context) {
 		return
 	}
 	s := backup.New(backup.Config{Ledger: d.node, Pin: func() (backup.Pinned, error) { return d.node.Pin() }, Key: d.files.key.Signer(), Leaf: d.cert.Leaf, Node: d.config.NodeName,
-		Dir: c.Dir, Hook: c.Hook, HookTime: time.Duration(c.HookSeconds) * time.Second, Journal: d.files.dir.Audit(), Memory: filepath.Join(d.files.dir.Root(), backupsFile),
+		Dir: c.Dir, Hook: c.Hook, HookTime: time.Duration(c.HookSeconds) * time.Second, Journal: d.files.dir.Audit(), Archive: d.archive, Memory: filepath.Join(d.files.dir.Root(), backupsFile),
 		Save: writeOwn, Clock: time.Now, Log: d.log})
 	d.backups.Store(s)
 	d.backingUp.Go(func() { s.Run(ctx) })

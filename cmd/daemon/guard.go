@@ -147,6 +147,10 @@ func (d *Daemon) reportTrouble(r *cluster.Report) {
 			if s := d.auditMaintenance.Load(); s != nil {
 				r.AuditDamage, r.AuditRetentionBlocked = s.Damage(), s.RetentionBlocked()
 			}
+			if s := d.archiver.Load(); s != nil {
+				status := s.Status()
+				r.ArchiveProblem, r.ArchiveOverdue = status.Problem, status.Overdue
+			}
 		}
 	}
 }

@@ -53,6 +53,8 @@ type RecoveryPlan struct {
 	Evidence *Found    `json:"evidence,omitempty"`
 	Reissue  []Signed  `json:"reissue,omitempty"` // certificates whose holders need new ones
 	Done     bool      `json:"done"`
+
+	Archives []*lifecycle.Archive `json:"-"` // the archive files that a restored state refers to
 }
 
 // Signed is a certificate that this node has signed, or was about to, according to its audit

@@ -18,6 +18,7 @@ import (
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/acme"
+	"github.com/chancery-project/chancery/authority/archiver"
 	"github.com/chancery-project/chancery/authority/audit"
 	"github.com/chancery-project/chancery/authority/audit/maintenance"
 	"github.com/chancery-project/chancery/authority/backup"
@@ -38,6 +39,7 @@ import (
 	"github.com/chancery-project/chancery/cluster/keyring"
 	"github.com/chancery-project/chancery/cluster/nodecert"
 	"github.com/chancery-project/chancery/cmd/guard"
+	"github.com/chancery-project/chancery/fsm/archive"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	acmehttp "github.com/chancery-project/chancery/transport/acme"
 	"github.com/chancery-project/chancery/transport/api"
@@ -96,6 +98,8 @@ type Daemon struct {
 	failed    chan error
 
 	auditMaintenance atomic.Pointer[maintenance.Service] // nil until the node has started
+	archiver         atomic.Pointer[archiver.Service]    // likewise
+	archive          *archive.Dir
 
 	spaceTrouble string
 	forecast     atomic.Pointer[disk.Forecast] // see diskForecast
@@ -138,6 +142,7 @@ func (d *Daemon) start(ctx context.Context) (err error) {
 	if d.files, err = openNodeFiles(d.config); err != nil {
 		return err
 	}
+	d.archive = archive.Beside(d.files.dir.State())
 	d.reserve = d.files.dir.OpenReserve()
 	d.lookAtSpace() // before anything is written
 	if d.store, err = d.config.openKeyStore(ctx, d.files.dir.Keys(), d.files.member.ClusterID, remote.OpenLater, d.log); err != nil {
@@ -162,6 +167,7 @@ func (d *Daemon) start(ctx context.Context) (err error) {
 	}
 	d.startBackups(background)
 	d.startAuditMaintenance(background)
+	d.startArchiver(background)
 	if err = d.startAdmin(); err != nil {
 		return err
 	}
@@ -194,6 +200,7 @@ func (d *Daemon) startPeers() error {
 	d.peers.Authorize = d.authorizePeer
 	serveVerbs(d.peers, d.node, d.service, d.issuer, d.ring, d.journal)
 	serveACME(d.peers, d.acmeHTTP, d.acmeRing, d.node.View)
+	serveArchive(d.peers, d.archiver.Load())
 	serveConsumers(d.peers, d.signer, d.consumers)
 	d.serve("peers", func() error { return d.peers.Serve(d.mux.Listener(tlsmux.Peer)) })
 	door := &http.Server{Handler: &joinHandler{d.service, d.node, d.files, d.ring, d.issuer, d.log}, ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 10 * time.Second,

@@ -68,6 +68,7 @@ func nodeHealth(r cluster.Report, state string) api.NodeHealth {
 		Probation: r.Probation, GuardTrouble: r.GuardTrouble, BackupTrouble: r.BackupTrouble, UnreachableIDPs: r.UnreachableIDPs}
 	h.Storage.AuditError, h.Storage.NoBackupDir = r.AuditError, r.NoBackupDir
 	h.Storage.AuditDamage, h.Storage.AuditRetentionBlocked = r.AuditDamage, r.AuditRetentionBlocked
+	h.Storage.ArchiveProblem, h.Storage.ArchiveOverdue = r.ArchiveProblem, r.ArchiveOverdue
 	h.Storage.Rollback = r.Rollback
 	if r.DiskFullInMS > 0 {
 		h.DiskFullIn = new(time.Duration(r.DiskFullInMS) * time.Millisecond)

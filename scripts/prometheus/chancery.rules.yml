@@ -220,6 +220,22 @@ groups:
           summary: "{{ $value }} nodes cannot delete the audit records that are older than audit_retention."
           command: chancery status
 
+      - alert: ChanceryArchiveFileUnavailable
+        expr: max(chancery_evidence_problems{code="archive_file_unavailable"}) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} nodes lack an archive file, or have replaced a damaged one."
+          command: chancery status
+
+      - alert: ChanceryCertificateRetentionBlocked
+        expr: max(chancery_evidence_problems{code="certificate_retention_blocked"}) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "Certificates that are older than certificate_retention cannot be deleted, because no node backs them up."
+          command: chancery status
+
       - alert: ChanceryEntriesLost
         expr: max(chancery_evidence_problems{code="entries_lost"}) > 0
         for: 0m

@@ -86,6 +86,7 @@ func runRestore(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
+	restoreArchives(s, conf, file, plan)
 	v := recoveryView(plan)
 	v.Value = restorePlan{plan, warning}
 	if warning != "" {

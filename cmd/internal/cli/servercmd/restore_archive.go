@@ -1,0 +1,74 @@
+//go:build !clientonly && !windows
+
+package servercmd
+
+import (
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/chancery-project/chancery/authority/backup"
+	"github.com/chancery-project/chancery/cmd/daemon"
+	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/cmd/internal/sudo"
+	"github.com/chancery-project/chancery/fsm/archive"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+)
+
+// restoreArchives copies archive files into the data directory, or for a plan, only looks for them.
+// It warns instead of failing, because the cluster works without its history.
+func restoreArchives(s *cmdutil.Session, conf daemon.Config, backupFile string, plan daemon.RecoveryPlan) {
+	if len(plan.Archives) == 0 {
+		return
+	}
+	copies := backup.ArchiveCopies{}
+	err := sudo.AsCaller(func() error {
+		err := copies.AddDir(filepath.Dir(backupFile), false)
+		for _, dir := range []string{conf.Backup.Dir, s.String("evidence")} {
+			if _, missing := os.Stat(dir); !errors.Is(missing, fs.ErrNotExist) {
+				err = errors.Join(err, copies.AddDir(dir, true))
+			}
+		}
+		return err
+	})
+	if err != nil {
+		s.Notef("warning: searching for archive files: %v", err)
+	}
+	dir, failed := archive.NewDir(filepath.Join(conf.DataDir, archive.DirName)), 0
+	progress := s.StartProgress("restoring archive files")
+	var first error
+	for i, a := range plan.Archives {
+		progress.Setf("restoring archive files: %d of %d", i+1, len(plan.Archives))
+		if !plan.Done && len(copies[a.FileName()]) > 0 {
+			continue
+		}
+		if err := copies.Restore(dir, a, func(path string) (io.ReadCloser, error) { return openArchiveCopy(s, path) }); err != nil {
+			if failed++; first == nil {
+				first = errors.New(a.FileName() + ": " + err.Error())
+			}
+		}
+	}
+	progress.Stop()
+	if failed > 0 {
+		s.Notef("warning: %d of %d archive files cannot be restored (%v). The cluster works without them, but cannot show old events or expired certificates. "+
+			"To add them later: chancery backup decrypt --identity KEY --dir %s archive-*.age", failed, len(plan.Archives), first, filepath.Join(conf.DataDir, archive.DirName))
+	}
+}
+
+func openArchiveCopy(s *cmdutil.Session, path string) (r io.ReadCloser, err error) {
+	err = sudo.AsCaller(func() error {
+		if strings.EqualFold(filepath.Ext(path), lifecycle.ArchiveSuffix) {
+			r, err = os.Open(path)
+			return err
+		}
+		identity, err := s.Identity()
+		if err == nil {
+			_, r, err = backup.Decrypt(path, identity)
+		}
+		return err
+	})
+	return r, err
+}
