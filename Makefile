@@ -168,12 +168,20 @@ upgrade: deps ## the first release becomes this version, goes back and forth aga
 	go vet -tags extended,upgrade ./integration
 	go test -tags extended,upgrade -count=1 -v -timeout 30m -run 'TestUpgrade$$' ./integration
 
+# Prefix for a command whose processes share a wall clock that can be moved.
+MOVABLE_CLOCK = clock=$$(mktemp) && trap 'rm -f "$$clock"' EXIT && head -c 8 /dev/zero > "$$clock" && \
+  WALL_CLOCK=$$clock GOFLAGS="$$(go env GOFLAGS) -overlay=$$(scripts/clock-overlay)"
+
+AGEING ?= Ageing|MonthOff|Archive|AdoptIntoLargeState|RestoreLargeState
+
 .PHONY: ageing
-ageing: deps ## two years in minutes: the clocks of a cluster are moved, nodes replaced, keys rotated
+ageing: deps ## two years in minutes: the clocks of a cluster are moved, nodes replaced, keys rotated (AGEING=Archive runs one test)
 	go vet -tags extended,ageing ./integration
-	clock=$$(mktemp) && trap 'rm -f "$$clock"' EXIT && head -c 8 /dev/zero > "$$clock" && \
-	  WALL_CLOCK=$$clock GOFLAGS="$$(go env GOFLAGS) -overlay=$$(scripts/clock-overlay)" \
-	  go test -tags extended,ageing -count=1 -v -timeout 60m -run 'Test(Ageing|MonthOff|AdoptIntoLargeState|RestoreLargeState)$$' ./integration
+	$(MOVABLE_CLOCK) go test -tags extended,ageing -count=1 -v -timeout 60m -run 'Test($(AGEING))$$' ./integration
+
+.PHONY: bench-growth
+bench-growth: ## size and speed after 10 million signatures and 30 simulated days (BENCHFLAGS='-only history -v')
+	$(MOVABLE_CLOCK) go run ./integration/bench -only journal,history $(BENCHFLAGS)
 
 .PHONY: zlint
 zlint: deps ## 10,000 random certificates of each profile, judged by zlint

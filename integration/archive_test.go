@@ -1,0 +1,173 @@
+//go:build ageing
+
+package integration
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/state"
+)
+
+// archivingCluster is driven through the command line only.
+type archivingCluster struct{ *aged }
+
+func (a archivingCluster) env(nodes ...*node) []string {
+	var addrs []string
+	for _, n := range nodes {
+		addrs = append(addrs, n.api)
+	}
+	return []string{"CHANCERY_ADDRS=" + strings.Join(addrs, ","), "CHANCERY_CA=" + a.path("ca.pem"),
+		"CHANCERY_CERT=" + a.path("admin", "admin.crt"), "CHANCERY_CERT_KEY=" + a.path("admin", "admin.key")}
+}
+
+// expect retries a command until it gives the exit code and its output has the text.
+func (a archivingCluster) expect(n *node, code int, text string, args ...string) {
+	a.t.Helper()
+	eventually(a.t, 2*time.Minute, strings.Join(args, " ")+" on "+n.name, func() string {
+		if r := run(a.t, a.env(n), args...); r.code != code || !strings.Contains(r.stdout+r.stderr, text) {
+			return fmt.Sprintf("exit %d, want %d with %q:\n%.2000s%s", r.code, code, text, r.stdout, r.stderr)
+		}
+		return ""
+	})
+}
+
+func (a archivingCluster) files(n *node, kind string) []string {
+	files, err := filepath.Glob(n.data("archive", kind+"-*.archive"))
+	if err != nil {
+		a.t.Fatal(err)
+	}
+	return files
+}
+
+func (a archivingCluster) awaitFiles(n *node, kind string, want bool) {
+	a.t.Helper()
+	a.do(fmt.Sprintf("%s has %s files: %t", n.name, kind, want), func() error {
+		if files := a.files(n, kind); len(files) > 0 != want {
+			return fmt.Errorf("it has %v", files)
+		}
+		return nil
+	})
+}
+
+// TestArchive follows a certificate, an SSH certificate and a strict signature into the archive,
+// through a lost file, a join and a restore, and until retention deletes the certificates.
+func TestArchive(t *testing.T) {
+	a := archivingCluster{&aged{clock: clockFile(t), lab: startCluster(t, 3)}}
+	n1, n2, n3 := a.nodes[0], a.nodes[1], a.nodes[2]
+	cli := func(args ...string) string { return strings.TrimSpace(must(t, a.env(a.nodes...), args...).stdout) }
+	a.createIssuer("web")
+	a.createKey("release", `{"strict": true}`)
+	cli("key", "create", "people", "--purpose", "ssh", "--owner", "me", "--reason", "logins")
+	if out, err := exec.Command("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", a.path("id")).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	a.expect(n1, 0, "", "ssh", "sign", "people", "--public-key", a.path("id.pub"), "--login", "admin")
+	a.expect(n1, 0, "", "cert", "issue", "--issuer", "web", "--dns", "old.example.com", "--ttl", "1h", "--out", a.path("old.pem"), "--key-out", a.path("old.key"))
+	serial, sshSerial := cli("cert", "list", "--name", "old.example.com", "-o", "name"), cli("cert", "list", "--issuer", "people", "-o", "name")
+	cli("sign", "release", "--in", a.path("id.pub"), "--out", a.path("id.sig"))
+	var signers sync.WaitGroup
+	for range 16 {
+		signers.Go(func() {
+			for i := range (state.LiveEvents + 2*command.MaxArchiveEvents) / 16 {
+				if _, err := a.sign(n1, "release", fmt.Sprint("message ", i)); err != nil {
+					t.Error(err)
+					return
+				}
+			}
+		})
+	}
+	signers.Wait()
+	dump := cli("log", "dump")
+	backups, identity := a.path("backups"), a.path("backup.key")
+	backUp(t, n2, a.env(n1), backups, identity)
+
+	checkHistory := func(n *node) {
+		t.Helper()
+		a.expect(n, 0, "expired", "cert", "show", serial)
+		a.expect(n, 0, serial, "cert", "list", "--name", "old.*", "-o", "name")
+		a.expect(n, 0, "recorded", "verify", "release", "--in", a.path("id.pub"), "--sig", a.path("id.sig"))
+		a.expect(n, 0, "ok", "log", "verify")
+		a.expect(n, 0, dump[:strings.LastIndex(dump, "\n")], "log", "dump")
+		a.expect(n, 0, "verified", "log", "show", "3", "--prove")
+	}
+	n3.kill()
+	a.pass(4 * 24 * time.Hour)
+	for _, kind := range []string{"log", "signatures", "certificates"} {
+		a.awaitFiles(n1, kind, true)
+		a.awaitFiles(n2, kind, true)
+	}
+	a.expect(n1, 5, "expired", "cert", "status", a.path("old.pem"))
+	n3.start(t)
+	for _, n := range []*node{n1, n3, a.join()} {
+		a.writeBundle()
+		checkHistory(n)
+	}
+
+	t.Log("a lost file is reported until a valid copy exists")
+	name := filepath.Base(a.files(n1, "log")[0])
+	content, err := os.ReadFile(n1.data("archive", name))
+	for _, n := range a.nodes {
+		a.awaitFiles(n, "log", true)
+	}
+	for _, n := range a.nodes {
+		err = errors.Join(err, os.WriteFile(n.data("archive", name), content[:len(content)/2], 0o600))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	a.expect(n1, 1, name, "log", "verify", "--timeout", "2s")
+	a.do("status reports the file", func() error {
+		if r := run(t, a.env(n1), "status"); !strings.Contains(r.stdout, name) {
+			return errors.New(r.stdout)
+		}
+		return nil
+	})
+	a.mustSign(n1, "release")
+	if err := os.WriteFile(n3.data("archive", name), content, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	a.pass(time.Hour)
+	checkHistory(n1)
+	checkHistory(n2)
+
+	t.Log("a restore brings the archive back")
+	backup := strings.TrimSpace(n2.must("backup", "now", "-o", "name").stdout)
+	cli("ssh", "revoke", sshSerial, "--reason", "keyCompromise")
+	a.expect(n1, 0, "keyCompromise", "cert", "show", sshSerial)
+	for _, n := range a.nodes {
+		n.stop(t)
+	}
+	if err := os.Rename(n2.data(), filepath.Join(n2.dir, "lost")); err != nil {
+		t.Fatal(err)
+	}
+	if r := must(t, nil, "restore", backup, "--identity", identity, "--config", n2.config, "--sign-as", a.path("admin", "admin.key")); strings.Contains(r.stderr, "archive") {
+		t.Errorf("restore: %s", r.stderr)
+	}
+	plugIn(t, n2)
+	n2.start(t)
+	a.nodes = slices.Clone(a.nodes[1:2])
+	must(t, nil, "cluster", "ca", "--config", n2.config, "--out", a.path("ca.pem"))
+	a.expect(n2, 0, "", "cluster", "confirm-recovery", "--comment", "checked")
+	checkHistory(n2)
+	a.expect(n2, 0, "keyCompromise", "cert", "show", sshSerial)
+
+	t.Log("retention deletes certificates, but neither events nor backups")
+	cli("cluster", "set", "certificate_retention=1d")
+	a.pass(2 * time.Hour)
+	a.awaitFiles(n2, "certificates", false)
+	a.expect(n2, 1, "no certificate", "cert", "show", serial)
+	a.expect(n2, 0, "ok", "log", "verify")
+	if copies, err := filepath.Glob(filepath.Join(backups, "archive-certificates-*.age")); err != nil || len(copies) == 0 {
+		t.Errorf("no backup of the deleted file: %v", err)
+	}
+}
