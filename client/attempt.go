@@ -46,7 +46,7 @@ func (t *attempts) send(ctx context.Context, base string) (r result, redirect st
 	if cl.brisk {
 		limit = min(limit, briskAttempt)
 	}
-	limit = min(limit+cl.hold, time.Until(t.giveUp))
+	limit = min(limit+cl.hold+cl.slow, time.Until(t.giveUp))
 	if cl.deadline > 0 {
 		limit = min(limit, cl.deadline)
 	}

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"time"
 
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -11,10 +12,14 @@ func (c *Client) ConfirmPurpose(ctx context.Context, name string, r wire.Confirm
 	return c.operate(ctx, wire.PathConfirmPurpose, name, r, opts)
 }
 
+// silentNodeWait is how long a server waits for other nodes before it returns an incomplete report.
+const silentNodeWait = 10 * time.Second
+
 // Signatures asks every node which signatures it made with a key. Filters: wire.QueryVersion,
 // QueryKID, QuerySince, QueryUntil. The report is complete only if Complete is set; Nodes
 // says what is missing.
 func (c *Client) Signatures(ctx context.Context, name string, opts ...Option) (*wire.SignatureReport, error) {
+	opts = append([]Option{slowResponse(silentNodeWait)}, opts...)
 	return one[wire.SignatureReport](ctx, c, wire.Path(wire.PathSignatureReport, name), opts)
 }
 

@@ -24,6 +24,7 @@ type call struct {
 	requestID    string        // of a mutation or a signature
 	deadline     time.Duration // the longest time from the request to the answer; 0 = none
 	hold         time.Duration // how long the server may hold the request
+	slow         time.Duration // added to the time limit of each attempt
 	brisk        bool          // an attempt without an answer ends after briskAttempt, and another node is asked
 	patience     time.Duration // how long to look for a leader; 0 = the whole timeout
 	pinned       string        // base URL of the only node to ask
@@ -40,6 +41,8 @@ type call struct {
 
 // Option changes one call.
 type Option func(*call)
+
+func slowResponse(extra time.Duration) Option { return func(c *call) { c.slow = extra } }
 
 // WithRequestID repeats an earlier change. The server returns its outcome, or carries it out
 // if it never arrived.

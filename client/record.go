@@ -98,8 +98,10 @@ func (c *Client) AcknowledgeJournalLoss(ctx context.Context, node string, a wire
 	return c.operate(ctx, wire.PathAcknowledgeLoss, node, a, opts)
 }
 
-// AuditCheck makes a node verify its own journal.
+// AuditCheck makes a node verify its own journal. A large journal takes minutes, so one attempt
+// may use all of Config.Timeout.
 func (c *Client) AuditCheck(ctx context.Context, opts ...Option) (*wire.AuditCheck, error) {
+	opts = append([]Option{slowResponse(c.cfg.Timeout)}, opts...)
 	return one[wire.AuditCheck](ctx, c, wire.PathAuditCheck, opts)
 }
 

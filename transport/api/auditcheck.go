@@ -3,6 +3,8 @@ package api
 import (
 	"encoding/hex"
 	"fmt"
+	"net/http"
+	"time"
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/access"
@@ -41,9 +43,14 @@ func (c *call) checkAudit() (any, error) {
 		return nil, err
 	}
 	out := wire.AuditCheck{Node: c.Node}
+	// A large journal takes longer than the server's write timeout. Only the ResponseWriter of a
+	// test has no deadlines.
+	control := http.NewResponseController(c.w)
+	_ = idle(control)
 	if err := c.verifyJournal(j, &out); err != nil {
 		out.Why = wire.Text(err.Error())
 	}
+	_ = control.SetWriteDeadline(time.Now().Add(streamWrites))
 	out.OK = out.Why == ""
 	return out, c.r.Context().Err()
 }

@@ -175,9 +175,10 @@ func auditView(value any, items []wire.AuditRecord) output.View {
 
 func newCmdAuditVerify() *cmdutil.Command {
 	return &cmdutil.Command{
-		Name:     "verify",
-		Summary:  "check that a node's audit journal has not been tampered with",
-		Examples: []string{"chancery audit verify --node n1"},
+		Name:        "verify",
+		Summary:     "check that a node's audit journal has not been tampered with",
+		Description: "The command reads every record. For a journal with millions of signatures, raise --timeout.",
+		Examples:    []string{"chancery audit verify --node n1"},
 		Flags: slices.Concat(journalFlags(), []cmdutil.Flag{
 			cmdutil.String("anchor",
 				"check that the journal still contains `HEAD`, the SEQ:HASH value that an earlier run printed; requires --dir"),
