@@ -5,6 +5,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -106,6 +107,9 @@ func (b *bench) revokeRate(p *pkiCluster, lead int) (r revoking, err error) {
 	if err != nil {
 		return r, err
 	}
+	if err := p.waitUntilIdle(b.ctx); err != nil {
+		return r, err
+	}
 	var taken atomic.Int64
 	s.request = func(int, int) []byte { return p.revocation(s.target, stock[min(int(taken.Add(1)), len(stock))-1]) }
 	err = rounds.alternate([]*side{s}, func(l *load, d time.Duration, _ int) (float64, error) {
@@ -117,6 +121,30 @@ func (b *bench) revokeRate(p *pkiCluster, lead int) (r revoking, err error) {
 		return r, err
 	}
 	return revoking{rate: median(s.results), us: median(costs), shared: median(shares)}, nil
+}
+
+// waitUntilIdle waits for the snapshots and CRLs that follow a bulk load, which would otherwise
+// be counted as the cost of the next operations.
+func (c *cluster) waitUntilIdle(ctx context.Context) error {
+	const (
+		idleCPU     = 200 * time.Millisecond // of all nodes in a second
+		idleSeconds = 11                     // a node decides about a snapshot every 10 s
+	)
+	deadline := time.Now().Add(3 * time.Minute)
+	var before time.Duration
+	for idle := 0; idle < idleSeconds; time.Sleep(time.Second) {
+		now, err := c.cpu()
+		if err = errors.Join(err, ctx.Err()); err != nil {
+			return err
+		}
+		if idle++; now-before > idleCPU {
+			idle = 0
+		}
+		if before = now; time.Now().After(deadline) {
+			return errors.New("the nodes are still busy three minutes after the last request")
+		}
+	}
+	return nil
 }
 
 // revokeAlone revokes certificates at such distances that they share nothing.
