@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
+	"runtime"
 	"syscall"
 
 	"github.com/urfave/cli/v2"
@@ -70,6 +71,9 @@ func runServer(c *cli.Context) error {
 		ctx = endWithStdin(ctx)
 	}
 	defer notify("STOPPING=1")
+	if !conf.Pprof {
+		runtime.MemProfileRate = 0 // sampling allocations costs about 1 % of the CPU time
+	}
 	err = daemon.Run(ctx, conf, cmdutil.Version, func(*daemon.Daemon) { notify("READY=1") })
 	if errors.Is(err, hsm.ErrLocked) {
 		return &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{Exit: cmdutil.ExitLocked}, Cause: err}
