@@ -80,6 +80,7 @@ func newServer(l net.Listener, h http.Handler, o ServerOptions) (*http.Server, n
 	c := o.TLS.Clone()
 	c.MinVersion = max(c.MinVersion, tls.VersionTLS12)
 	c.NextProtos = []string{"h2", "http/1.1"}
+	c.DynamicRecordSizingDisabled = true // clients need the whole response, and each small record costs a system call
 	srv.TLSConfig = c
 	if o.PlainToo {
 		return srv, newTLSOrPlainListener(l, c, srv.ReadHeaderTimeout, conns)
