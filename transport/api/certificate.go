@@ -3,6 +3,8 @@ package api
 import (
 	"crypto/sha256"
 	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/asn1"
 	"encoding/hex"
 	"errors"
 
@@ -85,8 +87,8 @@ func (c *call) issued(is *issuing.Issued) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	parsed, err := x509.ParseCertificate(is.DER)
-	if err != nil {
+	var subject pkix.RDNSequence
+	if _, err := asn1.Unmarshal(cert.Subject, &subject); err != nil {
 		return nil, err
 	}
 	c.markReplay(is.Replayed)
@@ -94,7 +96,9 @@ func (c *call) issued(is *issuing.Issued) (any, error) {
 	c.snap.View, c.recorded = v, is.Index
 	w := wire.IssuedCertificate{Serial: is.Serial.String(), Node: nodeName(v, is.Node), Profile: is.Profile, PEM: pemOf(is.DER), Index: is.Index, RequestID: c.requestID,
 		NotBefore: wire.Time(cert.NotBefore), NotAfter: wire.Time(cert.NotAfter), Position: transport.Position(v.Position())}
-	w.Subject = parsed.Subject.String()
+	var name pkix.Name
+	name.FillFromRDNSequence(&subject)
+	w.Subject = name.String()
 	w.RenewAfter = wire.Time(lifecycle.RenewAfter(cert.NotBefore, cert.NotAfter))
 	if len(is.Chain) > 0 {
 		w.Issuer, w.IssuerKID = string(is.Chain[0].Issuer), is.Chain[0].KID
