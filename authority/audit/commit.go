@@ -28,25 +28,28 @@ type tail struct {
 //
 // The first caller that a commit has released wakes it. Before it takes the queue, it lets
 // all other goroutines run. Under load their records are then in the queue too, and share
-// one sync. Without load this costs nothing.
+// one sync. It does not yield after a commit for a single caller, because yielding wakes
+// another thread and that caller would only wait longer.
 func (j *Journal) run() {
 	defer close(j.ended)
-	for {
+	for callers := 0; ; callers = j.commit() {
 		select {
 		case <-j.wake:
-			runtime.Gosched()
+			if callers != 1 {
+				runtime.Gosched()
+			}
 		case <-j.flush.C:
 		case <-j.closing:
 			j.flush.Stop()
 			j.commit() // nothing is queued after closing was closed
 			return
 		}
-		j.commit()
 	}
 }
 
-// commit writes and syncs everything that is queued and tells the callers.
-func (j *Journal) commit() {
+// commit writes and syncs everything that is queued and tells the callers. It returns how many
+// of them were waiting.
+func (j *Journal) commit() (callers int) {
 	j.mu.Lock()
 	batch, err := j.queue, j.failure
 	j.queue, j.queued, j.async = j.spare[:0], 0, 0
@@ -64,6 +67,7 @@ func (j *Journal) commit() {
 		for i, w := range rest[:n] {
 			w.err = err
 			if !w.async {
+				callers++
 				w.done <- struct{}{}
 			} else {
 				if err != nil {
@@ -79,6 +83,7 @@ func (j *Journal) commit() {
 	if lost > 0 { // waiting callers got the error, but nobody else knows of these records
 		j.log.Error("audit records of outcomes were lost", "node", j.node, "records", lost, "err", err)
 	}
+	return callers
 }
 
 // chunk returns how many of the waiters are written at once. This bounds the part of the file
