@@ -54,7 +54,7 @@ func (p issuancePart) bytes() (n int) {
 
 func describedBytes(it *command.IssueItem) int {
 	n := leastItemBytes + len(it.Subject)
-	for _, l := range [][]string{it.DNS, it.IPs, it.URIs, it.Emails} {
+	for _, l := range [][]string{it.DNS, it.IPs, it.URIs, it.Emails, it.UPNs, {it.DN}} {
 		for _, name := range l {
 			n += len(name) + 2
 		}

@@ -207,7 +207,7 @@ func (s *Service) SetProfile(ctx context.Context, req Request, name string, term
 			terms.Store = nil // the default has one encoding, which older nodes can read
 		}
 		// A proposal is logged before the command's handler sees it.
-		if err := v.CheckStoreFormat(name, &terms).Err(); err != nil {
+		if err := v.CheckProfileFormat(name, &terms).Err(); err != nil {
 			return nil, nil, err
 		}
 		return &command.SetProfile{Name: name, Terms: terms}, nil, nil

@@ -58,6 +58,7 @@ const (
 	IssuerRequest Verb = "issuer.request" // certificate requests of its instances, for a CA elsewhere
 	ProfileEdit   Verb = "profile.write"
 	CertRead      Verb = "cert.read"       // certificates, issuers and profiles
+	CertIssueCA   Verb = "cert.issue_ca"   // a subordinate CA certificate; KeySign is required too
 	CertRevoke    Verb = "cert.revoke"     // any certificate of the issuer
 	CertRevokeOwn Verb = "cert.revoke_own" // those one has requested
 	CertRelease   Verb = "cert.release"    // end a hold
@@ -73,7 +74,7 @@ var Verbs = []Verb{KeyCreate, KeyRead, KeyRotate, KeyActivate, KeySkip, KeySuspe
 	KeyPolicy, KeyConfirm, KeyCustody, KeySign, KeyVerify, StatusRead, LogRead, AuditRead, ReportRead, PrincipalRead, PrincipalEdit, TokenSelf, TokenEdit,
 	NodeRead, NodeEdit, NodeUnseal, ClusterRead, ClusterEdit, SnapshotSave,
 	ConsumerRead, ConsumerEdit, ConsumerWaive, ConsumerConfirm,
-	IssuerEdit, IssuerRequest, ProfileEdit, CertRead, CertRevoke, CertRevokeOwn, CertRelease,
+	IssuerEdit, IssuerRequest, ProfileEdit, CertRead, CertIssueCA, CertRevoke, CertRevokeOwn, CertRelease,
 	ProposalRead, ProposalApprove, ProposalWithdraw, ProposalBreak}
 
 // scope says what a verb is about: one key, or the cluster as a whole.
@@ -132,6 +133,7 @@ var rules = map[Verb]rule{
 	IssuerRequest: {aboutKey, []lifecycle.Role{lifecycle.Admin, lifecycle.Operator}},
 	ProfileEdit:   {aboutCluster, []lifecycle.Role{lifecycle.Admin}},
 	CertRead:      {aboutCaller, lifecycle.Roles},
+	CertIssueCA:   {aboutKey, []lifecycle.Role{lifecycle.Admin}},
 	CertRevoke:    {aboutKey, []lifecycle.Role{lifecycle.Admin, lifecycle.Operator}},
 	CertRevokeOwn: {aboutCaller, lifecycle.Roles},
 	CertRelease:   {aboutKey, []lifecycle.Role{lifecycle.Admin, lifecycle.Operator}},

@@ -153,6 +153,7 @@ var Table = []Row{
 
 	{Route: "ssh.sign", Words: words("ssh sign", "agent"), Right: KeySign},
 	{Route: "cert.issue", Words: words("cert issue", "cert sign"), Right: KeySign},
+	{Name: "cert sign with a CA profile", Right: CertIssueCA},
 	{Route: "cert.renew", Words: words("cert renew")}, // the certificate's own key asks
 	{Route: "cert.renewal"}, // public, like a certificate's status
 	{Route: "cert.list", Words: words("cert list"), Right: CertRead},

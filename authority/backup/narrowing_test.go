@@ -124,6 +124,30 @@ func narrowings(v *state.View) []narrowing {
 	}
 }
 
+// format5Narrowings restrict the profile fields that older formats lack.
+func format5Narrowings() []narrowing {
+	type bodies = []command.Body
+	subCA := func(pathLen int, domain string, subject ...string) *command.SetProfile {
+		terms := pki.Builtin("client").Terms
+		terms.Names = []lifecycle.NameRule{{Requester: "*", Subject: subject, Variables: true}}
+		terms.CA = &lifecycle.SubordinateCA{PathLen: pathLen, Names: lifecycle.NameConstraints{PermittedDNS: []string{domain}}}
+		return &command.SetProfile{Name: "mesh", Terms: terms}
+	}
+	narrowCA := subCA(0, "mesh.a.test", "O={requester}")
+	free := &command.SetProfile{Name: "ops", Terms: pki.Builtin(lifecycle.ProfileSSHLogin).Terms}
+	forced := new(*free)
+	forced.Terms.CriticalOptions = &lifecycle.CriticalOptions{ForceCommand: "backup"}
+	restored := func(c *command.SetProfile) func(*state.View) bool {
+		return func(v *state.View) bool {
+			return [32]byte(v.Profile(c.Name).Hash) == command.ProfileHash(c.Name, &c.Terms)
+		}
+	}
+	return []narrowing{
+		{"CA profile narrowed", bodies{subCA(1, "a.test", "O={requester}", "O=admins")}, bodies{narrowCA}, restored(narrowCA), false},
+		{"command forced", bodies{free}, bodies{forced}, restored(forced), false},
+	}
+}
+
 // run returns the backup and the JSON of the records that follow it.
 func (n narrowing) run(t testing.TB, p *pkitest.PKI) (backup *state.View, records []byte) {
 	t.Helper()
@@ -161,7 +185,11 @@ func decodeEvidence(v *state.View, text []byte, signer lifecycle.NodeID) (*Evide
 func TestRestoreNarrowsAndNeverGrants(t *testing.T) {
 	for _, format := range []uint64{command.Format4, command.Format5} {
 		p := pkitest.NewPKIWithFormat(t, format, 2)
-		for _, n := range narrowings(p.Ledger.View()) {
+		cases := narrowings(p.Ledger.View())
+		if format == command.Format5 {
+			cases = append(cases, format5Narrowings()...)
+		}
+		for _, n := range cases {
 			t.Run(fmt.Sprintf("format %d/%s", format, n.name), func(t *testing.T) {
 				backup, records := n.run(t, p)
 				e, err := decodeEvidence(backup, records, p.Nodes[0])

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
@@ -37,6 +38,11 @@ type IssueItem struct {
 	Logins    []string            `cbor:"24,keyasint,omitempty"` // of an SSH certificate for a person; from Format 4 on
 	Hosts     []string            `cbor:"25,keyasint,omitempty"` // of an SSH certificate for a host; from Format 4 on
 	Instance  string              `cbor:"26,keyasint,omitempty"` // kid of the cluster's own instance that it is for; from Format 4 on
+
+	// From Format 5 on.
+	DN   string   `cbor:"27,keyasint,omitempty"` // the whole subject, if it has more than a common name
+	UPNs []string `cbor:"28,keyasint,omitempty"`
+	CA   bool     `cbor:"29,keyasint,omitempty"` // a subordinate CA for a key outside the cluster
 }
 
 // SSH reports whether the item is an SSH certificate.
@@ -65,10 +71,18 @@ func (it *IssueItem) check() error {
 	for _, l := range []struct {
 		what string
 		list []string
-	}{{"dns name", it.DNS}, {"ip address", it.IPs}, {"uri", it.URIs}, {"email address", it.Emails}} {
-		if err := lifecycle.CheckNames(l.what, l.list); err != nil {
+	}{{"dns name", it.DNS}, {"ip address", it.IPs}, {"uri", it.URIs}, {"email address", it.Emails}, {"upn", it.UPNs}} {
+		if err := count(l.what+"s", len(l.list), lifecycle.MaxCertificateNames); err != nil {
 			return err
 		}
+		for some := range slices.Chunk(l.list, lifecycle.MaxNamesInList) {
+			if err := lifecycle.CheckNames(l.what, some); err != nil {
+				return err
+			}
+		}
+	}
+	if err := cmp.Or(size("subject", len(it.DN), 0, MaxCertBytes), printable("subject", it.DN)); err != nil {
+		return err
 	}
 	if it.NotBefore <= 0 || it.NotAfter <= it.NotBefore || it.NotAfter > MaxInstant || it.DeadlineAt <= 0 || it.DeadlineAt > MaxInstant {
 		return fmt.Errorf("a certificate from %s to %s, recorded by %s", it.NotBefore, it.NotAfter, it.DeadlineAt)
@@ -88,7 +102,7 @@ func (it *IssueItem) checkSSH() error {
 	if len(it.Logins) > 0 && len(it.Hosts) > 0 {
 		return fmt.Errorf("an SSH certificate is for people or for a host, and not for both")
 	}
-	if len(it.Subject)+len(it.DNS)+len(it.IPs)+len(it.URIs)+len(it.Emails) > 0 || it.Replaces != nil ||
+	if len(it.Subject)+len(it.DNS)+len(it.IPs)+len(it.URIs)+len(it.Emails)+len(it.UPNs)+len(it.DN) > 0 || it.CA || it.Replaces != nil ||
 		it.Profile == lifecycle.ProfileCA || it.Profile == lifecycle.ProfileOCSP {
 		return fmt.Errorf("an SSH certificate has logins or hosts, and nothing that belongs to X.509")
 	}

@@ -30,15 +30,7 @@ func (in *intentLines) issuer(c *SetIssuer) {
 	in.text("issuer", string(c.Issuer))
 	in.text("common-name", t.CommonName)
 	in.text("organization", t.Organization)
-	in.number("path-len", int64(t.PathLen))
-	in.texts("permitted-dns", t.Names.PermittedDNS)
-	in.texts("excluded-dns", t.Names.ExcludedDNS)
-	in.texts("permitted-ip", t.Names.PermittedIPs)
-	in.texts("excluded-ip", t.Names.ExcludedIPs)
-	in.texts("permitted-email", t.Names.PermittedEmails)
-	in.texts("excluded-email", t.Names.ExcludedEmails)
-	in.texts("permitted-uri", t.Names.PermittedURIs)
-	in.texts("excluded-uri", t.Names.ExcludedURIs)
+	in.constraints(t.PathLen, &t.Names)
 	in.duration("ca-validity", t.CAValidity)
 	in.duration("crl-every", t.CRLEvery)
 	in.duration("crl-valid", t.CRLValid)
@@ -52,6 +44,18 @@ func (in *intentLines) issuer(c *SetIssuer) {
 		in.texts("acme-network", c.Networks)
 		in.text("acme-as", c.Principal)
 	}
+}
+
+func (in *intentLines) constraints(pathLen int, n *lifecycle.NameConstraints) {
+	in.number("path-len", int64(pathLen))
+	in.texts("permitted-dns", n.PermittedDNS)
+	in.texts("excluded-dns", n.ExcludedDNS)
+	in.texts("permitted-ip", n.PermittedIPs)
+	in.texts("excluded-ip", n.ExcludedIPs)
+	in.texts("permitted-email", n.PermittedEmails)
+	in.texts("excluded-email", n.ExcludedEmails)
+	in.texts("permitted-uri", n.PermittedURIs)
+	in.texts("excluded-uri", n.ExcludedURIs)
 }
 
 // caCertificate identifies a certificate by the digest that `openssl x509 -fingerprint
@@ -90,15 +94,35 @@ func (in *intentLines) profile(c *SetProfile) {
 	if !t.Stored() {
 		in.text("store", "false")
 	}
+	in.texts("subject", t.Subject)
+	in.texts("uri", t.URIs)
+	in.texts("upn", t.UPNs)
+	in.texts("policy", t.Policies)
+	for _, e := range t.Extensions {
+		in.text("extension", e.OID+" critical "+strconv.FormatBool(e.Critical)+" der "+strconv.Quote(e.DER)+" text "+strconv.Quote(e.Text))
+	}
+	if t.CA != nil {
+		in.flag("ca", true)
+		in.constraints(t.CA.PathLen, &t.CA.Names)
+	}
+	if o := t.CriticalOptions; o != nil {
+		in.text("force-command", o.ForceCommand)
+		in.texts("source-address", o.SourceAddress)
+		in.flag("verify-required", o.VerifyRequired)
+	}
 }
 
 // nameRule formats a rule as one line. It quotes names because they may contain spaces.
 func nameRule(r *lifecycle.NameRule) string {
 	parts := []string{"of " + strconv.Quote(r.Requester)}
+	if r.Variables {
+		parts = append(parts, "with variables")
+	}
 	for _, l := range []struct {
 		kind string
 		list []string
-	}{{"dns", r.DNS}, {"ip", r.IPs}, {"uri", r.URIs}, {"email", r.Emails}, {"login", r.Logins}} {
+	}{{"dns", r.DNS}, {"ip", r.IPs}, {"uri", r.URIs}, {"email", r.Emails}, {"login", r.Logins},
+		{"subject", r.Subject}, {"upn", r.UPNs}, {"policy", r.Policies}, {"extension", r.Extensions}} {
 		for _, s := range l.list {
 			parts = append(parts, l.kind+" "+strconv.Quote(s))
 		}

@@ -54,7 +54,14 @@ func approvable() []Body {
 		case *SetProfile:
 			c.Terms.Names = []lifecycle.NameRule{{Requester: "web-*", DNS: []string{"*.a.test", "b.test"}, IPs: []string{"10.0.0.0/8"}, URIs: []string{"spiffe://a/*"}, Emails: []string{"*@a.test"}, Logins: []string{"deploy"}},
 				{Requester: "*", DNS: []string{"c.test"}, IPs: []string{"::/0"}, URIs: []string{"https://c.test"}, Emails: []string{"c@c.test"}, Logins: []string{"root"}}}
+			for i := range c.Terms.Names {
+				r := &c.Terms.Names[i]
+				r.Subject, r.UPNs, r.Policies, r.Extensions = []string{"O=dev"}, []string{"*@a.test"}, []string{"1.2.3"}, []string{"1.2.4"}
+			}
 			c.Terms.Store = new(true)
+			c.Terms.Subject, c.Terms.URIs, c.Terms.UPNs, c.Terms.Policies = []string{"O=Corp"}, []string{"urn:a:b"}, []string{"a@a.test"}, []string{"1.2.5"}
+			c.Terms.Extensions, c.Terms.CA = []lifecycle.Extension{{OID: "1.2.6", Text: "role"}}, &lifecycle.SubordinateCA{Names: everyName()}
+			c.Terms.CriticalOptions = &lifecycle.CriticalOptions{ForceCommand: "true", SourceAddress: []string{"10.0.0.0/8"}}
 			out = append(out, c)
 		case *BindCACert:
 			c.Above = [][]byte{exampleCertificate()}

@@ -123,7 +123,7 @@ func TestEveryPolicyFieldWidens(t *testing.T) {
 func TestEveryProfileFieldWidens(t *testing.T) {
 	base := func() *ProfileTerms {
 		return &ProfileTerms{Usage: []string{"digitalSignature"}, ExtendedUsage: []string{"serverAuth", "clientAuth"}, Keys: []string{"P-256", "P-384"},
-			DefaultValidity: Day, MaxValidity: 7 * Day, Backdate: Minute, CommonName: "none",
+			DefaultValidity: Day, MaxValidity: 7 * Day, Backdate: Minute, CommonName: "none", CriticalOptions: &CriticalOptions{VerifyRequired: true},
 			Names: []NameRule{{Requester: "web-*", DNS: []string{"*.a.test", "b.test"}, IPs: []string{"10.0.0.0/8"}}, {Requester: "*", DNS: []string{"c.test"}}}}
 	}
 	wider := map[string][]func(*ProfileTerms){
@@ -137,6 +137,10 @@ func TestEveryProfileFieldWidens(t *testing.T) {
 			func(p *ProfileTerms) { p.Names[1].URIs = []string{"**"} }, func(p *ProfileTerms) { p.Names[1].Emails = []string{"*"} }},
 		"NamesOptional": {func(p *ProfileTerms) { p.NamesOptional = true }}, "NoRevocation": {func(p *ProfileTerms) { p.NoRevocation = true }},
 		"OCSPNoCheck": {func(p *ProfileTerms) { p.OCSPNoCheck = true }}, "Store": {func(p *ProfileTerms) { p.Store = new(false) }},
+		"Subject": {func(p *ProfileTerms) { p.Subject = []string{"O=admins"} }}, "Policies": {func(p *ProfileTerms) { p.Policies = []string{"1.2.3"} }},
+		"URIs": {func(p *ProfileTerms) { p.URIs = []string{"urn:a:b"} }}, "UPNs": {func(p *ProfileTerms) { p.UPNs = []string{"root@a.test"} }},
+		"Extensions": {func(p *ProfileTerms) { p.Extensions = []Extension{{OID: "1.2.3", Text: "admin"}} }},
+		"CA":         {func(p *ProfileTerms) { p.CA = &SubordinateCA{} }}, "CriticalOptions": {func(p *ProfileTerms) { p.CriticalOptions = nil }},
 	}
 	for i := range reflect.TypeFor[ProfileTerms]().NumField() {
 		name := reflect.TypeFor[ProfileTerms]().Field(i).Name

@@ -84,6 +84,11 @@ type Certificate struct {
 	Instance    string          `cbor:"31,keyasint,omitempty"` // kid of the cluster's own instance that it is for; the cluster renews it
 	Account     string          `cbor:"32,keyasint,omitempty"` // id of the ACME account that ordered it or, if ByReplaced, its predecessor; from Format 5 on
 	Signer      NodeID          `cbor:"33,keyasint,omitempty"` // the stored form of Node if the CA key is shared; from Format 5 on
+
+	// From Format 5 on.
+	DN   string   `cbor:"34,keyasint,omitempty"` // the whole subject, if it has more than a common name
+	UPNs []string `cbor:"35,keyasint,omitempty"`
+	CA   bool     `cbor:"36,keyasint,omitempty"` // a subordinate CA for a key outside the cluster
 }
 
 // SSH reports whether it is an SSH certificate. Such a certificate always has logins or
@@ -112,7 +117,7 @@ func (c *Certificate) ToRenew() bool {
 // Names returns the names that a verifier may match, including the common name, each once and
 // in lower case as in the index.
 func (c *Certificate) Names() []string {
-	return IndexNames(c.Subject, c.DNS, c.IPs, c.URIs, c.Emails, c.Logins, c.Hosts)
+	return IndexNames(c.Subject, c.DNS, c.IPs, c.URIs, c.Emails, c.UPNs, c.Logins, c.Hosts)
 }
 
 // IsLive reports whether a verifier could accept the certificate at an instant: it was

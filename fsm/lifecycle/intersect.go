@@ -77,11 +77,22 @@ func (p *ProfileTerms) Intersect(limit *ProfileTerms) ProfileTerms {
 		if i >= len(limit.Names) || limit.Names[i].Requester != r.Requester {
 			break
 		}
-		l := limit.Names[i]
-		out.Names[i] = NameRule{Requester: r.Requester, DNS: Intersect(r.DNS, l.DNS), IPs: Intersect(r.IPs, l.IPs),
-			URIs: Intersect(r.URIs, l.URIs), Emails: Intersect(r.Emails, l.Emails), Logins: Intersect(r.Logins, l.Logins)}
+		out.Names[i] = r.intersect(&limit.Names[i])
 	}
+	out.intersectContent(limit)
 	return out
+}
+
+func (r *NameRule) intersect(l *NameRule) NameRule {
+	both := func(list, limit []string) []string {
+		if r.Variables != l.Variables { // the same braces mean different things
+			list = slices.DeleteFunc(slices.Clone(list), hasBrace)
+		}
+		return Intersect(list, limit)
+	}
+	return NameRule{Requester: r.Requester, DNS: both(r.DNS, l.DNS), IPs: both(r.IPs, l.IPs), URIs: both(r.URIs, l.URIs),
+		Emails: both(r.Emails, l.Emails), Logins: both(r.Logins, l.Logins), Subject: both(r.Subject, l.Subject), UPNs: both(r.UPNs, l.UPNs),
+		Policies: both(r.Policies, l.Policies), Extensions: both(r.Extensions, l.Extensions), Variables: r.Variables && l.Variables}
 }
 
 // Exceeds is like Widens, but also compares SSH logins.

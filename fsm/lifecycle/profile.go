@@ -11,6 +11,13 @@ type NameRule struct {
 	URIs      []string `cbor:"4,keyasint,omitempty" json:"uris,omitempty" toml:"uris,omitempty"`     // patterns
 	Emails    []string `cbor:"5,keyasint,omitempty" json:"emails,omitempty" toml:"emails,omitempty"` // patterns
 	Logins    []string `cbor:"6,keyasint,omitempty" json:"logins,omitempty" toml:"logins,omitempty"` // patterns; for SSH certificates of people, from Format 4 on
+
+	// From Format 5 on.
+	Subject    []string `cbor:"7,keyasint,omitempty" json:"subject,omitempty" toml:"subject,omitempty"`        // TYPE=pattern
+	UPNs       []string `cbor:"8,keyasint,omitempty" json:"upns,omitempty" toml:"upns,omitempty"`              // patterns
+	Policies   []string `cbor:"9,keyasint,omitempty" json:"policies,omitempty" toml:"policies,omitempty"`      // OIDs
+	Extensions []string `cbor:"10,keyasint,omitempty" json:"extensions,omitempty" toml:"extensions,omitempty"` // OIDs; the request supplies the value
+	Variables  bool     `cbor:"11,keyasint,omitempty" json:"variables,omitempty" toml:"variables,omitempty"`   // false = braces in patterns are literal, as in earlier formats
 }
 
 // ProfileTerms describe the content of certificates of one kind, and who may have which names
@@ -28,6 +35,15 @@ type ProfileTerms struct {
 	NoRevocation    bool         `cbor:"10,keyasint,omitempty" json:"no_revocation,omitempty" toml:"no_revocation,omitempty"`  // noRevAvail for every lifetime; certificates of 24 h or less always have it
 	OCSPNoCheck     bool         `cbor:"11,keyasint,omitempty" json:"ocsp_no_check,omitempty" toml:"ocsp_no_check,omitempty"`  // RFC 6960 section 4.2.2.2.1
 	Store           *bool        `cbor:"12,keyasint,omitempty" json:"store,omitempty" toml:"store,omitempty"`                  // nil = true; from Format 5 on
+
+	// Content of every certificate, from Format 5 on.
+	Subject         []string         `cbor:"13,keyasint,omitempty" json:"subject,omitempty" toml:"subject,omitempty"` // TYPE=value
+	URIs            []string         `cbor:"14,keyasint,omitempty" json:"uris,omitempty" toml:"uris,omitempty"`
+	UPNs            []string         `cbor:"15,keyasint,omitempty" json:"upns,omitempty" toml:"upns,omitempty"`
+	Policies        []string         `cbor:"16,keyasint,omitempty" json:"policies,omitempty" toml:"policies,omitempty"` // OIDs
+	Extensions      []Extension      `cbor:"17,keyasint,omitempty" json:"extensions,omitempty" toml:"extensions,omitempty"`
+	CA              *SubordinateCA   `cbor:"18,keyasint,omitempty" json:"ca,omitempty" toml:"ca,omitempty"` // nil = end-entity certificates
+	CriticalOptions *CriticalOptions `cbor:"19,keyasint,omitempty" json:"critical_options,omitempty" toml:"critical_options,omitempty"`
 }
 
 // Stored reports whether the state records the profile's certificates.
@@ -106,7 +122,7 @@ func (p *ProfileTerms) Check() error {
 			return fmt.Errorf("rule %d for names: %w", i+1, err)
 		}
 	}
-	return nil
+	return p.checkContent()
 }
 
 func (r *NameRule) check() error {
@@ -116,7 +132,8 @@ func (r *NameRule) check() error {
 	for _, l := range []struct {
 		what string
 		list []string
-	}{{"dns name", r.DNS}, {"ip range", r.IPs}, {"uri", r.URIs}, {"email", r.Emails}, {"login", r.Logins}} {
+	}{{"dns name", r.DNS}, {"ip range", r.IPs}, {"uri", r.URIs}, {"email", r.Emails}, {"login", r.Logins},
+		{"subject attribute", r.Subject}, {"upn", r.UPNs}, {"policy OID", r.Policies}, {"extension OID", r.Extensions}} {
 		if err := CheckNames(l.what, l.list); err != nil {
 			return err
 		}

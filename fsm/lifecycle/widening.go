@@ -50,6 +50,8 @@ func (p *ProfileTerms) Widens(old *ProfileTerms) bool {
 		return true
 	case p.CommonName != old.CommonName, p.NoRevocation != old.NoRevocation, p.OCSPNoCheck != old.OCSPNoCheck, old.Stored() && !p.Stored():
 		return true
+	case p.widensContent(old):
+		return true
 	case p.NamesOptional && !old.NamesOptional, len(p.Names) != len(old.Names): // the first matching rule is used, so without it the next one applies
 		return true
 	}
@@ -57,5 +59,7 @@ func (p *ProfileTerms) Widens(old *ProfileTerms) bool {
 }
 
 func (r *NameRule) widens(old *NameRule) bool {
-	return r.Requester != old.Requester || !within(r.DNS, old.DNS) || !within(r.IPs, old.IPs) || !within(r.URIs, old.URIs) || !within(r.Emails, old.Emails)
+	return r.Requester != old.Requester || !within(r.DNS, old.DNS) || !within(r.IPs, old.IPs) || !within(r.URIs, old.URIs) || !within(r.Emails, old.Emails) ||
+		!within(r.Subject, old.Subject) || !within(r.UPNs, old.UPNs) || !within(r.Policies, old.Policies) || !within(r.Extensions, old.Extensions) ||
+		r.Variables != old.Variables && r.HasBraces()
 }

@@ -95,6 +95,9 @@ func (x *tx) checkMayIssue(node *lifecycle.Node, it *command.IssueItem) Outcome 
 	if o := x.checkProfileCurrent(is, it); !o.OK() {
 		return o
 	}
+	if o := x.checkContent(is, it); !o.OK() {
+		return o
+	}
 	within := x.checkWithinCA
 	if it.SSH() {
 		within = x.checkSSH
@@ -107,7 +110,8 @@ func (x *tx) checkMayIssue(node *lifecycle.Node, it *command.IssueItem) Outcome 
 	}
 	return x.checkIssueRight(node, it.Version, &lifecycle.Certificate{Serial: it.Serial, Issuer: it.Issuer, IssuerKID: it.KID, Profile: it.Profile,
 		Requester: it.Requester, TokenID: it.TokenID, Admission: it.Admission, Replaces: it.Replaces, ByReplaced: it.ByCertificate,
-		Logins: it.Logins, Hosts: it.Hosts, Instance: it.Instance, SPKIHash: it.SPKIHash, DNS: it.DNS, IPs: it.IPs, URIs: it.URIs, Emails: it.Emails})
+		Logins: it.Logins, Hosts: it.Hosts, Instance: it.Instance, SPKIHash: it.SPKIHash, DNS: it.DNS, IPs: it.IPs, URIs: it.URIs, Emails: it.Emails,
+		CA: it.CA})
 }
 
 func (x *tx) recordIssued(c *command.RecordIssued) Outcome {

@@ -234,7 +234,7 @@ func (x *tx) setProfile(c *command.SetProfile) Outcome {
 	if o := x.checkSSHFormat(c.Name, slices.ContainsFunc(c.Terms.Names, func(r lifecycle.NameRule) bool { return len(r.Logins) > 0 })); !o.OK() {
 		return o
 	}
-	if o := x.CheckStoreFormat(c.Name, &c.Terms); !o.OK() {
+	if o := x.CheckProfileFormat(c.Name, &c.Terms); !o.OK() {
 		return o
 	}
 	hash := command.ProfileHash(c.Name, &c.Terms)
@@ -247,6 +247,14 @@ func (x *tx) setProfile(c *command.SetProfile) Outcome {
 	put(x, TableProfiles, c.Name, &row)
 	x.record(Leaf{Kind: EventProfileSet, Detail: c.Name, Before: before, After: fmt.Sprint(row.Version)})
 	return Outcome{Subject: c.Name}
+}
+
+// CheckProfileFormat rejects a profile while older nodes cannot decode it.
+func (r rows) CheckProfileFormat(name string, t *lifecycle.ProfileTerms) Outcome {
+	if format, field := r.Cluster().Format, t.Format5Field(); field != "" && format < command.Format5 {
+		return refuse(FormatTooLow, name, "%s requires format %d and the cluster is at %d: upgrade every node, then run chancery cluster raise-format", field, command.Format5, format)
+	}
+	return Outcome{}
 }
 
 func (x *tx) dropProfile(c *command.DropProfile) Outcome {

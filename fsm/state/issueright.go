@@ -165,6 +165,11 @@ func (x *tx) checkIssueRight(node *lifecycle.Node, version uint64, c *lifecycle.
 	if o := x.checkForInstance(name, c); !o.OK() {
 		return o
 	}
+	if c.CA {
+		if o := x.checkSubordinateRight(c); !o.OK() {
+			return o
+		}
+	}
 	if c.ByReplaced && !ours {
 		return x.checkRenewal(c)
 	}

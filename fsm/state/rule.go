@@ -200,6 +200,9 @@ func (x *tx) pkiRule(body command.Body) *lifecycle.ApprovalRule {
 		if !c.Terms.Widens(old) && (x.Cluster().Format < command.Format5 || !x.addsLogins(c)) {
 			return nil
 		}
+		if c.Terms.CA != nil && x.clusterRule(lifecycle.ApproveProfiles) == nil {
+			return x.clusterRule(lifecycle.ApproveIssuers) // the profile creates intermediate CAs
+		}
 		return x.clusterRule(lifecycle.ApproveProfiles)
 	case *command.DropProfile:
 		return x.clusterRule(lifecycle.ApproveProfiles)

@@ -97,7 +97,8 @@ func (x *tx) certificateOf(node lifecycle.NodeID, it *command.IssueItem) *lifecy
 	return &lifecycle.Certificate{Serial: it.Serial, Issuer: it.Issuer, IssuerKID: it.KID, Profile: it.Profile, ProfileHash: it.ProfileHash,
 		TBSHash: it.TBSHash, Subject: it.Subject, DNS: it.DNS, IPs: it.IPs, URIs: it.URIs, Emails: it.Emails, Logins: it.Logins, Hosts: it.Hosts,
 		NotBefore: it.NotBefore, NotAfter: it.NotAfter, Requester: it.Requester, RequestID: it.RequestID, SPKIHash: it.SPKIHash,
-		Replaces: it.Replaces, ByReplaced: it.ByCertificate, Instance: it.Instance, Account: x.orderingAccount(it), Signer: x.sharedSigner(node, it.KID)}
+		Replaces: it.Replaces, ByReplaced: it.ByCertificate, Instance: it.Instance, Account: x.orderingAccount(it), Signer: x.sharedSigner(node, it.KID),
+		DN: it.DN, UPNs: it.UPNs, CA: it.CA}
 }
 
 // orderingAccount returns the ACME account to record for a certificate, or "" for none.
@@ -132,7 +133,7 @@ func (x *tx) answerAgain(c *lifecycle.Certificate, it *command.SignedItem) Outco
 // checkNeedsNoAnnouncement refuses certificates that the log must know before they are signed.
 func (x *tx) checkNeedsNoAnnouncement(it *command.IssueItem) Outcome {
 	name := it.Serial.String()
-	if it.Profile == lifecycle.ProfileCA {
+	if it.Profile == lifecycle.ProfileCA || it.CA {
 		return refuse(Conflict, name, "a CA certificate is announced before it is signed")
 	}
 	if is := x.Issuer(it.Issuer); is != nil && is.StrictIssuance {

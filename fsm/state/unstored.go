@@ -38,14 +38,6 @@ func (x *tx) reserveUnstored(c *command.ReserveUnstored) Outcome {
 	return Outcome{Key: holder.Key}
 }
 
-// CheckStoreFormat rejects a profile's store setting while older nodes cannot decode it.
-func (r rows) CheckStoreFormat(name string, t *lifecycle.ProfileTerms) Outcome {
-	if format := r.Cluster().Format; t.Store != nil && format < command.Format5 {
-		return refuse(FormatTooLow, name, "store = false requires format %d and the cluster is at %d: upgrade every node, then run chancery cluster raise-format", command.Format5, format)
-	}
-	return Outcome{}
-}
-
 // fenceUnstored opens a fence if the entry withdrew something that Apply enforces for stored
 // certificates, but that only the signing node can enforce for unstored ones.
 //

@@ -21,7 +21,7 @@ import (
 
 type documented struct{ name, text string }
 
-// fieldTexts describes the fields of key policies and certificate profiles.
+// fieldTexts describes the fields of key policies.
 var fieldTexts = map[string]string{
 	"rotate_every":     "Interval between automatic rotations. 0 disables them, and is the default for singleton and shared keys.",
 	"max_age":          "Age at which the active version is reported as overdue. 0 means the value of `rotate_every`.",
@@ -45,24 +45,6 @@ var fieldTexts = map[string]string{
 	"destroy_retired":  "Erase a version `destroy_wait` after a rotation removes it from the trust set.",
 	"require":          "Attributes that the HSM must report for each key pair: `non-extractable`, `generated-inside`. The software key store satisfies neither.",
 	"after_recovery":   "Set to `sign` to resume signing after a [recovery](../operations/disaster-recovery.md#lost-quorum) without `cluster confirm-recovery`. It does not apply after a restore.",
-	"usage":            "Key usages from RFC 5280, such as `digitalSignature`. For SSH, `ssh-login` or `ssh-host`.",
-	"extended_usage":   "Extended key usages, such as `serverAuth` or `codeSigning`. For SSH, extensions such as `permit-pty`.",
-	"keys":             "Allowed key types: `P-256`, `P-384`, `Ed25519`, `RSA-2048`, `RSA-3072`, `RSA-4096`.",
-	"default_validity": "Certificate lifetime if the request specifies none.",
-	"max_validity":     "Maximum certificate lifetime.",
-	"backdate":         "How far `notBefore` is set in the past, to allow for clock skew.",
-	"common_name":      "Source of the common name: `none` (the default), `first` for the first DNS name, or `request`.",
-	"names":            "Rules for the names that each principal may request. The first rule that matches the requester applies.",
-	"names_optional":   "Allow certificates without a subject alternative name.",
-	"no_revocation":    "Mark certificates as having no revocation information (RFC 9608). Certificates valid for 24 hours or less are marked regardless, unless they are only for client authentication.",
-	"ocsp_no_check":    "Tell clients not to check an OCSP responder's own certificate for revocation (RFC 6960, section 4.2.2.2.1).",
-	"store":            "Set to `false` to issue certificates without storing them in the cluster. The default is `true`.",
-	"requester":        "Principals that the rule applies to: a name, a pattern, `role:ROLE`, or `*` for anyone allowed to issue.",
-	"dns":              "Allowed DNS name patterns. `*` matches one label and `**` any number of labels.",
-	"ips":              "Allowed IP addresses and networks, such as `10.0.0.0/8`.",
-	"uris":             "Allowed URI patterns, such as `spiffe://corp.test/**`.",
-	"emails":           "Allowed email address patterns, such as `*@corp.test`.",
-	"logins":           "Allowed SSH user names, where `*` is a wildcard. The requester's own name is always allowed.",
 }
 
 // documentedFields returns the JSON fields of the struct T with their descriptions.

@@ -195,21 +195,15 @@ func profilesPage(t *testing.T) string {
 		"principal may request. View one with `chancery profile show NAME`. Create or replace one "+
 		"with `chancery profile set NAME --file FILE`.")
 	writeParagraph(&b, "## Fields")
-	var rows [][]string
-	for _, f := range documentedFields[lifecycle.ProfileTerms](t) {
-		rows = append(rows, []string{inCode(f.name), f.text})
-	}
-	for _, f := range documentedFields[lifecycle.NameRule](t) {
-		rows = append(rows, []string{inCode("names." + f.name), f.text})
-	}
-	markdownTable(&b, []string{"Field", "Description"}, rows)
+	markdownTable(&b, []string{"Field", "Description"}, profileFieldRows(t))
 	b.WriteString("## Built-in profiles\n\n")
-	rows = nil
+	var rows [][]string
 	for _, name := range pki.Builtins() {
 		p := pki.Builtin(name).Terms
 		rows = append(rows, []string{inCode(name), strings.Join(p.ExtendedUsage, ", "), p.DefaultValidity.String(), p.MaxValidity.String(), strings.Join(p.Keys, ", ")})
 	}
 	markdownTable(&b, []string{"Profile", "Extended usage", "Default lifetime", "Maximum lifetime", "Key types"}, rows)
+	b.WriteString(profileSections)
 	writeUnstoredSection(&b)
 	return b.String()
 }

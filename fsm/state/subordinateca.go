@@ -1,0 +1,51 @@
+package state
+
+import (
+	"slices"
+
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+)
+
+// checkContent checks the parts of a certificate that format 5 added.
+func (x *tx) checkContent(is *lifecycle.Issuer, it *command.IssueItem) Outcome {
+	name := it.Serial.String()
+	if o := x.CheckIssueFormat(it); !o.OK() {
+		return o
+	}
+	p := x.Profile(it.Profile)
+	switch {
+	case it.Instance != "" && !it.CA: // the cluster's own keys ignore a profile's ca table
+	case it.CA != (p != nil && p.CA != nil):
+		return refuse(Conflict, name, "profile %s changed while the certificate was being issued: retry the request", it.Profile)
+	case it.CA && is.PathLen <= p.CA.PathLen:
+		return refuse(Invalid, name, "issuer %s has path length %d, which does not allow a CA with path length %d", is.Name, is.PathLen, p.CA.PathLen)
+	}
+	return Outcome{}
+}
+
+// CheckIssueFormat rejects a certificate whose record older nodes would not accept.
+func (r rows) CheckIssueFormat(it *command.IssueItem) Outcome {
+	format := r.Cluster().Format
+	if format >= command.Format5 {
+		return Outcome{}
+	}
+	what := "this certificate"
+	if max(len(it.DNS), len(it.IPs), len(it.URIs), len(it.Emails)) > lifecycle.MaxNamesInList {
+		what = "a certificate with more than 64 names of one kind"
+	} else if !it.CA && it.DN == "" && len(it.UPNs) == 0 {
+		return Outcome{}
+	}
+	return refuse(FormatTooLow, it.Serial.String(), "%s requires format %d and the cluster is at %d: upgrade every node, then run chancery cluster raise-format", what, command.Format5, format)
+}
+
+// checkSubordinateRight checks the permission cert.issue_ca, which an ACME account or the key of
+// an earlier certificate cannot exercise.
+func (x *tx) checkSubordinateRight(c *lifecycle.Certificate) Outcome {
+	p, token := x.principal(c.Requester), get[lifecycle.Token](x.hot, TableTokens, c.TokenID)
+	isAdmin := func(g lifecycle.Grant) bool { return g.Role == lifecycle.Admin && g.Matches(c.Issuer) }
+	if p == nil || !slices.ContainsFunc(p.Grants, isAdmin) || c.ByReplaced || token != nil && token.Account != nil {
+		return refuse(Denied, c.Requester, "a CA certificate requires the credentials of an admin of %s", c.Issuer)
+	}
+	return Outcome{}
+}
