@@ -26,14 +26,14 @@ func (a archivingCluster) env(nodes ...*node) []string {
 	for _, n := range nodes {
 		addrs = append(addrs, n.api)
 	}
-	return []string{"CHANCERY_ADDRS=" + strings.Join(addrs, ","), "CHANCERY_CA=" + a.path("ca.pem"),
+	return []string{"CHANCERY_ADDRS=" + strings.Join(addrs, ","), "CHANCERY_PUBLIC=http://" + nodes[0].public, "CHANCERY_CA=" + a.path("ca.pem"),
 		"CHANCERY_CERT=" + a.path("admin", "admin.crt"), "CHANCERY_CERT_KEY=" + a.path("admin", "admin.key")}
 }
 
 // expect retries a command until it gives the exit code and its output has the text.
 func (a archivingCluster) expect(n *node, code int, text string, args ...string) {
 	a.t.Helper()
-	eventually(a.t, 2*time.Minute, strings.Join(args, " ")+" on "+n.name, func() string {
+	eventually(a.t, patience, strings.Join(args, " ")+" on "+n.name, func() string {
 		if r := run(a.t, a.env(n), args...); r.code != code || !strings.Contains(r.stdout+r.stderr, text) {
 			return fmt.Sprintf("exit %d, want %d with %q:\n%.2000s%s", r.code, code, text, r.stdout, r.stderr)
 		}
@@ -95,7 +95,7 @@ func TestArchive(t *testing.T) {
 		t.Helper()
 		a.expect(n, 0, "expired", "cert", "show", serial)
 		a.expect(n, 0, serial, "cert", "list", "--name", "old.*", "-o", "name")
-		a.expect(n, 0, "recorded", "verify", "release", "--in", a.path("id.pub"), "--sig", a.path("id.sig"))
+		a.expect(n, 0, "by admin", "verify", "release", "--in", a.path("id.pub"), "--sig", a.path("id.sig"))
 		a.expect(n, 0, "ok", "log", "verify")
 		a.expect(n, 0, dump[:strings.LastIndex(dump, "\n")], "log", "dump")
 		a.expect(n, 0, "verified", "log", "show", "3", "--prove")
@@ -125,7 +125,7 @@ func TestArchive(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	a.expect(n1, 1, name, "log", "verify", "--timeout", "2s")
+	a.expect(n1, 3, name, "log", "verify", "--timeout", "2s")
 	a.do("status reports the file", func() error {
 		if r := run(t, a.env(n1), "status"); !strings.Contains(r.stdout, name) {
 			return errors.New(r.stdout)
@@ -141,7 +141,7 @@ func TestArchive(t *testing.T) {
 	checkHistory(n2)
 
 	t.Log("a restore brings the archive back")
-	backup := strings.TrimSpace(n2.must("backup", "now", "-o", "name").stdout)
+	backup := strings.TrimSpace(must(t, nil, "backup", "now", "--config", n2.config, "-o", "name").stdout)
 	cli("ssh", "revoke", sshSerial, "--reason", "keyCompromise")
 	a.expect(n1, 0, "keyCompromise", "cert", "show", sshSerial)
 	for _, n := range a.nodes {
