@@ -59,6 +59,22 @@ func (a archivingCluster) awaitFiles(n *node, kind string, want bool) {
 	})
 }
 
+// checkOwnReportWarns reports the compromise of an SSH key as a signer, who cannot cover the archive.
+func (a archivingCluster) checkOwnReportWarns() {
+	n, token, key := a.nodes[0], a.path("carol.token"), a.path("carol")
+	a.generateSSHKey(key)
+	a.expect(n, 0, "", "principal", "add", "carol", "--role", "signer:people")
+	a.expect(n, 0, "", "token", "create", "carol", "--out", token)
+	a.expect(n, 0, "", "ssh", "sign", "people", "--public-key", key+".pub", "--token-file", token)
+	a.expect(n, 0, "does not cover archived", "ssh", "revoke", key+"-cert.pub", "--reason", "keyCompromise", "--token-file", token)
+}
+
+func (a archivingCluster) generateSSHKey(path string) {
+	if out, err := exec.Command("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", path).CombinedOutput(); err != nil {
+		a.t.Fatalf("%v: %s", err, out)
+	}
+}
+
 // TestArchive follows a certificate, an SSH certificate and a strict signature into the archive,
 // through a lost file, a join and a restore, and until retention deletes the certificates.
 func TestArchive(t *testing.T) {
@@ -68,9 +84,7 @@ func TestArchive(t *testing.T) {
 	a.createIssuer("web")
 	a.createKey("release", `{"strict": true}`)
 	cli("key", "create", "people", "--purpose", "ssh", "--owner", "me", "--reason", "logins")
-	if out, err := exec.Command("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", a.path("id")).CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
+	a.generateSSHKey(a.path("id"))
 	a.expect(n1, 0, "", "ssh", "sign", "people", "--public-key", a.path("id.pub"), "--login", "admin")
 	a.expect(n1, 0, "", "cert", "issue", "--issuer", "web", "--dns", "old.example.com", "--ttl", "1h", "--out", a.path("old.pem"), "--key-out", a.path("old.key"))
 	serial, sshSerial := cli("cert", "list", "--name", "old.example.com", "-o", "name"), cli("cert", "list", "--issuer", "people", "-o", "name")
@@ -142,7 +156,8 @@ func TestArchive(t *testing.T) {
 
 	t.Log("a restore brings the archive back")
 	backup := strings.TrimSpace(must(t, nil, "backup", "now", "--config", n2.config, "-o", "name").stdout)
-	cli("ssh", "revoke", sshSerial, "--reason", "keyCompromise")
+	a.checkOwnReportWarns()
+	cli("cert", "revoke", sshSerial, "--reason", "keyCompromise")
 	a.expect(n1, 0, "keyCompromise", "cert", "show", sshSerial)
 	for _, n := range a.nodes {
 		n.stop(t)

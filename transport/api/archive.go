@@ -6,6 +6,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"github.com/chancery-project/chancery/authority"
+	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -59,6 +60,18 @@ func (c *call) findArchived(issuer string, serial lifecycle.Serial) (p authority
 	}
 	p, err = presentArchived(row, der)
 	return p, err == nil
+}
+
+// archivedKeyWarnings warns a requester who reports an SSH key as compromised. The KRL then lists
+// serial numbers instead of the key, and only those that the state has.
+func (c *call) archivedKeyWarnings(v *state.View, ca lifecycle.KeyID) []string {
+	if k := v.Key(ca); k == nil || k.Purpose != lifecycle.ForSSH || access.Decide(v.Principal(c.caller.Principal), access.CertRevoke, ca).Allowed {
+		return nil
+	}
+	if newest, err := v.NewestArchive(lifecycle.CertificateArchive); newest == nil && err == nil {
+		return nil
+	}
+	return []string{"the report does not cover archived certificates for this key, which Git accepts for backdated commits: ask an operator to run the same command"}
 }
 
 func presentArchived(row *lifecycle.Certificate, der []byte) (p authority.PresentedCertificate, err error) {

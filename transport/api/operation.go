@@ -141,6 +141,7 @@ func (c *call) progress(op *wire.Operation, v *state.View, k command.Kind, level
 			for _, w := range c.unstoredWarnings(v, "") {
 				op.Warnings = append(op.Warnings, "other certificates may have the same public key: "+w)
 			}
+			op.Warnings = append(op.Warnings, c.archivedKeyWarnings(v, o.Key)...)
 		}
 		c.describePublication(op, v, k, o)
 	}
