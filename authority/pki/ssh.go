@@ -1,7 +1,6 @@
 package pki
 
 import (
-	"bytes"
 	"cmp"
 	"crypto/ed25519"
 	"crypto/rand"
@@ -71,6 +70,8 @@ type SSHOrder struct {
 	CA        []byte                 // SubjectPublicKeyInfo of the signing key
 }
 
+var sshCAKeys = hsm.KeyCache{Parse: hsm.ParseSPKI}
+
 // DraftSSH drafts an SSH certificate.
 func DraftSSH(o SSHOrder) (*Draft, error) {
 	if o.TTL == 0 {
@@ -81,7 +82,7 @@ func DraftSSH(o SSHOrder) (*Draft, error) {
 	if err := o.check(); err != nil {
 		return nil, err
 	}
-	pub, err := hsm.ParseSPKI(o.CA)
+	pub, err := sshCAKeys.Get(o.CA)
 	if err != nil {
 		return nil, err
 	}
@@ -222,10 +223,12 @@ func (d *Draft) assembleSSH(signature []byte) ([]byte, error) {
 		}
 		c.Signature.Blob = ssh.Marshal(struct{ R, S *big.Int }{r, s})
 	}
-	blob := c.Marshal()
 	// The signer has verified the signature. Only an RSA key could have used another padding or hash.
-	if !bytes.HasPrefix(blob, d.TBS) || c.SignatureKey.Type() == ssh.KeyAlgoRSA && c.SignatureKey.Verify(d.TBS, c.Signature) != nil {
+	if c.SignatureKey.Type() == ssh.KeyAlgoRSA && c.SignatureKey.Verify(d.TBS, c.Signature) != nil {
 		return nil, fmt.Errorf("%w: put together it does not verify", ErrOrder)
 	}
-	return blob, nil
+	var b cryptobyte.Builder
+	b.AddBytes(d.TBS)
+	b.AddUint32LengthPrefixed(func(b *cryptobyte.Builder) { b.AddBytes(ssh.Marshal(c.Signature)) })
+	return b.Bytes()
 }

@@ -1,9 +1,8 @@
 package api
 
 import (
-	"strings"
-
-	"golang.org/x/crypto/ssh"
+	"encoding/base64"
+	"encoding/binary"
 
 	"github.com/chancery-project/chancery/authority/issuing"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -47,13 +46,10 @@ func (c *call) signSSH(in *wire.SignSSH) (any, error) {
 
 // sshLine returns an SSH certificate in its file format, followed by the name that sshd logs.
 func sshLine(blob []byte) (string, error) {
-	key, err := ssh.ParsePublicKey(blob)
+	facts, err := lifecycle.ReadSSHCertificate(blob)
 	if err != nil {
 		return "", err
 	}
-	line := strings.TrimSuffix(string(ssh.MarshalAuthorizedKey(key)), "\n")
-	if cert, ok := key.(*ssh.Certificate); ok {
-		line += " " + cert.KeyId
-	}
-	return line + "\n", nil
+	keyType := blob[4:][:binary.BigEndian.Uint32(blob)] // the first field, which was just read
+	return string(keyType) + " " + base64.StdEncoding.EncodeToString(blob) + " " + facts.ID + "\n", nil
 }
