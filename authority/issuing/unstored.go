@@ -68,10 +68,14 @@ func describe(it *command.IssueItem) string {
 	if it.Subject != "" {
 		add("cn", it.Subject)
 	}
+	if it.DN != "" {
+		add("subject", it.DN)
+	}
 	add("dns", it.DNS...)
 	add("ip", it.IPs...)
 	add("uri", it.URIs...)
 	add("email", it.Emails...)
+	add("upn", it.UPNs...)
 	add("login", it.Logins...)
 	add("host", it.Hosts...)
 	return string(hex.AppendEncode(append(b, " key-sha256="...), it.SPKIHash))

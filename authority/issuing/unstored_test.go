@@ -265,3 +265,10 @@ func TestUnstoredProfileLimits(t *testing.T) {
 		t.Errorf("format 4: got %+v", o)
 	}
 }
+
+func TestDescribeUnstored(t *testing.T) {
+	got := describe(&command.IssueItem{Profile: "web", Subject: "a b", DN: "CN=a b,O=Corp", UPNs: []string{"a@corp.test"}, SPKIHash: []byte{1}})
+	if want := `profile=web cn="a b" subject="CN=a b,O=Corp" upn=a@corp.test key-sha256=01`; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
