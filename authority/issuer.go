@@ -200,11 +200,12 @@ func instanceByKey(v *state.View, issuer lifecycle.KeyID, spki []byte) *lifecycl
 // SetProfile adds or replaces a certificate profile.
 func (s *Service) SetProfile(ctx context.Context, req Request, name string, terms lifecycle.ProfileTerms) (Result, error) {
 	return s.change(ctx, req, access.ProfileEdit, "", func(v *state.View) (command.Body, []command.RowRef, error) {
+		pki.Complete(name, &terms)
 		if err := pki.CheckProfile(&terms); err != nil {
 			return nil, nil, Refuse(state.Invalid, "", "%v", err)
 		}
-		if terms.Stored() {
-			terms.Store = nil // the default has one encoding, which older nodes can read
+		if terms.CA != nil && pki.Builtin(name) != nil {
+			return nil, nil, Refuse(state.Invalid, "choose another name", "built-in profile %s cannot be replaced by one with a ca table", name)
 		}
 		// A proposal is logged before the command's handler sees it.
 		if err := v.CheckProfileFormat(name, &terms).Err(); err != nil {

@@ -93,7 +93,7 @@ func requestedAll(principal string, certs []*lifecycle.Certificate) bool {
 // means a CA certificate.
 func checkNoCACerts(items []command.RevokeItem, found []*lifecycle.Certificate) error {
 	for i, c := range found {
-		if c == nil || c.Profile != lifecycle.ProfileCA || items[i].Reason == lifecycle.CACompromise {
+		if c == nil || c.Profile != lifecycle.ProfileCA && !c.CA || items[i].Reason == lifecycle.CACompromise {
 			continue
 		}
 		return Refuse(state.Invalid, "name the certificate that is meant; if it is this one, say so: chancery cert revoke --ca-cert",

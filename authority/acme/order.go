@@ -164,8 +164,8 @@ func (o *order) readCSR(csr []byte) (*pki.Request, error) {
 	if err != nil {
 		return nil, refuse(BadCSR, "%v", err)
 	}
-	if n := r.Names; len(n.URIs)+len(n.Emails) > 0 {
-		return nil, refuse(BadCSR, "the request asks for URIs or email addresses, which no order is for")
+	if n := r.Names; len(n.URIs)+len(n.Emails)+len(n.UPNs) > 0 {
+		return nil, refuse(BadCSR, "the request asks for URIs, email addresses or UPNs, which no order is for")
 	}
 	asked := r.Names
 	if r.CommonName != "" && isIP(r.CommonName) {

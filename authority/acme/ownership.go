@@ -75,7 +75,7 @@ func (d *Service) controls(account *lifecycle.Token, c *lifecycle.Certificate) b
 
 // coversNames reports whether identifiers, as a client spelled them, include all names of c.
 func coversNames(identifiers []string, c *lifecycle.Certificate) bool {
-	if len(c.DNS)+len(c.IPs) == 0 || len(c.URIs)+len(c.Emails) > 0 {
+	if len(c.DNS)+len(c.IPs) == 0 || len(c.URIs)+len(c.Emails)+len(c.UPNs) > 0 || c.CA {
 		return false // no challenge validates such a certificate
 	}
 	var have pki.Names

@@ -62,15 +62,10 @@ func (s *Service) issueInstance(ctx context.Context, v *state.View, i *lifecycle
 	if err != nil {
 		return err
 	}
-	named := *profile
-	named.Terms.NamesOptional, named.Terms.CommonName = true, "request" // there is nobody to ask for others
-
-	// The profile's rules restrict callers. This certificate was authorized with its key.
-	named.Terms.Names = []lifecycle.NameRule{{Requester: "*"}}
 	return s.issueOwn(ctx, v, ownCertificate{parent: parent, profile: profile.Name, hash: profile.Hash, instance: i.KID,
 		draft: func(ca *pki.CA, serial lifecycle.Serial) (*pki.Draft, error) {
 			return ca.Draft(pki.Order{Request: &pki.Request{Key: key, KeyType: kind, SPKI: i.SPKI, CommonName: instanceSubject(i)},
-				Requester: pki.Requester{Roles: []lifecycle.Role{lifecycle.Admin}}, Profile: &named, Serial: serial, Now: s.now()})
+				Requester: pki.Requester{Roles: []lifecycle.Role{lifecycle.Admin}}, Profile: profile.ForOwnKey(), Serial: serial, Now: s.now()})
 		}})
 }
 

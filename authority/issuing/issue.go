@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
+	"crypto/x509"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -33,13 +34,16 @@ type Order struct {
 	TTL        lifecycle.Milliseconds // 0 = the profile's default
 	Replaces   *lifecycle.Serial      // renews this one
 	Store      bool                   // store the certificate even if the profile has store = false
+	Subject    []string               // attributes that the certificate must have, as TYPE=VALUE
+	Policies   []string               // OIDs that it must have
 }
 
 // digest identifies the content of an order. A request id that is used again with another
 // digest is refused.
 func (o *Order) digest() [32]byte {
 	h := sha256.New()
-	for _, s := range []string{o.Issuer, o.Profile, fmt.Sprint(o.TTL), fmt.Sprint(o.Replaces != nil), fmt.Sprint(o.Names), string(o.CSR)} {
+	names := fmt.Sprintf("{%v %v %v %v}", o.Names.DNS, o.Names.IPs, o.Names.URIs, o.Names.Emails) // as nodes of earlier releases hash them
+	for _, s := range []string{o.Issuer, o.Profile, fmt.Sprint(o.TTL), fmt.Sprint(o.Replaces != nil), names, string(o.CSR)} {
 		fmt.Fprintf(h, "%d:%s", len(s), s)
 	}
 	if o.Replaces != nil {
@@ -47,6 +51,9 @@ func (o *Order) digest() [32]byte {
 	}
 	if o.OnlyNames {
 		io.WriteString(h, "only names")
+	}
+	if len(o.Names.UPNs)+len(o.Subject)+len(o.Policies) > 0 {
+		fmt.Fprintf(h, "%q%q%q", o.Names.UPNs, o.Subject, o.Policies)
 	}
 	return [32]byte(h.Sum(nil))
 }
@@ -61,10 +68,13 @@ type Issued struct {
 	Index    uint64           // of the entry that recorded it
 	Replayed bool             // of an earlier request with the same id
 	Position state.Position
+	Warnings []string // such as the parts of the request that the certificate lacks
 
 	// An unstored certificate must be written to the caller by Deadline, a reading of Config.Elapsed.
 	Unstored bool
 	Deadline time.Duration
+
+	draft *pki.Draft // nil for a replay
 }
 
 // intentLife is the time after which a certificate that was announced and not recorded is
@@ -75,12 +85,12 @@ const intentLife = 10 * lifecycle.Minute
 func (s *Service) Issue(ctx context.Context, order Order) (is *Issued, err error) {
 	defer func() { s.count(order.Issuer, order.Profile, is, err) }()
 	digest := order.digest()
-	if done, err := s.replay(&order, digest); done != nil || err != nil {
-		return done, err
-	}
 	req, err := order.request()
 	if err != nil {
-		return nil, authority.Refuse(state.Invalid, "openssl req -new makes one", "%v", err)
+		return nil, err
+	}
+	if done, err := s.replay(&order, digest); done != nil || err != nil {
+		return done.withWarnings(req), err
 	}
 	is, err = s.retryAfterRotation(&order, digest, func(uint64) (*Issued, error) {
 		return s.issue(ctx, &issuance{Order: order, request: req, digest: digest[:], verb: "cert.issue"})
@@ -88,7 +98,22 @@ func (s *Service) Issue(ctx context.Context, order Order) (is *Issued, err error
 	if authority.CodeOf(err) == state.KeyNotFound {
 		return nil, authority.Refuse(state.IssuerNotFound, "chancery issuer list", "there is no issuer %.80q", order.Issuer)
 	}
-	return is, err
+	return is.withWarnings(req), err
+}
+
+// withWarnings reports what the certificate lacks of the requests. is may be nil.
+func (is *Issued) withWarnings(requests ...*pki.Request) *Issued {
+	if is == nil {
+		return nil
+	}
+	for _, r := range requests {
+		if is.draft != nil {
+			is.Warnings = append(is.Warnings, is.draft.Omitted(r)...)
+		} else if cert, err := x509.ParseCertificate(is.DER); err == nil { // it was parsed when it was drafted
+			is.Warnings = append(is.Warnings, r.Omitted(cert)...)
+		}
+	}
+	return is
 }
 
 // request reads the certificate request, with the names that the certificate is to have.
@@ -103,13 +128,17 @@ func (o *Order) request() (req *pki.Request, err error) {
 		req, err = pki.ParseCSR(o.CSR)
 	}
 	if err != nil {
-		return nil, err //nolint:wrapcheck // it says what is wrong with the request
+		return nil, authority.Refuse(state.Invalid, "openssl req -new makes one", "%v", err)
 	}
 	if o.OnlyNames {
 		req.Names = pki.Names{}
 	}
-	a, b := req.Names, o.Names
-	req.Names = pki.Names{DNS: append(a.DNS, b.DNS...), IPs: append(a.IPs, b.IPs...), URIs: append(a.URIs, b.URIs...), Emails: append(a.Emails, b.Emails...)}
+	req.Names = req.Names.Plus(o.Names)
+	if len(o.Subject)+len(o.Policies) > 0 {
+		if err := req.Require(o.Subject, o.Policies); err != nil {
+			return nil, authority.Refuse(state.Invalid, "", "%v", err)
+		}
+	}
 	return req, nil
 }
 
@@ -182,7 +211,7 @@ func (s *Service) issue(ctx context.Context, j *issuance) (*Issued, error) {
 		return nil, err
 	}
 	done := &Issued{Serial: j.draft.Serial, DER: j.der, Profile: j.Profile, Node: sig.Node, Index: sig.RecordIndex, Position: sig.Position,
-		Unstored: j.unstored != nil, Deadline: sig.Deadline}
+		Unstored: j.unstored != nil, Deadline: sig.Deadline, Warnings: j.draft.Warnings, draft: j.draft}
 	if j.ca != nil {
 		done.Chain = Chain(s.Ledger.View(), j.ca)
 	}
@@ -209,13 +238,27 @@ func (s *Service) draft(m signing.Authorization, j *issuance) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	isCA := profile.Terms.CA != nil
+	if isCA {
+		if err := j.authorizeSubordinate(m.View, ca, profile); err != nil {
+			return nil, err
+		}
+	}
 	now := s.now()
-	j.draft, err = ca.Draft(pki.Order{Request: j.request, Requester: requester(m.View, m.Key.ID, j.Caller.Principal), Profile: profile,
-		Serial: s.newSerial(), Now: now, TTL: j.TTL, Unstored: j.unstored != nil})
+	j.draft, err = ca.Draft(pki.Order{Request: j.request, Requester: callerRequester(m.View, m.Key.ID, j.Caller), Profile: profile,
+		Serial: s.newSerial(), Now: now, TTL: j.TTL, Unstored: j.unstored != nil, AllowCA: isCA})
 	if err != nil {
 		return nil, refuseDraft(j.Issuer, err)
 	}
+	if isCA {
+		if err := checkDistinctCA(m.View, j.request.SPKI, j.draft); err != nil {
+			return nil, err
+		}
+	}
 	j.item = j.announcement(m, profile, now)
+	if o := m.View.CheckIssueFormat(&j.item); !o.OK() { // an older leader could not apply its record
+		return nil, authority.Refuse(o.Code, "", "%s", o.Detail)
+	}
 	return j.draft.TBS, nil
 }
 
@@ -226,7 +269,7 @@ func (j *issuance) announcement(m signing.Authorization, profile *pki.Profile, n
 		ProfileHash: profile.Hash[:], TBSHash: d.TBSHash[:], SPKIHash: d.SPKIHash[:], Subject: d.Subject, DNS: d.Names.DNS, IPs: d.Names.IPs,
 		URIs: d.Names.URIs, Emails: d.Names.Emails, Logins: d.Logins, Hosts: d.Hosts, NotBefore: d.NotBefore, NotAfter: d.NotAfter, DeadlineAt: now.Add(intentLife),
 		Requester: j.Caller.Principal, TokenID: j.Caller.TokenID, Admission: j.Caller.Admission, RequestID: j.RequestID, RequestDigest: j.digest,
-		Replaces: j.Replaces, ByCertificate: j.byCertificate}
+		Replaces: j.Replaces, ByCertificate: j.byCertificate, DN: d.DN, UPNs: d.Names.UPNs, CA: d.IsCA}
 }
 
 // requester returns a principal and its roles on the issuer, for the profile's rules.
@@ -244,12 +287,21 @@ func requester(v *state.View, issuer lifecycle.KeyID, name string) pki.Requester
 	return r
 }
 
+// callerRequester is requester with the claims of the caller's token.
+func callerRequester(v *state.View, issuer lifecycle.KeyID, c authority.Caller) pki.Requester {
+	r := requester(v, issuer, c.Principal)
+	return r
+}
+
 // Allows returns why a principal would not get a certificate from an issuer for these names,
 // nil if names and profile allow it. Issue refuses the same requests.
 func Allows(v *state.View, issuer lifecycle.KeyID, principal, profile string, names pki.Names) error {
 	p, err := x509Profile(v, profile)
 	if err != nil {
 		return err
+	}
+	if p.Terms.CA != nil {
+		return fmt.Errorf("profile %s issues CA certificates: use chancery cert sign", profile)
 	}
 	return p.Allows(requester(v, issuer, principal), names)
 }
@@ -262,7 +314,11 @@ func Profile(v *state.View, name string) (*pki.Profile, error) {
 	if p := pki.Builtin(name); p != nil && name != lifecycle.ProfileOCSP {
 		return p, nil
 	}
-	return nil, authority.Refuse(state.ProfileNotFound, "chancery profile list", "there is no profile %q", name)
+	hint := "chancery profile list"
+	if name == lifecycle.ProfileCA {
+		hint = "to certify a CA outside the cluster, create a profile with a [ca] table: see docs/reference/profiles.md"
+	}
+	return nil, authority.Refuse(state.ProfileNotFound, hint, "there is no profile %q", name)
 }
 
 // x509Profile is Profile without those of SSH certificates.

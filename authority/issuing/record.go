@@ -19,6 +19,9 @@ import (
 // mustAnnounce reports whether the log must learn of a certificate before it is signed.
 func mustAnnounce(v *state.View, issuer lifecycle.KeyID, profile string) bool {
 	is := v.Issuer(issuer)
+	if p := v.Profile(profile); p != nil && p.CA != nil {
+		return true
+	}
 	return v.Cluster().Format < command.Format4 || profile == lifecycle.ProfileCA || is != nil && is.StrictIssuance
 }
 

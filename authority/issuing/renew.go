@@ -42,7 +42,7 @@ func RenewalStatement(cert []byte, requestID string, at lifecycle.Instant, csr [
 }
 
 // Renew issues the successor of a certificate under the same issuer and profile, with
-// the same names.
+// the same subject and names.
 func (s *Service) Renew(ctx context.Context, r Renewal) (is *Issued, err error) {
 	v := s.Ledger.View()
 	old, cert, err := s.checkRenewal(v, &r)
@@ -53,21 +53,21 @@ func (s *Service) Renew(ctx context.Context, r Renewal) (is *Issued, err error) 
 	order := Order{Caller: authority.Caller{Principal: old.Requester, Remote: r.Remote}, RequestID: r.RequestID, ReceivedAt: r.ReceivedAt,
 		Issuer: string(old.Issuer), Profile: old.Profile, CSR: r.CSR, TTL: r.TTL, Replaces: &r.Serial}
 	digest := order.digest()
-	if done, err := s.replay(&order, digest); done != nil || err != nil {
-		return done, err
-	}
-	req, err := pki.ParseCSR(r.CSR)
+	csr, err := pki.ParseCSR(r.CSR)
 	if err != nil {
 		return nil, authority.Refuse(state.Invalid, "chancery cert renew makes one", "%v", err)
 	}
-	names := pki.Names{DNS: old.DNS, IPs: old.IPs, URIs: old.URIs, Emails: old.Emails}
-	req.Names, req.CommonName = names, cert.Subject.CommonName
-	return s.retryAfterRotation(&order, digest, func(version uint64) (*Issued, error) {
+	req := csr.Renewing(cert, true)
+	if done, err := s.replay(&order, digest); done != nil || err != nil {
+		return done.withWarnings(req, csr), err
+	}
+	is, err = s.retryAfterRotation(&order, digest, func(version uint64) (*Issued, error) {
 		if version == 0 {
 			return nil, authority.Refuse(state.NoActiveVersion, "chancery key show "+string(old.Issuer), "issuer %s signs nothing now", old.Issuer)
 		}
 		return s.issue(ctx, &issuance{Order: order, request: req, digest: digest[:], verb: "cert.renew", byCertificate: true})
 	})
+	return is.withWarnings(req, csr), err
 }
 
 // checkRenewal finds the certificate to renew and checks the proof.
@@ -97,6 +97,8 @@ func (s *Service) checkRenewal(v *state.View, r *Renewal) (*lifecycle.Certificat
 	switch {
 	case old.Revocation != nil:
 		return nil, nil, authority.Refuse(state.CertificateRevoked, "chancery cert issue", "certificate %s was revoked at %s (%s)", r.Serial, old.Revocation.At, old.Revocation.Reason)
+	case old.CA:
+		return nil, nil, authority.Refuse(state.CertificateRefused, "chancery cert sign --profile "+old.Profile, "a CA certificate cannot be renewed with its key alone")
 	case now > old.NotAfter:
 		return nil, nil, authority.Refuse(state.CertificateExpired, "chancery cert issue", "certificate %s ended at %s: it can no longer ask for itself", r.Serial, old.NotAfter)
 	}

@@ -29,19 +29,20 @@ func (s *Service) RenewUntracked(ctx context.Context, r UntrackedRenewal) (*Issu
 	if err := r.check(v, s.now()); err != nil {
 		return nil, err
 	}
-	req, err := pki.ParseCSR(r.CSR)
+	csr, err := pki.ParseCSR(r.CSR)
 	if err != nil {
 		return nil, authority.Refuse(state.Invalid, "", "%v", err)
 	}
-	req.CommonName = r.Old.Cert.Subject.CommonName
-	names := pki.CertificateNames(r.Old.Cert)
+	req := csr.Renewing(r.Old.Cert, false) // an imported CA may have used attributes that no profile has
+	names := req.Names
 	if r.Profile == "" {
 		if r.Profile, err = r.findProfile(v, names); err != nil {
 			return nil, err
 		}
 	}
-	return s.Issue(ctx, Order{Caller: r.Caller, RequestID: r.RequestID, ReceivedAt: r.ReceivedAt, Issuer: string(r.Old.Issuer),
+	is, err := s.Issue(ctx, Order{Caller: r.Caller, RequestID: r.RequestID, ReceivedAt: r.ReceivedAt, Issuer: string(r.Old.Issuer),
 		Profile: r.Profile, CSR: r.CSR, Parsed: req, Names: names, OnlyNames: true, TTL: r.TTL})
+	return is.withWarnings(csr), err
 }
 
 func (r *UntrackedRenewal) check(v *state.View, now lifecycle.Instant) error {
@@ -73,7 +74,7 @@ func (r *UntrackedRenewal) findProfile(v *state.View, names pki.Names) (string, 
 		candidates = append(candidates, p.Name)
 	}
 	slices.Sort(candidates)
-	caller := requester(v, r.Old.Issuer, r.Caller.Principal)
+	caller := callerRequester(v, r.Old.Issuer, r.Caller)
 	candidates = slices.DeleteFunc(slices.Compact(candidates), func(name string) bool {
 		p, err := Profile(v, name)
 		return err != nil || !p.HasUsagesOf(r.Old.Cert) || p.Allows(caller, names) != nil

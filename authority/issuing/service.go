@@ -92,8 +92,8 @@ func New(c Config) *Service {
 }
 
 func weigh(it command.IssueItem) int {
-	n := announcedBytes + len(it.Subject)
-	for _, l := range [][]string{it.DNS, it.IPs, it.URIs, it.Emails} {
+	n := announcedBytes + len(it.Subject) + len(it.DN)
+	for _, l := range [][]string{it.DNS, it.IPs, it.URIs, it.Emails, it.UPNs} {
 		for _, s := range l {
 			n += len(s) + 4
 		}

@@ -1,6 +1,7 @@
 package issuing
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"crypto/x509"
@@ -12,6 +13,7 @@ import (
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/authority/signing"
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -24,6 +26,7 @@ type SSHOrder struct {
 	ReceivedAt time.Duration // reading of Config.Elapsed when the request arrived
 	Key        string        // of purpose ssh
 	PublicKey  ssh.PublicKey // of the subject
+	Profile    string        // "" = ssh-login or ssh-host
 	Logins     []string
 	Hosts      []string
 	TTL        lifecycle.Milliseconds // 0 = the profile's default
@@ -34,6 +37,7 @@ func (o *SSHOrder) digest() [sha256.Size]byte {
 	for _, s := range []string{"ssh", o.Key, fmt.Sprint(o.TTL), fmt.Sprintf("%q", o.Logins), fmt.Sprintf("%q", o.Hosts), string(o.PublicKey.Marshal())} {
 		fmt.Fprintf(h, "%d:%s", len(s), s)
 	}
+	h.Write([]byte(o.Profile))
 	return [sha256.Size]byte(h.Sum(nil))
 }
 
@@ -44,6 +48,7 @@ func (s *Service) IssueSSH(ctx context.Context, o SSHOrder) (is *Issued, err err
 	if len(o.Hosts) > 0 {
 		profile = lifecycle.ProfileSSHHost
 	}
+	profile = cmp.Or(o.Profile, profile)
 	defer func() { s.count(o.Key, profile, is, err) }()
 	order := Order{Caller: o.Caller, RequestID: o.RequestID, ReceivedAt: o.ReceivedAt, Issuer: o.Key, Profile: profile, TTL: o.TTL}
 	digest := o.digest()
@@ -61,11 +66,15 @@ func (s *Service) draftSSH(m signing.Authorization, j *issuance) ([]byte, error)
 	if err != nil {
 		return nil, err
 	}
+	// Earlier releases stored other SSH profiles without using them, so an upgrade alone must not.
+	if format := m.View.Cluster().Format; format < command.Format5 && pki.Builtin(j.Profile) == nil {
+		return nil, authority.Refuse(state.FormatTooLow, "upgrade every node, then run chancery cluster raise-format", "SSH profile %s requires format %d and the cluster is at %d", j.Profile, command.Format5, format)
+	}
 	if err := checkSSHKey(m.View, j.ssh.PublicKey); err != nil {
 		return nil, err
 	}
 	now := s.now()
-	j.draft, err = pki.DraftSSH(pki.SSHOrder{Key: j.ssh.PublicKey, Logins: j.ssh.Logins, Hosts: j.ssh.Hosts, Requester: requester(m.View, m.Key.ID, j.Caller.Principal),
+	j.draft, err = pki.DraftSSH(pki.SSHOrder{Key: j.ssh.PublicKey, Logins: j.ssh.Logins, Hosts: j.ssh.Hosts, Requester: callerRequester(m.View, m.Key.ID, j.Caller),
 		Profile: profile, Serial: s.newSerial(), Now: now, TTL: j.TTL, MaxTTL: m.Key.Policy.MaxTTL, CA: m.Instance.SPKI})
 	if err != nil {
 		return nil, authority.Refuse(state.CertificateRefused, "chancery profile show "+j.Profile, "%v: nothing was signed", err)

@@ -54,6 +54,7 @@ type CA struct {
 	roots  *x509.CertPool // the chain, with the throwaway key in every CA
 	inter  *x509.CertPool
 
+	pathLen     int
 	chain       []*x509.Certificate              // Cert, and those above it up to the last one with name constraints
 	constrained bool                             // a certificate in the chain has name constraints
 	proven      atomic.Pointer[x509.Certificate] // a leaf that was verified, which proves the chain for all others: see verifyLeaf
@@ -68,7 +69,7 @@ func NewCA(cert *x509.Certificate, alg lifecycle.Algorithm, links Links, chain .
 	}
 	above := constraining(chain)
 	ca := &CA{Cert: cert, Links: links, alg: alg, trial: key, roots: x509.NewCertPool(), inter: x509.NewCertPool(),
-		constrained: constrained(cert) || len(above) > 0}
+		pathLen: chainPathLen(cert, chain), constrained: constrained(cert) || len(above) > 0}
 	parent := *cert
 	parent.PublicKey = nil
 	ca.parent = &parent
@@ -341,10 +342,14 @@ func CheckTerms(t *lifecycle.IssuerTerms) error {
 	if err := t.Check(); err != nil {
 		return err
 	}
-	if err := constrain(&x509.Certificate{}, &t.Names); err != nil {
+	return checkConstraints(&t.Names)
+}
+
+func checkConstraints(n *lifecycle.NameConstraints) error {
+	if err := constrain(&x509.Certificate{}, n); err != nil {
 		return err
 	}
-	for _, l := range [][]string{t.Names.PermittedDNS, t.Names.ExcludedDNS, t.Names.PermittedURIs, t.Names.ExcludedURIs} {
+	for _, l := range [][]string{n.PermittedDNS, n.ExcludedDNS, n.PermittedURIs, n.ExcludedURIs} {
 		for _, s := range l {
 			host := s
 			if strings.HasPrefix(s, "*") {

@@ -22,22 +22,32 @@ func defaultCommonName(r Requester, names *Names) string {
 	return ""
 }
 
+// ruleCommonName returns the first common name that the requester's rule spells out, or "".
+func (o *Order) ruleCommonName() string {
+	for _, pattern := range o.subjectPatterns(oidCommonName) {
+		if values, err := o.Requester.expand(subjectPattern, pattern); err == nil && len(values) == 1 && !strings.Contains(pattern, "*") {
+			return values[0]
+		}
+	}
+	return ""
+}
+
 // namesOnlyRequester reports whether every name has the form REQUESTER.domain or REQUESTER@domain.
 func namesOnlyRequester(r Requester, n *Names) bool {
 	return len(n.URIs)+len(n.IPs) == 0 &&
 		!slices.ContainsFunc(n.DNS, func(name string) bool { return !strings.HasPrefix(name, r.Name+".") }) &&
-		!slices.ContainsFunc(n.Emails, func(name string) bool { return !strings.HasPrefix(name, r.Name+"@") })
+		!slices.ContainsFunc(slices.Concat(n.Emails, n.UPNs), func(name string) bool { return !strings.HasPrefix(name, r.Name+"@") })
 }
 
 // authorizeCommonName checks a requested common name. Every requester may use its own name or
 // one of the certificate's alternative names. Admins and operators may use other text, but a
 // host name or address must match their rule, because verifiers fall back to the common name.
 func authorizeCommonName(o Order, cn string, names *Names) error {
-	if cn == "" || cn == o.Requester.Name || slices.Contains(commonNameCandidates(names), cn) {
+	if cn == "" || cn == o.Requester.Name || slices.Contains(commonNameCandidates(names), cn) || o.allowsAttribute(Attribute{oidCommonName, cn}) {
 		return nil
 	}
 	if !administersIssuer(o.Requester) {
-		return fmt.Errorf("%w: the common name %q is neither the requester's name nor one of the names asked for", ErrName, cn)
+		return fmt.Errorf("%w: the common name %q is neither the requester's name nor one of the names asked for, and no subject pattern of its rule allows it%s", ErrName, cn, o.Requester.claimHint(o.subjectPatterns(oidCommonName)))
 	}
 	implied := impliedNames(cn)
 	if err := allow(o.Profile.Name, o.Profile.Terms.Names, o.Requester, &implied); err != nil {
@@ -49,7 +59,7 @@ func authorizeCommonName(o Order, cn string, names *Names) error {
 // commonNameCandidates returns the alternative names in order of preference. It omits IP
 // addresses, which verifiers would check against DNS name constraints.
 func commonNameCandidates(n *Names) []string {
-	return slices.Concat(n.Emails, n.DNS, n.URIs)
+	return slices.Concat(n.Emails, n.DNS, n.URIs, n.UPNs)
 }
 
 // impliedNames returns the email address, IP address or qualified host name that cn spells, if any.

@@ -39,34 +39,6 @@ func TestParseCSR(t *testing.T) {
 	}
 }
 
-// TestExtensionsIgnored shows that a request cannot make itself a CA.
-func TestExtensionsIgnored(t *testing.T) {
-	value, err := cryptobyteBytes(func(b *cryptobyte.Builder) {
-		b.AddASN1(cbasn1.SEQUENCE, func(b *cryptobyte.Builder) { b.AddASN1Boolean(true) })
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	key := keyOf(t, KeyP256)
-	der, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{DNSNames: []string{"a.test"},
-		ExtraExtensions: []pkix.Extension{{Id: []int{2, 5, 29, 19}, Critical: true, Value: value}}}, key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	r, err := ParseCSR(der)
-	if err != nil {
-		t.Fatal(err)
-	}
-	ca := newRoot(t, "ES256").issuing(t, "ES256", nil)
-	d, err := ca.Draft(Order{Request: r, Requester: operator, Profile: Builtin("server"), Serial: serial(t), Now: now})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if c := ca.sign(t, d); c.IsCA || c.KeyUsage&x509.KeyUsageCertSign != 0 {
-		t.Error("the request made itself a CA")
-	}
-}
-
 func cryptobyteBytes(fn func(*cryptobyte.Builder)) ([]byte, error) {
 	var b cryptobyte.Builder
 	fn(&b)

@@ -56,7 +56,7 @@ func TestNamesOfRequests(t *testing.T) {
 		"A-label":                 {[]pkix.Extension{sanOf(t, general{asDNS, "xn--mller-kva.test"})}, "[xn--mller-kva.test] [] [] []"},
 		"A-label of nothing":      {[]pkix.Extension{sanOf(t, general{asDNS, "xn--zzzzzzzz.test"})}, ""},
 		"UTF-8 host":              {[]pkix.Extension{sanOf(t, general{asDNS, "müller.test"})}, ""},
-		"trailing dot":            {[]pkix.Extension{sanOf(t, general{asDNS, "a.test."})}, ""},
+		"trailing dot":            {[]pkix.Extension{sanOf(t, general{asDNS, "a.test."})}, "[a.test] [] [] []"},
 		"leading dot":             {[]pkix.Extension{sanOf(t, general{asDNS, ".a.test"})}, ""},
 		"empty name":              {[]pkix.Extension{sanOf(t, general{asDNS, ""})}, ""},
 		"blank name":              {[]pkix.Extension{sanOf(t, general{asDNS, " "})}, ""},
@@ -74,11 +74,11 @@ func TestNamesOfRequests(t *testing.T) {
 		"UTF-8 email":             {[]pkix.Extension{sanOf(t, general{asEmail, "jürgen@a.test"})}, ""},
 		"email with a name":       {[]pkix.Extension{sanOf(t, general{asEmail, "Ann <ann@a.test>"})}, ""},
 		"UTF-8 URI":               {[]pkix.Extension{sanOf(t, general{asURI, "https://a.test/ü"})}, ""},
-		"URI without a host":      {[]pkix.Extension{sanOf(t, general{asURI, "urn:uuid:1"})}, ""},
+		"URI without a host":      {[]pkix.Extension{sanOf(t, general{asURI, "urn:uuid:1"})}, ""}, // no rule of the profile has it
 		"another kind of name":    {[]pkix.Extension{sanOf(t, general{asDNS, "a.test"}, general{8, "\x2a\x03"})}, ""},
 		"no names":                {[]pkix.Extension{sanOf(t)}, ""},
 		"a thousand":              {[]pkix.Extension{sanOf(t, many...)}, ""},
-		"sixty-four":              {[]pkix.Extension{sanOf(t, many[:64]...)}, "64"},
+		"a hundred":               {[]pkix.Extension{sanOf(t, many[:100]...)}, "100"},
 		"two extensions":          {[]pkix.Extension{sanOf(t, general{asDNS, "a.test"}), sanOf(t, general{asDNS, "b.test"})}, ""},
 		"no DER":                  {[]pkix.Extension{{Id: oidSubjectAltName, Value: []byte{0x30, 0x7f, 1}}}, ""},
 		"bytes behind":            {[]pkix.Extension{{Id: oidSubjectAltName, Value: append(sanOf(t, general{asDNS, "a.test"}).Value, 0)}}, ""},
@@ -102,8 +102,8 @@ func TestNamesOfRequests(t *testing.T) {
 		}
 		cert := ca.sign(t, d)
 		got := fmt.Sprint(cert.DNSNames, cert.IPAddresses, cert.URIs, cert.EmailAddresses)
-		if c.want == "64" && len(cert.DNSNames) == 64 {
-			got = "64"
+		if c.want == "100" && len(cert.DNSNames) == 100 {
+			got = "100"
 		}
 		if got != c.want || len(cert.UnhandledCriticalExtensions) > 0 || cert.IsCA || cert.PermittedDNSDomainsCritical || len(cert.Extensions) > 12 {
 			t.Errorf("%s: %s, want %q; extensions %v", name, got, c.want, cert.Extensions)

@@ -3,8 +3,8 @@
 // verifier would accept the result.
 //
 // Threat model: anybody who may issue sends certificate requests, and every byte of them
-// may be hostile. Only the public key and the names are used, after checks. Other
-// extensions are ignored. This package makes the bytes that the HSM signs. It first signs
+// may be hostile. Nothing but the public key is used unless the profile allows it, and
+// Request.Omitted reports the rest. This package makes the bytes that the HSM signs. It first signs
 // them with a throwaway key and verifies the result, so the HSM never signs a certificate
 // that verifiers would reject.
 //

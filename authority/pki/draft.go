@@ -18,6 +18,7 @@ import (
 	"golang.org/x/crypto/cryptobyte"
 	"golang.org/x/crypto/ssh"
 
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
@@ -32,11 +33,15 @@ type Draft struct {
 	SPKIHash  [sha256.Size]byte
 	Serial    lifecycle.Serial
 	Subject   string // common name, "" = none
+	DN        string // the whole subject, if it has more than a common name
+	IsCA      bool   // a subordinate CA for a key outside the cluster
 	Names     Names
 	NotBefore lifecycle.Instant
 	NotAfter  lifecycle.Instant
+	Warnings  []string // about verifiers
 
-	algorithm []byte // AlgorithmIdentifier of the signature, DER
+	algorithm []byte            // AlgorithmIdentifier of the signature, DER
+	trial     *x509.Certificate // has the content, but not the signature
 
 	Logins, Hosts []string // of an SSH certificate, which has either logins or hosts
 	ssh           *ssh.Certificate
@@ -51,6 +56,7 @@ type Order struct {
 	Now       lifecycle.Instant
 	TTL       lifecycle.Milliseconds // 0 = the profile's default
 	Unstored  bool                   // the cluster will have no record of it
+	AllowCA   bool                   // the requester may have a CA certificate
 }
 
 // ErrOrder is wrapped by every refusal of an order, except those about its names or its
@@ -59,52 +65,96 @@ var ErrOrder = errors.New("certificate")
 
 // Draft drafts a certificate and has a verifier check it. The result may be signed.
 func (ca *CA) Draft(o Order) (*Draft, error) {
-	template, names, err := ca.leaf(o)
+	template, names, err := ca.template(o)
 	if err != nil {
 		return nil, err
 	}
-	trial, err := ca.signTrialLeaf(template, o.Request.Key)
+	sign := ca.signTrialLeaf
+	if template.IsCA {
+		sign = ca.signTrial
+	}
+	trial, err := sign(template, o.Request.Key)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrOrder, err)
+	}
+	if size := len(trial.RawTBSCertificate) + maxSignatureBytes; size > command.MaxCertBytes {
+		return nil, fmt.Errorf("%w: it would have up to %d bytes, and at most %d are allowed: request fewer names or extensions", ErrOrder, size, command.MaxCertBytes)
 	}
 	if err := ca.lint(trial, o.Profile, &names); err != nil {
 		return nil, fmt.Errorf("%w: no verifier would accept it: %w", ErrOrder, err)
 	}
 	d := draftOf(trial, o.Serial)
-	d.Names, d.SPKIHash = names, sha256.Sum256(o.Request.SPKI)
+	d.Names, d.SPKIHash, d.IsCA = names, sha256.Sum256(o.Request.SPKI), trial.IsCA
+	if subject := CertificateSubject(trial); slices.ContainsFunc(subject, func(a Attribute) bool { return !a.isCommonName() }) {
+		d.DN = subject.String()
+	}
+	if ca.onlyGoRejects(trial) {
+		d.Warnings = []string{"Go programs will reject the certificate, because it has a URN and its CA has name constraints"}
+	}
 	return d, nil
 }
 
-// leaf makes a template from an order.
-func (ca *CA) leaf(o Order) (*x509.Certificate, Names, error) {
-	names, err := o.Request.Names.Normalize()
+// maxSignatureBytes is what an RSA-4096 signature with PSS parameters adds to a TBSCertificate.
+const maxSignatureBytes = 600
+
+// identity returns the authorized subject and alternative names of an order.
+func (ca *CA) identity(o Order) (Subject, Names, error) {
+	p := &o.Profile.Terms
+	fixedNames, err := o.Profile.fixedNames(o.Requester)
+	if err != nil {
+		return nil, Names{}, err
+	}
+	names, err := o.Request.Names.withoutRootDots().Plus(fixedNames).Normalize()
 	if err != nil {
 		return nil, names, err
 	}
-	p := &o.Profile.Terms
-	if !slices.Contains(p.Keys, o.Request.KeyType) {
-		return nil, names, fmt.Errorf("%w: profile %s certifies no %s keys: choose from %v", ErrOrder, o.Profile.Name, o.Request.KeyType, p.Keys)
-	}
-	if names.Empty() && !p.NamesOptional {
+	needsNames := !p.NamesOptional && p.CA == nil
+	if names.Empty() && needsNames {
 		names = namedBySubject(o.Request.CommonName)
 	}
-	subject, err := commonName(o, &names)
+	fixed, err := o.Profile.fixedSubject(o.Requester)
 	if err != nil {
 		return nil, names, err
 	}
-	if names.Empty() && !p.NamesOptional {
-		return nil, names, fmt.Errorf("%w: profile %s needs at least one name, and the common name %.80q is neither a host name nor an IP address: give --dns, --ip, --uri or --email", ErrOrder, o.Profile.Name, o.Request.CommonName)
-	}
-	if err := allow(o.Profile.Name, p.Names, o.Requester, &names); err != nil {
+	cn, err := commonName(o, &names)
+	if err != nil {
 		return nil, names, err
 	}
-	if err := ca.acceptSubject(o, subject, &names); err != nil {
+	if names.Empty() && needsNames {
+		return nil, names, fmt.Errorf("%w: profile %s needs at least one name, and the common name %.80q is neither a host name nor an IP address: give --dns, --ip, --uri or --email", ErrOrder, o.Profile.Name, o.Request.CommonName)
+	}
+	if err := o.Profile.allowBeyond(fixedNames, o.Requester, names); err != nil {
+		return nil, names, err
+	}
+	cn = cmp.Or(fixed.commonName(), cn)
+	if p.CA == nil { // verifiers do not take a CA's common name for a host name
+		if err := ca.acceptSubject(o, cn, &names); err != nil {
+			return nil, names, err
+		}
+	}
+	subject, err := o.subject(fixed, cn)
+	return subject, names, err
+}
+
+// template makes the template of a certificate from an order.
+func (ca *CA) template(o Order) (*x509.Certificate, Names, error) {
+	p := &o.Profile.Terms
+	if err := o.checkCARequest(); err != nil {
+		return nil, Names{}, err
+	}
+	if !slices.Contains(p.Keys, o.Request.KeyType) {
+		return nil, Names{}, fmt.Errorf("%w: profile %s certifies no %s keys: choose from %v", ErrOrder, o.Profile.Name, o.Request.KeyType, p.Keys)
+	}
+	subject, names, err := ca.identity(o)
+	if err != nil {
 		return nil, names, err
 	}
 	t := &x509.Certificate{SerialNumber: new(big.Int).SetBytes(o.Serial[:]), BasicConstraintsValid: true, SubjectKeyId: keyID(o.Request.SPKI),
 		DNSNames: names.DNS, EmailAddresses: names.Emails}
-	if subject != "" {
-		t.Subject = pkix.Name{CommonName: subject}
+	if len(subject) > 0 {
+		if t.RawSubject, err = subject.marshal(); err != nil {
+			return nil, names, fmt.Errorf("%w: %w", ErrName, err)
+		}
 	}
 	for _, s := range names.IPs {
 		ip := net.ParseIP(s)
@@ -128,7 +178,10 @@ func (ca *CA) leaf(o Order) (*x509.Certificate, Names, error) {
 	if o.Unstored {
 		t.OCSPServer = nil // the responder would say "unknown", which verifiers reject
 	}
-	return t, names, nil
+	if p.CA != nil {
+		err = ca.makeCA(t, o)
+	}
+	return t, names, cmp.Or(err, addUPNs(t, names.UPNs), o.addPolicies(t), o.addCustomExtensions(t))
 }
 
 // commonName returns the common name according to the profile. If the certificate has
@@ -142,7 +195,7 @@ func commonName(o Order, names *Names) (string, error) {
 		}
 		return "", nil
 	case "request":
-		asked = cmp.Or(asked, defaultCommonName(o.Requester, names))
+		asked = cmp.Or(asked, o.ruleCommonName(), defaultCommonName(o.Requester, names))
 		if len(asked) > lifecycle.MaxSubjectBytes || !lifecycle.Printable(asked) {
 			return "", fmt.Errorf("%w: a common name of %d bytes or with control characters: at most %d bytes are allowed", ErrName, len(asked), lifecycle.MaxSubjectBytes)
 		}
@@ -222,7 +275,7 @@ var (
 // revocation.
 func (ca *CA) setRevocation(t *x509.Certificate, p *lifecycle.ProfileTerms) {
 	t.IssuingCertificateURL = ca.Links.CA
-	short := t.NotAfter.Sub(t.NotBefore) <= time.Duration(ShortLife+p.Backdate)*time.Millisecond && !clientOnly(t)
+	short := t.NotAfter.Sub(t.NotBefore) <= time.Duration(ShortLife+p.Backdate)*time.Millisecond && !clientOnly(t) && p.CA == nil
 	switch {
 	case p.OCSPNoCheck:
 		t.ExtraExtensions = append(t.ExtraExtensions, pkix.Extension{Id: oidOCSPNoCheck, Value: derNull})
@@ -260,8 +313,14 @@ func draftOf(trial *x509.Certificate, serial lifecycle.Serial) *Draft {
 	return &Draft{TBS: trial.RawTBSCertificate, TBSHash: sha256.Sum256(trial.RawTBSCertificate), Serial: serial,
 		SPKIHash: sha256.Sum256(trial.RawSubjectPublicKeyInfo), Subject: trial.Subject.CommonName,
 		NotBefore: lifecycle.Instant(trial.NotBefore.UnixMilli()), NotAfter: lifecycle.Instant(trial.NotAfter.UnixMilli()),
-		algorithm: signatureAlgorithm(trial.Raw)}
+		algorithm: signatureAlgorithm(trial.Raw), trial: trial}
 }
+
+// FullSubject returns the distinguished name of an X.509 draft.
+func (d *Draft) FullSubject() string { return CertificateSubject(d.trial).String() }
+
+// Omitted is Request.Omitted for an X.509 draft.
+func (d *Draft) Omitted(r *Request) []string { return r.Omitted(d.trial) }
 
 // signatureAlgorithm returns the second element of a certificate.
 func signatureAlgorithm(cert []byte) []byte {

@@ -7,6 +7,7 @@ import (
 	"encoding/asn1"
 	"errors"
 	"fmt"
+	"net/url"
 	"slices"
 	"time"
 
@@ -16,6 +17,14 @@ import (
 // lint checks a certificate that only the throwaway key has signed: as a verifier would,
 // and by RFC 5280 where verifiers are less strict.
 func (ca *CA) lint(c *x509.Certificate, p *Profile, names *Names) error {
+	// Verifiers of a custom extension know it, even though crypto/x509 does not.
+	c.UnhandledCriticalExtensions = slices.DeleteFunc(c.UnhandledCriticalExtensions, func(id asn1.ObjectIdentifier) bool { return !isReserved(id.String()) })
+	if len(c.Subject.Names) == 0 && len(names.UPNs) > 0 && len(names.UPNs) == len(names.all()) {
+		return errors.New("a certificate whose only names are UPNs needs a subject: set common_name = \"request\" or subject in the profile")
+	}
+	if p.Terms.CA != nil {
+		return ca.lintSubordinate(c)
+	}
 	if err := ca.lintAny(c); err != nil {
 		return err
 	}
@@ -26,7 +35,7 @@ func (ca *CA) lint(c *x509.Certificate, p *Profile, names *Names) error {
 		return errors.New("no key usage is left for this kind of key")
 	case len(c.DNSNames) != len(names.DNS) || len(c.IPAddresses) != len(names.IPs) || len(c.URIs) != len(names.URIs) || len(c.EmailAddresses) != len(names.Emails):
 		return errors.New("a name was lost on the way")
-	case names.Empty() && c.Subject.CommonName == "":
+	case names.Empty() && len(c.Subject.Names) == 0:
 		return errors.New("it names nobody")
 	case has(c, oidNoRevAvail) && (len(c.CRLDistributionPoints) > 0 || len(c.OCSPServer) > 0):
 		return errors.New("it says both that there is revocation and that there is none")
@@ -101,7 +110,21 @@ func (ca *CA) verifyLeaf(c *x509.Certificate) error {
 
 // verify verifies the copy of the chain that the throwaway key signed.
 func (ca *CA) verify(c *x509.Certificate) error {
+	if ca.onlyGoRejects(c) {
+		copied := *c
+		copied.URIs = slices.DeleteFunc(slices.Clone(c.URIs), lacksHost)
+		c = &copied
+	}
 	_, err := c.Verify(x509.VerifyOptions{Roots: ca.roots, Intermediates: ca.inter, CurrentTime: c.NotBefore.Add(time.Second),
 		KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}})
 	return err
 }
+
+// onlyGoRejects reports whether the certificate has a URN below name constraints of other kinds.
+// RFC 5280 and OpenSSL accept that, but crypto/x509 does not.
+func (ca *CA) onlyGoRejects(c *x509.Certificate) bool {
+	constrainsURIs := func(c *x509.Certificate) bool { return len(c.PermittedURIDomains)+len(c.ExcludedURIDomains) > 0 }
+	return ca.constrained && slices.ContainsFunc(c.URIs, lacksHost) && !slices.ContainsFunc(ca.chain, constrainsURIs)
+}
+
+func lacksHost(u *url.URL) bool { return u.Host == "" }

@@ -19,10 +19,28 @@ type Names struct {
 	IPs    []string
 	URIs   []string
 	Emails []string
+	UPNs   []string // Microsoft user principal names
 }
 
 // Empty reports whether there are no names.
-func (n *Names) Empty() bool { return len(n.DNS)+len(n.IPs)+len(n.URIs)+len(n.Emails) == 0 }
+func (n *Names) Empty() bool { return len(n.DNS)+len(n.IPs)+len(n.URIs)+len(n.Emails)+len(n.UPNs) == 0 }
+
+func (n Names) all() []string { return slices.Concat(n.DNS, n.IPs, n.URIs, n.Emails, n.UPNs) }
+
+// Plus returns the names of both.
+func (n Names) Plus(more Names) Names {
+	return Names{DNS: slices.Concat(n.DNS, more.DNS), IPs: slices.Concat(n.IPs, more.IPs), URIs: slices.Concat(n.URIs, more.URIs),
+		Emails: slices.Concat(n.Emails, more.Emails), UPNs: slices.Concat(n.UPNs, more.UPNs)}
+}
+
+// withoutRootDots removes the trailing dot of absolute DNS names, which certificates do not have.
+func (n Names) withoutRootDots() Names {
+	n.DNS = slices.Clone(n.DNS)
+	for i, name := range n.DNS {
+		n.DNS[i] = strings.TrimSuffix(name, ".")
+	}
+	return n
+}
 
 // ErrName is wrapped by every refusal of a name.
 var ErrName = errors.New("name in the certificate")
@@ -34,9 +52,10 @@ func (n Names) Normalize() (out Names, err error) {
 		in   []string
 		out  *[]string
 		form func(string) (string, error)
-	}{{n.DNS, &out.DNS, normalDNS}, {n.IPs, &out.IPs, normalIP}, {n.URIs, &out.URIs, normalURI}, {n.Emails, &out.Emails, normalEmail}} {
-		if len(l.in) > lifecycle.MaxNamesInList {
-			return out, fmt.Errorf("%w: %d of one kind; at most %d are allowed", ErrName, len(l.in), lifecycle.MaxNamesInList)
+	}{{n.DNS, &out.DNS, normalDNS}, {n.IPs, &out.IPs, normalIP}, {n.URIs, &out.URIs, normalURI}, {n.Emails, &out.Emails, normalEmail},
+		{n.UPNs, &out.UPNs, normalUPN}} {
+		if len(l.in) > lifecycle.MaxCertificateNames {
+			return out, fmt.Errorf("%w: %d of one kind; at most %d are allowed", ErrName, len(l.in), lifecycle.MaxCertificateNames)
 		}
 		for _, s := range l.in {
 			if l.out == &out.DNS && n.repeats(s) {
@@ -135,8 +154,10 @@ func normalURI(s string) (string, error) {
 	}
 	u, err := url.Parse(s)
 	switch {
+	case err == nil && u.Opaque != "" && !strings.Contains(s, "://") && !slices.Contains([]string{"spiffe", "http", "https"}, u.Scheme):
+		return u.String(), nil // no pattern of an earlier release matches it, because they all contain "://"
 	case err != nil || u.Scheme == "" || u.Host == "" || u.Opaque != "":
-		return "", errors.New("no absolute URI with a host, as in spiffe://example.org/service")
+		return "", errors.New("not an absolute URI, such as spiffe://example.org/service or urn:example:service")
 	case u.User != nil:
 		return "", errors.New("a URI with a user")
 	}

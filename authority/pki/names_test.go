@@ -18,7 +18,7 @@ func TestNormalize(t *testing.T) {
 		{"ip", "10.1.2", ""}, {"ip", "fe80::1%eth0", ""}, {"ip", "0.0.0.0", ""}, {"ip", "224.0.0.1", ""}, {"ip", "10.0.0.0/8", ""},
 		{"uri", "spiffe://Corp.test/a/b", "spiffe://corp.test/a/b"}, {"uri", "HTTPS://A.test/x?y=z", "https://a.test/x?y=z"},
 		{"uri", "spiffe://corp.test/a//b", ""}, {"uri", "spiffe://corp.test/../b", ""}, {"uri", "spiffe://corp.test:443/a", ""}, {"uri", "spiffe://corp.test/a?x", ""},
-		{"uri", "spiffe://corp.test/%61", ""}, {"uri", "spiffe://u@corp.test/a", ""}, {"uri", "mailto:a@b.test", ""}, {"uri", "/a/b", ""}, {"uri", "https://a.test/ü", ""},
+		{"uri", "spiffe://corp.test/%61", ""}, {"uri", "spiffe://u@corp.test/a", ""}, {"uri", "https:a.test", ""}, {"uri", "/a/b", ""}, {"uri", "https://a.test/ü", ""},
 		{"email", "Ann@Example.Org", "Ann@example.org"}, {"email", "a.b+c@x.test", "a.b+c@x.test"},
 		{"email", "a@", ""}, {"email", "@x.test", ""}, {"email", "a@b@c.test", ""}, {"email", "a..b@x.test", ""}, {"email", "\"a b\"@x.test", ""}, {"email", "a@*.x.test", ""},
 	} {
@@ -38,8 +38,8 @@ func TestNormalize(t *testing.T) {
 	if n, err := (Names{DNS: []string{"A.test", "a.test"}}).Normalize(); err != nil || len(n.DNS) != 1 {
 		t.Errorf("a name twice: %+v, %v", n, err)
 	}
-	if _, err := (Names{DNS: make([]string, 65)}).Normalize(); err == nil || !strings.Contains(err.Error(), "at most 64") {
-		t.Errorf("65 names: %v", err)
+	if _, err := (Names{DNS: make([]string, 257)}).Normalize(); err == nil || !strings.Contains(err.Error(), "at most 256") {
+		t.Errorf("257 names: %v", err)
 	}
 }
 

@@ -1,6 +1,7 @@
 package pki
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"crypto/x509"
 	"encoding/asn1"
@@ -68,7 +69,7 @@ var builtin = func() map[string]*Profile {
 		lifecycle.ProfileSSHHost: {Usage: []string{usageSSHHost}, Keys: append(slices.Clone(modern), KeyRSA2048),
 			DefaultValidity: 30 * lifecycle.Day, MaxValidity: 90 * lifecycle.Day, Names: anything()},
 	} {
-		t.Backdate = 5 * lifecycle.Minute
+		t.Backdate = lifecycle.Backdate
 		out[name] = NewProfile(name, 0, t)
 	}
 	return out
@@ -103,11 +104,13 @@ func checkProfile(t *lifecycle.ProfileTerms) error {
 	if err := t.Check(); err != nil {
 		return err
 	}
-	check := checkUsages
+	check, checkContent := checkUsages, checkFixedContent
 	if (&Profile{Terms: *t}).ForSSH() {
-		check = checkSSHProfile
+		check, checkContent = checkSSHProfile, checkSSHContent
+	} else if t.CA != nil {
+		check = checkCAProfile
 	}
-	if err := check(t); err != nil {
+	if err := cmp.Or(check(t), checkContent(t)); err != nil {
 		return err
 	}
 	for _, k := range t.Keys {
@@ -122,7 +125,7 @@ func checkProfile(t *lifecycle.ProfileTerms) error {
 		return errors.New(`it has no rules, so every request would be refused: add a [[names]] table, for example with requester = "role:operator"`)
 	}
 	for i := range t.Names {
-		if err := checkRule(&t.Names[i]); err != nil {
+		if err := cmp.Or(checkRule(&t.Names[i]), checkRuleContent(t, &t.Names[i])); err != nil {
 			return fmt.Errorf("rule %d for names: %w", i+1, err)
 		}
 	}
@@ -132,11 +135,14 @@ func checkProfile(t *lifecycle.ProfileTerms) error {
 // LacksRules reports whether a profile is meant for requests that need no name pattern, but has
 // no rule that admits a requester. Earlier releases stored such profiles.
 func LacksRules(t *lifecycle.ProfileTerms) bool {
-	return len(t.Names) == 0 && (t.NamesOptional || t.CommonName == "request")
+	return len(t.Names) == 0 && (t.NamesOptional || t.CommonName == "request" || t.CA != nil)
 }
 
 func checkUsages(t *lifecycle.ProfileTerms) error {
 	for _, u := range t.Usage {
+		if usages[u] == 0 && caUsages[u] != 0 {
+			return fmt.Errorf("usage %q requires a [ca] table: add one, or choose from %s", u, known(usages))
+		}
 		if usages[u] == 0 {
 			return fmt.Errorf("usage %q: choose from %s, or for SSH certificates %s or %s", u, known(usages), usageSSHLogin, usageSSHHost)
 		}

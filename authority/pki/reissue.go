@@ -7,7 +7,7 @@ import (
 
 // CertificateNames returns the subject alternative names of a certificate.
 func CertificateNames(cert *x509.Certificate) Names {
-	names := Names{DNS: cert.DNSNames, Emails: cert.EmailAddresses}
+	names := Names{DNS: cert.DNSNames, Emails: cert.EmailAddresses, UPNs: certificateUPNs(cert)}
 	for _, ip := range cert.IPAddresses {
 		names.IPs = append(names.IPs, ip.String())
 	}
@@ -15,6 +15,26 @@ func CertificateNames(cert *x509.Certificate) Names {
 		names.URIs = append(names.URIs, uri.String())
 	}
 	return names
+}
+
+// Renewing returns a request for the successor of a certificate, with r's key and the certificate's
+// names, subject, policies and custom extensions. If keepSubject is set, the request fails unless
+// the profile still allows the subject attributes other than the common name.
+func (r *Request) Renewing(old *x509.Certificate, keepSubject bool) *Request {
+	next := &Request{Key: r.Key, KeyType: r.KeyType, SPKI: r.SPKI, BasicConstraints: r.BasicConstraints,
+		CommonName: old.Subject.CommonName, Names: CertificateNames(old), Subject: CertificateSubject(old)}
+	if keepSubject {
+		next.required.subject = slices.DeleteFunc(slices.Clone(next.Subject), Attribute.isCommonName)
+	}
+	for _, e := range old.Extensions {
+		if oid := e.Id.String(); oid == extPolicies || !isReserved(oid) {
+			next.Extensions = append(next.Extensions, Extension{oid, e.Critical, e.Value})
+		}
+	}
+	for _, oid := range old.Policies {
+		next.Policies = append(next.Policies, oid.String())
+	}
+	return next
 }
 
 // HasUsagesOf reports whether the profile grants exactly the extended key usages of a certificate.
@@ -25,5 +45,5 @@ func (p *Profile) HasUsagesOf(cert *x509.Certificate) bool {
 			return false
 		}
 	}
-	return !p.ForSSH() && len(p.Terms.ExtendedUsage) == len(cert.ExtKeyUsage)+len(cert.UnknownExtKeyUsage)
+	return !p.ForSSH() && p.Terms.CA == nil && len(p.Terms.ExtendedUsage) == len(cert.ExtKeyUsage)+len(cert.UnknownExtKeyUsage)
 }

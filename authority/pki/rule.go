@@ -14,6 +14,7 @@ import (
 type Requester struct {
 	Name  string // of the principal
 	Roles []lifecycle.Role
+	Claim func(name string) []string // of its identity provider's token; nil if it has none
 }
 
 // rolePrefix begins a rule for everybody with a role.
@@ -46,16 +47,16 @@ func allow(profile string, rules []lifecycle.NameRule, r Requester, n *Names) er
 		kind    string
 		names   []string
 		allowed []string
-		matches func(pattern, name string) bool
-	}{{"DNS name", n.DNS, rule.DNS, matchDNS}, {"IP address", n.IPs, rule.IPs, matchIP},
-		{"URI", n.URIs, rule.URIs, matchURI}, {"email address", n.Emails, rule.Emails, matchEmail}} {
+		syntax  patternKind
+	}{{"DNS name", n.DNS, rule.DNS, dnsPattern}, {"IP address", n.IPs, rule.IPs, ipPattern},
+		{"URI", n.URIs, rule.URIs, uriPattern}, {"email address", n.Emails, rule.Emails, emailPattern}, {"UPN", n.UPNs, rule.UPNs, emailPattern}} {
 		for _, name := range l.names {
-			ok := slices.ContainsFunc(l.allowed, func(pattern string) bool { return l.matches(pattern, name) })
+			ok := slices.ContainsFunc(l.allowed, func(pattern string) bool { return r.matches(l.syntax, rule.Variables, pattern, name) })
 			if !ok && strings.HasPrefix(name, "*") {
 				return fmt.Errorf("%w: profile %s does not give %s the %s %s: only a rule with %q does, no pattern gives a wildcard", ErrName, profile, r.Name, l.kind, name, exactly+name)
 			}
 			if !ok {
-				return fmt.Errorf("%w: profile %s does not give %s the %s %s: its rule for %q allows %s", ErrName, profile, r.Name, l.kind, name, rule.Requester, cmp.Or(strings.Join(l.allowed, ", "), "none of this kind"))
+				return fmt.Errorf("%w: profile %s does not give %s the %s %s: its rule for %q allows %s%s", ErrName, profile, r.Name, l.kind, name, rule.Requester, cmp.Or(strings.Join(l.allowed, ", "), "none of this kind"), r.claimHint(l.allowed))
 			}
 		}
 	}
@@ -68,7 +69,17 @@ func (p *Profile) Allows(r Requester, n Names) error {
 	if err != nil {
 		return err
 	}
-	return allow(p.Name, p.Terms.Names, r, &names)
+	fixed, err := p.fixedNames(r)
+	if err != nil {
+		return err
+	}
+	return p.allowBeyond(fixed, r, names)
+}
+
+// allowBeyond checks the names that the profile does not add by itself.
+func (p *Profile) allowBeyond(fixed Names, r Requester, n Names) error {
+	n.URIs, n.UPNs = without(n.URIs, fixed.URIs), without(n.UPNs, fixed.UPNs)
+	return allow(p.Name, p.Terms.Names, r, &n)
 }
 
 // exactly marks a pattern without wildcards. Only such a pattern allows a wildcard name.
@@ -112,9 +123,12 @@ func matchIP(pattern, name string) bool {
 }
 
 // matchURI compares URIs: "*" matches any text without a slash, and "**" any text. The scheme
-// must be equal.
+// must be equal. In a URI without a host, such as a URN, "*" also stops at a colon.
 func matchURI(pattern, name string) bool {
-	scheme, _, _ := strings.Cut(pattern, "://")
+	scheme, _, hasHost := strings.Cut(pattern, "://")
+	if !hasHost {
+		return !strings.Contains(name, "://") && glob(pattern, name, "/:")
+	}
 	return strings.HasPrefix(name, scheme+"://") && glob(pattern, name, "/")
 }
 
@@ -159,31 +173,56 @@ func checkRule(r *lifecycle.NameRule) error {
 			return err
 		}
 	}
-	for _, p := range r.DNS {
-		if err := checkDNSPattern(p); err != nil {
-			return err
-		}
-	}
 	for _, p := range r.IPs {
 		if prefix, err := netip.ParsePrefix(p); err != nil || prefix != prefix.Masked() {
 			return fmt.Errorf("ip range %q: write an address range, as in 10.0.0.0/8", p)
 		}
 	}
-	for _, p := range r.URIs {
-		scheme, rest, ok := strings.Cut(p, "://")
-		if !ok || scheme == "" || strings.Contains(scheme, "*") || rest == "" {
-			return fmt.Errorf("uri pattern %q: begin with a scheme, as in spiffe://example.org/*", p)
+	return cmp.Or(checkPatterns(dnsPattern, r.DNS, checkDNSPattern), checkPatterns(uriPattern, r.URIs, checkURIPattern),
+		checkPatterns(loginPattern, r.Logins, checkLoginPattern), checkPatterns(emailPattern, r.Emails, checkEmailPattern),
+		checkPatterns(emailPattern, r.UPNs, checkEmailPattern))
+}
+
+// checkPatterns calls check for each pattern, with its variables replaced.
+func checkPatterns(kind patternKind, patterns []string, check func(string) error) error {
+	for _, p := range patterns {
+		if _, whole := kind.wholeVariable(p); whole {
+			continue
+		}
+		text, err := withoutVariables(p)
+		if err != nil {
+			return err
+		}
+		if scheme, _, _ := strings.Cut(p, ":"); kind == uriPattern && strings.Contains(scheme, "{") {
+			return fmt.Errorf("%q has a variable in its scheme", p)
+		}
+		if err := check(text); err != nil && strings.Contains(err.Error(), p) {
+			return err
+		} else if err != nil {
+			return fmt.Errorf("%q: %w", p, err)
 		}
 	}
-	for _, p := range r.Logins {
-		if err := lifecycle.CheckLogin(strings.ReplaceAll(p, "*", "x")); err != nil {
-			return fmt.Errorf("login pattern %q: write a login, in which '*' stands for any letters: %w", p, err)
-		}
+	return nil
+}
+
+func checkURIPattern(p string) error {
+	scheme, rest, _ := strings.Cut(p, ":")
+	if scheme == "" || strings.Contains(scheme, "*") || strings.TrimPrefix(rest, "//") == "" {
+		return fmt.Errorf("uri pattern %q: begin with a scheme, as in spiffe://example.org/* or urn:example:*", p)
 	}
-	for _, p := range r.Emails {
-		if strings.Count(p, "@") != 1 {
-			return fmt.Errorf("email pattern %q: write *@example.org", p)
-		}
+	return nil
+}
+
+func checkLoginPattern(p string) error {
+	if err := lifecycle.CheckLogin(strings.ReplaceAll(p, "*", "x")); err != nil {
+		return fmt.Errorf("login pattern %q: write a login, in which '*' stands for any letters: %w", p, err)
+	}
+	return nil
+}
+
+func checkEmailPattern(p string) error {
+	if strings.Count(p, "@") != 1 {
+		return fmt.Errorf("email pattern %q: write *@example.org", p)
 	}
 	return nil
 }

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"github.com/chancery-project/chancery/authority/hsm"
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
@@ -41,8 +42,8 @@ func (p *Profile) ForSSH() bool {
 // checkSSHProfile refuses X.509 settings in a profile for SSH.
 func checkSSHProfile(t *lifecycle.ProfileTerms) error {
 	for _, e := range t.ExtendedUsage {
-		if !slices.Contains(sshExtensions, e) {
-			return fmt.Errorf("extended usage %q: an SSH certificate has %s", e, strings.Join(sshExtensions, ", "))
+		if !slices.Contains(sshExtensions, e) && e != sshNoTouch {
+			return fmt.Errorf("extended usage %q: an SSH certificate has %s or %s; put options such as force_command in a [critical_options] table", e, strings.Join(sshExtensions, ", "), sshNoTouch)
 		}
 	}
 	switch {
@@ -101,7 +102,11 @@ func DraftSSH(o SSHOrder) (*Draft, error) {
 			c.Extensions[e] = ""
 		}
 	}
+	c.CriticalOptions = sshCriticalOptions(o.Profile.Terms.Options())
 	unsigned := c.Marshal()
+	if size := len(unsigned) + maxSignatureBytes; size > command.MaxCertBytes {
+		return nil, fmt.Errorf("%w: it would have up to %d bytes, and at most %d are allowed: request fewer names", ErrOrder, size, command.MaxCertBytes)
+	}
 	d := &Draft{TBS: unsigned[:len(unsigned)-4], Serial: o.Serial, SPKIHash: sha256.Sum256(o.Key.Marshal()), Logins: o.Logins, Hosts: o.Hosts,
 		NotBefore: lifecycle.Instant(c.ValidAfter) * 1000, NotAfter: lifecycle.Instant(c.ValidBefore) * 1000, ssh: c} // without the length of a signature
 	d.TBSHash = sha256.Sum256(d.TBS)
@@ -166,19 +171,26 @@ func (o *SSHOrder) checkHosts() error {
 		return err
 	}
 	o.Hosts = slices.Concat(names.DNS, names.IPs)
+	if len(o.Hosts) > lifecycle.MaxNamesInList {
+		return fmt.Errorf("%w: %d hosts; at most %d are allowed", ErrName, len(o.Hosts), lifecycle.MaxNamesInList)
+	}
 	return nil
 }
 
 // allowLogins says which login the requester may not have, nil when all are allowed. One's
-// own name always is.
+// own name always is in the profile ssh-login.
 func (p *Profile) allowLogins(r Requester, logins []string) error {
 	if err := lifecycle.CheckSSHNames(logins, nil); err != nil {
 		return fmt.Errorf("%w: %w", ErrName, err)
 	}
 	rule := ruleFor(p.Terms.Names, r)
+	isDefault := p.Name == lifecycle.ProfileSSHLogin
 	for _, l := range logins {
 		switch {
-		case l == r.Name, rule != nil && slices.ContainsFunc(rule.Logins, func(pattern string) bool { return glob(pattern, l, "") }):
+		case isDefault && l == r.Name:
+		case rule != nil && slices.ContainsFunc(rule.Logins, func(pattern string) bool { return r.matches(loginPattern, rule.Variables, pattern, l) }):
+		case !isDefault:
+			return fmt.Errorf("%w: %s may not log in as %s: no rule of profile %s allows it", ErrName, r.Name, l, p.Name)
 		case rule == nil:
 			return fmt.Errorf("%w: %s may not log in as %s: profile %s has no rule about %s, so only the login %s is allowed", ErrName, r.Name, l, p.Name, r.Name, r.Name)
 		default:

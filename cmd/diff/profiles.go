@@ -7,7 +7,7 @@ import (
 
 func (c *comparison) profile(was, is *lifecycle.Profile) {
 	set := func(p *lifecycle.Profile) string {
-		return fed([]string{object(differences(p.ProfileTerms, lifecycle.ProfileTerms{}))}, "profile", "set", p.Name, "--file", "-")
+		return fed([]string{object(differences(p.ProfileTerms, lifecycle.ProfileTerms{Backdate: lifecycle.Backdate}))}, "profile", "set", p.Name, "--file", "-")
 	}
 	there := func(p *lifecycle.Profile) bool { return p != nil && !p.Dropped }
 	switch {

@@ -27,7 +27,7 @@ func labelOf(der []byte) string {
 	if _, err := x509.ParseCertificate(der); err == nil {
 		return labelCertificate
 	}
-	if _, err := x509.ParseCertificateRequest(der); err == nil {
+	if isRequest(der) {
 		return labelRequest
 	}
 	if isCRL(der) {
@@ -40,6 +40,28 @@ func labelOf(der []byte) string {
 		return labelPrivate
 	}
 	return containerLabel(der)
+}
+
+// isRequest recognizes a CSR by its first fields. x509.ParseCertificateRequest rejects some that
+// OpenSSL accepts.
+func isRequest(der []byte) bool {
+	var request struct {
+		TBS struct {
+			Version      int
+			Subject, Key asn1.RawValue
+		}
+		Algorithm asn1.RawValue
+		Signature asn1.BitString
+	}
+	var key struct {
+		Algorithm asn1.RawValue
+		Bits      asn1.BitString
+	}
+	if rest, err := asn1.Unmarshal(der, &request); err != nil || len(rest) > 0 {
+		return false
+	}
+	_, err := asn1.Unmarshal(request.TBS.Key.FullBytes, &key)
+	return err == nil
 }
 
 // isCRL recognizes a CRL by its first fields. x509.ParseRevocationList rejects version 1.

@@ -3,8 +3,6 @@ package api
 import (
 	"crypto/sha256"
 	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/asn1"
 	"encoding/hex"
 	"errors"
 
@@ -43,7 +41,8 @@ func (c *call) issueCertificate(in *wire.IssueCertificate) (any, error) {
 		return nil, err
 	}
 	is, err := service.Issue(c.r.Context(), issuing.Order{Caller: c.caller, RequestID: c.requestID, ReceivedAt: c.receivedAt, Issuer: c.name(),
-		Profile: in.Profile, CSR: []byte(in.CSR), TTL: in.TTL, Names: pki.Names{DNS: in.DNS, IPs: in.IPs, URIs: in.URIs, Emails: in.Emails}, OnlyNames: in.OnlyNames})
+		Profile: in.Profile, CSR: []byte(in.CSR), TTL: in.TTL, Names: pki.Names{DNS: in.DNS, IPs: in.IPs, URIs: in.URIs, Emails: in.Emails, UPNs: in.UPNs}, OnlyNames: in.OnlyNames,
+		Subject: in.Subject, Policies: in.Policies})
 	if err != nil {
 		return nil, err
 	}
@@ -87,18 +86,12 @@ func (c *call) issued(is *issuing.Issued) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	var subject pkix.RDNSequence
-	if _, err := asn1.Unmarshal(cert.Subject, &subject); err != nil {
-		return nil, err
-	}
 	c.markReplay(is.Replayed)
 	v := c.Service.View()
 	c.snap.View, c.recorded = v, is.Index
 	w := wire.IssuedCertificate{Serial: is.Serial.String(), Node: nodeName(v, is.Node), Profile: is.Profile, PEM: pemOf(is.DER), Index: is.Index, RequestID: c.requestID,
 		NotBefore: wire.Time(cert.NotBefore), NotAfter: wire.Time(cert.NotAfter), Position: transport.Position(v.Position())}
-	var name pkix.Name
-	name.FillFromRDNSequence(&subject)
-	w.Subject = name.String()
+	w.Subject, w.Warnings = pki.FormatSubject(cert.Subject), is.Warnings
 	w.RenewAfter = wire.Time(lifecycle.RenewAfter(cert.NotBefore, cert.NotAfter))
 	if len(is.Chain) > 0 {
 		w.Issuer, w.IssuerKID = string(is.Chain[0].Issuer), is.Chain[0].KID
@@ -181,11 +174,11 @@ func first(list []string) string {
 
 func (c *call) certificate(row *lifecycle.Certificate) wire.Certificate {
 	w := wire.Certificate{Serial: row.Serial.String(), Issuer: string(row.Issuer), IssuerKID: row.IssuerKID, IssuerNode: nodeName(c.snap.View, row.Node),
-		Profile: row.Profile, SAN: wire.SAN{DNS: notNil(row.DNS), IP: notNil(row.IPs), URI: notNil(row.URIs), Email: notNil(row.Emails), Login: row.Logins, Host: row.Hosts},
+		Profile: row.Profile, SAN: wire.SAN{DNS: notNil(row.DNS), IP: notNil(row.IPs), URI: notNil(row.URIs), Email: notNil(row.Emails), Login: row.Logins, Host: row.Hosts, UPN: row.UPNs}, CA: row.CA,
 		NotBefore: wire.Time(row.NotBefore), NotAfter: wire.Time(row.NotAfter), RenewAfter: wire.Time(lifecycle.RenewAfter(row.NotBefore, row.NotAfter)),
 		Status: certStatus(row, c.now()), Requester: row.Requester, SPKISHA256: hex.EncodeToString(row.SPKIHash),
 		Issued: wire.CertIssued{ByNode: nodeName(c.snap.View, row.Node), At: wire.Time(row.IssuedAt), Index: row.Index, RequestID: row.RequestID}}
-	if row.Subject != "" {
+	if w.Subject = row.DN; row.DN == "" && row.Subject != "" {
 		w.Subject = "CN=" + row.Subject
 	}
 	w.Revocation = certRevocation(row.Revocation)

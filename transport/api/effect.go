@@ -188,8 +188,14 @@ func newProfile(say func(string, ...any), c *command.SetProfile) {
 	if !t.Stored() {
 		say("its certificates would not be stored: only the audit journals would record them")
 	}
+	if t.CA != nil {
+		say("its certificates would be CAs with path length %d, which may certify %s", t.CA.PathLen, namesText(&t.CA.Names))
+	}
+	if content := pki.DescribeContent(t); len(content) > 0 {
+		say("every certificate would have %s", strings.Join(content, ", "))
+	}
 	for _, r := range t.Names {
-		say("%s could have the names %s", r.Requester, strings.Join(slices.Concat(r.DNS, r.IPs, r.URIs, r.Emails), ", "))
+		say("%s could have the names %s", r.Requester, strings.Join(pki.DescribeRule(&r), ", "))
 	}
 }
 

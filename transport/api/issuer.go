@@ -3,6 +3,7 @@ package api
 import (
 	"crypto/x509"
 	"encoding/hex"
+	"encoding/json"
 	"encoding/pem"
 	"slices"
 	"strings"
@@ -232,6 +233,15 @@ func (c *call) profileView(p *pki.Profile) wire.Profile {
 
 func (c *call) setProfile(req authority.Request, in *wire.SetProfile) (any, error) {
 	req.Comment = in.Comment
+	var sent struct {
+		Terms *struct{ Backdate *lifecycle.Milliseconds }
+	}
+	if json.Unmarshal(c.body, &sent) != nil || sent.Terms == nil {
+		return nil, wire.Errorf(wire.Invalid, "terms is required")
+	}
+	if sent.Terms.Backdate == nil {
+		in.Terms.Backdate = lifecycle.Backdate
+	}
 	r, err := c.Service.SetProfile(c.r.Context(), req, c.name(), in.Terms)
 	return c.operation(requested{subject: c.name()}, r, err)
 }

@@ -21,7 +21,7 @@ func (c *call) signSSH(in *wire.SignSSH) (any, error) {
 		return nil, wire.Errorf(wire.Invalid, "%v", err)
 	}
 	is, err := service.IssueSSH(c.r.Context(), issuing.SSHOrder{Caller: c.caller, RequestID: c.requestID, ReceivedAt: c.receivedAt, Key: c.name(), PublicKey: key,
-		Logins: in.Logins, Hosts: in.Hosts, TTL: in.TTL})
+		Logins: in.Logins, Hosts: in.Hosts, TTL: in.TTL, Profile: in.Profile})
 	if err != nil {
 		return nil, err
 	}

@@ -177,6 +177,11 @@ type IssueCertificate struct {
 	TTL     lifecycle.Milliseconds `json:"ttl,omitempty"` // 0 = the profile's default
 
 	OnlyNames bool `json:"only_names,omitempty"` // dns, ips, uris and emails replace the names in the request
+
+	// The request fails unless the profile allows these.
+	UPNs     []string `json:"upns,omitempty"`     // Microsoft user principal names; only_names applies
+	Subject  []string `json:"subject,omitempty"`  // attributes such as O=Example; they replace those of the same type in the CSR
+	Policies []string `json:"policies,omitempty"` // OIDs
 }
 
 // RenewCertificate asks for the successor of a certificate. The proof replaces any other
@@ -219,6 +224,7 @@ type IssuedCertificate struct {
 	Position    Position `json:"position"`
 	Subject     string   `json:"subject"`            // distinguished name, such as CN=alice; empty if the certificate has none
 	Unstored    bool     `json:"unstored,omitempty"` // the cluster has no record of it, and index is 0
+	Warnings    []string `json:"warnings,omitempty"` // such as the parts of the CSR that the certificate lacks
 }
 
 // Certificate is what the cluster knows about one certificate.
@@ -228,7 +234,7 @@ type Certificate struct {
 	IssuerKID         string          `json:"issuer_kid"`
 	IssuerNode        string          `json:"issuer_node"`
 	Profile           string          `json:"profile"`
-	Subject           string          `json:"subject"` // "CN=..."; "" = none
+	Subject           string          `json:"subject"` // distinguished name; "" = none
 	SAN               SAN             `json:"san"`
 	NotBefore         Time            `json:"not_before"`
 	NotAfter          Time            `json:"not_after"`
@@ -252,6 +258,7 @@ type Certificate struct {
 	AsOf              Time            `json:"as_of,omitzero"`
 
 	Deadline *ChainDeadline `json:"deadline,omitempty"` // set if it stops verifying before not_after
+	CA       bool           `json:"ca,omitempty"`       // a subordinate CA outside the cluster; the cluster's own CAs have the profile ca
 }
 
 // SAN lists names by kind. The four of X.509 are never nil.
@@ -262,6 +269,7 @@ type SAN struct {
 	Email []string `json:"email"`
 	Login []string `json:"login,omitempty"` // of an SSH certificate for people
 	Host  []string `json:"host,omitempty"`  // of an SSH certificate for a host
+	UPN   []string `json:"upn,omitempty"`
 }
 
 // CertRevocation is the time and reason of a revocation.

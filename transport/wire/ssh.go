@@ -8,7 +8,8 @@ type SignSSH struct {
 	PublicKey string                 `json:"public_key"` // in the format of OpenSSH
 	Logins    []string               `json:"logins,omitempty"`
 	Hosts     []string               `json:"hosts,omitempty"`
-	TTL       lifecycle.Milliseconds `json:"ttl,omitempty"` // 0 = as the profile says, otherwise 8h for people and 30d for hosts
+	TTL       lifecycle.Milliseconds `json:"ttl,omitempty"`     // 0 = as the profile says, otherwise 8h for people and 30d for hosts
+	Profile   string                 `json:"profile,omitempty"` // "" = ssh-login or ssh-host
 }
 
 // SSHCertificate is an SSH certificate that was issued.

@@ -120,7 +120,7 @@ func listCerts(s *cmdutil.Session) error {
 	list := (*client.Client).Certificates
 	if s.Bool("leaf") {
 		list = cmdutil.Matching(s, list, func(c wire.Certificate) bool {
-			return c.Profile != lifecycle.ProfileCA && c.Profile != lifecycle.ProfileOCSP
+			return !c.CA && c.Profile != lifecycle.ProfileCA && c.Profile != lifecycle.ProfileOCSP
 		})
 	}
 	l, err := cmdutil.ListAll(s, list, filters...)
@@ -184,6 +184,10 @@ func certView(c *wire.Certificate) output.View {
 	}
 	if c.ReplacedBy != "" {
 		v.AddField("replaced by", string(c.ReplacedBy))
+	}
+	v.AddField("subject", c.Subject)
+	if c.CA {
+		v.AddField("ca", "subordinate CA outside the cluster")
 	}
 	return v
 }

@@ -46,6 +46,7 @@ type bulk struct {
 
 	serials map[string][]string // by issuer
 	seen    map[string]bool
+	hasCA   bool
 	hold    bool // certificates on hold are left out
 	spares  bool // leaves out CA and OCSP responder certificates unless the caller names their profile
 }
@@ -60,7 +61,7 @@ func (b *bulk) add(c *wire.Certificate) {
 		b.Skipped[c.Status]++
 		return
 	}
-	if b.spares && (c.Profile == lifecycle.ProfileCA || c.Profile == lifecycle.ProfileOCSP) {
+	if b.spares && (c.CA || c.Profile == lifecycle.ProfileCA || c.Profile == lifecycle.ProfileOCSP) {
 		b.Skipped["profile "+c.Profile]++
 		if len(b.Spared) < sampleSize {
 			b.Spared = append(b.Spared, fmt.Sprintf("%s %s (%s)", c.Serial, certNames(c), c.Profile))
@@ -68,6 +69,7 @@ func (b *bulk) add(c *wire.Certificate) {
 		return
 	}
 	b.Count++
+	b.hasCA = b.hasCA || c.CA || c.Profile == lifecycle.ProfileCA
 	b.Issuers[c.Issuer]++
 	b.Nodes[c.IssuerNode]++
 	b.Requesters[c.Requester]++
@@ -120,7 +122,7 @@ func revokeMany(s *cmdutil.Session, c *client.Client, in wire.RevokeCertificates
 	if b.Count == 0 && len(b.Spared) > 0 {
 		return errors.Join(showBulk(s, b, nil), &wire.Error{Code: "ca_certificate", Message: "nothing was revoked: the selection contains only CA and OCSP responder certificates", Hint: "to revoke them, add --ca-cert"})
 	}
-	in.CA = b.Profiles[lifecycle.ProfileCA] > 0
+	in.CA = b.hasCA
 	err = revokeBatches(s, c, in, b)
 	return errors.Join(showBulk(s, b, nil), err)
 }

@@ -139,7 +139,7 @@ func newCmdCertSign() *cmdutil.Command {
 		Examples: []string{"chancery cert sign --issuer corp --csr db.csr --out db.pem"},
 		Flags: slices.Concat(orderFlags(), []cmdutil.Flag{
 			cmdutil.String("csr", "read the PKCS#10 request from `FILE` (PEM or DER)").Required(),
-			cmdutil.Bool("only-names", "ignore the names in the request and use only --dns, --ip, --uri and --email"),
+			cmdutil.Bool("only-names", "ignore the names in the request and use only --dns, --ip, --uri, --email and --upn"),
 			certificateOutFlag(),
 			rootOutFlag(),
 		}),
@@ -172,14 +172,26 @@ func orderTTL(s *cmdutil.Session) (lifecycle.Milliseconds, error) {
 
 func order(s *cmdutil.Session, csr []byte, ttl lifecycle.Milliseconds, id string) error {
 	order := wire.IssueCertificate{Profile: s.String("profile"), CSR: string(csr), TTL: ttl,
-		DNS: s.StringSlice("dns"), IPs: s.StringSlice("ip"), URIs: s.StringSlice("uri"), Emails: s.StringSlice("email"), OnlyNames: s.Bool("only-names")}
+		DNS: s.StringSlice("dns"), IPs: s.StringSlice("ip"), URIs: s.StringSlice("uri"), Emails: s.StringSlice("email"), OnlyNames: s.Bool("only-names"),
+		UPNs: s.StringSlice("upn"), Subject: s.StringSlice("subject"), Policies: s.StringSlice("policy")}
 	out, err := cmdutil.Call(s, func(c *client.Client, ctx context.Context, o ...client.Option) (*wire.IssuedCertificate, error) {
 		return c.IssueCertificate(ctx, s.String("issuer"), order, o...)
 	}, s.ChangeOptions(client.WithRequestID(id))...)
 	if err != nil {
 		return err
 	}
+	printWarnings(s, out)
 	return keepCertificate(s, out)
+}
+
+// printWarnings reports what the certificate lacks. JSON and YAML output have the warnings as a field.
+func printWarnings(s *cmdutil.Session, c *wire.IssuedCertificate) {
+	for _, w := range c.Warnings {
+		s.Notef("warning: %s", w)
+	}
+	if len(c.Warnings) > 0 {
+		s.Notef("to see what the profile allows: chancery profile show %s", c.Profile)
+	}
 }
 
 // keepCertificate writes the certificate to its files and prints a summary.
@@ -250,6 +262,9 @@ func orderFlags() []cmdutil.Flag {
 		cmdutil.StringSlice("ip", "add the IP address `ADDRESS`"),
 		cmdutil.StringSlice("uri", "add `URI`, such as spiffe://example.org/service"),
 		cmdutil.StringSlice("email", "add the email address `ADDRESS`"),
+		cmdutil.StringSlice("upn", "add the Microsoft user principal name `UPN`"),
+		cmdutil.StringSlice("subject", "add the subject attribute `TYPE=VALUE`, such as O=developers"),
+		cmdutil.StringSlice("policy", "add the certificate policy `OID`"),
 		ttlFlag(),
 	}
 }

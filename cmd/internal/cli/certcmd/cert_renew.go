@@ -146,6 +146,7 @@ func newRenewer(s *cmdutil.Session) (*renewer, error) {
 		if err != nil {
 			return nil, err
 		}
+		printWarnings(s, issued)
 		return issued, writeIssued(s, out, issued)
 	}
 	r.loaded = func(ctx context.Context) error {

@@ -110,7 +110,7 @@ func (sel selection) fields() (issuer string, serials, certificates []string) {
 }
 
 func (sel selection) hasCA() bool {
-	return slices.ContainsFunc(sel.rows, func(c *wire.Certificate) bool { return c.Profile == lifecycle.ProfileCA }) ||
+	return slices.ContainsFunc(sel.rows, func(c *wire.Certificate) bool { return c.Profile == lifecycle.ProfileCA || c.CA }) ||
 		slices.ContainsFunc(sel.untracked, func(c *x509.Certificate) bool { return c.IsCA })
 }
 

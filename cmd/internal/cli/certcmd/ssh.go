@@ -33,7 +33,7 @@ func newCmdSSHSign() *cmdutil.Command {
 		Name:        "sign",
 		Args:        "KEY",
 		Summary:     "issue an SSH user or host certificate",
-		Description: "Specify --login for a user certificate or --host for a host certificate. You may always request a login that matches your own Chancery user name.",
+		Description: "Specify --login for a user certificate or --host for a host certificate. Without --profile, you may always request a login that matches your own Chancery user name.",
 		Examples: []string{
 			"chancery ssh sign people --public-key ~/.ssh/id_ed25519.pub --login deploy --out ~/.ssh/id_ed25519-cert.pub",
 			"chancery ssh sign hosts --public-key /etc/ssh/ssh_host_ed25519_key.pub --host web-1.example.com",
@@ -42,6 +42,7 @@ func newCmdSSHSign() *cmdutil.Command {
 			cmdutil.String("public-key", "certify the SSH public key in `FILE`").Required(),
 			cmdutil.StringSlice("login", "make the certificate valid for the Unix account `USER`"),
 			cmdutil.StringSlice("host", "certify the key for `HOST`, a name or IP address"),
+			cmdutil.String("profile", "apply the SSH profile `PROFILE`").DefaultText("ssh-login with --login, ssh-host with --host").Complete(cmdutil.ProfileNames),
 			ttlFlag().DefaultText("8h with --login, 30d with --host"),
 			cmdutil.String("out", "write the certificate to `FILE`").DefaultText("NAME-cert.pub next to the public key"),
 		},
@@ -52,7 +53,7 @@ func newCmdSSHSign() *cmdutil.Command {
 }
 
 func signSSH(s *cmdutil.Session) error {
-	in := wire.SignSSH{Logins: s.StringSlice("login"), Hosts: s.StringSlice("host")}
+	in := wire.SignSSH{Logins: s.StringSlice("login"), Hosts: s.StringSlice("host"), Profile: s.String("profile")}
 	file := s.String("public-key")
 	switch {
 	case len(in.Logins)+len(in.Hosts) == 0:
@@ -105,6 +106,7 @@ func signSSH(s *cmdutil.Session) error {
 	v.AddField("hosts", strings.Join(cert.Hosts, " "))
 	v.AddField("key", cert.Key+", instance of "+cert.Node)
 	v.AddField("valid", output.Time(cert.NotBefore)+" to "+output.Time(cert.NotAfter))
+	v.AddField("profile", cert.Profile)
 	if cert.Unstored {
 		v.AddField("stored", "no; keep the file to revoke it")
 	}

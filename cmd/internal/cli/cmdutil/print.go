@@ -12,7 +12,7 @@ import (
 
 // AllNames returns a certificate's subject alternative names.
 func AllNames(c *wire.Certificate) []string {
-	names := slices.Concat(c.SAN.DNS, c.SAN.IP, c.SAN.URI, c.SAN.Email, c.SAN.Login, c.SAN.Host)
+	names := slices.Concat(c.SAN.DNS, c.SAN.IP, c.SAN.URI, c.SAN.Email, c.SAN.UPN, c.SAN.Login, c.SAN.Host)
 	if len(names) == 0 {
 		return []string{output.OrDash(c.Subject)}
 	}

@@ -2,6 +2,7 @@ package issuercmd
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/chancery-project/chancery/authority/pki"
@@ -93,9 +94,7 @@ func runProfileSet(s *cmdutil.Session) error {
 	if s.IsSet("store") {
 		terms.Store = new(s.Bool("store"))
 	}
-	if terms.Stored() {
-		terms.Store = nil // older servers reject the field
-	}
+	pki.Complete(s.Arg(0), &terms)
 	if err := pki.CheckProfile(&terms); err != nil {
 		return err
 	}
@@ -156,6 +155,7 @@ func runProfileCheck(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
+	pki.Complete("", &terms)
 	if err := pki.CheckProfile(&terms); err != nil {
 		return err
 	}
@@ -170,13 +170,13 @@ func profileFile(s *cmdutil.Session) (t lifecycle.ProfileTerms, err error) {
 	if err != nil {
 		return t, err
 	}
+	shown := wire.Profile{Terms: lifecycle.ProfileTerms{Backdate: lifecycle.Backdate}}
 	if f.Object("terms") != nil {
-		var shown wire.Profile
-		err, t = f.Decode(&shown), shown.Terms
+		err = f.Decode(&shown)
 	} else {
-		err = f.Decode(&t)
+		err = f.Decode(&shown.Terms)
 	}
-	return t, err
+	return shown.Terms, err
 }
 
 func profileVersion(p *wire.Profile) string {
@@ -195,10 +195,17 @@ func profileView(p *wire.Profile) output.View {
 	v.AddField("keys", strings.Join(p.Terms.Keys, " "))
 	v.AddField("lifetime", fmt.Sprintf("%s, at most %s", p.Terms.DefaultValidity, p.Terms.MaxValidity))
 	for _, r := range p.Terms.Names {
-		v.AddField("names of "+r.Requester, output.OrDash(strings.Join(append(append(append(append([]string{}, r.DNS...), r.IPs...), r.URIs...), r.Emails...), " ")))
+		v.AddField("names of "+r.Requester, output.OrDash(strings.Join(pki.DescribeRule(&r), " ")))
 	}
 	if !p.Terms.Stored() {
 		v.AddField("store", "false")
+	}
+	v.AddField("always has", strings.Join(pki.DescribeContent(&p.Terms), ", "))
+	if ca := p.Terms.CA; ca != nil {
+		n := &ca.Names
+		v.AddField("ca", fmt.Sprintf("path length %d", ca.PathLen))
+		v.AddField("permitted", strings.Join(slices.Concat(n.PermittedDNS, n.PermittedIPs, n.PermittedEmails, n.PermittedURIs), " "))
+		v.AddField("excluded", strings.Join(slices.Concat(n.ExcludedDNS, n.ExcludedIPs, n.ExcludedEmails, n.ExcludedURIs), " "))
 	}
 	return v
 }

@@ -1,0 +1,57 @@
+package issuing
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/chancery-project/chancery/authority"
+	"github.com/chancery-project/chancery/authority/access"
+	"github.com/chancery-project/chancery/authority/pki"
+	"github.com/chancery-project/chancery/authority/publish"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
+)
+
+// authorizeSubordinate checks the permission and the path length for a profile with a ca table.
+func (j *issuance) authorizeSubordinate(v *state.View, ca *pki.CA, profile *pki.Profile) error {
+	is := v.Issuer(lifecycle.KeyID(j.Issuer))
+	if j.byCertificate || j.Caller.KeyHash != nil {
+		return &authority.Denied{Why: fmt.Sprintf("profile %s issues CA certificates, which ACME and renewal cannot request: use chancery cert sign", profile.Name)}
+	}
+	if d := access.Decide(v.Principal(j.Caller.Principal), access.CertIssueCA, is.Name); !d.Allowed {
+		return &authority.Denied{Why: fmt.Sprintf("profile %s issues CA certificates, which requires the permission %s: %s", profile.Name, access.CertIssueCA, d.Why)}
+	}
+	have, want := min(is.PathLen, ca.PathLen()), profile.Terms.CA.PathLen
+	if have > want {
+		return nil
+	}
+	hint := fmt.Sprintf("use an issuer that was created with --path-len %d or more", want+1)
+	if parent := v.Issuer(is.Parent); parent != nil && parent.PathLen > want {
+		hint = fmt.Sprintf("pass --issuer %s, or %s", parent.Name, hint)
+	}
+	return authority.Refuse(state.CertificateRefused, hint, "issuer %s has path length %d, but profile %s requires at least %d: nothing was signed", is.Name, have, profile.Name, want+1)
+}
+
+// checkDistinctCA rejects a subordinate CA that shares its key or subject with a CA of the cluster.
+// Verifiers would mix up the two, and revoking one would not stop the other.
+func checkDistinctCA(v *state.View, spki []byte, d *pki.Draft) error {
+	kid, err := publish.Thumbprint(spki)
+	if err != nil {
+		return err
+	}
+	if version := v.VersionByKID(kid); version != nil {
+		return authority.Refuse(state.CertificateRefused, "for a CA in the cluster, use chancery issuer create --parent", "the CSR's public key belongs to the cluster's key %s: nothing was signed", version.Key)
+	}
+	for _, is := range v.Issuers() {
+		for _, row := range v.CACerts(is.Name) {
+			facts, err := lifecycle.ReadCertificate(row.DER)
+			if err != nil {
+				return err
+			}
+			if strings.EqualFold(pki.FormatSubject(facts.Subject), d.FullSubject()) {
+				return authority.Refuse(state.CertificateRefused, "choose another subject", "the subject %s belongs to issuer %s: nothing was signed", d.FullSubject(), is.Name)
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,97 @@
+package pki
+
+import (
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+)
+
+// caUsages are the key usages of a profile with a ca table.
+var caUsages = map[string]x509.KeyUsage{
+	"keyCertSign":      x509.KeyUsageCertSign,
+	"cRLSign":          x509.KeyUsageCRLSign,
+	"digitalSignature": x509.KeyUsageDigitalSignature,
+}
+
+// checkCAProfile is checkUsages for a profile with a ca table.
+func checkCAProfile(t *lifecycle.ProfileTerms) error {
+	if !slices.Contains(t.Usage, "keyCertSign") || slices.ContainsFunc(t.Usage, func(u string) bool { return caUsages[u] == 0 }) {
+		return errors.New("usage of a CA must include keyCertSign, and may include cRLSign and digitalSignature")
+	}
+	for _, name := range t.ExtendedUsage {
+		if _, err := extendedUsage(name); err != nil {
+			return err
+		}
+		if name == "OCSPSigning" || name == "1.3.6.1.5.5.7.3.9" {
+			return errors.New("a CA cannot have the extended usage OCSPSigning, which would let it sign OCSP responses for its issuer")
+		}
+	}
+	if t.NoRevocation {
+		return errors.New("CA certificates must be revocable: remove no_revocation")
+	}
+	return checkConstraints(&t.CA.Names)
+}
+
+// checkCARequest rejects a request whose basic constraints contradict the profile.
+func (o *Order) checkCARequest() error {
+	want, profile := o.Request.BasicConstraints, o.Profile.Terms.CA
+	switch {
+	case profile != nil && !o.AllowCA:
+		return fmt.Errorf("%w: profile %s issues CA certificates, which this requester may not have", ErrOrder, o.Profile.Name)
+	case want == nil:
+	case profile == nil && want.IsCA:
+		return fmt.Errorf("%w: the CSR requests a CA certificate (CA:TRUE), but profile %s issues end-entity certificates: choose a profile with a [ca] table, or remove CA:TRUE from the CSR", ErrOrder, o.Profile.Name)
+	case profile != nil && !want.IsCA:
+		return fmt.Errorf("%w: the CSR has CA:FALSE, but profile %s issues CA certificates: choose another profile, or put CA:TRUE in the CSR", ErrOrder, o.Profile.Name)
+	case profile != nil && want.PathLen > profile.PathLen:
+		return fmt.Errorf("%w: the CSR requests path length %d, but profile %s allows at most %d", ErrOrder, want.PathLen, o.Profile.Name, profile.PathLen)
+	}
+	return nil
+}
+
+// PathLen returns how many CA certificates the whole chain allows below this one.
+func (ca *CA) PathLen() int { return ca.pathLen }
+
+func chainPathLen(cert *x509.Certificate, above []*x509.Certificate) int {
+	n := PathLen(cert)
+	for i, c := range above {
+		if c.MaxPathLen >= 0 {
+			n = min(n, c.MaxPathLen-i-1)
+		}
+	}
+	return max(n, 0)
+}
+
+// makeCA turns the template of an end-entity certificate into that of a subordinate CA.
+func (ca *CA) makeCA(t *x509.Certificate, o Order) error {
+	p := &o.Profile.Terms
+	t.IsCA, t.MaxPathLen = true, p.CA.PathLen
+	if want := o.Request.BasicConstraints; want != nil && want.PathLen >= 0 {
+		t.MaxPathLen = want.PathLen // checkCARequest has bounded it
+	}
+	t.MaxPathLenZero = t.MaxPathLen == 0
+	if t.MaxPathLen >= ca.pathLen {
+		return fmt.Errorf("%w: CA %q has path length %d, which does not allow a CA with path length %d", ErrOrder, ca.Cert.Subject.CommonName, ca.pathLen, t.MaxPathLen)
+	}
+	for _, u := range p.Usage {
+		t.KeyUsage |= caUsages[u]
+	}
+	return constrain(t, &p.CA.Names)
+}
+
+// lintSubordinate is lint for the certificate of a subordinate CA.
+func (ca *CA) lintSubordinate(c *x509.Certificate) error {
+	switch {
+	case len(c.Subject.Names) == 0:
+		return errors.New("a CA certificate needs a subject: set common_name = \"request\" or subject in the profile")
+	case SelfIssued(c):
+		return errors.New("it has the subject of its issuer")
+	}
+	if err := ca.lintAny(c); err != nil {
+		return err
+	}
+	return ca.verify(c)
+}

@@ -1,0 +1,144 @@
+package pki
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode"
+)
+
+// A pattern may contain the variables {requester} and {claim:NAME}. A variable that is the whole
+// pattern is compared exactly. Anywhere else, its value is substituted only if it has no character
+// with a meaning at that position, so it can neither be a wildcard nor add a label or segment.
+var variable = regexp.MustCompile(`\{(?:requester|claim:[^{}]+)\}`)
+
+// maxExpansions bounds the combinations of list claims in one pattern. Further ones match nothing.
+const maxExpansions = 1024
+
+// patternKind selects the syntax of a pattern.
+type patternKind uint8
+
+const (
+	dnsPattern patternKind = iota
+	ipPattern
+	uriPattern
+	emailPattern // also UPNs
+	loginPattern
+	subjectPattern // the value of an attribute
+)
+
+func (k patternKind) match(pattern, name string) bool {
+	switch k {
+	case dnsPattern:
+		return matchDNS(pattern, name)
+	case ipPattern:
+		return matchIP(pattern, name)
+	case uriPattern:
+		return matchURI(pattern, name)
+	case emailPattern:
+		return matchEmail(pattern, name)
+	}
+	return glob(pattern, name, "")
+}
+
+// wholeVariable returns the variable that makes up the whole pattern. In a DNS pattern a bare
+// variable is one label, so there it needs the prefix "=".
+func (k patternKind) wholeVariable(pattern string) (string, bool) {
+	ok := true
+	if k == dnsPattern {
+		pattern, ok = strings.CutPrefix(pattern, exactly)
+	}
+	return pattern, ok && pattern != "" && variable.FindString(pattern) == pattern
+}
+
+// accepts reports whether value is plain text after prefix. literal is the pattern without variables.
+func (k patternKind) accepts(literal, prefix, value string) bool {
+	_, authority, hasHost := strings.Cut(prefix, "://")
+	switch {
+	case strings.Trim(value, ".") == "":
+		return false
+	case k == dnsPattern, k == uriPattern && hasHost && !strings.Contains(authority, "/"), k == emailPattern && strings.Contains(prefix, "@"):
+		return strings.Trim(value, alphanumeric+"-") == ""
+	case k == subjectPattern:
+		plain := func(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) || strings.ContainsRune(" -_.", r) }
+		return strings.TrimFunc(value, plain) == "" && (!strings.Contains(value, ".") || !strings.Contains(literal, "."))
+	}
+	return strings.Trim(value, alphanumeric+upperCase+"-_.") == ""
+}
+
+// values returns the values of a variable.
+func (r Requester) values(v string) []string {
+	name, isClaim := strings.CutPrefix(v[1:len(v)-1], "claim:")
+	switch {
+	case !isClaim:
+		return []string{r.Name}
+	case r.Claim == nil:
+		return nil
+	}
+	return r.Claim(name)
+}
+
+// substitute returns the pattern once for each combination of acceptable values.
+func (r Requester) substitute(k patternKind, pattern string) []string {
+	literal, done, at := variable.ReplaceAllString(pattern, ""), []string{""}, 0
+	for _, span := range variable.FindAllStringIndex(pattern, -1) {
+		values := r.values(pattern[span[0]:span[1]])
+		var next []string
+		for _, prefix := range done {
+			prefix += pattern[at:span[0]]
+			for _, value := range values {
+				if len(next) < maxExpansions && k.accepts(literal, prefix, value) {
+					next = append(next, prefix+value)
+				}
+			}
+		}
+		done, at = next, span[1]
+	}
+	for i := range done {
+		done[i] += pattern[at:]
+	}
+	return done
+}
+
+// matches reports whether a pattern of a rule allows the requester a name.
+func (r Requester) matches(k patternKind, variables bool, pattern, name string) bool {
+	if !variables || !strings.Contains(pattern, "{") {
+		return k.match(pattern, name)
+	}
+	if v, ok := k.wholeVariable(pattern); ok {
+		return slices.Contains(r.values(v), name) && (k != dnsPattern || !strings.HasPrefix(name, "*"))
+	}
+	return slices.ContainsFunc(r.substitute(k, pattern), func(p string) bool { return k.match(p, name) })
+}
+
+// expand returns the texts that a fixed value of a profile has for the requester.
+func (r Requester) expand(k patternKind, text string) ([]string, error) {
+	var out []string
+	if v, ok := k.wholeVariable(text); ok {
+		out = r.values(v)
+	} else {
+		out = r.substitute(k, text)
+	}
+	if len(out) == 0 {
+		return nil, fmt.Errorf("%w: the profile requires %q, but a variable has no usable value for %s%s", ErrName, text, r.Name, r.claimHint([]string{text}))
+	}
+	return out, nil
+}
+
+// claimHint explains why patterns with claims cannot match, or returns "".
+func (r Requester) claimHint(patterns []string) string {
+	if r.Claim != nil || !strings.Contains(strings.Join(patterns, " "), "{claim:") {
+		return ""
+	}
+	return "; the request has no claims: request a new certificate with the identity provider's token"
+}
+
+// withoutVariables returns the pattern with a letter for each variable, for syntax checks.
+func withoutVariables(pattern string) (string, error) {
+	text := variable.ReplaceAllString(pattern, "x")
+	if strings.ContainsAny(text, "{}") {
+		return "", fmt.Errorf("%q has an unknown variable: use {requester} or {claim:NAME}", pattern)
+	}
+	return text, nil
+}

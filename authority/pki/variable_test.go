@@ -1,0 +1,89 @@
+package pki
+
+import (
+	"maps"
+	"strings"
+	"testing"
+
+	"golang.org/x/crypto/ssh"
+
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+)
+
+func TestVariablesAreLiteral(t *testing.T) {
+	for _, c := range []struct {
+		kind                 patternKind
+		pattern, value, name string
+		want                 bool
+	}{
+		{dnsPattern, "{v}.corp.test", "web-01", "web-01.corp.test", true},
+		{dnsPattern, "{v}.corp.test", "web-01", "web-02.corp.test", false},
+		{dnsPattern, "{v}.corp.test", "*", "db.corp.test", false},
+		{dnsPattern, "{v}.corp.test", "db.prod", "db.prod.corp.test", false},
+		{dnsPattern, "{v}.corp.test", "=db", "db.corp.test", false},
+		{dnsPattern, "db{v}.corp.test", "", "db.corp.test", false},
+		{dnsPattern, "{v}", "bank.test", "bank.test", false},
+		{dnsPattern, "={v}", "db.corp.test", "db.corp.test", true},
+		{dnsPattern, "={v}", "*.corp.test", "*.corp.test", false},
+		{dnsPattern, "=*.{v}.test", "a", "*.a.test", true},
+		{uriPattern, "spiffe://corp.test/{v}", "first.last_1", "spiffe://corp.test/first.last_1", true},
+		{uriPattern, "spiffe://corp.test/{v}", "ns/admin", "spiffe://corp.test/ns/admin", false},
+		{uriPattern, "https://corp.test/a/{v}/b", "..", "https://corp.test/a/../b", false},
+		{uriPattern, "https://corp.test/{v}", "a%2Fb", "https://corp.test/a%2Fb", false},
+		{uriPattern, "https://{v}.corp.test/", "a.b", "https://a.b.corp.test/", false},
+		{uriPattern, "urn:user:{v}", "a:admin", "urn:user:a:admin", false},
+		{uriPattern, "{v}", "spiffe://a/b", "spiffe://a/b", true},
+		{uriPattern, "{v}", "spiffe://**", "spiffe://a/b", false},
+		{emailPattern, "{v}@corp.test", "first.last", "first.last@corp.test", true},
+		{emailPattern, "{v}@corp.test", "*", "boss@corp.test", false},
+		{emailPattern, "a@{v}.test", "b.c", "a@b.c.test", false},
+		{emailPattern, "{v}", "*@corp.test", "boss@corp.test", false},
+		{loginPattern, "{v}-admin", "carol", "carol-admin", true},
+		{loginPattern, "{v}", "*", "root", false},
+		{subjectPattern, "system:node:{v}", "w1.corp.test", "system:node:w1.corp.test", true},
+		{subjectPattern, "system:{v}", "node:w1", "system:node:w1", false},
+		{subjectPattern, "{v}.corp.test", "db.prod", "db.prod.corp.test", false},
+		{subjectPattern, "team {v}", "{requester}", "team {requester}", false},
+		{subjectPattern, "{v}", "*", "system:masters", false},
+	} {
+		r := Requester{Name: c.value, Claim: func(string) []string { return []string{"other", c.value} }}
+		for _, v := range []string{"{requester}", "{claim:a.b/c@d}"} {
+			if pattern := strings.ReplaceAll(c.pattern, "{v}", v); r.matches(c.kind, true, pattern, c.name) != c.want {
+				t.Errorf("%s with value %q and name %q: want %t", pattern, c.value, c.name, c.want)
+			}
+		}
+	}
+}
+
+func TestStoredBracesStayLiteral(t *testing.T) {
+	terms := Builtin("client").Terms
+	terms.Names = []lifecycle.NameRule{{Requester: "*", Emails: []string{"{requester}@corp.test"}}}
+	wantError(t, NewProfile("old", 1, terms).Allows(Requester{Name: "web"}, Names{Emails: []string{"web@corp.test"}}), "does not give")
+}
+
+func TestMissingClaimMatchesNothing(t *testing.T) {
+	p := profileOf(t, anyRequester+"dns = ['{claim:host}.corp.test']")
+	wantError(t, p.Allows(Requester{Name: "web"}, Names{DNS: []string{"web.corp.test"}}), "the request has no claims")
+}
+
+func TestSSHProfileOptions(t *testing.T) {
+	p := profileOf(t, "usage = ['ssh-login']\nextended_usage = ['no-touch-required']\n"+
+		"critical_options = {force_command = 'deploy now', source_address = ['10.0.0.0/8', '::1'], verify_required = true}"+
+		anyRequester+"logins = ['{requester}-ci']")
+	key, err := ssh.NewPublicKey(keyOf(t, KeyEd25519).Public())
+	if err != nil {
+		t.Fatal(err)
+	}
+	order := SSHOrder{Key: key, Logins: []string{"web-ci"}, Requester: Requester{Name: "web"}, Profile: p, Serial: serial(t), Now: now, CA: spkiOf(t, keyOf(t, KeyP256).Public())}
+	d, err := DraftSSH(order)
+	if err != nil {
+		t.Fatal(err)
+	}
+	options := map[string]string{"force-command": "deploy now", "source-address": "10.0.0.0/8,::1", "verify-required": ""}
+	if !maps.Equal(d.ssh.CriticalOptions, options) || !maps.Equal(d.ssh.Extensions, map[string]string{"no-touch-required": ""}) {
+		t.Errorf("got %+v", d.ssh.Permissions)
+	}
+	order.Logins = []string{"web"}
+	_, err = DraftSSH(order)
+	wantError(t, err, "no rule of profile test allows it")
+}
