@@ -103,7 +103,7 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 	}
 	var tells progress
 	if len(args.Entries) == 0 {
-		tells = progress{args.Term, args.PrevLogEntry, args.PrevLogTerm, args.LeaderCommitIndex}
+		tells = progress{args.Term, args.PrevLogEntry, args.PrevLogTerm, args.LeaderCommitIndex} //nolint:forbidigo // a request field, not Raft.CommitIndex
 		if tells == p.told && time.Since(p.toldAt) < repeatEvery && p.window.isNear() {
 			return nil, nil
 		}

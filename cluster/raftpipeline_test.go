@@ -47,7 +47,7 @@ func TestPipelineEndsWithARefusal(t *testing.T) {
 				ended := make(chan error, 1)
 				go func() {
 					for i := uint64(0); ; i++ { // a repeated request would not be sent
-						if _, err := p.AppendEntries(&raft.AppendEntriesRequest{RPCHeader: a.header(), Term: 1, LeaderCommitIndex: i}, new(raft.AppendEntriesResponse)); err != nil {
+						if _, err := p.AppendEntries(&raft.AppendEntriesRequest{RPCHeader: a.header(), Term: 1, LeaderCommitIndex: i}, new(raft.AppendEntriesResponse)); err != nil { //nolint:forbidigo // a request field, not Raft.CommitIndex
 							ended <- err
 							return
 						}
@@ -204,7 +204,7 @@ func TestPipelineSkipsRepeatedEmptyRequests(t *testing.T) {
 		"repeated":          {second: raft.AppendEntriesRequest{Term: 1}},
 		"repeated later":    {pause: repeatEvery, second: raft.AppendEntriesRequest{Term: 1}, sent: true},
 		"repeated, distant": {trip: nearTrip, second: raft.AppendEntriesRequest{Term: 1}, sent: true},
-		"new commit index":  {second: raft.AppendEntriesRequest{Term: 1, LeaderCommitIndex: 1}, sent: true},
+		"new commit index":  {second: raft.AppendEntriesRequest{Term: 1, LeaderCommitIndex: 1}, sent: true}, //nolint:forbidigo // a request field, not Raft.CommitIndex
 		"new entry":         {second: raft.AppendEntriesRequest{Term: 1, Entries: []*raft.Log{entry}}, sent: true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -229,7 +229,7 @@ func TestPipelineSkipsRepeatedEmptyRequests(t *testing.T) {
 				answered(t, p)
 				time.Sleep(c.pause)
 				send(&c.second)
-				send(&raft.AppendEntriesRequest{Term: 1, LeaderCommitIndex: 2})
+				send(&raft.AppendEntriesRequest{Term: 1, LeaderCommitIndex: 2}) //nolint:forbidigo // a request field, not Raft.CommitIndex
 				if sent := answered(t, p).Request() == &c.second; sent != c.sent {
 					t.Errorf("sent = %v, want %v", sent, c.sent)
 				} else if sent {
