@@ -3,6 +3,7 @@
 package integration
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -65,7 +66,7 @@ func (a archivingCluster) checkOwnReportWarns() {
 	a.generateSSHKey(key)
 	a.expect(n, 0, "", "principal", "add", "carol", "--role", "signer:people")
 	a.expect(n, 0, "", "token", "create", "carol", "--out", token)
-	a.expect(n, 0, "", "ssh", "sign", "people", "--public-key", key+".pub", "--token-file", token)
+	a.expect(n, 0, "", "ssh", "sign", "people", "--public-key", key+".pub", "--login", "carol", "--token-file", token)
 	a.expect(n, 0, "does not cover archived", "ssh", "revoke", key+"-cert.pub", "--reason", "keyCompromise", "--token-file", token)
 }
 
@@ -101,7 +102,13 @@ func TestArchive(t *testing.T) {
 		})
 	}
 	signers.Wait()
-	dump := cli("log", "dump")
+	var earlier struct {
+		Leaves int
+		Root   string `json:"log_root"`
+	}
+	if err := json.Unmarshal([]byte(cli("log", "verify", "-o", "json")), &earlier); err != nil {
+		t.Fatal(err)
+	}
 	backups, identity := a.path("backups"), a.path("backup.key")
 	backUp(t, n2, a.env(n1), backups, identity)
 
@@ -111,7 +118,8 @@ func TestArchive(t *testing.T) {
 		a.expect(n, 0, serial, "cert", "list", "--name", "old.*", "-o", "name")
 		a.expect(n, 0, "by admin", "verify", "release", "--in", a.path("id.pub"), "--sig", a.path("id.sig"))
 		a.expect(n, 0, "ok", "log", "verify")
-		a.expect(n, 0, dump[:strings.LastIndex(dump, "\n")], "log", "dump")
+		a.expect(n, 0, "ok", "log", "verify", "--size", fmt.Sprint(earlier.Leaves), "--root", earlier.Root)
+		a.expect(n, 0, "cluster.created", "log", "list")
 		a.expect(n, 0, "verified", "log", "show", "3", "--prove")
 	}
 	n3.kill()
