@@ -24,6 +24,8 @@ func Complete(name string, t *lifecycle.ProfileTerms) {
 	case t.Usage != nil:
 	case t.CA != nil:
 		t.Usage = []string{"keyCertSign", "cRLSign"}
+	case base.Name == "server" && len(t.ExtendedUsage) > 0 && !slices.Contains(t.ExtendedUsage, "serverAuth"):
+		t.Usage = slices.Clone(Builtin("client").Terms.Usage) // keyEncipherment is for servers
 	default:
 		t.Usage = slices.Clone(base.Terms.Usage)
 	}

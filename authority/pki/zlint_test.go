@@ -22,6 +22,20 @@ var (
 	zlintSeed   = flag.Uint64("zlint.seed", 0, "seed of the random orders; 0 = draw one")
 )
 
+const zlintRule = anyRequester + "dns = ['**']\nips = ['0.0.0.0/0', '::/0']\nuris = ['spiffe://**']\nemails = ['*@*']\n"
+
+// zlintProfiles have the content that no built-in profile has.
+var zlintProfiles = map[string]string{
+	"subject": clientFields + `subject = ["DC=test", "DC=corp", "C=DE", "ST=Bayern", "L=München", "STREET=Weg 1", "postalCode=80331", "O=A&B_Corp", "OU=a", "OU=b",
+		"title=Dr.", "GN=Olga", "SN=Müller", "UID={requester}", "serialNumber=42", "dnQualifier=q", "2.5.4.97=VATDE-1"]` + zlintRule,
+	"extensions": clientFields + `policies = ["1.3.6.1.4.1.32473.1", "1.3.6.1.4.1.32473.3"]
+		extensions = [{oid = "1.3.6.1.5.5.7.1.24", der = "3003020105"}, {oid = "1.3.6.1.4.1.32473.2", text = "role", critical = true}]` + zlintRule,
+	"UPN": "extended_usage = ['clientAuth']\nupns = ['{requester}@corp.test']" + zlintRule,
+	"URN": clientFields + "uris = ['urn:plant:opcua:{requester}']" + zlintRule,
+	"subordinate CA": "subject = ['O=Mesh', 'CN=Mesh CA']\npolicies = ['1.3.6.1.4.1.32473.1']\n" +
+		"ca.constraints = {permitted_dns = ['test'], excluded_ips = ['192.0.2.0/24'], permitted_uris = ['corp.test'], permitted_emails = ['mail.test']}" + zlintRule,
+}
+
 // TestZLint issues random certificates of every profile and has zlint judge each.
 func TestZLint(t *testing.T) {
 	seed := *zlintSeed
@@ -40,7 +54,7 @@ func TestZLint(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	var cas []*testCA
+	var roots, cas []*testCA
 	for _, alg := range []lifecycle.Algorithm{lifecycle.ES256, lifecycle.ES384, lifecycle.EdDSA, lifecycle.RS256} {
 		root := newRoot(t, alg)
 		issuing := root.issuing(t, alg, func(terms *lifecycle.IssuerTerms) {
@@ -51,7 +65,7 @@ func TestZLint(t *testing.T) {
 		})
 		look("root "+string(alg), root.Cert.Raw)
 		look("issuing "+string(alg), issuing.Cert.Raw)
-		cas = append(cas, issuing)
+		roots, cas = append(roots, root), append(cas, issuing)
 	}
 	keys := map[string][]crypto.Signer{}
 	for _, kind := range KeyTypes {
@@ -75,6 +89,21 @@ func TestZLint(t *testing.T) {
 				t.Fatalf("%s: %s: %v", name, text, err)
 			}
 			look(name+": "+text, ca.sign(t, d).Raw)
+		}
+	}
+	for name, text := range zlintProfiles {
+		p := profileOf(t, text)
+		for range *zlintRounds/4 + 1 {
+			order, about := randomOrder(t, r, p, keys)
+			ca := cas[r.IntN(len(cas))]
+			if order.AllowCA = p.Terms.CA != nil; order.AllowCA {
+				ca = roots[r.IntN(len(roots))]
+			}
+			d, err := ca.Draft(order)
+			if err != nil {
+				t.Fatalf("%s: %s: %v", name, about, err)
+			}
+			look(name+": "+about, ca.sign(t, d).Raw)
 		}
 	}
 	cmd := exec.CommandContext(t.Context(), "go", "run", ".")
