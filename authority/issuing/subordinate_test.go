@@ -1,0 +1,83 @@
+package issuing
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/chancery-project/chancery/authority"
+	"github.com/chancery-project/chancery/authority/pki"
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+)
+
+func setCompleted(f *fixture, name string, terms lifecycle.ProfileTerms) {
+	pki.Complete(name, &terms)
+	f.ledger.Must(f.t, &command.SetProfile{Name: name, Terms: terms})
+}
+
+func TestSubordinateCA(t *testing.T) {
+	f := build(t)
+	f.keep()
+	roles := func(replace bool, roles ...lifecycle.Role) {
+		c := &command.AddPrincipal{Replace: replace, Principal: command.PrincipalRecord{Name: "mesh", Kind: lifecycle.Service}}
+		for _, role := range roles {
+			c.Principal.Grants = append(c.Principal.Grants, lifecycle.Grant{Role: role, Keys: "root"})
+		}
+		f.ledger.Must(t, c)
+	}
+	roles(false, lifecycle.Admin, lifecycle.Signer)
+	setCompleted(f, "mesh", lifecycle.ProfileTerms{CommonName: "request", CA: &lifecycle.SubordinateCA{}, Names: []lifecycle.NameRule{{Requester: "*"}}})
+	order := func() Order {
+		return Order{Caller: authority.Caller{Principal: "mesh"}, RequestID: newID(f), Issuer: "root", Profile: "mesh", CSR: csr(t, newKey(t))}
+	}
+	is, err := f.service.Issue(ctx, order())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if row, err := f.ledger.View().Certificate(is.Serial); err != nil || !row.CA || row.Profile != "mesh" || !verify(t, f, is, "").IsCA {
+		t.Errorf("got row %+v, %v", row, err)
+	}
+
+	acme := order()
+	acme.Caller.KeyHash = make([]byte, 32)
+	_, err = f.service.Issue(ctx, acme)
+	code(t, err, "denied")
+	if Allows(f.ledger.View(), "root", "mesh", "mesh", pki.Names{}) == nil {
+		t.Error("ACME may order a CA certificate")
+	}
+
+	ownSubject := order()
+	ownSubject.Subject = []string{"CN=" + f.ledger.View().CACerts("corp")[0].Subject}
+	_, err = f.service.Issue(ctx, ownSubject)
+	code(t, err, "certificate_refused")
+	code(t, checkDistinctCA(f.ledger.View(), f.ledger.View().Instance("corp", 1, f.ledger.NodeID()).SPKI, is.draft), "certificate_refused")
+
+	f.log.beforeEntry = func() { roles(true, lifecycle.Signer) } // between the signature and its record
+	if is, err := f.service.Issue(ctx, order()); err == nil {
+		t.Errorf("certificate %s was released after the admin role was removed", is.Serial)
+	}
+}
+
+func TestManyNamesRequireFormat5(t *testing.T) {
+	var names []string
+	for i := range 100 {
+		names = append(names, fmt.Sprintf("h%d.corp.test", i))
+	}
+	for format, want := range map[uint64]string{command.Format4: "format_too_low", command.Format5: ""} {
+		f := buildWithFormat(t, format)
+		f.keep()
+		_, err := f.service.Issue(ctx, f.order(newKey(t), names...))
+		code(t, err, want)
+	}
+}
+
+func TestRetryRepeatsWarnings(t *testing.T) {
+	f := build(t)
+	f.keep()
+	order := f.order(newKey(t), "a.corp.test")
+	for range 2 {
+		if is, err := f.service.Issue(ctx, order); err != nil || len(is.Warnings) != 1 {
+			t.Errorf("got %+v, %v, want a warning about the common name", is, err)
+		}
+	}
+}
