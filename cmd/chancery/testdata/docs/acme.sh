@@ -3,7 +3,6 @@ chancery issuer show intern --roots root.pem
 cat >intranet.toml <<END
 usage            = ["digitalSignature", "keyEncipherment"]
 extended_usage   = ["serverAuth"]
-keys             = ["P-256", "RSA-2048"]
 default_validity = "90d"
 max_validity     = "90d"
 [[names]]

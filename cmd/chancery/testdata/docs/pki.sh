@@ -34,6 +34,11 @@ check_issuance() {
 	curl -fsS http://pki.example.com:7601/crl/partner.pem | openssl crl -noout
 }
 
+create_mesh_request() {
+	openssl req -new -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj '/CN=Mesh CA' \
+		-addext basicConstraints=critical,CA:TRUE,pathlen:0 -keyout mesh.key -out mesh.csr
+}
+
 check_revocation() {
 	ocsp web.pem http://pki.example.com:7601 | grep ': revoked'
 }

@@ -250,6 +250,7 @@ func rolesPage() string {
 		"| `key adopt`, `issuer create --object` | admin of all keys, because adoption can reach any object in the HSM |\n" +
 		"| create an issuer below a parent, or change its subject, name constraints, path length or CA lifetime | also `issuer.write` on the parent |\n" +
 		"| move an issuer, or cross-sign a root | also `issuer.write` on the new parent or the signing root |\n" +
+		"| issue a [subordinate CA certificate](profiles.md#subordinate-cas) | also `cert.issue_ca` on the issuer, which only admins have |\n" +
 		"| enable or change ACME challenges | also `token.write`, for all keys |\n" +
 		"| publish a token key with an `https` issuer | also `key.policy` on every published key whose issuer has the same URL path |\n")
 	return b.String()
