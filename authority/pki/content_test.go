@@ -1,9 +1,7 @@
 package pki
 
 import (
-	"crypto/rand"
 	"crypto/x509"
-	"crypto/x509/pkix"
 	"encoding/pem"
 	"fmt"
 	"os"
@@ -124,19 +122,7 @@ func TestOmittedPartsAreNamed(t *testing.T) {
 	r = csrFile(t, "extensions.csr")
 	wantOmitted(t, r, ca.mustIssue(t, Builtin("client"), operator, r), "policy 1.3.6.1.4.1.32473.1", "Must-Staple", "critical extension 1.3.6.1.4.1.32473.2")
 
-	der, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{DNSNames: []string{"a.test"},
-		Attributes: []pkix.AttributeTypeAndValueSET{{Type: []int{1, 2, 840, 113549, 1, 9, 7}}}, //nolint:staticcheck // the only way to add one
-		ExtraExtensions: []pkix.Extension{
-			{Id: []int{2, 5, 29, 19}, Value: []byte{0x30, 0}},
-			{Id: []int{2, 5, 29, 15}, Value: []byte{3, 2, 2, 0x84}},
-			{Id: oidExtendedKeyUsage, Value: timeStampingOnly},
-		}}, keyOf(t, KeyP256))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if r, err = ParseCSR(der); err != nil {
-		t.Fatal(err)
-	}
+	r = csrFile(t, "usages.csr")
 	wantOmitted(t, r, ca.mustIssue(t, Builtin("server"), operator, r), "key usage keyCertSign", "timeStamping", "challengePassword")
 }
 
@@ -322,4 +308,52 @@ func TestOversizedCertificateIsRejected(t *testing.T) {
 	}
 	_, err := newRoot(t, lifecycle.ES256).issue(t, Builtin("server"), operator, r)
 	wantError(t, err, "request fewer names")
+
+	r = request(t, keyOf(t, KeyP256), "", Names{})
+	for i := range 80 { // escaping doubles the size of the subject's text
+		r.Subject = append(r.Subject, Attribute{"2.5.4.11", fmt.Sprint(strings.Repeat(",", 60), i)})
+	}
+	_, err = newRoot(t, lifecycle.ES256).issue(t, profileOf(t, clientFields+anyRequester+"subject = ['OU=*']"), operator, r)
+	wantError(t, err, "request fewer attributes")
+}
+
+// FuzzCSRContent reaches the parsers that the signature check hides from FuzzParseCSR.
+func FuzzCSRContent(f *testing.F) {
+	for _, name := range []string{"extensions", "printable-at", "sub-ca", "upn", "usages"} {
+		text, err := os.ReadFile(filepath.Join("testdata", name+".csr"))
+		if err != nil {
+			f.Fatal(err)
+		}
+		parts, err := findCSR(text)
+		if err != nil {
+			f.Fatal(err)
+		}
+		f.Add([]byte(parts.subject), []byte(parts.attributes))
+	}
+	ca, base := newRoot(f, lifecycle.ES256), request(f, keyOf(f, KeyP256), "", Names{})
+	f.Fuzz(func(t *testing.T, subject, attributes []byte) {
+		r := *base
+		var err error
+		if r.Subject, err = parseSubject(subject); err != nil || r.readAttributes(attributes, true) != nil {
+			return
+		}
+		r.CommonName = r.Subject.commonName()
+		p := profileOf(t, clientFields+anyRequester+"dns = ['**']\nupns = ['*@*']\nsubject = ['CN=*', 'O=*']\nextensions = ['1.3.6.1.4.1.32473.2']")
+		cert, err := ca.issue(t, p, operator, &r)
+		if err != nil {
+			return
+		}
+		other := func(a Attribute) bool { return !a.isCommonName() && a.kind().name != "O" }
+		if cert.IsCA || len(cert.Policies) > 0 || slices.ContainsFunc(CertificateSubject(cert), other) {
+			t.Errorf("the certificate has content that its profile does not allow: %+v", cert)
+		}
+		if slices.ContainsFunc(r.Subject, other) && len(r.Omitted(cert)) == 0 {
+			t.Errorf("no warning for %s", r.Subject)
+		}
+		for _, w := range r.Omitted(cert) {
+			if !lifecycle.Printable(w) {
+				t.Errorf("warning %q has a control character", w)
+			}
+		}
+	})
 }

@@ -88,6 +88,9 @@ func (ca *CA) Draft(o Order) (*Draft, error) {
 	if subject := CertificateSubject(trial); slices.ContainsFunc(subject, func(a Attribute) bool { return !a.isCommonName() }) {
 		d.DN = subject.String()
 	}
+	if len(d.DN) > command.MaxCertBytes {
+		return nil, fmt.Errorf("%w: its subject has %d bytes as text, and at most %d are allowed: request fewer attributes", ErrOrder, len(d.DN), command.MaxCertBytes)
+	}
 	if ca.onlyGoRejects(trial) {
 		d.Warnings = []string{"Go programs will reject the certificate, because it has a URN and its CA has name constraints"}
 	}
