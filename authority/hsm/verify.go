@@ -48,7 +48,7 @@ func verifies(alg lifecycle.Algorithm, pub crypto.PublicKey, input, sig []byte) 
 		if alg == lifecycle.PS256 {
 			return rsa.VerifyPSS(key, crypto.SHA256, input, sig, &rsa.PSSOptions{SaltLength: rsa.PSSSaltLengthEqualsHash}) == nil
 		}
-		return rsa.VerifyPKCS1v15(key, crypto.SHA256, input, sig) == nil
+		return rsa.VerifyPKCS1v15(key, CryptoHash(alg.Hash()), input, sig) == nil
 	}
 	return false
 }
@@ -77,7 +77,7 @@ func CheckKey(alg lifecycle.Algorithm, pub crypto.PublicKey) error {
 	case ed25519.PublicKey:
 		fits = alg == lifecycle.EdDSA
 	case *rsa.PublicKey:
-		fits = alg.IsRSA()
+		fits = alg.KeyAlgorithm().IsRSA()
 	}
 	if !fits {
 		return fmt.Errorf("%s is not an algorithm of this public key (%T): %w", alg, pub, ErrMismatch)
@@ -197,6 +197,9 @@ func Digest(alg lifecycle.Algorithm, message []byte) []byte {
 		return sum[:]
 	case lifecycle.SHA384:
 		sum := sha512.Sum384(message)
+		return sum[:]
+	case lifecycle.SHA512:
+		sum := sha512.Sum512(message)
 		return sum[:]
 	}
 	return message

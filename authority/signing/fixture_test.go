@@ -143,7 +143,11 @@ func (f *fixture) create(name lifecycle.KeyID, purpose lifecycle.Purpose, alg li
 	if change != nil {
 		change(&p)
 	}
-	f.ledger.Must(f.t, &command.CreateKey{Name: name, Purpose: purpose, Alg: alg, Custody: lifecycle.Distributed, Owner: "o", Reason: "r", Policy: p,
+	bits := 0
+	if alg.IsRSA() {
+		bits = lifecycle.MinRSABits
+	}
+	f.ledger.Must(f.t, &command.CreateKey{Name: name, Purpose: purpose, Alg: alg, Bits: bits, Custody: lifecycle.Distributed, Owner: "o", Reason: "r", Policy: p,
 		Instances: []command.Intent{{Node: f.ledger.NodeID(), CKAID: ledgertest.CKAID(string(name) + "1")}}})
 	return f.activate(name, 1)
 }

@@ -32,7 +32,8 @@ func (s *Signer) signAll(ctx context.Context, j *job, items []Item, tbs [][]byte
 	workers := min(s.MaxWorkers, len(open))
 	batch, _ := s.Store.(hsm.BatchSigner)
 	size := 1
-	if batch != nil && workers > 0 {
+	otherHash := slices.ContainsFunc(open, func(i int) bool { return items[i].Hash != j.right.Key.Alg.Hash() })
+	if batch != nil && workers > 0 && !otherHash { // one call has one algorithm
 		rounds := (len(open) + workers*maxPerCall - 1) / (workers * maxPerCall) // so that every worker gets equal shares
 		size = (len(open) + workers*rounds - 1) / (workers * rounds)
 	}
@@ -64,24 +65,28 @@ func (s *Signer) signPart(ctx context.Context, j *job, batch hsm.BatchSigner, it
 	}
 	signatures, errs := batch.SignEach(ctx, j.ref(), inputs)
 	for n, i := range part {
-		s.acceptSignature(j, &items[i], tbs[i], signatures[n], errs[n])
+		s.acceptSignature(j, &items[i], j.right.Key.Alg, tbs[i], signatures[n], errs[n])
 	}
 }
 
 func (s *Signer) signOne(ctx context.Context, j *job, item *Item, tbs []byte) {
-	sig, err := s.Store.Sign(ctx, j.ref(), tbs)
-	s.acceptSignature(j, item, tbs, sig, err)
+	ref := j.ref()
+	if item.Kind == lifecycle.InputDigest {
+		ref.Alg, tbs = hsm.DigestInput(ref.Alg, tbs)
+	}
+	sig, err := s.Store.Sign(ctx, ref, tbs)
+	s.acceptSignature(j, item, ref.Alg, tbs, sig, err)
 }
 
 // acceptSignature checks the result of the HSM for an item.
-func (s *Signer) acceptSignature(j *job, item *Item, tbs, sig []byte, err error) {
+func (s *Signer) acceptSignature(j *job, item *Item, alg lifecycle.Algorithm, tbs, sig []byte, err error) {
 	fault.Reached(fault.SignSigned)
 	if err != nil {
 		item.Err = fmt.Errorf("sign with %s version %d: %w", j.right.Key.ID, j.right.Version.Number, err)
 		return
 	}
 	if n := j.verifyOneIn(); n == 1 || s.verified.Add(1)%n == 0 {
-		if err := s.verifier.Verify(j.right.Key.Alg, j.right.Instance.SPKI, tbs, sig); err != nil {
+		if err := s.verifier.Verify(alg, j.right.Instance.SPKI, tbs, sig); err != nil {
 			// A wrong signature can mean a wrong key or a fault attack, and an ECDSA one
 			// can reveal the private key. So it is never released.
 			clear(sig)

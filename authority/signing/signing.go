@@ -19,10 +19,10 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
-	"crypto/sha512"
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -202,7 +202,7 @@ func (j *job) signature(in Input) Signature {
 	sig := Signature{Key: j.right.Key.ID, Version: j.right.Version.Number, KID: j.right.Instance.KID, Node: j.right.Instance.Node, Alg: j.right.Key.Alg,
 		Deadline: j.ReceivedAt + j.limit, Kind: lifecycle.InputMessage, Hash: j.right.Key.Alg.Hash(), Position: j.position()}
 	if in.Digest != nil {
-		sig.Kind = lifecycle.InputDigest
+		sig.Kind, sig.Hash = lifecycle.InputDigest, cmp.Or(in.Hash, sig.Hash)
 	}
 	return sig
 }
@@ -234,8 +234,9 @@ func (j *job) prepareDigest(in Input, p lifecycle.Policy) ([]byte, error) {
 	if !p.Allows(lifecycle.InputDigest) || want == lifecycle.NoHash {
 		return nil, authority.Refuse(state.InputRefused, "send the message", "%s does not sign digests", j.right.Key.ID)
 	}
-	if in.Hash != "" && in.Hash != want {
-		return nil, authority.Refuse(state.BadDigest, "hash with "+string(want), "%s signs %s digests, not %s", j.right.Key.ID, want, in.Hash)
+	want = cmp.Or(in.Hash, want)
+	if allowed := p.DigestHashes(j.right.Key.Alg); !slices.Contains(allowed, want) {
+		return nil, authority.Refuse(state.BadDigest, "hash with "+string(allowed[0]), "%s signs digests of %v, not %.20s", j.right.Key.ID, allowed, want)
 	}
 	if len(in.Digest) != want.Size() {
 		return nil, authority.Refuse(state.BadDigest, "hash with "+string(want), "a digest of %d bytes: %s has %d", len(in.Digest), want, want.Size())
@@ -245,7 +246,7 @@ func (j *job) prepareDigest(in Input, p lifecycle.Policy) ([]byte, error) {
 
 func (j *job) record(kind audit.Kind, at time.Time, tbs []byte) audit.Record {
 	sum := tbs
-	if len(sum) > sha512.Size384 || j.right.Key.Alg.Hash() == lifecycle.NoHash {
+	if j.right.Key.Alg.Hash() == lifecycle.NoHash {
 		sum = sha256Of(j.right.Key.Alg, tbs)
 	}
 	verb := cmp.Or(j.verb, "key.sign")
@@ -254,9 +255,9 @@ func (j *job) record(kind audit.Kind, at time.Time, tbs []byte) audit.Record {
 }
 
 // sha256Of returns the hash that identifies signed content in the log: the SHA-256 of the
-// message, or for SHA-384 keys the SHA-256 of the digest, because only the digest is known.
+// message, or for a longer digest the SHA-256 of that digest, because only the digest is known.
 func sha256Of(alg lifecycle.Algorithm, tbs []byte) []byte {
-	if alg.Hash() == lifecycle.SHA256 {
+	if alg.Hash() != lifecycle.NoHash && len(tbs) == sha256.Size {
 		return tbs
 	}
 	sum := sha256.Sum256(tbs)

@@ -2,7 +2,9 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"os"
@@ -36,5 +38,9 @@ func (a *PKCS11) Listen(ctx context.Context, dir string) ([]Variable, error) {
 
 // Serve implements Surface.
 func (a *PKCS11) Serve(ctx context.Context) error {
-	return accept(ctx, a.listener, func(c net.Conn) { _ = p11kit.Serve(ctx, c, a.Load, a.Log) }) // how a client ends is its own affair
+	return accept(ctx, a.listener, func(c net.Conn) {
+		if err := p11kit.Serve(ctx, c, a.Load, a.Log); !errors.Is(err, io.EOF) && ctx.Err() == nil {
+			a.Log.Error("closed the connection of a PKCS#11 client", "err", err)
+		}
+	})
 }

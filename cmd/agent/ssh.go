@@ -145,13 +145,19 @@ func (k keys) SignWithFlags(key ssh.PublicKey, data []byte, _ agent.SignatureFla
 			return i.signer.Sign(rand.Reader, data)
 		}
 	}
-	return nil, errors.New("the agent does not hold this key, or its certificate has ended")
+	return nil, k.refuse("sign", errors.New("the agent does not hold this key, or its certificate has ended"))
+}
+
+// refuse logs err, because the protocol does not tell the client why a request failed.
+func (k keys) refuse(request string, err error) error {
+	k.a.Log.Error("refused an SSH agent request", "request", request, "err", err)
+	return err
 }
 
 func (keys) Extension(string, []byte) ([]byte, error) { return nil, agent.ErrExtensionUnsupported }
-func (keys) Add(agent.AddedKey) error                 { return errOwn }
-func (keys) Remove(ssh.PublicKey) error               { return errOwn }
-func (keys) RemoveAll() error                         { return errOwn }
-func (keys) Lock([]byte) error                        { return errOwn }
-func (keys) Unlock([]byte) error                      { return errOwn }
+func (k keys) Add(agent.AddedKey) error               { return k.refuse("add", errOwn) }
+func (k keys) Remove(ssh.PublicKey) error             { return k.refuse("remove", errOwn) }
+func (k keys) RemoveAll() error                       { return k.refuse("remove all", errOwn) }
+func (k keys) Lock([]byte) error                      { return k.refuse("lock", errOwn) }
+func (k keys) Unlock([]byte) error                    { return k.refuse("unlock", errOwn) }
 func (keys) Signers() ([]ssh.Signer, error)           { return nil, errOwn }

@@ -199,6 +199,9 @@ func (in *intentLines) setPolicy(c *SetPolicy) {
 	in.flag("destroy-retired", p.DestroyRetired)
 	in.texts("require", p.Require)
 	in.text("after-recovery", p.AfterRecovery)
+	for _, h := range p.Hashes {
+		in.text("hash", string(h))
+	}
 }
 
 func (in *intentLines) principal(c *AddPrincipal) {

@@ -20,6 +20,7 @@ func approvable() []Body {
 			c.Policy.Strict, c.Policy.Approvals = true, rules
 			c.Policy.AllowedCallers, c.Policy.ConfirmActivate, c.Policy.ConfirmWithdraw, c.Policy.DestroyRetired = []string{"ci-*"}, true, true, true
 			c.Policy.Require = []string{lifecycle.NonExtractable, lifecycle.GeneratedInside}
+			c.Policy.Hashes = []lifecycle.Hash{lifecycle.SHA256, lifecycle.SHA384}
 			out = append(out, c)
 		case *SetSettings:
 			c.Settings.Lease, c.Settings.RequestAge, c.Settings.BreakGlass = 5000, 2000, []string{"eve"}

@@ -14,6 +14,13 @@ const (
 	PS256 Algorithm = "PS256" // RSASSA-PSS with SHA-256, salt length = hash length
 )
 
+// RS384 and RS512 describe a signature that an RS256 key makes over a longer digest. No key has
+// them as its algorithm.
+const (
+	RS384 Algorithm = "RS384"
+	RS512 Algorithm = "RS512"
+)
+
 // Algorithms lists the supported algorithms in the order of the documentation.
 var Algorithms = []Algorithm{ES256, ES384, EdDSA, RS256, PS256}
 
@@ -24,6 +31,7 @@ const (
 	NoHash Hash = "" // EdDSA: it signs the message, not a digest
 	SHA256 Hash = "SHA-256"
 	SHA384 Hash = "SHA-384"
+	SHA512 Hash = "SHA-512"
 )
 
 // Size returns the length of the digest in bytes; 0 for NoHash.
@@ -33,6 +41,8 @@ func (h Hash) Size() int {
 		return 32
 	case SHA384:
 		return 48
+	case SHA512:
+		return 64
 	}
 	return 0
 }
@@ -42,14 +52,24 @@ func (a Algorithm) Hash() Hash {
 	switch a {
 	case ES256, RS256, PS256:
 		return SHA256
-	case ES384:
+	case ES384, RS384:
 		return SHA384
+	case RS512:
+		return SHA512
 	}
 	return NoHash
 }
 
 // IsRSA reports whether keys of the algorithm have a modulus size.
 func (a Algorithm) IsRSA() bool { return a == RS256 || a == PS256 }
+
+// KeyAlgorithm returns the algorithm of the keys that make signatures with a.
+func (a Algorithm) KeyAlgorithm() Algorithm {
+	if a == RS384 || a == RS512 {
+		return RS256
+	}
+	return a
+}
 
 // Limits of an RSA modulus, in bits. SP 800-131A allows no fewer than 2048. With more than
 // 4096, HSMs are too slow.

@@ -77,7 +77,7 @@ func TestSettingsApprovals(t *testing.T) {
 func TestEveryPolicyFieldWidens(t *testing.T) {
 	base := Policy{RotateEvery: Day, MaxAge: 2 * Day, Lead: Hour, VerifyWindow: 2 * Hour, JWKSMaxAge: Minute, MaxTTL: Hour, DestroyWait: Day,
 		MinReady: 2, Inputs: []string{InputMessage}, Types: []string{"JWT"}, Audiences: []string{"a"}, Issuer: "i", VerifyOneIn: 2, Strict: true,
-		AllowedCallers: []string{"ci-a*"}, ConfirmActivate: true, Require: []string{NonExtractable}}
+		AllowedCallers: []string{"ci-a*"}, ConfirmActivate: true, Require: []string{NonExtractable}, Hashes: []Hash{SHA256}}
 	wider := map[string]func(*Policy){
 		"RotateEvery": func(p *Policy) { p.RotateEvery = 0 }, "MaxAge": func(p *Policy) { p.MaxAge++ }, "Lead": func(p *Policy) { p.Lead-- },
 		"VerifyWindow": func(p *Policy) { p.VerifyWindow++ }, "JWKSMaxAge": func(p *Policy) { p.JWKSMaxAge++ }, "MaxTTL": func(p *Policy) { p.MaxTTL++ },
@@ -87,7 +87,7 @@ func TestEveryPolicyFieldWidens(t *testing.T) {
 		"Strict": func(p *Policy) { p.Strict = false }, "AllowedCallers": func(p *Policy) { p.AllowedCallers = []string{"ci-*"} },
 		"ConfirmActivate": func(p *Policy) { p.ConfirmActivate = false }, "ConfirmWithdraw": func(p *Policy) { p.ConfirmWithdraw = true },
 		"DestroyRetired": func(p *Policy) { p.DestroyRetired = true }, "Require": func(p *Policy) { p.Require = []string{GeneratedInside} },
-		"AfterRecovery": func(p *Policy) { p.AfterRecovery = SignAfterRecovery },
+		"AfterRecovery": func(p *Policy) { p.AfterRecovery = SignAfterRecovery }, "Hashes": func(p *Policy) { p.Hashes = nil },
 	}
 	for i := range reflect.TypeOf(base).NumField() {
 		name := reflect.TypeOf(base).Field(i).Name

@@ -51,6 +51,11 @@ func (p Policy) Intersect(limit Policy) Policy {
 	} else if both := IntersectFunc(p.AllowedCallers, limit.AllowedCallers, match); len(both) > 0 {
 		p.AllowedCallers = both
 	}
+	if len(p.Hashes) == 0 {
+		p.Hashes = limit.Hashes
+	} else if both := Intersect(p.Hashes, limit.Hashes); len(both) > 0 {
+		p.Hashes = both
+	}
 	if limit.LongestTTL() < p.LongestTTL() {
 		p.MaxTTL = limit.MaxTTL
 	}

@@ -17,7 +17,7 @@ func (p Policy) Narrows(old Policy) bool {
 		return true
 	case p.LongestTTL() < old.LongestTTL():
 		return true
-	case p.losesCallers(old):
+	case p.losesCallers(old), p.losesHashes(old):
 		return true
 	case p.AfterRecovery != old.AfterRecovery && old.AfterRecovery == SignAfterRecovery:
 		return true

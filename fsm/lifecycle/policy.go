@@ -36,6 +36,10 @@ type Policy struct {
 	// AfterRecovery is SignAfterRecovery if the key may sign after a recovery before an admin
 	// has confirmed that nothing was revoked that was lost. Empty = it waits. From Format 4 on.
 	AfterRecovery string `cbor:"22,keyasint,omitempty" json:"after_recovery,omitempty"`
+
+	// Hashes restricts the hash functions of digests that callers submit. Empty allows all that
+	// the algorithm supports. It requires format 5.
+	Hashes []Hash `cbor:"23,keyasint,omitempty" json:"hashes,omitempty"`
 }
 
 // SignAfterRecovery is the value of Policy.AfterRecovery.
@@ -129,7 +133,7 @@ func (p Policy) Check(purpose Purpose, alg Algorithm) error {
 			return err
 		}
 	}
-	return cmp.Or(p.CheckApprovals(), p.CheckRequire(), p.checkInputs(purpose, alg))
+	return cmp.Or(p.CheckApprovals(), p.CheckRequire(), p.checkInputs(purpose, alg), p.checkHashes(purpose, alg))
 }
 
 // checkTimestamps validates what is special about timestamp keys.
@@ -163,6 +167,9 @@ func (p Policy) checkCallers() error {
 
 // CheckTexts validates the texts of the policy, which is possible without the key.
 func (p Policy) CheckTexts() error {
+	if len(p.Hashes) > len(Hashes) || slices.ContainsFunc(p.Hashes, func(h Hash) bool { return h.Size() == 0 }) {
+		return fmt.Errorf("policy hashes: choose from %v, each at most once", Hashes)
+	}
 	if p.AfterRecovery != "" && p.AfterRecovery != SignAfterRecovery {
 		return fmt.Errorf("policy after_recovery = %q: write %q, or leave it empty, and the key waits for chancery cluster confirm-recovery", short(p.AfterRecovery), SignAfterRecovery)
 	}

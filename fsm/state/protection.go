@@ -47,6 +47,9 @@ func (x *tx) updatesAttributes(i *lifecycle.Instance, attributes []string) bool 
 
 // checkRequire refuses fields of a policy that older nodes do not know.
 func (x *tx) checkRequire(name lifecycle.KeyID, p lifecycle.Policy) Outcome {
+	if format := x.Cluster().Format; len(p.Hashes) > 0 && format < command.Format5 {
+		return refuse(FormatTooLow, string(name), "hashes in a policy requires format %d, but the cluster is at %d: upgrade all nodes first", command.Format5, format)
+	}
 	field := ""
 	switch {
 	case len(p.Require) > 0:

@@ -41,7 +41,7 @@ var enums = map[reflect.Type][]string{
 	of[lifecycle.Provenance]():     values(lifecycle.Generated, lifecycle.Dealt, lifecycle.Imported, lifecycle.Adopted),
 	of[wire.TransferState]():       values(wire.TransferRequested, wire.TransferAnnounced, wire.TransferDelivered, wire.TransferClosed),
 	of[lifecycle.Gate]():           values(lifecycle.Gates...),
-	of[lifecycle.Hash]():           values(lifecycle.SHA256, lifecycle.SHA384),
+	of[lifecycle.Hash]():           values(lifecycle.SHA256, lifecycle.SHA384, lifecycle.SHA512),
 	of[lifecycle.IssuerKind]():     values(lifecycle.RootIssuer, lifecycle.IssuingIssuer, lifecycle.ExternalIssuer),
 	of[lifecycle.NodeStatus]():     values(lifecycle.Member, lifecycle.Quarantined, lifecycle.Removed),
 	of[lifecycle.PrincipalKind]():  values(lifecycle.Person, lifecycle.Service),

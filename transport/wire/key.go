@@ -248,8 +248,12 @@ func MergePolicy(base lifecycle.Policy, raw []byte) (lifecycle.Policy, error) {
 	}
 	p := base
 	p.Inputs, p.Types, p.Audiences, p.AllowedCallers, p.Require = nil, nil, nil, nil, nil // json would otherwise write into the arrays of base
+	p.Hashes = nil
 	if err := decodeBytes(raw, &p, true); err != nil {
 		return base, err
+	}
+	if p.Hashes == nil {
+		p.Hashes = base.Hashes
 	}
 	if p.Inputs == nil {
 		p.Inputs = base.Inputs

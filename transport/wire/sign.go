@@ -26,7 +26,7 @@ const (
 type SignRequest struct {
 	Message []byte         `json:"message,omitempty"`
 	Digest  []byte         `json:"digest,omitempty"`
-	Hash    lifecycle.Hash `json:"hash,omitempty"` // of the digest; must be the hash of the key's algorithm
+	Hash    lifecycle.Hash `json:"hash,omitempty"` // of the digest; defaults to the hash of the key's algorithm
 	Items   []SignItem     `json:"items,omitempty"`
 	Format  string         `json:"format,omitempty"` // der, raw or jws; "" = the default of the algorithm
 	KID     string         `json:"kid,omitempty"`    // refuse unless exactly this instance signs

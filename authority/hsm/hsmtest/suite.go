@@ -157,6 +157,14 @@ func testInputLengths(t *testing.T, f Factory) {
 				t.Errorf("%s signs a digest of %d bytes: %x, %v; want ErrInput", alg, size, sig, err)
 			}
 		}
+		if alg == lifecycle.RS256 {
+			for _, ref.Alg = range []lifecycle.Algorithm{lifecycle.RS384, lifecycle.RS512} {
+				input := hsm.Digest(ref.Alg, []byte("m"))
+				if sig, err := ks.Sign(Context(t), ref, input); err != nil || hsm.VerifySignature(ref.Alg, ref.SPKI, input, sig) != nil {
+					t.Errorf("%s: no valid signature: %v", ref.Alg, err)
+				}
+			}
+		}
 	}
 	if !f.offers(lifecycle.EdDSA) {
 		return

@@ -85,7 +85,7 @@ func (l *lane) submit(s *Store, c *call) (left bool, err error) {
 		return false, hsm.ErrBusy
 	}
 	if c.run == nil {
-		if err := l.paces[c.alg].admit(c.ctx, pending-1); err != nil {
+		if err := l.paces[c.alg.KeyAlgorithm()].admit(c.ctx, pending-1); err != nil {
 			l.pending.Add(-1)
 			return false, err
 		}
@@ -189,7 +189,7 @@ func (w *worker) inside(c *call) (epoch uint64, err error) {
 		c.signature, err = w.sign(conn, c)
 		w.lane.inside.Add(-1)
 		if err == nil {
-			w.lane.paces[c.alg].seen(inside, since, stamp())
+			w.lane.paces[c.alg.KeyAlgorithm()].seen(inside, since, stamp())
 		}
 	} else {
 		err = c.run(w)

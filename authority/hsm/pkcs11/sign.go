@@ -106,18 +106,16 @@ var signMechanisms = map[lifecycle.Algorithm][]*pkcs11.Mechanism{
 	lifecycle.ES384: {pkcs11.NewMechanism(pkcs11.CKM_ECDSA, nil)},
 	lifecycle.EdDSA: {pkcs11.NewMechanism(ckmEdDSA, nil)},
 	lifecycle.RS256: {pkcs11.NewMechanism(pkcs11.CKM_RSA_PKCS, nil)},
+	lifecycle.RS384: {pkcs11.NewMechanism(pkcs11.CKM_RSA_PKCS, nil)},
+	lifecycle.RS512: {pkcs11.NewMechanism(pkcs11.CKM_RSA_PKCS, nil)},
 	lifecycle.PS256: {pkcs11.NewMechanism(pkcs11.CKM_RSA_PKCS_PSS, pkcs11.NewPSSParams(pkcs11.CKM_SHA256, pkcs11.CKG_MGF1_SHA256, sha256.Size))},
 }
-
-// digestInfoSHA256 precedes the digest in RSASSA-PKCS1-v1_5 (RFC 8017 section 9.2, note 1),
-// because CKM_RSA_PKCS only adds the padding.
-var digestInfoSHA256 = []byte{0x30, 0x31, 0x30, 0x0d, 0x06, 0x09, 0x60, 0x86, 0x48, 0x01, 0x65, 0x03, 0x04, 0x02, 0x01, 0x05, 0x00, 0x04, 0x20}
 
 // signWith signs in the worker's own read-only session and not with crypto11's Signer, which
 // is a tenth slower, uses read-write sessions, and reuses a session after any error.
 func (w *worker) signWith(k *key, alg lifecycle.Algorithm, input []byte) ([]byte, error) {
-	if alg == lifecycle.RS256 {
-		input = append(digestInfoSHA256[:len(digestInfoSHA256):len(digestInfoSHA256)], input...)
+	if alg.KeyAlgorithm() == lifecycle.RS256 { // CKM_RSA_PKCS only adds the padding
+		input = append(hsm.DigestInfoPrefix(alg.Hash()), input...)
 	}
 	sig, err := w.signRaw(k.private, signMechanisms[alg], input)
 	if err != nil || alg != lifecycle.ES256 && alg != lifecycle.ES384 {

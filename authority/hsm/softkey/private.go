@@ -57,13 +57,8 @@ func openPair(id hsm.ObjectID, rec record) (*pair, error) {
 
 // sign makes one signature. The caller has checked the length of input.
 func (p *pair) sign(alg lifecycle.Algorithm, input []byte) ([]byte, error) {
-	var opts crypto.SignerOpts = crypto.Hash(0)
-	switch alg {
-	case lifecycle.ES256, lifecycle.RS256:
-		opts = crypto.SHA256
-	case lifecycle.ES384:
-		opts = crypto.SHA384
-	case lifecycle.PS256:
+	var opts crypto.SignerOpts = hsm.CryptoHash(alg.Hash())
+	if alg == lifecycle.PS256 {
 		opts = &rsa.PSSOptions{SaltLength: rsa.PSSSaltLengthEqualsHash, Hash: crypto.SHA256}
 	}
 	fault.Reached(fault.SignInHSM)

@@ -79,7 +79,7 @@ func (s *Store) lookup(ctx context.Context, ref hsm.Ref) (*pair, error) {
 	}
 	// An RSA key can make RS256 and PS256 signatures, but a key has only one algorithm, which
 	// the record names.
-	if p.alg != ref.Alg {
+	if p.alg != ref.Alg.KeyAlgorithm() {
 		return nil, fmt.Errorf("key was made for %s, not %s: %w", p.alg, ref.Alg, hsm.ErrMismatch)
 	}
 	return p, nil

@@ -3,6 +3,10 @@ package p11kit
 import (
 	"crypto"
 	"crypto/rsa"
+	_ "crypto/sha512" // for crypto.SHA384 and crypto.SHA512
+	"fmt"
+	"maps"
+	"slices"
 )
 
 func (c *conn) info(_ *reader, w *writer) uint64 {
@@ -50,36 +54,34 @@ func (c *conn) tokenInfo(r *reader, w *writer) uint64 {
 // supported returns the mechanisms of the key, with the hash that each includes.
 func (c *conn) supported() map[uint64]crypto.Hash {
 	if _, ok := c.token.Public.(*rsa.PublicKey); ok {
-		return map[uint64]crypto.Hash{ckmRSA: 0, ckmSHA256RSA: crypto.SHA256}
+		return map[uint64]crypto.Hash{ckmRSA: 0, ckmSHA256RSA: crypto.SHA256, ckmSHA384RSA: crypto.SHA384, ckmSHA512RSA: crypto.SHA512}
 	}
-	return map[uint64]crypto.Hash{ckmECDSA: 0}
+	return map[uint64]crypto.Hash{ckmECDSA: 0, ckmECDSASHA256: crypto.SHA256, ckmECDSASHA384: crypto.SHA384, ckmECDSASHA512: crypto.SHA512}
+}
+
+func (c *conn) supports(mechanism uint64) bool {
+	_, ok := c.supported()[mechanism]
+	return ok
+}
+
+func (c *conn) refuseMechanism(mechanism uint64) uint64 {
+	return c.refuse(ckrMechanism, fmt.Errorf("mechanism %#x is not supported: use ECDSA or RSA PKCS#1 v1.5, as the key requires, with SHA-256, SHA-384 or SHA-512", mechanism))
 }
 
 func (c *conn) mechanisms(r *reader, w *writer) uint64 {
 	if r.ulong() != slot {
 		return ckrSlotInvalid
 	}
-	var list []uint64
-	for _, m := range []uint64{ckmRSA, ckmSHA256RSA, ckmECDSA} {
-		if _, ok := c.supported()[m]; ok {
-			list = append(list, m)
-		}
-	}
-	w.list(list, r.uint32())
+	w.list(slices.Sorted(maps.Keys(c.supported())), r.uint32())
 	return ckrOK
 }
 
 func (c *conn) mechanismInfo(r *reader, w *writer) uint64 {
 	r.ulong()
-	if _, ok := c.supported()[r.ulong()]; !ok {
-		return ckrMechanism
+	if mechanism := r.ulong(); !c.supports(mechanism) {
+		return c.refuseMechanism(mechanism)
 	}
-	size := uint64(256)
-	if p, ok := c.token.Public.(*rsa.PublicKey); ok {
-		size = uint64(p.N.BitLen())
-	} else if c.token.Hash == crypto.SHA384 {
-		size = 384
-	}
+	size := uint64(c.token.bits())
 	w.ulongs(size, size, ckfHardware|ckfSign)
 	return ckrOK
 }

@@ -6,7 +6,6 @@ import (
 	"archive/zip"
 	"bytes"
 	"context"
-	"crypto"
 	"crypto/rand"
 	"crypto/rsa"
 	"crypto/x509"
@@ -17,6 +16,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/chancery-project/chancery/authority/hsm"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
 // client is Debian's module that speaks the protocol.
@@ -35,9 +37,9 @@ func rsaToken(t testing.TB) *Token {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &Token{Label: "release", Public: key.Public(), Hash: crypto.SHA256, Chain: []*x509.Certificate{selfSigned(t, key)},
-		Sign: func(_ context.Context, digest []byte) ([]byte, error) {
-			return rsa.SignPKCS1v15(rand.Reader, key, crypto.SHA256, digest)
+	return &Token{Label: "release", Public: key.Public(), Chain: []*x509.Certificate{selfSigned(t, key)},
+		Sign: func(_ context.Context, h lifecycle.Hash, digest []byte) ([]byte, error) {
+			return rsa.SignPKCS1v15(rand.Reader, key, hsm.CryptoHash(h), digest)
 		}}
 }
 

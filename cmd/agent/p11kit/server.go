@@ -2,14 +2,12 @@ package p11kit
 
 import (
 	"context"
-	"errors"
+	"fmt"
 	"hash"
 	"io"
 	"log/slog"
 	"maps"
 	"slices"
-
-	"github.com/chancery-project/chancery/transport/wire"
 )
 
 // Return values of PKCS #11.
@@ -20,6 +18,8 @@ const (
 	ckrObjectInvalid, ckrNotInitialized, ckrSessionInvalid      uint64 = 0x82, 0x91, 0xb3
 	ckrDeviceError                                              uint64 = 0x30
 	ckmRSA, ckmSHA256RSA, ckmECDSA                              uint64 = 1, 0x40, 0x1041
+	ckmSHA384RSA, ckmSHA512RSA                                  uint64 = 0x41, 0x42
+	ckmECDSASHA256, ckmECDSASHA384, ckmECDSASHA512              uint64 = 0x1044, 0x1045, 0x1046
 	ckfTokenPresent, ckfHardware, ckfSign, ckfSerial            uint64 = 1, 1, 0x800, 4
 	ckfWriteProtected, ckfTokenInitialized, unavailable, noInfo uint64 = 2, 0x400, 1<<64 - 1, 0
 )
@@ -39,6 +39,7 @@ type conn struct {
 	objects  []object
 	sessions map[uint64]*session
 	last     uint64
+	cause    error // of the current refusal; see refuse
 }
 
 // session has what C_FindObjectsInit and C_SignInit began.
@@ -116,7 +117,7 @@ func (c *conn) answer(body []byte) ([]byte, error) {
 	number, form := r.uint32(), r.text()
 	f, known := calls[number]
 	if r.bad || known && string(form) != f.request {
-		return nil, errRequest
+		return nil, fmt.Errorf("%s: %w", functionName(number), errRequest)
 	}
 	rv := ckrFunctionNotSupported
 	w := newAnswer(number, f.response)
@@ -128,22 +129,14 @@ func (c *conn) answer(body []byte) ([]byte, error) {
 		rv = f.do(c, r, w)
 	}
 	if r.bad {
-		return nil, errRequest
+		return nil, fmt.Errorf("%s: %w", functionName(number), errRequest)
 	}
 	if rv != ckrOK {
+		c.logRefusal(number, rv)
 		w = newAnswer(0, "u")
 		w.ulongs(rv)
 	}
 	return w.b, nil
-}
-
-// explain logs an error and the next command: the client learns only that there was one.
-func (c *conn) explain(doing string, err error) {
-	if e, ok := errors.AsType[*wire.Error](err); ok && e.Hint != "" {
-		c.log.Error(doing, "err", err, "hint", e.Hint)
-		return
-	}
-	c.log.Error(doing, "err", err)
 }
 
 func (c *conn) initialize(r *reader, _ *writer) uint64 {
@@ -155,8 +148,7 @@ func (c *conn) initialize(r *reader, _ *writer) uint64 {
 		c.objects, err = t.objects()
 	}
 	if err != nil {
-		c.explain("load the key for a PKCS #11 client", err)
-		return ckrDeviceError
+		return c.refuse(ckrDeviceError, err)
 	}
 	c.token = t
 	return ckrOK
@@ -168,7 +160,7 @@ func (c *conn) open(r *reader, w *writer) uint64 {
 	}
 	r.ulong()
 	if len(c.sessions) >= maxSessions {
-		return ckrFunctionFailed
+		return c.refuse(ckrFunctionFailed, fmt.Errorf("the client has %d open sessions", maxSessions))
 	}
 	c.last++
 	c.sessions[c.last] = &session{}

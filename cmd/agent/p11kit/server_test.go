@@ -16,6 +16,8 @@ import (
 	"math/big"
 	"testing"
 	"time"
+
+	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
 func ecToken(t testing.TB) *Token {
@@ -24,8 +26,8 @@ func ecToken(t testing.TB) *Token {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &Token{Label: "release", Public: key.Public(), Hash: crypto.SHA256, Chain: []*x509.Certificate{selfSigned(t, key)},
-		Sign: func(_ context.Context, digest []byte) ([]byte, error) {
+	return &Token{Label: "release", Public: key.Public(), Chain: []*x509.Certificate{selfSigned(t, key)},
+		Sign: func(_ context.Context, _ lifecycle.Hash, digest []byte) ([]byte, error) {
 			der, err := ecdsa.SignASN1(rand.Reader, key, digest)
 			if err != nil {
 				return nil, err

@@ -3,19 +3,25 @@ package p11kit
 import (
 	"bytes"
 	"crypto/rsa"
+	"fmt"
+
+	"github.com/chancery-project/chancery/authority/hsm"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
 func (c *conn) signInit(r *reader, _ *writer) uint64 {
 	s, rv := c.session(r)
 	mechanism := uint64(r.uint32())
-	r.text()
+	// Only the key handle follows the parameters, which no supported mechanism has. Their
+	// encoding depends on the version of p11-kit: from 0.25.6 on, not even a length is sent.
+	r.take(uint32(max(0, len(r.b)-8)))
 	o := c.object(r)
 	h, ok := c.supported()[mechanism]
 	switch {
 	case rv != ckrOK:
 		return rv
 	case !ok:
-		return ckrMechanism
+		return c.refuseMechanism(mechanism)
 	case o == nil || o[ckaClass] != ckoPrivateKey:
 		return ckrHandleInvalid
 	}
@@ -71,9 +77,10 @@ func (c *conn) finish(s *session, data []byte, room uint32, w *writer) uint64 {
 	if !s.signing {
 		return ckrArgumentsBad
 	}
-	length := 2 * c.token.Hash.Size()
-	if p, ok := c.token.Public.(*rsa.PublicKey); ok {
-		length = p.Size()
+	_, isRSA := c.token.Public.(*rsa.PublicKey)
+	length := (c.token.bits() + 7) / 8
+	if !isRSA {
+		length *= 2
 	}
 	if int64(room) < int64(length) {
 		w.array(make([]byte, length), 0)
@@ -86,23 +93,29 @@ func (c *conn) finish(s *session, data []byte, room uint32, w *writer) uint64 {
 	digest := s.data
 	if s.hash != nil {
 		digest = s.hash.Sum(nil)
-	} else if _, ok := c.token.Public.(*rsa.PublicKey); ok {
-		digest, ok = bytes.CutPrefix(digest, sha256Info)
-		if !ok {
-			return ckrDataLenRange
+	} else if isRSA {
+		if digest = cutDigestInfo(s.data); digest == nil {
+			return c.refuse(ckrDataLenRange, fmt.Errorf("the %d bytes to sign are not a SHA-256, SHA-384 or SHA-512 DigestInfo: choose one of these hashes in the tool", len(s.data)))
 		}
 	}
-	if len(digest) != c.token.Hash.Size() {
-		return ckrDataLenRange
+	h := lifecycle.HashOfSize(len(digest))
+	if h == lifecycle.NoHash {
+		return c.refuse(ckrDataLenRange, fmt.Errorf("the %d bytes to sign are not a SHA-256, SHA-384 or SHA-512 digest: choose one of these hashes in the tool", len(digest)))
 	}
-	signature, err := c.token.Sign(c.ctx, digest)
+	signature, err := c.token.Sign(c.ctx, h, digest)
 	if err != nil {
-		c.explain("sign for a PKCS #11 client", err)
-		return ckrFunctionFailed
+		return c.refuse(ckrFunctionFailed, err)
 	}
 	w.array(signature, room)
 	return ckrOK
 }
 
-// sha256Info goes before a SHA-256 digest that an RSA key signs (RFC 8017 section 9.2).
-var sha256Info = []byte{0x30, 0x31, 0x30, 0x0d, 0x06, 0x09, 0x60, 0x86, 0x48, 0x01, 0x65, 0x03, 0x04, 0x02, 0x01, 0x05, 0x00, 0x04, 0x20}
+// cutDigestInfo returns the digest in a DigestInfo of a supported hash function, or nil.
+func cutDigestInfo(info []byte) []byte {
+	for _, h := range lifecycle.Hashes {
+		if digest, ok := bytes.CutPrefix(info, hsm.DigestInfoPrefix(h)); ok && len(digest) == h.Size() {
+			return digest
+		}
+	}
+	return nil
+}

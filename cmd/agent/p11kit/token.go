@@ -12,17 +12,18 @@ import (
 	"errors"
 	"fmt"
 	"math/big"
+
+	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
 // Token is a key pair with its certificates.
 type Token struct {
 	Label  string
 	Public crypto.PublicKey // *ecdsa.PublicKey or *rsa.PublicKey
-	Hash   crypto.Hash      // of what is signed
 	Chain  []*x509.Certificate
 
-	// Sign signs a digest. The result is r and s one after the other, or an RSA signature.
-	Sign func(ctx context.Context, digest []byte) ([]byte, error)
+	// Sign signs a digest of the hash function h. The result is r and s one after the other, or an RSA signature.
+	Sign func(ctx context.Context, h lifecycle.Hash, digest []byte) ([]byte, error)
 }
 
 // Classes, key types and attributes of PKCS #11 that are used here.
@@ -132,4 +133,15 @@ func (o object) matches(template []attribute) bool {
 		}
 	}
 	return true
+}
+
+// bits returns the size of the RSA modulus or the curve.
+func (t *Token) bits() int {
+	switch p := t.Public.(type) {
+	case *rsa.PublicKey:
+		return p.N.BitLen()
+	case *ecdsa.PublicKey:
+		return p.Params().BitSize
+	}
+	return 0
 }

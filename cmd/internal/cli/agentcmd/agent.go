@@ -19,7 +19,11 @@ func NewCmdAgent() *cmdutil.Command {
 		Summary:  "run a local agent for SSH and PKCS#11 clients",
 		Description: `
 			The agent starts in the background and prints the environment variables that clients
-			need. Specify --ssh, --pkcs11 or both.`,
+			need. Specify --ssh, --pkcs11 or both. Refused requests are logged to the file log
+			in the socket directory.
+
+			Each node has its own key pair unless the key is shared. To always sign with the key
+			pair of one node, use --pkcs11 'KEY?node=NAME'.`,
 		Examples: []string{
 			"eval \"$(chancery agent --ssh people)\"",
 			"chancery agent --ssh people --login deploy --foreground --dir /run/user/1000/chancery",

@@ -2,10 +2,10 @@ package agentcmd
 
 import (
 	"context"
-	"crypto"
 	"fmt"
 	"log/slog"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/chancery-project/chancery/client"
@@ -23,20 +23,24 @@ func pkcs11Agent(s *cmdutil.Session) (agent.Surface, error) {
 	if key == "" {
 		return nil, nil
 	}
+	key, node, pinned := strings.Cut(key, "?node=")
+	if strings.Contains(key, "?") || pinned && lifecycle.CheckName("node", node) != nil {
+		return nil, cmdutil.Usagef("--pkcs11 must be KEY or KEY?node=NAME")
+	}
 	c, err := s.Client()
 	if err != nil {
 		return nil, err
 	}
-	load := func(ctx context.Context) (*p11kit.Token, error) { return loadToken(ctx, c, key) }
+	load := func(ctx context.Context) (*p11kit.Token, error) { return loadToken(ctx, c, key, node) }
 	return &agent.PKCS11{Load: load, Log: slog.New(slog.NewTextHandler(s.ErrOut, nil))}, nil
 }
 
 // pkcs11Timeout of one request: the program waits meanwhile.
 const pkcs11Timeout = 20 * time.Second
 
-// loadToken chooses the key pair of the node that answers, because it is there, or else of
-// another one.
-func loadToken(ctx context.Context, c *client.Client, name string) (*p11kit.Token, error) {
+// loadToken loads the key pair of the pinned node. If node is "", it prefers that of the node that
+// responds, which is known to be up.
+func loadToken(ctx context.Context, c *client.Client, name, node string) (*p11kit.Token, error) {
 	ctx, cancel := context.WithTimeout(ctx, pkcs11Timeout)
 	defer cancel()
 	answered := ""
@@ -51,7 +55,7 @@ func loadToken(ctx context.Context, c *client.Client, name string) (*p11kit.Toke
 	var found *wire.Instance
 	for _, v := range k.Versions {
 		for i := range v.Instances {
-			if in := &v.Instances[i]; v.Version == k.ActiveVersion && in.MaySign && (found == nil || in.Node == answered) {
+			if in := &v.Instances[i]; v.Version == k.ActiveVersion && in.MaySign && (node == "" || in.Node == node) && (found == nil || in.Node == answered) {
 				found = in
 			}
 		}
@@ -59,13 +63,13 @@ func loadToken(ctx context.Context, c *client.Client, name string) (*p11kit.Toke
 	if found == nil && k.ActiveVersion == 0 && len(k.Versions) > 0 {
 		return nil, kms.SignsNoMore(k)
 	}
+	if found == nil && node != "" {
+		return nil, wire.Errorf(wire.InstanceNotHere, "node %s has no key pair of %s that may sign", node, name).WithHint("chancery key show %s", name)
+	}
 	if found == nil {
 		return nil, wire.Errorf(wire.NoActiveVersion, "%s has no key pair that may sign", name).WithHint("chancery key show %s", name)
 	}
-	t := &p11kit.Token{Label: name, Hash: crypto.SHA256}
-	if k.Alg == lifecycle.ES384 {
-		t.Hash = crypto.SHA384
-	}
+	t := &p11kit.Token{Label: name}
 	if t.Public, err = userinput.PublicKey("the answer", []byte(found.PEM)); err != nil {
 		return nil, err
 	}
@@ -75,10 +79,10 @@ func loadToken(ctx context.Context, c *client.Client, name string) (*p11kit.Toke
 		}
 	}
 	kid := string(found.KID)
-	t.Sign = func(ctx context.Context, digest []byte) ([]byte, error) {
+	t.Sign = func(ctx context.Context, h lifecycle.Hash, digest []byte) ([]byte, error) {
 		ctx, cancel := context.WithTimeout(ctx, pkcs11Timeout)
 		defer cancel()
-		sig, err := c.Sign(ctx, name, wire.SignRequest{Digest: digest, Hash: k.Alg.Hash(), Format: wire.FormatRaw, KID: kid})
+		sig, err := c.Sign(ctx, name, wire.SignRequest{Digest: digest, Hash: h, Format: wire.FormatRaw, KID: kid})
 		if err != nil {
 			return nil, err
 		}

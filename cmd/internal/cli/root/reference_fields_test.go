@@ -44,6 +44,7 @@ var fieldTexts = map[string]string{
 	"confirm_withdraw": "End the verify window early once all required consumers have dropped the old version.",
 	"destroy_retired":  "Erase a version `destroy_wait` after a rotation removes it from the trust set.",
 	"require":          "Attributes that the HSM must report for each key pair: `non-extractable`, `generated-inside`. The software key store satisfies neither.",
+	"hashes":           "Hash functions allowed for submitted digests: `SHA-256`, `SHA-384`, `SHA-512`. An empty list allows all three, or only SHA-256 for PS256. Messages and JWTs always use the hash of the key's algorithm.",
 	"after_recovery":   "Set to `sign` to resume signing after a [recovery](../operations/disaster-recovery.md#lost-quorum) without `cluster confirm-recovery`. It does not apply after a restore.",
 }
 

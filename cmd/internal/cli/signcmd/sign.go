@@ -212,6 +212,7 @@ func digestOf(in io.Reader, want lifecycle.Hash) (wire.SignRequest, error) {
 			}
 		}
 	}
+	named := want   // without a name, the node requires the hash of the key's algorithm
 	if want == "" { // the algorithm is unknown
 		if want = lifecycle.SHA256; len(b) == lifecycle.SHA384.Size() {
 			want = lifecycle.SHA384
@@ -220,5 +221,5 @@ func digestOf(in io.Reader, want lifecycle.Hash) (wire.SignRequest, error) {
 	if len(b) != want.Size() {
 		return wire.SignRequest{}, wire.Errorf(wire.BadDigest, "the digest has %d bytes, %s has %d", len(b), want, want.Size())
 	}
-	return wire.SignRequest{Digest: b, Hash: want}, nil
+	return wire.SignRequest{Digest: b, Hash: named}, nil
 }
