@@ -2,7 +2,6 @@ package transport
 
 import (
 	"container/list"
-	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"net"
@@ -62,15 +61,13 @@ func (c *connections) move(conn net.Conn, s http.ConnState) (victim net.Conn) {
 // peer is stored with a connection, so that the key of a client certificate is hashed only
 // once.
 type peer struct {
+	socket net.Addr // see SocketAddr
+
 	once sync.Once
 	spki string
 }
 
 type connKey struct{}
-
-func withConn(ctx context.Context, _ net.Conn) context.Context {
-	return context.WithValue(ctx, connKey{}, new(peer))
-}
 
 // PeerSPKI returns the hex SHA-256 of the public key (SPKI) of the client certificate, ""
 // without one. The handshake has proven that the client has the private key. Who signed the

@@ -18,6 +18,7 @@ import (
 type ServerOptions struct {
 	TLS            *tls.Config // nil = plain HTTP
 	PlainToo       bool        // with TLS: also accept plain HTTP
+	Proxies        TrustedProxies
 	Logger         *slog.Logger
 	MaxConnections int           // 0 = DefaultConnections
 	HeaderTimeout  time.Duration // 0 = wire.HeaderTimeout
@@ -62,7 +63,7 @@ func newServer(l net.Listener, h http.Handler, o ServerOptions) (*http.Server, n
 	o.Logger = cmp.Or(o.Logger, slog.Default())
 	conns := newConnections(cmp.Or(o.MaxConnections, DefaultConnections))
 	srv := &http.Server{
-		Handler:           boundBodies(h, cmp.Or(o.BodyTimeout, wire.BodyTimeout)),
+		Handler:           boundBodies(o.Proxies.handler(h), cmp.Or(o.BodyTimeout, wire.BodyTimeout)),
 		ReadHeaderTimeout: cmp.Or(o.HeaderTimeout, wire.HeaderTimeout),
 		IdleTimeout:       wire.IdleTimeout,
 		WriteTimeout:      writeTimeout,
@@ -74,11 +75,13 @@ func newServer(l net.Listener, h http.Handler, o ServerOptions) (*http.Server, n
 	if o.OnShutdown != nil {
 		srv.RegisterOnShutdown(o.OnShutdown)
 	}
+	l = o.Proxies.listener(l, srv.ReadHeaderTimeout)
 	if o.TLS == nil {
 		return srv, l
 	}
 	c := o.TLS.Clone()
 	c.MinVersion = max(c.MinVersion, tls.VersionTLS12)
+	c.CipherSuites = CipherSuites()
 	c.NextProtos = []string{"h2", "http/1.1"}
 	c.DynamicRecordSizingDisabled = true // clients need the whole response, and each small record costs a system call
 	srv.TLSConfig = c

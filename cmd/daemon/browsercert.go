@@ -8,6 +8,8 @@ import (
 	"log/slog"
 	"sync"
 	"time"
+
+	"github.com/chancery-project/chancery/transport"
 )
 
 // browserCert is a certificate for the console from a CA that browsers trust. The API
@@ -39,7 +41,7 @@ func (b *browserCert) load(now time.Time) error {
 	callers := x509.NewCertPool()
 	callers.AppendCertsFromPEM(b.callers())
 	b.read = now
-	b.config = &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{cert}, ClientAuth: tls.RequestClientCert, ClientCAs: callers, NextProtos: []string{"h2", "http/1.1"}}
+	b.config = &tls.Config{MinVersion: tls.VersionTLS12, CipherSuites: transport.CipherSuites(), Certificates: []tls.Certificate{cert}, ClientAuth: tls.RequestClientCert, ClientCAs: callers, NextProtos: []string{"h2", "http/1.1"}}
 	return nil
 }
 
@@ -63,6 +65,9 @@ func (b *browserCert) forClient(hello *tls.ClientHelloInfo) (*tls.Config, error)
 // apiTLS returns the TLS configuration of the API listener.
 func (d *Daemon) apiTLS() (*tls.Config, error) {
 	c, files := d.tls(), d.config.TLS
+	if files.APIMinVersion == "1.2" {
+		c.MinVersion = tls.VersionTLS12
+	}
 	if files.BrowserCert == "" {
 		return c, nil
 	}

@@ -22,21 +22,22 @@ import (
 // Config is the content of chancery.toml: the settings of one node. Settings of the whole
 // cluster are in the log; see `chancery cluster set`.
 type Config struct {
-	NodeName   string    `toml:"node_name"`
-	DataDir    string    `toml:"data_dir"`
-	Region     string    `toml:"region"`      // where the node is, such as eu-west
-	WriteAhead bool      `toml:"write_ahead"` // see cluster.Config.SyncBolt
-	Guard      string    `toml:"guard"`       // where the rollback guard is: "token", "file:DIR" or "off"
-	Console    bool      `toml:"console"`     // pages for browsers on the API listener
-	Pprof      bool      `toml:"pprof"`       // Go profiles on the metrics listener
-	Listen     Listen    `toml:"listen"`
-	Advertise  Advertise `toml:"advertise"`
-	TLS        TLS       `toml:"tls"`
-	Cluster    Cluster   `toml:"cluster"`
-	KeyStore   KeyStore  `toml:"keystore"`
-	Backup     Backup    `toml:"backup"`
-	Limits     Limits    `toml:"limits"`
-	Log        Log       `toml:"log"`
+	NodeName   string         `toml:"node_name"`
+	DataDir    string         `toml:"data_dir"`
+	Region     string         `toml:"region"`      // where the node is, such as eu-west
+	WriteAhead bool           `toml:"write_ahead"` // see cluster.Config.SyncBolt
+	Guard      string         `toml:"guard"`       // where the rollback guard is: "token", "file:DIR" or "off"
+	Console    bool           `toml:"console"`     // pages for browsers on the API listener
+	Pprof      bool           `toml:"pprof"`       // Go profiles on the metrics listener
+	Listen     Listen         `toml:"listen"`
+	Advertise  Advertise      `toml:"advertise"`
+	TLS        TLS            `toml:"tls"`
+	Proxies    TrustedProxies `toml:"trusted_proxies"`
+	Cluster    Cluster        `toml:"cluster"`
+	KeyStore   KeyStore       `toml:"keystore"`
+	Backup     Backup         `toml:"backup"`
+	Limits     Limits         `toml:"limits"`
+	Log        Log            `toml:"log"`
 
 	pin          []byte // read by SwitchUser if only root can read pin_file
 	discardLost  bool   // see DiscardLostEntries
@@ -68,6 +69,8 @@ type TLS struct {
 	PlainPublic bool     `toml:"plain_public"` // the public listener speaks HTTP; trust anchors are then served on loopback only
 	BrowserCert string   `toml:"browser_cert"` // for the API listener and the host names in it; see browserCert
 	BrowserKey  string   `toml:"browser_key"`
+
+	APIMinVersion string `toml:"api_min_version"` // "1.2" or "1.3"
 }
 
 // Cluster describes the cluster that this node founds.
@@ -136,6 +139,7 @@ func LoadConfig(path string, environ []string) (Config, error) {
 		WriteAhead: true,
 		Console:    true,
 		Listen:     Listen{API: ":7600", Public: ":7601", Node: ":7602", Gossip: ":7603", Metrics: "127.0.0.1:7604"},
+		TLS:        TLS{APIMinVersion: "1.3"},
 		KeyStore:   KeyStore{Driver: hsm.DriverSoft, Process: processChild},
 		Backup:     Backup{HookSeconds: 600},
 		Limits:     Limits{TimestampsPerMinute: 6000, ACMEAccountsPerHour: 1000},
@@ -307,6 +311,12 @@ func (c *Config) check() error {
 	}
 	if (c.TLS.BrowserCert == "") != (c.TLS.BrowserKey == "") {
 		return errors.New("tls: browser_cert and browser_key belong together: name both files, or none")
+	}
+	if v := c.TLS.APIMinVersion; v != "" && v != "1.2" && v != "1.3" {
+		return fmt.Errorf(`tls.api_min_version: %q must be "1.2" or "1.3"`, v)
+	}
+	if _, _, err := c.Proxies.parse(); err != nil {
+		return err
 	}
 	if c.Pprof && c.Listen.Metrics == "off" {
 		return errors.New("pprof requires the metrics listener: set listen.metrics to an address")

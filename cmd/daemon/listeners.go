@@ -28,7 +28,11 @@ func (d *Daemon) startListeners(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	limits := transport.ServerOptions{MaxConnections: most, Logger: d.log}
+	apiProxies, publicProxies, err := d.config.Proxies.parse()
+	if err != nil {
+		return err
+	}
+	limits := transport.ServerOptions{MaxConnections: most, Logger: d.log, Proxies: apiProxies}
 	var pages http.Handler
 	if d.config.Console {
 		pages = console.New(func(ctx context.Context, remote, token string, index uint64) (time.Time, error) {
@@ -36,8 +40,8 @@ func (d *Daemon) startListeners(ctx context.Context) error {
 		}, time.Now)
 	}
 	d.api = api.New(api.Config{Pages: pages, Node: d.config.NodeName, Version: d.version, Service: d.service, Signer: d.signer, Issuing: d.issuing, ACME: d.acme, Consumers: d.consumers, Sets: d.sets, Logger: d.log, Metrics: d.metrics, Ready: d.readyFor,
-		ForwardTransport: &http.Transport{TLSClientConfig: d.clientTLS(), MaxIdleConnsPerHost: 64, IdleConnTimeout: 50 * time.Second, ForceAttemptHTTP2: false},
-		PublicURL:        d.publicURL(), Journal: d.journal, ReadJournal: d.readJournal, Tally: d.usage.Count, Cluster: d.clusterStatus, Fencing: d.fencing, AwaitFence: d.node.AwaitFence, Partition: d.provision, Snapshot: d.node.WriteSnapshot, EncodeJoinToken: d.encodeJoinToken, Certify: d.certify,
+		ForwardTransport: &http.Transport{TLSClientConfig: d.relayTLS(), MaxIdleConnsPerHost: 64, IdleConnTimeout: 50 * time.Second, ForceAttemptHTTP2: false},
+		PublicURL:        d.publicURL(), Journal: d.journal, ReadJournal: d.readJournal, Tally: d.usage.Count, Cluster: d.clusterStatus, Fencing: d.fencing, AwaitFence: d.node.AwaitFence, Partition: d.provision, Snapshot: d.node.WriteSnapshot, EncodeJoinToken: d.encodeJoinToken, Certify: d.certify, IsNode: d.isMember,
 		Inventory: d.provision.State, CRLs: d.crls, LostEntries: caller{d.client},
 		Limits: api.Limits{PerPrincipal: rate(d.config.Limits.RequestsPerSecond), Server: limits}})
 	d.caches.add(d.api.Drop)
@@ -62,8 +66,10 @@ func (d *Daemon) startListeners(ctx context.Context) error {
 	pub := public.New(config)
 	d.caches.add(pub.Drop)
 	options := limits
+	options.Proxies = publicProxies
 	if !d.config.TLS.PlainPublic {
 		options.TLS, options.PlainToo = d.tls(), true // verifiers ask for CRLs and OCSP without TLS (RFC 5280 section 8)
+		options.TLS.MinVersion = tls.VersionTLS12
 	}
 	d.serve("the public", func() error { return transport.Serve(ctx, verifiers, pub, options) })
 

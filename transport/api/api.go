@@ -89,6 +89,8 @@ type Config struct {
 	Snapshot func(ctx context.Context, w io.Writer) error
 	// Certify makes a certificate for a principal's public key; nil = this node cannot.
 	Certify func(principal string, public crypto.PublicKey) (*x509.Certificate, error)
+	// IsNode reports whether a client certificate is that of a cluster member; nil = none is.
+	IsNode func(chain []*x509.Certificate) bool
 	// EncodeJoinToken makes the text of a join token, which contains the CA's hash and
 	// addresses, and the command that uses it.
 	EncodeJoinToken func(s authority.JoinSecret) (token, command string, err error)
@@ -201,6 +203,9 @@ func (a *API) mux() http.Handler {
 	byPath := map[string][]string{}
 	for _, r := range a.operations {
 		m.HandleFunc(r.method+" "+r.pattern, a.serve(r))
+		if r.kind == probe { // load balancers such as HAProxy probe with OPTIONS by default
+			m.HandleFunc(http.MethodOptions+" "+r.pattern, a.serve(r))
+		}
 		byPath[r.pattern] = append(byPath[r.pattern], r.method)
 	}
 	for pattern, methods := range byPath {

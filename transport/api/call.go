@@ -64,7 +64,7 @@ type raw struct {
 // the route's function and writes the answer.
 func (a *API) serve(rt *route) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		c := &call{API: a, w: w, r: r, route: rt, began: time.Now()}
+		c := &call{API: a, w: w, r: a.withRelayedClient(r), route: rt, began: time.Now()}
 		defer c.recover()
 		if rt.kind == sign && a.Signer != nil {
 			c.receivedAt = a.Signer.Elapsed()

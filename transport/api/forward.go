@@ -82,6 +82,8 @@ func (c *call) relay(leader *lifecycle.Node) error {
 		req.Header.Del(name)
 	}
 	req.Header[headerForwarded] = []string{c.Node}
+	req.Header[headerClientAddr] = []string{c.r.RemoteAddr}
+	req.Header.Del("X-Forwarded-For") // the leader may count this node among its trusted proxies
 	resp, err := c.ForwardTransport.RoundTrip(req)
 	if err != nil {
 		c.Logger.Warn("forward a request", "node", leader.Name, "request_id", c.requestID, "err", err)

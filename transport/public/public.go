@@ -195,7 +195,9 @@ func (p *Public) serve(w http.ResponseWriter, r *http.Request, name string, m *t
 }
 
 func (c *call) admit() error {
-	if c.r.Method != http.MethodGet && c.r.Method != http.MethodHead {
+	// Load balancers such as HAProxy probe with OPTIONS by default.
+	probe := c.r.Method == http.MethodOptions && (c.name == wire.PathLive || c.name == wire.PathReady)
+	if c.r.Method != http.MethodGet && c.r.Method != http.MethodHead && !probe {
 		c.w.Header()["Allow"] = []string{"GET, HEAD"}
 		return wire.Errorf(wire.MethodNotAllowed, "%s takes GET and HEAD", c.r.URL.Path)
 	}
@@ -246,7 +248,7 @@ func (c *call) readAny(unconfirmed func(*state.View) bool) (ledger.Snapshot, led
 // anchorsAllowed refuses to send trusted keys or certificates over a connection that others
 // could change.
 func (c *call) anchorsAllowed(snap ledger.Snapshot) error {
-	if c.r.TLS != nil || isLoopback(c.r.RemoteAddr) {
+	if c.r.TLS != nil || isLoopback(transport.SocketAddr(c.r)) {
 		return nil
 	}
 	if row := snap.Cluster(); row != nil && row.Settings.InsecureTrustAnchors {

@@ -1,0 +1,47 @@
+package daemon
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"time"
+
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/transport"
+)
+
+// TrustedProxies lists, for each listener, the proxies that may report a client's address.
+type TrustedProxies struct {
+	API          []string              `toml:"api"`
+	APIHeader    transport.ProxyHeader `toml:"api_header"`
+	Public       []string              `toml:"public"`
+	PublicHeader transport.ProxyHeader `toml:"public_header"`
+}
+
+func (p TrustedProxies) parse() (api, public transport.TrustedProxies, err error) {
+	if api, err = transport.ParseTrustedProxies(p.API, p.APIHeader); err != nil {
+		return api, public, fmt.Errorf("trusted_proxies.api and api_header: %w", err)
+	}
+	if public, err = transport.ParseTrustedProxies(p.Public, p.PublicHeader); err != nil {
+		return api, public, fmt.Errorf("trusted_proxies.public and public_header: %w", err)
+	}
+	return api, public, nil
+}
+
+// relayTLS returns the TLS configuration for relaying requests to the leader. The node's
+// certificate lets the leader accept the client address that comes with them.
+func (d *Daemon) relayTLS() *tls.Config {
+	c := d.clientTLS()
+	c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return d.cert.TLS(), nil }
+	return c
+}
+
+// isMember reports whether chain is the certificate of a current member of the cluster.
+func (d *Daemon) isMember(chain []*x509.Certificate) bool {
+	id, err := d.cert.Bundle().VerifyNode(chain, d.files.member.ClusterID, time.Now())
+	if err != nil {
+		return false
+	}
+	row := d.node.View().Node(id)
+	return row != nil && row.Status == lifecycle.Member
+}
