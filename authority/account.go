@@ -28,6 +28,20 @@ type Binding struct {
 	Principal string            `cbor:"2,keyasint"`
 	Issuer    lifecycle.KeyID   `cbor:"3,keyasint"`
 	ExpiresAt lifecycle.Instant `cbor:"4,keyasint"`
+	Uses      int               `cbor:"5,keyasint,omitempty"` // number of accounts; 0 = one
+}
+
+// MaxBindingUses is the most accounts that one binding can register.
+const MaxBindingUses = 100
+
+// AccountIDs returns the IDs of the accounts that the binding can register. The log accepts each
+// ID only once, which enforces the number of uses.
+func (b *Binding) AccountIDs() []string {
+	ids := []string{b.ID}
+	for use := 1; use < b.Uses; use++ {
+		ids = append(ids, fmt.Sprintf("%s%02x", b.ID, use))
+	}
+	return ids
 }
 
 // DefaultBindingTTL is how long a binding can be used if its creator names no time.
@@ -36,7 +50,7 @@ const DefaultBindingTTL = lifecycle.Day
 // Bind checks whether the caller may create a binding, and records the decision in the audit
 // journal. A binding is worth as much as a token of its principal, so it needs the same
 // right. There is no log entry: nodes verify the binding itself.
-func (s *Service) Bind(ctx context.Context, req Request, principal, issuer string, ttl lifecycle.Milliseconds) (b Binding, err error) {
+func (s *Service) Bind(ctx context.Context, req Request, principal, issuer string, ttl lifecycle.Milliseconds, uses int) (b Binding, err error) {
 	fresh, err := s.ledger.Read(ctx, ledger.Freshness{Level: ledger.Linearizable})
 	if err != nil {
 		return b, fmt.Errorf("confirm that the binding may be made: %w", err)
@@ -46,6 +60,13 @@ func (s *Service) Bind(ctx context.Context, req Request, principal, issuer strin
 	}
 	ttl = cmp.Or(ttl, DefaultBindingTTL)
 	b = Binding{ID: randomHex(8), Principal: principal, Issuer: lifecycle.KeyID(issuer), ExpiresAt: s.Now().Add(ttl)}
+	if uses < 0 || uses > MaxBindingUses {
+		return b, Refuse(state.Invalid, "", "a binding can have 1 to %d uses, not %d", MaxBindingUses, uses)
+	}
+	accounts := "one ACME account"
+	if uses > 1 {
+		b.Uses, accounts = uses, fmt.Sprintf("%d ACME accounts", uses)
+	}
 	if err := checkBinding(fresh.View, &b); err != nil {
 		return b, err
 	}
@@ -56,7 +77,7 @@ func (s *Service) Bind(ctx context.Context, req Request, principal, issuer strin
 	if err := o.Err(); err != nil {
 		return b, err
 	}
-	what := fmt.Sprintf("binding %s: one ACME account of %s at %s, until %s", b.ID, principal, issuer, b.ExpiresAt)
+	what := fmt.Sprintf("binding %s: %s of %s at %s, until %s", b.ID, accounts, principal, issuer, b.ExpiresAt)
 	if _, err := s.audit.Append(ctx, audit.Record{Kind: audit.Decision, Principal: req.Caller.Principal, Verb: string(access.TokenEdit), Key: issuer, RequestID: req.RequestID,
 		Remote: req.Caller.Remote, Allowed: true, Detail: what, Index: fresh.Position().Index}); err != nil {
 		return b, fmt.Errorf("%w: %w", ErrAudit, err)

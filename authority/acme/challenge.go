@@ -9,6 +9,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/acme/prove"
@@ -86,8 +87,9 @@ func (d *Service) Prove(ctx context.Context, m Message, id string) (*Authorizati
 
 // checkProof looks at the name and records what it found.
 func (d *Service) checkProof(ctx context.Context, s *sender, a *authorization, kind, token string) error {
-	if !d.attempts.take(a.Account, d.Clock()) {
-		return &Problem{Kind: RateLimited, Detail: fmt.Sprintf("an account can try %d challenges a minute", perMinute), Again: minute}
+	if now := d.Clock(); d.failures.count(a.Account, now) >= maxFailedValidations || !d.attempts.take(a.Account, now, maxValidations) {
+		return &Problem{Kind: RateLimited, Again: time.Minute,
+			Detail: fmt.Sprintf("an account is limited to %d failed validations and %d validations in total a minute", maxFailedValidations, maxValidations)}
 	}
 	print, err := s.key.Thumbprint(crypto.SHA256)
 	if err != nil {
@@ -101,6 +103,7 @@ func (d *Service) checkProof(ctx context.Context, s *sender, a *authorization, k
 	err = d.Prover.Prove(ctx, q)
 	if f, ok := errors.AsType[*prove.Failure](err); ok {
 		r.Status, r.Problem, r.Detail = lifecycle.NameNotProved, f.Kind, f.Detail
+		d.failures.take(a.Account, d.Clock(), maxFailedValidations)
 	} else if err != nil {
 		return err
 	}

@@ -6,40 +6,48 @@ import (
 	"time"
 )
 
-// perMinute is how many challenges an account may try: more than any client needs.
+// Limits on challenge validations per account and minute. Clients answer all challenges of an order
+// at once, so the total has room for several orders of the largest size.
 const (
-	perMinute = 10
-	minute    = time.Minute
+	maxFailedValidations = 10
+	maxValidations       = 300
 )
 
-// limiter counts what somebody has done in the last minute.
+// limiter counts events per account over the last minute.
 type limiter struct {
 	mu    sync.Mutex
-	done  map[string][]time.Time // the oldest first; guarded by mu, as is swept
+	done  map[string][]time.Time // oldest first; guarded by mu, as is swept
 	swept time.Time
 }
 
-// take reports whether somebody may do one more.
-func (l *limiter) take(who string, now time.Time) bool {
+func lastMinute(list []time.Time, now time.Time) []time.Time {
+	for len(list) > 0 && now.Sub(list[0]) >= time.Minute {
+		list = list[1:]
+	}
+	return list
+}
+
+// take records an event and reports true, unless the account has reached the limit.
+func (l *limiter) take(account string, now time.Time, limit int) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	recent := func(list []time.Time) []time.Time {
-		for len(list) > 0 && now.Sub(list[0]) >= minute {
-			list = list[1:]
-		}
-		return list
-	}
-	if now.Sub(l.swept) >= minute {
-		maps.DeleteFunc(l.done, func(_ string, list []time.Time) bool { return len(recent(list)) == 0 })
+	if now.Sub(l.swept) >= time.Minute {
+		maps.DeleteFunc(l.done, func(_ string, list []time.Time) bool { return len(lastMinute(list, now)) == 0 })
 		l.swept = now
 	}
-	list := recent(l.done[who])
-	if len(list) >= perMinute {
+	list := lastMinute(l.done[account], now)
+	if len(list) >= limit {
 		return false
 	}
 	if l.done == nil {
 		l.done = map[string][]time.Time{}
 	}
-	l.done[who] = append(list, now)
+	l.done[account] = append(list, now)
 	return true
+}
+
+func (l *limiter) count(account string, now time.Time) int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(lastMinute(l.done[account], now))
 }

@@ -33,6 +33,7 @@ type order struct {
 	Names    []string          `cbor:"5,keyasint"` // as they were asked for; an IP address reads as one
 	Random   []byte            `cbor:"6,keyasint"` // tells it from others with the same names
 	Replaces []byte            `cbor:"7,keyasint,omitempty"`
+	NotAfter lifecycle.Instant `cbor:"8,keyasint,omitempty"` // 0 = the profile's default
 }
 
 const (

@@ -30,7 +30,7 @@ type Config struct {
 	Elapsed   func() time.Duration // what the signer ages requests by
 
 	// LimitAccounts is called for each new account without a binding, and rejects it with an
-	// error. A binding needs no limit, because it opens one account. nil = no limit.
+	// error. A binding needs no limit, because it opens a fixed number of accounts. nil = no limit.
 	LimitAccounts func(remote string) error
 }
 
@@ -40,7 +40,8 @@ type Service struct {
 	secrets  secrets
 	keys     hsm.KeyCache // of the accounts
 	seen     seen
-	attempts limiter
+	attempts limiter // of challenge validations
+	failures limiter
 	turns    turns
 }
 
@@ -96,6 +97,7 @@ type Order struct {
 	ID             string // what its URL ends in
 	Status         string // pending, ready, processing, valid or invalid
 	Ends           lifecycle.Instant
+	NotAfter       lifecycle.Instant // as requested; 0 = the profile's default
 	Profile        string
 	Names          []Identifier
 	Authorizations []string // what their URLs end in
@@ -136,8 +138,8 @@ func (d *Service) NewOrder(ctx context.Context, m Message) (*Order, error) {
 	if err := s.read(&in); err != nil {
 		return nil, err
 	}
-	if in.NotBefore != "" || in.NotAfter != "" {
-		return nil, refuse(Malformed, "notBefore and notAfter are set by the profile: leave them out")
+	if in.NotBefore != "" {
+		return nil, refuse(Malformed, "notBefore is not supported, because certificates are valid from issuance: omit it")
 	}
 	is, err := d.issuer(m.Issuer)
 	if err != nil {
@@ -146,6 +148,9 @@ func (d *Service) NewOrder(ctx context.Context, m Message) (*Order, error) {
 	o := newOrder()
 	o.Account, o.Issuer, o.At = s.account.ID, m.Issuer, d.now()
 	if o.Profile, err = chooseProfile(is, in.Profile); err != nil {
+		return nil, err
+	}
+	if o.NotAfter, err = d.parseNotAfter(&o, in.NotAfter); err != nil {
 		return nil, err
 	}
 	if o.Names, err = d.checkNames(s, &o, in.Identifiers); err != nil {
@@ -223,7 +228,7 @@ func (d *Service) checkNames(s *sender, o *order, asked []Identifier) (names []s
 }
 
 func (d *Service) show(o *order, text string, now standing) (*Order, error) {
-	out := &Order{ID: text, Status: now.status, Ends: o.ends(), Profile: o.Profile, Problem: problemOf(now.failed)}
+	out := &Order{ID: text, Status: now.status, Ends: o.ends(), NotAfter: o.NotAfter, Profile: o.Profile, Problem: problemOf(now.failed)}
 	for _, name := range o.Names {
 		a, err := d.secrets.authenticate("authorization", command.Marshal(o.authorization(name)))
 		if err != nil {
@@ -346,7 +351,7 @@ func (d *Service) Finalize(ctx context.Context, m Message, text string) (*Order,
 	if err := d.checkReady(ctx, s, o); err != nil {
 		return nil, err
 	}
-	ask := issuing.Order{Caller: s.caller(), Issuer: o.Issuer, Profile: o.Profile,
+	ask := issuing.Order{Caller: s.caller(), Issuer: o.Issuer, Profile: o.Profile, NotAfter: o.NotAfter,
 		CSR: csr, Parsed: request, Names: o.names(), OnlyNames: true, Store: true} // the client downloads it later, from any node
 	if len(o.Replaces) > 0 {
 		serial := lifecycle.Serial(o.Replaces)

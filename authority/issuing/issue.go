@@ -32,10 +32,19 @@ type Order struct {
 	Names      pki.Names              // added to those in CSR
 	OnlyNames  bool                   // use Names instead of those in CSR
 	TTL        lifecycle.Milliseconds // 0 = the profile's default
+	NotAfter   lifecycle.Instant      // exact expiry, instead of TTL; 0 = use TTL
 	Replaces   *lifecycle.Serial      // renews this one
 	Store      bool                   // store the certificate even if the profile has store = false
 	Subject    []string               // attributes that the certificate must have, as TYPE=VALUE
 	Policies   []string               // OIDs that it must have
+}
+
+// ttlFrom returns the requested lifetime of a certificate that is issued now.
+func (o *Order) ttlFrom(now lifecycle.Instant) lifecycle.Milliseconds {
+	if o.NotAfter == 0 {
+		return o.TTL
+	}
+	return max(1, lifecycle.Milliseconds(o.NotAfter-now)) // 0 would select the default
 }
 
 // digest identifies the content of an order. A request id that is used again with another
@@ -48,6 +57,9 @@ func (o *Order) digest() [32]byte {
 	}
 	if o.Replaces != nil {
 		h.Write(o.Replaces[:])
+	}
+	if o.NotAfter != 0 {
+		fmt.Fprintf(h, "not after %d", o.NotAfter)
 	}
 	if o.OnlyNames {
 		io.WriteString(h, "only names")
@@ -246,7 +258,7 @@ func (s *Service) draft(m signing.Authorization, j *issuance) ([]byte, error) {
 	}
 	now := s.now()
 	j.draft, err = ca.Draft(pki.Order{Request: j.request, Requester: callerRequester(m.View, m.Key.ID, j.Caller), Profile: profile,
-		Serial: s.newSerial(), Now: now, TTL: j.TTL, Unstored: j.unstored != nil, AllowCA: isCA})
+		Serial: s.newSerial(), Now: now, TTL: j.ttlFrom(now), Unstored: j.unstored != nil, AllowCA: isCA})
 	if err != nil {
 		return nil, refuseDraft(j.Issuer, err)
 	}

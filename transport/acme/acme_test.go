@@ -107,7 +107,7 @@ func TestDirectory(t *testing.T) {
 	refused(t, f.send(0, http.MethodGet, base+"/directory", "", nil), acme.Malformed, "speaks ACME")
 	refused(t, f.send(0, http.MethodGet, "https://pki.test/acme/other/directory", "", nil), acme.Malformed, "speaks ACME")
 	refused(t, f.send(0, http.MethodGet, base+"/nothing", "", nil), acme.Malformed, "no path")
-	refused(t, f.send(0, http.MethodPost, base+"/directory", joseType, nil), acme.Malformed, "does not take POST")
+	refused(t, f.send(0, http.MethodPut, base+"/directory", joseType, nil), acme.Malformed, "does not take PUT")
 }
 
 func TestAccounts(t *testing.T) {

@@ -149,9 +149,11 @@ func (f *fixture) speak(profiles ...string) {
 }
 
 // binding of a principal, made by the admin.
-func (f *fixture) binding(principal string) acme.Credential {
+func (f *fixture) binding(principal string) acme.Credential { return f.bindingFor(principal, 1) }
+
+func (f *fixture) bindingFor(principal string, uses int) acme.Credential {
 	f.Helper()
-	b, err := f.service.Bind(f.Context(), authority.Request{Caller: authority.Caller{Principal: ledgertest.Admin}, RequestID: uuid.Must(uuid.NewV7()).String()}, principal, "corp", lifecycle.Hour)
+	b, err := f.service.Bind(f.Context(), authority.Request{Caller: authority.Caller{Principal: ledgertest.Admin}, RequestID: uuid.Must(uuid.NewV7()).String()}, principal, "corp", lifecycle.Hour, uses)
 	if err != nil {
 		f.Fatal(err)
 	}

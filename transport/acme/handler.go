@@ -17,6 +17,7 @@ import (
 	"maps"
 	"net/http"
 	"runtime/debug"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -178,16 +179,18 @@ func (h *Handler) answer(ctx context.Context, q *Request) (a Answer, err error) 
 	if !ok || (args != "") != rt.named {
 		return a, &acme.Problem{Kind: acme.NotFound, Detail: fmt.Sprintf("there is no path %.100q", q.Path)}
 	}
-	if (q.Method == http.MethodPost) == rt.get || q.Method != http.MethodPost && q.Method != http.MethodGet && q.Method != http.MethodHead {
+	if allowed := rt.methods(); !slices.Contains(allowed, q.Method) {
 		a := h.refuse(q, wire.Errorf(wire.MethodNotAllowed, "%s does not take %s", q.Path, q.Method))
-		a.Header.Set("Allow", http.MethodPost)
-		if rt.get {
-			a.Header.Set("Allow", "GET, HEAD")
-		}
+		a.Header.Set("Allow", strings.Join(allowed, ", "))
 		return a, nil
 	}
 	if q.Method == http.MethodPost && q.Type != "application/jose+json" {
 		return a, wire.Errorf(wire.UnsupportedMedia, "send application/jose+json, not %.100q", q.Type)
+	}
+	if q.Method == http.MethodPost && rt.get {
+		if err := h.Service.VerifyRead(ctx, c.message()); err != nil {
+			return a, err
+		}
 	}
 	return rt.answer(c, ctx, args)
 }

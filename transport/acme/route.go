@@ -24,6 +24,18 @@ type route struct {
 	answer func(*call, context.Context, string) (Answer, error)
 }
 
+// methods returns the allowed HTTP methods. The directory and new-nonce also accept POST-as-GET
+// (RFC 8555 section 6.3).
+func (r route) methods() []string {
+	switch {
+	case !r.get:
+		return []string{http.MethodPost}
+	case r.named:
+		return []string{http.MethodGet, http.MethodHead}
+	}
+	return []string{http.MethodGet, http.MethodHead, http.MethodPost}
+}
+
 var routes = map[string]route{
 	"directory":    {get: true, answer: (*call).directory},
 	"new-nonce":    {get: true, answer: (*call).nonce},
@@ -115,11 +127,23 @@ func (c *call) newAccount(ctx context.Context, _ string) (Answer, error) {
 }
 
 func (c *call) account(ctx context.Context, id string) (Answer, error) {
+	if owner, ok := strings.CutSuffix(id, "/orders"); ok {
+		return c.orders(ctx, owner)
+	}
 	a, err := c.Service.Account(ctx, c.message(), id)
 	if err != nil {
 		return Answer{}, err
 	}
 	return c.showAccount(http.StatusOK, a)
+}
+
+// orders serves the list that RFC 8555 section 7.1.2 requires. It has no entries, because an order
+// exists only in its URL.
+func (c *call) orders(ctx context.Context, account string) (Answer, error) {
+	if err := c.Service.VerifyOwnerRead(ctx, c.message(), account); err != nil {
+		return Answer{}, err
+	}
+	return object(http.StatusOK, map[string][]string{"orders": {}})
 }
 
 func (c *call) changeKey(ctx context.Context, _ string) (Answer, error) {
@@ -131,16 +155,18 @@ func (c *call) changeKey(ctx context.Context, _ string) (Answer, error) {
 }
 
 func (c *call) showAccount(status int, a *acme.Account) (Answer, error) {
+	url := "https://" + c.Host + acme.AccountPath(c.issuer, a.ID)
 	w := struct {
 		Status  string   `json:"status"`
 		Contact []string `json:"contact,omitempty"`
-	}{"valid", a.Contact}
+		Orders  string   `json:"orders"`
+	}{"valid", a.Contact, url + "/orders"}
 	if a.Revoked {
 		w.Status = "deactivated"
 	}
 	out, err := object(status, w)
 	if err == nil {
-		out.Header.Set("Location", "https://"+c.Host+acme.AccountPath(c.issuer, a.ID))
+		out.Header.Set("Location", url)
 	}
 	return out, err
 }
@@ -168,6 +194,7 @@ func (c *call) showOrder(status int, o *acme.Order, err error) (Answer, error) {
 	w := struct {
 		Status         string            `json:"status"`
 		Expires        string            `json:"expires"`
+		NotAfter       string            `json:"notAfter,omitempty"`
 		Profile        string            `json:"profile"`
 		Identifiers    []acme.Identifier `json:"identifiers"`
 		Authorizations []string          `json:"authorizations"`
@@ -176,6 +203,9 @@ func (c *call) showOrder(status int, o *acme.Order, err error) (Answer, error) {
 		Replaces       string            `json:"replaces,omitempty"`
 		Error          *problem          `json:"error,omitempty"`
 	}{Status: o.Status, Expires: date(o.Ends), Profile: o.Profile, Identifiers: o.Names, Finalize: url + "/finalize", Replaces: o.Replaces}
+	if o.NotAfter != 0 {
+		w.NotAfter = date(o.NotAfter)
+	}
 	if o.Problem != nil {
 		w.Error = document(o.Problem)
 	}

@@ -20,7 +20,7 @@ func (c *call) bindAccount(in *wire.BindAccount) (any, error) {
 	if c.ACME == nil {
 		return nil, wire.Errorf(wire.NotAvailable, "this node binds no accounts").WithHint("try another node")
 	}
-	b, err := c.Service.Bind(c.r.Context(), req, in.Principal, in.Issuer, in.TTL)
+	b, err := c.Service.Bind(c.r.Context(), req, in.Principal, in.Issuer, in.TTL, in.Uses)
 	if err != nil {
 		return nil, err
 	}

@@ -54,7 +54,8 @@ type TokenAccount struct {
 type BindAccount struct {
 	Principal string                 `json:"principal"`
 	Issuer    string                 `json:"issuer"`
-	TTL       lifecycle.Milliseconds `json:"ttl,omitempty"` // 0 = a day
+	TTL       lifecycle.Milliseconds `json:"ttl,omitempty"`  // 0 = a day
+	Uses      int                    `json:"uses,omitempty"` // number of accounts; 0 = one
 }
 
 // RotateACMESecret makes the leader choose a new secret, which authenticates the texts that ACME

@@ -59,6 +59,9 @@ func lookBehind(err, general error) error {
 	if f, ok := errors.AsType[*Failure](err); ok {
 		return f
 	}
+	if errors.Is(err, errClusterAddresses) {
+		return err
+	}
 	return general
 }
 

@@ -158,6 +158,17 @@ func (p *Prover) lookup(ctx context.Context, host string) ([]netip.Addr, error) 
 	return p.resolver().LookupNetIP(ctx, "ip", strings.TrimSuffix(host, ".")+".") // the dot keeps search domains out
 }
 
+// lookupNode resolves a node's host as its peers do, with search domains and /etc/hosts.
+func (p *Prover) lookupNode(ctx context.Context, host string) ([]netip.Addr, error) {
+	if a, err := netip.ParseAddr(host); err == nil {
+		return []netip.Addr{a}, nil
+	}
+	return p.resolver().LookupNetIP(ctx, "ip", host)
+}
+
+// errClusterAddresses is the server's fault, so it must not fail the client's challenge.
+var errClusterAddresses = errors.New("determine the cluster's own addresses, which validation must avoid")
+
 // ours are the addresses of this machine and of the other nodes. If one cannot be known,
 // nothing is dialled.
 func (p *Prover) ours(ctx context.Context, cluster []string) (out []netip.Addr, err error) {
@@ -167,7 +178,7 @@ func (p *Prover) ours(ctx context.Context, cluster []string) (out []netip.Addr, 
 	}
 	addrs, err := local()
 	if err != nil {
-		return nil, fmt.Errorf("list the addresses of this machine: %w", err)
+		return nil, fmt.Errorf("%w: list those of this machine: %w", errClusterAddresses, err)
 	}
 	for _, a := range addrs {
 		if n, ok := a.(*net.IPNet); ok {
@@ -177,9 +188,9 @@ func (p *Prover) ours(ctx context.Context, cluster []string) (out []netip.Addr, 
 		}
 	}
 	for _, host := range cluster {
-		found, err := p.lookup(ctx, host)
+		found, err := p.lookupNode(ctx, host)
 		if err != nil {
-			return nil, fmt.Errorf("look up the node %s, which must not be dialled: %w", host, err)
+			return nil, fmt.Errorf("%w: look up %s, and remove its node if that is gone: %w", errClusterAddresses, host, err)
 		}
 		for _, a := range found {
 			out = append(out, a.Unmap())

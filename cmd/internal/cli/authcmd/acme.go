@@ -73,8 +73,8 @@ func newCmdACMEBind() *cmdutil.Command {
 		Args:    "PRINCIPAL",
 		Summary: "create an external account binding (EAB) for an ACME client",
 		Description: `
-			A client can use the binding to register one ACME account. That account gets the
-			permissions of PRINCIPAL.`,
+			A client can use the binding to register one ACME account, or more with --uses. Each
+			account gets the permissions of PRINCIPAL.`,
 		Examples: []string{
 			"chancery issuer set corp --acme server",
 			"chancery acme bind web-01 --issuer corp --out web-01.eab",
@@ -82,6 +82,7 @@ func newCmdACMEBind() *cmdutil.Command {
 		Flags: []cmdutil.Flag{
 			cmdutil.String("issuer", "let the account request certificates from `ISSUER`").Required().Complete(cmdutil.IssuerNames),
 			cmdutil.String("ttl", "expire the binding if no client uses it within `DURATION`").DefaultText("24h"),
+			cmdutil.Int("uses", "let the binding register up to `N` accounts", 1),
 			cmdutil.String("out", "write ACME_EAB_KID and ACME_EAB_HMAC_KEY to a new `FILE` with mode 0600").
 				DefaultText("stdout"),
 		},
@@ -99,16 +100,22 @@ func bindAccount(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
+	in, accounts := wire.BindAccount{Principal: s.Arg(0), Issuer: s.String("issuer"), TTL: ttl}, "one account"
+	if uses := s.Int("uses"); uses < 1 {
+		return cmdutil.Usagef("--uses must be at least 1")
+	} else if uses > 1 { // older nodes reject the field
+		in.Uses, accounts = uses, fmt.Sprintf("%d accounts", uses)
+	}
 	c, file, err := s.PrepareSecret()
 	if err != nil {
 		return err
 	}
 	defer file.Close()
-	b, err := c.BindAccount(s.Ctx, wire.BindAccount{Principal: s.Arg(0), Issuer: s.String("issuer"), TTL: ttl}, s.ChangeOptions()...)
+	b, err := c.BindAccount(s.Ctx, in, s.ChangeOptions()...)
 	if err != nil {
 		return err
 	}
-	note := fmt.Sprintf("%s can register one account with issuer %s until %s", b.Principal, b.Issuer, output.Time(b.ExpiresAt))
+	note := fmt.Sprintf("%s can register %s with issuer %s until %s", b.Principal, accounts, b.Issuer, output.Time(b.ExpiresAt))
 	if b.Directory != "" {
 		note += "\ndirectory: " + b.Directory
 	}
