@@ -214,9 +214,11 @@ func portsPage(t *testing.T) string {
 		{"7602", "`listen.node`", "the other nodes", "mutual TLS with node certificates"},
 		{"7603", "`listen.gossip`", "the other nodes", "TCP and UDP, encrypted with the gossip key"},
 		{"7604", "`listen.metrics`", "Prometheus (loopback only by default)", "HTTP"}})
+	writeParagraph(&b, "The public port accepts TLS 1.2 and 1.3. The API port requires TLS 1.3 unless you set `tls.api_min_version = \"1.2\"`. "+
+		"With TLS 1.2, only ECDHE suites with AES-GCM or ChaCha20-Poly1305 are accepted. For load balancers, see [Proxies](proxies.md).")
 	writeParagraph(&b, "## Probes")
 	writeParagraph(&b, "Health probes are served on the public port and need no credentials. They return 200 on "+
-		"success, or 503 with the reason in the body.")
+		"success, or 503 with the reason in the body. GET, HEAD and OPTIONS return the same status.")
 	markdownTable(&b, []string{"Path", "Meaning of 200"}, [][]string{
 		{inCode(wire.PathLive), "The process is running and does not need a restart."},
 		{inCode(wire.PathReady), "The node is not catching up with a leader. This probe also passes without a quorum, so that CRLs and public keys stay reachable. Without a quorum, a node serves a JWKS or KRL until its cache lifetime ends or the node restarts. After that, requests need the header `Chancery-Consistency: stale`."},
