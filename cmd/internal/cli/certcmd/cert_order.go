@@ -25,14 +25,19 @@ func newCmdCertIssue() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:    "issue",
 		Summary: "generate a private key locally and issue a certificate for it",
+		Description: `
+			If --out ends in .p12 or .pfx, it gets the private key and the certificates as PKCS#12,
+			and --password-file is required. Otherwise --key-out is required.`,
 		Examples: []string{
 			"chancery cert issue --issuer corp --dns db.corp.test --out db.pem --key-out db.key",
+			"chancery cert issue --issuer corp --dns app.corp.test --out app.p12 --password-file pw",
 		},
 		Flags: slices.Concat(orderFlags(), []cmdutil.Flag{
 			cmdutil.String("cn", "request the common name `NAME`, if the profile allows it"),
 			cmdutil.Enum("key-type", "generate a key of `TYPE`", pki.KeyTypes...).Default(pki.KeyP256),
-			cmdutil.String("key-out", "write the private key to a new `FILE` as PKCS#8 PEM with mode 0600").Required(),
+			cmdutil.String("key-out", "write the private key to a new `FILE` as PKCS#8 PEM with mode 0600"),
 			certificateOutFlag().Required(),
+			passwordFileFlag(),
 			rootOutFlag(),
 		}),
 		Mutates: true,
@@ -46,10 +51,23 @@ func newCmdCertIssue() *cmdutil.Command {
 // file is needed to repeat the request: the same key and request id give the same request.
 func issueCert(s *cmdutil.Session) error {
 	file := s.String("key-out")
+	if file == "" && !isPKCS12(s.String("out")) {
+		return cmdutil.Usagef("chancery cert issue requires --key-out FILE, unless --out ends in .p12 or .pfx")
+	}
+	if err := requirePEMNames(s, "key-out", "root-out"); err != nil {
+		return err
+	}
 	for _, out := range []string{"out", "root-out"} {
-		if filepath.Clean(file) == filepath.Clean(s.String(out)) {
+		if file != "" && filepath.Clean(file) == filepath.Clean(s.String(out)) {
 			return cmdutil.Usagef("--%s and --key-out name the same file", out)
 		}
+	}
+	store, err := openKeystore(s, s.String("out"))
+	if err == nil && store != nil {
+		err = store.checkReplaceable(s.String("out"), nil)
+	}
+	if err != nil {
+		return err
 	}
 	ttl, err := orderTTL(s)
 	if err != nil {
@@ -67,9 +85,9 @@ func issueCert(s *cmdutil.Session) error {
 		return err
 	}
 	id := cmp.Or(s.RequestID(), client.NewRequestID())
-	err = order(s, csr, ttl, id)
+	err = order(s, csr, ttl, id, outputFile{s.String("out"), store, key})
 	switch {
-	case err == nil || file == "-":
+	case err == nil || file == "-" || file == "":
 		return err
 	case made && refusedForGood(err):
 		if rm := os.Remove(file); rm != nil {
@@ -87,6 +105,10 @@ func issueCert(s *cmdutil.Session) error {
 // keyToCertify makes a key and writes it into a new file. If the file exists, it uses the key
 // in it, but only to repeat a request.
 func keyToCertify(s *cmdutil.Session, file string) (key crypto.Signer, made bool, err error) {
+	if file == "" { // the key goes only into a PKCS#12 file
+		key, err = newKey(s.String("key-type"))
+		return key, false, err
+	}
 	if _, err := os.Lstat(file); file != "-" && !errors.Is(err, fs.ErrNotExist) {
 		if err != nil {
 			return nil, false, fmt.Errorf("look for the key file: %w", err)
@@ -152,6 +174,9 @@ func signCSR(s *cmdutil.Session) error {
 	if s.String("out") == "" && (s.Format == output.FormatTable || s.Format == output.FormatWide) {
 		return cmdutil.Usagef("chancery cert sign requires --out FILE (- for stdout) or -o json")
 	}
+	if err := requirePEMNames(s, "out", "root-out"); err != nil {
+		return err
+	}
 	csr, err := s.ReadCSR(s.String("csr"))
 	if err != nil {
 		return err
@@ -160,7 +185,7 @@ func signCSR(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
-	return order(s, csr, ttl, cmp.Or(s.RequestID(), client.NewRequestID()))
+	return order(s, csr, ttl, cmp.Or(s.RequestID(), client.NewRequestID()), outputFile{name: s.String("out")})
 }
 
 func orderTTL(s *cmdutil.Session) (lifecycle.Milliseconds, error) {
@@ -170,7 +195,7 @@ func orderTTL(s *cmdutil.Session) (lifecycle.Milliseconds, error) {
 	return s.Milliseconds("ttl")
 }
 
-func order(s *cmdutil.Session, csr []byte, ttl lifecycle.Milliseconds, id string) error {
+func order(s *cmdutil.Session, csr []byte, ttl lifecycle.Milliseconds, id string, file outputFile) error {
 	order := wire.IssueCertificate{Profile: s.String("profile"), CSR: string(csr), TTL: ttl,
 		DNS: s.StringSlice("dns"), IPs: s.StringSlice("ip"), URIs: s.StringSlice("uri"), Emails: s.StringSlice("email"), OnlyNames: s.Bool("only-names"),
 		UPNs: s.StringSlice("upn"), Subject: s.StringSlice("subject"), Policies: s.StringSlice("policy")}
@@ -181,7 +206,7 @@ func order(s *cmdutil.Session, csr []byte, ttl lifecycle.Milliseconds, id string
 		return err
 	}
 	printWarnings(s, out)
-	return keepCertificate(s, out)
+	return keepCertificate(s, file, out)
 }
 
 // printWarnings reports what the certificate lacks. JSON and YAML output have the warnings as a field.
@@ -195,8 +220,8 @@ func printWarnings(s *cmdutil.Session, c *wire.IssuedCertificate) {
 }
 
 // keepCertificate writes the certificate to its files and prints a summary.
-func keepCertificate(s *cmdutil.Session, c *wire.IssuedCertificate) error {
-	if err := writeIssued(s, s.String("out"), c); err != nil {
+func keepCertificate(s *cmdutil.Session, out outputFile, c *wire.IssuedCertificate) error {
+	if err := writeIssued(s, out, c); err != nil {
 		return err
 	}
 	if err := s.Print(issuedView(c)); err != nil {
@@ -213,16 +238,16 @@ func checkRootWritten(s *cmdutil.Session, c *wire.IssuedCertificate) error {
 	return fmt.Errorf("the certificate was issued, but --root-out was not written because the root of %s is external: chancery issuer show %s", c.Issuer, c.Issuer)
 }
 
-// writeIssued writes the certificate and its chain to out, unless out is "", and the root to
-// --root-out.
-func writeIssued(s *cmdutil.Session, out string, c *wire.IssuedCertificate) error {
-	for _, f := range []struct{ name, text string }{{s.String("root-out"), c.RootPEM}, {out, c.PEM + c.ChainPEM}} {
-		if f.name == "" || f.text == "" {
-			continue
-		}
-		if err := replace(s, f.name, []byte(f.text)); err != nil {
-			return unwrittenCertificate(c.Serial, err)
-		}
+// writeIssued writes the root to --root-out, and the certificate and its chain to out.
+func writeIssued(s *cmdutil.Session, out outputFile, c *wire.IssuedCertificate) (err error) {
+	if name := s.String("root-out"); name != "" && c.RootPEM != "" {
+		err = replace(s, name, []byte(c.RootPEM))
+	}
+	if err == nil {
+		err = out.write(s, c)
+	}
+	if err != nil {
+		return unwrittenCertificate(c.Serial, err)
 	}
 	return nil
 }
@@ -270,7 +295,7 @@ func orderFlags() []cmdutil.Flag {
 }
 
 func certificateOutFlag() cmdutil.Flag {
-	return cmdutil.String("out", "write the certificate and its intermediates to `FILE` as PEM")
+	return cmdutil.String("out", "write the certificate and its intermediates to `FILE`")
 }
 
 func rootOutFlag() cmdutil.Flag {

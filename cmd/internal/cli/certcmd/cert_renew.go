@@ -42,10 +42,12 @@ func newCmdCertRenew() *cmdutil.Command {
 			With --daemon, the --exec command also runs at startup.`,
 		Examples: []string{
 			"chancery cert renew db.pem --key-file db.key",
+			"chancery cert renew app.p12 --password-file pw",
 			"chancery cert renew web.pem --key-file web.key --daemon --exec 'systemctl reload nginx'",
 		},
 		Flags: []cmdutil.Flag{
-			cmdutil.String("key-file", "read the certificate's private key from `FILE`").Required(),
+			cmdutil.String("key-file", "read the certificate's private key from `FILE`; required unless the certificate is in a PKCS#12 file"),
+			passwordFileFlag(),
 			certificateOutFlag().DefaultText("replace the input file"),
 			rootOutFlag(),
 			ttlFlag(),
@@ -118,7 +120,8 @@ func newRenewer(s *cmdutil.Session) (*renewer, error) {
 		return nil, cmdutil.Usagef("--exec-timeout must be positive")
 	}
 	out := cmp.Or(s.String("out"), file)
-	if err := s.ProtectKeys(out, s.String("root-out")); err != nil {
+	files, err := newRenewalFiles(s, file, out)
+	if err != nil {
 		return nil, err
 	}
 	if words, err = splitWords(s.String("exec")); err != nil {
@@ -137,17 +140,21 @@ func newRenewer(s *cmdutil.Session) (*renewer, error) {
 		return nil, err
 	}
 	r := &renewer{file: file, share: share, now: time.Now, sleep: pause, random: rand.Float64, newID: client.NewRequestID, log: slog.New(slog.NewTextHandler(s.ErrOut, nil))}
-	r.load = func() (*x509.Certificate, error) { return s.ReadCertificate(file, true) }
+	r.load = files.certificate
 	r.info = func(ctx context.Context, cert *x509.Certificate) (*wire.RenewalInfo, error) {
 		return fetchRenewalInfo(ctx, c, cert)
 	}
 	r.renew = func(ctx context.Context, cert *x509.Certificate, id string) (*wire.IssuedCertificate, error) {
-		issued, err := successor(s, ctx, cert, ttl, id)
+		key, err := files.key()
+		if err != nil {
+			return nil, err
+		}
+		issued, err := successor(s, ctx, cert, key, ttl, id)
 		if err != nil {
 			return nil, err
 		}
 		printWarnings(s, issued)
-		return issued, writeIssued(s, out, issued)
+		return issued, writeIssued(s, outputFile{out, files.store, key}, issued)
 	}
 	r.loaded = func(ctx context.Context) error {
 		return cmdutil.RunHook(ctx, words, s.Duration("exec-timeout"), "CHANCERY_CERT_FILE="+out)
@@ -157,11 +164,7 @@ func newRenewer(s *cmdutil.Session) (*renewer, error) {
 
 // successor asks for the certificate that follows cert, with a proof by the key of cert. The
 // same id always returns the same certificate.
-func successor(s *cmdutil.Session, ctx context.Context, cert *x509.Certificate, ttl lifecycle.Milliseconds, id string) (*wire.IssuedCertificate, error) {
-	key, err := s.ReadPrivateKey(s.String("key-file"))
-	if err != nil {
-		return nil, err
-	}
+func successor(s *cmdutil.Session, ctx context.Context, cert *x509.Certificate, key crypto.Signer, ttl lifecycle.Milliseconds, id string) (*wire.IssuedCertificate, error) {
 	csr, err := requestFor(key, "")
 	if err != nil {
 		return nil, err

@@ -1,0 +1,163 @@
+package certcmd
+
+import (
+	"bytes"
+	"crypto"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"software.sslmate.com/src/go-pkcs12"
+
+	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/cmd/internal/keyfile"
+	"github.com/chancery-project/chancery/fsm/osfile"
+	"github.com/chancery-project/chancery/fsm/userinput"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+const (
+	maxPasswordFile = 4096
+	// pkcs12Iterations is Java's default. Windows rejects more than 600,000 per file.
+	pkcs12Iterations = 10_000
+)
+
+func isPKCS12(name string) bool {
+	ext := strings.ToLower(filepath.Ext(name))
+	return ext == ".p12" || ext == ".pfx"
+}
+
+func passwordFileFlag() cmdutil.Flag {
+	return cmdutil.String("password-file", "read the password of a .p12 or .pfx file from `FILE`")
+}
+
+// requirePEMNames rejects a PKCS#12 file name for flags that only write PEM.
+func requirePEMNames(s *cmdutil.Session, flags ...string) error {
+	for _, flag := range flags {
+		if name := s.String(flag); isPKCS12(name) {
+			return cmdutil.Usagef("--%s writes PEM, but %s names a PKCS#12 file: choose a .pem name, or create PKCS#12 with chancery cert issue --out", flag, name)
+		}
+	}
+	return nil
+}
+
+// A keystore reads and writes the PKCS#12 files of one command.
+type keystore struct {
+	s        *cmdutil.Session
+	password string
+}
+
+// openKeystore reads --password-file. It returns nil if none of the files is PKCS#12.
+func openKeystore(s *cmdutil.Session, files ...string) (*keystore, error) {
+	passwordFile := s.String("password-file")
+	for _, name := range files {
+		if !isPKCS12(name) {
+			continue
+		}
+		if passwordFile == "" {
+			return nil, cmdutil.Usagef("%s is a PKCS#12 file and needs a password: add --password-file FILE", name)
+		}
+		data, err := s.ReadFile(passwordFile, maxPasswordFile)
+		if err != nil {
+			return nil, err
+		}
+		defer clear(data)
+		password, err := userinput.Secret(passwordFile, data)
+		if err != nil {
+			return nil, err
+		}
+		if strings.ContainsFunc(password, func(r rune) bool { return r < ' ' || r > '~' }) {
+			return nil, cmdutil.Usagef("the password in %s must be printable ASCII, because Java cannot open PKCS#12 files with other passwords", passwordFile)
+		}
+		return &keystore{s, password}, nil
+	}
+	if passwordFile != "" {
+		return nil, cmdutil.Usagef("--password-file applies only to files that end in .p12 or .pfx")
+	}
+	return nil, nil //nolint:nilnil // the files are PEM
+}
+
+// read returns the private key and its certificate.
+func (k *keystore) read(name string) (crypto.Signer, *x509.Certificate, error) {
+	data, err := k.s.ReadFile(name, keyfile.MaxSize)
+	if err != nil {
+		return nil, nil, err
+	}
+	file, err := keyfile.Parse(k.s.Context.Context, name, data, func() (string, error) { return k.password, nil })
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, cert := range file.Certificates {
+		if keyfile.SameKey(cert.PublicKey, file.Key.Public()) {
+			return file.Key, cert, nil
+		}
+	}
+	return nil, nil, &userinput.Error{Name: name, Cause: "contains no certificate for its private key"}
+}
+
+// holdsPEM reports whether the file is PEM despite its name, as earlier releases wrote it.
+func (k *keystore) holdsPEM(name string) bool {
+	data, err := k.s.ReadFile(name, keyfile.MaxSize)
+	return err == nil && bytes.HasPrefix(data, []byte("-----BEGIN CERTIFICATE-----"))
+}
+
+// checkReplaceable refuses to overwrite a private key other than key, because the file may be its
+// only copy. key is nil if it has not been generated yet.
+func (k *keystore) checkReplaceable(name string, key crypto.Signer) error {
+	if _, err := os.Lstat(name); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if k.holdsPEM(name) {
+		return k.s.ProtectKeys(name)
+	}
+	if key != nil {
+		if stored, _, err := k.read(name); err == nil && keyfile.SameKey(stored.Public(), key.Public()) {
+			return nil
+		}
+	}
+	return &wire.Error{Code: "key_exists", Message: name + " already exists and will not be overwritten; no request was sent",
+		Hint: "choose another file, or keep its key with chancery cert renew"}
+}
+
+// write stores the key, the certificate and its intermediates. A new file gets mode 0600. An
+// existing keystore keeps its mode and owner, so that the server can still read it.
+func (k *keystore) write(name string, key crypto.Signer, c *wire.IssuedCertificate) error {
+	chain, err := userinput.Certificates("the response", []byte(c.PEM+c.ChainPEM))
+	if err != nil {
+		return err
+	}
+	data, err := pkcs12.Modern2023.WithIterations(pkcs12Iterations).Encode(key, chain[0], chain[1:], k.password)
+	if err != nil {
+		return fmt.Errorf("encode PKCS#12: %w", err)
+	}
+	if target, err := filepath.EvalSymlinks(name); err == nil {
+		name = target
+	}
+	w := osfile.AtomicWriter{Perm: cmdutil.SecretMode, Sync: osfile.SyncIfSupported}
+	if old, err := os.Stat(name); err == nil && !k.holdsPEM(name) {
+		w.Perm = old.Mode().Perm()
+		w.Check = func(f *os.File) error { return copyOwner(f, old) }
+	}
+	return w.WriteFile(name, data)
+}
+
+// An outputFile is the --out of a certificate command.
+type outputFile struct {
+	name     string        // "" = none
+	keystore *keystore     // for a PKCS#12 name
+	key      crypto.Signer // likewise
+}
+
+func (o outputFile) write(s *cmdutil.Session, c *wire.IssuedCertificate) error {
+	switch {
+	case o.name == "" || c.PEM == "":
+		return nil
+	case isPKCS12(o.name):
+		return o.keystore.write(o.name, o.key, c)
+	}
+	return replace(s, o.name, []byte(c.PEM+c.ChainPEM))
+}
