@@ -246,7 +246,7 @@ func (f *tenantFixture) apiMatrix() matrix {
 			return f.callAPI(t, f.credential(c), f.target(c), row)
 		}})
 	}
-	m.rows = slices.Concat(m.rows, f.credentialRows(), f.effectRows())
+	m.rows = slices.Concat(m.rows, f.credentialRows(), f.effectRows(), f.profileRows())
 	return m
 }
 
