@@ -16,37 +16,44 @@ func (s *Service) GrantPrincipal(ctx context.Context, req Request, r command.Pri
 	if err := checkSSHKeys(r.SSHKeys); err != nil {
 		return Result{}, err
 	}
-	return s.editPrincipal(ctx, req, r, func(now *command.PrincipalRecord) error {
+	var warnings []string
+	result, err := s.editPrincipal(ctx, req, r, func(v *state.View, now *command.PrincipalRecord) (err error) {
+		var rules []lifecycle.Identity
+		if rules, warnings, err = resolveRules(v, r.Name, r.Identities); err != nil {
+			return err
+		}
 		now.Grants = union(now.Grants, r.Grants, same)
 		now.SSHKeys = union(now.SSHKeys, r.SSHKeys, sameSSHKey)
 		now.Certs = union(now.Certs, r.Certs, same)
-		now.Identities = union(now.Identities, r.Identities, lifecycle.Identity.Same)
+		now.Identities = union(now.Identities, rules, lifecycle.Identity.Same)
 		return nil
 	})
+	result.Warnings = append(result.Warnings, warnings...)
+	return result, err
 }
 
 // UngrantPrincipal removes the roles and credentials of r from a principal.
 func (s *Service) UngrantPrincipal(ctx context.Context, req Request, r command.PrincipalRecord) (Result, error) {
-	return s.editPrincipal(ctx, req, r, func(now *command.PrincipalRecord) error {
+	return s.editPrincipal(ctx, req, r, func(_ *state.View, now *command.PrincipalRecord) error {
 		if !containsAll(now.Grants, r.Grants, same) || !containsAll(now.SSHKeys, r.SSHKeys, sameSSHKey) ||
-			!containsAll(now.Certs, r.Certs, same) || !containsAll(now.Identities, r.Identities, lifecycle.Identity.Same) {
+			!containsAll(now.Certs, r.Certs, same) || !containsAll(now.Identities, r.Identities, selectsRule) {
 			return Refuse(state.Invalid, "chancery principal show "+r.Name, "%s does not have all that shall be taken from it: nothing was changed", r.Name)
 		}
 		now.Grants = difference(now.Grants, r.Grants, same)
 		now.SSHKeys = difference(now.SSHKeys, r.SSHKeys, sameSSHKey)
 		now.Certs = difference(now.Certs, r.Certs, same)
-		now.Identities = difference(now.Identities, r.Identities, lifecycle.Identity.Same)
+		now.Identities = difference(now.Identities, r.Identities, selectsRule)
 		return nil
 	})
 }
 
 func containsAll[T any](list, wanted []T, same func(a, b T) bool) bool {
-	return len(difference(slices.Clone(wanted), list, same)) == 0
+	return len(difference(slices.Clone(wanted), list, func(w, have T) bool { return same(have, w) })) == 0
 }
 
 // editPrincipal edits the current row, and starts again if the row changes meanwhile. So it
 // cannot restore a role that somebody else removes at the same moment.
-func (s *Service) editPrincipal(ctx context.Context, req Request, r command.PrincipalRecord, edit func(*command.PrincipalRecord) error) (Result, error) {
+func (s *Service) editPrincipal(ctx context.Context, req Request, r command.PrincipalRecord, edit func(*state.View, *command.PrincipalRecord) error) (Result, error) {
 	return s.change(ctx, req, access.PrincipalEdit, "", func(v *state.View) (command.Body, []command.RowRef, error) {
 		old, err := FindPrincipal(v, r.Name)
 		if err != nil {
@@ -54,7 +61,7 @@ func (s *Service) editPrincipal(ctx context.Context, req Request, r command.Prin
 		}
 		edited := command.PrincipalRecord{Name: old.Name, Kind: old.Kind, Grants: slices.Clone(old.Grants), SSHKeys: slices.Clone(old.SSHKeys), Certs: slices.Clone(old.Certs),
 			Identities: slices.Clone(old.Identities)}
-		if err := edit(&edited); err != nil {
+		if err := edit(v, &edited); err != nil {
 			return nil, nil, err
 		}
 		return &command.AddPrincipal{Principal: edited, Replace: true}, []command.RowRef{state.RefPrincipal(old)}, nil

@@ -110,19 +110,20 @@ const maxTroubleText = 200
 // AddIDP adds or changes an identity provider. If the request contains no keys, they are
 // fetched now, so that a mistake in the address is noticed at once.
 func (s *Service) AddIDP(ctx context.Context, req Request, c *command.AddIDP) (Result, error) {
-	return s.change(ctx, req, access.PrincipalEdit, "", func(v *state.View) (command.Body, []command.RowRef, error) {
+	var skipped []string
+	result, err := s.change(ctx, req, access.PrincipalEdit, "", func(v *state.View) (command.Body, []command.RowRef, error) {
 		row := c.Row()
 		if err := row.Check(); err != nil {
 			return nil, nil, Refuse(state.Invalid, "chancery idp add github --issuer https://token.actions.githubusercontent.com --audience chancery", "%v", err)
 		}
 		if len(c.Keys) == 0 {
-			keys, err := idp.Fetch(ctx, &row)
+			set, err := s.idpProxy.Fetch(ctx, &row)
 			if c.Replace && errors.Is(err, idp.ErrNoKeys) {
-				keys = lifecycle.EmptyIDPKeys()
+				set.Keys = lifecycle.EmptyIDPKeys()
 			} else if err != nil {
-				return nil, nil, Refuse(state.Invalid, "name a file with the keys if no node can reach them: --jwks FILE", "fetch the keys of %s: %v: nothing was changed", c.Name, err)
+				return nil, nil, Refuse(state.Invalid, "if the nodes cannot reach the provider, set idp.proxy in their configuration or pass --jwks FILE", "fetch the keys of %s: %v: nothing was changed", c.Name, err)
 			}
-			c.Keys = keys
+			c.Keys, skipped = set.Keys, set.Skipped
 		}
 		ref := command.RowRef{Table: string(state.TableIDPs), Key: c.Name}
 		if old := v.IDP(c.Name); old != nil {
@@ -130,6 +131,8 @@ func (s *Service) AddIDP(ctx context.Context, req Request, c *command.AddIDP) (R
 		}
 		return c, []command.RowRef{ref}, nil
 	})
+	result.Warnings = append(result.Warnings, skipped...)
+	return result, err
 }
 
 // RemoveIDP removes an identity provider. Its tokens are no longer accepted.
@@ -203,7 +206,8 @@ func (s *Service) fetchIDP(ctx context.Context, name string) error {
 	if p == nil || !p.Fetched() {
 		return fmt.Errorf("%s is no identity provider whose keys are fetched", name)
 	}
-	keys, err := idp.Fetch(ctx, p)
+	set, err := s.idpProxy.Fetch(ctx, p)
+	keys := set.Keys
 	if errors.Is(err, idp.ErrNoKeys) {
 		s.log.Warn("identity provider publishes no signing key; rejecting its tokens", "idp", name, "err", err)
 		keys = lifecycle.EmptyIDPKeys()
@@ -212,6 +216,9 @@ func (s *Service) fetchIDP(ctx context.Context, name string) error {
 	}
 	if !lifecycle.KeysLost(p.Keys, keys) && !lifecycle.KeysLost(keys, p.Keys) {
 		return nil
+	}
+	if len(set.Skipped) > 0 {
+		s.log.Warn("identity provider publishes keys that cannot verify tokens", "idp", name, "skipped", set.Skipped)
 	}
 	_, err = s.proposeAs(ctx, systemActor, &command.RecordIDPKeys{Name: name, Keys: keys}, state.RefIDP(p))
 	return err

@@ -44,7 +44,7 @@ func (s *Service) Challenge(principal string) (nonce, text string, expiresAt lif
 	if l := s.ledger.Leadership(); !l.Self || !l.Ready {
 		return "", "", 0, ledger.ErrNotLeader
 	}
-	if err := lifecycle.CheckName("principal", principal); err != nil {
+	if err := lifecycle.CheckPrincipalName(principal); err != nil {
 		return "", "", 0, Refuse(state.Invalid, "", "%v", err)
 	}
 	c := s.View().Cluster()

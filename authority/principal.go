@@ -23,13 +23,20 @@ func (s *Service) AddPrincipal(ctx context.Context, req Request, r command.Princ
 	if err := checkSSHKeys(r.SSHKeys); err != nil {
 		return Result{}, err
 	}
-	return s.change(ctx, req, access.PrincipalEdit, "", func(v *state.View) (command.Body, []command.RowRef, error) {
+	var warnings []string
+	result, err := s.change(ctx, req, access.PrincipalEdit, "", func(v *state.View) (_ command.Body, _ []command.RowRef, err error) {
+		r := r
+		if r.Identities, warnings, err = resolveRules(v, r.Name, r.Identities); err != nil {
+			return nil, nil, err
+		}
 		ref := command.RowRef{Table: string(state.TablePrincipals), Key: r.Name}
 		if old := v.Principal(r.Name); old != nil {
 			ref = state.RefPrincipal(old)
 		}
 		return &command.AddPrincipal{Principal: r, Replace: replace}, []command.RowRef{ref}, nil
 	})
+	result.Warnings = append(result.Warnings, warnings...)
+	return result, err
 }
 
 // RevokePrincipal ends a principal and its tokens.

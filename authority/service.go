@@ -42,6 +42,7 @@ type Config struct {
 
 	// RefreshIDP asks the leader, another node, for the newest keys of an identity provider.
 	RefreshIDP func(ctx context.Context, name string) (state.Outcome, error)
+	IDPProxy   idp.Proxy
 
 	Clock  func() time.Time
 	Logger *slog.Logger
@@ -67,6 +68,7 @@ type Service struct {
 
 	verifier   idp.Verifier
 	idpFetches idpFetches
+	idpProxy   idp.Proxy
 	askLeader  func(ctx context.Context, name string) (state.Outcome, error) // Config.RefreshIDP
 
 	revocations *revocations // combines requests into entries
@@ -75,7 +77,7 @@ type Service struct {
 
 // New makes a Service; it starts nothing.
 func New(c Config) *Service {
-	s := &Service{ledger: c.Ledger, members: c.Members, audit: c.Audit, gossip: c.Gossip, acme: c.ACME, full: c.Full, offered: c.Offered, unavailable: c.Unavailable, clock: c.Clock, log: c.Logger, askLeader: c.RefreshIDP}
+	s := &Service{ledger: c.Ledger, members: c.Members, audit: c.Audit, gossip: c.Gossip, acme: c.ACME, full: c.Full, offered: c.Offered, unavailable: c.Unavailable, clock: c.Clock, log: c.Logger, askLeader: c.RefreshIDP, idpProxy: c.IDPProxy}
 	if s.full == nil {
 		s.full = func() bool { return false }
 	}

@@ -6,7 +6,7 @@
 // with the configured issuer and audience, if a public key from the log verifies it, and if a
 // principal has its claims. The key determines the algorithm, and the token alone never does.
 // A provider can send any answer, of any length and at any speed. Only the leader contacts
-// it, at its configured host, without redirects or proxies.
+// it, at its configured host, without redirects, and through no proxy but the configured one.
 //
 // Concurrency: everything may be used from any number of goroutines.
 package idp

@@ -27,30 +27,36 @@ const (
 
 const discovery = "/.well-known/openid-configuration"
 
-// Fetch asks an identity provider for its keys.
+// Fetch is Proxy.Fetch without a proxy, and returns only the usable keys.
 func Fetch(ctx context.Context, p *lifecycle.IDP) ([]lifecycle.IDPKey, error) {
-	client, err := newClient(p.CA)
+	set, err := Proxy{}.Fetch(ctx, p)
+	return set.Keys, err
+}
+
+// Fetch requests an identity provider's keys.
+func (p Proxy) Fetch(ctx context.Context, provider *lifecycle.IDP) (KeySet, error) {
+	client, err := newClient(provider.CA, p)
 	if err != nil {
-		return nil, err
+		return KeySet{}, err
 	}
 	defer client.CloseIdleConnections()
 	ctx, cancel := context.WithTimeout(ctx, fetchTime)
 	defer cancel()
-	from := p.Source
+	from := provider.Source
 	if from == "" {
-		if from, err = discover(ctx, client, p.Issuer); err != nil {
-			return nil, err
+		if from, err = discover(ctx, client, provider.Issuer); err != nil {
+			return KeySet{}, err
 		}
 	}
 	b, err := get(ctx, client, from)
 	if err != nil {
-		return nil, err
+		return KeySet{}, err
 	}
-	keys, err := ParseKeys(b)
+	set, err := ParseKeySet(b)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", from, err)
+		return set, fmt.Errorf("%s: %w", from, err)
 	}
-	return keys, nil
+	return set, nil
 }
 
 // discover returns the URL of an issuer's keys. It must be on the issuer's host, because an
@@ -81,8 +87,8 @@ func discover(ctx context.Context, client *http.Client, issuer string) (string, 
 	return doc.Keys, nil
 }
 
-// newClient returns a client that follows no redirects and uses no proxy.
-func newClient(ca string) (*http.Client, error) {
+// newClient returns a client that follows no redirects and ignores proxies in the environment.
+func newClient(ca string, proxy Proxy) (*http.Client, error) {
 	config := &tls.Config{MinVersion: tls.VersionTLS12}
 	if ca != "" {
 		pool, err := userinput.Pool("the CA of the identity provider", []byte(ca))
@@ -92,7 +98,8 @@ func newClient(ca string) (*http.Client, error) {
 		config.RootCAs = pool
 	}
 	return &http.Client{
-		Transport: &http.Transport{Proxy: nil, DialContext: (&net.Dialer{Timeout: dialTime}).DialContext, TLSClientConfig: config,
+		Transport: &http.Transport{Proxy: proxy.forRequest, OnProxyConnectResponse: checkTunnel,
+			DialContext: (&net.Dialer{Timeout: dialTime}).DialContext, TLSClientConfig: config,
 			TLSHandshakeTimeout: dialTime, MaxResponseHeaderBytes: maxHeaderBytes, ForceAttemptHTTP2: true},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}, nil
@@ -103,7 +110,7 @@ func get(ctx context.Context, client *http.Client, from string) ([]byte, error) 
 	if err != nil {
 		return nil, fmt.Errorf("ask for %s: %w", from, err)
 	}
-	req.Header.Set("Accept", "application/json")
+	req.Header.Set("Accept", "application/json, application/jwk-set+json") // Kubernetes serves keys only as the latter
 	req.Header.Set("User-Agent", "chancery")
 	resp, err := client.Do(req)
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/go-jose/go-jose/v4"
 
@@ -47,40 +48,49 @@ func fitting(public any) []jose.SignatureAlgorithm {
 // ErrNoKeys reports a valid JWK set without a signing key: the provider has withdrawn all keys.
 var ErrNoKeys = errors.New("the JWK set has no key that verifies tokens")
 
-// ParseKeys reads a JWK set. It skips keys that do not verify tokens, such as encryption keys
-// and the X.509 authorities of a SPIFFE bundle.
+// KeySet is a parsed JWK set.
+type KeySet struct {
+	Keys    []lifecycle.IDPKey
+	Skipped []string // names each key that cannot verify tokens, with the reason
+}
+
+// ParseKeys is like ParseKeySet, but returns only the usable keys.
 func ParseKeys(b []byte) ([]lifecycle.IDPKey, error) {
-	var set struct {
+	set, err := ParseKeySet(b)
+	return set.Keys, err
+}
+
+// ParseKeySet reads a JWK set. It skips keys that do not verify tokens, such as encryption keys
+// and the X.509 authorities of a SPIFFE bundle.
+func ParseKeySet(b []byte) (set KeySet, _ error) {
+	var doc struct {
 		Keys []json.RawMessage `json:"keys"`
 	}
-	if err := json.Unmarshal(b, &set); err != nil {
-		return nil, fmt.Errorf("it is no JWK set: %w", err)
+	if err := json.Unmarshal(bytes.TrimPrefix(b, []byte("\ufeff")), &doc); err != nil {
+		return set, fmt.Errorf("it is no JWK set: %w", err)
 	}
-	if len(set.Keys) > lifecycle.MaxIDPKeys {
-		return nil, fmt.Errorf("the JWK set has %d keys: at most %d are taken", len(set.Keys), lifecycle.MaxIDPKeys)
+	if len(doc.Keys) > lifecycle.MaxIDPKeys {
+		return set, fmt.Errorf("the JWK set has %d keys: at most %d are taken", len(doc.Keys), lifecycle.MaxIDPKeys)
 	}
-	var keys []lifecycle.IDPKey
-	why := errors.New("it is empty")
-	for _, raw := range set.Keys {
+	for n, raw := range doc.Keys {
 		k, err := parseKey(raw)
-		if err != nil {
-			why = err
-			continue
-		}
-		if !slices.ContainsFunc(keys, k.Same) {
-			keys = append(keys, k)
+		switch {
+		case err != nil:
+			set.Skipped = append(set.Skipped, fmt.Sprintf("skipped key %d (kid %.80q): %.200v", n+1, k.KID, err))
+		case !slices.ContainsFunc(set.Keys, k.Same):
+			set.Keys = append(set.Keys, k)
 		}
 	}
-	if len(keys) == 0 {
-		if set.Keys == nil || slices.ContainsFunc(set.Keys, lacksKeyType) {
-			return nil, errors.New(`not a valid JWK set: "keys" must be an array of JWKs`)
+	if len(set.Keys) == 0 {
+		if doc.Keys == nil || slices.ContainsFunc(doc.Keys, lacksKeyType) {
+			return set, errors.New(`not a valid JWK set: "keys" must be an array of JWKs`)
 		}
-		return nil, fmt.Errorf("%w: %w", ErrNoKeys, why)
+		return set, fmt.Errorf("%w: %s", ErrNoKeys, cmp.Or(strings.Join(set.Skipped, "; "), "it is empty"))
 	}
-	slices.SortFunc(keys, func(a, b lifecycle.IDPKey) int { // the provider's order has no meaning
+	slices.SortFunc(set.Keys, func(a, b lifecycle.IDPKey) int { // the provider's order has no meaning
 		return cmp.Or(cmp.Compare(a.KID, b.KID), bytes.Compare(a.SPKI, b.SPKI), cmp.Compare(a.Alg, b.Alg))
 	})
-	return keys, nil
+	return set, nil
 }
 
 func lacksKeyType(raw json.RawMessage) bool {
@@ -90,23 +100,36 @@ func lacksKeyType(raw json.RawMessage) bool {
 	return json.Unmarshal(raw, &jwk) != nil || jwk.Type == ""
 }
 
+// parseKey sets k.KID even if it fails.
 func parseKey(raw json.RawMessage) (k lifecycle.IDPKey, err error) {
+	var members map[string]any
+	if err := json.Unmarshal(raw, &members); err != nil {
+		return k, errors.New("it is not a JSON object")
+	}
+	k.KID, _ = members["kid"].(string)
+	// Only the key itself is used, and go-jose would reject it for a flaw in its certificate.
+	for _, name := range []string{"x5c", "x5t", "x5t#S256", "x5u"} {
+		delete(members, name)
+	}
+	if raw, err = json.Marshal(members); err != nil {
+		return k, err
+	}
 	var jwk jose.JSONWebKey
 	if err := jwk.UnmarshalJSON(raw); err != nil {
 		return k, err
 	}
-	switch jwk.Use {
-	case "", "sig", "jwt-svid":
-	default:
-		return k, fmt.Errorf("key %.80q is for %.20q", jwk.KeyID, jwk.Use)
-	}
-	if !jwk.IsPublic() {
-		return k, fmt.Errorf("key %.80q is not public", jwk.KeyID)
-	}
 	fits := fitting(jwk.Key)
-	if len(fits) == 0 || jwk.Algorithm != "" && !slices.Contains(fits, jose.SignatureAlgorithm(jwk.Algorithm)) {
-		return k, fmt.Errorf("key %.80q is of a kind that does not verify %.20q", jwk.KeyID, jwk.Algorithm)
+	switch {
+	case jwk.Use != "" && jwk.Use != "sig" && jwk.Use != "jwt-svid":
+		return k, fmt.Errorf("its use is %.20q", jwk.Use)
+	case !jwk.IsPublic():
+		return k, errors.New("it is not a public key")
+	case len(fits) == 0:
+		return k, fmt.Errorf("RSA keys must have at least %d bits", minRSABits)
+	case jwk.Algorithm != "" && !slices.Contains(fits, jose.SignatureAlgorithm(jwk.Algorithm)):
+		return k, fmt.Errorf("this type of key does not verify %.20q", jwk.Algorithm)
 	}
-	spki, err := x509.MarshalPKIXPublicKey(jwk.Key)
-	return lifecycle.IDPKey{KID: jwk.KeyID, Alg: jwk.Algorithm, SPKI: spki}, err
+	k.Alg = jwk.Algorithm
+	k.SPKI, err = x509.MarshalPKIXPublicKey(jwk.Key)
+	return k, err
 }

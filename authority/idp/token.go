@@ -1,6 +1,7 @@
 package idp
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"crypto/x509"
 	"encoding/hex"
@@ -8,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/go-jose/go-jose/v4"
@@ -16,8 +18,9 @@ import (
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
-// maxTokenBytes bounds a token. Longer ones do not fit into the headers of a request.
-const maxTokenBytes = 8 << 10
+// maxTokenBytes leaves room for other headers in a request. Entra ID lists up to 200 groups, which
+// makes a token of 12 KiB.
+const maxTokenBytes = 32 << 10
 
 // skew is how far a provider's clock may be ahead of this node's. It does not prolong a
 // token.
@@ -41,8 +44,8 @@ func (e *UnknownKeyError) Error() string {
 // token is a token with a valid signature, audience and time.
 type token struct {
 	idp    *lifecycle.IDP
-	claims []lifecycle.Claim // the claims that are strings
-	text   string            // issuer, subject and id, for the audit journal
+	claims lifecycle.TokenClaims
+	text   string // issuer, subject and id, for the audit journal
 	times
 }
 
@@ -93,10 +96,29 @@ func verify(v *state.View, compact string, now lifecycle.Instant) (*token, error
 		id = "jti " + said.text["jti"]
 	}
 	t := &token{idp: idp, times: said.times, text: fmt.Sprintf("token of %s: issuer %.200s, subject %.200s, %.100s", idp.Name, said.issuer(), said.text["sub"], id)}
-	for name, value := range said.text {
-		t.claims = append(t.claims, lifecycle.Claim{Name: name, Value: value})
+	// Only now, so that an unsigned token cannot cause this work.
+	var payload map[string]any
+	decoder := json.NewDecoder(bytes.NewReader(jws.UnsafePayloadWithoutVerification()))
+	decoder.UseNumber()
+	if err := decoder.Decode(&payload); err != nil {
+		return nil, fmt.Errorf("decode the token's claims: %w", err)
+	}
+	t.claims = lifecycle.NewTokenClaims(idp.Issuer, payload)
+	t.limitToWarnAfter()
+	if err := t.check(now); err != nil {
+		return nil, err
 	}
 	return t, nil
+}
+
+// limitToWarnAfter applies the lifetime that a pod requested. The Kubernetes API server extends exp
+// to a year, and relies on checking whether the pod still exists, which Chancery cannot do.
+func (t *token) limitToWarnAfter() {
+	for _, text := range t.claims.Values("kubernetes.io.warnafter") {
+		if seconds, err := strconv.ParseFloat(text, 64); err == nil && seconds*1000 < float64(t.ends) {
+			t.ends = lifecycle.Instant(max(seconds, 0) * 1000)
+		}
+	}
 }
 
 // signedBy finds the provider that signed the token for this cluster. Several providers can
@@ -151,7 +173,7 @@ func verifyWith(jws *jose.JSONWebSignature, keys []lifecycle.IDPKey, h jose.Head
 
 // claimSet holds the claims of a token.
 type claimSet struct {
-	text      map[string]string // the claims that are strings; others cannot be matched
+	text      map[string]string // the top-level claims that are strings
 	audiences []string
 	times
 }

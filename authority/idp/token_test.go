@@ -135,7 +135,7 @@ func TestIdentify(t *testing.T) {
 		"somebody else's signature":   {idptest.Sign(t, forged, claims()), "by no key of github"},
 		"an algorithm of another key": {idptest.Sign(t, jose.JSONWebKey{Key: other, KeyID: signing.KeyID, Algorithm: "RS256"}, claims()), "by no key of github"},
 		"no claims":                   {"eyJhbGciOiJFUzI1NiJ9.e30.", "no end"},
-		"very long":                   {f.provider.Token(audience, "sub", strings.Repeat("x", 8<<10)), "at most 8192"},
+		"very long":                   {f.provider.Token(audience, "sub", strings.Repeat("x", 32<<10)), "at most 32768"},
 	} {
 		t.Run(what, func(t *testing.T) {
 			(&fixture{TB: t, l: f.l, provider: f.provider}).refused(c.token, c.why)

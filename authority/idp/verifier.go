@@ -3,8 +3,6 @@ package idp
 import (
 	"crypto/sha256"
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
 	"sync"
 
@@ -12,14 +10,16 @@ import (
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
-// maxRemembered bounds the tokens that a node remembers, at some 600 bytes each.
-const maxRemembered = 16 << 10
+// maxRememberedBytes bounds the total size of the cached tokens. Their parsed claims take a few
+// times as much memory.
+const maxRememberedBytes = 16 << 20
 
 // Verifier verifies tokens and remembers valid ones until they expire. A remembered result is
 // used only if the state has taken no rights away since.
 type Verifier struct {
-	mu   sync.RWMutex // guards seen
-	seen map[[sha256.Size]byte]*Identified
+	mu    sync.RWMutex // guards seen and bytes
+	seen  map[[sha256.Size]byte]*Identified
+	bytes int
 }
 
 // Identified says which principal a token belongs to.
@@ -27,6 +27,8 @@ type Identified struct {
 	Principal string
 	Admission lifecycle.Admission
 	Token     string // issuer, subject and id, for the audit journal
+	Claims    lifecycle.TokenClaims
+	size      int // of the token
 	times     times
 	epoch     uint64
 }
@@ -44,12 +46,12 @@ func (r *Verifier) Identify(v *state.View, compact string, now lifecycle.Instant
 	if err != nil {
 		return nil, err
 	}
-	found := v.Identified(t.idp.Name, t.claims)
+	found := v.PrincipalsOfToken(t.idp.Name, t.claims)
 	if len(found) != 1 {
 		return nil, notOne(t, found)
 	}
 	at := v.Position()
-	who := &Identified{Principal: found[0].Name, Token: t.text, times: t.times, epoch: at.Epoch,
+	who := &Identified{Principal: found[0].Name, Token: t.text, Claims: t.claims, size: len(compact), times: t.times, epoch: at.Epoch,
 		Admission: lifecycle.Admission{Index: at.Index, IDP: t.idp.Name, ExpiresAt: t.ends}}
 	r.remember(digest, who, now)
 	return who, nil
@@ -64,23 +66,12 @@ func (i *Identified) holds(v *state.View) bool {
 // notOne explains why a token does not belong to exactly one principal.
 func notOne(t *token, found []*lifecycle.Principal) error {
 	if len(found) == 0 {
-		subject := ""
-		for _, c := range t.claims {
-			if c.Name == "sub" {
-				subject = c.Value
-			}
-		}
-		example := lifecycle.Identity{IDP: t.idp.Name, Claims: []lifecycle.Claim{{Name: "sub", Value: subject}}}
-		if example.LacksTenant(t.idp.Issuer) {
-			example = example.WithTenant(t.idp.Issuer, "<ID>")
-		}
-		return fmt.Errorf("no principal has the claims of this token of %s; an admin gives it to one with: chancery principal grant NAME --jwt '%.300s'", t.idp.Name, example)
+		return fmt.Errorf("no principal has the claims of this token of %s; an admin gives it to one with: chancery principal grant NAME --jwt '%.300s'", t.idp.Name, suggestRule(t))
 	}
 	names := make([]string, len(found))
 	for i, p := range found {
 		names[i] = p.Name
 	}
-	slices.Sort(names) // the claims have no order
 	return fmt.Errorf("the token stands for %d principals, %s: an admin names further claims for one of them (--jwt)", len(found), strings.Join(names, " and "))
 }
 
@@ -102,20 +93,54 @@ func (r *Verifier) remember(digest [sha256.Size]byte, who *Identified, now lifec
 	if r.seen == nil {
 		r.seen = map[[sha256.Size]byte]*Identified{}
 	}
-	if len(r.seen) >= maxRemembered {
+	r.evict(digest)
+	if r.bytes >= maxRememberedBytes {
 		r.forget(now)
 	}
 	r.seen[digest] = who
+	r.bytes += who.size
+}
+
+func (r *Verifier) evict(digest [sha256.Size]byte) {
+	if who := r.seen[digest]; who != nil {
+		r.bytes -= who.size
+		delete(r.seen, digest)
+	}
 }
 
 // forget makes room. It removes expired tokens first, and then others, which are verified
 // again when they are used.
 func (r *Verifier) forget(now lifecycle.Instant) {
-	maps.DeleteFunc(r.seen, func(_ [sha256.Size]byte, who *Identified) bool { return who.times.ends <= now })
+	for digest, who := range r.seen {
+		if who.times.ends <= now {
+			r.evict(digest)
+		}
+	}
 	for digest := range r.seen {
-		if len(r.seen) < maxRemembered*7/8 {
+		if r.bytes < maxRememberedBytes*7/8 {
 			return
 		}
-		delete(r.seen, digest)
+		r.evict(digest)
 	}
+}
+
+// suggestRule returns a rule for a token that no principal has. At a multi-tenant issuer it uses
+// the recommended tenant claim, because names in a subject can pass to another owner.
+func suggestRule(t *token) string {
+	issuer := t.idp.Issuer
+	rule := lifecycle.Identity{IDP: t.idp.Name, Extended: true}.WithTenant(issuer, "")
+	if len(rule.Claims) == 0 {
+		rule.Claims = []lifecycle.Claim{{Name: "sub"}}
+	}
+	first := &rule.Claims[0]
+	if first.Value = t.claims.Text(first.Name); first.Value == "" || strings.Contains(first.Value, "'") {
+		first.Value = "<ID>"
+	}
+	if ref := t.claims.Text("ref"); first.Name != "sub" && ref != "" && !strings.Contains(ref, "'") {
+		rule.Claims = append(rule.Claims, lifecycle.Claim{Name: "ref", Value: ref})
+	}
+	if rule.HasPattern() { // the token must not choose a wildcard
+		rule = rule.Exact()
+	}
+	return rule.Rule()
 }

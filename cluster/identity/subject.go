@@ -49,7 +49,7 @@ func (s Subject) Check() error {
 	case Node, Status:
 		return lifecycle.CheckNodeID(lifecycle.NodeID(s.Name))
 	case Principal:
-		return lifecycle.CheckName("principal", s.Name)
+		return lifecycle.CheckPrincipalName(s.Name)
 	}
 	return fmt.Errorf("kind %q is neither node, principal nor status", string(s.Kind))
 }

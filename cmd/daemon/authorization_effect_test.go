@@ -9,6 +9,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -33,6 +34,15 @@ func (f *tenantFixture) effectRows() []matrixRow {
 		{"cert.revoke-one: expired SSH certificate reaches the KRL", asOwner, expect{allowed: asOwner}, f.revokeExpiredSSH},
 		{"principal.revoke: reports live certificates", asAdmin, expect{allowed: asAdmin}, f.revokeCertificateHolder},
 		{"principal.add: GitHub rule with a repository", asAdmin, expect{allowed: asAdmin}, f.addGitHubRule("repository_id=1 environment=production")},
+		{"principal.add: GitHub pattern within one owner", asAdmin, expect{allowed: asAdmin}, f.addGitHubRule("repository=acme/* ref=refs/tags/v*")},
+		{"principal.add: GitHub pattern for several owners", asAdmin, expect{"invalid": asAdmin}, f.addGitHubRule("repository=acme*")},
+		{"principal.add: GitHub subject pattern for every owner", asAdmin, expect{"invalid": asAdmin}, f.addGitHubRule("sub=repo:*:ref:refs/heads/main")},
+		{"key.sign: list claim", asOwner, expect{allowed: asOwner}, f.signWithRule("roles=Signer", "roles", []string{"Reader", "Signer"})},
+		{"key.sign: token of 30 KiB", asOwner, expect{allowed: asOwner}, f.signWithRule("roles=Signer", "roles", []string{strings.Repeat("x", 22<<10), "Signer"})},
+		{"key.sign: list claim without the value", asOwner, expect{"unauthenticated": asOwner}, f.signWithRule("roles=Signer", "roles", []string{"Signers"})},
+		{"key.sign: list claim and an exact rule", asOwner, expect{"unauthenticated": asOwner}, f.signWithRule("exact roles=Signer", "roles", []string{"Signer"})},
+		{"key.sign: claim outside the pattern", asOwner, expect{"unauthenticated": asOwner}, f.signWithRule("ref=refs/tags/v*", "ref", "refs/heads/refs/tags/v1")},
+		{"key.sign: nested claim under another parent", asOwner, expect{"unauthenticated": asOwner}, f.signWithRule("pod.name=web", "node", map[string]any{"name": "web"})},
 		{"principal.add: GitHub rule for every repository", asAdmin, expect{"invalid": asAdmin}, f.addGitHubRule("environment=production")},
 		{"key.sign: identity provider withdrew all keys", asOwner, expect{unauthenticated: asOwner}, f.signAfterKeysWithdrawn},
 		{"key.show: session of a revoked token", asSession, expect{unauthenticated: asSession}, f.sessionOfRevokedToken},
@@ -115,6 +125,16 @@ func (f *tenantFixture) addGitHubRule(claims string) sendFunc {
 			f.setup(t, "/v1/idps", toJSON(t, wire.AddIDP{Name: "github", Issuer: "https://token.actions.githubusercontent.com", Audience: "chancery", JWKS: string(f.idp.Keys())}))
 		}
 		return f.post(t, f.credential(c), "/v1/principals", toJSON(t, wire.AddPrincipal{Name: f.uniqueName(), Roles: []string{"signer:alice-key"}, JWTs: []string{"github " + claims}}))
+	}
+}
+
+// signWithRule gives the caller a login rule and signs with a token that has one claim.
+func (f *tenantFixture) signWithRule(rule, claim string, value any) sendFunc {
+	return func(t *testing.T, c callerSet) response {
+		provider, name, _ := f.addProvider(t, c)
+		defer f.setup(t, "/v1/idps/"+name+"/remove", `{}`)
+		f.setup(t, "/v1/principals", toJSON(t, wire.AddPrincipal{Name: f.tenants[c].name, Add: true, JWTs: []string{name + " " + rule}}))
+		return f.post(t, credential{token: provider.Token("chancery", claim, value)}, "/v1/keys/alice-key/sign", signBody)
 	}
 }
 

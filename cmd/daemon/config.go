@@ -15,6 +15,7 @@ import (
 	"github.com/BurntSushi/toml"
 
 	"github.com/chancery-project/chancery/authority/hsm"
+	"github.com/chancery-project/chancery/authority/idp"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/userinput"
 )
@@ -36,11 +37,13 @@ type Config struct {
 	Cluster    Cluster        `toml:"cluster"`
 	KeyStore   KeyStore       `toml:"keystore"`
 	Backup     Backup         `toml:"backup"`
+	IDP        IDP            `toml:"idp"`
 	Limits     Limits         `toml:"limits"`
 	Log        Log            `toml:"log"`
 
-	pin          []byte // read by SwitchUser if only root can read pin_file
-	discardLost  bool   // see DiscardLostEntries
+	pin          []byte    // read by SwitchUser if only root can read pin_file
+	idpProxy     idp.Proxy // parsed from IDP
+	discardLost  bool      // see DiscardLostEntries
 	withoutGuard bool
 	acceptLeader lifecycle.NodeID
 }
@@ -107,6 +110,12 @@ type Backup struct {
 	Hook []string `toml:"hook"` // program and arguments; new files are its last arguments
 
 	HookSeconds int `toml:"hook_seconds"` // after which it is stopped
+}
+
+// IDP configures requests to identity providers.
+type IDP struct {
+	Proxy   string   `toml:"proxy"`    // "" = connect directly
+	NoProxy []string `toml:"no_proxy"` // hosts that bypass it
 }
 
 // Limits of the listeners. A rate of 0 means no limit.
@@ -329,6 +338,10 @@ func (c *Config) check() error {
 	}
 	if _, err := c.Log.level(); err != nil {
 		return err
+	}
+	var err error
+	if c.idpProxy, err = idp.ParseProxy(c.IDP.Proxy, c.IDP.NoProxy); err != nil {
+		return fmt.Errorf("idp: %w", err)
 	}
 	return cmp.Or(c.checkKeyStore(), c.checkBackup(), c.checkGuard())
 }

@@ -62,7 +62,7 @@ func rights(p *lifecycle.Principal) (h holdings) {
 		h.roles = append(h.roles, g.String())
 	}
 	for _, i := range p.Identities {
-		h.jwts = append(h.jwts, i.String())
+		h.jwts = append(h.jwts, i.Rule())
 	}
 	h.certs, h.sshKeys = p.Certs, p.SSHKeys
 	return h

@@ -26,7 +26,7 @@ func (*AddAccount) Kind() Kind { return KindAddAccount }
 func (c *AddAccount) Check() error {
 	return cmp.Or(
 		tokenID(c.ID),
-		lifecycle.CheckName("principal", c.Principal),
+		lifecycle.CheckPrincipalName(c.Principal),
 		lifecycle.CheckName("issuer", string(c.Issuer)),
 		checkAccount(c.SPKI, c.Contact),
 	)

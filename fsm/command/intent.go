@@ -215,7 +215,11 @@ func (in *intentLines) principal(c *AddPrincipal) {
 	in.texts("ssh-key", p.SSHKeys)
 	in.texts("certificate", p.Certs)
 	for _, i := range p.Identities {
-		in.text("token-of", i.String())
+		if i.Extended {
+			in.text("token-matching", i.String())
+		} else {
+			in.text("token-of", i.String())
+		}
 	}
 }
 

@@ -20,7 +20,7 @@ type PrincipalRecord struct {
 }
 
 func (p *PrincipalRecord) check() error {
-	if err := lifecycle.CheckName("principal", p.Name); err != nil {
+	if err := lifecycle.CheckPrincipalName(p.Name); err != nil {
 		return err
 	}
 	if p.Name == "system" {
@@ -79,7 +79,7 @@ type RevokePrincipal struct {
 }
 
 func (*RevokePrincipal) Kind() Kind     { return KindRevokePrincipal }
-func (c *RevokePrincipal) Check() error { return lifecycle.CheckName("principal", c.Name) }
+func (c *RevokePrincipal) Check() error { return lifecycle.CheckPrincipalName(c.Name) }
 
 // AddToken adds a bearer token of a principal.
 type AddToken struct {
@@ -97,7 +97,7 @@ func (c *AddToken) Check() error {
 		tokenID(c.ID),
 		size("token hash", len(c.Hash), sha256.Size, sha256.Size),
 		text("token label", c.Label, false),
-		lifecycle.CheckName("principal", c.Principal),
+		lifecycle.CheckPrincipalName(c.Principal),
 	)
 }
 

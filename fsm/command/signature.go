@@ -29,7 +29,7 @@ type SignatureGroup struct {
 }
 
 func (g *SignatureGroup) check() error {
-	if err := cmp.Or(checkVersion(g.Key, g.Version), checkKID(g.KID), lifecycle.CheckName("principal", g.Principal)); err != nil {
+	if err := cmp.Or(checkVersion(g.Key, g.Version), checkKID(g.KID), lifecycle.CheckPrincipalName(g.Principal)); err != nil {
 		return err
 	}
 	if g.TokenID != "" {

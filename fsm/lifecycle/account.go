@@ -97,7 +97,7 @@ func (c *ACMEChallenges) check() error {
 	if c == nil {
 		return nil
 	}
-	if err := CheckName("principal", c.Principal); err != nil {
+	if err := CheckPrincipalName(c.Principal); err != nil {
 		return fmt.Errorf("whom clients without a binding act as: %w", err)
 	}
 	if len(c.Types) == 0 || len(c.Types) > 3 {

@@ -66,7 +66,7 @@ func (r ApprovalRule) Check() error {
 		return fmt.Errorf("the approval rule for %s needs %d and names %d approvers: it could never be met", r.Verb, r.Needs, len(r.Approvers))
 	}
 	for i, name := range r.Approvers {
-		if err := CheckName("approver", name); err != nil {
+		if err := CheckPrincipalName(name); err != nil {
 			return err
 		}
 		if slices.Contains(r.Approvers[:i], name) {
@@ -112,7 +112,7 @@ func (s Settings) CheckApprovals() error {
 		return fmt.Errorf("break_glass names %d principals: at most %d are allowed", len(s.BreakGlass), maxApprovers)
 	}
 	for i, name := range s.BreakGlass {
-		if err := CheckName("principal", name); err != nil {
+		if err := CheckPrincipalName(name); err != nil {
 			return err
 		}
 		if slices.Contains(s.BreakGlass[:i], name) {

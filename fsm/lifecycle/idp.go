@@ -2,7 +2,6 @@ package lifecycle
 
 import (
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 )
@@ -78,11 +77,13 @@ func (p *IDP) Check() error {
 		if p.Source == "" {
 			return fmt.Errorf("the trust domain %s does not say where its keys are: name its bundle, a file or an https URL", domain)
 		}
-	} else if err := checkHTTPS("issuer", p.Issuer); err != nil {
-		return err
+	} else if p.Issuer == "" || !Printable(p.Issuer) || strings.TrimSpace(p.Issuer) != p.Issuer {
+		return fmt.Errorf("issuer %q must not be empty or have control characters or surrounding spaces", p.Issuer)
+	} else if p.Source == "" && checkHTTPS("issuer", p.Issuer) != nil {
+		return fmt.Errorf("issuer %q is not a plain https URL, so its keys cannot be discovered: pass them with --jwks", p.Issuer)
 	}
 	if p.Source != "" && p.Source != FixedKeys {
-		if err := checkHTTPS("address of the keys", p.Source); err != nil {
+		if err := checkKeysURL(p.Source); err != nil {
 			return err
 		}
 	}
@@ -91,6 +92,25 @@ func (p *IDP) Check() error {
 	}
 	if len(p.CA) > MaxIDPCertBytes || !Printable(strings.ReplaceAll(p.CA, "\n", "")) {
 		return fmt.Errorf("the CA is no PEM of at most %d bytes", MaxIDPCertBytes)
+	}
+	return nil
+}
+
+// ExtendedURLs reports whether a valid provider has an issuer or a JWKS URL that requires state
+// format 5.
+func (p *IDP) ExtendedURLs() bool {
+	return !strings.HasPrefix(p.Issuer, spiffeScheme) && checkHTTPS("issuer", p.Issuer) != nil ||
+		p.Source != "" && p.Fetched() && checkHTTPS("JWKS URL", p.Source) != nil
+}
+
+// checkKeysURL accepts any path and query, because nothing is appended to a JWKS URL.
+func checkKeysURL(s string) error {
+	host, isHTTPS := strings.CutPrefix(s, "https://")
+	if end := strings.IndexAny(host, "/?"); end >= 0 {
+		host = host[:end]
+	}
+	if !isHTTPS || CheckPublicURL("https://"+host) != nil || strings.ContainsFunc(s, func(r rune) bool { return r <= ' ' || r > '~' || r == '#' }) {
+		return fmt.Errorf("JWKS URL %q must have the form https://HOST/PATH, without a user, a fragment or spaces", s)
 	}
 	return nil
 }
@@ -116,10 +136,14 @@ type Claim struct {
 type Identity struct {
 	IDP    string  `cbor:"1,keyasint"`
 	Claims []Claim `cbor:"2,keyasint"`
+
+	// Extended makes * a wildcard, and lets a rule match lists, numbers, Booleans and nested
+	// claims. Without it, each value must equal a top-level string. From Format 5 on.
+	Extended bool `cbor:"3,keyasint,omitempty" json:",omitempty"`
 }
 
 // ParseIdentity reads "github repository_id=123 ref=refs/heads/main". A value with spaces is
-// quoted: environment="production eu".
+// quoted: environment="production eu". The result matches exactly; see ParseRule.
 func ParseIdentity(s string) (Identity, error) {
 	const example = "write it like 'github repository_id=123 ref=refs/heads/main'"
 	name, rest, _ := strings.Cut(strings.TrimSpace(s), " ")
@@ -187,24 +211,8 @@ func (i Identity) Check() error {
 }
 
 // Same reports whether both are the same identity.
-func (i Identity) Same(other Identity) bool { return i.String() == other.String() }
-
-// Matches reports whether a token with these claims has all claims of the identity.
-func (i Identity) Matches(claims []Claim) bool {
-	return !slices.ContainsFunc(i.Claims, func(want Claim) bool { return !slices.Contains(claims, want) })
-}
-
-// Meets reports whether one token could match both identities. It cannot if a claim has two
-// different values.
-func (i Identity) Meets(other Identity) bool {
-	for _, a := range i.Claims {
-		for _, b := range other.Claims {
-			if a.Name == b.Name && a.Value != b.Value {
-				return false
-			}
-		}
-	}
-	return i.IDP == other.IDP
+func (i Identity) Same(other Identity) bool {
+	return i.Extended == other.Extended && i.String() == other.String()
 }
 
 // IdentitiesLost reports whether an identity in old is missing in now.

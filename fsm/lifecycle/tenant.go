@@ -60,11 +60,35 @@ func githubSubjectHasTenant(subject string) bool {
 	return false
 }
 
+// patternHasTenant reports whether the text before a pattern's first wildcard contains a
+// customer's whole name. Anybody can register acme-2, so acme/* qualifies and acme* does not.
+func patternHasTenant(issuer string, c Claim) bool {
+	prefix, _, _ := strings.Cut(c.Value, "*")
+	complete := prefix[:max(0, strings.LastIndexAny(prefix, ":/"))]
+	if c.Name == "sub" && canonicalIssuer(issuer) == githubActions {
+		return githubSubjectHasTenant(complete)
+	}
+	if !slices.Contains(tenantClaims(issuer), c.Name) {
+		return false
+	}
+	switch c.Name {
+	case "repository", "workflow_ref", "project_path", "namespace_path", "job_project_path", "job_namespace_path":
+		return strings.Index(prefix, "/") > 0
+	case "sub", "terraform_full_workspace": // these begin with the customer, as in organization:acme:
+		_, customer, _ := strings.Cut(complete, ":")
+		return customer != ""
+	}
+	return false
+}
+
 // LacksTenant reports whether issuer is multi-tenant and the identity would match the tokens
 // of any of its customers.
 func (i Identity) LacksTenant(issuer string) bool {
 	names := tenantClaims(issuer)
 	return names != nil && !slices.ContainsFunc(i.Claims, func(c Claim) bool {
+		if i.isPattern(c) {
+			return patternHasTenant(issuer, c)
+		}
 		if c.Name == "sub" && canonicalIssuer(issuer) == githubActions {
 			return githubSubjectHasTenant(c.Value)
 		}
@@ -77,8 +101,12 @@ func (i Identity) CheckTenant(issuer string) error {
 	if !i.LacksTenant(issuer) {
 		return nil
 	}
-	return fmt.Errorf("rule '%s' does not restrict the repository or owner, and anybody can get tokens from %s: add one of the claims %s",
-		i, issuer, strings.Join(tenantClaims(issuer), ", "))
+	wildcards := ""
+	if i.HasPattern() {
+		wildcards = "; a * may come only after the owner's complete name, as in acme/*"
+	}
+	return fmt.Errorf("rule '%s' does not restrict the repository or owner, and anybody can get tokens from %s: add one of the claims %s%s",
+		i, issuer, strings.Join(tenantClaims(issuer), ", "), wildcards)
 }
 
 // WithTenant returns the identity with the issuer's recommended tenant claim set to value. It

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -13,7 +14,7 @@ import (
 // valid until somebody takes rights away from the principal or the provider, see admits.
 
 // identityKey is the row key by which a claim leads to principals. An identity has one row,
-// under its first claim.
+// under its first claim that is not a pattern.
 func identityKey(idp string, c lifecycle.Claim, principal string) string {
 	return identityPrefix(idp, c) + principal
 }
@@ -36,6 +37,9 @@ func (x *tx) addIDP(c *command.AddIDP) Outcome {
 		return o
 	}
 	row, kind := c.Row(), EventIDPAdded
+	if row.ExtendedURLs() && x.Cluster().Format < command.Format5 {
+		return x.requiresFormat5(c.Name, "an issuer or JWKS URL that is not a plain https URL")
+	}
 	row.Created, row.KeysAt = x.origin(), x.now()
 	narrows := x.shareIssuer(&row)
 	if old != nil {
@@ -134,19 +138,27 @@ func (x *tx) checkIdentities(r *command.PrincipalRecord) Outcome {
 		if x.IDP(i.IDP) == nil {
 			return refuse(IDPNotFound, i.IDP, "there is no identity provider of this name: chancery idp add comes first")
 		}
+		if i.Extended && x.Cluster().Format < command.Format5 {
+			return x.requiresFormat5(r.Name, "a rule with patterns or non-string claims")
+		}
 	}
 	return x.checkTenants(r)
 }
 
+func (x *tx) requiresFormat5(subject, what string) Outcome {
+	return refuse(FormatTooLow, subject, "%s requires format %d and the cluster is at %d: upgrade every node, then run chancery cluster raise-format",
+		what, command.Format5, x.Cluster().Format)
+}
+
 func (x *tx) putIdentities(p *lifecycle.Principal) {
 	for _, i := range p.Identities {
-		put(x, TableIdentities, identityKey(i.IDP, i.Claims[0], p.Name), &NameRow{Name: p.Name})
+		put(x, TableIdentities, identityKey(i.IDP, i.IndexClaim(), p.Name), &NameRow{Name: p.Name})
 	}
 }
 
 func (x *tx) dropIdentities(p *lifecycle.Principal) {
 	for _, i := range p.Identities {
-		x.drop(TableIdentities, identityKey(i.IDP, i.Claims[0], p.Name))
+		x.drop(TableIdentities, identityKey(i.IDP, i.IndexClaim(), p.Name))
 	}
 }
 
@@ -161,7 +173,7 @@ func (x *tx) contest(p *lifecycle.Principal, old []lifecycle.Identity) bool {
 		}
 		for _, r := range list[NameRow](x.freeze(), TableIdentities, i.IDP+"\x00") {
 			other := get[lifecycle.Principal](x.hot, TablePrincipals, r.Name)
-			if r.Name == p.Name || other.Narrowed == x.index || !meets(i, other.Identities) {
+			if r.Name == p.Name || other.Narrowed == x.index || !meets(x.IDP(i.IDP).Issuer, i, other.Identities) {
 				continue
 			}
 			row := *other
@@ -172,8 +184,8 @@ func (x *tx) contest(p *lifecycle.Principal, old []lifecycle.Identity) bool {
 	return contested
 }
 
-func meets(i lifecycle.Identity, others []lifecycle.Identity) bool {
-	return slices.ContainsFunc(others, i.Meets)
+func meets(issuer string, i lifecycle.Identity, others []lifecycle.Identity) bool {
+	return slices.ContainsFunc(others, func(other lifecycle.Identity) bool { return i.MeetsAt(issuer, other) })
 }
 
 // admits reports whether an earlier check of a caller's credential is still valid. Whatever
@@ -203,21 +215,37 @@ func (v *View) Admits(principal string, a lifecycle.Admission) bool {
 func (r rows) IDP(name string) *lifecycle.IDP { return get[lifecycle.IDP](r.hot, TableIDPs, name) }
 func (v *View) IDPs() []*lifecycle.IDP        { return list[lifecycle.IDP](v.hot, TableIDPs, "") }
 
-// Identified returns the principals that match a token of an identity provider with these
+// Identified is PrincipalsOfToken for a token that has only top-level strings.
+func (v *View) Identified(idp string, claims []lifecycle.Claim) []*lifecycle.Principal {
+	return v.PrincipalsOfToken(idp, lifecycle.StringClaims(claims))
+}
+
+// PrincipalsOfToken returns the principals that match a token of an identity provider with these
 // claims. More than one is a mistake in the configuration. An identity that lacks a tenant
 // matches no token.
-func (v *View) Identified(idp string, claims []lifecycle.Claim) (found []*lifecycle.Principal) {
-	for _, c := range claims {
+func (v *View) PrincipalsOfToken(idp string, claims lifecycle.TokenClaims) (found []*lifecycle.Principal) {
+	checked := map[string]bool{}
+	lookUp := func(c lifecycle.Claim) {
 		for _, r := range list[NameRow](v.hot, TableIdentities, identityPrefix(idp, c)) {
+			if checked[r.Name] {
+				continue
+			}
+			checked[r.Name] = true
 			p := v.Principal(r.Name)
-			known := slices.Contains(found, p)
-			for _, i := range p.Identities {
-				if !known && i.IDP == idp && i.Matches(claims) && !i.LacksTenant(v.IDP(idp).Issuer) {
-					found, known = append(found, p), true
-				}
+			if slices.ContainsFunc(p.Identities, func(i lifecycle.Identity) bool {
+				return i.IDP == idp && i.MatchesToken(claims) && !i.LacksTenant(v.IDP(idp).Issuer)
+			}) {
+				found = append(found, p)
 			}
 		}
 	}
+	lookUp(lifecycle.Claim{}) // rules that have only patterns
+	for name := range claims {
+		for _, value := range claims.Values(name) {
+			lookUp(lifecycle.Claim{Name: name, Value: value})
+		}
+	}
+	slices.SortFunc(found, func(a, b *lifecycle.Principal) int { return cmp.Compare(a.Name, b.Name) })
 	return found
 }
 

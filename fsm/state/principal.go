@@ -27,6 +27,9 @@ func (x *tx) addPrincipal(c *command.AddPrincipal) Outcome {
 
 // writePrincipal stores the row and the indexes from credentials to principals.
 func (x *tx) writePrincipal(r command.PrincipalRecord) Outcome {
+	if lifecycle.ExtendedPrincipalName(r.Name) && x.Cluster().Format < command.Format5 {
+		return x.requiresFormat5(r.Name, "a principal name with '.' or '_'")
+	}
 	if o := x.checkIdentities(&r); !o.OK() {
 		return o
 	}

@@ -14,7 +14,7 @@ const (
 	MaxCertificateFile = 4 << 20   // the CA certificates of a browser are 250 KB
 	MaxKeyFile         = 1 << 20   // a key, perhaps with the certificates of a server
 	MaxCRLFile         = 256 << 20 // a million entries are 40 MB
-	MaxTokenFile       = 8 << 10   // a token; those of identity providers have up to 5 KB
+	MaxTokenFile       = 68 << 10  // an identity provider's token of 32 KiB, saved as UTF-16
 )
 
 // Certificates returns all certificates of a file in their order. The file may be PEM, DER or

@@ -35,19 +35,21 @@ func (c *call) showIDP() (any, error) {
 func (c *call) addIDP(req authority.Request, in *wire.AddIDP) (any, error) {
 	req.Comment = in.Comment
 	body := &command.AddIDP{Name: in.Name, Issuer: in.Issuer, Audience: in.Audience, CA: in.CA, Source: in.JWKSURL, Replace: in.Replace}
+	var skipped []string
 	switch {
 	case in.JWKS != "" && in.JWKSURL != "":
 		return nil, wire.Errorf(wire.Invalid, "the keys are given, or fetched from an address, not both")
 	case in.JWKS != "":
-		keys, err := idp.ParseKeys([]byte(in.JWKS))
+		set, err := idp.ParseKeySet([]byte(in.JWKS))
 		if in.Replace && errors.Is(err, idp.ErrNoKeys) {
-			keys = lifecycle.EmptyIDPKeys()
+			set.Keys = lifecycle.EmptyIDPKeys()
 		} else if err != nil {
 			return nil, wire.Errorf(wire.Invalid, "jwks: %v", err)
 		}
-		body.Source, body.Keys = lifecycle.FixedKeys, keys
+		body.Source, body.Keys, skipped = lifecycle.FixedKeys, set.Keys, set.Skipped
 	}
 	r, err := c.Service.AddIDP(c.r.Context(), req, body)
+	r.Warnings = append(r.Warnings, skipped...)
 	return c.operation(requested{subject: in.Name, comment: in.Comment}, r, err)
 }
 

@@ -59,6 +59,9 @@ func (c *call) principal(p *lifecycle.Principal) wire.Principal {
 		Created: origin(p.Created), RevokedAt: wire.Time(p.RevokedAt), RevokedBy: wire.Text(p.RevokedBy)}
 	for _, i := range p.Identities {
 		w.JWTs = append(w.JWTs, i.String())
+		if !i.Extended {
+			w.ExactJWTs = append(w.ExactJWTs, i.String())
+		}
 	}
 	for _, t := range c.snap.Tokens() {
 		if t.Principal == p.Name && t.RevokedAt == 0 && c.now() < t.ExpiresAt {
@@ -113,7 +116,7 @@ func (c *call) addPrincipal(req authority.Request, in *wire.AddPrincipal) (any, 
 		rec.Grants = append(rec.Grants, g)
 	}
 	for _, s := range in.JWTs {
-		i, err := lifecycle.ParseIdentity(s)
+		i, err := lifecycle.ParseRule(s)
 		if err != nil {
 			return nil, wire.Errorf(wire.Invalid, "%v", err)
 		}
@@ -135,7 +138,7 @@ func (c *call) addPrincipal(req authority.Request, in *wire.AddPrincipal) (any, 
 }
 
 func (c *call) revokePrincipal(req authority.Request, _ *nothing) (any, error) {
-	if err := lifecycle.CheckName("principal", c.name()); err != nil {
+	if err := lifecycle.CheckPrincipalName(c.name()); err != nil {
 		return nil, wire.Errorf(wire.Invalid, "%v", err)
 	}
 	r, err := c.Service.RevokePrincipal(c.r.Context(), req, c.name())

@@ -7,10 +7,11 @@ type Principal struct {
 	Name      string                  `json:"name"`
 	Kind      lifecycle.PrincipalKind `json:"kind"`
 	Roles     []string                `json:"roles"`
-	SSHKeys   []string                `json:"ssh_keys"` // authorized_keys lines
-	Certs     []string                `json:"certs"`    // hex SHA-256 of the public keys (SPKI) of client certificates
-	JWTs      []string                `json:"jwts"`     // identity provider and claims of tokens that stand for it
-	Tokens    int                     `json:"tokens"`   // that are valid
+	SSHKeys   []string                `json:"ssh_keys"`             // authorized_keys lines
+	Certs     []string                `json:"certs"`                // hex SHA-256 of the public keys (SPKI) of client certificates
+	JWTs      []string                `json:"jwts"`                 // identity provider and claims of tokens that stand for it
+	ExactJWTs []string                `json:"exact_jwts,omitempty"` // those of jwts that match only top-level strings, without patterns
+	Tokens    int                     `json:"tokens"`               // that are valid
 	Created   Origin                  `json:"created"`
 	RevokedAt Time                    `json:"revoked_at"`
 	RevokedBy Text                    `json:"revoked_by"`

@@ -99,6 +99,9 @@ func newCmdPrincipalShow() *cmdutil.Command {
 			for _, i := range p.JWTs {
 				v.AddField("token of", i)
 			}
+			for _, i := range p.ExactJWTs {
+				v.AddField("exact match", i)
+			}
 			v.AddField("live tokens", fmt.Sprint(p.Tokens))
 			v.AddField("created", output.Time(p.Created.At)+" by "+p.Created.By)
 			return v
@@ -184,7 +187,7 @@ func editPrincipal(p wire.AddPrincipal) func(*cmdutil.Session) error {
 // namePrincipal reads the name, roles and keys from the command line.
 func namePrincipal(s *cmdutil.Session, p *wire.AddPrincipal) error {
 	p.Name, p.Comment = s.Arg(0), s.String("comment")
-	if err := lifecycle.CheckName("principal", p.Name); err != nil {
+	if err := lifecycle.CheckPrincipalName(p.Name); err != nil {
 		return cmdutil.Usagef("%v", err)
 	}
 	for _, r := range s.StringSlice("role") {
@@ -202,11 +205,11 @@ func namePrincipal(s *cmdutil.Session, p *wire.AddPrincipal) error {
 		p.Roles = append(p.Roles, g.String())
 	}
 	for _, text := range s.StringSlice("jwt") {
-		i, err := lifecycle.ParseIdentity(text)
+		i, err := lifecycle.ParseRule(text)
 		if err != nil {
 			return cmdutil.Usagef("--jwt: %v", err)
 		}
-		p.JWTs = append(p.JWTs, i.String())
+		p.JWTs = append(p.JWTs, i.Rule())
 	}
 	for _, f := range s.StringSlice("ssh-key") {
 		lines, err := sshKeyLines(s, f)
@@ -274,7 +277,7 @@ func grantFlags(verb string) []cmdutil.Flag {
 			Complete(cmdutil.Words(lifecycle.Roles...)),
 		cmdutil.StringSlice("ssh-key", verb+" the SSH public key in `FILE`, used for login and approvals"),
 		cmdutil.StringSlice("jwt",
-			verb+" a JWT login `IDENTITY` in the form 'PROVIDER CLAIM=VALUE', such as 'github repository_id=123'"),
+			verb+" a JWT login `IDENTITY` in the form 'PROVIDER CLAIM=VALUE', such as 'github repository_id=123 ref=refs/tags/v*'"),
 		cmdutil.StringSlice("cert-of", verb+" a client certificate; `CERT` is a file, or the SHA-256 of the public key in hex"),
 		cmdutil.CACertFlag(),
 		cmdutil.ProposalCommentFlag(),

@@ -120,6 +120,8 @@ var configTexts = map[string]string{
 	"trusted_proxies.api_header":    "How those proxies report the address: `x-forwarded-for` or `proxy-protocol`.",
 	"trusted_proxies.public":        "IP addresses and networks of the proxies that may report a client's address to the public listener.",
 	"trusted_proxies.public_header": "How those proxies report the address: `x-forwarded-for` or `proxy-protocol`.",
+	"idp.proxy":                     "HTTP proxy for fetching the keys of identity providers, such as `http://proxy.example.com:3128`. `HTTPS_PROXY` is ignored.",
+	"idp.no_proxy":                  "Identity provider hosts that bypass `idp.proxy`: IP addresses, or DNS names including their subdomains.",
 	"cluster.name":                  "Name of the cluster that `chancery init` creates.",
 	"keystore.driver":               "`pkcs11` for an HSM, or `soft` for files encrypted with a key file or passphrase.",
 	"keystore.process":              "Where the PKCS#11 module runs. `child` uses a separate process, so that a crash does not stop the node. `inside` uses the node's process.",
