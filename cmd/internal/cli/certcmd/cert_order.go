@@ -51,7 +51,7 @@ func newCmdCertIssue() *cmdutil.Command {
 // file is needed to repeat the request: the same key and request id give the same request.
 func issueCert(s *cmdutil.Session) error {
 	file := s.String("key-out")
-	if file == "" && !isPKCS12(s.String("out")) {
+	if file == "" && !cmdutil.IsPKCS12(s.String("out")) {
 		return cmdutil.Usagef("chancery cert issue requires --key-out FILE, unless --out ends in .p12 or .pfx")
 	}
 	if err := requirePEMNames(s, "key-out", "root-out"); err != nil {

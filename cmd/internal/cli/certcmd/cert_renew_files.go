@@ -16,7 +16,7 @@ type renewalFiles struct {
 }
 
 func newRenewalFiles(s *cmdutil.Session, in, out string) (f renewalFiles, err error) {
-	if s.String("key-file") == "" && !isPKCS12(in) {
+	if s.String("key-file") == "" && !cmdutil.IsPKCS12(in) {
 		return f, cmdutil.Usagef("chancery cert renew requires --key-file FILE, unless the certificate is in a .p12 or .pfx file")
 	}
 	if err := requirePEMNames(s, "root-out"); err != nil {
@@ -26,14 +26,14 @@ func newRenewalFiles(s *cmdutil.Session, in, out string) (f renewalFiles, err er
 	if f.store, err = openKeystore(s, in, out); err != nil {
 		return f, err
 	}
-	if isPKCS12(out) {
+	if cmdutil.IsPKCS12(out) {
 		return f, s.ProtectKeys(s.String("root-out")) // key checks out
 	}
 	return f, s.ProtectKeys(out, s.String("root-out"))
 }
 
 func (f renewalFiles) certificate() (*x509.Certificate, error) {
-	if !isPKCS12(f.in) || f.store.holdsPEM(f.in) {
+	if !cmdutil.IsPKCS12(f.in) || f.store.holdsPEM(f.in) {
 		return f.s.ReadCertificate(f.in, true)
 	}
 	_, cert, err := f.store.read(f.in)
@@ -47,7 +47,7 @@ func (f renewalFiles) key() (key crypto.Signer, err error) {
 	} else {
 		key, _, err = f.store.read(f.in)
 	}
-	if err == nil && isPKCS12(f.out) {
+	if err == nil && cmdutil.IsPKCS12(f.out) {
 		err = f.store.checkReplaceable(f.out, key)
 	}
 	return key, err

@@ -26,11 +26,6 @@ const (
 	pkcs12Iterations = 10_000
 )
 
-func isPKCS12(name string) bool {
-	ext := strings.ToLower(filepath.Ext(name))
-	return ext == ".p12" || ext == ".pfx"
-}
-
 func passwordFileFlag() cmdutil.Flag {
 	return cmdutil.String("password-file", "read the password of a .p12 or .pfx file from `FILE`")
 }
@@ -38,7 +33,7 @@ func passwordFileFlag() cmdutil.Flag {
 // requirePEMNames rejects a PKCS#12 file name for flags that only write PEM.
 func requirePEMNames(s *cmdutil.Session, flags ...string) error {
 	for _, flag := range flags {
-		if name := s.String(flag); isPKCS12(name) {
+		if name := s.String(flag); cmdutil.IsPKCS12(name) {
 			return cmdutil.Usagef("--%s writes PEM, but %s names a PKCS#12 file: choose a .pem name, or create PKCS#12 with chancery cert issue --out", flag, name)
 		}
 	}
@@ -55,7 +50,7 @@ type keystore struct {
 func openKeystore(s *cmdutil.Session, files ...string) (*keystore, error) {
 	passwordFile := s.String("password-file")
 	for _, name := range files {
-		if !isPKCS12(name) {
+		if !cmdutil.IsPKCS12(name) {
 			continue
 		}
 		if passwordFile == "" {
@@ -156,7 +151,7 @@ func (o outputFile) write(s *cmdutil.Session, c *wire.IssuedCertificate) error {
 	switch {
 	case o.name == "" || c.PEM == "":
 		return nil
-	case isPKCS12(o.name):
+	case cmdutil.IsPKCS12(o.name):
 		return o.keystore.write(o.name, o.key, c)
 	}
 	return replace(s, o.name, []byte(c.PEM+c.ChainPEM))

@@ -1,12 +1,14 @@
 package cmdutil
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
@@ -45,6 +47,9 @@ func (s *Session) WriteFile(name string, b []byte, mode fs.FileMode) error {
 			return fmt.Errorf("write output: %w", err)
 		}
 		return nil
+	}
+	if IsPKCS12(name) && bytes.HasPrefix(b, []byte("-----BEGIN ")) {
+		return Usagef("this command writes PEM, but %s names a PKCS#12 file: choose a .pem name", name)
 	}
 	flags := os.O_WRONLY | os.O_CREATE | os.O_TRUNC
 	if mode == SecretMode {
@@ -192,3 +197,9 @@ func ReplacePrivateFile(path string, b []byte, sync osfile.SyncMode) error {
 
 // MaxSSHFile is the size limit for SSH key and certificate files.
 const MaxSSHFile = 64 << 10
+
+// IsPKCS12 reports whether a file name has an extension of PKCS#12.
+func IsPKCS12(name string) bool {
+	ext := strings.ToLower(filepath.Ext(name))
+	return ext == ".p12" || ext == ".pfx"
+}
