@@ -48,7 +48,10 @@ func TestToolsSign(t *testing.T) {
 	s.run(`chancery key create rsa --purpose code --alg RS256 --bits 4096 --issuer corp --owner o --reason r
 chancery key create ec --purpose code --alg ES256 --issuer corp --owner o --reason r
 openssl genrsa 2048 | openssl pkey -pubout -out escrow.pub
-chancery key create repo --purpose code --alg RS256 --custody shared --escrow escrow.pub --issuer corp --owner o --reason r`)
+chancery key create repo --purpose code --alg RS256 --custody shared --escrow escrow.pub --issuer corp --owner o --reason r
+openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=android -days 10000 -addext basicConstraints=CA:false -keyout android.key -out android.pem
+cat android.key android.pem > android.both
+chancery key import imported --purpose code --file android.both --owner o --reason r`)
 	debian, err := filepath.Glob("/usr/lib/*/pkcs11/p11-kit-client.so")
 	if err != nil || len(debian) == 0 {
 		t.Fatal("p11-kit-client.so is missing: run scripts/deps")

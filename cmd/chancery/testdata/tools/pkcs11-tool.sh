@@ -1,7 +1,10 @@
 # A pinned agent signs with its node's key pair and with every hash that the key policy allows.
 cd "$(mktemp -d "$PWD/XXXX")"
 policy() { echo "{\"hashes\": [$1]}" >policy.json && chancery key policy set ec --policy policy.json; }
-sign() { pkcs11-tool --module "$MODULE" --sign --mechanism "ECDSA-$1" --signature-format openssl -i ../a.txt -o sig; }
+sign() {
+	"$BIN/openssl" dgst "-$1" -binary -out digest ../a.txt
+	pkcs11-tool --module "$MODULE" --sign --mechanism ECDSA --signature-format openssl -i digest -o sig
+}
 
 chancery key show ec -o json | jq -r '.versions[0].instances[] | select(.node == "n3").pem' >n3.pub
 eval "$(chancery agent --pkcs11 'ec?node=n3')"
