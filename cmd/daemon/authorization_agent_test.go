@@ -5,7 +5,6 @@ package daemon
 import (
 	"cmp"
 	"context"
-	"crypto"
 	"crypto/x509"
 	"encoding/binary"
 	"fmt"
@@ -211,8 +210,8 @@ func (f *tenantFixture) p11kitMatrix() matrix {
 
 // pkcs11Surface sends the same API requests as chancery agent --pkcs11.
 func pkcs11Surface(reader, signer *client.Client, name string) agent.Surface {
-	sign := func(ctx context.Context, digest []byte) ([]byte, error) {
-		s, err := signer.Sign(ctx, name, wire.SignRequest{Digest: digest, Hash: lifecycle.SHA256, Format: wire.FormatRaw})
+	sign := func(ctx context.Context, h lifecycle.Hash, digest []byte) ([]byte, error) {
+		s, err := signer.Sign(ctx, name, wire.SignRequest{Digest: digest, Hash: h, Format: wire.FormatRaw})
 		if err != nil {
 			return nil, err
 		}
@@ -224,6 +223,6 @@ func pkcs11Surface(reader, signer *client.Client, name string) agent.Surface {
 			return nil, err
 		}
 		key, err := userinput.PublicKey("response", []byte(k.Versions[0].Instances[0].PEM))
-		return &p11kit.Token{Label: name, Public: key, Hash: crypto.SHA256, Sign: sign}, err
+		return &p11kit.Token{Label: name, Public: key, Sign: sign}, err
 	}}
 }
