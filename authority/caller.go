@@ -31,8 +31,9 @@ type Caller struct {
 	TokenID   string // "" if the credential is not a token of this cluster
 	KeyHash   []byte // of the key pair with which an ACME account signed the request; nil for others
 	Remote    string
-	Admission lifecycle.Admission // for credentials other than tokens of this cluster: the check of the credential, on which the right to sign depends
-	Shown     string              // issuer, subject and id of an identity provider's token, for the journal
+	Admission lifecycle.Admission   // for credentials other than tokens of this cluster: the check of the credential, on which the right to sign depends
+	Shown     string                // issuer, subject and id of an identity provider's token, for the journal
+	Claims    lifecycle.TokenClaims // of an identity provider's token; nil for other credentials
 
 	parent sessionParent
 }
@@ -53,7 +54,7 @@ func Authenticate(v *state.View, c Credential, now time.Time) (Caller, error) {
 		if err != nil {
 			return Caller{}, fmt.Errorf("%w: %w", ErrUnauthenticated, err)
 		}
-		return Caller{Principal: who.Principal, Remote: c.Remote, Admission: who.Admission, Shown: who.Token}, nil
+		return Caller{Principal: who.Principal, Remote: c.Remote, Admission: who.Admission, Shown: who.Token, Claims: who.Claims}, nil
 	case c.Token != "":
 		return byToken(v, c, lifecycle.Instant(now.UnixMilli()))
 	case c.CertSPKI != "":

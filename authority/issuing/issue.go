@@ -302,6 +302,9 @@ func requester(v *state.View, issuer lifecycle.KeyID, name string) pki.Requester
 // callerRequester is requester with the claims of the caller's token.
 func callerRequester(v *state.View, issuer lifecycle.KeyID, c authority.Caller) pki.Requester {
 	r := requester(v, issuer, c.Principal)
+	if c.Claims != nil {
+		r.Claim = c.Claims.Values
+	}
 	return r
 }
 

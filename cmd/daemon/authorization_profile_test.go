@@ -65,12 +65,18 @@ func (f *tenantFixture) profileRows() (rows []matrixRow) {
 			return f.callAPI(t, f.credential(c), f.target(c), row)
 		}})
 	}
+	withToken := func(t *testing.T, c callerSet) response {
+		f.ensureContentProfiles(t)
+		token := credential{token: f.idp.Token("chancery", "sub", f.tenants[c].name)}
+		return f.callAPI(t, token, f.tenants[asOwner], issue("", "claim-name", `,"dns":["alice.test"]`, nil))
+	}
 	hasExtension := func(c *x509.Certificate) bool { return len(c.UnhandledCriticalExtensions) > 0 }
 	hasGroup := func(c *x509.Certificate) bool { return len(pki.CertificateSubject(c)) > 1 }
 	extension := func(id ...int) x509.CertificateRequest {
 		return x509.CertificateRequest{ExtraExtensions: []pkix.Extension{{Id: id, Critical: true, Value: []byte{0x30, 3, 1, 1, 0xff}}}}
 	}
 	return append(rows,
+		matrixRow{"cert.issue: the owner's claim", signers, owner, withToken},
 		matrixRow{"cert.issue: extension in the CSR", signers, expect{allowed: asOwner, hidden: asSigner}, f.signCSR(extension(1, 2, 4), hasExtension)},
 		matrixRow{"cert.issue: extension outside the rule", signers, expect{hidden: signers}, f.signCSR(extension(1, 2, 5), hasExtension)},
 		matrixRow{"cert.issue: CA:TRUE with an end-entity profile", signers, nobody, f.signCSR(extension(2, 5, 29, 19), hasExtension)},
