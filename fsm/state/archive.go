@@ -33,7 +33,7 @@ const (
 // A file is sealed when it reaches one of these limits. One more entry cannot take it past
 // command.MaxListItems.
 const (
-	fullArchiveBytes  = 32 << 20
+	fullArchiveBytes  = 16 << 20
 	fullArchiveBlocks = 2048
 	fullArchiveDays   = 2048
 )
@@ -42,7 +42,6 @@ func archiveKey(id lifecycle.ArchiveID) string {
 	return archiveFilePrefix + string(id.Kind) + "\x00" + number(id.Number)
 }
 
-func blockKey(id lifecycle.ArchiveID, n uint64) string    { return archiveKey(id) + "b" + number(n) }
 func manifestKey(id lifecycle.ArchiveID, n uint64) string { return archiveKey(id) + "m" + number(n) }
 
 // archiveHead summarizes the archive. Its zero value means that nothing was archived.
@@ -139,7 +138,7 @@ func (x *tx) moveRows(a *lifecycle.Archive, t Table, rows []archivedRow) {
 		block, n := encodeBlock(rows)
 		sum := sha256.Sum256(block)
 		entry := lifecycle.ArchiveBlock{Table: string(t), FirstKey: []byte(rows[0].key), LastKey: []byte(rows[n-1].key), Hash: sum[:]}
-		x.coldAdd(TableArchiveBlocks, blockKey(a.ID, a.Blocks), block)
+		x.stageBlock(a.ID, a.Blocks, block)
 		x.coldAdd(TableArchiveBlocks, manifestKey(a.ID, a.Blocks), command.Marshal(&entry))
 		a.Blocks++
 		a.Bytes += uint64(len(block))
@@ -183,7 +182,7 @@ func (x *tx) releaseArchive(c *command.ReleaseArchive) Outcome {
 		return o
 	}
 	for n := range a.Blocks {
-		x.coldDrop(TableArchiveBlocks, blockKey(a.ID, n))
+		x.dropBlock(a.ID, n)
 		x.coldDrop(TableArchiveBlocks, manifestKey(a.ID, n))
 	}
 	a.Stage = lifecycle.ArchiveOnDisk

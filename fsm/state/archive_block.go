@@ -3,6 +3,10 @@ package state
 import (
 	"encoding/binary"
 	"errors"
+	"slices"
+	"strings"
+
+	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
 // blockBytes is the size at which a block ends. A lookup decompresses one block.
@@ -35,4 +39,39 @@ func decodeBlock(block []byte) (rows []archivedRow, err error) {
 		rows = append(rows, archivedRow{string(fields[0]), fields[1]})
 	}
 	return rows, nil
+}
+
+// pieceBytes is the size of the rows that hold a block in the state. Two fit into one page of the
+// state file. Larger rows need consecutive pages, so they would grow a fragmented file.
+const pieceBytes = 1980
+
+func blockPrefix(id lifecycle.ArchiveID, n uint64) string { return archiveKey(id) + "b" + number(n) }
+
+func pieceKey(prefix string, piece int) string {
+	return prefix + string([]byte{byte(piece >> 8), byte(piece)})
+}
+
+func (x *tx) stageBlock(id lifecycle.ArchiveID, n uint64, block []byte) {
+	for i, piece := range slices.Collect(slices.Chunk(block, pieceBytes)) {
+		x.coldAdd(TableArchiveBlocks, pieceKey(blockPrefix(id, n), i), piece)
+	}
+}
+
+func (x *tx) dropBlock(id lifecycle.ArchiveID, n uint64) {
+	prefix := blockPrefix(id, n)
+	for i := 0; x.coldGet(TableArchiveBlocks, pieceKey(prefix, i)) != nil; i++ {
+		x.coldDrop(TableArchiveBlocks, pieceKey(prefix, i))
+	}
+}
+
+func stagedBlock(r Reader, id lifecycle.ArchiveID, n uint64) (block []byte) {
+	prefix := blockPrefix(id, n)
+	r.Ascend(TableArchiveBlocks, prefix, func(key string, piece []byte) bool {
+		if !strings.HasPrefix(key, prefix) {
+			return false
+		}
+		block = append(block, piece...)
+		return true
+	})
+	return block
 }

@@ -1,7 +1,6 @@
 package state
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"slices"
@@ -86,7 +85,7 @@ func (h *history) blockRows(a *lifecycle.Archive, n int) (rows []archivedRow, er
 	}
 	var block []byte
 	if a.Stage < lifecycle.ArchiveOnDisk {
-		block = h.r.Get(TableArchiveBlocks, blockKey(a.ID, uint64(n)))
+		block = stagedBlock(h.r, a.ID, uint64(n))
 	} else if block, err = h.files.Block(a, n); err != nil {
 		return nil, err
 	}
@@ -130,7 +129,7 @@ func (v *View) StagedArchive(id lifecycle.ArchiveID) (manifest []lifecycle.Archi
 			return ErrNotStaged
 		}
 		for n := range a.Blocks {
-			blocks = append(blocks, bytes.Clone(h.r.Get(TableArchiveBlocks, blockKey(id, n))))
+			blocks = append(blocks, stagedBlock(h.r, id, n))
 		}
 		manifest, err = h.blocks(a)
 		return err

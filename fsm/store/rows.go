@@ -55,7 +55,7 @@ func (r *rows) bucket(t state.Table) *bolt.Bucket {
 // appended, pages can be full. Where they are inserted anywhere, half-full pages are best.
 func fill(t state.Table) float64 {
 	switch t {
-	case state.TableLog, state.TableLogHashes, state.TableCertDERs:
+	case state.TableLog, state.TableLogHashes, state.TableCertDERs, state.TableArchiveBlocks:
 		return 1
 	case state.TableCertificates:
 		return 0.95 // serial numbers sort by time, and a row may grow a little when it is recorded
