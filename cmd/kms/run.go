@@ -19,8 +19,11 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
-// timeout of a request for which cosign gives no deadline.
+// timeout limits each request to the cluster. It does not include reading the message.
 const timeout = 20 * time.Second
+
+// newClient connects to the cluster. Tests that run on a fake clock replace it.
+var newClient = client.FromEnv
 
 // Run answers one request and returns the exit code. The cluster is named as for the command
 // line.
@@ -56,8 +59,7 @@ func answerTo(args []string, in io.Reader) (a answer, err error) {
 	if err != nil {
 		return a, err
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
-	defer cancel()
+	ctx := context.Background()
 	if q.Init.Deadline != nil {
 		var stop context.CancelFunc
 		ctx, stop = context.WithDeadline(ctx, *q.Init.Deadline)
@@ -76,7 +78,7 @@ func answerTo(args []string, in io.Reader) (a answer, err error) {
 	case "createKey":
 		return a, fmt.Errorf("keys have an owner and a reason: chancery key create %s --purpose artifact --owner TEAM --reason TEXT", ref.key)
 	}
-	c, err := client.FromEnv()
+	c, err := newClient()
 	if err != nil {
 		return a, err
 	}
@@ -111,6 +113,8 @@ func sign(ctx context.Context, c *client.Client, ref reference, digest []byte, i
 	if r.Message, r.Digest, r.Hash, err = input(i.Alg, digest, in); err != nil {
 		return nil, err
 	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
 	s, err := c.Sign(ctx, ref.key, r)
 	if err != nil {
 		return nil, err
@@ -123,7 +127,7 @@ func sign(ctx context.Context, c *client.Client, ref reference, digest []byte, i
 
 // verify accepts the signature of any node, unless the reference names one.
 func verify(ctx context.Context, c *client.Client, ref reference, signature, digest []byte, in io.Reader) error {
-	k, err := c.Key(ctx, ref.key)
+	k, err := getKey(ctx, c, ref.key)
 	if err != nil {
 		return err
 	}
@@ -131,6 +135,8 @@ func verify(ctx context.Context, c *client.Client, ref reference, signature, dig
 	if r.Message, r.Digest, r.Hash, err = input(k.Alg, digest, in); err != nil {
 		return err
 	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
 	v, err := c.Verify(ctx, ref.key, r)
 	switch {
 	case err != nil:
@@ -141,6 +147,12 @@ func verify(ctx context.Context, c *client.Client, ref reference, signature, dig
 		return fmt.Errorf("version %d on %s made the signature, and another one is asked for", v.Version, string(v.Node))
 	}
 	return nil
+}
+
+func getKey(ctx context.Context, c *client.Client, name string, o ...client.Option) (*wire.Key, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	return c.Key(ctx, name, o...)
 }
 
 // heldBy reports whether node has the key pair that made a signature. The signature of a shared
@@ -185,7 +197,7 @@ func choose(ctx context.Context, c *client.Client, ref reference) (*instance, er
 		return i, nil
 	}
 	answered := ref.node
-	k, err := c.Key(ctx, ref.key, client.OnAnswer(func(_ string, h http.Header) {
+	k, err := getKey(ctx, c, ref.key, client.OnAnswer(func(_ string, h http.Header) {
 		if ref.node == "" {
 			answered = h.Get(wire.HeaderNode)
 		}
