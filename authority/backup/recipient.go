@@ -9,6 +9,9 @@ import (
 	"filippo.io/age/agessh"
 )
 
+// maxPluginName tells a plugin's name from key data with a mistyped 1.
+const maxPluginName = 16
+
 // ParseRecipients reads the public keys for which backups are encrypted: those of age, and
 // Ed25519 and RSA keys of SSH.
 func ParseRecipients(list []string) ([]age.Recipient, error) {
@@ -30,6 +33,7 @@ func ParseRecipients(list []string) ([]age.Recipient, error) {
 }
 
 func parseRecipient(text string) (age.Recipient, error) {
+	text = strings.TrimSpace(text)
 	switch {
 	case strings.Contains(text, "SECRET-KEY"), strings.Contains(text, "PRIVATE KEY"):
 		return nil, fmt.Errorf("a private key is no recipient, and this one has been shown: make a new one with age-keygen, and name its public key, which begins with age1")
@@ -42,6 +46,13 @@ func parseRecipient(text string) (age.Recipient, error) {
 	}
 	r, err := age.ParseRecipients(strings.NewReader(text))
 	if err != nil || len(r) != 1 {
+		// A plugin's recipient has the form age1NAME1DATA, and Bech32 data never contains a 1.
+		if rest, ok := strings.CutPrefix(text, "age1"); ok {
+			if plugin, _, ok := strings.Cut(rest, "1"); ok && plugin != "" && plugin != "pq" && len(plugin) <= maxPluginName {
+				return nil, fmt.Errorf("%.60q requires age-plugin-%s, and nodes do not run age plugins: use a key from age-keygen or an SSH key", text, plugin)
+			}
+			return nil, fmt.Errorf("%.60q is no recipient: it is incomplete or has a typo, so copy it again", text)
+		}
 		return nil, fmt.Errorf("%.60q is no recipient: one begins with age1, and age-keygen prints it as public key", text)
 	}
 	return r[0], nil
