@@ -24,3 +24,35 @@ func TestExtendedIdentitiesRequireFormat5(t *testing.T) {
 		}
 	}
 }
+
+// An exact rule and an extended one with the same text are different credentials.
+func TestRecoveryTellsExactFromExtendedRules(t *testing.T) {
+	for _, restoredIsExtended := range []bool{false, true} {
+		f := newFixture(t)
+		f.ok(github(idpKey("k1")))
+		add := job(t, "ci", "github ref=v*", "github repo=1")
+		add.Principal.Identities[0].Extended = restoredIsExtended
+		f.ok(add)
+
+		narrowed := job(t, "ci", "github ref=v*", "github repo=1")
+		narrowed.Principal.Identities[0].Extended, narrowed.Replace = !restoredIsExtended, true
+		before := f.l.View().Position().Index
+		if !f.opensFence(narrowed) {
+			t.Error("replacing the rule opened no fence")
+		}
+		var records []lifecycle.Withdrawal
+		if err := f.l.View().Withdrawals(before, func(_ uint64, w *lifecycle.Withdrawal) bool {
+			records = append(records, *w)
+			return true
+		}); err != nil {
+			t.Fatal(err)
+		}
+
+		add.Replace = true
+		f.ok(add) // as in a restored backup
+		f.ok(&command.ReapplyWithdrawals{Records: records})
+		if got := f.l.View().Principal("ci").Identities; len(got) != 1 || got[0].String() != "github repo=1" {
+			t.Errorf("restored rule is extended: %t; rules after the recovery = %+v, want only repo=1", restoredIsExtended, got)
+		}
+	}
+}
