@@ -59,7 +59,7 @@ func newCmdAuditExport() *cmdutil.Command {
 		Summary:  "export audit records as JSON Lines",
 		Examples: []string{"chancery audit export > audit.jsonl"},
 		Flags: slices.Concat([]cmdutil.Flag{
-			cmdutil.String("out", "write to a new `FILE`").DefaultText("stdout"),
+			cmdutil.OutputFile("out", "write to a new `FILE`").DefaultText("stdout"),
 		}, journalFlags(), recordFlags()),
 		Run: runAuditExport,
 	}

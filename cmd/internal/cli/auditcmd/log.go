@@ -13,6 +13,7 @@ import (
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -151,7 +152,7 @@ func newCmdLogVerify() *cmdutil.Command {
 		Examples: []string{"chancery log verify"},
 		Flags: []cmdutil.Flag{
 			dataDirFlag(),
-			cmdutil.String("file", "verify the log dump in `FILE`; requires --root"),
+			cmdutil.InputFile("file", "verify the log dump in `FILE`; requires --root"),
 			cmdutil.String("root", "compare the log with the root `HASH` that an earlier run printed"),
 			cmdutil.Uint64("size", "check the first `N` events against --root; use the count that an earlier run printed"),
 		},
@@ -218,7 +219,9 @@ func compareRoot(s *cmdutil.Session, t *tree, want string, position *wire.Positi
 
 func readDump(s *cmdutil.Session, file string, each func(*wire.LogEntry) error) error {
 	f, err := s.Open(file)
-	if err != nil {
+	if errors.Is(err, userinput.ErrEmpty) {
+		return cmdutil.CheckFailedf("%v", err)
+	} else if err != nil {
 		return err
 	}
 	defer f.Close()
@@ -242,7 +245,7 @@ func newCmdLogDump() *cmdutil.Command {
 		Summary:  "export the log as JSON Lines",
 		Examples: []string{"chancery log dump --out log.jsonl"},
 		Flags: []cmdutil.Flag{
-			cmdutil.String("out", "write to `FILE`").DefaultText("stdout"),
+			cmdutil.OutputFile("out", "write to `FILE`").DefaultText("stdout"),
 			fromFlag(),
 			dataDirFlag(),
 		},

@@ -83,7 +83,7 @@ func newCmdACMEBind() *cmdutil.Command {
 			cmdutil.String("issuer", "let the account request certificates from `ISSUER`").Required().Complete(cmdutil.IssuerNames),
 			cmdutil.String("ttl", "expire the binding if no client uses it within `DURATION`").DefaultText("24h"),
 			cmdutil.Int("uses", "let the binding register up to `N` accounts", 1),
-			cmdutil.String("out", "write ACME_EAB_KID and ACME_EAB_HMAC_KEY to a new `FILE` with mode 0600").
+			cmdutil.OutputFile("out", "write ACME_EAB_KID and ACME_EAB_HMAC_KEY to a new `FILE` with mode 0600").
 				DefaultText("stdout"),
 		},
 		Complete: []cmdutil.Completer{cmdutil.PrincipalNames},

@@ -101,13 +101,13 @@ func newCmdIDPAdd() *cmdutil.Command {
 			"chancery idp add k8s --issuer https://kubernetes.default.svc --audience chancery --jwks k8s.jwks",
 		},
 		Flags: []cmdutil.Flag{
-			cmdutil.String("issuer", "accept JWTs whose iss claim is exactly `URL`; use spiffe://DOMAIN for SPIFFE").
+			cmdutil.String("issuer", "accept JWTs whose iss claim is exactly `URL`, or any string with --jwks; use spiffe://DOMAIN for SPIFFE").
 				Required(),
 			cmdutil.String("audience", "accept JWTs whose aud claim contains `AUDIENCE`").Required(),
-			cmdutil.String("ca", "verify the provider's TLS certificate with the CA in `FILE`").
+			cmdutil.InputFile("ca", "verify the provider's TLS certificate with the CA in `FILE`").
 				DefaultText("the nodes' system roots"),
-			cmdutil.String("jwks",
-				"load the provider's public keys from `SOURCE`, an HTTPS URL or a local JWKS file").
+			cmdutil.InputFile("jwks",
+				"load the provider's public keys from `SOURCE`, an HTTPS URL or a JWKS or PEM file").
 				DefaultText("OIDC discovery"),
 			cmdutil.Bool("replace", "replace an existing provider's settings"),
 			cmdutil.ProposalCommentFlag(),
@@ -124,27 +124,24 @@ func addIDP(s *cmdutil.Session) error {
 	if err := lifecycle.CheckName("identity provider", p.Name); err != nil {
 		return cmdutil.Usagef("%v", err)
 	}
+	var err error
 	if f := s.String("ca"); f != "" {
-		b, err := s.ReadFile(f, lifecycle.MaxIDPCertBytes)
-		if err != nil {
+		if p.CA, err = s.ReadCertificatePEM(f); err != nil {
 			return err
 		}
-		p.CA = string(b)
 	}
 	switch from := s.String("jwks"); {
 	case strings.HasPrefix(from, "https://"):
 		p.JWKSURL = from
+	case strings.HasPrefix(from, "http://"):
+		return cmdutil.Usagef("--jwks requires an https URL or a file")
 	case from != "":
-		b, err := s.ReadFile(from, maxJWKSFile)
-		if err != nil {
+		if p.JWKS, err = readProviderKeys(s, from); err != nil {
 			return err
 		}
-		p.JWKS = string(b)
 	}
 	return operation.RunFenced(s, cmdutil.WithArg((*client.Client).AddIDP, p))
 }
-
-const maxJWKSFile = 256 << 10
 
 // of names the identity provider of a token, "" when it is the cluster's own.
 func of(idp wire.Text) string {

@@ -37,7 +37,7 @@ func NewCmdLogin() *cmdutil.Command {
 			sshKeyFlag().Required(),
 			cmdutil.String("principal", "log in as `PRINCIPAL`").
 				DefaultText("the SSH key's owner").Complete(cmdutil.PrincipalNames),
-			cmdutil.String("out", "write the API token to `FILE` with mode 0600").DefaultText("the context's token file"),
+			cmdutil.OutputFile("out", "write the API token to `FILE` with mode 0600").DefaultText("the context's token file"),
 		},
 		Run: login,
 	}
@@ -141,7 +141,9 @@ func openSSHKey(s *cmdutil.Session) (*sshKey, error) {
 			return nil, cmdutil.Usagef("cannot prompt for the passphrase of %s without a terminal: add the key to ssh-agent and pass its .pub file", file)
 		}
 		fmt.Fprintf(s.ErrOut, "passphrase for %s: ", output.Sanitize(file))
+		resume := s.PauseTimeout()
 		pass, perr := term.ReadPassword(int(s.In.(*os.File).Fd())) // Interactive has checked that it is one
+		resume()
 		fmt.Fprintln(s.ErrOut)
 		if perr != nil {
 			return nil, fmt.Errorf("read the passphrase: %w", perr)
@@ -229,5 +231,5 @@ func armour(blob []byte) string {
 }
 
 func sshKeyFlag() cmdutil.Flag {
-	return cmdutil.String("ssh-key", "sign with the SSH private key in `FILE`; pass a .pub file to use ssh-agent")
+	return cmdutil.InputFile("ssh-key", "sign with the SSH private key in `FILE`; pass a .pub file to use ssh-agent")
 }

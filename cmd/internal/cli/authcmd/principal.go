@@ -3,6 +3,7 @@ package authcmd
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -232,7 +233,9 @@ func namePrincipal(s *cmdutil.Session, p *wire.AddPrincipal) error {
 // it is not sent to the cluster.
 func sshKeyLines(s *cmdutil.Session, file string) ([]string, error) {
 	b, err := s.ReadFile(file, cmdutil.MaxSSHFile)
-	if err != nil {
+	if errors.Is(err, userinput.ErrEmpty) {
+		return nil, cmdutil.Usagef("%v", err)
+	} else if err != nil {
 		return nil, err
 	}
 	text, err := userinput.Text(file, b)
@@ -275,10 +278,10 @@ func grantFlags(verb string) []cmdutil.Flag {
 	return []cmdutil.Flag{
 		cmdutil.StringSlice("role", verb+" `ROLE`, such as signer (for all keys) or signer:ci-* (for matching keys)").
 			Complete(cmdutil.Words(lifecycle.Roles...)),
-		cmdutil.StringSlice("ssh-key", verb+" the SSH public key in `FILE`, used for login and approvals"),
+		cmdutil.InputFiles("ssh-key", verb+" the SSH public key in `FILE`, used for login and approvals"),
 		cmdutil.StringSlice("jwt",
 			verb+" a JWT login `IDENTITY` in the form 'PROVIDER CLAIM=VALUE', such as 'github repository_id=123 ref=refs/tags/v*'"),
-		cmdutil.StringSlice("cert-of", verb+" a client certificate; `CERT` is a file, or the SHA-256 of the public key in hex"),
+		cmdutil.InputFiles("cert-of", verb+" a client certificate; `CERT` is a file, or the SHA-256 of the public key in hex"),
 		cmdutil.CACertFlag(),
 		cmdutil.ProposalCommentFlag(),
 		operation.FenceOrApprovalWaitFlag(),

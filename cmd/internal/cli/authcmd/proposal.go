@@ -91,7 +91,7 @@ func newCmdProposalShow() *cmdutil.Command {
 		Examples: []string{"chancery proposal show p-81c0ffee0001"},
 		Flags: []cmdutil.Flag{
 			cmdutil.Bool("statement", "print only the text that approvers sign"),
-			cmdutil.String("out",
+			cmdutil.OutputFile("out",
 				"write the text that approvers sign to `FILE`, byte for byte").
 				DefaultText("stdout"),
 		},
@@ -157,7 +157,7 @@ func newCmdProposalApprove() *cmdutil.Command {
 		Examples: []string{"chancery proposal approve p-81c0ffee0001 --ssh-key ~/.ssh/id_ed25519"},
 		Flags: []cmdutil.Flag{
 			sshKeyFlag().DefaultText("your registered key in ssh-agent"),
-			cmdutil.String("signature", "submit the signature in `FILE`, created with ssh-keygen -Y sign -n "+wire.ApprovalNamespace),
+			cmdutil.InputFile("signature", "submit the signature in `FILE`, created with ssh-keygen -Y sign -n "+wire.ApprovalNamespace),
 		},
 		Complete: []cmdutil.Completer{proposalIDs},
 		Mutates:  true,

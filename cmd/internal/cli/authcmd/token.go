@@ -84,7 +84,7 @@ func newCmdTokenCreate() *cmdutil.Command {
 			cmdutil.String("ttl", "expire the API token after `DURATION`, such as 8h or 30d").
 				DefaultText("30d"),
 			cmdutil.Text("label", "describe the API token with `TEXT`"),
-			cmdutil.String("out", "write the secret to a new `FILE` with mode 0600").DefaultText("stdout"),
+			cmdutil.OutputFile("out", "write the secret to a new `FILE` with mode 0600").DefaultText("stdout"),
 		},
 		Complete: []cmdutil.Completer{cmdutil.PrincipalNames},
 		Mutates:  true,

@@ -35,7 +35,7 @@ func newCmdCertIssue() *cmdutil.Command {
 		Flags: slices.Concat(orderFlags(), []cmdutil.Flag{
 			cmdutil.String("cn", "request the common name `NAME`, if the profile allows it"),
 			cmdutil.Enum("key-type", "generate a key of `TYPE`", pki.KeyTypes...).Default(pki.KeyP256),
-			cmdutil.String("key-out", "write the private key to a new `FILE` as PKCS#8 PEM with mode 0600"),
+			cmdutil.OutputFile("key-out", "write the private key to a new `FILE` as PKCS#8 PEM with mode 0600"),
 			certificateOutFlag().Required(),
 			passwordFileFlag(),
 			rootOutFlag(),
@@ -160,7 +160,7 @@ func newCmdCertSign() *cmdutil.Command {
 		Summary:  "issue a certificate for a certificate signing request",
 		Examples: []string{"chancery cert sign --issuer corp --csr db.csr --out db.pem"},
 		Flags: slices.Concat(orderFlags(), []cmdutil.Flag{
-			cmdutil.String("csr", "read the PKCS#10 request from `FILE` (PEM or DER)").Required(),
+			cmdutil.InputFile("csr", "read the PKCS#10 request from `FILE` (PEM or DER)").Required(),
 			cmdutil.Bool("only-names", "ignore the names in the request and use only --dns, --ip, --uri, --email and --upn"),
 			certificateOutFlag(),
 			rootOutFlag(),
@@ -295,11 +295,11 @@ func orderFlags() []cmdutil.Flag {
 }
 
 func certificateOutFlag() cmdutil.Flag {
-	return cmdutil.String("out", "write the certificate and its intermediates to `FILE`")
+	return cmdutil.OutputFile("out", "write the certificate and its intermediates to `FILE`")
 }
 
 func rootOutFlag() cmdutil.Flag {
-	return cmdutil.String("root-out", "write the root certificate to `FILE` as PEM")
+	return cmdutil.OutputFile("root-out", "write the root certificate to `FILE` as PEM")
 }
 
 func ttlFlag() cmdutil.Flag {

@@ -46,7 +46,7 @@ func newCmdCertRenew() *cmdutil.Command {
 			"chancery cert renew web.pem --key-file web.key --daemon --exec 'systemctl reload nginx'",
 		},
 		Flags: []cmdutil.Flag{
-			cmdutil.String("key-file", "read the certificate's private key from `FILE`; required unless the certificate is in a PKCS#12 file"),
+			cmdutil.InputFile("key-file", "read the certificate's private key from `FILE`; required unless the certificate is in a PKCS#12 file"),
 			passwordFileFlag(),
 			certificateOutFlag().DefaultText("replace the input file"),
 			rootOutFlag(),

@@ -71,7 +71,7 @@ func newCmdCertRevoke() *cmdutil.Command {
 			cmdutil.CommentFlag(),
 			cmdutil.CACertFlag(),
 			operation.CRLWaitFlag(),
-			cmdutil.String("file",
+			cmdutil.InputFile("file",
 				"read serial numbers from `FILE` (- for stdin), one per line or in a CSV column named serial").Alias("f"),
 			cmdutil.Bool("all", "select all certificates, subject to any filters"),
 			cmdutil.YesFlag(),

@@ -250,8 +250,8 @@ func TestSerialListsAsPeopleHaveThem(t *testing.T) {
 		t.Errorf("with --ca-cert: revoked %v; %+v", g.revoked, got)
 	}
 	g.revoked = nil
-	for _, text := range []string{"", "\n", "serial,names\n", "# none\n"} {
-		if got := clitest.Run(t, g.handle, "cert revoke --yes --reason superseded --file "+f.write(t, "empty", text)); got.Code != cmdutil.ExitRefused || !strings.Contains(got.Stderr, "lists nothing") {
+	for text, want := range map[string]string{"": "empty is empty", "\n": "empty is empty", "serial,names\n": "lists nothing", "# none\n": "lists nothing"} {
+		if got := clitest.Run(t, g.handle, "cert revoke --yes --reason superseded --file "+f.write(t, "empty", text)); got.Code != cmdutil.ExitRefused || !strings.Contains(got.Stderr, want) {
 			t.Errorf("%q: %+v", text, got)
 		}
 	}

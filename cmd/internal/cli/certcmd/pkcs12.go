@@ -27,7 +27,7 @@ const (
 )
 
 func passwordFileFlag() cmdutil.Flag {
-	return cmdutil.String("password-file", "read the password of a .p12 or .pfx file from `FILE`")
+	return cmdutil.PasswordFile("password-file", "read the password of a .p12 or .pfx file from `FILE`")
 }
 
 // requirePEMNames rejects a PKCS#12 file name for flags that only write PEM.

@@ -63,7 +63,7 @@ func newCmdClusterCA() *cmdutil.Command {
 		Description: "Clients pass this bundle with --ca. After a node joins, export the bundle again.",
 		Examples:    []string{"chancery cluster ca --out ca.pem"},
 		Flags: []cmdutil.Flag{
-			cmdutil.String("out", "write the bundle to `FILE`, or - for stdout").Default("-"),
+			cmdutil.OutputFile("out", "write the bundle to `FILE`, or - for stdout").Default("-"),
 		},
 		Run: runClusterCA,
 	}
@@ -212,7 +212,7 @@ func newCmdClusterSet() *cmdutil.Command {
 		},
 		Terms: settingTerms(),
 		Flags: []cmdutil.Flag{
-			cmdutil.String("file", "read settings from `FILE` (JSON, TOML or YAML)"),
+			cmdutil.InputFile("file", "read settings from `FILE` (JSON, TOML or YAML)"),
 			cmdutil.Uint64("if-match", "apply the change only if the settings are still at revision `N`"),
 			cmdutil.ProposalCommentFlag(),
 			operation.FenceOrApprovalWaitFlag(),

@@ -268,7 +268,7 @@ func newCmdNodeToken() *cmdutil.Command {
 		},
 		Flags: []cmdutil.Flag{
 			cmdutil.String("ttl", "expire the join token after `DURATION`").DefaultText("10m"),
-			cmdutil.String("out", "write the join token to a new `FILE` with mode 0600").DefaultText("stdout"),
+			cmdutil.OutputFile("out", "write the join token to a new `FILE` with mode 0600").DefaultText("stdout"),
 			cmdutil.Bool("print-command", "print the commands to run on the new machine"),
 			cmdutil.String("replace", "make the new node a replacement for `NODE`, and remove the old node").
 				Complete(cmdutil.NodeNames),

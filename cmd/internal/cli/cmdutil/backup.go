@@ -29,7 +29,9 @@ func (s *Session) Identity() (io.Reader, error) {
 // OpenBackup opens a backup with the identity of --identity.
 func (s *Session) OpenBackup(name string) (*backup.Backup, error) {
 	identity, err := s.Identity()
-	if err != nil {
+	if errors.Is(err, userinput.ErrEmpty) {
+		return nil, CheckFailedf("%v", err)
+	} else if err != nil {
 		return nil, err
 	}
 	progress := s.StartProgress("verifying the backup")

@@ -27,7 +27,9 @@ func CursorFlag() Flag {
 func YesFlag() Flag { return Bool("yes", "skip the confirmation prompt").Alias("y") }
 
 // IdentityFlag selects the key for Session.OpenBackup.
-func IdentityFlag() Flag { return String("identity", "decrypt backups with the private key in `FILE`") }
+func IdentityFlag() Flag {
+	return InputFile("identity", "decrypt backups with the private key in `FILE`")
+}
 
 // CACertFlag makes Session.ReadCertificate select the CA certificate in a file.
 func CACertFlag() Flag {

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -16,28 +15,6 @@ import (
 	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
-
-// Open opens a file, or stdin for "-".
-func (s *Session) Open(name string) (io.ReadCloser, error) {
-	if name == "-" {
-		return io.NopCloser(s.In), nil
-	}
-	f, err := os.Open(name)
-	if err != nil {
-		return nil, userinput.Unopened(name, err)
-	}
-	return f, nil
-}
-
-// ReadFile reads a file, or stdin for "-", of at most max bytes.
-func (s *Session) ReadFile(name string, max int64) ([]byte, error) {
-	f, err := s.Open(name)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	return userinput.Read(name, f, max)
-}
 
 // WriteFile writes b to a file, or to stdout for "" and "-". It never writes a secret (mode 0600)
 // into an existing file, because another process may have it open.

@@ -10,11 +10,12 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// A Flag declares an option. Create one with String, Enum, Bool and so on, and refine it with
+// A Flag declares an option. Create one with String, InputFile, Bool and so on, and refine it with
 // the methods that return a Flag. Its usage starts with a lowercase verb and puts the name of
 // the value in back quotes: "write the signature to `FILE`".
 type Flag struct {
 	kind        flagKind
+	file        FileKind
 	name, usage string
 	aliases     []string
 	env         []string

@@ -186,6 +186,7 @@ func (s *Session) Confirm(what, name string) error {
 		return Usagef("%s: add --yes to confirm", what)
 	}
 	fmt.Fprintf(s.ErrOut, "%s. Type %q to confirm: ", output.Sanitize(what), output.Sanitize(name))
+	defer s.PauseTimeout()()
 	var typed string
 	if _, err := fmt.Fscanln(s.In, &typed); err != nil || typed != name {
 		return &wire.Error{Code: "not_confirmed", Message: "not confirmed: nothing was changed"}

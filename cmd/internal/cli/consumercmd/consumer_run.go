@@ -49,7 +49,7 @@ func newCmdConsumerConfirm() *cmdutil.Command {
 		Summary:  "report that a verifier has loaded a set of public keys",
 		Examples: []string{"chancery consumer confirm eu --jwks web.jwks"},
 		Flags: slices.Concat([]cmdutil.Flag{
-			cmdutil.String("jwks", "report that the verifier has loaded the JWKS in `FILE`").Required(),
+			cmdutil.InputFile("jwks", "report that the verifier has loaded the JWKS in `FILE`").Required(),
 		}, instanceFlags()),
 		Complete: []cmdutil.Completer{consumerNames},
 		Run:      confirmConsumer,
@@ -99,9 +99,9 @@ func newCmdConsumerRun() *cmdutil.Command {
 			--exec command. It then tells the cluster that this verifier has the new keys.`,
 		Examples: []string{"chancery consumer run eu --out web.jwks"},
 		Flags: slices.Concat([]cmdutil.Flag{
-			cmdutil.String("out", "write the public keys to `FILE`").Required(),
+			cmdutil.OutputFile("out", "write the public keys to `FILE`").Required(),
 			cmdutil.Enum("format", "write the public keys in `FORMAT`", "jwks", "ssh").Default("jwks"),
-			cmdutil.String("revoked-out", "write the SSH key revocation list (KRL) to `FILE`; use with --format ssh").
+			cmdutil.OutputFile("revoked-out", "write the SSH key revocation list (KRL) to `FILE`; use with --format ssh").
 				DefaultText("the --out path plus .krl"),
 			cmdutil.String("exec", "run the shell `COMMAND` after each update, with the file's path in CHANCERY_JWKS"),
 			cmdutil.Duration("exec-timeout", "stop the --exec command after `DURATION`", 30*time.Second),

@@ -12,19 +12,19 @@ import (
 // EscrowFlags declares --escrow and --no-escrow.
 func EscrowFlags() []cmdutil.Flag {
 	return []cmdutil.Flag{
-		cmdutil.String("escrow", "keep a recovery copy of the key, encrypted with the RSA public key in `FILE`"),
+		cmdutil.InputFile("escrow", "keep a recovery copy of the key, encrypted with the RSA public key in `FILE`"),
 		cmdutil.Bool("no-escrow", "do not keep a recovery copy of the key"),
 	}
 }
 
 // FileFlag selects the private key to import.
 func FileFlag() cmdutil.Flag {
-	return cmdutil.String("file", "import the private key in `FILE` (PEM, DER, OpenSSH or PKCS#12)")
+	return cmdutil.InputFile("file", "import the private key in `FILE` (PEM, DER, OpenSSH or PKCS#12)")
 }
 
 // PasswordFlag is the flag that ReadKey uses for an encrypted file.
 func PasswordFlag() cmdutil.Flag {
-	return cmdutil.String("password-file", "read the key file's password from `FILE` instead of prompting")
+	return cmdutil.PasswordFile("password-file", "read the key file's password from `FILE` instead of prompting")
 }
 
 // ThroughHostFlag allows a plaintext key in a node's memory.
@@ -39,7 +39,7 @@ func ObjectFlag() cmdutil.Flag {
 
 // PublicKeyFlag supplies the public half of an imported or adopted key.
 func PublicKeyFlag() cmdutil.Flag {
-	return cmdutil.String("public-key", "read the key's certificate chain or public key from `FILE`")
+	return cmdutil.InputFile("public-key", "read the key's certificate chain or public key from `FILE`")
 }
 
 // IssuerFlags declares every flag that Load reads.

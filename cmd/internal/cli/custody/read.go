@@ -65,6 +65,7 @@ func readPassword(s *cmdutil.Session, keyName string) (string, error) {
 
 // prompt reads a line without echo. It restores the terminal if the user interrupts it.
 func prompt(s *cmdutil.Session, fd int, text string) (string, error) {
+	defer s.PauseTimeout()()
 	state, err := term.GetState(fd)
 	if err != nil {
 		return "", fmt.Errorf("read password: %w", err)

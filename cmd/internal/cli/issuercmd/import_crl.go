@@ -15,7 +15,7 @@ import (
 )
 
 func crlFlag() cmdutil.Flag {
-	return cmdutil.String("crl", "import the CA's latest full CRL from `FILE` (PEM or DER)")
+	return cmdutil.InputFile("crl", "import the CA's latest full CRL from `FILE` (PEM or DER)")
 }
 
 func newCmdIssuerImportCRL() *cmdutil.Command {

@@ -86,7 +86,7 @@ func newCmdIssuerShow() *cmdutil.Command {
 		Summary:  "show an issuer and its CA certificates",
 		Examples: []string{"chancery issuer show corp --roots root.pem"},
 		Flags: []cmdutil.Flag{
-			cmdutil.String("roots", "write the root certificates to `FILE` as PEM"),
+			cmdutil.OutputFile("roots", "write the root certificates to `FILE` as PEM"),
 		},
 		Complete: []cmdutil.Completer{cmdutil.IssuerNames},
 		Run:      showIssuer,
@@ -172,7 +172,7 @@ func newCmdIssuerImport() *cmdutil.Command {
 		Summary:  "import a CA certificate signed by an external CA",
 		Examples: []string{"chancery issuer import partner --file partner-n1.pem"},
 		Flags: []cmdutil.Flag{
-			cmdutil.String("file", "read the CA certificate and, optionally, its chain from `FILE`, or - for stdin").
+			cmdutil.InputFile("file", "read the CA certificate and, optionally, its chain from `FILE`, or - for stdin").
 				Alias("f").Required(),
 			cmdutil.ProposalCommentFlag(),
 			operation.ApprovalWaitFlag(),

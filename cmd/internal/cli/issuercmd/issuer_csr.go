@@ -40,7 +40,7 @@ func newCmdIssuerCSR() *cmdutil.Command {
 			cmdutil.String("node", "create a request only for `NODE`").
 				DefaultText("every node that needs a CA certificate").Complete(cmdutil.NodeNames),
 			cmdutil.Uint64("version", "use version `N` of the issuer's key").DefaultText("the newest published version"),
-			cmdutil.String("out", "write the request to `FILE`; requires --node").DefaultText("stdout"),
+			cmdutil.OutputFile("out", "write the request to `FILE`; requires --node").DefaultText("stdout"),
 			cmdutil.String("dir", "write each request to `DIR` as NAME-NODE.csr"),
 		},
 		Complete: []cmdutil.Completer{cmdutil.IssuerNames},

@@ -211,5 +211,5 @@ func profileView(p *wire.Profile) output.View {
 }
 
 func profileFileFlag() cmdutil.Flag {
-	return cmdutil.String("file", "read the profile from `FILE` (JSON, TOML or YAML), or - for stdin").Alias("f")
+	return cmdutil.InputFile("file", "read the profile from `FILE` (JSON, TOML or YAML), or - for stdin").Alias("f")
 }

@@ -74,7 +74,7 @@ func newKeyFlags(own []cmdutil.Flag) []cmdutil.Flag {
 			"get a certificate for this key from the CA `ISSUER`; timestamp keys and tools such as jarsigner need one").
 			Complete(cmdutil.IssuerNames),
 		cmdutil.StringSlice("label", "add the label `KEY=VALUE`"),
-		cmdutil.String("policy", "override the default policy with the fields in `FILE` (JSON, TOML or YAML)"),
+		cmdutil.InputFile("policy", "override the default policy with the fields in `FILE` (JSON, TOML or YAML)"),
 		cmdutil.Bool("show", "print the new key's details instead of the request's status"),
 		cmdutil.Bool("no-wait", "return without waiting for the first version to become active"),
 		operation.BreakGlassFlag(),

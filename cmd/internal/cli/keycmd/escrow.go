@@ -57,10 +57,10 @@ func newCmdKeyRewrap() *cmdutil.Command {
 			"chancery key rewrap n4.req --file ca.p12 --out n4.env",
 		},
 		Flags: []cmdutil.Flag{
-			cmdutil.String("file", "read the key from `FILE`: its recovery (escrow) copy, or the file that you imported").Required(),
-			cmdutil.String("escrow-key", "decrypt the escrow copy with the private key in `FILE`"),
+			cmdutil.BinaryFile("file", "read the key from `FILE`: its recovery (escrow) copy, or the file that you imported").Required(),
+			cmdutil.InputFile("escrow-key", "decrypt the escrow copy with the private key in `FILE`"),
 			custody.PasswordFlag(),
-			cmdutil.String("out", "write the encrypted key to `FILE`").Required(),
+			cmdutil.OutputFile("out", "write the encrypted key to `FILE`").Required(),
 		},
 		Run: runKeyRewrap,
 	}

@@ -283,7 +283,7 @@ func newCmdKeyExport() *cmdutil.Command {
 			cmdutil.String("kid", "export only the public key whose ID is `KID`; the first 8 characters are enough").Query(wire.QueryKID),
 			cmdutil.String("node", "export only the public keys of `NODE`").
 				Query(wire.QueryNode).Complete(cmdutil.NodeNames),
-			cmdutil.String("out", "write to `FILE`").DefaultText("stdout"),
+			cmdutil.OutputFile("out", "write to `FILE`").DefaultText("stdout"),
 		},
 		Complete: []cmdutil.Completer{cmdutil.KeyNames},
 		Run:      exportKey,

@@ -78,7 +78,7 @@ func newCmdKeyPolicySet() *cmdutil.Command {
 			edited output of 'chancery key policy get'.`,
 		Examples: []string{"chancery key policy set ci --policy policy.json --plan"},
 		Flags: []cmdutil.Flag{
-			cmdutil.String("policy", "read policy fields from `FILE` (JSON, TOML or YAML)"),
+			cmdutil.InputFile("policy", "read policy fields from `FILE` (JSON, TOML or YAML)"),
 			cmdutil.Text("owner", "change the owner to `OWNER`"),
 			cmdutil.Text("reason", "change the business reason to `TEXT`"),
 			cmdutil.StringSlice("label", "set the label `KEY=VALUE`, replacing all existing labels"),

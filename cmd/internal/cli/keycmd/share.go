@@ -37,8 +37,8 @@ func newCmdKeyShare() *cmdutil.Command {
 		},
 		Flags: []cmdutil.Flag{
 			cmdutil.String("node", "give `NODE` a copy of the key").Required().Complete(cmdutil.NodeNames),
-			cmdutil.String("request", "write the request `FILE` that 'chancery key rewrap' needs"),
-			cmdutil.String("envelope", "upload the encrypted key `FILE` that 'chancery key rewrap' wrote"),
+			cmdutil.OutputFile("request", "write the request `FILE` that 'chancery key rewrap' needs"),
+			cmdutil.InputFile("envelope", "upload the encrypted key `FILE` that 'chancery key rewrap' wrote"),
 			cmdutil.Bool("cancel", "cancel an earlier --request"),
 			cmdutil.Uint64("version", "share version `N`").DefaultText("the active version"),
 			custody.ThroughHostFlag(),

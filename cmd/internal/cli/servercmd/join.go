@@ -26,7 +26,7 @@ func NewCmdJoin() *cmdutil.Command {
 		},
 		Flags: []cmdutil.Flag{
 			configFlag(),
-			cmdutil.String("token-file", "read the join token from `FILE`, or - for stdin").Required(),
+			cmdutil.InputFile("token-file", "read the join token from `FILE`, or - for stdin").Required(),
 			cmdutil.Bool("adopt",
 				"reuse the keys that are already in this node's HSM; needs a join token created with --adopt"),
 		},

@@ -72,6 +72,9 @@ func runRecover(s *cmdutil.Session) error {
 	if o.Key, err = adminKey(s); err != nil {
 		return err
 	}
+	if _, err := s.Identity(); err != nil { // report a bad file before opening the data directory
+		return err
+	}
 	if err := conf.SwitchUser(s.ErrOut); err != nil {
 		return err
 	}
@@ -166,7 +169,7 @@ func recoveryView(p daemon.RecoveryPlan) output.View {
 }
 
 func signAsFlag() cmdutil.Flag {
-	return cmdutil.String("sign-as",
+	return cmdutil.InputFile("sign-as",
 		"authorize the recovery with the admin's private key in `FILE`, such as admin.key")
 }
 

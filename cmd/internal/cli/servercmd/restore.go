@@ -3,7 +3,9 @@
 package servercmd
 
 import (
+	"crypto"
 	"os"
+	"sync"
 
 	"github.com/chancery-project/chancery/authority/backup"
 	"github.com/chancery-project/chancery/cmd/daemon"
@@ -50,6 +52,12 @@ func runRestore(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
+	signAs := sync.OnceValues(func() (crypto.Signer, error) { return adminKey(s) })
+	if s.String("sign-as") != "" && !s.Bool("check") { // report a bad file before the slow verification
+		if _, err := signAs(); err != nil {
+			return err
+		}
+	}
 	b, err := s.OpenBackup(file)
 	if err != nil {
 		return err
@@ -72,7 +80,7 @@ func runRestore(s *cmdutil.Session) error {
 		return err
 	}
 	o := daemon.RestoreOptions{Cluster: b.Cluster, Index: b.Index, Version: cmdutil.Version, RecoverOptions: daemon.RecoverOptions{NothingWithdrawn: s.Bool("nothing-withdrawn")}}
-	if o.Key, err = adminKey(s); err != nil {
+	if o.Key, err = signAs(); err != nil {
 		return err
 	}
 	if err := conf.SwitchUser(s.ErrOut); err != nil {
@@ -138,7 +146,7 @@ func NewCmdClusterCA() *cmdutil.Command {
 		Examples: []string{"chancery cluster ca --config /etc/chancery/chancery.toml --out ca.pem"},
 		Flags: []cmdutil.Flag{
 			// CHANCERY_CONFIG is not read, because it would select this variant whenever it is set.
-			cmdutil.String("config", "read the bundle from the local node configured in `FILE` instead of querying the cluster"),
+			cmdutil.InputFile("config", "read the bundle from the local node configured in `FILE` instead of querying the cluster"),
 		},
 		Run: runClusterCA,
 	}

@@ -106,7 +106,7 @@ func notify(state string) {
 }
 
 func configFlag() cmdutil.Flag {
-	return cmdutil.String("config", "read the node's configuration from `FILE`").
+	return cmdutil.InputFile("config", "read the node's configuration from `FILE`").
 		Default(packageConfig).Env("CHANCERY_CONFIG")
 }
 

@@ -36,7 +36,7 @@ func newCmdJWTSign() *cmdutil.Command {
 			`echo '{"sub":"alice"}' | chancery jwt sign web --claims - --ttl 5m > token.jwt`,
 		},
 		Flags: []cmdutil.Flag{
-			cmdutil.String("claims", "read the JSON claims from `FILE`, or - for stdin").Required(),
+			cmdutil.InputFile("claims", "read the JSON claims from `FILE`, or - for stdin").Required(),
 			cmdutil.String("ttl", "expire the JWT after `DURATION`, such as 5m").
 				DefaultText("from the claims or the key's policy"),
 			cmdutil.String("typ", "set the typ header to `TYPE`").DefaultText("the first type in the key's policy"),
@@ -106,7 +106,7 @@ func newCmdJWTVerify() *cmdutil.Command {
 		Examples:    []string{`chancery jwt verify --key web "$(cat token.jwt)"`},
 		Flags: []cmdutil.Flag{
 			cmdutil.String("key", "ask the cluster to verify the JWT against `KEY`").Complete(cmdutil.KeyNames),
-			cmdutil.String("jwks", "verify offline against the JWKS in `FILE`"),
+			cmdutil.InputFile("jwks", "verify offline against the JWKS in `FILE`"),
 		},
 		Run: verifyJWT,
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -31,12 +32,12 @@ func NewCmdVerify() *cmdutil.Command {
 			"chancery verify ci --in hello.txt --sig hello.sig --offline --jwks ci.jwks",
 		},
 		Flags: []cmdutil.Flag{
-			cmdutil.String("in", "read the signed data from `FILE`, or - for stdin").Required(),
-			cmdutil.String("sig", "read the signature from `FILE`").Required(),
+			cmdutil.BinaryFile("in", "read the signed data from `FILE`, or - for stdin").Required(),
+			cmdutil.BinaryFile("sig", "read the signature from `FILE`").Required(),
 			cmdutil.Bool("digest", "treat the input as a precomputed digest, in binary or hex"),
 			cmdutil.String("kid", "require a signature from the key with ID `KID`; the first 8 characters are enough"),
 			cmdutil.Bool("offline", "verify without contacting the cluster; requires --jwks"),
-			cmdutil.String("jwks", "read the trusted public keys from the JWKS in `FILE`; requires --offline"),
+			cmdutil.InputFile("jwks", "read the trusted public keys from the JWKS in `FILE`; requires --offline"),
 			cmdutil.PublicFlag(),
 		},
 		Complete: []cmdutil.Completer{cmdutil.KeyNames},
@@ -160,6 +161,9 @@ func readKeySet(s *cmdutil.Session, file string) (*client.KeySet, error) {
 	b, err := s.ReadFile(file, wire.MaxAdminBytes)
 	if err != nil {
 		return nil, err
+	}
+	if blocks, err := userinput.Blocks(file, b); err == nil && len(blocks) > 0 {
+		return nil, &userinput.Error{Name: file, Cause: "contains a " + blocks[0].Type + ", not a JWKS", Remedy: "create one with chancery key export KEY --format jwks"}
 	}
 	set, err := client.ParseKeySet(b)
 	if err != nil {
