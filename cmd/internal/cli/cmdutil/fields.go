@@ -95,7 +95,7 @@ func (f Document) Object(name string) json.RawMessage {
 // AsUsageError reports a mistake in a file as a usage error that names the file. An error of the
 // operating system stays as it is.
 func AsUsageError(err error) error {
-	if wrong, ok := errors.AsType[*userinput.Error](err); ok && errors.Unwrap(wrong) == nil {
+	if wrong, ok := errors.AsType[*userinput.Error](err); ok && (errors.Unwrap(wrong) == nil || errors.Is(wrong, userinput.ErrEmpty)) {
 		return Usagef("%v", err)
 	}
 	return err
