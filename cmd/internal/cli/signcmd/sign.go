@@ -168,7 +168,9 @@ func inputOf(in io.Reader, alg lifecycle.Algorithm, isDigest, isJWS bool) (wire.
 	case isDigest && (alg == lifecycle.EdDSA || isJWS):
 		return wire.SignRequest{}, cmdutil.Usagef("--digest cannot be used with EdDSA or --format jws, which sign the whole message")
 	case isDigest:
-		return digestOf(in, alg.Hash())
+		req, err := digestOf(in, alg.Hash())
+		req.Hash = alg.Hash() // if that is unknown, the node requires the key's own, which verify checks
+		return req, err
 	case h == nil || isJWS:
 		b, err := io.ReadAll(io.LimitReader(in, wire.MaxMessageBytes+1))
 		if err != nil {
@@ -221,5 +223,5 @@ func digestOf(in io.Reader, want lifecycle.Hash) (wire.SignRequest, error) {
 	if len(b) != want.Size() {
 		return wire.SignRequest{}, wire.Errorf(wire.BadDigest, "the digest has %d bytes, %s has %d", len(b), want, want.Size())
 	}
-	return wire.SignRequest{Digest: b, Hash: named}, nil
+	return wire.SignRequest{Digest: b, Hash: want}, nil
 }
