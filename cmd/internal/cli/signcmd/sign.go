@@ -214,7 +214,6 @@ func digestOf(in io.Reader, want lifecycle.Hash) (wire.SignRequest, error) {
 			}
 		}
 	}
-	named := want   // without a name, the node requires the hash of the key's algorithm
 	if want == "" { // the algorithm is unknown
 		if want = lifecycle.SHA256; len(b) == lifecycle.SHA384.Size() {
 			want = lifecycle.SHA384
