@@ -93,18 +93,28 @@ func Collect(ctx context.Context, v *state.View, fetch QueryNode, ask Query, cur
 	return r, nil
 }
 
-// holders returns the nodes with an instance of the key that the query covers, ordered by
-// id.
+// removalSlack covers the last lease of a removed node, and the error of its clock.
+const removalSlack = 5 * time.Minute
+
+// holders returns the nodes that may have signed in the query's range, ordered by id. That includes
+// the former owners of an adopted key store: the instance moves to the new node, but not the journal.
 func holders(v *state.View, ask Query) (out []lifecycle.NodeID) {
 	for _, ver := range v.Versions(lifecycle.KeyID(ask.Key)) {
 		for _, i := range v.Instances(ver.Key, ver.Number) {
-			if i.KID != "" && ask.covers(i.Version, i.KID) && !slices.Contains(out, i.Node) {
-				out = append(out, i.Node)
+			if i.KID == "" || !ask.covers(i.Version, i.KID) {
+				continue
+			}
+			out = append(out, i.Node)
+			for n := v.Node(i.Node); n != nil && n.Predecessor != "" && n.Joined.Index > ver.Created.Index; n = v.Node(n.Predecessor) {
+				out = append(out, n.Predecessor)
 			}
 		}
 	}
 	slices.Sort(out)
-	return out
+	return slices.DeleteFunc(slices.Compact(out), func(id lifecycle.NodeID) bool {
+		n := v.Node(id)
+		return n != nil && n.Status == lifecycle.Removed && ask.Since.After(wall(n.RemovedAt).Add(removalSlack))
+	})
 }
 
 func (a *Query) covers(version uint64, kid string) bool {

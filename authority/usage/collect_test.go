@@ -8,6 +8,7 @@ import (
 
 	"github.com/chancery-project/chancery/authority/usage"
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
@@ -148,6 +149,27 @@ func TestPages(t *testing.T) {
 	for _, bad := range []string{"x", "x.1", string(f.nodes[0]) + ".-1", string(f.nodes[0])} {
 		if _, err := usage.Collect(t.Context(), f.l.View(), nil, usage.Query{Key: "ci"}, bad); err == nil {
 			t.Errorf("cursor %q", bad)
+		}
+	}
+}
+
+func TestAdoptedKeyStoreHasNoJournal(t *testing.T) {
+	f := newFixture(t)
+	lost, heir := f.nodes[1], ledgertest.NodeID("heir")
+	f.l.Must(t, &command.SetNodeStatus{ID: lost, Status: lifecycle.Quarantined, Reason: "disk failed"})
+	f.l.Must(t, &command.SetNodeStatus{ID: lost, Status: lifecycle.Removed, Reason: "disk failed", Lost: true})
+	f.l.Must(t, &command.AddJoinToken{ID: "join-heir", MACKey: make([]byte, 32), ExpiresAt: f.l.Clock().At().Add(lifecycle.Hour),
+		Place: lifecycle.Place{Replaces: lost, Adopts: true}})
+	f.l.Must(t, &command.JoinNode{TokenID: "join-heir", Node: ledgertest.Record(heir, "heir")})
+	old := f.l.View().Instance(ci, 1, lost)
+	f.l.Must(t, &command.BindInstance{Key: ci, Version: 1, Node: heir, CKAID: old.CKAID, SPKI: old.SPKI, KID: old.KID, Driver: "soft"})
+	if f.l.View().Instance(ci, 1, lost) != nil {
+		t.Fatal("the instance did not move")
+	}
+	removed := f.l.Clock().Now()
+	for since, want := range map[time.Time]bool{{}: false, removed.Add(time.Minute): false, removed.Add(time.Hour): true} {
+		if r := f.collect(usage.Query{Since: since, Limit: 10}, "", silent); r.Complete != want {
+			t.Errorf("since %s: complete = %t, want %t: %+v", since, r.Complete, want, r.Nodes)
 		}
 	}
 }
