@@ -83,7 +83,7 @@ type upgradeWatch struct {
 func (w *upgradeWatch) read(v *state.View, now lifecycle.Instant) (done bool, err error) {
 	size := v.Position().LogSize
 	if !w.began {
-		if w.next, err = leafAt(v, size, now.Add(-upgradeWait)); err != nil {
+		if w.next, err = v.EventSince(now.Add(-upgradeWait)); err != nil {
 			return false, err
 		}
 		w.began = true
@@ -100,26 +100,4 @@ func (w *upgradeWatch) read(v *state.View, now lifecycle.Instant) (done bool, er
 		})
 	}
 	return w.next >= size, err
-}
-
-// leafAt finds the first leaf that is not older than at, by bisection: times never decrease
-// along the log.
-func leafAt(v *state.View, size uint64, at lifecycle.Instant) (uint64, error) {
-	lo, err := v.ArchivedEvents() // all of them are older
-	if err != nil {
-		return 0, err
-	}
-	for hi := size; lo < hi; {
-		mid := lo + (hi-lo)/2
-		var found lifecycle.Instant
-		if err := v.Leaves(mid, func(_ uint64, leaf *state.Leaf, _ []byte) bool { found = leaf.At; return false }); err != nil {
-			return 0, err
-		}
-		if found >= at {
-			hi = mid
-		} else {
-			lo = mid + 1
-		}
-	}
-	return lo, nil
 }

@@ -2,6 +2,7 @@ package authority
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/x509"
 	"slices"
@@ -116,7 +117,7 @@ func (s *Service) untrackedItem(p PresentedCertificate, spec CertRevocationSpec)
 	case p.Cert.IsCA && !spec.CA && spec.Reason != lifecycle.CACompromise:
 		return it, Refuse(state.Invalid, "chancery cert revoke --ca-cert", "%q is a CA certificate: revoking it invalidates every certificate below it", p.Cert.Subject)
 	case expired && !lifecycle.SignsForLater(p.Cert.Raw):
-		return it, Refuse(state.CertificateExpired, "", "the certificate %q expired at %s", p.Cert.Subject, it.NotAfter)
+		return it, Refuse(state.CertificateExpired, "", "the certificate %q expired at %s", cmp.Or(p.Cert.Subject.String(), string(p.ID.Serial)), it.NotAfter)
 	}
 	return it, nil
 }

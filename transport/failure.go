@@ -108,7 +108,7 @@ var failures = []struct {
 
 	{authority.ErrFull, wire.DiskFull, "the leader's disk is full, and its reserve is for changes that take rights away: nothing was done", "free some space under data_dir on the leader; revoke and suspend go on"},
 
-	{state.ErrArchiveUnavailable, wire.ArchiveUnavailable, "", "chancery status shows which nodes lack archive files; queries for unexpired certificates and recent events do not need them"},
+	{state.ErrArchiveUnavailable, wire.ArchiveUnavailable, "", "chancery status shows which nodes lack archive files; cert list --status good and log list --since 1d work without them"},
 
 	{ledger.ErrNotLeader, wire.NotLeader, "no leader is known to this node: nothing was done", "try again in a moment, or another node"},
 	{ledger.ErrStale, wire.IsStale, "this node has heard nothing from the leader for too long to answer that: nothing was done", "try another node, or ask with Chancery-Consistency: stale"},

@@ -13,6 +13,7 @@ import (
 
 	"github.com/chancery-project/chancery/fsm/archive"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
 )
 
 const archivePrefix = "archive-"
@@ -43,10 +44,13 @@ func (s *Service) copyArchives(ctx context.Context, c *lifecycle.Cluster, to []a
 		if note, err := noteOf(path); err == nil && note.Kind == Archive {
 			continue
 		}
-		if copyErr := s.copyArchive(ctx, a, c, to); copyErr == nil {
+		switch err := s.copyArchive(ctx, a, c, to); {
+		case err == nil:
 			s.announce(path)
-		} else if err == nil { // one unavailable file must not keep the others from being copied
-			err = copyErr
+		case errors.Is(err, state.ErrArchiveUnavailable): // status reports it, and the next backup tries again
+			s.Log.Warn("the backup omits an archive file", "err", err)
+		default:
+			return err
 		}
 	}
 	return errors.Join(err, ctx.Err())

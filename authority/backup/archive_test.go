@@ -92,8 +92,8 @@ func TestArchiveIsCopiedOnceAndRestored(t *testing.T) {
 	if err := os.Remove(path); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := n.Now(t.Context()); err == nil || !strings.Contains(n.Trouble(), a.FileName()) {
-		t.Errorf("a backup without the file: %v; trouble: %q", err, n.Trouble())
+	if _, err := n.Now(t.Context()); err != nil || len(n.names(archivePrefix)) != 0 || !n.Archive.TakeSuspects()[a.ID] {
+		t.Errorf("a backup must skip an altered file and flag it: %v; copies: %v", err, n.names(archivePrefix))
 	}
 }
 

@@ -54,7 +54,7 @@ type RecoveryPlan struct {
 	Reissue  []Signed  `json:"reissue,omitempty"` // certificates whose holders need new ones
 	Done     bool      `json:"done"`
 
-	Archives []*lifecycle.Archive `json:"-"` // the archive files that a restored state refers to
+	Archives []*lifecycle.Archive `json:"-"` // the archive files that the state refers to
 }
 
 // Signed is a certificate that this node has signed, or was about to, according to its audit
@@ -140,6 +140,10 @@ func (o *RecoverOptions) begin(s *cluster.Survivor, begin *command.BeginEpoch, p
 	if err != nil {
 		return err
 	}
+	if plan.Archives, err = s.View.Archives(); err != nil {
+		return err
+	}
+	plan.Archives = slices.DeleteFunc(plan.Archives, func(a *lifecycle.Archive) bool { return a.Stage != lifecycle.ArchiveOnDisk })
 	plan.Held = begin.Held
 	plan.countKeys(s.View, begin.HoldsAll)
 	if o.Key == nil {

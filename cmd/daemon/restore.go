@@ -84,10 +84,6 @@ func Restore(ctx context.Context, c Config, o RestoreOptions, log *slog.Logger) 
 func planRestore(ctx context.Context, c Config, s *cluster.Survivor, o *RestoreOptions) (plan RecoveryPlan, begin *command.BeginEpoch, err error) {
 	begin = &command.BeginEpoch{Epoch: s.View.Cluster().Epoch + 1, Base: s.Last, Held: !o.NothingWithdrawn, HoldsAll: true}
 	plan = RecoveryPlan{Cluster: s.View.Cluster().Name, Node: c.NodeName, Epoch: begin.Epoch, Entry: s.Last, EntryAt: s.LastAt.UTC(), Complete: s.LastAt.UTC(), Restored: true}
-	if plan.Archives, err = s.View.Archives(); err != nil {
-		return plan, nil, err
-	}
-	plan.Archives = slices.DeleteFunc(plan.Archives, func(a *lifecycle.Archive) bool { return a.Stage != lifecycle.ArchiveOnDisk })
 	var others []*lifecycle.Node
 	for _, n := range s.View.Nodes() {
 		if n.Status == lifecycle.Removed {

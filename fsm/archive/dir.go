@@ -117,11 +117,15 @@ func (d *Dir) Block(a *lifecycle.Archive, n int) (block []byte, err error) {
 		return err
 	})
 	if err != nil {
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		d.suspects[a.ID] = true
+		d.suspect(a)
 	}
 	return block, err
+}
+
+func (d *Dir) suspect(a *lifecycle.Archive) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.suspects[a.ID] = true
 }
 
 // TakeSuspects returns the files that a read has failed on since the last call.
@@ -178,8 +182,10 @@ func (d *Dir) Copy(w io.Writer, a *lifecycle.Archive) error {
 		}
 		return file{bytes.NewReader(content), f.size}.verify(a.Hash)
 	})
-	if err == nil {
-		_, err = io.Copy(w, struct{ io.Reader }{bytes.NewReader(content)}) // in pieces, since w may throttle
+	if err != nil {
+		d.suspect(a)
+		return err
 	}
+	_, err = io.Copy(w, struct{ io.Reader }{bytes.NewReader(content)}) // in pieces, since w may throttle
 	return err
 }

@@ -126,6 +126,30 @@ func (v *View) ArchivableEvents(now lifecycle.Instant) (start, step, end uint64,
 	return start, step, end, err
 }
 
+// EventSince returns the number of the first event that is not older than at. Event times may
+// decrease by the few seconds that the clocks of two leaders differ.
+func (v *View) EventSince(at lifecycle.Instant) (n uint64, err error) {
+	err = v.history(func(h *history) (err error) {
+		size, reached := v.Position().LogSize, func(l *Leaf) bool { return l.At >= at }
+		live := min(h.head.LogStart, size)
+		if n, err = h.searchEvents(live, size, reached); err != nil || n > live || live == 0 || at > v.Clock().Add(-EventGrace) {
+			return err
+		}
+		// Search backwards file by file, so that a lost older file does not matter.
+		for number := h.head.LogFiles; number > 0; number-- {
+			a, err := h.file(lifecycle.ArchiveID{Kind: lifecycle.LogArchive, Number: number})
+			if err != nil {
+				return err
+			}
+			if n, err = h.searchEvents(a.FirstEvent, a.FirstEvent+a.Count, reached); err != nil || n > a.FirstEvent {
+				return err
+			}
+		}
+		return nil
+	})
+	return n, err
+}
+
 // logFile returns the first log file that satisfies a predicate, which must hold for the last file
 // and for all files after the result.
 func (h *history) logFile(reached func(*lifecycle.Archive) bool) (*lifecycle.Archive, error) {

@@ -315,6 +315,11 @@ func TestArchivedLogStaysVerifiable(t *testing.T) {
 			t.Errorf("Recorded(signature %d) = %+v, %v", n, leaf, err)
 		}
 	}
+	for at, want := range map[lifecycle.Instant]uint64{1: 0, p.now(): size} {
+		if got, err := v.EventSince(at); got != want || err != nil {
+			t.Errorf("EventSince(%s) = %d, %v, want %d", at, got, err, want)
+		}
+	}
 	if leaf, err := v.Recorded([sha256.Size]byte{1}); leaf != nil || err != nil {
 		t.Errorf("Recorded(unknown) = %+v, %v", leaf, err)
 	}
@@ -337,6 +342,9 @@ func TestArchivedLogStaysVerifiable(t *testing.T) {
 	bare := p.l.View()
 	if _, err := bare.Recorded(sums[0]); !errors.Is(err, state.ErrArchiveUnavailable) {
 		t.Errorf("Recorded without files: %v", err)
+	}
+	if got, err := bare.EventSince(p.now()); got != size || err != nil {
+		t.Errorf("EventSince without files = %d, %v, want %d", got, err, size)
 	}
 	shared, err := bare.SharedEvents(size, func(n uint64) (tlog.Hash, error) { return tlog.TreeHash(int64(n), full.Hashes()) })
 	if shared != size || err != nil {

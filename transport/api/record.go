@@ -26,6 +26,17 @@ func (c *call) listLog() (any, error) {
 			return nil, err
 		}
 	}
+	since, err := c.instant(wire.QuerySince)
+	if err != nil {
+		return nil, err
+	}
+	if !since.IsZero() && c.query.Get(wire.QueryCursor) == "" {
+		start, err := c.snap.EventSince(instantOf(since).Add(-lifecycle.Minute)) // leaders' clocks differ a little
+		if err != nil {
+			return nil, err
+		}
+		first = max(first, start)
+	}
 	var items []wire.LogEntry
 	var next wire.Text
 	size := 0
@@ -33,6 +44,9 @@ func (c *call) listLog() (any, error) {
 		if len(items) == limit || size >= maxPageLeafBytes {
 			next = wire.Text(strconv.FormatUint(n, 10))
 			return false
+		}
+		if l.At < instantOf(since) {
+			return true
 		}
 		size += len(b)
 		items = append(items, wire.LogEntry{Number: n, Leaf: string(b), Event: transport.Event(c.snap.View, l)})

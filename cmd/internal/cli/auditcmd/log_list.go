@@ -68,9 +68,12 @@ func searchLog(s *cmdutil.Session, f logFilter) (wire.List[wire.LogEntry], error
 		return fetchLog(s, s.Uint64("from"))
 	}
 	found := wire.List[wire.LogEntry]{Items: []wire.LogEntry{}}
-	from := client.Query(wire.QueryFrom, fmt.Sprint(s.Uint64("from")))
+	query := []client.Option{client.Query(wire.QueryFrom, fmt.Sprint(s.Uint64("from")))}
+	if f.since != 0 { // spares the node the older archive files; older releases ignore it
+		query = append(query, client.Query(wire.QuerySince, f.since.String()))
+	}
 	for cursor := s.String("cursor"); ; {
-		page, err := cmdutil.Call(s, (*client.Client).Log, from, client.Page(wire.MaxListLimit, cursor))
+		page, err := cmdutil.Call(s, (*client.Client).Log, append(query, client.Page(wire.MaxListLimit, cursor))...)
 		if err != nil {
 			return found, err
 		}

@@ -83,6 +83,7 @@ func runRecover(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
+	restoreArchives(s, conf, "", plan)
 	return s.Print(recoveryView(plan))
 }
 

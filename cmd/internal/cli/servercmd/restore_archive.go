@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/chancery-project/chancery/authority/backup"
@@ -18,15 +19,22 @@ import (
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
-// restoreArchives copies archive files into the data directory, or for a plan, only looks for them.
-// It warns instead of failing, because the cluster works without its history.
+// restoreArchives copies the archive files that the data directory lacks, or for a plan, only looks
+// for them. backupFile is empty for a recovery. It warns instead of failing, because the cluster works without its history.
 func restoreArchives(s *cmdutil.Session, conf daemon.Config, backupFile string, plan daemon.RecoveryPlan) {
+	dir, failed := archive.NewDir(filepath.Join(conf.DataDir, archive.DirName)), 0
+	plan.Archives = slices.DeleteFunc(plan.Archives, func(a *lifecycle.Archive) bool {
+		_, err := os.Stat(dir.Path(a))
+		return err == nil
+	})
 	if len(plan.Archives) == 0 {
 		return
 	}
 	copies := backup.ArchiveCopies{}
-	err := sudo.AsCaller(func() error {
-		err := copies.AddDir(filepath.Dir(backupFile), false)
+	err := sudo.AsCaller(func() (err error) {
+		if backupFile != "" {
+			err = copies.AddDir(filepath.Dir(backupFile), false)
+		}
 		for _, dir := range []string{conf.Backup.Dir, s.String("evidence")} {
 			if _, missing := os.Stat(dir); !errors.Is(missing, fs.ErrNotExist) {
 				err = errors.Join(err, copies.AddDir(dir, true))
@@ -37,7 +45,6 @@ func restoreArchives(s *cmdutil.Session, conf daemon.Config, backupFile string, 
 	if err != nil {
 		s.Notef("warning: searching for archive files: %v", err)
 	}
-	dir, failed := archive.NewDir(filepath.Join(conf.DataDir, archive.DirName)), 0
 	progress := s.StartProgress("restoring archive files")
 	var first error
 	for i, a := range plan.Archives {
@@ -53,8 +60,9 @@ func restoreArchives(s *cmdutil.Session, conf daemon.Config, backupFile string, 
 	}
 	progress.Stop()
 	if failed > 0 {
-		s.Notef("warning: %d of %d archive files cannot be restored (%v). The cluster works without them, but cannot show old events or expired certificates. "+
-			"To add them later: chancery backup decrypt --identity KEY --dir %s archive-*.age", failed, len(plan.Archives), first, filepath.Join(conf.DataDir, archive.DirName))
+		s.Notef("warning: %d archive files cannot be restored (%v). The cluster works without them, but cannot show their events or certificates. "+
+			"To add them later, run chancery backup decrypt on their archive-*.age copies, move the results to %s, and make the service user their owner.",
+			failed, first, filepath.Join(conf.DataDir, archive.DirName))
 	}
 }
 
