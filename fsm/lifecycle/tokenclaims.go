@@ -1,7 +1,8 @@
 package lifecycle
 
 import (
-	"encoding/json"
+	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -22,10 +23,12 @@ type claimValues struct {
 // If several claims have the same name, a top-level one wins, and otherwise the name has no value.
 func NewTokenClaims(issuer string, payload map[string]any) TokenClaims {
 	claims := TokenClaims{}
-	for name, value := range payload {
-		claims.addMembers(name, value)
+	names := slices.Sorted(maps.Keys(payload))
+	for _, name := range names {
+		claims.addMembers(name, payload[name])
 	}
-	for name, value := range payload {
+	for _, name := range names {
+		value := payload[name]
 		if _, isList := value.([]any); isList && singleValued(issuer, name) {
 			value = nil
 		}
@@ -37,7 +40,8 @@ func NewTokenClaims(issuer string, payload map[string]any) TokenClaims {
 
 func (t TokenClaims) addMembers(path string, value any) {
 	object, _ := value.(map[string]any)
-	for key, member := range object {
+	for _, key := range slices.Sorted(maps.Keys(object)) {
+		member := object[key]
 		if len(path)+1+len(key) > maxClaimName {
 			continue // no rule can refer to it
 		}
@@ -61,7 +65,7 @@ func claimTexts(value any) (texts []string) {
 		switch v := element.(type) {
 		case string:
 			texts = append(texts, v)
-		case json.Number:
+		case fmt.Stringer: // json.Number
 			texts = append(texts, v.String())
 		case bool:
 			texts = append(texts, strconv.FormatBool(v))

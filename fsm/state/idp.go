@@ -3,6 +3,7 @@ package state
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/chancery-project/chancery/fsm/command"
@@ -240,7 +241,7 @@ func (v *View) PrincipalsOfToken(idp string, claims lifecycle.TokenClaims) (foun
 		}
 	}
 	lookUp(lifecycle.Claim{}) // rules that have only patterns
-	for name := range claims {
+	for _, name := range slices.Sorted(maps.Keys(claims)) {
 		for _, value := range claims.Values(name) {
 			lookUp(lifecycle.Claim{Name: name, Value: value})
 		}
