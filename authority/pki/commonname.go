@@ -43,10 +43,11 @@ func namesOnlyRequester(r Requester, n *Names) bool {
 // one of the certificate's alternative names. Admins and operators may use other text, but a
 // host name or address must match their rule, because verifiers fall back to the common name.
 func authorizeCommonName(o Order, cn string, names *Names) error {
-	if cn == "" || cn == o.Requester.Name || slices.Contains(commonNameCandidates(names), cn) || o.allowsAttribute(Attribute{oidCommonName, cn}) {
+	own := cn == o.Requester.Name
+	if cn == "" || own && !identifiesServer(o, names) || slices.Contains(commonNameCandidates(names), cn) || o.allowsAttribute(Attribute{oidCommonName, cn}) {
 		return nil
 	}
-	if !administersIssuer(o.Requester) {
+	if !own && !administersIssuer(o.Requester) {
 		return fmt.Errorf("%w: the common name %q is neither the requester's name nor one of the names asked for, and no subject pattern of its rule allows it%s", ErrName, cn, o.Requester.claimHint(o.subjectPatterns(oidCommonName)))
 	}
 	implied := impliedNames(cn)
@@ -54,6 +55,14 @@ func authorizeCommonName(o Order, cn string, names *Names) error {
 		return fmt.Errorf("common name %q: %w", cn, err)
 	}
 	return nil
+}
+
+// identifiesServer reports whether a TLS client could take the requester's name in the common name
+// for a host. Clients do that only if the certificate has no DNS name.
+func identifiesServer(o Order, names *Names) bool {
+	usages := o.Profile.Terms.ExtendedUsage
+	implied := impliedNames(o.Requester.Name)
+	return !implied.Empty() && len(names.DNS) == 0 && (len(usages) == 0 || slices.Contains(usages, "serverAuth"))
 }
 
 // commonNameCandidates returns the alternative names in order of preference. It omits IP

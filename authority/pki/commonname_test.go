@@ -40,3 +40,29 @@ func TestDefaultCommonName(t *testing.T) {
 		}
 	}
 }
+
+func TestDottedPrincipalIsNotAServerName(t *testing.T) {
+	ca := newRoot(t, lifecycle.ES256).issuing(t, lifecycle.ES256, nil)
+	rule := lifecycle.NameRule{Requester: "*", DNS: []string{"*.b.test"}}
+	for _, tt := range []struct {
+		requester, usage string
+		names            Names
+		allowed          bool
+	}{
+		{"db.a.test", "serverAuth", Names{}, false},
+		{"10.0.0.1", "serverAuth", Names{}, false},
+		{"db.b.test", "serverAuth", Names{}, true},
+		{"db", "serverAuth", Names{}, true},
+		{"first.last", "serverAuth", Names{DNS: []string{"x.b.test"}}, true},
+		{"first.last", "clientAuth", Names{}, true},
+	} {
+		terms := clientProfile(rule).Terms
+		terms.ExtendedUsage = []string{tt.usage}
+		for _, cn := range []string{"", tt.requester} {
+			_, err := ca.Draft(Order{Request: request(t, keyOf(t, KeyP256), cn, tt.names), Requester: Requester{Name: tt.requester}, Profile: NewProfile("custom", 1, terms), Serial: serial(t), Now: now})
+			if err == nil != tt.allowed {
+				t.Errorf("%s, %s, %v, common name %q: %v", tt.requester, tt.usage, tt.names, cn, err)
+			}
+		}
+	}
+}
