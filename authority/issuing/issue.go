@@ -380,7 +380,12 @@ func (s *Service) sign(ctx context.Context, j *issuance, st signing.Structure, d
 			return nil, err
 		}
 		if j.unstored != nil {
-			return tbs, s.prepareUnstored(ctx, m, j)
+			if err := s.prepareUnstored(ctx, m, j); err != nil || j.unstored != nil {
+				return tbs, err
+			}
+			if tbs, err = makeTBS(m); err != nil { // a stored certificate also has an OCSP URL
+				return nil, err
+			}
 		}
 		return tbs, s.checkIssue(m.View, &j.item)
 	}

@@ -37,12 +37,12 @@ type unstoredCert struct {
 }
 
 // prepareUnstored checks a draft and reserves its lifetime. If one audit record cannot hold its
-// names, it clears j.unstored, so that the certificate is stored instead.
+// names, it clears j.unstored, so that the caller drafts a stored certificate instead.
 func (s *Service) prepareUnstored(ctx context.Context, m signing.Authorization, j *issuance) error {
 	detail, fits := audit.UnstoredCertificateDetail(j.item.Serial.String(), time.UnixMilli(int64(j.item.NotAfter)), describe(&j.item), j.Caller.Shown)
 	if !fits || !j.skipsLog(m.View) {
 		j.unstored = nil
-		return s.checkIssue(m.View, &j.item)
+		return nil
 	}
 	j.item.RequestID = "" // the state does not remember the request
 	if err := s.checkIssue(m.View, &j.item); err != nil {

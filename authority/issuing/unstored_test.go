@@ -203,6 +203,21 @@ func TestUnstoredReleaseCheckSeesLateWithdrawal(t *testing.T) {
 	code(t, j.checkRelease(f.ledger.View()), string(state.Conflict))
 }
 
+// A node that has not seen the first change still issues unstored certificates.
+func TestChangeDuringProfileFenceIsFenced(t *testing.T) {
+	f := buildUnstored(t)
+	f.mustIssue(f.order(newKey(t), "a.corp.test"))
+	f.ledger.HoldFences(true)
+	name := f.order(newKey(t), "a.corp.test").Profile
+	terms := f.ledger.View().Profile(name).ProfileTerms
+	terms.Store = nil
+	f.ledger.Must(t, &command.SetProfile{Name: name, Terms: terms})
+	f.ledger.Must(t, &command.DropProfile{Name: name})
+	if fences := f.ledger.View().OpenFences(); len(fences) != 2 {
+		t.Errorf("got %d open fences, want one for each change", len(fences))
+	}
+}
+
 func TestNoFenceWithoutUnstoredCertificates(t *testing.T) {
 	f := buildUnstored(t)
 	if o := f.ledger.Must(t, &command.DropProfile{Name: "server"}); f.ledger.View().Fence(o.Index) != nil {
@@ -222,10 +237,14 @@ func TestStoredDespiteProfile(t *testing.T) {
 	} {
 		f := buildUnstored(t)
 		order := f.order(newKey(t), "a.corp.test")
+		order.TTL = 3 * lifecycle.Day // shorter certificates have no revocation URLs
 		prepare(f, &order)
 		is, retried := f.mustIssue(order), f.mustIssue(order)
 		if row, err := f.ledger.View().Certificate(is.Serial); row == nil || is.Unstored || !retried.Replayed {
 			t.Errorf("%s: row %+v, %v; unstored %t, replayed %t", name, row, err, is.Unstored, retried.Replayed)
+		}
+		if cert := verify(t, f, is, "a.corp.test"); len(cert.OCSPServer) == 0 {
+			t.Errorf("%s: the stored certificate has no OCSP URL", name)
 		}
 	}
 }

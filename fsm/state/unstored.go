@@ -2,6 +2,7 @@ package state
 
 import (
 	"bytes"
+	"slices"
 
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -61,7 +62,8 @@ func (x *tx) unstoredWithdrawal(w *write) (cause string, key lifecycle.KeyID, su
 	switch w.table {
 	case TableProfiles:
 		switch old, now := hotChange[lifecycle.Profile](w); {
-		case old == nil || old.Dropped || old.Stored():
+		case old == nil || old.Dropped:
+		case old.Stored() && !x.profileFenceOpen(old.Name):
 		case now.Dropped:
 			return EventProfileDropped, "", now.Name
 		case old.Exceeds(&now.ProfileTerms):
@@ -81,6 +83,11 @@ func (x *tx) unstoredWithdrawal(w *write) (cause string, key lifecycle.KeyID, su
 		}
 	}
 	return "", "", ""
+}
+
+// profileFenceOpen reports whether a node may still use an earlier, unstored version of a profile.
+func (x *tx) profileFenceOpen(name string) bool {
+	return slices.ContainsFunc(x.view().OpenFences(), func(f *lifecycle.Fence) bool { return f.Cause == EventProfileSet && f.Subject == name })
 }
 
 // UnstoredUntil returns when the last unstored certificate of a key expires at the latest, or 0 if
