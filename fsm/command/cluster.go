@@ -153,7 +153,7 @@ func checkSettings(s lifecycle.Settings) error {
 	if s.CheckpointEvery < 100 || s.CheckpointEvery > lifecycle.Day {
 		return fmt.Errorf("checkpoint_every = %s: allowed are 100ms to 1d", s.CheckpointEvery)
 	}
-	if s.MaxTokenTTL < lifecycle.Minute || s.MaxTokenTTL > 10*366*lifecycle.Day {
+	if s.MaxTokenTTL < lifecycle.Minute || s.MaxTokenTTL > MaxTokenTTL {
 		return fmt.Errorf("max_token_ttl = %s: allowed are 1m to ten years", s.MaxTokenTTL)
 	}
 	if s.BusinessReasonConfirm < lifecycle.Day || s.BusinessReasonConfirm > 10*366*lifecycle.Day {

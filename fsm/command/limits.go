@@ -51,6 +51,8 @@ const (
 	MaxGatheredReads = 4    // rows that one of them depends on: its caller and token
 	MaxCRLShards     = 1024 // of one instance; its full CRL is then a thousand times as large as a shard
 
+	MaxTokenTTL = 10 * 366 * lifecycle.Day // the highest value of the setting max_token_ttl
+
 	MaxConfirmAhead = 3 * 366 * lifecycle.Day // nobody checks the purpose of a key after a longer time
 
 	minLease      = lifecycle.Second      // with a shorter one, a single lost message stops a node from signing

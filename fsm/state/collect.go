@@ -61,7 +61,9 @@ func (r rows) collectable(get func(Table, string) []byte, t *lifecycle.Token, no
 	}
 	kept := IdleAccountKept
 	switch {
-	case !t.Account.Unbound: // its row is what prevents a second use of the binding
+	case !t.Account.Unbound && t.RevokedAt != 0: // its row is what prevents a second use of the binding
+		kept = command.MaxTokenTTL
+	case !t.Account.Unbound:
 		kept = max(kept, r.Cluster().Settings.MaxTokenTTL)
 	case used == 0:
 		kept = EmptyAccountKept

@@ -72,6 +72,18 @@ func TestCollectTokens(t *testing.T) {
 	}
 }
 
+// The binding may have been created under a higher max_token_ttl.
+func TestCollectKeepsRevokedBindingSpent(t *testing.T) {
+	p := newPKI(t)
+	p.ok(p.acme("server"))
+	p.ok(account("account-bound", "web-01"))
+	p.ok(&command.RevokeToken{ID: "account-bound"})
+	p.pass(command.MaxTokenTTL)
+	p.collect("while a binding can be valid")
+	p.pass(2 * lifecycle.Day)
+	p.collect("afterwards", "account-bound")
+}
+
 func TestCollectAssumesOlderAccountsAreUsed(t *testing.T) {
 	p := newPKIWithFormat(t, command.Format4)
 	p.ok(p.unbound("web-01"))
