@@ -65,6 +65,9 @@ func (s *Service) Bind(ctx context.Context, req Request, principal, issuer strin
 	}
 	accounts := "one ACME account"
 	if uses > 1 {
+		if fresh.Cluster().Format < command.Format5 { // older nodes cannot read such a binding
+			return b, Refuse(state.FormatTooLow, "upgrade every node, then run chancery cluster raise-format", "a binding with several uses requires state format %d", command.Format5)
+		}
 		b.Uses, accounts = uses, fmt.Sprintf("%d ACME accounts", uses)
 	}
 	if err := checkBinding(fresh.View, &b); err != nil {
@@ -112,6 +115,9 @@ func checkACME(v *state.View, issuer lifecycle.KeyID, t *lifecycle.IssuerTerms) 
 		}
 		if name == lifecycle.ProfileSSHLogin || name == lifecycle.ProfileSSHHost {
 			return Refuse(state.Invalid, "chancery profile list", "the profile %s is for SSH certificates: clients of ACME get none", name)
+		}
+		if p := v.Profile(name); p != nil && p.CA != nil {
+			return Refuse(state.Invalid, "chancery profile list", "profile %s issues CA certificates, which ACME clients cannot get", name)
 		}
 	}
 	c := t.ACMEChallenges

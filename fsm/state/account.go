@@ -174,6 +174,9 @@ func (x *tx) checkACME(issuer lifecycle.KeyID, t *lifecycle.IssuerTerms) Outcome
 	if format := x.Cluster().Format; (len(t.ACME) > 0 || t.ACMEChallenges != nil || t.ACMETerms != "") && format < command.Format4 {
 		return refuse(FormatTooLow, string(issuer), "ACME needs format %d, the cluster is at %d: it rises by itself a day after the last node was upgraded", command.Format4, format)
 	}
+	if c := t.ACMEChallenges; c != nil && lifecycle.ExtendedPrincipalName(c.Principal) && x.Cluster().Format < command.Format5 {
+		return x.requiresFormat5(c.Principal, "a principal name with '.' or '_'")
+	}
 	return Outcome{}
 }
 

@@ -217,3 +217,10 @@ func TestACMENeedsFormat4(t *testing.T) {
 	p.no(state.FormatTooLow, &command.ChangeAccount{ID: "binding-1", SPKI: []byte("x")})
 	p.no(state.FormatTooLow, &command.RotateACMESecret{Digest: bytes.Repeat([]byte{1}, 32)})
 }
+
+func TestExtendedACMEPrincipalRequiresFormat5(t *testing.T) {
+	p := newPKIWithFormat(t, command.Format4)
+	create := newIssuer("other", lifecycle.IssuingIssuer, root, p.nodes...)
+	create.Terms.ACME, create.Terms.ACMEChallenges = []string{"server"}, p.unbound("acme.bot").Terms.ACMEChallenges
+	p.no(state.FormatTooLow, create)
+}
