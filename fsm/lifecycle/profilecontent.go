@@ -89,6 +89,9 @@ func (p *ProfileTerms) checkContent() error {
 	if len(options.ForceCommand) > maxCommandBytes || !Printable(options.ForceCommand) {
 		return fmt.Errorf("force_command must have at most %d bytes and no control characters", maxCommandBytes)
 	}
+	if strings.Contains(options.ForceCommand, "{requester}") || strings.Contains(options.ForceCommand, "{claim:") {
+		return fmt.Errorf("force_command cannot contain variables: %q would be signed literally", options.ForceCommand)
+	}
 	if len(p.Extensions) > maxExtensions {
 		return fmt.Errorf("the profile has %d extensions: at most %d are allowed", len(p.Extensions), maxExtensions)
 	}

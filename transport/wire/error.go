@@ -74,6 +74,9 @@ func ReadError(status int, body io.Reader) *Error {
 	e := new(Error)
 	if err != nil || json.Unmarshal(b, e) != nil || e.Code == "" {
 		e = Errorf(codeOfStatus(status), "the server answered %d %s without an error object", status, http.StatusText(status))
+		if status == http.StatusRequestHeaderFieldsTooLarge { // net/http answers before any handler runs
+			e.Message += ": the token is probably too large"
+		}
 		e.Retryable = status == http.StatusServiceUnavailable || status == http.StatusBadGateway ||
 			status == http.StatusGatewayTimeout || status == http.StatusTooManyRequests
 	}

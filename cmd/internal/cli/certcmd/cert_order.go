@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/client"
@@ -72,6 +73,9 @@ func issueCert(s *cmdutil.Session) error {
 	ttl, err := orderTTL(s)
 	if err != nil {
 		return err
+	}
+	if s.IsSet("cn") && slices.ContainsFunc(s.StringSlice("subject"), isCommonName) {
+		return cmdutil.Usagef("--cn cannot be combined with --subject CN=...")
 	}
 	if _, err := s.Client(); err != nil {
 		return err
@@ -304,4 +308,9 @@ func rootOutFlag() cmdutil.Flag {
 
 func ttlFlag() cmdutil.Flag {
 	return cmdutil.String("ttl", "expire the certificate after `DURATION`, such as 24h or 30d")
+}
+
+func isCommonName(attribute string) bool {
+	kind, _, _ := strings.Cut(attribute, "=")
+	return strings.EqualFold(strings.TrimSpace(kind), "CN")
 }

@@ -41,6 +41,8 @@ func (s *Session) selectCertificate(file string, b []byte, acts bool) (*x509.Cer
 	}
 	cert, err := userinput.Leaf(file, b)
 	switch {
+	case errors.Is(err, userinput.ErrOnlyCA) && acts && s.Value("ca-cert") == nil: // the command has no such flag
+		return nil, &wire.Error{Code: "ca_certificate", Message: err.Error(), Hint: "this command does not accept a CA certificate"}
 	case errors.Is(err, userinput.ErrOnlyCA) && acts:
 		return nil, &wire.Error{Code: "ca_certificate", Message: err.Error(), Hint: "to select the CA certificate, add --ca-cert"}
 	case errors.Is(err, userinput.ErrOnlyCA):
