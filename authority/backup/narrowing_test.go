@@ -38,6 +38,8 @@ func narrowings(v *state.View) []narrowing {
 	}
 	shorter := pki.Builtin("server").Terms
 	shorter.MaxValidity = shorter.DefaultValidity
+	longer := pki.Builtin(lifecycle.ProfileSSHLogin).Terms
+	longer.MaxValidity *= 2
 	web := func(replace bool, keys, cert string) *command.AddPrincipal {
 		return &command.AddPrincipal{Replace: replace, Principal: command.PrincipalRecord{Name: "web", Kind: lifecycle.Service,
 			Grants: []lifecycle.Grant{{Role: lifecycle.Signer, Keys: keys}}, Certs: []string{strings.Repeat(cert, 64)}}}
@@ -87,8 +89,10 @@ func narrowings(v *state.View) []narrowing {
 			func(v *state.View) bool { return v.Profile("ops") == nil }, false},
 		{"built-in profile narrowed", nil, bodies{&command.SetProfile{Name: "server", Terms: shorter}},
 			func(v *state.View) bool { return v.Profile("server") != nil }, false},
-		{"built-in profile widened", nil, bodies{profile("ssh-login", "root")},
+		{"built-in profile widened", nil, bodies{&command.SetProfile{Name: "ssh-login", Terms: longer}},
 			func(v *state.View) bool { return v.Profile("ssh-login") == nil }, true},
+		{"built-in profile's rules replaced", nil, bodies{profile("ssh-login", "root")},
+			func(v *state.View) bool { return len(v.Profile("ssh-login").Names) == 0 }, true},
 		{"override dropped", bodies{&command.SetProfile{Name: "server", Terms: shorter}}, bodies{&command.DropProfile{Name: "server"}},
 			func(v *state.View) bool { return v.Profile("server") != nil }, true},
 		{"role narrowed", bodies{web(false, "*", "a")}, bodies{web(true, "ci-*", "a")},

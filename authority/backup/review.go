@@ -3,6 +3,7 @@ package backup
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/pki"
@@ -17,17 +18,46 @@ func (p *planner) review(w Withdrawal, g state.GroupOutcome) error {
 	r := w.Record
 	switch {
 	case overridesBuiltin(r, g):
-		if r.Remaining != nil && r.Remaining.Profile != nil && !r.Remaining.Profile.Exceeds(&pki.Builtin(r.Name).Terms) {
-			return p.doOrReport(w, &command.SetProfile{Name: r.Name, Terms: *r.Remaining.Profile})
-		}
-		p.report(w, "the built-in profile applies again: repeat the change")
+		return p.overrideBuiltin(w)
 	case !g.NeedsReview():
 	case r.Kind == lifecycle.ProfileDropped && pki.Builtin(r.Name) == nil:
 		return p.doOrReport(w, &command.DropProfile{Name: r.Name})
+	case r.Kind == lifecycle.ProfileDropped:
+		if old := p.trial.View().Profile(r.Name); old != nil {
+			return p.restrictProfile(w, &old.ProfileTerms, &pki.Builtin(r.Name).Terms, g.Detail)
+		}
+	case r.Kind == lifecycle.ProfileNarrowed:
+		p.reportProfile(w, g.Detail)
 	default:
 		p.report(w, g.Detail)
 	}
 	return nil
+}
+
+// overrideBuiltin reapplies a change of a profile for which the state uses the built-in one.
+func (p *planner) overrideBuiltin(w Withdrawal) error {
+	const why = "the built-in profile applies again: repeat the change"
+	r, builtin := w.Record, &pki.Builtin(w.Record.Name).Terms
+	switch {
+	case r.Remaining == nil || r.Remaining.Profile == nil:
+		p.reportProfile(w, why)
+		return nil
+	case !r.Remaining.Profile.Exceeds(builtin):
+		return p.doOrReport(w, &command.SetProfile{Name: r.Name, Terms: *r.Remaining.Profile})
+	}
+	return p.restrictProfile(w, builtin, r.Remaining.Profile, why)
+}
+
+// restrictProfile narrows old towards limit and reports the result. why is the report if old
+// already is within limit.
+func (p *planner) restrictProfile(w Withdrawal, old, limit *lifecycle.ProfileTerms, why string) error {
+	terms := old.Intersect(limit)
+	if !old.Exceeds(&terms) {
+		p.reportProfile(w, why)
+		return nil
+	}
+	p.reportProfile(w, cmp.Or(state.ProfileCaveat(&terms, limit), why))
+	return p.doOrReport(w, &command.SetProfile{Name: w.Record.Name, Terms: terms})
 }
 
 // overridesBuiltin reports whether r changed a profile for which the state uses the built-in one.
@@ -35,15 +65,23 @@ func overridesBuiltin(r *lifecycle.Withdrawal, g state.GroupOutcome) bool {
 	return r.Kind == lifecycle.ProfileNarrowed && g.Code == state.NotFound && pki.Builtin(r.Name) != nil
 }
 
-// doOrReport adds an ordinary command, which approval rules may reject.
+// doOrReport adds an ordinary command for a profile, which approval rules may reject.
 func (p *planner) doOrReport(w Withdrawal, body command.Body) error {
 	if o := state.DryRun(p.trial.View(), &command.Command{Header: p.head, Body: body}); !o.OK() {
-		p.report(w, o.Detail)
+		p.reportProfile(w, "the profile still allows what the change removed: "+o.Detail)
 		return nil
 	}
 	p.affected[w.Record.Target()] = true
 	_, err := p.do(body)
 	return err
+}
+
+// reportProfile replaces the profile's earlier step, because a later change may have disabled it.
+func (p *planner) reportProfile(w Withdrawal, why string) {
+	subject := w.Record.Target()
+	p.Manual = slices.DeleteFunc(p.Manual, func(m Manual) bool { return m.Record.Target() == subject })
+	delete(p.reported, subject)
+	p.report(w, why)
 }
 
 // report adds a manual step, once per subject. The certificates of a lost CA key share one step.
@@ -81,7 +119,9 @@ func nextCommand(w *lifecycle.Withdrawal) string {
 		return "idp remove " + name
 	case lifecycle.ProviderNarrowed:
 		return "idp show " + name
-	case lifecycle.ProfileNarrowed, lifecycle.ProfileDropped:
+	case lifecycle.ProfileNarrowed:
+		return "profile set " + name + " --file FILE"
+	case lifecycle.ProfileDropped:
 		return "profile show " + name
 	case lifecycle.EnrollmentClosed:
 		return "consumer show " + name

@@ -1,13 +1,10 @@
 package lifecycle
 
-import (
-	"cmp"
-	"slices"
-)
+import "cmp"
 
 // The Intersect functions narrow a setting towards a limit. The result never allows anything that
 // the original refuses. It may still exceed the limit where the types cannot express the
-// intersection, so callers compare the result with the limit.
+// intersection, so callers compare the result with the limit. A profile is disabled instead.
 
 // Intersect returns the elements of list that are also in limit.
 func Intersect[T comparable](list, limit []T) []T {
@@ -64,45 +61,6 @@ func (p Policy) Intersect(limit Policy) Policy {
 	}
 	p.Issuer, p.Strict = cmp.Or(p.Issuer, limit.Issuer), p.Strict || limit.Strict
 	return p
-}
-
-// Intersect narrows a profile. Only the first matching name rule applies, so rules are narrowed
-// only as far as both profiles list the same requesters.
-func (p *ProfileTerms) Intersect(limit *ProfileTerms) ProfileTerms {
-	out := *p
-	out.Usage, out.Keys = intersectNonEmpty(p.Usage, limit.Usage), intersectNonEmpty(p.Keys, limit.Keys)
-	out.ExtendedUsage = intersectNonEmpty(p.ExtendedUsage, limit.ExtendedUsage)
-	out.MaxValidity, out.DefaultValidity = min(p.MaxValidity, limit.MaxValidity), min(p.DefaultValidity, limit.DefaultValidity)
-	out.Backdate, out.NamesOptional = min(p.Backdate, limit.Backdate), p.NamesOptional && limit.NamesOptional
-	if limit.Stored() {
-		out.Store = nil
-	}
-	out.Names = slices.Clone(p.Names)
-	for i, r := range p.Names {
-		if i >= len(limit.Names) || limit.Names[i].Requester != r.Requester {
-			break
-		}
-		out.Names[i] = r.intersect(&limit.Names[i])
-	}
-	out.intersectContent(limit)
-	return out
-}
-
-func (r *NameRule) intersect(l *NameRule) NameRule {
-	both := func(list, limit []string) []string {
-		if r.Variables != l.Variables { // the same braces mean different things
-			list = slices.DeleteFunc(slices.Clone(list), hasBrace)
-		}
-		return Intersect(list, limit)
-	}
-	return NameRule{Requester: r.Requester, DNS: both(r.DNS, l.DNS), IPs: both(r.IPs, l.IPs), URIs: both(r.URIs, l.URIs),
-		Emails: both(r.Emails, l.Emails), Logins: both(r.Logins, l.Logins), Subject: both(r.Subject, l.Subject), UPNs: both(r.UPNs, l.UPNs),
-		Policies: both(r.Policies, l.Policies), Extensions: both(r.Extensions, l.Extensions), Variables: r.Variables && l.Variables}
-}
-
-// Exceeds is like Widens, but also compares SSH logins.
-func (p *ProfileTerms) Exceeds(limit *ProfileTerms) bool {
-	return p.Widens(limit) || !slices.EqualFunc(p.Names, limit.Names, func(r, l NameRule) bool { return within(r.Logins, l.Logins) })
 }
 
 // Intersect narrows an issuer's ACME settings.

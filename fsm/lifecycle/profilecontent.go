@@ -135,11 +135,8 @@ func (p *ProfileTerms) intersectContent(limit *ProfileTerms) {
 	if limit.CriticalOptions != nil {
 		p.CriticalOptions = new(p.Options().intersect(limit.Options()))
 	}
-	switch {
-	case p.CA != nil && limit.CA != nil:
+	if p.CA != nil && limit.CA != nil {
 		p.CA = p.CA.intersect(limit.CA)
-	case p.CA != nil:
-		p.Names = nil // no certificate satisfies both profiles
 	}
 }
 

@@ -195,16 +195,31 @@ func (x *tx) reapplyToProfile(w *lifecycle.Withdrawal) Outcome {
 	}
 	limit := w.Remaining.Profile
 	terms := old.Intersect(limit)
-	if o := x.run(&command.SetProfile{Name: old.Name, Terms: terms}); !o.OK() {
+	caveat := ProfileCaveat(&terms, limit)
+	if sameEncoding(terms, old.ProfileTerms) {
+		if caveat == "" {
+			return unchanged()
+		}
+		return needsReview("%s", caveat)
+	}
+	if o := x.run(&command.SetProfile{Name: old.Name, Terms: terms}); !o.OK() || caveat == "" {
 		return o
 	}
-	if terms.Exceeds(limit) {
-		return notFullyReapplied()
+	return appliedWithCaveat(caveat)
+}
+
+// ProfileCaveat tells an admin how terms, an intersection with limit, fall short of limit. It
+// returns "" if they reproduce it.
+func ProfileCaveat(terms, limit *lifecycle.ProfileTerms) string {
+	switch {
+	case terms.Disabled():
+		return "the change conflicts with the restored profile, so the profile issues nothing until you set it again"
+	case len(terms.Names) == 0 && len(limit.Names) > 0:
+		return "the changed rules conflict with the restored ones, so the profile has no rules until you set it again"
+	case limit.Exceeds(terms):
+		return "the profile lacks what the change added, so it refuses the affected requests until you set it again"
 	}
-	if limit.Exceeds(&terms) {
-		return appliedWithCaveat("the profile is restricted again, but lacks what the change added: repeat the change")
-	}
-	return Outcome{}
+	return ""
 }
 
 func (x *tx) reapplyToPolicy(w *lifecycle.Withdrawal) Outcome {
