@@ -99,3 +99,30 @@ func TestRestoreOfProfileFailsClosed(t *testing.T) {
 		}
 	})
 }
+
+func TestRestoreReportsReplacedJWTRule(t *testing.T) {
+	p := pkitest.NewPKIWithFormat(t, command.Format5, 1)
+	principal := func(replace bool, refs ...string) command.Body {
+		record := command.PrincipalRecord{Name: "build", Kind: lifecycle.Service}
+		for _, ref := range refs {
+			claims := []lifecycle.Claim{{Name: "ref", Value: ref}, {Name: "sub", Value: "build"}}
+			record.Identities = append(record.Identities, lifecycle.Identity{IDP: "ci", Claims: claims, Extended: true})
+		}
+		return &command.AddPrincipal{Replace: replace, Principal: record}
+	}
+	before := []command.Body{
+		&command.AddIDP{Name: "ci", Issuer: "https://127.0.0.1", Audience: "a", Source: lifecycle.FixedKeys, Keys: []lifecycle.IDPKey{{KID: "1", SPKI: []byte("1")}}},
+		principal(false, "refs/*"),
+	}
+	for name, after := range map[string][]command.Body{
+		"replace":            {principal(true, "refs/tags/*")},
+		"grant then ungrant": {principal(true, "refs/*", "refs/tags/*"), principal(true, "refs/tags/*")},
+	} {
+		t.Run(name, func(t *testing.T) {
+			v := restoreWithStep(t, p, narrowing{before: before, after: after}, "chancery principal grant build --jwt", "chancery principal show build")
+			if rules := v.Principal("build").Identities; len(rules) > 0 {
+				t.Errorf("the principal has the rules %v", rules)
+			}
+		})
+	}
+}

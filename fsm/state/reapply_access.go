@@ -36,7 +36,12 @@ func (x *tx) reapplyToPrincipal(w *lifecycle.Withdrawal) Outcome {
 		}
 		return incompleteRecord()
 	}
-	return x.narrowPrincipal(p, *w.Remaining)
+	o := x.narrowPrincipal(p, *w.Remaining)
+	rules, now := w.Remaining.Identities, x.principal(p.Name).Identities
+	if o.OK() && lifecycle.IdentitiesLost(p.Identities, now) && lifecycle.IdentitiesLost(rules, now) {
+		return appliedWithCaveat("a JWT rule is removed again, but its replacement is missing: add it with chancery principal grant " + p.Name + " --jwt IDENTITY")
+	}
+	return o
 }
 
 // revokeOrRestrict revokes a principal. One that the cluster depends on loses its API tokens and
