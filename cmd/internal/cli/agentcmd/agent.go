@@ -19,8 +19,8 @@ func NewCmdAgent() *cmdutil.Command {
 		Summary:  "run a local agent for SSH and PKCS#11 clients",
 		Description: `
 			The agent starts in the background and prints the environment variables that clients
-			need. Specify --ssh, --pkcs11 or both. Refused requests are logged to the file log
-			in the socket directory.
+			need. Specify --ssh, --pkcs11 or both. The agent logs refused requests to a file named
+			"log" in the directory that contains its sockets.
 
 			Each node has its own key pair unless the key is shared. To always sign with the key
 			pair of one node, use --pkcs11 'KEY?node=NAME'.`,
@@ -31,7 +31,7 @@ func NewCmdAgent() *cmdutil.Command {
 		Flags: []cmdutil.Flag{
 			cmdutil.String("ssh", "act as an ssh-agent, with automatically renewed certificates from the SSH CA `KEY`").
 				Complete(cmdutil.KeyNames),
-			cmdutil.StringSlice("login", "request SSH access as `USER`").DefaultText("your principal's name"),
+			cmdutil.StringSlice("login", "request SSH certificates for the Unix account `USER`").DefaultText("your principal's name"),
 			cmdutil.String("pkcs11", "let PKCS#11 tools such as jarsigner sign with `KEY`, through p11-kit-client.so").
 				Complete(cmdutil.KeyNames),
 			cmdutil.Bool("foreground", "run in the foreground, for example under systemd"),

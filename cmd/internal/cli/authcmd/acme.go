@@ -49,11 +49,12 @@ func runACMERevoke(s *cmdutil.Session) error {
 func newCmdACMERotateSecret() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:    "rotate-secret",
-		Summary: "rotate the secret that the nodes use to authenticate ACME requests",
+		Summary: "rotate the cluster's internal ACME secret",
 		Description: `
-			By default, the previous secret is accepted for another week. If a node was compromised,
-			add --at-once to reject the previous secret immediately. Accounts and certificates are
-			not affected.`,
+			The nodes share a secret that authenticates the external account bindings, nonces and
+			orders that they give to ACME clients. By default, those created with the previous
+			secret are accepted for up to another week. If a node was compromised, add --at-once to
+			reject them immediately. Existing accounts and certificates keep working.`,
 		Examples: []string{"chancery acme rotate-secret --at-once"},
 		Flags: []cmdutil.Flag{
 			cmdutil.Bool("at-once", "reject the old secret now, which invalidates pending orders and unused account bindings"),

@@ -94,14 +94,14 @@ func newCmdIDPAdd() *cmdutil.Command {
 		Summary: "add an identity provider",
 		Description: `
 			Adding a provider grants no access by itself. To grant access, run 'chancery principal
-			add' and list the JWT claims to match in --jwt. If you pass a file to --jwks, it is read
-			only once.`,
+			add' and list the JWT claims to match in --jwt. A file that you pass to --jwks is read
+			only once. When the provider's keys change, run this command again with --replace.`,
 		Examples: []string{
 			"chancery idp add github --issuer https://token.actions.githubusercontent.com --audience chancery",
 			"chancery idp add k8s --issuer https://kubernetes.default.svc --audience chancery --jwks k8s.jwks",
 		},
 		Flags: []cmdutil.Flag{
-			cmdutil.String("issuer", "accept JWTs whose iss claim is exactly `URL`, or any string with --jwks; use spiffe://DOMAIN for SPIFFE").
+			cmdutil.String("issuer", "accept JWTs whose iss claim is exactly `URL` (spiffe://DOMAIN for SPIFFE); with --jwks, the value need not be a URL").
 				Required(),
 			cmdutil.String("audience", "accept JWTs whose aud claim contains `AUDIENCE`").Required(),
 			cmdutil.InputFile("ca", "verify the provider's TLS certificate with the CA in `FILE`").

@@ -36,7 +36,7 @@ func newCmdProposalList() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:        "list",
 		Summary:     "list pending proposals",
-		Description: "A proposal is a change that needs approval. To list past proposals, use --state ended.",
+		Description: "A proposal is a change that needs approval. To list past proposals, use --state=ended.",
 		Examples:    []string{"chancery proposal list"},
 		Flags: []cmdutil.Flag{
 			cmdutil.Enum("state", "filter by `STATE`",

@@ -27,8 +27,9 @@ func newCmdCertIssue() *cmdutil.Command {
 		Name:    "issue",
 		Summary: "generate a private key locally and issue a certificate for it",
 		Description: `
-			If --out ends in .p12 or .pfx, it gets the private key and the certificates as PKCS#12,
-			and --password-file is required. Otherwise --key-out is required.`,
+			Use --key-out to choose where the private key is written. To write the key and the
+			certificates to one PKCS#12 file instead, give --out a name that ends in .p12 or .pfx. A
+			PKCS#12 file requires --password-file.`,
 		Examples: []string{
 			"chancery cert issue --issuer corp --dns db.corp.test --out db.pem --key-out db.key",
 			"chancery cert issue --issuer corp --dns app.corp.test --out app.p12 --password-file pw",

@@ -31,11 +31,13 @@ func newCmdCertRenew() *cmdutil.Command {
 		Description: `
 			The certificate's private key authenticates the request, so no other credential is
 			needed. With --renew-at or --daemon, the certificate is renewed early if a CA in its
-			chain has been revoked. The same happens if a CA can no longer update its CRL.
+			chain has been revoked. It is also renewed early if one of those CAs can no longer
+			update its CRL.
 
-			After a restore or a CA import, the cluster may have no record of a certificate. In that
-			case, you also need credentials that allow you to request the certificate's names.
-			The same applies if its profile has store = false. Such certificates are not renewed early.
+			The cluster may have no record of a certificate after a restore or a CA import, or
+			because its profile has store = false. To renew such a certificate, you also need
+			credentials that allow you to request its names. A problem with its CA does not trigger
+			an early renewal.
 
 			The --exec command runs without a shell. The environment variable CHANCERY_CERT_FILE
 			contains the certificate's path. A failed --exec command is retried on the next run.

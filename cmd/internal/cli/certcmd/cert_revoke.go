@@ -51,16 +51,16 @@ func newCmdCertRevoke() *cmdutil.Command {
 			a revocation with the reason certificateHold can be undone.
 
 			The command waits for the new CRL. If no running node can sign the CRL, the command
-			prints a warning and succeeds. With --wait published, the command instead keeps waiting
-			and fails at the timeout.
+			prints a warning and succeeds. To keep waiting in that case, and fail if --timeout
+			expires first, pass --wait=published.
 
 			The cluster may have no record of a certificate that its CA issued, for example after a
 			restore. To revoke such a certificate, pass its FILE as an argument. You need the admin
 			or operator role on the issuer.
 
-			When you use --file or filters, the command asks for confirmation. It skips CA and OCSP
-			responder certificates. To include those certificates, add --ca-cert or select them with
-			--profile.`,
+			When you use --file or filters, the command asks for confirmation. By default, --file
+			and filters do not select CA or OCSP responder certificates. To revoke those too, add
+			--ca-cert or select them with --profile.`,
 		Examples: []string{
 			"chancery cert revoke db.pem --reason keyCompromise",
 			"chancery cert revoke --requester web-01 --reason cessationOfOperation --plan",
@@ -73,7 +73,7 @@ func newCmdCertRevoke() *cmdutil.Command {
 			operation.CRLWaitFlag(),
 			cmdutil.InputFile("file",
 				"read serial numbers from `FILE` (- for stdin), one per line or in a CSV column named serial").Alias("f"),
-			cmdutil.Bool("all", "select all certificates, subject to any filters"),
+			cmdutil.Bool("all", "select every certificate, or every one that matches the filters that you give"),
 			cmdutil.YesFlag(),
 		}, filterFlags()),
 		Mutates: true,

@@ -33,7 +33,7 @@ func newCmdSSHSign() *cmdutil.Command {
 		Name:        "sign",
 		Args:        "KEY",
 		Summary:     "issue an SSH user or host certificate",
-		Description: "Specify --login for a user certificate or --host for a host certificate. Without --profile, you may always request a login that matches your own Chancery user name.",
+		Description: "Specify --login for a user certificate or --host for a host certificate. With the default profile, you can always get a certificate for the Unix account that has the same name as your Chancery user.",
 		Examples: []string{
 			"chancery ssh sign people --public-key ~/.ssh/id_ed25519.pub --login deploy --out ~/.ssh/id_ed25519-cert.pub",
 			"chancery ssh sign hosts --public-key /etc/ssh/ssh_host_ed25519_key.pub --host web-1.example.com",
@@ -123,8 +123,8 @@ func newCmdSSHRevoke() *cmdutil.Command {
 
 			If the cluster has no record of the certificate, you need the admin or operator role on
 			the CA key. In that case, Chancery revokes every certificate from that CA with the same
-			serial number. If the serial number is 0, Chancery matches certificates by key ID
-			instead.`,
+			serial number. If the serial number is 0, Chancery instead revokes every certificate
+			from that CA with the same key ID.`,
 		Examples: []string{"chancery ssh revoke ~/.ssh/id_ed25519-cert.pub --reason keyCompromise"},
 		Flags: []cmdutil.Flag{
 			cmdutil.RevocationReasonFlag().Default(string(lifecycle.Unspecified)),

@@ -60,7 +60,7 @@ func newCmdClusterCA() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:        "ca",
 		Summary:     "export the cluster's CA bundle",
-		Description: "Clients pass this bundle with --ca. After a node joins, export the bundle again.",
+		Description: "Clients pass this bundle with --ca. Each new node adds a certificate to the bundle, so update the clients' copies after a node joins.",
 		Examples:    []string{"chancery cluster ca --out ca.pem"},
 		Flags: []cmdutil.Flag{
 			cmdutil.OutputFile("out", "write the bundle to `FILE`, or - for stdout").Default("-"),

@@ -13,8 +13,8 @@ func newCmdNodeWait() *cmdutil.Command {
 		Description: `
 			A node is ready when it has caught up with the leader. If the node is being promoted to
 			voter, the promotion must also be complete. A signing node must also have checked its
-			key store and received permission to sign from the leader. Drained and quarantined nodes
-			do not need to meet these last two conditions.
+			key store and received permission to sign from the leader. For a drained or quarantined
+			node, the command waits for neither the key store check nor the permission to sign.
 
 			The command connects to the node's own API address. If the node is not ready within
 			--timeout, the exit code is 3. If the node was removed or has lost all its key pairs,

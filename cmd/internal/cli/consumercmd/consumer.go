@@ -91,7 +91,7 @@ func newCmdConsumerRegister() *cmdutil.Command {
 					string(lifecycle.Observer): "rotations do not wait; the consumer only appears in reports",
 				}),
 			cmdutil.Int("expect", "make rotations wait until `N` of this verifier's machines have loaded the new keys", 0).DefaultText("1"),
-			cmdutil.String("lifetime", "require a report from the verifier at least every `DURATION`").DefaultText("24h"),
+			cmdutil.String("lifetime", "expire the verifier's report of the keys that it has loaded after `DURATION`, unless it reports again").DefaultText("24h"),
 			cmdutil.OutputFile("out", "write the enrolment token to a new `FILE` with mode 0600").DefaultText("stdout"),
 			cmdutil.Bool("replace", "update an existing consumer; settings that you omit keep their current values"),
 			cmdutil.Bool("again", "update an existing consumer and create a new enrolment token"),
@@ -335,7 +335,7 @@ func newCmdConsumerWaive() *cmdutil.Command {
 		},
 		Flags: []cmdutil.Flag{
 			cmdutil.String("key", "unblock the rotation of `KEY`").Required().Complete(cmdutil.KeyNames),
-			cmdutil.Uint64("version", "unblock version `N`, the version that is waiting to be activated or withdrawn").Required(),
+			cmdutil.Uint64("version", "let key version `N` be activated or withdrawn without waiting for this verifier").Required(),
 			cmdutil.Enum("gate", "unblock the rotation step `GATE`", lifecycle.Gates...).
 				Lenient().Default(string(lifecycle.GateActivate)),
 			cmdutil.String("for", "keep the waiver in effect for `DURATION`").DefaultText("7d"),

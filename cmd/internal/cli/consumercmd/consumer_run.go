@@ -101,7 +101,7 @@ func newCmdConsumerRun() *cmdutil.Command {
 		Flags: slices.Concat([]cmdutil.Flag{
 			cmdutil.OutputFile("out", "write the public keys to `FILE`").Required(),
 			cmdutil.Enum("format", "write the public keys in `FORMAT`", "jwks", "ssh").Default("jwks"),
-			cmdutil.OutputFile("revoked-out", "write the SSH key revocation list (KRL) to `FILE`; use with --format ssh").
+			cmdutil.OutputFile("revoked-out", "write the SSH key revocation list (KRL) to `FILE`; use with --format=ssh").
 				DefaultText("the --out path plus .krl"),
 			cmdutil.String("exec", "run the shell `COMMAND` after each update, with the file's path in CHANCERY_JWKS"),
 			cmdutil.Duration("exec-timeout", "stop the --exec command after `DURATION`", 30*time.Second),
@@ -167,7 +167,7 @@ func installKeys(s *cmdutil.Session, ctx context.Context, file string, jwks []by
 
 func instanceFlags() []cmdutil.Flag {
 	return []cmdutil.Flag{
-		cmdutil.String("key", "use the public keys of `KEY`").
+		cmdutil.String("key", "select `KEY` from the keys that the consumer verifies").
 			DefaultText("the consumer's only key").Complete(cmdutil.KeyNames),
 		cmdutil.Text("instance", "identify this machine to the cluster as `NAME`").DefaultText("the host name"),
 	}

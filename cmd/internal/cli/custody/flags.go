@@ -29,7 +29,7 @@ func PasswordFlag() cmdutil.Flag {
 
 // ThroughHostFlag allows a plaintext key in a node's memory.
 func ThroughHostFlag() cmdutil.Flag {
-	return cmdutil.Bool("through-host", "let nodes decrypt an Ed25519 key in memory if their HSM cannot import it encrypted")
+	return cmdutil.Bool("through-host", "let a node briefly hold an Ed25519 key unencrypted in memory, if its HSM cannot import the encrypted key")
 }
 
 // ObjectFlag selects the private key to adopt.

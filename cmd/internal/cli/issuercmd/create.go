@@ -22,7 +22,7 @@ func newCmdIssuerCreate() *cmdutil.Command {
 		Summary: "create or import a certificate authority",
 		Description: `
 			By default, the command creates a root CA called NAME-root and an issuing CA below it.
-			Use --root, --parent or --external to create a single CA instead. With --custody shared,
+			Use --root, --parent or --external to create a single CA instead. With --custody=shared,
 			every node holds the CA keys, so they survive the loss of a node.
 
 			To import an existing CA, pass its key and certificate with --file. If the key is in an
@@ -50,7 +50,7 @@ func newCmdIssuerCreate() *cmdutil.Command {
 					string(lifecycle.Singleton):   "one key pair on one node; the default for a root",
 					string(lifecycle.Distributed): "a separate key pair on each node; the default for other CAs",
 				}),
-			cmdutil.String("node", "store the root's key on `NODE`; with --custody shared, list several nodes separated by commas").
+			cmdutil.String("node", "store the root's key on `NODE`; with --custody=shared, list several nodes separated by commas").
 				DefaultText("the first signing node, or all of them if shared").Complete(cmdutil.NodeNames),
 			cmdutil.AlgorithmFlag(lifecycle.ES256, lifecycle.ES384, lifecycle.RS256, lifecycle.PS256).Lenient(),
 			cmdutil.Int("bits", "generate an RSA key of `N` bits, 3072 or 4096", 0).DefaultText("3072"),

@@ -115,8 +115,8 @@ func newCmdIssuerSet() *cmdutil.Command {
 			cmdutil.String("acme-terms", "require new ACME accounts to accept the terms of service at `URL`"),
 			cmdutil.String("acme-challenges",
 				"accept the comma-separated ACME challenge `TYPES` (http-01, dns-01, tls-alpn-01); '' disables challenges"),
-			cmdutil.String("acme-networks", "validate ACME challenges only for addresses in the comma-separated `CIDRS`"),
-			cmdutil.String("acme-as", "give ACME clients that use challenges the permissions of `PRINCIPAL`").
+			cmdutil.String("acme-networks", "connect only to addresses in the comma-separated `CIDRS` when validating ACME challenges"),
+			cmdutil.String("acme-as", "grant the permissions of `PRINCIPAL` to ACME clients that prove control of a name with a challenge").
 				Complete(cmdutil.PrincipalNames),
 			operation.FenceOrApprovalWaitFlag(),
 			operation.BreakGlassFlag(),

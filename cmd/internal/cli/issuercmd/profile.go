@@ -67,7 +67,8 @@ func newCmdProfileSet() *cmdutil.Command {
 		Description: `
 			With --store=false, the cluster keeps no record of the profile's certificates outside
 			the audit journal. Issuing is faster and uses less disk space, but you need a
-			certificate's file to revoke it. Without --file, the rest of the profile is unchanged.`,
+			certificate's file to revoke it. If you pass --store without --file, the profile keeps
+			all its other settings.`,
 		Examples: []string{
 			"chancery profile show server -o toml > web.toml",
 			"chancery profile set web --file web.toml",
@@ -121,7 +122,7 @@ func newCmdProfileDrop() *cmdutil.Command {
 		Name:        "drop",
 		Args:        "NAME",
 		Summary:     "delete a profile",
-		Description: "If a built-in profile has the same name, that built-in profile applies again.",
+		Description: "If the profile overrides a built-in profile of the same name, deleting it restores the built-in profile.",
 		Examples:    []string{"chancery profile drop web"},
 		Flags: []cmdutil.Flag{
 			cmdutil.ProposalCommentFlag(),

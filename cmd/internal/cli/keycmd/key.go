@@ -270,7 +270,7 @@ func newCmdKeyExport() *cmdutil.Command {
 			For sshd, use the ssh format for TrustedUserCAKeys and the krl format for RevokedKeys.
 
 			If the key was created with --escrow, an admin can export its encrypted recovery copy
-			with --format escrow. To decrypt the copy, you need the private escrow key.`,
+			with --format=escrow. To decrypt the copy, you need the private escrow key.`,
 		Examples: []string{
 			"chancery key export ci --format jwks > ci.jwks",
 			"chancery key export ci --node n1 --format pem > n1.pem",

@@ -21,8 +21,8 @@ func newCmdKeyRotate() *cmdutil.Command {
 			The new version is published first, so that verifiers can load it. It starts signing
 			after a delay, which is set by the "lead" field of the key's policy.
 
-			To give every node the same key pair from now on, pass --custody shared. You can also
-			use --custody shared on a key that is already shared, to change its --escrow or --node
+			To give every node the same key pair from now on, pass --custody=shared. You can also
+			use --custody=shared on a key that is already shared, to change its --escrow or --node
 			settings.`,
 		Examples: []string{
 			"chancery key rotate ci",
@@ -35,7 +35,7 @@ func newCmdKeyRotate() *cmdutil.Command {
 			cmdutil.CommentFlag(),
 			operation.WaitFlag(wire.Committed, wire.Prepared, wire.Published, wire.Activated).Default(wire.Prepared),
 			operation.BreakGlassFlag(),
-			cmdutil.Enum("custody", "switch the key to `MODE`, so that every node has the same key pair", lifecycle.Shared),
+			cmdutil.Enum("custody", "give every node the same key pair from this version on, by setting the custody `MODE`", lifecycle.Shared),
 			custody.HoldersFlag(),
 		}, custody.EscrowFlags()...),
 		Complete: []cmdutil.Completer{cmdutil.KeyNames},
@@ -70,7 +70,7 @@ func newCmdKeyActivate() *cmdutil.Command {
 		Args:    "NAME",
 		Summary: "start signing with a published version",
 		Description: `
-			With --wait fenced, the command returns when every node has stopped signing with the
+			With --wait=fenced, the command returns when every node has stopped signing with the
 			previous version.`,
 		Examples: []string{
 			"chancery key activate ci",
@@ -299,7 +299,7 @@ func lostPairs(s *cmdutil.Session, name string) (map[string]string, error) {
 }
 
 func versionFlag() cmdutil.Flag {
-	return cmdutil.Uint64("version", "select version `N`").DefaultText("automatic, if only one version is eligible")
+	return cmdutil.Uint64("version", "select version `N`").DefaultText("the only version that the command can apply to")
 }
 
 func compromisedSinceFlag() cmdutil.Flag {

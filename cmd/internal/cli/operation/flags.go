@@ -13,13 +13,13 @@ var Levels = []string{
 
 var levelMeanings = map[string]string{
 	wire.Committed:    "a majority of the voting nodes has stored the change",
-	wire.Approved:     "the change has received any approvals that it needs, and is applied",
+	wire.Approved:     "the change has been approved, if it needs approval, and has been applied",
 	wire.Prepared:     "the new key pairs exist",
 	wire.Published:    "nodes serve the updated public keys or CRLs",
 	wire.Activated:    "the new version is signing",
-	wire.Fenced:       "every node has applied the change or stopped signing",
+	wire.Fenced:       "all reachable nodes have applied the change, and unreachable nodes can no longer sign",
 	wire.Settled:      "signing requests that were already in progress have finished or timed out",
-	wire.AllConfirmed: "the registered verifiers (required consumers) have loaded the change",
+	wire.AllConfirmed: "every verifier registered as 'required' has loaded the updated public keys",
 	wire.Destroyed:    "the private keys are erased",
 }
 

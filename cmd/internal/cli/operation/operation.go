@@ -53,7 +53,7 @@ func NewCmdOperations() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:     "operations",
 		Category: cmdutil.CategoryCluster,
-		Summary:  "track the changes requested in the last day",
+		Summary:  "show the progress of changes requested in the last day",
 		Subcommands: []*cmdutil.Command{
 			newCmdOperationsList(),
 			newCmdOperationsShow(),

@@ -37,7 +37,7 @@ func NewCmdServer() *cmdutil.Command {
 			cmdutil.Bool("without-guard",
 				"skip the check for a rolled-back data directory; the cluster may lose committed changes"),
 			cmdutil.String("accept-leader",
-				"accept the node with this `ID` as leader, despite a 'not eligible to lead' error"),
+				"trust the node with this `ID` as leader, even though this node logs that it is 'not eligible to lead'"),
 			cmdutil.Bool("end-with-stdin", "exit when stdin closes").Hidden(),
 		},
 		RunLocal: runServer,
