@@ -38,7 +38,7 @@ groups:
         for: 1d
         labels: {severity: info}
         annotations:
-          summary: "{{ $value }} keys have signed with their first version for over a year."
+          summary: "{{ $value }} keys have been in use for over a year and were never rotated."
           command: chancery report rotation
           controls: "OWASP NHI7:2025; NIST CSF 2.0 PR.AA-01"
 
@@ -110,7 +110,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} keys have no running holder."
+          summary: "{{ $value }} keys cannot sign because no running node has their private key."
           command: chancery status
 
       - alert: ChanceryPinnedKeyRotates
@@ -142,7 +142,7 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "A shared key has fewer holders than intended."
+          summary: "Fewer nodes than intended have a copy of a shared key."
           command: chancery status
 
       - alert: ChanceryImportNeedsAction
@@ -305,7 +305,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "The wall clock of {{ $labels.instance }} is wrong: it cannot sign dated content."
+          summary: "The wall clock of {{ $labels.instance }} is wrong, so the node cannot sign data that contains a time, such as JWTs and certificates."
           command: chancery status
 
       - alert: ChanceryCertificateExpires
@@ -382,7 +382,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "Certificates below a revoked CA have not been renewed."
+          summary: "Certificates that chain to a revoked CA still need to be renewed or revoked."
           command: chancery status
 
       - alert: ChanceryCRLNotFetched
@@ -406,7 +406,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} certificates of {{ $labels.issuer }} were logged before signing, but neither issued nor revoked in time."
+          summary: "Issuance of {{ $value }} certificates of {{ $labels.issuer }} started, but they were neither issued nor revoked in time."
           command: chancery issuer show {{ $labels.issuer }}
 
       - alert: ChanceryCertificatesRefused

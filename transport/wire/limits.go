@@ -24,8 +24,8 @@ const (
 	HeaderTimeout = 5 * time.Second  // reading the request line and headers
 	BodyTimeout   = 10 * time.Second // reading the request body
 	IdleTimeout   = 60 * time.Second // an idle connection
-	MaxHold       = 60 * time.Second // a long poll for a wait level or an event
-	DefaultHold   = 30 * time.Second // a wait if the request sets a level but no timeout
-	ImplicitHold  = 6 * time.Second  // a wait if the request sets no level or timeout; shorter than one SDK attempt
-	MaxBound      = time.Minute      // the staleness that a read may allow; older state never yields a good status
+	MaxHold       = 60 * time.Second // a request that waits for an event, or for a change to reach a wait level such as fenced
+	DefaultHold   = 30 * time.Second // waiting for a change, if the request sets a wait level but no timeout
+	ImplicitHold  = 6 * time.Second  // waiting for a change, if the request sets no wait level or timeout; it ends before the SDK's attempt times out
+	MaxBound      = time.Minute      // the maximum age of a node's state that a read can accept; a node with older state never reports a status as good
 )

@@ -30,22 +30,22 @@ var fieldTexts = map[string]string{
 	"jwks_max_age":     "Maximum `Cache-Control` lifetime of the published keys.",
 	"max_ttl":          "Maximum lifetime of a JWT or SSH certificate.",
 	"destroy_wait":     "Delay between `key destroy` and the erasure of the private keys.",
-	"min_ready":        "Number of key pairs required to activate a version. 0 waits for all nodes, but accepts one after a timeout.",
+	"min_ready":        "Number of key pairs required to activate a version. With 0, Chancery waits for every node to create its key pair; after a timeout, one key pair is enough.",
 	"publish":          "Include the public keys in `/.well-known/jwks.json`.",
 	"inputs":           "Input types that the key signs, such as `message`, `digest` and `jws`.",
 	"types":            "Allowed JWT `typ` headers, or policy OIDs for a timestamp key. The first is the default.",
 	"audiences":        "Allowed JWT `aud` claims. An empty list allows any.",
 	"issuer":           "Required JWT `iss` claim. It is added if the request omits it.",
-	"verify_one_in":    "Verify one in N signatures against the registered public key before returning them.",
+	"verify_one_in":    "How often a node verifies its own signature against the key's public key before returning it: 1 checks every signature, and N checks one in N.",
 	"strict":           "Record each signature in the log before returning it.",
 	"approvals":        "Approval rules for this key. If empty, the cluster's rules apply.",
 	"allowed_callers":  "Restrict signing to principals that match these names or patterns. They still need a role that can sign.",
 	"confirm_activate": "Activate a version only after all required consumers have loaded it.",
-	"confirm_withdraw": "End the verify window early once all required consumers have dropped the old version.",
-	"destroy_retired":  "Erase a version `destroy_wait` after a rotation removes it from the trust set.",
+	"confirm_withdraw": "Remove a deactivated version from the trust set before `verify_window` ends if all required consumers confirm that they have removed it.",
+	"destroy_retired":  "When a rotation removes a version from the trust set, wait for `destroy_wait` and then erase the version's private keys.",
 	"require":          "Attributes that the HSM must report for each key pair: `non-extractable`, `generated-inside`. The software key store satisfies neither.",
 	"hashes":           "Hash functions allowed for submitted digests: `SHA-256`, `SHA-384`, `SHA-512`. An empty list allows all three, or only SHA-256 for PS256. Messages and JWTs always use the hash of the key's algorithm.",
-	"after_recovery":   "Set to `sign` to resume signing after a [recovery](../operations/disaster-recovery.md#lost-quorum) without `cluster confirm-recovery`. It does not apply after a restore.",
+	"after_recovery":   "Set to `sign` to resume signing after a [recovery](../operations/disaster-recovery.md#lost-quorum) without `cluster confirm-recovery`. After a restore from a backup, the key always waits for that command.",
 }
 
 // documentedFields returns the JSON fields of the struct T with their descriptions.
@@ -96,10 +96,10 @@ func defaultText(v any) string {
 // configTexts describes the keys of the configuration file.
 var configTexts = map[string]string{
 	"node_name":                     "Name of this node. It must be unique in the cluster.",
-	"data_dir":                      "Directory for this node's log, state and identity. It must not be shared.",
+	"data_dir":                      "Directory for this node's log, state and identity. Each node needs its own directory.",
 	"write_ahead":                   "Sync new Raft entries to `raft/log.wal` and copy them to `raft/log.db` later. `false` writes directly to `raft/log.db`, which is slower.",
 	"region":                        "Region of this node, such as `eu-west`. The `leader_regions` and `region_urls` settings refer to it.",
-	"guard":                         "Location of the [rollback guard](../operations/backups.md#rollback-guard): `token`, `file:DIR` on another volume, or `off`. By default, the PKCS#11 token stores it if it can.",
+	"guard":                         "Location of the [rollback guard](../operations/backups.md#rollback-guard): `token`, `file:DIR` on another volume, or `off`. The guard detects a `data_dir` that was restored from an old copy. By default, it is stored in the PKCS#11 token if the token supports that.",
 	"console":                       "Serve the [console](../guides/console.md) on the API listener.",
 	"pprof":                         "Serve the Go profiles `profile` (CPU), `heap`, `allocs` and `goroutine` under `/debug/pprof/` on the metrics listener. They contain call stacks and counts, but no memory contents.",
 	"listen.api":                    "TLS listener for the command line and API clients.",
@@ -112,7 +112,7 @@ var configTexts = map[string]string{
 	"advertise.node":                "Address at which other nodes reach `listen.node`.",
 	"advertise.gossip":              "Address at which other nodes reach `listen.gossip`.",
 	"tls.hosts":                     "Additional DNS names and IP addresses for the node's TLS certificate.",
-	"tls.plain_public":              "Disable TLS on the public listener. Trust anchors are then served only on loopback.",
+	"tls.plain_public":              "Disable TLS on the public listener. The listener then serves root certificates and public keys only to loopback clients, unless the `insecure_trust_anchors` cluster setting is on.",
 	"tls.browser_cert":              "PEM certificate chain that browsers trust. The API listener presents it to clients that request one of its host names.",
 	"tls.browser_key":               "Private key for `tls.browser_cert`. Both files are reloaded when they change.",
 	"tls.api_min_version":           "Oldest TLS version that the API listener accepts: `1.2` or `1.3`. TLS 1.2 sends client certificates unencrypted.",
@@ -124,7 +124,7 @@ var configTexts = map[string]string{
 	"idp.no_proxy":                  "Identity provider hosts that bypass `idp.proxy`: IP addresses, or DNS names including their subdomains.",
 	"cluster.name":                  "Name of the cluster that `chancery init` creates.",
 	"keystore.driver":               "`pkcs11` for an HSM, or `soft` for files encrypted with a key file or passphrase.",
-	"keystore.process":              "Where the PKCS#11 module runs. `child` uses a separate process, so that a crash does not stop the node. `inside` uses the node's process.",
+	"keystore.process":              "Where the PKCS#11 module runs. `child` uses a separate process, so that a crash in the module does not stop the node. `inside` uses the node's process.",
 	"keystore.module":               "Path to the PKCS#11 module.",
 	"keystore.token_label":          "Label of the PKCS#11 token. If several have this label, also set `token_serial`.",
 	"keystore.token_serial":         "Serial number of the PKCS#11 token. It can be used instead of the label.",
@@ -141,8 +141,8 @@ var configTexts = map[string]string{
 	"limits.connections":            "Maximum number of connections to each of the API and public listeners. 0 derives it from the open file limit.",
 	"limits.requests_per_second":    "Rate limit per principal. 0 means no limit.",
 	"limits.anonymous_per_second":   "Rate limit per client address on the public listener. 0 means no limit.",
-	"limits.timestamps_per_minute":  "Rate limit for timestamps per client address. All clients together get four times as many from each node. 0 means no limit.",
-	"limits.acme_accounts_per_hour": "Rate limit for new ACME accounts without external account binding, per client address. All clients together get four times as many. The leader enforces it, so use the same value on every node. 0 means no limit.",
+	"limits.timestamps_per_minute":  "Rate limit for timestamps per client address. Each node also limits the total for all clients to four times this value. 0 means no limit.",
+	"limits.acme_accounts_per_hour": "Rate limit for new ACME accounts without external account binding, per client address. The total for all clients is limited to four times this value. Whichever node is the leader enforces both limits, so use the same value on every node. 0 means no limit.",
 	"log.format":                    "Format of the server log on stderr: `text` or `json`.",
 	"log.level":                     "Minimum log level: `debug`, `info`, `warn` or `error`.",
 }
@@ -223,7 +223,7 @@ func portsPage(t *testing.T) string {
 		"success, or 503 with the reason in the body. GET, HEAD and OPTIONS return the same status.")
 	markdownTable(&b, []string{"Path", "Meaning of 200"}, [][]string{
 		{inCode(wire.PathLive), "The process is running and does not need a restart."},
-		{inCode(wire.PathReady), "The node is not catching up with a leader. This probe also passes without a quorum, so that CRLs and public keys stay reachable. Without a quorum, a node serves a JWKS or KRL until its cache lifetime ends or the node restarts. After that, requests need the header `Chancery-Consistency: stale`."},
+		{inCode(wire.PathReady), "The node is ready for traffic. The probe fails while the node is catching up with the leader's log. It passes without a quorum, so that CRLs and public keys stay reachable. Without a quorum, a node serves a JWKS or KRL until its cache lifetime ends or the node restarts. After that, it serves them only to clients that accept outdated data by sending the header `Chancery-Consistency: stale`."},
 		{inCode(wire.PathReady + "?for=fresh"), "A quorum has recently confirmed the node's state, and the node's clock is accurate."},
 		{inCode(wire.PathReady + "?for=sign"), "The node can sign."}})
 	b.WriteString("## Limits\n\n")
