@@ -146,7 +146,7 @@ func (ca *CA) template(o Order) (*x509.Certificate, Names, error) {
 		return nil, Names{}, err
 	}
 	if !slices.Contains(p.Keys, o.Request.KeyType) {
-		return nil, Names{}, fmt.Errorf("%w: profile %s certifies no %s keys: choose from %v", ErrOrder, o.Profile.Name, o.Request.KeyType, p.Keys)
+		return nil, Names{}, o.Profile.keyTypeError(o.Request.KeyType)
 	}
 	subject, names, err := ca.identity(o)
 	if err != nil {
@@ -185,6 +185,13 @@ func (ca *CA) template(o Order) (*x509.Certificate, Names, error) {
 		err = ca.makeCA(t, o)
 	}
 	return t, names, cmp.Or(err, addUPNs(t, names.UPNs), o.addPolicies(t), o.addCustomExtensions(t))
+}
+
+func (p *Profile) keyTypeError(keyType string) error {
+	if p.Terms.Disabled() {
+		return fmt.Errorf("%w: a recovery disabled profile %s, because it could not restore its latest settings: run chancery profile set %s --file FILE", ErrOrder, p.Name, p.Name)
+	}
+	return fmt.Errorf("%w: profile %s certifies no %s keys: choose from %v", ErrOrder, p.Name, keyType, p.Terms.Keys)
 }
 
 // commonName returns the common name according to the profile. If the certificate has

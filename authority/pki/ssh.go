@@ -140,7 +140,7 @@ func (o *SSHOrder) check() error {
 	case !slices.Equal(p.Usage, []string{usage}):
 		return fmt.Errorf("%w: the profile %s has the usage %v, and must have %s", ErrOrder, o.Profile.Name, p.Usage, usage)
 	case !slices.Contains(p.Keys, kind):
-		return fmt.Errorf("%w: profile %s certifies no %s keys: choose from %v", ErrOrder, o.Profile.Name, kind, p.Keys)
+		return o.Profile.keyTypeError(kind)
 	case o.TTL < minSSHTTL || o.TTL > p.MaxValidity:
 		return fmt.Errorf("%w: a lifetime of %s: profile %s allows %s to %s", ErrOrder, o.TTL, o.Profile.Name, minSSHTTL, p.MaxValidity)
 	case o.MaxTTL > 0 && o.TTL > o.MaxTTL:
