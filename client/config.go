@@ -160,7 +160,7 @@ func New(cfg Config) (*Client, error) {
 			IdleConnTimeout:     wire.IdleTimeout - 5*time.Second, // before the server closes the connection
 			DisableCompression:  true,
 
-			MaxResponseHeaderBytes: 4 * wire.MaxHeaderBytes,
+			MaxResponseHeaderBytes: 4 * wire.MaxRequestHeaderBytes,
 		},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}

@@ -248,8 +248,8 @@ func (ks *KeySet) VerifyJWS(token string, message []byte) (kid string, err error
 type header struct{ kid, typ string }
 
 func (ks *KeySet) jws(token string, detached []byte) (header, []byte, error) {
-	if len(token) > wire.MaxTokenBytes {
-		return header{}, nil, fmt.Errorf("a token of %d bytes: at most %d are read", len(token), wire.MaxTokenBytes)
+	if len(token) > wire.MaxJWSBytes {
+		return header{}, nil, fmt.Errorf("a token of %d bytes: at most %d are read", len(token), wire.MaxJWSBytes)
 	}
 	var sig *jose.JSONWebSignature
 	var err error

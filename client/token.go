@@ -30,7 +30,7 @@ func (t *token) read() (string, error) {
 	if !info.Mode().IsRegular() && t.text != "" {
 		return t.text, nil // a pipe gives it once
 	}
-	b, err := readFile(t.file, userinput.MaxTokenFile)
+	b, err := readFile(t.file, userinput.MaxCredentialFile)
 	if err != nil {
 		return "", fmt.Errorf("read the token: %w", err)
 	}

@@ -67,7 +67,7 @@ func newServer(l net.Listener, h http.Handler, o ServerOptions) (*http.Server, n
 		ReadHeaderTimeout: cmp.Or(o.HeaderTimeout, wire.HeaderTimeout),
 		IdleTimeout:       wire.IdleTimeout,
 		WriteTimeout:      writeTimeout,
-		MaxHeaderBytes:    wire.MaxHeaderBytes,
+		MaxHeaderBytes:    wire.MaxRequestHeaderBytes,
 		ErrorLog:          slog.NewLogLogger(o.Logger.Handler(), slog.LevelDebug),
 		ConnState:         conns.state,
 		ConnContext:       withConn,
@@ -107,7 +107,7 @@ func boundBodies(h http.Handler, limit time.Duration) http.Handler {
 }
 
 // CheckHeader refuses headers above the limit: net/http reads up to 4 KiB more than
-// MaxHeaderBytes.
+// MaxRequestHeaderBytes.
 func CheckHeader(r *http.Request) error {
 	n := len(r.Method) + len(r.RequestURI)
 	for name, values := range r.Header {
@@ -115,8 +115,8 @@ func CheckHeader(r *http.Request) error {
 			n += len(name) + len(v) + len(": \r\n")
 		}
 	}
-	if n > wire.MaxHeaderBytes {
-		return wire.Errorf(wire.HeaderTooLarge, "the request line and headers have %d bytes: at most %d are read", n, wire.MaxHeaderBytes)
+	if n > wire.MaxRequestHeaderBytes {
+		return wire.Errorf(wire.HeaderTooLarge, "the request line and headers have %d bytes: at most %d are read", n, wire.MaxRequestHeaderBytes)
 	}
 	return nil
 }

@@ -288,7 +288,7 @@ func TestWaitersAreBounded(t *testing.T) {
 }
 
 func TestCheckHeader(t *testing.T) {
-	r := &http.Request{Method: "GET", RequestURI: "/", Header: http.Header{"X": {strings.Repeat("a", wire.MaxHeaderBytes)}}}
+	r := &http.Request{Method: "GET", RequestURI: "/", Header: http.Header{"X": {strings.Repeat("a", wire.MaxRequestHeaderBytes)}}}
 	if wire.CodeOf(CheckHeader(r)) != wire.HeaderTooLarge {
 		t.Error("a header past the limit was let through")
 	}

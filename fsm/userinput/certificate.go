@@ -14,8 +14,13 @@ const (
 	MaxCertificateFile = 4 << 20   // the CA certificates of a browser are 250 KB
 	MaxKeyFile         = 1 << 20   // a key, perhaps with the certificates of a server
 	MaxCRLFile         = 256 << 20 // a million entries are 40 MB
-	MaxTokenFile       = 68 << 10  // an identity provider's token of 32 KiB, saved as UTF-16
+	MaxCredentialFile  = 68 << 10  // an identity provider's token of 32 KiB, saved as UTF-16
 )
+
+// MaxTokenFile is a token file size that the clients of every release accept.
+//
+// Deprecated: Use [MaxCredentialFile].
+const MaxTokenFile = 8 << 10
 
 // Certificates returns all certificates of a file in their order. The file may be PEM, DER or
 // PKCS#7.

@@ -34,7 +34,7 @@ func TestLimits(t *testing.T) {
 		{"too many items", n.ask("signer", "POST", sign, wire.SignRequest{Items: make([]wire.SignItem, 1025)}), wire.Invalid},
 		{"admin body too large", n.ask("admin", "POST", wire.PathKeys, `{"name":"`+strings.Repeat("a", 1<<20)+`"}`), wire.TooLarge},
 		{"login too large", n.ask("", "POST", wire.PathLogin, `{"challenge":"`+strings.Repeat("a", 20<<10)+`"}`), wire.TooLarge},
-		{"header too large", n.ask("admin", "GET", wire.PathKeys, nil, "X-Long", strings.Repeat("h", wire.MaxHeaderBytes)), wire.HeaderTooLarge},
+		{"header too large", n.ask("admin", "GET", wire.PathKeys, nil, "X-Long", strings.Repeat("h", wire.MaxRequestHeaderBytes)), wire.HeaderTooLarge},
 		{"a body where none belongs", n.ask("admin", "GET", wire.PathKeys, `{}`), wire.Malformed},
 		{"not JSON", n.ask("admin", "POST", wire.PathKeys, `name=ci`), wire.Malformed},
 		{"unknown field", n.ask("admin", "POST", wire.PathKeys, `{"name":"x","color":"red"}`), wire.Malformed},

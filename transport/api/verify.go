@@ -114,8 +114,8 @@ type token struct {
 // with it.
 func parseToken(in *wire.VerifyRequest, k *lifecycle.Key) (t token, err error) {
 	parts := strings.Split(in.Token, ".")
-	if len(in.Token) > wire.MaxTokenBytes || len(parts) != 3 {
-		return t, fmt.Errorf("it is not a compact JWS of at most %d bytes", wire.MaxTokenBytes)
+	if len(in.Token) > wire.MaxJWSBytes || len(parts) != 3 {
+		return t, fmt.Errorf("it is not a compact JWS of at most %d bytes", wire.MaxJWSBytes)
 	}
 	header, err := base64.RawURLEncoding.Strict().DecodeString(parts[0])
 	if err != nil {

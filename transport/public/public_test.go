@@ -152,7 +152,7 @@ func TestJWKS(t *testing.T) {
 	}
 	s.refused(s.ask("GET", "/nowhere"), wire.NotFound)
 	s.refused(s.ask("GET", "/keys/ci/jwks.json", wire.HeaderConsistency, wire.Linearizable), wire.Invalid)
-	s.refused(s.ask("GET", "/keys/ci/jwks.json", "X", strings.Repeat("x", wire.MaxHeaderBytes)), wire.HeaderTooLarge)
+	s.refused(s.ask("GET", "/keys/ci/jwks.json", "X", strings.Repeat("x", wire.MaxRequestHeaderBytes)), wire.HeaderTooLarge)
 
 	s.ledger.Must(t, &command.Revoke{Key: "ci", Reason: lifecycle.KeyCompromise})
 	w = s.ask("GET", "/keys/ci/jwks.json", "If-None-Match", tag)

@@ -65,7 +65,7 @@ func (g *registry) handle(w http.ResponseWriter, r *http.Request) {
 		g.asked = append(g.asked, r.URL.RawQuery)
 		q, l := r.URL.Query(), wire.List[wire.Certificate]{}
 		if named := q.Get(wire.QuerySerials); named != "" {
-			if n := strings.Count(named, ",") + 1; n > wire.MaxSerials || len(r.RequestURI) > wire.MaxHeaderBytes/4*3 {
+			if n := strings.Count(named, ",") + 1; n > wire.MaxSerials || len(r.RequestURI) > wire.MaxRequestHeaderBytes/4*3 {
 				panic(fmt.Sprintf("%d serials in one request", n))
 			}
 			for _, s := range strings.Split(named, ",") {
