@@ -118,7 +118,7 @@ func newCmdIssuerSet() *cmdutil.Command {
 			cmdutil.String("acme-networks", "connect only to addresses in the comma-separated `CIDRS` when validating ACME challenges"),
 			cmdutil.String("acme-as", "grant the permissions of `PRINCIPAL` to ACME clients that prove control of a name with a challenge").
 				Complete(cmdutil.PrincipalNames),
-			operation.FenceOrApprovalWaitFlag(),
+			operation.FenceOrApprovalWaitFlag().Default(wire.Committed),
 			operation.BreakGlassFlag(),
 		}),
 		Complete: []cmdutil.Completer{cmdutil.IssuerNames},

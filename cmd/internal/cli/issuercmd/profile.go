@@ -68,7 +68,9 @@ func newCmdProfileSet() *cmdutil.Command {
 			With --store=false, the cluster keeps no record of the profile's certificates outside
 			the audit journal. Issuing is faster and uses less disk space, but you need a
 			certificate's file to revoke it. If you pass --store without --file, the profile keeps
-			all its other settings.`,
+			all its other settings.
+
+			With --store, the default for --wait is fenced.`,
 		Examples: []string{
 			"chancery profile show server -o toml > web.toml",
 			"chancery profile set web --file web.toml",
@@ -78,7 +80,7 @@ func newCmdProfileSet() *cmdutil.Command {
 			profileFileFlag(),
 			cmdutil.Bool("store", "store the profile's certificates in the cluster").DefaultText("as in the file, or true"),
 			cmdutil.ProposalCommentFlag(),
-			operation.FenceOrApprovalWaitFlag(),
+			operation.FenceOrApprovalWaitFlag().Default(wire.Committed),
 			operation.BreakGlassFlag(),
 		},
 		Complete: []cmdutil.Completer{cmdutil.ProfileNames},
@@ -99,7 +101,12 @@ func runProfileSet(s *cmdutil.Session) error {
 	if err := pki.CheckProfile(&terms); err != nil {
 		return err
 	}
-	return operation.RunAndWait(s, cmdutil.WithName(s, (*client.Client).SetProfile, wire.SetProfile{Terms: terms, Comment: s.String("comment")}))
+	level := s.String("wait")
+	if s.IsSet("store") && !s.IsSet("wait") {
+		// Until the fence, a node may still issue unstored certificates.
+		level = wire.Fenced
+	}
+	return operation.Run(s, level, cmdutil.WithName(s, (*client.Client).SetProfile, wire.SetProfile{Terms: terms, Comment: s.String("comment")}))
 }
 
 // baseProfile returns the settings in --file, or the profile's current settings.
@@ -126,7 +133,7 @@ func newCmdProfileDrop() *cmdutil.Command {
 		Examples:    []string{"chancery profile drop web"},
 		Flags: []cmdutil.Flag{
 			cmdutil.ProposalCommentFlag(),
-			operation.FenceOrApprovalWaitFlag(),
+			operation.FenceOrApprovalWaitFlag().Default(wire.Committed),
 			operation.BreakGlassFlag(),
 		},
 		Complete: []cmdutil.Completer{cmdutil.ProfileNames},
