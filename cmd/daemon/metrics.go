@@ -18,7 +18,7 @@ func (d *Daemon) registerMetrics() {
 	counter("signing_released_total", "Signatures that passed the final authorization check.", func() float64 { return float64(d.signer.Released.Load()) })
 	counter("signing_withheld_total", "Signing attempts that did not return a signature.", func() float64 { return float64(d.signer.Withheld.Load()) })
 	counter("signing_expired_total", "Authorized signatures discarded because they were not sent in time.", func() float64 { return float64(d.signer.Expired.Load()) })
-	counter("publish_statements_total", "Status responses and trust sets signed with this node's status key.", func() float64 { return float64(d.attestor.Signed.Load()) })
+	counter("publish_statements_total", "Documents signed by this node that state a key's status or list its trusted versions.", func() float64 { return float64(d.attestor.Signed.Load()) })
 	counter("webhook_sent_total", "Events delivered to webhooks by this node.", func() float64 { return float64(d.webhooks.Sent.Load()) })
 	counter("webhook_failed_total", "Failed webhook deliveries from this node.", func() float64 { return float64(d.webhooks.Failed.Load()) })
 	gauge("webhook_failing", "Webhooks whose deliveries are failing, cluster-wide.", func() float64 { return float64(failingWebhooks(d.node.View())) })

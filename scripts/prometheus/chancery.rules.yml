@@ -329,7 +329,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} is discarding many signatures."
+          summary: "{{ $labels.instance }} fails to return a signature for many signing attempts."
           command: chancery audit list
 
   - name: chancery-pki

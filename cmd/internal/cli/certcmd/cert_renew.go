@@ -36,8 +36,8 @@ func newCmdCertRenew() *cmdutil.Command {
 
 			The cluster may have no record of a certificate after a restore or a CA import, or
 			because its profile has store = false. To renew such a certificate, you also need
-			credentials that allow you to request its names. A problem with its CA does not trigger
-			an early renewal.
+			credentials that allow you to request its names. Such a certificate is never renewed
+			early, even if its CA has been revoked.
 
 			The --exec command runs without a shell. The environment variable CHANCERY_CERT_FILE
 			contains the certificate's path. A failed --exec command is retried on the next run.
