@@ -30,6 +30,12 @@ func TestKeyCustody(t *testing.T) {
 	liveStories(t, "testdata/keycustody", "--keystore", "pkcs11")
 }
 
+// TestSSHImport cannot share the cluster of TestKeyCustody, which requires approval for imports.
+func TestSSHImport(t *testing.T) {
+	hsmtest.Module(t)
+	liveStories(t, "testdata/sshimport", "--keystore", "pkcs11")
+}
+
 // findKey is "[!] findkey KEY PATH": it searches every file under PATH for the secret part of a
 // private key, in binary, hex and base64.
 func findKey(ts *testscript.TestScript, neg bool, args []string) {
