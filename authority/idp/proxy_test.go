@@ -29,15 +29,19 @@ func startProxy(t *testing.T, target string) (address string, tunnels *atomic.In
 		}
 		defer upstream.Close()
 		tunnels.Add(1)
-		w.WriteHeader(http.StatusOK)
-		conn, _, err := http.NewResponseController(w).Hijack()
+		// Hijack before responding: until then, net/http may consume the start of the ClientHello.
+		conn, buffered, err := http.NewResponseController(w).Hijack()
 		if err != nil {
 			t.Error(err)
 			return
 		}
 		defer conn.Close()
+		if _, err := io.WriteString(conn, "HTTP/1.1 200 OK\r\n\r\n"); err != nil {
+			t.Error(err)
+			return
+		}
 		go func() { _, _ = io.Copy(conn, upstream) }() // the client reports a broken tunnel
-		_, _ = io.Copy(upstream, conn)
+		_, _ = io.Copy(upstream, buffered.Reader)
 	}))
 	t.Cleanup(server.Close)
 	return server.Listener.Addr().String(), tunnels
