@@ -97,6 +97,7 @@ func (n *Node) TransferLeadership(ctx context.Context, to lifecycle.NodeID) erro
 	if to == n.ID {
 		return nil
 	}
+	term := n.raft.CurrentTerm()
 	if err := n.startTransfer(to); err != nil {
 		return fmt.Errorf("hand leadership over: %w", err)
 	}
@@ -104,8 +105,11 @@ func (n *Node) TransferLeadership(ctx context.Context, to lifecycle.NodeID) erro
 	defer cancel()
 	for {
 		changed := n.LeadershipChanged()
-		if l := n.Leadership(); !l.Self && l.Leader != "" && l.Leader != n.ID {
+		switch l := n.Leadership(); {
+		case !l.Self && l.Leader != "" && l.Leader != n.ID:
 			return nil
+		case l.Ready && l.Term > term:
+			return ledger.ErrReelected
 		}
 		select {
 		case <-changed:

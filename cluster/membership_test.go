@@ -53,6 +53,21 @@ func testTransferLeadership(t *testing.T) {
 	l.write()
 }
 
+func TestTransferLeadershipFailsOnReelection(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		l := newCluster(t, 2)
+		leader := l.leader()
+		target := l.others(leader)[0]
+		l.network.cut(raftPath, target, leader) // the target starts an election, but cannot request votes
+		err := leader.node.Load().TransferLeadership(t.Context(), target.id)
+		if !errors.Is(err, ledger.ErrReelected) {
+			t.Errorf("TransferLeadership = %v, want %v", err, ledger.ErrReelected)
+		}
+		l.network.heal()
+		l.elect(target, l.all()...)
+	})
+}
+
 func TestMembershipIsRepeatable(t *testing.T) { simulate(t, testMembershipIsRepeatable) }
 
 func testMembershipIsRepeatable(t *testing.T) {

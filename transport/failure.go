@@ -116,6 +116,7 @@ var failures = []struct {
 	{ledger.ErrEpoch, wire.EpochChanged, "the position asked for is of another epoch: the cluster was restored since", "forget remembered positions, and read anew"},
 	{ledger.ErrBusy, wire.Busy, "too much is waiting on this node: nothing was done", "try again in a moment"},
 	{ledger.ErrClock, wire.ClockUnsure, "the leader's clock disagrees with the other voters, so it decides nothing: nothing was done", "try again in a moment; chancery status shows the clocks"},
+	{ledger.ErrReelected, wire.TooLate, "leadership transfer failed: the same node was elected again", "retry the command; if it keeps failing, run chancery status"},
 	{ledger.ErrStopped, wire.Stopping, "this node is stopping: nothing was done", "try another node"},
 
 	{hsm.ErrBusy, wire.KeystoreBusy, "the key store's queue is full: nothing was signed", "try another node, or again in a moment"},

@@ -71,7 +71,7 @@ func TestEverySentinel(t *testing.T) {
 	all := map[string]error{
 		"ErrUnauthenticated": authority.ErrUnauthenticated, "ErrAudit": authority.ErrAudit, "ErrFull": authority.ErrFull,
 		"ErrNotLeader": ledger.ErrNotLeader, "ErrStale": ledger.ErrStale, "ErrNoLease": ledger.ErrNoLease, "ErrBehind": ledger.ErrBehind, "ErrEpoch": ledger.ErrEpoch, "ErrBusy": ledger.ErrBusy,
-		"ErrClock": ledger.ErrClock, "ErrIndeterminate": ledger.ErrIndeterminate, "ErrStopped": ledger.ErrStopped,
+		"ErrClock": ledger.ErrClock, "ErrIndeterminate": ledger.ErrIndeterminate, "ErrStopped": ledger.ErrStopped, "ErrReelected": ledger.ErrReelected,
 		"hsm.ErrNotFound": hsm.ErrNotFound, "hsm.ErrExists": hsm.ErrExists, "hsm.ErrAmbiguous": hsm.ErrAmbiguous, "hsm.ErrMismatch": hsm.ErrMismatch,
 		"hsm.ErrUnsupported": hsm.ErrUnsupported, "hsm.ErrBusy": hsm.ErrBusy, "hsm.ErrUnavailable": hsm.ErrUnavailable, "hsm.ErrLocked": hsm.ErrLocked,
 		"hsm.ErrInput": hsm.ErrInput, "hsm.ErrClosed": hsm.ErrClosed, "hsm.ErrCorrupt": hsm.ErrCorrupt, "hsm.ErrSignature": hsm.ErrSignature, "hsm.ErrNoNotes": hsm.ErrNoNotes,

@@ -36,6 +36,8 @@ var (
 	// ErrIndeterminate is returned when leadership was lost after the command was
 	// queued: repeat it with the same RequestID, never report it as failed.
 	ErrIndeterminate = errors.New("the outcome is not known yet")
+	// ErrReelected is returned when a leader wins the election that its own transfer started.
+	ErrReelected = errors.New("leadership transfer failed: the same node was elected again")
 	// ErrStopped is returned after Close.
 	ErrStopped = errors.New("the node is stopping")
 )

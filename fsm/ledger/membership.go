@@ -20,7 +20,7 @@ type Membership interface {
 	// RemoveServer ends replication to a server.
 	RemoveServer(ctx context.Context, serverID string) error
 	// TransferLeadership hands leadership to a voter ("" = any) and returns when
-	// another node leads.
+	// another node leads, or with ErrReelected when this node leads again.
 	TransferLeadership(ctx context.Context, to lifecycle.NodeID) error
 	// Servers lists the committed Raft configuration: server id -> has a vote.
 	Servers() (map[string]bool, error)
