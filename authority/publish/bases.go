@@ -96,7 +96,9 @@ func voters(v *state.View, signer lifecycle.NodeID) (out []string) {
 	nodes := v.Nodes()
 	at := max(0, slices.IndexFunc(nodes, func(n *lifecycle.Node) bool { return n.ID == signer }))
 	for _, n := range slices.Concat(nodes[at:], nodes[:at]) {
-		if (n.Voter || n.ID == signer) && n.Status != lifecycle.Removed && n.MaxFormat >= plainFormat && n.Addrs.Public != "" && len(out) < maxVoterBases {
+		// The signer is this process, so it serves plain HTTP even if its row predates the upgrade.
+		eligible := n.ID == signer || n.Voter && n.MaxFormat >= plainFormat
+		if eligible && n.Status != lifecycle.Removed && n.Addrs.Public != "" && len(out) < maxVoterBases {
 			out = append(out, n.Addrs.Public)
 		}
 	}
