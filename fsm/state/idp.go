@@ -146,9 +146,9 @@ func (x *tx) checkIdentities(r *command.PrincipalRecord) Outcome {
 	return x.checkTenants(r)
 }
 
-func (x *tx) requiresFormat5(subject, what string) Outcome {
+func (r rows) requiresFormat5(subject, what string) Outcome {
 	return refuse(FormatTooLow, subject, "%s requires format %d and the cluster is at %d: upgrade every node, then run chancery cluster raise-format",
-		what, command.Format5, x.Cluster().Format)
+		what, command.Format5, r.Cluster().Format)
 }
 
 func (x *tx) putIdentities(p *lifecycle.Principal) {

@@ -251,8 +251,8 @@ func (x *tx) setProfile(c *command.SetProfile) Outcome {
 
 // CheckProfileFormat rejects a profile while older nodes cannot decode it.
 func (r rows) CheckProfileFormat(name string, t *lifecycle.ProfileTerms) Outcome {
-	if format, field := r.Cluster().Format, t.Format5Field(); field != "" && format < command.Format5 {
-		return refuse(FormatTooLow, name, "%s requires format %d and the cluster is at %d: upgrade every node, then run chancery cluster raise-format", field, command.Format5, format)
+	if field := t.Format5Field(); field != "" && r.Cluster().Format < command.Format5 {
+		return r.requiresFormat5(name, field)
 	}
 	return Outcome{}
 }

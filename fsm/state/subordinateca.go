@@ -26,8 +26,7 @@ func (x *tx) checkContent(is *lifecycle.Issuer, it *command.IssueItem) Outcome {
 
 // CheckIssueFormat rejects a certificate whose record older nodes would not accept.
 func (r rows) CheckIssueFormat(it *command.IssueItem) Outcome {
-	format := r.Cluster().Format
-	if format >= command.Format5 {
+	if r.Cluster().Format >= command.Format5 {
 		return Outcome{}
 	}
 	what := "this certificate"
@@ -36,7 +35,7 @@ func (r rows) CheckIssueFormat(it *command.IssueItem) Outcome {
 	} else if !it.CA && it.DN == "" && len(it.UPNs) == 0 {
 		return Outcome{}
 	}
-	return refuse(FormatTooLow, it.Serial.String(), "%s requires format %d and the cluster is at %d: upgrade every node, then run chancery cluster raise-format", what, command.Format5, format)
+	return r.requiresFormat5(it.Serial.String(), what)
 }
 
 // checkSubordinateRight checks the permission cert.issue_ca, which an ACME account or the key of
