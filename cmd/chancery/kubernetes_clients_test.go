@@ -3,7 +3,6 @@
 package main
 
 import (
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -28,15 +27,7 @@ type kubernetes struct {
 // host names, so it requires a network namespace that has only loopback.
 func newKubernetes(t *testing.T) *kubernetes {
 	t.Helper()
-	interfaces, err := net.Interfaces()
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, i := range interfaces {
-		if i.Flags&net.FlagUp != 0 && i.Flags&net.FlagLoopback == 0 {
-			t.Fatalf("network interface %s is up: run make clients-kubernetes", i.Name)
-		}
-	}
+	requireLoopbackOnly(t, "clients-kubernetes")
 	k := &kubernetes{&acmeShell{T: t, dir: t.TempDir(), env: append(os.Environ(), startCluster(t)...)}}
 	for _, kv := range k.env {
 		if dev, ok := strings.CutPrefix(kv, "DEV="); ok {

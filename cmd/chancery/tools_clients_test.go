@@ -3,7 +3,6 @@
 package main
 
 import (
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -14,15 +13,7 @@ import (
 // programs that may look for updates, so the network namespace must have only loopback.
 func startTools(t *testing.T) *acmeShell {
 	t.Helper()
-	interfaces, err := net.Interfaces()
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, i := range interfaces {
-		if i.Flags&net.FlagUp != 0 && i.Flags&net.FlagLoopback == 0 {
-			t.Fatalf("the interface %s is up: run make clients-tools", i.Name)
-		}
-	}
+	requireLoopbackOnly(t, "clients-tools")
 	if os.Getenv("CONDA_TOOLS") == "" {
 		t.Fatal("CONDA_TOOLS is not set: run make clients-tools")
 	}
