@@ -46,7 +46,8 @@ func cutLeaderWithNonvoters(s *scenarioRun) {
 	leader, _, _ := s.roles()
 	s.cutOff("the leader with the nodes without a vote", append(s.nonvoters(), leader)...)
 	for _, e := range leader.record() {
-		if e.Name == "grant" && e.BegunNS > s.cutNS+int64(300*time.Millisecond) && e.NS < s.healedNS {
+		// No allowance after the cut: all nodes renew on the same tick, and only once before the leader steps down.
+		if e.Name == "grant" && e.BegunNS > s.cutNS && e.NS < s.healedNS {
 			s.violation("%s granted a lease whose confirmation began %s after it had lost the voters", leader.name, time.Duration(e.BegunNS-s.cutNS))
 		}
 	}
