@@ -35,6 +35,7 @@ func Run(t *testing.T, newFactory func(t *testing.T) Factory) {
 		{"QueueBound", testQueueBound},
 		{"Probe", testProbe},
 		{"Note", testNote},
+		{"IdentityKey", testIdentityKey},
 		{"Custody", testCustody},
 		{"OwnKeyIsNotAdoptable", testOwnKeyIsNotAdoptable},
 	} {

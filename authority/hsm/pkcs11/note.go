@@ -141,8 +141,10 @@ func noteTemplate(label string) []*pkcs11.Attribute {
 	}
 }
 
-func (w *worker) notes() ([]noteObject, error) {
-	found, err := w.handles(noteTemplate(noteLabel))
+func (w *worker) notes() ([]noteObject, error) { return w.dataObjects(noteLabel) }
+
+func (w *worker) dataObjects(label string) ([]noteObject, error) {
+	found, err := w.handles(noteTemplate(label))
 	if err != nil {
 		return nil, err
 	}

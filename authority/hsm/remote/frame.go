@@ -46,6 +46,8 @@ const (
 	kindDeal
 	kindReceive
 	kindLocate
+	kindIdentityKeys // this and the following: see identitykey.go
+	kindCreateIdentityKey
 )
 
 // Sent by the key store's process.

@@ -75,6 +75,8 @@ type result struct {
 	TransportKey []byte         `json:",omitempty"`
 	IDs          []hsm.ObjectID `json:",omitempty"`
 	Dealt        hsm.Dealt      `json:",omitzero"`
+
+	IdentityKeys [][]byte `json:",omitempty"`
 }
 
 type object struct {

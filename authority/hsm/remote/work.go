@@ -155,6 +155,8 @@ func (s *server) call(j *job, r *request, out *result) (err error) {
 		out.Note, err = k.Note(j.ctx)
 	case kindTransportKey, kindTransportKeys, kindDestroyTransportKey, kindDeal, kindReceive, kindLocate:
 		err = s.callCustodian(j, r, out)
+	case kindIdentityKeys, kindCreateIdentityKey:
+		err = s.callIdentityKeeper(j, out)
 	case kindClose:
 		err = s.store.Close()
 	default:

@@ -1,0 +1,18 @@
+package hsm
+
+import "context"
+
+// IdentityKeySize is the length of an identity encryption key in bytes.
+const IdentityKeySize = 32
+
+// IdentityKeeper is implemented by key stores that can hold the key with which a node encrypts the
+// secrets in its data directory. Unlike a private key, that key leaves the device. It is never
+// replaced or destroyed, because copies of the data directory may depend on it.
+type IdentityKeeper interface {
+	// IdentityKeys returns the stored keys. There is usually at most one, but a creation that timed
+	// out may complete after its retry.
+	IdentityKeys(ctx context.Context) ([][]byte, error)
+	// CreateIdentityKey stores a random key unless there is one. It returns ErrNoNotes if the device
+	// cannot store data objects.
+	CreateIdentityKey(ctx context.Context) error
+}
