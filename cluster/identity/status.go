@@ -85,7 +85,7 @@ func (b *Bundle) VerifyStatus(chain []*x509.Certificate, cluster string, now tim
 // LoadOrCreateStatusKey reads the status key, or creates it if the node has none. It does not
 // replace a file that it cannot read, because somebody may have put it there.
 func (s Store) LoadOrCreateStatusKey() (*StatusKey, error) {
-	private, err := readPrivate(s.path(statusKeyFile))
+	private, err := s.readPrivate(statusKeyFile)
 	if err == nil {
 		return &StatusKey{private}, nil
 	}
@@ -96,7 +96,7 @@ func (s Store) LoadOrCreateStatusKey() (*StatusKey, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := writePrivate(s.path(statusKeyFile), key.private); err != nil {
+	if err := s.writePrivate(statusKeyFile, key.private); err != nil {
 		return nil, fmt.Errorf("save status key: %w", err)
 	}
 	return key, nil

@@ -29,12 +29,15 @@ const (
 	privateBlock = "PRIVATE KEY"
 )
 
-// Store is the identity directory of a node. Its methods keep nothing in memory. Only one
-// goroutine may write at a time.
-type Store struct{ dir string }
+// Store is the identity directory of a node. It caches no file. Only one goroutine may write a
+// file at a time.
+type Store struct {
+	dir  string
+	keys *secretKeys // nil = secret files are plaintext
+}
 
 // NewStore returns the store in dir (see disk.Dir.Identity).
-func NewStore(dir string) Store { return Store{dir} }
+func NewStore(dir string) Store { return Store{dir: dir} }
 
 func (s Store) path(name string) string { return filepath.Join(s.dir, name) }
 
@@ -42,7 +45,7 @@ func (s Store) path(name string) string { return filepath.Join(s.dir, name) }
 // is there and cannot be read, that is an error, because a new key would make this a new
 // node.
 func (s Store) LoadOrCreateKey() (*Key, error) {
-	private, err := readPrivate(s.path(keyFile))
+	private, err := s.readPrivate(keyFile)
 	if err == nil {
 		return newKey(private)
 	}
@@ -53,7 +56,7 @@ func (s Store) LoadOrCreateKey() (*Key, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := writePrivate(s.path(keyFile), key.private); err != nil {
+	if err := s.writePrivate(keyFile, key.private); err != nil {
 		return nil, fmt.Errorf("save identity key: %w", err)
 	}
 	return key, nil
@@ -61,7 +64,7 @@ func (s Store) LoadOrCreateKey() (*Key, error) {
 
 // LoadKey reads the identity key. It returns fs.ErrNotExist if the node has none.
 func (s Store) LoadKey() (*Key, error) {
-	private, err := readPrivate(s.path(keyFile))
+	private, err := s.readPrivate(keyFile)
 	if err != nil {
 		return nil, fmt.Errorf("load identity key: %w", err)
 	}
@@ -109,7 +112,7 @@ func (s Store) CreateAuthority(a *Authority) error {
 	if err := disk.WriteFileAtomic(s.path(caCertFile), encodeCertificates(a.cert), disk.FileMode); err != nil {
 		return fmt.Errorf("save CA certificate: %w", err)
 	}
-	if err := writePrivate(s.path(caKeyFile), a.private); err != nil {
+	if err := s.writePrivate(caKeyFile, a.private); err != nil {
 		return fmt.Errorf("save CA key: %w", err)
 	}
 	return nil
@@ -117,7 +120,7 @@ func (s Store) CreateAuthority(a *Authority) error {
 
 // LoadAuthority reads the CA instance. It returns fs.ErrNotExist if the node has none.
 func (s Store) LoadAuthority(cluster string) (*Authority, error) {
-	private, err := readPrivate(s.path(caKeyFile))
+	private, err := s.readPrivate(caKeyFile)
 	if err != nil {
 		return nil, fmt.Errorf("load CA key: %w", err)
 	}
@@ -162,7 +165,8 @@ func readCertificate(path string) (*x509.Certificate, error) {
 
 // readPrivate reads a P-256 key in PKCS #8, and refuses a file that others can read. Its
 // errors never quote the file.
-func readPrivate(path string) (*ecdsa.PrivateKey, error) {
+func (s Store) readPrivate(name SecretFile) (*ecdsa.PrivateKey, error) {
+	path := s.secretPath(name)
 	info, err := os.Stat(path)
 	if err != nil {
 		return nil, err
@@ -170,10 +174,11 @@ func readPrivate(path string) (*ecdsa.PrivateKey, error) {
 	if info.Mode().Perm()&0o077 != 0 {
 		return nil, fmt.Errorf("read %s: %w (mode %04o): run chmod 600 on it, and rejoin with a new key if others could log in here", path, ErrPermissions, info.Mode().Perm())
 	}
-	text, err := os.ReadFile(path)
+	text, err := s.ReadSecret(name)
 	if err != nil {
 		return nil, err
 	}
+	defer clear(text)
 	parsed, err := userinput.PrivateKey(path, text)
 	if err != nil {
 		return nil, fmt.Errorf("%w. Restore it from a backup", err)
@@ -185,7 +190,7 @@ func readPrivate(path string) (*ecdsa.PrivateKey, error) {
 	return private, nil
 }
 
-func writePrivate(path string, private *ecdsa.PrivateKey) error {
+func (s Store) writePrivate(name SecretFile, private *ecdsa.PrivateKey) error {
 	der, err := x509.MarshalPKCS8PrivateKey(private)
 	if err != nil {
 		return fmt.Errorf("encode private key: %w", err)
@@ -193,5 +198,5 @@ func writePrivate(path string, private *ecdsa.PrivateKey) error {
 	text := pem.EncodeToMemory(&pem.Block{Type: privateBlock, Bytes: der})
 	clear(der)
 	defer clear(text)
-	return disk.WriteFileAtomic(path, text, disk.FileMode)
+	return s.WriteSecret(name, text)
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/chancery-project/chancery/cluster/identity"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -15,7 +16,7 @@ import (
 var ACME = &Purpose{
 	Name:   "ACME secret",
 	Label:  "chancery-acme-secret",
-	File:   "acme.keys",
+	File:   string(identity.ACMESecretsFile),
 	Rotate: "chancery acme rotate-secret",
 	Newest: func(c *lifecycle.Cluster) *lifecycle.SharedKey {
 		if c.ACMESecret == nil {

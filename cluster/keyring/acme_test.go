@@ -15,10 +15,11 @@ import (
 
 func openACME(t *testing.T) *Ring {
 	t.Helper()
-	dir := filepath.Join(t.TempDir(), "identity")
-	if err := os.Mkdir(dir, 0o700); err != nil {
-		t.Fatal(err)
-	}
+	return openACMEIn(t, t.TempDir())
+}
+
+func openACMEIn(t *testing.T, dir string) *Ring {
+	t.Helper()
 	r, err := Open(ACME, dir, nil, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
@@ -59,7 +60,8 @@ func TestACMESecrets(t *testing.T) {
 	clock := ledgertest.NewClock()
 	l := ledgertest.New(t, ledgertest.WithClock(clock))
 	ledgertest.GenesisIn(t, l, command.Format4, "n1", "node2")
-	leader, member := openACME(t), openACME(t)
+	dir := t.TempDir()
+	leader, member := openACMEIn(t, dir), openACME(t)
 	rotate := func(atOnce bool) {
 		t.Helper()
 		var newest []byte
@@ -108,7 +110,7 @@ func TestACMESecrets(t *testing.T) {
 	rotate(false)
 	clock.Advance(ACME.Switch)
 	accepted("what was stolen does not come back", leader, leader.Keys()[len(leader.Keys())-1], last)
-	if i, err := os.Stat(filepath.Join(leader.dir, ACME.File)); err != nil || i.Mode().Perm() != 0o600 {
+	if i, err := os.Stat(filepath.Join(dir, ACME.File)); err != nil || i.Mode().Perm() != 0o600 {
 		t.Errorf("%v, %v", i, err)
 	}
 }

@@ -7,11 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
-	"path/filepath"
 	"time"
 
-	"github.com/chancery-project/chancery/cluster/disk"
+	"github.com/chancery-project/chancery/cluster/identity"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
@@ -35,7 +33,7 @@ type Purpose struct {
 var Gossip = &Purpose{
 	Name:   "gossip key",
 	Label:  "chancery gossip key",
-	File:   "gossip.keys",
+	File:   string(identity.GossipKeysFile),
 	Rotate: "chancery cluster rotate-gossip-key",
 	Newest: func(c *lifecycle.Cluster) *lifecycle.SharedKey { return c.GossipKey },
 	Switch: 30 * time.Second,
@@ -65,21 +63,24 @@ func (p *Purpose) digestsOf(keys [][]byte) (out [][]byte) {
 	return out
 }
 
-// Write replaces the keys in the identity directory dir.
-func (p *Purpose) Write(dir string, keys [][]byte) error {
+// Write is like Save for an identity directory that is not encrypted.
+func (p *Purpose) Write(dir string, keys [][]byte) error { return p.Save(identity.NewStore(dir), keys) }
+
+// Save replaces the keys in store.
+func (p *Purpose) Save(store identity.Store, keys [][]byte) error {
 	b, err := json.Marshal(keys)
 	if err != nil {
 		return fmt.Errorf("encode the %ss: %w", p.Name, err)
 	}
-	if err := disk.WriteFileAtomic(filepath.Join(dir, p.File), b, disk.FileMode); err != nil {
+	if err := store.WriteSecret(identity.SecretFile(p.File), b); err != nil {
 		return fmt.Errorf("write the %ss: %w", p.Name, err)
 	}
 	return nil
 }
 
 // read returns no keys if the file is missing: the other members have them.
-func (p *Purpose) read(dir string) (keys [][]byte, err error) {
-	b, err := os.ReadFile(filepath.Join(dir, p.File))
+func (p *Purpose) read(store identity.Store) (keys [][]byte, err error) {
+	b, err := store.ReadSecret(identity.SecretFile(p.File))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/chancery-project/chancery/cluster/identity"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -21,7 +22,7 @@ const maxKeys = 8
 // Ring holds the keys of one purpose on this node.
 type Ring struct {
 	purpose *Purpose
-	dir     string
+	store   identity.Store
 	use     func([][]byte) error
 	now     func() time.Time
 	log     *slog.Logger
@@ -33,17 +34,22 @@ type Ring struct {
 	changed time.Time // when keys last changed, or this process started
 }
 
-// Open reads the ring in the identity directory dir. use is called with the keys whenever
-// they change, the one in use first; nil = nobody needs to know.
+// Open is like Load for an identity directory that is not encrypted.
 func Open(p *Purpose, dir string, use func([][]byte) error, log *slog.Logger) (*Ring, error) {
-	keys, err := p.read(dir)
+	return Load(p, identity.NewStore(dir), use, log)
+}
+
+// Load reads the ring in store. use is called with the keys whenever
+// they change, the one in use first; nil = nobody needs to know.
+func Load(p *Purpose, store identity.Store, use func([][]byte) error, log *slog.Logger) (*Ring, error) {
+	keys, err := p.read(store)
 	if err != nil {
 		return nil, err
 	}
 	if use == nil {
 		use = func([][]byte) error { return nil }
 	}
-	return &Ring{purpose: p, dir: dir, use: use, now: time.Now, log: log, keys: keys, digests: p.digestsOf(keys), changed: time.Now()}, nil
+	return &Ring{purpose: p, store: store, use: use, now: time.Now, log: log, keys: keys, digests: p.digestsOf(keys), changed: time.Now()}, nil
 }
 
 // Keys returns the keys that this node accepts, the one in use first.
@@ -95,7 +101,7 @@ func (r *Ring) names(newest *lifecycle.SharedKey, key []byte) bool {
 
 // set stores the keys, then uses them. The caller holds mu.
 func (r *Ring) set(keys [][]byte) error {
-	if err := r.purpose.Write(r.dir, keys); err != nil {
+	if err := r.purpose.Save(r.store, keys); err != nil {
 		return err
 	}
 	r.keys, r.digests, r.changed = keys, r.purpose.digestsOf(keys), r.now()

@@ -20,6 +20,7 @@ type testRing struct {
 	*Ring
 	used [][]byte
 	at   time.Time
+	dir  string
 }
 
 func open(t *testing.T, keys ...[]byte) *testRing {
@@ -39,7 +40,7 @@ func open(t *testing.T, keys ...[]byte) *testRing {
 		t.Fatal(err)
 	}
 	ring.now, ring.changed = func() time.Time { return r.at }, r.at
-	r.Ring = ring
+	r.Ring, r.dir = ring, dir
 	return r
 }
 
@@ -50,7 +51,7 @@ func (r *testRing) named(generation uint64, digest []byte) *lifecycle.SharedKey 
 
 func (r *testRing) holds(t *testing.T, when string, keys ...[]byte) {
 	t.Helper()
-	file, err := Gossip.read(r.dir)
+	file, err := Gossip.read(r.store)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -19,10 +19,10 @@ import (
 )
 
 func (d *Daemon) startAuthority(ctx context.Context) (err error) {
-	if d.ring, err = keyring.Open(keyring.Gossip, d.files.dir.Identity(), d.useGossipKeys, d.log); err != nil {
+	if d.ring, err = keyring.Load(keyring.Gossip, d.files.store, d.useGossipKeys, d.log); err != nil {
 		return err
 	}
-	if d.acmeRing, err = keyring.Open(keyring.ACME, d.files.dir.Identity(), nil, d.log); err != nil {
+	if d.acmeRing, err = keyring.Load(keyring.ACME, d.files.store, nil, d.log); err != nil {
 		return err
 	}
 	d.service = authority.New(authority.Config{Ledger: d.node, Members: d.node, Audit: d.journal, Gossip: d.ring, ACME: d.acmeRing, Full: d.full.Load, Offered: d.keyStoreOffers, Unavailable: d.unavailableNodes, RefreshIDP: d.refreshIDP, IDPProxy: d.config.idpProxy, Clock: time.Now, Logger: d.log})

@@ -95,6 +95,8 @@ type KeyStore struct {
 	PassphraseFile string `toml:"passphrase_file"`
 	Concurrency    int    `toml:"concurrency"`
 	QueueMax       int    `toml:"queue_max"`
+
+	ProtectIdentity bool `toml:"protect_identity"` // encrypt the secrets in data_dir with a key from the key store
 }
 
 // Where a PKCS#11 library can be loaded.

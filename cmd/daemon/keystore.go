@@ -27,7 +27,7 @@ func OpenKeyStore(ctx context.Context, c Config, log *slog.Logger) (hsm.KeyStore
 	}
 	p := &nodeFiles{dir: dir, store: identity.NewStore(dir.Identity())}
 	id := noCluster
-	if err := p.load(c); err == nil {
+	if err := p.loadMembership(c); err == nil {
 		id = p.member.ClusterID
 	} else if !errors.Is(err, errNotMember) {
 		return nil, errors.Join(err, dir.Close())

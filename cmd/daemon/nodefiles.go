@@ -41,20 +41,35 @@ const membershipFile = "membership.json"
 
 var errNotMember = errors.New("the data directory belongs to no cluster yet: run `chancery init` for a new cluster, or `chancery join` with a token from `chancery node token`; a node that lost its disk and kept its HSM gets its place back with one from `chancery node token --adopt NAME`")
 
-// openNodeFiles locks the directory of a member.
+// openNodeFiles locks the directory of a member and loads its identity, for an offline command.
 func openNodeFiles(c Config) (*nodeFiles, error) {
+	p, err := lockNodeFiles(c)
+	if err != nil {
+		return nil, err
+	}
+	if err = p.unlockOffline(c, p.member.ClusterID); err == nil {
+		err = p.loadIdentity()
+	}
+	if err != nil {
+		return nil, errors.Join(err, p.close())
+	}
+	return p, nil
+}
+
+// lockNodeFiles locks the directory of a member. It reads no secret.
+func lockNodeFiles(c Config) (*nodeFiles, error) {
 	dir, err := disk.Open(c.DataDir, disk.Options{})
 	if err != nil {
 		return nil, err
 	}
 	p := &nodeFiles{dir: dir, store: identity.NewStore(dir.Identity())}
-	if err := p.load(c); err != nil {
+	if err := p.loadMembership(c); err != nil {
 		return nil, errors.Join(err, dir.Abandon())
 	}
 	return p, nil
 }
 
-func (p *nodeFiles) load(c Config) error {
+func (p *nodeFiles) loadMembership(c Config) error {
 	b, err := os.ReadFile(p.path(membershipFile))
 	if notExist(err) {
 		return errNotMember
@@ -68,6 +83,10 @@ func (p *nodeFiles) load(c Config) error {
 	if p.member.NodeName != c.NodeName {
 		return fmt.Errorf("node_name is %q, but this data directory is %q's: a node keeps its name for life", c.NodeName, p.member.NodeName)
 	}
+	return nil
+}
+
+func (p *nodeFiles) loadIdentity() (err error) {
 	if p.key, err = p.store.LoadKey(); err != nil {
 		return fmt.Errorf("read the identity: %w", err)
 	}
@@ -87,7 +106,7 @@ func newNodeFiles(c Config, clusterID string, now time.Time) (*nodeFiles, error)
 		return nil, err
 	}
 	p := &nodeFiles{dir: dir, store: identity.NewStore(dir.Identity())}
-	if err := p.begin(clusterID, now); err != nil {
+	if err := p.begin(c, clusterID, now); err != nil {
 		return nil, errors.Join(err, dir.Abandon())
 	}
 	return p, nil
@@ -103,9 +122,12 @@ func inCluster(root string) error {
 	return fmt.Errorf("the data directory %s belongs to a cluster already: start it with `chancery server`", root)
 }
 
-func (p *nodeFiles) begin(clusterID string, now time.Time) (err error) {
+func (p *nodeFiles) begin(c Config, clusterID string, now time.Time) (err error) {
 	if founded(p.dir.Root()) {
 		return inCluster(p.dir.Root())
+	}
+	if err := p.unlockOffline(c, clusterID); err != nil {
+		return err
 	}
 	if p.key, err = p.store.LoadOrCreateKey(); err != nil {
 		return err
@@ -134,7 +156,7 @@ func (p *nodeFiles) finish(leaf *x509.Certificate, bundle *identity.Bundle, goss
 	if err := p.store.SaveLeaf(p.key, leaf); err != nil {
 		return err
 	}
-	if err := keyring.Gossip.Write(p.dir.Identity(), gossip); err != nil {
+	if err := keyring.Gossip.Save(p.store, gossip); err != nil {
 		return err
 	}
 	return p.writeMembership(m)

@@ -8,8 +8,6 @@ import (
 
 	"github.com/chancery-project/chancery/authority/hsm/remote"
 	"github.com/chancery-project/chancery/authority/provision"
-	"github.com/chancery-project/chancery/cluster/disk"
-	"github.com/chancery-project/chancery/cluster/identity"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/fsm/store"
@@ -24,21 +22,17 @@ type StoppedOrphans struct {
 // OrphansHere lists the key pairs that the cluster does not need, for a node that is not
 // running. It changes nothing.
 func OrphansHere(ctx context.Context, c Config, log *slog.Logger) (out StoppedOrphans, err error) {
-	dir, err := disk.Open(c.DataDir, disk.Options{}) // fails while the node runs
+	p, err := openNodeFiles(c) // fails while the node runs
 	if err != nil {
 		return out, err
 	}
-	defer func() { err = errors.Join(err, dir.Close()) }()
-	p := &nodeFiles{dir: dir, store: identity.NewStore(dir.Identity())}
-	if err := p.load(c); err != nil {
-		return out, err
-	}
-	ks, err := c.openKeyStore(ctx, dir.Keys(), p.member.ClusterID, remote.Open, log)
+	defer func() { err = errors.Join(err, p.dir.Close()) }()
+	ks, err := c.openKeyStore(ctx, p.dir.Keys(), p.member.ClusterID, remote.Open, log)
 	if err != nil {
 		return out, err
 	}
 	defer func() { err = errors.Join(err, ks.Close()) }()
-	err = store.Inspect(dir.State(), func(v *state.View) (err error) {
+	err = store.Inspect(p.dir.State(), func(v *state.View) (err error) {
 		out.AsOf = v.Clock()
 		out.Orphans, err = provision.OrphansOf(ctx, ks, v, p.key.NodeID())
 		return err

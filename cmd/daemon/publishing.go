@@ -13,13 +13,13 @@ import (
 	"io/fs"
 	"net"
 	"net/http"
-	"os"
 	"path/filepath"
 	"slices"
 	"time"
 
 	"github.com/chancery-project/chancery/authority/publish/crl"
 	"github.com/chancery-project/chancery/authority/publish/ocsp"
+	"github.com/chancery-project/chancery/cluster/identity"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -31,7 +31,6 @@ import (
 
 const (
 	crlDir           = "crl"
-	responderFile    = "ocsp.key"
 	responderPEM     = "PRIVATE KEY"
 	announceRetry    = 2 * time.Second
 	announceRest     = time.Minute
@@ -48,7 +47,7 @@ func (d *Daemon) startPublishing(ctx context.Context) (err error) {
 	d.crlGate = crl.NewRollbackGate(d.node, d.crls)
 	dialer := &net.Dialer{Timeout: dialTimeout} // an unreachable node must not delay the lists of the others
 	d.fetcher = &http.Client{Transport: &http.Transport{DialContext: dialer.DialContext, TLSClientConfig: d.clientTLS(), IdleConnTimeout: 50 * time.Second}}
-	key, err := responderKey(filepath.Join(d.files.dir.Identity(), responderFile), writeOwn)
+	key, err := responderKey(d.files.store)
 	if err != nil {
 		return err
 	}
@@ -66,10 +65,11 @@ func (d *Daemon) startPublishing(ctx context.Context) (err error) {
 
 // responderKey reads the key for OCSP answers, or makes it. It needs little protection: an
 // answer is valid for an hour, and the node can announce another key at any time.
-func responderKey(path string, write func(string, []byte) error) (*ecdsa.PrivateKey, error) {
-	b, err := os.ReadFile(path)
+func responderKey(store identity.Store) (*ecdsa.PrivateKey, error) {
+	const path = string(identity.OCSPKeyFile)
+	b, err := store.ReadSecret(identity.OCSPKeyFile)
 	if errors.Is(err, fs.ErrNotExist) {
-		return newResponderKey(path, write)
+		return newResponderKey(store)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read the OCSP key: %w", err)
@@ -85,7 +85,7 @@ func responderKey(path string, write func(string, []byte) error) (*ecdsa.Private
 	return key, nil
 }
 
-func newResponderKey(path string, write func(string, []byte) error) (*ecdsa.PrivateKey, error) {
+func newResponderKey(store identity.Store) (*ecdsa.PrivateKey, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return nil, fmt.Errorf("make the OCSP key: %w", err)
@@ -94,7 +94,7 @@ func newResponderKey(path string, write func(string, []byte) error) (*ecdsa.Priv
 	if err != nil {
 		return nil, fmt.Errorf("make the OCSP key: %w", err)
 	}
-	if err := write(path, pem.EncodeToMemory(&pem.Block{Type: responderPEM, Bytes: der})); err != nil {
+	if err := store.WriteSecret(identity.OCSPKeyFile, pem.EncodeToMemory(&pem.Block{Type: responderPEM, Bytes: der})); err != nil {
 		return nil, fmt.Errorf("keep the OCSP key: %w", err)
 	}
 	return key, nil

@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -58,6 +59,8 @@ func addRemainsOf(s *cluster.Survivor, dir string, e *backup.Evidence) (string, 
 		if n := s.View.Node(id); n != nil {
 			name = n.Name
 		}
+	} else if errors.Is(err, identity.ErrEncrypted) {
+		name = "a node whose identity is encrypted"
 	}
 	// The state file may have withdrawals whose log entries are damaged. If it cannot be opened, only
 	// the Raft log is read.

@@ -37,6 +37,7 @@ func Restore(ctx context.Context, c Config, o RestoreOptions, log *slog.Logger) 
 	}
 	if o.Key == nil {
 		// The plan is made from the same files, in a directory of its own.
+		c.KeyStore.ProtectIdentity = false // its identity is discarded, and the token must not change
 		c.DataDir, err = os.MkdirTemp(filepath.Dir(filepath.Clean(c.DataDir)), ".chancery-plan-")
 		if errors.Is(err, os.ErrPermission) { // the service user owns only the data directory itself
 			c.DataDir, err = os.MkdirTemp("", "chancery-plan-")

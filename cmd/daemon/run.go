@@ -24,7 +24,6 @@ import (
 	"github.com/chancery-project/chancery/authority/backup"
 	"github.com/chancery-project/chancery/authority/consumer"
 	"github.com/chancery-project/chancery/authority/hsm"
-	"github.com/chancery-project/chancery/authority/hsm/remote"
 	"github.com/chancery-project/chancery/authority/issuing"
 	"github.com/chancery-project/chancery/authority/provision"
 	"github.com/chancery-project/chancery/authority/publish"
@@ -139,14 +138,14 @@ func Run(ctx context.Context, c Config, version string, ready func(*Daemon)) err
 }
 
 func (d *Daemon) start(ctx context.Context) (err error) {
-	if d.files, err = openNodeFiles(d.config); err != nil {
+	if d.files, err = lockNodeFiles(d.config); err != nil {
 		return err
 	}
 	d.archive = archive.Beside(d.files.dir.State())
 	d.reserve = d.files.dir.OpenReserve()
 	d.lookAtSpace() // before anything is written
-	if d.store, err = d.config.openKeyStore(ctx, d.files.dir.Keys(), d.files.member.ClusterID, remote.OpenLater, d.log); err != nil {
-		return fmt.Errorf("open the key store: %w", err)
+	if err = d.openKeyStoreAndIdentity(ctx); err != nil {
+		return err
 	}
 	if d.journal, err = audit.Open(d.files.dir.Audit(), audit.Options{Node: d.config.NodeName, Logger: d.log}); err != nil {
 		return fmt.Errorf("open the audit journal: %w", err)

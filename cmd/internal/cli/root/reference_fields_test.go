@@ -135,6 +135,7 @@ var configTexts = map[string]string{
 	"keystore.passphrase_file":      "File with a passphrase to use instead of `key_file`. It must be outside `data_dir`.",
 	"keystore.concurrency":          "Maximum number of concurrent key store operations. 0 chooses automatically.",
 	"keystore.queue_max":            "Maximum number of queued key store operations; further requests are rejected. 0 derives it from `concurrency`.",
+	"keystore.protect_identity":     "Encrypt the node's secrets in `data_dir` with a key from the key store. See [Identity protection](identity-protection.md).",
 	"backup.dir":                    "Directory for [backups](../operations/backups.md), outside `data_dir`. If unset, this node writes no backups.",
 	"backup.hook":                   "Command to run after a backup, for example to upload it. It runs without a shell, with the new files appended as arguments.",
 	"backup.hook_seconds":           "Timeout for the hook, in seconds. A hook that times out is stopped and retried after a minute.",

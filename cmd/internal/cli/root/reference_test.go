@@ -270,7 +270,7 @@ func errorsPage() string {
 	writeParagraph(&b, "`chancery server` has additional exit codes. Its last log line gives the cause and the next "+
 		"step.")
 	markdownTable(&b, []string{"Exit code", "Cause", "Restarted by systemd"}, [][]string{
-		{fmt.Sprint(fsm.ExitStorage), "the disk failed or stopped responding", "yes"},
+		{fmt.Sprint(fsm.ExitStorage), "the disk failed or stopped responding, or `protect_identity` needs a key store that is unavailable", "yes"},
 		{"75", "the node must restart with an empty state", "yes"},
 		{fmt.Sprint(cmdutil.ExitLocked), "the PKCS#11 token rejected the PIN; each restart would use up another attempt", "no"},
 		{fmt.Sprint(fsm.ExitUntrusted), "the node's state differs from the cluster's, or the node was removed", "no"}})

@@ -106,6 +106,10 @@ func checkKeyStore(c *cli.Context) (err error) {
 	}
 	report.Warnings = said.beside(report.Warnings)
 	report.Guard = daemon.LookAtGuard(c.Context, conf, ks, report.Notes)
+	if report.Identity, err = daemon.CheckIdentityProtection(c.Context, conf, ks, &report.Report); err != nil {
+		return err
+	}
+	report.Warnings = append(report.Warnings, report.Identity.Warnings...)
 	switch format := cmp.Or(c.String("output"), os.Getenv("CHANCERY_OUTPUT"), output.FormatTable); {
 	case format == output.FormatYAML:
 		return output.WriteYAML(c.App.Writer, report)
@@ -121,6 +125,21 @@ func checkKeyStore(c *cli.Context) (err error) {
 type keyStoreReport struct {
 	hsm.Report
 	Guard daemon.GuardState `json:"rollback_guard"`
+
+	Identity daemon.IdentityProtection `json:"identity_protection"`
+}
+
+// identityText describes in one line how the node's secrets are stored.
+func identityText(p daemon.IdentityProtection) string {
+	switch {
+	case p.Enabled && p.Encrypted > 0 && p.Plaintext == 0:
+		return "encrypted with a key from this key store"
+	case p.Enabled:
+		return "not encrypted yet: the node encrypts it at its next start"
+	case p.Encrypted > 0:
+		return "still encrypted: the node decrypts it at its next start"
+	}
+	return "not encrypted: set protect_identity = true under [keystore]"
 }
 
 // guardText says in one line whether an older copy of data_dir would be noticed.
@@ -157,7 +176,7 @@ func storeVerdict(r *keyStoreReport) [][]string {
 	if r.Signed != "" {
 		rows = append(rows, []string{"signed with", r.Signed})
 	}
-	rows = append(rows, []string{"rollback guard", guardText(r.Guard)})
+	rows = append(rows, []string{"rollback guard", guardText(r.Guard)}, []string{"identity", identityText(r.Identity)})
 	for _, w := range r.Warnings {
 		rows = append(rows, []string{"warning", w})
 	}

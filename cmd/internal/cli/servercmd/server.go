@@ -18,6 +18,7 @@ import (
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/cmd/daemon"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/fsm"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
@@ -77,6 +78,9 @@ func runServer(c *cli.Context) error {
 	err = daemon.Run(ctx, conf, cmdutil.Version, func(*daemon.Daemon) { notify("READY=1") })
 	if errors.Is(err, hsm.ErrLocked) {
 		return &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{Exit: cmdutil.ExitLocked}, Cause: err}
+	}
+	if errors.Is(err, daemon.ErrIdentityUnavailable) {
+		return &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{Exit: fsm.ExitStorage}, Cause: err}
 	}
 	return err
 }

@@ -1,0 +1,172 @@
+package identity
+
+import (
+	"bytes"
+	"crypto/aes"
+	"crypto/cipher"
+	"crypto/hkdf"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+
+	"github.com/chancery-project/chancery/cluster/disk"
+)
+
+// SecretFile is the name of a file in the identity directory that holds a secret.
+type SecretFile string
+
+// Secret files that other packages read and write through a Store.
+const (
+	OCSPKeyFile     SecretFile = "ocsp.key"
+	GossipKeysFile  SecretFile = "gossip.keys"
+	ACMESecretsFile SecretFile = "acme.keys"
+)
+
+// secretFiles lists every file that ConvertSecrets encrypts or decrypts.
+var secretFiles = []SecretFile{keyFile, caKeyFile, statusKeyFile, OCSPKeyFile, GossipKeysFile, ACMESecretsFile}
+
+// ErrEncrypted is returned when a secret file is encrypted with a key that the Store lacks.
+var ErrEncrypted = errors.New("the file is encrypted with a key that is not available")
+
+// An encrypted file is one PEM block with the AES-256-GCM nonce, ciphertext and tag. The file name
+// is authenticated. This format must not change.
+const (
+	encryptedBlock = "CHANCERY ENCRYPTED SECRET"
+	keyIDHeader    = "Key-Id"
+	keyIDSize      = 8
+	aesKeySize     = 32
+)
+
+// secretKeys holds the ciphers of a Store by key ID.
+type secretKeys struct {
+	ciphers map[string]cipher.AEAD
+	writeID string // "" = write plaintext
+}
+
+// WithKeys returns a Store that decrypts secret files with any of keys. If encrypt is set, it writes
+// them encrypted with the first key.
+func (s Store) WithKeys(keys [][]byte, encrypt bool) (Store, error) {
+	if encrypt && len(keys) == 0 {
+		return s, errors.New("cannot encrypt the identity without a key")
+	}
+	s.keys = &secretKeys{ciphers: map[string]cipher.AEAD{}}
+	for i, key := range keys {
+		derived, err := hkdf.Key(sha256.New, key, nil, "chancery identity files v1", keyIDSize+aesKeySize)
+		if err != nil {
+			return s, err
+		}
+		block, err := aes.NewCipher(derived[keyIDSize:])
+		if err != nil {
+			return s, err
+		}
+		id := hex.EncodeToString(derived[:keyIDSize])
+		clear(derived)
+		if s.keys.ciphers[id], err = cipher.NewGCMWithRandomNonce(block); err != nil {
+			return s, err
+		}
+		if encrypt && i == 0 {
+			s.keys.writeID = id
+		}
+	}
+	return s, nil
+}
+
+func (s Store) encrypts() bool { return s.keys != nil && s.keys.writeID != "" }
+
+func (s Store) secretPath(name SecretFile) string { return s.path(string(name)) }
+
+// ReadSecret returns the plaintext of a secret file, or fs.ErrNotExist.
+func (s Store) ReadSecret(name SecretFile) ([]byte, error) {
+	data, err := os.ReadFile(s.secretPath(name))
+	if err != nil || !isEncrypted(data) {
+		return data, err
+	}
+	damaged := fmt.Errorf("read %s: the encrypted file is damaged", s.secretPath(name))
+	block, _ := pem.Decode(data)
+	if block == nil {
+		return nil, damaged
+	}
+	var aead cipher.AEAD
+	if s.keys != nil {
+		aead = s.keys.ciphers[block.Headers[keyIDHeader]]
+	}
+	if aead == nil {
+		return nil, fmt.Errorf("read %s: %w", s.secretPath(name), ErrEncrypted)
+	}
+	if data, err = aead.Open(nil, nil, block.Bytes, []byte(name)); err != nil {
+		return nil, damaged
+	}
+	return data, nil
+}
+
+// WriteSecret replaces a secret file atomically.
+func (s Store) WriteSecret(name SecretFile, plaintext []byte) error {
+	return s.writeSecret(name, plaintext, disk.FileMode)
+}
+
+func (s Store) writeSecret(name SecretFile, data []byte, mode fs.FileMode) error {
+	if s.encrypts() {
+		id := s.keys.writeID
+		data = pem.EncodeToMemory(&pem.Block{Type: encryptedBlock, Headers: map[string]string{keyIDHeader: id},
+			Bytes: s.keys.ciphers[id].Seal(nil, nil, data, []byte(name))})
+	}
+	return disk.WriteFileAtomic(s.secretPath(name), data, mode)
+}
+
+func isEncrypted(data []byte) bool {
+	return bytes.HasPrefix(data, []byte("-----BEGIN "+encryptedBlock))
+}
+
+// ListSecrets returns the existing secret files by how they are stored. It needs no key.
+func (s Store) ListSecrets() (encrypted, plaintext []SecretFile, err error) {
+	for _, name := range secretFiles {
+		switch data, err := os.ReadFile(s.secretPath(name)); {
+		case errors.Is(err, fs.ErrNotExist):
+		case err != nil:
+			return nil, nil, err
+		case isEncrypted(data):
+			encrypted = append(encrypted, name)
+		default:
+			clear(data)
+			plaintext = append(plaintext, name)
+		}
+	}
+	return encrypted, plaintext, nil
+}
+
+// ConvertSecrets rewrites the secret files that are not stored the way this Store writes them, and
+// returns their names. Each file is replaced atomically and both forms are readable, so a crash
+// loses nothing and the next call continues.
+func (s Store) ConvertSecrets() ([]SecretFile, error) {
+	names, plaintext, err := s.ListSecrets()
+	if err != nil {
+		return nil, err
+	}
+	if s.encrypts() {
+		names = plaintext
+	}
+	for _, name := range names {
+		if err := s.rewriteSecret(name); err != nil {
+			return nil, err
+		}
+	}
+	return names, nil
+}
+
+// rewriteSecret preserves the mode, so that a key that others could read is still rejected.
+func (s Store) rewriteSecret(name SecretFile) error {
+	info, err := os.Stat(s.secretPath(name))
+	if err != nil {
+		return err
+	}
+	data, err := s.ReadSecret(name)
+	if err != nil {
+		return err
+	}
+	defer clear(data)
+	return s.writeSecret(name, data, info.Mode().Perm())
+}

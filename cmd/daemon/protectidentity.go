@@ -1,0 +1,135 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"syscall"
+
+	"github.com/chancery-project/chancery/authority/hsm"
+	"github.com/chancery-project/chancery/authority/hsm/remote"
+	"github.com/chancery-project/chancery/cluster/identity"
+)
+
+// ErrIdentityUnavailable is returned when the node's identity needs a key from the key store, and
+// the key store cannot be opened or lacks that key.
+var ErrIdentityUnavailable = errors.New("the node's identity is protected by its key store")
+
+var errNoDataObjects = errors.New("keystore.protect_identity: this token cannot store data objects: remove the setting")
+
+// identityUnavailable adds the next step to the reason why the identity cannot be decrypted.
+func (c *Config) identityUnavailable(cause error) error {
+	restore := "Connect the node's PKCS#11 token"
+	if c.KeyStore.Driver == hsm.DriverSoft {
+		restore = "Restore the node's key_file or passphrase_file"
+	}
+	return fmt.Errorf("%w: %w. %s and retry. If it is permanently lost, replace the node: chancery node token --replace %s. "+
+		"If the cluster has no other node left, run chancery restore", ErrIdentityUnavailable, cause, restore, c.NodeName)
+}
+
+// identityNeedsKeyStore reports whether secret files are encrypted, or are about to be.
+func (p *nodeFiles) identityNeedsKeyStore(c Config) (bool, error) {
+	encrypted, _, err := p.store.ListSecrets()
+	return c.KeyStore.ProtectIdentity || len(encrypted) > 0, err
+}
+
+// unlock gives p.store the identity encryption key from ks. It creates that key if protect_identity
+// is set and no file depends on an earlier one.
+func (p *nodeFiles) unlock(ctx context.Context, c Config, ks hsm.KeyStore) error {
+	keeper, ok := ks.(hsm.IdentityKeeper)
+	if !ok {
+		return errNoDataObjects
+	}
+	encrypted, _, err := p.store.ListSecrets()
+	if err != nil {
+		return err
+	}
+	if c.KeyStore.ProtectIdentity && len(encrypted) == 0 {
+		switch err := keeper.CreateIdentityKey(ctx); {
+		case errors.Is(err, hsm.ErrNoNotes):
+			return fmt.Errorf("%w: %w", errNoDataObjects, err)
+		case err != nil:
+			return c.identityUnavailable(err)
+		case ks.Driver() == hsm.DriverPKCS11:
+			// Software tokens do not sync their files. The key must be durable before anything is
+			// encrypted with it.
+			syscall.Sync() //nolint:errcheck // only macOS returns an error
+		}
+	}
+	keys, err := keeper.IdentityKeys(ctx)
+	if err != nil {
+		return c.identityUnavailable(err)
+	}
+	wrongStore := c.identityUnavailable(fmt.Errorf("key store %q does not have the key that encrypted %s", ks.Health().Token, p.dir.Identity()))
+	if len(keys) == 0 {
+		return wrongStore
+	}
+	p.store, err = p.store.WithKeys(keys, c.KeyStore.ProtectIdentity)
+	for _, key := range keys {
+		clear(key)
+	}
+	if err != nil || len(encrypted) == 0 {
+		return err
+	}
+	// Other errors are reported when the file is used.
+	secret, err := p.store.ReadSecret(encrypted[0])
+	clear(secret)
+	if errors.Is(err, identity.ErrEncrypted) {
+		return wrongStore
+	}
+	return nil
+}
+
+// unlockOffline is unlock for a command that has not opened the key store. It does not touch the key
+// store unless the identity needs it.
+func (p *nodeFiles) unlockOffline(c Config, clusterID string) (err error) {
+	if needed, err := p.identityNeedsKeyStore(c); err != nil || !needed {
+		return err
+	}
+	ctx := context.Background() // the driver has its own timeouts
+	ks, err := c.openKeyStore(ctx, p.dir.Keys(), clusterID, remote.Open, slog.New(slog.DiscardHandler))
+	if err != nil {
+		return c.identityUnavailable(err)
+	}
+	defer func() { err = errors.Join(err, ks.Close()) }()
+	return p.unlock(ctx, c, ks)
+}
+
+// openKeyStoreAndIdentity opens the key store, loads the identity, and encrypts or decrypts the
+// secret files to match protect_identity. The server never needs the key store for them again.
+func (d *Daemon) openKeyStoreAndIdentity(ctx context.Context) error {
+	c, p := d.config, d.files
+	protected, err := p.identityNeedsKeyStore(c)
+	if err != nil {
+		return err
+	}
+	if !protected {
+		if err := p.loadIdentity(); err != nil {
+			return err
+		}
+		if d.store, err = c.openKeyStore(ctx, p.dir.Keys(), p.member.ClusterID, remote.OpenLater, d.log); err != nil {
+			return fmt.Errorf("open the key store: %w", err)
+		}
+		return nil
+	}
+	if d.store, err = c.openKeyStore(ctx, p.dir.Keys(), p.member.ClusterID, remote.Open, d.log); err != nil {
+		return c.identityUnavailable(err)
+	}
+	if err := p.unlock(ctx, c, d.store); err != nil {
+		return err
+	}
+	if err := p.loadIdentity(); err != nil {
+		return err
+	}
+	switch converted, err := p.store.ConvertSecrets(); {
+	case err != nil:
+		return fmt.Errorf("apply keystore.protect_identity: %w", err)
+	case len(converted) == 0:
+	case c.KeyStore.ProtectIdentity:
+		d.log.Info("encrypted the node's secrets; earlier copies of data_dir still contain them in plaintext", "files", converted)
+	default:
+		d.log.Warn("decrypted the node's secrets, because keystore.protect_identity is off", "files", converted)
+	}
+	return nil
+}

@@ -1,0 +1,73 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"syscall"
+
+	"github.com/chancery-project/chancery/authority/hsm"
+)
+
+// IdentityProtection describes how a node stores its secrets, for `keystore check`.
+type IdentityProtection struct {
+	Enabled   bool     `json:"enabled"`         // keystore.protect_identity
+	Encrypted int      `json:"encrypted_files"` // secret files in data_dir
+	Plaintext int      `json:"plaintext_files"`
+	Warnings  []string `json:"-"`
+}
+
+// CheckIdentityProtection verifies that ks can protect and decrypt the identity of a stopped node.
+// It changes neither.
+func CheckIdentityProtection(ctx context.Context, c Config, ks hsm.KeyStore, report *hsm.Report) (out IdentityProtection, err error) {
+	out.Enabled = c.KeyStore.ProtectIdentity
+	if out.Enabled {
+		if ks.Driver() == hsm.DriverPKCS11 && !report.Notes {
+			return out, errNoDataObjects
+		}
+		out.Warnings = c.diskExposesKeyStore(report)
+	}
+	if !founded(c.DataDir) {
+		return out, nil
+	}
+	p, err := lockNodeFiles(c)
+	if err != nil {
+		return out, err
+	}
+	defer func() { err = errors.Join(err, p.dir.Close()) }()
+	encrypted, plaintext, err := p.store.ListSecrets()
+	out.Encrypted, out.Plaintext = len(encrypted), len(plaintext)
+	if err != nil || len(encrypted) == 0 {
+		return out, err
+	}
+	if err := p.unlock(ctx, c, ks); err != nil {
+		return out, err
+	}
+	return out, p.loadIdentity()
+}
+
+// diskExposesKeyStore returns the ways in which a copy of the disk also opens the key store.
+func (c *Config) diskExposesKeyStore(report *hsm.Report) (warnings []string) {
+	if strings.Contains(report.Model, "SoftHSM") {
+		warnings = append(warnings, "SoftHSM stores its token in files, so a copy of this machine's disk defeats protect_identity: use a hardware token")
+	}
+	if file := c.secretFile(); sameFileSystem(file, c.DataDir) {
+		warnings = append(warnings, fmt.Sprintf("%s unlocks the key store and is on the same file system as data_dir, so a copy of the disk includes it: "+
+			"move it to another device, or pass it as an encrypted systemd credential", file))
+	}
+	return warnings
+}
+
+func sameFileSystem(a, b string) bool {
+	var stats [2]*syscall.Stat_t
+	for i, path := range []string{a, b} {
+		info, err := os.Stat(path)
+		if err != nil {
+			return false
+		}
+		stats[i] = info.Sys().(*syscall.Stat_t)
+	}
+	return stats[0].Dev == stats[1].Dev
+}
