@@ -4,9 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/rand"
-	"crypto/sha512"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"net"
@@ -21,6 +18,7 @@ import (
 	"github.com/chancery-project/chancery/client/config"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/fsm/sshsign"
 	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -184,50 +182,10 @@ func agentKey(ctx context.Context, publics ...ssh.PublicKey) (*sshKey, error) {
 	return nil, cmdutil.Usagef("the SSH agent does not hold %s: ssh-add it", strings.Join(wanted, " or "))
 }
 
-// armoured makes an SSH signature in the format of `ssh-keygen -Y sign` (OpenSSH's
-// PROTOCOL.sshsig). It signs namespace, hash name and digest, not the text itself.
+// armoured makes an SSH signature in the format of `ssh-keygen -Y sign`.
 func (k *sshKey) armoured(namespace string, text []byte) (string, error) {
-	digest := sha512.Sum512(text)
-	signed := struct {
-		Magic                     [6]byte
-		Namespace, Reserved, Hash string
-		Digest                    []byte
-	}{sshsigMagic, namespace, "", "sha512", digest[:]}
-	sig, err := k.Sign(rand.Reader, ssh.Marshal(signed))
-	if err != nil {
-		return "", err
-	}
-	blob := ssh.Marshal(struct {
-		Magic                     [6]byte
-		Version                   uint32
-		PublicKey                 []byte
-		Namespace, Reserved, Hash string
-		Signature                 []byte
-	}{sshsigMagic, 1, k.PublicKey().Marshal(), namespace, "", "sha512", sshSignature(sig)})
-	return armour(blob), nil
-}
-
-var sshsigMagic = [6]byte{'S', 'S', 'H', 'S', 'I', 'G'}
-
-func sshSignature(sig *ssh.Signature) []byte {
-	b := ssh.Marshal(struct {
-		Format string
-		Blob   []byte
-	}{sig.Format, sig.Blob})
-	return append(b, sig.Rest...) // flags and counter of a hardware key
-}
-
-func armour(blob []byte) string {
-	text := base64.StdEncoding.EncodeToString(blob)
-	var b strings.Builder
-	b.WriteString("-----BEGIN SSH SIGNATURE-----\n")
-	for len(text) > 0 {
-		n := min(70, len(text))
-		b.WriteString(text[:n] + "\n")
-		text = text[n:]
-	}
-	b.WriteString("-----END SSH SIGNATURE-----\n")
-	return b.String()
+	signature, err := sshsign.Sign(k, namespace, text)
+	return string(signature), err
 }
 
 func sshKeyFlag() cmdutil.Flag {

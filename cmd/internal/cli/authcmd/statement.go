@@ -52,3 +52,6 @@ func changedStatement(statement []byte, signature string) string {
 	}
 	return ""
 }
+
+// sshsigMagic begins every SSH signature.
+const sshsigMagic = "SSHSIG"
