@@ -174,37 +174,6 @@ func (s *Service) planRotation(v *state.View, k *lifecycle.Key, spec RotateSpec)
 	return c, err
 }
 
-// authorizeCustody checks the permissions for a command that creates a shared version. Whoever
-// chooses the escrow key or supplies the key can sign outside the cluster, so the permission is
-// also required on the issuer that certifies it.
-func authorizeCustody(v *state.View, p *lifecycle.Principal, body command.Body) error {
-	var sharing *command.Sharing
-	var keys []lifecycle.KeyID
-	switch c := body.(type) {
-	case *command.CreateKey:
-		sharing, keys = c.Sharing, []lifecycle.KeyID{c.Name, c.Issuer}
-	case *command.CreateIssuer:
-		sharing, keys = c.Key.Sharing, []lifecycle.KeyID{c.Key.Name, c.Parent}
-	case *command.PrepareVersion:
-		sharing, keys = c.Sharing, []lifecycle.KeyID{c.Key, v.Key(c.Key).Issuer}
-		if is := v.Issuer(c.Key); is != nil {
-			keys = append(keys, is.Parent)
-		}
-	}
-	if sharing == nil {
-		return nil
-	}
-	for _, key := range keys {
-		if d := access.Decide(p, access.KeyCustody, key); key != "" && !d.Allowed {
-			return &Denied{"shared custody requires an admin: " + d.Why}
-		}
-	}
-	if d := access.Decide(p, access.NodeEdit, ""); sharing.Provenance == lifecycle.Adopted && !d.Allowed {
-		return &Denied{"adoption can reach any object in the key stores: " + d.Why}
-	}
-	return nil
-}
-
 // findShared returns a shared version. Number 0 selects the active one, or else the newest.
 func findShared(v *state.View, k *lifecycle.Key, number uint64) (*lifecycle.Version, error) {
 	ver, err := findVersion(v, k, cmp.Or(number, k.Active, k.Newest))

@@ -40,7 +40,7 @@ func (spec *IssuerSpec) DefaultTerms(now lifecycle.Instant) lifecycle.IssuerTerm
 func planImport(v *state.View, c *command.CreateIssuer, ca *pki.ExistingCA, crl *lifecycle.ImportedCRL) error {
 	fixed := ca.Terms(string(c.Key.Name))
 	fixed.PathLen = c.Terms.PathLen // the cluster can enforce a smaller one
-	if certifiedTerms(fixed) != certifiedTerms(c.Terms) {
+	if !state.SameCertifiedTerms(fixed, c.Terms) {
 		return Refuse(state.Invalid, "create an issuer below it to set them", "an existing CA keeps its certificate, so its subject, validity and name constraints cannot be set")
 	}
 	c.Imported = &lifecycle.ImportedCA{Subject: fixed.CommonName, MaxPathLen: ca.MaxPathLen, CRL: crl}

@@ -84,11 +84,3 @@ func (s *Service) activeCA(v *state.View, caller Caller, name string) (*lifecycl
 	}
 	return nil, 0, Refuse(state.NoCACertificate, "chancery issuer show "+name, "no node can issue with %s", name)
 }
-
-// authorizeCertifier requires permission on the issuer that is to sign a CA certificate.
-func authorizeCertifier(p *lifecycle.Principal, issuer lifecycle.KeyID) error {
-	if d := access.Decide(p, access.IssuerEdit, issuer); !d.Allowed {
-		return &Denied{"a CA certificate from " + string(issuer) + " requires permission on that issuer: " + d.Why}
-	}
-	return nil
-}

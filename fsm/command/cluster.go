@@ -165,6 +165,7 @@ func checkSettings(s lifecycle.Settings) error {
 		s.Backup.Check(),
 		s.CheckDistance(),
 		s.CheckRetention(),
+		s.SignedChanges.Check(),
 	); err != nil {
 		return err
 	}

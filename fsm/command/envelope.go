@@ -48,6 +48,10 @@ type Header struct {
 	RequestID     string            `cbor:"4,keyasint,omitempty"`
 	RequestDigest []byte            `cbor:"5,keyasint,omitempty"` // SHA-256 of the caller's request
 	Reads         []RowRef          `cbor:"6,keyasint,omitempty"`
+
+	// Signatures are armored SSH signatures: one by the actor over Change.Statement, or those of
+	// nodes. From Format 5 on.
+	Signatures [][]byte `cbor:"7,keyasint,omitempty"`
 }
 
 // Body is one command. Kind returns its number, which never changes. Check validates
@@ -146,6 +150,9 @@ func (c *Command) Check() error {
 		}
 	}
 	if err := checkRefs(h.Reads); err != nil {
+		return err
+	}
+	if err := checkSignatures(h.Signatures); err != nil {
 		return err
 	}
 	if h.RequestID != "" {

@@ -263,6 +263,7 @@ func (in *intentLines) settings(s lifecycle.Settings) {
 	in.texts("region-urls", s.RegionURLs)
 	in.duration("audit-retention", s.AuditRetention)
 	in.duration("certificate-retention", s.CertificateRetention)
+	in.text("signed-changes", string(s.SignedChanges))
 }
 
 // webhooks adds two lines for each webhook. The CA appears as a digest, because its text has

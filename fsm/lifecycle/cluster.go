@@ -42,6 +42,9 @@ type Settings struct {
 	// CertificateRetention is how long certificates are kept after they expire. 0 = forever.
 	// From Format 5 on.
 	CertificateRetention Milliseconds `cbor:"24,keyasint,omitempty" json:"certificate_retention,omitempty"`
+
+	// SignedChanges says whether changes that widen access need a signature. From Format 5 on.
+	SignedChanges SignedChanges `cbor:"25,keyasint,omitempty" json:"signed_changes,omitempty"`
 }
 
 // Timing profiles.
@@ -105,6 +108,8 @@ type Cluster struct {
 	Recovery   *Recovery   `cbor:"30,keyasint,omitempty"` // how this epoch began; nil = by init
 
 	SequenceFloor *SequenceFloor `cbor:"31,keyasint,omitempty"` // nil until node reapply sets it; from Format 5 on
+
+	Rejected *RejectedEntries `cbor:"32,keyasint,omitempty"` // nil = none; from Format 5 on
 }
 
 // SequenceFloor keeps KRL versions and SPIFFE sequence numbers above those of lost entries.

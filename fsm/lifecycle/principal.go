@@ -138,6 +138,10 @@ type Token struct {
 	// Account is set if the token is an ACME account, which has a key pair and no secret.
 	// Hash is then AccountHash. From Format 4 on.
 	Account *Account `cbor:"9,keyasint,omitempty"`
+
+	// Unsigned is set if the token was created without a signature under signed_changes=required.
+	// The leader could have created it, so it can neither sign nor issue. From Format 5 on.
+	Unsigned bool `cbor:"10,keyasint,omitempty"`
 }
 
 // Ended reports whether the token has expired.

@@ -184,7 +184,16 @@ func (x *tx) checkApproved(p *lifecycle.Proposal, body command.Body) Outcome {
 // baseDigest returns a digest of the row that the command replaces, "" if it replaces none.
 // If the row has changed since an approval, the approver has approved something else.
 func (x *tx) baseDigest(body command.Body) string {
-	var old any
+	old := x.replaced(body)
+	if old == nil {
+		return ""
+	}
+	sum := sha256.Sum256(command.Marshal(old))
+	return hex.EncodeToString(sum[:])
+}
+
+// replaced returns the values that the command replaces, or nil.
+func (x *tx) replaced(body command.Body) (old any) {
 	switch c := body.(type) {
 	case *command.SetPolicy:
 		if k := x.Key(c.Key); k != nil {
@@ -225,9 +234,5 @@ func (x *tx) baseDigest(body command.Body) string {
 			old = &command.ConsumerRecord{Name: c.Name, Owner: c.Owner, Contact: c.Contact, Class: c.Class, Expect: c.Expect, Keys: c.Keys, Lifetime: c.Lifetime}
 		}
 	}
-	if old == nil {
-		return ""
-	}
-	sum := sha256.Sum256(command.Marshal(old))
-	return hex.EncodeToString(sum[:])
+	return old
 }

@@ -89,12 +89,12 @@ var Tables = []Table{TableMeta, TableCluster, TableNodes, TableKeys, TableVersio
 	TableIssuers, TableCACerts, TableProfiles, TableCRLs, TableResponders, TableTallies,
 	TableCertificates, TableCertDERs, TableRevoked, TableCertNames, TableCertRequesters, TableCertKeys, TableCertExpiry, TableCertIntents, TableCertRequests,
 	TableSigned, TableLedgers, TableIDPs, TableIdentities, TableLostVersions, TableUntracked, TableImportedHolds, TableWithdrawals, TableRecorded,
-	TableAccountUse, TableArchives, TableArchiveBlocks, TableOperations, TableOperationDetails, TableLog, TableLogHashes}
+	TableAccountUse, TableArchives, TableArchiveBlocks, TableStatements, TableOperations, TableOperationDetails, TableLog, TableLogHashes}
 
 // Hot reports whether the table's rows are also kept decoded in memory.
 func (t Table) Hot() bool {
 	switch t {
-	case TableMeta, TableCertificates, TableRevoked, TableUntracked, TableImportedHolds, TableLostVersions, TableArchives, TableOperations, TableOperationDetails, TableLog, TableLogHashes:
+	case TableMeta, TableCertificates, TableRevoked, TableUntracked, TableImportedHolds, TableLostVersions, TableArchives, TableStatements, TableOperations, TableOperationDetails, TableLog, TableLogHashes:
 		return false
 	}
 	return !t.Index()

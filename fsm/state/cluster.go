@@ -36,6 +36,9 @@ func (x *tx) init(c *command.Init) Outcome {
 	if o := checkRetentionFormat(format, c.Settings); !o.OK() {
 		return o
 	}
+	if c.Settings.SignedChanges != "" && format < command.Format5 {
+		return refuse(FormatTooLow, c.Name, "signed_changes requires format %d", command.Format5)
+	}
 	put(x, TableCluster, clusterKey, &lifecycle.Cluster{
 		ID: c.ClusterID, Name: c.Name, Epoch: 1, Format: format, Settings: c.Settings, Created: x.origin(),
 	})
@@ -98,6 +101,9 @@ func (x *tx) setSettings(c *command.SetSettings) Outcome {
 	}
 	if o := checkRetentionFormat(row.Format, c.Settings); !o.OK() {
 		return o
+	}
+	if c.Settings.SignedChanges != "" && row.Format < command.Format5 {
+		return x.requiresFormat5("", "signed_changes")
 	}
 	x.shortenTerms(&row, c.Settings)
 	row.Settings = c.Settings

@@ -41,6 +41,8 @@ const (
 	NotADependent     Code = "not_a_dependent" // the consumer does not list the key
 	UnknownKID        Code = "unknown_kid"
 
+	SignatureRequired Code = "signature_required" // the command lacks the proof that its Class demands
+
 	// Codes of approvals.
 	ApprovalRequired   Code = "approval_required"   // not executed: make a proposal for it
 	ApprovalNotNeeded  Code = "approval_not_needed" // no rule requires approvals: make the change directly

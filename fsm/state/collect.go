@@ -91,6 +91,9 @@ func (x *tx) collectTokens(c *command.CollectTokens) Outcome {
 		}
 		x.drop(TableTokens, id)
 		x.coldDrop(TableAccountUse, id)
+		if t.Created.By == t.Principal {
+			x.coldDrop(TableStatements, operationKey(t.Principal, t.Created.RequestID))
+		}
 		x.record(Leaf{Kind: EventTokenCollected, Before: t.Principal, Detail: id})
 	}
 	if len(x.leaves) == 0 {

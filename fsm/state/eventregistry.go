@@ -12,6 +12,7 @@ const (
 	EventCertReleased             = "cert.released"
 	EventCertRevoked              = "cert.revoked"
 	EventClusterACMESecretRotated = "cluster.acme_secret_rotated"
+	EventClusterChangeRejected    = "cluster.change_rejected"
 	EventClusterCreated           = "cluster.created"
 	EventClusterFenced            = "cluster.fenced"
 	EventClusterFormatRaised      = "cluster.format_raised"
@@ -140,6 +141,7 @@ var eventRegistry = map[string]lifecycle.WithdrawalKind{
 	EventCertReleased:             lifecycle.CertificateReleased,
 	EventCertRevoked:              lifecycle.CertificateRevoked,
 	EventClusterACMESecretRotated: lifecycle.ACMESecretRevoked,
+	EventClusterChangeRejected:    noWithdrawal,
 	EventClusterCreated:           noWithdrawal,
 	EventClusterFenced:            noWithdrawal,
 	EventClusterFormatRaised:      noWithdrawal,

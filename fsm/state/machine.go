@@ -122,6 +122,11 @@ func (m *Machine) step(x *tx, b Backend, cmd *command.Command) Outcome {
 		return o
 	}
 	o := execute(x, cmd)
+	if o.Code == SignatureRequired {
+		rejected := &tx{cold: x.cold, hotTx: hotTx{rows: rows{m.hot}}, clock: x.clock, index: x.index, term: x.term, head: x.head, hash: x.hash}
+		rejected.recordRejection(cmd.Body.Kind())
+		m.flush(rejected, b)
+	}
 	if o.plannedAgain() {
 		return o
 	}
@@ -176,13 +181,23 @@ func execute(x *tx, cmd *command.Command) Outcome {
 	if row, moved := x.conflicts(cmd.Header.Reads); moved {
 		return refuse(Conflict, row, "the row has changed since the command was planned")
 	}
+	if !x.preview {
+		if o := x.checkClass(cmd.Body); !o.OK() {
+			return o
+		}
+	}
 	if o := x.checkApprovalRules(cmd.Body); !o.OK() {
 		return o
 	}
 	o := handle(x, cmd.Body)
-	if o.OK() {
-		x.fenceUnstored()
+	if !o.OK() {
+		return o
 	}
+	if o := x.checkSigningAdminRemains(cmd.Body); !o.OK() {
+		return o
+	}
+	x.fenceUnstored()
+	x.storeStatement()
 	return o
 }
 

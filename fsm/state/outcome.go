@@ -37,7 +37,7 @@ func (o Outcome) OK() bool { return o.Code == OK }
 // again with the same request id.
 func (o Outcome) plannedAgain() bool {
 	switch o.Code {
-	case Conflict, ApprovalRequired, ApprovalNotNeeded:
+	case Conflict, ApprovalRequired, ApprovalNotNeeded, SignatureRequired:
 		return true
 	}
 	return false

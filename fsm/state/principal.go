@@ -138,7 +138,8 @@ func (x *tx) addToken(c *command.AddToken) Outcome {
 	if most := x.now().Add(x.Cluster().Settings.MaxTokenTTL); c.ExpiresAt > most {
 		return refuse(Invalid, c.ID, "the token would live past %s, the longest the cluster allows", most)
 	}
-	put(x, TableTokens, c.ID, &lifecycle.Token{ID: c.ID, Principal: c.Principal, Hash: c.Hash, Label: c.Label, ExpiresAt: c.ExpiresAt, Created: x.origin()})
+	put(x, TableTokens, c.ID, &lifecycle.Token{ID: c.ID, Principal: c.Principal, Hash: c.Hash, Label: c.Label, ExpiresAt: c.ExpiresAt, Created: x.origin(),
+		Unsigned: x.requiresSignatures() && x.statement == nil})
 	put(x, TableSecrets, hash, &NameRow{Name: c.ID})
 	x.record(Leaf{Kind: EventTokenCreated, After: c.Principal, Detail: c.ID})
 	return Outcome{Subject: c.ID}

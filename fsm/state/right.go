@@ -52,7 +52,7 @@ type Lack uint16
 
 const (
 	LacksCaller       Lack = 1 << iota // the principal is unknown or revoked
-	LacksToken                         // the token is unknown, revoked, expired or another principal's
+	LacksToken                         // the token is unknown, revoked, expired, unsigned or another principal's
 	LacksRole                          // the caller is no signer of the key
 	LacksPermission                    // the key's policy names other callers
 	LacksKey                           // there is no such key
@@ -88,7 +88,7 @@ func (x *tx) rightToSign(r *SigningRequest) SigningRight {
 			if s.Token != nil {
 				s.ends = s.Token.ExpiresAt
 			}
-			lacks(LacksToken, s.Token == nil || s.Token.Principal != r.Principal || s.Token.RevokedAt != 0 || x.ended(s.Token) || !x.accountServes(s.Token, r.Key) ||
+			lacks(LacksToken, s.Token == nil || s.Token.Principal != r.Principal || s.Token.RevokedAt != 0 || s.Token.Unsigned || x.ended(s.Token) || !x.accountServes(s.Token, r.Key) ||
 				r.KeyHash != nil && !bytes.Equal(r.KeyHash, s.Token.Hash))
 		}
 		if r.Admission.IDP != "" {

@@ -161,7 +161,8 @@ func (x *tx) ruleFor(body command.Body) *lifecycle.ApprovalRule {
 		return nil // one person may take rights away, see checkRevocationRules
 	case *command.SetSettings:
 		old := x.Cluster().Settings
-		if !lifecycle.SameRules(old.Approvals, c.Settings.Approvals) || !slices.Equal(old.BreakGlass, c.Settings.BreakGlass) || c.Settings.ShortensRetention(old) {
+		if !lifecycle.SameRules(old.Approvals, c.Settings.Approvals) || !slices.Equal(old.BreakGlass, c.Settings.BreakGlass) || c.Settings.ShortensRetention(old) ||
+			old.RequiresSignatures() != c.Settings.RequiresSignatures() {
 			return x.clusterRule(lifecycle.ApproveCluster)
 		}
 		return nil

@@ -153,9 +153,21 @@ func DryRun(v *View, cmd *command.Command) Outcome {
 // DryRunFence is DryRun and also returns the fence that the command would open. It is nil
 // if the command ends no right to sign or is refused.
 func DryRunFence(v *View, cmd *command.Command) (Outcome, *lifecycle.Fence) {
-	m := &Machine{hot: v.hot, meta: v.root.Meta}
+	return dryRun(v, cmd, false)
+}
+
+// Preview is DryRunFence for a command that is not signed yet. See View.CheckSignatures.
+func Preview(v *View, cmd *command.Command) (Outcome, *lifecycle.Fence) { return dryRun(v, cmd, true) }
+
+func (v *View) dryRunTx(cmd *command.Command) (*tx, *lazy) {
 	file := &lazy{cold: v.cold}
-	x := &tx{cold: file, hotTx: hotTx{rows: rows{m.hot}}, clock: m.meta.Clock, index: m.meta.Index + 1, head: &cmd.Header, dryRun: true}
+	return &tx{cold: file, hotTx: hotTx{rows: rows{v.hot}}, clock: v.root.Meta.Clock, index: v.root.Meta.Index + 1, head: &cmd.Header, dryRun: true}, file
+}
+
+func dryRun(v *View, cmd *command.Command, preview bool) (Outcome, *lifecycle.Fence) {
+	m := &Machine{hot: v.hot, meta: v.root.Meta}
+	x, file := v.dryRunTx(cmd)
+	x.preview = preview
 	if o := m.admit(x, cmd); !o.OK() {
 		return o, nil
 	}

@@ -88,6 +88,9 @@ type tx struct {
 
 	reapplied []lifecycle.Withdrawal // records of lost entries that this entry carries
 
+	statement []byte // the caller's statement, once its signature is verified
+	preview   bool   // a dry run that does not check signatures
+
 	dryRun bool // the result is discarded, so other nodes need not agree with it
 }
 
@@ -200,13 +203,17 @@ func (x *tx) record(l Leaf) {
 // conflicts compares the revisions that the plan was based on with the current ones.
 func (x *tx) conflicts(reads []command.RowRef) (string, bool) {
 	for _, r := range reads {
-		var rev uint64
-		if row, ok := x.hot.get(Table(r.Table), r.Key); ok {
-			rev = *rowTypes[Table(r.Table)].revision(row)
-		}
-		if rev != r.Rev {
+		if x.revision(Table(r.Table), r.Key) != r.Rev {
 			return r.Table + "/" + strings.ReplaceAll(r.Key, "\x00", "/"), true
 		}
 	}
 	return "", false
+}
+
+// revision returns the revision of a hot row, or 0 if it does not exist.
+func (x *tx) revision(t Table, key string) uint64 {
+	if row, ok := x.hot.get(t, key); ok {
+		return *rowTypes[t].revision(row)
+	}
+	return 0
 }

@@ -73,6 +73,8 @@ const (
 	ChallengeOther   Code = "challenge_of_another"
 	CanaryFailed     Code = "canary_failed"
 
+	SignatureRequired Code = "signature_required"
+
 	// Approvals.
 	ApprovalRequired   Code = "approval_required"
 	ApprovalNotNeeded  Code = "approval_not_needed"
@@ -194,6 +196,7 @@ var Codes = []CodeInfo{
 	{Conflict, http.StatusConflict, true, "a concurrent change invalidated the request"},
 	{ProposalNotOpen, http.StatusConflict, false, "the proposal was executed, rejected or withdrawn, or it expired"},
 	{AlreadyApproved, http.StatusConflict, false, "this approver has already approved the proposal"},
+	{SignatureRequired, http.StatusForbidden, false, "the change requires the caller's signature, or its signature is not valid"},
 	{ApprovalRequired, http.StatusConflict, false, "the change requires approval; submit it as a proposal"},
 	{ApprovalNotNeeded, http.StatusConflict, true, "the change no longer requires approval; submit it directly"},
 	{NotApproved, http.StatusConflict, false, "the proposal has too few valid approvals"},

@@ -36,6 +36,8 @@ type Ledger struct {
 	holdFences, holdSettling bool
 	unreachable              []lifecycle.NodeID
 
+	requests atomic.Uint64 // numbers the request ids of signed commands
+
 	noLease atomic.Pointer[string] // why there is none; read without the lock
 }
 

@@ -36,6 +36,7 @@ func Settings() []Setting {
 		{"checkpoint_every", "how often the nodes check that they all have the same data", defaults.CheckpointEvery.String()},
 		{"insecure_trust_anchors", "whether root certificates and public keys are also served over plain HTTP", "false"},
 		{"approvals", "rules for which changes require approval, and from whom; set with --file", "none"},
+		{"signed_changes", "set to required to make every node reject access changes that their caller did not sign", string(lifecycle.SignaturesOptional)},
 		{"break_glass", "comma-separated admins who may bypass approval; each use is logged as an event", "none"},
 		{"webhooks", "endpoints that receive events; set with --file", "none"},
 		{"backup", "backup interval, retention and encryption recipients, such as " +

@@ -18,6 +18,7 @@ var eventTexts = map[string]string{
 	"cert.released":               "A certificate was released from hold.",
 	"cert.revoked":                "Certificates were revoked.",
 	"cluster.acme_secret_rotated": "The secret that protects ACME nonces, orders and account bindings was rotated.",
+	"cluster.change_rejected":     "The nodes rejected a change from the leader because it had no valid signature. The leader may be compromised.",
 	"cluster.created":             "The cluster was bootstrapped.",
 	"cluster.fenced":              "After a change to the cluster settings, no node can still sign with the old settings.",
 	"cluster.format_raised":       "The state format was raised. Older releases can no longer join.",

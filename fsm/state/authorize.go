@@ -1,0 +1,253 @@
+package state
+
+import (
+	"bytes"
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
+)
+
+// missingPermission explains why p may not make a change of ClassCaller, or returns "" if it may.
+func (x *tx) missingPermission(p *lifecycle.Principal, body command.Body) string {
+	inner, err := command.Requested(body)
+	if err != nil {
+		return err.Error()
+	}
+	if body.Kind() == command.KindBreakGlass {
+		if why := denial(p, permission.ProposalBreak, ""); why != "" {
+			return why
+		}
+	}
+	verb, keys := x.permissionFor(p, inner)
+	for _, key := range keys {
+		if why := denial(p, verb, key); why != "" {
+			return why
+		}
+	}
+	return x.MissingReferencePermission(p, inner)
+}
+
+func denial(p *lifecycle.Principal, verb permission.Verb, key lifecycle.KeyID) string {
+	return permission.Decide(p, verb, key).Why
+}
+
+// permissionFor returns the verb that a change requires, and the keys on which it is required.
+// An unknown command gets a verb that no role has.
+func (x *tx) permissionFor(p *lifecycle.Principal, body command.Body) (permission.Verb, []lifecycle.KeyID) {
+	on := func(keys ...lifecycle.KeyID) []lifecycle.KeyID { return keys }
+	cluster := on("")
+	switch c := body.(type) {
+	case *command.SetSettings:
+		return permission.ClusterEdit, cluster
+	case *command.AddPrincipal, *command.RevokePrincipal, *command.AddIDP:
+		return permission.PrincipalEdit, cluster
+	case *command.AddToken:
+		if c.Principal == p.Name {
+			return permission.TokenSelf, cluster
+		}
+		return permission.TokenEdit, cluster
+	case *command.AddJoinToken, *command.SetNodeRoles, *command.SetNodeStatus, *command.AcknowledgeJournalLoss:
+		return permission.NodeEdit, cluster
+	case *command.LiftSeal:
+		return permission.NodeUnseal, cluster
+	case *command.ConfirmRecovery:
+		return permission.KeyResume, cluster
+	case *command.SetProfile, *command.DropProfile:
+		return permission.ProfileEdit, cluster
+	case *command.CreateKey:
+		return permission.KeyCreate, on(c.Name, cmp.Or(c.Issuer, c.Name))
+	case *command.SetPolicy:
+		return permission.KeyPolicy, on(c.Key)
+	case *command.PrepareVersion:
+		return permission.KeyRotate, on(c.Key)
+	case *command.ResumeRotation:
+		return permission.KeyRotate, on(c.Key)
+	case *command.ActivateVersion:
+		return permission.KeyActivate, on(c.Key)
+	case *command.ResumeVersion:
+		return permission.KeyResume, on(c.Key)
+	case *command.SkipGate:
+		return permission.KeySkip, on(c.Key)
+	case *command.Replace:
+		return permission.KeyReplace, on(c.Key)
+	case *command.ScheduleDestroy:
+		return permission.KeyDestroy, on(c.Key)
+	case *command.ShareKey:
+		return permission.KeyCustody, on(c.Key)
+	case *command.DealKey:
+		return permission.KeyCustody, on(c.Key)
+	case *command.CreateIssuer, *command.SetIssuer, *command.BindCACert, *command.CrossSignRoot, *command.MoveIssuer:
+		issuer, _ := command.Target(body)
+		return permission.IssuerEdit, on(issuer)
+	case *command.ReleaseCertificates:
+		return permission.CertRelease, x.issuersOf(c)
+	case *command.RegisterConsumer:
+		return permission.ConsumerEdit, slices.Concat(cluster, c.Consumer.Keys)
+	case *command.UpdateConsumer:
+		return permission.ConsumerEdit, slices.Concat(cluster, c.Consumer.Keys, x.consumerKeys(c.Consumer.Name))
+	case *command.RetireConsumer:
+		return permission.ConsumerEdit, slices.Concat(cluster, x.consumerKeys(c.Name))
+	case *command.WaiveConsumer:
+		return permission.ConsumerWaive, on(c.Key)
+	}
+	return permission.Verb(body.Kind().String()), cluster
+}
+
+func (x *tx) consumerKeys(name string) []lifecycle.KeyID {
+	if c := x.Consumer(name); c != nil {
+		return c.Keys
+	}
+	return nil
+}
+
+// issuersOf skips unknown certificates, which the handler rejects.
+func (x *tx) issuersOf(c *command.ReleaseCertificates) (issuers []lifecycle.KeyID) {
+	for _, s := range c.Serials {
+		if row := x.certificate(s); row != nil {
+			issuers = append(issuers, row.Issuer)
+		}
+	}
+	for _, id := range c.Untracked {
+		if issuer, o := x.findUntrackedIssuer(id.KID); o.OK() {
+			issuers = append(issuers, issuer)
+		}
+	}
+	return issuers
+}
+
+// MissingReferencePermission checks the permissions that a change needs on objects other than its
+// target, and explains the first that p lacks. Without it, a role that is limited to some keys could
+// borrow the trust in others.
+func (r rows) MissingReferencePermission(p *lifecycle.Principal, body command.Body) string {
+	switch c := body.(type) {
+	case *command.CreateKey:
+		return cmp.Or(custodyDenial(p, c.Sharing, c.Name, c.Issuer), r.tokenIssuerDenial(p, c.Purpose, &c.Policy))
+	case *command.CreateIssuer:
+		return cmp.Or(custodyDenial(p, c.Key.Sharing, c.Key.Name, c.Parent), termsDenial(p, c.Parent, lifecycle.IssuerTerms{}, c.Terms))
+	case *command.PrepareVersion:
+		keys := []lifecycle.KeyID{c.Key}
+		if k := r.Key(c.Key); k != nil {
+			keys = append(keys, k.Issuer)
+		}
+		if is := r.Issuer(c.Key); is != nil {
+			keys = append(keys, is.Parent)
+		}
+		return custodyDenial(p, c.Sharing, keys...)
+	case *command.CrossSignRoot:
+		return CertifierDenial(p, c.By)
+	case *command.MoveIssuer:
+		return CertifierDenial(p, c.Parent)
+	case *command.SetIssuer:
+		if is := r.Issuer(c.Issuer); is != nil {
+			return termsDenial(p, is.Parent, is.IssuerTerms, c.Terms)
+		}
+	case *command.SetPolicy:
+		if k := r.Key(c.Key); k != nil && (k.Policy.Issuer != c.Policy.Issuer || !k.Policy.Publish) {
+			return r.tokenIssuerDenial(p, k.Purpose, &c.Policy)
+		}
+	}
+	return ""
+}
+
+// custodyDenial applies to a command that creates a shared version. Whoever chooses the escrow key
+// or supplies the key can sign outside the cluster, so the permission is also required on the issuer
+// that certifies it.
+func custodyDenial(p *lifecycle.Principal, sharing *command.Sharing, keys ...lifecycle.KeyID) string {
+	if sharing == nil {
+		return ""
+	}
+	for _, key := range keys {
+		if why := denial(p, permission.KeyCustody, key); key != "" && why != "" {
+			return "shared custody requires an admin: " + why
+		}
+	}
+	if why := denial(p, permission.NodeEdit, ""); sharing.Provenance == lifecycle.Adopted && why != "" {
+		return "adoption can reach any object in the key stores: " + why
+	}
+	return ""
+}
+
+// CertifierDenial explains why p may not have an issuer sign a CA certificate, or returns "".
+func CertifierDenial(p *lifecycle.Principal, issuer lifecycle.KeyID) string {
+	if why := denial(p, permission.IssuerEdit, issuer); why != "" {
+		return "a CA certificate from " + string(issuer) + " requires permission on that issuer: " + why
+	}
+	return ""
+}
+
+func termsDenial(p *lifecycle.Principal, parent lifecycle.KeyID, old, next lifecycle.IssuerTerms) string {
+	if why := CertifierDenial(p, parent); why != "" && parent != "" && !SameCertifiedTerms(old, next) {
+		return why
+	}
+	// An account without a binding is a credential of the principal, like a token.
+	if c := next.ACMEChallenges; c != nil && !bytes.Equal(command.Marshal(c), command.Marshal(old.ACMEChallenges)) {
+		if why := denial(p, permission.TokenEdit, ""); why != "" {
+			return "ACME challenges let clients act as " + c.Principal + ": " + why
+		}
+	}
+	return ""
+}
+
+// SameCertifiedTerms compares the settings that a parent signs into an issuer's CA certificates.
+func SameCertifiedTerms(a, b lifecycle.IssuerTerms) bool {
+	certified := func(t lifecycle.IssuerTerms) []byte {
+		return command.Marshal(lifecycle.IssuerTerms{CommonName: t.CommonName, Organization: t.Organization, PathLen: t.PathLen, Names: t.Names, CAValidity: t.CAValidity})
+	}
+	return bytes.Equal(certified(a), certified(b))
+}
+
+// tokenIssuerDenial requires permission on every key that is already published at the policy's
+// discovery path, because the verifiers of those keys would trust this one too.
+func (r rows) tokenIssuerDenial(p *lifecycle.Principal, purpose lifecycle.Purpose, policy *lifecycle.Policy) (why string) {
+	path, ok := discoveryPath(purpose, policy)
+	if !ok {
+		return ""
+	}
+	ascend(r.hot, TableKeys, "", func(k *lifecycle.Key) bool {
+		if other, ok := discoveryPath(k.Purpose, &k.Policy); ok && other == path && denial(p, permission.KeyPolicy, k.ID) != "" {
+			why = "the token issuer " + policy.Issuer + " has the same path as that of a key that " + p.Name +
+				" may not manage: choose another path, or have an operator of all keys run the command"
+		}
+		return why == ""
+	})
+	return why
+}
+
+// discoveryPath returns the path below which OpenID discovery serves a key. The host does not
+// separate two issuers, because a proxy may rewrite it: see publish.FindTokenIssuer. It avoids
+// net/url, whose results change between Go releases.
+func discoveryPath(purpose lifecycle.Purpose, policy *lifecycle.Policy) (path string, published bool) {
+	scheme, rest, _ := strings.Cut(policy.Issuer, ":")
+	if !purpose.SignsTokens() || !policy.Publish || !strings.EqualFold(scheme, "https") {
+		return "", false
+	}
+	if i := strings.IndexAny(rest, "?#"); i >= 0 {
+		rest = rest[:i]
+	}
+	if authority, ok := strings.CutPrefix(rest, "//"); ok {
+		rest = authority
+	}
+	if i := strings.IndexByte(rest, '/'); i >= 0 {
+		path = rest[i:]
+	}
+	return strings.TrimSuffix(percentDecode(path), "/"), true
+}
+
+func percentDecode(s string) string {
+	var out []byte
+	for i := 0; i < len(s); i++ {
+		if s[i] == '%' && i+2 < len(s) {
+			if b, err := strconv.ParseUint(s[i+1:i+3], 16, 8); err == nil {
+				out, i = append(out, byte(b)), i+2
+				continue
+			}
+		}
+		out = append(out, s[i])
+	}
+	return string(out)
+}

@@ -1,0 +1,180 @@
+package state
+
+import (
+	"slices"
+
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/sshsig"
+)
+
+// checkCaller verifies that the actor signed this command, for this cluster, epoch and base, and
+// has the permissions for it. A request id executes only once, which prevents replays.
+func (x *tx) checkCaller(body command.Body) Outcome {
+	if c, ok := body.(*command.BeginEpoch); ok {
+		return x.checkEpochSignature(c)
+	}
+	actor := x.head.Actor
+	if len(x.head.Signatures) != 1 || x.head.RequestID == "" {
+		return refuse(SignatureRequired, "", "this change requires the caller's signature, and it has none")
+	}
+	p := x.principal(actor)
+	if p == nil {
+		return refuse(SignatureRequired, "", "the change is signed in the name of %s, which does not exist or was revoked", actor)
+	}
+	key, err := sshsig.ClaimedSigner(x.head.Signatures[0])
+	if err != nil {
+		return refuse(SignatureRequired, "", "cannot read the signature of the change: %v", err)
+	}
+	if !slices.Contains(sshKeys(p), key) && !slices.Contains(p.Certs, key.SPKIHash()) {
+		return refuse(SignatureRequired, "", "the change is signed with %s, which is not a key of %s or was removed", key.Fingerprint(), actor)
+	}
+	statement, err := x.change(body).Statement()
+	if err != nil {
+		return refuse(Invalid, "", "%v", err)
+	}
+	if sshsig.Verify(key, command.ChangeNamespace, statement, x.head.Signatures[0]) != nil {
+		return refuse(SignatureRequired, "", "the signature is for another change, request, cluster or epoch, or what it changes was modified after signing")
+	}
+	if why := x.missingPermission(p, body); why != "" {
+		return refuse(SignatureRequired, "", "%s", why)
+	}
+	x.statement = statement
+	return Outcome{}
+}
+
+// change returns the command as its actor has to sign it.
+func (x *tx) change(body command.Body) *command.Change {
+	c := x.Cluster()
+	inner, _ := command.Requested(body) // Check has opened the plan
+	return &command.Change{Cluster: c.ID, Epoch: c.Epoch, Actor: x.head.Actor, RequestID: x.head.RequestID, Base: x.base(inner), Body: body,
+		NodeName: func(id lifecycle.NodeID) string {
+			if n := x.Node(id); n != nil {
+				return n.Name
+			}
+			return ""
+		}}
+}
+
+// base returns the revision and content of what a command replaces or depends on.
+func (x *tx) base(body command.Body) (b command.Base) {
+	table, key := baseRow(body)
+	if table != "" {
+		b.Revision = x.revision(table, key)
+	}
+	if old := x.replaced(body); old != nil {
+		b.Content = command.Marshal(old)
+	}
+	if n := x.Node(lifecycle.NodeID(key)); n != nil && table == TableNodes {
+		b.Content = command.Marshal(&command.NodeBase{Voter: n.Voter, Signer: n.Signer, Removed: n.Status == lifecycle.Removed})
+	}
+	if c, ok := body.(*command.ReleaseCertificates); ok {
+		b.Content = command.Marshal(x.holdTimes(c))
+	}
+	return b
+}
+
+// baseRow returns the hot row whose next revision voids a signed command, or "" if there is none.
+func baseRow(body command.Body) (Table, string) {
+	switch c := body.(type) {
+	case *command.SetSettings:
+		return TableCluster, clusterKey
+	case *command.AddPrincipal:
+		return TablePrincipals, c.Principal.Name
+	case *command.AddIDP:
+		return TableIDPs, c.Name
+	case *command.SetPolicy:
+		return TableKeys, string(c.Key)
+	case *command.ResumeRotation:
+		return TableKeys, string(c.Key)
+	case *command.ResumeVersion:
+		return TableVersions, versionKey(c.Key, c.Version)
+	case *command.ScheduleDestroy:
+		return TableVersions, versionKey(c.Key, c.Version)
+	case *command.SetIssuer:
+		return TableIssuers, string(c.Issuer)
+	case *command.BindCACert:
+		return TableIssuers, string(c.Issuer)
+	case *command.MoveIssuer:
+		return TableIssuers, string(c.Issuer)
+	case *command.SetProfile:
+		return TableProfiles, c.Name
+	case *command.DropProfile:
+		return TableProfiles, c.Name
+	case *command.UpdateConsumer:
+		return TableConsumers, c.Consumer.Name
+	case *command.SetNodeRoles:
+		return TableNodes, string(c.ID)
+	case *command.SetNodeStatus:
+		return TableNodes, string(c.ID)
+	case *command.AcknowledgeJournalLoss:
+		return TableNodes, string(c.Node)
+	case *command.AddJoinToken:
+		return TableNodes, string(c.Place.Replaces)
+	}
+	return "", ""
+}
+
+// BaseReads returns the rows on which the signature of a command depends. With them in Header.Reads,
+// a concurrent change ends as a Conflict, and is not reported as a forged entry.
+func (v *View) BaseReads(body command.Body) []command.RowRef {
+	table, key := baseRow(body)
+	if table == "" {
+		return nil
+	}
+	return []command.RowRef{{Table: string(table), Key: key, Rev: v.tx().revision(table, key)}}
+}
+
+// holdTimes returns when each certificate was put on hold, so that a release cannot end a later hold.
+func (x *tx) holdTimes(c *command.ReleaseCertificates) []lifecycle.Instant {
+	times := make([]lifecycle.Instant, len(c.Serials)+len(c.Untracked))
+	for i, s := range c.Serials {
+		if row := x.certificate(s); row != nil && row.Revocation != nil {
+			times[i] = row.Revocation.At
+		}
+	}
+	for i, id := range c.Untracked {
+		if row := x.untracked(id); row != nil {
+			times[len(c.Serials)+i] = row.At
+		}
+	}
+	return times
+}
+
+// canSignChanges reports whether a principal with these credentials may be able to sign. The state
+// has only the hash of a client certificate's key, so it assumes a supported key type.
+func canSignChanges(sshKeys, certs []string) bool { return len(sshKeys)+len(certs) > 0 }
+
+// checkSigningAdminRemains rejects a change that leaves no admin who can sign changes.
+func (x *tx) checkSigningAdminRemains(body command.Body) Outcome {
+	if k := body.Kind(); k != command.KindAddPrincipal && k != command.KindRevokePrincipal || !x.requiresSignatures() {
+		return Outcome{}
+	}
+	if slices.ContainsFunc(list[lifecycle.Principal](x.freeze(), TablePrincipals, ""), func(p *lifecycle.Principal) bool {
+		return p.RevokedAt == 0 && administers(p.Grants) && canSignChanges(p.SSHKeys, p.Certs)
+	}) {
+		return Outcome{}
+	}
+	return refuse(IllegalTransition, "", "no admin of all keys would be left who can sign changes: first run chancery principal grant ADMIN --ssh-key FILE")
+}
+
+// ChangeOf returns a command as its actor has to sign it in this state.
+func (v *View) ChangeOf(cmd *command.Command) (*command.Change, error) {
+	x, file := v.dryRunTx(cmd)
+	c := x.change(cmd.Body)
+	return c, file.err
+}
+
+// CheckSignatures rejects a command that lacks the proof that its class demands.
+func (v *View) CheckSignatures(cmd *command.Command) Outcome {
+	if !v.requiresSignatures() && len(cmd.Header.Signatures) == 0 && !turnsOnSignatures(cmd.Body) {
+		return Outcome{}
+	}
+	x, file := v.dryRunTx(cmd)
+	x.clock = max(x.clock, cmd.Header.At)
+	o := x.checkClass(cmd.Body)
+	if file.err != nil {
+		return refuse(Conflict, "", "cannot check the signature: %v", file.err)
+	}
+	return o
+}
