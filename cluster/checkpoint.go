@@ -15,7 +15,7 @@ import (
 // keepCheckpoints compares the states of the voters. The leader marks an index, collects
 // the voters' digests at that index, and records the digest that a majority including
 // itself has. A node with another digest stops when it applies the record. A leader in the
-// minority stops itself.
+// minority stops itself. From format 5 on, the record carries those voters' signatures.
 func (n *Node) keepCheckpoints(ctx context.Context) {
 	for {
 		every := lifecycle.DefaultSettings().CheckpointEvery
@@ -51,7 +51,7 @@ func (n *Node) checkpoint(ctx context.Context) {
 		if _, err := n.confirm.call(ctx); err != nil {
 			return
 		}
-		if n.compare(mark) {
+		if n.compare(ctx, mark) {
 			return
 		}
 		select {
@@ -64,7 +64,7 @@ func (n *Node) checkpoint(ctx context.Context) {
 
 // compare counts the voters with each digest at the mark. done is true if there is nothing
 // to wait for.
-func (n *Node) compare(mark state.Mark) (done bool) {
+func (n *Node) compare(ctx context.Context, mark state.Mark) (done bool) {
 	voters := n.voters()
 	agree, differ := []lifecycle.NodeID{n.ID}, map[string]int{}
 	for _, r := range n.peers.reports(n.Elapsed(), n.Wall()) {
@@ -84,11 +84,17 @@ func (n *Node) compare(mark state.Mark) (done bool) {
 			return true
 		}
 	}
-	if 2*len(agree) > len(voters) {
-		n.proposeSystem(&command.RecordCheckpoint{MarkIndex: mark.Index, LogSize: mark.LogSize, Root: mark.Root, Digest: mark.Digest, Voters: agree})
-		return true
+	record := checkpointAt(mark)
+	record.Voters = agree
+	var signatures [][]byte
+	if c := n.View().Cluster(); 2*len(agree) > len(voters) && c.Format >= command.Format5 && n.Key != nil {
+		signatures = n.signCheckpoint(ctx, c, record)
 	}
-	return false
+	if 2*len(record.Voters) <= len(voters) {
+		return false
+	}
+	n.proposeSystem(record, signatures...)
+	return true
 }
 
 // outvoted stops a leader whose state differs from that of the majority.

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"os"
@@ -18,6 +17,7 @@ import (
 
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger"
+	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -138,12 +138,11 @@ func (l *lab) member(id lifecycle.NodeID) *member {
 }
 
 func (l *lab) newMember() *member {
-	var raw [32]byte
-	rand.Read(raw[:])
+	key := ledgertest.NodeKey(rand.Text())
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	name := fmt.Sprint("n", len(l.members))
-	m := &member{lab: l, id: lifecycle.NodeID(hex.EncodeToString(raw[:])), name: name, root: filepath.Join(l.root, name)}
+	m := &member{lab: l, id: lifecycle.NodeID(ledgertest.KeyHash(key)), key: key, name: name, root: filepath.Join(l.root, name)}
 	l.members = append(l.members, m)
 	return m
 }

@@ -132,8 +132,8 @@ func (n *Node) catchUpClock() {
 
 // proposeSystem proposes a command of the cluster itself. After a failure the next tick
 // tries again. It reports whether the command needs no further attempt.
-func (n *Node) proposeSystem(body command.Body) bool {
-	cmd := &command.Command{Body: body, Header: command.Header{At: lifecycle.Instant(n.Wall().UnixMilli()), Actor: "system", Node: n.ID}}
+func (n *Node) proposeSystem(body command.Body, signatures ...[]byte) bool {
+	cmd := &command.Command{Body: body, Header: command.Header{At: lifecycle.Instant(n.Wall().UnixMilli()), Actor: "system", Node: n.ID, Signatures: signatures}}
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
 	o, err := n.Propose(ctx, cmd)

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"crypto"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -18,6 +19,7 @@ import (
 type member struct {
 	lab  *lab
 	id   lifecycle.NodeID
+	key  crypto.Signer
 	name string
 	root string
 
@@ -66,7 +68,7 @@ func (m *member) tryStart() error {
 		l.network.isolate(m, false)
 	}
 	n, err := Start(Config{
-		ID: m.id, Dir: m.dir, Address: m.name, Seeds: m.seeds, Peers: caller{m}, Streams: l.network.attach(m),
+		ID: m.id, Key: m.key, Dir: m.dir, Address: m.name, Seeds: m.seeds, Peers: caller{m}, Streams: l.network.attach(m),
 		Logger:  slog.New(slog.NewTextHandler(&l.record, &slog.HandlerOptions{Level: slog.LevelDebug})).With("at", m.name),
 		Elapsed: m.elapsed, Wall: m.wall, Fatal: m.fatal, Hint: m.heard, RaftTimeout: l.timeout, CommitTimeout: l.commit, RefreshEvery: l.refresh,
 		Clock: m.clock, WaitForReleases: m.waitForReleases, Hold: func() string { return text(&m.hold) },

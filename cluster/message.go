@@ -27,6 +27,8 @@ type ConfirmReq struct {
 	Nonce  string           `json:"nonce"`
 	Term   uint64           `json:"term"`
 	Leader lifecycle.NodeID `json:"leader"`
+
+	SignMark *MarkSignatureReq `json:"sign_mark,omitempty"` // from Format 5 on
 }
 
 // ConfirmResp answers it. Node, Server and Nonce must match the question. A rebuilt node
@@ -40,6 +42,8 @@ type ConfirmResp struct {
 	// Quiet is how long this voter has confirmed no earlier term, see lease.Voter; from Format 4
 	// on, because older nodes refuse unknown fields. 0 = unknown.
 	Quiet time.Duration `json:"quiet_ns,omitempty"`
+
+	Mark MarkSignature `json:"mark,omitzero"` // only in response to SignMark
 }
 
 // ReadIndexReq asks the leader which index a reader must have applied to see every write

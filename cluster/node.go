@@ -3,6 +3,7 @@ package cluster
 import (
 	"cmp"
 	"context"
+	"crypto"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -28,6 +29,7 @@ import (
 // Config configures a Node. The comments name the defaults of zero durations.
 type Config struct {
 	ID      lifecycle.NodeID
+	Key     crypto.Signer // the identity key, whose hash is ID; signed_changes=required needs it
 	Dir     *disk.Dir
 	Archive *archive.Dir // nil = a new one for the directory in Dir
 	Streams Streams      // raft's connections
