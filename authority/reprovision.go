@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/chancery-project/chancery/authority/access"
-	"github.com/chancery-project/chancery/authority/rotation"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -170,7 +169,7 @@ func whyNoNewVersion(v *state.View, k *lifecycle.Key, n *lifecycle.Node, gone []
 	switch {
 	case !slices.Contains(gone, k.Active):
 		return "only versions that sign no more", ""
-	case v.Version(k.ID, k.Active).Shared != nil && !rotation.Replenishes(v, v.Version(k.ID, k.Active)):
+	case v.Version(k.ID, k.Active).Shared != nil && !v.Replenishes(v.Version(k.ID, k.Active)):
 		return "it is shared, and verifiers may have pinned its public key", fmt.Sprintf("chancery key share %s --node %s --request FILE", k.ID, n.Name)
 	case k.Custody == lifecycle.Singleton:
 		if is := v.Issuer(k.ID); is != nil && is.Kind == lifecycle.RootIssuer {

@@ -1,6 +1,7 @@
 package rotation
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -58,38 +59,24 @@ func (p *planner) unreadyHint(v *lifecycle.Version, i *lifecycle.Instance, node 
 	return "chancery node show " + node
 }
 
-// Replenishes reports whether a version is rotated automatically when it loses holders. That is
-// safe only for an intermediate CA of this cluster, because verifiers trust its parent and not its
-// public key.
-func Replenishes(view *state.View, v *lifecycle.Version) bool {
-	is := view.Issuer(v.Key)
-	return v.Provenance() == lifecycle.Dealt && v.State == lifecycle.Active && is != nil && is.Kind == lifecycle.IssuingIssuer
-}
-
 // planReplenish rotates a shared intermediate that has fewer holders than it was given, once a
 // signer can take the free place. A node whose copy failed or was revoked does not count as such a
 // signer, so the rotation does not repeat.
 func (p *planner) planReplenish(k *lifecycle.Key, v *lifecycle.Version, versions []*lifecycle.Version) bool {
-	if v.Shared == nil || !Replenishes(p.view, v) || k.Pause != nil || rotationOpen(v, versions) || p.draw == nil {
+	if v.Shared == nil || !p.view.Replenishes(v) || k.Pause != nil || state.RotationInProgress(v, versions) || p.draw == nil {
 		return false
 	}
-	planned, left := 0, 0
-	for _, old := range versions {
-		if old.Shared != nil {
-			planned = max(planned, old.Shared.Planned)
-		}
-	}
-	for _, i := range p.view.Instances(k.ID, v.Number) {
-		if i.Condition == lifecycle.Ready || i.Condition == lifecycle.Pending {
-			left++
-		}
-	}
+	left, planned := p.view.HolderCount(v)
 	holders := p.holders(k)
 	if left >= planned || !slices.ContainsFunc(holders, func(n *lifecycle.Node) bool { return p.needsNewVersion(v, n) }) {
 		return false
 	}
 	why := fmt.Sprintf("version %d has %d of %d holders left", v.Number, left, planned)
 	intents, reads := p.intents(holders)
+	for _, n := range p.signers { // a copy that returns in the meantime makes the step unnecessary
+		absent := &lifecycle.Instance{Key: k.ID, Version: v.Number, Node: n.ID}
+		reads = append(reads, state.RefInstance(cmp.Or(p.view.Instance(k.ID, v.Number, n.ID), absent)))
+	}
 	p.add(&command.PrepareVersion{Key: k.ID, Version: k.Newest + 1, Instances: intents, Comment: why}, why, append(reads, state.RefKey(k), state.RefVersion(v))...)
 	return true
 }

@@ -180,7 +180,7 @@ func (p *planner) explainActive(k *lifecycle.Key, active *lifecycle.Version, ver
 	if k.Pause != nil {
 		pr.WaitsFor = append(pr.WaitsFor, waitForResume(k))
 	}
-	pr.Next, pr.EarliestAt = "prepare", scheduledAt(k, active)
+	pr.Next, pr.EarliestAt = "prepare", state.RotationDueAt(k, active)
 	if len(p.holders(k)) == 0 {
 		pr.WaitsFor = append(pr.WaitsFor, Wait{Kind: "node", Detail: "no node that may hold an instance signs", Hint: "chancery node list"})
 	}
@@ -199,7 +199,7 @@ func (p *planner) explainRetired(k *lifecycle.Key, v *lifecycle.Version) (pr Pro
 		pr.Phase, pr.Next, pr.EarliestAt = Destroying, "erase", v.DestroyAt
 	case v.State == lifecycle.Deactivated && v.InTrustSet():
 		return p.explainVerified(k, v), true
-	case v.State == lifecycle.Deactivated && v.Withdrawn && k.Policy.DestroyRetired && !v.Kept && v.Revocation == nil:
+	case state.DestroyedByPolicy(k, v):
 		pr.Phase, pr.Next = Withdrawn, "destroy"
 		if k.Pause != nil {
 			pr.WaitsFor = append(pr.WaitsFor, waitForResume(k))

@@ -266,7 +266,7 @@ func (p *planner) planActive(k *lifecycle.Key, v *lifecycle.Version) {
 // addInstances plans instances for nodes that joined after the version was prepared.
 // Existing kids do not change.
 func (p *planner) addInstances(k *lifecycle.Key, v *lifecycle.Version, instances []*lifecycle.Instance) {
-	if k.Custody != lifecycle.Distributed || v.Shared != nil || p.draw == nil {
+	if !state.PlansInstances(k, v) || p.draw == nil {
 		return
 	}
 	var lacking []*lifecycle.Node
@@ -294,7 +294,7 @@ func (p *planner) intents(nodes []*lifecycle.Node) (intents []command.Intent, re
 // planSuccessor prepares the next version early enough, so that its lead has passed when
 // the active one is due for replacement.
 func (p *planner) planSuccessor(k *lifecycle.Key, v *lifecycle.Version, versions []*lifecycle.Version) {
-	if k.Policy.RotateEvery == 0 || k.Pause != nil || rotationOpen(v, versions) || !p.due(scheduledAt(k, v)) {
+	if k.Policy.RotateEvery == 0 || k.Pause != nil || state.RotationInProgress(v, versions) || !p.due(state.RotationDueAt(k, v)) {
 		return
 	}
 	holders := p.holders(k)
@@ -304,18 +304,6 @@ func (p *planner) planSuccessor(k *lifecycle.Key, v *lifecycle.Version, versions
 	intents, reads := p.intents(holders)
 	p.add(&command.PrepareVersion{Key: k.ID, Version: k.Newest + 1, Instances: intents},
 		fmt.Sprintf("version %d is due for rotation every %s", v.Number, k.Policy.RotateEvery), append(reads, state.RefKey(k), state.RefVersion(v))...)
-}
-
-func scheduledAt(k *lifecycle.Key, active *lifecycle.Version) lifecycle.Instant {
-	return active.ActivatedAt.Add(k.Policy.RotateEvery - k.Policy.Lead)
-}
-
-// rotationOpen reports whether a rotation is in progress: a version waits for activation,
-// or a suspended successor of the active one needs a decision.
-func rotationOpen(active *lifecycle.Version, versions []*lifecycle.Version) bool {
-	return slices.ContainsFunc(versions, func(v *lifecycle.Version) bool {
-		return v.State == lifecycle.PreActivation || v.State == lifecycle.Suspended && v.Number > active.Number
-	})
 }
 
 // holders returns the nodes that get instances of a new version.

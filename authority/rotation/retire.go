@@ -47,12 +47,9 @@ func (p *planner) whyWithdraw(k *lifecycle.Key, g state.Gate) string {
 	return fmt.Sprintf("its verify window of %s is over", k.Policy.VerifyWindow)
 }
 
-// shouldDestroy reports whether the plan destroys the version: it has passed through the
-// whole plan or was rolled back, nobody cancelled an earlier destruction, and no rule
-// requires approvals.
+// shouldDestroy reports whether the plan schedules the destruction of the version now.
 func (p *planner) shouldDestroy(k *lifecycle.Key, v *lifecycle.Version) bool {
-	return k.Policy.DestroyRetired && k.Pause == nil && v.State == lifecycle.Deactivated && v.Withdrawn && !v.Kept && v.Revocation == nil &&
-		!p.needsApproval(k, v)
+	return state.DestroyedByPolicy(k, v) && k.Pause == nil && !p.needsApproval(k, v)
 }
 
 // needsApproval reports whether a rule requires approvals for the destruction of the
