@@ -258,7 +258,7 @@ func (s *Service) draft(m signing.Authorization, j *issuance) ([]byte, error) {
 	}
 	now := s.now()
 	j.draft, err = ca.Draft(pki.Order{Request: j.request, Requester: callerRequester(m.View, m.Key.ID, j.Caller), Profile: profile,
-		Serial: s.newSerial(), Now: now, TTL: j.ttlFrom(now), Unstored: j.unstored != nil, AllowCA: isCA})
+		Serial: s.newSerial().Tagged(j.Caller.Principal, profile.Name), Now: now, TTL: j.ttlFrom(now), Unstored: j.unstored != nil, AllowCA: isCA})
 	if err != nil {
 		return nil, refuseDraft(j.Issuer, err)
 	}

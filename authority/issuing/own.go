@@ -45,7 +45,7 @@ func (s *Service) issueOwn(ctx context.Context, v *state.View, w ownCertificate)
 		verb: "cert." + w.profile, ca: w.parent}
 	st := signing.Structure{Verb: j.verb,
 		Make: func(m signing.Authorization) ([]byte, error) {
-			if j.draft, err = w.draft(ca, s.newSerial()); err != nil {
+			if j.draft, err = w.draft(ca, s.newSerial().Tagged(j.Caller.Principal, w.profile)); err != nil {
 				return nil, refuseDraft(j.Issuer, err)
 			}
 			d, hash := j.draft, w.hash

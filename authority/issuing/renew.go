@@ -70,7 +70,8 @@ func (s *Service) Renew(ctx context.Context, r Renewal) (is *Issued, err error) 
 	return is.withWarnings(req, csr), err
 }
 
-// checkRenewal finds the certificate to renew and checks the proof.
+// checkRenewal finds the certificate to renew and checks the proof. Apply does not verify a CA's
+// signature, so the record counts only once this node has.
 func (s *Service) checkRenewal(v *state.View, r *Renewal) (*lifecycle.Certificate, *x509.Certificate, error) {
 	old, err := v.Certificate(r.Serial)
 	if err != nil {
@@ -94,15 +95,49 @@ func (s *Service) checkRenewal(v *state.View, r *Renewal) (*lifecycle.Certificat
 	if err := r.verify(cert, now); err != nil {
 		return nil, nil, err
 	}
+	if err := s.verifyRecorded(v, old, cert); err != nil {
+		return nil, nil, err
+	}
+	revocation, err := revocationOf(v, old)
 	switch {
-	case old.Revocation != nil:
-		return nil, nil, authority.Refuse(state.CertificateRevoked, "chancery cert issue", "certificate %s was revoked at %s (%s)", r.Serial, old.Revocation.At, old.Revocation.Reason)
-	case old.CA:
+	case err != nil:
+		return nil, nil, err
+	case revocation != nil:
+		return nil, nil, authority.Refuse(state.CertificateRevoked, "chancery cert issue", "certificate %s was revoked at %s (%s)", r.Serial, revocation.At, revocation.Reason)
+	case old.CA || cert.IsCA:
 		return nil, nil, authority.Refuse(state.CertificateRefused, "chancery cert sign --profile "+old.Profile, "a CA certificate cannot be renewed with its key alone")
 	case now > old.NotAfter:
 		return nil, nil, authority.Refuse(state.CertificateExpired, "chancery cert issue", "certificate %s ended at %s: it can no longer ask for itself", r.Serial, old.NotAfter)
 	}
 	return old, cert, nil
+}
+
+// verifyRecorded checks that the CA key in a certificate's row has signed it.
+func (s *Service) verifyRecorded(v *state.View, row *lifecycle.Certificate, cert *x509.Certificate) error {
+	if ca := v.CACertByKID(row.IssuerKID); ca != nil {
+		parent, err := pki.ParseCA(ca.DER)
+		if err != nil {
+			return fmt.Errorf("read the CA certificate of %s: %w", ca.KID, err)
+		}
+		if parent.CheckSignature(cert.SignatureAlgorithm, cert.RawTBSCertificate, cert.Signature) == nil {
+			return nil
+		}
+	}
+	s.Logger.Error("the log has a certificate that its CA did not sign; a leader may be compromised", "serial", row.Serial, "issuer", row.Issuer, "index", row.Index)
+	return authority.Refuse(state.CertificateRefused, "chancery cert revoke "+row.Serial.String(),
+		"cannot renew certificate %s: it is recorded, but issuer %s did not sign it", row.Serial, row.Issuer)
+}
+
+// revocationOf returns a certificate's revocation or hold, including one from before it had a row.
+func revocationOf(v *state.View, row *lifecycle.Certificate) (*lifecycle.CertRevocation, error) {
+	if row.Revocation != nil {
+		return row.Revocation, nil
+	}
+	r, err := v.Untracked(lifecycle.UntrackedID{KID: row.IssuerKID, Serial: lifecycle.NewRawSerial(row.Serial[:])})
+	if r == nil {
+		return nil, err
+	}
+	return &r.CertRevocation, nil
 }
 
 // verify checks that the proof is recent and was made with the key of cert.

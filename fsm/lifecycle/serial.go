@@ -1,6 +1,7 @@
 package lifecycle
 
 import (
+	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
 	"strings"
@@ -12,7 +13,7 @@ const SerialBytes = 20
 // Serial is the serial number of a certificate of this cluster, big endian: one byte 0x01,
 // which keeps it positive and of constant length, the time in milliseconds (48 bits), and 104
 // random bits. It is unique for all issuers. Serial numbers sort by time, so new certificates
-// are appended to the tables.
+// are appended to the tables. In an X.509 certificate, Tagged replaces 40 of the random bits.
 type Serial [SerialBytes]byte
 
 // NewSerial makes a serial number from an instant and 104 bits of crypto/rand.
@@ -22,6 +23,21 @@ func NewSerial(at Instant, random [13]byte) (s Serial) {
 		s[1+i] = byte(uint64(at) >> (40 - 8*i))
 	}
 	copy(s[7:], random[:])
+	return s
+}
+
+// The bytes of a serial number that hold its tag.
+const serialTagStart, serialTagEnd = 7, 12
+
+// Tagged returns the serial number with a digest of the certificate's requester and profile in
+// place of the first 40 random bits. The CA's signature then covers both, although the certificate
+// contains neither name.
+func (s Serial) Tagged(requester, profile string) Serial {
+	b := append(make([]byte, 0, 256), "chancery-serial/1\n"...)
+	b = append(append(b, s[:serialTagStart]...), s[serialTagEnd:]...)
+	b = append(append(append(b, requester...), '\n'), profile...)
+	sum := sha256.Sum256(b)
+	copy(s[serialTagStart:serialTagEnd], sum[:])
 	return s
 }
 

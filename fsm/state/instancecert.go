@@ -64,6 +64,8 @@ func (x *tx) checkForInstance(name string, c *lifecycle.Certificate) Outcome {
 		return refuse(Invalid, name, "a certificate of an instance has only a common name")
 	case i.Condition != lifecycle.Ready || !v.InTrustSet():
 		return refuse(IllegalTransition, name, "the version is %s and the instance %s: it gets no certificate", v.State, i.Condition)
+	case i.Certificate != nil && i.Certificate.Revocation != nil && x.requiresSignatures():
+		return refuse(CertificateRevoked, name, "the instance's certificate was revoked, so it gets no other: chancery key rotate %s", k.ID)
 	}
 	return Outcome{}
 }

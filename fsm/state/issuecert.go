@@ -89,6 +89,9 @@ func (x *tx) checkMayIssue(node *lifecycle.Node, it *command.IssueItem) Outcome 
 	if it.DeadlineAt <= x.clock || it.DeadlineAt > x.clock.Add(MaxIntentLife) {
 		return refuse(Invalid, name, "it would have to be recorded by %s: allowed are %s from now", it.DeadlineAt, MaxIntentLife)
 	}
+	if x.requiresSignatures() && !it.SSH() && it.Serial != it.Serial.Tagged(it.Requester, it.Profile) {
+		return refuse(Invalid, name, "the serial number was not created for the requester %s and the profile %s", it.Requester, it.Profile)
+	}
 	if o := x.checkNotRequested(it); !o.OK() {
 		return o
 	}
