@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -21,7 +22,7 @@ func (f *fixture) noted() bool {
 	if err != nil {
 		f.t.Fatal(err)
 	}
-	return len(entries) > 0
+	return slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() != destructionsFile })
 }
 
 func TestErasureWithEvidence(t *testing.T) {

@@ -87,7 +87,8 @@ type Reconciler struct {
 	collected        []holding                               // by generate, for makePairs
 	transfers        map[lifecycle.CKAID]*transferAttempt    // by transfer ID
 	registration     registration
-	idle             time.Duration // in this pass, waiting for the leader
+	destructions     map[string]destruction // by CKA_ID; replaced, never changed in place
+	idle             time.Duration          // in this pass, waiting for the leader
 	seen             seen
 }
 
@@ -129,6 +130,10 @@ func Open(c Config) (*Reconciler, error) {
 	r.Log = cmp.Or(r.Log, slog.Default())
 	if r.firstSeen, err = n.sightings(); err != nil {
 		r.Log.Warn("orphans of the key store count as seen first at this start", "err", err)
+	}
+	if _, err := n.load(destructionsFile, &r.destructions); err != nil {
+		r.destructions = nil
+		r.Log.Warn("cannot read when destructions were scheduled; their destroy_wait starts again", "err", err)
 	}
 	return r, nil
 }
@@ -221,6 +226,7 @@ func (r *Reconciler) pass(ctx context.Context) time.Duration {
 	r.queued, r.outdated = false, false
 	r.provisionUrgent(ctx, view)
 	mine := r.holdings(view)
+	r.observeDestructions(mine)
 	if full || r.missingGivenUp(mine) {
 		clear(r.sent) // report again what may have been lost
 		r.inventory(ctx, view, mine)
@@ -263,6 +269,8 @@ func (r *Reconciler) reconcileInstance(ctx context.Context, view *state.View, h 
 		}
 	}
 	switch {
+	case h.toErase() && r.postponeErasure(view, h):
+		return false
 	case h.toErase():
 		r.notePause(h, r.erase(ctx, h))
 	case h.toMake() && (r.outdated || r.waitsForOthers(view, h)):
