@@ -28,6 +28,8 @@ type localCopy struct {
 	failure error // of the last attempt to restore it
 	retryAt time.Time
 	deleted bool
+
+	postponed bool // the state has deleted it too early
 }
 
 // Maintain makes one pass over this node's files, and returns the delay until the next one.
@@ -172,9 +174,23 @@ func (s *Service) remove(a *lifecycle.Archive, c *localCopy) {
 	if c.deleted {
 		return
 	}
+	if !s.pastRetention(a) {
+		if !c.postponed {
+			s.Log.Warn("keeping an archive file that the cluster has deleted, because it is not past certificate_retention on this node's clock", "file", a.FileName())
+		}
+		c.postponed = true
+		return
+	}
 	if err := os.Remove(s.Dir.Path(a)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		s.Log.Warn("cannot delete an archive file that is past retention", "err", err)
 		return
 	}
 	*c = localCopy{deleted: true}
+}
+
+// pastRetention reports whether this node may delete a file that the state has deleted. If changes
+// must be signed, its own clock has to agree, because a leader can advance the cluster's.
+func (s *Service) pastRetention(a *lifecycle.Archive) bool {
+	settings := s.Ledger.View().Cluster().Settings
+	return !settings.RequiresSignatures() || settings.CertificateRetention > 0 && s.now() > a.LastExpiry.Add(settings.CertificateRetention)
 }
