@@ -76,7 +76,7 @@ func (p *Peer) BindCACert(ctx context.Context, c *command.BindCACert) (state.Out
 	if err := checkName(p.s.View(), c); err != nil {
 		return state.Outcome{}, err
 	}
-	return p.s.proposeAs(ctx, "node:"+n.Name, c)
+	return p.s.proposeStatement(ctx, n, c, p.signature)
 }
 
 // AnnounceResponder registers the key with which the node signs OCSP responses.
@@ -96,7 +96,7 @@ func (p *Peer) BindResponder(ctx context.Context, c *command.BindResponder) (sta
 	} else if cert == nil || cert.Node != p.id {
 		return state.Outcome{}, &Denied{"the responder certificate was not signed by node " + n.Name}
 	}
-	return p.s.proposeAs(ctx, "node:"+n.Name, c)
+	return p.s.proposeStatement(ctx, n, c, p.signature)
 }
 
 // AllocateCRL reserves the number of the CRL that the node's instance signs next.

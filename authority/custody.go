@@ -339,7 +339,7 @@ func (p *Peer) AnnounceTransportKey(ctx context.Context, c *command.AnnounceTran
 	if key, err := envelope.ParseRecipient(c.SPKI); err != nil || key.N.BitLen() != hsm.TransportBits {
 		return state.Outcome{}, Refuse(state.Invalid, "", "a transport key must be RSA with %d bits", hsm.TransportBits)
 	}
-	return p.s.proposeAs(ctx, "node:"+n.Name, c)
+	return p.s.proposeStatement(ctx, n, c, p.signature)
 }
 
 // DealKey records a shared key that the node has generated, and its envelopes.
@@ -355,7 +355,7 @@ func (p *Peer) DealKey(ctx context.Context, c *command.DealKey) (state.Outcome, 
 	if kid, err := kidOf(c.SPKI, k.Alg, k.Bits); err != nil || kid != c.KID {
 		return state.Outcome{}, Refuse(state.Invalid, "", "the dealt public key must be a %s key with the kid %.60q", k.Alg, c.KID)
 	}
-	return p.s.proposeAs(ctx, "node:"+n.Name, c)
+	return p.s.proposeStatement(ctx, n, c, p.signature)
 }
 
 // CloseTransfer records that the node cannot receive a shared key.

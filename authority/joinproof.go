@@ -5,10 +5,13 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/binary"
+	"fmt"
 	"slices"
 
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/sshsign"
+	"github.com/chancery-project/chancery/fsm/state"
 )
 
 // JoinMACKey derives the key of a join token from its secret. From format 5 on it is an Ed25519
@@ -19,10 +22,14 @@ func JoinMACKey(secret [16]byte) [32]byte {
 }
 
 // JoinProof proves possession of a join token, and binds it to everything that the new node says
-// about itself. It is an HMAC, for tokens of earlier formats, followed by an Ed25519 signature.
+// about itself. It is an HMAC, for tokens of earlier formats, followed by an SSH signature of
+// command.JoinStatement, which Apply verifies too.
 func JoinProof(macKey [32]byte, clusterID string, n command.NodeRecord) []byte {
-	message := joinMessage(clusterID, n)
-	return append(joinMAC(macKey[:], message), ed25519.Sign(ed25519.NewKeyFromSeed(macKey[:]), message)...)
+	signature, err := sshsign.SignWith(ed25519.NewKeyFromSeed(macKey[:]), command.NodeNamespace, command.JoinStatement(clusterID, n))
+	if err != nil {
+		panic(fmt.Errorf("sign the join request: %w", err)) // an Ed25519 key in memory cannot fail
+	}
+	return append(joinMAC(macKey[:], joinMessage(clusterID, n)), signature...)
 }
 
 // Proof returns the proof with which node n joins. It omits the signature unless the token needs
@@ -54,9 +61,16 @@ func validJoinProof(t *lifecycle.JoinToken, clusterID string, n command.NodeReco
 	if len(proof) < sha256.Size {
 		return false
 	}
-	message, mac, signature := joinMessage(clusterID, n), proof[:sha256.Size], proof[sha256.Size:]
-	if len(t.PublicKey) == ed25519.PublicKeySize {
-		return ed25519.Verify(t.PublicKey, message, signature)
+	if len(t.PublicKey) > 0 {
+		return state.JoinSigned(t, clusterID, n, proof[sha256.Size:])
 	}
-	return len(t.MACKey) == sha256.Size && hmac.Equal(joinMAC(t.MACKey, message), mac)
+	return len(t.MACKey) == sha256.Size && hmac.Equal(joinMAC(t.MACKey, joinMessage(clusterID, n)), proof[:sha256.Size])
+}
+
+// joinSignatures returns the Header.Signatures of JoinNode for a valid proof.
+func joinSignatures(t *lifecycle.JoinToken, proof []byte) [][]byte {
+	if len(t.PublicKey) == 0 {
+		return nil
+	}
+	return [][]byte{proof[sha256.Size:]}
 }

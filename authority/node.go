@@ -83,17 +83,26 @@ func (s *Service) Join(ctx context.Context, tokenID string, record command.NodeR
 		return state.Outcome{}, err
 	}
 	join := &command.JoinNode{TokenID: tokenID, Node: record}
+	signed := func() *command.Command {
+		cmd := s.commandOf("node:"+record.Name, join)
+		cmd.Header.Signatures = joinSignatures(t, proof)
+		return cmd
+	}
 	if t.Place.Replaces != "" && t.UsedBy == "" {
 		// Anything that refuses the new node must be found now, except that the old node is
 		// still a member.
-		if o := state.DryRun(v, s.commandOf("node:"+record.Name, join)); !o.OK() && o.Code != state.IllegalTransition {
+		if o := state.DryRun(v, signed()); !o.OK() && o.Code != state.IllegalTransition {
 			return o, o.Err()
 		}
 		if err := s.removeReplaced(ctx, t, record.Name); err != nil {
 			return state.Outcome{}, err
 		}
 	}
-	o, err := s.proposeAs(ctx, "node:"+record.Name, join)
+	cmd := signed()
+	if o := state.DryRun(s.View(), cmd); !o.OK() {
+		return o, o.Err()
+	}
+	o, err := s.propose(ctx, cmd)
 	if err != nil {
 		return o, err
 	}

@@ -17,10 +17,12 @@ type Peer struct {
 	s      *Service
 	id     lifecycle.NodeID
 	remote string
+
+	signature []byte // see WithSignature
 }
 
 // Peer returns the requests of a node whose TLS key the caller has verified.
-func (s *Service) Peer(id lifecycle.NodeID, remote string) *Peer { return &Peer{s, id, remote} }
+func (s *Service) Peer(id lifecycle.NodeID, remote string) *Peer { return &Peer{s: s, id: id, remote: remote} }
 
 // identify checks that this node leads and that the caller is a member that asks about itself.
 func (p *Peer) identify(ctx context.Context, verb string, about lifecycle.NodeID) (*lifecycle.Node, error) {
@@ -61,7 +63,7 @@ func (p *Peer) propose(ctx context.Context, verb string, about lifecycle.NodeID,
 	if err != nil {
 		return state.Outcome{}, err
 	}
-	return p.s.proposeAs(ctx, "node:"+n.Name, c)
+	return p.s.proposeStatement(ctx, n, c, p.signature)
 }
 
 // BindInstance registers the key pair that a node has generated. verify checks the proof of
@@ -79,7 +81,7 @@ func (p *Peer) BindInstance(ctx context.Context, c *command.BindInstance, verify
 	if err := verify(k, v.Cluster().ID); err != nil {
 		return state.Outcome{}, &Denied{fmt.Sprintf("the proof of possession of %s/%d from %s does not hold: %v", c.Key, c.Version, n.Name, err)}
 	}
-	return p.s.proposeAs(ctx, "node:"+n.Name, c)
+	return p.s.proposeStatement(ctx, n, c, p.signature)
 }
 
 // ReportCondition records that an instance of the node was lost or found again.
@@ -101,16 +103,19 @@ func (p *Peer) UpdateNode(ctx context.Context, c *command.UpdateNode) (state.Out
 		return state.Outcome{}, err
 	}
 	if c.Incarnation == "" || c.Incarnation == n.Incarnation {
-		return p.s.proposeAs(ctx, "node:"+n.Name, c)
+		return p.s.proposeStatement(ctx, n, c, p.signature)
 	}
 	if err := p.s.checkOtherVoter(n); err != nil {
 		return state.Outcome{}, err
 	}
+	cmd, o, err := p.s.prepareStatement(n, c, p.signature)
+	if err != nil {
+		return o, err
+	}
 	if err := p.s.members.RemoveServer(ctx, n.ServerID()); err != nil {
 		return state.Outcome{}, fmt.Errorf("remove the old server: %w", err)
 	}
-	o, err := p.s.proposeAs(ctx, "node:"+n.Name, c)
-	if err != nil {
+	if o, err = p.s.commitStatement(ctx, cmd); err != nil {
 		return o, err
 	}
 	fresh := p.s.View().Node(p.id)

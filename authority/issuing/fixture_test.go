@@ -98,8 +98,15 @@ func build(t testing.TB) *fixture {
 // buildWithFormat makes it in a cluster of another format.
 func buildWithFormat(t testing.TB, format uint64) *fixture {
 	t.Helper()
-	f := &fixture{t: t, ledger: ledgertest.New(t), store: hsmtest.NewFault(hsmtest.Soft(t))}
-	ledgertest.GenesisIn(t, f.ledger, format, "n1", "node2")
+	l := ledgertest.New(t)
+	ledgertest.GenesisIn(t, l, format, "n1", "node2")
+	return buildOn(t, l)
+}
+
+// buildOn creates the fixture in an existing cluster.
+func buildOn(t testing.TB, l *ledgertest.Ledger) *fixture {
+	t.Helper()
+	f := &fixture{t: t, ledger: l, store: hsmtest.NewFault(hsmtest.Soft(t))}
 	f.log = &node{w: f}
 	f.restart()
 	f.recover()

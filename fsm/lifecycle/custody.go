@@ -115,6 +115,9 @@ type Transfer struct {
 	ClosedAt Instant `cbor:"14,keyasint,omitempty"`
 	Failure  string  `cbor:"15,keyasint,omitempty"` // why it was closed; "" = because of another node
 	Cleaned  bool    `cbor:"16,keyasint,omitempty"` // the key store has nothing left of it
+
+	// Announcement lets a client verify that TransportKey is the node's. It is nil until then.
+	Announcement *NodeSignature `cbor:"17,keyasint,omitempty"`
 }
 
 // Open reports whether the transfer is in progress.

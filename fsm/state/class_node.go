@@ -1,8 +1,167 @@
 package state
 
-import "github.com/chancery-project/chancery/fsm/command"
+import (
+	"cmp"
+	"slices"
 
-// checkNode verifies a command of ClassNode.
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/sshsig"
+)
+
+// checkNode verifies a command of ClassNode. It returns SignatureRequired only if an honest leader's
+// dry run would have failed too: the leader lists the base row in Header.Reads, and every other
+// precondition has a code of its own.
 func (x *tx) checkNode(body command.Body) Outcome {
-	return refuse(SignatureRequired, body.Kind().String(), "the command lacks the proof that its class requires")
+	if c, ok := body.(*command.JoinNode); ok {
+		return x.checkJoinSignature(c)
+	}
+	base, _, ok := x.StatementBase(body)
+	if !ok {
+		return refuse(SignatureRequired, body.Kind().String(), "nodes do not sign this command")
+	}
+	authors, o := x.authors(body)
+	if !o.OK() {
+		return o
+	}
+	for _, n := range x.signingNodes(command.NodeStatement(x.Cluster().ID, base, body)) {
+		if slices.Contains(authors, n.ID) {
+			return x.checkIssuerSignature(body)
+		}
+	}
+	return refuse(SignatureRequired, body.Kind().String(),
+		"the responsible node has not signed the command for this cluster, epoch and revision: the node retries by itself if the command is its own")
+}
+
+// authors returns the nodes that may sign a command.
+func (x *tx) authors(body command.Body) ([]lifecycle.NodeID, Outcome) {
+	member := func(id lifecycle.NodeID) ([]lifecycle.NodeID, Outcome) {
+		_, o := x.findMember(id)
+		return []lifecycle.NodeID{id}, o
+	}
+	switch c := body.(type) {
+	case *command.UpdateNode:
+		return member(c.ID)
+	case *command.AnnounceResponder:
+		return member(c.Node)
+	case *command.BindInstance:
+		return member(c.Node)
+	case *command.ReportCondition:
+		return member(c.Node)
+	case *command.ConfirmErased:
+		return member(c.Node)
+	case *command.AnnounceTransportKey:
+		return member(c.Node)
+	case *command.DealKey:
+		return member(c.Dealer)
+	case *command.ConfirmCleanup: // a node cleans up the key store that it has taken over
+		if successors := x.memberIDs(func(n *lifecycle.Node) bool { return n.Predecessor == c.Node }); len(successors) > 0 {
+			return append(successors, c.Node), Outcome{}
+		}
+		return member(c.Node)
+	case *command.RecordIDPKeys:
+		return x.memberIDs(func(*lifecycle.Node) bool { return true }), Outcome{}
+	case *command.BindCACert, *command.BindResponder:
+		cert, o := x.certification(body)
+		if !o.OK() {
+			return nil, o
+		}
+		return member(cert.node)
+	}
+	return nil, Outcome{}
+}
+
+// memberIDs returns the nodes that match and have not been removed.
+func (x *tx) memberIDs(match func(*lifecycle.Node) bool) (ids []lifecycle.NodeID) {
+	for _, n := range list[lifecycle.Node](x.hot, TableNodes, "") {
+		if n.Status != lifecycle.Removed && match(n) {
+			ids = append(ids, n.ID)
+		}
+	}
+	return ids
+}
+
+// certification is the certificate that a command binds, and who is supposed to have signed it.
+type certification struct {
+	der  []byte
+	node lifecycle.NodeID
+	alg  lifecycle.Algorithm
+	spki []byte // of the signing key
+}
+
+// certification describes the certificate of a BindCACert or BindResponder.
+func (x *tx) certification(body command.Body) (certification, Outcome) {
+	if c, ok := body.(*command.BindResponder); ok {
+		return x.recordedCertification(c.Serial)
+	}
+	c := body.(*command.BindCACert)
+	is := x.Issuer(c.Issuer)
+	switch {
+	case is == nil:
+		return certification{}, refuse(IssuerNotFound, string(c.Issuer), "no such issuer")
+	case is.Kind == lifecycle.ExternalIssuer:
+		return certification{}, refuse(SignatureRequired, string(c.Issuer), "only an admin can import the CA certificate of an external issuer: chancery issuer import %s", c.Issuer)
+	case is.Kind == lifecycle.RootIssuer:
+		k, _, i, o := x.findInstance(c.Issuer, c.Version, c.Node)
+		if !o.OK() {
+			return certification{}, o
+		}
+		return certification{c.DER, c.Node, k.Alg, i.SPKI}, o
+	}
+	facts, err := lifecycle.ReadCertificate(c.DER)
+	if err != nil {
+		return certification{}, refuse(Invalid, string(c.Issuer), "%v", err)
+	}
+	serial, _ := lifecycle.SerialOf(facts.Serial) // signedBy compares the recorded certificate with c.DER
+	return x.recordedCertification(serial)
+}
+
+// recordedCertification describes a recorded certificate. Records carry no signature, so the leader
+// may have invented this one.
+func (x *tx) recordedCertification(serial lifecycle.Serial) (certification, Outcome) {
+	cert := x.certificate(serial)
+	if cert == nil || x.holder(cert.IssuerKID) == nil {
+		return certification{}, refuse(CertificateNotFound, serial.String(), "no certificate with this serial is recorded")
+	}
+	holder := x.holder(cert.IssuerKID)
+	node := cmp.Or(cert.Signer, holder.Node)
+	k, _, i, o := x.findInstance(holder.Key, holder.Version, node)
+	if !o.OK() {
+		return certification{}, o
+	}
+	return certification{x.coldGet(TableCertDERs, serialKey(serial)), node, k.Alg, i.SPKI}, o
+}
+
+// checkIssuerSignature verifies the certificate that a command binds, if it binds one. The node's
+// signature is not enough, because a faulty node can claim to hold an adopted CA key.
+func (x *tx) checkIssuerSignature(body command.Body) Outcome {
+	if k := body.Kind(); k != command.KindBindCACert && k != command.KindBindResponder {
+		return Outcome{}
+	}
+	c, o := x.certification(body)
+	if o.OK() && !lifecycle.CertificateSignedBy(c.der, c.alg, c.spki) {
+		return refuse(SignatureRequired, body.Kind().String(), "the certificate was not signed by its issuer's key")
+	}
+	return o
+}
+
+// checkJoinSignature verifies that the holder of the join token has signed the node's record.
+func (x *tx) checkJoinSignature(c *command.JoinNode) Outcome {
+	t := get[lifecycle.JoinToken](x.hot, TableJoinTokens, c.TokenID)
+	switch {
+	case t == nil:
+		return refuse(TokenNotFound, c.TokenID, "no such join token: create one with `chancery node token`")
+	case len(t.PublicKey) == 0:
+		return refuse(SignatureRequired, c.TokenID, "the join token was created before format %d and cannot sign: create a new one with `chancery node token`", command.Format5)
+	case !slices.ContainsFunc(x.head.Signatures, func(s []byte) bool { return JoinSigned(t, x.Cluster().ID, c.Node, s) }):
+		return refuse(SignatureRequired, c.TokenID, "the node's record is not signed with this join token: run `chancery join` again")
+	}
+	return Outcome{}
+}
+
+// JoinSigned reports whether signature is that of the join token's key over the node's record.
+func JoinSigned(t *lifecycle.JoinToken, cluster string, n command.NodeRecord, signature []byte) bool {
+	// The SSH wire encoding of an Ed25519 key (RFC 8709, section 4).
+	key, err := sshsig.ParseKey(append([]byte("\x00\x00\x00\x0bssh-ed25519\x00\x00\x00\x20"), t.PublicKey...))
+	return err == nil && sshsig.Verify(key, command.NodeNamespace, command.JoinStatement(cluster, n), signature) == nil
 }

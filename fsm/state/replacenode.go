@@ -33,12 +33,12 @@ func (x *tx) checkReplacedLeft(t *lifecycle.JoinToken) Outcome {
 
 // inherited returns the predecessor's instance whose key pair the node has, nil if there is
 // none.
-func (x *tx) inherited(c *command.BindInstance) *lifecycle.Instance {
-	n := x.Node(c.Node)
+func (r rows) inherited(c *command.BindInstance) *lifecycle.Instance {
+	n := r.Node(c.Node)
 	if n == nil || n.Status == lifecycle.Removed || n.Predecessor == "" {
 		return nil
 	}
-	old := x.Instance(c.Key, c.Version, n.Predecessor)
+	old := r.Instance(c.Key, c.Version, n.Predecessor)
 	if old == nil || old.CKAID != c.CKAID || old.KID != c.KID || !bytes.Equal(old.SPKI, c.SPKI) {
 		return nil
 	}

@@ -173,7 +173,7 @@ func (x *tx) announceTransportKey(c *command.AnnounceTransportKey) Outcome {
 		return o
 	case old.TransportKey == nil:
 		t, hash := *old, sha256.Sum256(c.SPKI)
-		t.TransportKey = c.SPKI
+		t.TransportKey, t.Announcement = c.SPKI, x.nodeSignature(c)
 		x.putTransfer(t)
 		x.record(Leaf{Kind: EventTransferAnnounced, Key: t.Key, Version: t.Version, Node: t.Node, Digest: hex.EncodeToString(hash[:])})
 	case !bytes.Equal(old.TransportKey, c.SPKI):
