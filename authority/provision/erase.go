@@ -47,6 +47,8 @@ func (r *Reconciler) destroy(ctx context.Context, h holding) (string, error) {
 		return r.evidenceOfAbsence(ctx, h, begun)
 	case err != nil:
 		return "", err
+	case h.i.KID == "" && checkOwner(r.Ledger.View(), o, h.i.Key, h.i.Version) != nil:
+		return "never generated here: its CKA_ID belongs to another key pair, which is left alone", nil
 	case h.i.KID != "" && !bytes.Equal(o.SPKI, h.i.SPKI):
 		return "", fmt.Errorf("the key pair under its CKA_ID has another public key and is left alone: %w", hsm.ErrMismatch)
 	}

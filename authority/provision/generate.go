@@ -113,7 +113,7 @@ func (r *Reconciler) makePair(ctx context.Context, view *state.View, h holding) 
 			return m, unacceptable{err}
 		}
 	}
-	o, err := r.findOrGenerate(ctx, h)
+	o, err := r.findOrGenerate(ctx, view, h)
 	if err != nil {
 		return m, err
 	}
@@ -139,7 +139,7 @@ func (r *Reconciler) makePair(ctx context.Context, view *state.View, h holding) 
 		return m, err
 	}
 	fault.Reached(fault.PairMade)
-	return made{h, Binding{bind, proof}}, nil
+	return made{h, Binding{Bind: bind, Proof: proof}}, nil
 }
 
 // checkPair checks a key pair before it is bound: its token must protect it, and the key's
@@ -169,12 +169,18 @@ func (r *Reconciler) prove(ctx context.Context, view *state.View, h holding, bin
 
 // findOrGenerate returns the key pair with the intent's CKA_ID. It makes one if the key
 // store says that there is none.
-func (r *Reconciler) findOrGenerate(ctx context.Context, h holding) (hsm.Object, error) {
+func (r *Reconciler) findOrGenerate(ctx context.Context, view *state.View, h holding) (hsm.Object, error) {
 	o, err := r.find(ctx, h.i.CKAID)
+	if err == nil {
+		return o, r.checkGeneratedFor(view, o, h.i)
+	}
 	if !errors.Is(err, hsm.ErrNotFound) {
 		return o, err
 	}
 	if err := r.stillPending(ctx, h); err != nil {
+		return hsm.Object{}, err
+	}
+	if err := r.noteGeneration(view, h.i); err != nil {
 		return hsm.Object{}, err
 	}
 	ctx, cancel := withDeviceTimeout(ctx)
@@ -183,8 +189,7 @@ func (r *Reconciler) findOrGenerate(ctx context.Context, h holding) (hsm.Object,
 	if r.Store.Driver() != hsm.DriverSoft {
 		defer func() { r.noteDuration(h.k, time.Since(began)) }()
 	}
-	o, err = r.Store.Generate(ctx, hsm.Spec{ID: hsm.ObjectID(h.i.CKAID), Alg: h.k.Alg, Bits: h.k.Bits,
-		Label: fmt.Sprintf("%s/%d", h.i.Key, h.i.Version)})
+	o, err = r.Store.Generate(ctx, hsm.Spec{ID: hsm.ObjectID(h.i.CKAID), Alg: h.k.Alg, Bits: h.k.Bits, Label: labelOf(h.i.Key, h.i.Version)})
 	if err != nil {
 		return o, fmt.Errorf("generate key pair: %w", err)
 	}

@@ -130,7 +130,7 @@ func (r *Reconciler) proveInherited(ctx context.Context, view *state.View, h hol
 	}
 	bind := command.BindInstance{Key: h.i.Key, Version: h.i.Version, Node: self.ID, CKAID: h.i.CKAID, SPKI: h.i.SPKI, KID: h.i.KID, Driver: r.Store.Driver(), Attributes: said}
 	proof, err := r.prove(ctx, view, h, &bind)
-	return Binding{bind, proof}, err
+	return Binding{Bind: bind, Proof: proof}, err
 }
 
 // bindInherited registers several key pairs with one request.

@@ -15,6 +15,9 @@ const MaxBindings = 64
 type Binding struct {
 	Bind  command.BindInstance `json:"bind"`
 	Proof Proof                `json:"proof"`
+
+	// Signature is the node's signature of Bind, which the Reporter adds from format 5 on.
+	Signature []byte `json:"signature,omitempty"`
 }
 
 // maxRequests is how many requests with full room may be on their way. A node far from the leader

@@ -23,6 +23,7 @@ const dealerDelay = 5 * time.Second
 type transferAttempt struct {
 	backoff  pause
 	dealable time.Time // since when the key could be dealt; zero = not yet
+	started  bool      // this process has begun to generate the transport key
 }
 
 // transferStep is one step of a transfer. Each is safe to repeat after a crash.
@@ -100,7 +101,9 @@ func (r *Reconciler) nextStep(view *state.View, t *lifecycle.Transfer, a *transf
 	case t.Envelope != nil:
 		return r.receive
 	case t.TransportKey == nil && r.mayAnnounce(view, t, v):
-		return r.announce
+		return func(ctx context.Context, view *state.View, t *lifecycle.Transfer) error {
+			return r.announce(ctx, view, t, a)
+		}
 	case t.TransportKey == nil:
 		r.queued = true
 	case v.Shared.SPKI == nil && r.mayDeal(view, v, a):
@@ -166,10 +169,10 @@ func (r *Reconciler) custodian() (hsm.Custodian, error) {
 
 func specOf(view *state.View, t *lifecycle.Transfer) hsm.Spec {
 	k := view.Key(t.Key)
-	return hsm.Spec{ID: hsm.ObjectID(t.CKAID), Alg: k.Alg, Bits: k.Bits, Label: fmt.Sprintf("%s/%d", t.Key, t.Version)}
+	return hsm.Spec{ID: hsm.ObjectID(t.CKAID), Alg: k.Alg, Bits: k.Bits, Label: labelOf(t.Key, t.Version)}
 }
 
-func (r *Reconciler) announce(ctx context.Context, view *state.View, t *lifecycle.Transfer) error {
+func (r *Reconciler) announce(ctx context.Context, view *state.View, t *lifecycle.Transfer, a *transferAttempt) error {
 	store, err := r.custodian()
 	if err != nil {
 		return err
@@ -178,6 +181,16 @@ func (r *Reconciler) announce(ctx context.Context, view *state.View, t *lifecycl
 	if err := r.Store.Check(spec.Alg, spec.Bits); err != nil {
 		return err
 	}
+	if err := checkTransferID(view, t); err != nil {
+		return err
+	}
+	// A transport key that a restore has orphaned would open the envelope of another key.
+	if distrustsLeader(view) && !a.started {
+		if err := store.DestroyTransportKey(ctx, spec.ID); err != nil {
+			return fmt.Errorf("destroy stale transport key: %w", err)
+		}
+	}
+	a.started = true
 	spki, err := store.TransportKey(ctx, spec.ID)
 	if errors.Is(err, hsm.ErrExists) { // a former holder still has its copy
 		o, err := r.find(ctx, t.CKAID)
@@ -248,13 +261,18 @@ func (r *Reconciler) receive(ctx context.Context, view *state.View, t *lifecycle
 // bindCopy proves possession of a shared key and makes this node a holder.
 func (r *Reconciler) bindCopy(ctx context.Context, view *state.View, v *lifecycle.Version, id lifecycle.CKAID, o hsm.Object) error {
 	h, self := holding{v: v, k: view.Key(v.Key)}, view.Node(r.Ledger.NodeID())
+	if !h.adopted() {
+		if err := checkOwner(view, o, v.Key, v.Number); err != nil {
+			return err
+		}
+	}
 	said, err := h.checkObject(r.Store.Driver(), self.Name, o)
 	if err != nil {
 		return err
 	}
 	bind := command.BindInstance{Key: v.Key, Version: v.Number, Node: self.ID, CKAID: id, SPKI: v.Shared.SPKI, KID: v.Shared.KID, Driver: r.Store.Driver(), Attributes: said}
 	// The leader's error does not say whether a retry can help, so find that out first.
-	if o := state.DryRun(view, &command.Command{Header: command.Header{At: view.Clock(), Actor: "node:" + self.Name}, Body: &bind}); o.Code == state.Conflict {
+	if o, _ := state.Preview(view, &command.Command{Header: command.Header{At: view.Clock(), Actor: "node:" + self.Name}, Body: &bind}); o.Code == state.Conflict {
 		return o.Err()
 	} else if !o.OK() {
 		return unacceptable{o.Err()}
@@ -264,7 +282,7 @@ func (r *Reconciler) bindCopy(ctx context.Context, view *state.View, v *lifecycl
 		return err
 	}
 	r.setQuarantine(&lifecycle.Instance{Key: v.Key, Version: v.Number, CKAID: id}, "")
-	if err := r.Reporter.Bind(ctx, []Binding{{bind, proof}})[0]; err != nil {
+	if err := r.Reporter.Bind(ctx, []Binding{{Bind: bind, Proof: proof}})[0]; err != nil {
 		return fmt.Errorf("bind the shared key: %w", err)
 	}
 	if s := r.State(); s.Missing+s.Orphans > 0 {
@@ -298,7 +316,7 @@ func (r *Reconciler) cleanUp(ctx context.Context, view *state.View, t *lifecycle
 	if t.SPKI != nil && !bound && t.Epoch == view.Cluster().Epoch {
 		o, err := r.find(ctx, t.CKAID)
 		// A crash in Receive can leave only the public object, which Find does not report.
-		if errors.Is(err, hsm.ErrNotFound) || err == nil && bytes.Equal(o.SPKI, t.SPKI) {
+		if errors.Is(err, hsm.ErrNotFound) || err == nil && bytes.Equal(o.SPKI, t.SPKI) && checkOwner(view, o, t.Key, t.Version) == nil {
 			err = r.destroyObject(ctx, t.CKAID, t.SPKI)
 		}
 		if err != nil && !errors.Is(err, hsm.ErrNotFound) {
