@@ -26,7 +26,7 @@ func (d *Daemon) startAuthority(ctx context.Context) (err error) {
 		return err
 	}
 	d.service = authority.New(authority.Config{Ledger: d.node, Members: d.node, Audit: d.journal, Gossip: d.ring, ACME: d.acmeRing, Full: d.full.Load, Offered: d.keyStoreOffers, Unavailable: d.unavailableNodes, RefreshIDP: d.refreshIDP, IDPProxy: d.config.idpProxy, Clock: time.Now, Logger: d.log})
-	d.reporter = &reporter{node: d.node, service: d.service, client: d.client}
+	d.reporter = &reporter{node: d.node, service: d.service, client: d.client, key: d.files.key.Signer(), cluster: d.files.member.ClusterID}
 	d.provision, err = provision.Open(provision.Config{Ledger: d.node, Store: d.store, Reporter: d.reporter,
 		NotesDir: filepath.Join(d.files.dir.Root(), "erasing"), Save: writeOwn, Reachable: d.nodeWorks, Clock: time.Now, Log: d.log})
 	if err != nil {

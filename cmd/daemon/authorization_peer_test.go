@@ -128,6 +128,7 @@ func (f *peerFixture) matrix() matrix {
 			c := f.view().Cluster()
 			return toJSON(t, lease.FenceRequest{Cluster: c.ID, Epoch: c.Epoch, Nonce: nonce, Index: 1, Term: f.n1.node.Leadership().Term, Leader: s.name.id()})
 		}},
+		{verb: "update-node-base", want: members, request: literal(`{}`)},
 		{verb: "update-node", want: members, otherName: true, request: func(t *testing.T, s subject) string {
 			n := f.view().Node(s.name.id())
 			return toJSON(t, command.UpdateNode{ID: n.ID, Addrs: n.Addrs, MaxFormat: n.MaxFormat, Version: n.Version, Driver: n.Driver})

@@ -50,7 +50,7 @@ func proposalBy[C any, B interface {
 		},
 		serve: func(s *peer.Server, svc *authority.Service) {
 			peer.Handle(s, verb, func(ctx context.Context, from peer.From, c C) (state.Outcome, error) {
-				return do(svc.Peer(from.Node, from.Remote), ctx, &c)
+				return do(svc.Peer(from.Node, from.Remote).WithSignature(from.Signature), ctx, &c)
 			})
 		}}
 }

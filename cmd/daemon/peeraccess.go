@@ -11,7 +11,7 @@ import (
 // RPC that is not listed here is denied.
 var quarantineVerbs = []string{
 	// It keeps replicating, and can lead while most voters are quarantined.
-	verbConfirm, verbReadIndex, verbMembers, verbFence, verbUpdateNode,
+	verbConfirm, verbReadIndex, verbMembers, verbFence, verbUpdateBase, verbUpdateNode,
 	// It reports what it has signed, lost or erased.
 	"report-condition", "confirm-erased", "confirm-cleanup", "report-seal", "report-tally", "revoke-unrecorded",
 	// Requests that were in flight. Apply rejects them, and revokes what was already signed.

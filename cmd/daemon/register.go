@@ -10,8 +10,6 @@ import (
 	"github.com/chancery-project/chancery/cluster/clock"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
-	"github.com/chancery-project/chancery/fsm/state"
-	"github.com/chancery-project/chancery/transport/peer"
 )
 
 // introduceEvery is how often a node compares its row in the log with its own data.
@@ -54,6 +52,9 @@ func (d *Daemon) registerOnce(ctx context.Context) error {
 	if want.Incarnation == "" && row.Addrs == want.Addrs && row.Region == want.Region && row.MaxFormat == want.MaxFormat && row.Version == want.Version && row.Driver == want.Driver {
 		return nil
 	}
+	if lead := d.node.Leadership(); !lead.Self && lead.Leader != "" {
+		return d.reporter.updateNode(ctx, lead.Leader, &want)
+	}
 	_, err := d.reporter.Propose(ctx, &want)
 	return err
 }
@@ -75,9 +76,7 @@ func (d *Daemon) reportIncarnation(ctx context.Context) error {
 		if id == d.node.NodeID() {
 			continue
 		}
-		ctx, cancel := context.WithTimeout(ctx, reportTimeout)
-		_, err := peer.Call[command.UpdateNode, state.Outcome](ctx, d.client, id, verbUpdateNode, d.update())
-		cancel()
+		err := d.reporter.updateNode(ctx, id, new(d.update()))
 		if err == nil {
 			return nil
 		}

@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"crypto"
 	"errors"
 	"fmt"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"github.com/chancery-project/chancery/cluster"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger"
+	"github.com/chancery-project/chancery/fsm/nodesign"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/peer"
 )
@@ -21,12 +23,19 @@ type reporter struct {
 	node    *cluster.Node
 	service *authority.Service
 	client  *peer.Client
+	key     crypto.Signer // the node's identity key
+	cluster string        // ID
 }
 
 const reportTimeout = 10 * time.Second
 
 // askLeader sends req to the leader, or returns what local answers if this node leads.
 func askLeader[Req, Resp any](ctx context.Context, r *reporter, verb string, req Req, local func(context.Context, Req) (Resp, error)) (resp Resp, err error) {
+	return askLeaderSigned(ctx, r, verb, req, nil, local)
+}
+
+// askLeaderSigned is askLeader for a request with this node's signature.
+func askLeaderSigned[Req, Resp any](ctx context.Context, r *reporter, verb string, req Req, signature []byte, local func(context.Context, Req) (Resp, error)) (resp Resp, err error) {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	switch lead := r.node.Leadership(); {
@@ -35,7 +44,7 @@ func askLeader[Req, Resp any](ctx context.Context, r *reporter, verb string, req
 	case lead.Leader == "":
 		return resp, ledger.ErrNotLeader
 	default:
-		return peer.Call[Req, Resp](ctx, r.client, lead.Leader, verb, req)
+		return peer.CallSigned[Req, Resp](ctx, r.client, lead.Leader, verb, req, signature)
 	}
 }
 
@@ -49,7 +58,11 @@ func (r *reporter) Propose(ctx context.Context, c command.Body) (state.Outcome, 
 		return state.Outcome{}, fmt.Errorf("a node cannot propose %s about itself", c.Kind())
 	}
 	p := nodeProposals[i]
-	return askLeader(ctx, r, p.verb, c, func(ctx context.Context, c command.Body) (state.Outcome, error) { return p.propose(r.self(), ctx, c) })
+	return r.sendSigned(ctx, c, func(signature []byte) (state.Outcome, error) {
+		return askLeaderSigned(ctx, r, p.verb, c, signature, func(ctx context.Context, c command.Body) (state.Outcome, error) {
+			return p.propose(r.self().WithSignature(signature), ctx, c)
+		})
+	})
 }
 
 // Bind registers several public keys with one request. Before Format 4, the leader may be of
@@ -62,9 +75,7 @@ func (r *reporter) Bind(ctx context.Context, list []provision.Binding) []error {
 		}
 		return errs
 	}
-	refused, err := askLeader(ctx, r, verbBindAll, list, func(ctx context.Context, list []provision.Binding) ([]string, error) {
-		return bindAll(ctx, r.self(), list)
-	})
+	refused, err := r.bindSigned(ctx, list)
 	if err == nil && len(refused) != len(list) {
 		err = fmt.Errorf("%d answers for %d key pairs", len(refused), len(list))
 	}
@@ -77,6 +88,19 @@ func (r *reporter) Bind(ctx context.Context, list []provision.Binding) []error {
 		}
 	}
 	return errs
+}
+
+// bindSigned signs the bindings and sends them. The reconciler retries those whose base was stale.
+func (r *reporter) bindSigned(ctx context.Context, list []provision.Binding) (refused []string, err error) {
+	v, signed := r.node.View(), slices.Clone(list)
+	for i := range signed {
+		if signed[i].Signature, err = nodesign.Sign(r.key, v, &signed[i].Bind); err != nil {
+			return nil, err
+		}
+	}
+	return askLeader(ctx, r, verbBindAll, signed, func(ctx context.Context, list []provision.Binding) ([]string, error) {
+		return bindAll(ctx, r.self(), list)
+	})
 }
 
 // recordSignatures records signatures of strict keys through the leader.

@@ -32,6 +32,7 @@ const (
 	verbJournal   = "read-ledger" // as older nodes call it
 	verbRescue    = "rescue-principal"
 
+	verbUpdateBase = "update-node-base"
 	verbUpdateNode = "update-node"
 
 	verbRenewStatus = "renew-status"
@@ -63,6 +64,9 @@ func serveVerbs(s *peer.Server, n *cluster.Node, svc *authority.Service, i *node
 	peer.Handle(s, verbBindAll, func(ctx context.Context, from peer.From, list []provision.Binding) ([]string, error) {
 		return bindAll(ctx, svc.Peer(from.Node, from.Remote), list)
 	})
+	peer.Handle(s, verbUpdateBase, func(ctx context.Context, from peer.From, _ empty) (*lifecycle.StatementBase, error) {
+		return svc.Peer(from.Node, from.Remote).UpdateBase(ctx)
+	})
 	serveLostEntries(s, n)
 	for _, p := range nodeProposals {
 		p.serve(s, svc)
@@ -91,7 +95,7 @@ func serveVerbs(s *peer.Server, n *cluster.Node, svc *authority.Service, i *node
 }
 
 func bind(ctx context.Context, p *authority.Peer, b provision.Binding) (state.Outcome, error) {
-	return p.BindInstance(ctx, &b.Bind, func(k *lifecycle.Key, clusterID string) error {
+	return p.WithSignature(b.Signature).BindInstance(ctx, &b.Bind, func(k *lifecycle.Key, clusterID string) error {
 		return provision.CheckProof(k, clusterID, &b.Bind, b.Proof)
 	})
 }

@@ -12,6 +12,7 @@ package peer
 import (
 	"bytes"
 	"context"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -30,13 +31,20 @@ import (
 const (
 	maxBodyBytes = 256 << 10 // the largest answer is a bundle of CA certificates
 	pathPrefix   = "/peer/v1/"
+
+	signatureHeader = "Chancery-Node-Signature" // in base64
 )
+
+// ErrUnknownVerb is returned by Call if the node's release does not have the RPC.
+var ErrUnknownVerb = errors.New("the node does not support this request")
 
 // From is the calling node, as the TLS handshake has verified it.
 type From struct {
 	Node    lifecycle.NodeID
 	Remote  string
 	Expired bool // its certificate is outside its validity period
+
+	Signature []byte // what the caller passed to CallSigned, unverified; nil = none
 }
 
 // Server serves the calls of other nodes.
@@ -73,6 +81,13 @@ func Handle[Req, Resp any](s *Server, verb string, fn func(ctx context.Context, 
 		if s.Authorize != nil {
 			if err := s.Authorize(from, verb); err != nil {
 				writeError(w, fmt.Errorf("%w: %w", errDenied, err))
+				return
+			}
+		}
+		if encoded := r.Header.Get(signatureHeader); encoded != "" {
+			var err error
+			if from.Signature, err = base64.StdEncoding.DecodeString(encoded); err != nil {
+				writeError(w, fmt.Errorf("decode %s: %w", signatureHeader, err))
 				return
 			}
 		}
@@ -152,6 +167,11 @@ func (c *Client) Close() { c.http.CloseIdleConnections() }
 // Call sends a request to a node. If the node refuses, the error is an *Error and wraps the
 // ledger's sentinel error, if there is one.
 func Call[Req, Resp any](ctx context.Context, c *Client, node lifecycle.NodeID, verb string, req Req) (resp Resp, err error) {
+	return CallSigned[Req, Resp](ctx, c, node, verb, req, nil)
+}
+
+// CallSigned is Call with a signature, which the handler finds in From. It may be nil.
+func CallSigned[Req, Resp any](ctx context.Context, c *Client, node lifecycle.NodeID, verb string, req Req, signature []byte) (resp Resp, err error) {
 	body, err := json.Marshal(req)
 	if err != nil {
 		return resp, fmt.Errorf("encode %s: %w", verb, err)
@@ -161,11 +181,17 @@ func Call[Req, Resp any](ctx context.Context, c *Client, node lifecycle.NodeID, 
 		return resp, fmt.Errorf("call %s: %w", verb, err)
 	}
 	r.Header.Set("Content-Type", "application/json")
+	if signature != nil {
+		r.Header.Set(signatureHeader, base64.StdEncoding.EncodeToString(signature))
+	}
 	answer, err := c.http.Do(r)
 	if err != nil {
 		return resp, fmt.Errorf("call %s of node %s: %w", verb, node.Short(), err)
 	}
 	defer answer.Body.Close()
+	if answer.StatusCode == http.StatusNotFound {
+		return resp, fmt.Errorf("call %s of node %s: status %d: %w", verb, node.Short(), answer.StatusCode, ErrUnknownVerb)
+	}
 	if answer.StatusCode != http.StatusOK {
 		var e Error
 		if err := decode(answer.Body, &e); err != nil {
