@@ -98,6 +98,7 @@ const (
 	Unsupported         Code = "unsupported"
 	NotAvailable        Code = "not_available"
 	NotRecorded         Code = "not_recorded"
+	IDPUnreachable      Code = "idp_unreachable"
 	ClockUnsure         Code = "clock_unsure"
 	KeystoreUnavailable Code = "keystore_unavailable"
 

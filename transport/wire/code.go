@@ -131,6 +131,7 @@ const (
 	ClockUnsure         Code = "clock_unsure"
 	Stopping            Code = "stopping"
 	NoLease             Code = "no_lease"
+	IDPUnreachable      Code = "idp_unreachable"
 	InstanceNotHere     Code = "instance_not_here"
 	BeingReplaced       Code = "being_replaced"
 	KeystoreBusy        Code = "keystore_busy"
@@ -270,6 +271,7 @@ var Codes = []CodeInfo{
 	{Stopping, http.StatusServiceUnavailable, true, "the node is stopping"},
 	{NoLease, http.StatusServiceUnavailable, true, "the node has no valid signing lease"},
 	{InstanceNotHere, http.StatusServiceUnavailable, true, "this node cannot sign with the key; try another node"},
+	{IDPUnreachable, http.StatusServiceUnavailable, true, "this node cannot fetch the identity provider's keys; try another node"},
 	{BeingReplaced, http.StatusServiceUnavailable, true, "the key is being replaced, and its new version is not ready yet"},
 	{KeystoreBusy, http.StatusServiceUnavailable, true, "the key store's queue is full"},
 	{KeystoreUnavailable, http.StatusServiceUnavailable, true, "the key store is not responding"},
