@@ -2,6 +2,7 @@ package authority
 
 import (
 	"context"
+	"crypto"
 	"crypto/sha256"
 	"encoding/base32"
 	"maps"
@@ -11,6 +12,8 @@ import (
 
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/sshsig"
+	"github.com/chancery-project/chancery/fsm/sshsign"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -20,8 +23,8 @@ import (
 // principals, it applies here too.
 
 const (
-	rescueWithin = 15 * lifecycle.Minute // from the request to the last confirmation
-	maxRescues   = 16                    // open at the same time
+	rescueWithin = command.RescueTTL // from the request to the last confirmation
+	maxRescues   = 16                // open at the same time
 )
 
 // RescueAsk requests a rescue, with Name and Cert, or confirms one, with Code only.
@@ -29,6 +32,9 @@ type RescueAsk struct {
 	Code string `json:"code"`
 	Name string `json:"name,omitempty"`
 	Cert string `json:"cert,omitempty"` // hex SHA-256 of the new admin's public key
+
+	// Signature is the node's signature over the statement of RescueState.Unsigned. From Format 5 on.
+	Signature []byte `json:"signature,omitempty"`
 }
 
 // RescueState says how far a rescue has come.
@@ -37,6 +43,10 @@ type RescueState struct {
 	By    []string `json:"by"`    // names of the nodes that have confirmed
 	Needs int      `json:"needs"` // number of confirmations needed
 	Done  bool     `json:"done"`
+
+	// Unsigned is set under signed_changes=required until the node has signed this rescue. Its
+	// confirmation counts only then; see SignRescue.
+	Unsigned *command.Rescue `json:"unsigned,omitempty"`
 }
 
 // RescueCode returns the code that people carry from one machine to the next. It depends on
@@ -55,9 +65,20 @@ type rescues struct {
 }
 
 type rescue struct {
-	ask RescueAsk
-	by  map[lifecycle.NodeID]string // names of the nodes
-	at  lifecycle.Instant
+	command.Rescue
+	by map[lifecycle.NodeID][]byte // the nodes that confirmed, with their signatures if any
+}
+
+// SignRescue signs the rescue that the leader described, if it is the one whose code root entered
+// on this node.
+func SignRescue(key crypto.Signer, v *state.View, code string, r command.Rescue, now lifecycle.Instant) ([]byte, error) {
+	if code != RescueCode(v.Cluster().ID, r.Name, r.Cert) {
+		return nil, Refuse(state.Invalid, "chancery status", "the leader sent an admin or key that does not match the code, so it may be compromised")
+	}
+	if r.At > max(now, v.Clock()).Add(rescueWithin) {
+		return nil, Refuse(state.Invalid, "check the clocks: chancery status", "the leader says that the rescue started at %s, which is in the future", r.At)
+	}
+	return sshsign.SignWith(key, command.NodeNamespace, r.Statement(v.Cluster()))
 }
 
 // Rescue handles the request or confirmation of a node on which root asked for it.
@@ -76,18 +97,24 @@ func (p *Peer) Rescue(ctx context.Context, ask RescueAsk) (RescueState, error) {
 	if made := v.PrincipalByCert(ask.Cert); ask.Cert != "" && made != nil && made.Name == ask.Name {
 		return RescueState{Name: ask.Name, Done: true}, nil
 	}
-	now, ok := p.s.rescues.confirm(ask, n, p.s.Now())
+	open, ok := p.s.rescues.confirm(v.Cluster(), ask, n.ID, max(p.s.Now(), v.Clock()))
 	if !ok {
 		return RescueState{}, Refuse(state.NotFound, "chancery principal rescue --out DIR on another voter says the code, and has to go on running",
 			"nobody asks for an admin by the code %.40q", ask.Code)
 	}
-	out := RescueState{Name: now.Name, Needs: countVoters(v)/2 + 1}
-	agreed := p.s.rescues.names(v, ask.Code)
-	if out.By = agreed; len(agreed) < out.Needs {
+	out := RescueState{Name: open.Name, Needs: len(v.Voters())/2 + 1}
+	agreed, signatures := open.confirmations(v)
+	if out.By = agreed; !slices.Contains(agreed, n.Name) {
+		out.Unsigned = &open.Rescue
+	}
+	if len(agreed) < out.Needs {
 		return out, nil
 	}
-	_, err = p.s.proposeAs(ctx, "node:"+n.Name, &command.AddPrincipal{Principal: command.PrincipalRecord{Name: now.Name, Kind: lifecycle.Person, Certs: []string{now.Cert},
-		Grants: []lifecycle.Grant{{Role: lifecycle.Admin, Keys: "*"}}}})
+	cmd := p.s.commandOf("node:"+n.Name, open.Command())
+	if len(signatures) > 0 {
+		cmd.Header.At, cmd.Header.Signatures = open.At, signatures
+	}
+	err = p.s.proposeForVoters(ctx, v, cmd)
 	if CodeOf(err) == state.ApprovalRequired {
 		return out, Refuse(state.ApprovalRequired, "ask the approvers that the rule names, chancery cluster show, or who may break the glass",
 			"a rule asks approvals for principals, and a rescue does not pass it by")
@@ -95,52 +122,50 @@ func (p *Peer) Rescue(ctx context.Context, ask RescueAsk) (RescueState, error) {
 	if err != nil {
 		return out, err
 	}
-	p.s.log.Warn("an admin was made by a rescue", "principal", now.Name, "agreed", strings.Join(agreed, ", "))
+	p.s.log.Warn("an admin was made by a rescue", "principal", open.Name, "agreed", strings.Join(agreed, ", "))
 	out.Done = true
 	return out, nil
 }
 
-func countVoters(v *state.View) (n int) {
-	for _, m := range v.Nodes() {
-		if m.Voter && m.Status != lifecycle.Removed {
-			n++
-		}
-	}
-	return n
-}
-
-// confirm adds a node's confirmation. It returns false if nobody has requested a rescue
-// with this code.
-func (r *rescues) confirm(ask RescueAsk, n *lifecycle.Node, now lifecycle.Instant) (RescueAsk, bool) {
+// confirm adds a node's confirmation and returns a copy of the rescue. It returns false if no node
+// has requested a rescue with this code.
+func (r *rescues) confirm(c *lifecycle.Cluster, ask RescueAsk, node lifecycle.NodeID, now lifecycle.Instant) (rescue, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	maps.DeleteFunc(r.open, func(_ string, old *rescue) bool { return now > old.at.Add(rescueWithin) })
+	maps.DeleteFunc(r.open, func(_ string, old *rescue) bool { return now > old.At.Add(rescueWithin) })
 	one := r.open[ask.Code]
 	if one == nil {
 		if ask.Cert == "" || len(r.open) >= maxRescues {
-			return ask, false
+			return rescue{}, false
 		}
 		if r.open == nil {
 			r.open = map[string]*rescue{}
 		}
-		one = &rescue{ask: ask, by: map[lifecycle.NodeID]string{}, at: now}
+		one = &rescue{Rescue: command.Rescue{Name: ask.Name, Cert: ask.Cert, At: now}, by: map[lifecycle.NodeID][]byte{}}
 		r.open[ask.Code] = one
 	}
-	one.by[n.ID] = n.Name
-	return one.ask, true
+	if key, err := sshsig.Signer(command.NodeNamespace, one.Statement(c), ask.Signature); err == nil && lifecycle.NodeID(key.SPKIHash()) == node {
+		one.by[node] = ask.Signature
+	} else if _, confirmed := one.by[node]; !confirmed {
+		one.by[node] = nil
+	}
+	return rescue{Rescue: one.Rescue, by: maps.Clone(one.by)}, true
 }
 
-// names returns the nodes that have confirmed and are still voters outside quarantine.
-func (r *rescues) names(v *state.View, code string) (out []string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if one := r.open[code]; one != nil {
-		for id, name := range one.by {
-			if n := v.Node(id); n != nil && n.Voter && n.Status == lifecycle.Member {
-				out = append(out, name)
-			}
+// confirmations returns the names and signatures of the nodes that have confirmed and are still
+// voters outside quarantine. Under signed_changes=required only signed confirmations count.
+func (r *rescue) confirmations(v *state.View) (names []string, signatures [][]byte) {
+	required := v.Cluster().Settings.RequiresSignatures()
+	for _, n := range v.Voters() {
+		signature, confirmed := r.by[n.ID]
+		if !confirmed || n.Status != lifecycle.Member || required && signature == nil {
+			continue
+		}
+		names = append(names, n.Name)
+		if required {
+			signatures = append(signatures, signature)
 		}
 	}
-	slices.Sort(out)
-	return out
+	slices.Sort(names)
+	return names, signatures
 }

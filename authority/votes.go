@@ -2,6 +2,7 @@ package authority
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -22,9 +23,7 @@ const (
 	maxBehind = 1000 // log entries that a node may lack when it gets a vote
 
 	// minSteady is how long a spare node must have answered before it gets a vote.
-	// maxSilence is how long a voter must have been silent before it loses its vote.
-	minSteady  = time.Minute
-	maxSilence = 15 * time.Minute
+	minSteady = time.Minute
 
 	minVoters = 3 // before a vote is moved
 )
@@ -57,9 +56,9 @@ func (a *voteAssigner) run(ctx context.Context, s *Service, v *state.View, now l
 			continue
 		}
 		if n.Vote == lifecycle.VoteSoon {
-			a.giveVote(ctx, s, n)
-		} else if from := silentVoter(s, v, n); from != nil && a.giveVote(ctx, s, n) {
-			a.takeVote(ctx, s, from)
+			a.giveVote(ctx, s, v, n)
+		} else if from := silentVoter(s, v, n); from != nil {
+			a.moveVote(ctx, s, v, from, n)
 		}
 		break // one change at a time: the next check sees its result
 	}
@@ -82,7 +81,7 @@ func silentVoter(s *Service, v *state.View, spare *lifecycle.Node) *lifecycle.No
 			continue
 		}
 		voters++
-		if n.ID != s.ledger.NodeID() && n.DrainedUntil == 0 && s.members.Heard(n.ID).Silent >= maxSilence {
+		if n.ID != s.ledger.NodeID() && n.DrainedUntil == 0 && s.members.Heard(n.ID).Silent >= ledger.MaxVoterSilence {
 			silent = append(silent, n)
 		}
 	}
@@ -95,20 +94,62 @@ func silentVoter(s *Service, v *state.View, spare *lifecycle.Node) *lifecycle.No
 }
 
 // giveVote gives a node a vote, first in Raft's configuration and then in the node table.
-func (a *voteAssigner) giveVote(ctx context.Context, s *Service, n *lifecycle.Node) bool {
+func (a *voteAssigner) giveVote(ctx context.Context, s *Service, v *state.View, n *lifecycle.Node) bool {
 	err := s.members.AddVoter(ctx, n.ServerID(), n.Addrs.Node)
 	if err == nil {
-		_, err = s.proposeAs(ctx, systemActor, &command.SetNodeRoles{ID: n.ID, Voter: true, Signer: n.Signer})
+		err = s.proposeForVoters(ctx, v, s.commandOf(systemActor, &command.SetNodeRoles{ID: n.ID, Voter: true, Signer: n.Signer}))
 	}
 	a.logResult(s, n, "give a node its vote", err)
 	return err == nil
+}
+
+// moveVote moves the vote of a silent voter to a spare.
+func (a *voteAssigner) moveVote(ctx context.Context, s *Service, v *state.View, silent, spare *lifecycle.Node) {
+	if v.Cluster().Settings.RequiresSignatures() {
+		a.logResult(s, spare, "move the vote of "+silent.Name+" to a spare", s.moveSignedVote(ctx, v, silent, spare))
+	} else if a.giveVote(ctx, s, v, spare) {
+		a.takeVote(ctx, s, silent)
+	}
+}
+
+// moveSignedVote changes both rows in one entry, which a majority of the voters signs. If it is
+// interrupted, reconcileServers completes or undoes the change of Raft's configuration.
+func (s *Service) moveSignedVote(ctx context.Context, v *state.View, silent, spare *lifecycle.Node) (err error) {
+	signer, ok := s.members.(ledger.VoteSigner)
+	if !ok {
+		return errors.New("this node cannot collect the voters' signatures")
+	}
+	cmd := s.commandOf(systemActor, &command.SetNodeRoles{ID: spare.ID, Voter: true, Signer: spare.Signer, Replaces: silent.ID})
+	if cmd.Header.Signatures, err = signer.SignVoteMove(ctx, v, silent.ID, spare.ID); err != nil {
+		return err
+	}
+	if err := s.members.AddVoter(ctx, spare.ServerID(), spare.Addrs.Node); err != nil {
+		return err
+	}
+	if err := s.proposeForVoters(ctx, v, cmd); err != nil {
+		return err
+	}
+	return s.members.DemoteVoter(ctx, silent.ServerID())
+}
+
+// proposeForVoters proposes a command of state.ClassVoters that was planned on v. If the nodes or
+// signed_changes have changed since, it fails with a Conflict.
+func (s *Service) proposeForVoters(ctx context.Context, v *state.View, cmd *command.Command) error {
+	if v.Cluster().Format >= command.Format5 {
+		cmd.Header.Reads = append(v.NodeReads(), state.RefCluster(v.Cluster()))
+	}
+	if o := state.DryRun(s.View(), cmd); !o.OK() {
+		return o.Err()
+	}
+	_, err := s.propose(ctx, cmd)
+	return err
 }
 
 // takeVote takes the vote of a silent node, which becomes a spare.
 func (a *voteAssigner) takeVote(ctx context.Context, s *Service, n *lifecycle.Node) {
 	err := s.members.DemoteVoter(ctx, n.ServerID())
 	if err == nil {
-		_, err = s.proposeAs(ctx, systemActor, &command.SetNodeRoles{ID: n.ID, Signer: n.Signer, Vote: lifecycle.VoteSpare})
+		err = s.proposeForVoters(ctx, s.View(), s.commandOf(systemActor, &command.SetNodeRoles{ID: n.ID, Signer: n.Signer, Vote: lifecycle.VoteSpare}))
 	}
 	a.logResult(s, n, "take the vote of a node that is not heard", err)
 }
@@ -150,8 +191,7 @@ func (a *voteAssigner) reconcileServers(ctx context.Context, s *Service, v *stat
 		case !there && late(id):
 			a.logResult(s, n, "let a member replicate that Raft did not know", s.members.AddNonvoter(ctx, id, n.Addrs.Node))
 		case there && votes != n.Voter && late(id):
-			_, err := s.proposeAs(ctx, systemActor, &command.SetNodeRoles{ID: n.ID, Voter: votes, Signer: n.Signer})
-			a.logResult(s, n, "write down whether a node votes", err)
+			a.reconcileVote(ctx, s, v, n)
 		}
 	}
 	for id := range servers {
@@ -163,4 +203,19 @@ func (a *voteAssigner) reconcileServers(ctx context.Context, s *Service, v *stat
 	}
 	a.mismatchSince = odd
 	return len(odd) > 0
+}
+
+// reconcileVote repairs a node whose vote differs between the node table and Raft's configuration.
+// Under signed_changes=required the table decides, because a leader can change the configuration
+// without any signature.
+func (a *voteAssigner) reconcileVote(ctx context.Context, s *Service, v *state.View, n *lifecycle.Node) {
+	switch {
+	case !v.Cluster().Settings.RequiresSignatures():
+		cmd := s.commandOf(systemActor, &command.SetNodeRoles{ID: n.ID, Voter: !n.Voter, Signer: n.Signer})
+		a.logResult(s, n, "write down whether a node votes", s.proposeForVoters(ctx, v, cmd))
+	case !n.Voter:
+		a.logResult(s, n, "remove a Raft vote that the node table does not list", s.members.DemoteVoter(ctx, n.ServerID()))
+	case canVote(s.members.Heard(n.ID)):
+		a.logResult(s, n, "restore a Raft vote that the node table lists", s.members.AddVoter(ctx, n.ServerID(), n.Addrs.Node))
+	}
 }

@@ -117,6 +117,10 @@ func (n *Node) catchUpClock() {
 	if v.Cluster() == nil || wall < v.Clock().Add(state.MaxClockStep/2) {
 		return
 	}
+	if v.Cluster().Settings.RequiresSignatures() {
+		n.advanceSignedClock(v, wall)
+		return
+	}
 	c := &command.AdvanceClock{Readings: []command.ClockReading{{Node: n.ID, At: wall}}}
 	voters := n.voters()
 	for _, r := range n.peers.reports(n.Elapsed(), n.Wall()) {

@@ -28,7 +28,8 @@ type ConfirmReq struct {
 	Term   uint64           `json:"term"`
 	Leader lifecycle.NodeID `json:"leader"`
 
-	SignMark *MarkSignatureReq `json:"sign_mark,omitempty"` // from Format 5 on
+	SignMark    *MarkSignatureReq  `json:"sign_mark,omitempty"`     // from Format 5 on
+	SignAsVoter *VoterSignatureReq `json:"sign_as_voter,omitempty"` // likewise
 }
 
 // ConfirmResp answers it. Node, Server and Nonce must match the question. A rebuilt node
@@ -43,7 +44,8 @@ type ConfirmResp struct {
 	// on, because older nodes refuse unknown fields. 0 = unknown.
 	Quiet time.Duration `json:"quiet_ns,omitempty"`
 
-	Mark MarkSignature `json:"mark,omitzero"` // only in response to SignMark
+	Mark  MarkSignature  `json:"mark,omitzero"`  // only in response to SignMark
+	Voter VoterSignature `json:"voter,omitzero"` // only in response to SignAsVoter
 }
 
 // ReadIndexReq asks the leader which index a reader must have applied to see every write

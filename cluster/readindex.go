@@ -237,6 +237,9 @@ func (n *Node) HandleConfirm(_ context.Context, from lifecycle.NodeID, req Confi
 		return ConfirmResp{}, errNoVote
 	}
 	resp := ConfirmResp{Nonce: req.Nonce, Node: n.ID, Server: string(n.serverID), Report: n.report()}
+	if req.SignAsVoter != nil {
+		resp.Voter = n.signAsVoter(*req.SignAsVoter)
+	}
 	if req.SignMark != nil {
 		resp.Mark = n.signMark(*req.SignMark)
 	}

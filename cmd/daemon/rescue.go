@@ -55,7 +55,7 @@ func (d *Daemon) rescue(ctx context.Context, _ socketPeer, req rescueRequest) (o
 		ask.Code = authority.RescueCode(c.ID, ask.Name, ask.Cert)
 	}
 	out.Code = ask.Code
-	if out.RescueState, err = d.reporter.rescue(ctx, ask); err != nil || !out.Done || public == nil {
+	if out.RescueState, err = d.confirmRescue(ctx, ask); err != nil || !out.Done || public == nil {
 		return out, err
 	}
 	cert, err := d.certify(req.Name, public)
@@ -64,6 +64,21 @@ func (d *Daemon) rescue(ctx context.Context, _ socketPeer, req rescueRequest) (o
 	}
 	out.Certificate, out.Bundle = cert.Raw, d.cert.Bundle().PEM()
 	return out, nil
+}
+
+// confirmRescue sends root's request or confirmation to the leader, and signs it if the leader asks.
+func (d *Daemon) confirmRescue(ctx context.Context, ask authority.RescueAsk) (authority.RescueState, error) {
+	s, err := d.reporter.rescue(ctx, ask)
+	if err == nil && s.Unsigned != nil && !s.Done {
+		if ask.Signature, err = authority.SignRescue(d.files.key.Signer(), d.node.View(), ask.Code, *s.Unsigned, d.service.Now()); err == nil {
+			s, err = d.reporter.rescue(ctx, ask)
+		}
+		if err == nil && s.Unsigned != nil && !s.Done {
+			err = ledger.ErrNotLeader // the rescue started again in between, so the caller retries
+		}
+	}
+	s.Unsigned = nil
+	return s, err
 }
 
 // Rescue asks the cluster for a new admin over the socket of this machine's node. It calls

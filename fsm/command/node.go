@@ -150,6 +150,9 @@ type SetNodeRoles struct {
 	Voter  bool             `cbor:"2,keyasint,omitempty"`
 	Signer bool             `cbor:"3,keyasint,omitempty"`
 	Vote   lifecycle.Vote   `cbor:"4,keyasint,omitempty"` // it waits for a vote; from Format 4 on
+
+	// Replaces is the voter whose vote the node takes, and which becomes a spare. From Format 5 on.
+	Replaces lifecycle.NodeID `cbor:"5,keyasint,omitempty" json:",omitempty"`
 }
 
 func (*SetNodeRoles) Kind() Kind { return KindSetNodeRoles }
@@ -160,6 +163,14 @@ func (c *SetNodeRoles) Check() error {
 	}
 	if c.Voter && c.Vote != "" {
 		return fmt.Errorf("a node votes, or waits for a vote")
+	}
+	if c.Replaces != "" {
+		if !c.Voter || c.Replaces == c.ID {
+			return fmt.Errorf("a vote must move to another node")
+		}
+		if err := lifecycle.CheckNodeID(c.Replaces); err != nil {
+			return err
+		}
 	}
 	return lifecycle.CheckNodeID(c.ID)
 }

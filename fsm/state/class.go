@@ -56,7 +56,7 @@ var classes = map[command.Kind]classifier{
 	command.KindAddJoinToken:           always(ClassCaller),
 	command.KindJoinNode:               always(ClassNode),
 	command.KindUpdateNode:             always(ClassNode),
-	command.KindSetNodeRoles:           callerOr(ClassVoters),
+	command.KindSetNodeRoles:           classifyNodeRoles,
 	command.KindSetNodeStatus:          classifyNodeStatus,
 	command.KindReportSeal:             always(ClassFree),
 	command.KindLiftSeal:               always(ClassCaller),
@@ -159,6 +159,14 @@ var classes = map[command.Kind]classifier{
 	command.KindArchiveHistory: always(ClassSchedule),
 	command.KindReleaseArchive: always(ClassSchedule),
 	command.KindDeleteArchive:  always(ClassSchedule),
+}
+
+// classifyNodeRoles leaves the move of a vote to the voters. A caller's statement does not cover it.
+func classifyNodeRoles(x *tx, b command.Body) Class {
+	if b.(*command.SetNodeRoles).Replaces != "" {
+		return ClassVoters
+	}
+	return x.callerOr(ClassVoters)
 }
 
 func classifyNodeStatus(x *tx, b command.Body) Class {

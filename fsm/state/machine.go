@@ -33,6 +33,8 @@ type Machine struct {
 	remembered lifecycle.Instant
 
 	lastWithdrawal uint64 // see View.LastWithdrawal; not replicated
+
+	preview bool // see Trial.SkipSignatures
 }
 
 // NewMachine starts from an empty state.
@@ -101,7 +103,7 @@ func (m *Machine) ApplyCommand(b Backend, index, term uint64, cmd *command.Comma
 	if index <= m.meta.Index {
 		panic(&Corruption{Index: index, Err: fmt.Errorf("entry %d was taken in already", m.meta.Index)})
 	}
-	x := &tx{cold: b, hotTx: hotTx{rows: rows{m.hot}}, clock: m.meta.Clock, index: index, term: term, head: &cmd.Header, hash: hex.EncodeToString(cmd.Digest[:]), changes: m.room.empty(), remembered: &m.remembered}
+	x := &tx{cold: b, hotTx: hotTx{rows: rows{m.hot}}, clock: m.meta.Clock, index: index, term: term, head: &cmd.Header, hash: hex.EncodeToString(cmd.Digest[:]), changes: m.room.empty(), remembered: &m.remembered, preview: m.preview}
 	m.meta.Index = index
 	o := m.step(x, b, cmd)
 	m.room = x.changes
@@ -167,6 +169,9 @@ func (m *Machine) admit(x *tx, cmd *command.Command) Outcome {
 		median, o := x.median(adv)
 		if !o.OK() {
 			return o
+		}
+		if x.requiresSignatures() && !x.checkClockSignatures(adv).OK() {
+			return Outcome{} // the clock stays, and execute rejects the entry
 		}
 		at = median
 	} else if c != nil && at > x.clock.Add(MaxClockStep) {

@@ -116,6 +116,9 @@ func (x *tx) setNodeRoles(c *command.SetNodeRoles) Outcome {
 	if !o.OK() {
 		return o
 	}
+	if o := x.demoteReplaced(c); !o.OK() {
+		return o
+	}
 	n := *old
 	n.Voter, n.Signer = c.Voter, c.Signer
 	if x.Cluster().Format >= command.Format4 && (c.Voter || c.Vote != "") {

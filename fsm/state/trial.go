@@ -33,6 +33,15 @@ func NewTrial(v *View) (*Trial, error) {
 	return t, nil
 }
 
+// SkipSignatures makes the trial accept commands that are not signed yet.
+func (t *Trial) SkipSignatures() { t.machine.preview = true }
+
+// DryRun returns the outcome that Do would have, without changing the trial.
+func (t *Trial) DryRun(cmd *command.Command) Outcome {
+	o, _ := dryRun(t.View(), cmd, t.machine.preview)
+	return o
+}
+
 // Do applies a command as the next entry.
 func (t *Trial) Do(cmd *command.Command) (Outcome, error) {
 	return t.apply(t.machine.Index()+1, func(index uint64) Outcome { return t.machine.ApplyCommand(&t.rows, index, 0, cmd) })
