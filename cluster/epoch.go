@@ -16,8 +16,10 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/cluster/clock"
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/epoch"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/sshsign"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -46,19 +48,19 @@ const (
 	epochEvery   = 20          // renewals of the read point between two looks for the nodes that were given up
 )
 
-// EpochStatement is the text that an admin signs to begin an epoch.
+// EpochStatement is the text that an admin signs to begin an epoch. It does not describe the whole
+// entry, so signed_changes=required does not accept it; see Survivor.Sign.
 func EpochStatement(v *state.View, last uint64, gone []lifecycle.NodeID, at time.Time) string {
-	return StatementForEpoch(v, v.Cluster().Epoch+1, last, gone, at)
+	begin := &command.BeginEpoch{Epoch: v.Cluster().Epoch + 1, Base: last, Gone: gone}
+	return begin.StatementFor(v.Cluster().ID, "", at.UTC().Format(time.RFC3339))
 }
 
-// StatementForEpoch is like EpochStatement, for a recovery that may skip epochs.
-func StatementForEpoch(v *state.View, number, last uint64, gone []lifecycle.NodeID, at time.Time) string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "%sbase: entry %d\nat: %s\n", epoch.StatementPrefix(v.Cluster().ID, number), last, at.UTC().Format(time.RFC3339))
-	for _, id := range gone {
-		fmt.Fprintf(&b, "%s\n", goneLine(id))
-	}
-	return b.String()
+// Sign adds the statement and an admin's signature to begin, and returns the name of that admin.
+// It must be called again after begin has changed.
+func (s *Survivor) Sign(begin *command.BeginEpoch, key crypto.Signer, now time.Time) (admin string, err error) {
+	begin.Statement = begin.StatementFor(s.View.Cluster().ID, s.ID, now.UTC().Format(time.RFC3339))
+	admin, begin.SPKI, begin.Signature, err = SignEpoch(s.View, key, begin.Statement)
+	return admin, err
 }
 
 func goneLine(id lifecycle.NodeID) string { return "gone: " + string(id) }
@@ -68,6 +70,15 @@ func goneLine(id lifecycle.NodeID) string { return "gone: " + string(id) }
 func SignEpoch(v *state.View, key crypto.Signer, statement string) (admin string, spki, signature []byte, err error) {
 	if spki, err = x509.MarshalPKIXPublicKey(key.Public()); err != nil {
 		return "", nil, nil, fmt.Errorf("encode the public key: %w", err)
+	}
+	if v.Cluster().Settings.RequiresSignatures() {
+		if signature, err = sshsign.SignWith(key, command.EpochNamespace, []byte(statement)); err == nil {
+			admin, err = v.EpochSigner(statement, spki, signature)
+		}
+		if err != nil {
+			return "", nil, nil, fmt.Errorf("signed_changes=required needs an admin's ECDSA P-256 or Ed25519 key: %w", err)
+		}
+		return admin, spki, signature, nil
 	}
 	if admin, err = epoch.Admin(v, spki); err != nil {
 		return "", nil, nil, err

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"crypto"
 	"errors"
 	"fmt"
 	"os"
@@ -162,33 +163,65 @@ func (s *Survivor) Head(actor string, now time.Time) command.Header {
 	return command.Header{At: at, Actor: actor, Node: s.ID}
 }
 
-// Try begins the new epoch in memory only, to find out which commands it accepts then.
+// Try begins the new epoch in memory only, to find out which commands it accepts then. The trial
+// does not check signatures, so that a plan needs no key.
 func (s *Survivor) Try(head command.Header, body *command.BeginEpoch) (*state.Trial, error) {
+	t, err := s.newTrial()
+	if err != nil {
+		return nil, err
+	}
+	t.SkipSignatures()
+	return t, tryBegin(t, head, body)
+}
+
+// newTrial returns a trial in which the next command has the index that Begin gives to BeginEpoch.
+func (s *Survivor) newTrial() (*state.Trial, error) {
 	t, err := state.NewTrial(s.View)
 	if err != nil {
 		return nil, err
 	}
+	return t, t.Entry(s.Last+1, 0, nil) // Raft's configuration
+}
+
+func tryBegin(t *state.Trial, head command.Header, body *command.BeginEpoch) error {
 	o, err := t.Do(&command.Command{Header: head, Body: body})
 	if err = errors.Join(err, o.Err()); err != nil {
-		return nil, fmt.Errorf("begin epoch %d: %w", body.Epoch, err)
+		return fmt.Errorf("begin epoch %d: %w", body.Epoch, err)
 	}
-	return t, nil
+	return nil
 }
 
 // Begin writes the entries with which the new epoch begins. After an error or a crash, the
 // next start of the node, or the next recovery, finds either all of them or none. more are
 // commands that the new epoch applies first.
 func (s *Survivor) Begin(head command.Header, body *command.BeginEpoch, more ...command.Body) error {
-	if _, err := s.Try(head, body); err != nil {
+	return s.BeginSigned(nil, head, body, more...)
+}
+
+// BeginSigned is like Begin, and signs those of more that require a caller's signature with key,
+// which must belong to head.Actor.
+func (s *Survivor) BeginSigned(key crypto.Signer, head command.Header, body *command.BeginEpoch, more ...command.Body) error {
+	t, err := s.newTrial()
+	if err != nil {
 		return err
 	}
-	entries := make([][]byte, 0, 1+len(more))
-	for _, b := range append([]command.Body{body}, more...) {
-		data, err := (&command.Command{Header: head, Body: b}).Encode()
-		if err != nil {
+	if err := tryBegin(t, head, body); err != nil {
+		return err
+	}
+	commands := []*command.Command{{Header: head, Body: body}}
+	for _, b := range more {
+		commands = append(commands, &command.Command{Header: head, Body: b})
+	}
+	if s.View.Cluster().Settings.RequiresSignatures() {
+		if err := signChanges(t, key, commands[1:]); err != nil {
 			return fmt.Errorf("begin epoch %d: %w", body.Epoch, err)
 		}
-		entries = append(entries, data)
+	}
+	entries := make([][]byte, len(commands))
+	for i, cmd := range commands {
+		if entries[i], err = cmd.Encode(); err != nil {
+			return fmt.Errorf("begin epoch %d: %w", body.Epoch, err)
+		}
 	}
 	term, err := s.newTerm()
 	if err != nil {

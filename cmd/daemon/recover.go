@@ -54,6 +54,8 @@ type RecoveryPlan struct {
 	Reissue  []Signed  `json:"reissue,omitempty"` // certificates whose holders need new ones
 	Done     bool      `json:"done"`
 
+	SignedChanges bool `json:"signed_changes_required"` // in the recovered state
+
 	Archives []*lifecycle.Archive `json:"-"` // the archive files that the state refers to
 }
 
@@ -118,8 +120,7 @@ func (o *RecoverOptions) begin(s *cluster.Survivor, begin *command.BeginEpoch, p
 	}
 	admin := "restore"
 	if o.Key != nil {
-		begin.Statement = cluster.StatementForEpoch(s.View, begin.Epoch, s.Last, begin.Gone, now)
-		if admin, begin.SPKI, begin.Signature, err = cluster.SignEpoch(s.View, o.Key, begin.Statement); err != nil {
+		if admin, err = s.Sign(begin, o.Key, now); err != nil {
 			return err
 		}
 	}
@@ -144,12 +145,15 @@ func (o *RecoverOptions) begin(s *cluster.Survivor, begin *command.BeginEpoch, p
 		return err
 	}
 	plan.Archives = slices.DeleteFunc(plan.Archives, func(a *lifecycle.Archive) bool { return a.Stage != lifecycle.ArchiveOnDisk })
-	plan.Held = begin.Held
+	plan.Held, plan.SignedChanges = begin.Held, s.View.Cluster().Settings.RequiresSignatures()
 	plan.countKeys(s.View, begin.HoldsAll)
 	if o.Key == nil {
 		return nil
 	}
-	return s.Begin(head, begin, append(first, withdraw...)...)
+	if _, err := s.Sign(begin, o.Key, now); err != nil { // the evidence may have changed Held
+		return err
+	}
+	return s.BeginSigned(o.Key, head, begin, append(first, withdraw...)...)
 }
 
 // readEvidence returns the evidence, or nil if there is none, and a line about each data directory.
@@ -270,7 +274,7 @@ func Recover(ctx context.Context, c Config, o RecoverOptions, log *slog.Logger) 
 	}
 	if r := s.View.Cluster().Recovery; s.Begun { // an earlier call did all, and perhaps could not say so
 		plan.Epoch, plan.Entry, plan.Held, plan.Done = r.Epoch, r.Base, r.Held, true
-		plan.Repeat = !r.Held && !o.NothingWithdrawn
+		plan.Repeat, plan.SignedChanges = !r.Held && !o.NothingWithdrawn, s.View.Cluster().Settings.RequiresSignatures()
 		plan.countKeys(s.View, r.HoldsAll)
 		return plan, nil
 	}

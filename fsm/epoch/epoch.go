@@ -1,8 +1,12 @@
 // Package epoch verifies the statement with which an admin authorizes a recovery to start a new
 // epoch.
+//
+// Under signed_changes=required the signature is an SSH signature, which Apply verifies too.
+// Otherwise it is a bare signature, which earlier releases can verify and which supports RSA.
 package epoch
 
 import (
+	"bytes"
 	"crypto"
 	"crypto/ecdsa"
 	"crypto/ed25519"
@@ -15,13 +19,14 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
 // StatementPrefix returns the first lines of the statement for an epoch.
 func StatementPrefix(cluster string, epoch uint64) string {
-	return fmt.Sprintf("chancery-epoch/1\ncluster: %s\nepoch: %d\n", cluster, epoch)
+	return command.EpochStatementPrefix(cluster, epoch)
 }
 
 // Admin returns the name of the cluster-wide admin whose client certificate has the public key.
@@ -42,6 +47,10 @@ func Verify(v *state.View, epoch uint64, r *lifecycle.Recovery) error {
 	}
 	if !strings.HasPrefix(r.Statement, StatementPrefix(v.Cluster().ID, epoch)) {
 		return errors.New("the statement is for another cluster or epoch")
+	}
+	if bytes.HasPrefix(r.Signature, []byte("-----BEGIN SSH SIGNATURE-----")) {
+		_, err := v.EpochSigner(r.Statement, r.SPKI, r.Signature)
+		return err
 	}
 	if _, err := Admin(v, r.SPKI); err != nil {
 		return err

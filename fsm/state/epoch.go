@@ -100,6 +100,9 @@ func (x *tx) recordLostVersions(c *command.RecordLostVersions) Outcome {
 	if row := x.Cluster(); row.Recovery == nil && row.Format < command.Format5 { // later, node reapply uses it too
 		return refuse(Conflict, "", "this log has lost nothing: its epoch did not begin with a recovery")
 	}
+	if o := x.checkRecoveryTime(c.At); !o.OK() {
+		return o
+	}
 	if c.DropJoinTokens {
 		if x.Cluster().Format < command.Format5 {
 			return refuse(FormatTooLow, "", "dropping join tokens requires format %d", command.Format5)
