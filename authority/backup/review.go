@@ -42,16 +42,21 @@ func (p *planner) overrideBuiltin(w Withdrawal) error {
 	case r.Remaining == nil || r.Remaining.Profile == nil:
 		p.reportProfile(w, why)
 		return nil
-	case !r.Remaining.Profile.Exceeds(builtin):
+	case !r.Remaining.Profile.Exceeds(builtin) && !p.disables(builtin, r.Remaining.Profile):
 		return p.doOrReport(w, &command.SetProfile{Name: r.Name, Terms: *r.Remaining.Profile})
 	}
 	return p.restrictProfile(w, builtin, r.Remaining.Profile, why)
 }
 
+func (p *planner) disables(old, limit *lifecycle.ProfileTerms) bool {
+	terms := p.trial.View().IntersectProfile(old, limit)
+	return terms.Disabled() && !limit.Disabled()
+}
+
 // restrictProfile narrows old towards limit and reports the result. why is the report if old
 // already is within limit.
 func (p *planner) restrictProfile(w Withdrawal, old, limit *lifecycle.ProfileTerms, why string) error {
-	terms := old.Intersect(limit)
+	terms := p.trial.View().IntersectProfile(old, limit)
 	if !old.Exceeds(&terms) {
 		p.reportProfile(w, why)
 		return nil
@@ -65,9 +70,10 @@ func overridesBuiltin(r *lifecycle.Withdrawal, g state.GroupOutcome) bool {
 	return r.Kind == lifecycle.ProfileNarrowed && g.Code == state.NotFound && pki.Builtin(r.Name) != nil
 }
 
-// doOrReport adds an ordinary command for a profile, which approval rules may reject.
+// doOrReport adds an ordinary command for a profile, which approval rules may reject. So does
+// signed_changes=required, unless the trial belongs to a recovery, whose admin signs the command.
 func (p *planner) doOrReport(w Withdrawal, body command.Body) error {
-	if o := state.DryRun(p.trial.View(), &command.Command{Header: p.head, Body: body}); !o.OK() {
+	if o := p.trial.DryRun(&command.Command{Header: p.head, Body: body}); !o.OK() {
 		p.reportProfile(w, "the profile still allows what the change removed: "+o.Detail)
 		return nil
 	}
@@ -89,6 +95,9 @@ func (p *planner) report(w Withdrawal, why string) {
 	subject, next := w.Record.Target(), nextCommand(w.Record)
 	if c := w.Record.Certificate; c != nil && p.trial.View().VersionByKID(c.ID.KID) == nil {
 		subject, next = c.ID.KID, health.LostCACommand(p.trial.View(), w.Record)
+	}
+	if p.trial.View().LosesSignedChanges(w.Record) {
+		subject, next = "signed_changes", "cluster set signed_changes=required"
 	}
 	if !p.reported[subject] {
 		p.reported[subject] = true

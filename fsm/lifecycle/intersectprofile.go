@@ -12,6 +12,13 @@ const noKeyType = "none"
 // Disabled reports whether Intersect made the profile refuse every request.
 func (p *ProfileTerms) Disabled() bool { return slices.Equal(p.Keys, []string{noKeyType}) }
 
+// Disable returns a copy of the profile that refuses every request.
+func (p *ProfileTerms) Disable() ProfileTerms {
+	out := *p
+	out.Keys, out.Names = []string{noKeyType}, nil
+	return out
+}
+
 // Exceeds is like Widens, but also compares SSH logins, and counts fixed content that p lacks.
 func (p *ProfileTerms) Exceeds(limit *ProfileTerms) bool {
 	return p.Widens(limit) || p.lacksContent(limit) ||
@@ -38,9 +45,7 @@ func (p *ProfileTerms) Intersect(limit *ProfileTerms) ProfileTerms {
 	out.intersectContent(limit)
 	out.Names, bound.Names = nil, nil // Exceeds compares rules by position
 	if out.Exceeds(&bound) {
-		out = *p
-		out.Keys, out.Names = []string{noKeyType}, nil
-		return out
+		return p.Disable()
 	}
 	out.Names = intersectRules(p.Names, limit.Names)
 	return out

@@ -43,7 +43,7 @@ const (
 	ProfileDropped    WithdrawalKind = "profile-dropped"
 	PolicyNarrowed    WithdrawalKind = "policy-narrowed"
 	IssuerNarrowed    WithdrawalKind = "issuer-narrowed"
-	ApprovalsChanged  WithdrawalKind = "approvals-changed"
+	ApprovalsChanged  WithdrawalKind = "approvals-changed" // or signed_changes became required
 
 	// Node. Name is the node's name, or the ID of the seal.
 	NodeDrained     WithdrawalKind = "node-drained"
@@ -159,6 +159,9 @@ type Remaining struct {
 	Policy     *Policy        `cbor:"7,keyasint,omitempty" json:"policy,omitempty"`
 	Issuer     *IssuerTerms   `cbor:"8,keyasint,omitempty" json:"issuer,omitempty"`
 	Approvals  []ApprovalRule `cbor:"9,keyasint,omitempty" json:"approvals,omitempty"`
+
+	// SignedChanges is set if the entry switched to signed_changes=required.
+	SignedChanges bool `cbor:"10,keyasint,omitempty" json:"signed_changes,omitempty"`
 }
 
 // Subject names what lost trust, such as "release/3" or a serial number.

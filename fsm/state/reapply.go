@@ -37,7 +37,7 @@ func (x *tx) reapplyWithdrawals(c *command.ReapplyWithdrawals) Outcome {
 		if fence() != nil {
 			return refuse(Invalid, "", "a withdrawal that opens a fence must be the last in its entry")
 		}
-		w, original := &c.Records[i], *head
+		w, original := x.limitDates(c.Records[i]), *head
 		original.Actor = cmp.Or(w.By, head.Actor)
 		x.clock, x.head = cmp.Or(w.RevokedAt, w.At, clock), &original
 		o := x.reapply(w)
@@ -63,6 +63,19 @@ func (x *tx) reapplyWithdrawals(c *command.ReapplyWithdrawals) Outcome {
 	}
 	x.record(Leaf{Kind: EventEpochReapplied, Count: len(c.Records)})
 	return Outcome{Groups: groups}
+}
+
+// limitDates keeps a forged record from dating a revocation in the future, where some verifiers
+// would ignore it. The state's clock lags after the restore of an old backup.
+func (x *tx) limitDates(w lifecycle.Withdrawal) *lifecycle.Withdrawal {
+	if x.requiresSignatures() {
+		latest := x.clock
+		if r := x.Cluster().Recovery; r != nil {
+			latest = max(latest, r.WallTime)
+		}
+		w.At, w.RevokedAt = min(w.At, latest), min(w.RevokedAt, latest)
+	}
+	return &w
 }
 
 func (x *tx) reapply(w *lifecycle.Withdrawal) Outcome {
@@ -142,9 +155,13 @@ func (x *tx) reapplyToKey(w *lifecycle.Withdrawal) Outcome {
 	}
 	o := x.reapplyToVersion(w, v)
 	// Deactivation ends a suspension, but must not end one that began afterwards.
-	if now := x.Version(v.Key, v.Number); v.State == lifecycle.Suspended && v.SinceAt > x.clock && now.State == lifecycle.Deactivated {
+	// Under signed_changes=required the record's date is no proof of that order.
+	suspendedLater := v.SinceAt > x.clock
+	if now := x.Version(v.Key, v.Number); v.State == lifecycle.Suspended && now.State == lifecycle.Deactivated && (suspendedLater || x.requiresSignatures()) {
 		x.clock = v.SinceAt
-		return x.run(&command.SuspendVersion{Key: v.Key, Version: v.Number})
+		if o = x.run(&command.SuspendVersion{Key: v.Key, Version: v.Number}); o.OK() && !suspendedLater {
+			return appliedWithCaveat("the version cannot sign again, but stays suspended: resume it to let its signatures verify")
+		}
 	}
 	return o
 }

@@ -199,7 +199,7 @@ func (x *tx) reapplyToProfile(w *lifecycle.Withdrawal) Outcome {
 		return unchanged()
 	}
 	limit := w.Remaining.Profile
-	terms := old.Intersect(limit)
+	terms := x.IntersectProfile(&old.ProfileTerms, limit)
 	caveat := ProfileCaveat(&terms, limit)
 	if sameEncoding(terms, old.ProfileTerms) {
 		if caveat == "" {
@@ -211,6 +211,16 @@ func (x *tx) reapplyToProfile(w *lifecycle.Withdrawal) Outcome {
 		return o
 	}
 	return appliedWithCaveat(caveat)
+}
+
+// IntersectProfile narrows a profile towards limit. Under signed_changes=required it disables the
+// profile rather than add a forced command, which SSH servers would run with each user's access.
+func (r rows) IntersectProfile(old, limit *lifecycle.ProfileTerms) lifecycle.ProfileTerms {
+	terms := old.Intersect(limit)
+	if r.requiresSignatures() && terms.Options().ForceCommand != old.Options().ForceCommand {
+		return old.Disable()
+	}
+	return terms
 }
 
 // ProfileCaveat tells an admin how terms, an intersection with limit, fall short of limit. It
@@ -238,6 +248,9 @@ func (x *tx) reapplyToPolicy(w *lifecycle.Withdrawal) Outcome {
 		return unchanged()
 	}
 	policy := k.Policy.Intersect(*w.Remaining.Policy)
+	if x.requiresSignatures() {
+		policy.Issuer = k.Policy.Issuer // OIDC discovery would list the key for the verifiers of that issuer
+	}
 	if policy.Narrows(k.Policy) {
 		if o := x.run(&command.SetPolicy{Key: k.ID, Policy: policy}); !o.OK() {
 			return o
@@ -277,8 +290,16 @@ func (x *tx) reviewCluster(w *lifecycle.Withdrawal) Outcome {
 			return unchanged() // only a later secret is accepted
 		}
 		return needsReview("the ACME secret was revoked: rotate it again")
+	case x.LosesSignedChanges(w):
+		return needsReview("signed_changes was set to required, and is optional again")
 	case w.Kind == lifecycle.ApprovalsChanged && (w.Remaining == nil || !sameApprovals(c.Settings.Approvals, w.Remaining.Approvals)):
 		return needsReview("the cluster's approval rules were changed: repeat the change")
 	}
 	return unchanged()
+}
+
+// LosesSignedChanges reports whether w records a switch to signed_changes=required that the state
+// lacks. Only an admin can restore it, because the switch trusts the state as it is.
+func (r rows) LosesSignedChanges(w *lifecycle.Withdrawal) bool {
+	return w.Kind == lifecycle.ApprovalsChanged && w.Remaining != nil && w.Remaining.SignedChanges && !r.requiresSignatures()
 }

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"bytes"
 	"cmp"
 
 	"github.com/chancery-project/chancery/fsm/command"
@@ -60,6 +61,7 @@ func (x *tx) reapplyToUntracked(c *lifecycle.WithdrawnCertificate, r lifecycle.C
 			old.CertRevocation = merged
 			if len(old.SPKIHash) == 0 {
 				old.SPKIHash, old.Requester, old.SSHKey, old.SSHKeyID = c.KeyHash, c.Requester, c.SSHKey, c.SSHKeyID
+				x.keepSubject(old, x.untracked(c.ID))
 			}
 			x.coldPut(TableUntracked, untrackedKey(c.ID), command.Marshal(old))
 			x.tally(c.ID.KID).RevokedIndex = x.index
@@ -91,4 +93,19 @@ func mergeRevocations(old *lifecycle.CertRevocation, r lifecycle.CertRevocation)
 	changed = merged != *old
 	merged.Index = r.Index
 	return merged, changed
+}
+
+// keepSubject keeps an unsigned entry from changing which certificate or key an existing revocation
+// covers. That would remove the original one from the KRL. old may be nil.
+func (x *tx) keepSubject(row, old *lifecycle.UntrackedRevocation) {
+	if old == nil || !x.requiresSignatures() {
+		return
+	}
+	if len(old.SSHKeyID) > 0 {
+		row.SSHKeyID = old.SSHKeyID
+	}
+	if len(old.SSHKey) > 0 || len(old.SPKIHash) > 0 && !bytes.Equal(old.SPKIHash, row.SPKIHash) {
+		row.SPKIHash, row.SSHKey = old.SPKIHash, old.SSHKey
+	}
+	row.Requester = cmp.Or(old.Requester, row.Requester)
 }

@@ -104,6 +104,7 @@ func (x *tx) putUntracked(it *command.UntrackedItem) (*lifecycle.UntrackedRevoca
 	default:
 		return nil, refuse(CertificateRevoked, string(it.ID.Serial), "the certificate was revoked at %s (%s)", old.At, old.Reason)
 	}
+	x.keepSubject(row, old)
 	t.RevokedIndex, t.LastNotAfter = x.index, max(t.LastNotAfter, it.NotAfter)
 	x.coldPut(TableUntracked, untrackedKey(it.ID), command.Marshal(row))
 	return row, Outcome{}

@@ -245,8 +245,9 @@ func (d *detector) node(old, now *lifecycle.Node) {
 }
 
 func (d *detector) cluster(old, now *lifecycle.Cluster) {
-	if rules := now.Settings.Approvals; !sameApprovals(old.Settings.Approvals, rules) {
-		d.add(lifecycle.Withdrawal{Kind: lifecycle.ApprovalsChanged, Name: now.Name, Remaining: &lifecycle.Remaining{Approvals: rules}})
+	tightened := now.Settings.RequiresSignatures() && !old.Settings.RequiresSignatures()
+	if rules := now.Settings.Approvals; tightened || !sameApprovals(old.Settings.Approvals, rules) {
+		d.add(lifecycle.Withdrawal{Kind: lifecycle.ApprovalsChanged, Name: now.Name, Remaining: &lifecycle.Remaining{Approvals: rules, SignedChanges: tightened}})
 	}
 	if s := now.ACMESecret; old.ACMESecret != nil && s != nil && s.Newest.Rotated.Index == d.index && len(s.Former) == 0 {
 		d.add(lifecycle.Withdrawal{Kind: lifecycle.ACMESecretRevoked, Name: now.Name})
