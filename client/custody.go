@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -44,13 +43,21 @@ func (c *Client) Escrow(ctx context.Context, name string, version uint64, opts .
 }
 
 // AwaitTransportKey waits until the transfer to a node has a transport key, fails, or ctx ends.
-// Version 0 is the active one.
+// It checks the key with VerifyTransportKey. Version 0 is the active one.
 func (c *Client) AwaitTransportKey(ctx context.Context, name string, version uint64, node string) (*wire.Transfer, error) {
 	t, err := c.awaitTransfer(ctx, name, version, node, func(t *wire.Transfer) bool { return t.TransportKey != nil })
-	if t == nil && err == nil {
+	switch {
+	case err != nil:
+		return nil, err
+	case t == nil:
 		return nil, ErrAlreadyHolder
+	case t.Key != name:
+		return nil, fmt.Errorf("the server returned a transfer of %q instead of %s", t.Key, name)
 	}
-	return t, err
+	if err := VerifyTransportKey(t, node); err != nil {
+		return nil, err
+	}
+	return t, nil
 }
 
 // AwaitHolder waits until a node holds a version, its transfer fails, or ctx ends. Version 0 is the
@@ -63,7 +70,6 @@ func (c *Client) AwaitHolder(ctx context.Context, name string, version uint64, n
 // awaitTransfer polls the newest transfer to a node until done accepts it. It returns nil once the
 // node is a holder.
 func (c *Client) awaitTransfer(ctx context.Context, name string, version uint64, node string, done func(*wire.Transfer) bool) (*wire.Transfer, error) {
-	isNode := func(name, id string) bool { return name == node || len(node) >= 8 && strings.HasPrefix(id, node) }
 	for {
 		began := time.Now()
 		// In this order, a transfer that completes between the two reads is not missed.
@@ -79,13 +85,13 @@ func (c *Client) awaitTransfer(ctx context.Context, name string, version uint64,
 			if version == 0 && (k.ActiveVersion == 0 || v.Version == k.ActiveVersion) {
 				version = v.Version
 			}
-			if v.Version == version && slices.ContainsFunc(v.Instances, func(i wire.Instance) bool { return isNode(i.Node, i.NodeID) && i.Condition == lifecycle.Ready }) {
+			if v.Version == version && slices.ContainsFunc(v.Instances, func(i wire.Instance) bool { return isNode(node, i.Node, i.NodeID) && i.Condition == lifecycle.Ready }) {
 				return nil, nil
 			}
 		}
 		var newest *wire.Transfer
 		for _, t := range transfers.Items {
-			if t.Version == version && isNode(t.Node, t.NodeID) && (newest == nil || t.Opened.Index > newest.Opened.Index) {
+			if t.Version == version && isNode(node, t.Node, t.NodeID) && (newest == nil || t.Opened.Index > newest.Opened.Index) {
 				newest = &t
 			}
 		}
@@ -107,8 +113,9 @@ func (c *Client) awaitTransfer(ctx context.Context, name string, version uint64,
 // Import describes a private key to import. The key itself stays with the caller.
 type Import struct {
 	Name      string
-	PublicKey []byte // DER SubjectPublicKeyInfo
-	EscrowKey []byte // as in wire.Sharing; the key is never wrapped for another escrow key
+	PublicKey []byte   // DER SubjectPublicKeyInfo
+	EscrowKey []byte   // as in wire.Sharing; the key is never wrapped for another escrow key
+	Nodes     []string // as in wire.Sharing; unless it is empty, the key is never wrapped for another node
 
 	// Create calls CreateKey or CreateIssuer with the options, and PublicKey in wire.Sharing.
 	Create func(...Option) (*wire.Operation, error)
@@ -164,7 +171,7 @@ func (c *Client) ImportKey(ctx context.Context, in Import, opts ...Option) (*wir
 func (c *Client) pendingImport(ctx context.Context, in Import) ([]wire.Transfer, error) {
 	all, err := c.Transfers(ctx, in.Name, Consistency(wire.Linearizable))
 	return slices.DeleteFunc(all.Items, func(t wire.Transfer) bool {
-		return !t.Initial || t.Provenance != lifecycle.Imported || t.State == wire.TransferDelivered || !bytes.Equal(t.PublicKey, in.PublicKey)
+		return t.Key != in.Name || !t.Initial || t.Provenance != lifecycle.Imported || t.State == wire.TransferDelivered || !bytes.Equal(t.PublicKey, in.PublicKey)
 	}), err
 }
 
@@ -209,6 +216,9 @@ func (in *Import) wrapAll(transfers []wire.Transfer) (e wire.Envelopes, err erro
 	}
 	e.Version, e.KID = first.Version, first.KID
 	for _, t := range transfers {
+		if err := VerifyTransportKey(&t, in.Nodes...); err != nil {
+			return e, err
+		}
 		data, err := in.Wrap(t.TransportKey)
 		if err != nil {
 			return e, fmt.Errorf("wrap the key for %s: %w", t.Node, err)

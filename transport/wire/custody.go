@@ -69,6 +69,16 @@ type Transfer struct {
 	Opened       Origin               `json:"opened"`
 	ExpiresAt    Time                 `json:"expires_at,omitzero"`
 	Failure      string               `json:"failure,omitempty"`
+	Announcement *NodeSignature       `json:"announcement,omitempty"` // the node's signature of TransportKey
+}
+
+// NodeSignature is a node's signature, with the parts of the signed text that depend on the state.
+type NodeSignature struct {
+	Cluster   string `json:"cluster"`
+	Epoch     uint64 `json:"epoch"`
+	Revision  uint64 `json:"revision"`
+	Digest    []byte `json:"digest"`
+	Signature string `json:"signature"` // armored SSH signature
 }
 
 // Envelopes delivers a wrapped private key. An import must cover all transfers in one request.

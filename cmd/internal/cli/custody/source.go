@@ -139,6 +139,7 @@ func (src *Source) Create(s *cmdutil.Session, c *client.Client, name string, cre
 		Name:      name,
 		PublicKey: src.Sharing.PublicKey,
 		EscrowKey: src.Sharing.EscrowKey,
+		Nodes:     src.Sharing.Nodes,
 		Create:    create,
 		Wrap:      func(recipient []byte) ([]byte, error) { return envelope.Seal(recipient, src.private) },
 	}, opts...)

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/chancery-project/chancery/authority/hsm/envelope"
+	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/custody"
 	"github.com/chancery-project/chancery/cmd/internal/keyfile"
@@ -49,9 +50,9 @@ func newCmdKeyRewrap() *cmdutil.Command {
 			memory, then encrypts it with the transport key. The command does not contact the
 			cluster.
 
-			An attacker who replaces the request file could obtain the shared key. This command and
-			'chancery key share' both print the transport key's fingerprint. Compare the two
-			fingerprints before you upload the output.`,
+			The command verifies that the node has signed the transport key, and prints the node's
+			ID. An attacker could replace the whole request to obtain the shared key, so check that
+			the ID belongs to the node before you upload the output.`,
 		Examples: []string{
 			"chancery key rewrap n4.req --file root.escrow --escrow-key escrow.key --out n4.env",
 			"chancery key rewrap n4.req --file ca.p12 --out n4.env",
@@ -74,6 +75,9 @@ func runKeyRewrap(s *cmdutil.Session) error {
 	}
 	request, err := readTransferFile(s, s.Arg(0))
 	if err != nil {
+		return err
+	}
+	if err := client.VerifyTransportKey(&request.Transfer); err != nil {
 		return err
 	}
 	key, err := readSharedKey(s, file, s.String("escrow-key"))

@@ -34,7 +34,7 @@ func readTransferFile(s *cmdutil.Session, name string) (f transferFile, err erro
 		return f, invalid
 	}
 	// The names are printed in a command for the user to run.
-	if lifecycle.CheckName("key", f.Key) != nil || lifecycle.CheckName("node", f.Node) != nil {
+	if lifecycle.CheckName("key", f.Key) != nil || lifecycle.CheckName("node", f.Node) != nil || lifecycle.CheckNodeID(lifecycle.NodeID(f.NodeID)) != nil {
 		return f, invalid
 	}
 	if _, err := envelope.ParseRecipient(f.TransportKey); err != nil {
@@ -43,8 +43,8 @@ func readTransferFile(s *cmdutil.Session, name string) (f transferFile, err erro
 	return f, nil
 }
 
-// writeTransferFile writes f and prints a summary. The file is not signed, so the summary has the
-// transport key's fingerprint for the user to compare between the two machines.
+// writeTransferFile writes f and prints a summary. Any node can sign a request, so the summary has
+// the node's ID and the transport key's fingerprint for the user to compare.
 func writeTransferFile(s *cmdutil.Session, name string, f transferFile, next string) error {
 	var data bytes.Buffer
 	if err := output.WriteJSON(&data, f); err != nil {
@@ -56,11 +56,13 @@ func writeTransferFile(s *cmdutil.Session, name string, f transferFile, next str
 	fingerprint := fmt.Sprintf("sha256:%x", sha256.Sum256(f.TransportKey))
 	if name == "-" {
 		s.Notef("transport key: %s", fingerprint)
+		s.Notef("node id: %s", f.NodeID)
 		return nil
 	}
 	v := output.View{Value: f.Transfer, Names: []string{f.ID}}
 	v.AddField("key", fmt.Sprintf("%s version %d", f.Key, f.Version))
 	v.AddField("node", f.Node)
+	v.AddField("node id", f.NodeID)
 	v.AddField("transport key", fingerprint)
 	v.AddField("expires", output.Time(f.ExpiresAt))
 	v.AddField("file", name)
