@@ -13,6 +13,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/nodesign"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -202,7 +203,8 @@ func (s *Service) fetchIDP(ctx context.Context, name string) error {
 		_, err = s.ledger.Read(ctx, ledger.Freshness{Level: ledger.Stale, MinIndex: o.Index})
 		return err
 	}
-	p := s.View().IDP(name)
+	v := s.View()
+	p := v.IDP(name)
 	if p == nil || !p.Fetched() {
 		return fmt.Errorf("%s is no identity provider whose keys are fetched", name)
 	}
@@ -220,7 +222,25 @@ func (s *Service) fetchIDP(ctx context.Context, name string) error {
 	if len(set.Skipped) > 0 {
 		s.log.Warn("identity provider publishes keys that cannot verify tokens", "idp", name, "skipped", set.Skipped)
 	}
-	_, err = s.proposeAs(ctx, systemActor, &command.RecordIDPKeys{Name: name, Keys: keys}, state.RefIDP(p))
+	return s.recordIDPKeys(ctx, v, &command.RecordIDPKeys{Name: name, Keys: keys})
+}
+
+// recordIDPKeys signs and proposes the keys that this node fetched for the provider as it is in v.
+func (s *Service) recordIDPKeys(ctx context.Context, v *state.View, c *command.RecordIDPKeys) error {
+	cmd := s.commandOf(systemActor, c, state.RefIDP(v.IDP(c.Name)))
+	if s.key != nil {
+		signature, err := nodesign.Sign(s.key, v, c)
+		if err != nil {
+			return err
+		}
+		if signature != nil {
+			cmd.Header.Signatures = [][]byte{signature}
+		}
+	}
+	if o := state.DryRun(s.View(), cmd); !o.OK() {
+		return o.Err()
+	}
+	_, err := s.propose(ctx, cmd)
 	return err
 }
 

@@ -3,6 +3,7 @@ package authority
 import (
 	"cmp"
 	"context"
+	"crypto"
 	"crypto/rand"
 	"encoding/base64"
 	"encoding/hex"
@@ -32,6 +33,7 @@ type Config struct {
 	Ledger  ledger.Ledger
 	Members ledger.Membership
 	Audit   Recorder
+	Key     crypto.Signer  // the node's identity key; nil = the node signs nothing
 	Gossip  KeyRing        // nil = there is none to rotate
 	ACME    KeyRing        // likewise
 	Full    func() bool    // whether the disk is full, so that only changes that end rights are accepted; nil = never
@@ -53,6 +55,7 @@ type Service struct {
 	ledger  ledger.Ledger
 	members ledger.Membership
 	audit   Recorder
+	key     crypto.Signer
 	gossip  KeyRing
 	acme    KeyRing
 	full    func() bool
@@ -77,7 +80,7 @@ type Service struct {
 
 // New makes a Service; it starts nothing.
 func New(c Config) *Service {
-	s := &Service{ledger: c.Ledger, members: c.Members, audit: c.Audit, gossip: c.Gossip, acme: c.ACME, full: c.Full, offered: c.Offered, unavailable: c.Unavailable, clock: c.Clock, log: c.Logger, askLeader: c.RefreshIDP, idpProxy: c.IDPProxy}
+	s := &Service{ledger: c.Ledger, members: c.Members, audit: c.Audit, key: c.Key, gossip: c.Gossip, acme: c.ACME, full: c.Full, offered: c.Offered, unavailable: c.Unavailable, clock: c.Clock, log: c.Logger, askLeader: c.RefreshIDP, idpProxy: c.IDPProxy}
 	if s.full == nil {
 		s.full = func() bool { return false }
 	}

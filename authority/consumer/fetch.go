@@ -81,7 +81,7 @@ type unregisteredFetchers struct {
 // fails. When memory is full it forgets fetches.
 func (s *Service) NoteFetch(v *state.View, r FetchRequest) {
 	if r.Token != "" {
-		if c, err := authority.Authenticate(v, authority.Credential{Token: r.Token}, s.Clock()); err == nil {
+		if c, err := authority.Authenticate(v, authority.Credential{Token: r.Token, Verifier: s.Verifier}, s.Clock()); err == nil {
 			if con := v.Consumer(c.Principal); con != nil && con.RetiredAt == 0 && con.Lists(r.Set.Key) {
 				s.noteConsumerFetch(con, r)
 				return

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/authority/audit"
+	"github.com/chancery-project/chancery/authority/idp"
 	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/authority/signing"
 	"github.com/chancery-project/chancery/fsm/command"
@@ -34,6 +35,7 @@ type Config struct {
 	Peers         Peers
 	Audit         Recorder
 	Sets          *publish.Cache
+	Verifier      *idp.Verifier
 	Clock         func() time.Time
 	BatchInterval time.Duration // least time between two entries of confirmations; 0 = DefaultBatchInterval
 	Log           *slog.Logger
