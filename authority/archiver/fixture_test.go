@@ -38,6 +38,7 @@ type testNode struct {
 	*Service
 	cluster *testCluster
 	id      lifecycle.NodeID
+	name    string // of its key, which does not match the id of the first node
 	path    string
 
 	down, full bool
@@ -58,7 +59,7 @@ func (n *testNode) Propose(ctx context.Context, cmd *command.Command) (state.Out
 func (n *testNode) start() {
 	dir := archive.NewDir(n.path)
 	dir.Crash = func(step string) error { return n.cluster.step(n, step) }
-	n.Service = New(Config{Ledger: n, Dir: dir, Peers: n.cluster, Clock: n.cluster.log.Clock().Now, Log: slog.New(slog.DiscardHandler),
+	n.Service = New(Config{Ledger: n, Key: ledgertest.NodeKey(n.name), Dir: dir, Peers: n.cluster, Clock: n.cluster.log.Clock().Now, Log: slog.New(slog.DiscardHandler),
 		Full: func() bool { return n.full }, BackUp: func(context.Context, *lifecycle.Archive) error { return n.backupErr }})
 }
 
@@ -80,11 +81,15 @@ func newCluster(t *testing.T) *testCluster {
 		}
 	}
 	c.log.Pass(t, time.Duration(fsmtest.Start.Add(100*lifecycle.Day)-c.log.Clock().At())*time.Millisecond)
-	for _, id := range []lifecycle.NodeID{fsmtest.NodeID, ledgertest.Join(t, c.log, "beta"), ledgertest.Join(t, c.log, "gamma")} {
-		if id != fsmtest.NodeID {
+	for i, name := range []string{"alpha", "beta", "gamma"} {
+		id := fsmtest.NodeID
+		if i > 0 {
+			id = ledgertest.KeyedNodeID(name)
+			c.log.Must(t, &command.AddJoinToken{ID: "join-" + name, MACKey: make([]byte, 32), ExpiresAt: c.log.Clock().At().Add(lifecycle.Hour)})
+			c.log.Must(t, &command.JoinNode{TokenID: "join-" + name, Node: ledgertest.Record(id, name)})
 			c.log.Must(t, &command.SetNodeRoles{ID: id, Voter: true, Signer: true})
 		}
-		n := &testNode{Ledger: c.log, cluster: c, id: id, path: filepath.Join(t.TempDir(), "archive"), backupErr: errors.New("no backup directory")}
+		n := &testNode{Ledger: c.log, cluster: c, id: id, name: name, path: filepath.Join(t.TempDir(), "archive"), backupErr: errors.New("no backup directory")}
 		n.start()
 		c.nodes = append(c.nodes, n)
 	}
@@ -100,10 +105,10 @@ func (c *testCluster) peer(id lifecycle.NodeID) (*Service, error) {
 	return nil, errors.New("connection refused")
 }
 
-func (c *testCluster) Write(ctx context.Context, id lifecycle.NodeID, req WriteRequest) error {
+func (c *testCluster) Write(ctx context.Context, id lifecycle.NodeID, req WriteRequest) (WriteResponse, error) {
 	s, err := c.peer(id)
 	if err != nil {
-		return err
+		return WriteResponse{}, err
 	}
 	return s.ServeWrite(ctx, req)
 }

@@ -35,9 +35,9 @@ func (s *Service) Archive(ctx context.Context) error {
 }
 
 // propose applies a command, and then pauses so that a backlog takes at most half of the time.
-func (s *Service) propose(ctx context.Context, body command.Body) (state.Outcome, error) {
+func (s *Service) propose(ctx context.Context, body command.Body, signatures ...[]byte) (state.Outcome, error) {
 	start := time.Now()
-	o, err := s.Ledger.Propose(ctx, &command.Command{Body: body, Header: command.Header{At: s.now(), Actor: "system", Node: s.Ledger.NodeID()}})
+	o, err := s.Ledger.Propose(ctx, &command.Command{Body: body, Header: command.Header{At: s.now(), Actor: "system", Node: s.Ledger.NodeID(), Signatures: signatures}})
 	if err == nil {
 		err = o.Err()
 	}
@@ -91,9 +91,17 @@ func (s *Service) finishFiles(ctx context.Context) error {
 func (s *Service) release(ctx context.Context, a *lifecycle.Archive) error {
 	c, voters := &command.ReleaseArchive{ID: a.ID}, 0
 	var failures []error
-	for _, r := range s.requestWrites(ctx, a) {
+	var signatures [][]byte
+	replies := s.requestWrites(ctx, a)
+	cluster := s.Ledger.View().Cluster()
+	for _, r := range replies {
 		if !r.node.Voter {
 			continue
+		}
+		if r.err == nil && r.signed(command.ArchiveStatement(cluster, a)) {
+			signatures = append(signatures, r.Signature)
+		} else if r.err == nil && cluster.Settings.RequiresSignatures() {
+			r.err = fmt.Errorf("node %s sent an invalid signature", r.node.Name)
 		}
 		if voters++; r.err == nil {
 			c.Voters = append(c.Voters, r.node.ID)
@@ -103,7 +111,7 @@ func (s *Service) release(ctx context.Context, a *lifecycle.Archive) error {
 	if 2*len(c.Voters) <= voters {
 		return errors.Join(fmt.Errorf("only %d of %d voters have written %s", len(c.Voters), voters, a.FileName()), errors.Join(failures...))
 	}
-	_, err := s.propose(ctx, c)
+	_, err := s.propose(ctx, c, signatures...)
 	return err
 }
 

@@ -12,12 +12,15 @@ import (
 
 	"github.com/chancery-project/chancery/authority/background"
 	"github.com/chancery-project/chancery/fsm/archive"
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/sshsig"
+	"github.com/chancery-project/chancery/fsm/sshsign"
 )
 
 // Peers sends requests to the archivers of other nodes.
 type Peers interface {
-	Write(ctx context.Context, node lifecycle.NodeID, req WriteRequest) error
+	Write(ctx context.Context, node lifecycle.NodeID, req WriteRequest) (WriteResponse, error)
 	BackUp(ctx context.Context, node lifecycle.NodeID, file FileRef) error
 	Read(ctx context.Context, node lifecycle.NodeID, req ReadRequest) (ReadResponse, error)
 }
@@ -32,6 +35,11 @@ type FileRef struct {
 type WriteRequest struct {
 	FileRef
 	Index uint64 `json:"index"` // the entry that sealed it
+}
+
+// WriteResponse proves that a node has the file.
+type WriteResponse struct {
+	Signature []byte `json:"signature,omitempty"` // over command.ArchiveStatement
 }
 
 // ReadRequest asks a node for a part of its copy of a file.
@@ -57,17 +65,21 @@ func (s *Service) find(ref FileRef) (*lifecycle.Archive, error) {
 }
 
 // ServeWrite handles a WriteRequest.
-func (s *Service) ServeWrite(ctx context.Context, req WriteRequest) error {
+func (s *Service) ServeWrite(ctx context.Context, req WriteRequest) (resp WriteResponse, err error) {
 	for index := s.Ledger.View().Position().Index; index < req.Index; index = s.Ledger.View().Position().Index {
 		if !background.Wait(ctx, pollInterval, s.Ledger.Changed(index)) {
-			return errors.New("this node is catching up")
+			return resp, errors.New("this node is catching up")
 		}
 	}
 	a, err := s.find(req.FileRef)
 	if err != nil {
-		return err
+		return resp, err
 	}
-	return s.writeSealed(a)
+	if err := s.writeSealed(a); err != nil {
+		return resp, err
+	}
+	resp.Signature, err = sshsign.SignWith(s.Key, command.NodeNamespace, command.ArchiveStatement(s.Ledger.View().Cluster(), a))
+	return resp, err
 }
 
 // ServeBackUp backs up a file that is about to be deleted. This node's clock must agree that the
@@ -107,8 +119,15 @@ func (s *Service) members() []*lifecycle.Node {
 }
 
 type reply struct {
+	WriteResponse
 	node *lifecycle.Node
 	err  error
+}
+
+// signed reports whether the reply has its node's signature over statement.
+func (r *reply) signed(statement []byte) bool {
+	key, err := sshsig.Signer(command.NodeNamespace, statement, r.Signature)
+	return err == nil && lifecycle.NodeID(key.SPKIHash()) == r.node.ID
 }
 
 // requestWrites sends a WriteRequest to every member, including this node.
@@ -120,10 +139,11 @@ func (s *Service) requestWrites(ctx context.Context, a *lifecycle.Archive) []rep
 	var wg sync.WaitGroup
 	for i, n := range members {
 		wg.Go(func() {
-			if n.ID == s.Ledger.NodeID() {
-				replies[i] = reply{n, s.ServeWrite(ctx, req)}
+			r := &replies[i]
+			if r.node = n; n.ID == s.Ledger.NodeID() {
+				r.WriteResponse, r.err = s.ServeWrite(ctx, req)
 			} else {
-				replies[i] = reply{n, s.Peers.Write(ctx, n.ID, req)}
+				r.WriteResponse, r.err = s.Peers.Write(ctx, n.ID, req)
 			}
 		})
 	}

@@ -6,7 +6,9 @@
 // ignores files that the state does not name.
 //
 // Threat model: a peer may send any bytes for a file, so package archive verifies them against the
-// state. Nothing that signs, revokes or recovers waits for an archive file.
+// state. A leader may lie about the time and about who has a file, so under signed_changes=required
+// voters sign that they have it, and a node deletes it only if its own clock agrees. Nothing that
+// signs, revokes or recovers waits for an archive file.
 //
 // Concurrency: Run has one goroutine for each role. The other methods may be called from any
 // goroutine.
@@ -14,6 +16,7 @@ package archiver
 
 import (
 	"context"
+	"crypto"
 	"log/slog"
 	"sync"
 	"time"
@@ -27,6 +30,7 @@ import (
 // Config configures a Service.
 type Config struct {
 	Ledger ledger.Ledger
+	Key    crypto.Signer // the node's identity key
 	Dir    *archive.Dir
 	Peers  Peers
 	BackUp func(context.Context, *lifecycle.Archive) error // writes and uploads a new copy of a file

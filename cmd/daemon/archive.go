@@ -19,7 +19,7 @@ const (
 )
 
 func (d *Daemon) startArchiver(ctx context.Context) {
-	s := archiver.New(archiver.Config{Ledger: &audited{d.node, d.journal}, Dir: d.archive, Peers: archivePeers{d.client},
+	s := archiver.New(archiver.Config{Ledger: &audited{d.node, d.journal}, Key: d.files.key.Signer(), Dir: d.archive, Peers: archivePeers{d.client},
 		BackUp: d.backUpArchive, Full: d.full.Load, Clock: time.Now, Log: d.log})
 	d.archiver.Store(s)
 	d.background(func() { s.Run(ctx) })
@@ -42,8 +42,8 @@ func (d *Daemon) backUpArchive(ctx context.Context, a *lifecycle.Archive) error 
 }
 
 func serveArchive(s *peer.Server, a *archiver.Service) {
-	peer.Handle(s, verbWriteArchive, func(ctx context.Context, _ peer.From, req archiver.WriteRequest) (empty, error) {
-		return empty{}, a.ServeWrite(ctx, req)
+	peer.Handle(s, verbWriteArchive, func(ctx context.Context, _ peer.From, req archiver.WriteRequest) (archiver.WriteResponse, error) {
+		return a.ServeWrite(ctx, req)
 	})
 	peer.Handle(s, verbReadArchive, func(_ context.Context, _ peer.From, req archiver.ReadRequest) (archiver.ReadResponse, error) {
 		return a.ServeRead(req)
@@ -56,9 +56,8 @@ func serveArchive(s *peer.Server, a *archiver.Service) {
 // archivePeers implements archiver.Peers.
 type archivePeers struct{ client *peer.Client }
 
-func (p archivePeers) Write(ctx context.Context, node lifecycle.NodeID, req archiver.WriteRequest) error {
-	_, err := peer.Call[archiver.WriteRequest, empty](ctx, p.client, node, verbWriteArchive, req)
-	return err
+func (p archivePeers) Write(ctx context.Context, node lifecycle.NodeID, req archiver.WriteRequest) (archiver.WriteResponse, error) {
+	return peer.Call[archiver.WriteRequest, archiver.WriteResponse](ctx, p.client, node, verbWriteArchive, req)
 }
 
 func (p archivePeers) Read(ctx context.Context, node lifecycle.NodeID, req archiver.ReadRequest) (archiver.ReadResponse, error) {

@@ -157,7 +157,7 @@ var classes = map[command.Kind]classifier{
 	command.KindBindResponder:       always(ClassNode),
 
 	command.KindArchiveHistory: always(ClassSchedule),
-	command.KindReleaseArchive: always(ClassSchedule),
+	command.KindReleaseArchive: always(ClassVoters),
 	command.KindDeleteArchive:  always(ClassSchedule),
 }
 

@@ -14,7 +14,7 @@ import (
 func (x *tx) checkSchedule(body command.Body) Outcome {
 	switch c := body.(type) {
 	case *command.PublishVersion, *command.AdmitInstance, *command.WithdrawVersion, *command.BeginErasure,
-		*command.PruneRevoked, *command.ArchiveHistory, *command.ReleaseArchive, *command.DeleteArchive:
+		*command.PruneRevoked, *command.ArchiveHistory, *command.DeleteArchive:
 		return Outcome{} // their handlers enforce the policy, gate or retention period
 	case *command.ActivateVersion:
 		if c.Early {

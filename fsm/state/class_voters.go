@@ -15,6 +15,8 @@ func (x *tx) checkVoters(body command.Body) Outcome {
 	switch c := body.(type) {
 	case *command.RecordCheckpoint:
 		return x.checkCheckpoint(c)
+	case *command.ReleaseArchive:
+		return x.checkArchiveRelease(c)
 	case *command.AdvanceClock:
 		return x.checkClockSignatures(c)
 	case *command.AddPrincipal:
