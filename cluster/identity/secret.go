@@ -55,7 +55,7 @@ func (s Store) WithKeys(keys [][]byte, encrypt bool) (Store, error) {
 	}
 	s.keys = &secretKeys{ciphers: map[string]cipher.AEAD{}}
 	for i, key := range keys {
-		derived, err := hkdf.Key(sha256.New, key, nil, "chancery identity files v1", keyIDSize+aesKeySize)
+		derived, err := hkdf.Key(sha256.New, key, nil, "chancery-identity-files/1", keyIDSize+aesKeySize)
 		if err != nil {
 			return s, err
 		}

@@ -22,7 +22,7 @@ func (s *Store) IdentityKeys(context.Context) ([][]byte, error) {
 	if s.ring.clean != nil {
 		ring.use(s.ring.clean)
 	}
-	salt := sha256.Sum256([]byte("chancery identity encryption key v1\n" + s.clusterID))
+	salt := sha256.Sum256([]byte("chancery-identity-key/1\n" + s.clusterID))
 	d := derivation{kind: ring.kind, salt: [saltSize]byte(salt[:saltSize])}
 	if d.kind == fromPassphrase {
 		d.passes, d.memoryKiB, d.lanes = 3, 64<<10, 2
