@@ -194,6 +194,8 @@ type RemoveSpec struct {
 	Reason   string
 	Lost     bool          // its key store is lost too
 	Patience time.Duration // longest wait until the node has certainly stopped signing
+
+	Compromised bool // also take its CA out of the bundle
 }
 
 // RemoveNode removes a node for good. It first quarantines the node and waits for that
@@ -211,7 +213,7 @@ func (s *Service) RemoveNode(ctx context.Context, req Request, spec RemoveSpec) 
 		if req.DryRun && n.Status == lifecycle.Member {
 			return &command.SetNodeStatus{ID: n.ID, Status: lifecycle.Quarantined, Reason: spec.Reason}
 		}
-		return &command.SetNodeStatus{ID: n.ID, Status: lifecycle.Removed, Reason: spec.Reason, Lost: spec.Lost}
+		return &command.SetNodeStatus{ID: n.ID, Status: lifecycle.Removed, Reason: spec.Reason, Lost: spec.Lost, Compromised: spec.Compromised}
 	}, func(n *lifecycle.Node) error { return s.members.RemoveServer(ctx, n.ServerID()) })
 }
 

@@ -148,7 +148,7 @@ func (s *Service) reprovisionKey(ctx context.Context, req Request, spec Reprovis
 			out.NewVersion = r.Outcome.Versions[0]
 		}
 	}
-	r, err := s.Revoke(ctx, req, RevokeSpec{Key: string(id), Versions: versions, Node: n.Name, Reason: spec.Reason, Comment: spec.Comment, keepShared: true})
+	r, err := s.Revoke(ctx, req, RevokeSpec{Key: string(id), Versions: versions, Node: n.Name, Reason: spec.Reason, Comment: spec.Comment, KeepShared: true})
 	out.Outcome = r.Outcome
 	return out, err
 }

@@ -130,7 +130,7 @@ type RevokeSpec struct {
 	Comment          string
 	Distrust         bool
 
-	keepShared bool // see command.Revoke
+	KeepShared bool // see command.Revoke
 }
 
 // Revoke revokes versions or instances of a key.
@@ -163,7 +163,7 @@ func (s *Service) Revoke(ctx context.Context, req Request, spec RevokeSpec) (Res
 			if err != nil {
 				return nil, nil, err
 			}
-			c.Node, c.KeepShared = n.ID, spec.keepShared && v.Cluster().Format >= command.Format5
+			c.Node, c.KeepShared = n.ID, spec.KeepShared && v.Cluster().Format >= command.Format5
 		}
 		// A revocation depends on no row, so no other change can delay it.
 		return c, nil, nil

@@ -112,6 +112,7 @@ var Table = []Row{
 	{Name: "node status", Kind: command.KindSetNodeStatus, Ends: Fenced}, // what both of the following enter
 	{Route: "node.quarantine", Words: words("node quarantine", "node drain", "node resume"), Right: NodeEdit, Kind: command.KindSetNodeStatus, Ends: Fenced},
 	{Route: "node.remove", Words: words("node remove"), Right: NodeEdit, Kind: command.KindSetNodeStatus, Ends: Fenced},
+	{Route: "node.exposure", Name: "node exposure", Right: PrincipalRead},
 	{Route: "node.unseal", Name: "node unseal", Words: words("unseal"), Right: NodeUnseal, Kind: command.KindLiftSeal, Governed: true},
 	{Route: "node.rebuild", Words: words("node rebuild")}, // the node asks for it by itself
 	{Route: "node.reapply", Words: words("node reapply"), Right: NodeEdit},

@@ -144,6 +144,7 @@ func (f *tenantFixture) apiMatrix() matrix {
 		{name: "node.list", want: only(anyRole | sessions)},
 		{name: "node.show", object: "n2", want: only(anyRole)},
 		{name: "node.orphans", object: "n1", want: only(anyRole)},
+		{name: "node.exposure", object: "n2", want: only(auditors)},
 		{name: "node.token", body: `{}`, want: only(asAdmin)},
 		{name: "node.promote", object: "n2", body: `{"signer":true}`, want: only(asAdmin)},
 		{name: "node.quarantine", object: "n2", body: reason, want: only(asAdmin)},

@@ -206,6 +206,7 @@ func (in *intentLines) nodeChange(b Body) bool {
 		in.text("node", string(c.ID))
 		in.text("status", string(c.Status))
 		in.flag("lost", c.Lost)
+		in.flag("compromised", c.Compromised)
 		in.instant("until", c.Until)
 		in.text("comment", c.Reason)
 	case *AcknowledgeJournalLoss:

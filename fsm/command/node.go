@@ -182,6 +182,8 @@ type SetNodeStatus struct {
 	Reason string               `cbor:"3,keyasint,omitempty"`
 	Lost   bool                 `cbor:"4,keyasint,omitempty"` // its HSM is lost too, and with it all its instances
 	Until  lifecycle.Instant    `cbor:"5,keyasint,omitempty"` // of a drain: when the quarantine ends by itself; from Format 4 on
+
+	Compromised bool `cbor:"6,keyasint,omitempty"` // an attacker controlled the removed node; from Format 5 on
 }
 
 func (*SetNodeStatus) Kind() Kind { return KindSetNodeStatus }
@@ -194,6 +196,9 @@ func (c *SetNodeStatus) Check() error {
 	}
 	if c.Until != 0 && c.Status != lifecycle.Quarantined {
 		return fmt.Errorf("only a quarantine ends by itself")
+	}
+	if c.Compromised && c.Status != lifecycle.Removed {
+		return fmt.Errorf("only a removed node can be marked as compromised")
 	}
 	if c.Lost && c.Status != lifecycle.Removed {
 		return fmt.Errorf("only a removed node can be lost with its HSM")

@@ -60,6 +60,7 @@ type Node struct {
 	Vote            Vote    `cbor:"18,keyasint,omitempty"` // which it waits for
 	DrainedUntil    Instant `cbor:"19,keyasint,omitempty"` // when its quarantine ends by itself; 0 = never
 	Region          string  `cbor:"20,keyasint,omitempty"` // where it is; "" = unknown
+	Compromised     bool    `cbor:"30,keyasint,omitempty"` // an attacker controlled this removed node; from Format 5 on
 	ResponderKey    []byte  `cbor:"40,keyasint,omitempty"` // DER SubjectPublicKeyInfo of the key for OCSP answers; nil = none yet
 }
 

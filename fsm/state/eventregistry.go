@@ -81,6 +81,7 @@ const (
 	EventKeyWithdrawn             = "key.withdrawn"
 	EventLedgerAcknowledged       = "ledger.acknowledged"
 	EventLedgerBroken             = "ledger.broken"
+	EventNodeCompromised          = "node.compromised"
 	EventNodeFenced               = "node.fenced"
 	EventNodeJoined               = "node.joined"
 	EventNodeQuarantined          = "node.quarantined"
@@ -210,6 +211,7 @@ var eventRegistry = map[string]lifecycle.WithdrawalKind{
 	EventKeyWithdrawn:             lifecycle.VersionUnpublished,
 	EventLedgerAcknowledged:       noWithdrawal,
 	EventLedgerBroken:             noWithdrawal,
+	EventNodeCompromised:          noWithdrawal,
 	EventNodeFenced:               noWithdrawal,
 	EventNodeJoined:               noWithdrawal,
 	EventNodeQuarantined:          lifecycle.NodeQuarantined,

@@ -73,6 +73,9 @@ func (x *tx) joinNode(c *command.JoinNode) Outcome {
 	if old := x.Node(c.Node.ID); old != nil && old.Status != lifecycle.Removed {
 		return refuse(AlreadyExists, old.Name, "this node is a member already: to replace its data directory use `chancery node rebuild`")
 	}
+	if old := x.Node(c.Node.ID); old != nil && old.Compromised {
+		return refuse(NodeNotMember, old.Name, "this identity was removed as compromised: join with an empty data directory")
+	}
 	if o := x.checkReplacedLeft(t); !o.OK() {
 		return o
 	}
@@ -145,6 +148,9 @@ func roles(n *lifecycle.Node) string {
 }
 
 func (x *tx) setNodeStatus(c *command.SetNodeStatus) Outcome {
+	if c.Compromised {
+		return x.removeCompromised(c)
+	}
 	old, o := x.findMember(c.ID)
 	if !o.OK() {
 		return o
@@ -227,14 +233,15 @@ func (x *tx) markLost(old *lifecycle.Instance, detail string) {
 }
 
 // NodeCAs returns the CA certificates that verify node certificates: those of the members,
-// and of nodes removed after since, whose certificates may still be in use. There are at
-// most as many as a cluster has nodes. Those of the nodes removed first are left out.
+// and of nodes removed after since, whose certificates may still be in use. It omits
+// compromised nodes. There are at most as many as a cluster has nodes. Those of the nodes removed
+// first are left out.
 func (v *View) NodeCAs(since lifecycle.Instant) (ders [][]byte) {
 	var members, gone []*lifecycle.Node
 	for _, n := range v.Nodes() {
 		if n.Status != lifecycle.Removed {
 			members = append(members, n)
-		} else if n.RemovedAt > since {
+		} else if n.RemovedAt > since && !n.Compromised {
 			gone = append(gone, n)
 		}
 	}

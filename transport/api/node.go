@@ -11,7 +11,7 @@ import (
 func (c *call) node(n *lifecycle.Node) wire.Node {
 	w := wire.Node{Name: n.Name, ID: string(n.ID), Incarnation: n.Incarnation, Status: n.Status, Roles: nodeRoleNames(n),
 		Leader: c.Service.Ledger().Leadership().Leader == n.ID, Addrs: n.Addrs, Region: n.Region, Version: n.Version, Driver: n.Driver, Algorithms: c.algorithms(n), MaxFormat: n.MaxFormat,
-		Joined: origin(n.Joined), RemovedAt: wire.Time(n.RemovedAt), DrainedUntil: wire.Time(n.DrainedUntil), Seals: seals(n)}
+		Joined: origin(n.Joined), RemovedAt: wire.Time(n.RemovedAt), DrainedUntil: wire.Time(n.DrainedUntil), Seals: seals(n), Compromised: n.Compromised}
 	if f := c.snap.Fence(n.QuarantineIndex); f != nil && n.Status == lifecycle.Quarantined {
 		open, _ := c.fenceStatus(c.snap.View, f)
 		w.Fence = &wire.Reached{At: wire.Time(f.FencedAt), Index: f.FencedIndex, By: wire.Time(open.FencedBy)}
@@ -137,7 +137,7 @@ func (c *call) quarantineNode(req authority.Request, in *wire.Quarantine) (any, 
 
 func (c *call) removeNode(req authority.Request, in *wire.RemoveNode) (any, error) {
 	before := c.Service.View()
-	r, err := c.Service.RemoveNode(c.r.Context(), req, authority.RemoveSpec{Node: c.name(), Reason: in.Reason, Lost: in.Lost, Patience: c.hold})
+	r, err := c.Service.RemoveNode(c.r.Context(), req, authority.RemoveSpec{Node: c.name(), Reason: in.Reason, Lost: in.Lost, Compromised: in.Compromised, Patience: c.hold})
 	out, err := c.operation(requested{subject: c.name(), comment: in.Reason}, r, err)
 	if op, ok := out.(*wire.Operation); ok {
 		lost(op, c.lossOf(before, before.NodeByName(c.name()), nil))

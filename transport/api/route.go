@@ -223,6 +223,7 @@ func nodeRoutes() []*route {
 		changing("node.quarantine", wire.PathQuarantine, "Stop a node from signing, or take that back", (*call).quarantineNode),
 		changing("node.unseal", wire.PathUnseal, "Let a node sign again that was sealed on its own machine", (*call).unsealNode),
 		changing("node.remove", wire.PathRemoveNode, "Take a node out", (*call).removeNode),
+		reading[wire.NodeExposure]("node.exposure", wire.PathNodeExposure, "List the keys, tokens and secrets that a node held or could have seen", (*call).nodeExposure),
 		changing("node.rebuild", wire.PathRebuild, "Let a node with a wiped data directory come back", (*call).rebuildNode),
 		changing("node.reapply", wire.PathReapply, "Reapply the revocations that only this node still has", (*call).reapplyNode).answers(of[wire.Reapplied]()),
 		changing("node.reprovision", wire.PathReprovision, "Give up what a node's key store has lost, and have new key pairs made", (*call).reprovisionNode).answers(of[wire.Reprovisioned]()),

@@ -31,7 +31,7 @@ func (c *call) destroyVersion(req authority.Request, in *wire.Destroy) (any, err
 
 func (c *call) revokeKey(req authority.Request, in *wire.Revoke) (any, error) {
 	spec := authority.RevokeSpec{Key: c.name(), Versions: in.Versions, Instance: in.KID, Node: in.Node, Reason: string(in.Reason),
-		CompromisedSince: in.CompromisedSince.Instant(), Comment: in.Comment, Distrust: in.Distrust}
+		CompromisedSince: in.CompromisedSince.Instant(), Comment: in.Comment, Distrust: in.Distrust, KeepShared: in.KeepShared}
 	r, err := c.Service.Revoke(c.r.Context(), req, spec)
 	return c.operation(requested{key: c.name(), reason: in.Reason, since: in.CompromisedSince, comment: in.Comment}, r, err)
 }

@@ -259,6 +259,8 @@ type Certificate struct {
 
 	Deadline *ChainDeadline `json:"deadline,omitempty"` // set if it stops verifying before not_after
 	CA       bool           `json:"ca,omitempty"`       // a subordinate CA outside the cluster; the cluster's own CAs have the profile ca
+
+	Instance string `json:"instance,omitempty"` // kid of the cluster's own key pair that it certifies
 }
 
 // SAN lists names by kind. The four of X.509 are never nil.

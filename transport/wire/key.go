@@ -195,6 +195,10 @@ type Revoke struct {
 	CompromisedSince Time             `json:"compromised_since,omitzero"`
 	Comment          string           `json:"comment,omitempty"`
 	Distrust         bool             `json:"distrust,omitempty"`
+
+	// KeepShared lets a compromise of Node cover its copies of shared keys. They stop signing and are
+	// recorded as exposed, but verifiers still trust the key. Otherwise such a request is rejected.
+	KeepShared bool `json:"keep_shared,omitempty"`
 }
 
 // Replace revokes versions of a key and makes the next one in the same step. Without versions

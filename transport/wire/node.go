@@ -19,6 +19,7 @@ type Node struct {
 	Joined       Origin               `json:"joined"`
 	DrainedUntil Time                 `json:"drained_until,omitempty"` // when its quarantine ends by itself
 	RemovedAt    Time                 `json:"removed_at"`
+	Compromised  bool                 `json:"compromised,omitempty"` // it was removed because an attacker controlled it
 	Seals        []Seal               `json:"seals,omitempty"`
 	Fence        *Reached             `json:"fence,omitempty"`        // of its quarantine: since when it has certainly stopped signing
 	KeyPairs     int                  `json:"key_pairs,omitempty"`    // it has; only in the answer about one node
@@ -85,6 +86,10 @@ type Unseal struct {
 type RemoveNode struct {
 	Lost   bool   `json:"lost,omitempty"`
 	Reason string `json:"reason,omitempty"`
+
+	// Compromised takes the node's CA out of the bundle at once, even if the node was removed earlier.
+	// It revokes nothing: see NodeExposure.
+	Compromised bool `json:"compromised,omitempty"`
 }
 
 // Rebuild allows a node with an empty data directory to return as a new incarnation.

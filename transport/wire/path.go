@@ -66,6 +66,7 @@ const (
 	PathRebuild         = "/v1/nodes/{name}/rebuild"
 	PathReapply         = "/v1/nodes/{name}/reapply"
 	PathReprovision     = "/v1/nodes/{name}/reprovision"
+	PathNodeExposure    = "/v1/nodes/{name}/exposure"
 	PathOrphans         = "/v1/nodes/{name}/orphans"
 	PathRemoveOrphan    = "/v1/nodes/{name}/remove-orphan"
 	PathTransferLeader  = "/v1/cluster/transfer-leader"

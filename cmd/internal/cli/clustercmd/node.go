@@ -3,6 +3,7 @@ package clustercmd
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -152,17 +153,25 @@ func newCmdNodeRemove() *cmdutil.Command {
 		Summary: "remove a node from the cluster",
 		Description: `
 			The cluster waits until the node can no longer sign, and then removes it. Use --plan to
-			see which keys and certificates depend on the node.`,
+			see which keys and certificates depend on the node.
+
+			If an attacker controlled the node, add --compromised. The command then also revokes the
+			node's key pairs and the certificates that it issued, takes its CA out of the bundle, and
+			rotates the secrets that the nodes share. It ends with a list of what remains for you to
+			do. If it is interrupted, run it again.`,
 		Examples: []string{
 			"chancery node remove n2 --plan",
 			"chancery node remove n2 --lost --reason 'hardware failure'",
+			"chancery node remove n2 --compromised --plan",
+			"chancery node remove n2 --compromised --reason INC-4414",
 		},
-		Flags: []cmdutil.Flag{
+		Flags: slices.Concat([]cmdutil.Flag{
 			cmdutil.Bool("lost", "record that the node's private keys are lost, as after an HSM failure"),
 			reasonFlag(),
 			cmdutil.YesFlag(),
 			operation.FenceWaitFlag(),
-		},
+			cmdutil.Bool("compromised", "revoke or rotate what the node held, because an attacker controlled it"),
+		}, compromisedFlags()),
 		Complete: []cmdutil.Completer{cmdutil.NodeNames},
 		Mutates:  true,
 		Run:      runNodeRemove,
@@ -170,6 +179,14 @@ func newCmdNodeRemove() *cmdutil.Command {
 }
 
 func runNodeRemove(s *cmdutil.Session) error {
+	if s.Bool("compromised") {
+		return removeCompromised(s)
+	}
+	for _, flag := range compromisedFlags() {
+		if name := flag.Names()[0]; s.IsSet(name) {
+			return cmdutil.Usagef("--%s requires --compromised", name)
+		}
+	}
 	if err := s.Confirm(fmt.Sprintf("This will remove node %s and stop its key pairs from signing (preview with --plan)", s.Arg(0)), s.Arg(0)); err != nil {
 		return err
 	}
@@ -252,6 +269,9 @@ func nodeView(n *wire.Node) output.View {
 	}
 	if n.RemovedAt != 0 {
 		v.AddField("removed", output.Time(n.RemovedAt))
+	}
+	if n.Compromised {
+		v.AddField("compromised", "yes")
 	}
 	return v
 }

@@ -92,6 +92,7 @@ var eventTexts = map[string]string{
 	"node.quarantined":            "A node was quarantined or drained.",
 	"node.readmitted":             "A node was allowed to sign again.",
 	"node.rebuilt":                "A node rejoined with an empty data directory.",
+	"node.compromised":            "A removed node was marked as compromised, and its CA left the bundle.",
 	"node.removed":                "A node was removed from the cluster.",
 	"node.roles_changed":          "A node's voter or signer role was changed.",
 	"node.sealed":                 "Signing on a node was stopped from the node's own machine with `chancery seal --local`.",

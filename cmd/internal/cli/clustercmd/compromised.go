@@ -1,0 +1,179 @@
+package clustercmd
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+
+	"github.com/chancery-project/chancery/client"
+	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+// compromisedFlags returns the flags of `node remove` that require --compromised.
+func compromisedFlags() []cmdutil.Flag {
+	return []cmdutil.Flag{
+		cmdutil.PastTime("compromised-since", "record that the compromise began at `TIME`"),
+		cmdutil.Bool("replace-shared-keys", "replace the shared keys that the node held, except root CAs"),
+		cmdutil.Bool("revoke-tokens", "revoke every API token that the node may have seen, except the one in use"),
+		cmdutil.Bool("keep-certificates", "keep the certificates that the node issued unrevoked, so that their holders can renew them"),
+	}
+}
+
+// incident is one run of `node remove --compromised`. It sends ordinary API requests, so the caller
+// signs each change. Every action follows from the cluster's state, so a rerun continues where an
+// interrupted run stopped.
+type incident struct {
+	s     *cmdutil.Session
+	c     *client.Client
+	since wire.Time
+
+	exposure     *wire.NodeExposure
+	certificates map[string][]string // serials by issuer, of the unrevoked certificates that the node issued
+	canMark      bool                // the state format can record the compromise
+}
+
+func removeCompromised(s *cmdutil.Session) (err error) {
+	if s.IsSet("request-id") || s.IsSet("wait") {
+		return cmdutil.Usagef("--compromised does not support --request-id or --wait: it waits for every change, and you can safely run it again")
+	}
+	in := &incident{s: s}
+	if in.since, err = s.PastTime("compromised-since"); err != nil {
+		return err
+	}
+	if in.c, err = s.Client(); err != nil {
+		return err
+	}
+	s.NoTimeout() // each request and each wait has its own
+	if err := in.load(s.Arg(0)); err != nil {
+		return err
+	}
+	if err := in.checkRemovable(); err != nil {
+		return err
+	}
+	report := in.newReport()
+	if report.Plan {
+		for _, a := range append(in.containment(), in.cleanup()...) {
+			report.add(a, actionPlanned, nil)
+		}
+		report.Remaining = in.remaining()
+		if err := in.checkCallerBundle(); err != nil {
+			report.Warnings = append(report.Warnings, err.Error())
+		}
+		return s.Print(report.view())
+	}
+	if err := in.checkCallerBundle(); err != nil {
+		return err
+	}
+	if err := s.Confirm(in.confirmation(), s.Arg(0)); err != nil {
+		return err
+	}
+	err = in.respond(report)
+	if report.Complete = err == nil; err != nil {
+		err = &cmdutil.Error{Cause: err, ErrorInfo: cmdutil.ErrorInfo{Message: "the incident response is incomplete: " + err.Error(),
+			Hint: cmp.Or(cmdutil.DescribeError(err).Hint, "check the cluster: chancery status") + "; then run this command again"}}
+	}
+	return errors.Join(s.Print(report.view()), err)
+}
+
+// respond removes the node, and then attempts every other action even if some fail. It returns the
+// first error.
+func (in *incident) respond(report *incidentReport) (first error) {
+	for _, a := range in.containment() {
+		if err := in.perform(a, report); err != nil {
+			return err
+		}
+	}
+	// The node could still obtain certificates and secrets until now.
+	if err := in.load(in.node().ID); err != nil {
+		return err
+	}
+	report.Remaining = in.remaining()
+	for _, a := range in.cleanup() {
+		first = cmp.Or(first, in.perform(a, report))
+		if in.s.Ctx.Err() != nil {
+			return cmp.Or(first, in.s.Ctx.Err())
+		}
+	}
+	warnings, err := in.awaitRenewals()
+	report.Warnings = append(report.Warnings, warnings...)
+	return cmp.Or(first, err)
+}
+
+func (in *incident) perform(a action, report *incidentReport) error {
+	progress := in.s.StartProgress(a.description)
+	defer progress.Stop()
+	warnings, err := a.run()
+	report.Warnings = append(report.Warnings, warnings...)
+	if err != nil {
+		report.add(a, actionFailed, err)
+		return fmt.Errorf("%s: %w", a.description, err)
+	}
+	report.add(a, actionDone, nil)
+	return nil
+}
+
+func (in *incident) node() *wire.Node { return &in.exposure.Node }
+
+// load reads what is left to do.
+func (in *incident) load(node string) (err error) {
+	if in.exposure, err = in.c.NodeExposure(in.s.Ctx, node, client.Consistency(wire.Linearizable)); err != nil {
+		return err
+	}
+	in.certificates = map[string][]string{}
+	for _, status := range []string{wire.Good, wire.CertificateOnHold} {
+		for cursor, more := "", true; more; {
+			page, err := in.c.Certificates(in.s.Ctx, client.Query(wire.QueryNode, in.node().ID), client.Query(wire.QueryState, status), client.Page(wire.MaxListLimit, cursor))
+			if err != nil {
+				return err
+			}
+			for _, cert := range page.Items {
+				// The cluster replaces its own certificates, which other nodes depend on.
+				if cert.Profile != lifecycle.ProfileCA && cert.Profile != lifecycle.ProfileOCSP && cert.Instance == "" {
+					in.certificates[cert.Issuer] = append(in.certificates[cert.Issuer], cert.Serial)
+				}
+			}
+			cursor, more = string(page.Next), page.Next != ""
+		}
+	}
+	return nil
+}
+
+// checkRemovable rejects the command before it changes anything if the caller cannot remove the
+// node, or the cluster cannot do without it.
+func (in *incident) checkRemovable() error {
+	cluster, err := in.c.Cluster(in.s.Ctx)
+	if err != nil {
+		return err
+	}
+	if in.canMark = cluster.Format >= command.Format5; in.node().Status == lifecycle.Removed {
+		return nil
+	}
+	_, err = in.c.RemoveNode(in.s.Ctx, in.node().ID, in.removal(), client.Plan(), client.Patience(cmdutil.LeaderTimeout))
+	if wire.CodeOf(err) == wire.NotFenced { // the quarantine of an earlier run is still taking effect
+		return nil
+	}
+	return err
+}
+
+func (in *incident) confirmation() string {
+	n := in.node()
+	text := fmt.Sprintf("This will remove node %s (%s) and permanently revoke its key pairs", n.Name, lifecycle.NodeID(n.ID).Short())
+	for _, k := range in.exposure.Keys {
+		if k.Root && len(k.KeyPairs) > 0 {
+			text += ", including that of root CA " + k.Key
+		}
+	}
+	if count := in.certificateCount(); count > 0 && !in.s.Bool("keep-certificates") {
+		text += ", and the " + countOf(count, "certificate") + " that it issued"
+	}
+	if in.s.Bool("replace-shared-keys") {
+		text += ", and replace its shared keys"
+	}
+	if in.s.Bool("revoke-tokens") {
+		text += ", and revoke " + countOf(len(in.otherTokens()), "API token")
+	}
+	return text + " (preview with --plan)"
+}

@@ -1,0 +1,224 @@
+package clustercmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/chancery-project/chancery/client"
+	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
+	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+// certificateBatch is the number of certificates in one revocation request.
+const certificateBatch = 512
+
+// actionKind identifies a step of the incident response in JSON output.
+type actionKind string
+
+const (
+	quarantineNode     actionKind = "quarantine_node"
+	removeNode         actionKind = "remove_node"
+	revokeKeyPairs     actionKind = "revoke_key_pairs"
+	revokeResponders   actionKind = "revoke_responders"
+	revokeCertificates actionKind = "revoke_certificates"
+	rotateACMESecret   actionKind = "rotate_acme_secret"
+	rotateGossipKey    actionKind = "rotate_gossip_key"
+	replaceSharedKey   actionKind = "replace_shared_key"
+	revokeTokens       actionKind = "revoke_tokens"
+)
+
+type action struct {
+	kind        actionKind
+	subject     string // a node, key or issuer; "" = the cluster
+	description string
+	run         func() (warnings []string, err error)
+}
+
+// containment returns the actions that take the node out of the cluster. They come first, so that
+// it receives no new key or secret.
+func (in *incident) containment() (actions []action) {
+	n := in.node()
+	if n.Status == lifecycle.Member || n.DrainedUntil != 0 {
+		actions = append(actions, action{quarantineNode, n.Name, "quarantine " + n.Name, func() ([]string, error) {
+			return in.await(in.c.Quarantine(in.s.Ctx, n.ID, wire.Quarantine{Reason: in.comment()}, client.Patience(cmdutil.LeaderTimeout)))
+		}})
+	}
+	if n.Status != lifecycle.Removed || in.canMark && !n.Compromised {
+		description := "remove " + n.Name + " from the cluster"
+		if in.canMark {
+			description += " and its CA from the bundle"
+		}
+		actions = append(actions, action{removeNode, n.Name, description, func() ([]string, error) {
+			_, err := in.c.RemoveNode(in.s.Ctx, n.ID, in.removal())
+			return nil, err
+		}})
+	}
+	return actions
+}
+
+func (in *incident) removal() wire.RemoveNode {
+	return wire.RemoveNode{Lost: in.s.Bool("lost"), Reason: in.comment(), Compromised: in.canMark}
+}
+
+func (in *incident) comment() string {
+	return cmp.Or(in.s.String("reason"), "node "+in.node().Name+" was compromised")
+}
+
+// cleanup returns the actions that revoke or rotate what the node held.
+func (in *incident) cleanup() []action {
+	return slices.Concat(in.keyPairActions(), in.responderActions(), in.secretActions(), in.certificateActions(), in.sharedKeyActions(), in.tokenActions())
+}
+
+func (in *incident) keyPairActions() (actions []action) {
+	n := in.node()
+	for _, k := range in.exposure.Keys {
+		if len(k.Unrevoked) == 0 {
+			continue
+		}
+		what := "key pair"
+		if len(k.KeyPairs) == 0 {
+			what = "copy"
+		}
+		actions = append(actions, action{revokeKeyPairs, k.Key, fmt.Sprintf("revoke %s's %s of %s", n.Name, what, versionList(k.Key, k.Unrevoked)), func() ([]string, error) {
+			return in.await(in.c.Revoke(in.s.Ctx, k.Key, wire.Revoke{Node: n.ID, KeepShared: true, Reason: lifecycle.KeyCompromise, CompromisedSince: in.since, Comment: in.comment()}))
+		}})
+	}
+	return actions
+}
+
+func (in *incident) responderActions() []action {
+	if len(in.exposure.Responders) == 0 {
+		return nil
+	}
+	description := "revoke " + countOf(len(in.exposure.Responders), "OCSP responder certificate")
+	return []action{{revokeResponders, in.node().Name, description, func() (warnings []string, err error) {
+		serials := map[string][]string{}
+		for _, r := range in.exposure.Responders {
+			serials[r.Issuer] = append(serials[r.Issuer], r.Serial)
+		}
+		for _, issuer := range output.SortedKeys(serials) {
+			more, err := in.revokeSerials(issuer, serials[issuer], lifecycle.KeyCompromise)
+			if warnings = append(warnings, more...); err != nil {
+				return warnings, err
+			}
+		}
+		return warnings, nil
+	}}}
+}
+
+// certificateActions revokes what the node issued. Otherwise the attacker could renew a forged
+// certificate on another node. A compromise reason would also block the holders' own keys.
+func (in *incident) certificateActions() (actions []action) {
+	if in.s.Bool("keep-certificates") {
+		return nil
+	}
+	for _, issuer := range output.SortedKeys(in.certificates) {
+		serials := in.certificates[issuer]
+		description := fmt.Sprintf("revoke %s that %s issued for %s", countOf(len(serials), "certificate"), in.node().Name, issuer)
+		actions = append(actions, action{revokeCertificates, issuer, description, func() ([]string, error) {
+			return in.revokeSerials(issuer, serials, lifecycle.PrivilegeWithdrawn)
+		}})
+	}
+	return actions
+}
+
+func (in *incident) revokeSerials(issuer string, serials []string, reason lifecycle.Reason) (warnings []string, err error) {
+	var last *wire.Operation
+	for batch := range slices.Chunk(serials, certificateBatch) {
+		op, err := in.c.RevokeCertificates(in.s.Ctx, wire.RevokeCertificates{Issuer: issuer, Serials: batch, Reason: reason, InvalidityAt: in.since, Comment: in.comment(), CA: true})
+		switch {
+		case wire.CodeOf(err) == wire.CertificateRevoked: // along with another certificate of the same key
+		case err != nil:
+			return nil, err
+		case op.Status == wire.PendingApproval:
+			return nil, operation.PendingApprovalError(op)
+		default:
+			last = op
+		}
+	}
+	if last == nil {
+		return nil, nil
+	}
+	return in.await(last, nil)
+}
+
+func (in *incident) secretActions() (actions []action) {
+	if in.exposure.ACMESecret {
+		actions = append(actions, action{rotateACMESecret, "", "rotate the ACME secret, which cancels pending orders and unused bindings", func() ([]string, error) {
+			return in.await(in.c.RotateACMESecret(in.s.Ctx, true))
+		}})
+	}
+	if in.exposure.GossipKey {
+		actions = append(actions, action{rotateGossipKey, "", "rotate the gossip key", func() ([]string, error) {
+			return in.await(in.c.RotateGossipKey(in.s.Ctx))
+		}})
+	}
+	return actions
+}
+
+// replaceableKeys returns the shared keys that are still trusted. A root needs a new root instead.
+func (in *incident) replaceableKeys() []wire.ExposedKey {
+	return slices.DeleteFunc(slices.Clone(in.exposure.Keys), func(k wire.ExposedKey) bool { return len(k.Shared) == 0 || k.Root })
+}
+
+func (in *incident) sharedKeyActions() (actions []action) {
+	if !in.s.Bool("replace-shared-keys") {
+		return nil
+	}
+	for _, k := range in.replaceableKeys() {
+		description, signs := "revoke shared key "+versionList(k.Key, k.Shared)+" on every node", slices.Contains(k.Shared, k.Active)
+		if signs {
+			description += ", and generate a new version"
+		}
+		actions = append(actions, action{replaceSharedKey, k.Key, description, func() ([]string, error) {
+			if !signs {
+				return in.await(in.c.Revoke(in.s.Ctx, k.Key, wire.Revoke{Versions: k.Shared, Reason: lifecycle.KeyCompromise, CompromisedSince: in.since, Comment: in.comment()}))
+			}
+			return in.await(in.c.Replace(in.s.Ctx, k.Key, wire.Replace{Emergency: true, Versions: k.Shared, Reason: lifecycle.KeyCompromise, CompromisedSince: in.since, Comment: in.comment()}))
+		}})
+	}
+	return actions
+}
+
+// otherTokens returns the exposed tokens except the caller's, which a rerun needs.
+func (in *incident) otherTokens() []wire.ExposedToken {
+	return slices.DeleteFunc(slices.Clone(in.exposure.Tokens), func(t wire.ExposedToken) bool { return t.Own })
+}
+
+func (in *incident) tokenActions() []action {
+	tokens := in.otherTokens()
+	if !in.s.Bool("revoke-tokens") || len(tokens) == 0 {
+		return nil
+	}
+	return []action{{revokeTokens, "", "revoke " + describeTokens(tokens), func() ([]string, error) {
+		for _, t := range tokens {
+			if _, err := in.await(in.c.RevokeToken(in.s.Ctx, t.ID)); err != nil {
+				return nil, fmt.Errorf("token %s: %w", t.ID, err)
+			}
+		}
+		return nil, nil
+	}}}
+}
+
+// await waits until every node enforces a change, and until it is on the CRLs that it affects.
+func (in *incident) await(op *wire.Operation, err error) (warnings []string, _ error) {
+	if err != nil {
+		return nil, err
+	}
+	if op.Fenced != nil && !op.Has(wire.Fenced) {
+		ctx, cancel := context.WithTimeout(in.s.Ctx, in.s.Timeout)
+		defer cancel()
+		if _, err := in.c.WaitFor(ctx, op.RequestID, wire.Fenced, nil); err != nil {
+			return nil, err
+		}
+	}
+	if op.AwaitsCRL() {
+		err = operation.AwaitCRL(in.s, op)
+	}
+	return op.Warnings, err
+}

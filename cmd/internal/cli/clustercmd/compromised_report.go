@@ -1,0 +1,189 @@
+package clustercmd
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+// maxPrincipalNames limits the names in one line of text. JSON output lists every token.
+const maxPrincipalNames = 10
+
+type actionStatus string
+
+const (
+	actionPlanned actionStatus = "planned"
+	actionDone    actionStatus = "done"
+	actionFailed  actionStatus = "failed"
+)
+
+// incidentReport is the output of `node remove --compromised`. Its inventory describes the state
+// before the command.
+type incidentReport struct {
+	Node     string `json:"node"`
+	ID       string `json:"id"`
+	Plan     bool   `json:"plan"`
+	Complete bool   `json:"complete"` // every action succeeded
+
+	Keys         []wire.ExposedKey       `json:"keys"`
+	Certificates map[string]int          `json:"certificates"` // by issuer
+	Responders   []wire.ExposedResponder `json:"responders"`
+	Tokens       []wire.ExposedToken     `json:"tokens"`
+	Secrets      []string                `json:"secrets"`
+
+	Actions   []actionResult    `json:"actions"`
+	Remaining []wire.ManualStep `json:"remaining"`
+	Warnings  []string          `json:"warnings,omitempty"`
+}
+
+type actionResult struct {
+	Kind        actionKind   `json:"kind"`
+	Subject     string       `json:"subject,omitempty"`
+	Description string       `json:"description"`
+	Status      actionStatus `json:"status"`
+	Error       string       `json:"error,omitempty"`
+}
+
+func (in *incident) newReport() *incidentReport {
+	e := in.exposure
+	r := &incidentReport{Node: e.Node.Name, ID: e.Node.ID, Plan: in.s.Bool("plan"), Keys: e.Keys, Certificates: map[string]int{}, Responders: e.Responders,
+		Tokens: e.Tokens, Secrets: []string{"identity key", "CA key", "status key", "OCSP key"}, Actions: []actionResult{}, Remaining: []wire.ManualStep{}}
+	for issuer, serials := range in.certificates {
+		r.Certificates[issuer] = len(serials)
+	}
+	if e.GossipKey {
+		r.Secrets = append(r.Secrets, "gossip key")
+	}
+	if e.ACMESecret {
+		r.Secrets = append(r.Secrets, "ACME secret")
+	}
+	return r
+}
+
+func (r *incidentReport) add(a action, status actionStatus, err error) {
+	result := actionResult{Kind: a.kind, Subject: a.subject, Description: a.description, Status: status}
+	if err != nil {
+		result.Error = err.Error()
+	}
+	r.Actions = append(r.Actions, result)
+}
+
+// remaining returns what the operator must still do after the actions have succeeded. Its commands
+// use the node's ID, because a replacement may reuse the name.
+func (in *incident) remaining() (steps []wire.ManualStep) {
+	id := lifecycle.NodeID(in.node().ID).Short()
+	rerun := "chancery node remove " + id + " --compromised"
+	add := func(command, format string, args ...any) {
+		steps = append(steps, wire.ManualStep{Description: fmt.Sprintf(format, args...), Command: command})
+	}
+	if !in.canMark {
+		add("chancery cluster raise-format && "+rerun, "Finish the upgrade to take the node's CA out of the bundle")
+	}
+	if keys := in.replaceableKeys(); len(keys) > 0 && in.s.Bool("replace-shared-keys") {
+		add("", "Give verifiers the new public keys of the replaced shared keys, and reissue what the old ones signed")
+	} else if len(keys) > 0 {
+		add(rerun+" --replace-shared-keys", "Replace the shared keys, which are STILL TRUSTED. That invalidates everything they signed on any node")
+	}
+	if tokens := in.otherTokens(); len(tokens) > 0 && in.s.Bool("revoke-tokens") {
+		add("chancery token create PRINCIPAL", "Replace the revoked API tokens")
+	} else if len(tokens) > 0 {
+		add(rerun+" --revoke-tokens", "Revoke %s, which STILL WORK. First give their users new tokens, which this command spares", describeTokens(tokens))
+	}
+	for _, t := range in.exposure.Tokens {
+		if t.Own {
+			add("chancery token revoke "+t.ID, "Revoke the token that you are using, once you have another")
+		}
+	}
+	if count := in.certificateCount(); count > 0 && in.s.Bool("keep-certificates") {
+		add("chancery cert list --node "+id, "Renew the legitimate certificates that the node issued. Then revoke the rest, which the attacker can renew too, with `%s`", rerun)
+	} else if count > 0 || in.node().Status == lifecycle.Removed && in.heldIssuerKey() {
+		add("chancery cert list --node "+id, "Issue new certificates to replace those that the node issued")
+	}
+	return append(steps, in.exposure.Steps...)
+}
+
+func (in *incident) heldIssuerKey() bool {
+	return slices.ContainsFunc(in.exposure.Keys, func(k wire.ExposedKey) bool { return k.Issuer })
+}
+
+func (in *incident) certificateCount() (count int) {
+	for _, serials := range in.certificates {
+		count += len(serials)
+	}
+	return count
+}
+
+func (r *incidentReport) view() output.View {
+	v := output.View{Value: r, Names: []string{r.Node}}
+	v.AddField("node", fmt.Sprintf("%s (%s)", r.Node, lifecycle.NodeID(r.ID).Short()))
+	if r.Plan {
+		v.AddField("plan", "nothing was changed")
+	}
+	var pairs, shared, certificates []string
+	for _, k := range r.Keys {
+		if len(k.KeyPairs) > 0 {
+			pairs = append(pairs, versionList(k.Key, k.KeyPairs))
+		}
+		if len(k.Shared) > 0 {
+			shared = append(shared, versionList(k.Key, k.Shared))
+		}
+	}
+	for _, issuer := range output.SortedKeys(r.Certificates) {
+		certificates = append(certificates, fmt.Sprintf("%d issued for %s", r.Certificates[issuer], issuer))
+	}
+	if len(r.Responders) > 0 {
+		certificates = append(certificates, fmt.Sprintf("%d for its OCSP responder", len(r.Responders)))
+	}
+	v.AddField("key pairs", output.OrDash(strings.Join(pairs, " ")))
+	v.AddField("shared keys", output.OrDash(strings.Join(shared, " ")))
+	v.AddField("certificates", output.OrDash(strings.Join(certificates, ", ")))
+	v.AddField("tokens", describeTokens(r.Tokens))
+	v.AddField("secrets", strings.Join(r.Secrets, ", "))
+	if len(r.Actions) == 0 {
+		v.AddField("actions", "none: an earlier run completed them")
+	}
+	for _, a := range r.Actions {
+		v.AddField(string(a.Status), strings.TrimSuffix(a.Description+": "+a.Error, ": "))
+	}
+	for _, w := range slices.Compact(slices.Sorted(slices.Values(r.Warnings))) {
+		v.AddField("warning", w)
+	}
+	for _, step := range r.Remaining {
+		v.AddField("remaining", strings.TrimSuffix(step.Description+": "+step.Command, ": "))
+	}
+	return v
+}
+
+func versionList(key string, versions []uint64) string {
+	numbers := make([]string, len(versions))
+	for i, n := range versions {
+		numbers[i] = output.Number(n)
+	}
+	return key + "/" + strings.Join(numbers, ",")
+}
+
+func describeTokens(tokens []wire.ExposedToken) string {
+	if len(tokens) == 0 {
+		return "-"
+	}
+	principals := map[string]bool{}
+	for _, t := range tokens {
+		principals[t.Principal] = true
+	}
+	names := output.SortedKeys(principals)
+	if len(names) > maxPrincipalNames {
+		names = append(names[:maxPrincipalNames], fmt.Sprintf("and %d more", len(names)-maxPrincipalNames))
+	}
+	return fmt.Sprintf("%s (%s)", countOf(len(tokens), "API token"), strings.Join(names, ", "))
+}
+
+func countOf(n int, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
+}
