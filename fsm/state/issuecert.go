@@ -89,8 +89,8 @@ func (x *tx) checkMayIssue(node *lifecycle.Node, it *command.IssueItem) Outcome 
 	if it.DeadlineAt <= x.clock || it.DeadlineAt > x.clock.Add(MaxIntentLife) {
 		return refuse(Invalid, name, "it would have to be recorded by %s: allowed are %s from now", it.DeadlineAt, MaxIntentLife)
 	}
-	if x.requiresSignatures() && !it.SSH() && it.Serial != it.Serial.Tagged(it.Requester, it.Profile) {
-		return refuse(Invalid, name, "the serial number was not created for the requester %s and the profile %s", it.Requester, it.Profile)
+	if o := x.checkNotForged(it); !o.OK() {
+		return o
 	}
 	if o := x.checkNotRequested(it); !o.OK() {
 		return o
@@ -115,6 +115,19 @@ func (x *tx) checkMayIssue(node *lifecycle.Node, it *command.IssueItem) Outcome 
 		Requester: it.Requester, TokenID: it.TokenID, Admission: it.Admission, Replaces: it.Replaces, ByReplaced: it.ByCertificate,
 		Logins: it.Logins, Hosts: it.Hosts, Instance: it.Instance, SPKIHash: it.SPKIHash, DNS: it.DNS, IPs: it.IPs, URIs: it.URIs, Emails: it.Emails,
 		CA: it.CA})
+}
+
+// checkNotForged rejects the records that a leader could derive from a genuine X.509 certificate:
+// one with another requester or profile, and one that would hide a revocation from OCSP.
+func (x *tx) checkNotForged(it *command.IssueItem) Outcome {
+	switch {
+	case !x.requiresSignatures() || it.SSH():
+	case it.Serial != it.Serial.Tagged(it.Requester, it.Profile):
+		return refuse(Invalid, it.Serial.String(), "the serial number was not created for the requester %s and the profile %s", it.Requester, it.Profile)
+	case x.untracked(lifecycle.UntrackedID{KID: it.KID, Serial: lifecycle.NewRawSerial(it.Serial[:])}) != nil:
+		return refuse(CertificateRevoked, it.Serial.String(), "a certificate with this serial number was revoked")
+	}
+	return Outcome{}
 }
 
 func (x *tx) recordIssued(c *command.RecordIssued) Outcome {

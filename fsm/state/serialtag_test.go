@@ -36,6 +36,18 @@ func TestRecordMustMatchSerialTag(t *testing.T) {
 	}
 }
 
+func TestRecordDoesNotHideARevocation(t *testing.T) {
+	p := newPKI(t)
+	p.l.RequireSignatures(t)
+	f := p.leafForm("a.test")
+	f.serial = f.serial.Tagged("web-01", "server")
+	it := p.item(f, "web-01")
+	p.ok(&command.RevokeCertificates{Untracked: []command.UntrackedItem{{Reason: lifecycle.Superseded, NotAfter: it.NotAfter, SPKIHash: it.SPKIHash,
+		ID: lifecycle.UntrackedID{KID: it.KID, Serial: lifecycle.NewRawSerial(f.serial[:])}}}})
+	p.each(p.ok(&command.IssueIntents{Node: p.nodes[0], Items: []command.IssueItem{it}}), state.CertificateRevoked)
+	p.each(p.ok(&command.IssueCertificates{Node: p.nodes[0], Items: []command.SignedItem{{IssueItem: it, DER: f.cert()}}}), state.CertificateRevoked)
+}
+
 func TestRevokedInstanceCertificateIsNotReplaced(t *testing.T) {
 	p := newPKI(t)
 	p.publishedTSA()
