@@ -6,7 +6,7 @@ import (
 
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/fsm/command"
-	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/sshsig"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -18,14 +18,11 @@ func (s *Service) GrantPrincipal(ctx context.Context, req Request, r command.Pri
 	}
 	var warnings []string
 	result, err := s.editPrincipal(ctx, req, r, func(v *state.View, now *command.PrincipalRecord) (err error) {
-		var rules []lifecycle.Identity
-		if rules, warnings, err = resolveRules(v, r.Name, r.Identities); err != nil {
+		r := r
+		if r.Identities, warnings, err = resolveRules(v, r.Name, r.Identities); err != nil {
 			return err
 		}
-		now.Grants = union(now.Grants, r.Grants, same)
-		now.SSHKeys = union(now.SSHKeys, r.SSHKeys, sameSSHKey)
-		now.Certs = union(now.Certs, r.Certs, same)
-		now.Identities = union(now.Identities, rules, lifecycle.Identity.Same)
+		compose.Grant(now, &r)
 		return nil
 	})
 	result.Warnings = append(result.Warnings, warnings...)
@@ -35,20 +32,11 @@ func (s *Service) GrantPrincipal(ctx context.Context, req Request, r command.Pri
 // UngrantPrincipal removes the roles and credentials of r from a principal.
 func (s *Service) UngrantPrincipal(ctx context.Context, req Request, r command.PrincipalRecord) (Result, error) {
 	return s.editPrincipal(ctx, req, r, func(_ *state.View, now *command.PrincipalRecord) error {
-		if !containsAll(now.Grants, r.Grants, same) || !containsAll(now.SSHKeys, r.SSHKeys, sameSSHKey) ||
-			!containsAll(now.Certs, r.Certs, same) || !containsAll(now.Identities, r.Identities, selectsRule) {
+		if !compose.Ungrant(now, &r) {
 			return Refuse(state.Invalid, "chancery principal show "+r.Name, "%s does not have all that shall be taken from it: nothing was changed", r.Name)
 		}
-		now.Grants = difference(now.Grants, r.Grants, same)
-		now.SSHKeys = difference(now.SSHKeys, r.SSHKeys, sameSSHKey)
-		now.Certs = difference(now.Certs, r.Certs, same)
-		now.Identities = difference(now.Identities, r.Identities, selectsRule)
 		return nil
 	})
-}
-
-func containsAll[T any](list, wanted []T, same func(a, b T) bool) bool {
-	return len(difference(slices.Clone(wanted), list, func(w, have T) bool { return same(have, w) })) == 0
 }
 
 // editPrincipal edits the current row, and starts again if the row changes meanwhile. So it
@@ -65,30 +53,6 @@ func (s *Service) editPrincipal(ctx context.Context, req Request, r command.Prin
 			return nil, nil, err
 		}
 		return &command.AddPrincipal{Principal: edited, Replace: true}, []command.RowRef{state.RefPrincipal(old)}, nil
-	})
-}
-
-func same[T comparable](a, b T) bool { return a == b }
-
-// sameSSHKey compares two authorized_keys lines without their comments.
-func sameSSHKey(a, b string) bool {
-	x, errX := sshsig.ParseAuthorizedKey(a)
-	y, errY := sshsig.ParseAuthorizedKey(b)
-	return errX == nil && errY == nil && x.String() == y.String()
-}
-
-func union[T any](list, more []T, same func(a, b T) bool) []T {
-	for _, m := range more {
-		if !slices.ContainsFunc(list, func(x T) bool { return same(x, m) }) {
-			list = append(list, m)
-		}
-	}
-	return list
-}
-
-func difference[T any](list, less []T, same func(a, b T) bool) []T {
-	return slices.DeleteFunc(list, func(x T) bool {
-		return slices.ContainsFunc(less, func(l T) bool { return same(x, l) })
 	})
 }
 

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/sshsign"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -17,9 +18,7 @@ import (
 // JoinMACKey derives the key of a join token from its secret. From format 5 on it is an Ed25519
 // seed, and the state stores only the public key. Earlier formats store the key itself, so anyone
 // who can read their state can use an open token.
-func JoinMACKey(secret [16]byte) [32]byte {
-	return sha256.Sum256(append([]byte("chancery-join/1\x00"), secret[:]...))
-}
+func JoinMACKey(secret [16]byte) [32]byte { return compose.JoinSeed(secret) }
 
 // JoinProof proves possession of a join token, and binds it to everything that the new node says
 // about itself. It is an HMAC, for tokens of earlier formats, followed by an SSH signature of
@@ -50,10 +49,6 @@ func joinMAC(key, message []byte) []byte {
 	m := hmac.New(sha256.New, key)
 	m.Write(message)
 	return m.Sum(nil)
-}
-
-func joinPublicKey(seed [32]byte) ed25519.PublicKey {
-	return ed25519.NewKeyFromSeed(seed[:]).Public().(ed25519.PublicKey)
 }
 
 // validJoinProof reports whether proof was created for n with the secret of t.

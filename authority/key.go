@@ -8,6 +8,7 @@ import (
 
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -30,16 +31,8 @@ type KeySpec struct {
 }
 
 // DefaultPolicy returns the policy of a new key with this spec, which must be normalized.
-// Verifiers may have pinned a singleton or shared key, so it rotates only on request.
 func (spec *KeySpec) DefaultPolicy(purpose lifecycle.Purpose) lifecycle.Policy {
-	policy := DefaultPolicy(purpose, cmp.Or(lifecycle.Algorithm(spec.Alg), lifecycle.ES256))
-	switch lifecycle.Custody(spec.Custody) {
-	case lifecycle.Singleton:
-		policy.RotateEvery = 0
-	case lifecycle.Shared:
-		policy.RotateEvery, policy.DestroyRetired = 0, false
-	}
-	return policy
+	return compose.KeyPolicy(purpose, cmp.Or(lifecycle.Algorithm(spec.Alg), lifecycle.ES256), lifecycle.Custody(spec.Custody))
 }
 
 // CreateKey makes a key with its first version.
@@ -91,17 +84,9 @@ func (s *Service) planKey(v *state.View, spec KeySpec) (*command.CreateKey, erro
 	return c, nil
 }
 
-// issuerLead is how long the CA certificates and CRLs of an issuer's next version are
-// published before it signs. Servers that have them as files load them once a day.
-const issuerLead = lifecycle.Day
-
 // DefaultPolicy returns the policy of a new key whose owner gives none.
 func DefaultPolicy(p lifecycle.Purpose, alg lifecycle.Algorithm) lifecycle.Policy {
-	policy := lifecycle.DefaultPolicy(p, alg)
-	if p == lifecycle.ForCertificate {
-		policy.Lead = issuerLead
-	}
-	return policy
+	return compose.KeyPolicy(p, alg, lifecycle.Distributed)
 }
 
 func (s *Service) planKeyFor(v *state.View, spec KeySpec, purpose lifecycle.Purpose) (*command.CreateKey, error) {

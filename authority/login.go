@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/chancery-project/chancery/authority/access"
+	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/sshsig"
@@ -22,7 +23,6 @@ const LoginNamespace = "chancery-login"
 const (
 	challengeTTL  = 2 * lifecycle.Minute
 	maxChallenges = 1024 // open at once, over all callers
-	loginTTL      = 8 * lifecycle.Hour
 )
 
 // challenges are the open login challenges of this leader. They are only in memory: after a
@@ -90,7 +90,7 @@ func (s *Service) Login(ctx context.Context, req Request, nonce, signature strin
 		return Result{}, "", fmt.Errorf("%w: the signature is not from an SSH key of %s", ErrUnauthenticated, c.principal)
 	}
 	req.Caller = Caller{Principal: p.Name, Remote: req.Caller.Remote}
-	return s.makeToken(ctx, req, access.TokenSelf, TokenPrefix, p.Name, "login", min(loginTTL, s.View().Cluster().Settings.MaxTokenTTL))
+	return s.makeToken(ctx, req, access.TokenSelf, TokenPrefix, p.Name, "login", min(compose.LoginTTL, s.View().Cluster().Settings.MaxTokenTTL))
 }
 
 func signedBy(p *lifecycle.Principal, text, signature string) bool {

@@ -5,14 +5,12 @@ import (
 	"slices"
 
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
 // resolveRules returns the rules to store for a principal that is given the requested ones.
-//
-// A rule that the principal already has with exact matching stays exact, so that a script that
-// reapplies its configuration after an upgrade grants nothing new.
 func resolveRules(v *state.View, principal string, requested []lifecycle.Identity) (rules []lifecycle.Identity, warnings []string, err error) {
 	var stored []lifecycle.Identity
 	if p := v.Principal(principal); p != nil {
@@ -22,7 +20,7 @@ func resolveRules(v *state.View, principal string, requested []lifecycle.Identit
 	for _, rule := range requested {
 		switch {
 		case !rule.Extended, slices.ContainsFunc(stored, rule.Same):
-		case slices.ContainsFunc(stored, rule.Exact().Same):
+		case compose.StaysExact(stored, rule):
 			if extendedFormat {
 				warnings = append(warnings, fmt.Sprintf("rule '%s' keeps its exact matching, without patterns, lists, numbers or nested claims: to change that, ungrant it and grant it again", rule))
 			}
@@ -39,10 +37,4 @@ func resolveRules(v *state.View, principal string, requested []lifecycle.Identit
 		rules = append(rules, rule)
 	}
 	return rules, warnings, nil
-}
-
-// selectsRule reports whether a request to remove a rule applies to a stored one. Without the
-// keyword exact, it applies to every rule with that text.
-func selectsRule(stored, requested lifecycle.Identity) bool {
-	return stored.Same(requested) || stored.Same(requested.Exact())
 }

@@ -14,13 +14,14 @@ import (
 	"github.com/chancery-project/chancery/authority/backup"
 	"github.com/chancery-project/chancery/authority/webhook"
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
 // JoinTokenTTL is the default lifetime of a join token.
-const JoinTokenTTL = 10 * lifecycle.Minute
+const JoinTokenTTL = compose.JoinTokenTTL
 
 // JoinSecret is what the holder of a join token knows. See JoinMACKey for what the state stores.
 type JoinSecret struct {
@@ -49,7 +50,7 @@ func (s *Service) CreateJoinToken(ctx context.Context, req Request, spec TokenSp
 		j.ExpiresAt, j.Adopts = s.Now().Add(ttl), place.Adopts
 		add := &command.AddJoinToken{ID: j.ID, ExpiresAt: j.ExpiresAt, Place: place}
 		if j.Signs = v.Cluster().Format >= command.Format5; j.Signs {
-			add.PublicKey = joinPublicKey(key)
+			add.PublicKey = compose.JoinPublicKey(key)
 		} else {
 			add.MACKey = key[:]
 		}

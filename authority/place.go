@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -42,11 +43,7 @@ func (t TokenSpec) place(v *state.View) (p lifecycle.Place, err error) {
 		if err != nil {
 			return p, err
 		}
-		gone := n.Status == lifecycle.Removed // its roles are unknown
-		p.Replaces, p.Adopts, p.Signer = n.ID, t.Adopt != "", p.Signer || n.Signer || gone
-		if p.Vote == "" && (n.Voter || gone) {
-			p.Vote = lifecycle.VoteSoon
-		}
+		p = compose.Replacing(p, n.ID, command.NodeBaseOf(n), t.Adopt != "")
 	}
 	if format := v.Cluster().Format; p != (lifecycle.Place{}) && format < command.Format4 {
 		return p, Refuse(state.FormatTooLow, "remove the old node, let the new one join with a plain token, and promote it: chancery node remove, node token, node promote",

@@ -7,6 +7,7 @@ import (
 
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -14,12 +15,7 @@ import (
 // AddPrincipal adds a principal. With replace it replaces the roles, SSH keys and
 // certificates of an existing one.
 func (s *Service) AddPrincipal(ctx context.Context, req Request, r command.PrincipalRecord, replace bool) (Result, error) {
-	if r.Kind == "" {
-		r.Kind = lifecycle.Service
-		if len(r.SSHKeys) > 0 {
-			r.Kind = lifecycle.Person
-		}
-	}
+	r.Kind = compose.PrincipalKind(&r)
 	if err := checkSSHKeys(r.SSHKeys); err != nil {
 		return Result{}, err
 	}
@@ -47,7 +43,7 @@ func (s *Service) RevokePrincipal(ctx context.Context, req Request, name string)
 }
 
 // DefaultTokenTTL is the default lifetime of a token.
-const DefaultTokenTTL = 30 * lifecycle.Day
+const DefaultTokenTTL = compose.TokenTTL
 
 // CreateToken makes a bearer token. The secret is returned only here: a repeat of the
 // request returns the outcome and an empty secret.

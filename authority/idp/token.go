@@ -14,6 +14,7 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 
+	"github.com/chancery-project/chancery/fsm/jwkset"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -68,10 +69,10 @@ func verify(v *state.View, compact string, now lifecycle.Instant) (*token, error
 	if len(compact) > maxTokenBytes {
 		return nil, fmt.Errorf("the token has %d bytes: at most %d are taken", len(compact), maxTokenBytes)
 	}
-	jws, err := jose.ParseSignedCompact(compact, algorithms)
+	jws, err := jose.ParseSignedCompact(compact, jwkset.Algorithms)
 	switch algorithm, ok := errors.AsType[*jose.ErrUnexpectedSignatureAlgorithm](err); {
 	case ok:
-		return nil, fmt.Errorf("the token is signed with %.20q: allowed are %v", string(algorithm.Got), algorithms)
+		return nil, fmt.Errorf("the token is signed with %.20q: allowed are %v", string(algorithm.Got), jwkset.Algorithms)
 	case err != nil:
 		return nil, fmt.Errorf("the token is no signed JWT: %w", err)
 	}
@@ -161,7 +162,7 @@ func verifyWith(jws *jose.JSONWebSignature, keys []lifecycle.IDPKey, h jose.Head
 			continue
 		}
 		public, err := x509.ParsePKIXPublicKey(k.SPKI)
-		if err != nil || !slices.Contains(fitting(public), jose.SignatureAlgorithm(h.Algorithm)) {
+		if err != nil || !slices.Contains(jwkset.Fitting(public), jose.SignatureAlgorithm(h.Algorithm)) {
 			continue
 		}
 		if _, err := jws.Verify(public); err == nil {

@@ -9,7 +9,7 @@ import (
 
 func TestDefaultCommonName(t *testing.T) {
 	ca := newRoot(t, lifecycle.ES256).issuing(t, lifecycle.ES256, nil)
-	rule := anything()[0]
+	rule := Builtin("server").Terms.Names[0]
 	rule.Requester = "*"
 	admin := Requester{Name: "admin", Roles: []lifecycle.Role{lifecycle.Admin}}
 	for _, tt := range []struct {

@@ -2,7 +2,6 @@ package pki
 
 import (
 	"crypto/x509"
-	"net"
 	"net/netip"
 	"strings"
 )
@@ -50,18 +49,4 @@ func constrained(c *x509.Certificate) bool { return countConstraints(c) > 0 }
 func countConstraints(c *x509.Certificate) int {
 	return len(c.PermittedDNSDomains) + len(c.ExcludedDNSDomains) + len(c.PermittedIPRanges) + len(c.ExcludedIPRanges) +
 		len(c.PermittedEmailAddresses) + len(c.ExcludedEmailAddresses) + len(c.PermittedURIDomains) + len(c.ExcludedURIDomains)
-}
-
-func lower(list []string) (out []string) {
-	for _, s := range list {
-		out = append(out, strings.ToLower(s))
-	}
-	return out
-}
-
-func texts(list []*net.IPNet) (out []string) {
-	for _, n := range list {
-		out = append(out, n.String())
-	}
-	return out
 }

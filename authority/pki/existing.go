@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
@@ -150,21 +151,5 @@ func (ca *ExistingCA) Kind() lifecycle.IssuerKind {
 // Terms returns the default settings of the issuer, taken from the certificate. A subject that
 // does not fit is replaced by name, which only affects later key versions.
 func (ca *ExistingCA) Terms(name string) lifecycle.IssuerTerms {
-	c, t := ca.Cert, lifecycle.DefaultIssuerTerms(ca.Kind(), name)
-	named := t
-	named.CommonName = c.Subject.CommonName
-	if len(c.Subject.Organization) > 0 {
-		named.Organization = c.Subject.Organization[0]
-	}
-	if named.Check() == nil {
-		t = named
-	}
-	t.PathLen = ca.MaxPathLen
-	t.Names = lifecycle.NameConstraints{
-		PermittedDNS: lower(c.PermittedDNSDomains), ExcludedDNS: lower(c.ExcludedDNSDomains),
-		PermittedIPs: texts(c.PermittedIPRanges), ExcludedIPs: texts(c.ExcludedIPRanges),
-		PermittedEmails: c.PermittedEmailAddresses, ExcludedEmails: c.ExcludedEmailAddresses,
-		PermittedURIs: lower(c.PermittedURIDomains), ExcludedURIs: lower(c.ExcludedURIDomains),
-	}
-	return t
+	return compose.ImportedCATerms(ca.Cert, ca.Kind(), name, ca.MaxPathLen)
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
@@ -133,10 +134,11 @@ func (c *comparison) pathLen() {
 func (c *comparison) names() {
 	cert, asked := c.cert, &c.order.Terms.Names
 	if before := len(c.faults); constrained(cert) || !asked.Empty() {
-		c.constraint("DNS names", asked.PermittedDNS, lower(cert.PermittedDNSDomains), asked.ExcludedDNS, lower(cert.ExcludedDNSDomains), coversDomain)
-		c.constraint("addresses", asked.PermittedIPs, texts(cert.PermittedIPRanges), asked.ExcludedIPs, texts(cert.ExcludedIPRanges), coversRange)
+		got := compose.NameConstraints(cert)
+		c.constraint("DNS names", asked.PermittedDNS, got.PermittedDNS, asked.ExcludedDNS, got.ExcludedDNS, coversDomain)
+		c.constraint("addresses", asked.PermittedIPs, got.PermittedIPs, asked.ExcludedIPs, got.ExcludedIPs, coversRange)
 		c.constraint("email addresses", asked.PermittedEmails, cert.PermittedEmailAddresses, asked.ExcludedEmails, cert.ExcludedEmailAddresses, coversEmail)
-		c.constraint("URI hosts", asked.PermittedURIs, lower(cert.PermittedURIDomains), asked.ExcludedURIs, lower(cert.ExcludedURIDomains), coversHost)
+		c.constraint("URI hosts", asked.PermittedURIs, got.PermittedURIs, asked.ExcludedURIs, got.ExcludedURIs, coversHost)
 		if before == len(c.faults) && !cert.PermittedDNSDomainsCritical {
 			c.note("its name constraints are not critical: verifiers that do not know them pass them by")
 		}

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
@@ -32,44 +33,10 @@ func NewProfile(name string, version uint64, terms lifecycle.ProfileTerms) *Prof
 // ErrProfile is what every refusal of a profile wraps.
 var ErrProfile = errors.New("profile")
 
-// anything allows admins and operators all names. Others need their own rules.
-func anything() []lifecycle.NameRule {
-	var out []lifecycle.NameRule
-	for _, role := range []lifecycle.Role{lifecycle.Admin, lifecycle.Operator} {
-		out = append(out, lifecycle.NameRule{Requester: rolePrefix + string(role), DNS: []string{"**"}, IPs: []string{"0.0.0.0/0", "::/0"},
-			URIs: []string{"https://**", "spiffe://**"}, Emails: []string{"*@*"}})
-	}
-	return out
-}
-
-// anyLogin allows admins and operators all logins in SSH certificates.
-func anyLogin() []lifecycle.NameRule {
-	return []lifecycle.NameRule{{Requester: rolePrefix + string(lifecycle.Admin), Logins: []string{"*"}}, {Requester: rolePrefix + string(lifecycle.Operator), Logins: []string{"*"}}}
-}
-
 // builtin are the profiles that exist in every cluster.
 var builtin = func() map[string]*Profile {
-	modern := []string{KeyP256, KeyP384, KeyEd25519, KeyRSA3072, KeyRSA4096}
 	out := map[string]*Profile{}
-	for name, t := range map[string]lifecycle.ProfileTerms{
-		"server": {Usage: []string{"digitalSignature", "keyEncipherment"}, ExtendedUsage: []string{"serverAuth"}, Keys: append(slices.Clone(modern), KeyRSA2048),
-			DefaultValidity: 30 * lifecycle.Day, MaxValidity: 90 * lifecycle.Day, CommonName: "first", Names: anything()},
-		"client": {Usage: []string{"digitalSignature"}, ExtendedUsage: []string{"clientAuth"}, Keys: modern,
-			DefaultValidity: lifecycle.Day, MaxValidity: 30 * lifecycle.Day, CommonName: "request", Names: anything(), NamesOptional: true},
-		"workload": {Usage: []string{"digitalSignature", "keyEncipherment"}, ExtendedUsage: []string{"serverAuth", "clientAuth"}, Keys: modern,
-			DefaultValidity: lifecycle.Day, MaxValidity: 7 * lifecycle.Day, CommonName: "none", Names: anything()},
-		"code": {Usage: []string{"digitalSignature"}, ExtendedUsage: []string{"codeSigning"}, Keys: modern,
-			DefaultValidity: 90 * lifecycle.Day, MaxValidity: 366 * lifecycle.Day, CommonName: "request", Names: anything(), NamesOptional: true},
-		"timestamp": {Usage: []string{"digitalSignature"}, ExtendedUsage: []string{"timeStamping"}, Keys: modern,
-			DefaultValidity: 10 * 365 * lifecycle.Day, MaxValidity: 10 * 366 * lifecycle.Day, CommonName: "request", Names: anything(), NamesOptional: true},
-		lifecycle.ProfileOCSP: {Usage: []string{"digitalSignature"}, ExtendedUsage: []string{"OCSPSigning"}, Keys: modern,
-			DefaultValidity: 30 * lifecycle.Day, MaxValidity: 30 * lifecycle.Day, CommonName: "request", Names: anything(), NamesOptional: true, OCSPNoCheck: true},
-		lifecycle.ProfileSSHLogin: {Usage: []string{usageSSHLogin}, ExtendedUsage: sshExtensions, Keys: append(slices.Clone(modern), KeyRSA2048),
-			DefaultValidity: 8 * lifecycle.Hour, MaxValidity: 7 * lifecycle.Day, Names: anyLogin()},
-		lifecycle.ProfileSSHHost: {Usage: []string{usageSSHHost}, Keys: append(slices.Clone(modern), KeyRSA2048),
-			DefaultValidity: 30 * lifecycle.Day, MaxValidity: 90 * lifecycle.Day, Names: anything()},
-	} {
-		t.Backdate = lifecycle.Backdate
+	for name, t := range compose.BuiltinProfiles() {
 		out[name] = NewProfile(name, 0, t)
 	}
 	return out

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
@@ -18,7 +19,7 @@ type Requester struct {
 }
 
 // rolePrefix begins a rule for everybody with a role.
-const rolePrefix = "role:"
+const rolePrefix = compose.RolePrefix
 
 // ruleFor returns the first rule of the profile that applies to the requester, nil if there
 // is none.

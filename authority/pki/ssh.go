@@ -17,18 +17,19 @@ import (
 
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
 // Usages of profiles for SSH certificates. Such profiles have no others.
 const (
-	usageSSHLogin = "ssh-login"
-	usageSSHHost  = "ssh-host"
+	usageSSHLogin = compose.UsageSSHLogin
+	usageSSHHost  = compose.UsageSSHHost
 )
 
 // sshExtensions are the permissions that an SSH certificate can give on a server. They are
 // also the defaults of ssh-keygen.
-var sshExtensions = []string{"permit-X11-forwarding", "permit-agent-forwarding", "permit-port-forwarding", "permit-pty", "permit-user-rc"}
+var sshExtensions = compose.SSHExtensions()
 
 // minSSHTTL is the shortest lifetime. With a shorter one, differences between clocks would
 // matter too much.

@@ -31,7 +31,7 @@ func TestCommonNameUnderConstraints(t *testing.T) {
 	above, issuer := file("root.pem", root.Cert.Raw), file("ca.pem", ca.Cert.Raw)
 	signer := Requester{Name: "web-01", Roles: []lifecycle.Role{lifecycle.Signer}}
 	client := Builtin("client").Terms
-	client.Names = append(anything(), lifecycle.NameRule{Requester: signer.Name})
+	client.Names = append(slices.Clone(Builtin("server").Terms.Names), lifecycle.NameRule{Requester: signer.Name})
 	for _, c := range []struct {
 		name  string // asked for; "" = the requester's
 		who   Requester

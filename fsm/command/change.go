@@ -34,6 +34,11 @@ type NodeBase struct {
 	Removed bool `cbor:"3,keyasint,omitempty"`
 }
 
+// NodeBaseOf returns the roles of a node.
+func NodeBaseOf(n *lifecycle.Node) NodeBase {
+	return NodeBase{Voter: n.Voter, Signer: n.Signer, Removed: n.Status == lifecycle.Removed}
+}
+
 // Change is a command as its caller signs it.
 type Change struct {
 	Cluster   string
@@ -157,7 +162,7 @@ func (in *intentLines) keyChange(b Body) bool {
 			in.text("serial", s.String())
 		}
 		for _, id := range c.Untracked {
-			in.text("untracked", id.KID+" "+hex.EncodeToString([]byte(id.Serial)))
+			in.text("untracked", id.KID+" "+string(id.Serial))
 		}
 		in.text("comment", c.Comment)
 	default:

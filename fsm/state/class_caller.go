@@ -66,7 +66,7 @@ func (x *tx) base(body command.Body) (b command.Base) {
 		b.Content = command.Marshal(old)
 	}
 	if n := x.Node(lifecycle.NodeID(key)); n != nil && table == TableNodes {
-		b.Content = command.Marshal(&command.NodeBase{Voter: n.Voter, Signer: n.Signer, Removed: n.Status == lifecycle.Removed})
+		b.Content = command.Marshal(command.NodeBaseOf(n))
 	}
 	if c, ok := body.(*command.ReleaseCertificates); ok {
 		b.Content = command.Marshal(x.holdTimes(c))
