@@ -24,6 +24,9 @@ type Request struct {
 
 	Comment    string // the reason that approvers see; "" = the one in the change itself
 	BreakGlass string // the reason to skip the approvals; "" = wait for them
+
+	Signature       *ChangeSignature // nil = unsigned
+	OffersSignature bool             // the caller wants to sign even if the cluster does not require it
 }
 
 // Result is the outcome of a change.
@@ -203,19 +206,22 @@ func (s *Service) planAndPropose(ctx context.Context, known *state.View, req Req
 		at = s.Now()
 		cmd := &command.Command{Body: body, Header: command.Header{At: at, Actor: req.Caller.Principal, Node: s.ledger.NodeID(),
 			RequestID: req.RequestID, RequestDigest: req.Digest[:], Reads: reads}}
-		if o, fence = state.DryRunFence(v, cmd); o.Code == state.ApprovalRequired || o.Code == state.NotEnoughApprovers && req.BreakGlass != "" {
+		if o, fence = state.Preview(v, cmd); o.Code == state.ApprovalRequired || o.Code == state.NotEnoughApprovers && req.BreakGlass != "" {
 			if waits = o.Detail; req.BreakGlass != "" {
 				waits = ""
 			}
 			if cmd.Body, err = s.proposalFor(ctx, v, req, body); err != nil {
 				return Result{}, err
 			}
-			o, fence = state.DryRunFence(v, cmd)
+			o, fence = state.Preview(v, cmd)
 		}
 		if o.OK() && !req.DryRun && fence == nil && !stopsMisuse(verb) && !decidesProposal(verb) && s.full() {
 			return Result{}, ErrFull
 		}
 		if o.OK() && !req.DryRun {
+			if err := attachSignature(v, req, verb, cmd); err != nil {
+				return Result{}, err
+			}
 			fault.Reached(fault.WritePlanned)
 			e, err := s.commit(ctx, v, cmd)
 			if err != nil {
@@ -265,6 +271,8 @@ func (s *Service) recordOutcome(req Request, verb access.Verb, key lifecycle.Key
 		rec.Code, rec.Detail = string(rejected.Outcome.Code), rejected.Outcome.Detail
 	case errors.Is(err, ledger.ErrIndeterminate):
 		rec.Code = "unknown_outcome"
+	case errors.As(err, new(*SignatureNeeded)):
+		rec.Code, rec.Detail = string(state.SignatureRequired), err.Error()
 	case err != nil:
 		rec.Detail = err.Error()
 	}

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/chancery-project/chancery/authority/access"
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -86,17 +87,34 @@ func (s *Service) Login(ctx context.Context, req Request, nonce, signature strin
 		return Result{}, "", fmt.Errorf("%w: the challenge is unknown, was used, or is older than %s: ask for a new one", ErrUnauthenticated, challengeTTL)
 	}
 	p := s.View().Principal(c.principal)
-	if p == nil || p.RevokedAt != 0 || !signedBy(p, c.text, signature) {
+	if p == nil || p.RevokedAt != 0 || !s.provesLogin(p, req, c.text, signature) {
 		return Result{}, "", fmt.Errorf("%w: the signature is not from an SSH key of %s", ErrUnauthenticated, c.principal)
 	}
 	req.Caller = Caller{Principal: p.Name, Remote: req.Caller.Remote}
-	return s.makeToken(ctx, req, access.TokenSelf, TokenPrefix, p.Name, "login", min(compose.LoginTTL, s.View().Cluster().Settings.MaxTokenTTL))
+	return s.makeToken(ctx, req, access.TokenSelf, TokenPrefix, p.Name, compose.LoginLabel, s.LoginTTL())
 }
 
-func signedBy(p *lifecycle.Principal, text, signature string) bool {
+// LoginTTL returns the lifetime of a login's token.
+func (s *Service) LoginTTL() lifecycle.Milliseconds {
+	return min(compose.LoginTTL, s.View().Cluster().Settings.MaxTokenTTL)
+}
+
+// provesLogin verifies a signature over the challenge, or over the token that the client drew.
+func (s *Service) provesLogin(p *lifecycle.Principal, req Request, challenge, signature string) bool {
+	if !req.drewSecret() {
+		return signedBy(p, LoginNamespace, []byte(challenge), []byte(signature))
+	}
+	c, signed := s.View().Cluster(), req.Signature
+	change := command.Change{Cluster: c.ID, Epoch: c.Epoch, Actor: p.Name, RequestID: req.RequestID,
+		Body: &command.AddToken{ID: signed.TokenID, Principal: p.Name, Hash: signed.Verifier, Label: compose.LoginLabel, ExpiresAt: signed.Time}}
+	statement, err := change.Statement()
+	return err == nil && signedBy(p, command.ChangeNamespace, statement, signed.Armored)
+}
+
+func signedBy(p *lifecycle.Principal, namespace string, text, signature []byte) bool {
 	for _, line := range p.SSHKeys {
 		key, err := sshsig.ParseAuthorizedKey(line)
-		if err == nil && sshsig.Verify(key, LoginNamespace, []byte(text), []byte(signature)) == nil {
+		if err == nil && sshsig.Verify(key, namespace, text, signature) == nil {
 			return true
 		}
 	}

@@ -42,15 +42,19 @@ func (s *Service) CreateJoinToken(ctx context.Context, req Request, spec TokenSp
 	j := JoinSecret{ID: randomHex(8)}
 	rand.Read(j.Secret[:]) // never fails: crypto/rand ends the process instead
 	key := JoinMACKey(j.Secret)
+	public := compose.JoinPublicKey(key)
+	if req.drewSecret() { // the client inserts its secret into the token
+		j.ID, j.Secret, public = req.Signature.TokenID, [16]byte{}, req.Signature.Verifier
+	}
 	r, err := s.change(ctx, req, access.NodeEdit, "", func(v *state.View) (command.Body, []command.RowRef, error) {
 		place, err := spec.place(v)
 		if err != nil {
 			return nil, nil, err
 		}
-		j.ExpiresAt, j.Adopts = s.Now().Add(ttl), place.Adopts
+		j.ExpiresAt, j.Adopts = req.SignedTime(s.Now().Add(ttl)), place.Adopts
 		add := &command.AddJoinToken{ID: j.ID, ExpiresAt: j.ExpiresAt, Place: place}
 		if j.Signs = v.Cluster().Format >= command.Format5; j.Signs {
-			add.PublicKey = compose.JoinPublicKey(key)
+			add.PublicKey = public
 		} else {
 			add.MACKey = key[:]
 		}
@@ -299,9 +303,13 @@ func (s *Service) nodeChange(ctx context.Context, req Request, name string, make
 		if servers == nil || req.DryRun || moved {
 			return body, refs, nil
 		}
-		trial := &command.Command{Body: body, Header: command.Header{At: s.Now(), Actor: req.Caller.Principal, Node: s.ledger.NodeID(), Reads: refs}}
-		if o := state.DryRun(v, trial); !o.OK() {
+		trial := &command.Command{Body: body, Header: command.Header{At: s.Now(), Actor: req.Caller.Principal, Node: s.ledger.NodeID(), Reads: refs,
+			RequestID: req.RequestID, RequestDigest: req.Digest[:]}}
+		if o, _ := state.Preview(v, trial); !o.OK() {
 			return nil, nil, o.Err()
+		}
+		if err := attachSignature(v, req, access.NodeEdit, trial); err != nil {
+			return nil, nil, err
 		}
 		if err := servers(n); err != nil {
 			return nil, nil, fmt.Errorf("change the voters: %w", err)

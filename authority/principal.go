@@ -56,14 +56,18 @@ func (s *Service) CreateToken(ctx context.Context, req Request, principal, label
 }
 
 func (s *Service) makeToken(ctx context.Context, req Request, verb access.Verb, prefix, principal, label string, ttl lifecycle.Milliseconds) (Result, string, error) {
-	id := randomHex(8)
-	token := prefix + id + "_" + randomSecret()
+	id := compose.NewTokenID()
+	token := compose.NewToken(prefix, id)
 	if prefix == SessionPrefix {
 		token += sessionSuffix(req.Caller)
 	}
-	hash := HashToken(token)
+	sum := HashToken(token)
+	hash := sum[:]
+	if req.drewSecret() && prefix != SessionPrefix {
+		id, hash, token = req.Signature.TokenID, req.Signature.Verifier, ""
+	}
 	r, err := s.change(ctx, req, verb, "", func(v *state.View) (command.Body, []command.RowRef, error) {
-		return &command.AddToken{ID: id, Principal: principal, Hash: hash[:], Label: label, ExpiresAt: s.Now().Add(ttl)}, nil, nil
+		return &command.AddToken{ID: id, Principal: principal, Hash: hash, Label: label, ExpiresAt: req.SignedTime(s.Now().Add(ttl))}, nil, nil
 	})
 	if err != nil || r.DryRun || r.Outcome.Replayed {
 		token = ""

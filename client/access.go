@@ -95,8 +95,8 @@ func (c *Client) CanI(ctx context.Context, q wire.CanI, opts ...Option) (*wire.D
 }
 
 // Login answers a login challenge. sign is called with the namespace and the exact text,
-// after the client has checked that the text is a challenge. It returns an armored SSH
-// signature.
+// which is a challenge or, if the cluster requires signed changes, the statement that creates the
+// token. It returns an armored SSH signature.
 func (c *Client) Login(ctx context.Context, who wire.ChallengeRequest, sign func(namespace string, text []byte) (string, error), opts ...Option) (*wire.Login, error) {
 	cl := newCall(http.MethodPost, wire.PathChallenge, opts)
 	cl.body = who
@@ -106,6 +106,9 @@ func (c *Client) Login(ctx context.Context, who wire.ChallengeRequest, sign func
 	}
 	if ch.Namespace != wire.LoginNamespace || !strings.HasPrefix(ch.Challenge, wire.LoginPreamble) {
 		return nil, fmt.Errorf("log in: the server sent something else than a login challenge; it was not signed")
+	}
+	if ch.SignedToken != nil {
+		return c.signedLogin(ctx, who, ch, sign, opts)
 	}
 	signature, err := sign(wire.LoginNamespace, []byte(ch.Challenge))
 	if err != nil {

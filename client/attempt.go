@@ -137,6 +137,11 @@ func (t *attempts) answer(ctx context.Context, base string, resp *http.Response,
 		t.uncertain = true
 		return result{err: err}, ""
 	}
+	if ch, ok := t.out.(*wire.Challenge); ok && ch.SignedToken != nil {
+		if err := t.client.checkCluster(resp.TLS, ch.SignedToken.Cluster); err != nil {
+			return result{err: err}, ""
+		}
+	}
 	if elapsed(started, time.Now()) > t.client.cfg.SignDeadline && discardUnstored(t.out) {
 		return result{err: ErrLate, retry: true, answered: true}, ""
 	}
@@ -175,6 +180,11 @@ func (t *attempts) refusal(resp *http.Response, asked anchor) result {
 		// The error is not signed, so it does not change the anchor, and another node may say
 		// something else.
 		return result{err: e, retry: resp.StatusCode != http.StatusBadRequest, answered: true, after: retryAfter(resp)}
+	}
+	if e.Signing != nil {
+		if err := t.client.checkCluster(resp.TLS, e.Signing.Cluster); err != nil {
+			return result{err: err}
+		}
 	}
 	switch {
 	case e.Code == wire.OutcomeUnknown, e.Code == wire.Internal,

@@ -30,7 +30,10 @@ func send[T any](ctx context.Context, c *Client, method, path string, body any, 
 		}
 		return out, nil
 	}
-	return answerTo[T](ctx, c, cl)
+	if err := c.change(ctx, cl, out); err != nil {
+		return nil, err
+	}
+	return out, nil
 }
 
 func (c *Client) operate(ctx context.Context, pattern, name string, in any, opts []Option) (*wire.Operation, error) {
@@ -58,7 +61,7 @@ func (c *Client) changeAndWait(ctx context.Context, cl *call, op *wire.Operation
 			told(base, h)
 		}
 	}
-	if _, err := c.do(ctx, cl, op); err != nil {
+	if err := c.change(ctx, cl, op); err != nil {
 		return err
 	}
 	if level == "" && op.Fenced != nil {

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"crypto"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -14,6 +15,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"golang.org/x/crypto/ssh"
 
 	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -45,6 +48,10 @@ type Config struct {
 	// Token, or TokenFile, identify the caller by a bearer token. The file is
 	// read for each request.
 	Token, TokenFile string
+	// SignAs returns the key that signs changes, and makes the client sign them even if the cluster
+	// does not require it. If it is nil, the client signs when that is required, with the key of
+	// its certificate or else with one of the caller's SSH keys in ssh-agent.
+	SignAs func() (ssh.Signer, error)
 	// Timeout limits one call with all its attempts, unless its context ends sooner. 0 = 30
 	// s. A requested wait for a level is added to it.
 	Timeout time.Duration
@@ -91,6 +98,8 @@ type Client struct {
 	roots *x509.CertPool // the cluster's CA bundle, nil = unknown
 	trips *distances     // to the nodes
 
+	certificateKey crypto.PrivateKey // nil without a client certificate
+
 	recoveryMu sync.Mutex // serializes calls of OnRecovery
 
 	mu     sync.Mutex
@@ -98,6 +107,7 @@ type Client struct {
 	leader string   // base URL that a redirect named, "" = unknown
 	public []string // base URLs of public listeners; the first is tried first
 	anchor anchor
+	reads  map[string]lastRead // by path
 }
 
 // New makes a client. It reads the files that cfg names, and opens no connection.
@@ -145,6 +155,9 @@ func New(cfg Config) (*Client, error) {
 		return nil, err
 	}
 	c.roots = tlsConfig.RootCAs
+	if len(tlsConfig.Certificates) > 0 {
+		c.certificateKey = tlsConfig.Certificates[0].PrivateKey
+	}
 	if cfg.TokenFile != "" {
 		if _, err := c.token.read(); err != nil {
 			return nil, err

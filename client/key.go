@@ -21,7 +21,11 @@ func answerTo[T any](ctx context.Context, c *Client, cl *call) (*T, error) {
 func one[T any](ctx context.Context, c *Client, path string, opts []Option) (*T, error) {
 	cl := newCall(http.MethodGet, path, opts)
 	cl.read = !cl.stale
-	return answerTo[T](ctx, c, cl)
+	out, err := answerTo[T](ctx, c, cl)
+	if err == nil {
+		c.rememberRead(path, out)
+	}
+	return out, err
 }
 
 // value is one for answers that are no pointers.

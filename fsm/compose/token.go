@@ -19,6 +19,9 @@ const (
 	WaiverTTL    = 7 * lifecycle.Day
 )
 
+// LoginLabel is the label of the token that a login creates.
+const LoginLabel = "login"
+
 func random(n int) []byte {
 	b := make([]byte, n)
 	rand.Read(b)

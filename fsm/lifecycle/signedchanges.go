@@ -23,6 +23,10 @@ func (s SignedChanges) Check() error {
 // RequiresSignatures reports whether Apply rejects commands without the signature of their class.
 func (s Settings) RequiresSignatures() bool { return s.SignedChanges == SignaturesRequired }
 
+// CanSignChanges reports whether the principal has a credential that can sign. The state has only
+// the hash of a client certificate's key, so it assumes a supported key type.
+func (p *Principal) CanSignChanges() bool { return len(p.SSHKeys)+len(p.Certs) > 0 }
+
 // RejectedEntries describes the committed entries that lacked a valid signature. A correct leader
 // proposes none, because its dry run rejects them.
 type RejectedEntries struct {

@@ -141,17 +141,13 @@ func (x *tx) holdTimes(c *command.ReleaseCertificates) []lifecycle.Instant {
 	return times
 }
 
-// canSignChanges reports whether a principal with these credentials may be able to sign. The state
-// has only the hash of a client certificate's key, so it assumes a supported key type.
-func canSignChanges(sshKeys, certs []string) bool { return len(sshKeys)+len(certs) > 0 }
-
 // checkSigningAdminRemains rejects a change that leaves no admin who can sign changes.
 func (x *tx) checkSigningAdminRemains(body command.Body) Outcome {
 	if k := body.Kind(); k != command.KindAddPrincipal && k != command.KindRevokePrincipal || !x.requiresSignatures() {
 		return Outcome{}
 	}
 	if slices.ContainsFunc(list[lifecycle.Principal](x.freeze(), TablePrincipals, ""), func(p *lifecycle.Principal) bool {
-		return p.RevokedAt == 0 && administers(p.Grants) && canSignChanges(p.SSHKeys, p.Certs)
+		return p.RevokedAt == 0 && administers(p.Grants) && p.CanSignChanges()
 	}) {
 		return Outcome{}
 	}

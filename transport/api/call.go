@@ -111,6 +111,9 @@ func (c *call) run() (any, error) {
 	if err := c.identify(address); err != nil {
 		return nil, err
 	}
+	if err := c.checkUnsignedToken(); err != nil {
+		return nil, err
+	}
 	if c.route.right != "" {
 		if err := c.may(c.route.right, ""); err != nil {
 			return nil, err
@@ -298,7 +301,11 @@ func (c *call) request(body any) (authority.Request, error) {
 		_, _ = h.Write([]byte(wire.QueryBreak + "=" + why)) // a hash never fails
 	}
 	plan, err := c.flag(wire.QueryPlan)
-	return authority.Request{Caller: c.caller, RequestID: c.requestID, Digest: [32]byte(h.Sum(nil)), DryRun: plan, BreakGlass: why}, err
+	req := authority.Request{Caller: c.caller, RequestID: c.requestID, Digest: [32]byte(h.Sum(nil)), DryRun: plan, BreakGlass: why}
+	if err == nil {
+		err = c.takeSignature(&req)
+	}
+	return req, err
 }
 
 // may checks whether the caller's roles allow a read.
@@ -375,7 +382,7 @@ func (c *call) answer(out any) {
 
 // fail writes an error. Internal details go only to the log.
 func (c *call) fail(err error) {
-	e := transport.Failure(err)
+	e := transport.Failure(withSigningInputs(err))
 	e.RequestID = c.requestID
 	if e.Code == wire.Internal {
 		c.Logger.Error("answer a request", "route", c.route.name, "request_id", c.requestID, "err", err)

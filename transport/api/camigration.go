@@ -9,17 +9,11 @@ import (
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/wire"
+	"github.com/chancery-project/chancery/transport/wire/translate"
 )
 
-func importedCRL(w *wire.ImportedCRL) *lifecycle.ImportedCRL {
-	if w == nil {
-		return nil
-	}
-	return &lifecycle.ImportedCRL{SHA256: w.SHA256, Number: w.Number, ThisUpdate: w.ThisUpdate.Instant(), Entries: w.Entries}
-}
-
 func (c *call) importCRL(req authority.Request, in *wire.ImportCRL) (any, error) {
-	batch := &command.ImportCRL{Issuer: lifecycle.KeyID(c.name()), CRL: *importedCRL(&in.CRL), Offset: in.Offset}
+	batch := &command.ImportCRL{Issuer: lifecycle.KeyID(c.name()), CRL: *translate.ImportedCRL(&in.CRL), Offset: in.Offset}
 	for _, e := range in.Entries {
 		batch.Entries = append(batch.Entries, lifecycle.CRLEntry{Serial: e.Serial, At: e.RevokedAt.Instant(), Reason: e.Reason, InvalidityAt: e.InvalidityAt.Instant()})
 	}

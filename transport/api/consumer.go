@@ -2,16 +2,17 @@ package api
 
 import (
 	"cmp"
-	"slices"
 	"strings"
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/wire"
+	"github.com/chancery-project/chancery/transport/wire/translate"
 )
 
 func consumerRoutes() []*route {
@@ -30,24 +31,11 @@ func consumerRoutes() []*route {
 	}
 }
 
-// consumerRecord returns the registration with its default values.
-func consumerRecord(name string, in *wire.RegisterConsumer) command.ConsumerRecord {
-	r := command.ConsumerRecord{Name: name, Owner: in.Owner, Contact: in.Contact, Class: in.Class, Expect: in.Expect, Lifetime: in.Lifetime}
-	r.Class = cmp.Or(r.Class, lifecycle.Required)
-	r.Expect = cmp.Or(r.Expect, 1)
-	r.Lifetime = cmp.Or(r.Lifetime, lifecycle.DefaultConfirmation)
-	for _, k := range in.Keys {
-		r.Keys = append(r.Keys, lifecycle.KeyID(k))
-	}
-	slices.Sort(r.Keys)
-	return r
-}
-
 func (c *call) registerConsumer(req authority.Request, in *wire.RegisterConsumer) (any, error) {
 	if in.Enrol {
 		return nil, wire.Errorf(wire.Invalid, "enrol is for a consumer that is registered: a new one gets its enrolment token anyway")
 	}
-	rec := consumerRecord(in.Name, in)
+	rec := translate.Consumer(in.Name, in)
 	r, secret, expires, err := c.Service.RegisterConsumer(c.r.Context(), req, rec)
 	return c.registration(requested{subject: rec.Name}, r, secret, expires, err)
 }
@@ -60,7 +48,7 @@ func (c *call) changeConsumer(req authority.Request, in *wire.RegisterConsumer) 
 	if in.Name != "" && in.Name != c.name() {
 		return nil, wire.Errorf(wire.Invalid, "the path names consumer %.80q, the body %.80q: a consumer keeps its name", c.name(), in.Name)
 	}
-	rec := consumerRecord(c.name(), in)
+	rec := translate.Consumer(c.name(), in)
 	r, secret, expires, err := c.Service.UpdateConsumer(c.r.Context(), req, revision, rec, in.Enrol)
 	return c.registration(requested{subject: rec.Name}, r, secret, expires, err)
 }
@@ -79,19 +67,13 @@ func (c *call) retireConsumer(req authority.Request, in *wire.RetireConsumer) (a
 	return c.operation(requested{subject: c.name(), comment: in.Comment, final: true}, r, err)
 }
 
-// defaultWaiver is how long a waiver is valid by default.
-const defaultWaiver = 7 * lifecycle.Day
-
 func (c *call) waiveConsumer(req authority.Request, in *wire.WaiveConsumer) (any, error) {
 	if in.Until != 0 && in.For != 0 {
 		return nil, wire.Errorf(wire.Invalid, "say either until or for")
 	}
 	until := in.Until.Instant()
 	if until == 0 {
-		until = c.now().Add(defaultWaiver)
-		if in.For != 0 {
-			until = c.now().Add(in.For)
-		}
+		until = req.SignedTime(c.now().Add(cmp.Or(in.For, compose.WaiverTTL)))
 	}
 	w := command.WaiveConsumer{Consumer: c.name(), Key: lifecycle.KeyID(in.Key), Version: in.Version, Gate: in.Gate, Until: until, Comment: in.Comment}
 	r, err := c.Service.WaiveConsumer(c.r.Context(), req, w)

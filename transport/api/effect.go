@@ -113,6 +113,7 @@ func bodyEffects(say func(string, ...any), v *state.View, body command.Body) {
 		}
 	case *command.SetSettings:
 		differences(say, "settings", v.Cluster().Settings, c.Settings)
+		signedChangeEffects(say, v, c.Settings)
 	case *command.AddPrincipal:
 		principalEffects(say, v.Principal(c.Principal.Name), c.Principal)
 	case *command.RegisterConsumer:

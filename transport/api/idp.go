@@ -2,13 +2,11 @@ package api
 
 import (
 	"cmp"
-	"errors"
 
 	"github.com/chancery-project/chancery/authority"
-	"github.com/chancery-project/chancery/authority/idp"
-	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
+	"github.com/chancery-project/chancery/transport/wire/translate"
 )
 
 func idpView(p *lifecycle.IDP) wire.IDP {
@@ -34,19 +32,9 @@ func (c *call) showIDP() (any, error) {
 
 func (c *call) addIDP(req authority.Request, in *wire.AddIDP) (any, error) {
 	req.Comment = in.Comment
-	body := &command.AddIDP{Name: in.Name, Issuer: in.Issuer, Audience: in.Audience, CA: in.CA, Source: in.JWKSURL, Replace: in.Replace}
-	var skipped []string
-	switch {
-	case in.JWKS != "" && in.JWKSURL != "":
-		return nil, wire.Errorf(wire.Invalid, "the keys are given, or fetched from an address, not both")
-	case in.JWKS != "":
-		set, err := idp.ParseKeySet([]byte(in.JWKS))
-		if in.Replace && errors.Is(err, idp.ErrNoKeys) {
-			set.Keys = lifecycle.EmptyIDPKeys()
-		} else if err != nil {
-			return nil, wire.Errorf(wire.Invalid, "jwks: %v", err)
-		}
-		body.Source, body.Keys, skipped = lifecycle.FixedKeys, set.Keys, set.Skipped
+	body, skipped, err := translate.IDP(in)
+	if err != nil {
+		return nil, err
 	}
 	r, err := c.Service.AddIDP(c.r.Context(), req, body)
 	r.Warnings = append(r.Warnings, skipped...)

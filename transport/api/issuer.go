@@ -3,7 +3,6 @@ package api
 import (
 	"crypto/x509"
 	"encoding/hex"
-	"encoding/json"
 	"encoding/pem"
 	"slices"
 	"strings"
@@ -19,6 +18,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/wire"
+	"github.com/chancery-project/chancery/transport/wire/translate"
 )
 
 func issuerRoutes() []*route {
@@ -42,7 +42,7 @@ func issuerRoutes() []*route {
 }
 
 func (c *call) createIssuer(req authority.Request, in *wire.CreateIssuer) (any, error) {
-	spec := authority.IssuerSpec{Kind: string(in.Kind), Parent: in.Parent, CRL: importedCRL(in.CRL), NoCRL: in.NoCRL,
+	spec := authority.IssuerSpec{Kind: string(in.Kind), Parent: in.Parent, CRL: translate.ImportedCRL(in.CRL), NoCRL: in.NoCRL,
 		Key: authority.KeySpec{Name: in.Name, Alg: in.Alg, Bits: in.Bits, Node: in.Node, Owner: in.Owner, Reason: in.Reason, Sharing: sharingSpec(in.Sharing)}}
 	spec.Terms = new(in.Terms.Over(spec.DefaultTerms(c.Service.Now())))
 	r, err := c.Service.CreateIssuer(c.r.Context(), req, spec)
@@ -233,16 +233,11 @@ func (c *call) profileView(p *pki.Profile) wire.Profile {
 
 func (c *call) setProfile(req authority.Request, in *wire.SetProfile) (any, error) {
 	req.Comment = in.Comment
-	var sent struct {
-		Terms *struct{ Backdate *lifecycle.Milliseconds }
+	terms, err := translate.ProfileTerms(in, c.body)
+	if err != nil {
+		return nil, err
 	}
-	if json.Unmarshal(c.body, &sent) != nil || sent.Terms == nil {
-		return nil, wire.Errorf(wire.Invalid, "terms is required")
-	}
-	if sent.Terms.Backdate == nil {
-		in.Terms.Backdate = lifecycle.Backdate
-	}
-	r, err := c.Service.SetProfile(c.r.Context(), req, c.name(), in.Terms)
+	r, err := c.Service.SetProfile(c.r.Context(), req, c.name(), terms)
 	return c.operation(requested{subject: c.name()}, r, err)
 }
 

@@ -9,11 +9,11 @@ import (
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/publish"
-	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/wire"
+	"github.com/chancery-project/chancery/transport/wire/translate"
 )
 
 func (c *call) name() string { return c.r.PathValue("name") }
@@ -32,7 +32,7 @@ func (c *call) key() (*lifecycle.Key, error) {
 
 func (c *call) createKey(req authority.Request, in *wire.CreateKey) (any, error) {
 	spec := authority.KeySpec{Name: in.Name, Purpose: string(in.Purpose), Alg: string(in.Alg), Bits: in.Bits, Custody: string(in.Custody), Node: in.Node,
-		Owner: in.Owner, Reason: in.BusinessReason, Labels: labelList(in.Labels), Issuer: in.Issuer, Sharing: sharingSpec(in.Sharing)}
+		Owner: in.Owner, Reason: in.BusinessReason, Labels: translate.Labels(in.Labels), Issuer: in.Issuer, Sharing: sharingSpec(in.Sharing)}
 	if len(in.Policy) > 0 {
 		purpose, err := lifecycle.ParsePurpose(string(in.Purpose))
 		if err != nil {
@@ -49,15 +49,6 @@ func (c *call) createKey(req authority.Request, in *wire.CreateKey) (any, error)
 	}
 	r, err := c.Service.CreateKey(c.r.Context(), req, spec)
 	return c.operation(requested{key: spec.Name}, r, err)
-}
-
-func labelList(m map[string]string) []lifecycle.Label {
-	var out []lifecycle.Label
-	for name, value := range m {
-		out = append(out, lifecycle.Label{Name: name, Value: value})
-	}
-	slices.SortFunc(out, func(a, b lifecycle.Label) int { return strings.Compare(a.Name, b.Name) })
-	return out
 }
 
 func (c *call) listKeys() (any, error) {
@@ -276,8 +267,7 @@ func (c *call) setPolicy(req authority.Request, in *wire.SetPolicy) (any, error)
 		return nil, err
 	}
 	req.Comment = in.Comment
-	set := command.SetPolicy{Policy: in.Policy, Owner: in.Owner, Reason: in.BusinessReason, ConfirmBy: in.ConfirmBy.Instant(), Labels: labelList(in.Labels)}
-	r, err := c.Service.SetPolicy(c.r.Context(), req, c.name(), revision, set)
+	r, err := c.Service.SetPolicy(c.r.Context(), req, c.name(), revision, *translate.SetPolicy(c.name(), in))
 	return c.operation(requested{key: c.name(), comment: in.Comment}, r, err)
 }
 

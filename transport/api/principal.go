@@ -7,11 +7,11 @@ import (
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/access"
-	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/sshsig"
 	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/wire"
+	"github.com/chancery-project/chancery/transport/wire/translate"
 )
 
 // page returns one page of a list that is sorted by name. The cursor is the name at which the
@@ -107,23 +107,11 @@ func (c *call) showPrincipal() (any, error) {
 
 func (c *call) addPrincipal(req authority.Request, in *wire.AddPrincipal) (any, error) {
 	req.Comment = in.Comment
-	rec := command.PrincipalRecord{Name: in.Name, Kind: in.Kind, SSHKeys: in.SSHKeys, Certs: in.Certs}
-	for _, role := range in.Roles {
-		g, err := lifecycle.ParseGrant(role)
-		if err != nil {
-			return nil, wire.Errorf(wire.Invalid, "%v", err)
-		}
-		rec.Grants = append(rec.Grants, g)
-	}
-	for _, s := range in.JWTs {
-		i, err := lifecycle.ParseRule(s)
-		if err != nil {
-			return nil, wire.Errorf(wire.Invalid, "%v", err)
-		}
-		rec.Identities = append(rec.Identities, i)
+	rec, err := translate.Principal(in)
+	if err != nil {
+		return nil, err
 	}
 	var r authority.Result
-	var err error
 	switch {
 	case in.Add && in.Take, in.Replace && (in.Add || in.Take):
 		return nil, wire.Errorf(wire.Invalid, "only one of add, take and replace can be meant")
@@ -146,7 +134,8 @@ func (c *call) revokePrincipal(req authority.Request, _ *nothing) (any, error) {
 }
 
 func tokenView(t *lifecycle.Token) wire.Token {
-	w := wire.Token{ID: t.ID, Principal: t.Principal, Label: t.Label, ExpiresAt: wire.Time(t.ExpiresAt), Created: origin(t.Created), RevokedAt: wire.Time(t.RevokedAt)}
+	w := wire.Token{ID: t.ID, Principal: t.Principal, Label: t.Label, ExpiresAt: wire.Time(t.ExpiresAt), Created: origin(t.Created), RevokedAt: wire.Time(t.RevokedAt),
+		Unsigned: t.Unsigned}
 	if a := t.Account; a != nil {
 		w.ACME = &wire.TokenAccount{Issuer: string(a.Issuer), Contact: append([]string{}, a.Contact...)}
 		w.ExpiresAt = 0 // it ends with its principal
@@ -226,7 +215,11 @@ func (c *call) challenge(in *wire.ChallengeRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return wire.Challenge{Challenge: text, Namespace: authority.LoginNamespace, ExpiresAt: wire.Time(expires)}, nil
+	out := wire.Challenge{Challenge: text, Namespace: authority.LoginNamespace, ExpiresAt: wire.Time(expires)}
+	if cluster := c.Service.View().Cluster(); cluster.Settings.RequiresSignatures() {
+		out.SignedToken = &wire.SignedToken{Cluster: cluster.ID, Epoch: cluster.Epoch, Principal: name, ExpiresAt: wire.Time(c.Service.Now().Add(c.Service.LoginTTL()))}
+	}
+	return out, nil
 }
 
 func (c *call) byFingerprint(fingerprint string) string {

@@ -75,6 +75,7 @@ func (c *call) showStatus() (any, error) {
 	p.auditAndBackups()
 	p.openFences()
 	p.approvals()
+	p.signedChanges()
 	p.webhooks()
 	p.issuers()
 	p.keys()

@@ -41,6 +41,10 @@ type Token struct {
 	Created   Origin `json:"created"`
 	RevokedAt Time   `json:"revoked_at"`
 
+	// Unsigned is set if the token was created without a signature while the cluster required them.
+	// It can neither sign nor issue.
+	Unsigned bool `json:"unsigned,omitempty"`
+
 	// ACME is set if the token is an ACME account, which has a key pair and no secret.
 	ACME *TokenAccount `json:"acme,omitempty"`
 }
@@ -114,6 +118,18 @@ type ChallengeRequest struct {
 type Challenge struct {
 	Challenge string `json:"challenge"`
 	Namespace string `json:"namespace"` // always LoginNamespace
+	ExpiresAt Time   `json:"expires_at"`
+
+	// SignedToken is set if the cluster requires signed changes. The client then draws the token and
+	// signs it as a change, in place of the challenge. Otherwise the token can neither sign nor issue.
+	SignedToken *SignedToken `json:"signed_token,omitempty"`
+}
+
+// SignedToken has the values for the statement that creates a login's token.
+type SignedToken struct {
+	Cluster   string `json:"cluster"`
+	Epoch     uint64 `json:"epoch"`
+	Principal string `json:"principal"`
 	ExpiresAt Time   `json:"expires_at"`
 }
 

@@ -19,6 +19,8 @@ type Error struct {
 	Index     uint64    `json:"index,omitempty"`
 	Position  *Position `json:"position,omitempty"`
 
+	Signing *SigningInputs `json:"signing,omitempty"` // with signature_required
+
 	Status int           `json:"-"` // HTTP status as received; 0 = that of the code
 	After  time.Duration `json:"-"` // for the Retry-After header; 0 = the default of the code
 }
@@ -63,8 +65,9 @@ func CodeOf(err error) Code {
 	return ""
 }
 
-// maxErrorBytes limits what ReadError reads, because proxies send whole pages.
-const maxErrorBytes = 64 << 10
+// maxErrorBytes limits what ReadError reads, because proxies send whole pages. It leaves room for
+// SigningInputs.
+const maxErrorBytes = 4 * MaxAdminBytes
 
 // ReadError reads the body of an unsuccessful answer. If it is no error object, for instance
 // a page of a proxy, the *Error describes the HTTP status. Unknown fields are ignored,

@@ -20,6 +20,8 @@ type Status struct {
 	Position       Position     `json:"position"`
 	AsOf           Time         `json:"as_of"`
 	Freshness      string       `json:"freshness"`
+
+	SignedChanges lifecycle.SignedChanges `json:"signed_changes,omitempty"`
 }
 
 // FormatStatus says which format the log entries have.

@@ -27,6 +27,7 @@ func NewCmdLog() *cmdutil.Command {
 		Subcommands: []*cmdutil.Command{
 			newCmdLogList(),
 			newCmdLogShow(),
+			newCmdLogStatement(),
 			newCmdLogVerify(),
 			newCmdLogDump(),
 		},

@@ -29,7 +29,7 @@ func TestArmoured(t *testing.T) {
 			t.Fatal(err)
 		}
 		text := []byte(wire.LoginPreamble + "nonce: 1\n")
-		armoured, err := (&sshKey{Signer: signer}).armoured(wire.LoginNamespace, text)
+		armoured, err := signWith(signer)(wire.LoginNamespace, text)
 		if err != nil {
 			t.Fatal(err)
 		}

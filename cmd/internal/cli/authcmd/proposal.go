@@ -12,6 +12,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/sshsign"
 	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -215,9 +216,9 @@ func approvalSignature(s *cmdutil.Session, c *client.Client) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	defer key.close()
+	defer key.Close()
 	s.Notef("signing with %s:\n%s", ssh.FingerprintSHA256(key.PublicKey()), statement)
-	signature, err := key.armoured(wire.ApprovalNamespace, statement)
+	signature, err := signWith(key)(wire.ApprovalNamespace, statement)
 	if err != nil {
 		return "", fmt.Errorf("sign the statement: %w", err)
 	}
@@ -226,9 +227,9 @@ func approvalSignature(s *cmdutil.Session, c *client.Client) (string, error) {
 
 // approvalKey returns the key that --ssh-key names, or one of the caller's registered keys
 // that the agent holds.
-func approvalKey(s *cmdutil.Session, c *client.Client) (*sshKey, error) {
+func approvalKey(s *cmdutil.Session, c *client.Client) (*sshsign.Key, error) {
 	if s.String("ssh-key") != "" {
-		return openSSHKey(s)
+		return s.OpenSSHKey(s.String("ssh-key"))
 	}
 	me, err := c.WhoAmI(s.Ctx)
 	if err != nil {
@@ -247,7 +248,7 @@ func approvalKey(s *cmdutil.Session, c *client.Client) (*sshKey, error) {
 	if len(own) == 0 {
 		return nil, cmdutil.Usagef("%s has no SSH key in this cluster: an admin adds one with chancery principal grant %s --ssh-key FILE", p.Name, p.Name)
 	}
-	key, err := agentKey(s.Ctx, own...)
+	key, err := cmdutil.AgentKey(s.Ctx, own...)
 	if err != nil && cmdutil.DescribeError(err).Exit == cmdutil.ExitUsage {
 		return nil, cmdutil.Usagef("%v; alternatively, pass --ssh-key FILE or --signature FILE", err)
 	}

@@ -122,6 +122,9 @@ func statusText(st *wire.Status) string {
 	fmt.Fprintf(&b, "\ncluster %s, epoch %d, format %d, leader %s in term %d\n", st.Cluster, st.Epoch, st.Format.Current, output.OrDash(string(st.Leader)), st.Term)
 	fmt.Fprintf(&b, "voters %d, reachable %d, can lose %d more\n", st.Quorum.Voters, st.Quorum.Reachable, st.Quorum.CanLose)
 	fmt.Fprintf(&b, "keys %d, overdue %d, without an active version %d; open proposals %d\n", st.Keys.Total, st.Keys.Overdue, st.Keys.WithoutActive, st.OpenProposals)
+	if st.SignedChanges == lifecycle.SignaturesOptional {
+		b.WriteString("signed changes are optional, so one compromised voter can grant access: chancery cluster set signed_changes=required --plan\n")
+	}
 	fmt.Fprintf(&b, "answered by %s as of %s (%s), entry %d; last snapshot %s\n\n", st.AnsweredBy, output.Time(st.AsOf), st.Freshness, st.Position.Index, output.Time(st.LastSnapshotAt))
 	for _, f := range st.OpenFences {
 		fmt.Fprintf(&b, "open fence: %s\n", fenceText(&f))

@@ -124,7 +124,7 @@ func (s *Session) Client() (*client.Client, error) {
 	}
 	conn, err := client.New(client.Config{
 		Addrs: s.Profile.Addrs, Public: s.Profile.Public, CAFile: s.Profile.CA,
-		CertFile: s.Profile.Cert, KeyFile: s.Profile.CertKey, TokenFile: s.Profile.TokenFile,
+		CertFile: s.Profile.Cert, KeyFile: s.Profile.CertKey, TokenFile: s.Profile.TokenFile, SignAs: s.signAs(),
 		Timeout: s.Timeout, Patience: readPatience, Stale: s.Bool("stale"), OnAnswer: s.onResponse, OnRecovery: s.onRecovery, Dial: DialNode,
 		Logger: slog.New(slog.NewTextHandler(s.ErrOut, &slog.HandlerOptions{Level: level})),
 	})

@@ -1,0 +1,82 @@
+package client
+
+import (
+	"fmt"
+
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+// Callers read settings, a policy or a consumer, edit one field and send back all of them. A
+// compromised node could falsify the other fields in its response and have them signed. So the client
+// remembers what it read, and signs only if that is the base of the statement, which Apply verifies.
+
+// lastRead is the most recent response for a path.
+type lastRead struct {
+	etag   string
+	digest string
+	decode func(base []byte) (command.Body, error)
+}
+
+// intentDigest is equal for equal values, whether they came as JSON or as CBOR.
+func intentDigest(b command.Body) string {
+	_, _, lines, _ := command.IntentOf(b)
+	return command.IntentDigest(lines)
+}
+
+// rememberRead records a response that a caller may edit and send back.
+func (c *Client) rememberRead(path string, response any) {
+	var read lastRead
+	switch r := response.(type) {
+	case *wire.Cluster:
+		read = lastRead{wire.ETag(r.Revision), intentDigest(&command.SetSettings{Settings: r.Settings}), decodeSettings}
+	case *wire.Policy:
+		read = lastRead{wire.ETag(r.Version), intentDigest(&command.SetPolicy{Policy: r.Policy}), decodePolicy}
+	case *wire.ConsumerView:
+		record := command.ConsumerRecord{Name: r.Name, Owner: r.Owner, Contact: r.Contact, Class: r.Class, Expect: r.Expect, Lifetime: r.Lifetime}
+		for _, k := range r.Keys {
+			record.Keys = append(record.Keys, lifecycle.KeyID(k.Key))
+		}
+		read = lastRead{wire.ETag(r.Revision), intentDigest(&command.UpdateConsumer{Consumer: record}), decodeConsumer}
+	default:
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.reads == nil {
+		c.reads = map[string]lastRead{}
+	}
+	c.reads[path] = read
+}
+
+func decodeSettings(base []byte) (command.Body, error) {
+	c := new(command.SetSettings)
+	return c, command.Unmarshal(base, &c.Settings)
+}
+
+func decodePolicy(base []byte) (command.Body, error) {
+	var old command.SetPolicy
+	err := command.Unmarshal(base, &old)
+	return &command.SetPolicy{Policy: old.Policy}, err
+}
+
+func decodeConsumer(base []byte) (command.Body, error) {
+	c := new(command.UpdateConsumer)
+	return c, command.Unmarshal(base, &c.Consumer)
+}
+
+// checkUnchangedSinceRead compares base with the revision that the call's If-Match specifies, if
+// this client has read it.
+func (c *Client) checkUnchangedSinceRead(cl *call, base []byte) error {
+	c.mu.Lock()
+	read, ok := c.reads[cl.path]
+	c.mu.Unlock()
+	if !ok || read.etag != cl.header.Get("If-Match") {
+		return nil
+	}
+	if old, err := read.decode(base); err != nil || intentDigest(old) != read.digest {
+		return fmt.Errorf("the cluster reported two different values for revision %s of %s, so the change was not signed: check the nodes for a compromise", read.etag, cl.path)
+	}
+	return nil
+}

@@ -1,0 +1,218 @@
+package client
+
+import (
+	"bytes"
+	"context"
+	"crypto"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"golang.org/x/crypto/ssh"
+
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/sshsig"
+	"github.com/chancery-project/chancery/fsm/sshsign"
+	"github.com/chancery-project/chancery/transport/wire"
+	"github.com/chancery-project/chancery/transport/wire/translate"
+)
+
+// maxSignatures limits how often one change is signed, because what it replaces can change meanwhile.
+const maxSignatures = 3
+
+// change carries out a call, and signs it if the leader requires that.
+func (c *Client) change(ctx context.Context, cl *call, out any) error {
+	if c.cfg.SignAs != nil && cl.mutation {
+		cl.header.Set(wire.HeaderSignature, wire.SignatureOffer)
+	}
+	_, err := c.do(ctx, cl, out)
+	var signed *translate.Signable
+	for range maxSignatures {
+		refusal, ok := errors.AsType[*wire.Error](err)
+		if !ok || refusal.Signing == nil {
+			break
+		}
+		// With the same base, another signature would be rejected for the same reason.
+		if in := refusal.Signing; signed != nil && signed.Change.Base.Revision == in.BaseRevision && bytes.Equal(signed.Change.Base.Content, in.Base) {
+			break
+		}
+		if signed, err = c.signChange(ctx, cl, refusal); err != nil {
+			return err
+		}
+		_, err = c.do(ctx, cl, out)
+	}
+	if err != nil || signed == nil {
+		return err
+	}
+	return insertSecret(out, signed)
+}
+
+// signChange builds the statement of a call from its own body, and adds the signature to its header.
+func (c *Client) signChange(ctx context.Context, cl *call, refusal *wire.Error) (*translate.Signable, error) {
+	body, err := encode(cl.body)
+	if err != nil {
+		return nil, err
+	}
+	if err := c.checkUnchangedSinceRead(cl, refusal.Signing.Base); err != nil {
+		return nil, err
+	}
+	signable, err := translate.Command(translate.Request{Path: cl.path, Body: body, RequestID: cl.requestID,
+		BreakGlass: cl.query.Get(wire.QueryBreak), Now: lifecycle.Instant(time.Now().UnixMilli())}, refusal.Signing)
+	if err != nil {
+		return nil, fmt.Errorf("sign the change: %w", err)
+	}
+	key, release, err := c.changeKey(ctx, refusal.Signing.SSHKeys)
+	if err != nil {
+		return nil, wire.Errorf(wire.SignatureRequired, "%s: %v", refusal.Message, err).
+			WithHint("use a client certificate, or an SSH key of %s: add it to ssh-agent or pass --sign-as FILE", refusal.Signing.Actor)
+	}
+	defer release()
+	return signable, attach(cl, signable, func(statement []byte) ([]byte, error) { return sshsign.Sign(key, command.ChangeNamespace, statement) })
+}
+
+func attach(cl *call, s *translate.Signable, sign func(statement []byte) ([]byte, error)) error {
+	statement, err := s.Change.Statement()
+	if err == nil {
+		s.Signature.Armored, err = sign(statement)
+	}
+	if err != nil {
+		return fmt.Errorf("sign the change: %w", err)
+	}
+	cl.header.Set(wire.HeaderSignature, s.Signature.Encode())
+	return nil
+}
+
+// changeKey selects the key that signs changes: Config.SignAs, the client certificate's key, or one
+// of the caller's SSH keys in ssh-agent. release closes the connection to the agent.
+func (c *Client) changeKey(ctx context.Context, sshKeys []string) (key ssh.Signer, release func(), err error) {
+	if c.cfg.SignAs != nil {
+		key, err = c.cfg.SignAs()
+		return key, func() {}, err
+	}
+	why := "a bearer token cannot sign it"
+	if private, ok := c.certificateKey.(crypto.Signer); ok && c.cfg.Token == "" && c.cfg.TokenFile == "" {
+		if key, err = ssh.NewSignerFromSigner(private); err == nil {
+			if _, err = sshsig.ParseKey(key.PublicKey().Marshal()); err == nil {
+				return key, func() {}, nil
+			}
+		}
+		why = "the client certificate's key is neither P-256 nor Ed25519"
+	}
+	var candidates []ssh.PublicKey
+	for _, line := range sshKeys {
+		if public, _, _, _, err := ssh.ParseAuthorizedKey([]byte(line)); err == nil {
+			candidates = append(candidates, public)
+		}
+	}
+	if len(candidates) == 0 {
+		return nil, nil, fmt.Errorf("%s, and the caller has no SSH key", why)
+	}
+	held, err := sshsign.FromAgent(ctx, candidates...)
+	if err != nil {
+		return nil, nil, fmt.Errorf("%s, and %w", why, err)
+	}
+	return held, held.Close, nil
+}
+
+// checkCluster rejects a request to sign for another cluster than the configured one, or than the
+// one whose CA certified the responding node.
+func (c *Client) checkCluster(conn *tls.ConnectionState, claimed string) error {
+	want := c.cfg.Cluster
+	if want == "" && conn != nil {
+		want = clusterOf(conn.PeerCertificates, c.roots)
+	}
+	if want != "" && want != claimed {
+		return fmt.Errorf("a node of cluster %s asked for a signature for cluster %.40q, so nothing was signed: check that node for a compromise", want, claimed)
+	}
+	return nil
+}
+
+// clusterOf returns the cluster that the root of a chain specifies, or "" for another CA.
+func clusterOf(chain []*x509.Certificate, roots *x509.CertPool) string {
+	between := x509.NewCertPool()
+	for _, cert := range chain[1:] {
+		between.AddCert(cert)
+	}
+	// The connection is verified already, but may have outlived its certificate.
+	chains, err := chain[0].Verify(x509.VerifyOptions{Roots: roots, Intermediates: between, CurrentTime: chain[0].NotBefore})
+	if err != nil {
+		return "unknown"
+	}
+	if org := chains[0][len(chains[0])-1].Subject.Organization; len(org) == 1 {
+		if id, ok := strings.CutPrefix(org[0], "chancery "); ok {
+			return id
+		}
+	}
+	return ""
+}
+
+// insertSecret adds the secret that this client drew to the response, which the leader cannot.
+func insertSecret(out any, s *translate.Signable) (err error) {
+	switch r := out.(type) {
+	case *wire.CreatedToken:
+		if r.ID == s.Signature.TokenID {
+			r.Secret = s.Token
+		}
+	case *wire.JoinToken:
+		if r.ID == s.Signature.TokenID && r.Token != "" {
+			r.Token, err = withJoinSecret(r.Token, s.JoinSecret[:])
+		}
+	}
+	return err
+}
+
+func withJoinSecret(token string, secret []byte) (string, error) {
+	prefix, encoded, _ := strings.Cut(token, "_")
+	var fields map[string]json.RawMessage
+	b, err := base64.RawURLEncoding.DecodeString(encoded)
+	if err != nil || json.Unmarshal(b, &fields) != nil || fields == nil {
+		return "", errors.New("the leader returned an invalid join token")
+	}
+	fields["secret"] = fmt.Appendf(nil, "%q", base64.StdEncoding.EncodeToString(secret))
+	if b, err = json.Marshal(fields); err != nil {
+		return "", fmt.Errorf("encode the join token: %w", err)
+	}
+	return prefix + "_" + base64.RawURLEncoding.EncodeToString(b), nil
+}
+
+// signedLogin logs in to a cluster that requires signed changes. The SSH key signs the new token's
+// hash in place of the challenge.
+func (c *Client) signedLogin(ctx context.Context, who wire.ChallengeRequest, ch *wire.Challenge, sign func(namespace string, text []byte) (string, error), opts []Option) (*wire.Login, error) {
+	t := ch.SignedToken
+	if who.Principal != "" && who.Principal != t.Principal {
+		return nil, fmt.Errorf("log in: %w", translate.ErrPlanMismatch)
+	}
+	cl := newCall("POST", wire.PathLogin, opts)
+	cl.body, cl.mutation = wire.LoginRequest{Challenge: ch.Challenge}, true
+	if cl.requestID == "" {
+		cl.requestID = NewRequestID()
+	}
+	signable, err := translate.Login(translate.Request{RequestID: cl.requestID, Now: lifecycle.Instant(time.Now().UnixMilli())},
+		&wire.SigningInputs{Cluster: t.Cluster, Epoch: t.Epoch, Actor: t.Principal}, t.ExpiresAt.Instant())
+	if err != nil {
+		return nil, fmt.Errorf("log in: %w", err)
+	}
+	if err := attach(cl, signable, func(statement []byte) ([]byte, error) {
+		armored, err := sign(command.ChangeNamespace, statement)
+		return []byte(armored), err
+	}); err != nil {
+		return nil, err
+	}
+	login, err := answerTo[wire.Login](ctx, c, cl)
+	if err == nil {
+		login.Token = signable.Token
+	}
+	return login, err
+}
+
+// ChangeStatement returns the statement that the caller of a change signed, and its signature.
+// Filter: wire.QueryActor.
+func (c *Client) ChangeStatement(ctx context.Context, requestID string, opts ...Option) (*wire.ChangeStatement, error) {
+	return one[wire.ChangeStatement](ctx, c, wire.Path(wire.PathChangeStatement, requestID), opts)
+}

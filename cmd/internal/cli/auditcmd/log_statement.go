@@ -1,0 +1,50 @@
+package auditcmd
+
+import (
+	"github.com/chancery-project/chancery/client"
+	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+func newCmdLogStatement() *cmdutil.Command {
+	return &cmdutil.Command{
+		Name:    "statement",
+		Args:    "REQUEST_ID",
+		Summary: "print the text that the caller of a change signed",
+		Description: "The text specifies the cluster, the caller and the change. To check who ordered the change without trusting " +
+			"the cluster, save the text and its signature with --out, then verify them with ssh-keygen and the caller's public key.",
+		Examples: []string{"chancery log statement 0194f3a2-7c1e-7b52-9d0a-3f6e8c2b1a47 --out change"},
+		Flags: []cmdutil.Flag{
+			cmdutil.OutputFile("out", "write the text to `FILE` and its signature to FILE.sig"),
+			cmdutil.String("actor", "select the change made by `PRINCIPAL`, if several used the same request ID").Complete(cmdutil.PrincipalNames),
+		},
+		Run: showStatement,
+	}
+}
+
+func showStatement(s *cmdutil.Session) error {
+	st, err := cmdutil.Call(s, cmdutil.WithArg((*client.Client).ChangeStatement, s.Arg(0)), client.Query(wire.QueryActor, s.String("actor")))
+	if err != nil {
+		return err
+	}
+	view := output.View{Value: st, Names: []string{st.RequestID}, Text: st.Statement, Rows: [][]string{{"statement", st.Statement}}}
+	out := s.String("out")
+	if out == "" {
+		return s.Print(view)
+	}
+	if out == "-" {
+		return cmdutil.Usagef("--out needs a file name, because it writes two files: omit it to print the text")
+	}
+	for _, f := range [][2]string{{out, st.Statement}, {out + ".sig", st.Signature}} {
+		if err := s.WriteFile(f[0], []byte(f[1]), 0o644); err != nil {
+			return err
+		}
+	}
+	s.Notef("wrote %[1]s and %[1]s.sig; verify them with: ssh-keygen -Y verify -f ALLOWED_SIGNERS -I %[2]s -n %[3]s -s %[1]s.sig < %[1]s", out, st.Actor, command.ChangeNamespace)
+	if s.Format == output.FormatJSON || s.Format == output.FormatYAML {
+		return s.Print(view)
+	}
+	return nil
+}

@@ -1,0 +1,75 @@
+package cmdutil
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"sync"
+
+	"golang.org/x/crypto/ssh"
+	"golang.org/x/term"
+
+	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/fsm/sshsign"
+	"github.com/chancery-project/chancery/fsm/userinput"
+)
+
+// OpenSSHKey opens an SSH private key file. For a public key file, it finds the key in ssh-agent.
+func (s *Session) OpenSSHKey(file string) (*sshsign.Key, error) {
+	b, err := s.ReadFile(file, MaxSSHFile)
+	if err != nil {
+		return nil, err
+	}
+	text, err := userinput.Text(file, b)
+	if err != nil {
+		return nil, err
+	}
+	if b = []byte(text); strings.HasPrefix(text, "PuTTY-User-Key-File") {
+		return nil, Usagef("%s is a PuTTY key: export it in OpenSSH format (PuTTYgen, Conversions menu)", file)
+	}
+	if public, _, _, _, err := ssh.ParseAuthorizedKey(b); err == nil {
+		return AgentKey(s.Ctx, public)
+	}
+	signer, err := ssh.ParsePrivateKey(b)
+	if _, ok := errors.AsType[*ssh.PassphraseMissingError](err); ok {
+		if !s.Interactive() {
+			return nil, Usagef("cannot prompt for the passphrase of %s without a terminal: add the key to ssh-agent and pass its .pub file", file)
+		}
+		fmt.Fprintf(s.ErrOut, "passphrase for %s: ", output.Sanitize(file))
+		resume := s.PauseTimeout()
+		pass, perr := term.ReadPassword(int(s.In.(*os.File).Fd())) // Interactive has checked that it is one
+		resume()
+		fmt.Fprintln(s.ErrOut)
+		if perr != nil {
+			return nil, fmt.Errorf("read the passphrase: %w", perr)
+		}
+		signer, err = ssh.ParsePrivateKeyWithPassphrase(b, pass)
+		clear(pass)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read the SSH key %s: %w; for a hardware key, add it to ssh-agent and pass its .pub file", file, err)
+	}
+	return &sshsign.Key{Signer: signer}, nil
+}
+
+// AgentKey returns the first of the given keys that the agent holds.
+func AgentKey(ctx context.Context, publics ...ssh.PublicKey) (*sshsign.Key, error) {
+	key, err := sshsign.FromAgent(ctx, publics...)
+	if errors.Is(err, sshsign.ErrNoAgent) || errors.Is(err, sshsign.ErrNotInAgent) {
+		return nil, Usagef("%v", err)
+	}
+	return key, err
+}
+
+// signAs returns the value of client.Config.SignAs. It opens the key when the first change is signed,
+// so that other commands do not prompt for its passphrase.
+func (s *Session) signAs() func() (ssh.Signer, error) {
+	file := cmp.Or(s.String("sign-as"), os.Getenv("CHANCERY_SIGN_AS"))
+	if file == "" {
+		return nil
+	}
+	return sync.OnceValues(func() (ssh.Signer, error) { return s.OpenSSHKey(file) })
+}

@@ -1,0 +1,145 @@
+package translate
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"errors"
+	"slices"
+
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/compose"
+	"github.com/chancery-project/chancery/fsm/jwkset"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+// Principal parses the roles and credentials in a request.
+func Principal(in *wire.AddPrincipal) (command.PrincipalRecord, error) {
+	r := command.PrincipalRecord{Name: in.Name, Kind: in.Kind, SSHKeys: in.SSHKeys, Certs: in.Certs}
+	for _, role := range in.Roles {
+		g, err := lifecycle.ParseGrant(role)
+		if err != nil {
+			return r, wire.Errorf(wire.Invalid, "%v", err)
+		}
+		r.Grants = append(r.Grants, g)
+	}
+	for _, s := range in.JWTs {
+		i, err := lifecycle.ParseRule(s)
+		if err != nil {
+			return r, wire.Errorf(wire.Invalid, "%v", err)
+		}
+		r.Identities = append(r.Identities, i)
+	}
+	return r, nil
+}
+
+func (b *builder) addPrincipal() command.Body {
+	in, old := request[wire.AddPrincipal](b), base[command.PrincipalRecord](b)
+	r, err := Principal(in)
+	b.fail(err)
+	for i, rule := range r.Identities {
+		if !in.Take && compose.StaysExact(old.Identities, rule) {
+			r.Identities[i] = rule.Exact()
+		}
+	}
+	switch {
+	case in.Add:
+		compose.Grant(old, &r)
+	case in.Take:
+		b.require(compose.Ungrant(old, &r))
+	default:
+		r.Kind = compose.PrincipalKind(&r)
+		return &command.AddPrincipal{Principal: r, Replace: in.Replace}
+	}
+	old.Name = in.Name
+	return &command.AddPrincipal{Principal: *old, Replace: true}
+}
+
+// revokePrincipal is signed only when it bypasses approvals.
+func (b *builder) revokePrincipal() command.Body { return &command.RevokePrincipal{Name: b.name} }
+
+func (b *builder) createToken() command.Body {
+	in := request[wire.CreateToken](b)
+	return b.newToken(in.Principal, in.Label, b.expiry(planned[command.AddToken](b).ExpiresAt, cmp.Or(in.TTL, compose.TokenTTL)))
+}
+
+func (b *builder) newToken(principal, label string, expires lifecycle.Instant) *command.AddToken {
+	id := compose.NewTokenID()
+	b.out.Token = compose.NewToken(wire.TokenPrefix, id)
+	hash := sha256.Sum256([]byte(b.out.Token))
+	b.out.Signature.TokenID, b.out.Signature.Verifier = id, hash[:]
+	return &command.AddToken{ID: id, Principal: principal, Hash: hash[:], Label: label, ExpiresAt: expires}
+}
+
+// Login builds the change that creates the actor's token for a login.
+func Login(req Request, inputs *wire.SigningInputs, expires lifecycle.Instant) (*Signable, error) {
+	b := &builder{Request: req, inputs: inputs}
+	body := b.newToken(inputs.Actor, compose.LoginLabel, b.expiry(expires, compose.LoginTTL))
+	if b.err != nil {
+		return nil, b.err
+	}
+	return b.finish(body)
+}
+
+// IDP converts a request to add an identity provider. skipped explains each key that is left out.
+func IDP(in *wire.AddIDP) (c *command.AddIDP, skipped []string, err error) {
+	c = &command.AddIDP{Name: in.Name, Issuer: in.Issuer, Audience: in.Audience, CA: in.CA, Source: in.JWKSURL, Replace: in.Replace}
+	switch {
+	case in.JWKS == "":
+		return c, nil, nil
+	case in.JWKSURL != "":
+		return nil, nil, wire.Errorf(wire.Invalid, "the keys are given, or fetched from an address, not both")
+	}
+	set, err := jwkset.Parse([]byte(in.JWKS))
+	if in.Replace && errors.Is(err, jwkset.ErrNoKeys) {
+		set.Keys = lifecycle.EmptyIDPKeys()
+	} else if err != nil {
+		return nil, nil, wire.Errorf(wire.Invalid, "jwks: %v", err)
+	}
+	c.Source, c.Keys = lifecycle.FixedKeys, set.Keys
+	return c, set.Skipped, nil
+}
+
+func (b *builder) addIDP() command.Body {
+	c, _, err := IDP(request[wire.AddIDP](b))
+	b.fail(err)
+	return c
+}
+
+// Consumer returns a registration with its default values.
+func Consumer(name string, in *wire.RegisterConsumer) command.ConsumerRecord {
+	r := command.ConsumerRecord{Name: name, Owner: in.Owner, Contact: in.Contact, Class: cmp.Or(in.Class, lifecycle.Required),
+		Expect: cmp.Or(in.Expect, 1), Lifetime: cmp.Or(in.Lifetime, lifecycle.DefaultConfirmation)}
+	for _, k := range in.Keys {
+		r.Keys = append(r.Keys, lifecycle.KeyID(k))
+	}
+	slices.Sort(r.Keys)
+	return r
+}
+
+func (b *builder) registerConsumer() command.Body {
+	in := request[wire.RegisterConsumer](b)
+	return &command.RegisterConsumer{Consumer: Consumer(in.Name, in)}
+}
+
+func (b *builder) updateConsumer() command.Body {
+	in := request[wire.RegisterConsumer](b)
+	c := &command.UpdateConsumer{Consumer: Consumer(b.name, in)}
+	if in.Enrol {
+		c.Enrolment = &command.Enrolment{}
+	}
+	return c
+}
+
+func (b *builder) retireConsumer() command.Body {
+	return &command.RetireConsumer{Name: b.name, Comment: request[wire.RetireConsumer](b).Comment}
+}
+
+func (b *builder) waiveConsumer() command.Body {
+	in, plan := request[wire.WaiveConsumer](b), planned[command.WaiveConsumer](b)
+	c := &command.WaiveConsumer{Consumer: b.name, Key: lifecycle.KeyID(in.Key), Version: in.Version, Gate: in.Gate, Until: in.Until.Instant(), Comment: in.Comment}
+	if c.Until == 0 {
+		c.Until = b.expiry(plan.Until, cmp.Or(in.For, compose.WaiverTTL))
+	}
+	return c
+}

@@ -1,0 +1,64 @@
+package translate
+
+import (
+	"cmp"
+	"crypto/rand"
+
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/compose"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+func (b *builder) setCluster() command.Body {
+	return &command.SetSettings{Settings: request[wire.SetCluster](b).Settings}
+}
+
+func (b *builder) confirmRecovery() command.Body {
+	return &command.ConfirmRecovery{Epoch: b.inputs.Epoch, Comment: request[wire.ConfirmRecovery](b).Comment}
+}
+
+func (b *builder) createJoinToken() command.Body {
+	in := request[wire.CreateJoinToken](b)
+	secret := new([16]byte)
+	rand.Read(secret[:])
+	c := &command.AddJoinToken{ID: compose.NewTokenID(), PublicKey: compose.JoinPublicKey(compose.JoinSeed(*secret)), Place: lifecycle.Place{Signer: in.Signer},
+		ExpiresAt: b.expiry(planned[command.AddJoinToken](b).ExpiresAt, cmp.Or(in.TTL, compose.JoinTokenTTL))}
+	switch {
+	case in.Voter:
+		c.Place.Vote = lifecycle.VoteSoon
+	case in.Spare:
+		c.Place.Vote = lifecycle.VoteSpare
+	}
+	if name := cmp.Or(in.Replace, in.Adopt); name != "" {
+		c.Place = compose.Replacing(c.Place, b.node(name), *base[command.NodeBase](b), in.Adopt != "")
+	}
+	b.out.JoinSecret, b.out.Signature.TokenID, b.out.Signature.Verifier = secret, c.ID, c.PublicKey
+	return c
+}
+
+func (b *builder) promote() command.Body {
+	in, old := request[wire.Promote](b), base[command.NodeBase](b)
+	return &command.SetNodeRoles{ID: b.node(b.name), Voter: old.Voter || in.Voter, Signer: old.Signer || in.Signer}
+}
+
+// releaseNode is the only request to the quarantine route that needs a signature.
+func (b *builder) releaseNode() command.Body {
+	in := request[wire.Quarantine](b)
+	b.require(in.Release)
+	return &command.SetNodeStatus{ID: b.node(b.name), Status: lifecycle.Member, Reason: in.Reason}
+}
+
+func (b *builder) removeNode() command.Body {
+	in := request[wire.RemoveNode](b)
+	return &command.SetNodeStatus{ID: b.node(b.name), Status: lifecycle.Removed, Reason: in.Reason, Lost: in.Lost}
+}
+
+func (b *builder) unseal() command.Body {
+	in := request[wire.Unseal](b)
+	return &command.LiftSeal{Node: b.node(b.name), ID: cmp.Or(in.ID, planned[command.LiftSeal](b).ID), Reason: in.Reason}
+}
+
+func (b *builder) acknowledgeLoss() command.Body {
+	return &command.AcknowledgeJournalLoss{Node: b.node(b.name), Comment: request[wire.AcknowledgeJournalLoss](b).Comment}
+}

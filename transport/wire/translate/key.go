@@ -1,0 +1,171 @@
+package translate
+
+import (
+	"cmp"
+	"crypto/ecdsa"
+	"crypto/ed25519"
+	"crypto/elliptic"
+	"crypto/rsa"
+	"crypto/x509"
+	"encoding/hex"
+	"maps"
+	"slices"
+
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/compose"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+// Labels returns labels in the order in which they are stored.
+func Labels(m map[string]string) (labels []lifecycle.Label) {
+	for _, name := range slices.Sorted(maps.Keys(m)) {
+		labels = append(labels, lifecycle.Label{Name: name, Value: m[name]})
+	}
+	return labels
+}
+
+// SetPolicy converts a request to replace the policy of a key.
+func SetPolicy(key string, in *wire.SetPolicy) *command.SetPolicy {
+	return &command.SetPolicy{Key: lifecycle.KeyID(key), Policy: in.Policy, Owner: in.Owner, Reason: in.BusinessReason,
+		ConfirmBy: in.ConfirmBy.Instant(), Labels: Labels(in.Labels)}
+}
+
+func (b *builder) setPolicy() command.Body { return SetPolicy(b.name, request[wire.SetPolicy](b)) }
+
+func (b *builder) createKey() command.Body {
+	return b.newKey(request[wire.CreateKey](b), planned[command.CreateKey](b))
+}
+
+func (b *builder) newKey(in *wire.CreateKey, plan *command.CreateKey) *command.CreateKey {
+	c := &command.CreateKey{Name: lifecycle.KeyID(in.Name), Alg: in.Alg, Bits: in.Bits, Owner: in.Owner, Reason: in.BusinessReason,
+		Labels: Labels(in.Labels), Issuer: lifecycle.KeyID(in.Issuer)}
+	var err error
+	c.Purpose, err = lifecycle.ParsePurpose(string(in.Purpose))
+	b.fail(err)
+	c.Custody, err = lifecycle.ParseCustody(string(in.Custody))
+	b.fail(err)
+	if in.Sharing == nil {
+		c.Node = b.node(in.Node)
+	} else {
+		sharing := *in.Sharing
+		if in.Node != "" {
+			sharing.Nodes = append(slices.Clip(sharing.Nodes), in.Node)
+		}
+		alg, bits := algorithmOf(sharing.PublicKey)
+		c.Custody, c.Alg, c.Bits, c.Sharing = lifecycle.Shared, cmp.Or(c.Alg, alg), cmp.Or(c.Bits, bits), b.sharing(&sharing, plan.Sharing)
+	}
+	if c.Alg = cmp.Or(c.Alg, lifecycle.ES256); c.Alg.IsRSA() {
+		c.Bits = cmp.Or(c.Bits, lifecycle.DefaultRSABits)
+	}
+	c.Policy = compose.KeyPolicy(c.Purpose, c.Alg, c.Custody)
+	if len(in.Policy) > 0 {
+		c.Policy, err = wire.MergePolicy(c.Policy, in.Policy)
+		b.fail(err)
+	}
+	return c
+}
+
+// algorithmOf returns the default algorithm of an existing key, or zero values if there is none.
+func algorithmOf(spki []byte) (lifecycle.Algorithm, int) {
+	public, _ := x509.ParsePKIXPublicKey(spki)
+	switch key := public.(type) {
+	case *rsa.PublicKey:
+		return lifecycle.RS256, key.N.BitLen()
+	case ed25519.PublicKey:
+		return lifecycle.EdDSA, 0
+	case *ecdsa.PublicKey:
+		if key.Curve == elliptic.P384() {
+			return lifecycle.ES384, 0
+		}
+	}
+	return "", 0
+}
+
+// sharing takes the kid and the canonical object URI from the plan. Each holder checks both
+// against the public key, which is the caller's.
+func (b *builder) sharing(in *wire.Sharing, plan *command.Sharing) *command.Sharing {
+	if b.require(plan != nil); plan == nil {
+		return nil
+	}
+	s := &command.Sharing{Provenance: lifecycle.Dealt, Chain: in.Chain, ThroughHost: in.ThroughHost}
+	s.EscrowKey = in.EscrowKey
+	for _, name := range in.Nodes {
+		s.Nodes = append(s.Nodes, b.node(name))
+	}
+	slices.Sort(s.Nodes)
+	s.Nodes = slices.Compact(s.Nodes)
+	if len(in.PublicKey) > 0 {
+		s.Provenance, s.SPKI, s.KID = lifecycle.Imported, in.PublicKey, plan.KID
+	}
+	if in.Object != "" {
+		s.Provenance, s.Object = lifecycle.Adopted, plan.Object
+	}
+	return s
+}
+
+func (b *builder) rotate() command.Body {
+	in, plan := request[wire.Rotate](b), planned[command.PrepareVersion](b)
+	c := &command.PrepareVersion{Key: b.key(), Version: plan.Version, Comment: in.Comment}
+	if in.Sharing != nil {
+		c.Sharing = b.sharing(in.Sharing, plan.Sharing)
+	}
+	return c
+}
+
+func (b *builder) activate() command.Body {
+	in := request[wire.VersionVerb](b)
+	return &command.ActivateVersion{Key: b.key(), Version: cmp.Or(in.Version, planned[command.ActivateVersion](b).Version), Early: in.Early, Comment: in.Comment}
+}
+
+func (b *builder) resume() command.Body {
+	in := request[wire.VersionVerb](b)
+	return &command.ResumeVersion{Key: b.key(), Version: cmp.Or(in.Version, planned[command.ResumeVersion](b).Version), Comment: in.Comment}
+}
+
+func (b *builder) destroy() command.Body {
+	in := request[wire.Destroy](b)
+	b.require(!in.Cancel)
+	return &command.ScheduleDestroy{Key: b.key(), Version: cmp.Or(in.Version, planned[command.ScheduleDestroy](b).Version), Comment: in.Comment}
+}
+
+func (b *builder) replace() command.Body {
+	in, plan := request[wire.Replace](b), planned[command.Replace](b)
+	reason, err := lifecycle.ParseReason(string(in.Reason))
+	b.fail(err)
+	// The leader moves a time that is slightly in its future to its own now.
+	since := in.CompromisedSince.Instant()
+	b.require(plan.CompromisedSince <= since && plan.CompromisedSince >= since.Add(-maxClockSkew))
+	b.out.Signature.Time = plan.CompromisedSince
+	return &command.Replace{Key: b.key(), Versions: in.Versions, Version: plan.Version, Reason: reason,
+		CompromisedSince: plan.CompromisedSince, Comment: in.Comment, Distrust: in.Distrust}
+}
+
+func (b *builder) share() command.Body {
+	in := request[wire.ShareKey](b)
+	b.require(!in.Cancel)
+	return &command.ShareKey{Key: b.key(), Version: cmp.Or(in.Version, planned[command.ShareKey](b).Version),
+		Instance: command.Intent{Node: b.node(in.Node)}, ThroughHost: in.ThroughHost}
+}
+
+func (b *builder) deliver() command.Body {
+	in := request[wire.Envelopes](b)
+	c := &command.DealKey{Key: b.key(), Version: in.Version, KID: in.KID, Escrow: in.Escrow}
+	for _, e := range in.Envelopes {
+		envelope := command.KeyEnvelope{Node: b.node(e.Node), Data: e.Data}
+		id, err := hex.DecodeString(e.Transfer)
+		b.fail(err)
+		copy(envelope.Transfer[:], id)
+		c.Envelopes = append(c.Envelopes, envelope)
+	}
+	return c
+}
+
+func (b *builder) resumeRotation() command.Body {
+	return &command.ResumeRotation{Key: b.key(), Comment: request[wire.ResumeRotation](b).Comment}
+}
+
+func (b *builder) skipGate() command.Body {
+	in, plan := request[wire.SkipGate](b), planned[command.SkipGate](b)
+	return &command.SkipGate{Key: b.key(), Version: cmp.Or(in.Version, plan.Version), Gate: cmp.Or(in.Gate, plan.Gate), Comment: in.Comment}
+}
