@@ -49,6 +49,9 @@ func (x *tx) reapplyToPrincipal(w *lifecycle.Withdrawal) Outcome {
 func (x *tx) revokeOrRestrict(p *lifecycle.Principal) Outcome {
 	revoke := &command.RevokePrincipal{Name: p.Name}
 	o := x.checkRevocationRules(revoke)
+	if x.lastSigningAdmin(p) {
+		o = needsReview("this is the last admin who can sign changes")
+	}
 	if o.OK() {
 		o = x.run(revoke)
 	}
@@ -79,6 +82,12 @@ func (x *tx) narrowPrincipal(p *lifecycle.Principal, limit lifecycle.Remaining) 
 			keep.Certs = p.Certs
 		}
 	}
+	if x.lastSigningAdmin(p) {
+		keep.Grants = slices.Concat(keep.Grants, grantsOf(lifecycle.Admin, p.Grants))
+		if !canSignChanges(lifecycle.Intersect(p.SSHKeys, keep.SSHKeys), lifecycle.Intersect(p.Certs, keep.Certs)) {
+			keep.SSHKeys, keep.Certs = p.SSHKeys, p.Certs
+		}
+	}
 	if !x.checkRevocationRules(&command.RevokePrincipal{Name: p.Name}).OK() {
 		keep.Grants = slices.Concat(keep.Grants, grantsOf(lifecycle.Approver, p.Grants))
 		if len(lifecycle.Intersect(p.SSHKeys, keep.SSHKeys)) == 0 {
@@ -105,6 +114,15 @@ func (x *tx) narrowPrincipal(p *lifecycle.Principal, limit lifecycle.Remaining) 
 		return needsReview("the principal keeps a removed role or credential that is needed to administer the cluster: replace it, then remove it again")
 	}
 	return Outcome{}
+}
+
+// lastSigningAdmin reports whether signed_changes=required would lock out every admin without p.
+func (x *tx) lastSigningAdmin(p *lifecycle.Principal) bool {
+	signs := func(p *lifecycle.Principal) bool {
+		return p.RevokedAt == 0 && administers(p.Grants) && canSignChanges(p.SSHKeys, p.Certs)
+	}
+	return x.requiresSignatures() && signs(p) &&
+		!slices.ContainsFunc(x.view().Principals(), func(other *lifecycle.Principal) bool { return other.Name != p.Name && signs(other) })
 }
 
 func (x *tx) reapplyToToken(w *lifecycle.Withdrawal) Outcome {

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -74,4 +75,18 @@ func TestForgedWithdrawalsGrantNothing(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestWithdrawalsKeepLastSigningAdmin(t *testing.T) {
+	f := newFixture(t)
+	f.ok(&command.AddPrincipal{Principal: command.PrincipalRecord{Name: "keyless", Kind: lifecycle.Person, Grants: []lifecycle.Grant{{Role: lifecycle.Admin, Keys: "*"}}}})
+	f.l.RequireSignatures(t)
+	for _, kind := range []lifecycle.WithdrawalKind{lifecycle.PrincipalNarrowed, lifecycle.PrincipalRevoked} {
+		if g := f.forged(lifecycle.Withdrawal{Kind: kind, Name: ledgertest.Admin, Remaining: &lifecycle.Remaining{}}); !g.NeedsReview() {
+			t.Errorf("%s: got %+v, want a review", kind, g)
+		}
+		if o := f.l.Signed(t, &command.SetSettings{Settings: f.l.View().Cluster().Settings}); !o.OK() {
+			t.Errorf("after %s, the admin cannot sign: %v", kind, o.Err())
+		}
+	}
 }
