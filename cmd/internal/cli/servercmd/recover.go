@@ -133,6 +133,9 @@ func recoveryView(p daemon.RecoveryPlan) output.View {
 	} else {
 		v.AddField("keys", fmt.Sprintf("%d, which sign as soon as the node runs", p.Keys))
 	}
+	if !p.SignedChanges {
+		v.AddField("signed changes", "optional in the recovered state; to require them: chancery cluster set signed_changes=required")
+	}
 	if e := p.Evidence; e != nil {
 		v.AddField("evidence files", fmt.Sprintf("%d read", e.Files))
 		for _, l := range e.Logs {
