@@ -84,7 +84,7 @@ func (x *tx) narrowPrincipal(p *lifecycle.Principal, limit lifecycle.Remaining) 
 	}
 	if x.lastSigningAdmin(p) {
 		keep.Grants = slices.Concat(keep.Grants, grantsOf(lifecycle.Admin, p.Grants))
-		if !canSignChanges(lifecycle.Intersect(p.SSHKeys, keep.SSHKeys), lifecycle.Intersect(p.Certs, keep.Certs)) {
+		if len(lifecycle.Intersect(p.SSHKeys, keep.SSHKeys))+len(lifecycle.Intersect(p.Certs, keep.Certs)) == 0 {
 			keep.SSHKeys, keep.Certs = p.SSHKeys, p.Certs
 		}
 	}
@@ -119,7 +119,7 @@ func (x *tx) narrowPrincipal(p *lifecycle.Principal, limit lifecycle.Remaining) 
 // lastSigningAdmin reports whether signed_changes=required would lock out every admin without p.
 func (x *tx) lastSigningAdmin(p *lifecycle.Principal) bool {
 	signs := func(p *lifecycle.Principal) bool {
-		return p.RevokedAt == 0 && administers(p.Grants) && canSignChanges(p.SSHKeys, p.Certs)
+		return p.RevokedAt == 0 && administers(p.Grants) && p.CanSignChanges()
 	}
 	return x.requiresSignatures() && signs(p) &&
 		!slices.ContainsFunc(x.view().Principals(), func(other *lifecycle.Principal) bool { return other.Name != p.Name && signs(other) })
