@@ -24,11 +24,6 @@ import (
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
-// StatementPrefix returns the first lines of the statement for an epoch.
-func StatementPrefix(cluster string, epoch uint64) string {
-	return command.EpochStatementPrefix(cluster, epoch)
-}
-
 // Admin returns the name of the cluster-wide admin whose client certificate has the public key.
 func Admin(v *state.View, spki []byte) (string, error) {
 	hash := sha256.Sum256(spki)
@@ -45,7 +40,7 @@ func Verify(v *state.View, epoch uint64, r *lifecycle.Recovery) error {
 	if r == nil || len(r.Signature) == 0 {
 		return errors.New("no admin signed the recovery")
 	}
-	if !strings.HasPrefix(r.Statement, StatementPrefix(v.Cluster().ID, epoch)) {
+	if !strings.HasPrefix(r.Statement, command.EpochStatementPrefix(v.Cluster().ID, epoch)) {
 		return errors.New("the statement is for another cluster or epoch")
 	}
 	if bytes.HasPrefix(r.Signature, []byte("-----BEGIN SSH SIGNATURE-----")) {

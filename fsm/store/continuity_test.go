@@ -11,7 +11,6 @@ import (
 	"testing"
 
 	"github.com/chancery-project/chancery/fsm/command"
-	"github.com/chancery-project/chancery/fsm/epoch"
 	"github.com/chancery-project/chancery/fsm/fsmtest"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -27,7 +26,7 @@ func TestRestoreRequiresSameHistory(t *testing.T) {
 		return der
 	}
 	begin := func(named, signer ed25519.PrivateKey, signedEpoch uint64) []byte {
-		c := &command.BeginEpoch{Epoch: 2, Incarnation: "0011223344556677", Statement: epoch.StatementPrefix(fsmtest.ClusterID, signedEpoch)}
+		c := &command.BeginEpoch{Epoch: 2, Incarnation: "0011223344556677", Statement: command.EpochStatementPrefix(fsmtest.ClusterID, signedEpoch)}
 		if signer != nil {
 			c.SPKI, c.Signature = spki(named), ed25519.Sign(signer, []byte(c.Statement))
 		}
