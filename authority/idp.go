@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -19,8 +20,6 @@ import (
 
 // Intervals for fetching the keys of identity providers.
 const (
-	idpFetchEvery   = 4 * time.Minute // a key that the provider withdraws counts for five minutes at most
-	idpFetchAtMost  = time.Minute     // for tokens with an unknown key, because anybody can send such tokens
 	idpFetchTimeout = 15 * time.Second
 	idpLook         = 20 * time.Second
 )
@@ -64,9 +63,9 @@ func (f *idpFetch) recent(now time.Time, unknown bool) bool {
 		}
 	default:
 	}
-	within := idpFetchEvery
+	within := idp.RefreshInterval
 	if unknown {
-		within = idpFetchAtMost
+		within = idp.RetryInterval
 	}
 	return now.Sub(f.began) < within && !now.Before(f.began) && (f.unknown || !unknown)
 }
@@ -89,12 +88,15 @@ func (f *idpFetches) trouble() map[string]string {
 }
 
 // UnreachableIDPs returns why this node could not fetch the keys of identity providers last, by
-// the provider's name. Only the leader fetches them.
+// the provider's name. Unless changes must be signed, only the leader fetches them.
 func (s *Service) UnreachableIDPs() map[string]string {
-	if !s.ledger.Leadership().Self {
-		return nil
+	out := map[string]string{}
+	if s.ledger.Leadership().Self {
+		out = s.idpFetches.trouble()
 	}
-	out := s.idpFetches.trouble()
+	for name, err := range s.verifier.Fetched.Failures() {
+		out[name] = err.Error()
+	}
 	for name, why := range out {
 		if s.View().IDP(name) == nil {
 			delete(out, name)
@@ -148,9 +150,17 @@ func (s *Service) Verifier() *idp.Verifier { return &s.verifier }
 
 // LearnKeys is called when Authenticate has refused a token because of an unknown key. It
 // fetches the keys of the possible providers, and reports whether to try again. The whole
-// cluster does this at most once a minute for each provider. The error is ledger.ErrNotLeader
-// if there is no leader to fetch them: then nothing can be said about the token.
+// cluster does this at most once a minute for each provider, and so does each node if changes
+// must be signed. An error means that nothing can be said about the token: there is no leader to
+// fetch the keys (ledger.ErrNotLeader), or this node cannot reach the provider.
 func (s *Service) LearnKeys(ctx context.Context, refusal error) (learned bool, err error) {
+	if unconfirmed, ok := errors.AsType[*idp.UnconfirmedKeyError](refusal); ok {
+		if err := s.confirmKeys(ctx, unconfirmed.IDP); err != nil {
+			return false, Refuse(state.IDPUnreachable, "try another node; give this one a route to the provider, set idp.proxy, or run chancery idp add --replace with --jwks FILE",
+				"this node cannot fetch the keys of identity provider %s, which every node must do under signed_changes=required: %v", unconfirmed.IDP, err)
+		}
+		return true, nil
+	}
 	unknown, ok := errors.AsType[*idp.UnknownKeyError](refusal)
 	if !ok {
 		return false, nil
@@ -159,6 +169,7 @@ func (s *Service) LearnKeys(ctx context.Context, refusal error) (learned bool, e
 		switch failed := s.refreshIDP(ctx, name, true); {
 		case failed == nil:
 			learned = true
+			_ = s.confirmKeys(ctx, name) // the token may be of another provider, or of none
 		case errors.Is(failed, ledger.ErrNotLeader):
 			err = failed
 		}
@@ -167,6 +178,29 @@ func (s *Service) LearnKeys(ctx context.Context, refusal error) (learned bool, e
 		return true, nil
 	}
 	return false, err
+}
+
+// confirmKeys fetches a provider's keys on this node, if changes must be signed and a fetch is due.
+func (s *Service) confirmKeys(ctx context.Context, name string) error {
+	v := s.View()
+	if p := v.IDP(name); p != nil && p.Fetched() && v.Cluster().Settings.RequiresSignatures() {
+		return s.verifier.Fetched.Refresh(ctx, s.idpProxy, p, s.clock())
+	}
+	return nil
+}
+
+// providersToConfirm returns the providers whose keys this node fetches regularly for itself. A
+// node that does not sign needs no route to a provider until it receives one of its tokens.
+func (s *Service) providersToConfirm(v *state.View) []*lifecycle.IDP {
+	var fetched []*lifecycle.IDP
+	if c := v.Cluster(); c != nil && c.Settings.RequiresSignatures() {
+		fetched = slices.DeleteFunc(v.IDPs(), func(p *lifecycle.IDP) bool { return !p.Fetched() })
+	}
+	used := s.verifier.Fetched.Retain(fetched)
+	if n := v.Node(s.ledger.NodeID()); n != nil && n.Signer {
+		return fetched
+	}
+	return used
 }
 
 // refreshIDP makes the leader fetch a provider's keys, unless it did so a short time ago, and
@@ -253,20 +287,23 @@ func (p *Peer) RefreshIDP(ctx context.Context, name string) (state.Outcome, erro
 	return state.Outcome{Index: p.s.View().Position().Index}, err
 }
 
-// KeepIDPs fetches the keys of all identity providers regularly while this node leads, until
-// ctx ends.
+// KeepIDPs fetches the keys of identity providers regularly until ctx ends: for the log while this
+// node leads, and for itself if changes must be signed.
 func (s *Service) KeepIDPs(ctx context.Context) {
 	for ctx.Err() == nil {
 		moved := s.ledger.LeadershipChanged()
+		var wg sync.WaitGroup
 		if lead := s.ledger.Leadership(); lead.Self && lead.Ready {
-			var wg sync.WaitGroup
 			for _, p := range s.View().IDPs() {
 				if p.Fetched() {
 					wg.Go(func() { _ = s.refreshIDP(ctx, p.Name, false) }) // logged there
 				}
 			}
-			wg.Wait()
 		}
+		for _, p := range s.providersToConfirm(s.View()) {
+			wg.Go(func() { _ = s.confirmKeys(ctx, p.Name) }) // UnreachableIDPs reports it
+		}
+		wg.Wait()
 		background.Wait(ctx, idpLook, moved)
 	}
 }

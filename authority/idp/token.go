@@ -45,6 +45,7 @@ func (e *UnknownKeyError) Error() string {
 // token is a token with a valid signature, audience and time.
 type token struct {
 	idp    *lifecycle.IDP
+	key    lifecycle.IDPKey // that verified it
 	claims lifecycle.TokenClaims
 	text   string // issuer, subject and id, for the audit journal
 	times
@@ -84,7 +85,7 @@ func verify(v *state.View, compact string, now lifecycle.Instant) (*token, error
 	if len(from) == 0 {
 		return nil, fmt.Errorf("the token is by %.200q, which is no identity provider of this cluster: chancery idp list", said.issuer())
 	}
-	idp, err := signedBy(jws, from, said.audiences)
+	idp, key, err := signedBy(jws, from, said.audiences)
 	if err != nil {
 		return nil, err
 	}
@@ -96,7 +97,7 @@ func verify(v *state.View, compact string, now lifecycle.Instant) (*token, error
 	if said.text["jti"] != "" {
 		id = "jti " + said.text["jti"]
 	}
-	t := &token{idp: idp, times: said.times, text: fmt.Sprintf("token of %s: issuer %.200s, subject %.200s, %.100s", idp.Name, said.issuer(), said.text["sub"], id)}
+	t := &token{idp: idp, key: key, times: said.times, text: fmt.Sprintf("token of %s: issuer %.200s, subject %.200s, %.100s", idp.Name, said.issuer(), said.text["sub"], id)}
 	// Only now, so that an unsigned token cannot cause this work.
 	var payload map[string]any
 	decoder := json.NewDecoder(bytes.NewReader(jws.UnsafePayloadWithoutVerification()))
@@ -124,35 +125,35 @@ func (t *token) limitToWarnAfter() {
 
 // signedBy finds the provider that signed the token for this cluster. Several providers can
 // have the same issuer, because many Kubernetes clusters use the same name.
-func signedBy(jws *jose.JSONWebSignature, from []*lifecycle.IDP, audiences []string) (*lifecycle.IDP, error) {
+func signedBy(jws *jose.JSONWebSignature, from []*lifecycle.IDP, audiences []string) (*lifecycle.IDP, lifecycle.IDPKey, error) {
 	h := jws.Signatures[0].Protected
 	unknown := &UnknownKeyError{kid: h.KeyID}
 	var refusal error
 	for _, p := range from {
-		verified, known := verifyWith(jws, p.Keys, h)
+		key, known := verifyWith(jws, p.Keys, h)
 		switch {
-		case !verified && !known && p.Fetched():
+		case key == nil && !known && p.Fetched():
 			unknown.IDPs = append(unknown.IDPs, p.Name)
 			continue
-		case !verified:
+		case key == nil:
 			continue
 		case slices.Contains(audiences, p.Audience):
-			return p, nil
+			return p, *key, nil
 		}
 		refusal = fmt.Errorf("the token is for the audience %.200q, and %s takes tokens for %q: ask the provider for one with that audience", strings.Join(audiences, " "), p.Name, p.Audience)
 	}
 	switch {
 	case refusal != nil:
-		return nil, refusal
+		return nil, lifecycle.IDPKey{}, refusal
 	case len(unknown.IDPs) > 0:
-		return nil, unknown
+		return nil, lifecycle.IDPKey{}, unknown
 	}
-	return nil, fmt.Errorf("the token's signature is by no key of %s", from[0].Name)
+	return nil, lifecycle.IDPKey{}, fmt.Errorf("the token's signature is by no key of %s", from[0].Name)
 }
 
-// verifyWith reports whether one of the keys verifies the signature, and whether the key that
+// verifyWith returns the key that verifies the signature, or nil, and whether the key that
 // the token names is among them.
-func verifyWith(jws *jose.JSONWebSignature, keys []lifecycle.IDPKey, h jose.Header) (verified, known bool) {
+func verifyWith(jws *jose.JSONWebSignature, keys []lifecycle.IDPKey, h jose.Header) (verifier *lifecycle.IDPKey, known bool) {
 	for _, k := range keys {
 		if h.KeyID != "" && k.KID != "" && h.KeyID != k.KID {
 			continue
@@ -166,10 +167,10 @@ func verifyWith(jws *jose.JSONWebSignature, keys []lifecycle.IDPKey, h jose.Head
 			continue
 		}
 		if _, err := jws.Verify(public); err == nil {
-			return true, true
+			return &k, true
 		}
 	}
-	return false, known
+	return nil, known
 }
 
 // claimSet holds the claims of a token.

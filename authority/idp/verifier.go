@@ -17,6 +17,8 @@ const maxRememberedBytes = 16 << 20
 // Verifier verifies tokens and remembers valid ones until they expire. A remembered result is
 // used only if the state has taken no rights away since.
 type Verifier struct {
+	Fetched KeyCache
+
 	mu    sync.RWMutex // guards seen and bytes
 	seen  map[[sha256.Size]byte]*Identified
 	bytes int
@@ -28,15 +30,17 @@ type Identified struct {
 	Admission lifecycle.Admission
 	Token     string // issuer, subject and id, for the audit journal
 	Claims    lifecycle.TokenClaims
-	size      int // of the token
+	key       lifecycle.IDPKey // that verified the token
+	size      int              // of the token
 	times     times
 	epoch     uint64
 }
 
-// Identify returns the principal of a token. A nil Verifier remembers nothing.
+// Identify returns the principal of a token. A nil Verifier remembers nothing, and has fetched
+// no keys.
 func (r *Verifier) Identify(v *state.View, compact string, now lifecycle.Instant) (*Identified, error) {
 	digest := sha256.Sum256([]byte(compact))
-	if known := r.known(digest); known != nil && known.holds(v) {
+	if known := r.known(digest); known != nil && known.holds(v) && r.trusts(v, known.Admission.IDP, known.key) {
 		if err := known.times.check(now); err != nil {
 			return nil, err
 		}
@@ -46,15 +50,27 @@ func (r *Verifier) Identify(v *state.View, compact string, now lifecycle.Instant
 	if err != nil {
 		return nil, err
 	}
+	if !r.trusts(v, t.idp.Name, t.key) {
+		return nil, &UnconfirmedKeyError{IDP: t.idp.Name, kid: t.key.KID}
+	}
 	found := v.PrincipalsOfToken(t.idp.Name, t.claims)
 	if len(found) != 1 {
 		return nil, notOne(t, found)
 	}
 	at := v.Position()
-	who := &Identified{Principal: found[0].Name, Token: t.text, Claims: t.claims, size: len(compact), times: t.times, epoch: at.Epoch,
+	who := &Identified{Principal: found[0].Name, Token: t.text, Claims: t.claims, key: t.key, size: len(compact), times: t.times, epoch: at.Epoch,
 		Admission: lifecycle.Admission{Index: at.Index, IDP: t.idp.Name, ExpiresAt: t.ends}}
 	r.remember(digest, who, now)
 	return who, nil
+}
+
+// trusts reports whether this node may use a provider's key from the log.
+func (r *Verifier) trusts(v *state.View, provider string, key lifecycle.IDPKey) bool {
+	if !v.Cluster().Settings.RequiresSignatures() {
+		return true
+	}
+	p := v.IDP(provider)
+	return !p.Fetched() || r != nil && r.Fetched.contains(p, key) // the caller's signature covers fixed keys
 }
 
 // holds reports whether the result is still valid in a state.
