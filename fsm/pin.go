@@ -32,8 +32,19 @@ func (f *FSM) Pin() (*Pinned, error) {
 // the FSM stops.
 func (p *Pinned) Write(w io.Writer) (snapshot.Header, error) {
 	h, err := p.Snapshot.Write(w)
+	p.haltIfAltered(err)
+	return h, err
+}
+
+// WriteForSigning is like Write, but returns the text that nodes sign.
+func (p *Pinned) WriteForSigning(w io.Writer) (statement []byte, err error) {
+	statement, err = p.Snapshot.WriteForSigning(w)
+	p.haltIfAltered(err)
+	return statement, err
+}
+
+func (p *Pinned) haltIfAltered(err error) {
 	if _, ok := errors.AsType[*store.Altered](err); ok {
 		p.fsm.halt(err)
 	}
-	return h, err
 }

@@ -13,17 +13,20 @@
 //	-      1+8  'R', key length (4), row length (4); key; row
 //	-      1+8  'E', number of rows of the table
 //	-      1    'Z'
-//	-      32   SHA-256 of everything before it; nothing may follow
+//	-      32   SHA-256 of everything before it
+//	            then, from state format 5 on, for each of up to 64 signatures:
+//	-      1+2  'S', length; a node's armored SSH signature
 //
-// All nodes write the same bytes for the same position. So the file contains no time, node
-// or file name. It omits empty tables, so a binary that knows more tables also writes the
-// same.
+// Up to the signatures, all nodes write the same bytes for the same position. So the file
+// contains no time, node or file name. It omits empty tables, so a binary that knows more
+// tables also writes the same.
 //
 // Threat model: a snapshot may be truncated, damaged, forged, or of another cluster. A
 // Reader computes the state digest and the log root from the rows, and compares them with
 // the header, the meta row and the trailer. It returns rows before it has seen the trailer,
 // so the caller must discard them if Rows fails. It holds one row in memory, whatever
-// lengths the file claims.
+// lengths the file claims. Only Reader.Authenticate verifies the signatures, and so detects a
+// forgery whose hashes are consistent.
 //
 // A Reader or writer belongs to one goroutine.
 package snapshot

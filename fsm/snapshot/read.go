@@ -25,6 +25,8 @@ type Reader struct {
 	check   *Checker
 	cluster lifecycle.Cluster
 	buf     []byte
+
+	signatures [][]byte // not verified
 }
 
 // NewReader reads the header. The error is ErrDamaged, ErrNewer or that of r.
@@ -202,8 +204,8 @@ func (r *Reader) close() error {
 	if !bytes.Equal(got, want) {
 		return fmt.Errorf("%w: its SHA-256 is %x, its trailer says %x", ErrDamaged, want, got)
 	}
-	if _, err := r.in.ReadByte(); !errors.Is(err, io.EOF) {
-		return fmt.Errorf("%w: bytes follow its trailer", ErrDamaged)
+	if err := r.readSignatures(); err != nil {
+		return err
 	}
 	m, err := r.check.Finish()
 	if err != nil {

@@ -14,29 +14,30 @@ import (
 // Write streams the state of r. It computes the digest and the log root on the way. If they
 // are not the stored ones, it returns a *Mismatch before the trailer, so that nobody accepts
 // a changed state.
-func Write(w io.Writer, r state.Reader) (Header, error) {
+func Write(w io.Writer, r state.Reader) (Header, error) { return newWriter(w).state(r) }
+
+func (w *writer) state(r state.Reader) (Header, error) {
 	h, err := describe(r)
 	if err != nil {
 		return h, fmt.Errorf("write snapshot: %w", err)
 	}
-	out := newWriter(w)
-	out.bytes(h.encode())
+	w.bytes(h.encode())
 	for _, t := range state.Tables {
-		out.table(r, t)
+		w.table(r, t)
 	}
-	out.bytes([]byte{markClose})
-	if out.err != nil {
-		return h, fmt.Errorf("write snapshot: %w", out.err)
+	w.bytes([]byte{markClose})
+	if w.err != nil {
+		return h, fmt.Errorf("write snapshot: %w", w.err)
 	}
-	if _, err := out.check.Finish(); err != nil {
+	if _, err := w.check.Finish(); err != nil {
 		return h, fmt.Errorf("write snapshot: %w", err)
 	}
-	out.bytes(out.sum.Sum(nil))
-	if out.err == nil {
-		out.err = out.w.Flush()
+	w.bytes(w.sum.Sum(nil))
+	if w.err == nil {
+		w.err = w.w.Flush()
 	}
-	if out.err != nil {
-		return h, fmt.Errorf("write snapshot: %w", out.err)
+	if w.err != nil {
+		return h, fmt.Errorf("write snapshot: %w", w.err)
 	}
 	return h, nil
 }
@@ -47,6 +48,8 @@ type writer struct {
 	sum   hash.Hash
 	check *Checker
 	err   error
+
+	indexes *indexHash // nil unless the snapshot will be signed
 }
 
 func newWriter(w io.Writer) *writer {
@@ -84,6 +87,9 @@ func (w *writer) row(t state.Table, key string, row []byte) {
 	if err := w.check.Row(t, key, row); err != nil {
 		w.err = err
 		return
+	}
+	if w.indexes != nil {
+		w.indexes.add(t, key, row)
 	}
 	var head [9]byte
 	head[0] = markRow

@@ -36,10 +36,20 @@ func (n *Snapshot) Digest() [32]byte { return n.pin.root.Meta.Digest() }
 // Write streams the state. It returns *Altered if the file does not contain what Apply wrote.
 func (n *Snapshot) Write(w io.Writer) (snapshot.Header, error) {
 	h, err := snapshot.Write(w, newWalk(n.pin.tx))
+	return h, n.writeError(err)
+}
+
+// WriteForSigning is like Write, but returns the text that nodes sign.
+func (n *Snapshot) WriteForSigning(w io.Writer) (statement []byte, err error) {
+	statement, err = snapshot.WriteForSigning(w, newWalk(n.pin.tx))
+	return statement, n.writeError(err)
+}
+
+func (n *Snapshot) writeError(err error) error {
 	if _, ok := errors.AsType[*snapshot.Mismatch](err); ok {
-		err = altered(n.pin.root.Meta.Index, err)
+		return altered(n.pin.root.Meta.Index, err)
 	}
-	return h, err
+	return err
 }
 
 // Kept says that the written snapshot is durable. The volume for the next one counts from
