@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/snapshot"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -33,11 +34,18 @@ type JoinToken struct {
 	// Signs is set if the proof needs a signature. An older release cannot join such a cluster, and
 	// quotes the field's name in its error.
 	Signs bool `json:"requires_newer_version,omitempty"`
+
+	// Anchor is set under signed_changes=required. The new node then accepts its first state only
+	// from a snapshot that these voters have signed.
+	Anchor *snapshot.Anchor `json:"anchor,omitempty"`
 }
 
 // NewJoinToken adds the members' addresses to a join secret.
 func NewJoinToken(v *state.View, j JoinSecret) JoinToken {
 	t := JoinToken{Cluster: v.Cluster().ID, ID: j.ID, Secret: j.Secret[:], ExpiresAt: j.ExpiresAt, Adopts: j.Adopts, Signs: j.Signs}
+	if t.Anchor = snapshot.AnchorOf(v); t.Anchor != nil {
+		t.Anchor.Admins = nil // a new epoch cancels the token
+	}
 	for _, n := range v.Nodes() {
 		if n.Voter && !n.Distrusted() {
 			sum := sha256.Sum256(n.CACert)

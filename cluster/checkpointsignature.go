@@ -15,12 +15,14 @@ import (
 // MarkSignatureReq requests a node's signature over its own state at a MarkCheckpoint entry. It
 // requires format 5.
 type MarkSignatureReq struct {
-	Index uint64 `json:"index"`
+	Index    uint64 `json:"index"`
+	Snapshot bool   `json:"snapshot,omitempty"` // sign the snapshot instead of the checkpoint
 }
 
 // MarkSignature is the response to a MarkSignatureReq.
 type MarkSignature struct {
 	Signature []byte `json:"signature,omitempty"` // nil if the node has no values for that mark
+	Pending   bool   `json:"pending,omitempty"`   // the node expects to sign the snapshot later
 }
 
 // checkpointAt returns the checkpoint for a mark, without voters.
@@ -30,6 +32,9 @@ func checkpointAt(mark state.Mark) *command.RecordCheckpoint {
 
 // signMark signs only values that this node computed itself.
 func (n *Node) signMark(req MarkSignatureReq) MarkSignature {
+	if req.Snapshot {
+		return n.snapshotSignature(req.Index)
+	}
 	v := n.View()
 	if n.Key == nil || v.Cluster() == nil || v.Mark().Index != req.Index {
 		return MarkSignature{}

@@ -12,6 +12,7 @@ import (
 	"github.com/chancery-project/chancery/cluster/lease"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/snapshot"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -23,9 +24,10 @@ type member struct {
 	name string
 	root string
 
-	dir   *disk.Dir
-	node  atomic.Pointer[Node]
-	seeds map[lifecycle.NodeID]Seed
+	dir    *disk.Dir
+	node   atomic.Pointer[Node]
+	seeds  map[lifecycle.NodeID]Seed
+	anchor *snapshot.Anchor
 
 	jump      atomic.Int64 // added to its lease clock
 	offset    atomic.Int64 // added to its wall clock
@@ -68,7 +70,7 @@ func (m *member) tryStart() error {
 		l.network.isolate(m, false)
 	}
 	n, err := Start(Config{
-		ID: m.id, Key: m.key, Dir: m.dir, Address: m.name, Seeds: m.seeds, Peers: caller{m}, Streams: l.network.attach(m),
+		ID: m.id, Key: m.key, Dir: m.dir, Address: m.name, Seeds: m.seeds, Anchor: m.anchor, Peers: caller{m}, Streams: l.network.attach(m),
 		Logger:  slog.New(slog.NewTextHandler(&l.record, &slog.HandlerOptions{Level: slog.LevelDebug})).With("at", m.name),
 		Elapsed: m.elapsed, Wall: m.wall, Fatal: m.fatal, Hint: m.heard, RaftTimeout: l.timeout, CommitTimeout: l.commit, RefreshEvery: l.refresh,
 		Clock: m.clock, WaitForReleases: m.waitForReleases, Hold: func() string { return text(&m.hold) },

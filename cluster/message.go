@@ -109,6 +109,8 @@ type Report struct {
 	ArchiveOverdue int    `json:"archive_overdue,omitempty"`
 
 	DiskFullInMS int64 `json:"disk_full_in_ms,omitempty"` // 0 = no forecast
+
+	RejectedSnapshot *SnapshotRejection `json:"rejected_snapshot,omitempty"`
 }
 
 // LeaseReport describes a node's right to release signatures, as the node itself measures it.
@@ -157,7 +159,7 @@ func (n *Node) report() Report {
 		r.Verified = true
 	default:
 	}
-	r.Lease = n.leaseReport(v.Position().Index)
+	r.Lease, r.RejectedSnapshot = n.leaseReport(v.Position().Index), n.rejectedSnapshot()
 	n.Report(&r)
 	return r
 }

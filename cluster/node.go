@@ -23,6 +23,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/archive"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/snapshot"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -53,6 +54,10 @@ type Config struct {
 	// AcceptLeader is a node that an operator has declared eligible to lead, until this node's state
 	// is fresh for the first time. It is empty if there is none.
 	AcceptLeader lifecycle.NodeID
+
+	// Anchor says who must have signed this node's first snapshot while it has no state. If it is
+	// nil, the node accepts its first state from any eligible leader.
+	Anchor *snapshot.Anchor
 
 	// WaitForReleases returns when no release check uses a state older than the given one,
 	// and no cache serves an outdated "good" answer. It must not wait for devices, disks or
@@ -133,6 +138,10 @@ type Node struct {
 	snapshotAt  atomic.Int64 // unix milliseconds
 	reloading   sync.Mutex   // held between reading and changing Raft's configuration
 	closed      atomic.Bool
+
+	snapshotJob      atomic.Pointer[snapshotJob] // at the last mark that requested a snapshot
+	rejection        atomic.Pointer[SnapshotRejection]
+	snapshotRejected chan struct{} // wakes keepSnapshots
 }
 
 var (
@@ -198,7 +207,7 @@ func nodeOf(id raft.ServerID) lifecycle.NodeID {
 func Start(c Config) (*Node, error) {
 	c.defaults()
 	n := &Node{Config: c, lead: newLeadership(), peers: newRegistry(c.Seeds), eligibility: eligibility{initial: c.Seeds},
-		proposals: make(chan struct{}, maxProposals), fences: newFences(), guardWriter: newGuardWriter(),
+		proposals: make(chan struct{}, maxProposals), fences: newFences(), guardWriter: newGuardWriter(), snapshotRejected: make(chan struct{}, 1),
 		holder: lease.NewHolder(c.ID, c.Clock, lease.DefaultTiming()), rates: lease.NewRateCheck(c.Clock), voter: lease.NewVoter(c.Clock)}
 	n.watchdog = NewWatchdog(StoreLimit, time.Now, func(reason string) { c.Fatal(fmt.Errorf("%s: %w", reason, errDisk)) })
 	n.watchdog.Start()
@@ -295,9 +304,9 @@ func (n *Node) open() (err error) {
 	n.holder.Advance(machine.Position().Index) // this process has released nothing yet
 	n.transport = StartTransport(TransportConfig{Local: n.serverID, Address: raft.ServerAddress(n.Address), Listener: n.Streams.Listener,
 		Identify: n.Streams.Identify, Dial: n.Streams.Dial, Resolve: n.resolve, Member: n.memberServer,
-		Votes: n.votes, CheckLeader: n.checkLeader, CheckEntries: n.checkEntries, CheckSnapshot: n.checkSnapshot, Logger: raftLogger(n.Logger)})
+		Votes: n.votes, CheckLeader: n.checkLeader, CheckEntries: n.checkAppend, CheckSnapshot: n.checkSnapshot, Logger: raftLogger(n.Logger)})
 	watched := &watchedFSM{FSM: machine, fatal: n.Fatal, drop: n.holder.Drop, forsake: n.Dir.Forsake}
-	n.raft, err = raft.NewRaft(n.raftConfig(), durableFSM{watched, n}, logs, logs, machine.Snapshots(), n.transport)
+	n.raft, err = raft.NewRaft(n.raftConfig(), &signingFSM{durableFSM: durableFSM{watched, n}}, logs, logs, machine.Snapshots(), n.transport)
 	if err != nil {
 		return errors.Join(fmt.Errorf("start raft: %w", err), n.transport.Close())
 	}
@@ -354,6 +363,7 @@ func (n *Node) Close() error {
 	n.running.Wait()
 	n.waitForProposals()
 	err := n.raft.Shutdown().Error()
+	n.snapshotJob.Load().stop()
 	n.syncCommitIndex()
 	n.watchdog.Stop()
 	return errors.Join(err, n.commits.Close(), n.fsm.Close(), n.logs.Close())

@@ -136,7 +136,10 @@ func (n *Node) HandleReadIndex(ctx context.Context, from lifecycle.NodeID, req R
 
 // hear records a node's report. The time of transmission makes its clock reading slightly
 // wrong, by much less than the limits for which it is used.
-func (n *Node) hear(r Report) { n.peers.hear(r, n.Elapsed()) }
+func (n *Node) hear(r Report) {
+	n.peers.hear(r, n.Elapsed())
+	n.noteRejection(r)
+}
 
 // confirmRound proves that this node still leads, and in which term: a majority of the
 // voters answers a question of this round and knows of no later term. Raft's VerifyLeader

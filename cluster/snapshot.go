@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/chancery-project/chancery/cluster/clock"
 	"github.com/chancery-project/chancery/fsm"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
 // spareBytes is the free space that a snapshot leaves for log, state and journal.
@@ -25,7 +27,7 @@ func (n *Node) checkSpace() error {
 	return n.Dir.CheckSpace(uint64(max(sizes.FileBytes-sizes.FreeBytes, 0)) + spareBytes)
 }
 
-// Snapshot makes a snapshot now.
+// Snapshot makes a snapshot without signatures now.
 func (n *Node) Snapshot() error {
 	if err := n.checkSpace(); err != nil {
 		return fmt.Errorf("cut a snapshot: %w", err)
@@ -38,7 +40,8 @@ func (n *Node) Snapshot() error {
 
 // WriteSnapshot makes a snapshot and writes it to w. Its reader verifies it.
 func (n *Node) WriteSnapshot(_ context.Context, w io.Writer) error {
-	if n.fsm.Replaying() || n.Leadership().Leader == "" { // Raft may be unable to take a snapshot
+	// Raft may be unable to take a snapshot, and its snapshot must not displace a signed one.
+	if n.fsm.Replaying() || n.Leadership().Leader == "" || n.signsSnapshots() {
 		return n.writeState(w)
 	}
 	if err := n.checkSpace(); err != nil {
@@ -99,26 +102,57 @@ func (n *Node) limitTrailingLogs() error {
 	if err != nil || len(list) == 0 {
 		return err
 	}
-	since := max(n.fsm.Position().Index, list[0].Index) - list[0].Index
 	n.reloading.Lock()
 	defer n.reloading.Unlock()
 	config := n.raft.ReloadableConfig()
-	config.TrailingLogs = min(since+minTrailingLogs, trailingLogs)
+	config.TrailingLogs = trailingLogsAfter(list[0].Index, n.fsm.Position().Index)
 	return n.raft.ReloadConfig(config)
 }
 
-// keepSnapshots takes a snapshot every snapshotInterval, and sooner if the log grows quickly.
+// trailingLogsAfter returns how many entries to keep behind a snapshot at index. previous is the index
+// of the snapshot before it, or 0.
+func trailingLogsAfter(previous, index uint64) uint64 {
+	if previous == 0 {
+		return trailingLogs
+	}
+	return min(max(index, previous)-previous+minTrailingLogs, trailingLogs)
+}
+
+// signsSnapshots reports whether every stored snapshot must be signed.
+func (n *Node) signsSnapshots() bool {
+	c := n.View().Cluster()
+	return c != nil && c.Settings.RequiresSignatures()
+}
+
+// keepSnapshots takes a snapshot every snapshotInterval, and sooner if the log grows quickly or a
+// node needs a signed one. Under signed_changes=required, the leader decides for all nodes.
 func (n *Node) keepSnapshots(ctx context.Context) {
-	last := n.Wall().Round(0)
-	for range clock.Every(ctx, 10*time.Second) {
-		if n.fsm.Replaying() || n.Wall().Sub(last).Abs() < snapshotInterval && !n.fsm.SnapshotDue() {
+	started := n.Wall().Round(0)
+	backoffs := map[lifecycle.NodeID]snapshotBackoff{}
+	var retryAt time.Duration
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-n.snapshotRejected:
+			if n.snapshotRequested(backoffs) {
+				n.createSignedSnapshot(ctx)
+			}
 			continue
+		case <-time.After(clock.UntilTick(10 * time.Second)):
 		}
-		if err := errors.Join(n.limitTrailingLogs(), n.Snapshot()); err != nil {
-			n.Logger.Warn("cut a snapshot", "node", n.ID.Short(), "err", err)
-			continue
+		last := cmp.Or(n.LastSnapshotAt(), started)
+		switch {
+		case n.fsm.Replaying() || n.Wall().Sub(last).Abs() < snapshotInterval && !n.fsm.SnapshotDue():
+		case !n.signsSnapshots():
+			if err := errors.Join(n.limitTrailingLogs(), n.Snapshot()); err != nil {
+				n.Logger.Warn("cut a snapshot", "node", n.ID.Short(), "err", err)
+				continue
+			}
+			n.snapshotAt.Store(n.Wall().UnixMilli())
+		case n.Leadership().Ready && n.Elapsed() >= retryAt:
+			n.createSignedSnapshot(ctx)
+			retryAt = n.Elapsed() + signatureTimeout
 		}
-		last = n.Wall().Round(0)
-		n.snapshotAt.Store(last.UnixMilli())
 	}
 }

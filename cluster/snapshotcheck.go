@@ -12,15 +12,24 @@ import (
 )
 
 // checkSnapshot reads a snapshot from the leader, and returns an error unless it continues this
-// node's history.
+// node's history and has the signatures that the node's anchor requires.
 func (n *Node) checkSnapshot(index uint64, r io.Reader) error {
 	rd, err := snapshot.NewReader(r)
 	if err != nil {
 		return err
 	}
 	v := n.View()
-	err = rd.RowsContinuing(v, index, func(state.Table, string, []byte) error { return nil })
+	anchor := n.anchorFor(v)
+	if anchor == nil {
+		err = rd.RowsContinuing(v, index, func(state.Table, string, []byte) error { return nil })
+	} else {
+		err = rd.Authenticate(anchor, n.ID, v, index)
+	}
+	if errors.Is(err, snapshot.ErrOutdated) || errors.Is(err, snapshot.ErrUnsigned) {
+		return n.rejectSnapshot(index, err)
+	}
 	if err == nil {
+		n.rejection.Store(nil)
 		n.conflict.compared.Store(true) // the leader may not have the entry that checkEntries asked for
 	}
 	if c := n.Conflict(); err == nil && c != nil && index >= c.Applied {

@@ -34,7 +34,7 @@ func (d *Daemon) startCluster() (err error) {
 	}
 	raftListener := d.mux.Listener(tlsmux.Raft)
 	node, err := cluster.Start(cluster.Config{ID: id, Key: d.files.key.Signer(), Dir: d.files.dir, Archive: d.archive, Address: d.config.Advertise.Node, Logger: d.log, Elapsed: elapsed,
-		Peers: caller{d.client}, Seeds: d.files.member.Seeds, Report: d.report, Hint: d.hint, AcceptLeader: d.config.acceptLeader,
+		Peers: caller{d.client}, Seeds: d.files.member.Seeds, Anchor: d.files.member.Anchor, Report: d.report, Hint: d.hint, AcceptLeader: d.config.acceptLeader,
 		WaitForReleases: d.waitForReleases, Hold: d.whyNoLease, HSM: d.keyStoreHolds, Guard: d.config.guardStore(d.store), WithoutGuard: d.config.withoutGuard, SyncBolt: !d.config.WriteAhead,
 		Streams: cluster.Streams{Listener: raftListener, Identify: identify, Dial: d.dialRaft}})
 	if err != nil {

@@ -108,10 +108,10 @@ func Join(ctx context.Context, c Config, r JoinRequest) (w Welcome, err error) {
 	if err != nil {
 		return w, fmt.Errorf("join: %w", err)
 	}
-	return resp.Welcome, p.enrol(resp, c, t.Cluster)
+	return resp.Welcome, p.enrol(resp, c, t)
 }
 
-func (p *nodeFiles) enrol(resp joinResponse, c Config, clusterID string) error {
+func (p *nodeFiles) enrol(resp joinResponse, c Config, t authority.JoinToken) error {
 	leaf, err := x509.ParseCertificate(resp.Leaf)
 	if err != nil {
 		return fmt.Errorf("join: read the certificate: %w", err)
@@ -120,7 +120,7 @@ func (p *nodeFiles) enrol(resp joinResponse, c Config, clusterID string) error {
 	if err != nil {
 		return fmt.Errorf("join: read the CA bundle: %w", err)
 	}
-	return p.finish(leaf, bundle, resp.GossipKeys, membership{ClusterID: clusterID, ClusterName: resp.ClusterName, NodeName: c.NodeName, Seeds: resp.Seeds})
+	return p.finish(leaf, bundle, resp.GossipKeys, membership{ClusterID: t.Cluster, ClusterName: resp.ClusterName, NodeName: c.NodeName, Seeds: resp.Seeds, Anchor: t.Anchor})
 }
 
 // maxJoinTokenFile is four times the longest token, which names every voter.

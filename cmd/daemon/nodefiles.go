@@ -16,6 +16,7 @@ import (
 	"github.com/chancery-project/chancery/cluster/keyring"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/snapshot"
 )
 
 // nodeFiles is a node's data directory with its identity and its membership. It does not
@@ -35,6 +36,7 @@ type membership struct {
 	ClusterName string                            `json:"cluster_name"`
 	NodeName    string                            `json:"node_name"`
 	Seeds       map[lifecycle.NodeID]cluster.Seed `json:"seeds"`
+	Anchor      *snapshot.Anchor                  `json:"anchor,omitempty"` // set under signed_changes=required
 }
 
 const membershipFile = "membership.json"

@@ -18,7 +18,7 @@ const introduceEvery = 2 * time.Second
 // registerNode keeps this node's row current (address, version, data directory), and keeps
 // gossip connected.
 func (d *Daemon) registerNode(ctx context.Context) {
-	d.seeds = d.files.member.Seeds
+	d.seeds, d.anchor = d.files.member.Seeds, d.files.member.Anchor
 	for {
 		if err := d.registerOnce(ctx); err != nil {
 			d.log.Debug("introduce this node", "err", err)
@@ -86,19 +86,19 @@ func (d *Daemon) reportIncarnation(ctx context.Context) error {
 }
 
 // rememberMembers stores the list of members outside the state. After a rebuild, the node
-// knows the others only from there.
+// knows the others, and who must sign its first snapshot, only from there.
 func (d *Daemon) rememberMembers() error {
-	now := d.node.Members()
-	if len(now) == 0 || maps.Equal(now, d.seeds) {
+	now, anchor := d.node.Members(), d.node.SnapshotAnchor()
+	if len(now) == 0 || maps.Equal(now, d.seeds) && anchor.Equal(d.anchor) {
 		return nil
 	}
 	d.mux.Recheck() // closes the connections of removed nodes
 	m := d.files.member
-	m.Seeds = now
+	m.Seeds, m.Anchor = now, anchor
 	if err := d.files.writeMembership(m); err != nil {
 		return err
 	}
-	d.seeds = now
+	d.seeds, d.anchor = now, anchor
 	return nil
 }
 

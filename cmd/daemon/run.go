@@ -40,6 +40,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/guard"
 	"github.com/chancery-project/chancery/fsm/archive"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/snapshot"
 	acmehttp "github.com/chancery-project/chancery/transport/acme"
 	"github.com/chancery-project/chancery/transport/api"
 	"github.com/chancery-project/chancery/transport/peer"
@@ -94,6 +95,7 @@ type Daemon struct {
 	running   sync.WaitGroup
 	backingUp sync.WaitGroup
 	seeds     map[lifecycle.NodeID]cluster.Seed // the members as last written; used by registerNode only
+	anchor    *snapshot.Anchor                  // likewise
 	failed    chan error
 
 	auditMaintenance atomic.Pointer[maintenance.Service] // nil until the node has started

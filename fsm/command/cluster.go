@@ -75,7 +75,10 @@ func (c *RaiseFormat) Check() error {
 
 // MarkCheckpoint makes every node store the log size, log root and state digest at this
 // entry, for a comparison.
-type MarkCheckpoint struct{}
+type MarkCheckpoint struct {
+	// Snapshot also makes every node write and sign a snapshot at this entry. From Format 5 on.
+	Snapshot bool `cbor:"1,keyasint,omitempty"`
+}
 
 func (*MarkCheckpoint) Kind() Kind   { return KindMarkCheckpoint }
 func (*MarkCheckpoint) Check() error { return nil }
