@@ -22,7 +22,7 @@ const (
 
 // EvidenceCodes lists the codes that EvidenceProblems returns.
 var EvidenceCodes = []Code{AuditJournalFailed, AuditRecordsLost, NoBackupNode, EntriesLost, DiskRolledBack, AuditJournalDamaged, AuditRetentionBlocked,
-	ArchiveFileUnavailable, CertificateRetentionBlocked}
+	ArchiveFileUnavailable, CertificateRetentionBlocked, SnapshotRejected}
 
 // Storage is what a running node reports about its logs and backups. The zero value
 // raises no problem, because nodes of older releases report nothing.
@@ -31,6 +31,8 @@ type Storage struct {
 	NoBackupDir bool
 	Lost        *LostEntries
 	Rollback    string // describes a detected rollback of the data directory
+
+	UnsignedSnapshot string // why the node rejected the signatures of the leader's snapshot
 
 	AuditDamage           string // describes a missing or altered segment
 	AuditRetentionBlocked string // why audit_retention cannot delete records

@@ -7,8 +7,9 @@ import (
 
 // Codes of problems with a node's Raft log.
 const (
-	EntriesLost    Code = "entries_lost"
-	DiskRolledBack Code = "disk_rolled_back"
+	EntriesLost      Code = "entries_lost"
+	DiskRolledBack   Code = "disk_rolled_back"
+	SnapshotRejected Code = "snapshot_rejected"
 )
 
 // LostEntries describes entries that one node has applied and the leader lacks.
@@ -43,6 +44,11 @@ func (s Storage) historyProblems(node string) (problems []EvidenceProblem) {
 		problems = append(problems, EvidenceProblem{Node: node, Problem: Problem{Code: DiskRolledBack,
 			Message: fmt.Sprintf("the disk of %s was rolled back, so its audit records and local seals may be incomplete: %s", node, s.Rollback),
 			Hint:    fmt.Sprintf("find the cause, then delete the file rollback-detected in the data_dir of %s", node)}})
+	}
+	if s.UnsignedSnapshot != "" {
+		problems = append(problems, EvidenceProblem{Node: node, Problem: Problem{Code: SnapshotRejected,
+			Message: fmt.Sprintf("%s cannot catch up: %s", node, s.UnsignedSnapshot),
+			Hint:    fmt.Sprintf("start those voters; if they have been replaced, join the node again: chancery node token --adopt %s", node)}})
 	}
 	return problems
 }

@@ -70,6 +70,9 @@ func nodeHealth(r cluster.Report, state string) api.NodeHealth {
 	h.Storage.AuditDamage, h.Storage.AuditRetentionBlocked = r.AuditDamage, r.AuditRetentionBlocked
 	h.Storage.ArchiveProblem, h.Storage.ArchiveOverdue = r.ArchiveProblem, r.ArchiveOverdue
 	h.Storage.Rollback = r.Rollback
+	if s := r.RejectedSnapshot; s != nil && s.Unsigned { // the leader resolves the other reasons by itself
+		h.Storage.UnsignedSnapshot = s.Reason
+	}
 	if r.DiskFullInMS > 0 {
 		h.DiskFullIn = new(time.Duration(r.DiskFullInMS) * time.Millisecond)
 	}

@@ -252,6 +252,14 @@ groups:
           summary: A node has started from an outdated copy of its data directory.
           command: chancery status
 
+      - alert: ChancerySnapshotRejected
+        expr: max(chancery_evidence_problems{code="snapshot_rejected"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A node cannot catch up, because too few of the voters that it knows have signed the snapshot.
+          command: chancery status
+
       - alert: ChanceryFenceOpen
         expr: max(chancery_cluster_fences_open) > 0
         for: 1m
