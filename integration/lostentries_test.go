@@ -42,7 +42,7 @@ func awaitListed(t *testing.T, n *node, cert *x509.Certificate) (crl *x509.Revoc
 func TestRevocationsSurviveOnOneNode(t *testing.T) {
 	t.Parallel()
 	guards, dir := t.TempDir(), t.TempDir()
-	c := (&lab{env: []string{"CHANCERY_GUARD=file:" + guards}}).startWith(t, 3)
+	c := (&lab{env: []string{"CHANCERY_GUARD=file:" + guards}}).startHardened(t, 3)
 	witness, old, away := c.nodes[0], c.nodes[1], c.nodes[2]
 	env := append(c.adminEnvFor(c.nodes...), "XDG_CONFIG_HOME="+dir)
 	cli := func(args string, want ...string) {

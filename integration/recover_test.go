@@ -46,7 +46,7 @@ func (c *lab) statusOf(n *node, key, want string) string {
 // back after all.
 func TestRecover(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 3)
+	c := new(lab).startHardened(t, 3)
 	c.createKey("ci", "")
 	c.createKey("leaked", "")
 	c.createKey("session", `{"after_recovery": "sign"}`)
@@ -136,6 +136,7 @@ func TestRecover(t *testing.T) {
 		return ""
 	})
 	c.mustSign(lost, "ci")
+	c.checkHardened(left)
 }
 
 // TestRecoverAfterPowerCut: all nodes stop at once. Nothing can have been revoked without the

@@ -14,8 +14,7 @@ import (
 // voters makes another admin.
 func TestRescue(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 3)
-	c.agree()
+	c := new(lab).startHardened(t, 3)
 	first, second := c.nodes[0], c.nodes[1]
 	credential, said := filepath.Join(first.dir, "rescued"), filepath.Join(first.dir, "rescue.txt")
 	out, err := os.Create(said)
@@ -63,4 +62,5 @@ func TestRescue(t *testing.T) {
 	env := []string{"CHANCERY_ADDRS=" + second.api, "CHANCERY_CA=" + filepath.Join(credential, "ca.pem"),
 		"CHANCERY_CERT=" + filepath.Join(credential, "admin.crt"), "CHANCERY_CERT_KEY=" + filepath.Join(credential, "admin.key")}
 	must(t, env, "principal", "add", "next", "--role", "auditor")
+	c.checkHardened(second)
 }

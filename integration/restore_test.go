@@ -33,7 +33,7 @@ import (
 // revocation after the backup comes back from the file that followed it.
 func TestRestore(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 3)
+	c := new(lab).startHardened(t, 3)
 	c.createKey("ci", "")
 	c.createKey("leaked", "")
 	c.createKey("framed", "")
@@ -160,6 +160,7 @@ func TestRestore(t *testing.T) {
 	if _, err := c.admin.Rotate(ctx(t), "ci", wire.Rotate{Pairs: map[string]string{"n1": strings.Repeat("07", 16)}}); wire.CodeOf(err) != wire.KeyRevoked {
 		t.Errorf("key pairs of a version that was revoked and lost: %v", err)
 	}
+	c.checkHardened(first)
 }
 
 // TestRestoreWithoutKeyStores: the HSMs are lost too. Nodes take the places of the former ones and
