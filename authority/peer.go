@@ -22,7 +22,9 @@ type Peer struct {
 }
 
 // Peer returns the requests of a node whose TLS key the caller has verified.
-func (s *Service) Peer(id lifecycle.NodeID, remote string) *Peer { return &Peer{s: s, id: id, remote: remote} }
+func (s *Service) Peer(id lifecycle.NodeID, remote string) *Peer {
+	return &Peer{s: s, id: id, remote: remote}
+}
 
 // identify checks that this node leads and that the caller is a member that asks about itself.
 func (p *Peer) identify(ctx context.Context, verb string, about lifecycle.NodeID) (*lifecycle.Node, error) {
