@@ -51,7 +51,7 @@ func (b *builder) releaseNode() command.Body {
 
 func (b *builder) removeNode() command.Body {
 	in := request[wire.RemoveNode](b)
-	return &command.SetNodeStatus{ID: b.node(b.name), Status: lifecycle.Removed, Reason: in.Reason, Lost: in.Lost}
+	return &command.SetNodeStatus{ID: b.node(b.name), Status: lifecycle.Removed, Reason: in.Reason, Lost: in.Lost, Compromised: in.Compromised}
 }
 
 func (b *builder) unseal() command.Body {

@@ -176,9 +176,17 @@ func (b *builder) node(name string) lifecycle.NodeID {
 		return ""
 	}
 	id := lifecycle.NodeID(b.inputs.Nodes[name])
+	for _, planned := range b.inputs.Nodes {
+		if id == "" && len(name) >= minIDPrefix && strings.HasPrefix(planned, name) {
+			id = lifecycle.NodeID(planned)
+		}
+	}
 	b.require(lifecycle.CheckNodeID(id) == nil)
 	return id
 }
+
+// minIDPrefix is the shortest prefix of a node ID that the API accepts instead of a name.
+const minIDPrefix = 8
 
 // expiry accepts the expiry that the leader planned for a lifetime, if the client's clock agrees.
 func (b *builder) expiry(planned lifecycle.Instant, ttl lifecycle.Milliseconds) lifecycle.Instant {
