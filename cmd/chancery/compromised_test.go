@@ -1,9 +1,9 @@
-//go:build extended && cgo && !nopkcs11 && !clientonly && !windows
+//go:build extended && !clientonly && !windows
 
 package main
 
 import "testing"
 
 func TestRemoveCompromisedNode(t *testing.T) {
-	liveStories(t, "testdata/compromised", "--keystore", "pkcs11")
+	liveStories(t, "testdata/compromised")
 }

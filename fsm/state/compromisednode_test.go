@@ -32,5 +32,8 @@ func TestCompromisedNodeLeavesBundle(t *testing.T) {
 			t.Errorf("removedEarlier=%t: status %s, in bundle %t", removedEarlier, n.Status, inBundle())
 		}
 		f.refused(state.IllegalTransition, "admin", remove)
+
+		f.ok(&command.AddJoinToken{ID: "again", MACKey: make([]byte, 32), ExpiresAt: f.now().Add(lifecycle.Hour)})
+		f.refused(state.NodeNotMember, "admin", &command.JoinNode{TokenID: "again", Node: ledgertest.Record(id, "delta")})
 	}
 }

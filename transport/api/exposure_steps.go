@@ -37,7 +37,7 @@ func (c *call) keySteps(n *lifecycle.Node, keys []wire.ExposedKey) (steps []wire
 		if k.Purpose == lifecycle.ForSSH && len(e.KeyPairs) > 0 {
 			steps = append(steps, manualStep("", "Update the trusted CA keys and the revocation list of %s on SSH servers and clients", k.ID))
 		} else if is == nil && len(e.KeyPairs) > 0 {
-			steps = append(steps, manualStep("chancery report signatures "+e.Key, "Sign again what %s signed with %s", n.Name, k.ID))
+			steps = append(steps, manualStep("chancery report signatures "+e.Key, "Re-sign what %s signed with %s", n.Name, k.ID))
 		}
 	}
 	return steps

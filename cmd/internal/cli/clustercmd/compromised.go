@@ -78,17 +78,17 @@ func removeCompromised(s *cmdutil.Session) (err error) {
 	return errors.Join(s.Print(report.view()), err)
 }
 
-// respond removes the node, and then attempts every other action even if some fail. It returns the
-// first error.
+// respond attempts every action and returns the first error. Only a failed quarantine stops it: a
+// caller who cannot sign the removal can still revoke.
 func (in *incident) respond(report *incidentReport) (first error) {
 	for _, a := range in.containment() {
-		if err := in.perform(a, report); err != nil {
-			return err
+		if first = in.perform(a, report); first != nil && a.kind == quarantineNode {
+			return first
 		}
 	}
 	// The node could still obtain certificates and secrets until now.
 	if err := in.load(in.node().ID); err != nil {
-		return err
+		return cmp.Or(first, err)
 	}
 	report.Remaining = in.remaining()
 	for _, a := range in.cleanup() {

@@ -86,12 +86,12 @@ func (in *incident) remaining() (steps []wire.ManualStep) {
 	if keys := in.replaceableKeys(); len(keys) > 0 && in.s.Bool("replace-shared-keys") {
 		add("", "Give verifiers the new public keys of the replaced shared keys, and reissue what the old ones signed")
 	} else if len(keys) > 0 {
-		add(rerun+" --replace-shared-keys", "Replace the shared keys, which are STILL TRUSTED. That invalidates everything they signed on any node")
+		add(rerun+" --replace-shared-keys", "Replace the shared keys, which are still trusted. This invalidates everything that they signed on any node")
 	}
 	if tokens := in.otherTokens(); len(tokens) > 0 && in.s.Bool("revoke-tokens") {
 		add("chancery token create PRINCIPAL", "Replace the revoked API tokens")
 	} else if len(tokens) > 0 {
-		add(rerun+" --revoke-tokens", "Revoke %s, which STILL WORK. First give their users new tokens, which this command spares", describeTokens(tokens))
+		add(rerun+" --revoke-tokens", "Revoke the %s that the attacker can still use. Distribute new tokens first; they stay valid", describeTokens(tokens))
 	}
 	for _, t := range in.exposure.Tokens {
 		if t.Own {
@@ -101,7 +101,7 @@ func (in *incident) remaining() (steps []wire.ManualStep) {
 	if count := in.certificateCount(); count > 0 && in.s.Bool("keep-certificates") {
 		add("chancery cert list --node "+id, "Renew the legitimate certificates that the node issued. Then revoke the rest, which the attacker can renew too, with `%s`", rerun)
 	} else if count > 0 || in.node().Status == lifecycle.Removed && in.heldIssuerKey() {
-		add("chancery cert list --node "+id, "Issue new certificates to replace those that the node issued")
+		add("chancery cert list --status revoked --node "+id, "Issue new certificates to replace those that the node issued")
 	}
 	return append(steps, in.exposure.Steps...)
 }
