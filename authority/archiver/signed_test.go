@@ -50,7 +50,7 @@ func TestDeletionWaitsForTheNodesClock(t *testing.T) {
 			c.requireSignatures()
 		}
 		n, now := c.nodes[1], time.UnixMilli(int64(c.file().LastExpiry.Add(lifecycle.Day)))
-		n.Service.Clock = func() time.Time { return now }
+		n.Clock = func() time.Time { return now }
 		c.nodes[2].backupErr = nil
 		c.archive()
 		c.maintain()
