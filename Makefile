@@ -164,7 +164,7 @@ kills: deps ## nodes killed at every step of a rotation, of issuing, of revoking
 	CHANCERY_INTEGRATION=full go test -tags extended -count=1 -v -timeout 60m -run 'Test(RotationLeader|Issue)Killed$$' ./integration
 
 .PHONY: upgrade
-upgrade: deps ## the first release becomes this version, goes back and forth again, under load and kills
+upgrade: deps ## upgrade and downgrade each release under load and kills, then require signed changes
 	go vet -tags extended,upgrade ./integration
 	go test -tags extended,upgrade -count=1 -v -timeout 30m -run 'TestUpgrade$$' ./integration
 

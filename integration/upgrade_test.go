@@ -3,6 +3,8 @@
 package integration
 
 import (
+	"bytes"
+	"crypto/tls"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -13,15 +15,22 @@ import (
 	"github.com/chancery-project/chancery/client"
 )
 
-// release is the first version that people have clusters of.
-const release = "4ffc078"
+// releases are the commits of the released versions.
+var releases = []string{"4ffc078", "c7f3cb1"}
 
-// TestUpgrade upgrades a cluster of the release node by node, goes back to the release,
+// TestUpgrade upgrades a cluster of each release node by node, goes back to the release,
 // and forth again, while callers work on keys and nodes are killed. Then it checks all
 // that the callers were answered, and raises the format, which ends the way back.
+// Finally it turns on protect_identity and signed_changes=required.
 func TestUpgrade(t *testing.T) {
+	for _, release := range releases {
+		t.Run(release, func(t *testing.T) { useHardened(t, upgradeFrom(t, release)) })
+	}
+}
+
+func upgradeFrom(t *testing.T, release string) *lab {
 	random := seeded(t)
-	old := releaseBinary(t)
+	old := releaseBinary(t, release)
 	c := startClusterOf(t, 3, old)
 	w := startWorkload(c, random)
 	for _, to := range []struct{ version, program string }{{"the new version", binary(t)}, {"the release again", old}, {"the new version for good", binary(t)}} {
@@ -71,6 +80,42 @@ func TestUpgrade(t *testing.T) {
 	if _, err := c.admin.Status(ctx(t), client.At(n.api)); err != nil {
 		t.Error(err)
 	}
+	return c
+}
+
+// useHardened turns both settings on, and then creates a key, signs, issues and revokes.
+func useHardened(t *testing.T, c *lab) {
+	for _, n := range c.nodes {
+		n.stop(t)
+		config, err := os.ReadFile(n.config)
+		if err == nil {
+			err = os.WriteFile(n.config, bytes.Replace(config, []byte("[keystore]\n"), []byte("[keystore]\nprotect_identity = true\n"), 1), 0o600)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		n.start(t)
+		c.waitReady(n, "?for=sign")
+	}
+	c.requireSignedChanges()
+	c.createKey("hardened", "")
+	for _, n := range c.nodes {
+		c.mustSign(n, "hardened")
+	}
+	env, cert, key := c.adminEnvFor(c.nodes...), c.path("web.pem"), c.path("web.key")
+	must(t, env, "issuer", "create", "hardened-ca", "--node", "n1", "--owner", "pki@example.test", "--reason", "upgrade test")
+	must(t, env, "cert", "issue", "--issuer", "hardened-ca", "--dns", "web.corp.test", "--out", cert, "--key-out", key)
+	must(t, env, "cert", "revoke", cert, "--reason", "keyCompromise")
+	must(t, env, "key", "revoke", "hardened", "--reason", "keyCompromise", "--wait", "fenced")
+	pair, err := tls.LoadX509KeyPair(cert, key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, n := range c.nodes {
+		awaitListed(t, n, pair.Leaf)
+		c.mustRefuse(n, "hardened", "was revoked")
+		c.checkHardened(n)
+	}
 }
 
 // signatures that callers hold by now.
@@ -81,7 +126,7 @@ func (w *workload) signatures() int {
 }
 
 // releaseBinary builds the release from this repository's history.
-func releaseBinary(t *testing.T) string {
+func releaseBinary(t *testing.T, release string) string {
 	t.Helper()
 	dir := t.TempDir()
 	program := filepath.Join(dir, "chancery")
