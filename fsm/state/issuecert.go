@@ -89,9 +89,6 @@ func (x *tx) checkMayIssue(node *lifecycle.Node, it *command.IssueItem) Outcome 
 	if it.DeadlineAt <= x.clock || it.DeadlineAt > x.clock.Add(MaxIntentLife) {
 		return refuse(Invalid, name, "it would have to be recorded by %s: allowed are %s from now", it.DeadlineAt, MaxIntentLife)
 	}
-	if o := x.checkNotForged(it); !o.OK() {
-		return o
-	}
 	if o := x.checkNotRequested(it); !o.OK() {
 		return o
 	}
@@ -106,6 +103,9 @@ func (x *tx) checkMayIssue(node *lifecycle.Node, it *command.IssueItem) Outcome 
 		within = x.checkSSH
 	}
 	if o := within(is, it); !o.OK() {
+		return o
+	}
+	if o := x.checkNotForged(it); !o.OK() {
 		return o
 	}
 	if o := x.checkKeyOwner(it); !o.OK() {
@@ -124,7 +124,7 @@ func (x *tx) checkNotForged(it *command.IssueItem) Outcome {
 	case !x.requiresSignatures() || it.SSH():
 	case it.Serial != it.Serial.Tagged(it.Requester, it.Profile):
 		return refuse(Invalid, it.Serial.String(), "the serial number was not created for the requester %s and the profile %s", it.Requester, it.Profile)
-	case x.untracked(lifecycle.UntrackedID{KID: it.KID, Serial: lifecycle.NewRawSerial(it.Serial[:])}) != nil:
+	case x.coldGet(TableUntracked, kidBytes(it.KID)+serialKey(it.Serial)) != nil: // untrackedKey, with fewer allocations
 		return refuse(CertificateRevoked, it.Serial.String(), "a certificate with this serial number was revoked")
 	}
 	return Outcome{}
