@@ -230,6 +230,7 @@ func (f *tenantFixture) apiMatrix() matrix {
 		{name: "event.list: about principals", object: "?kind=principal", shows: "global-admin", want: expect{allowed: auditors, hidden: asOwner | asOtherTenant | sessions | notAuditors}},
 		{name: "status", shows: "$t-suspended", want: eventList},
 		{name: "log.list", want: only(auditors)},
+		{name: "log.statement", object: "019b7dd0-2c7b-7000-8000-000000000001", want: expect{"not_found": auditors}},
 		{name: "log.proof", object: "?leaf=1", want: only(auditors)},
 		{name: "audit.list", object: "?key=$t-key", want: only(auditors)},
 		{name: "audit.check", want: only(auditors)},

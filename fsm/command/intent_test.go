@@ -105,61 +105,70 @@ func TestIntentHoldsEveryParameter(t *testing.T) {
 		if err := body.Check(); err != nil {
 			t.Fatalf("%s: %v", body.Kind(), err)
 		}
-		_, _, before, ok := IntentOf(body)
-		if !ok {
+		if _, _, _, ok := IntentOf(body); !ok {
 			t.Fatalf("%s has no intent", body.Kind())
 		}
-		var walk func(path string, v reflect.Value)
-		changed := func(path string, v reflect.Value, to any) {
-			if slices.Contains(planned, path) {
-				return
-			}
-			old := reflect.New(v.Type()).Elem()
-			old.Set(v)
-			v.Set(reflect.ValueOf(to).Convert(v.Type()))
-			if _, _, after, _ := IntentOf(body); slices.Equal(before, after) {
-				t.Errorf("%s = %v stands in no line of the intent", path, to)
-			}
-			v.Set(old)
-		}
-		walk = func(path string, v reflect.Value) {
-			if strings.HasSuffix(path, ".CKAID") {
-				return // planned too
-			}
-			switch v.Kind() {
-			case reflect.Pointer:
-				walk(path, v.Elem())
-			case reflect.Struct:
-				for f := range v.NumField() {
-					walk(path+"."+v.Type().Field(f).Name, v.Field(f))
-				}
-			case reflect.Slice:
-				if v.Len() == 0 && strings.Contains(path, "Key.Policy") {
-					return // a key of this purpose has no such policy; the lines are those of SetPolicy
-				}
-				if v.Len() == 0 {
-					t.Errorf("%s is empty in the example: its intent is not tested", path)
-				}
-				for n := range v.Len() {
-					walk(path, v.Index(n))
-				}
-				old := v.Interface()
-				changed(path, v, v.Slice(0, v.Len()-1).Interface())
-				v.Set(reflect.ValueOf(old))
-			case reflect.String:
-				changed(path, v, v.String()+"x")
-			case reflect.Bool:
-				changed(path, v, !v.Bool())
-			case reflect.Int, reflect.Int64:
-				changed(path, v, v.Int()+1)
-			case reflect.Uint64, reflect.Uint8:
-				changed(path, v, v.Uint()+1)
-			default:
-				t.Errorf("%s is of kind %s, which no intent has had yet", path, v.Kind())
-			}
-		}
-		walk(body.Kind().String(), reflect.ValueOf(body).Elem())
+		checkEveryFieldHasALine(t, body, planned, func() []string {
+			_, _, lines, _ := IntentOf(body)
+			return lines
+		})
 	}
+}
+
+// checkEveryFieldHasALine changes each field of body except the planned ones, and expects other lines.
+func checkEveryFieldHasALine(t *testing.T, body Body, planned []string, lines func() []string) {
+	before := lines()
+	var walk func(path string, v reflect.Value)
+	changed := func(path string, v reflect.Value, to any) {
+		old := reflect.New(v.Type()).Elem()
+		old.Set(v)
+		v.Set(reflect.ValueOf(to).Convert(v.Type()))
+		if slices.Equal(before, lines()) {
+			t.Errorf("%s = %v stands in no line of the intent", path, to)
+		}
+		v.Set(old)
+	}
+	walk = func(path string, v reflect.Value) {
+		if strings.HasSuffix(path, ".CKAID") || slices.Contains(planned, path) {
+			return // planned too
+		}
+		switch v.Kind() {
+		case reflect.Pointer:
+			walk(path, v.Elem())
+		case reflect.Struct:
+			for f := range v.NumField() {
+				walk(path+"."+v.Type().Field(f).Name, v.Field(f))
+			}
+		case reflect.Slice:
+			if v.Len() == 0 && strings.Contains(path, "Key.Policy") {
+				return // a key of this purpose has no such policy; the lines are those of SetPolicy
+			}
+			if v.Len() == 0 {
+				t.Errorf("%s is empty in the example: its intent is not tested", path)
+			}
+			for n := range v.Len() {
+				walk(path, v.Index(n))
+			}
+			old := v.Interface()
+			changed(path, v, v.Slice(0, v.Len()-1).Interface())
+			v.Set(reflect.ValueOf(old))
+		case reflect.Array:
+			for n := range v.Len() {
+				walk(path, v.Index(n))
+			}
+		case reflect.String:
+			changed(path, v, v.String()+"x")
+		case reflect.Bool:
+			changed(path, v, !v.Bool())
+		case reflect.Int, reflect.Int64:
+			changed(path, v, v.Int()+1)
+		case reflect.Uint64, reflect.Uint8:
+			changed(path, v, v.Uint()+1)
+		default:
+			t.Errorf("%s is of kind %s, which no intent has had yet", path, v.Kind())
+		}
+	}
+	walk(body.Kind().String(), reflect.ValueOf(body).Elem())
 }
 
 func TestIntentLeavesPlannedTimesOut(t *testing.T) {
