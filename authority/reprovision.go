@@ -3,6 +3,7 @@ package authority
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -29,6 +30,8 @@ type Reprovisioned struct {
 	NewVersion uint64        // the version with new key pairs; 0 = none
 	Why        string        // why there is no new version, and what to do
 	Next       string        // command that does it
+
+	NeedsRotation bool // the new version requires the caller's signature, so the client must request it
 }
 
 // Reprovision gives up the key pairs that a node's key store has lost, and has new ones
@@ -58,7 +61,7 @@ func (s *Service) Reprovision(ctx context.Context, req Request, spec Reprovision
 		return nil, s.confirmRefusal(ctx, lead, Refuse(state.InstanceNotFound, "chancery node show "+n.Name,
 			"node %s reports no key pair lost: it looks every ten minutes and when it starts; --all gives up every one without asking it", n.Name))
 	}
-	req.RequestID = "" // each entry is a request of its own
+	req.RequestID, req.Signature = "", nil // each entry is a request of its own
 	var out []Reprovisioned
 	for _, id := range slices.Sorted(maps.Keys(gone)) {
 		r, err := s.reprovisionKey(ctx, req, spec, n, id, gone[id])
@@ -140,6 +143,8 @@ func (s *Service) reprovisionKey(ctx context.Context, req Request, spec Reprovis
 	if out.Why, out.Next = whyNoNewVersion(v, v.Key(id), n, versions); out.Why == "" {
 		r, err := s.RotateKey(ctx, req, string(id), nil)
 		switch {
+		case errors.As(err, new(*SignatureNeeded)): // the revocation must not wait for a signature
+			out.Why, out.Next, out.NeedsRotation = "a new version requires the caller's signature", "chancery key rotate "+string(id), true
 		case CodeOf(err) != "": // paused, for example; go on with the other keys
 			out.Why, out.Next = err.Error(), "chancery key rotate "+string(id)
 		case err != nil:

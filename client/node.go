@@ -78,7 +78,26 @@ func (c *Client) RemoveOrphan(ctx context.Context, name string, r wire.RemoveOrp
 
 // Reprovision gives up the key pairs that a node's key store has lost, and makes new ones.
 func (c *Client) Reprovision(ctx context.Context, name string, r wire.Reprovision, opts ...Option) (*wire.Reprovisioned, error) {
-	return send[wire.Reprovisioned](ctx, c, http.MethodPost, wire.Path(wire.PathReprovision, name), r, opts)
+	out, err := send[wire.Reprovisioned](ctx, c, http.MethodPost, wire.Path(wire.PathReprovision, name), r, opts)
+	if err != nil {
+		return nil, err
+	}
+	for i := range out.Keys {
+		k := &out.Keys[i]
+		if !k.NeedsRotation {
+			continue
+		}
+		op, err := c.Rotate(ctx, k.Key, wire.Rotate{Comment: r.Comment})
+		if err != nil { // the old key pairs are revoked, and Next has the command that is left
+			k.Why = err.Error()
+			continue
+		}
+		if k.Why, k.NeedsRotation = "", false; len(op.Versions) > 0 {
+			k.NewVersion = op.Versions[0]
+		}
+		out.Next = slices.DeleteFunc(out.Next, func(next string) bool { return next == "chancery key rotate "+k.Key })
+	}
+	return out, nil
 }
 
 // TransferLeader makes another node the leader.

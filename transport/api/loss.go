@@ -194,7 +194,7 @@ func (c *call) reprovisionNode(req authority.Request, in *wire.Reprovision) (any
 	}
 	v := c.Service.View()
 	for _, k := range keys {
-		w.Keys = append(w.Keys, wire.ReprovisionedKey{Key: string(k.Key), Gone: k.Gone, NewVersion: k.NewVersion, Why: k.Why})
+		w.Keys = append(w.Keys, wire.ReprovisionedKey{Key: string(k.Key), Gone: k.Gone, NewVersion: k.NewVersion, Why: k.Why, NeedsRotation: k.NeedsRotation})
 		if k.Next != "" {
 			w.Next = append(w.Next, k.Next)
 		}

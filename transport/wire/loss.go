@@ -71,4 +71,7 @@ type ReprovisionedKey struct {
 	Gone       []uint64 `json:"gone"`                  // versions whose key pair on the node is given up
 	NewVersion uint64   `json:"new_version,omitempty"` // the version with new key pairs on every node
 	Why        string   `json:"why,omitempty"`         // why there is no new version
+
+	// NeedsRotation is set if the new version requires a signed request to rotate the key.
+	NeedsRotation bool `json:"needs_rotation,omitempty"`
 }
