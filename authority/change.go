@@ -218,10 +218,12 @@ func (s *Service) planAndPropose(ctx context.Context, known *state.View, req Req
 		if o.OK() && !req.DryRun && fence == nil && !stopsMisuse(verb) && !decidesProposal(verb) && s.full() {
 			return Result{}, ErrFull
 		}
-		if o.OK() && !req.DryRun {
+		if o.OK() && (!req.DryRun || req.OffersSignature || req.Signature != nil) {
 			if err := attachSignature(v, req, verb, cmd); err != nil {
 				return Result{}, err
 			}
+		}
+		if o.OK() && !req.DryRun {
 			fault.Reached(fault.WritePlanned)
 			e, err := s.commit(ctx, v, cmd)
 			if err != nil {

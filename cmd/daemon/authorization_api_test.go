@@ -281,6 +281,7 @@ func (f *tenantFixture) callAPI(t *testing.T, as credential, o *tenant, row apiR
 	var plan response
 	if slices.Contains(route.Query, wire.QueryPlan) {
 		if plan, _ = f.roundTrip(t, as, route.Method, target+"?plan=true&"+query, body, header...); plan.outcome == allowed {
+			f.checkSignable(t, as, route.Method, target+"?plan=true&"+query, body, header)
 			return plan
 		}
 	}

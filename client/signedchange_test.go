@@ -1,0 +1,64 @@
+package client
+
+import (
+	"crypto/ed25519"
+	"encoding/json"
+	"net/http"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"golang.org/x/crypto/ssh"
+
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+func TestSetClusterSignsOnlyWhatWasRead(t *testing.T) {
+	stored := lifecycle.DefaultSettings()
+	falsified := stored
+	falsified.BreakGlass = []string{"intruder"}
+	for name, test := range map[string]struct {
+		reported lifecycle.Settings
+		cluster  string
+		want     string // in the error; "" = the change is signed
+	}{
+		"honest node":      {stored, "c1", ""},
+		"falsified values": {falsified, "c1", "two different values"},
+		"another cluster":  {stored, "c2", "asked for a signature for cluster"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				signed := false
+				node := startNode(t, func(w http.ResponseWriter, r *http.Request) {
+					switch {
+					case r.Method == http.MethodGet:
+						answer(w, 1, 9, wire.Cluster{Revision: 7, Settings: test.reported})
+					case r.Header.Get(wire.HeaderSignature) != wire.SignatureOffer:
+						signed = true
+						answer(w, 1, 10, wire.Operation{Complete: true})
+					default:
+						e := wire.Errorf(wire.SignatureRequired, "sign it")
+						e.Signing = &wire.SigningInputs{Cluster: test.cluster, Epoch: 1, Actor: "ops", BaseRevision: 7, Base: command.Marshal(stored),
+							Kind: uint16(command.KindSetSettings), Plan: command.Marshal(&command.SetSettings{})}
+						w.WriteHeader(e.HTTPStatus())
+						_ = json.NewEncoder(w).Encode(e)
+					}
+				})
+				c := newClient(t, Config{Addrs: []string{node.URL}, Cluster: "c1", SignAs: func() (ssh.Signer, error) {
+					return ssh.NewSignerFromKey(ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize)))
+				}})
+				read, err := c.Cluster(t.Context())
+				if err != nil {
+					t.Fatal(err)
+				}
+				read.Settings.MaxTokenTTL = lifecycle.Day
+				_, err = c.SetCluster(t.Context(), wire.SetCluster{Settings: read.Settings}, IfMatch(read.Revision))
+				if signed != (test.want == "") || (err == nil) != signed || err != nil && !strings.Contains(err.Error(), test.want) {
+					t.Errorf("signed %t with error %v, want error %q", signed, err, test.want)
+				}
+			})
+		})
+	}
+}
