@@ -20,9 +20,9 @@ const (
 	CertificateRetentionBlocked Code = "certificate_retention_blocked"
 )
 
-// EvidenceCodes lists the codes that EvidenceProblems returns.
+// EvidenceCodes lists the codes that EvidenceProblems and RejectedEntries return.
 var EvidenceCodes = []Code{AuditJournalFailed, AuditRecordsLost, NoBackupNode, EntriesLost, DiskRolledBack, AuditJournalDamaged, AuditRetentionBlocked,
-	ArchiveFileUnavailable, CertificateRetentionBlocked, SnapshotRejected}
+	ArchiveFileUnavailable, CertificateRetentionBlocked, SnapshotRejected, UnsignedChangeRejected}
 
 // Storage is what a running node reports about its logs and backups. The zero value
 // raises no problem, because nodes of older releases report nothing.

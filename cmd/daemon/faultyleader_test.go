@@ -14,6 +14,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/pki/pkitest"
 	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/client"
@@ -226,7 +227,7 @@ func TestFaultyLeaderGainsNothing(t *testing.T) {
 		t.Errorf("n2 had\n%s\nand now has\n%s", strings.Join(before, "\n"), strings.Join(after, "\n"))
 	}
 	status := must(f.admin.Status(ctx, client.At(f.n2.config.Advertise.API)))(t)
-	i := slices.IndexFunc(status.Problems, func(p wire.Problem) bool { return p.Code == "unsigned_change_rejected" && p.Severity == wire.Critical })
+	i := slices.IndexFunc(status.Problems, func(p wire.Problem) bool { return p.Code == string(health.UnsignedChangeRejected) && p.Severity == wire.Critical })
 	if got := f.n2.node.View().Cluster().Rejected.Count; i < 0 || got < rejected {
 		t.Errorf("n2 counts %d of %d attempts, and reports %+v", got, rejected, status.Problems)
 	}

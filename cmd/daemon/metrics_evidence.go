@@ -20,7 +20,7 @@ func (evidenceCollector) Describe(out chan<- *prometheus.Desc) { out <- evidence
 func (c evidenceCollector) Collect(out chan<- prometheus.Metric) {
 	counts := map[health.Code]float64{}
 	status := c.d.clusterStatus(context.Background()) // the survey has its own timeout
-	for _, p := range status.EvidenceProblems(c.d.node.View()) {
+	for _, p := range status.EvidenceProblems(c.d.node.View(), c.d.service.Now()) {
 		counts[p.Code]++
 	}
 	for _, code := range health.EvidenceCodes {

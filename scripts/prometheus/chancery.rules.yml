@@ -252,6 +252,13 @@ groups:
           summary: A node has started from an outdated copy of its data directory.
           command: chancery status
 
+      - alert: ChanceryUnsignedChangeRejected
+        expr: max(chancery_evidence_problems{code="unsigned_change_rejected"}) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: A leader proposed a change without a valid signature, so it may be compromised.
+          command: chancery status
+
       - alert: ChancerySnapshotRejected
         expr: max(chancery_evidence_problems{code="snapshot_rejected"}) > 0
         for: 5m

@@ -15,19 +15,20 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
-// EvidenceProblems reports audit records and backups that were lost or are not being kept.
-func (s ClusterStatus) EvidenceProblems(v *state.View) []health.EvidenceProblem {
+// EvidenceProblems reports forged entries, and audit records and backups that were lost or are not
+// being kept.
+func (s ClusterStatus) EvidenceProblems(v *state.View, now lifecycle.Instant) []health.EvidenceProblem {
 	running := map[lifecycle.NodeID]health.Storage{}
 	for id, h := range s.Nodes {
 		if h.State != unreachable {
 			running[id] = h.Storage
 		}
 	}
-	return health.EvidenceProblems(v, running)
+	return append(health.EvidenceProblems(v, running), health.RejectedEntries(v, now)...)
 }
 
 func (p *problems) auditAndBackups() {
-	for _, found := range p.known.EvidenceProblems(p.snap.View) {
+	for _, found := range p.known.EvidenceProblems(p.snap.View, p.now()) {
 		w := wireProblem(found.Problem)
 		w.Subject = found.Node
 		if found.Confidential != "" && access.Decide(p.me, access.LogRead, "").Allowed {

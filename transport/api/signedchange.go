@@ -94,26 +94,6 @@ func (c *call) showChangeStatement() (any, error) {
 		Signature: string(s.Signature), PublicKey: key.String()}, nil
 }
 
-// rejectedEntryProblem is how long status reports an entry that lacked its signature.
-const rejectedEntryProblem = 7 * lifecycle.Day
-
-// signedChanges reports a leader that proposed changes without their signatures.
-func (p *problems) signedChanges() {
-	cluster := p.snap.Cluster()
-	p.status.SignedChanges = lifecycle.SignaturesOptional
-	if cluster.Settings.RequiresSignatures() {
-		p.status.SignedChanges = lifecycle.SignaturesRequired
-	}
-	r := cluster.Rejected
-	if r == nil || p.now() > r.At.Add(rejectedEntryProblem) {
-		return
-	}
-	// The proposer may have lied about its own name, so the term is the reliable lead.
-	p.add(wire.Critical, "unsigned_change_rejected", cluster.Name, "chancery events --kind "+state.EventClusterChangeRejected+", then chancery node remove NODE --compromised --plan",
-		"the nodes rejected %d entries without a valid signature; the last was %s in the name of %q, at %s. The leader of Raft term %d may be compromised; it identified itself as %s",
-		r.Count, r.Command, r.Actor, r.At, r.Term, nodeName(p.snap.View, r.Node))
-}
-
 // signedChangeEffects describes who could no longer do what after a switch to signed_changes=required.
 func signedChangeEffects(say func(string, ...any), v *state.View, next lifecycle.Settings) {
 	if v.Cluster().Settings.RequiresSignatures() || !next.RequiresSignatures() {

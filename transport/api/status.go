@@ -75,7 +75,7 @@ func (c *call) showStatus() (any, error) {
 	p.auditAndBackups()
 	p.openFences()
 	p.approvals()
-	p.signedChanges()
+	p.status.SignedChanges = cmp.Or(p.snap.Cluster().Settings.SignedChanges, lifecycle.SignaturesOptional)
 	p.webhooks()
 	p.issuers()
 	p.keys()
