@@ -47,7 +47,7 @@ func NewKeyed(t testing.TB, names ...string) (*Ledger, []lifecycle.NodeID) {
 	l := New(t, WithNode(KeyedNodeID(names[0])))
 	ids := Genesis(t, l, names[0])
 	for _, name := range names[1:] {
-		id, token := KeyedNodeID(name), "join-"+name
+		id, token := KeyedNodeID(name), "join-token-"+name
 		l.Must(t, &command.AddJoinToken{ID: token, MACKey: make([]byte, sha256.Size), ExpiresAt: l.clock.At().Add(lifecycle.Hour)})
 		l.Must(t, &command.JoinNode{TokenID: token, Node: Record(id, name)})
 		l.Must(t, &command.SetNodeRoles{ID: id, Voter: true, Signer: true})
