@@ -54,7 +54,7 @@ func (p *nodeFiles) unlock(ctx context.Context, c Config, ks hsm.KeyStore) error
 		case ks.Driver() == hsm.DriverPKCS11:
 			// Software tokens do not sync their files. The key must be durable before anything is
 			// encrypted with it.
-			syscall.Sync() //nolint:errcheck // only macOS returns an error
+			syscall.Sync()
 		}
 	}
 	keys, err := keeper.IdentityKeys(ctx)

@@ -33,7 +33,7 @@ func TestCompromisedNodeLeavesBundle(t *testing.T) {
 		}
 		f.refused(state.IllegalTransition, "admin", remove)
 
-		f.ok(&command.AddJoinToken{ID: "again", MACKey: make([]byte, 32), ExpiresAt: f.now().Add(lifecycle.Hour)})
-		f.refused(state.NodeNotMember, "admin", &command.JoinNode{TokenID: "again", Node: ledgertest.Record(id, "delta")})
+		f.ok(&command.AddJoinToken{ID: "join-again", MACKey: make([]byte, 32), ExpiresAt: f.now().Add(lifecycle.Hour)})
+		f.refused(state.NodeNotMember, "admin", &command.JoinNode{TokenID: "join-again", Node: ledgertest.Record(id, "delta")})
 	}
 }

@@ -21,7 +21,7 @@ type ExposedKey struct {
 	Shared    []uint64 `json:"shared"`    // the node had a copy of a shared key that is still trusted
 	Unrevoked []uint64 `json:"unrevoked"` // the node's key pair or copy is not revoked yet
 	Active    uint64   `json:"active"`    // the key's active version; 0 = none
-	Issuer bool `json:"issuer"` // the key belongs to an X.509 CA
+	Issuer    bool     `json:"issuer"`    // the key belongs to an X.509 CA
 	Root      bool     `json:"root"`      // the key belongs to a root CA
 }
 
