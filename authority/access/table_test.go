@@ -26,7 +26,7 @@ func TestTable(t *testing.T) {
 			commands[w] = true
 		}
 		for _, v := range []Verb{r.Right, r.Own} {
-			if _, ok := rules[v]; !ok && v != "" {
+			if v != "" && !slices.Contains(Verbs, v) {
 				t.Errorf("%s %v needs the unknown right %q", r.Route, r.Words, v)
 			}
 			rights[v] = true

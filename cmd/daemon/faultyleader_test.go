@@ -227,7 +227,9 @@ func TestFaultyLeaderGainsNothing(t *testing.T) {
 		t.Errorf("n2 had\n%s\nand now has\n%s", strings.Join(before, "\n"), strings.Join(after, "\n"))
 	}
 	status := must(f.admin.Status(ctx, client.At(f.n2.config.Advertise.API)))(t)
-	i := slices.IndexFunc(status.Problems, func(p wire.Problem) bool { return p.Code == string(health.UnsignedChangeRejected) && p.Severity == wire.Critical })
+	i := slices.IndexFunc(status.Problems, func(p wire.Problem) bool {
+		return p.Code == string(health.UnsignedChangeRejected) && p.Severity == wire.Critical
+	})
 	if got := f.n2.node.View().Cluster().Rejected.Count; i < 0 || got < rejected {
 		t.Errorf("n2 counts %d of %d attempts, and reports %+v", got, rejected, status.Problems)
 	}

@@ -91,8 +91,10 @@ func TestRescueRequiresMajoritySignatures(t *testing.T) {
 	c.expect("one voter twice", state.SignatureRequired, signedBy("node1", "node1"), rescue.Command())
 	c.expect("non-voters", state.SignatureRequired, signedBy("node1", "spare", "soon"), rescue.Command())
 	for name, edit := range map[string]func(*command.AddPrincipal){
-		"other key":  func(a *command.AddPrincipal) { a.Principal.Certs[0] = string(c.node("node1").ID) },
-		"second key": func(a *command.AddPrincipal) { a.Principal.Certs = append(a.Principal.Certs, string(c.node("node1").ID)) },
+		"other key": func(a *command.AddPrincipal) { a.Principal.Certs[0] = string(c.node("node1").ID) },
+		"second key": func(a *command.AddPrincipal) {
+			a.Principal.Certs = append(a.Principal.Certs, string(c.node("node1").ID))
+		},
 		"other name": func(a *command.AddPrincipal) { a.Principal.Name = "other" },
 		"replace":    func(a *command.AddPrincipal) { a.Replace = true },
 	} {
