@@ -280,7 +280,7 @@ func testAnchoredNodeRejectsForgedLog(t *testing.T) {
 	}
 	entry := &raft.Log{Index: 1, Term: farTerm, Type: raft.LogCommand, Data: data, AppendedAt: time.Now()}
 	setDigest(entry)
-	request := &raft.AppendEntriesRequest{RPCHeader: leader.rpcHeader(), Term: farTerm, Entries: []*raft.Log{entry}, LeaderCommitIndex: 1}
+	request := &raft.AppendEntriesRequest{RPCHeader: leader.rpcHeader(), Term: farTerm, Entries: []*raft.Log{entry}, LeaderCommitIndex: 1} //nolint:forbidigo // a request field, not Raft.CommitIndex
 	err = from.transport.AppendEntries(newcomer.node.Load().serverID, "", request, new(raft.AppendEntriesResponse))
 	if err == nil || !strings.Contains(err.Error(), errNeedsSnapshot.Error()) {
 		t.Errorf("got %v, want %v", err, errNeedsSnapshot)
