@@ -90,7 +90,9 @@ func TestAlteredCertificatesAreFound(t *testing.T) {
 				continue
 			}
 			s := open(t, t.TempDir(), Options{})
-			apply(t, s, batch(1, append(certified(), fsmtest.Archive(8, 32)...)))
+			script := append(certified(), fsmtest.Archive(8, 32)...)
+			apply(t, s, batch(1, script))
+			apply(t, s, batch(uint64(len(script))+1, signedChange(t, s.View())))
 			altered := false
 			tamper(t, s, func(tx *bolt.Tx) error {
 				b := tx.Bucket([]byte(table))
