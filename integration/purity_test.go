@@ -21,7 +21,10 @@ var purePackages = []struct {
 	folder string
 	also   []string // imports beyond pureImports, with a reason in the comment
 }{
-	{folder: "fsm/lifecycle"},
+	{folder: "fsm/lifecycle", also: []string{
+		"crypto", "crypto/ecdsa", "crypto/ed25519", "crypto/elliptic", "crypto/rsa", "crypto/sha512", // verification of certificates only
+		"math/big",
+	}},
 	{folder: "fsm/command", also: []string{
 		modulePath + "/fsm/lifecycle",
 		"github.com/fxamacker/cbor/v2", // the one codec, in Core Deterministic mode
@@ -52,6 +55,7 @@ var impureFunctions = map[string]string{
 	"fmt.Scan": "reads", "fmt.Scanf": "reads", "fmt.Scanln": "reads",
 	"fmt.Fprint": "writes", "fmt.Fprintf": "writes", "fmt.Fprintln": "writes",
 	"crypto/ecdsa.GenerateKey": "draws randomness", "crypto/ecdsa.Sign": "draws randomness", "crypto/ecdsa.SignASN1": "draws randomness",
+	"crypto/rsa.GenerateKey": "draws randomness", "crypto/rsa.SignPSS": "draws randomness", "crypto/rsa.EncryptOAEP": "draws randomness",
 	"crypto/cipher.NewGCMWithRandomNonce": "draws randomness",
 	"crypto/ed25519.GenerateKey":          "draws randomness", "crypto/elliptic.GenerateKey": "draws randomness",
 }

@@ -2,6 +2,7 @@ package access
 
 import (
 	"cmp"
+	"slices"
 	"testing"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
