@@ -142,6 +142,7 @@ func (s *Service) Revoke(ctx context.Context, req Request, spec RevokeSpec) (Res
 	if spec.CompromisedSince, err = s.checkPastTime("compromised_since", spec.CompromisedSince); err != nil {
 		return Result{}, err
 	}
+	spec.CompromisedSince = req.SignedTime(spec.CompromisedSince)
 	r, err := s.change(ctx, req, access.KeyRevoke, lifecycle.KeyID(spec.Key), func(v *state.View) (command.Body, []command.RowRef, error) {
 		k, err := findVersions(v, spec.Key, spec.Versions)
 		if err != nil {

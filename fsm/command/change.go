@@ -138,12 +138,12 @@ func (in *intentLines) keyChange(b Body) bool {
 		in.text("comment", c.Comment)
 	case *Replace:
 		in.version(c.Key, c.Version)
-		for _, n := range c.Versions {
-			in.text("revoke-version", strconv.FormatUint(n, 10))
-		}
-		in.text("reason", string(c.Reason))
-		in.flag("distrust", c.Distrust)
-		in.instant("compromised-since", c.CompromisedSince)
+		in.revocation(c.Revocation())
+	case *Revoke:
+		in.text("key", string(c.Key))
+		in.revocation(c)
+	case *DeactivateVersion:
+		in.version(c.Key, c.Version)
 		in.text("comment", c.Comment)
 	case *ResumeRotation:
 		in.text("key", string(c.Key))
@@ -221,6 +221,18 @@ func (in *intentLines) nodeChange(b Body) bool {
 		return false
 	}
 	return true
+}
+
+func (in *intentLines) revocation(c *Revoke) {
+	for _, n := range c.Versions {
+		in.text("revoke-version", strconv.FormatUint(n, 10))
+	}
+	in.text("node", string(c.Node))
+	in.flag("keep-shared", c.KeepShared)
+	in.text("reason", string(c.Reason))
+	in.flag("distrust", c.Distrust)
+	in.instant("compromised-since", c.CompromisedSince)
+	in.text("comment", c.Comment)
 }
 
 func (in *intentLines) optionalSharing(s *Sharing) {

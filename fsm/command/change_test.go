@@ -27,7 +27,7 @@ func TestStatementCoversEveryField(t *testing.T) {
 			c.PublicKey = filled(1)
 		case *ReleaseCertificates:
 			c.Untracked = []lifecycle.UntrackedID{{KID: exampleKID, Serial: "02"}}
-		case *Replace, *ResumeRotation, *DealKey, *AddToken, *RegisterConsumer, *SetNodeRoles, *SetNodeStatus, *AcknowledgeJournalLoss:
+		case *Replace, *Revoke, *DeactivateVersion, *ResumeRotation, *DealKey, *AddToken, *RegisterConsumer, *SetNodeRoles, *SetNodeStatus, *AcknowledgeJournalLoss:
 		default:
 			continue
 		}

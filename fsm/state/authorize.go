@@ -71,6 +71,10 @@ func (x *tx) permissionFor(p *lifecycle.Principal, body command.Body) (permissio
 		return permission.KeyActivate, on(c.Key)
 	case *command.ResumeVersion:
 		return permission.KeyResume, on(c.Key)
+	case *command.DeactivateVersion:
+		return permission.KeyDeactivate, on(c.Key)
+	case *command.Revoke:
+		return permission.KeyRevoke, on(c.Key)
 	case *command.SkipGate:
 		return permission.KeySkip, on(c.Key)
 	case *command.Replace:

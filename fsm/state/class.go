@@ -74,9 +74,9 @@ var classes = map[command.Kind]classifier{
 	command.KindAdmitInstance:     always(ClassSchedule),
 	command.KindSuspendVersion:    always(ClassFree),
 	command.KindResumeVersion:     always(ClassCaller),
-	command.KindDeactivateVersion: always(ClassFree),
+	command.KindDeactivateVersion: classifyDeactivate,
 	command.KindWithdrawVersion:   always(ClassSchedule),
-	command.KindRevoke:            always(ClassFree),
+	command.KindRevoke:            classifyRevoke,
 	command.KindReplace:           always(ClassCaller),
 	command.KindScheduleDestroy:   classifyDestroy,
 	command.KindBeginErasure:      always(ClassSchedule),
@@ -188,16 +188,6 @@ func classifyDeal(_ *tx, b command.Body) Class {
 		return ClassCaller
 	}
 	return ClassNode
-}
-
-// classifyPrincipal needs no signature to remove roles and credentials. Voters sign a rescue.
-func classifyPrincipal(x *tx, b command.Body) Class {
-	next := &b.(*command.AddPrincipal).Principal
-	if old := x.principal(next.Name); old != nil && old.Kind == next.Kind && !lifecycle.GrantsLost(next.Grants, old.Grants) &&
-		!missing(next.SSHKeys, old.SSHKeys) && !missing(next.Certs, old.Certs) && !lifecycle.IdentitiesLost(next.Identities, old.Identities) {
-		return ClassFree
-	}
-	return x.callerOr(ClassVoters)
 }
 
 // classifyToken lets console sessions and the logins of released clients through. Their tokens are

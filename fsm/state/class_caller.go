@@ -16,7 +16,7 @@ func (x *tx) checkCaller(body command.Body) Outcome {
 	}
 	actor := x.head.Actor
 	if len(x.head.Signatures) != 1 || x.head.RequestID == "" {
-		return refuse(SignatureRequired, "", "this change requires the caller's signature, and it has none")
+		return x.unsignedOutcome(body)
 	}
 	p := x.principal(actor)
 	if p == nil {
@@ -88,6 +88,8 @@ func baseRow(body command.Body) (Table, string) {
 	case *command.ResumeRotation:
 		return TableKeys, string(c.Key)
 	case *command.ResumeVersion:
+		return TableVersions, versionKey(c.Key, c.Version)
+	case *command.DeactivateVersion:
 		return TableVersions, versionKey(c.Key, c.Version)
 	case *command.ScheduleDestroy:
 		return TableVersions, versionKey(c.Key, c.Version)

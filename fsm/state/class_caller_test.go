@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/sshsign"
@@ -207,4 +208,39 @@ func TestLastSigningAdminRemains(t *testing.T) {
 	f.no(state.IllegalTransition, &command.RevokePrincipal{Name: ledgertest.Admin})
 	without.Principal.Name = ledgertest.Admin
 	f.no(state.IllegalTransition, without)
+}
+
+func TestEndingASuspensionIsSigned(t *testing.T) {
+	for _, body := range []command.Body{&command.DeactivateVersion{Key: ci, Version: 1}, revoke(lifecycle.Superseded)} {
+		f := requiringSignatures(t)
+		f.ok(suspend(1))
+		if o := f.l.Do(t, body); o.OK() {
+			t.Errorf("an unsigned %s ended a suspension", body.Kind())
+		}
+		f.signed(body)
+		f.state(1, lifecycle.Deactivated)
+	}
+	f := requiringSignatures(t)
+	f.ok(suspend(1))
+	f.ok(revoke(lifecycle.KeyCompromise))
+}
+
+func TestRemovingARoleThatSelectsARuleIsSigned(t *testing.T) {
+	f := requiringSignatures(t)
+	withRoles := func(replace bool, roles ...lifecycle.Role) *command.AddPrincipal {
+		c := &command.AddPrincipal{Replace: replace, Principal: command.PrincipalRecord{Name: "web", Kind: lifecycle.Service}}
+		for _, role := range roles {
+			c.Principal.Grants = append(c.Principal.Grants, lifecycle.Grant{Role: role, Keys: "*"})
+		}
+		return c
+	}
+	terms := compose.BuiltinProfiles()["server"]
+	terms.Names = []lifecycle.NameRule{{Requester: "role:auditor", DNS: []string{"a.test"}}, {Requester: "*", DNS: []string{"**"}}}
+	f.signed(&command.SetProfile{Name: "web", Terms: terms})
+	f.signed(withRoles(false, lifecycle.Signer, lifecycle.Auditor, lifecycle.Operator))
+	f.ok(withRoles(true, lifecycle.Signer, lifecycle.Auditor))
+	if o := f.l.Do(t, withRoles(true, lifecycle.Signer)); o.Code != state.SignatureRequired {
+		t.Errorf("removing the role of the narrower rule got %q", o.Code)
+	}
+	f.ok(withRoles(true))
 }

@@ -123,6 +123,33 @@ func (b *builder) resume() command.Body {
 	return &command.ResumeVersion{Key: b.key(), Version: cmp.Or(in.Version, planned[command.ResumeVersion](b).Version), Comment: in.Comment}
 }
 
+func (b *builder) deactivate() command.Body {
+	in := request[wire.VersionVerb](b)
+	b.require(in.Version != 0) // otherwise it means the active version, which needs no signature
+	return &command.DeactivateVersion{Key: b.key(), Version: in.Version, Comment: in.Comment}
+}
+
+// revoke takes from the plan which shared version a kid belongs to.
+func (b *builder) revoke() command.Body {
+	in, plan := request[wire.Revoke](b), planned[command.Revoke](b)
+	reason, err := lifecycle.ParseReason(string(in.Reason))
+	b.fail(err)
+	c := &command.Revoke{Key: b.key(), Versions: in.Versions, Reason: reason, Comment: in.Comment, Distrust: in.Distrust,
+		CompromisedSince: b.pastTime(in.CompromisedSince.Instant(), plan.CompromisedSince)}
+	if b.require(in.Node == ""); in.KID != "" {
+		b.require(len(plan.Versions) == 1)
+		c.Versions = plan.Versions
+	}
+	return c
+}
+
+// pastTime allows the leader to move a time that is slightly in its future to its own now.
+func (b *builder) pastTime(requested, planned lifecycle.Instant) lifecycle.Instant {
+	b.require(planned <= requested && planned >= requested.Add(-maxClockSkew))
+	b.out.Signature.Time = planned
+	return planned
+}
+
 func (b *builder) destroy() command.Body {
 	in := request[wire.Destroy](b)
 	b.require(!in.Cancel)
@@ -133,12 +160,8 @@ func (b *builder) replace() command.Body {
 	in, plan := request[wire.Replace](b), planned[command.Replace](b)
 	reason, err := lifecycle.ParseReason(string(in.Reason))
 	b.fail(err)
-	// The leader moves a time that is slightly in its future to its own now.
-	since := in.CompromisedSince.Instant()
-	b.require(plan.CompromisedSince <= since && plan.CompromisedSince >= since.Add(-maxClockSkew))
-	b.out.Signature.Time = plan.CompromisedSince
 	return &command.Replace{Key: b.key(), Versions: in.Versions, Version: plan.Version, Reason: reason,
-		CompromisedSince: plan.CompromisedSince, Comment: in.Comment, Distrust: in.Distrust}
+		CompromisedSince: b.pastTime(in.CompromisedSince.Instant(), plan.CompromisedSince), Comment: in.Comment, Distrust: in.Distrust}
 }
 
 func (b *builder) share() command.Body {

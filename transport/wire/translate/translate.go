@@ -62,6 +62,8 @@ var routes = map[string]func(*builder) command.Body{
 	wire.PathRotate:         (*builder).rotate,
 	wire.PathActivate:       (*builder).activate,
 	wire.PathResume:         (*builder).resume,
+	wire.PathDeactivate:     (*builder).deactivate,
+	wire.PathRevoke:         (*builder).revoke,
 	wire.PathDestroy:        (*builder).destroy,
 	wire.PathReplace:        (*builder).replace,
 	wire.PathShare:          (*builder).share,
