@@ -12,13 +12,13 @@ func newCmdLogStatement() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:    "statement",
 		Args:    "REQUEST_ID",
-		Summary: "print the text that the caller of a change signed",
-		Description: "The text specifies the cluster, the caller and the change. To check who ordered the change without trusting " +
-			"the cluster, save the text and its signature with --out, then verify them with ssh-keygen and the caller's public key.",
+		Summary: "print the statement that a user or service signed to request a change",
+		Description: "The statement specifies the cluster, the caller and the change. It lets you check who requested the change without trusting " +
+			"the cluster. Save the statement and its signature with --out, then verify them with ssh-keygen and the caller's public key.",
 		Examples: []string{"chancery log statement 0194f3a2-7c1e-7b52-9d0a-3f6e8c2b1a47 --out change"},
 		Flags: []cmdutil.Flag{
-			cmdutil.OutputFile("out", "write the text to `FILE` and its signature to FILE.sig"),
-			cmdutil.String("actor", "select the change made by `PRINCIPAL`, if several used the same request ID").Complete(cmdutil.PrincipalNames),
+			cmdutil.OutputFile("out", "write the statement to `FILE` and its signature to FILE.sig"),
+			cmdutil.String("actor", "select the change made by `PRINCIPAL`, if several principals used the same request ID").Complete(cmdutil.PrincipalNames),
 		},
 		Run: showStatement,
 	}

@@ -34,14 +34,14 @@ func newCmdCertRenew() *cmdutil.Command {
 			chain has been revoked. It is also renewed early if one of those CAs can no longer
 			update its CRL.
 
-			The cluster may have no record of a certificate after a restore or a CA import, or
-			because its profile has store = false. To renew such a certificate, you also need
-			credentials that allow you to request its names. Such a certificate is never renewed
-			early, even if its CA has been revoked.
+			If the cluster has no record of the certificate, you also need credentials with
+			permission to request the names in it. Such a certificate is never renewed early, even if
+			its CA has been revoked. The record can be missing after a restore or a CA import, or
+			because the certificate's profile has store = false.
 
-			The --exec command runs without a shell. The environment variable CHANCERY_CERT_FILE
-			contains the certificate's path. A failed --exec command is retried on the next run.
-			With --daemon, the --exec command also runs at startup.`,
+			The --exec command runs without a shell. It receives the certificate's path in the
+			environment variable CHANCERY_CERT_FILE. If it fails, the next 'chancery cert renew' runs
+			it again. With --daemon, the --exec command also runs at startup.`,
 		Examples: []string{
 			"chancery cert renew db.pem --key-file db.key",
 			"chancery cert renew app.p12 --password-file pw",

@@ -50,13 +50,13 @@ func newCmdCertRevoke() *cmdutil.Command {
 			Select certificates with arguments, with --file, or with filters such as --issuer. Only
 			a revocation with the reason certificateHold can be undone.
 
-			The command waits for the new CRL. If no running node can sign the CRL, the command
-			prints a warning and succeeds. To keep waiting in that case, and fail if --timeout
-			expires first, pass --wait=published.
+			The command waits until the nodes serve a CRL that lists the revoked certificates. If no
+			running node can sign the CRL, the command prints a warning and succeeds. To keep waiting
+			in that case, and fail if --timeout expires first, pass --wait=published.
 
 			The cluster may have no record of a certificate that its CA issued, for example after a
-			restore. To revoke such a certificate, pass its FILE as an argument. You need the admin
-			or operator role on the issuer.
+			restore. To revoke such a certificate, pass its FILE as an argument. This requires the
+			admin or operator role on the issuer.
 
 			When you use --file or filters, the command asks for confirmation. By default, --file
 			and filters do not select CA or OCSP responder certificates. To revoke those too, add

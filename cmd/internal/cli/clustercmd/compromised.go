@@ -16,9 +16,9 @@ import (
 func compromisedFlags() []cmdutil.Flag {
 	return []cmdutil.Flag{
 		cmdutil.PastTime("compromised-since", "record that the compromise began at `TIME`"),
-		cmdutil.Bool("replace-shared-keys", "replace the shared keys that the node held, except root CAs"),
-		cmdutil.Bool("revoke-tokens", "revoke every API token that the node may have seen, except the one in use"),
-		cmdutil.Bool("keep-certificates", "keep the certificates that the node issued unrevoked, so that their holders can renew them"),
+		cmdutil.Bool("replace-shared-keys", "revoke and replace the shared keys that the node had a copy of, except root CA keys"),
+		cmdutil.Bool("revoke-tokens", "revoke every API token created before the node's removal, except the one that you are using"),
+		cmdutil.Bool("keep-certificates", "do not revoke the certificates that the node issued; they can still be renewed, even forged ones"),
 	}
 }
 

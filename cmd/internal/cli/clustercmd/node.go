@@ -156,9 +156,10 @@ func newCmdNodeRemove() *cmdutil.Command {
 			see which keys and certificates depend on the node.
 
 			If an attacker controlled the node, add --compromised. The command then also revokes the
-			node's key pairs and the certificates that it issued, takes its CA out of the bundle, and
-			rotates the secrets that the nodes share. It ends with a list of what remains for you to
-			do. If it is interrupted, run it again.`,
+			node's key pairs and the certificates that the node issued. It removes the node's CA
+			certificate from the cluster's CA bundle, and rotates the gossip key and the ACME secret.
+			Finally, it prints the steps that you must do yourself. If the command is interrupted,
+			run it again.`,
 		Examples: []string{
 			"chancery node remove n2 --plan",
 			"chancery node remove n2 --lost --reason 'hardware failure'",
@@ -170,7 +171,7 @@ func newCmdNodeRemove() *cmdutil.Command {
 			reasonFlag(),
 			cmdutil.YesFlag(),
 			operation.FenceWaitFlag(),
-			cmdutil.Bool("compromised", "revoke or rotate what the node held, because an attacker controlled it"),
+			cmdutil.Bool("compromised", "treat the node as controlled by an attacker: revoke its key pairs and the certificates that it issued, and rotate cluster secrets"),
 		}, compromisedFlags()),
 		Complete: []cmdutil.Completer{cmdutil.NodeNames},
 		Mutates:  true,

@@ -26,8 +26,8 @@ func newCmdIssuerCreate() *cmdutil.Command {
 			every node holds the CA keys, so they survive the loss of a node.
 
 			To import an existing CA, pass its key and certificate with --file. If the key is in an
-			HSM, use --object for the key and --public-key for the certificate. An import also
-			requires either --crl or --no-crl.
+			HSM, use --object for the key and --public-key for the certificate. Either way, pass the
+			CA's latest CRL with --crl, or use --no-crl if the CA has never revoked a certificate.
 
 			The command waits up to 20 seconds for every reachable node to serve the new CA, and
 			prints a warning if a node is not ready.`,
@@ -51,7 +51,7 @@ func newCmdIssuerCreate() *cmdutil.Command {
 					string(lifecycle.Distributed): "a separate key pair on each node; the default for other CAs",
 				}),
 			cmdutil.String("node", "store the root's key on `NODE`; with --custody=shared, list several nodes separated by commas").
-				DefaultText("the first signing node, or all of them if shared").Complete(cmdutil.NodeNames),
+				DefaultText("the first signing node; all signing nodes if the key is shared").Complete(cmdutil.NodeNames),
 			cmdutil.AlgorithmFlag(lifecycle.ES256, lifecycle.ES384, lifecycle.RS256, lifecycle.PS256).Lenient(),
 			cmdutil.Int("bits", "generate an RSA key of `N` bits, 3072 or 4096", 0).DefaultText("3072"),
 		}, custody.IssuerFlags(), []cmdutil.Flag{

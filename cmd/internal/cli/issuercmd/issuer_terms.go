@@ -108,7 +108,7 @@ func newCmdIssuerSet() *cmdutil.Command {
 			cmdutil.String("crl-valid", "expire CRLs after `DURATION`, which must be at least twice --crl-every"),
 			cmdutil.Bool("shard-crl", "publish partitioned CRLs in addition to the full CRL"),
 			cmdutil.String("ocsp-valid", "expire OCSP responses after `DURATION`"),
-			cmdutil.Bool("strict-issuance", "log each certificate before signing it, so that a crash cannot leave one unrecorded"),
+			cmdutil.Bool("strict-issuance", "record each certificate in the cluster before signing it, so that it can be revoked even if the node crashes"),
 			cmdutil.String("acme",
 				"enable ACME with these comma-separated `PROFILES`; the first one is the default, and '' disables ACME").
 				Complete(cmdutil.ProfileNames),
@@ -116,7 +116,7 @@ func newCmdIssuerSet() *cmdutil.Command {
 			cmdutil.String("acme-challenges",
 				"accept the comma-separated ACME challenge `TYPES` (http-01, dns-01, tls-alpn-01); '' disables challenges"),
 			cmdutil.String("acme-networks", "connect only to addresses in the comma-separated `CIDRS` when validating ACME challenges"),
-			cmdutil.String("acme-as", "grant the permissions of `PRINCIPAL` to ACME clients that prove control of a name with a challenge").
+			cmdutil.String("acme-as", "let ACME clients that pass a challenge, such as http-01, request certificates with the permissions of `PRINCIPAL`").
 				Complete(cmdutil.PrincipalNames),
 			operation.FenceOrApprovalWaitFlag().Default(wire.Committed),
 			operation.BreakGlassFlag(),
@@ -145,7 +145,7 @@ func setIssuer(s *cmdutil.Session) error {
 func caCertificateFlags() []cmdutil.Flag {
 	return []cmdutil.Flag{
 		cmdutil.String("cn",
-			"set the CA's common name to `NAME`; if each node has its own CA key, a key ID is appended"),
+			"set the CA's common name to `NAME`; if each node has its own key pair, each node's CA certificate adds its key ID to the name"),
 		cmdutil.String("organization", "set the organization in the CA's subject to `NAME`"),
 		cmdutil.Int("path-len",
 			"allow at most `N` levels of CAs below this one; a new root defaults to 1, other CAs to 0", 0),

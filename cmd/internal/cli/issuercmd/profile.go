@@ -70,7 +70,8 @@ func newCmdProfileSet() *cmdutil.Command {
 			certificate's file to revoke it. If you pass --store without --file, the profile keeps
 			all its other settings.
 
-			With --store, the default for --wait is fenced.`,
+			If you pass --store or --store=false, the command by default waits until every node
+			enforces the change, as with --wait=fenced.`,
 		Examples: []string{
 			"chancery profile show server -o toml > web.toml",
 			"chancery profile set web --file web.toml",

@@ -53,7 +53,7 @@ func newCmdKeyCreate() *cmdutil.Command {
 			cmdutil.Bool("if-absent", "succeed if the key already exists with the same purpose, algorithm and issuer"),
 			cmdutil.Enum("custody", "use `MODE` to choose which nodes store the private key", lifecycle.Distributed, lifecycle.Singleton, lifecycle.Shared).
 				Explain(custodyMeanings).Lenient().DefaultText("distributed"),
-			cmdutil.StringSlice("node", "store the key on `NODE`; requires --custody singleton or shared").
+			cmdutil.StringSlice("node", "store the key on `NODE`; requires --custody=singleton or --custody=shared").
 				PipedValue("NODE").Complete(cmdutil.NodeNames),
 		}, custody.EscrowFlags()...)),
 		Mutates: true,
@@ -71,11 +71,11 @@ func newKeyFlags(own []cmdutil.Flag) []cmdutil.Flag {
 	}
 	optional := []cmdutil.Flag{
 		cmdutil.String("issuer",
-			"get a certificate for this key from the CA `ISSUER`; timestamp keys and tools such as jarsigner need one").
+			"have the CA `ISSUER` issue a certificate for this key; needed for timestamp keys and for tools such as jarsigner").
 			Complete(cmdutil.IssuerNames),
 		cmdutil.StringSlice("label", "add the label `KEY=VALUE`"),
 		cmdutil.InputFile("policy", "override the default policy with the fields in `FILE` (JSON, TOML or YAML)"),
-		cmdutil.Bool("show", "print the new key's details instead of the request's status"),
+		cmdutil.Bool("show", "print the new key's details instead of the progress of its creation"),
 		cmdutil.Bool("no-wait", "return without waiting for the first version to become active"),
 		operation.BreakGlassFlag(),
 	}

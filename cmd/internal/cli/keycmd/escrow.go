@@ -51,8 +51,9 @@ func newCmdKeyRewrap() *cmdutil.Command {
 			cluster.
 
 			The command verifies that the node has signed the transport key, and prints the node's
-			ID. An attacker could replace the whole request to obtain the shared key, so check that
-			the ID belongs to the node before you upload the output.`,
+			ID. Before you upload the output, compare that ID with the one that the node itself
+			reports in 'chancery node show'. If they differ, an attacker may have replaced REQUEST to
+			obtain the shared key.`,
 		Examples: []string{
 			"chancery key rewrap n4.req --file root.escrow --escrow-key escrow.key --out n4.env",
 			"chancery key rewrap n4.req --file ca.p12 --out n4.env",

@@ -19,7 +19,7 @@ func newCmdKeyImport() *cmdutil.Command {
 		Summary: "import a private key from a file",
 		Description: `
 			The command encrypts the key and sends a copy to each signing node. The file may be
-			password-protected, and may include the key's certificate chain. The size limit is 1
+			password-protected, and may include the key's certificate chain. The file can be up to 1
 			MiB.
 
 			To copy the key to a new node later, you will need the original file or a recovery copy

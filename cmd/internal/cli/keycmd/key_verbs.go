@@ -31,11 +31,11 @@ func newCmdKeyRotate() *cmdutil.Command {
 		},
 		Flags: append([]cmdutil.Flag{
 			cmdutil.Bool("from-keystores",
-				"recover a key version that was lost in a restore, using the keys still in the nodes' HSMs"),
+				"recover a version that is missing after a restore from an older backup, using its key pairs in the nodes' HSMs"),
 			cmdutil.CommentFlag(),
 			operation.WaitFlag(wire.Committed, wire.Prepared, wire.Published, wire.Activated).Default(wire.Prepared),
 			operation.BreakGlassFlag(),
-			cmdutil.Enum("custody", "give every node the same key pair from this version on, by setting the custody `MODE`", lifecycle.Shared),
+			cmdutil.Enum("custody", "switch to custody `MODE`, so that all nodes use one key pair from the new version on", lifecycle.Shared),
 			custody.HoldersFlag(),
 		}, custody.EscrowFlags()...),
 		Complete: []cmdutil.Completer{cmdutil.KeyNames},
@@ -299,7 +299,7 @@ func lostPairs(s *cmdutil.Session, name string) (map[string]string, error) {
 }
 
 func versionFlag() cmdutil.Flag {
-	return cmdutil.Uint64("version", "select version `N`").DefaultText("the only version that the command can apply to")
+	return cmdutil.Uint64("version", "select version `N`").DefaultText("the version in a suitable state, if there is only one")
 }
 
 func compromisedSinceFlag() cmdutil.Flag {

@@ -13,8 +13,9 @@ func newCmdKeyWait() *cmdutil.Command {
 		Description: `
 			The command checks every node that it can reach. A version is "published" when verifiers
 			can fetch it, and "active" when a node can sign with it. It is "withdrawn" when it is no
-			longer published. For a CA key, the command also waits until CA certificates, CRLs and
-			OCSP are ready. If --timeout expires first, the exit code is 3.`,
+			longer published. For a CA key, the command also waits until the nodes have the version's
+			CA certificates, CRLs and OCSP responder certificates. If --timeout expires first, the
+			exit code is 3.`,
 		Examples: []string{
 			"chancery key wait web --timeout 2h",
 			"chancery key wait web --version 1 --for withdrawn",

@@ -168,7 +168,7 @@ func globalFlags() []cmdutil.Flag {
 		cmdutil.InputFile("cert", "authenticate with the client certificate in `FILE`").SessionEnv("CHANCERY_CERT"),
 		cmdutil.InputFile("cert-key", "read the certificate's private key from `FILE`").SessionEnv("CHANCERY_CERT_KEY"),
 		cmdutil.InputFile("token-file", "authenticate with the API token or JWT in `FILE`").SessionEnv("CHANCERY_TOKEN_FILE"),
-		cmdutil.InputFile("sign-as", "sign changes with the SSH key in `FILE`").SessionEnv("CHANCERY_SIGN_AS"),
+		cmdutil.InputFile("sign-as", "sign your change requests with the SSH key in `FILE`").SessionEnv("CHANCERY_SIGN_AS"),
 		cmdutil.Enum("output", "print results in `FORMAT`", output.Formats...).SessionEnv("CHANCERY_OUTPUT").Alias("o"),
 		cmdutil.String("timeout", "stop waiting after `DURATION`").SessionEnv("CHANCERY_TIMEOUT").DefaultText("1m"),
 		cmdutil.String("request-id", "use `ID` as an idempotency key, so that a retry cannot apply a change twice").SessionEnv("CHANCERY_REQUEST_ID"),

@@ -32,7 +32,8 @@ func NewCmdRecover() *cmdutil.Command {
 			configFlag(),
 			cmdutil.String("gone", "remove these comma-separated `NODES`, which must be all nodes except this one"),
 			cmdutil.String("others-stopped",
-				"check that no key revocation was lost, given the `TIME` when the last other node stopped, to the second, such as 2026-12-18T09:30:15Z"),
+				"state that all other nodes had stopped by `TIME`, to the second, such as 2026-12-18T09:30:15Z; "+
+					"signing resumes immediately if this node cannot have missed a key revocation before then"),
 			signAsFlag(),
 			evidenceFlag(),
 			cmdutil.IdentityFlag(),
@@ -179,5 +180,5 @@ func signAsFlag() cmdutil.Flag {
 
 func evidenceFlag() cmdutil.Flag {
 	return cmdutil.String("evidence",
-		"recover revocations from `DIR`, which holds other nodes' backup files or data directories")
+		"recover missing revocations from other nodes' backup files or data directories that you copied to `DIR`")
 }
