@@ -14,7 +14,6 @@ import (
 
 // lastRead is the most recent response for a path.
 type lastRead struct {
-	etag   string
 	digest string
 	decode func(base []byte) (command.Body, error)
 }
@@ -30,15 +29,15 @@ func (c *Client) rememberRead(path string, response any) {
 	var read lastRead
 	switch r := response.(type) {
 	case *wire.Cluster:
-		read = lastRead{wire.ETag(r.Revision), intentDigest(&command.SetSettings{Settings: r.Settings}), decodeSettings}
+		read = lastRead{intentDigest(&command.SetSettings{Settings: r.Settings}), decodeSettings}
 	case *wire.Policy:
-		read = lastRead{wire.ETag(r.Version), intentDigest(&command.SetPolicy{Policy: r.Policy}), decodePolicy}
+		read = lastRead{intentDigest(&command.SetPolicy{Policy: r.Policy}), decodePolicy}
 	case *wire.ConsumerView:
 		record := command.ConsumerRecord{Name: r.Name, Owner: r.Owner, Contact: r.Contact, Class: r.Class, Expect: r.Expect, Lifetime: r.Lifetime}
 		for _, k := range r.Keys {
 			record.Keys = append(record.Keys, lifecycle.KeyID(k.Key))
 		}
-		read = lastRead{wire.ETag(r.Revision), intentDigest(&command.UpdateConsumer{Consumer: record}), decodeConsumer}
+		read = lastRead{intentDigest(&command.UpdateConsumer{Consumer: record}), decodeConsumer}
 	default:
 		return
 	}
@@ -48,6 +47,13 @@ func (c *Client) rememberRead(path string, response any) {
 		c.reads = map[string]lastRead{}
 	}
 	c.reads[path] = read
+}
+
+// forgetRead drops what was read once a change has replaced it.
+func (c *Client) forgetRead(cl *call) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.reads, cl.path)
 }
 
 func decodeSettings(base []byte) (command.Body, error) {
@@ -66,17 +72,17 @@ func decodeConsumer(base []byte) (command.Body, error) {
 	return c, command.Unmarshal(base, &c.Consumer)
 }
 
-// checkUnchangedSinceRead compares base with the revision that the call's If-Match specifies, if
-// this client has read it.
+// checkUnchangedSinceRead compares base with what this client last read from the call's path. The
+// revision of that response is no reason to skip this, because the node chose it.
 func (c *Client) checkUnchangedSinceRead(cl *call, base []byte) error {
 	c.mu.Lock()
 	read, ok := c.reads[cl.path]
 	c.mu.Unlock()
-	if !ok || read.etag != cl.header.Get("If-Match") {
+	if !ok {
 		return nil
 	}
 	if old, err := read.decode(base); err != nil || intentDigest(old) != read.digest {
-		return fmt.Errorf("the cluster reported two different values for revision %s of %s, so the change was not signed: check the nodes for a compromise", read.etag, cl.path)
+		return fmt.Errorf("%s differs from what this client last read, so the change was not signed: read it again; if it has not changed, check the nodes for a compromise", cl.path)
 	}
 	return nil
 }

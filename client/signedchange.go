@@ -10,6 +10,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 	"strings"
 	"time"
 
@@ -46,6 +47,9 @@ func (c *Client) change(ctx context.Context, cl *call, out any) error {
 			return err
 		}
 		_, err = c.do(ctx, cl, out)
+	}
+	if err == nil && cl.mutation && cl.method == http.MethodPut {
+		c.forgetRead(cl)
 	}
 	if err != nil || signed == nil {
 		return err
@@ -188,7 +192,7 @@ func (c *Client) signedLogin(ctx context.Context, who wire.ChallengeRequest, ch 
 	if who.Principal != "" && who.Principal != t.Principal {
 		return nil, fmt.Errorf("log in: %w", translate.ErrPlanMismatch)
 	}
-	cl := newCall("POST", wire.PathLogin, opts)
+	cl := newCall(http.MethodPost, wire.PathLogin, opts)
 	cl.body, cl.mutation = wire.LoginRequest{Challenge: ch.Challenge}, true
 	if cl.requestID == "" {
 		cl.requestID = NewRequestID()

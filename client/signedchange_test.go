@@ -25,7 +25,7 @@ func TestSetClusterSignsOnlyWhatWasRead(t *testing.T) {
 		want     string // in the error; "" = the change is signed
 	}{
 		"honest node":      {stored, "c1", ""},
-		"falsified values": {falsified, "c1", "two different values"},
+		"falsified values": {falsified, "c1", "differs from what this client last read"},
 		"another cluster":  {stored, "c2", "asked for a signature for cluster"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -34,7 +34,7 @@ func TestSetClusterSignsOnlyWhatWasRead(t *testing.T) {
 				node := startNode(t, func(w http.ResponseWriter, r *http.Request) {
 					switch {
 					case r.Method == http.MethodGet:
-						answer(w, 1, 9, wire.Cluster{Revision: 7, Settings: test.reported})
+						answer(w, 1, 9, wire.Cluster{Revision: 8, Settings: test.reported})
 					case r.Header.Get(wire.HeaderSignature) != wire.SignatureOffer:
 						signed = true
 						answer(w, 1, 10, wire.Operation{Complete: true})
@@ -54,7 +54,7 @@ func TestSetClusterSignsOnlyWhatWasRead(t *testing.T) {
 					t.Fatal(err)
 				}
 				read.Settings.MaxTokenTTL = lifecycle.Day
-				_, err = c.SetCluster(t.Context(), wire.SetCluster{Settings: read.Settings}, IfMatch(read.Revision))
+				_, err = c.SetCluster(t.Context(), wire.SetCluster{Settings: read.Settings}, IfMatch(7))
 				if signed != (test.want == "") || (err == nil) != signed || err != nil && !strings.Contains(err.Error(), test.want) {
 					t.Errorf("signed %t with error %v, want error %q", signed, err, test.want)
 				}
