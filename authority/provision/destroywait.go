@@ -24,6 +24,12 @@ type destruction struct {
 	Wait      lifecycle.Milliseconds `json:"destroy_wait_ms"` // at SeenAt
 }
 
+// destructionKey includes the version, because a leader can plan an instance of another key, with a
+// shorter destroy_wait, under the same CKA_ID.
+func destructionKey(i *lifecycle.Instance) string {
+	return fmt.Sprintf("%s/%d/%s", i.Key, i.Version, i.CKAID)
+}
+
 // observeDestructions records new destructions, and drops the cancelled and completed ones. It
 // does so under any signed_changes, so that switching the setting restarts no wait.
 func (r *Reconciler) observeDestructions(mine []holding) {
@@ -32,11 +38,11 @@ func (r *Reconciler) observeDestructions(mine []holding) {
 		if h.v.DestroyAt == 0 || h.i.Condition == lifecycle.Erased {
 			continue
 		}
-		d := r.destructions[h.i.CKAID.String()]
+		d := r.destructions[destructionKey(h.i)]
 		if d.DestroyAt != h.v.DestroyAt {
 			d = destruction{h.v.DestroyAt, lifecycle.Instant(r.Clock().UnixMilli()), h.k.Policy.DestroyWait}
 		}
-		scheduled[h.i.CKAID.String()] = d
+		scheduled[destructionKey(h.i)] = d
 	}
 	if maps.Equal(scheduled, r.destructions) {
 		return
@@ -50,7 +56,7 @@ func (r *Reconciler) observeDestructions(mine []holding) {
 // postponeErasure reports whether destroy_wait has yet to pass on this node's clock, and if so
 // schedules the next attempt.
 func (r *Reconciler) postponeErasure(view *state.View, h holding) bool {
-	d := r.destructions[h.i.CKAID.String()]
+	d := r.destructions[destructionKey(h.i)]
 	until := d.SeenAt.Add(min(d.Wait, h.k.Policy.DestroyWait))
 	left := time.UnixMilli(int64(until)).Sub(r.Clock())
 	if left <= 0 || !view.Cluster().Settings.RequiresSignatures() {

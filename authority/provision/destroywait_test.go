@@ -81,7 +81,7 @@ func TestSecondDestructionRestartsTheWait(t *testing.T) {
 		f.Clock().Advance(time.Hour)
 		f.Must(t, &command.ScheduleDestroy{Key: "k", Version: 1, DestroyAt: f.Clock().At()})
 		f.pass()
-		if got := f.r.destructions[f.mine("k").CKAID.String()].SeenAt; got != f.Clock().At() {
+		if got := f.r.destructions[destructionKey(f.mine("k"))].SeenAt; got != f.Clock().At() {
 			t.Errorf("the wait started at %s, want %s", got, f.Clock().At())
 		}
 		f.Must(t, &command.ScheduleDestroy{Key: "k", Version: 1, Cancel: true})
