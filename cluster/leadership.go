@@ -110,15 +110,18 @@ func (n *Node) becomeReady(term uint64) {
 }
 
 // catchUpClock moves the cluster's clock forward if it is so far behind that ordinary
-// commands would be refused, after a long stop of the whole cluster.
+// commands would be refused, after a long stop of the whole cluster. With signed changes, it also
+// keeps the clock from reaching its limit.
 func (n *Node) catchUpClock() {
 	v := n.View()
 	wall := lifecycle.Instant(n.Wall().UnixMilli())
-	if v.Cluster() == nil || wall < v.Clock().Add(state.MaxClockStep/2) {
+	if limit := v.ClockLimit(); limit != 0 {
+		if wall > limit.Add(-state.ClockWindow/2) {
+			n.advanceSignedClock(v, wall)
+		}
 		return
 	}
-	if v.Cluster().Settings.RequiresSignatures() {
-		n.advanceSignedClock(v, wall)
+	if v.Cluster() == nil || wall < v.Clock().Add(state.MaxClockStep/2) {
 		return
 	}
 	c := &command.AdvanceClock{Readings: []command.ClockReading{{Node: n.ID, At: wall}}}

@@ -199,7 +199,7 @@ func (p *planner) explainRetired(k *lifecycle.Key, v *lifecycle.Version) (pr Pro
 		pr.Phase, pr.Next, pr.EarliestAt = Destroying, "erase", v.DestroyAt
 	case v.State == lifecycle.Deactivated && v.InTrustSet():
 		return p.explainVerified(k, v), true
-	case state.DestroyedByPolicy(k, v):
+	case p.view.DestroyedByPolicy(k, v):
 		pr.Phase, pr.Next = Withdrawn, "destroy"
 		if k.Pause != nil {
 			pr.WaitsFor = append(pr.WaitsFor, waitForResume(k))

@@ -49,7 +49,7 @@ func (p *planner) whyWithdraw(k *lifecycle.Key, g state.Gate) string {
 
 // shouldDestroy reports whether the plan schedules the destruction of the version now.
 func (p *planner) shouldDestroy(k *lifecycle.Key, v *lifecycle.Version) bool {
-	return state.DestroyedByPolicy(k, v) && k.Pause == nil && !p.needsApproval(k, v)
+	return p.view.DestroyedByPolicy(k, v) && k.Pause == nil && !p.needsApproval(k, v)
 }
 
 // needsApproval reports whether a rule requires approvals for the destruction of the

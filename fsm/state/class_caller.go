@@ -34,6 +34,9 @@ func (x *tx) checkCaller(body command.Body) Outcome {
 		return refuse(Invalid, "", "%v", err)
 	}
 	if sshsig.Verify(key, command.ChangeNamespace, statement, x.head.Signatures[0]) != nil {
+		if body.Kind() == command.KindReleaseCertificates && !x.dryRun { // Reads cannot list its base, which is in cold rows
+			return refuse(Conflict, "", "a hold changed after the release was signed")
+		}
 		return refuse(SignatureRequired, "", "the signature is for another change, request, cluster or epoch, or what it changes was modified after signing")
 	}
 	if why := x.missingPermission(p, body); why != "" {

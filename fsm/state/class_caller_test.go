@@ -3,7 +3,6 @@ package state_test
 import (
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/compose"
@@ -146,7 +145,9 @@ func TestCallerSignatureRejections(t *testing.T) {
 }
 
 func TestSignedChangeExecutesOnce(t *testing.T) {
-	f := requiringSignatures(t)
+	l, _ := ledgertest.NewSigned(t, "n1")
+	f := &fixture{TB: t, l: l}
+	f.signed(withCertificate("ops", lifecycle.Admin, "*"))
 	cmd := f.signedBy("ops", &command.AddJoinToken{ID: "token-0001", PublicKey: make([]byte, 32), ExpiresAt: f.l.Clock().At().Add(lifecycle.Hour)})
 	first := f.propose(cmd)
 	if again := f.propose(cmd); !first.OK() || !again.Replayed {
@@ -156,10 +157,7 @@ func TestSignedChangeExecutesOnce(t *testing.T) {
 	if err != nil || len(found) != 1 || found[0].Actor != "ops" || !strings.Contains(string(found[0].Text), "join-token: token-0001\n") {
 		t.Errorf("got statements %+v and error %v", found, err)
 	}
-	for range 2 {
-		f.l.Clock().Advance(13 * time.Hour)
-		f.ok(&command.MarkCheckpoint{})
-	}
+	f.pass(25 * lifecycle.Hour)
 	if o := f.propose(cmd); o.Code != state.StaleRequestID {
 		t.Errorf("a replay after a day got %q", o.Code)
 	}
@@ -225,22 +223,54 @@ func TestEndingASuspensionIsSigned(t *testing.T) {
 	f.ok(revoke(lifecycle.KeyCompromise))
 }
 
-func TestRemovingARoleThatSelectsARuleIsSigned(t *testing.T) {
-	f := requiringSignatures(t)
-	withRoles := func(replace bool, roles ...lifecycle.Role) *command.AddPrincipal {
-		c := &command.AddPrincipal{Replace: replace, Principal: command.PrincipalRecord{Name: "web", Kind: lifecycle.Service}}
-		for _, role := range roles {
-			c.Principal.Grants = append(c.Principal.Grants, lifecycle.Grant{Role: role, Keys: "*"})
-		}
-		return c
+func withRoles(replace bool, roles ...lifecycle.Role) *command.AddPrincipal {
+	c := &command.AddPrincipal{Replace: replace, Principal: command.PrincipalRecord{Name: "web", Kind: lifecycle.Service}}
+	for _, role := range roles {
+		c.Principal.Grants = append(c.Principal.Grants, lifecycle.Grant{Role: role, Keys: "*"})
 	}
+	return c
+}
+
+// withNarrowAuditorRule has a signer, web, whose auditor role keeps it from a rule for all names.
+func withNarrowAuditorRule(t *testing.T) *fixture {
+	f := requiringSignatures(t)
 	terms := compose.BuiltinProfiles()["server"]
 	terms.Names = []lifecycle.NameRule{{Requester: "role:auditor", DNS: []string{"a.test"}}, {Requester: "*", DNS: []string{"**"}}}
 	f.signed(&command.SetProfile{Name: "web", Terms: terms})
 	f.signed(withRoles(false, lifecycle.Signer, lifecycle.Auditor, lifecycle.Operator))
+	return f
+}
+
+func TestRemovingARoleThatSelectsARuleIsSigned(t *testing.T) {
+	f := withNarrowAuditorRule(t)
 	f.ok(withRoles(true, lifecycle.Signer, lifecycle.Auditor))
 	if o := f.l.Do(t, withRoles(true, lifecycle.Signer)); o.Code != state.SignatureRequired {
 		t.Errorf("removing the role of the narrower rule got %q", o.Code)
 	}
 	f.ok(withRoles(true))
+}
+
+func TestReappliedRoleRemovalReachesNoWiderRule(t *testing.T) {
+	f := withNarrowAuditorRule(t)
+	f.l.Do(t, &command.ReapplyWithdrawals{Records: []lifecycle.Withdrawal{{Kind: lifecycle.PrincipalNarrowed, Name: "web", At: f.l.Clock().At(),
+		CreatedAt: f.l.View().Principal("web").Created.At, Remaining: &lifecycle.Remaining{Grants: []lifecycle.Grant{{Role: lifecycle.Signer, Keys: "*"}}}}}})
+	if grants := f.l.View().Principal("web").Grants; len(grants) > 0 {
+		t.Errorf("web keeps %v", grants)
+	}
+}
+
+func TestKeyWithoutSuccessorIsNotDestroyedUnsigned(t *testing.T) {
+	f := newFixture(t).active(1)
+	policy := f.l.View().Key(ci).Policy
+	policy.DestroyRetired = true
+	f.ok(&command.SetPolicy{Key: ci, Policy: policy})
+	f.l.RequireSignatures(t)
+	f.ok(&command.DeactivateVersion{Key: ci, Version: 1})
+	f.l.Must(t, &command.ReapplyWithdrawals{Records: []lifecycle.Withdrawal{{Kind: lifecycle.VersionUnpublished, Key: ci, Version: 1, At: f.l.Clock().At()}}})
+	if !f.version(1).Withdrawn {
+		t.Fatal("the version is still published")
+	}
+	if o := f.as("system", &command.ScheduleDestroy{Key: ci, Version: 1, DestroyAt: f.l.Clock().At().Add(400 * lifecycle.Day)}); o.Code != state.SignatureRequired {
+		t.Errorf("got %q, want signature_required", o.Code)
+	}
 }

@@ -89,7 +89,7 @@ func (x *tx) checkScheduledInstances(c *command.PlanInstances) Outcome {
 // checkScheduledDestroy leaves destroy_wait to the handler, and approval rules to execute.
 func (x *tx) checkScheduledDestroy(c *command.ScheduleDestroy) Outcome {
 	k, v, o := x.find(c.Key, c.Version)
-	if o.OK() && (!DestroyedByPolicy(k, v) || k.Pause != nil) {
+	if o.OK() && (!x.DestroyedByPolicy(k, v) || k.Pause != nil) {
 		return notDue(subject(k.ID, v.Number), "destroying this version")
 	}
 	return o

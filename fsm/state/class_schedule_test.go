@@ -2,7 +2,6 @@ package state_test
 
 import (
 	"testing"
-	"time"
 
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
@@ -21,39 +20,34 @@ func (f *fixture) unsigned(want state.Code, body command.Body) {
 	}
 }
 
-// elapse advances the cluster's clock with ordinary entries, which need no voters' signatures.
-func (f *fixture) elapse(d lifecycle.Milliseconds) {
+// requireSignaturesWithClock first makes a node with a key the only voter, so that pass can sign the time.
+func (f *fixture) requireSignaturesWithClock() {
 	f.Helper()
-	for ; d > 0; d -= state.MaxClockStep {
-		f.l.Clock().Advance(time.Duration(min(d, state.MaxClockStep)) * time.Millisecond)
-		f.ok(&command.MarkCheckpoint{})
-	}
-}
-
-// mustSign applies a change with the admin's signature.
-func (f *fixture) mustSign(body command.Body) {
-	f.Helper()
-	if o := f.l.Signed(f, body); !o.OK() {
-		f.Fatalf("%s: %v", body.Kind(), o.Err())
-	}
+	const name = "timekeeper"
+	id := ledgertest.KeyedNodeID(name)
+	f.ok(&command.AddJoinToken{ID: name, MACKey: make([]byte, 32), ExpiresAt: f.l.Clock().At().Add(lifecycle.Hour)})
+	f.ok(&command.JoinNode{TokenID: name, Node: ledgertest.Record(id, name)})
+	f.ok(&command.SetNodeRoles{ID: id, Voter: true})
+	f.ok(&command.SetNodeRoles{ID: f.nodes[0], Signer: true})
+	f.l.RequireSignatures(f)
 }
 
 func TestUnsignedRotationMustBeDue(t *testing.T) {
 	f := newFixture(t).active(1)
-	f.l.RequireSignatures(t)
+	f.requireSignaturesWithClock()
 	next := func(nodes ...lifecycle.NodeID) *command.PrepareVersion {
 		return &command.PrepareVersion{Key: ci, Version: 2, Instances: intents(ci, 2, nodes...)}
 	}
-	f.elapse(policy().RotateEvery - policy().Lead - 1)
+	f.pass(policy().RotateEvery - policy().Lead - 1)
 	f.unsigned(state.SignatureRequired, next(f.nodes...))
-	f.elapse(1)
+	f.pass(1)
 	shared := next(f.nodes...)
 	shared.Sharing = &command.Sharing{Provenance: lifecycle.Dealt}
 	f.unsigned(state.SignatureRequired, shared)
 	f.unsigned(state.Conflict, next(f.nodes[0]))
 	f.ok(&command.PauseRotation{Key: ci, Reason: "a verifier is down"})
 	f.unsigned(state.RotationPaused, next(f.nodes...))
-	f.mustSign(&command.ResumeRotation{Key: ci})
+	f.signed(&command.ResumeRotation{Key: ci})
 	f.unsigned(state.OK, next(f.nodes...))
 
 	f.ok(&command.SuspendVersion{Key: ci, Version: 2})
@@ -67,14 +61,14 @@ func TestUnsignedRotationNeedsASchedule(t *testing.T) {
 	f, manual := newFixture(t).active(1), policy()
 	manual.RotateEvery = 0
 	f.ok(&command.SetPolicy{Key: ci, Policy: manual})
-	f.l.RequireSignatures(t)
-	f.elapse(policy().RotateEvery)
+	f.requireSignaturesWithClock()
+	f.pass(policy().RotateEvery)
 	f.unsigned(state.SignatureRequired, &command.PrepareVersion{Key: ci, Version: 2, Instances: intents(ci, 2, f.nodes...)})
 }
 
 func TestUnsignedStepsFollowThePolicy(t *testing.T) {
 	f := newFixture(t).active(1).bound(2)
-	f.l.RequireSignatures(t)
+	f.requireSignaturesWithClock()
 	activate, withdraw := &command.ActivateVersion{Key: ci, Version: 2}, &command.WithdrawVersion{Key: ci, Version: 1}
 	destroy := func(wait lifecycle.Milliseconds) command.Body {
 		return &command.ScheduleDestroy{Key: ci, Version: 1, DestroyAt: f.l.Clock().At().Add(wait)}
@@ -83,19 +77,19 @@ func TestUnsignedStepsFollowThePolicy(t *testing.T) {
 	f.unsigned(state.OK, &command.PublishVersion{Key: ci, Version: 2})
 	f.unsigned(state.LeadNotPassed, activate)
 	f.unsigned(state.SignatureRequired, &command.ActivateVersion{Key: ci, Version: 2, Early: true, Comment: "now"})
-	f.elapse(policy().Lead)
+	f.pass(policy().Lead)
 	f.unsigned(state.OK, activate)
 
 	f.unsigned(state.WaitNotPassed, withdraw)
 	f.unsigned(state.SignatureRequired, destroy(policy().DestroyWait))
-	f.elapse(policy().VerifyWindow)
+	f.pass(policy().VerifyWindow)
 	f.unsigned(state.OK, withdraw)
 	erase := &command.BeginErasure{Key: ci, Version: 1}
 	f.unsigned(state.IllegalTransition, erase)
 	f.unsigned(state.WaitNotPassed, destroy(policy().DestroyWait-1))
 	f.unsigned(state.OK, destroy(policy().DestroyWait))
 	f.unsigned(state.WaitNotPassed, erase)
-	f.elapse(policy().DestroyWait)
+	f.pass(policy().DestroyWait)
 	f.unsigned(state.OK, erase)
 }
 
@@ -110,7 +104,7 @@ func TestUnsignedDestructionNeedsARetiredVersion(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t).deactivated(1)
-			f.elapse(policy().VerifyWindow)
+			f.pass(policy().VerifyWindow)
 			f.ok(&command.WithdrawVersion{Key: ci, Version: 1})
 			for _, body := range change {
 				f.ok(body)
@@ -126,7 +120,7 @@ func TestUnsignedInstancesFollowCustody(t *testing.T) {
 	f.ok(newKey(ci, f.nodes[0]))
 	f.ok(bind(ci, 1, f.nodes[0]))
 	f.ok(&command.ActivateVersion{Key: ci, Version: 1})
-	f.elapse(lifecycle.Day)
+	f.pass(lifecycle.Day)
 	f.ok(&command.PlanInstances{Key: ci, Version: 1, Instances: intents(ci, 1, f.nodes[1])})
 	f.ok(bind(ci, 1, f.nodes[1]))
 	single := newKey("single", f.nodes[0])
@@ -139,26 +133,26 @@ func TestUnsignedInstancesFollowCustody(t *testing.T) {
 	f.unsigned(state.OK, &command.PlanInstances{Key: ci, Version: 1, Instances: intents(ci, 1, f.nodes[2])})
 	admit := &command.AdmitInstance{Key: ci, Version: 1, Node: f.nodes[1]}
 	f.unsigned(state.LeadNotPassed, admit)
-	f.elapse(policy().Lead)
+	f.pass(policy().Lead)
 	f.unsigned(state.OK, admit)
 }
 
 func TestUnsignedReleaseEndsOnlyADrain(t *testing.T) {
 	f := newFixture(t)
-	f.l.RequireSignatures(t)
+	f.requireSignaturesWithClock()
 	release := &command.SetNodeStatus{ID: f.nodes[1], Status: lifecycle.Member}
 	drain := func() command.Body {
 		return &command.SetNodeStatus{ID: f.nodes[1], Status: lifecycle.Quarantined, Until: f.l.Clock().At().Add(lifecycle.Hour)}
 	}
 	f.ok(drain())
-	f.elapse(lifecycle.Hour - 1)
+	f.pass(lifecycle.Hour - 1)
 	f.unsigned(state.SignatureRequired, release)
-	f.elapse(1)
+	f.pass(1)
 	f.unsigned(state.OK, release)
 
 	f.ok(&command.SetNodeStatus{ID: f.nodes[1], Status: lifecycle.Quarantined})
 	f.unsigned(state.IllegalTransition, drain())
-	f.elapse(lifecycle.Day)
+	f.pass(lifecycle.Day)
 	f.unsigned(state.SignatureRequired, release)
 }
 
@@ -174,11 +168,11 @@ func TestUnsignedRemovalNeedsAnOpenJoinToken(t *testing.T) {
 	f.ok(&command.SetNodeStatus{ID: f.nodes[2], Status: lifecycle.Quarantined})
 	f.l.RequireSignatures(t)
 	f.unsigned(state.SignatureRequired, remove(2))
-	f.mustSign(token("first-token", f.nodes[2]))
+	f.signed(token("first-token", f.nodes[2]))
 	f.unsigned(state.SignatureRequired, remove(1))
-	f.elapse(2 * lifecycle.Hour)
+	f.pass(2 * lifecycle.Hour)
 	f.unsigned(state.TokenExpired, remove(2))
-	f.mustSign(token("second-token", f.nodes[2]))
+	f.signed(token("second-token", f.nodes[2]))
 	f.unsigned(state.OK, remove(2))
 }
 
@@ -215,7 +209,7 @@ func proposingFixture(t *testing.T) *fixture {
 	}
 	p.ok(operatorOf(string(ci)))
 	p.l.RequireSignatures(t)
-	p.mustSign(p.settings(func(s *lifecycle.Settings) { s.Approvals = allRules() }))
+	p.fixture.signed(p.settings(func(s *lifecycle.Settings) { s.Approvals = allRules() }))
 	return p.fixture
 }
 
@@ -233,7 +227,7 @@ func TestExecutedProposalKeepsItsPlan(t *testing.T) {
 	issuer := func(nodes ...lifecycle.NodeID) *command.CreateIssuer {
 		return newIssuer("edge", lifecycle.IssuingIssuer, root, nodes...)
 	}
-	f.mustSign(f.opening(1, issuer(f.nodes[:2]...)))
+	f.signed(f.opening(1, issuer(f.nodes[:2]...)))
 	f.unsigned(state.NotApproved, f.execution(1, issuer(f.nodes[:2]...)))
 	f.approvedBy(1, approverNames[:2]...)
 	f.unsigned(state.SignatureRequired, f.execution(1, issuer(f.nodes...)))
@@ -257,7 +251,7 @@ func TestExecutedProposalNeedsItsRequestersPermission(t *testing.T) {
 		roles := operatorOf(keys...)
 		roles.Replace = true
 		f.ok(roles)
-		f.elapse(lifecycle.Hour)
+		f.pass(lifecycle.Hour)
 		f.unsigned(want, f.execution(1, destroy()))
 	}
 }
@@ -268,7 +262,7 @@ func TestUnsignedAccountNeedsACME(t *testing.T) {
 	p.ok(&command.AddPrincipal{Principal: command.PrincipalRecord{Name: "all", Kind: lifecycle.Service, Grants: []lifecycle.Grant{{Role: lifecycle.Signer, Keys: "*"}}}})
 	p.l.RequireSignatures(t)
 	p.unsigned(state.IssuerNotFound, account("binding-1", "all"))
-	p.mustSign(p.acme("server"))
+	p.fixture.signed(p.acme("server"))
 	p.unsigned(state.Denied, account("binding-1", ledgertest.Admin))
 	p.unsigned(state.OK, account("binding-1", "all"))
 	for key, want := range map[lifecycle.KeyID]state.Lack{corp: 0, root: state.LacksToken, ci: state.LacksToken} {
@@ -278,26 +272,26 @@ func TestUnsignedAccountNeedsACME(t *testing.T) {
 	}
 	rekey := &command.ChangeAccount{ID: "binding-1", SPKI: []byte("another key")}
 	p.unsigned(state.OK, rekey)
-	p.mustSign(p.acme())
+	p.fixture.signed(p.acme())
 	p.unsigned(state.IssuerNotFound, rekey)
 }
 
 func TestUnsignedCleanupWaitsForExpiry(t *testing.T) {
 	p := withArchive(newPKI(t))
 	old := p.issued("old.test", "web-01")
-	p.elapse(100 * lifecycle.Day)
+	p.pass(100 * lifecycle.Day)
 	p.mustSystem(archiveCerts(true, old.serial))
 	file := p.release(lifecycle.CertificateArchive)
 	revoked := p.issued("new.test", "web-01")
 	p.ok(revokeCert(lifecycle.Superseded, revoked.serial))
-	p.l.RequireSignatures(t)
+	p.requireSignaturesWithClock()
 
 	p.unsigned(state.AlreadyExists, &command.PruneRevoked{Serials: []lifecycle.Serial{revoked.serial}})
 	p.unsigned(state.AlreadyExists, archiveCerts(true, revoked.serial))
 	remove := &command.DeleteArchive{Number: file.ID.Number, BackedUpBy: p.nodes[0]}
 	p.unsigned(state.WaitNotPassed, remove)
-	p.mustSign(p.settings(func(s *lifecycle.Settings) { s.CertificateRetention = 71 * lifecycle.Day }))
+	p.fixture.signed(p.settings(func(s *lifecycle.Settings) { s.CertificateRetention = 71 * lifecycle.Day }))
 	p.unsigned(state.WaitNotPassed, remove)
-	p.elapse(2 * lifecycle.Day)
+	p.pass(2 * lifecycle.Day)
 	p.unsigned(state.OK, remove)
 }

@@ -57,6 +57,11 @@ func PlansInstances(k *lifecycle.Key, v *lifecycle.Version) bool {
 
 // DestroyedByPolicy reports whether the key's policy destroys a version: it has passed through the
 // whole rotation or was rolled back, and no earlier destruction was cancelled.
-func DestroyedByPolicy(k *lifecycle.Key, v *lifecycle.Version) bool {
-	return k.Policy.DestroyRetired && v.State == lifecycle.Deactivated && v.Withdrawn && !v.Kept && v.Revocation == nil
+func (r rows) DestroyedByPolicy(k *lifecycle.Key, v *lifecycle.Version) bool {
+	if !k.Policy.DestroyRetired || v.State != lifecycle.Deactivated || !v.Withdrawn || v.Kept || v.Revocation != nil {
+		return false
+	}
+	// Deactivating and unpublishing need no signature, so they alone must not lead to an erasure.
+	return !r.requiresSignatures() || v.ActivatedAt == 0 && v.RolledBackAt != 0 ||
+		slices.ContainsFunc(r.Versions(v.Key), func(later *lifecycle.Version) bool { return later.Number > v.Number && later.ActivatedAt != 0 })
 }

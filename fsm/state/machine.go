@@ -146,6 +146,7 @@ func (m *Machine) step(x *tx, b Backend, cmd *command.Command) Outcome {
 	x.remember(cmd.Body.Kind(), o)
 	m.flush(x, b)
 	m.checkpoint(cmd)
+	m.updateClockLimit(x, cmd.Body)
 	return o
 }
 
@@ -176,6 +177,8 @@ func (m *Machine) admit(x *tx, cmd *command.Command) Outcome {
 		at = median
 	} else if c != nil && at > x.clock.Add(MaxClockStep) {
 		return refuse(ClockAhead, "", "the proposer's clock says %s, the cluster's %s: more than %s ahead; set the clock of that node", at, x.clock, MaxClockStep)
+	} else {
+		at = m.limitClock(x, cmd)
 	}
 	x.clock = max(x.clock, at)
 	return Outcome{}

@@ -36,6 +36,8 @@ type Meta struct {
 	Derived   SumHash // of the tables that follow from others
 	Mark      Mark    // newest mark, zero when none
 	Confirmed Mark    // newest mark a majority agreed on
+
+	ClockLimit lifecycle.Instant // see View.ClockLimit
 }
 
 // storedMeta is the encoding of Meta in the file and in snapshots.
@@ -49,6 +51,8 @@ type storedMeta struct {
 	Mark      Mark              `cbor:"7,keyasint"`
 	Confirmed Mark              `cbor:"8,keyasint"`
 	Derived   []byte            `cbor:"9,keyasint,omitempty"` // absent while there are no such rows
+
+	ClockLimit lifecycle.Instant `cbor:"10,keyasint,omitempty"` // from Format 5 on
 }
 
 const metaKey = "meta"
@@ -61,7 +65,7 @@ func (m *Meta) Position() Position {
 }
 
 func (m *Meta) encode() []byte {
-	s := storedMeta{m.Epoch, m.Index, m.LogSize, m.LogRoot[:], m.Clock, m.Rows[:], m.Mark, m.Confirmed, nil}
+	s := storedMeta{m.Epoch, m.Index, m.LogSize, m.LogRoot[:], m.Clock, m.Rows[:], m.Mark, m.Confirmed, nil, m.ClockLimit}
 	if m.Derived != (SumHash{}) {
 		s.Derived = m.Derived[:]
 	}
@@ -98,7 +102,7 @@ func loadMeta(r Reader) (m Meta, ok bool, err error) {
 	if err := command.Unmarshal(b, &s); err != nil {
 		return m, false, err
 	}
-	m = Meta{Epoch: s.Epoch, Index: s.Index, LogSize: s.LogSize, Clock: s.Clock, Mark: s.Mark, Confirmed: s.Confirmed}
+	m = Meta{Epoch: s.Epoch, Index: s.Index, LogSize: s.LogSize, Clock: s.Clock, Mark: s.Mark, Confirmed: s.Confirmed, ClockLimit: s.ClockLimit}
 	if len(s.LogRoot) != len(m.LogRoot) || len(s.Rows) != len(m.Rows) || len(s.Derived) != 0 && len(s.Derived) != len(m.Derived) {
 		return m, false, errMeta
 	}

@@ -43,7 +43,7 @@ func (x *tx) replay() (o Outcome, done bool) {
 	if at < x.clock.Add(-OperationsKept) {
 		return refuse(StaleRequestID, h.RequestID, "the request id is older than %s: whether it was carried out is no longer known here; look at the key, then use a new id", OperationsKept), true
 	}
-	if at > x.clock.Add(maxRequestAhead) {
+	if at > max(x.clock, h.At).Add(maxRequestAhead) { // h.At is later only while Clock is at its limit
 		return refuse(StaleRequestID, h.RequestID, "the request id lies more than %s in the future: set the caller's clock", maxRequestAhead), true
 	}
 	b := x.coldGet(TableOperations, operationKey(h.Actor, h.RequestID))

@@ -100,15 +100,23 @@ func (x *tx) narrowPrincipal(p *lifecycle.Principal, limit lifecycle.Remaining) 
 		signer := sha256.Sum256(r.SPKI)
 		keep.Certs = slices.Concat(keep.Certs, []string{hex.EncodeToString(signer[:])})
 	}
+	grants := lifecycle.IntersectFunc(p.Grants, keep.Grants, lifecycle.Grant.Covers)
+	widens := x.requiresSignatures() && x.mayReachLaterRule(p.Grants, grants)
+	if widens {
+		grants = slices.DeleteFunc(slices.Clone(grants), func(g lifecycle.Grant) bool { return g.Role == lifecycle.Signer })
+	}
 	if principalExceeds(p, &keep) {
 		o := x.writePrincipal(command.PrincipalRecord{Name: p.Name, Kind: p.Kind,
-			Grants:     lifecycle.IntersectFunc(p.Grants, keep.Grants, lifecycle.Grant.Covers),
+			Grants:     grants,
 			SSHKeys:    lifecycle.Intersect(p.SSHKeys, keep.SSHKeys),
 			Certs:      lifecycle.Intersect(p.Certs, keep.Certs),
 			Identities: lifecycle.IntersectFunc(p.Identities, keep.Identities, lifecycle.Identity.Same)})
 		if !o.OK() {
 			return needsReview("%s", o.Detail)
 		}
+	}
+	if widens {
+		return needsReview("the principal also lost its signer roles, because another rule of a profile now applies to it: review the profiles, then grant the roles again")
 	}
 	if principalExceeds(x.principal(p.Name), &limit) {
 		return needsReview("the principal keeps a removed role or credential that is needed to administer the cluster: replace it, then remove it again")

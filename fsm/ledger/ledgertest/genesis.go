@@ -107,7 +107,11 @@ func (l *Ledger) Command(body command.Body) *command.Command {
 func (l *Ledger) Pass(t testing.TB, d time.Duration) {
 	t.Helper()
 	l.clock.Advance(d)
-	if l.clock.At() > l.View().Clock().Add(state.MaxClockStep) {
+	if limit := l.View().ClockLimit(); limit != 0 && l.clock.At() > limit {
+		if o, err := l.Propose(context.Background(), l.ClockAdvance(t)); err != nil || !o.OK() {
+			t.Fatalf("advance the clock: %v, %v", err, o.Err())
+		}
+	} else if l.clock.At() > l.View().Clock().Add(state.MaxClockStep) {
 		l.Must(t, &command.AdvanceClock{Readings: []command.ClockReading{{Node: l.node, At: l.clock.At()}}})
 	}
 }

@@ -108,3 +108,19 @@ func (l *Ledger) Signed(t testing.TB, body command.Body) state.Outcome {
 	}
 	return o
 }
+
+// ClockAdvance returns an AdvanceClock to the clock's time, signed with the NodeKey of every voter.
+func (l *Ledger) ClockAdvance(t testing.TB) *command.Command {
+	t.Helper()
+	advance := new(command.AdvanceClock)
+	cmd := l.Command(advance)
+	for _, n := range l.View().Voters() {
+		reading := command.ClockReading{Node: n.ID, At: l.clock.At()}
+		signature, err := sshsign.SignWith(NodeKey(n.Name), command.NodeNamespace, reading.Statement(l.View().Cluster()))
+		if err != nil {
+			t.Fatal(err)
+		}
+		advance.Readings, cmd.Header.Signatures = append(advance.Readings, reading), append(cmd.Header.Signatures, signature)
+	}
+	return cmd
+}
