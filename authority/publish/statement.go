@@ -9,10 +9,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"runtime"
 	"sync/atomic"
 	"time"
 
+	"github.com/chancery-project/chancery/authority/cpu"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
@@ -60,7 +60,7 @@ const signWait = 200 * time.Millisecond
 // NewAttestor makes an Attestor without a key. It uses at most half of the processors,
 // because anybody may ask for statements, and callers need signatures at the same time.
 func NewAttestor() *Attestor {
-	return &Attestor{slots: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2))}
+	return &Attestor{slots: make(chan struct{}, cpu.Half())}
 }
 
 // Use sets the key and its certificate.

@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/chancery-project/chancery/authority/cpu"
 	"github.com/chancery-project/chancery/cmd/daemon"
 )
 
@@ -43,6 +44,9 @@ var roles = map[string]func([]string) error{
 func main() {
 	if len(os.Args) > 1 {
 		if role, ok := roles[os.Args[1]]; ok {
+			if os.Args[1] != "peers" { // servers and their baselines run like chancery server
+				cpu.AddSpareProcs()
+			}
 			exit(role(os.Args[2:]))
 		}
 	}

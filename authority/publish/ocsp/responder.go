@@ -6,11 +6,11 @@ import (
 	"encoding/hex"
 	"errors"
 	"net/http"
-	"runtime"
 	"slices"
 	"sync/atomic"
 	"time"
 
+	"github.com/chancery-project/chancery/authority/cpu"
 	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
@@ -107,7 +107,7 @@ func NewResponder(c Config) *Responder {
 		c.Clock = time.Now
 	}
 	if c.Signers == 0 {
-		c.Signers = max(1, runtime.GOMAXPROCS(0)/2)
+		c.Signers = cpu.Half()
 	}
 	return &Responder{Config: c, slots: make(chan struct{}, c.Signers)}
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/chancery-project/chancery/authority/cpu"
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/cmd/daemon"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
@@ -65,6 +66,7 @@ func runServer(c *cli.Context) error {
 	if err := conf.DropRoot(); err != nil {
 		return err
 	}
+	cpu.AddSpareProcs()
 	ctx, stop := signal.NotifyContext(c.Context, syscall.SIGTERM, os.Interrupt)
 	defer stop()
 	defer surviveSignals()()
