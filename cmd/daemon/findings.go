@@ -31,7 +31,7 @@ type findings struct {
 var (
 	reportKeys   = prometheus.NewDesc("chancery_report_keys", "Keys still in service.", nil, nil)
 	reportWithin = prometheus.NewDesc("chancery_report_keys_within_policy", "Keys still in service that have no warning in the rotation report.", nil, nil)
-	reportFound  = prometheus.NewDesc("chancery_report_findings", "Keys or key pairs with this finding in the rotation and inventory reports.", []string{"code", "severity"}, nil)
+	reportFound  = prometheus.NewDesc("chancery_report_findings", "Keys or key pairs that the rotation and inventory reports flag, by finding code.", []string{"code", "severity"}, nil)
 )
 
 // Describe implements prometheus.Collector.

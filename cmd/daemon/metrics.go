@@ -22,7 +22,7 @@ func (d *Daemon) registerMetrics() {
 	counter("webhook_sent_total", "Events delivered to webhooks by this node.", func() float64 { return float64(d.webhooks.Sent.Load()) })
 	counter("webhook_failed_total", "Failed webhook deliveries from this node.", func() float64 { return float64(d.webhooks.Failed.Load()) })
 	gauge("webhook_failing", "Webhooks whose deliveries are failing, cluster-wide.", func() float64 { return float64(failingWebhooks(d.node.View())) })
-	gauge("publish_status_key_ok", "1 while the status key has a valid certificate.", func() float64 {
+	gauge("publish_status_key_ok", "1 while this node has a valid certificate for signing key and certificate status responses.", func() float64 {
 		_, _, ok := d.attestor.Ready(time.Now())
 		return one(ok)
 	})

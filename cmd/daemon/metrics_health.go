@@ -15,9 +15,9 @@ import (
 )
 
 var (
-	custodyProblems = prometheus.NewDesc("chancery_custody_problems", "Number of key and CRL problems that chancery status reports with this code.", []string{"code", "severity"}, nil)
+	custodyProblems = prometheus.NewDesc("chancery_custody_problems", "Number of key and CRL problems that chancery status reports, by problem code.", []string{"code", "severity"}, nil)
 	pkiCRLSigners   = pkiDesc("crl_signers", "Number of running nodes that can sign this CRL.", "issuer", "kid")
-	pkiCRLOutdated  = pkiDesc("crl_outdated", "1 if the CRL that this node serves lacks a committed revocation or release.", "issuer", "kid")
+	pkiCRLOutdated  = pkiDesc("crl_outdated", "1 if the CRL that this node serves does not yet reflect a revocation or a release from hold.", "issuer", "kid")
 	pkiCRLInUse     = pkiDesc("crl_in_use", "1 if the CA issues certificates, or valid certificates depend on its CRL.", "issuer", "kid")
 	pkiDeadline     = pkiDesc("reissue_deadline_seconds", "Time left to reissue certificates whose CA key no longer exists on any node, before verifiers reject them.", "issuer")
 )

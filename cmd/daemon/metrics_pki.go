@@ -26,7 +26,7 @@ var (
 	pkiEnding   = pkiDesc("certificates_ending", "Certificates that expire within the given days, including revoked and renewed ones; cached for 5 min.", "issuer", "days")
 	pkiCAEnds   = pkiDesc("ca_certificate_expires_seconds", "Time until the CA certificate for one of the issuer's key pairs expires.", "issuer", "kid", "node")
 	pkiEntries  = pkiDesc("crl_entries", "Certificates that the next CRL of this CA key pair will list.", "issuer", "kid")
-	pkiNumber   = pkiDesc("crl_number", "CRL number served by this node; at most one behind the number in the log.", "issuer", "kid")
+	pkiNumber   = pkiDesc("crl_number", "Number of the CRL that this node serves; at most one lower than the latest CRL number that the cluster has reserved.", "issuer", "kid")
 	pkiAge      = pkiDesc("crl_age_seconds", "Age of the CRL that this node serves.", "issuer", "kid")
 	pkiNext     = pkiDesc("crl_next_update_seconds", "Time until the nextUpdate of the CRL that this node serves; absent as long as it has none.", "issuer", "kid")
 	pkiAnswers  = pkiDesc("ocsp_responses_total", "OCSP responses sent by this node.", "kind")

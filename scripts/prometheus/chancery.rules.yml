@@ -264,7 +264,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: A node cannot catch up, because too few of the voters that it knows have signed the snapshot.
+          summary: A node cannot catch up because the leader's snapshot has too few signatures from voters that the node trusts.
           command: chancery status
 
       - alert: ChanceryFenceOpen
@@ -381,7 +381,7 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} CRLs lack a committed revocation."
+          summary: "{{ $value }} CRLs do not yet list a certificate that has been revoked."
           command: chancery status
 
       - alert: ChanceryReissueDeadline

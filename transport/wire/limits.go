@@ -26,6 +26,6 @@ const (
 	IdleTimeout   = 60 * time.Second // an idle connection
 	MaxHold       = 60 * time.Second // a request that waits for an event, or for a change to reach a wait level such as fenced
 	DefaultHold   = 30 * time.Second // waiting for a change, if the request sets a wait level but no timeout
-	ImplicitHold  = 6 * time.Second  // waiting for a change, if the request sets no wait level or timeout; it ends before the SDK's attempt times out
-	MaxBound      = time.Minute      // the maximum age of a node's state that a read can accept; a node with older state never reports a status as good
+	ImplicitHold  = 6 * time.Second  // waiting for a change, if the request sets no wait level or timeout; this is shorter than the SDK's timeout for one attempt
+	MaxBound      = time.Minute      // the age that a read can allow with `Chancery-Consistency: bounded=AGE`; a node whose data is older never reports a key or certificate as good
 )
