@@ -106,7 +106,7 @@ func TestIssuersCertifyOnlyTheResponderKeyThatANodeAnnounced(t *testing.T) {
 // forgeRecord records a certificate for spki in the root's name, although another key signed it.
 func (f *fixture) forgeRecord(profile string, spki []byte) ([]byte, lifecycle.Serial) {
 	f.t.Helper()
-	root, serial, now := f.ledger.View().CACerts("root")[0], f.service.newSerial(), f.ledger.Clock().Now().Truncate(time.Second)
+	root, serial, now := f.ledger.View().CACerts("root")[0], f.service.newSerial().Tagged("node:n1", profile), f.ledger.Clock().Now().Truncate(time.Second)
 	public, err := x509.ParsePKIXPublicKey(spki)
 	if err != nil {
 		f.t.Fatal(err)
