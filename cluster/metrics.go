@@ -13,18 +13,18 @@ var (
 	leaderDesc    = clusterDesc("leader", "1 if this node is the Raft leader and is ready to serve requests.")
 	termDesc      = clusterDesc("term", "Current Raft term on this node.")
 	indexDesc     = clusterDesc("fsm_index", "Index of the newest Raft entry visible to reads on this node.")
-	stalenessDesc = clusterDesc("staleness_seconds", "Time since this node's state was last confirmed current; absent until the first confirmation.")
+	stalenessDesc = clusterDesc("staleness_seconds", "Time since this node last knew that its copy of the cluster's data was up to date; absent until it first catches up.")
 	reachableDesc = clusterDesc("peers_reachable", "Peers that the leader reached in the last 3 s, as known to this node.")
 	datedDesc     = clusterDesc("wall_clock_usable", "1 if this node's clock is accurate enough to sign data that contains a time, such as JWTs and certificates.")
 	waitingDesc   = clusterDesc("proposals_waiting", "Changes submitted to Raft that have not completed.")
 
 	usableDesc   = clusterDesc("lease_usable", "1 if this node has a valid signing lease.")
 	expiresDesc  = clusterDesc("lease_expires_seconds", "Time until this node's signing lease expires by its own clock; 0 without a lease.")
-	openDesc     = clusterDesc("fences_open", "Revocations and other restrictions that some node may not enforce yet.")
-	settlingDesc = clusterDesc("fences_settling", "Revocations and other restrictions that every node enforces, but for which clients may still accept earlier signatures that are in transit.")
+	openDesc     = clusterDesc("fences_open", "Number of revocations and other restrictions that are not yet confirmed on every node.")
+	settlingDesc = clusterDesc("fences_settling", "Number of revocations and other restrictions that are enforced but not yet settled. Until one settles, clients may accept a signature that was already on its way to them.")
 	grantedDesc  = clusterDesc("leases_granted_total", "Leases that this node granted as leader.")
 	refusedDesc  = clusterDesc("leases_refused_total", "Leases that this node refused as leader.", "reason")
-	rejectedDesc = clusterDesc("lease_messages_rejected_total", "Lease and fence messages rejected as invalid.", "role", "reason")
+	rejectedDesc = clusterDesc("lease_messages_rejected_total", "Invalid messages from other nodes that this node rejected, among those that renew signing leases or confirm that a node enforces a restriction.", "role", "reason")
 )
 
 func clusterDesc(name, help string, labels ...string) *prometheus.Desc {
@@ -37,7 +37,7 @@ type fenceMetrics struct{ *prometheus.HistogramVec }
 func newFenceMetrics() *fenceMetrics {
 	return &fenceMetrics{prometheus.NewHistogramVec(prometheus.HistogramOpts{
 		Name: "chancery_cluster_fence_seconds",
-		Help: "Time from logging a revocation or other restriction to each phase: bounded (the leader starts waiting for the nodes), done (no node can sign without enforcing it), recorded (that result is in the log), settled (clients reject signatures still in transit).",
+		Help: "Time that a revocation or other restriction takes to reach each phase after it is logged. bounded: the leader starts waiting for the nodes to enforce it. done: every node enforces it or cannot sign. recorded: the log shows it as done. settled: clients reject earlier signatures that are still in transit.",
 		// The buckets range from one fsync to the wait for the longest lease.
 		Buckets: []float64{.001, .0025, .005, .01, .02, .03, .04, .05, .075, .1, .25, .5, 1, 2, 4, 8, 16, 75},
 	}, []string{"phase"})}

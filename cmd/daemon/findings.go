@@ -29,8 +29,8 @@ type findings struct {
 }
 
 var (
-	reportKeys   = prometheus.NewDesc("chancery_report_keys", "Keys still in service.", nil, nil)
-	reportWithin = prometheus.NewDesc("chancery_report_keys_within_policy", "Keys still in service that have no warning in the rotation report.", nil, nil)
+	reportKeys   = prometheus.NewDesc("chancery_report_keys", "Number of keys in service, which excludes retired keys.", nil, nil)
+	reportWithin = prometheus.NewDesc("chancery_report_keys_within_policy", "Number of keys in service (not retired) that have no warning in the rotation report.", nil, nil)
 	reportFound  = prometheus.NewDesc("chancery_report_findings", "Keys or key pairs that the rotation and inventory reports flag, by finding code.", []string{"code", "severity"}, nil)
 )
 

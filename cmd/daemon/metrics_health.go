@@ -19,7 +19,7 @@ var (
 	pkiCRLSigners   = pkiDesc("crl_signers", "Number of running nodes that can sign this CRL.", "issuer", "kid")
 	pkiCRLOutdated  = pkiDesc("crl_outdated", "1 if the CRL that this node serves does not yet reflect a revocation or a release from hold.", "issuer", "kid")
 	pkiCRLInUse     = pkiDesc("crl_in_use", "1 if the CA issues certificates, or valid certificates depend on its CRL.", "issuer", "kid")
-	pkiDeadline     = pkiDesc("reissue_deadline_seconds", "Time left to reissue certificates whose CA key no longer exists on any node, before verifiers reject them.", "issuer")
+	pkiDeadline     = pkiDesc("reissue_deadline_seconds", "Time until verifiers reject the certificates of a CA key that no node has any more. Reissue them before then.", "issuer")
 )
 
 // keyProblemsTTL limits how often a scrape visits every key.

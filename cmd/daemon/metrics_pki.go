@@ -23,7 +23,7 @@ var (
 	pkiRevoked  = pkiDesc("certificates_revoked_total", "Certificates revoked permanently, cluster-wide.", "issuer", "kid")
 	pkiHeld     = pkiDesc("certificates_held", "Certificates on hold.", "issuer", "kid")
 	pkiIntents  = pkiDesc("intents_unfinished", "Certificates whose issuance has started but not completed.", "issuer", "kid")
-	pkiEnding   = pkiDesc("certificates_ending", "Certificates that expire within the given days, including revoked and renewed ones; cached for 5 min.", "issuer", "days")
+	pkiEnding   = pkiDesc("certificates_ending", "Certificates that expire within the number of days in the days label, including revoked and renewed ones; cached for 5 min.", "issuer", "days")
 	pkiCAEnds   = pkiDesc("ca_certificate_expires_seconds", "Time until the CA certificate for one of the issuer's key pairs expires.", "issuer", "kid", "node")
 	pkiEntries  = pkiDesc("crl_entries", "Certificates that the next CRL of this CA key pair will list.", "issuer", "kid")
 	pkiNumber   = pkiDesc("crl_number", "Number of the CRL that this node serves; at most one lower than the latest CRL number that the cluster has reserved.", "issuer", "kid")

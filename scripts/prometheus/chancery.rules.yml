@@ -421,7 +421,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "Issuance of {{ $value }} certificates of {{ $labels.issuer }} started, but they were neither issued nor revoked in time."
+          summary: "{{ $labels.issuer }} started to issue {{ $value }} certificates, but has neither finished nor revoked them."
           command: chancery issuer show {{ $labels.issuer }}
 
       - alert: ChanceryCertificatesRefused

@@ -24,8 +24,8 @@ const (
 	HeaderTimeout = 5 * time.Second  // reading the request line and headers
 	BodyTimeout   = 10 * time.Second // reading the request body
 	IdleTimeout   = 60 * time.Second // an idle connection
-	MaxHold       = 60 * time.Second // a request that waits for an event, or for a change to reach a wait level such as fenced
-	DefaultHold   = 30 * time.Second // waiting for a change, if the request sets a wait level but no timeout
-	ImplicitHold  = 6 * time.Second  // waiting for a change, if the request sets no wait level or timeout; this is shorter than the SDK's timeout for one attempt
-	MaxBound      = time.Minute      // the age that a read can allow with `Chancery-Consistency: bounded=AGE`; a node whose data is older never reports a key or certificate as good
+	MaxHold       = 60 * time.Second // how long a node keeps a request open to wait for an event, or for a change to take effect (the `wait` query parameter)
+	DefaultHold   = 30 * time.Second // how long a node waits for a change to take effect, if the request sets the query parameter `wait` but not `within`
+	ImplicitHold  = 6 * time.Second  // how long a node waits for a change to take effect, if the request sets neither `wait` nor `within`; this is shorter than the SDK's timeout for one attempt
+	MaxBound      = time.Minute      // AGE in the header `Chancery-Consistency: bounded=AGE`, with which a client accepts data that is up to AGE out of date; a node that is further behind than this limit never reports a key or certificate as good
 )

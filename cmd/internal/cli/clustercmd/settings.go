@@ -20,7 +20,7 @@ func Settings() []Setting {
 	wanLease, _ := lifecycle.Settings{Timing: lifecycle.TimingWAN}.SigningTerms()
 	return []Setting{
 		{"public_url", "base URL for CRL, OCSP and JWKS links, such as http://pki.example.com; it should route to every node", "each node's own address"},
-		{"public_urls", "comma-separated fallback base URLs, in the order that clients should try them",
+		{"public_urls", "comma-separated base URLs that clients try, in order, if they cannot reach public_url",
 			"every voter's public address"},
 		{"console_url", "base URL for console links in status and events, such as https://console.example.com:7600",
 			"no links"},
@@ -31,12 +31,12 @@ func Settings() []Setting {
 		{"leader_regions", "comma-separated regions where the leader should run, in order of preference", "any region"},
 		{"region_urls", "base URL for each region, as comma-separated REGION=URL pairs; certificates list the URL of the issuing node's region first", "none"},
 		{"max_token_ttl", "maximum lifetime of an API token", defaults.MaxTokenTTL.String()},
-		{"business_reason_confirm", "how often owners must confirm that their keys are still needed, or 0 for never",
+		{"business_reason_confirm", "how often owners must confirm that their keys are still needed, from 1d to ten years",
 			defaults.BusinessReasonConfirm.String()},
 		{"checkpoint_every", "how often the nodes check that they all have the same data", defaults.CheckpointEvery.String()},
 		{"insecure_trust_anchors", "whether root certificates and public keys are also served over plain HTTP", "false"},
 		{"approvals", "rules for which changes require approval, and from whom; set with --file", "none"},
-		{"signed_changes", "whether callers must sign changes that can widen access: optional or required; if required, every node rejects unsigned ones", string(lifecycle.SignaturesOptional)},
+		{"signed_changes", "whether a change that can grant more access, such as a new role, needs the caller's signature: optional or required; if required, every node rejects such a change without one", string(lifecycle.SignaturesOptional)},
 		{"break_glass", "comma-separated admins who may bypass approval; each use is logged as an event", "none"},
 		{"webhooks", "endpoints that receive events; set with --file", "none"},
 		{"backup", "backup interval, retention and encryption recipients, such as " +

@@ -247,12 +247,12 @@ func rolesPage() string {
 		"| `cert.read`, `consumer.read` | a role on any one key is enough to see all issuers, certificates and consumers |\n" +
 		"| `key create --issuer` | also `key.create` on the issuer |\n" +
 		"| create, import or convert to a shared key | `key.custody` on the key, and on its issuer or parent |\n" +
-		"| `key adopt`, `issuer create --object` | admin of all keys, because adoption can reach any object in the HSM |\n" +
+		"| `key adopt`, `issuer create --object` | the `admin` role without a key pattern, because these commands can take over any existing key in the HSM |\n" +
 		"| create an issuer below a parent, or change its subject, name constraints, path length or CA lifetime | also `issuer.write` on the parent |\n" +
 		"| move an issuer, or cross-sign a root | also `issuer.write` on the new parent or the signing root |\n" +
 		"| issue a [subordinate CA certificate](profiles.md#subordinate-cas) | also `cert.issue_ca` on the issuer, which only admins have |\n" +
 		"| enable or change ACME challenges | also `token.write`, for all keys |\n" +
-		"| publish a token key with an `https` issuer | also `key.policy` on every published key whose issuer has the same URL path |\n")
+		"| publish a token key whose policy sets `issuer` to an `https` URL | also `key.policy` on every other published key whose `issuer` URL has the same path |\n")
 	return b.String()
 }
 
@@ -271,8 +271,8 @@ func errorsPage() string {
 		"step.")
 	markdownTable(&b, []string{"Exit code", "Cause", "Restarted by systemd"}, [][]string{
 		{fmt.Sprint(fsm.ExitStorage), "the disk failed or stopped responding, or `protect_identity` needs a key store that is unavailable", "yes"},
-		{"75", "the node must restart with an empty state", "yes"},
-		{fmt.Sprint(cmdutil.ExitLocked), "the PKCS#11 token rejected the PIN; each restart would use up another attempt", "no"},
+		{"75", "the node cannot catch up with the leader; on restart it rejoins with an empty state, and needs `node promote` to vote again", "yes"},
+		{fmt.Sprint(cmdutil.ExitLocked), "the PKCS#11 token rejected the PIN; each restart would use up one of the token's PIN attempts", "no"},
 		{fmt.Sprint(fsm.ExitUntrusted), "the node's state differs from the cluster's, or the node was removed", "no"}})
 	writeParagraph(&b, "## Error codes")
 	writeParagraph(&b, "API errors and `-o json` errors have a `code` field. If an error is retryable, the same "+
