@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -103,7 +104,64 @@ func (in *incident) remaining() (steps []wire.ManualStep) {
 	} else if count > 0 || in.node().Status == lifecycle.Removed && in.heldIssuerKey() {
 		add("chancery cert list --status revoked --node "+id, "Issue new certificates to replace those that the node issued")
 	}
-	return append(steps, in.exposure.Steps...)
+	return slices.Concat(steps, in.staleCRLSteps(), in.exposure.Steps)
+}
+
+// staleCRLSteps returns a step for each CA key that only the node held. No other node can sign
+// that key's CRL, so it never lists what the command revokes.
+func (in *incident) staleCRLSteps() (steps []wire.ManualStep) {
+	for _, k := range in.exposure.Keys {
+		if !k.Issuer || len(k.KeyPairs) == 0 {
+			continue
+		}
+		advice := "Have verifiers check the whole chain's CRLs or OCSP"
+		if k.Root { // no parent can revoke it
+			advice = "Do not rely on CRLs until you have replaced the root"
+		}
+		expiries := in.crlExpiries(k.Key)
+		for _, version := range k.KeyPairs {
+			until := "it expires"
+			if at := expiries[version]; at != 0 {
+				if at.Time().Before(time.Now()) {
+					continue
+				}
+				until = output.Time(at)
+			}
+			steps = append(steps, wire.ManualStep{Description: fmt.Sprintf(
+				"%s. The last CRL of %s's CA %s/%d stays valid until %s and does not list the certificates that this command revokes",
+				advice, in.node().Name, k.Key, version, until)})
+		}
+	}
+	return steps
+}
+
+// crlExpiries returns when the last CRL of each of the node's key pairs expires, by version. It
+// returns nil if a request fails, because that must not stop the incident response.
+func (in *incident) crlExpiries(name string) map[uint64]wire.Time {
+	key, err := in.c.Key(in.s.Ctx, name)
+	if err != nil {
+		return nil
+	}
+	issuer, err := in.c.Issuer(in.s.Ctx, name)
+	if err != nil {
+		return nil
+	}
+	// The issuer identifies nodes only by name, which a replacement may reuse.
+	held := map[string]bool{}
+	for _, v := range key.Versions {
+		for _, i := range v.Instances {
+			if i.NodeID == in.node().ID {
+				held[string(i.KID)] = true
+			}
+		}
+	}
+	expiries := map[uint64]wire.Time{}
+	for _, i := range issuer.Instances {
+		if held[i.KID] {
+			expiries[i.Version] = i.CRLNext
+		}
+	}
+	return expiries
 }
 
 func (in *incident) heldIssuerKey() bool {
