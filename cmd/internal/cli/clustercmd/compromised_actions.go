@@ -3,6 +3,7 @@ package clustercmd
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -30,6 +31,7 @@ const (
 	rotateGossipKey    actionKind = "rotate_gossip_key"
 	replaceSharedKey   actionKind = "replace_shared_key"
 	revokeTokens       actionKind = "revoke_tokens"
+	awaitSharedKey     actionKind = "await_shared_key"
 )
 
 type action struct {
@@ -69,9 +71,11 @@ func (in *incident) comment() string {
 	return cmp.Or(in.s.String("reason"), "node "+in.node().Name+" was compromised")
 }
 
-// cleanup returns the actions that revoke or rotate what the node held.
+// cleanup returns the actions that revoke or rotate what the node held. The waits for new key
+// versions come last, so that they delay no revocation.
 func (in *incident) cleanup() []action {
-	return slices.Concat(in.keyPairActions(), in.responderActions(), in.secretActions(), in.certificateActions(), in.sharedKeyActions(), in.tokenActions())
+	replacements, waits := in.sharedKeyActions()
+	return slices.Concat(in.keyPairActions(), in.responderActions(), in.secretActions(), in.certificateActions(), replacements, in.tokenActions(), waits)
 }
 
 func (in *incident) keyPairActions() (actions []action) {
@@ -166,23 +170,45 @@ func (in *incident) replaceableKeys() []wire.ExposedKey {
 	return slices.DeleteFunc(slices.Clone(in.exposure.Keys), func(k wire.ExposedKey) bool { return len(k.Shared) == 0 || k.Root })
 }
 
-func (in *incident) sharedKeyActions() (actions []action) {
+func (in *incident) sharedKeyActions() (actions, waits []action) {
 	if !in.s.Bool("replace-shared-keys") {
-		return nil
+		return nil, nil
 	}
 	for _, k := range in.replaceableKeys() {
 		description, signs := "revoke shared key "+versionList(k.Key, k.Shared)+" on every node", slices.Contains(k.Shared, k.Active)
+		var replacement *wire.Operation
 		if signs {
 			description += ", and generate a new version"
+			waits = append(waits, action{awaitSharedKey, k.Key, "wait until the new version of " + k.Key + " is active", func() ([]string, error) {
+				return nil, in.awaitActive(replacement)
+			}})
 		}
 		actions = append(actions, action{replaceSharedKey, k.Key, description, func() ([]string, error) {
 			if !signs {
 				return in.await(in.c.Revoke(in.s.Ctx, k.Key, wire.Revoke{Versions: k.Shared, Reason: lifecycle.KeyCompromise, CompromisedSince: in.since, Comment: in.comment()}))
 			}
-			return in.await(in.c.Replace(in.s.Ctx, k.Key, wire.Replace{Emergency: true, Versions: k.Shared, Reason: lifecycle.KeyCompromise, CompromisedSince: in.since, Comment: in.comment()}))
+			op, err := in.c.Replace(in.s.Ctx, k.Key, wire.Replace{Emergency: true, Versions: k.Shared, Reason: lifecycle.KeyCompromise, CompromisedSince: in.since, Comment: in.comment()})
+			if err == nil {
+				replacement = op
+			}
+			return in.await(op, err)
 		}})
 	}
-	return actions
+	return actions, waits
+}
+
+// awaitActive waits as `key replace` does, for at most the command's timeout. op is nil if the
+// replacement failed.
+func (in *incident) awaitActive(op *wire.Operation) error {
+	if op == nil {
+		return errors.New("the request to replace the key failed")
+	}
+	parent := in.s.Ctx
+	ctx, cancel := context.WithTimeout(parent, in.s.Timeout)
+	defer cancel()
+	in.s.Ctx = ctx
+	defer func() { in.s.Ctx = parent }()
+	return operation.FinishWith(in.s, func(*wire.Operation) error { return nil }, op, nil, wire.Activated)
 }
 
 // otherTokens returns the exposed tokens except the caller's, which a rerun needs.
