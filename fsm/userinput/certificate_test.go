@@ -235,6 +235,7 @@ func TestPrivateKey(t *testing.T) {
 		{"encrypted", "\n-----BEGIN ENCRYPTED PRIVATE KEY-----\nMAA=\n-----END ENCRYPTED PRIVATE KEY-----\n", 2, "is encrypted"},
 		{"encrypted as of old", "-----BEGIN RSA PRIVATE KEY-----\nProc-Type: 4,ENCRYPTED\nDEK-Info: AES-256-CBC,0011\n\nMAA=\n-----END RSA PRIVATE KEY-----\n", 1, "is encrypted"},
 		{"OpenSSH", "-----BEGIN OPENSSH PRIVATE KEY-----\nMAA=\n-----END OPENSSH PRIVATE KEY-----\n", 1, "ssh-keygen -p -m PKCS8"},
+		{"OpenSSH Ed25519", "-----BEGIN OPENSSH PRIVATE KEY-----\nb3BlbnNzaC1rZXktdjEAAAAAC3NzaC1lZDI1NTE5\n-----END OPENSSH PRIVATE KEY-----\n", 1, "openssl genpkey"},
 		{"a certificate", armoured(p.web), 0, "holds no private key, but a certificate"},
 	} {
 		_, err := PrivateKey("f", []byte(c.file))

@@ -1,6 +1,7 @@
 package userinput
 
 import (
+	"bytes"
 	"crypto"
 	"crypto/x509"
 	"errors"
@@ -43,6 +44,9 @@ func unreadable(name string, b Block) error {
 	switch {
 	case b.encrypted, b.Type == labelEncrypted:
 		return &Error{Name: name, Line: b.Line, Cause: "holds a private key that is encrypted", Remedy: "decrypt it into a file that only you can read: openssl pkey -in FILE -out NEW"}
+	case b.Type == "OPENSSH PRIVATE KEY" && bytes.Contains(b.DER, []byte("ssh-ed25519")): // the type is never encrypted
+		return &Error{Name: name, Line: b.Line, Cause: "holds an Ed25519 key in OpenSSH format, which not every ssh-keygen can convert",
+			Remedy: "use a PKCS#8 key; to generate one: openssl genpkey -algorithm ed25519 -out NEW"}
 	case b.Type == "OPENSSH PRIVATE KEY":
 		return &Error{Name: name, Line: b.Line, Cause: "holds a private key in OpenSSH's own form", Remedy: "convert a copy of it: ssh-keygen -p -m PKCS8 -f COPY"}
 	}

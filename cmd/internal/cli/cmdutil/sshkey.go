@@ -38,13 +38,9 @@ func (s *Session) OpenSSHKey(file string) (*sshsign.Key, error) {
 		if !s.Interactive() {
 			return nil, Usagef("cannot prompt for the passphrase of %s without a terminal: add the key to ssh-agent and pass its .pub file", file)
 		}
-		fmt.Fprintf(s.ErrOut, "passphrase for %s: ", output.Sanitize(file))
-		resume := s.PauseTimeout()
-		pass, perr := term.ReadPassword(int(s.In.(*os.File).Fd())) // Interactive has checked that it is one
-		resume()
-		fmt.Fprintln(s.ErrOut)
+		pass, perr := s.PromptPassphrase(file)
 		if perr != nil {
-			return nil, fmt.Errorf("read the passphrase: %w", perr)
+			return nil, perr
 		}
 		signer, err = ssh.ParsePrivateKeyWithPassphrase(b, pass)
 		clear(pass)
@@ -53,6 +49,22 @@ func (s *Session) OpenSSHKey(file string) (*sshsign.Key, error) {
 		return nil, fmt.Errorf("read the SSH key %s: %w; for a hardware key, add it to ssh-agent and pass its .pub file", file, err)
 	}
 	return &sshsign.Key{Signer: signer}, nil
+}
+
+// PromptPassphrase reads the passphrase of a key file from the terminal.
+func (s *Session) PromptPassphrase(file string) ([]byte, error) {
+	terminal, ok := s.In.(*os.File)
+	if !ok || !s.Interactive() {
+		return nil, Usagef("cannot prompt for the passphrase of %s: run the command in a terminal", file)
+	}
+	defer s.PauseTimeout()()
+	fmt.Fprintf(s.ErrOut, "passphrase for %s: ", output.Sanitize(file))
+	defer fmt.Fprintln(s.ErrOut)
+	pass, err := term.ReadPassword(int(terminal.Fd()))
+	if err != nil {
+		return nil, fmt.Errorf("read the passphrase: %w", err)
+	}
+	return pass, nil
 }
 
 // AgentKey returns the first of the given keys that the agent holds.

@@ -13,6 +13,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/guard"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/cmd/internal/keyfile"
 )
 
 // NewCmdRecover returns the recover command.
@@ -90,14 +91,25 @@ func runRecover(s *cmdutil.Session) error {
 
 // adminKey reads the key that begins a new epoch. It is nil with --plan.
 func adminKey(s *cmdutil.Session) (crypto.Signer, error) {
-	switch file := s.String("sign-as"); {
-	case s.Bool("plan"):
+	if s.Bool("plan") {
 		return nil, nil
-	case file == "":
-		return nil, cmdutil.Usagef("specify --sign-as with the private key of an admin's client certificate, or preview with --plan")
-	default:
-		return s.ReadPrivateKey(file)
 	}
+	name := s.String("sign-as")
+	if name == "" {
+		return nil, cmdutil.Usagef("specify --sign-as with the private key of an admin's client certificate, or preview with --plan")
+	}
+	data, err := s.ReadFile(name, keyfile.MaxSize)
+	if err != nil {
+		return nil, err
+	}
+	defer clear(data)
+	// Not s.Ctx, whose timeout could expire while the user types.
+	file, err := keyfile.Parse(s.Context.Context, name, data, func() (string, error) {
+		pass, err := s.PromptPassphrase(name)
+		defer clear(pass)
+		return string(pass), err
+	})
+	return file.Key, err
 }
 
 // errorLog is for parts of a server that a command uses.
