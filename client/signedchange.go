@@ -77,6 +77,10 @@ func (c *Client) signChange(ctx context.Context, cl *call, refusal *wire.Error) 
 			WithHint("use a client certificate, or an SSH key of %s: add it to ssh-agent or pass --sign-as FILE", refusal.Signing.Actor)
 	}
 	defer release()
+	if _, err := sshsig.ParseKey(key.PublicKey().Marshal()); err != nil {
+		return nil, wire.Errorf(wire.SignatureRequired, "cannot sign the change with a key of type %s: only P-256 and Ed25519 keys sign changes", key.PublicKey().Type()).
+			WithHint("pass another key to --sign-as; to create one, run ssh-keygen -t ed25519 -f FILE, then have an admin run chancery principal grant %s --ssh-key FILE.pub", refusal.Signing.Actor)
+	}
 	return signable, attach(cl, signable, func(statement []byte) ([]byte, error) { return sshsign.Sign(key, command.ChangeNamespace, statement) })
 }
 
