@@ -101,7 +101,7 @@ func bodyEffects(say func(string, ...any), v *state.View, body command.Body) {
 		if k == nil {
 			return
 		}
-		differences(say, "policy of "+string(k.ID), k.Policy, c.Policy)
+		differences(say, "policy of "+string(k.ID), k.Policy, c.Policy, "unset")
 		if n := len(signingNodes(v)); c.Policy.MinReady > n {
 			say("no version could be activated: min_ready asks for %d ready instances, and %d nodes sign", c.Policy.MinReady, n)
 		}
@@ -112,7 +112,7 @@ func bodyEffects(say func(string, ...any), v *state.View, body command.Body) {
 			say("the business reason of %s would be %q, now %q", k.ID, c.Reason, k.Reason)
 		}
 	case *command.SetSettings:
-		differences(say, "settings", v.Cluster().Settings, c.Settings)
+		differences(say, "settings", v.Cluster().Settings, c.Settings, "reset to its default")
 		signedChangeEffects(say, v, c.Settings)
 	case *command.AddPrincipal:
 		principalEffects(say, v.Principal(c.Principal.Name), c.Principal)
@@ -144,7 +144,7 @@ func pkiEffects(say func(string, ...any), v *state.View, body command.Body) {
 		say("issuer %s would be made below %s: whoever trusts that trusts what %s signs, for %s", c.Key.Name, c.Parent, c.Key.Name, namesText(&c.Terms.Names))
 	case *command.SetIssuer:
 		if is := v.Issuer(c.Issuer); is != nil {
-			differences(say, "issuer "+string(is.Name), is.IssuerTerms, c.Terms)
+			differences(say, "issuer "+string(is.Name), is.IssuerTerms, c.Terms, "unset")
 		}
 	case *command.BindCACert:
 		say("the instance of %s version %d on %s would issue as CN=%s: whoever trusts the CA above it trusts what it signs", c.Issuer, c.Version, nodeName(v, c.Node), c.Subject)
@@ -154,7 +154,7 @@ func pkiEffects(say func(string, ...any), v *state.View, body command.Body) {
 			newProfile(say, c)
 			return
 		}
-		differences(say, "profile "+c.Name, old.ProfileTerms, c.Terms)
+		differences(say, "profile "+c.Name, old.ProfileTerms, c.Terms, "unset")
 	case *command.DropProfile:
 		say("profile %s would end: nobody gets certificates by it, except by a built-in one of that name, which would count again", c.Name)
 	}
@@ -237,8 +237,9 @@ func grantText(grants []lifecycle.Grant) string {
 	return strings.Join(parts, " ")
 }
 
-// differences compares two rows by the field names of the API.
-func differences(say func(string, ...any), what string, old, now any) {
+// differences compares two rows by the field names of the API. omitted describes what happens to
+// a field that only the old row has.
+func differences(say func(string, ...any), what string, old, now any, omitted string) {
 	was, is := fieldsOf(old), fieldsOf(now)
 	for _, name := range slices.Sorted(maps.Keys(is)) {
 		if was[name] != is[name] {
@@ -247,7 +248,7 @@ func differences(say func(string, ...any), what string, old, now any) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(was)) {
 		if _, kept := is[name]; !kept {
-			say("%s: %s would go, now %s", what, name, was[name])
+			say("%s: %s would be %s, now %s", what, name, omitted, was[name])
 		}
 	}
 }
