@@ -254,6 +254,7 @@ groups:
 
       - alert: ChanceryUnsignedChangeRejected
         expr: max(chancery_evidence_problems{code="unsigned_change_rejected"}) > 0
+        for: 0m
         labels: {severity: critical}
         annotations:
           summary: A leader proposed a change without a valid signature, so it may be compromised.
