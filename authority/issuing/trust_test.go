@@ -122,7 +122,7 @@ func (f *fixture) forgeRecord(profile string, spki []byte) ([]byte, lifecycle.Se
 	}
 	tbs, key, profileHash := sha256.Sum256(facts.TBS), sha256.Sum256(spki), sha256.Sum256([]byte(profile))
 	item := command.IssueItem{Serial: serial, Issuer: "root", Version: 1, KID: root.KID, Profile: profile, ProfileHash: profileHash[:], TBSHash: tbs[:], SPKIHash: key[:],
-		Subject: "forged", NotBefore: facts.NotBefore, NotAfter: facts.NotAfter, DeadlineAt: f.service.now().Add(intentLife), Requester: "node:n1"}
+		Subject: "forged", NotBefore: facts.NotBefore, NotAfter: facts.NotAfter, DeadlineAt: f.service.now().Add(lifecycle.Minute), Requester: "node:n1"}
 	f.ledger.Must(f.t, &command.IssueIntents{Node: root.Node, Items: []command.IssueItem{item}})
 	if o := f.ledger.Must(f.t, &command.RecordIssued{Node: root.Node, Items: []command.IssuedItem{{Serial: serial, DER: der}}}); o.Groups[0].Code != state.OK {
 		f.t.Fatalf("record the forgery: %+v", o.Groups[0])
