@@ -29,6 +29,10 @@ import (
 	"software.sslmate.com/src/go-pkcs12"
 
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/nodesign"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -55,6 +59,7 @@ var fileFlagCases = map[string]fileFlagCase{
 	"--policy":                      {sample: "settings.json"},
 	"--public-key":                  {sample: "cert.pem"},
 	"--sig":                         {sample: "signature"},
+	"--sign-as":                     {sample: "id_ecdsa"},
 	"--signature":                   {sample: "token"},
 	"--ssh-key":                     {sample: "id_ecdsa"},
 	"--token-file":                  {sample: "token"},
@@ -145,7 +150,12 @@ func writeSamples(t *testing.T) {
 	}
 	// Only the public half of this RSA key is used, so its modulus may be any odd number.
 	transportKey := must(x509.MarshalPKIXPublicKey(&rsa.PublicKey{N: new(big.Int).SetBytes(bytes.Repeat([]byte{0xfb}, 384)), E: 65537}))
-	request := wire.Transfer{ID: "x", Key: "x", Node: "n1", PublicKey: must(x509.MarshalPKIXPublicKey(key.Public())), TransportKey: transportKey}
+	ref := command.TransferRef{Key: "x", Version: 1, Node: ledgertest.KeyedNodeID("n1"), ID: ledgertest.CKAID("transfer")}
+	var base lifecycle.StatementBase
+	announced := must(nodesign.SignBase(ledgertest.NodeKey("n1"), "cluster", base, &command.AnnounceTransportKey{TransferRef: ref, SPKI: transportKey}))
+	request := wire.Transfer{ID: ref.ID.String(), Key: "x", Version: 1, Node: "n1", NodeID: string(ref.Node),
+		PublicKey: must(x509.MarshalPKIXPublicKey(key.Public())), TransportKey: transportKey,
+		Announcement: &wire.NodeSignature{Cluster: "cluster", Digest: base.Digest[:], Signature: string(announced)}}
 	const config = "node_name = \"n1\"\ndata_dir = \"data\"\n[keystore]\nkey_file = \"seal.key\"\n" +
 		"[listen]\napi = \"127.0.0.1:1\"\npublic = \"127.0.0.1:2\"\nnode = \"127.0.0.1:3\"\ngossip = \"127.0.0.1:4\"\n"
 	for name, text := range map[string]string{
@@ -236,6 +246,14 @@ func runWithInput(t *testing.T, args []string, content []byte) (result, requests
 			return
 		}
 		w.WriteHeader(http.StatusForbidden)
+		if r.Header.Get(wire.HeaderSignature) == wire.SignatureOffer {
+			inputs := &wire.SigningInputs{Cluster: "cluster", Epoch: 1, Actor: "admin",
+				Kind: uint16(command.KindRevokePrincipal), Plan: command.Marshal(&command.RevokePrincipal{Name: "x"})}
+			if err := json.NewEncoder(w).Encode(wire.Error{Code: wire.SignatureRequired, Signing: inputs}); err != nil {
+				t.Error(err)
+			}
+			return
+		}
 		fmt.Fprint(w, `{"code":"denied","message":"denied"}`)
 	}))
 	args = slices.Concat(args, []string{"--addr", node.URL, "--request-id", "01900000-0000-7000-8000-00000000000a"})
@@ -310,6 +328,12 @@ func TestFileFlags(t *testing.T) {
 		}
 	}
 	root := newCmdRoot()
-	visit("status", root.Subcommand("status"), root.Flags)
+	for _, f := range root.Flags {
+		if f.Names()[0] == "sign-as" { // only a change opens this file
+			visit("principal revoke", root.Subcommand("principal").Subcommand("revoke"), []cmdutil.Flag{f})
+		} else {
+			visit("status", root.Subcommand("status"), []cmdutil.Flag{f})
+		}
+	}
 	walk("", root)
 }
