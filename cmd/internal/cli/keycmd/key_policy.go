@@ -81,7 +81,7 @@ func newCmdKeyPolicySet() *cmdutil.Command {
 			cmdutil.InputFile("policy", "read policy fields from `FILE` (JSON, TOML or YAML)"),
 			cmdutil.Text("owner", "change the owner to `OWNER`"),
 			cmdutil.Text("reason", "change the business reason to `TEXT`"),
-			cmdutil.StringSlice("label", "set the label `KEY=VALUE`, replacing all existing labels"),
+			cmdutil.StringSlice("label", "add the label `KEY=VALUE` and remove every existing label that you do not specify"),
 			cmdutil.Uint64("if-match", "fail unless the current policy version is `N`"),
 			cmdutil.ProposalCommentFlag(),
 			operation.FenceOrApprovalWaitFlag(),

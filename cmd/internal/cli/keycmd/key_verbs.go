@@ -77,7 +77,7 @@ func newCmdKeyActivate() *cmdutil.Command {
 			"chancery key activate ci --early --comment 'every verifier was restarted'",
 		},
 		Flags: []cmdutil.Flag{
-			versionFlag(),
+			versionFlag("the version that is waiting for activation"),
 			cmdutil.Bool("early",
 				"activate now, even if verifiers have not had time to fetch the new key; requires --comment"),
 			cmdutil.CommentFlag(),
@@ -105,7 +105,7 @@ func newCmdKeySuspend() *cmdutil.Command {
 		Summary:  "stop signing with a version until it is resumed",
 		Examples: []string{"chancery key suspend ci --comment 'odd signatures, see ticket 4711'"},
 		Flags: []cmdutil.Flag{
-			versionFlag(),
+			versionFlag("the active version"),
 			cmdutil.CommentFlag(),
 			operation.FenceWaitFlag(),
 		},
@@ -126,7 +126,7 @@ func newCmdKeyResume() *cmdutil.Command {
 		Summary:  "resume a suspended version",
 		Examples: []string{"chancery key resume ci --comment 'false alarm'"},
 		Flags: []cmdutil.Flag{
-			versionFlag(),
+			versionFlag("the suspended version"),
 			cmdutil.CommentFlag(),
 			operation.ApprovalWaitFlag(),
 			operation.BreakGlassFlag(),
@@ -149,7 +149,7 @@ func newCmdKeyDeactivate() *cmdutil.Command {
 		Description: "Existing signatures still verify for a grace period, which is set by verify_window in the key's policy.",
 		Examples:    []string{"chancery key deactivate ci --version 1"},
 		Flags: []cmdutil.Flag{
-			versionFlag(),
+			versionFlag("the active version"),
 			cmdutil.CommentFlag(),
 			operation.FenceWaitFlag(),
 		},
@@ -298,8 +298,8 @@ func lostPairs(s *cmdutil.Session, name string) (map[string]string, error) {
 	return pairs, nil
 }
 
-func versionFlag() cmdutil.Flag {
-	return cmdutil.Uint64("version", "select version `N`").DefaultText("the version in a suitable state, if there is only one")
+func versionFlag(defaultText string) cmdutil.Flag {
+	return cmdutil.Uint64("version", "select version `N`").DefaultText(defaultText)
 }
 
 func compromisedSinceFlag() cmdutil.Flag {

@@ -197,7 +197,7 @@ func newCmdRotationSkip() *cmdutil.Command {
 		},
 		Flags: []cmdutil.Flag{
 			cmdutil.Enum("gate", "stop waiting for verifiers before the rotation step `GATE`", lifecycle.Gates...).DefaultText("the step that is waiting"),
-			versionFlag(),
+			versionFlag("the version that is waiting for verifiers"),
 			cmdutil.CommentFlag().Required(),
 			operation.ApprovalWaitFlag(),
 			operation.BreakGlassFlag(),
@@ -220,7 +220,7 @@ func newCmdRotationRollback() *cmdutil.Command {
 		Summary:  "cancel a rotation before the new version starts signing",
 		Examples: []string{"chancery rotation rollback ci --comment 'verifiers reject the new key'"},
 		Flags: []cmdutil.Flag{
-			versionFlag(),
+			versionFlag("the version that is waiting for activation"),
 			cmdutil.CommentFlag().Required(),
 			operation.FenceWaitFlag(),
 		},
