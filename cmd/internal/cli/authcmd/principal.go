@@ -2,17 +2,21 @@ package authcmd
 
 import (
 	"crypto/sha256"
+	"crypto/x509"
 	"encoding/hex"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
+	"golang.org/x/crypto/ssh"
+
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/sshsig"
 	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -220,9 +224,12 @@ func namePrincipal(s *cmdutil.Session, p *wire.AddPrincipal) error {
 		p.SSHKeys = append(p.SSHKeys, lines...)
 	}
 	for _, f := range s.StringSlice("cert-of") {
-		hash, err := certHash(s, f)
+		hash, cert, err := readCertOf(s, f)
 		if err != nil {
 			return err
+		}
+		if cert != nil && !canSignChanges(cert) && !p.Take && len(p.SSHKeys) == 0 && slices.Contains(p.Roles, clusterAdmin) {
+			s.Notef("warning: the key of %s is neither P-256 nor Ed25519, so it cannot sign changes. If signed_changes is required, also run: chancery principal grant %s --ssh-key FILE", f, p.Name)
 		}
 		p.Certs = append(p.Certs, hash)
 	}
@@ -260,18 +267,28 @@ func sshKeyLines(s *cmdutil.Session, file string) ([]string, error) {
 	return out, nil
 }
 
-// certHash returns the SHA-256 of a certificate's public key. The argument is a file or the
-// hash itself.
-func certHash(s *cmdutil.Session, word string) (string, error) {
+// readCertOf returns the SHA-256 of a certificate's public key. The argument is a file, or the
+// hash itself, in which case cert is nil.
+func readCertOf(s *cmdutil.Session, word string) (hash string, cert *x509.Certificate, err error) {
 	if raw := cmdutil.DecodeHex(strings.TrimSpace(word)); len(raw) == sha256.Size {
-		return hex.EncodeToString(raw), nil
+		return hex.EncodeToString(raw), nil, nil
 	}
-	cert, err := s.ReadClientCertificate(word)
-	if err != nil {
-		return "", err
+	if cert, err = s.ReadClientCertificate(word); err != nil {
+		return "", nil, err
 	}
 	sum := sha256.Sum256(cert.RawSubjectPublicKeyInfo)
-	return hex.EncodeToString(sum[:]), nil
+	return hex.EncodeToString(sum[:]), cert, nil
+}
+
+var clusterAdmin = lifecycle.Grant{Role: lifecycle.Admin, Keys: "*"}.String()
+
+// canSignChanges has to be checked here, because the cluster receives only the hash of the key.
+func canSignChanges(cert *x509.Certificate) bool {
+	key, err := ssh.NewPublicKey(cert.PublicKey)
+	if err == nil {
+		_, err = sshsig.ParseKey(key.Marshal())
+	}
+	return err == nil
 }
 
 func grantFlags(verb string) []cmdutil.Flag {
