@@ -20,6 +20,9 @@ import (
 // OpenSSHKey opens an SSH private key file. For a public key file, it finds the key in ssh-agent.
 func (s *Session) OpenSSHKey(file string) (*sshsign.Key, error) {
 	b, err := s.ReadFile(file, MaxSSHFile)
+	if err == nil { // ReadFile does this only for a command's own flags
+		b, err = userinput.Normalize(file, b)
+	}
 	if err != nil {
 		return nil, err
 	}
