@@ -8,7 +8,7 @@ func PublicFlag() Flag {
 }
 
 // CommentFlag records a comment in the log.
-func CommentFlag() Flag { return Text("comment", "add the comment `TEXT` to the cluster's log") }
+func CommentFlag() Flag { return Text("comment", "record `TEXT` as a comment in the event log") }
 
 // ProposalCommentFlag is --comment for changes whose comment is stored only in a proposal.
 func ProposalCommentFlag() Flag {

@@ -192,5 +192,5 @@ func signAsFlag() cmdutil.Flag {
 
 func evidenceFlag() cmdutil.Flag {
 	return cmdutil.String("evidence",
-		"recover missing revocations from other nodes' backup files or data directories that you copied to `DIR`")
+		"search `DIR` for revocations to reapply; put copies of other nodes' backups or data directories there")
 }
