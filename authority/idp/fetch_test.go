@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/chancery-project/chancery/authority/idp"
@@ -28,7 +29,7 @@ func TestFetch(t *testing.T) {
 	if _, err := idp.Fetch(t.Context(), &lifecycle.IDP{Issuer: p.URL}); err == nil {
 		t.Error("a certificate by an unknown CA is accepted")
 	}
-	sent := 0
+	var sent atomic.Int32 // the handler may outlive the request
 	discovery := func(issuer, keys string) http.HandlerFunc {
 		b, err := json.Marshal(map[string]string{"issuer": issuer, "jwks_uri": keys})
 		if err != nil {
@@ -42,7 +43,7 @@ func TestFetch(t *testing.T) {
 		why    string
 	}{
 		"100 MB": {func(w http.ResponseWriter, _ *http.Request) {
-			for part := strings.Repeat(" ", 1<<20); sent < 100; sent++ {
+			for part := strings.Repeat(" ", 1<<20); sent.Load() < 100; sent.Add(1) {
 				if _, err := w.Write([]byte(part)); err != nil {
 					return
 				}
@@ -70,7 +71,7 @@ func TestFetch(t *testing.T) {
 			}
 		})
 	}
-	if sent > 20 {
-		t.Errorf("%d MB of 100 were read", sent)
+	if n := sent.Load(); n > 20 {
+		t.Errorf("%d MB of 100 were read", n)
 	}
 }
