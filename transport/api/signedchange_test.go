@@ -22,7 +22,10 @@ func TestShowChangeStatement(t *testing.T) {
 	}
 	publicKey := strings.TrimSpace(string(ssh.MarshalAuthorizedKey(signer.PublicKey())))
 	unsigned := get[wire.Operation](t, n.ask("admin", "POST", wire.PathPrincipals, wire.AddPrincipal{Name: "admin", Add: true, SSHKeys: []string{publicKey}}))
-	refused(t, n.ask("admin", "GET", wire.Path(wire.PathChangeStatement, unsigned.RequestID), nil), wire.NotFound)
+	missing := refused(t, n.ask("admin", "GET", wire.Path(wire.PathChangeStatement, unsigned.RequestID), nil), wire.NotFound)
+	if !strings.Contains(missing.Message, "not signed") {
+		t.Errorf("statement of an unsigned change: %v", missing)
+	}
 
 	requestID := unsigned.RequestID[:24] + "00000000000a" // a new ID with a recent timestamp
 	body := `{"name":"deploy","kind":"service","roles":["signer:ci"]}`
