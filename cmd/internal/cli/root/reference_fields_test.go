@@ -23,29 +23,29 @@ type documented struct{ name, text string }
 
 // fieldTexts describes the fields of key policies.
 var fieldTexts = map[string]string{
-	"rotate_every":     "Interval between automatic rotations. 0 disables them, and is the default for singleton and shared keys.",
-	"max_age":          "Age at which the active version is reported as overdue. 0 means the value of `rotate_every`.",
-	"lead":             "Pre-publication period: how long a new version is in the trust set before it signs.",
-	"verify_window":    "How long a deactivated version stays in the trust set. 0 keeps it until you remove it.",
-	"jwks_max_age":     "Maximum `Cache-Control` lifetime of the published keys.",
+	"rotate_every":     "Interval between automatic rotations. 0 disables automatic rotation. Keys with `--custody singleton` or `shared` default to 0, because verifiers may pin their public key.",
+	"max_age":          "Age at which `chancery report rotation` lists the active key version as overdue for rotation. If this field is 0, the limit is `rotate_every`.",
+	"lead":             "How long a new key version's public keys are published before the version starts signing. The delay gives verifiers time to fetch them.",
+	"verify_window":    "How long a key version's public keys stay published after the version stops signing, so that its signatures still verify. 0 means no time limit.",
+	"jwks_max_age":     "Maximum time for which verifiers may cache the published public keys (the `Cache-Control` header).",
 	"max_ttl":          "Maximum lifetime of a JWT or SSH certificate.",
 	"destroy_wait":     "Delay between `key destroy` and the erasure of the private keys.",
-	"min_ready":        "Number of nodes that must have their key pair ready before a new version can be activated. With 0, Chancery waits for every node to create its key pair; after a timeout, one key pair is enough.",
+	"min_ready":        "Number of nodes that must generate their key pair before a new key version can be activated. With 0, Chancery waits for all signing nodes. If that wait times out, Chancery continues as long as one node is ready.",
 	"publish":          "Include the public keys in `/.well-known/jwks.json`.",
 	"inputs":           "Input types that the key signs, such as `message`, `digest` and `jws`.",
-	"types":            "Allowed JWT `typ` headers, or policy OIDs for a timestamp key. The first is the default.",
-	"audiences":        "Allowed JWT `aud` claims. An empty list allows any.",
-	"issuer":           "Required JWT `iss` claim. It is added if the request omits it.",
-	"verify_one_in":    "How often a node verifies its own signature against the key's public key before returning it: 1 checks every signature, and N checks one in N.",
+	"types":            "Allowed values of the JWT `typ` header. For a timestamp key, list the allowed policy OIDs. The first value is the default.",
+	"audiences":        "Allowed JWT `aud` claims. An empty list allows any audience.",
+	"issuer":           "Required value of the JWT `iss` claim. If a request omits the claim, Chancery adds it.",
+	"verify_one_in":    "How often a node verifies a signature that it has just created, to detect a faulty key store. With 1, the node checks every signature before returning it. With N, it checks one signature in N.",
 	"strict":           "Record each signature in the cluster's replicated log before returning it to the caller.",
-	"approvals":        "Approval rules for this key. If empty, the cluster's rules apply.",
-	"allowed_callers":  "Restrict signing to principals that match these names or patterns. They still need a role that can sign.",
-	"confirm_activate": "Activate a version only after all required consumers (registered verifiers) confirm that they have loaded its public keys.",
-	"confirm_withdraw": "Allow a deactivated version to leave the trust set before `verify_window` ends. It is removed as soon as all required consumers (registered verifiers) confirm that they have dropped its public keys.",
-	"destroy_retired":  "When a rotation removes a version from the trust set, wait for `destroy_wait` and then erase the version's private keys.",
-	"require":          "Attributes that the HSM must report for each key pair: `non-extractable`, `generated-inside`. The software key store satisfies neither.",
-	"hashes":           "Hash functions allowed for submitted digests: `SHA-256`, `SHA-384`, `SHA-512`. An empty list allows all three, or only SHA-256 for PS256. Messages and JWTs always use the hash of the key's algorithm.",
-	"after_recovery":   "Set to `sign` to resume signing after a [recovery](../operations/disaster-recovery.md#lost-quorum) without `cluster confirm-recovery`. After a restore from a backup, the key cannot sign until an admin runs that command, regardless of this field.",
+	"approvals":        "Approval rules for this key. Each rule overrides the cluster's rule for the same permission.",
+	"allowed_callers":  "Allow only the users and services that match these names or patterns to sign. Each caller also needs the `signer` role.",
+	"confirm_activate": "Activate a new key version only after the registered verifiers confirm that they have loaded its public keys. Chancery waits only for verifiers with `--class required`.",
+	"confirm_withdraw": "Stop publishing an old key version as soon as the registered verifiers confirm that they no longer trust it. This can happen before `verify_window` ends. Chancery waits only for verifiers with `--class required`.",
+	"destroy_retired":  "Erase an old key version's private keys automatically after a rotation. The erasure happens `destroy_wait` after Chancery stops publishing the version.",
+	"require":          "Attributes that the HSM must report for each key pair: `non-extractable`, `generated-inside`. Nodes with the software key store cannot meet either requirement.",
+	"hashes":           "Hash functions allowed for submitted digests: `SHA-256`, `SHA-384`, `SHA-512`. An empty list allows all three, except that a PS256 key then accepts only SHA-256. When Chancery hashes a message or JWT itself, it always uses the hash function of the key's algorithm.",
+	"after_recovery":   "Set to `sign` to let the key sign immediately after a [recovery from a lost quorum](../operations/disaster-recovery.md#lost-quorum). By default, the key waits until an admin runs `cluster confirm-recovery`. After a restore from a backup, every key waits for that command.",
 }
 
 // documentedFields returns the JSON fields of the struct T with their descriptions.
@@ -96,54 +96,54 @@ func defaultText(v any) string {
 // configTexts describes the keys of the configuration file.
 var configTexts = map[string]string{
 	"node_name":                     "Name of this node. It must be unique in the cluster.",
-	"data_dir":                      "Directory for this node's log, state and identity. Each node needs its own directory.",
-	"write_ahead":                   "Sync new Raft entries to `raft/log.wal` and copy them to `raft/log.db` later. `false` writes directly to `raft/log.db`, which is slower.",
-	"region":                        "Region of this node, such as `eu-west`. The `leader_regions` and `region_urls` settings refer to it.",
-	"guard":                         "Location of the [rollback guard](../operations/backups.md#rollback-guard): `token`, `file:DIR` on another volume, or `off`. The guard detects a `data_dir` that was restored from an old copy. By default, it is stored in the PKCS#11 token if the token supports that.",
+	"data_dir":                      "Directory for this node's Raft log, data and credentials. Each node needs its own directory.",
+	"write_ahead":                   "Speed up writes with a write-ahead log. The node syncs new Raft entries to `raft/log.wal`, and copies them to `raft/log.db` later. With `false`, the node writes directly to `raft/log.db`.",
+	"region":                        "Region of this node, such as `eu-west`. Use the same region names in the cluster settings `leader_regions` and `region_urls`.",
+	"guard":                         "Where to store the [rollback guard](../operations/backups.md#rollback-guard), a record that detects when `data_dir` was restored from an old copy. Use `token` for the HSM, `file:DIR` for a directory on another volume, or `off`. The default is the HSM, if the HSM can store the record.",
 	"console":                       "Serve the [console](../guides/console.md) on the API listener.",
-	"pprof":                         "Serve the Go profiles `profile` (CPU), `heap`, `allocs` and `goroutine` under `/debug/pprof/` on the metrics listener. They contain call stacks and counts, but no memory contents.",
+	"pprof":                         "Serve the Go profiles `profile` (CPU), `heap`, `allocs` and `goroutine` under `/debug/pprof/` on the metrics listener. The profiles contain call stacks and counts, but no memory contents.",
 	"listen.api":                    "TLS listener for the command line and API clients.",
-	"listen.public":                 "Listener for public keys, CRLs, OCSP, signed key and certificate status responses, and health probes.",
+	"listen.public":                 "Listener for requests that need no credentials: public keys, CRLs, OCSP, revocation status and health probes.",
 	"listen.node":                   "Listener for Raft and other traffic between nodes.",
-	"listen.gossip":                 "TCP and UDP listener for address discovery between nodes.",
+	"listen.gossip":                 "TCP and UDP listener that nodes use to discover each other's addresses.",
 	"listen.metrics":                "Plain HTTP listener for `/metrics`, or `off`.",
 	"advertise.api":                 "Address at which clients reach `listen.api`.",
-	"advertise.public":              "Address at which verifiers reach `listen.public`. It appears in certificates unless the `public_url` cluster setting is set.",
+	"advertise.public":              "Address at which verifiers reach `listen.public`. Unless you set the cluster setting `public_url`, certificates use this address in their CRL and OCSP URLs.",
 	"advertise.node":                "Address at which other nodes reach `listen.node`.",
 	"advertise.gossip":              "Address at which other nodes reach `listen.gossip`.",
 	"tls.hosts":                     "Additional DNS names and IP addresses for the node's TLS certificate.",
-	"tls.plain_public":              "Disable TLS on the public listener. The listener then serves root certificates and public keys only to loopback clients, unless the `insecure_trust_anchors` cluster setting is on.",
-	"tls.browser_cert":              "PEM file with a certificate chain that browsers trust. The API listener presents it to clients that connect to a host name in that certificate.",
-	"tls.browser_key":               "Private key for `tls.browser_cert`. Both files are reloaded when they change.",
-	"tls.api_min_version":           "Oldest TLS version that the API listener accepts: `1.2` or `1.3`. TLS 1.2 sends client certificates unencrypted.",
+	"tls.plain_public":              "Disable TLS on the public listener. The listener then serves root certificates and public keys only to loopback clients. To serve them to all clients, turn on the cluster setting `insecure_trust_anchors`.",
+	"tls.browser_cert":              "PEM file with a certificate chain that browsers trust. If a client connects to a host name in that certificate, the API listener presents this chain instead of the node's own.",
+	"tls.browser_key":               "Private key for `tls.browser_cert`. The node reloads the key and the certificate when their files change.",
+	"tls.api_min_version":           "Oldest TLS version that the API listener accepts: `1.2` or `1.3`. With TLS 1.2, an eavesdropper can read client certificates.",
 	"trusted_proxies.api":           "IP addresses and networks of the [proxies](proxies.md) that may report a client's address to the API listener.",
 	"trusted_proxies.api_header":    "How the proxies in `trusted_proxies.api` report a client's address: `x-forwarded-for` or `proxy-protocol`.",
 	"trusted_proxies.public":        "IP addresses and networks of the proxies that may report a client's address to the public listener.",
 	"trusted_proxies.public_header": "How the proxies in `trusted_proxies.public` report a client's address: `x-forwarded-for` or `proxy-protocol`.",
-	"idp.proxy":                     "HTTP proxy for fetching the keys of identity providers, such as `http://proxy.example.com:3128`. `HTTPS_PROXY` is ignored.",
-	"idp.no_proxy":                  "Identity provider hosts that bypass `idp.proxy`: IP addresses, or DNS names including their subdomains.",
+	"idp.proxy":                     "HTTP proxy for fetching the keys of identity providers, such as `http://proxy.example.com:3128`. The node does not read `HTTPS_PROXY`.",
+	"idp.no_proxy":                  "IP addresses and DNS names of identity providers that the node contacts without `idp.proxy`. A DNS name also matches its subdomains.",
 	"cluster.name":                  "Name of the cluster that `chancery init` creates.",
 	"keystore.driver":               "`pkcs11` for an HSM, or `soft` for files encrypted with a key file or passphrase.",
 	"keystore.process":              "Where the PKCS#11 module runs. `child` uses a separate process, so that a crash in the module does not stop the node. `inside` uses the node's process.",
 	"keystore.module":               "Path to the PKCS#11 module.",
-	"keystore.token_label":          "Label of the PKCS#11 token. If several have this label, also set `token_serial`.",
-	"keystore.token_serial":         "Serial number of the PKCS#11 token. It can be used instead of the label.",
+	"keystore.token_label":          "Label of the PKCS#11 token. If several tokens have this label, also set `token_serial`.",
+	"keystore.token_serial":         "Serial number of the PKCS#11 token. You can set it instead of `token_label`.",
 	"keystore.token_uri":            "RFC 7512 URI of the PKCS#11 token. It may also specify the module and the PIN file.",
 	"keystore.pin_file":             "File that contains the PKCS#11 PIN. It must have mode 0600 or be a systemd credential.",
 	"keystore.init_args":            "Parameters for `C_Initialize`, if the PKCS#11 module needs any.",
-	"keystore.key_file":             "Encryption key for the `soft` driver, from `chancery keystore create-key-file`. It must be outside `data_dir`.",
+	"keystore.key_file":             "File with the encryption key for the `soft` driver. Create the file with `chancery keystore create-key-file`, and store it outside `data_dir`.",
 	"keystore.passphrase_file":      "File with a passphrase to use instead of `key_file`. It must be outside `data_dir`.",
-	"keystore.concurrency":          "Maximum number of concurrent key store operations. 0 chooses automatically.",
-	"keystore.queue_max":            "Maximum number of queued key store operations; further requests are rejected. 0 derives it from `concurrency`.",
+	"keystore.concurrency":          "Maximum number of concurrent key store operations. With 0, the node chooses the limit.",
+	"keystore.queue_max":            "Maximum number of operations that may wait for the key store. When the queue is full, the node rejects further requests. With 0, the limit is twice `concurrency`, but at least 64.",
 	"keystore.protect_identity":     "Encrypt the node's secrets in `data_dir` with a key from the key store. See [Identity protection](identity-protection.md).",
 	"backup.dir":                    "Directory for [backups](../operations/backups.md), outside `data_dir`. If unset, this node writes no backups.",
 	"backup.hook":                   "Command to run after a backup, for example to upload it. It runs without a shell, with the new files appended as arguments.",
-	"backup.hook_seconds":           "Timeout for the hook, in seconds. A hook that times out is stopped and retried after a minute.",
-	"limits.connections":            "Maximum number of connections to each of the API and public listeners. 0 derives it from the open file limit.",
-	"limits.requests_per_second":    "Rate limit per principal. 0 means no limit.",
+	"backup.hook_seconds":           "Timeout for `backup.hook`, in seconds. If the command times out, the node stops it and runs it again after a minute.",
+	"limits.connections":            "Maximum number of open connections. The API listener and the public listener each allow this many. With 0, the node derives the number from its open file limit.",
+	"limits.requests_per_second":    "Rate limit for each authenticated user or service. 0 means no limit.",
 	"limits.anonymous_per_second":   "Rate limit per client address on the public listener. 0 means no limit.",
-	"limits.timestamps_per_minute":  "Rate limit for timestamps per client address. Each node also limits the total for all clients to four times this value. 0 means no limit.",
-	"limits.acme_accounts_per_hour": "Rate limit for new ACME accounts without external account binding, per client address. The total for all clients is limited to four times this value. Whichever node is the leader enforces both limits, so use the same value on every node. 0 means no limit.",
+	"limits.timestamps_per_minute":  "Rate limit for timestamps per client address. All clients of a node together may request four times this number. 0 means no limit.",
+	"limits.acme_accounts_per_hour": "Maximum number of ACME accounts that one client address may register per hour without an external account binding. All clients together may register four times this number. The current leader enforces both limits, so set the same value on every node. 0 means no limit.",
 	"log.format":                    "Format of the server log on stderr: `text` or `json`.",
 	"log.level":                     "Minimum log level: `debug`, `info`, `warn` or `error`.",
 }
@@ -188,7 +188,7 @@ func configurationPage(t *testing.T) string {
 	var b strings.Builder
 	writeParagraph(&b, "# Node configuration")
 	writeParagraph(&b, "A node reads `/etc/chancery/chancery.toml`, or the file given by `--config` or "+
-		"`CHANCERY_CONFIG`. Environment variables override the file. To validate it, run `chancery "+
+		"`CHANCERY_CONFIG`. Environment variables override the file. To validate the configuration, run `chancery "+
 		"server --check-config`.")
 	writeParagraph(&b, "In the table, `listen.api` means the key `api` in the `[listen]` section. Options that apply "+
 		"to all nodes are [cluster settings](settings.md).")
@@ -224,9 +224,12 @@ func portsPage(t *testing.T) string {
 		"success, or 503 with the reason in the body. GET, HEAD and OPTIONS return the same status.")
 	markdownTable(&b, []string{"Path", "Meaning of 200"}, [][]string{
 		{inCode(wire.PathLive), "The process is running and does not need a restart."},
-		{inCode(wire.PathReady), "The node is ready for traffic. The probe fails while the node is catching up with the leader's log. It passes without a quorum, so that CRLs and public keys stay reachable. Without a quorum, a node serves a JWKS or KRL until its cache lifetime ends or the node restarts. After that, it serves them only to clients that accept outdated data by sending the header `Chancery-Consistency: stale`."},
-		{inCode(wire.PathReady + "?for=fresh"), "A quorum has recently confirmed the node's state, and the node's clock is accurate."},
+		{inCode(wire.PathReady), "The node is ready for traffic. The probe fails while the node is catching up with the leader's log. It passes even if the cluster has no quorum, so that CRLs and public keys stay reachable."},
+		{inCode(wire.PathReady + "?for=fresh"), "The node's data is up to date, as recently confirmed by a quorum. The node's clock is also accurate."},
 		{inCode(wire.PathReady + "?for=sign"), "The node can sign."}})
+	writeParagraph(&b, "If the cluster loses its quorum, a node keeps serving each JWKS and SSH revocation list (KRL) "+
+		"for that file's cache lifetime. Restarting the node ends this period early. After the period, "+
+		"a client gets the file only if it accepts outdated data with the header `Chancery-Consistency: stale`.")
 	b.WriteString("## Limits\n\n")
 	var rows [][]string
 	for _, l := range constants(t, "../../../../transport/wire/limits.go") {

@@ -165,7 +165,7 @@ func settingsPage() string {
 func policyPage(t *testing.T) string {
 	var b strings.Builder
 	writeParagraph(&b, "# Key policy")
-	writeParagraph(&b, "A key's policy controls its rotation and what it may sign. View it with `chancery key policy "+
+	writeParagraph(&b, "A key's policy controls when the key rotates and what it may sign. View the policy with `chancery key policy "+
 		"get NAME`. Set it by passing `--policy FILE` to `chancery key create` or `chancery key "+
 		"policy set`.")
 	purposes := []lifecycle.Purpose{lifecycle.ForToken, lifecycle.ForArtifact, lifecycle.ForCode, lifecycle.ForCertificate, lifecycle.ForSSH}
@@ -183,7 +183,7 @@ func policyPage(t *testing.T) string {
 		rows = append(rows, row)
 	}
 	markdownTable(&b, head, rows)
-	writeParagraph(&b, "The last five columns show the defaults for each key purpose. `assertion` keys have the same "+
+	writeParagraph(&b, "The last five columns show the defaults, which depend on the key's `--purpose`. `assertion` keys have the same "+
 		"defaults as `token` keys. Write durations as `24h` or `90d`.")
 	return b.String()
 }
@@ -211,8 +211,9 @@ func profilesPage(t *testing.T) string {
 func rolesPage() string {
 	var b strings.Builder
 	writeParagraph(&b, "# Roles and permissions")
-	writeParagraph(&b, "A principal can do only what one of its roles allows. A role applies to all keys unless it "+
-		"has a key pattern, as in `signer:ci-*`. To check your own permissions, use `chancery auth "+
+	writeParagraph(&b, "A principal (a user or service) can do only what one of its roles allows. "+
+		"By default, a role gives access to all keys. To limit a role to keys with matching names, "+
+		"add a pattern, as in `signer:ci-*`. To check your own permissions, use `chancery auth "+
 		"can-i`.")
 	head := []string{"Command", "Permission"}
 	for _, r := range lifecycle.Roles {
@@ -239,20 +240,20 @@ func rolesPage() string {
 		rows = append(rows, row)
 	}
 	markdownTable(&b, head, rows)
-	writeParagraph(&b, "*own* means that the role covers only the caller's own resources. A permitted change may "+
-		"still require [approval](../guides/approvals.md).")
+	writeParagraph(&b, "*own* means that callers can run the command only on their own tokens, "+
+		"certificates or requests. Even if a role permits a change, the change may require [approval](../guides/approvals.md).")
 	b.WriteString("## Roles limited to a key pattern\n\n" +
-		"| Permission or action | Requirement |\n" +
+		"| Action | What you need |\n" +
 		"|---|---|\n" +
-		"| `cert.read`, `consumer.read` | a role on any one key is enough to see all issuers, certificates and consumers |\n" +
-		"| `key create --issuer` | also `key.create` on the issuer |\n" +
-		"| create, import or convert to a shared key | `key.custody` on the key, and on its issuer or parent |\n" +
-		"| `key adopt`, `issuer create --object` | the `admin` role without a key pattern, because these commands can take over any existing key in the HSM |\n" +
-		"| create an issuer below a parent, or change its subject, name constraints, path length or CA lifetime | also `issuer.write` on the parent |\n" +
-		"| move an issuer, or cross-sign a root | also `issuer.write` on the new parent or the signing root |\n" +
-		"| issue a [subordinate CA certificate](profiles.md#subordinate-cas) | also `cert.issue_ca` on the issuer, which only admins have |\n" +
-		"| enable or change ACME challenges | also `token.write`, for all keys |\n" +
-		"| publish a token key whose policy sets `issuer` to an `https` URL | also `key.policy` on every other published key whose `issuer` URL has the same path |\n")
+		"| View issuers, certificates or registered verifiers | You need `cert.read` or `consumer.read` on any one key. The key pattern does not limit what you see. |\n" +
+		"| Create a key that gets a certificate from a CA (`key create --issuer`) | You need `key.create` on both the new key and the CA. |\n" +
+		"| Create or import a shared key, or convert a key to a shared key | You need `key.custody` on the key. If a CA in the cluster certifies the key, you need `key.custody` on that CA too. |\n" +
+		"| Run `key adopt` or `issuer create --object` | You need the `admin` role without a key pattern, because these commands can use any existing key in the HSM. |\n" +
+		"| Create an intermediate CA, or change its subject, name constraints, path length or lifetime | You need `issuer.write` on both that CA and its parent. |\n" +
+		"| Move a CA to a new parent, or cross-sign a root | You need `issuer.write` on both CAs: the one that signs and the one that gets the new certificate. |\n" +
+		"| Issue a [subordinate CA certificate](profiles.md#subordinate-cas) | You need both `key.sign` and `cert.issue_ca` on the issuer. Only admins have `cert.issue_ca`. |\n" +
+		"| Enable or change an issuer's ACME challenges | You need `issuer.write` on the issuer, and `token.write` from a role without a key pattern. |\n" +
+		"| Publish a JWT key whose policy sets `issuer` to an `https` URL | You need `key.policy` on every published key whose `issuer` URL has the same path. Verifiers of those keys will trust your key too. |\n")
 	return b.String()
 }
 
@@ -270,12 +271,12 @@ func errorsPage() string {
 	writeParagraph(&b, "`chancery server` has additional exit codes. Its last log line gives the cause and the next "+
 		"step.")
 	markdownTable(&b, []string{"Exit code", "Cause", "Restarted by systemd"}, [][]string{
-		{fmt.Sprint(fsm.ExitStorage), "the disk failed or stopped responding, or `protect_identity` needs a key store that is unavailable", "yes"},
-		{"75", "the node cannot catch up with the leader; on restart it rejoins with an empty state, and needs `node promote` to vote again", "yes"},
-		{fmt.Sprint(cmdutil.ExitLocked), "the PKCS#11 token rejected the PIN; each restart would use up one of the token's PIN attempts", "no"},
-		{fmt.Sprint(fsm.ExitUntrusted), "the node's state differs from the cluster's, or the node was removed", "no"}})
+		{fmt.Sprint(fsm.ExitStorage), "The disk failed or stopped responding. With `protect_identity`, this code can also mean that the key store is unavailable.", "yes"},
+		{"75", "The node cannot catch up with the leader. When the node restarts, it discards its copy of the cluster's data and rejoins. To let it vote again, run `chancery node promote`.", "yes"},
+		{fmt.Sprint(cmdutil.ExitLocked), "The HSM rejected the PIN. Correct the PIN before you restart the node, because repeated failures can lock the HSM.", "no"},
+		{fmt.Sprint(fsm.ExitUntrusted), "The node's data differs from that of the other nodes, or the node was removed from the cluster.", "no"}})
 	writeParagraph(&b, "## Error codes")
-	writeParagraph(&b, "API errors and `-o json` errors have a `code` field. If an error is retryable, the same "+
+	writeParagraph(&b, "Every API error has a `code` field. With `-o json`, the command line prints the same field. If an error is retryable, the same "+
 		"request may succeed later.")
 	rows = nil
 	for _, c := range wire.Codes {

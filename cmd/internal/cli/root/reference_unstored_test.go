@@ -12,32 +12,36 @@ import (
 // writeUnstoredSection adds the description of store = false to the profile reference.
 func writeUnstoredSection(b *strings.Builder) {
 	writeParagraph(b, "## Unstored certificates")
-	writeParagraph(b, "By default, every node stores every certificate. With `store = false`, a node issues "+
-		"a certificate without a Raft entry, which is faster and does not grow the replicated state. Put the "+
-		"field in the profile's file, or run `chancery profile set NAME --store=false`.")
-	writeParagraph(b, fmt.Sprintf("The cluster must be at state format 5, and `max_validity` must be at most %s. "+
-		"An X.509 profile may have only the extended usages `serverAuth` and `clientAuth`, and may not have the usage "+
-		"`contentCommitment`. If an approval rule covers `profile.write`, turning storage off needs approval.", lifecycle.MaxUnstoredValidity))
-	writeParagraph(b, "The node checks the caller, the names and the public key as usual. Before it signs, it writes "+
-		"the serial number, subject, names and key hash to its audit journal. `chancery audit list --key ISSUER` shows "+
-		"these records, and `chancery report signatures ISSUER` counts the certificates. While a CA key issues unstored certificates, "+
-		"it adds about one Raft entry per hour to record how long they may be valid. Chancery keeps the key and its CRL in "+
-		"service until then.")
+	writeParagraph(b, "By default, every node stores every certificate. If a profile sets `store = "+
+		"false`, nodes issue its certificates without writing them to the Raft log. Issuing is then "+
+		"faster and uses less disk space. Put the field in the profile's file, or run `chancery "+
+		"profile set NAME --store=false`.")
+	writeParagraph(b, fmt.Sprintf("To use `store = false`, the cluster must be at state format 5 "+
+		"(the version of its data schema). The profile's `max_validity` must be at most %s. In an "+
+		"X.509 profile, `extended_usage` may contain only `serverAuth` and `clientAuth`, and `usage` "+
+		"must not contain `contentCommitment`. If you have an approval rule for `profile.write`, "+
+		"setting `store = false` needs approval.", lifecycle.MaxUnstoredValidity))
+	writeParagraph(b, "A node validates a request for an unstored certificate like any other "+
+		"request. Before it signs, the node writes the serial number, subject, names and public key "+
+		"hash to its audit journal. `chancery audit list --key ISSUER` shows these records, and "+
+		"`chancery report signatures ISSUER` counts the certificates. About once an hour, the cluster "+
+		"records a time by which all unstored certificates will have expired. Chancery keeps the CA "+
+		"key and renews its CRL until that time.")
 	writeParagraph(b, "### What you give up")
 	markdownTable(b, []string{"Feature", "With `store = false`"}, [][]string{
-		{"Stopping issuance", "Revoking a caller or an issuer, restricting the profile, or reporting a key as compromised stops issuance only once every node enforces the change (it is [fenced](../guarantees.md#leases-and-fences)). Until then, a node may still issue certificates, even if the CA key's policy sets `strict`."},
+		{"Stopping issuance", "If you revoke a caller or an issuer, an unreachable node can keep issuing until its [permission to sign expires](../guarantees.md#leases-and-fences), normally within seconds. The same delay follows when you restrict the profile or report a key as compromised. Setting `strict` in the CA key's policy does not remove the delay."},
 		{"Revocation", "An admin or operator must pass the certificate's file to `cert revoke` or `ssh revoke`. You cannot revoke by serial number or with filters such as `--requester`. X.509 certificates of 24 hours or less usually have no CRL address, so most verifiers never see their revocation."},
-		{"Key compromise", "Revoking a certificate with the reason `keyCompromise` blocks new certificates for its key, but does not revoke the key's other unstored X.509 certificates. When an operator does this for an SSH certificate, the key itself is added to the revocation list."},
+		{"Key compromise", "Revoking a certificate with the reason `keyCompromise` blocks new certificates for its key, but you must revoke the key's other unstored X.509 certificates one by one. For SSH, one such revocation by an operator is enough, because it adds the public key to the revocation list."},
 		{"OCSP and `cert status`", "The status is `unknown` unless the certificate is revoked. The certificates contain no OCSP address."},
-		{"Lists, reports and plans", "`cert show` does not find the certificates, and there are no expiry warnings for them. `cert list`, `issuer affected`, `report dependents`, `principal revoke` and revocation plans leave them out, and print a note about that while any may still be valid."},
-		{"`cert renew`", "Renewal needs the caller's credentials as well as the certificate's key. If the certificate matches several profiles, choose one with `--profile`. The certificate is not renewed early when its CA is revoked."},
+		{"Lists, reports and plans", "`cert show` does not find unstored certificates, and Chancery does not warn you before they expire. They are also missing from `cert list`, `issuer affected`, `report dependents`, `principal revoke` and the `--plan` output of revocations. While any unstored certificate may be valid, these commands warn that their output is incomplete."},
+		{"`cert renew`", "To renew, the caller needs its Chancery credentials as well as the certificate's private key. If the certificate matches several profiles, choose one with `--profile`. If the certificate's CA is revoked, `cert renew --daemon` does not notice and waits for the usual renewal time."},
 		{"Retries", "Retrying with the same request ID issues another certificate."},
-		{"Key reuse", "An unstored certificate does not stop another requester from getting a certificate for the same public key."},
+		{"Key reuse", "Chancery normally refuses to certify one public key for two different requesters. This check cannot see unstored certificates."},
 		{"Records", "The only record of a certificate is in the issuing node's audit journal and in backups of that journal. There is no `cert.issued` event."},
 	})
 	writeParagraph(b, "### Certificates that are always stored")
 	b.WriteString("- Certificates ordered through ACME, because the client downloads them later.\n" +
 		"- Certificates of an issuer with `--strict-issuance`.\n" +
 		"- Renewals of a stored certificate.\n" +
-		"- Certificates whose names do not fit in one audit record, which has room for about 800 bytes of names.\n")
+		"- Certificates with more than about 800 bytes of names, because the names would not fit in one audit record.\n")
 }
