@@ -13,18 +13,18 @@ var (
 	leaderDesc    = clusterDesc("leader", "1 if this node is the Raft leader and is ready to serve requests.")
 	termDesc      = clusterDesc("term", "Current Raft term on this node.")
 	indexDesc     = clusterDesc("fsm_index", "Index of the newest Raft entry visible to reads on this node.")
-	stalenessDesc = clusterDesc("staleness_seconds", "Time since this node last knew that its copy of the cluster's data was up to date; absent until it first catches up.")
-	reachableDesc = clusterDesc("peers_reachable", "Peers that the leader reached in the last 3 s, as known to this node.")
+	stalenessDesc = clusterDesc("staleness_seconds", "Time since this node last knew that its copy of the cluster's data was up to date. The metric is absent until the node first catches up with the leader.")
+	reachableDesc = clusterDesc("peers_reachable", "Number of other nodes that were in contact with the leader in the last 3 s, according to this node's latest information.")
 	datedDesc     = clusterDesc("wall_clock_usable", "1 if this node's clock is accurate enough to sign data that contains a time, such as JWTs and certificates.")
 	waitingDesc   = clusterDesc("proposals_waiting", "Changes submitted to Raft that have not completed.")
 
-	usableDesc   = clusterDesc("lease_usable", "1 if this node has a valid signing lease.")
-	expiresDesc  = clusterDesc("lease_expires_seconds", "Time until this node's signing lease expires by its own clock; 0 without a lease.")
-	openDesc     = clusterDesc("fences_open", "Number of revocations and other restrictions that are not yet confirmed on every node.")
-	settlingDesc = clusterDesc("fences_settling", "Number of revocations and other restrictions that are enforced but not yet settled. Until one settles, clients may accept a signature that was already on its way to them.")
-	grantedDesc  = clusterDesc("leases_granted_total", "Leases that this node granted as leader.")
-	refusedDesc  = clusterDesc("leases_refused_total", "Leases that this node refused as leader.", "reason")
-	rejectedDesc = clusterDesc("lease_messages_rejected_total", "Invalid messages from other nodes that this node rejected, among those that renew signing leases or confirm that a node enforces a restriction.", "role", "reason")
+	usableDesc   = clusterDesc("lease_usable", "1 if this node has a valid lease, which is the leader's time-limited permission to sign.")
+	expiresDesc  = clusterDesc("lease_expires_seconds", "Time until this node's lease (its permission to sign, which the leader renews) expires. The value is 0 if the node has no lease.")
+	openDesc     = clusterDesc("fences_open", "Number of revocations and other restrictions that some node may not be enforcing yet.")
+	settlingDesc = clusterDesc("fences_settling", "Number of revocations and other restrictions that every node enforces, but for which an earlier signature may still be on its way to a client.")
+	grantedDesc  = clusterDesc("leases_granted_total", "Times that this node, as leader, granted or renewed a node's permission to sign (its lease).")
+	refusedDesc  = clusterDesc("leases_refused_total", "Times that this node, as leader, refused a node's request for permission to sign (a lease).", "reason")
+	rejectedDesc = clusterDesc("lease_messages_rejected_total", "Invalid messages that this node rejected in the lease protocol. The leader uses that protocol to renew each node's permission to sign.", "role", "reason")
 )
 
 func clusterDesc(name, help string, labels ...string) *prometheus.Desc {
@@ -37,7 +37,7 @@ type fenceMetrics struct{ *prometheus.HistogramVec }
 func newFenceMetrics() *fenceMetrics {
 	return &fenceMetrics{prometheus.NewHistogramVec(prometheus.HistogramOpts{
 		Name: "chancery_cluster_fence_seconds",
-		Help: "Time that a revocation or other restriction takes to reach each phase after it is logged. bounded: the leader starts waiting for the nodes to enforce it. done: every node enforces it or cannot sign. recorded: the log shows it as done. settled: clients reject earlier signatures that are still in transit.",
+		Help: "Time from committing a revocation or other restriction until each phase of its enforcement. In phase bounded, the leader starts waiting for the nodes. In phase done, every node enforces the restriction or cannot sign. In phase recorded, the leader has logged that result. In phase settled, all earlier signing requests have finished or timed out.",
 		// The buckets range from one fsync to the wait for the longest lease.
 		Buckets: []float64{.001, .0025, .005, .01, .02, .03, .04, .05, .075, .1, .25, .5, 1, 2, 4, 8, 16, 75},
 	}, []string{"phase"})}

@@ -79,8 +79,8 @@ func BackupNow(ctx context.Context, socket string) (*BackupAnswer, error) {
 type backupMetrics struct{ s *backup.Service }
 
 var (
-	backupOK     = prometheus.NewDesc("chancery_backup_ok", "1 if this node's backups are healthy; absent if it writes none.", nil, nil)
-	backupAge    = prometheus.NewDesc("chancery_backup_age_seconds", "Age of the newest backup that this node has written; absent before the first.", nil, nil)
+	backupOK     = prometheus.NewDesc("chancery_backup_ok", "1 if this node's backups are healthy. The metric is absent if the node is not set up to write backups.", nil, nil)
+	backupAge    = prometheus.NewDesc("chancery_backup_age_seconds", "Age of the newest backup that this node has written. The metric is absent until the node writes a backup.", nil, nil)
 	backupBytes  = prometheus.NewDesc("chancery_backup_size_bytes", "Size of the newest backup that this node has written.", nil, nil)
 	backupFailed = prometheus.NewDesc("chancery_backup_failed_total", "Failed backups and backup hooks on this node.", nil, nil)
 )

@@ -15,32 +15,32 @@ func (d *Daemon) registerMetrics() {
 	counter := func(name, help string, f func() float64) {
 		d.metrics.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{Namespace: "chancery", Name: name, Help: help}, f))
 	}
-	counter("signing_released_total", "Signatures that this node cleared for return to the caller, after checking again that the request was still allowed.", func() float64 { return float64(d.signer.Released.Load()) })
+	counter("signing_released_total", "Signatures that this node created and released to the caller.", func() float64 { return float64(d.signer.Released.Load()) })
 	counter("signing_withheld_total", "Signing attempts that did not return a signature.", func() float64 { return float64(d.signer.Withheld.Load()) })
 	counter("signing_expired_total", "Signatures that this node created but discarded, because the request's time limit passed before it could respond.", func() float64 { return float64(d.signer.Expired.Load()) })
-	counter("publish_statements_total", "Number of signed responses in which this node reported a key's status or listed the key's trusted versions.", func() float64 { return float64(d.attestor.Signed.Load()) })
+	counter("publish_statements_total", "Responses about a key's status or trusted versions that this node has signed.", func() float64 { return float64(d.attestor.Signed.Load()) })
 	counter("webhook_sent_total", "Events delivered to webhooks by this node.", func() float64 { return float64(d.webhooks.Sent.Load()) })
 	counter("webhook_failed_total", "Failed webhook deliveries from this node.", func() float64 { return float64(d.webhooks.Failed.Load()) })
 	gauge("webhook_failing", "Webhooks whose deliveries are failing, cluster-wide.", func() float64 { return float64(failingWebhooks(d.node.View())) })
-	gauge("publish_status_key_ok", "1 while this node has a valid certificate for signing key and certificate status responses.", func() float64 {
+	gauge("publish_status_key_ok", "1 if this node has the valid certificate that it needs to sign its responses about revocation status.", func() float64 {
 		_, _, ok := d.attestor.Ready(time.Now())
 		return one(ok)
 	})
 	gauge("provision_orphans", "Key pairs in this node's key store that no key version uses.", func() float64 { return float64(d.provision.State().Orphans) })
-	gauge("provision_missing", "Registered key pairs missing from this node's key store.", func() float64 { return float64(d.provision.State().Missing) })
-	gauge("provision_quarantined", "Key pairs that this node refuses to sign with, for example because the public key in its key store differs from the registered one.", func() float64 { return float64(len(d.provision.State().Quarantined)) })
+	gauge("provision_missing", "Key pairs that this node should have, but that are missing from its key store.", func() float64 { return float64(d.provision.State().Missing) })
+	gauge("provision_quarantined", "Key pairs that this node refuses to sign with, for example because the key store returns a different public key than the cluster recorded.", func() float64 { return float64(len(d.provision.State().Quarantined)) })
 	gauge("keystore_ok", "1 if the key store is responding.", func() float64 { return one(d.store.Health().OK) })
 	counter("keystore_restarts_total", "Restarts of the PKCS#11 module's process.", func() float64 { return float64(restarts(d.store)) })
 	gauge("disk_reserve_ok", "0 if the data_dir disk is full and the node accepts only revocations and similar restrictions.", func() float64 { return one(!d.full.Load()) })
 	gauge("disk_free_bytes", "Free space on the data_dir disk.", func() float64 { return float64(d.diskForecast().FreeBytes) })
-	gauge("disk_growth_bytes_per_day", "Sustained growth of the data_dir disk's usage, or 0 if there is none or it is not known yet.", func() float64 { return float64(d.diskForecast().BytesPerDay) })
-	gauge("disk_full_in_seconds", "Estimated time until the data_dir disk is full, or +Inf if that is more than a year or not known yet.", d.secondsUntilDiskFull)
+	gauge("disk_growth_bytes_per_day", "Long-term growth of the used space on the data_dir disk. The value is 0 if usage is not growing, or if there is no estimate yet.", func() float64 { return float64(d.diskForecast().BytesPerDay) })
+	gauge("disk_full_in_seconds", "Estimated time until the data_dir disk is full. The value is +Inf if the estimate exceeds a year, or if there is no estimate yet.", d.secondsUntilDiskFull)
 	gauge("audit_head_seq", "Sequence number of the newest audit record on disk.", func() float64 { return float64(d.journal.Head().Seq) })
 	gauge("audit_ok", "1 while the audit journal can be written.", func() float64 { return one(d.journal.CheckStorage() == nil) })
 	gauge("cluster_log_size", "Number of events in the cluster's replicated log.", func() float64 { return float64(d.node.View().Position().LogSize) })
 	d.metrics.MustRegister(d.node.Collector(), &findings{view: d.node.View, clock: time.Now}, newPKICollector(d.node, d.issuing, d.crls, d.responder),
 		&healthCollector{cluster: d.clusterHealth}, evidenceCollector{d})
-	gauge("cluster_certificate_expires_seconds", "Time until this node's certificate expires.", func() float64 {
+	gauge("cluster_certificate_expires_seconds", "Time until this node's TLS certificate expires.", func() float64 {
 		return time.Until(d.cert.Leaf().NotAfter).Seconds()
 	})
 }

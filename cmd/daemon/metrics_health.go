@@ -17,9 +17,9 @@ import (
 var (
 	custodyProblems = prometheus.NewDesc("chancery_custody_problems", "Number of key and CRL problems that chancery status reports, by problem code.", []string{"code", "severity"}, nil)
 	pkiCRLSigners   = pkiDesc("crl_signers", "Number of running nodes that can sign this CRL.", "issuer", "kid")
-	pkiCRLOutdated  = pkiDesc("crl_outdated", "1 if the CRL that this node serves does not yet reflect a revocation or a release from hold.", "issuer", "kid")
-	pkiCRLInUse     = pkiDesc("crl_in_use", "1 if the CA issues certificates, or valid certificates depend on its CRL.", "issuer", "kid")
-	pkiDeadline     = pkiDesc("reissue_deadline_seconds", "Time until verifiers reject the certificates of a CA key that no node has any more. Reissue them before then.", "issuer")
+	pkiCRLOutdated  = pkiDesc("crl_outdated", "1 if the CRL that this node serves is missing a revocation, or still lists a reinstated certificate.", "issuer", "kid")
+	pkiCRLInUse     = pkiDesc("crl_in_use", "1 if verifiers need this CRL, because its CA key is issuing certificates or has issued some that are still valid.", "issuer", "kid")
+	pkiDeadline     = pkiDesc("reissue_deadline_seconds", "Time until the last CRL of a lost CA key expires. Verifiers then reject every certificate that chains to that key, so reissue those certificates first.", "issuer")
 )
 
 // keyProblemsTTL limits how often a scrape visits every key.

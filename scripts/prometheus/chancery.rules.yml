@@ -47,7 +47,7 @@ groups:
         for: 1d
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} rotations have waited for consumers for a day."
+          summary: "{{ $value }} rotations have waited a day for registered verifiers to update their public keys."
           command: chancery rotation list
           controls: "NIST SP 800-57 Part 1 Rev. 5, 8.2.3; NIST CSF 2.0 PR.AA-04"
 
@@ -74,7 +74,7 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} keys are overdue for a review of their business reason."
+          summary: "{{ $value }} keys are overdue for their owner's confirmation that they are still needed."
           command: chancery report rotation
           controls: "OWASP NHI1:2025; NIST CSF 2.0 PR.AA-05; NIST SP 800-57 Part 1 Rev. 5, 8.3"
 
@@ -126,7 +126,7 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} keys that must be non-extractable are in an HSM that can export them."
+          summary: "{{ $value }} keys are in an HSM that can export them, although their policy forbids that."
           command: chancery status
 
       - alert: ChancerySharedKeyExposed
@@ -134,7 +134,7 @@ groups:
         for: 0m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} trusted key versions had a copy in a compromised key store."
+          summary: "{{ $value }} key versions are still trusted, although a compromised node had a copy of their private key."
           command: chancery status
 
       - alert: ChancerySharedKeyLacksHolders
@@ -169,7 +169,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: The cluster has no leader. Changes fail, and signing stops when the leases expire.
+          summary: The cluster has no leader. Changes fail, and nodes stop signing when their time-limited permission to sign expires.
           command: chancery status
 
       - alert: ChanceryNodeCannotSign
@@ -177,7 +177,7 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has no lease and cannot sign."
+          summary: "{{ $labels.instance }} cannot sign, because the leader has not renewed its permission to sign (lease)."
           command: chancery status
 
       - alert: ChanceryBackupFailed
@@ -225,7 +225,7 @@ groups:
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} nodes lack an archive file, or have replaced a damaged one."
+          summary: "{{ $value }} nodes found that an archive file of old certificates or events was missing or damaged."
           command: chancery status
 
       - alert: ChanceryCertificateRetentionBlocked
@@ -257,7 +257,7 @@ groups:
         for: 0m
         labels: {severity: critical}
         annotations:
-          summary: A leader proposed a change without a valid signature, so it may be compromised.
+          summary: A leader proposed a change without a valid signature, so that leader may be compromised.
           command: chancery status
 
       - alert: ChancerySnapshotRejected
@@ -265,7 +265,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: A node cannot catch up because the leader's snapshot has too few signatures from voters that the node trusts.
+          summary: A node cannot catch up. It rejects the leader's Raft snapshot, because too few of the voting nodes that it knows have signed the snapshot.
           command: chancery status
 
       - alert: ChanceryFenceOpen
@@ -273,7 +273,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: A revocation or other restriction is not confirmed on every node after a minute.
+          summary: A revocation or other restriction is a minute old, but some node may not be enforcing it yet.
           command: chancery status
 
       - alert: ChanceryKeyStoreDown
@@ -289,7 +289,7 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} key pairs in the partition of {{ $labels.instance }} belong to no key version."
+          summary: "{{ $value }} key pairs in the key store of {{ $labels.instance }} belong to no key version."
           command: chancery node orphans
 
       - alert: ChanceryDiskFilling
@@ -329,7 +329,7 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }} and was not renewed."
+          summary: "The TLS certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }} and was not renewed."
           command: chancery status
 
       - alert: ChanceryWebhookFailing
@@ -366,7 +366,7 @@ groups:
         for: 0m
         labels: {severity: critical}
         annotations:
-          summary: "A CRL of {{ $labels.issuer }} has expired: verifiers that check CRLs reject its certificates."
+          summary: "A CRL of {{ $labels.issuer }} has expired. Verifiers that check CRLs reject that CA's certificates."
           command: chancery issuer show {{ $labels.issuer }}
 
       - alert: ChanceryCRLWithoutSigner
@@ -374,7 +374,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "No running node can sign a CRL of {{ $labels.issuer }}. It expires in {{ $value | humanizeDuration }}."
+          summary: "No running node can sign a CRL of {{ $labels.issuer }}. The current CRL expires in {{ $value | humanizeDuration }}."
           command: chancery status
 
       - alert: ChanceryRevocationUnpublished
@@ -406,7 +406,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "A node serves an older CRL of {{ $labels.issuer }} than others do."
+          summary: "A node serves an older CRL of {{ $labels.issuer }} than the other nodes do."
           command: chancery issuer show {{ $labels.issuer }}
 
       - alert: ChanceryCACertificateExpires
@@ -430,7 +430,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} refuses many requests for certificates of {{ $labels.issuer }}, profile {{ $labels.profile }}."
+          summary: "{{ $labels.instance }} refuses many certificate requests for issuer {{ $labels.issuer }} and profile {{ $labels.profile }}."
           command: chancery audit list
 
       - alert: ChanceryOCSPTryLater
@@ -438,7 +438,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} cannot answer OCSP requests: its state is old, or it has no responder certificate."
+          summary: "{{ $labels.instance }} cannot answer OCSP requests. Its data is out of date, or it has no OCSP responder certificate."
           command: chancery status
 
       # Everything that was issued, what was replaced included: for capacity, and beside

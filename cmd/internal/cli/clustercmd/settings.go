@@ -19,32 +19,32 @@ func Settings() []Setting {
 	lease, age := defaults.SigningTerms()
 	wanLease, _ := lifecycle.Settings{Timing: lifecycle.TimingWAN}.SigningTerms()
 	return []Setting{
-		{"public_url", "base URL for CRL, OCSP and JWKS links, such as http://pki.example.com; it should route to every node", "each node's own address"},
+		{"public_url", "base URL for CRL, OCSP and JWKS links, such as http://pki.example.com. Use an address that reaches all nodes, such as a load balancer", "each node's own address"},
 		{"public_urls", "comma-separated base URLs that clients try, in order, if they cannot reach public_url",
 			"every voter's public address"},
 		{"console_url", "base URL for console links in status and events, such as https://console.example.com:7600",
 			"no links"},
 		{"lease", "how long a node may keep signing after losing contact with the leader",
 			lease.String() + ", or " + wanLease.String() + " with timing=wan"},
-		{"request_age", "time limit for a signing request; a signature that takes longer is discarded", age.String()},
-		{"timing", "preset for timeouts: local for one site, or wan for round trips of up to 300 ms between nodes", lifecycle.TimingLocal},
+		{"request_age", "time limit for a signing request. If a request takes longer, the node discards the signature", age.String()},
+		{"timing", "preset for the cluster's timeouts. Use 'local' for nodes at one site, or 'wan' for round trips of up to 300 ms between nodes", lifecycle.TimingLocal},
 		{"leader_regions", "comma-separated regions where the leader should run, in order of preference", "any region"},
-		{"region_urls", "base URL for each region, as comma-separated REGION=URL pairs; certificates list the URL of the issuing node's region first", "none"},
+		{"region_urls", "base URL for each region, as comma-separated REGION=URL pairs. A certificate's first CRL and OCSP links point to the region where it was issued", "none"},
 		{"max_token_ttl", "maximum lifetime of an API token", defaults.MaxTokenTTL.String()},
 		{"business_reason_confirm", "how often owners must confirm that their keys are still needed, from 1d to ten years",
 			defaults.BusinessReasonConfirm.String()},
 		{"checkpoint_every", "how often the nodes check that they all have the same data", defaults.CheckpointEvery.String()},
-		{"insecure_trust_anchors", "whether root certificates and public keys are also served over plain HTTP", "false"},
-		{"approvals", "rules for which changes require approval, and from whom; set with --file", "none"},
-		{"signed_changes", "whether a change that can grant more access, such as a new role, needs the caller's signature: optional or required; if required, every node rejects such a change without one", string(lifecycle.SignaturesOptional)},
-		{"break_glass", "comma-separated admins who may bypass approval; each use is logged as an event", "none"},
-		{"webhooks", "endpoints that receive events; set with --file", "none"},
+		{"insecure_trust_anchors", "whether remote clients may fetch root certificates and public keys over plain HTTP, where an attacker could replace them", "false"},
+		{"approvals", "rules that specify which changes require approval, and from whom. Set them with --file", "none"},
+		{"signed_changes", "whether callers must sign the changes that can grant more access, such as adding a role. The value is 'optional' or 'required'. With 'required', every node rejects such a change if it is unsigned", string(lifecycle.SignaturesOptional)},
+		{"break_glass", "comma-separated admins who may bypass approval rules with --break-glass. Each bypass is logged as an event", "none"},
+		{"webhooks", "endpoints that receive events. Set them with --file", "none"},
 		{"backup", "backup interval, retention and encryption recipients, such as " +
 			`'{"every": "6h", "keep": "14d", "recipients": ["age1..."]}'`, "none"},
-		{"audit_retention", "how long nodes keep audit records: at least 1d, or forever; " +
-			"a record is deleted only after it is backed up", keepForever},
-		{"certificate_retention", "how long certificates are kept after they expire: at least 1d, or forever; " +
-			"a certificate is deleted only after it is backed up", keepForever},
+		{"audit_retention", "how long nodes keep audit records: at least 1d, or forever. A record is " +
+			"deleted only after it is backed up", keepForever},
+		{"certificate_retention", "how long certificates are kept after they expire: at least 1d, or forever. A certificate is " +
+			"deleted only after it is backed up", keepForever},
 	}
 }
 
