@@ -22,9 +22,9 @@ func NewCmdAgent() *cmdutil.Command {
 			need. Specify --ssh, --pkcs11 or both. The agent logs refused requests to a file named
 			"log" in the directory that contains its sockets.
 
-			Unless the key is shared, each node has its own key pair, so the public key that PKCS#11
-			tools see can change. To always use one node's key pair, pass 'KEY?node=NAME' to
-			--pkcs11.`,
+			By default, each node signs with its own key pair. PKCS#11 tools can therefore see a
+			different public key when the agent switches nodes. To always use one node's key pair,
+			pass 'KEY?node=NAME' to --pkcs11.`,
 		Examples: []string{
 			"eval \"$(chancery agent --ssh people)\"",
 			"chancery agent --ssh people --login deploy --foreground --dir /run/user/1000/chancery",

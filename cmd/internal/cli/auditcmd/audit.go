@@ -22,7 +22,7 @@ func NewCmdAudit() *cmdutil.Command {
 		Name:        "audit",
 		Category:    cmdutil.CategoryAudit,
 		Summary:     "read and verify a node's audit journal",
-		Description: "Each node keeps its own audit log, called the audit journal. It records the requests that the node allowed or denied, and the signatures that it made.",
+		Description: "Each node keeps its own audit log, called the audit journal. The journal records the node's signatures, and the requests that the node allowed or denied.",
 		Subcommands: []*cmdutil.Command{
 			newCmdAuditList(),
 			newCmdAuditVerify(),
@@ -181,7 +181,7 @@ func newCmdAuditVerify() *cmdutil.Command {
 		Examples:    []string{"chancery audit verify --node n1"},
 		Flags: slices.Concat(journalFlags(), []cmdutil.Flag{
 			cmdutil.String("anchor",
-				"check that the journal still contains `HEAD`, the SEQ:HASH value that an earlier run printed; requires --dir"),
+				"detect deleted records by checking for `HEAD`, the SEQ:HASH value that an earlier run printed; requires --dir"),
 		}),
 		Run: verifyAudit,
 	}

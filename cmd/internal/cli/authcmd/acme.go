@@ -52,9 +52,9 @@ func newCmdACMERotateSecret() *cmdutil.Command {
 		Summary: "rotate the cluster's internal ACME secret",
 		Description: `
 			The nodes share a secret that authenticates the external account bindings, nonces and
-			orders that they give to ACME clients. By default, those created with the previous
-			secret are accepted for up to another week. If a node was compromised, add --at-once to
-			reject them immediately. Existing accounts and certificates keep working.`,
+			orders that they give to ACME clients. By default, nodes accept the previous secret for
+			up to a week. If a node was compromised, add --at-once to reject the previous secret
+			immediately. Existing accounts and certificates keep working.`,
 		Examples: []string{"chancery acme rotate-secret --at-once"},
 		Flags: []cmdutil.Flag{
 			cmdutil.Bool("at-once", "reject the old secret now, which invalidates pending orders and unused account bindings"),

@@ -94,8 +94,9 @@ func newCmdIDPAdd() *cmdutil.Command {
 		Summary: "add an identity provider",
 		Description: `
 			Adding a provider grants no access by itself. To grant access, run 'chancery principal
-			add' and list the JWT claims to match in --jwt. A file that you pass to --jwks is read
-			only once. When the provider's keys change, run this command again with --replace.`,
+			add' and list the JWT claims to match in --jwt. If you pass a file to --jwks, Chancery
+			does not watch it for updates. When the keys in that file change, run this command again
+			with --replace.`,
 		Examples: []string{
 			"chancery idp add github --issuer https://token.actions.githubusercontent.com --audience chancery",
 			"chancery idp add k8s --issuer https://kubernetes.default.svc --audience chancery --jwks k8s.jwks",

@@ -31,17 +31,17 @@ func newCmdCertRenew() *cmdutil.Command {
 		Description: `
 			The certificate's private key authenticates the request, so no other credential is
 			needed. With --renew-at or --daemon, the certificate is renewed early if a CA in its
-			chain has been revoked. It is also renewed early if one of those CAs can no longer
-			update its CRL.
+			chain has been revoked. The same happens if a CA in the chain can no longer update its
+			CRL.
 
-			If the cluster has no record of the certificate, you also need credentials with
-			permission to request the names in it. Such a certificate is never renewed early, even if
-			its CA has been revoked. The record can be missing after a restore or a CA import, or
-			because the certificate's profile has store = false.
+			The cluster may have no record of a certificate after a restore or a CA import, or if
+			the certificate's profile has store = false. To renew such a certificate, you need
+			Chancery credentials that may request its names. The command never renews such a
+			certificate early, even if its CA has been revoked.
 
 			The --exec command runs without a shell. It receives the certificate's path in the
-			environment variable CHANCERY_CERT_FILE. If it fails, the next 'chancery cert renew' runs
-			it again. With --daemon, the --exec command also runs at startup.`,
+			environment variable CHANCERY_CERT_FILE. If the --exec command fails, the next 'chancery
+			cert renew' runs it again. With --daemon, the --exec command also runs at startup.`,
 		Examples: []string{
 			"chancery cert renew db.pem --key-file db.key",
 			"chancery cert renew app.p12 --password-file pw",

@@ -51,16 +51,16 @@ func newCmdCertRevoke() *cmdutil.Command {
 			a revocation with the reason certificateHold can be undone.
 
 			The command waits until the nodes serve a CRL that lists the revoked certificates. If no
-			running node can sign the CRL, the command prints a warning and succeeds. To keep waiting
-			in that case, and fail if --timeout expires first, pass --wait=published.
+			running node can sign the CRL, the command prints a warning and succeeds. To wait for
+			the CRL even then, pass --wait=published. The command then fails if --timeout expires.
 
 			The cluster may have no record of a certificate that its CA issued, for example after a
 			restore. To revoke such a certificate, pass its FILE as an argument. This requires the
 			admin or operator role on the issuer.
 
 			When you use --file or filters, the command asks for confirmation. By default, --file
-			and filters do not select CA or OCSP responder certificates. To revoke those too, add
-			--ca-cert or select them with --profile.`,
+			and filters do not select CA or OCSP responder certificates. To revoke those
+			certificates too, add --ca-cert or select them with --profile.`,
 		Examples: []string{
 			"chancery cert revoke db.pem --reason keyCompromise",
 			"chancery cert revoke --requester web-01 --reason cessationOfOperation --plan",

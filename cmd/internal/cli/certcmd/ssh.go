@@ -122,9 +122,9 @@ func newCmdSSHRevoke() *cmdutil.Command {
 			Servers reject the certificate once they have fetched the updated revocation list.
 
 			If the cluster has no record of the certificate, Chancery revokes every certificate from
-			the same CA that has the same serial number. If the serial number is 0, Chancery instead
-			revokes every certificate from that CA with the same key ID. Both cases require the admin
-			or operator role on the CA key.`,
+			the same CA that has the same serial number. If that serial number is 0, Chancery
+			matches certificates by their key ID field instead. To revoke a certificate without a
+			record, you need the admin or operator role on the CA key.`,
 		Examples: []string{"chancery ssh revoke ~/.ssh/id_ed25519-cert.pub --reason keyCompromise"},
 		Flags: []cmdutil.Flag{
 			cmdutil.RevocationReasonFlag().Default(string(lifecycle.Unspecified)),

@@ -20,9 +20,9 @@ func newCmdNodeReapply() *cmdutil.Command {
 			changes, so leave it running.
 
 			The command copies revocations, suspensions and other restrictions from that node to the
-			cluster. Each restriction keeps its original date. The command recovers no other kind of
-			change. The command also invalidates all unused join tokens. Its output lists at most
-			1,000 changes.
+			cluster. Each restriction keeps its original date. The command does not recover other
+			changes, such as new keys. As a precaution, it invalidates all unused join tokens. Its
+			output lists at most 1,000 changes.
 
 			Afterwards, reset the node with 'chancery node rebuild'.`,
 		Examples: []string{"chancery node reapply n1 --plan", "chancery node reapply n1"},

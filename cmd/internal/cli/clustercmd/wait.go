@@ -12,9 +12,9 @@ func newCmdNodeWait() *cmdutil.Command {
 		Summary: "wait until a node is ready after starting or joining",
 		Description: `
 			A node is ready when it has caught up with the leader. If the node is being promoted to
-			voter, the promotion must also be complete. A signing node must also have checked its key
-			store and received the leader's permission to sign. These two conditions do not apply to
-			a drained or quarantined node.
+			voter, the promotion must also be complete. A signing node must also have checked its
+			key store and received the leader's permission to sign. For a drained or quarantined
+			node, the command skips the key store and signing checks.
 
 			The command connects to the node's own API address. If the node is not ready within
 			--timeout, the exit code is 3. If the node was removed or has lost all its key pairs,

@@ -87,11 +87,11 @@ func newCmdConsumerRegister() *cmdutil.Command {
 				Lenient().DefaultText("required").
 				Explain(map[string]string{
 					string(lifecycle.Required): "rotations wait until the consumer has loaded the new keys",
-					string(lifecycle.Advisory): "rotations do not wait, but the consumer is flagged as lapsed if it stops reporting its keys",
+					string(lifecycle.Advisory): "rotations do not wait, but Chancery logs an event if the consumer stops reporting its keys",
 					string(lifecycle.Observer): "rotations do not wait; the consumer only appears in reports",
 				}),
 			cmdutil.Int("expect", "make rotations wait until `N` of this verifier's machines have loaded the new keys", 0).DefaultText("1"),
-			cmdutil.String("lifetime", "require the verifier to report which keys it has loaded at least every `DURATION`; older reports do not count").DefaultText("24h"),
+			cmdutil.String("lifetime", "expire the verifier's report of its loaded keys after `DURATION`, so that it must report again").DefaultText("24h"),
 			cmdutil.OutputFile("out", "write the enrolment token to a new `FILE` with mode 0600").DefaultText("stdout"),
 			cmdutil.Bool("replace", "update an existing consumer; settings that you omit keep their current values"),
 			cmdutil.Bool("again", "update an existing consumer and create a new enrolment token"),

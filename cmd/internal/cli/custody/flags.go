@@ -29,7 +29,7 @@ func PasswordFlag() cmdutil.Flag {
 
 // ThroughHostFlag allows a plaintext key in a node's memory.
 func ThroughHostFlag() cmdutil.Flag {
-	return cmdutil.Bool("through-host", "let a node briefly hold an Ed25519 key unencrypted in memory, if its HSM cannot import the encrypted key")
+	return cmdutil.Bool("through-host", "let a node briefly hold an Ed25519 key unencrypted in memory, if its HSM cannot import the key in encrypted form")
 }
 
 // ObjectFlag selects the private key to adopt.

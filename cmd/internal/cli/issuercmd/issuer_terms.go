@@ -108,7 +108,7 @@ func newCmdIssuerSet() *cmdutil.Command {
 			cmdutil.String("crl-valid", "expire CRLs after `DURATION`, which must be at least twice --crl-every"),
 			cmdutil.Bool("shard-crl", "publish partitioned CRLs in addition to the full CRL"),
 			cmdutil.String("ocsp-valid", "expire OCSP responses after `DURATION`"),
-			cmdutil.Bool("strict-issuance", "record each certificate in the cluster before signing it, so that it can be revoked even if the node crashes"),
+			cmdutil.Bool("strict-issuance", "record each certificate before signing it, so that a node failure cannot leave an unrecorded certificate"),
 			cmdutil.String("acme",
 				"enable ACME with these comma-separated `PROFILES`; the first one is the default, and '' disables ACME").
 				Complete(cmdutil.ProfileNames),
@@ -145,7 +145,7 @@ func setIssuer(s *cmdutil.Session) error {
 func caCertificateFlags() []cmdutil.Flag {
 	return []cmdutil.Flag{
 		cmdutil.String("cn",
-			"set the CA's common name to `NAME`; if each node has its own key pair, each node's CA certificate adds its key ID to the name"),
+			"set the CA's common name to `NAME`; if each node has its own key pair, Chancery appends the pair's key ID"),
 		cmdutil.String("organization", "set the organization in the CA's subject to `NAME`"),
 		cmdutil.Int("path-len",
 			"allow at most `N` levels of CAs below this one; a new root defaults to 1, other CAs to 0", 0),

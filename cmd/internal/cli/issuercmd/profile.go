@@ -65,13 +65,13 @@ func newCmdProfileSet() *cmdutil.Command {
 		Args:    "NAME",
 		Summary: "create or replace a profile",
 		Description: `
-			With --store=false, the cluster keeps no record of the profile's certificates outside
-			the audit journal. Issuing is faster and uses less disk space, but you need a
+			With --store=false, the profile's certificates are recorded only in the audit journal of
+			the node that issues them. Issuing is faster and uses less disk space, but you need a
 			certificate's file to revoke it. If you pass --store without --file, the profile keeps
 			all its other settings.
 
-			If you pass --store or --store=false, the command by default waits until every node
-			enforces the change, as with --wait=fenced.`,
+			With --store or --store=false, --wait defaults to fenced: the command waits until every
+			node enforces the change.`,
 		Examples: []string{
 			"chancery profile show server -o toml > web.toml",
 			"chancery profile set web --file web.toml",

@@ -24,9 +24,9 @@ func newCmdIssuerCrossSign() *cmdutil.Command {
 		Summary: "cross-sign a root with another root",
 		Description: `
 			NAME is the root to cross-sign. Certificates that are issued or renewed afterwards chain
-			to both roots, so verifiers can trust either root. If NAME has an intermediate CA below
-			it, the root that you pass to --by must allow two levels of CAs below it (a path length
-			of at least 2). To undo the cross-signing, revoke the cross-certificate.`,
+			to both roots, so verifiers can trust either root. If NAME has an intermediate CA, the
+			--by root needs a path length of at least 2. To undo the cross-signing, revoke the
+			cross-certificate.`,
 		Examples: []string{"chancery issuer cross-sign corp-root --by corp-root2"},
 		Flags:    rolloverFlags(cmdutil.String("by", "sign with the root `ISSUER`")),
 		Complete: []cmdutil.Completer{cmdutil.IssuerNames},

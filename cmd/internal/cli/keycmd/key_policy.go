@@ -81,7 +81,7 @@ func newCmdKeyPolicySet() *cmdutil.Command {
 			cmdutil.InputFile("policy", "read policy fields from `FILE` (JSON, TOML or YAML)"),
 			cmdutil.Text("owner", "change the owner to `OWNER`"),
 			cmdutil.Text("reason", "change the business reason to `TEXT`"),
-			cmdutil.StringSlice("label", "add the label `KEY=VALUE` and remove every existing label that you do not specify"),
+			cmdutil.StringSlice("label", "replace all existing labels with the `KEY=VALUE` labels that you specify"),
 			cmdutil.Uint64("if-match", "fail unless the current policy version is `N`"),
 			cmdutil.ProposalCommentFlag(),
 			operation.FenceOrApprovalWaitFlag(),

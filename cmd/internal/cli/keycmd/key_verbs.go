@@ -21,9 +21,9 @@ func newCmdKeyRotate() *cmdutil.Command {
 			The new version is published first, so that verifiers can load it. It starts signing
 			after a delay, which is set by the "lead" field of the key's policy.
 
-			To give every node the same key pair from now on, pass --custody=shared. You can also
-			use --custody=shared on a key that is already shared, to change its --escrow or --node
-			settings.`,
+			To give every node the same key pair from now on, pass --custody=shared. To change the
+			--escrow or --node settings of a key that is already shared, pass --custody=shared with
+			the new settings.`,
 		Examples: []string{
 			"chancery key rotate ci",
 			"chancery key rotate ci --wait active --timeout 2h",
@@ -31,11 +31,11 @@ func newCmdKeyRotate() *cmdutil.Command {
 		},
 		Flags: append([]cmdutil.Flag{
 			cmdutil.Bool("from-keystores",
-				"recover a version that is missing after a restore from an older backup, using its key pairs in the nodes' HSMs"),
+				"recover a key version that the restored backup lacks, from the key pairs in the nodes' HSMs"),
 			cmdutil.CommentFlag(),
 			operation.WaitFlag(wire.Committed, wire.Prepared, wire.Published, wire.Activated).Default(wire.Prepared),
 			operation.BreakGlassFlag(),
-			cmdutil.Enum("custody", "switch to custody `MODE`, so that all nodes use one key pair from the new version on", lifecycle.Shared),
+			cmdutil.Enum("custody", "give every node the same key pair for the new version, by switching to `MODE`", lifecycle.Shared),
 			custody.HoldersFlag(),
 		}, custody.EscrowFlags()...),
 		Complete: []cmdutil.Completer{cmdutil.KeyNames},
@@ -212,9 +212,9 @@ func newCmdKeyRevoke() *cmdutil.Command {
 			Only a revocation with the reason certificateHold can be undone. Use --plan to preview
 			the effects of a revocation.
 
-			If the reason is a compromise, existing signatures stop verifying immediately. With any
-			other reason, they still verify for a grace period. That period is set by verify_window
-			in the key's policy.`,
+			If the reason is keyCompromise, cACompromise or aACompromise, existing signatures stop
+			verifying immediately. With any other reason, they still verify for a grace period. That
+			period is set by verify_window in the key's policy.`,
 		Examples: []string{
 			"chancery key revoke ci --reason keyCompromise --comment 'laptop stolen'",
 			"chancery key revoke ci --reason keyCompromise --plan",

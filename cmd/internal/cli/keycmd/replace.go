@@ -23,7 +23,7 @@ func newCmdKeyReplace() *cmdutil.Command {
 			cmdutil.Bool("emergency",
 				"activate the new version without waiting for verifiers or unreachable nodes (required)"),
 			cmdutil.RevocationReasonFlag().Required(),
-			cmdutil.Uint64Slice("version", "replace only the existing version `N`, and do not revoke the others").DefaultText("all versions"),
+			cmdutil.Uint64Slice("version", "revoke only the existing version `N`").DefaultText("all versions"),
 			compromisedSinceFlag(),
 			distrustFlag(),
 			confirmFlag(),

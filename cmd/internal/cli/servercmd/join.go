@@ -61,9 +61,9 @@ func NewCmdNodeRebuild() *cmdutil.Command {
 		Name:    "rebuild",
 		Summary: "reset the data of the stopped node on this machine",
 		Description: `
-			Select the node with --config or CHANCERY_CONFIG. You can then omit NAME. The command
-			moves the node's Raft log and state into a separate directory. The node keeps its identity, keys and audit
-			journal.`,
+			If you select the node with --config or CHANCERY_CONFIG, you can omit NAME. The command
+			moves the node's Raft log and state into a separate directory. The node keeps its
+			identity, keys and audit journal.`,
 		Examples: []string{"sudo chancery node rebuild --config /etc/chancery/chancery.toml"},
 		Flags: []cmdutil.Flag{
 			configFlag(),

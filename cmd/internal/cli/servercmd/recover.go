@@ -33,8 +33,8 @@ func NewCmdRecover() *cmdutil.Command {
 			configFlag(),
 			cmdutil.String("gone", "remove these comma-separated `NODES`, which must be all nodes except this one"),
 			cmdutil.String("others-stopped",
-				"state that all other nodes had stopped by `TIME`, to the second, such as 2026-12-18T09:30:15Z; "+
-					"signing resumes immediately if this node cannot have missed a key revocation before then"),
+				"declare that all other nodes had stopped by `TIME` (to the second), such as 2026-12-18T09:30:15Z; if this "+
+					"node was in contact with the leader until then, signing resumes immediately"),
 			signAsFlag(),
 			evidenceFlag(),
 			cmdutil.IdentityFlag(),

@@ -29,9 +29,9 @@ func NewCmdSign() *cmdutil.Command {
 		Category: cmdutil.CategoryKeys,
 		Summary:  "sign a file or a digest",
 		Description: `
-			The signature covers exactly the input bytes, with no added prefix. By default, the
-			signature is printed as base64. With --out, an ECDSA signature is written as DER, and
-			other signatures as raw bytes.`,
+			Chancery signs exactly the input bytes, and adds no prefix to them. By default, the
+			signature is printed as base64. With --out, the command writes a binary file: DER for
+			ECDSA keys, and raw bytes for other keys.`,
 		Examples: []string{
 			"chancery sign ci --in hello.txt --out hello.sig",
 			"tar c src | chancery sign ci --in - --out src.sig",
