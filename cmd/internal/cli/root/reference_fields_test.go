@@ -39,13 +39,13 @@ var fieldTexts = map[string]string{
 	"verify_one_in":    "How often a node verifies a signature that it has just created, to detect a faulty key store. With 1, the node checks every signature before returning it. With N, it checks one signature in N.",
 	"strict":           "Record each signature in the cluster's replicated log before returning it to the caller.",
 	"approvals":        "Approval rules for this key. Each rule overrides the cluster's rule for the same permission.",
-	"allowed_callers":  "Allow only the users and services that match these names or patterns to sign. Each caller also needs the `signer` role.",
+	"allowed_callers":  "Users and services that may sign with the key, as names or patterns. An empty list allows any caller. In both cases, the caller needs the `signer` role.",
 	"confirm_activate": "Activate a new key version only after the registered verifiers confirm that they have loaded its public keys. Chancery waits only for verifiers with `--class required`.",
 	"confirm_withdraw": "Stop publishing an old key version as soon as the registered verifiers confirm that they no longer trust it. This can happen before `verify_window` ends. Chancery waits only for verifiers with `--class required`.",
-	"destroy_retired":  "Erase an old key version's private keys automatically after a rotation. The erasure happens `destroy_wait` after Chancery stops publishing the version.",
+	"destroy_retired":  "Erase an old key version's private keys automatically after a rotation. Once the version is no longer published, Chancery waits for `destroy_wait` and then erases the keys.",
 	"require":          "Attributes that the HSM must report for each key pair: `non-extractable`, `generated-inside`. Nodes with the software key store cannot meet either requirement.",
 	"hashes":           "Hash functions allowed for submitted digests: `SHA-256`, `SHA-384`, `SHA-512`. An empty list allows all three, except that a PS256 key then accepts only SHA-256. When Chancery hashes a message or JWT itself, it always uses the hash function of the key's algorithm.",
-	"after_recovery":   "Set to `sign` to let the key sign immediately after a [recovery from a lost quorum](../operations/disaster-recovery.md#lost-quorum). By default, the key waits until an admin runs `cluster confirm-recovery`. After a restore from a backup, every key waits for that command.",
+	"after_recovery":   "Set to `sign` to let the key sign immediately after a [recovery from a lost quorum](../operations/disaster-recovery.md#lost-quorum). By default, the key waits until an admin runs `cluster confirm-recovery`. This field has no effect after a restore from a backup.",
 }
 
 // documentedFields returns the JSON fields of the struct T with their descriptions.
