@@ -8,11 +8,19 @@
 ARG BASE=docker.io/library/debian:bookworm-slim
 FROM ${BASE}
 
-# dpkg needs no network: the base has what the package depends on.
-RUN --mount=type=bind,target=/package dpkg --install /package/chancery_*.deb \
+# Identity providers and AWS KMS need the public root certificates. The base image of
+# `make package` has them already, so that build needs no network.
+RUN [ -f /etc/ssl/certs/ca-certificates.crt ] \
+ || { apt-get update && apt-get install -y --no-install-recommends adduser ca-certificates && rm -rf /var/lib/apt/lists/*; }
+
+# The IDs are fixed because volumes, the Helm chart and the Compose file depend on them.
+RUN --mount=type=bind,target=/package addgroup --system --gid 101 chancery \
+ && adduser --system --uid 100 --gid 101 --home /var/lib/chancery --no-create-home chancery \
+ && dpkg --install /package/chancery_*_"$(dpkg --print-architecture)".deb \
+ && install -d -m 0700 -o chancery -g chancery /var/backups/chancery \
  && rm -rf /var/log/* /var/cache/* /var/lib/dpkg/*-old /etc/*-
 
-USER chancery
+USER 100:101
 WORKDIR /var/lib/chancery
 VOLUME /var/lib/chancery
 # API, verifiers, other nodes, gossip
