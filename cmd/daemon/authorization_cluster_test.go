@@ -88,6 +88,7 @@ func (n authzNode) id() lifecycle.NodeID { return n.node.NodeID() }
 func authzConfig(t *testing.T, name string) Config {
 	c := configure(t, name)
 	c.TLS.PlainPublic, c.Log.Level, c.Backup.Dir = false, "error", t.TempDir()
+	c.Cluster.SecretFile = writeTemp(t, testClusterSecret)
 	return c
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/authority"
+	"github.com/chancery-project/chancery/cmd/internal/bootstrap"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -20,6 +21,18 @@ func (f *peerFixture) joinMatrix() matrix {
 		{"GET /standing/v1", asAnonymous, expect{allowed: asAnonymous}, func(t *testing.T, _ callerSet) response {
 			status := must(caller{}.RemovalStatus(t.Context(), f.n1.id(), f.n1.config.Advertise.Node, f.nodes[asRemovedNode].id()))(t)
 			return response{allowed, toJSON(t, status)}.showing(`"removed":true`)
+		}},
+		{"POST /bootstrap/v1", asAnonymous | asOwner, expect{allowed: asOwner}, func(t *testing.T, c callerSet) response {
+			content := bootstrap.NewSecretFile()
+			if c == asOwner {
+				content = []byte(testClusterSecret)
+			}
+			secret := must(bootstrap.ParseSecret("secret", content))(t)
+			r := bootstrap.Query(t.Context(), secret, bootstrap.Peers{canonical(f.n1.config.Advertise.Node)}, bootstrap.Request{})[0]
+			if r.Err != nil {
+				return errorMessages{unauthenticated: {"a different secret"}}.classify(r.Err.Error())
+			}
+			return response{allowed, toJSON(t, r.Status)}.showing(`"state":"member"`)
 		}},
 		{"POST /join/v1", callers, expect{allowed: asOwner, "spent": asRevokedToken}, func(t *testing.T, c callerSet) response {
 			token := f.newJoinToken(t)

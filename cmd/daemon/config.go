@@ -76,11 +76,6 @@ type TLS struct {
 	APIMinVersion string `toml:"api_min_version"` // "1.2" or "1.3"
 }
 
-// Cluster describes the cluster that this node founds.
-type Cluster struct {
-	Name string `toml:"name"`
-}
-
 // KeyStore configures the key store with this node's private keys.
 type KeyStore struct {
 	Driver         string `toml:"driver"`
@@ -179,6 +174,9 @@ func LoadConfig(path string, environ []string) (Config, error) {
 		return c, fmt.Errorf("read the configuration: %w", err)
 	}
 	c.absolute(base)
+	if err := c.applyPeerDefaults(); err != nil {
+		return c, err
+	}
 	return c, c.check()
 }
 
@@ -196,7 +194,8 @@ func (c *Config) spell() {
 
 // absolute resolves relative paths from the directory of the file.
 func (c *Config) absolute(base string) {
-	for _, p := range []*string{&c.DataDir, &c.KeyStore.PINFile, &c.KeyStore.KeyFile, &c.KeyStore.PassphraseFile, &c.TLS.BrowserCert, &c.TLS.BrowserKey, &c.Backup.Dir} {
+	for _, p := range []*string{&c.DataDir, &c.KeyStore.PINFile, &c.KeyStore.KeyFile, &c.KeyStore.PassphraseFile, &c.TLS.BrowserCert, &c.TLS.BrowserKey, &c.Backup.Dir,
+		&c.Cluster.SecretFile, &c.Cluster.AdminCert, &c.Cluster.JoinTokenFile} {
 		if *p != "" && !filepath.IsAbs(*p) {
 			*p = filepath.Join(base, *p)
 		}
@@ -316,7 +315,7 @@ func (c *Config) check() error {
 		if err != nil {
 			return fmt.Errorf("advertise.%s: %w", a.key, err)
 		}
-		if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
+		if unspecified(host) {
 			return fmt.Errorf("advertise.%s is missing: others cannot reach %q; write the host they use, for example %s%s", a.key, *a.adv, c.NodeName, *a.adv)
 		}
 	}

@@ -51,9 +51,7 @@ func Init(ctx context.Context, c Config, adminOut, version string, log *slog.Log
 	if err := sudo.AsCaller(func() error { return checkAdminOut(adminOut) }); err != nil {
 		return "", err
 	}
-	var raw [16]byte
-	rand.Read(raw[:]) // never fails: crypto/rand ends the process instead
-	clusterID = hex.EncodeToString(raw[:])
+	clusterID = newClusterID()
 	now := time.Now()
 	p, err := newNodeFiles(c, clusterID, now)
 	if err != nil {
@@ -64,24 +62,42 @@ func Init(ctx context.Context, c Config, adminOut, version string, log *slog.Log
 	if err != nil {
 		return "", err
 	}
-	genesis := &command.Init{ClusterID: clusterID, Name: c.Cluster.Name, Node: p.record(c, version), Settings: lifecycle.DefaultSettings(), Format: command.MaxFormat,
-		Admin: command.PrincipalRecord{Name: AdminName, Kind: lifecycle.Person, Certs: []string{identity.SPKIHashOf(admin)},
-			Grants: []lifecycle.Grant{{Role: lifecycle.Admin, Keys: "*"}, {Role: lifecycle.Operator, Keys: "*"}, {Role: lifecycle.Signer, Keys: "*"}, {Role: lifecycle.Auditor, Keys: "*"}}}}
-	if err := commitGenesis(ctx, c, p, genesis, log); err != nil {
+	if err := commitGenesis(ctx, c, p, log, newGenesis(c, p, clusterID, version, admin)); err != nil {
 		return "", fmt.Errorf("found a cluster: %w", err)
 	}
 	bundle, err := identity.NewBundle(p.ca.Certificate())
 	if err != nil {
 		return "", err
 	}
-	leaf, err := p.ca.IssueNode(p.key.Public(), c.hosts(), now)
-	if err != nil {
-		return "", err
-	}
 	if err := sudo.AsCaller(func() error { return writeAdmin(adminOut, bundle, admin, key) }); err != nil {
 		return "", err
 	}
-	return clusterID, p.finish(leaf, bundle, [][]byte{keyring.NewKey()}, membership{ClusterID: clusterID, ClusterName: c.Cluster.Name, NodeName: c.NodeName})
+	return clusterID, p.finishInit(c, clusterID)
+}
+
+func newClusterID() string {
+	var raw [16]byte
+	rand.Read(raw[:]) // never fails: crypto/rand ends the process instead
+	return hex.EncodeToString(raw[:])
+}
+
+func newGenesis(c Config, p *nodeFiles, clusterID, version string, admin *x509.Certificate) *command.Init {
+	return &command.Init{ClusterID: clusterID, Name: c.Cluster.Name, Node: p.record(c, version), Settings: lifecycle.DefaultSettings(), Format: command.MaxFormat,
+		Admin: command.PrincipalRecord{Name: AdminName, Kind: lifecycle.Person, Certs: []string{identity.SPKIHashOf(admin)},
+			Grants: []lifecycle.Grant{{Role: lifecycle.Admin, Keys: "*"}, {Role: lifecycle.Operator, Keys: "*"}, {Role: lifecycle.Signer, Keys: "*"}, {Role: lifecycle.Auditor, Keys: "*"}}}}
+}
+
+// finishInit issues the first node's certificate and makes the directory a member.
+func (p *nodeFiles) finishInit(c Config, clusterID string) error {
+	bundle, err := identity.NewBundle(p.ca.Certificate())
+	if err != nil {
+		return err
+	}
+	leaf, err := p.ca.IssueNode(p.key.Public(), c.hosts(), time.Now())
+	if err != nil {
+		return err
+	}
+	return p.finish(leaf, bundle, [][]byte{keyring.NewKey()}, membership{ClusterID: clusterID, ClusterName: c.Cluster.Name, NodeName: c.NodeName})
 }
 
 func newAdmin(ca *identity.Authority, now time.Time) (*x509.Certificate, *ecdsa.PrivateKey, error) {
@@ -93,8 +109,8 @@ func newAdmin(ca *identity.Authority, now time.Time) (*x509.Certificate, *ecdsa.
 	return cert, key, err
 }
 
-// commitGenesis starts a Raft cluster with this one server and commits the first entry.
-func commitGenesis(ctx context.Context, c Config, p *nodeFiles, genesis *command.Init, log *slog.Logger) (err error) {
+// commitGenesis starts a Raft cluster with this one server and commits the first entries.
+func commitGenesis(ctx context.Context, c Config, p *nodeFiles, log *slog.Logger, genesis *command.Init, more ...command.Body) (err error) {
 	node, err := cluster.Start(cluster.Config{ID: p.key.NodeID(), Dir: p.dir, Address: c.Advertise.Node, SyncBolt: !c.WriteAhead, Logger: log, Elapsed: elapsed,
 		Streams: cluster.Streams{Listener: newClosedListener(), Identify: func(net.Conn) lifecycle.NodeID { return "" },
 			Dial: func(string, lifecycle.NodeID, time.Duration) (net.Conn, error) {
@@ -114,11 +130,16 @@ func commitGenesis(ctx context.Context, c Config, p *nodeFiles, genesis *command
 			return ctx.Err()
 		}
 	}
-	o, err := node.Propose(ctx, &command.Command{Body: genesis, Header: command.Header{At: lifecycle.Instant(time.Now().UnixMilli()), Actor: "init", Node: p.key.NodeID()}})
-	if err != nil {
-		return err
+	for _, body := range append([]command.Body{genesis}, more...) {
+		o, err := node.Propose(ctx, &command.Command{Body: body, Header: command.Header{At: lifecycle.Instant(time.Now().UnixMilli()), Actor: "init", Node: p.key.NodeID()}})
+		if err != nil {
+			return err
+		}
+		if !o.OK() {
+			return o.Err()
+		}
 	}
-	return o.Err()
+	return nil
 }
 
 // elapsed reads the clock for leases.

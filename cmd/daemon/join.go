@@ -21,6 +21,7 @@ import (
 	"github.com/chancery-project/chancery/cluster/identity"
 	"github.com/chancery-project/chancery/cluster/keyring"
 	"github.com/chancery-project/chancery/cluster/nodecert"
+	"github.com/chancery-project/chancery/cmd/internal/bootstrap"
 	"github.com/chancery-project/chancery/cmd/internal/sudo"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger"
@@ -91,6 +92,10 @@ func Join(ctx context.Context, c Config, r JoinRequest) (w Welcome, err error) {
 		return w, fmt.Errorf("join: the data directory %s belongs to a cluster already. If this node has just joined, start it. "+
 			"To join again after a recovery or removal, stop the node, move the directory aside and retry with the same join token", c.DataDir)
 	}
+	return joinWithToken(ctx, c, t, r.Version)
+}
+
+func joinWithToken(ctx context.Context, c Config, t authority.JoinToken, version string) (w Welcome, err error) {
 	p, err := newNodeFiles(c, t.Cluster, time.Now())
 	if err != nil {
 		return w, fmt.Errorf("join: %w", err)
@@ -100,7 +105,7 @@ func Join(ctx context.Context, c Config, r JoinRequest) (w Welcome, err error) {
 	if err != nil {
 		return w, fmt.Errorf("join: %w", err)
 	}
-	req := joinRequest{TokenID: t.ID, Node: p.record(c, r.Version), SPKI: spki}
+	req := joinRequest{TokenID: t.ID, Node: p.record(c, version), SPKI: spki}
 	req.Proof = t.Proof(req.Node)
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
@@ -200,6 +205,7 @@ func pinned(chain []*x509.Certificate, t authority.JoinToken) error {
 
 // joinHandler serves the join protocol.
 type joinHandler struct {
+	config  Config
 	service *authority.Service
 	node    *cluster.Node
 	files   *nodeFiles
@@ -209,8 +215,14 @@ type joinHandler struct {
 }
 
 var joinRoutes = map[string]func(*joinHandler, http.ResponseWriter, *http.Request){
-	"GET " + standingPath: (*joinHandler).serveRemovalStatus,
-	"POST " + joinPath:    (*joinHandler).serveJoin,
+	"GET " + standingPath:    (*joinHandler).serveRemovalStatus,
+	"POST " + joinPath:       (*joinHandler).serveJoin,
+	"POST " + bootstrap.Path: (*joinHandler).serveBootstrap,
+}
+
+func newJoinServer(h http.Handler, log *slog.Logger) *http.Server {
+	return &http.Server{Handler: h, ConnContext: bootstrap.ConnContext, ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 10 * time.Second,
+		MaxHeaderBytes: 8 << 10, ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug)}
 }
 
 func (d *joinHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {

@@ -41,7 +41,7 @@ type membership struct {
 
 const membershipFile = "membership.json"
 
-var errNotMember = errors.New("the data directory belongs to no cluster yet: run `chancery init` for a new cluster, or `chancery join` with a token from `chancery node token`; a node that lost its disk and kept its HSM gets its place back with one from `chancery node token --adopt NAME`")
+var errNotMember = errors.New("the data directory belongs to no cluster yet: run `chancery init` or set cluster.peers for a new cluster, or run `chancery join` with a token from `chancery node token`; a node that lost its disk and kept its HSM gets its place back with one from `chancery node token --adopt NAME`")
 
 // openNodeFiles locks the directory of a member and loads its identity, for an offline command.
 func openNodeFiles(c Config) (*nodeFiles, error) {

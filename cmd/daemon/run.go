@@ -11,7 +11,6 @@ import (
 	"runtime"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
@@ -126,6 +125,9 @@ func Run(ctx context.Context, c Config, version string, ready func(*Daemon)) err
 	d := &Daemon{config: c, version: version, log: log, metrics: prometheus.NewRegistry(), sets: new(publish.Cache), attestor: publish.NewAttestor(), failed: make(chan error, 8)}
 	d.metrics.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	if err := d.start(ctx); err != nil {
+		if d.files == nil && errors.Is(err, context.Canceled) {
+			return nil // stopped while it waited for a cluster
+		}
 		return errors.Join(err, d.stop(false))
 	}
 	log.Info("serving", "api", c.Listen.API, "public", c.Listen.Public, "version", version)
@@ -140,7 +142,7 @@ func Run(ctx context.Context, c Config, version string, ready func(*Daemon)) err
 }
 
 func (d *Daemon) start(ctx context.Context) (err error) {
-	if d.files, err = lockNodeFiles(d.config); err != nil {
+	if d.files, err = d.lockDataDir(ctx); err != nil {
 		return err
 	}
 	d.archive = archive.Beside(d.files.dir.State())
@@ -204,8 +206,7 @@ func (d *Daemon) startPeers() error {
 	serveArchive(d.peers, d.archiver.Load())
 	serveConsumers(d.peers, d.signer, d.consumers)
 	d.serve("peers", func() error { return d.peers.Serve(d.mux.Listener(tlsmux.Peer)) })
-	door := &http.Server{Handler: &joinHandler{d.service, d.node, d.files, d.ring, d.issuer, d.log}, ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 10 * time.Second,
-		MaxHeaderBytes: 8 << 10, ErrorLog: slog.NewLogLogger(d.log.Handler(), slog.LevelDebug)}
+	door := newJoinServer(&joinHandler{d.config, d.service, d.node, d.files, d.ring, d.issuer, d.log}, d.log)
 	d.serve("joiners", func() error {
 		if err := door.Serve(d.mux.Listener(tlsmux.Join)); !errors.Is(err, net.ErrClosed) {
 			return err

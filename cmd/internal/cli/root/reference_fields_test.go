@@ -122,7 +122,11 @@ var configTexts = map[string]string{
 	"trusted_proxies.public_header": "How the proxies in `trusted_proxies.public` report a client's address: `x-forwarded-for` or `proxy-protocol`.",
 	"idp.proxy":                     "HTTP proxy for fetching the keys of identity providers, such as `http://proxy.example.com:3128`. The node does not read `HTTPS_PROXY`.",
 	"idp.no_proxy":                  "IP addresses and DNS names of identity providers that the node contacts without `idp.proxy`. A DNS name also matches its subdomains.",
-	"cluster.name":                  "Name of the cluster that `chancery init` creates.",
+	"cluster.name":                  "Name that the cluster gets when it is created.",
+	"cluster.peers":                 "Node addresses (`host:port`) of the nodes that [form the cluster](bootstrap.md) on their first start. List an odd number of nodes, in the same order everywhere.",
+	"cluster.secret_file":           "File with a secret of at least 32 bytes. The nodes in `cluster.peers` use it to authenticate each other while they form the cluster.",
+	"cluster.admin_cert":            "File with the client certificate of the new cluster's first admin. The certificate may be self-signed.",
+	"cluster.join_token_file":       "File from which a node with an empty data directory reads a join token. The server waits until the file exists.",
 	"keystore.driver":               "`pkcs11` for an HSM, or `soft` for files encrypted with a key file or passphrase.",
 	"keystore.process":              "Where the PKCS#11 module runs. `child` uses a separate process, so that a crash in the module does not stop the node. `inside` uses the node's process.",
 	"keystore.module":               "Path to the PKCS#11 module.",
@@ -179,7 +183,7 @@ func configurationPage(t *testing.T) string {
 				normal = "" // they were given
 			}
 			if strings.HasPrefix(name, "advertise.") {
-				normal = "the listen address, if it includes a host"
+				normal = "the listen address if it includes a host, or else this node's host in `cluster.peers`"
 			}
 			rows = append(rows, []string{inCode(name), "`CHANCERY_" + strings.ToUpper(strings.ReplaceAll(name, ".", "_")) + "`", configTexts[name], normal})
 		}
