@@ -160,8 +160,8 @@ seeded-faults: deps ## each error that we can put into our own code must be caug
 	CHANCERY_INTEGRATION=full go test -tags extended -count=1 -v -timeout 60m -run 'TestSeededFaults$$' ./integration
 
 .PHONY: kills
-kills: deps ## nodes killed at every step of a rotation, of issuing, of revoking and of CRLs
-	CHANCERY_INTEGRATION=full go test -tags extended -count=1 -v -timeout 60m -run 'Test(RotationLeader|Issue)Killed$$' ./integration
+kills: deps ## nodes killed at every step of bootstrap, of a rotation, of issuing, of revoking and of CRLs
+	CHANCERY_INTEGRATION=full go test -tags extended -count=1 -v -timeout 60m -run 'Test((RotationLeader|Issue)Killed|Bootstrap)$$' ./integration
 
 .PHONY: upgrade
 upgrade: deps ## upgrade and downgrade each release under load and kills, then require signed changes

@@ -2,7 +2,6 @@ package authcmd
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"path/filepath"
 	"strings"
@@ -13,18 +12,6 @@ import (
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/osfile"
 )
-
-func saveContexts(all config.Contexts) error {
-	dir, err := config.Dir()
-	if err != nil {
-		return err
-	}
-	b, err := json.MarshalIndent(all, "", "  ")
-	if err != nil {
-		return fmt.Errorf("encode the contexts: %w", err)
-	}
-	return writePrivate(filepath.Join(dir, config.ContextsFile), append(b, '\n'))
-}
 
 // writePrivate replaces a file of mode 0600 in one step.
 func writePrivate(path string, b []byte) error {
@@ -85,7 +72,7 @@ func addContext(s *cmdutil.Session) error {
 	}
 	all.Contexts[name] = p
 	all.Current = cmp.Or(all.Current, name)
-	if err := saveContexts(all); err != nil {
+	if err := cmdutil.SaveContexts(all); err != nil {
 		return err
 	}
 	s.Notef("saved context %s; the default is %s", name, all.Current)
@@ -113,7 +100,7 @@ func useContext(s *cmdutil.Session) error {
 		return cmdutil.UnknownContextError(all, name, err)
 	}
 	all.Current = name
-	return saveContexts(all)
+	return cmdutil.SaveContexts(all)
 }
 
 func newCmdContextList() *cmdutil.Command {

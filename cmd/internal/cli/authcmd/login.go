@@ -94,7 +94,7 @@ func loginTarget(s *cmdutil.Session) (out string, keep func() error, err error) 
 	}
 	p.Cert, p.CertKey, p.TokenFile = "", "", filepath.Join(dir, "token-"+name)
 	all.Contexts[name] = p
-	return p.TokenFile, func() error { return saveContexts(all) }, nil
+	return p.TokenFile, func() error { return cmdutil.SaveContexts(all) }, nil
 }
 
 // signWith returns a function that signs like `ssh-keygen -Y sign`.

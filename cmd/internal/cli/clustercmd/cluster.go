@@ -22,8 +22,9 @@ func NewCmdCluster() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:     "cluster",
 		Category: cmdutil.CategoryCluster,
-		Summary:  "view and change cluster-wide settings",
+		Summary:  "bootstrap a cluster, and view or change its settings",
 		Subcommands: []*cmdutil.Command{
+			newCmdClusterBootstrap(),
 			newCmdClusterShow(),
 			newCmdClusterCA(),
 			newCmdClusterSet(),

@@ -2,12 +2,16 @@ package cmdutil
 
 import (
 	"cmp"
+	"encoding/json"
+	"fmt"
 	"os"
+	"path/filepath"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/chancery-project/chancery/client/config"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/fsm/osfile"
 )
 
 // findCluster merges flags, environment and context, in this order of priority. A context
@@ -42,4 +46,17 @@ func ContextFromFlags(c *cli.Context) config.Context {
 // UnknownContextError reports a context name that is not configured.
 func UnknownContextError(all config.Contexts, name string, err error) error {
 	return Usagef("%v%s", err, DidYouMean(name, output.SortedKeys(all.Contexts)))
+}
+
+// SaveContexts replaces the file of contexts.
+func SaveContexts(all config.Contexts) error {
+	dir, err := config.Dir()
+	if err != nil {
+		return err
+	}
+	b, err := json.MarshalIndent(all, "", "  ")
+	if err != nil {
+		return fmt.Errorf("encode the contexts: %w", err)
+	}
+	return ReplacePrivateFile(filepath.Join(dir, config.ContextsFile), append(b, '\n'), osfile.SyncIfSupported)
 }
