@@ -43,7 +43,9 @@ func TestSetClusterSignsOnlyWhatWasRead(t *testing.T) {
 						e.Signing = &wire.SigningInputs{Cluster: test.cluster, Epoch: 1, Actor: "ops", BaseRevision: 7, Base: command.Marshal(stored),
 							Kind: uint16(command.KindSetSettings), Plan: command.Marshal(&command.SetSettings{})}
 						w.WriteHeader(e.HTTPStatus())
-						_ = json.NewEncoder(w).Encode(e)
+						if err := json.NewEncoder(w).Encode(e); err != nil {
+							t.Error(err)
+						}
 					}
 				})
 				c := newClient(t, Config{Addrs: []string{node.URL}, Cluster: "c1", SignAs: func() (ssh.Signer, error) {
