@@ -7,7 +7,6 @@ import (
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
-	"github.com/chancery-project/chancery/fsm/sshsign"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -19,19 +18,7 @@ func signedChange(t *testing.T, v *state.View) (entries [][]byte) {
 		Name: "ops", Kind: lifecycle.Person, Grants: []lifecycle.Grant{{Role: lifecycle.Admin, Keys: "*"}}, Certs: []string{ledgertest.KeyHash(key)}}}}
 	signed := &command.Command{Body: &command.AddJoinToken{ID: "token-0001", PublicKey: make([]byte, 32), ExpiresAt: at.Add(lifecycle.Hour)},
 		Header: command.Header{At: at, Actor: "ops", RequestDigest: make([]byte, 32), RequestID: fmt.Sprintf("%08x-%04x-7000-8000-000000000001", int64(at)>>16, int64(at)&0xffff)}}
-	change, err := v.ChangeOf(signed)
-	if err != nil {
-		t.Fatal(err)
-	}
-	statement, err := change.Statement()
-	if err != nil {
-		t.Fatal(err)
-	}
-	signature, err := sshsign.SignWith(key, command.ChangeNamespace, statement)
-	if err != nil {
-		t.Fatal(err)
-	}
-	signed.Header.Signatures = [][]byte{signature}
+	ledgertest.Sign(t, v, signed, key)
 	for _, cmd := range []*command.Command{admin, signed} {
 		entry, err := cmd.Encode()
 		if err != nil {

@@ -83,7 +83,14 @@ func (l *Ledger) SignedCommand(t testing.TB, actor string, key crypto.Signer, bo
 	at := int64(l.clock.At())
 	cmd := &command.Command{Body: body, Header: command.Header{At: l.clock.At(), Actor: actor, Node: l.node, RequestDigest: make([]byte, sha256.Size),
 		RequestID: fmt.Sprintf("%08x-%04x-7000-8000-%012x", at>>16, at&0xffff, l.requests.Add(1))}}
-	change, err := l.View().ChangeOf(cmd)
+	Sign(t, l.View(), cmd, key)
+	return cmd
+}
+
+// Sign adds a caller's signature to a command, for the state v.
+func Sign(t testing.TB, v *state.View, cmd *command.Command, key crypto.Signer) {
+	t.Helper()
+	change, err := v.ChangeOf(cmd)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -96,7 +103,6 @@ func (l *Ledger) SignedCommand(t testing.TB, actor string, key crypto.Signer, bo
 		t.Fatal(err)
 	}
 	cmd.Header.Signatures = [][]byte{signature}
-	return cmd
 }
 
 // Signed is Do with the signature of Admin.
