@@ -179,6 +179,8 @@ func examples() []Body {
 			Entries: []lifecycle.CRLEntry{{Serial: "00ff", At: 1767340000000, Reason: lifecycle.KeyCompromise, InvalidityAt: 1767330000000}}},
 		&CrossSignRoot{Issuer: "root", By: "root2"},
 		&MoveIssuer{Issuer: "corp", Parent: "root2"},
+		&AuthorizeImport{Issuer: "old", Batches: []ImportBatch{{SHA256: filled(0x22), Count: 2}}},
+		&ImportCertificates{Issuer: "old", CRLSHA256: filled(0x21), Certificates: [][]byte{exampleCertificate()}},
 		&IssueIntents{Node: nodeA, Items: []IssueItem{
 			{Serial: exampleSerial(1), Issuer: "corp", Version: 1, KID: exampleKID, Profile: "server", ProfileHash: filled(0x12), TBSHash: filled(0x13), SPKIHash: filled(0x14),
 				Subject: "a.test", DNS: []string{"a.test", "b.test"}, IPs: []string{"10.0.0.1"}, URIs: []string{"spiffe://test/a"}, Emails: []string{"a@a.test"},

@@ -101,6 +101,9 @@ func IntentOf(b Body) (verb lifecycle.ApprovalVerb, subject string, lines []stri
 		verb, subject = lifecycle.ApproveIssuers, string(c.Issuer)
 		in.text("issuer", subject)
 		in.text("parent", string(c.Parent))
+	case *AuthorizeImport:
+		verb, subject = lifecycle.ApproveIssuers, string(c.Issuer)
+		in.certificateImport(c)
 	case *SetProfile:
 		verb, subject = lifecycle.ApproveProfiles, c.Name
 		in.profile(c)
@@ -313,6 +316,8 @@ func Target(body Body) (key lifecycle.KeyID, versions []uint64) {
 	case *CrossSignRoot:
 		return c.Issuer, nil
 	case *MoveIssuer:
+		return c.Issuer, nil
+	case *AuthorizeImport:
 		return c.Issuer, nil
 	case *BindCACert:
 		return c.Issuer, []uint64{c.Version}

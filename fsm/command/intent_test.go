@@ -74,7 +74,7 @@ func approvable() []Body {
 		case *PrepareVersion:
 			c.Sharing = fullSharing()
 			out = append(out, c)
-		case *ShareKey, *DropProfile, *CrossSignRoot, *MoveIssuer:
+		case *ShareKey, *DropProfile, *CrossSignRoot, *MoveIssuer, *AuthorizeImport:
 			out = append(out, c)
 		case *UpdateConsumer, *RetireConsumer, *WaiveConsumer, *ResumeVersion, *ConfirmRecovery, *ActivateVersion, *ScheduleDestroy, *AddIDP, *RevokePrincipal, *SkipGate:
 			out = append(out, c)

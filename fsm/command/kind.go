@@ -104,6 +104,9 @@ const (
 	KindCrossSignRoot Kind = 116
 	KindMoveIssuer    Kind = 117
 
+	KindAuthorizeImport    Kind = 118
+	KindImportCertificates Kind = 119
+
 	KindIssueIntents        Kind = 120
 	KindRecordIssued        Kind = 121
 	KindRevokeCertificates  Kind = 122
@@ -214,6 +217,8 @@ var registry = map[Kind]struct {
 	KindImportCRL:           {"ImportCRL", func() Body { return new(ImportCRL) }},
 	KindCrossSignRoot:       {"CrossSignRoot", func() Body { return new(CrossSignRoot) }},
 	KindMoveIssuer:          {"MoveIssuer", func() Body { return new(MoveIssuer) }},
+	KindAuthorizeImport:     {"AuthorizeImport", func() Body { return new(AuthorizeImport) }},
+	KindImportCertificates:  {"ImportCertificates", func() Body { return new(ImportCertificates) }},
 	KindIssueIntents:        {"IssueIntents", func() Body { return new(IssueIntents) }},
 	KindRecordIssued:        {"RecordIssued", func() Body { return new(RecordIssued) }},
 	KindRevokeCertificates:  {"RevokeCertificates", func() Body { return new(RevokeCertificates) }},
@@ -294,7 +299,7 @@ func MinFormat(k Kind) uint64 {
 		return Format5
 	case KindShareKey, KindAnnounceTransportKey, KindDealKey, KindCloseTransfer, KindConfirmCleanup, KindReserveUnstored:
 		return Format5
-	case KindArchiveHistory, KindReleaseArchive, KindDeleteArchive, KindCollectTokens:
+	case KindArchiveHistory, KindReleaseArchive, KindDeleteArchive, KindCollectTokens, KindAuthorizeImport, KindImportCertificates:
 		return Format5
 	}
 	return formatFirst

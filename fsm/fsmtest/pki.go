@@ -136,7 +136,8 @@ func RevokeUntracked(serial lifecycle.RawSerial, at lifecycle.Instant) []byte {
 	return node(at, &command.RevokeCertificates{Untracked: []command.UntrackedItem{{ID: id, Reason: lifecycle.Superseded}}})
 }
 
-// ImportHold returns the entries that adopt another CA and import a CRL with one hold.
+// ImportHold returns the entries that adopt another CA, and import a CRL with one hold and one
+// certificate.
 func ImportHold(at lifecycle.Instant) [][]byte {
 	spki := sequence([]byte("the public key of an adopted CA"))
 	sum := sha256.Sum256(spki)
@@ -153,6 +154,8 @@ func ImportHold(at lifecycle.Instant) [][]byte {
 		node(at, &command.BindInstance{Key: key.Name, Version: 1, Node: NodeID, CKAID: in.CKAID, SPKI: spki, KID: kid, Driver: "soft"}),
 		node(at, &command.ImportCRL{Issuer: key.Name, CRL: lifecycle.ImportedCRL{SHA256: sum[:], ThisUpdate: at, Entries: 1},
 			Entries: []lifecycle.CRLEntry{{Serial: "02", At: at, Reason: lifecycle.CertificateHold}}}),
+		node(at, &command.AuthorizeImport{Issuer: key.Name, Batches: []command.ImportBatch{command.NewImportBatch([][]byte{der})}}),
+		node(at, &command.ImportCertificates{Issuer: key.Name, CRLSHA256: sum[:], Certificates: [][]byte{der}}),
 	}
 }
 

@@ -85,7 +85,7 @@ func (x *tx) permissionFor(p *lifecycle.Principal, body command.Body) (permissio
 		return permission.KeyCustody, on(c.Key)
 	case *command.DealKey:
 		return permission.KeyCustody, on(c.Key)
-	case *command.CreateIssuer, *command.SetIssuer, *command.BindCACert, *command.CrossSignRoot, *command.MoveIssuer:
+	case *command.CreateIssuer, *command.SetIssuer, *command.BindCACert, *command.CrossSignRoot, *command.MoveIssuer, *command.AuthorizeImport:
 		issuer, _ := command.Target(body)
 		return permission.IssuerEdit, on(issuer)
 	case *command.ReleaseCertificates:

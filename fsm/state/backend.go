@@ -82,6 +82,13 @@ const TableUntracked Table = "untracked"
 // TableUntracked. A row outlives the release of its hold.
 const TableImportedHolds Table = "importedholds"
 
+// The certificates that imported CAs issued outside the cluster.
+const (
+	TableImportedCerts Table = "importedcerts" // the keys of TableUntracked
+	TableImportedKeys  Table = "importedkeys"  // SHA-256 of the SPKI, key in TableImportedCerts; an index
+	TableImportBatches Table = "importbatches" // binary kid, hash and size of a batch; the entry that authorized it
+)
+
 // Tables lists every table in the order snapshots use.
 var Tables = []Table{TableMeta, TableCluster, TableNodes, TableKeys, TableVersions, TableInstances, TableKIDs, TableTransfers,
 	TablePrincipals, TableCerts, TableTokens, TableSecrets, TableJoinTokens, TableFences, TableProposals,
@@ -89,12 +96,14 @@ var Tables = []Table{TableMeta, TableCluster, TableNodes, TableKeys, TableVersio
 	TableIssuers, TableCACerts, TableProfiles, TableCRLs, TableResponders, TableTallies,
 	TableCertificates, TableCertDERs, TableRevoked, TableCertNames, TableCertRequesters, TableCertKeys, TableCertExpiry, TableCertIntents, TableCertRequests,
 	TableSigned, TableLedgers, TableIDPs, TableIdentities, TableLostVersions, TableUntracked, TableImportedHolds, TableWithdrawals, TableRecorded,
+	TableImportedCerts, TableImportedKeys, TableImportBatches,
 	TableAccountUse, TableArchives, TableArchiveBlocks, TableStatements, TableOperations, TableOperationDetails, TableLog, TableLogHashes}
 
 // Hot reports whether the table's rows are also kept decoded in memory.
 func (t Table) Hot() bool {
 	switch t {
-	case TableMeta, TableCertificates, TableRevoked, TableUntracked, TableImportedHolds, TableLostVersions, TableArchives, TableStatements, TableOperations, TableOperationDetails, TableLog, TableLogHashes:
+	case TableMeta, TableCertificates, TableRevoked, TableUntracked, TableImportedHolds, TableLostVersions, TableArchives, TableStatements, TableOperations, TableOperationDetails, TableLog, TableLogHashes,
+		TableImportedCerts, TableImportBatches:
 		return false
 	}
 	return !t.Index()
@@ -106,7 +115,7 @@ func (t Table) Hot() bool {
 func (t Table) Index() bool {
 	switch t {
 	case TableWithdrawals, TableRecorded, TableCertDERs, TableCertNames, TableCertRequesters, TableCertKeys, TableCertExpiry, TableCertIntents, TableCertRequests,
-		TableAccountUse, TableArchiveBlocks:
+		TableAccountUse, TableArchiveBlocks, TableImportedKeys:
 		return true
 	}
 	return false

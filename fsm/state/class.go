@@ -140,6 +140,9 @@ var classes = map[command.Kind]classifier{
 	command.KindSetProfile:    always(ClassCaller),
 	command.KindDropProfile:   always(ClassCaller),
 
+	command.KindAuthorizeImport:    always(ClassCaller),
+	command.KindImportCertificates: always(ClassSchedule),
+
 	command.KindIssueIntents:        always(ClassFree),
 	command.KindRecordIssued:        always(ClassFree),
 	command.KindIssueCertificates:   always(ClassFree),

@@ -16,6 +16,8 @@ func (x *tx) checkSchedule(body command.Body) Outcome {
 	case *command.PublishVersion, *command.AdmitInstance, *command.WithdrawVersion, *command.BeginErasure,
 		*command.PruneRevoked, *command.ArchiveHistory, *command.DeleteArchive:
 		return Outcome{} // their handlers enforce the policy, gate or retention period
+	case *command.ImportCertificates:
+		return Outcome{} // the handler requires an AuthorizeImport that lists the batch
 	case *command.ActivateVersion:
 		if c.Early {
 			return notDue(subject(c.Key, c.Version), "an early activation")

@@ -157,6 +157,7 @@ func (x *tx) revokeKeyOf(c *lifecycle.Certificate, serial string) {
 	}
 	scope := c.Revocation.Scope
 	x.markCompromisedKey(scopedKeyHash(scope, c.SPKIHash, c.Requester, c.Issuer))
+	x.reportedKeys = append(x.reportedKeys, c)
 	_, serials := keyRows(x.cold, c.SPKIHash, maxKeyCerts)
 	slices.Reverse(serials)
 	listed := map[lifecycle.KeyID]bool{c.Issuer: true}
@@ -195,4 +196,5 @@ func (x *tx) recordSameKey() {
 		x.recordCertificates(EventCertRevoked, "", x.along[x.alongRecorded:])
 		x.alongRecorded = n
 	}
+	x.revokeImportedWithKeys()
 }

@@ -8,6 +8,8 @@ const (
 	EventArchiveDeleted           = "archive.deleted"
 	EventArchiveSealed            = "archive.sealed"
 	EventCertExpiring             = "cert.expiring"
+	EventCertImportAuthorized     = "cert.import_authorized"
+	EventCertImported             = "cert.imported"
 	EventCertIssued               = "cert.issued"
 	EventCertReleased             = "cert.released"
 	EventCertRevoked              = "cert.revoked"
@@ -138,6 +140,8 @@ var eventRegistry = map[string]lifecycle.WithdrawalKind{
 	EventArchiveDeleted:           noWithdrawal,
 	EventArchiveSealed:            noWithdrawal,
 	EventCertExpiring:             noWithdrawal,
+	EventCertImportAuthorized:     noWithdrawal,
+	EventCertImported:             noWithdrawal,
 	EventCertIssued:               noWithdrawal,
 	EventCertReleased:             lifecycle.CertificateReleased,
 	EventCertRevoked:              lifecycle.CertificateRevoked,

@@ -107,6 +107,8 @@ func init() {
 		on((*tx).bindCACert),
 		on((*tx).setIssuer),
 		on((*tx).importCRL),
+		on((*tx).authorizeImport),
+		on((*tx).importCertificates),
 		on((*tx).crossSignRoot),
 		on((*tx).moveIssuer),
 		on((*tx).setProfile),

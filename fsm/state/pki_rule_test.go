@@ -41,6 +41,7 @@ func TestPKIRules(t *testing.T) {
 		"an external issuer":     {newIssuer("ext2", lifecycle.ExternalIssuer, "", p.nodes...), ""},
 		"a cross-certificate":    {&command.CrossSignRoot{Issuer: root, By: "root2"}, state.ApprovalRequired},
 		"another parent":         {&command.MoveIssuer{Issuer: corp, Parent: "root2"}, state.ApprovalRequired},
+		"imported certificates":  {&command.AuthorizeImport{Issuer: corp, Batches: []command.ImportBatch{command.NewImportBatch([][]byte{imported.DER})}}, state.ApprovalRequired},
 		"an imported CA":         {imported, state.ApprovalRequired},
 		"a new profile":          {func() command.Body { c := terms(func(*lifecycle.ProfileTerms) {}); c.Name = "new"; return c }(), state.ApprovalRequired},
 		"a wider profile":        {terms(func(t *lifecycle.ProfileTerms) { t.Names[0].DNS = []string{"**.test"} }), state.ApprovalRequired},

@@ -177,7 +177,8 @@ func (x *tx) ruleFor(body command.Body) *lifecycle.ApprovalRule {
 		return x.consumerRule(c.Name, func(*lifecycle.Consumer) bool { return true })
 	case *command.WaiveConsumer:
 		return x.waiveRule(c)
-	case *command.CreateIssuer, *command.SetIssuer, *command.BindCACert, *command.CrossSignRoot, *command.MoveIssuer, *command.SetProfile, *command.DropProfile:
+	case *command.CreateIssuer, *command.SetIssuer, *command.BindCACert, *command.CrossSignRoot, *command.MoveIssuer, *command.AuthorizeImport,
+		*command.SetProfile, *command.DropProfile:
 		return x.pkiRule(c)
 	}
 	verb, _, _, ok := command.IntentOf(body)

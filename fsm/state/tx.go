@@ -84,6 +84,7 @@ type tx struct {
 	along         []*lifecycle.Certificate // revoked because of their public key, and not by name
 	alongSeen     int                      // certificates read to find them
 	alongRecorded int                      // how many of along have a leaf
+	reportedKeys  []*lifecycle.Certificate // compromised; recordSameKey revokes the imported certificates of their keys
 	silenced      lifecycle.KeyID          // a timestamp key of which an instance has just lost its certificate; "" = none
 
 	reapplied []lifecycle.Withdrawal // records of lost entries that this entry carries

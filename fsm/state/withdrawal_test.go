@@ -30,7 +30,7 @@ var (
 		AddToken AddAccount RecordFenced RecordSettled RecordSignatures ReportTally AcknowledgeJournalLoss
 		OpenProposal ExpireProposals RegisterConsumer RecordConfirmations LapseConfirmations WaiveConsumer
 		PauseRotation ResumeRotation NoteWaiting RotateGossipKey ConfirmRecovery RecordLostVersions
-		CreateIssuer BindCACert CrossSignRoot MoveIssuer IssueIntents PruneRevoked WarnExpiring
+		CreateIssuer BindCACert CrossSignRoot MoveIssuer AuthorizeImport ImportCertificates IssueIntents PruneRevoked WarnExpiring
 		ReserveUnstored AllocateCRL BindResponder AnnounceResponder
 		ArchiveHistory ReleaseArchive DeleteArchive CollectTokens`)
 )

@@ -14,6 +14,8 @@ var eventTexts = map[string]string{
 	"archive.deleted":             "An archive file was backed up and then deleted, because its certificates expired more than `certificate_retention` ago.",
 	"archive.sealed":              "Old certificates or events were moved from the cluster's database to an archive file. The event contains the file's hash.",
 	"cert.expiring":               "Some certificates will expire soon and have not been renewed.",
+	"cert.import_authorized":      "An admin started `cert import`, and received any required approvals.",
+	"cert.imported":               "A batch of certificates was imported from a migrated CA.",
 	"cert.issued":                 "A certificate was issued.",
 	"cert.released":               "A certificate that was revoked with `certificateHold` was reinstated.",
 	"cert.revoked":                "Certificates were revoked.",
