@@ -18,6 +18,9 @@ type RevokedCertificate struct {
 	// the key.
 	AlsoRevoked, StillValid []lifecycle.Serial
 	Principal               string
+
+	// The same for imported certificates. They may include the revoked certificate itself.
+	AlsoRevokedImported, StillValidImported []lifecycle.RawSerial
 }
 
 // maxSameKey bounds how many certificates of one key are looked at.
@@ -66,5 +69,15 @@ func (w *RevokedCertificate) sameKey(v *state.View) error {
 			w.StillValid = append(w.StillValid, c.Serial)
 		}
 	}
-	return nil
+	imported, err := v.ImportedWithKey(w.SPKIHash, maxSameKey)
+	for _, c := range imported {
+		other := &lifecycle.Certificate{Issuer: v.CACertByKID(c.ID.KID).Issuer}
+		switch r := c.Revocation; {
+		case r != nil && r.Index == w.Revocation.Index:
+			w.AlsoRevokedImported = append(w.AlsoRevokedImported, c.ID.Serial)
+		case r == nil && v.Clock() <= c.NotAfter && w.Revocation.Scope.Covers(w.Certificate, other):
+			w.StillValidImported = append(w.StillValidImported, c.ID.Serial)
+		}
+	}
+	return err
 }

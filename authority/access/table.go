@@ -162,6 +162,8 @@ var Table = []Row{
 	{Route: "cert.revoke-one", Name: "cert revoke", Right: CertRevoke, Own: CertRevokeOwn, Kind: command.KindRevokeCertificates, Ends: Fenced},
 	{Route: "cert.revoke", Words: words("cert revoke", "ssh revoke"), Right: CertRevoke, Own: CertRevokeOwn, Kind: command.KindRevokeCertificates, Ends: Fenced},
 	{Route: "cert.release", Words: words("cert release"), Right: CertRelease, Kind: command.KindReleaseCertificates},
+	{Route: "cert.import", Words: words("cert import"), Right: IssuerEdit, Kind: command.KindAuthorizeImport, Governed: true},
+	{Route: "cert.import-batch", Name: "cert import batch", Right: IssuerEdit, Kind: command.KindImportCertificates},
 
 	{Route: "proposal.list", Words: words("proposal list"), Right: ProposalRead},
 	{Route: "proposal.show", Words: words("proposal show"), Right: ProposalRead},

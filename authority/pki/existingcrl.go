@@ -25,6 +25,11 @@ type ExistingCRL struct {
 	Entries  []lifecycle.CRLEntry
 	Warnings []string
 	DER      []byte
+	Expired  bool
+
+	// From the issuing distribution point.
+	points        []string // URIs
+	onlyUserCerts bool
 }
 
 // x509.ParseRevocationList rejects version 1 CRLs, which openssl ca writes unless it is
@@ -122,6 +127,7 @@ func (c *ExistingCRL) read(tbs *tbsCertList, now time.Time) error {
 	case tbs.ThisUpdate.After(now.Add(clockTolerance)):
 		return fmt.Errorf("the CRL is not valid before %s: check the clocks", tbs.ThisUpdate.UTC().Format(time.RFC3339))
 	case !tbs.NextUpdate.IsZero() && tbs.NextUpdate.Before(now):
+		c.Expired = true
 		c.Warnings = append(c.Warnings, "the CRL expired at "+tbs.NextUpdate.UTC().Format(time.RFC3339)+" and may lack later revocations")
 	}
 	c.Info.ThisUpdate, c.Info.Entries = crlInstant(tbs.ThisUpdate), uint64(len(tbs.Revoked))
@@ -175,7 +181,10 @@ func (c *ExistingCRL) readIssuingPoint(der []byte) error {
 	}
 	for _, f := range fields {
 		switch f.Tag {
-		case distributionPoint, onlyUserCerts:
+		case distributionPoint:
+			c.points = fullNameURIs(f.Bytes)
+		case onlyUserCerts:
+			c.onlyUserCerts = true
 		case indirectCRL:
 			return errIndirectCRL
 		default:
@@ -183,6 +192,33 @@ func (c *ExistingCRL) readIssuingPoint(der []byte) error {
 		}
 	}
 	c.Warnings = append(c.Warnings, "the CRL has an issuing distribution point: if the CA partitions its CRLs, the other partitions are not imported")
+	return nil
+}
+
+// fullNameURIs returns the URIs of a DistributionPointName.
+func fullNameURIs(der []byte) (uris []string) {
+	const uri = 6
+	var names []asn1.RawValue
+	if _, err := asn1.UnmarshalWithParams(der, &names, "tag:0"); err != nil {
+		return nil // a name relative to the issuer
+	}
+	for _, name := range names {
+		if name.Tag == uri {
+			uris = append(uris, string(name.Bytes))
+		}
+	}
+	return uris
+}
+
+// checkScope fails if the CRL would not list cert after its revocation (RFC 5280, section 6.3.3).
+func (c *ExistingCRL) checkScope(cert *x509.Certificate) error {
+	listed := func(point string) bool { return slices.Contains(c.points, point) }
+	switch points := cert.CRLDistributionPoints; {
+	case cert.IsCA && c.onlyUserCerts:
+		return errors.New("the CRL does not cover CA certificates: remove this one from the input")
+	case len(c.points) > 0 && len(points) > 0 && !slices.ContainsFunc(points, listed):
+		return fmt.Errorf("its CRL is at %q, but the given CRL covers only %q: export a full CRL", points[0], c.points[0])
+	}
 	return nil
 }
 

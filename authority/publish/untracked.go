@@ -10,7 +10,8 @@ import (
 
 // CertificateStatusByIssuer returns the status of a certificate with any serial number.
 // issuerHash is the SHA-256 of its DER issuer name, which identifies one CA key of the cluster.
-// The result has no Issuer if there is none. A certificate without a row is never Good.
+// The result has no Issuer if there is none. A certificate without a row is Good only if it was
+// imported.
 func CertificateStatusByIssuer(view *state.View, issuerHash [sha256.Size]byte, serial lifecycle.RawSerial, now lifecycle.Instant, fresh bool) (Certificate, error) {
 	for _, ca := range view.CACerts("") {
 		if !hasSubject(ca, issuerHash) {
@@ -21,7 +22,7 @@ func CertificateStatusByIssuer(view *state.View, issuerHash [sha256.Size]byte, s
 				return status, err
 			}
 		}
-		status, err := untrackedStatus(view, ca.Issuer, ca.KID, serial, fresh)
+		status, err := importedStatus(view, ca, serial, now, fresh)
 		for _, r := range []*lifecycle.CertRevocation{view.CACompromise(ca), health.CARevocation(view, ca.KID)} {
 			if r != nil && status.Answer != Revoked {
 				status.Answer, status.Revocation = Revoked, r
@@ -30,6 +31,38 @@ func CertificateStatusByIssuer(view *state.View, issuerHash [sha256.Size]byte, s
 		return status, err
 	}
 	return Certificate{Answer: absent(fresh)}, nil
+}
+
+// importedStatus is untrackedStatus for a certificate that may have been imported.
+func importedStatus(view *state.View, ca *lifecycle.CACert, serial lifecycle.RawSerial, now lifecycle.Instant, fresh bool) (Certificate, error) {
+	c, err := view.ImportedCertificate(lifecycle.UntrackedID{KID: ca.KID, Serial: serial})
+	if err != nil {
+		return Certificate{Answer: absent(fresh)}, err
+	}
+	if c == nil {
+		return untrackedStatus(view, ca.Issuer, ca.KID, serial, fresh)
+	}
+	facts, _ := lifecycle.ReadCertificate(c.DER) // Apply has parsed it
+	out := Certificate{Issuer: ca.Issuer, IssuerKID: ca.KID, NotBefore: facts.NotBefore, NotAfter: c.NotAfter}
+	out.Serial, _ = lifecycle.SerialOf(facts.Serial)
+	if c.Revocation != nil {
+		out.Revocation = &c.Revocation.CertRevocation
+	}
+	switch {
+	case c.Revocation != nil && c.Revocation.State() == lifecycle.CertRevoked:
+		out.Answer = Revoked
+	case !fresh:
+		out.Answer = Indeterminate
+	case c.Revocation != nil:
+		out.Answer = OnHold
+	case now > c.NotAfter:
+		out.Answer = Expired
+	default:
+		out.Answer = Good
+	}
+	validity := health.NewValidity(view, now)
+	out.Deadline = validity.Deadline(&lifecycle.Certificate{Issuer: ca.Issuer, IssuerKID: ca.KID, IssuedAt: facts.NotBefore, NotAfter: c.NotAfter, Index: c.Index})
+	return out, validity.Err()
 }
 
 func hasSubject(ca *lifecycle.CACert, hash [sha256.Size]byte) bool {

@@ -173,6 +173,8 @@ func (f *tenantFixture) apiMatrix() matrix {
 		{name: "issuer.create: existing CA", body: newKey + `,"kind":"root","no_crl":true,"sharing":$existingCA}`, want: only(asOwner | asAdmin)},
 		// The CA was not imported, which only authorized callers are told.
 		{name: "issuer.import-crl", object: "$t-ca", body: `{"crl":{"sha256":"` + strings.Repeat("A", 43) + `="}}`, want: expect{"invalid": asOwner | asAdmin}},
+		{name: "cert.import", object: "$t-ca", body: `{"batches":[{"sha256":"` + strings.Repeat("A", 43) + `=","count":1}]}`, want: expect{"invalid": asOwner | asAdmin}},
+		{name: "cert.import-batch", object: "$t-ca", body: `{"crl_sha256":"` + strings.Repeat("A", 43) + `=","certificates":["AA=="]}`, want: expect{"invalid": asOwner | asAdmin}},
 		{name: "issuer.cross-sign", object: "$t-ca", body: `{"by":"$t-root2"}`, want: only(asOwner | asAdmin)},
 		{name: "issuer.cross-sign: by another's root", object: "$t-ca", body: `{"by":"bob-root2"}`, want: only(asAdmin)},
 		{name: "issuer.move", object: "$t-sub", body: `{"parent":"$t-ca"}`, want: only(asOwner | asAdmin)},

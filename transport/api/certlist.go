@@ -45,27 +45,39 @@ func (c *call) listCertificates() (any, error) {
 	if onlyLate && len(c.validity().Failing()) > 0 {
 		q.Late, q.ToRenew = 0, true // the query knows only each certificate's own dates
 	}
-	page, err := c.findByEnd(q)
+	var page state.CertPage
+	if !strings.HasPrefix(q.Cursor, importedCursor) {
+		page, err = c.findByEnd(q)
+	}
 	if err == nil && onlyLate {
 		page.Certificates, err = c.filterLate(page.Certificates)
 	}
 	list, err := c.foundCertificates(page, err)
+	if err == nil && list.Next == "" && !onlyLate {
+		err = c.appendImported(&list, q)
+	}
 	list.Warnings = c.unstoredWarnings(c.snap.View, q.Issuer)
 	return list, err
 }
 
 // certificatesOf returns the certificates with the requested serial numbers, in the requested
-// order. It omits unknown ones.
+// order, followed by imported ones. It omits unknown ones.
 func (c *call) certificatesOf() (any, error) {
 	if len(c.query) > 1 {
 		return nil, wire.Errorf(wire.Invalid, "%s: name the serials, or filter, not both", wire.QuerySerials)
 	}
-	serials, err := parseSerials(strings.Split(c.query.Get(wire.QuerySerials), ","), wire.MaxSerials)
+	imported, texts, err := c.importedOf(strings.Split(c.query.Get(wire.QuerySerials), ","))
+	var serials []lifecycle.Serial
+	if err == nil && len(texts) > 0 {
+		serials, err = parseSerials(texts, wire.MaxSerials)
+	}
 	if err != nil {
 		return nil, err
 	}
 	found, err := c.certificatesOrArchived(serials)
-	return c.foundCertificates(state.CertPage{Certificates: slices.DeleteFunc(found, func(row *lifecycle.Certificate) bool { return row == nil })}, err)
+	list, err := c.foundCertificates(state.CertPage{Certificates: slices.DeleteFunc(found, func(row *lifecycle.Certificate) bool { return row == nil })}, err)
+	list.Items = append(list.Items, imported...)
+	return list, err
 }
 
 // ofStatus restricts a query to certificates for which certStatus returns this status. It

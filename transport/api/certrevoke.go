@@ -8,24 +8,28 @@ import (
 )
 
 func (c *call) revokeCertificate(req authority.Request, in *wire.RevokeCertificate) (any, error) {
-	row, err := c.certificateRow()
+	row, imported, err := c.certificateOrImported("")
 	if err != nil {
 		return nil, err
+	}
+	if imported != nil {
+		return c.revokeCertificates(req, &wire.RevokeCertificates{Issuer: string(c.snap.CACertByKID(imported.ID.KID).Issuer),
+			Serials: []string{string(imported.ID.Serial)}, Reason: in.Reason, InvalidityAt: in.InvalidityAt, Comment: in.Comment, CA: in.CA})
 	}
 	item := command.RevokeItem{Serial: row.Serial, Reason: in.Reason, InvalidityAt: in.InvalidityAt.Instant(), Comment: in.Comment}
 	return c.revoke(req, string(row.Issuer), []command.RevokeItem{item}, in.CA)
 }
 
 func (c *call) revokeCertificates(req authority.Request, in *wire.RevokeCertificates) (any, error) {
-	if len(in.Certificates) > 0 {
-		return c.revokePresented(req, in)
-	}
-	serials, err := parseSerials(in.Serials, command.MaxRevokeItems)
+	sel, err := c.selectCertificates(in.Issuer, in.Serials, in.Certificates)
 	if err != nil {
 		return nil, err
 	}
-	items := make([]command.RevokeItem, len(serials))
-	for i, s := range serials {
+	if len(sel.Presented) > 0 {
+		return c.revokeSelection(req, c.selectArchived(sel), authority.CertRevocationSpec{Reason: in.Reason, InvalidityAt: in.InvalidityAt.Instant(), Comment: in.Comment, CA: in.CA})
+	}
+	items := make([]command.RevokeItem, len(sel.Serials))
+	for i, s := range sel.Serials {
 		items[i] = command.RevokeItem{Serial: s, Reason: in.Reason, InvalidityAt: in.InvalidityAt.Instant(), Comment: in.Comment}
 	}
 	return c.revoke(req, in.Issuer, items, in.CA)
@@ -69,6 +73,14 @@ func addRevoked(op *wire.Operation, serial string, g authority.RevokedCertificat
 	w := wire.RevokedCertificate{Serial: serial, Subject: g.Subject, Issuer: string(g.Issuer), IssuerSubject: g.IssuerSubject}
 	if !op.Plan {
 		w.AlsoRevoked, w.StillValid, w.Principal = serialTexts(g.AlsoRevoked), serialTexts(g.StillValid), g.Principal
+		for _, s := range g.AlsoRevokedImported {
+			if string(s) != serial {
+				w.AlsoRevoked = append(w.AlsoRevoked, string(s))
+			}
+		}
+		for _, s := range g.StillValidImported {
+			w.StillValid = append(w.StillValid, string(s))
+		}
 	}
 	op.Revoked = append(op.Revoked, w)
 }
@@ -84,15 +96,17 @@ func serialTexts(list []lifecycle.Serial) (out []string) {
 }
 
 func (c *call) releaseCertificates(req authority.Request, in *wire.ReleaseCertificates) (any, error) {
-	if len(in.Certificates) > 0 {
-		return c.releasePresented(req, in)
-	}
-	serials, err := parseSerials(in.Serials, command.MaxRevokeItems)
+	sel, err := c.selectCertificates(in.Issuer, in.Serials, in.Certificates)
 	if err != nil {
 		return nil, err
 	}
-	r, err := c.Service.ReleaseCertificates(c.r.Context(), req, in.Issuer, serials, in.Comment)
-	return c.operation(requested{key: in.Issuer, comment: in.Comment, final: true}, r, err)
+	var r authority.Result
+	if len(sel.Presented) > 0 {
+		r, err = c.Service.ReleaseSelection(c.r.Context(), req, sel, in.Comment)
+	} else {
+		r, err = c.Service.ReleaseCertificates(c.r.Context(), req, sel.Issuer, sel.Serials, in.Comment)
+	}
+	return c.operation(requested{key: sel.Issuer, comment: in.Comment, final: true}, r, err)
 }
 
 func parseSerials(list []string, most int) ([]lifecycle.Serial, error) {

@@ -94,6 +94,9 @@ func bodyEffects(say func(string, ...any), v *state.View, body command.Body) {
 		say("%s would certify the root %s, and new chains below %[2]s would include that certificate", c.By, c.Issuer)
 	case *command.MoveIssuer:
 		say("%s would certify the existing keys of %s", c.Parent, c.Issuer)
+	case *command.AuthorizeImport:
+		certificates, _ := c.Summary()
+		say("%d certificates could be imported into %s, and OCSP would report those that are not revoked as good", certificates, c.Issuer)
 	case *command.ImportCRL:
 		say("the %d revocations of CRL %d would be added to %s", c.CRL.Entries, c.CRL.Number, c.Issuer)
 	case *command.SetPolicy:

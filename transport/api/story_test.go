@@ -9,6 +9,7 @@ import (
 	"crypto/sha256"
 	"crypto/x509"
 	"crypto/x509/pkix"
+	"encoding/base64"
 	"encoding/json"
 	"encoding/pem"
 	"log/slog"
@@ -253,6 +254,8 @@ func (n *node) examples() (bodies map[string]string, named func(*route) string) 
 	bodies["key.share"] = `{"node":"node2"}`
 	bodies["key.envelopes"] = `{"version":1,"kid":"k","envelopes":[{"transfer":"000102030405060708090a0b0c0d0e0f","node":"n1","data":"AA=="}]}`
 	bodies["issuer.import-crl"] = `{"crl":{"sha256":"` + strings.Repeat("A", 43) + `="}}`
+	bodies["cert.import"] = `{"batches":[{"sha256":"` + strings.Repeat("A", 43) + `=","count":1}]}`
+	bodies["cert.import-batch"] = `{"crl_sha256":"` + strings.Repeat("A", 43) + `=","certificates":["` + base64.StdEncoding.EncodeToString(ca.DER) + `"]}`
 	bodies["issuer.cross-sign"], bodies["issuer.move"] = `{"by":"ext"}`, `{"parent":"ext"}`
 	bodies["profile.put"] = bodies["profile.set"]
 	return bodies, func(r *route) string {
@@ -261,7 +264,7 @@ func (n *node) examples() (bodies map[string]string, named func(*route) string) 
 			return "n1"
 		case r.name == "issuer.csr":
 			return "ext"
-		case noun == "issuer", r.name == "cert.issue":
+		case noun == "issuer", r.name == "cert.issue", strings.HasPrefix(r.name, "cert.import"):
 			return "root"
 		case noun == "cert":
 			return serial

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"cmp"
 	"errors"
 
 	"github.com/chancery-project/chancery/authority"
@@ -17,7 +16,10 @@ func (c *call) selectCertificates(issuer string, serials, pems []string) (sel au
 	if len(pems) > wire.MaxPresentedCertificates {
 		return sel, wire.Errorf(wire.Invalid, "certificates: got %d, at most %d are allowed", len(pems), wire.MaxPresentedCertificates)
 	}
-	if len(serials) > 0 {
+	if sel.Presented, serials, err = c.splitImported(issuer, serials); err != nil {
+		return sel, err
+	}
+	if len(serials) > 0 || len(sel.Presented)+len(pems) == 0 {
 		if sel.Serials, err = parseSerials(serials, command.MaxRevokeItems); err != nil {
 			return sel, err
 		}
@@ -29,7 +31,9 @@ func (c *call) selectCertificates(issuer string, serials, pems []string) (sel au
 		}
 		sel.Presented = append(sel.Presented, p)
 	}
-	sel.Issuer = cmp.Or(issuer, string(sel.Presented[0].Issuer))
+	if sel.Issuer = issuer; issuer == "" && len(sel.Presented) > 0 {
+		sel.Issuer = string(sel.Presented[0].Issuer)
+	}
 	return sel, nil
 }
 
@@ -69,14 +73,6 @@ func (c *call) renewPresented(service *issuing.Service, in *wire.RenewCertificat
 	return c.issued(is)
 }
 
-func (c *call) revokePresented(req authority.Request, in *wire.RevokeCertificates) (any, error) {
-	sel, err := c.selectCertificates(in.Issuer, in.Serials, in.Certificates)
-	if err != nil {
-		return nil, err
-	}
-	return c.revokeSelection(req, c.selectArchived(sel), authority.CertRevocationSpec{Reason: in.Reason, InvalidityAt: in.InvalidityAt.Instant(), Comment: in.Comment, CA: in.CA})
-}
-
 func (c *call) revokeSelection(req authority.Request, sel authority.CertificateSelection, spec authority.CertRevocationSpec) (any, error) {
 	r, err := c.Service.RevokeSelection(c.r.Context(), req, sel, spec)
 	answer, err := c.operation(requested{key: sel.Issuer, reason: spec.Reason, comment: spec.Comment}, r, err)
@@ -91,7 +87,7 @@ func (c *call) revokeSelection(req authority.Request, sel authority.CertificateS
 	for _, g := range gone {
 		addRevoked(op, g.Serial.String(), g)
 	}
-	for _, p := range sel.Presented {
+	for _, p := range sel.Presented[:min(len(sel.Presented), maxNamed)] {
 		g, err := p.DescribeRevoked(c.snap.View)
 		if err != nil {
 			return nil, err
@@ -99,13 +95,4 @@ func (c *call) revokeSelection(req authority.Request, sel authority.CertificateS
 		addRevoked(op, string(p.ID.Serial), g)
 	}
 	return op, nil
-}
-
-func (c *call) releasePresented(req authority.Request, in *wire.ReleaseCertificates) (any, error) {
-	sel, err := c.selectCertificates(in.Issuer, in.Serials, in.Certificates)
-	if err != nil {
-		return nil, err
-	}
-	r, err := c.Service.ReleaseSelection(c.r.Context(), req, sel, in.Comment)
-	return c.operation(requested{key: sel.Issuer, comment: in.Comment, final: true}, r, err)
 }

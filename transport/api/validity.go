@@ -45,12 +45,10 @@ func (c *call) showRenewal() (any, error) {
 
 // findByEnd runs q with the request's ends_after and ends_before filters.
 func (c *call) findByEnd(q state.CertQuery) (state.CertPage, error) {
-	after, afterErr := c.instant(wire.QueryEndsAfter)
-	before, beforeErr := c.instant(wire.QueryEndsBefore)
-	if err := cmp.Or(afterErr, beforeErr); err != nil {
+	from, to, err := c.endRange()
+	if err != nil {
 		return state.CertPage{}, err
 	}
-	from, to := instantOf(after), instantOf(before)
 	q.From = max(q.From, from)
 	if to != 0 {
 		lastExpiry := to // the index is ordered by expiry, which may be later than the deadline
@@ -62,9 +60,18 @@ func (c *call) findByEnd(q state.CertQuery) (state.CertPage, error) {
 		q.To = min(cmp.Or(q.To, lastExpiry), lastExpiry)
 	}
 	page, err := c.snap.FindCertificates(q)
-	page.Certificates = slices.DeleteFunc(page.Certificates, func(cert *lifecycle.Certificate) bool {
-		end := c.validity().End(cert)
-		return end < from || to != 0 && end > to
-	})
+	page.Certificates = slices.DeleteFunc(page.Certificates, func(cert *lifecycle.Certificate) bool { return !c.endsWithin(cert, from, to) })
 	return page, cmp.Or(err, c.validity().Err())
+}
+
+// endRange returns the request's ends_after and ends_before filters, or 0 for a missing one.
+func (c *call) endRange() (from, to lifecycle.Instant, err error) {
+	after, afterErr := c.instant(wire.QueryEndsAfter)
+	before, beforeErr := c.instant(wire.QueryEndsBefore)
+	return instantOf(after), instantOf(before), cmp.Or(afterErr, beforeErr)
+}
+
+func (c *call) endsWithin(cert *lifecycle.Certificate, from, to lifecycle.Instant) bool {
+	end := c.validity().End(cert)
+	return end >= from && (to == 0 || end <= to)
 }

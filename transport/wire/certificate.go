@@ -261,6 +261,7 @@ type Certificate struct {
 	CA       bool           `json:"ca,omitempty"`       // a subordinate CA outside the cluster; the cluster's own CAs have the profile ca
 
 	Instance string `json:"instance,omitempty"` // kid of the cluster's own key pair that it certifies
+	Imported bool   `json:"imported,omitempty"` // issued outside the cluster; it has no profile, requester or node
 }
 
 // SAN lists names by kind. The four of X.509 are never nil.

@@ -66,6 +66,7 @@ type Operation struct {
 	Position         Position             `json:"position"`
 
 	LiveCertificates *LiveCertificates `json:"live_certificates,omitempty"` // principal revoke
+	Import           *ImportCounts     `json:"import,omitempty"`            // one batch of cert import
 }
 
 // LiveCertificates counts a principal's certificates that are neither expired nor revoked.

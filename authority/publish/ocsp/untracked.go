@@ -11,15 +11,30 @@ type untrackedSource interface {
 	untracked(kid string, serial []byte) (CertStatus, error)
 }
 
-// untracked returns Revoked or Unknown. Without a row, nothing proves that the CA issued a
-// serial number, so the status is never Good.
+// untracked returns the status of a certificate without a row. It is Good only for an imported
+// certificate, because otherwise nothing proves that the CA issued the serial number.
 func (s *State) untracked(kid string, serial []byte) (CertStatus, error) {
 	kid, _ = splitKID(kid)
-	r, err := s.ledger.View().Untracked(lifecycle.UntrackedID{KID: kid, Serial: lifecycle.NewRawSerial(serial)})
-	if r == nil {
+	v, id := s.ledger.View(), lifecycle.UntrackedID{KID: kid, Serial: lifecycle.NewRawSerial(serial)}
+	imported, err := v.ImportedCertificate(id)
+	if err != nil {
 		return CertStatus{}, err
 	}
-	return CertStatus{Status: Revoked, RevokedAt: r.At, Reason: r.Reason}, nil
+	if imported == nil {
+		r, err := v.Untracked(id)
+		if r == nil {
+			return CertStatus{}, err
+		}
+		return CertStatus{Status: Revoked, RevokedAt: r.At, Reason: r.Reason}, nil
+	}
+	fell, compromised := s.current().fallen[kid]
+	switch r := imported.Revocation; {
+	case compromised && (r == nil || r.State() == lifecycle.CertHeld):
+		return fell.certStatus, nil
+	case r != nil:
+		return CertStatus{Status: Revoked, RevokedAt: r.At, Reason: r.Reason}, nil
+	}
+	return CertStatus{Status: Good}, nil
 }
 
 // lookAll is Source.Look, extended to the serial numbers of q that do not fit a lifecycle.Serial.

@@ -102,6 +102,19 @@ func (b *builder) moveIssuer() command.Body {
 	return &command.MoveIssuer{Issuer: b.key(), Parent: lifecycle.KeyID(request[wire.MoveIssuer](b).Parent)}
 }
 
+// AuthorizeImport converts a request to import certificates into an issuer.
+func AuthorizeImport(issuer string, in *wire.AuthorizeImport) *command.AuthorizeImport {
+	c := &command.AuthorizeImport{Issuer: lifecycle.KeyID(issuer)}
+	for _, batch := range in.Batches {
+		c.Batches = append(c.Batches, command.ImportBatch(batch))
+	}
+	return c
+}
+
+func (b *builder) authorizeImport() command.Body {
+	return AuthorizeImport(b.name, request[wire.AuthorizeImport](b))
+}
+
 // ProfileTerms returns the terms of a request to set a profile. body is the JSON of in, which tells
 // a backdate of 0 from an omitted one.
 func ProfileTerms(in *wire.SetProfile, body []byte) (lifecycle.ProfileTerms, error) {
@@ -133,9 +146,9 @@ func (b *builder) releaseCertificates() command.Body {
 	in, plan := request[wire.ReleaseCertificates](b), planned[command.ReleaseCertificates](b)
 	serials, sshSerials := map[lifecycle.RawSerial]bool{}, map[uint64]bool{}
 	for _, text := range in.Serials {
-		serial, err := lifecycle.ParseSerial(text)
+		serial, err := wire.ParseAnySerial(text)
 		b.fail(err)
-		serials[lifecycle.NewRawSerial(serial[:])] = true
+		serials[serial] = true
 	}
 	for _, text := range in.Certificates {
 		if cert, err := userinput.SSHCertificate("certificate", []byte(text)); err == nil {

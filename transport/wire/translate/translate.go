@@ -94,6 +94,7 @@ var routes = map[string]func(*builder) command.Body{
 	wire.PathImportCACert:        (*builder).importCACert,
 	wire.PathCrossSign:           (*builder).crossSign,
 	wire.PathMoveIssuer:          (*builder).moveIssuer,
+	wire.PathAuthorizeImport:     (*builder).authorizeImport,
 	wire.PathProfile:             (*builder).setProfile,
 	wire.PathDropProfile:         (*builder).dropProfile,
 	wire.PathReleaseCertificates: (*builder).releaseCertificates,

@@ -16,9 +16,14 @@ openssl_issue() {
 }
 openssl_issue ca retired 6200
 openssl_issue ca server 200
-openssl ca -config ca.cnf -cert ca.pem -keyfile ca.key -gencrl -out legacy.crl
-(umask 077; echo secret >password)
-openssl pkcs12 -export -in ca.pem -inkey ca.key -passout file:password -out ca.p12
+openssl_issue ca forgot 201
+openssl_issue ca device 202
+umask 077
+mkdir private newcerts
+cp ca.key private/cakey.pem
+cp ca.pem cacert.pem
+cp retired.pem server.pem device.pem newcerts
+{ cat ca.cnf; printf 'certificate=cacert.pem\nprivate_key=private/cakey.pem\n'; } >openssl.cnf
 openssl genrsa 2048 | openssl pkey -pubout -out escrow.pub
 
 public=${CHANCERY_PUBLIC##*,}
@@ -47,15 +52,21 @@ check_import() {
 	verify legacy ca.pem server.pem
 	refused 'certificate revoked' verify legacy ca.pem retired.pem
 	(($(openssl crl -in crls.pem -noout -crlnumber | cut -d= -f2) > 4096))
-	ocsp ca.pem ca.pem server.pem unknown
-	refused 'is unknown' chancery cert status server.pem
-	chancery issuer import-crl legacy --crl legacy.crl
+	ocsp ca.pem ca.pem server.pem good
+	ocsp ca.pem ca.pem retired.pem revoked
+	ocsp ca.pem ca.pem forgot.pem unknown
+	chancery cert status server.pem
+	refused 'is unknown' chancery cert status forgot.pem
+	chancery cert list --issuer legacy --status revoked | grep '^1838 *CN=retired'
+	chancery cert show server.pem | grep 'legacy, imported'
+	chancery cert import --issuer legacy --crl crl.pem newcerts | grep 'already known: *3'
+	chancery issuer import-crl legacy --crl crl.pem
 	chancery issuer list -o csv | grep '^legacy,root,.*,2105,.*,shared,imported,n1 n2 n3'
 	printf 'R\t491231000000Z\t200101000000Z,certificateHold\tC8\tunknown\t/CN=server\n' >>index
 	openssl ca -config ca.cnf -cert ca.pem -keyfile ca.key -gencrl -out hold.crl
 	chancery issuer import-crl legacy --crl hold.crl
 	refused 'certificate revoked' verify legacy ca.pem server.pem
-	chancery cert release server.pem
+	chancery cert release C8
 	verify legacy ca.pem server.pem
 	chancery issuer import-crl legacy --crl hold.crl
 	verify legacy ca.pem server.pem
@@ -65,6 +76,38 @@ check_revocation() {
 	refused 'is revoked' chancery cert status server.pem
 	ocsp ca.pem ca.pem server.pem revoked
 	refused 'certificate revoked' verify legacy ca.pem server.pem
+	refused 'older than CRL' chancery cert import --issuer legacy --crl crl.pem certs.pem
+	chancery cert import --issuer legacy --crl hold.crl certs.pem
+	ocsp ca.pem ca.pem server.pem revoked
+	check_minimal_ca
+	check_adoption
+	check_same_serial
+}
+
+# Two imported CAs have issued the serial number 202. The second CA's key is in a PKCS#12 file.
+check_same_serial() {
+	openssl req -x509 "${newkey[@]}" -keyout second.key -out second.pem -days 3650 -subj /CN=Second
+	echo secret >password
+	openssl pkcs12 -export -in second.pem -inkey second.key -passout file:password -out second.p12
+	openssl_issue second twin 202
+	local gencrl=(openssl ca -config v1.cnf -cert second.pem -keyfile second.key -gencrl)
+	"${gencrl[@]}" -out second.crl
+	"${gencrl[@]}" -out stale.crl -crl_lastupdate 20200101000000Z
+	chancery issuer create second --file second.p12 --password-file password --no-crl "${why[@]}"
+	local import=(chancery cert import --issuer second)
+	refused 'more than an hour old' "${import[@]}" --crl stale.crl twin.pem
+	refused 'not signed by' "${import[@]}" --crl crl.pem twin.pem
+	refused 'server.pem: .* did not sign' "${import[@]}" --crl second.crl twin.pem server.pem
+	chancery issuer show second -o json | jq -e '.imported.crl == null'
+	"${import[@]}" --crl second.crl twin.pem server.pem --skip-other-cas | grep 'other CA: *1'
+	echo CA >serials
+	refused 'add --issuer' chancery cert revoke ca --reason superseded
+	refused 'add --issuer' chancery cert revoke --file serials --reason superseded --yes
+	chancery cert revoke --file serials --issuer second --reason superseded --yes
+	refused 'is revoked' chancery cert status twin.pem
+	chancery cert show 00:CA --issuer legacy | grep 'status: *good'
+	chancery cert revoke ca --issuer legacy --reason superseded
+	ocsp ca.pem ca.pem device.pem revoked
 }
 
 # An RSA CA without common name, key usage or key identifier, and a version 1 CRL in DER.
@@ -78,7 +121,7 @@ check_minimal_ca() {
 	refused 'none of its CA keys' chancery cert revoke listed.pem --reason superseded
 	refused 'not issued by' chancery cert status listed.pem
 	refused 'either --crl' "${create[@]}"
-	refused 'not signed by' "${create[@]}" --crl legacy.crl
+	refused 'not signed by' "${create[@]}" --crl crl.pem
 	refused 'cannot be set' "${create[@]}" --no-crl --permit-dns corp.test
 	"${create[@]}" --crl minimal.crl --plan
 	"${create[@]}" --crl minimal.crl --node n1

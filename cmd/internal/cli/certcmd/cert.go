@@ -32,6 +32,7 @@ func NewCmdCert() *cmdutil.Command {
 			newCmdCertStatus(),
 			newCmdCertRevoke(),
 			newCmdCertRelease(),
+			newCmdCertImport(),
 		},
 	}
 }
@@ -66,7 +67,7 @@ func certificateOf(s *cmdutil.Session, arg string, acts bool) (named, error) {
 // row returns the cluster's record of a certificate.
 func row(s *cmdutil.Session, c *client.Client, n named) (*wire.Certificate, error) {
 	if n.cert == nil {
-		return c.Certificate(s.Ctx, n.serial)
+		return c.Certificate(s.Ctx, n.serial, issuerQuery(s)...)
 	}
 	notFound := wire.Errorf(wire.CertificateNotFound, "this cluster has no record of the certificate in %s, %s", n.file, userinput.Described(n.cert)).
 		WithHint("if one of its CA keys signed it, cert status and cert revoke still work")
@@ -76,7 +77,7 @@ func row(s *cmdutil.Session, c *client.Client, n named) (*wire.Certificate, erro
 	row, err := c.Certificate(s.Ctx, n.serial)
 	// A CA that signs outside the cluster can reuse the serial number of another certificate.
 	other := err == nil && row.FingerprintSHA256 != "" && row.FingerprintSHA256 != fmt.Sprintf("%x", sha256.Sum256(n.cert.Raw))
-	if other || wire.CodeOf(err) == wire.CertificateNotFound {
+	if other || wire.CodeOf(err) == wire.CertificateNotFound || wire.CodeOf(err) == wire.Invalid { // or several imported CAs did
 		return nil, notFound
 	}
 	return row, err
@@ -147,6 +148,7 @@ func newCmdCertShow() *cmdutil.Command {
 		Summary:  "show a certificate's details",
 		Examples: []string{"chancery cert show db.pem"},
 		Flags: []cmdutil.Flag{
+			serialIssuerFlag(),
 			cmdutil.CACertFlag(),
 		},
 		Run: showCert,
@@ -154,7 +156,7 @@ func newCmdCertShow() *cmdutil.Command {
 }
 
 func showCert(s *cmdutil.Session) error {
-	n, err := certificateOf(s, s.Arg(0), false)
+	n, err := certificateOrImported(s, s.Arg(0), false)
 	if err != nil {
 		return err
 	}
@@ -163,6 +165,9 @@ func showCert(s *cmdutil.Session) error {
 		return err
 	}
 	row, err := row(s, c, n)
+	if n.cert != nil && wire.CodeOf(err) == wire.CertificateNotFound {
+		row, err = importedRow(s, c, n.cert, err)
+	}
 	if err != nil {
 		return err
 	}
@@ -175,7 +180,11 @@ func certView(c *wire.Certificate) output.View {
 	v.AddField("status", c.Deadline.Status(c.Status))
 	v.AddField("verifies until", formatDeadline(c.Deadline))
 	v.AddField("names", certNames(c))
-	v.AddField("issuer", c.Issuer+", instance of "+c.IssuerNode)
+	if c.Imported {
+		v.AddField("issuer", c.Issuer+", imported certificate")
+	} else {
+		v.AddField("issuer", c.Issuer+", instance of "+c.IssuerNode)
+	}
 	v.AddField("profile", c.Profile)
 	v.AddField("requester", c.Requester)
 	v.AddField("valid", output.Time(c.NotBefore)+" to "+output.Time(c.NotAfter))

@@ -53,10 +53,11 @@ type bulk struct {
 
 // add includes a certificate, or counts the reason why not.
 func (b *bulk) add(c *wire.Certificate) {
-	if b.seen[c.Serial] {
+	id := c.Issuer + " " + c.Serial
+	if b.seen[id] {
 		return
 	}
-	b.seen[c.Serial] = true
+	b.seen[id] = true
 	if c.Status != "good" && (c.Status != wire.CertificateOnHold || b.hold) {
 		b.Skipped[c.Status]++
 		return
@@ -71,9 +72,11 @@ func (b *bulk) add(c *wire.Certificate) {
 	b.Count++
 	b.hasCA = b.hasCA || c.CA || c.Profile == lifecycle.ProfileCA
 	b.Issuers[c.Issuer]++
-	b.Nodes[c.IssuerNode]++
-	b.Requesters[c.Requester]++
-	b.Profiles[c.Profile]++
+	if !c.Imported {
+		b.Nodes[c.IssuerNode]++
+		b.Requesters[c.Requester]++
+		b.Profiles[c.Profile]++
+	}
 	b.serials[c.Issuer] = append(b.serials[c.Issuer], c.Serial)
 	if len(b.Sample) < sampleSize {
 		b.Sample = append(b.Sample, c.Serial+" "+certNames(c))
@@ -84,7 +87,9 @@ func (b *bulk) add(c *wire.Certificate) {
 func wantsBulk(s *cmdutil.Session) (bool, error) {
 	filtered := s.Bool("all")
 	for _, flag := range filterFlags() {
-		filtered = filtered || s.String(flag.Names()[0]) != ""
+		name := flag.Names()[0]
+		qualifiesSerials := name == "issuer" && (s.NArg() > 0 || s.String("file") != "")
+		filtered = filtered || s.String(name) != "" && !qualifiesSerials
 	}
 	named := 0
 	for _, is := range []bool{s.NArg() > 0, s.String("file") != "", filtered} {
@@ -187,10 +192,14 @@ func listedIn(s *cmdutil.Session, c *client.Client, found *bulk) error {
 		some = some[:0]
 		for _, item := range chunk {
 			serial, err := parseSerial(item.Value)
+			l := listed{line: item.Line, serial: serial.String()}
 			if err != nil {
-				return cmdutil.Usagef("line %d of %s: %v", item.Line, file, err)
+				l.notOwn = cmdutil.Usagef("line %d of %s: %v", item.Line, file, err)
+				if l.serial = parseImportedSerial(item.Value); l.serial == "" {
+					return l.notOwn
+				}
 			}
-			some = append(some, listed{item.Line, serial.String()})
+			some = append(some, l)
 		}
 		if err := lookUp(s, c, found, some); err != nil {
 			return err
@@ -204,6 +213,7 @@ func listedIn(s *cmdutil.Session, c *client.Client, found *bulk) error {
 type listed struct {
 	line   int
 	serial string
+	notOwn error // why the cluster cannot have issued it; the error unless it was imported
 }
 
 // lookUp asks the cluster for the certificates of some lines and adds them.
@@ -213,19 +223,31 @@ func lookUp(s *cmdutil.Session, c *client.Client, b *bulk, some []listed) error 
 		serials[i] = l.serial
 	}
 	page, err := c.Certificates(s.Ctx, client.Query(wire.QuerySerials, strings.Join(serials, ",")))
+	if i := slices.IndexFunc(some, func(l listed) bool { return l.notOwn != nil }); i >= 0 && wire.CodeOf(err) == wire.Invalid {
+		return some[i].notOwn // the cluster has no imported CA
+	}
 	if err != nil {
 		return err
 	}
-	rows := map[string]*wire.Certificate{}
-	for i := range page.Items {
-		rows[page.Items[i].Serial] = &page.Items[i]
+	rows := map[string][]*wire.Certificate{}
+	for i, row := range page.Items {
+		sameIssuer := func(other *wire.Certificate) bool { return other.Issuer == row.Issuer }
+		if cmp.Or(s.String("issuer"), row.Issuer) == row.Issuer && !slices.ContainsFunc(rows[row.Serial], sameIssuer) {
+			rows[row.Serial] = append(rows[row.Serial], &page.Items[i])
+		}
 	}
 	for _, l := range some {
-		row := rows[l.serial]
-		if row == nil {
+		found := rows[l.serial] // imported certificates come last
+		switch {
+		case len(found) > 1 && found[0].Imported:
+			return cmdutil.Usagef("line %d of %s: both %s and %s have a certificate with the serial %s: add --issuer NAME",
+				l.line, s.String("file"), found[0].Issuer, found[1].Issuer, l.serial)
+		case len(found) == 0 && l.notOwn != nil:
+			return l.notOwn
+		case len(found) == 0:
 			return fmt.Errorf("line %d of %s: %w", l.line, s.String("file"), wire.Errorf(wire.CertificateNotFound, "no certificate has the serial %s", l.serial).WithHint("chancery cert list"))
 		}
-		b.add(row)
+		b.add(found[0])
 	}
 	return nil
 }

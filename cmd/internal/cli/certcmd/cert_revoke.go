@@ -58,6 +58,9 @@ func newCmdCertRevoke() *cmdutil.Command {
 			restore. To revoke such a certificate, pass its FILE as an argument. This requires the
 			admin or operator role on the issuer.
 
+			Imported certificates of different CAs can have the same serial number. To choose one
+			CA, add --issuer to the serial numbers or to --file.
+
 			When you use --file or filters, the command asks for confirmation. By default, --file
 			and filters do not select CA or OCSP responder certificates. To revoke those
 			certificates too, add --ca-cert or select them with --profile.`,
@@ -134,6 +137,7 @@ func newCmdCertRelease() *cmdutil.Command {
 		Summary:  "reinstate certificates that were revoked with certificateHold",
 		Examples: []string{"chancery cert release db.pem --comment 'false alarm'"},
 		Flags: []cmdutil.Flag{
+			serialIssuerFlag(),
 			cmdutil.CommentFlag(),
 			cmdutil.CACertFlag(),
 			operation.CRLWaitFlag(),

@@ -30,6 +30,7 @@ func selectArguments(s *cmdutil.Session, c *client.Client) (sel selection, err e
 	if s.NArg() == 0 {
 		return sel, cmdutil.Usagef("specify at least one certificate, by serial number or file")
 	}
+	sel.issuer = s.String("issuer")
 	for _, arg := range s.Args().Slice() {
 		if cert := sshCertificateIn(s, arg); cert != nil {
 			if err := sel.addSSH(s, cert); err != nil {
@@ -37,7 +38,7 @@ func selectArguments(s *cmdutil.Session, c *client.Client) (sel selection, err e
 			}
 			continue
 		}
-		n, err := certificateOf(s, arg, true)
+		n, err := certificateOrImported(s, arg, true)
 		if err != nil {
 			return sel, err
 		}

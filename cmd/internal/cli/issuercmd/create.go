@@ -55,7 +55,7 @@ func newCmdIssuerCreate() *cmdutil.Command {
 			cmdutil.AlgorithmFlag(lifecycle.ES256, lifecycle.ES384, lifecycle.RS256, lifecycle.PS256).Lenient(),
 			cmdutil.Int("bits", "generate an RSA key of `N` bits, 3072 or 4096", 0).DefaultText("3072"),
 		}, custody.IssuerFlags(), []cmdutil.Flag{
-			crlFlag(),
+			custody.CRLFlag(),
 			cmdutil.Bool("no-crl", "import without a CRL, because the CA has never revoked a certificate"),
 			operation.NoWaitIssuerFlag(),
 			operation.BreakGlassFlag(),
@@ -166,10 +166,10 @@ func (cr *creation) readExistingCA() (err error) {
 	if cr.request.NoCRL {
 		return nil
 	}
-	if cr.crl, err = readCRL(cr.s, cr.source.Chain[0]); err != nil {
+	if cr.crl, err = custody.ReadCRL(cr.s, cr.source.Chain[0]); err != nil {
 		return err
 	}
-	cr.request.CRL = new(describeCRL(cr.crl))
+	cr.request.CRL = new(custody.DescribeCRL(cr.crl))
 	cr.warn(cr.crl.Warnings)
 	return nil
 }

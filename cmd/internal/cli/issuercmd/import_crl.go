@@ -1,9 +1,7 @@
 package issuercmd
 
 import (
-	"crypto/x509"
 	"fmt"
-	"time"
 
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/client"
@@ -13,10 +11,6 @@ import (
 	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
-
-func crlFlag() cmdutil.Flag {
-	return cmdutil.InputFile("crl", "import the CA's latest full CRL from `FILE` (PEM or DER)")
-}
 
 func newCmdIssuerImportCRL() *cmdutil.Command {
 	return &cmdutil.Command{
@@ -30,7 +24,7 @@ func newCmdIssuerImportCRL() *cmdutil.Command {
 
 			A CRL may have up to 250,000 entries and be up to 64 MiB.`,
 		Examples: []string{"chancery issuer import-crl old --crl old.crl"},
-		Flags:    []cmdutil.Flag{crlFlag().Required(), operation.CRLWaitFlag(), operation.NoWaitIssuerFlag()},
+		Flags:    []cmdutil.Flag{custody.CRLFlag().Required(), operation.CRLWaitFlag(), operation.NoWaitIssuerFlag()},
 		Complete: []cmdutil.Completer{cmdutil.IssuerNames},
 		Mutates:  true,
 		Run:      importCRL,
@@ -49,7 +43,7 @@ func importCRL(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
-	list, err := readCRL(s, ca)
+	list, err := custody.ReadCRL(s, ca)
 	if err != nil {
 		return err
 	}
@@ -70,64 +64,7 @@ func importCRLHint(s *cmdutil.Session, name string) string {
 	return "chancery issuer import-crl " + name + " --crl " + s.String("crl")
 }
 
-// readCRL reads the file of --crl and verifies that ca signed it.
-func readCRL(s *cmdutil.Session, ca *x509.Certificate) (*pki.ExistingCRL, error) {
-	b, err := s.ReadFile(s.String("crl"), pki.MaxExistingCRLFile)
-	if err != nil {
-		return nil, err
-	}
-	return pki.ReadExistingCRL(s.String("crl"), b, ca, time.Now())
-}
-
-func describeCRL(list *pki.ExistingCRL) wire.ImportedCRL {
-	return wire.ImportedCRL{SHA256: list.Info.SHA256, Number: list.Info.Number, ThisUpdate: wire.Time(list.Info.ThisUpdate), Entries: list.Info.Entries}
-}
-
-// uploadCRL sends a CRL in batches. Batches are idempotent, so a retry starts over and needs no
-// --request-id. --plan checks only the first batch.
 func uploadCRL(s *cmdutil.Session, c *client.Client, name string, list *pki.ExistingCRL) (*wire.Operation, error) {
 	custody.ExtendTimeout(s)
-	progress := s.StartProgress("importing the CRL")
-	defer progress.Stop()
-	if err := uploadCRLFile(s, c, name, list); err != nil {
-		s.Notef("the CRL was not imported; to retry, run: %s", importCRLHint(s, name))
-		return nil, err
-	}
-	for offset := 0; ; offset += wire.MaxCRLBatch {
-		progress.Setf("%d of %d entries", offset, len(list.Entries))
-		end := min(offset+wire.MaxCRLBatch, len(list.Entries))
-		batch := wire.ImportCRL{CRL: describeCRL(list), Offset: uint64(offset)}
-		for _, e := range list.Entries[offset:end] {
-			batch.Entries = append(batch.Entries, wire.CRLEntry{Serial: e.Serial, RevokedAt: wire.Time(e.At), Reason: e.Reason, InvalidityAt: wire.Time(e.InvalidityAt)})
-		}
-		if s.Bool("plan") {
-			return c.ImportCRL(s.Ctx, name, batch, client.Plan())
-		}
-		op, err := c.ImportCRL(s.Ctx, name, batch)
-		if err != nil {
-			s.Notef("imported %d of %d CRL entries; to retry, run: %s", offset, len(list.Entries), importCRLHint(s, name))
-		}
-		if err != nil || end == len(list.Entries) {
-			return op, err
-		}
-	}
-}
-
-// uploadCRLFile sends the CRL itself if the leader has to verify it.
-func uploadCRLFile(s *cmdutil.Session, c *client.Client, name string, list *pki.ExistingCRL) error {
-	is, err := c.Issuer(s.Ctx, name)
-	if err != nil || is.Imported == nil || !is.Imported.NeedsCRLFile {
-		return err
-	}
-	var opts []client.Option
-	if s.Bool("plan") {
-		opts = append(opts, client.Plan())
-	}
-	const size = wire.MaxAdminBytes / 2 // leaves room for base64
-	for offset := 0; offset < len(list.DER) && err == nil; offset += size {
-		end := min(offset+size, len(list.DER))
-		part := &wire.CRLPart{Offset: uint64(offset), Data: list.DER[offset:end], Last: end == len(list.DER)}
-		_, err = c.ImportCRL(s.Ctx, name, wire.ImportCRL{CRL: describeCRL(list), Part: part}, opts...)
-	}
-	return err
+	return custody.UploadCRL(s, c, name, list, importCRLHint(s, name))
 }

@@ -64,6 +64,7 @@ var fileFlagCases = map[string]fileFlagCase{
 	"--ssh-key":                     {sample: "id_ecdsa"},
 	"--token-file":                  {sample: "token"},
 	"cert sign --csr":               {"csr.pem", "--out output"},
+	"cert import --crl":             {"crl.pem", "leaf.pem"},
 	"issuer create --crl":           {"crl.pem", "x --file ca.pem --no-escrow"},
 	"issuer create --escrow":        {"public.pem", "x --custody shared"},
 	"issuer create --file":          {"ca.pem", "x --no-crl --no-escrow"},

@@ -1,0 +1,244 @@
+package certcmd
+
+import (
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/chancery-project/chancery/authority/pki"
+	"github.com/chancery-project/chancery/client"
+	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/cmd/internal/cli/custody"
+	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
+	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/userinput"
+	"github.com/chancery-project/chancery/transport/wire"
+	"github.com/chancery-project/chancery/transport/wire/translate"
+)
+
+// maxCRLAge limits how long the old CA could have revoked certificates that then become good.
+const maxCRLAge = time.Hour
+
+func newCmdCertImport() *cmdutil.Command {
+	return &cmdutil.Command{
+		Name:    "import",
+		Args:    "FILE|DIRECTORY...",
+		Summary: "import the certificates that a CA issued before you migrated it",
+		Description: `
+			First import the CA's key with 'chancery issuer create --file'. Imported certificates
+			appear in 'chancery cert list', and you can revoke them by serial number. OCSP reports
+			them as good unless they are revoked.
+
+			In a directory, the command reads the files that end in .pem, .crt, .cer or .der. It
+			verifies the CRL and every certificate before it changes anything. It skips expired
+			certificates and the CA's own chain.
+
+			You can run the command again, for example after an interruption. It never removes a
+			certificate or a revocation. If the import requires approval, the command opens one
+			proposal for all certificates. Run the command again after the proposal is approved.`,
+		Examples: []string{
+			"chancery cert import --issuer legacy --crl crl.pem certs.pem",
+			"chancery cert import --issuer vpn --crl pki/crl.pem pki/issued --plan",
+		},
+		Flags: []cmdutil.Flag{
+			cmdutil.String("issuer", "add the certificates to the imported CA `ISSUER`").Required().Complete(cmdutil.IssuerNames),
+			custody.CRLFlag().Required(),
+			cmdutil.Bool("old-crl", "accept a CRL that is expired or more than an hour old"),
+			cmdutil.Bool("skip-other-cas", "skip certificates that another CA signed, instead of failing"),
+			cmdutil.ProposalCommentFlag(),
+			operation.BreakGlassFlag(),
+			operation.CRLWaitFlag(),
+		},
+		Mutates: true,
+		Run:     importCerts,
+	}
+}
+
+// importResult is the output of cert import.
+type importResult struct {
+	Plan         bool   `json:"plan"`
+	Issuer       string `json:"issuer"`
+	Certificates int    `json:"certificates"` // in the batches
+	SHA256       string `json:"certificates_sha256,omitempty"`
+	wire.ImportCounts
+	OtherCAs   int      `json:"other_cas"`
+	CRLEntries int      `json:"crl_entries"`
+	Warnings   []string `json:"warnings,omitempty"`
+}
+
+// certImport is one run of cert import.
+type certImport struct {
+	s       *cmdutil.Session
+	c       *client.Client
+	crl     *pki.ExistingCRL
+	batches [][][]byte
+	request wire.AuthorizeImport
+	result  importResult
+}
+
+func importCerts(s *cmdutil.Session) (err error) {
+	if s.NArg() == 0 {
+		return cmdutil.Usagef("specify at least one certificate file or directory")
+	}
+	s.NoTimeout()
+	im := &certImport{s: s, request: wire.AuthorizeImport{Comment: s.String("comment")},
+		result: importResult{Plan: s.Bool("plan"), Issuer: s.String("issuer")}}
+	if im.c, err = s.Client(); err != nil {
+		return err
+	}
+	if err := im.readInput(); err != nil {
+		return err
+	}
+	if _, err := im.authorize(s.ChangeOptions(client.Plan())...); err != nil {
+		return err
+	}
+	// Revocations need no approval, and the cluster accepts no certificate before them.
+	op, err := custody.UploadCRL(s, im.c, im.result.Issuer, im.crl, "chancery cert import, with the same arguments")
+	if err != nil {
+		return err
+	}
+	if im.result.Plan {
+		return s.Print(im.result.view())
+	}
+	switch authorized, err := im.authorize(s.ChangeOptions()...); {
+	case err != nil:
+		return err
+	case authorized != nil && authorized.Status == wire.PendingApproval:
+		s.Notef("imported the CRL but no certificates; run this command again once the proposal is approved")
+		return operation.Finish(s, authorized, nil, wire.Committed)
+	}
+	if err := im.upload(); err != nil {
+		return err
+	}
+	err = operation.AwaitCRL(s, op)
+	im.result.Warnings = append(im.result.Warnings, op.Warnings...)
+	return errors.Join(s.Print(im.result.view()), err)
+}
+
+// readInput reads and verifies the CRL and the certificates.
+func (im *certImport) readInput() error {
+	s, now := im.s, time.Now()
+	ca, err := im.fetchCA()
+	if err != nil {
+		return err
+	}
+	if im.crl, err = custody.ReadCRL(s, ca); err != nil {
+		return err
+	}
+	if err := checkCRLAge(im.crl, now); err != nil && !s.Bool("old-crl") {
+		return &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{Message: s.String("crl") + ": " + err.Error(),
+			Hint: "export a new CRL from the old CA, or add --old-crl if it has revoked nothing since"}, Cause: err}
+	}
+	set := pki.NewExistingCertificates(ca, im.crl, now)
+	if err := readCertificateFiles(s, set); err != nil {
+		return err
+	}
+	others := set.OtherCAs()
+	if len(others) > 0 && !s.Bool("skip-other-cas") {
+		return &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{Message: fmt.Sprintf("%s: the imported CA %q did not sign the certificate %s, whose issuer is %q",
+			others[0].File, ca.Subject, userinput.Described(others[0].Cert), others[0].Cert.Issuer),
+			Hint: fmt.Sprintf("check --issuer, or add --skip-other-cas to skip all such certificates (%d)", len(others))}}
+	}
+	if im.batches, im.result.Expired, err = set.Batches(); err != nil {
+		return err
+	}
+	for _, batch := range im.batches {
+		im.request.Batches = append(im.request.Batches, wire.ImportBatch(command.NewImportBatch(batch)))
+	}
+	im.result.OtherCAs, im.result.CRLEntries, im.result.Warnings = len(others), len(im.crl.Entries), im.crl.Warnings
+	if len(im.batches) == 0 {
+		im.result.Warnings = append(im.result.Warnings, "the files contain no unexpired certificate of this CA")
+	} else {
+		im.result.Certificates, im.result.SHA256 = translate.AuthorizeImport(im.result.Issuer, &im.request).Summary()
+	}
+	return nil
+}
+
+func (im *certImport) fetchCA() (*x509.Certificate, error) {
+	is, err := im.c.Issuer(im.s.Ctx, im.result.Issuer)
+	if err != nil {
+		return nil, err
+	}
+	if is.Imported == nil {
+		return nil, &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{
+			Message: fmt.Sprintf("the key of issuer %s was created in this cluster, so no other CA has signed certificates with it", is.Name),
+			Hint:    "import the old CA's key first: chancery issuer create NAME --file FILE --crl FILE"}}
+	}
+	return userinput.CA("the response", []byte(is.Imported.PEM))
+}
+
+func checkCRLAge(crl *pki.ExistingCRL, now time.Time) error {
+	signed := wire.Time(crl.Info.ThisUpdate)
+	switch {
+	case crl.Expired:
+		return errors.New("the CRL has expired, so it may lack revocations")
+	case now.Sub(signed.Time()) > maxCRLAge:
+		return fmt.Errorf("the CRL of %s is more than an hour old, so it may lack revocations", output.Time(signed))
+	}
+	return nil
+}
+
+// authorize requests permission for the batches. It returns nil if that is not necessary.
+func (im *certImport) authorize(opts ...client.Option) (*wire.Operation, error) {
+	if len(im.batches) == 0 {
+		return nil, nil
+	}
+	op, err := im.c.AuthorizeImport(im.s.Ctx, im.result.Issuer, im.request, opts...)
+	if wire.CodeOf(err) == wire.AlreadyExists {
+		return nil, nil
+	}
+	return op, err
+}
+
+func (im *certImport) upload() error {
+	progress := im.s.StartProgress("importing certificates")
+	defer progress.Stop()
+	done, total := 0, &im.result.ImportCounts
+	for i, batch := range im.batches {
+		op, err := im.c.ImportCertificates(im.s.Ctx, im.result.Issuer, wire.ImportCertificates{CRLSHA256: im.crl.Info.SHA256, Certificates: batch})
+		if err != nil {
+			return &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{Message: fmt.Sprintf("uploaded %d of %d certificates: %v", done, im.result.Certificates, err),
+				Hint: "run the command again to import the remaining certificates"}, Cause: err}
+		}
+		if n := op.Import; n != nil {
+			total.Imported += n.Imported
+			total.AlreadyKnown += n.AlreadyKnown
+			total.Expired += n.Expired
+			total.KeyCompromised += n.KeyCompromised
+		}
+		done += len(batch)
+		const batchesPerNote = 20
+		if visible := progress.Setf("importing certificates: %d of %d", done, im.result.Certificates); !visible && (i+1)%batchesPerNote == 0 {
+			im.s.Notef("uploaded %d of %d certificates", done, im.result.Certificates)
+		}
+	}
+	return nil
+}
+
+func (r *importResult) view() output.View {
+	v := output.View{Value: r, Names: []string{r.Issuer}}
+	v.AddField("issuer", r.Issuer)
+	if r.Plan {
+		v.AddField("plan", "nothing was changed")
+		v.AddField("certificates", strconv.Itoa(r.Certificates))
+		v.AddField("certificates-sha256", r.SHA256)
+	} else {
+		v.AddField("imported", strconv.Itoa(r.Imported))
+	}
+	for _, skipped := range []struct {
+		why string
+		n   int
+	}{{"already known", r.AlreadyKnown}, {"expired", r.Expired}, {"key compromised", r.KeyCompromised}, {"other CA", r.OtherCAs}} {
+		if skipped.n > 0 {
+			v.AddField("skipped, "+skipped.why, strconv.Itoa(skipped.n))
+		}
+	}
+	v.AddField("CRL entries", strconv.Itoa(r.CRLEntries))
+	for _, w := range r.Warnings {
+		v.AddField("warning", w)
+	}
+	return v
+}

@@ -1,0 +1,72 @@
+package certcmd
+
+import (
+	"crypto/sha256"
+	"crypto/x509"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/chancery-project/chancery/client"
+	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+// serialIssuerFlag is --issuer for the commands that take a serial number.
+func serialIssuerFlag() cmdutil.Flag {
+	return cmdutil.String("issuer", "look up serial numbers in `ISSUER` only, because imported CAs can use the same ones").
+		Complete(cmdutil.IssuerNames)
+}
+
+func issuerQuery(s *cmdutil.Session) []client.Option {
+	if issuer := s.String("issuer"); issuer != "" {
+		return []client.Option{client.Query(wire.QueryIssuer, issuer)}
+	}
+	return nil
+}
+
+// parseImportedSerial returns a hex serial number of any CA in canonical form, or "" for other text.
+func parseImportedSerial(text string) string {
+	serial, err := wire.ParseAnySerial(serialLabel.ReplaceAllString(strings.Trim(strings.TrimSpace(text), `"'`), ""))
+	if err != nil {
+		return ""
+	}
+	return string(serial)
+}
+
+// certificateOrImported extends certificateOf to the serial numbers of imported certificates. A
+// file with such a name takes precedence.
+func certificateOrImported(s *cmdutil.Session, arg string, acts bool) (named, error) {
+	n, notFound := certificateOf(s, arg, acts)
+	serial := parseImportedSerial(arg)
+	if _, err := os.Stat(arg); notFound == nil || serial == "" || err == nil {
+		return n, notFound
+	}
+	c, err := s.Client()
+	if err != nil {
+		return n, notFound
+	}
+	found, err := c.Certificates(s.Ctx, client.Query(wire.QuerySerials, serial))
+	switch {
+	case err != nil && wire.CodeOf(err) != wire.Invalid: // which means that there is no imported CA
+		return n, err
+	case len(found.Items) == 0:
+		return n, notFound
+	}
+	return named{serial: serial}, nil
+}
+
+// importedRow returns the record of an imported certificate, or the error notFound.
+func importedRow(s *cmdutil.Session, c *client.Client, cert *x509.Certificate, notFound error) (*wire.Certificate, error) {
+	found, err := c.Certificates(s.Ctx, client.Query(wire.QuerySerials, cert.SerialNumber.Text(16)))
+	if err != nil && wire.CodeOf(err) != wire.Invalid { // which means that there is no imported CA
+		return nil, err
+	}
+	fingerprint := fmt.Sprintf("%x", sha256.Sum256(cert.Raw))
+	for _, row := range found.Items {
+		if row.Imported && row.FingerprintSHA256 == fingerprint {
+			return c.Certificate(s.Ctx, row.Serial, client.Query(wire.QueryIssuer, row.Issuer))
+		}
+	}
+	return nil, notFound
+}

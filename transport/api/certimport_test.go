@@ -1,0 +1,198 @@
+package api
+
+import (
+	"crypto"
+	"crypto/rand"
+	"crypto/sha256"
+	"crypto/x509"
+	"fmt"
+	"math/big"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/chancery-project/chancery/authority/pki/pkitest"
+	"github.com/chancery-project/chancery/authority/publish"
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+// importFixture is a cluster with the imported CA "old".
+type importFixture struct {
+	*pkiCluster
+	tb  *testing.T
+	ca  *pkitest.CA
+	kid string
+	crl wire.ImportedCRL
+}
+
+func newImportFixture(t *testing.T) *importFixture {
+	f := &importFixture{pkiCluster: newPKICluster(t), tb: t}
+	f.ledger.Must(t, &command.RaiseFormat{Format: command.Format5})
+	template := pkitest.Template("Old CA", 1000*time.Hour)
+	template.IsCA, template.BasicConstraintsValid = true, true
+	f.ca = &pkitest.CA{Key: pkitest.Key(t), Cert: template}
+	f.ca.Cert = f.sign(template, f.ca.Key)
+	get[wire.Operation](t, f.ask("admin", "POST", wire.PathIssuers, wire.CreateIssuer{Name: "old", Owner: "pki", Reason: "test", NoCRL: true,
+		Sharing: &wire.Sharing{Nodes: []string{"n1"}, Object: "pkcs11:id=%07", PublicKey: f.ca.Cert.RawSubjectPublicKeyInfo, Chain: [][]byte{f.ca.Cert.Raw}}}))
+	transfer, shared := f.ledger.View().TransfersOf("old")[0], f.ledger.View().Version("old", 1).Shared
+	f.ledger.Must(t, &command.BindInstance{Key: "old", Version: 1, Node: transfer.Node, CKAID: transfer.CKAID, SPKI: shared.SPKI, KID: shared.KID, Driver: "soft"})
+	f.ledger.Must(t, &command.ActivateVersion{Key: "old", Version: 1})
+	f.kid, f.crl = shared.KID, wire.ImportedCRL{SHA256: make([]byte, 32), ThisUpdate: wire.AsTime(f.clock.Now())}
+	return f
+}
+
+func (f *importFixture) sign(template *x509.Certificate, key crypto.Signer) *x509.Certificate {
+	der, err := x509.CreateCertificate(rand.Reader, template, f.ca.Cert, key.Public(), f.ca.Key)
+	if err != nil {
+		f.tb.Fatal(err)
+	}
+	cert, err := x509.ParseCertificate(der)
+	if err != nil {
+		f.tb.Fatal(err)
+	}
+	return cert
+}
+
+// leaf issues a certificate outside the cluster. Serial 0 selects the cluster's own format.
+func (f *importFixture) leaf(serial int64, key crypto.Signer, ttl time.Duration) []byte {
+	template := pkitest.Template(fmt.Sprintf("host%d.test", serial), ttl)
+	template.NotBefore, template.NotAfter = f.clock.Now().Add(-48*time.Hour), f.clock.Now().Add(ttl)
+	if serial != 0 {
+		template.SerialNumber = big.NewInt(serial)
+	}
+	return f.sign(template, key).Raw
+}
+
+func (f *importFixture) authorize(ders ...[]byte) reply {
+	batches := []wire.ImportBatch{wire.ImportBatch(command.NewImportBatch(ders))}
+	return f.ask("admin", "POST", wire.Path(wire.PathAuthorizeImport, "old"), wire.AuthorizeImport{Batches: batches})
+}
+
+func (f *importFixture) uploadCRL(offset uint64, entries ...wire.CRLEntry) {
+	get[wire.Operation](f.tb, f.ask("admin", "POST", wire.Path(wire.PathImportCRL, "old"), wire.ImportCRL{CRL: f.crl, Offset: offset, Entries: entries}))
+}
+
+func (f *importFixture) upload(ders ...[]byte) reply {
+	return f.ask("admin", "POST", wire.Path(wire.PathImportCertificates, "old"), wire.ImportCertificates{CRLSHA256: f.crl.SHA256, Certificates: ders})
+}
+
+func (f *importFixture) importAll(ders ...[]byte) wire.ImportCounts {
+	f.tb.Helper()
+	get[wire.Operation](f.tb, f.authorize(ders...))
+	f.uploadCRL(0)
+	return *get[wire.Operation](f.tb, f.upload(ders...)).Import
+}
+
+func (f *importFixture) revokeSerial(serial string, reason lifecycle.Reason) wire.Operation {
+	f.tb.Helper()
+	return get[wire.Operation](f.tb, f.ask("admin", "POST", wire.Path(wire.PathRevokeCertificate, serial), wire.RevokeCertificate{Reason: reason}))
+}
+
+func (f *importFixture) wantStatus(serial lifecycle.RawSerial, want publish.Answer) {
+	f.tb.Helper()
+	got, err := publish.CertificateStatusByIssuer(f.ledger.View(), sha256.Sum256(f.ca.Cert.RawSubject), serial, instantOf(f.clock.Now()), true)
+	if err != nil || got.Answer != want {
+		f.tb.Errorf("certificate %s is %s (%v), want %s", serial, got.Answer, err, want)
+	}
+}
+
+func TestImportNeedsAuthorizationAndWholeCRL(t *testing.T) {
+	f := newImportFixture(t)
+	batch := [][]byte{f.leaf(2, pkitest.Key(t), time.Hour), f.leaf(3, pkitest.Key(t), time.Hour), f.leaf(4, pkitest.Key(t), -time.Hour)}
+	f.uploadCRL(0)
+	_ = refused(t, f.upload(batch...), wire.Invalid)
+	get[wire.Operation](t, f.authorize(batch...))
+	_ = refused(t, f.authorize(batch...), wire.AlreadyExists)
+	_ = refused(t, f.upload(batch[0]), wire.Invalid)
+
+	f.crl.SHA256[0], f.crl.Entries = 1, 2
+	_ = refused(t, f.upload(batch...), wire.Invalid)
+	f.uploadCRL(0, wire.CRLEntry{Serial: "09", RevokedAt: 1000, Reason: lifecycle.Superseded})
+	_ = refused(t, f.upload(batch...), wire.Invalid)
+	f.wantStatus("03", publish.Unknown)
+	f.uploadCRL(1, wire.CRLEntry{Serial: "03", RevokedAt: 2000, Reason: lifecycle.AffiliationChanged})
+	if got := *get[wire.Operation](t, f.upload(batch...)).Import; got != (wire.ImportCounts{Imported: 2, Expired: 1}) {
+		t.Errorf("first upload: %+v", got)
+	}
+	f.wantStatus("02", publish.Good)
+	f.wantStatus("03", publish.Revoked)
+	f.wantStatus("04", publish.Unknown)
+	shown := get[wire.Certificate](t, f.ask("admin", "GET", wire.Path(wire.PathCertificate, "3"), nil))
+	if r := shown.Revocation; !shown.Imported || shown.PEM != pemOf(batch[1]) || r == nil || r.At != 2000 || r.Reason != lifecycle.AffiliationChanged {
+		t.Errorf("the revoked certificate: %+v", shown)
+	}
+
+	f.revokeSerial("02", lifecycle.Superseded)
+	if got := *get[wire.Operation](t, f.upload(batch...)).Import; got != (wire.ImportCounts{AlreadyKnown: 2, Expired: 1}) {
+		t.Errorf("second upload: %+v", got)
+	}
+	f.wantStatus("02", publish.Revoked)
+}
+
+func TestImportRejectsOtherCertificates(t *testing.T) {
+	f := newImportFixture(t)
+	f.uploadCRL(0)
+	valid := f.leaf(2, pkitest.Key(t), time.Hour)
+	for _, other := range [][]byte{pkitest.Root(t, "Old CA").Issue(t, "a.test", nil).Cert.Raw, f.ca.Cert.Raw, {0x30, 0}} {
+		get[wire.Operation](t, f.authorize(valid, other))
+		_ = refused(t, f.upload(valid, other), wire.Invalid)
+	}
+	f.wantStatus("02", publish.Unknown)
+}
+
+func TestImportedSerialInTheClustersFormat(t *testing.T) {
+	f, key := newImportFixture(t), pkitest.Key(t)
+	der := f.leaf(0, key, time.Hour)
+	f.importAll(der)
+	serial := get[wire.List[wire.Certificate]](t, f.ask("admin", "GET", wire.PathCertificates+"?issuer=old", nil)).Items[0].Serial
+	f.wantStatus(lifecycle.RawSerial(serial), publish.Good)
+	f.revokeSerial(serial, lifecycle.Superseded)
+	f.wantStatus(lifecycle.RawSerial(serial), publish.Revoked)
+}
+
+func TestKeyCompromiseCoversImportedCertificates(t *testing.T) {
+	f, key := newImportFixture(t), pkitest.Key(t)
+	f.importAll(f.leaf(2, key, time.Hour), f.leaf(3, key, time.Hour), f.leaf(4, pkitest.Key(t), time.Hour))
+	if got := f.revokeSerial("02", lifecycle.KeyCompromise).Revoked[0].AlsoRevoked; !slices.Equal(got, []string{"03"}) {
+		t.Errorf("also revoked: %v", got)
+	}
+	f.wantStatus("03", publish.Revoked)
+	f.wantStatus("04", publish.Good)
+	if got := f.importAll(f.leaf(5, key, time.Hour)); got != (wire.ImportCounts{KeyCompromised: 1}) {
+		t.Errorf("a later import: %+v", got)
+	}
+	f.wantStatus("05", publish.Unknown)
+	if tally := f.ledger.View().CertTally(f.kid); tally.OnCRL != 2 || tally.Revoked != 2 {
+		t.Errorf("counts: %+v", tally)
+	}
+}
+
+func TestListPagesThroughImportedCertificates(t *testing.T) {
+	f, key := newImportFixture(t), pkitest.Key(t)
+	var ders [][]byte
+	for serial := range int64(250) {
+		ders = append(ders, f.leaf(serial+1, key, time.Hour))
+	}
+	f.importAll(ders...)
+	f.revokeSerial("80", lifecycle.CertificateHold)
+	for query, want := range map[string]int{"limit=7": 250, "limit=100&issuer=old": 250, "state=good": 249, "state=on_hold": 1,
+		"subject=HOST12*": 11, "issuer=corp": 0, "principal=admin": 0, "state=late": 0, "state=expired": 0} {
+		seen, count := map[string]bool{}, 0
+		for cursor, more := "", true; more; {
+			page := get[wire.List[wire.Certificate]](t, f.ask("admin", "GET", wire.PathCertificates+"?"+query+cursor, nil))
+			for _, c := range page.Items {
+				if c.Imported {
+					seen[c.Serial] = true
+					count++
+				}
+			}
+			cursor, more = "&cursor="+string(page.Next), page.Next != ""
+		}
+		if count != want || len(seen) != want {
+			t.Errorf("%s: %d imported certificates, %d distinct, want %d", query, count, len(seen), want)
+		}
+	}
+	_ = refused(t, f.ask("admin", "GET", wire.PathCertificates+"?cursor=imported.x.01", nil), wire.Invalid)
+}
