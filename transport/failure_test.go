@@ -75,6 +75,7 @@ func TestEverySentinel(t *testing.T) {
 		"hsm.ErrNotFound": hsm.ErrNotFound, "hsm.ErrExists": hsm.ErrExists, "hsm.ErrAmbiguous": hsm.ErrAmbiguous, "hsm.ErrMismatch": hsm.ErrMismatch,
 		"hsm.ErrUnsupported": hsm.ErrUnsupported, "hsm.ErrBusy": hsm.ErrBusy, "hsm.ErrUnavailable": hsm.ErrUnavailable, "hsm.ErrLocked": hsm.ErrLocked,
 		"hsm.ErrInput": hsm.ErrInput, "hsm.ErrClosed": hsm.ErrClosed, "hsm.ErrCorrupt": hsm.ErrCorrupt, "hsm.ErrSignature": hsm.ErrSignature, "hsm.ErrNoNotes": hsm.ErrNoNotes,
+		"hsm.ErrDenied": hsm.ErrDenied, "hsm.ErrNotVisible": hsm.ErrNotVisible,
 		"audit.ErrUnavailable": audit.ErrUnavailable, "audit.ErrBusy": audit.ErrBusy, "audit.ErrInvalid": audit.ErrInvalid, "audit.ErrClosed": audit.ErrClosed,
 		"publish.ErrNoKey": publish.ErrNoKey, "publish.ErrNoInstance": publish.ErrNoInstance, "publish.ErrUntrusted": publish.ErrUntrusted,
 		"publish.ErrNoStatusKey": publish.ErrNoStatusKey, "publish.ErrSigningBusy": publish.ErrSigningBusy,

@@ -40,7 +40,30 @@ var (
 	ErrCorrupt     = errors.New("the stored key is damaged or encrypted with another secret") // the key exists but cannot be opened
 	ErrSignature   = errors.New("the signature does not verify")
 	ErrNoNotes     = errors.New("the key store holds nothing but keys") // see NoteKeeper
+
+	// ErrDenied means that the node lacks a permission. The key pair may exist.
+	ErrDenied = errors.New("the key store denied access")
+	// ErrNotVisible means that an eventually consistent key store found nothing, but would not
+	// show a recently created key pair yet. Calling Generate is safe; reporting a loss is not.
+	ErrNotVisible = errors.New("the key pair is missing, or too new to be visible")
 )
+
+// PendingDeletion is the ErrNotFound for a key pair that the key store has disabled and will
+// delete. Until then, an administrator of the key store can recover it.
+type PendingDeletion struct {
+	Name string    // of the key in the key store's own tools
+	At   time.Time // zero = not known yet
+}
+
+func (p *PendingDeletion) Error() string {
+	if p.At.IsZero() {
+		return p.Name + ": deletion scheduled"
+	}
+	return p.Name + ": deletion scheduled for " + p.At.UTC().Format(time.RFC3339)
+}
+
+// Is makes errors.Is(err, ErrNotFound) true.
+func (p *PendingDeletion) Is(target error) bool { return target == ErrNotFound }
 
 // Busy is an ErrBusy with the time after which another call may succeed.
 type Busy struct {
@@ -60,6 +83,10 @@ type Object struct {
 	Label      string
 	SPKI       []byte // DER SubjectPublicKeyInfo
 	Attributes Attributes
+
+	// Disabled explains why the key store refuses to use the key pair, and is empty otherwise. The
+	// SPKI of a disabled key pair may be nil.
+	Disabled string
 }
 
 // Attributes says how a private key is protected, as the device reports it (names as in
@@ -112,7 +139,7 @@ type Health struct {
 
 // KeyStore is the partition of one node.
 type KeyStore interface {
-	// Driver returns "pkcs11" or "soft".
+	// Driver returns "pkcs11", "soft" or "awskms".
 	Driver() string
 	// Check returns ErrUnsupported if keys with this algorithm and size cannot be made and
 	// used. It does not use the device.

@@ -8,7 +8,7 @@ import (
 )
 
 // Locator selects a private key that another tool created. It is a pkcs11: URI (RFC 7512)
-// with an id attribute, an object attribute, or both.
+// with an id attribute, an object attribute, or both, or the ARN of an AWS KMS key.
 type Locator string
 
 // MaxLocator is the size limit of a Locator in bytes.
@@ -20,6 +20,12 @@ var errLocatorSize = fmt.Errorf("the object URI must be at most %d bytes", MaxLo
 // select a token, because each node searches its own. Errors never quote the URI, which may
 // contain a PIN.
 func ParseLocator(uri string) (Locator, error) {
+	if arn := Locator(strings.ToLower(strings.TrimSpace(uri))); strings.HasPrefix(string(arn), "arn:") && len(arn) <= MaxLocator {
+		if _, err := arn.KeyARN(); err != nil {
+			return "", err
+		}
+		return arn, nil
+	}
 	id, label, err := Locator(strings.TrimSpace(uri)).Attributes()
 	if err != nil {
 		return "", err
@@ -48,8 +54,10 @@ func (l Locator) Attributes() (id, label []byte, err error) {
 	switch {
 	case len(l) > MaxLocator:
 		return nil, nil, errLocatorSize
+	case scheme == "arn":
+		return nil, nil, errors.New("only a node with the awskms driver can use an AWS KMS key")
 	case !strings.EqualFold(scheme, "pkcs11"):
-		return nil, nil, errors.New("the object must be a PKCS#11 URI, such as pkcs11:object=LABEL or pkcs11:id=%07")
+		return nil, nil, errors.New("the object must be a PKCS#11 URI, such as pkcs11:object=LABEL or pkcs11:id=%07, or the ARN of an AWS KMS key")
 	case strings.Contains(path, "?"):
 		return nil, nil, errors.New(`the object URI must end before "?": each node uses its configured module and PIN`)
 	}

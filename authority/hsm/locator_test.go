@@ -31,6 +31,7 @@ func TestParseLocator(t *testing.T) {
 
 func FuzzParseLocator(f *testing.F) {
 	f.Add("pkcs11:token=n1;id=%07;object=a%20b;type=private")
+	f.Add("arn:aws:kms:eu-west-1:111122223333:key/1234abcd-12ab-34cd-56ef-1234567890ab")
 	f.Fuzz(func(t *testing.T, uri string) {
 		canonical, err := ParseLocator(uri)
 		if err != nil {

@@ -18,12 +18,16 @@ import (
 const (
 	DriverPKCS11 = "pkcs11"
 	DriverSoft   = "soft"
+	DriverAWSKMS = "awskms"
 )
 
-// Config says which key store to open, and how. The fields of the other driver are ignored,
+// NoCluster is the Config.ClusterID of a node that has not joined a cluster.
+const NoCluster = "no cluster yet"
+
+// Config says which key store to open, and how. The fields of other drivers are ignored,
 // so that one configuration can contain both.
 type Config struct {
-	Driver string // DriverPKCS11 or DriverSoft
+	Driver string // DriverPKCS11, DriverSoft or DriverAWSKMS
 
 	// Fields of pkcs11. One or several of TokenLabel, TokenSerial and TokenURI select the
 	// token.
@@ -48,7 +52,9 @@ type Config struct {
 	PassphraseFile string
 	ClusterID      string // part of each encrypted key, so that it opens in no other cluster
 
-	// Fields of both drivers.
+	AWSKMS AWSKMSConfig // awskms also uses ClusterID
+
+	// Fields of all drivers.
 	NodeName     string        // for logs and messages
 	Concurrency  int           // calls in the device at the same time; 0 = DefaultConcurrency
 	QueueMax     int           // calls that may wait before ErrBusy; 0 = DefaultQueue, negative = none
@@ -79,10 +85,16 @@ func DefaultQueue(concurrency int) int { return max(2*concurrency, minQueue) }
 
 const minQueue = 64
 
-// WithDefaults sets the fields of both drivers that are zero.
+// awsKMSConcurrency is the default for AWS KMS, where a call waits for the network and not for a CPU.
+const awsKMSConcurrency = 32
+
+// WithDefaults sets the fields of all drivers that are zero.
 func (c Config) WithDefaults() Config {
 	if c.Concurrency <= 0 {
 		c.Concurrency = DefaultConcurrency()
+		if c.Driver == DriverAWSKMS {
+			c.Concurrency = awsKMSConcurrency
+		}
 	}
 	switch {
 	case c.QueueMax == 0:
@@ -158,10 +170,10 @@ func missingDriver(name string) error {
 	switch name {
 	case DriverPKCS11:
 		return fmt.Errorf("%w: driver pkcs11 is not in this build: it needs cgo. Build with CGO_ENABLED=1 and without the tag nopkcs11 (drivers here: %s)", ErrNoDriver, have)
-	case DriverSoft:
-		return fmt.Errorf("%w: driver soft is not in this build (drivers here: %s)", ErrNoDriver, have)
+	case DriverSoft, DriverAWSKMS:
+		return fmt.Errorf("%w: driver %s is not in this build (drivers here: %s)", ErrNoDriver, name, have)
 	case "":
-		return fmt.Errorf("%w: no key store driver is configured: set driver to pkcs11 or soft", ErrNoDriver)
+		return fmt.Errorf("%w: no key store driver is configured: set driver to pkcs11, awskms or soft", ErrNoDriver)
 	}
-	return fmt.Errorf("%w: unknown key store driver %q: set driver to pkcs11 or soft", ErrNoDriver, name)
+	return fmt.Errorf("%w: unknown key store driver %q: set driver to pkcs11, awskms or soft", ErrNoDriver, name)
 }

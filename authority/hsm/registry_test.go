@@ -17,7 +17,7 @@ func TestMissingDriver(t *testing.T) {
 		hsm.DriverPKCS11: "driver pkcs11 is not in this build: it needs cgo",
 		hsm.DriverSoft:   "driver soft is not in this build",
 		"":               "no key store driver is configured",
-		"yubi":           `unknown key store driver "yubi": set driver to pkcs11 or soft`,
+		"yubi":           `unknown key store driver "yubi": set driver to pkcs11, awskms or soft`,
 	} {
 		_, err := hsm.Open(t.Context(), hsm.Config{Driver: driver}, nil)
 		if !errors.Is(err, hsm.ErrNoDriver) || !strings.Contains(err.Error(), want) {

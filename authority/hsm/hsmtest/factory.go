@@ -35,6 +35,10 @@ type Factory struct {
 	// errors is done a few times.
 	Slow bool
 
+	// MinMessage and MaxMessage are the device's own limits for an EdDSA message, in bytes. A
+	// MaxMessage of 0 means hsm.MaxMessage.
+	MinMessage, MaxMessage int
+
 	// MayNotWrap allows the device to answer hsm.ErrCannotWrap instead of sharing keys.
 	MayNotWrap bool
 

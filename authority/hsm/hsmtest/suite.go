@@ -2,6 +2,7 @@ package hsmtest
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -171,11 +172,17 @@ func testInputLengths(t *testing.T, f Factory) {
 		return
 	}
 	ref := RefTo(Generate(t, ks, lifecycle.EdDSA), lifecycle.EdDSA)
-	for _, size := range []int{0, 1, 5, 32, hsm.MaxMessage} {
+	limit := cmp.Or(f.MaxMessage, hsm.MaxMessage)
+	for _, size := range []int{f.MinMessage, 1, 5, 32, limit} {
 		SignAndVerify(t, ks, ref, strings.Repeat("m", size))
 	}
-	if _, err := ks.Sign(Context(t), ref, make([]byte, hsm.MaxMessage+1)); !errors.Is(err, hsm.ErrInput) {
+	if _, err := ks.Sign(Context(t), ref, make([]byte, limit+1)); !errors.Is(err, hsm.ErrInput) {
 		t.Errorf("EdDSA over MaxMessage+1 bytes: %v, want ErrInput", err)
+	}
+	if f.MinMessage > 0 {
+		if _, err := ks.Sign(Context(t), ref, make([]byte, f.MinMessage-1)); !errors.Is(err, hsm.ErrInput) {
+			t.Errorf("EdDSA over MinMessage-1 bytes: %v, want ErrInput", err)
+		}
 	}
 }
 

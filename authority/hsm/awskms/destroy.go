@@ -1,0 +1,49 @@
+package awskms
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/kms"
+	"github.com/aws/aws-sdk-go-v2/service/kms/types"
+
+	"github.com/chancery-project/chancery/authority/hsm"
+)
+
+// deletionDays is the longest waiting period of KMS. A key is not billed and cannot sign during it.
+const deletionDays = 30
+
+// Destroy implements hsm.KeyStore by scheduling the deletion. The alias stays until KMS deletes it
+// with the key, so Find can report the date, and Inventory notices a canceled deletion.
+func (s *Store) Destroy(ctx context.Context, id hsm.ObjectID, spki []byte) error {
+	if err := s.usable(ctx); err != nil {
+		return err
+	}
+	name := s.alias(id)
+	s.mu.Lock()
+	if arn, ok := s.orphans[id]; ok {
+		name = arn
+	}
+	s.mu.Unlock()
+	k, err := s.lookup(ctx, name)
+	switch {
+	case err != nil:
+		return err
+	case s.otherCluster(k):
+		return fmt.Errorf("%s belongs to the cluster %s: %w", k.arn, k.description.ClusterID, hsm.ErrMismatch)
+	case k.spki == nil || !bytes.Equal(k.spki, spki):
+		return fmt.Errorf("%s does not show the expected public key: %w", k.arn, hsm.ErrMismatch)
+	}
+	out, err := send(ctx, s, s.client.ScheduleKeyDeletion, &kms.ScheduleKeyDeletionInput{KeyId: &k.arn, PendingWindowInDays: aws.Int32(deletionDays)})
+	if err != nil {
+		return err
+	}
+	destroyed := *k
+	destroyed.state, destroyed.deletion = types.KeyStatePendingDeletion, aws.ToTime(out.DeletionDate)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.keys[name] = &cachedKey{key: &destroyed, destroyedAt: s.now()}
+	return nil
+}

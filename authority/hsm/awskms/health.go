@@ -1,0 +1,108 @@
+package awskms
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/kms"
+
+	"github.com/chancery-project/chancery/authority/hsm"
+)
+
+const (
+	healthInterval = time.Minute     // between checks while KMS works
+	retryInterval  = 5 * time.Second // between checks while it does not
+	minCheckGap    = time.Second     // between checks that failed requests trigger
+	healthTimeout  = 10 * time.Second
+	maxDryRuns     = 5 // per check
+)
+
+// Health implements hsm.KeyStore.
+func (s *Store) Health() hsm.Health {
+	if s.closed.Err() != nil {
+		return hsm.Health{Why: hsm.ErrClosed.Error(), Token: s.name()}
+	}
+	return *s.health.Load()
+}
+
+// requestHealthCheck is called after a failed request. The failure itself does not make the store
+// unhealthy, because that would stop every key of the node for the problem of one.
+func (s *Store) requestHealthCheck() {
+	select {
+	case s.recheck <- struct{}{}:
+	default:
+	}
+}
+
+// watch checks the health until the store is closed.
+func (s *Store) watch() {
+	for {
+		interval, recheck := healthInterval, s.recheck
+		if !s.Health().OK {
+			interval, recheck = retryInterval, nil
+		}
+		select {
+		case <-s.closed.Done():
+			return
+		case <-recheck:
+		case <-time.After(interval):
+		}
+		s.checkHealth(s.closed)
+		select {
+		case <-s.closed.Done():
+			return
+		case <-time.After(minCheckGap):
+		}
+	}
+}
+
+func (s *Store) checkHealth(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
+	defer cancel()
+	_, err := send(ctx, s, s.client.ListAliases, &kms.ListAliasesInput{Limit: aws.Int32(1)})
+	if err == nil && s.signDenied.Load() {
+		err = s.checkSignPermission(ctx)
+	}
+	if errors.Is(err, hsm.ErrBusy) || errors.Is(err, context.Canceled) {
+		return // says nothing about the health
+	}
+	health := &hsm.Health{OK: err == nil, Token: s.name()}
+	if err != nil {
+		health.Why = err.Error()
+	}
+	switch was := s.health.Swap(health); {
+	case was.OK && !health.OK:
+		s.log.Warn("cannot use AWS KMS", "err", err)
+	case !was.OK && health.OK:
+		s.log.Info("AWS KMS is available again")
+	}
+}
+
+// checkSignPermission returns hsm.ErrDenied if the node may sign with none of several keys. It
+// uses dry runs, which sign nothing.
+func (s *Store) checkSignPermission(ctx context.Context) error {
+	var requests []*kms.SignInput
+	s.mu.Lock()
+	for _, c := range s.keys { // in random order
+		if alg, ok := c.key.algorithm(); ok && len(requests) < maxDryRuns {
+			requests = append(requests, signInput(c.key, alg, hsm.Digest(alg, []byte(probeDomain))))
+		}
+	}
+	s.mu.Unlock()
+	var denied error
+	for _, in := range requests {
+		in.DryRun = aws.Bool(true)
+		_, err := send(ctx, s, s.client.Sign, in, inRegionOf(*in.KeyId))
+		if err == nil || errorCode(err) == codeDryRun {
+			denied = nil
+			break
+		}
+		if errors.Is(err, hsm.ErrDenied) {
+			denied = err
+		}
+	}
+	s.signDenied.Store(denied != nil)
+	return denied
+}
