@@ -181,7 +181,7 @@ func (s *Service) Rotate(ctx context.Context, req Request, spec RotateSpec) (Res
 		if err := usePairs(v, k, c.Instances, spec.Pairs); err != nil {
 			return nil, err
 		}
-		if warnings, err = s.checkKeyStores(v, &command.CreateKey{Alg: k.Alg, Bits: k.Bits, Policy: k.Policy, Instances: c.Instances}); err != nil {
+		if warnings, err = s.checkKeyStores(v, &command.CreateKey{Alg: k.Alg, Bits: k.Bits, Policy: k.Policy, Instances: c.Instances, Sharing: c.Sharing}); err != nil {
 			return nil, err
 		}
 		if c.Sharing != nil && k.Policy.RotateEvery > 0 {

@@ -19,7 +19,7 @@ func (s *Service) Offers(id lifecycle.NodeID) []lifecycle.Offer { return s.offer
 // checkKeyStores refuses key pairs that none of the nodes can make. If some nodes can, it
 // returns warnings that name the others.
 func (s *Service) checkKeyStores(v *state.View, k *command.CreateKey) (warnings []string, err error) {
-	for _, check := range []func(*state.View, *command.CreateKey) (string, error){s.checkAlgorithm, checkProtection} {
+	for _, check := range []func(*state.View, *command.CreateKey) (string, error){s.checkAlgorithm, checkProtection, checkCopyable} {
 		w, err := check(v, k)
 		if err != nil {
 			return nil, err

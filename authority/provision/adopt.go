@@ -55,6 +55,10 @@ func (r *Reconciler) adopt(ctx context.Context, view *state.View, t *lifecycle.T
 	if errors.Is(err, hsm.ErrMismatch) || errors.Is(err, hsm.ErrSignature) {
 		return unacceptable{fmt.Errorf("%s does not match the public key", v.Object())}
 	}
+	if errors.Is(err, hsm.ErrDenied) || errors.Is(err, hsm.ErrNotVisible) {
+		// Nothing depends on this node yet, so fail the adoption instead of retrying it.
+		return unacceptable{errors.New(err.Error())}
+	}
 	return err
 }
 

@@ -42,6 +42,9 @@ func (r *Reconciler) destroy(ctx context.Context, h holding) (string, error) {
 		return "", err
 	}
 	o, err := r.find(ctx, h.i.CKAID)
+	if evidence, ok := evidenceOfScheduledDeletion(err); ok {
+		return evidence, nil
+	}
 	switch {
 	case errors.Is(err, hsm.ErrNotFound):
 		return r.evidenceOfAbsence(ctx, h, begun)
@@ -49,6 +52,8 @@ func (r *Reconciler) destroy(ctx context.Context, h holding) (string, error) {
 		return "", err
 	case h.i.KID == "" && checkOwner(r.Ledger.View(), o, h.i.Key, h.i.Version) != nil:
 		return "never generated here: its CKA_ID belongs to another key pair, which is left alone", nil
+	case o.Disabled != "" && o.SPKI == nil:
+		return "", fmt.Errorf("cannot check the public key, because %s: enable the key or schedule its deletion in the key store", o.Disabled)
 	case h.i.KID != "" && !bytes.Equal(o.SPKI, h.i.SPKI):
 		return "", fmt.Errorf("the key pair under its CKA_ID has another public key and is left alone: %w", hsm.ErrMismatch)
 	}
@@ -62,10 +67,24 @@ func (r *Reconciler) destroy(ctx context.Context, h holding) (string, error) {
 	if err := r.destroyObject(ctx, h.i.CKAID, o.SPKI); err != nil {
 		return "", err
 	}
-	if err := r.confirmGone(ctx, h.i.CKAID); err != nil {
+	_, err = r.find(ctx, h.i.CKAID)
+	if evidence, ok := evidenceOfScheduledDeletion(err); ok {
+		return evidence, nil
+	}
+	if err := r.confirmAbsent(ctx, h.i.CKAID, err); err != nil {
 		return "", err
 	}
 	return fmt.Sprintf("destroyed by CKA_ID %s and public key; then a look-up by id and a listing found nothing", h.i.CKAID), nil
+}
+
+// evidenceOfScheduledDeletion returns the evidence if a look-up failed because the key store is
+// about to delete the key pair. Unlike absence, that needs no note: the key store states it.
+func evidenceOfScheduledDeletion(lookupErr error) (string, bool) {
+	pending, ok := errors.AsType[*hsm.PendingDeletion](lookupErr)
+	if !ok {
+		return "", false
+	}
+	return printable(pending.Error() + "; until then, an administrator of the key store can cancel it"), true
 }
 
 func (r *Reconciler) destroyObject(ctx context.Context, id lifecycle.CKAID, spki []byte) error {
@@ -94,7 +113,13 @@ func (r *Reconciler) evidenceOfAbsence(ctx context.Context, h holding, begun *no
 // confirmGone returns nil only if a look-up by id and a listing both succeed and do not
 // find the key pair.
 func (r *Reconciler) confirmGone(ctx context.Context, id lifecycle.CKAID) error {
-	if _, err := r.find(ctx, id); !errors.Is(err, hsm.ErrNotFound) {
+	_, err := r.find(ctx, id)
+	return r.confirmAbsent(ctx, id, err)
+}
+
+// confirmAbsent is confirmGone after a look-up that returned err.
+func (r *Reconciler) confirmAbsent(ctx context.Context, id lifecycle.CKAID, err error) error {
+	if !errors.Is(err, hsm.ErrNotFound) {
 		if err == nil {
 			err = errors.New("it is still found by its CKA_ID")
 		}

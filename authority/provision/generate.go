@@ -83,7 +83,7 @@ func (r *Reconciler) concluded(ctx context.Context, h holding, err error) error 
 // needsOperator reports whether a failure needs an operator and should be in the log. A
 // device that does not answer for a while does not.
 func needsOperator(err error) bool {
-	for _, e := range []error{hsm.ErrUnsupported, hsm.ErrExists, hsm.ErrAmbiguous, hsm.ErrMismatch, hsm.ErrCorrupt, hsm.ErrLocked, hsm.ErrSignature} {
+	for _, e := range []error{hsm.ErrUnsupported, hsm.ErrExists, hsm.ErrAmbiguous, hsm.ErrMismatch, hsm.ErrCorrupt, hsm.ErrLocked, hsm.ErrSignature, hsm.ErrDenied} {
 		if errors.Is(err, e) {
 			return true
 		}
@@ -171,10 +171,13 @@ func (r *Reconciler) prove(ctx context.Context, view *state.View, h holding, bin
 // store says that there is none.
 func (r *Reconciler) findOrGenerate(ctx context.Context, view *state.View, h holding) (hsm.Object, error) {
 	o, err := r.find(ctx, h.i.CKAID)
+	if err == nil && o.Disabled != "" {
+		return o, unacceptable{errors.New(o.Disabled)}
+	}
 	if err == nil {
 		return o, r.checkGeneratedFor(view, o, h.i)
 	}
-	if !errors.Is(err, hsm.ErrNotFound) {
+	if !errors.Is(err, hsm.ErrNotFound) && !errors.Is(err, hsm.ErrNotVisible) {
 		return o, err
 	}
 	if err := r.stillPending(ctx, h); err != nil {

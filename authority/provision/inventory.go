@@ -138,12 +138,18 @@ func (h holding) wanted() bool {
 
 // reportMissing reports an instance as lost if neither the listing nor a look-up finds it.
 func (r *Reconciler) reportMissing(ctx context.Context, h holding) int {
-	if _, err := r.find(ctx, h.i.CKAID); !errors.Is(err, hsm.ErrNotFound) {
+	_, err := r.find(ctx, h.i.CKAID)
+	if !errors.Is(err, hsm.ErrNotFound) {
+		r.unreported = r.unreported || errors.Is(err, hsm.ErrNotVisible) || errors.Is(err, hsm.ErrDenied)
 		r.Log.Warn("the listing lacks a key pair, but its look-up does not say that it is absent", "key", h.i.Key, "version", h.i.Version, "err", err)
 		return 0
 	}
 	r.missingPairs[h.i.CKAID] = true
-	r.report(ctx, h, lifecycle.Lost, "the key store holds no key pair with this CKA_ID: two look-ups found nothing")
+	why := "the key store holds no key pair with this CKA_ID: two look-ups found nothing"
+	if pending, ok := errors.AsType[*hsm.PendingDeletion](err); ok {
+		why = printable(pending.Error() + "; to keep the key pair, cancel the deletion and enable the key")
+	}
+	r.report(ctx, h, lifecycle.Lost, why)
 	return 1
 }
 
@@ -153,6 +159,8 @@ func (r *Reconciler) checkPresent(ctx context.Context, view *state.View, h holdi
 	switch {
 	case len(found) > 1:
 		why = fmt.Sprintf("%d key pairs share its CKA_ID", len(found))
+	case found[0].Disabled != "":
+		why = printable(found[0].Disabled)
 	case !bytes.Equal(found[0].SPKI, h.i.SPKI):
 		why = "the key pair under its CKA_ID has another public key"
 	}

@@ -80,7 +80,7 @@ func (r *Reconciler) advance(ctx context.Context, ref command.TransferRef, a *tr
 
 func isPermanent(err error) bool {
 	permanent := []error{hsm.ErrCannotWrap, hsm.ErrEnvelope, hsm.ErrNotAdoptable, hsm.ErrNotFound}
-	return slices.ContainsFunc(permanent, func(e error) bool { return errors.Is(err, e) }) || needsOperator(err) && !errors.Is(err, hsm.ErrLocked)
+	return slices.ContainsFunc(permanent, func(e error) bool { return errors.Is(err, e) }) || needsOperator(err) && !errors.Is(err, hsm.ErrLocked) && !errors.Is(err, hsm.ErrDenied)
 }
 
 // nextStep returns what this node has to do for a transfer now, or nil.
@@ -319,7 +319,8 @@ func (r *Reconciler) cleanUp(ctx context.Context, view *state.View, t *lifecycle
 		if errors.Is(err, hsm.ErrNotFound) || err == nil && bytes.Equal(o.SPKI, t.SPKI) && checkOwner(view, o, t.Key, t.Version) == nil {
 			err = r.destroyObject(ctx, t.CKAID, t.SPKI)
 		}
-		if err != nil && !errors.Is(err, hsm.ErrNotFound) {
+		// A copy that becomes visible later is reported as an orphan.
+		if err != nil && !errors.Is(err, hsm.ErrNotFound) && !errors.Is(err, hsm.ErrNotVisible) {
 			return err
 		}
 	}

@@ -1,0 +1,34 @@
+package authority
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/chancery-project/chancery/authority/hsm"
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
+)
+
+// checkCopyable rejects a shared key that would have to be copied into AWS KMS, before any node
+// starts to receive it.
+func checkCopyable(v *state.View, k *command.CreateKey) (warning string, err error) {
+	if k.Sharing == nil || k.Sharing.Provenance == lifecycle.Adopted {
+		return "", nil
+	}
+	var unable []string
+	for _, in := range k.Instances {
+		if n := v.Node(in.Node); n != nil && n.Driver == hsm.DriverAWSKMS {
+			unable = append(unable, n.Name)
+		}
+	}
+	if len(unable) == 0 {
+		return "", nil
+	}
+	slices.Sort(unable)
+	hint := "create the key in AWS KMS, then run chancery key adopt NAME --object ARN --public-key FILE"
+	if len(unable) < len(k.Instances) {
+		hint = "select other nodes with --node"
+	}
+	return "", Refuse(state.Unsupported, hint, "cannot copy or import a key into AWS KMS, the key store of %s", strings.Join(unable, ", "))
+}

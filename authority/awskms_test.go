@@ -1,0 +1,28 @@
+package authority_test
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/chancery-project/chancery/authority"
+	"github.com/chancery-project/chancery/authority/hsm"
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/state"
+)
+
+func TestSharedKeyIsNotCopiedIntoAWSKMS(t *testing.T) {
+	f := build(t)
+	n := f.ledger.View().Node(f.node2)
+	f.ledger.Must(t, &command.UpdateNode{ID: n.ID, Addrs: n.Addrs, MaxFormat: n.MaxFormat, Version: n.Version, Driver: hsm.DriverAWSKMS})
+	k := spec("release")
+	k.Sharing = &authority.SharingSpec{NoEscrow: true}
+	_, err := f.service.CreateKey(ctx, as("admin"), k)
+	if r, ok := errors.AsType[*authority.Refusal](err); !ok || r.Code != state.Unsupported || !strings.Contains(r.Message, "AWS KMS, the key store of node2") {
+		t.Errorf("CreateKey = %v", err)
+	}
+	k.Sharing.Nodes = []string{"n1"}
+	if _, err := f.service.CreateKey(ctx, as("admin"), k); err != nil {
+		t.Errorf("CreateKey on the other node = %v", err)
+	}
+}
