@@ -80,6 +80,14 @@ var arrows = []forbidden{
 		why: "these need cgo and a vendor's module in the process; everything else sees hsm.KeyStore and builds without",
 	},
 	{
+		from: []string{""}, except: []string{"authority/hsm/awskms"}, to: []string{"github.com/aws"},
+		why: "the AWS SDK is large; everything else sees hsm.KeyStore and builds without it",
+	},
+	{
+		from: []string{""}, except: []string{"authority/hsm/awskms", "cmd/chancery"}, to: []string{"./authority/hsm/awskms"},
+		why: "only the binary registers the driver, so that no other package links the AWS SDK",
+	},
+	{
 		from: []string{""}, except: []string{"fsm/command", "fsm/snapshot"},
 		to:  []string{"github.com/fxamacker/cbor/v2"},
 		why: "the bytes of the log have one codec with one set of options; a second use would drift from it",

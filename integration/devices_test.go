@@ -89,6 +89,9 @@ func rename(t *testing.T, from, to string) {
 
 // section is the token in chancery.toml.
 func section(c hsm.Config) string {
+	if c.Driver == hsm.DriverAWSKMS {
+		return fmt.Sprintf("driver = \"awskms\"\nregion = %q\nendpoint = %q\nprotect_identity = true\n", c.AWSKMS.Region, c.AWSKMS.Endpoint)
+	}
 	s := fmt.Sprintf("driver = \"pkcs11\"\nmodule = %q\ntoken_label = %q\npin_file = %q\n", c.Module, c.TokenLabel, c.PINFile)
 	if c.InitArgs != "" {
 		s += fmt.Sprintf("init_args = %q\n", c.InitArgs)
@@ -96,7 +99,7 @@ func section(c hsm.Config) string {
 	return s
 }
 
-func (d device) play(t *testing.T) {
+func (d device) play(t *testing.T) *lab {
 	var sections []string
 	for _, c := range d.tokens {
 		sections = append(sections, section(c))
@@ -156,6 +159,7 @@ func (d device) play(t *testing.T) {
 		return ""
 	})
 	d.verified(c, "ci")
+	return c
 }
 
 // verified signs on each node and lets openssl verify it.

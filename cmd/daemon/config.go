@@ -88,6 +88,9 @@ type KeyStore struct {
 	InitArgs       string `toml:"init_args"`
 	KeyFile        string `toml:"key_file"`
 	PassphraseFile string `toml:"passphrase_file"`
+	Region         string `toml:"region"`
+	Endpoint       string `toml:"endpoint"`
+	Namespace      string `toml:"namespace"`
 	Concurrency    int    `toml:"concurrency"`
 	QueueMax       int    `toml:"queue_max"`
 
@@ -185,7 +188,7 @@ func (c *Config) spell() {
 	for _, of := range []struct {
 		value *string
 		words []string
-	}{{&c.KeyStore.Driver, []string{hsm.DriverSoft, hsm.DriverPKCS11}}, {&c.KeyStore.Process, []string{processChild, processInside}}, {&c.Log.Format, []string{"text", "json"}}, {&c.Log.Level, []string{"debug", "info", "warn", "error"}}, {&c.Listen.Metrics, []string{"off"}}} {
+	}{{&c.KeyStore.Driver, []string{hsm.DriverSoft, hsm.DriverPKCS11, hsm.DriverAWSKMS}}, {&c.KeyStore.Process, []string{processChild, processInside}}, {&c.Log.Format, []string{"text", "json"}}, {&c.Log.Level, []string{"debug", "info", "warn", "error"}}, {&c.Listen.Metrics, []string{"off"}}} {
 		if word, is := userinput.Word(*of.value, of.words...); is {
 			*of.value = word
 		}
@@ -397,8 +400,10 @@ func (c *Config) checkKeyStore() error {
 		if k.Process != processChild && k.Process != processInside {
 			return fmt.Errorf("keystore.process: %q is unknown: choose %s, a process of its own for the module, or %s the node", k.Process, processChild, processInside)
 		}
+	case hsm.DriverAWSKMS:
+		return c.awsKMSConfig().Validate()
 	default:
-		return fmt.Errorf("keystore.driver: %q is unknown: choose pkcs11 or soft", k.Driver)
+		return fmt.Errorf("keystore.driver: %q is unknown: choose pkcs11, awskms or soft", k.Driver)
 	}
 	return nil
 }
@@ -429,7 +434,7 @@ func (c *Config) keyStoreConfig(dir, clusterID string) hsm.Config {
 	return hsm.Config{Driver: k.Driver, Module: k.Module, TokenLabel: k.TokenLabel, TokenSerial: k.TokenSerial, TokenURI: k.TokenURI,
 		PINFile: k.PINFile, PIN: slices.Clone(c.pin), InitArgs: k.InitArgs,
 		Dir: dir, DataDir: c.DataDir, KeyFile: k.KeyFile, PassphraseFile: k.PassphraseFile, ClusterID: clusterID, NodeName: c.NodeName,
-		Concurrency: k.Concurrency, QueueMax: k.QueueMax}
+		AWSKMS: c.awsKMSConfig(), Concurrency: k.Concurrency, QueueMax: k.QueueMax}
 }
 
 func notExist(err error) bool { return errors.Is(err, fs.ErrNotExist) }

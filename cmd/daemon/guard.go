@@ -36,7 +36,7 @@ func (c *Config) checkGuard() error {
 	case c.Guard == guardToken && c.KeyStore.Driver == hsm.DriverPKCS11:
 		return nil
 	case c.Guard == guardToken:
-		return errors.New("guard: the soft key store holds no rollback guard: name a directory on another volume, guard = \"file:DIR\"")
+		return fmt.Errorf("guard: the %s key store holds no rollback guard: name a directory on another volume, guard = \"file:DIR\"", c.KeyStore.Driver)
 	case !isFile || !filepath.IsAbs(dir):
 		return fmt.Errorf("guard: %q is neither %s nor %s nor %sDIR with an absolute path", c.Guard, guardOff, guardToken, guardFile)
 	}

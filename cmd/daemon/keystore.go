@@ -1,10 +1,12 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
 	"slices"
+	"strings"
 
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/authority/hsm/remote"
@@ -16,7 +18,7 @@ import (
 
 // noCluster replaces the cluster id for a directory that belongs to no cluster. Ids are
 // hexadecimal, so a key that was encrypted with this one could never be opened.
-const noCluster = "no cluster yet"
+const noCluster = hsm.NoCluster
 
 // OpenKeyStore opens the key store of a node that is not running. The directory need not
 // belong to a cluster yet.
@@ -34,6 +36,13 @@ func OpenKeyStore(ctx context.Context, c Config, log *slog.Logger) (hsm.KeyStore
 	}
 	ks, err := c.openKeyStore(ctx, dir.Keys(), id, remote.Open, log)
 	return ks, errors.Join(err, dir.Close())
+}
+
+// awsKMSConfig derives the namespace from the node's name, so that all nodes can share one
+// [keystore] section and still see only their own keys.
+func (c *Config) awsKMSConfig() hsm.AWSKMSConfig {
+	k := c.KeyStore
+	return hsm.AWSKMSConfig{Region: strings.ToLower(k.Region), Endpoint: k.Endpoint, Namespace: cmp.Or(k.Namespace, c.Cluster.Name+"/"+c.NodeName)}
 }
 
 // openRemote is remote.Open or remote.OpenLater.

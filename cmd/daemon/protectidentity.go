@@ -21,8 +21,11 @@ var errNoDataObjects = errors.New("keystore.protect_identity: this token cannot 
 // identityUnavailable adds the next step to the reason why the identity cannot be decrypted.
 func (c *Config) identityUnavailable(cause error) error {
 	restore := "Connect the node's PKCS#11 token"
-	if c.KeyStore.Driver == hsm.DriverSoft {
+	switch c.KeyStore.Driver {
+	case hsm.DriverSoft:
 		restore = "Restore the node's key_file or passphrase_file"
+	case hsm.DriverAWSKMS:
+		restore = "Restore the node's access to its identity key in AWS KMS"
 	}
 	return fmt.Errorf("%w: %w. %s and retry. If it is permanently lost, replace the node: chancery node token --replace %s. "+
 		"If the cluster has no other node left, run chancery restore", ErrIdentityUnavailable, cause, restore, c.NodeName)

@@ -61,6 +61,9 @@ func (c *Config) DropRoot() error {
 
 // secretFile returns the path of the file that unlocks the key store, or "" if none is configured.
 func (c *Config) secretFile() string {
+	if c.KeyStore.Driver == hsm.DriverAWSKMS {
+		return ""
+	}
 	if c.KeyStore.Driver != hsm.DriverPKCS11 {
 		return cmp.Or(c.KeyStore.KeyFile, c.KeyStore.PassphraseFile)
 	}

@@ -34,7 +34,7 @@ func ThroughHostFlag() cmdutil.Flag {
 
 // ObjectFlag selects the private key to adopt.
 func ObjectFlag() cmdutil.Flag {
-	return cmdutil.String("object", "find the key in the HSM by its PKCS#11 `URI`, such as pkcs11:object=LABEL")
+	return cmdutil.String("object", "find the key in the HSM by its PKCS#11 `URI`, such as pkcs11:object=LABEL, or by its AWS KMS key ARN")
 }
 
 // PublicKeyFlag supplies the public half of an imported or adopted key.
