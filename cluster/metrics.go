@@ -18,10 +18,10 @@ var (
 	datedDesc     = clusterDesc("wall_clock_usable", "1 if this node's clock is accurate enough to sign data that contains a time, such as JWTs and certificates.")
 	waitingDesc   = clusterDesc("proposals_waiting", "Changes submitted to Raft that have not completed.")
 
-	usableDesc   = clusterDesc("lease_usable", "1 if this node has a valid lease, which is the leader's time-limited permission to sign.")
+	usableDesc   = clusterDesc("lease_usable", "1 if this node has a valid lease. A lease is a time-limited permission to sign, granted by the leader.")
 	expiresDesc  = clusterDesc("lease_expires_seconds", "Time until this node's lease (its permission to sign, which the leader renews) expires. The value is 0 if the node has no lease.")
 	openDesc     = clusterDesc("fences_open", "Number of revocations and other restrictions that some node may not be enforcing yet.")
-	settlingDesc = clusterDesc("fences_settling", "Number of revocations and other restrictions that every node enforces, but for which an earlier signature may still be on its way to a client.")
+	settlingDesc = clusterDesc("fences_settling", "Number of revocations and other restrictions that are waiting for earlier signing requests to finish or time out. Every node already enforces these restrictions.")
 	grantedDesc  = clusterDesc("leases_granted_total", "Times that this node, as leader, granted or renewed a node's permission to sign (its lease).")
 	refusedDesc  = clusterDesc("leases_refused_total", "Times that this node, as leader, refused a node's request for permission to sign (a lease).", "reason")
 	rejectedDesc = clusterDesc("lease_messages_rejected_total", "Invalid messages that this node rejected in the lease protocol. The leader uses that protocol to renew each node's permission to sign.", "role", "reason")
@@ -37,7 +37,7 @@ type fenceMetrics struct{ *prometheus.HistogramVec }
 func newFenceMetrics() *fenceMetrics {
 	return &fenceMetrics{prometheus.NewHistogramVec(prometheus.HistogramOpts{
 		Name: "chancery_cluster_fence_seconds",
-		Help: "Time from committing a revocation or other restriction until each phase of its enforcement. In phase bounded, the leader starts waiting for the nodes. In phase done, every node enforces the restriction or cannot sign. In phase recorded, the leader has logged that result. In phase settled, all earlier signing requests have finished or timed out.",
+		Help: "Time from committing a revocation or other restriction until the point that the `phase` label specifies. At `bounded`, the leader starts waiting for the nodes. At `done`, every node enforces the restriction or cannot sign. At `recorded`, the leader has logged that result. At `settled`, all earlier signing requests have finished or timed out.",
 		// The buckets range from one fsync to the wait for the longest lease.
 		Buckets: []float64{.001, .0025, .005, .01, .02, .03, .04, .05, .075, .1, .25, .5, 1, 2, 4, 8, 16, 75},
 	}, []string{"phase"})}

@@ -33,7 +33,7 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 		Held: registered[prometheus.Gauge](reg, prometheus.NewGauge(prometheus.GaugeOpts{Name: "chancery_transport_held_requests",
 			Help: "Long-poll requests waiting for an operation or an event."})),
 		fences: registered(reg, prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "chancery_transport_withdrawal_seconds",
-			Help:    "Time that callers waited for a revocation or other restriction to take effect. The level label is the caller's --wait value, such as fenced (enforced on every node). The reached label is false if the wait ended before the change reached that level.",
+			Help:    "Time that callers waited for a revocation or other restriction to take effect. The `level` label is the caller's `--wait` value, such as `fenced` (enforced on every node). The `reached` label is `false` if the wait ended before the change reached that level.",
 			Buckets: []float64{.001, .003, .005, .01, .02, .03, .05, .1, .3, 1, 2, 3, 4.25, 6, 8, 15, 30, 60}}, []string{"level", "reached"})),
 	}
 }

@@ -31,7 +31,7 @@ type findings struct {
 var (
 	reportKeys   = prometheus.NewDesc("chancery_report_keys", "Number of keys in service, which excludes retired keys.", nil, nil)
 	reportWithin = prometheus.NewDesc("chancery_report_keys_within_policy", "Number of keys in service (not retired) that have no warning in the rotation report.", nil, nil)
-	reportFound  = prometheus.NewDesc("chancery_report_findings", "Number of keys or key pairs that have a finding in chancery report rotation or chancery report inventory, by finding code.", []string{"code", "severity"}, nil)
+	reportFound  = prometheus.NewDesc("chancery_report_findings", "Number of keys or key pairs that `chancery report rotation` or `chancery report inventory` flags, by finding code.", []string{"code", "severity"}, nil)
 )
 
 // Describe implements prometheus.Collector.

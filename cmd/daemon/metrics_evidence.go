@@ -8,7 +8,7 @@ import (
 	"github.com/chancery-project/chancery/authority/health"
 )
 
-var evidenceProblems = prometheus.NewDesc("chancery_evidence_problems", "Number of Raft log, audit journal and backup problems that chancery status reports, by problem code.", []string{"code"}, nil)
+var evidenceProblems = prometheus.NewDesc("chancery_evidence_problems", "Number of problems with the Raft log, audit journals or backups, by problem code. `chancery status` lists them.", []string{"code"}, nil)
 
 // evidenceCollector exports the result of health.EvidenceProblems.
 type evidenceCollector struct{ d *Daemon }

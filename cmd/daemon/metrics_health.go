@@ -18,8 +18,8 @@ var (
 	custodyProblems = prometheus.NewDesc("chancery_custody_problems", "Number of key and CRL problems that chancery status reports, by problem code.", []string{"code", "severity"}, nil)
 	pkiCRLSigners   = pkiDesc("crl_signers", "Number of running nodes that can sign this CRL.", "issuer", "kid")
 	pkiCRLOutdated  = pkiDesc("crl_outdated", "1 if the CRL that this node serves is missing a revocation, or still lists a reinstated certificate.", "issuer", "kid")
-	pkiCRLInUse     = pkiDesc("crl_in_use", "1 if verifiers need this CRL, because its CA key is issuing certificates or has issued some that are still valid.", "issuer", "kid")
-	pkiDeadline     = pkiDesc("reissue_deadline_seconds", "Time until the last CRL of a lost CA key expires. Verifiers then reject every certificate that chains to that key, so reissue those certificates first.", "issuer")
+	pkiCRLInUse     = pkiDesc("crl_in_use", "1 if verifiers still need this CRL. They need it as long as the CA key issues certificates, or any of its certificates is valid.", "issuer", "kid")
+	pkiDeadline     = pkiDesc("reissue_deadline_seconds", "Time left to reissue certificates after a CA key is lost. When the CA's last CRL expires, verifiers reject every certificate that chains to the lost key.", "issuer")
 )
 
 // keyProblemsTTL limits how often a scrape visits every key.

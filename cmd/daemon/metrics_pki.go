@@ -25,7 +25,7 @@ var (
 	pkiIntents  = pkiDesc("intents_unfinished", "Certificates whose issuance has started but not completed.", "issuer", "kid")
 	pkiEnding   = pkiDesc("certificates_ending", "Certificates that expire within 7 or 30 days, as given by the days label. The count includes revoked and renewed certificates, and is updated every 5 minutes.", "issuer", "days")
 	pkiCAEnds   = pkiDesc("ca_certificate_expires_seconds", "Time until the CA certificate for one of the issuer's key pairs expires.", "issuer", "kid", "node")
-	pkiEntries  = pkiDesc("crl_entries", "Certificates that the next CRL of this CA key pair will list.", "issuer", "kid")
+	pkiEntries  = pkiDesc("crl_entries", "Number of revoked certificates that this CA key pair will list in its next CRL.", "issuer", "kid")
 	pkiNumber   = pkiDesc("crl_number", "Sequence number (CRL Number extension) of the CRL that this node serves.", "issuer", "kid")
 	pkiAge      = pkiDesc("crl_age_seconds", "Age of the CRL that this node serves.", "issuer", "kid")
 	pkiNext     = pkiDesc("crl_next_update_seconds", "Time until the CRL that this node serves expires (its nextUpdate). The metric is absent if the node has no CRL.", "issuer", "kid")

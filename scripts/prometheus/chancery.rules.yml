@@ -74,7 +74,7 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} keys are overdue for their owner's confirmation that they are still needed."
+          summary: "{{ $value }} keys are overdue for review. Each key's owner must confirm that the key is still needed."
           command: chancery report rotation
           controls: "OWASP NHI1:2025; NIST CSF 2.0 PR.AA-05; NIST SP 800-57 Part 1 Rev. 5, 8.3"
 
@@ -265,7 +265,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: A node cannot catch up. It rejects the leader's Raft snapshot, because too few of the voting nodes that it knows have signed the snapshot.
+          summary: A node cannot catch up. It rejects the leader's Raft snapshot, because the snapshot has too few signatures from voters that the node recognizes.
           command: chancery status
 
       - alert: ChanceryFenceOpen
@@ -345,7 +345,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} fails to return a signature for many signing attempts."
+          summary: "Many signing attempts on {{ $labels.instance }} end without a signature."
           command: chancery audit list
 
   - name: chancery-pki
@@ -422,7 +422,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.issuer }} started to issue {{ $value }} certificates, but has neither finished nor revoked them."
+          summary: "{{ $labels.issuer }} has not finished issuing {{ $value }} certificates. Chancery normally revokes an unfinished certificate after ten minutes."
           command: chancery issuer show {{ $labels.issuer }}
 
       - alert: ChanceryCertificatesRefused

@@ -11,7 +11,7 @@ const (
 	MaxSignBytes          = 96 << 10 // the body of a single signing request; a 64 KiB message in base64 fits within this limit
 	MaxJWSBytes           = 68 << 10 // a compact JWS or JWT to verify; every JWS that Chancery signs fits within this limit
 	MaxLoginBytes         = 16 << 10 // a login challenge with its SSH signature
-	MaxAdminBytes         = 1 << 20  // any other request body
+	MaxAdminBytes         = 1 << 20  // a request body that has no more specific limit
 	MaxAnswerBytes        = 16 << 20 // a response that the SDK reads, unless the response is a stream
 	MaxDepth              = 16       // nesting of arrays and objects in a body
 	MaxListLimit          = 1000     // items per page
@@ -24,8 +24,8 @@ const (
 	HeaderTimeout = 5 * time.Second  // reading the request line and headers
 	BodyTimeout   = 10 * time.Second // reading the request body
 	IdleTimeout   = 60 * time.Second // an idle connection
-	MaxHold       = 60 * time.Second // the longest that a node delays its response while it waits for an event or for a change to take effect
-	DefaultHold   = 30 * time.Second // how long a node waits for a change to take effect, if the request has the `wait` query parameter but no timeout (`within`)
+	MaxHold       = 60 * time.Second // a long-poll request, which waits for an event or for a change to take effect
+	DefaultHold   = 30 * time.Second // how long a node waits for a change to take effect, if the query string sets `wait` but omits the timeout parameter `within`
 	ImplicitHold  = 6 * time.Second  // how long a node waits for a change to take effect, if the request has neither the `wait` nor the `within` query parameter
-	MaxBound      = time.Minute      // the largest AGE in the header `Chancery-Consistency: bounded=AGE`, which tells a node that the client accepts data up to AGE old
+	MaxBound      = time.Minute      // the value of AGE in the request header `Chancery-Consistency: bounded=AGE`. A client sends this header to accept slightly outdated data
 )

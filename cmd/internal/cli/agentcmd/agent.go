@@ -30,7 +30,7 @@ func NewCmdAgent() *cmdutil.Command {
 			"chancery agent --ssh people --login deploy --foreground --dir /run/user/1000/chancery",
 		},
 		Flags: []cmdutil.Flag{
-			cmdutil.String("ssh", "act as an ssh-agent, with automatically renewed certificates from the SSH CA `KEY`").
+			cmdutil.String("ssh", "act as an ssh-agent that gets and renews certificates signed by `KEY`, an SSH CA").
 				Complete(cmdutil.KeyNames),
 			cmdutil.StringSlice("login", "request SSH certificates for the Unix account `USER`").DefaultText("your principal's name"),
 			cmdutil.String("pkcs11", "let PKCS#11 tools such as jarsigner sign with `KEY`, through p11-kit-client.so").

@@ -19,8 +19,8 @@ func newCmdAuditAcknowledge() *cmdutil.Command {
 		Description: `
 			If a node's audit journal is deleted, truncated or replaced, "chancery status" reports a
 			problem and "chancery audit verify" fails. Find the cause, then run this command to
-			clear those errors. The cluster's log and signature reports still show that records were
-			lost.`,
+			clear those errors. The loss remains visible in the cluster's log and in 'chancery
+			report signatures'.`,
 		Examples: []string{"chancery audit acknowledge n3 --comment 'deleted by a cleanup job'"},
 		Flags:    []cmdutil.Flag{cmdutil.CommentFlag().Required()},
 		Complete: []cmdutil.Completer{cmdutil.NodeNames},

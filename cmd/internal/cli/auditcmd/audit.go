@@ -181,7 +181,7 @@ func newCmdAuditVerify() *cmdutil.Command {
 		Examples:    []string{"chancery audit verify --node n1"},
 		Flags: slices.Concat(journalFlags(), []cmdutil.Flag{
 			cmdutil.String("anchor",
-				"detect deleted records by checking for `HEAD`, the SEQ:HASH value that an earlier run printed; requires --dir"),
+				"check that the journal still has the record `HEAD`, given as the SEQ:HASH that an earlier run printed; requires --dir"),
 		}),
 		Run: verifyAudit,
 	}

@@ -148,14 +148,15 @@ func newCmdLogVerify() *cmdutil.Command {
 			The command downloads every event and recomputes the log's Merkle root hash. It prints
 			the root hash and the number of events (leaves).
 
-			To check later that none of those events has changed, pass the printed values with
-			--root and --size. This check uses a Merkle proof, so it does not download the events.`,
+			Save the root hash and the event count that the command prints. To check later that no
+			earlier event has changed, pass the hash with --root and the count with --size. This
+			check uses a Merkle proof, so it does not download the events.`,
 		Examples: []string{"chancery log verify"},
 		Flags: []cmdutil.Flag{
 			dataDirFlag(),
-			cmdutil.InputFile("file", "verify the log dump in `FILE`; requires --root"),
+			cmdutil.InputFile("file", "verify `FILE`, the output of 'chancery log dump'; requires --root"),
 			cmdutil.String("root", "compare the log with the root `HASH` that an earlier run printed"),
-			cmdutil.Uint64("size", "check the first `N` events against --root; use the count that an earlier run printed"),
+			cmdutil.Uint64("size", "check only the first `N` events, where N is the count that was printed with the --root hash"),
 		},
 		Run: verifyLog,
 	}

@@ -51,9 +51,9 @@ func newCmdACMERotateSecret() *cmdutil.Command {
 		Name:    "rotate-secret",
 		Summary: "rotate the cluster's internal ACME secret",
 		Description: `
-			The nodes share a secret that authenticates the external account bindings, nonces and
-			orders that they give to ACME clients. By default, nodes accept the previous secret for
-			up to a week. If a node was compromised, add --at-once to reject the previous secret
+			Nodes give ACME clients external account bindings, nonces and orders. They use a shared
+			secret to detect forged ones. By default, nodes accept the previous secret for up to a
+			week. If a node was compromised, add --at-once to reject the previous secret
 			immediately. Existing accounts and certificates keep working.`,
 		Examples: []string{"chancery acme rotate-secret --at-once"},
 		Flags: []cmdutil.Flag{

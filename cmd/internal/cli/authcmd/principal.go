@@ -297,7 +297,7 @@ func grantFlags(verb string) []cmdutil.Flag {
 			Complete(cmdutil.Words(lifecycle.Roles...)),
 		cmdutil.InputFiles("ssh-key", verb+" the SSH public key in `FILE`, used for login and approvals"),
 		cmdutil.StringSlice("jwt",
-			verb+" a JWT login `IDENTITY` in the form 'PROVIDER CLAIM=VALUE', such as 'github repository_id=123 ref=refs/tags/v*'"),
+			verb+" an `IDENTITY` that logs in with a JWT; write it as 'PROVIDER CLAIM=VALUE', such as 'github repository_id=123 ref=refs/tags/v*'"),
 		cmdutil.InputFiles("cert-of", verb+" a client certificate; `CERT` is a file, or the SHA-256 of the public key in hex"),
 		cmdutil.CACertFlag(),
 		cmdutil.ProposalCommentFlag(),

@@ -152,9 +152,9 @@ func newCmdProposalApprove() *cmdutil.Command {
 		Args:    "ID",
 		Summary: "approve a proposal by signing it with your SSH key",
 		Description: `
-			If your SSH key is on another machine, first save the text to sign with 'chancery
-			proposal show' and --statement. Sign that file with ssh-keygen on the other machine.
-			Then pass the signature to this command with --signature.`,
+			If your SSH key is on another machine, first run 'chancery proposal show --statement'
+			and save its output to a file. Sign that file with ssh-keygen on the other machine. Then
+			pass the signature to this command with --signature.`,
 		Examples: []string{"chancery proposal approve p-81c0ffee0001 --ssh-key ~/.ssh/id_ed25519"},
 		Flags: []cmdutil.Flag{
 			sshKeyFlag().DefaultText("your registered key in ssh-agent"),

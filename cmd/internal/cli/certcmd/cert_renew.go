@@ -30,14 +30,14 @@ func newCmdCertRenew() *cmdutil.Command {
 		Summary: "renew a certificate",
 		Description: `
 			The certificate's private key authenticates the request, so no other credential is
-			needed. With --renew-at or --daemon, the certificate is renewed early if a CA in its
-			chain has been revoked. The same happens if a CA in the chain can no longer update its
-			CRL.
+			needed. With --renew-at or --daemon, the command renews early if a CA in the
+			certificate's chain has been revoked. It also renews early if one of those CAs can no
+			longer sign CRLs, for example because its key is lost.
 
-			The cluster may have no record of a certificate after a restore or a CA import, or if
-			the certificate's profile has store = false. To renew such a certificate, you need
-			Chancery credentials that may request its names. The command never renews such a
-			certificate early, even if its CA has been revoked.
+			The cluster has no record of some certificates. This can happen after a restore or a CA
+			import, or if the profile has store = false. To renew such a certificate, you must also
+			authenticate as a user or service that may request the names in it. The command never
+			renews such a certificate early, even if its CA has been revoked.
 
 			The --exec command runs without a shell. It receives the certificate's path in the
 			environment variable CHANCERY_CERT_FILE. If the --exec command fails, the next 'chancery

@@ -51,8 +51,8 @@ func newCmdCertRevoke() *cmdutil.Command {
 			a revocation with the reason certificateHold can be undone.
 
 			The command waits until the nodes serve a CRL that lists the revoked certificates. If no
-			running node can sign the CRL, the command prints a warning and succeeds. To wait for
-			the CRL even then, pass --wait=published. The command then fails if --timeout expires.
+			running node can sign the CRL, the command prints a warning and succeeds. With
+			--wait=published, it keeps waiting instead, and fails when --timeout expires.
 
 			The cluster may have no record of a certificate that its CA issued, for example after a
 			restore. To revoke such a certificate, pass its FILE as an argument. This requires the

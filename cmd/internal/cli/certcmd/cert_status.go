@@ -26,7 +26,7 @@ func newCmdCertStatus() *cmdutil.Command {
 			record of the certificate, the status is "unknown".`,
 		Examples: []string{"chancery cert status db.pem"},
 		Flags: []cmdutil.Flag{
-			cmdutil.Duration("max-age", "reject a 'good' response that is older than `DURATION`", 5*time.Second),
+			cmdutil.Duration("max-age", "reject the status 'good' if the node's response is older than `DURATION`", 5*time.Second),
 			cmdutil.InputFiles("crl", "check the CRL in `FILE` (a path or URL) instead of querying a node").
 				PipedValue("FILE ..."),
 			cmdutil.InputFile("ocsp-response", "check the DER-encoded OCSP response in `FILE` instead of querying a node"),

@@ -121,10 +121,10 @@ func newCmdSSHRevoke() *cmdutil.Command {
 		Description: `
 			Servers reject the certificate once they have fetched the updated revocation list.
 
-			If the cluster has no record of the certificate, Chancery revokes every certificate from
-			the same CA that has the same serial number. If that serial number is 0, Chancery
-			matches certificates by their key ID field instead. To revoke a certificate without a
-			record, you need the admin or operator role on the CA key.`,
+			If the cluster has no record of the certificate, you need the admin or operator role on
+			the CA key. Chancery then revokes the serial number, which also affects any other
+			certificate from that CA with the same number. If the serial number is 0, Chancery
+			revokes by the certificate's key ID field instead.`,
 		Examples: []string{"chancery ssh revoke ~/.ssh/id_ed25519-cert.pub --reason keyCompromise"},
 		Flags: []cmdutil.Flag{
 			cmdutil.RevocationReasonFlag().Default(string(lifecycle.Unspecified)),

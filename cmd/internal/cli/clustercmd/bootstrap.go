@@ -29,8 +29,9 @@ func newCmdClusterBootstrap() *cmdutil.Command {
 			certificate. It also creates a directory named node, which has the configuration for all
 			nodes. Install that directory on every node while the command waits.
 
-			When the nodes have formed the cluster, the command saves the context NAME and makes it
-			the default. If you interrupt the command, run it again: it keeps the existing files.`,
+			When the nodes have formed the cluster, the command saves the connection settings as a
+			context called NAME. Later commands use that context by default. If you interrupt the
+			command, run it again: it keeps the existing files.`,
 		Examples: []string{
 			"chancery cluster bootstrap prod --peers n1.example.com,n2.example.com,n3.example.com",
 		},

@@ -18,7 +18,7 @@ func compromisedFlags() []cmdutil.Flag {
 		cmdutil.PastTime("compromised-since", "record that the compromise began at `TIME`"),
 		cmdutil.Bool("replace-shared-keys", "revoke and replace the shared keys that the node had a copy of, except root CA keys"),
 		cmdutil.Bool("revoke-tokens", "revoke every API token created before the node's removal, except the one that you are using"),
-		cmdutil.Bool("keep-certificates", "leave the node's issued certificates valid and renewable, including any that the attacker forged"),
+		cmdutil.Bool("keep-certificates", "do not revoke the certificates that a compromised node issued; even forged ones stay valid and renewable"),
 	}
 }
 

@@ -19,12 +19,12 @@ func newCmdNodeReapply() *cmdutil.Command {
 			disk was rolled back and the cluster lost recent changes. The node NAME still has those
 			changes, so leave it running.
 
-			The command copies revocations, suspensions and other restrictions from that node to the
+			The command copies revocations, suspensions and other restrictions from node NAME to the
 			cluster. Each restriction keeps its original date. The command does not recover other
 			changes, such as new keys. As a precaution, it invalidates all unused join tokens. Its
 			output lists at most 1,000 changes.
 
-			Afterwards, reset the node with 'chancery node rebuild'.`,
+			When this command has finished, reset node NAME with 'chancery node rebuild'.`,
 		Examples: []string{"chancery node reapply n1 --plan", "chancery node reapply n1"},
 		Flags:    []cmdutil.Flag{cmdutil.YesFlag()},
 		Complete: []cmdutil.Completer{cmdutil.NodeNames},

@@ -21,7 +21,7 @@ func NewCmdUnseal() *cmdutil.Command {
 		Flags: []cmdutil.Flag{
 			reasonFlag().Required(),
 			cmdutil.String("id", "lift only the emergency stop with this `ID`, as listed by 'chancery node show'").
-				DefaultText("the node's only seal"),
+				DefaultText("the node's emergency stop, if it has only one"),
 			operation.ApprovalWaitFlag(),
 			operation.BreakGlassFlag(),
 		},

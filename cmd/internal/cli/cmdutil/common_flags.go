@@ -4,7 +4,7 @@ import "github.com/chancery-project/chancery/fsm/lifecycle"
 
 // PublicFlag selects the listeners that serve signed statuses.
 func PublicFlag() Flag {
-	return StringSlice("public", "get the key's or certificate's status from a node's public `URL`, which needs no credentials").SessionEnv("CHANCERY_PUBLIC")
+	return StringSlice("public", "check the revocation status at a node's public `URL`, which needs no credentials").SessionEnv("CHANCERY_PUBLIC")
 }
 
 // CommentFlag records a comment in the log.

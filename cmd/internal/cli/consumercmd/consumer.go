@@ -75,7 +75,7 @@ func newCmdConsumerRegister() *cmdutil.Command {
 		Name:        "register",
 		Args:        "NAME",
 		Summary:     "register a verifier and print its one-time enrolment token",
-		Description: "To register a new consumer, specify both --owner and --key.",
+		Description: "Specify both --owner and --key, unless you are updating a registered verifier.",
 		Examples: []string{
 			"chancery consumer register eu --owner web@example.com --key web --out eu.enrolment",
 		},
@@ -91,7 +91,7 @@ func newCmdConsumerRegister() *cmdutil.Command {
 					string(lifecycle.Observer): "rotations do not wait; the consumer only appears in reports",
 				}),
 			cmdutil.Int("expect", "make rotations wait until `N` of this verifier's machines have loaded the new keys", 0).DefaultText("1"),
-			cmdutil.String("lifetime", "expire the verifier's report of its loaded keys after `DURATION`, so that it must report again").DefaultText("24h"),
+			cmdutil.String("lifetime", "require the verifier to report which public keys it has at least every `DURATION`").DefaultText("24h"),
 			cmdutil.OutputFile("out", "write the enrolment token to a new `FILE` with mode 0600").DefaultText("stdout"),
 			cmdutil.Bool("replace", "update an existing consumer; settings that you omit keep their current values"),
 			cmdutil.Bool("again", "update an existing consumer and create a new enrolment token"),

@@ -26,8 +26,9 @@ func newCmdIssuerCreate() *cmdutil.Command {
 			every node holds the CA keys, so they survive the loss of a node.
 
 			To import an existing CA, pass its key and certificate with --file. If the key is in an
-			HSM, use --object for the key and --public-key for the certificate. Either way, pass the
-			CA's latest CRL with --crl, or use --no-crl if the CA has never revoked a certificate.
+			HSM, pass its PKCS#11 URI with --object, and pass the CA's certificate file with
+			--public-key. Either way, pass the CA's latest CRL with --crl, or use --no-crl if the CA
+			has never revoked a certificate.
 
 			The command waits up to 20 seconds for every reachable node to serve the new CA, and
 			prints a warning if a node is not ready.`,
@@ -43,15 +44,15 @@ func newCmdIssuerCreate() *cmdutil.Command {
 			cmdutil.String("parent", "create an intermediate CA signed by `ISSUER`").Complete(cmdutil.IssuerNames),
 			cmdutil.Bool("external",
 				"create an intermediate CA signed outside Chancery; continue with 'chancery issuer csr'"),
-			cmdutil.Enum("custody", "use `MODE` to choose which nodes store the private key",
+			cmdutil.Enum("custody", "set the `MODE` for storing private keys on the nodes",
 				lifecycle.Shared, lifecycle.Singleton, lifecycle.Distributed).
 				Explain(map[string]string{
 					string(lifecycle.Shared):      "the same key pair on every node",
 					string(lifecycle.Singleton):   "one key pair on one node; the default for a root",
 					string(lifecycle.Distributed): "a separate key pair on each node; the default for other CAs",
 				}),
-			cmdutil.String("node", "store the root's key on `NODE`; with --custody=shared, list several nodes separated by commas").
-				DefaultText("the first signing node; all signing nodes if the key is shared").Complete(cmdutil.NodeNames),
+			cmdutil.String("node", "store the root's key on `NODE`, or on a comma-separated list of nodes with --custody=shared").
+				DefaultText("the first signing node, or all of them for a shared key").Complete(cmdutil.NodeNames),
 			cmdutil.AlgorithmFlag(lifecycle.ES256, lifecycle.ES384, lifecycle.RS256, lifecycle.PS256).Lenient(),
 			cmdutil.Int("bits", "generate an RSA key of `N` bits, 3072 or 4096", 0).DefaultText("3072"),
 		}, custody.IssuerFlags(), []cmdutil.Flag{

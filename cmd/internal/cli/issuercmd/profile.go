@@ -70,8 +70,8 @@ func newCmdProfileSet() *cmdutil.Command {
 			certificate's file to revoke it. If you pass --store without --file, the profile keeps
 			all its other settings.
 
-			With --store or --store=false, --wait defaults to fenced: the command waits until every
-			node enforces the change.`,
+			If you pass --store or --store=false, the command waits until every node enforces the
+			change. To return sooner, pass --wait=committed.`,
 		Examples: []string{
 			"chancery profile show server -o toml > web.toml",
 			"chancery profile set web --file web.toml",
@@ -79,7 +79,7 @@ func newCmdProfileSet() *cmdutil.Command {
 		},
 		Flags: []cmdutil.Flag{
 			profileFileFlag(),
-			cmdutil.Bool("store", "store the profile's certificates in the cluster").DefaultText("as in the file, or true"),
+			cmdutil.Bool("store", "store the profile's certificates in the cluster").DefaultText("the value in --file, otherwise true"),
 			cmdutil.ProposalCommentFlag(),
 			operation.FenceOrApprovalWaitFlag().Default(wire.Committed),
 			operation.BreakGlassFlag(),

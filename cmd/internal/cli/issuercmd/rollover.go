@@ -25,8 +25,8 @@ func newCmdIssuerCrossSign() *cmdutil.Command {
 		Description: `
 			NAME is the root to cross-sign. Certificates that are issued or renewed afterwards chain
 			to both roots, so verifiers can trust either root. If NAME has an intermediate CA, the
-			--by root needs a path length of at least 2. To undo the cross-signing, revoke the
-			cross-certificate.`,
+			root that signs (--by) needs a path length of at least 2. To undo the cross-signing,
+			revoke the cross-certificate.`,
 		Examples: []string{"chancery issuer cross-sign corp-root --by corp-root2"},
 		Flags:    rolloverFlags(cmdutil.String("by", "sign with the root `ISSUER`")),
 		Complete: []cmdutil.Completer{cmdutil.IssuerNames},

@@ -51,7 +51,7 @@ func newCmdKeyCreate() *cmdutil.Command {
 			cmdutil.AlgorithmFlag(lifecycle.Algorithms...),
 			cmdutil.Int("bits", "generate an RSA key of `N` bits, from 2048 to 4096", 0).DefaultText("3072"),
 			cmdutil.Bool("if-absent", "succeed if the key already exists with the same purpose, algorithm and issuer"),
-			cmdutil.Enum("custody", "use `MODE` to choose which nodes store the private key", lifecycle.Distributed, lifecycle.Singleton, lifecycle.Shared).
+			cmdutil.Enum("custody", "set the `MODE` for storing private keys on the nodes", lifecycle.Distributed, lifecycle.Singleton, lifecycle.Shared).
 				Explain(custodyMeanings).Lenient().DefaultText("distributed"),
 			cmdutil.StringSlice("node", "store the key on `NODE`; requires --custody=singleton or --custody=shared").
 				PipedValue("NODE").Complete(cmdutil.NodeNames),
@@ -71,7 +71,7 @@ func newKeyFlags(own []cmdutil.Flag) []cmdutil.Flag {
 	}
 	optional := []cmdutil.Flag{
 		cmdutil.String("issuer",
-			"have the CA `ISSUER` issue a certificate for this key; needed for timestamp keys and for tools such as jarsigner").
+			"get a certificate for this key from `ISSUER`; needed for timestamp keys and for tools such as jarsigner").
 			Complete(cmdutil.IssuerNames),
 		cmdutil.StringSlice("label", "add the label `KEY=VALUE`"),
 		cmdutil.InputFile("policy", "override the default policy with the fields in `FILE` (JSON, TOML or YAML)"),

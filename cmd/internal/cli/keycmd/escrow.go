@@ -50,10 +50,10 @@ func newCmdKeyRewrap() *cmdutil.Command {
 			memory, then encrypts it with the transport key. The command does not contact the
 			cluster.
 
-			The command verifies that the node has signed the transport key, and prints the node's
-			ID. Before you upload the output, compare that ID with the one that the node itself
-			reports in 'chancery node show'. If they differ, an attacker may have replaced REQUEST to
-			obtain the shared key.`,
+			The command checks which node signed the public key in REQUEST, and prints that node's
+			ID. Before you upload the output, run 'chancery node show' with --addr set to the
+			receiving node. If the two IDs differ, an attacker may have replaced REQUEST to obtain
+			the shared key.`,
 		Examples: []string{
 			"chancery key rewrap n4.req --file root.escrow --escrow-key escrow.key --out n4.env",
 			"chancery key rewrap n4.req --file ca.p12 --out n4.env",

@@ -23,7 +23,7 @@ func newCmdKeyStatus() *cmdutil.Command {
 		Examples: []string{"chancery key status ci"},
 		Flags: []cmdutil.Flag{
 			cmdutil.String("kid", "look up the key by `KID`, its full key ID, instead of by name"),
-			cmdutil.Duration("max-age", "reject a 'good' response that is older than `DURATION`", 5*time.Second),
+			cmdutil.Duration("max-age", "reject the status 'good' if the node's response is older than `DURATION`", 5*time.Second),
 			cmdutil.PublicFlag(),
 		},
 		Complete: []cmdutil.Completer{cmdutil.KeyNames},

@@ -31,11 +31,12 @@ func newCmdKeyRotate() *cmdutil.Command {
 		},
 		Flags: append([]cmdutil.Flag{
 			cmdutil.Bool("from-keystores",
-				"recover a key version that the restored backup lacks, from the key pairs in the nodes' HSMs"),
+				"recover a key version that is in the nodes' HSMs but was missing from the restored backup"),
 			cmdutil.CommentFlag(),
 			operation.WaitFlag(wire.Committed, wire.Prepared, wire.Published, wire.Activated).Default(wire.Prepared),
 			operation.BreakGlassFlag(),
-			cmdutil.Enum("custody", "give every node the same key pair for the new version, by switching to `MODE`", lifecycle.Shared),
+			cmdutil.Enum("custody", "change the `MODE` for storing private keys, starting with the new version", lifecycle.Shared).
+				Explain(map[string]string{string(lifecycle.Shared): "the same key pair on every node"}),
 			custody.HoldersFlag(),
 		}, custody.EscrowFlags()...),
 		Complete: []cmdutil.Completer{cmdutil.KeyNames},

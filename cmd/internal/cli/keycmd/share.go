@@ -29,8 +29,9 @@ func newCmdKeyShare() *cmdutil.Command {
 			Next, run 'chancery key rewrap' offline to encrypt your key for that node. Finally, run
 			this command with --envelope to upload the result.
 
-			If the key was adopted from an HSM, first copy it to the new node's HSM with the
-			vendor's tools. Then run this command without --request or --envelope.`,
+			If you registered an existing HSM key with 'chancery key adopt', first copy the key to
+			the new node's HSM with the vendor's tools. Then run this command without --request or
+			--envelope.`,
 		Examples: []string{
 			"chancery key share root --node n4 --request n4.req",
 			"chancery key share root --node n4 --envelope n4.env",

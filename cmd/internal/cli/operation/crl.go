@@ -21,7 +21,7 @@ const (
 
 // CRLWaitFlag is --wait for a command that calls AwaitCRL.
 func CRLWaitFlag() cmdutil.Flag {
-	return WaitFlag(wire.Committed, wire.Published).DefaultText("published, unless no node can sign the CRL")
+	return WaitFlag(wire.Committed, wire.Published).DefaultText("published, or committed if no node can sign the CRL")
 }
 
 // AwaitCRL waits until a committed change is on the CRLs of every reachable node, and updates op.

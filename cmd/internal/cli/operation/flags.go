@@ -17,7 +17,7 @@ var levelMeanings = map[string]string{
 	wire.Prepared:     "the new key pairs exist",
 	wire.Published:    "nodes serve the updated public keys or CRLs",
 	wire.Activated:    "the new version is signing",
-	wire.Fenced:       "every node enforces the change, or is unreachable and its permission to sign has expired",
+	wire.Fenced:       "all reachable nodes enforce the change, and unreachable nodes have lost their permission to sign",
 	wire.Settled:      "signing requests that were already in progress have finished or timed out",
 	wire.AllConfirmed: "every verifier registered as 'required' has loaded the updated public keys",
 	wire.Destroyed:    "the private keys are erased",

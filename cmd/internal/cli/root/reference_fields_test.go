@@ -30,7 +30,7 @@ var fieldTexts = map[string]string{
 	"jwks_max_age":     "Maximum time for which verifiers may cache the published public keys (the `Cache-Control` header).",
 	"max_ttl":          "Maximum lifetime of a JWT or SSH certificate.",
 	"destroy_wait":     "Delay between `key destroy` and the erasure of the private keys.",
-	"min_ready":        "Number of nodes that must generate their key pair before a new key version can be activated. With 0, Chancery waits for all signing nodes. If that wait times out, Chancery continues as long as one node is ready.",
+	"min_ready":        "Number of nodes that must generate their key pair before a new key version can be activated. With 0, Chancery gives all signing nodes 10 seconds, or longer for RSA and shared keys. After that time, one ready node is enough.",
 	"publish":          "Include the public keys in `/.well-known/jwks.json`.",
 	"inputs":           "Input types that the key signs, such as `message`, `digest` and `jws`.",
 	"types":            "Allowed values of the JWT `typ` header. For a timestamp key, list the allowed policy OIDs. The first value is the default.",
@@ -39,12 +39,12 @@ var fieldTexts = map[string]string{
 	"verify_one_in":    "How often a node verifies a signature that it has just created, to detect a faulty key store. With 1, the node checks every signature before returning it. With N, it checks one signature in N.",
 	"strict":           "Record each signature in the cluster's replicated log before returning it to the caller.",
 	"approvals":        "Approval rules for this key. Each rule overrides the cluster's rule for the same permission.",
-	"allowed_callers":  "Users and services that may sign with the key, as names or patterns. An empty list allows any caller. In both cases, the caller needs the `signer` role.",
-	"confirm_activate": "Activate a new key version only after the registered verifiers confirm that they have loaded its public keys. Chancery waits only for verifiers with `--class required`.",
-	"confirm_withdraw": "Stop publishing an old key version as soon as the registered verifiers confirm that they no longer trust it. This can happen before `verify_window` ends. Chancery waits only for verifiers with `--class required`.",
+	"allowed_callers":  "Users and services that may sign with the key, as names or patterns. An empty list allows any caller. A caller always needs the `signer` role too.",
+	"confirm_activate": "Activate a new key version only after the registered verifiers confirm that they have loaded its public keys. Chancery waits only for verifiers that were registered with `consumer register --class required` (the default).",
+	"confirm_withdraw": "Stop publishing an old key version as soon as the registered verifiers confirm that they no longer trust it. This can happen before `verify_window` ends. Chancery waits only for verifiers that were registered with `consumer register --class required` (the default).",
 	"destroy_retired":  "Erase an old key version's private keys automatically after a rotation. Once the version is no longer published, Chancery waits for `destroy_wait` and then erases the keys.",
 	"require":          "Attributes that the HSM must report for each key pair: `non-extractable`, `generated-inside`. Nodes with the software key store cannot meet either requirement.",
-	"hashes":           "Hash functions allowed for submitted digests: `SHA-256`, `SHA-384`, `SHA-512`. An empty list allows all three, except that a PS256 key then accepts only SHA-256. When Chancery hashes a message or JWT itself, it always uses the hash function of the key's algorithm.",
+	"hashes":           "Hash functions allowed for submitted digests: `SHA-256`, `SHA-384`, `SHA-512`. If the list is empty, a PS256 key accepts only SHA-256, and other keys accept all three. When Chancery hashes a message or JWT itself, it always uses the hash function of the key's algorithm.",
 	"after_recovery":   "Set to `sign` to let the key sign immediately after a [recovery from a lost quorum](../operations/disaster-recovery.md#lost-quorum). By default, the key waits until an admin runs `cluster confirm-recovery`. This field has no effect after a restore from a backup.",
 }
 
@@ -99,7 +99,7 @@ var configTexts = map[string]string{
 	"data_dir":                      "Directory for this node's Raft log, data and credentials. Each node needs its own directory.",
 	"write_ahead":                   "Speed up writes with a write-ahead log. The node syncs new Raft entries to `raft/log.wal`, and copies them to `raft/log.db` later. With `false`, the node writes directly to `raft/log.db`.",
 	"region":                        "Region of this node, such as `eu-west`. Use the same region names in the cluster settings `leader_regions` and `region_urls`.",
-	"guard":                         "Where to store the [rollback guard](../operations/backups.md#rollback-guard), a record that detects when `data_dir` was restored from an old copy. Use `token` for the HSM, `file:DIR` for a directory on another volume, or `off`. The default is the HSM, if the HSM can store the record.",
+	"guard":                         "Where to store the [rollback guard](../operations/backups.md#rollback-guard). The node uses this record to detect that `data_dir` was restored from an old copy. Use `token` for the HSM, `file:DIR` for a directory on another volume, or `off`. By default, the node uses the HSM, or runs without a guard if its key store cannot hold one.",
 	"console":                       "Serve the [console](../guides/console.md) on the API listener.",
 	"pprof":                         "Serve the Go profiles `profile` (CPU), `heap`, `allocs` and `goroutine` under `/debug/pprof/` on the metrics listener. The profiles contain call stacks and counts, but no memory contents.",
 	"listen.api":                    "TLS listener for the command line and API clients.",
@@ -123,7 +123,7 @@ var configTexts = map[string]string{
 	"idp.proxy":                     "HTTP proxy for fetching the keys of identity providers, such as `http://proxy.example.com:3128`. The node does not read `HTTPS_PROXY`.",
 	"idp.no_proxy":                  "IP addresses and DNS names of identity providers that the node contacts without `idp.proxy`. A DNS name also matches its subdomains.",
 	"cluster.name":                  "Name that the cluster gets when it is created.",
-	"cluster.peers":                 "Node addresses (`host:port`) of the nodes that [form the cluster](bootstrap.md) on their first start. List an odd number of nodes, in the same order everywhere.",
+	"cluster.peers":                 "Addresses of the nodes that [form the cluster](bootstrap.md) on their first start. Write each as `host:port`, with the port of `listen.node`. List an odd number of nodes, in the same order everywhere.",
 	"cluster.secret_file":           "File with a secret of at least 32 bytes. The nodes in `cluster.peers` use it to authenticate each other while they form the cluster.",
 	"cluster.admin_cert":            "File with the client certificate of the new cluster's first admin. The certificate may be self-signed.",
 	"cluster.join_token_file":       "File from which a node with an empty data directory reads a join token. The server waits until the file exists.",
@@ -185,8 +185,8 @@ func configurationPage(t *testing.T) string {
 			if name == "node_name" || name == "data_dir" || name == "keystore.key_file" {
 				normal = "" // they were given
 			}
-			if strings.HasPrefix(name, "advertise.") {
-				normal = "the listen address if it includes a host, or else this node's host in `cluster.peers`"
+			if listener, ok := strings.CutPrefix(name, "advertise."); ok {
+				normal = "The value of `listen." + listener + "`. If that value has no host, the node adds its own host from `cluster.peers`."
 			}
 			rows = append(rows, []string{inCode(name), "`CHANCERY_" + strings.ToUpper(strings.ReplaceAll(name, ".", "_")) + "`", configTexts[name], normal})
 		}
@@ -197,8 +197,8 @@ func configurationPage(t *testing.T) string {
 	writeParagraph(&b, "A node reads `/etc/chancery/chancery.toml`, or the file given by `--config` or "+
 		"`CHANCERY_CONFIG`. Environment variables override the file. To validate the configuration, run `chancery "+
 		"server --check-config`.")
-	writeParagraph(&b, "In the table, `listen.api` means the key `api` in the `[listen]` section. Options that apply "+
-		"to all nodes are [cluster settings](settings.md).")
+	writeParagraph(&b, "In the table, `listen.api` means the key `api` in the `[listen]` section. Each key affects "+
+		"only the node that reads it. For options that apply to all nodes, see [Cluster settings](settings.md).")
 	markdownTable(&b, []string{"Key", "Environment variable", "Description", "Default"}, rows)
 	writeParagraph(&b, "## Client environment variables")
 	rows = nil
@@ -235,7 +235,7 @@ func portsPage(t *testing.T) string {
 		{inCode(wire.PathReady + "?for=fresh"), "The node's data is up to date, as recently confirmed by a quorum. The node's clock is also accurate."},
 		{inCode(wire.PathReady + "?for=sign"), "The node can sign."}})
 	writeParagraph(&b, "If the cluster loses its quorum, a node keeps serving each JWKS and SSH revocation list (KRL) "+
-		"for that file's cache lifetime. Restarting the node ends this period early. After the period, "+
+		"for as long as clients may cache that file. Restarting the node ends this period early. After the period, "+
 		"a client gets the file only if it accepts outdated data with the header `Chancery-Consistency: stale`.")
 	b.WriteString("## Limits\n\n")
 	var rows [][]string

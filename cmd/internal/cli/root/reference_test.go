@@ -245,7 +245,7 @@ func rolesPage() string {
 	b.WriteString("## Roles limited to a key pattern\n\n" +
 		"| Action | What you need |\n" +
 		"|---|---|\n" +
-		"| View issuers, certificates or registered verifiers | You need `cert.read` or `consumer.read` on any one key. The key pattern does not limit what you see. |\n" +
+		"| View issuers, certificates or registered verifiers | You need `cert.read` for issuers and certificates, and `consumer.read` for verifiers. If you have the permission on at least one key, you see them all, whatever your key pattern is. |\n" +
 		"| Create a key that gets a certificate from a CA (`key create --issuer`) | You need `key.create` on both the new key and the CA. |\n" +
 		"| Create or import a shared key, or convert a key to a shared key | You need `key.custody` on the key. If a CA in the cluster certifies the key, you need `key.custody` on that CA too. |\n" +
 		"| Run `key adopt` or `issuer create --object` | You need the `admin` role without a key pattern, because these commands can use any existing key in the HSM. |\n" +
@@ -253,7 +253,7 @@ func rolesPage() string {
 		"| Move a CA to a new parent, or cross-sign a root | You need `issuer.write` on both CAs: the one that signs and the one that gets the new certificate. |\n" +
 		"| Issue a [subordinate CA certificate](profiles.md#subordinate-cas) | You need both `key.sign` and `cert.issue_ca` on the issuer. Only admins have `cert.issue_ca`. |\n" +
 		"| Enable or change an issuer's ACME challenges | You need `issuer.write` on the issuer, and `token.write` from a role without a key pattern. |\n" +
-		"| Publish a JWT key whose policy sets `issuer` to an `https` URL | You need `key.policy` on every published key whose `issuer` URL has the same path. Verifiers of those keys will trust your key too. |\n")
+		"| Set `publish` in the policy of a JWT key whose `issuer` is an `https` URL | Other published keys may have an `issuer` URL with the same path as yours. You need `key.policy` on each of them, because their verifiers will trust your key too. |\n")
 	return b.String()
 }
 
@@ -271,7 +271,7 @@ func errorsPage() string {
 	writeParagraph(&b, "`chancery server` has additional exit codes. Its last log line gives the cause and the next "+
 		"step.")
 	markdownTable(&b, []string{"Exit code", "Cause", "Restarted by systemd"}, [][]string{
-		{fmt.Sprint(fsm.ExitStorage), "The disk failed or stopped responding. With `protect_identity`, this code can also mean that the key store is unavailable.", "yes"},
+		{fmt.Sprint(fsm.ExitStorage), "The disk failed or stopped responding. If the node's configuration sets `keystore.protect_identity`, the cause can also be an unavailable key store.", "yes"},
 		{"75", "The node cannot catch up with the leader. When the node restarts, it discards its copy of the cluster's data and rejoins. To let it vote again, run `chancery node promote`.", "yes"},
 		{fmt.Sprint(cmdutil.ExitLocked), "The HSM rejected the PIN. Correct the PIN before you restart the node, because repeated failures can lock the HSM.", "no"},
 		{fmt.Sprint(fsm.ExitUntrusted), "The node's data differs from that of the other nodes, or the node was removed from the cluster.", "no"}})

@@ -62,8 +62,8 @@ func NewCmdNodeRebuild() *cmdutil.Command {
 		Summary: "reset the data of the stopped node on this machine",
 		Description: `
 			If you select the node with --config or CHANCERY_CONFIG, you can omit NAME. The command
-			moves the node's Raft log and state into a separate directory. The node keeps its
-			identity, keys and audit journal.`,
+			does not delete the node's old Raft log and state. It moves them aside and prints their
+			new location. The node keeps its identity, keys and audit journal.`,
 		Examples: []string{"sudo chancery node rebuild --config /etc/chancery/chancery.toml"},
 		Flags: []cmdutil.Flag{
 			configFlag(),

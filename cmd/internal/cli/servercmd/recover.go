@@ -24,7 +24,11 @@ func NewCmdRecover() *cmdutil.Command {
 		Summary:  "recover the cluster from this node after a permanent loss of quorum",
 		Description: `
 			This node becomes the cluster's only member. The other nodes must stay off. Use --plan
-			first to see which changes may be lost.`,
+			first to see which changes may be lost.
+
+			If you know to the second when the last of the other nodes stopped, pass that time with
+			--others-stopped. If this node was in contact with the leader until that time, signing
+			resumes immediately.`,
 		Examples: []string{
 			"chancery recover --gone n2,n3 --plan",
 			"chancery recover --gone n2,n3 --sign-as admin.key",
@@ -33,8 +37,7 @@ func NewCmdRecover() *cmdutil.Command {
 			configFlag(),
 			cmdutil.String("gone", "remove these comma-separated `NODES`, which must be all nodes except this one"),
 			cmdutil.String("others-stopped",
-				"declare that all other nodes had stopped by `TIME` (to the second), such as 2026-12-18T09:30:15Z; if this "+
-					"node was in contact with the leader until then, signing resumes immediately"),
+				"declare that all other nodes had stopped by `TIME`, such as 2026-12-18T09:30:15Z"),
 			signAsFlag(),
 			evidenceFlag(),
 			cmdutil.IdentityFlag(),

@@ -23,7 +23,7 @@ func NewCmdSeal() *cmdutil.Command {
 			"chancery seal --local --key ci --reason 'unexpected signatures'",
 		},
 		Flags: []cmdutil.Flag{
-			cmdutil.Bool("local", "confirm that only the local node will stop signing (required)"),
+			cmdutil.Bool("local", "acknowledge that only this machine's node will stop signing (required)"),
 			cmdutil.Text("reason", "record `TEXT` as the reason for the emergency stop").Required(),
 			cmdutil.String("key", "seal only `KEY`, so that other keys keep signing").DefaultText("all keys").Complete(cmdutil.KeyNames),
 			configFlag(),

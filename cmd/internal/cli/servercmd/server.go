@@ -39,7 +39,7 @@ func NewCmdServer() *cmdutil.Command {
 			cmdutil.Bool("without-guard",
 				"skip the check that detects a data directory restored from an old copy; the cluster may lose committed changes"),
 			cmdutil.String("accept-leader",
-				"accept node `ID` as the leader; use this if the server logs 'not eligible to lead' for a leader that you trust"),
+				"accept the node with this `ID` as the leader; use this if the server logs 'not eligible to lead' for a leader that you trust"),
 			cmdutil.Bool("end-with-stdin", "exit when stdin closes").Hidden(),
 		},
 		RunLocal: runServer,
