@@ -114,7 +114,7 @@ func sharedView(v *state.View, ver *lifecycle.Version) *wire.SharedVersion {
 	if s == nil {
 		return nil
 	}
-	w := &wire.SharedVersion{KID: wire.Text(s.KID), EscrowKeySHA256: s.EscrowKeyHash(), Object: s.Object, Holders: []string{}, PastHolders: []string{}}
+	w := &wire.SharedVersion{KID: wire.Text(s.KID), EscrowKeySHA256: s.EscrowKeyHash(), EscrowKey: s.EscrowKey, Object: s.Object, Holders: []string{}, PastHolders: []string{}}
 	holders := v.Holders(ver.Key, ver.Number)
 	for _, node := range s.Holders {
 		if slices.ContainsFunc(holders, func(i *lifecycle.Instance) bool { return i.Node == node }) {

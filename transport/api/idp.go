@@ -2,6 +2,7 @@ package api
 
 import (
 	"cmp"
+	"encoding/base64"
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -10,10 +11,10 @@ import (
 )
 
 func idpView(p *lifecycle.IDP) wire.IDP {
-	w := wire.IDP{Name: p.Name, Issuer: p.Issuer, Audience: p.Audience, Source: p.Source, Keys: []wire.IDPKey{}, KeysAt: wire.Time(p.KeysAt), Created: origin(p.Created)}
+	w := wire.IDP{Name: p.Name, Issuer: p.Issuer, Audience: p.Audience, Source: p.Source, Keys: []wire.IDPKey{}, KeysAt: wire.Time(p.KeysAt), Created: origin(p.Created), CA: p.CA}
 	w.Source = cmp.Or(w.Source, "discovery")
 	for _, k := range p.PublicKeys() {
-		w.Keys = append(w.Keys, wire.IDPKey{KID: k.KID, Alg: wire.Text(k.Alg)})
+		w.Keys = append(w.Keys, wire.IDPKey{KID: k.KID, Alg: wire.Text(k.Alg), PublicKey: base64.StdEncoding.EncodeToString(k.SPKI)})
 	}
 	return w
 }

@@ -31,6 +31,8 @@ type SharedVersion struct {
 	Holders         []string `json:"holders"`                     // signers that have the key now
 	PastHolders     []string `json:"past_holders"`                // other nodes that ever had it, or were sent an envelope
 	Exposed         []string `json:"exposed,omitempty"`           // holders whose key store was reported as compromised
+
+	EscrowKey []byte `json:"escrow_key,omitempty"` // the public key, as DER SubjectPublicKeyInfo
 }
 
 // ShareKey opens a transfer of a shared version to a node, or cancels it.

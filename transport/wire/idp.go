@@ -9,12 +9,15 @@ type IDP struct {
 	Keys     []IDPKey `json:"keys"`
 	KeysAt   Time     `json:"keys_at"` // they were changed last
 	Created  Origin   `json:"created"`
+	CA       string   `json:"ca,omitempty"` // PEM; verifies the host of its keys
 }
 
 // IDPKey is a public key of an identity provider.
 type IDPKey struct {
 	KID string `json:"kid"`
 	Alg Text   `json:"alg"` // "" = what fits the key
+
+	PublicKey string `json:"public_key,omitempty"` // base64 of the DER SubjectPublicKeyInfo
 }
 
 // AddIDP adds an identity provider, or changes one. Its keys are fetched from where its
