@@ -191,6 +191,7 @@ var Table = []Row{
 	{Route: "report.certificates", Words: words("report certificates"), Right: CertRead},
 	{Route: "report.signatures", Words: words("report signatures"), Right: AuditRead},
 	{Route: "snapshot.save", Words: words("snapshot save", "snapshot diff"), Right: SnapshotSave},
+	{Words: words("apply"), Right: ClusterRead}, // each change also needs the permission of its own route
 	{Route: "live"},
 	{Route: "ready"},
 	{Route: "openapi"},

@@ -12,6 +12,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/chancery-project/chancery/cmd/internal/cli/agentcmd"
+	"github.com/chancery-project/chancery/cmd/internal/cli/applycmd"
 	"github.com/chancery-project/chancery/cmd/internal/cli/auditcmd"
 	"github.com/chancery-project/chancery/cmd/internal/cli/authcmd"
 	"github.com/chancery-project/chancery/cmd/internal/cli/backupcmd"
@@ -53,6 +54,8 @@ func clientCommands() []*cmdutil.Command {
 		auditcmd.NewCmdLog(),
 		auditcmd.NewCmdAudit(),
 		auditcmd.NewCmdReport(),
+		applycmd.NewCmdApply(),
+		applycmd.NewCmdExport(),
 		clustercmd.NewCmdCluster(),
 		clustercmd.NewCmdNode(),
 		clustercmd.NewCmdUnseal(),

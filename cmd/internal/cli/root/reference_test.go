@@ -242,6 +242,7 @@ func rolesPage() string {
 	markdownTable(&b, head, rows)
 	writeParagraph(&b, "*own* means that callers can run the command only on their own tokens, "+
 		"certificates or requests. Even if a role permits a change, the change may require [approval](../guides/approvals.md).")
+	writeParagraph(&b, "For each change in its file, `apply` also needs the permission of the command that makes that change.")
 	b.WriteString("## Roles limited to a key pattern\n\n" +
 		"| Action | What you need |\n" +
 		"|---|---|\n" +

@@ -1,0 +1,65 @@
+package manifest
+
+import (
+	"context"
+
+	"github.com/chancery-project/chancery/authority/pki"
+	"github.com/chancery-project/chancery/client"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+// comparableProfile fills in a profile's defaults, and clears the fields that the cluster derives.
+func comparableProfile(name string, t lifecycle.ProfileTerms) lifecycle.ProfileTerms {
+	pki.Complete(name, &t) // it copies Names
+	for i := range t.Names {
+		t.Names[i].Variables = false
+	}
+	if t.Stored() {
+		t.Store = nil
+	}
+	if t.CommonName == zeroWords["common_name"] {
+		t.CommonName = ""
+	}
+	return t
+}
+
+// planProfiles replaces each profile as a whole, as chancery profile set does.
+func (p *planner) planProfiles() {
+	for _, name := range sortedKeys(p.file.profiles) {
+		e := p.file.profiles[name]
+		stored, exists := p.state.profiles[name]
+		have, want := lifecycle.ProfileTerms{Backdate: lifecycle.Backdate}, comparableProfile(name, e.spec)
+		if exists {
+			have = comparableProfile(name, stored.Terms)
+		}
+		action, fields := compare(exists, have, &want)
+		if action == "" {
+			continue
+		}
+		pki.Complete(name, &want)
+		p.check(e.at, pki.CheckProfile(&want))
+		c := p.add(action, Profiles, name, fields)
+		if c.reload = reloadProfile(name); exists {
+			c.before = stored.Terms
+		}
+		c.send = func(ctx context.Context, conn *client.Client, comment string, opts ...client.Option) (*wire.Operation, error) {
+			return conn.SetProfile(ctx, name, wire.SetProfile{Terms: want, Comment: comment}, opts...)
+		}
+		p.require(c, permission.ProfileEdit, "")
+		p.profiles[name], p.profileChanges[name] = want, c
+	}
+}
+
+func reloadProfile(name string) func(context.Context, *client.Client, ...client.Option) (any, uint64, error) {
+	return func(ctx context.Context, conn *client.Client, opts ...client.Option) (any, uint64, error) {
+		profile, err := conn.Profile(ctx, name, opts...)
+		if wire.CodeOf(err) == wire.ProfileNotFound {
+			return nil, 0, nil
+		} else if err != nil {
+			return nil, 0, err
+		}
+		return profile.Terms, 0, nil
+	}
+}

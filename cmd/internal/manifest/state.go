@@ -1,0 +1,302 @@
+package manifest
+
+import (
+	"context"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/chancery-project/chancery/client"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+// State is the configuration of a cluster, as far as the caller can read it.
+type State struct {
+	Caller Caller
+
+	settings   lifecycle.Settings
+	idps       map[string]IDP
+	profiles   map[string]wire.Profile
+	principals map[string]Principal // those that a file can manage
+	reserved   map[string]string    // why a file cannot manage the other principals
+	issuers    map[string]issuerState
+	keys       map[string]keyState // includes the keys of issuers
+	signers    []wire.NodeStatus
+	proposals  []wire.Proposal // the caller's own, open or approved
+}
+
+// Caller is the principal that reads the cluster and applies a file.
+type Caller struct {
+	wire.WhoAmI
+	// Cert is the CertificateHash of the client certificate in use, or "" if it is unknown.
+	Cert string
+}
+
+type issuerState struct {
+	Hierarchy
+	Terms
+	certified bool // it has a CA certificate
+}
+
+type keyState struct {
+	Key
+	imported bool // the private key was generated outside the cluster
+	retired  bool // no version can ever sign again
+	starting bool // the first version is not active yet
+}
+
+const parallelReads = 8
+
+var errOldNode = errors.New("a node runs an older release that does not report its whole configuration: upgrade every node")
+
+// ReadState reads a cluster. It reads the details only of the keys and issuers that wanted selects.
+func ReadState(ctx context.Context, c *client.Client, wanted func(name string) bool, opts ...client.Option) (*State, error) {
+	// The client never reads an older state than it has seen, so opts apply to the later reads too.
+	cluster, err := c.Cluster(ctx, opts...)
+	if err != nil {
+		return nil, err
+	}
+	me, err := c.WhoAmI(ctx)
+	if err != nil {
+		return nil, err
+	}
+	s := newState(cluster.Settings, *me)
+	for _, read := range []func(context.Context, *client.Client) error{s.readAccess, s.readPKI, s.readProposals} {
+		if err := read(ctx, c); err != nil {
+			return nil, err
+		}
+	}
+	return s, s.readKeys(ctx, c, wanted)
+}
+
+func newState(settings lifecycle.Settings, me wire.WhoAmI) *State {
+	return &State{
+		Caller: Caller{WhoAmI: me}, settings: settings,
+		idps: map[string]IDP{}, profiles: map[string]wire.Profile{}, principals: map[string]Principal{},
+		reserved: map[string]string{}, issuers: map[string]issuerState{}, keys: map[string]keyState{},
+	}
+}
+
+// SSHKeys returns the caller's SSH keys, if the caller can read principals.
+func (s *State) SSHKeys() []string { return s.principals[s.Caller.Principal].SSHKeys }
+
+func (s *State) decide(verb permission.Verb, key string) permission.Decision {
+	me := &lifecycle.Principal{Name: s.Caller.Principal, Grants: grants(s.Caller.Roles)}
+	return permission.Decide(me, verb, lifecycle.KeyID(key))
+}
+
+// seesCluster reports whether the caller can read every kind of object.
+func (s *State) seesCluster() bool { return s.decide(permission.PrincipalRead, "").Allowed }
+
+// grants parses roles. It ignores those that this release does not know.
+func grants(roles []string) (out []lifecycle.Grant) {
+	for _, role := range roles {
+		if g, err := lifecycle.ParseGrant(role); err == nil {
+			out = append(out, g)
+		}
+	}
+	return out
+}
+
+func listAll[T any](ctx context.Context, list func(context.Context, ...client.Option) (wire.List[T], error), opts ...client.Option) ([]T, error) {
+	var items []T
+	for cursor := ""; ; {
+		page, err := list(ctx, append([]client.Option{client.Page(wire.MaxListLimit, cursor)}, opts...)...)
+		if items, cursor = append(items, page.Items...), string(page.Next); err != nil || cursor == "" {
+			return items, err
+		}
+	}
+}
+
+func (s *State) readAccess(ctx context.Context, c *client.Client) error {
+	if !s.seesCluster() {
+		return nil
+	}
+	idps, err := listAll(ctx, c.IDPs)
+	if err != nil {
+		return err
+	}
+	for _, p := range idps {
+		if s.idps[p.Name], err = idpOf(&p); err != nil {
+			return fmt.Errorf("read identity provider %s: %w", p.Name, err)
+		}
+	}
+	principals, err := listAll(ctx, c.Principals)
+	if err != nil {
+		return err
+	}
+	consumers, err := listAll(ctx, func(ctx context.Context, opts ...client.Option) (wire.List[wire.ConsumerView], error) {
+		page, err := c.Consumers(ctx, opts...)
+		if err != nil {
+			return wire.List[wire.ConsumerView]{}, err
+		}
+		return wire.List[wire.ConsumerView]{Items: page.Items, Next: page.Next}, nil
+	})
+	if err != nil {
+		return err
+	}
+	for _, v := range consumers {
+		s.reserved[v.Name] = "belongs to a registered verifier; change it with chancery consumer register"
+	}
+	for _, p := range principals {
+		if p.RevokedAt != 0 {
+			s.reserved[p.Name] = "was revoked, and its name cannot be used again"
+		} else if s.reserved[p.Name] == "" {
+			s.principals[p.Name] = principalOf(&p)
+		}
+	}
+	return nil
+}
+
+func (s *State) readPKI(ctx context.Context, c *client.Client) error {
+	profiles, err := listAll(ctx, c.Profiles)
+	if err != nil {
+		return err
+	}
+	for _, p := range profiles {
+		s.profiles[p.Name] = p
+	}
+	issuers, err := listAll(ctx, c.Issuers)
+	if err != nil {
+		return err
+	}
+	for _, is := range issuers {
+		s.issuers[is.Name] = issuerState{
+			Hierarchy: Hierarchy{Root: is.Kind == lifecycle.RootIssuer, External: is.Kind == lifecycle.ExternalIssuer, Parent: is.Parent},
+			Terms:     termsOf(is.Terms), certified: len(is.CAs) > 0,
+		}
+	}
+	status, err := c.Status(ctx)
+	if err != nil {
+		return err
+	}
+	s.signers = slices.DeleteFunc(status.Nodes, func(n wire.NodeStatus) bool {
+		return n.Status == lifecycle.Removed || !slices.Contains(n.Roles, "signer")
+	})
+	return nil
+}
+
+// defaultHolder returns the available signing node whose name comes first, or nothing.
+func (s *State) defaultHolder() []string {
+	var names []string
+	for _, n := range s.signers {
+		if n.Status == lifecycle.Member && n.State != "unreachable" {
+			names = append(names, n.Node)
+		}
+	}
+	slices.Sort(names)
+	return names[:min(len(names), 1)]
+}
+
+func (s *State) readProposals(ctx context.Context, c *client.Client) error {
+	if len(s.settings.Approvals) == 0 || !s.hasRole(lifecycle.Admin, lifecycle.Operator) {
+		return nil
+	}
+	proposals, err := listAll(ctx, c.Proposals)
+	s.proposals = slices.DeleteFunc(proposals, func(p wire.Proposal) bool {
+		return p.Status.Ended() || p.RequestedBy != s.Caller.Principal
+	})
+	return err
+}
+
+func (s *State) hasRole(roles ...lifecycle.Role) bool {
+	return slices.ContainsFunc(grants(s.Caller.Roles), func(g lifecycle.Grant) bool { return slices.Contains(roles, g.Role) })
+}
+
+func (s *State) readKeys(ctx context.Context, c *client.Client, wanted func(string) bool) error {
+	list, err := listAll(ctx, c.Keys)
+	if err != nil {
+		return err
+	}
+	list = slices.DeleteFunc(list, func(k wire.KeySummary) bool { return !wanted(k.Name) })
+	keys := make([]keyState, len(list))
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(parallelReads)
+	for i, summary := range list {
+		g.Go(func() error {
+			k, err := c.Key(ctx, summary.Name)
+			if err == nil {
+				keys[i], err = keyOf(k)
+			}
+			return err
+		})
+	}
+	if err := g.Wait(); err != nil {
+		return err
+	}
+	for i, k := range keys {
+		s.keys[list[i].Name] = k
+	}
+	return nil
+}
+
+func idpOf(p *wire.IDP) (out IDP, err error) {
+	out = IDP{Issuer: p.Issuer, Audience: p.Audience, CA: p.CA}
+	if ca, err := certificatesPEM("", []byte(p.CA)); err == nil {
+		out.CA = ca
+	}
+	var keys []lifecycle.IDPKey
+	for _, k := range p.Keys {
+		spki, err := base64.StdEncoding.DecodeString(k.PublicKey)
+		if err != nil || len(spki) == 0 {
+			return out, errOldNode
+		}
+		keys = append(keys, lifecycle.IDPKey{KID: k.KID, Alg: string(k.Alg), SPKI: spki})
+	}
+	if p.Source == lifecycle.FixedKeys {
+		out.JWKS, err = encodeJWKS(keys)
+	} else if isURL(p.Source) {
+		out.JWKS = p.Source
+	}
+	return out, err
+}
+
+func principalOf(p *wire.Principal) Principal {
+	out := Principal{Kind: p.Kind, Roles: p.Roles, SSHKeys: p.SSHKeys, Certs: p.Certs}
+	exact := slices.Clone(p.ExactJWTs)
+	for _, text := range p.JWTs {
+		if i := slices.Index(exact, text); i >= 0 {
+			if rule, err := lifecycle.ParseIdentity(text); err == nil {
+				text = rule.Exact().Rule()
+			}
+			exact = slices.Delete(exact, i, i+1)
+		}
+		out.JWTs = append(out.JWTs, text)
+	}
+	return out
+}
+
+func keyOf(k *wire.Key) (keyState, error) {
+	if k.Policy == nil {
+		return keyState{}, fmt.Errorf("the response for key %s has no policy", k.Name)
+	}
+	out := keyState{retired: true, Key: Key{
+		Usage:    Usage{Purpose: k.Purpose, Issuer: k.Issuer},
+		Material: Material{Alg: k.Alg, Bits: k.Bits, Custody: k.Custody},
+		Metadata: Metadata{Owner: k.Owner, Reason: k.BusinessReason, Labels: k.Labels, Policy: *k.Policy},
+	}}
+	var newest wire.Version
+	for _, v := range k.Versions {
+		if v.Version > newest.Version {
+			newest = v
+		}
+		out.retired = out.retired && v.State != lifecycle.PreActivation && v.State != lifecycle.Active && v.State != lifecycle.Suspended
+		out.imported = out.imported || v.InTrustSet && v.Provenance.External()
+	}
+	out.starting = newest.Version == 1 && newest.State == lifecycle.PreActivation
+	out.imported = out.imported || newest.Provenance.External()
+	if shared := newest.Shared; k.Custody == lifecycle.Shared && shared != nil {
+		if shared.EscrowKeySHA256 != "" && len(shared.EscrowKey) == 0 {
+			return out, errOldNode
+		}
+		out.Nodes, out.Escrow, out.NoEscrow = shared.Holders, publicKeyPEM(shared.EscrowKey), len(shared.EscrowKey) == 0
+	} else if k.Node != "" {
+		out.Nodes = []string{k.Node}
+	}
+	return out, nil
+}
