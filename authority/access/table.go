@@ -107,6 +107,7 @@ var Table = []Row{
 
 	{Route: "node.list", Words: words("node list"), Right: NodeRead},
 	{Route: "node.show", Words: words("node show", "node wait"), Right: NodeRead},
+	{Route: "node.tunnel"}, // the other node authorizes what is sent through it
 	{Route: "node.token", Words: words("node token"), Right: NodeEdit, Kind: command.KindAddJoinToken},
 	{Route: "node.promote", Words: words("node promote"), Right: NodeEdit, Kind: command.KindSetNodeRoles, Ends: Fenced},
 	{Name: "node status", Kind: command.KindSetNodeStatus, Ends: Fenced}, // what both of the following enter
@@ -121,6 +122,7 @@ var Table = []Row{
 	{Route: "node.remove-orphan", Name: "node remove-orphan", Right: NodeEdit},
 	{Route: "cluster.transfer-leader", Name: "cluster transfer-leader", Words: words("node transfer-leader"), Right: NodeEdit},
 	{Route: "cluster.show", Words: words("cluster show", "cluster ca"), Right: ClusterRead},
+	{Route: "cluster.members"}, // public: clients verify nodes with it
 	{Route: "cluster.set", Words: words("cluster set"), Right: ClusterEdit, Kind: command.KindSetSettings, Ends: Fenced, Governed: true},
 	{Route: "cluster.raise-format", Words: words("cluster raise-format"), Right: ClusterEdit, Kind: command.KindRaiseFormat},
 	{Route: "cluster.confirm-recovery", Words: words("cluster confirm-recovery"), Right: KeyResume, Kind: command.KindConfirmRecovery, Governed: true},

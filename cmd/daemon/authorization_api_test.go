@@ -57,6 +57,9 @@ func (f *tenantFixture) apiMatrix() matrix {
 	table := []apiRow{
 		{name: "live", want: only(allUsers)},
 		{name: "ready", want: only(allUsers)},
+		{name: "cluster.members", object: "?nonce=test", want: only(allUsers)},
+		// Without the Upgrade header, an authenticated caller gets as far as the check of that header.
+		{name: "node.tunnel", object: "?to=" + f.n1.config.Advertise.API, want: expect{"invalid": anyRole | noRole}},
 		{name: "openapi", want: only(allUsers)},
 		{name: "openapi.public", want: only(allUsers)},
 

@@ -119,6 +119,7 @@ func (f *peerFixture) matrix() matrix {
 		{verb: "read-index", want: members, otherName: true, request: func(t *testing.T, s subject) string {
 			return toJSON(t, cluster.ReadIndexReq{Nonce: nonce, Report: cluster.Report{Node: s.name.id(), WallMS: int64(now())}})
 		}},
+		{verb: "member-statements", want: trusted, request: literal(`"nonce"`)},
 		{verb: "read-index: lease", want: signers, otherKeys: true, request: func(t *testing.T, s subject) string {
 			c := f.view().Cluster()
 			return toJSON(t, cluster.ReadIndexReq{Nonce: nonce, Report: cluster.Report{Node: s.name.id(), WallMS: int64(now())},

@@ -39,10 +39,12 @@ func (d *Daemon) startListeners(ctx context.Context) error {
 			return d.api.Session(ctx, remote, token, index)
 		}, time.Now)
 	}
+	peers := &http.Transport{TLSClientConfig: d.relayTLS(), MaxIdleConnsPerHost: 64, IdleConnTimeout: 50 * time.Second, ForceAttemptHTTP2: false}
+	d.traffic = &trafficCheck{self: d.node.NodeID(), view: d.node.View, peers: peers}
 	d.api = api.New(api.Config{Pages: pages, Node: d.config.NodeName, Version: d.version, Service: d.service, Signer: d.signer, Issuing: d.issuing, ACME: d.acme, Consumers: d.consumers, Sets: d.sets, Logger: d.log, Metrics: d.metrics, Ready: d.readyFor,
-		ForwardTransport: &http.Transport{TLSClientConfig: d.relayTLS(), MaxIdleConnsPerHost: 64, IdleConnTimeout: 50 * time.Second, ForceAttemptHTTP2: false},
+		ForwardTransport: peers,
 		PublicURL:        d.publicURL(), Journal: d.journal, ReadJournal: d.readJournal, Tally: d.usage.Count, Cluster: d.clusterStatus, Fencing: d.fencing, AwaitFence: d.node.AwaitFence, Partition: d.provision, Snapshot: d.node.WriteSnapshot, EncodeJoinToken: d.encodeJoinToken, Certify: d.certify, IsNode: d.isMember,
-		Inventory: d.provision.State, CRLs: d.crls, LostEntries: caller{d.client},
+		Inventory: d.provision.State, Members: d.members, CRLs: d.crls, LostEntries: caller{d.client},
 		Limits: api.Limits{PerPrincipal: rate(d.config.Limits.RequestsPerSecond), Server: limits}})
 	d.caches.add(d.api.Drop)
 	callers, err := net.Listen("tcp", d.config.Listen.API)
@@ -158,6 +160,11 @@ func (d *Daemon) readyFor(what string) error {
 	switch what {
 	case "":
 		return d.node.CheckCaughtUp()
+	case transport.ReadyForTraffic:
+		if err := d.node.CheckCaughtUp(); err != nil {
+			return err
+		}
+		return d.traffic.check()
 	case transport.ReadyForFresh:
 		if _, err := d.node.Read(context.Background(), ledger.Freshness{Level: ledger.Bounded}); err != nil { // does not wait
 			return err

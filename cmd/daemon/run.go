@@ -42,6 +42,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/snapshot"
 	acmehttp "github.com/chancery-project/chancery/transport/acme"
 	"github.com/chancery-project/chancery/transport/api"
+	"github.com/chancery-project/chancery/transport/discovery"
 	"github.com/chancery-project/chancery/transport/peer"
 	"github.com/chancery-project/chancery/transport/tlsmux"
 )
@@ -84,6 +85,8 @@ type Daemon struct {
 	status    *nodecert.Status
 	caches    caches
 	api       *api.API
+	members   *discovery.Service
+	traffic   *trafficCheck
 	seals     *seal.List
 	reserve   *disk.Reserve // used by start and then by tendSpace, with the problem that was last logged
 	full      atomic.Bool   // the disk is full and the reserve is released
@@ -187,6 +190,7 @@ func (d *Daemon) start(ctx context.Context) (err error) {
 	}
 	d.background(func() { d.renewCertificate(background) })
 	d.background(func() { d.renewStatusCertificate(background) })
+	d.background(func() { d.syncMemberHistory(background) })
 	d.background(func() { d.registerNode(background) })
 	d.background(func() { d.ring.Follow(background, d.node, d.secretsOf(verbGossipKey)) })
 	d.background(func() { d.acmeRing.Follow(background, d.node, d.secretsOf(verbACMESecret)) })
@@ -205,6 +209,7 @@ func (d *Daemon) startPeers() error {
 	serveACME(d.peers, d.acmeHTTP, d.acmeRing, d.node.View)
 	serveArchive(d.peers, d.archiver.Load())
 	serveConsumers(d.peers, d.signer, d.consumers)
+	d.serveMembers()
 	d.serve("peers", func() error { return d.peers.Serve(d.mux.Listener(tlsmux.Peer)) })
 	door := newJoinServer(&joinHandler{d.config, d.service, d.node, d.files, d.ring, d.issuer, d.log}, d.log)
 	d.serve("joiners", func() error {

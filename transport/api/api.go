@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -56,6 +57,8 @@ type Config struct {
 	// and this node's public address.
 	PublicURL string
 
+	// Members lets clients follow membership changes; nil = they cannot.
+	Members Members
 	// Pages are served below wire.PathConsole; nil = none.
 	Pages http.Handler
 	// Ready returns why this node cannot answer reads (what = "") or sign (what = "sign").
@@ -141,6 +144,11 @@ type API struct {
 	describes    func() ([]byte, error) // the OpenAPI description, made for the first request
 	handler      http.Handler
 
+	memberLists  *transport.Buckets
+	collecting   chan struct{}          // semaphore for member lists
+	tunnels      chan struct{}          // semaphore for open tunnels
+	failedSigner atomic.Pointer[string] // the API address at which a relayed signing request last failed
+
 	stopOnce sync.Once
 	stopping chan struct{} // closed to end held requests
 }
@@ -161,6 +169,10 @@ func New(c Config) *API {
 		addresses:  transport.NewBuckets(c.Limits.PerAddress, nil),
 		failures:   transport.NewBuckets(c.Limits.Failures, nil),
 		stopping:   make(chan struct{}),
+
+		memberLists: transport.NewBuckets(memberListRate, nil),
+		collecting:  make(chan struct{}, maxCollecting),
+		tunnels:     make(chan struct{}, c.Limits.maxTunnels()),
 	}
 	a.operations = routes()
 	a.describes = sync.OnceValues(func() ([]byte, error) { return json.MarshalIndent(describe(a.operations), "", " ") })

@@ -43,7 +43,8 @@ type call struct {
 	caller    authority.Caller
 	snap      ledger.Snapshot // reads: the state that the answer comes from
 	requestID string
-	recorded  uint64 // entry that the answer tells of, which this node may not have applied yet; 0 = none
+	signsWith keyChoice // set by handlers that another node can serve too
+	recorded  uint64    // entry that the answer tells of, which this node may not have applied yet; 0 = none
 
 	status   int             // of the answer; 0 = 200
 	streamed bool            // the handler has written the answer
@@ -69,9 +70,14 @@ func (a *API) serve(rt *route) http.HandlerFunc {
 		if rt.kind == sign && a.Signer != nil {
 			c.receivedAt = a.Signer.Elapsed()
 		}
+		if a.Members != nil {
+			w.Header()[wire.HeaderMembers] = a.Members.Digest()
+		}
 		out, err := c.run()
 		if errors.Is(err, ledger.ErrNotLeader) {
 			err = c.forward(err)
+		} else if err != nil {
+			err = c.signElsewhere(err)
 		}
 		switch {
 		case err != nil:

@@ -42,6 +42,7 @@ func (c *call) issueCertificate(in *wire.IssueCertificate) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.signsWith.key = lifecycle.KeyID(c.name())
 	is, err := service.Issue(c.r.Context(), issuing.Order{Caller: c.caller, RequestID: c.requestID, ReceivedAt: c.receivedAt, Issuer: c.name(),
 		Profile: in.Profile, CSR: []byte(in.CSR), TTL: in.TTL, Names: pki.Names{DNS: in.DNS, IPs: in.IPs, URIs: in.URIs, Emails: in.Emails, UPNs: in.UPNs}, OnlyNames: in.OnlyNames,
 		Subject: in.Subject, Policies: in.Policies})
@@ -59,6 +60,7 @@ func (c *call) renewCertificate(in *wire.RenewCertificate) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.signsWith.unknown = true
 	if in.Certificate != "" {
 		return c.renewPresented(service, in)
 	}

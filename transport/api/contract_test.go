@@ -114,6 +114,9 @@ func (k *checker) hold(method, path string, got reply) error {
 		k.seen[id] = map[bool]bool{}
 	}
 	k.seen[id][got.status < 300] = true
+	if got.status == http.StatusSwitchingProtocols {
+		return nil
+	}
 	content, _ := k.at(append(where, "content")...).(map[string]any)
 	media := got.header.Get("Content-Type")
 	entry, ok := content[media]

@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"context"
 	"io"
 	"net/http"
 	"strings"
@@ -73,18 +74,7 @@ var hopHeaders = []string{"Connection", "Keep-Alive", "Proxy-Authenticate", "Pro
 func (c *call) relay(leader *lifecycle.Node) error {
 	ctx, cancel := ledger.UnderLeader(c.r.Context(), c.Service.Ledger(), leader.ID)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, c.r.Method, "https://"+leader.Addrs.API+c.r.URL.RequestURI(), bytes.NewReader(c.body))
-	if err != nil {
-		return err
-	}
-	req.Header = c.r.Header.Clone()
-	for _, name := range hopHeaders {
-		req.Header.Del(name)
-	}
-	req.Header[headerForwarded] = []string{c.Node}
-	req.Header[headerClientAddr] = []string{c.r.RemoteAddr}
-	req.Header.Del("X-Forwarded-For") // the leader may count this node among its trusted proxies
-	resp, err := c.ForwardTransport.RoundTrip(req)
+	resp, err := c.sendTo(ctx, leader.Addrs.API)
 	if err != nil {
 		c.Logger.Warn("forward a request", "node", leader.Name, "request_id", c.requestID, "err", err)
 		if c.route.kind == change {
@@ -101,6 +91,28 @@ func (c *call) relay(leader *lifecycle.Node) error {
 		}
 		return wire.Errorf(wire.NotLeader, "the leader %s broke off its answer", leader.Name)
 	}
+	c.writeRelayed(resp, body)
+	return nil
+}
+
+// sendTo sends the caller's request to another node's API address.
+func (c *call) sendTo(ctx context.Context, addr string) (*http.Response, error) {
+	req, err := http.NewRequestWithContext(ctx, c.r.Method, "https://"+addr+c.r.URL.RequestURI(), bytes.NewReader(c.body))
+	if err != nil {
+		return nil, err
+	}
+	req.Header = c.r.Header.Clone()
+	for _, name := range hopHeaders {
+		req.Header.Del(name)
+	}
+	req.Header[headerForwarded] = []string{c.Node}
+	req.Header[headerClientAddr] = []string{c.r.RemoteAddr}
+	req.Header.Del("X-Forwarded-For") // the leader may count this node among its trusted proxies
+	return c.ForwardTransport.RoundTrip(req)
+}
+
+// writeRelayed sends another node's response to the caller.
+func (c *call) writeRelayed(resp *http.Response, body []byte) {
 	h := c.w.Header()
 	for name, v := range resp.Header {
 		if strings.HasPrefix(name, "Chancery-") || name == "Content-Type" || name == "Cache-Control" || name == "Retry-After" || name == "Etag" || name == "Www-Authenticate" {
@@ -110,5 +122,4 @@ func (c *call) relay(leader *lifecycle.Node) error {
 	c.streamed, c.status = true, resp.StatusCode
 	c.w.WriteHeader(resp.StatusCode)
 	_, _ = c.w.Write(body) // the caller has gone, so nobody can be told
-	return nil
 }

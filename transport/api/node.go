@@ -5,6 +5,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport"
+	"github.com/chancery-project/chancery/transport/discovery"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -171,14 +172,10 @@ func (c *call) showCluster() (any, error) {
 	return out, nil
 }
 
-// shownAfterRemoval is how long a node may still use a certificate that was issued by a
-// removed one. Each member requests a new one within seconds, or when it comes back.
-const shownAfterRemoval = lifecycle.Hour
-
 // caBundle returns the CA certificates with which a client verifies all nodes.
 func caBundle(v *state.View, now lifecycle.Instant) string {
 	text := ""
-	for _, der := range v.NodeCAs(now.Add(-shownAfterRemoval)) {
+	for _, der := range v.NodeCAs(now.Add(-discovery.RetiredCALifetime)) {
 		text += pemOf(der)
 	}
 	return text

@@ -79,6 +79,10 @@ func (d *describer) operation(r *route, answer object) object {
 			responses[status] = reference("responses", status)
 		}
 	}
+	if r.upgrades {
+		delete(responses, "200")
+		responses["101"] = object{"description": "the connection now carries " + wire.TunnelProtocol}
+	}
 	var params []object
 	for _, hole := range inPath.FindAllStringSubmatch(r.pattern, -1) {
 		params = append(params, parameter("path", hole[1], true, object{"type": "string", "minLength": 1}))
@@ -158,7 +162,7 @@ func (d *describer) answer(r *route) object {
 	}
 	with := object{}
 	for name := range headers {
-		if name != "Retry-After" && name != "WWW-Authenticate" {
+		if name != "Retry-After" && name != wire.HeaderSigners && name != "WWW-Authenticate" {
 			with[name] = reference("headers", name)
 		}
 	}
@@ -243,6 +247,8 @@ var headers = func() object {
 		wire.HeaderFreshness: {"type": "string", "enum": []string{wire.Stale, wire.Bounded, wire.Linearizable}},
 		wire.HeaderRequestID: {"type": "string", "format": "uuid"},
 		wire.HeaderReplayed:  {"type": "string", "enum": []string{"true"}, "description": "the outcome of an earlier request with the same id"},
+		wire.HeaderMembers:   {"type": "string", "description": "changes when the members' addresses or CAs change"},
+		wire.HeaderSigners:   {"type": "string", "description": "with instance_not_here: the API addresses of nodes that can sign, separated by commas"},
 		"ETag":               {"type": "string", "description": "the revision, for If-Match"},
 		"Retry-After":        {"type": "integer", "description": "seconds"},
 		"WWW-Authenticate":   {"type": "string"},

@@ -45,6 +45,8 @@ type route struct {
 	other   reflect.Type      // type of the answer to another form of the request; nil = none
 	handle  func(*call) (any, error)
 
+	upgrades bool // a success is 101 Switching Protocols
+
 	metrics *transport.RouteMetrics
 }
 
@@ -130,10 +132,10 @@ type nothing struct{}
 // routes returns the table: every path of the listener, in the order of the documentation.
 func routes() []*route {
 	var all []*route
-	for _, group := range [][]*route{keyRoutes(), custodyRoutes(), rotationRoutes(), signRoutes(), accessRoutes(), nodeRoutes(), issuerRoutes(), certificateRoutes(), consumerRoutes(), proposalRoutes(), recordRoutes()} {
+	for _, group := range [][]*route{keyRoutes(), custodyRoutes(), rotationRoutes(), signRoutes(), accessRoutes(), nodeRoutes(), discoveryRoutes(), issuerRoutes(), certificateRoutes(), consumerRoutes(), proposalRoutes(), recordRoutes()} {
 		all = append(all, group...)
 	}
-	return append(all, probing("live", wire.PathLive, "Whether the process answers", (*call).live), probing("ready", wire.PathReady, "Whether the node can serve reads; for=fresh also requires a quorum, and for=sign the ability to sign", (*call).ready, queryFor),
+	return append(all, probing("live", wire.PathLive, "Whether the process answers", (*call).live), probing("ready", wire.PathReady, "Whether the node can serve reads; for=fresh also requires a quorum, for=sign the ability to sign, and for=traffic that no other node is better able to sign", (*call).ready, queryFor),
 		&route{name: "openapi.public", verb: access.OfRoute("openapi.public"), kind: open, method: "GET", pattern: pathOpenAPIPublic,
 			summary: "The description of the public listener, for clients of verifiers", media: wire.TypeJSON, handle: (*call).openAPIPublic},
 		&route{name: "openapi", verb: access.OfRoute("openapi"), kind: open, method: "GET", pattern: wire.PathOpenAPI,

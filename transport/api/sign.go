@@ -36,6 +36,7 @@ func (c *call) signBytes(in *wire.SignRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.signsWith = keyChoice{key: k.ID, kid: in.KID}
 	if err := c.pinned(k, in.KID); err != nil {
 		return nil, err
 	}
@@ -190,6 +191,7 @@ func (c *call) signToken(in *wire.JWTRequest) (any, error) {
 	if in.TTL < 0 {
 		return nil, wire.Errorf(wire.Invalid, "ttl must not be negative")
 	}
+	c.signsWith.key = lifecycle.KeyID(c.name())
 	t, err := c.Signer.SignJWT(c.r.Context(), c.signRequest(), in.Claims, in.Type, in.TTL)
 	if err != nil {
 		return nil, err

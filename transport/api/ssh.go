@@ -20,6 +20,7 @@ func (c *call) signSSH(in *wire.SignSSH) (any, error) {
 	if err != nil {
 		return nil, wire.Errorf(wire.Invalid, "%v", err)
 	}
+	c.signsWith.key = lifecycle.KeyID(c.name())
 	is, err := service.IssueSSH(c.r.Context(), issuing.SSHOrder{Caller: c.caller, RequestID: c.requestID, ReceivedAt: c.receivedAt, Key: c.name(), PublicKey: key,
 		Logins: in.Logins, Hosts: in.Hosts, TTL: in.TTL, Profile: in.Profile})
 	if err != nil {

@@ -233,7 +233,8 @@ func portsPage(t *testing.T) string {
 		{inCode(wire.PathLive), "The process is running and does not need a restart."},
 		{inCode(wire.PathReady), "The node is ready for traffic. The probe fails while the node is catching up with the leader's log. It passes even if the cluster has no quorum, so that CRLs and public keys stay reachable."},
 		{inCode(wire.PathReady + "?for=fresh"), "The node's data is up to date, as recently confirmed by a quorum. The node's clock is also accurate."},
-		{inCode(wire.PathReady + "?for=sign"), "The node can sign."}})
+		{inCode(wire.PathReady + "?for=sign"), "The node can sign."},
+		{inCode(wire.PathReady + "?for=traffic"), "The node passes `/readyz`, and a [load balancer](proxies.md#health-checks) has no reason to prefer another node."}})
 	writeParagraph(&b, "If the cluster loses its quorum, a node keeps serving each JWKS and SSH revocation list (KRL) "+
 		"for as long as clients may cache that file. Restarting the node ends this period early. After the period, "+
 		"a client gets the file only if it accepts outdated data with the header `Chancery-Consistency: stale`.")

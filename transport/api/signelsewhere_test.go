@@ -1,0 +1,132 @@
+package api
+
+import (
+	"bufio"
+	"context"
+	"crypto/tls"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+// signerAndReplacement returns a node that can sign with the key "ci", and one that cannot.
+func signerAndReplacement(t *testing.T) (signer, replacement *node) {
+	t.Helper()
+	signer = start(t)
+	key := createCI
+	key.Custody, key.Node = "singleton", "n1"
+	signer.create(key)
+	l := ledgertest.New(t, ledgertest.WithClock(signer.clock), ledgertest.WithState(signer.ledger.Rows()), ledgertest.WithNode(ledgertest.NodeID("node2")))
+	replacement = serve(t, l, func(c *Config) { c.Node, c.ForwardTransport = "node2", signer.server.Client().Transport })
+	replacement.advertise("n1", signer.server.Listener.Addr().String())
+	return signer, replacement
+}
+
+// advertise sets a member's API address.
+func (n *node) advertise(name, addr string) {
+	n.t.Helper()
+	row := n.ledger.View().NodeByName(name)
+	addrs := row.Addrs
+	addrs.API = addr
+	n.ledger.Must(n.t, &command.UpdateNode{ID: row.ID, Addrs: addrs, MaxFormat: row.MaxFormat, Version: row.Version, Driver: row.Driver})
+}
+
+var (
+	signCIPath = wire.Path(wire.PathSign, "ci")
+	signHello  = wire.SignRequest{Message: []byte("hello")}
+)
+
+func TestSignIsRelayedWithToken(t *testing.T) {
+	signer, replacement := signerAndReplacement(t)
+	if sig := get[wire.Signature](t, replacement.ask("signer", "POST", signCIPath, signHello)); sig.Node != "n1" {
+		t.Errorf("signed by %q, want n1", sig.Node)
+	}
+	refused(t, replacement.ask("auditor", "POST", signCIPath, signHello), wire.Denied)
+	refused(t, replacement.ask("signer", "POST", signCIPath, signHello, headerForwarded, "n3"), wire.InstanceNotHere)
+
+	// The signer checks the token itself: here only it has applied the revocation.
+	get[wire.Operation](t, signer.ask("admin", "POST", wire.Path(wire.PathRevokeToken, "token-signer"), "{}"))
+	refused(t, replacement.ask("signer", "POST", signCIPath, signHello), wire.Unauthenticated)
+
+	signer.server.Close()
+	r := replacement.ask("signer", "POST", signCIPath, signHello)
+	if refused(t, r, wire.InstanceNotHere); r.header.Get(wire.HeaderSigners) != signer.server.Listener.Addr().String() {
+		t.Errorf("%s = %q", wire.HeaderSigners, r.header.Get(wire.HeaderSigners))
+	}
+}
+
+func TestSignAtOwnAddressIsNotRelayed(t *testing.T) {
+	_, replacement := signerAndReplacement(t)
+	replacement.advertise("node2", replacement.server.Listener.Addr().String())
+	r := replacement.ask("signer", "POST", signCIPath, signHello)
+	if refused(t, r, wire.InstanceNotHere); r.header.Get(wire.HeaderSigners) != "" {
+		t.Errorf("%s is set", wire.HeaderSigners)
+	}
+}
+
+func TestLateRelayedSignatureIsDropped(t *testing.T) {
+	_, replacement := signerAndReplacement(t)
+	c := &call{API: replacement.api, w: httptest.NewRecorder(), r: httptest.NewRequest("POST", signCIPath, nil)}
+	c.ForwardTransport = lateTransport{}
+	if c.relayWithin("n1.test:7600", time.Millisecond) || c.streamed {
+		t.Error("the response was relayed")
+	}
+}
+
+// lateTransport responds after the request's deadline.
+type lateTransport struct{}
+
+func (lateTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	<-r.Context().Done()
+	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader("{}"))}, nil
+}
+
+func TestTunnel(t *testing.T) {
+	signer, replacement := signerAndReplacement(t)
+	path := wire.PathTunnel + "?to=" + signer.server.Listener.Addr().String()
+	upgrade := []string{"Connection", "Upgrade", "Upgrade", wire.TunnelProtocol}
+	refused(t, replacement.ask("", "GET", path, nil, upgrade...), wire.Unauthenticated)
+	refused(t, replacement.ask("nobody", "GET", path, nil), wire.Invalid)
+	refused(t, replacement.ask("nobody", "GET", wire.PathTunnel+"?to="+replacement.server.Listener.Addr().String(), nil, upgrade...), wire.Invalid) // not advertised
+
+	config := signer.server.Client().Transport.(*http.Transport).TLSClientConfig.Clone()
+	config.ServerName = "127.0.0.1"
+	outer, err := tls.Dial("tcp", replacement.server.Listener.Addr().String(), config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer outer.Close() //nolint:errcheck // the server may have closed it
+	req := httptest.NewRequest("GET", path, nil)
+	req.Header = http.Header{"Connection": {"Upgrade"}, "Upgrade": {wire.TunnelProtocol}, "Authorization": {"Bearer " + secrets["signer"]}}
+	if err := req.Write(outer); err != nil {
+		t.Fatal(err)
+	}
+	resp, err := http.ReadResponse(bufio.NewReader(outer), req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := resp.Body.Close(); err != nil || resp.StatusCode != http.StatusSwitchingProtocols {
+		t.Fatalf("got %s, %v", resp.Status, err)
+	}
+	if err := contract().check(req, reply{resp.StatusCode, resp.Header, nil}); err != nil {
+		t.Error(err)
+	}
+
+	signer.client().Transport = &http.Transport{TLSClientConfig: config, DialContext: func(context.Context, string, string) (net.Conn, error) { return outer, nil }}
+	// The credential that opened the tunnel grants nothing inside it.
+	refused(t, signer.ask("", "POST", signCIPath, signHello), wire.Unauthenticated)
+	get[wire.Signature](t, signer.ask("signer", "POST", signCIPath, signHello))
+
+	for len(replacement.api.tunnels) < cap(replacement.api.tunnels) {
+		replacement.api.tunnels <- struct{}{}
+	}
+	refused(t, replacement.ask("nobody", "GET", path, nil, upgrade...), wire.Busy)
+}

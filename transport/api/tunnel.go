@@ -1,0 +1,86 @@
+package api
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/transport"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+const tunnelDialTimeout = 2 * time.Second
+
+// maxTunnels returns the limit for open tunnels. The listener does not count them, and each has two
+// file descriptors.
+func (l Limits) maxTunnels() int {
+	return max(1, cmp.Or(l.Server.MaxConnections, transport.DefaultConnections)/16)
+}
+
+// tunnel connects the caller to another member's API port. The caller then runs its own TLS
+// handshake, so that member authenticates the caller, and this node sees only ciphertext. The
+// member closes the connection when it is idle.
+func (c *call) tunnel() (any, error) {
+	to := c.query.Get(wire.QueryTo)
+	if !slices.ContainsFunc(c.snap.Nodes(), func(n *lifecycle.Node) bool { return n.Status != lifecycle.Removed && n.Addrs.API == to }) {
+		return nil, wire.Errorf(wire.Invalid, "to must be the API address of a member, got %.100q", to).WithHint("chancery node list")
+	}
+	if c.r.ProtoMajor != 1 || !strings.EqualFold(c.r.Header.Get("Upgrade"), wire.TunnelProtocol) {
+		return nil, wire.Errorf(wire.Invalid, "a tunnel requires HTTP/1.1 and the header Upgrade: %s", wire.TunnelProtocol)
+	}
+	select {
+	case c.tunnels <- struct{}{}:
+		defer func() { <-c.tunnels }()
+	default:
+		return nil, wire.Errorf(wire.Busy, "this node has too many open tunnels").WithHint("retry in a moment, or connect to %s directly", to)
+	}
+	member, err := (&net.Dialer{Timeout: tunnelDialTimeout}).DialContext(c.r.Context(), "tcp", to)
+	if err != nil {
+		return nil, wire.Errorf(wire.Busy, "cannot connect to %s from %s", to, c.Node).WithHint("chancery status")
+	}
+	defer member.Close() //nolint:errcheck // closed twice
+	caller, buffered, err := http.NewResponseController(c.w).Hijack()
+	if err != nil {
+		return nil, fmt.Errorf("take over the connection: %w", err)
+	}
+	defer caller.Close() //nolint:errcheck // closed twice
+	c.streamed, c.status = true, http.StatusSwitchingProtocols
+	if _, err := io.WriteString(caller, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: "+wire.TunnelProtocol+"\r\n\r\n"); err != nil {
+		return nil, nil //nolint:nilerr,nilnil // the caller has disconnected
+	}
+	// The address in the member's audit records is this node's, so this line is the link to the caller's.
+	c.Logger.Info("opened a tunnel", "principal", c.caller.Principal, "remote", c.r.RemoteAddr, "to", to, "from", member.LocalAddr().String())
+
+	done := make(chan struct{}, 2)
+	var copying sync.WaitGroup
+	pipe := func(dst io.Writer, src io.Reader) {
+		_, _ = io.Copy(dst, src) // any error ends the tunnel
+		done <- struct{}{}
+	}
+	copying.Go(func() { pipe(member, buffered) })
+	copying.Go(func() { pipe(stallWriter{caller}, member) })
+	select {
+	case <-done:
+	case <-c.stopping:
+	}
+	_, _ = member.Close(), caller.Close() // unblocks the copies
+	copying.Wait()
+	return nil, nil //nolint:nilnil // the response is written
+}
+
+// stallWriter fails if the peer stops reading.
+type stallWriter struct{ conn net.Conn }
+
+func (w stallWriter) Write(b []byte) (int, error) {
+	if err := w.conn.SetWriteDeadline(time.Now().Add(wire.IdleTimeout)); err != nil {
+		return 0, err
+	}
+	return w.conn.Write(b)
+}

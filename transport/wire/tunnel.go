@@ -1,0 +1,13 @@
+package wire
+
+const (
+	// PathTunnel upgrades an HTTP/1.1 connection to TunnelProtocol: a byte stream to the API port
+	// of the member whose advertised address is QueryTo.
+	PathTunnel     = "/v1/tunnel"
+	QueryTo        = "to"
+	TunnelProtocol = "chancery-tunnel"
+
+	// HeaderSigners may accompany InstanceNotHere. It lists the API addresses of the nodes that
+	// can sign with the key, separated by commas.
+	HeaderSigners = "Chancery-Signers"
+)
