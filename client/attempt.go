@@ -68,6 +68,9 @@ func (t *attempts) send(ctx context.Context, base string) (r result, redirect st
 		t.uncertain = t.uncertain || sent.Load()
 		return t.unanswered(ctx, err), ""
 	}
+	if !cl.public {
+		t.client.noteResponse(base, resp.Header)
+	}
 	if cl.raw && resp.StatusCode == http.StatusOK && timer.Stop() {
 		return result{base: base, answered: true, stream: &stream{resp.Body, done}}, ""
 	}
@@ -208,7 +211,7 @@ func (t *attempts) refusal(resp *http.Response, asked anchor) result {
 	retry := e.Retryable && !(e.Code == wire.Conflict && changing) && e.Code != wire.CheckpointStale &&
 		e.Code != wire.RecoveryUnconfirmed && // it lasts until an admin acts
 		!(t.call.pinned != "" && e.Code == wire.InstanceNotHere)
-	return result{err: e, retry: retry, answered: true, after: retryAfter(resp)}
+	return result{err: e, retry: retry, answered: true, after: retryAfter(resp), signers: signersOf(resp.Header)}
 }
 
 func retryAfter(resp *http.Response) time.Duration {

@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/crypto/ssh"
@@ -40,8 +41,16 @@ type Config struct {
 	Skew time.Duration
 	// CA or CAFile is the cluster's CA bundle. The system's roots are never used, because
 	// anybody with a certificate from one of them could receive the token.
+	//
+	// With CAFile, the client learns the CAs of nodes that join and drops those of removed nodes.
+	// It never writes to the file. With CA, it trusts exactly that pool.
 	CA     *x509.CertPool
 	CAFile string
+	// CacheDir is where the client stores the nodes that it has learned. "" = only in memory.
+	CacheDir string
+	// AllNodes lets calls fail over to every node that the client has learned. Otherwise they use
+	// only Addrs, until the node at one of those addresses is removed from the cluster.
+	AllNodes bool
 	// Certificate, or CertFile and KeyFile, identify the caller by TLS.
 	Certificate       *tls.Certificate
 	CertFile, KeyFile string
@@ -95,8 +104,15 @@ type Client struct {
 	http  *http.Client
 	token *token
 	log   *slog.Logger
-	roots *x509.CertPool // the cluster's CA bundle, nil = unknown
-	trips *distances     // to the nodes
+	trips *distances // to the nodes
+	tls   *tls.Config
+	pool  connectionPool
+
+	configured []string // base URLs of Config.Addrs
+	cache      memberCache
+	view       atomic.Pointer[memberView]
+	allNodes   atomic.Bool
+	gateway    atomic.Pointer[string] // a configured base URL that works and is not a member's
 
 	certificateKey crypto.PrivateKey // nil without a client certificate
 
@@ -108,6 +124,10 @@ type Client struct {
 	public []string // base URLs of public listeners; the first is tried first
 	anchor anchor
 	reads  map[string]lastRead // by path
+
+	refresh *refresh          // the latest one, or nil
+	widened bool              // nodes includes the learned members
+	detours map[string]detour // by path
 }
 
 // New makes a client. It reads the files that cfg names, and opens no connection.
@@ -150,38 +170,50 @@ func New(cfg Config) (*Client, error) {
 		}
 		c.public = append(c.public, base)
 	}
-	tlsConfig, err := cfg.tls(secure)
+	c.configured = slices.Clone(c.nodes)
+	view, err := cfg.trust(secure)
 	if err != nil {
 		return nil, err
 	}
-	c.roots = tlsConfig.RootCAs
-	if len(tlsConfig.Certificates) > 0 {
-		c.certificateKey = tlsConfig.Certificates[0].PrivateKey
+	c.cache = newMemberCache(cfg.CacheDir, cfg.CAFile, view)
+	if view, err = c.cache.load(view); err != nil {
+		log.Debug("ignore the member cache", "err", err)
+	}
+	c.view.Store(view)
+	c.allNodes.Store(cfg.AllNodes)
+	c.updateAddrs(false)
+	if c.tls, err = cfg.tls(); err != nil {
+		return nil, err
+	}
+	if len(c.tls.Certificates) > 0 {
+		c.certificateKey = c.tls.Certificates[0].PrivateKey
 	}
 	if cfg.TokenFile != "" {
 		if _, err := c.token.read(); err != nil {
 			return nil, err
 		}
 	}
-	c.http = &http.Client{
-		Transport: &http.Transport{
-			Proxy:               nil, // a proxy would see the token
-			DialContext:         cfg.Dial,
-			DialTLSContext:      cfg.dialTLS(tlsConfig),
-			TLSNextProto:        map[string]func(string, *tls.Conn) http.RoundTripper{}, // HTTP/1.1, so that a slow answer does not delay others
-			MaxIdleConnsPerHost: maxConnsIdle,
-			IdleConnTimeout:     wire.IdleTimeout - 5*time.Second, // before the server closes the connection
-			DisableCompression:  true,
+	c.pool.current.Store(&http.Transport{
+		Proxy:               nil, // a proxy would see the token
+		DialContext:         cfg.Dial,
+		DialTLSContext:      c.dialTLS,
+		TLSNextProto:        map[string]func(string, *tls.Conn) http.RoundTripper{}, // HTTP/1.1, so that a slow answer does not delay others
+		MaxIdleConnsPerHost: maxConnsIdle,
+		IdleConnTimeout:     wire.IdleTimeout - 5*time.Second, // before the server closes the connection
+		DisableCompression:  true,
 
-			MaxResponseHeaderBytes: 4 * wire.MaxRequestHeaderBytes,
-		},
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-	}
+		MaxResponseHeaderBytes: 4 * wire.MaxRequestHeaderBytes,
+	})
+	c.http = &http.Client{Transport: &c.pool, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	return c, nil
 }
 
-// Close closes idle connections. Running calls continue.
-func (c *Client) Close() { c.http.CloseIdleConnections() }
+// Close closes idle connections. Running calls continue. With Config.CacheDir, it waits up to two
+// seconds for a member list that is being fetched.
+func (c *Client) Close() {
+	c.stopRefresh()
+	c.http.CloseIdleConnections()
+}
 
 // Addrs returns the base URLs that the client knows, the preferred one first.
 func (c *Client) Addrs() []string {
@@ -215,25 +247,30 @@ func baseURL(addr string) (string, error) {
 	return u.Scheme + "://" + u.Host, nil
 }
 
-func (cfg *Config) tls(needed bool) (*tls.Config, error) {
-	pool := cfg.CA
+// trust returns the configured CAs.
+func (cfg *Config) trust(needed bool) (*memberView, error) {
 	if cfg.CAFile != "" {
+		var certs []*x509.Certificate
 		b, err := readFile(cfg.CAFile, userinput.MaxCertificateFile)
 		if err == nil {
-			pool, err = userinput.Pool(cfg.CAFile, b)
+			certs, err = userinput.Certificates(cfg.CAFile, b)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("read the cluster's CA: %w", err)
 		}
+		return viewOfFile(certs), nil
 	}
-	if pool == nil && needed {
+	if cfg.CA == nil && needed {
 		return nil, fmt.Errorf("no CA of the cluster: name its bundle, the ca.pem that `chancery init` or `dev` wrote")
 	}
+	return &memberView{roots: cfg.CA}, nil
+}
+
+func (cfg *Config) tls() (*tls.Config, error) {
 	t := &tls.Config{
 		MinVersion: tls.VersionTLS13,
 		NextProtos: []string{"http/1.1"},
-		RootCAs:    pool,
-		// This is safe: dialTLS sets verifyServer instead of Go's check. A node is identified
+		// This is safe: handshake sets verifyServer instead of Go's check. A node is identified
 		// by the URI in its certificate, because its address may change.
 		InsecureSkipVerify: true,
 	}
@@ -254,32 +291,6 @@ func (cfg *Config) tls(needed bool) (*tls.Config, error) {
 }
 
 var dialer = &net.Dialer{Timeout: dialTimeout, KeepAlive: 15 * time.Second}
-
-// dialTLS connects and verifies the server. With net/http's own dialer, the check would not
-// know the dialled host if that is an IP address.
-func (cfg *Config) dialTLS(base *tls.Config) func(context.Context, string, string) (net.Conn, error) {
-	return func(ctx context.Context, network, addr string) (net.Conn, error) {
-		host, _, err := net.SplitHostPort(addr)
-		if err != nil {
-			return nil, err
-		}
-		raw, err := cfg.Dial(ctx, network, addr)
-		if err != nil {
-			return nil, err
-		}
-		cfg := base.Clone()
-		cfg.ServerName = host
-		cfg.VerifyConnection = func(cs tls.ConnectionState) error { return verifyServer(cs, base.RootCAs, host) }
-		conn := tls.Client(raw, cfg)
-		ctx, cancel := context.WithTimeout(ctx, dialTimeout)
-		defer cancel()
-		if err := conn.HandshakeContext(ctx); err != nil {
-			raw.Close()
-			return nil, err
-		}
-		return conn, nil
-	}
-}
 
 // verifyServer accepts a server certificate by the cluster's CA that names either a node
 // (chancery://<cluster>/node/<id>) or the dialled host.

@@ -2,6 +2,7 @@ package client
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,16 +35,21 @@ func (c *Client) do(ctx context.Context, cl *call, out any) (io.ReadCloser, erro
 		cl.requestID = NewRequestID()
 	}
 	c.applyDefaults(cl)
-	began := time.Now()
-	t := &attempts{client: c, call: cl, body: body, out: out, giveUp: began.Add(c.cfg.Timeout + cl.hold)}
+	t := c.newAttempts(cl)
+	t.body, t.out, t.giveUp = body, out, t.giveUp.Add(cl.hold)
 	var pauses pauses
 	for dead := 0; ; {
 		var round []result
 		answered := false
-		for _, base := range t.withoutSilent(c.order(cl)) {
+		bases := t.withoutSilent(c.order(cl))
+		for i, planned := 0, len(bases); i < len(bases); i++ {
+			base := bases[i]
 			r := t.try(ctx, base)
 			if r.err == nil {
 				c.prefer(base, r.base)
+				if i >= planned {
+					c.setDetour(cl.path, base)
+				}
 				return r.stream, nil
 			}
 			if !r.retry {
@@ -51,12 +57,21 @@ func (c *Client) do(ctx context.Context, cl *call, out any) (io.ReadCloser, erro
 			}
 			answered = answered || r.answered && waitingMayHelp(r.err)
 			round = append(round, r)
+			if i == 0 {
+				c.setDetour(cl.path, "")
+			}
+			if i < planned && cl.pinned == "" {
+				bases = appendNew(bases, r.signers...)
+			}
+		}
+		if t.findNodes(ctx, round) && time.Now().Before(t.giveUp) {
+			continue
 		}
 		if dead++; answered {
 			dead = 0
 		}
 		code := wire.CodeOf(t.refused)
-		leaderless := cl.patience > 0 && time.Since(began) > cl.patience && (code == wire.NotLeader || code == wire.IsStale || code == wire.Behind)
+		leaderless := cl.patience > 0 && time.Since(t.began) > cl.patience && (code == wire.NotLeader || code == wire.IsStale || code == wire.Behind)
 		if leaderless || dead == deadRounds || !t.sleep(ctx, pauses.next(round)) {
 			return nil, t.noAnswerError(ctx)
 		}
@@ -99,13 +114,14 @@ func (c *Client) order(cl *call) []string {
 		return []string{cl.pinned}
 	}
 	c.mu.Lock()
-	list, leader := slices.Clone(c.nodes), c.leader
+	list, leader, detour := slices.Clone(c.nodes), c.leader, c.detourFor(cl.path)
 	c.mu.Unlock()
 	c.trips.sort(list)
 	first := cl.first
 	if cl.mutation {
 		first = leader
 	}
+	first = cmp.Or(detour, first)
 	if first != "" {
 		list = slices.DeleteFunc(list, func(s string) bool { return s == first })
 		list = slices.Insert(list, 0, first)
@@ -146,12 +162,20 @@ type attempts struct {
 	call      *call
 	body      []byte
 	out       any
+	began     time.Time
 	giveUp    time.Time
+	view      *memberView // when the last round began
+	refreshed time.Time   // when the call last waited for the member list
 	tried     []string
 	silent    map[string]time.Time // when a node gave no answer in time
 	last      error
 	refused   error // the last error that a node answered; it says more than a connection error
 	uncertain bool  // an attempt without an answer may have been carried out
+}
+
+func (c *Client) newAttempts(cl *call) *attempts {
+	now := time.Now()
+	return &attempts{client: c, call: cl, began: now, giveUp: now.Add(c.cfg.Timeout), view: c.view.Load()}
 }
 
 // result of one attempt.
@@ -162,6 +186,7 @@ type result struct {
 	after    time.Duration // how long the node asked to wait
 	base     string        // the node that answered, perhaps after a redirect
 	stream   io.ReadCloser // for raw calls
+	signers  []string      // base URLs of nodes that can sign instead
 }
 
 // try asks one node, and the leader if the node redirects to it.

@@ -24,7 +24,10 @@ func FromEnv(changes ...func(*Config)) (*Client, error) {
 	if len(c.Addrs) == 0 {
 		return nil, errors.New("no cluster is named: set CHANCERY_ADDR, or add a context with `chancery context add`")
 	}
-	cfg := Config{Addrs: c.Addrs, Public: c.Public, CAFile: c.CA, CertFile: c.Cert, KeyFile: c.CertKey, TokenFile: c.TokenFile}
+	cfg := Config{Addrs: c.Addrs, Public: c.Public, CAFile: c.CA, CertFile: c.Cert, KeyFile: c.CertKey, TokenFile: c.TokenFile, AllNodes: c.SavedAddrs}
+	if dir, err := config.Dir(); err == nil {
+		cfg.CacheDir = dir
+	}
 	for _, change := range changes {
 		change(&cfg)
 	}

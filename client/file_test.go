@@ -43,7 +43,10 @@ func TestCredentialsAsTheyAreSaved(t *testing.T) {
 	}
 	write("\ufeff" + strings.ReplaceAll(ca+leaf+string(pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: der})), "\n", "\r\n"))
 	cfg := Config{Addrs: []string{"127.0.0.1:1"}, CAFile: file, CertFile: file, KeyFile: file}
-	c, err := cfg.tls(true)
+	if _, err := cfg.trust(true); err != nil {
+		t.Fatal(err)
+	}
+	c, err := cfg.tls()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -51,7 +54,7 @@ func TestCredentialsAsTheyAreSaved(t *testing.T) {
 		t.Errorf("another certificate leads the chain: %+v", got.Leaf.Subject)
 	}
 	write(leaf[1:] + ca)
-	if _, err := cfg.tls(true); err == nil || !strings.Contains(err.Error(), "line 1 of "+file) {
+	if _, err := cfg.trust(true); err == nil || !strings.Contains(err.Error(), "line 1 of "+file) {
 		t.Errorf("a damaged CA file: %v", err)
 	}
 }

@@ -133,7 +133,7 @@ func (c *Client) changeKey(ctx context.Context, sshKeys []string) (key ssh.Signe
 func (c *Client) checkCluster(conn *tls.ConnectionState, claimed string) error {
 	want := c.cfg.Cluster
 	if want == "" && conn != nil {
-		want = clusterOf(conn.PeerCertificates, c.roots)
+		want = clusterOf(conn.PeerCertificates, c.view.Load().roots)
 	}
 	if want != "" && want != claimed {
 		return fmt.Errorf("a node of cluster %s asked for a signature for cluster %.40q, so nothing was signed: check that node for a compromise", want, claimed)
@@ -152,12 +152,7 @@ func clusterOf(chain []*x509.Certificate, roots *x509.CertPool) string {
 	if err != nil {
 		return "unknown"
 	}
-	if org := chains[0][len(chains[0])-1].Subject.Organization; len(org) == 1 {
-		if id, ok := strings.CutPrefix(org[0], "chancery "); ok {
-			return id
-		}
-	}
-	return ""
+	return clusterOfCA(chains[0][len(chains[0])-1])
 }
 
 // insertSecret adds the secret that this client drew to the response, which the leader cannot.

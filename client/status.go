@@ -10,7 +10,6 @@ import (
 	"net/url"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -102,7 +101,7 @@ const statusRounds = 2 // over all nodes, if none gave a valid statement
 // attested asks one public listener after the other. judge verifies the body of an answer and
 // says whether to stop.
 func (c *Client) attested(ctx context.Context, path, subject string, opts []Option, judge func([]byte, Expect) (wire.Position, bool, error)) error {
-	if c.roots == nil {
+	if c.view.Load().roots == nil {
 		return fmt.Errorf("%w: no CA of the cluster is known, so nothing can be verified: name its bundle", ErrForged)
 	}
 	cl := newCall(http.MethodGet, path, opts)
@@ -115,7 +114,7 @@ func (c *Client) attested(ctx context.Context, path, subject string, opts []Opti
 	}
 	told, done := false, false
 	cl.check = func(body []byte, asked anchor) error {
-		at, final, err := judge(body, Expect{Roots: c.roots, Cluster: c.cfg.Cluster, Subject: subject, Nonce: nonce, Epoch: asked.epoch, Index: asked.index, Skew: c.cfg.Skew})
+		at, final, err := judge(body, Expect{Roots: c.view.Load().roots, Cluster: c.cfg.Cluster, Subject: subject, Nonce: nonce, Epoch: asked.epoch, Index: asked.index, Skew: c.cfg.Skew})
 		if err != nil {
 			return err
 		}
@@ -123,10 +122,16 @@ func (c *Client) attested(ctx context.Context, path, subject string, opts []Opti
 		c.Anchor(at.Epoch, at.Index)
 		return nil
 	}
-	t := &attempts{client: c, call: cl, giveUp: time.Now().Add(c.cfg.Timeout)}
+	t := c.newAttempts(cl)
+	var failed []result
 	for round := range statusRounds {
 		if round > 0 && (told || !t.sleep(ctx, firstPause)) {
 			break
+		}
+		if round > 0 && t.findNodes(ctx, failed) {
+			if nodes, err = c.publicNodes(ctx, cl); err != nil {
+				return err
+			}
 		}
 		for _, base := range nodes {
 			r := t.try(ctx, base)
@@ -143,6 +148,7 @@ func (c *Client) attested(ctx context.Context, path, subject string, opts []Opti
 			case r.err != nil && !r.retry:
 				return r.err
 			}
+			failed = append(failed, r)
 		}
 	}
 	if told {

@@ -23,13 +23,17 @@ type Context struct {
 	Cert      string   `json:"cert,omitempty"`
 	CertKey   string   `json:"cert_key,omitempty"`
 	TokenFile string   `json:"token_file,omitempty"`
+
+	// SavedAddrs reports whether Addrs come from a saved context. They then stand for the whole
+	// cluster, whereas addresses from flags or the environment select nodes.
+	SavedAddrs bool `json:"-"`
 }
 
 // Or fills the empty fields of c from next. A credential is taken as a whole: the token of
 // one context is never combined with the certificate of another.
 func (c Context) Or(next Context) Context {
 	if len(c.Addrs) == 0 {
-		c.Addrs = next.Addrs
+		c.Addrs, c.SavedAddrs = next.Addrs, next.SavedAddrs
 	}
 	if len(c.Public) == 0 {
 		c.Public = next.Public
@@ -114,5 +118,6 @@ func (c Contexts) Find(name string) (Context, error) {
 	if name != "" && !known {
 		return found, fmt.Errorf("there is no context %q", name)
 	}
+	found.SavedAddrs = known
 	return found, nil
 }

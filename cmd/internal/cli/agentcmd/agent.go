@@ -66,6 +66,9 @@ func runAgent(s *cmdutil.Session) error {
 	}
 	if s.Bool("foreground") {
 		s.NoTimeout()
+		if err := s.FollowMembers(); err != nil {
+			return err
+		}
 		return agent.Run(s.Ctx, dir, s.Out, surfaces...)
 	}
 	if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, os.ErrExist) {

@@ -39,7 +39,8 @@ func newCmdContextAdd() *cmdutil.Command {
 		Summary: "save the connection options under a name",
 		Description: `
 			A context stores the values of --addr, --ca, --cert, --cert-key and --token-file. The
-			first context that you add becomes the default.`,
+			first context that you add becomes the default. One address is enough, because commands
+			learn the other nodes and cache them.`,
 		Examples: []string{
 			"chancery context add prod --addr n1.example.com:7600,n2.example.com:7600 --ca ca.pem",
 		},
@@ -117,13 +118,23 @@ func listContexts(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
-	v := output.View{Value: all, Header: []string{"USED", "NAME", "ADDRS", "CA", "TOKEN"}}
+	type listed struct {
+		config.Context
+		Nodes []string `json:"nodes,omitempty"` // learned API addresses
+	}
+	contexts := map[string]listed{}
+	v := output.View{Header: []string{"USED", "NAME", "ADDRS", "CA", "TOKEN", "NODES"}, Value: struct {
+		Current  string            `json:"current"`
+		Contexts map[string]listed `json:"contexts"`
+	}{all.Current, contexts}}
 	for _, name := range output.SortedKeys(all.Contexts) {
 		p, star := all.Contexts[name], ""
 		if name == all.Current {
 			star = "*"
 		}
-		v.AddRow(name, star, name, strings.Join(p.Addrs, ","), p.CA, p.TokenFile)
+		nodes := cmdutil.LearnedAddrs(p)
+		contexts[name] = listed{p, nodes}
+		v.AddRow(name, star, name, strings.Join(p.Addrs, ","), p.CA, p.TokenFile, strings.Join(nodes, ","))
 	}
 	return s.Print(v)
 }

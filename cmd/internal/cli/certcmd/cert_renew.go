@@ -74,6 +74,9 @@ func renewCert(s *cmdutil.Session) error {
 	}
 	if s.Bool("daemon") {
 		s.NoTimeout()
+		if err := s.FollowMembers(); err != nil {
+			return err
+		}
 		return r.run(s.Ctx)
 	}
 	cert, err := r.load()

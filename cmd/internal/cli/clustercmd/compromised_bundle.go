@@ -4,7 +4,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -28,19 +27,15 @@ func (in *incident) checkCallerBundle() error {
 	if file == "" || in.exposure.VoterCAs == "" {
 		return nil
 	}
-	text, err := os.ReadFile(file)
-	if err != nil {
-		return err
-	}
-	have, err := userinput.Certificates(file, text)
-	if err != nil {
-		return err
-	}
 	need, err := userinput.Certificates("the cluster's CA bundle", []byte(in.exposure.VoterCAs))
 	if err != nil {
 		return err
 	}
-	if !slices.ContainsFunc(need, func(ca *x509.Certificate) bool { return !slices.ContainsFunc(have, ca.Equal) }) {
+	trustsAll := func() bool {
+		have := in.c.NodeCAs()
+		return !slices.ContainsFunc(need, func(ca *x509.Certificate) bool { return !slices.ContainsFunc(have, ca.Equal) })
+	}
+	if trustsAll() || in.c.RefreshMembers(in.s.Ctx) == nil && trustsAll() {
 		return nil
 	}
 	if stale, _, err := in.probeCertificates(); err != nil || len(stale) == 0 {
@@ -60,6 +55,7 @@ func (in *incident) awaitRenewals() (warnings []string, err error) {
 		case err != nil:
 			return nil, err
 		case len(stale) == 0:
+			_ = in.c.RefreshMembers(in.s.Ctx) // drops the CA here; if it fails, the next command does
 			for _, name := range unreachable {
 				warnings = append(warnings, fmt.Sprintf("cannot reach %s to check its certificate; it renews the certificate as soon as it reaches the leader", name))
 			}

@@ -106,7 +106,7 @@ func describeRefusal(err error) ErrorInfo {
 		out.Code, out.Exit, out.Retryable = "unavailable", ExitUnavailable, true
 		out.Hint = "check --addr and that the nodes are running: chancery status"
 		if strings.Contains(err.Error(), "is not by the cluster's CA") { // at one node; others may be down
-			out.Hint = "the cluster's CA bundle changes when nodes join; export it again on a node: chancery cluster ca --config FILE --out ca.pem"
+			out.Hint = "this client cannot verify the cluster's current nodes; export a new CA bundle on a node: chancery cluster ca --config FILE --out ca.pem"
 		}
 		if errors.As(gone.Err, &refused) {
 			out.Code = string(refused.Code)

@@ -41,6 +41,8 @@ type Session struct {
 	aged        bool   // the user was told that the answer may be old
 	responded   atomic.Bool
 	longRunning bool // NoTimeout was called
+
+	stopFollowing func() // set by FollowMembers
 }
 
 func newSession(c *cli.Context, flags []Flag) (*Session, error) {
@@ -80,6 +82,9 @@ func (s *Session) close() {
 	s.cancel()
 	if s.Conn == nil {
 		return
+	}
+	if s.stopFollowing != nil {
+		s.stopFollowing()
 	}
 	if err := keepPosition(s.Conn, s.Profile); err != nil && s.Bool("verbose") {
 		s.Notef("chancery: %v", err)
@@ -123,7 +128,7 @@ func (s *Session) Client() (*client.Client, error) {
 		level = slog.LevelDebug
 	}
 	conn, err := client.New(client.Config{
-		Addrs: s.Profile.Addrs, Public: s.Profile.Public, CAFile: s.Profile.CA,
+		Addrs: s.Profile.Addrs, Public: s.Profile.Public, CAFile: s.Profile.CA, CacheDir: memberCacheDir(), AllNodes: s.Profile.SavedAddrs,
 		CertFile: s.Profile.Cert, KeyFile: s.Profile.CertKey, TokenFile: s.Profile.TokenFile, SignAs: s.signAs(),
 		Timeout: s.Timeout, Patience: readPatience, Stale: s.Bool("stale"), OnAnswer: s.onResponse, OnRecovery: s.onRecovery, Dial: DialNode,
 		Logger: slog.New(slog.NewTextHandler(s.ErrOut, &slog.HandlerOptions{Level: level})),

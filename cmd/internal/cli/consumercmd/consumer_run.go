@@ -138,6 +138,9 @@ func runConsumer(s *cmdutil.Session) error {
 	}
 	if !s.Bool("once") {
 		s.NoTimeout()
+		if err := s.FollowMembers(); err != nil {
+			return err
+		}
 		if files != nil {
 			go files.follow(s.Ctx, f.Every)
 		}

@@ -1,0 +1,139 @@
+package client
+
+import (
+	"bufio"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+// directTimeout is how long a client waits for one path to a node before it tries another.
+const directTimeout = 500 * time.Millisecond
+
+// connectionPool is an http.RoundTripper whose connections can be discarded.
+type connectionPool struct {
+	current atomic.Pointer[http.Transport]
+}
+
+func (p *connectionPool) RoundTrip(r *http.Request) (*http.Response, error) {
+	return p.current.Load().RoundTrip(r)
+}
+
+func (p *connectionPool) CloseIdleConnections() { p.current.Load().CloseIdleConnections() }
+
+// reset makes later requests use new connections, even if the old ones are busy now.
+func (p *connectionPool) reset() { p.current.Swap(p.current.Load().Clone()).CloseIdleConnections() }
+
+// dialTLS connects to a node and verifies it. If the client reaches the cluster through a load
+// balancer and cannot connect to a member directly, it uses a tunnel through that balancer.
+func (c *Client) dialTLS(ctx context.Context, network, addr string) (net.Conn, error) {
+	gateway := c.gateway.Load()
+	if gateway == nil || c.view.Load().isMember(hostOf(*gateway)) || c.isConfigured(addr) {
+		return c.dialDirect(ctx, network, addr, dialTimeout)
+	}
+	conn, directErr := c.dialDirect(ctx, network, addr, directTimeout)
+	if directErr == nil {
+		return conn, nil
+	}
+	tunnel, err := c.openTunnel(ctx, *gateway, addr)
+	if err == nil {
+		// With the balancer's name, the member presents the same kind of certificate as the gateway did.
+		return c.handshake(ctx, tunnel, hostOf(*gateway))
+	}
+	c.log.DebugContext(ctx, "cannot open a tunnel", "via", *gateway, "to", addr, "err", err)
+	if errors.Is(directErr, context.DeadlineExceeded) { // the node may only be far away
+		return c.dialDirect(ctx, network, addr, dialTimeout)
+	}
+	return nil, directErr
+}
+
+func (c *Client) isConfigured(addr string) bool {
+	return slices.Contains(c.configured, "https://"+addr) || slices.ContainsFunc(c.cfg.Public, func(p string) bool { return strings.TrimPrefix(p, "https://") == addr })
+}
+
+func (c *Client) dialDirect(ctx context.Context, network, addr string, timeout time.Duration) (net.Conn, error) {
+	dialing := ctx
+	if timeout < dialTimeout { // otherwise the dialer's own timeout applies
+		var cancel context.CancelFunc
+		dialing, cancel = context.WithTimeout(ctx, timeout)
+		defer cancel()
+	}
+	raw, err := c.cfg.Dial(dialing, network, addr)
+	if err != nil {
+		return nil, err
+	}
+	return c.handshake(ctx, raw, addr)
+}
+
+// handshake verifies the server itself, because net/http's check would not know the dialed host if
+// that is an IP address. It closes raw if it fails.
+func (c *Client) handshake(ctx context.Context, raw net.Conn, addr string) (net.Conn, error) {
+	host, _, err := net.SplitHostPort(addr)
+	if err != nil {
+		return nil, errors.Join(err, raw.Close())
+	}
+	cfg := c.tls.Clone()
+	cfg.ServerName = host
+	cfg.VerifyConnection = func(cs tls.ConnectionState) error { return verifyServer(cs, c.view.Load().roots, host) }
+	conn := tls.Client(raw, cfg)
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	if err := conn.HandshakeContext(ctx); err != nil {
+		_ = raw.Close() // the handshake error matters more
+		return nil, err
+	}
+	return conn, nil
+}
+
+// openTunnel returns a byte stream to a member's API port, through the node at gateway.
+func (c *Client) openTunnel(ctx context.Context, gateway, addr string) (_ net.Conn, err error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, gateway+wire.PathTunnel+"?"+wire.QueryTo+"="+url.QueryEscape(addr), nil)
+	if err != nil {
+		return nil, err
+	}
+	req.Header.Set("Connection", "Upgrade")
+	req.Header.Set("Upgrade", wire.TunnelProtocol)
+	token, err := c.token.read()
+	if err != nil {
+		return nil, err
+	}
+	if token != "" {
+		req.Header.Set("Authorization", wire.BearerScheme+token)
+	}
+	conn, err := c.dialDirect(ctx, "tcp", hostOf(gateway), dialTimeout)
+	if err != nil {
+		return nil, err
+	}
+	defer func() {
+		if err != nil {
+			_ = conn.Close() // err matters more
+		}
+	}()
+	if err := conn.SetDeadline(time.Now().Add(dialTimeout)); err != nil {
+		return nil, err
+	}
+	if err := req.Write(conn); err != nil {
+		return nil, fmt.Errorf("request a tunnel: %w", err)
+	}
+	// The member sends nothing before the TLS handshake starts, so the reader buffers none of its bytes.
+	resp, err := http.ReadResponse(bufio.NewReader(io.LimitReader(conn, wire.MaxRequestHeaderBytes)), req)
+	if err != nil {
+		return nil, fmt.Errorf("request a tunnel: %w", err)
+	}
+	defer resp.Body.Close() //nolint:errcheck // only read
+	if resp.StatusCode != http.StatusSwitchingProtocols {
+		return nil, wire.ReadError(resp.StatusCode, resp.Body)
+	}
+	return conn, conn.SetDeadline(time.Time{})
+}

@@ -1,0 +1,123 @@
+package client
+
+import (
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+// maxRetiredAddrs limits the addresses of removed nodes that a client stores.
+const maxRetiredAddrs = 256
+
+// memberView is what a client knows about the nodes. It is immutable.
+type memberView struct {
+	roots   *x509.CertPool // nil = no CA is configured
+	nodeCAs []*x509.Certificate
+	voters  []*x509.Certificate // may sign the next member list; empty = the client learns nothing
+	others  []*x509.Certificate // in the CA file and not of a node, so always trusted
+
+	digest  string        // of the list that nodeCAs come from; "" = they come from the CA file
+	members []wire.Member // sorted as the cluster lists them
+	retired []string      // addresses that members used to have
+}
+
+// viewOfFile returns the view of a client that knows only its CA file. It learns nothing if the
+// file has the CAs of several clusters.
+func viewOfFile(certs []*x509.Certificate) *memberView {
+	v := new(memberView)
+	for _, ca := range certs {
+		if clusterOfCA(ca) == "" {
+			v.others = append(v.others, ca)
+		} else {
+			v.nodeCAs = append(v.nodeCAs, ca)
+		}
+	}
+	if !slices.ContainsFunc(v.nodeCAs, func(ca *x509.Certificate) bool { return clusterOfCA(ca) != v.cluster() }) {
+		v.voters = v.nodeCAs
+	}
+	v.roots = poolOf(certs)
+	return v
+}
+
+func poolOf(certs []*x509.Certificate) *x509.CertPool {
+	pool := x509.NewCertPool()
+	for _, ca := range certs {
+		pool.AddCert(ca)
+	}
+	return pool
+}
+
+func (v *memberView) learns() bool { return len(v.voters) > 0 }
+
+func (v *memberView) cluster() string { return clusterOfCA(v.nodeCAs[0]) }
+
+// with returns the view after a verified list. The list replaces all node CAs, including those of
+// the CA file.
+func (v *memberView) with(list *wire.MemberList) (*memberView, error) {
+	next := &memberView{others: v.others, digest: list.Digest(), members: list.Members}
+	add := func(der []byte, voter bool) error {
+		ca, err := x509.ParseCertificate(der)
+		if err != nil {
+			return fmt.Errorf("parse a CA of the member list: %w", err)
+		}
+		if clusterOfCA(ca) != v.cluster() {
+			return fmt.Errorf("the member list has a CA of another cluster: %q", ca.Subject)
+		}
+		if next.nodeCAs = append(next.nodeCAs, ca); voter {
+			next.voters = append(next.voters, ca)
+		}
+		return nil
+	}
+	for _, m := range list.Members {
+		if err := add(m.CA, m.Voter); err != nil {
+			return nil, err
+		}
+	}
+	for _, der := range list.RetiredCAs {
+		if err := add(der, false); err != nil {
+			return nil, err
+		}
+	}
+	if !next.learns() {
+		return nil, errors.New("the member list has no voter")
+	}
+	next.roots = poolOf(slices.Concat(next.nodeCAs, next.others))
+	next.retired = slices.Clone(v.retired)
+	for _, m := range v.members {
+		next.retired = append(next.retired, m.API, m.Public)
+	}
+	next.retired = slices.DeleteFunc(next.retired, next.isMember)
+	next.retired = next.retired[max(0, len(next.retired)-maxRetiredAddrs):]
+	return next, nil
+}
+
+// isMember reports whether host:port is an advertised address of a member.
+func (v *memberView) isMember(addr string) bool {
+	return slices.ContainsFunc(v.members, func(m wire.Member) bool { return m.API == addr || m.Public == addr })
+}
+
+// isRetired reports whether a base URL belonged to a node that was removed or has moved.
+func (v *memberView) isRetired(base string) bool { return slices.Contains(v.retired, hostOf(base)) }
+
+// apiURLs returns the base URLs of the members.
+func (v *memberView) apiURLs() (out []string) {
+	for _, m := range v.members {
+		if base, err := baseURL("https://" + m.API); err == nil {
+			out = append(out, base)
+		}
+	}
+	return out
+}
+
+// publicURLs returns the base URLs of the members' public listeners, with a scheme such as "https".
+func (v *memberView) publicURLs(scheme string) (out []string) {
+	for _, m := range v.members {
+		if base, err := publicURL(scheme + "://" + m.Public); err == nil {
+			out = append(out, base)
+		}
+	}
+	return out
+}
