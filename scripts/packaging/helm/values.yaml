@@ -23,7 +23,8 @@ replicas: 3
 # all of the original pods lose their volumes.
 bootstrapReplicas: 3
 
-# The name of the Chancery cluster. It is used only for bootstrapping.
+# The name of the Chancery cluster. Do not change it after the installation, because the aliases of
+# AWS KMS keys contain it. Clusters in the same AWS account and Region need different names.
 clusterName: chancery
 
 # The [keystore] section of the node configuration. $(POD_NAME) expands to the pod's name.
