@@ -92,23 +92,30 @@ func importCerts(s *cmdutil.Session) (err error) {
 	if err := im.readInput(); err != nil {
 		return err
 	}
-	if _, err := im.authorize(s.ChangeOptions(client.Plan())...); err != nil {
+	// An authorization has no effect by itself, so every check precedes the first revocation.
+	if _, err := im.c.ImportCRL(s.Ctx, im.result.Issuer, wire.ImportCRL{CRL: custody.DescribeCRL(im.crl)}, client.Plan()); err != nil {
 		return err
+	}
+	authorized, unauthorized := im.authorize()
+	waits := authorized != nil && authorized.Status == wire.PendingApproval
+	if e, ok := errors.AsType[*wire.Error](unauthorized); ok && e.Code == wire.ApprovalRequired { // an earlier run opened the proposal
+		waits = true
+		unauthorized = &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{Code: wire.PendingApproval, Message: e.Message, Hint: e.Hint, Exit: cmdutil.ExitPending}}
+	}
+	switch {
+	case unauthorized != nil && !waits:
+		return unauthorized
+	case im.result.Plan:
+		return s.Print(im.result.view())
 	}
 	// Revocations need no approval, and the cluster accepts no certificate before them.
 	op, err := custody.UploadCRL(s, im.c, im.result.Issuer, im.crl, "chancery cert import, with the same arguments")
 	if err != nil {
 		return err
 	}
-	if im.result.Plan {
-		return s.Print(im.result.view())
-	}
-	switch authorized, err := im.authorize(s.ChangeOptions()...); {
-	case err != nil:
-		return err
-	case authorized != nil && authorized.Status == wire.PendingApproval:
+	if waits {
 		s.Notef("imported the CRL but no certificates; run this command again once the proposal is approved")
-		return operation.Finish(s, authorized, nil, wire.Committed)
+		return operation.Finish(s, authorized, unauthorized, wire.Committed)
 	}
 	if err := im.upload(); err != nil {
 		return err
@@ -182,11 +189,11 @@ func checkCRLAge(crl *pki.ExistingCRL, now time.Time) error {
 }
 
 // authorize requests permission for the batches. It returns nil if that is not necessary.
-func (im *certImport) authorize(opts ...client.Option) (*wire.Operation, error) {
+func (im *certImport) authorize() (*wire.Operation, error) {
 	if len(im.batches) == 0 {
 		return nil, nil
 	}
-	op, err := im.c.AuthorizeImport(im.s.Ctx, im.result.Issuer, im.request, opts...)
+	op, err := im.c.AuthorizeImport(im.s.Ctx, im.result.Issuer, im.request, im.s.ChangeOptions()...)
 	if wire.CodeOf(err) == wire.AlreadyExists {
 		return nil, nil
 	}
