@@ -3,6 +3,7 @@ package integration
 import (
 	"bytes"
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net/http"
@@ -284,6 +285,14 @@ func (c *lab) clientWith(change func(*client.Config), nodes ...*node) *client.Cl
 		cfg.Dial = c.outside.Dial
 	}
 	change(&cfg)
+	if len(nodes) == 1 && cfg.CAFile != "" { // with a fixed pool, it asks no other node after this one is removed
+		bundle, err := os.ReadFile(cfg.CAFile)
+		if err != nil {
+			panic(err)
+		}
+		cfg.CAFile, cfg.CA = "", x509.NewCertPool()
+		cfg.CA.AppendCertsFromPEM(bundle)
+	}
 	k, err := client.New(cfg)
 	if err != nil {
 		panic(err) // also called by callers, who must not end the test; the files were read before
