@@ -35,7 +35,7 @@ func (p *planner) planIssuers() {
 			p.updateMetadata(Issuers, name, key.Key, want.Metadata)
 			if is.External && !is.certified && !key.retired {
 				p.plan.Warnf("%s", uncertified(name))
-			} else if key.starting {
+			} else if key.starting || !is.certified && !key.rotated && !key.retired {
 				p.plan.Starting = append(p.plan.Starting, name)
 			}
 		}

@@ -245,9 +245,10 @@ func TestPlanAwaitsInterruptedCreation(t *testing.T) {
 	for _, name := range []string{"corp", "outside", "web", "a-key"} {
 		s.keys[name] = keyState{Key: s.keys[name].Key, starting: true}
 	}
-	plan := mustPlan(t, "[issuers.corp]\n[issuers.outside]\n[issuers.top]\n[keys.web]", s)
-	if got := strings.Join(plan.Starting, " "); got != "corp web" {
-		t.Errorf("waits for %q, want corp and web", got)
+	s.issuers["active"], s.keys["active"] = issuerState{}, keyState{} // its parent's node is down
+	plan := mustPlan(t, "[issuers.active]\n[issuers.corp]\n[issuers.outside]\n[issuers.top]\n[keys.web]", s)
+	if got, want := strings.Join(plan.Starting, " "), "active corp web"; got != want {
+		t.Errorf("waits for %q, want %q", got, want)
 	}
 }
 

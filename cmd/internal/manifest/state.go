@@ -48,6 +48,7 @@ type keyState struct {
 	imported bool // the private key was generated outside the cluster
 	retired  bool // no version can ever sign again
 	starting bool // the first version is not active yet
+	rotated  bool // it has more than one version
 }
 
 const parallelReads = 8
@@ -288,7 +289,8 @@ func keyOf(k *wire.Key) (keyState, error) {
 		out.retired = out.retired && v.State != lifecycle.PreActivation && v.State != lifecycle.Active && v.State != lifecycle.Suspended
 		out.imported = out.imported || v.InTrustSet && v.Provenance.External()
 	}
-	out.starting = newest.Version == 1 && newest.State == lifecycle.PreActivation
+	out.rotated = newest.Version > 1
+	out.starting = !out.rotated && newest.State == lifecycle.PreActivation
 	out.imported = out.imported || newest.Provenance.External()
 	if shared := newest.Shared; k.Custody == lifecycle.Shared && shared != nil {
 		if shared.EscrowKeySHA256 != "" && len(shared.EscrowKey) == 0 {

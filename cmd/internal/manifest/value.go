@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync"
 	"unicode"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -37,17 +38,37 @@ type field struct {
 
 // fieldsOf returns the fields of a struct, including those of embedded structs.
 func fieldsOf(v reflect.Value) iter.Seq[field] {
-	t := v.Type()
-	// A file changes only the settings and policy fields that it lists, so an export lists all.
-	complete := t == reflect.TypeFor[lifecycle.Settings]() || t == reflect.TypeFor[lifecycle.Policy]()
+	tags := tagsOf(v.Type())
 	return func(yield func(field) bool) {
-		for _, f := range reflect.VisibleFields(t) {
-			name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
-			if name != "" && !yield(field{name, v.FieldByIndex(f.Index), options == "omitempty" && !complete}) {
+		for _, tag := range tags {
+			if !yield(field{tag.name, v.FieldByIndex(tag.index), tag.optional}) {
 				return
 			}
 		}
 	}
+}
+
+type fieldTag struct {
+	name     string
+	index    []int
+	optional bool
+}
+
+var tagCache sync.Map // reflect.Type to []fieldTag
+
+func tagsOf(t reflect.Type) (tags []fieldTag) {
+	if cached, ok := tagCache.Load(t); ok {
+		return cached.([]fieldTag)
+	}
+	// A file changes only the settings and policy fields that it lists, so an export lists all.
+	complete := t == reflect.TypeFor[lifecycle.Settings]() || t == reflect.TypeFor[lifecycle.Policy]()
+	for _, f := range reflect.VisibleFields(t) {
+		if name, options, _ := strings.Cut(f.Tag.Get("json"), ","); name != "" {
+			tags = append(tags, fieldTag{name, f.Index, options == "omitempty" && !complete})
+		}
+	}
+	tagCache.Store(t, tags)
+	return tags
 }
 
 // An object is a table whose members keep their order.

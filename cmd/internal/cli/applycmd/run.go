@@ -67,12 +67,12 @@ func (r *run) apply() error {
 }
 
 func (r *run) applyChanges() error {
-	for _, name := range r.plan.Starting {
-		if _, err := operation.AwaitVersion(r.s, name, 1, operation.Active); err != nil {
-			return err
-		}
-	}
 	for _, c := range r.plan.Changes {
+		if createsKey(c) { // its issuer may be one of them
+			if err := r.awaitStarting(); err != nil {
+				return err
+			}
+		}
 		var err error
 		if blocker := c.Blocker(); c.Status == manifest.Planned && blocker != nil {
 			c.Status, c.Detail = manifest.Blocked, "it depends on "+blocker.Object()
@@ -83,7 +83,24 @@ func (r *run) applyChanges() error {
 			return err
 		}
 	}
+	return r.awaitStarting()
+}
+
+// awaitStarting waits for the keys that an earlier run created. It is called as late as possible, so
+// that an unusable key does not hold up a change such as the removal of a role.
+func (r *run) awaitStarting() error {
+	for _, name := range r.plan.Starting {
+		r.s.SetTimeout(r.s.Timeout)
+		if _, err := operation.AwaitVersion(r.s, name, 1, operation.Active); err != nil {
+			return fmt.Errorf("%s cannot sign yet: %w", name, err)
+		}
+	}
+	r.plan.Starting = nil
 	return nil
+}
+
+func createsKey(c *manifest.Change) bool {
+	return c.Action == manifest.Create && (c.Table == manifest.Keys || c.Table == manifest.Issuers)
 }
 
 // stopped describes the error that ends a run at c. It returns nil if err is nil.
@@ -102,8 +119,7 @@ func stopped(c *manifest.Change, err error) error {
 func (r *run) applyChange(c *manifest.Change) error {
 	r.restartTimeout(c)
 	s, level := r.s, wire.Fenced
-	createsKey := c.Action == manifest.Create && (c.Table == manifest.Keys || c.Table == manifest.Issuers)
-	if createsKey {
+	if createsKey(c) {
 		level = wire.Activated
 	}
 	op, err := c.Send(s.Ctx, s.Conn, s.String("comment"), operation.WaitOptions(s, level)...)
@@ -128,7 +144,7 @@ func (r *run) applyChange(c *manifest.Change) error {
 	if op.Error == nil && op.Has(wire.Committed) {
 		c.Status = manifest.Applied
 	}
-	if err == nil && createsKey && !c.External {
+	if err == nil && createsKey(c) && !c.External {
 		_, err = operation.AwaitVersion(s, c.Name, 1, operation.Active)
 	}
 	return err
@@ -140,7 +156,8 @@ func (r *run) unfinished() error {
 	for _, c := range r.plan.Changes {
 		if c.Status == manifest.Pending {
 			proposals = append(proposals, c.Proposal)
-		} else if c.Status == manifest.Skipped {
+		}
+		if c.Status == manifest.Skipped {
 			skipped = append(skipped, c.Object())
 		}
 	}
