@@ -31,6 +31,7 @@ func (c *call) issuerReadiness(is *lifecycle.Issuer) []wire.Readiness {
 			case i.Condition == lifecycle.Pending && i.Node == self:
 				pending = append(pending, "its key pair")
 			case i.Condition != lifecycle.Ready: // lost, or its node may be down
+			case i.WaitsForLead() && !i.MayUphold(ver): // its node came late, so it signs nothing yet, not even a CRL
 			case ca == nil && is.MissingCRLEntries() > 0:
 				pending = append(pending, "the import of its previous CRL")
 			case ca != nil && ca.Revocation == nil && v.SignedByFormerParent(ca):
