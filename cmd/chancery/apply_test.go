@@ -3,12 +3,15 @@
 package main
 
 import (
+	"flag"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/rogpeppe/go-internal/testscript"
 )
+
+var applyNodeDown = flag.Bool("apply-node-down", false, "make TestApply also wait out the timeouts for a node that is down")
 
 // TestApply gives each script its own cluster, because the scripts change cluster-wide settings.
 func TestApply(t *testing.T) {
@@ -21,14 +24,19 @@ func TestApply(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, script := range []struct {
+	type script struct {
 		name, nodes string
 		empty       bool // start a second cluster, whose variables have the prefix EMPTY_
-	}{
+	}
+	scripts := []script{
 		{name: "first-certificate", nodes: "3"},
 		{name: "round-trip", nodes: "1", empty: true},
 		{name: "access", nodes: "1"},
-	} {
+	}
+	if *applyNodeDown {
+		scripts = append(scripts, script{name: "node-down", nodes: "3"})
+	}
+	for _, script := range scripts {
 		t.Run(script.name, func(t *testing.T) {
 			t.Parallel()
 			env := append(startCluster(t, "--nodes", script.nodes), "EXAMPLE="+example)
