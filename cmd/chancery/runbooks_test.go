@@ -29,7 +29,7 @@ func TestRunbooksAreCovered(t *testing.T) {
 	installed := readPage(t, "testdata/runbooks/package.txt")
 	for link := range readRunbooks(t) {
 		switch line := "\nfollow " + link + "\n"; {
-		case strings.Contains(installed, line):
+		case strings.Contains(installed, line), strings.Contains(installed, "\nfollow "+link+" with "):
 		case strings.HasPrefix(link, "disaster-recovery.md#"):
 			t.Errorf("testdata/runbooks/package.txt lacks the line %q", "follow "+link)
 		case !strings.Contains(scenarios, line):
@@ -134,9 +134,11 @@ var hostNames = []string{"admin", "app", "n1", "n2", "n3"}
 // readerInput replaces what the reader types, or copies from an earlier command's output.
 var readerInput = []string{
 	"/dev/stdin", "typed",
+	"*_amd64.deb", "*.deb",
 	"RECIPIENT", `'"$recipient"'`,
 	"--confirm CODE", `--confirm "$code"`,
-	// This command waits for one on another host.
+	// These commands wait for commands on other hosts.
+	"--peers n1.example.com,n2.example.com,n3.example.com", "--peers n1.example.com,n2.example.com,n3.example.com 2>bootstrap.log &",
 	"rescue --out rescued", "rescue --out rescued 2>rescue.log &",
 }
 
