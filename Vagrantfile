@@ -1,14 +1,16 @@
 # -*- mode: ruby -*-
 # vi: set ft=ruby :
 #
-# Three Debian 12 machines, n1 to n3, on a private network: Chancery as it runs on
-# real hosts, with systemd and a SoftHSM token each.
+# A three-node cluster on Debian 12 machines, n1 to n3, each with systemd and a SoftHSM token.
 #
-#   make package        on a Debian machine: the package that the machines install
-#   vagrant up          n1 begins a cluster, n2 and n3 print how they join it
+#   make build package    build bin/chancery and the Debian package
+#   vagrant up            start the machines, and save the CLI context "vagrant"
+#   bin/chancery status
 #   vagrant destroy -f
 #
 # The first two addresses of the network are left to the host.
+
+require "shellwords"
 
 NODES = {
   "n1" => "192.168.56.11",
@@ -16,9 +18,20 @@ NODES = {
   "n3" => "192.168.56.13",
 }.freeze
 
+# Vagrant never copies .vagrant to a machine, so the admin's key stays on the host.
+ADMIN_DIR = File.expand_path(".vagrant/chancery", __dir__)
+CHANCERY = File.expand_path("bin/chancery", __dir__)
+BOOTSTRAP = [CHANCERY, "cluster", "bootstrap", "vagrant", "--dir", ADMIN_DIR, "--peers", NODES.values.join(",")].freeze
+
+# The triggers below need the machines to start in order.
+ENV["VAGRANT_NO_PARALLEL"] = "yes"
+
 Vagrant.configure("2") do |config|
   config.vm.box = "debian/bookworm64"
   config.vm.synced_folder ".", "/vagrant", type: "rsync", rsync__exclude: [".git/", ".dev/", "bin/"]
+  config.vm.synced_folder File.join(ADMIN_DIR, "node"), "/srv/chancery-node", type: "rsync", create: true
+  config.vm.provision "shell", inline: "/vagrant/scripts/provision --bootstrap /srv/chancery-node"
+  config.trigger.before :up, name: "Create the cluster's files", run: { inline: (BOOTSTRAP + ["--no-wait"]).shelljoin }
 
   NODES.each do |name, address|
     config.vm.define name do |node|
@@ -30,10 +43,11 @@ Vagrant.configure("2") do |config|
           machine.cpus = 1
         end
       end
+      next unless name == NODES.keys.last
 
-      arguments = ["--node", name, "--address", address, "--cluster", "vagrant"]
-      arguments << "--first" if name == "n1"
-      node.vm.provision "shell", inline: '/vagrant/scripts/provision "$@"', args: arguments
+      node.trigger.after :up, name: "Wait for the cluster", run: { inline: (BOOTSTRAP + ["--timeout", "5m"]).shelljoin }
+      node.trigger.after :up, name: "Require signed changes",
+                              run: { inline: [CHANCERY, "--context", "vagrant", "cluster", "set", "signed_changes=required"].shelljoin }
     end
   end
 end

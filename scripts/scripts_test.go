@@ -180,12 +180,9 @@ func TestInstallationAgrees(t *testing.T) {
 	if len(machines) != 3 {
 		t.Fatalf("the Vagrantfile has machines %v", machines)
 	}
-	inOrder(t, vagrant, "debian/bookworm64", `"--node", name, "--address", address, "--cluster", "vagrant"`, "/vagrant/scripts/provision")
-	for _, m := range machines {
-		env, _ := tripwires(t)
-		r := script(t, env, "provision", "--node", m[1], "--address", m[2], "--cluster", "vagrant", "--dry-run")
-		if r.code != 0 {
-			t.Errorf("provision refuses the Vagrantfile's %s: %s", m[1], r.stderr)
-		}
-	}
+	inOrder(t, vagrant, `"cluster", "bootstrap"`, "debian/bookworm64", "/vagrant/scripts/provision --bootstrap /srv/chancery-node")
+	env, _ := tripwires(t)
+	r := script(t, env, "provision", "--bootstrap", "/srv/chancery-node", "--dry-run")
+	inOrder(t, r.stdout, "apt-get install", "softhsm2", "/usr/share/chancery/setup-node --softhsm /srv/chancery-node\n")
+	inOrder(t, read("package-debian"), "scripts/setup-node")
 }
