@@ -131,7 +131,7 @@ func (c *Client) openTunnel(ctx context.Context, gateway, addr string) (_ net.Co
 	if err != nil {
 		return nil, fmt.Errorf("request a tunnel: %w", err)
 	}
-	defer resp.Body.Close() //nolint:errcheck // only read
+	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusSwitchingProtocols {
 		return nil, wire.ReadError(resp.StatusCode, resp.Body)
 	}

@@ -95,7 +95,7 @@ func (c *Client) probe(ctx context.Context, base string) bool {
 	if err != nil {
 		return false
 	}
-	defer resp.Body.Close()                                      //nolint:errcheck // only read
+	defer resp.Body.Close()
 	_, _ = io.Copy(io.Discard, io.LimitReader(resp.Body, 4<<10)) // lets the connection be reused
 	c.noteResponse(base, resp.Header)
 	return resp.StatusCode == http.StatusOK
@@ -227,7 +227,7 @@ func (c *Client) fetchMembersFrom(ctx context.Context, base string, v *memberVie
 	if err != nil {
 		return nil, err
 	}
-	defer resp.Body.Close() //nolint:errcheck // only read
+	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
 		return nil, fmt.Errorf("%s responded with status %d", hostOf(base), resp.StatusCode)
 	}

@@ -76,7 +76,7 @@ func (c *trafficCheck) passes(ctx context.Context, n *lifecycle.Node, readyFor s
 	if err != nil {
 		return false
 	}
-	defer resp.Body.Close() //nolint:errcheck // it is empty
+	defer resp.Body.Close()
 	return resp.StatusCode == http.StatusOK
 }
 

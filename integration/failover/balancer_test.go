@@ -108,20 +108,19 @@ func TestLoadBalancer(t *testing.T) {
 		}
 	}
 
-	t.Run("one signer is down", func(t *testing.T) {
-		c.stop[2]()
-		for _, client := range c.balancedClients(sticky) {
-			if client.failures(false, 1) == 0 && !strings.HasPrefix(client.name, "lego") {
-				c.eventually(client.name, client.try) // n2 may have been the leader
-			}
+	// One signer is down.
+	c.stop[2]()
+	for _, client := range c.balancedClients(sticky) {
+		if client.failures(false, 1) == 0 && !strings.HasPrefix(client.name, "lego") {
+			c.eventually(client.name, client.try) // n2 may have been the leader
 		}
-	})
-	t.Run("the last node passes the health check", func(t *testing.T) {
-		c.stop[1]()
-		c.eventually("n4 is ready", func() error {
-			_, err := run(c.command("", "curl", "-sSf", "http://"+ip(4)+":7601/readyz?for=traffic"))
-			return err
-		})
+	}
+
+	// The last node passes the health check.
+	c.stop[1]()
+	c.eventually("n4 is ready", func() error {
+		_, err := run(c.command("", "curl", "-sSf", "http://"+ip(4)+":7601/readyz?for=traffic"))
+		return err
 	})
 }
 

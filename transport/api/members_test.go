@@ -27,5 +27,5 @@ func TestMembersRoute(t *testing.T) {
 	for range maxCollecting {
 		n.api.collecting <- struct{}{}
 	}
-	refused(t, n.ask("", "GET", wire.PathMembers+"?nonce=abc", nil), wire.Busy)
+	_ = refused(t, n.ask("", "GET", wire.PathMembers+"?nonce=abc", nil), wire.Busy)
 }

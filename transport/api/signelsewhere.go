@@ -104,7 +104,7 @@ func (c *call) relayWithin(addr string, maxAge time.Duration) bool {
 		c.Logger.Debug("relay a signing request", "to", addr, "request_id", c.requestID, "err", err)
 		return false
 	}
-	defer resp.Body.Close() //nolint:errcheck // only read
+	defer resp.Body.Close()
 	body, err := io.ReadAll(io.LimitReader(resp.Body, wire.MaxAnswerBytes))
 	if err != nil || resp.StatusCode == http.StatusServiceUnavailable || !time.Now().Before(deadline) {
 		return false

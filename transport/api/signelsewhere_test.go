@@ -49,16 +49,16 @@ func TestSignIsRelayedWithToken(t *testing.T) {
 	if sig := get[wire.Signature](t, replacement.ask("signer", "POST", signCIPath, signHello)); sig.Node != "n1" {
 		t.Errorf("signed by %q, want n1", sig.Node)
 	}
-	refused(t, replacement.ask("auditor", "POST", signCIPath, signHello), wire.Denied)
-	refused(t, replacement.ask("signer", "POST", signCIPath, signHello, headerForwarded, "n3"), wire.InstanceNotHere)
+	_ = refused(t, replacement.ask("auditor", "POST", signCIPath, signHello), wire.Denied)
+	_ = refused(t, replacement.ask("signer", "POST", signCIPath, signHello, headerForwarded, "n3"), wire.InstanceNotHere)
 
 	// The signer checks the token itself: here only it has applied the revocation.
 	get[wire.Operation](t, signer.ask("admin", "POST", wire.Path(wire.PathRevokeToken, "token-signer"), "{}"))
-	refused(t, replacement.ask("signer", "POST", signCIPath, signHello), wire.Unauthenticated)
+	_ = refused(t, replacement.ask("signer", "POST", signCIPath, signHello), wire.Unauthenticated)
 
 	signer.server.Close()
 	r := replacement.ask("signer", "POST", signCIPath, signHello)
-	if refused(t, r, wire.InstanceNotHere); r.header.Get(wire.HeaderSigners) != signer.server.Listener.Addr().String() {
+	if _ = refused(t, r, wire.InstanceNotHere); r.header.Get(wire.HeaderSigners) != signer.server.Listener.Addr().String() {
 		t.Errorf("%s = %q", wire.HeaderSigners, r.header.Get(wire.HeaderSigners))
 	}
 }
@@ -67,7 +67,7 @@ func TestSignAtOwnAddressIsNotRelayed(t *testing.T) {
 	_, replacement := signerAndReplacement(t)
 	replacement.advertise("node2", replacement.server.Listener.Addr().String())
 	r := replacement.ask("signer", "POST", signCIPath, signHello)
-	if refused(t, r, wire.InstanceNotHere); r.header.Get(wire.HeaderSigners) != "" {
+	if _ = refused(t, r, wire.InstanceNotHere); r.header.Get(wire.HeaderSigners) != "" {
 		t.Errorf("%s is set", wire.HeaderSigners)
 	}
 }
@@ -93,9 +93,9 @@ func TestTunnel(t *testing.T) {
 	signer, replacement := signerAndReplacement(t)
 	path := wire.PathTunnel + "?to=" + signer.server.Listener.Addr().String()
 	upgrade := []string{"Connection", "Upgrade", "Upgrade", wire.TunnelProtocol}
-	refused(t, replacement.ask("", "GET", path, nil, upgrade...), wire.Unauthenticated)
-	refused(t, replacement.ask("nobody", "GET", path, nil), wire.Invalid)
-	refused(t, replacement.ask("nobody", "GET", wire.PathTunnel+"?to="+replacement.server.Listener.Addr().String(), nil, upgrade...), wire.Invalid) // not advertised
+	_ = refused(t, replacement.ask("", "GET", path, nil, upgrade...), wire.Unauthenticated)
+	_ = refused(t, replacement.ask("nobody", "GET", path, nil), wire.Invalid)
+	_ = refused(t, replacement.ask("nobody", "GET", wire.PathTunnel+"?to="+replacement.server.Listener.Addr().String(), nil, upgrade...), wire.Invalid) // not advertised
 
 	config := signer.server.Client().Transport.(*http.Transport).TLSClientConfig.Clone()
 	config.ServerName = "127.0.0.1"
@@ -103,7 +103,7 @@ func TestTunnel(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer outer.Close() //nolint:errcheck // the server may have closed it
+	defer outer.Close()
 	req := httptest.NewRequest("GET", path, nil)
 	req.Header = http.Header{"Connection": {"Upgrade"}, "Upgrade": {wire.TunnelProtocol}, "Authorization": {"Bearer " + secrets["signer"]}}
 	if err := req.Write(outer); err != nil {
@@ -122,11 +122,11 @@ func TestTunnel(t *testing.T) {
 
 	signer.client().Transport = &http.Transport{TLSClientConfig: config, DialContext: func(context.Context, string, string) (net.Conn, error) { return outer, nil }}
 	// The credential that opened the tunnel grants nothing inside it.
-	refused(t, signer.ask("", "POST", signCIPath, signHello), wire.Unauthenticated)
+	_ = refused(t, signer.ask("", "POST", signCIPath, signHello), wire.Unauthenticated)
 	get[wire.Signature](t, signer.ask("signer", "POST", signCIPath, signHello))
 
 	for len(replacement.api.tunnels) < cap(replacement.api.tunnels) {
 		replacement.api.tunnels <- struct{}{}
 	}
-	refused(t, replacement.ask("nobody", "GET", path, nil, upgrade...), wire.Busy)
+	_ = refused(t, replacement.ask("nobody", "GET", path, nil, upgrade...), wire.Busy)
 }

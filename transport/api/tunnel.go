@@ -45,12 +45,12 @@ func (c *call) tunnel() (any, error) {
 	if err != nil {
 		return nil, wire.Errorf(wire.Busy, "cannot connect to %s from %s", to, c.Node).WithHint("chancery status")
 	}
-	defer member.Close() //nolint:errcheck // closed twice
+	defer member.Close()
 	caller, buffered, err := http.NewResponseController(c.w).Hijack()
 	if err != nil {
 		return nil, fmt.Errorf("take over the connection: %w", err)
 	}
-	defer caller.Close() //nolint:errcheck // closed twice
+	defer caller.Close()
 	c.streamed, c.status = true, http.StatusSwitchingProtocols
 	if _, err := io.WriteString(caller, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: "+wire.TunnelProtocol+"\r\n\r\n"); err != nil {
 		return nil, nil //nolint:nilerr,nilnil // the caller has disconnected
