@@ -80,7 +80,7 @@ type MemberStatements struct {
 
 // SignedBytes returns the message that Signature covers. Its prefix cannot start a certificate.
 func (s *MemberStatement) SignedBytes() []byte {
-	return append([]byte("chancery member statement v1\n"), s.Claims...)
+	return append([]byte("chancery-member-statement-v1\n"), s.Claims...)
 }
 
 // Verify checks the signature and returns the signer and the claims. The caller must decide
