@@ -91,6 +91,8 @@ func (x *tx) importCertificate(ca *lifecycle.CACert, der []byte) Code {
 		return AlreadyExists
 	case x.clock > facts.NotAfter: // a CRL may omit its revocation
 		return CertificateExpired
+	case x.hasLostRevocation(id):
+		return CertificateRevoked
 	case x.isBlockedFor(ca.Issuer, keyHash[:]):
 		if r := x.untracked(id); r == nil || r.State() != lifecycle.CertRevoked {
 			return KeyCompromised
@@ -108,30 +110,58 @@ func (x *tx) isBlockedFor(issuer lifecycle.KeyID, keyHash []byte) bool {
 	return found || x.coldGet(TableCertKeys, keyMark(scopedKeyHash(lifecycle.ScopeIssuer, keyHash, "", issuer))) != nil
 }
 
-// importedWithKey returns up to limit imported certificates that have a public key.
-func importedWithKey(r Reader, keyHash []byte, limit int) (ids []lifecycle.UntrackedID) {
-	r.Ascend(TableImportedKeys, string(keyHash), func(key string, _ []byte) bool {
-		rest, ok := strings.CutPrefix(key, string(keyHash))
-		if ok {
-			ids = append(ids, lifecycle.UntrackedID{KID: base64.RawURLEncoding.EncodeToString([]byte(rest[:sha256.Size])),
-				Serial: lifecycle.NewRawSerial([]byte(rest[sha256.Size:]))})
+// importedWithKey returns up to limit imported certificates of a CA key that have a public key.
+func importedWithKey(r Reader, kid string, keyHash []byte, limit int) (ids []lifecycle.UntrackedID) {
+	prefix := string(keyHash) + kidBytes(kid)
+	r.Ascend(TableImportedKeys, prefix, func(key string, _ []byte) bool {
+		serial, ok := strings.CutPrefix(key, prefix)
+		if !ok || len(ids) >= limit {
+			return false
 		}
-		return ok && len(ids) < limit
+		ids = append(ids, lifecycle.UntrackedID{KID: kid, Serial: lifecycle.NewRawSerial([]byte(serial))})
+		return true
 	})
 	return ids
+}
+
+// importersOfKey returns the kids of the CAs that have imported a certificate for a public key. It
+// reads one row for each.
+func importersOfKey(r Reader, keyHash []byte) (kids []string) {
+	afterSerials := strings.Repeat("\xff", lifecycle.MaxRawSerialBytes+1)
+	for from, more := string(keyHash), true; more; {
+		more = false
+		r.Ascend(TableImportedKeys, from, func(key string, _ []byte) bool {
+			var rest string
+			if rest, more = strings.CutPrefix(key, string(keyHash)); more {
+				kid := rest[:sha256.Size]
+				kids, from = append(kids, base64.RawURLEncoding.EncodeToString([]byte(kid))), string(keyHash)+kid+afterSerials
+			}
+			return false
+		})
+	}
+	return kids
 }
 
 // revokeImportedWithKeys revokes the imported certificates of the keys that this entry reported as
 // compromised. The actor needs permission on their issuer: an imported certificate does not
 // reserve its key, so anyone with a copy of the old CSR could have the key certified and report it.
+//
+// Any imported CA can sign certificates for any public key. So that those cannot use up
+// maxAlongSeen, the reported certificates' own issuers come first.
 func (x *tx) revokeImportedWithKeys() {
-	for _, c := range x.reportedKeys {
-		for _, id := range importedWithKey(x.cold, c.SPKIHash, maxAlongSeen-x.alongSeen) {
-			if x.alongSeen >= maxAlongSeen {
-				break
+	for _, ownIssuer := range []bool{true, false} {
+		for _, c := range x.reportedKeys {
+			for _, kid := range importersOfKey(x.cold, c.SPKIHash) {
+				r, issuer := c.Revocation, x.holder(kid).Key
+				if (issuer == c.Issuer) != ownIssuer || !r.Scope.Covers(c, &lifecycle.Certificate{Issuer: issuer}) ||
+					!permission.Decide(x.principal(r.By), permission.CertRevoke, issuer).Allowed {
+					continue
+				}
+				for _, id := range importedWithKey(x.cold, kid, c.SPKIHash, maxAlongSeen-x.alongSeen) {
+					x.alongSeen++
+					x.revokeImportedWithKey(c, id)
+				}
 			}
-			x.alongSeen++
-			x.revokeImportedWithKey(c, id)
 		}
 	}
 	x.reportedKeys = nil
@@ -140,8 +170,7 @@ func (x *tx) revokeImportedWithKeys() {
 func (x *tx) revokeImportedWithKey(reported *lifecycle.Certificate, id lifecycle.UntrackedID) {
 	r, issuer := reported.Revocation, x.holder(id.KID).Key
 	cert := coldRow[lifecycle.ImportedCertificate](x, TableImportedCerts, untrackedKey(id))
-	if x.clock > cert.NotAfter || !r.Scope.Covers(reported, &lifecycle.Certificate{Issuer: issuer}) ||
-		!permission.Decide(x.principal(r.By), permission.CertRevoke, issuer).Allowed {
+	if x.clock > cert.NotAfter {
 		return
 	}
 	it := &command.UntrackedItem{ID: id, Reason: r.Reason, InvalidityAt: r.InvalidityAt, NotAfter: cert.NotAfter, SPKIHash: reported.SPKIHash,
@@ -222,15 +251,18 @@ func (v *View) EachImportedCertificate(from lifecycle.UntrackedID, fn func(*Impo
 	})
 }
 
-// ImportedWithKey returns up to limit imported certificates whose public key has a SHA-256.
+// ImportedWithKey returns the imported certificates whose public key has a SHA-256, up to limit for
+// each CA.
 func (v *View) ImportedWithKey(keyHash []byte, limit int) (found []*Imported, err error) {
 	err = v.cold(func(r Reader) error {
-		for _, id := range importedWithKey(r, keyHash, limit) {
-			c, err := readImported(r, id, r.Get(TableImportedCerts, untrackedKey(id)))
-			if err != nil {
-				return err
+		for _, kid := range importersOfKey(r, keyHash) {
+			for _, id := range importedWithKey(r, kid, keyHash, limit) {
+				c, err := readImported(r, id, r.Get(TableImportedCerts, untrackedKey(id)))
+				if err != nil {
+					return err
+				}
+				found = append(found, c)
 			}
-			found = append(found, c)
 		}
 		return nil
 	})

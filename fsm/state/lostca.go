@@ -37,6 +37,21 @@ func (x *tx) keepLostCARevocation(w *lifecycle.Withdrawal) {
 	if w.Reason != lifecycle.CertificateHold || x.coldGet(TableWithdrawals, key) == nil {
 		x.coldPut(TableWithdrawals, key, command.Marshal(w))
 	}
+	key = lostCertPrefix + untrackedKey(c.ID)
+	if w.Reason != lifecycle.CertificateHold || x.coldGet(TableWithdrawals, key) == nil {
+		x.coldPut(TableWithdrawals, key, command.Marshal(w.Reason))
+	}
+}
+
+// hasLostRevocation reports whether a recovery could not reapply the revocation or hold of a
+// certificate, and it has not been repeated since.
+func (x *tx) hasLostRevocation(id lifecycle.UntrackedID) bool {
+	lost := coldRow[lifecycle.Reason](x, TableWithdrawals, lostCertPrefix+untrackedKey(id))
+	if lost == nil {
+		return false
+	}
+	r := x.untracked(id)
+	return r == nil || r.State() == lifecycle.CertHeld && *lost != lifecycle.CertificateHold
 }
 
 // LostCARevocation is a revocation whose CA key was missing when a recovery tried to reapply it.

@@ -18,6 +18,7 @@ const TableWithdrawals Table = "withdrawals"
 
 // Other keys of TableWithdrawals. They sort after all records.
 const (
+	lostCertPrefix      = "\xfc" // indexes the rows of lostCAPrefix by certificate; the value is the reason
 	lostCAPrefix        = "\xfd" // see keepLostCARevocation
 	withdrawalsStartKey = "\xfe" // the entry at which the cluster reached format 5
 	reappliedPrefix     = "\xff" // followed by the SHA-256 of a reapplied record's ID

@@ -35,6 +35,8 @@ func countImported(groups []state.GroupOutcome) *wire.ImportCounts {
 			n.Expired++
 		case state.KeyCompromised:
 			n.KeyCompromised++
+		case state.CertificateRevoked:
+			n.RevocationLost++
 		default:
 			n.AlreadyKnown++
 		}

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"crypto/x509"
+	"encoding/base64"
 	"fmt"
 	"math/big"
 	"slices"
@@ -21,24 +22,31 @@ import (
 // importFixture is a cluster with the imported CA "old".
 type importFixture struct {
 	*pkiCluster
-	tb  *testing.T
-	ca  *pkitest.CA
-	kid string
-	crl wire.ImportedCRL
+	tb   *testing.T
+	name string
+	ca   *pkitest.CA
+	kid  string
+	crl  wire.ImportedCRL
 }
 
 func newImportFixture(t *testing.T) *importFixture {
-	f := &importFixture{pkiCluster: newPKICluster(t), tb: t}
-	f.ledger.Must(t, &command.RaiseFormat{Format: command.Format5})
-	template := pkitest.Template("Old CA", 1000*time.Hour)
+	c := newPKICluster(t)
+	c.ledger.Must(t, &command.RaiseFormat{Format: command.Format5})
+	return importCA(t, c, "old", pkitest.Key(t))
+}
+
+func importCA(t *testing.T, c *pkiCluster, name string, key crypto.Signer) *importFixture {
+	f := &importFixture{pkiCluster: c, tb: t, name: name}
+	template := pkitest.Template(name+" CA", 1000*time.Hour)
 	template.IsCA, template.BasicConstraintsValid = true, true
-	f.ca = &pkitest.CA{Key: pkitest.Key(t), Cert: template}
+	f.ca = &pkitest.CA{Key: key, Cert: template}
 	f.ca.Cert = f.sign(template, f.ca.Key)
-	get[wire.Operation](t, f.ask("admin", "POST", wire.PathIssuers, wire.CreateIssuer{Name: "old", Owner: "pki", Reason: "test", NoCRL: true,
-		Sharing: &wire.Sharing{Nodes: []string{"n1"}, Object: "pkcs11:id=%07", PublicKey: f.ca.Cert.RawSubjectPublicKeyInfo, Chain: [][]byte{f.ca.Cert.Raw}}}))
-	transfer, shared := f.ledger.View().TransfersOf("old")[0], f.ledger.View().Version("old", 1).Shared
-	f.ledger.Must(t, &command.BindInstance{Key: "old", Version: 1, Node: transfer.Node, CKAID: transfer.CKAID, SPKI: shared.SPKI, KID: shared.KID, Driver: "soft"})
-	f.ledger.Must(t, &command.ActivateVersion{Key: "old", Version: 1})
+	get[wire.Operation](t, f.ask("admin", "POST", wire.PathIssuers, wire.CreateIssuer{Name: name, Owner: "pki", Reason: "test", NoCRL: true,
+		Sharing: &wire.Sharing{Nodes: []string{"n1"}, Object: "pkcs11:object=" + name, PublicKey: f.ca.Cert.RawSubjectPublicKeyInfo, Chain: [][]byte{f.ca.Cert.Raw}}}))
+	id := lifecycle.KeyID(name)
+	transfer, shared := f.ledger.View().TransfersOf(id)[0], f.ledger.View().Version(id, 1).Shared
+	f.ledger.Must(t, &command.BindInstance{Key: id, Version: 1, Node: transfer.Node, CKAID: transfer.CKAID, SPKI: shared.SPKI, KID: shared.KID, Driver: "soft"})
+	f.ledger.Must(t, &command.ActivateVersion{Key: id, Version: 1})
 	f.kid, f.crl = shared.KID, wire.ImportedCRL{SHA256: make([]byte, 32), ThisUpdate: wire.AsTime(f.clock.Now())}
 	return f
 }
@@ -67,15 +75,15 @@ func (f *importFixture) leaf(serial int64, key crypto.Signer, ttl time.Duration)
 
 func (f *importFixture) authorize(ders ...[]byte) reply {
 	batches := []wire.ImportBatch{wire.ImportBatch(command.NewImportBatch(ders))}
-	return f.ask("admin", "POST", wire.Path(wire.PathAuthorizeImport, "old"), wire.AuthorizeImport{Batches: batches})
+	return f.ask("admin", "POST", wire.Path(wire.PathAuthorizeImport, f.name), wire.AuthorizeImport{Batches: batches})
 }
 
 func (f *importFixture) uploadCRL(offset uint64, entries ...wire.CRLEntry) {
-	get[wire.Operation](f.tb, f.ask("admin", "POST", wire.Path(wire.PathImportCRL, "old"), wire.ImportCRL{CRL: f.crl, Offset: offset, Entries: entries}))
+	get[wire.Operation](f.tb, f.ask("admin", "POST", wire.Path(wire.PathImportCRL, f.name), wire.ImportCRL{CRL: f.crl, Offset: offset, Entries: entries}))
 }
 
 func (f *importFixture) upload(ders ...[]byte) reply {
-	return f.ask("admin", "POST", wire.Path(wire.PathImportCertificates, "old"), wire.ImportCertificates{CRLSHA256: f.crl.SHA256, Certificates: ders})
+	return f.ask("admin", "POST", wire.Path(wire.PathImportCertificates, f.name), wire.ImportCertificates{CRLSHA256: f.crl.SHA256, Certificates: ders})
 }
 
 func (f *importFixture) importAll(ders ...[]byte) wire.ImportCounts {
@@ -135,7 +143,7 @@ func TestImportRejectsOtherCertificates(t *testing.T) {
 	f := newImportFixture(t)
 	f.uploadCRL(0)
 	valid := f.leaf(2, pkitest.Key(t), time.Hour)
-	for _, other := range [][]byte{pkitest.Root(t, "Old CA").Issue(t, "a.test", nil).Cert.Raw, f.ca.Cert.Raw, {0x30, 0}} {
+	for _, other := range [][]byte{pkitest.Root(t, "old CA").Issue(t, "a.test", nil).Cert.Raw, f.ca.Cert.Raw, {0x30, 0}} {
 		get[wire.Operation](t, f.authorize(valid, other))
 		_ = refused(t, f.upload(valid, other), wire.Invalid)
 	}
@@ -166,6 +174,70 @@ func TestKeyCompromiseCoversImportedCertificates(t *testing.T) {
 	f.wantStatus("05", publish.Unknown)
 	if tally := f.ledger.View().CertTally(f.kid); tally.OnCRL != 2 || tally.Revoked != 2 {
 		t.Errorf("counts: %+v", tally)
+	}
+}
+
+// Anyone with an imported CA can sign certificates for the public key of another tenant.
+func TestOtherCACannotUseUpKeyCompromiseLimit(t *testing.T) {
+	f, key := newImportFixture(t), pkitest.Key(t)
+	other := importCA(t, f.pkiCluster, "other", pkitest.Key(t))
+	rawKID := func(f *importFixture) string {
+		raw, err := base64.RawURLEncoding.DecodeString(f.kid)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return string(raw)
+	}
+	if rawKID(f) < rawKID(other) { // the index of public keys lists the other CA first
+		f, other = other, f
+	}
+	for batch := range int64(4) {
+		var ders [][]byte
+		for i := range int64(command.MaxImportBatchItems) {
+			ders = append(ders, other.leaf(1000*(batch+1)+i, key, time.Hour))
+		}
+		other.importAll(ders...)
+	}
+	f.importAll(f.leaf(2, key, time.Hour), f.leaf(3, key, time.Hour))
+	if got := f.revokeSerial("02", lifecycle.KeyCompromise).Revoked[0].AlsoRevoked; !slices.Contains(got, "03") {
+		t.Errorf("the %d certificates that were also revoked do not include 03", len(got))
+	}
+	f.wantStatus("03", publish.Revoked)
+}
+
+// A restored backup can predate the import of a CA, so that its revocations cannot be reapplied. The
+// old CA's CRL does not list those that were made in the cluster.
+func TestImportSkipsCertificatesRevokedBeforeRestore(t *testing.T) {
+	c, caKey := newPKICluster(t), pkitest.Key(t)
+	c.ledger.Must(t, &command.RaiseFormat{Format: command.Format5})
+	c.ledger.Must(t, &command.BeginEpoch{Epoch: 2, Incarnation: "0011223344556677"})
+	spki, err := x509.MarshalPKIXPublicKey(caKey.Public())
+	if err != nil {
+		t.Fatal(err)
+	}
+	kid, err := publish.Thumbprint(spki)
+	if err != nil {
+		t.Fatal(err)
+	}
+	lost := func(serial lifecycle.RawSerial, reason lifecycle.Reason) lifecycle.Withdrawal {
+		return lifecycle.Withdrawal{Kind: lifecycle.CertificateRevoked, Key: "old", At: instantOf(c.clock.Now()), Reason: reason,
+			Certificate: &lifecycle.WithdrawnCertificate{ID: lifecycle.UntrackedID{KID: kid, Serial: serial}}}
+	}
+	c.ledger.Must(t, &command.ReapplyWithdrawals{Records: []lifecycle.Withdrawal{lost("02", lifecycle.Superseded), lost("03", lifecycle.CertificateHold)}})
+
+	f, key := importCA(t, c, "old", caKey), pkitest.Key(t)
+	batch := [][]byte{f.leaf(2, key, time.Hour), f.leaf(3, key, time.Hour), f.leaf(4, key, time.Hour)}
+	if got := f.importAll(batch...); got != (wire.ImportCounts{Imported: 1, RevocationLost: 2}) {
+		t.Errorf("first upload: %+v", got)
+	}
+	f.wantStatus("02", publish.Unknown)
+	f.wantStatus("03", publish.Unknown)
+	f.wantStatus("04", publish.Good)
+
+	get[wire.Operation](t, f.ask("admin", "POST", wire.PathRevokeCertificates,
+		wire.RevokeCertificates{Certificates: []string{pemOf(batch[0]), pemOf(batch[1])}, Reason: lifecycle.CertificateHold}))
+	if got := *get[wire.Operation](t, f.upload(batch...)).Import; got != (wire.ImportCounts{Imported: 1, AlreadyKnown: 1, RevocationLost: 1}) {
+		t.Errorf("a hold must replace only the lost hold: %+v", got)
 	}
 }
 

@@ -31,4 +31,5 @@ type ImportCounts struct {
 	AlreadyKnown   int `json:"already_known"`
 	Expired        int `json:"expired"`
 	KeyCompromised int `json:"key_compromised"` // skipped, because the cluster blocks their public keys
+	RevocationLost int `json:"revocation_lost"` // skipped, because a restore could not reapply their revocations
 }

@@ -215,6 +215,7 @@ func (im *certImport) upload() error {
 			total.AlreadyKnown += n.AlreadyKnown
 			total.Expired += n.Expired
 			total.KeyCompromised += n.KeyCompromised
+			total.RevocationLost += n.RevocationLost
 		}
 		done += len(batch)
 		const batchesPerNote = 20
@@ -238,7 +239,8 @@ func (r *importResult) view() output.View {
 	for _, skipped := range []struct {
 		why string
 		n   int
-	}{{"already known", r.AlreadyKnown}, {"expired", r.Expired}, {"key compromised", r.KeyCompromised}, {"other CA", r.OtherCAs}} {
+	}{{"already known", r.AlreadyKnown}, {"expired", r.Expired}, {"key compromised", r.KeyCompromised},
+		{"revoked before a restore", r.RevocationLost}, {"other CA", r.OtherCAs}} {
 		if skipped.n > 0 {
 			v.AddField("skipped, "+skipped.why, strconv.Itoa(skipped.n))
 		}
