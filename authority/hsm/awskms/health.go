@@ -81,13 +81,19 @@ func (s *Store) checkHealth(ctx context.Context) {
 }
 
 // checkSignPermission returns hsm.ErrDenied if the node may sign with none of several keys. It
-// uses dry runs, which sign nothing.
+// uses dry runs, which sign nothing. The node's own keys come first, because the cache also has
+// every key whose adoption has failed.
 func (s *Store) checkSignPermission(ctx context.Context) error {
 	var requests []*kms.SignInput
 	s.mu.Lock()
-	for _, c := range s.keys { // in random order
-		if alg, ok := c.key.algorithm(); ok && len(requests) < maxDryRuns {
-			requests = append(requests, signInput(c.key, alg, hsm.Digest(alg, []byte(probeDomain))))
+	for _, own := range []bool{true, false} {
+		for name, c := range s.keys { // in random order
+			if len(requests) == maxDryRuns || (name != c.key.arn) != own {
+				continue
+			}
+			if alg, ok := c.key.algorithm(); ok {
+				requests = append(requests, signInput(c.key, alg, hsm.Digest(alg, []byte(probeDomain))))
+			}
 		}
 	}
 	s.mu.Unlock()

@@ -133,6 +133,27 @@ func TestDeniedSigning(t *testing.T) {
 	hsmtest.SignAndVerify(t, s, allowed, "m")
 }
 
+// Keys stay in the cache after their adoption has failed, and any tenant's admin can start one.
+func TestDeniedAdoptionsDoNotFailTheStore(t *testing.T) {
+	f := newFakeKMS(t)
+	s := f.start()
+	if err := s.Close(); err != nil { // stops the background checks
+		t.Fatal(err)
+	}
+	s.closed = t.Context()
+	generate(t, s)
+	var faults []fault
+	for range 4 * maxDryRuns {
+		ref := f.createExternal(func(*fakeKey) {})
+		faults = append(faults, fault{operation: "Sign", arn: string(ref.Locator), code: codeAccessDenied})
+		f.fail(faults...)
+		wantError(t, "Sign", sign(t, s, ref), hsm.ErrDenied)
+		if s.checkHealth(t.Context()); !s.Health().OK {
+			t.Fatalf("after %d denied adoptions: Health = %+v", len(faults), s.Health())
+		}
+	}
+}
+
 func TestGenerateWithEventualConsistency(t *testing.T) {
 	f := newFakeKMS(t)
 	f.change(func() { f.delay = time.Minute })
