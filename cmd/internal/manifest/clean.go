@@ -30,7 +30,7 @@ func (d *decoder) cleanSettings(e *entry[lifecycle.Settings]) {
 	s := &e.spec
 	cleanWord(d, e.at.with("signed_changes"), &s.SignedChanges, lifecycle.SignaturesOptional, lifecycle.SignaturesRequired)
 	cleanWord(d, e.at.with("timing"), &s.Timing, lifecycle.TimingLocal, lifecycle.TimingWAN)
-	if b := s.Backup; b != nil && b.Every == 0 && b.Keep == 0 && len(b.Recipients) == 0 {
+	if b := s.Backup; b != nil && !e.set["backup.every"] && !e.set["backup.keep"] && len(b.Recipients) == 0 {
 		s.Backup = nil
 	}
 }

@@ -199,8 +199,29 @@ func (m Metadata) request(comment string) *wire.SetPolicy {
 	return &wire.SetPolicy{Policy: m.Policy, Owner: m.Owner, BusinessReason: m.Reason, Labels: m.Labels, Comment: comment}
 }
 
-// updateMetadata returns nil if nothing changes.
+// updateMetadata returns the first of its changes, or nil if nothing changes.
+//
+// A key's approval rules must wait for the cluster's first rules, which come after the principals and
+// may make the change a proposal. The rest of the policy does not wait, because a new signer could
+// use the key under its old policy in the meantime.
 func (p *planner) updateMetadata(table Table, name string, have Key, want Metadata) *Change {
+	if len(want.Policy.Approvals) == 0 || len(p.state.settings.Approvals) > 0 || len(p.settings.Approvals) == 0 {
+		return p.setMetadata(table, name, have, want)
+	}
+	rest, before := want, p.count
+	rest.Policy.Approvals = have.Policy.Approvals
+	first := p.setMetadata(table, name, have, rest)
+	if p.count > before {
+		return first
+	}
+	have.Metadata = rest
+	rules := p.setMetadata(table, name, have, want)
+	rules.follows(first)
+	return cmp.Or(first, rules)
+}
+
+// setMetadata plans one request. It returns nil if nothing changes.
+func (p *planner) setMetadata(table Table, name string, have Key, want Metadata) *Change {
 	fields := diff(have.Metadata, &want)
 	if len(fields) == 0 {
 		if len(want.Policy.Approvals) > 0 && len(p.settings.Approvals) == 0 {

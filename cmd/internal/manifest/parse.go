@@ -3,6 +3,7 @@ package manifest
 import (
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"math"
 	"path/filepath"
@@ -150,7 +151,7 @@ func (f *File) parseYAML(text string) (tree map[string]any, err error) {
 	if err := d.Decode(&tree); err != nil {
 		return nil, fmt.Errorf("%s: %w", f.name, err)
 	}
-	if d.Decode(new(yaml.Node)) == nil {
+	if err := d.Decode(new(yaml.Node)); !errors.Is(err, io.EOF) {
 		return nil, fmt.Errorf("%s contains more than one YAML document", f.name)
 	}
 	return tree, nil
@@ -213,6 +214,9 @@ func (d *decoder) decodeStruct(at path, raw any, into reflect.Value, prefix stri
 		case zeroWords[name] != "" && strings.EqualFold(text, zeroWords[name]):
 		case v.Kind() == reflect.Struct:
 			d.decodeStruct(at.with(name), table[name], v, prefix+name+".", set)
+		case v.Type() == reflect.TypeFor[*lifecycle.Backup]():
+			v.Set(reflect.ValueOf(new(lifecycle.Backup)))
+			d.decodeStruct(at.with(name), table[name], v.Elem(), prefix+name+".", set)
 		default:
 			d.decode(at.with(name), table[name], v)
 		}

@@ -74,6 +74,14 @@ func TestParseErrors(t *testing.T) {
 	}
 }
 
+func TestParseRejectsSecondYAMLDocument(t *testing.T) {
+	for _, second := range []string{"keys: {}", "keys: [", "\tkeys: {}"} {
+		if _, err := Parse("f.yaml", []byte("principals: {}\n---\n"+second+"\n"), readTestFile); err == nil {
+			t.Errorf("the second document %q was ignored", second)
+		}
+	}
+}
+
 func TestParseIgnoresSyntaxInStringsAndComments(t *testing.T) {
 	noise := strings.Repeat("[{a.", 100) + "="
 	mustParse(t, "# it's "+noise+"\n[keys.a] # "+noise+"\nowner = \"\\\""+noise+"\"\nreason = '''\n'"+noise+"''''\npolicy.audiences = ['"+noise+"']")

@@ -122,6 +122,7 @@ func TestPlan(t *testing.T) {
 	viaToken := func(s *State) { s.Caller.TokenID = "t" }
 	withRules := fmt.Sprintf(rules, "dana")
 	const keyRule = `policy.approvals = [{ verb = "key.resume", needs = 1, approvers = ["dana"] }]`
+	const backup = "settings.backup = { keep = '300d', recipients = ['age1a'] }"
 	for _, tt := range []struct {
 		name, file string
 		existing   string // in addition to cluster
@@ -150,6 +151,13 @@ func TestPlan(t *testing.T) {
 		{name: "shorter paths", file: "issuers.corp.path_len = 0\nissuers.top.path_len = 1", want: "update issuers.corp path_len; update issuers.top path_len"},
 		{name: "new rules last", file: fmt.Sprintf(rules, "dana") + "settings.lease = '5s'\nkeys.a-key." + keyRule + "\nprincipals.ops.roles = ['operator']",
 			want: "update settings lease; create principals.ops; update settings approvals; update keys.a-key policy.approvals"},
+		{name: "first rules do not delay a policy", file: withRules + "principals.bot.roles = ['signer']\nkeys.a-key.policy.allowed_callers = ['admin']\nkeys.a-key." + keyRule,
+			want: "update keys.a-key policy.allowed_callers; update principals.bot roles; update settings approvals; update keys.a-key policy.approvals"},
+		{name: "first rules do not delay a new issuer's policy", file: withRules + "issuers.c = { root = true, policy.allowed_callers = ['admin'], " + keyRule + ", " + owned + " }",
+			want: "create issuers.c; update issuers.c policy.allowed_callers; update settings approvals; update issuers.c policy.approvals"},
+		{name: "omitted backup fields", existing: backup, file: "settings.backup.recipients = ['age1a']"},
+		{name: "omitted backup recipients", existing: backup, file: "settings.backup.keep = 'default'", want: "update settings backup"},
+		{name: "no backups", existing: backup, file: "settings.backup = {}", want: "update settings backup"},
 		{name: "replace an approver", existing: withRules, file: fmt.Sprintf(rules, "erin") + "principals.dana.roles = []\nprincipals.erin = { roles = ['approver'], ssh_keys = ['" + sshKey(3) + "'] }",
 			want: "create principals.erin; update settings approvals; update principals.dana roles"},
 		{name: "move a certificate", file: "principals.bot.certs = []\nprincipals.a.certs = ['" + botCert + "']", want: "update principals.bot certs; create principals.a"},
@@ -262,6 +270,23 @@ func TestExportedFileDetectsAddedValues(t *testing.T) {
 	s.principals["tenant"] = Principal{Kind: lifecycle.Person, Roles: []string{"admin:a-*"}, SSHKeys: []string{sshKey(3)}}
 	if got, want := summarize(mustPlan(t, exported, s)), "update principals.tenant ssh_keys; update settings break_glass"; got != want {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestBackupFields(t *testing.T) {
+	const day = 24 * 60 * 60 * 1000
+	s := stateOf(t, cluster+"settings.backup.recipients = ['age1a']", "admin")
+	exported := Export(s).TOML()
+	s.settings.Backup = &lifecycle.Backup{Keep: 300 * day, Recipients: []string{"age1a"}}
+	for file, want := range map[string]string{
+		exported:                                 `{ every = "default", keep = "default", recipients = ["age1a"] }`,
+		"settings.backup.recipients = ['age1b']": `{ every = "default", keep = "300d", recipients = ["age1b"] }`,
+		"settings.backup.keep = 'default'":       `{ every = "default", keep = "default", recipients = ["age1a"] }`,
+		"settings.backup.recipients = []":        "{}",
+	} {
+		if changes := mustPlan(t, file, s).Changes; len(changes) != 1 || inline(changes[0].Fields[0].New) != want {
+			t.Errorf("%.60q: got %+v, want backup = %s", file, changes, want)
+		}
 	}
 }
 

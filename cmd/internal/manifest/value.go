@@ -19,6 +19,8 @@ import (
 var zeroWords = map[string]string{
 	"lease":                 "default",
 	"request_age":           "default",
+	"every":                 "default",
+	"keep":                  "default",
 	"timing":                lifecycle.TimingLocal,
 	"signed_changes":        string(lifecycle.SignaturesOptional),
 	"audit_retention":       "forever",
@@ -60,8 +62,8 @@ func tagsOf(t reflect.Type) (tags []fieldTag) {
 	if cached, ok := tagCache.Load(t); ok {
 		return cached.([]fieldTag)
 	}
-	// A file changes only the settings and policy fields that it lists, so an export lists all.
-	complete := t == reflect.TypeFor[lifecycle.Settings]() || t == reflect.TypeFor[lifecycle.Policy]()
+	// A file changes only the settings, backup and policy fields that it lists, so an export lists all.
+	complete := t == reflect.TypeFor[lifecycle.Settings]() || t == reflect.TypeFor[lifecycle.Backup]() || t == reflect.TypeFor[lifecycle.Policy]()
 	for _, f := range reflect.VisibleFields(t) {
 		if name, options, _ := strings.Cut(f.Tag.Get("json"), ","); name != "" {
 			tags = append(tags, fieldTag{name, f.Index, options == "omitempty" && !complete})
@@ -213,6 +215,10 @@ func overlay(dst, src reflect.Value, prefix string, set map[string]bool) {
 		case !set[prefix+f.name]:
 		case f.value.Kind() == reflect.Struct:
 			overlay(f.value, from[i].value, prefix+f.name+".", set)
+		case f.value.Type() == reflect.TypeFor[*lifecycle.Backup]() && !f.value.IsNil() && !from[i].value.IsNil():
+			merged := *f.value.Interface().(*lifecycle.Backup) // dst shares it with the cluster's state
+			f.value.Set(reflect.ValueOf(&merged))
+			overlay(f.value.Elem(), from[i].value.Elem(), prefix+f.name+".", set)
 		default:
 			f.value.Set(from[i].value)
 		}
