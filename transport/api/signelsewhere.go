@@ -35,7 +35,9 @@ func (c *call) signElsewhere(refusal error) error {
 	if len(signers) == 0 {
 		return refusal
 	}
-	if token, _ := bearer(c.r); c.ForwardTransport != nil && (token != "" || c.route.kind == open) {
+	// Some renewals need an identity although their route is open.
+	anonymous := c.route.kind == open && c.caller.Principal == ""
+	if token, _ := bearer(c.r); c.ForwardTransport != nil && (token != "" || anonymous) {
 		_, age := v.Cluster().Settings.SigningTerms()
 		if c.relayToAny(signers, time.Duration(age)*time.Millisecond) {
 			return nil

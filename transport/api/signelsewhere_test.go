@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -72,6 +73,23 @@ func TestSignAtOwnAddressIsNotRelayed(t *testing.T) {
 	}
 }
 
+// The renewal route is open, but renewing an untracked certificate authenticates the caller.
+func TestRenewalWithClientCertificateIsNotRelayed(t *testing.T) {
+	_, replacement := signerAndReplacement(t)
+	for principal, wantRelayed := range map[string]bool{"": true, "signer": false} {
+		c := &call{API: replacement.api, w: deadlineRecorder{httptest.NewRecorder()}, r: httptest.NewRequest("GET", wire.PathLive, nil), route: &route{kind: open},
+			signsWith: keyChoice{unknown: true}, caller: authority.Caller{Principal: principal}}
+		err := c.signElsewhere(wire.Errorf(wire.InstanceNotHere, "no key pair"))
+		if c.streamed != wantRelayed || (err == nil) != wantRelayed || (c.w.Header().Get(wire.HeaderSigners) == "") != wantRelayed {
+			t.Errorf("principal %q: relayed = %t, err = %v, header = %v", principal, c.streamed, err, c.w.Header())
+		}
+	}
+}
+
+type deadlineRecorder struct{ *httptest.ResponseRecorder }
+
+func (deadlineRecorder) SetWriteDeadline(time.Time) error { return nil }
+
 func TestLateRelayedSignatureIsDropped(t *testing.T) {
 	_, replacement := signerAndReplacement(t)
 	c := &call{API: replacement.api, w: httptest.NewRecorder(), r: httptest.NewRequest("POST", signCIPath, nil)}
@@ -129,4 +147,25 @@ func TestTunnel(t *testing.T) {
 		replacement.api.tunnels <- struct{}{}
 	}
 	_ = refused(t, replacement.ask("nobody", "GET", path, nil, upgrade...), wire.Busy)
+}
+
+// A member chooses its own address, so that address may lead to any service.
+func TestTunnelRequiresNodeAtAddress(t *testing.T) {
+	_, replacement := signerAndReplacement(t)
+	service := httptest.NewServer(http.NotFoundHandler())
+	defer service.Close()
+	replacement.advertise("n1", service.Listener.Addr().String())
+
+	req, err := http.NewRequestWithContext(t.Context(), "GET", replacement.server.URL+wire.PathTunnel+"?to="+service.Listener.Addr().String(), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	req.Header = http.Header{"Connection": {"Upgrade"}, "Upgrade": {wire.TunnelProtocol}, "Authorization": {"Bearer " + secrets["nobody"]}}
+	resp, err := replacement.client().Do(req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := resp.Body.Close(); err != nil || resp.StatusCode != wire.Errorf(wire.Busy, "").HTTPStatus() {
+		t.Errorf("got %s, %v", resp.Status, err)
+	}
 }

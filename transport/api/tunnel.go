@@ -2,10 +2,13 @@ package api
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"slices"
 	"strings"
 	"sync"
@@ -41,8 +44,9 @@ func (c *call) tunnel() (any, error) {
 	default:
 		return nil, wire.Errorf(wire.Busy, "this node has too many open tunnels").WithHint("retry in a moment, or connect to %s directly", to)
 	}
-	member, err := (&net.Dialer{Timeout: tunnelDialTimeout}).DialContext(c.r.Context(), "tcp", to)
+	member, err := c.dialMember(to)
 	if err != nil {
+		c.Logger.Debug("open a tunnel", "to", to, "err", err)
 		return nil, wire.Errorf(wire.Busy, "cannot connect to %s from %s", to, c.Node).WithHint("chancery status")
 	}
 	defer member.Close()
@@ -73,6 +77,30 @@ func (c *call) tunnel() (any, error) {
 	_, _ = member.Close(), caller.Close() // unblocks the copies
 	copying.Wait()
 	return nil, nil //nolint:nilnil // the response is written
+}
+
+// dialMember connects to addr after checking that a node listens there. Each member chooses its own
+// address, so a compromised one could otherwise open a tunnel to any service that this node can reach.
+func (c *call) dialMember(addr string) (net.Conn, error) {
+	if c.ForwardTransport == nil {
+		return nil, errors.New("this node cannot verify other nodes")
+	}
+	ctx, cancel := context.WithTimeout(c.r.Context(), tunnelDialTimeout)
+	defer cancel()
+	var verified string // an IP address, because a second DNS lookup could return another one
+	trace := &httptrace.ClientTrace{GotConn: func(i httptrace.GotConnInfo) { verified = i.Conn.RemoteAddr().String() }}
+	req, err := http.NewRequestWithContext(httptrace.WithClientTrace(ctx, trace), http.MethodHead, "https://"+addr+wire.PathLive, nil)
+	if err != nil {
+		return nil, err
+	}
+	resp, err := c.ForwardTransport.RoundTrip(req)
+	if err != nil {
+		return nil, err
+	}
+	if err := resp.Body.Close(); err != nil {
+		return nil, err
+	}
+	return new(net.Dialer).DialContext(ctx, "tcp", verified)
 }
 
 // stallWriter fails if the peer stops reading.
