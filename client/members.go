@@ -23,6 +23,7 @@ const (
 	refreshBackoff  = 10 * time.Second // after a failed one, for the same digest
 	closeTimeout    = 2 * time.Second  // how long Close waits for a refresh
 	followInterval  = 15 * time.Second
+	verifyInterval  = 5 * time.Minute // FollowMembers fetches the list even if no node reports a change
 	maxMemberBytes  = 8 << 20
 )
 
@@ -75,9 +76,14 @@ func (c *Client) RefreshMembers(ctx context.Context) error {
 // Config.AllNodes. Run it in a goroutine if the client can be idle while all nodes get new addresses.
 func (c *Client) FollowMembers(ctx context.Context) {
 	c.allNodes.Store(true)
-	for c.view.Load().learns() && ctx.Err() == nil {
-		if !slices.ContainsFunc(c.Addrs(), func(base string) bool { return c.probe(ctx, base) }) && ctx.Err() == nil {
+	for began := time.Now(); c.view.Load().learns() && ctx.Err() == nil; {
+		responds := slices.ContainsFunc(c.Addrs(), func(base string) bool { return c.probe(ctx, base) })
+		switch {
+		case ctx.Err() != nil:
+		case !responds:
 			c.startRefresh("", "", refreshInterval)
+		case time.Since(began) >= verifyInterval: // a compromised node does not report its own removal
+			c.startRefresh("", "", verifyInterval)
 		}
 		_ = wait(ctx, followInterval) // the loop checks ctx
 	}

@@ -306,6 +306,30 @@ func TestFollowMembersWhileIdle(t *testing.T) {
 	})
 }
 
+func TestFollowMembersLeavesNodeThatHidesItsRemoval(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster, nodes, cfg := threeNodes(t)
+		var digest string // n1 keeps reporting the list that contains it
+		leaf := nodes[0].issue(&x509.Certificate{URIs: []*url.URL{{Scheme: "chancery", Host: "test", Path: "/node/n1"}}})
+		n1 := quietTLS(t, &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{leaf.Raw}, PrivateKey: nodes[0].key}}}, func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set(wire.HeaderMembers, digest)
+		})
+		nodes[0].addr = hostOf(n1.URL)
+		digest = listOf(nodes...).Digest()
+		cfg.Addrs = []string{nodes[0].addr, nodes[1].addr}
+		c := newClient(t, cfg)
+		if err := c.RefreshMembers(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		go c.FollowMembers(t.Context())
+		cluster.set(nodes[1:]...)
+		<-time.After(6 * time.Minute) // on the fake clock
+		if slices.ContainsFunc(c.NodeCAs(), nodes[0].ca.Equal) {
+			t.Error("the client still trusts the removed node")
+		}
+	})
+}
+
 func TestSignFollowsSignersHeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		signer := quietTLS(t, nil, func(w http.ResponseWriter, _ *http.Request) { answer(w, 1, 1, wire.Signature{Node: "n1"}) })
