@@ -48,7 +48,8 @@ func (d *Dir) BeginAttempt(a Attempt) error {
 	return d.write(attemptFile, []byte(a+"\n"))
 }
 
-// DiscardAttempt makes the directory blank again if it has an unfinished attempt.
+// DiscardAttempt removes the files of an unfinished attempt. It keeps the software key store: no
+// attempt writes there, so an admin has put those keys back.
 func (d *Dir) DiscardAttempt() error {
 	if last, err := UnfinishedAttempt(d.root); err != nil || last == "" {
 		return err
@@ -58,6 +59,10 @@ func (d *Dir) DiscardAttempt() error {
 		switch {
 		case err != nil:
 			return err
+		case d.path(name) == d.Keys():
+			if e.IsDir() {
+				return fs.SkipDir
+			}
 		case e.IsDir():
 			dirs = append(dirs, d.path(name))
 		case name != attemptFile && !slices.Contains(unmeaning, name):

@@ -60,3 +60,27 @@ func TestAttempt(t *testing.T) {
 	}
 	wantFiles("a finished attempt", true)
 }
+
+// An admin may put a key store back while a failed attempt is still recorded.
+func TestDiscardAttemptKeepsKeyPairs(t *testing.T) {
+	d, err := Open(t.TempDir(), Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	identity, pair := d.path("identity", "node.key"), d.path("keys", "000102030405060708090a0b0c0d0e0f.key")
+	if err := errors.Join(d.BeginAttempt("a"), os.MkdirAll(d.Keys(), DirMode), os.WriteFile(identity, nil, FileMode), os.WriteFile(pair, nil, FileMode)); err != nil {
+		t.Fatal(err)
+	}
+	if err := d.BeginAttempt("b"); !errors.Is(err, ErrNotBlank) {
+		t.Errorf("got %v, want ErrNotBlank", err)
+	}
+	if _, err := os.Stat(pair); err != nil {
+		t.Errorf("the key pair was discarded: %v", err)
+	}
+	if _, err := os.Stat(identity); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("the attempt's identity was kept: %v", err)
+	}
+	if err := d.Close(); err != nil {
+		t.Error(err)
+	}
+}
