@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -56,7 +57,7 @@ func (b *browserCert) forClient(hello *tls.ClientHelloInfo) (*tls.Config, error)
 			b.log.Warn("the certificate for browsers stays as it is", "err", err)
 		}
 	}
-	if hello.ServerName == "" || b.config.Certificates[0].Leaf.VerifyHostname(hello.ServerName) != nil {
+	if hello.ServerName == "" || slices.Contains(hello.SupportedProtos, relayProtocol) || b.config.Certificates[0].Leaf.VerifyHostname(hello.ServerName) != nil {
 		return nil, nil //nolint:nilnil // as crypto/tls wants it
 	}
 	return b.config, nil

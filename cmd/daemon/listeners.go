@@ -39,7 +39,7 @@ func (d *Daemon) startListeners(ctx context.Context) error {
 			return d.api.Session(ctx, remote, token, index)
 		}, time.Now)
 	}
-	peers := &http.Transport{TLSClientConfig: d.relayTLS(), MaxIdleConnsPerHost: 64, IdleConnTimeout: 50 * time.Second, ForceAttemptHTTP2: false}
+	peers := newRelayTransport(d.relayTLS())
 	d.traffic = &trafficCheck{self: d.node.NodeID(), view: d.node.View, peers: peers}
 	d.api = api.New(api.Config{Pages: pages, Node: d.config.NodeName, Version: d.version, Service: d.service, Signer: d.signer, Issuing: d.issuing, ACME: d.acme, Consumers: d.consumers, Sets: d.sets, Logger: d.log, Metrics: d.metrics, Ready: d.readyFor,
 		ForwardTransport: peers,

@@ -1,0 +1,26 @@
+package daemon
+
+import (
+	"crypto/tls"
+	"net"
+	"net/http"
+	"time"
+)
+
+const (
+	// relayProtocol is offered in ALPN and never selected. It asks for the node's own certificate,
+	// even if tls.browser_cert is valid for the node's host name.
+	relayProtocol = "chancery-relay"
+	// relayConnectTimeout is needed because net/http continues to connect after a request is canceled.
+	relayConnectTimeout = 10 * time.Second
+)
+
+// newRelayTransport returns the transport for requests to the API ports of other nodes.
+func newRelayTransport(c *tls.Config) *http.Transport {
+	c = c.Clone()
+	c.NextProtos = []string{"http/1.1", relayProtocol}
+	return &http.Transport{
+		TLSClientConfig: c, DialContext: (&net.Dialer{Timeout: relayConnectTimeout}).DialContext, TLSHandshakeTimeout: relayConnectTimeout,
+		MaxIdleConnsPerHost: 64, IdleConnTimeout: 50 * time.Second,
+	}
+}
