@@ -51,6 +51,17 @@ func WithRequestID(id string) Option { return func(c *call) { c.requestID = id }
 // Plan changes nothing and returns what would happen.
 func Plan() Option { return func(c *call) { c.query.Set(wire.QueryPlan, "true") } }
 
+// Signed makes the client sign a change even if the cluster does not require it. With Plan, it checks
+// that the cluster accepts the caller's signing key.
+func Signed() Option {
+	return func(c *call) {
+		c.header.Set(wire.HeaderSignature, wire.SignatureOffer)
+		if c.requestID == "" { // the signature covers it, and a plan has none otherwise
+			c.requestID = NewRequestID()
+		}
+	}
+}
+
 // Wait lets the server hold the request until the operation has reached a level, but not
 // longer than within. The answer says which level was reached.
 func Wait(level string, within time.Duration) Option {

@@ -11,8 +11,16 @@ const clusterAdmin = string(lifecycle.Admin) + ":*"
 
 // checkCaller rejects a plan after which the caller could not undo it.
 func (p *planner) checkCaller() {
+	if p.ReadOnly {
+		return
+	}
 	// Callers who cannot read principals cannot change principals, providers or settings either.
-	if p.ReadOnly || !p.state.seesCluster() {
+	// They do not know their registered keys, so the cluster checks one signature for them.
+	if !p.state.seesCluster() {
+		i := slices.IndexFunc(p.plan.Changes, func(c *Change) bool { return c.Status == Planned && !c.narrows && !c.dependent })
+		if i >= 0 {
+			p.plan.Changes[i].signDryRun = p.state.settings.RequiresSignatures()
+		}
 		return
 	}
 	me := p.state.Caller
@@ -51,7 +59,7 @@ func (p *planner) checkCaller() {
 
 // stillAccepts reports whether a provider certainly accepts the JWTs that it accepted before.
 func stillAccepts(have, want IDP) bool {
-	if have.Issuer != want.Issuer || have.Audience != want.Audience {
+	if have.Issuer != want.Issuer || have.Audience != want.Audience || have.CA != want.CA {
 		return false
 	}
 	old, oldErr := parseJWKS(have.JWKS)

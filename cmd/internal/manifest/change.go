@@ -53,9 +53,10 @@ type Change struct {
 	// External is set for the creation of an issuer that cannot sign until it has a certificate.
 	External bool `json:"-"`
 
-	after     []*Change // changes that must be applied first
-	dependent bool      // the cluster would reject it until those in after are applied
-	narrows   bool      // it only removes access, which needs no signature
+	after      []*Change // changes that must be applied first
+	dependent  bool      // the cluster would reject it until those in after are applied
+	narrows    bool      // it only removes access, which needs no signature
+	signDryRun bool      // its dry run checks the caller's signing key
 
 	// before is the object as the plan saw it. reload reads it again, with its revision if the API
 	// accepts one as a precondition. Both are nil if the request fails for an existing object.
@@ -116,6 +117,9 @@ func (c *Change) Blocker() *Change {
 func (c *Change) DryRun(ctx context.Context, conn *client.Client, opts ...client.Option) (*wire.Operation, error) {
 	if c.dependent || c.Status != Planned {
 		return nil, nil
+	}
+	if c.signDryRun {
+		opts = append(opts, client.Signed())
 	}
 	// An earlier change of the same object may not have been applied yet, so before is not compared.
 	return c.request(ctx, conn, "", len(c.after) == 0, append(opts, client.Plan()))

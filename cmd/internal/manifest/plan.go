@@ -80,6 +80,9 @@ func NewPlan(f *File, s *State, opts Options) (*Plan, error) {
 		p.Prune = false
 		p.plan.Warnf("--prune removes nothing, because profiles, identity providers and principals belong to the whole cluster and %s cannot manage them", s.Caller.Principal)
 	}
+	if s.recovering {
+		p.plan.Warnf("the cluster was recovered, and new keys cannot sign until an admin runs chancery cluster confirm-recovery")
+	}
 
 	p.planSettings()
 	p.planIDPs()

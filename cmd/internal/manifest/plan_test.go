@@ -202,6 +202,12 @@ func TestPlan(t *testing.T) {
 		{name: "own certificate", file: "principals.admin.certs = []", err: "would lose the certificate"},
 		{name: "own credentials", edit: viaToken, file: "principals.admin = { certs = [], ssh_keys = [] }", err: "every SSH key and certificate"},
 		{name: "own provider", edit: viaIDP, file: "idps.ci.audience = 'other'", err: "would lose the identity provider"},
+		{name: "own provider's CA", file: "idps.ci.ca = ''", err: "would lose the identity provider", edit: func(s *State) {
+			viaIDP(s)
+			provider := s.idps["ci"]
+			provider.CA = "a private CA"
+			s.idps["ci"] = provider
+		}},
 		{name: "own provider pruned", edit: viaIDP, file: "[principals.admin]", opts: Options{Prune: true}, err: "would lose the identity provider"},
 		{name: "own rule", edit: viaIDP, file: "principals.admin.jwts = ['ci sub=other']", err: "a rule that may authenticate"},
 		{name: "own signing key", file: "settings.signed_changes = 'required'\nprincipals.admin.ssh_keys = []", opts: Options{SigningKey: signingKey(2)}, err: "would lose the key that signs"},
@@ -239,6 +245,14 @@ func mustPlan(t *testing.T, text string, s *State) *Plan {
 		t.Fatal(err)
 	}
 	return plan
+}
+
+func TestPlanWarnsOfUnconfirmedRecovery(t *testing.T) {
+	s := stateOf(t, cluster, "admin")
+	s.recovering = true
+	if plan := mustPlan(t, "[settings]", s); !strings.Contains(fmt.Sprint(plan.Warnings), "confirm-recovery") {
+		t.Errorf("got the warnings %q", plan.Warnings)
+	}
 }
 
 func TestNewRootAvoidsUnreachableNode(t *testing.T) {

@@ -27,6 +27,7 @@ type State struct {
 	issuers    map[string]issuerState
 	keys       map[string]keyState // includes the keys of issuers
 	signers    []wire.NodeStatus
+	recovering bool            // no key signs until an admin confirms the recovery
 	proposals  []wire.Proposal // the caller's own, open or approved
 }
 
@@ -176,6 +177,7 @@ func (s *State) readPKI(ctx context.Context, c *client.Client) error {
 	if err != nil {
 		return err
 	}
+	s.recovering = slices.ContainsFunc(status.Problems, func(p wire.Problem) bool { return p.Code == string(wire.RecoveryUnconfirmed) })
 	s.signers = slices.DeleteFunc(status.Nodes, func(n wire.NodeStatus) bool {
 		return n.Status == lifecycle.Removed || !slices.Contains(n.Roles, "signer")
 	})
