@@ -34,14 +34,20 @@ func Decide(self Status, responses []Response) (Step, error) {
 	if err := checkEach(others, checkResponded); err != nil {
 		return Step{}, err
 	}
+	first := self.Config.Peers[0]
 	if len(members) > 0 {
-		return Step{Invitation: members[0].Status.Invitation}, nil
+		// Only the first peer creates a cluster, so no other can lead the blank nodes into its own.
+		i := slices.IndexFunc(members, func(r Response) bool { return r.Peer == first })
+		if i < 0 {
+			return Step{}, fmt.Errorf("%w, but %s is not a member of it", ErrNeedsToken, first)
+		}
+		return Step{Invitation: members[i].Status.Invitation}, nil
 	}
 	names := map[string]Address{self.NodeName: self.Address}
 	if err := checkEach(others, func(r Response) error { return checkBlank(self.Config, r, names) }); err != nil {
 		return Step{}, err
 	}
-	if first := self.Config.Peers[0]; first != self.Address {
+	if first != self.Address {
 		return Step{}, fmt.Errorf("waiting for %s to create the cluster", first)
 	}
 	return Step{Create: true}, nil

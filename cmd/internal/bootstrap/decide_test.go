@@ -50,6 +50,7 @@ func TestDecide(t *testing.T) {
 		{name: "invited while a peer is silent", self: 1, edit: func(r []Response) { setMember(&r[0], "x", "token"); r[2].Err = errNoRoute }, err: "c:1 (no route)"},
 		{name: "lost volume", edit: func(r []Response) { setMember(&r[1], "x", ""); r[2].Err = errNoRoute }, err: ErrNeedsToken.Error()},
 		{name: "one member lies", edit: func(r []Response) { setMember(&r[1], "x", "token"); setMember(&r[2], "x", "") }, err: ErrNeedsToken.Error()},
+		{name: "invited by another peer than the first", self: 1, edit: func(r []Response) { setMember(&r[2], "x", "token") }, err: "a:1 is not a member"},
 		{name: "two clusters", edit: func(r []Response) { setMember(&r[1], "x", "token"); setMember(&r[2], "y", "token") }, err: "different clusters"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

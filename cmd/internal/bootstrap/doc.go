@@ -6,6 +6,7 @@
 // are derived from the shared secret, so the secret admits nobody once they are used or expired.
 //
 // Threat model: anybody can connect, so requests and responses carry an HMAC that is bound to the
-// TLS connection. A compromised member knows the secret and may lie. Nothing is therefore accepted
-// from one peer alone: every peer must respond, and all members must agree.
+// TLS connection. The first peer is trusted until the others have joined, because it writes the
+// first entries. After that, a compromised member still knows the secret and may lie. Every peer
+// must therefore respond, and all members must agree.
 package bootstrap
