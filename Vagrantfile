@@ -3,7 +3,7 @@
 #
 # A three-node cluster on Debian 12 machines, n1 to n3, each with systemd and a SoftHSM token.
 #
-#   make build package    build bin/chancery and the Debian package
+#   make build package    build the binary and the Debian package
 #   vagrant up            start the machines, and save the CLI context "vagrant"
 #   bin/chancery status
 #   vagrant destroy -f
