@@ -204,6 +204,9 @@ func (s *Service) planAndPropose(ctx context.Context, known *state.View, req Req
 			reads = append(reads, state.RefIDP(p))
 		}
 		at = s.Now()
+		if d, ok := body.(*command.ScheduleDestroy); ok && !d.Cancel { // the waiting period starts at the cluster's time, which can be later than the plan's
+			d.DestroyAt = max(d.DestroyAt, max(at, v.Clock()).Add(v.Key(d.Key).Policy.DestroyWait))
+		}
 		cmd := &command.Command{Body: body, Header: command.Header{At: at, Actor: req.Caller.Principal, Node: s.ledger.NodeID(),
 			RequestID: req.RequestID, RequestDigest: req.Digest[:], Reads: reads}}
 		if o, fence = state.Preview(v, cmd); o.Code == state.ApprovalRequired || o.Code == state.NotEnoughApprovers && req.BreakGlass != "" {
