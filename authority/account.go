@@ -16,6 +16,7 @@ import (
 	"github.com/chancery-project/chancery/authority/audit"
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -45,7 +46,9 @@ func (b *Binding) AccountIDs() []string {
 }
 
 // DefaultBindingTTL is how long a binding can be used if its creator names no time.
-const DefaultBindingTTL = lifecycle.Day
+const DefaultBindingTTL = compose.BindingTTL
+
+const bindingIDBytes = 8
 
 // Bind checks whether the caller may create a binding, and records the decision in the audit
 // journal. A binding is worth as much as a token of its principal, so it needs the same
@@ -59,7 +62,7 @@ func (s *Service) Bind(ctx context.Context, req Request, principal, issuer strin
 		return b, err
 	}
 	ttl = cmp.Or(ttl, DefaultBindingTTL)
-	b = Binding{ID: randomHex(8), Principal: principal, Issuer: lifecycle.KeyID(issuer), ExpiresAt: s.Now().Add(ttl)}
+	b = Binding{ID: randomHex(bindingIDBytes), Principal: principal, Issuer: lifecycle.KeyID(issuer), ExpiresAt: s.Now().Add(ttl)}
 	if uses < 0 || uses > MaxBindingUses {
 		return b, Refuse(state.Invalid, "", "a binding can have 1 to %d uses, not %d", MaxBindingUses, uses)
 	}
@@ -73,14 +76,23 @@ func (s *Service) Bind(ctx context.Context, req Request, principal, issuer strin
 	if err := checkBinding(fresh.View, &b); err != nil {
 		return b, err
 	}
+	var signedWith string
+	if fresh.Cluster().Settings.RequiresSignatures() {
+		key, err := verifyBindingSignature(fresh.View, req, &b)
+		if err != nil {
+			return b, err
+		}
+		signedWith = ", signed with " + key.Fingerprint()
+	}
+	// A binding has the limits of a token. This command is never proposed, so it needs no signature.
 	var hash [32]byte
 	rand.Read(hash[:]) // never fails: crypto/rand ends the process instead
-	o := state.DryRun(fresh.View, &command.Command{Body: &command.AddToken{ID: b.ID, Principal: principal, Hash: hash[:], ExpiresAt: b.ExpiresAt},
+	o, _ := state.Preview(fresh.View, &command.Command{Body: &command.AddToken{ID: b.ID, Principal: principal, Hash: hash[:], ExpiresAt: b.ExpiresAt},
 		Header: command.Header{At: s.Now(), Actor: req.Caller.Principal, Node: s.ledger.NodeID(), RequestID: req.RequestID, RequestDigest: req.Digest[:]}})
 	if err := o.Err(); err != nil {
 		return b, err
 	}
-	what := fmt.Sprintf("binding %s: %s of %s at %s, until %s", b.ID, accounts, principal, issuer, b.ExpiresAt)
+	what := fmt.Sprintf("binding %s: %s of %s at %s, until %s%s", b.ID, accounts, principal, issuer, b.ExpiresAt, signedWith)
 	if _, err := s.audit.Append(ctx, audit.Record{Kind: audit.Decision, Principal: req.Caller.Principal, Verb: string(access.TokenEdit), Key: issuer, RequestID: req.RequestID,
 		Remote: req.Caller.Remote, Allowed: true, Detail: what, Index: fresh.Position().Index}); err != nil {
 		return b, fmt.Errorf("%w: %w", ErrAudit, err)

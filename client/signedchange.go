@@ -85,7 +85,7 @@ func (c *Client) signChange(ctx context.Context, cl *call, refusal *wire.Error) 
 }
 
 func attach(cl *call, s *translate.Signable, sign func(statement []byte) ([]byte, error)) error {
-	statement, err := s.Change.Statement()
+	statement, err := s.Statement()
 	if err == nil {
 		s.Signature.Armored, err = sign(statement)
 	}

@@ -71,6 +71,15 @@ func (b *builder) newToken(principal, label string, expires lifecycle.Instant) *
 	return &command.AddToken{ID: id, Principal: principal, Hash: hash[:], Label: label, ExpiresAt: expires}
 }
 
+// bindAccount returns no command, because a binding has a statement of its own.
+func (b *builder) bindAccount() command.Body {
+	in := request[wire.BindAccount](b)
+	b.require(command.Kind(b.inputs.Kind) == command.KindAddToken)
+	b.out.binding = &compose.Binding{Principal: in.Principal, Issuer: lifecycle.KeyID(in.Issuer), Uses: in.Uses,
+		ExpiresAt: b.expiry(planned[command.AddToken](b).ExpiresAt, cmp.Or(in.TTL, compose.BindingTTL))}
+	return nil
+}
+
 // Login builds the change that creates the actor's token for a login.
 func Login(req Request, inputs *wire.SigningInputs, expires lifecycle.Instant) (*Signable, error) {
 	b := &builder{Request: req, inputs: inputs}

@@ -17,6 +17,7 @@ import (
 	"strings"
 
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -37,6 +38,16 @@ type Signable struct {
 
 	Token      string    // the secret of a new bearer token
 	JoinSecret *[16]byte // the secret of a new join token
+
+	binding *compose.Binding // replaces Change.Body
+}
+
+// Statement returns the text to sign.
+func (s *Signable) Statement() ([]byte, error) {
+	if s.binding != nil {
+		return s.binding.Statement(s.Change), nil
+	}
+	return s.Change.Statement()
 }
 
 // ErrPlanMismatch reports a plan that cannot be a result of the request.
@@ -74,6 +85,7 @@ var routes = map[string]func(*builder) command.Body{
 	wire.PathPrincipals:      (*builder).addPrincipal,
 	wire.PathRevokePrincipal: (*builder).revokePrincipal,
 	wire.PathTokens:          (*builder).createToken,
+	wire.PathBindAccount:     (*builder).bindAccount,
 	wire.PathIDPs:            (*builder).addIDP,
 	wire.PathConsumers:       (*builder).registerConsumer,
 	wire.PathConsumer:        (*builder).updateConsumer,

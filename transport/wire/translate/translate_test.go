@@ -19,7 +19,7 @@ func statement(path, body string, plan command.Body, base []byte, nodes map[stri
 	if err != nil {
 		return "", err
 	}
-	text, err := signable.Change.Statement()
+	text, err := signable.Statement()
 	return string(text), err
 }
 
@@ -36,6 +36,7 @@ func TestStatementIgnoresHostilePlan(t *testing.T) {
 		{wire.PathPrincipals, `{"name":"bot","roles":["signer:ci"]}`, &command.AddPrincipal{Principal: admin}, nil, "principal: bot\nkind: service\nrole: signer:ci\n", "admin"},
 		{wire.PathPrincipals, `{"name":"bot","roles":["signer:ci"],"add":true}`, &command.AddPrincipal{Principal: admin}, bot, "role: auditor:*\nrole: signer:ci\n", "admin"},
 		{wire.PathTokens, `{"principal":"bot"}`, &command.AddToken{ID: "evil", Principal: "evil", Hash: []byte("evil"), ExpiresAt: now}, nil, "principal: bot\n", "6576696c"},
+		{wire.PathBindAccount, `{"principal":"bot","issuer":"ca"}`, &command.AddToken{Principal: "evil", ExpiresAt: now}, nil, "principal: \"bot\"\nissuer: \"ca\"\nuses: 1\n", "chancery-change"},
 		{wire.PathKeys, `{"name":"ci","purpose":"artifact"}`, &command.CreateKey{Name: "evil", Sharing: sharing}, nil, "custody: distributed\n", "escrow"},
 		{wire.PathKeys, `{"name":"ci","purpose":"artifact","sharing":{"no_escrow":true}}`, &command.CreateKey{Sharing: sharing}, nil, "escrow-key-sha256: none\n", "evil"},
 		{"/v1/keys/ci/rotate", `{}`, &command.PrepareVersion{Key: "evil", Version: 2, Sharing: sharing}, nil, "key: ci\nversion: 2\n", "escrow"},
@@ -62,6 +63,8 @@ func TestHostilePlanIsNotSigned(t *testing.T) {
 		"destroy for a cancellation": {"/v1/keys/ci/destroy", `{"cancel":true}`, &command.ScheduleDestroy{}, nil},
 		"unrequested break glass":    {"/v1/keys/ci/resume", `{}`, &command.BreakGlass{Plan: command.PlanOf(resume)}, nil},
 		"longer lifetime":            {wire.PathTokens, `{"principal":"bot","ttl":"1h"}`, &command.AddToken{ExpiresAt: now.Add(lifecycle.Day)}, nil},
+		"longer binding":             {wire.PathBindAccount, `{"principal":"bot","issuer":"ca"}`, &command.AddToken{ExpiresAt: now.Add(2 * lifecycle.Day)}, nil},
+		"break glass for a binding":  {wire.PathBindAccount, `{"principal":"bot","issuer":"ca"}`, &command.BreakGlass{Plan: command.PlanOf(&command.AddToken{ExpiresAt: now})}, nil},
 		"two names for a node":       {"/v1/nodes/n1/remove", `{}`, &command.SetNodeStatus{}, map[string]string{"n1": id, "n2": id}},
 		"another certificate": {wire.PathReleaseCertificates, `{"issuer":"ca","serials":["` + lifecycle.Serial{1, 1}.String() + `"]}`,
 			&command.ReleaseCertificates{Serials: []lifecycle.Serial{{1, 2}}}, nil},
