@@ -29,10 +29,11 @@ type apiRow struct {
 	body   string
 	edits  string // for PUT: the field of the current object that body is merged into
 	shows  string // text without which a success counts as hidden
+	commit bool   // skip the dry run
 	want   expect
 }
 
-func (f *tenantFixture) apiMatrix() matrix {
+func (f *tenantFixture) apiRows() []apiRow {
 	const (
 		keyManagers = asOwner | asAdmin | asOperator
 		keyReaders  = asOwner | globalRoles
@@ -54,7 +55,7 @@ func (f *tenantFixture) apiMatrix() matrix {
 	eventList := expect{allowed: keyReaders | asSession, hidden: asOtherTenant | asOtherSession}
 	needsProfileRule := expect{allowed: asOwner, "certificate_refused": asSigner}
 
-	table := []apiRow{
+	return []apiRow{
 		{name: "live", want: only(allUsers)},
 		{name: "ready", want: only(allUsers)},
 		{name: "cluster.members", object: "?nonce=test", want: only(allUsers)},
@@ -247,8 +248,11 @@ func (f *tenantFixture) apiMatrix() matrix {
 		{name: "report.signatures", object: "$t-key", want: only(auditors)},
 		{name: "snapshot.save", want: only(asAdmin)},
 	}
+}
+
+func (f *tenantFixture) apiMatrix() matrix {
 	m := matrix{entryPoints: slices.Sorted(maps.Keys(apiEndpoints)), rejections: expect{unauthenticated: noCredential}}
-	for _, row := range table {
+	for _, row := range f.apiRows() {
 		m.rows = append(m.rows, matrixRow{row.name, allUsers, row.want, func(t *testing.T, c callerSet) response {
 			return f.callAPI(t, f.credential(c), f.target(c), row)
 		}})
@@ -284,13 +288,13 @@ func (f *tenantFixture) callAPI(t *testing.T, as credential, o *tenant, row apiR
 		}
 	}
 	var plan response
-	if slices.Contains(route.Query, wire.QueryPlan) {
+	if !row.commit && slices.Contains(route.Query, wire.QueryPlan) {
 		if plan, _ = f.roundTrip(t, as, route.Method, target+"?plan=true&"+query, body, header...); plan.outcome == allowed {
 			f.checkSignable(t, as, route.Method, target+"?plan=true&"+query, body, header)
 			return plan
 		}
 	}
-	r, _ := f.roundTrip(t, as, route.Method, target+"?"+query, body, header...)
+	r, _ := f.sendSigned(t, as, route.Method, target+"?"+query, body, header...)
 	if plan.outcome != "" && plan.outcome != r.outcome {
 		t.Errorf("got %q for the dry run, but %q for the request", plan.outcome, r.outcome)
 	}

@@ -25,6 +25,9 @@ func TestAuthorization(t *testing.T) {
 		t.Run("ssh-agent", f.sshAgentMatrix().run)
 		t.Run("p11-kit", f.p11kitMatrix().run)
 		t.Run("admin socket", f.adminSocketMatrix().run)
+		f.requireSignatures(t)
+		t.Run("signed changes", f.checkRoutesWithSignatures)
+		t.Run("signed binding", f.checkBindingSignature)
 	})
 	t.Run("nodes", func(t *testing.T) {
 		f := newPeerFixture(t)
