@@ -75,7 +75,7 @@ func runPages(t *testing.T, except ...string) {
 		return
 	}
 	t.Parallel()
-	cluster := startCluster(t)
+	cluster := startSignedCluster(t)
 	for _, path := range manualPages(t) {
 		text, err := os.ReadFile(path)
 		if err != nil {
@@ -93,11 +93,19 @@ func runPages(t *testing.T, except ...string) {
 		t.Run(name, func(t *testing.T) {
 			env := cluster
 			if name == "approvals.md" { // its rules would block the other pages
-				env = startCluster(t, "--nodes", "1")
+				env = startSignedCluster(t, "--nodes", "1")
 			}
 			runPage(t, name, steps, env)
 		})
 	}
+}
+
+// startSignedCluster starts a cluster with signed_changes=required, as the installation guide does.
+func startSignedCluster(t *testing.T, flags ...string) []string {
+	t.Helper()
+	env := startCluster(t, flags...)
+	runPage(t, "setup", []step{{command: "chancery cluster set signed_changes=required"}}, env)
+	return env
 }
 
 // caMigrationPage is run by TestCAMigration.
