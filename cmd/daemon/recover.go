@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"os"
 	"slices"
 	"strings"
@@ -230,9 +229,6 @@ func describeManual(m backup.Manual) string {
 	return fmt.Sprintf("%s %s, at %s by %s: %s. Next: %s", m.Kind, m.Record.Subject(), m.At, m.Actor, m.Why, m.Next)
 }
 
-// recoverDialTimeout is enough for a machine in another region that runs.
-const recoverDialTimeout = 3 * time.Second
-
 // Recover lets a stopped node go on alone. Without a key it changes nothing.
 func Recover(ctx context.Context, c Config, o RecoverOptions, log *slog.Logger) (plan RecoveryPlan, err error) {
 	p, err := openNodeFiles(c)
@@ -256,8 +252,8 @@ func Recover(ctx context.Context, c Config, o RecoverOptions, log *slog.Logger) 
 	if err != nil {
 		return plan, err
 	}
-	if err := noneAnswers(ctx, gone); err != nil {
-		return plan, err
+	if alive := runningMembers(ctx, s.View.Cluster().ID, gone); len(alive) > 0 {
+		return plan, fmt.Errorf("recover: %s answers. Start this node: with a majority there is nothing to recover. If that node must not come back, switch its machine off first", strings.Join(alive, " and "))
 	}
 	now := time.Now()
 	begin := &command.BeginEpoch{Epoch: s.View.Cluster().Epoch + 1, Incarnation: disk.NewIncarnation(), Base: s.Last}
@@ -324,33 +320,4 @@ func giveUp(v *state.View, self lifecycle.NodeID, names []string) (gone []*lifec
 		return nil, errors.New("recover: this node is the only one: just start it")
 	}
 	return gone, nil
-}
-
-// noneAnswers refuses while a node that is given up runs.
-func noneAnswers(ctx context.Context, gone []*lifecycle.Node) error {
-	ctx, cancel := context.WithTimeout(ctx, recoverDialTimeout)
-	defer cancel()
-	answers := make(chan string, len(gone))
-	for _, n := range gone {
-		go func() {
-			c, err := new(net.Dialer).DialContext(ctx, "tcp", n.Addrs.Node)
-			if err != nil {
-				answers <- ""
-				return
-			}
-			_ = c.Close() // nothing was said
-			answers <- n.Name + " at " + n.Addrs.Node
-		}()
-	}
-	var alive []string
-	for range gone {
-		if a := <-answers; a != "" {
-			alive = append(alive, a)
-		}
-	}
-	if len(alive) == 0 {
-		return nil
-	}
-	slices.Sort(alive)
-	return fmt.Errorf("recover: %s answers. Start this node: with a majority there is nothing to recover. If that node must not come back, switch its machine off first", strings.Join(alive, " and "))
 }

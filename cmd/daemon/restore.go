@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -9,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/chancery-project/chancery/cluster"
@@ -33,7 +35,7 @@ type RestoreOptions struct {
 // take over the key pairs in its key store. Without a key Restore changes nothing.
 func Restore(ctx context.Context, c Config, o RestoreOptions, log *slog.Logger) (plan RecoveryPlan, err error) {
 	if founded(c.DataDir) {
-		return plan, fmt.Errorf("restore: the data directory %s belongs to a cluster already. If it is whole: chancery recover. If not, move it away first", c.DataDir)
+		return plan, occupiedError(c.DataDir, o.Cluster)
 	}
 	if o.Key == nil {
 		// The plan is made from the same files, in a directory of its own.
@@ -82,6 +84,18 @@ func Restore(ctx context.Context, c Config, o RestoreOptions, log *slog.Logger) 
 	return plan, nil
 }
 
+// occupiedError explains why a backup cannot be restored into the data directory of a member.
+func occupiedError(dataDir, backupCluster string) error {
+	var m membership
+	b, err := os.ReadFile(filepath.Join(dataDir, "identity", membershipFile))
+	if err == nil && json.Unmarshal(b, &m) == nil && m.ClusterID != backupCluster {
+		return fmt.Errorf("restore: the data directory %s belongs to a different cluster (ID %s) than the backup (ID %s). Nodes that start without data can form a new, empty cluster. "+
+			"To replace that cluster with the backup, stop all nodes, move each node's data directory aside, and run this command again. Keep the other nodes stopped until this one is running",
+			dataDir, m.ClusterID, backupCluster)
+	}
+	return fmt.Errorf("restore: the data directory %s belongs to a cluster already. If it is whole: chancery recover. If not, move it away first", dataDir)
+}
+
 func planRestore(ctx context.Context, c Config, s *cluster.Survivor, o *RestoreOptions) (plan RecoveryPlan, begin *command.BeginEpoch, err error) {
 	begin = &command.BeginEpoch{Epoch: s.View.Cluster().Epoch + 1, Base: s.Last, Held: !o.NothingWithdrawn, HoldsAll: true}
 	plan = RecoveryPlan{Cluster: s.View.Cluster().Name, Node: c.NodeName, Epoch: begin.Epoch, Entry: s.Last, EntryAt: s.LastAt.UTC(), Complete: s.LastAt.UTC(), Restored: true}
@@ -101,7 +115,10 @@ func planRestore(ctx context.Context, c Config, s *cluster.Survivor, o *RestoreO
 		}
 	}
 	slices.Sort(plan.Gone)
-	return plan, begin, noneAnswers(ctx, others)
+	if alive := runningMembers(ctx, s.View.Cluster().ID, others); len(alive) > 0 {
+		return plan, nil, fmt.Errorf("restore: %s answers and may still be a member of this cluster. If it has its data, use chancery join or chancery recover instead. Otherwise stop it and retry", strings.Join(alive, " and "))
+	}
+	return plan, begin, nil
 }
 
 // finishRestore stores what a member needs besides the log. The secrets that the members

@@ -1,0 +1,64 @@
+package daemon
+
+import (
+	"context"
+	"crypto/x509"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/chancery-project/chancery/cluster/identity"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/transport/tlsmux"
+)
+
+// recoverDialTimeout is enough for a running machine in another region.
+const recoverDialTimeout = 3 * time.Second
+
+// runningMembers returns "NAME at ADDRESS" for each node whose address may lead to a member of the
+// cluster. Recovering or restoring while a member runs would split the cluster.
+func runningMembers(ctx context.Context, clusterID string, nodes []*lifecycle.Node) []string {
+	running := make([]string, len(nodes))
+	var wg sync.WaitGroup
+	for i, n := range nodes {
+		wg.Go(func() {
+			if acceptsConnections(ctx, n.Addrs.Node) && !provesNonMember(ctx, clusterID, n.Addrs.Node) {
+				running[i] = n.Name + " at " + n.Addrs.Node
+			}
+		})
+	}
+	wg.Wait()
+	slices.Sort(running)
+	return slices.DeleteFunc(running, func(s string) bool { return s == "" })
+}
+
+func acceptsConnections(ctx context.Context, addr string) bool {
+	conn, err := (&net.Dialer{Timeout: recoverDialTimeout}).DialContext(ctx, "tcp", addr)
+	if err != nil {
+		return false
+	}
+	_ = conn.Close() // nothing was sent
+	return true
+}
+
+// provesNonMember reports whether the server at addr is waiting for a cluster, or belongs to a
+// different one. A failed handshake proves nothing, because a member may be frozen or starting. Nor
+// does an unknown key, because a node may have been replaced after the backup.
+func provesNonMember(ctx context.Context, clusterID, addr string) bool {
+	ctx, cancel := context.WithTimeout(ctx, recoverDialTimeout)
+	defer cancel()
+	var leaf *x509.Certificate
+	conn, err := tlsmux.DialJoin(ctx, addr, func(chain []*x509.Certificate) error {
+		leaf = chain[0] // a TLS 1.3 server always sends one
+		return nil
+	})
+	if err != nil {
+		return false
+	}
+	_ = conn.Close() // nothing was sent
+	if subject, err := identity.SubjectOf(leaf); err == nil {
+		return subject.Kind == identity.Node && subject.Cluster != clusterID
+	}
+	return len(leaf.URIs) == 0 && slices.Equal(leaf.DNSNames, []string{"bootstrap.invalid"}) // see temporaryCertificate
+}

@@ -1,0 +1,64 @@
+//go:build linux
+
+package daemon
+
+import (
+	"log/slog"
+	"net"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+)
+
+func TestOnlyPossibleMembersBlockRecovery(t *testing.T) {
+	t.Parallel()
+	log := slog.New(slog.DiscardHandler)
+	c := newBootstrapCluster(t)
+	var stop [3]func()
+	for i, n := range c.nodes {
+		stop[i] = runInBackground(t, n)
+	}
+	clusterID := c.awaitFormed(t).ClusterID
+	n1, n2, n3 := c.nodes[0], c.nodes[1], c.nodes[2]
+
+	// The key is unknown, as that of a node that was replaced after the backup.
+	replaced := []*lifecycle.Node{{Name: "n2", ID: "unknown", Addrs: lifecycle.Addrs{Node: n2.Advertise.Node}}}
+	if got := runningMembers(t.Context(), clusterID, replaced); len(got) != 1 {
+		t.Errorf("a member with a new key: got %q, want n2", got)
+	}
+	if got := runningMembers(t.Context(), newClusterID(), replaced); len(got) != 0 {
+		t.Errorf("a node of a different cluster: got %q, want none", got)
+	}
+
+	stop[0]()
+	stop[2]()
+	noError(t, os.RemoveAll(n3.DataDir))
+	runInBackground(t, n3)
+	awaitNotReady(t, n3, "not a member yet")
+	gone := RecoverOptions{Gone: []string{"n2", "n3"}}
+	if _, err := Recover(t.Context(), n1, gone, log); err == nil || !strings.Contains(err.Error(), "recover: n2 at "+n2.Advertise.Node+" answers") {
+		t.Errorf("n2 runs and n3 waits: got %v, want an error about n2 only", err)
+	}
+	stop[1]()
+	if _, err := Recover(t.Context(), n1, gone, log); err != nil {
+		t.Errorf("only the waiting n3 runs: %v", err)
+	}
+
+	for id, want := range map[string]string{clusterID: "belongs to a cluster already", newClusterID(): "different cluster (ID " + clusterID} {
+		if _, err := Restore(t.Context(), n1, RestoreOptions{Cluster: id}, log); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("restore over a member: got %v, want %q", err, want)
+		}
+	}
+}
+
+func TestFrozenServerBlocksRecovery(t *testing.T) {
+	t.Parallel()
+	frozen := must(net.Listen("tcp", "127.0.0.1:0"))(t)
+	defer func() { noError(t, frozen.Close()) }()
+	nodes := []*lifecycle.Node{{Name: "n2", Addrs: lifecycle.Addrs{Node: frozen.Addr().String()}}}
+	if got := runningMembers(t.Context(), newClusterID(), nodes); len(got) != 1 {
+		t.Errorf("got %q, want n2", got)
+	}
+}
