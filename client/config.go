@@ -294,8 +294,8 @@ var dialer = &net.Dialer{Timeout: dialTimeout, KeepAlive: 15 * time.Second}
 
 // verifyServer accepts a server certificate by the cluster's CA that names either a node
 // (chancery://<cluster>/node/<id>) or the dialled host.
-func verifyServer(cs tls.ConnectionState, pool *x509.CertPool, host string) error {
-	if pool == nil {
+func verifyServer(cs tls.ConnectionState, view *memberView, host string) error {
+	if view.roots == nil {
 		return fmt.Errorf("no CA of the cluster is known")
 	}
 	leaf := cs.PeerCertificates[0] // a TLS 1.3 server always sends one
@@ -303,8 +303,11 @@ func verifyServer(cs tls.ConnectionState, pool *x509.CertPool, host string) erro
 	for _, cert := range cs.PeerCertificates[1:] {
 		between.AddCert(cert)
 	}
-	_, err := leaf.Verify(x509.VerifyOptions{Roots: pool, Intermediates: between, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}})
+	_, err := leaf.Verify(x509.VerifyOptions{Roots: view.roots, Intermediates: between, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}})
 	if err != nil {
+		if id := view.differentCluster(leaf); id != "" {
+			err = fmt.Errorf("%w (its ID is %.32q, not %q): %w", errDifferentCluster, id, view.cluster(), err)
+		}
 		return fmt.Errorf("the server's certificate is not by the cluster's CA: %w", err)
 	}
 	if len(leaf.URIs) == 1 && leaf.URIs[0].Scheme == "chancery" && strings.HasPrefix(leaf.URIs[0].Path, "/node/") {

@@ -85,7 +85,7 @@ func (c *Client) handshake(ctx context.Context, raw net.Conn, addr string) (net.
 	}
 	cfg := c.tls.Clone()
 	cfg.ServerName = host
-	cfg.VerifyConnection = func(cs tls.ConnectionState) error { return verifyServer(cs, c.view.Load().roots, host) }
+	cfg.VerifyConnection = func(cs tls.ConnectionState) error { return verifyServer(cs, c.view.Load(), host) }
 	conn := tls.Client(raw, cfg)
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()

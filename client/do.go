@@ -167,6 +167,7 @@ type attempts struct {
 	view      *memberView // when the last round began
 	refreshed time.Time   // when the call last waited for the member list
 	tried     []string
+	foreign   bool                 // a server belongs to a different cluster
 	silent    map[string]time.Time // when a node gave no answer in time
 	last      error
 	refused   error // the last error that a node answered; it says more than a connection error
@@ -210,6 +211,7 @@ func (t *attempts) try(ctx context.Context, base string) result {
 		}
 		t.client.forgetLeader(base)
 		t.tried = append(t.tried, strings.TrimPrefix(strings.TrimPrefix(base, "https://"), "http://")+": "+reason(r.err))
+		t.foreign = t.foreign || errors.Is(r.err, errDifferentCluster)
 		t.client.log.DebugContext(ctx, "attempt failed", "node", base, "request_id", t.call.requestID, "retry", r.retry, "err", r.err)
 	}
 	return r
@@ -249,7 +251,7 @@ func (t *attempts) finalError(err error) error {
 		}
 	}
 	if late { // and nothing that was sent can have been carried out
-		return &Unavailable{Tried: lastOf(t.tried), Err: why}
+		return &Unavailable{Tried: lastOf(t.tried), Err: why, DifferentCluster: t.foreign}
 	}
 	return err
 }
@@ -266,7 +268,7 @@ func (t *attempts) noAnswerError(ctx context.Context) error {
 	if t.uncertain && t.call.mutation {
 		return &OutcomeUnknown{RequestID: t.call.requestID, Err: err}
 	}
-	return &Unavailable{Tried: lastOf(t.tried), Err: err}
+	return &Unavailable{Tried: lastOf(t.tried), Err: err, DifferentCluster: t.foreign}
 }
 
 const maxTried = 8 // the last few attempts say enough

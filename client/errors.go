@@ -52,6 +52,9 @@ func (e *OutcomeUnknown) Unwrap() error { return e.Err }
 type Unavailable struct {
 	Tried []string // "host:port: why" of the last attempt at each node
 	Err   error    // the last error of a node, or of the last attempt if no node answered
+
+	// DifferentCluster is set if a server presented the certificate of a cluster that is not in Config.CAFile.
+	DifferentCluster bool
 }
 
 func (e *Unavailable) Error() string {

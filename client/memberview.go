@@ -12,6 +12,8 @@ import (
 // maxRetiredAddrs limits the addresses of removed nodes that a client stores.
 const maxRetiredAddrs = 256
 
+var errDifferentCluster = errors.New("the server belongs to a different cluster than the CA file")
+
 // memberView is what a client knows about the nodes. It is immutable.
 type memberView struct {
 	roots   *x509.CertPool // nil = no CA is configured
@@ -53,6 +55,19 @@ func poolOf(certs []*x509.Certificate) *x509.CertPool {
 func (v *memberView) learns() bool { return len(v.voters) > 0 }
 
 func (v *memberView) cluster() string { return clusterOfCA(v.nodeCAs[0]) }
+
+// differentCluster returns the cluster ID in an unverified node certificate, or "" unless it differs
+// from the cluster of every trusted node CA.
+func (v *memberView) differentCluster(leaf *x509.Certificate) string {
+	if len(v.nodeCAs) == 0 || len(leaf.URIs) != 1 || leaf.URIs[0].Scheme != "chancery" {
+		return ""
+	}
+	id := leaf.URIs[0].Host
+	if slices.ContainsFunc(v.nodeCAs, func(ca *x509.Certificate) bool { return clusterOfCA(ca) == id }) {
+		return ""
+	}
+	return id
+}
 
 // with returns the view after a verified list. The list replaces all node CAs, including those of
 // the CA file.

@@ -108,6 +108,10 @@ func describeRefusal(err error) ErrorInfo {
 		if strings.Contains(err.Error(), "is not by the cluster's CA") { // at one node; others may be down
 			out.Hint = "this client cannot verify the cluster's current nodes; export a new CA bundle on a node: chancery cluster ca --config FILE --out ca.pem"
 		}
+		if gone.DifferentCluster {
+			out.Hint = "a node belongs to a different cluster than your CA file; check the address and --ca. If the nodes lost their data and formed a new, empty cluster, " +
+				"keep your CA file, stop all nodes, move their data directories aside, and run chancery restore. To use the new cluster instead, run on a node: chancery cluster ca --config FILE --out FILE"
+		}
 		if errors.As(gone.Err, &refused) {
 			out.Code = string(refused.Code)
 			if refused.Hint != "" {

@@ -16,3 +16,10 @@ func TestForeignCAHint(t *testing.T) {
 		t.Errorf("hint %q", e.Hint)
 	}
 }
+
+func TestDifferentClusterHint(t *testing.T) {
+	e := cmdutil.DescribeError(&client.Unavailable{Tried: []string{"n1: the server's certificate is not by the cluster's CA"}, DifferentCluster: true})
+	if !strings.Contains(e.Hint, "different cluster") || !strings.Contains(e.Hint, "chancery restore") || e.Exit != cmdutil.ExitUnavailable {
+		t.Errorf("got %+v", e)
+	}
+}
