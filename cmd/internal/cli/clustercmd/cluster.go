@@ -59,11 +59,17 @@ func runClusterShow(s *cmdutil.Session) error {
 
 func newCmdClusterCA() *cmdutil.Command {
 	return &cmdutil.Command{
-		Name:        "ca",
-		Summary:     "export the cluster's CA bundle",
-		Description: "Clients pass this bundle with --ca. Each new node adds a certificate to the bundle, so update the clients' copies after a node joins.",
-		Examples:    []string{"chancery cluster ca --out ca.pem"},
+		Name:    "ca",
+		Summary: "export the cluster's CA bundle",
+		Description: `
+			Clients pass this bundle with --ca. Each new node adds a certificate to the bundle, so
+			update the clients' copies after a node joins.
+
+			The CLI verifies and caches the CAs of new nodes whenever it uses the cluster. With
+			--cached, the command exports those CAs and needs no running node.`,
+		Examples: []string{"chancery cluster ca --out ca.pem", "chancery cluster ca --cached --out ca.pem"},
 		Flags: []cmdutil.Flag{
+			cmdutil.Bool("cached", "export the node CAs that this client last verified, without contacting the cluster"),
 			cmdutil.OutputFile("out", "write the bundle to `FILE`, or - for stdout").Default("-"),
 		},
 		Run: runClusterCA,
@@ -71,6 +77,9 @@ func newCmdClusterCA() *cmdutil.Command {
 }
 
 func runClusterCA(s *cmdutil.Session) error {
+	if s.Bool("cached") {
+		return exportCachedCAs(s)
+	}
 	cl, err := cmdutil.Call(s, (*client.Client).Cluster)
 	if err != nil {
 		return err

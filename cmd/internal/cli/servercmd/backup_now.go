@@ -85,7 +85,7 @@ func origin(s *cmdutil.Session, i backup.Info) (string, error) {
 		return "", err
 	}
 	if _, err := bundle.VerifyNode([]*x509.Certificate{i.Signer}, i.Cluster, time.UnixMilli(int64(i.Written))); err != nil {
-		return "", cmdutil.CheckFailedf("the backup was not signed by a node in %s: %v. It may be forged. If a node has joined since you exported that bundle, export it again: chancery cluster ca", s.Profile.CA, err)
+		return "", cmdutil.CheckFailedf("the backup was not signed by a node in %s: %v. It may be forged. If a node has joined since you exported that bundle, export it again on an admin's workstation, which works without the cluster: chancery cluster ca --cached --out ca.pem", s.Profile.CA, err)
 	}
 	return i.Node + ", as " + s.Profile.CA + " proves", nil
 }

@@ -153,6 +153,9 @@ func NewCmdClusterCA() *cmdutil.Command {
 }
 
 func runClusterCA(s *cmdutil.Session) error {
+	if s.Bool("cached") {
+		return cmdutil.Usagef("--cached cannot be combined with --config")
+	}
 	conf, err := loadConfig(s.Context)
 	if err != nil {
 		return err

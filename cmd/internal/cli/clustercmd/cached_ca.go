@@ -1,0 +1,26 @@
+package clustercmd
+
+import (
+	"encoding/pem"
+
+	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+)
+
+// exportCachedCAs writes the node CAs that the client trusts. It sends no request.
+func exportCachedCAs(s *cmdutil.Session) error {
+	c, err := s.Client()
+	if err != nil {
+		return err
+	}
+	var bundle []byte
+	for _, ca := range c.NodeCAs() {
+		bundle = append(bundle, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ca.Raw})...)
+	}
+	if len(bundle) == 0 {
+		return cmdutil.Usagef("--cached requires a CA file with a node's CA: select the context, or pass the --ca file, that you used with the cluster")
+	}
+	if len(c.Members()) == 0 {
+		s.Notef("warning: this client has cached no nodes for %s, so the bundle has only the CAs in that file", s.Profile.CA)
+	}
+	return s.WriteFile(s.String("out"), bundle, 0o644)
+}
