@@ -162,7 +162,8 @@ func (c *call) showCluster() (any, error) {
 	row := c.snap.Cluster()
 	c.w.Header()["Etag"] = []string{wire.ETag(row.Rev)}
 	out := wire.Cluster{ID: row.ID, Name: row.Name, Epoch: row.Epoch, Format: row.Format, Revision: row.Rev, Settings: row.Settings,
-		CABundle: caBundle(c.snap.View, c.now()), Created: origin(row.Created), Position: transport.Position(c.snap.Position())}
+		CABundle: caBundle(c.snap.View, c.now()), Created: origin(row.Created), Position: transport.Position(c.snap.Position()),
+		JoinPending: c.snap.HasUsableJoinToken()}
 	if k := row.GossipKey; k != nil {
 		out.Gossip = &wire.GossipKey{Generation: k.Generation, Digest: k.Digest, Rotated: origin(k.Rotated)}
 	}

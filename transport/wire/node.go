@@ -116,6 +116,9 @@ type Cluster struct {
 	Gossip   *GossipKey         `json:"gossip_key,omitempty"`  // nil = the first one
 	ACME     *GossipKey         `json:"acme_secret,omitempty"` // nil = no issuer has used ACME yet
 	Position Position           `json:"position"`
+
+	// JoinPending is set while a join token is neither used nor expired.
+	JoinPending bool `json:"join_pending,omitempty"`
 }
 
 // GossipKey identifies a secret that the members share: the gossip key, or that of ACME

@@ -18,7 +18,10 @@ func newCmdNodeWait() *cmdutil.Command {
 
 			The command connects to the node's own API address. If the node is not ready within
 			--timeout, the exit code is 3. If the node was removed or has lost all its key pairs,
-			the exit code is 1.`,
+			the exit code is 1.
+
+			While an unused join token is valid, the command also waits for a node that is unknown
+			or was removed, because that node may be about to join.`,
 		Examples: []string{"chancery node wait n2 --timeout 5m"},
 		Complete: []cmdutil.Completer{cmdutil.NodeNames},
 		Run:      waitForNode,

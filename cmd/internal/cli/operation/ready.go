@@ -273,8 +273,12 @@ func AwaitNode(s *cmdutil.Session, name string) (node *wire.Node, err error) {
 	}
 	err = poll(s.Ctx, s, "chancery status", func() (string, error) {
 		// The client remembers this position, and the node responds only once it has reached it.
-		if node, err = c.Node(s.Ctx, name, client.Consistency(wire.Linearizable)); err != nil {
+		var mayJoin bool
+		if node, mayJoin, err = findNode(s.Ctx, c, name); err != nil {
 			return "", err
+		}
+		if mayJoin {
+			return name + " is not a member, but a join token has not been used yet", nil
 		}
 		if node.Status == lifecycle.Removed {
 			return "", fmt.Errorf("node %s was removed; to join it again, run chancery node token", name)
@@ -296,4 +300,22 @@ func AwaitNode(s *cmdutil.Session, name string) (node *wire.Node, err error) {
 		return describeReadiness(*node.Readiness), nil
 	})
 	return node, err
+}
+
+// findNode reads a node. If the node is unknown or removed, it reports whether the node may still
+// join. A join token does not specify a name, so any usable token counts.
+func findNode(ctx context.Context, c *client.Client, name string) (node *wire.Node, mayJoin bool, err error) {
+	latest := client.Consistency(wire.Linearizable)
+	node, err = c.Node(ctx, name, latest)
+	if absent := wire.CodeOf(err) == wire.NodeNotFound || err == nil && node.Status == lifecycle.Removed; !absent {
+		return node, false, err
+	}
+	switch cluster, err := c.Cluster(ctx, latest); {
+	case err == nil && cluster.JoinPending:
+		return nil, true, nil
+	case err != nil && wire.CodeOf(err) != wire.Denied:
+		return nil, false, err
+	}
+	node, err = c.Node(ctx, name, latest) // it may have used the last token since the first request
+	return node, false, err
 }
