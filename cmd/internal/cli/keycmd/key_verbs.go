@@ -71,8 +71,9 @@ func newCmdKeyActivate() *cmdutil.Command {
 		Args:    "NAME",
 		Summary: "start signing with a published version",
 		Description: `
-			With --wait=fenced, the command returns when every node has stopped signing with the
-			previous version.`,
+			If the nodes lack key pairs or certificates for the version, the command waits up to ten
+			seconds for them. With --wait=fenced, the command returns when every node has stopped
+			signing with the previous version.`,
 		Examples: []string{
 			"chancery key activate ci",
 			"chancery key activate ci --early --comment 'every verifier was restarted'",
@@ -95,8 +96,8 @@ func runKeyActivate(s *cmdutil.Session) error {
 	if s.Bool("early") && s.String("comment") == "" {
 		return cmdutil.Usagef("--early requires --comment to record why the pre-publication period is skipped")
 	}
-	level := s.String("wait")
-	return operation.Run(s, level, cmdutil.WithName(s, (*client.Client).Activate, wire.VersionVerb{Version: s.Uint64("version"), Early: s.Bool("early"), Comment: s.String("comment")}))
+	v := wire.VersionVerb{Version: s.Uint64("version"), Early: s.Bool("early"), Comment: s.String("comment")}
+	return operation.Activate(s, s.Arg(0), v, s.String("wait"))
 }
 
 func newCmdKeySuspend() *cmdutil.Command {
