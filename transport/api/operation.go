@@ -198,6 +198,9 @@ func (c *call) plan(v *state.View, a requested, r authority.Result) *wire.Operat
 	op := &wire.Operation{RequestID: r.RequestID, Verb: a.verb, Actor: c.caller.Principal, Subject: a.subject, Key: a.key, Plan: true,
 		Versions: r.Outcome.Versions, Reason: a.reason, CompromisedSince: a.since, Comment: a.comment, Warnings: r.Warnings, Position: transport.Position(v.Position())}
 	op.Effects = effects(v, a, r.Change, r.Outcome)
+	if drain, ok := r.Change.(*command.SetNodeStatus); ok && drain.Until != 0 {
+		op.Effects = append(op.Effects, drainEffects(v, v.Node(drain.ID))...)
+	}
 	if r.Approvals != "" {
 		op.Effects = append([]string{"it would wait for people: " + r.Approvals}, op.Effects...)
 	}
