@@ -18,7 +18,7 @@ func (d *Daemon) registerMetrics() {
 	counter("signing_released_total", "Signatures that this node created and released to the caller.", func() float64 { return float64(d.signer.Released.Load()) })
 	counter("signing_withheld_total", "Signing attempts that did not return a signature.", func() float64 { return float64(d.signer.Withheld.Load()) })
 	counter("signing_expired_total", "Signatures that this node created but discarded, because the request's time limit passed before it could respond.", func() float64 { return float64(d.signer.Expired.Load()) })
-	counter("publish_statements_total", "Number of status responses that this node has signed. Each one reports a key's status or its trusted versions.", func() float64 { return float64(d.attestor.Signed.Load()) })
+	counter("publish_statements_total", "Number of status responses that this node has signed. A response reports whether a key is revoked, or which of its versions verifiers should trust.", func() float64 { return float64(d.attestor.Signed.Load()) })
 	counter("webhook_sent_total", "Events delivered to webhooks by this node.", func() float64 { return float64(d.webhooks.Sent.Load()) })
 	counter("webhook_failed_total", "Failed webhook deliveries from this node.", func() float64 { return float64(d.webhooks.Failed.Load()) })
 	gauge("webhook_failing", "Webhooks whose deliveries are failing, cluster-wide.", func() float64 { return float64(failingWebhooks(d.node.View())) })

@@ -23,7 +23,7 @@ var (
 	pkiRevoked  = pkiDesc("certificates_revoked_total", "Certificates revoked permanently, cluster-wide.", "issuer", "kid")
 	pkiHeld     = pkiDesc("certificates_held", "Certificates that are revoked temporarily, with the reason certificateHold.", "issuer", "kid")
 	pkiIntents  = pkiDesc("intents_unfinished", "Certificates whose issuance has started but not completed.", "issuer", "kid")
-	pkiEnding   = pkiDesc("certificates_ending", "Certificates that expire within 7 or 30 days, as given by the days label. The count includes revoked and renewed certificates, and is updated every 5 minutes.", "issuer", "days")
+	pkiEnding   = pkiDesc("certificates_ending", "Number of certificates that expire soon. The days label gives the period: 7 or 30 days. The count includes revoked and renewed certificates, and is updated every 5 minutes.", "issuer", "days")
 	pkiCAEnds   = pkiDesc("ca_certificate_expires_seconds", "Time until the CA certificate for one of the issuer's key pairs expires.", "issuer", "kid", "node")
 	pkiEntries  = pkiDesc("crl_entries", "Number of revoked certificates that this CA key pair will list in its next CRL.", "issuer", "kid")
 	pkiNumber   = pkiDesc("crl_number", "Sequence number (CRL Number extension) of the CRL that this node serves.", "issuer", "kid")

@@ -181,7 +181,7 @@ func newCmdAuditVerify() *cmdutil.Command {
 		Examples:    []string{"chancery audit verify --node n1"},
 		Flags: slices.Concat(journalFlags(), []cmdutil.Flag{
 			cmdutil.String("anchor",
-				"check that the journal still has the record `HEAD`, given as the SEQ:HASH that an earlier run printed; requires --dir"),
+				"check the journal against `HEAD`, the SEQ:HASH value from an earlier run; requires --dir"),
 		}),
 		Run: verifyAudit,
 	}

@@ -17,7 +17,7 @@ func newCmdLogStatement() *cmdutil.Command {
 			"the cluster. Save the statement and its signature with --out, then verify them with ssh-keygen and the caller's public key.",
 		Examples: []string{"chancery log statement 0194f3a2-7c1e-7b52-9d0a-3f6e8c2b1a47 --out change"},
 		Flags: []cmdutil.Flag{
-			cmdutil.OutputFile("out", "write the statement to `FILE` and its signature to FILE.sig"),
+			cmdutil.OutputFile("out", "write the text that the caller signed to `FILE`, and the signature to FILE.sig"),
 			cmdutil.String("actor", "select the change made by `PRINCIPAL`, if several principals used the same request ID").Complete(cmdutil.PrincipalNames),
 		},
 		Run: showStatement,

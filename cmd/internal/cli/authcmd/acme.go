@@ -51,10 +51,10 @@ func newCmdACMERotateSecret() *cmdutil.Command {
 		Name:    "rotate-secret",
 		Summary: "rotate the cluster's internal ACME secret",
 		Description: `
-			Nodes give ACME clients external account bindings, nonces and orders. They use a shared
-			secret to detect forged ones. By default, nodes accept the previous secret for up to a
-			week. If a node was compromised, add --at-once to reject the previous secret
-			immediately. Existing accounts and certificates keep working.`,
+			Nodes use this secret to detect forged ACME nonces, orders and external account
+			bindings. By default, nodes accept the previous secret for up to a week. If a node was
+			compromised, add --at-once to reject the previous secret immediately. Existing accounts
+			and certificates keep working.`,
 		Examples: []string{"chancery acme rotate-secret --at-once"},
 		Flags: []cmdutil.Flag{
 			cmdutil.Bool("at-once", "reject the old secret now, which invalidates pending orders and unused account bindings"),

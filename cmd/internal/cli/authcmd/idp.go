@@ -102,7 +102,7 @@ func newCmdIDPAdd() *cmdutil.Command {
 			"chancery idp add k8s --issuer https://kubernetes.default.svc --audience chancery --jwks k8s.jwks",
 		},
 		Flags: []cmdutil.Flag{
-			cmdutil.String("issuer", "accept JWTs whose iss claim is exactly `URL` (spiffe://DOMAIN for SPIFFE); with --jwks, the value need not be a URL").
+			cmdutil.String("issuer", "accept JWTs whose iss claim equals `URL` (spiffe://DOMAIN for SPIFFE); any string is allowed with --jwks").
 				Required(),
 			cmdutil.String("audience", "accept JWTs whose aud claim contains `AUDIENCE`").Required(),
 			cmdutil.InputFile("ca", "verify the provider's TLS certificate with the CA in `FILE`").

@@ -36,8 +36,9 @@ func newCmdCertRenew() *cmdutil.Command {
 
 			The cluster has no record of some certificates. This can happen after a restore or a CA
 			import, or if the profile has store = false. To renew such a certificate, you must also
-			authenticate as a user or service that may request the names in it. The command never
-			renews such a certificate early, even if its CA has been revoked.
+			authenticate as a user or service that may request the names in it. With --renew-at or
+			--daemon, the command waits for such a certificate's usual renewal time, even if its CA
+			has been revoked.
 
 			The --exec command runs without a shell. It receives the certificate's path in the
 			environment variable CHANCERY_CERT_FILE. If the --exec command fails, the next 'chancery

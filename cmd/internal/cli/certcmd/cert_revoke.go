@@ -58,8 +58,8 @@ func newCmdCertRevoke() *cmdutil.Command {
 			restore. To revoke such a certificate, pass its FILE as an argument. This requires the
 			admin or operator role on the issuer.
 
-			Imported certificates of different CAs can have the same serial number. To choose one
-			CA, add --issuer to the serial numbers or to --file.
+			Imported certificates of different CAs can have the same serial number. When you revoke
+			by serial number or with --file, use --issuer to specify the CA.
 
 			When you use --file or filters, the command asks for confirmation. By default, --file
 			and filters do not select CA or OCSP responder certificates. To revoke those

@@ -14,7 +14,7 @@ import (
 
 // serialIssuerFlag is --issuer for the commands that take a serial number.
 func serialIssuerFlag() cmdutil.Flag {
-	return cmdutil.String("issuer", "look up serial numbers in `ISSUER` only, because imported CAs can use the same ones").
+	return cmdutil.String("issuer", "search only `ISSUER`, if several imported CAs have used the same serial number").
 		Complete(cmdutil.IssuerNames)
 }
 

@@ -33,7 +33,7 @@ func newCmdSSHSign() *cmdutil.Command {
 		Name:        "sign",
 		Args:        "KEY",
 		Summary:     "issue an SSH user or host certificate",
-		Description: "Specify --login for a user certificate or --host for a host certificate. With the default profile, you can always get a certificate for the Unix account that has the same name as your Chancery user.",
+		Description: "Specify --login for a user certificate or --host for a host certificate. With the default profile, you may always pass your own Chancery user name to --login.",
 		Examples: []string{
 			"chancery ssh sign people --public-key ~/.ssh/id_ed25519.pub --login deploy --out ~/.ssh/id_ed25519-cert.pub",
 			"chancery ssh sign hosts --public-key /etc/ssh/ssh_host_ed25519_key.pub --host web-1.example.com",

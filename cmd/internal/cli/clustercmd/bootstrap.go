@@ -39,7 +39,7 @@ func newCmdClusterBootstrap() *cmdutil.Command {
 			cmdutil.StringSlice("peers", "form the cluster from the nodes at these `HOSTS`, separated by commas").Required(),
 			cmdutil.StringSlice("tls-host", "add `NAME` to every node's TLS certificate, such as the name of a load balancer"),
 			cmdutil.String("dir", "write the files to `DIR`").DefaultText("the cluster's name"),
-			cmdutil.Bool("no-wait", "exit after writing the files, without saving a context"),
+			cmdutil.Bool("no-wait", "write the files and exit, without waiting for the nodes or saving connection settings"),
 		},
 		Run: runClusterBootstrap,
 	}

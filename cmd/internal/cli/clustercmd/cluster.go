@@ -145,9 +145,10 @@ func newCmdClusterRotateCA() *cmdutil.Command {
 		Name:    "rotate-ca",
 		Summary: "explain how to replace the cluster's internal CA",
 		Description: `
-			The CA cannot be rotated in place. It consists of one CA certificate per node, which the
-			node creates when it joins. To get new CA certificates, you must replace the nodes one
-			by one. The command only prints the steps, and then exits with code 1.`,
+			The CA cannot be rotated in place. Each node creates its own CA certificate when it
+			joins, and these certificates together form the cluster's CA. To get new CA
+			certificates, you must replace the nodes one by one. The command only prints the steps,
+			and then exits with code 1.`,
 		Examples: []string{"chancery cluster rotate-ca"},
 		Run:      runClusterRotateCA,
 	}

@@ -293,7 +293,7 @@ func newCmdNodeToken() *cmdutil.Command {
 			cmdutil.Bool("print-command", "print the commands to run on the new machine"),
 			cmdutil.String("replace", "make the new node a replacement for `NODE`, and remove the old node").
 				Complete(cmdutil.NodeNames),
-			cmdutil.String("adopt", "let a `NODE` that lost its disk rejoin with the keys that are still in its HSM").
+			cmdutil.String("adopt", "let `NODE` rejoin after losing its disk, and reuse the keys in its HSM").
 				Complete(cmdutil.NodeNames),
 			cmdutil.Bool("voter", "promote the new node to voter once it has caught up"),
 			cmdutil.Bool("signer", "allow the new node to hold keys and sign"),

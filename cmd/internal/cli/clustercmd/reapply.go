@@ -24,7 +24,8 @@ func newCmdNodeReapply() *cmdutil.Command {
 			changes, such as new keys. As a precaution, it invalidates all unused join tokens. Its
 			output lists at most 1,000 changes.
 
-			When this command has finished, reset node NAME with 'chancery node rebuild'.`,
+			After you have recovered the revocations, run 'chancery node rebuild' on node NAME, so
+			that it resyncs its data from the cluster.`,
 		Examples: []string{"chancery node reapply n1 --plan", "chancery node reapply n1"},
 		Flags:    []cmdutil.Flag{cmdutil.YesFlag()},
 		Complete: []cmdutil.Completer{cmdutil.NodeNames},

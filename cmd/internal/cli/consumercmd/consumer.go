@@ -91,7 +91,7 @@ func newCmdConsumerRegister() *cmdutil.Command {
 					string(lifecycle.Observer): "rotations do not wait; the consumer only appears in reports",
 				}),
 			cmdutil.Int("expect", "make rotations wait until `N` of this verifier's machines have loaded the new keys", 0).DefaultText("1"),
-			cmdutil.String("lifetime", "require the verifier to report which public keys it has at least every `DURATION`").DefaultText("24h"),
+			cmdutil.String("lifetime", "expire the verifier's report of its loaded keys after `DURATION`").DefaultText("24h"),
 			cmdutil.OutputFile("out", "write the enrolment token to a new `FILE` with mode 0600").DefaultText("stdout"),
 			cmdutil.Bool("replace", "update an existing consumer; settings that you omit keep their current values"),
 			cmdutil.Bool("again", "update an existing consumer and create a new enrolment token"),
@@ -336,7 +336,7 @@ func newCmdConsumerWaive() *cmdutil.Command {
 		Flags: []cmdutil.Flag{
 			cmdutil.String("key", "unblock the rotation of `KEY`").Required().Complete(cmdutil.KeyNames),
 			cmdutil.Uint64("version", "let key version `N` be activated or withdrawn without waiting for this verifier").Required(),
-			cmdutil.Enum("gate", "unblock the rotation step `GATE`", lifecycle.Gates...).
+			cmdutil.Enum("gate", "stop waiting for this verifier before the rotation step `GATE`", lifecycle.Gates...).
 				Lenient().Default(string(lifecycle.GateActivate)),
 			cmdutil.String("for", "keep the waiver in effect for `DURATION`").DefaultText("7d"),
 			cmdutil.CommentFlag().Required(),

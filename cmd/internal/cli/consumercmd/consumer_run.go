@@ -170,7 +170,7 @@ func installKeys(s *cmdutil.Session, ctx context.Context, file string, jwks []by
 
 func instanceFlags() []cmdutil.Flag {
 	return []cmdutil.Flag{
-		cmdutil.String("key", "select `KEY` from the keys that the consumer verifies").
+		cmdutil.String("key", "track the public keys of the signing key `KEY`").
 			DefaultText("the consumer's only key").Complete(cmdutil.KeyNames),
 		cmdutil.Text("instance", "identify this machine to the cluster as `NAME`").DefaultText("the host name"),
 	}

@@ -44,20 +44,20 @@ func newCmdIssuerCreate() *cmdutil.Command {
 			cmdutil.String("parent", "create an intermediate CA signed by `ISSUER`").Complete(cmdutil.IssuerNames),
 			cmdutil.Bool("external",
 				"create an intermediate CA signed outside Chancery; continue with 'chancery issuer csr'"),
-			cmdutil.Enum("custody", "set the `MODE` for storing private keys on the nodes",
+			cmdutil.Enum("custody", "store the private keys according to `MODE`",
 				lifecycle.Shared, lifecycle.Singleton, lifecycle.Distributed).
 				Explain(map[string]string{
 					string(lifecycle.Shared):      "the same key pair on every node",
 					string(lifecycle.Singleton):   "one key pair on one node; the default for a root",
 					string(lifecycle.Distributed): "a separate key pair on each node; the default for other CAs",
 				}),
-			cmdutil.String("node", "store the root's key on `NODE`, or on a comma-separated list of nodes with --custody=shared").
+			cmdutil.String("node", "store the root's key on `NODE`; --custody=shared allows several nodes, separated by commas").
 				DefaultText("the first signing node, or all of them for a shared key").Complete(cmdutil.NodeNames),
 			cmdutil.AlgorithmFlag(lifecycle.ES256, lifecycle.ES384, lifecycle.RS256, lifecycle.PS256).Lenient(),
 			cmdutil.Int("bits", "generate an RSA key of `N` bits, 3072 or 4096", 0).DefaultText("3072"),
 		}, custody.IssuerFlags(), []cmdutil.Flag{
 			custody.CRLFlag(),
-			cmdutil.Bool("no-crl", "import without a CRL, because the CA has never revoked a certificate"),
+			cmdutil.Bool("no-crl", "import an existing CA without a CRL; use only if it has never revoked a certificate"),
 			operation.NoWaitIssuerFlag(),
 			operation.BreakGlassFlag(),
 		}, caCertificateFlags()),

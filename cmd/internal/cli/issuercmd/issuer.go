@@ -202,7 +202,7 @@ func newCmdIssuerAffected() *cmdutil.Command {
 		Summary:  "list the certificates to reissue if a node is lost",
 		Examples: []string{"chancery issuer affected corp --node n1"},
 		Flags: []cmdutil.Flag{
-			cmdutil.String("node", "list the certificates that depend on `NODE`").Required().Complete(cmdutil.NodeNames),
+			cmdutil.String("node", "show what to reissue if `NODE` is lost").Required().Complete(cmdutil.NodeNames),
 			cmdutil.LimitFlag(),
 			cmdutil.CursorFlag(),
 		},

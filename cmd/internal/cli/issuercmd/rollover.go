@@ -28,7 +28,7 @@ func newCmdIssuerCrossSign() *cmdutil.Command {
 			root that signs (--by) needs a path length of at least 2. To undo the cross-signing,
 			revoke the cross-certificate.`,
 		Examples: []string{"chancery issuer cross-sign corp-root --by corp-root2"},
-		Flags:    rolloverFlags(cmdutil.String("by", "sign with the root `ISSUER`")),
+		Flags:    rolloverFlags(cmdutil.String("by", "sign the cross-certificate with `ISSUER`, another root CA")),
 		Complete: []cmdutil.Completer{cmdutil.IssuerNames},
 		Mutates:  true,
 		Run: func(s *cmdutil.Session) error {

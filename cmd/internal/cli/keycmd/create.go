@@ -51,7 +51,7 @@ func newCmdKeyCreate() *cmdutil.Command {
 			cmdutil.AlgorithmFlag(lifecycle.Algorithms...),
 			cmdutil.Int("bits", "generate an RSA key of `N` bits, from 2048 to 4096", 0).DefaultText("3072"),
 			cmdutil.Bool("if-absent", "succeed if the key already exists with the same purpose, algorithm and issuer"),
-			cmdutil.Enum("custody", "set the `MODE` for storing private keys on the nodes", lifecycle.Distributed, lifecycle.Singleton, lifecycle.Shared).
+			cmdutil.Enum("custody", "store the private keys according to `MODE`", lifecycle.Distributed, lifecycle.Singleton, lifecycle.Shared).
 				Explain(custodyMeanings).Lenient().DefaultText("distributed"),
 			cmdutil.StringSlice("node", "store the key on `NODE`; requires --custody=singleton or --custody=shared").
 				PipedValue("NODE").Complete(cmdutil.NodeNames),

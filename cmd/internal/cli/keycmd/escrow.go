@@ -46,14 +46,14 @@ func newCmdKeyRewrap() *cmdutil.Command {
 		Summary: "encrypt a shared key for a new node, offline",
 		Description: `
 			REQUEST is the file from 'chancery key share --request'. That file contains the node's
-			transport key, which is a single-use public key. The command decrypts the shared key in
-			memory, then encrypts it with the transport key. The command does not contact the
-			cluster.
+			transport key, which is a single-use public key. The command reads the shared key from
+			--file, decrypts it in memory, and encrypts it with the transport key. The command does
+			not contact the cluster.
 
-			The command checks which node signed the public key in REQUEST, and prints that node's
-			ID. Before you upload the output, run 'chancery node show' with --addr set to the
-			receiving node. If the two IDs differ, an attacker may have replaced REQUEST to obtain
-			the shared key.`,
+			The command prints the ID of the node that signed the public key in REQUEST. Before you
+			upload the encrypted key, compare that ID with the receiving node's ID. To get the
+			receiving node's ID, run 'chancery node show' with --addr set to that node. If the IDs
+			differ, an attacker may have replaced REQUEST to obtain the shared key.`,
 		Examples: []string{
 			"chancery key rewrap n4.req --file root.escrow --escrow-key escrow.key --out n4.env",
 			"chancery key rewrap n4.req --file ca.p12 --out n4.env",

@@ -20,9 +20,9 @@ func NewCmdKey() *cmdutil.Command {
 		Summary:  "create, rotate and revoke signing keys",
 		Description: `
 			Each rotation creates a new version of a key. Only the active version signs. By default,
-			each node has its own key pair for a version. Such a key pair is called an instance. A
-			key's trust set is the set of public keys that verifiers should accept, published as a
-			JWKS.`,
+			a version consists of several key pairs, one on each node. Each key pair is called an
+			instance. A key's trust set is the set of public keys that verifiers should accept,
+			published as a JWKS.`,
 		Subcommands: []*cmdutil.Command{
 			newCmdKeyCreate(),
 			newCmdKeyImport(),

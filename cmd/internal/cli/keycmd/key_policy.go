@@ -80,7 +80,7 @@ func newCmdKeyPolicySet() *cmdutil.Command {
 		Flags: []cmdutil.Flag{
 			cmdutil.InputFile("policy", "read policy fields from `FILE` (JSON, TOML or YAML)"),
 			cmdutil.Text("owner", "change the owner to `OWNER`"),
-			cmdutil.Text("reason", "change the business reason to `TEXT`"),
+			cmdutil.Text("reason", "record `TEXT` as the reason why the key is needed"),
 			cmdutil.StringSlice("label", "replace all existing labels with the `KEY=VALUE` labels that you specify"),
 			cmdutil.Uint64("if-match", "fail unless the current policy version is `N`"),
 			cmdutil.ProposalCommentFlag(),

@@ -31,11 +31,11 @@ func newCmdKeyRotate() *cmdutil.Command {
 		},
 		Flags: append([]cmdutil.Flag{
 			cmdutil.Bool("from-keystores",
-				"recover a key version that is in the nodes' HSMs but was missing from the restored backup"),
+				"recover a key version from the nodes' HSMs, after you restore a backup that lacks it"),
 			cmdutil.CommentFlag(),
 			operation.WaitFlag(wire.Committed, wire.Prepared, wire.Published, wire.Activated).Default(wire.Prepared),
 			operation.BreakGlassFlag(),
-			cmdutil.Enum("custody", "change the `MODE` for storing private keys, starting with the new version", lifecycle.Shared).
+			cmdutil.Enum("custody", "store the private keys of new versions according to `MODE`", lifecycle.Shared).
 				Explain(map[string]string{string(lifecycle.Shared): "the same key pair on every node"}),
 			custody.HoldersFlag(),
 		}, custody.EscrowFlags()...),

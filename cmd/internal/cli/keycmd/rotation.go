@@ -196,7 +196,7 @@ func newCmdRotationSkip() *cmdutil.Command {
 			"chancery rotation skip ci --gate activate --comment 'the region is down'",
 		},
 		Flags: []cmdutil.Flag{
-			cmdutil.Enum("gate", "skip the wait for verifiers at the rotation step `GATE`", lifecycle.Gates...).DefaultText("the step that is waiting"),
+			cmdutil.Enum("gate", "stop waiting for verifiers before the rotation step `GATE`", lifecycle.Gates...).DefaultText("the step that is waiting"),
 			versionFlag("the version that is waiting for verifiers"),
 			cmdutil.CommentFlag().Required(),
 			operation.ApprovalWaitFlag(),

@@ -30,7 +30,7 @@ var eventTexts = map[string]string{
 	"consumer.changed":            "The settings of a registered verifier (consumer) were changed.",
 	"consumer.confirmed":          "A registered verifier has loaded a key's current public keys on the required number of machines (`--expect`).",
 	"consumer.enrolled":           "A registered verifier exchanged its one-time enrolment token for an API token.",
-	"consumer.lapsed":             "Too many of a registered verifier's machines stopped reporting which public keys they have. Chancery no longer assumes that the verifier has the current keys.",
+	"consumer.lapsed":             "A registered verifier now has fewer than the required number of machines (`--expect`) reporting their public keys. Chancery no longer assumes that the verifier has the current keys.",
 	"consumer.loaded":             "A machine that runs a registered verifier reported that it has loaded the public keys.",
 	"consumer.registered":         "A verifier was registered with `chancery consumer register`.",
 	"consumer.retired":            "A verifier was unregistered, so rotations no longer wait for it.",

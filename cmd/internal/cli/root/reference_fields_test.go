@@ -28,9 +28,9 @@ var fieldTexts = map[string]string{
 	"lead":             "How long a new key version's public keys are published before the version starts signing. The delay gives verifiers time to fetch them.",
 	"verify_window":    "How long a key version's public keys stay published after the version stops signing, so that its signatures still verify. 0 means no time limit.",
 	"jwks_max_age":     "Maximum time for which verifiers may cache the published public keys (the `Cache-Control` header).",
-	"max_ttl":          "Maximum lifetime of a JWT or SSH certificate.",
+	"max_ttl":          "Maximum lifetime of a JWT or SSH certificate. With 0, the limit is one hour for a JWT, and an SSH certificate is limited only by its profile.",
 	"destroy_wait":     "Delay between `key destroy` and the erasure of the private keys.",
-	"min_ready":        "Number of nodes that must generate their key pair before a new key version can be activated. With 0, Chancery gives all signing nodes 10 seconds, or longer for RSA and shared keys. After that time, one ready node is enough.",
+	"min_ready":        "Number of nodes that must generate their key pair before a new key version can be activated. With 0, Chancery waits up to 10 seconds for every signing node to have a key pair. After that time, one node is enough. The wait is longer for RSA and shared keys.",
 	"publish":          "Include the public keys in `/.well-known/jwks.json`.",
 	"inputs":           "Input types that the key signs, such as `message`, `digest` and `jws`.",
 	"types":            "Allowed values of the JWT `typ` header. For a timestamp key, list the allowed policy OIDs. The first value is the default.",
@@ -234,10 +234,10 @@ func portsPage(t *testing.T) string {
 		{inCode(wire.PathReady), "The node is ready for traffic. The probe fails while the node is catching up with the leader's log. It passes even if the cluster has no quorum, so that CRLs and public keys stay reachable."},
 		{inCode(wire.PathReady + "?for=fresh"), "The node's data is up to date, as recently confirmed by a quorum. The node's clock is also accurate."},
 		{inCode(wire.PathReady + "?for=sign"), "The node can sign."},
-		{inCode(wire.PathReady + "?for=traffic"), "The node passes `/readyz`, and a [load balancer](proxies.md#health-checks) has no reason to prefer another node."}})
+		{inCode(wire.PathReady + "?for=traffic"), "A [load balancer](proxies.md#health-checks) should send requests to this node. The probe fails if `/readyz` fails. It also fails if this node may not sign or cannot use a new key pair yet, but only while another node is fully ready to sign."}})
 	writeParagraph(&b, "If the cluster loses its quorum, a node keeps serving each JWKS and SSH revocation list (KRL) "+
 		"for as long as clients may cache that file. Restarting the node ends this period early. After the period, "+
-		"a client gets the file only if it accepts outdated data with the header `Chancery-Consistency: stale`.")
+		"a client must send the header `Chancery-Consistency: stale` to get the file, which may be outdated.")
 	b.WriteString("## Limits\n\n")
 	var rows [][]string
 	for _, l := range constants(t, "../../../../transport/wire/limits.go") {

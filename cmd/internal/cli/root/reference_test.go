@@ -242,7 +242,7 @@ func rolesPage() string {
 	markdownTable(&b, head, rows)
 	writeParagraph(&b, "*own* means that callers can run the command only on their own tokens, "+
 		"certificates or requests. Even if a role permits a change, the change may require [approval](../guides/approvals.md).")
-	writeParagraph(&b, "For each change in its file, `apply` also needs the permission of the command that makes that change.")
+	writeParagraph(&b, "To make a change with `apply`, you also need permission to run the equivalent command, such as `key create` for a new key.")
 	b.WriteString("## Roles limited to a key pattern\n\n" +
 		"| Action | What you need |\n" +
 		"|---|---|\n" +
@@ -254,7 +254,7 @@ func rolesPage() string {
 		"| Move a CA to a new parent, or cross-sign a root | You need `issuer.write` on both CAs: the one that signs and the one that gets the new certificate. |\n" +
 		"| Issue a [subordinate CA certificate](profiles.md#subordinate-cas) | You need both `key.sign` and `cert.issue_ca` on the issuer. Only admins have `cert.issue_ca`. |\n" +
 		"| Enable or change an issuer's ACME challenges | You need `issuer.write` on the issuer, and `token.write` from a role without a key pattern. |\n" +
-		"| Set `publish` in the policy of a JWT key whose `issuer` is an `https` URL | Other published keys may have an `issuer` URL with the same path as yours. You need `key.policy` on each of them, because their verifiers will trust your key too. |\n")
+		"| Set `publish` in the policy of a JWT key whose `issuer` is an `https` URL | Keys whose `issuer` URLs have the same path are published in one JWKS. You need `key.policy` on every key in that JWKS, because their verifiers will trust your key too. |\n")
 	return b.String()
 }
 

@@ -26,16 +26,16 @@ func NewCmdRecover() *cmdutil.Command {
 			This node becomes the cluster's only member. The other nodes must stay off. Use --plan
 			first to see which changes may be lost.
 
-			If you know to the second when the last of the other nodes stopped, pass that time with
-			--others-stopped. If this node was in contact with the leader until that time, signing
-			resumes immediately.`,
+			With --others-stopped, you can specify when the last of the other nodes stopped. The
+			time must be accurate to the second. If this node was in contact with the leader until
+			that time, signing resumes immediately.`,
 		Examples: []string{
 			"chancery recover --gone n2,n3 --plan",
 			"chancery recover --gone n2,n3 --sign-as admin.key",
 		},
 		Flags: []cmdutil.Flag{
 			configFlag(),
-			cmdutil.String("gone", "remove these comma-separated `NODES`, which must be all nodes except this one"),
+			cmdutil.String("gone", "remove `NODES` from the cluster; list every other node, separated by commas"),
 			cmdutil.String("others-stopped",
 				"declare that all other nodes had stopped by `TIME`, such as 2026-12-18T09:30:15Z"),
 			signAsFlag(),
@@ -44,7 +44,7 @@ func NewCmdRecover() *cmdutil.Command {
 			cmdutil.Bool("nothing-withdrawn",
 				"resume signing immediately; use only if this node has every revocation and suspension"),
 			cmdutil.Bool("without-guard",
-				"skip the check that detects a data directory restored from an old copy"),
+				"do not check whether the data directory was restored from an old copy"),
 		},
 		Mutates: true,
 		Run:     runRecover,
@@ -195,5 +195,5 @@ func signAsFlag() cmdutil.Flag {
 
 func evidenceFlag() cmdutil.Flag {
 	return cmdutil.String("evidence",
-		"search `DIR` for revocations to reapply; put copies of other nodes' backups or data directories there")
+		"recover lost revocations from `DIR`, which holds copies of other nodes' backups or data directories")
 }
