@@ -172,7 +172,15 @@ func addPrincipal(s *cmdutil.Session) error {
 			p.Kind = lifecycle.Person
 		}
 	}
-	return operation.RunFenced(s, cmdutil.WithArg((*client.Client).AddPrincipal, p))
+	err := operation.RunFenced(s, cmdutil.WithArg((*client.Client).AddPrincipal, p))
+	if wire.CodeOf(err) != wire.AlreadyExists || p.Replace {
+		return err
+	}
+	// The code also covers a revoked name, and a certificate key that another principal has.
+	if old, lookupErr := s.Conn.Principal(s.Ctx, p.Name); lookupErr != nil || old.RevokedAt != 0 {
+		return err
+	}
+	return &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{Hint: "choose another name, or add to the existing principal: chancery principal grant " + p.Name + " --role ROLE"}, Cause: err}
 }
 
 // editPrincipal returns the command `grant` or `ungrant`, depending on p.
