@@ -115,6 +115,11 @@ func revokeMany(s *cmdutil.Session, c *client.Client, in wire.RevokeCertificates
 	} else {
 		err = filtered(s, c, b)
 	}
+	if len(b.seen) == 0 {
+		if err = (filterCheck{s, c}).explainSelection(err); err == nil {
+			s.Notef("no certificate matched: there is no unexpired, unrevoked certificate in the selection")
+		}
+	}
 	if err != nil || b.Plan {
 		return errors.Join(err, showBulk(s, b, err))
 	}

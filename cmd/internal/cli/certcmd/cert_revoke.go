@@ -63,7 +63,11 @@ func newCmdCertRevoke() *cmdutil.Command {
 
 			When you use --file or filters, the command asks for confirmation. By default, --file
 			and filters do not select CA or OCSP responder certificates. To revoke those
-			certificates too, add --ca-cert or select them with --profile.`,
+			certificates too, add --ca-cert or select them with --profile.
+
+			The command fails if a filter specifies an issuer, requester, node or profile that does
+			not exist. If you may not read principals, it fails for any requester that has no
+			certificate on record. Otherwise, it succeeds even if no certificate matches.`,
 		Examples: []string{
 			"chancery cert revoke db.pem --reason keyCompromise",
 			"chancery cert revoke --requester web-01 --reason cessationOfOperation --plan",

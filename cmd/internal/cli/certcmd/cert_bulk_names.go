@@ -1,0 +1,160 @@
+package certcmd
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/chancery-project/chancery/client"
+	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+// filterCheck verifies the names in the filters of a bulk revocation, so that a misspelled name
+// does not look like a revocation with nothing left to do. It uses only the caller's permissions.
+type filterCheck struct {
+	s *cmdutil.Session
+	c *client.Client
+}
+
+// explainSelection returns the error of a selection that failed with err or matched nothing.
+// --name is a pattern, which need not match anything.
+func (f filterCheck) explainSelection(err error) error {
+	switch {
+	case err == nil:
+		for _, check := range []func() error{f.issuer, f.requester, f.profile} {
+			if err := check(); err != nil {
+				return err
+			}
+		}
+	case wire.CodeOf(err) == wire.NodeNotFound:
+		if nodes, listErr := listNames(f, (*client.Client).Nodes, func(n wire.Node) string { return n.Name }); listErr == nil {
+			return unknownName(wire.NodeNotFound, "node", f.s.String("node"), nodes)
+		}
+	case f.s.String("file") != "":
+		if unknown := f.issuer(); wire.CodeOf(unknown) == wire.IssuerNotFound {
+			return unknown
+		}
+	}
+	return err
+}
+
+func (f filterCheck) issuer() error {
+	name := f.s.String("issuer")
+	if name == "" {
+		return nil
+	}
+	if _, err := f.c.Issuer(f.s.Ctx, name); wire.CodeOf(err) != wire.IssuerNotFound {
+		return err
+	}
+	own, err := f.readableCAs()
+	if err != nil || slices.Contains(own, name) { // an SSH CA
+		return err
+	}
+	return unknownName(wire.IssuerNotFound, "issuer", name, own)
+}
+
+// readableCAs returns the CAs that the caller's roles cover. The list of issuers would also
+// contain those of other tenants.
+func (f filterCheck) readableCAs() ([]string, error) {
+	names, err := listNames(f, (*client.Client).Keys, func(k wire.KeySummary) string {
+		if k.Purpose != lifecycle.ForCertificate && k.Purpose != lifecycle.ForSSH {
+			return ""
+		}
+		return k.Name
+	})
+	if wire.CodeOf(err) == wire.Denied {
+		return nil, nil
+	}
+	return names, err
+}
+
+func (f filterCheck) requester() error {
+	name := f.s.String("requester")
+	if name == "" {
+		return nil
+	}
+	_, err := f.c.Principal(f.s.Ctx, name)
+	code := wire.CodeOf(err)
+	if code != wire.PrincipalNotFound && code != wire.Denied {
+		return err
+	}
+	if used, err := f.anyCertificate(wire.QueryActor, name); used || err != nil {
+		return err
+	}
+	if code == wire.Denied {
+		return f.unverifiedRequester(name)
+	}
+	principals, err := listNames(f, (*client.Client).Principals, func(p wire.Principal) string { return p.Name })
+	if err != nil {
+		return err
+	}
+	return unknownName(wire.PrincipalNotFound, "principal", name, principals)
+}
+
+// unverifiedRequester is the error for a caller who may not read principals. It is the same
+// whether or not the principal exists. The suggestion comes from one page of certificates for
+// each of the caller's CAs.
+func (f filterCheck) unverifiedRequester(name string) error {
+	own, err := f.readableCAs()
+	if err != nil {
+		return err
+	}
+	var requesters []string
+	for _, ca := range own {
+		page, err := f.c.Certificates(f.s.Ctx, client.Query(wire.QueryIssuer, ca), client.Query(wire.QueryState, wire.Good), client.Page(wire.MaxListLimit, ""))
+		if err != nil {
+			return err
+		}
+		for i := range page.Items {
+			requesters = append(requesters, page.Items[i].Requester)
+		}
+	}
+	return &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{Code: string(wire.CertificateNotFound),
+		Message: fmt.Sprintf("the cluster has no certificate that %q requested%s", name, cmdutil.DidYouMean(name, requesters)),
+		Hint:    "you lack the permission to check whether that principal exists; to see the requesters: chancery cert list -o wide"}}
+}
+
+func (f filterCheck) profile() error {
+	name := f.s.String("profile")
+	if name == "" {
+		return nil
+	}
+	profiles, err := listNames(f, (*client.Client).Profiles, func(p wire.Profile) string { return p.Name })
+	profiles = append(profiles, lifecycle.ProfileCA, lifecycle.ProfileOCSP)
+	if err != nil || slices.Contains(profiles, name) {
+		return err
+	}
+	if used, err := f.anyCertificate(wire.QueryProfile, name); used || err != nil { // a dropped profile
+		return err
+	}
+	return unknownName(wire.ProfileNotFound, "profile", name, profiles)
+}
+
+// anyCertificate reports whether a certificate of any status matches one filter.
+func (f filterCheck) anyCertificate(query, value string) (bool, error) {
+	errFound := errors.New("found")
+	err := client.All(func(opts ...client.Option) (wire.List[wire.Certificate], error) {
+		return f.c.Certificates(f.s.Ctx, append(opts, client.Query(query, value))...)
+	}, func(wire.Certificate) error { return errFound })
+	if errors.Is(err, errFound) {
+		return true, nil
+	}
+	return false, err
+}
+
+// listNames returns the names on all pages of a list, skipping items for which name returns "".
+func listNames[T any](f filterCheck, list cmdutil.Request[wire.List[T]], name func(T) string) (names []string, err error) {
+	err = client.All(func(opts ...client.Option) (wire.List[T], error) { return list(f.c, f.s.Ctx, opts...) }, func(item T) error {
+		if n := name(item); n != "" {
+			names = append(names, n)
+		}
+		return nil
+	})
+	return names, err
+}
+
+func unknownName(code wire.Code, kind, name string, known []string) error {
+	return wire.Errorf(code, "there is no %s %q%s", kind, name, cmdutil.DidYouMean(name, known)).WithHint("chancery %s list", kind)
+}
