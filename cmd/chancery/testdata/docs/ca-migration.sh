@@ -24,7 +24,8 @@ cp ca.key private/cakey.pem
 cp ca.pem cacert.pem
 cp retired.pem server.pem device.pem newcerts
 { cat ca.cnf; printf 'certificate=cacert.pem\nprivate_key=private/cakey.pem\n'; } >openssl.cnf
-openssl genrsa 2048 | openssl pkey -pubout -out escrow.pub
+openssl genrsa -out escrow.key 2048
+openssl pkey -in escrow.key -pubout -out escrow.pub
 
 public=${CHANCERY_PUBLIC##*,}
 
@@ -76,12 +77,43 @@ check_revocation() {
 	refused 'is revoked' chancery cert status server.pem
 	ocsp ca.pem ca.pem server.pem revoked
 	refused 'certificate revoked' verify legacy ca.pem server.pem
-	refused 'older than CRL' chancery cert import --issuer legacy --crl crl.pem certs.pem
+	refused 'older than the CRL that legacy already imported' chancery cert import --issuer legacy --crl crl.pem certs.pem
+	refused 'hint: .*export a new CRL' chancery issuer import-crl legacy --crl crl.pem
 	chancery cert import --issuer legacy --crl hold.crl certs.pem
 	ocsp ca.pem ca.pem server.pem revoked
 	check_minimal_ca
 	check_adoption
 	check_same_serial
+	check_stale_crl
+	check_new_holder
+}
+
+# Every command that imports a CRL rejects an old one before it changes anything.
+check_stale_crl() {
+	openssl req -x509 "${newkey[@]}" -keyout third.key -out third.pem -days 3650 -subj /CN=Third
+	openssl ca -config v1.cnf -cert third.pem -keyfile third.key -gencrl -out third.crl -crl_lastupdate 20200101000000Z
+	local create=(chancery issuer create third --file third.key --public-key third.pem "${why[@]}")
+	refused 'more than an hour old' "${create[@]}" --crl third.crl
+	refused 'no issuer' chancery issuer show third
+	refused 'requires --crl' "${create[@]}" --no-crl --old-crl
+	create+=(--crl third.crl --old-crl)
+	"${create[@]}" --plan 2>&1 | grep 'warning: .*no recovery copy.*keep third.key'
+	"${create[@]}" --escrow escrow.pub --node n1,n2 2>create.err
+	if grep 'recovery copy' create.err; then return 1; fi
+	refused 'more than an hour old' chancery issuer import-crl third --crl third.crl
+	chancery issuer import-crl third --crl third.crl --old-crl
+}
+
+# The recovery copy is enough to add the node that the import left out.
+check_new_holder() {
+	rm third.key
+	chancery key export third --format escrow --out third.escrow
+	chancery key share third --node n3 --request n3.req
+	chancery key rewrap n3.req --file third.escrow --escrow-key escrow.key --out n3.env
+	chancery key share third --node n3 --envelope n3.env
+	eventually chancery cert issue --addr "${CHANCERY_ADDRS##*,}" --issuer third --dns n3.test --out n3.pem --key-out n3.key
+	chancery cert show n3.pem -o json | jq -e '.issuer_node == "n3"'
+	openssl verify -CAfile third.pem n3.pem
 }
 
 # Two imported CAs have issued the serial number 202. The second CA's key is in a PKCS#12 file.

@@ -56,6 +56,6 @@ check_revocation() {
 }
 
 check_intermediate() {
-	chancery cert issue --issuer "${1:-corp}" --dns below.corp.test --out below.pem --key-out below.key
+	chancery cert issue --issuer "${1:-sub-ca}" --dns below.corp.test --out below.pem --key-out below.key
 	openssl verify -CAfile root.pem -untrusted below.pem below.pem
 }

@@ -19,9 +19,6 @@ import (
 	"github.com/chancery-project/chancery/transport/wire/translate"
 )
 
-// maxCRLAge limits how long the old CA could have revoked certificates that then become good.
-const maxCRLAge = time.Hour
-
 func newCmdCertImport() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:    "import",
@@ -46,7 +43,7 @@ func newCmdCertImport() *cmdutil.Command {
 		Flags: []cmdutil.Flag{
 			cmdutil.String("issuer", "add the certificates to the imported CA `ISSUER`").Required().Complete(cmdutil.IssuerNames),
 			custody.CRLFlag().Required(),
-			cmdutil.Bool("old-crl", "accept a CRL that is expired or more than an hour old"),
+			custody.OldCRLFlag(),
 			cmdutil.Bool("skip-other-cas", "skip certificates that another CA signed, instead of failing"),
 			cmdutil.ProposalCommentFlag(),
 			operation.BreakGlassFlag(),
@@ -93,7 +90,7 @@ func importCerts(s *cmdutil.Session) (err error) {
 		return err
 	}
 	// An authorization has no effect by itself, so every check precedes the first revocation.
-	if _, err := im.c.ImportCRL(s.Ctx, im.result.Issuer, wire.ImportCRL{CRL: custody.DescribeCRL(im.crl)}, client.Plan()); err != nil {
+	if err := custody.PlanCRL(s, im.c, im.result.Issuer, im.crl); err != nil {
 		return err
 	}
 	authorized, unauthorized := im.authorize()
@@ -135,10 +132,6 @@ func (im *certImport) readInput() error {
 	if im.crl, err = custody.ReadCRL(s, ca); err != nil {
 		return err
 	}
-	if err := checkCRLAge(im.crl, now); err != nil && !s.Bool("old-crl") {
-		return &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{Message: s.String("crl") + ": " + err.Error(),
-			Hint: "export a new CRL from the old CA, or add --old-crl if it has revoked nothing since"}, Cause: err}
-	}
 	set := pki.NewExistingCertificates(ca, im.crl, now)
 	if err := readCertificateFiles(s, set); err != nil {
 		return err
@@ -175,17 +168,6 @@ func (im *certImport) fetchCA() (*x509.Certificate, error) {
 			Hint:    "import the old CA's key first: chancery issuer create NAME --file FILE --crl FILE"}}
 	}
 	return userinput.CA("the response", []byte(is.Imported.PEM))
-}
-
-func checkCRLAge(crl *pki.ExistingCRL, now time.Time) error {
-	signed := wire.Time(crl.Info.ThisUpdate)
-	switch {
-	case crl.Expired:
-		return errors.New("the CRL has expired, so it may lack revocations")
-	case now.Sub(signed.Time()) > maxCRLAge:
-		return fmt.Errorf("the CRL of %s is more than an hour old, so it may lack revocations", output.Time(signed))
-	}
-	return nil
 }
 
 // authorize requests permission for the batches. It returns nil if that is not necessary.

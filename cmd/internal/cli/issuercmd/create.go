@@ -57,6 +57,7 @@ func newCmdIssuerCreate() *cmdutil.Command {
 			cmdutil.Int("bits", "generate an RSA key of `N` bits, 3072 or 4096", 0).DefaultText("3072"),
 		}, custody.IssuerFlags(), []cmdutil.Flag{
 			custody.CRLFlag(),
+			custody.OldCRLFlag(),
 			cmdutil.Bool("no-crl", "import an existing CA without a CRL; use only if it has never revoked a certificate"),
 			operation.NoWaitIssuerFlag(),
 			operation.BreakGlassFlag(),
@@ -87,6 +88,9 @@ func createIssuer(s *cmdutil.Session) (err error) {
 	in := cr.request
 	if cr.awaitsCRL() {
 		return finishImport(s, in.Name, cr.crl)
+	}
+	if s.IsSet("file") && !s.IsSet("escrow") && !s.Bool("no-escrow") {
+		cr.warn([]string{"without --escrow, Chancery stores no recovery copy of the CA's key: keep " + s.String("file") + ", because you need it to give the key to another node"})
 	}
 	if in.Kind == lifecycle.IssuingIssuer && s.String("parent") == "" {
 		if proceed, err := cr.createRoot(); !proceed {
@@ -134,6 +138,8 @@ func (cr *creation) readFlags() (err error) {
 		return cmdutil.Usagef("an existing CA requires either --crl FILE, or --no-crl if it has never revoked a certificate")
 	case !existing && (hasCRL || in.NoCRL):
 		return cmdutil.Usagef("--crl and --no-crl require --file or --object")
+	case s.Bool("old-crl") && !hasCRL:
+		return cmdutil.Usagef("--old-crl requires --crl")
 	case s.Bool("root"):
 		in.Kind, unshared = lifecycle.RootIssuer, lifecycle.Singleton
 	case s.Bool("external"):
@@ -226,6 +232,7 @@ func (cr *creation) awaitActive(op *wire.Operation) (*wire.Operation, error) {
 func (cr *creation) uploadWhenActive(op *wire.Operation) (*wire.Operation, error) {
 	name := cr.request.Name
 	if op.Status == wire.PendingApproval {
+		cr.s.Notef("the proposal covers only this CRL; if it is more than an hour old after the approval, add --old-crl, then import a new CRL with chancery issuer import-crl")
 		if cr.request.Sharing.Object != "" { // an import is resumed by repeating the command
 			op.Next = append(op.Next, importCRLHint(cr.s, name))
 		}

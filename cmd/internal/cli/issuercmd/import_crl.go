@@ -24,7 +24,7 @@ func newCmdIssuerImportCRL() *cmdutil.Command {
 
 			A CRL may have up to 250,000 entries and be up to 64 MiB.`,
 		Examples: []string{"chancery issuer import-crl old --crl old.crl"},
-		Flags:    []cmdutil.Flag{custody.CRLFlag().Required(), operation.CRLWaitFlag(), operation.NoWaitIssuerFlag()},
+		Flags:    []cmdutil.Flag{custody.CRLFlag().Required(), custody.OldCRLFlag(), operation.CRLWaitFlag(), operation.NoWaitIssuerFlag()},
 		Complete: []cmdutil.Completer{cmdutil.IssuerNames},
 		Mutates:  true,
 		Run:      importCRL,
@@ -61,7 +61,11 @@ func finishImport(s *cmdutil.Session, name string, list *pki.ExistingCRL) error 
 }
 
 func importCRLHint(s *cmdutil.Session, name string) string {
-	return "chancery issuer import-crl " + name + " --crl " + s.String("crl")
+	hint := "chancery issuer import-crl " + name + " --crl " + s.String("crl")
+	if s.Bool("old-crl") {
+		hint += " --old-crl"
+	}
+	return hint
 }
 
 func uploadCRL(s *cmdutil.Session, c *client.Client, name string, list *pki.ExistingCRL) (*wire.Operation, error) {
