@@ -191,8 +191,21 @@ func (p *Profile) keyTypeError(keyType string) error {
 	if p.Terms.Disabled() {
 		return fmt.Errorf("%w: a recovery disabled profile %s, because it could not restore its latest settings: run chancery profile set %s --file FILE", ErrOrder, p.Name, p.Name)
 	}
-	return fmt.Errorf("%w: profile %s certifies no %s keys: choose from %v", ErrOrder, p.Name, keyType, p.Terms.Keys)
+	return &KeyTypeError{Profile: p.Name, KeyType: keyType, Allowed: p.Terms.Keys}
 }
+
+// KeyTypeError reports that a profile does not allow the requested key's type. It wraps ErrOrder.
+type KeyTypeError struct {
+	Profile string
+	KeyType string
+	Allowed []string
+}
+
+func (e *KeyTypeError) Error() string {
+	return fmt.Sprintf("%v: profile %s certifies no %s keys: choose from %v", ErrOrder, e.Profile, e.KeyType, e.Allowed)
+}
+
+func (e *KeyTypeError) Unwrap() error { return ErrOrder }
 
 // commonName returns the common name according to the profile. If the certificate has
 // names, it is one of them, because some verifiers still use it.

@@ -12,20 +12,36 @@ easyrsa_issue() {
 	cp "pki/private/$1.key" "$1.key"
 }
 for name in server kept serial retired; do easyrsa_issue $name; done
+./easyrsa build-client-full laptop nopass
+cp pki/issued/laptop.crt laptop.pem
+cp pki/private/laptop.key laptop.key
 ./easyrsa revoke retired keyCompromise
 
 check_import() {
 	check_statuses
 	crl_entry served.crl retired.pem | grep 'Key Compromise'
+	check_client_renewal
+}
+
+# A default client certificate has an RSA-2048 key. Both options of the reference page work.
+check_client_renewal() {
+	refused 'hint: .*new key.*profile whose keys include RSA-2048' chancery cert renew laptop.pem --key-file laptop.key
+	chancery cert issue --issuer legacy --profile client --cn laptop --out rekeyed.pem --key-out rekeyed.key
+	eval "$(reference_block bash)"
+	if cmp -s laptop.pem pki/issued/laptop.crt; then return 1; fi
+	for cert in laptop.pem rekeyed.pem; do
+		openssl verify -purpose sslclient -CAfile root.pem $cert
+		openssl x509 -in $cert -noout -subject | grep 'CN *= *laptop$'
+	done
 }
 
 # check_signing CA runs the reference page's command for a migration without the key.
 check_signing() {
 	local name=below-${1,,}
 	chancery issuer create "$name" --external --custody shared --escrow escrow.pub "${why[@]}"
-	chancery issuer csr "$name" >corp.csr
+	chancery issuer csr "$name" >sub-ca.csr
 	eval "$(signing_command "$1")"
-	chancery issuer import "$name" --file corp.pem
+	chancery issuer import "$name" --file sub-ca.pem
 	rm -f below.pem below.key
 	check_intermediate "$name"
 }
