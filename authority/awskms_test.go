@@ -11,6 +11,19 @@ import (
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
+func TestRootInAWSKMSIsNotToldToShareItsKey(t *testing.T) {
+	f := build(t)
+	n := f.ledger.View().Node(f.node2)
+	f.ledger.Must(t, &command.UpdateNode{ID: n.ID, Addrs: n.Addrs, MaxFormat: n.MaxFormat, Version: n.Version, Driver: hsm.DriverAWSKMS})
+	r, err := f.service.CreateIssuer(ctx, as("admin"), authority.IssuerSpec{Kind: "root", Key: authority.KeySpec{Name: "root", Owner: "pki", Reason: "test", Node: n.Name}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := strings.Join(r.Warnings, "\n"); !strings.Contains(got, "node token --adopt node2") || strings.Contains(got, "--custody shared") {
+		t.Errorf("warnings = %q", got)
+	}
+}
+
 func TestSharedKeyIsNotCopiedIntoAWSKMS(t *testing.T) {
 	f := build(t)
 	n := f.ledger.View().Node(f.node2)
