@@ -121,6 +121,16 @@ func (f *fixture) testNginx(t *testing.T) {
 			}
 			return nil
 		}
+		eventually(t, func() error { // retries only until nginx listens: a later connection has a staple
+			err := ask(good)
+			if err == nil {
+				return errors.New("the first connection had a staple")
+			}
+			if strings.Contains(err.Error(), "No OCSP response") {
+				return nil
+			}
+			return err
+		})
 		eventually(t, func() error { return ask(good) }) // nginx fetches the answer behind the first handshake
 		for range 3 {
 			if err := ask(revoked); err == nil {
