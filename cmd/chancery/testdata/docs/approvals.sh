@@ -1,5 +1,5 @@
 export HOME=$PWD
-for name in dana erin frank; do
+for name in gwen erin frank; do
 	ssh-keygen -q -t ed25519 -N '' -f "$name"
 done
 mkdir .ssh
