@@ -2,7 +2,6 @@ package certcmd
 
 import (
 	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/chancery-project/chancery/client"
@@ -84,7 +83,7 @@ func (f filterCheck) requester() error {
 		return err
 	}
 	if code == wire.Denied {
-		return f.unverifiedRequester(name)
+		return f.warnOfUnverifiedRequester(name)
 	}
 	principals, err := listNames(f, (*client.Client).Principals, func(p wire.Principal) string { return p.Name })
 	if err != nil {
@@ -93,10 +92,10 @@ func (f filterCheck) requester() error {
 	return unknownName(wire.PrincipalNotFound, "principal", name, principals)
 }
 
-// unverifiedRequester is the error for a caller who may not read principals. It is the same
-// whether or not the principal exists. The suggestion comes from one page of certificates for
-// each of the caller's CAs.
-func (f filterCheck) unverifiedRequester(name string) error {
+// warnOfUnverifiedRequester is for a caller who may not read principals. It cannot fail the command,
+// because the principal may exist. The suggestion comes from one page of certificates for each of
+// the caller's CAs.
+func (f filterCheck) warnOfUnverifiedRequester(name string) error {
 	own, err := f.readableCAs()
 	if err != nil {
 		return err
@@ -111,9 +110,8 @@ func (f filterCheck) unverifiedRequester(name string) error {
 			requesters = append(requesters, page.Items[i].Requester)
 		}
 	}
-	return &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{Code: string(wire.CertificateNotFound),
-		Message: fmt.Sprintf("the cluster has no certificate that %q requested%s", name, cmdutil.DidYouMean(name, requesters)),
-		Hint:    "you lack the permission to check whether that principal exists; to see the requesters: chancery cert list -o wide"}}
+	f.s.Notef("warning: the cluster has no certificate that %q requested%s", name, cmdutil.DidYouMean(name, requesters))
+	return nil
 }
 
 func (f filterCheck) profile() error {

@@ -66,8 +66,8 @@ func newCmdCertRevoke() *cmdutil.Command {
 			certificates too, add --ca-cert or select them with --profile.
 
 			The command fails if a filter specifies an issuer, requester, node or profile that does
-			not exist. If you may not read principals, it fails for any requester that has no
-			certificate on record. Otherwise, it succeeds even if no certificate matches.`,
+			not exist. Otherwise, it succeeds even if no certificate matches. If you lack the
+			permission to read principals, an unknown requester only causes a warning.`,
 		Examples: []string{
 			"chancery cert revoke db.pem --reason keyCompromise",
 			"chancery cert revoke --requester web-01 --reason cessationOfOperation --plan",
