@@ -62,11 +62,11 @@ func newCmdClusterCA() *cmdutil.Command {
 		Name:    "ca",
 		Summary: "export the cluster's CA bundle",
 		Description: `
-			Clients pass this bundle with --ca. Each new node adds a certificate to the bundle, so
-			update the clients' copies after a node joins.
+			Each node has its own TLS CA, and the bundle contains all of them. After a node joins,
+			give the new bundle to programs such as curl.
 
-			The CLI verifies and caches the CAs of new nodes whenever it uses the cluster. With
-			--cached, the command exports those CAs and needs no running node.`,
+			The CLI keeps its own copy of the bundle, which every command updates. With --cached,
+			this command exports that copy and needs no running node.`,
 		Examples: []string{"chancery cluster ca --out ca.pem", "chancery cluster ca --cached --out ca.pem"},
 		Flags: []cmdutil.Flag{
 			cmdutil.Bool("cached", "export the node CAs that this client last verified, without contacting the cluster"),
