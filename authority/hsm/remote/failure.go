@@ -18,6 +18,7 @@ var identities = []error{
 	hsm.ErrNotFound, hsm.ErrExists, hsm.ErrAmbiguous, hsm.ErrMismatch, hsm.ErrUnsupported, hsm.ErrBusy, hsm.ErrUnavailable,
 	hsm.ErrLocked, hsm.ErrInput, hsm.ErrClosed, hsm.ErrCorrupt, hsm.ErrSignature, hsm.ErrSecretFile, hsm.ErrNoDriver,
 	context.Canceled, context.DeadlineExceeded, hsm.ErrNoNotes, hsm.ErrCannotWrap, hsm.ErrEnvelope, hsm.ErrNotAdoptable,
+	hsm.ErrDenied, hsm.ErrNotVisible,
 }
 
 // failure is the form in which an error is sent: its text, and the errors that errors.Is
