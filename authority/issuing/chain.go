@@ -13,19 +13,19 @@ import (
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
-// preparedCA is a parsed CA certificate, valid for one row and one list of links.
+// preparedCA is a parsed CA certificate, valid for one chain and one list of links.
 type preparedCA struct {
-	row   *lifecycle.CACert
+	chain []*lifecycle.CACert
 	links pki.Links
 	ca    *pki.CA
 }
 
 // prepareCA prepares the CA certificate of an instance for drafting.
 func (s *Service) prepareCA(v *state.View, row *lifecycle.CACert) (*pki.CA, error) {
-	links := s.links(row)
+	links, rows := s.links(row), Chain(v, row)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if p := s.cas[row.KID]; p != nil && p.row == row && p.links.Equal(links) {
+	if p := s.cas[row.KID]; p != nil && slices.EqualFunc(p.chain, rows, sameCertificates) && p.links.Equal(links) {
 		return p.ca, nil
 	}
 	k, err := authority.FindKey(v, string(row.Issuer))
@@ -37,7 +37,7 @@ func (s *Service) prepareCA(v *state.View, row *lifecycle.CACert) (*pki.CA, erro
 		return nil, fmt.Errorf("read the CA certificate of %s: %w", row.KID, err)
 	}
 	var chain []*x509.Certificate
-	below, root := directPath(Chain(v, row))
+	below, root := directPath(rows)
 	for _, der := range append(below, root)[1:] {
 		if der == nil {
 			continue // an external issuer's root is elsewhere
@@ -53,12 +53,16 @@ func (s *Service) prepareCA(v *state.View, row *lifecycle.CACert) (*pki.CA, erro
 		return nil, err
 	}
 	for kid, p := range s.cas { // rows that were replaced or dropped are not asked for again
-		if v.CACertByKID(kid) != p.row {
+		if now := v.CACertByKID(kid); now == nil || !sameCertificates(now, p.chain[0]) {
 			delete(s.cas, kid)
 		}
 	}
-	s.cas[row.KID] = &preparedCA{row, links, ca}
+	s.cas[row.KID] = &preparedCA{rows, links, ca}
 	return ca, nil
+}
+
+func sameCertificates(a, b *lifecycle.CACert) bool {
+	return a == b || bytes.Equal(a.DER, b.DER) && slices.EqualFunc(a.Above, b.Above, bytes.Equal)
 }
 
 // links returns the addresses that certificates of an instance name. Every node serves

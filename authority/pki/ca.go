@@ -55,13 +55,14 @@ type CA struct {
 	inter  *x509.CertPool
 
 	pathLen     int
+	limits      []limits                         // of each certificate in the chain that restricts names or purposes
 	chain       []*x509.Certificate              // Cert, and those above it up to the last one with name constraints
 	constrained bool                             // a certificate in the chain has name constraints
 	proven      atomic.Pointer[x509.Certificate] // a leaf that was verified, which proves the chain for all others: see verifyLeaf
 }
 
 // NewCA prepares a CA certificate for drafting. chain has the known certificates above it,
-// nearest first. Their name constraints apply to drafts too.
+// nearest first. Their name constraints and extended key usages apply to drafts too.
 func NewCA(cert *x509.Certificate, alg lifecycle.Algorithm, links Links, chain ...*x509.Certificate) (*CA, error) {
 	key, err := newTrialKey(alg)
 	if err != nil {
@@ -73,6 +74,9 @@ func NewCA(cert *x509.Certificate, alg lifecycle.Algorithm, links Links, chain .
 	parent := *cert
 	parent.PublicKey = nil
 	ca.parent = &parent
+	if ca.limits, err = chainLimits(append([]*x509.Certificate{cert}, chain...)); err != nil {
+		return nil, err
+	}
 	ca.chain = append([]*x509.Certificate{cert}, above...)
 	return ca, ca.buildTrialChain(ca.chain)
 }
@@ -238,6 +242,9 @@ func (ca *CA) draftSubordinate(t *x509.Certificate, key crypto.PublicKey, serial
 	}
 	trial, err := ca.signTrial(t, key)
 	if err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrOrder, err)
+	}
+	if err := ca.checkLimits(trial); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrOrder, err)
 	}
 	if err := ca.lintCA(trial); err != nil {

@@ -2,7 +2,10 @@ package pki
 
 import (
 	"crypto/x509"
+	"crypto/x509/pkix"
+	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 )
 
@@ -26,11 +29,18 @@ func coversHost(wide, narrow string) bool {
 // with a leading dot those of all hosts below a domain. The part before the @ is
 // case-sensitive.
 func coversEmail(wide, narrow string) bool {
-	if narrow == wide {
-		return true
+	wideUser, wideHost := splitMailbox(wide)
+	user, host := splitMailbox(narrow)
+	if wideUser != "" {
+		return user == wideUser && host == wideHost
 	}
-	host := strings.ToLower(narrow[strings.LastIndexByte(narrow, '@')+1:])
-	return !strings.Contains(wide, "@") && coversHost(strings.ToLower(wide), host)
+	return coversHost(wideHost, host)
+}
+
+// splitMailbox returns the local part with its @, if there is one, and the host in lower case.
+func splitMailbox(s string) (user, host string) {
+	i := strings.LastIndexByte(s, '@') + 1
+	return s[:i], strings.ToLower(s[i:])
 }
 
 // coversRange reports whether one address range contains another.
@@ -41,6 +51,17 @@ func coversRange(wide, narrow string) bool {
 	}
 	n, err := netip.ParsePrefix(narrow)
 	return err == nil && w.Bits() <= n.Bits() && w.Contains(n.Addr())
+}
+
+// coversSubject reports whether a distinguished name begins with the RDNs of base. Values are
+// compared without case and insignificant spaces (RFC 5280 section 7.1).
+func coversSubject(base, subject pkix.RDNSequence) bool {
+	fold := func(value any) string { return strings.Join(strings.Fields(fmt.Sprint(value)), " ") }
+	sameAttribute := func(a, b pkix.AttributeTypeAndValue) bool {
+		return a.Type.Equal(b.Type) && strings.EqualFold(fold(a.Value), fold(b.Value))
+	}
+	sameRDN := func(a, b pkix.RelativeDistinguishedNameSET) bool { return slices.EqualFunc(a, b, sameAttribute) }
+	return len(base) <= len(subject) && slices.EqualFunc(base, subject[:len(base)], sameRDN)
 }
 
 // constrained reports whether a CA certificate has name constraints.

@@ -29,8 +29,9 @@ type Attribute struct {
 type Subject []Attribute
 
 const (
-	oidCommonName = "2.5.4.3"
-	oidCountry    = "2.5.4.6"
+	oidCommonName   = "2.5.4.3"
+	oidCountry      = "2.5.4.6"
+	oidEmailAddress = "1.2.840.113549.1.9.1"
 )
 
 // attributeType describes the values of an attribute (RFC 5280 appendix A.1).
@@ -56,7 +57,7 @@ var attributeTypes = []attributeType{
 	{"title", "2.5.4.12", 64, 0},
 	{"GN", "2.5.4.42", 64, 0},
 	{"SN", "2.5.4.4", 64, 0},
-	{"emailAddress", "1.2.840.113549.1.9.1", 255, cbasn1.IA5String},
+	{"emailAddress", oidEmailAddress, 255, cbasn1.IA5String},
 }
 
 func (a Attribute) kind() attributeType {

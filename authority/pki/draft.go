@@ -80,6 +80,13 @@ func (ca *CA) Draft(o Order) (*Draft, error) {
 	if size := len(trial.RawTBSCertificate) + maxSignatureBytes; size > command.MaxCertBytes {
 		return nil, fmt.Errorf("%w: it would have up to %d bytes, and at most %d are allowed: request fewer names or extensions", ErrOrder, size, command.MaxCertBytes)
 	}
+	// The cluster's OCSP responders need only the CA's signature (RFC 6960 section 4.2.2.2), and
+	// revocation must keep working below a restricted CA.
+	if o.Profile.Name != lifecycle.ProfileOCSP {
+		if err := ca.checkLimits(trial); err != nil {
+			return nil, fmt.Errorf("%w: %w", ErrOrder, err)
+		}
+	}
 	if err := ca.lint(trial, o.Profile, &names); err != nil {
 		return nil, fmt.Errorf("%w: no verifier would accept it: %w", ErrOrder, err)
 	}
@@ -91,9 +98,7 @@ func (ca *CA) Draft(o Order) (*Draft, error) {
 	if len(d.DN) > command.MaxCertBytes {
 		return nil, fmt.Errorf("%w: its subject has %d bytes as text, and at most %d are allowed: request fewer attributes", ErrOrder, len(d.DN), command.MaxCertBytes)
 	}
-	if ca.onlyGoRejects(trial) {
-		d.Warnings = []string{"Go programs will reject the certificate, because it has a URN and its CA has name constraints"}
-	}
+	d.Warnings = ca.verifierWarnings(trial)
 	return d, nil
 }
 

@@ -88,7 +88,7 @@ func CheckExistingCA(chain [][]byte, now lifecycle.Instant) (*ExistingCA, error)
 		ca.warnf("the chain lacks %q, so its constraints are not checked at issuance", top.Issuer)
 	}
 	if len(ca.Cert.ExtKeyUsage)+len(ca.Cert.UnknownExtKeyUsage) > 0 {
-		ca.warnf("the CA certificate restricts extended key usage: verifiers may reject other usages, including OCSP signing")
+		ca.warnf("the CA certificate restricts extended key usage: the issuer refuses certificates for other purposes, and some verifiers may reject its OCSP responses")
 	}
 	// Issuance copies the chain with a throwaway key. Fail now if it cannot.
 	if _, err := NewCA(ca.Cert, lifecycle.ES256, Links{}, ca.Above...); err != nil {

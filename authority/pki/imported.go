@@ -72,7 +72,7 @@ func (c *comparison) authority() {
 		c.note("its keyUsage allows more than to sign certificates and CRLs: the key does nothing else here")
 	}
 	if len(c.cert.ExtKeyUsage)+len(c.cert.UnknownExtKeyUsage) > 0 {
-		c.note("it has extended key usages: verifiers that pass them down believe no certificate for anything else")
+		c.note("it has extended key usages: the issuer refuses certificates for other purposes")
 	}
 	if len(c.cert.SubjectKeyId) == 0 {
 		c.fault("has no subjectKeyIdentifier")

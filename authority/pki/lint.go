@@ -108,23 +108,36 @@ func (ca *CA) verifyLeaf(c *x509.Certificate) error {
 	return nil
 }
 
-// verify verifies the copy of the chain that the throwaway key signed.
+// verify verifies the copy of the chain that the throwaway key signed, including its constraints
+// for DNS names and IP addresses. It leaves email addresses and URIs to checkLimits, because
+// crypto/x509 departs from RFC 5280 for them.
 func (ca *CA) verify(c *x509.Certificate) error {
-	if ca.onlyGoRejects(c) {
-		copied := *c
-		copied.URIs = slices.DeleteFunc(slices.Clone(c.URIs), lacksHost)
-		c = &copied
-	}
+	copied := *c
+	copied.EmailAddresses, copied.URIs = nil, nil
+	return ca.verifyAsGo(&copied)
+}
+
+func (ca *CA) verifyAsGo(c *x509.Certificate) error {
 	_, err := c.Verify(x509.VerifyOptions{Roots: ca.roots, Intermediates: ca.inter, CurrentTime: c.NotBefore.Add(time.Second),
 		KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}})
 	return err
 }
 
-// onlyGoRejects reports whether the certificate has a URN below name constraints of other kinds.
-// RFC 5280 and OpenSSL accept that, but crypto/x509 does not.
-func (ca *CA) onlyGoRejects(c *x509.Certificate) bool {
-	constrainsURIs := func(c *x509.Certificate) bool { return len(c.PermittedURIDomains)+len(c.ExcludedURIDomains) > 0 }
-	return ca.constrained && slices.ContainsFunc(c.URIs, lacksHost) && !slices.ContainsFunc(ca.chain, constrainsURIs)
+// verifierWarnings reports the common verifiers that reject c although RFC 5280 allows it.
+func (ca *CA) verifierWarnings(c *x509.Certificate) (warnings []string) {
+	if ca.constrained && len(c.EmailAddresses)+len(c.URIs) > 0 {
+		switch err := ca.verifyAsGo(c); {
+		case err == nil:
+		case slices.ContainsFunc(c.URIs, func(u *url.URL) bool { return u.Host == "" }):
+			warnings = append(warnings, "Go programs will reject the certificate, because it has a URN and its CA has name constraints")
+		default:
+			warnings = append(warnings, fmt.Sprintf("Go programs will reject the certificate, although its CA's name constraints allow it: %v", err))
+		}
+	}
+	for _, l := range ca.limits {
+		if unlisted := without(purposesOf(c), l.purposes); slices.Contains(l.purposes, oidAnyPurpose) && len(unlisted) > 0 {
+			warnings = append(warnings, fmt.Sprintf("OpenSSL may reject the certificate, because CA %q allows %s only through anyExtendedKeyUsage", l.ca.Subject, describePurposes(unlisted)))
+		}
+	}
+	return warnings
 }
-
-func lacksHost(u *url.URL) bool { return u.Host == "" }

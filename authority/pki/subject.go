@@ -14,7 +14,7 @@ import (
 
 // looksLikeHost reports whether a verifier may take a common name for a host name.
 func looksLikeHost(name string) bool {
-	labels := strings.Split(name, ".")
+	labels := strings.Split(strings.TrimPrefix(name, "*."), ".")
 	for _, l := range labels {
 		if l == "" || strings.Trim(l, "-") != l || len(labels) == 1 && strings.Contains(l, "_") || strings.Trim(l, alphanumeric+upperCase+"-_") != "" {
 			return false
@@ -26,9 +26,13 @@ func looksLikeHost(name string) bool {
 // permitsDNS reports whether no certificate of the chain forbids a DNS name.
 func (ca *CA) permitsDNS(name string) bool {
 	name = strings.ToLower(name)
-	covers := func(domain string) bool { return coversDomain(strings.ToLower(domain), name) }
+	covers := func(domain string) bool { return domain == "" || coversDomain(strings.ToLower(domain), name) }
+	excludes := func(domain string) bool { // a wildcard also stands for each name that it matches
+		_, parent, _ := strings.Cut(strings.ToLower(domain), ".")
+		return covers(domain) || name == "*."+parent
+	}
 	return !slices.ContainsFunc(ca.chain, func(c *x509.Certificate) bool {
-		return len(c.PermittedDNSDomains) > 0 && !slices.ContainsFunc(c.PermittedDNSDomains, covers) || slices.ContainsFunc(c.ExcludedDNSDomains, covers)
+		return len(c.PermittedDNSDomains) > 0 && !slices.ContainsFunc(c.PermittedDNSDomains, covers) || slices.ContainsFunc(c.ExcludedDNSDomains, excludes)
 	})
 }
 
