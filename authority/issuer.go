@@ -11,6 +11,7 @@ import (
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -213,11 +214,12 @@ func (s *Service) SetProfile(ctx context.Context, req Request, name string, term
 		if terms.CA != nil && pki.Builtin(name) != nil {
 			return nil, nil, Refuse(state.Invalid, "choose another name", "built-in profile %s cannot be replaced by one with a ca table", name)
 		}
+		c := compose.SetProfile(name, terms)
 		// A proposal is logged before the command's handler sees it.
-		if err := v.CheckProfileFormat(name, &terms).Err(); err != nil {
+		if err := v.CheckProfileFormat(name, &c.Terms).Err(); err != nil {
 			return nil, nil, err
 		}
-		return &command.SetProfile{Name: name, Terms: terms}, nil, nil
+		return c, nil, nil
 	})
 }
 

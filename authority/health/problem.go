@@ -31,7 +31,11 @@ const (
 	ImportedCertExpiring  Code = "imported_certificate_expiring"
 )
 
-// Codes lists every Code.
+// ProfileAnyPurpose is the code of a profile whose certificates have no extended key usage. It
+// concerns no key, so it has no metric.
+const ProfileAnyPurpose Code = "profile_any_purpose"
+
+// Codes lists the codes of problems with keys and CRLs.
 var Codes = []Code{CRLExpiring, CRLExpired, RevocationUnpublished, ReissueDeadline, Unverifiable, KeyUnavailable, NoKeyPair, PinnedKeyRotates,
 	KeyWrappable, HolderMissing, SingleHolder, SharedKeyExposed, TransferStuck, CRLImportIncomplete, ImportedCertExpiring, RevocationLost}
 

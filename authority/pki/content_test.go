@@ -12,6 +12,7 @@ import (
 
 	"github.com/BurntSushi/toml"
 
+	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
@@ -23,7 +24,7 @@ func completed(t *testing.T, text string) (*Profile, error) {
 		t.Fatal(err)
 	}
 	Complete("test", &terms)
-	return NewProfile("test", 1, terms), CheckProfile(&terms)
+	return NewProfile("test", 1, compose.SetProfile("test", terms).Terms), CheckProfile(&terms)
 }
 
 func profileOf(t *testing.T, text string) *Profile {

@@ -5,5 +5,5 @@ import (
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
-// Complete prepares a profile for storage. See compose.CompleteProfile.
+// Complete fills in the omitted fields of a requested profile. See compose.CompleteProfile.
 func Complete(name string, t *lifecycle.ProfileTerms) { compose.CompleteProfile(name, t) }

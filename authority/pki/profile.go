@@ -114,13 +114,26 @@ func checkUsages(t *lifecycle.ProfileTerms) error {
 			return fmt.Errorf("usage %q: choose from %s, or for SSH certificates %s or %s", u, known(usages), usageSSHLogin, usageSSHHost)
 		}
 	}
-	for _, u := range t.ExtendedUsage {
-		if _, err := extendedUsage(u); err != nil {
-			return err
-		}
+	if err := checkExtendedUsages(t.ExtendedUsage); err != nil {
+		return err
 	}
 	if !t.Stored() && !onlyTLS(t) {
 		return errors.New("store = false requires an extended_usage of only serverAuth or clientAuth, and no contentCommitment: other certificates may be verified after they expire")
+	}
+	return nil
+}
+
+func checkExtendedUsages(names []string) error {
+	if slices.Contains(names, compose.AnyPurpose) {
+		if len(names) > 1 {
+			return fmt.Errorf("extended usage %q cannot be combined with others: remove it, or list it alone", compose.AnyPurpose)
+		}
+		return nil
+	}
+	for _, name := range names {
+		if _, err := extendedUsage(name); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -140,7 +153,7 @@ var usages = map[string]x509.KeyUsage{
 }
 
 // extendedUsages are the extended key usages by their name in RFC 5280. anyExtendedKeyUsage
-// is not allowed, because a certificate must have a purpose.
+// is not allowed, because OpenSSL accepts it for no purpose: see compose.AnyPurpose instead.
 var extendedUsages = map[string]x509.ExtKeyUsage{
 	"serverAuth":      x509.ExtKeyUsageServerAuth,
 	"clientAuth":      x509.ExtKeyUsageClientAuth,

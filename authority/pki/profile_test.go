@@ -57,6 +57,7 @@ func TestCheckProfile(t *testing.T) {
 	for name, change := range map[string]struct{ old, new, says string }{
 		"usage":               {"digitalSignature", "keyCertSign", "choose from"},
 		"any purpose":         {"1.3.6.1.5.5.7.3.17", "2.5.29.37.0", "no object identifier of one purpose"},
+		"any among others":    {"1.3.6.1.5.5.7.3.17", "any", "cannot be combined"},
 		"extended usage":      {"serverAuth", "server", "choose from"},
 		"key":                 {"RSA-3072", "RSA-1024", "RSA-1024"},
 		"default beyond most": {`"24h"`, `"240h"`, "default_validity"},

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
@@ -20,6 +21,9 @@ var caUsages = map[string]x509.KeyUsage{
 func checkCAProfile(t *lifecycle.ProfileTerms) error {
 	if !slices.Contains(t.Usage, "keyCertSign") || slices.ContainsFunc(t.Usage, func(u string) bool { return caUsages[u] == 0 }) {
 		return errors.New("usage of a CA must include keyCertSign, and may include cRLSign and digitalSignature")
+	}
+	if slices.Contains(t.ExtendedUsage, compose.AnyPurpose) {
+		return fmt.Errorf("extended usage %q is for end-entity certificates: for a CA without a restriction, omit extended_usage", compose.AnyPurpose)
 	}
 	for _, name := range t.ExtendedUsage {
 		if _, err := extendedUsage(name); err != nil {

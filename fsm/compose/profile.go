@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
@@ -12,6 +13,10 @@ const (
 	UsageSSHLogin = "ssh-login"
 	UsageSSHHost  = "ssh-host"
 )
+
+// AnyPurpose, as the only extended usage of a profile, requests certificates without an extended
+// key usage, which verifiers accept for any purpose. The state stores it as an empty list.
+const AnyPurpose = "any"
 
 // RolePrefix marks the requester of a name rule as a role.
 const RolePrefix = "role:"
@@ -66,7 +71,7 @@ func BuiltinProfiles() map[string]lifecycle.ProfileTerms {
 	return profiles
 }
 
-// CompleteProfile prepares a profile for storage. It takes omitted fields from a built-in profile,
+// CompleteProfile completes a requested profile. It takes omitted fields from a built-in profile,
 // marks the rules that use variables, and gives each default one encoding. It leaves Backdate alone,
 // because only the decoder can tell 0 from an omitted value.
 func CompleteProfile(name string, t *lifecycle.ProfileTerms) {
@@ -85,10 +90,16 @@ func CompleteProfile(name string, t *lifecycle.ProfileTerms) {
 	case t.Usage != nil:
 	case t.CA != nil:
 		t.Usage = []string{"keyCertSign", "cRLSign"}
-	case name == "server" && len(t.ExtendedUsage) > 0 && !slices.Contains(t.ExtendedUsage, "serverAuth"):
+	case name == "server" && len(t.ExtendedUsage) > 0 && !slices.Contains(t.ExtendedUsage, "serverAuth") && !slices.Contains(t.ExtendedUsage, AnyPurpose):
 		t.Usage = builtin["client"].Usage // keyEncipherment is for servers
 	default:
 		t.Usage = base.Usage
+	}
+	if AllowsAnyPurpose(t) {
+		t.ExtendedUsage = base.ExtendedUsage
+		if forSSH(&base) {
+			t.ExtendedUsage = builtin["server"].ExtendedUsage
+		}
 	}
 	if t.Keys == nil {
 		t.Keys = base.Keys
@@ -105,4 +116,32 @@ func CompleteProfile(name string, t *lifecycle.ProfileTerms) {
 	if o := t.Options(); o.ForceCommand == "" && len(o.SourceAddress) == 0 && !o.VerifyRequired {
 		t.CriticalOptions = nil
 	}
+}
+
+// SetProfile returns the command that stores a requested profile.
+func SetProfile(name string, t lifecycle.ProfileTerms) *command.SetProfile {
+	CompleteProfile(name, &t)
+	if slices.Equal(t.ExtendedUsage, []string{AnyPurpose}) {
+		t.ExtendedUsage = nil
+	}
+	return &command.SetProfile{Name: name, Terms: t}
+}
+
+// ExplicitProfile returns the request for which SetProfile stores t. Stored terms must pass through
+// it before they are shown or sent again, or an empty extended usage would count as omitted.
+func ExplicitProfile(t lifecycle.ProfileTerms) lifecycle.ProfileTerms {
+	if AllowsAnyPurpose(&t) {
+		t.ExtendedUsage = []string{AnyPurpose}
+	}
+	return t
+}
+
+// AllowsAnyPurpose reports whether stored terms issue X.509 end-entity certificates without an
+// extended key usage.
+func AllowsAnyPurpose(t *lifecycle.ProfileTerms) bool {
+	return len(t.ExtendedUsage) == 0 && t.CA == nil && !forSSH(t)
+}
+
+func forSSH(t *lifecycle.ProfileTerms) bool {
+	return slices.Contains(t.Usage, UsageSSHLogin) || slices.Contains(t.Usage, UsageSSHHost)
 }

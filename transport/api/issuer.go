@@ -13,6 +13,7 @@ import (
 	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/authority/publish/crl"
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/fsm/userinput"
@@ -227,7 +228,7 @@ func (c *call) showProfile() (any, error) {
 }
 
 func (c *call) profileView(p *pki.Profile) wire.Profile {
-	return wire.Profile{Name: p.Name, Version: p.Version, Builtin: p.Version == 0, Hash: hex.EncodeToString(p.Hash[:]), Terms: p.Terms,
+	return wire.Profile{Name: p.Name, Version: p.Version, Builtin: p.Version == 0, Hash: hex.EncodeToString(p.Hash[:]), Terms: compose.ExplicitProfile(p.Terms),
 		Position: transport.Position(c.snap.Position())}
 }
 

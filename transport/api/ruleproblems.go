@@ -6,7 +6,9 @@ import (
 	"strings"
 
 	"github.com/chancery-project/chancery/authority/access"
+	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/pki"
+	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -45,13 +47,18 @@ func (p *problems) tokenRules(principal *lifecycle.Principal) {
 	}
 }
 
-// profiles reports stored profiles that refuse every requester.
+// profiles reports stored profiles that refuse every requester or allow any purpose.
 func (p *problems) profiles() {
 	if !access.Decide(p.me, access.CertRead, "").Allowed {
 		return
 	}
 	const repair = `chancery profile show %[1]s -o json | jq '.terms.names = [{requester: "role:admin"}, {requester: "role:operator"}]' | chancery profile set %[1]s --file -`
+	const restrict = `list the purposes that its certificates need, for example: chancery profile show %[1]s -o json | jq '.terms.extended_usage = ["serverAuth"]' | chancery profile set %[1]s --file -`
 	for _, profile := range p.snap.Profiles() {
+		if compose.AllowsAnyPurpose(&profile.ProfileTerms) && !profile.Disabled() {
+			p.add(wire.Warning, string(health.ProfileAnyPurpose), profile.Name, fmt.Sprintf(restrict, profile.Name),
+				"profile %s issues certificates without an extended key usage, which verifiers accept for any purpose, including code signing", profile.Name)
+		}
 		if pki.LacksRules(&profile.ProfileTerms) {
 			p.add(wire.Warning, "profile_invalid", profile.Name, fmt.Sprintf(repair, profile.Name),
 				"profile %s has no rules, so every request and renewal is refused: add a rule for each requester that may use it", profile.Name)

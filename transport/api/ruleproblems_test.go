@@ -67,6 +67,39 @@ func TestStatusListsProfileWithoutRules(t *testing.T) {
 	wantHints(t, n, "admin", "profile_invalid")
 }
 
+func TestProfilePurposes(t *testing.T) {
+	n := startIn(t, command.Format4)
+	path := func(name string) string { return wire.PathProfiles + "/" + name }
+	for _, tt := range []struct {
+		name         string
+		terms        lifecycle.ProfileTerms
+		stored, show []string
+	}{
+		{"server", lifecycle.ProfileTerms{}, []string{"serverAuth"}, []string{"serverAuth"}},
+		{"client", lifecycle.ProfileTerms{}, []string{"clientAuth"}, []string{"clientAuth"}},
+		{"web", lifecycle.ProfileTerms{Usage: []string{"digitalSignature"}}, []string{"serverAuth"}, []string{"serverAuth"}},
+		{"ssh-host", lifecycle.ProfileTerms{Usage: []string{"digitalSignature"}}, []string{"serverAuth"}, []string{"serverAuth"}},
+		{"ssh-login", lifecycle.ProfileTerms{}, nil, nil},
+		{"wide", lifecycle.ProfileTerms{ExtendedUsage: []string{"any"}}, nil, []string{"any"}},
+	} {
+		wantHints(t, n, "admin", "profile_any_purpose")
+		get[wire.Operation](t, n.ask("admin", "PUT", path(tt.name), wire.SetProfile{Terms: tt.terms}))
+		if got := n.ledger.View().Profile(tt.name).ExtendedUsage; !slices.Equal(got, tt.stored) {
+			t.Errorf("%s: stored %q, want %q", tt.name, got, tt.stored)
+		}
+		shown := get[wire.Profile](t, n.ask("admin", "GET", path(tt.name), nil))
+		if !slices.Equal(shown.Terms.ExtendedUsage, tt.show) {
+			t.Errorf("%s: shown as %q, want %q", tt.name, shown.Terms.ExtendedUsage, tt.show)
+		}
+		get[wire.Operation](t, n.ask("admin", "PUT", path(tt.name), wire.SetProfile{Terms: shown.Terms}))
+		if again := get[wire.Profile](t, n.ask("admin", "GET", path(tt.name), nil)); again.Hash != shown.Hash {
+			t.Errorf("%s: setting the shown profile changed it to %+v", tt.name, again.Terms)
+		}
+	}
+	wantHints(t, n, "admin", "profile_any_purpose", `list the purposes that its certificates need, for example: `+
+		`chancery profile show wide -o json | jq '.terms.extended_usage = ["serverAuth"]' | chancery profile set wide --file -`)
+}
+
 func TestStatusListsProviderWithoutKeys(t *testing.T) {
 	for _, format := range []uint64{command.Format4, command.Format5} {
 		n := startIn(t, format)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -29,7 +30,7 @@ func Export(s *State) *Document {
 		}
 		for _, name := range sortedKeys(s.profiles) {
 			if p := s.profiles[name]; !p.Builtin {
-				d.add(Profiles, name, comparableProfile(name, p.Terms), "")
+				d.add(Profiles, name, comparableProfile(name, compose.ExplicitProfile(p.Terms)), "")
 			}
 		}
 		for _, name := range sortedKeys(s.principals) {

@@ -2,9 +2,11 @@ package manifest
 
 import (
 	"context"
+	"slices"
 
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/client"
+	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -32,11 +34,20 @@ func (p *planner) planProfiles() {
 		stored, exists := p.state.profiles[name]
 		have, want := lifecycle.ProfileTerms{Backdate: lifecycle.Backdate}, comparableProfile(name, e.spec)
 		if exists {
-			have = comparableProfile(name, stored.Terms)
+			have = comparableProfile(name, compose.ExplicitProfile(stored.Terms))
+		}
+		// Earlier releases stored and exported a profile for any purpose by omitting the field. Such
+		// a file must neither narrow the stored profile unnoticed, nor request any purpose anew.
+		ambiguous := len(e.spec.ExtendedUsage) == 0 && len(want.ExtendedUsage) > 0 && slices.Contains(have.ExtendedUsage, compose.AnyPurpose)
+		if ambiguous {
+			want.ExtendedUsage = have.ExtendedUsage
 		}
 		action, fields := compare(exists, have, &want)
 		if action == "" {
 			continue
+		}
+		if ambiguous {
+			p.addf(e.at, "the stored profile allows any purpose, and the file omits extended_usage: list the purposes, such as [\"serverAuth\"], or keep [%q]", compose.AnyPurpose)
 		}
 		pki.Complete(name, &want)
 		p.check(e.at, pki.CheckProfile(&want))

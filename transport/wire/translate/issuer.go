@@ -134,8 +134,7 @@ func ProfileTerms(in *wire.SetProfile, body []byte) (lifecycle.ProfileTerms, err
 func (b *builder) setProfile() command.Body {
 	terms, err := ProfileTerms(request[wire.SetProfile](b), b.Body)
 	b.fail(err)
-	compose.CompleteProfile(b.name, &terms)
-	return &command.SetProfile{Name: b.name, Terms: terms}
+	return compose.SetProfile(b.name, terms)
 }
 
 func (b *builder) dropProfile() command.Body { return &command.DropProfile{Name: b.name} }

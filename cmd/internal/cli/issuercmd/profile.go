@@ -10,6 +10,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -98,8 +99,7 @@ func runProfileSet(s *cmdutil.Session) error {
 	if s.IsSet("store") {
 		terms.Store = new(s.Bool("store"))
 	}
-	pki.Complete(s.Arg(0), &terms)
-	if err := pki.CheckProfile(&terms); err != nil {
+	if err := completeProfile(s, s.Arg(0), &terms); err != nil {
 		return err
 	}
 	level := s.String("wait")
@@ -122,7 +122,20 @@ func baseProfile(s *cmdutil.Session) (lifecycle.ProfileTerms, error) {
 	if err != nil {
 		return lifecycle.ProfileTerms{}, err
 	}
-	return p.Terms, nil
+	return compose.ExplicitProfile(p.Terms), nil
+}
+
+// completeProfile fills in the omitted fields of a profile and validates it.
+func completeProfile(s *cmdutil.Session, name string, t *lifecycle.ProfileTerms) error {
+	omitted := len(t.ExtendedUsage) == 0
+	pki.Complete(name, t)
+	if err := pki.CheckProfile(t); err != nil {
+		return err
+	}
+	if omitted && len(t.ExtendedUsage) > 0 {
+		s.Notef("extended_usage is omitted, so the certificates are valid only for %s", strings.Join(t.ExtendedUsage, " and "))
+	}
+	return nil
 }
 
 func newCmdProfileDrop() *cmdutil.Command {
@@ -164,8 +177,7 @@ func runProfileCheck(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
-	pki.Complete("", &terms)
-	if err := pki.CheckProfile(&terms); err != nil {
+	if err := completeProfile(s, "", &terms); err != nil {
 		return err
 	}
 	v := output.View{Value: terms}

@@ -19,7 +19,7 @@ var profileSections string
 // profileTexts describes the fields of profiles, by their path.
 var profileTexts = map[string]string{
 	"usage":            "Key usages from RFC 5280, such as `digitalSignature`. In an SSH profile, use `ssh-login` for user certificates or `ssh-host` for host certificates.",
-	"extended_usage":   "Extended key usages, such as `serverAuth` or `codeSigning`. In an SSH profile, list certificate extensions such as `permit-pty` or `no-touch-required`.",
+	"extended_usage":   "Extended key usages, such as `serverAuth` or `codeSigning`. For certificates without this restriction, write `[\"any\"]`. In an SSH profile, list certificate extensions such as `permit-pty` or `no-touch-required`.",
 	"keys":             "Allowed key types: `P-256`, `P-384`, `Ed25519`, `RSA-2048`, `RSA-3072`, `RSA-4096`.",
 	"default_validity": "Certificate lifetime if the request specifies none.",
 	"max_validity":     "Maximum certificate lifetime.",
