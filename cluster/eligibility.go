@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -18,12 +19,20 @@ import (
 // and not quarantined. A drain does not count as a quarantine. Quarantined voters remain eligible
 // while the other voters are not a majority: then the cluster needs their logs to elect anyone.
 //
+// The same holds while too few of the other voters are up, because a quarantined voter may have the
+// only available copy of a committed entry. A voter that has been stalled like that for stallTimeouts
+// accepts a quarantined leader until it has caught up. That leader proposes nothing and resigns.
+//
 // A node that is behind may not know that its leader has become eligible. It learns that from two
 // voters that it considers eligible, or from the only other one. If a single voter confirms it, the
 // node asks the leader to transfer leadership to that voter.
 
 // errIneligible rejects a Raft RPC from a member that may not lead.
 var errIneligible = errors.New("not eligible to lead: as far as this node knows, it has no vote or is quarantined")
+
+// stallTimeouts is how many Raft timeouts a voter waits before it accepts a quarantined leader. It
+// leaves time for several elections, which the voter wins if its own log is long enough.
+const stallTimeouts = 10
 
 // roster is the membership at one point of the log.
 type roster map[lifecycle.NodeID]Seed
@@ -75,6 +84,26 @@ type eligibility struct {
 	initial   roster                      // Config.Seeds; never modified
 	confirmed map[lifecycle.NodeID]uint64 // the index that the node's witnesses had applied
 	addresses map[lifecycle.NodeID]string // of unconfirmed voters, for outgoing requests only
+	stalledAt time.Duration               // Elapsed time since which the node is stalled; 0 if it is not
+}
+
+func (e *eligibility) setStalled(stalled bool, now time.Duration) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if !stalled {
+		e.stalledAt = 0
+	} else if e.stalledAt == 0 {
+		e.stalledAt = now
+	}
+}
+
+func (e *eligibility) stalledFor(now time.Duration) time.Duration {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.stalledAt == 0 {
+		return 0
+	}
+	return now - e.stalledAt
 }
 
 func (e *eligibility) address(id lifecycle.NodeID) (string, bool) {
@@ -116,7 +145,7 @@ func (e *eligibility) confirm(id lifecycle.NodeID, applied uint64) {
 func (e *eligibility) reset() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.initial, e.confirmed, e.addresses = nil, nil, nil
+	e.initial, e.confirmed, e.addresses, e.stalledAt = nil, nil, nil, 0
 }
 
 // newestRoster returns the membership according to v. While the node replays the log, v describes
@@ -155,11 +184,35 @@ func (n *Node) checkEligible(server raft.ServerID) error {
 	if row != nil && row.Voter && row.Status == lifecycle.Member && n.eligibility.initialRoster() == nil {
 		return nil // nearly every RPC ends here
 	}
-	if r := n.leaderRoster(v); r.eligible(id) || n.eligibility.confirmedSince(id, r.index()) || n.acceptedByOperator(id) {
+	if r := n.leaderRoster(v); r.eligible(id) || n.eligibility.confirmedSince(id, r.index()) || n.acceptedByOperator(id) || n.needsLogOf(server) {
 		return nil
 	}
 	return fmt.Errorf("%w: node %s is %w. If this node is out of date and stays so, and you trust that node, start this one once with: chancery server --accept-leader %s",
 		ErrSender, id.Short(), errIneligible, id)
+}
+
+// isStalled reports whether this voter has no eligible leader, and reaches too few eligible voters to
+// elect one. witnesses are the eligible nodes that responded.
+func (n *Node) isStalled(known roster, witnesses []testimony) bool {
+	if !n.hasVote() || known.eligible(n.Leadership().Leader) {
+		return false
+	}
+	voters, available := n.voters(), 0
+	if known.eligible(n.ID) && n.votes() {
+		available++
+	}
+	for _, t := range witnesses {
+		if t.votes && slices.Contains(voters, t.witness) {
+			available++
+		}
+	}
+	return 2*available <= len(voters)
+}
+
+// needsLogOf reports whether server is another voter, and this node has been stalled for so long that it
+// accepts that voter despite a quarantine.
+func (n *Node) needsLogOf(server raft.ServerID) bool {
+	return n.eligibility.stalledFor(n.Elapsed()) >= stallTimeouts*n.RaftTimeout && server != n.serverID && slices.Contains(n.voterServers(), server)
 }
 
 // acceptedByOperator reports whether Config.AcceptLeader applies to a node.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -306,5 +307,44 @@ func TestAcceptLeaderAfterMissedRelease(t *testing.T) {
 		l.awaitFresh(lost)
 		l.setStatus(released, lifecycle.Quarantined, l.all()...)
 		wantRejected(t, released, lagging)
+	})
+}
+
+func TestQuarantinedVoterSuppliesItsLog(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		l := newCluster(t, 3)
+		lost := l.leader()
+		suspect, behind := l.others(lost)[0], l.others(lost)[1]
+		l.setStatus(suspect, lifecycle.Quarantined, l.all()...)
+		behind.stop()
+		token, _ := l.writeAmong(lost)
+		lost.crash()
+		behind.start()
+		time.Sleep(stallTimeouts * l.timeout / 2)
+		wantRejected(t, suspect, behind)
+
+		l.leaderOf(behind)
+		if !behind.has(token) {
+			t.Error("the new leader lacks an acknowledged write")
+		}
+		l.awaitFresh(behind)
+		wantRejected(t, suspect, behind)
+	})
+}
+
+// A quarantined voter must gain nothing from disrupting elections while the other voters are up.
+func TestQuarantinedVoterIsRejectedWhileOthersRespond(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		l := newCluster(t, 3)
+		replica, first := l.join(), l.leader()
+		suspect, second := l.others(first)[0], l.others(first)[1]
+		l.setStatus(suspect, lifecycle.Quarantined, l.all()...)
+		l.network.cut(raftPath, first, second, suspect)
+		l.network.cut(raftPath, second, first, suspect)
+		l.network.split([]*member{replica}, []*member{first, second})
+		time.Sleep(3 * stallTimeouts * l.timeout)
+		for _, m := range l.others(suspect) {
+			wantRejected(t, suspect, m)
+		}
 	})
 }

@@ -30,6 +30,7 @@ type testimony struct {
 	witness lifecycle.NodeID
 	applied uint64 // the list is at least this recent
 	members roster
+	votes   bool // the witness is not on probation
 }
 
 // learnMembers asks the known voters who is eligible. Otherwise a node that was away while another
@@ -44,7 +45,9 @@ func (n *Node) learnMembers(ctx context.Context) {
 	}
 	needed := min(witnessesNeeded, len(witnesses))
 	confirmations := map[raft.ServerID][]testimony{}
-	for _, t := range n.collectTestimony(ctx, witnesses) {
+	testimonies := n.collectTestimony(ctx, witnesses)
+	n.eligibility.setStalled(n.isStalled(known, testimonies), n.Elapsed())
+	for _, t := range testimonies {
 		for id, s := range t.members {
 			switch {
 			case s.Ineligible || id == n.ID:
@@ -113,7 +116,7 @@ func (n *Node) collectTestimony(ctx context.Context, witnesses []lifecycle.NodeI
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			out = append(out, testimony{witness: id, applied: report.Index, members: members})
+			out = append(out, testimony{witness: id, applied: report.Index, members: members, votes: report.Probation == ""})
 		})
 	}
 	wg.Wait()
