@@ -136,7 +136,10 @@ func (n *Node) startTransfer(to lifecycle.NodeID) error {
 	if !servers[row.ServerID()] {
 		return fmt.Errorf("node %s has no vote", row.Name)
 	}
-	return n.raft.LeadershipTransferToServer(raft.ServerID(row.ServerID()), raft.ServerAddress(row.Addrs.Node)).Error()
+	if !n.canTransferTo(row) {
+		return fmt.Errorf("node %s has not responded since the last transfer failed; retry, or run: chancery status", row.Name)
+	}
+	return n.awaitTransfer(n.raft.LeadershipTransferToServer(raft.ServerID(row.ServerID()), raft.ServerAddress(row.Addrs.Node)))
 }
 
 // Servers returns the newest Raft configuration: server id -> has a vote.

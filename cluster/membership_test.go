@@ -4,6 +4,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger"
@@ -248,4 +249,26 @@ func testHintsOnlyMoveAddresses(t *testing.T) {
 	// Nobody is there. What is connected stays; what is not, comes back with the truth.
 	m.hint.Store("")
 	l.write()
+}
+
+func TestFailedTransfersDoNotBlockLaterTerms(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		l := newCluster(t, 3)
+		leader := l.leader()
+		down, other := l.others(leader)[0], l.others(leader)[1]
+		down.stop()
+		l.writeAmong(leader)
+		time.Sleep(30 * time.Second) // Raft now retries the stopped node every 10 s
+		for range 3 {
+			if err := leader.node.Load().TransferLeadership(t.Context(), down.id); err == nil {
+				t.Fatal("transferred leadership to a stopped node")
+			}
+			time.Sleep(pollInterval)
+		}
+		l.network.isolate(leader, true)
+		l.eventually("the leader steps down", func() bool { return !leader.node.Load().Leadership().Self })
+		l.network.heal()
+		l.elect(leader, leader, other)
+		l.writeAmong(leader)
+	})
 }

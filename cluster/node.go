@@ -142,6 +142,8 @@ type Node struct {
 	snapshotJob      atomic.Pointer[snapshotJob] // at the last mark that requested a snapshot
 	rejection        atomic.Pointer[SnapshotRejection]
 	snapshotRejected chan struct{} // wakes keepSnapshots
+
+	transferFailedAt atomic.Pointer[time.Time] // see canTransferTo
 }
 
 var (

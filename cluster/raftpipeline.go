@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -21,10 +22,12 @@ import (
 type pipeline struct {
 	raft.AppendPipeline
 	transport *Transport
+	follower  raft.ServerID
 	answers   chan raft.AppendFuture
 	closed    chan struct{}
 	once      sync.Once
 	window    *window
+	confirmed atomic.Pointer[time.Time] // when Raft sent the last request that got a response
 
 	sending sync.Mutex    // held by Raft's sender or a notice
 	told    progress      // by the last request, if it had no entries; guarded by sending
@@ -39,7 +42,7 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAd
 	if err != nil {
 		return nil, err
 	}
-	p := &pipeline{AppendPipeline: inner, transport: t, room: make(chan struct{}, inFlight), answers: make(chan raft.AppendFuture), closed: make(chan struct{}), window: newWindow()}
+	p := &pipeline{AppendPipeline: inner, transport: t, follower: id, room: make(chan struct{}, inFlight), answers: make(chan raft.AppendFuture), closed: make(chan struct{}), window: newWindow()}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.closed {
@@ -68,6 +71,7 @@ func (p *pipeline) relay() {
 			if _, ours := p.noticed.LoadAndDelete(f.Request()); ours {
 				continue
 			}
+			p.confirmed.Store(new(f.Start()))
 			select {
 			case p.answers <- f:
 			case <-p.closed:
@@ -80,6 +84,18 @@ func (p *pipeline) relay() {
 			return
 		}
 	}
+}
+
+// replicatedSince reports whether a follower has responded to a request that Raft sent after since.
+func (t *Transport) replicatedSince(follower raft.ServerID, since time.Time) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for p := range t.pipelines {
+		if sent := p.confirmed.Load(); p.follower == follower && sent != nil && sent.After(since) {
+			return true
+		}
+	}
+	return false
 }
 
 // progress is all that an AppendEntries request without entries tells a follower.

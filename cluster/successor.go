@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
@@ -13,8 +15,8 @@ var errNoSuccessor = errors.New("every other voter is quarantined or does not re
 // transferToAny starts a leadership transfer to a voter that is not quarantined.
 func (n *Node) transferToAny() error {
 	v := n.View()
-	if !slices.ContainsFunc(n.voters(), func(id lifecycle.NodeID) bool { return id != n.ID && v.Node(id).Distrusted() }) {
-		return n.raft.LeadershipTransfer().Error() // Raft knows best whose log is longest
+	if !slices.ContainsFunc(n.voters(), func(id lifecycle.NodeID) bool { return id != n.ID && !n.canSucceed(v.Node(id)) }) {
+		return n.awaitTransfer(n.raft.LeadershipTransfer()) // Raft knows best whose log is longest
 	}
 	next := n.successor()
 	if next == "" {
@@ -23,12 +25,32 @@ func (n *Node) transferToAny() error {
 	return n.startTransfer(next)
 }
 
+func (n *Node) awaitTransfer(f raft.Future) error {
+	err := f.Error()
+	if err != nil {
+		n.transferFailedAt.Store(new(time.Now()))
+	}
+	return err
+}
+
+// canTransferTo reports whether Raft has replicated to a member since the last transfer failed. That
+// transfer may still occupy the member's queue in Raft, where a second one would block. If this node lost
+// leadership meanwhile, the transfer would never end, and it would reject all writes in its later terms.
+func (n *Node) canTransferTo(member *lifecycle.Node) bool {
+	failedAt := n.transferFailedAt.Load()
+	return failedAt == nil || member != nil && n.transport.replicatedSince(raft.ServerID(member.ServerID()), *failedAt)
+}
+
+func (n *Node) canSucceed(voter *lifecycle.Node) bool {
+	return !voter.Distrusted() && n.canTransferTo(voter)
+}
+
 // successor returns the other voter that is not quarantined and responded most recently, or "" if
 // none is responding.
 func (n *Node) successor() (best lifecycle.NodeID) {
 	v, latest := n.View(), n.Elapsed()-clockHeardFor
 	for _, id := range n.voters() {
-		if at, ok := n.peers.lastHeard(id); ok && at > latest && id != n.ID && !v.Node(id).Distrusted() {
+		if at, ok := n.peers.lastHeard(id); ok && at > latest && id != n.ID && n.canSucceed(v.Node(id)) {
 			best, latest = id, at
 		}
 	}
