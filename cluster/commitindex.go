@@ -14,6 +14,7 @@ import (
 	"github.com/chancery-project/chancery/cluster/internal/commitfile"
 	"github.com/chancery-project/chancery/fsm"
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/fault"
 )
 
 // commitSyncEvery limits how long the commit index of an ordinary entry stays in memory.
@@ -95,10 +96,20 @@ func allocatesCRL(l *raft.Log) bool { return command.PeekKind(l.Data) == command
 // Apply implements raft.FSM.
 func (d durableFSM) Apply(l *raft.Log) any { return d.ApplyBatch([]*raft.Log{l})[0] }
 
-// Restore updates the rollback guard, because a snapshot may contain withdrawals.
+// Restore deletes the entries that the snapshot replaces, while Raft's main loop waits for it. It also
+// updates the rollback guard, because a snapshot may contain withdrawals.
 func (d durableFSM) Restore(r io.ReadCloser) error {
 	defer d.node.guardWriter.wake()
-	return d.watchedFSM.Restore(r)
+	base := r.(raft.ReadCloserWrapper).WrappedReadCloser().(snapshotReader).last
+	if err := d.watchedFSM.Restore(r); err != nil {
+		return err
+	}
+	fault.Reached(fault.SnapshotRestored)
+	if err := d.node.logs.discardReplaced(base, d.Position().Index); err != nil {
+		return err
+	}
+	d.node.base.Store(&base)
+	return nil
 }
 
 func (n *Node) keepCommitIndex(ctx context.Context) {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"log/slog"
 	"os"
-	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -39,9 +38,7 @@ func (m *member) cutPower() {
 	restore := saveFile(m.lab.t, m.dir.CommitIndex())
 	m.crash()
 	restore()
-	if err := os.WriteFile(filepath.Join(m.root, "boot"), []byte("another-boot open sound\n"), 0o600); err != nil {
-		m.lab.t.Fatal(err)
-	}
+	m.markPowerLoss()
 }
 
 func (l *lab) addAuditor(name string) {

@@ -45,6 +45,8 @@ type lab struct {
 	tokens   atomic.Int64
 	record   lockedBuffer
 
+	maxAppendEntries int // 0 = as outside of tests
+
 	mu      sync.Mutex
 	members []*member
 }

@@ -45,6 +45,10 @@ type member struct {
 	acceptLeader lifecycle.NodeID
 	syncBolt     bool
 
+	snapshotsSent atomic.Int64
+	crashAt       atomic.Pointer[string] // the log message at which it crashes
+	crashed       atomic.Bool            // it has a crash image
+
 	mu     sync.Mutex
 	reason error // why it stopped by itself
 }
@@ -71,10 +75,10 @@ func (m *member) tryStart() error {
 	}
 	n, err := Start(Config{
 		ID: m.id, Key: m.key, Dir: m.dir, Address: m.name, Seeds: m.seeds, Anchor: m.anchor, Peers: caller{m}, Streams: l.network.attach(m),
-		Logger:  slog.New(slog.NewTextHandler(&l.record, &slog.HandlerOptions{Level: slog.LevelDebug})).With("at", m.name),
+		Logger:  slog.New(slog.NewTextHandler(m, &slog.HandlerOptions{Level: slog.LevelDebug})).With("at", m.name),
 		Elapsed: m.elapsed, Wall: m.wall, Fatal: m.fatal, Hint: m.heard, RaftTimeout: l.timeout, CommitTimeout: l.commit, RefreshEvery: l.refresh,
 		Clock: m.clock, WaitForReleases: m.waitForReleases, Hold: func() string { return text(&m.hold) },
-		Guard: m.guard, WithoutGuard: m.withoutGuard, SyncBolt: m.syncBolt, AcceptLeader: m.acceptLeader,
+		Guard: m.guard, WithoutGuard: m.withoutGuard, SyncBolt: m.syncBolt, AcceptLeader: m.acceptLeader, maxAppendEntries: l.maxAppendEntries,
 		HSM: func() (bool, string) { why := text(&m.hsm); return why == "", why },
 	})
 	if err != nil {

@@ -71,6 +71,8 @@ type Config struct {
 	RaftTimeout   time.Duration // heartbeat, election and leader lease: 1 s; the first two also depend on the timing profile, see pace
 	CommitTimeout time.Duration // until Raft itself reports a commit, see notifyCommit: 50 ms
 	RefreshEvery  time.Duration // read-index exchange: 500 ms
+
+	maxAppendEntries int // per Raft request: 256; the simulation lowers it
 }
 
 // Streams are Raft's connections to other nodes, each authenticated by the other node's
@@ -99,6 +101,7 @@ type Node struct {
 	transport   *Transport
 	fsm         *fsm.FSM
 	logs        *LogStore
+	base        atomic.Pointer[entryID] // see snapshotBase
 	watchdog    *Watchdog
 	lead        *leadership
 	refresh     *coalescer[readPoint] // runs newReadPoint
@@ -268,13 +271,11 @@ func (n *Node) open() (err error) {
 			err = errors.Join(err, machine.Close())
 		}
 	}()
-	newest, err := newestSnapshot(machine.Snapshots())
+	base, err := checkLog(logs, machine)
 	if err != nil {
 		return err
 	}
-	if _, err := logs.Scan(newest); err != nil {
-		return fmt.Errorf("check the raft log: %w", err)
-	}
+	n.base.Store(&base)
 	if err := n.Dir.Rebuilt(); err != nil {
 		return err
 	}
@@ -288,7 +289,7 @@ func (n *Node) open() (err error) {
 	if err != nil {
 		return err
 	}
-	why, err := n.checkGuard(logs, machine, newest)
+	why, err := n.checkGuard(logs, machine, base.index)
 	if err != nil {
 		return err
 	}
@@ -306,9 +307,10 @@ func (n *Node) open() (err error) {
 	n.holder.Advance(machine.Position().Index) // this process has released nothing yet
 	n.transport = StartTransport(TransportConfig{Local: n.serverID, Address: raft.ServerAddress(n.Address), Listener: n.Streams.Listener,
 		Identify: n.Streams.Identify, Dial: n.Streams.Dial, Resolve: n.resolve, Member: n.memberServer,
-		Votes: n.votes, CheckLeader: n.checkLeader, CheckEntries: n.checkAppend, CheckSnapshot: n.checkSnapshot, Logger: raftLogger(n.Logger)})
+		Votes: n.votes, CheckLeader: n.checkLeader, CheckEntries: n.checkAppend, CheckSnapshot: n.checkSnapshot,
+		snapshotBase: n.snapshotBase, holdsEntry: n.holdsEntry, Logger: raftLogger(n.Logger)})
 	watched := &watchedFSM{FSM: machine, fatal: n.Fatal, drop: n.holder.Drop, forsake: n.Dir.Forsake}
-	n.raft, err = raft.NewRaft(n.raftConfig(), &signingFSM{durableFSM: durableFSM{watched, n}}, logs, logs, machine.Snapshots(), n.transport)
+	n.raft, err = raft.NewRaft(n.raftConfig(), &signingFSM{durableFSM: durableFSM{watched, n}}, raftLogStore{logs}, logs, machine.Snapshots(), n.transport)
 	if err != nil {
 		return errors.Join(fmt.Errorf("start raft: %w", err), n.transport.Close())
 	}
@@ -318,6 +320,22 @@ func (n *Node) open() (err error) {
 		return errors.Join(err, n.raft.Shutdown().Error())
 	}
 	return nil
+}
+
+// checkLog verifies a log that was just opened, and deletes the entries that the newest snapshot has
+// replaced. It returns that snapshot's last entry.
+func checkLog(logs *LogStore, machine *fsm.FSM) (base entryID, err error) {
+	list, err := machine.Snapshots().List()
+	if err != nil {
+		return base, fmt.Errorf("list the snapshots: %w", err)
+	}
+	if len(list) > 0 {
+		base = entryID{list[0].Index, list[0].Term}
+	}
+	if _, err := logs.Scan(base.index); err != nil {
+		return base, fmt.Errorf("check the raft log: %w", err)
+	}
+	return base, logs.discardReplaced(base, machine.Position().Index)
 }
 
 func newestSnapshot(s raft.SnapshotStore) (uint64, error) {
@@ -335,7 +353,7 @@ func (n *Node) raftConfig() *raft.Config {
 	c := raft.DefaultConfig()
 	c.LocalID = n.serverID
 	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = n.pace().follow, n.pace().follow, n.RaftTimeout
-	c.BatchApplyCh, c.MaxAppendEntries = true, 256
+	c.BatchApplyCh, c.MaxAppendEntries = true, cmp.Or(n.maxAppendEntries, 256)
 	c.CommitTimeout = n.CommitTimeout
 	c.NoSnapshotRestoreOnStart = true    // fsm.Start has restored it if necessary
 	c.SnapshotThreshold = math.MaxUint64 // keepSnapshots makes them after a number of bytes

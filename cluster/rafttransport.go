@@ -45,6 +45,9 @@ type TransportConfig struct {
 	// if it must not be stored. If it is nil, all snapshots are.
 	CheckSnapshot func(index uint64, r io.Reader) error
 
+	snapshotBase func() entryID     // see continueSnapshot; may be nil
+	holdsEntry   func(entryID) bool // see skipSnapshot; may be nil
+
 	Timeout time.Duration // for one RPC; 0 = 10 s
 	Logger  hclog.Logger
 }

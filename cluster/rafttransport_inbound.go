@@ -155,10 +155,11 @@ func (in *inbound) forward() {
 				rpc.Respond(nil, errNoVote)
 				continue
 			}
-			if t.rejectEntries(rpc) {
+			if t.rejectEntries(rpc) || t.skipSnapshot(rpc) {
 				continue
 			}
 			limitCommitIndex(rpc)
+			t.continueSnapshot(rpc)
 			select {
 			case t.consume <- t.checkedSnapshot(rpc):
 			case <-t.done:

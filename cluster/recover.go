@@ -36,6 +36,7 @@ type Survivor struct {
 
 	logs    *LogStore
 	machine *fsm.FSM
+	base    entryID // the last entry of the newest snapshot
 }
 
 var errNoLog = errors.New("the data directory holds no state from which to go on")
@@ -66,17 +67,13 @@ func OpenSurvivor(config Config) (s *Survivor, err error) {
 	if s.machine, err = fsm.Start(fsm.Options{Dir: config.Dir.State(), Unclean: config.Dir.Unclean(), Snapshots: files, Log: s.logs, Logger: config.Logger, Stop: failed}); err != nil {
 		return s, err
 	}
-	newest, err := newestSnapshot(s.machine.Snapshots())
-	if err != nil {
+	if s.base, err = checkLog(s.logs, s.machine); err != nil {
 		return s, err
-	}
-	if _, err := s.logs.Scan(newest); err != nil {
-		return s, fmt.Errorf("check the raft log: %w", err)
 	}
 	if err := config.Dir.Rebuilt(); err != nil {
 		return s, err
 	}
-	if why, err := n.checkGuard(s.logs, s.machine, newest); err != nil || why != "" {
+	if why, err := n.checkGuard(s.logs, s.machine, s.base.index); err != nil || why != "" {
 		return s, errors.Join(err, errOlderDisk(why))
 	}
 	if !config.WithoutGuard {
@@ -99,6 +96,10 @@ func OpenSurvivor(config Config) (s *Survivor, err error) {
 	return s, err
 }
 
+// applied returns the last entry that the state file accounts for. A snapshot may end with entries that
+// never reach the state, and that the log lacks.
+func (s *Survivor) applied() uint64 { return max(s.machine.Position().Index, s.base.index) }
+
 // replay applies what the log has beyond the state file, in memory. These entries become
 // committed with the first ones of the new epoch. After a power cut they may be the whole log.
 func (s *Survivor) replay() error {
@@ -106,7 +107,7 @@ func (s *Survivor) replay() error {
 	if err != nil {
 		return err
 	}
-	for i := s.machine.Position().Index + 1; i <= s.Last; i++ {
+	for i := s.applied() + 1; i <= s.Last; i++ {
 		var l raft.Log
 		if err := s.logs.GetLog(i, &l); err != nil {
 			return fmt.Errorf("read entry %d of the raft log: %w", i, err)
@@ -136,8 +137,7 @@ func (s *Survivor) readEnd() (err error) {
 	var l raft.Log
 	switch err := s.logs.GetLog(s.Last, &l); {
 	case err == raft.ErrLogNotFound: // only a snapshot is left
-		v := s.machine.View()
-		s.Last, s.LastAt = v.Position().Index, time.UnixMilli(int64(v.Clock()))
+		s.Last, s.LastAt = s.applied(), time.UnixMilli(int64(s.machine.View().Clock()))
 		return nil
 	case err != nil:
 		return err

@@ -37,13 +37,12 @@ func (s *Survivor) Remains(dir string, fn func(*state.View) error) (r Remains, e
 	for i := range theirs {
 		r.Last = max(r.Last, i)
 	}
-	// use applies this node's entries up to common, and then those of the other one.
-	use := func(from *state.View, common uint64) error {
+	// use applies this node's entries after at and up to common, and then those of the other one.
+	use := func(from *state.View, at, common uint64) error {
 		t, err := state.NewTrial(from)
 		if err != nil {
 			return err
 		}
-		at := from.Position().Index
 		for ; at < common; at++ {
 			var l raft.Log
 			if err := errors.Join(s.logs.GetLog(at+1, &l), try(t, &l)); err != nil {
@@ -76,7 +75,7 @@ func (s *Survivor) Remains(dir string, fn func(*state.View) error) (r Remains, e
 				return nil
 			}
 			called, r.Last = true, max(r.Last, v.Position().Index)
-			return use(v, 0)
+			return use(v, v.Position().Index, 0)
 		})
 		if called {
 			return r, err
@@ -86,14 +85,14 @@ func (s *Survivor) Remains(dir string, fn func(*state.View) error) (r Remains, e
 	if err != nil {
 		return r, err
 	}
-	return r, use(s.machine.View(), common)
+	return r, use(s.machine.View(), s.applied(), common)
 }
 
 // common returns the last entry that both logs have. A deposed leader may have entries of its
 // own after that.
 func (s *Survivor) common(theirs map[uint64]*raft.Log) (uint64, error) {
 	last := s.Last
-	for i := s.Last; i > s.machine.Position().Index; i-- {
+	for i := s.Last; i > s.applied(); i-- {
 		other := theirs[i]
 		if other == nil {
 			continue

@@ -39,6 +39,9 @@ func (n *Node) anchorFor(v *state.View) *snapshot.Anchor {
 // entries: those before the switch to signed_changes=required are unsigned, so a faulty leader could
 // invent a history in which it is the admin.
 func (n *Node) checkAppend(req *raft.AppendEntriesRequest) (resendFrom uint64, err error) {
+	if req.PrevLogEntry > 0 && req.PrevLogTerm == 0 { // it would match a placeholder of raftLogStore
+		return 0, fmt.Errorf("%w: entry %d has no term", ErrSender, req.PrevLogEntry)
+	}
 	for i, entry := range req.Entries { // Raft would replace whichever entry has the index
 		if entry.Index != req.PrevLogEntry+1+uint64(i) {
 			return 0, fmt.Errorf("%w: entry %d does not follow entry %d", ErrSender, entry.Index, req.PrevLogEntry+uint64(i))

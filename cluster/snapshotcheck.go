@@ -14,6 +14,8 @@ import (
 // checkSnapshot reads a snapshot from the leader, and returns an error unless it continues this
 // node's history and has the signatures that the node's anchor requires.
 func (n *Node) checkSnapshot(index uint64, r io.Reader) error {
+	n.conflict.receiving.Add(1)
+	defer n.conflict.receiving.Add(-1)
 	rd, err := snapshot.NewReader(r)
 	if err != nil {
 		return err

@@ -3,6 +3,7 @@ package cluster
 import (
 	"errors"
 	"fmt"
+	"io"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
@@ -32,6 +33,21 @@ func (s *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64,
 		return nil, errors.Join(err, disk.DropUnfinished(s.dir, fmt.Sprintf("%d-%d-", term, index)))
 	}
 	return &snapshotSink{sink, s.dir}, nil
+}
+
+// snapshotReader tells Restore which snapshot Raft is installing.
+type snapshotReader struct {
+	io.ReadCloser
+	last entryID
+}
+
+// Open implements raft.SnapshotStore.
+func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
+	meta, r, err := s.FileSnapshotStore.Open(id)
+	if err != nil {
+		return nil, nil, err
+	}
+	return meta, snapshotReader{r, entryID{meta.Index, meta.Term}}, nil
 }
 
 type snapshotSink struct {

@@ -75,8 +75,9 @@ const (
 	NumberAsked    = "number-asked" // and for the number of a CRL
 	NumberAccepted = "number-accepted"
 
-	SnapshotAsked = "snapshot-asked" // before a snapshot is installed
-	ApplyBatch    = "apply-batch"    // before a batch is applied
-	KeyStoreSign  = "keystore-sign"  // a signature by the key store: also Fail and Wrong
-	KeyStoreState = "keystore-state" // its statement about itself: Fail is a device that is gone, Wrong another token
+	SnapshotAsked    = "snapshot-asked"    // before a snapshot is installed
+	SnapshotRestored = "snapshot-restored" // after it has replaced the state, before the old log is deleted
+	ApplyBatch       = "apply-batch"       // before a batch is applied
+	KeyStoreSign     = "keystore-sign"     // a signature by the key store: also Fail and Wrong
+	KeyStoreState    = "keystore-state"    // its statement about itself: Fail is a device that is gone, Wrong another token
 )
