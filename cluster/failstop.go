@@ -27,9 +27,6 @@ var (
 	errDisk    = errors.New("check the disk under data_dir, then start the node again; if it stops once more run: chancery node rebuild")
 )
 
-// exitStartOver is EX_TEMPFAIL of sysexits(3): a supervisor starts the node again.
-const exitStartOver = 75
-
 // failStop ends the process at the first damage. If its hook returns, as in tests, all
 // later calls are refused, so that no damaged data is used.
 type failStop struct {
@@ -58,8 +55,6 @@ func announce(log *slog.Logger, reason error) (code int) {
 		return fsm.ExitUntrusted
 	}
 	switch {
-	case errors.Is(reason, errStartOver):
-		code = exitStartOver
 	case errors.Is(reason, errRebuild), errors.Is(reason, ErrStuck):
 		code = fsm.ExitUntrusted
 	case errors.Is(reason, errDisk):

@@ -21,8 +21,7 @@ func TestExitCodes(t *testing.T) {
 		says   string
 	}{
 		"damaged log":   {fmt.Errorf("read raft entry: %w: %w", ErrEntryDigest, errRebuild), fsm.ExitUntrusted, "node rebuild"},
-		"livelock":      {fmt.Errorf("%w: %w", ErrStuck, errStartOver), exitStartOver, "start it again"},
-		"once more":     {fmt.Errorf("%w: run: chancery node rebuild", ErrStuck), fsm.ExitUntrusted, "node rebuild"},
+		"stuck":         {fmt.Errorf("%w: run: chancery node rebuild", ErrStuck), fsm.ExitUntrusted, "node rebuild"},
 		"failed write":  {fmt.Errorf("write raft entries: input/output error: %w", errDisk), fsm.ExitStorage, "disk"},
 		"removed":       {fmt.Errorf("%w, say n1, n2", errRemoved), fsm.ExitUntrusted, "removed from the cluster"},
 		"state machine": {errors.New("anything else"), 0, ""},

@@ -10,7 +10,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/chancery-project/chancery/cluster/disk"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
@@ -161,89 +160,58 @@ func testSnapshotInstallDuringAFence(t *testing.T) {
 	l.awaitLease(l.all()...)
 }
 
-// TestFruitlessInstallsStopTheNode sends one snapshot after another to a follower,
-// as the leader of a livelock would, over the leader's own transport. The follower
-// stops, and its next start is that of a new server with nothing in it.
-func TestFruitlessInstallsStopTheNode(t *testing.T) { simulate(t, testFruitlessInstallsStopTheNode) }
-
-func testFruitlessInstallsStopTheNode(t *testing.T) {
-	l := newCluster(t, 3)
-	leader := l.leader()
-	f := l.others(leader)[0]
-	install := func() error {
-		time.Sleep(time.Millisecond) // Raft names a snapshot after the current millisecond
-		n := leader.node.Load()
-		snapshots, err := n.fsm.Snapshots().List()
-		if err != nil || len(snapshots) == 0 {
-			t.Fatal("no snapshot", err)
-		}
-		meta, r, err := n.fsm.Snapshots().Open(snapshots[0].ID)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer r.Close()
-		req := &raft.InstallSnapshotRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(n.serverID), Addr: []byte(leader.name)},
-			SnapshotVersion: meta.Version, Term: n.raft.CurrentTerm(), Leader: []byte(leader.name), LastLogIndex: meta.Index, LastLogTerm: meta.Term,
-			Configuration: raft.EncodeConfiguration(meta.Configuration), ConfigurationIndex: meta.ConfigurationIndex, Size: meta.Size}
-		var resp raft.InstallSnapshotResponse
-		if err := n.transport.InstallSnapshot(f.node.Load().serverID, "", req, &resp, r); err != nil {
-			return err
-		}
-		if !resp.Success {
-			return errors.New("refused")
-		}
-		return nil
+// sendSnapshot sends a leader's newest snapshot to a follower, whether or not it needs one.
+func (m *member) sendSnapshot(to *member) {
+	t, n := m.lab.t, m.node.Load()
+	t.Helper()
+	time.Sleep(time.Millisecond) // Raft names a snapshot after the current millisecond
+	snapshots, err := n.fsm.Snapshots().List()
+	if err != nil || len(snapshots) == 0 {
+		t.Fatal("no snapshot", err)
 	}
-	token, _ := l.write()
-	l.awaitRow(token, f)
-	leader.compact()
-	for range maxFruitlessInstalls {
-		if err := install(); err != nil {
-			t.Fatal(err)
-		}
+	meta, r, err := n.fsm.Snapshots().Open(snapshots[0].ID)
+	if err != nil {
+		t.Fatal(err)
 	}
-	token, _ = l.write() // progress
-	l.awaitRow(token, f)
-	leader.compact()
-	for range maxFruitlessInstalls {
-		if err := install(); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if f.why() != nil {
-		t.Fatalf("stopped too early: %v", f.why())
-	}
-	l.eventually("it stops", func() bool { // after one more, unless an election has brought an entry
-		_ = install() // the node may be gone
-		return f.why() != nil
-	})
-	if why := f.why(); !errors.Is(why, ErrStuck) || !errors.Is(why, errStartOver) {
-		t.Errorf("it stopped because of %v", why)
-	}
-	old := f.node.Load().serverID
-	f.stop()
-	f.open()
-	if now := serverID(f.id, f.dir.Incarnation()); now == old {
-		t.Fatal("it comes back as the server that it was")
-	}
-	l.replaceServer(f, old)
-	f.start()
-	l.awaitRow(token, f)
-	servers, err := l.leader().node.Load().Servers()
-	if voter, ok := servers[string(f.node.Load().serverID)]; err != nil || !ok || voter {
-		t.Errorf("servers %v, it is %s, %v", servers, f.node.Load().serverID, err)
+	defer r.Close()
+	req := &raft.InstallSnapshotRequest{RPCHeader: m.rpcHeader(), SnapshotVersion: meta.Version, Term: n.raft.CurrentTerm(), Leader: []byte(m.name),
+		LastLogIndex: meta.Index, LastLogTerm: meta.Term, Size: meta.Size,
+		Configuration: raft.EncodeConfiguration(meta.Configuration), ConfigurationIndex: meta.ConfigurationIndex}
+	var resp raft.InstallSnapshotResponse
+	if err := n.transport.InstallSnapshot(to.node.Load().serverID, "", req, &resp, r); err != nil || !resp.Success {
+		t.Fatalf("install a snapshot on %s: %+v, %v", to.name, resp, err)
 	}
 }
 
-// TestFailedInstallsCount: no progress either. A node that has started over before, or
-// cannot write down that it will, asks for a person.
+// A leader resends a snapshot if it has missed the follower's responses.
+func TestRedundantSnapshotChangesNothing(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		l := newCluster(t, 3)
+		leader := l.leader()
+		follower := l.others(leader)[0]
+		leader.compact()
+		l.promote(l.join())
+		token, _ := l.write()
+		l.awaitRow(token, follower)
+		for range 2 * maxFailedInstalls {
+			leader.sendSnapshot(follower)
+		}
+		if voters := follower.node.Load().voters(); len(voters) != 4 || follower.why() != nil {
+			t.Errorf("the follower knows %d voters, want 4; stopped: %v", len(voters), follower.why())
+		}
+		token, _ = l.write()
+		l.awaitRow(token, follower)
+	})
+}
+
+// TestFailedInstallsCount: a node that cannot restore any snapshot asks for a person.
 func TestFailedInstallsCount(t *testing.T) { simulate(t, testFailedInstallsCount) }
 
 func testFailedInstallsCount(t *testing.T) {
 	l := newCluster(t, 1)
 	var why error
-	g := &watchedFSM{FSM: l.leader().node.Load().fsm, fatal: func(reason error) { why = reason }, drop: func(string) {}, forsake: func() error { return disk.ErrSetAside }}
-	for i := range maxFruitlessInstalls + 1 {
+	g := &watchedFSM{FSM: l.leader().node.Load().fsm, fatal: func(reason error) { why = reason }, drop: func(string) {}}
+	for i := range maxFailedInstalls + 1 {
 		if why != nil {
 			t.Fatalf("stuck after %d", i)
 		}
@@ -251,7 +219,7 @@ func testFailedInstallsCount(t *testing.T) {
 			t.Fatal("restored from nothing")
 		}
 	}
-	if !errors.Is(why, ErrStuck) || errors.Is(why, errStartOver) || !strings.Contains(why.Error(), "chancery node rebuild") {
+	if !errors.Is(why, ErrStuck) || !strings.Contains(why.Error(), "chancery node rebuild") {
 		t.Errorf("stopped because of %v", why)
 	}
 }

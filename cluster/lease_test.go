@@ -193,7 +193,7 @@ func TestSnapshotEndsTheLease(t *testing.T) { simulate(t, testSnapshotEndsTheLea
 func testSnapshotEndsTheLease(t *testing.T) {
 	l := newCluster(t, 1)
 	var dropped []string
-	g := &watchedFSM{FSM: l.leader().node.Load().fsm, fatal: func(error) {}, drop: func(why string) { dropped = append(dropped, why) }, forsake: func() error { return nil }}
+	g := &watchedFSM{FSM: l.leader().node.Load().fsm, fatal: func(error) {}, drop: func(why string) { dropped = append(dropped, why) }}
 	if err := g.Restore(io.NopCloser(strings.NewReader("no snapshot"))); err == nil {
 		t.Error("restored from nothing")
 	}

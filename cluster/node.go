@@ -309,7 +309,7 @@ func (n *Node) open() (err error) {
 		Identify: n.Streams.Identify, Dial: n.Streams.Dial, Resolve: n.resolve, Member: n.memberServer,
 		Votes: n.votes, CheckLeader: n.checkLeader, CheckEntries: n.checkAppend, CheckSnapshot: n.checkSnapshot,
 		snapshotBase: n.snapshotBase, holdsEntry: n.holdsEntry, Logger: raftLogger(n.Logger)})
-	watched := &watchedFSM{FSM: machine, fatal: n.Fatal, drop: n.holder.Drop, forsake: n.Dir.Forsake}
+	watched := &watchedFSM{FSM: machine, fatal: n.Fatal, drop: n.holder.Drop}
 	n.raft, err = raft.NewRaft(n.raftConfig(), &signingFSM{durableFSM: durableFSM{watched, n}}, raftLogStore{logs}, logs, machine.Snapshots(), n.transport)
 	if err != nil {
 		return errors.Join(fmt.Errorf("start raft: %w", err), n.transport.Close())

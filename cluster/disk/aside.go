@@ -42,9 +42,8 @@ func (d *Dir) SetAside() (string, error) {
 // Forsake only records the intent of SetAside, for a process that has open stores and must
 // end now. The next start is a new incarnation with an empty log.
 //
-// A node does this by itself only once. While the files of an earlier SetAside are still
-// there, Forsake returns ErrSetAside: starting over did not help, or nobody has looked at the
-// evidence yet.
+// While the files of an earlier SetAside are still there, Forsake returns ErrSetAside. The server
+// does not call it, but honors the intent if an earlier release has recorded it.
 func (d *Dir) Forsake() error {
 	before, err := filepath.Glob(d.path(asidePrefix + "*"))
 	if err != nil {

@@ -273,9 +273,8 @@ func errorsPage() string {
 		"step.")
 	markdownTable(&b, []string{"Exit code", "Cause", "Restarted by systemd"}, [][]string{
 		{fmt.Sprint(fsm.ExitStorage), "The disk failed or stopped responding. If the node's configuration sets `keystore.protect_identity`, the cause can also be an unavailable key store.", "yes"},
-		{"75", "The node cannot catch up with the leader. When the node restarts, it discards its copy of the cluster's data and rejoins. To let it vote again, run `chancery node promote`.", "yes"},
 		{fmt.Sprint(cmdutil.ExitLocked), "The HSM rejected the PIN. Correct the PIN before you restart the node, because repeated failures can lock the HSM.", "no"},
-		{fmt.Sprint(fsm.ExitUntrusted), "The node's data differs from that of the other nodes, or the node was removed from the cluster.", "no"}})
+		{fmt.Sprint(fsm.ExitUntrusted), "The node's data differs from that of the other nodes, the node cannot restore the leader's snapshots, or it was removed from the cluster.", "no"}})
 	writeParagraph(&b, "## Error codes")
 	writeParagraph(&b, "Every API error has a `code` field. With `-o json`, the command line prints the same field. If an error is retryable, the same "+
 		"request may succeed later.")
