@@ -27,6 +27,7 @@ BENCHFLAGS  ?=
 PKGS        ?= ./...
 MINUTES     ?= 10
 SEED        ?=
+SEEDS       ?= 2000
 REGIONS     ?=
 DEVFLAGS    ?=
 
@@ -153,6 +154,12 @@ integration: deps build ## real processes, kills and restarts, at full length
 .PHONY: nemesis
 nemesis: deps ## random faults, several at once, for MINUTES (10); SEED=n repeats the choices; REGIONS=0.01 loses 1 % between regions
 	CHANCERY_TEST_REGIONS=$(REGIONS) CHANCERY_NEMESIS_MINUTES=$(MINUTES) CHANCERY_INTEGRATION_SEED=$(SEED) go test -tags extended -count=1 -v -timeout 0 -run 'TestNemesis$$' ./integration
+
+# The nodes sync their files, so a file system in memory saves most of the time.
+.PHONY: simulation
+simulation: ## simulate faults in the cluster package with SEEDS (2000) seeds, starting at SEED (1)
+	TMPDIR=$$([[ -w /dev/shm ]] && echo /dev/shm || echo "$${TMPDIR:-/tmp}") \
+	  go test -count=1 -timeout 3h -run 'TestSimulation$$' ./cluster -seed $(or $(SEED),1) -seeds $(SEEDS) $(TESTFLAGS)
 
 .PHONY: seeded-faults
 seeded-faults: deps ## each error that we can put into our own code must be caught

@@ -10,9 +10,30 @@ import (
 	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/sshsign"
+	"github.com/chancery-project/chancery/fsm/state"
 )
 
 var labAdminKey = ledgertest.PrincipalKey("admin")
+
+// signAsAdmin returns a command for this member to propose, which the admin has signed against v.
+func (m *member) signAsAdmin(v *state.View, body command.Body) (*command.Command, error) {
+	cmd := &command.Command{Header: m.head(), Body: body}
+	at, random := int64(cmd.Header.At), make([]byte, 6)
+	rand.Read(random)
+	cmd.Header.Actor, cmd.Header.RequestDigest = "admin", make([]byte, sha256.Size)
+	cmd.Header.RequestID = fmt.Sprintf("%08x-%04x-7000-8000-%x", at>>16, at&0xffff, random)
+	change, err := v.ChangeOf(cmd)
+	if err != nil {
+		return nil, err
+	}
+	statement, err := change.Statement()
+	if err != nil {
+		return nil, err
+	}
+	signature, err := sshsign.SignWith(labAdminKey, command.ChangeNamespace, statement)
+	cmd.Header.Signatures = [][]byte{signature}
+	return cmd, err
+}
 
 // mustAsAdmin commits a command with the admin's signature, and waits until the running members
 // among those given have applied it.
@@ -20,24 +41,10 @@ func (l *lab) mustAsAdmin(body command.Body, among ...*member) {
 	l.t.Helper()
 	leader := l.leaderOf(among...)
 	n := leader.node.Load()
-	cmd := &command.Command{Header: leader.head(), Body: body}
-	at, random := int64(cmd.Header.At), make([]byte, 6)
-	rand.Read(random)
-	cmd.Header.Actor, cmd.Header.RequestDigest = "admin", make([]byte, sha256.Size)
-	cmd.Header.RequestID = fmt.Sprintf("%08x-%04x-7000-8000-%x", at>>16, at&0xffff, random)
-	change, err := n.View().ChangeOf(cmd)
+	cmd, err := leader.signAsAdmin(n.View(), body)
 	if err != nil {
 		l.t.Fatal(err)
 	}
-	statement, err := change.Statement()
-	if err != nil {
-		l.t.Fatal(err)
-	}
-	signature, err := sshsign.SignWith(labAdminKey, command.ChangeNamespace, statement)
-	if err != nil {
-		l.t.Fatal(err)
-	}
-	cmd.Header.Signatures = [][]byte{signature}
 	o, err := n.Propose(l.t.Context(), cmd)
 	if err != nil || !o.OK() {
 		l.t.Fatalf("%s: %v, %v", body.Kind(), err, o.Err())
