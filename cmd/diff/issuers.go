@@ -75,7 +75,7 @@ func termFlags(field string, t *lifecycle.IssuerTerms) (words []string) {
 			list []string
 		}{{"--permit-dns", t.Names.PermittedDNS}, {"--permit-ip", t.Names.PermittedIPs}} {
 			if len(l.list) == 0 {
-				words = append(words, l.flag, "")
+				words = append(words, l.flag, "none")
 			}
 			for _, n := range l.list {
 				words = append(words, l.flag, n)

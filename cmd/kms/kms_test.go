@@ -16,7 +16,7 @@ func TestReference(t *testing.T) {
 			t.Errorf("%s is read as %s, %v", s, r, err)
 		}
 	}
-	for _, s := range []string{"", "@1", "ci@", "ci@0", "ci@x", "ci?nod=n1", "ci/../x", "ci?%"} {
+	for _, s := range []string{"", "@1", "ci@", "ci@0", "ci@x", "ci?nod=n1", "ci?node=", "ci?node", "ci/../x", "ci?%"} {
 		if _, err := parseReference(s); err == nil || !strings.Contains(err.Error(), "chancery://KEY") {
 			t.Errorf("%q: %v", s, err)
 		}

@@ -25,7 +25,9 @@ func parseReference(s string) (r reference, err error) {
 	if err != nil {
 		return bad("the key reference cannot be read")
 	}
-	r.node = values.Get("node")
+	if r.node = values.Get("node"); values.Has("node") && strings.TrimSpace(r.node) == "" {
+		return bad("the key reference has an empty node")
+	}
 	if values.Del("node"); len(values) > 0 {
 		return bad("the key reference has an unknown parameter")
 	}

@@ -22,7 +22,7 @@ func NewCmdEvents() *cmdutil.Command {
 		},
 		Flags: []cmdutil.Flag{
 			cmdutil.Bool("follow", "stream events until interrupted; with -o json, print one event per line").Alias("f"),
-			cmdutil.String("from", "start after the event with this `ID`, such as 1-1902"),
+			cmdutil.String("from", "start after the event with this `ID`, such as 1-1902").AllowEmpty(),
 			cmdutil.String("key", "filter by `KEY`").Query(wire.QueryKey).Complete(cmdutil.KeyNames),
 			kindFlag().Query(wire.QueryKind),
 			cmdutil.LimitFlag(),

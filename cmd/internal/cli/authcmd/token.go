@@ -83,7 +83,7 @@ func newCmdTokenCreate() *cmdutil.Command {
 		Flags: []cmdutil.Flag{
 			cmdutil.String("ttl", "expire the API token after `DURATION`, such as 8h or 30d").
 				DefaultText("30d"),
-			cmdutil.Text("label", "describe the API token with `TEXT`"),
+			cmdutil.Text("label", "describe the API token with `TEXT`").AllowEmpty(),
 			cmdutil.OutputFile("out", "write the secret to a new `FILE` with mode 0600").DefaultText("stdout"),
 		},
 		Complete: []cmdutil.Completer{cmdutil.PrincipalNames},

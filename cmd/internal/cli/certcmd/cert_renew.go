@@ -59,7 +59,7 @@ func newCmdCertRenew() *cmdutil.Command {
 			cmdutil.String("renew-at", "renew only after `FRACTION` of the lifetime has passed, such as 2/3, 0.5 or 70%").
 				DefaultText("immediately, or 2/3 with --daemon"),
 			cmdutil.Bool("daemon", "keep running and renew the certificate whenever it is due"),
-			cmdutil.String("exec", "run `COMMAND` after each renewal, for example to reload a server"),
+			cmdutil.String("exec", "run `COMMAND` after each renewal, for example to reload a server").AllowEmpty(),
 			cmdutil.Duration("exec-timeout", "stop the --exec command after `DURATION`", 30*time.Second),
 		},
 		Mutates: true,

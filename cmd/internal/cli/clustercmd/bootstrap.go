@@ -37,7 +37,7 @@ func newCmdClusterBootstrap() *cmdutil.Command {
 		},
 		Flags: []cmdutil.Flag{
 			cmdutil.StringSlice("peers", "form the cluster from the nodes at these `HOSTS`, separated by commas").Required(),
-			cmdutil.StringSlice("tls-host", "add `NAME` to every node's TLS certificate, such as the name of a load balancer"),
+			cmdutil.StringSlice("tls-host", "add `NAME` to every node's TLS certificate, such as the name of a load balancer").List(),
 			cmdutil.String("dir", "write the files to `DIR`").DefaultText("the cluster's name"),
 			cmdutil.Bool("no-wait", "write the files and exit, without waiting for the nodes or saving connection settings"),
 		},

@@ -385,5 +385,5 @@ func promoteNode(s *cmdutil.Session) error {
 }
 
 func reasonFlag() cmdutil.Flag {
-	return cmdutil.Text("reason", "record `TEXT` as the reason in the cluster's log")
+	return cmdutil.Text("reason", "record `TEXT` as the reason in the cluster's log").AllowEmpty()
 }

@@ -23,7 +23,7 @@ func newCmdNodeOrphans() *cmdutil.Command {
 		},
 		Flags: []cmdutil.Flag{
 			cmdutil.String("remove", "destroy the key pair with this `ID` on node NAME; cannot be undone"),
-			cmdutil.Text("reason", "record `TEXT` in the audit journal as the reason for the removal"),
+			cmdutil.Text("reason", "record `TEXT` in the audit journal as the reason for the removal").AllowEmpty(),
 			cmdutil.YesFlag(),
 		},
 		Complete: []cmdutil.Completer{cmdutil.NodeNames},

@@ -1,6 +1,7 @@
 package cmdutil
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -154,9 +155,14 @@ func (c *Command) checkArgs(name string, args []string) error {
 		return Usagef("%s requires %s", name, strings.Join(words[len(args):required], " and "))
 	}
 	// Released commands such as server and init ignore arguments, so unit files may pass some.
-	ignoresArgs := c.RunLocal != nil && c.Args == ""
-	if len(args) > len(words) && !strings.HasSuffix(c.Args, "...") && !ignoresArgs {
+	if c.RunLocal != nil && c.Args == "" {
+		return nil
+	}
+	if len(args) > len(words) && !strings.HasSuffix(c.Args, "...") {
 		return Usagef("unexpected argument %q for %s", args[len(words)], name)
+	}
+	if i := slices.IndexFunc(args, IsEmpty); i >= 0 {
+		return EmptyError(fmt.Sprintf("argument %d of %s %s", i+1, name, c.Args), "see "+name+" --help")
 	}
 	return nil
 }

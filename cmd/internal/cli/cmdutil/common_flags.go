@@ -4,15 +4,18 @@ import "github.com/chancery-project/chancery/fsm/lifecycle"
 
 // PublicFlag selects the listeners that serve signed statuses.
 func PublicFlag() Flag {
-	return StringSlice("public", "check the revocation status at a node's public `URL`, which needs no credentials").SessionEnv("CHANCERY_PUBLIC")
+	return StringSlice("public", "check the revocation status at a node's public `URL`, which needs no credentials").
+		SessionEnv("CHANCERY_PUBLIC").SparseList()
 }
 
 // CommentFlag records a comment in the log.
-func CommentFlag() Flag { return Text("comment", "record `TEXT` as a comment in the event log") }
+func CommentFlag() Flag {
+	return Text("comment", "record `TEXT` as a comment in the event log").AllowEmpty()
+}
 
 // ProposalCommentFlag is --comment for changes whose comment is stored only in a proposal.
 func ProposalCommentFlag() Flag {
-	return Text("comment", "show `TEXT` to approvers if the change requires approval")
+	return Text("comment", "show `TEXT` to approvers if the change requires approval").AllowEmpty()
 }
 
 // LimitFlag sets the page size of ListAll.
@@ -20,7 +23,7 @@ func LimitFlag() Flag { return Int("limit", "return at most `N` items", 0) }
 
 // CursorFlag selects the page of ListAll.
 func CursorFlag() Flag {
-	return String("cursor", "fetch the next page, using the `CURSOR` that the previous page printed")
+	return String("cursor", "fetch the next page, using the `CURSOR` that the previous page printed").AllowEmpty()
 }
 
 // YesFlag skips Session.Confirm.

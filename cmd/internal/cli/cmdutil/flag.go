@@ -2,6 +2,7 @@ package cmdutil
 
 import (
 	"cmp"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -27,6 +28,8 @@ type Flag struct {
 	pipedValue  string
 	required    bool
 	hidden      bool
+	allowEmpty  bool
+	list        listKind
 	query       string
 	complete    Completer
 
@@ -247,6 +250,8 @@ func (f Flag) literalDefault() string {
 }
 
 func (f Flag) build() cli.Flag {
+	// An empty variable counts as unset. urfave/cli would let it replace the default.
+	f.env = slices.DeleteFunc(slices.Clone(f.env), func(name string) bool { return os.Getenv(name) == "" })
 	switch f.kind {
 	case kindStringSlice:
 		return &cli.StringSliceFlag{Name: f.name, Aliases: f.aliases, EnvVars: f.env}

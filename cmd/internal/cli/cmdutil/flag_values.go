@@ -19,7 +19,7 @@ func checkFlags(c *cli.Context, flags []Flag) error {
 		if err := f.normalize(c); err != nil {
 			return err
 		}
-		if f.required && (!c.IsSet(f.name) || c.String(f.name) == "") {
+		if f.required && !c.IsSet(f.name) {
 			missing = append(missing, f.Alias().Synopsis())
 			if f.kind == kindEnum {
 				choices = append(choices, fmt.Sprintf("--%s is one of %s", f.name, strings.Join(f.values, ", ")))
@@ -65,7 +65,7 @@ func (f Flag) canonical(typed string) (string, error) {
 	if synonym, ok := userinput.Word(typed, output.SortedKeys(f.synonyms)...); ok {
 		return f.synonyms[synonym], nil
 	}
-	if f.lenient || typed == "" && f.value == "" {
+	if f.lenient {
 		return typed, nil
 	}
 	return "", InvalidValueError(f.name, typed, f.values)

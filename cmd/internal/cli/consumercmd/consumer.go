@@ -82,7 +82,7 @@ func newCmdConsumerRegister() *cmdutil.Command {
 		Flags: []cmdutil.Flag{
 			cmdutil.Text("owner", "record `OWNER` as the person or team responsible for the consumer"),
 			cmdutil.StringSlice("key", "register the consumer as a verifier of `KEY`").Complete(cmdutil.KeyNames),
-			cmdutil.Text("contact", "record the `ADDRESS` to contact if this verifier blocks a rotation"),
+			cmdutil.Text("contact", "record the `ADDRESS` to contact if this verifier blocks a rotation").AllowEmpty(),
 			cmdutil.Enum("class", "use `CLASS` to choose whether rotations wait for this verifier", lifecycle.ConsumerClasses...).
 				Lenient().DefaultText("required").
 				Explain(map[string]string{
@@ -274,7 +274,7 @@ func newCmdConsumerEnrol() *cmdutil.Command {
 		Flags: []cmdutil.Flag{
 			cmdutil.InputFile("enrolment", "read the enrolment token from `FILE`, or - for stdin").Default("-"),
 			cmdutil.OutputFile("out", "write the API token to a new `FILE` with mode 0600").Required(),
-			cmdutil.Text("label", "label the API token with `TEXT`").DefaultText("the host name"),
+			cmdutil.Text("label", "label the API token with `TEXT`").AllowEmpty().DefaultText("the host name"),
 		},
 		Complete: []cmdutil.Completer{consumerNames},
 		Mutates:  true,

@@ -103,7 +103,7 @@ func newCmdConsumerRun() *cmdutil.Command {
 			cmdutil.Enum("format", "write the public keys in `FORMAT`", "jwks", "ssh").Default("jwks"),
 			cmdutil.OutputFile("revoked-out", "write the SSH key revocation list (KRL) to `FILE`; use with --format=ssh").
 				DefaultText("the --out path plus .krl"),
-			cmdutil.String("exec", "run the shell `COMMAND` after each update, with the file's path in CHANCERY_JWKS"),
+			cmdutil.String("exec", "run the shell `COMMAND` after each update, with the file's path in CHANCERY_JWKS").AllowEmpty(),
 			cmdutil.Duration("exec-timeout", "stop the --exec command after `DURATION`", 30*time.Second),
 			cmdutil.Duration("every", "check for changes every `DURATION`", 10*time.Second),
 			cmdutil.Bool("once", "update once and exit"),

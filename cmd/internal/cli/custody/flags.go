@@ -49,7 +49,7 @@ func IssuerFlags() []cmdutil.Flag {
 
 // HoldersFlag selects the nodes that hold a shared key.
 func HoldersFlag() cmdutil.Flag {
-	return cmdutil.StringSlice("node", "store the key only on `NODE`").Complete(cmdutil.NodeNames)
+	return cmdutil.StringSlice("node", "store the key only on `NODE`").List().Complete(cmdutil.NodeNames)
 }
 
 // splitNodes expands comma-separated names.
@@ -59,12 +59,6 @@ func splitNodes(values []string) []string {
 
 // checkFlags rejects combinations in which a flag would have no effect.
 func checkFlags(s *cmdutil.Session, shared bool) error {
-	// An unset shell variable must not turn an import into a new key, or drop its escrow.
-	for _, name := range []string{"file", "object", "escrow", "public-key"} {
-		if s.IsSet(name) && s.String(name) == "" {
-			return cmdutil.Usagef("--%s must not be empty", name)
-		}
-	}
 	imported, adopted := s.IsSet("file"), s.IsSet("object")
 	escrow, noEscrow := s.IsSet("escrow"), s.Bool("no-escrow")
 	switch {

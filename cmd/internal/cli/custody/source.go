@@ -46,9 +46,6 @@ func Load(s *cmdutil.Session, shared bool, nodes []string) (*Source, error) {
 		return nil, err
 	}
 	src := &Source{Sharing: &wire.Sharing{Nodes: splitNodes(nodes), NoEscrow: s.Bool("no-escrow"), ThroughHost: s.Bool("through-host")}}
-	if s.IsSet("node") && len(src.Sharing.Nodes) == 0 {
-		return nil, cmdutil.Usagef("--node must not be empty")
-	}
 	if s.IsSet("object") {
 		locator, err := hsm.ParseLocator(s.String("object"))
 		if err != nil {

@@ -51,7 +51,7 @@ func newCmdIssuerCreate() *cmdutil.Command {
 					string(lifecycle.Singleton):   "one key pair on one node; the default for a root",
 					string(lifecycle.Distributed): "a separate key pair on each node; the default for other CAs",
 				}),
-			cmdutil.String("node", "store the root's key on `NODE`; --custody=shared allows several nodes, separated by commas").
+			cmdutil.String("node", "store the root's key on `NODE`; --custody=shared allows several nodes, separated by commas").List().
 				DefaultText("the first signing node, or all of them for a shared key").Complete(cmdutil.NodeNames),
 			cmdutil.AlgorithmFlag(lifecycle.ES256, lifecycle.ES384, lifecycle.RS256, lifecycle.PS256).Lenient(),
 			cmdutil.Int("bits", "generate an RSA key of `N` bits, 3072 or 4096", 0).DefaultText("3072"),

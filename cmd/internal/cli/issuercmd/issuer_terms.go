@@ -1,6 +1,7 @@
 package issuercmd
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -12,7 +13,7 @@ import (
 )
 
 // terms returns the issuer settings that were given. A list of names replaces the existing
-// one, and an empty string removes the constraint.
+// one, and "none" removes the constraint.
 func terms(s *cmdutil.Session, now lifecycle.IssuerTerms) (t *wire.IssuerTerms, err error) {
 	t = &wire.IssuerTerms{CommonName: s.String("cn"), Organization: s.String("organization")}
 	for _, d := range []struct {
@@ -31,11 +32,12 @@ func terms(s *cmdutil.Session, now lifecycle.IssuerTerms) (t *wire.IssuerTerms, 
 		if !s.IsSet(l.flag) {
 			continue
 		}
-		t.Names, *l.to = &names, nil
-		for _, n := range s.StringSlice(l.flag) {
-			if n != "" {
-				*l.to = append(*l.to, n)
+		t.Names, *l.to = &names, s.StringSlice(l.flag)
+		if slices.ContainsFunc(*l.to, cmdutil.IsNone) {
+			if len(*l.to) > 1 {
+				return nil, cmdutil.Usagef("--%s none cannot be combined with other values", l.flag)
 			}
+			*l.to = nil
 		}
 	}
 	t.PathLen = given(s, "path-len", s.Int("path-len"))
@@ -110,12 +112,13 @@ func newCmdIssuerSet() *cmdutil.Command {
 			cmdutil.String("ocsp-valid", "expire OCSP responses after `DURATION`"),
 			cmdutil.Bool("strict-issuance", "record each certificate before signing it, so that a node failure cannot leave an unrecorded certificate"),
 			cmdutil.String("acme",
-				"enable ACME with these comma-separated `PROFILES`; the first one is the default, and '' disables ACME").
+				"enable ACME with these comma-separated `PROFILES`; the first one is the default, and '' disables ACME").List().AllowEmpty().
 				Complete(cmdutil.ProfileNames),
-			cmdutil.String("acme-terms", "require new ACME accounts to accept the terms of service at `URL`"),
+			cmdutil.String("acme-terms", "require new ACME accounts to accept the terms of service at `URL`; '' removes the terms").AllowEmpty(),
 			cmdutil.String("acme-challenges",
-				"accept the comma-separated ACME challenge `TYPES` (http-01, dns-01, tls-alpn-01); '' disables challenges"),
-			cmdutil.String("acme-networks", "connect only to addresses in the comma-separated `CIDRS` when validating ACME challenges"),
+				"accept the comma-separated ACME challenge `TYPES` (http-01, dns-01, tls-alpn-01); '' disables challenges").
+				List().AllowEmpty(),
+			cmdutil.String("acme-networks", "connect only to addresses in the comma-separated `CIDRS` when validating ACME challenges").List(),
 			cmdutil.String("acme-as", "let ACME clients that pass a challenge, such as http-01, request certificates with the permissions of `PRINCIPAL`").
 				Complete(cmdutil.PrincipalNames),
 			operation.FenceOrApprovalWaitFlag().Default(wire.Committed),
@@ -139,7 +142,24 @@ func setIssuer(s *cmdutil.Session) error {
 	if *terms == (wire.IssuerTerms{}) {
 		return cmdutil.Usagef("nothing to change: see chancery issuer set --help")
 	}
-	return operation.RunAndWait(s, cmdutil.WithName(s, (*client.Client).SetIssuer, *terms))
+	set := cmdutil.WithName(s, (*client.Client).SetIssuer, *terms)
+	return operation.RunWithWarnings(s, set, removedConstraints(is.Terms.Names, terms.Names))
+}
+
+// removedConstraints returns a warning for each constraint that after removes. A nil after
+// changes nothing.
+func removedConstraints(before lifecycle.NameConstraints, after *lifecycle.NameConstraints) (warnings []string) {
+	if after == nil {
+		return nil
+	}
+	const format = "this change removes the restriction to %s: new CA certificates will permit any %s that is not excluded"
+	if len(before.PermittedDNS) > 0 && len(after.PermittedDNS) == 0 {
+		warnings = append(warnings, fmt.Sprintf(format, strings.Join(before.PermittedDNS, ", "), "DNS name"))
+	}
+	if len(before.PermittedIPs) > 0 && len(after.PermittedIPs) == 0 {
+		warnings = append(warnings, fmt.Sprintf(format, strings.Join(before.PermittedIPs, ", "), "IP address"))
+	}
+	return warnings
 }
 
 func caCertificateFlags() []cmdutil.Flag {
@@ -149,8 +169,8 @@ func caCertificateFlags() []cmdutil.Flag {
 		cmdutil.String("organization", "set the organization in the CA's subject to `NAME`"),
 		cmdutil.Int("path-len",
 			"allow at most `N` levels of CAs below this one; a new root defaults to 1, other CAs to 0", 0),
-		cmdutil.StringSlice("permit-dns", "restrict certificates to `DOMAIN` and its subdomains"),
-		cmdutil.StringSlice("permit-ip", "restrict certificates to IP addresses in `CIDR`, such as 10.0.0.0/8"),
+		cmdutil.StringSlice("permit-dns", "restrict certificates to `DOMAIN` and its subdomains; 'none' removes the restriction"),
+		cmdutil.StringSlice("permit-ip", "restrict certificates to IP addresses in `CIDR`, such as 10.0.0.0/8; 'none' removes the restriction"),
 		cmdutil.String("validity", "expire CA certificates after `DURATION`, such as 365d"),
 	}
 }

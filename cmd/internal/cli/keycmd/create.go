@@ -53,7 +53,7 @@ func newCmdKeyCreate() *cmdutil.Command {
 			cmdutil.Bool("if-absent", "succeed if the key already exists with the same purpose, algorithm and issuer"),
 			cmdutil.Enum("custody", "store the private keys according to `MODE`", lifecycle.Distributed, lifecycle.Singleton, lifecycle.Shared).
 				Explain(custodyMeanings).Lenient().DefaultText("distributed"),
-			cmdutil.StringSlice("node", "store the key on `NODE`; requires --custody=singleton or --custody=shared").
+			cmdutil.StringSlice("node", "store the key on `NODE`; requires --custody=singleton or --custody=shared").List().
 				PipedValue("NODE").Complete(cmdutil.NodeNames),
 		}, custody.EscrowFlags()...)),
 		Mutates: true,

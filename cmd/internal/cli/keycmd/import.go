@@ -57,7 +57,7 @@ func newCmdKeyAdopt() *cmdutil.Command {
 			custody.ObjectFlag().Required(),
 			custody.PublicKeyFlag().Required(),
 			existingKeyAlgorithmFlag(),
-			cmdutil.StringSlice("node", "search only the HSM of `NODE`").Complete(cmdutil.NodeNames),
+			cmdutil.StringSlice("node", "search only the HSM of `NODE`").List().Complete(cmdutil.NodeNames),
 		}),
 		Mutates: true,
 		Run:     createKey,

@@ -66,7 +66,7 @@ func newCmdKeyList() *cmdutil.Command {
 			"chancery key list -o csv > keys.csv",
 		},
 		Flags: []cmdutil.Flag{
-			cmdutil.String("selector", "filter by label `SELECTOR`, such as team=release,tier!=dev").
+			cmdutil.String("selector", "filter by label `SELECTOR`, such as team=release,tier!=dev").List().
 				Alias("l").Query(wire.QuerySelector),
 			cmdutil.Enum("purpose", "filter by `PURPOSE`", lifecycle.Purposes...).Lenient().Query(wire.QueryPurpose),
 			cmdutil.Enum("state", "filter by the `STATE` of each key's current version", stateNames()...).

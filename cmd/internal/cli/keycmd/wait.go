@@ -33,8 +33,6 @@ func newCmdKeyWait() *cmdutil.Command {
 func waitForKey(s *cmdutil.Session) error {
 	stage, version := operation.Stage(s.String("for")), s.Uint64("version")
 	switch {
-	case stage == "":
-		return cmdutil.Usagef("--for must not be empty")
 	case stage == operation.Withdrawn && version == 0:
 		return cmdutil.Usagef("--for withdrawn requires --version")
 	case s.Bool("stale"):

@@ -21,6 +21,16 @@ func RunFenced(s *cmdutil.Session, do cmdutil.Request[*wire.Operation], o ...cli
 	return RunAndWait(s, do, append(o, client.Patience(cmdutil.LeaderTimeout))...)
 }
 
+// RunWithWarnings is like RunAndWait, and adds warnings to the operation that it prints.
+func RunWithWarnings(s *cmdutil.Session, do cmdutil.Request[*wire.Operation], warnings []string, o ...client.Option) error {
+	level := s.String("wait")
+	op, err := cmdutil.Call(s, do, append(WaitOptions(s, level), o...)...)
+	return FinishWith(s, func(op *wire.Operation) error {
+		op.Warnings = append(op.Warnings, warnings...)
+		return s.Print(View(op))
+	}, op, err, level)
+}
+
 // RunAndWait sends a change and waits for the level in --wait.
 func RunAndWait(s *cmdutil.Session, do cmdutil.Request[*wire.Operation], o ...client.Option) error {
 	return Run(s, s.String("wait"), do, o...)

@@ -166,7 +166,7 @@ func globalFlags() []cmdutil.Flag {
 	return []cmdutil.Flag{
 		cmdutil.String("context", "use the connection settings saved as `NAME`").SessionEnv("CHANCERY_CONTEXT").
 			Complete(cmdutil.ContextNames),
-		cmdutil.StringSlice("addr", "connect to `HOST:PORT,...`").SessionEnv("CHANCERY_ADDR", "CHANCERY_ADDRS"),
+		cmdutil.StringSlice("addr", "connect to `HOST:PORT,...`").SessionEnv("CHANCERY_ADDR", "CHANCERY_ADDRS").SparseList(),
 		cmdutil.InputFile("ca", "verify the cluster with the CA bundle in `FILE`").SessionEnv("CHANCERY_CA"),
 		cmdutil.InputFile("cert", "authenticate with the client certificate in `FILE`").SessionEnv("CHANCERY_CERT"),
 		cmdutil.InputFile("cert-key", "read the certificate's private key from `FILE`").SessionEnv("CHANCERY_CERT_KEY"),

@@ -1,15 +1,19 @@
 package root
 
 import (
+	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/cmd/shell"
 )
 
 // permute puts argv into the order that urfave/cli needs: global flags, the command words,
 // the command's flags, "--", arguments. The user can write flags anywhere after the command
-// word. It refuses unknown flags, which urfave/cli would silently take for arguments.
+// word. It refuses unknown flags, which urfave/cli would silently take for arguments, and the
+// values that an unset shell variable leaves.
 func permute(app *cmdutil.Command, argv []string) (*commandLine, error) {
 	p := &permuter{app: app, commands: app.Subcommands}
 	rest := argv[1:]
@@ -50,7 +54,7 @@ type permuter struct {
 	app      *cmdutil.Command
 	path     []*cmdutil.Command // from the first command word to the last
 	commands []*cmdutil.Command // what may follow; empty at the end of a command
-	global   []string
+	global   []pending
 	local    []pending
 	args     []string
 }
@@ -101,7 +105,7 @@ func (p *permuter) name() string {
 // flag reads one flag and returns how many of the following words are its value.
 func (p *permuter) flag(word string, rest []string) (used int, err error) {
 	name, _, hasValue := strings.Cut(strings.TrimLeft(word, "-"), "=")
-	if name == "help" || name == "h" {
+	if isHelp(name) {
 		p.local = append(p.local, pending{"help", []string{"--help"}})
 		return 0, nil
 	}
@@ -122,7 +126,7 @@ func (p *permuter) flag(word string, rest []string) (used int, err error) {
 		used = 1
 	}
 	if isGlobal {
-		p.global = append(p.global, words...)
+		p.global = append(p.global, pending{name, words})
 	} else {
 		p.local = append(p.local, pending{name, words})
 	}
@@ -170,7 +174,10 @@ func (p *permuter) known() []string {
 // join assembles the result.
 func (p *permuter) join(program string) (*commandLine, error) {
 	line := &commandLine{name: p.name(), command: p.command()}
-	out := append([]string{program}, p.global...)
+	out := []string{program}
+	for _, g := range p.global {
+		out = append(out, g.words...)
+	}
 	for _, c := range p.path {
 		out = append(out, c.Name)
 	}
@@ -187,6 +194,43 @@ func (p *permuter) join(program string) (*commandLine, error) {
 	if line.name == "" || line.name == "help" {
 		return &commandLine{command: p.app, help: true}, nil
 	}
+	if err := cmp.Or(p.checkValues(p.global, p.app.Flags), p.checkValues(p.local, line.command.Flags)); err != nil {
+		return nil, err
+	}
 	line.argv = append(append(out, "--"), p.args...)
 	return line, nil
 }
+
+// checkValues rejects the two results of an unset variable: --node "$UNSET" has an empty value,
+// and --node $UNSET takes the next flag as its value.
+func (p *permuter) checkValues(given []pending, declared []cmdutil.Flag) error {
+	for _, g := range given {
+		flag, value, hasValue := strings.Cut(g.words[0], "=")
+		if len(g.words) > 1 {
+			if value, hasValue = g.words[1], true; p.isFlag(value) {
+				return &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{
+					Code:    "usage",
+					Message: fmt.Sprintf("flag %s needs a value, but is followed by the flag %s", flag, value),
+					Hint:    "check for an unset variable; if that is the value, write " + shell.Quote(flag+"="+value),
+					Exit:    cmdutil.ExitUsage,
+				}}
+			}
+		}
+		if !hasValue {
+			continue
+		}
+		if err := cmdutil.FindFlag(declared, g.name).CheckEmpty(value); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// isFlag reports whether word is a global flag or one of the command's own.
+func (p *permuter) isFlag(word string) bool {
+	name, _, _ := strings.Cut(strings.TrimLeft(word, "-"), "=")
+	return strings.HasPrefix(word, "-") &&
+		(isHelp(name) || cmdutil.FindFlag(p.app.Flags, name) != nil || cmdutil.FindFlag(p.command().Flags, name) != nil)
+}
+
+func isHelp(flagName string) bool { return flagName == "help" || flagName == "h" }

@@ -155,7 +155,10 @@ func detachDev(c *cli.Context) error {
 		return fmt.Errorf("open the log: %w", err)
 	}
 	defer log.Close()
-	cmd := exec.Command(binary, "dev", "--dir", dir, "--nodes", fmt.Sprint(c.Int("nodes")), "--keystore", c.String("keystore"), "--module", c.String("module"))
+	cmd := exec.Command(binary, "dev", "--dir", dir, "--nodes", fmt.Sprint(c.Int("nodes")), "--keystore", c.String("keystore"))
+	if c.IsSet("module") {
+		cmd.Args = append(cmd.Args, "--module", c.String("module"))
+	}
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := cmd.Start(); err != nil {

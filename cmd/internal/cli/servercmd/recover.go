@@ -35,7 +35,7 @@ func NewCmdRecover() *cmdutil.Command {
 		},
 		Flags: []cmdutil.Flag{
 			configFlag(),
-			cmdutil.String("gone", "remove `NODES` from the cluster; list every other node, separated by commas"),
+			cmdutil.String("gone", "remove `NODES` from the cluster; list every other node, separated by commas").AllowEmpty(),
 			cmdutil.String("others-stopped",
 				"declare that all other nodes had stopped by `TIME`, such as 2026-12-18T09:30:15Z"),
 			signAsFlag(),
