@@ -28,6 +28,7 @@ func (p *planner) planIDPs() {
 		if action == "" {
 			continue
 		}
+		p.checkRemoval(e.at.with("ca"), have.CA, want.CA, e.none)
 		request := wire.AddIDP{Name: name, Issuer: want.Issuer, Audience: want.Audience, CA: want.CA, Replace: exists}
 		row := lifecycle.IDP{Name: name, Issuer: want.Issuer, Audience: want.Audience, CA: want.CA}
 		if isURL(want.JWKS) {

@@ -36,6 +36,7 @@ func (d *decoder) cleanSettings(e *entry[lifecycle.Settings]) {
 }
 
 func (d *decoder) cleanIDP(e *entry[IDP]) {
+	e.none = cutNone(&e.spec.CA)
 	d.cleanText(e.at.with("ca"), &e.spec.CA, d.certificates)
 	d.cleanText(e.at.with("jwks"), &e.spec.JWKS, d.providerKeys)
 }
@@ -61,6 +62,7 @@ func (d *decoder) cleanPrincipal(e *entry[Principal]) {
 func (d *decoder) cleanKey(e *entry[Key]) {
 	cleanWord(d, e.at.with("purpose"), &e.spec.Purpose, lifecycle.ForArtifact, lifecycle.ForCode, lifecycle.ForToken,
 		lifecycle.ForAssertion, lifecycle.ForSSH, lifecycle.ForTimestamp)
+	e.none = cutNone(&e.spec.Policy.Issuer)
 	d.cleanMaterial(e.at, &e.spec.Material)
 }
 

@@ -35,6 +35,7 @@ func (p *planner) planKeys() {
 			want := e.over(have.Key)
 			p.rejectChanges(e.at, diff(have.Usage, &want.Usage), "create a key with another name")
 			p.checkExisting(e.at, name, have, want.Material)
+			p.checkRemoval(e.at.with("policy", "issuer"), have.Policy.Issuer, want.Policy.Issuer, e.none)
 			p.updateMetadata(Keys, name, have.Key, want.Metadata)
 			if have.starting {
 				p.plan.Starting = append(p.plan.Starting, name)

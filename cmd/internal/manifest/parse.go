@@ -40,6 +40,7 @@ type entry[T any] struct {
 	at   path
 	spec T
 	set  map[string]bool // dotted names of the fields that the table lists
+	none bool            // the table removes its CA or its policy's issuer with the word "none"
 }
 
 // over returns base with the fields that the table lists.
@@ -200,17 +201,20 @@ func (d *decoder) table(at path, raw any) map[string]any {
 
 // decodeStruct adds the name of each decoded field to set, which may be nil.
 func (d *decoder) decodeStruct(at path, raw any, into reflect.Value, prefix string, set map[string]bool) {
-	fields := map[string]reflect.Value{}
+	fields := map[string]field{}
 	for f := range fieldsOf(into) {
-		fields[f.name] = f.value
+		fields[f.name] = f
 	}
 	table := d.table(at, raw)
 	for _, name := range sortedKeys(table) {
-		v, known := fields[name]
+		f, known := fields[name]
+		v := f.value
 		text, _ := table[name].(string)
 		switch {
 		case !known:
 			d.unknown(at, name, "field", sortedKeys(fields))
+		case isEmpty(table[name]) && !f.mayBeEmpty():
+			d.addf(at.with(name), emptyValue)
 		case zeroWords[name] != "" && strings.EqualFold(text, zeroWords[name]):
 		case v.Kind() == reflect.Struct:
 			d.decodeStruct(at.with(name), table[name], v, prefix+name+".", set)
@@ -258,7 +262,11 @@ func (d *decoder) decode(at path, raw any, into reflect.Value) {
 		}
 		into.Set(reflect.MakeSlice(into.Type(), list.Len(), list.Len()))
 		for i := range list.Len() {
-			d.decode(at.with(index(i)), list.Index(i).Interface(), into.Index(i))
+			if item := list.Index(i).Interface(); isEmpty(item) {
+				d.addf(at.with(index(i)), emptyValue)
+			} else {
+				d.decode(at.with(index(i)), item, into.Index(i))
+			}
 		}
 	case reflect.Bool:
 		b, ok := raw.(bool)

@@ -120,6 +120,12 @@ func summarize(p *Plan) string {
 func TestPlan(t *testing.T) {
 	viaIDP := func(s *State) { s.Caller.IDP = "ci" }
 	viaToken := func(s *State) { s.Caller.TokenID = "t" }
+	pinCA := func(s *State) {
+		provider := s.idps["ci"]
+		provider.CA = "a private CA"
+		s.idps["ci"] = provider
+	}
+	const pinnedIss = "keys.pinned = { purpose = 'token', policy.issuer = 'me', " + owned + " }"
 	withRules := fmt.Sprintf(rules, "dana")
 	const keyRule = `policy.approvals = [{ verb = "key.resume", needs = 1, approvers = ["dana"] }]`
 	const backup = "settings.backup = { keep = '300d', recipients = ['age1a'] }"
@@ -207,11 +213,15 @@ func TestPlan(t *testing.T) {
 		{name: "own certificate", file: "principals.admin.certs = []", err: "would lose the certificate"},
 		{name: "own credentials", edit: viaToken, file: "principals.admin = { certs = [], ssh_keys = [] }", err: "every SSH key and certificate"},
 		{name: "own provider", edit: viaIDP, file: "idps.ci.audience = 'other'", err: "would lose the identity provider"},
-		{name: "own provider's CA", file: "idps.ci.ca = ''", err: "would lose the identity provider", edit: func(s *State) {
+		{name: "empty CA", edit: pinCA, file: "idps.ci.ca = ''", err: `idps.ci.ca: is empty, but has a value in the cluster; to remove that value, write "none"`},
+		{name: "empty CA in a check", edit: pinCA, file: "idps.ci.ca = ''", opts: Options{ReadOnly: true}, want: "update idps.ci ca"},
+		{name: "CA removed", edit: pinCA, file: "idps.ci.ca = 'none'", want: "update idps.ci ca"},
+		{name: "no CA to remove", file: "idps.ci.ca = 'none'"},
+		{name: "empty iss", existing: pinnedIss, file: "keys.pinned.policy.issuer = ''", err: "keys.pinned.policy.issuer: is empty"},
+		{name: "iss removed", existing: pinnedIss, file: "keys.pinned.policy.issuer = 'none'", want: "update keys.pinned policy.issuer"},
+		{name: "own provider's CA", file: "idps.ci.ca = 'none'", err: "would lose the identity provider", edit: func(s *State) {
 			viaIDP(s)
-			provider := s.idps["ci"]
-			provider.CA = "a private CA"
-			s.idps["ci"] = provider
+			pinCA(s)
 		}},
 		{name: "own provider pruned", edit: viaIDP, file: "[principals.admin]", opts: Options{Prune: true}, err: "would lose the identity provider"},
 		{name: "own rule", edit: viaIDP, file: "principals.admin.jwts = ['ci sub=other']", err: "a rule that may authenticate"},
