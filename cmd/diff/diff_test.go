@@ -99,6 +99,10 @@ func TestCompare(t *testing.T) {
 		"settings that depend on each other": {func(s *State) {
 			s.cluster.Settings.Lease, s.cluster.Settings.RequestAge = 5*lifecycle.Second, 4*lifecycle.Second
 		}, []string{"chancery cluster set lease=0s request_age=0s"}, []string{"chancery cluster set lease=5s request_age=4s"}},
+		"a safeguard that was off by default": {func(s *State) { s.cluster.Settings.SignedChanges = lifecycle.SignaturesRequired },
+			[]string{"chancery cluster set signed_changes=optional"}, []string{"chancery cluster set signed_changes=required"}},
+		"a policy's issuer": {func(s *State) { s.keys["ci"].Policy.Issuer = "me" },
+			[]string{`printf %s '{"issuer":"none"}' | chancery key policy set ci --policy -`}, []string{`printf %s '{"issuer":"me"}' | chancery key policy set ci --policy -`}},
 		"an object": {func(s *State) { s.cluster.Settings.Backup = &lifecycle.Backup{Every: lifecycle.Hour} },
 			[]string{`printf %s '{"backup":null}' | chancery cluster set --file -`}, []string{`printf %s '{"backup":` + string(encode(reflect.ValueOf(&lifecycle.Backup{Every: lifecycle.Hour}))) + `}' | chancery cluster set --file -`}},
 		"a rule": {func(s *State) {

@@ -77,6 +77,11 @@ func (c *comparison) policy(was, is *lifecycle.Key) {
 	if len(fields) > 0 {
 		words, what = append(words, "--policy", "-"), changed(fields)
 	}
+	for i, f := range fields {
+		if f.name == "issuer" && was.Policy.Issuer == "" {
+			fields[i].was = []byte(`"none"`) // key policy set rejects an empty value
+		}
+	}
 	for _, f := range []struct{ name, flag, was, is string }{{"owner", "--owner", was.Owner, is.Owner}, {"business reason", "--reason", was.Reason, is.Reason}} {
 		if f.was != f.is {
 			words, what = append(words, f.flag, f.was), join(what, fmt.Sprintf("%s %q became %q", f.name, f.was, f.is))

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -28,9 +29,15 @@ func (c *comparison) settings() {
 	}
 }
 
+// defaultWords spells the defaults of the settings for which cluster set rejects an empty value.
+var defaultWords = map[string]string{"timing": lifecycle.TimingLocal, "signed_changes": string(lifecycle.SignaturesOptional)}
+
 func (c *comparison) setting(fields ...difference) {
 	words, plain := []string{"cluster", "set"}, true
 	for _, f := range fields {
+		if word, ok := defaultWords[f.name]; ok && string(f.was) == `""` {
+			f.was = []byte(word)
+		}
 		plain = plain && f.was[0] != '[' && string(f.was) != "null" && !strings.ContainsAny(string(f.was), ` \{`)
 		words = append(words, f.name+"="+strings.Trim(string(f.was), `"`))
 	}

@@ -216,7 +216,11 @@ func newCmdClusterSet() *cmdutil.Command {
 		Summary: "change cluster settings",
 		Description: `
 			With --file, list only the settings that you want to change. You can also pass an edited
-			copy of the output of 'chancery cluster show'.`,
+			copy of the output of 'chancery cluster show'.
+
+			To remove the approvals, backup or webhooks setting, pass the value 'none', as in
+			backup=none. An empty value resets break_glass, leader_regions, a URL setting or a
+			retention period, and is an error for all other settings.`,
 		Examples: []string{
 			"chancery cluster set max_token_ttl=90d",
 			"chancery cluster set public_url=http://pki.example.com lease=5s",
@@ -241,7 +245,17 @@ func setCluster(s *cmdutil.Session) error {
 	if err != nil {
 		return cmdutil.AsUsageError(err)
 	}
-	if len(changes) == 0 && s.Args().Len() == 0 {
+	for _, a := range s.Args().Slice() {
+		name, value, found := strings.Cut(a, "=")
+		name = strings.TrimSpace(name)
+		if SettingTypes()[name] == nil || !found {
+			return cmdutil.Usagef("%q: write it like max_token_ttl=90d; the settings are %s", a, strings.Join(output.SortedKeys(SettingTypes()), ", "))
+		}
+		if changes[name], err = settingValue(name, value); err != nil {
+			return err
+		}
+	}
+	if len(changes) == 0 {
 		return cmdutil.Usagef("chancery cluster set needs NAME=VALUE, or --file with settings")
 	}
 	c, err := s.Client()
@@ -260,7 +274,7 @@ func setCluster(s *cmdutil.Session) error {
 
 const maxSetTries = 5
 
-// setOver changes the given settings, and those of the command line, and keeps the others.
+// setOver changes the given settings and keeps the others.
 func setOver(s *cmdutil.Session, c *client.Client, changes map[string]any) error {
 	now, err := c.Cluster(s.Ctx, client.Consistency(wire.Linearizable))
 	if err != nil {
@@ -271,16 +285,6 @@ func setOver(s *cmdutil.Session, c *client.Client, changes map[string]any) error
 		return err
 	}
 	maps.Copy(fields, changes)
-	for _, a := range s.Args().Slice() {
-		name, value, found := strings.Cut(a, "=")
-		name = strings.TrimSpace(name)
-		if SettingTypes()[name] == nil || !found {
-			return cmdutil.Usagef("%q: write it like max_token_ttl=90d; the settings are %s", a, strings.Join(output.SortedKeys(SettingTypes()), ", "))
-		}
-		if fields[name], err = settingValue(name, value); err != nil {
-			return err
-		}
-	}
 	b, err := json.Marshal(fields)
 	if err != nil {
 		return fmt.Errorf("encode the settings: %w", err)
@@ -293,7 +297,8 @@ func setOver(s *cmdutil.Session, c *client.Client, changes map[string]any) error
 	if s.IsSet("if-match") {
 		revision = s.Uint64("if-match")
 	}
-	return operation.RunFenced(s, cmdutil.WithArg((*client.Client).SetCluster, set), client.IfMatch(revision))
+	return operation.RunWithWarnings(s, cmdutil.WithArg((*client.Client).SetCluster, set), removedSafeguards(now.Settings, set.Settings),
+		client.IfMatch(revision), client.Patience(cmdutil.LeaderTimeout))
 }
 
 // settingValue parses the value of a setting.
@@ -303,6 +308,10 @@ func settingValue(name, value string) (any, error) {
 		return nil, err
 	}
 	switch typ := SettingTypes()[name]; {
+	case value == "" && !slices.Contains(resetByEmpty, name):
+		return nil, emptySettingError(name)
+	case slices.Contains(removedByNone, name) && cmdutil.IsNone(value):
+		return nil, nil
 	case slices.Contains(retentionSettings, name) && (value == "" || strings.EqualFold(value, keepForever)):
 		return lifecycle.Milliseconds(0), nil
 	case typ.Kind() == reflect.Bool:
@@ -313,18 +322,15 @@ func settingValue(name, value string) (any, error) {
 		return slices.Contains([]string{"true", "yes", "on", "1"}, word), nil
 	case typ == reflect.TypeFor[[]string]():
 		list := []string{}
-		for part := range strings.SplitSeq(value, ",") {
-			if part = strings.TrimSpace(part); part != "" {
-				list = append(list, part)
-			}
+		if value == "" {
+			return list, nil
 		}
-		return list, nil
-	case typ.Kind() == reflect.Slice && value == "":
-		return nil, nil
+		for part := range strings.SplitSeq(value, ",") {
+			list = append(list, strings.TrimSpace(part))
+		}
+		return list, cmdutil.CheckItems(name, value)
 	case typ.Kind() == reflect.Slice:
 		return nil, cmdutil.Usagef("%s is a list of objects: set it with --file", name)
-	case typ.Kind() == reflect.Pointer && value == "":
-		return nil, nil
 	case typ.Kind() == reflect.Pointer:
 		var object map[string]any
 		if err := userinput.JSON(name, []byte(value), &object); err != nil {
@@ -338,11 +344,15 @@ func settingValue(name, value string) (any, error) {
 // readSettings reads the settings of --file: some fields, or the output of `cluster show`.
 func readSettings(s *cmdutil.Session) (changes map[string]any, err error) {
 	file := s.String("file")
+	changes = map[string]any{}
 	if file == "" {
-		return nil, nil
+		return changes, nil
 	}
 	f, err := s.ReadDocument(file, maxSettingsFile)
 	if err != nil {
+		return nil, err
+	}
+	if err := f.CheckEmpty("settings", resetByEmpty...); err != nil {
 		return nil, err
 	}
 	if settings := f.Object("settings"); settings != nil {
@@ -357,7 +367,10 @@ func readSettings(s *cmdutil.Session) (changes map[string]any, err error) {
 	if err := f.Decode(new(lifecycle.Settings)); err != nil {
 		return nil, err
 	}
-	return changes, f.Decode(&changes)
+	var fields map[string]any // stays nil if the file contains null
+	err = f.Decode(&fields)
+	maps.Copy(changes, fields)
+	return changes, err
 }
 
 // maxSettingsFile is far more than all settings need.

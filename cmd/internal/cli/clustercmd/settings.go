@@ -1,6 +1,8 @@
 package clustercmd
 
 import (
+	"slices"
+
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
@@ -12,6 +14,40 @@ type Setting struct{ Name, Description, Default string }
 const keepForever = "forever"
 
 var retentionSettings = []string{"audit_retention", "certificate_retention"}
+
+// resetByEmpty lists the settings that an empty value resets. None of them is a safeguard.
+var resetByEmpty = append([]string{"public_url", "public_urls", "console_url", "region_urls", "leader_regions", "break_glass"}, retentionSettings...)
+
+// removedByNone lists the safeguards that the value "none" removes.
+var removedByNone = []string{"approvals", "backup", "webhooks"}
+
+func emptySettingError(name string) error {
+	remedy := "pass a value"
+	switch {
+	case slices.Contains(removedByNone, name):
+		remedy = "to remove the setting, pass " + name + "=none"
+	case name == "signed_changes":
+		remedy = "pass signed_changes=required or signed_changes=optional"
+	}
+	return cmdutil.EmptyError(name, remedy)
+}
+
+// removedSafeguards returns a warning for each safeguard that is in before but not in after.
+func removedSafeguards(before, after lifecycle.Settings) (warnings []string) {
+	if before.SignedChanges == lifecycle.SignaturesRequired && after.SignedChanges != lifecycle.SignaturesRequired {
+		warnings = append(warnings, "this change sets signed_changes to optional: nodes then accept unsigned requests that grant more access")
+	}
+	if len(before.Approvals) > 0 && len(after.Approvals) == 0 {
+		warnings = append(warnings, "this change removes all approval rules")
+	}
+	if before.Backup != nil && after.Backup == nil {
+		warnings = append(warnings, "this change removes the backup setting: nodes then write no backups")
+	}
+	if len(before.Webhooks) > 0 && len(after.Webhooks) == 0 {
+		warnings = append(warnings, "this change removes all webhooks")
+	}
+	return warnings
+}
 
 // Settings returns every cluster setting, the most used first.
 func Settings() []Setting {

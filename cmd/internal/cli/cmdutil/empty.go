@@ -1,8 +1,12 @@
 package cmdutil
 
 import (
+	"fmt"
+	"maps"
 	"slices"
 	"strings"
+
+	"go.yaml.in/yaml/v3"
 )
 
 // An unset variable in a script or template leaves an empty value. If that counted as an omitted
@@ -51,6 +55,76 @@ func CheckItems(name, list string) error {
 		return EmptyError("an item of "+name, "fill in the item, or remove the extra comma")
 	}
 	return nil
+}
+
+// CheckEmpty rejects empty strings, and YAML fields without a value. If the document is printed
+// output, only its object called inner is checked. The fields in allowed may be empty, but their
+// list items may not.
+func (f Document) CheckEmpty(inner string, allowed ...string) error {
+	content, err := f.values()
+	if err != nil {
+		return err
+	}
+	if object, ok := content[inner].(map[string]any); ok {
+		content = object
+	}
+	if at := firstEmpty("", content, allowed); at != "" {
+		return EmptyError(f.name+": "+strings.TrimPrefix(at, "."), "write a value, or remove it from the file")
+	}
+	return nil
+}
+
+// values returns the document's fields. A YAML field without a value becomes "", whereas a null
+// that is written out stays nil.
+func (f Document) values() (content map[string]any, err error) {
+	if f.yaml == "" {
+		err = f.Decode(&content)
+		return content, err
+	}
+	var root yaml.Node
+	if err = yaml.Unmarshal([]byte(f.yaml), &root); err == nil {
+		retagMissing(&root)
+		err = root.Decode(&content)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read %s: %w", f.name, err)
+	}
+	return content, nil
+}
+
+func retagMissing(n *yaml.Node) {
+	if n.Tag == "!!null" && n.Value == "" {
+		n.Tag = "!!str"
+	}
+	for _, child := range n.Content {
+		retagMissing(child)
+	}
+}
+
+// firstEmpty returns the path of the first empty string in or below value, or "".
+func firstEmpty(at string, value any, allowed []string) string {
+	switch value := value.(type) {
+	case map[string]any:
+		for _, name := range slices.Sorted(maps.Keys(value)) {
+			if _, isString := value[name].(string); isString && slices.Contains(allowed, name) {
+				continue
+			}
+			if found := firstEmpty(at+"."+name, value[name], allowed); found != "" {
+				return found
+			}
+		}
+	case []any:
+		for i, item := range value {
+			if found := firstEmpty(fmt.Sprintf("%s[%d]", at, i), item, allowed); found != "" {
+				return found
+			}
+		}
+	case string:
+		if IsEmpty(value) {
+			return at
+		}
+	}
+	return ""
 }
 
 // IsEmpty reports whether value contains nothing but white space.

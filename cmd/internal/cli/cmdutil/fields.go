@@ -16,7 +16,8 @@ import (
 type Document struct {
 	name   string
 	json   []byte
-	inJSON bool // the file is JSON, so errors can name its lines
+	inJSON bool   // the file is JSON, so errors can name its lines
+	yaml   string // the text, if the file is YAML
 }
 
 // ReadDocument reads a file, or stdin for "-", of at most limit bytes.
@@ -37,19 +38,20 @@ func (s *Session) ReadDocument(file string, limit int64) (Document, error) {
 	case text[0] == '{' || ending == ".json":
 		return Document{name: file, json: b, inJSON: true}, nil
 	}
+	f := Document{name: file}
 	var content map[string]any
 	tomlErr := toml.Unmarshal([]byte(text), &content)
 	if tomlErr != nil || ending == ".yaml" || ending == ".yml" {
-		content = nil
+		content, f.yaml = nil, text
 		if err := yaml.Unmarshal([]byte(text), &content); err != nil || len(content) == 0 {
 			return Document{}, notFields(file, ending, tomlErr, err)
 		}
 	}
-	b, err = json.Marshal(content)
+	f.json, err = json.Marshal(content)
 	if err != nil {
 		return Document{}, &userinput.Error{Name: file, Cause: "has field names that are not strings"}
 	}
-	return Document{name: file, json: b}, nil
+	return f, nil
 }
 
 // notFields explains why a file is neither TOML nor YAML. The file's extension decides which

@@ -191,6 +191,9 @@ func profileFile(s *cmdutil.Session) (t lifecycle.ProfileTerms, err error) {
 	if err != nil {
 		return t, err
 	}
+	if err := f.CheckEmpty("terms", "common_name", "der", "text"); err != nil {
+		return t, err
+	}
 	shown := wire.Profile{Terms: lifecycle.ProfileTerms{Backdate: lifecycle.Backdate}}
 	if f.Object("terms") != nil {
 		err = f.Decode(&shown)

@@ -105,7 +105,7 @@ func createKey(s *cmdutil.Session) error {
 	if k.Labels, err = cmdutil.ParseLabels(s.StringSlice("label")); err != nil {
 		return err
 	}
-	if k.Policy, _, err = readPolicy(s, s.String("policy")); err != nil {
+	if k.Policy, err = readNewPolicy(s, s.String("policy")); err != nil {
 		return err
 	}
 	c, err := s.Client()

@@ -75,7 +75,7 @@ func newCmdKeyPolicySet() *cmdutil.Command {
 		Summary: "change a key's policy, owner, business reason or labels",
 		Description: `
 			In the policy file, list only the fields that you want to change. You can also pass the
-			edited output of 'chancery key policy get'.`,
+			edited output of 'chancery key policy get'. To remove the policy's issuer, set it to "none".`,
 		Examples: []string{"chancery key policy set ci --policy policy.json --plan"},
 		Flags: []cmdutil.Flag{
 			cmdutil.InputFile("policy", "read policy fields from `FILE` (JSON, TOML or YAML)"),
@@ -120,11 +120,21 @@ func setPolicy(s *cmdutil.Session) error {
 	if set.Policy, err = wire.MergePolicy(now.Policy, changes); err != nil {
 		return cmdutil.Usagef("--policy: %v", err)
 	}
+	if cmdutil.IsEmpty(set.Policy.Issuer) && !cmdutil.IsEmpty(now.Policy.Issuer) {
+		return cmdutil.EmptyError(s.String("policy")+": issuer", `to stop requiring `+now.Policy.Issuer+`, write "none"`)
+	}
+	var warnings []string
+	if cmdutil.IsNone(set.Policy.Issuer) {
+		if set.Policy.Issuer = ""; now.Policy.Issuer != "" {
+			warnings = append(warnings, "this change removes the issuer "+now.Policy.Issuer+": callers can then choose any iss claim")
+		}
+	}
 	version := now.Version
 	if s.IsSet("if-match") {
 		version = s.Uint64("if-match")
 	}
-	return operation.RunFenced(s, cmdutil.WithName(s, (*client.Client).SetPolicy, set), client.IfMatch(version))
+	return operation.RunWithWarnings(s, cmdutil.WithName(s, (*client.Client).SetPolicy, set), warnings,
+		client.IfMatch(version), client.Patience(cmdutil.LeaderTimeout))
 }
 
 // keepPrinted also takes the owner, the reason and the labels from the output of `key policy
@@ -153,9 +163,30 @@ func readPolicy(s *cmdutil.Session, file string) (changes json.RawMessage, whole
 	return changes, whole, cmdutil.AsUsageError(err)
 }
 
+// readNewPolicy is readPolicy for a new key, where the issuer "none" is the default.
+func readNewPolicy(s *cmdutil.Session, file string) (json.RawMessage, error) {
+	changes, _, err := readPolicy(s, file)
+	if p, _ := wire.MergePolicy(lifecycle.Policy{}, changes); err != nil || !cmdutil.IsNone(p.Issuer) {
+		return changes, err // the cluster reports an invalid policy
+	}
+	var fields map[string]json.RawMessage
+	if err := json.Unmarshal(changes, &fields); err != nil {
+		return nil, fmt.Errorf("decode the policy: %w", err)
+	}
+	delete(fields, "issuer")
+	if changes, err = json.Marshal(fields); err != nil {
+		return nil, fmt.Errorf("encode the policy: %w", err)
+	}
+	return changes, nil
+}
+
 func policyFields(s *cmdutil.Session, file string) (changes json.RawMessage, whole *wire.Policy, err error) {
 	f, err := s.ReadDocument(file, maxPolicyFile)
 	if err != nil {
+		return nil, nil, err
+	}
+	// key policy get prints both fields, even if they are empty.
+	if err := f.CheckEmpty("policy", "issuer", "after_recovery"); err != nil {
 		return nil, nil, err
 	}
 	if changes = f.Object("policy"); changes != nil {

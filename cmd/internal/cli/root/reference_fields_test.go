@@ -35,7 +35,7 @@ var fieldTexts = map[string]string{
 	"inputs":           "Input types that the key signs, such as `message`, `digest` and `jws`.",
 	"types":            "Allowed values of the JWT `typ` header. For a timestamp key, list the allowed policy OIDs. The first value is the default.",
 	"audiences":        "Allowed JWT `aud` claims. An empty list allows any audience.",
-	"issuer":           "Required value of the JWT `iss` claim. If a request omits the claim, Chancery adds it.",
+	"issuer":           "Required value of the JWT `iss` claim. If a request omits the claim, Chancery adds it. To remove the requirement, write `none` in a policy file.",
 	"verify_one_in":    "How often a node verifies a signature that it has just created, to detect a faulty key store. With 1, the node checks every signature before returning it. With N, it checks one signature in N.",
 	"strict":           "Record each signature in the cluster's replicated log before returning it to the caller.",
 	"approvals":        "Approval rules for this key. Each rule overrides the cluster's rule for the same permission.",

@@ -1,6 +1,8 @@
 package root_test
 
 import (
+	"bytes"
+	"io"
 	"net/http"
 	"os"
 	"strings"
@@ -8,12 +10,22 @@ import (
 
 	"github.com/chancery-project/chancery/cmd/internal/cli/clitest"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/transport/wire"
 )
 
-// TestUnsetVariableSendsNoRequest runs command lines in which $X is empty.
+// TestUnsetVariableSendsNoRequest runs command lines in which $X is empty, and files from such a template.
 func TestUnsetVariableSendsNoRequest(t *testing.T) {
 	t.Chdir(t.TempDir())
-	for name, content := range map[string]string{} {
+	for name, content := range map[string]string{
+		"command.toml":  "usage = ['ssh-login']\ncritical_options.force_command = ''",
+		"command.yaml":  "usage: [ssh-login]\ncritical_options:\n  force_command:\n",
+		"shown.json":    `{"name": "p", "terms": {"usage": ["ssh-login"], "critical_options": {"force_command": " "}}}`,
+		"callers.yaml":  "allowed_callers:\n",
+		"audience.toml": "audiences = ['']",
+		"signed.toml":   "signed_changes = ''",
+		"backup.yaml":   "backup:\n",
+	} {
 		if err := os.WriteFile(name, []byte(content), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -46,6 +58,18 @@ func TestUnsetVariableSendsNoRequest(t *testing.T) {
 		{"log verify --root $X", "--root must not be empty"},
 		{"token create web-01 --out $X", "--out must not be empty"},
 		{"seal --local --reason r --socket admin.sock --key $X", "--key must not be empty"},
+		{"cluster set signed_changes=$X", "signed_changes must not be empty"},
+		{"cluster set backup=$X", "pass backup=none"},
+		{"cluster set approvals=$X", "pass approvals=none"},
+		{"cluster set webhooks=$X", "pass webhooks=none"},
+		{"cluster set break_glass=ann,$X", "an item of break_glass must not be empty"},
+		{"cluster set --file signed.toml", "signed.toml: signed_changes must not be empty"},
+		{"cluster set --file backup.yaml", "backup.yaml: backup must not be empty"},
+		{"profile set deploy --file command.toml", "critical_options.force_command must not be empty"},
+		{"profile set deploy --file command.yaml", "critical_options.force_command must not be empty"},
+		{"profile check --file shown.json", "critical_options.force_command must not be empty"},
+		{"key create k --purpose token --policy callers.yaml" + owned, "allowed_callers must not be empty"},
+		{"key policy set k --policy audience.toml", "audiences[0] must not be empty"},
 	} {
 		args := strings.Split(strings.ReplaceAll(c.line, "$X", ""), " ")
 		got := clitest.RunArgs(t, func(w http.ResponseWriter, r *http.Request) {
@@ -54,6 +78,51 @@ func TestUnsetVariableSendsNoRequest(t *testing.T) {
 		}, args...)
 		if got.Code != cmdutil.ExitUsage || !strings.Contains(got.Stderr, c.want) {
 			t.Errorf("%s: got %+v, want exit 2 and %q", c.line, got, c.want)
+		}
+	}
+}
+
+// TestRemovingSafeguardWarns checks that "none" removes a safeguard, and that the response says so.
+func TestRemovingSafeguardWarns(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for name, content := range map[string]string{"none.toml": "issuer = 'none'", "empty.toml": "issuer = ''"} {
+		if err := os.WriteFile(name, []byte(content), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	cluster := wire.Cluster{Settings: lifecycle.Settings{PublicURL: "http://pki.test", Backup: &lifecycle.Backup{Recipients: []string{"age1a"}}}}
+	issuer := wire.Issuer{Terms: lifecycle.IssuerTerms{Names: lifecycle.NameConstraints{PermittedDNS: []string{"corp.test"}}}}
+	policy := wire.Policy{Policy: lifecycle.Policy{Issuer: "https://id.test"}}
+	for _, c := range []struct {
+		line    string
+		current any
+		removed string // from the request; "" if no change may be sent
+		want    string
+	}{
+		{"cluster set backup=none", cluster, "age1a", "removes the backup setting"},
+		{"cluster set public_url=", cluster, "pki.test", "fenced"},
+		{"issuer set c --permit-dns none", issuer, "corp.test", "removes the restriction to corp.test"},
+		{"issuer set c --permit-dns none --permit-dns a.test", issuer, "", "cannot be combined"},
+		{"key policy set k --policy none.toml", policy, "id.test", "removes the issuer https://id.test"},
+		{"key create k --purpose token --owner o --reason r --policy none.toml --plan", nil, "issuer", "fenced"},
+		{"key policy set k --policy empty.toml", policy, "", "issuer must not be empty"},
+	} {
+		var sent []byte
+		got := clitest.Run(t, func(w http.ResponseWriter, r *http.Request) {
+			if r.Method == http.MethodGet {
+				clitest.Respond(w, c.current)
+				return
+			}
+			sent, _ = io.ReadAll(r.Body)
+			clitest.Respond(w, wire.Operation{Reached: wire.Fenced, Complete: true, Committed: &wire.Reached{At: 1}, Fenced: &wire.Reached{At: 1}})
+		}, c.line)
+		switch {
+		case !strings.Contains(got.Stdout+got.Stderr, c.want):
+			t.Errorf("%s: got %+v, want %q", c.line, got, c.want)
+		case c.removed == "" && (sent != nil || got.Code != cmdutil.ExitUsage):
+			t.Errorf("%s: sent %s, got %+v", c.line, sent, got)
+		case c.removed != "" && (sent == nil || bytes.Contains(sent, []byte(c.removed)) || bytes.Contains(sent, []byte("none"))):
+			t.Errorf("%s: sent %s", c.line, sent)
 		}
 	}
 }
