@@ -91,6 +91,9 @@ func (c *call) decode(v any) error {
 	if err := wire.DecodeBytes(c.body, c.route.limit, v); err != nil {
 		return err
 	}
+	if err := checkEmptyFields(c.body, v); err != nil {
+		return err
+	}
 	if c.route.kind != sign { // signing is the most frequent request, and has no such text
 		tidy(v)
 	}

@@ -61,7 +61,8 @@ func describe(list []*route) object {
 	return object{
 		"openapi": "3.1.0",
 		"info": object{"title": "Chancery", "version": "1", "license": object{"name": "see LICENSE", "url": "https://github.com/chancery-project/chancery/blob/main/LICENSE"},
-			"description": "Distributed authority for signing keys. Answers may have more fields in later versions; requests with unknown fields are refused."},
+			"description": "Distributed authority for signing keys. Answers may have more fields in later versions; requests with unknown fields are refused. " +
+				"Omit an optional field or parameter that has no value: an empty string is refused wherever the default could do more than intended."},
 		"paths": paths,
 		"components": object{"schemas": d.schemas, "responses": refusals(), "headers": headers, "securitySchemes": object{
 			"token":       object{"type": "http", "scheme": "bearer", "description": "A token begins with " + wire.TokenPrefix + ": chancery token create, or chancery login"},

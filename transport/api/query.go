@@ -33,7 +33,9 @@ func (c *call) parseQuery() error {
 		case len(values) > 1:
 			return wire.Errorf(wire.Invalid, "query parameter %s is given %d times", name, len(values))
 		}
-		values[0] = strings.TrimSpace(values[0])
+		if values[0] = strings.TrimSpace(values[0]); values[0] == "" && !slices.Contains(emptyParameters, name) {
+			return emptyError("query parameter", name)
+		}
 	}
 	c.query = q
 	return nil
