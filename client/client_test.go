@@ -365,3 +365,11 @@ func testPatience(t *testing.T) {
 		t.Error("asked only once: an election takes a moment")
 	}
 }
+
+func TestEmptyNameDoesNotSelectCollection(t *testing.T) {
+	n := startNode(t, func(w http.ResponseWriter, _ *http.Request) { answer(w, 1, 1, wire.List[wire.Certificate]{}) })
+	c := newClient(t, Config{Addrs: []string{n.URL}})
+	if cert, err := c.Certificate(t.Context(), ""); wire.CodeOf(err) != wire.NotFound || len(n.requests()) > 0 {
+		t.Errorf("got %+v, %v after %d requests", cert, err, len(n.requests()))
+	}
+}

@@ -24,6 +24,9 @@ const deadRounds = 4
 // do carries out a call. It asks all nodes, round after round, until one gives a final
 // answer, the time is up, or no node can be reached.
 func (c *Client) do(ctx context.Context, cl *call, out any) (io.ReadCloser, error) {
+	if strings.HasSuffix(cl.path, "/") { // the server would drop the slash and serve the whole collection
+		return nil, wire.Errorf(wire.NotFound, "the name after %s is empty", cl.path)
+	}
 	var body []byte
 	if cl.body != nil {
 		var err error
