@@ -247,6 +247,8 @@ func revokeKey(s *cmdutil.Session) error {
 	r := wire.Revoke{KID: s.String("instance"), Node: s.String("node"), Reason: reason, Comment: s.String("comment"), Distrust: s.Bool("distrust")}
 	if n := s.Uint64("version"); n > 0 {
 		r.Versions = []uint64{n}
+	} else if s.IsSet("version") {
+		return cmdutil.Usagef("--version must be at least 1; to revoke all versions, omit the flag")
 	}
 	if r.KID != "" && (r.Node != "" || r.Versions != nil) {
 		return cmdutil.Usagef("--instance cannot be combined with --node or --version")

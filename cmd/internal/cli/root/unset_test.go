@@ -42,6 +42,7 @@ func TestUnsetVariableSendsNoRequest(t *testing.T) {
 		{"key revoke ci --reason superseded --node $X", "--node must not be empty"},
 		{"key revoke ci --reason superseded --comment --plan", "write --comment=--plan"},
 		{"key revoke ci --reason superseded --plan=$X", "--plan must not be empty"},
+		{"key revoke ci --reason superseded --version 0", "--version must be at least 1"}, // $((X))
 		{"key revoke ci $X --reason superseded", `unexpected argument ""`},
 		{"node transfer-leader $X", "argument 1 of chancery node transfer-leader"},
 		{"issuer create c --permit-dns $X" + owned, "--permit-dns must not be empty"},
