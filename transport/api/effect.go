@@ -44,8 +44,6 @@ func effects(v *state.View, a requested, body command.Body, o state.Outcome) []s
 		if k != nil && k.Active != 0 {
 			say("version %d would stop signing, and still be verified", k.Active)
 		}
-	case command.KindRevoke:
-		revokeEffects(say, k, a, o)
 	case command.KindReplace:
 		replaceEffects(say, v, k, a, o)
 	case command.KindScheduleDestroy:
@@ -61,18 +59,20 @@ func effects(v *state.View, a requested, body command.Body, o state.Outcome) []s
 	case command.KindSkipGate:
 		skipEffects(say, v, k, o.Versions)
 	case command.KindRollBack:
-		say("%s would never sign, and its public keys would leave the JWKS at once", versionsText(a.key, o.Versions))
-		if k != nil && k.Policy.RotateEvery > 0 {
-			say("the rotation of %s would be paused, or the next version would be made at once", a.key)
-		}
+		say("%s would never sign", versionsText(a.key, o.Versions))
 	case command.KindRevokePrincipal:
 		say("%s would be nobody from then on: its tokens end, its certificates and SSH keys no longer log in to this cluster, and the name never comes back", a.subject)
 	}
 	bodyEffects(say, v, body)
-	if len(out) == 0 {
-		say("%s would be accepted", a.verb)
-	}
 	return out
+}
+
+// orAccepted returns effects, or a general sentence if there are none.
+func orAccepted(effects []string, verb string) []string {
+	if len(effects) == 0 {
+		return []string{verb + " would be accepted"}
+	}
+	return effects
 }
 
 // soleHolder returns the node that holds the only key pair of a new key, "" if all signing nodes
@@ -277,23 +277,6 @@ func fieldsOf(row any) map[string]string {
 		out[name] = string(value)
 	}
 	return out
-}
-
-func revokeEffects(say func(string, ...any), k *lifecycle.Key, a requested, o state.Outcome) {
-	next := map[lifecycle.Verb]string{lifecycle.Compromise: "compromised", lifecycle.Suspend: "suspended", lifecycle.Retire: "deactivated"}[a.reason.Verb()]
-	say("versions %v of %s would become %s and stop signing", o.Versions, a.key, next)
-	if a.reason.IsCompromise() {
-		say("their public keys would leave the JWKS at once")
-	}
-	if k == nil {
-		return
-	}
-	say("caches would have let go of the old JWKS within %s", k.Policy.LongestCached())
-	for _, n := range o.Versions {
-		if n == k.Active {
-			say("nothing would sign for %s until another version is active", a.key)
-		}
-	}
 }
 
 func nodeEffects(say func(string, ...any), v *state.View, a requested) {

@@ -106,7 +106,7 @@ func (c *call) describePlannedFence(op *wire.Operation, v *state.View, f *lifecy
 	}
 	slices.SortFunc(op.Nodes, func(a, b wire.NodeOutcome) int { return strings.Compare(a.Node, b.Node) })
 	if k := v.Key(f.Key); op.BlastRadius == nil {
-		op.BlastRadius = c.blastRadius(v, k, f.Versions, op.CompromisedSince.Instant())
+		op.BlastRadius = c.blastRadius(v, k, f.Versions, "", op.CompromisedSince.Instant())
 	}
 }
 

@@ -38,7 +38,7 @@ func (c *call) operation(a requested, r authority.Result, err error) (any, error
 	v := c.Service.View()
 	if r.DryRun {
 		c.snap.View = v
-		return c.plan(v, a, r), nil
+		return c.plan(v, a, r)
 	}
 	committed := time.Since(c.began)
 	if !r.Outcome.Replayed {
@@ -194,10 +194,17 @@ func (c *call) progress(op *wire.Operation, v *state.View, k command.Kind, level
 }
 
 // plan returns the answer to a change that was only planned.
-func (c *call) plan(v *state.View, a requested, r authority.Result) *wire.Operation {
+func (c *call) plan(v *state.View, a requested, r authority.Result) (any, error) {
 	op := &wire.Operation{RequestID: r.RequestID, Verb: a.verb, Actor: c.caller.Principal, Subject: a.subject, Key: a.key, Plan: true,
 		Versions: r.Outcome.Versions, Reason: a.reason, CompromisedSince: a.since, Comment: a.comment, Warnings: r.Warnings, Position: transport.Position(v.Position())}
-	op.Effects = effects(v, a, r.Change, r.Outcome)
+	change, err := c.keyChangeOf(v, r)
+	if err != nil {
+		return nil, err
+	}
+	if change != nil {
+		op.Effects = change.effects()
+	}
+	op.Effects = orAccepted(append(op.Effects, effects(v, a, r.Change, r.Outcome)...), a.verb)
 	if drain, ok := r.Change.(*command.SetNodeStatus); ok && drain.Until != 0 {
 		op.Effects = append(op.Effects, drainEffects(v, v.Node(drain.ID))...)
 	}
@@ -209,13 +216,13 @@ func (c *call) plan(v *state.View, a requested, r authority.Result) *wire.Operat
 		c.describeLiveCertificates(op, v, a.subject)
 	}
 	k := v.Key(lifecycle.KeyID(a.key))
-	if k != nil && (a.kind == command.KindRevoke || a.kind == command.KindReplace) {
+	if change != nil && (a.kind == command.KindRevoke || a.kind == command.KindReplace) {
 		if a.kind == command.KindReplace {
 			op.Versions, op.NewVersion = exchangedVersions(r.Outcome)
 		}
 		op.Nodes, op.StillTrusting = []wire.NodeOutcome{}, []wire.Dependent{}
 		op.Published = &wire.PublishedAt{WithinMS: int64(k.Policy.LongestCached())}
-		op.BlastRadius = c.blastRadius(v, k, op.Versions, a.since.Instant())
+		op.BlastRadius = c.blastRadius(v, k, op.Versions, change.node, a.since.Instant())
 		c.describeDistrust(op, v, r.Change)
 	}
 	if r.Fence != nil {
@@ -224,5 +231,20 @@ func (c *call) plan(v *state.View, a requested, r authority.Result) *wire.Operat
 	if k != nil && a.kind == command.KindReplace {
 		c.replacing(op, v, k)
 	}
-	return op
+	return op, nil
+}
+
+// simulate returns the state that a change would lead to, and stores nothing. It fails for a change
+// that needs approval.
+func (c *call) simulate(v *state.View, body command.Body) (*state.View, error) {
+	trial, err := state.NewTrial(v)
+	if err != nil {
+		return nil, err
+	}
+	trial.SkipSignatures()
+	o, err := trial.Do(&command.Command{Body: body, Header: command.Header{At: c.Service.Now(), Actor: c.caller.Principal, Node: c.Service.Ledger().NodeID()}})
+	if err != nil {
+		return nil, err
+	}
+	return trial.View(), o.Err()
 }

@@ -159,7 +159,7 @@ func (c *call) showProposal() (any, error) {
 func proposalEffects(v *state.View, p *lifecycle.Proposal, body command.Body) []string {
 	key, versions := command.Target(body)
 	a := requested{verb: titleOf(body.Kind()), kind: body.Kind(), key: string(key), subject: p.Subject}
-	return effects(v, a, body, state.Outcome{Key: key, Versions: versions})
+	return orAccepted(effects(v, a, body, state.Outcome{Key: key, Versions: versions}), a.verb)
 }
 
 func (c *call) showStatement() (any, error) {

@@ -12,8 +12,8 @@ import (
 
 // blastRadius returns who and what the end of versions of a key would affect. Unknown lists
 // what could not be found out. since is when a compromise began, 0 = at the beginning. k may
-// be nil.
-func (c *call) blastRadius(v *state.View, k *lifecycle.Key, versions []uint64, since lifecycle.Instant) *wire.BlastRadius {
+// be nil. If node is set, only that node's key pairs count.
+func (c *call) blastRadius(v *state.View, k *lifecycle.Key, versions []uint64, node lifecycle.NodeID, since lifecycle.Instant) *wire.BlastRadius {
 	b := &wire.BlastRadius{Consumers: []wire.Dependent{}}
 	if k == nil {
 		return b
@@ -31,13 +31,13 @@ func (c *call) blastRadius(v *state.View, k *lifecycle.Key, versions []uint64, s
 			unknown("version %d was %s, so signatures made outside the cluster are not counted", n, p)
 		}
 		for _, i := range v.Instances(k.ID, n) {
-			if i.AdmittedAt != 0 {
+			if i.AdmittedAt != 0 && (node == "" || i.Node == node) {
 				b.SignaturesSince += c.signatures(v, i, since, unknown)
 			}
 		}
 	}
 	if k.Purpose == lifecycle.ForCertificate || k.Purpose == lifecycle.ForSSH {
-		b.Certificates = c.certificates(v, k, versions, unknown)
+		b.Certificates = c.certificates(v, k, versions, node, unknown)
 	}
 	b.Complete = len(b.Unknown) == 0
 	return b
@@ -80,12 +80,12 @@ func (c *call) heard(id lifecycle.NodeID) bool {
 // mostCertificates limits the number of certificates that are counted for one answer.
 const mostCertificates = 20 * state.MaxCertPage
 
-// certificates counts the valid certificates that the versions have signed.
-func (c *call) certificates(v *state.View, k *lifecycle.Key, versions []uint64, unknown func(string, ...any)) (n int) {
+// certificates counts the valid certificates that the versions have signed, on node if it is set.
+func (c *call) certificates(v *state.View, k *lifecycle.Key, versions []uint64, node lifecycle.NodeID, unknown func(string, ...any)) (n int) {
 	var unstored lifecycle.Instant
 	for _, number := range versions {
 		for _, i := range v.Instances(k.ID, number) {
-			if t := v.CertTally(i.KID); t.HasUnstored(c.now()) {
+			if t := v.CertTally(i.KID); t.HasUnstored(c.now()) && (node == "" || i.Node == node) {
 				unstored = max(unstored, t.UnstoredUntil)
 			}
 		}
@@ -95,7 +95,7 @@ func (c *call) certificates(v *state.View, k *lifecycle.Key, versions []uint64, 
 	}
 	cursor := ""
 	for looked := 0; ; {
-		page, err := v.Affected(k.ID, "", c.now(), cursor, state.MaxCertPage)
+		page, err := v.Affected(k.ID, node, c.now(), cursor, state.MaxCertPage)
 		if err != nil {
 			unknown("certificates: they could not be counted: %v", err)
 			return n

@@ -122,9 +122,7 @@ func (c *call) replacing(op *wire.Operation, v *state.View, k *lifecycle.Key) {
 
 func replaceEffects(say func(string, ...any), v *state.View, k *lifecycle.Key, a requested, o state.Outcome) {
 	old, made := exchangedVersions(o)
-	if len(old) > 0 {
-		revokeEffects(say, nil, a, state.Outcome{Versions: old})
-	} else {
+	if len(old) == 0 {
 		say("%s has no version left to revoke", a.key)
 	}
 	if k == nil {
