@@ -46,12 +46,8 @@ func effects(v *state.View, a requested, body command.Body, o state.Outcome) []s
 		}
 	case command.KindReplace:
 		replaceEffects(say, v, k, a, o)
-	case command.KindScheduleDestroy:
-		say("the private keys of version %v of %s would be erased after the waiting period", o.Versions, a.key)
 	case command.KindSetNodeStatus, command.KindSetNodeRoles:
 		nodeEffects(say, v, a)
-	case command.KindResumeVersion:
-		say("%s would sign again", versionsText(a.key, o.Versions))
 	case command.KindPauseRotation:
 		say("no version of %s would be prepared, published, activated or withdrawn until somebody resumes its rotation", a.key)
 	case command.KindResumeRotation:
@@ -90,6 +86,18 @@ func soleHolder(body command.Body) lifecycle.NodeID {
 // bodyEffects describes what a change would replace, field by field.
 func bodyEffects(say func(string, ...any), v *state.View, body command.Body) {
 	switch c := body.(type) {
+	case *command.ScheduleDestroy:
+		if c.Cancel {
+			say("the private keys of version [%d] of %s would be kept: their erasure would be cancelled", c.Version, c.Key)
+		} else {
+			say("the private keys of version [%d] of %s would be erased after the waiting period", c.Version, c.Key)
+		}
+	case *command.ResumeVersion:
+		if ver := v.Version(c.Key, c.Version); ver != nil && ver.State == lifecycle.Suspended && !ver.SuspendedFrom.MaySign() {
+			say("%s/%d would become %s, and would not sign", c.Key, c.Version, ver.SuspendedFrom)
+		} else {
+			say("%s/%d would sign again", c.Key, c.Version)
+		}
 	case *command.CrossSignRoot:
 		say("%s would certify the root %s, and new chains below %[2]s would include that certificate", c.By, c.Issuer)
 	case *command.MoveIssuer:
