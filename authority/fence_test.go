@@ -133,6 +133,11 @@ func TestRemoveNodeAfterItsFence(t *testing.T) {
 	code(t, err, "denied")
 	_, err = f.service.RemoveNode(ctx, as("admin"), spec) // quarantined already: waits for the same fence
 	code(t, err, string(state.NotFenced))
+	plan := as("admin")
+	plan.DryRun = true
+	if _, err := f.service.RemoveNode(ctx, plan, spec); err == nil || !strings.Contains(err.Error(), "may hold a lease until") {
+		t.Errorf("the plan did not wait for the fence: %v", err)
+	}
 	f.ledger.HoldFences(false)
 	if _, err = f.service.RemoveNode(ctx, req, spec); err != nil {
 		t.Fatal(err)

@@ -214,12 +214,18 @@ func (s *Service) RemoveNode(ctx context.Context, req Request, spec RemoveSpec) 
 	if err := s.prepareRemoval(ctx, req, spec); err != nil {
 		return Result{}, s.confirmRefusal(ctx, lead, err)
 	}
-	return s.nodeChange(ctx, req, spec.Node, func(n *lifecycle.Node) command.Body {
-		if req.DryRun && n.Status == lifecycle.Member {
+	var removal command.Body
+	r, err := s.nodeChange(ctx, req, spec.Node, func(n *lifecycle.Node) command.Body {
+		removal = &command.SetNodeStatus{ID: n.ID, Status: lifecycle.Removed, Reason: spec.Reason, Lost: spec.Lost, Compromised: spec.Compromised}
+		if req.DryRun && n.Status == lifecycle.Member { // Apply rejects the removal before the quarantine
 			return &command.SetNodeStatus{ID: n.ID, Status: lifecycle.Quarantined, Reason: spec.Reason}
 		}
-		return &command.SetNodeStatus{ID: n.ID, Status: lifecycle.Removed, Reason: spec.Reason, Lost: spec.Lost, Compromised: spec.Compromised}
+		return removal
 	}, func(n *lifecycle.Node) error { return s.members.RemoveServer(ctx, n.ServerID()) })
+	if r.DryRun {
+		r.Change = removal
+	}
+	return r, err
 }
 
 // prepareRemoval checks that the node can be removed, and then stops it.
@@ -238,7 +244,9 @@ func (s *Service) prepareRemoval(ctx context.Context, req Request, spec RemoveSp
 	if err := s.checkOtherVoter(n); err != nil {
 		return err
 	}
-	if n.Status == lifecycle.Removed || req.DryRun {
+	// The dry run for a quarantined node waits for the fence, as the removal does. An incident
+	// response starts with a dry run and must not be delayed, so its caller handles NotFenced.
+	if n.Status == lifecycle.Removed || req.DryRun && (n.Status == lifecycle.Member || spec.Compromised) {
 		return nil
 	}
 	return s.stopNode(ctx, req, n, spec)

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -47,7 +48,7 @@ func effects(v *state.View, a requested, body command.Body, o state.Outcome) []s
 	case command.KindReplace:
 		replaceEffects(say, v, k, a, o)
 	case command.KindSetNodeStatus, command.KindSetNodeRoles:
-		nodeEffects(say, v, a)
+		nodeEffects(say, v, a, body)
 	case command.KindPauseRotation:
 		say("no version of %s would be prepared, published, activated or withdrawn until somebody resumes its rotation", a.key)
 	case command.KindResumeRotation:
@@ -287,9 +288,9 @@ func fieldsOf(row any) map[string]string {
 	return out
 }
 
-func nodeEffects(say func(string, ...any), v *state.View, a requested) {
-	n := v.NodeByName(a.subject)
-	if n == nil {
+func nodeEffects(say func(string, ...any), v *state.View, a requested, body command.Body) {
+	n, err := authority.FindNode(v, a.subject)
+	if err != nil {
 		return
 	}
 	only := 0
@@ -300,6 +301,9 @@ func nodeEffects(say func(string, ...any), v *state.View, a requested) {
 		return true
 	})
 	say("node %s holds %d instances that sign now", n.Name, only)
+	if c, ok := body.(*command.SetNodeStatus); ok {
+		nodeStatusEffects(say, v, n, c)
+	}
 }
 
 func signingNodes(v *state.View) (names []string) {

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/chancery-project/chancery/authority"
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -13,8 +14,24 @@ import (
 // maxListedKeys limits the key names in one line of a plan.
 const maxListedKeys = 20
 
+// nodeStatusEffects describes a quarantine, a drain, their end, or a removal.
+func nodeStatusEffects(say func(string, ...any), v *state.View, n *lifecycle.Node, c *command.SetNodeStatus) {
+	switch {
+	case c.Status == lifecycle.Member:
+		say("node %s would return to service", n.Name)
+		return
+	case c.Status == lifecycle.Removed:
+		say("node %s would be removed from the cluster", n.Name)
+	case c.Until != 0:
+		say("node %s would be drained until %s", n.Name, c.Until)
+	default:
+		say("node %s would be quarantined until it is released", n.Name)
+	}
+	drainEffects(say, v, n)
+}
+
 // drainEffects lists the keys that a node signs with, and the CRLs that no other node can sign.
-func drainEffects(v *state.View, n *lifecycle.Node) (out []string) {
+func drainEffects(say func(string, ...any), v *state.View, n *lifecycle.Node) {
 	var elsewhere, alone []string
 	v.EachInstance(func(i *lifecycle.Instance) bool {
 		switch ver := v.Version(i.Key, i.Version); {
@@ -27,17 +44,16 @@ func drainEffects(v *state.View, n *lifecycle.Node) (out []string) {
 		return true
 	})
 	if len(elsewhere) > 0 {
-		out = append(out, "other nodes would keep signing with "+truncateKeys(elsewhere))
+		say("other nodes would keep signing with %s", truncateKeys(elsewhere))
 	}
 	if len(alone) > 0 {
-		out = append(out, "no node would sign with "+truncateKeys(alone))
+		say("no node would sign with %s", truncateKeys(alone))
 	}
 	for _, ca := range v.CACerts("") {
 		if crl := v.CRLState(ca.KID, 0); crl != nil && ca.Revocation == nil && slices.Equal(v.CASigners(ca), []lifecycle.NodeID{n.ID}) {
-			out = append(out, fmt.Sprintf("only %s can renew its CRL for %s version %d, which expires at %s", n.Name, ca.Issuer, ca.Version, crl.NextUpdate))
+			say("only %s can renew its CRL for %s version %d, which expires at %s", n.Name, ca.Issuer, ca.Version, crl.NextUpdate)
 		}
 	}
-	return out
 }
 
 func truncateKeys(names []string) string {

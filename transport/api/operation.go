@@ -205,9 +205,6 @@ func (c *call) plan(v *state.View, a requested, r authority.Result) (any, error)
 		op.Effects = change.effects()
 	}
 	op.Effects = orAccepted(append(op.Effects, effects(v, a, r.Change, r.Outcome)...), a.verb)
-	if drain, ok := r.Change.(*command.SetNodeStatus); ok && drain.Until != 0 {
-		op.Effects = append(op.Effects, drainEffects(v, v.Node(drain.ID))...)
-	}
 	if r.Approvals != "" {
 		op.Effects = append([]string{"it would wait for people: " + r.Approvals}, op.Effects...)
 	}
