@@ -128,6 +128,26 @@ func bodyEffects(say func(string, ...any), v *state.View, body command.Body) {
 		signedChangeEffects(say, v, c.Settings)
 	case *command.AddPrincipal:
 		principalEffects(say, v.Principal(c.Principal.Name), c.Principal)
+	case *command.RemoveIDP:
+		idpRemovalEffects(say, v, c.Name)
+	case *command.RevokeToken:
+		if t := v.Token(c.ID); t != nil && t.Account != nil {
+			say("ACME account %s of %s would be revoked; its certificates would stay valid", t.ID, t.Principal)
+		} else if t != nil {
+			say("token %s of %s would be revoked", t.ID, t.Principal)
+		}
+	case *command.RotateACMESecret:
+		if c.AtOnce {
+			say("the ACME secret would be replaced, and pending orders and unused account bindings would become invalid")
+		} else {
+			say("the ACME secret would be replaced, and pending orders and unused account bindings would stay valid")
+		}
+	case *command.CloseTransfer:
+		say("the request to share %s/%d with %s would be cancelled", c.Key, c.Version, nodeName(v, c.Node))
+	case *command.RejectProposal:
+		say("proposal %s would be rejected", c.Proposal)
+	case *command.WithdrawProposal:
+		say("proposal %s would be withdrawn", c.Proposal)
 	case *command.RegisterConsumer:
 		say("consumer %s (%s, owner %s) would be registered for %s, with a service principal of that name", c.Consumer.Name, c.Consumer.Class, c.Consumer.Owner, keyNames(c.Consumer.Keys))
 	case *command.UpdateConsumer:
@@ -216,6 +236,7 @@ func principalEffects(say func(string, ...any), old *lifecycle.Principal, now co
 	if old == nil {
 		say("%s would be added with the roles %s", now.Name, grantText(now.Grants))
 		say("%s would log in and approve with %d SSH keys, and call with %d certificates", now.Name, len(now.SSHKeys), len(now.Certs))
+		exchanged(say, now.Name, "JWT identity", nil, identityTexts(now.Identities))
 		return
 	}
 	if was, is := grantText(old.Grants), grantText(now.Grants); was != is {
@@ -223,6 +244,25 @@ func principalEffects(say func(string, ...any), old *lifecycle.Principal, now co
 	}
 	exchanged(say, now.Name, "SSH key", old.SSHKeys, now.SSHKeys)
 	exchanged(say, now.Name, "certificate", old.Certs, now.Certs)
+	exchanged(say, now.Name, "JWT identity", identityTexts(old.Identities), identityTexts(now.Identities))
+}
+
+func identityTexts(identities []lifecycle.Identity) (texts []string) {
+	for _, i := range identities {
+		texts = append(texts, i.String())
+	}
+	return texts
+}
+
+// idpRemovalEffects lists the logins that are deleted with an identity provider.
+func idpRemovalEffects(say func(string, ...any), v *state.View, name string) {
+	say("identity provider %s would be removed, and its JWTs rejected", name)
+	for _, p := range v.Principals() {
+		if p.RevokedAt == 0 {
+			kept := slices.DeleteFunc(slices.Clone(p.Identities), func(i lifecycle.Identity) bool { return i.IDP == name })
+			exchanged(say, p.Name, "JWT identity", identityTexts(p.Identities), identityTexts(kept))
+		}
+	}
 }
 
 func exchanged(say func(string, ...any), who, what string, old, now []string) {
