@@ -4,6 +4,7 @@ import (
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -59,7 +60,11 @@ func (c *call) revoke(req authority.Request, issuer string, items []command.Revo
 	for _, item := range items[:min(len(items), maxNamed)] {
 		serials = append(serials, item.Serial)
 	}
-	gone, err := c.Service.DescribeRevoked(c.snap.View, serials)
+	v, err := c.stateAfter(r)
+	if err != nil {
+		return nil, err
+	}
+	gone, err := c.Service.DescribeRevoked(v, serials)
 	if err != nil {
 		return nil, err
 	}
@@ -69,18 +74,50 @@ func (c *call) revoke(req authority.Request, issuer string, items []command.Revo
 	return op, nil
 }
 
+// stateAfter returns the state after a change, or the state that a dry run would lead to.
+func (c *call) stateAfter(r authority.Result) (*state.View, error) {
+	if !r.DryRun {
+		return c.snap.View, nil
+	}
+	return c.simulate(c.snap.View, r.Change)
+}
+
+// certRevocationEffects counts the certificates that a dry run revoked, and lists those that it
+// skipped. Apply accepts a revocation if it can revoke any of them.
+func certRevocationEffects(say func(string, ...any), c *command.RevokeCertificates, reason lifecycle.Reason, o state.Outcome) {
+	var serials []string // in the order of o.Groups
+	for _, item := range c.Items {
+		serials = append(serials, item.Serial.String())
+	}
+	for _, item := range c.Untracked {
+		serials = append(serials, string(item.ID.Serial))
+	}
+	skipped := 0
+	for i, g := range o.Groups {
+		if g.Code == state.OK {
+			continue
+		}
+		if skipped++; skipped <= maxNamed {
+			say("certificate %s would not change: %s", serials[i], g.Detail)
+		}
+	}
+	result := "revoked"
+	if reason == lifecycle.CertificateHold {
+		result = "put on hold"
+	}
+	say("%d of %d selected certificates would be %s", len(serials)-skipped, len(serials), result)
+}
+
 func addRevoked(op *wire.Operation, serial string, g authority.RevokedCertificate) {
 	w := wire.RevokedCertificate{Serial: serial, Subject: g.Subject, Issuer: string(g.Issuer), IssuerSubject: g.IssuerSubject}
-	if !op.Plan {
-		w.AlsoRevoked, w.StillValid, w.Principal = serialTexts(g.AlsoRevoked), serialTexts(g.StillValid), g.Principal
-		for _, s := range g.AlsoRevokedImported {
-			if string(s) != serial {
-				w.AlsoRevoked = append(w.AlsoRevoked, string(s))
-			}
+	w.AlsoRevoked, w.StillValid, w.Principal = serialTexts(g.AlsoRevoked), serialTexts(g.StillValid), g.Principal
+	for _, s := range g.AlsoRevokedImported {
+		if string(s) != serial {
+			w.AlsoRevoked = append(w.AlsoRevoked, string(s))
 		}
-		for _, s := range g.StillValidImported {
-			w.StillValid = append(w.StillValid, string(s))
-		}
+	}
+	for _, s := range g.StillValidImported {
+		w.StillValid = append(w.StillValid, string(s))
 	}
 	op.Revoked = append(op.Revoked, w)
 }

@@ -57,6 +57,10 @@ func effects(v *state.View, a requested, body command.Body, o state.Outcome) []s
 		skipEffects(say, v, k, o.Versions)
 	case command.KindRollBack:
 		say("%s would never sign", versionsText(a.key, o.Versions))
+	case command.KindRevokeCertificates:
+		if c, ok := body.(*command.RevokeCertificates); ok {
+			certRevocationEffects(say, c, a.reason, o)
+		}
 	case command.KindRevokePrincipal:
 		say("%s would be nobody from then on: its tokens end, its certificates and SSH keys no longer log in to this cluster, and the name never comes back", a.subject)
 	}

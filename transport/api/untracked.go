@@ -80,7 +80,11 @@ func (c *call) revokeSelection(req authority.Request, sel authority.CertificateS
 	if err != nil || !ok {
 		return answer, err
 	}
-	gone, err := c.Service.DescribeRevoked(c.snap.View, sel.Serials[:min(len(sel.Serials), maxNamed)])
+	v, err := c.stateAfter(r)
+	if err != nil {
+		return nil, err
+	}
+	gone, err := c.Service.DescribeRevoked(v, sel.Serials[:min(len(sel.Serials), maxNamed)])
 	if err != nil {
 		return nil, err
 	}
@@ -88,7 +92,7 @@ func (c *call) revokeSelection(req authority.Request, sel authority.CertificateS
 		addRevoked(op, g.Serial.String(), g)
 	}
 	for _, p := range sel.Presented[:min(len(sel.Presented), maxNamed)] {
-		g, err := p.DescribeRevoked(c.snap.View)
+		g, err := p.DescribeRevoked(v)
 		if err != nil {
 			return nil, err
 		}

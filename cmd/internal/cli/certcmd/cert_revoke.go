@@ -22,16 +22,20 @@ func finishNaming(s *cmdutil.Session, sel selection, op *wire.Operation, err err
 		v := operation.View(op)
 		sel.describe(&v, op.Key)
 		for _, c := range op.Revoked {
-			revokedPairs(&v, &c)
+			revokedPairs(&v, &c, op.Plan)
 		}
 		return v
 	})
 }
 
 // revokedPairs says which other certificates have the same compromised public key.
-func revokedPairs(v *output.View, c *wire.RevokedCertificate) {
+func revokedPairs(v *output.View, c *wire.RevokedCertificate, plan bool) {
+	label := "revoked with it"
+	if plan {
+		label = "would also revoke"
+	}
 	if len(c.AlsoRevoked) > 0 {
-		v.AddField("revoked with it", "same public key: "+strings.Join(c.AlsoRevoked, " "))
+		v.AddField(label, "same public key: "+strings.Join(c.AlsoRevoked, " "))
 	}
 	if len(c.StillValid) > 0 {
 		v.AddField("still valid", "same public key: chancery cert revoke "+strings.Join(c.StillValid, " ")+" --reason keyCompromise")
