@@ -57,11 +57,13 @@ func (s *Service) Reprovision(ctx context.Context, req Request, spec Reprovision
 		return nil, s.confirmRefusal(ctx, lead, err)
 	}
 	gone := instancesToRevoke(v, n.ID, spec)
-	if len(gone) == 0 {
+	if len(gone) == 0 && !req.DryRun { // an empty plan shows that nothing is left to do
 		return nil, s.confirmRefusal(ctx, lead, Refuse(state.InstanceNotFound, "chancery node show "+n.Name,
 			"node %s reports no key pair lost: it looks every ten minutes and when it starts; --all gives up every one without asking it", n.Name))
 	}
 	req.RequestID, req.Signature = "", nil // each entry is a request of its own
+	// A client answers NeedsRotation with a real rotation, so a plan must never ask for a signature.
+	req.OffersSignature = req.OffersSignature && !req.DryRun
 	var out []Reprovisioned
 	for _, id := range slices.Sorted(maps.Keys(gone)) {
 		r, err := s.reprovisionKey(ctx, req, spec, n, id, gone[id])
@@ -70,7 +72,9 @@ func (s *Service) Reprovision(ctx context.Context, req Request, spec Reprovision
 		}
 		out = append(out, r)
 	}
-	s.recordOutcome(req, access.NodeEdit, "", state.Outcome{Detail: fmt.Sprintf("reprovision %s: %d keys", n.Name, len(out))}, nil)
+	if !req.DryRun {
+		s.recordOutcome(req, access.NodeEdit, "", state.Outcome{Detail: fmt.Sprintf("reprovision %s: %d keys", n.Name, len(out))}, nil)
+	}
 	return out, nil
 }
 
@@ -187,23 +191,6 @@ func whyNoNewVersion(v *state.View, k *lifecycle.Key, n *lifecycle.Node, gone []
 
 // PlanReprovision returns what Reprovision would do, and changes nothing.
 func (s *Service) PlanReprovision(ctx context.Context, req Request, spec ReprovisionSpec) ([]Reprovisioned, error) {
-	v := s.View()
-	if err := s.decide(ctx, v, req, access.NodeEdit); err != nil {
-		return nil, err
-	}
-	n, err := checkReprovision(v, &spec)
-	if err != nil {
-		return nil, err
-	}
-	gone := instancesToRevoke(v, n.ID, spec)
-	out := []Reprovisioned{}
-	for _, id := range slices.Sorted(maps.Keys(gone)) {
-		k := v.Key(id)
-		r := Reprovisioned{Key: id, Gone: gone[id]}
-		if r.Why, r.Next = whyNoNewVersion(v, k, n, gone[id]); r.Why == "" {
-			r.NewVersion = k.Newest + 1
-		}
-		out = append(out, r)
-	}
-	return out, nil
+	req.DryRun = true
+	return s.Reprovision(ctx, req, spec)
 }

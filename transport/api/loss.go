@@ -178,11 +178,7 @@ func lost(op *wire.Operation, l *wire.Loss) {
 func (c *call) reprovisionNode(req authority.Request, in *wire.Reprovision) (any, error) {
 	spec := authority.ReprovisionSpec{Node: c.name(), Reason: string(in.Reason), Comment: in.Comment, All: in.All}
 	before := c.Service.View()
-	do := c.Service.Reprovision
-	if req.DryRun {
-		do = c.Service.PlanReprovision
-	}
-	keys, err := do(c.r.Context(), req, spec)
+	keys, err := c.Service.Reprovision(c.r.Context(), req, spec)
 	if err != nil {
 		return nil, err
 	}

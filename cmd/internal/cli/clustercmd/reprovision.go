@@ -54,6 +54,9 @@ func reprovisionNode(s *cmdutil.Session) error {
 	default:
 		v.AddField("fenced", "not yet")
 	}
+	if r.Plan && len(r.Keys) == 0 {
+		s.Notef("warning: the command would fail: node %s has no key pair to replace", r.Node)
+	}
 	for _, k := range r.Keys {
 		v.AddField(k.Key, reprovisionedText(r.Plan, &k))
 	}
