@@ -205,7 +205,7 @@ func (c *call) plan(v *state.View, a requested, r authority.Result) (any, error)
 		op.Effects = change.effects()
 	}
 	op.Effects = orAccepted(append(op.Effects, effects(v, a, r.Change, r.Outcome)...), a.verb)
-	if r.Approvals != "" {
+	if op.NeedsApproval = r.Approvals != ""; op.NeedsApproval {
 		op.Effects = append([]string{"it would wait for people: " + r.Approvals}, op.Effects...)
 	}
 	op.Next = []string{}

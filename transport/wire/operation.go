@@ -67,6 +67,7 @@ type Operation struct {
 
 	LiveCertificates *LiveCertificates `json:"live_certificates,omitempty"` // principal revoke
 	Import           *ImportCounts     `json:"import,omitempty"`            // one batch of cert import
+	NeedsApproval    bool              `json:"needs_approval,omitempty"`    // plan only: the change would open a proposal
 }
 
 // LiveCertificates counts a principal's certificates that are neither expired nor revoked.

@@ -47,6 +47,9 @@ func (r *run) dryRun() error {
 		}
 		if op != nil && r.s.Bool("plan") {
 			r.addWarnings(c, op)
+			if op.NeedsApproval {
+				r.plan.Warnf("%s: the change would need approval", c.Object())
+			}
 		}
 	}
 	return nil
