@@ -26,6 +26,8 @@ const (
 	revokeBatch   = 512      // the log takes twice as many in one entry
 	maxSerialFile = 64 << 20 // bytes: more than a million serials
 	sampleSize    = 10
+
+	describedBatch = 100 // a response describes this many certificates
 )
 
 // bulk is the set of certificates that would be revoked, or were. Its maps count
@@ -43,6 +45,10 @@ type bulk struct {
 	Spared     []string       `json:"spared,omitempty"` // the first CA and OCSP responder certificates that were left out
 	Requests   []string       `json:"requests,omitempty"`
 	Warnings   []string       `json:"warnings,omitempty"` // what the selection does not cover, or why a revocation is not on a CRL
+
+	// AlsoRevoked is set only in a plan. It lists certificates outside the selection that have the
+	// public key of a compromised one.
+	AlsoRevoked []string `json:"also_revoked,omitempty"`
 
 	serials map[string][]string // by issuer
 	seen    map[string]bool
@@ -120,8 +126,23 @@ func revokeMany(s *cmdutil.Session, c *client.Client, in wire.RevokeCertificates
 			s.Notef("no certificate matched: there is no unexpired, unrevoked certificate in the selection")
 		}
 	}
-	if err != nil || b.Plan {
-		return errors.Join(err, showBulk(s, b, err))
+	if err != nil {
+		return err
+	}
+	if b.Count == 0 && len(b.Spared) > 0 {
+		const cause = "the selection contains only CA and OCSP responder certificates"
+		if !b.Plan {
+			return errors.Join(showBulk(s, b), &wire.Error{Code: "ca_certificate", Message: "nothing was revoked: " + cause, Hint: "to revoke them, add --ca-cert"})
+		}
+		// The plan succeeds, because scripts use it to check that nothing is left to revoke.
+		b.Warnings = append(b.Warnings, "the command would fail: "+cause)
+	}
+	in.CA = b.hasCA
+	if b.Plan {
+		if err := planBatches(s, c, in, b); err != nil {
+			return err
+		}
+		return showBulk(s, b)
 	}
 	if b.Count > 0 {
 		s.Notef("%s", b.summary())
@@ -129,18 +150,11 @@ func revokeMany(s *cmdutil.Session, c *client.Client, in wire.RevokeCertificates
 			return err
 		}
 	}
-	if b.Count == 0 && len(b.Spared) > 0 {
-		return errors.Join(showBulk(s, b, nil), &wire.Error{Code: "ca_certificate", Message: "nothing was revoked: the selection contains only CA and OCSP responder certificates", Hint: "to revoke them, add --ca-cert"})
-	}
-	in.CA = b.hasCA
 	err = revokeBatches(s, c, in, b)
-	return errors.Join(showBulk(s, b, nil), err)
+	return errors.Join(showBulk(s, b), err)
 }
 
-func showBulk(s *cmdutil.Session, b *bulk, failed error) error {
-	if failed != nil {
-		return nil
-	}
+func showBulk(s *cmdutil.Session, b *bulk) error {
 	v := output.View{Value: b, Names: b.Requests}
 	if b.Plan {
 		v.AddField("plan", "nothing was changed")
@@ -159,6 +173,9 @@ func showBulk(s *cmdutil.Session, b *bulk, failed error) error {
 	if b.Plan {
 		for _, c := range b.Sample {
 			v.AddField("for example", c)
+		}
+		if len(b.AlsoRevoked) > 0 {
+			v.AddField("would also revoke", "same public key: "+strings.Join(b.AlsoRevoked, " "))
 		}
 	}
 	for _, w := range b.Warnings {
@@ -284,6 +301,38 @@ func filtered(s *cmdutil.Session, c *client.Client, b *bulk) error {
 	return nil
 }
 
+// planBatches has the cluster try each batch, so that the plan fails if the revocation would.
+func planBatches(s *cmdutil.Session, c *client.Client, in wire.RevokeCertificates, b *bulk) error {
+	size := revokeBatch
+	if in.Reason.IsCompromise() {
+		size = describedBatch
+	}
+	progress := s.StartProgress("checking the revocation")
+	defer progress.Stop()
+	sameKey := map[string]bool{}
+	for _, issuer := range output.SortedKeys(b.serials) {
+		for batch := range slices.Chunk(b.serials[issuer], size) {
+			in.Issuer, in.Serials = issuer, batch
+			op, err := c.RevokeCertificates(s.Ctx, in, client.Plan())
+			if err != nil {
+				return err
+			}
+			for _, cert := range op.Revoked {
+				for _, serial := range cert.AlsoRevoked {
+					sameKey[serial] = true
+				}
+			}
+		}
+	}
+	for _, selected := range b.serials {
+		for _, serial := range selected {
+			delete(sameKey, serial)
+		}
+	}
+	b.AlsoRevoked = output.SortedKeys(sameKey)
+	return nil
+}
+
 // revokeBatches continues after a batch that waits for approval, and stops at any other
 // error.
 func revokeBatches(s *cmdutil.Session, c *client.Client, in wire.RevokeCertificates, b *bulk) error {
@@ -301,6 +350,10 @@ func revokeBatches(s *cmdutil.Session, c *client.Client, in wire.RevokeCertifica
 			}
 			in.Issuer, in.Serials = issuer, batch
 			op, err := sendRevocation(s, c, in, client.WithRequestID(id))
+			if wire.CodeOf(err) == wire.CertificateRevoked && in.Reason.IsCompromise() { // by an earlier batch with the same public keys
+				b.Revoked += len(batch)
+				continue
+			}
 			if err != nil {
 				return &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{Message: fmt.Sprintf("%d of %d certificates are revoked: %v", b.Revoked, b.Count, err),
 					Hint: "run the command again to revoke the remaining certificates"}, Cause: err}

@@ -40,6 +40,8 @@ func (g *registry) serials() []string { return output.SortedKeys(g.rows) }
 func (g *registry) handle(w http.ResponseWriter, r *http.Request) {
 	serial, one := strings.CutPrefix(r.URL.Path, wire.PathCertificates+"/")
 	switch {
+	case r.URL.Query().Has(wire.QueryPlan):
+		clitest.Respond(w, wire.Operation{Verb: "cert revoke", Plan: true})
 	case r.Method == http.MethodPost:
 		var in wire.RevokeCertificates
 		if err := json.NewDecoder(r.Body).Decode(&in); err != nil {
