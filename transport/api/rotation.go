@@ -183,7 +183,9 @@ func skipEffects(say func(string, ...any), v *state.View, k *lifecycle.Key, vers
 		gate = lifecycle.GateActivate
 	}
 	g := v.Gate(k, ver, gate, v.Clock())
-	if gate == lifecycle.GateActivate {
+	if k.Pause != nil {
+		say("%s would pass its gate only after the rotation is resumed", name)
+	} else if gate == lifecycle.GateActivate {
 		say("%s would sign as soon as enough of its instances are ready", name)
 		if g.OpensAt > v.Clock() {
 			say("verifiers that load it later than that would refuse what it signs: its lead would have lasted until %s", g.OpensAt)
