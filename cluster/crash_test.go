@@ -12,14 +12,14 @@ import (
 // it has deleted its old log.
 var installCrashPoints = []string{"copied to local snapshot", "state restored from a snapshot"}
 
-// maxSnapshotsSent is far more than a member sends in any test, unless it is in a livelock. A livelock
+// maxRejections is far more than a leader gets in any test, unless it is in a livelock. A livelock
 // takes no time on the fake clock, so no timeout would end it.
-const maxSnapshotsSent = 500
+const maxRejections = 2000
 
 // Write receives the member's log, and crashes the member at the message in crashAt.
 func (m *member) Write(line []byte) (int, error) {
-	if bytes.Contains(line, []byte("installing snapshot on")) && m.snapshotsSent.Add(1) == maxSnapshotsSent {
-		m.fatal(errors.New("livelock: it sends one snapshot after another"))
+	if bytes.Contains(line, []byte("appendEntries rejected")) && m.rejections.Add(1) >= maxRejections {
+		m.fatal(errors.New("livelock: a follower rejects every request"))
 	}
 	if at := m.crashAt.Load(); at != nil && m.node.Load() != nil && bytes.Contains(line, []byte(*at)) && m.crashAt.CompareAndSwap(at, nil) {
 		m.saveCrashImage()

@@ -45,9 +45,9 @@ type member struct {
 	acceptLeader lifecycle.NodeID
 	syncBolt     bool
 
-	snapshotsSent atomic.Int64
-	crashAt       atomic.Pointer[string] // the log message at which it crashes
-	crashed       atomic.Bool            // it has a crash image
+	rejections atomic.Int64
+	crashAt    atomic.Pointer[string] // the log message at which it crashes
+	crashed    atomic.Bool            // it has a crash image
 
 	mu     sync.Mutex
 	reason error // why it stopped by itself
