@@ -13,24 +13,30 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/client"
+	"github.com/chancery-project/chancery/fsm/command"
 )
 
-// releases are the commits of the released versions.
-var releases = []string{"4ffc078", "c7f3cb1"}
+// release is a released version.
+type release struct {
+	commit string
+	format uint64 // the newest that it knows
+}
+
+var releases = []release{{"4ffc078", 3}, {"c7f3cb1", command.Format4}, {"08e4196", command.Format5}}
 
 // TestUpgrade upgrades a cluster of each release node by node, goes back to the release,
 // and forth again, while callers work on keys and nodes are killed. Then it checks all
 // that the callers were answered, and raises the format, which ends the way back.
 // Finally it turns on protect_identity and signed_changes=required.
 func TestUpgrade(t *testing.T) {
-	for _, release := range releases {
-		t.Run(release, func(t *testing.T) { useHardened(t, upgradeFrom(t, release)) })
+	for _, r := range releases {
+		t.Run(r.commit, func(t *testing.T) { useHardened(t, upgradeFrom(t, r)) })
 	}
 }
 
-func upgradeFrom(t *testing.T, release string) *lab {
+func upgradeFrom(t *testing.T, r release) *lab {
 	random := seeded(t)
-	old := releaseBinary(t, release)
+	old := releaseBinary(t, r.commit)
 	c := startClusterOf(t, 3, old)
 	w := startWorkload(c, random)
 	for _, to := range []struct{ version, program string }{{"the new version", binary(t)}, {"the release again", old}, {"the new version for good", binary(t)}} {
@@ -62,6 +68,9 @@ func upgradeFrom(t *testing.T, release string) *lab {
 	}
 	w.finish()
 	w.check(t)
+	if r.format == command.MaxFormat { // there is no format to raise
+		return c
+	}
 
 	if _, err := c.admin.RaiseFormat(ctx(t)); err != nil {
 		t.Fatal(err)
