@@ -48,6 +48,13 @@ var nodeFaults = []nodeFault{
 	{"killed during a fence", at(fault.FenceAsked, fault.Kill)},
 	{"killed before settling", at(fault.FenceRecorded, fault.Kill)},
 	{"killed while applying", at(fault.ApplyBatch, fault.Kill)},
+	{"killed during an install", func(s *scenarioRun, n *node) func() {
+		undo := at(fault.SnapshotRestored, fault.Kill)(s, n)
+		reconnect := s.degradeLinks(n, netlab.Link{Cut: true}, true, true)
+		s.wait(4 * time.Second) // the others compact their logs
+		reconnect()
+		return undo
+	}},
 	{"grants late", sleeps(fault.LeaseGrant, 700)},
 	{"acknowledgements late", sleeps(fault.FenceAck, 700)},
 	{"applies late", sleeps(fault.ApplyBatch, 300)},
@@ -135,7 +142,7 @@ func (s *scenarioRun) restart(n *node) {
 
 // TestNemesis breaks two to four things at once, each for one to ten seconds, again
 // and again, for as many minutes as the environment says; then checks the history. In `make test-all`
-// it is a quarter of a minute.
+// it is a quarter of a minute. The nodes take frequent snapshots.
 func TestNemesis(t *testing.T) {
 	t.Parallel()
 	random := seeded(t)
@@ -148,6 +155,10 @@ func TestNemesis(t *testing.T) {
 		length = time.Duration(minutes * float64(time.Minute))
 	}
 	c := startBreakable(t, random.Uint64(), 3, 1)
+	for _, n := range c.nodes {
+		n.env = append(n.env, fault.EnvFaults+"="+fault.FrequentSnapshots) // for restarts
+		n.order(fault.Command{Seed: fault.FrequentSnapshots, On: true})
+	}
 	pki := c.foundPKIWith(&wire.Sharing{NoEscrow: true})
 	s := c.startScenarios(random, traffic{slots: 6, shared: 1, every: 30 * time.Millisecond, think: 60 * time.Millisecond})
 	issuing := rand.New(rand.NewPCG(random.Uint64(), 0))
@@ -179,7 +190,11 @@ func TestNemesis(t *testing.T) {
 		}
 	}
 	found := s.finish()
-	t.Logf("nemesis: %s, %v: %d fences, %d violations", time.Since(begun).Round(time.Second), played, s.r.fences(), len(found))
+	installs := 0
+	for _, n := range c.nodes {
+		installs += strings.Count(n.text(), "copied to local snapshot")
+	}
+	t.Logf("nemesis: %s, %v: %d fences, %d snapshot installs, %d violations", time.Since(begun).Round(time.Second), played, s.r.fences(), installs, len(found))
 	reportViolations(t, found)
 	pki.checkSharedCRLs()
 	checkAgreement(t, c)

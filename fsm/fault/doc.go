@@ -46,6 +46,10 @@ const (
 // lost after seconds, which a test can wait for.
 const ShortIntents = "short-intents"
 
+// FrequentSnapshots is no error either: a node takes a snapshot every two seconds and keeps almost no
+// entries, so that a node that was briefly away needs an install.
+const FrequentSnapshots = "frequent-snapshots"
+
 // Marked points, where a process can be stopped, delayed or killed.
 const (
 	SignAdmitted  = "sign-admitted"  // after a request was admitted
