@@ -37,6 +37,8 @@ type Order struct {
 	Store      bool                   // store the certificate even if the profile has store = false
 	Subject    []string               // attributes that the certificate must have, as TYPE=VALUE
 	Policies   []string               // OIDs that it must have
+
+	lifetime keptLifetime // replaces the profile's default
 }
 
 // ttlFrom returns the requested lifetime of a certificate that is issued now.
@@ -256,9 +258,10 @@ func (s *Service) draft(m signing.Authorization, j *issuance) ([]byte, error) {
 			return nil, err
 		}
 	}
-	now := s.now()
-	j.draft, err = ca.Draft(pki.Order{Request: j.request, Requester: callerRequester(m.View, m.Key.ID, j.Caller), Profile: profile,
-		Serial: s.newSerial().Tagged(j.Caller.Principal, profile.Name), Now: now, TTL: j.ttlFrom(now), Unstored: j.unstored != nil, AllowCA: isCA})
+	serial := s.newSerial().Tagged(j.Caller.Principal, profile.Name)
+	now := serial.At() // a renewal reads the lifetime from it
+	j.draft, err = ca.Draft(pki.Order{Request: j.request, Requester: callerRequester(m.View, m.Key.ID, j.Caller), Profile: j.lifetime.apply(profile),
+		Serial: serial, Now: now, TTL: j.ttlFrom(now), Unstored: j.unstored != nil, AllowCA: isCA})
 	if err != nil {
 		return nil, refuseDraft(j.Issuer, err)
 	}

@@ -42,7 +42,7 @@ func RenewalStatement(cert []byte, requestID string, at lifecycle.Instant, csr [
 }
 
 // Renew issues the successor of a certificate under the same issuer and profile, with
-// the same subject and names.
+// the same subject and names and, unless r has a TTL, the same lifetime.
 func (s *Service) Renew(ctx context.Context, r Renewal) (is *Issued, err error) {
 	v := s.Ledger.View()
 	old, cert, err := s.checkRenewal(v, &r)
@@ -52,6 +52,9 @@ func (s *Service) Renew(ctx context.Context, r Renewal) (is *Issued, err error) 
 	defer func() { s.count(string(old.Issuer), old.Profile, is, err) }()
 	order := Order{Caller: authority.Caller{Principal: old.Requester, Remote: r.Remote}, RequestID: r.RequestID, ReceivedAt: r.ReceivedAt,
 		Issuer: string(old.Issuer), Profile: old.Profile, CSR: r.CSR, TTL: r.TTL, Replaces: &r.Serial}
+	if order.lifetime, err = storedLifetime(v, old); err != nil {
+		return nil, err
+	}
 	digest := order.digest()
 	csr, err := pki.ParseCSR(r.CSR)
 	if err != nil {

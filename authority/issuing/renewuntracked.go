@@ -40,8 +40,12 @@ func (s *Service) RenewUntracked(ctx context.Context, r UntrackedRenewal) (*Issu
 			return nil, err
 		}
 	}
+	lifetime, err := untrackedLifetime(v, r.Old.ID.KID, r.Old.Cert)
+	if err != nil {
+		return nil, err
+	}
 	is, err := s.Issue(ctx, Order{Caller: r.Caller, RequestID: r.RequestID, ReceivedAt: r.ReceivedAt, Issuer: string(r.Old.Issuer),
-		Profile: r.Profile, CSR: r.CSR, Parsed: req, Names: names, OnlyNames: true, TTL: r.TTL})
+		Profile: r.Profile, CSR: r.CSR, Parsed: req, Names: names, OnlyNames: true, TTL: r.TTL, lifetime: lifetime})
 	return is.withWarnings(csr), err
 }
 

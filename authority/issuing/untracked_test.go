@@ -156,6 +156,9 @@ func TestRenewUntracked(t *testing.T) {
 	if got := must(x509.ParseCertificate(issued.DER)); issued.Profile != "client" || !slices.Equal(got.DNSNames, old.DNSNames) || got.Subject.CommonName != old.Subject.CommonName {
 		t.Errorf("profile %s, names %v, subject %s", issued.Profile, got.DNSNames, got.Subject)
 	}
+	if got := must(x509.ParseCertificate(issued.DER)).NotAfter.Sub(time.UnixMilli(int64(issued.Serial.At())).Truncate(time.Second)); got != 30*24*time.Hour {
+		t.Errorf("the lifetime is %s, want the profile's limit of 30 days", got)
+	}
 	c.log.Must(t, &command.SetProfile{Name: "mtls", Terms: must(issuing.Profile(c.View(), "client")).Terms})
 	_, err = renew("ada", "", key)
 	wantError(t, err, "several profiles fit: client, mtls")
