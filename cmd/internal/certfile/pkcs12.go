@@ -1,0 +1,191 @@
+package certfile
+
+import (
+	"crypto/x509"
+	"encoding/asn1"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/chancery-project/chancery/cmd/internal/certfile/internal/pbe"
+)
+
+var (
+	oidData          = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 7, 1}
+	oidEncryptedData = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 7, 6}
+	oidCertBag       = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 12, 10, 1, 3}
+	oidX509          = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 9, 22, 1}
+	oidLocalKeyID    = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 9, 21}
+	oidJavaTrusted   = asn1.ObjectIdentifier{2, 16, 840, 1, 113894, 746875, 1, 1}
+)
+
+// The structures of RFC 7292, as far as they lead to the certificates.
+type (
+	pfx struct {
+		Version  int
+		AuthSafe dataInfo
+		MAC      pbe.MAC
+	}
+	dataInfo struct {
+		Type    asn1.ObjectIdentifier
+		Content []byte `asn1:"tag:0,explicit"`
+	}
+	encryptedInfo struct {
+		Type    asn1.ObjectIdentifier
+		Content struct {
+			Version   int
+			Encrypted pbe.EncryptedContent
+		} `asn1:"tag:0,explicit"`
+	}
+	certBag struct {
+		Type       asn1.ObjectIdentifier
+		Value      dataInfo        `asn1:"tag:0,explicit"`
+		Attributes []asn1.RawValue `asn1:"set,optional"`
+	}
+)
+
+// A safe is one SafeContents, with the DER of each of its bags.
+type safe struct {
+	bags      []asn1.RawValue
+	encrypted *encryptedInfo // nil = plain
+}
+
+// A slot is the place of a certificate that a renewal may replace.
+type slot struct {
+	safe, bag  int
+	attributes []asn1.RawValue
+}
+
+// RenewPKCS12 applies a renewal to a PKCS#12 file. New certificates get the attributes of those that
+// they replace, which keeps their alias and the link to the key. All other bags are copied byte for
+// byte, and keys are never decrypted.
+//
+// The file sets the cost of key derivation, so the caller must have read it with keyfile.Parse.
+func RenewPKCS12(der []byte, password string, r Renewal) ([]byte, error) {
+	var file pfx
+	var infos []asn1.RawValue
+	if err := errors.Join(pbe.Unmarshal(der, &file), pbe.Unmarshal(file.AuthSafe.Content, &infos)); err != nil {
+		return nil, err
+	}
+	if err := file.MAC.Verify(file.AuthSafe.Content, password); err != nil {
+		return nil, err
+	}
+	safes := make([]safe, len(infos))
+	for i, info := range infos {
+		if err := safes[i].open(info, password); err != nil {
+			return nil, err
+		}
+	}
+	slots, certs, err := findSlots(safes)
+	if err != nil {
+		return nil, err
+	}
+	substitutes, err := r.substitutes(certs)
+	if err != nil {
+		return nil, err
+	}
+	changed := map[int]bool{}
+	for i, at := range slices.Backward(slots) { // so that the earlier indexes stay valid
+		if slices.Equal(substitutes[i], certs[i:i+1]) {
+			continue
+		}
+		bags, err := at.fill(certs[i], substitutes[i])
+		if err != nil {
+			return nil, err
+		}
+		safes[at.safe].bags, changed[at.safe] = slices.Replace(safes[at.safe].bags, at.bag, at.bag+1, bags...), true
+	}
+	for i := range changed {
+		if infos[i].FullBytes, err = safes[i].seal(password); err != nil {
+			return nil, err
+		}
+	}
+	if file.AuthSafe.Content, err = asn1.Marshal(infos); err != nil {
+		return nil, err
+	}
+	if err := file.MAC.Update(file.AuthSafe.Content, password); err != nil {
+		return nil, err
+	}
+	return asn1.Marshal(file)
+}
+
+func (s *safe) open(info asn1.RawValue, password string) (err error) {
+	var plain dataInfo
+	switch kind := typeOf(info); {
+	case kind.Equal(oidData):
+		err = pbe.Unmarshal(info.FullBytes, &plain)
+	case kind.Equal(oidEncryptedData):
+		s.encrypted = new(encryptedInfo)
+		if err = pbe.Unmarshal(info.FullBytes, s.encrypted); err == nil {
+			plain.Content, err = s.encrypted.Content.Encrypted.Decrypt(password)
+		}
+	default:
+		err = fmt.Errorf("unsupported content type %v", kind)
+	}
+	if err != nil {
+		return err
+	}
+	return pbe.Unmarshal(plain.Content, &s.bags)
+}
+
+func (s *safe) seal(password string) ([]byte, error) {
+	content, err := asn1.Marshal(s.bags)
+	if err != nil {
+		return nil, err
+	}
+	if s.encrypted == nil {
+		return asn1.Marshal(dataInfo{oidData, content})
+	}
+	if err := s.encrypted.Content.Encrypted.Encrypt(content, password); err != nil {
+		return nil, err
+	}
+	return asn1.Marshal(*s.encrypted)
+}
+
+// findSlots returns the X.509 certificates, except Java's trusted certificate entries, which are
+// not part of the key's chain even if they are in it too.
+func findSlots(safes []safe) (slots []slot, certs []*x509.Certificate, err error) {
+	for i, s := range safes {
+		for j, raw := range s.bags {
+			var bag certBag
+			if !typeOf(raw).Equal(oidCertBag) || pbe.Unmarshal(raw.FullBytes, &bag) != nil || !bag.Value.Type.Equal(oidX509) ||
+				bag.has(oidJavaTrusted) && !bag.has(oidLocalKeyID) {
+				continue
+			}
+			cert, err := x509.ParseCertificate(bag.Value.Content)
+			if err != nil {
+				return nil, nil, err
+			}
+			slots, certs = append(slots, slot{i, j, bag.Attributes}), append(certs, cert)
+		}
+	}
+	return slots, certs, nil
+}
+
+func (b *certBag) has(attribute asn1.ObjectIdentifier) bool {
+	return slices.ContainsFunc(b.Attributes, func(a asn1.RawValue) bool { return typeOf(a).Equal(attribute) })
+}
+
+// fill returns the bags that replace the slot's. Its attributes stay with old if that is among the
+// certificates, and otherwise go to the first one.
+func (s slot) fill(old *x509.Certificate, certs []*x509.Certificate) (bags []asn1.RawValue, err error) {
+	bags = make([]asn1.RawValue, len(certs))
+	for i, c := range certs {
+		bag := certBag{Type: oidCertBag, Value: dataInfo{oidX509, c.Raw}}
+		if i == max(0, slices.Index(certs, old)) {
+			bag.Attributes = s.attributes
+		}
+		if bags[i].FullBytes, err = asn1.Marshal(bag); err != nil {
+			return nil, err
+		}
+	}
+	return bags, nil
+}
+
+// typeOf returns the OID with which a ContentInfo, SafeBag or Attribute begins, or nil.
+func typeOf(sequence asn1.RawValue) (oid asn1.ObjectIdentifier) {
+	if _, err := asn1.Unmarshal(sequence.Bytes, &oid); err != nil {
+		return nil
+	}
+	return oid
+}
