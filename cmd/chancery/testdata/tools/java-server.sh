@@ -16,6 +16,10 @@ public class Server {
 }
 END
 "$BIN/javac" Server.java
+keystore() { "$BIN/keytool" -keystore app.p12 -storepass 'a password' -noprompt "$@"; }
+keystore -changealias -alias 1 -destalias tomcat
+keystore -importcert -alias corp-root -file ../root.pem
+keystore -genseckey -alias data -keyalg AES -keysize 256
 for _ in issued renewed; do
 	"$BIN/openssl" pkcs12 -in app.p12 -passin file:pw -noout
 	rm -f listening
@@ -25,3 +29,7 @@ for _ in issued renewed; do
 	wait $!
 	chancery cert renew app.p12 --password-file pw
 done
+keystore -list >entries
+grep '^tomcat,.*PrivateKeyEntry' entries
+grep '^corp-root,.*trustedCertEntry' entries
+grep '^data,.*SecretKeyEntry' entries

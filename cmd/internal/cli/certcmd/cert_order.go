@@ -90,7 +90,7 @@ func issueCert(s *cmdutil.Session) error {
 		return err
 	}
 	id := cmp.Or(s.RequestID(), client.NewRequestID())
-	err = order(s, csr, ttl, id, outputFile{s.String("out"), store, key})
+	err = order(s, csr, ttl, id, outputFile{name: s.String("out"), keystore: store, key: key})
 	switch {
 	case err == nil || file == "-" || file == "":
 		return err
@@ -197,7 +197,15 @@ func orderTTL(s *cmdutil.Session) (lifecycle.Milliseconds, error) {
 	if err := s.ProtectKeys(s.String("out"), s.String("root-out")); err != nil {
 		return 0, err
 	}
+	if err := checkWritable(s.String("out"), s.String("root-out")); err != nil {
+		return 0, err
+	}
 	return s.Milliseconds("ttl")
+}
+
+// checkWritable prevents a certificate from being issued and then lost.
+func checkWritable(out, rootOut string) error {
+	return cmp.Or(cmdutil.CheckReplaceable(out), cmdutil.CheckReplaceable(rootOut))
 }
 
 func order(s *cmdutil.Session, csr []byte, ttl lifecycle.Milliseconds, id string, file outputFile) error {
@@ -271,16 +279,12 @@ func issuedView(c *wire.IssuedCertificate) output.View {
 	return v
 }
 
-// replace replaces the content of a file with mode 0644 in one step, so that a server reads
-// either the old or the new text. It writes directly to stdout, pipes and devices.
+// replace is cmdutil.ReplaceFile for public content. It writes directly to stdout, pipes and devices.
 func replace(s *cmdutil.Session, name string, b []byte) error {
 	if at, err := os.Stat(name); name == "-" || err == nil && !at.Mode().IsRegular() {
 		return s.WriteFile(name, b, 0o644)
 	}
-	if target, err := filepath.EvalSymlinks(name); err == nil {
-		name = target // replace the file and keep the symbolic link
-	}
-	return cmdutil.ReplacePublicFile(name, b)
+	return cmdutil.ReplaceFile(name, b, 0o644)
 }
 
 func orderFlags() []cmdutil.Flag {

@@ -115,10 +115,12 @@ func TestKeyOfEarlierRequest(t *testing.T) {
 // TestKeyOfUnwrittenCertificate: it was issued, only its file could not be written.
 func TestKeyOfUnwrittenCertificate(t *testing.T) {
 	dir := t.TempDir()
-	if err := os.MkdirAll(filepath.Join(dir, "a.pem", "taken"), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	d := &desk{answer: certify}
+	d := &desk{answer: func(w http.ResponseWriter) {
+		if err := os.MkdirAll(filepath.Join(dir, "a.pem", "taken"), 0o700); err != nil {
+			t.Error(err)
+		}
+		certify(w)
+	}}
 	got, e := d.issue(t, dir, "")
 	if got.Code != cmdutil.ExitRefused || clitest.ReadFile(t, dir+"/a.key") == "" || !strings.Contains(e.Hint, "cert show 01aa") || !strings.Contains(e.Hint, "--request-id "+d.ids[0]) {
 		t.Errorf("%+v", got)
@@ -145,11 +147,25 @@ func TestUnwrittenCertificate(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, line := range []string{"cert sign --issuer corp --csr DIR/web.csr --out DIR/none/b.pem", "cert renew DIR/cert.pem --key-file DIR/a.key --out DIR/none/b.pem"} {
-		got := clitest.Run(t, d.handle, strings.ReplaceAll(line, "DIR", dir))
-		if got.Code != cmdutil.ExitRefused || !strings.Contains(got.Stderr, "chancery cert show 01aa") {
+		line, asked := strings.ReplaceAll(line, "DIR", dir), len(d.ids)
+		if got := clitest.Run(t, d.handle, line); got.Code != cmdutil.ExitRefused || !strings.Contains(got.Stderr, "cannot write") || len(d.ids) != asked {
+			t.Errorf("%s: %+v, want a refusal and no request", line, got)
+		}
+		// The directory disappears during the request.
+		if err := os.Mkdir(dir+"/none", 0o700); err != nil {
+			t.Fatal(err)
+		}
+		d.answer = func(w http.ResponseWriter) {
+			if err := os.Remove(dir + "/none"); err != nil {
+				t.Error(err)
+			}
+			certify(w)
+		}
+		if got := clitest.Run(t, d.handle, line); got.Code != cmdutil.ExitRefused || !strings.Contains(got.Stderr, "chancery cert show 01aa") {
 			t.Errorf("%s: %+v", line, got)
 		}
 	}
+	d.answer = certify
 	asked := len(d.ids)
 	got := clitest.Run(t, d.handle, "cert sign --issuer corp --csr "+dir+"/web.csr")
 	if got.Code != cmdutil.ExitUsage || !strings.Contains(got.Stderr, "--out") || len(d.ids) != asked {

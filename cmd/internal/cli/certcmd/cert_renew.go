@@ -34,6 +34,9 @@ func newCmdCertRenew() *cmdutil.Command {
 			certificate's chain has been revoked. It also renews early if one of those CAs can no
 			longer sign CRLs, for example because its key is lost.
 
+			Only the certificate and its chain change. The file keeps its other contents, its owner
+			and its permissions. If that is not possible, the command fails before it sends a request.
+
 			The cluster has no record of some certificates. This can happen after a restore or a CA
 			import, or if the profile has store = false. To renew such a certificate, you must also
 			authenticate as a user or service that may request the names in it. With --renew-at or
@@ -53,7 +56,7 @@ func newCmdCertRenew() *cmdutil.Command {
 			passwordFileFlag(),
 			certificateOutFlag().DefaultText("replace the input file"),
 			rootOutFlag(),
-			ttlFlag(),
+			ttlFlag().DefaultText("the old certificate's lifetime"),
 			cmdutil.String("profile", "apply `PROFILE` if the cluster has no record of the certificate").
 				DefaultText("detected from the certificate").Complete(cmdutil.ProfileNames),
 			cmdutil.String("renew-at", "renew only after `FRACTION` of the lifetime has passed, such as 2/3, 0.5 or 70%").
@@ -155,12 +158,16 @@ func newRenewer(s *cmdutil.Session) (*renewer, error) {
 		if err != nil {
 			return nil, err
 		}
+		output, err := files.prepare(cert, key)
+		if err != nil {
+			return nil, err
+		}
 		issued, err := successor(s, ctx, cert, key, ttl, id)
 		if err != nil {
 			return nil, err
 		}
 		printWarnings(s, issued)
-		return issued, writeIssued(s, outputFile{out, files.store, key}, issued)
+		return issued, writeIssued(s, output, issued)
 	}
 	r.loaded = func(ctx context.Context) error {
 		return cmdutil.RunHook(ctx, words, s.Duration("exec-timeout"), "CHANCERY_CERT_FILE="+out)

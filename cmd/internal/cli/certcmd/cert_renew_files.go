@@ -1,13 +1,24 @@
 package certcmd
 
 import (
+	"bytes"
 	"crypto"
 	"crypto/x509"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"syscall"
+	"time"
 
+	"github.com/chancery-project/chancery/cmd/internal/certfile"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/cmd/internal/keyfile"
+	"github.com/chancery-project/chancery/fsm/userinput"
+	"github.com/chancery-project/chancery/transport/wire"
 )
 
-// renewalFiles reads the PEM or PKCS#12 files of cert renew. It reads them for each renewal, because
+// renewalFiles reads and writes the files of cert renew. It reads them for each renewal, because
 // they may be replaced while the daemon runs.
 type renewalFiles struct {
 	s       *cmdutil.Session
@@ -22,33 +33,149 @@ func newRenewalFiles(s *cmdutil.Session, in, out string) (f renewalFiles, err er
 	if err := requirePEMNames(s, "root-out"); err != nil {
 		return f, err
 	}
+	root := s.String("root-out")
+	if cmdutil.SameFile(root, in) || cmdutil.SameFile(root, out) {
+		return f, cmdutil.Usagef("--root-out names the certificate's file: choose another one")
+	}
 	f = renewalFiles{s: s, in: in, out: out}
 	if f.store, err = openKeystore(s, in, out); err != nil {
 		return f, err
 	}
-	if cmdutil.IsPKCS12(out) {
-		return f, s.ProtectKeys(s.String("root-out")) // key checks out
+	if err := s.ProtectKeys(root); err != nil || !s.Bool("daemon") {
+		return f, err
 	}
-	return f, s.ProtectKeys(out, s.String("root-out"))
+	return f, f.checkAtStartup()
+}
+
+// checkAtStartup reports what would make the daemon's first renewal fail weeks later. It leaves
+// unreadable files and a full disk to the daemon's retries.
+func (f renewalFiles) checkAtStartup() error {
+	var key crypto.Signer
+	cert, err := f.certificate()
+	if err == nil && cmdutil.IsPKCS12(f.out) {
+		key, err = f.key()
+	}
+	if err != nil {
+		return nil //nolint:nilerr // the daemon logs it and retries
+	}
+	if _, err := f.prepare(cert, key); !errors.Is(err, syscall.ENOSPC) && !errors.Is(err, syscall.EDQUOT) {
+		return err
+	}
+	return nil
 }
 
 func (f renewalFiles) certificate() (*x509.Certificate, error) {
-	if !cmdutil.IsPKCS12(f.in) || f.store.holdsPEM(f.in) {
+	if !f.isKeystore(f.in) {
 		return f.s.ReadCertificate(f.in, true)
 	}
 	_, cert, err := f.store.read(f.in)
 	return cert, err
 }
 
-// key returns the private key, after checking that the output would not overwrite another one.
+func (f renewalFiles) isKeystore(name string) bool {
+	return cmdutil.IsPKCS12(name) && !f.store.holdsPEM(name)
+}
+
 func (f renewalFiles) key() (key crypto.Signer, err error) {
 	if name := f.s.String("key-file"); name != "" {
-		key, err = f.s.ReadPrivateKey(name)
-	} else {
-		key, _, err = f.store.read(f.in)
+		return f.s.ReadPrivateKey(name)
 	}
-	if err == nil && cmdutil.IsPKCS12(f.out) {
-		err = f.store.checkReplaceable(f.out, key)
-	}
+	key, _, err = f.store.read(f.in)
 	return key, err
+}
+
+// prepare returns the output for the successor of cert, after checking that it can be written and
+// that nothing else in it would be lost.
+func (f renewalFiles) prepare(cert *x509.Certificate, key crypto.Signer) (outputFile, error) {
+	out := outputFile{name: f.out, keystore: f.store, key: key}
+	var err error
+	if cmdutil.IsPKCS12(f.out) {
+		out.edit, err = f.keystoreEditor(), f.store.checkReplaceable(f.out, key)
+	} else if out.edit = f.textEditor(cert); out.edit == nil {
+		err = f.s.ProtectKeys(f.out)
+	}
+	if err != nil {
+		return out, err
+	}
+	if out.edit != nil {
+		if _, err := out.edit(certfile.Renewal{New: cert}); err != nil {
+			return out, &cmdutil.Error{Cause: fmt.Errorf("cannot renew the certificate in %s: %w; no request was sent", f.out, err),
+				ErrorInfo: cmdutil.ErrorInfo{Hint: "write the certificate to a new file with --out FILE.pem"}}
+		}
+	}
+	return out, checkWritable(f.out, f.s.String("root-out"))
+}
+
+// An editor returns the new content of an existing file. It sets Old itself, and reads the file on
+// each call, so that it keeps changes from the time of the request.
+type editor func(certfile.Renewal) ([]byte, error)
+
+// keystoreEditor edits the output file, or a copy of the input file if the output is new. It
+// returns nil if neither is a keystore.
+func (f renewalFiles) keystoreEditor() editor {
+	source := f.out
+	if _, err := os.Stat(source); errors.Is(err, fs.ErrNotExist) {
+		source = f.in
+	}
+	if !f.isKeystore(source) {
+		return nil
+	}
+	return func(r certfile.Renewal) ([]byte, error) {
+		data, err := readRaw(source)
+		if err != nil {
+			return nil, err
+		}
+		if _, r.Old, err = f.store.parse(source, data); err != nil {
+			return nil, err
+		}
+		return certfile.RenewPKCS12(data, f.store.password, r)
+	}
+}
+
+// textEditor edits the output file if it has a certificate for the key of cert. Otherwise it returns
+// nil, and the file is an ordinary --out.
+func (f renewalFiles) textEditor(cert *x509.Certificate) editor {
+	if info, err := os.Stat(f.out); f.out == "-" || err != nil || !info.Mode().IsRegular() {
+		return nil
+	}
+	old, err := f.s.ReadCertificate(f.out, true)
+	if err != nil || !keyfile.SameKey(old.PublicKey, cert.PublicKey) {
+		return nil
+	}
+	return func(r certfile.Renewal) ([]byte, error) {
+		data, err := readRaw(f.out)
+		if err != nil {
+			return nil, err
+		}
+		if r.Old = old; !bytes.Equal(bytes.TrimRight(data, "\r\n"), bytes.TrimRight(old.Raw, "\r\n")) {
+			return certfile.RenewPEM(data, r)
+		}
+		if r.Chain != nil && !bytes.Equal(r.New.RawIssuer, old.RawIssuer) {
+			f.s.Notef("warning: %s is DER and cannot hold the chain, which has changed: to get the chain, renew to a PEM file with --out", f.out)
+		}
+		return r.New.Raw, nil
+	}
+}
+
+// readRaw reads a file without the normalization that Session.ReadFile applies to a --key-file.
+func readRaw(name string) ([]byte, error) {
+	f, err := os.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return userinput.Read(name, f, max(keyfile.MaxSize, userinput.MaxCertificateFile))
+}
+
+// renewalOf parses the certificates of a response.
+func renewalOf(c *wire.IssuedCertificate) (r certfile.Renewal, err error) {
+	chain, err := userinput.Certificates("the response", []byte(c.PEM+c.ChainPEM))
+	if err != nil {
+		return r, err
+	}
+	r = certfile.Renewal{New: chain[0], Chain: chain[1:], Now: time.Now()}
+	if c.RootPEM != "" {
+		r.Root, err = userinput.CA("the response", []byte(c.RootPEM))
+	}
+	return r, err
 }

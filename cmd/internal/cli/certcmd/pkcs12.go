@@ -82,6 +82,10 @@ func (k *keystore) read(name string) (crypto.Signer, *x509.Certificate, error) {
 	if err != nil {
 		return nil, nil, err
 	}
+	return k.parse(name, data)
+}
+
+func (k *keystore) parse(name string, data []byte) (crypto.Signer, *x509.Certificate, error) {
 	file, err := keyfile.Parse(k.s.Context.Context, name, data, func() (string, error) { return k.password, nil })
 	if err != nil {
 		return nil, nil, err
@@ -118,8 +122,8 @@ func (k *keystore) checkReplaceable(name string, key crypto.Signer) error {
 		Hint: "choose another file, or keep its key with chancery cert renew"}
 }
 
-// write stores the key, the certificate and its intermediates. A new file gets mode 0600. An
-// existing keystore keeps its mode and owner, so that the server can still read it.
+// write creates a keystore with the key, the certificate and its intermediates. It gets mode 0600
+// even if it replaces a PEM file, which had no key to protect.
 func (k *keystore) write(name string, key crypto.Signer, c *wire.IssuedCertificate) error {
 	chain, err := userinput.Certificates("the response", []byte(c.PEM+c.ChainPEM))
 	if err != nil {
@@ -132,12 +136,7 @@ func (k *keystore) write(name string, key crypto.Signer, c *wire.IssuedCertifica
 	if target, err := filepath.EvalSymlinks(name); err == nil {
 		name = target
 	}
-	w := osfile.AtomicWriter{Perm: cmdutil.SecretMode, Sync: osfile.SyncIfSupported}
-	if old, err := os.Stat(name); err == nil && !k.holdsPEM(name) {
-		w.Perm = old.Mode().Perm()
-		w.Check = func(f *os.File) error { return copyOwner(f, old) }
-	}
-	return w.WriteFile(name, data)
+	return osfile.AtomicWriter{Perm: cmdutil.SecretMode, Sync: osfile.SyncIfSupported}.WriteFile(name, data)
 }
 
 // An outputFile is the --out of a certificate command.
@@ -145,12 +144,23 @@ type outputFile struct {
 	name     string        // "" = none
 	keystore *keystore     // for a PKCS#12 name
 	key      crypto.Signer // likewise
+	edit     editor        // nil = the certificates are the whole content
 }
 
 func (o outputFile) write(s *cmdutil.Session, c *wire.IssuedCertificate) error {
 	switch {
 	case o.name == "" || c.PEM == "":
 		return nil
+	case o.edit != nil:
+		renewal, err := renewalOf(c)
+		if err != nil {
+			return err
+		}
+		data, err := o.edit(renewal)
+		if err != nil {
+			return fmt.Errorf("update %s: %w", o.name, err)
+		}
+		return cmdutil.ReplaceFile(o.name, data, cmdutil.SecretMode)
 	case cmdutil.IsPKCS12(o.name):
 		return o.keystore.write(o.name, o.key, c)
 	}

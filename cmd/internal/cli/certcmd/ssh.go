@@ -85,6 +85,9 @@ func signSSH(s *cmdutil.Session) error {
 	if err := s.ProtectKeys(out); err != nil {
 		return err
 	}
+	if err := cmdutil.CheckReplaceable(out); err != nil {
+		return err
+	}
 	if in.TTL, err = s.Milliseconds("ttl"); err != nil {
 		return err
 	}

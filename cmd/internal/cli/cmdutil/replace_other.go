@@ -1,0 +1,17 @@
+//go:build !linux
+
+package cmdutil
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+)
+
+// copiesMetadata is false because the ACLs of macOS and Windows are not extended attributes. To keep
+// them, ReplaceFile writes existing files in place.
+const copiesMetadata = false
+
+func canRenameOver(string, fs.FileInfo) bool { return false }
+
+func copyMetadata(*os.File, string, fs.FileInfo) error { return errors.ErrUnsupported }
