@@ -251,7 +251,7 @@ func testHintsOnlyMoveAddresses(t *testing.T) {
 	l.write()
 }
 
-func TestFailedTransfersDoNotBlockLaterTerms(t *testing.T) {
+func TestFailedTransfersDoNotBlockWrites(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		l := newCluster(t, 3)
 		leader := l.leader()
@@ -259,16 +259,15 @@ func TestFailedTransfersDoNotBlockLaterTerms(t *testing.T) {
 		down.stop()
 		l.writeAmong(leader)
 		time.Sleep(30 * time.Second) // Raft now retries the stopped node every 10 s
-		for range 3 {
+		for range 5 {
 			if err := leader.node.Load().TransferLeadership(t.Context(), down.id); err == nil {
 				t.Fatal("transferred leadership to a stopped node")
 			}
 			time.Sleep(pollInterval)
+			if _, err := leader.propose(t.Context(), l.joinToken()); err != nil {
+				t.Fatalf("write after a failed transfer: %v", err)
+			}
 		}
-		l.network.isolate(leader, true)
-		l.eventually("the leader steps down", func() bool { return !leader.node.Load().Leadership().Self })
-		l.network.heal()
-		l.elect(leader, leader, other)
-		l.writeAmong(leader)
+		l.elect(other, leader, other)
 	})
 }

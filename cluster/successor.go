@@ -27,7 +27,7 @@ func (n *Node) transferToAny() error {
 
 func (n *Node) awaitTransfer(f raft.Future) error {
 	err := f.Error()
-	if err != nil {
+	if err != nil && !errors.Is(err, raft.ErrNotLeader) && !errors.Is(err, raft.ErrLeadershipTransferInProgress) { // those never started
 		n.transferFailedAt.Store(new(time.Now()))
 	}
 	return err
