@@ -47,11 +47,10 @@ const (
 )
 
 type conflictState struct {
-	current   atomic.Pointer[Conflict]
-	mu        sync.Mutex   // serializes changes of current and its file
-	compared  atomic.Bool  // since the start, a leader has shown the last applied entry
-	receiving atomic.Int32 // snapshots that checkSnapshot is reading
-	rejected  sync.Map     // raft.ServerID to the Elapsed time until which its RPCs are rejected
+	current  atomic.Pointer[Conflict]
+	mu       sync.Mutex  // serializes changes of current and its file
+	compared atomic.Bool // since the start, a leader has shown the last applied entry
+	rejected sync.Map    // raft.ServerID to the Elapsed time until which its RPCs are rejected
 }
 
 // ReadConflict returns the conflict that is recorded in a data directory, or nil.
@@ -154,9 +153,6 @@ func (n *Node) checkEntries(req *raft.AppendEntriesRequest) (resendFrom uint64, 
 	}
 	if !n.raftStarted.Load() {
 		return 0, errors.New("this node is starting")
-	}
-	if n.conflict.receiving.Load() > 0 { // the install would delete the entries to compare
-		return 0, errors.New("this node is receiving a snapshot")
 	}
 	if req.Term < n.raft.CurrentTerm() {
 		return 0, nil // a deposed leader may lack entries, and Raft rejects it

@@ -6,20 +6,30 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/hashicorp/raft"
 )
 
 // installCrashPoints are messages that a node logs after it has stored a leader's snapshot, and before
 // it has deleted its old log.
 var installCrashPoints = []string{"copied to local snapshot", "state restored from a snapshot"}
 
-// maxRejections is far more than a leader gets in any test, unless it is in a livelock. A livelock
-// takes no time on the fake clock, so no timeout would end it.
+// maxRejections is far more than a leader gets at one instant, unless it is in a livelock. That takes
+// no time on the fake clock, so no timeout would end it.
 const maxRejections = 2000
 
 // Write receives the member's log, and crashes the member at the message in crashAt.
 func (m *member) Write(line []byte) (int, error) {
-	if bytes.Contains(line, []byte("appendEntries rejected")) && m.rejections.Add(1) >= maxRejections {
-		m.fatal(errors.New("livelock: a follower rejects every request"))
+	if bytes.Contains(line, []byte("appendEntries rejected")) {
+		if now := time.Now().UnixNano(); m.rejectedAt.Swap(now) != now {
+			m.rejections.Store(0)
+		}
+		if m.rejections.Add(1) >= maxRejections {
+			m.fatal(errors.New("livelock: a follower rejects every request"))
+		}
 	}
 	if at := m.crashAt.Load(); at != nil && m.node.Load() != nil && bytes.Contains(line, []byte(*at)) && m.crashAt.CompareAndSwap(at, nil) {
 		m.saveCrashImage()
@@ -59,4 +69,17 @@ func (m *member) markPowerLoss() {
 	if err := os.WriteFile(filepath.Join(m.root, "boot"), []byte("another-boot open sound\n"), 0o600); err != nil {
 		m.lab.t.Fatal(err)
 	}
+}
+
+// fillableLog is a log on a disk that a test can fill.
+type fillableLog struct {
+	raft.LogStore
+	full *atomic.Bool
+}
+
+func (l fillableLog) StoreLogs(entries []*raft.Log) error {
+	if l.full.Load() {
+		return syscall.ENOSPC
+	}
+	return l.LogStore.StoreLogs(entries)
 }

@@ -38,7 +38,7 @@ func (s *LogStore) lastReplaced(base entryID, applied uint64) (uint64, error) {
 	err := s.GetLog(base.index, &l)
 	if err == nil && l.Term != base.term {
 		if applied > base.index {
-			return 0, nil // never delete what was applied; see Conflict
+			return 0, errors.New("this node has applied entries that contradict it; keep a copy of the data directory, and run: chancery node rebuild")
 		}
 		return s.LastIndex()
 	}
@@ -90,28 +90,56 @@ func (r raftLogStore) DeleteRange(first, last uint64) error {
 // since. The state contains it, but the log may not.
 func (n *Node) snapshotBase() entryID { return *n.base.Load() }
 
-// holdsEntry reports whether this node has a leader's entry, and therefore all entries before it.
-func (n *Node) holdsEntry(id entryID) bool {
+// holds reports whether this node has a leader's entry, and whether it is in the log. Of the entries
+// that a snapshot has replaced, it knows only that they are committed and that their terms never fall.
+func (n *Node) holds(id entryID) (held, inLog bool) {
 	var l raft.Log
-	return n.Conflict() == nil && (id == n.snapshotBase() || n.logs.GetLog(id.index, &l) == nil && l.Term == id.term)
+	if n.logs.GetLog(id.index, &l) == nil {
+		return l.Term == id.term, true
+	}
+	oldest := n.snapshotBase()
+	if first, err := n.logs.FirstIndex(); err == nil && first > oldest.index+1 && n.logs.GetLog(first, &l) == nil {
+		oldest = entryID{first, l.Term} // this node's own snapshot has replaced the entries before it
+	}
+	return id == oldest || id.index < oldest.index && id.term <= oldest.term, false
 }
 
-// continueSnapshot makes Raft skip its consistency check for a request that continues the snapshot.
-// Raft looks for the previous entry in the log, so it would reject the request and be sent the same
-// snapshot again. Call it after limitCommitIndex.
-func (t *Transport) continueSnapshot(rpc raft.RPC) {
-	r, ok := rpc.Command.(*raft.AppendEntriesRequest)
-	if ok && t.config.snapshotBase != nil && t.config.snapshotBase() == (entryID{r.PrevLogEntry, r.PrevLogTerm}) {
-		r.PrevLogEntry, r.PrevLogTerm = 0, 0
+// trimReplaced removes from a request what a snapshot has replaced. Raft looks for the previous entry
+// and for duplicates only in the log, so it would reject the request and every earlier one, and be sent
+// the same snapshot forever. Call it after limitCommitIndex.
+func (n *Node) trimReplaced(r *raft.AppendEntriesRequest) {
+	if r.PrevLogEntry == 0 && len(r.Entries) == 0 { // a heartbeat
+		return
 	}
+	if held, inLog := n.holds(entryID{r.PrevLogEntry, r.PrevLogTerm}); !held || inLog {
+		return
+	}
+	entries := r.Entries
+	for ; len(entries) > 0; entries = entries[1:] {
+		held, inLog := n.holds(entryID{entries[0].Index, entries[0].Term})
+		if inLog || !held && entries[0].Index > n.fsm.Position().Index {
+			break
+		}
+		if !held {
+			return // it contradicts the snapshot
+		}
+	}
+	r.PrevLogEntry, r.PrevLogTerm, r.Entries = 0, 0, entries // 0 turns Raft's consistency check off
+}
+
+// needsSnapshot reports whether a snapshot that ends at last must be installed. A node with a conflict
+// may have other entries of the same index and term, so it installs every snapshot that is not older.
+func (n *Node) needsSnapshot(last entryID) bool {
+	held, _ := n.holds(last)
+	return !held || n.Conflict() != nil && last.index >= n.fsm.Position().Index
 }
 
 // skipSnapshot handles a snapshot whose last entry this node already has, and reports whether it did.
-// Raft only learns that the entry is committed. An install would reset its membership to that of the
-// snapshot, although later entries of the log may have changed it.
+// Raft only learns that the entry is committed. An install would reset its membership and its applied
+// index to those of the snapshot, although it may have later ones.
 func (t *Transport) skipSnapshot(rpc raft.RPC) bool {
 	request, ok := rpc.Command.(*raft.InstallSnapshotRequest)
-	if !ok || t.config.holdsEntry == nil || !t.config.holdsEntry(entryID{request.LastLogIndex, request.LastLogTerm}) {
+	if !ok || t.config.node == nil || t.config.node.needsSnapshot(entryID{request.LastLogIndex, request.LastLogTerm}) {
 		return false
 	}
 	if _, err := io.Copy(io.Discard, t.checkedSnapshot(rpc).Reader); err != nil {
@@ -119,11 +147,11 @@ func (t *Transport) skipSnapshot(rpc raft.RPC) bool {
 		return true
 	}
 	responses := make(chan raft.RPCResponse, 1)
-	commit := raft.RPC{RespChan: responses, Command: &raft.AppendEntriesRequest{RPCHeader: request.RPCHeader, Term: request.Term, Leader: request.Leader,
-		PrevLogEntry: request.LastLogIndex, PrevLogTerm: request.LastLogTerm, LeaderCommitIndex: request.LastLogIndex}}
-	t.continueSnapshot(commit)
+	commit := &raft.AppendEntriesRequest{RPCHeader: request.RPCHeader, Term: request.Term, Leader: request.Leader,
+		PrevLogEntry: request.LastLogIndex, PrevLogTerm: request.LastLogTerm, LeaderCommitIndex: request.LastLogIndex}
+	t.config.node.trimReplaced(commit)
 	select {
-	case t.consume <- commit:
+	case t.consume <- raft.RPC{Command: commit, RespChan: responses}:
 	case <-t.done:
 		return true
 	}

@@ -100,6 +100,79 @@ func TestDeposedLeaderCatchesUpAfterOwnSnapshot(t *testing.T) {
 	})
 }
 
+// Each rejected request moves the leader one entry back, here to before the follower's snapshot.
+func TestCatchUpAfterFullDisk(t *testing.T) {
+	for _, olderSnapshot := range []bool{false, true} {
+		t.Run(fmt.Sprint("the leader has an older snapshot: ", olderSnapshot), func(t *testing.T) {
+			simulate(t, func(t *testing.T) {
+				l := newCluster(t, 3)
+				first := l.leader()
+				follower, next := l.others(first)[0], l.others(first)[1]
+				follower.stop()
+				if olderSnapshot {
+					l.writeAndCompact(5, first, next)
+				}
+				l.writeAndCompact(2, first)
+				follower.start()
+				l.awaitFresh(follower)
+				l.elect(next, l.all()...)
+				l.awaitFresh(follower)
+				base := follower.node.Load().snapshotBase()
+
+				follower.diskFull.Store(true)
+				l.writeAmong(next)
+				time.Sleep(3 * time.Second)
+				follower.diskFull.Store(false)
+				token, _ := l.writeAmong(next)
+				l.awaitRow(token, follower)
+				if now := follower.node.Load().snapshotBase(); now != base {
+					t.Errorf("the follower replaced its snapshot at %v with one at %v", base, now)
+				}
+			})
+		})
+	}
+}
+
+// After a disk rollback, the other voters have a shorter history with the same events.
+func TestOlderSnapshotDoesNotReplaceAppliedEntries(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		l := newCluster(t, 3)
+		l.addAuditor("former")
+		witness := l.leader()
+		rolledBack, away := l.others(witness)[0], l.others(witness)[1]
+		l.awaitRow(l.joinedRow(), l.all()...)
+		rolledBack.stop()
+		putBack := rolledBack.copyAside()
+		rolledBack.start()
+		away.stop()
+		for range 20 {
+			l.mustAmong(&command.MarkCheckpoint{}, witness, rolledBack)
+		}
+		l.must(&command.RevokePrincipal{Name: "former"})
+		witness.crash()
+		rolledBack.crash()
+		putBack()
+		rolledBack.start()
+		away.start()
+		for range 6 {
+			l.awaitIndex(l.mustAmong(&command.MarkCheckpoint{}, rolledBack, away).Index, rolledBack, away)
+		}
+		rolledBack.compact()
+		away.compact()
+
+		witness.start()
+		l.eventually("a conflict", func() bool { return witness.node.Load().Conflict() != nil })
+		if c := witness.node.Load().Conflict(); c.Count != 1 {
+			t.Errorf("the conflict does not name the revocation: %+v", c)
+		}
+		witness.cutPower()
+		witness.start()
+		if !witness.revoked("former") {
+			t.Error("the revocation is lost")
+		}
+	})
+}
+
 // installAtBarrier returns a follower whose log is empty. Its snapshot ends with a barrier, so its state
 // is at an earlier index.
 func installAtBarrier(t *testing.T) (*lab, *member) {
@@ -168,13 +241,14 @@ func TestDiscardReplaced(t *testing.T) {
 		terms   []uint64 // of the entries from 1 on; 0 is a gap
 		applied uint64
 		want    []uint64 // the remaining indexes
+		wantErr bool
 	}{
-		"continuous log":                     {[]uint64{1, 1, 2, 2, 2, 2}, 5, []uint64{1, 2, 3, 4, 5, 6}},
-		"short log":                          {[]uint64{1, 1, 1}, 5, nil},
-		"conflicting tail":                   {[]uint64{1, 1, 1, 1, 1, 1, 1}, 5, nil},
-		"conflicting, but applied":           {[]uint64{1, 1, 1, 1, 1, 1}, 6, []uint64{1, 2, 3, 4, 5, 6}},
-		"install of an earlier release":      {[]uint64{1, 1, 0, 0, 0, 2, 2}, 7, []uint64{6, 7}},
-		"own snapshot after such an install": {[]uint64{1, 1, 0, 2, 2, 2}, 6, []uint64{4, 5, 6}},
+		"continuous log":                     {[]uint64{1, 1, 2, 2, 2, 2}, 5, []uint64{1, 2, 3, 4, 5, 6}, false},
+		"short log":                          {[]uint64{1, 1, 1}, 5, nil, false},
+		"conflicting tail":                   {[]uint64{1, 1, 1, 1, 1, 1, 1}, 5, nil, false},
+		"conflicting, but applied":           {[]uint64{1, 1, 1, 1, 1, 1}, 6, []uint64{1, 2, 3, 4, 5, 6}, true},
+		"install of an earlier release":      {[]uint64{1, 1, 0, 0, 0, 2, 2}, 7, []uint64{6, 7}, false},
+		"own snapshot after such an install": {[]uint64{1, 1, 0, 2, 2, 2}, 6, []uint64{4, 5, 6}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, err := OpenLogStore(filepath.Join(t.TempDir(), "log.db"), LogStoreOptions{})
@@ -188,8 +262,11 @@ func TestDiscardReplaced(t *testing.T) {
 					entries = append(entries, &raft.Log{Index: uint64(i + 1), Term: term})
 				}
 			}
-			if err := errors.Join(s.StoreLogs(entries), s.discardReplaced(base, test.applied)); err != nil {
+			if err := s.StoreLogs(entries); err != nil {
 				t.Fatal(err)
+			}
+			if err := s.discardReplaced(base, test.applied); (err != nil) != test.wantErr {
+				t.Fatalf("got error %v", err)
 			}
 			var got []uint64
 			for _, e := range entries {

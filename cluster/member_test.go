@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/chancery-project/chancery/cluster/disk"
 	"github.com/chancery-project/chancery/cluster/guard"
 	"github.com/chancery-project/chancery/cluster/lease"
@@ -45,8 +47,10 @@ type member struct {
 	acceptLeader lifecycle.NodeID
 	syncBolt     bool
 
+	rejectedAt atomic.Int64 // when a follower last rejected its request
 	rejections atomic.Int64
 	crashAt    atomic.Pointer[string] // the log message at which it crashes
+	diskFull   atomic.Bool            // its log accepts no entries
 	crashed    atomic.Bool            // it has a crash image
 
 	mu     sync.Mutex
@@ -78,7 +82,8 @@ func (m *member) tryStart() error {
 		Logger:  slog.New(slog.NewTextHandler(m, &slog.HandlerOptions{Level: slog.LevelDebug})).With("at", m.name),
 		Elapsed: m.elapsed, Wall: m.wall, Fatal: m.fatal, Hint: m.heard, RaftTimeout: l.timeout, CommitTimeout: l.commit, RefreshEvery: l.refresh,
 		Clock: m.clock, WaitForReleases: m.waitForReleases, Hold: func() string { return text(&m.hold) },
-		Guard: m.guard, WithoutGuard: m.withoutGuard, SyncBolt: m.syncBolt, AcceptLeader: m.acceptLeader, maxAppendEntries: l.maxAppendEntries,
+		Guard: m.guard, WithoutGuard: m.withoutGuard, SyncBolt: m.syncBolt, AcceptLeader: m.acceptLeader,
+		maxAppendEntries: l.maxAppendEntries, wrapLogStore: func(s raft.LogStore) raft.LogStore { return fillableLog{s, &m.diskFull} },
 		HSM: func() (bool, string) { why := text(&m.hsm); return why == "", why },
 	})
 	if err != nil {

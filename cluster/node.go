@@ -72,7 +72,9 @@ type Config struct {
 	CommitTimeout time.Duration // until Raft itself reports a commit, see notifyCommit: 50 ms
 	RefreshEvery  time.Duration // read-index exchange: 500 ms
 
-	maxAppendEntries int // per Raft request: 256; the simulation lowers it
+	// The simulation sets these.
+	maxAppendEntries int                               // per Raft request: 256
+	wrapLogStore     func(raft.LogStore) raft.LogStore // injects errors; may be nil
 }
 
 // Streams are Raft's connections to other nodes, each authenticated by the other node's
@@ -307,10 +309,13 @@ func (n *Node) open() (err error) {
 	n.holder.Advance(machine.Position().Index) // this process has released nothing yet
 	n.transport = StartTransport(TransportConfig{Local: n.serverID, Address: raft.ServerAddress(n.Address), Listener: n.Streams.Listener,
 		Identify: n.Streams.Identify, Dial: n.Streams.Dial, Resolve: n.resolve, Member: n.memberServer,
-		Votes: n.votes, CheckLeader: n.checkLeader, CheckEntries: n.checkAppend, CheckSnapshot: n.checkSnapshot,
-		snapshotBase: n.snapshotBase, holdsEntry: n.holdsEntry, Logger: raftLogger(n.Logger)})
+		Votes: n.votes, CheckLeader: n.checkLeader, CheckEntries: n.checkAppend, node: n, Logger: raftLogger(n.Logger)})
 	watched := &watchedFSM{FSM: machine, fatal: n.Fatal, drop: n.holder.Drop}
-	n.raft, err = raft.NewRaft(n.raftConfig(), &signingFSM{durableFSM: durableFSM{watched, n}}, raftLogStore{logs}, logs, machine.Snapshots(), n.transport)
+	var store raft.LogStore = raftLogStore{logs}
+	if n.wrapLogStore != nil {
+		store = n.wrapLogStore(store)
+	}
+	n.raft, err = raft.NewRaft(n.raftConfig(), &signingFSM{durableFSM: durableFSM{watched, n}}, store, logs, machine.Snapshots(), n.transport)
 	if err != nil {
 		return errors.Join(fmt.Errorf("start raft: %w", err), n.transport.Close())
 	}

@@ -45,11 +45,17 @@ type TransportConfig struct {
 	// if it must not be stored. If it is nil, all snapshots are.
 	CheckSnapshot func(index uint64, r io.Reader) error
 
-	snapshotBase func() entryID     // see continueSnapshot; may be nil
-	holdsEntry   func(entryID) bool // see skipSnapshot; may be nil
+	node snapshotReceiver // may be nil; replaces CheckSnapshot
 
 	Timeout time.Duration // for one RPC; 0 = 10 s
 	Logger  hclog.Logger
+}
+
+// snapshotReceiver compares a leader's requests with what a node's snapshots and log contain.
+type snapshotReceiver interface {
+	checkSnapshot(last entryID, r io.Reader) error
+	needsSnapshot(last entryID) bool
+	trimReplaced(*raft.AppendEntriesRequest)
 }
 
 // Transport is raft.NetworkTransport with these differences.

@@ -159,7 +159,9 @@ func (in *inbound) forward() {
 				continue
 			}
 			limitCommitIndex(rpc)
-			t.continueSnapshot(rpc)
+			if request, ok := rpc.Command.(*raft.AppendEntriesRequest); ok && t.config.node != nil {
+				t.config.node.trimReplaced(request)
+			}
 			select {
 			case t.consume <- t.checkedSnapshot(rpc):
 			case <-t.done:

@@ -19,7 +19,9 @@ var steps = []struct {
 	{8, (*simulation).snapshotSome},
 	{4, (*simulation).awaitElection},
 	{3, (*simulation).strandLeader},
+	{2, (*simulation).replaceStrandedLog},
 	{3, (*simulation).partition},
+	{1, (*simulation).fillDisk},
 	{5, (*simulation).heal},
 	{3, (*simulation).crashOne},
 	{2, (*simulation).crashDuringInstall},
@@ -100,6 +102,32 @@ func (s *simulation) strandLeader() {
 	s.waitFor(pick(s, []time.Duration{0, 4 * time.Second, 4 * time.Second}), func() bool { next := s.readyLeader(); return next != nil && next != leader })
 }
 
+// replaceStrandedLog makes a deposed leader catch up by snapshot and lead again, which independent
+// steps rarely achieve.
+func (s *simulation) replaceStrandedLog() {
+	deposed := s.readyLeader()
+	s.strandLeader()
+	if deposed == nil || deposed == s.readyLeader() {
+		return
+	}
+	s.writeSome()
+	s.wait(20 * time.Millisecond)
+	s.snapshotSome()
+	if s.random.IntN(2) == 0 {
+		s.armCrash(deposed)
+	}
+	s.heal()
+	s.waitFor(5*time.Second, func() bool {
+		n := deposed.node.Load()
+		return n == nil || n.View().Position().Index >= s.history.lastIndex()
+	})
+	if deposed.node.Load() == nil {
+		s.restart(deposed)
+		s.wait(time.Second)
+	}
+	s.transferTo(deposed)
+}
+
 // snapshotSome takes snapshots that keep almost no entries, so that a node that is behind needs one.
 func (s *simulation) snapshotSome() {
 	members, trailing := s.running(), 1+s.random.Uint64N(4)
@@ -162,8 +190,17 @@ func (s *simulation) partition() {
 
 func (s *simulation) heal() {
 	s.wait(0) // a node that has crashed must stay isolated until it is stopped
-	s.logf("heal the network")
+	s.logf("heal the network and the disks")
 	s.network.heal()
+	for _, m := range s.active {
+		m.diskFull.Store(false)
+	}
+}
+
+func (s *simulation) fillDisk() {
+	m := pick(s, s.active)
+	s.logf("fill the disk of %s", m.name)
+	m.diskFull.Store(true)
 }
 
 func (s *simulation) crashOne() {
@@ -183,8 +220,10 @@ func (s *simulation) crashNow(m *member) {
 }
 
 // crashDuringInstall makes a node crash in its next install, before it has deleted its old log.
-func (s *simulation) crashDuringInstall() {
-	m, point := pick(s, s.active), pick(s, installCrashPoints)
+func (s *simulation) crashDuringInstall() { s.armCrash(pick(s, s.active)) }
+
+func (s *simulation) armCrash(m *member) {
+	point := pick(s, installCrashPoints)
 	s.logf("%s will crash at %q", m.name, point)
 	m.crashAt.Store(&point)
 }
@@ -209,8 +248,10 @@ func (s *simulation) restart(m *member) {
 	m.start()
 }
 
-func (s *simulation) transfer() {
-	if leader, to := s.readyLeader(), pick(s, s.active); leader != nil && to != leader {
+func (s *simulation) transfer() { s.transferTo(pick(s, s.active)) }
+
+func (s *simulation) transferTo(to *member) {
+	if leader := s.readyLeader(); leader != nil && to != leader {
 		s.logf("transfer leadership from %s to %s: %v", leader.name, to.name, leader.node.Load().startTransfer(to.id))
 	}
 }

@@ -13,14 +13,12 @@ import (
 
 // checkSnapshot reads a snapshot from the leader, and returns an error unless it continues this
 // node's history and has the signatures that the node's anchor requires.
-func (n *Node) checkSnapshot(index uint64, r io.Reader) error {
-	n.conflict.receiving.Add(1)
-	defer n.conflict.receiving.Add(-1)
+func (n *Node) checkSnapshot(last entryID, r io.Reader) error {
 	rd, err := snapshot.NewReader(r)
 	if err != nil {
 		return err
 	}
-	v := n.View()
+	v, index := n.View(), last.index
 	anchor := n.anchorFor(v)
 	if anchor == nil {
 		err = rd.RowsContinuing(v, index, func(state.Table, string, []byte) error { return nil })
@@ -29,6 +27,10 @@ func (n *Node) checkSnapshot(index uint64, r io.Reader) error {
 	}
 	if errors.Is(err, snapshot.ErrOutdated) || errors.Is(err, snapshot.ErrUnsigned) {
 		return n.rejectSnapshot(index, err)
+	}
+	if held, _ := n.holds(last); err == nil && !held && index <= v.Position().Index && rd.Header.Epoch == v.Position().Epoch {
+		n.beginConflict(index) // the events agree so far, but the entries do not
+		return errConflict
 	}
 	if err == nil {
 		n.rejection.Store(nil)
@@ -54,7 +56,16 @@ func (n *Node) checkSnapshot(index uint64, r io.Reader) error {
 // only if the transfer fails.
 func (t *Transport) checkedSnapshot(rpc raft.RPC) raft.RPC {
 	request, ok := rpc.Command.(*raft.InstallSnapshotRequest)
-	if !ok || t.config.CheckSnapshot == nil {
+	if !ok {
+		return rpc
+	}
+	check := t.config.CheckSnapshot
+	if node := t.config.node; node != nil {
+		check = func(index uint64, r io.Reader) error {
+			return node.checkSnapshot(entryID{index, request.LastLogTerm}, r)
+		}
+	}
+	if check == nil {
 		return rpc
 	}
 	source := rpc.Reader
@@ -63,7 +74,7 @@ func (t *Transport) checkedSnapshot(rpc raft.RPC) raft.RPC {
 	finished := make(chan struct{})
 	t.work.Go(func() {
 		defer close(finished)
-		err := t.config.CheckSnapshot(request.LastLogIndex, io.TeeReader(source, w))
+		err := check(request.LastLogIndex, io.TeeReader(source, w))
 		_, drainErr := io.Copy(io.Discard, source) // the connection's next RPC follows
 		w.CloseWithError(errors.Join(err, drainErr))
 	})
