@@ -54,38 +54,6 @@ func (s *LogStore) lastReplaced(base entryID, applied uint64) (uint64, error) {
 	return index, err
 }
 
-// raftLogStore is the log as Raft sees it.
-type raftLogStore struct{ *LogStore }
-
-// GetLog returns a placeholder of term 0 while the log is empty. Raft caches the end of its log, and
-// does not update it at an install. If the deleted entries went past the snapshot, it would reject
-// their replacements because it cannot read them (hashicorp/raft #697). A placeholder conflicts with
-// every real entry, so Raft overwrites it. It has no digest, so no node would accept it.
-func (r raftLogStore) GetLog(index uint64, l *raft.Log) error {
-	err := r.LogStore.GetLog(index, l)
-	if !errors.Is(err, raft.ErrLogNotFound) {
-		return err
-	}
-	if last, lastErr := r.LastIndex(); lastErr != nil || last != 0 {
-		return err
-	}
-	*l = raft.Log{Index: index}
-	return nil
-}
-
-// DeleteRange keeps the last entry of a compaction, which may be the snapshot's last one if many
-// uncommitted entries follow it. Without it, Raft could never accept their replacements.
-func (r raftLogStore) DeleteRange(first, last uint64) error {
-	end, err := r.LastIndex()
-	if err != nil {
-		return err
-	}
-	if 0 < last && last < end {
-		last--
-	}
-	return r.LogStore.DeleteRange(first, last)
-}
-
 // snapshotBase returns the last entry of the snapshot that this node started with or installed
 // since. The state contains it, but the log may not.
 func (n *Node) snapshotBase() entryID { return *n.base.Load() }

@@ -311,11 +311,11 @@ func (n *Node) open() (err error) {
 		Identify: n.Streams.Identify, Dial: n.Streams.Dial, Resolve: n.resolve, Member: n.memberServer,
 		Votes: n.votes, CheckLeader: n.checkLeader, CheckEntries: n.checkAppend, node: n, Logger: raftLogger(n.Logger)})
 	watched := &watchedFSM{FSM: machine, fatal: n.Fatal, drop: n.holder.Drop}
-	var store raft.LogStore = raftLogStore{logs}
+	var store raft.LogStore = logs
 	if n.wrapLogStore != nil {
 		store = n.wrapLogStore(store)
 	}
-	n.raft, err = raft.NewRaft(n.raftConfig(), &signingFSM{durableFSM: durableFSM{watched, n}}, store, logs, machine.Snapshots(), n.transport)
+	n.raft, err = raft.NewRaft(n.raftConfig(), &signingFSM{durableFSM: durableFSM{watched, n}}, &raftLogStore{LogStore: store, fatal: n.Fatal}, logs, machine.Snapshots(), n.transport)
 	if err != nil {
 		return errors.Join(fmt.Errorf("start raft: %w", err), n.transport.Close())
 	}

@@ -1,12 +1,14 @@
 package cluster
 
 import (
+	"errors"
 	"flag"
 	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -108,11 +110,15 @@ func (s *simulation) wait(d time.Duration) {
 	time.Sleep(d)
 	synctest.Wait()
 	for _, m := range s.running() {
-		if m.crashed.Load() {
+		switch {
+		case m.crashed.Load():
 			s.logf("%s crashed during an install", m.name)
 			s.finishCrash(m)
-			synctest.Wait()
+		case errors.Is(m.why(), syscall.ENOSPC):
+			s.logf("%s stopped: %v", m.name, m.why())
+			m.stopAnchored()
 		}
+		synctest.Wait()
 	}
 	for _, m := range s.running() {
 		s.history.check(m)

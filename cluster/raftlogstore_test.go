@@ -1,0 +1,54 @@
+package cluster
+
+import (
+	"errors"
+	"testing"
+	"time"
+)
+
+// restartWithFreeDisk waits until a member has stopped because of its full disk, and restarts it.
+func (m *member) restartWithFreeDisk() {
+	m.lab.t.Helper()
+	m.lab.eventually(m.name+" stops", func() bool { return errors.Is(m.why(), errDisk) })
+	m.stop()
+	m.diskFull.Store(false)
+	m.start()
+}
+
+func TestFullDiskAfterTruncationStopsTheNode(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		l := newCluster(t, 3)
+		deposed := l.leader()
+		l.strand(deposed, 10)
+		token, _ := l.writeAmong(l.others(deposed)...)
+		deposed.diskFull.Store(true)
+		l.network.heal()
+		deposed.restartWithFreeDisk()
+		l.awaitRow(token, deposed)
+	})
+}
+
+func TestFullDiskAtMembershipChangeStopsOnlyTheLeader(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		l := newCluster(t, 3)
+		replica, leader := l.join(), l.leader()
+		l.awaitFresh(replica)
+		leader.diskFull.Store(true)
+		if err := leader.node.Load().AddVoter(t.Context(), string(replica.node.Load().serverID), replica.name); err == nil {
+			t.Fatal("promoted a node without a log entry")
+		}
+		leader.restartWithFreeDisk()
+		if voters := leader.node.Load().voters(); len(voters) != 3 {
+			t.Errorf("the former leader knows %d voters, want 3", len(voters))
+		}
+
+		follower := l.others(l.leader(), replica)[0]
+		l.awaitFresh(l.all()...)
+		follower.diskFull.Store(true)
+		l.promote(replica)
+		time.Sleep(l.timeout)
+		if err := follower.why(); err != nil {
+			t.Errorf("a follower stopped: %v", err)
+		}
+	})
+}
