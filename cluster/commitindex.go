@@ -105,11 +105,12 @@ func (d durableFSM) Restore(r io.ReadCloser) error {
 		return err
 	}
 	fault.Reached(fault.SnapshotRestored)
-	if err := d.node.logs.discardReplaced(base, d.Position().Index); err != nil {
-		return err
-	}
 	d.node.base.Store(&base)
-	return nil
+	err := d.node.logs.discardReplaced(base, d.Position().Index)
+	if err != nil { // the state is ahead of Raft now; a start repeats the deletion
+		d.node.Fatal(fmt.Errorf("%w: %w", err, errDisk))
+	}
+	return err
 }
 
 func (n *Node) keepCommitIndex(ctx context.Context) {

@@ -54,6 +54,21 @@ func (s *LogStore) lastReplaced(base entryID, applied uint64) (uint64, error) {
 	return index, err
 }
 
+// firstEntry returns the oldest entry, or zero if the log is empty or cannot be read.
+func (s *LogStore) firstEntry() entryID {
+	for previous := uint64(0); ; {
+		first, err := s.FirstIndex()
+		if err != nil || first == previous {
+			return entryID{}
+		}
+		var l raft.Log
+		if s.GetLog(first, &l) == nil {
+			return entryID{first, l.Term}
+		}
+		previous = first // a compaction has just deleted it
+	}
+}
+
 // snapshotBase returns the last entry of the snapshot that this node started with or installed
 // since. The state contains it, but the log may not.
 func (n *Node) snapshotBase() entryID { return *n.base.Load() }
@@ -66,8 +81,8 @@ func (n *Node) holds(id entryID) (held, inLog bool) {
 		return l.Term == id.term, true
 	}
 	oldest := n.snapshotBase()
-	if first, err := n.logs.FirstIndex(); err == nil && first > oldest.index+1 && n.logs.GetLog(first, &l) == nil {
-		oldest = entryID{first, l.Term} // this node's own snapshot has replaced the entries before it
+	if first := n.logs.firstEntry(); first.index > oldest.index+1 {
+		oldest = first // this node's own snapshot has replaced the entries before it
 	}
 	return id == oldest || id.index < oldest.index && id.term <= oldest.term, false
 }

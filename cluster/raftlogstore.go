@@ -35,14 +35,19 @@ func (r *raftLogStore) GetLog(index uint64, l *raft.Log) error {
 // DeleteRange compacts or truncates the log. A compaction keeps its last entry, which is the snapshot's
 // last one if many uncommitted entries follow it. Raft needs that entry to accept their replacements.
 func (r *raftLogStore) DeleteRange(first, last uint64) error {
-	switch end, err := r.LastIndex(); {
+	end, err := r.LastIndex()
+	switch {
 	case err != nil || end == 0 || last == 0:
 		return err
 	case last < end:
 		return r.LogStore.DeleteRange(first, last-1)
 	}
+	err = r.LogStore.DeleteRange(first, last)
+	if now, lastErr := r.LastIndex(); lastErr == nil && now == end {
+		return err // nothing was deleted, so Raft's cache is still right
+	}
 	r.truncated.Store(true)
-	return r.stopOn(r.LogStore.DeleteRange(first, last))
+	return r.stopOn(err)
 }
 
 // StoreLogs stops the node if a full disk rejects a write that Raft treats as done. After a truncation,

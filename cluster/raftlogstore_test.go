@@ -2,8 +2,11 @@ package cluster
 
 import (
 	"errors"
+	"syscall"
 	"testing"
 	"time"
+
+	"github.com/hashicorp/raft"
 )
 
 // restartWithFreeDisk waits until a member has stopped because of its full disk, and restarts it.
@@ -51,4 +54,20 @@ func TestFullDiskAtMembershipChangeStopsOnlyTheLeader(t *testing.T) {
 			t.Errorf("a follower stopped: %v", err)
 		}
 	})
+}
+
+// undeletableLog is a log on a disk that is too full even for a deletion.
+type undeletableLog struct{ *raft.InmemStore }
+
+func (undeletableLog) DeleteRange(uint64, uint64) error { return syscall.ENOSPC }
+
+// A restart would not help, and the node would stop again at the same request.
+func TestFailedTruncationDoesNotStopTheNode(t *testing.T) {
+	s := &raftLogStore{LogStore: undeletableLog{raft.NewInmemStore()}, fatal: func(reason error) { t.Errorf("stopped: %v", reason) }}
+	if err := s.StoreLogs([]*raft.Log{{Index: 1, Term: 1}, {Index: 2, Term: 1}}); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.DeleteRange(2, 2); !errors.Is(err, syscall.ENOSPC) {
+		t.Errorf("got %v, want ENOSPC", err)
+	}
 }
