@@ -58,5 +58,5 @@ func SaveContexts(all config.Contexts) error {
 	if err != nil {
 		return fmt.Errorf("encode the contexts: %w", err)
 	}
-	return ReplacePrivateFile(followLinks(filepath.Join(dir, config.ContextsFile)), append(b, '\n'), osfile.SyncIfSupported)
+	return ReplacePrivateFile(filepath.Join(dir, config.ContextsFile), append(b, '\n'), osfile.SyncIfSupported)
 }

@@ -158,6 +158,12 @@ func SameFile(a, b string) bool {
 	return err == nil && os.SameFile(x, y)
 }
 
+// ReplacePublicFile replaces a file with mode 0644 in one step, so that readers get either the
+// old or the new text.
+func ReplacePublicFile(file string, b []byte) error {
+	return osfile.AtomicWriter{Perm: 0o644, Sync: osfile.SyncIfSupported}.WriteFile(file, b)
+}
+
 // ReplacePrivateFile atomically replaces a file with mode 0600, creating its directory if needed.
 func ReplacePrivateFile(path string, b []byte, sync osfile.SyncMode) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {

@@ -110,19 +110,10 @@ func (r replacement) fill(f *os.File, data []byte) error {
 	return copyMetadata(f, r.path, r.old)
 }
 
-// followLinks returns the file that name refers to. Unlike filepath.EvalSymlinks, it also follows a
-// link whose target does not exist yet.
+// followLinks returns the file that name refers to, or name itself if there is none.
 func followLinks(name string) string {
-	const maxLinks = 40 // as on Linux; opening the result reports a loop
-	for range maxLinks {
-		target, err := os.Readlink(name)
-		if err != nil {
-			break
-		}
-		if dir, _ := filepath.Split(name); !filepath.IsAbs(target) {
-			target = dir + target // filepath.Join would resolve "symlink/.." lexically
-		}
-		name = target
+	if target, err := filepath.EvalSymlinks(name); err == nil {
+		return target
 	}
 	return name
 }
@@ -148,13 +139,4 @@ func overwrite(path string, data []byte) (err error) {
 		return err
 	}
 	return errors.Join(f.Truncate(int64(len(data))), f.Sync())
-}
-
-// ReplacePublicFile is ReplaceFile for trusted keys and revocation lists. A stale one is worse than
-// a changed owner, so it falls back to a new file with mode 0644.
-func ReplacePublicFile(name string, data []byte) error {
-	if copiesMetadata && ReplaceFile(name, data, 0o644) == nil {
-		return nil
-	}
-	return osfile.AtomicWriter{Perm: 0o644, Sync: osfile.SyncIfSupported}.WriteFile(followLinks(name), data)
 }

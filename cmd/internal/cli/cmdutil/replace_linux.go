@@ -12,8 +12,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-const copiesMetadata = true
-
 // canRenameOver reports whether a rename can replace the file under all its names.
 func canRenameOver(path string, info fs.FileInfo) bool {
 	const fixed = unix.STATX_ATTR_MOUNT_ROOT | unix.STATX_ATTR_IMMUTABLE | unix.STATX_ATTR_APPEND

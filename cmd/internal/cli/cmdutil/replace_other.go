@@ -8,10 +8,8 @@ import (
 	"os"
 )
 
-// copiesMetadata is false because the ACLs of macOS and Windows are not extended attributes. To keep
+// canRenameOver is false because the ACLs of macOS and Windows are not extended attributes. To keep
 // them, ReplaceFile writes existing files in place.
-const copiesMetadata = false
-
 func canRenameOver(string, fs.FileInfo) bool { return false }
 
 func copyMetadata(*os.File, string, fs.FileInfo) error { return errors.ErrUnsupported }
