@@ -179,7 +179,7 @@ func (l *limits) checkName(form, name string, permitted, excluded []string, matc
 }
 
 func isDomainName(host string) bool {
-	return strings.Trim(host, alphanumeric+"-_.") == "" && host != "" && net.ParseIP(host) == nil
+	return strings.Trim(host, alphanumeric+"-_.") == "" && !slices.Contains(strings.Split(host, "."), "") && net.ParseIP(host) == nil
 }
 
 // checkSubject checks the directory name constraints, which do not apply to an empty subject.
