@@ -36,7 +36,7 @@ func emptyError(kind, name string) error {
 // are empty, so those are left to the handler.
 func checkEmptyFields(body []byte, request any) error {
 	// Most requests to sign have no candidate, and are not decoded again.
-	if !slices.ContainsFunc([]string{`""`, `" `, `"\`, `"versions"`}, func(s string) bool { return bytes.Contains(body, []byte(s)) }) {
+	if !slices.ContainsFunc([]string{`""`, `" `, `"\`, `"versions"`, "null"}, func(s string) bool { return bytes.Contains(body, []byte(s)) }) {
 		return nil
 	}
 	var content any
@@ -69,7 +69,11 @@ func firstEmpty(value any, t reflect.Type) string {
 	}
 	for _, f := range reflect.VisibleFields(t) {
 		name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
-		value := object[name]
+		value, present := object[name]
+		// jq turns an unset variable into null. That means "omitted", except where it widens a revocation.
+		if present && value == nil && t == of[wire.Revoke]() && f.Type.Kind() == reflect.String {
+			value = ""
+		}
 		if options == "omitempty" && isEmptyString(value) && !slices.Contains(emptyFields, name) {
 			return "." + name
 		}
