@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"slices"
 	"syscall"
 	"time"
 
@@ -66,10 +67,32 @@ func (f renewalFiles) checkAtStartup() error {
 
 func (f renewalFiles) certificate() (*x509.Certificate, error) {
 	if !f.isKeystore(f.in) {
-		return f.s.ReadCertificate(f.in, true)
+		return f.readLeaf(f.in)
 	}
 	_, cert, err := f.store.read(f.in)
 	return cert, err
+}
+
+// readLeaf returns a file's certificate. If it has several, the one for the private key is meant.
+func (f renewalFiles) readLeaf(name string) (*x509.Certificate, error) {
+	cert, err := f.s.ReadCertificate(name, true)
+	if err == nil || name == "-" {
+		return cert, err
+	}
+	data, readErr := readRaw(name)
+	all, parseErr := userinput.Certificates(name, data)
+	if readErr != nil || parseErr != nil || f.s.String("key-file") == "" {
+		return nil, err
+	}
+	key, keyErr := f.key()
+	if keyErr != nil {
+		return nil, err
+	}
+	own := slices.DeleteFunc(all, func(c *x509.Certificate) bool { return c.IsCA || !keyfile.SameKey(c.PublicKey, key.Public()) })
+	if len(own) != 1 {
+		return nil, err
+	}
+	return own[0], nil
 }
 
 func (f renewalFiles) isKeystore(name string) bool {
@@ -138,7 +161,7 @@ func (f renewalFiles) textEditor(cert *x509.Certificate) editor {
 	if info, err := os.Stat(f.out); f.out == "-" || err != nil || !info.Mode().IsRegular() {
 		return nil
 	}
-	old, err := f.s.ReadCertificate(f.out, true)
+	old, err := f.readLeaf(f.out)
 	if err != nil || !keyfile.SameKey(old.PublicKey, cert.PublicKey) {
 		return nil
 	}
