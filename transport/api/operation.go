@@ -208,6 +208,9 @@ func (c *call) plan(v *state.View, a requested, r authority.Result) (any, error)
 	if op.NeedsApproval = r.Approvals != ""; op.NeedsApproval {
 		op.Effects = append([]string{"it would wait for people: " + r.Approvals}, op.Effects...)
 	}
+	if c.wouldNeedSignature(v, r.Change) {
+		op.Warnings = append(op.Warnings, "the real change requires your signature, which a token cannot provide: use an SSH key from ssh-agent or --sign-as, or a client certificate")
+	}
 	op.Next = []string{}
 	if a.kind == command.KindRevokePrincipal {
 		c.describeLiveCertificates(op, v, a.subject)
@@ -229,6 +232,14 @@ func (c *call) plan(v *state.View, a requested, r authority.Result) (any, error)
 		c.replacing(op, v, k)
 	}
 	return op, nil
+}
+
+// wouldNeedSignature reports whether a caller with a token planned a change that must be signed. The
+// plan does not fail, because pipelines plan changes that an admin signs later.
+func (c *call) wouldNeedSignature(v *state.View, change command.Body) bool {
+	hasToken := c.caller.TokenID != "" || c.caller.Claims != nil
+	return hasToken && change != nil && c.r.Header.Get(wire.HeaderSignature) == "" && v.Cluster().Settings.RequiresSignatures() &&
+		v.ClassOf(&command.Command{Body: change, Header: command.Header{Actor: c.caller.Principal}}) == state.ClassCaller
 }
 
 // simulate returns the state that a change would lead to, and stores nothing. It fails for a change
