@@ -218,9 +218,9 @@ func newCmdClusterSet() *cmdutil.Command {
 			With --file, list only the settings that you want to change. You can also pass an edited
 			copy of the output of 'chancery cluster show'.
 
-			To remove the approvals, backup or webhooks setting, pass the value 'none', as in
-			backup=none. An empty value resets break_glass, leader_regions, a URL setting or a
-			retention period, and is an error for all other settings.`,
+			To remove approvals, backup, break_glass, public_url, public_urls, region_urls or webhooks,
+			pass the value 'none', as in backup=none. An empty value resets console_url,
+			leader_regions or a retention period, and is an error for all other settings.`,
 		Examples: []string{
 			"chancery cluster set max_token_ttl=90d",
 			"chancery cluster set public_url=http://pki.example.com lease=5s",
@@ -307,9 +307,13 @@ func settingValue(name, value string) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	switch typ := SettingTypes()[name]; {
-	case value == "" && !slices.Contains(resetByEmpty, name):
+	if value == "" && !slices.Contains(resetByEmpty, name) {
 		return nil, emptySettingError(name)
+	}
+	if slices.Contains(resetByNone, name) && cmdutil.IsNone(value) {
+		value = ""
+	}
+	switch typ := SettingTypes()[name]; {
 	case slices.Contains(removedByNone, name) && cmdutil.IsNone(value):
 		return nil, nil
 	case slices.Contains(retentionSettings, name) && (value == "" || strings.EqualFold(value, keepForever)):
@@ -352,7 +356,7 @@ func readSettings(s *cmdutil.Session) (changes map[string]any, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := f.CheckEmpty("settings", resetByEmpty...); err != nil {
+	if err := f.CheckEmpty("settings", slices.Concat(resetByEmpty, resetByNone)...); err != nil {
 		return nil, err
 	}
 	if settings := f.Object("settings"); settings != nil {

@@ -16,7 +16,11 @@ const keepForever = "forever"
 var retentionSettings = []string{"audit_retention", "certificate_retention"}
 
 // resetByEmpty lists the settings that an empty value resets. None of them is a safeguard.
-var resetByEmpty = append([]string{"public_url", "public_urls", "console_url", "region_urls", "leader_regions", "break_glass"}, retentionSettings...)
+var resetByEmpty = append([]string{"console_url", "leader_regions"}, retentionSettings...)
+
+// resetByNone lists the settings that the value "none" resets. A file may leave them empty, because
+// that is how cluster show prints them.
+var resetByNone = []string{"public_url", "public_urls", "region_urls", "break_glass"}
 
 // removedByNone lists the safeguards that the value "none" removes.
 var removedByNone = []string{"approvals", "backup", "webhooks"}
@@ -24,7 +28,7 @@ var removedByNone = []string{"approvals", "backup", "webhooks"}
 func emptySettingError(name string) error {
 	remedy := "pass a value"
 	switch {
-	case slices.Contains(removedByNone, name):
+	case slices.Contains(removedByNone, name), slices.Contains(resetByNone, name):
 		remedy = "to remove the setting, pass " + name + "=none"
 	case name == "signed_changes":
 		remedy = "pass signed_changes=required or signed_changes=optional"
@@ -42,6 +46,9 @@ func removedSafeguards(before, after lifecycle.Settings) (warnings []string) {
 	}
 	if before.Backup != nil && after.Backup == nil {
 		warnings = append(warnings, "this change removes the backup setting: nodes then write no backups")
+	}
+	if before.PublicURL != "" && after.PublicURL == "" {
+		warnings = append(warnings, "this change removes public_url: new certificates then link to the CRLs and OCSP of single nodes")
 	}
 	if len(before.Webhooks) > 0 && len(after.Webhooks) == 0 {
 		warnings = append(warnings, "this change removes all webhooks")

@@ -61,6 +61,8 @@ func TestUnsetVariableSendsNoRequest(t *testing.T) {
 		{"seal --local --reason r --socket admin.sock --key $X", "--key must not be empty"},
 		{"cluster set signed_changes=$X", "signed_changes must not be empty"},
 		{"cluster set backup=$X", "pass backup=none"},
+		{"cluster set public_url=$X", "pass public_url=none"},
+		{"cluster set break_glass=$X", "pass break_glass=none"},
 		{"cluster set approvals=$X", "pass approvals=none"},
 		{"cluster set webhooks=$X", "pass webhooks=none"},
 		{"cluster set break_glass=ann,$X", "an item of break_glass must not be empty"},
@@ -101,7 +103,8 @@ func TestRemovingSafeguardWarns(t *testing.T) {
 		want    string
 	}{
 		{"cluster set backup=none", cluster, "age1a", "removes the backup setting"},
-		{"cluster set public_url=", cluster, "pki.test", "fenced"},
+		{"cluster set public_url=none", cluster, "pki.test", "removes public_url"},
+		{"cluster set public_url=none public_urls=none region_urls=none break_glass=none leader_regions=", cluster, "pki.test", "fenced"},
 		{"issuer set c --permit-dns none", issuer, "corp.test", "removes the restriction to corp.test"},
 		{"issuer set c --permit-dns none --permit-dns a.test", issuer, "", "cannot be combined"},
 		{"key policy set k --policy none.toml", policy, "id.test", "removes the issuer https://id.test"},
