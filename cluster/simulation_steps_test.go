@@ -256,6 +256,21 @@ func (s *simulation) transferTo(to *member) {
 	}
 }
 
+// reconfigure waits a second for a membership change, and then leaves it in flight. It can take forever
+// if the followers respond to heartbeats but store no entries.
+func (s *simulation) reconfigure(change func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(s.t.Context(), time.Second)
+	defer cancel()
+	result := make(chan error, 1)
+	go func() { result <- change(ctx) }() // it ends with the leader's term at the latest
+	select {
+	case err := <-result:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
 // joinOne adds a non-voter. If a fault interrupts that, a later step continues it.
 func (s *simulation) joinOne() {
 	leader := s.readyLeader()
@@ -269,7 +284,8 @@ func (s *simulation) joinOne() {
 			return
 		}
 	}
-	if n.AddNonvoter(s.t.Context(), string(serverID(m.id, m.dir.Incarnation())), m.name) != nil {
+	server := string(serverID(m.id, m.dir.Incarnation()))
+	if s.reconfigure(func(ctx context.Context) error { return n.AddNonvoter(ctx, server, m.name) }) != nil {
 		return
 	}
 	m.seeds, m.anchor = n.Members(), n.SnapshotAnchor()
@@ -284,15 +300,13 @@ func (s *simulation) changeVote() {
 		return
 	}
 	n := leader.node.Load()
-	ctx, cancel := context.WithTimeout(s.t.Context(), time.Second)
-	defer cancel()
 	server, vote := n.View().Node(m.id).ServerID(), !slices.Contains(n.voters(), m.id)
 	var err error
 	switch {
 	case vote:
-		err = n.AddVoter(ctx, server, m.name)
+		err = s.reconfigure(func(ctx context.Context) error { return n.AddVoter(ctx, server, m.name) })
 	case len(n.voters()) > 3:
-		err = n.DemoteVoter(ctx, server)
+		err = s.reconfigure(func(ctx context.Context) error { return n.DemoteVoter(ctx, server) })
 	default:
 		return
 	}
