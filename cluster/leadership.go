@@ -97,6 +97,16 @@ func (n *Node) observe() {
 	}
 }
 
+// candidateWithLeader reports whether Raft is a candidate although it knows a leader, and its term.
+func (n *Node) candidateWithLeader() (term uint64, ok bool) {
+	if !n.raftStarted.Load() {
+		return 0, false
+	}
+	term = n.raft.CurrentTerm() // first, so that Raft ignores the result after a later election
+	_, leader := n.raft.LeaderWithID()
+	return term, leader != "" && n.raft.State() == raft.Candidate
+}
+
 func (n *Node) becomeReady(term uint64) {
 	if err := n.raft.Barrier(10 * time.Second).Error(); err != nil {
 		return // deposed or stopping; the next observation will show it

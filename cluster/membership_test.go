@@ -4,7 +4,10 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"github.com/hashicorp/raft"
 
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger"
@@ -269,5 +272,35 @@ func TestFailedTransfersDoNotBlockWrites(t *testing.T) {
 			}
 		}
 		l.elect(other, leader, other)
+	})
+}
+
+// The target of a transfer loses its election, and hears from the winner just before that one crashes.
+func TestElectionAfterLostTransfer(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		l := newCluster(t, 3)
+		leader := l.leader()
+		behind, other := l.others(leader)[0], l.others(leader)[1]
+		l.network.cut(entryPath, leader, behind)
+		l.network.cut(raftPath, behind, leader, other)
+		token, _ := l.writeAmong(leader)
+
+		via, to := leader.node.Load().transport, behind.node.Load()
+		via.CloseStreams()
+		if err := via.TimeoutNow(to.serverID, "", &raft.TimeoutNowRequest{RPCHeader: leader.rpcHeader()}, new(raft.TimeoutNowResponse)); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		heartbeat := &raft.AppendEntriesRequest{RPCHeader: leader.rpcHeader(), Term: to.raft.CurrentTerm()}
+		if err := via.AppendEntries(to.serverID, "", heartbeat, new(raft.AppendEntriesResponse)); err != nil {
+			t.Fatal(err)
+		}
+		if _, ok := to.candidateWithLeader(); !ok {
+			t.Fatal("Raft no longer keeps a candidate's leader; forgetLeader may be obsolete")
+		}
+		leader.crash()
+		l.network.heal()
+		l.leaderOf(other)
+		l.awaitRow(token, behind)
 	})
 }

@@ -45,14 +45,15 @@ type TransportConfig struct {
 	// if it must not be stored. If it is nil, all snapshots are.
 	CheckSnapshot func(index uint64, r io.Reader) error
 
-	node snapshotReceiver // may be nil; replaces CheckSnapshot
+	node localNode // may be nil; replaces CheckSnapshot
 
 	Timeout time.Duration // for one RPC; 0 = 10 s
 	Logger  hclog.Logger
 }
 
-// snapshotReceiver compares a leader's requests with what a node's snapshots and log contain.
-type snapshotReceiver interface {
+// localNode is what a Transport needs to know about its node in order to correct Raft.
+type localNode interface {
+	candidateWithLeader() (term uint64, ok bool)
 	checkSnapshot(last entryID, r io.Reader) error
 	needsSnapshot(last entryID) bool
 	trimReplaced(*raft.AppendEntriesRequest)

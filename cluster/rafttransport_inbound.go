@@ -155,6 +155,9 @@ func (in *inbound) forward() {
 				rpc.Respond(nil, errNoVote)
 				continue
 			}
+			if isElection(rpc.Command) {
+				t.forgetLeader()
+			}
 			if t.rejectEntries(rpc) || t.skipSnapshot(rpc) {
 				continue
 			}
@@ -196,6 +199,22 @@ func (t *Transport) rejectEntries(rpc raft.RPC) bool {
 func limitCommitIndex(rpc raft.RPC) {
 	if r, ok := rpc.Command.(*raft.AppendEntriesRequest); ok {
 		r.LeaderCommitIndex = min(r.LeaderCommitIndex, r.PrevLogEntry+uint64(len(r.Entries))) //nolint:forbidigo // a request field, not Raft.CommitIndex
+	}
+}
+
+// forgetLeader clears a candidate's leader, with a heartbeat that names none. hashicorp/raft records a
+// leader without becoming its follower during a leadership transfer or an install. If that leader then
+// fails, the candidate would refuse every vote forever, because only followers notice a silent leader.
+func (t *Transport) forgetLeader() {
+	if t.config.node == nil {
+		return
+	}
+	if term, ok := t.config.node.candidateWithLeader(); ok {
+		heartbeat := &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}, Term: term}
+		select {
+		case t.consume <- raft.RPC{Command: heartbeat, RespChan: make(chan raft.RPCResponse, 1)}:
+		case <-t.done:
+		}
 	}
 }
 
