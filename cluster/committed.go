@@ -18,7 +18,10 @@ import (
 // entries without a command.
 func (n *Node) committedCommand() (uint64, error) {
 	applied := n.fsm.Position().Index
-	for index := n.raft.CommitIndex(); index > max(applied, n.snapshotBase().index); index-- {
+	for index := n.raft.CommitIndex(); index > applied; index-- {
+		if index <= n.snapshotBase().index { // the state has all its commands, and the log may lack them
+			break
+		}
 		var l raft.Log
 		if err := n.logs.GetLog(index, &l); err != nil {
 			return 0, fmt.Errorf("%w: look at committed entry %d: %w", ledger.ErrStale, index, err)

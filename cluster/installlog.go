@@ -131,7 +131,7 @@ func (t *Transport) skipSnapshot(rpc raft.RPC) bool {
 	}
 	responses := make(chan raft.RPCResponse, 1)
 	commit := &raft.AppendEntriesRequest{RPCHeader: request.RPCHeader, Term: request.Term, Leader: request.Leader,
-		PrevLogEntry: request.LastLogIndex, PrevLogTerm: request.LastLogTerm, LeaderCommitIndex: request.LastLogIndex}
+		PrevLogEntry: request.LastLogIndex, PrevLogTerm: request.LastLogTerm, LeaderCommitIndex: request.LastLogIndex} //nolint:forbidigo // a request field, not Raft.CommitIndex
 	t.config.node.trimReplaced(commit)
 	select {
 	case t.consume <- raft.RPC{Command: commit, RespChan: responses}:
