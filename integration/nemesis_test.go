@@ -130,6 +130,12 @@ func (s *scenarioRun) order(n *node, c fault.Command) {
 	}
 }
 
+func (s *scenarioRun) snapshotFrequently(on bool) {
+	for _, n := range s.c.nodes {
+		s.order(n, fault.Command{Seed: fault.FrequentSnapshots, On: on})
+	}
+}
+
 // restart starts a node that has ended.
 func (s *scenarioRun) restart(n *node) {
 	if n.alive() {
@@ -142,7 +148,7 @@ func (s *scenarioRun) restart(n *node) {
 
 // TestNemesis breaks two to four things at once, each for one to ten seconds, again
 // and again, for as many minutes as the environment says; then checks the history. In `make test-all`
-// it is a quarter of a minute. The nodes take frequent snapshots.
+// it is a quarter of a minute. During the faults, the nodes take frequent snapshots.
 func TestNemesis(t *testing.T) {
 	t.Parallel()
 	random := seeded(t)
@@ -155,10 +161,6 @@ func TestNemesis(t *testing.T) {
 		length = time.Duration(minutes * float64(time.Minute))
 	}
 	c := startBreakable(t, random.Uint64(), 3, 1)
-	for _, n := range c.nodes {
-		n.env = append(n.env, fault.EnvFaults+"="+fault.FrequentSnapshots) // for restarts
-		n.order(fault.Command{Seed: fault.FrequentSnapshots, On: true})
-	}
 	pki := c.foundPKIWith(&wire.Sharing{NoEscrow: true})
 	s := c.startScenarios(random, traffic{slots: 6, shared: 1, every: 30 * time.Millisecond, think: 60 * time.Millisecond})
 	issuing := rand.New(rand.NewPCG(random.Uint64(), 0))
@@ -169,6 +171,7 @@ func TestNemesis(t *testing.T) {
 	for rounds := 1; time.Since(begun) < length; rounds++ {
 		var names []string
 		var wg sync.WaitGroup
+		s.snapshotFrequently(true)
 		for range 2 + random.IntN(3) {
 			m, n := nodeFaults[random.IntN(len(nodeFaults))], c.nodes[random.IntN(len(c.nodes))]
 			names = append(names, n.name+" "+m.name)
@@ -182,6 +185,7 @@ func TestNemesis(t *testing.T) {
 			s.wait(time.Duration(random.Int64N(int64(time.Second))))
 		}
 		wg.Wait()
+		s.snapshotFrequently(false) // or a slow install would always be followed by another
 		s.repair()
 		s.wait(time.Duration(random.Int64N(int64(2 * time.Second)))) // in health
 		if time.Since(spoken) > time.Minute {
