@@ -74,7 +74,7 @@ func (f *raftFixture) matrix() matrix {
 		return func(t *testing.T, c *rafttest.Client) error {
 			data := build(t)
 			index := max(f.view().Position().Index, must(snapshot.NewReader(bytes.NewReader(data)))(t).Header.Index)
-			return c.InstallSnapshot(index, f.view().Nodes(), data)
+			return c.InstallSnapshot(index+1, f.view().Nodes(), data) // it ends with the no-op of the sender's new term
 		}
 	}
 	m := matrix{entryPoints: rafttest.RPCs(), rejections: expect{disconnected: asAnonymous | asRemovedNode}}
