@@ -37,7 +37,7 @@ func (p *planner) planProfiles() {
 			have = comparableProfile(name, compose.ExplicitProfile(stored.Terms))
 		}
 		// Earlier releases stored and exported a profile for any purpose by omitting the field. Such
-		// a file must neither narrow the stored profile unnoticed, nor request any purpose anew.
+		// a file must neither narrow the stored profile unnoticed, nor request any purpose again.
 		ambiguous := len(e.spec.ExtendedUsage) == 0 && len(want.ExtendedUsage) > 0 && slices.Contains(have.ExtendedUsage, compose.AnyPurpose)
 		if ambiguous {
 			want.ExtendedUsage = have.ExtendedUsage
