@@ -7,36 +7,10 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/authority"
-	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/audit"
 	"github.com/chancery-project/chancery/authority/health"
-	"github.com/chancery-project/chancery/fsm/lifecycle"
-	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/wire"
 )
-
-// EvidenceProblems reports forged entries, and audit records and backups that were lost or are not
-// being kept.
-func (s ClusterStatus) EvidenceProblems(v *state.View, now lifecycle.Instant) []health.EvidenceProblem {
-	running := map[lifecycle.NodeID]health.Storage{}
-	for id, h := range s.Nodes {
-		if h.State != unreachable {
-			running[id] = h.Storage
-		}
-	}
-	return append(health.EvidenceProblems(v, running), health.RejectedEntries(v, now)...)
-}
-
-func (p *problems) auditAndBackups() {
-	for _, found := range p.known.EvidenceProblems(p.snap.View, p.now()) {
-		w := wireProblem(found.Problem)
-		w.Subject = found.Node
-		if found.Confidential != "" && access.Decide(p.me, access.LogRead, "").Allowed {
-			w.Message += "; " + found.Confidential
-		}
-		p.problem(p.status, w)
-	}
-}
 
 func (c *call) checkAudit() (any, error) {
 	j, err := c.journal()

@@ -1,59 +1,8 @@
 package api
 
 import (
-	"slices"
-	"strings"
-
-	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
-	"github.com/chancery-project/chancery/transport/wire"
 )
-
-// endingWithin is the time within which a late certificate expires that is a problem.
-const endingWithin = 3 * lifecycle.Day
-
-// endings are the certificates that expire soon without having been renewed.
-type endings struct {
-	count int
-	names []string // of the first ones
-}
-
-// certificates reports certificates that expire soon and should have been renewed.
-func (p *problems) certificates() {
-	if !access.Decide(p.me, access.CertRead, "").Allowed {
-		return
-	}
-	soon, err := p.endings.get(p.call, p.now(), p.endingSoon)
-	if err != nil {
-		p.Logger.Warn("look for certificates that end soon", "err", err)
-		return
-	}
-	if soon.count == 0 {
-		return
-	}
-	named, ends, them := strings.Join(soon.names, ", "), "certificates end", "them"
-	if soon.count == 1 {
-		ends, them = "certificate ends", "it"
-	}
-	if soon.count > len(soon.names) {
-		named += ", ..."
-	}
-	p.add(wire.Warning, "certificates_ending", "", "chancery cert list --status late", "%d %s within three days and nobody has renewed %s: %s", soon.count, ends, them, named)
-}
-
-func (p *problems) endingSoon() (soon endings, rows int, err error) {
-	ending, rows, err := p.endingUntil(p.now().Add(endingWithin))
-	if err != nil {
-		return soon, rows, err
-	}
-	ending = slices.DeleteFunc(ending, func(c toRenew) bool { return !c.late })
-	soon.count = len(ending)
-	first, err := p.firstOf(ending)
-	for _, c := range first {
-		soon.names = append(soon.names, c.Name)
-	}
-	return soon, rows, err
-}
 
 // nameOf returns the name by which people know a certificate.
 func nameOf(c *lifecycle.Certificate) string {

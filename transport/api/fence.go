@@ -110,9 +110,6 @@ func (c *call) describePlannedFence(op *wire.Operation, v *state.View, f *lifecy
 	}
 }
 
-// unreachable is the NodeHealth.State of a node that does not answer.
-const unreachable = "unreachable"
-
 // health returns what each node last reported about itself, nil if nothing is known.
 func (c *call) health() map[lifecycle.NodeID]NodeHealth {
 	if c.Cluster == nil {
@@ -158,48 +155,6 @@ func (c *call) leases() string {
 		}
 	}
 	return strings.Join(parts, ", ")
-}
-
-// openFences lists the fences that are still open, and reports those as problems that take
-// longer than the leases of silent nodes and an election.
-func (p *problems) openFences() {
-	b := authority.BoundsOf(p.snap.View)
-	for _, f := range p.snap.OpenFences() {
-		w, _ := p.fenceStatus(p.snap.View, f)
-		o := wire.OpenFence{Index: f.Index, Cause: f.Cause, Versions: notNil(f.Versions), Subject: wire.Text(f.Subject), OpenedAt: wire.Time(f.OpenedAt),
-			By: wire.Time(w.FencedBy), WaitsFor: []string{}, Nodes: nodeOutcomes(p.snap.View, w.Ends, f.OpenedAt), RequestID: wire.Text(f.RequestID)}
-		about := f.Subject
-		if f.Key != "" && p.mayRead(f.Key) {
-			o.Key, about = wire.Text(f.Key), string(f.Key)
-		}
-		for _, n := range o.Nodes {
-			if n.Outcome == wire.Pending {
-				o.WaitsFor = append(o.WaitsFor, n.Node)
-			}
-		}
-		p.status.OpenFences = append(p.status.OpenFences, o)
-		if age := p.now() - f.OpenedAt; age > lifecycle.Instant(b.Fenced+b.Election) {
-			p.add(wire.Critical, "fence_open", about, fenceHint(f, o.WaitsFor), "%s of entry %d is not fenced after %s: %s may still sign with the right that was taken away",
-				f.Cause, f.Index, lifecycle.Milliseconds(age), orNobody(o.WaitsFor))
-		}
-	}
-}
-
-func fenceHint(f *lifecycle.Fence, pending []string) string {
-	switch {
-	case f.RequestID != "":
-		return "chancery wait " + f.RequestID + " --for " + wire.Fenced
-	case len(pending) > 0:
-		return "chancery node show " + pending[0]
-	}
-	return "chancery status --watch"
-}
-
-func orNobody(names []string) string {
-	if len(names) == 0 {
-		return "nobody, as far as is known,"
-	}
-	return strings.Join(names, ", ")
 }
 
 // observe measures how long a change that takes a right away took to reach its level. It is

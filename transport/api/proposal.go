@@ -203,14 +203,3 @@ func (c *call) proposalAnswer(a requested, r authority.Result, err error) (any, 
 	}
 	return op, nil
 }
-
-// glassProblem is how long the use of break glass is reported as a problem.
-const glassProblem = lifecycle.Instant(lifecycle.Day)
-
-// approvals reports proposals that wait for approval, and changes that were made without it.
-func (p *problems) approvals() {
-	p.status.OpenProposals = len(p.snap.Proposals())
-	if g := p.snap.Cluster().BrokenGlass; g != nil && p.now()-g.At < glassProblem {
-		p.add(wire.Warning, "glass_broken", g.Subject, "chancery events --kind proposal.break_glass", "%s did %s without the approvals it needs, at %s: %s", g.By, g.Verb, g.At, g.Reason)
-	}
-}

@@ -3,51 +3,12 @@ package api
 import (
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/wire"
 )
-
-// leaked reports verifiers that still trust compromised key pairs.
-func (p *problems) leaked(k *lifecycle.Key) {
-	var gone []string
-	var last lifecycle.Instant
-	for _, v := range p.snap.Versions(k.ID) {
-		if v.Revocation != nil && v.Revocation.Reason.IsCompromise() && !v.InTrustSet() {
-			gone, last = append(gone, p.snap.PublishedKIDs(k.ID, []uint64{v.Number})...), max(last, v.Revocation.At)
-			continue
-		}
-		for _, i := range p.snap.Instances(k.ID, v.Number) {
-			if r := i.Revocation; r != nil && r.Reason.IsCompromise() && i.Condition == lifecycle.InstanceBad && i.PublishedAt != 0 {
-				gone, last = append(gone, i.KID), max(last, r.At)
-			}
-		}
-	}
-	trusting := p.trusting(k.ID, gone, last)
-	if len(trusting) == 0 {
-		return
-	}
-	severity, first := wire.Warning, trusting[0].Consumer
-	var names, owners []string
-	for _, t := range trusting {
-		if t.Consumer.Class == lifecycle.Required && severity != wire.Critical {
-			severity, first = wire.Critical, t.Consumer
-		}
-		names = append(names, t.Consumer.Name)
-		who := t.Consumer.Owner
-		if contact := t.Consumer.Contact; contact != "" && contact != who {
-			who += " (" + contact + ")"
-		}
-		if !slices.Contains(owners, who) {
-			owners = append(owners, who)
-		}
-	}
-	p.add(severity, "leaked_key_trusted", string(k.ID), "chancery consumer show "+first.Name,
-		"%s has leaked, and %s may still trust it: ask %s", k.ID, strings.Join(names, ", "), strings.Join(owners, ", "))
-}
 
 // trusting returns the verifiers that may still accept instances that were revoked at an
 // instant. It omits those that were registered later and have never confirmed, because they

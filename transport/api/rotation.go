@@ -2,8 +2,6 @@ package api
 
 import (
 	"cmp"
-	"fmt"
-	"strings"
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/rotation"
@@ -128,44 +126,6 @@ func step(k *lifecycle.Key, p rotation.Progress) wire.Step {
 		s.WaitsFor = append(s.WaitsFor, b)
 	}
 	return s
-}
-
-// rotation reports problems in the rotation of one key.
-func (p *problems) rotation(k *lifecycle.Key, now lifecycle.Instant) {
-	name := string(k.ID)
-	if k.Pause != nil {
-		p.add(wire.Warning, "rotation_paused", name, "chancery rotation resume "+name, "the rotation of %s is paused since %s by %s: %s", name, k.Pause.At, k.Pause.By, k.Pause.Reason)
-		return
-	}
-	newest := p.snap.Version(k.ID, k.Newest)
-	if newest == nil || newest.State != lifecycle.PreActivation || newest.NotedAt == 0 {
-		return
-	}
-	pr := rotation.Explain(p.snap.View, k.ID, now)
-	if forSomebody(pr.WaitsFor) {
-		p.add(wire.Warning, "rotation_waiting", name, pr.WaitsFor[0].Hint, "version %d of %s waits to %s for %s", pr.Version, name, pr.Next, who(pr.WaitsFor))
-	}
-}
-
-// who names whom a rotation waits for.
-func who(waits []rotation.Wait) string {
-	const most = 5 // `rotation show` lists all of them
-	var parts []string
-	for i, w := range waits {
-		if i == most {
-			parts = append(parts, fmt.Sprintf("%d more", len(waits)-most))
-			break
-		}
-		s := strings.TrimSpace(w.Kind + " " + w.Name)
-		if w.Owner != "" {
-			s += " of " + w.Owner
-		}
-		if w.Detail != "" {
-			s += " (" + w.Detail + ")"
-		}
-		parts = append(parts, s)
-	}
-	return strings.Join(parts, "; ")
 }
 
 // skipEffects describes what the version would not wait for.
