@@ -72,7 +72,7 @@ func (r *Reconciler) inventory(ctx context.Context, view *state.View, mine []hol
 	for _, o := range r.strayTransportKeys(ctx, view) {
 		byID[lifecycle.CKAID(o.ID)] = append(byID[lifecycle.CKAID(o.ID)], o)
 	}
-	s.Orphans = r.countOrphans(byID)
+	s.Orphans, r.unclaimed = r.countOrphans(byID), byID
 	for _, found := range byID {
 		left = append(left, found...)
 	}

@@ -170,3 +170,18 @@ func TestRefusedPairCanBeRemoved(t *testing.T) {
 		t.Errorf("orphans %+v", o)
 	}
 }
+
+func TestOrphanCountClearsAfterCatchingUp(t *testing.T) {
+	f := newFixture(t)
+	old := f.View()
+	f.made("k")
+	f.restart()
+	f.r.inventory(t.Context(), old, nil)
+	if n := f.r.State().Orphans; n != 1 {
+		t.Fatalf("%d orphans in the old state, want 1", n)
+	}
+	f.r.pass(t.Context())
+	if n := f.r.State().Orphans; n != 0 {
+		t.Errorf("%d orphans after catching up, want 0", n)
+	}
+}

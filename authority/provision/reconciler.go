@@ -74,6 +74,7 @@ type Reconciler struct {
 	sent             map[lifecycle.CKAID]lifecycle.Condition // condition before a report that the View does not show yet
 	details          map[lifecycle.CKAID]string              // reasons reported for pending instances
 	orphans          map[hsm.ObjectID]bool                   // logged already
+	unclaimed        map[lifecycle.CKAID][]hsm.Object        // counted as orphans at the last inventory
 	missingPairs     map[lifecycle.CKAID]bool                // missing at the last inventory
 	inventoryAt      time.Time                               // when the next is due
 	inventories      pause                                   // after failed ones
@@ -227,7 +228,7 @@ func (r *Reconciler) pass(ctx context.Context) time.Duration {
 	r.provisionUrgent(ctx, view)
 	mine := r.holdings(view)
 	r.observeDestructions(mine)
-	if full || r.missingGivenUp(mine) {
+	if full || r.missingGivenUp(mine) || r.orphanClaimed(mine) && !now.Before(r.inventories.until) {
 		clear(r.sent) // report again what may have been lost
 		r.inventory(ctx, view, mine)
 	}
@@ -250,6 +251,12 @@ func (r *Reconciler) pass(ctx context.Context) time.Duration {
 // of the last inventory are outdated.
 func (r *Reconciler) missingGivenUp(mine []holding) bool {
 	return slices.ContainsFunc(mine, func(h holding) bool { return r.missingPairs[h.i.CKAID] && !h.wanted() })
+}
+
+// orphanClaimed reports whether the last inventory counted a key pair as an orphan only because
+// this node's state was behind, as after a disk rollback.
+func (r *Reconciler) orphanClaimed(mine []holding) bool {
+	return slices.ContainsFunc(mine, func(h holding) bool { return len(r.unclaimed[h.i.CKAID]) > 0 })
 }
 
 // reconcileInstance does what is due for one instance, and reports whether it did anything.
