@@ -86,7 +86,7 @@ func (s *Signer) acceptSignature(j *job, item *Item, alg lifecycle.Algorithm, tb
 		return
 	}
 	if n := j.verifyOneIn(); n == 1 || s.verified.Add(1)%n == 0 {
-		if err := s.verifier.Verify(alg, j.right.Instance.SPKI, tbs, sig); err != nil {
+		if err := hsm.VerifySignature(alg, j.right.Instance.SPKI, tbs, sig); err != nil {
 			// A wrong signature can mean a wrong key or a fault attack, and an ECDSA one
 			// can reveal the private key. So it is never released.
 			clear(sig)

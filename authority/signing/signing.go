@@ -30,7 +30,6 @@ import (
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/audit"
 	"github.com/chancery-project/chancery/authority/hsm"
-	"github.com/chancery-project/chancery/authority/signing/internal/selfcheck"
 	"github.com/chancery-project/chancery/fsm/fault"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -72,7 +71,6 @@ type Signer struct {
 	Config
 	releaseLocks releaseLocks
 	recorder     *SignatureRecorder
-	verifier     selfcheck.Verifier
 	verified     atomic.Uint64 // round robin for sampled verification
 
 	// Signatures, for metrics. Expired ones were released, and not written in time.
