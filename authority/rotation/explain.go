@@ -3,7 +3,7 @@ package rotation
 import (
 	"fmt"
 
-	"github.com/chancery-project/chancery/authority/health"
+	"github.com/chancery-project/chancery/authority/internal/hint"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -84,7 +84,7 @@ func (p *planner) explainCurrent(k *lifecycle.Key, versions []*lifecycle.Version
 		return Progress{Phase: Held, Version: held.Number, WaitsFor: []Wait{onHold(k, held)}}
 	}
 	return Progress{Phase: Ended, WaitsFor: []Wait{{Kind: "operator", Detail: "no version signs",
-		Hint: health.SuccessorHint(p.view, k.ID)}}}
+		Hint: hint.Successor(p.view, k.ID)}}}
 }
 
 func onHold(k *lifecycle.Key, v *lifecycle.Version) Wait {

@@ -7,6 +7,7 @@ import (
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/health"
+	"github.com/chancery-project/chancery/authority/internal/hint"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -81,7 +82,7 @@ func afterRevocation(v *state.View, key lifecycle.KeyID, r lifecycle.Reason) str
 // UseNow says how to sign with a key at once, if only new key pairs are left, which wait for the
 // lead.
 func UseNow(key lifecycle.KeyID) string {
-	return fmt.Sprintf("if that is too late: chancery key rotate %s, then chancery key activate %s --early --comment TEXT", key, key)
+	return hint.UseNow(key)
 }
 
 // whyNotHere explains why this node cannot sign with a version that is active,

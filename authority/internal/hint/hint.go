@@ -1,0 +1,27 @@
+// Package hint has the next commands that both health and the packages around it suggest.
+package hint
+
+import (
+	"fmt"
+
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
+)
+
+// Successor implements health.SuccessorHint.
+func Successor(v *state.View, key lifecycle.KeyID) string {
+	if is := v.Issuer(key); is == nil || is.Kind != lifecycle.RootIssuer {
+		return "chancery key rotate " + string(key)
+	}
+	for _, child := range v.Issuers() {
+		if child.Parent == key {
+			return fmt.Sprintf("chancery issuer move %s --parent NEW_ROOT", child.Name)
+		}
+	}
+	return "chancery issuer list"
+}
+
+// UseNow implements signing.UseNow.
+func UseNow(key lifecycle.KeyID) string {
+	return fmt.Sprintf("if that is too late: chancery key rotate %s, then chancery key activate %s --early --comment TEXT", key, key)
+}
