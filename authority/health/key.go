@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
 )
 
 const (
@@ -118,4 +119,20 @@ func (c Cluster) pinnedRotation(k *lifecycle.Key, active *lifecycle.Version) []P
 	}
 	return []Problem{{Code: PinnedKeyRotates, Key: k.ID, Deadline: at, Hint: hint,
 		Message: fmt.Sprintf("%s key %s rotates %s: verifiers that pin version %d will reject new signatures, and it cannot be reactivated", k.Custody, k.ID, when, k.Active)}}
+}
+
+// Overdue reports whether the active version is older than the policy allows.
+func Overdue(v *state.View, k *lifecycle.Key, now lifecycle.Instant) bool {
+	ver := v.Version(k.ID, k.Active)
+	age := k.Policy.Overdue()
+	return ver != nil && age > 0 && now > ver.ActivatedAt.Add(age)
+}
+
+// StillTrusting returns the verifiers that may still accept instances that were revoked at an
+// instant. It omits those that were registered later and have never confirmed, because they
+// have never loaded these keys.
+func (c Cluster) StillTrusting(key lifecycle.KeyID, kids []string, at lifecycle.Instant) []state.ConsumerStatus {
+	return slices.DeleteFunc(c.View.StillTrustingKIDs(key, kids, c.Now), func(h state.ConsumerStatus) bool {
+		return h.LastAt == 0 && h.Consumer.Created.At > at
+	})
 }

@@ -34,6 +34,19 @@ type Wait struct {
 	Hint    string // a command that helps, "" = none
 }
 
+// ForSomebody reports whether the rotation waits for something other than time.
+func ForSomebody(waits []Wait) bool {
+	if len(waits) == 0 {
+		return false
+	}
+	for _, w := range waits {
+		if w.Kind == "lead" || w.Kind == "window" {
+			return false // it is not late yet
+		}
+	}
+	return true
+}
+
 // Progress says how far the rotation of a key has come.
 type Progress struct {
 	Phase      Phase

@@ -10,24 +10,6 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
-// Outages returns the members of v that are unreachable or whose key store has failed.
-func (s ClusterStatus) Outages(v *state.View) health.Outages {
-	outages := health.Outages{}
-	if s.Nodes == nil {
-		return outages
-	}
-	for _, n := range v.Nodes() {
-		switch h, heard := s.Nodes[n.ID]; {
-		case n.Status == lifecycle.Removed:
-		case !heard || h.State == unreachable:
-			outages[n.ID] = health.Unreachable
-		case !h.Keystore.OK:
-			outages[n.ID] = health.KeyStoreFailed
-		}
-	}
-	return outages
-}
-
 // localHealth describes the cluster without contacting other nodes.
 func (c *call) localHealth(v *state.View) health.Cluster {
 	h := health.Cluster{View: v, Now: c.now()}

@@ -8,9 +8,9 @@ import (
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/access"
+	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
-	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/wire"
 	"github.com/chancery-project/chancery/transport/wire/translate"
@@ -170,7 +170,7 @@ func parseSelector(s string) (func(map[string]string) bool, error) {
 
 func (c *call) summary(k *lifecycle.Key) wire.KeySummary {
 	s := wire.KeySummary{Name: string(k.ID), Purpose: k.Purpose, Alg: k.Alg, Custody: k.Custody, Owner: k.Owner, BusinessReason: k.Reason, Labels: labels(k.Labels),
-		ActiveVersion: k.Active, NewestVersion: k.Newest, CreatedAt: wire.Time(k.Created.At), Overdue: overdue(c.snap.View, k, c.now())}
+		ActiveVersion: k.Active, NewestVersion: k.Newest, CreatedAt: wire.Time(k.Created.At), Overdue: health.Overdue(c.snap.View, k, c.now())}
 	number := cmp.Or(k.Active, k.Newest)
 	ver := c.snap.Version(k.ID, number)
 	if ver == nil {
@@ -187,13 +187,6 @@ func (c *call) summary(k *lifecycle.Key) wire.KeySummary {
 		}
 	}
 	return s
-}
-
-// overdue reports whether the active version is older than the policy allows.
-func overdue(v *state.View, k *lifecycle.Key, now lifecycle.Instant) bool {
-	ver := v.Version(k.ID, k.Active)
-	age := k.Policy.Overdue()
-	return ver != nil && age > 0 && now > ver.ActivatedAt.Add(age)
 }
 
 func (c *call) now() lifecycle.Instant { return lifecycle.Instant(c.Clock().UnixMilli()) }

@@ -56,7 +56,7 @@ func (p *problems) ofKeys(now lifecycle.Instant) (of keyProblems, keys int, err 
 	p.snap.EachKey("", func(k *lifecycle.Key) bool {
 		counts.Total++
 		unusable.collect(p.snap.View, nodes, k)
-		late := overdue(p.snap.View, k, now)
+		late := health.Overdue(p.snap.View, k, now)
 		if late {
 			counts.Overdue++
 		}

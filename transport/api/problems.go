@@ -7,24 +7,10 @@ import (
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/access"
-	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/rotation"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
-	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/wire"
 )
-
-// EvidenceProblems reports forged entries, and audit records and backups that were lost or are not
-// being kept.
-func (s ClusterStatus) EvidenceProblems(v *state.View, now lifecycle.Instant) []health.EvidenceProblem {
-	running := map[lifecycle.NodeID]health.Storage{}
-	for id, h := range s.Nodes {
-		if h.State != unreachable {
-			running[id] = h.Storage
-		}
-	}
-	return append(health.EvidenceProblems(v, running), health.RejectedEntries(v, now)...)
-}
 
 func (p *problems) auditAndBackups() {
 	for _, found := range p.known.EvidenceProblems(p.snap.View, p.now()) {
@@ -36,9 +22,6 @@ func (p *problems) auditAndBackups() {
 		p.problem(p.status, w)
 	}
 }
-
-// unreachable is the NodeHealth.State of a node that does not answer.
-const unreachable = "unreachable"
 
 // openFences lists the fences that are still open, and reports those as problems that take
 // longer than the leases of silent nodes and an election.
@@ -105,7 +88,7 @@ func (p *problems) rotation(k *lifecycle.Key, now lifecycle.Instant) {
 		return
 	}
 	pr := rotation.Explain(p.snap.View, k.ID, now)
-	if forSomebody(pr.WaitsFor) {
+	if rotation.ForSomebody(pr.WaitsFor) {
 		p.add(wire.Warning, "rotation_waiting", name, pr.WaitsFor[0].Hint, "version %d of %s waits to %s for %s", pr.Version, name, pr.Next, who(pr.WaitsFor))
 	}
 }
@@ -146,7 +129,7 @@ func (p *problems) leaked(k *lifecycle.Key) {
 			}
 		}
 	}
-	trusting := p.trusting(k.ID, gone, last)
+	trusting := p.localHealth(p.snap.View).StillTrusting(k.ID, gone, last)
 	if len(trusting) == 0 {
 		return
 	}

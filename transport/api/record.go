@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"github.com/chancery-project/chancery/authority/audit"
+	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -168,7 +169,7 @@ func (c *call) inventory() (any, error) {
 }
 
 func (c *call) inventoryOf(k *lifecycle.Key) (out []wire.InventoryItem) {
-	late := overdue(c.snap.View, k, c.now())
+	late := health.Overdue(c.snap.View, k, c.now())
 	for _, v := range c.snap.Versions(k.ID) {
 		escrow := ""
 		if v.Shared != nil {

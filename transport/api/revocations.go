@@ -10,15 +10,6 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
-// trusting returns the verifiers that may still accept instances that were revoked at an
-// instant. It omits those that were registered later and have never confirmed, because they
-// have never loaded these keys.
-func (c *call) trusting(key lifecycle.KeyID, kids []string, at lifecycle.Instant) []state.ConsumerStatus {
-	return slices.DeleteFunc(c.snap.StillTrustingKIDs(key, kids, c.now()), func(h state.ConsumerStatus) bool {
-		return h.LastAt == 0 && h.Consumer.Created.At > at
-	})
-}
-
 // listRevocations returns all revocations, newest first. It reads them from the keys, because
 // operations are forgotten after a day.
 func (c *call) listRevocations() (any, error) {
@@ -90,7 +81,7 @@ func (c *call) addDetails(r *wire.KeyRevocation) error {
 	if r.Node != "" {
 		kids = c.revokedInstances(string(r.Node), id, r.Versions)
 	}
-	r.StillTrusting = dependents(c.trusting(id, kids, r.At.Instant()))
+	r.StillTrusting = dependents(c.localHealth(c.snap.View).StillTrusting(id, kids, r.At.Instant()))
 	return eachLeafOf(c.snap.View, r.Index, func(l *state.Leaf) {
 		if l.Key != id {
 			return

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/chancery-project/chancery/authority"
+	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/rotation"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -53,7 +54,7 @@ func (c *call) showRotation() (any, error) {
 }
 
 func (c *call) keyRotation(k *lifecycle.Key, p rotation.Progress) wire.KeyRotation {
-	return wire.KeyRotation{Key: string(k.ID), Owner: k.Owner, ActiveVersion: k.Active, Overdue: overdue(c.snap.View, k, c.now()), Rotation: *rotationOf(k, p)}
+	return wire.KeyRotation{Key: string(k.ID), Owner: k.Owner, ActiveVersion: k.Active, Overdue: health.Overdue(c.snap.View, k, c.now()), Rotation: *rotationOf(k, p)}
 }
 
 // selections filter the list of rotations.
@@ -61,22 +62,9 @@ var selections = map[string]func(rotation.Progress) bool{
 	wire.RotationsGoing: func(p rotation.Progress) bool {
 		return p.Pause != nil || p.Phase != rotation.Idle && p.Phase != rotation.Ended || len(p.Retiring) > 0
 	},
-	wire.RotationsWaiting: func(p rotation.Progress) bool { return p.Pause == nil && forSomebody(p.WaitsFor) },
+	wire.RotationsWaiting: func(p rotation.Progress) bool { return p.Pause == nil && rotation.ForSomebody(p.WaitsFor) },
 	wire.RotationsPaused:  func(p rotation.Progress) bool { return p.Pause != nil },
 	wire.RotationsAll:     func(rotation.Progress) bool { return true },
-}
-
-// forSomebody reports whether the rotation waits for something other than time.
-func forSomebody(waits []rotation.Wait) bool {
-	if len(waits) == 0 {
-		return false
-	}
-	for _, w := range waits {
-		if w.Kind == "lead" || w.Kind == "window" {
-			return false // it is not late yet
-		}
-	}
-	return true
 }
 
 func (c *call) listRotations() (any, error) {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/health"
-	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/authority/signing"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -19,39 +18,13 @@ import (
 )
 
 // ClusterStatus is what the cluster layer knows in addition to the replicated state.
-type ClusterStatus struct {
-	Reachable      map[lifecycle.NodeID]bool // voters that answered recently, including this node
-	LastSnapshotAt time.Time
-	Nodes          map[lifecycle.NodeID]NodeHealth    // what each node last reported about itself
-	RoundTrips     map[lifecycle.NodeID]time.Duration // from this node to other voters, as far as known
-}
+type ClusterStatus = health.ClusterStatus
 
-// NodeHealth is what one node last reported about itself. Missing values are nil.
-type NodeHealth struct {
-	State         string    // leader, follower, candidate, nonvoter, unreachable
-	HeardAt       time.Time // time of its last report; zero = never to this node
-	Version       string
-	AppliedIndex  uint64
-	Staleness     *time.Duration
-	LeaseUsable   bool
-	LeaseExpires  *time.Duration
-	LeaseWhy      string
-	CatchingUp    bool // it holds a lease for entries that it has not applied yet
-	Keystore      hsm.Health
-	Orphans       int
-	Missing       int
-	ClockOffset   *time.Duration
-	CertExpiresAt time.Time
-	DiskFull      bool
-	DiskFullIn    *time.Duration // forecast
-	Probation     string         // why it does not vote, "" = it votes
-	GuardTrouble  string         // why its rollback guard is behind
-	BackupTrouble string         // why its backups are not in order
+// NodeHealth is what one node last reported about itself.
+type NodeHealth = health.NodeHealth
 
-	UnreachableIDPs map[string]string // why it could not fetch the keys of identity providers
-
-	Storage health.Storage
-}
+// unreachable is the NodeHealth.State of a node that does not answer.
+const unreachable = string(health.Unreachable)
 
 func (c *call) showStatus() (any, error) {
 	row := c.snap.Cluster()
