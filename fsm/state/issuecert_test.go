@@ -335,3 +335,20 @@ func TestRenewal(t *testing.T) {
 	p.each(p.record(g), state.Denied) // who asked was a thief
 	p.is(g.serial, lifecycle.CertRevoked, true)
 }
+
+func TestReserveUnstored(t *testing.T) {
+	p := newPKI(t)
+	kid := p.kid(corp, 1, 0)
+	reserve := func(node int, ahead lifecycle.Milliseconds) *command.ReserveUnstored {
+		return &command.ReserveUnstored{Node: p.nodes[node], KID: kid, Until: p.now().Add(ahead)}
+	}
+	p.ok(reserve(0, lifecycle.Day))
+	p.ok(reserve(0, lifecycle.Hour)) // a reservation never shrinks
+	if got, want := p.l.View().CertTally(kid).UnstoredUntil, p.now().Add(lifecycle.Day); got != want {
+		t.Errorf("reserved until %s, want %s", got, want)
+	}
+	p.no(state.InstanceNotHere, reserve(1, lifecycle.Day))
+	p.no(state.ClockAhead, reserve(0, lifecycle.MaxUnstoredValidity+2*lifecycle.Day))
+	p.ok(&command.SuspendVersion{Key: corp, Version: 1})
+	p.no(state.KeySuspended, reserve(0, 2*lifecycle.Day))
+}

@@ -114,3 +114,21 @@ func TestConfirmPurpose(t *testing.T) {
 		t.Errorf("leaf %+v", l)
 	}
 }
+
+func TestAcknowledgeJournalLoss(t *testing.T) {
+	f := newFixture(t).active(1)
+	acknowledge := &command.AcknowledgeJournalLoss{Node: f.nodes[0], Comment: "the disk was replaced"}
+	f.no(state.Conflict, acknowledge)
+	f.ok(f.tally(0, 7, 3))
+	lost := f.tally(0, 1, 0)
+	lost.Anew, lost.Items = true, nil
+	f.ok(lost)
+	if f.l.View().LedgerHead(f.nodes[0]).UnacknowledgedBreak() == nil {
+		t.Fatal("the loss was not recorded")
+	}
+	f.ok(acknowledge)
+	if h := f.l.View().LedgerHead(f.nodes[0]); h.UnacknowledgedBreak() != nil || len(h.Breaks) != 1 {
+		t.Errorf("got %+v, want one acknowledged loss", h)
+	}
+	f.no(state.Conflict, acknowledge)
+}
