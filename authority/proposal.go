@@ -1,6 +1,7 @@
 package authority
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -29,40 +30,12 @@ func (s *Service) proposalFor(ctx context.Context, v *state.View, req Request, b
 		}
 		return &command.BreakGlass{Plan: command.PlanOf(body), Reason: req.BreakGlass}, nil
 	}
-	return &command.OpenProposal{ID: "p-" + randomHex(proposalIDBytes), Plan: command.PlanOf(body), Reason: reasonOf(req, body), ExpiresAt: s.Now().Add(lifecycle.DefaultProposalLife)}, nil
+	reason := cmp.Or(command.ReasonOf(body, req.Comment), noReason)
+	return &command.OpenProposal{ID: "p-" + randomHex(proposalIDBytes), Plan: command.PlanOf(body), Reason: reason, ExpiresAt: s.Now().Add(lifecycle.DefaultProposalLife)}, nil
 }
 
 // proposalIDBytes is enough randomness for unique ids. Apply refuses a duplicate.
 const proposalIDBytes = 6
-
-// reasonOf returns the caller's reason for a change.
-func reasonOf(req Request, body command.Body) string {
-	why := req.Comment
-	switch c := body.(type) {
-	case *command.ResumeVersion:
-		why = c.Comment
-	case *command.ActivateVersion:
-		why = c.Comment
-	case *command.CreateKey:
-		why = c.Reason
-	case *command.CreateIssuer:
-		why = c.Key.Reason
-	case *command.ScheduleDestroy:
-		why = c.Comment
-	case *command.SkipGate:
-		why = c.Comment
-	case *command.LiftSeal:
-		why = c.Reason
-	case *command.RetireConsumer:
-		why = c.Comment
-	case *command.WaiveConsumer:
-		why = c.Comment
-	}
-	if why == "" {
-		return noReason
-	}
-	return why
-}
 
 // breakGlass decides whether the caller may skip the approvals, and writes an audit record
 // of its own kind before anything else happens.

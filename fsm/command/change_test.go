@@ -27,11 +27,11 @@ func TestStatementCoversEveryField(t *testing.T) {
 			c.PublicKey = filled(1)
 		case *ReleaseCertificates:
 			c.Untracked = []lifecycle.UntrackedID{{KID: exampleKID, Serial: "02"}}
-		case *Replace, *Revoke, *DeactivateVersion, *ResumeRotation, *DealKey, *AddToken, *RegisterConsumer, *SetNodeRoles, *SetNodeStatus, *AcknowledgeJournalLoss:
-		default:
-			continue
 		}
-		bodies = append(bodies, b)
+		_, hasStatement := b.(signed)
+		if _, hasIntent := b.(governed); hasStatement && !hasIntent {
+			bodies = append(bodies, b)
+		}
 	}
 	for _, body := range bodies {
 		if _, err := exampleChange(body).Statement(); err != nil {

@@ -268,3 +268,29 @@ func TestExamplesCoverEveryKind(t *testing.T) {
 		t.Error("unregistered kinds must be unknown")
 	}
 }
+
+// An older node stops at an entry that it does not know, so a released format gains no kind.
+func TestReleasedFormatsAreFrozen(t *testing.T) {
+	released := map[uint64][]Kind{
+		1: {1, 2, 3, 4, 5, 6, 7, 10, 11, 12, 13, 14, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 50, 51,
+			52, 53, 60, 61, 62, 63, 64, 65, 70, 71, 72, 73, 74, 75, 76, 80, 81, 82, 83, 84, 85, 86, 90, 91, 92, 93, 94, 95, 100,
+			105, 110, 111, 112, 113, 114, 120, 121, 122, 123, 124, 125, 126, 130, 131, 132},
+		2: {127},
+		3: {128},
+		4: {54, 55, 56, 57, 58, 59, 101, 106, 107, 129, 133},
+		5: {40, 41, 42, 43, 44, 108, 115, 116, 117, 118, 119, 139, 140, 150, 151, 152, 153},
+	}
+	for _, k := range kinds() {
+		format := registry[k].format
+		if format <= uint64(len(released)) && !slices.Contains(released[format], k) {
+			t.Errorf("%s has format %d in the registry: a new kind requires the unreleased format, %d", k, format, len(released)+1)
+		}
+	}
+	for format, all := range released {
+		for _, k := range all {
+			if MinFormat(k) != format {
+				t.Errorf("%s requires format %d, and was released in format %d", k, MinFormat(k), format)
+			}
+		}
+	}
+}
