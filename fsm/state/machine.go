@@ -197,7 +197,7 @@ func execute(x *tx, cmd *command.Command) Outcome {
 	if o := x.checkApprovalRules(cmd.Body); !o.OK() {
 		return o
 	}
-	o := handle(x, cmd.Body)
+	o := declared(cmd.Body).handle(x, cmd.Body)
 	if !o.OK() {
 		return o
 	}
