@@ -13,6 +13,18 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
+func init() {
+	register(wire.PathPrincipals, (*builder).addPrincipal)
+	register(wire.PathRevokePrincipal, (*builder).revokePrincipal)
+	register(wire.PathTokens, (*builder).createToken)
+	register(wire.PathBindAccount, (*builder).bindAccount)
+	register(wire.PathIDPs, (*builder).addIDP)
+	register(wire.PathConsumers, (*builder).registerConsumer)
+	register(wire.PathConsumer, (*builder).updateConsumer)
+	register(wire.PathRetireConsumer, (*builder).retireConsumer)
+	register(wire.PathWaiveConsumer, (*builder).waiveConsumer)
+}
+
 // Principal parses the roles and credentials in a request.
 func Principal(in *wire.AddPrincipal) (command.PrincipalRecord, error) {
 	r := command.PrincipalRecord{Name: in.Name, Kind: in.Kind, SSHKeys: in.SSHKeys, Certs: in.Certs}

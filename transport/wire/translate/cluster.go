@@ -10,6 +10,17 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
+func init() {
+	register(wire.PathCluster, (*builder).setCluster)
+	register(wire.PathConfirmRecovery, (*builder).confirmRecovery)
+	register(wire.PathJoinTokens, (*builder).createJoinToken)
+	register(wire.PathPromote, (*builder).promote)
+	register(wire.PathQuarantine, (*builder).releaseNode)
+	register(wire.PathRemoveNode, (*builder).removeNode)
+	register(wire.PathUnseal, (*builder).unseal)
+	register(wire.PathAcknowledgeLoss, (*builder).acknowledgeLoss)
+}
+
 func (b *builder) setCluster() command.Body {
 	return &command.SetSettings{Settings: request[wire.SetCluster](b).Settings}
 }

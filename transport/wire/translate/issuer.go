@@ -15,6 +15,18 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
+func init() {
+	register(wire.PathIssuers, (*builder).createIssuer)
+	register(wire.PathIssuerTerms, (*builder).setIssuer)
+	register(wire.PathImportCACert, (*builder).importCACert)
+	register(wire.PathCrossSign, (*builder).crossSign)
+	register(wire.PathMoveIssuer, (*builder).moveIssuer)
+	register(wire.PathAuthorizeImport, (*builder).authorizeImport)
+	register(wire.PathProfile, (*builder).setProfile)
+	register(wire.PathDropProfile, (*builder).dropProfile)
+	register(wire.PathReleaseCertificates, (*builder).releaseCertificates)
+}
+
 // ImportedCRL converts the description of an imported CRL, which may be nil.
 func ImportedCRL(w *wire.ImportedCRL) *lifecycle.ImportedCRL {
 	if w == nil {

@@ -17,6 +17,22 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
+func init() {
+	register(wire.PathKeys, (*builder).createKey)
+	register(wire.PathPolicy, (*builder).setPolicy)
+	register(wire.PathRotate, (*builder).rotate)
+	register(wire.PathActivate, (*builder).activate)
+	register(wire.PathResume, (*builder).resume)
+	register(wire.PathDeactivate, (*builder).deactivate)
+	register(wire.PathRevoke, (*builder).revoke)
+	register(wire.PathDestroy, (*builder).destroy)
+	register(wire.PathReplace, (*builder).replace)
+	register(wire.PathShare, (*builder).share)
+	register(wire.PathEnvelopes, (*builder).deliver)
+	register(wire.PathResumeRotation, (*builder).resumeRotation)
+	register(wire.PathSkipGate, (*builder).skipGate)
+}
+
 // Labels returns labels in the order in which they are stored.
 func Labels(m map[string]string) (labels []lifecycle.Label) {
 	for _, name := range slices.Sorted(maps.Keys(m)) {

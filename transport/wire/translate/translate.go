@@ -67,49 +67,15 @@ type builder struct {
 	err    error
 }
 
-var routes = map[string]func(*builder) command.Body{
-	wire.PathKeys:           (*builder).createKey,
-	wire.PathPolicy:         (*builder).setPolicy,
-	wire.PathRotate:         (*builder).rotate,
-	wire.PathActivate:       (*builder).activate,
-	wire.PathResume:         (*builder).resume,
-	wire.PathDeactivate:     (*builder).deactivate,
-	wire.PathRevoke:         (*builder).revoke,
-	wire.PathDestroy:        (*builder).destroy,
-	wire.PathReplace:        (*builder).replace,
-	wire.PathShare:          (*builder).share,
-	wire.PathEnvelopes:      (*builder).deliver,
-	wire.PathResumeRotation: (*builder).resumeRotation,
-	wire.PathSkipGate:       (*builder).skipGate,
+// routes has the function that builds the command for each path pattern. The file of each subject
+// registers its own. A request to any other path is not signed.
+var routes = map[string]func(*builder) command.Body{}
 
-	wire.PathPrincipals:      (*builder).addPrincipal,
-	wire.PathRevokePrincipal: (*builder).revokePrincipal,
-	wire.PathTokens:          (*builder).createToken,
-	wire.PathBindAccount:     (*builder).bindAccount,
-	wire.PathIDPs:            (*builder).addIDP,
-	wire.PathConsumers:       (*builder).registerConsumer,
-	wire.PathConsumer:        (*builder).updateConsumer,
-	wire.PathRetireConsumer:  (*builder).retireConsumer,
-	wire.PathWaiveConsumer:   (*builder).waiveConsumer,
-
-	wire.PathCluster:         (*builder).setCluster,
-	wire.PathConfirmRecovery: (*builder).confirmRecovery,
-	wire.PathJoinTokens:      (*builder).createJoinToken,
-	wire.PathPromote:         (*builder).promote,
-	wire.PathQuarantine:      (*builder).releaseNode,
-	wire.PathRemoveNode:      (*builder).removeNode,
-	wire.PathUnseal:          (*builder).unseal,
-	wire.PathAcknowledgeLoss: (*builder).acknowledgeLoss,
-
-	wire.PathIssuers:             (*builder).createIssuer,
-	wire.PathIssuerTerms:         (*builder).setIssuer,
-	wire.PathImportCACert:        (*builder).importCACert,
-	wire.PathCrossSign:           (*builder).crossSign,
-	wire.PathMoveIssuer:          (*builder).moveIssuer,
-	wire.PathAuthorizeImport:     (*builder).authorizeImport,
-	wire.PathProfile:             (*builder).setProfile,
-	wire.PathDropProfile:         (*builder).dropProfile,
-	wire.PathReleaseCertificates: (*builder).releaseCertificates,
+func register(pattern string, build func(*builder) command.Body) {
+	if routes[pattern] != nil {
+		panic("translate: " + pattern + " is registered twice")
+	}
+	routes[pattern] = build
 }
 
 // Command builds the change that a request asks for. For a token it draws the secret.
