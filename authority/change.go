@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"sync"
 
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/audit"
@@ -27,6 +28,16 @@ type Request struct {
 
 	Signature       *ChangeSignature // nil = unsigned
 	OffersSignature bool             // the caller wants to sign even if the cluster does not require it
+
+	emergency bool // see of
+}
+
+// of returns r as a request of the route, so that the route's access.Row.Emergency applies. An
+// emergency is planned even if its audit record could not be written, so its planFunc must have no
+// side effects.
+func (r Request) of(route string) Request {
+	r.emergency = access.OfRoute(route).Emergency
+	return r
 }
 
 // Result is the outcome of a change.
@@ -62,10 +73,15 @@ func (s *Service) change(ctx context.Context, req Request, verb access.Verb, key
 	if err != nil {
 		return Result{}, s.confirmRefusal(ctx, lead, err)
 	}
-	r, err := s.planAndPropose(ctx, v, req, caller, verb, plan)
-	if lost := synced(ctx); lost != nil && (err != nil || req.DryRun) {
+	recorded := sync.OnceValue(func() error { return synced(ctx) })
+	r, err := s.planAndPropose(ctx, v, req, caller, verb, plan, recorded)
+	switch lost := recorded(); {
+	case lost == nil:
+	case req.emergency: // planAndPropose has returned lost if the change needs its record
+		s.log.Error("an emergency change has no audit record; if it took effect, the lifecycle log records who asked", "request_id", req.RequestID, "key", key, "err", lost)
+	case err != nil || req.DryRun:
 		err = lost
-	} else if lost != nil { // the log has the change, and a repeat says what became of it
+	default: // the log has the change, and a repeat says what became of it
 		err = fmt.Errorf("%w: %w", ledger.ErrIndeterminate, lost)
 	}
 	if err != nil {
@@ -116,7 +132,8 @@ func (s *Service) decide(ctx context.Context, v *state.View, req Request, verb a
 
 // decideAhead is decide for a change whose log entry names the caller too. The decision is
 // written to the journal before anything else happens, and synced meanwhile. Nobody gets an
-// answer before synced has returned. A denial is on the disk already.
+// answer before synced has returned. A denial is on the disk already. For an emergency, only
+// synced reports a failure of the journal.
 func (s *Service) decideAhead(ctx context.Context, v *state.View, req Request, verb access.Verb, key lifecycle.KeyID) (p *lifecycle.Principal, synced func(context.Context) error, err error) {
 	p = v.Principal(req.Caller.Principal)
 	d := access.Decide(p, verb, key)
@@ -141,28 +158,30 @@ func (s *Service) decideAhead(ctx context.Context, v *state.View, req Request, v
 		}
 		return nil, nil, &Denied{d.Why}
 	}
-	missing := func(err error) error {
-		switch {
-		case err == nil:
-			return nil
-		case !stopsMisuse(verb):
+	wait, failed := s.audit.Begin(ctx, rec)
+	if failed != nil {
+		if !req.emergency {
+			return nil, nil, fmt.Errorf("%w: %w", ErrAudit, failed)
+		}
+		wait = func(context.Context) error { return failed }
+	}
+	return p, func(ctx context.Context) error {
+		if err := wait(ctx); err != nil {
 			return fmt.Errorf("%w: %w", ErrAudit, err)
 		}
-		s.log.Error("a revocation goes on without an audit record; the lifecycle log records who asked", "request_id", req.RequestID, "key", key, "err", err)
 		return nil
-	}
-	wait, err := s.audit.Begin(ctx, rec)
-	if err != nil {
-		return p, func(context.Context) error { return nil }, missing(err)
-	}
-	return p, func(ctx context.Context) error { return missing(wait(ctx)) }, nil
+	}, nil
 }
 
-// stopsMisuse reports whether the verb stops a key or a certificate that may be misused. Such
-// a change goes on when the disk is full or the audit journal cannot be written. The log entry
-// has the caller and the reason.
-func stopsMisuse(verb access.Verb) bool {
-	return verb == access.KeyRevoke || verb == access.KeySuspend || verb == access.KeyReplace || verb == access.CertRevoke || verb == access.CertRevokeOwn
+// onlyWithdraws reports whether the command of an emergency gives no trust back, so that its log
+// entry is record enough. That is false for the release of a quarantine, for the deactivation of a
+// suspended version, whose signatures then verify again, and for break glass. A replacement counts
+// as its revocation.
+func onlyWithdraws(v *state.View, cmd command.Command) bool {
+	if c, ok := cmd.Body.(*command.Replace); ok {
+		cmd.Body = c.Revocation()
+	}
+	return v.ClassOf(&cmd) == state.ClassFree
 }
 
 // decidesProposal reports whether the verb decides a proposal. The proposal may end a
@@ -172,8 +191,9 @@ func decidesProposal(verb access.Verb) bool {
 }
 
 // planAndPropose plans, does a dry run and proposes. It starts again if a row of the plan
-// has changed meanwhile. The request is not in the state known.
-func (s *Service) planAndPropose(ctx context.Context, known *state.View, req Request, caller *lifecycle.Principal, verb access.Verb, plan planFunc) (Result, error) {
+// has changed meanwhile. The request is not in the state known. recorded waits until the audit
+// record of the decision is on the disk.
+func (s *Service) planAndPropose(ctx context.Context, known *state.View, req Request, caller *lifecycle.Principal, verb access.Verb, plan planFunc, recorded func() error) (Result, error) {
 	var o state.Outcome
 	var at lifecycle.Instant
 	var fence *lifecycle.Fence
@@ -218,7 +238,12 @@ func (s *Service) planAndPropose(ctx context.Context, known *state.View, req Req
 			}
 			o, fence = state.Preview(v, cmd)
 		}
-		if o.OK() && !req.DryRun && fence == nil && !stopsMisuse(verb) && !decidesProposal(verb) && s.full() {
+		if o.OK() && req.emergency && !onlyWithdraws(v, *cmd) {
+			if err := recorded(); err != nil {
+				return Result{}, err
+			}
+		}
+		if o.OK() && !req.DryRun && fence == nil && !req.emergency && !decidesProposal(verb) && s.full() {
 			return Result{}, ErrFull
 		}
 		if o.OK() && (!req.DryRun || req.OffersSignature || req.Signature != nil) {

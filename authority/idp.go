@@ -140,7 +140,7 @@ func (s *Service) AddIDP(ctx context.Context, req Request, c *command.AddIDP) (R
 
 // RemoveIDP removes an identity provider. Its tokens are no longer accepted.
 func (s *Service) RemoveIDP(ctx context.Context, req Request, name string) (Result, error) {
-	return s.change(ctx, req, access.PrincipalEdit, "", func(*state.View) (command.Body, []command.RowRef, error) {
+	return s.change(ctx, req.of("idp.remove"), access.PrincipalEdit, "", func(*state.View) (command.Body, []command.RowRef, error) {
 		return &command.RemoveIDP{Name: name}, nil, nil
 	})
 }

@@ -165,6 +165,10 @@ func (s *Service) PromoteNode(ctx context.Context, req Request, name string, vot
 
 // QuarantineNode ends a node's right to sign, or gives it back.
 func (s *Service) QuarantineNode(ctx context.Context, req Request, name, reason string, undo bool) (Result, error) {
+	return s.quarantineNode(ctx, req.of("node.quarantine"), name, reason, undo)
+}
+
+func (s *Service) quarantineNode(ctx context.Context, req Request, name, reason string, undo bool) (Result, error) {
 	status := lifecycle.Quarantined
 	if undo {
 		status = lifecycle.Member
@@ -205,7 +209,8 @@ type RemoveSpec struct {
 
 // RemoveNode removes a node for good. It first quarantines the node and waits for that
 // fence. So a removed node never holds a lease, and later fences need not wait for it. Its
-// instances are lost, and what they signed still verifies.
+// instances are lost, and what they signed still verifies. A removal changes the voters before
+// its entry is proposed, so it always needs its audit record.
 func (s *Service) RemoveNode(ctx context.Context, req Request, spec RemoveSpec) (Result, error) {
 	lead := s.ledger.Leadership()
 	if !lead.Self || !lead.Ready {
@@ -273,7 +278,7 @@ func (s *Service) stopNode(ctx context.Context, req Request, n *lifecycle.Node, 
 	if n.Status == lifecycle.Member {
 		first := req
 		first.RequestID = "" // the id belongs to the removal
-		r, err := s.QuarantineNode(ctx, first, n.Name, spec.Reason, false)
+		r, err := s.quarantineNode(ctx, first, n.Name, spec.Reason, false)
 		if err != nil {
 			return err
 		}

@@ -37,7 +37,7 @@ func (s *Service) AddPrincipal(ctx context.Context, req Request, r command.Princ
 
 // RevokePrincipal ends a principal and its tokens.
 func (s *Service) RevokePrincipal(ctx context.Context, req Request, name string) (Result, error) {
-	return s.change(ctx, req, access.PrincipalEdit, "", func(*state.View) (command.Body, []command.RowRef, error) {
+	return s.change(ctx, req.of("principal.revoke"), access.PrincipalEdit, "", func(*state.View) (command.Body, []command.RowRef, error) {
 		return &command.RevokePrincipal{Name: name}, nil, nil
 	})
 }
@@ -81,7 +81,7 @@ func (s *Service) RevokeToken(ctx context.Context, req Request, id string) (Resu
 	if t := s.View().Token(id); t != nil && t.Principal == req.Caller.Principal {
 		verb = access.TokenSelf
 	}
-	return s.change(ctx, req, verb, "", func(v *state.View) (command.Body, []command.RowRef, error) {
+	return s.change(ctx, req.of("token.revoke"), verb, "", func(v *state.View) (command.Body, []command.RowRef, error) {
 		if v.Token(id) == nil { // the text may be no id at all
 			return nil, nil, Refuse(state.TokenNotFound, "", "there is no token %.80q", id)
 		}

@@ -41,7 +41,7 @@ func (s *Service) Replace(ctx context.Context, req Request, spec ReplaceSpec) (R
 		return Result{}, err
 	}
 	spec.CompromisedSince = req.SignedTime(spec.CompromisedSince)
-	r, err := s.change(ctx, req, access.KeyReplace, lifecycle.KeyID(spec.Key), func(v *state.View) (command.Body, []command.RowRef, error) {
+	r, err := s.change(ctx, req.of("key.replace"), access.KeyReplace, lifecycle.KeyID(spec.Key), func(v *state.View) (command.Body, []command.RowRef, error) {
 		k, err := findVersions(v, spec.Key, spec.Versions)
 		if err != nil {
 			return nil, nil, err

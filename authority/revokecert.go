@@ -36,7 +36,7 @@ func (s *Service) revokeCertificates(ctx context.Context, req Request, issuer st
 	if requestedAll(req.Caller.Principal, found) {
 		verb = access.CertRevokeOwn
 	}
-	return s.change(ctx, req, verb, lifecycle.KeyID(issuer), func(v *state.View) (command.Body, []command.RowRef, error) {
+	return s.change(ctx, req.of("cert.revoke"), verb, lifecycle.KeyID(issuer), func(v *state.View) (command.Body, []command.RowRef, error) {
 		if err := checkIssuer(issuer, serials, found); err != nil {
 			return nil, nil, err
 		}

@@ -61,7 +61,7 @@ func (s *Service) RevokeSelection(ctx context.Context, req Request, sel Certific
 	if spec.InvalidityAt, err = s.checkPastTime("invalidity_at", spec.InvalidityAt); err != nil {
 		return Result{}, err
 	}
-	return s.change(ctx, req, access.CertRevoke, lifecycle.KeyID(sel.Issuer), func(v *state.View) (command.Body, []command.RowRef, error) {
+	return s.change(ctx, req.of("cert.revoke"), access.CertRevoke, lifecycle.KeyID(sel.Issuer), func(v *state.View) (command.Body, []command.RowRef, error) {
 		rows, untracked, err := sel.resolve(v, spec.Reason.IsCompromise())
 		if err != nil {
 			return nil, nil, err

@@ -78,7 +78,7 @@ func (s *Service) ActivateVersion(ctx context.Context, req Request, spec Version
 
 // SuspendVersion stops a version from signing until it is resumed.
 func (s *Service) SuspendVersion(ctx context.Context, req Request, spec VersionSpec) (Result, error) {
-	return s.moveVersion(ctx, req, spec, access.KeySuspend, lifecycle.Suspend, func(k *lifecycle.Key, ver *lifecycle.Version) command.Body {
+	return s.moveVersion(ctx, req.of("key.suspend"), spec, access.KeySuspend, lifecycle.Suspend, func(k *lifecycle.Key, ver *lifecycle.Version) command.Body {
 		return &command.SuspendVersion{Key: k.ID, Version: ver.Number, Comment: spec.Comment}
 	}, lifecycle.Active)
 }
@@ -92,7 +92,7 @@ func (s *Service) ResumeVersion(ctx context.Context, req Request, spec VersionSp
 
 // DeactivateVersion ends signing with a version for good.
 func (s *Service) DeactivateVersion(ctx context.Context, req Request, spec VersionSpec) (Result, error) {
-	return s.moveVersion(ctx, req, spec, access.KeyDeactivate, lifecycle.Deactivate, func(k *lifecycle.Key, ver *lifecycle.Version) command.Body {
+	return s.moveVersion(ctx, req.of("key.deactivate"), spec, access.KeyDeactivate, lifecycle.Deactivate, func(k *lifecycle.Key, ver *lifecycle.Version) command.Body {
 		return &command.DeactivateVersion{Key: k.ID, Version: ver.Number, Comment: spec.Comment}
 	}, lifecycle.Active)
 }
@@ -143,7 +143,7 @@ func (s *Service) Revoke(ctx context.Context, req Request, spec RevokeSpec) (Res
 		return Result{}, err
 	}
 	spec.CompromisedSince = req.SignedTime(spec.CompromisedSince)
-	r, err := s.change(ctx, req, access.KeyRevoke, lifecycle.KeyID(spec.Key), func(v *state.View) (command.Body, []command.RowRef, error) {
+	r, err := s.change(ctx, req.of("key.revoke"), access.KeyRevoke, lifecycle.KeyID(spec.Key), func(v *state.View) (command.Body, []command.RowRef, error) {
 		k, err := findVersions(v, spec.Key, spec.Versions)
 		if err != nil {
 			return nil, nil, err

@@ -23,6 +23,12 @@ type Row struct {
 
 	Rule Verb // the name of that rule if it is not Right
 	Also Verb // a cluster-wide permission that is required besides Right
+
+	// Emergency marks an operation that stops a compromise. It is accepted from a caller whose
+	// position a recovery has lost, because older CLIs never discard that position. Requests
+	// that only withdraw trust also succeed when the leader's disk is full or its audit journal
+	// cannot be written, if the service passes them on with Request.of.
+	Emergency bool
 }
 
 // End says when a change is complete.
@@ -52,12 +58,12 @@ var Table = []Row{
 	{Route: "key.confirm", Words: words("key confirm"), Right: KeyConfirm, Kind: command.KindConfirmPurpose},
 	{Route: "key.rotate", Words: words("key rotate"), Right: KeyRotate, Kind: command.KindPrepareVersion, Ends: Signing, Governed: true, Rule: KeyCustody},
 	{Route: "key.activate", Words: words("key activate"), Right: KeyActivate, Kind: command.KindActivateVersion, Ends: Fenced, Governed: true},
-	{Route: "key.suspend", Words: words("key suspend"), Right: KeySuspend, Kind: command.KindSuspendVersion, Ends: Fenced},
+	{Route: "key.suspend", Words: words("key suspend"), Right: KeySuspend, Kind: command.KindSuspendVersion, Ends: Fenced, Emergency: true},
 	{Route: "key.resume", Words: words("key resume"), Right: KeyResume, Kind: command.KindResumeVersion, Governed: true},
-	{Route: "key.deactivate", Words: words("key deactivate"), Right: KeyDeactivate, Kind: command.KindDeactivateVersion, Ends: Fenced},
-	{Route: "key.revoke", Words: words("key revoke"), Right: KeyRevoke, Kind: command.KindRevoke, Ends: Fenced},
+	{Route: "key.deactivate", Words: words("key deactivate"), Right: KeyDeactivate, Kind: command.KindDeactivateVersion, Ends: Fenced, Emergency: true},
+	{Route: "key.revoke", Words: words("key revoke"), Right: KeyRevoke, Kind: command.KindRevoke, Ends: Fenced, Emergency: true},
 	{Route: "key.destroy", Words: words("key destroy"), Right: KeyDestroy, Kind: command.KindScheduleDestroy, Ends: Erased, Governed: true},
-	{Route: "key.replace", Words: words("key replace"), Right: KeyReplace, Kind: command.KindReplace, Ends: Replaced},
+	{Route: "key.replace", Words: words("key replace"), Right: KeyReplace, Kind: command.KindReplace, Ends: Replaced, Emergency: true},
 	{Words: words("key import"), Right: KeyCustody, Governed: true},
 	{Words: words("key adopt"), Right: KeyCustody, Also: NodeEdit, Governed: true},
 	{Route: "key.share", Name: "share", Words: words("key share"), Right: KeyCustody, Kind: command.KindShareKey, Governed: true},
@@ -81,17 +87,17 @@ var Table = []Row{
 	{Route: "principal.list", Words: words("principal list"), Right: PrincipalRead},
 	{Route: "principal.add", Words: words("principal add", "principal grant", "principal ungrant"), Right: PrincipalEdit, Kind: command.KindAddPrincipal, Ends: Fenced, Governed: true},
 	{Route: "principal.show", Words: words("principal show"), Right: PrincipalRead},
-	{Route: "principal.revoke", Words: words("principal revoke"), Right: PrincipalEdit, Kind: command.KindRevokePrincipal, Ends: Fenced, Governed: true},
+	{Route: "principal.revoke", Words: words("principal revoke"), Right: PrincipalEdit, Kind: command.KindRevokePrincipal, Ends: Fenced, Governed: true, Emergency: true},
 	{Route: "token.list", Words: words("token list", "acme list"), Right: TokenSelf},
 	{Route: "token.create", Words: words("token create"), Right: TokenEdit, Kind: command.KindAddToken},
 	{Route: "token.show", Right: TokenSelf},
-	{Route: "token.revoke", Words: words("token revoke", "acme revoke"), Right: TokenEdit, Own: TokenSelf, Kind: command.KindRevokeToken, Ends: Fenced},
+	{Route: "token.revoke", Words: words("token revoke", "acme revoke"), Right: TokenEdit, Own: TokenSelf, Kind: command.KindRevokeToken, Ends: Fenced, Emergency: true},
 	{Route: "acme.bind", Words: words("acme bind"), Right: TokenEdit},
 	{Name: "acme account", Right: TokenSelf, Kind: command.KindAddAccount}, // a client of the protocol opens it
 	{Route: "idp.list", Words: words("idp list"), Right: PrincipalRead},
 	{Route: "idp.show", Words: words("idp show"), Right: PrincipalRead},
 	{Route: "idp.add", Words: words("idp add"), Right: PrincipalEdit, Kind: command.KindAddIDP, Ends: Fenced, Governed: true},
-	{Route: "idp.remove", Words: words("idp remove"), Right: PrincipalEdit, Kind: command.KindRemoveIDP, Ends: Fenced},
+	{Route: "idp.remove", Words: words("idp remove"), Right: PrincipalEdit, Kind: command.KindRemoveIDP, Ends: Fenced, Emergency: true},
 	{Name: "idp keys", Kind: command.KindRecordIDPKeys, Ends: Fenced}, // what the leader fetches
 	{Route: "acme.rotate-secret", Words: words("acme rotate-secret"), Right: ClusterEdit, Kind: command.KindRotateACMESecret},
 	// What clients of the protocol ask for themselves.
@@ -111,8 +117,8 @@ var Table = []Row{
 	{Route: "node.token", Words: words("node token"), Right: NodeEdit, Kind: command.KindAddJoinToken},
 	{Route: "node.promote", Words: words("node promote"), Right: NodeEdit, Kind: command.KindSetNodeRoles, Ends: Fenced},
 	{Name: "node status", Kind: command.KindSetNodeStatus, Ends: Fenced}, // what both of the following enter
-	{Route: "node.quarantine", Words: words("node quarantine", "node drain", "node resume"), Right: NodeEdit, Kind: command.KindSetNodeStatus, Ends: Fenced},
-	{Route: "node.remove", Words: words("node remove"), Right: NodeEdit, Kind: command.KindSetNodeStatus, Ends: Fenced},
+	{Route: "node.quarantine", Words: words("node quarantine", "node drain", "node resume"), Right: NodeEdit, Kind: command.KindSetNodeStatus, Ends: Fenced, Emergency: true},
+	{Route: "node.remove", Words: words("node remove"), Right: NodeEdit, Kind: command.KindSetNodeStatus, Ends: Fenced, Emergency: true},
 	{Route: "node.exposure", Name: "node exposure", Right: PrincipalRead},
 	{Route: "node.unseal", Name: "node unseal", Words: words("unseal"), Right: NodeUnseal, Kind: command.KindLiftSeal, Governed: true},
 	{Route: "node.rebuild", Words: words("node rebuild")}, // the node asks for it by itself
@@ -161,8 +167,8 @@ var Table = []Row{
 	{Route: "cert.renewal"}, // public, like a certificate's status
 	{Route: "cert.list", Words: words("cert list"), Right: CertRead},
 	{Route: "cert.show", Words: words("cert show"), Right: CertRead},
-	{Route: "cert.revoke-one", Name: "cert revoke", Right: CertRevoke, Own: CertRevokeOwn, Kind: command.KindRevokeCertificates, Ends: Fenced},
-	{Route: "cert.revoke", Words: words("cert revoke", "ssh revoke"), Right: CertRevoke, Own: CertRevokeOwn, Kind: command.KindRevokeCertificates, Ends: Fenced},
+	{Route: "cert.revoke-one", Name: "cert revoke", Right: CertRevoke, Own: CertRevokeOwn, Kind: command.KindRevokeCertificates, Ends: Fenced, Emergency: true},
+	{Route: "cert.revoke", Words: words("cert revoke", "ssh revoke"), Right: CertRevoke, Own: CertRevokeOwn, Kind: command.KindRevokeCertificates, Ends: Fenced, Emergency: true},
 	{Route: "cert.release", Words: words("cert release"), Right: CertRelease, Kind: command.KindReleaseCertificates},
 	{Route: "cert.import", Words: words("cert import"), Right: IssuerEdit, Kind: command.KindAuthorizeImport, Governed: true},
 	{Route: "cert.import-batch", Name: "cert import batch", Right: IssuerEdit, Kind: command.KindImportCertificates},

@@ -3,6 +3,7 @@ package access
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -71,6 +72,32 @@ func TestNamed(t *testing.T) {
 		}
 		if got := Nearest(said); got != near {
 			t.Errorf("nearest to %q is %q, want %q", said, got, near)
+		}
+	}
+}
+
+// TestEmergenciesNeedOnePerson compares the Emergency rows with the verbs for which package
+// lifecycle forbids approval rules. That list is frozen, so later emergencies are exceptions here.
+func TestEmergenciesNeedOnePerson(t *testing.T) {
+	exceptions := map[string]string{
+		"cert.revoke-one":  "rules know it as cert.revoke",
+		"idp.remove":       "no rule applies to it",
+		"node.remove":      "no rule applies to it",
+		"principal.revoke": "it never waits, but revoking an approver whom a rule needs takes break glass",
+	}
+	onePerson := func(verb string) bool {
+		err := lifecycle.ApprovalRule{Verb: lifecycle.ApprovalVerb(verb)}.Check()
+		return err != nil && strings.Contains(err.Error(), "cannot need approvals")
+	}
+	for _, r := range Table {
+		if want := onePerson(r.Route) || exceptions[r.Route] != ""; r.Emergency != want {
+			t.Errorf("route %q: Emergency = %v, want %v by lifecycle's onePersonVerbs and the exceptions", r.Route, r.Emergency, want)
+		}
+		if onePerson(string(r.Right)) && !r.Emergency {
+			t.Errorf("route %q needs %s, which no rule may delay, but is no emergency", r.Route, r.Right)
+		}
+		if r.Emergency && r.Governed && r.Route != "principal.revoke" {
+			t.Errorf("route %q is an emergency, but can wait for approvals", r.Route)
 		}
 	}
 }

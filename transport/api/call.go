@@ -231,20 +231,7 @@ func (c *call) requireLeader() error {
 	if l := c.Service.Ledger().Leadership(); !l.Self || !l.Ready {
 		return ledger.ErrNotLeader
 	}
-	return transport.CheckEpoch(c.r.Header, c.Service.View(), isEmergency(c.route.verb.Kind))
-}
-
-// isEmergency reports whether a change must work even if a recovery has lost the caller's position.
-// Older CLIs never discard that position, so they could otherwise not stop a compromise.
-func isEmergency(k command.Kind) bool {
-	switch k {
-	case command.KindRevoke, command.KindReplace, command.KindSuspendVersion, command.KindDeactivateVersion,
-		command.KindRevokeCertificates, command.KindRevokePrincipal, command.KindRevokeToken,
-		command.KindRemoveIDP, command.KindSetNodeStatus:
-		return true
-	default:
-		return false
-	}
+	return transport.CheckEpoch(c.r.Header, c.Service.View(), c.route.verb.Emergency)
 }
 
 // takeRequestID takes the caller's request id or makes one. It stays the same on every node
