@@ -9,6 +9,11 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
+func init() {
+	declare(posting("acme.bind", wire.PathBindAccount, "Let somebody open one account of the ACME protocol", (*call).bindAccount).ofKind(sign, wire.MaxLoginBytes).answers(of[wire.AccountBinding]()))
+	declare(changing("acme.rotate-secret", wire.PathRotateACME, "Have the leader draw a new secret for the bindings, orders and nonces of ACME clients", (*call).rotateACMESecret))
+}
+
 func (c *call) bindAccount(in *wire.BindAccount) (any, error) {
 	if err := c.may(access.TokenEdit, ""); err != nil { // checked again on a confirmed state
 		return nil, err

@@ -12,6 +12,11 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
+func init() {
+	declare(reading[wire.AuditCheck]("audit.check", wire.PathAuditCheck, "Walk along this node's audit chain", (*call).checkAudit))
+	declare(changing("audit.acknowledge", wire.PathAcknowledgeLoss, "Acknowledge that a node lost audit records", (*call).acknowledgeJournalLoss))
+}
+
 func (c *call) checkAudit() (any, error) {
 	j, err := c.journal()
 	if err != nil {

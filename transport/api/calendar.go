@@ -18,6 +18,10 @@ const (
 	maxLate       = 1000 // limit of those that are checked for a successor
 )
 
+func init() {
+	declare(reading[wire.Calendar]("report.certificates", wire.PathCalendar, "On which days certificates end that nobody has renewed yet", (*call).showCalendar, wire.QueryExpires).forConsole())
+}
+
 func (c *call) showCalendar() (any, error) {
 	until, err := c.instant(wire.QueryExpires)
 	if err != nil {

@@ -130,7 +130,7 @@ func (c *call) run() (any, error) {
 
 // identify finds the caller in the state that the answer will come from.
 func (c *call) identify(address string) (err error) {
-	cred := authority.Credential{Remote: c.r.RemoteAddr, Looks: c.route.forConsole(), Verifier: c.Service.Verifier()}
+	cred := authority.Credential{Remote: c.r.RemoteAddr, Looks: c.route.console, Verifier: c.Service.Verifier()}
 	if cred.Token, err = bearer(c.r); err != nil {
 		return err
 	}

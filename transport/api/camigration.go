@@ -12,6 +12,12 @@ import (
 	"github.com/chancery-project/chancery/transport/wire/translate"
 )
 
+func init() {
+	declare(changing("issuer.import-crl", wire.PathImportCRL, "Upload revocations that an imported CA made outside the cluster", (*call).importCRL))
+	declare(changing("issuer.cross-sign", wire.PathCrossSign, "Certify a root with another root", (*call).crossSign))
+	declare(changing("issuer.move", wire.PathMoveIssuer, "Move an intermediate CA to another parent", (*call).moveIssuer))
+}
+
 func (c *call) importCRL(req authority.Request, in *wire.ImportCRL) (any, error) {
 	batch := &command.ImportCRL{Issuer: lifecycle.KeyID(c.name()), CRL: *translate.ImportedCRL(&in.CRL), Offset: in.Offset}
 	for _, e := range in.Entries {

@@ -6,6 +6,10 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
+func init() {
+	declare(posting("auth.can-i", wire.PathCanI, "Whether the caller may do something", (*call).canI).ofKind(read, wire.MaxLoginBytes).answers(of[wire.Decision]()))
+}
+
 // canI uses the same table of verbs and the same rules as real requests, so its answer is
 // reliable. An unknown verb is an error, not a "no".
 func (c *call) canI(in *wire.CanI) (any, error) {

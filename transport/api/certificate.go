@@ -14,20 +14,10 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
-func certificateRoutes() []*route {
-	return []*route{
-		posting("cert.issue", wire.PathIssueCertificate, "Issue a certificate", (*call).issueCertificate).ofKind(sign, wire.MaxSignBytes).answers(of[wire.IssuedCertificate]()),
-		posting("cert.renew", wire.PathRenewCertificate, "Renew a certificate; its own key asks", (*call).renewCertificate).ofKind(open, wire.MaxSignBytes).answers(of[wire.IssuedCertificate]()),
-		reading[wire.List[wire.Certificate]]("cert.list", wire.PathCertificates, "Find certificates", (*call).listCertificates,
-			with(paged, wire.QueryIssuer, wire.QueryName, wire.QueryActor, wire.QueryNode, wire.QueryProfile, wire.QueryState, wire.QueryExpires, wire.QueryLasts, wire.QuerySerials, wire.QueryEndsAfter, wire.QueryEndsBefore)...),
-		reading[wire.Certificate]("cert.show", wire.PathCertificate, "A certificate and what became of it", (*call).showCertificate, wire.QueryIssuer),
-		reading[wire.RenewalInfo]("cert.renewal", wire.PathRenewalInfo, "Check whether a certificate must be renewed early", (*call).showRenewal).ofKind(open, 0),
-		changing("cert.revoke-one", wire.PathRevokeCertificate, "Revoke a certificate", (*call).revokeCertificate),
-		changing("cert.revoke", wire.PathRevokeCertificates, "Revoke certificates of one issuer", (*call).revokeCertificates),
-		changing("cert.release", wire.PathReleaseCertificates, "End the hold of certificates of one issuer", (*call).releaseCertificates),
-		changing("cert.import", wire.PathAuthorizeImport, "Authorize the import of certificates that an imported CA issued outside the cluster", (*call).authorizeImport),
-		changing("cert.import-batch", wire.PathImportCertificates, "Upload one authorized batch of certificates", (*call).importCertificates),
-	}
+func init() {
+	declare(posting("cert.issue", wire.PathIssueCertificate, "Issue a certificate", (*call).issueCertificate).ofKind(sign, wire.MaxSignBytes).answers(of[wire.IssuedCertificate]()))
+	declare(posting("cert.renew", wire.PathRenewCertificate, "Renew a certificate; its own key asks", (*call).renewCertificate).ofKind(open, wire.MaxSignBytes).answers(of[wire.IssuedCertificate]()))
+	declare(reading[wire.Certificate]("cert.show", wire.PathCertificate, "A certificate and what became of it", (*call).showCertificate, wire.QueryIssuer).forConsole())
 }
 
 func (c *call) issuing() (*issuing.Service, error) {

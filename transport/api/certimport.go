@@ -9,6 +9,11 @@ import (
 	"github.com/chancery-project/chancery/transport/wire/translate"
 )
 
+func init() {
+	declare(changing("cert.import", wire.PathAuthorizeImport, "Authorize the import of certificates that an imported CA issued outside the cluster", (*call).authorizeImport))
+	declare(changing("cert.import-batch", wire.PathImportCertificates, "Upload one authorized batch of certificates", (*call).importCertificates))
+}
+
 func (c *call) authorizeImport(req authority.Request, in *wire.AuthorizeImport) (any, error) {
 	req.Comment = in.Comment
 	r, err := c.Service.AuthorizeImport(c.r.Context(), req, translate.AuthorizeImport(c.name(), in))

@@ -11,6 +11,12 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
+func init() {
+	declare(reading[wire.List[wire.Certificate]]("issuer.affected", wire.PathAffected, "Certificates that one node's instance signed and that have not ended", (*call).affected, with(paged, wire.QueryNode)...))
+	declare(reading[wire.List[wire.Certificate]]("cert.list", wire.PathCertificates, "Find certificates", (*call).listCertificates,
+		with(paged, wire.QueryIssuer, wire.QueryName, wire.QueryActor, wire.QueryNode, wire.QueryProfile, wire.QueryState, wire.QueryExpires, wire.QueryLasts, wire.QuerySerials, wire.QueryEndsAfter, wire.QueryEndsBefore)...).forConsole())
+}
+
 func (c *call) listCertificates() (any, error) {
 	if c.query.Has(wire.QuerySerials) {
 		return c.certificatesOf()

@@ -8,6 +8,12 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
+func init() {
+	declare(changing("cert.revoke-one", wire.PathRevokeCertificate, "Revoke a certificate", (*call).revokeCertificate))
+	declare(changing("cert.revoke", wire.PathRevokeCertificates, "Revoke certificates of one issuer", (*call).revokeCertificates))
+	declare(changing("cert.release", wire.PathReleaseCertificates, "End the hold of certificates of one issuer", (*call).releaseCertificates))
+}
+
 func (c *call) revokeCertificate(req authority.Request, in *wire.RevokeCertificate) (any, error) {
 	row, imported, err := c.certificateOrImported("")
 	if err != nil {

@@ -16,13 +16,11 @@ import (
 // maxConfirmationBytes is the longest confirmation: 256 kids, and 16 items for 64 of them.
 const maxConfirmationBytes = 64 << 10
 
-// confirming is the route of confirmations. It goes to the leader like a change. But it
-// returns the confirmation and no operation: consumers confirm all the time, so requests are
-// not remembered.
-func confirming() *route {
-	r := posting("consumer.confirm", wire.PathConfirmations, "Say which public keys an instance has loaded, and which canaries verified", (*call).confirm).answers(of[wire.Confirmed]())
-	r.limit, r.query = maxConfirmationBytes, nil
-	return r
+func init() {
+	declare(reading[wire.CanaryChallenge]("consumer.challenge", wire.PathCanaryChallenge, "Canaries to prove one's public keys with", (*call).canaryChallenge,
+		wire.QueryKey, wire.QueryInstance, queryFormat).scoped())
+	declare(posting("consumer.confirm", wire.PathConfirmations, "Say which public keys an instance has loaded, and which canaries verified", (*call).confirm).
+		ofKind(change, maxConfirmationBytes).answers(of[wire.Confirmed]()))
 }
 
 // checkConsumer refuses callers who confirm in the name of another consumer.

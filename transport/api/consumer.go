@@ -15,20 +15,15 @@ import (
 	"github.com/chancery-project/chancery/transport/wire/translate"
 )
 
-func consumerRoutes() []*route {
-	return []*route{
-		changing("consumer.register", wire.PathConsumers, "Register a verifier; its enrolment token is in the answer and nowhere else", (*call).registerConsumer).
-			answers(of[wire.ConsumerRegistration]()),
-		reading[wire.ConsumerList]("consumer.list", wire.PathConsumers, "Registered verifiers, and who else fetches keys", (*call).listConsumers, with(paged, wire.QueryKey)...),
-		reading[wire.ConsumerView]("consumer.show", wire.PathConsumer, "A verifier and what its instances have confirmed", (*call).showConsumer).scoped(),
-		changing("consumer.change", wire.PathConsumer, "Replace what is registered of a verifier", (*call).changeConsumer).put().answers(of[wire.ConsumerRegistration]()),
-		changing("consumer.retire", wire.PathRetireConsumer, "End a verifier: nothing waits for it any more", (*call).retireConsumer),
-		changing("consumer.waive", wire.PathWaiveConsumer, "Let one gate of one version pass without a verifier", (*call).waiveConsumer),
-		posting("consumer.enrol", wire.PathEnrolConsumer, "Trade an enrolment token for a bearer token", (*call).enrolConsumer).ofKind(entry, wire.MaxLoginBytes).answers(of[wire.Enrolled]()),
-		reading[wire.CanaryChallenge]("consumer.challenge", wire.PathCanaryChallenge, "Canaries to prove one's public keys with", (*call).canaryChallenge,
-			wire.QueryKey, wire.QueryInstance, queryFormat).scoped(),
-		confirming(),
-	}
+func init() {
+	declare(changing("consumer.register", wire.PathConsumers, "Register a verifier; its enrolment token is in the answer and nowhere else", (*call).registerConsumer).
+		answers(of[wire.ConsumerRegistration]()))
+	declare(reading[wire.ConsumerList]("consumer.list", wire.PathConsumers, "Registered verifiers, and who else fetches keys", (*call).listConsumers, with(paged, wire.QueryKey)...).forConsole())
+	declare(reading[wire.ConsumerView]("consumer.show", wire.PathConsumer, "A verifier and what its instances have confirmed", (*call).showConsumer).scoped().forConsole())
+	declare(changing("consumer.change", wire.PathConsumer, "Replace what is registered of a verifier", (*call).changeConsumer).put().answers(of[wire.ConsumerRegistration]()))
+	declare(changing("consumer.retire", wire.PathRetireConsumer, "End a verifier: nothing waits for it any more", (*call).retireConsumer))
+	declare(changing("consumer.waive", wire.PathWaiveConsumer, "Let one gate of one version pass without a verifier", (*call).waiveConsumer))
+	declare(posting("consumer.enrol", wire.PathEnrolConsumer, "Trade an enrolment token for a bearer token", (*call).enrolConsumer).ofKind(entry, wire.MaxLoginBytes).answers(of[wire.Enrolled]()))
 }
 
 func (c *call) registerConsumer(req authority.Request, in *wire.RegisterConsumer) (any, error) {

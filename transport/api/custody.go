@@ -15,15 +15,11 @@ import (
 // maxEnvelopesBytes fits the largest envelope for every node, in base64.
 const maxEnvelopesBytes = 2 * command.MaxNodes * command.MaxEnvelopeBytes
 
-func custodyRoutes() []*route {
-	deliver := changing("key.envelopes", wire.PathEnvelopes, "Deliver a wrapped private key to the nodes that requested it", (*call).deliverEnvelopes)
-	deliver.limit = maxEnvelopesBytes
-	return []*route{
-		changing("key.share", wire.PathShare, "Open or cancel the transfer of a shared key to a node", (*call).shareKey),
-		reading[wire.List[wire.Transfer]]("key.transfers", wire.PathTransfers, "List the open and recently failed transfers of a shared key", (*call).listTransfers).scoped(),
-		deliver,
-		reading[nothing]("key.escrow", wire.PathEscrow, "Export the escrow envelope of a shared key", (*call).exportEscrow, wire.QueryVersion).sends(wire.TypeBinary).scoped(),
-	}
+func init() {
+	declare(changing("key.share", wire.PathShare, "Open or cancel the transfer of a shared key to a node", (*call).shareKey))
+	declare(reading[wire.List[wire.Transfer]]("key.transfers", wire.PathTransfers, "List the open and recently failed transfers of a shared key", (*call).listTransfers).scoped())
+	declare(changing("key.envelopes", wire.PathEnvelopes, "Deliver a wrapped private key to the nodes that requested it", (*call).deliverEnvelopes).upTo(maxEnvelopesBytes))
+	declare(reading[nothing]("key.escrow", wire.PathEscrow, "Export the escrow envelope of a shared key", (*call).exportEscrow, wire.QueryVersion).sends(wire.TypeBinary).scoped())
 }
 
 func sharingSpec(in *wire.Sharing) *authority.SharingSpec { return (*authority.SharingSpec)(in) }

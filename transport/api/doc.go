@@ -1,7 +1,6 @@
-// Package api is a node's HTTPS API: JSON over HTTP for callers with an identity. One table
-// of routes (route.go) says for each path who may call it, how large a body may be, which
-// types it reads and writes, and which function handles it. The OpenAPI description is
-// generated from this table.
+// Package api is a node's HTTPS API: JSON over HTTP for callers with an identity. Each route
+// is declared beside its handler, with the size limit of its body and the types that it reads
+// and writes. The OpenAPI description is generated from these declarations.
 //
 // Threat model: a caller is identified by the private key of a client certificate or by a
 // bearer token, if the replicated state knows it. Nothing else in a certificate or header is

@@ -26,6 +26,11 @@ const (
 	streamWrites = 10 * time.Second // a slower reader is disconnected
 )
 
+func init() {
+	declare(reading[wire.List[wire.Event]]("event.list", wire.PathEvents, "Events: a page, a long poll with wait, or a stream for Accept: text/event-stream", (*call).events,
+		with(paged, wire.QueryFrom, wire.QueryKey, wire.QueryKind, wire.QueryWait)...).alsoSends(wire.TypeEvents).forConsole())
+}
+
 // events returns a page, waits for the next event, or streams events.
 func (c *call) events() (any, error) {
 	if kind := c.query.Get(wire.QueryKind); kind != "" {

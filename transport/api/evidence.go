@@ -15,6 +15,12 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
+func init() {
+	declare(changing("key.confirm", wire.PathConfirmPurpose, "Say again why a key exists", (*call).confirmPurpose))
+	declare(reading[wire.SignatureReport]("report.signatures", wire.PathSignatureReport, "What a key has signed, by every node's audit journal, and how much of that is known", (*call).signatureReport,
+		with(paged, wire.QueryVersion, wire.QueryKID, wire.QuerySince, wire.QueryUntil, queryFormat)...).alsoSends(typeCSV).forConsole())
+}
+
 // signed returns the number of signatures of an instance. For this node it comes from the
 // journal, for others from their last report, which is a few seconds old if they are up.
 func (a *API) signed(v *state.View, i *lifecycle.Instance) (c usage.Count) {

@@ -13,6 +13,10 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
+func init() {
+	declare(reading[wire.NodeExposure]("node.exposure", wire.PathNodeExposure, "List the keys, tokens and secrets that a node held or could have seen", (*call).nodeExposure))
+}
+
 // nodeExposure derives its response from the state alone, so an interrupted incident response can
 // continue from it.
 func (c *call) nodeExposure() (any, error) {

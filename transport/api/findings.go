@@ -10,6 +10,11 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
+func init() {
+	declare(reading[wire.RotationReport]("report.rotation", wire.PathRotationReport, "Keys outside their policy, and how many are inside", (*call).rotationReport, with(paged, queryFormat)...).alsoSends(typeCSV))
+	declare(reading[wire.List[wire.DependentOf]]("report.dependents", wire.PathDependents, "Who verifies and who signs with a key", (*call).dependentsReport, queryFormat).alsoSends(typeCSV))
+}
+
 func findings(list []report.Finding) []wire.Finding {
 	out := make([]wire.Finding, 0, len(list))
 	for _, f := range list {

@@ -10,6 +10,13 @@ import (
 	"github.com/chancery-project/chancery/transport/wire/translate"
 )
 
+func init() {
+	declare(reading[wire.List[wire.IDP]]("idp.list", wire.PathIDPs, "List identity providers", (*call).listIDPs, paged...))
+	declare(changing("idp.add", wire.PathIDPs, "Add an identity provider, whose tokens stand for principals, or change one", (*call).addIDP))
+	declare(reading[wire.IDP]("idp.show", wire.PathIDP, "An identity provider", (*call).showIDP))
+	declare(changing("idp.remove", wire.PathRemoveIDP, "End an identity provider", (*call).removeIDP))
+}
+
 func idpView(p *lifecycle.IDP) wire.IDP {
 	w := wire.IDP{Name: p.Name, Issuer: p.Issuer, Audience: p.Audience, Source: p.Source, Keys: []wire.IDPKey{}, KeysAt: wire.Time(p.KeysAt), Created: origin(p.Created), CA: p.CA}
 	w.Source = cmp.Or(w.Source, "discovery")

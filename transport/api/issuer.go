@@ -22,24 +22,18 @@ import (
 	"github.com/chancery-project/chancery/transport/wire/translate"
 )
 
-func issuerRoutes() []*route {
-	return []*route{
-		changing("issuer.create", wire.PathIssuers, "Make an issuer and its key; its CA certificates follow", (*call).createIssuer),
-		reading[wire.List[wire.Issuer]]("issuer.list", wire.PathIssuers, "List issuers in name order", (*call).listIssuers, paged...),
-		reading[wire.Issuer]("issuer.show", wire.PathIssuer, "An issuer with the CA certificates of its instances", (*call).showIssuer),
-		changing("issuer.set", wire.PathIssuerTerms, "Change what the next CA certificates, CRLs and OCSP answers are made by", (*call).setIssuer),
-		posting("issuer.csr", wire.PathIssuerRequest, "The certificate request of this node's instance of an external issuer", (*call).requestCACert).ofKind(sign, wire.MaxSignBytes).answers(of[wire.CACertRequest]()),
-		changing("issuer.import", wire.PathImportCACert, "Bring the CA certificate of an external issuer's instance", (*call).importCACert),
-		changing("issuer.import-crl", wire.PathImportCRL, "Upload revocations that an imported CA made outside the cluster", (*call).importCRL),
-		changing("issuer.cross-sign", wire.PathCrossSign, "Certify a root with another root", (*call).crossSign),
-		changing("issuer.move", wire.PathMoveIssuer, "Move an intermediate CA to another parent", (*call).moveIssuer),
-		reading[wire.List[wire.Certificate]]("issuer.affected", wire.PathAffected, "Certificates that one node's instance signed and that have not ended", (*call).affected, with(paged, wire.QueryNode)...),
-		reading[wire.List[wire.Profile]]("profile.list", wire.PathProfiles, "Profiles in name order, built-in ones included, all of them unless a limit is given", (*call).listProfiles, paged...),
-		reading[wire.Profile]("profile.show", wire.PathProfile, "A profile", (*call).showProfile),
-		changing("profile.set", wire.PathProfile, "Add a profile, or replace one", (*call).setProfile),
-		changing("profile.put", wire.PathProfile, "The same: a profile takes the place of the one there is", (*call).setProfile).withMethod("PUT"),
-		changing("profile.drop", wire.PathDropProfile, "End a profile; a built-in one of its name counts again", (*call).dropProfile),
-	}
+func init() {
+	declare(changing("issuer.create", wire.PathIssuers, "Make an issuer and its key; its CA certificates follow", (*call).createIssuer))
+	declare(reading[wire.List[wire.Issuer]]("issuer.list", wire.PathIssuers, "List issuers in name order", (*call).listIssuers, paged...).forConsole())
+	declare(reading[wire.Issuer]("issuer.show", wire.PathIssuer, "An issuer with the CA certificates of its instances", (*call).showIssuer).forConsole())
+	declare(changing("issuer.set", wire.PathIssuerTerms, "Change what the next CA certificates, CRLs and OCSP answers are made by", (*call).setIssuer))
+	declare(posting("issuer.csr", wire.PathIssuerRequest, "The certificate request of this node's instance of an external issuer", (*call).requestCACert).ofKind(sign, wire.MaxSignBytes).answers(of[wire.CACertRequest]()))
+	declare(changing("issuer.import", wire.PathImportCACert, "Bring the CA certificate of an external issuer's instance", (*call).importCACert))
+	declare(reading[wire.List[wire.Profile]]("profile.list", wire.PathProfiles, "Profiles in name order, built-in ones included, all of them unless a limit is given", (*call).listProfiles, paged...))
+	declare(reading[wire.Profile]("profile.show", wire.PathProfile, "A profile", (*call).showProfile))
+	declare(changing("profile.set", wire.PathProfile, "Add a profile, or replace one", (*call).setProfile))
+	declare(changing("profile.put", wire.PathProfile, "The same: a profile takes the place of the one there is", (*call).setProfile).withMethod("PUT"))
+	declare(changing("profile.drop", wire.PathDropProfile, "End a profile; a built-in one of its name counts again", (*call).dropProfile))
 }
 
 func (c *call) createIssuer(req authority.Request, in *wire.CreateIssuer) (any, error) {

@@ -16,6 +16,19 @@ import (
 	"github.com/chancery-project/chancery/transport/wire/translate"
 )
 
+func init() {
+	declare(changing("key.create", wire.PathKeys, "Make a key with its first version", (*call).createKey))
+	declare(reading[wire.List[wire.KeySummary]]("key.list", wire.PathKeys, "List keys in name order", (*call).listKeys,
+		with(paged, wire.QuerySelector, wire.QueryPurpose, wire.QueryState, wire.QueryOwner, wire.QueryMatch)...).scoped().forConsole())
+	declare(reading[wire.Key]("key.show", wire.PathKey, "A key with its versions and instances", (*call).showKey).scoped().forConsole())
+	declare(reading[wire.List[wire.Version]]("key.versions", wire.PathVersions, "The versions of a key, newest first", (*call).listVersions).scoped())
+	declare(reading[wire.Policy]("key.policy.get", wire.PathPolicy, "The policy of a key", (*call).showPolicy).scoped())
+	declare(changing("key.policy.set", wire.PathPolicy, "Replace the policy of a key", (*call).setPolicy).put())
+	declare(reading[nothing]("key.export", wire.PathExport, "Public keys: the trust set, or one version, node or kid", (*call).exportKey,
+		wire.QueryVersion, wire.QueryKID, wire.QueryNode, queryFormat).sends(wire.TypeJWKS).alsoSends(wire.TypePEM, wire.TypeBinary, wire.TypeText).scoped())
+	declare(changing("key.rotate", wire.PathRotate, "Prepare the next version", (*call).rotateKey))
+}
+
 func (c *call) name() string { return c.r.PathValue("name") }
 
 // key returns the key that the path names, if the caller may read it.

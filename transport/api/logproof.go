@@ -9,6 +9,10 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
+func init() {
+	declare(reading[wire.LogProof]("log.proof", wire.PathLogProof, "Proof that the log has a leaf, or extends one of another size", (*call).proveLog, wire.QueryLeaf, wire.QueryOldSize).forConsole())
+}
+
 // proveLog returns a proof that the log contains a leaf, or that it is an extension of an
 // earlier log, or both for the same position.
 func (c *call) proveLog() (any, error) {

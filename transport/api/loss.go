@@ -14,6 +14,10 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
+func init() {
+	declare(changing("node.reprovision", wire.PathReprovision, "Give up what a node's key store has lost, and have new key pairs made", (*call).reprovisionNode).answers(of[wire.Reprovisioned]()))
+}
+
 // lossOf returns what is lost with the key pairs of a node. v is the state before that. gone
 // lists the lost versions by key, if the node stays with a new key store; nil = all.
 func (c *call) lossOf(v *state.View, n *lifecycle.Node, gone map[lifecycle.KeyID][]uint64) *wire.Loss {

@@ -16,17 +16,9 @@ type Members interface {
 // memberListRate limits anonymous requests, each of which makes every node sign a statement.
 var memberListRate = transport.Rate{PerSecond: 50, Burst: 500}
 
-func discoveryRoutes() []*route {
-	tunnel := reading[nothing]("node.tunnel", wire.PathTunnel, "Upgrade the connection to a tunnel to another member's API port", (*call).tunnel, wire.QueryTo).servesStale()
-	tunnel.upgrades = true
-	return []*route{
-		reading[wire.MemberStatements]("cluster.members", wire.PathMembers, "Get the members' addresses and CAs, signed by each node", (*call).listMembers, wire.QueryNonce).ofKindOpen(),
-		tunnel,
-	}
+func init() {
+	declare(reading[wire.MemberStatements]("cluster.members", wire.PathMembers, "Get the members' addresses and CAs, signed by each node", (*call).listMembers, wire.QueryNonce).ofKindOpen())
 }
-
-// ofKindOpen removes the authentication of a GET route and keeps its parameters.
-func (r *route) ofKindOpen() *route { r.kind = open; return r }
 
 func (c *call) listMembers() (any, error) {
 	if c.Members == nil {

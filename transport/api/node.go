@@ -9,6 +9,23 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
+func init() {
+	declare(reading[wire.List[wire.Node]]("node.list", wire.PathNodes, "Members and former members, all of them unless a limit is given", (*call).listNodes, paged...).forConsole())
+	declare(reading[wire.Node]("node.show", wire.PathNode, "A node", (*call).showNode))
+	declare(changing("node.token", wire.PathJoinTokens, "Let one node in", (*call).createJoinToken).answers(of[wire.JoinToken]()))
+	declare(changing("node.promote", wire.PathPromote, "Give a node a vote, or let it sign", (*call).promoteNode))
+	declare(changing("node.quarantine", wire.PathQuarantine, "Stop a node from signing, or take that back", (*call).quarantineNode))
+	declare(changing("node.unseal", wire.PathUnseal, "Let a node sign again that was sealed on its own machine", (*call).unsealNode))
+	declare(changing("node.remove", wire.PathRemoveNode, "Take a node out", (*call).removeNode))
+	declare(changing("node.rebuild", wire.PathRebuild, "Let a node with a wiped data directory come back", (*call).rebuildNode))
+	declare(changing("cluster.transfer-leader", wire.PathTransferLeader, "Hand leadership over", (*call).transferLeader))
+	declare(reading[wire.Cluster]("cluster.show", wire.PathCluster, "What must agree everywhere", (*call).showCluster))
+	declare(changing("cluster.set", wire.PathCluster, "Replace the settings", (*call).setCluster).put())
+	declare(changing("cluster.raise-format", wire.PathRaiseFormat, "End the way back to an older version, a day early", (*call).raiseFormat))
+	declare(changing("cluster.confirm-recovery", wire.PathConfirmRecovery, "After a recovery: say that no right was withdrawn that was lost, so that keys sign again", (*call).confirmRecovery))
+	declare(changing("cluster.rotate-gossip-key", wire.PathRotateGossip, "Have the leader draw a new gossip key", (*call).rotateGossipKey))
+}
+
 func (c *call) node(n *lifecycle.Node) wire.Node {
 	w := wire.Node{Name: n.Name, ID: string(n.ID), Incarnation: n.Incarnation, Status: n.Status, Roles: nodeRoleNames(n),
 		Leader: c.Service.Ledger().Leadership().Leader == n.ID, Addrs: n.Addrs, Region: n.Region, Version: n.Version, Driver: n.Driver, Algorithms: c.algorithms(n), MaxFormat: n.MaxFormat,

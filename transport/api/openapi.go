@@ -15,6 +15,10 @@ import (
 
 type object = map[string]any
 
+func init() {
+	declare(reading[nothing]("openapi", wire.PathOpenAPI, "This description", (*call).openAPI).ofKindOpen().sends(wire.TypeJSON))
+}
+
 // openAPI returns the description. It names the address at which it was requested as the
 // server.
 func (c *call) openAPI() (any, error) {

@@ -26,6 +26,11 @@ type Partition interface {
 // removalHold is how long a removal waits for a key store that is making a key pair.
 const removalHold = 20 * time.Second
 
+func init() {
+	declare(reading[wire.List[wire.Orphan]]("node.orphans", wire.PathOrphans, "Key pairs in this node's key store that nothing needs", (*call).listOrphans).servesStale())
+	declare(posting("node.remove-orphan", wire.PathRemoveOrphan, "Destroy one of them, by its whole id", (*call).removeOrphan).ofKind(sign, wire.MaxLoginBytes).answers(of[wire.RemovedOrphan]()))
+}
+
 // ownPartition refuses requests about another node. Only that node knows its key store, and a
 // copied token contains the same ids.
 func (c *call) ownPartition() error {

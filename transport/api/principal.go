@@ -14,6 +14,22 @@ import (
 	"github.com/chancery-project/chancery/transport/wire/translate"
 )
 
+func init() {
+	declare(reading[wire.List[wire.Principal]]("principal.list", wire.PathPrincipals, "List principals", (*call).listPrincipals, paged...))
+	declare(changing("principal.add", wire.PathPrincipals, "Add a principal, or change one", (*call).addPrincipal))
+	declare(reading[wire.Principal]("principal.show", wire.PathPrincipal, "A principal", (*call).showPrincipal).scoped())
+	declare(changing("principal.revoke", wire.PathRevokePrincipal, "End a principal and its tokens", (*call).revokePrincipal))
+	declare(reading[wire.List[wire.Token]]("token.list", wire.PathTokens, "List tokens: one's own, or all", (*call).listTokens, with(paged, wire.QueryActor)...))
+	declare(changing("token.create", wire.PathTokens, "Make a bearer token; its secret is in the answer and nowhere else", (*call).createToken).answers(of[wire.CreatedToken]()))
+	declare(reading[wire.Token]("token.show", wire.PathToken, "A token without its secret", (*call).showToken))
+	declare(changing("token.revoke", wire.PathRevokeToken, "End a token", (*call).revokeToken))
+	declare(posting("login.challenge", wire.PathChallenge, "Ask for a text to sign", (*call).challenge).ofKind(entry, wire.MaxLoginBytes).answers(of[wire.Challenge]()))
+	declare(posting("login", wire.PathLogin, "Trade a signed challenge for a token", (*call).login).ofKind(entry, wire.MaxLoginBytes).answers(of[wire.Login]()))
+	declare(reading[wire.WhoAmI]("auth.whoami", wire.PathWhoAmI, "Who the caller is taken for", (*call).whoAmI).forConsole())
+	declare(posting("auth.renew", wire.PathRenewCert, "A new certificate for the key of the caller's own, until 30 days after its end", (*call).renewCredential).
+		ofKind(read, wire.MaxLoginBytes).answers(of[wire.Credential]()).acceptsExpired())
+}
+
 // page returns one page of a list that is sorted by name. The cursor is the name at which the
 // next page begins.
 func page[T any](c *call, all []T, name func(T) string) (items []T, next wire.Text, err error) {

@@ -10,6 +10,11 @@ import (
 
 const queryFor = "for" // what the node must be ready for
 
+func init() {
+	declare(probing("live", wire.PathLive, "Whether the process answers", (*call).live))
+	declare(probing("ready", wire.PathReady, "Whether the node can serve reads; for=fresh also requires a quorum, for=sign the ability to sign, and for=traffic that no other node is better able to sign", (*call).ready, queryFor))
+}
+
 // probing is a GET for supervisors and load balancers. They send parameters that we do not
 // know, such as ?verbose from Kubernetes, and would take an error for a broken node.
 func probing(name, pattern, summary string, handle func(*call) (any, error), query ...string) *route {

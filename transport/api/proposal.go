@@ -15,15 +15,13 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
-func proposalRoutes() []*route {
-	return []*route{
-		reading[wire.List[wire.Proposal]]("proposal.list", wire.PathProposals, "Changes that wait for approvals, oldest first; with state ended those that are over, newest first; with executed, rejected, withdrawn or expired those that ended so, by id", (*call).listProposals, with(paged, wire.QueryState)...).scoped(),
-		reading[wire.Proposal]("proposal.show", wire.PathProposal, "A proposal, and what it would do", (*call).showProposal).scoped(),
-		reading[nothing]("proposal.statement", wire.PathStatement, "The exact text that approvers sign", (*call).showStatement).sends(wire.TypeText).scoped(),
-		changing("proposal.approve", wire.PathApprove, "Add the approval that an SSH signature over the statement is", (*call).approveProposal),
-		changing("proposal.reject", wire.PathReject, "End a proposal by the word of one approver", (*call).rejectProposal),
-		changing("proposal.withdraw", wire.PathWithdrawProposal, "Take back what one has asked for", (*call).withdrawProposal),
-	}
+func init() {
+	declare(reading[wire.List[wire.Proposal]]("proposal.list", wire.PathProposals, "Changes that wait for approvals, oldest first; with state ended those that are over, newest first; with executed, rejected, withdrawn or expired those that ended so, by id", (*call).listProposals, with(paged, wire.QueryState)...).scoped().forConsole())
+	declare(reading[wire.Proposal]("proposal.show", wire.PathProposal, "A proposal, and what it would do", (*call).showProposal).scoped().forConsole())
+	declare(reading[nothing]("proposal.statement", wire.PathStatement, "The exact text that approvers sign", (*call).showStatement).sends(wire.TypeText).scoped().forConsole())
+	declare(changing("proposal.approve", wire.PathApprove, "Add the approval that an SSH signature over the statement is", (*call).approveProposal))
+	declare(changing("proposal.reject", wire.PathReject, "End a proposal by the word of one approver", (*call).rejectProposal))
+	declare(changing("proposal.withdraw", wire.PathWithdrawProposal, "Take back what one has asked for", (*call).withdrawProposal))
 }
 
 // pending adds what an operation waits for, and reports whether it waits at all: not if its

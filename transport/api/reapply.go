@@ -7,6 +7,10 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
+func init() {
+	declare(changing("node.reapply", wire.PathReapply, "Reapply the revocations that only this node still has", (*call).reapplyNode).answers(of[wire.Reapplied]()))
+}
+
 func (c *call) reapplyNode(req authority.Request, _ *wire.Reapply) (any, error) {
 	if c.LostEntries == nil {
 		if err := c.may(access.NodeEdit, ""); err != nil {

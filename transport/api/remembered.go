@@ -13,6 +13,11 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
+func init() {
+	declare(reading[wire.List[wire.Operation]]("operation.list", wire.PathOperations, "Remembered requests, newest first", (*call).listOperations, with(paged, wire.QueryActor)...).scoped().forConsole())
+	declare(reading[wire.Operation]("operation.show", wire.PathOperation, "What became of a request", (*call).showOperation, wire.QueryWait, wire.QueryWithin).waitsFor(authority.AllLevels).scoped().forConsole())
+}
+
 // titleOf returns the name of the request that made a command.
 func titleOf(k command.Kind) string {
 	if r := access.OfKind(k); r != nil {

@@ -10,6 +10,10 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
+func init() {
+	declare(changing("key.replace", wire.PathReplace, "Revoke and re-issue in one act", (*call).replaceKey))
+}
+
 func (c *call) replaceKey(req authority.Request, in *wire.Replace) (any, error) {
 	if !in.Emergency {
 		return nil, wire.Errorf(wire.Invalid, "a replacement waits for nobody: say so with emergency").

@@ -10,6 +10,10 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
+func init() {
+	declare(reading[wire.List[wire.KeyRevocation]]("report.revocations", wire.PathRevocationReport, "Every revocation of versions or of one node's key pairs, newest first, and who still trusts them", (*call).listRevocations, with(paged, wire.QueryKey)...).scoped().forConsole())
+}
+
 // listRevocations returns all revocations, newest first. It reads them from the keys, because
 // operations are forgotten after a day.
 func (c *call) listRevocations() (any, error) {

@@ -12,15 +12,13 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
-func rotationRoutes() []*route {
-	return []*route{
-		reading[wire.List[wire.KeyRotation]]("rotation.list", wire.PathRotations, "Rotations under way, paused or on their way out; with state: waiting, paused, soon or all", (*call).listRotations, with(paged, wire.QueryState)...).scoped(),
-		reading[wire.KeyRotation]("rotation.show", wire.PathRotation, "How far the versions of a key have come, and what they wait for", (*call).showRotation).scoped(),
-		changing("rotation.pause", wire.PathPauseRotation, "Hold the plan of a key", (*call).pauseRotation),
-		changing("rotation.resume", wire.PathResumeRotation, "Let the plan of a key go on", (*call).resumeRotation),
-		changing("rotation.skip", wire.PathSkipGate, "Open a gate before its time", (*call).skipGate),
-		changing("rotation.rollback", wire.PathRollBack, "Give a version up that has not signed yet", (*call).rollBack),
-	}
+func init() {
+	declare(reading[wire.List[wire.KeyRotation]]("rotation.list", wire.PathRotations, "Rotations under way, paused or on their way out; with state: waiting, paused, soon or all", (*call).listRotations, with(paged, wire.QueryState)...).scoped().forConsole())
+	declare(reading[wire.KeyRotation]("rotation.show", wire.PathRotation, "How far the versions of a key have come, and what they wait for", (*call).showRotation).scoped().forConsole())
+	declare(changing("rotation.pause", wire.PathPauseRotation, "Hold the plan of a key", (*call).pauseRotation))
+	declare(changing("rotation.resume", wire.PathResumeRotation, "Let the plan of a key go on", (*call).resumeRotation))
+	declare(changing("rotation.skip", wire.PathSkipGate, "Open a gate before its time", (*call).skipGate))
+	declare(changing("rotation.rollback", wire.PathRollBack, "Give a version up that has not signed yet", (*call).rollBack))
 }
 
 func (c *call) pauseRotation(req authority.Request, in *wire.PauseRotation) (any, error) {

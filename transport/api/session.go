@@ -3,7 +3,6 @@ package api
 import (
 	"context"
 	"net/http"
-	"slices"
 	"strings"
 	"time"
 
@@ -14,19 +13,14 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
-// consoleRoutes are the routes that the console needs. Its sessions can use no others.
-var consoleRoutes = []string{"status", "auth.whoami", "node.list", "operation.list", "operation.show", "event.list", "log.list", "log.proof",
-	"key.list", "key.show", "key.history", "rotation.list", "rotation.show", "consumer.list", "consumer.show", "cert.list", "cert.show",
-	"issuer.list", "issuer.show",
-	"proposal.list", "proposal.show", "proposal.statement", "report.revocations", "report.certificates", "report.signatures"}
-
-func (r *route) forConsole() bool {
-	return r.kind == read && r.method == http.MethodGet && slices.Contains(consoleRoutes, r.name)
-}
-
 // sameOrigin accepts requests of programs. For a change, it refuses browsers that send it
 // from a page of another website.
 var sameOrigin = http.NewCrossOriginProtection()
+
+func init() {
+	declare(changing("auth.session", wire.PathSession, "A token for the console, which can only read and ends with the credential that asks, after eight hours at the latest", (*call).openSession).
+		answers(of[wire.Login]()))
+}
 
 // sessionCookie returns the console session that a browser sent, "" without one. An expired
 // session is ignored, so that a client certificate can still be used.

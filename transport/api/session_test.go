@@ -2,6 +2,7 @@ package api
 
 import (
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -48,6 +49,19 @@ func TestSession(t *testing.T) {
 	refused(t, n.ask("", "GET", wire.PathStatus, nil, cookie...), wire.Unauthenticated)
 	if _, err := n.api.Session(t.Context(), "192.0.2.1:1", in.Token, 0); err == nil {
 		t.Error("a revoked session is one")
+	}
+}
+
+// TestConsoleRoutes lists what a stolen session of the console can read.
+func TestConsoleRoutes(t *testing.T) {
+	want := []string{"status", "auth.whoami", "node.list", "operation.list", "operation.show", "event.list", "log.list", "log.proof",
+		"key.list", "key.show", "key.history", "rotation.list", "rotation.show", "consumer.list", "consumer.show", "cert.list", "cert.show",
+		"issuer.list", "issuer.show",
+		"proposal.list", "proposal.show", "proposal.statement", "report.revocations", "report.certificates", "report.signatures"}
+	for _, r := range routes() {
+		if r.console != slices.Contains(want, r.name) {
+			t.Errorf("route %s accepts console sessions = %v", r.name, r.console)
+		}
 	}
 }
 

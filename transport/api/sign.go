@@ -12,6 +12,11 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
+func init() {
+	declare(posting("key.sign", wire.PathSign, "Sign a message, a digest, or many", (*call).signBytes).ofKind(sign, wire.MaxBatchBytes).answers(of[wire.Signature]()).orAnswers(of[wire.Signatures]()))
+	declare(posting("key.jwt", wire.PathJWT, "Sign a token", (*call).signToken).ofKind(sign, wire.MaxSignBytes).answers(of[wire.JWT]()))
+}
+
 // signRequest returns the request in the form of the signer.
 func (c *call) signRequest() signing.Request {
 	return signing.Request{Caller: c.caller, ID: c.requestID, Key: c.name(), ReceivedAt: c.receivedAt}

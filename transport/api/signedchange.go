@@ -15,6 +15,10 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
+func init() {
+	declare(reading[wire.ChangeStatement]("log.statement", wire.PathChangeStatement, "Get the statement that the caller of a change signed", (*call).showChangeStatement, wire.QueryActor))
+}
+
 // takeSignature reads wire.HeaderSignature.
 func (c *call) takeSignature(req *authority.Request) error {
 	switch v := c.r.Header[wire.HeaderSignature]; {

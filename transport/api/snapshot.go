@@ -10,6 +10,10 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
+func init() {
+	declare(reading[nothing]("snapshot.save", wire.PathSnapshot, "A snapshot of the state", (*call).saveSnapshot).sends(wire.TypeBinary))
+}
+
 // saveSnapshot streams a snapshot. If the stream breaks, the reader notices that the hash at
 // the end is missing.
 func (c *call) saveSnapshot() (any, error) {

@@ -11,6 +11,10 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
+func init() {
+	declare(posting("ssh.sign", wire.PathSSH, "Issue an SSH certificate, for people or for a host", (*call).signSSH).ofKind(sign, wire.MaxSignBytes).answers(of[wire.SSHCertificate]()))
+}
+
 func (c *call) signSSH(in *wire.SignSSH) (any, error) {
 	service, err := c.issuing()
 	if err != nil {

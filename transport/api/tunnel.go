@@ -21,6 +21,10 @@ import (
 
 const tunnelDialTimeout = 2 * time.Second
 
+func init() {
+	declare(reading[nothing]("node.tunnel", wire.PathTunnel, "Upgrade the connection to a tunnel to another member's API port", (*call).tunnel, wire.QueryTo).servesStale().switchesProtocol())
+}
+
 // maxTunnels returns the limit for open tunnels. The listener does not count them, and each has two
 // file descriptors.
 func (l Limits) maxTunnels() int {

@@ -11,6 +11,10 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
+func init() {
+	declare(reading[wire.RenewalInfo]("cert.renewal", wire.PathRenewalInfo, "Check whether a certificate must be renewed early", (*call).showRenewal).ofKind(open, 0))
+}
+
 // validity returns the certificate deadlines in the request's state.
 func (c *call) validity() *health.Validity {
 	if c.deadlines == nil {

@@ -8,6 +8,15 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
+func init() {
+	declare(changing("key.activate", wire.PathActivate, "Make a published version the one that signs", onVersion((*authority.Service).ActivateVersion)))
+	declare(changing("key.suspend", wire.PathSuspend, "Stop a version from signing until it is resumed", onVersion((*authority.Service).SuspendVersion)))
+	declare(changing("key.resume", wire.PathResume, "End a suspension", onVersion((*authority.Service).ResumeVersion)))
+	declare(changing("key.deactivate", wire.PathDeactivate, "End the signing life of a version", onVersion((*authority.Service).DeactivateVersion)))
+	declare(changing("key.revoke", wire.PathRevoke, "Revoke a key, versions of it or one instance", (*call).revokeKey))
+	declare(changing("key.destroy", wire.PathDestroy, "Erase the private keys of a version after the waiting period", (*call).destroyVersion))
+}
+
 // onVersion handles a verb about one version.
 func onVersion(do func(*authority.Service, context.Context, authority.Request, authority.VersionSpec) (authority.Result, error)) func(*call, authority.Request, *wire.VersionVerb) (any, error) {
 	return func(c *call, req authority.Request, in *wire.VersionVerb) (any, error) {

@@ -13,6 +13,10 @@ import (
 // generators make one client with one base address from each.
 const pathOpenAPIPublic = "/v1/openapi-public.json"
 
+func init() {
+	declare(reading[nothing]("openapi.public", pathOpenAPIPublic, "The description of the public listener, for clients of verifiers", (*call).openAPIPublic).ofKindOpen().sends(wire.TypeJSON))
+}
+
 func (c *call) openAPIPublic() (any, error) {
 	return served(describesPublic, publish.KeyBase(c.Service.View(), c.PublicURL))
 }

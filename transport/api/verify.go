@@ -17,6 +17,10 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
+func init() {
+	declare(posting("key.verify", wire.PathVerify, "Verify a signature or a token", (*call).verify).ofKind(read, wire.MaxSignBytes).answers(of[wire.Verification]()))
+}
+
 func (c *call) verify(in *wire.VerifyRequest) (any, error) {
 	id := lifecycle.KeyID(c.name())
 	if err := c.may(access.KeyVerify, id); err != nil {
