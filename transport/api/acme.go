@@ -5,13 +5,21 @@ import (
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/access"
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
 func init() {
 	declare(posting("acme.bind", wire.PathBindAccount, "Let somebody open one account of the ACME protocol", (*call).bindAccount).ofKind(sign, wire.MaxLoginBytes).answers(of[wire.AccountBinding]()))
-	declare(changing("acme.rotate-secret", wire.PathRotateACME, "Have the leader draw a new secret for the bindings, orders and nonces of ACME clients", (*call).rotateACMESecret))
+	declare(changing("acme.rotate-secret", wire.PathRotateACME, "Have the leader draw a new secret for the bindings, orders and nonces of ACME clients", (*call).rotateACMESecret,
+		effects(func(p *planned, c *command.RotateACMESecret) {
+			if c.AtOnce {
+				p.say("the ACME secret would be replaced, and pending orders and unused account bindings would become invalid")
+			} else {
+				p.say("the ACME secret would be replaced, and pending orders and unused account bindings would stay valid")
+			}
+		})))
 }
 
 func (c *call) bindAccount(in *wire.BindAccount) (any, error) {

@@ -13,9 +13,19 @@ import (
 )
 
 func init() {
-	declare(changing("issuer.import-crl", wire.PathImportCRL, "Upload revocations that an imported CA made outside the cluster", (*call).importCRL))
-	declare(changing("issuer.cross-sign", wire.PathCrossSign, "Certify a root with another root", (*call).crossSign))
-	declare(changing("issuer.move", wire.PathMoveIssuer, "Move an intermediate CA to another parent", (*call).moveIssuer))
+	declare(changing("issuer.import-crl", wire.PathImportCRL, "Upload revocations that an imported CA made outside the cluster", (*call).importCRL,
+		about[*command.ImportCRL]{progress: (*call).certsPublished, crls: (*crlTracker).importedCRL, crlsLater: true,
+			effects: func(p *planned, c *command.ImportCRL) {
+				p.say("the %d revocations of CRL %d would be added to %s", c.CRL.Entries, c.CRL.Number, c.Issuer)
+			}}))
+	declare(changing("issuer.cross-sign", wire.PathCrossSign, "Certify a root with another root", (*call).crossSign,
+		effects(func(p *planned, c *command.CrossSignRoot) {
+			p.say("%s would certify the root %s, and new chains below %[2]s would include that certificate", c.By, c.Issuer)
+		})))
+	declare(changing("issuer.move", wire.PathMoveIssuer, "Move an intermediate CA to another parent", (*call).moveIssuer,
+		effects(func(p *planned, c *command.MoveIssuer) {
+			p.say("%s would certify the existing keys of %s", c.Parent, c.Issuer)
+		})))
 }
 
 func (c *call) importCRL(req authority.Request, in *wire.ImportCRL) (any, error) {

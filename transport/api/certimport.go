@@ -10,7 +10,11 @@ import (
 )
 
 func init() {
-	declare(changing("cert.import", wire.PathAuthorizeImport, "Authorize the import of certificates that an imported CA issued outside the cluster", (*call).authorizeImport))
+	declare(changing("cert.import", wire.PathAuthorizeImport, "Authorize the import of certificates that an imported CA issued outside the cluster", (*call).authorizeImport,
+		effects(func(p *planned, c *command.AuthorizeImport) {
+			certificates, _ := c.Summary()
+			p.say("%d certificates could be imported into %s, and OCSP would report those that are not revoked as good", certificates, c.Issuer)
+		})))
 	declare(changing("cert.import-batch", wire.PathImportCertificates, "Upload one authorized batch of certificates", (*call).importCertificates))
 }
 

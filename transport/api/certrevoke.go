@@ -9,9 +9,11 @@ import (
 )
 
 func init() {
-	declare(changing("cert.revoke-one", wire.PathRevokeCertificate, "Revoke a certificate", (*call).revokeCertificate))
+	declare(changing("cert.revoke-one", wire.PathRevokeCertificate, "Revoke a certificate", (*call).revokeCertificate,
+		about[*command.RevokeCertificates]{preview: (*call).previewRevokeCertificates, progress: (*call).certsRevoked, crls: (*crlTracker).certificates, crlsLater: true}))
 	declare(changing("cert.revoke", wire.PathRevokeCertificates, "Revoke certificates of one issuer", (*call).revokeCertificates))
-	declare(changing("cert.release", wire.PathReleaseCertificates, "End the hold of certificates of one issuer", (*call).releaseCertificates))
+	declare(changing("cert.release", wire.PathReleaseCertificates, "End the hold of certificates of one issuer", (*call).releaseCertificates,
+		about[*command.ReleaseCertificates]{progress: (*call).certsPublished, crls: (*crlTracker).certificates}))
 }
 
 func (c *call) revokeCertificate(req authority.Request, in *wire.RevokeCertificate) (any, error) {
@@ -88,10 +90,10 @@ func (c *call) stateAfter(r authority.Result) (*state.View, error) {
 	return c.simulate(c.snap.View, r.Change)
 }
 
-// certRevocationEffects counts the certificates that a dry run revoked, and lists those that it
+// previewRevokeCertificates counts the certificates that a dry run revoked, and lists those that it
 // skipped. Apply accepts a revocation if it can revoke any of them.
-func certRevocationEffects(say func(string, ...any), c *command.RevokeCertificates, reason lifecycle.Reason, o state.Outcome) {
-	var serials []string // in the order of o.Groups
+func (*call) previewRevokeCertificates(op *wire.Operation, p *planned, c *command.RevokeCertificates) error {
+	var serials []string // in the order of p.outcome.Groups
 	for _, item := range c.Items {
 		serials = append(serials, item.Serial.String())
 	}
@@ -99,19 +101,31 @@ func certRevocationEffects(say func(string, ...any), c *command.RevokeCertificat
 		serials = append(serials, string(item.ID.Serial))
 	}
 	skipped := 0
-	for i, g := range o.Groups {
+	for i, g := range p.outcome.Groups {
 		if g.Code == state.OK {
 			continue
 		}
 		if skipped++; skipped <= maxNamed {
-			say("certificate %s would not change: %s", serials[i], g.Detail)
+			p.say("certificate %s would not change: %s", serials[i], g.Detail)
 		}
 	}
 	result := "revoked"
-	if reason == lifecycle.CertificateHold {
+	if op.Reason == lifecycle.CertificateHold {
 		result = "put on hold"
 	}
-	say("%d of %d selected certificates would be %s", len(serials)-skipped, len(serials), result)
+	p.say("%d of %d selected certificates would be %s", len(serials)-skipped, len(serials), result)
+	return nil
+}
+
+// certsRevoked warns that a compromised key may have certificates that were not found.
+func (c *call) certsRevoked(op *wire.Operation, done applied) {
+	if c.certsPublished(op, done); !op.Reason.IsCompromise() {
+		return
+	}
+	for _, w := range c.unstoredWarnings(done.v, "") {
+		op.Warnings = append(op.Warnings, "other certificates may have the same public key: "+w)
+	}
+	op.Warnings = append(op.Warnings, c.archivedKeyWarnings(done.v, done.outcome.Key)...)
 }
 
 func addRevoked(op *wire.Operation, serial string, g authority.RevokedCertificate) {

@@ -16,13 +16,23 @@ import (
 )
 
 func init() {
-	declare(changing("consumer.register", wire.PathConsumers, "Register a verifier; its enrolment token is in the answer and nowhere else", (*call).registerConsumer).
+	declare(changing("consumer.register", wire.PathConsumers, "Register a verifier; its enrolment token is in the answer and nowhere else", (*call).registerConsumer,
+		effects(func(p *planned, c *command.RegisterConsumer) {
+			p.say("consumer %s (%s, owner %s) would be registered for %s, with a service principal of that name", c.Consumer.Name, c.Consumer.Class, c.Consumer.Owner, keyNames(c.Consumer.Keys))
+		})).
 		answers(of[wire.ConsumerRegistration]()))
 	declare(reading[wire.ConsumerList]("consumer.list", wire.PathConsumers, "Registered verifiers, and who else fetches keys", (*call).listConsumers, with(paged, wire.QueryKey)...).forConsole())
 	declare(reading[wire.ConsumerView]("consumer.show", wire.PathConsumer, "A verifier and what its instances have confirmed", (*call).showConsumer).scoped().forConsole())
-	declare(changing("consumer.change", wire.PathConsumer, "Replace what is registered of a verifier", (*call).changeConsumer).put().answers(of[wire.ConsumerRegistration]()))
-	declare(changing("consumer.retire", wire.PathRetireConsumer, "End a verifier: nothing waits for it any more", (*call).retireConsumer))
-	declare(changing("consumer.waive", wire.PathWaiveConsumer, "Let one gate of one version pass without a verifier", (*call).waiveConsumer))
+	declare(changing("consumer.change", wire.PathConsumer, "Replace what is registered of a verifier", (*call).changeConsumer,
+		effects(func(p *planned, c *command.UpdateConsumer) { consumerEffects(p.say, p.v.Consumer(c.Consumer.Name), c) })).put().answers(of[wire.ConsumerRegistration]()))
+	declare(changing("consumer.retire", wire.PathRetireConsumer, "End a verifier: nothing waits for it any more", (*call).retireConsumer,
+		effects(func(p *planned, c *command.RetireConsumer) {
+			p.say("nothing would wait for consumer %s any more, and it could not confirm: its principal and tokens end, and the name never comes back", c.Name)
+		})))
+	declare(changing("consumer.waive", wire.PathWaiveConsumer, "Let one gate of one version pass without a verifier", (*call).waiveConsumer,
+		effects(func(p *planned, c *command.WaiveConsumer) {
+			p.say("gate %s of %s version %d would pass without consumer %s until %s", c.Gate, c.Key, c.Version, c.Consumer, c.Until)
+		})))
 	declare(posting("consumer.enrol", wire.PathEnrolConsumer, "Trade an enrolment token for a bearer token", (*call).enrolConsumer).ofKind(entry, wire.MaxLoginBytes).answers(of[wire.Enrolled]()))
 }
 

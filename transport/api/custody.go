@@ -16,7 +16,13 @@ import (
 const maxEnvelopesBytes = 2 * command.MaxNodes * command.MaxEnvelopeBytes
 
 func init() {
-	declare(changing("key.share", wire.PathShare, "Open or cancel the transfer of a shared key to a node", (*call).shareKey))
+	declare(changing("key.share", wire.PathShare, "Open or cancel the transfer of a shared key to a node", (*call).shareKey,
+		effects(func(p *planned, c *command.ShareKey) {
+			p.say("%s could receive the private key of %s version %d and sign with it", nodeName(p.v, c.Instance.Node), c.Key, c.Version)
+		}),
+		effects(func(p *planned, c *command.CloseTransfer) {
+			p.say("the request to share %s/%d with %s would be cancelled", c.Key, c.Version, nodeName(p.v, c.Node))
+		})))
 	declare(reading[wire.List[wire.Transfer]]("key.transfers", wire.PathTransfers, "List the open and recently failed transfers of a shared key", (*call).listTransfers).scoped())
 	declare(changing("key.envelopes", wire.PathEnvelopes, "Deliver a wrapped private key to the nodes that requested it", (*call).deliverEnvelopes).upTo(maxEnvelopesBytes))
 	declare(reading[nothing]("key.escrow", wire.PathEscrow, "Export the escrow envelope of a shared key", (*call).exportEscrow, wire.QueryVersion).sends(wire.TypeBinary).scoped())
@@ -142,37 +148,17 @@ func describeAbandoned(op *wire.Operation, v *state.View, o state.Outcome) bool 
 	return true
 }
 
-// custodyEffects describes who would get the private key of a shared version. It reports whether
-// the command creates or transfers one.
-func custodyEffects(say func(string, ...any), v *state.View, k *lifecycle.Key, body command.Body) bool {
-	var sharing *command.Sharing
-	var holders []command.Intent
-	switch c := body.(type) {
-	case *command.CreateKey:
-		sharing, holders = c.Sharing, c.Instances
-	case *command.CreateIssuer:
-		sharing, holders = c.Key.Sharing, c.Key.Instances
-	case *command.PrepareVersion:
-		if sharing, holders = c.Sharing, c.Instances; sharing == nil && k != nil && k.Sharing != nil {
-			sharing = &command.Sharing{Sharing: *k.Sharing, Provenance: lifecycle.Dealt}
-		}
-	case *command.ShareKey:
-		say("%s could receive the private key of %s version %d and sign with it", nodeName(v, c.Instance.Node), c.Key, c.Version)
-		return true
-	}
-	if sharing == nil {
-		return false
-	}
+// sharingEffects describes who would get the private key of a shared version.
+func sharingEffects(p *planned, sharing *command.Sharing, holders []command.Intent) {
 	var names []string
 	for _, h := range holders {
-		names = append(names, nodeName(v, h.Node))
+		names = append(names, nodeName(p.v, h.Node))
 	}
 	slices.Sort(names)
-	say("one %s key pair would be shared by %s", sharing.Provenance, strings.Join(names, ", "))
+	p.say("one %s key pair would be shared by %s", sharing.Provenance, strings.Join(names, ", "))
 	if hash := sharing.EscrowKeyHash(); hash != "" {
-		say("the owner of the escrow key %s could recover the private key from any backup", hash)
+		p.say("the owner of the escrow key %s could recover the private key from any backup", hash)
 	} else {
-		say("the key would have no escrow")
+		p.say("the key would have no escrow")
 	}
-	return true
 }

@@ -13,9 +13,9 @@ import (
 )
 
 // describeDistrust warns about the certificates that a planned revocation of a CA key would break.
-func (c *call) describeDistrust(op *wire.Operation, v *state.View, change command.Body) {
+func (c *call) describeDistrust(op *wire.Operation, v *state.View, r *command.Revoke) {
 	cas := slices.DeleteFunc(v.CACerts(lifecycle.KeyID(op.Key)), func(ca *lifecycle.CACert) bool {
-		return !slices.Contains(op.Versions, ca.Version) || !distrusts(change, ca)
+		return !slices.Contains(op.Versions, ca.Version) || !distrusts(r, ca)
 	})
 	if len(cas) == 0 {
 		return
@@ -41,10 +41,6 @@ func (c *call) describeDistrust(op *wire.Operation, v *state.View, change comman
 }
 
 // distrusts reports whether revoking or replacing the version of ca makes verifiers reject ca.
-func distrusts(change command.Body, ca *lifecycle.CACert) bool {
-	r, ok := change.(*command.Revoke)
-	if replace, isReplace := change.(*command.Replace); isReplace {
-		r, ok = replace.Revocation(), true
-	}
-	return ok && (r.Distrust || r.Reason.IsCompromise()) && (r.Node == "" || r.Node == ca.Node || ca.Shared() && r.Reason.IsCompromise() && !r.KeepShared)
+func distrusts(r *command.Revoke, ca *lifecycle.CACert) bool {
+	return (r.Distrust || r.Reason.IsCompromise()) && (r.Node == "" || r.Node == ca.Node || ca.Shared() && r.Reason.IsCompromise() && !r.KeepShared)
 }

@@ -15,19 +15,21 @@ import (
 const maxListedKeys = 20
 
 // nodeStatusEffects describes a quarantine, a drain, their end, or a removal.
-func nodeStatusEffects(say func(string, ...any), v *state.View, n *lifecycle.Node, c *command.SetNodeStatus) {
+func nodeStatusEffects(p *planned, c *command.SetNodeStatus) {
+	n := p.v.Node(c.ID)
+	nodeEffects(p, n)
 	switch {
 	case c.Status == lifecycle.Member:
-		say("node %s would return to service", n.Name)
+		p.say("node %s would return to service", n.Name)
 		return
 	case c.Status == lifecycle.Removed:
-		say("node %s would be removed from the cluster", n.Name)
+		p.say("node %s would be removed from the cluster", n.Name)
 	case c.Until != 0:
-		say("node %s would be drained until %s", n.Name, c.Until)
+		p.say("node %s would be drained until %s", n.Name, c.Until)
 	default:
-		say("node %s would be quarantined until it is released", n.Name)
+		p.say("node %s would be quarantined until it is released", n.Name)
 	}
-	drainEffects(say, v, n)
+	drainEffects(p.say, p.v, n)
 }
 
 // drainEffects lists the keys that a node signs with, and the CRLs that no other node can sign.

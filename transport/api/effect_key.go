@@ -1,14 +1,13 @@
 package api
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
-	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
+	"github.com/chancery-project/chancery/transport/wire"
 )
 
 // A keyChange is a key before and after a planned change that stops it from signing, in whole or
@@ -21,25 +20,21 @@ type keyChange struct {
 	replaces      bool             // a new version takes over
 }
 
-// keyChangeOf returns the keyChange of a dry run on v, or nil for other kinds of changes.
-func (c *call) keyChangeOf(v *state.View, r authority.Result) (k *keyChange, err error) {
-	k = &keyChange{before: v, key: r.Outcome.Key, versions: r.Outcome.Versions}
-	switch body := r.Change.(type) {
-	case *command.Revoke:
-		k.node = body.Node
-	case *command.Replace:
-		k.versions, _ = exchangedVersions(r.Outcome)
-		k.replaces = true
-	case *command.SuspendVersion, *command.DeactivateVersion, *command.RollBack:
-	default:
-		return nil, nil
-	}
-	k.after, err = c.simulate(v, r.Change)
-	return k, err
+// previewStop is the preview of a command that stops whole versions from signing.
+func previewStop[B command.Body](c *call, _ *wire.Operation, p *planned, body B) error {
+	return c.describeKeyChange(p, body, keyChange{versions: p.outcome.Versions})
 }
 
-func (k *keyChange) effects() (out []string) {
-	say := func(format string, args ...any) { out = append(out, fmt.Sprintf(format, args...)) }
+// describeKeyChange completes k with the key and its states, and adds its effects to p.
+func (c *call) describeKeyChange(p *planned, body command.Body, k keyChange) (err error) {
+	k.before, k.key = p.v, p.outcome.Key
+	if k.after, err = c.simulate(p.v, body); err == nil {
+		k.effects(p.say)
+	}
+	return err
+}
+
+func (k *keyChange) effects(say func(string, ...any)) {
 	if k.node != "" {
 		k.describeKeyPairs(say)
 	} else {
@@ -62,7 +57,6 @@ func (k *keyChange) effects() (out []string) {
 	default:
 		say("nothing would sign for %s until another version is active", k.key)
 	}
-	return out
 }
 
 func (k *keyChange) describeKeyPairs(say func(string, ...any)) {

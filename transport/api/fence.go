@@ -105,9 +105,6 @@ func (c *call) describePlannedFence(op *wire.Operation, v *state.View, f *lifecy
 		op.Nodes = append(op.Nodes, o)
 	}
 	slices.SortFunc(op.Nodes, func(a, b wire.NodeOutcome) int { return strings.Compare(a.Node, b.Node) })
-	if k := v.Key(f.Key); op.BlastRadius == nil {
-		op.BlastRadius = c.blastRadius(v, k, f.Versions, "", op.CompromisedSince.Instant())
-	}
 }
 
 // health returns what each node last reported about itself, nil if nothing is known.

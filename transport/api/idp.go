@@ -3,9 +3,12 @@ package api
 import (
 	"cmp"
 	"encoding/base64"
+	"slices"
 
 	"github.com/chancery-project/chancery/authority"
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/wire"
 	"github.com/chancery-project/chancery/transport/wire/translate"
 )
@@ -14,7 +17,8 @@ func init() {
 	declare(reading[wire.List[wire.IDP]]("idp.list", wire.PathIDPs, "List identity providers", (*call).listIDPs, paged...))
 	declare(changing("idp.add", wire.PathIDPs, "Add an identity provider, whose tokens stand for principals, or change one", (*call).addIDP))
 	declare(reading[wire.IDP]("idp.show", wire.PathIDP, "An identity provider", (*call).showIDP))
-	declare(changing("idp.remove", wire.PathRemoveIDP, "End an identity provider", (*call).removeIDP))
+	declare(changing("idp.remove", wire.PathRemoveIDP, "End an identity provider", (*call).removeIDP,
+		effects(func(p *planned, c *command.RemoveIDP) { idpRemovalEffects(p.say, p.v, c.Name) })))
 }
 
 func idpView(p *lifecycle.IDP) wire.IDP {
@@ -55,4 +59,15 @@ func (c *call) removeIDP(req authority.Request, _ *nothing) (any, error) {
 	}
 	r, err := c.Service.RemoveIDP(c.r.Context(), req, c.name())
 	return c.operation(requested{subject: c.name()}, r, err)
+}
+
+// idpRemovalEffects lists the logins that are deleted with an identity provider.
+func idpRemovalEffects(say func(string, ...any), v *state.View, name string) {
+	say("identity provider %s would be removed, and its JWTs rejected", name)
+	for _, p := range v.Principals() {
+		if p.RevokedAt == 0 {
+			kept := slices.DeleteFunc(slices.Clone(p.Identities), func(i lifecycle.Identity) bool { return i.IDP == name })
+			exchanged(say, p.Name, "JWT identity", identityTexts(p.Identities), identityTexts(kept))
+		}
+	}
 }

@@ -23,17 +23,41 @@ import (
 )
 
 func init() {
-	declare(changing("issuer.create", wire.PathIssuers, "Make an issuer and its key; its CA certificates follow", (*call).createIssuer))
+	declare(changing("issuer.create", wire.PathIssuers, "Make an issuer and its key; its CA certificates follow", (*call).createIssuer,
+		effects(func(p *planned, c *command.CreateIssuer) {
+			newKeyEffects(p, &c.Key)
+			if c.Parent != "" {
+				p.say("issuer %s would be made below %s: whoever trusts that trusts what %s signs, for %s", c.Key.Name, c.Parent, c.Key.Name, namesText(&c.Terms.Names))
+			}
+		})))
 	declare(reading[wire.List[wire.Issuer]]("issuer.list", wire.PathIssuers, "List issuers in name order", (*call).listIssuers, paged...).forConsole())
 	declare(reading[wire.Issuer]("issuer.show", wire.PathIssuer, "An issuer with the CA certificates of its instances", (*call).showIssuer).forConsole())
-	declare(changing("issuer.set", wire.PathIssuerTerms, "Change what the next CA certificates, CRLs and OCSP answers are made by", (*call).setIssuer))
+	declare(changing("issuer.set", wire.PathIssuerTerms, "Change what the next CA certificates, CRLs and OCSP answers are made by", (*call).setIssuer,
+		effects(func(p *planned, c *command.SetIssuer) {
+			if is := p.v.Issuer(c.Issuer); is != nil {
+				differences(p.say, "issuer "+string(is.Name), is.IssuerTerms, c.Terms, "unset")
+			}
+		})))
 	declare(posting("issuer.csr", wire.PathIssuerRequest, "The certificate request of this node's instance of an external issuer", (*call).requestCACert).ofKind(sign, wire.MaxSignBytes).answers(of[wire.CACertRequest]()))
-	declare(changing("issuer.import", wire.PathImportCACert, "Bring the CA certificate of an external issuer's instance", (*call).importCACert))
+	declare(changing("issuer.import", wire.PathImportCACert, "Bring the CA certificate of an external issuer's instance", (*call).importCACert,
+		effects(func(p *planned, c *command.BindCACert) {
+			p.say("the instance of %s version %d on %s would issue as CN=%s: whoever trusts the CA above it trusts what it signs", c.Issuer, c.Version, nodeName(p.v, c.Node), c.Subject)
+		})))
 	declare(reading[wire.List[wire.Profile]]("profile.list", wire.PathProfiles, "Profiles in name order, built-in ones included, all of them unless a limit is given", (*call).listProfiles, paged...))
 	declare(reading[wire.Profile]("profile.show", wire.PathProfile, "A profile", (*call).showProfile))
-	declare(changing("profile.set", wire.PathProfile, "Add a profile, or replace one", (*call).setProfile))
+	declare(changing("profile.set", wire.PathProfile, "Add a profile, or replace one", (*call).setProfile,
+		effects(func(p *planned, c *command.SetProfile) {
+			if old := p.v.Profile(c.Name); old != nil {
+				differences(p.say, "profile "+c.Name, old.ProfileTerms, c.Terms, "unset")
+			} else {
+				newProfile(p.say, c)
+			}
+		})))
 	declare(changing("profile.put", wire.PathProfile, "The same: a profile takes the place of the one there is", (*call).setProfile).withMethod("PUT"))
-	declare(changing("profile.drop", wire.PathDropProfile, "End a profile; a built-in one of its name counts again", (*call).dropProfile))
+	declare(changing("profile.drop", wire.PathDropProfile, "End a profile; a built-in one of its name counts again", (*call).dropProfile,
+		effects(func(p *planned, c *command.DropProfile) {
+			p.say("profile %s would end: nobody gets certificates by it, except by a built-in one of that name, which would count again", c.Name)
+		})))
 }
 
 func (c *call) createIssuer(req authority.Request, in *wire.CreateIssuer) (any, error) {
@@ -240,4 +264,44 @@ func (c *call) dropProfile(req authority.Request, in *wire.DropProfile) (any, er
 	req.Comment = in.Comment
 	r, err := c.Service.DropProfile(c.r.Context(), req, c.name())
 	return c.operation(requested{subject: c.name()}, r, err)
+}
+
+// namesText describes the names that CA certificates permit.
+func namesText(n *lifecycle.NameConstraints) string {
+	permitted := slices.Concat(n.PermittedDNS, n.PermittedIPs, n.PermittedEmails, n.PermittedURIs)
+	text := "any name"
+	if len(permitted) > 0 {
+		text = strings.Join(permitted, ", ") + " and names of other forms"
+	}
+	if excluded := slices.Concat(n.ExcludedDNS, n.ExcludedIPs, n.ExcludedEmails, n.ExcludedURIs); len(excluded) > 0 {
+		text += ", but not " + strings.Join(excluded, ", ")
+	}
+	return text
+}
+
+// newProfile describes what a profile allows that replaces none, or only a built-in one.
+func newProfile(say func(string, ...any), c *command.SetProfile) {
+	t := &c.Terms
+	use := "any extended use"
+	if len(t.ExtendedUsage) > 0 {
+		use = strings.Join(t.ExtendedUsage, ", ")
+	}
+	place := ""
+	if pki.Builtin(c.Name) != nil {
+		place = " in place of the built-in one"
+	}
+	say("profile %s would be added%s: certificates for %s (%s), for keys %s, that live at most %s",
+		c.Name, place, use, strings.Join(t.Usage, ", "), strings.Join(t.Keys, ", "), t.MaxValidity)
+	if !t.Stored() {
+		say("its certificates would not be stored: only the audit journals would record them")
+	}
+	if t.CA != nil {
+		say("its certificates would be CAs with path length %d, which may certify %s", t.CA.PathLen, namesText(&t.CA.Names))
+	}
+	if content := pki.DescribeContent(t); len(content) > 0 {
+		say("every certificate would have %s", strings.Join(content, ", "))
+	}
+	for _, r := range t.Names {
+		say("%s could have the names %s", r.Requester, strings.Join(pki.DescribeRule(&r), ", "))
+	}
 }

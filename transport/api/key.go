@@ -10,6 +10,7 @@ import (
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/publish"
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -17,16 +18,16 @@ import (
 )
 
 func init() {
-	declare(changing("key.create", wire.PathKeys, "Make a key with its first version", (*call).createKey))
+	declare(changing("key.create", wire.PathKeys, "Make a key with its first version", (*call).createKey, effects(newKeyEffects)))
 	declare(reading[wire.List[wire.KeySummary]]("key.list", wire.PathKeys, "List keys in name order", (*call).listKeys,
 		with(paged, wire.QuerySelector, wire.QueryPurpose, wire.QueryState, wire.QueryOwner, wire.QueryMatch)...).scoped().forConsole())
 	declare(reading[wire.Key]("key.show", wire.PathKey, "A key with its versions and instances", (*call).showKey).scoped().forConsole())
 	declare(reading[wire.List[wire.Version]]("key.versions", wire.PathVersions, "The versions of a key, newest first", (*call).listVersions).scoped())
 	declare(reading[wire.Policy]("key.policy.get", wire.PathPolicy, "The policy of a key", (*call).showPolicy).scoped())
-	declare(changing("key.policy.set", wire.PathPolicy, "Replace the policy of a key", (*call).setPolicy).put())
+	declare(changing("key.policy.set", wire.PathPolicy, "Replace the policy of a key", (*call).setPolicy, effects(policyEffects)).put())
 	declare(reading[nothing]("key.export", wire.PathExport, "Public keys: the trust set, or one version, node or kid", (*call).exportKey,
 		wire.QueryVersion, wire.QueryKID, wire.QueryNode, queryFormat).sends(wire.TypeJWKS).alsoSends(wire.TypePEM, wire.TypeBinary, wire.TypeText).scoped())
-	declare(changing("key.rotate", wire.PathRotate, "Prepare the next version", (*call).rotateKey))
+	declare(changing("key.rotate", wire.PathRotate, "Prepare the next version", (*call).rotateKey, effects(rotateEffects)))
 }
 
 func (c *call) name() string { return c.r.PathValue("name") }
@@ -307,3 +308,48 @@ func (c *call) rotateKey(req authority.Request, in *wire.Rotate) (any, error) {
 
 // accepted is the HTTP status of an operation that has not reached its level yet.
 const accepted = http.StatusAccepted
+
+func newKeyEffects(p *planned, c *command.CreateKey) {
+	if c.Sharing != nil {
+		sharingEffects(p, c.Sharing, c.Instances)
+		return
+	}
+	if c.Node != "" {
+		p.say("key %s would be made; %s would make its only key pair", c.Name, nodeName(p.v, c.Node))
+	} else {
+		p.say("key %s would be made; %s would each make a key pair for version 1", c.Name, strings.Join(signingNodes(p.v), ", "))
+	}
+	p.say("version 1 would sign as soon as its instances are ready")
+}
+
+func rotateEffects(p *planned, c *command.PrepareVersion) {
+	k, sharing := p.v.Key(c.Key), c.Sharing
+	if sharing == nil && k != nil && k.Sharing != nil {
+		sharing = &command.Sharing{Sharing: *k.Sharing, Provenance: lifecycle.Dealt}
+	}
+	if sharing != nil {
+		sharingEffects(p, sharing, c.Instances)
+		return
+	}
+	p.say("%s would each make a key pair for the next version of %s", strings.Join(signingNodes(p.v), ", "), c.Key)
+	if k != nil {
+		p.say("it would be published when ready, and sign %s later at the earliest", k.Policy.Lead)
+	}
+}
+
+func policyEffects(p *planned, c *command.SetPolicy) {
+	k := p.v.Key(c.Key)
+	if k == nil {
+		return
+	}
+	differences(p.say, "policy of "+string(k.ID), k.Policy, c.Policy, "unset")
+	if n := len(signingNodes(p.v)); c.Policy.MinReady > n {
+		p.say("no version could be activated: min_ready asks for %d ready instances, and %d nodes sign", c.Policy.MinReady, n)
+	}
+	if c.Owner != "" && c.Owner != k.Owner {
+		p.say("the owner of %s would be %s, now %s", k.ID, c.Owner, k.Owner)
+	}
+	if c.Reason != "" && c.Reason != k.Reason {
+		p.say("the business reason of %s would be %q, now %q", k.ID, c.Reason, k.Reason)
+	}
+}

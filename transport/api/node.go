@@ -2,6 +2,7 @@ package api
 
 import (
 	"github.com/chancery-project/chancery/authority"
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport"
@@ -13,14 +14,24 @@ func init() {
 	declare(reading[wire.List[wire.Node]]("node.list", wire.PathNodes, "Members and former members, all of them unless a limit is given", (*call).listNodes, paged...).forConsole())
 	declare(reading[wire.Node]("node.show", wire.PathNode, "A node", (*call).showNode))
 	declare(changing("node.token", wire.PathJoinTokens, "Let one node in", (*call).createJoinToken).answers(of[wire.JoinToken]()))
-	declare(changing("node.promote", wire.PathPromote, "Give a node a vote, or let it sign", (*call).promoteNode))
-	declare(changing("node.quarantine", wire.PathQuarantine, "Stop a node from signing, or take that back", (*call).quarantineNode))
-	declare(changing("node.unseal", wire.PathUnseal, "Let a node sign again that was sealed on its own machine", (*call).unsealNode))
+	declare(changing("node.promote", wire.PathPromote, "Give a node a vote, or let it sign", (*call).promoteNode,
+		effects(func(p *planned, c *command.SetNodeRoles) { nodeEffects(p, p.v.Node(c.ID)) })))
+	declare(changing("node.quarantine", wire.PathQuarantine, "Stop a node from signing, or take that back", (*call).quarantineNode, effects(nodeStatusEffects)))
+	declare(changing("node.unseal", wire.PathUnseal, "Let a node sign again that was sealed on its own machine", (*call).unsealNode,
+		effects(func(p *planned, c *command.LiftSeal) {
+			if n := p.v.Node(c.Node); n != nil {
+				p.say("node %s would sign again what seal %s keeps it from signing", n.Name, c.ID)
+			}
+		})))
 	declare(changing("node.remove", wire.PathRemoveNode, "Take a node out", (*call).removeNode))
 	declare(changing("node.rebuild", wire.PathRebuild, "Let a node with a wiped data directory come back", (*call).rebuildNode))
 	declare(changing("cluster.transfer-leader", wire.PathTransferLeader, "Hand leadership over", (*call).transferLeader))
 	declare(reading[wire.Cluster]("cluster.show", wire.PathCluster, "What must agree everywhere", (*call).showCluster))
-	declare(changing("cluster.set", wire.PathCluster, "Replace the settings", (*call).setCluster).put())
+	declare(changing("cluster.set", wire.PathCluster, "Replace the settings", (*call).setCluster,
+		effects(func(p *planned, c *command.SetSettings) {
+			differences(p.say, "settings", p.v.Cluster().Settings, c.Settings, "reset to its default")
+			signedChangeEffects(p.say, p.v, c.Settings)
+		})).put())
 	declare(changing("cluster.raise-format", wire.PathRaiseFormat, "End the way back to an older version, a day early", (*call).raiseFormat))
 	declare(changing("cluster.confirm-recovery", wire.PathConfirmRecovery, "After a recovery: say that no right was withdrawn that was lost, so that keys sign again", (*call).confirmRecovery))
 	declare(changing("cluster.rotate-gossip-key", wire.PathRotateGossip, "Have the leader draw a new gossip key", (*call).rotateGossipKey))
@@ -222,4 +233,15 @@ func (c *call) confirmRecovery(req authority.Request, in *wire.ConfirmRecovery) 
 func (c *call) rotateGossipKey(req authority.Request, _ *wire.RotateGossipKey) (any, error) {
 	r, err := c.Service.RotateGossipKey(c.r.Context(), req)
 	return c.operation(requested{}, r, err)
+}
+
+func nodeEffects(p *planned, n *lifecycle.Node) {
+	only := 0
+	p.v.EachInstance(func(i *lifecycle.Instance) bool {
+		if ver := p.v.Version(i.Key, i.Version); i.Node == n.ID && ver != nil && i.MaySign(ver) {
+			only++
+		}
+		return true
+	})
+	p.say("node %s holds %d instances that sign now", n.Name, only)
 }

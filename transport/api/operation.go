@@ -1,7 +1,6 @@
 package api
 
 import (
-	"cmp"
 	"context"
 	"time"
 
@@ -15,8 +14,7 @@ import (
 
 // requested describes the change that a caller requested.
 type requested struct {
-	verb    string       // "" = as in the route
-	kind    command.Kind // 0 = as in the route
+	verb    string // "" = as in the route
 	key     string
 	subject string
 	reason  lifecycle.Reason
@@ -34,7 +32,7 @@ func (c *call) operation(a requested, r authority.Result, err error) (any, error
 	if a.verb == "" {
 		a.verb = c.route.verb.Title()
 	}
-	a.kind = cmp.Or(a.kind, c.route.verb.Kind)
+	k := c.route.verb.Kind
 	v := c.Service.View()
 	if r.DryRun {
 		c.snap.View = v
@@ -42,14 +40,14 @@ func (c *call) operation(a requested, r authority.Result, err error) (any, error
 	}
 	committed := time.Since(c.began)
 	if !r.Outcome.Replayed {
-		c.observe(a.kind, authority.Committed, true)
+		c.observe(k, authority.Committed, true)
 	}
-	v, reached := c.awaitLevel(a.kind, r.Outcome, r.RequestID, c.level)
+	v, reached := c.awaitLevel(k, r.Outcome, r.RequestID, c.level)
 	if !reached {
 		c.status = accepted
 	}
 	if !r.Outcome.Replayed && authority.FenceOf(v, r.Outcome) != nil {
-		c.observe(a.kind, c.level, reached)
+		c.observe(k, c.level, reached)
 	}
 	c.snap.View = v
 	op := wire.Operation{RequestID: r.RequestID, Verb: a.verb, Actor: c.caller.Principal, Subject: a.subject, Key: a.key,
@@ -59,10 +57,10 @@ func (c *call) operation(a requested, r authority.Result, err error) (any, error
 		if !carried {
 			return &op, nil
 		}
-		c.progress(&op, v, a.kind, authority.LevelsOf(v, a.kind, o), p.EndedAt, o)
+		c.progress(&op, v, k, authority.LevelsOf(v, k, o), p.EndedAt, o)
 		return &op, nil
 	}
-	levels := authority.LevelsOf(v, a.kind, r.Outcome)
+	levels := authority.LevelsOf(v, k, r.Outcome)
 	if a.final {
 		levels = levels[:1]
 	}
@@ -73,7 +71,7 @@ func (c *call) operation(a requested, r authority.Result, err error) (any, error
 			at = stored.At
 		}
 	}
-	c.progress(&op, v, a.kind, levels, at, r.Outcome)
+	c.progress(&op, v, k, levels, at, r.Outcome)
 	if !r.Outcome.Replayed {
 		op.Committed.MS = committed.Milliseconds()
 	}
@@ -119,33 +117,28 @@ func (c *call) await(o state.Outcome, l authority.Level) (*state.View, bool) {
 	return v, <-complete || reached
 }
 
+// applied is a change that took effect.
+type applied struct {
+	v       *state.View // at or after the change
+	outcome state.Outcome
+	at      lifecycle.Instant
+	levels  []authority.Level
+}
+
 // progress adds the levels to an operation that took effect at the given time.
 func (c *call) progress(op *wire.Operation, v *state.View, k command.Kind, levels []authority.Level, at lifecycle.Instant, o state.Outcome) {
 	op.Position = transport.Position(v.Position())
 	op.Reached, op.Complete = wire.Committed, len(levels) == 1
 	op.Committed = &wire.Reached{At: wire.Time(at), Index: o.Index}
 	op.Next = []string{}
-	switch k {
-	case command.KindRevoke:
-		c.revoked(op, v, o.Key, at)
-		c.describePublication(op, v, k, o)
-	case command.KindReplace:
-		c.replaced(op, v, levels, at, o)
-		c.describePublication(op, v, k, o)
-		return
-	case command.KindRevokePrincipal:
-		c.describeLiveCertificates(op, v, o.Subject)
-	case command.KindRevokeCertificates, command.KindReleaseCertificates, command.KindImportCRL:
-		op.Published = certsPublished(v, v.Issuer(o.Key), o.Index, at)
-		if k == command.KindRevokeCertificates && op.Reason.IsCompromise() {
-			for _, w := range c.unstoredWarnings(v, "") {
-				op.Warnings = append(op.Warnings, "other certificates may have the same public key: "+w)
-			}
-			op.Warnings = append(op.Warnings, c.archivedKeyWarnings(v, o.Key)...)
-		}
+	d := descriptions[k]
+	if d.progress != nil {
+		d.progress(c, op, applied{v: v, outcome: o, at: at, levels: levels})
+	}
+	if d.crls != nil {
 		c.describePublication(op, v, k, o)
 	}
-	if len(levels) <= 1 {
+	if len(levels) <= 1 || d.ownLevels {
 		return
 	}
 	if f := authority.FenceOf(v, o); f != nil && levels[1] == authority.Fenced {
@@ -188,7 +181,7 @@ func (c *call) progress(op *wire.Operation, v *state.View, k command.Kind, level
 		return
 	}
 	op.Next = append(op.Next, "chancery wait "+op.RequestID+" --for "+string(levels[len(levels)-1]))
-	if key := v.Key(o.Key); key != nil && k != command.KindScheduleDestroy {
+	if key := v.Key(o.Key); key != nil && levels[len(levels)-1] != authority.Destroyed {
 		op.WaitsFor = rotationView(v, key, lifecycle.Instant(c.Clock().UnixMilli())).WaitsFor
 	}
 }
@@ -197,39 +190,28 @@ func (c *call) progress(op *wire.Operation, v *state.View, k command.Kind, level
 func (c *call) plan(v *state.View, a requested, r authority.Result) (any, error) {
 	op := &wire.Operation{RequestID: r.RequestID, Verb: a.verb, Actor: c.caller.Principal, Subject: a.subject, Key: a.key, Plan: true,
 		Versions: r.Outcome.Versions, Reason: a.reason, CompromisedSince: a.since, Comment: a.comment, Warnings: r.Warnings, Position: transport.Position(v.Position())}
-	change, err := c.keyChangeOf(v, r)
-	if err != nil {
-		return nil, err
-	}
-	if change != nil {
-		op.Effects = change.effects()
-	}
-	op.Effects = orAccepted(append(op.Effects, effects(v, a, r.Change, r.Outcome)...), a.verb)
-	if op.NeedsApproval = r.Approvals != ""; op.NeedsApproval {
-		op.Effects = append([]string{"it would wait for people: " + r.Approvals}, op.Effects...)
-	}
 	if c.wouldNeedSignature(v, r.Change) {
 		op.Warnings = append(op.Warnings, "the real change requires your signature, which a token cannot provide: use an SSH key from ssh-agent or --sign-as, or a client certificate")
 	}
 	op.Next = []string{}
-	if a.kind == command.KindRevokePrincipal {
-		c.describeLiveCertificates(op, v, a.subject)
-	}
-	k := v.Key(lifecycle.KeyID(a.key))
-	if change != nil && (a.kind == command.KindRevoke || a.kind == command.KindReplace) {
-		if a.kind == command.KindReplace {
-			op.Versions, op.NewVersion = exchangedVersions(r.Outcome)
-		}
-		op.Nodes, op.StillTrusting = []wire.NodeOutcome{}, []wire.Dependent{}
-		op.Published = &wire.PublishedAt{WithinMS: int64(k.Policy.LongestCached())}
-		op.BlastRadius = c.blastRadius(v, k, op.Versions, change.node, a.since.Instant())
-		c.describeDistrust(op, v, r.Change)
-	}
 	if r.Fence != nil {
 		c.describePlannedFence(op, v, r.Fence)
 	}
-	if k != nil && a.kind == command.KindReplace {
-		c.replacing(op, v, k)
+	p := &planned{v: v, outcome: r.Outcome}
+	if r.Change != nil { // a transfer of leadership has no command
+		p.describe(r.Change)
+		if preview := descriptions[r.Change.Kind()].preview; preview != nil {
+			if err := preview(c, op, p, r.Change); err != nil {
+				return nil, err
+			}
+		}
+	}
+	if f := r.Fence; f != nil && op.BlastRadius == nil {
+		op.BlastRadius = c.blastRadius(v, v.Key(f.Key), f.Versions, "", op.CompromisedSince.Instant())
+	}
+	op.Effects = orAccepted(p.effects, a.verb)
+	if op.NeedsApproval = r.Approvals != ""; op.NeedsApproval {
+		op.Effects = append([]string{"it would wait for people: " + r.Approvals}, op.Effects...)
 	}
 	return op, nil
 }

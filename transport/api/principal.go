@@ -7,6 +7,7 @@ import (
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/access"
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/sshsig"
 	"github.com/chancery-project/chancery/transport"
@@ -16,13 +17,35 @@ import (
 
 func init() {
 	declare(reading[wire.List[wire.Principal]]("principal.list", wire.PathPrincipals, "List principals", (*call).listPrincipals, paged...))
-	declare(changing("principal.add", wire.PathPrincipals, "Add a principal, or change one", (*call).addPrincipal))
+	declare(changing("principal.add", wire.PathPrincipals, "Add a principal, or change one", (*call).addPrincipal,
+		effects(func(p *planned, c *command.AddPrincipal) {
+			principalEffects(p.say, p.v.Principal(c.Principal.Name), c.Principal)
+		})))
 	declare(reading[wire.Principal]("principal.show", wire.PathPrincipal, "A principal", (*call).showPrincipal).scoped())
-	declare(changing("principal.revoke", wire.PathRevokePrincipal, "End a principal and its tokens", (*call).revokePrincipal))
+	declare(changing("principal.revoke", wire.PathRevokePrincipal, "End a principal and its tokens", (*call).revokePrincipal,
+		about[*command.RevokePrincipal]{
+			effects: func(p *planned, c *command.RevokePrincipal) {
+				p.say("%s would be nobody from then on: its tokens end, its certificates and SSH keys no longer log in to this cluster, and the name never comes back", c.Name)
+			},
+			preview: func(c *call, op *wire.Operation, p *planned, r *command.RevokePrincipal) error {
+				c.describeLiveCertificates(op, p.v, r.Name)
+				return nil
+			},
+			progress: func(c *call, op *wire.Operation, done applied) {
+				c.describeLiveCertificates(op, done.v, done.outcome.Subject)
+			},
+		}))
 	declare(reading[wire.List[wire.Token]]("token.list", wire.PathTokens, "List tokens: one's own, or all", (*call).listTokens, with(paged, wire.QueryActor)...))
 	declare(changing("token.create", wire.PathTokens, "Make a bearer token; its secret is in the answer and nowhere else", (*call).createToken).answers(of[wire.CreatedToken]()))
 	declare(reading[wire.Token]("token.show", wire.PathToken, "A token without its secret", (*call).showToken))
-	declare(changing("token.revoke", wire.PathRevokeToken, "End a token", (*call).revokeToken))
+	declare(changing("token.revoke", wire.PathRevokeToken, "End a token", (*call).revokeToken,
+		effects(func(p *planned, c *command.RevokeToken) {
+			if t := p.v.Token(c.ID); t != nil && t.Account != nil {
+				p.say("ACME account %s of %s would be revoked; its certificates would stay valid", t.ID, t.Principal)
+			} else if t != nil {
+				p.say("token %s of %s would be revoked", t.ID, t.Principal)
+			}
+		})))
 	declare(posting("login.challenge", wire.PathChallenge, "Ask for a text to sign", (*call).challenge).ofKind(entry, wire.MaxLoginBytes).answers(of[wire.Challenge]()))
 	declare(posting("login", wire.PathLogin, "Trade a signed challenge for a token", (*call).login).ofKind(entry, wire.MaxLoginBytes).answers(of[wire.Login]()))
 	declare(reading[wire.WhoAmI]("auth.whoami", wire.PathWhoAmI, "Who the caller is taken for", (*call).whoAmI).forConsole())
@@ -320,4 +343,37 @@ func (c *call) whoAmI() (any, error) {
 		out.ExpiresAt = wire.AsTime(c.r.TLS.PeerCertificates[0].NotAfter)
 	}
 	return out, nil
+}
+
+func principalEffects(say func(string, ...any), old *lifecycle.Principal, now command.PrincipalRecord) {
+	if old == nil {
+		say("%s would be added with the roles %s", now.Name, grantText(now.Grants))
+		say("%s would log in and approve with %d SSH keys, and call with %d certificates", now.Name, len(now.SSHKeys), len(now.Certs))
+		exchanged(say, now.Name, "JWT identity", nil, identityTexts(now.Identities))
+		return
+	}
+	if was, is := grantText(old.Grants), grantText(now.Grants); was != is {
+		say("%s would have the roles %s, now %s", now.Name, is, was)
+	}
+	exchanged(say, now.Name, "SSH key", old.SSHKeys, now.SSHKeys)
+	exchanged(say, now.Name, "certificate", old.Certs, now.Certs)
+	exchanged(say, now.Name, "JWT identity", identityTexts(old.Identities), identityTexts(now.Identities))
+}
+
+func identityTexts(identities []lifecycle.Identity) (texts []string) {
+	for _, i := range identities {
+		texts = append(texts, i.String())
+	}
+	return texts
+}
+
+func grantText(grants []lifecycle.Grant) string {
+	if len(grants) == 0 {
+		return "none"
+	}
+	var parts []string
+	for _, g := range grants {
+		parts = append(parts, g.String())
+	}
+	return strings.Join(parts, " ")
 }

@@ -20,8 +20,14 @@ func init() {
 	declare(reading[wire.Proposal]("proposal.show", wire.PathProposal, "A proposal, and what it would do", (*call).showProposal).scoped().forConsole())
 	declare(reading[nothing]("proposal.statement", wire.PathStatement, "The exact text that approvers sign", (*call).showStatement).sends(wire.TypeText).scoped().forConsole())
 	declare(changing("proposal.approve", wire.PathApprove, "Add the approval that an SSH signature over the statement is", (*call).approveProposal))
-	declare(changing("proposal.reject", wire.PathReject, "End a proposal by the word of one approver", (*call).rejectProposal))
-	declare(changing("proposal.withdraw", wire.PathWithdrawProposal, "Take back what one has asked for", (*call).withdrawProposal))
+	declare(changing("proposal.reject", wire.PathReject, "End a proposal by the word of one approver", (*call).rejectProposal,
+		effects(func(p *planned, c *command.RejectProposal) {
+			p.say("proposal %s would be rejected", c.Proposal)
+		})))
+	declare(changing("proposal.withdraw", wire.PathWithdrawProposal, "Take back what one has asked for", (*call).withdrawProposal,
+		effects(func(p *planned, c *command.WithdrawProposal) {
+			p.say("proposal %s would be withdrawn", c.Proposal)
+		})))
 }
 
 // pending adds what an operation waits for, and reports whether it waits at all: not if its
@@ -148,16 +154,16 @@ func (c *call) showProposal() (any, error) {
 	w := c.proposalView(p)
 	w.Position = new(transport.Position(c.snap.Position()))
 	if body, err := authority.PlanOf(p); err == nil && !p.Status.Ended() {
-		w.Effects = proposalEffects(c.snap.View, p, body)
+		w.Effects = proposalEffects(c.snap.View, body)
 	}
 	return w, nil
 }
 
 // proposalEffects describes what a proposal would do, like the plan of its request.
-func proposalEffects(v *state.View, p *lifecycle.Proposal, body command.Body) []string {
+func proposalEffects(v *state.View, body command.Body) []string {
 	key, versions := command.Target(body)
-	a := requested{verb: titleOf(body.Kind()), kind: body.Kind(), key: string(key), subject: p.Subject}
-	return orAccepted(effects(v, a, body, state.Outcome{Key: key, Versions: versions}), a.verb)
+	p := &planned{v: v, outcome: state.Outcome{Key: key, Versions: versions}}
+	return orAccepted(p.describe(body), titleOf(body.Kind()))
 }
 
 func (c *call) showStatement() (any, error) {

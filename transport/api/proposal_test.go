@@ -128,7 +128,7 @@ func TestEffectsNameEachField(t *testing.T) {
 	policy := v.Key("ci").Policy
 	policy.JWKSMaxAge = lifecycle.Minute
 	policy.Approvals = []lifecycle.ApprovalRule{{Verb: lifecycle.ApproveResume, Needs: 1, Approvers: []string{"ann"}}}
-	got := effects(v, requested{}, &command.SetPolicy{Key: "ci", Policy: policy, Owner: "new@example.com"}, state.Outcome{})
+	got := proposalEffects(v, &command.SetPolicy{Key: "ci", Policy: policy, Owner: "new@example.com"})
 	want := []string{`policy of ci: approvals would become [{"verb":"key.resume","needs":1,"approvers":["ann"]}], now none`,
 		`policy of ci: jwks_max_age would become "1m", now "5m"`, "the owner of ci would be new@example.com, now rel@example.com"}
 	if strings.Join(got, "\n") != strings.Join(want, "\n") {
@@ -136,7 +136,7 @@ func TestEffectsNameEachField(t *testing.T) {
 	}
 	was := v.Principal("signer")
 	rec := command.PrincipalRecord{Name: was.Name, Kind: was.Kind, Grants: []lifecycle.Grant{{Role: lifecycle.Admin, Keys: "*"}}, SSHKeys: []string{"a"}}
-	got = effects(v, requested{}, &command.AddPrincipal{Principal: rec, Replace: true}, state.Outcome{})
+	got = proposalEffects(v, &command.AddPrincipal{Principal: rec, Replace: true})
 	if strings.Join(got, "\n") != "signer would have the roles admin:*, now signer:ci*\nsigner would get the SSH key a" {
 		t.Errorf("effects = %q", got)
 	}

@@ -20,14 +20,9 @@ import (
 // log entry.
 const crlPollInterval = 25 * time.Millisecond
 
-// changesCRL reports whether the level "published" of a command refers to CRLs.
-func changesCRL(k command.Kind) bool {
-	return k == command.KindRevokeCertificates || k == command.KindReleaseCertificates || k == command.KindRevoke || k == command.KindImportCRL
-}
-
 // waitLevels returns the values that ?wait= accepts for a command.
 func waitLevels(k command.Kind) []authority.Level {
-	if changesCRL(k) {
+	if descriptions[k].crls != nil {
 		return append(authority.Levels(k), authority.Published)
 	}
 	return authority.Levels(k)
@@ -67,13 +62,13 @@ func certPublication(h health.Cluster, o state.Outcome, kids map[string]bool) pu
 	return p
 }
 
-// importPublication follows a batch of an imported CRL.
-func importPublication(h health.Cluster, o state.Outcome) (p publication) {
-	ca := h.View.CACert(o.Key, lifecycle.ImportedVersion, "")
+// importedCRL follows a batch of an imported CRL.
+func (t *crlTracker) importedCRL(h health.Cluster) (p publication) {
+	ca := h.View.CACert(t.outcome.Key, lifecycle.ImportedVersion, "")
 	if ca == nil {
 		return publication{importing: true}
 	}
-	p.require(h, ca, o.Index)
+	p.require(h, ca, t.outcome.Index)
 	return p
 }
 
@@ -147,31 +142,34 @@ func (c *call) changedKIDs(v *state.View, o state.Outcome, requestID string) map
 	return kids
 }
 
-// publicationTracker returns a function that reports the progress of a committed request.
-func (c *call) publicationTracker(k command.Kind, o state.Outcome, requestID string) func(*state.View) publication {
-	var kids map[string]bool
-	return func(v *state.View) publication {
-		h := c.localHealth(v)
-		switch {
-		case v.Issuer(o.Key) == nil: // trust sets and SSH revocation lists are served from the state
-			return publication{}
-		case k == command.KindRevoke || k == command.KindReplace:
-			return caPublication(h, o)
-		case k == command.KindImportCRL:
-			return importPublication(h, o)
-		}
-		p := certPublication(h, o, kids)
-		if !p.complete() && kids == nil {
-			kids = c.changedKIDs(v, o, requestID)
-			p = certPublication(h, o, kids)
-		}
-		return p
+// A crlTracker follows a committed request to the CRLs.
+type crlTracker struct {
+	call      *call
+	kind      command.Kind
+	outcome   state.Outcome
+	requestID string
+	kids      map[string]bool // see changedKIDs; nil until they are needed
+}
+
+func (t *crlTracker) progress(v *state.View) publication {
+	if v.Issuer(t.outcome.Key) == nil { // trust sets and SSH revocation lists are served from the state
+		return publication{}
 	}
+	return descriptions[t.kind].crls(t, t.call.localHealth(v))
+}
+
+func (t *crlTracker) certificates(h health.Cluster) publication {
+	p := certPublication(h, t.outcome, t.kids)
+	if !p.complete() && t.kids == nil {
+		t.kids = t.call.changedKIDs(h.View, t.outcome, t.requestID)
+		p = certPublication(h, t.outcome, t.kids)
+	}
+	return p
 }
 
 // awaitLevel is await for a command of kind k.
 func (c *call) awaitLevel(k command.Kind, o state.Outcome, requestID string, l authority.Level) (*state.View, bool) {
-	if l != authority.Published || !changesCRL(k) {
+	if l != authority.Published || descriptions[k].crls == nil {
 		return c.await(o, l)
 	}
 	if p := authority.ProposalOf(c.Service.View(), o); p != nil {
@@ -184,10 +182,10 @@ func (c *call) awaitLevel(k command.Kind, o state.Outcome, requestID string, l a
 	defer cancel()
 	c.counters.Held.Inc()
 	defer c.counters.Held.Dec()
-	progress := c.publicationTracker(k, o, requestID)
+	tracker := &crlTracker{call: c, kind: k, outcome: o, requestID: requestID}
 	for {
 		v := c.Service.View()
-		if p := progress(v); p.complete() && v.Position().Index >= o.Index {
+		if p := tracker.progress(v); p.complete() && v.Position().Index >= o.Index {
 			return v, true
 		}
 		select {
@@ -207,17 +205,15 @@ func (c *call) describePublication(op *wire.Operation, v *state.View, k command.
 	}
 	// The first response to a certificate revocation precedes its CRL, and must not be delayed
 	// by reading the log or polling an unreachable node.
-	if (k == command.KindRevokeCertificates || k == command.KindImportCRL) && c.r.Method == http.MethodPost && !o.Replayed && c.level != authority.Published {
+	if descriptions[k].crlsLater && c.r.Method == http.MethodPost && !o.Replayed && c.level != authority.Published {
 		markPending(op)
 		return
 	}
-	p := c.publicationTracker(k, o, op.RequestID)(v)
-	blocked := c.describeBlockers(op, v, p)
-	switch {
-	case k == command.KindReplace: // its level "published" refers to the new version
-	case p.complete():
+	tracker := &crlTracker{call: c, kind: k, outcome: o, requestID: op.RequestID}
+	p := tracker.progress(v)
+	if blocked := c.describeBlockers(op, v, p); p.complete() {
 		op.Published.At = max(op.Published.At, wire.Time(p.at))
-	default:
+	} else {
 		markPending(op)
 		op.Published.Blocked = blocked
 	}

@@ -5,13 +5,15 @@ import (
 	"strings"
 
 	"github.com/chancery-project/chancery/authority"
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
 func init() {
-	declare(changing("key.replace", wire.PathReplace, "Revoke and re-issue in one act", (*call).replaceKey))
+	declare(changing("key.replace", wire.PathReplace, "Revoke and re-issue in one act", (*call).replaceKey,
+		about[*command.Replace]{preview: (*call).previewReplace, progress: (*call).replacementProgress, ownLevels: true}))
 }
 
 func (c *call) replaceKey(req authority.Request, in *wire.Replace) (any, error) {
@@ -29,6 +31,13 @@ func (c *call) replaceKey(req authority.Request, in *wire.Replace) (any, error) 
 func exchangedVersions(o state.Outcome) (old []uint64, made uint64) {
 	old, made = authority.ReplacedVersions(o)
 	return notNil(old), made
+}
+
+func (c *call) replacementProgress(op *wire.Operation, done applied) {
+	c.replaced(op, done.v, done.levels, done.at, done.outcome)
+	if done.v.Issuer(done.outcome.Key) != nil { // the level "published" refers to the new version, but a CRL may need an operator
+		c.describeBlockers(op, done.v, caPublication(c.localHealth(done.v), done.outcome))
+	}
 }
 
 // replaced adds how far a replacement is: the end of the old versions and the start of the
@@ -102,9 +111,21 @@ func (a *API) joining(op *wire.Operation, v *state.View, key lifecycle.KeyID, at
 	slices.SortFunc(op.Nodes, func(a, b wire.NodeOutcome) int { return strings.Compare(a.Node, b.Node) })
 }
 
+func (c *call) previewReplace(op *wire.Operation, p *planned, r *command.Replace) error {
+	op.Versions, op.NewVersion = exchangedVersions(p.outcome)
+	if err := c.describeKeyChange(p, r, keyChange{versions: op.Versions, replaces: true}); err != nil {
+		return err
+	}
+	k := p.v.Key(r.Key)
+	replaceEffects(p.say, p.v, k, p.outcome)
+	c.describeRevocation(op, p.v, r.Revocation())
+	replacing(p.say, op, p.v, k)
+	return nil
+}
+
 // replacing adds which nodes would make key pairs of the new version at once. How long that
 // takes depends on their key stores.
-func (c *call) replacing(op *wire.Operation, v *state.View, k *lifecycle.Key) {
+func replacing(say func(string, ...any), op *wire.Operation, v *state.View, k *lifecycle.Key) {
 	op.Active = &wire.Reached{}
 	var absent []string
 	for i, n := range op.Nodes {
@@ -118,19 +139,16 @@ func (c *call) replacing(op *wire.Operation, v *state.View, k *lifecycle.Key) {
 		}
 	}
 	if len(absent) > 0 && k.Sharing != nil {
-		op.Effects = append(op.Effects, strings.Join(absent, ", ")+" would not receive the new key: only the holders that respond do")
+		say("%s would not receive the new key: only the holders that respond do", strings.Join(absent, ", "))
 	} else if len(absent) > 0 {
-		op.Effects = append(op.Effects, strings.Join(absent, ", ")+" would join when it is back: nobody waits for a node that is not heard")
+		say("%s would join when it is back: nobody waits for a node that is not heard", strings.Join(absent, ", "))
 	}
 }
 
-func replaceEffects(say func(string, ...any), v *state.View, k *lifecycle.Key, a requested, o state.Outcome) {
+func replaceEffects(say func(string, ...any), v *state.View, k *lifecycle.Key, o state.Outcome) {
 	old, made := exchangedVersions(o)
 	if len(old) == 0 {
-		say("%s has no version left to revoke", a.key)
-	}
-	if k == nil {
-		return
+		say("%s has no version left to revoke", k.ID)
 	}
 	holders := signingNodes(v)
 	if k.Custody == lifecycle.Singleton {

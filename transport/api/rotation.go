@@ -6,6 +6,7 @@ import (
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/rotation"
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport"
@@ -15,10 +16,16 @@ import (
 func init() {
 	declare(reading[wire.List[wire.KeyRotation]]("rotation.list", wire.PathRotations, "Rotations under way, paused or on their way out; with state: waiting, paused, soon or all", (*call).listRotations, with(paged, wire.QueryState)...).scoped().forConsole())
 	declare(reading[wire.KeyRotation]("rotation.show", wire.PathRotation, "How far the versions of a key have come, and what they wait for", (*call).showRotation).scoped().forConsole())
-	declare(changing("rotation.pause", wire.PathPauseRotation, "Hold the plan of a key", (*call).pauseRotation))
-	declare(changing("rotation.resume", wire.PathResumeRotation, "Let the plan of a key go on", (*call).resumeRotation))
-	declare(changing("rotation.skip", wire.PathSkipGate, "Open a gate before its time", (*call).skipGate))
-	declare(changing("rotation.rollback", wire.PathRollBack, "Give a version up that has not signed yet", (*call).rollBack))
+	declare(changing("rotation.pause", wire.PathPauseRotation, "Hold the plan of a key", (*call).pauseRotation,
+		effects(func(p *planned, c *command.PauseRotation) {
+			p.say("no version of %s would be prepared, published, activated or withdrawn until somebody resumes its rotation", c.Key)
+		})))
+	declare(changing("rotation.resume", wire.PathResumeRotation, "Let the plan of a key go on", (*call).resumeRotation,
+		effects(func(p *planned, c *command.ResumeRotation) { resumeEffects(p.say, p.v, p.v.Key(c.Key)) })))
+	declare(changing("rotation.skip", wire.PathSkipGate, "Open a gate before its time", (*call).skipGate,
+		effects(func(p *planned, c *command.SkipGate) { skipEffects(p.say, p.v, p.v.Key(c.Key), p.outcome.Versions) })))
+	declare(changing("rotation.rollback", wire.PathRollBack, "Give a version up that has not signed yet", (*call).rollBack,
+		about[*command.RollBack]{preview: (*call).previewRollBack}))
 }
 
 func (c *call) pauseRotation(req authority.Request, in *wire.PauseRotation) (any, error) {
@@ -164,4 +171,10 @@ func resumeEffects(say func(string, ...any), v *state.View, k *lifecycle.Key) {
 	default:
 		say("the rotation of %s would go on: next is to %s, not before %s", k.ID, p.Next, p.EarliestAt)
 	}
+}
+
+func (c *call) previewRollBack(op *wire.Operation, p *planned, r *command.RollBack) error {
+	err := previewStop(c, op, p, r)
+	p.say("%s would never sign", versionsText(op.Key, op.Versions))
+	return err
 }

@@ -71,8 +71,11 @@ func reading[Out any](name, pattern, summary string, handle func(*call) (any, er
 }
 
 // changing returns a POST route whose answer is an operation. Its verb determines the levels
-// to wait for, and whether a rule can require approvals.
-func changing[In any](name, pattern, summary string, handle func(*call, authority.Request, *In) (any, error)) *route {
+// to wait for, and whether a rule can require approvals. commands describes what it enters.
+func changing[In any](name, pattern, summary string, handle func(*call, authority.Request, *In) (any, error), commands ...description) *route {
+	for _, d := range commands {
+		d.register()
+	}
 	return posting(name, pattern, summary, func(c *call, in *In) (any, error) {
 		req, err := c.request(in)
 		if err != nil {
