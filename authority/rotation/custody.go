@@ -23,7 +23,7 @@ func (p *planner) planTransfers() {
 			}
 		}
 		if why != "" {
-			p.add(&command.CloseTransfer{TransferRef: command.RefOf(t), Reason: why}, why, state.RefTransfer(t))
+			p.add(stepID{key: t.Key, version: t.Version, node: t.Node}, &command.CloseTransfer{TransferRef: command.RefOf(t), Reason: why}, why, state.RefTransfer(t))
 		}
 	}
 }
@@ -77,7 +77,7 @@ func (p *planner) planReplenish(k *lifecycle.Key, v *lifecycle.Version, versions
 		absent := &lifecycle.Instance{Key: k.ID, Version: v.Number, Node: n.ID}
 		reads = append(reads, state.RefInstance(cmp.Or(p.view.Instance(k.ID, v.Number, n.ID), absent)))
 	}
-	p.add(&command.PrepareVersion{Key: k.ID, Version: k.Newest + 1, Instances: intents, Comment: why}, why, append(reads, state.RefKey(k), state.RefVersion(v))...)
+	p.add(stepID{key: k.ID, version: k.Newest + 1}, &command.PrepareVersion{Key: k.ID, Version: k.Newest + 1, Instances: intents, Comment: why}, why, append(reads, state.RefKey(k), state.RefVersion(v))...)
 	return true
 }
 

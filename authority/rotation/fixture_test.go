@@ -96,7 +96,7 @@ func (f *fixture) stepCommand(s Step) *command.Command {
 func (f *fixture) plan() []Step { return Plan(f.View(), f.now(), f.draw) }
 
 func show(s Step) string {
-	id := stepIDOf(s.Body)
+	id := s.id
 	return fmt.Sprintf("%s %s/%d", id.kind, id.key, id.version)
 }
 

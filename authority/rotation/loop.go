@@ -141,7 +141,7 @@ func (l *Loop) propose(ctx context.Context, view *state.View, steps []Step) {
 	slots := make(chan struct{}, proposers)
 	for len(steps) > 0 {
 		n := 1
-		for n < len(steps) && stepIDOf(steps[n].Body).key == stepIDOf(steps[0].Body).key {
+		for n < len(steps) && steps[n].id.key == steps[0].id.key {
 			n++
 		}
 		mine := steps[:n]
@@ -159,7 +159,7 @@ func (l *Loop) propose(ctx context.Context, view *state.View, steps []Step) {
 
 // step proposes one step, unless a dry run shows that it would be refused.
 func (l *Loop) step(ctx context.Context, view *state.View, s Step) {
-	id := stepIDOf(s.Body)
+	id := s.id
 	cmd := &command.Command{Body: s.Body, Header: command.Header{At: l.now(), Actor: systemActor, Node: l.Ledger.NodeID(), Reads: s.Reads}}
 	outcome := state.DryRun(view, cmd)
 	var err error

@@ -255,9 +255,9 @@ func testManyKeysInOnePass(t *testing.T) {
 
 func TestRefusalsRestLongerEachTime(t *testing.T) {
 	var r refusals
-	step := Step{Body: &command.WithdrawVersion{Key: "k", Version: 1}}
-	other := Step{Body: &command.WithdrawVersion{Key: "k", Version: 2}}
-	now, id := lifecycle.Instant(1_000_000), stepIDOf(step.Body)
+	step := Step{id: stepID{kind: command.KindWithdrawVersion, key: "k", version: 1}}
+	other := Step{id: stepID{kind: command.KindWithdrawVersion, key: "k", version: 2}}
+	now, id := lifecycle.Instant(1_000_000), step.id
 	for _, want := range []lifecycle.Milliseconds{1, 2, 4, 8, 16, 32, 64, 128, 256, 300, 300} {
 		if got := r.add(id, now, firstRefusalDelay); got != want*lifecycle.Second {
 			t.Fatalf("rests %s, want %ds", got, want)
@@ -266,7 +266,7 @@ func TestRefusalsRestLongerEachTime(t *testing.T) {
 		if r.next() != until {
 			t.Errorf("ends at %s, want %s", r.next(), until)
 		}
-		if got := r.filter([]Step{step, other}, until-1); len(got) != 1 || stepIDOf(got[0].Body) != stepIDOf(other.Body) {
+		if got := r.filter([]Step{step, other}, until-1); len(got) != 1 || got[0].id != other.id {
 			t.Errorf("while it rests: %v", got)
 		}
 		if got := r.filter([]Step{step, other}, until); len(got) != 2 {

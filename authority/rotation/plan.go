@@ -19,6 +19,8 @@ type Step struct {
 	Body  command.Body
 	Reads []command.RowRef // the rows it was planned on
 	Why   string           // a clause for the log: "its lead of 1h has passed"
+
+	id stepID
 }
 
 // NewCKAID makes the CKA_ID of a new instance.
@@ -97,8 +99,10 @@ func (p *planner) gate(k *lifecycle.Key, v *lifecycle.Version, gate lifecycle.Ga
 	return g
 }
 
-func (p *planner) add(body command.Body, why string, reads ...command.RowRef) {
-	p.steps = append(p.steps, Step{Body: body, Reads: reads, Why: why})
+// add plans a step. id specifies what it changes, and gets its kind from body.
+func (p *planner) add(id stepID, body command.Body, why string, reads ...command.RowRef) {
+	id.kind = body.Kind()
+	p.steps = append(p.steps, Step{Body: body, Reads: reads, Why: why, id: id})
 }
 
 // planKey plans for one key.
@@ -127,13 +131,13 @@ func (p *planner) planPending(k *lifecycle.Key, v *lifecycle.Version) {
 	case paused(k, v):
 	case v.PublishedAt == 0 && p.enoughReady(k, v, instances):
 		if why := whyNoLead(k, v); why != "" {
-			p.add(&command.ActivateVersion{Key: k.ID, Version: v.Number}, "its instances are ready and "+why, state.RefKey(k), state.RefVersion(v))
+			p.add(stepID{key: k.ID, version: v.Number}, &command.ActivateVersion{Key: k.ID, Version: v.Number}, "its instances are ready and "+why, state.RefKey(k), state.RefVersion(v))
 			return
 		}
-		p.add(&command.PublishVersion{Key: k.ID, Version: v.Number}, "its instances are ready", state.RefKey(k), state.RefVersion(v))
+		p.add(stepID{key: k.ID, version: v.Number}, &command.PublishVersion{Key: k.ID, Version: v.Number}, "its instances are ready", state.RefKey(k), state.RefVersion(v))
 		return
 	case v.PublishedAt != 0 && p.canActivate(k, v, instances):
-		p.add(&command.ActivateVersion{Key: k.ID, Version: v.Number}, p.whyActivate(k, v), state.RefKey(k), state.RefVersion(v))
+		p.add(stepID{key: k.ID, version: v.Number}, &command.ActivateVersion{Key: k.ID, Version: v.Number}, p.whyActivate(k, v), state.RefKey(k), state.RefVersion(v))
 		return
 	default:
 		p.noteWaiting(k, v, instances)
@@ -256,7 +260,7 @@ func (p *planner) planActive(k *lifecycle.Key, v *lifecycle.Version) {
 	for _, i := range instances {
 		if i.Condition == lifecycle.Ready && i.PublishedAt != 0 && i.AdmittedAt == 0 && p.signs(i.Node) &&
 			p.due(i.PublishedAt.Add(k.Policy.Lead)) {
-			p.add(&command.AdmitInstance{Key: k.ID, Version: v.Number, Node: i.Node},
+			p.add(stepID{key: k.ID, version: v.Number, node: i.Node}, &command.AdmitInstance{Key: k.ID, Version: v.Number, Node: i.Node},
 				fmt.Sprintf("its lead of %s has passed", k.Policy.Lead), state.RefKey(k), state.RefVersion(v), state.RefInstance(i))
 		}
 	}
@@ -279,7 +283,7 @@ func (p *planner) addInstances(k *lifecycle.Key, v *lifecycle.Version, instances
 		return
 	}
 	intents, reads := p.intents(lacking)
-	p.add(&command.PlanInstances{Key: k.ID, Version: v.Number, Instances: intents},
+	p.add(stepID{key: k.ID, version: v.Number}, &command.PlanInstances{Key: k.ID, Version: v.Number, Instances: intents},
 		fmt.Sprintf("%d signing nodes have no instance of it", len(lacking)), append(reads, state.RefKey(k), state.RefVersion(v))...)
 }
 
@@ -302,7 +306,7 @@ func (p *planner) planSuccessor(k *lifecycle.Key, v *lifecycle.Version, versions
 		return
 	}
 	intents, reads := p.intents(holders)
-	p.add(&command.PrepareVersion{Key: k.ID, Version: k.Newest + 1, Instances: intents},
+	p.add(stepID{key: k.ID, version: k.Newest + 1}, &command.PrepareVersion{Key: k.ID, Version: k.Newest + 1, Instances: intents},
 		fmt.Sprintf("version %d is due for rotation every %s", v.Number, k.Policy.RotateEvery), append(reads, state.RefKey(k), state.RefVersion(v))...)
 }
 

@@ -23,33 +23,6 @@ type stepID struct {
 	node    lifecycle.NodeID
 }
 
-func stepIDOf(b command.Body) stepID {
-	id := stepID{kind: b.Kind()}
-	switch c := b.(type) {
-	case *command.PublishVersion:
-		id.key, id.version = c.Key, c.Version
-	case *command.ActivateVersion:
-		id.key, id.version = c.Key, c.Version
-	case *command.AdmitInstance:
-		id.key, id.version, id.node = c.Key, c.Version, c.Node
-	case *command.PrepareVersion:
-		id.key, id.version = c.Key, c.Version
-	case *command.PlanInstances:
-		id.key, id.version = c.Key, c.Version
-	case *command.WithdrawVersion:
-		id.key, id.version = c.Key, c.Version
-	case *command.BeginErasure:
-		id.key, id.version = c.Key, c.Version
-	case *command.ScheduleDestroy:
-		id.key, id.version = c.Key, c.Version
-	case *command.CloseTransfer:
-		id.key, id.version, id.node = c.Key, c.Version, c.Node
-	case *command.NoteWaiting:
-		id.key, id.version = c.Key, c.Version
-	}
-	return id
-}
-
 // refusals remembers which steps were refused, and until when they are delayed. The zero
 // value is ready.
 type refusals struct {
@@ -100,7 +73,7 @@ func (r *refusals) filter(steps []Step, now lifecycle.Instant) []Step {
 	var ready []Step
 	planned := map[stepID]pause{}
 	for _, s := range steps {
-		id := stepIDOf(s.Body)
+		id := s.id
 		p, resting := r.rest[id]
 		if resting {
 			planned[id] = p

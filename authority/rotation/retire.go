@@ -19,12 +19,12 @@ func (p *planner) planRetired(k *lifecycle.Key, v *lifecycle.Version) {
 	switch {
 	case v.DestroyAt != 0:
 		if !v.Erasing && !p.erased(v) && p.due(v.DestroyAt) {
-			p.add(&command.BeginErasure{Key: k.ID, Version: v.Number}, "its waiting period is over", state.RefVersion(v))
+			p.add(stepID{key: k.ID, version: v.Number}, &command.BeginErasure{Key: k.ID, Version: v.Number}, "its waiting period is over", state.RefVersion(v))
 			return
 		}
 	case p.shouldDestroy(k, v):
 		at := max(p.now.Add(k.Policy.DestroyWait), p.view.ListedUntil(k.ID, v.Number))
-		p.add(&command.ScheduleDestroy{Key: k.ID, Version: v.Number, DestroyAt: at.Add(destroySlack), Comment: "out of the trust set"},
+		p.add(stepID{key: k.ID, version: v.Number}, &command.ScheduleDestroy{Key: k.ID, Version: v.Number, DestroyAt: at.Add(destroySlack), Comment: "out of the trust set"},
 			"it is out of the trust set", state.RefKey(k), state.RefVersion(v))
 		return
 	}
@@ -33,7 +33,7 @@ func (p *planner) planRetired(k *lifecycle.Key, v *lifecycle.Version) {
 	}
 	if g := p.gate(k, v, lifecycle.GateWithdraw); g.Open {
 		why := p.whyWithdraw(k, g)
-		p.add(&command.WithdrawVersion{Key: k.ID, Version: v.Number, Comment: why}, why, state.RefKey(k), state.RefVersion(v))
+		p.add(stepID{key: k.ID, version: v.Number}, &command.WithdrawVersion{Key: k.ID, Version: v.Number, Comment: why}, why, state.RefKey(k), state.RefVersion(v))
 	}
 }
 

@@ -27,7 +27,7 @@ func (p *planner) noteWaiting(k *lifecycle.Key, v *lifecycle.Version, instances 
 		return
 	}
 	if waits := p.waitsFor(k, v, instances); len(waits) > 0 {
-		p.add(&command.NoteWaiting{Key: k.ID, Version: v.Number, For: formatWaits(waits)}, "it waits for somebody", state.RefKey(k), state.RefVersion(v))
+		p.add(stepID{key: k.ID, version: v.Number}, &command.NoteWaiting{Key: k.ID, Version: v.Number, For: formatWaits(waits)}, "it waits for somebody", state.RefKey(k), state.RefVersion(v))
 	}
 }
 
