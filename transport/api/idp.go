@@ -2,7 +2,9 @@ package api
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"encoding/base64"
+	"fmt"
 	"slices"
 
 	"github.com/chancery-project/chancery/authority"
@@ -15,7 +17,7 @@ import (
 
 func init() {
 	declare(reading[wire.List[wire.IDP]]("idp.list", wire.PathIDPs, "List identity providers", (*call).listIDPs, paged...))
-	declare(changing("idp.add", wire.PathIDPs, "Add an identity provider, whose tokens stand for principals, or change one", (*call).addIDP))
+	declare(changing("idp.add", wire.PathIDPs, "Add an identity provider, whose tokens stand for principals, or change one", (*call).addIDP, effects(idpEffects)))
 	declare(reading[wire.IDP]("idp.show", wire.PathIDP, "An identity provider", (*call).showIDP))
 	declare(changing("idp.remove", wire.PathRemoveIDP, "End an identity provider", (*call).removeIDP,
 		effects(func(p *planned, c *command.RemoveIDP) { idpRemovalEffects(p.say, p.v, c.Name) })))
@@ -59,6 +61,45 @@ func (c *call) removeIDP(req authority.Request, _ *nothing) (any, error) {
 	}
 	r, err := c.Service.RemoveIDP(c.r.Context(), req, c.name())
 	return c.operation(requested{subject: c.name()}, r, err)
+}
+
+// idpEffects describes whose JWTs would be accepted, and for which principals.
+func idpEffects(p *planned, c *command.AddIDP) {
+	what, old, next := "identity provider "+c.Name, p.v.IDP(c.Name), c.Row()
+	if old == nil {
+		p.say("%s would be added for JWTs with the issuer %s and the audience %s", what, c.Issuer, c.Audience)
+		exchanged(p.say, what, "key", nil, idpKeyTexts(&next))
+		return
+	}
+	p.say("%s would be replaced", what)
+	differences(p.say, what, idpSettings(old), idpSettings(&next), "unset")
+	exchanged(p.say, what, "key", idpKeyTexts(old), idpKeyTexts(&next))
+	var names []string
+	for _, who := range p.v.Principals() {
+		if who.RevokedAt == 0 && slices.ContainsFunc(who.Identities, func(i lifecycle.Identity) bool { return i.IDP == c.Name }) {
+			names = append(names, who.Name)
+		}
+	}
+	if len(names) > 0 && len(next.PublicKeys()) > 0 {
+		p.say("the holder of its keys could log in as %s", truncateKeys(names))
+	}
+}
+
+// idpSettings returns the fields that a plan compares. The CA appears as in an approver's statement.
+func idpSettings(p *lifecycle.IDP) map[string]string {
+	settings := map[string]string{"issuer": p.Issuer, "audience": p.Audience, "source": idpView(p).Source}
+	if p.CA != "" {
+		settings["ca"] = command.IntentDigest([]string{p.CA})
+	}
+	return settings
+}
+
+// idpKeyTexts includes the hash of each key, because a replaced key can keep its kid.
+func idpKeyTexts(p *lifecycle.IDP) (texts []string) {
+	for _, k := range p.PublicKeys() {
+		texts = append(texts, fmt.Sprintf("%q (%s, SHA-256 %x)", k.KID, cmp.Or(k.Alg, "any algorithm"), sha256.Sum256(k.SPKI)))
+	}
+	return texts
 }
 
 // idpRemovalEffects lists the logins that are deleted with an identity provider.

@@ -37,7 +37,8 @@ func init() {
 			signedChangeEffects(p.say, p.v, c.Settings)
 		})).put())
 	declare(changing("cluster.raise-format", wire.PathRaiseFormat, "End the way back to an older version, a day early", (*call).raiseFormat))
-	declare(changing("cluster.confirm-recovery", wire.PathConfirmRecovery, "After a recovery: say that no right was withdrawn that was lost, so that keys sign again", (*call).confirmRecovery))
+	declare(changing("cluster.confirm-recovery", wire.PathConfirmRecovery, "After a recovery: say that no right was withdrawn that was lost, so that keys sign again", (*call).confirmRecovery,
+		effects(recoveryEffects)))
 	declare(changing("cluster.rotate-gossip-key", wire.PathRotateGossip, "Have the leader draw a new gossip key", (*call).rotateGossipKey))
 }
 
@@ -232,6 +233,22 @@ func (c *call) raiseFormat(req authority.Request, _ *wire.RaiseFormat) (any, err
 func (c *call) confirmRecovery(req authority.Request, in *wire.ConfirmRecovery) (any, error) {
 	r, err := c.Service.ConfirmRecovery(c.r.Context(), req, in.Comment)
 	return c.operation(requested{comment: in.Comment}, r, err)
+}
+
+func recoveryEffects(p *planned, c *command.ConfirmRecovery) {
+	recovery, held := p.v.Cluster().Recovery, 0
+	if recovery == nil || recovery.Epoch != c.Epoch { // a proposal from before another recovery
+		p.say("nothing would change: the cluster is no longer in epoch %d", c.Epoch)
+		return
+	}
+	p.v.EachKey("", func(k *lifecycle.Key) bool {
+		if recovery.Holds(k) {
+			held++
+		}
+		return true
+	})
+	p.say("the recovery into epoch %d would be confirmed, and the keys that wait for that could sign again (%d)", c.Epoch, held)
+	p.say("anything that was revoked or suspended after log entry %d, and not again since the recovery, would be trusted", recovery.Base)
 }
 
 func (c *call) rotateGossipKey(req authority.Request, _ *wire.RotateGossipKey) (any, error) {

@@ -34,8 +34,12 @@ var unsignedRoutes = []string{
 func TestEveryRouteCanBeSigned(t *testing.T) {
 	view, endpoints := ledgertest.New(t).View(), api.Endpoints()
 	for name, e := range endpoints {
-		if e.Method != http.MethodGet && translate.CanSign(e.Pattern) == slices.Contains(unsignedRoutes, name) {
-			t.Errorf("route %s must be in exactly one of translate's routes and unsignedRoutes", name)
+		switch signed, unsigned := translate.CanSign(e.Pattern), slices.Contains(unsignedRoutes, name); {
+		case e.Method == http.MethodGet:
+		case !signed && !unsigned:
+			t.Errorf("route %s has no translate function: register one for %s in its subject's file, or add the route to unsignedRoutes", name, e.Pattern)
+		case signed && unsigned:
+			t.Errorf("route %s has a translate function, but is in unsignedRoutes", name)
 		}
 	}
 	for _, name := range unsignedRoutes {
@@ -45,7 +49,7 @@ func TestEveryRouteCanBeSigned(t *testing.T) {
 		}
 		row := access.OfRoute(name)
 		if row.Governed {
-			t.Errorf("route %s can open a proposal, which the caller must sign", name)
+			t.Errorf("route %s can open a proposal, which the caller must sign, so it needs a translate function", name)
 		}
 		if row.Kind == 0 {
 			continue
@@ -55,7 +59,7 @@ func TestEveryRouteCanBeSigned(t *testing.T) {
 			token.Principal = cmd.Header.Actor // logins and sessions
 		}
 		if view.ClassOf(cmd) == state.ClassCaller {
-			t.Errorf("route %s proposes %s, which the caller must sign", name, row.Kind)
+			t.Errorf("route %s proposes %s, which the caller must sign, so it needs a translate function", name, row.Kind)
 		}
 	}
 }
