@@ -2,7 +2,9 @@
 // a running holder, whether its CRL is current, and when a certificate stops verifying. Status,
 // metrics, reports and renewal all use it, so that they agree.
 //
-// The package only reads and makes no access decisions: callers filter its results by key.
+// It also has the rules behind every problem that `chancery status` lists: see Status.
+//
+// The package only reads and makes no access decisions: callers filter its results by key and Topic.
 package health
 
 import (

@@ -3,7 +3,10 @@ package health
 import (
 	"fmt"
 	"slices"
+	"strings"
 
+	"github.com/chancery-project/chancery/authority/internal/hint"
+	"github.com/chancery-project/chancery/authority/rotation"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -136,3 +139,144 @@ func (c Cluster) StillTrusting(key lifecycle.KeyID, kids []string, at lifecycle.
 		return h.LastAt == 0 && h.Consumer.Created.At > at
 	})
 }
+
+func (p *problems) key(k *lifecycle.Key, late, ended bool) {
+	name := string(k.ID)
+	if late {
+		hint := "chancery key rotate " + name
+		if k.Newest > k.Active || k.Pause != nil {
+			hint = "chancery rotation show " + name // there is no newer version to begin
+		}
+		p.add(warning, codeRotationOverdue, name, hint, "version %d of %s is older than its policy wants", k.Active, name)
+	}
+	if k.Active == 0 && !ended {
+		p.add(warning, codeNoActiveVersion, name, "chancery key show "+name, "%s has no active version: nothing signs", name)
+	}
+	if k.ConfirmBy != 0 && p.Now > k.ConfirmBy {
+		p.add(warning, codeBusinessReasonStale, name, "chancery key confirm "+name+" --reason 'why it still exists'", "nobody confirmed since %s why %s exists", k.ConfirmBy, name)
+	}
+	p.leaked(k)
+	p.rotation(k)
+	p.instances(k)
+	p.allWait(k)
+}
+
+// allWait reports an active version that has lost all its key pairs, while their replacements
+// are still in their lead.
+func (p *problems) allWait(k *lifecycle.Key) {
+	var first lifecycle.Instant
+	for _, i := range p.View.Instances(k.ID, k.Active) {
+		switch n := p.View.Node(i.Node); {
+		case n == nil || n.Status == lifecycle.Removed:
+		case i.MaySign(p.View.Version(k.ID, k.Active)):
+			return // if its node cannot sign, key_unavailable gives the reason
+		case n.Signs() && i.WaitsForLead() && (first == 0 || i.PublishedAt < first):
+			first = i.PublishedAt
+		}
+	}
+	if first != 0 {
+		p.add(critical, codeKeyPairsWait, string(k.ID), hint.UseNow(k.ID), "nobody can sign with %s before %s: its key pairs were lost, and the new ones wait until verifiers have loaded them",
+			k.ID, first.Add(k.Policy.Lead))
+	}
+}
+
+// instances reports the nodes that cannot sign with a key, because their key pair is lost,
+// not protected or could not be made.
+func (p *problems) instances(k *lifecycle.Key) {
+	for _, v := range p.View.Versions(k.ID) {
+		if v.Number != k.Active && v.State != lifecycle.PreActivation {
+			continue
+		}
+		for _, i := range p.View.Instances(k.ID, v.Number) {
+			n := p.View.Node(i.Node)
+			switch {
+			case n == nil || !n.Signs() || i.Revocation != nil || i.Detail == "" && i.Condition == lifecycle.Pending:
+			case i.Condition == lifecycle.Pending:
+				p.add(warning, codeInstanceNotMade, string(k.ID), "put its key store right, which is tried again every minute; what is left there says chancery node orphans "+n.Name,
+					"%s has no key pair of %s version %d: %s", n.Name, k.ID, v.Number, i.Detail)
+			case i.Condition == lifecycle.Lost && v.Number == k.Active:
+				p.add(critical, codeInstanceLost, string(k.ID), "chancery node reprovision "+n.Name+" --plan", "%s has lost its instance of %s version %d: %s", n.Name, k.ID, v.Number, i.Detail)
+			}
+		}
+	}
+}
+
+// rotation reports problems in the rotation of one key.
+func (p *problems) rotation(k *lifecycle.Key) {
+	name := string(k.ID)
+	if k.Pause != nil {
+		p.add(warning, codeRotationPaused, name, "chancery rotation resume "+name, "the rotation of %s is paused since %s by %s: %s", name, k.Pause.At, k.Pause.By, k.Pause.Reason)
+		return
+	}
+	newest := p.View.Version(k.ID, k.Newest)
+	if newest == nil || newest.State != lifecycle.PreActivation || newest.NotedAt == 0 {
+		return
+	}
+	pr := rotation.Explain(p.View, k.ID, p.Now)
+	if rotation.ForSomebody(pr.WaitsFor) {
+		p.add(warning, codeRotationWaiting, name, pr.WaitsFor[0].Hint, "version %d of %s waits to %s for %s", pr.Version, name, pr.Next, who(pr.WaitsFor))
+	}
+}
+
+// who names whom a rotation waits for.
+func who(waits []rotation.Wait) string {
+	const most = 5 // `rotation show` lists all of them
+	var parts []string
+	for i, w := range waits {
+		if i == most {
+			parts = append(parts, fmt.Sprintf("%d more", len(waits)-most))
+			break
+		}
+		s := strings.TrimSpace(w.Kind + " " + w.Name)
+		if w.Owner != "" {
+			s += " of " + w.Owner
+		}
+		if w.Detail != "" {
+			s += " (" + w.Detail + ")"
+		}
+		parts = append(parts, s)
+	}
+	return strings.Join(parts, "; ")
+}
+
+// leaked reports verifiers that still trust compromised key pairs.
+func (p *problems) leaked(k *lifecycle.Key) {
+	var gone []string
+	var last lifecycle.Instant
+	for _, v := range p.View.Versions(k.ID) {
+		if v.Revocation != nil && v.Revocation.Reason.IsCompromise() && !v.InTrustSet() {
+			gone, last = append(gone, p.View.PublishedKIDs(k.ID, []uint64{v.Number})...), max(last, v.Revocation.At)
+			continue
+		}
+		for _, i := range p.View.Instances(k.ID, v.Number) {
+			if r := i.Revocation; r != nil && r.Reason.IsCompromise() && i.Condition == lifecycle.InstanceBad && i.PublishedAt != 0 {
+				gone, last = append(gone, i.KID), max(last, r.At)
+			}
+		}
+	}
+	trusting := p.StillTrusting(k.ID, gone, last)
+	if len(trusting) == 0 {
+		return
+	}
+	severity, first := warning, trusting[0].Consumer
+	var names, owners []string
+	for _, t := range trusting {
+		if t.Consumer.Class == lifecycle.Required && severity != critical {
+			severity, first = critical, t.Consumer
+		}
+		names = append(names, t.Consumer.Name)
+		who := t.Consumer.Owner
+		if contact := t.Consumer.Contact; contact != "" && contact != who {
+			who += " (" + contact + ")"
+		}
+		if !slices.Contains(owners, who) {
+			owners = append(owners, who)
+		}
+	}
+	p.add(severity, codeLeakedKeyTrusted, string(k.ID), "chancery consumer show "+first.Name,
+		"%s has leaked, and %s may still trust it: ask %s", k.ID, strings.Join(names, ", "), strings.Join(owners, ", "))
+}
+
+// SuccessorHint returns how to continue after the last version of a key was retired. Rotating a
+// root would create a trust anchor that no verifier has.
+func SuccessorHint(v *state.View, key lifecycle.KeyID) string { return hint.Successor(v, key) }

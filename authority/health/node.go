@@ -1,9 +1,12 @@
 package health
 
 import (
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/chancery-project/chancery/authority/hsm"
+	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -74,4 +77,148 @@ func (s ClusterStatus) EvidenceProblems(v *state.View, now lifecycle.Instant) []
 		}
 	}
 	return append(EvidenceProblems(v, running), RejectedEntries(v, now)...)
+}
+
+func (p *problems) nodes() {
+	for _, n := range p.Members() {
+		h, heard := p.Known.Nodes[n.ID]
+		switch {
+		case n.Status == lifecycle.Quarantined && n.DrainedUntil != 0:
+			p.add(warning, codeNodeDrained, n.Name, "chancery node resume "+n.Name+" lets it sign again sooner",
+				"%s is drained until %s and does not sign", n.Name, n.DrainedUntil)
+		case p.leftOut(n) && !(heard && h.State != unreachable):
+			p.add(warning, codeNodeGivenUp, n.Name, "with its HSM: chancery node token --adopt "+n.Name+"; without: chancery node token --replace "+n.Name,
+				"%s was given up when epoch %d began", n.Name, p.View.Cluster().Epoch)
+			continue
+		case n.Status == lifecycle.Quarantined:
+			p.add(warning, codeNodeQuarantined, n.Name, "chancery node quarantine "+n.Name+" --release lets it sign again; chancery node remove "+n.Name+" takes it out",
+				"%s is quarantined%s and does not sign", n.Name, p.quarantinedSince(n))
+		}
+		for _, s := range n.Seals {
+			p.sealed(n, s)
+		}
+		if p.Known.Nodes != nil {
+			p.health(n, h, heard)
+		}
+	}
+}
+
+// leftOut reports whether a recovery went on without the node, and nobody has let it back in.
+func (p *problems) leftOut(n *lifecycle.Node) bool {
+	r := p.View.Cluster().Recovery
+	return r != nil && n.Status == lifecycle.Quarantined && slices.Contains(r.Gone, n.ID)
+}
+
+func (p *problems) quarantinedSince(n *lifecycle.Node) string {
+	if f := p.View.Fence(n.QuarantineIndex); f != nil {
+		return " since " + f.OpenedAt.String()
+	}
+	return "" // the fence was forgotten, which happens after a day
+}
+
+// sealed reports a seal that is in force.
+func (p *problems) sealed(n *lifecycle.Node, s lifecycle.Seal) {
+	if s.LiftedAt != 0 {
+		return
+	}
+	what := "nothing"
+	if s.Key != "" {
+		what = "nothing with " + string(s.Key)
+	}
+	p.add(warning, codeNodeSealed, n.Name, "chancery unseal "+n.Name+" --id "+s.ID+" --reason TEXT", "%s signs %s: sealed at %s by %s: %s", n.Name, what, s.At, s.By, s.Reason)
+}
+
+// sealedWhole reports whether a seal stops the node from signing with any key.
+func sealedWhole(n *lifecycle.Node) bool {
+	return slices.ContainsFunc(n.Seals, func(s lifecycle.Seal) bool { return s.LiftedAt == 0 && s.Key == "" })
+}
+
+func (p *problems) health(n *lifecycle.Node, h NodeHealth, heard bool) {
+	show := "chancery node show " + n.Name
+	if !heard || h.State == unreachable {
+		since := ", and was not heard since " + p.SelfName + " started"
+		if !h.HeardAt.IsZero() {
+			since = " since " + h.HeardAt.UTC().Format("2006-01-02T15:04:05Z")
+		}
+		hint := "start it, on " + n.Name + ": systemctl start chancery"
+		if p.Leader != "" { // otherwise nobody can remove it
+			hint += "; " + AdoptHint(n.Name) + "; if both are lost: chancery node remove " + n.Name + " --lost"
+		}
+		p.add(warning, codeNodeUnreachable, n.Name, hint, "%s does not answer%s", n.Name, since)
+		return
+	}
+	if h.DiskFull {
+		p.add(critical, codeDiskFull, n.Name, "free some space under data_dir on "+n.Name, "the disk of %s is full: it withdraws from what it held in reserve, and does nothing else", n.Name)
+	}
+	p.diskFilling(n, h)
+	if h.Probation != "" {
+		p.add(critical, codeNotVoting, n.Name, "start the other nodes; it votes again once one of them has brought it up to date",
+			"%s does not vote, because it may lack acknowledged changes: %s", n.Name, h.Probation)
+	}
+	if h.GuardTrouble != "" {
+		p.add(warning, codeGuardBehind, n.Name, "look at the volume or token that the setting guard of "+n.Name+" names",
+			"%s could not write its rollback guard, so an older copy of its data directory might not be noticed: %s", n.Name, h.GuardTrouble)
+	}
+	if h.BackupTrouble != "" {
+		p.add(warning, codeBackupFailed, n.Name, "mend that, then on "+n.Name+": chancery backup now", "the backups of %s are not in order: %s", n.Name, h.BackupTrouble)
+	}
+	for _, name := range slices.Sorted(maps.Keys(h.UnreachableIDPs)) {
+		p.add(warning, codeIDPUnreachable, name, "look at the way from "+n.Name+" to its address: chancery idp show "+name,
+			"the keys of identity provider %s cannot be fetched, so only those that are known count: %s", name, h.UnreachableIDPs[name])
+	}
+	p.lease(n, h)
+	if n.Signer && !h.Keystore.OK {
+		p.add(critical, codeKeyStoreFailed, n.Name, "look at its log, on "+n.Name+": journalctl -u chancery; when the server is stopped: chancery keystore check", "the key store of %s does not work: %s", n.Name, h.Keystore.Why)
+	}
+	if h.Missing > 0 {
+		p.add(critical, codeInstancesMissing, n.Name, show, "%d key pairs that the log knows are not in the key store of %s", h.Missing, n.Name)
+	}
+	if h.Orphans > 0 {
+		p.add(warning, codeOrphans, n.Name, "chancery node orphans "+n.Name, "%d key pairs in the key store of %s belong to nothing; they are not used and not removed", h.Orphans, n.Name)
+	}
+	if d := h.ClockOffset; d != nil && d.Abs() > ledger.MaxClockOffset {
+		p.add(critical, codeClockOff, n.Name, "set the clock of "+n.Name+", for example with chrony", "the clock of %s is off by %s", n.Name, d.Round(time.Millisecond))
+	}
+	if expires := lifecycle.Instant(h.CertExpiresAt.UnixMilli()); !h.CertExpiresAt.IsZero() && expires < p.Now.Add(2*lifecycle.Day) {
+		p.add(warning, codeCertificateExpiring, n.Name, "look at its log, on "+n.Name+": journalctl -u chancery", "the node certificate of %s expires at %s and was not renewed", n.Name, expires)
+	}
+}
+
+// The shipped Prometheus rules use the same thresholds.
+const (
+	diskWarning  = 14 * 24 * time.Hour
+	diskCritical = 2 * 24 * time.Hour
+)
+
+// diskFilling reports a disk that is forecast to be full soon.
+func (p *problems) diskFilling(n *lifecycle.Node, h NodeHealth) {
+	if h.DiskFull || h.DiskFullIn == nil || *h.DiskFullIn >= diskWarning {
+		return
+	}
+	severity := warning
+	if *h.DiskFullIn < diskCritical {
+		severity = critical
+	}
+	p.add(severity, codeDiskFilling, n.Name, "enlarge the data_dir volume of "+n.Name+", or keep less history: chancery cluster set audit_retention=DURATION",
+		"at its current rate of growth, the disk of %s is full in %.1f days, and the node then stops signing", n.Name, h.DiskFullIn.Hours()/24)
+}
+
+// lease reports a node that cannot sign, unless another problem explains it: without a leader
+// no node gets a lease, and a seal or a key store that fails is a problem of its own.
+func (p *problems) lease(n *lifecycle.Node, h NodeHealth) {
+	switch {
+	case !n.Signs() || h.LeaseUsable || !h.Keystore.OK || p.Leader == "" || sealedWhole(n) || p.View.AwaitsConfirmation():
+	case h.CatchingUp && h.AppliedIndex < p.View.Position().Index:
+		p.add(warning, codeNoLease, n.Name, "wait some seconds: chancery status --watch", "%s does not sign yet: it is catching up, and has %d of %d entries",
+			n.Name, h.AppliedIndex, p.View.Position().Index)
+	default:
+		p.add(warning, codeNoLease, n.Name, "look at its log, on "+n.Name+": journalctl -u chancery; the other nodes sign", "%s cannot sign: %s", n.Name, leaseWhy(h))
+	}
+}
+
+func leaseWhy(h NodeHealth) string {
+	if h.LeaseWhy == "" {
+		return "it holds no lease"
+	}
+	return "no lease (" + h.LeaseWhy + ")"
 }

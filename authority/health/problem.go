@@ -35,11 +35,55 @@ const (
 // concerns no key, so it has no metric.
 const ProfileAnyPurpose Code = "profile_any_purpose"
 
+// Codes that only status reports. Each needs a row in docs/reference/problems.md.
+const (
+	codeNodeDrained         Code = "node_drained"
+	codeNodeGivenUp         Code = "node_given_up"
+	codeNodeQuarantined     Code = "node_quarantined"
+	codeNodeSealed          Code = "node_sealed"
+	codeNodeUnreachable     Code = "node_unreachable"
+	codeDiskFull            Code = "disk_full"
+	codeNotVoting           Code = "not_voting"
+	codeGuardBehind         Code = "guard_behind"
+	codeBackupFailed        Code = "backup_failed"
+	codeIDPUnreachable      Code = "idp_unreachable"
+	codeKeyStoreFailed      Code = "keystore_failed"
+	codeInstancesMissing    Code = "instances_missing"
+	codeOrphans             Code = "orphans"
+	codeClockOff            Code = "clock_off"
+	codeCertificateExpiring Code = "certificate_expiring"
+	codeDiskFilling         Code = "disk_filling"
+	codeNoLease             Code = "no_lease"
+	codeNoQuorum            Code = "no_quorum"
+	codeNoLeader            Code = "no_leader"
+	codeNoSpareVoter        Code = "no_spare_voter"
+	codeTimingTooShort      Code = "timing_too_short"
+	codeRecoveryUnconfirmed Code = "recovery_unconfirmed"
+	codeFenceOpen           Code = "fence_open"
+	codeGlassBroken         Code = "glass_broken"
+	codeWebhookBehind       Code = "webhook_behind"
+	codeCheckpointOld       Code = "checkpoint_old"
+	codeCertificatesEnding  Code = "certificates_ending"
+	codeRotationOverdue     Code = "rotation_overdue"
+	codeNoActiveVersion     Code = "no_active_version"
+	codeBusinessReasonStale Code = "business_reason_stale"
+	codeKeyPairsWait        Code = "key_pairs_wait"
+	codeInstanceNotMade     Code = "instance_not_made"
+	codeInstanceLost        Code = "instance_lost"
+	codeRotationPaused      Code = "rotation_paused"
+	codeRotationWaiting     Code = "rotation_waiting"
+	codeLeakedKeyTrusted    Code = "leaked_key_trusted"
+	codeNodeKeysPending     Code = "node_keys_pending"
+	codeIDPNoKeys           Code = "idp_no_keys"
+	codeJWTRuleInvalid      Code = "jwt_rule_invalid"
+	codeProfileInvalid      Code = "profile_invalid"
+)
+
 // Codes lists the codes of problems with keys and CRLs.
 var Codes = []Code{CRLExpiring, CRLExpired, RevocationUnpublished, ReissueDeadline, Unverifiable, KeyUnavailable, NoKeyPair, PinnedKeyRotates,
 	KeyWrappable, HolderMissing, SingleHolder, SharedKeyExposed, TransferStuck, CRLImportIncomplete, ImportedCertExpiring, RevocationLost}
 
-// Problem is a condition of one key or issuer that needs an operator.
+// Problem is a condition that needs an operator.
 type Problem struct {
 	Code     Code
 	Critical bool

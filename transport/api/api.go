@@ -136,7 +136,7 @@ type API struct {
 	streams      streams
 	caDependents health.Dependents
 	endings      cached[endings]
-	keyProblems  cached[keyProblems]
+	keyProblems  cached[health.KeyScan]
 	calendar     cached[wire.Calendar] // of the usual time range: consoles ask for it again and again
 	soon         cached[[]dated]
 	keys         transport.Bodies

@@ -29,42 +29,6 @@ func (c *call) liveHealth(v *state.View) health.Cluster {
 	return h
 }
 
-func wireProblem(p health.Problem) wire.Problem {
-	w := wire.Problem{Severity: wire.Warning, Code: string(p.Code), Subject: string(p.Key), Message: p.Message, Hint: p.Hint, Deadline: wire.Time(p.Deadline)}
-	if p.Critical {
-		w.Severity = wire.Critical
-	}
-	return w
-}
-
-// issuers reports the problems of the caller's issuers and of the CAs in their chains.
-func (p *problems) issuers() {
-	found := p.liveHealth(p.snap.View).IssuerProblems(&p.caDependents)
-	if len(found) == 0 {
-		return
-	}
-	visible := map[lifecycle.KeyID]bool{}
-	for _, ca := range p.snap.CACerts("") {
-		if p.mayRead(ca.Issuer) {
-			for _, link := range health.Chain(p.snap.View, ca) {
-				visible[link.Issuer] = true
-			}
-		}
-	}
-	for _, problem := range found {
-		if w := wireProblem(problem); (visible[problem.Key] || p.mayRead(problem.Key)) && p.hasRoom(w, maxProblems) {
-			w.Link = transport.ConsoleLink(p.snap.View, "issuers", w.Subject)
-			p.problem(p.status, w)
-		}
-	}
-}
-
-// hasRoom applies limit to the list of problems without letting warnings hide a critical one.
-func (p *problems) hasRoom(w wire.Problem, limit int) bool {
-	list := p.status.Problems // critical ones come first
-	return len(list) < limit || w.Severity == wire.Critical && list[limit-1].Severity != wire.Critical
-}
-
 // describeCAs lists the unexpired CA certificates of an issuer, newest version first.
 func (c *call) describeCAs(issuer lifecycle.KeyID) []wire.CAHealth {
 	h, cas := c.liveHealth(c.snap.View), []wire.CAHealth{}

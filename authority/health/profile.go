@@ -1,31 +1,28 @@
-package api
+package health
 
 import (
 	"fmt"
 	"slices"
 	"strings"
 
-	"github.com/chancery-project/chancery/authority/access"
-	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
-	"github.com/chancery-project/chancery/transport/wire"
 )
 
 // identityProviders reports providers and stored token rules that admit no token.
 func (p *problems) identityProviders() {
-	providers := p.snap.IDPs()
-	if len(providers) == 0 || !access.Decide(p.me, access.PrincipalRead, "").Allowed {
+	providers := p.View.IDPs()
+	if len(providers) == 0 {
 		return
 	}
 	for _, provider := range providers {
 		if len(provider.PublicKeys()) == 0 {
-			p.add(wire.Warning, "idp_no_keys", provider.Name, "check the source of its keys: chancery idp show "+provider.Name,
+			p.add(warning, codeIDPNoKeys, provider.Name, "check the source of its keys: chancery idp show "+provider.Name,
 				"identity provider %s has withdrawn all its keys, so its tokens are rejected", provider.Name)
 		}
 	}
-	for _, principal := range p.snap.Principals() {
+	for _, principal := range p.View.Principals() {
 		if principal.RevokedAt == 0 {
 			p.tokenRules(principal)
 		}
@@ -34,14 +31,14 @@ func (p *problems) identityProviders() {
 
 func (p *problems) tokenRules(principal *lifecycle.Principal) {
 	for n, rule := range principal.Identities {
-		provider := p.snap.IDP(rule.IDP)
+		provider := p.View.IDP(rule.IDP)
 		if provider == nil || !rule.LacksTenant(provider.Issuer) || slices.ContainsFunc(principal.Identities[:n], rule.Same) {
 			continue
 		}
 		repaired := rule.WithTenant(provider.Issuer, "<ID>")
 		hint := fmt.Sprintf("chancery principal ungrant %[1]s --jwt %[2]s && chancery principal grant %[1]s --jwt %[3]s",
 			principal.Name, shellQuote(rule.String()), shellQuote(repaired.String()))
-		p.add(wire.Warning, "jwt_rule_invalid", principal.Name, hint,
+		p.add(warning, codeJWTRuleInvalid, principal.Name, hint,
 			"rule '%s' of %s is ignored because it does not restrict the repository or owner: replace it, using your %s for <ID>",
 			rule, principal.Name, repaired.Claims[0].Name)
 	}
@@ -49,18 +46,15 @@ func (p *problems) tokenRules(principal *lifecycle.Principal) {
 
 // profiles reports stored profiles that refuse every requester or allow any purpose.
 func (p *problems) profiles() {
-	if !access.Decide(p.me, access.CertRead, "").Allowed {
-		return
-	}
 	const repair = `chancery profile show %[1]s -o json | jq '.terms.names = [{requester: "role:admin"}, {requester: "role:operator"}]' | chancery profile set %[1]s --file -`
 	const restrict = `list the purposes that its certificates need, for example: chancery profile show %[1]s -o json | jq '.terms.extended_usage = ["serverAuth"]' | chancery profile set %[1]s --file -`
-	for _, profile := range p.snap.Profiles() {
+	for _, profile := range p.View.Profiles() {
 		if compose.AllowsAnyPurpose(&profile.ProfileTerms) && !profile.Disabled() {
-			p.add(wire.Warning, string(health.ProfileAnyPurpose), profile.Name, fmt.Sprintf(restrict, profile.Name),
+			p.add(warning, ProfileAnyPurpose, profile.Name, fmt.Sprintf(restrict, profile.Name),
 				"profile %s issues certificates without an extended key usage, which verifiers accept for any purpose, including code signing", profile.Name)
 		}
 		if pki.LacksRules(&profile.ProfileTerms) {
-			p.add(wire.Warning, "profile_invalid", profile.Name, fmt.Sprintf(repair, profile.Name),
+			p.add(warning, codeProfileInvalid, profile.Name, fmt.Sprintf(repair, profile.Name),
 				"profile %s has no rules, so every request and renewal is refused: add a rule for each requester that may use it", profile.Name)
 		}
 	}

@@ -1,0 +1,223 @@
+package health
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+)
+
+// recoveryUnconfirmed reports that keys wait after a recovery. That is the cause of every
+// missing lease.
+func (p *problems) recoveryUnconfirmed() {
+	if !p.View.AwaitsConfirmation() {
+		return
+	}
+	r, what := p.View.Cluster().Recovery, "nobody signs"
+	if held, all := p.View.HeldKeys(); held < all {
+		what = fmt.Sprintf("%d of %d keys do not sign", held, all)
+	}
+	p.add(critical, codeRecoveryUnconfirmed, "", "revoke again what is missing, then: chancery cluster confirm-recovery",
+		"the cluster was recovered at %s, and %s until an admin has said whether a right was withdrawn after entry %d", r.Began.At, what, r.Base)
+}
+
+// openFences reports fences that take longer than the leases of silent nodes and an election.
+func (p *problems) openFences() {
+	for _, f := range p.View.OpenFences() {
+		about, pending := f.Subject, p.FenceWaitsFor[f.Index]
+		if f.Key != "" && p.mayName(f.Key) {
+			about = string(f.Key)
+		}
+		if age := p.Now - f.OpenedAt; age > lifecycle.Instant(p.FenceLimit) {
+			p.add(critical, codeFenceOpen, about, fenceHint(f, pending), "%s of entry %d is not fenced after %s: %s may still sign with the right that was taken away",
+				f.Cause, f.Index, lifecycle.Milliseconds(age), orNobody(pending))
+		}
+	}
+}
+
+func fenceHint(f *lifecycle.Fence, pending []string) string {
+	switch {
+	case f.RequestID != "":
+		return "chancery wait " + f.RequestID + " --for fenced"
+	case len(pending) > 0:
+		return "chancery node show " + pending[0]
+	}
+	return "chancery status --watch"
+}
+
+func orNobody(names []string) string {
+	if len(names) == 0 {
+		return "nobody, as far as is known,"
+	}
+	return strings.Join(names, ", ")
+}
+
+// glassProblem is how long the use of break glass is reported as a problem.
+const glassProblem = lifecycle.Instant(lifecycle.Day)
+
+// approvals reports changes that were made without their approvals.
+func (p *problems) approvals() {
+	if g := p.View.Cluster().BrokenGlass; g != nil && p.Now-g.At < glassProblem {
+		p.add(warning, codeGlassBroken, g.Subject, "chancery events --kind proposal.break_glass", "%s did %s without the approvals it needs, at %s: %s", g.By, g.Verb, g.At, g.Reason)
+	}
+}
+
+// webhookPatience is how long a receiver may be unreachable before it is reported as a
+// problem.
+const webhookPatience = lifecycle.Minute
+
+// webhooks reports webhooks with undelivered events, because nobody receives their alerts.
+func (p *problems) webhooks() {
+	for _, w := range p.View.Cluster().Settings.Webhooks {
+		d := p.View.Delivery(w.Name)
+		if d == nil || d.FailingSince == 0 || p.Now < d.FailingSince.Add(webhookPatience) {
+			continue
+		}
+		waiting := p.View.Position().LogSize
+		if first, err := p.View.LeafAfter(d.After); err == nil { // the number of events is optional information
+			waiting -= first
+		}
+		p.add(warning, codeWebhookBehind, w.Name, "mend the receiver, and it gets what it missed; to pass that over, take the webhook out of the settings and put it in again",
+			"webhook %s fails since %s: %s; up to %d events wait for it", w.Name, d.FailingSince, d.Why, waiting)
+	}
+}
+
+// log checks the checkpoints on which a majority agreed.
+func (p *problems) log() {
+	every := p.View.Cluster().Settings.CheckpointEvery
+	confirmed, pos := p.View.Confirmed(), p.View.Position()
+	mark := p.View.Mark()
+	if mark.Index > confirmed.Index && pos.Index > mark.Index+checkpointSlack {
+		p.add(warning, codeCheckpointOld, "", "chancery log verify", "the last checkpoint that a majority agreed on is of entry %d, %d entries ago; one is due every %s",
+			confirmed.Index, pos.Index-confirmed.Index, every)
+	}
+}
+
+// checkpointSlack is the number of entries after a mark within which a majority normally
+// agrees.
+const checkpointSlack = 1000
+
+// endingWithin is the time within which a late certificate expires that is a problem.
+const endingWithin = 3 * lifecycle.Day
+
+// certificates reports certificates that expire soon and should have been renewed.
+func (p *problems) certificates() {
+	count, names := p.LateCertificates(p.Now.Add(endingWithin))
+	if count == 0 {
+		return
+	}
+	named, ends, them := strings.Join(names, ", "), "certificates end", "them"
+	if count == 1 {
+		ends, them = "certificate ends", "it"
+	}
+	if count > len(names) {
+		named += ", ..."
+	}
+	p.add(warning, codeCertificatesEnding, "", "chancery cert list --status late", "%d %s within three days and nobody has renewed %s: %s", count, ends, them, named)
+}
+
+// Quorum counts the voters. Removed nodes do not count.
+type Quorum struct {
+	Voters, Reachable, CanLose int
+	silent, spare              []string // voters that do not respond, and members without a vote
+}
+
+// Quorum returns the voters as this node sees them.
+func (s Status) Quorum() (q Quorum) {
+	idle := 0 // voters that respond but cannot help to commit
+	for _, n := range s.View.Nodes() {
+		switch {
+		case n.Status == lifecycle.Removed:
+		case !n.Voter && n.Status == lifecycle.Member:
+			q.spare = append(q.spare, n.Name)
+		case n.Voter:
+			q.Voters++
+			if s.Known.Reachable == nil || s.Known.Reachable[n.ID] {
+				q.Reachable++
+				if h := s.Known.Nodes[n.ID]; h.Probation != "" || h.Storage.Lost != nil {
+					idle++
+				}
+			} else {
+				q.silent = append(q.silent, n.Name)
+			}
+		}
+	}
+	q.CanLose = max(0, q.Reachable-idle-(q.Voters/2+1))
+	return q
+}
+
+// quorum reports what the loss of some voters means.
+func (p *problems) quorum() {
+	q := p.Quorum()
+	silent, spare, need := q.silent, q.spare, q.Voters/2+1
+	switch {
+	case p.Leader == "" && q.Reachable >= need && p.Known.Nodes[p.Self].Storage.Lost != nil:
+		// This node ignores the leader, which may still accept changes. entries_lost reports the cause.
+	case q.Reachable < need:
+		code := codeNoQuorum
+		if p.Leader == "" {
+			code = codeNoLeader
+		}
+		p.add(critical, code, "", fmt.Sprintf("start %d more of %s; if they are lost for good, on this node: chancery recover --gone %s --plan; to stop a node from signing now, on it: chancery seal --local --reason TEXT",
+			need-q.Reachable, strings.Join(silent, ", "), strings.Join(silent, ",")),
+			"%d of %d voters answer and %d are needed: nothing can be changed, and %s", q.Reachable, q.Voters, need, p.stillSigning())
+	case p.Leader == "":
+		p.add(critical, codeNoLeader, "", "an election takes some seconds: chancery status --watch; to stop a node from signing now, on it: chancery seal --local --reason TEXT",
+			"%s knows of no leader: nothing can be changed, and %s", p.SelfName, p.stillSigning())
+	case q.Voters > 1 && q.CanLose == 0 && len(silent) > 0:
+		p.add(warning, codeNoSpareVoter, "", "start "+strings.Join(silent, " or "), "%d of %d voters answer and %d are needed: losing one more stops all changes", q.Reachable, q.Voters, need)
+	case q.Voters == 1 && len(spare) > 0 && p.View.Cluster().Recovery != nil:
+		p.add(warning, codeNoSpareVoter, "", "chancery node promote "+spare[0], "since the recovery one node has a vote: its loss would stop all changes")
+	case q.Voters == 2:
+		hint := "add a third node: chancery node token --print-command, and then chancery node promote NAME"
+		if len(spare) > 0 {
+			hint = "chancery node promote " + spare[0]
+		}
+		p.add(warning, codeNoSpareVoter, "", hint, "the cluster has 2 voters and needs both: losing one stops all changes")
+	}
+}
+
+// stillSigning names the nodes that may sign without a leader until their leases end.
+func (p *problems) stillSigning() string {
+	var names []string
+	for _, n := range p.Members() {
+		if p.Known.Nodes[n.ID].LeaseUsable {
+			names = append(names, n.Name)
+		}
+	}
+	switch len(names) {
+	case 0:
+		return "no node signs"
+	case 1:
+		return names[0] + " signs until its lease ends"
+	}
+	return strings.Join(names, ", ") + " sign until their leases end"
+}
+
+// The longest round trips between voters for which the timing profiles are made.
+const (
+	localTrip = 50 * time.Millisecond
+	wanTrip   = 300 * time.Millisecond
+)
+
+// distance reports voters that are too far away for the timing profile.
+func (p *problems) distance() {
+	far, longest := "", time.Duration(0)
+	for id, trip := range p.Known.RoundTrips {
+		if trip > longest {
+			far, longest = id.Short(), trip
+			if n := p.View.Node(id); n != nil {
+				far = n.Name
+			}
+		}
+	}
+	switch timing := p.View.Cluster().Settings.Timing; {
+	case timing != lifecycle.TimingWAN && longest > localTrip:
+		p.add(warning, codeTimingTooShort, far, "chancery cluster set timing=wan",
+			"a round trip from %s to %s takes %d ms, and the timing profile %s is for %d ms: signing can pause when the leader fails", p.SelfName, far, longest.Milliseconds(), lifecycle.TimingLocal, localTrip.Milliseconds())
+	case longest > wanTrip:
+		p.add(warning, codeTimingTooShort, far, "give the vote of "+far+" to a nearer node",
+			"a round trip from %s to %s takes %d ms, and the timing profile %s is for %d ms: signing can pause when the leader fails", p.SelfName, far, longest.Milliseconds(), timing, wanTrip.Milliseconds())
+	}
+}

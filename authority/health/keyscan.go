@@ -1,0 +1,122 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/chancery-project/chancery/authority/report"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
+)
+
+// maxKeyFindings bounds a KeyScan. It is far more than a status lists, because a caller may see
+// only some of them.
+const maxKeyFindings = 2000
+
+// KeyScan has the counts and problems of all keys in one state. Creating it is most of the work for
+// a status. It does not depend on the caller and never changes, so it can be cached.
+type KeyScan struct {
+	Total, Overdue, WithoutActive int
+	Outages                       Outages // that the scan assumed
+	found                         []Finding
+	unusable                      unusableKeys
+}
+
+// ScanKeys visits every key.
+func (c Cluster) ScanKeys() KeyScan {
+	scan, nodes := KeyScan{Outages: c.Outages, unusable: unusableKeys{}}, c.View.Nodes()
+	p := &problems{Status: Status{Cluster: c}, topic: AboutKey}
+	c.View.EachKey("", func(k *lifecycle.Key) bool {
+		scan.Total++
+		scan.unusable.collect(c.View, nodes, k)
+		late := Overdue(c.View, k, c.Now)
+		if late {
+			scan.Overdue++
+		}
+		ended := k.Active == 0 && report.Ended(c.View.Versions(k.ID))
+		if k.Active == 0 && !ended {
+			scan.WithoutActive++
+		}
+		if len(p.found) < maxKeyFindings {
+			p.key(k, late, ended)
+		}
+		for _, problem := range c.KeyProblems(k) {
+			if len(p.found) < maxKeyFindings || problem.Critical && p.criticals < maxKeyFindings {
+				p.record(problem, string(problem.Key), "")
+			}
+		}
+		return true
+	})
+	// A status takes findings until it is full, so critical ones come first.
+	warnings := slices.DeleteFunc(slices.Clone(p.found), func(f Finding) bool { return f.Critical })
+	scan.found = append(slices.DeleteFunc(p.found, func(f Finding) bool { return !f.Critical }), warnings...)
+	return scan
+}
+
+// unusableKey is an active key that a signer is meant to hold but cannot sign with.
+type unusableKey struct {
+	key     lifecycle.KeyID
+	until   lifecycle.Instant // the end of the pre-publication period; 0 if there is another cause
+	signers int               // how many other nodes can sign with the key
+}
+
+// unusableKeys lists such keys by node.
+type unusableKeys map[lifecycle.NodeID][]unusableKey
+
+func (u unusableKeys) collect(v *state.View, nodes []*lifecycle.Node, k *lifecycle.Key) {
+	active := v.Version(k.ID, k.Active)
+	if active == nil {
+		return
+	}
+	signers, unusable := 0, map[lifecycle.NodeID]lifecycle.Instant{}
+	for _, n := range nodes {
+		if !n.Signs() || !k.PlacedOn(n.ID) {
+			continue
+		}
+		switch i := v.Instance(k.ID, k.Active, n.ID); {
+		case i != nil && i.WaitsForLead():
+			unusable[n.ID] = i.PublishedAt.Add(k.Policy.Lead)
+		case i == nil, !i.MaySign(active), n.SealedFor(k.ID) != nil,
+			k.Purpose == lifecycle.ForCertificate && v.CACert(k.ID, k.Active, n.ID) == nil:
+			unusable[n.ID] = 0
+		default:
+			signers++
+		}
+	}
+	for node, until := range unusable {
+		u[node] = append(u[node], unusableKey{k.ID, until, signers})
+	}
+}
+
+// UnusableKeys counts the Readable active keys that a node is meant to hold but cannot sign with.
+func (s Status) UnusableKeys(node lifecycle.NodeID) (count int) {
+	for _, u := range s.Keys.unusable[node] {
+		if s.mayName(u.key) {
+			count++
+		}
+	}
+	return count
+}
+
+// pendingKeys reports keys that a node cannot sign with yet. A pre-publication period follows every
+// join, so it is a problem only for a key that would not survive the loss of a node.
+func (p *problems) pendingKeys() {
+	const maxNames = 5
+	for _, n := range p.Members() {
+		var waiting []string
+		var until lifecycle.Instant
+		for _, u := range p.Keys.unusable[n.ID] {
+			if u.until > p.Now && u.signers < 2 && p.mayName(u.key) {
+				waiting, until = append(waiting, string(u.key)), max(until, u.until)
+			}
+		}
+		if len(waiting) > maxNames {
+			waiting = slices.Replace(waiting, maxNames, len(waiting), fmt.Sprintf("and %d more", len(waiting)-maxNames))
+		}
+		if len(waiting) > 0 {
+			p.add(warning, codeNodeKeysPending, n.Name, "until then, keep the nodes that can sign running; to list them: chancery key show "+waiting[0],
+				"%s cannot sign with %s yet: verifiers have until %s to load the node's new public keys", n.Name, strings.Join(waiting, ", "), until)
+		}
+	}
+}
