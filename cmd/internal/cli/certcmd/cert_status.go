@@ -27,8 +27,7 @@ func newCmdCertStatus() *cmdutil.Command {
 		Examples: []string{"chancery cert status db.pem"},
 		Flags: []cmdutil.Flag{
 			cmdutil.Duration("max-age", "reject the status 'good' if the node's response is older than `DURATION`", 5*time.Second),
-			cmdutil.InputFiles("crl", "check the CRL in `FILE` (a path or URL) instead of querying a node").
-				PipedValue("FILE ..."),
+			cmdutil.InputFiles("crl", "check the CRL in `FILE` (a path or URL) instead of querying a node"),
 			cmdutil.InputFile("ocsp-response", "check the DER-encoded OCSP response in `FILE` instead of querying a node"),
 			cmdutil.InputFiles("issuer-cert", "verify the CRL or OCSP response with the CA certificates in `FILE`"),
 			cmdutil.PublicFlag(),

@@ -25,7 +25,6 @@ type Flag struct {
 	number      int           // default of kindInt
 	duration    time.Duration // default of kindDuration
 	defaultText string
-	pipedValue  string
 	required    bool
 	hidden      bool
 	allowEmpty  bool
@@ -119,9 +118,6 @@ func (f Flag) Default(value string) Flag { f.value = value; return f }
 // DefaultText describes a default that the command or the server chooses.
 func (f Flag) DefaultText(text string) Flag { f.defaultText = text; return f }
 
-// PipedValue fixes how piped help spells a repeatable value, to match a released spelling.
-func (f Flag) PipedValue(text string) Flag { f.pipedValue = text; return f }
-
 // Required makes an omitted or empty flag a usage error.
 func (f Flag) Required() Flag { f.required = true; return f }
 
@@ -181,13 +177,14 @@ func (f Flag) Synopsis() string {
 	return text
 }
 
-// PipedSynopsis is like Synopsis, in the notation that programs parse from released help.
+// PipedSynopsis is like Synopsis, but marks a repeatable flag with "value ...". Programs that
+// parse help rely on the mark, because global options are listed without their description.
 func (f Flag) PipedSynopsis() string {
 	text := f.Synopsis()
 	if !f.repeatable() {
 		return text
 	}
-	return text[:strings.LastIndex(text, " ")+1] + cmp.Or(f.pipedValue, "value ...")
+	return text[:strings.LastIndex(text, " ")+1] + "value ..."
 }
 
 // Help returns Usage followed by Defaults.

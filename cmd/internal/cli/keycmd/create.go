@@ -54,7 +54,7 @@ func newCmdKeyCreate() *cmdutil.Command {
 			cmdutil.Enum("custody", "store the private keys according to `MODE`", lifecycle.Distributed, lifecycle.Singleton, lifecycle.Shared).
 				Explain(custodyMeanings).Lenient().DefaultText("distributed"),
 			cmdutil.StringSlice("node", "store the key on `NODE`; requires --custody=singleton or --custody=shared").List().
-				PipedValue("NODE").Complete(cmdutil.NodeNames),
+				Complete(cmdutil.NodeNames),
 		}, custody.EscrowFlags()...)),
 		Mutates: true,
 		Run:     createKey,

@@ -67,6 +67,24 @@ func TestPipedHelpHasDefaultsOnTheFlagLine(t *testing.T) {
 	})
 }
 
+func TestPipedHelpMarksRepeatableFlags(t *testing.T) {
+	eachCommand(newCmdRoot().Subcommands, func(name string, c *cmdutil.Command) {
+		flags, page := visibleFlags(c.Flags), helpPage(name, c, false)
+		if c.Run != nil {
+			flags = append(flags, globalFlags()...)
+			if !strings.Contains(page, "\n"+helpIndent+"--addr value ...") {
+				t.Errorf("%s: --addr is not marked as repeatable", name)
+			}
+		}
+		for _, f := range flags {
+			marked := regexp.MustCompile(`(?m)^` + helpIndent + `--?` + f.Names()[0] + `(, \S+)* value \.\.\.`).MatchString(page)
+			if repeatable := strings.Contains(f.Usage(), "(repeatable)"); marked != repeatable {
+				t.Errorf("%s %s: marked = %t, repeatable = %t", name, f.Synopsis(), marked, repeatable)
+			}
+		}
+	})
+}
+
 // notImperative matches the usual openings of help text that does not start with a verb.
 var notImperative = regexp.MustCompile(`^($|[^a-z]|(an?|the|it|its|of|for|in|with|after|only|also|new|file|how|wh(at|o|ich|en|ere|ether|y))\b)`)
 
