@@ -2,6 +2,7 @@ package pki
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -184,7 +185,20 @@ func checkRule(r *lifecycle.NameRule) error {
 		checkPatterns(emailPattern, r.UPNs, checkEmailPattern))
 }
 
-// checkPatterns calls check for each pattern, with its variables replaced.
+// A patternError is an error that quotes the pattern it is about.
+type patternError struct {
+	kind, pattern string
+	err           error
+}
+
+func (e *patternError) Error() string {
+	return fmt.Sprintf("%s pattern %q: %v", e.kind, e.pattern, e.err)
+}
+
+func (e *patternError) Unwrap() error { return e.err }
+
+// checkPatterns calls check for each pattern, with its variables replaced. Its error quotes the
+// pattern as it was written.
 func checkPatterns(kind patternKind, patterns []string, check func(string) error) error {
 	for _, p := range patterns {
 		if _, whole := kind.wholeVariable(p); whole {
@@ -197,7 +211,8 @@ func checkPatterns(kind patternKind, patterns []string, check func(string) error
 		if scheme, _, _ := strings.Cut(p, ":"); kind == uriPattern && strings.Contains(scheme, "{") {
 			return fmt.Errorf("%q has a variable in its scheme", p)
 		}
-		if err := check(text); err != nil && strings.Contains(err.Error(), p) {
+		err = check(text)
+		if invalid, ok := errors.AsType[*patternError](err); ok && invalid.pattern == p {
 			return err
 		} else if err != nil {
 			return fmt.Errorf("%q: %w", p, err)
@@ -209,21 +224,21 @@ func checkPatterns(kind patternKind, patterns []string, check func(string) error
 func checkURIPattern(p string) error {
 	scheme, rest, _ := strings.Cut(p, ":")
 	if scheme == "" || strings.Contains(scheme, "*") || strings.TrimPrefix(rest, "//") == "" {
-		return fmt.Errorf("uri pattern %q: begin with a scheme, as in spiffe://example.org/* or urn:example:*", p)
+		return &patternError{"uri", p, errors.New("begin with a scheme, as in spiffe://example.org/* or urn:example:*")}
 	}
 	return nil
 }
 
 func checkLoginPattern(p string) error {
 	if err := lifecycle.CheckLogin(strings.ReplaceAll(p, "*", "x")); err != nil {
-		return fmt.Errorf("login pattern %q: write a login, in which '*' stands for any letters: %w", p, err)
+		return &patternError{"login", p, fmt.Errorf("write a login, in which '*' stands for any letters: %w", err)}
 	}
 	return nil
 }
 
 func checkEmailPattern(p string) error {
 	if strings.Count(p, "@") != 1 {
-		return fmt.Errorf("email pattern %q: write *@example.org", p)
+		return &patternError{"email", p, errors.New("write *@example.org")}
 	}
 	return nil
 }
@@ -231,7 +246,7 @@ func checkEmailPattern(p string) error {
 func checkDNSPattern(p string) error {
 	if exact, ok := strings.CutPrefix(p, exactly); ok {
 		if n, err := normalDNS(exact); err != nil || n != exact {
-			return fmt.Errorf("dns pattern %q: after '=' stands one name, as in =*.web.example.org", p)
+			return &patternError{"dns", p, errors.New("after '=' stands one name, as in =*.web.example.org")}
 		}
 		return nil
 	}
@@ -240,7 +255,7 @@ func checkDNSPattern(p string) error {
 			continue
 		}
 		if strings.Contains(l, "**") || !isLabel(strings.ReplaceAll(l, "*", "x")) {
-			return fmt.Errorf("dns pattern %q: write labels in which '*' stands for letters, and ** in front for any number of labels, as in **.example.org", p)
+			return &patternError{"dns", p, errors.New("write labels in which '*' stands for letters, and ** in front for any number of labels, as in **.example.org")}
 		}
 	}
 	return nil

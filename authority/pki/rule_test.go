@@ -84,3 +84,15 @@ func TestCheckProfileRequiresRule(t *testing.T) {
 		t.Errorf("got %v, want ErrProfile", err)
 	}
 }
+
+func TestCheckRuleQuotesPatternAsWritten(t *testing.T) {
+	for want, rule := range map[string]lifecycle.NameRule{
+		`email pattern "ops": write *@example.org`:                              {Emails: []string{"ops"}},
+		`"{requester}-a": email pattern "x-a": write *@example.org`:             {Emails: []string{"{requester}-a"}},
+		`dns pattern "=A": after '=' stands one name, as in =*.web.example.org`: {DNS: []string{"=A"}},
+	} {
+		if err := checkRule(&rule); err == nil || err.Error() != want {
+			t.Errorf("got %v, want %s", err, want)
+		}
+	}
+}
