@@ -80,12 +80,13 @@ func Failure(err error) *wire.Error {
 		WithHint("look for the request id in the node's log")
 }
 
-// noLease says why a node may not sign now. The text after the sentinel error was written for
-// operators and callers.
+// noLease reports why a node may not sign now.
 func noLease(err error) *wire.Error {
-	_, why, said := strings.Cut(err.Error(), ledger.ErrNoLease.Error()+": ")
-	if !said {
-		why = "it holds no lease"
+	why := "it holds no lease"
+	if e, ok := errors.AsType[*ledger.NoLeaseError](err); ok {
+		why = e.Reason
+	} else if _, text, ok := strings.Cut(err.Error(), ledger.ErrNoLease.Error()+": "); ok {
+		why = text // from authority/signing, while a recovery is unconfirmed
 	}
 	return wire.Errorf(wire.NoLease, "this node may not release signatures now, nothing was released: %s", why).
 		WithHint("try another node; chancery status shows which can sign")

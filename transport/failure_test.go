@@ -107,7 +107,7 @@ func TestEverySentinel(t *testing.T) {
 
 // TestNoLeaseSaysWhy: a caller who is refused for want of a lease learns the reason.
 func TestNoLeaseSaysWhy(t *testing.T) {
-	e := Failure(fmt.Errorf("release a signature: %w: its partition of the key store is empty", ledger.ErrNoLease))
+	e := Failure(fmt.Errorf("release a signature: %w", &ledger.NoLeaseError{Reason: "its partition of the key store is empty"}))
 	if e.Code != wire.NoLease || !strings.HasSuffix(e.Message, "nothing was released: its partition of the key store is empty") {
 		t.Errorf("%+v", e)
 	}

@@ -19,7 +19,7 @@ func (h *Holder) Usable(applied uint64) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("%w: %s", ledger.ErrNoLease, held.reason(now, applied))
+	return &ledger.NoLeaseError{Reason: held.reason(now, applied)}
 }
 
 // reason returns why no lease can be used.

@@ -42,6 +42,16 @@ var (
 	ErrStopped = errors.New("the node is stopping")
 )
 
+// NoLeaseError is ErrNoLease with its cause.
+type NoLeaseError struct {
+	Reason string // written for operators and callers
+}
+
+func (e *NoLeaseError) Error() string { return ErrNoLease.Error() + ": " + e.Reason }
+
+// Unwrap returns ErrNoLease.
+func (e *NoLeaseError) Unwrap() error { return ErrNoLease }
+
 // MaxClockOffset is how far a leader's wall clock may be from the voters' median. If it is
 // farther, the leader proposes nothing with a date and hands leadership over.
 const MaxClockOffset = 5 * time.Second
@@ -108,7 +118,7 @@ type Ledger interface {
 // Lease is a node's time-bounded right to release signatures.
 type Lease interface {
 	// Usable is nil when, at the moment of the call, this node may release a
-	// signature that was computed from v; otherwise it wraps ErrNoLease and says
-	// why. It does no I/O and takes no lock.
+	// signature that was computed from v; otherwise it is a *NoLeaseError.
+	// It does no I/O and takes no lock.
 	Usable(v *state.View) error
 }

@@ -1,7 +1,6 @@
 package ledgertest
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/chancery-project/chancery/fsm/command"
@@ -103,7 +102,7 @@ func (l *Ledger) GiveLease()           { l.noLease.Store(nil) }
 // Usable implements ledger.Lease.
 func (l *Ledger) Usable(*state.View) error {
 	if why := l.noLease.Load(); why != nil {
-		return fmt.Errorf("%w: %s", ledger.ErrNoLease, *why)
+		return &ledger.NoLeaseError{Reason: *why}
 	}
 	return nil
 }
