@@ -308,7 +308,7 @@ func verifyServer(cs tls.ConnectionState, view *memberView, host string) error {
 		if id := view.differentCluster(leaf); id != "" {
 			err = fmt.Errorf("%w (its ID is %.32q, not %q): %w", errDifferentCluster, id, view.cluster(), err)
 		}
-		return fmt.Errorf("the server's certificate is not by the cluster's CA: %w", err)
+		return fmt.Errorf("%w: %w", errUntrustedCertificate, err)
 	}
 	if len(leaf.URIs) == 1 && leaf.URIs[0].Scheme == "chancery" && strings.HasPrefix(leaf.URIs[0].Path, "/node/") {
 		return nil

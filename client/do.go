@@ -170,6 +170,7 @@ type attempts struct {
 	view      *memberView // when the last round began
 	refreshed time.Time   // when the call last waited for the member list
 	tried     []string
+	untrusted []string             // nodes whose certificate did not verify at their last attempt
 	foreign   bool                 // a server belongs to a different cluster
 	silent    map[string]time.Time // when a node gave no answer in time
 	last      error
@@ -214,6 +215,10 @@ func (t *attempts) try(ctx context.Context, base string) result {
 		}
 		t.client.forgetLeader(base)
 		t.tried = append(t.tried, strings.TrimPrefix(strings.TrimPrefix(base, "https://"), "http://")+": "+reason(r.err))
+		t.untrusted = slices.DeleteFunc(t.untrusted, func(node string) bool { return node == base })
+		if errors.Is(r.err, errUntrustedCertificate) {
+			t.untrusted = append(t.untrusted, base)
+		}
 		t.foreign = t.foreign || errors.Is(r.err, errDifferentCluster)
 		t.client.log.DebugContext(ctx, "attempt failed", "node", base, "request_id", t.call.requestID, "retry", r.retry, "err", r.err)
 	}
@@ -254,7 +259,7 @@ func (t *attempts) finalError(err error) error {
 		}
 	}
 	if late { // and nothing that was sent can have been carried out
-		return &Unavailable{Tried: lastOf(t.tried), Err: why, DifferentCluster: t.foreign}
+		return t.unavailable(why)
 	}
 	return err
 }
@@ -271,7 +276,11 @@ func (t *attempts) noAnswerError(ctx context.Context) error {
 	if t.uncertain && t.call.mutation {
 		return &OutcomeUnknown{RequestID: t.call.requestID, Err: err}
 	}
-	return &Unavailable{Tried: lastOf(t.tried), Err: err, DifferentCluster: t.foreign}
+	return t.unavailable(err)
+}
+
+func (t *attempts) unavailable(err error) *Unavailable {
+	return &Unavailable{Tried: lastOf(t.tried), Err: err, UntrustedCertificate: len(t.untrusted) > 0, DifferentCluster: t.foreign}
 }
 
 const maxTried = 8 // the last few attempts say enough

@@ -53,6 +53,10 @@ type Unavailable struct {
 	Tried []string // "host:port: why" of the last attempt at each node
 	Err   error    // the last error of a node, or of the last attempt if no node answered
 
+	// UntrustedCertificate is set if the last attempt at any node failed because no known CA of the
+	// cluster had issued the node's certificate.
+	UntrustedCertificate bool
+
 	// DifferentCluster is set if a server presented the certificate of a cluster that is not in Config.CAFile.
 	DifferentCluster bool
 }

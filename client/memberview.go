@@ -12,7 +12,10 @@ import (
 // maxRetiredAddrs limits the addresses of removed nodes that a client stores.
 const maxRetiredAddrs = 256
 
-var errDifferentCluster = errors.New("the server belongs to a different cluster than the CA file")
+var (
+	errUntrustedCertificate = errors.New("the server's certificate is not by the cluster's CA")
+	errDifferentCluster     = errors.New("the server belongs to a different cluster than the CA file")
+)
 
 // memberView is what a client knows about the nodes. It is immutable.
 type memberView struct {

@@ -18,8 +18,8 @@ func TestServerOfDifferentCluster(t *testing.T) {
 		writeBundle(t, cfg.CAFile, unknown)
 		err := runOnce(t, cfg)
 		gone, ok := errors.AsType[*Unavailable](err)
-		if !ok || gone.DifferentCluster != want || strings.Contains(err.Error(), "different cluster") != want {
-			t.Errorf("CA file of cluster %s: got %v, want DifferentCluster = %t", cluster, err, want)
+		if !ok || !gone.UntrustedCertificate || gone.DifferentCluster != want || strings.Contains(err.Error(), "different cluster") != want {
+			t.Errorf("CA file of cluster %s: got %v, want UntrustedCertificate, and DifferentCluster = %t", cluster, err, want)
 		}
 	}
 }

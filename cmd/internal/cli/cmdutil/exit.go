@@ -105,7 +105,7 @@ func describeRefusal(err error) ErrorInfo {
 	case errors.As(err, &gone):
 		out.Code, out.Exit, out.Retryable = "unavailable", ExitUnavailable, true
 		out.Hint = "check --addr and that the nodes are running: chancery status"
-		if strings.Contains(err.Error(), "is not by the cluster's CA") { // at one node; others may be down
+		if gone.UntrustedCertificate { // at one node; others may be down
 			out.Hint = "this client cannot verify the cluster's current nodes; export a new CA bundle on a node: chancery cluster ca --config FILE --out ca.pem"
 		}
 		if gone.DifferentCluster {
