@@ -68,7 +68,9 @@ func decodeBytes(b []byte, v any, strict bool) error {
 	case b[s.start] != '{':
 		return Errorf(Malformed, "the body is not a JSON object")
 	case s.strange != "":
-		return Errorf(Malformed, "unknown field %q: names are written in lower case", s.strange)
+		e := Errorf(Malformed, "unknown field %q: names are written in lower case", s.strange)
+		e.Unrecognized = true
+		return e
 	case s.twice != "":
 		return Errorf(Malformed, "the name %q stands twice in one object", s.twice)
 	}
@@ -128,7 +130,9 @@ func describe(err error) error {
 	}
 	// These errors come from our UnmarshalText methods or from base64, or report an unknown
 	// field, for which encoding/json has no type.
-	return Errorf(Malformed, "%s", strings.TrimPrefix(err.Error(), "json: "))
+	e := Errorf(Malformed, "%s", strings.TrimPrefix(err.Error(), "json: "))
+	e.Unrecognized = strings.HasPrefix(err.Error(), "json: unknown field ")
+	return e
 }
 
 func jsonType(kind string) string {

@@ -167,3 +167,12 @@ func BenchmarkScan(b *testing.B) {
 		}
 	}
 }
+
+func TestDecodeMarksUnrecognizedFields(t *testing.T) {
+	for body, want := range map[string]bool{`{"color":"red"}`: true, `{"Name":"a"}`: true, `{"name":1}`: false, `{`: false} {
+		err := DecodeBytes([]byte(body), MaxAdminBytes, new(CreateKey))
+		if e, ok := errors.AsType[*Error](err); !ok || e.Unrecognized != want {
+			t.Errorf("%s: got %#v, want Unrecognized = %t", body, err, want)
+		}
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strings"
 	"time"
 )
 
@@ -18,6 +19,9 @@ type Error struct {
 	RequestID string    `json:"request_id,omitempty"`
 	Index     uint64    `json:"index,omitempty"`
 	Position  *Position `json:"position,omitempty"`
+
+	// Unrecognized is set if the server does not know the request's path or one of its fields.
+	Unrecognized bool `json:"unrecognized,omitempty"`
 
 	Signing *SigningInputs `json:"signing,omitempty"` // with signature_required
 
@@ -34,6 +38,16 @@ func Errorf(code Code, format string, args ...any) *Error {
 func (e *Error) WithHint(format string, args ...any) *Error {
 	e.Hint = fmt.Sprintf(format, args...)
 	return e
+}
+
+// MayNeedNewerServer reports whether the server did not recognize the request's path or one of
+// its fields.
+func (e *Error) MayNeedNewerServer() bool {
+	// Releases up to state format 5 do not send Unrecognized. These two responses are what they
+	// send instead, and cannot change any more.
+	return e.Unrecognized ||
+		e.Code == Malformed && strings.HasPrefix(e.Message, "unknown field ") ||
+		e.Code == NotFound && e.Hint == "GET "+PathOpenAPI
 }
 
 func (e *Error) Error() string {

@@ -129,7 +129,7 @@ func describeRefusal(err error) ErrorInfo {
 		case refused.HTTPStatus() == http.StatusServiceUnavailable:
 			out.Exit = ExitUnavailable
 		}
-		if unknownToServer(refused) {
+		if refused.MayNeedNewerServer() {
 			out.Hint = "a node may run an older release than this client; check the versions with chancery status, and upgrade every node"
 		}
 		if refused.Code == wire.Unauthenticated && out.Hint == "" {
@@ -145,13 +145,6 @@ func describeRefusal(err error) ErrorInfo {
 		}
 	}
 	return out
-}
-
-// unknownToServer reports whether a node did not recognize a request's route or one of its fields.
-// Released nodes have no separate code for that, so it matches their messages.
-func unknownToServer(e *wire.Error) bool {
-	return e.Code == wire.Malformed && strings.HasPrefix(e.Message, "unknown field ") ||
-		e.Code == wire.NotFound && e.Hint == "GET "+wire.PathOpenAPI
 }
 
 // PrintError prints an error and returns the exit code.

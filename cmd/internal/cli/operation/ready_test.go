@@ -140,6 +140,7 @@ func TestOlderNodeGetsUpgradeHint(t *testing.T) {
 	for refusal, want := range map[*wire.Error]bool{
 		wire.Errorf(wire.Malformed, `unknown field "sharing"`):                                                    true,
 		wire.Errorf(wire.NotFound, `there is no path "/v1/keys/k/transfers"`).WithHint("GET " + wire.PathOpenAPI): true,
+		{Code: wire.Malformed, Message: "reworded", Unrecognized: true}:                                           true,
 		wire.Errorf(wire.NotFound, "no such webhook"):                                                             false,
 	} {
 		if hint := cmdutil.DescribeError(refusal).Hint; strings.Contains(hint, "upgrade every node") != want {
