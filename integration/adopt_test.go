@@ -43,7 +43,7 @@ func TestAdoptIntoLargeState(t *testing.T) {
 	t.Logf("%d keys in %s", keys, time.Since(began).Round(time.Second))
 
 	n := c.nodes[2]
-	n.kill()
+	n.Kill()
 	lost := filepath.Join(n.dir, "lost")
 	if err := os.Rename(n.data(), lost); err != nil {
 		t.Fatal(err)

@@ -266,7 +266,7 @@ func (a *aged) replace(i int) {
 		}
 		return err
 	})
-	old.kill()
+	old.Kill()
 	if err := os.RemoveAll(old.dir); err != nil {
 		t.Fatal(err)
 	}
@@ -299,7 +299,7 @@ func (a *aged) measure() {
 	t.Helper()
 	f := figures{day: int(a.moved.Hours() / 24)}
 	for _, n := range a.nodes {
-		status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.pid()))
+		status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.PID()))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -308,7 +308,7 @@ func (a *aged) measure() {
 		if err != nil {
 			t.Fatal(err)
 		}
-		open, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", n.pid()))
+		open, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", n.PID()))
 		if err != nil {
 			t.Fatal(err)
 		}

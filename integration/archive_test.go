@@ -122,7 +122,7 @@ func TestArchive(t *testing.T) {
 		a.expect(n, 0, "cluster.created", "log", "list")
 		a.expect(n, 0, "verified", "log", "show", "3", "--prove")
 	}
-	n3.kill()
+	n3.Kill()
 	a.pass(4 * 24 * time.Hour)
 	for _, kind := range []string{"log", "signatures", "certificates"} {
 		a.awaitFiles(n1, kind, true)

@@ -122,7 +122,7 @@ func TestLocalKMSCluster(t *testing.T) {
 	}
 	shows("awskms ok", 3, "status") // so no node counts the keys of another as orphans
 	for _, n := range c.nodes {
-		if strings.Contains(n.text(), "instance reported lost") {
+		if strings.Contains(n.Text(), "instance reported lost") {
 			t.Errorf("%s reported a lost key pair", n.name)
 		}
 	}
@@ -217,14 +217,14 @@ func TestLocalKMSSharedConfiguration(t *testing.T) {
 
 	n1 := c.nodes[0]
 	kid, keys := c.mustSign(n1, "ci").KID, kms.keys("Enabled")
-	n1.kill()
+	n1.Kill()
 	if err := os.RemoveAll(n1.data()); err != nil {
 		t.Fatal(err)
 	}
 	n1.start(t)
 	eventually(t, patience, "n1 notices its keys", func() string {
-		if !strings.Contains(n1.text(), "key pair of an earlier cluster") {
-			return n1.tail(3)
+		if !strings.Contains(n1.Text(), "key pair of an earlier cluster") {
+			return n1.Tail(3)
 		}
 		return ""
 	})

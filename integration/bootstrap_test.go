@@ -15,6 +15,7 @@ import (
 
 	"github.com/chancery-project/chancery/fsm/fsmtest/testport"
 	"github.com/chancery-project/chancery/fsm/osfile"
+	"github.com/chancery-project/chancery/integration/internal/testcluster"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -41,7 +42,7 @@ func TestBootstrap(t *testing.T) {
 	for i, peer := range peers {
 		name := fmt.Sprintf("n%d", i+1)
 		data := filepath.Join(dir, name)
-		p := &process{name: name, config: filepath.Join(dir, "admin", "node", "chancery.toml"), log: data + ".log", env: []string{
+		p := &process{name: name, config: filepath.Join(dir, "admin", "node", "chancery.toml"), Process: testcluster.Process{Log: data + ".log"}, env: []string{
 			"CHANCERY_NODE_NAME=" + name, "CHANCERY_DATA_DIR=" + data, "CHANCERY_KEYSTORE_DRIVER=soft", "CHANCERY_KEYSTORE_KEY_FILE=" + keyFile,
 			"CHANCERY_KEYSTORE_MODULE=", "CHANCERY_KEYSTORE_TOKEN_LABEL=", "CHANCERY_KEYSTORE_PIN_FILE=",
 			"CHANCERY_LISTEN_NODE=" + peer, "CHANCERY_LISTEN_METRICS=off", "CHANCERY_LISTEN_API=" + testport.Reserve(t),
@@ -49,10 +50,10 @@ func TestBootstrap(t *testing.T) {
 		}}
 		servers = append(servers, p)
 		t.Cleanup(func() {
-			p.kill()
-			noPanic(t, name, p.text())
+			p.Kill()
+			noPanic(t, name, p.Text())
 			if t.Failed() {
-				t.Log(p.tail(15))
+				t.Log(p.Tail(15))
 			}
 		})
 		p.start(t)
@@ -87,7 +88,7 @@ func killAtEachStep(t *testing.T, p *process, dataDir string, done <-chan struct
 			continue
 		}
 		seen[files] = true
-		p.kill()
+		p.Kill()
 		t.Logf("killed %s with%s", p.name, bootstrapFiles(dataDir))
 		if err := p.startProcess(binary(t)); err != nil {
 			t.Error(err)

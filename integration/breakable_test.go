@@ -142,7 +142,7 @@ func (n *node) at(point, do string, ms int64) {
 
 // stopped reports whether the process has been stopped by a signal.
 func (n *node) stopped() bool {
-	b, err := os.ReadFile("/proc/" + strconv.Itoa(n.pid()) + "/stat")
+	b, err := os.ReadFile("/proc/" + strconv.Itoa(n.PID()) + "/stat")
 	if err != nil {
 		return false
 	}
@@ -173,7 +173,7 @@ func (n *node) startAgain() error {
 }
 
 // goOn continues a stopped process.
-func (n *node) goOn() { n.send(syscall.SIGCONT) }
+func (n *node) goOn() { n.Signal(syscall.SIGCONT) }
 
 // event is a line of a node's record.
 type event struct {

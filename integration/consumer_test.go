@@ -264,7 +264,7 @@ func TestRotationWaitsForConsumers(t *testing.T) {
 
 	// The leader dies with a challenge in its memory. What was confirmed stands.
 	lost := eu.answer(leader, eu.challenge(leader, "web-2"))
-	leader.kill()
+	leader.Kill()
 	eventually(t, 20*time.Second, "the challenge is lost", func() string {
 		if _, err := eu.confirm(far[0], lost); wire.CodeOf(err) != wire.ChallengeUnknown {
 			return fmt.Sprint(err)

@@ -114,13 +114,13 @@ func (c *lab) stopsAlone(n *node) {
 	t := c.t
 	t.Helper()
 	if code := n.wait(t, 30*time.Second); code != fsm.ExitUntrusted {
-		t.Errorf("%s ended with exit code %d, want %d\n%s", n.name, code, fsm.ExitUntrusted, n.tail(10))
+		t.Errorf("%s ended with exit code %d, want %d\n%s", n.name, code, fsm.ExitUntrusted, n.Tail(10))
 	}
-	if !strings.Contains(n.tail(10), "chancery node rebuild") {
-		t.Errorf("%s does not say what to do next\n%s", n.name, n.tail(10))
+	if !strings.Contains(n.Tail(10), "chancery node rebuild") {
+		t.Errorf("%s does not say what to do next\n%s", n.name, n.Tail(10))
 	}
 	for _, m := range c.others(n) {
-		if !m.alive() {
+		if !m.Alive() {
 			t.Errorf("%s ended too", m.name)
 			continue
 		}

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/chancery-project/chancery/integration/internal/testcluster"
 )
 
 // devCluster is a cluster made by `chancery dev --detach`, driven by the command line
@@ -50,9 +52,7 @@ func (d *devCluster) end() {
 		return
 	}
 	for _, name := range []string{"log", "n1/log", "n2/log", "n3/log"} {
-		b, err := os.ReadFile(filepath.Join(d.dir, name))
-		lines := strings.Split(strings.TrimSpace(string(b)), "\n")
-		d.t.Logf("%s: %v\n%s", name, err, strings.Join(lines[max(0, len(lines)-30):], "\n"))
+		d.t.Log((&testcluster.Process{Log: d.path(name)}).Tail(30))
 	}
 }
 

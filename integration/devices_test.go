@@ -48,7 +48,7 @@ func TestDevices(t *testing.T) {
 		dir := filepath.Dir(d.tokens[0].PINFile)
 		d.away = func(n *node) {
 			rename(t, dir, dir+".away")
-			for _, pid := range childrenOf(n.pid()) { // NSS has its files open
+			for _, pid := range childrenOf(n.PID()) { // NSS has its files open
 				if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
 					t.Fatal(err)
 				}

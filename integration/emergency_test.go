@@ -43,7 +43,7 @@ func TestEmergencyLeaderKilled(t *testing.T) {
 				t.Errorf("%s: %s signs with version %d", step, n.name, s.Version)
 			}
 		}
-		leader.kill()
+		leader.Kill()
 		leader.start(t)
 		c.waitReady(leader, "?for=sign")
 		if s := c.mustSign(leader, key); s.Version != 2 {
@@ -71,7 +71,7 @@ func TestEmergencyLeaderKilled(t *testing.T) {
 func (c *lab) dies(n *node, step string) {
 	c.t.Helper()
 	eventually(c.t, 20*time.Second, "the node that leads to come to its end", func() string {
-		if n.alive() {
+		if n.Alive() {
 			return n.name + " has not come to " + step
 		}
 		return ""

@@ -116,7 +116,7 @@ func TestStatusReportsLostEvidence(t *testing.T) {
 		}
 		awaitEvidenceProblems(t, n, health.AuditJournalFailed)
 		fails("audit journal", "audit", "verify")
-		n.send(syscall.SIGTERM)
+		n.Signal(syscall.SIGTERM)
 		if n.wait(t, patience) == 0 {
 			t.Error("a node with a failed journal exited with code 0")
 		}

@@ -50,7 +50,7 @@ func TestFrozenLeader(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	old.send(syscall.SIGSTOP)
+	old.Signal(syscall.SIGSTOP)
 	began := time.Now()
 	waiting := ask(t, c, old)
 	others := c.patientClient(2*time.Second, rest...)
@@ -66,7 +66,7 @@ func TestFrozenLeader(t *testing.T) {
 	}
 	t.Logf("the others went on %s after the leader froze", time.Since(began).Round(time.Millisecond))
 	time.Sleep(time.Until(began.Add(5 * time.Second))) // how long it is frozen; nothing is asserted on it
-	old.send(syscall.SIGCONT)
+	old.Signal(syscall.SIGCONT)
 
 	for range cap(waiting) {
 		if a := <-waiting; a != "" {
@@ -145,7 +145,7 @@ func TestFullDisk(t *testing.T) {
 		if role == "leader" {
 			c.lead(n3)
 		}
-		before := len(n3.text())
+		before := len(n3.Text())
 		free := fill(t, n3)
 		for i := range 20 {
 			name := fmt.Sprintf("%s-%d", role, i)
@@ -160,17 +160,17 @@ func TestFullDisk(t *testing.T) {
 			return ""
 		})
 		eventually(t, 20*time.Second, "n3 says that its disk is full", func() string {
-			switch text := n3.text()[before:]; {
-			case strings.Contains(text, "stopping: ") && n3.alive():
+			switch text := n3.Text()[before:]; {
+			case strings.Contains(text, "stopping: ") && n3.Alive():
 				return "it has not ended yet"
 			case !strings.Contains(text, "no space left on device") && !strings.Contains(text, "the disk is full"):
-				return "it does not\n" + n3.tail(20)
+				return "it does not\n" + n3.Tail(20)
 			}
 			return ""
 		})
 		free()
-		if !n3.alive() {
-			t.Logf("the %s ended: %s", role, n3.tail(1))
+		if !n3.Alive() {
+			t.Logf("the %s ended: %s", role, n3.Tail(1))
 			n3.start(t)
 		}
 		c.waitReady(n3, "?for=sign")
@@ -230,7 +230,7 @@ func TestReserve(t *testing.T) {
 		t.Errorf("a change on a full disk: %v", err)
 	}
 	down := c.leader()
-	down.kill()
+	down.Kill()
 	down.start(t)
 	c.waitReady(down, "")
 	if _, err := c.admin.Revoke(ctx(t), "ci", wire.Revoke{Reason: lifecycle.KeyCompromise}); err != nil {
@@ -238,8 +238,8 @@ func TestReserve(t *testing.T) {
 	}
 	c.agree()
 	for _, n := range c.nodes {
-		if !n.alive() {
-			t.Errorf("%s ended: %s", n.name, n.tail(1))
+		if !n.Alive() {
+			t.Errorf("%s ended: %s", n.name, n.Tail(1))
 		}
 	}
 	for _, f := range free {

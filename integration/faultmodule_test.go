@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/chancery-project/chancery/integration/internal/testcluster"
 )
 
 // faultyModule is node 2's SoftHSM behind a module that misbehaves on request; see
@@ -32,11 +34,11 @@ func (d *devCluster) withFaultyModule() *faultyModule {
 		t.Fatalf("build the module: %v\n%s", err, out)
 	}
 	d.must("dev", "kill", "2", "--dir", d.dir)
-	f.process = &process{name: "n2", config: d.path("n2", "chancery.toml"), log: filepath.Join(f.dir, "log"),
+	f.process = &process{name: "n2", config: d.path("n2", "chancery.toml"), Process: testcluster.Process{Log: filepath.Join(f.dir, "log")},
 		env: []string{"SOFTHSM2_CONF=" + d.path("n2", "softhsm2.conf"), "CHANCERY_KEYSTORE_MODULE=" + library,
 			"CHANCERY_FAULT_MODULE=" + d.module(), "CHANCERY_FAULT_DIR=" + f.dir}}
 	f.start(t)
-	t.Cleanup(f.kill)
+	t.Cleanup(f.Kill)
 	d.signs(2)
 	return f
 }
@@ -68,7 +70,7 @@ func (f *faultyModule) with(fault string, number int) {
 // same request once the module has been loaded again.
 func (f *faultyModule) crash() {
 	f.t.Helper()
-	pid := f.pid()
+	pid := f.PID()
 	if err := os.WriteFile(filepath.Join(f.dir, "crash.C_Sign"), nil, 0o600); err != nil {
 		f.t.Fatal(err)
 	}
@@ -76,11 +78,11 @@ func (f *faultyModule) crash() {
 	if _, err := os.Stat(filepath.Join(f.dir, "crash.C_Sign")); err == nil {
 		f.t.Error("the module did not crash")
 	}
-	if now := f.pid(); now != pid {
+	if now := f.PID(); now != pid {
 		f.t.Errorf("the node was process %d and is %d", pid, now)
 	}
-	if text := f.text(); !strings.Contains(text, "the PKCS#11 library crashed (abort)") {
-		f.t.Errorf("the log does not say what happened:\n%s", f.tail(10))
+	if text := f.Text(); !strings.Contains(text, "the PKCS#11 library crashed (abort)") {
+		f.t.Errorf("the log does not say what happened:\n%s", f.Tail(10))
 	}
 }
 

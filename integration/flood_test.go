@@ -139,7 +139,7 @@ func mayOpen(t *testing.T) int {
 
 // openFiles is how many files the process has open.
 func (p *process) openFiles() int {
-	list, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", p.pid()))
+	list, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", p.PID()))
 	if err != nil {
 		return 0 // it does not run
 	}
@@ -148,7 +148,7 @@ func (p *process) openFiles() int {
 
 // memory is the process's resident memory in bytes.
 func (p *process) memory() (bytes int64) {
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", p.pid()))
+	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", p.PID()))
 	if err != nil {
 		return 0 // it does not run
 	}

@@ -18,7 +18,7 @@ func TestGossipKeysLost(t *testing.T) {
 	lose := func(nodes ...*node) {
 		t.Helper()
 		for _, n := range nodes {
-			n.kill()
+			n.Kill()
 			if err := os.Remove(file(n)); err != nil {
 				t.Fatal(err)
 			}

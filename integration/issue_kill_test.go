@@ -192,7 +192,7 @@ func (p *pkiLab) chooseNodes(s killStep) (dies, signs *node) {
 // back starts a node that died, and waits until it signs again.
 func (p *pkiLab) back(n *node) {
 	p.t.Helper()
-	n.kill()
+	n.Kill()
 	n.start(p.t)
 	n.order(fault.Command{Seed: fault.ShortIntents, On: true})
 	p.waitReady(n, "?for=sign")
@@ -229,7 +229,7 @@ func (p *pkiLab) issueThroughDeath(s killStep) {
 	}
 	all.Wait()
 	p.dies(dies, s.point)
-	dies.kill()
+	dies.Kill()
 	signed := p.signedBy(dies)
 	p.back(dies)
 	p.waitIssues(dies)

@@ -88,7 +88,7 @@ func leave(c *lab, n *node, others map[string]string) {
 		t.Fatalf("remove: %v", err)
 	}
 	c.nodes = c.others(n)
-	defer n.kill()
+	defer n.Kill()
 	show, err := c.admin.Node(ctx(t), n.name)
 	if err != nil || show.Status != lifecycle.Removed {
 		t.Errorf("the removed node is %+v, %v", show, err)

@@ -32,7 +32,7 @@ func TestKills(t *testing.T) {
 			leaders++
 		}
 		settleFor(random, 2*time.Second)
-		n.kill()
+		n.Kill()
 		killed[n.name]++
 		settleFor(random, 500*time.Millisecond)
 		n.start(t)
@@ -70,7 +70,7 @@ func TestKillAllTogether(t *testing.T) {
 		settleFor(random, 4*time.Second)
 		var wg sync.WaitGroup
 		for _, n := range c.nodes {
-			wg.Go(n.kill)
+			wg.Go(n.Kill)
 		}
 		wg.Wait()
 		began := time.Now()

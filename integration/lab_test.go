@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"crypto/x509"
-	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -14,11 +13,11 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"text/template"
 	"time"
 
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/fsm/fsmtest/testport"
+	"github.com/chancery-project/chancery/integration/internal/testcluster"
 	"github.com/chancery-project/chancery/integration/netlab"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -58,29 +57,6 @@ type node struct {
 func (n *node) data(elem ...string) string {
 	return filepath.Join(append([]string{n.dir, "data"}, elem...)...)
 }
-
-var serverConfig = template.Must(template.New("config").Parse(`node_name = "{{.Name}}"
-data_dir = "data"
-
-[listen]
-api = "{{.API}}"
-public = "{{.Public}}"
-node = "{{.Peer}}"
-gossip = "{{.Gossip}}"
-metrics = "{{.Metrics}}"
-
-[tls]
-plain_public = true
-
-[cluster]
-name = "lab"
-
-[keystore]
-{{.KeyStore}}
-
-[log]
-level = "{{.Level}}"
-`))
 
 // startCluster founds a cluster with n voting and signing nodes and waits until each
 // of them can sign.
@@ -150,10 +126,8 @@ func (c *lab) layOut() *node {
 	c.named++
 	name := "n" + strconv.Itoa(c.named)
 	dir := c.path(name)
-	if err := os.Mkdir(dir, 0o700); err != nil {
-		c.t.Fatal(err)
-	}
-	p := &process{name: name, program: c.program, env: c.env, config: filepath.Join(dir, "chancery.toml"), log: filepath.Join(dir, "log")}
+	p := &process{name: name, program: c.program, env: c.env, config: testcluster.ConfigFile(dir)}
+	p.Log = filepath.Join(dir, "log")
 	a := c.place(p, dir)
 	n := &node{c: c, dir: dir, api: a[0], public: a[1], peer: a[2], gossip: a[3], metrics: a[4], process: p}
 	c.nodes = append(c.nodes, n)
@@ -161,16 +135,15 @@ func (c *lab) layOut() *node {
 	if c.net != nil {
 		level = "info" // its callers never pause
 	}
-	var b bytes.Buffer
-	keystore := "driver = \"soft\"\nkey_file = \"keystore.key\""
+	config := testcluster.Config{Name: name, Listen: testcluster.Addresses{API: n.api, Public: n.public, Node: n.peer, Gossip: n.gossip}, Metrics: n.metrics,
+		Extra: fmt.Sprintf("[tls]\nplain_public = true\n[cluster]\nname = \"lab\"\n[log]\nlevel = %q\n", level)}
 	if c.keystores != nil {
-		keystore = c.keystores[len(c.nodes)-1]
+		config.KeyStore = c.keystores[len(c.nodes)-1]
 	}
-	err := serverConfig.Execute(&b, map[string]string{"KeyStore": keystore, "Name": name, "API": n.api, "Public": n.public, "Peer": n.peer, "Gossip": n.gossip, "Metrics": n.metrics, "Level": level})
-	if err := errors.Join(err, os.WriteFile(n.config, b.Bytes(), 0o600)); err != nil {
+	if err := config.Write(dir); err != nil {
 		c.t.Fatal(err)
 	}
-	n.must("keystore", "create-key-file", filepath.Join(dir, "keystore.key"))
+	n.must("keystore", "create-key-file", filepath.Join(dir, testcluster.KeyFile))
 	return n
 }
 
@@ -304,8 +277,8 @@ func (c *lab) clientWith(change func(*client.Config), nodes ...*node) *client.Cl
 func (c *lab) waitReady(n *node, query string) {
 	c.t.Helper()
 	eventually(c.t, 30*time.Second, n.name+" ready"+query, func() string {
-		if !n.alive() {
-			c.t.Fatalf("%s ended before it was ready\n%s", n.name, n.tail(20))
+		if !n.Alive() {
+			c.t.Fatalf("%s ended before it was ready\n%s", n.name, n.Tail(20))
 		}
 		return c.probe(n, query)
 	})
@@ -346,7 +319,7 @@ func (c *lab) leader() *node {
 			return err.Error()
 		}
 		for _, n := range c.nodes {
-			if n.name == string(s.Leader) && n.alive() {
+			if n.name == string(s.Leader) && n.Alive() {
 				found = n
 				return ""
 			}
@@ -436,20 +409,20 @@ func (c *lab) mustRefuse(n *node, key, why string) {
 func (c *lab) end() {
 	c.nodes = append(c.nodes, c.retired...)
 	for _, n := range c.nodes {
-		n.send(syscall.SIGCONT)
-		n.kill()
+		n.Signal(syscall.SIGCONT)
+		n.Kill()
 	}
 	if c.admin != nil {
 		c.admin.Close()
 	}
 	for _, n := range c.nodes {
-		noPanic(c.t, n.name, n.text())
+		noPanic(c.t, n.name, n.Text())
 	}
 	if !c.t.Failed() {
 		return
 	}
 	for _, n := range c.nodes {
-		c.t.Log(n.tail(60))
+		c.t.Log(n.Tail(60))
 	}
 }
 

@@ -63,7 +63,7 @@ func TestRevocationsSurviveOnOneNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.agree()
-	away.kill()
+	away.Kill()
 	old.stop(t)
 	copyDisk(t, old.data(), filepath.Join(dir, "data"))
 	copyDisk(t, filepath.Join(guards, old.name+".guard"), dir)
@@ -93,8 +93,8 @@ func TestRevocationsSurviveOnOneNode(t *testing.T) {
 		}
 		return ""
 	})
-	witness.kill()
-	old.kill()
+	witness.Kill()
+	old.Kill()
 
 	t.Log("a power failure without a quorum")
 	if err := os.WriteFile(witness.data("boot"), []byte("another-boot open sound\n"), 0o600); err != nil {
@@ -107,7 +107,7 @@ func TestRevocationsSurviveOnOneNode(t *testing.T) {
 	}
 	awaitListed(t, witness, pair.Leaf)
 	cli("key show ci --stale", "compromised")
-	witness.kill()
+	witness.Kill()
 
 	t.Log("a survivor that missed the last changes")
 	away.start(t)

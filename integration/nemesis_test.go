@@ -36,8 +36,8 @@ var nodeFaults = []nodeFault{
 	{"bad links", func(s *scenarioRun, n *node) func() {
 		return s.degradeLinks(n, netlab.Link{Loss: 0.1, Duplicate: 0.1, Jitter: 30 * time.Millisecond}, true, true)
 	}},
-	{"stopped", func(s *scenarioRun, n *node) func() { n.send(sigStop); return n.goOn }},
-	{"killed", func(s *scenarioRun, n *node) func() { n.kill(); return func() { s.restart(n) } }},
+	{"stopped", func(s *scenarioRun, n *node) func() { n.Signal(sigStop); return n.goOn }},
+	{"killed", func(s *scenarioRun, n *node) func() { n.Kill(); return func() { s.restart(n) } }},
 	{"stopped after admission", at(fault.SignAdmitted, fault.Stop)},
 	{"stopped in C_Sign", at(fault.SignInHSM, fault.Stop)},
 	{"stopped after C_Sign", at(fault.SignSigned, fault.Stop)},
@@ -138,7 +138,7 @@ func (s *scenarioRun) snapshotFrequently(on bool) {
 
 // restart starts a node that has ended.
 func (s *scenarioRun) restart(n *node) {
-	if n.alive() {
+	if n.Alive() {
 		return
 	}
 	if err := n.startAgain(); err != nil {
@@ -196,7 +196,7 @@ func TestNemesis(t *testing.T) {
 	found := s.finish()
 	installs := 0
 	for _, n := range c.nodes {
-		installs += strings.Count(n.text(), "copied to local snapshot")
+		installs += strings.Count(n.Text(), "copied to local snapshot")
 	}
 	t.Logf("nemesis: %s, %v: %d fences, %d snapshot installs, %d violations", time.Since(begun).Round(time.Second), played, s.r.fences(), installs, len(found))
 	reportViolations(t, found)

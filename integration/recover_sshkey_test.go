@@ -44,8 +44,8 @@ func TestRecoverSignsWithOpenSSHKey(t *testing.T) {
 			must(t, env, "cluster", "set", "signed_changes=required")
 			c.agree()
 			left.stop(t)
-			c.nodes[1].kill()
-			c.nodes[2].kill()
+			c.nodes[1].Kill()
+			c.nodes[2].Kill()
 
 			recoverAs := func(file string) ended {
 				return run(t, nil, "recover", "--config", left.config, "--gone", "n2,n3", "--sign-as", c.path(file))

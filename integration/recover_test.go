@@ -65,8 +65,8 @@ func TestRecover(t *testing.T) {
 	if r := recover("--plan"); r.code == 0 || !strings.Contains(r.stderr, "n2 at") || !strings.Contains(r.stderr, "answers") {
 		t.Errorf("with the others alive: %d %s", r.code, r.stderr)
 	}
-	back.kill()
-	lost.kill()
+	back.Kill()
+	lost.Kill()
 	if r := run(t, nil, "recover", "--config", left.config, "--gone", "n3", "--plan"); r.code == 0 || !strings.Contains(r.stderr, "--gone n3,n2") {
 		t.Errorf("with a voter that is not named: %d %s", r.code, r.stderr)
 	}
@@ -109,8 +109,8 @@ func TestRecover(t *testing.T) {
 	back.start(t)
 	lost.start(t) // together they are the old majority
 	for _, n := range []*node{back, lost} {
-		if code := n.wait(t, 30*time.Second); code != fsm.ExitUntrusted || !strings.Contains(n.tail(10), "chancery node rebuild") {
-			t.Errorf("%s, a node of the former epoch, ended with %d\n%s", n.name, code, n.tail(10))
+		if code := n.wait(t, 30*time.Second); code != fsm.ExitUntrusted || !strings.Contains(n.Tail(10), "chancery node rebuild") {
+			t.Errorf("%s, a node of the former epoch, ended with %d\n%s", n.name, code, n.Tail(10))
 		}
 	}
 	must(t, nil, "node", "rebuild", "--config", back.config)
@@ -164,10 +164,10 @@ func TestRecoverAfterPowerCut(t *testing.T) {
 		}
 		return ""
 	})
-	c.nodes[1].kill()
-	c.nodes[2].kill()
+	c.nodes[1].Kill()
+	c.nodes[2].Kill()
 	stopped := time.Now()
-	left.kill()
+	left.Kill()
 	serial := announceCertificate(t, left, kid)
 	recover := func(at time.Time, more ...string) []string {
 		return append([]string{"recover", "--config", left.config, "--gone", "n2,n3", "--others-stopped", at.UTC().Format("2006-01-02T15:04:05.000Z")}, more...)
@@ -216,7 +216,7 @@ func TestRecoverWithDamagedLog(t *testing.T) {
 		t.Fatal(err)
 	}
 	revoke("stolen")
-	lost.kill()
+	lost.Kill()
 	damaged.stop(t)
 	inFile(t, damaged.data("raft", "log.db"), func(tx *bbolt.Tx) error {
 		logs, index := tx.Bucket([]byte("logs")), endian.BigEndian.AppendUint64(nil, between.Committed.Index)

@@ -221,7 +221,7 @@ func (c *modelCertificate) checkCRL(n *node) error {
 		c.published = got
 	}
 	unpublished := c.published != c.want
-	if unpublished && c.signer != nil && !c.signer.alive() {
+	if unpublished && c.signer != nil && !c.signer.Alive() {
 		return nil // only OCSP can show the change until the signer returns
 	}
 	return undoneIf(c.want.Reason != 0 && !unpublished, expect(fmt.Sprint("entry in CRL ", list.Number), got, c.want))

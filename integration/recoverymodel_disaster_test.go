@@ -185,11 +185,11 @@ func (m *recoveryModel) rollBackDisk(withdraw func()) {
 	m.killAll()
 	m.returnToImage(old, image)
 
-	logged := len(away.text())
+	logged := len(away.Text())
 	old.start(m.t)
 	away.start(m.t)
 	m.retry("an election fails", func() error {
-		return expect("a vote was refused", strings.Contains(away.text()[logged:], "does not vote"), true)
+		return expect("a vote was refused", strings.Contains(away.Text()[logged:], "does not vote"), true)
 	})
 	m.survivor.start(m.t)
 	m.reconnect(m.nodes...)
@@ -299,10 +299,10 @@ func (m *recoveryModel) losePower(withdraw func()) {
 
 func (m *recoveryModel) diskImage(n *node) string {
 	image := m.path(m.newName("image"))
-	n.send(syscall.SIGSTOP)
-	defer n.send(syscall.SIGCONT)
+	n.Signal(syscall.SIGSTOP)
+	defer n.Signal(syscall.SIGCONT)
 	var status syscall.WaitStatus
-	_, err := syscall.Wait4(n.pid(), &status, syscall.WUNTRACED, nil) // until all threads have stopped
+	_, err := syscall.Wait4(n.PID(), &status, syscall.WUNTRACED, nil) // until all threads have stopped
 	m.noError(err)
 	copyDisk(m.t, n.data(), image)
 	return image
@@ -324,7 +324,7 @@ func (m *recoveryModel) takeDown(n *node) {
 
 func (m *recoveryModel) killAll() {
 	for _, n := range slices.Concat(m.nodes, m.retired) {
-		n.kill()
+		n.Kill()
 	}
 }
 

@@ -261,7 +261,7 @@ func sealSubject(m *recoveryModel, s *trustSubject) {
 	var rejoins int
 	var ids []string
 	s.steps = []trustStep{{do: func() {
-		if sealed = m.survivor; !sealed.alive() {
+		if sealed = m.survivor; !sealed.Alive() {
 			sealed = m.running()[0]
 		}
 		rejoins = m.rejoins[sealed]
@@ -296,7 +296,7 @@ func removedNodeSubject(m *recoveryModel, s *trustSubject) {
 			_, err := m.admin.RemoveNode(ctx(m.t), n.name, wire.RemoveNode{Reason: "model"})
 			return err
 		})
-		n.kill()
+		n.Kill()
 	}}}
 	s.checkLive = func(at *node) error {
 		list, err := m.admin.Nodes(ctx(m.t), client.At(at.api))

@@ -246,7 +246,7 @@ func (m *recoveryModel) newName(prefix string) string { return fmt.Sprintf("%s%0
 func choose[T any](m *recoveryModel, from ...T) T { return from[m.random.IntN(len(from))] }
 
 func (m *recoveryModel) running() []*node {
-	return slices.DeleteFunc(slices.Clone(m.nodes), func(n *node) bool { return !n.alive() })
+	return slices.DeleteFunc(slices.Clone(m.nodes), func(n *node) bool { return !n.Alive() })
 }
 
 // reconnect replaces the clients, which cache the CA bundle and the last log position.

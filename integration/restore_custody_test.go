@@ -67,7 +67,7 @@ func TestRestoreSharedKeyFromEscrow(t *testing.T) {
 	chancery("snapshot save", c.path("state.snap"))
 
 	for _, n := range c.nodes {
-		n.kill()
+		n.Kill()
 		if err := os.RemoveAll(n.data()); err != nil {
 			t.Fatal(err)
 		}

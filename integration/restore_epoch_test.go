@@ -28,7 +28,7 @@ func TestRestoreTwice(t *testing.T) {
 		t.Fatal(err)
 	}
 	for epoch := 2; epoch <= 3; epoch++ {
-		n.kill()
+		n.Kill()
 		if err := os.Rename(n.data(), c.path("evidence", fmt.Sprint(epoch-1))); err != nil {
 			t.Fatal(err)
 		}

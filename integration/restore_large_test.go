@@ -61,7 +61,7 @@ func TestRestoreLargeState(t *testing.T) {
 	backup := c.path("state.age")
 	encryptState(t, s, recipient, backup)
 	for _, n := range c.nodes {
-		n.kill()
+		n.Kill()
 		if err := os.Rename(n.data(), filepath.Join(n.dir, "lost")); err != nil {
 			t.Fatal(err)
 		}

@@ -74,7 +74,7 @@ func TestRestore(t *testing.T) {
 	}
 	forge(t, c, dir, "framed")
 	for _, n := range c.nodes {
-		n.kill()
+		n.Kill()
 		if err := os.Rename(n.data(), filepath.Join(n.dir, "lost")); err != nil {
 			t.Fatal(err)
 		}
@@ -175,7 +175,7 @@ func TestRestoreWithoutKeyStores(t *testing.T) {
 	must(t, env, "snapshot", "save", c.path("state.snap"))
 	must(t, env, "key", "revoke", "leaked", "--reason", "keyCompromise", "--wait", "fenced")
 	for _, n := range c.nodes {
-		n.kill()
+		n.Kill()
 	}
 	err := errors.Join(os.Mkdir(c.path("found"), 0o700), os.Rename(c.nodes[2].data(), c.path("found", "n3")), os.RemoveAll(c.nodes[0].data()), os.RemoveAll(c.nodes[1].data()))
 	if err != nil {

@@ -41,7 +41,7 @@ func TestOldDiskBringsNoKeyBack(t *testing.T) {
 	copyDisk(t, old.data(), copied)
 	old.start(t)
 	c.waitReady(old, "?for=sign")
-	away.kill()
+	away.Kill()
 	revoked, err := c.admin.Revoke(ctx(t), "ci", wire.Revoke{Reason: lifecycle.KeyCompromise})
 	if err != nil {
 		t.Fatal(err)
@@ -57,8 +57,8 @@ func TestOldDiskBringsNoKeyBack(t *testing.T) {
 		}
 		return ""
 	})
-	old.kill()
-	informed.kill()
+	old.Kill()
+	informed.Kill()
 	if err := os.RemoveAll(old.data()); err != nil {
 		t.Fatal(err)
 	}
@@ -66,7 +66,7 @@ func TestOldDiskBringsNoKeyBack(t *testing.T) {
 	old.start(t)
 	away.start(t)
 	eventually(t, 30*time.Second, "several elections without a winner", func() string {
-		if strings.Count(away.text(), "does not vote") < 4 {
+		if strings.Count(away.Text(), "does not vote") < 4 {
 			return "not yet"
 		}
 		return ""
@@ -83,8 +83,8 @@ func TestOldDiskBringsNoKeyBack(t *testing.T) {
 	}
 
 	// If the node that has the revocation is lost for good, neither of them founds an epoch in which the key signs.
-	old.kill()
-	away.kill()
+	old.Kill()
+	away.Kill()
 	if r := run(t, c.env, "recover", "--config", old.config, "--gone", "n1,n3", "--plan"); r.code == 0 || !strings.Contains(r.stderr, guard.ErrOlder.Error()) {
 		t.Errorf("recover from the old disk: %d\n%s%s", r.code, r.stdout, r.stderr)
 	}
@@ -96,7 +96,7 @@ func TestOldDiskBringsNoKeyBack(t *testing.T) {
 
 	informed.start(t)
 	eventually(t, 30*time.Second, "the old disk is up to date", func() string {
-		if !strings.Contains(old.text(), "votes again") {
+		if !strings.Contains(old.Text(), "votes again") {
 			return "it does not vote"
 		}
 		return ""
@@ -116,7 +116,7 @@ func TestOldDiskBringsNoKeyBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	awaitWarning(false)
-	informed.kill()
+	informed.Kill()
 	eventually(t, 20*time.Second, "a write by the other two", func() string {
 		_, err := c.admin.CreateToken(ctx(t), wire.CreateToken{Principal: "admin", Label: "written by the other two"})
 		if err != nil {

@@ -49,14 +49,14 @@ func TestRotationLeaderKilled(t *testing.T) {
 				t.Fatalf("%s: %v", step, err)
 			}
 			leader = c.leader()
-			leader.kill()
+			leader.Kill()
 		}
 		if op, err = k.WaitFor(ctx(t), op.RequestID, wire.Activated, nil); err != nil || !op.Has(wire.Activated) {
 			t.Fatalf("%s: not active: %v", step, err)
 		}
 		k.Close()
 		c.dies(leader, step)
-		leader.kill()
+		leader.Kill()
 		leader.start(t)
 		c.waitReady(leader, "?for=sign")
 		show, err := c.admin.Key(ctx(t), key, client.Consistency(wire.Linearizable))

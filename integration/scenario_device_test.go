@@ -174,7 +174,7 @@ func failingDisk(calls, inject string, ends bool) func(*scenarioRun) {
 	return func(s *scenarioRun) {
 		_, follower, _ := s.roles()
 		file := filepath.Join(follower.dir, "strace")
-		cmd := exec.Command("strace", "-f", "-q", "-e", "trace="+calls, "-e", "inject="+calls+":"+inject, "-o", file, "-p", fmt.Sprint(follower.pid()))
+		cmd := exec.Command("strace", "-f", "-q", "-e", "trace="+calls, "-e", "inject="+calls+":"+inject, "-o", file, "-p", fmt.Sprint(follower.PID()))
 		if err := cmd.Start(); err != nil {
 			s.t.Fatalf("%v: run scripts/deps", err)
 		}
@@ -187,7 +187,7 @@ func failingDisk(calls, inject string, ends bool) func(*scenarioRun) {
 		s.expectFenced("the disk of one node: "+inject, w, took, 15*time.Second)
 		if ends {
 			eventually(s.t, 20*time.Second, follower.name+" stops when its disk fails", func() string {
-				if follower.alive() {
+				if follower.Alive() {
 					return "it goes on"
 				}
 				return ""

@@ -109,7 +109,7 @@ func (s *scenarioRun) repair() {
 func (c *lab) waitSigns(n *node) {
 	c.t.Helper()
 	eventually(c.t, 3*time.Minute, n.name+" may sign again", func() string {
-		if !n.alive() {
+		if !n.Alive() {
 			if err := n.startAgain(); err != nil { // it gave up: what it could not do has ended meanwhile
 				return err.Error()
 			}

@@ -111,7 +111,7 @@ func starved(s *scenarioRun) {
 		stopped := 400*time.Millisecond + time.Duration(s.random.Int64N(int64(400*time.Millisecond)))
 		ended.Go(func() {
 			for {
-				n.send(sigStop)
+				n.Signal(sigStop)
 				time.Sleep(stopped) // the fault itself
 				n.goOn()
 				select {
@@ -138,7 +138,7 @@ func killLeaderAt(point string) func(*scenarioRun) {
 		leader.at(point, fault.Kill, 0)
 		w, took := s.suspend()
 		s.expectFenced("leader killed at "+point, w, took, 15*time.Second)
-		if leader.alive() {
+		if leader.Alive() {
 			s.violation("the leader was not killed at %s", point)
 		}
 	}
@@ -156,7 +156,7 @@ func restartAfterAck(s *scenarioRun) {
 		s.expectFenced("a node restarted after its acknowledgement", w, took, 10*time.Second)
 	}()
 	s.wait(700 * time.Millisecond)
-	follower.kill()
+	follower.Kill()
 	follower.start(s.t)
 	<-done
 }

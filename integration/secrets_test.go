@@ -218,7 +218,7 @@ func TestSecretsStayHidden(t *testing.T) {
 	}
 	hidden.notIn(t, "a snapshot", content)
 	for _, n := range c.nodes {
-		hidden.notShownBy(t, n.pid())
+		hidden.notShownBy(t, n.PID())
 		hidden.notBelow(t, n.dir, append(except[n.dir], filepath.Join(n.dir, "keystore.key"))...)
 	}
 }

@@ -130,7 +130,7 @@ func (c *lab) detect(t *testing.T, g seededFault, enter func() *scenarioRun) str
 
 func (c *lab) restartAll() {
 	for _, n := range c.nodes {
-		n.kill()
+		n.Kill()
 	}
 	for _, n := range c.nodes {
 		n.start(c.t)
@@ -227,7 +227,7 @@ func replayedAfterRestart(s *scenarioRun) {
 	_, _, other := s.roles()
 	other.at(fault.LeaseTaken, fault.Keep, 0)
 	s.wait(2500 * time.Millisecond)
-	other.kill()
+	other.Kill()
 	other.start(s.t)
 	s.c.waitSigns(other)
 	s.replay(other)

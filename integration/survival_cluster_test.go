@@ -76,7 +76,7 @@ func (s *survivalCluster) newNode() *node {
 // destroy kills a node and deletes its disk and its PKCS#11 token.
 func (s *survivalCluster) destroy(n *node) {
 	s.t.Logf("day %d: destroying %s", s.moved/oneDay, n.name)
-	n.kill()
+	n.Kill()
 	if err := errors.Join(os.RemoveAll(n.dir), os.RemoveAll(s.tokenDirs[n])); err != nil {
 		s.t.Fatal(err)
 	}

@@ -106,13 +106,13 @@ type tracer struct {
 func trace(t *testing.T, n *node) *tracer {
 	t.Helper()
 	tr := &tracer{file: filepath.Join(t.TempDir(), "syncs"), dir: n.data()}
-	tr.cmd = exec.Command("strace", "-f", "-q", "-y", "-e", "trace=fsync,fdatasync,msync,sync_file_range", "-o", tr.file, "-p", fmt.Sprint(n.pid()))
+	tr.cmd = exec.Command("strace", "-f", "-q", "-y", "-e", "trace=fsync,fdatasync,msync,sync_file_range", "-o", tr.file, "-p", fmt.Sprint(n.PID()))
 	if err := tr.cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = tr.cmd.Process.Kill() }) // it has ended, unless the test failed before
 	eventually(t, 10*time.Second, "strace is attached to "+n.name, func() string {
-		tasks, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", n.pid()))
+		tasks, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", n.PID()))
 		if err != nil || len(tasks) == 0 {
 			return fmt.Sprint("no threads ", err)
 		}

@@ -43,7 +43,7 @@ func upgradeFrom(t *testing.T, r release) *lab {
 		for _, n := range c.nodes {
 			settleFor(random, 3*time.Second)
 			if random.IntN(3) == 0 {
-				n.kill() // as a machine that is switched off for the upgrade
+				n.Kill() // as a machine that is switched off for the upgrade
 			} else {
 				n.stop(t)
 			}
@@ -52,7 +52,7 @@ func upgradeFrom(t *testing.T, r release) *lab {
 			c.waitReady(n, "?for=sign")
 			if random.IntN(3) == 0 { // both versions lead, and are killed
 				leader := c.leader()
-				leader.kill()
+				leader.Kill()
 				leader.start(t)
 				c.waitReady(leader, "?for=sign")
 			}

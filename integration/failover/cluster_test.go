@@ -3,6 +3,7 @@
 package failover
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"net"
@@ -10,12 +11,12 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/integration/internal/testcluster"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -87,15 +88,7 @@ func (c *cluster) inside(args ...string) *exec.Cmd {
 	return c.command("admin", "unshare", append([]string{"--mount", "sh", "-ec", `mount --bind hosts /etc/hosts; exec "$@"`, "sh", c.program}, args...)...)
 }
 
-func run(cmd *exec.Cmd) (string, error) {
-	var stderr strings.Builder
-	cmd.Stderr = &stderr
-	out, err := cmd.Output()
-	if err != nil {
-		return "", fmt.Errorf("%v: %w: %s%s", cmd.Args, err, out, &stderr)
-	}
-	return string(out), nil
-}
+func run(cmd *exec.Cmd) (string, error) { return testcluster.Output(cmd, nil) }
 
 func (c *cluster) must(cmd *exec.Cmd) string {
 	c.Helper()
@@ -111,41 +104,19 @@ func (c *cluster) admin(args ...string) string { c.Helper(); return c.must(c.ins
 // background starts a process, and returns a function that stops it.
 func (c *cluster) background(name string, cmd *exec.Cmd) (stop func()) {
 	c.Helper()
-	log, err := os.Create(c.path(name + ".log"))
-	if err != nil {
-		c.Fatal(err)
-	}
-	cmd.Stdout, cmd.Stderr = log, log
-	if err := cmd.Start(); err != nil {
-		c.Fatal(err)
-	}
+	p := testcluster.Background(c.T, c.path(name+".log"), cmd)
 	stop = func() {
-		if cmd.ProcessState == nil {
-			_ = cmd.Process.Signal(syscall.SIGTERM) // a removed node exits by itself
-			_ = cmd.Wait()                          // with an error
-		}
+		p.Signal(syscall.SIGTERM)
+		_, _ = p.Wait(context.Background()) // a removed node exits by itself, with an error
 	}
-	c.Cleanup(func() {
-		stop()
-		if text := c.read(name + ".log"); c.Failed() {
-			c.Logf("the end of %s.log:\n%s", name, text[max(0, len(text)-1500):])
-		}
-		if err := log.Close(); err != nil {
-			c.Error(err)
-		}
-	})
+	c.Cleanup(stop)
 	return stop
 }
 
 func (c *cluster) eventually(what string, check func() error) {
 	c.Helper()
-	timeout, tick := time.After(90*time.Second), time.Tick(200*time.Millisecond)
-	for err := check(); err != nil; err = check() {
-		select {
-		case <-timeout:
-			c.Fatalf("%s: %v", what, err)
-		case <-tick:
-		}
+	if err := testcluster.Poll(c.Context(), 90*time.Second, 200*time.Millisecond, check); err != nil {
+		c.Fatalf("%s: %v", what, err)
 	}
 }
 
@@ -157,17 +128,18 @@ func (c *cluster) host(node int) string {
 }
 
 func (c *cluster) configure(node int) (file string) {
-	file = fmt.Sprintf("n%d.toml", node)
-	ports := func(host string) string {
-		return fmt.Sprintf("api = '%[1]s:7600'\npublic = '%[1]s:7601'\nnode = '%[1]s:7602'\ngossip = '%[1]s:7603'\n", host)
+	name := fmt.Sprint("n", node)
+	config := testcluster.Config{Name: name, Listen: testcluster.AddressesAt(ip(node), 7600), Advertise: testcluster.AddressesAt(c.host(node), 7600),
+		KeyStore: fmt.Sprintf("key_file = %q", c.path("seal.key")), Extra: c.config}
+	if err := config.Write(c.path(name)); err != nil {
+		c.Fatal(err)
 	}
-	c.write(file, fmt.Sprintf("node_name = 'n%d'\ndata_dir = '%s'\n[keystore]\nkey_file = '%s'\n[listen]\nmetrics = 'off'\n%s[advertise]\n%s%s",
-		node, c.path(fmt.Sprint("data", node)), c.path("seal.key"), ports(ip(node)), ports(c.host(node)), c.config))
-	return file
+	return testcluster.ConfigFile(name)
 }
 
 func (c *cluster) serve(node int) {
-	c.stop[node] = c.background(fmt.Sprint("n", node), c.inside("server", "--config", fmt.Sprintf("n%d.toml", node)))
+	name := fmt.Sprint("n", node)
+	c.stop[node] = c.background(name, c.inside(testcluster.ServerArgs(testcluster.ConfigFile(name))...))
 }
 
 // initialize starts n1, and gives the admin a context with only its address and its CA.

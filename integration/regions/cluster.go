@@ -1,12 +1,10 @@
 package main
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/netip"
 	"os"
 	"os/exec"
@@ -17,6 +15,7 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/client"
+	"github.com/chancery-project/chancery/integration/internal/testcluster"
 	"github.com/chancery-project/chancery/integration/netlab"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -37,17 +36,16 @@ type cluster struct {
 }
 
 type node struct {
+	testcluster.Process
 	name   string
 	dir    string
 	region int
 	voter  bool
 	host   *netlab.Host
-	cmd    *exec.Cmd // nil = it does not run
-	life   io.Closer // the server ends with it
 }
 
 func (n *node) addr(port uint16) string { return netip.AddrPortFrom(n.host.Addr, port).String() }
-func (n *node) config() string          { return filepath.Join(n.dir, "chancery.toml") }
+func (n *node) config() string          { return testcluster.ConfigFile(n.dir) }
 
 // found makes a cluster as an operator would.
 func found(ctx context.Context, o options, places string) (c *cluster, err error) {
@@ -119,7 +117,7 @@ func (c *cluster) cut(region int) {
 
 func (c *cluster) close() {
 	for _, n := range c.nodes {
-		n.kill()
+		n.Kill()
 	}
 	err := c.net.Close()
 	if c.keep {
@@ -132,41 +130,21 @@ func (c *cluster) close() {
 	}
 }
 
-func (n *node) kill() {
-	if n.cmd != nil {
-		_ = n.cmd.Process.Kill() // it may have ended by itself
-		_ = n.cmd.Wait()
-		n.cmd = nil
-	}
-}
-
 func (c *cluster) layOut(region int, voter bool) (*node, error) {
 	n := &node{name: fmt.Sprintf("n%d", len(c.nodes)+1), region: region, voter: voter}
 	n.dir = filepath.Join(c.dir, n.name)
+	n.Log = filepath.Join(n.dir, "log")
 	var err error
 	if n.host, err = c.host(n.name, region); err != nil {
 		return nil, err
 	}
-	text := fmt.Sprintf(`node_name = %q
-data_dir = "data"
-[listen]
-api = %q
-public = %q
-node = %q
-gossip = %q
-[cluster]
-name = "regions"
-[keystore]
-driver = "soft"
-key_file = "keystore.key"
-[limits]
-requests_per_second = 100000
-`, n.name, n.addr(7600), n.addr(7601), n.addr(7602), n.addr(7603))
-	if err := errors.Join(os.Mkdir(n.dir, 0o700), os.WriteFile(n.config(), []byte(text), 0o600)); err != nil {
+	config := testcluster.Config{Name: n.name, Listen: testcluster.AddressesAt(n.host.Addr.String(), 7600), Metrics: "127.0.0.1:7604",
+		Extra: "[cluster]\nname = \"regions\"\n[limits]\nrequests_per_second = 100000\n"}
+	if err := config.Write(n.dir); err != nil {
 		return nil, err
 	}
 	c.nodes = append(c.nodes, n)
-	return n, c.command(n.host, "keystore", "create-key-file", filepath.Join(n.dir, "keystore.key"))
+	return n, c.command(n.host, "keystore", "create-key-file", filepath.Join(n.dir, testcluster.KeyFile))
 }
 
 // join lets a node join and waits until it signs.
@@ -194,17 +172,7 @@ func (c *cluster) join(ctx context.Context, n *node) error {
 }
 
 func (c *cluster) start(n *node) error {
-	log, err := os.OpenFile(filepath.Join(n.dir, "log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	defer log.Close() // the server has its own
-	n.cmd = exec.Command(c.program, "server", "--config", n.config(), "--end-with-stdin")
-	n.cmd.Stdout, n.cmd.Stderr = log, log
-	if n.life, err = n.cmd.StdinPipe(); err != nil {
-		return err
-	}
-	return n.host.Start(n.cmd)
+	return n.Start(exec.Command(c.program, testcluster.ServerArgs(n.config())...), n.host)
 }
 
 // command runs the program on a host, as the first admin.
@@ -214,12 +182,8 @@ func (c *cluster) command(on *netlab.Host, args ...string) error {
 		cred := filepath.Join(c.dir, "admin", "admin")
 		cmd.Env = append(os.Environ(), "HOME="+c.dir, "CHANCERY_ADDRS="+c.nodes[0].addr(7600), "CHANCERY_CA="+c.bundle(), "CHANCERY_CERT="+cred+".crt", "CHANCERY_CERT_KEY="+cred+".key")
 	}
-	var out bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &out
-	if err := on.Run(cmd); err != nil {
-		return fmt.Errorf("chancery %s: %w\n%s", strings.Join(args, " "), err, out.String())
-	}
-	return nil
+	_, err := testcluster.Output(cmd, on)
+	return err
 }
 
 // client is the first admin, who calls from a region and knows these nodes in this order.
@@ -272,22 +236,17 @@ func (c *cluster) signs(ctx context.Context, n *node) error {
 
 // eventually repeats f until it succeeds.
 func (c *cluster) eventually(ctx context.Context, what string, f func() error) error {
-	for deadline := time.Now().Add(2 * time.Minute); ; {
-		err := f()
-		if err == nil {
-			return nil
-		}
-		if time.Now().After(deadline) || pause(ctx, 20*time.Millisecond) != nil {
-			return fmt.Errorf("%s: %w", what, err)
-		}
+	if err := testcluster.Poll(ctx, 2*time.Minute, 20*time.Millisecond, f); err != nil {
+		return fmt.Errorf("%s: %w", what, err)
 	}
+	return nil
 }
 
 // leader returns the node that leads.
 func (c *cluster) leader(ctx context.Context) (l *node, err error) {
 	return l, c.eventually(ctx, "nobody leads", func() error {
 		for _, n := range c.nodes {
-			if n.cmd != nil && n.metrics(ctx)["chancery_cluster_leader"] == 1 {
+			if n.Alive() && n.metrics(ctx)["chancery_cluster_leader"] == 1 {
 				l = n
 				return nil
 			}

@@ -107,7 +107,7 @@ func kill(ctx context.Context, c *cluster) error {
 			}
 		}
 		err = pause(ctx, time.Second)
-		l.kill()
+		l.Kill()
 		_, next := c.leader(ctx)
 		err = errors.Join(err, next, pause(ctx, 4*time.Second))
 		stop()
