@@ -30,12 +30,12 @@ SEED        ?=
 SEEDS       ?= 2000
 REGIONS     ?=
 DEVFLAGS    ?=
+CLUSTERS    ?= 3
+PEERSFLAGS  ?=
 
 .PHONY: help
 help: ## list these targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  %-13s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
-
-include $(wildcard scripts/*.mk) # targets that belong to one subject stand beside its scripts
 
 .PHONY: build
 build: ## build bin/chancery, with the PKCS#11 driver where cgo is on
@@ -193,6 +193,177 @@ bench-growth: ## size and speed after 10 million signatures and 30 simulated day
 .PHONY: zlint
 zlint: deps ## 10,000 random certificates of each profile, judged by zlint
 	go test -tags extended -count=1 -v -timeout 60m -run 'TestZLint$$' ./authority/pki -zlint 10000
+
+.PHONY: apply-test
+apply-test: ## test chancery apply on real clusters, also with a node down
+	go test ./cmd/chancery -count=1 -run 'TestApply$$' -apply-node-down
+
+.PHONY: recovery-model
+recovery-model: deps-test ## random withdrawals, restores, rollbacks and power losses on CLUSTERS (3) clusters; SEED=n repeats a run
+	CHANCERY_INTEGRATION_SEED=$(SEED) go test -tags extended -count=1 -v -timeout 0 -run 'TestRecoveryModel$$' ./integration -recovery-clusters $(CLUSTERS)
+
+.PHONY: survival
+survival: deps ## destroy each node with its HSM over 120 days, checked by nginx, openssl, sshd and cosign (root)
+	@scripts/test-survival -timeout $(TESTTIMEOUT) $(TESTFLAGS)
+
+.PHONY: bench-regions
+bench-regions: build ## a cluster over three regions, on simulated links (REGIONSFLAGS='-only sign,kill'); needs root
+	go run ./integration/regions $(REGIONSFLAGS)
+
+.PHONY: bench-peers
+bench-peers: deps-test build ## Chancery beside Vault, in one run (PEERSFLAGS='-softhsm -rows sign,jwt,idle'); Linux only
+	@scripts/bench-peers -chancery $(CURDIR)/bin/chancery $(PEERSFLAGS)
+
+# The PKCS#11 driver on devices. `make test` tries it on SoftHSM and NSS softokn.
+
+.PHONY: hsm
+hsm: deps ## the PKCS#11 driver on SoftHSM, NSS and a TPM, or on the one you name (docs/operations/hsm.md)
+	go test -vet=off -count=1 -run 'TestConformance(OfNSS)?$$' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./authority/hsm/pkcs11
+	@if [[ -n "$${CHANCERY_TEST_PKCS11_MODULE:-}" ]]; then run=; else scripts/deps-hsm; run=scripts/with-tpm; fi; \
+	  $$run go test -vet=off -count=1 -v -run 'TestConformanceOfDevice$$' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./authority/hsm/pkcs11
+
+.PHONY: hsm-clusters
+hsm-clusters: deps ## whole clusters on SoftHSM, NSS and a TPM: sign, rotate, revoke, issue, miss a token
+	@scripts/deps-hsm
+	go vet -tags extended,devices ./integration
+	scripts/with-tpm go test -tags extended,devices -vet=off -count=1 -v -run 'TestDevices$$' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./integration
+
+# The awskms driver on an emulator. `make test` runs it against a fake that injects faults.
+
+LOCAL_KMS_VERSION := v0.0.0-20260228092603-2a5e92d09ab6
+
+.PHONY: aws-kms
+aws-kms: build ## the AWS KMS driver and a cluster on local-kms, with only loopback (root)
+	GOBIN=$(CURDIR)/bin go install github.com/nsmithuk/local-kms@$(LOCAL_KMS_VERSION)
+	LOCAL_KMS=$(CURDIR)/bin/local-kms CHANCERY_INTEGRATION_BINARY=$(CURDIR)/bin/chancery \
+	  go test -tags extended,devices -vet=off -count=1 -exec $(CURDIR)/scripts/loopback-only -run '^TestLocalKMS' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./authority/hsm/awskms ./integration
+
+# Software that nobody here wrote judges what a cluster gives out.
+
+.PHONY: clients
+clients: clients-acme clients-cosign clients-failover clients-kubernetes clients-migration clients-profiles clients-tools clients-typescript clients-verifiers ## other people's servers, tools and libraries against a cluster
+
+.PHONY: clients-verifiers
+clients-verifiers: build # revocation: nginx, Apache, HAProxy, PostgreSQL, Java, NSS and others, with a node down
+	@scripts/deps
+	@scripts/deps-clients
+	go vet -tags clients ./integration/verifiers
+	CHANCERY_PROGRAM=$(CURDIR)/bin/chancery go test -tags clients -count=1 -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./integration/verifiers
+
+.PHONY: clients-cosign
+clients-cosign: build # cosign signs and verifies a blob through its plugin, at each node and with one down
+	@scripts/deps
+	go vet -tags extended,clients ./cmd/chancery
+	@cosign=$$(scripts/client-program cosign 3.1.3 github.com/sigstore/cosign/v3/cmd/cosign) && \
+	  COSIGN=$$cosign CHANCERY_PROGRAM=$(CURDIR)/bin/chancery go test -tags extended,clients -vet=off -count=1 -run 'TestCosign$$' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./cmd/chancery
+
+# Of lego, version 4 is tried as a program and version 5 as a library.
+.PHONY: clients-acme
+clients-acme: build # Caddy, Apache, the newest lego 4, and the ACME libraries of cert-manager and lego 5
+	@scripts/deps
+	@scripts/deps-clients
+	go vet -tags extended,clients ./cmd/chancery
+	@dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && \
+	  go build -C integration/clients/acme -o "$$dir/acme" . && \
+	  caddy=$$(scripts/client-program caddy 2.11.2 github.com/caddyserver/caddy/v2/cmd/caddy) && \
+	  lego=$$(scripts/client-program lego 4.35.2 github.com/go-acme/lego/v4/cmd/lego) && \
+	  ACME_LIBRARIES=$$dir/acme CADDY=$$caddy LEGO=$$lego go test -tags extended,clients -vet=off -count=1 -run 'TestOtherACMEClients$$' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./cmd/chancery
+
+.PHONY: clients-profiles
+clients-profiles: # openssl with a subordinate CA, and sshd with critical options
+	@scripts/deps
+	go test -tags extended,clients -vet=off -count=1 -exec $(CURDIR)/scripts/loopback-only -run '^TestProfiles' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./cmd/chancery
+
+.PHONY: clients-failover
+clients-failover: build # clients while every node is replaced, and behind HAProxy; needs root
+	@scripts/deps
+	@scripts/deps-clients
+	go vet -tags clients ./integration/failover
+	CHANCERY_PROGRAM=$(CURDIR)/bin/chancery go test -tags clients -count=1 -exec $(CURDIR)/scripts/loopback-only -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./integration/failover
+
+.PHONY: clients-kubernetes
+clients-kubernetes: # kube-apiserver and etcd, in a network namespace that has only loopback
+	@scripts/deps
+	@bin=$$(scripts/kubernetes-programs) && KUBE_APISERVER=$$bin/kube-apiserver ETCD=$$bin/etcd \
+	  go test -tags extended,clients -vet=off -count=1 -exec $(CURDIR)/scripts/loopback-only -run '^TestKubernetes' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./cmd/chancery
+
+.PHONY: clients-migration
+clients-migration: # the migration guide with Vault, step-ca and easy-rsa, in a network namespace that has only loopback
+	@scripts/deps
+	@scripts/deps make-cadir:easy-rsa
+	@vault=$$(scripts/client-program vault 2.0.1 github.com/hashicorp/vault) && \
+	  step_ca=$$(CGO_ENABLED=0 scripts/client-program step-ca 0.28.4 github.com/smallstep/certificates/cmd/step-ca) && \
+	  VAULT=$$vault STEP_CA=$$step_ca \
+	  go test -tags extended,clients -vet=off -count=1 -exec $(CURDIR)/scripts/loopback-only -run '^TestMigrateFrom' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./cmd/chancery
+
+# Clients that are generated from the OpenAPI description of a node. They need npm.
+
+.PHONY: clients-typescript
+clients-typescript: build ## a generated TypeScript client compiles, and runs the README's first steps
+	@scripts/client-typescript bin/chancery
+
+.PHONY: clients-tools
+clients-tools: # signing tools from Debian and conda-forge, and ACME clients behind nginx, with only loopback
+	@scripts/deps
+	@scripts/deps-clients
+	@prefix=$$(scripts/conda-tools) && CONDA_TOOLS=$$prefix \
+	  go test -tags extended,clients -vet=off -count=1 -exec $(CURDIR)/scripts/loopback-only -run '^TestTools' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./cmd/chancery
+
+# What people install. Everything goes to dist/, which holds one version.
+
+.PHONY: package
+package: ## Debian packages and container image for amd64 and arm64, archives and list of modules in dist/ (root)
+	@scripts/deps gcc:gcc,libc6-dev dh:debhelper mmdebstrap:mmdebstrap buildah:buildah \
+	  x86_64-linux-gnu-gcc:crossbuild-essential-amd64 aarch64-linux-gnu-gcc:crossbuild-essential-arm64 \
+	  qemu-aarch64-static:qemu-user-static,binfmt-support arch-test:arch-test
+	@rm -rf dist
+	@scripts/package-debian amd64
+	@scripts/package-debian arm64
+	@scripts/package-archives
+	@scripts/package-image
+	@cd dist && sha256sum chancery_* > SHA256SUMS && cat SHA256SUMS
+
+.PHONY: package-test
+package-test: ## install the Debian package on test machines, follow the recovery runbooks, upgrade it (root)
+	@scripts/deps gcc:gcc,libc6-dev dh:debhelper mmdebstrap:mmdebstrap systemd-nspawn:systemd-container ip:iproute2
+	@scripts/package-debian
+	@scripts/package-test
+
+.PHONY: install-test
+install-test: ## `go install` from a module proxy gives a binary that runs the README's first steps
+	@scripts/install-test
+
+# The Helm chart and the Compose file, run on the container image without a container runtime.
+
+IMAGE = dist/chancery_$(VERSION)_oci.tar
+
+.PHONY: deploy-test
+deploy-test: helm-test compose-test ## run the Helm chart and the Compose file on the container image (root)
+
+.PHONY: helm-test
+helm-test: deploy-image # with kube-apiserver, the StatefulSet controller and etcd
+	@kubernetes=$$(scripts/kubernetes-programs) && tools=$$(scripts/deploy-programs) && \
+	  PATH=$$tools:$$kubernetes:$$PATH scripts/loopback-only unshare --mount scripts/helm-test $(IMAGE)
+
+.PHONY: compose-test
+compose-test: deploy-image # from the configuration that Compose resolves
+	@tools=$$(scripts/deploy-programs) && \
+	  PATH=$$tools:$$PATH scripts/loopback-only unshare --mount scripts/compose-test $(IMAGE)
+
+.PHONY: deploy-image
+deploy-image: # an image for this machine's architecture, unless dist/ has one of this commit
+	@scripts/deps gcc:gcc,libc6-dev dh:debhelper mmdebstrap:mmdebstrap buildah:buildah ip:iproute2 jq:jq curl:curl openssl:openssl
+	@if [[ ! -f $(IMAGE) || $(VERSION) == *dirty ]]; then \
+	  scripts/package-debian && scripts/package-image "$$(dpkg --print-architecture)"; fi
+
+.PHONY: reference
+reference: ## write docs/reference anew from the code
+	@mkdir -p docs/reference
+	go test ./cmd/internal/cli/root -run 'TestReference$$' -update-reference
+
+.PHONY: pictures
+pictures: deps ## take the pictures of the docs anew, from a cluster that loses a node
+	go test -tags extended -vet=off ./cmd/chancery -run 'TestConsole$$' -update-pictures
 
 .PHONY: cross
 cross: ## compile for every platform we promise, without cgo
