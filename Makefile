@@ -14,7 +14,7 @@ GOLANGCI_LINT := v2.12.2
 # `make lint` ignores code that this commit already had.
 LINTBASE ?= c7f3cb1
 
-VERSION := $(shell scripts/version 2>/dev/null || echo unknown)
+VERSION := $(shell scripts/package/version 2>/dev/null || echo unknown)
 COMMIT  := $(shell git rev-parse HEAD 2>/dev/null || echo unknown)
 LDFLAGS := -X main.version=$(VERSION) -X main.commit=$(COMMIT)
 
@@ -74,7 +74,7 @@ test-rest: ## what test-all adds: check, lint, race detector, extended tests (ro
 
 .PHONY: extended
 extended: ## tests with the build tag extended: faults, model checker, browser, third-party servers (root)
-	@scripts/test-tag extended -vet=off -parallel 2 -timeout $(TESTTIMEOUT) $(TESTFLAGS)
+	@scripts/test/test-tag extended -vet=off -parallel 2 -timeout $(TESTTIMEOUT) $(TESTFLAGS)
 
 # Left out: clusters and a hundred killed processes.
 SLOW = $(STARTING) ./cluster ./fsm/store
@@ -86,7 +86,7 @@ quick: deps-test check ## check, the quick packages and one scenario on a real c
 
 .PHONY: lint
 lint: ## golangci-lint (pinned) on the code written since LINTBASE
-	@scripts/lint-go $(GOLANGCI_LINT) $(LINTBASE)
+	@scripts/test/lint-go $(GOLANGCI_LINT) $(LINTBASE)
 
 .PHONY: check
 check: fmt vet staticcheck scripts ## gofmt, go vet, staticcheck (pinned), shell scripts
@@ -112,7 +112,7 @@ staticcheck: # go keeps the compiled linter in its cache
 
 .PHONY: scripts
 scripts: # syntax and lint of shell scripts and Vagrantfile
-	@scripts/lint
+	@scripts/test/lint
 
 # The packages that guard shared memory, by their imports.
 SHARING = $(shell go list -f '{{range .Imports}}{{if eq . "sync" "sync/atomic"}}{{$$.ImportPath}}{{"\n"}}{{end}}{{end}}' ./fsm/... ./cluster/... ./authority/... | sort -u)
@@ -137,7 +137,7 @@ processes: # real processes: stories of the command line, kills, damage
 
 .PHONY: fuzz
 fuzz: ## each fuzz target for FUZZTIME (10s)
-	@scripts/fuzz $(FUZZTIME) $(PKGS)
+	@scripts/test/fuzz $(FUZZTIME) $(PKGS)
 
 .PHONY: bench
 bench: deps ## servers against their yardsticks, as ratios (BENCHFLAGS='-only sign -v')
@@ -177,7 +177,7 @@ upgrade: deps ## upgrade and downgrade each release under load and kills, then r
 
 # Prefix for a command whose processes share a wall clock that can be moved.
 MOVABLE_CLOCK = clock=$$(mktemp) && trap 'rm -f "$$clock"' EXIT && head -c 8 /dev/zero > "$$clock" && \
-  WALL_CLOCK=$$clock GOFLAGS="$$(go env GOFLAGS) -overlay=$$(scripts/clock-overlay)"
+  WALL_CLOCK=$$clock GOFLAGS="$$(go env GOFLAGS) -overlay=$$(scripts/test/clock-overlay)"
 
 AGEING ?= Ageing|MonthOff|Archive|AdoptIntoLargeState|RestoreLargeState
 
@@ -204,7 +204,7 @@ recovery-model: deps-test ## random withdrawals, restores, rollbacks and power l
 
 .PHONY: survival
 survival: deps ## destroy each node with its HSM over 120 days, checked by nginx, openssl, sshd and cosign (root)
-	@scripts/test-survival -timeout $(TESTTIMEOUT) $(TESTFLAGS)
+	@scripts/test/test-survival -timeout $(TESTTIMEOUT) $(TESTFLAGS)
 
 .PHONY: bench-regions
 bench-regions: build ## a cluster over three regions, on simulated links (REGIONSFLAGS='-only sign,kill'); needs root
@@ -212,21 +212,21 @@ bench-regions: build ## a cluster over three regions, on simulated links (REGION
 
 .PHONY: bench-peers
 bench-peers: deps-test build ## Chancery beside Vault, in one run (PEERSFLAGS='-softhsm -rows sign,jwt,idle'); Linux only
-	@scripts/bench-peers -chancery $(CURDIR)/bin/chancery $(PEERSFLAGS)
+	@scripts/test/bench-peers -chancery $(CURDIR)/bin/chancery $(PEERSFLAGS)
 
 # The PKCS#11 driver on devices. `make test` tries it on SoftHSM and NSS softokn.
 
 .PHONY: hsm
 hsm: deps ## the PKCS#11 driver on SoftHSM, NSS and a TPM, or on the one you name (docs/operations/hsm.md)
 	go test -vet=off -count=1 -run 'TestConformance(OfNSS)?$$' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./authority/hsm/pkcs11
-	@if [[ -n "$${CHANCERY_TEST_PKCS11_MODULE:-}" ]]; then run=; else scripts/deps-hsm; run=scripts/with-tpm; fi; \
+	@if [[ -n "$${CHANCERY_TEST_PKCS11_MODULE:-}" ]]; then run=; else scripts/test/deps-hsm; run=scripts/test/with-tpm; fi; \
 	  $$run go test -vet=off -count=1 -v -run 'TestConformanceOfDevice$$' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./authority/hsm/pkcs11
 
 .PHONY: hsm-clusters
 hsm-clusters: deps ## whole clusters on SoftHSM, NSS and a TPM: sign, rotate, revoke, issue, miss a token
-	@scripts/deps-hsm
+	@scripts/test/deps-hsm
 	go vet -tags extended,devices ./integration
-	scripts/with-tpm go test -tags extended,devices -vet=off -count=1 -v -run 'TestDevices$$' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./integration
+	scripts/test/with-tpm go test -tags extended,devices -vet=off -count=1 -v -run 'TestDevices$$' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./integration
 
 # The awskms driver on an emulator. `make test` runs it against a fake that injects faults.
 
@@ -236,7 +236,7 @@ LOCAL_KMS_VERSION := v0.0.0-20260228092603-2a5e92d09ab6
 aws-kms: build ## the AWS KMS driver and a cluster on local-kms, with only loopback (root)
 	GOBIN=$(CURDIR)/bin go install github.com/nsmithuk/local-kms@$(LOCAL_KMS_VERSION)
 	LOCAL_KMS=$(CURDIR)/bin/local-kms CHANCERY_INTEGRATION_BINARY=$(CURDIR)/bin/chancery \
-	  go test -tags extended,devices -vet=off -count=1 -exec $(CURDIR)/scripts/loopback-only -run '^TestLocalKMS' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./authority/hsm/awskms ./integration
+	  go test -tags extended,devices -vet=off -count=1 -exec $(CURDIR)/scripts/test/loopback-only -run '^TestLocalKMS' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./authority/hsm/awskms ./integration
 
 # Software that nobody here wrote judges what a cluster gives out.
 
@@ -246,7 +246,7 @@ clients: clients-acme clients-cosign clients-failover clients-kubernetes clients
 .PHONY: clients-verifiers
 clients-verifiers: build # revocation: nginx, Apache, HAProxy, PostgreSQL, Java, NSS and others, with a node down
 	@scripts/deps
-	@scripts/deps-clients
+	@scripts/test/deps-clients
 	go vet -tags clients ./integration/verifiers
 	CHANCERY_PROGRAM=$(CURDIR)/bin/chancery go test -tags clients -count=1 -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./integration/verifiers
 
@@ -254,60 +254,60 @@ clients-verifiers: build # revocation: nginx, Apache, HAProxy, PostgreSQL, Java,
 clients-cosign: build # cosign signs and verifies a blob through its plugin, at each node and with one down
 	@scripts/deps
 	go vet -tags extended,clients ./cmd/chancery
-	@cosign=$$(scripts/client-program cosign 3.1.3 github.com/sigstore/cosign/v3/cmd/cosign) && \
+	@cosign=$$(scripts/test/client-program cosign 3.1.3 github.com/sigstore/cosign/v3/cmd/cosign) && \
 	  COSIGN=$$cosign CHANCERY_PROGRAM=$(CURDIR)/bin/chancery go test -tags extended,clients -vet=off -count=1 -run 'TestCosign$$' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./cmd/chancery
 
 # Of lego, version 4 is tried as a program and version 5 as a library.
 .PHONY: clients-acme
 clients-acme: build # Caddy, Apache, the newest lego 4, and the ACME libraries of cert-manager and lego 5
 	@scripts/deps
-	@scripts/deps-clients
+	@scripts/test/deps-clients
 	go vet -tags extended,clients ./cmd/chancery
 	@dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && \
 	  go build -C integration/clients/acme -o "$$dir/acme" . && \
-	  caddy=$$(scripts/client-program caddy 2.11.2 github.com/caddyserver/caddy/v2/cmd/caddy) && \
-	  lego=$$(scripts/client-program lego 4.35.2 github.com/go-acme/lego/v4/cmd/lego) && \
+	  caddy=$$(scripts/test/client-program caddy 2.11.2 github.com/caddyserver/caddy/v2/cmd/caddy) && \
+	  lego=$$(scripts/test/client-program lego 4.35.2 github.com/go-acme/lego/v4/cmd/lego) && \
 	  ACME_LIBRARIES=$$dir/acme CADDY=$$caddy LEGO=$$lego go test -tags extended,clients -vet=off -count=1 -run 'TestOtherACMEClients$$' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./cmd/chancery
 
 .PHONY: clients-profiles
 clients-profiles: # openssl with a subordinate CA, and sshd with critical options
 	@scripts/deps
-	go test -tags extended,clients -vet=off -count=1 -exec $(CURDIR)/scripts/loopback-only -run '^TestProfiles' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./cmd/chancery
+	go test -tags extended,clients -vet=off -count=1 -exec $(CURDIR)/scripts/test/loopback-only -run '^TestProfiles' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./cmd/chancery
 
 .PHONY: clients-failover
 clients-failover: build # clients while every node is replaced, and behind HAProxy; needs root
 	@scripts/deps
-	@scripts/deps-clients
+	@scripts/test/deps-clients
 	go vet -tags clients ./integration/failover
-	CHANCERY_PROGRAM=$(CURDIR)/bin/chancery go test -tags clients -count=1 -exec $(CURDIR)/scripts/loopback-only -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./integration/failover
+	CHANCERY_PROGRAM=$(CURDIR)/bin/chancery go test -tags clients -count=1 -exec $(CURDIR)/scripts/test/loopback-only -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./integration/failover
 
 .PHONY: clients-kubernetes
 clients-kubernetes: # kube-apiserver and etcd, in a network namespace that has only loopback
 	@scripts/deps
-	@bin=$$(scripts/kubernetes-programs) && KUBE_APISERVER=$$bin/kube-apiserver ETCD=$$bin/etcd \
-	  go test -tags extended,clients -vet=off -count=1 -exec $(CURDIR)/scripts/loopback-only -run '^TestKubernetes' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./cmd/chancery
+	@bin=$$(scripts/test/kubernetes-programs) && KUBE_APISERVER=$$bin/kube-apiserver ETCD=$$bin/etcd \
+	  go test -tags extended,clients -vet=off -count=1 -exec $(CURDIR)/scripts/test/loopback-only -run '^TestKubernetes' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./cmd/chancery
 
 .PHONY: clients-migration
 clients-migration: # the migration guide with Vault, step-ca and easy-rsa, in a network namespace that has only loopback
 	@scripts/deps
 	@scripts/deps make-cadir:easy-rsa
-	@vault=$$(scripts/client-program vault 2.0.1 github.com/hashicorp/vault) && \
-	  step_ca=$$(CGO_ENABLED=0 scripts/client-program step-ca 0.28.4 github.com/smallstep/certificates/cmd/step-ca) && \
+	@vault=$$(scripts/test/client-program vault 2.0.1 github.com/hashicorp/vault) && \
+	  step_ca=$$(CGO_ENABLED=0 scripts/test/client-program step-ca 0.28.4 github.com/smallstep/certificates/cmd/step-ca) && \
 	  VAULT=$$vault STEP_CA=$$step_ca \
-	  go test -tags extended,clients -vet=off -count=1 -exec $(CURDIR)/scripts/loopback-only -run '^TestMigrateFrom' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./cmd/chancery
+	  go test -tags extended,clients -vet=off -count=1 -exec $(CURDIR)/scripts/test/loopback-only -run '^TestMigrateFrom' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./cmd/chancery
 
 # Clients that are generated from the OpenAPI description of a node. They need npm.
 
 .PHONY: clients-typescript
 clients-typescript: build ## a generated TypeScript client compiles, and runs the README's first steps
-	@scripts/client-typescript bin/chancery
+	@scripts/test/client-typescript bin/chancery
 
 .PHONY: clients-tools
 clients-tools: # signing tools from Debian and conda-forge, and ACME clients behind nginx, with only loopback
 	@scripts/deps
-	@scripts/deps-clients
-	@prefix=$$(scripts/conda-tools) && CONDA_TOOLS=$$prefix \
-	  go test -tags extended,clients -vet=off -count=1 -exec $(CURDIR)/scripts/loopback-only -run '^TestTools' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./cmd/chancery
+	@scripts/test/deps-clients
+	@prefix=$$(scripts/test/conda-tools) && CONDA_TOOLS=$$prefix \
+	  go test -tags extended,clients -vet=off -count=1 -exec $(CURDIR)/scripts/test/loopback-only -run '^TestTools' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./cmd/chancery
 
 # What people install. Everything goes to dist/, which holds one version.
 
@@ -319,19 +319,19 @@ package: ## Debian packages and container image for amd64 and arm64, archives an
 	@rm -rf dist
 	@scripts/package-debian amd64
 	@scripts/package-debian arm64
-	@scripts/package-archives
-	@scripts/package-image
+	@scripts/package/package-archives
+	@scripts/package/package-image
 	@cd dist && sha256sum chancery_* > SHA256SUMS && cat SHA256SUMS
 
 .PHONY: package-test
 package-test: ## install the Debian package on test machines, follow the recovery runbooks, upgrade it (root)
 	@scripts/deps gcc:gcc,libc6-dev dh:debhelper mmdebstrap:mmdebstrap systemd-nspawn:systemd-container ip:iproute2
 	@scripts/package-debian
-	@scripts/package-test
+	@scripts/test/package-test
 
 .PHONY: install-test
 install-test: ## `go install` from a module proxy gives a binary that runs the README's first steps
-	@scripts/install-test
+	@scripts/test/install-test
 
 # The Helm chart and the Compose file, run on the container image without a container runtime.
 
@@ -342,19 +342,19 @@ deploy-test: helm-test compose-test ## run the Helm chart and the Compose file o
 
 .PHONY: helm-test
 helm-test: deploy-image # with kube-apiserver, the StatefulSet controller and etcd
-	@kubernetes=$$(scripts/kubernetes-programs) && tools=$$(scripts/deploy-programs) && \
-	  PATH=$$tools:$$kubernetes:$$PATH scripts/loopback-only unshare --mount scripts/helm-test $(IMAGE)
+	@kubernetes=$$(scripts/test/kubernetes-programs) && tools=$$(scripts/test/deploy-programs) && \
+	  PATH=$$tools:$$kubernetes:$$PATH scripts/test/loopback-only unshare --mount scripts/test/helm-test $(IMAGE)
 
 .PHONY: compose-test
 compose-test: deploy-image # from the configuration that Compose resolves
-	@tools=$$(scripts/deploy-programs) && \
-	  PATH=$$tools:$$PATH scripts/loopback-only unshare --mount scripts/compose-test $(IMAGE)
+	@tools=$$(scripts/test/deploy-programs) && \
+	  PATH=$$tools:$$PATH scripts/test/loopback-only unshare --mount scripts/test/compose-test $(IMAGE)
 
 .PHONY: deploy-image
 deploy-image: # an image for this machine's architecture, unless dist/ has one of this commit
 	@scripts/deps gcc:gcc,libc6-dev dh:debhelper mmdebstrap:mmdebstrap buildah:buildah ip:iproute2 jq:jq curl:curl openssl:openssl
 	@if [[ ! -f $(IMAGE) || $(VERSION) == *dirty ]]; then \
-	  scripts/package-debian && scripts/package-image "$$(dpkg --print-architecture)"; fi
+	  scripts/package-debian && scripts/package/package-image "$$(dpkg --print-architecture)"; fi
 
 .PHONY: reference
 reference: ## write docs/reference anew from the code
@@ -367,7 +367,7 @@ pictures: deps ## take the pictures of the docs anew, from a cluster that loses 
 
 .PHONY: cross
 cross: ## compile for every platform we promise, without cgo
-	@scripts/cross
+	@scripts/test/cross
 
 .PHONY: clean
 clean: ## remove what make has built, and the development cluster

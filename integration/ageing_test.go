@@ -36,7 +36,7 @@ const (
 )
 
 // aged is a cluster whose years pass. The wall clock of all processes, and of this test, is
-// moved by one file (scripts/clock-overlay).
+// moved by one file (scripts/test/clock-overlay).
 type aged struct {
 	*lab
 	clock   []byte // the file, mapped

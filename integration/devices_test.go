@@ -60,7 +60,7 @@ func TestDevices(t *testing.T) {
 	t.Run("TPM", func(t *testing.T) {
 		first := hsmtest.Device(t)
 		d := device{tokens: []hsm.Config{first}}
-		for _, label := range []string{"2", "3"} { // scripts/with-tpm makes them
+		for _, label := range []string{"2", "3"} { // scripts/test/with-tpm makes them
 			next := first
 			next.TokenLabel += label
 			d.tokens = append(d.tokens, next)

@@ -15,14 +15,14 @@ import (
 func TestVersionSorts(t *testing.T) {
 	need(t, "dpkg")
 	dir := t.TempDir()
-	text, err := os.ReadFile("version")
+	text, err := os.ReadFile("package/version")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Mkdir(filepath.Join(dir, "scripts"), 0o700); err != nil {
+	if err := os.MkdirAll(filepath.Join(dir, "scripts", "package"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(filepath.Join(dir, "scripts", "version"), text, 0o700); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, "scripts", "package", "version"), text, 0o700); err != nil {
 		t.Fatal(err)
 	}
 	second := 10
@@ -39,7 +39,7 @@ func TestVersionSorts(t *testing.T) {
 	var versions []string
 	version := func(want string) {
 		t.Helper()
-		r := command(t, []string{"VERSION="}, "bash", filepath.Join(dir, "scripts", "version"))
+		r := command(t, []string{"VERSION="}, "bash", filepath.Join(dir, "scripts", "package", "version"))
 		got := strings.TrimSpace(r.stdout)
 		if r.code != 0 || !regexp.MustCompile("^"+want+"$").MatchString(got) {
 			t.Errorf("version %q, exit %d %s, not %s", got, r.code, r.stderr, want)
@@ -65,7 +65,7 @@ func TestVersionSorts(t *testing.T) {
 		commit()
 		version(`1\.2\.0\+\d+\.g[0-9a-f]{7}`)
 	}
-	if err := os.WriteFile(filepath.Join(dir, "scripts", "version"), append(text, '\n'), 0o700); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, "scripts", "package", "version"), append(text, '\n'), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	version(`1\.2\.0\+10\.g[0-9a-f]{7}\+dirty`)
@@ -90,8 +90,8 @@ func TestArchivesForEveryPlatform(t *testing.T) {
 		slices.Sort(found)
 		return slices.Compact(found)
 	}
-	if checked, packed := platforms("cross"), platforms("package-archives"); len(checked) < 4 || !slices.Equal(checked, packed) {
-		t.Errorf("scripts/cross checks %v, scripts/package-archives packs %v", checked, packed)
+	if checked, packed := platforms("test/cross"), platforms("package/package-archives"); len(checked) < 4 || !slices.Equal(checked, packed) {
+		t.Errorf("scripts/test/cross checks %v, scripts/package/package-archives packs %v", checked, packed)
 	}
 }
 

@@ -1,6 +1,6 @@
 // Package scripts tests the shell scripts beside it: what provision would do, what
 // softhsm-token does, and that unit file, Vagrantfile and scripts name the same
-// things. `make check` runs scripts/lint over them as well.
+// things. `make check` runs scripts/test/lint over them as well.
 package scripts
 
 import (

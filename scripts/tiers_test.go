@@ -53,14 +53,14 @@ func TestTagRunsOnlyAddedTests(t *testing.T) {
 		"a_test.go": header + "func TestUntagged(t *testing.T) {}\n",
 		"b_test.go": "//go:build extended\n\n" + header + "func TestTagged(t *testing.T) { t.Fail() }\n",
 	})
-	r := command(t, nil, filepath.Join(scripts, "test-tag"), "extended", "-v", "-vet=off")
+	r := command(t, nil, filepath.Join(scripts, "test", "test-tag"), "extended", "-v", "-vet=off")
 	if r.code != 1 || !strings.Contains(r.stdout, "FAIL: TestTagged") || strings.Contains(r.stdout, "TestUntagged") {
 		t.Errorf("%+v", r)
 	}
 }
 
 func TestLintWithoutBaseCommit(t *testing.T) {
-	lint := filepath.Join(enterTree(t, nil), "lint-go")
+	lint := filepath.Join(enterTree(t, nil), "test", "lint-go")
 	for _, setup := range []string{"true", "git init -q"} {
 		r := command(t, nil, "sh", "-c", setup+` && "$0" v2.12.2 c7f3cb1`, lint)
 		if r.code != 0 || !strings.Contains(r.stdout, "nothing was linted") {
@@ -84,7 +84,7 @@ func TestLintIgnoresMovedLines(t *testing.T) {
 				"a.go":     "\tcmdutil.Flush(s, w)\n\tcmdutil.Flush(s, w)\n\tf.Sync()\n",
 				"packages": "package cmdutil\n", "diff": "-\ts.flush(w)\n", "findings": c.findings,
 			})
-			r := command(t, nil, "awk", "-f", filepath.Join(scripts, "lint-moved.awk"),
+			r := command(t, nil, "awk", "-f", filepath.Join(scripts, "test", "lint-moved.awk"),
 				"part=packages", "packages", "part=diff", "diff", "part=findings", "findings")
 			if r.stdout != c.want || (r.code == 0) != (c.want == "") {
 				t.Errorf("got %+v, want %q", r, c.want)

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestPackage runs the runbooks unchanged on the machines of scripts/test-machines, which have real
+// TestPackage runs the runbooks unchanged on the machines of scripts/test/test-machines, which have real
 // sudo, systemd and scp. Run it with make package-test.
 func TestPackage(t *testing.T) {
 	hosts := map[string]*pageRun{}

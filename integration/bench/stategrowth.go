@@ -44,7 +44,7 @@ type agingCluster struct {
 	*pkiCluster
 	bench  *bench
 	binary string
-	clock  *os.File // see scripts/clock-overlay
+	clock  *os.File // see scripts/test/clock-overlay
 	day    int
 	first  string // serial number of the oldest certificate
 }

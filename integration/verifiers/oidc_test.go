@@ -135,7 +135,7 @@ func (c *cluster) spread(address string) {
 	}
 	cmd := exec.Command("/usr/sbin/haproxy", "-db", "-f", file)
 	if err := cmd.Start(); err != nil {
-		c.t.Fatalf("%v (scripts/deps-clients installs it)", err)
+		c.t.Fatalf("%v (scripts/test/deps-clients installs it)", err)
 	}
 	c.t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
 	eventually(c.t, func() error {

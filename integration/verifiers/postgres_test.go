@@ -19,7 +19,7 @@ import (
 func (f *fixture) testPostgreSQL(t *testing.T) {
 	programs, err := filepath.Glob("/usr/lib/postgresql/*/bin/postgres")
 	if err != nil || len(programs) == 0 {
-		t.Fatal("there is no PostgreSQL: scripts/deps-clients installs it")
+		t.Fatal("there is no PostgreSQL: scripts/test/deps-clients installs it")
 	}
 	bin := filepath.Dir(programs[len(programs)-1])
 	account, err := user.Lookup("postgres")

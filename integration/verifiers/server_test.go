@@ -34,7 +34,7 @@ func (f *fixture) start(t *testing.T, cmd *exec.Cmd) {
 	}
 	cmd.SysProcAttr.Setpgid = true // servers have children of their own
 	if err := cmd.Start(); err != nil {
-		t.Fatalf("%v (scripts/deps-clients installs it)", err)
+		t.Fatalf("%v (scripts/test/deps-clients installs it)", err)
 	}
 	t.Cleanup(func() {
 		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // it may have ended by itself
