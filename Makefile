@@ -68,9 +68,9 @@ test-all: ## everything CI checks: test, then test-rest (root)
 
 # `extended` mostly waits while `race` computes, so they run side by side.
 .PHONY: test-rest
-test-rest: ## what test-all adds: check, lint, race detector, extended tests (root)
+test-rest: ## what test-all adds: check, lint, race detector, go install, extended tests (root)
 	@failed=0; $(MAKE) -k deps check lint || failed=1; \
-	  $(MAKE) extended & $(MAKE) -k race seeded || failed=1; wait $$! && exit $$failed
+	  $(MAKE) extended & $(MAKE) -k race seeded install-test || failed=1; wait $$! && exit $$failed
 
 .PHONY: extended
 extended: ## tests with the build tag extended: faults, model checker, browser, third-party servers (root)
