@@ -20,6 +20,8 @@ func permissionCases(p *pki) []permissionCase {
 	held := p.issued("a.test", "web-01").serial
 	certified := newKey("tsa", p.nodes...)
 	certified.Issuer = corp
+	sharedRoot := newIssuer("new", lifecycle.RootIssuer, "", node)
+	sharedRoot.Key.Sharing = escrowed()
 
 	// ci is published at a token issuer's path, where other keys may try to join it.
 	published := p.editPolicy(0)
@@ -70,6 +72,7 @@ func permissionCases(p *pki) []permissionCase {
 
 		{newIssuer("new", lifecycle.RootIssuer, "", node), "admin:new"},
 		{newIssuer("new", lifecycle.IssuingIssuer, root, node), "admin:new admin:root"},
+		{sharedRoot, "admin:new"},
 		{p.editIssuer(corp, ""), "admin:corp"},
 		{p.editIssuer(corp, "another organization"), "admin:corp admin:root"},
 		{p.externalCertificate(), "admin:ext"},

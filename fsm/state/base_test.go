@@ -204,12 +204,14 @@ func TestStaleReleaseIsRejected(t *testing.T) {
 }
 
 func TestStaleApprovalIsRejected(t *testing.T) {
-	for _, kind := range []command.Kind{command.KindSetSettings, command.KindAddPrincipal, command.KindAddIDP, command.KindSetPolicy, command.KindSetIssuer,
-		command.KindBindCACert, command.KindMoveIssuer, command.KindSetProfile, command.KindDropProfile, command.KindUpdateConsumer} {
+	for kind, build := range staleCases {
+		if !state.DeclarationOf(kind).Replaces {
+			continue // approvals cover only the content, which TestStaleSignatureIsRejected checks
+		}
 		t.Run(kind.String(), func(t *testing.T) {
 			p := newPopulated(t)
 			p.ok(p.settings(func(s *lifecycle.Settings) { s.Approvals, s.BreakGlass = allRules(), []string{ledgertest.Admin} }))
-			c := staleCases[kind](p)
+			c := build(p)
 			p.ok(p.opening(1, c.body))
 			p.approvedBy(1, "alice", "bob")
 			if o := state.DryRun(p.l.View(), p.l.Command(p.execution(1, c.body))); !o.OK() {

@@ -12,15 +12,6 @@ import (
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
-func TestEveryKindHasAClass(t *testing.T) {
-	f := newFixture(t)
-	for kind := range command.Kind(1 << 10) {
-		if body := command.New(kind); body != nil && f.l.View().ClassOf(f.l.Command(body)) == 0 {
-			t.Errorf("%s has no class: add it to class.go", kind)
-		}
-	}
-}
-
 // With every verb under a rule, a proposer's word alone gives nobody a right.
 func TestTrustProposerAloneWidensNothing(t *testing.T) {
 	f := newFixture(t).active(1)

@@ -434,6 +434,10 @@ func TestAskingLessOfARequiredConsumerIsGuarded(t *testing.T) {
 		t.Errorf("waivers %+v", c.Waivers)
 	}
 	f.ok(f.registering(verifier("adviser", lifecycle.Advisory, 1, ci)))
+	waive.Consumer = "adviser" // no gate waits for it, so a waiver has no effect
+	if o := state.DryRun(f.l.View(), f.l.Command(waive)); o.Code == state.ApprovalRequired {
+		t.Errorf("waiving an advisory consumer needs approval: %s", o.Detail)
+	}
 	f.ok(&command.RetireConsumer{Name: "adviser"})
 }
 

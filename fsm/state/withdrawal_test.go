@@ -2,7 +2,6 @@ package state_test
 
 import (
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/chancery-project/chancery/fsm/command"
@@ -10,47 +9,13 @@ import (
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
-// Every command is in one of these lists. Before adding one to mayWithdraw, make sure that
-// detectWithdrawals sees its rows and that reapply handles its records.
-var (
-	mayWithdraw = strings.Fields(`
-		SetSettings JoinNode SetNodeRoles SetNodeStatus ReportSeal LiftSeal BeginEpoch ReapplyWithdrawals
-		BindInstance ActivateVersion SuspendVersion ResumeVersion DeactivateVersion WithdrawVersion
-		Revoke Replace RollBack SkipGate BeginErasure SetPolicy CloseTransfer
-		AddPrincipal RevokePrincipal RevokeToken AddIDP RemoveIDP RecordIDPKeys
-		ChangeAccount RecordAuthorization RotateACMESecret
-		Approve RejectProposal WithdrawProposal ExecuteProposal BreakGlass
-		UpdateConsumer RetireConsumer EnrolConsumer
-		SetIssuer SetProfile DropProfile ImportCRL RecordIssued IssueCertificates GatherIssuance
-		RevokeCertificates ReleaseCertificates GatherRevocations AbandonIntents RevokeUnrecorded`)
-	neverWithdraws = strings.Fields(`
-		Init AdvanceClock RaiseFormat MarkCheckpoint RecordCheckpoint NoteDelivered AddJoinToken UpdateNode
-		CreateKey PrepareVersion PlanInstances ReportCondition PublishVersion AdmitInstance
-		ScheduleDestroy ConfirmErased ConfirmPurpose ShareKey AnnounceTransportKey DealKey ConfirmCleanup
-		AddToken AddAccount RecordFenced RecordSettled RecordSignatures ReportTally AcknowledgeJournalLoss
-		OpenProposal ExpireProposals RegisterConsumer RecordConfirmations LapseConfirmations WaiveConsumer
-		PauseRotation ResumeRotation NoteWaiting RotateGossipKey ConfirmRecovery RecordLostVersions
-		CreateIssuer BindCACert CrossSignRoot MoveIssuer AuthorizeImport ImportCertificates IssueIntents PruneRevoked WarnExpiring
-		ReserveUnstored AllocateCRL BindResponder AnnounceResponder
-		ArchiveHistory ReleaseArchive DeleteArchive CollectTokens`)
-)
-
-func TestEveryCommandIsClassified(t *testing.T) {
-	for n := range 1 << 16 {
-		kind := command.Kind(n)
-		if command.New(kind) != nil && slices.Contains(mayWithdraw, kind.String()) == slices.Contains(neverWithdraws, kind.String()) {
-			t.Errorf("add %s to either mayWithdraw or neverWithdraws", kind)
-		}
-	}
-}
-
 // checkWithdrawals verifies the classification against every command that a fixture applies.
 func (f *fixture) checkWithdrawals(body command.Body, index uint64) {
 	f.Helper()
 	v, records := f.l.View(), 0
 	withdrew := v.LastWithdrawal() == index
-	if withdrew && !slices.Contains(mayWithdraw, body.Kind().String()) {
-		f.Errorf("%s withdrew trust but is not in mayWithdraw", body.Kind())
+	if withdrew && !state.DeclarationOf(body.Kind()).MayWithdraw {
+		f.Errorf("%s withdrew trust but does not declare mayWithdrawTrust", body.Kind())
 	}
 	err := v.Withdrawals(index-1, func(_ uint64, w *lifecycle.Withdrawal) bool {
 		if err := command.CheckWithdrawal(w); err != nil {

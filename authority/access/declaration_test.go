@@ -1,0 +1,75 @@
+package access
+
+import (
+	"cmp"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/chancery-project/chancery/fsm/command"
+)
+
+// declared is a row of the page that fsm/state generates from its declarations.
+type declared struct {
+	permission Verb
+	approvals  []Verb
+}
+
+func quotedVerbs(cell string) (verbs []Verb) {
+	for i, part := range strings.Split(cell, "`") {
+		if i%2 == 1 {
+			verbs = append(verbs, Verb(part))
+		}
+	}
+	return verbs
+}
+
+func readDeclarations(t *testing.T) map[string]declared {
+	page, err := os.ReadFile("../../docs/reference/authorization.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	byName := map[string]declared{}
+	for line := range strings.Lines(string(page)) {
+		if cells := strings.Split(line, "|"); strings.HasPrefix(line, "| `") {
+			byName[strings.Trim(cells[1], " `")] = declared{permission: cmp.Or(quotedVerbs(cells[3])...), approvals: quotedVerbs(cells[5])}
+		}
+	}
+	return byName
+}
+
+// The leader checks Table, and Apply checks its own declarations because it distrusts the leader. If
+// they differ, Apply reports an honest leader's entry as an attack, or accepts too much.
+func TestTableAgreesWithApply(t *testing.T) {
+	declarations := readDeclarations(t)
+	for n := range 1 << 16 {
+		kind := command.Kind(n)
+		if command.New(kind) == nil {
+			continue
+		}
+		d, ok := declarations[kind.String()]
+		if !ok {
+			t.Errorf("authorization.md has no row for %s: run make reference", kind)
+		}
+		found := false
+		for _, r := range Table {
+			if r.Kind != kind || r.Route == "" {
+				continue
+			}
+			if r.Governed != (len(d.approvals) > 0) {
+				t.Errorf("route %s has Governed = %t, but the approval verbs of %s are %v", r.Route, r.Governed, kind, d.approvals)
+			} else if rule := cmp.Or(r.Rule, r.Right); r.Governed && !slices.Contains(d.approvals, rule) {
+				t.Errorf("route %s is governed by %s, but the approval verbs of %s are %v", r.Route, rule, kind, d.approvals)
+			}
+			found = found || r.Right == d.permission
+			ownToken := kind == command.KindAddToken && (r.Right == "" || r.Right == TokenSelf) // Apply requires TokenSelf too
+			if d.permission != "" && r.Right != d.permission && !ownToken {
+				t.Errorf("route %s requires %q, but Apply requires %q for %s", r.Route, r.Right, d.permission, kind)
+			}
+		}
+		if d.permission != "" && !found {
+			t.Errorf("no route of Table requires %s for %s", d.permission, kind)
+		}
+	}
+}
