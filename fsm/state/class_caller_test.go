@@ -1,6 +1,7 @@
 package state_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -197,6 +198,87 @@ func TestLastSigningAdminRemains(t *testing.T) {
 	f.no(state.IllegalTransition, &command.RevokePrincipal{Name: ledgertest.Admin})
 	without.Principal.Name = ledgertest.Admin
 	f.no(state.IllegalTransition, without)
+}
+
+// withTwoSigningAdmins requires signatures and approvals. It returns the changes that remove the
+// signing keys of its two admins.
+func withTwoSigningAdmins(t *testing.T, format uint64) (f *fixture, admin, ops *command.AddPrincipal) {
+	f = newFixtureWithFormat(t, format)
+	for _, name := range approverNames {
+		f.ok(approver(name, ed25519Key(name)))
+	}
+	f.ok(withCertificate("ops", lifecycle.Admin, "*"))
+	f.l.RequireSignatures(t)
+	f.signed(f.settings(func(s *lifecycle.Settings) { s.Approvals, s.BreakGlass = allRules(), []string{ledgertest.Admin} }))
+	admin, ops = withCertificate(ledgertest.Admin, lifecycle.Admin, "*"), withCertificate("ops", lifecycle.Admin, "*")
+	admin.Principal.Certs, admin.Replace, ops.Principal.Certs, ops.Replace = nil, true, nil, true
+	return f, admin, ops
+}
+
+func TestPlansKeepLastSigningAdmin(t *testing.T) {
+	glass := func(body command.Body) command.Body {
+		return &command.BreakGlass{Plan: command.PlanOf(body), Reason: "urgent"}
+	}
+	for way, build := range map[string]func(f *fixture, admin, ops command.Body) *command.Command{
+		"break-glass": func(f *fixture, admin, ops command.Body) *command.Command {
+			f.signed(glass(ops))
+			return f.signedBy(ledgertest.Admin, glass(admin))
+		},
+		"opening a proposal": func(f *fixture, admin, ops command.Body) *command.Command {
+			f.signed(glass(ops))
+			return f.signedBy(ledgertest.Admin, f.opening(1, admin))
+		},
+		"executing an earlier proposal": func(f *fixture, admin, ops command.Body) *command.Command {
+			f.signed(f.opening(1, admin))
+			f.approvedBy(1, "alice", "bob")
+			f.signed(glass(ops))
+			return f.l.Command(f.execution(1, admin))
+		},
+	} {
+		// Before format 6, Apply must agree with older nodes, and only the leader's dry run refuses.
+		for format, want := range map[uint64]state.Code{command.Format5: state.OK, command.Format6: state.IllegalTransition} {
+			t.Run(fmt.Sprint(way, " in format ", format), func(t *testing.T) {
+				f, admin, ops := withTwoSigningAdmins(t, format)
+				cmd := build(f, admin, ops)
+				if o := state.DryRun(f.l.View(), cmd); o.Code != state.IllegalTransition || !strings.Contains(o.Detail, "who can sign") {
+					t.Errorf("the dry run got %q (%s), want illegal_transition", o.Code, o.Detail)
+				}
+				if o := f.propose(cmd); o.Code != want {
+					t.Errorf("got %q (%s), want %q", o.Code, o.Detail, want)
+				}
+				if want != state.OK && !f.l.View().Principal(ledgertest.Admin).CanSignChanges() {
+					t.Error("the last admin lost the signing key")
+				}
+			})
+		}
+	}
+}
+
+func TestProposalToRequireSignaturesNeedsSigningAdmin(t *testing.T) {
+	f, admin, ops := withTwoSigningAdmins(t, command.Format6)
+	setTo := func(value lifecycle.SignedChanges) command.Body {
+		return f.settings(func(s *lifecycle.Settings) { s.SignedChanges = value })
+	}
+	f.signed(&command.BreakGlass{Plan: command.PlanOf(setTo(lifecycle.SignaturesOptional)), Reason: "urgent"})
+	require := setTo(lifecycle.SignaturesRequired)
+	f.signed(f.opening(1, require))
+	f.approvedBy(1, "alice", "bob")
+	for _, without := range []command.Body{admin, ops} {
+		f.ok(&command.BreakGlass{Plan: command.PlanOf(without), Reason: "urgent"})
+	}
+	f.no(state.IllegalTransition, f.execution(1, require))
+}
+
+// A cluster of format 5 may have lost its last signing admin through a proposal.
+func TestRevocationNeedsNoSigningAdmin(t *testing.T) {
+	f, admin, ops := withTwoSigningAdmins(t, command.Format5)
+	f.signed(withCertificate("auditor", lifecycle.Auditor, "*"))
+	for _, without := range []command.Body{ops, admin} {
+		f.signed(&command.BreakGlass{Plan: command.PlanOf(without), Reason: "urgent"})
+	}
+	f.no(state.IllegalTransition, &command.RevokePrincipal{Name: "auditor"})
+	f.ok(&command.RaiseFormat{Format: command.Format6})
+	f.ok(&command.RevokePrincipal{Name: "auditor"})
 }
 
 func TestEndingASuspensionIsSigned(t *testing.T) {

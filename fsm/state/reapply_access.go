@@ -126,11 +126,8 @@ func (x *tx) narrowPrincipal(p *lifecycle.Principal, limit lifecycle.Remaining) 
 
 // lastSigningAdmin reports whether signed_changes=required would lock out every admin without p.
 func (x *tx) lastSigningAdmin(p *lifecycle.Principal) bool {
-	signs := func(p *lifecycle.Principal) bool {
-		return p.RevokedAt == 0 && administers(p.Grants) && p.CanSignChanges()
-	}
-	return x.requiresSignatures() && signs(p) &&
-		!slices.ContainsFunc(x.view().Principals(), func(other *lifecycle.Principal) bool { return other.Name != p.Name && signs(other) })
+	return x.requiresSignatures() && isSigningAdmin(p) &&
+		!slices.ContainsFunc(x.view().Principals(), func(other *lifecycle.Principal) bool { return other.Name != p.Name && isSigningAdmin(other) })
 }
 
 func (x *tx) reapplyToToken(w *lifecycle.Withdrawal) Outcome {
