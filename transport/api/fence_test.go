@@ -314,20 +314,6 @@ func TestAnswerBeforeTheFenceIsRecorded(t *testing.T) {
 	}
 }
 
-// TestStatusOfNodeCatchingUp: it needs no help, only some seconds.
-func TestStatusOfNodeCatchingUp(t *testing.T) {
-	two := NodeHealth{State: "follower", LeaseWhy: "the lease is for a later entry", CatchingUp: true, AppliedIndex: 1, Keystore: hsm.Health{OK: true}}
-	n := start(t, func(c *Config) {
-		c.Cluster = func(context.Context) ClusterStatus {
-			return ClusterStatus{Nodes: map[lifecycle.NodeID]NodeHealth{ledgertest.NodeID("node2"): two}}
-		}
-	})
-	p := problem(get[wire.Status](t, n.ask("admin", "GET", wire.PathStatus, nil)), "no_lease")
-	if p == nil || p.Subject != "node2" || !strings.Contains(p.Message, "catching up, and has 1 of ") || !strings.Contains(p.Hint, "wait") {
-		t.Errorf("problem = %+v", p)
-	}
-}
-
 // TestStatusShowsOpenFences: with who is pending, and as a problem when it takes too long.
 func TestStatusShowsOpenFences(t *testing.T) {
 	n1, two := ledgertest.NodeID("n1"), ledgertest.NodeID("node2")

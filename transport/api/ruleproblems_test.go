@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/chancery-project/chancery/authority/idp/idptest"
-	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -52,19 +51,6 @@ func TestStatusListsRuleWithoutTenant(t *testing.T) {
 		get[wire.Operation](t, n.ask("admin", "POST", wire.PathPrincipals, change))
 	}
 	wantHints(t, n, "admin", "jwt_rule_invalid")
-}
-
-func TestStatusListsProfileWithoutRules(t *testing.T) {
-	n := startIn(t, command.Format4)
-	wantHints(t, n, "admin", "profile_invalid")
-	terms := pki.Builtin("client").Terms
-	terms.Names = nil
-	n.ledger.Must(t, &command.SetProfile{Name: "vpn", Terms: terms})
-	wantHints(t, n, "admin", "profile_invalid",
-		`chancery profile show vpn -o json | jq '.terms.names = [{requester: "role:admin"}, {requester: "role:operator"}]' | chancery profile set vpn --file -`)
-	terms.Names = []lifecycle.NameRule{{Requester: "role:admin"}}
-	n.ledger.Must(t, &command.SetProfile{Name: "vpn", Terms: terms})
-	wantHints(t, n, "admin", "profile_invalid")
 }
 
 func TestProfilePurposes(t *testing.T) {

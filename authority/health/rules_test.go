@@ -1,0 +1,359 @@
+package health_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/chancery-project/chancery/authority/health"
+	"github.com/chancery-project/chancery/authority/hsm"
+	"github.com/chancery-project/chancery/authority/pki"
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+)
+
+// ruleCase changes a healthy world. Then the first finding with the code must match want, or there
+// must be none if want is nil.
+type ruleCase struct {
+	code   health.Code
+	want   *finding
+	change func(*world)
+}
+
+type finding struct {
+	critical bool
+	topic    health.Topic
+	subject  string
+	text     string // part of the message or hint
+}
+
+func warns(topic health.Topic, subject, text string) *finding {
+	return &finding{false, topic, subject, text}
+}
+
+func critical(topic health.Topic, subject, text string) *finding {
+	return &finding{true, topic, subject, text}
+}
+
+const (
+	cluster      = health.AboutCluster
+	key          = health.AboutKey
+	issuer       = health.AboutIssuer
+	certificates = health.AboutCertificates
+	principals   = health.AboutPrincipals
+)
+
+func TestRules(t *testing.T) {
+	for _, c := range ruleCases {
+		t.Run(string(c.code), func(t *testing.T) {
+			w := newWorld(t)
+			if found := w.input().Findings(); len(found) > 0 {
+				t.Fatalf("a healthy cluster has findings: %+v", found)
+			}
+			c.change(w)
+			found := w.findings(c.code)
+			if (len(found) > 0) != (c.want != nil) {
+				t.Fatalf("got %+v, want %+v; all findings: %+v", found, c.want, w.input().Findings())
+			}
+			if c.want == nil {
+				return
+			}
+			f := found[0]
+			if f.Critical != c.want.critical || f.Topic != c.want.topic || f.Subject != c.want.subject || f.Hint == "" || !strings.Contains(f.Message+"\n"+f.Hint, c.want.text) {
+				t.Errorf("got %+v, want %+v", f, *c.want)
+			}
+		})
+	}
+}
+
+var ruleCases = []ruleCase{
+	// Nodes.
+	{"node_drained", warns(cluster, "node2", "chancery node resume node2"), func(w *world) {
+		w.do(&command.SetNodeStatus{ID: w.nodes[1], Status: lifecycle.Quarantined, Reason: "test", Until: w.Clock().At().Add(lifecycle.Hour)})
+	}},
+	{"node_quarantined", warns(cluster, "node2", "node2 is quarantined since 20"), func(w *world) { w.quarantine(1) }},
+	{"node_given_up", warns(cluster, "node2", "when epoch 2 began"), giveUpNode2},
+	{"node_unreachable", nil, giveUpNode2},
+	{"node_sealed", warns(cluster, "node2", "signs nothing: sealed"), sealNode2},
+	{"node_sealed", nil, func(w *world) { sealNode2(w); w.do(&command.LiftSeal{Node: w.nodes[1], ID: sealID}) }},
+	{"node_unreachable", warns(cluster, "node2", "was not heard since n1 started"), func(w *world) { w.down = []int{1} }},
+	{"node_unreachable", warns(cluster, "node2", "does not answer since 1970-01-01T00:00:01Z"), func(w *world) {
+		w.node2.State, w.node2.HeardAt = "unreachable", time.Unix(1, 0)
+	}},
+	{"disk_full", critical(cluster, "node2", "is full"), func(w *world) { w.node2.DiskFull = true }},
+	{"disk_filling", critical(cluster, "node2", "full in 1.0 days"), func(w *world) { w.node2.DiskFullIn = new(day) }},
+	{"disk_filling", warns(cluster, "node2", "full in 13.0 days"), func(w *world) { w.node2.DiskFullIn = new(13 * day) }},
+	{"disk_filling", nil, func(w *world) { w.node2.DiskFullIn = new(14 * day) }},
+	{"not_voting", critical(cluster, "node2", "its disk is old"), func(w *world) { w.node2.Probation = "its disk is old" }},
+	{"guard_behind", warns(cluster, "node2", "no room"), func(w *world) { w.node2.GuardTrouble = "no room" }},
+	{"backup_failed", warns(cluster, "node2", "no room"), func(w *world) { w.node2.BackupTrouble = "no room" }},
+	{"idp_unreachable", warns(cluster, "github", "no route"), func(w *world) { w.node2.UnreachableIDPs = map[string]string{"github": "no route"} }},
+	{"keystore_failed", critical(cluster, "node2", "token gone"), func(w *world) { w.node2.Keystore = hsm.Health{Why: "token gone"} }},
+	{"instances_missing", critical(cluster, "node2", "2 key pairs"), func(w *world) { w.node2.Missing = 2 }},
+	{"orphans", warns(cluster, "node2", "2 key pairs"), func(w *world) { w.node2.Orphans = 2 }},
+	{"clock_off", critical(cluster, "node2", "off by -9s"), func(w *world) { w.node2.ClockOffset = new(-9 * time.Second) }},
+	{"clock_off", nil, func(w *world) { w.node2.ClockOffset = new(5 * time.Second) }},
+	{"certificate_expiring", warns(cluster, "node2", "was not renewed"), func(w *world) { w.node2.CertExpiresAt = w.Clock().Now().Add(47 * time.Hour) }},
+	{"certificate_expiring", nil, func(w *world) { w.node2.CertExpiresAt = w.Clock().Now().Add(48 * time.Hour) }},
+	{"no_lease", warns(cluster, "node2", "no lease (clock rate)"), func(w *world) { w.node2.LeaseUsable, w.node2.LeaseWhy = false, "clock rate" }},
+	{"no_lease", warns(cluster, "node2", "catching up, and has 1 of "), func(w *world) {
+		w.node2.LeaseUsable, w.node2.CatchingUp, w.node2.AppliedIndex = false, true, 1
+	}},
+	{"no_lease", nil, func(w *world) { w.node2.LeaseUsable, w.status.Leader = false, "" }},
+	{"no_lease", nil, func(w *world) { w.node2.LeaseUsable = false; sealNode2(w) }},
+	{"node_keys_pending", warns(cluster, "node2", "cannot sign with ci yet"), func(w *world) { w.activeKey(0) }},
+	{"node_keys_pending", nil, func(w *world) { w.activeKey(0, 1) }},
+
+	// Voters.
+	{"no_quorum", critical(cluster, "", "start 1 more of node2; if they are lost for good, on this node: chancery recover --gone node2 --plan"), func(w *world) {
+		w.promote(1)
+		w.down = []int{1}
+	}},
+	{"no_leader", critical(cluster, "", "1 of 2 voters answer and 2 are needed: nothing can be changed, and n1, node3 sign until their leases end"), func(w *world) {
+		w.promote(1)
+		w.down, w.status.Leader = []int{1}, ""
+	}},
+	{"no_leader", critical(cluster, "", "n1 knows of no leader"), func(w *world) { w.status.Leader = "" }},
+	{"no_leader", nil, func(w *world) {
+		w.status.Leader, w.status.Self, w.node2.Storage.Lost = "", w.nodes[1], &health.LostEntries{}
+	}},
+	{"no_spare_voter", warns(cluster, "", "2 voters and needs both"), func(w *world) { w.promote(1) }},
+	{"no_spare_voter", warns(cluster, "", "start node3"), func(w *world) { w.promote(1, 2); w.down = []int{2} }},
+	{"no_spare_voter", warns(cluster, "", "since the recovery one node has a vote"), func(w *world) { w.beginEpoch(false) }},
+	{"no_spare_voter", nil, func(w *world) { w.promote(1, 2) }},
+	{"no_spare_voter", nil, func(w *world) { w.promote(1); w.remove(1) }},
+	{"timing_too_short", warns(cluster, "node2", "timing=wan"), roundTrip(lifecycle.TimingLocal, 80*time.Millisecond)},
+	{"timing_too_short", warns(cluster, "node2", "a nearer node"), roundTrip(lifecycle.TimingWAN, 400*time.Millisecond)},
+	{"timing_too_short", nil, roundTrip("", time.Millisecond)},
+	{"timing_too_short", nil, roundTrip(lifecycle.TimingWAN, 220*time.Millisecond)},
+
+	// The cluster as a whole.
+	{"recovery_unconfirmed", critical(cluster, "", "confirm-recovery"), func(w *world) { w.beginEpoch(true) }},
+	{"fence_open", critical(cluster, "corp", "node2 may still sign"), openFence(11 * time.Second)},
+	{"fence_open", nil, openFence(10 * time.Second)},
+	{"glass_broken", warns(cluster, "corp/1", "asleep"), breakGlass},
+	{"glass_broken", nil, func(w *world) { breakGlass(w); w.pass(day) }},
+	{"webhook_behind", warns(cluster, "chat", "status 502"), failWebhook(time.Minute)},
+	{"webhook_behind", nil, failWebhook(59 * time.Second)},
+	{"checkpoint_old", warns(cluster, "", "chancery log verify"), func(w *world) {
+		w.do(&command.MarkCheckpoint{})
+		for range 1001 {
+			w.Do(w.t, &command.RevokeToken{ID: "unknown"}) // a refused entry counts too
+		}
+	}},
+	{"checkpoint_old", nil, func(w *world) { w.do(&command.MarkCheckpoint{}) }},
+
+	// Logs, journals and backups.
+	{"audit_journal_failed", critical(cluster, "node2", "I/O error"), func(w *world) { w.node2.Storage.AuditError = "I/O error" }},
+	{"audit_journal_damaged", warns(cluster, "node2", "segment 7"), func(w *world) { w.node2.Storage.AuditDamage = "segment 7" }},
+	{"audit_retention_blocked", warns(cluster, "node2", "no backup"), func(w *world) { w.node2.Storage.AuditRetentionBlocked = "no backup" }},
+	{"audit_records_lost", warns(cluster, "node2", "chancery audit acknowledge node2"), func(w *world) {
+		report := command.ReportTally{Node: w.nodes[1], Seq: 7, Hash: make([]byte, 32), At: w.Clock().At()}
+		restart := report
+		restart.Seq, restart.Anew = 1, true
+		w.do(&report, &restart)
+	}},
+	{"archive_file_unavailable", warns(cluster, "node2", "a file is missing"), func(w *world) { w.node2.Storage.ArchiveProblem = "a file is missing" }},
+	{"certificate_retention_blocked", warns(cluster, "", "3 archive files"), func(w *world) { w.node2.Storage.ArchiveOverdue = 3 }},
+	{"no_backup_node", warns(cluster, "", "no running node has a backup directory"), enableBackups},
+	{"no_backup_node", nil, func(w *world) { enableBackups(w); w.node2.Storage.NoBackupDir = false }},
+	{"entries_lost", critical(cluster, "node2", "chancery node reapply node2"), func(w *world) { w.node2.Storage.Lost = &health.LostEntries{} }},
+	{"disk_rolled_back", warns(cluster, "node2", "by 9 entries"), func(w *world) { w.node2.Storage.Rollback = "by 9 entries" }},
+	{"snapshot_rejected", warns(cluster, "node2", "unknown voters"), func(w *world) { w.node2.Storage.UnsignedSnapshot = "unknown voters" }},
+	{"unsigned_change_rejected", critical(cluster, "", "may be compromised"), func(w *world) {
+		w.Ledger, w.nodes = ledgertest.NewSigned(w.t, "node1", "node2", "node3")
+		w.Do(w.t, &command.SetNodeRoles{ID: w.nodes[1]})
+	}},
+
+	// Keys.
+	{"no_active_version", warns(key, "ci", "nothing signs"), func(w *world) { w.planKey("ci") }},
+	{"no_active_version", nil, func(w *world) { w.activeKey(0, 1, 2); w.do(&command.DeactivateVersion{Key: "ci", Version: 1}) }},
+	{"business_reason_stale", warns(key, "ci", "chancery key confirm ci"), func(w *world) {
+		w.planKey("ci", func(c *command.CreateKey) { c.ConfirmBy = w.Clock().At().Add(lifecycle.Hour) })
+		w.pass(2 * time.Hour)
+	}},
+	{"rotation_overdue", warns(key, "ci", "chancery key rotate ci"), func(w *world) { w.activeKey(0, 1, 2); w.pass(100 * day) }},
+	{"rotation_paused", warns(key, "corp", "a verifier is down"), func(w *world) { w.do(&command.PauseRotation{Key: "corp", Reason: "a verifier is down"}) }},
+	{"rotation_waiting", warns(key, "ci", "version 2 of ci waits to activate for consumer deploy"), func(w *world) {
+		w.activeKey(0, 1, 2)
+		w.registerConsumer(lifecycle.Required)
+		w.do(&command.PrepareVersion{Key: "ci", Version: 2, Instances: w.intents("ci", 2)})
+		w.bind("ci", 2, 0, 1, 2)
+		w.do(&command.PublishVersion{Key: "ci", Version: 2})
+		w.pass(time.Duration(w.View().Key("ci").Policy.Lead+lifecycle.Minute) * time.Millisecond)
+		w.doAsSystem(&command.NoteWaiting{Key: "ci", Version: 2, For: "deploy"})
+	}},
+	{"instance_not_made", warns(key, "ci", "node2 has no key pair of ci version 1: wiped"), func(w *world) { w.planKey("ci"); w.loseKeyPair(1) }},
+	{"instance_lost", critical(key, "ci", "chancery node reprovision node2"), func(w *world) { w.activeKey(0, 1, 2); w.loseKeyPair(1) }},
+	{"key_pairs_wait", critical(key, "ci", "chancery key activate ci --early"), func(w *world) { w.activeKey(1); w.remove(1) }},
+	{"key_pairs_wait", nil, func(w *world) { w.activeKey(1); w.quarantine(1) }},
+	{"leaked_key_trusted", critical(key, "ci", "deploy may still trust it"), leakKey(lifecycle.Required)},
+	{"leaked_key_trusted", warns(key, "ci", "deploy may still trust it"), leakKey(lifecycle.Advisory)},
+	{"key_unavailable", critical(key, "ci", "node2 is quarantined"), func(w *world) { w.activeKey(1); w.quarantine(1) }},
+	{"no_key_pair", critical(key, "rel", "node3 was removed"), func(w *world) { w.use(newKeyFixture(w.t, lifecycle.Singleton, nil)); w.remove(2) }},
+	{"key_wrappable", warns(key, "ci", "token of n1 can export"), func(w *world) {
+		w.planKey("ci", func(c *command.CreateKey) { c.Policy.Require = []string{lifecycle.NonExtractable} })
+		bind := w.binding("ci", 1, 0)
+		bind.Driver, bind.Attributes = "pkcs11", []string{"CKA_EXTRACTABLE=false", "CKA_NEVER_EXTRACTABLE=true", hsm.WrappableAttribute}
+		w.do(bind, &command.ActivateVersion{Key: "ci", Version: 1})
+	}},
+	{"pinned_key_rotates", warns(key, "rel", "rotates in 30d0h"), func(w *world) { w.use(newKeyFixture(w.t, lifecycle.Singleton, nil)); w.pass(60 * day) }},
+	{"single_holder", warns(key, "rel", "node1 is the only holder"), func(w *world) {
+		w.use(newKeyFixture(w.t, lifecycle.Shared, nil))
+		w.remove(1)
+		w.remove(2)
+	}},
+	{"shared_key_exposed", critical(key, "rel", "key store of node3"), exposeSharedKey},
+	{"holder_missing", warns(key, "rel", "node3 has no copy"), exposeSharedKey},
+	{"transfer_stuck", warns(key, "rel", "log of node3"), func(w *world) {
+		exposeSharedKey(w)
+		w.do(&command.ShareKey{Key: "rel", Version: 1, Instance: command.Intent{Node: w.nodes[2], CKAID: ledgertest.CKAID("again")}})
+		w.pass(time.Hour)
+	}},
+	{"crl_import_incomplete", critical(key, "rel", "7 entries"), func(w *world) { w.use(adoptRoot(w.t, 7)) }},
+	{"imported_certificate_expiring", warns(key, "rel", "expires in"), func(w *world) {
+		w.use(adoptRoot(w.t, 0))
+		w.do(&command.ActivateVersion{Key: "rel", Version: 1})
+	}},
+
+	// Issuers.
+	{"crl_expiring", warns(issuer, "corp", "node2 is unreachable"), func(w *world) { w.signCRLs(); w.down = []int{1} }},
+	{"crl_expired", critical(issuer, "corp", "expired at"), func(w *world) { w.signCRLs(); w.pass(7 * time.Hour) }},
+	{"revocation_unpublished", critical(issuer, "corp", "is not on the CRL"), func(w *world) {
+		w.signCRLs()
+		w.pki.Revoke(w.pki.Issue(1, "a.test").Serial(), lifecycle.Superseded)
+		w.pass(2 * time.Minute)
+	}},
+	{"reissue_deadline", critical(issuer, "corp", "when its last CRL expires"), func(w *world) { w.signCRLs(); w.pki.Issue(1, "a.test"); w.remove(1) }},
+	{"certificates_unverifiable", critical(issuer, "corp", "was revoked"), func(w *world) {
+		w.pki.Issue(1, "a.test")
+		w.do(&command.Revoke{Key: "root", Versions: []uint64{1}, Reason: lifecycle.KeyCompromise})
+	}},
+	{"revocation_lost", warns(issuer, "gone", "a recovery lost the CA key gone"), func(w *world) {
+		w.do(&command.ReapplyWithdrawals{Records: []lifecycle.Withdrawal{{Kind: lifecycle.CertificateRevoked, Key: "gone", At: w.Clock().At(), Reason: lifecycle.Superseded,
+			Certificate: &lifecycle.WithdrawnCertificate{ID: lifecycle.UntrackedID{KID: strings.Repeat("A", 43), Serial: "02"}}}}})
+	}},
+
+	// Certificates and profiles.
+	{"certificates_ending", warns(certificates, "", "1 certificate ends within three days and nobody has renewed it: a.test\n"), lateCertificates(1)},
+	{"certificates_ending", warns(certificates, "", "2 certificates end within three days and nobody has renewed them: a.test, ...\n"), lateCertificates(2)},
+	{"profile_invalid", warns(certificates, "vpn", "chancery profile set vpn --file -"), setProfile(func(t *lifecycle.ProfileTerms) { t.Names = nil })},
+	{"profile_invalid", nil, setProfile(func(*lifecycle.ProfileTerms) {})},
+	{"profile_any_purpose", warns(certificates, "vpn", "including code signing"), setProfile(func(t *lifecycle.ProfileTerms) { t.ExtendedUsage = nil })},
+	{"profile_any_purpose", nil, setProfile(func(*lifecycle.ProfileTerms) {})},
+
+	// Identity providers.
+	{"idp_no_keys", warns(principals, "github", "withdrawn all its keys"), func(w *world) {
+		addGitHub(w)
+		w.do(&command.AddIDP{Name: "github", Issuer: gitHub, Audience: "chancery", Replace: true, Keys: lifecycle.EmptyIDPKeys()})
+	}},
+	{"idp_no_keys", nil, addGitHub},
+	{"jwt_rule_invalid", warns(principals, "job", `--jwt 'github repository_id=<ID> environment=ann'\''s'`), tokenRule("environment", "ann's")},
+	{"jwt_rule_invalid", nil, tokenRule("repository_id", "1")},
+}
+
+const (
+	sealID = "0011223344556677"
+	gitHub = "https://token.actions.githubusercontent.com"
+)
+
+func giveUpNode2(w *world) {
+	w.promote(1)
+	w.beginEpoch(false, w.nodes[1])
+	w.down = []int{1}
+}
+
+func sealNode2(w *world) {
+	w.do(&command.ReportSeal{Node: w.nodes[1], ID: sealID, By: "root", SealedAt: w.Clock().At()})
+}
+
+func roundTrip(timing string, trip time.Duration) func(*world) {
+	return func(w *world) {
+		w.set(func(s *lifecycle.Settings) { s.Timing = timing })
+		w.status.Known.RoundTrips = map[lifecycle.NodeID]time.Duration{w.nodes[1]: trip}
+	}
+}
+
+func openFence(age time.Duration) func(*world) {
+	return func(w *world) {
+		w.HoldFences(true)
+		w.do(&command.SuspendVersion{Key: "corp", Version: 1})
+		w.status.FenceWaitsFor = map[uint64][]string{w.View().OpenFences()[0].Index: {"node2"}}
+		w.pass(age)
+	}
+}
+
+func breakGlass(w *world) {
+	const sshKey = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAILM+rvN+ot98qgEN796jTiQfZfG1KaT0PtFDJ/XFSqti"
+	w.do(&command.SuspendVersion{Key: "corp", Version: 1}, &command.AddPrincipal{Principal: command.PrincipalRecord{Name: "ann", Kind: lifecycle.Person,
+		SSHKeys: []string{sshKey}, Grants: []lifecycle.Grant{{Role: lifecycle.Approver, Keys: "*"}}}})
+	w.set(func(s *lifecycle.Settings) {
+		s.BreakGlass = []string{ledgertest.Admin}
+		for _, verb := range []lifecycle.ApprovalVerb{lifecycle.ApproveResume, lifecycle.ApprovePolicy, lifecycle.ApprovePrincipals, lifecycle.ApproveCluster} {
+			s.Approvals = append(s.Approvals, lifecycle.ApprovalRule{Verb: verb, Needs: 1, Approvers: []string{"ann"}})
+		}
+	})
+	w.do(&command.BreakGlass{Plan: command.PlanOf(&command.ResumeVersion{Key: "corp", Version: 1}), Reason: "asleep"})
+}
+
+func failWebhook(since time.Duration) func(*world) {
+	return func(w *world) {
+		w.set(func(s *lifecycle.Settings) {
+			s.Webhooks = []lifecycle.Webhook{{Name: "chat", URL: "https://127.0.0.1/hook", Kinds: []string{"key"}}}
+		})
+		w.doAsSystem(&command.NoteDelivered{Items: []command.Delivered{{Webhook: "chat", After: w.View().Delivery("chat").After, Why: "status 502"}}})
+		w.pass(since)
+	}
+}
+
+func enableBackups(w *world) {
+	w.set(func(s *lifecycle.Settings) { s.Backup = &lifecycle.Backup{Recipients: []string{"age1test"}} })
+}
+
+func leakKey(verifier lifecycle.ConsumerClass) func(*world) {
+	return func(w *world) {
+		w.activeKey(0, 1, 2)
+		w.registerConsumer(verifier)
+		w.do(&command.Revoke{Key: "ci", Versions: []uint64{1}, Reason: lifecycle.KeyCompromise})
+	}
+}
+
+func exposeSharedKey(w *world) {
+	w.use(newKeyFixture(w.t, lifecycle.Shared, []byte("escrow")))
+	w.do(&command.Revoke{Key: "rel", Versions: []uint64{1}, Node: w.nodes[2], Reason: lifecycle.KeyCompromise, KeepShared: true})
+}
+
+func lateCertificates(count int) func(*world) {
+	return func(w *world) {
+		w.status.LateCertificates = func(until lifecycle.Instant) (int, []string) {
+			if want := w.Clock().At().Add(3 * lifecycle.Day); until != want {
+				w.t.Errorf("searched until %s, want %s", until, want)
+			}
+			return count, []string{"a.test"}
+		}
+	}
+}
+
+func setProfile(change func(*lifecycle.ProfileTerms)) func(*world) {
+	return func(w *world) {
+		terms := pki.Builtin("client").Terms
+		change(&terms)
+		w.do(&command.SetProfile{Name: "vpn", Terms: terms})
+	}
+}
+
+func addGitHub(w *world) {
+	w.do(&command.AddIDP{Name: "github", Issuer: gitHub, Audience: "chancery", Keys: []lifecycle.IDPKey{{KID: "1", SPKI: w.pki.Root.Cert.RawSubjectPublicKeyInfo}}})
+}
+
+// tokenRule stores a rule in format 4, which accepts one that names no repository.
+func tokenRule(claim, value string) func(*world) {
+	return func(w *world) {
+		w.Ledger = ledgertest.New(w.t)
+		w.nodes = ledgertest.GenesisIn(w.t, w.Ledger, command.Format4, "node1")
+		addGitHub(w)
+		rule := lifecycle.Identity{IDP: "github", Claims: []lifecycle.Claim{{Name: claim, Value: value}}}
+		w.do(&command.AddPrincipal{Principal: command.PrincipalRecord{Name: "job", Kind: lifecycle.Service, Identities: []lifecycle.Identity{rule}}})
+	}
+}
