@@ -7,17 +7,15 @@ import (
 	"strings"
 )
 
-var eventKinds = slices.Sorted(maps.Keys(eventRegistry))
-
 // EventKinds returns every kind of event in ascending order.
-func EventKinds() []string { return slices.Clone(eventKinds) }
+func EventKinds() []string { return slices.Sorted(maps.Keys(eventRegistry)) }
 
 // CheckEventKind accepts a kind of event, or a group such as "key". It refuses others,
 // because a caller that waits for an unknown kind would wait for ever.
 func CheckEventKind(kind string) error {
 	group, _, single := strings.Cut(kind, ".")
 	var groups []string
-	for _, k := range eventKinds {
+	for _, k := range EventKinds() {
 		if k == kind {
 			return nil
 		}
@@ -37,7 +35,7 @@ func CheckEventKind(kind string) error {
 }
 
 func kindsOf(group string) (out []string) {
-	for _, k := range eventKinds {
+	for _, k := range EventKinds() {
 		if strings.HasPrefix(k, group+".") {
 			out = append(out, k)
 		}

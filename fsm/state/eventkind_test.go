@@ -35,21 +35,28 @@ func producers(t *testing.T) map[string]bool {
 		if err != nil {
 			t.Fatal(err)
 		}
-		registry := name == "eventregistry.go"
-		for n := range ast.Preorder(tree) {
+		ast.Inspect(tree, func(n ast.Node) bool {
 			switch n := n.(type) {
 			case *ast.ValueSpec:
-				if registry && n.Names[0].IsExported() {
-					constants[n.Names[0].Name] = strings.Trim(n.Values[0].(*ast.BasicLit).Value, `"`)
+				for _, value := range n.Values {
+					if kind, ok := value.(*ast.BasicLit); ok && strings.HasPrefix(n.Names[0].Name, "Event") {
+						constants[n.Names[0].Name] = strings.Trim(kind.Value, `"`)
+						return false
+					}
 				}
+				return n.Names[0].Name != "eventRegistry"
+			case *ast.IndexExpr: // registering an event does not produce it
+				id, _ := n.X.(*ast.Ident)
+				return id == nil || id.Name != "eventRegistry"
 			case *ast.Ident:
-				used[n.Name] = used[n.Name] || !registry
+				used[n.Name] = true
 			case *ast.BasicLit:
-				if s, err := strconv.Unquote(n.Value); err == nil && looksLikeKind.MatchString(s) && !registry {
-					t.Errorf("%s: declare and classify %s in eventregistry.go, and use the constant", name, s)
+				if s, err := strconv.Unquote(n.Value); err == nil && looksLikeKind.MatchString(s) {
+					t.Errorf("%s: declare a constant for %s, and add it to eventRegistry", name, s)
 				}
 			}
-		}
+			return true
+		})
 	}
 	out := map[string]bool{}
 	for name, kind := range constants {
@@ -75,7 +82,7 @@ func producers(t *testing.T) map[string]bool {
 // TestEventKinds: each kind that is promised has a producer, and no producer makes one
 // that nobody can ask for.
 func TestEventKinds(t *testing.T) {
-	made := slices.Sorted(maps.Keys(producers(t)))
+	made, eventKinds := slices.Sorted(maps.Keys(producers(t))), EventKinds()
 	if !slices.Equal(made, eventKinds) {
 		for _, k := range made {
 			if !slices.Contains(eventKinds, k) {

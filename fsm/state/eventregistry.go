@@ -54,10 +54,7 @@ const (
 	EventIssuerCertified          = "issuer.certified"
 	EventIssuerChanged            = "issuer.changed"
 	EventIssuerCreated            = "issuer.created"
-	EventCrossSignRequested       = "issuer.cross_sign_requested"
-	EventCrossSigned              = "issuer.cross_signed"
 	EventIssuerFenced             = "issuer.fenced"
-	EventIssuerMoved              = "issuer.moved"
 	EventIssuerSettled            = "issuer.settled"
 	EventKeyAbandoned             = "key.abandoned"
 	EventKeyActivated             = "key.activated"
@@ -135,7 +132,8 @@ const (
 
 const noWithdrawal lifecycle.WithdrawalKind = ""
 
-// eventRegistry has every kind of event, with the kind of withdrawal that it can report.
+// eventRegistry has every kind of event, with the kind of withdrawal that it can report. A file
+// that alone records an event adds it in its init function.
 var eventRegistry = map[string]lifecycle.WithdrawalKind{
 	EventArchiveDeleted:           noWithdrawal,
 	EventArchiveSealed:            noWithdrawal,
@@ -186,10 +184,7 @@ var eventRegistry = map[string]lifecycle.WithdrawalKind{
 	EventIssuerCertified:          noWithdrawal,
 	EventIssuerChanged:            lifecycle.IssuerNarrowed,
 	EventIssuerCreated:            noWithdrawal,
-	EventCrossSignRequested:       noWithdrawal,
-	EventCrossSigned:              noWithdrawal,
 	EventIssuerFenced:             noWithdrawal,
-	EventIssuerMoved:              noWithdrawal,
 	EventIssuerSettled:            noWithdrawal,
 	EventKeyAbandoned:             noWithdrawal,
 	EventKeyActivated:             noWithdrawal,

@@ -14,7 +14,7 @@ import (
 
 // Leaf is one entry of the lifecycle log: what happened to one subject. It is text with
 // "name: value" lines after a version line, so that people can read the bytes that were
-// hashed. Kind is one of eventKinds ("key.activated").
+// hashed. Kind is one of EventKinds ("key.activated").
 type Leaf struct {
 	Kind      string
 	At        lifecycle.Instant

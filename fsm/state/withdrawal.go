@@ -144,7 +144,7 @@ func EventFor(kind lifecycle.WithdrawalKind) string {
 	case lifecycle.NodeDrained:
 		return EventNodeQuarantined
 	}
-	for _, event := range eventKinds {
+	for _, event := range EventKinds() {
 		if eventRegistry[event] == kind {
 			return event
 		}
