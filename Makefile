@@ -360,6 +360,7 @@ deploy-image: # an image for this machine's architecture, unless dist/ has one o
 reference: ## write docs/reference anew from the code
 	@mkdir -p docs/reference
 	go test ./cmd/internal/cli/root -run 'TestReference$$' -update-reference
+	go test ./fsm/state -run 'TestAuthorizationReference$$' -update-reference
 
 .PHONY: pictures
 pictures: deps ## take the pictures of the docs anew, from a cluster that loses a node
