@@ -15,12 +15,7 @@ func (in *intentLines) newIssuer(c *CreateIssuer) {
 	k := &c.Key
 	in.text("kind", string(c.Of))
 	in.text("parent", string(c.Parent))
-	in.setPolicy(&SetPolicy{Key: k.Name, Owner: k.Owner, Reason: k.Reason, ConfirmBy: k.ConfirmBy, Labels: k.Labels, Policy: k.Policy})
-	in.text("purpose", string(k.Purpose))
-	in.text("algorithm", string(k.Alg))
-	in.number("bits", int64(k.Bits))
-	in.text("custody", string(k.Custody))
-	in.text("node", string(k.Node))
+	in.keySettings(k, k.ConfirmBy)
 	in.issuer(&SetIssuer{Issuer: k.Name, Terms: c.Terms})
 	in.importedCA(c.Imported)
 }
