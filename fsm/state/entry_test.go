@@ -15,14 +15,17 @@ import (
 var updateReference = flag.Bool("update-reference", false, "rewrite docs/reference/authorization.md")
 
 func TestDeclarationsAreComplete(t *testing.T) {
+	coversAllKeys := map[command.Kind]bool{} // TestSignedCommandsRequirePermissions verifies the grants
+	for _, c := range permissionCases(newPopulated(t)) {
+		if strings.HasSuffix(c.grants, ":*") {
+			coversAllKeys[c.body.Kind()] = true
+		}
+	}
 	for _, body := range everyCommand() {
 		kind, d := body.Kind(), state.DeclarationOf(body.Kind())
 		if !d.HasHandler {
 			t.Errorf("%s has no handler: declare entries[command.Kind%[1]s] with apply", kind)
 			continue
-		}
-		if !d.HasTrust {
-			t.Errorf("%s does not declare trust: choose keepsTrust or mayWithdrawTrust", kind)
 		}
 		if len(d.Classes) == 0 {
 			t.Errorf("%s declares no proof: add permission, authors, voters, schedule or free", kind)
@@ -39,7 +42,7 @@ func TestDeclarationsAreComplete(t *testing.T) {
 			if hasBase := d.BaseTable != "" || d.Replaces; hasBase == (d.NoBase != "") {
 				t.Errorf("%s must declare either a base, or in noBase why a delayed signature is harmless", kind)
 			}
-			if d.HasReferences == (d.NoReferences != "") {
+			if d.HasReferences == (d.NoReferences != "") && !coversAllKeys[kind] {
 				t.Errorf("%s must declare either references, or in noReferences why it needs no further permission", kind)
 			}
 			if _, tested := staleCases[kind]; d.BaseTable != "" && !tested {

@@ -17,7 +17,7 @@ func (v *View) MissingPermission(p *lifecycle.Principal, cmd *command.Command) s
 
 // Declaration describes the entry of one kind.
 type Declaration struct {
-	HasHandler, HasTrust, MayWithdraw bool
+	HasHandler, MayWithdraw bool
 
 	Classes   []Class // those for which it declares a proof
 	ByContent bool    // the content selects among Classes and ClassFree
@@ -44,7 +44,7 @@ func (e *entry[C]) describe(empty command.Body) Declaration {
 	if !ok {
 		return Declaration{}
 	}
-	d := Declaration{HasHandler: e.apply != nil, HasTrust: e.trust != 0, MayWithdraw: e.trust == mayWithdrawTrust,
+	d := Declaration{HasHandler: e.apply != nil, MayWithdraw: e.mayWithdraw,
 		Permission: e.permission, HasReferences: e.references != nil, LacksNodeBase: e.authors != nil && e.nodeBase == nil,
 		BaseTable: e.baseRow(body).table, Replaces: e.replaces != nil, NoReferences: e.noReferences, NoBase: e.noBase}
 	for i, has := range []bool{e.permission != "" && !e.free, e.authors != nil, e.voters != nil, e.schedule != nil, e.free} {

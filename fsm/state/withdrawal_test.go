@@ -15,7 +15,7 @@ func (f *fixture) checkWithdrawals(body command.Body, index uint64) {
 	v, records := f.l.View(), 0
 	withdrew := v.LastWithdrawal() == index
 	if withdrew && !state.DeclarationOf(body.Kind()).MayWithdraw {
-		f.Errorf("%s withdrew trust but does not declare mayWithdrawTrust", body.Kind())
+		f.Errorf("%s withdrew trust but does not declare mayWithdraw", body.Kind())
 	}
 	err := v.Withdrawals(index-1, func(_ uint64, w *lifecycle.Withdrawal) bool {
 		if err := command.CheckWithdrawal(w); err != nil {
