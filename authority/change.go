@@ -238,12 +238,13 @@ func (s *Service) planAndPropose(ctx context.Context, known *state.View, req Req
 			}
 			o, fence = state.Preview(v, cmd)
 		}
-		if o.OK() && req.emergency && !onlyWithdraws(v, *cmd) {
+		urgent := o.OK() && req.emergency && onlyWithdraws(v, *cmd)
+		if o.OK() && req.emergency && !urgent {
 			if err := recorded(); err != nil {
 				return Result{}, err
 			}
 		}
-		if o.OK() && !req.DryRun && fence == nil && !req.emergency && !decidesProposal(verb) && s.full() {
+		if o.OK() && !req.DryRun && fence == nil && !urgent && !decidesProposal(verb) && s.full() {
 			return Result{}, ErrFull
 		}
 		if o.OK() && (!req.DryRun || req.OffersSignature || req.Signature != nil) {

@@ -113,3 +113,14 @@ func TestRestoringTrustNeedsJournal(t *testing.T) {
 		t.Errorf("something was done: index %d to %d, %v", before, now, f.members.calls)
 	}
 }
+
+func TestRestoringTrustSparesDiskReserve(t *testing.T) {
+	f := build(t)
+	if _, err := f.service.QuarantineNode(ctx, as("admin"), "node2", "stolen", false); err != nil {
+		t.Fatal(err)
+	}
+	f.full = true
+	if _, err := f.service.QuarantineNode(ctx, as("admin"), "node2", "found", true); !errors.Is(err, authority.ErrFull) {
+		t.Errorf("release a node = %v, want ErrFull", err)
+	}
+}
