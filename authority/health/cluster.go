@@ -58,9 +58,18 @@ const glassProblem = lifecycle.Instant(lifecycle.Day)
 
 // approvals reports changes that were made without their approvals.
 func (p *problems) approvals() {
-	if g := p.View.Cluster().BrokenGlass; g != nil && p.Now-g.At < glassProblem {
-		p.add(warning, codeGlassBroken, g.Subject, "chancery events --kind proposal.break_glass", "%s did %s without the approvals it needs, at %s: %s", g.By, g.Verb, g.At, g.Reason)
+	g := p.View.Cluster().BrokenGlass
+	if g == nil || p.Now-g.At >= glassProblem {
+		return
 	}
+	var key, subject, reason string // a subject other than a key needs a role for all keys
+	if g.Verb == lifecycle.ApproveIssuers || g.Verb.OfKey() && g.Verb != lifecycle.ApproveWaive {
+		key, _, _ = strings.Cut(g.Subject, "/")
+	}
+	if p.mayName(lifecycle.KeyID(key)) {
+		subject, reason = g.Subject, ": "+g.Reason
+	}
+	p.add(warning, codeGlassBroken, subject, "chancery events --kind proposal.break_glass", "%s did %s without the approvals it needs, at %s%s", g.By, g.Verb, g.At, reason)
 }
 
 // webhookPatience is how long a receiver may be unreachable before it is reported as a

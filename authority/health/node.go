@@ -121,11 +121,13 @@ func (p *problems) sealed(n *lifecycle.Node, s lifecycle.Seal) {
 	if s.LiftedAt != 0 {
 		return
 	}
-	what := "nothing"
-	if s.Key != "" {
+	what, reason := "nothing", ": "+s.Reason
+	if s.Key != "" && p.mayName(s.Key) {
 		what = "nothing with " + string(s.Key)
+	} else if s.Key != "" {
+		what, reason = "nothing with a key that you may not read", ""
 	}
-	p.add(warning, codeNodeSealed, n.Name, "chancery unseal "+n.Name+" --id "+s.ID+" --reason TEXT", "%s signs %s: sealed at %s by %s: %s", n.Name, what, s.At, s.By, s.Reason)
+	p.add(warning, codeNodeSealed, n.Name, "chancery unseal "+n.Name+" --id "+s.ID+" --reason TEXT", "%s signs %s: sealed at %s by %s%s", n.Name, what, s.At, s.By, reason)
 }
 
 // sealedWhole reports whether a seal stops the node from signing with any key.

@@ -327,3 +327,22 @@ func TestQuorumCounts(t *testing.T) {
 	w.remove(1)
 	expect("a voter was removed", 2, 2, 0)
 }
+
+func TestSealsAndBreakGlassHideOtherTenants(t *testing.T) {
+	w := newWorld(t)
+	breakGlass(w)
+	w.do(&command.ReportSeal{Node: w.nodes[1], ID: sealID, Key: "corp", Reason: "asleep", By: "root", SealedAt: w.Clock().At()})
+	for _, tenant := range []lifecycle.KeyID{"corp", "other"} {
+		w.status.Readable = func(key lifecycle.KeyID) bool { return key == tenant }
+		for _, code := range []health.Code{"glass_broken", "node_sealed"} {
+			found := w.findings(code)
+			if len(found) != 1 {
+				t.Fatalf("%s gets %d findings of %s, want 1", tenant, len(found), code)
+			}
+			text, want := found[0].Subject+" "+found[0].Message, tenant == "corp"
+			if strings.Contains(text, "corp") != want || strings.Contains(text, "asleep") != want {
+				t.Errorf("%s reads %q", tenant, text)
+			}
+		}
+	}
+}
