@@ -39,7 +39,7 @@ func TestDeclarationsAreComplete(t *testing.T) {
 		case !signed && d.Permission != "":
 			t.Errorf("%s declares a permission, but its type has neither an intent nor a statement method", kind)
 		case signed:
-			if hasBase := d.BaseTable != "" || d.Replaces; hasBase == (d.NoBase != "") {
+			if (d.BaseTable != "") == (d.NoBase != "") {
 				t.Errorf("%s must declare either a base, or in noBase why a delayed signature is harmless", kind)
 			}
 			if d.HasReferences == (d.NoReferences != "") && !coversAllKeys[kind] {
@@ -99,7 +99,7 @@ func authorizationRow(kind command.Kind, verbs []string) string {
 		base = append(base, "content")
 	}
 	if d.NoBase != "" {
-		base = append(base, "none: "+d.NoBase)
+		base = append(base, "no row: "+d.NoBase)
 	}
 	if d.MayWithdraw {
 		withdraws = "yes"
