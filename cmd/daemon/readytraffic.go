@@ -68,7 +68,11 @@ func (c *trafficCheck) findBetterNode(v *state.View) error {
 }
 
 func (c *trafficCheck) passes(ctx context.Context, n *lifecycle.Node, readyFor string) bool {
-	req, err := http.NewRequestWithContext(ctx, http.MethodHead, "https://"+n.Addrs.API+wire.PathReady+"?for="+readyFor, nil)
+	url := "https://" + n.Addrs.API + wire.PathReady
+	if readyFor != "" { // the API rejects an empty value
+		url += "?for=" + readyFor
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodHead, url, nil)
 	if err != nil {
 		return false
 	}

@@ -11,9 +11,13 @@ import (
 )
 
 // passingProbes responds with 200 to the listed values of "for", and with 503 to all others.
+// Like the API, it rejects a parameter with an empty value.
 type passingProbes []string
 
 func (p passingProbes) RoundTrip(r *http.Request) (*http.Response, error) {
+	if q := r.URL.Query(); q.Has("for") && q.Get("for") == "" {
+		return &http.Response{StatusCode: http.StatusBadRequest, Body: http.NoBody}, nil
+	}
 	if slices.Contains(p, r.URL.Query().Get("for")) {
 		return &http.Response{StatusCode: http.StatusOK, Body: http.NoBody}, nil
 	}
