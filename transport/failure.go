@@ -7,7 +7,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"strings"
 	"time"
 
 	"github.com/chancery-project/chancery/authority"
@@ -85,8 +84,6 @@ func noLease(err error) *wire.Error {
 	why := "it holds no lease"
 	if e, ok := errors.AsType[*ledger.NoLeaseError](err); ok {
 		why = e.Reason
-	} else if _, text, ok := strings.Cut(err.Error(), ledger.ErrNoLease.Error()+": "); ok {
-		why = text // from authority/signing, while a recovery is unconfirmed
 	}
 	return wire.Errorf(wire.NoLease, "this node may not release signatures now, nothing was released: %s", why).
 		WithHint("try another node; chancery status shows which can sign")

@@ -231,7 +231,9 @@ func (a *API) mux() http.Handler {
 		m.Handle(strings.TrimSuffix(wire.PathConsole, "/"), a.Pages)
 	}
 	m.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-		transport.WriteError(w, wire.Errorf(wire.NotFound, "there is no path %.100q", r.URL.Path).WithHint("GET "+wire.PathOpenAPI))
+		e := wire.Errorf(wire.NotFound, "there is no path %.100q", r.URL.Path).WithHint("GET " + wire.PathOpenAPI)
+		e.Unrecognized = true
+		transport.WriteError(w, e)
 	})
 	return withoutSlash(transport.Dispatch(m))
 }
