@@ -9,6 +9,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"sync"
 	"time"
@@ -149,6 +150,9 @@ func (s *Service) record(ctx context.Context, last *error, message string, err e
 func (s *Service) Damage() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if errors.Is(s.checkErr, fs.ErrNotExist) && s.Journal.CheckStorage() != nil {
+		return "" // the directory is gone, which status reports as a failed journal
+	}
 	if s.checkErr != nil {
 		return background.Line(s.checkErr.Error(), maxProblemBytes)
 	}

@@ -174,3 +174,22 @@ func TestRetentionOnQuietNode(t *testing.T) {
 		t.Errorf("Verify() = %+v, %v", r, err)
 	}
 }
+
+// Restoring a segment, which the hint for damage advises, does not repair a deleted journal.
+func TestDeletedDirectoryIsNotSegmentDamage(t *testing.T) {
+	f := newFixture(t, command.MaxFormat)
+	j, err := audit.Open(filepath.Join(f.dir, "deleted"), audit.Options{Node: "n1", Clock: f.Clock})
+	f.check(err)
+	f.Journal = j
+	f.append(1)
+	f.check(os.RemoveAll(filepath.Join(f.dir, "deleted")))
+	f.sealStep(t.Context())
+	f.checkStep(t.Context())
+	if damage := f.Damage(); damage != "" {
+		t.Errorf("Damage() = %q, want none", damage)
+	}
+	if j.CheckStorage() == nil {
+		t.Error("the journal does not report its failure")
+	}
+	f.check(j.Close())
+}
