@@ -86,7 +86,7 @@ func (p *problems) nodes() {
 		case n.Status == lifecycle.Quarantined && n.DrainedUntil != 0:
 			p.add(warning, codeNodeDrained, n.Name, "chancery node resume "+n.Name+" lets it sign again sooner",
 				"%s is drained until %s and does not sign", n.Name, n.DrainedUntil)
-		case p.leftOut(n) && !(heard && h.State != unreachable):
+		case p.leftOut(n) && (!heard || h.State == unreachable):
 			p.add(warning, codeNodeGivenUp, n.Name, "with its HSM: chancery node token --adopt "+n.Name+"; without: chancery node token --replace "+n.Name,
 				"%s was given up when epoch %d began", n.Name, p.View.Cluster().Epoch)
 			continue
