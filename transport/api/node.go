@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/chancery-project/chancery/authority"
+	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -45,7 +46,7 @@ func init() {
 func (c *call) node(n *lifecycle.Node) wire.Node {
 	w := wire.Node{Name: n.Name, ID: string(n.ID), Incarnation: n.Incarnation, Status: n.Status, Roles: nodeRoleNames(n),
 		Leader: c.Service.Ledger().Leadership().Leader == n.ID, Addrs: n.Addrs, Region: n.Region, Version: n.Version, Driver: n.Driver, Algorithms: c.algorithms(n), MaxFormat: n.MaxFormat,
-		Joined: origin(n.Joined), RemovedAt: wire.Time(n.RemovedAt), DrainedUntil: wire.Time(n.DrainedUntil), Seals: seals(n), Compromised: n.Compromised}
+		Joined: origin(n.Joined), RemovedAt: wire.Time(n.RemovedAt), DrainedUntil: wire.Time(n.DrainedUntil), Seals: c.seals(n), Compromised: n.Compromised}
 	if f := c.snap.Fence(n.QuarantineIndex); f != nil && n.Status == lifecycle.Quarantined {
 		open, _ := c.fenceStatus(c.snap.View, f)
 		w.Fence = &wire.Reached{At: wire.Time(f.FencedAt), Index: f.FencedIndex, By: wire.Time(open.FencedBy)}
@@ -61,8 +62,14 @@ func (c *call) algorithms(n *lifecycle.Node) (out []string) {
 	return out
 }
 
-func seals(n *lifecycle.Node) (out []wire.Seal) {
+// seals omits a seal of a key that the caller may not read. Without its key, it would appear to
+// cover every key.
+func (c *call) seals(n *lifecycle.Node) (out []wire.Seal) {
+	me := c.snap.Principal(c.caller.Principal)
 	for _, s := range n.Seals {
+		if s.Key != "" && !access.Decide(me, access.KeyRead, s.Key).Allowed {
+			continue
+		}
 		out = append(out, wire.Seal{ID: s.ID, Key: string(s.Key), Reason: s.Reason, At: wire.Time(s.At), By: s.By, LiftedAt: wire.Time(s.LiftedAt), LiftedBy: s.LiftedBy})
 	}
 	return out

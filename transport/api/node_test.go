@@ -338,3 +338,21 @@ func TestStatusForecastsFullDisk(t *testing.T) {
 		}
 	}
 }
+
+func TestNodeHidesSealsOfOtherTenants(t *testing.T) {
+	n := start(t)
+	n.ledger.Must(t, &command.AddPrincipal{Replace: true, Principal: command.PrincipalRecord{Name: "signer", Kind: lifecycle.Service,
+		Grants: []lifecycle.Grant{{Role: lifecycle.Signer, Keys: "own"}}}})
+	for i, key := range []lifecycle.KeyID{"", "own", "other"} {
+		n.ledger.Must(t, &command.ReportSeal{Node: n.ledger.NodeID(), ID: fmt.Sprintf("%016x", i), Key: key, Reason: "drill", By: "uid 0", SealedAt: n.clock.At()})
+	}
+	for caller, want := range map[string]string{"admin": ",own,other", "signer": ",own"} {
+		var keys []string
+		for _, s := range get[wire.Node](t, n.ask(caller, "GET", wire.Path(wire.PathNode, "n1"), nil)).Seals {
+			keys = append(keys, s.Key)
+		}
+		if got := strings.Join(keys, ","); got != want {
+			t.Errorf("%s sees the seals of %q, want %q", caller, got, want)
+		}
+	}
+}
