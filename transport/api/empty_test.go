@@ -13,6 +13,7 @@ func TestEmptyValues(t *testing.T) {
 	const revoke = "/v1/keys/ci/revoke"
 	for _, c := range []struct{ method, path, body, name string }{
 		{"POST", revoke, `{"reason":"superseded","node":""}`, "node"},
+		{"POST", revoke, `{"reason":"superseded","node":" "}`, "node"},
 		{"POST", revoke, `{"reason":"superseded","node":null}`, "node"},
 		{"POST", revoke, `{"reason":"superseded","kid":"\t"}`, "kid"},
 		{"POST", revoke, `{"reason":"superseded","versions":[ ]}`, "versions"},

@@ -38,6 +38,10 @@ func TestUnsetVariableSendsNoRequest(t *testing.T) {
 		{revoke + "--issuer corp --profile $X --plan", "--profile must not be empty"},
 		{revoke + "--issuer corp --expires-before $X --plan", "--expires-before must not be empty"},
 		{revoke + "--issuer $X --requester admin --plan", "--issuer must not be empty"},
+		{revoke + "--issuer corp --requester \t", "--requester must not be empty"},
+		{revoke + "--issuer corp \u00a0", "argument 1 of chancery cert revoke"},
+		{"cert revoke --reason superseded --issuer corp --requester --yes", "write --requester=--yes"}, // unquoted
+		{revoke + "--issuer corp --file $X", "--file must not be empty"},
 		{revoke + "--issuer corp $X", "argument 1 of chancery cert revoke"},
 		{"key revoke ci --reason superseded --node $X", "--node must not be empty"},
 		{"key revoke ci --reason superseded --comment --plan", "write --comment=--plan"},
