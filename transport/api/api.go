@@ -145,7 +145,7 @@ type API struct {
 	handler      http.Handler
 
 	memberLists  *transport.Buckets
-	collecting   chan struct{}          // semaphore for member lists
+	collecting   *memberSlots
 	tunnels      chan struct{}          // semaphore for open tunnels
 	failedSigner atomic.Pointer[string] // the API address at which a relayed signing request last failed
 
@@ -171,7 +171,7 @@ func New(c Config) *API {
 		stopping:   make(chan struct{}),
 
 		memberLists: transport.NewBuckets(memberListRate, nil),
-		collecting:  make(chan struct{}, maxCollecting),
+		collecting:  newMemberSlots(),
 		tunnels:     make(chan struct{}, c.Limits.maxTunnels()),
 	}
 	a.operations = routes()

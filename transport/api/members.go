@@ -2,6 +2,8 @@ package api
 
 import (
 	"context"
+	"crypto/sha256"
+	"time"
 
 	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -24,17 +26,55 @@ func (c *call) listMembers() (any, error) {
 	if c.Members == nil {
 		return wire.MemberStatements{Statements: []wire.MemberStatement{}}, nil
 	}
-	if err := c.memberLists.Take(transport.AddressOf(c.r.RemoteAddr)); err != nil {
+	address := transport.AddressOf(c.r.RemoteAddr)
+	if err := c.memberLists.Take(address); err != nil {
 		return nil, err
 	}
-	select {
-	case c.collecting <- struct{}{}:
-		defer func() { <-c.collecting }()
-	default:
-		return nil, wire.Errorf(wire.Busy, "too many requests for the member list").WithHint("retry in a moment")
+	release, err := c.collecting.acquire(c.r.Context(), address)
+	if err != nil {
+		return nil, err
 	}
+	defer release()
 	return c.Members.Collect(c.r.Context(), c.query.Get(wire.QueryNonce))
 }
 
-// maxCollecting limits concurrent member lists, each of which holds a connection to every node.
-const maxCollecting = 16
+const (
+	// maxCollecting limits concurrent member lists, each of which holds a connection to every node.
+	maxCollecting           = 16
+	maxCollectingPerAddress = maxCollecting / 2
+	// maxCollectWait is shorter than the time for which the SDK waits for the response.
+	maxCollectWait = 2 * time.Second
+)
+
+// memberSlots limits concurrent member lists. Requests wait for a slot, because many clients may
+// share one address. They first wait for their address's share, so that they do not queue ahead of
+// other addresses.
+type memberSlots struct {
+	all    chan struct{}
+	shares [256]chan struct{} // by a hash of the address, so that they need no eviction
+}
+
+func newMemberSlots() *memberSlots {
+	m := &memberSlots{all: make(chan struct{}, maxCollecting)}
+	for i := range m.shares {
+		m.shares[i] = make(chan struct{}, maxCollectingPerAddress)
+	}
+	return m
+}
+
+func (m *memberSlots) acquire(ctx context.Context, address string) (release func(), err error) {
+	ctx, cancel := context.WithTimeout(ctx, maxCollectWait)
+	defer cancel()
+	share := m.shares[sha256.Sum256([]byte(address))[0]]
+	select {
+	case share <- struct{}{}:
+		select {
+		case m.all <- struct{}{}:
+			return func() { <-m.all; <-share }, nil
+		case <-ctx.Done():
+			<-share
+		}
+	case <-ctx.Done():
+	}
+	return nil, wire.Errorf(wire.Busy, "too many requests for the member list").WithHint("retry in a moment")
+}

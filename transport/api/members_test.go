@@ -2,7 +2,11 @@ package api
 
 import (
 	"context"
+	"slices"
+	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -24,8 +28,48 @@ func TestMembersRoute(t *testing.T) {
 	if r := n.ask("", "GET", wire.PathWhoAmI, nil); r.header.Get(wire.HeaderMembers) != "digest" {
 		t.Errorf("an error response lacks %s", wire.HeaderMembers)
 	}
-	for range maxCollecting {
-		n.api.collecting <- struct{}{}
-	}
-	_ = refused(t, n.ask("", "GET", wire.PathMembers+"?nonce=abc", nil), wire.Busy)
+}
+
+func TestOneAddressCannotTakeEveryMemberSlot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMemberSlots()
+		// request occupies a slot for the given time, and returns how long it waited for the slot.
+		request := func(address string, hold time.Duration) (time.Duration, error) {
+			began := time.Now()
+			release, err := m.acquire(t.Context(), address)
+			waited := time.Since(began)
+			if err == nil {
+				time.Sleep(hold)
+				release()
+			}
+			return waited, err
+		}
+		var all sync.WaitGroup
+		flood := func(address string) {
+			for range 2 * maxCollecting {
+				all.Go(func() { _, _ = request(address, time.Minute) })
+			}
+			synctest.Wait()
+		}
+		flood("a")
+		if waited, err := request("b", 0); waited != 0 || err != nil {
+			t.Errorf("beside a flood: waited %v, got %v", waited, err)
+		}
+		flood("b")
+		if _, err := request("c", 0); wire.CodeOf(err) != wire.Busy {
+			t.Errorf("with every slot taken: got %v", err)
+		}
+		all.Wait()
+		for range 200 {
+			all.Go(func() {
+				if _, err := request("proxy", 50*time.Millisecond); err != nil {
+					t.Errorf("a client behind a proxy: %v", err)
+				}
+			})
+		}
+		all.Wait()
+		if len(m.all) != 0 || slices.ContainsFunc(m.shares[:], func(share chan struct{}) bool { return len(share) != 0 }) {
+			t.Error("a slot was not released")
+		}
+	})
 }

@@ -55,6 +55,9 @@ type Config struct {
 type Service struct {
 	Config
 	digest atomic.Pointer[cachedDigest]
+	// silent has the IDs of the nodes whose last request timed out. Collect skips them, and
+	// SyncHistory retries them.
+	silent sync.Map
 
 	mu      sync.Mutex
 	history map[string]stored // by the signer's CA fingerprint
@@ -175,10 +178,11 @@ func (s *Service) Collect(ctx context.Context, nonce string) (wire.MemberStateme
 	}
 	current, absent := knownNodes(v)
 	all := []wire.MemberStatement{own}
-	for n, got := range s.askPeers(ctx, current, nonce) {
-		if len(got) == 1 && bytes.Equal(got[0].CA, n.CACert) {
+	responses := s.askPeers(ctx, slices.DeleteFunc(slices.Clone(current), s.isSilent), nonce)
+	for _, n := range current {
+		if got := responses[n]; len(got) == 1 && bytes.Equal(got[0].CA, n.CACert) {
 			all = append(all, got[0])
-		} else {
+		} else if n.ID != s.Ledger.NodeID() {
 			absent = append(absent, n)
 		}
 	}
@@ -187,6 +191,7 @@ func (s *Service) Collect(ctx context.Context, nonce string) (wire.MemberStateme
 
 // askPeers returns the statements of each of the nodes other than this one, nil if it failed.
 func (s *Service) askPeers(ctx context.Context, nodes []*lifecycle.Node, nonce string) map[*lifecycle.Node][]wire.MemberStatement {
+	deadline := s.Now().Add(peerTimeout)
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
 	var (
@@ -203,6 +208,11 @@ func (s *Service) askPeers(ctx context.Context, nodes []*lifecycle.Node, nonce s
 			if err != nil {
 				s.Logger.Debug("fetch member statements", "peer", n.Name, "err", err)
 			}
+			if err == nil {
+				s.silent.Delete(n.ID)
+			} else if !s.Now().Before(deadline) { // before that, the client may have hung up
+				s.silent.Store(n.ID, struct{}{})
+			}
 			mu.Lock()
 			defer mu.Unlock()
 			out[n] = got.Statements
@@ -210,4 +220,9 @@ func (s *Service) askPeers(ctx context.Context, nodes []*lifecycle.Node, nonce s
 	}
 	all.Wait()
 	return out
+}
+
+func (s *Service) isSilent(n *lifecycle.Node) bool {
+	_, silent := s.silent.Load(n.ID)
+	return silent
 }

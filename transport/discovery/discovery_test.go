@@ -171,3 +171,32 @@ func TestCollectRejects(t *testing.T) {
 		t.Errorf("with an outdated state: got %v", err)
 	}
 }
+
+func TestCollectSkipsSilentNode(t *testing.T) {
+	c := newCluster(t)
+	n1, n2 := c.join("n1"), c.join("n2")
+	ask := n1.AskPeer
+	failAfter := func(d time.Duration) {
+		now := c.ledger.Clock().Now()
+		var elapsed atomic.Int64
+		n1.Now = func() time.Time { return now.Add(time.Duration(elapsed.Load())) }
+		n1.AskPeer = func(ctx context.Context, node lifecycle.NodeID, nonce string) (wire.MemberStatements, error) {
+			if node != n2.Ledger.NodeID() {
+				return ask(ctx, node, nonce)
+			}
+			elapsed.Store(int64(d))
+			return wire.MemberStatements{}, errors.New("no response")
+		}
+		c.claimsOf(n1, n2)
+		n1.AskPeer = ask
+	}
+	if failAfter(0); c.claimsOf(n1, n2).Nonce == "" {
+		t.Error("n2 is skipped after a request that the client canceled")
+	}
+	if failAfter(peerTimeout); c.claimsOf(n1, n2).Nonce != "" {
+		t.Error("n2 was asked again after a timeout")
+	}
+	if c.sync(); c.claimsOf(n1, n2).Nonce == "" {
+		t.Error("n2 is still skipped after it responded")
+	}
+}

@@ -26,14 +26,14 @@ type stored struct {
 }
 
 // SyncHistory fetches and stores the statement of every member whose stored statement lacks a
-// current member. It sends nothing if the history is complete. Calls must not overlap.
+// current member, or whose last request timed out. Otherwise it sends nothing. Calls must not overlap.
 func (s *Service) SyncHistory(ctx context.Context) error {
 	current, former := knownNodes(s.Ledger.View())
 	known := map[string]bool{}
 	for _, n := range slices.Concat(current, former) {
 		known[wire.CAFingerprint(n.CACert)] = true
 	}
-	outdated := slices.DeleteFunc(slices.Clone(current), func(n *lifecycle.Node) bool { return s.vouchesFor(n, current) })
+	outdated := slices.DeleteFunc(slices.Clone(current), func(n *lifecycle.Node) bool { return s.vouchesFor(n, current) && !s.isSilent(n) })
 	changed := false
 	for _, got := range s.askPeers(ctx, outdated, "") {
 		for _, statement := range got[:min(len(got), maxFormer+1)] {
