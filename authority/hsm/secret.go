@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/chancery-project/chancery/fsm/osfile"
 	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
@@ -26,9 +27,18 @@ const maxSecret = 4096
 // It accepts mode 0440 for systemd credentials. systemd gives the service's user access with
 // an ACL, which appears as a group permission, and the file belongs to root in a directory
 // that nobody else can enter.
+//
+// As root, it follows no symbolic link of another user.
 func ReadSecret(what, path string) ([]byte, error) {
 	if path == "" {
 		return nil, fmt.Errorf("%w: %s is not set", ErrSecretFile, what)
+	}
+	var trusted os.FileInfo
+	if os.Geteuid() == 0 {
+		var err error
+		if trusted, err = osfile.StatTrusted(path); err != nil {
+			return nil, fmt.Errorf("%w: open %s: %w", ErrSecretFile, what, err)
+		}
 	}
 	f, err := os.Open(path)
 	if err != nil {
@@ -38,6 +48,9 @@ func ReadSecret(what, path string) ([]byte, error) {
 	info, err := f.Stat() // of the open file, so that nobody can replace it in between
 	if err != nil {
 		return nil, fmt.Errorf("%w: stat %s: %w", ErrSecretFile, what, err)
+	}
+	if trusted != nil && !os.SameFile(trusted, info) {
+		return nil, fmt.Errorf("%w: %s %s was replaced while it was being opened", ErrSecretFile, what, path)
 	}
 	if err := checkSecret(what, path, info); err != nil {
 		return nil, err

@@ -22,7 +22,7 @@ func (c *Config) SwitchUser(stderr io.Writer) error {
 		return nil
 	}
 	secret := c.secretFile()
-	u, err := sudo.Owner(secret)
+	u, err := sudo.SecretOwner(secret)
 	switch {
 	case err != nil && !notExist(err):
 		return err
@@ -49,7 +49,7 @@ func (c *Config) DropRoot() error {
 	if !sudo.CanSwitch() {
 		return nil
 	}
-	switch u, err := sudo.Owner(c.secretFile()); {
+	switch u, err := sudo.SecretOwner(c.secretFile()); {
 	case notExist(err): // opening the key store reports it
 		return nil
 	case err != nil || u.UID == 0:

@@ -13,6 +13,8 @@ import (
 	"os/user"
 	"strconv"
 	"syscall"
+
+	"github.com/chancery-project/chancery/fsm/osfile"
 )
 
 // PackageUser is the account that the Debian package creates for the service.
@@ -27,10 +29,21 @@ type User struct {
 
 // Owner returns the account that owns path. The account need not be in the user database.
 func Owner(path string) (User, error) {
-	var stat syscall.Stat_t
-	if err := syscall.Stat(path, &stat); err != nil {
+	return owner(path, os.Stat)
+}
+
+// SecretOwner is like Owner, but refuses a symbolic link with which one user could make root act
+// as another, or stay root.
+func SecretOwner(path string) (User, error) {
+	return owner(path, osfile.StatTrusted)
+}
+
+func owner(path string, lookUp func(string) (os.FileInfo, error)) (User, error) {
+	info, err := lookUp(path)
+	if err != nil {
 		return User{}, fmt.Errorf("find the owner of %s: %w", path, err)
 	}
+	stat := info.Sys().(*syscall.Stat_t)
 	u := User{Name: strconv.Itoa(int(stat.Uid)), Home: "/", UID: int(stat.Uid), GID: int(stat.Gid)}
 	if u.UID == 0 {
 		return User{Name: "root"}, nil
