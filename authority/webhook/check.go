@@ -13,6 +13,9 @@ import (
 
 // Check checks what Apply does not: the URL, the CA certificates and the kinds of events.
 func Check(w lifecycle.Webhook) error {
+	if w.URL == w.RedactedURL() {
+		return fmt.Errorf("webhook %s: its url is redacted: write the whole url, or read the settings as an admin", w.Name)
+	}
 	if _, err := parse(w.URL); err != nil {
 		return fmt.Errorf("webhook %s: %w", w.Name, err)
 	}

@@ -43,6 +43,17 @@ func (w *Webhook) Wants(kind string) bool {
 	})
 }
 
+// RedactedURL returns only the scheme and host of the URL, because the rest may be a secret. The
+// result ends in a fragment, which no release accepts in the settings, so a caller cannot store it
+// by mistake.
+func (w *Webhook) RedactedURL() string {
+	scheme, host, _ := strings.Cut(w.URL, "://")
+	if end := strings.IndexAny(host, "/?#"); end >= 0 {
+		host = host[:end]
+	}
+	return scheme + "://" + host + "#redacted"
+}
+
 // Webhook returns a webhook by name, nil if there is none.
 func (s *Settings) Webhook(name string) *Webhook {
 	return find(s.Webhooks, func(w *Webhook) bool { return w.Name == name })

@@ -63,6 +63,7 @@ type planned struct {
 	v       *state.View // before the change
 	outcome state.Outcome
 	effects []string
+	redacts bool // the readers need not have the permission to make the change
 }
 
 func (p *planned) say(format string, args ...any) {

@@ -34,7 +34,7 @@ func init() {
 	declare(reading[wire.Cluster]("cluster.show", wire.PathCluster, "What must agree everywhere", (*call).showCluster))
 	declare(changing("cluster.set", wire.PathCluster, "Replace the settings", (*call).setCluster,
 		effects(func(p *planned, c *command.SetSettings) {
-			differences(p.say, "settings", p.v.Cluster().Settings, c.Settings, "reset to its default")
+			settingsEffects(p, c.Settings)
 			signedChangeEffects(p.say, p.v, c.Settings)
 		})).put())
 	declare(changing("cluster.raise-format", wire.PathRaiseFormat, "End the way back to an older version, a day early", (*call).raiseFormat))
@@ -204,6 +204,9 @@ func (c *call) showCluster() (any, error) {
 	out := wire.Cluster{ID: row.ID, Name: row.Name, Epoch: row.Epoch, Format: row.Format, Revision: row.Rev, Settings: row.Settings,
 		CABundle: caBundle(c.snap.View, c.now()), Created: origin(row.Created), Position: transport.Position(c.snap.Position()),
 		JoinPending: c.snap.HasUsableJoinToken()}
+	if !c.seesWebhookURLs() {
+		out.Settings = redactSettings(out.Settings)
+	}
 	if k := row.GossipKey; k != nil {
 		out.Gossip = &wire.GossipKey{Generation: k.Generation, Digest: k.Digest, Rotated: origin(k.Rotated)}
 	}

@@ -132,7 +132,7 @@ func (c *call) endedProposals(want lifecycle.ProposalStatus) (any, error) {
 func (c *call) proposalView(p *lifecycle.Proposal) wire.Proposal {
 	w := wire.Proposal{ID: p.ID, Status: p.Status, Verb: p.Verb, Subject: p.Subject, Key: string(p.Key), Reason: p.Reason, RequestedBy: p.RequestedBy,
 		RequestID: p.RequestID, OpenedAt: wire.Time(p.OpenedAt), ExpiresAt: wire.Time(p.ExpiresAt), Needs: p.Needs, Have: len(p.Approvals),
-		Approvers: authority.Approvers(p), Approvals: []wire.Consent{}, Intent: p.Intent, IntentDigest: p.IntentDigest,
+		Approvers: authority.Approvers(p), Approvals: []wire.Consent{}, Intent: c.visibleIntent(p), IntentDigest: p.IntentDigest,
 		EndedAt: wire.Time(p.EndedAt), EndedBy: wire.Text(p.EndedBy), Comment: p.Comment}
 	for _, a := range p.Approvals {
 		w.Approvals = append(w.Approvals, wire.Consent{By: a.Principal, Key: a.KeyFingerprint, At: wire.Time(a.At), Index: a.Index, Signature: string(a.Signature)})
@@ -162,7 +162,7 @@ func (c *call) showProposal() (any, error) {
 // proposalEffects describes what a proposal would do, like the plan of its request.
 func proposalEffects(v *state.View, body command.Body) []string {
 	key, versions := command.Target(body)
-	p := &planned{v: v, outcome: state.Outcome{Key: key, Versions: versions}}
+	p := &planned{v: v, outcome: state.Outcome{Key: key, Versions: versions}, redacts: true}
 	return orAccepted(p.describe(body), titleOf(body.Kind()))
 }
 
@@ -170,6 +170,10 @@ func (c *call) showStatement() (any, error) {
 	p, err := c.proposal()
 	if err != nil {
 		return nil, err
+	}
+	if !slices.Equal(c.visibleIntent(p), p.Intent) {
+		return nil, wire.Errorf(wire.Denied, "the statement contains webhook URLs, so only the proposal's approvers and callers with %s may read it", access.ClusterEdit).
+			WithHint("chancery proposal show %s", p.ID)
 	}
 	return raw{contentType: wire.TypeText, body: state.Statement(c.snap.Cluster(), p)}, nil
 }

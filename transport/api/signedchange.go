@@ -94,8 +94,12 @@ func (c *call) showChangeStatement() (any, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the stored signature: %w", err)
 	}
-	return wire.ChangeStatement{RequestID: id, Actor: s.Actor, Index: s.Index, At: wire.Time(s.At), Statement: string(s.Text),
-		Signature: string(s.Signature), PublicKey: key.String()}, nil
+	out := wire.ChangeStatement{RequestID: id, Actor: s.Actor, Index: s.Index, At: wire.Time(s.At), Statement: string(s.Text),
+		Signature: string(s.Signature), PublicKey: key.String()}
+	if redacted := strings.Join(redactLines(strings.Split(out.Statement, "\n")), "\n"); redacted != out.Statement && !c.seesWebhookURLs() {
+		out.Statement, out.Signature = redacted, "" // the signature would look forged
+	}
+	return out, nil
 }
 
 // signedChangeEffects describes who could no longer do what after a switch to signed_changes=required.

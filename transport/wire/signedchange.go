@@ -87,6 +87,6 @@ type ChangeStatement struct {
 	Index     uint64 `json:"index"` // of the Raft entry
 	At        Time   `json:"at"`
 	Statement string `json:"statement"`
-	Signature string `json:"signature"`  // armored, in the namespace chancery-change
+	Signature string `json:"signature"`  // armored, in the namespace chancery-change; empty if the statement is redacted
 	PublicKey string `json:"public_key"` // the key that signed, as in authorized_keys
 }

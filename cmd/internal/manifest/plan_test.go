@@ -369,3 +369,21 @@ func TestSendRetriesOnlyWhileObjectIsUnchanged(t *testing.T) {
 		}
 	}
 }
+
+func TestRedactedWebhookURL(t *testing.T) {
+	hook := func(url string) string {
+		return "settings.webhooks = [{ name = 'chat', url = '" + url + "', kinds = ['key'] }]\n"
+	}
+	const whole, redacted = "https://chat.test/secret", "https://chat.test#redacted"
+	reader := stateOf(t, cluster+hook(redacted), "admin")
+	if plan := mustPlan(t, hook(whole), reader); summarize(plan) != "" || !strings.Contains(fmt.Sprint(plan.Warnings), "only the scheme and host") {
+		t.Errorf("same host: got %q, warnings %q", summarize(plan), plan.Warnings)
+	}
+	if got := summarize(mustPlan(t, hook("https://other.test/secret"), reader)); got != "update settings webhooks" {
+		t.Errorf("other host: got %q", got)
+	}
+	_, err := NewPlan(mustParse(t, hook(redacted)), stateOf(t, cluster+hook(whole), "admin"), Options{})
+	if err == nil || !strings.Contains(err.Error(), "is redacted") {
+		t.Errorf("a reader's export: got %v", err)
+	}
+}

@@ -21,6 +21,7 @@ func (p *planner) planSettings() {
 	}
 	want := e.over(have)
 	keepEquivalent(have, &want)
+	p.matchRedactedURLs(e.at.with("webhooks"), &want)
 	if len(diff(have, &want)) == 0 || !p.check(e.at, (&command.SetSettings{Settings: want}).Check()) {
 		return
 	}
@@ -33,6 +34,23 @@ func (p *planner) planSettings() {
 	p.rules = settingsChange(general, want)
 	p.rules.follows(p.general)
 	p.require(cmp.Or(p.general, p.rules), permission.ClusterEdit, "")
+}
+
+// matchRedactedURLs compares a webhook URL that the caller cannot read by its scheme and host.
+func (p *planner) matchRedactedURLs(at path, want *lifecycle.Settings) {
+	if p.file.settings.spec.Webhooks == nil {
+		return
+	}
+	want.Webhooks = slices.Clone(want.Webhooks)
+	for i, w := range want.Webhooks {
+		switch have := p.state.settings.Webhook(w.Name); {
+		case have != nil && have.URL == w.RedactedURL():
+			want.Webhooks[i].URL = have.URL
+			p.plan.Warnf("only the scheme and host of webhook %s were compared, because reading its whole URL requires %s", w.Name, permission.ClusterEdit)
+		case w.URL == w.RedactedURL():
+			p.addf(at, "the url of %s is redacted: write the whole url, or export the file as an admin", w.Name)
+		}
+	}
 }
 
 // keepEquivalent undoes changes between a default and the same value spelled out.

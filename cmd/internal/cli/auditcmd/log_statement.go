@@ -37,6 +37,10 @@ func showStatement(s *cmdutil.Session) error {
 	if out == "-" {
 		return cmdutil.Usagef("--out needs a file name, because it writes two files: omit it to print the text")
 	}
+	if st.Signature == "" {
+		return wire.Errorf(wire.Denied, "the statement's webhook URLs are redacted, so its signature cannot be verified").
+			WithHint("run the command as an admin, or omit --out to print the redacted text")
+	}
 	for _, f := range [][2]string{{out, st.Statement}, {out + ".sig", st.Signature}} {
 		if err := s.WriteFile(f[0], []byte(f[1]), 0o644); err != nil {
 			return err
