@@ -52,6 +52,9 @@ func TestGovernedChange(t *testing.T) {
 	if shown.Status != wire.PendingApproval || shown.Verb != "resume" || shown.Proposal != op.Proposal {
 		t.Errorf("operation = %+v", shown)
 	}
+	if list := n.ask("admin", "GET", wire.PathOperations, nil); list.status != http.StatusOK {
+		t.Errorf("a list with a pending operation = %d", list.status)
+	}
 	held := n.ask("admin", "GET", wire.Path(wire.PathOperation, id)+"?wait=approved&within=20ms", nil)
 	if got := get[wire.Operation](t, held); held.status != http.StatusAccepted || got.Status != wire.PendingApproval {
 		t.Errorf("held = %d %s", held.status, held.body)

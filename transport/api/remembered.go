@@ -2,6 +2,7 @@ package api
 
 import (
 	"fmt"
+	"net/http"
 	"slices"
 
 	"github.com/chancery-project/chancery/authority"
@@ -186,6 +187,7 @@ func (c *call) listOperations() (any, error) {
 		}
 		out.Items = append(out.Items, op)
 	}
+	c.status = http.StatusOK // an operation that waits for approval has set 202
 	return out, nil
 }
 
