@@ -164,7 +164,7 @@ func TestWithdrawalBounds(t *testing.T) {
 		return authority.FenceStatusOf(v, fence, fence.OpenedAt.Add(after))
 	}
 	b := authority.BoundsOf(f.ledger.View())
-	if b.Lease != 3750 || b.Fenced != 4250 || b.Settled != 7250 {
+	if b.Committed != 500 || b.Lease != 3750 || b.Fenced != 4250 || b.Settled != 7250 || b.Election != 4000 {
 		t.Errorf("bounds = %+v", b)
 	}
 	open := look(0)

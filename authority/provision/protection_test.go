@@ -75,6 +75,12 @@ func TestExposedPairIsSetAside(t *testing.T) {
 	grants.Sensitive = true
 	f.pass()
 	f.expect("protected again", "k", lifecycle.Ready)
+	grants.Extractable = true
+	f.pass()
+	f.expect("extractable", "k", lifecycle.Lost)
+	if i := f.mine("k"); !strings.Contains(i.Detail, "CKA_EXTRACTABLE") || f.r.Usable("k", 1) {
+		t.Errorf("usable %v, detail %q", f.r.Usable("k", 1), i.Detail)
+	}
 }
 
 // TestExposedPairIsSetAsideWithoutAListing: after a start no pair is used before it was

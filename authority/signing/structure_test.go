@@ -183,6 +183,10 @@ func TestUphold(t *testing.T) {
 	if _, err := f.signer.SignStructure(ctx, self, d.structure()); err == nil {
 		t.Error("a node passed for a caller")
 	}
+	f.ledger.Must(t, &command.Revoke{Key: "ci-ca", Versions: []uint64{1}, Reason: lifecycle.Superseded})
+	if _, err = f.signer.SignAsNode(ctx, self, 1, d.structure()); err != nil {
+		t.Errorf("a version that was revoked but is still trusted: %v", err)
+	}
 	f.ledger.Must(t, &command.Revoke{Key: "ci-ca", Versions: []uint64{1}, Reason: lifecycle.KeyCompromise})
 	_, err = f.signer.SignAsNode(ctx, self, 1, d.structure())
 	code(t, err, "no_active_version")
