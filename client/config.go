@@ -20,6 +20,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"github.com/chancery-project/chancery/fsm/userinput"
+	"github.com/chancery-project/chancery/internal/nodetrust"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -42,14 +43,16 @@ type Config struct {
 	// CA or CAFile is the cluster's CA bundle. The system's roots are never used, because
 	// anybody with a certificate from one of them could receive the token.
 	//
-	// With CAFile, the client learns the CAs of nodes that join and drops those of removed nodes.
-	// It never writes to the file. With CA, it trusts exactly that pool.
+	// The client learns the CAs of nodes that join and drops those of removed nodes. It never
+	// changes the pool or the file. If CA contains anything but the node CAs of one cluster, the
+	// client trusts exactly that pool.
 	CA     *x509.CertPool
 	CAFile string
-	// CacheDir is where the client stores the nodes that it has learned. "" = only in memory.
+	// CacheDir is where the client stores the nodes that it has learned. It requires CAFile.
+	// "" = only in memory.
 	CacheDir string
 	// AllNodes lets calls fail over to every node that the client has learned. Otherwise they use
-	// only Addrs, until the node at one of those addresses is removed from the cluster.
+	// only Addrs; with CAFile, until the node at one of those addresses is removed from the cluster.
 	AllNodes bool
 	// Certificate, or CertFile and KeyFile, identify the caller by TLS.
 	Certificate       *tls.Certificate
@@ -263,7 +266,7 @@ func (cfg *Config) trust(needed bool) (*memberView, error) {
 	if cfg.CA == nil && needed {
 		return nil, fmt.Errorf("no CA of the cluster: name its bundle, the ca.pem that `chancery init` or `dev` wrote")
 	}
-	return &memberView{roots: cfg.CA}, nil
+	return viewOfPool(cfg.CA), nil
 }
 
 func (cfg *Config) tls() (*tls.Config, error) {
@@ -292,7 +295,7 @@ func (cfg *Config) tls() (*tls.Config, error) {
 
 var dialer = &net.Dialer{Timeout: dialTimeout, KeepAlive: 15 * time.Second}
 
-// verifyServer accepts a server certificate by the cluster's CA that names either a node
+// verifyServer accepts a server certificate by the cluster's CA that names either a member
 // (chancery://<cluster>/node/<id>) or the dialled host.
 func verifyServer(cs tls.ConnectionState, view *memberView, host string) error {
 	if view.roots == nil {
@@ -303,10 +306,10 @@ func verifyServer(cs tls.ConnectionState, view *memberView, host string) error {
 	for _, cert := range cs.PeerCertificates[1:] {
 		between.AddCert(cert)
 	}
-	_, err := leaf.Verify(x509.VerifyOptions{Roots: view.roots, Intermediates: between, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}})
+	_, err := nodetrust.Verify(leaf, x509.VerifyOptions{Roots: view.roots, Intermediates: between, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}}, view.memberCAs)
 	if err != nil {
 		if id := view.differentCluster(leaf); id != "" {
-			err = fmt.Errorf("%w (its ID is %.32q, not %q): %w", errDifferentCluster, id, view.cluster(), err)
+			err = fmt.Errorf("%w (its ID is %.32q, not %q): %w", errDifferentCluster, id, view.cluster, err)
 		}
 		return fmt.Errorf("%w: %w", errUntrustedCertificate, err)
 	}

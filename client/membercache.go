@@ -26,14 +26,14 @@ type cachedMembers struct {
 
 func newMemberCache(dir, caFile string, file *memberView) memberCache {
 	abs, err := filepath.Abs(caFile)
-	if dir == "" || err != nil || !file.learns() {
+	if dir == "" || caFile == "" || err != nil || !file.learns() {
 		return memberCache{}
 	}
 	var bundle []byte
 	for _, ca := range file.nodeCAs {
 		bundle = append(bundle, ca.Raw...)
 	}
-	name := sha256.Sum256([]byte(file.cluster() + "\n" + abs))
+	name := sha256.Sum256([]byte(file.cluster + "\n" + abs))
 	return memberCache{filepath.Join(dir, fmt.Sprintf("members-%x.json", name[:8])), wire.CAFingerprint(bundle)}
 }
 

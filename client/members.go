@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/chancery-project/chancery/internal/nodetrust"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -48,11 +49,13 @@ func (r *refresh) running() bool {
 // Members returns the nodes that the client has learned or found in its cache. It sends no request.
 func (c *Client) Members() []wire.Member { return slices.Clone(c.view.Load().members) }
 
-// NodeCAs returns the node CAs that the client trusts now. It returns nil without Config.CAFile.
+// NodeCAs returns the node CAs that the client trusts now. With Config.CA, it returns nil until
+// the client has verified a member list.
 func (c *Client) NodeCAs() []*x509.Certificate { return slices.Clone(c.view.Load().nodeCAs) }
 
 // RefreshMembers fetches and verifies the addresses and CAs of the current members. Calls do that
-// by themselves when they notice a change. It does nothing unless Config.CAFile has node CAs.
+// by themselves when they notice a change. It does nothing unless the client trusts the node CAs
+// of one cluster; see Config.CA.
 func (c *Client) RefreshMembers(ctx context.Context) error {
 	if !c.view.Load().learns() {
 		return nil
@@ -241,7 +244,7 @@ func (c *Client) fetchMembersFrom(ctx context.Context, base string, v *memberVie
 	if err := json.NewDecoder(io.LimitReader(resp.Body, maxMemberBytes)).Decode(&got); err != nil {
 		return nil, fmt.Errorf("decode the member list of %s: %w", hostOf(base), err)
 	}
-	return verifyMembers(v.voters, got.Statements, nonce)
+	return v.verify(got.Statements, nonce)
 }
 
 // install replaces the view old with one for a verified list.
@@ -253,9 +256,12 @@ func (c *Client) install(old *memberView, list *wire.MemberList) error {
 	if err != nil {
 		return err
 	}
+	if c.cfg.CAFile == "" {
+		v.retired = nil // a client with Config.CA stays with its addresses
+	}
 	c.view.Store(v)
-	if slices.ContainsFunc(old.nodeCAs, func(ca *x509.Certificate) bool { return !slices.ContainsFunc(v.nodeCAs, ca.Equal) }) {
-		c.pool.reset() // open connections may have been verified with the dropped CA
+	if v.narrows(old) {
+		c.pool.reset() // open connections may lead to a node that is no longer trusted
 	}
 	c.updateAddrs(false)
 	if err := c.cache.save(list, v.retired); err != nil {
@@ -314,9 +320,10 @@ func (t *attempts) findNodes(ctx context.Context, round []result) bool {
 	return t.view != seen && (untrusted || unreachable)
 }
 
+// isUnknownCA reports whether a newer member list may let the client accept a certificate.
 func isUnknownCA(err error) bool {
 	_, ok := errors.AsType[x509.UnknownAuthorityError](err)
-	return ok
+	return ok || errors.Is(err, nodetrust.ErrNotMember)
 }
 
 // appendNew appends the non-empty values that list does not have yet.

@@ -351,3 +351,31 @@ func TestSignFollowsSignersHeader(t *testing.T) {
 		}
 	})
 }
+
+func TestPoolVerifiesMembers(t *testing.T) {
+	n1, n2, n3, n4, n5 := newMember(t, "n1", 1), newMember(t, "n2", 2), newMember(t, "n3", 3), newMember(t, "n4", 4), newMember(t, "n5", 5)
+	x := newMember(t, "x", 9)
+	type statements = []wire.MemberStatement
+	const now = "nonce"
+	for _, c := range []struct {
+		name       string
+		trusts     []*x509.Certificate
+		statements statements
+		ok         bool
+	}{
+		{"only trusted CA", casOf(n1), statements{n1.states(now, n1, n2)}, true},
+		{"chain from one CA", casOf(n1), statements{n1.states("", n1, n2, n3), n2.states(now, n2, n3), n3.states(now, n2, n3)}, true},
+		{"two of three", casOf(n1, n2, n3), statements{n1.states(now, n1, n2, n4), n2.states(now, n1, n2, n4)}, true},
+		{"one of two", casOf(n1, n2), statements{n2.states(now, n2, x), n2.states(now, n2, x)}, false},
+		{"strangers", casOf(n1), statements{n2.states(now, n2, x), x.states(now, n2, x)}, false},
+		{"newest CA withheld", casOf(n1, n2, n5), statements{n1.states("", n3, n4), n2.states("", n3, n4), n3.states(now, x), n4.states(now, x)}, false},
+	} {
+		if _, err := viewOfPool(poolOf(c.trusts)).verify(c.statements, now); (err == nil) != c.ok {
+			t.Errorf("%s: got %v", c.name, err)
+		}
+	}
+	other := x.issue(&x509.Certificate{Subject: pkix.Name{CommonName: "another CA"}})
+	if viewOfPool(poolOf(append(casOf(n1), other))).learns() {
+		t.Error("a member list would drop the pool's other CA")
+	}
+}

@@ -2,6 +2,7 @@ package client
 
 import (
 	"crypto/x509"
+	"crypto/x509/pkix"
 	"errors"
 	"fmt"
 	"slices"
@@ -19,8 +20,10 @@ const (
 var errUnconfirmed = errors.New("fewer than two nodes that this client trusts confirm the member list")
 
 // clusterOfCA returns the cluster of a node's CA certificate, or "" for any other certificate.
-func clusterOfCA(ca *x509.Certificate) string {
-	if org := ca.Subject.Organization; len(org) == 1 {
+func clusterOfCA(ca *x509.Certificate) string { return clusterIn(ca.Subject) }
+
+func clusterIn(subject pkix.Name) string {
+	if org := subject.Organization; len(org) == 1 {
 		if id, ok := strings.CutPrefix(org[0], "chancery "); ok {
 			return id
 		}
@@ -33,6 +36,36 @@ type signedClaims struct {
 	*wire.MemberClaims
 	ca     *x509.Certificate
 	signer string // fingerprint of ca
+}
+
+// verify is verifyMembers with the CAs that v trusts. It finds those of Config.CA among the signers.
+func (v *memberView) verify(statements []wire.MemberStatement, nonce string) (*wire.MemberList, error) {
+	if v.pooled == 0 || len(statements) > maxStatements {
+		return verifyMembers(v.voters, statements, nonce)
+	}
+	var voters []*x509.Certificate
+	var byVoters []wire.MemberStatement
+	for _, s := range statements {
+		ca, err := x509.ParseCertificate(s.CA)
+		if err != nil {
+			continue
+		}
+		// A longer chain is that of a certificate which a CA in the pool has issued.
+		if chains, err := ca.Verify(x509.VerifyOptions{Roots: v.roots}); err == nil && len(chains[0]) == 1 {
+			if byVoters = append(byVoters, s); !slices.ContainsFunc(voters, ca.Equal) {
+				voters = append(voters, ca)
+			}
+		}
+	}
+	// By withholding statements, a node must neither pass as the only trusted CA, nor hide the
+	// newest one and so revive the keys of older nodes.
+	if len(voters) < min(v.pooled, requiredVotes) {
+		return nil, errUnconfirmed
+	}
+	if len(voters) < v.pooled {
+		statements = byVoters
+	}
+	return verifyMembers(voters, statements, nonce)
 }
 
 // verifyMembers returns the list that two nodes have signed for the nonce. voters are the CAs that

@@ -1,11 +1,14 @@
 package client
 
 import (
+	"cmp"
 	"crypto/x509"
+	"crypto/x509/pkix"
 	"errors"
 	"fmt"
 	"slices"
 
+	"github.com/chancery-project/chancery/internal/nodetrust"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -20,13 +23,16 @@ var (
 // memberView is what a client knows about the nodes. It is immutable.
 type memberView struct {
 	roots   *x509.CertPool // nil = no CA is configured
+	cluster string         // of the first node CA
 	nodeCAs []*x509.Certificate
-	voters  []*x509.Certificate // may sign the next member list; empty = the client learns nothing
+	voters  []*x509.Certificate // may sign the next member list
+	pooled  int                 // number of node CAs in Config.CA, which stand in for voters until a list is verified
 	others  []*x509.Certificate // in the CA file and not of a node, so always trusted
 
-	digest  string        // of the list that nodeCAs come from; "" = they come from the CA file
-	members []wire.Member // sorted as the cluster lists them
-	retired []string      // addresses that members used to have
+	digest    string              // of the list that nodeCAs come from; "" = they come from the CA file
+	memberCAs []*x509.Certificate // nodeCAs without those of removed nodes; nil unless they come from a list
+	members   []wire.Member       // sorted as the cluster lists them
+	retired   []string            // addresses that members used to have
 }
 
 // viewOfFile returns the view of a client that knows only its CA file. It learns nothing if the
@@ -37,13 +43,24 @@ func viewOfFile(certs []*x509.Certificate) *memberView {
 		if clusterOfCA(ca) == "" {
 			v.others = append(v.others, ca)
 		} else {
-			v.nodeCAs = append(v.nodeCAs, ca)
+			v.cluster, v.nodeCAs = cmp.Or(v.cluster, clusterOfCA(ca)), append(v.nodeCAs, ca)
 		}
 	}
-	if !slices.ContainsFunc(v.nodeCAs, func(ca *x509.Certificate) bool { return clusterOfCA(ca) != v.cluster() }) {
+	if !slices.ContainsFunc(v.nodeCAs, func(ca *x509.Certificate) bool { return clusterOfCA(ca) != v.cluster }) {
 		v.voters = v.nodeCAs
 	}
 	v.roots = poolOf(certs)
+	return v
+}
+
+// viewOfPool returns the view of a client that knows only Config.CA. A pool does not reveal its
+// certificates, so a member list could not preserve other CAs. With such CAs, the client learns
+// nothing.
+func viewOfPool(pool *x509.CertPool) *memberView {
+	v, cas := &memberView{roots: pool}, nodetrust.Subjects(pool)
+	if len(cas) > 0 && !slices.ContainsFunc(cas, func(ca pkix.Name) bool { return clusterIn(ca) == "" || clusterIn(ca) != clusterIn(cas[0]) }) {
+		v.cluster, v.pooled = clusterIn(cas[0]), len(cas)
+	}
 	return v
 }
 
@@ -55,9 +72,7 @@ func poolOf(certs []*x509.Certificate) *x509.CertPool {
 	return pool
 }
 
-func (v *memberView) learns() bool { return len(v.voters) > 0 }
-
-func (v *memberView) cluster() string { return clusterOfCA(v.nodeCAs[0]) }
+func (v *memberView) learns() bool { return len(v.voters) > 0 || v.pooled > 0 }
 
 // differentCluster returns the cluster ID in an unverified node certificate, or "" unless it differs
 // from the cluster of every trusted node CA.
@@ -75,13 +90,13 @@ func (v *memberView) differentCluster(leaf *x509.Certificate) string {
 // with returns the view after a verified list. The list replaces all node CAs, including those of
 // the CA file.
 func (v *memberView) with(list *wire.MemberList) (*memberView, error) {
-	next := &memberView{others: v.others, digest: list.Digest(), members: list.Members}
+	next := &memberView{cluster: v.cluster, others: v.others, digest: list.Digest(), members: list.Members}
 	add := func(der []byte, voter bool) error {
 		ca, err := x509.ParseCertificate(der)
 		if err != nil {
 			return fmt.Errorf("parse a CA of the member list: %w", err)
 		}
-		if clusterOfCA(ca) != v.cluster() {
+		if clusterOfCA(ca) != v.cluster {
 			return fmt.Errorf("the member list has a CA of another cluster: %q", ca.Subject)
 		}
 		if next.nodeCAs = append(next.nodeCAs, ca); voter {
@@ -94,6 +109,7 @@ func (v *memberView) with(list *wire.MemberList) (*memberView, error) {
 			return nil, err
 		}
 	}
+	next.memberCAs = slices.Clone(next.nodeCAs)
 	for _, der := range list.RetiredCAs {
 		if err := add(der, false); err != nil {
 			return nil, err
@@ -110,6 +126,14 @@ func (v *memberView) with(list *wire.MemberList) (*memberView, error) {
 	next.retired = slices.DeleteFunc(next.retired, next.isMember)
 	next.retired = next.retired[max(0, len(next.retired)-maxRetiredAddrs):]
 	return next, nil
+}
+
+// narrows reports whether v, which has a verified list, may reject a node that old accepted.
+func (v *memberView) narrows(old *memberView) bool {
+	lacks := func(have, had []*x509.Certificate) bool {
+		return slices.ContainsFunc(had, func(ca *x509.Certificate) bool { return !slices.ContainsFunc(have, ca.Equal) })
+	}
+	return old.memberCAs == nil || lacks(v.nodeCAs, old.nodeCAs) || lacks(v.memberCAs, old.memberCAs)
 }
 
 // isMember reports whether host:port is an advertised address of a member.

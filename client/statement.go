@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/internal/nodetrust"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -31,6 +32,8 @@ type Expect struct {
 	// Epoch and Index are the highest position seen. A statement from an older state is
 	// refused with ErrWentBack, one from another epoch with *EpochChanged. Epoch 0 = none.
 	Epoch, Index uint64
+
+	view *memberView // of the client that sent the request; nil = only Roots is known
 }
 
 // VerifyStatus verifies a signed status answer and returns its claims. It asks no server: the
@@ -100,7 +103,11 @@ func (e *Expect) authentic(jws, typ string, limit int, read func(payload []byte)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrForged, err)
 	}
-	node, cluster, err := s.signer(e.Roots, now)
+	var memberCAs []*x509.Certificate
+	if e.view != nil {
+		memberCAs = e.view.memberCAs
+	}
+	node, cluster, err := s.signer(e.Roots, memberCAs, now)
 	if err != nil {
 		return err
 	}
@@ -202,12 +209,12 @@ func parseStatement(jws, typ string, limit int) (s signedStatement, err error) {
 	return s, nil
 }
 
-// signer verifies that the statement's certificate is for a node's status key, by a CA
+// signer verifies that the statement's certificate is for a member's status key, by a CA
 // instance among the roots. It uses only the first certificate of x5c; the others are for
 // other libraries.
-func (s *signedStatement) signer(roots *x509.CertPool, now time.Time) (node, cluster string, err error) {
+func (s *signedStatement) signer(roots *x509.CertPool, memberCAs []*x509.Certificate, now time.Time) (node, cluster string, err error) {
 	leaf := s.chain[0]
-	chains, err := leaf.Verify(x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool(), CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}})
+	root, err := nodetrust.Verify(leaf, x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool(), CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}, memberCAs)
 	var invalid x509.CertificateInvalidError
 	switch {
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
@@ -230,7 +237,6 @@ func (s *signedStatement) signer(roots *x509.CertPool, now time.Time) (node, clu
 	// A CA instance belongs to one cluster, which its certificate names. Without this check,
 	// a bundle with the CAs of two clusters would let one cluster make statements for the
 	// other.
-	root := chains[0][len(chains[0])-1]
 	if org := root.Subject.Organization; len(org) != 1 || org[0] != "chancery "+parts[0] {
 		return "", "", fmt.Errorf("%w: its certificate is of cluster %.40q, its CA is not", ErrForged, parts[0])
 	}

@@ -347,3 +347,25 @@ func FuzzVerifyStatus(f *testing.F) {
 		}
 	})
 }
+
+// Before format 6, the leader's CA issues the status certificates of all nodes.
+func TestStatusOfRemovedNodeIsRejected(t *testing.T) {
+	leader := newStatusCA(t, ourCluster)
+	caOf := func(node string) *x509.Certificate {
+		template := *leader.cert
+		template.RawSubject, template.Subject.CommonName = nil, "chancery node CA "+node[:8]+" 00000000"
+		return leader.issue(&template, &template, leader.certKey.Public())
+	}
+	leaderCA, otherCA, ownCA := caOf("11111111"), caOf("22222222"), caOf(ourNode)
+	s := signedStatement{chain: []*x509.Certificate{leader.issue(leader.leaf, leaderCA, leader.key.Public())}}
+	all, remaining := []*x509.Certificate{leaderCA, otherCA, ownCA}, []*x509.Certificate{leaderCA, otherCA}
+	if _, _, err := s.signer(poolOf(all), nil, today); err != nil {
+		t.Errorf("a member: %v", err)
+	}
+	if _, _, err := s.signer(poolOf(remaining), nil, today); !errors.Is(err, ErrForged) || !isUnknownCA(err) {
+		t.Errorf("not in the bundle: got %v", err)
+	}
+	if _, _, err := s.signer(poolOf(all), remaining, today); !errors.Is(err, ErrForged) {
+		t.Errorf("not in the member list: got %v", err)
+	}
+}

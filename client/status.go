@@ -114,7 +114,8 @@ func (c *Client) attested(ctx context.Context, path, subject string, opts []Opti
 	}
 	told, done := false, false
 	cl.check = func(body []byte, asked anchor) error {
-		at, final, err := judge(body, Expect{Roots: c.view.Load().roots, Cluster: c.cfg.Cluster, Subject: subject, Nonce: nonce, Epoch: asked.epoch, Index: asked.index, Skew: c.cfg.Skew})
+		view := c.view.Load()
+		at, final, err := judge(body, Expect{Roots: view.roots, view: view, Cluster: c.cfg.Cluster, Subject: subject, Nonce: nonce, Epoch: asked.epoch, Index: asked.index, Skew: c.cfg.Skew})
 		if err != nil {
 			return err
 		}

@@ -38,7 +38,8 @@ type Authority struct {
 }
 
 // NewAuthority creates a CA instance for a voter. Each has its own subject name, because some
-// verifiers look up issuers by name and would confuse two equal ones.
+// verifiers look up issuers by name and would confuse two equal ones. Package nodetrust reads the
+// node's ID from that name.
 func NewAuthority(cluster string, node lifecycle.NodeID, now time.Time) (*Authority, error) {
 	if err := CheckCluster(cluster); err != nil {
 		return nil, fmt.Errorf("create CA: %w", err)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/internal/nodetrust"
 )
 
 // VerifyNode is how a client checks a server. The certificate must chain to the bundle, allow
@@ -16,6 +17,19 @@ import (
 func (b *Bundle) VerifyNode(chain []*x509.Certificate, cluster string, now time.Time) (lifecycle.NodeID, error) {
 	s, err := b.verify(chain, cluster, Node, x509.ExtKeyUsageServerAuth, now)
 	return lifecycle.NodeID(s.Name), err
+}
+
+// VerifyMember is VerifyNode, and also requires that the bundle contains the node's own CA. If it
+// does not, the error wraps nodetrust.ErrNotMember.
+func (b *Bundle) VerifyMember(chain []*x509.Certificate, cluster string, now time.Time) (lifecycle.NodeID, error) {
+	id, err := b.VerifyNode(chain, cluster, now)
+	if err == nil {
+		_, err = nodetrust.Verify(chain[0], x509.VerifyOptions{Roots: b.pool, CurrentTime: now}, b.certs)
+	}
+	if err != nil {
+		return "", err
+	}
+	return id, nil
 }
 
 func (b *Bundle) verify(chain []*x509.Certificate, cluster string, kind Kind, usage x509.ExtKeyUsage, now time.Time) (Subject, error) {

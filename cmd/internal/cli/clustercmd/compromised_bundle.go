@@ -1,14 +1,16 @@
 package clustercmd
 
 import (
+	"context"
+	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/userinput"
@@ -17,6 +19,7 @@ import (
 
 const (
 	probeTimeout   = time.Second
+	probeInterval  = 100 * time.Millisecond
 	renewalTimeout = 30 * time.Second // nodes check their certificates every two seconds
 )
 
@@ -63,10 +66,15 @@ func (in *incident) awaitRenewals() (warnings []string, err error) {
 		case time.Now().After(deadline):
 			return nil, wire.Errorf(wire.NotReady, "the new CA bundle does not verify the certificate of %s yet", strings.Join(stale, ", "))
 		}
+		select {
+		case <-in.s.Ctx.Done():
+			return nil, in.s.Ctx.Err()
+		case <-time.After(probeInterval):
+		}
 	}
 }
 
-// probeCertificates connects to every other node, trusting only the CAs of the other voters.
+// probeCertificates connects to every other node, trusting only the CAs that remain.
 func (in *incident) probeCertificates() (stale, unreachable []string, err error) {
 	nodes, err := in.c.Nodes(in.s.Ctx)
 	if err != nil {
@@ -78,17 +86,33 @@ func (in *incident) probeCertificates() (stale, unreachable []string, err error)
 		if n.Status == lifecycle.Removed || n.ID == in.node().ID {
 			continue
 		}
-		probe, err := client.New(client.Config{Addrs: []string{n.Addrs.API}, CA: pool, Timeout: probeTimeout, Dial: cmdutil.DialNode})
-		if err != nil {
-			return nil, nil, err
-		}
-		_, err = probe.WhoAmI(in.s.Ctx)
-		probe.Close()
+		err := probeCertificate(in.s.Ctx, n.Addrs.API, pool)
 		if _, is := errors.AsType[x509.UnknownAuthorityError](err); is {
 			stale = append(stale, n.Name)
-		} else if wire.CodeOf(err) != wire.Unauthenticated { // the probe has no credentials
+		} else if err != nil {
 			unreachable = append(unreachable, n.Name)
 		}
 	}
 	return stale, unreachable, nil
+}
+
+// probeCertificate verifies the certificate at addr with exactly these roots. An SDK client would
+// learn further CAs from the cluster.
+func probeCertificate(ctx context.Context, addr string, roots *x509.CertPool) error {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	dial := cmdutil.DialNode
+	if dial == nil {
+		dial = new(net.Dialer).DialContext
+	}
+	raw, err := dial(ctx, "tcp", addr)
+	if err != nil {
+		return err
+	}
+	defer raw.Close()
+	return tls.Client(raw, &tls.Config{MinVersion: tls.VersionTLS13, InsecureSkipVerify: true, //nolint:gosec // verified below, without a host name
+		VerifyConnection: func(cs tls.ConnectionState) error {
+			_, err := cs.PeerCertificates[0].Verify(x509.VerifyOptions{Roots: roots})
+			return err
+		}}).HandshakeContext(ctx)
 }

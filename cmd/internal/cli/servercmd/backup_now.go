@@ -4,6 +4,7 @@ package servercmd
 
 import (
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/fsm/userinput"
+	"github.com/chancery-project/chancery/internal/nodetrust"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -67,27 +69,35 @@ type checkedBackup struct {
 	SizeBytes    int64     `json:"size_bytes"`
 }
 
-// origin says who has made a backup. It fails if the cluster's CA bundle does not know that
-// node: the backup may be somebody else's, with himself as an admin.
-func origin(s *cmdutil.Session, i backup.Info) (string, error) {
+// origin describes who wrote a backup, with a warning unless that is verified. It fails if the CA
+// bundle does not know that node, because a forged backup can contain any admin.
+func origin(s *cmdutil.Session, i backup.Info) (writer, warning string, err error) {
+	const risk = "A forged backup can add admins and undo revocations."
+	const unverified = "the backup's signer was NOT VERIFIED. " + risk
 	switch {
 	case i.Signer == nil:
-		return "unknown: nobody has signed it", nil
+		return "unknown: nobody has signed it", "the backup is NOT SIGNED, so --ca cannot verify it. " + risk + " Use this file only if nobody else could have changed it.", nil
 	case s.Profile.CA == "":
-		return i.Node + " says its signature, and no CA bundle was there to verify that: --ca ca.pem", nil
+		return i.Node + " says its signature, and no CA bundle was there to verify that: --ca ca.pem", unverified + " Pass the cluster's CA bundle with --ca.", nil
 	}
 	b, err := s.ReadFile(s.Profile.CA, userinput.MaxCertificateFile)
 	if err != nil {
-		return "", err
+		return "", "", err
 	}
 	bundle, err := identity.ParseBundle(b)
 	if err != nil {
-		return "", err
+		return "", "", err
 	}
-	if _, err := bundle.VerifyNode([]*x509.Certificate{i.Signer}, i.Cluster, time.UnixMilli(int64(i.Written))); err != nil {
-		return "", cmdutil.CheckFailedf("the backup was not signed by a node in %s: %v. It may be forged. If a node has joined since you exported that bundle, export it again on an admin's workstation, which works without the cluster: chancery cluster ca --cached --out ca.pem", s.Profile.CA, err)
+	// The signer chooses the date, so only the bundle can show that the signer is a member.
+	_, err = bundle.VerifyMember([]*x509.Certificate{i.Signer}, i.Cluster, time.UnixMilli(int64(i.Written)))
+	if errors.Is(err, nodetrust.ErrNotMember) && len(bundle.Certificates()) == 1 { // the file from chancery init
+		return i.Node + " according to its signature, but " + s.Profile.CA + " lacks that node's CA",
+			unverified + " Pass a bundle with the CAs of all nodes: chancery cluster ca --cached --out ca.pem", nil
 	}
-	return i.Node + ", as " + s.Profile.CA + " proves", nil
+	if err != nil {
+		return "", "", cmdutil.CheckFailedf("the backup was not signed by a node in %s: %v. It may be forged. If a node has joined since you exported that bundle, export it again on an admin's workstation, which works without the cluster: chancery cluster ca --cached --out ca.pem", s.Profile.CA, err)
+	}
+	return i.Node + ", as " + s.Profile.CA + " proves", "", nil
 }
 
 func backupView(name, origin, warning string, i backup.Info) output.View {

@@ -63,11 +63,10 @@ func runRestore(s *cmdutil.Session) error {
 		return err
 	}
 	defer b.Close() // read only
-	origin, err := origin(s, b.Info)
+	origin, warning, err := origin(s, b.Info)
 	if err != nil {
 		return err
 	}
-	warning := unverifiedWarning(s, b.Info)
 	if warning != "" {
 		s.Notef("warning: %s", warning)
 	}
@@ -107,18 +106,6 @@ func runRestore(s *cmdutil.Session) error {
 type restorePlan struct {
 	daemon.RecoveryPlan
 	Warning string `json:"warning,omitempty"`
-}
-
-// unverifiedWarning returns "" if origin has verified the backup's signer.
-func unverifiedWarning(s *cmdutil.Session, i backup.Info) string {
-	const risk = "A forged backup can add admins and undo revocations."
-	switch {
-	case i.Signer == nil:
-		return "the backup is NOT SIGNED, so --ca cannot verify it. " + risk + " Use this file only if nobody else could have changed it."
-	case s.Profile.CA == "":
-		return "the backup's signer was NOT VERIFIED. " + risk + " Pass the cluster's CA bundle with --ca."
-	}
-	return ""
 }
 
 // progressReader shows how much of a backup has been read.
