@@ -179,14 +179,14 @@ func (e *Evidence) sort() {
 	e.Unproven = unique(e.Unproven, map[string]int{}, func(w Withdrawal) string { return string(w.Signer) + w.Record.ID() })
 }
 
-// unique returns one withdrawal per key in log order, preferring full records to partial ones. It
-// adds the keys to seen.
+// unique returns one withdrawal per key in log order, preferring full records to partial ones, and
+// a node's removal as compromised to any other copy. It adds the keys to seen.
 func unique(list []Withdrawal, seen map[string]int, key func(Withdrawal) string) (out []Withdrawal) {
 	for _, w := range list {
 		k := key(w)
 		if i, found := seen[k]; !found {
 			seen[k], out = len(out), append(out, w)
-		} else if out[i].Record.Partial && !w.Record.Partial {
+		} else if out[i].Record.Partial && !w.Record.Partial || isCompromisedNode(w) && !isCompromisedNode(out[i]) {
 			out[i] = w
 		}
 	}

@@ -38,7 +38,7 @@ type Manual struct {
 // evidence can only suspend a version or put a certificate on hold.
 func (e *Evidence) Plan(t *state.Trial, head command.Header) (Plan, error) {
 	p := &planner{trial: t, head: head, reported: map[string]bool{}}
-	proven, err := outstanding(t.View(), e.Proven, false)
+	proven, err := outstanding(t.View(), withoutCompromisedLifts(e.Proven), false)
 	if err != nil {
 		return Plan{}, err
 	}
@@ -48,6 +48,9 @@ func (e *Evidence) Plan(t *state.Trial, head command.Header) (Plan, error) {
 	}
 	p.noteLost(proven, unproven)
 	if err := p.raiseFormat(); err != nil {
+		return Plan{}, fmt.Errorf("raise the state format: %w", err)
+	}
+	if err := p.allowRemovals(proven); err != nil {
 		return Plan{}, fmt.Errorf("raise the state format: %w", err)
 	}
 	if p.Withdrawn, err = p.reapply(proven); err != nil {
@@ -215,7 +218,7 @@ func (p *planner) precautions(unproven []Withdrawal) (holds []Withdrawal, err er
 			if !o.OK() {
 				return nil, fmt.Errorf("check %s: %w", r, o.Err())
 			}
-			if g := o.Groups[0]; g.Code == state.OK || g.NeedsReview() || overridesBuiltin(r, g) {
+			if g := o.Groups[0]; g.Code == state.OK || g.NeedsReview() || overridesBuiltin(r, g) || p.removalCommand(r) != "" {
 				p.report(w, "no member that this state knows has signed it")
 			}
 		}

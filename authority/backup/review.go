@@ -19,6 +19,8 @@ func (p *planner) review(w Withdrawal, g state.GroupOutcome) error {
 	switch {
 	case overridesBuiltin(r, g):
 		return p.overrideBuiltin(w)
+	case !g.NeedsReview() && p.removalCommand(r) != "":
+		p.report(w, p.removalCaveat(r))
 	case !g.NeedsReview():
 	case r.Kind == lifecycle.ProfileDropped && pki.Builtin(r.Name) == nil:
 		return p.doOrReport(w, &command.DropProfile{Name: r.Name})
@@ -98,6 +100,9 @@ func (p *planner) report(w Withdrawal, why string) {
 	}
 	if p.trial.View().LosesSignedChanges(w.Record) {
 		subject, next = "signed_changes", "cluster set signed_changes=required"
+	}
+	if removal := p.removalCommand(w.Record); removal != "" {
+		subject, next = removal, removal
 	}
 	if !p.reported[subject] {
 		p.reported[subject] = true

@@ -180,7 +180,7 @@ func (hs Holders) RecoveryHint() string {
 		case Unreachable:
 			return "start " + name + "; " + AdoptHint(name)
 		case Removed, GivenUp:
-			if !h.Replaced {
+			if !h.Replaced && !h.Node.Compromised {
 				return AdoptHint(name)
 			}
 		case Drained:

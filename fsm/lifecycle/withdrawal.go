@@ -49,7 +49,7 @@ const (
 	NodeDrained     WithdrawalKind = "node-drained"
 	NodeQuarantined WithdrawalKind = "node-quarantined" // or no longer a signer
 	NodeReadmitted  WithdrawalKind = "node-readmitted"
-	NodeRemoved     WithdrawalKind = "node-removed"
+	NodeRemoved     WithdrawalKind = "node-removed" // from format 6 on also Reason, a compromise or CessationOfOperation
 	NodeSealed      WithdrawalKind = "node-sealed"
 	NodeUnsealed    WithdrawalKind = "node-unsealed"
 )

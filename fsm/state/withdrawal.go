@@ -71,6 +71,15 @@ func (v *View) LastWithdrawal() uint64 { return v.root.lastWithdrawal }
 // returns false. index is the entry in this log, which differs from w.Index if w was reapplied.
 // fn must not read the View's state file.
 func (v *View) Withdrawals(after uint64, fn func(index uint64, w *lifecycle.Withdrawal) bool) error {
+	return v.withdrawals(after, func(index uint64, w *lifecycle.Withdrawal) bool {
+		if n := v.Node(w.Node); w.Kind == lifecycle.NodeRemoved && w.Reason == "" && n != nil && n.Compromised {
+			w.Reason = lifecycle.KeyCompromise // before format 6, only the node's row has this
+		}
+		return fn(index, w)
+	})
+}
+
+func (v *View) withdrawals(after uint64, fn func(index uint64, w *lifecycle.Withdrawal) bool) error {
 	last := v.Position().Index
 	err := v.history(func(h *history) (err error) {
 		r, legacyEnd := h.r, last

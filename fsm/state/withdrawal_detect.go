@@ -227,6 +227,12 @@ func (d *detector) node(old, now *lifecycle.Node) {
 		add(lifecycle.NodeDrained)
 	case now.QuarantineIndex == d.index:
 		add(lifecycle.NodeQuarantined)
+	case now.Status == lifecycle.Removed && d.Cluster().Format >= command.Format6 && (old.Status != now.Status || old.Compromised != now.Compromised):
+		reason := lifecycle.CessationOfOperation
+		if now.Compromised {
+			reason = lifecycle.KeyCompromise
+		}
+		d.add(lifecycle.Withdrawal{Kind: lifecycle.NodeRemoved, Node: now.ID, Name: now.Name, Reason: reason})
 	case old.Status != now.Status && now.Status == lifecycle.Removed:
 		add(lifecycle.NodeRemoved)
 	case old.Status != now.Status && now.Status == lifecycle.Member:
