@@ -50,11 +50,19 @@ func (t *LeaderTasks) raiseFormat(ctx context.Context, v *state.View, known uint
 	return now.Add(lifecycle.Milliseconds(taskRetry.Milliseconds()))
 }
 
+const selfCertificationWarning = "from format 6 on, each node presents certificates from its own CA. " +
+	"Programs that do not discover nodes, such as curl, proxies and ACME clients, cannot verify a node whose CA is missing from their bundle. " +
+	"Give them the current bundle: chancery cluster ca --out ca.pem"
+
 // RaiseFormat raises the format at once, without waiting a day.
 func (s *Service) RaiseFormat(ctx context.Context, req Request) (Result, error) {
-	return s.change(ctx, req, access.ClusterEdit, "", func(v *state.View) (command.Body, []command.RowRef, error) {
+	var warnings []string
+	r, err := s.change(ctx, req, access.ClusterEdit, "", func(v *state.View) (command.Body, []command.RowRef, error) {
 		c, known := v.Cluster(), FormatKnown(v)
 		if known > c.Format {
+			if c.Format < command.Format6 && known >= command.Format6 && len(v.NodeCAs(s.Now())) > 1 {
+				warnings = []string{selfCertificationWarning}
+			}
 			return &command.RaiseFormat{Format: known}, []command.RowRef{state.RefCluster(c)}, nil
 		}
 		var older []string
@@ -68,6 +76,8 @@ func (s *Service) RaiseFormat(ctx context.Context, req Request) (Result, error) 
 		}
 		return nil, nil, Refuse(state.FormatRefused, "chancery node list", "the format stays %d until these nodes run a newer version too: %s", c.Format, strings.Join(older, ", "))
 	})
+	r.Warnings = append(r.Warnings, warnings...)
+	return r, err
 }
 
 // upgradeWatch finds the time of the last upgrade, move or rebuild of a node in the

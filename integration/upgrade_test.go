@@ -5,6 +5,7 @@ package integration
 import (
 	"bytes"
 	"crypto/tls"
+	"crypto/x509"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
 // release is a released version.
@@ -72,10 +74,7 @@ func upgradeFrom(t *testing.T, r release) *lab {
 		return c
 	}
 
-	if _, err := c.admin.RaiseFormat(ctx(t)); err != nil {
-		t.Fatal(err)
-	}
-	c.agree()
+	raiseToSelfCertification(t, c, r, old)
 	n := c.others(c.leader())[0]
 	n.stop(t)
 	n.program = old
@@ -90,6 +89,69 @@ func upgradeFrom(t *testing.T, r release) *lab {
 		t.Error(err)
 	}
 	return c
+}
+
+// raiseToSelfCertification raises the format. Each node then switches to its own CA, while clients
+// keep their CA files.
+func raiseToSelfCertification(t *testing.T, c *lab, r release, old string) {
+	c.createKey("switch", "")
+	for _, n := range c.nodes {
+		c.mustSign(n, "switch")
+	}
+	useEveryNode := func(program, caFile string) {
+		t.Helper()
+		for _, n := range c.nodes {
+			for _, args := range [][]string{{"key", "list"}, {"key", "status", "switch"}} {
+				// The empty configuration directory has no cached CAs.
+				env := append(c.adminEnvFor(n), "CHANCERY_CA="+caFile, "CHANCERY_PUBLIC=http://"+n.public, "CHANCERY_CONFIG_DIR="+t.TempDir())
+				cmd := exec.Command(program, args...)
+				if got := finish(t, cmd, env, cmd.Run); got.code != 0 {
+					t.Errorf("%s %v on %s with %s: exit %d: %s", program, args, n.name, caFile, got.code, got.stderr)
+				}
+			}
+		}
+	}
+	useEveryNode(binary(t), c.path("admin", "ca.pem"))
+	plan := must(t, c.adminEnvFor(c.nodes...), "cluster", "raise-format", "--plan")
+	if !strings.Contains(plan.stdout, "chancery cluster ca --out") {
+		t.Errorf("the plan does not warn about incomplete bundles:\n%s", plan.stdout)
+	}
+
+	if _, err := c.admin.RaiseFormat(ctx(t)); err != nil {
+		t.Fatal(err)
+	}
+	c.agree()
+	for _, n := range c.nodes {
+		eventually(t, time.Minute, n.name+" certifies itself", func() string {
+			for _, signer := range c.nodes {
+				c.mustSign(signer, "switch")
+			}
+			for _, file := range []string{"node.crt", "status.crt"} {
+				if err := identityCertificate(t, n, file).CheckSignatureFrom(identityCertificate(t, n, "ca.crt")); err != nil {
+					return file + ": " + err.Error()
+				}
+			}
+			return ""
+		})
+	}
+	useEveryNode(old, c.path("ca.pem"))
+	useEveryNode(binary(t), c.path("admin", "ca.pem"))
+	if r.format >= command.Format5 { // earlier clients do not discover nodes
+		useEveryNode(old, c.path("admin", "ca.pem"))
+	}
+}
+
+func identityCertificate(t *testing.T, n *node, file string) *x509.Certificate {
+	t.Helper()
+	text, err := os.ReadFile(n.data("identity", file))
+	if err != nil {
+		t.Fatal(err)
+	}
+	certs, err := userinput.Certificates(file, text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return certs[0]
 }
 
 // useHardened turns both settings on, and then creates a key, signs, issues and revokes.

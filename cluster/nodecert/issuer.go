@@ -1,6 +1,7 @@
 // Package nodecert issues and renews the certificates of nodes: the one by which a node shows
-// who it is, and the one of its status key. Any member that leads issues them for the others,
-// with its own CA instance.
+// who it is, and the one of its status key. From state format 6 on, each node issues its own, so
+// that removing its CA from the bundle invalidates them all. In earlier formats the leader issues
+// them, because released nodes request that and their clients may know only the leader's CA.
 package nodecert
 
 import (
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/cluster/identity"
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -81,9 +83,28 @@ func (i *Issuer) Bundle() (*identity.Bundle, error) {
 	return bundle.With(certs...)
 }
 
-// Orphaned reports whether the certificate's issuer is quarantined or no longer a voter. Join tokens
-// do not pin its CA, so renewal is due at once.
+// SelfCertifies reports whether each node issues its own certificates.
+func (i *Issuer) SelfCertifies() bool {
+	c := i.View().Cluster()
+	return c != nil && c.Format >= command.Format6
+}
+
+// checkSubject refuses to certify the key of another node once nodes certify themselves. That
+// certificate would outlive the other node's removal.
+func (i *Issuer) checkSubject(node lifecycle.NodeID) error {
+	if node != i.Node && i.SelfCertifies() {
+		return fmt.Errorf("node %s must issue its own certificates from format %d on", node.Short(), command.Format6)
+	}
+	return nil
+}
+
+// Orphaned reports whether a certificate of this node has the wrong issuer, so that renewal is due
+// at once. From format 6 on, that is any other node. Before, it is a node that is quarantined or no
+// longer a voter, because join tokens do not pin its CA.
 func (i *Issuer) Orphaned(leaf *x509.Certificate) bool {
+	if i.SelfCertifies() {
+		return leaf.CheckSignatureFrom(i.CA.Certificate()) != nil
+	}
 	return slices.ContainsFunc(i.View().Nodes(), func(n *lifecycle.Node) bool {
 		if n.Voter && !n.Distrusted() {
 			return false
@@ -95,6 +116,13 @@ func (i *Issuer) Orphaned(leaf *x509.Certificate) bool {
 
 // Issue makes the certificate of a node that has these addresses and host names.
 func (i *Issuer) Issue(public crypto.PublicKey, a lifecycle.Addrs, hosts []string) (Issued, error) {
+	id, err := identity.SPKIHash(public)
+	if err != nil {
+		return Issued{}, err
+	}
+	if err := i.checkSubject(lifecycle.NodeID(id)); err != nil {
+		return Issued{}, err
+	}
 	for _, addr := range []string{a.API, a.Public, a.Node} {
 		if host, _, err := net.SplitHostPort(addr); err == nil && !slices.Contains(hosts, host) {
 			hosts = append(hosts, host)
@@ -105,6 +133,18 @@ func (i *Issuer) Issue(public crypto.PublicKey, a lifecycle.Addrs, hosts []strin
 		return Issued{}, fmt.Errorf("issue a node certificate: %w", err)
 	}
 	return i.withBundle(leaf)
+}
+
+// Welcome returns the bundle for a node that has just joined, and before format 6 its certificate.
+func (i *Issuer) Welcome(public crypto.PublicKey, a lifecycle.Addrs) (Issued, error) {
+	if !i.SelfCertifies() {
+		return i.Issue(public, a, nil)
+	}
+	bundle, err := i.Bundle()
+	if err != nil {
+		return Issued{}, err
+	}
+	return Issued{Bundle: bundle.PEM()}, nil
 }
 
 func (i *Issuer) withBundle(leaf *x509.Certificate) (Issued, error) {
@@ -141,6 +181,9 @@ func (i *Issuer) RenewStatus(from lifecycle.NodeID, req StatusRequest) (Issued, 
 	n := i.View().Node(from)
 	if n == nil || n.Status != lifecycle.Member {
 		return Issued{}, fmt.Errorf("node %s is no member, or in quarantine: it gets no status certificate", from.Short())
+	}
+	if err := i.checkSubject(from); err != nil {
+		return Issued{}, err
 	}
 	public, err := identity.ParseStatusRequest(req.Request)
 	if err != nil {

@@ -56,7 +56,7 @@ func TestNodeCertificatesAreForOneself(t *testing.T) {
 
 // TestStatusCertificatesAreForMembers: who gets none, and for which keys.
 func TestStatusCertificatesAreForMembers(t *testing.T) {
-	m := found(t)
+	m := foundWithFormat(t, command.Format5)
 	other, _ := m.join(t, "other")
 	key, err := identity.NewStatusKey()
 	if err != nil {
@@ -95,7 +95,7 @@ func TestStatusCertificatesAreForMembers(t *testing.T) {
 // TestRemovedIssuer: once the node is removed that issued it, a certificate is due, and the
 // bundle keeps the old CA until nothing that it issued can be valid.
 func TestRemovedIssuer(t *testing.T) {
-	m := found(t)
+	m := foundWithFormat(t, command.Format5)
 	id, ca := m.join(t, "founder")
 	leaf, err := ca.IssueNode(m.key.Public(), nil, m.now)
 	if err != nil {
@@ -130,4 +130,63 @@ func TestRemovedIssuer(t *testing.T) {
 	trusts(2, "just removed")
 	m.now = m.now.Add(identity.LeafLifetime + time.Hour)
 	trusts(1, "a week later")
+}
+
+func TestNodesCertifyThemselvesFromFormat6(t *testing.T) {
+	m := foundWithFormat(t, command.Format5)
+	key, err := identity.NewKey()
+	if err != nil {
+		t.Fatal(err)
+	}
+	id, ca := key.NodeID(), authority(t, key.NodeID(), m.now)
+	m.ledger.Must(t, &command.AddJoinToken{ID: "join-node2", MACKey: make([]byte, 32), ExpiresAt: m.ledger.Clock().At().Add(lifecycle.Hour)})
+	m.ledger.Must(t, &command.JoinNode{TokenID: "join-node2", Node: record(id, "n2", ca)})
+	n2 := &Issuer{Node: id, CA: ca, View: m.View, Now: m.Now}
+	var node NodeRequest
+	if node.SPKI, err = x509.MarshalPKIXPublicKey(key.Public()); err != nil {
+		t.Fatal(err)
+	}
+	statusKey, err := identity.NewStatusKey()
+	if err != nil {
+		t.Fatal(err)
+	}
+	var status StatusRequest
+	if status.Request, err = statusKey.Request(); err != nil {
+		t.Fatal(err)
+	}
+	requests := map[string]func(*Issuer) (Issued, error){
+		"join":   func(i *Issuer) (Issued, error) { return i.Welcome(key.Public(), lifecycle.Addrs{}) },
+		"TLS":    func(i *Issuer) (Issued, error) { return i.RenewNode(id, node) },
+		"status": func(i *Issuer) (Issued, error) { return i.RenewStatus(id, status) },
+	}
+	fromLeader := map[string]*x509.Certificate{}
+	for name, request := range requests {
+		issued, err := request(m.Issuer)
+		if err == nil {
+			fromLeader[name], _, err = issued.parse()
+		}
+		if err != nil || n2.Orphaned(fromLeader[name]) {
+			t.Fatalf("%s: format 5 requires the leader's certificate: %v", name, err)
+		}
+	}
+
+	m.ledger.Must(t, &command.RaiseFormat{Format: command.Format6})
+	for name, request := range requests {
+		if !n2.Orphaned(fromLeader[name]) {
+			t.Errorf("%s: the node keeps the leader's certificate", name)
+		}
+		if issued, _ := request(m.Issuer); issued.Leaf != nil {
+			t.Errorf("%s: the leader certified another node's key", name)
+		}
+		if name == "join" {
+			continue
+		}
+		issued, err := request(n2)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if own, _, err := issued.parse(); err != nil || n2.Orphaned(own) {
+			t.Errorf("%s: the node does not keep its own certificate: %v", name, err)
+		}
+	}
 }

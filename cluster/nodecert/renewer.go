@@ -17,12 +17,12 @@ const (
 )
 
 // Renewer keeps one certificate of this node valid. It renews it at half of its lifetime, so
-// that the other half is left for failures, and at once if a removed node issued it.
+// that the other half is left for failures, and at once if it is orphaned.
 type Renewer struct {
 	Name     string                                // in messages, such as "node certificate"
 	Current  func() *x509.Certificate              // nil = there is none yet
 	Orphaned func(*x509.Certificate) bool          // see Issuer
-	Ask      func(context.Context) (Issued, error) // the leader, wherever it is
+	Ask      func(context.Context) (Issued, error) // this node's Issuer, or the leader's
 	Take     func(*x509.Certificate, *identity.Bundle) error
 	Now      func() time.Time
 	Log      *slog.Logger

@@ -154,7 +154,7 @@ func (f *peerFixture) matrix() matrix {
 		// A quarantined node gets no key certified or published, and cannot act for callers.
 		{verb: "bind-instance", want: trusted, otherName: true, request: func(t *testing.T, s subject) string { return toJSON(t, f.bindings[s.name.id()]) }},
 		{verb: "bind-instances", want: trusted, otherName: true, request: func(t *testing.T, s subject) string { return toJSON(t, []provision.Binding{f.bindings[s.name.id()]}) }},
-		{verb: "renew-certificate", want: trusted, otherKeys: true, request: func(t *testing.T, s subject) string {
+		{verb: "renew-certificate", want: expect{allowed: asVoter}, otherKeys: true, request: func(t *testing.T, s subject) string {
 			return toJSON(t, nodecert.NodeRequest{SPKI: s.keys.cert.Leaf().RawSubjectPublicKeyInfo, Hosts: []string{"localhost"}})
 		}},
 		{verb: "bind-ca-certificate", want: trusted, otherName: true, request: func(t *testing.T, s subject) string {
@@ -200,7 +200,7 @@ func (f *peerFixture) matrix() matrix {
 		// A drained node does not sign or get secrets either.
 		{verb: "gossip-key", want: signers, request: literal(`{}`)},
 		{verb: "acme-secret", want: signers, request: literal(`{}`)},
-		{verb: "renew-status", want: signers, request: func(t *testing.T, s subject) string { return toJSON(t, must(s.keys.status.Request())(t)) }},
+		{verb: "renew-status", want: expect{allowed: asVoter}, request: func(t *testing.T, s subject) string { return toJSON(t, must(s.keys.status.Request())(t)) }},
 		{verb: "record-signatures", want: signers, otherName: true, otherKeys: true, request: func(t *testing.T, s subject) string {
 			return toJSON(t, command.RecordSignatures{Node: s.name.id(), Groups: []command.SignatureGroup{
 				{Key: "strict", Version: 1, KID: strictKID(s.keys), Principal: "admin", Items: []command.SignatureItem{{TBS: digest, Sig: digest}}}}})
@@ -277,7 +277,7 @@ const noArchive outcome = "no such archive file"
 
 var peerErrors = errorMessages{
 	denied: {"may not do", "is quarantined", "the sender is not who", "wrong_sender", "only members get", "gets no status certificate",
-		"its own certificate only", "has no say", "the node may not sign", "has no instance", "cannot use its instance",
+		"its own certificate only", "must issue its own", "has no say", "the node may not sign", "has no instance", "cannot use its instance",
 		"signed by its own instance", "was not signed by node", "another node announced it", "is not a member"},
 	incomplete:   {"the envelope for node", "has not announced", "a transport key must be"},
 	noArchive:    {"has no archive file"},

@@ -11,6 +11,7 @@ import (
 	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/cluster/identity"
 	"github.com/chancery-project/chancery/cluster/nodecert"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
 // renewCertificate keeps the certificate of this node valid until ctx ends. The one with which
@@ -27,12 +28,25 @@ func (d *Daemon) renewCertificate(ctx context.Context) {
 			if err != nil {
 				return nodecert.Issued{}, fmt.Errorf("encode the identity: %w", err)
 			}
-			return askLeader(ctx, d.reporter, verbRenew, nodecert.NodeRequest{SPKI: spki, Hosts: d.config.hosts()},
-				func(_ context.Context, req nodecert.NodeRequest) (nodecert.Issued, error) {
-					return d.issuer.RenewNode(d.node.NodeID(), req)
-				})
+			return requestCertificate(ctx, d, d.cert.Leaf(), verbRenew, nodecert.NodeRequest{SPKI: spki, Hosts: d.config.hosts()}, d.issuer.RenewNode)
 		}}
 	r.Run(ctx)
+}
+
+// requestCertificate obtains the successor of current, which may be nil. It calls issue on this
+// node, or before format 6 sends verb to the leader.
+func requestCertificate[R any](ctx context.Context, d *Daemon, current *x509.Certificate, verb string, req R, issue func(lifecycle.NodeID, R) (nodecert.Issued, error)) (nodecert.Issued, error) {
+	if !d.issuer.SelfCertifies() {
+		return askLeader(ctx, d.reporter, verb, req, func(_ context.Context, req R) (nodecert.Issued, error) { return issue(d.node.NodeID(), req) })
+	}
+	// A wrong clock would replace a working certificate with one that no peer accepts. Without a
+	// working certificate, the node cannot compare its clock with the leader's.
+	if now := time.Now(); current != nil && now.After(current.NotBefore) && now.Before(current.NotAfter) {
+		if err := d.node.CheckClock(); err != nil {
+			return nodecert.Issued{}, err
+		}
+	}
+	return issue(d.node.NodeID(), req)
 }
 
 // hasNames reports whether a certificate is for all of the names and IP addresses.
@@ -71,10 +85,7 @@ func (d *Daemon) renewStatusCertificate(ctx context.Context) {
 			if err != nil {
 				return nodecert.Issued{}, err
 			}
-			return askLeader(ctx, d.reporter, verbRenewStatus, req,
-				func(_ context.Context, req nodecert.StatusRequest) (nodecert.Issued, error) {
-					return d.issuer.RenewStatus(d.node.NodeID(), req)
-				})
+			return requestCertificate(ctx, d, d.status.Leaf(), verbRenewStatus, req, d.issuer.RenewStatus)
 		}}
 	r.Run(ctx)
 }

@@ -28,6 +28,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/tlsmux"
+	"github.com/chancery-project/chancery/transport/wire"
 )
 
 const (
@@ -46,11 +47,12 @@ type joinRequest struct {
 
 // joinResponse is the answer: the new member's certificate, or the node to ask instead.
 type joinResponse struct {
-	Leader      string                            `json:"leader,omitempty"` // node address to ask instead
+	Leader      string                            `json:"leader,omitempty"`     // node address to ask instead
+	LeaderPin   string                            `json:"leader_pin,omitempty"` // of that node's CA, which may be newer than the token
 	Error       string                            `json:"error,omitempty"`
 	Retry       bool                              `json:"retry,omitempty"` // the error passes, such as an election
 	ClusterName string                            `json:"cluster_name,omitempty"`
-	Leaf        []byte                            `json:"leaf,omitempty"`   // DER
+	Leaf        []byte                            `json:"leaf,omitempty"`   // DER; from format 6 on, the node issues its own
 	Bundle      []byte                            `json:"bundle,omitempty"` // PEM
 	Seeds       map[lifecycle.NodeID]cluster.Seed `json:"seeds,omitempty"`
 	GossipKeys  [][]byte                          `json:"gossip_keys,omitempty"`
@@ -109,7 +111,13 @@ func joinWithToken(ctx context.Context, c Config, t authority.JoinToken, version
 	req.Proof = t.Proof(req.Node)
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
-	resp, err := askToJoin(ctx, t.Addresses, func(addr string) (joinResponse, error) { return joinOnce(ctx, t, addr, req) })
+	resp, err := askToJoin(ctx, t.Addresses, func(addr string) (joinResponse, error) {
+		resp, err := joinOnce(ctx, t, addr, req)
+		if err == nil && resp.LeaderPin != "" && !slices.Contains(t.Pins, resp.LeaderPin) {
+			t.Pins = append(slices.Clip(t.Pins), resp.LeaderPin) // a pinned node vouches for it
+		}
+		return resp, err
+	})
 	if err != nil {
 		return w, fmt.Errorf("join: %w", err)
 	}
@@ -117,9 +125,12 @@ func joinWithToken(ctx context.Context, c Config, t authority.JoinToken, version
 }
 
 func (p *nodeFiles) enrol(resp joinResponse, c Config, t authority.JoinToken) error {
-	leaf, err := x509.ParseCertificate(resp.Leaf)
+	leaf, err := p.ca.IssueNode(p.key.Public(), c.hosts(), time.Now())
+	if len(resp.Leaf) > 0 {
+		leaf, err = x509.ParseCertificate(resp.Leaf)
+	}
 	if err != nil {
-		return fmt.Errorf("join: read the certificate: %w", err)
+		return fmt.Errorf("join: obtain the node's certificate: %w", err)
 	}
 	bundle, err := identity.ParseBundle(resp.Bundle)
 	if err != nil {
@@ -189,8 +200,7 @@ func joinOnce(ctx context.Context, t authority.JoinToken, addr string, req joinR
 // pinned checks that the server's certificate was issued by a CA instance in the token.
 func pinned(chain []*x509.Certificate, t authority.JoinToken) error {
 	for _, ca := range chain {
-		sum := sha256.Sum256(ca.Raw)
-		if !slices.Contains(t.Pins, hex.EncodeToString(sum[:])) {
+		if !slices.Contains(t.Pins, wire.CAFingerprint(ca.Raw)) {
 			continue
 		}
 		bundle, err := identity.NewBundle(ca)
@@ -258,15 +268,20 @@ func (d *joinHandler) handleJoin(ctx context.Context, req joinRequest, remote st
 	}
 	if _, err := d.service.Join(ctx, req.TokenID, req.Node, req.Proof, remote); err != nil {
 		if errors.Is(err, ledger.ErrNotLeader) {
-			if addr, ok := d.node.AddressOf(d.node.Leadership().Leader); ok {
-				return joinResponse{Leader: addr}
+			leader := d.node.Leadership().Leader
+			if addr, ok := d.node.AddressOf(leader); ok {
+				resp := joinResponse{Leader: addr}
+				if n := d.node.View().Node(leader); n != nil && n.Voter && !n.Distrusted() { // as in a new token
+					resp.LeaderPin = wire.CAFingerprint(n.CACert)
+				}
+				return resp
 			}
 			return joinResponse{Error: "no leader is known: try again in a few seconds", Retry: true}
 		}
 		d.log.Warn("a node was not let in", "node", req.Node.Name, "err", err)
 		return joinResponse{Error: err.Error(), Retry: transport.Failure(err).Retryable}
 	}
-	issued, err := d.issuer.Issue(public, req.Node.Addrs, nil)
+	issued, err := d.issuer.Welcome(public, req.Node.Addrs)
 	if err != nil {
 		return joinResponse{Error: err.Error()}
 	}

@@ -105,12 +105,11 @@ func quota(what string, n int, period time.Duration) *transport.Quota {
 	return transport.NewQuota(what, transport.Rate{PerSecond: float64(n) / period.Seconds(), Burst: n}, nil)
 }
 
-// clientTLS returns the TLS configuration for connections to the API of other nodes. Each
-// connection uses the newest CA bundle.
+// clientTLS returns the TLS configuration for connections to the API of other nodes.
 func (d *Daemon) clientTLS() *tls.Config {
-	return &tls.Config{MinVersion: tls.VersionTLS13, InsecureSkipVerify: true, // verified below, with a bundle that may change
+	return &tls.Config{MinVersion: tls.VersionTLS13, InsecureSkipVerify: true, // verified below
 		VerifyConnection: func(s tls.ConnectionState) error {
-			_, err := d.cert.Bundle().VerifyNode(s.PeerCertificates, d.files.member.ClusterID, time.Now())
+			_, err := d.verifyPeer(s.PeerCertificates)
 			return err
 		}}
 }

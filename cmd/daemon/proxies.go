@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/chancery-project/chancery/cluster/identity"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport"
 )
@@ -36,9 +37,26 @@ func (d *Daemon) relayTLS() *tls.Config {
 	return c
 }
 
+// verifyPeer returns the node that presented chain in a TLS handshake, unless it was removed. Like
+// the node port, it recognizes the node by its key. The issuer would prove less: any member's CA
+// can certify any key, and the bundle learns of a new member's CA only after a delay.
+func (d *Daemon) verifyPeer(chain []*x509.Certificate) (lifecycle.NodeID, error) {
+	if len(chain) == 0 {
+		return "", fmt.Errorf("%w: the peer presented none", identity.ErrUntrusted)
+	}
+	id := lifecycle.NodeID(identity.SPKIHashOf(chain[0]))
+	if !d.node.Member(id) {
+		return "", fmt.Errorf("%w: node %s is not a member", identity.ErrUntrusted, id.Short())
+	}
+	if now := time.Now(); now.Before(chain[0].NotBefore) || now.After(chain[0].NotAfter) {
+		return "", fmt.Errorf("node %s: %w", id.Short(), identity.ErrExpired)
+	}
+	return id, nil
+}
+
 // isMember reports whether chain is the certificate of a current member of the cluster.
 func (d *Daemon) isMember(chain []*x509.Certificate) bool {
-	id, err := d.cert.Bundle().VerifyNode(chain, d.files.member.ClusterID, time.Now())
+	id, err := d.verifyPeer(chain)
 	if err != nil {
 		return false
 	}

@@ -46,7 +46,8 @@ func (c *call) nodeExposure() (any, error) {
 			slices.ContainsFunc(s.Former, func(f lifecycle.FormerSecret) bool { return c.now() < f.Until })
 	}
 	for _, other := range v.Nodes() {
-		if other.Voter && other.ID != n.ID {
+		selfCertified := cluster.Format >= command.Format6 && other.Status != lifecycle.Removed
+		if (other.Voter || selfCertified) && other.ID != n.ID {
 			out.VoterCAs += pemOf(other.CACert)
 		}
 	}

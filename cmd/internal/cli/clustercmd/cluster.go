@@ -94,7 +94,10 @@ func newCmdClusterRaiseFormat() *cmdutil.Command {
 		Description: `
 			Older versions of Chancery cannot read the new format, so you cannot downgrade
 			afterward. If you do not run this command, the cluster enables the new format
-			automatically one day after the last node is upgraded.`,
+			automatically one day after the last node is upgraded.
+
+			From format 6 on, each node presents certificates from its own CA. Before you raise the
+			format, give programs such as curl a CA bundle that contains every node's CA.`,
 		Examples: []string{"chancery cluster raise-format"},
 		Mutates:  true,
 		Run:      runClusterRaiseFormat,
