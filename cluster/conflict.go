@@ -51,6 +51,9 @@ type conflictState struct {
 	mu       sync.Mutex  // serializes changes of current and its file
 	compared atomic.Bool // since the start, a leader has shown the last applied entry
 	rejected sync.Map    // raft.ServerID to the Elapsed time until which its RPCs are rejected
+
+	// leader is the node that was last added to rejected. Raft does not know it as the leader meanwhile.
+	leader atomic.Pointer[lifecycle.NodeID]
 }
 
 // ReadConflict returns the conflict that is recorded in a data directory, or nil.
@@ -71,6 +74,18 @@ func ReadConflict(dir *disk.Dir) (*Conflict, error) {
 
 // Conflict returns this node's conflict with the leader, or nil. The caller must not modify it.
 func (n *Node) Conflict() *Conflict { return n.conflict.current.Load() }
+
+// HandleMarkReapplied is MarkReapplied at the request of another node, which must be the leader.
+func (n *Node) HandleMarkReapplied(from lifecycle.NodeID) error {
+	leader := n.Leadership().Leader
+	if rejected := n.conflict.leader.Load(); leader == "" && rejected != nil {
+		leader = *rejected
+	}
+	if from != leader {
+		return fmt.Errorf("%w: node %s is not the leader that this node knows", errSender, from.Short())
+	}
+	return n.MarkReapplied()
+}
 
 // MarkReapplied records that this node's log is no longer the only copy of any withdrawal.
 func (n *Node) MarkReapplied() error {
@@ -185,6 +200,7 @@ func (n *Node) checkEntries(req *raft.AppendEntriesRequest) (resendFrom uint64, 
 			if i == 0 && n.Conflict() != conflict && earlier < entry.Index && n.canCompareFrom(earlier) {
 				return earlier, nil // the first difference may precede this request
 			}
+			n.conflict.leader.Store(new(nodeOf(raft.ServerID(req.ID))))
 			n.conflict.rejected.Store(raft.ServerID(req.ID), n.Elapsed()+rejectTimeouts*n.RaftTimeout)
 			return 0, errConflict
 		}

@@ -74,6 +74,26 @@ func TestAppliedEntriesAreNeverTruncated(t *testing.T) {
 	}
 }
 
+// The witness rejects the leader's Raft RPCs, so Raft cannot tell it who leads.
+func TestOnlyLeaderMarksReapplied(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		l := newCluster(t, 3)
+		m := loseRevocation(l, 0)
+		m.start()
+		n, leader := m.node.Load(), l.leaderOf(l.others(m)...)
+		l.eventually("a conflict and no leader", func() bool { return n.Conflict() != nil && n.Leadership().Leader == "" })
+		if err := n.HandleMarkReapplied(l.others(m, leader)[0].id); !errors.Is(err, errSender) || n.Conflict().Reapplied {
+			t.Errorf("from a follower: got %v, %+v", err, n.Conflict())
+		}
+		for range 4 * rejectTimeouts {
+			if err := n.HandleMarkReapplied(leader.id); err != nil || !n.Conflict().Reapplied {
+				t.Fatalf("from the leader: got %v, %+v", err, n.Conflict())
+			}
+			time.Sleep(l.timeout / 2)
+		}
+	})
+}
+
 // Raft sees no difference if the other history has the same term at the witness's last entry.
 func TestConflictHiddenBehindEqualTerms(t *testing.T) {
 	simulate(t, func(t *testing.T) {

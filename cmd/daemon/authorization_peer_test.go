@@ -168,7 +168,7 @@ func (f *peerFixture) matrix() matrix {
 			return toJSON(t, command.AnnounceResponder{Node: s.name.id(), SPKI: spkiOf(t, pkitest.Key(t))})
 		}},
 		{verb: "lost-entries", want: trusted, request: literal(`{}`)},
-		{verb: "mark-reapplied", want: trusted, request: literal(`{}`)},
+		{verb: "mark-reapplied", want: expect{allowed: asVoter}, request: literal(`{}`)},
 		{verb: "read-ledger", want: trusted, request: func(t *testing.T, _ subject) string { return toJSON(t, usage.Query{Key: "strict", Limit: 1}) }},
 		{verb: "sign-canaries", want: trusted, request: func(t *testing.T, _ subject) string {
 			return toJSON(t, canariesReq{signing.Canary{Consumer: "app", Instance: "host", Key: "strict", KID: strictKID(f.n1), Nonce: nonce}, []int{0}})

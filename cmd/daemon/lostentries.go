@@ -26,8 +26,8 @@ func serveLostEntries(s *peer.Server, n *cluster.Node) {
 		}
 		return lostentries.Serve(n.View(), req)
 	})
-	peer.Handle(s, verbMarkReapplied, func(context.Context, peer.From, empty) (empty, error) {
-		return empty{}, n.MarkReapplied()
+	peer.Handle(s, verbMarkReapplied, func(_ context.Context, from peer.From, _ empty) (empty, error) {
+		return empty{}, n.HandleMarkReapplied(from.Node)
 	})
 }
 
