@@ -99,7 +99,7 @@ func (s *Service) Join(ctx context.Context, tokenID string, record command.NodeR
 		if o := state.DryRun(v, signed()); !o.OK() && o.Code != state.IllegalTransition {
 			return o, o.Err()
 		}
-		if err := s.removeReplaced(ctx, t, record.Name); err != nil {
+		if err := s.removeReplaced(ctx, t, record.Name, signed()); err != nil {
 			return state.Outcome{}, err
 		}
 	}

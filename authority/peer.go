@@ -98,7 +98,7 @@ func (p *Peer) ConfirmErased(ctx context.Context, c *command.ConfirmErased) (sta
 
 // UpdateNode records a node's addresses and version. If its data directory was rebuilt, the
 // node has a new incarnation: the old server leaves Raft's configuration, and the new one
-// enters without a vote.
+// enters without a vote. If the node table still lists the vote, reconcileServers restores it.
 func (p *Peer) UpdateNode(ctx context.Context, c *command.UpdateNode) (state.Outcome, error) {
 	n, err := p.admit(ctx, "node.update", c.ID)
 	if err != nil {

@@ -70,8 +70,9 @@ func checkJoin(v *state.View, t *lifecycle.JoinToken, r *command.NodeRecord) err
 }
 
 // removeReplaced removes the node that the joining one replaces. It waits until the old
-// node has certainly stopped signing, because the new one may use the same key pairs.
-func (s *Service) removeReplaced(ctx context.Context, t *lifecycle.JoinToken, heir string) error {
+// node has certainly stopped signing, because the new one may use the same key pairs. If
+// the entry join removes the node by itself, removeReplaced only changes Raft's configuration.
+func (s *Service) removeReplaced(ctx context.Context, t *lifecycle.JoinToken, heir string, join *command.Command) error {
 	n := s.View().Node(t.Place.Replaces)
 	if n == nil || n.Status == lifecycle.Removed {
 		return nil
@@ -98,7 +99,12 @@ func (s *Service) removeReplaced(ctx context.Context, t *lifecycle.JoinToken, he
 	if err := s.members.RemoveServer(ctx, n.ServerID()); err != nil {
 		return fmt.Errorf("take node %s out: %w", n.Name, err)
 	}
-	if _, err := s.proposeAs(ctx, actor, &command.SetNodeStatus{ID: n.ID, Status: lifecycle.Removed, Reason: reason, Lost: !t.Place.Adopts}); err != nil {
+	v := s.View()
+	if state.DryRun(v, join).OK() {
+		return nil
+	}
+	removal := &command.SetNodeStatus{ID: n.ID, Status: lifecycle.Removed, Reason: reason, Lost: !t.Place.Adopts}
+	if _, err := s.proposeAs(ctx, actor, removal, state.RefCluster(v.Cluster()), state.RefNode(v.Node(n.ID))); err != nil {
 		return fmt.Errorf("remove node %s: %w", n.Name, err)
 	}
 	s.log.Info("a node was replaced", "node", n.Name, "by", heir)

@@ -2,7 +2,6 @@ package authority
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -30,7 +29,8 @@ const (
 
 // voteAssigner gives votes to the nodes that were promised one, and repairs what an
 // interrupted change of members has left. It never removes a node: one that was silent may
-// come back, and is then a spare.
+// come back, and is then a spare. Under signed_changes=required it takes no vote away, and
+// status prints the admin's commands instead.
 type voteAssigner struct {
 	mismatchSince map[string]lifecycle.Instant // servers whose row in the node table differs from Raft's configuration
 	failureLogged map[lifecycle.NodeID]bool    // so that repeated failures are logged once
@@ -48,7 +48,7 @@ func (a *voteAssigner) run(ctx context.Context, s *Service, v *state.View, now l
 		next = voteInterval
 	}
 	for _, n := range v.Nodes() {
-		if n.Vote == "" || n.Status != lifecycle.Member || n.Voter {
+		if n.Vote == "" || n.Status != lifecycle.Member || n.Voter || n.Vote == lifecycle.VoteSpare && v.Cluster().Settings.RequiresSignatures() {
 			continue
 		}
 		next = voteInterval
@@ -57,8 +57,8 @@ func (a *voteAssigner) run(ctx context.Context, s *Service, v *state.View, now l
 		}
 		if n.Vote == lifecycle.VoteSoon {
 			a.giveVote(ctx, s, v, n)
-		} else if from := silentVoter(s, v, n); from != nil {
-			a.moveVote(ctx, s, v, from, n)
+		} else if from := silentVoter(s, v, n); from != nil && a.giveVote(ctx, s, v, n) {
+			a.takeVote(ctx, s, from)
 		}
 		break // one change at a time: the next check sees its result
 	}
@@ -101,35 +101,6 @@ func (a *voteAssigner) giveVote(ctx context.Context, s *Service, v *state.View, 
 	}
 	a.logResult(s, n, "give a node its vote", err)
 	return err == nil
-}
-
-// moveVote moves the vote of a silent voter to a spare.
-func (a *voteAssigner) moveVote(ctx context.Context, s *Service, v *state.View, silent, spare *lifecycle.Node) {
-	if v.Cluster().Settings.RequiresSignatures() {
-		a.logResult(s, spare, "move the vote of "+silent.Name+" to a spare", s.moveSignedVote(ctx, v, silent, spare))
-	} else if a.giveVote(ctx, s, v, spare) {
-		a.takeVote(ctx, s, silent)
-	}
-}
-
-// moveSignedVote changes both rows in one entry, which a majority of the voters signs. If it is
-// interrupted, reconcileServers completes or undoes the change of Raft's configuration.
-func (s *Service) moveSignedVote(ctx context.Context, v *state.View, silent, spare *lifecycle.Node) (err error) {
-	signer, ok := s.members.(ledger.VoteSigner)
-	if !ok {
-		return errors.New("this node cannot collect the voters' signatures")
-	}
-	cmd := s.commandOf(systemActor, &command.SetNodeRoles{ID: spare.ID, Voter: true, Signer: spare.Signer, Replaces: silent.ID})
-	if cmd.Header.Signatures, err = signer.SignVoteMove(ctx, v, silent.ID, spare.ID); err != nil {
-		return err
-	}
-	if err := s.members.AddVoter(ctx, spare.ServerID(), spare.Addrs.Node); err != nil {
-		return err
-	}
-	if err := s.proposeForVoters(ctx, v, cmd); err != nil {
-		return err
-	}
-	return s.members.DemoteVoter(ctx, silent.ServerID())
 }
 
 // proposeForVoters proposes a command of state.ClassVoters that was planned on v. If the nodes or
@@ -190,8 +161,11 @@ func (a *voteAssigner) reconcileServers(ctx context.Context, s *Service, v *stat
 		switch {
 		case !there && late(id):
 			a.logResult(s, n, "let a member replicate that Raft did not know", s.members.AddNonvoter(ctx, id, n.Addrs.Node))
-		case there && votes != n.Voter && late(id):
-			a.reconcileVote(ctx, s, v, n)
+		case there && votes != n.Voter:
+			// A rebuilt or replaced voter need not wait: no change in progress takes a listed vote from Raft.
+			if late(id) || n.Voter && v.Cluster().Settings.RequiresSignatures() {
+				a.reconcileVote(ctx, s, v, n)
+			}
 		}
 	}
 	for id := range servers {

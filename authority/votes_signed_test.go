@@ -1,8 +1,6 @@
 package authority_test
 
 import (
-	"context"
-	"errors"
 	"log/slog"
 	"slices"
 	"testing"
@@ -10,39 +8,18 @@ import (
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
-	"github.com/chancery-project/chancery/fsm/sshsign"
-	"github.com/chancery-project/chancery/fsm/state"
 )
 
-// signingVoters is a membership in which the named voters sign the move of a vote.
-type signingVoters struct {
-	members
-	agree []string
-}
-
-func (m *signingVoters) SignVoteMove(_ context.Context, v *state.View, silent, spare lifecycle.NodeID) (signatures [][]byte, err error) {
-	if len(m.agree) == 0 {
-		return nil, errors.New("too few voters agree")
-	}
-	for _, name := range m.agree {
-		signature, err := sshsign.SignWith(ledgertest.NodeKey(name), command.NodeNamespace, command.VoteMoveStatement(v.Cluster(), v.Node(silent), v.Node(spare)))
-		if err != nil {
-			return nil, err
-		}
-		signatures = append(signatures, signature)
-	}
-	return signatures, nil
-}
-
 // newSignedVoters returns the voters node1 to node3 and a spare, under signed_changes=required.
-func newSignedVoters(t *testing.T) (*ledgertest.Ledger, []*lifecycle.Node, *signingVoters, *authority.Service) {
+func newSignedVoters(t *testing.T) (*ledgertest.Ledger, []*lifecycle.Node, *members, *authority.Service) {
 	l, ids := ledgertest.NewKeyed(t, "node1", "node2", "node3", "spare")
 	l.Must(t, &command.SetNodeRoles{ID: ids[3], Vote: lifecycle.VoteSpare})
 	l.RequireSignatures(t)
-	m := &signingVoters{members: members{servers: map[string]bool{}, heard: map[lifecycle.NodeID]ledger.Heard{}}}
+	m := &members{servers: map[string]bool{}, heard: map[lifecycle.NodeID]ledger.Heard{}}
 	var nodes []*lifecycle.Node
 	for _, id := range ids {
 		n := l.View().Node(id)
@@ -52,21 +29,35 @@ func newSignedVoters(t *testing.T) (*ledgertest.Ledger, []*lifecycle.Node, *sign
 	return l, nodes, m, authority.New(authority.Config{Ledger: l, Members: m, Audit: &recorder{ledger: l}, Clock: l.Clock().Now, Logger: slog.New(slog.DiscardHandler)})
 }
 
-func TestSpareTakesVoteWithVotersSignatures(t *testing.T) {
+func TestSpareWaitsForAdminUnderSignedChanges(t *testing.T) {
 	l, nodes, m, s := newSignedVoters(t)
 	silent, spare := nodes[2], nodes[3]
 	m.heard[silent.ID] = ledger.Heard{Silent: time.Hour}
 	authority.NewLeaderTasks(s).RunDue(ctx, l.View())
-	if len(m.calls) > 0 {
-		t.Fatalf("without signatures, Raft got %q", m.calls)
+	if v := l.View(); len(m.calls) > 0 || !v.Node(silent.ID).Voter || v.Node(spare.ID).Voter {
+		t.Errorf("Raft got %q, and the voters are %+v", m.calls, v.Voters())
 	}
-	m.agree = []string{"node1", "node2"}
-	authority.NewLeaderTasks(s).RunDue(ctx, l.View())
-	if want := []string{"voter " + spare.ServerID(), "demote " + silent.ServerID()}; !slices.Equal(m.calls, want) {
+}
+
+func TestReplacementKeepsThreeVotersUnderSignedChanges(t *testing.T) {
+	l, nodes, m, s := newSignedVoters(t)
+	old, heir, seed := nodes[2], newcomer("node3"), [32]byte{1}
+	token := &command.AddJoinToken{ID: "replacement", PublicKey: compose.JoinPublicKey(seed), ExpiresAt: s.Now().Add(lifecycle.Hour),
+		Place: lifecycle.Place{Replaces: old.ID, Vote: lifecycle.VoteSoon}}
+	l.Signed(t, token)
+	if _, err := s.Join(ctx, token.ID, heir, authority.JoinProof(seed, l.View().Cluster().ID, heir), ""); err != nil {
+		t.Fatal(err)
+	}
+	v := l.View()
+	server := v.Node(heir.ID).ServerID()
+	if len(v.Voters()) != 3 || v.Node(old.ID).Status != lifecycle.Removed || v.Cluster().Rejected != nil {
+		t.Errorf("got the voters %+v and the rejected entries %+v", v.Voters(), v.Cluster().Rejected)
+	}
+	delete(m.servers, old.ServerID())
+	m.servers[server], m.heard[heir.ID] = false, ledger.Heard{Verified: true}
+	authority.NewLeaderTasks(s).RunDue(ctx, v)
+	if want := []string{"remove " + old.ServerID(), "nonvoter " + server, "voter " + server}; !slices.Equal(m.calls, want) {
 		t.Errorf("Raft got %q, want %q", m.calls, want)
-	}
-	if v := l.View(); v.Node(silent.ID).Voter || !v.Node(spare.ID).Voter {
-		t.Errorf("the voters are %+v", v.Voters())
 	}
 }
 
@@ -76,6 +67,7 @@ func TestRaftConfigurationFollowsNodeTable(t *testing.T) {
 	m.servers[demoted], m.servers[promoted] = false, true
 	tasks, before := authority.NewLeaderTasks(s), l.View()
 	tasks.RunDue(ctx, before)
+	m.servers[demoted] = true // a listed vote is restored at once
 	l.Clock().Advance(time.Minute)
 	tasks.RunDue(ctx, before)
 	slices.Sort(m.calls)

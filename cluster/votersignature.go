@@ -13,10 +13,10 @@ import (
 )
 
 // Under signed_changes=required, Apply demands the signatures of a majority of the voters for a
-// large step of the clock and for moving a vote. A voter signs only what it has observed itself.
+// large step of the clock. A voter signs only what it has observed itself.
 
-// VoterSignatureReq requests a voter's signature. With Silent and Spare it is for the move of a
-// vote, and without them for a reading of the voter's clock. It requires format 5.
+// VoterSignatureReq requests a signed reading of a voter's clock. It requires format 5. A leader of
+// an older release sets Silent and Spare to request the move of a vote, which this node declines.
 type VoterSignatureReq struct {
 	Silent lifecycle.NodeID `json:"silent,omitempty"`
 	Spare  lifecycle.NodeID `json:"spare,omitempty"`
@@ -34,37 +34,22 @@ type signedReading struct {
 	signature []byte
 }
 
-// statement returns the text that the voter of a reading signs, or nil if v lacks a node.
-func (req VoterSignatureReq) statement(v *state.View, r command.ClockReading) []byte {
-	if req == (VoterSignatureReq{}) {
-		return r.Statement(v.Cluster())
-	}
-	silent, spare := v.Node(req.Silent), v.Node(req.Spare)
-	if silent == nil || spare == nil {
-		return nil
-	}
-	return command.VoteMoveStatement(v.Cluster(), silent, spare)
-}
-
 // signAsVoter returns the zero value if this node does not agree.
 func (n *Node) signAsVoter(req VoterSignatureReq) VoterSignature {
 	v := n.View()
-	if n.Key == nil || v.Cluster() == nil || req != (VoterSignatureReq{}) && !n.silence.longEnough(req.Silent, n.Elapsed()) {
+	if n.Key == nil || v.Cluster() == nil || req != (VoterSignatureReq{}) {
 		return VoterSignature{}
 	}
 	reading := command.ClockReading{Node: n.ID, At: lifecycle.Instant(n.Wall().UnixMilli())}
-	statement := req.statement(v, reading)
-	if statement == nil {
-		return VoterSignature{}
-	}
-	signature, err := sshsign.SignWith(n.Key, command.NodeNamespace, statement)
+	signature, err := sshsign.SignWith(n.Key, command.NodeNamespace, reading.Statement(v.Cluster()))
 	if err != nil {
 		n.Logger.Error("sign as a voter", "err", err)
 	}
 	return VoterSignature{At: reading.At, Signature: signature}
 }
 
-func (n *Node) requestVoterSignature(ctx context.Context, id lifecycle.NodeID, req VoterSignatureReq) VoterSignature {
+func (n *Node) requestVoterSignature(ctx context.Context, id lifecycle.NodeID) VoterSignature {
+	var req VoterSignatureReq
 	if id == n.ID {
 		return n.signAsVoter(req)
 	}
@@ -79,20 +64,16 @@ var errTooFewSignatures = errors.New("too few voters agree")
 
 // collectMajority queries the voters of v concurrently, and returns when a majority has signed. It
 // ignores responses with a time before earliest.
-func (n *Node) collectMajority(ctx context.Context, v *state.View, req VoterSignatureReq, earliest lifecycle.Instant) (signed []signedReading, err error) {
+func (n *Node) collectMajority(ctx context.Context, v *state.View, earliest lifecycle.Instant) (signed []signedReading, err error) {
 	ctx, cancel := context.WithTimeout(ctx, n.pace().round)
 	defer cancel()
 	voters := v.Voters()
 	responses := make(chan *signedReading, len(voters))
 	for _, voter := range voters {
 		go func() {
-			if req.Silent != "" && voter.Distrusted() { // Apply would not count it
-				responses <- nil
-				return
-			}
-			resp := n.requestVoterSignature(ctx, voter.ID, req)
+			resp := n.requestVoterSignature(ctx, voter.ID)
 			reading := command.ClockReading{Node: voter.ID, At: resp.At}
-			if resp.At < earliest || resp.At > command.MaxInstant || !signedBy(voter.ID, req.statement(v, reading), resp.Signature) {
+			if resp.At < earliest || resp.At > command.MaxInstant || !signedBy(voter.ID, reading.Statement(v.Cluster()), resp.Signature) {
 				responses <- nil
 				return
 			}
@@ -113,7 +94,7 @@ func (n *Node) collectMajority(ctx context.Context, v *state.View, req VoterSign
 // advanceSignedClock proposes AdvanceClock with signed readings. It leaves out clocks that are far
 // behind, because one of them in the smallest majority would decide the median.
 func (n *Node) advanceSignedClock(v *state.View, wall lifecycle.Instant) {
-	signed, err := n.collectMajority(context.Background(), v, VoterSignatureReq{}, wall.Add(-lifecycle.Hour))
+	signed, err := n.collectMajority(context.Background(), v, wall.Add(-lifecycle.Hour))
 	if err != nil {
 		n.Logger.Debug("collect clock readings", "err", err)
 		return
@@ -125,12 +106,9 @@ func (n *Node) advanceSignedClock(v *state.View, wall lifecycle.Instant) {
 	n.proposeSystem(c, signatures...)
 }
 
-// SignVoteMove returns the signatures of a majority of v's voters, none of which has had a response
-// from the silent voter for ledger.MaxVoterSilence.
-func (n *Node) SignVoteMove(ctx context.Context, v *state.View, silent, spare lifecycle.NodeID) (signatures [][]byte, err error) {
-	signed, err := n.collectMajority(ctx, v, VoterSignatureReq{Silent: silent, Spare: spare}, 0)
-	for _, r := range signed {
-		signatures = append(signatures, r.signature)
-	}
-	return signatures, err
+// SignVoteMove always fails.
+//
+// Deprecated: Under signed_changes=required, only an admin changes the voters.
+func (n *Node) SignVoteMove(context.Context, *state.View, lifecycle.NodeID, lifecycle.NodeID) ([][]byte, error) {
+	return nil, errors.New("voters do not sign the move of a vote: run chancery node promote, then chancery node remove")
 }

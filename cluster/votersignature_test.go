@@ -26,37 +26,22 @@ func testVotersSignClockReadings(t *testing.T) {
 	}
 }
 
-func TestVotersSignMoveOnlyAfterOwnSilence(t *testing.T) {
-	simulate(t, testVotersSignMoveOnlyAfterOwnSilence)
-}
-
-func testVotersSignMoveOnlyAfterOwnSilence(t *testing.T) {
-	l := newCluster(t, 3)
-	leader := l.leader()
-	witness, silent, spare := l.others(leader)[0], l.others(leader)[1], l.join()
-	l.must(&command.SetNodeRoles{ID: spare.id, Vote: lifecycle.VoteSpare})
-	l.setSignedChanges(lifecycle.SignaturesRequired, l.all()...)
-	n := leader.node.Load()
-	signMove := func(from *member) ([][]byte, error) { return n.SignVoteMove(t.Context(), n.View(), from.id, spare.id) }
-
-	silent.stop()
-	time.Sleep(2 * silenceProbeInterval)
-	leader.jump.Add(int64(ledger.MaxVoterSilence))
-	if _, err := signMove(silent); !errors.Is(err, errTooFewSignatures) {
-		t.Fatalf("only the leader has waited long enough: got %v", err)
-	}
-	witness.jump.Add(int64(ledger.MaxVoterSilence))
-	if _, err := signMove(witness); !errors.Is(err, errTooFewSignatures) {
-		t.Fatalf("a voter that responds: got %v", err)
-	}
-	if signatures, err := signMove(silent); err != nil || len(signatures) != 2 {
-		t.Fatalf("got %d signatures, %v; want 2", len(signatures), err)
-	}
-	silent.start()
-	time.Sleep(2 * silenceProbeInterval)
-	if _, err := signMove(silent); !errors.Is(err, errTooFewSignatures) {
-		t.Errorf("a voter that is back: got %v", err)
-	}
+// A leader of an older release asks for these signatures, and format 5 would accept them.
+func TestVotersDoNotSignVoteMove(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		l := newCluster(t, 3)
+		leader := l.leader()
+		witness, silent, spare := l.others(leader)[0], l.others(leader)[1], l.join()
+		l.must(&command.SetNodeRoles{ID: spare.id, Vote: lifecycle.VoteSpare})
+		l.setSignedChanges(lifecycle.SignaturesRequired, l.all()...)
+		silent.stop()
+		time.Sleep(30 * time.Second)
+		witness.jump.Add(int64(ledger.MaxVoterSilence))
+		resp, err := witness.node.Load().HandleConfirm(t.Context(), leader.id, ConfirmReq{Leader: leader.id, SignAsVoter: &VoterSignatureReq{Silent: silent.id, Spare: spare.id}})
+		if err != nil || resp.Voter.Signature != nil {
+			t.Errorf("got %+v, %v; want no signature", resp.Voter, err)
+		}
+	})
 }
 
 func TestRecoverySignsItsEntries(t *testing.T) { simulate(t, testRecoverySignsItsEntries) }

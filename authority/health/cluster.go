@@ -2,9 +2,12 @@ package health
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
@@ -144,7 +147,7 @@ func (s Status) Quorum() (q Quorum) {
 			q.Voters++
 			if s.Known.Reachable == nil || s.Known.Reachable[n.ID] {
 				q.Reachable++
-				if h := s.Known.Nodes[n.ID]; h.Probation != "" || h.Storage.Lost != nil {
+				if h := s.Known.Nodes[n.ID]; h.Probation != "" || h.Storage.Lost != nil || h.State == nonvoter {
 					idle++
 				}
 			} else {
@@ -184,6 +187,34 @@ func (p *problems) quorum() {
 			hint = "chancery node promote " + spare[0]
 		}
 		p.add(warning, codeNoSpareVoter, "", hint, "the cluster has 2 voters and needs both: losing one stops all changes")
+	}
+}
+
+// votersNeedAdmin reports the changes of voters that the leader makes by itself only under
+// signed_changes=optional.
+func (p *problems) votersNeedAdmin() {
+	c := p.View.Cluster()
+	if !c.Settings.RequiresSignatures() || p.Leader == "" || p.Known.Nodes == nil {
+		return
+	}
+	responds := func(n *lifecycle.Node) bool {
+		h, heard := p.Known.Nodes[n.ID]
+		return heard && h.State != unreachable
+	}
+	spares := slices.DeleteFunc(p.Members(), func(n *lifecycle.Node) bool {
+		return n.Vote != lifecycle.VoteSpare || n.Status != lifecycle.Member || !responds(n)
+	})
+	for _, n := range p.Members() {
+		switch h := p.Known.Nodes[n.ID]; {
+		case !n.Voter:
+		case responds(n) && h.AppliedIndex == 0 && c.Format < command.Format6:
+			p.add(warning, codeVotersNeedAdmin, n.Name, "chancery cluster raise-format; if a node is not upgraded yet, join "+n.Name+" again: chancery node token --adopt "+n.Name,
+				"%s was rebuilt and cannot rejoin: it would lose its vote in format %d, and that requires an admin's signature", n.Name, c.Format)
+		case !responds(n) && len(spares) > 0 && n.DrainedUntil == 0 && time.UnixMilli(int64(p.Now)).Sub(h.HeardAt) >= ledger.MaxVoterSilence:
+			p.add(warning, codeVotersNeedAdmin, n.Name, "chancery node promote "+spares[0].Name+" --voter, then chancery node remove "+n.Name,
+				"voter %s does not respond, and the spare %s replaces it only with an admin's signature", n.Name, spares[0].Name)
+			spares = spares[1:]
+		}
 	}
 }
 

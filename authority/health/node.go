@@ -49,6 +49,10 @@ type NodeHealth struct {
 // unreachable is the NodeHealth.State of a node that does not answer.
 const unreachable = string(Unreachable)
 
+// nonvoter is the NodeHealth.State of a node without a vote in Raft. The node table can list it as a
+// voter while it catches up after a rebuild or a replacement.
+const nonvoter = "nonvoter"
+
 // Outages returns the members of v that are unreachable or whose key store has failed.
 func (s ClusterStatus) Outages(v *state.View) Outages {
 	outages := Outages{}

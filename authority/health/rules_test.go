@@ -123,6 +123,11 @@ var ruleCases = []ruleCase{
 	{"no_spare_voter", warns(cluster, "", "since the recovery one node has a vote"), func(w *world) { w.beginEpoch(false) }},
 	{"no_spare_voter", nil, func(w *world) { w.promote(1, 2) }},
 	{"no_spare_voter", nil, func(w *world) { w.promote(1); w.remove(1) }},
+	{"voters_need_admin", warns(cluster, "node2", "chancery node promote node3 --voter, then chancery node remove node2"), silenceVoter(16*time.Minute, true)},
+	{"voters_need_admin", nil, silenceVoter(14*time.Minute, true)},
+	{"voters_need_admin", nil, silenceVoter(time.Hour, false)},
+	{"voters_need_admin", warns(cluster, "node2", "chancery cluster raise-format"), emptyVoter(command.Format5)},
+	{"voters_need_admin", nil, emptyVoter(command.Format6)},
 	{"timing_too_short", warns(cluster, "node2", "timing=wan"), roundTrip(lifecycle.TimingLocal, 80*time.Millisecond)},
 	{"timing_too_short", warns(cluster, "node2", "a nearer node"), roundTrip(lifecycle.TimingWAN, 400*time.Millisecond)},
 	{"timing_too_short", nil, roundTrip("", time.Millisecond)},
@@ -355,5 +360,26 @@ func tokenRule(claim, value string) func(*world) {
 		addGitHub(w)
 		rule := lifecycle.Identity{IDP: "github", Claims: []lifecycle.Claim{{Name: claim, Value: value}}}
 		w.do(&command.AddPrincipal{Principal: command.PrincipalRecord{Name: "job", Kind: lifecycle.Service, Identities: []lifecycle.Identity{rule}}})
+	}
+}
+
+// silenceVoter makes node3 a spare, and node2 a voter that has not responded for d.
+func silenceVoter(d time.Duration, signedChanges bool) func(*world) {
+	return func(w *world) {
+		w.promote(1)
+		w.do(&command.SetNodeRoles{ID: w.nodes[2], Signer: true, Vote: lifecycle.VoteSpare})
+		if signedChanges {
+			w.RequireSignatures(w.t)
+		}
+		w.node2.State, w.node2.HeardAt = "unreachable", w.Clock().Now().Add(-d)
+	}
+}
+
+// emptyVoter starts another cluster, which requires signatures. Its only voter, node2, has no state.
+func emptyVoter(format uint64) func(*world) {
+	return func(w *world) {
+		w.Ledger = ledgertest.New(w.t, ledgertest.WithNode(w.nodes[1]))
+		ledgertest.GenesisIn(w.t, w.Ledger, format, "node2")
+		w.RequireSignatures(w.t)
 	}
 }

@@ -76,7 +76,12 @@ func (f *faultyCluster) createIssuing(t *testing.T, name string) {
 }
 
 // propose commits a command as n1, with the signatures that n1's own key can make.
-func (f *faultyCluster) propose(t *testing.T, actor string, body command.Body) (o state.Outcome) {
+func (f *faultyCluster) propose(t *testing.T, actor string, body command.Body) state.Outcome {
+	return f.proposeSigned(t, actor, body, nil)
+}
+
+// proposeSigned is propose with other signatures, unless they are nil.
+func (f *faultyCluster) proposeSigned(t *testing.T, actor string, body command.Body, signatures [][]byte) (o state.Outcome) {
 	pollUntil(t, "n1 has proposed "+body.Kind().String(), func() bool {
 		if !f.n1.node.Leadership().Self {
 			_, _ = f.admin.TransferLeader(t.Context(), wire.TransferLeader{Target: "n1"})
@@ -91,6 +96,9 @@ func (f *faultyCluster) propose(t *testing.T, actor string, body command.Body) (
 			namespace, text = command.ChangeNamespace, statement
 		}
 		cmd.Header.Signatures = [][]byte{must(sshsign.SignWith(f.n1.files.key.Signer(), namespace, text))(t)}
+		if signatures != nil {
+			cmd.Header.Signatures = signatures
+		}
 		var err error
 		o, err = f.n1.node.Propose(t.Context(), cmd)
 		return err == nil
@@ -222,6 +230,7 @@ func TestFaultyLeaderGainsNothing(t *testing.T) {
 		}
 	}
 
+	f.repeatSnapshots(t)
 	f.createIssuing(t, "later")
 	if after := f.grants(t); !slices.Equal(before, after) {
 		t.Errorf("n2 had\n%s\nand now has\n%s", strings.Join(before, "\n"), strings.Join(after, "\n"))
@@ -233,6 +242,7 @@ func TestFaultyLeaderGainsNothing(t *testing.T) {
 	if got := f.n2.node.View().Cluster().Rejected.Count; i < 0 || got < rejected {
 		t.Errorf("n2 counts %d of %d attempts, and reports %+v", got, rejected, status.Problems)
 	}
+	f.changeMembership(t)
 }
 
 func readGolden(t *testing.T, kind command.Kind) []byte {

@@ -292,5 +292,9 @@ func (d *joinHandler) handleJoin(ctx context.Context, req joinRequest, remote st
 	}
 	d.log.Info("a node joined", "node", req.Node.Name)
 	now := v.Node(req.Node.ID)
-	return joinResponse{Welcome: Welcome{now.Signer, now.Vote}, ClusterName: d.files.member.ClusterName, Leaf: issued.Leaf, Bundle: issued.Bundle, Seeds: d.node.Members(), GossipKeys: gossip}
+	welcome := Welcome{now.Signer, now.Vote}
+	if now.Voter { // it has replaced a voter, and Raft's configuration follows
+		welcome.Vote = lifecycle.VoteSoon
+	}
+	return joinResponse{Welcome: welcome, ClusterName: d.files.member.ClusterName, Leaf: issued.Leaf, Bundle: issued.Bundle, Seeds: d.node.Members(), GossipKeys: gossip}
 }

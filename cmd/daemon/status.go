@@ -16,16 +16,16 @@ func (d *Daemon) clusterStatus(ctx context.Context) api.ClusterStatus {
 	s := d.node.Survey(ctx)
 	out := api.ClusterStatus{Reachable: map[lifecycle.NodeID]bool{}, Nodes: map[lifecycle.NodeID]api.NodeHealth{}, LastSnapshotAt: d.node.LastSnapshotAt(),
 		RoundTrips: d.node.RoundTrips()}
-	voters := map[lifecycle.NodeID]bool{}
+	voters, raftVoters := map[lifecycle.NodeID]bool{}, map[lifecycle.NodeID]bool{}
 	for _, n := range d.node.View().Nodes() {
-		voters[n.ID] = n.Voter
+		voters[n.ID], raftVoters[n.ID] = n.Voter, n.Voter && s.Servers[n.ServerID()]
 	}
 	for _, r := range s.Reports {
 		heard := !s.Silent[r.Node]
 		if voters[r.Node] {
 			out.Reachable[r.Node] = heard
 		}
-		h := nodeHealth(r, raftState(s, r.Node, d.node.NodeID(), voters[r.Node], heard))
+		h := nodeHealth(r, raftState(s, r.Node, d.node.NodeID(), raftVoters[r.Node], heard))
 		if r.Node != d.node.NodeID() {
 			h.LeaseUsable, h.LeaseWhy, h.LeaseExpires = leaseOf(r, heard, d.longestLease())
 		}

@@ -1,6 +1,7 @@
 package state_test
 
 import (
+	"crypto/ed25519"
 	"testing"
 	"time"
 
@@ -18,8 +19,17 @@ type voterCluster struct {
 	t *testing.T
 }
 
-func newVoterCluster(t *testing.T) voterCluster {
-	l, _ := ledgertest.NewKeyed(t, "node1", "node2", "node3", "soon", "spare", "idle")
+func newVoterCluster(t *testing.T) voterCluster { return newVoterClusterIn(t, command.MaxFormat) }
+
+func newVoterClusterIn(t *testing.T, format uint64) voterCluster {
+	l := ledgertest.New(t, ledgertest.WithNode(ledgertest.KeyedNodeID("node1")))
+	ledgertest.GenesisIn(t, l, format, "node1")
+	for _, name := range []string{"node2", "node3", "soon", "spare", "idle"} {
+		id, token := ledgertest.KeyedNodeID(name), "join-token-"+name
+		l.Must(t, &command.AddJoinToken{ID: token, MACKey: make([]byte, 32), ExpiresAt: l.Clock().At().Add(lifecycle.Hour)})
+		l.Must(t, &command.JoinNode{TokenID: token, Node: ledgertest.Record(id, name)})
+		l.Must(t, &command.SetNodeRoles{ID: id, Voter: true, Signer: true})
+	}
 	for name, vote := range map[string]lifecycle.Vote{"soon": lifecycle.VoteSoon, "spare": lifecycle.VoteSpare, "idle": ""} {
 		l.Must(t, &command.SetNodeRoles{ID: ledgertest.KeyedNodeID(name), Vote: vote})
 	}
@@ -118,8 +128,9 @@ func TestRescueRequiresMajoritySignatures(t *testing.T) {
 	c.expect("delayed with a new time", state.SignatureRequired, head, rescue.Command())
 }
 
+// Format 5 accepts a move that a majority has signed.
 func TestVoteChangesWithoutCaller(t *testing.T) {
-	c := newVoterCluster(t)
+	c := newVoterClusterIn(t, command.Format5)
 	id := func(name string) lifecycle.NodeID { return c.node(name).ID }
 	for name, body := range map[string]*command.SetNodeRoles{
 		"demote a voter":        {ID: id("node2"), Signer: true, Vote: lifecycle.VoteSpare},
@@ -149,4 +160,94 @@ func TestVoteChangesWithoutCaller(t *testing.T) {
 	c.expect("replay", state.SignatureRequired, majority, move)
 
 	c.expect("promised vote", state.OK, c.header(nil), &command.SetNodeRoles{ID: id("soon"), Voter: true})
+}
+
+// addReplacementToken has an admin sign a token that replaces a node, and returns the entry with
+// which "heir" joins.
+func (c voterCluster) addReplacementToken(name string, vote lifecycle.Vote) (command.Header, *command.JoinNode) {
+	c.t.Helper()
+	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
+	token := &command.AddJoinToken{ID: "replaces-" + name, PublicKey: key.Public().(ed25519.PublicKey), ExpiresAt: c.Clock().At().Add(lifecycle.Hour),
+		Place: lifecycle.Place{Replaces: c.node(name).ID, Vote: vote}}
+	join := &command.JoinNode{TokenID: token.ID, Node: ledgertest.Record(ledgertest.KeyedNodeID("heir"), "heir")}
+	signature, err := sshsign.SignWith(key, command.NodeNamespace, command.JoinStatement(c.View().Cluster().ID, join.Node))
+	if o := c.Signed(c.t, token); err != nil || !o.OK() {
+		c.t.Fatal(err, o.Err())
+	}
+	return c.header([][]byte{signature}), join
+}
+
+func TestOnlyAnAdminTakesAVote(t *testing.T) {
+	type result struct {
+		dryRun, applied state.Code
+		votes           bool // node3, afterwards
+	}
+	for _, tc := range []struct {
+		name             string
+		entry            func(voterCluster) (command.Header, command.Body)
+		format5, format6 result
+	}{
+		{"rebuild", func(c voterCluster) (command.Header, command.Body) {
+			n := c.node("node3")
+			update := &command.UpdateNode{ID: n.ID, Addrs: n.Addrs, MaxFormat: n.MaxFormat, Incarnation: "00000000000000ff"}
+			base, _, _ := c.View().StatementBase(update)
+			return c.header(c.sign(command.NodeStatement(c.View().Cluster().ID, base, update), "node3")), update
+		}, result{dryRun: state.FormatTooLow}, result{votes: true}},
+		{"move to a spare", func(c voterCluster) (command.Header, command.Body) {
+			return c.header(c.sign(command.VoteMoveStatement(c.View().Cluster(), c.node("node3"), c.node("spare")), "node1", "node2")),
+				&command.SetNodeRoles{ID: c.node("spare").ID, Voter: true, Replaces: c.node("node3").ID}
+		}, result{dryRun: state.SignatureRequired}, result{state.SignatureRequired, state.SignatureRequired, true}},
+		{"removal before the join", func(c voterCluster) (command.Header, command.Body) {
+			c.Must(c.t, &command.SetNodeStatus{ID: c.node("node3").ID, Status: lifecycle.Quarantined})
+			c.addReplacementToken("node3", lifecycle.VoteSoon)
+			return c.header(nil), &command.SetNodeStatus{ID: c.node("node3").ID, Status: lifecycle.Removed}
+		}, result{}, result{state.SignatureRequired, state.SignatureRequired, true}},
+		{"signed removal", func(c voterCluster) (command.Header, command.Body) {
+			c.Must(c.t, &command.SetNodeStatus{ID: c.node("node3").ID, Status: lifecycle.Quarantined})
+			cmd := c.SignedCommand(c.t, ledgertest.Admin, ledgertest.PrincipalKey(ledgertest.Admin), &command.SetNodeStatus{ID: c.node("node3").ID, Status: lifecycle.Removed})
+			return cmd.Header, cmd.Body
+		}, result{}, result{}},
+	} {
+		for format, want := range map[uint64]result{command.Format5: tc.format5, command.Format6: tc.format6} {
+			c := newVoterClusterIn(t, format)
+			head, body := tc.entry(c)
+			if o := state.DryRun(c.View(), &command.Command{Header: head, Body: body}); o.Code != want.dryRun {
+				t.Errorf("%s in format %d: the dry run got %q, want %q", tc.name, format, o.Code, want.dryRun)
+			}
+			c.expect(tc.name, want.applied, head, body)
+			if got := c.View().Node(ledgertest.KeyedNodeID("node3")).Voter; got != want.votes {
+				t.Errorf("%s in format %d: voter = %v", tc.name, format, got)
+			}
+		}
+	}
+}
+
+func TestJoinReplacesVoterInOneEntry(t *testing.T) {
+	for _, tc := range []struct {
+		name       string
+		vote       lifecycle.Vote
+		twoVoters  bool
+		wantVoters int
+		wantVote   lifecycle.Vote
+	}{
+		{name: "by a voter", vote: lifecycle.VoteSoon, wantVoters: 3},
+		{name: "by a spare", vote: lifecycle.VoteSpare, wantVoters: 2, wantVote: lifecycle.VoteSpare},
+		{name: "one of two", vote: lifecycle.VoteSoon, twoVoters: true, wantVoters: 1, wantVote: lifecycle.VoteSoon},
+	} {
+		c := newVoterCluster(t)
+		if tc.twoVoters {
+			c.Signed(t, &command.SetNodeRoles{ID: c.node("node2").ID})
+		}
+		old := c.node("node3").ID
+		head, join := c.addReplacementToken("node3", tc.vote)
+		c.expect("before the quarantine", state.IllegalTransition, head, join)
+		c.HoldFences(true)
+		c.Must(t, &command.SetNodeStatus{ID: old, Status: lifecycle.Quarantined})
+		c.expect("before the fence", state.IllegalTransition, head, join)
+		c.HoldFences(false)
+		c.expect(tc.name, state.OK, head, join)
+		if v := c.View(); v.Node(old).Status != lifecycle.Removed || len(v.Voters()) != tc.wantVoters || c.node("heir").Vote != tc.wantVote {
+			t.Errorf("%s: %d voters, the old node is %s, and the new one is %+v", tc.name, len(v.Voters()), v.Node(old).Status, c.node("heir"))
+		}
+	}
 }

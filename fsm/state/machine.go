@@ -201,6 +201,9 @@ func execute(x *tx, cmd *command.Command) Outcome {
 	if !o.OK() {
 		return o
 	}
+	if o := x.checkVotersRemain(cmd.Body); !o.OK() {
+		return o
+	}
 	if o := x.checkSigningAdminRemains(cmd.Body); !o.OK() {
 		return o
 	}

@@ -31,6 +31,25 @@ func (x *tx) checkReplacedLeft(t *lifecycle.JoinToken) Outcome {
 	return refuse(IllegalTransition, old.Name, "the node that is to be replaced is %s: it has to be removed first", old.Status)
 }
 
+// minGuardedVoters is the smallest number of voters among which one faulty voter can sign nothing alone.
+const minGuardedVoters = 3
+
+// handOverVote removes the voter that a joining node replaces, once it has stopped signing, and
+// reports whether the new node counts as a voter at once. With separate entries, a faulty leader could
+// commit the removal and withhold the join or the promotion.
+//
+// In a smaller cluster the new node waits for its vote as usual. As one of two voters, it would have
+// to sign the snapshot from which it starts.
+func (x *tx) handOverVote(t *lifecycle.JoinToken, heir string) (inherits bool, o Outcome) {
+	old := x.Node(t.Place.Replaces)
+	if !x.pinsVoters() || old == nil || !old.Voter || old.Status != lifecycle.Quarantined || x.quarantineFence(old) != nil {
+		return false, Outcome{}
+	}
+	inherits = t.Place.Vote != lifecycle.VoteSpare && len(votersOf(list[lifecycle.Node](x.freeze(), TableNodes, ""))) >= minGuardedVoters
+	reason := "node " + heir + " takes its place, by join token " + t.ID + " of " + t.Created.By
+	return inherits, x.setNodeStatus(&command.SetNodeStatus{ID: old.ID, Status: lifecycle.Removed, Reason: reason, Lost: !t.Place.Adopts})
+}
+
 // inherited returns the predecessor's instance whose key pair the node has, nil if there is
 // none.
 func (r rows) inherited(c *command.BindInstance) *lifecycle.Instance {

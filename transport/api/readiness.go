@@ -8,6 +8,7 @@ import (
 	"github.com/chancery-project/chancery/authority/issuing"
 	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -69,6 +70,16 @@ func (c *call) missingRevocationData(ca *lifecycle.CACert) (missing []string) {
 	return missing
 }
 
+// awaitsVote reports whether a node is due a vote in Raft. The node table can list a rebuilt voter,
+// or the successor of a replaced one, as a voter before that.
+func (c *call) awaitsVote(n *lifecycle.Node) bool {
+	if members, ok := c.Service.Ledger().(ledger.Membership); ok && n.Voter {
+		servers, err := members.Servers()
+		return err != nil || !servers[n.ServerID()]
+	}
+	return !n.Voter && n.Vote == lifecycle.VoteSoon
+}
+
 // nodeReadiness reports what a node still needs to fill its roles. It returns nil for other nodes,
 // whose key store and lease this node cannot see.
 func (c *call) nodeReadiness(n *lifecycle.Node, inheritable []*lifecycle.Instance) *wire.Readiness {
@@ -79,7 +90,7 @@ func (c *call) nodeReadiness(n *lifecycle.Node, inheritable []*lifecycle.Instanc
 	if c.Version != "" && !n.Distrusted() && (n.Version != c.Version || n.MaxFormat < command.MaxFormat) {
 		pending = append(pending, "the cluster to record its release "+c.Version)
 	}
-	if !n.Voter && n.Vote == lifecycle.VoteSoon {
+	if c.awaitsVote(n) {
 		pending = append(pending, "promotion to voter")
 	}
 	if n.Signs() {
