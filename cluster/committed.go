@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"errors"
 	"fmt"
 	"time"
 
@@ -31,6 +32,17 @@ func (n *Node) committedCommand() (uint64, error) {
 		}
 	}
 	return applied, nil
+}
+
+// queuedCommand returns the last command that the state has, or that Raft has queued for it.
+func (n *Node) queuedCommand() (uint64, error) {
+	if n.raftStarted.Load() {
+		// An entry is missing only if this node's own snapshot has replaced it and all earlier ones.
+		if index, err := n.committedCommand(); !errors.Is(err, raft.ErrLogNotFound) {
+			return index, err
+		}
+	}
+	return n.fsm.Position().Index, nil
 }
 
 // notifyCommit tells the followers at once that an entry is committed. Raft would tell them

@@ -125,7 +125,7 @@ func (t *Transport) skipSnapshot(rpc raft.RPC) bool {
 	if !ok || t.config.node == nil || t.config.node.needsSnapshot(entryID{request.LastLogIndex, request.LastLogTerm}) {
 		return false
 	}
-	if _, err := io.Copy(io.Discard, t.checkedSnapshot(rpc).Reader); err != nil {
+	if _, err := io.Copy(io.Discard, t.checkedSnapshot(rpc, false).Reader); err != nil {
 		rpc.Respond(nil, err)
 		return true
 	}

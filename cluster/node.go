@@ -313,7 +313,8 @@ func (n *Node) open() (err error) {
 	if n.wrapLogStore != nil {
 		store = n.wrapLogStore(store)
 	}
-	n.raft, err = raft.NewRaft(n.raftConfig(), &signingFSM{durableFSM: durableFSM{watched, n}}, &raftLogStore{LogStore: store, fatal: n.Fatal}, logs, machine.Snapshots(), n.transport)
+	store = &raftLogStore{LogStore: store, fatal: n.Fatal, committed: n.queuedCommand, base: n.snapshotBase}
+	n.raft, err = raft.NewRaft(n.raftConfig(), &signingFSM{durableFSM: durableFSM{watched, n}}, store, logs, machine.Snapshots(), n.transport)
 	if err != nil {
 		return errors.Join(fmt.Errorf("start raft: %w", err), n.transport.Close())
 	}

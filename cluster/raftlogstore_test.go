@@ -63,7 +63,8 @@ func (undeletableLog) DeleteRange(uint64, uint64) error { return syscall.ENOSPC 
 
 // A restart would not help, and the node would stop again at the same request.
 func TestFailedTruncationDoesNotStopTheNode(t *testing.T) {
-	s := &raftLogStore{LogStore: undeletableLog{raft.NewInmemStore()}, fatal: func(reason error) { t.Errorf("stopped: %v", reason) }}
+	s := &raftLogStore{LogStore: undeletableLog{raft.NewInmemStore()}, fatal: func(reason error) { t.Errorf("stopped: %v", reason) },
+		committed: func() (uint64, error) { return 0, nil }, base: func() entryID { return entryID{} }}
 	if err := s.StoreLogs([]*raft.Log{{Index: 1, Term: 1}, {Index: 2, Term: 1}}); err != nil {
 		t.Fatal(err)
 	}

@@ -54,7 +54,7 @@ type TransportConfig struct {
 // localNode is what a Transport needs to know about its node in order to correct Raft.
 type localNode interface {
 	candidateWithLeader() (term uint64, ok bool)
-	checkSnapshot(last entryID, r io.Reader) error
+	checkSnapshot(last entryID, r io.Reader, install bool) error
 	needsSnapshot(last entryID) bool
 	trimReplaced(*raft.AppendEntriesRequest)
 }

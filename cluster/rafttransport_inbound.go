@@ -166,7 +166,7 @@ func (in *inbound) forward() {
 				t.config.node.trimReplaced(request)
 			}
 			select {
-			case t.consume <- t.checkedSnapshot(rpc):
+			case t.consume <- t.checkedSnapshot(rpc, true):
 			case <-t.done:
 				return
 			}
@@ -250,7 +250,39 @@ func (in *inbound) check(rpc raft.RPC) error {
 			}
 		}
 	}
+	if in.transport.config.node != nil {
+		return checkWellFormed(rpc.Command)
+	}
 	return nil
+}
+
+// checkWellFormed rejects what no correct leader sends, and Raft would store unchecked. Raft panics
+// over an unknown type of entry or a malformed configuration, and does so again at each start. Terms
+// that fall would make it start from an older snapshot than the log needs.
+func checkWellFormed(request any) error {
+	switch r := request.(type) {
+	case *raft.InstallSnapshotRequest:
+		if r.LastLogTerm > r.Term || !isConfiguration(r.Configuration) {
+			return fmt.Errorf("%w: the snapshot at entry %d has an invalid term or configuration", ErrSender, r.LastLogIndex)
+		}
+	case *raft.AppendEntriesRequest:
+		term := r.PrevLogTerm
+		for _, e := range r.Entries {
+			known := e.Type == raft.LogCommand || e.Type == raft.LogNoop || e.Type == raft.LogBarrier || e.Type == raft.LogConfiguration && isConfiguration(e.Data)
+			if !known || e.Term < term || e.Term > r.Term {
+				return fmt.Errorf("%w: entry %d has an invalid type, term or configuration", ErrSender, e.Index)
+			}
+			term = e.Term
+		}
+	}
+	return nil
+}
+
+// isConfiguration reports whether Raft can decode data. Its decoder has no other way to fail than a panic.
+func isConfiguration(data []byte) (ok bool) {
+	defer func() { ok = recover() == nil }()
+	raft.DecodeConfiguration(data)
+	return true
 }
 
 // queueListener is a net.Listener for connections that were accepted elsewhere. It remembers
