@@ -24,7 +24,7 @@ const (
 )
 
 // checkCallerBundle fails if the caller could not verify the certificates that the other nodes are
-// about to get. That would stop this run and every rerun.
+// about to get, or that of the next leader. That would stop this run and every rerun.
 func (in *incident) checkCallerBundle() error {
 	file := in.s.Profile.CA
 	if file == "" || in.exposure.VoterCAs == "" {
@@ -41,10 +41,11 @@ func (in *incident) checkCallerBundle() error {
 	if trustsAll() || in.c.RefreshMembers(in.s.Ctx) == nil && trustsAll() {
 		return nil
 	}
-	if stale, _, err := in.probeCertificates(); err != nil || len(stale) == 0 {
+	losesLeader := in.node().Leader && len(in.c.NodeCAs()) > 0 // without node CAs, the caller relies on a stable CA
+	if stale, _, err := in.probeCertificates(); err != nil || len(stale) == 0 && !losesLeader {
 		return err
 	}
-	return wire.Errorf(wire.NotReady, "%s lacks the CAs of other voters, so you would lose access when the nodes renew their certificates", file).
+	return wire.Errorf(wire.NotReady, "%s lacks the CAs of other voters, so you would lose access when the node is removed", file).
 		WithHint("update it, then run this command again: chancery cluster ca --out %s", file)
 }
 
