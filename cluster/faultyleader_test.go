@@ -154,7 +154,7 @@ func TestFaultyLeaderCannotDamageTheLog(t *testing.T) {
 		}},
 		{"store entries that contradict the snapshot", 3, func(f *faultyLeader) {
 			f.install(0, nil)
-			f.send(0, f.last(), entryInTerm(farTerm))
+			f.send(0, f.snapshots[1].meta.Index-1, entryInTerm(farTerm)) // a later snapshot would replace the first
 		}},
 		{"send a newer snapshot with an older term", 3, func(f *faultyLeader) {
 			f.install(0, nil)
