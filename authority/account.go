@@ -30,6 +30,11 @@ type Binding struct {
 	Issuer    lifecycle.KeyID   `cbor:"3,keyasint"`
 	ExpiresAt lifecycle.Instant `cbor:"4,keyasint"`
 	Uses      int               `cbor:"5,keyasint,omitempty"` // number of accounts; 0 = one
+
+	// Source is the credential that created the binding, and CompromisedAt is what the state had for it
+	// at that time. A later compromise voids the binding. From format 6 on.
+	Source        lifecycle.Source  `cbor:"6,keyasint,omitempty"`
+	CompromisedAt lifecycle.Instant `cbor:"7,keyasint,omitempty"`
 }
 
 // MaxBindingUses is the most accounts that one binding can register.
@@ -82,8 +87,10 @@ func (s *Service) Bind(ctx context.Context, req Request, principal, issuer strin
 		if err != nil {
 			return b, err
 		}
-		signedWith = ", signed with " + key.Fingerprint()
+		signedWith, req.Caller.Source = ", signed with "+key.Fingerprint(), state.SigningKeySource(fresh.Principal(req.Caller.Principal), key)
 	}
+	b.Source = req.Caller.RecordedSource(fresh.View)
+	b.CompromisedAt = fresh.CompromisedAt(b.Source)
 	// A binding has the limits of a token. This command is never proposed, so it needs no signature.
 	var hash [32]byte
 	rand.Read(hash[:]) // never fails: crypto/rand ends the process instead
@@ -161,6 +168,11 @@ func (s *Service) AddAccount(ctx context.Context, c *command.AddAccount, remote 
 	return s.changeAccount(ctx, Caller{Principal: c.Principal, Remote: remote}, c)
 }
 
+// AddBoundAccount is AddAccount for a caller who has shown a binding.
+func (s *Service) AddBoundAccount(ctx context.Context, c *command.AddAccount, b *Binding, remote string) (Result, error) {
+	return s.changeAccount(ctx, Caller{Principal: c.Principal, Remote: remote, Source: b.Source, binding: b}, c)
+}
+
 // ChangeAccount changes the key or the contacts of the calling account.
 func (s *Service) ChangeAccount(ctx context.Context, caller Caller, spki []byte, contact []string) (Result, error) {
 	return s.changeAccount(ctx, caller, &command.ChangeAccount{ID: caller.TokenID, SPKI: spki, Contact: contact})
@@ -191,6 +203,13 @@ func (s *Service) changeAccount(ctx context.Context, caller Caller, body command
 		if t := v.Token(caller.TokenID); caller.KeyHash != nil && (t == nil || !bytes.Equal(t.Hash, caller.KeyHash)) {
 			return nil, nil, &Denied{"the account has another key by now"}
 		}
-		return body, nil, nil
+		b := caller.binding
+		if b == nil || b.Source == "" {
+			return body, nil, nil
+		}
+		if v.CompromisedAt(b.Source) > b.CompromisedAt {
+			return nil, nil, &Denied{"the credential that created the binding was revoked as compromised: request another binding"}
+		}
+		return body, v.CompromiseReads(b.Source), nil
 	})
 }

@@ -34,8 +34,10 @@ type Caller struct {
 	Admission lifecycle.Admission   // for credentials other than tokens of this cluster: the check of the credential, on which the right to sign depends
 	Shown     string                // issuer, subject and id of an identity provider's token, for the journal
 	Claims    lifecycle.TokenClaims // of an identity provider's token; nil for other credentials
+	Source    lifecycle.Source      // the credential, as recorded in what the caller creates
 
-	parent sessionParent
+	parent  sessionParent
+	binding *Binding // with which an ACME client registers an account
 }
 
 // TokenPrefix is the prefix of every bearer token, so that secret scanners find leaked
@@ -54,7 +56,7 @@ func Authenticate(v *state.View, c Credential, now time.Time) (Caller, error) {
 		if err != nil {
 			return Caller{}, fmt.Errorf("%w: %w", ErrUnauthenticated, err)
 		}
-		return Caller{Principal: who.Principal, Remote: c.Remote, Admission: who.Admission, Shown: who.Token, Claims: who.Claims}, nil
+		return Caller{Principal: who.Principal, Remote: c.Remote, Admission: who.Admission, Shown: who.Token, Claims: who.Claims, Source: who.Rule}, nil
 	case c.Token != "":
 		return byToken(v, c, lifecycle.Instant(now.UnixMilli()))
 	case c.CertSPKI != "":
@@ -62,13 +64,34 @@ func Authenticate(v *state.View, c Credential, now time.Time) (Caller, error) {
 		if p == nil || p.RevokedAt != 0 {
 			return Caller{}, fmt.Errorf("%w: the client certificate belongs to no principal of this cluster", ErrUnauthenticated)
 		}
-		caller := Caller{Principal: p.Name, Remote: c.Remote}
+		caller := Caller{Principal: p.Name, Remote: c.Remote, Source: lifecycle.ClientCertSource(c.CertSPKI)}
 		if v.Cluster().Format >= command.Format4 { // nodes of older formats cannot read it in an entry
 			caller.Admission.Index = v.Position().Index
 		}
 		return caller, nil
 	}
 	return Caller{}, fmt.Errorf("%w: send a client certificate or a bearer token", ErrUnauthenticated)
+}
+
+// Valid reports whether the credential of an authenticated caller is still valid. Whatever outlasts
+// one request, such as a tunnel or an event stream, must end when it returns false.
+func (c Caller) Valid(v *state.View, now lifecycle.Instant) bool {
+	if p := v.Principal(c.Principal); p == nil || p.RevokedAt != 0 {
+		return false
+	}
+	if c.TokenID != "" {
+		t := v.Token(c.TokenID)
+		return t != nil && t.RevokedAt == 0 && !t.Ended(now) && !c.ParentRevoked(v)
+	}
+	return v.Admits(c.Principal, c.Admission) && (c.Admission.IDP == "" || now < c.Admission.ExpiresAt)
+}
+
+// RecordedSource returns the Source for an entry, or "" while older nodes could not read it.
+func (c Caller) RecordedSource(v *state.View) lifecycle.Source {
+	if v.Cluster().Format < command.Format6 {
+		return ""
+	}
+	return c.Source
 }
 
 func byToken(v *state.View, c Credential, now lifecycle.Instant) (Caller, error) {
@@ -90,7 +113,7 @@ func byToken(v *state.View, c Credential, now lifecycle.Instant) (Caller, error)
 	if p == nil || p.RevokedAt != 0 {
 		return Caller{}, fmt.Errorf("%w: the token's principal was revoked", ErrUnauthenticated)
 	}
-	caller := Caller{Principal: p.Name, TokenID: t.ID, Remote: c.Remote}
+	caller := Caller{Principal: p.Name, TokenID: t.ID, Remote: c.Remote, Source: lifecycle.FromToken.Of(t.ID)}
 	if session {
 		var err error
 		if caller.parent, err = parseSessionParent(c.Token, t); err != nil || caller.ParentRevoked(v) {

@@ -228,7 +228,7 @@ func (s *Service) planAndPropose(ctx context.Context, known *state.View, req Req
 			d.DestroyAt = max(d.DestroyAt, max(at, v.Clock()).Add(v.Key(d.Key).Policy.DestroyWait))
 		}
 		cmd := &command.Command{Body: body, Header: command.Header{At: at, Actor: req.Caller.Principal, Node: s.ledger.NodeID(),
-			RequestID: req.RequestID, RequestDigest: req.Digest[:], Reads: reads}}
+			RequestID: req.RequestID, RequestDigest: req.Digest[:], Reads: reads, Source: req.Caller.RecordedSource(v)}}
 		if o, fence = state.Preview(v, cmd); o.Code == state.ApprovalRequired || o.Code == state.NotEnoughApprovers && req.BreakGlass != "" {
 			if waits = o.Detail; req.BreakGlass != "" {
 				waits = ""

@@ -47,6 +47,7 @@ func TestEmergenciesWithoutJournal(t *testing.T) {
 				"key.deactivate":   errOf(s.DeactivateVersion(ctx, as("op"), authority.VersionSpec{Key: "ci-3"})),
 				"key.replace":      errOf(s.Replace(ctx, as("op"), leak("ci-4"))),
 				"token.revoke":     errOf(s.RevokeToken(ctx, as("op"), token.Outcome.Subject)),
+				"source.revoke":    errOf(s.RevokeSources(ctx, as("admin"), []lifecycle.Source{lifecycle.FromToken.Of(token.Outcome.Subject)})),
 				"principal.revoke": errOf(s.RevokePrincipal(ctx, as("admin"), "op")),
 				"idp.remove":       errOf(s.RemoveIDP(ctx, as("admin"), "github")),
 				"node.quarantine":  errOf(s.QuarantineNode(ctx, as("admin"), "node2", "stolen", false)),

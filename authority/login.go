@@ -87,10 +87,14 @@ func (s *Service) Login(ctx context.Context, req Request, nonce, signature strin
 		return Result{}, "", fmt.Errorf("%w: the challenge is unknown, was used, or is older than %s: ask for a new one", ErrUnauthenticated, challengeTTL)
 	}
 	p := s.View().Principal(c.principal)
-	if p == nil || p.RevokedAt != 0 || !s.provesLogin(p, req, c.text, signature) {
+	var key lifecycle.Source
+	if p != nil && p.RevokedAt == 0 {
+		key = s.loginKey(p, req, c.text, signature)
+	}
+	if key == "" {
 		return Result{}, "", fmt.Errorf("%w: the signature is not from an SSH key of %s", ErrUnauthenticated, c.principal)
 	}
-	req.Caller = Caller{Principal: p.Name, Remote: req.Caller.Remote}
+	req.Caller = Caller{Principal: p.Name, Remote: req.Caller.Remote, Source: key}
 	return s.makeToken(ctx, req, access.TokenSelf, TokenPrefix, p.Name, compose.LoginLabel, s.LoginTTL())
 }
 
@@ -99,8 +103,8 @@ func (s *Service) LoginTTL() lifecycle.Milliseconds {
 	return min(compose.LoginTTL, s.View().Cluster().Settings.MaxTokenTTL)
 }
 
-// provesLogin verifies a signature over the challenge, or over the token that the client drew.
-func (s *Service) provesLogin(p *lifecycle.Principal, req Request, challenge, signature string) bool {
+// loginKey returns the key that signed the challenge or the token that the client drew, or "".
+func (s *Service) loginKey(p *lifecycle.Principal, req Request, challenge, signature string) lifecycle.Source {
 	if !req.drewSecret() {
 		return signedBy(p, LoginNamespace, []byte(challenge), []byte(signature))
 	}
@@ -108,22 +112,28 @@ func (s *Service) provesLogin(p *lifecycle.Principal, req Request, challenge, si
 	change := command.Change{Cluster: c.ID, Epoch: c.Epoch, Actor: p.Name, RequestID: req.RequestID,
 		Body: &command.AddToken{ID: signed.TokenID, Principal: p.Name, Hash: signed.Verifier, Label: compose.LoginLabel, ExpiresAt: signed.Time}}
 	statement, err := change.Statement()
-	return err == nil && signedBy(p, command.ChangeNamespace, statement, signed.Armored)
+	if err != nil {
+		return ""
+	}
+	return signedBy(p, command.ChangeNamespace, statement, signed.Armored)
 }
 
-func signedBy(p *lifecycle.Principal, namespace string, text, signature []byte) bool {
+func signedBy(p *lifecycle.Principal, namespace string, text, signature []byte) lifecycle.Source {
 	for _, line := range p.SSHKeys {
 		key, err := sshsig.ParseAuthorizedKey(line)
 		if err == nil && sshsig.Verify(key, namespace, text, signature) == nil {
-			return true
+			return lifecycle.FromSSHKey.Of(key.Fingerprint())
 		}
 	}
-	return false
+	return ""
 }
 
 // SessionPrefix begins the tokens of the console's sessions. It differs from TokenPrefix, so
 // that older nodes, which do not know that these tokens may only read, refuse them.
 const SessionPrefix = "chysession_"
+
+// SessionLabel is the label of a console session's token.
+const SessionLabel = "console"
 
 // sessionTTL is how long a session lasts at most.
 const sessionTTL = 8 * lifecycle.Hour
@@ -135,5 +145,5 @@ func (s *Service) OpenSession(ctx context.Context, req Request, until lifecycle.
 	if left <= 0 {
 		return Result{}, "", Refuse(state.Invalid, "chancery login --ssh-key FILE", "the credential ended at %s", until)
 	}
-	return s.makeToken(ctx, req, access.TokenSelf, SessionPrefix, req.Caller.Principal, "console", min(left, sessionTTL, s.View().Cluster().Settings.MaxTokenTTL))
+	return s.makeToken(ctx, req, access.TokenSelf, SessionPrefix, req.Caller.Principal, SessionLabel, min(left, sessionTTL, s.View().Cluster().Settings.MaxTokenTTL))
 }

@@ -66,6 +66,11 @@ func tokenSubject(m *recoveryModel, s *trustSubject) {
 	m.watchCredential(s, token.Secret, func() { m.acknowledged(m.admin.RevokeToken(ctx(m.t), token.ID)) })
 }
 
+func stolenTokenSubject(m *recoveryModel, s *trustSubject) {
+	token := m.createToken("prober")
+	m.watchCredential(s, token.Secret, func() { m.cli("token", "revoke", token.ID, "--compromised") })
+}
+
 // addProvider returns a JWT, and a function that removes the key that signed it.
 func (m *recoveryModel) addProvider(name string) (jwt string, removeKey func()) {
 	p := idptest.New(m.t)

@@ -28,7 +28,7 @@ var trustSubjects = []func(*recoveryModel, *trustSubject){
 	revokedKeySubject, suspendedKeySubject, resumedKeySubject, deactivatedKeySubject, revokedInstanceSubject,
 	rolledBackKeySubject, policySubject, sealSubject,
 	importedCRLSubject, issuerTermsSubject, narrowedProfileSubject, droppedProfileSubject,
-	principalSubject, roleSubject, tokenSubject, removedProviderSubject, providerKeySubject,
+	principalSubject, roleSubject, tokenSubject, stolenTokenSubject, removedProviderSubject, providerKeySubject,
 	enrollmentSubject, proposalSubject, approverSubject,
 	acmeKeySubject, acmeAuthorizationSubject, acmeSecretSubject,
 }

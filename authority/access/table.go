@@ -92,6 +92,7 @@ var Table = []Row{
 	{Route: "token.create", Words: words("token create"), Right: TokenEdit, Kind: command.KindAddToken},
 	{Route: "token.show", Right: TokenSelf},
 	{Route: "token.revoke", Words: words("token revoke", "acme revoke"), Right: TokenEdit, Own: TokenSelf, Kind: command.KindRevokeToken, Ends: Fenced, Emergency: true},
+	{Route: "source.revoke", Name: "source revoke", Right: TokenEdit, Own: TokenSelf, Kind: command.KindRevokeSources, Ends: Fenced, Emergency: true}, // --compromised
 	{Route: "acme.bind", Words: words("acme bind"), Right: TokenEdit},
 	{Name: "acme account", Right: TokenSelf, Kind: command.KindAddAccount}, // a client of the protocol opens it
 	{Route: "idp.list", Words: words("idp list"), Right: PrincipalRead},
@@ -101,7 +102,6 @@ var Table = []Row{
 	{Name: "idp keys", Kind: command.KindRecordIDPKeys, Ends: Fenced}, // what the leader fetches
 	{Route: "acme.rotate-secret", Words: words("acme rotate-secret"), Right: ClusterEdit, Kind: command.KindRotateACMESecret},
 	// What clients of the protocol ask for themselves.
-	{Name: "acme account", Right: TokenSelf, Kind: command.KindAddAccount},
 	{Name: "acme account change", Right: TokenSelf, Kind: command.KindChangeAccount, Ends: Fenced},
 	{Name: "acme authorization", Right: TokenSelf, Kind: command.KindRecordAuthorization},
 	{Route: "login.challenge"},

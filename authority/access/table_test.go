@@ -82,6 +82,7 @@ func TestEmergenciesNeedOnePerson(t *testing.T) {
 	exceptions := map[string]string{
 		"cert.revoke-one":  "rules know it as cert.revoke",
 		"idp.remove":       "no rule applies to it",
+		"source.revoke":    "no rule applies to it",
 		"node.remove":      "no rule applies to it",
 		"principal.revoke": "it never waits, but revoking an approver whom a rule needs takes break glass",
 	}

@@ -97,21 +97,20 @@ func (d *Service) Open(ctx context.Context, m Message) (*Account, error) {
 	if err := checkContact(in.Contact); err != nil {
 		return nil, err
 	}
-	var add *command.AddAccount
-	var ids []string
+	add, binding := new(command.AddAccount), new(authority.Binding)
 	if len(in.Binding) > 0 {
-		add, ids, err = d.checkBinding(in.Binding, &m, s)
+		binding, err = d.checkBinding(in.Binding, &m, s)
 	} else if add, err = d.unbound(is, &m, s); err == nil {
-		ids = []string{add.ID}
+		binding.ID, binding.Principal = add.ID, add.Principal
 	}
 	if err != nil {
 		return nil, err
 	}
-	add.Issuer, add.SPKI, add.Contact = is.Name, s.spki, in.Contact
-	err = d.addAccount(ctx, *add, ids, m.Remote)
+	add.Principal, add.Issuer, add.SPKI, add.Contact = binding.Principal, is.Name, s.spki, in.Contact
+	err = d.addAccount(ctx, *add, binding, m.Remote)
 	if rejected, ok := errors.AsType[*state.Rejection](err); ok && rejected.Outcome.Code == state.TokenSpent {
-		if len(ids) > 1 {
-			return nil, refuse(Unauthorized, "the binding has registered all of its %d accounts: request another", len(ids))
+		if binding.Uses > 1 {
+			return nil, refuse(Unauthorized, "the binding has registered all of its %d accounts: request another", binding.Uses)
 		}
 		return nil, refuse(Unauthorized, "%s", rejected.Outcome.Detail)
 	}
@@ -124,15 +123,16 @@ func (d *Service) Open(ctx context.Context, m Message) (*Account, error) {
 	return a, nil
 }
 
-// addAccount registers the account under the first of ids that is still free.
-func (d *Service) addAccount(ctx context.Context, add command.AddAccount, ids []string, remote string) (err error) {
+// addAccount registers the account under the first ID of the binding that is still free.
+func (d *Service) addAccount(ctx context.Context, add command.AddAccount, b *authority.Binding, remote string) (err error) {
+	ids := b.AccountIDs()
 	for i, id := range ids {
 		if i < len(ids)-1 && d.Ledger.View().Token(id) != nil {
 			continue
 		}
 		attempt := add
 		attempt.ID = id
-		if _, err = d.Authority.AddAccount(ctx, &attempt, remote); authority.CodeOf(err) != state.TokenSpent {
+		if _, err = d.Authority.AddBoundAccount(ctx, &attempt, b, remote); authority.CodeOf(err) != state.TokenSpent {
 			break
 		}
 	}
@@ -155,35 +155,35 @@ func checkContact(list []string) error {
 
 // checkBinding verifies the inner JWS (RFC 8555 section 7.3.4): a MAC by the binding's key
 // over the account's public key.
-func (d *Service) checkBinding(raw []byte, m *Message, s *sender) (add *command.AddAccount, ids []string, err error) {
+func (d *Service) checkBinding(raw []byte, m *Message, s *sender) (*authority.Binding, error) {
 	jws, err := jose.ParseSignedJSON(string(raw), []jose.SignatureAlgorithm{jose.HS256, jose.HS384, jose.HS512})
 	if err != nil || len(jws.Signatures) != 1 {
-		return nil, nil, refuse(Malformed, "externalAccountBinding is no JWS with one MAC: %v", err)
+		return nil, refuse(Malformed, "externalAccountBinding is no JWS with one MAC: %v", err)
 	}
 	h := jws.Signatures[0].Protected
 	text := strings.TrimPrefix(strings.TrimSpace(h.KeyID), keyIDPrefix) // the file may have had lines of Windows
 	data, secret, ok := d.secrets.verify("binding", text)
 	var b authority.Binding
 	if !ok || command.Unmarshal(data, &b) != nil {
-		return nil, nil, refuse(Unauthorized, "the key id of the binding is not from this cluster, or from before its secret was exchanged: ask for another")
+		return nil, refuse(Unauthorized, "the key id of the binding is not from this cluster, or from before its secret was exchanged: ask for another")
 	}
 	inner, err := jws.Verify(bindingKey(secret, text))
 	if err != nil {
-		return nil, nil, refuse(Unauthorized, "the binding's HMAC key is not the one of its key id: copy both from one file")
+		return nil, refuse(Unauthorized, "the binding's HMAC key is not the one of its key id: copy both from one file")
 	}
 	var key jose.JSONWebKey
 	said, _ := h.ExtraHeaders["url"].(string)
 	switch {
 	case said != m.URL:
-		return nil, nil, refuse(Unauthorized, "the binding was made for the url %.200q and came to %q", said, m.URL)
+		return nil, refuse(Unauthorized, "the binding was made for the url %.200q and came to %q", said, m.URL)
 	case key.UnmarshalJSON(inner) != nil || !sameKey(&key, s.key):
-		return nil, nil, refuse(Unauthorized, "the binding is for another account key")
+		return nil, refuse(Unauthorized, "the binding is for another account key")
 	case string(b.Issuer) != m.Issuer:
-		return nil, nil, refuse(Unauthorized, "the binding is for issuer %s, not %s", b.Issuer, m.Issuer)
+		return nil, refuse(Unauthorized, "the binding is for issuer %s, not %s", b.Issuer, m.Issuer)
 	case d.now() >= b.ExpiresAt:
-		return nil, nil, refuse(Unauthorized, "the binding ended at %s: ask for another", b.ExpiresAt)
+		return nil, refuse(Unauthorized, "the binding ended at %s: ask for another", b.ExpiresAt)
 	}
-	return &command.AddAccount{Principal: b.Principal}, b.AccountIDs(), nil
+	return &b, nil
 }
 
 // Account answers the account itself, changes its contacts, and lets it end: then it runs on

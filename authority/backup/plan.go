@@ -50,7 +50,7 @@ func (e *Evidence) Plan(t *state.Trial, head command.Header) (Plan, error) {
 	if err := p.raiseFormat(); err != nil {
 		return Plan{}, fmt.Errorf("raise the state format: %w", err)
 	}
-	if err := p.allowRemovals(proven); err != nil {
+	if err := p.allowFormat6(proven); err != nil {
 		return Plan{}, fmt.Errorf("raise the state format: %w", err)
 	}
 	if p.Withdrawn, err = p.reapply(proven); err != nil {

@@ -129,6 +129,8 @@ func nextCommand(w *lifecycle.Withdrawal) string {
 		return "principal show " + name
 	case lifecycle.TokenRevoked, lifecycle.AccountRekeyed, lifecycle.AuthorizationDeactivated:
 		return "token revoke " + name
+	case lifecycle.SourceRevoked:
+		return "cert list --source " + name
 	case lifecycle.ProviderRemoved:
 		return "idp remove " + name
 	case lifecycle.ProviderNarrowed:

@@ -3,6 +3,7 @@ package idp
 import (
 	"crypto/sha256"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 
@@ -28,7 +29,8 @@ type Verifier struct {
 type Identified struct {
 	Principal string
 	Admission lifecycle.Admission
-	Token     string // issuer, subject and id, for the audit journal
+	Rule      lifecycle.Source // the first rule of the principal that matches
+	Token     string           // issuer, subject and id, for the audit journal
 	Claims    lifecycle.TokenClaims
 	key       lifecycle.IDPKey // that verified the token
 	size      int              // of the token
@@ -60,6 +62,11 @@ func (r *Verifier) Identify(v *state.View, compact string, now lifecycle.Instant
 	at := v.Position()
 	who := &Identified{Principal: found[0].Name, Token: t.text, Claims: t.claims, key: t.key, size: len(compact), times: t.times, epoch: at.Epoch,
 		Admission: lifecycle.Admission{Index: at.Index, IDP: t.idp.Name, ExpiresAt: t.ends}}
+	for _, rule := range slices.Backward(found[0].Identities) {
+		if rule.IDP == t.idp.Name && rule.MatchesToken(t.claims) && !rule.LacksTenant(t.idp.Issuer) {
+			who.Rule = rule.Source()
+		}
+	}
 	r.remember(digest, who, now)
 	return who, nil
 }

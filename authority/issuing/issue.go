@@ -280,7 +280,11 @@ func (s *Service) draft(m signing.Authorization, j *issuance) ([]byte, error) {
 // announcement returns what the log records about a draft before it is signed.
 func (j *issuance) announcement(m signing.Authorization, profile *pki.Profile, now lifecycle.Instant) command.IssueItem {
 	d := j.draft
-	return command.IssueItem{Serial: d.Serial, Issuer: m.Key.ID, Version: m.Version.Number, KID: m.Instance.KID, Profile: profile.Name,
+	source := j.Caller.RecordedSource(m.View)
+	if j.Caller.TokenID != "" {
+		source = "" // Apply derives it from the token
+	}
+	return command.IssueItem{Source: source, Serial: d.Serial, Issuer: m.Key.ID, Version: m.Version.Number, KID: m.Instance.KID, Profile: profile.Name,
 		ProfileHash: profile.Hash[:], TBSHash: d.TBSHash[:], SPKIHash: d.SPKIHash[:], Subject: d.Subject, DNS: d.Names.DNS, IPs: d.Names.IPs,
 		URIs: d.Names.URIs, Emails: d.Names.Emails, Logins: d.Logins, Hosts: d.Hosts, NotBefore: d.NotBefore, NotAfter: d.NotAfter, DeadlineAt: now.Add(intentLife),
 		Requester: j.Caller.Principal, TokenID: j.Caller.TokenID, Admission: j.Caller.Admission, RequestID: j.RequestID, RequestDigest: j.digest,

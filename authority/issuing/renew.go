@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"time"
 
@@ -26,6 +27,10 @@ type Renewal struct {
 	TTL        lifecycle.Milliseconds
 	ReceivedAt time.Duration
 	Remote     string
+
+	// Authenticate returns the caller. It is called only if the key alone cannot renew the
+	// certificate because one of its sources is compromised, and may be nil.
+	Authenticate func() (authority.Caller, error)
 }
 
 // maxProofAge is the largest difference between the time in a proof and this node's clock.
@@ -68,9 +73,31 @@ func (s *Service) Renew(ctx context.Context, r Renewal) (is *Issued, err error) 
 		if version == 0 {
 			return nil, authority.Refuse(state.NoActiveVersion, "chancery key show "+string(old.Issuer), "issuer %s signs nothing now", old.Issuer)
 		}
-		return s.issue(ctx, &issuance{Order: order, request: req, digest: digest[:], verb: "cert.renew", byCertificate: true})
+		j := &issuance{Order: order, request: req, digest: digest[:], verb: "cert.renew", byCertificate: true}
+		if why := s.Ledger.View().RenewalNeedsCredentials(old, version); why != "" {
+			caller, err := r.requester(old, why)
+			if err != nil {
+				return nil, err
+			}
+			j.Caller, j.byCertificate = caller, false
+		}
+		return s.issue(ctx, j)
 	})
 	return is.withWarnings(req, csr), err
+}
+
+// requester authenticates the caller, who must be the requester of old. why is the reason that the
+// key of old is not enough.
+func (r *Renewal) requester(old *lifecycle.Certificate, why string) (caller authority.Caller, err error) {
+	if r.Authenticate != nil {
+		if caller, err = r.Authenticate(); err != nil && !errors.Is(err, authority.ErrUnauthenticated) {
+			return caller, err
+		}
+	}
+	if err != nil || caller.Principal != old.Requester {
+		return caller, authority.Refuse(state.Denied, "run chancery cert renew again with a credential of "+old.Requester, "%s, so its key alone cannot renew it", why)
+	}
+	return caller, nil
 }
 
 // checkRenewal finds the certificate to renew and checks the proof. Apply does not verify a CA's

@@ -52,6 +52,9 @@ type Header struct {
 	// Signatures are armored SSH signatures: one by the actor over Change.Statement, or those of
 	// nodes. From Format 5 on.
 	Signatures [][]byte `cbor:"7,keyasint,omitempty"`
+
+	// Source is the credential with which the actor authenticated. From Format 6 on.
+	Source lifecycle.Source `cbor:"12,keyasint,omitempty"`
 }
 
 // Body is one command. Kind returns its number, which never changes. Check validates
@@ -153,6 +156,9 @@ func (c *Command) Check() error {
 		return err
 	}
 	if err := checkSignatures(h.Signatures); err != nil {
+		return err
+	}
+	if err := optionalSource(h.Source); err != nil {
 		return err
 	}
 	if h.RequestID != "" {

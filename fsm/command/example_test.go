@@ -224,6 +224,7 @@ func examples() []Body {
 		&ReleaseArchive{ID: lifecycle.ArchiveID{Kind: lifecycle.LogArchive, Number: 3}, Voters: []lifecycle.NodeID{nodeA, nodeB}},
 		&DeleteArchive{Number: 3, BackedUpBy: nodeA},
 		&CollectTokens{IDs: []string{"tok-0001"}},
+		&RevokeSources{Sources: []lifecycle.Source{"token:tok-0001", "idp:github"}},
 	}
 }
 

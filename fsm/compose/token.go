@@ -20,7 +20,7 @@ const (
 )
 
 // LoginLabel is the label of the token that a login creates.
-const LoginLabel = "login"
+const LoginLabel = command.LoginLabel
 
 func random(n int) []byte {
 	b := make([]byte, n)

@@ -89,6 +89,9 @@ type Certificate struct {
 	DN   string   `cbor:"34,keyasint,omitempty"` // the whole subject, if it has more than a common name
 	UPNs []string `cbor:"35,keyasint,omitempty"`
 	CA   bool     `cbor:"36,keyasint,omitempty"` // a subordinate CA for a key outside the cluster
+
+	// Sources omits what the other fields imply; see state.View.SourcesOf. From Format 6 on.
+	Sources []Source `cbor:"37,keyasint,omitempty"`
 }
 
 // SSH reports whether it is an SSH certificate. Such a certificate always has logins or

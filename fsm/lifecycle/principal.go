@@ -142,6 +142,9 @@ type Token struct {
 	// Unsigned is set if the token was created without a signature under signed_changes=required.
 	// The leader could have created it, so it can neither sign nor issue. From Format 5 on.
 	Unsigned bool `cbor:"10,keyasint,omitempty"`
+
+	// Source is the credential that created the token, or the binding of an ACME account. From Format 6 on.
+	Source Source `cbor:"11,keyasint,omitempty"`
 }
 
 // Ended reports whether the token has expired.
@@ -157,4 +160,5 @@ type JoinToken struct {
 	UsedBy    NodeID  `cbor:"6,keyasint,omitempty"`
 	Place     Place   `cbor:"7,keyasint,omitzero"`
 	PublicKey []byte  `cbor:"8,keyasint,omitempty"` // Ed25519, verifies a proof; from format 5 on
+	Source    Source  `cbor:"9,keyasint,omitempty"` // the credential that created it; from format 6 on
 }

@@ -35,6 +35,7 @@ const (
 	ProviderRemoved          WithdrawalKind = "provider-removed"
 	ProposalCanceled         WithdrawalKind = "proposal-canceled"
 	ACMESecretRevoked        WithdrawalKind = "acme-secret-revoked"
+	SourceRevoked            WithdrawalKind = "source-revoked" // as compromised; Name is the Source
 
 	// Name or Key, and Remaining.
 	PrincipalNarrowed WithdrawalKind = "principal-narrowed" // lost roles or credentials
@@ -60,7 +61,7 @@ var WithdrawalKinds = []WithdrawalKind{
 	VersionRolledBack, VersionUnpublished, InstanceRevoked, InstanceExposed,
 	CertificateRevoked, CertificateReleased, CRLImported,
 	PrincipalRevoked, TokenRevoked, AccountRekeyed, AuthorizationDeactivated, EnrollmentClosed,
-	ProviderRemoved, ProposalCanceled, ACMESecretRevoked,
+	ProviderRemoved, ProposalCanceled, ACMESecretRevoked, SourceRevoked,
 	PrincipalNarrowed, ProviderNarrowed, ProfileNarrowed, ProfileDropped, PolicyNarrowed,
 	IssuerNarrowed, ApprovalsChanged,
 	NodeDrained, NodeQuarantined, NodeReadmitted, NodeRemoved, NodeSealed, NodeUnsealed,

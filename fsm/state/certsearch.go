@@ -23,6 +23,7 @@ type CertQuery struct {
 	Node      lifecycle.NodeID // of the issuer's instance
 	KID       string           // likewise
 	Profile   string
+	Derived   *Derived // one of its sources is in here
 	States    []lifecycle.CertState
 	From, To  lifecycle.Instant // NotAfter lies in here, both ends included
 	Late      lifecycle.Instant // should have been renewed by then and was not, see Certificate.Late; 0 = any
@@ -232,6 +233,7 @@ func (f *finder) fits(c *lifecycle.Certificate) bool {
 		len(q.States) > 0 && !slices.Contains(q.States, c.State),
 		q.Node != "" && c.Node != q.Node,
 		q.Requester != "" && c.Requester != q.Requester,
+		q.Derived != nil && !slices.ContainsFunc(f.v.SourcesOf(c), q.Derived.Includes),
 		q.Profile != "" && c.Profile != q.Profile,
 		len(q.SPKIHash) > 0 && string(c.SPKIHash) != string(q.SPKIHash),
 		q.From != 0 && c.NotAfter < q.From,

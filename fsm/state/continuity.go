@@ -186,6 +186,10 @@ func (c *Continuity) keepCredentials(v *View, clock lifecycle.Instant) {
 				holds: onDecoded(func(now *lifecycle.Principal) bool { return now.RevokedAt != 0 })})
 		}
 	}
+	for _, old := range list[lifecycle.RevokedSource](v.hot, TableRevokedSources, "") {
+		c.add(old.Rev, finalRow{id: rowID{TableRevokedSources, string(old.Source)}, required: true,
+			holds: onDecoded(func(now *lifecycle.RevokedSource) bool { return now.At >= old.At })})
+	}
 	for _, old := range list[lifecycle.Token](v.hot, TableTokens, "") {
 		if old.RevokedAt != 0 {
 			c.add(old.Rev, finalRow{id: rowID{TableTokens, old.ID}, required: !mayBeCollected(old, clock),

@@ -171,14 +171,14 @@ func (x *tx) checkIssueRight(node *lifecycle.Node, version uint64, c *lifecycle.
 		}
 	}
 	if c.ByReplaced && !ours {
-		return x.checkRenewal(c)
+		return x.checkRenewal(c, version)
 	}
 	return refuseCaller(&r, &right)
 }
 
 // checkRenewal checks that the certificate to renew is valid and its requester is still
 // allowed.
-func (x *tx) checkRenewal(c *lifecycle.Certificate) Outcome {
+func (x *tx) checkRenewal(c *lifecycle.Certificate, version uint64) Outcome {
 	old := x.certificate(*c.Replaces)
 	if old == nil || old.State != lifecycle.CertIssued || x.clock > old.NotAfter || old.Requester != c.Requester {
 		return refuse(Denied, c.Requester, "the certificate %s, which asks to be renewed, is none of %s that is valid", *c.Replaces, c.Requester)
@@ -191,6 +191,9 @@ func (x *tx) checkRenewal(c *lifecycle.Certificate) Outcome {
 	}
 	if p := x.principal(c.Requester); x.enforces(command.Format5) && (p == nil || !p.SignsWith(c.Issuer)) {
 		return refuse(Denied, c.Requester, "renewal requires the signer role: chancery principal grant %s --role signer:%s", c.Requester, c.Issuer)
+	}
+	if why := x.RenewalNeedsCredentials(old, version); why != "" && x.enforces(command.Format6) {
+		return refuse(Denied, c.Requester, "%s: renew it with the credentials of %s", why, c.Requester)
 	}
 	if old.Account == "" { // always so before format 5
 		return Outcome{}

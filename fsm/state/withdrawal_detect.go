@@ -29,6 +29,8 @@ func (x *tx) detectWithdrawals() []lifecycle.Withdrawal {
 			onUpdate(w, d.principal)
 		case TableTokens:
 			onUpdate(w, d.token)
+		case TableRevokedSources:
+			d.add(lifecycle.Withdrawal{Kind: lifecycle.SourceRevoked, Name: w.key})
 		case TableConsumers:
 			onUpdate(w, d.consumer)
 		case TableNodes:

@@ -23,7 +23,7 @@ func init() {
 	declare(reading[wire.Certificate]("cert.show", wire.PathCertificate, "A certificate and what became of it", (*call).showCertificate, wire.QueryIssuer).forConsole())
 	declare(reading[wire.List[wire.Certificate]]("issuer.affected", wire.PathAffected, "Certificates that one node's instance signed and that have not ended", (*call).affected, with(paged, wire.QueryNode)...))
 	declare(reading[wire.List[wire.Certificate]]("cert.list", wire.PathCertificates, "Find certificates", (*call).listCertificates,
-		with(paged, wire.QueryIssuer, wire.QueryName, wire.QueryActor, wire.QueryNode, wire.QueryProfile, wire.QueryState, wire.QueryExpires, wire.QueryLasts, wire.QuerySerials, wire.QueryEndsAfter, wire.QueryEndsBefore)...).forConsole())
+		with(paged, wire.QueryIssuer, wire.QueryName, wire.QueryActor, wire.QueryNode, wire.QueryProfile, wire.QueryState, wire.QueryExpires, wire.QueryLasts, wire.QuerySerials, wire.QueryEndsAfter, wire.QueryEndsBefore, wire.QuerySource)...).forConsole())
 }
 
 func (c *call) issuing() (*issuing.Service, error) {
@@ -68,7 +68,10 @@ func (c *call) renewCertificate(in *wire.RenewCertificate) (any, error) {
 		return nil, wire.Errorf(wire.Invalid, "%v", err)
 	}
 	is, err := service.Renew(c.r.Context(), issuing.Renewal{Serial: serial, CSR: []byte(in.CSR), Proof: in.Proof, At: in.At.Instant(), RequestID: c.requestID,
-		TTL: in.TTL, ReceivedAt: service.Elapsed(), Remote: c.r.RemoteAddr})
+		TTL: in.TTL, ReceivedAt: service.Elapsed(), Remote: c.r.RemoteAddr, Authenticate: func() (authority.Caller, error) {
+			err := c.identify(transport.AddressOf(c.r.RemoteAddr))
+			return c.caller, err
+		}})
 	if err != nil {
 		if _, ok := errors.AsType[*authority.Denied](err); ok {
 			if slow := c.failures.Take(transport.AddressOf(c.r.RemoteAddr)); slow != nil {
@@ -184,6 +187,9 @@ func (c *call) certificate(row *lifecycle.Certificate) wire.Certificate {
 	if w.Subject = row.DN; row.DN == "" && row.Subject != "" {
 		w.Subject = "CN=" + row.Subject
 	}
+	if len(row.Sources) > 0 {
+		w.Sources = c.snap.SourcesOf(row)
+	}
 	w.Revocation = certRevocation(row.Revocation)
 	c.applyDeadline(&w, row)
 	if row.Replaces != nil {
@@ -228,6 +234,9 @@ func (c *call) listCertificates() (any, error) {
 	q := state.CertQuery{Name: c.query.Get(wire.QueryName), Requester: c.query.Get(wire.QueryActor), Issuer: lifecycle.KeyID(c.query.Get(wire.QueryIssuer)),
 		Profile: c.query.Get(wire.QueryProfile), Cursor: c.query.Get(wire.QueryCursor), Limit: min(limit, state.MaxCertPage), Archived: true}
 	if q.Node, err = c.nodeID(c.query.Get(wire.QueryNode)); err != nil {
+		return nil, err
+	}
+	if err := c.filterBySource(&q); err != nil {
 		return nil, err
 	}
 	before, err := c.instant(wire.QueryExpires)

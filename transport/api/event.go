@@ -231,19 +231,15 @@ func (c *call) streamEnded() bool {
 // stillAllowed checks the caller's rights again, because a stream may stay open for a long
 // time.
 func (c *call) stillAllowed() bool {
+	return c.stillAuthenticated() && c.may(access.StatusRead, "") == nil
+}
+
+// stillAuthenticated switches to the newest state, and reports whether the caller's credential is
+// valid in it.
+func (c *call) stillAuthenticated() bool {
 	c.snap.View = c.Service.View()
-	if c.caller.TokenID != "" {
-		t := c.snap.Token(c.caller.TokenID)
-		if t == nil || t.RevokedAt != 0 || c.now() >= t.ExpiresAt || c.caller.ParentRevoked(c.snap.View) {
-			return false
-		}
-	} else if c.caller.Admission.IDP == "" && c.checkValidity() != nil {
-		return false
-	}
-	if !c.snap.Admits(c.caller.Principal, c.caller.Admission) || c.caller.Admission.IDP != "" && c.now() >= c.caller.Admission.ExpiresAt {
-		return false
-	}
-	return c.may(access.StatusRead, "") == nil
+	byCertificate := c.caller.TokenID == "" && c.caller.Admission.IDP == ""
+	return c.caller.Valid(c.snap.View, c.now()) && (!byCertificate || c.checkValidity() == nil)
 }
 
 // eventWriter writes to a reader that may be slow or gone.

@@ -40,6 +40,7 @@ func (c *call) nodeExposure() (any, error) {
 		}
 	}
 	cluster := v.Cluster()
+	out.Renewable = predatesRemoval(v.CompromisedAt(n.ID.Source()), n)
 	out.GossipKey = cluster.GossipKey == nil || predatesRemoval(cluster.GossipKey.Rotated.At, n)
 	if s := cluster.ACMESecret; s != nil {
 		out.ACMESecret = predatesRemoval(s.Newest.Rotated.At, n) ||

@@ -59,8 +59,9 @@ func (c *call) removeIDP(req authority.Request, _ *nothing) (any, error) {
 	if err := lifecycle.CheckName("identity provider", c.name()); err != nil {
 		return nil, wire.Errorf(wire.Invalid, "%v", err)
 	}
+	lost := lostSources{before: c.Service.View(), sources: []lifecycle.Source{lifecycle.FromIDP.Of(c.name())}, escalate: "chancery idp remove " + c.name() + " --compromised"}
 	r, err := c.Service.RemoveIDP(c.r.Context(), req, c.name())
-	return c.operation(requested{subject: c.name()}, r, err)
+	return c.revocation(requested{subject: c.name()}, r, err, lost)
 }
 
 // idpEffects describes whose JWTs would be accepted, and for which principals.

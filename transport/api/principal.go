@@ -2,6 +2,7 @@ package api
 
 import (
 	"fmt"
+	"slices"
 	"sort"
 	"strings"
 	"time"
@@ -152,6 +153,7 @@ func (c *call) addPrincipal(req authority.Request, in *wire.AddPrincipal) (any, 
 	if err != nil {
 		return nil, err
 	}
+	before := c.Service.View()
 	var r authority.Result
 	switch {
 	case in.Add && in.Take, in.Replace && (in.Add || in.Take):
@@ -163,20 +165,36 @@ func (c *call) addPrincipal(req authority.Request, in *wire.AddPrincipal) (any, 
 	default:
 		r, err = c.Service.AddPrincipal(c.r.Context(), req, rec, in.Replace)
 	}
-	return c.operation(requested{subject: in.Name, comment: in.Comment}, r, err)
+	return c.revocation(requested{subject: in.Name, comment: in.Comment}, r, err, lostSources{before: before, sources: removedCredentials(before.Principal(in.Name), r.Change),
+		escalate: "chancery principal ungrant " + in.Name + " --compromised, with its --ssh-key, --cert-of or --jwt"})
+}
+
+// removedCredentials returns the credentials of old that a change removes.
+func removedCredentials(old *lifecycle.Principal, change command.Body) []lifecycle.Source {
+	next, ok := change.(*command.AddPrincipal)
+	if !ok || old == nil {
+		return nil
+	}
+	kept := state.CredentialsOf(&lifecycle.Principal{SSHKeys: next.Principal.SSHKeys, Certs: next.Principal.Certs, Identities: next.Principal.Identities})
+	removed := slices.DeleteFunc(state.CredentialsOf(old), func(s lifecycle.Source) bool { return slices.Contains(kept, s) })
+	if len(removed) == 0 {
+		return nil
+	}
+	return append(removed, lifecycle.FromUnrecorded.Of(old.Name))
 }
 
 func (c *call) revokePrincipal(req authority.Request, _ *nothing) (any, error) {
 	if err := lifecycle.CheckPrincipalName(c.name()); err != nil {
 		return nil, wire.Errorf(wire.Invalid, "%v", err)
 	}
+	lost := lostSources{before: c.Service.View(), sources: []lifecycle.Source{lifecycle.FromPrincipal.Of(c.name())}, escalate: "chancery principal revoke " + c.name() + " --compromised"}
 	r, err := c.Service.RevokePrincipal(c.r.Context(), req, c.name())
-	return c.operation(requested{subject: c.name()}, r, err)
+	return c.revocation(requested{subject: c.name()}, r, err, lost)
 }
 
 func tokenView(t *lifecycle.Token) wire.Token {
 	w := wire.Token{ID: t.ID, Principal: t.Principal, Label: t.Label, ExpiresAt: wire.Time(t.ExpiresAt), Created: origin(t.Created), RevokedAt: wire.Time(t.RevokedAt),
-		Unsigned: t.Unsigned}
+		Unsigned: t.Unsigned, Source: t.Source}
 	if a := t.Account; a != nil {
 		w.ACME = &wire.TokenAccount{Issuer: string(a.Issuer), Contact: append([]string{}, a.Contact...)}
 		w.ExpiresAt = 0 // it ends with its principal
@@ -236,8 +254,12 @@ func (c *call) newPosition() wire.Position {
 }
 
 func (c *call) revokeToken(req authority.Request, _ *nothing) (any, error) {
+	lost := lostSources{before: c.Service.View(), sources: []lifecycle.Source{lifecycle.FromToken.Of(c.name())}, escalate: "chancery token revoke " + c.name() + " --compromised"}
 	r, err := c.Service.RevokeToken(c.r.Context(), req, c.name())
-	return c.operation(requested{subject: c.name()}, r, err)
+	if t := lost.before.Token(c.name()); t != nil && t.Account != nil {
+		return c.operation(requested{subject: c.name()}, r, err) // its certificates cannot renew themselves without it
+	}
+	return c.revocation(requested{subject: c.name()}, r, err, lost)
 }
 
 // challenge makes a login challenge for a principal, given by name or by the fingerprint of
@@ -380,13 +402,10 @@ func grantText(grants []lifecycle.Grant) string {
 	return strings.Join(parts, " ")
 }
 
-// maxLiveCertPages keeps a principal with millions of certificates from delaying the response.
-const maxLiveCertPages = 20
-
 // describeLiveCertificates reports the certificates that outlive a revoked principal. A failed
 // count is only a warning, because the revocation has already been committed.
 func (a *API) describeLiveCertificates(op *wire.Operation, v *state.View, principal string) {
-	live, err := countLiveCertificates(v, principal, lifecycle.Instant(a.Clock().UnixMilli()))
+	live, err := countLiveCertificates(v, state.CertQuery{Requester: principal}, lifecycle.Instant(a.Clock().UnixMilli()))
 	unstored, none := a.unstoredWarnings(v, ""), live == wire.LiveCertificates{}
 	live.Incomplete = live.Incomplete || unstored != nil
 	op.LiveCertificates = &live
@@ -396,33 +415,7 @@ func (a *API) describeLiveCertificates(op *wire.Operation, v *state.View, princi
 		}
 		return
 	}
-	warning := fmt.Sprintf("%d X.509 and %d SSH certificates issued to %s stay valid until they expire or are revoked", live.X509, live.SSH, principal)
-	if live.Incomplete {
-		warning = "at least " + warning
-	}
-	if err != nil {
-		warning += fmt.Sprintf(" (counting failed: %v)", err)
-	}
+	warning := describeCount(live, err, "issued to "+principal+" stay valid until they expire or are revoked")
 	op.Warnings = append(append(op.Warnings, warning), unstored...)
 	op.Next = append(op.Next, fmt.Sprintf("chancery cert revoke --requester %s --reason %s", principal, lifecycle.PrivilegeWithdrawn))
-}
-
-func countLiveCertificates(v *state.View, principal string, now lifecycle.Instant) (wire.LiveCertificates, error) {
-	live := wire.LiveCertificates{Incomplete: true}
-	q := state.CertQuery{Requester: principal, From: now, States: []lifecycle.CertState{lifecycle.CertIssued}, Limit: state.MaxCertPage}
-	for i := 0; i < maxLiveCertPages && live.Incomplete; i++ {
-		page, err := v.FindCertificates(q)
-		if err != nil {
-			return live, err
-		}
-		for _, c := range page.Certificates {
-			if c.SSH() {
-				live.SSH++
-			} else {
-				live.X509++
-			}
-		}
-		q.Cursor, live.Incomplete = page.Next, page.Next != ""
-	}
-	return live, nil
 }

@@ -47,6 +47,9 @@ type Token struct {
 
 	// ACME is set if the token is an ACME account, which has a key pair and no secret.
 	ACME *TokenAccount `json:"acme,omitempty"`
+
+	// Source is the credential that created it, if that was recorded.
+	Source lifecycle.Source `json:"source,omitempty"`
 }
 
 // TokenAccount has the further fields of an ACME account.

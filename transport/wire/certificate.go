@@ -262,6 +262,9 @@ type Certificate struct {
 
 	Instance string `json:"instance,omitempty"` // kid of the cluster's own key pair that it certifies
 	Imported bool   `json:"imported,omitempty"` // issued outside the cluster; it has no profile, requester or node
+
+	// Sources has the credential that requested it, and the nodes that certified its key.
+	Sources []lifecycle.Source `json:"sources,omitempty"`
 }
 
 // SAN lists names by kind. The four of X.509 are never nil.

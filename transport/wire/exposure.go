@@ -12,6 +12,10 @@ type NodeExposure struct {
 	VoterCAs   string             `json:"voter_cas"`   // PEM, the CA certificates of the other voters; from format 6 on, of all other members
 	Steps      []ManualStep       `json:"steps"`       // what Chancery cannot do for the operator
 	Position   Position           `json:"position"`
+
+	// Renewable is set until the node is revoked as a source after its removal. Until then,
+	// certificates whose keys it certified can renew themselves on other nodes.
+	Renewable bool `json:"renewable,omitempty"`
 }
 
 // ExposedKey is a key of which the node held private keys. Its lists contain version numbers.

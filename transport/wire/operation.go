@@ -66,6 +66,7 @@ type Operation struct {
 	Position         Position             `json:"position"`
 
 	LiveCertificates *LiveCertificates `json:"live_certificates,omitempty"` // principal revoke
+	Derived          *Derived          `json:"derived,omitempty"`           // an operation that revokes or removes credentials
 	Import           *ImportCounts     `json:"import,omitempty"`            // one batch of cert import
 	NeedsApproval    bool              `json:"needs_approval,omitempty"`    // plan only: the change would open a proposal
 }

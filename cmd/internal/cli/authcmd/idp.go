@@ -73,8 +73,9 @@ func newCmdIDPRemove() *cmdutil.Command {
 		Name:     "remove",
 		Args:     "NAME",
 		Summary:  "remove an identity provider and reject its JWTs",
-		Examples: []string{"chancery idp remove github"},
+		Examples: []string{"chancery idp remove github", "chancery idp remove github --compromised"},
 		Flags: []cmdutil.Flag{
+			compromisedFlag(),
 			operation.FenceWaitFlag(),
 		},
 		Complete: []cmdutil.Completer{providerNames},
@@ -84,7 +85,7 @@ func newCmdIDPRemove() *cmdutil.Command {
 }
 
 func runIDPRemove(s *cmdutil.Session) error {
-	return operation.RunFenced(s, cmdutil.WithArg((*client.Client).RemoveIDP, s.Arg(0)))
+	return revokeCredential(s, cmdutil.WithArg((*client.Client).RemoveIDP, s.Arg(0)), lifecycle.FromIDP.Of(s.Arg(0)))
 }
 
 func newCmdIDPAdd() *cmdutil.Command {

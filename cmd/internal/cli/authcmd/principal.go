@@ -56,8 +56,8 @@ func newCmdPrincipalUngrant() *cmdutil.Command {
 		Name:     "ungrant",
 		Args:     "NAME",
 		Summary:  "remove roles or credentials from a principal",
-		Examples: []string{"chancery principal ungrant carol --role operator"},
-		Flags:    grantFlags("remove"),
+		Examples: []string{"chancery principal ungrant carol --role operator", "chancery principal ungrant carol --ssh-key stolen.pub --compromised"},
+		Flags:    append(grantFlags("remove"), compromisedFlag()),
 		Complete: []cmdutil.Completer{cmdutil.PrincipalNames},
 		Mutates:  true,
 		Run:      editPrincipal(wire.AddPrincipal{Take: true}),
@@ -119,8 +119,9 @@ func newCmdPrincipalRevoke() *cmdutil.Command {
 		Name:     "revoke",
 		Args:     "NAME",
 		Summary:  "revoke a principal and its API tokens permanently",
-		Examples: []string{"chancery principal revoke carol"},
+		Examples: []string{"chancery principal revoke carol", "chancery principal revoke carol --compromised"},
 		Flags: []cmdutil.Flag{
+			compromisedFlag(),
 			operation.FenceOrApprovalWaitFlag(),
 			operation.BreakGlassFlag(),
 		},
@@ -131,7 +132,7 @@ func newCmdPrincipalRevoke() *cmdutil.Command {
 }
 
 func runPrincipalRevoke(s *cmdutil.Session) error {
-	return operation.RunFenced(s, cmdutil.WithArg((*client.Client).RevokePrincipal, s.Arg(0)))
+	return removeThenRevoke(s, cmdutil.WithArg((*client.Client).RevokePrincipal, s.Arg(0)), wire.IllegalTransition, []lifecycle.Source{lifecycle.FromPrincipal.Of(s.Arg(0))})
 }
 
 func revokedText(at wire.Time) string {
@@ -193,7 +194,15 @@ func editPrincipal(p wire.AddPrincipal) func(*cmdutil.Session) error {
 		if len(p.Roles)+len(p.SSHKeys)+len(p.Certs)+len(p.JWTs) == 0 {
 			return cmdutil.Usagef("specify at least one of --role, --ssh-key, --cert-of and --jwt")
 		}
-		return operation.RunFenced(s, cmdutil.WithArg((*client.Client).AddPrincipal, p))
+		edit := cmdutil.WithArg((*client.Client).AddPrincipal, p)
+		if !p.Take || !s.Bool("compromised") {
+			return operation.RunFenced(s, edit)
+		}
+		sources, err := credentialSources(&p)
+		if err != nil {
+			return err
+		}
+		return removeThenRevoke(s, edit, wire.Invalid, sources)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -42,11 +43,16 @@ func newCmdTokenList() *cmdutil.Command {
 
 func newCmdTokenRevoke() *cmdutil.Command {
 	return &cmdutil.Command{
-		Name:     "revoke",
-		Args:     "ID",
-		Summary:  "revoke an API token",
-		Examples: []string{"chancery token revoke 3f9c2a7be01d4c58"},
+		Name:    "revoke",
+		Args:    "ID",
+		Summary: "revoke an API token",
+		Description: `
+			Certificates that were requested with the token can still renew themselves, so that you
+			can rotate tokens. If the token was stolen, add --compromised. That also works for a
+			token that has expired or was already revoked.`,
+		Examples: []string{"chancery token revoke 3f9c2a7be01d4c58", "chancery token revoke 3f9c2a7be01d4c58 --compromised"},
 		Flags: []cmdutil.Flag{
+			compromisedFlag(),
 			operation.FenceWaitFlag(),
 		},
 		Complete: []cmdutil.Completer{tokenIDs},
@@ -56,7 +62,7 @@ func newCmdTokenRevoke() *cmdutil.Command {
 }
 
 func runTokenRevoke(s *cmdutil.Session) error {
-	return operation.RunFenced(s, cmdutil.WithArg((*client.Client).RevokeToken, s.Arg(0)))
+	return revokeCredential(s, cmdutil.WithArg((*client.Client).RevokeToken, s.Arg(0)), lifecycle.FromToken.Of(s.Arg(0)))
 }
 
 // makeToken creates a token. If the first answer was lost, and the secret with it, that token is

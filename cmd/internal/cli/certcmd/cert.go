@@ -195,6 +195,7 @@ func certView(c *wire.Certificate) output.View {
 		v.AddField("replaced by", string(c.ReplacedBy))
 	}
 	v.AddField("subject", c.Subject)
+	v.AddField("derived from", strings.Join(cmdutil.Strings(c.Sources), " "))
 	if c.CA {
 		v.AddField("ca", "subordinate CA outside the cluster")
 	}
@@ -211,6 +212,8 @@ func filterFlags() []cmdutil.Flag {
 			Query(wire.QueryActor).Complete(cmdutil.PrincipalNames),
 		cmdutil.String("node", "select certificates signed on `NODE`").
 			Query(wire.QueryNode).Complete(cmdutil.NodeNames),
+		cmdutil.String("source", "select certificates derived from `SOURCE`, such as token:ID, idp:NAME or node:NAME").
+			Query(wire.QuerySource),
 		cmdutil.String("profile", "select certificates issued with `PROFILE`").
 			Query(wire.QueryProfile).Complete(cmdutil.ProfileNames),
 		cmdutil.FutureTime("expires-before", "select certificates that expire before `TIME`").

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
@@ -17,7 +18,7 @@ func compromisedFlags() []cmdutil.Flag {
 	return []cmdutil.Flag{
 		cmdutil.PastTime("compromised-since", "record that the compromise began at `TIME`"),
 		cmdutil.Bool("replace-shared-keys", "revoke and replace the shared keys that the node had a copy of, except root CA keys"),
-		cmdutil.Bool("revoke-tokens", "revoke every API token created before the node's removal, except the one that you are using"),
+		cmdutil.Bool("revoke-tokens", "revoke every API token created before the node's removal, except the one that you are using, and what was derived from them"),
 		cmdutil.Bool("keep-certificates", "do not revoke the certificates that a compromised node issued; even forged ones stay valid and renewable"),
 	}
 }
@@ -31,8 +32,9 @@ type incident struct {
 	since wire.Time
 
 	exposure     *wire.NodeExposure
-	certificates map[string][]string // serials by issuer, of the unrevoked certificates that the node issued
+	certificates map[string][]string // serials by issuer, of the unrevoked certificates that the node issued, and of their successors
 	canMark      bool                // the state format can record the compromise
+	hasSources   bool                // the state format records what was derived from the node and from tokens
 }
 
 func removeCompromised(s *cmdutil.Session) (err error) {
@@ -47,6 +49,11 @@ func removeCompromised(s *cmdutil.Session) (err error) {
 		return err
 	}
 	s.NoTimeout() // each request and each wait has its own
+	cluster, err := in.c.Cluster(s.Ctx)
+	if err != nil {
+		return err
+	}
+	in.canMark, in.hasSources = cluster.Format >= command.Format5, cluster.Format >= command.Format6
 	if err := in.load(s.Arg(0)); err != nil {
 		return err
 	}
@@ -123,9 +130,21 @@ func (in *incident) load(node string) (err error) {
 		return err
 	}
 	in.certificates = map[string][]string{}
+	err = in.loadCertificates(client.Query(wire.QueryNode, in.node().ID))
+	if err == nil && in.hasSources {
+		err = in.loadCertificates(client.Query(wire.QuerySource, string(lifecycle.FromNode.Of(in.node().ID))))
+	}
+	for issuer, serials := range in.certificates {
+		slices.Sort(serials)
+		in.certificates[issuer] = slices.Compact(serials)
+	}
+	return err
+}
+
+func (in *incident) loadCertificates(filter client.Option) error {
 	for _, status := range []string{wire.Good, wire.CertificateOnHold} {
 		for cursor, more := "", true; more; {
-			page, err := in.c.Certificates(in.s.Ctx, client.Query(wire.QueryNode, in.node().ID), client.Query(wire.QueryState, status), client.Page(wire.MaxListLimit, cursor))
+			page, err := in.c.Certificates(in.s.Ctx, filter, client.Query(wire.QueryState, status), client.Page(wire.MaxListLimit, cursor))
 			if err != nil {
 				return err
 			}
@@ -144,14 +163,10 @@ func (in *incident) load(node string) (err error) {
 // checkRemovable rejects the command before it changes anything if the caller cannot remove the
 // node, or the cluster cannot do without it.
 func (in *incident) checkRemovable() error {
-	cluster, err := in.c.Cluster(in.s.Ctx)
-	if err != nil {
-		return err
-	}
-	if in.canMark = cluster.Format >= command.Format5; in.node().Status == lifecycle.Removed {
+	if in.node().Status == lifecycle.Removed {
 		return nil
 	}
-	_, err = in.c.RemoveNode(in.s.Ctx, in.node().ID, in.removal(), client.Plan(), client.Patience(cmdutil.LeaderTimeout))
+	_, err := in.c.RemoveNode(in.s.Ctx, in.node().ID, in.removal(), client.Plan(), client.Patience(cmdutil.LeaderTimeout))
 	if wire.CodeOf(err) == wire.NotFenced { // the quarantine of an earlier run is still taking effect
 		return nil
 	}
@@ -167,7 +182,7 @@ func (in *incident) confirmation() string {
 		}
 	}
 	if count := in.certificateCount(); count > 0 && !in.s.Bool("keep-certificates") {
-		text += ", and the " + countOf(count, "certificate") + " that it issued"
+		text += ", and the " + countOf(count, "certificate") + " that it issued or that were renewed from those"
 	}
 	if in.s.Bool("replace-shared-keys") {
 		text += ", and replace its shared keys"

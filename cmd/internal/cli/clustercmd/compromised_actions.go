@@ -11,6 +11,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -24,6 +25,7 @@ type actionKind string
 const (
 	quarantineNode     actionKind = "quarantine_node"
 	removeNode         actionKind = "remove_node"
+	endRenewals        actionKind = "end_renewals"
 	revokeKeyPairs     actionKind = "revoke_key_pairs"
 	revokeResponders   actionKind = "revoke_responders"
 	revokeCertificates actionKind = "revoke_certificates"
@@ -57,6 +59,13 @@ func (in *incident) containment() (actions []action) {
 		}
 		actions = append(actions, action{removeNode, n.Name, description, func() ([]string, error) {
 			_, err := in.c.RemoveNode(in.s.Ctx, n.ID, in.removal())
+			return nil, err
+		}})
+	}
+	// This precedes the listing of certificates, which a later successor would escape.
+	if in.hasSources && in.exposure.Renewable && !in.s.Bool("keep-certificates") {
+		actions = append(actions, action{endRenewals, n.Name, "stop the certificates that stem from " + n.Name + " from renewing themselves", func() ([]string, error) {
+			_, err := in.c.RevokeSources(in.s.Ctx, wire.RevokeSources{Sources: []lifecycle.Source{lifecycle.NodeID(n.ID).Source()}}, client.Patience(cmdutil.LeaderTimeout))
 			return nil, err
 		}})
 	}
@@ -222,6 +231,9 @@ func (in *incident) tokenActions() []action {
 		return nil
 	}
 	return []action{{revokeTokens, "", "revoke " + describeTokens(tokens), func() ([]string, error) {
+		if in.hasSources {
+			return in.revokeAsCompromised(tokens)
+		}
 		for _, t := range tokens {
 			if _, err := in.await(in.c.RevokeToken(in.s.Ctx, t.ID)); err != nil {
 				return nil, fmt.Errorf("token %s: %w", t.ID, err)
@@ -229,6 +241,21 @@ func (in *incident) tokenActions() []action {
 		}
 		return nil, nil
 	}}}
+}
+
+// revokeAsCompromised revokes tokens along with what was derived from them.
+func (in *incident) revokeAsCompromised(tokens []wire.ExposedToken) (warnings []string, _ error) {
+	for batch := range slices.Chunk(tokens, command.MaxSources) {
+		var request wire.RevokeSources
+		for _, t := range batch {
+			request.Sources = append(request.Sources, lifecycle.FromToken.Of(t.ID))
+		}
+		more, err := in.await(in.c.RevokeSources(in.s.Ctx, request))
+		if warnings = append(warnings, more...); err != nil {
+			return warnings, err
+		}
+	}
+	return warnings, nil
 }
 
 // await waits until every node enforces a change, and until it is on the CRLs that it affects.

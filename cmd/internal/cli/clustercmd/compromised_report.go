@@ -89,6 +89,16 @@ func (in *incident) remaining() (steps []wire.ManualStep) {
 	} else if len(keys) > 0 {
 		add(rerun+" --replace-shared-keys", "Replace the shared keys, which are still trusted. This invalidates everything that they signed on any node")
 	}
+	for _, k := range in.replaceableKeys() {
+		if k.Issuer {
+			add("", "Renew the certificates of %s with their requesters' credentials once its key is replaced. "+
+				"The node could record forged ones in any node's name, so their keys alone cannot renew them", k.Key)
+		}
+	}
+	if !in.hasSources && in.heldIssuerKey() {
+		add("chancery cert list --status good", "Look for certificates that the attacker renewed on other nodes, or requested with stolen tokens. "+
+			"The cluster tracks those only from state format 6 on")
+	}
 	if tokens := in.otherTokens(); len(tokens) > 0 && in.s.Bool("revoke-tokens") {
 		add("chancery token create PRINCIPAL", "Replace the revoked API tokens")
 	} else if len(tokens) > 0 {

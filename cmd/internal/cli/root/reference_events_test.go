@@ -131,6 +131,7 @@ var eventTexts = map[string]string{
 	"token.collected":             "An expired API token or an unused ACME account was removed.",
 	"token.created":               "An API token or ACME account was created.",
 	"token.fenced":                "An API token or ACME account was revoked, and no node accepts its signing requests any longer.",
+	"source.revoked":              "A credential or node was revoked as compromised, or was derived from one that was.",
 	"token.revoked":               "An API token or ACME account was revoked.",
 	"token.settled":               "An API token or ACME account was revoked, and all of its earlier signing requests have finished or timed out.",
 	"transfer.announced":          "A node is ready to receive a shared key. It published a single-use public key, with which the sender encrypts the shared key.",

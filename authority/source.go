@@ -1,0 +1,68 @@
+package authority
+
+import (
+	"context"
+	"slices"
+
+	"github.com/chancery-project/chancery/authority/access"
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
+)
+
+// RevokeSources ends what was derived from compromised credentials or nodes. Every principal may
+// revoke its own tokens.
+func (s *Service) RevokeSources(ctx context.Context, req Request, sources []lifecycle.Source) (Result, error) {
+	verb := access.TokenSelf
+	for _, source := range sources {
+		if t := s.View().Token(source.Name()); source.Kind() != lifecycle.FromToken || t == nil || t.Principal != req.Caller.Principal {
+			verb = access.TokenEdit
+		}
+	}
+	return s.change(ctx, req.of("source.revoke"), verb, "", func(v *state.View) (command.Body, []command.RowRef, error) {
+		body := &command.RevokeSources{Sources: sources}
+		if err := body.Check(); err != nil {
+			return nil, nil, Refuse(state.Invalid, "", "%v", err)
+		}
+		for _, source := range sources {
+			if err := checkSourceExists(v, source); err != nil {
+				return nil, nil, err
+			}
+			if err := checkSourceUnusable(v, source); err != nil && !req.DryRun { // a plan precedes the removal
+				return nil, nil, err
+			}
+		}
+		return body, nil, nil
+	})
+}
+
+// checkSourceExists keeps a misspelled name from looking like a successful revocation.
+func checkSourceExists(v *state.View, s lifecycle.Source) error {
+	switch kind := s.Kind(); {
+	case kind == lifecycle.FromToken && v.Token(s.Name()) == nil:
+		return Refuse(state.TokenNotFound, "chancery token list", "there is no token %.80q", s.Name())
+	case kind == lifecycle.FromPrincipal, kind == lifecycle.FromUnrecorded:
+		if v.Principal(s.Name()) == nil {
+			return Refuse(state.PrincipalNotFound, "chancery principal list", "there is no principal %.80q", s.Name())
+		}
+	case kind == lifecycle.FromNode && !slices.ContainsFunc(v.Nodes(), func(n *lifecycle.Node) bool { return n.ID.Source() == s }):
+		return Refuse(state.NodeNotFound, "chancery node list", "no node has the source %s", s)
+	}
+	return nil
+}
+
+// checkSourceUnusable rejects a source that would still work afterwards. RevokeSources does not remove
+// principals, their keys or nodes, because that can need approval or a signature.
+func checkSourceUnusable(v *state.View, s lifecycle.Source) error {
+	for _, p := range v.Principals() {
+		if p.RevokedAt == 0 && (s == lifecycle.FromPrincipal.Of(p.Name) || slices.Contains(state.CredentialsOf(p), s)) {
+			return Refuse(state.IllegalTransition, "chancery principal show "+p.Name, "%s can still authenticate as %s: remove or revoke it first", s, p.Name)
+		}
+	}
+	for _, n := range v.Nodes() {
+		if n.ID.Source() == s && n.Status == lifecycle.Member {
+			return Refuse(state.IllegalTransition, "chancery node remove "+n.Name+" --compromised", "node %s is still a member", n.Name)
+		}
+	}
+	return nil
+}

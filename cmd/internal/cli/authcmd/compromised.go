@@ -1,0 +1,115 @@
+package authcmd
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/chancery-project/chancery/client"
+	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+// removal is the request that revokes or removes a credential as a matter of routine.
+type removal = cmdutil.Request[*wire.Operation]
+
+func compromisedFlag() cmdutil.Flag {
+	return cmdutil.Bool("compromised", "revoke the tokens and ACME accounts derived from it too, and stop its certificates from renewing")
+}
+
+func revokeSources(sources ...lifecycle.Source) cmdutil.Request[*wire.Operation] {
+	return cmdutil.WithArg((*client.Client).RevokeSources, wire.RevokeSources{Sources: sources})
+}
+
+// revokeCredential runs a command that revokes a token or removes an identity provider. With
+// --compromised, one request does that and ends what was derived.
+func revokeCredential(s *cmdutil.Session, routine removal, source lifecycle.Source) error {
+	if !s.Bool("compromised") {
+		return operation.RunFenced(s, routine)
+	}
+	err := operation.RunFenced(s, revokeSources(source))
+	if !needsUpgrade(err) || s.Bool("plan") {
+		return err
+	}
+	// The credential must stop working even if the cluster cannot do the rest.
+	if routineErr := operation.RunFenced(s, routine); routineErr != nil {
+		return errors.Join(routineErr, err)
+	}
+	return derivedRemain(err)
+}
+
+// removeThenRevoke runs a command that revokes a principal or removes its credentials. That can need
+// approval, so --compromised sends a second request. done is the error code of a removal that an
+// earlier command has made; the cluster rejects the second request if a source still works.
+func removeThenRevoke(s *cmdutil.Session, routine removal, done wire.Code, sources []lifecycle.Source) error {
+	if !s.Bool("compromised") {
+		return operation.RunFenced(s, routine)
+	}
+	if s.IsSet("request-id") {
+		return cmdutil.Usagef("--compromised does not support --request-id: you can safely run the command again")
+	}
+	removed, err := cmdutil.Call(s, routine, append(operation.WaitOptions(s, s.String("wait")), client.Patience(cmdutil.LeaderTimeout))...)
+	switch {
+	case wire.CodeOf(err) == done:
+		s.Notef("nothing was removed: %v", err)
+		removed = &wire.Operation{}
+	case err != nil:
+		return err
+	case !removed.Plan:
+		// Printing is left to the second request, unless the command ends here.
+		if err := operation.FinishWith(s, func(*wire.Operation) error { return nil }, removed, nil, s.String("wait")); err != nil {
+			s.Notef("when the removal is complete, run this command again to revoke what was derived from the credential")
+			return err
+		}
+	}
+	c, err := s.Client()
+	if err != nil {
+		return err
+	}
+	opts := []client.Option{client.Patience(cmdutil.LeaderTimeout)}
+	if s.Bool("plan") {
+		opts = append(opts, client.Plan())
+	}
+	op, err := revokeSources(sources...)(c, s.Ctx, opts...)
+	if err != nil && (s.Bool("plan") || wire.CodeOf(err) == wire.IllegalTransition) {
+		return err
+	} else if err != nil {
+		return derivedRemain(err)
+	}
+	op.Effects = slices.Concat(removed.Effects, op.Effects)
+	return operation.Finish(s, op, nil, wire.Fenced)
+}
+
+func needsUpgrade(err error) bool {
+	refused, ok := errors.AsType[*wire.Error](err)
+	return ok && (refused.Code == wire.FormatTooLow || refused.MayNeedNewerServer())
+}
+
+// derivedRemain explains that a credential no longer works, but that what was derived from it does.
+func derivedRemain(err error) error {
+	hint := "run this command again, as an admin with another credential if you used the revoked one"
+	if needsUpgrade(err) {
+		hint = "upgrade every node, run chancery cluster raise-format and repeat this command; until then, use chancery cert revoke --requester NAME"
+	}
+	return &cmdutil.Error{Cause: err, ErrorInfo: cmdutil.ErrorInfo{Hint: hint,
+		Message: "the credential no longer works, but what was derived from it is still valid: " + err.Error()}}
+}
+
+// credentialSources returns the credentials in a request to remove them from a principal.
+func credentialSources(p *wire.AddPrincipal) ([]lifecycle.Source, error) {
+	row := lifecycle.Principal{SSHKeys: p.SSHKeys, Certs: p.Certs}
+	for _, text := range p.JWTs {
+		rule, err := lifecycle.ParseRule(text)
+		if err != nil {
+			return nil, err
+		}
+		row.Identities = append(row.Identities, rule)
+	}
+	sources := state.CredentialsOf(&row)
+	if len(sources) == 0 {
+		return nil, cmdutil.Usagef("--compromised requires --ssh-key, --cert-of or --jwt")
+	}
+	return append(sources, lifecycle.FromUnrecorded.Of(p.Name)), nil
+}

@@ -1,0 +1,93 @@
+package lifecycle
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"strings"
+)
+
+// A Source identifies what a token, an ACME account or a certificate was derived from. Its form is
+// KIND:NAME, such as token:3f9c2a7be01d4c58. Rows have one from Format 6 on.
+type Source string
+
+// SourceKind is the part of a Source before the colon. The values are stored and never change.
+type SourceKind string
+
+// The kinds of sources.
+const (
+	FromToken      SourceKind = "token"      // an API token or an ACME account, by ID
+	FromClientCert SourceKind = "cert"       // the key of a client certificate, by a prefix of its hash
+	FromSSHKey     SourceKind = "ssh"        // by fingerprint
+	FromJWTRule    SourceKind = "jwt"        // PROVIDER/HASH
+	FromIDP        SourceKind = "idp"        // every JWT rule of a provider
+	FromPrincipal  SourceKind = "principal"  // every credential of a principal
+	FromNode       SourceKind = "node"       // the node that certified a key, by a prefix of its ID
+	FromUnrecorded SourceKind = "unrecorded" // a credential of the named principal that was used before Format 6
+)
+
+// SourceKinds lists every kind.
+var SourceKinds = []SourceKind{FromToken, FromClientCert, FromSSHKey, FromJWTRule, FromIDP, FromPrincipal, FromNode, FromUnrecorded}
+
+const (
+	// sourceDigits keeps certificate rows small. A collision can only make a revocation cover more.
+	sourceDigits   = 16
+	maxSourceBytes = 256
+)
+
+// Of returns the source of this kind with a name. Kinds that use a hash have their own constructors.
+func (k SourceKind) Of(name string) Source { return Source(string(k) + ":" + name) }
+
+func hashPrefix(digits string) string { return digits[:min(len(digits), sourceDigits)] }
+
+// ClientCertSource returns the source for an element of Principal.Certs.
+func ClientCertSource(spkiHash string) Source { return FromClientCert.Of(hashPrefix(spkiHash)) }
+
+// Source returns the source of the certificates whose keys the node certified.
+func (n NodeID) Source() Source { return FromNode.Of(hashPrefix(string(n))) }
+
+// Source returns the source of what JWTs that match the rule have requested. It ignores Extended,
+// as the removal of a rule does.
+func (i Identity) Source() Source {
+	sum := sha256.Sum256([]byte(i.String()))
+	return FromJWTRule.Of(i.IDP + "/" + hashPrefix(hex.EncodeToString(sum[:])))
+}
+
+// Kind returns the part before the colon.
+func (s Source) Kind() SourceKind {
+	kind, _, _ := strings.Cut(string(s), ":")
+	return SourceKind(kind)
+}
+
+// Name returns the part after the colon.
+func (s Source) Name() string {
+	_, name, _ := strings.Cut(string(s), ":")
+	return name
+}
+
+// Provider returns the identity provider of a JWT rule, or "" for other kinds.
+func (s Source) Provider() Source {
+	if s.Kind() != FromJWTRule {
+		return ""
+	}
+	provider, _, _ := strings.Cut(s.Name(), "/")
+	return FromIDP.Of(provider)
+}
+
+// Check validates the form of a source. Apply calls it, so a new kind needs a new format.
+func (s Source) Check() error {
+	for _, kind := range SourceKinds {
+		if s.Kind() == kind && s.Name() != "" && len(s) <= maxSourceBytes && Printable(string(s)) {
+			return nil
+		}
+	}
+	return fmt.Errorf("source %q must have the form KIND:NAME, such as token:3f9c2a7be01d4c58 or idp:github", short(string(s)))
+}
+
+// A RevokedSource ends everything that was derived from a source until a time. It does not affect what
+// is derived later, because a JWT rule or a provider can be added again.
+type RevokedSource struct {
+	Rev    uint64  `cbor:"1,keyasint"`
+	Source Source  `cbor:"2,keyasint"`
+	At     Instant `cbor:"3,keyasint"`
+}

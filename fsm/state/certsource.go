@@ -1,0 +1,92 @@
+package state
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+)
+
+// maxCertSources bounds the row of a certificate that gets a new key on one node after another.
+const maxCertSources = 32
+
+// SourcesOf returns the credential that requested a certificate, followed by the nodes that certified
+// its key. A certificate that was renewed with a key alone has the sources of its predecessor.
+func (r rows) SourcesOf(c *lifecycle.Certificate) []lifecycle.Source {
+	if len(c.Sources) > 1 {
+		return c.Sources
+	}
+	credential := lifecycle.FromUnrecorded.Of(c.Requester)
+	if len(c.Sources) == 1 {
+		credential = c.Sources[0]
+	} else if c.Account != "" {
+		credential = lifecycle.FromToken.Of(c.Account)
+	}
+	node := c.Signer
+	if holder := get[KIDRow](r.hot, TableKIDs, c.IssuerKID); holder != nil {
+		node = cmp.Or(node, holder.Node)
+	}
+	return []lifecycle.Source{credential, node.Source()}
+}
+
+// sourcesToRecord returns Certificate.Sources for a certificate that a node issues.
+//
+// A node that renews a certificate with the same key and names does not become a source. Otherwise
+// every node would soon be a source of every certificate that renews itself.
+func (x *tx) sourcesToRecord(node lifecycle.NodeID, it *command.IssueItem) []lifecycle.Source {
+	if x.Cluster().Format < command.Format6 {
+		return nil
+	}
+	if it.TokenID != "" {
+		return []lifecycle.Source{lifecycle.FromToken.Of(it.TokenID)}
+	}
+	if !it.ByCertificate {
+		if it.Source == "" {
+			return nil
+		}
+		return []lifecycle.Source{it.Source}
+	}
+	old := x.certificate(*it.Replaces)
+	if old == nil {
+		return nil // checkRenewal refuses it
+	}
+	sources := x.SourcesOf(old)
+	same := bytes.Equal(old.SPKIHash, it.SPKIHash) && old.Profile == it.Profile && old.Subject == it.Subject && old.DN == it.DN &&
+		slices.Equal(slices.Concat(old.DNS, old.IPs, old.URIs, old.Emails, old.UPNs), slices.Concat(it.DNS, it.IPs, it.URIs, it.Emails, it.UPNs))
+	if same || slices.Contains(sources, node.Source()) {
+		return sources
+	}
+	oldestKept := max(1, len(sources)+2-maxCertSources)
+	return slices.Concat(sources[:1], sources[oldestKept:], []lifecycle.Source{node.Source()})
+}
+
+// RenewalNeedsCredentials returns why a certificate's key alone cannot get a successor from a version
+// of its issuer, or "" if the certificate's sources allow it.
+func (r rows) RenewalNeedsCredentials(c *lifecycle.Certificate, version uint64) string {
+	for _, s := range r.SourcesOf(c) {
+		switch at := r.CompromisedAt(s); {
+		case at == 0 || at < c.IntentAt:
+		case s.Kind() == lifecycle.FromUnrecorded:
+			return fmt.Sprintf("a credential of %s was revoked as compromised at %s, and may have requested certificate %s", c.Requester, at, c.Serial)
+		default:
+			return fmt.Sprintf("certificate %s was derived from %s, which was revoked as compromised at %s", c.Serial, s, at)
+		}
+	}
+	// A node with a copy of a shared key can record its certificates in any node's name. They stay
+	// under that version, so that replacing the key ends them.
+	if v := r.VersionByKID(c.IssuerKID); v != nil && v.Shared != nil && v.Number != version && r.sharedKeyLeaked(v) {
+		return fmt.Sprintf("certificate %s was signed by %s, whose shared key is compromised", c.Serial, subject(v.Key, v.Number))
+	}
+	return ""
+}
+
+func (r rows) sharedKeyLeaked(v *lifecycle.Version) bool {
+	return v.Revocation != nil && v.Revocation.Reason.IsCompromise() || len(v.Shared.Exposed) > 0 ||
+		slices.ContainsFunc(v.Shared.Holders, func(id lifecycle.NodeID) bool {
+			n := r.Node(id)
+			return n != nil && n.Compromised
+		})
+}

@@ -1,0 +1,233 @@
+package state
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/sshsig"
+)
+
+// A token, an ACME account, a join token and a certificate each record the credential that requested
+// them. A routine revocation of that credential leaves them valid, so that rotating a token does not
+// stop a fleet's renewals. RevokeSources ends them.
+
+// TableRevokedSources has a lifecycle.RevokedSource for each source that was revoked as compromised.
+const TableRevokedSources Table = "revokedsources"
+
+// EventSourceRevoked records that a source, and what was derived from it, was revoked as compromised.
+const EventSourceRevoked = "source.revoked"
+
+func init() {
+	eventRegistry[EventSourceRevoked] = lifecycle.SourceRevoked
+	entries[command.KindRevokeSources] = &entry[*command.RevokeSources]{apply: (*tx).revokeSources, mayWithdraw: true, free: true}
+}
+
+// CompromisedAt returns when a source was last revoked as compromised, or 0 if it never was. Whatever
+// was derived from the source at or before that time has ended.
+func (r rows) CompromisedAt(s lifecycle.Source) (at lifecycle.Instant) {
+	for _, key := range [...]lifecycle.Source{s, s.Provider()} {
+		if c := get[lifecycle.RevokedSource](r.hot, TableRevokedSources, string(key)); c != nil {
+			at = max(at, c.At)
+		}
+	}
+	return at
+}
+
+// CompromiseReads returns the rows that CompromisedAt reads, for Header.Reads.
+func (v *View) CompromiseReads(s lifecycle.Source) (refs []command.RowRef) {
+	for _, key := range slices.Compact([]lifecycle.Source{s, cmp.Or(s.Provider(), s)}) {
+		refs = append(refs, command.RowRef{Table: string(TableRevokedSources), Key: string(key), Rev: v.tx().revision(TableRevokedSources, string(key))})
+	}
+	return refs
+}
+
+// callerSource returns the credential to record in a row that the entry creates. A signing key counts
+// before a bearer token, because the token alone could not have caused the entry.
+func (x *tx) callerSource() lifecycle.Source {
+	if x.Cluster().Format < command.Format6 || x.proposalID != "" { // the entry of a proposal is its last approver's
+		return ""
+	}
+	if x.statement == nil {
+		return x.head.Source
+	}
+	key, _ := sshsig.ClaimedSigner(x.head.Signatures[0]) // checkCaller has verified it
+	return SigningKeySource(x.principal(x.head.Actor), key)
+}
+
+// SigningKeySource returns the source for a key with which a principal has signed.
+func SigningKeySource(p *lifecycle.Principal, key sshsig.Key) lifecycle.Source {
+	if hash := key.SPKIHash(); slices.Contains(p.Certs, hash) {
+		return lifecycle.ClientCertSource(hash)
+	}
+	return lifecycle.FromSSHKey.Of(key.Fingerprint())
+}
+
+// CredentialsOf returns a principal's SSH keys, client certificates and JWT rules as sources.
+func CredentialsOf(p *lifecycle.Principal) (sources []lifecycle.Source) {
+	for _, key := range sshKeys(p) {
+		sources = append(sources, lifecycle.FromSSHKey.Of(key.Fingerprint()))
+	}
+	for _, hash := range p.Certs {
+		sources = append(sources, lifecycle.ClientCertSource(hash))
+	}
+	for _, rule := range p.Identities {
+		sources = append(sources, rule.Source())
+	}
+	return sources
+}
+
+// Derived is what stems from some sources, directly or through tokens.
+type Derived struct {
+	// Sources has those sources, followed by the credentials of the principals among them and by Tokens.
+	Sources []lifecycle.Source
+	// Tokens has API tokens, console sessions and ACME accounts, including expired and revoked ones.
+	Tokens []*lifecycle.Token
+	// JoinTokens has the unused ones that have not expired.
+	JoinTokens []*lifecycle.JoinToken
+
+	known map[lifecycle.Source]bool
+}
+
+// Includes reports whether s is one of d.Sources, or a JWT rule of a provider among them.
+func (d *Derived) Includes(s lifecycle.Source) bool { return d.known[s] || d.known[s.Provider()] }
+
+func (d *Derived) add(s lifecycle.Source) bool {
+	if d.known[s] {
+		return false
+	}
+	d.known[s], d.Sources = true, append(d.Sources, s)
+	return true
+}
+
+// DerivedFrom returns what was derived from the sources.
+func (v *View) DerivedFrom(sources ...lifecycle.Source) *Derived {
+	return derivedFrom(v.hot, v.Clock(), sources)
+}
+
+func derivedFrom(h *hot, now lifecycle.Instant, sources []lifecycle.Source) *Derived {
+	children := map[lifecycle.Source][]*lifecycle.Token{}
+	ascend(h, TableTokens, "", func(t *lifecycle.Token) bool {
+		for _, parent := range [...]lifecycle.Source{t.Source, t.Source.Provider(), lifecycle.FromPrincipal.Of(t.Principal), lifecycle.FromPrincipal.Of(t.Created.By)} {
+			children[parent] = append(children[parent], t)
+		}
+		return true
+	})
+	d := &Derived{known: map[lifecycle.Source]bool{}}
+	for _, s := range sources {
+		d.add(s)
+	}
+	for i := 0; i < len(d.Sources); i++ { // the loop appends
+		s := d.Sources[i]
+		if p := get[lifecycle.Principal](h, TablePrincipals, s.Name()); p != nil && s.Kind() == lifecycle.FromPrincipal {
+			for _, credential := range CredentialsOf(p) {
+				d.add(credential)
+			}
+		}
+		for _, t := range children[s] {
+			if d.add(lifecycle.FromToken.Of(t.ID)) {
+				d.Tokens = append(d.Tokens, t)
+			}
+		}
+	}
+	for _, t := range list[lifecycle.JoinToken](h, TableJoinTokens, "") {
+		if t.UsedBy == "" && now <= t.ExpiresAt && (d.Includes(t.Source) || d.Includes(lifecycle.FromPrincipal.Of(t.Created.By))) {
+			d.JoinTokens = append(d.JoinTokens, t)
+		}
+	}
+	return d
+}
+
+// UnrecordedUses returns the FromUnrecorded sources of the principals that may have used a token or a
+// provider before format 6. Their older certificates could stem from it.
+func (v *View) UnrecordedUses(s lifecycle.Source) []lifecycle.Source { return unrecordedUses(v.hot, s) }
+
+func unrecordedUses(h *hot, s lifecycle.Source) (sources []lifecycle.Source) {
+	if t := get[lifecycle.Token](h, TableTokens, s.Name()); s.Kind() == lifecycle.FromToken && t != nil && t.Source == "" && t.Account == nil {
+		sources = append(sources, lifecycle.FromUnrecorded.Of(t.Principal))
+	}
+	if s.Kind() == lifecycle.FromIDP {
+		for _, r := range list[NameRow](h, TableIdentities, s.Name()+"\x00") {
+			sources = append(sources, lifecycle.FromUnrecorded.Of(r.Name))
+		}
+	}
+	return sources
+}
+
+func (x *tx) revokeSources(c *command.RevokeSources) Outcome {
+	x.endSources(c.Sources, x.now())
+	return Outcome{Subject: string(c.Sources[0])}
+}
+
+// endSources stores a row for each derived token too, so that a check reads only one source.
+func (x *tx) endSources(sources []lifecycle.Source, at lifecycle.Instant) {
+	before := x.freeze()
+	d := derivedFrom(before, x.now(), sources)
+	for _, s := range slices.Clone(d.Sources) {
+		for _, unrecorded := range unrecordedUses(before, s) {
+			d.add(unrecorded)
+		}
+	}
+	for _, s := range d.Sources {
+		put(x, TableRevokedSources, string(s), &lifecycle.RevokedSource{Source: s, At: max(at, x.CompromisedAt(s))})
+		x.record(Leaf{Kind: EventSourceRevoked, Detail: string(s)})
+		if t := get[lifecycle.Token](x.hot, TableTokens, s.Name()); s.Kind() == lifecycle.FromToken && t != nil && t.RevokedAt == 0 {
+			x.endToken(t)
+			x.openFence(EventTokenRevoked, "", nil, t.ID)
+		}
+		if s.Kind() == lifecycle.FromIDP && x.IDP(s.Name()) != nil {
+			x.removeIDP(&command.RemoveIDP{Name: s.Name()})
+		}
+	}
+	for _, t := range d.JoinTokens {
+		expired := *t
+		expired.ExpiresAt = expired.Created.At - 1
+		put(x, TableJoinTokens, t.ID, &expired)
+	}
+}
+
+// reapplyToSource dates the compromise at this entry if that is later than the record, because a
+// certificate may have renewed itself since the restore.
+func (x *tx) reapplyToSource(w *lifecycle.Withdrawal) Outcome {
+	s := lifecycle.Source(w.Name)
+	switch {
+	case s.Check() != nil:
+		return incompleteRecord()
+	case x.Cluster().Format < command.Format6:
+		return needsReview("the compromise needs state format %d: run chancery cluster raise-format, then repeat the revocation with --compromised", command.Format6)
+	case x.CompromisedAt(s) >= x.now():
+		return unchanged()
+	}
+	x.endSources([]lifecycle.Source{s}, max(x.now(), x.head.At))
+	return Outcome{}
+}
+
+// endLogins revokes the tokens that a principal got by logging in with an SSH key that it no longer has.
+func (x *tx) endLogins(p *lifecycle.Principal) (ended bool) {
+	kept := CredentialsOf(p)
+	for _, t := range list[lifecycle.Token](x.freeze(), TableTokens, "") {
+		isLogin := t.Principal == p.Name && t.Created.By == p.Name && t.Label == command.LoginLabel && t.Source.Kind() == lifecycle.FromSSHKey
+		if isLogin && t.RevokedAt == 0 && !t.Ended(x.now()) && !slices.Contains(kept, t.Source) {
+			x.endToken(t)
+			ended = true
+		}
+	}
+	return ended
+}
+
+// adoptOrphans passes the source of each collected token on to what was derived from that token.
+func (x *tx) adoptOrphans(collected map[lifecycle.Source]lifecycle.Source) {
+	for _, t := range list[lifecycle.Token](x.freeze(), TableTokens, "") {
+		row := *t
+		for range len(collected) { // bounded, because a faulty leader can record a cycle
+			if collected[row.Source] == "" {
+				break
+			}
+			row.Source = collected[row.Source]
+		}
+		if row.Source != t.Source {
+			put(x, TableTokens, row.ID, &row)
+		}
+	}
+}

@@ -1,0 +1,31 @@
+package wire
+
+import "github.com/chancery-project/chancery/fsm/lifecycle"
+
+const (
+	// PathRevokeSources takes a RevokeSources.
+	PathRevokeSources = "/v1/sources/revoke"
+	// QuerySource selects the certificates that were derived from a source, directly or through tokens.
+	QuerySource = "source"
+)
+
+// RevokeSources reports credentials or nodes as compromised, and ends what was derived from them.
+type RevokeSources struct {
+	Sources []lifecycle.Source `json:"sources"`
+}
+
+// Derived lists what was derived from the credentials that an operation revokes.
+type Derived struct {
+	// Ended is set if the operation revokes the tokens and accounts, and ends the renewal of the
+	// certificates. Otherwise they stay valid.
+	Ended bool `json:"ended"`
+
+	Tokens       []string         `json:"tokens"`        // IDs of API tokens
+	ACMEAccounts []string         `json:"acme_accounts"` // IDs
+	JoinTokens   []string         `json:"join_tokens"`   // IDs of unused ones
+	Certificates LiveCertificates `json:"certificates"`
+
+	// Unrecorded counts the certificates of the same principals that were issued before state
+	// format 6. Any credential of those principals may have requested them.
+	Unrecorded LiveCertificates `json:"unrecorded_certificates"`
+}
