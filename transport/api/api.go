@@ -146,7 +146,7 @@ type API struct {
 
 	memberLists  *transport.Buckets
 	collecting   *memberSlots
-	tunnels      chan struct{}          // semaphore for open tunnels
+	tunnels      *tunnelSlots
 	failedSigner atomic.Pointer[string] // the API address at which a relayed signing request last failed
 
 	stopOnce sync.Once
@@ -172,7 +172,7 @@ func New(c Config) *API {
 
 		memberLists: transport.NewBuckets(memberListRate, nil),
 		collecting:  newMemberSlots(),
-		tunnels:     make(chan struct{}, c.Limits.maxTunnels()),
+		tunnels:     &tunnelSlots{free: c.Limits.maxTunnels(), held: map[string]int{}},
 	}
 	a.operations = routes()
 	a.describes = sync.OnceValues(func() ([]byte, error) { return json.MarshalIndent(describe(a.operations), "", " ") })

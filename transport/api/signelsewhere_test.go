@@ -143,10 +143,14 @@ func TestTunnel(t *testing.T) {
 	_ = refused(t, signer.ask("", "POST", signCIPath, signHello), wire.Unauthenticated)
 	get[wire.Signature](t, signer.ask("signer", "POST", signCIPath, signHello))
 
-	for len(replacement.api.tunnels) < cap(replacement.api.tunnels) {
-		replacement.api.tunnels <- struct{}{}
+	held := 0
+	for replacement.api.tunnels.acquire("nobody") {
+		held++
 	}
 	_ = refused(t, replacement.ask("nobody", "GET", path, nil, upgrade...), wire.Busy)
+	if limit := replacement.api.Limits.maxTunnels(); held > limit/2+1 || !replacement.api.tunnels.acquire("admin") {
+		t.Errorf("one principal holds %d of %d tunnels, or another gets none", held, limit)
+	}
 }
 
 // A member chooses its own address, so that address may lead to any service.

@@ -19,7 +19,11 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
-const tunnelDialTimeout = 2 * time.Second
+const (
+	tunnelDialTimeout = 2 * time.Second
+	// tunnelCheckInterval need not fit into a fence, because a tunnel grants only a connection.
+	tunnelCheckInterval = time.Second
+)
 
 func init() {
 	declare(reading[nothing]("node.tunnel", wire.PathTunnel, "Upgrade the connection to a tunnel to another member's API port", (*call).tunnel, wire.QueryTo).servesStale().switchesProtocol())
@@ -29,6 +33,34 @@ func init() {
 // file descriptors.
 func (l Limits) maxTunnels() int {
 	return max(1, cmp.Or(l.Server.MaxConnections, transport.DefaultConnections)/16)
+}
+
+// tunnelSlots limits the open tunnels. A principal may hold only as many as remain free, so it gets
+// at most half of what the others have left.
+type tunnelSlots struct {
+	mu   sync.Mutex
+	free int
+	held map[string]int // by principal
+}
+
+func (s *tunnelSlots) acquire(principal string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.held[principal] >= s.free {
+		return false
+	}
+	s.held[principal]++
+	s.free--
+	return true
+}
+
+func (s *tunnelSlots) release(principal string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.free++
+	if s.held[principal]--; s.held[principal] == 0 {
+		delete(s.held, principal)
+	}
 }
 
 // tunnel connects the caller to another member's API port. The caller then runs its own TLS
@@ -42,12 +74,10 @@ func (c *call) tunnel() (any, error) {
 	if c.r.ProtoMajor != 1 || !strings.EqualFold(c.r.Header.Get("Upgrade"), wire.TunnelProtocol) {
 		return nil, wire.Errorf(wire.Invalid, "a tunnel requires HTTP/1.1 and the header Upgrade: %s", wire.TunnelProtocol)
 	}
-	select {
-	case c.tunnels <- struct{}{}:
-		defer func() { <-c.tunnels }()
-	default:
+	if !c.tunnels.acquire(c.caller.Principal) {
 		return nil, wire.Errorf(wire.Busy, "this node has too many open tunnels").WithHint("retry in a moment, or connect to %s directly", to)
 	}
+	defer c.tunnels.release(c.caller.Principal)
 	member, err := c.dialMember(to)
 	if err != nil {
 		c.Logger.Debug("open a tunnel", "to", to, "err", err)
@@ -74,13 +104,26 @@ func (c *call) tunnel() (any, error) {
 	}
 	copying.Go(func() { pipe(member, buffered) })
 	copying.Go(func() { pipe(stallWriter{caller}, member) })
-	select {
-	case <-done:
-	case <-c.stopping:
-	}
+	c.awaitTunnelEnd(done)
 	_, _ = member.Close(), caller.Close() // unblocks the copies
 	copying.Wait()
 	return nil, nil //nolint:nilnil // the response is written
+}
+
+// awaitTunnelEnd returns when the connection has ended, the node stops, or the credential that opened
+// the tunnel is no longer valid.
+func (c *call) awaitTunnelEnd(done <-chan struct{}) {
+	check := time.NewTicker(tunnelCheckInterval)
+	defer check.Stop()
+	for c.stillAuthenticated() {
+		select {
+		case <-done:
+			return
+		case <-c.stopping:
+			return
+		case <-check.C:
+		}
+	}
 }
 
 // dialMember connects to addr after checking that a node listens there. Each member chooses its own
