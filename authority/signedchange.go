@@ -62,8 +62,10 @@ func attachSignature(v *state.View, req Request, verb access.Verb, cmd *command.
 	if req.Signature != nil {
 		cmd.Header.Signatures = [][]byte{req.Signature.Armored}
 		cmd.Header.Reads = append(cmd.Header.Reads, v.BaseReads(requested)...)
-	} else {
-		cmd.Header.Reads = append(cmd.Header.Reads, state.RefCluster(cluster)) // signed_changes may change
+	}
+	if req.Signature == nil || cluster.Format < command.Format6 {
+		// signed_changes may change, and so may the format, which determines the base.
+		cmd.Header.Reads = append(cmd.Header.Reads, state.RefCluster(cluster))
 	}
 	if err := cmd.Check(); err != nil {
 		return Refuse(state.Invalid, "", "%v", err)

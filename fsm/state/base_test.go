@@ -93,14 +93,15 @@ var staleCases = map[command.Kind]func(*pki) staleCase{
 		return staleCase{body: unpause(), change: pause()}
 	},
 	command.KindResumeVersion: func(*pki) staleCase {
-		return staleCase{body: resume(1), change: suspend(1)}
+		return staleCase{body: resume(1), change: suspend(1), content: command.Marshal(command.Selection{Versions: []uint64{1}})}
 	},
 	command.KindDeactivateVersion: func(p *pki) staleCase {
 		p.ok(suspend(1)) // deactivating needs a signature only then
 		return staleCase{body: deactivate(1), before: resume(1), change: suspend(1)}
 	},
 	command.KindScheduleDestroy: func(p *pki) staleCase {
-		return staleCase{body: &command.ScheduleDestroy{Key: ci, Version: 1, DestroyAt: p.now().Add(400 * lifecycle.Day)}, change: suspend(1)}
+		return staleCase{body: &command.ScheduleDestroy{Key: ci, Version: 1, DestroyAt: p.now().Add(400 * lifecycle.Day)}, change: suspend(1),
+			content: command.Marshal(command.Selection{})}
 	},
 	command.KindSetIssuer: func(p *pki) staleCase {
 		change := p.editIssuer(corp, "second")
@@ -179,7 +180,11 @@ func TestStaleSignatureIsRejected(t *testing.T) {
 				t.Fatal(changed.Err())
 			}
 			p.checkBaseLine(c.body, changed.Index, c.content)
-			if o := p.propose(withheld); o.Code != state.SignatureRequired || !strings.Contains(o.Detail, "modified after signing") {
+			want := state.SignatureRequired
+			if d := state.DeclarationOf(kind); d.Covers && !d.Replaces {
+				want = state.Conflict
+			}
+			if o := p.propose(withheld); o.Code != want || !strings.Contains(o.Detail, "modified after signing") {
 				t.Errorf("got %q (%s), want a rejection of the stale signature", o.Code, o.Detail)
 			}
 		})

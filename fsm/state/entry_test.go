@@ -65,7 +65,8 @@ are described in [File formats](formats.md).
 - **Permission** is what a caller who signs the entry must have. "And others" means that the command
   can also need permissions on the keys or issuers that it refers to.
 - **Base** is the table of the row whose next change voids the caller's signature. "Content" means
-  that the signature and any approvals also cover the values that the command replaces.
+  that the signature and any approvals also cover the values that the command replaces. "Selection"
+  means that, from format 6 on, the signature covers [what the command applies to](signed-changes.md#values-from-a-node).
 - **Approval** is the verb of the [approval rule](approval-rules.md) that can apply. Some forms of a
   command need no approval, such as a change that only narrows a policy.
 
@@ -97,6 +98,9 @@ func authorizationRow(kind command.Kind, verbs []string) string {
 	}
 	if d.Replaces {
 		base = append(base, "content")
+	}
+	if d.Covers && !d.Replaces {
+		base = append(base, "selection")
 	}
 	if d.NoBase != "" {
 		base = append(base, "no row: "+d.NoBase)

@@ -26,6 +26,7 @@ type Declaration struct {
 	HasReferences           bool
 	BaseTable               Table
 	Replaces, LacksNodeBase bool
+	Covers                  bool
 	NoReferences, NoBase    string
 }
 
@@ -46,7 +47,7 @@ func (e *entry[C]) describe(empty command.Body) Declaration {
 	}
 	d := Declaration{HasHandler: e.apply != nil, MayWithdraw: e.mayWithdraw,
 		Permission: e.permission, HasReferences: e.references != nil, LacksNodeBase: e.authors != nil && e.nodeBase == nil,
-		BaseTable: e.baseRow(body).table, Replaces: e.replaces != nil, NoReferences: e.noReferences, NoBase: e.noBase}
+		BaseTable: e.baseRow(body).table, Replaces: e.replaces != nil, Covers: e.covers != nil, NoReferences: e.noReferences, NoBase: e.noBase}
 	for i, has := range []bool{e.permission != "" && !e.free, e.authors != nil, e.voters != nil, e.schedule != nil, e.free} {
 		if has {
 			d.Classes = append(d.Classes, ClassCaller+Class(i))

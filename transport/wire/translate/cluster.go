@@ -3,6 +3,7 @@ package translate
 import (
 	"cmp"
 	"crypto/rand"
+	"slices"
 
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/compose"
@@ -66,8 +67,11 @@ func (b *builder) removeNode() command.Body {
 }
 
 func (b *builder) unseal() command.Body {
-	in := request[wire.Unseal](b)
-	return &command.LiftSeal{Node: b.node(b.name), ID: cmp.Or(in.ID, planned[command.LiftSeal](b).ID), Reason: in.Reason}
+	in, plan := request[wire.Unseal](b), planned[command.LiftSeal](b)
+	if in.ID == "" {
+		b.selects(func(s *command.Selection) bool { return slices.Equal(s.Names, []string{plan.ID}) })
+	}
+	return &command.LiftSeal{Node: b.node(b.name), ID: cmp.Or(in.ID, plan.ID), Reason: in.Reason}
 }
 
 func (b *builder) acknowledgeLoss() command.Body {

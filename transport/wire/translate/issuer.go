@@ -68,9 +68,14 @@ func (b *builder) importCA(c *command.CreateIssuer, in *wire.CreateIssuer, plan 
 	pathLen := plan.Imported.MaxPathLen
 	b.require(cert.MaxPathLen < 0 || pathLen <= cert.MaxPathLen)
 	c.Of, c.Key.Sharing.Chain = cmp.Or(in.Kind, kind), ordered
-	c.Terms = in.Terms.Over(compose.ImportedCATerms(cert, kind, in.Name, pathLen))
+	defaults := compose.ImportedCATerms(cert, kind, in.Name, pathLen)
+	subject := defaults.CommonName
+	if name := cert.Subject.CommonName; name != "" && lifecycle.Printable(name) {
+		subject = name
+	}
+	c.Terms = in.Terms.Over(defaults)
 	c.Terms.PathLen = min(c.Terms.PathLen, pathLen)
-	c.Imported = &lifecycle.ImportedCA{Subject: plan.Imported.Subject, MaxPathLen: pathLen, ParentKID: plan.Imported.ParentKID, CRL: ImportedCRL(in.CRL)}
+	c.Imported = &lifecycle.ImportedCA{Subject: subject, MaxPathLen: pathLen, ParentKID: plan.Imported.ParentKID, CRL: ImportedCRL(in.CRL)}
 }
 
 func containsAll(list, wanted [][]byte) bool {

@@ -10,6 +10,7 @@ import (
 	"encoding/hex"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/compose"
@@ -136,7 +137,7 @@ func (b *builder) activate() command.Body {
 
 func (b *builder) resume() command.Body {
 	in := request[wire.VersionVerb](b)
-	return &command.ResumeVersion{Key: b.key(), Version: cmp.Or(in.Version, planned[command.ResumeVersion](b).Version), Comment: in.Comment}
+	return &command.ResumeVersion{Key: b.key(), Version: b.version(in.Version, planned[command.ResumeVersion](b).Version), Comment: in.Comment}
 }
 
 func (b *builder) deactivate() command.Body {
@@ -154,6 +155,7 @@ func (b *builder) revoke() command.Body {
 		CompromisedSince: b.pastTime(in.CompromisedSince.Instant(), plan.CompromisedSince)}
 	if b.require(in.Node == ""); in.KID != "" {
 		b.require(len(plan.Versions) == 1)
+		b.selects(func(s *command.Selection) bool { return len(s.Names) == 1 && strings.HasPrefix(s.Names[0], in.KID) })
 		c.Versions = plan.Versions
 	}
 	return c
@@ -169,7 +171,7 @@ func (b *builder) pastTime(requested, planned lifecycle.Instant) lifecycle.Insta
 func (b *builder) destroy() command.Body {
 	in := request[wire.Destroy](b)
 	b.require(!in.Cancel)
-	return &command.ScheduleDestroy{Key: b.key(), Version: cmp.Or(in.Version, planned[command.ScheduleDestroy](b).Version), Comment: in.Comment}
+	return &command.ScheduleDestroy{Key: b.key(), Version: b.version(in.Version, planned[command.ScheduleDestroy](b).Version), Comment: in.Comment}
 }
 
 func (b *builder) replace() command.Body {
@@ -183,7 +185,7 @@ func (b *builder) replace() command.Body {
 func (b *builder) share() command.Body {
 	in := request[wire.ShareKey](b)
 	b.require(!in.Cancel)
-	return &command.ShareKey{Key: b.key(), Version: cmp.Or(in.Version, planned[command.ShareKey](b).Version),
+	return &command.ShareKey{Key: b.key(), Version: b.version(in.Version, planned[command.ShareKey](b).Version),
 		Instance: command.Intent{Node: b.node(in.Node)}, ThroughHost: in.ThroughHost}
 }
 
@@ -206,5 +208,8 @@ func (b *builder) resumeRotation() command.Body {
 
 func (b *builder) skipGate() command.Body {
 	in, plan := request[wire.SkipGate](b), planned[command.SkipGate](b)
-	return &command.SkipGate{Key: b.key(), Version: cmp.Or(in.Version, plan.Version), Gate: cmp.Or(in.Gate, plan.Gate), Comment: in.Comment}
+	if in.Version == 0 && in.Gate == "" { // a version waits at only one gate
+		b.selects(func(s *command.Selection) bool { return slices.Equal(s.Names, []string{string(plan.Gate)}) })
+	}
+	return &command.SkipGate{Key: b.key(), Version: b.version(in.Version, plan.Version), Gate: cmp.Or(in.Gate, plan.Gate), Comment: in.Comment}
 }

@@ -205,3 +205,17 @@ func base[T any](b *builder) *T {
 	}
 	return old
 }
+
+// selects fails unless the base confirms a value that the request left to the leader. A cluster below
+// Format6 has no such base. A leader that withholds it from a newer cluster voids the signature.
+func (b *builder) selects(confirms func(*command.Selection) bool) {
+	b.require(len(b.inputs.Base) == 0 || confirms(base[command.Selection](b)))
+}
+
+// version returns the requested version, or else the planned one if the request can mean no other.
+func (b *builder) version(requested, planned uint64) uint64 {
+	if requested == 0 {
+		b.selects(func(s *command.Selection) bool { return slices.Equal(s.Versions, []uint64{planned}) })
+	}
+	return cmp.Or(requested, planned)
+}
