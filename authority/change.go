@@ -10,6 +10,7 @@ import (
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/audit"
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/fault"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -25,6 +26,8 @@ type Request struct {
 
 	Comment    string // the reason that approvers see; "" = the one in the change itself
 	BreakGlass string // the reason to skip the approvals; "" = wait for them
+
+	Read string // compose.ReadDigest of the values from which the caller built the change; "" = none
 
 	Signature       *ChangeSignature // nil = unsigned
 	OffersSignature bool             // the caller wants to sign even if the cluster does not require it
@@ -214,6 +217,12 @@ func (s *Service) planAndPropose(ctx context.Context, known *state.View, req Req
 		}
 		if err := authorizeReferences(v, caller, body); err != nil {
 			return Result{}, err
+		}
+		if req.Read != "" {
+			if !compose.MatchesRead(req.Read, body, v.ReplacedBy(body)) {
+				return Result{}, Refuse(state.PreconditionFailed, "run the command again", "the object has changed since the request was built from it")
+			}
+			reads = append(reads, v.BaseReads(body)...) // Apply rejects the entry if the object changes meanwhile
 		}
 		planned = body
 		reads = append(reads, state.RefPrincipal(caller))

@@ -121,12 +121,14 @@ type Client struct {
 
 	recoveryMu sync.Mutex // serializes calls of OnRecovery
 
+	reads       sync.Map // path to the digest of the last read; see rememberRead
+	nodeLookups sync.Map // node ID to the name that the caller looked up; see checkNodeNames
+
 	mu     sync.Mutex
 	nodes  []string // base URLs; the first is tried first
 	leader string   // base URL that a redirect named, "" = unknown
 	public []string // base URLs of public listeners; the first is tried first
 	anchor anchor
-	reads  map[string]lastRead // by path
 
 	refresh *refresh          // the latest one, or nil
 	widened bool              // nodes includes the learned members

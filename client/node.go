@@ -82,6 +82,9 @@ func (c *Client) Reprovision(ctx context.Context, name string, r wire.Reprovisio
 	if err != nil {
 		return nil, err
 	}
+	if isPreview(opts) { // the rotations below are real, whatever the response claims
+		return out, nil
+	}
 	for i := range out.Keys {
 		k := &out.Keys[i]
 		if !k.NeedsRotation {

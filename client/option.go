@@ -48,18 +48,13 @@ func slowResponse(extra time.Duration) Option { return func(c *call) { c.slow = 
 // if it never arrived.
 func WithRequestID(id string) Option { return func(c *call) { c.requestID = id } }
 
-// Plan changes nothing and returns what would happen.
+// Plan changes nothing and returns what would happen. The request is never signed.
 func Plan() Option { return func(c *call) { c.query.Set(wire.QueryPlan, "true") } }
 
-// Signed makes the client sign a change even if the cluster does not require it. With Plan, it checks
-// that the cluster accepts the caller's signing key.
+// Signed makes the client sign a change even if the cluster does not require it. With Plan, it only
+// checks that the caller has a registered signing key.
 func Signed() Option {
-	return func(c *call) {
-		c.header.Set(wire.HeaderSignature, wire.SignatureOffer)
-		if c.requestID == "" { // the signature covers it, and a plan has none otherwise
-			c.requestID = NewRequestID()
-		}
-	}
+	return func(c *call) { c.header.Set(wire.HeaderSignature, wire.SignatureOffer) }
 }
 
 // Wait lets the server hold the request until the operation has reached a level, but not

@@ -31,8 +31,12 @@ func (c *Client) Statement(ctx context.Context, id string, opts ...Option) ([]by
 	return b, nil
 }
 
-// Approve sends an armored SSH signature over the statement of a proposal.
+// Approve sends an armored SSH signature over the statement of a proposal. With Plan, it checks the
+// signature without sending it, and also accepts one in wire.PreviewNamespace.
 func (c *Client) Approve(ctx context.Context, id string, a wire.Approve, opts ...Option) (*wire.Operation, error) {
+	if isPreview(opts) {
+		return c.previewApproval(ctx, id, a)
+	}
 	return c.operate(ctx, wire.PathApprove, id, a, opts)
 }
 

@@ -2,6 +2,7 @@ package client
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto"
 	"crypto/tls"
@@ -29,14 +30,17 @@ const maxSignatures = 3
 
 // change carries out a call, and signs it if the leader requires that.
 func (c *Client) change(ctx context.Context, cl *call, out any) error {
-	if c.cfg.SignAs != nil && cl.mutation {
+	if !cl.mutation {
+		return c.preview(ctx, cl, out)
+	}
+	if c.cfg.SignAs != nil {
 		cl.header.Set(wire.HeaderSignature, wire.SignatureOffer)
 	}
 	_, err := c.do(ctx, cl, out)
 	var signed *translate.Signable
 	for range maxSignatures {
-		refusal, ok := errors.AsType[*wire.Error](err)
-		if !ok || refusal.Signing == nil {
+		refusal := signatureRequest(err)
+		if refusal == nil {
 			break
 		}
 		// With the same base, another signature would be rejected for the same reason.
@@ -48,8 +52,8 @@ func (c *Client) change(ctx context.Context, cl *call, out any) error {
 		}
 		_, err = c.do(ctx, cl, out)
 	}
-	if err == nil && cl.mutation && cl.method == http.MethodPut {
-		c.forgetRead(cl)
+	if err == nil && cl.method == http.MethodPut {
+		c.reads.Delete(cl.path)
 	}
 	if err != nil || signed == nil {
 		return err
@@ -57,31 +61,55 @@ func (c *Client) change(ctx context.Context, cl *call, out any) error {
 	return insertSecret(out, signed)
 }
 
-// signChange builds the statement of a call from its own body, and adds the signature to its header.
+// signatureRequest returns err if it has the inputs for a signature, and otherwise nil.
+func signatureRequest(err error) *wire.Error {
+	if refusal, ok := errors.AsType[*wire.Error](err); ok && refusal.Signing != nil {
+		return refusal
+	}
+	return nil
+}
+
+// signChange adds the signature of a call to its header.
 func (c *Client) signChange(ctx context.Context, cl *call, refusal *wire.Error) (*translate.Signable, error) {
+	signable, err := c.buildChange(cl, refusal.Signing)
+	if err != nil {
+		return nil, err
+	}
+	key, release, err := c.supportedKey(ctx, refusal)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	return signable, attach(cl, signable, func(statement []byte) ([]byte, error) { return sshsign.Sign(key, command.ChangeNamespace, statement) })
+}
+
+// buildChange builds what the caller signs from the call's own body.
+func (c *Client) buildChange(cl *call, inputs *wire.SigningInputs) (*translate.Signable, error) {
 	body, err := encode(cl.body)
 	if err != nil {
 		return nil, err
 	}
-	if err := c.checkUnchangedSinceRead(cl, refusal.Signing.Base); err != nil {
-		return nil, err
-	}
 	signable, err := translate.Command(translate.Request{Path: cl.path, Body: body, RequestID: cl.requestID,
-		BreakGlass: cl.query.Get(wire.QueryBreak), Now: lifecycle.Instant(time.Now().UnixMilli())}, refusal.Signing)
+		BreakGlass: cl.query.Get(wire.QueryBreak), Now: lifecycle.Instant(time.Now().UnixMilli())}, inputs)
 	if err != nil {
 		return nil, fmt.Errorf("sign the change: %w", err)
 	}
-	key, release, err := c.changeKey(ctx, refusal.Signing.SSHKeys)
+	return signable, cmp.Or(c.checkRead(cl, signable.Change), c.checkNodeNames(signable.Change))
+}
+
+// supportedKey is changeKey with errors that tell the caller how to get a key that can sign changes.
+func (c *Client) supportedKey(ctx context.Context, refusal *wire.Error) (key ssh.Signer, release func(), err error) {
+	key, release, err = c.changeKey(ctx, refusal.Signing.SSHKeys)
 	if err != nil {
-		return nil, wire.Errorf(wire.SignatureRequired, "%s: %v", refusal.Message, err).
+		return nil, nil, wire.Errorf(wire.SignatureRequired, "%s: %v", refusal.Message, err).
 			WithHint("use a client certificate, or an SSH key of %s: add it to ssh-agent or pass --sign-as FILE", refusal.Signing.Actor)
 	}
-	defer release()
 	if _, err := sshsig.ParseKey(key.PublicKey().Marshal()); err != nil {
-		return nil, wire.Errorf(wire.SignatureRequired, "cannot sign the change with a key of type %s: only P-256 and Ed25519 keys sign changes", key.PublicKey().Type()).
+		release()
+		return nil, nil, wire.Errorf(wire.SignatureRequired, "cannot sign the change with a key of type %s: only P-256 and Ed25519 keys sign changes", key.PublicKey().Type()).
 			WithHint("pass another key to --sign-as; to create one, run ssh-keygen -t ed25519 -f FILE, then have an admin run chancery principal grant %s --ssh-key FILE.pub", refusal.Signing.Actor)
 	}
-	return signable, attach(cl, signable, func(statement []byte) ([]byte, error) { return sshsign.Sign(key, command.ChangeNamespace, statement) })
+	return key, release, nil
 }
 
 func attach(cl *call, s *translate.Signable, sign func(statement []byte) ([]byte, error)) error {

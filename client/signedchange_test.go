@@ -64,3 +64,17 @@ func TestSetClusterSignsOnlyWhatWasRead(t *testing.T) {
 		})
 	}
 }
+
+// A cluster below format 6 omits a provider's keys from the base.
+func TestProviderKeysFromReadNeedBase(t *testing.T) {
+	stored := command.AddIDP{Name: "ci", Issuer: "https://ci.test", Source: lifecycle.FixedKeys}
+	change := &command.Change{Body: &stored, Base: command.Base{Content: command.Marshal(stored)}}
+	read := wire.IDP{Name: "ci", Issuer: "https://ci.test", Source: lifecycle.FixedKeys}
+	if err := new(Client).checkRead(newCall("", "", []Option{BasedOn(&read)}), change); err != nil {
+		t.Errorf("with the caller's own keys: %v", err)
+	}
+	read.Keys = []wire.IDPKey{{KID: "a", PublicKey: "AA=="}}
+	if err := new(Client).checkRead(newCall("", "", []Option{BasedOn(&read)}), change); wire.CodeOf(err) != wire.FormatTooLow {
+		t.Errorf("with keys from the read: got %v, want format_too_low", err)
+	}
+}

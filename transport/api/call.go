@@ -294,7 +294,8 @@ func (c *call) request(body any) (authority.Request, error) {
 		_, _ = h.Write([]byte(wire.QueryBreak + "=" + why)) // a hash never fails
 	}
 	plan, err := c.flag(wire.QueryPlan)
-	req := authority.Request{Caller: c.caller, RequestID: c.requestID, Digest: [32]byte(h.Sum(nil)), DryRun: plan, BreakGlass: why}
+	req := authority.Request{Caller: c.caller, RequestID: c.requestID, Digest: [32]byte(h.Sum(nil)), DryRun: plan, BreakGlass: why,
+		Read: c.r.Header.Get(wire.HeaderRead)}
 	if err == nil {
 		err = c.takeSignature(&req)
 	}

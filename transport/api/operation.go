@@ -191,7 +191,7 @@ func (c *call) plan(v *state.View, a requested, r authority.Result) (any, error)
 	op := &wire.Operation{RequestID: r.RequestID, Verb: a.verb, Actor: c.caller.Principal, Subject: a.subject, Key: a.key, Plan: true,
 		Versions: r.Outcome.Versions, Reason: a.reason, CompromisedSince: a.since, Comment: a.comment, Warnings: r.Warnings, Position: transport.Position(v.Position())}
 	if c.wouldNeedSignature(v, r.Change) {
-		op.Warnings = append(op.Warnings, "the real change requires your signature, which a token cannot provide: use an SSH key from ssh-agent or --sign-as, or a client certificate")
+		op.Warnings = append(op.Warnings, wire.WarningTokenCannotSign)
 	}
 	op.Next = []string{}
 	if r.Fence != nil {

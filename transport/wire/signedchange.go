@@ -14,6 +14,17 @@ const HeaderSignature = "Chancery-Signature"
 // SignatureOffer asks the leader for SigningInputs even if the cluster does not require signatures.
 const SignatureOffer = "offer"
 
+// HeaderRead carries the digest of the values from which a change was built. The change fails with
+// PreconditionFailed if the object that it replaces has other values.
+const HeaderRead = "Chancery-Read"
+
+// PreviewNamespace is the SSHSIG namespace in which a preview tries the caller's key. No node accepts
+// a signature in it.
+const PreviewNamespace = "chancery-preview"
+
+// WarningTokenCannotSign is in the Warnings of a preview whose caller may be unable to sign the change.
+const WarningTokenCannotSign = "the real change requires your signature, which a token cannot provide: use an SSH key from ssh-agent or --sign-as, or a client certificate"
+
 // SigningInputs accompany the error signature_required. They are what a client cannot know when it
 // builds the statement of a change. A compromised leader chooses them, so the client uses only values
 // that the statement lets Apply check, or that it can check itself.

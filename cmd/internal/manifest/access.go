@@ -39,7 +39,11 @@ func (p *planner) planIDPs() {
 		p.check(e.at, row.Check())
 		c := p.add(action, IDPs, name, fields)
 		if exists {
-			c.before, c.reload = have, reloadIDP(name)
+			read := p.state.idpReads[name]
+			if read.Keys = append([]wire.IDPKey{}, read.Keys...); e.set["jwks"] {
+				read.Keys = nil
+			}
+			c.before, c.reload, c.basedOn = have, reloadIDP(name), client.BasedOn(&read)
 		} else if want.JWKS == emptyJWKS {
 			c.skipf("a new identity provider needs at least one key in jwks")
 		}
@@ -154,7 +158,7 @@ func (p *planner) setPrincipal(name string, want Principal) {
 		p.check(c.path(), (&command.AddPrincipal{Principal: record}).Check())
 	}
 	if exists {
-		c.before = have
+		c.before, c.basedOn = have, client.BasedOn(new(p.state.principalReads[name]))
 		c.narrows = have.Kind == want.Kind && !lifecycle.GrantsLost(grants(want.Roles), grants(have.Roles)) &&
 			len(slices.Concat(without(want.SSHKeys, have.SSHKeys), without(want.Certs, have.Certs), without(want.JWTs, have.JWTs))) == 0
 		c.reload = func(ctx context.Context, conn *client.Client, opts ...client.Option) (any, uint64, error) {

@@ -15,7 +15,7 @@ func (p *planner) checkCaller() {
 		return
 	}
 	// Callers who cannot read principals cannot change principals, providers or settings either.
-	// They do not know their registered keys, so the cluster checks one signature for them.
+	// The plan does not know their registered keys, so one dry run checks the signing key.
 	if !p.state.seesCluster() {
 		i := slices.IndexFunc(p.plan.Changes, func(c *Change) bool { return c.Status == Planned && !c.narrows && !c.dependent })
 		if i >= 0 {

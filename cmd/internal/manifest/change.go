@@ -58,6 +58,11 @@ type Change struct {
 	narrows    bool      // it only removes access, which needs no signature
 	signDryRun bool      // its dry run checks the caller's signing key
 
+	// basedOn identifies the values that the plan saw, so that the cluster rejects the change and the
+	// client does not sign it if they are not the stored ones. It is nil if the request uses none
+	// of them.
+	basedOn client.Option
+	// Nodes of older releases check basedOn only for signed changes, so Send also compares.
 	// before is the object as the plan saw it. reload reads it again, with its revision if the API
 	// accepts one as a precondition. Both are nil if the request fails for an existing object.
 	before any
@@ -148,6 +153,9 @@ func (c *Change) request(ctx context.Context, conn *client.Client, comment strin
 				WithHint("review the new plan with --plan, then run the command again")
 		}
 		all := slices.Clip(opts)
+		if compare && c.basedOn != nil {
+			all = append(all, c.basedOn)
+		}
 		if revision != 0 {
 			all = append(all, client.IfMatch(revision))
 		}

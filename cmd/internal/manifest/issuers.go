@@ -119,7 +119,7 @@ func (p *planner) updateTerms(name string, have issuerState, want Terms) {
 		p.addf(c.path().with("organization"), "cannot be removed once it is set")
 	}
 	p.checkTerms(c, have.Parent, have.Terms, want)
-	c.before = have.Terms
+	c.before, c.basedOn = have.Terms, client.BasedOn(&wire.Issuer{Name: name, Terms: have.stored()})
 	c.reload = func(ctx context.Context, conn *client.Client, opts ...client.Option) (any, uint64, error) {
 		is, err := conn.Issuer(ctx, name, opts...)
 		if err != nil {

@@ -52,8 +52,8 @@ func (p *planner) planProfiles() {
 		pki.Complete(name, &want)
 		p.check(e.at, pki.CheckProfile(&want))
 		c := p.add(action, Profiles, name, fields)
-		if c.reload = reloadProfile(name); exists {
-			c.before = stored.Terms
+		if c.reload, c.basedOn = reloadProfile(name), client.BasedOn[wire.Profile](nil); exists {
+			c.before, c.basedOn = stored.Terms, client.BasedOn(&stored)
 		}
 		c.send = func(ctx context.Context, conn *client.Client, comment string, opts ...client.Option) (*wire.Operation, error) {
 			return conn.SetProfile(ctx, name, wire.SetProfile{Terms: want, Comment: comment}, opts...)

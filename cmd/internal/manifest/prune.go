@@ -25,7 +25,7 @@ func (p *planner) prune() {
 			continue
 		}
 		c := p.add(Delete, Profiles, name, nil)
-		c.before, c.reload = stored.Terms, reloadProfile(name)
+		c.before, c.reload, c.basedOn = stored.Terms, reloadProfile(name), client.BasedOn(&stored)
 		c.send = func(ctx context.Context, conn *client.Client, comment string, opts ...client.Option) (*wire.Operation, error) {
 			return conn.DropProfile(ctx, name, wire.DropProfile{Comment: comment}, opts...)
 		}

@@ -87,7 +87,7 @@ func settingsChange(have, want lifecycle.Settings) *Change {
 		return nil
 	}
 	c := newChange(Update, Settings, "", fields)
-	c.before = have
+	c.before, c.basedOn = have, client.BasedOn(&wire.Cluster{Settings: have})
 	c.reload = func(ctx context.Context, conn *client.Client, opts ...client.Option) (any, uint64, error) {
 		cluster, err := conn.Cluster(ctx, opts...)
 		if err != nil {

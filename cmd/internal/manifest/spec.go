@@ -4,7 +4,8 @@
 // cluster to a file. Only ReadState and Change.Send use the network.
 //
 // A plan is advice to its own caller. The nodes authorize, validate and govern each request as they
-// do for the individual commands, so no security property depends on the checks in this package.
+// do for the individual commands. A request can contain values from ReadState, which a compromised
+// node can falsify, so every change that does must set Change.basedOn.
 package manifest
 
 import (

@@ -29,6 +29,10 @@ type State struct {
 	signers    []wire.NodeStatus
 	recovering bool            // no key signs until an admin confirms the recovery
 	proposals  []wire.Proposal // the caller's own, open or approved
+
+	// The responses from which idps and principals were converted.
+	idpReads       map[string]wire.IDP
+	principalReads map[string]wire.Principal
 }
 
 // Caller is the principal that reads the cluster and applies a file.
@@ -81,6 +85,7 @@ func newState(settings lifecycle.Settings, me wire.WhoAmI) *State {
 		Caller: Caller{WhoAmI: me}, settings: settings,
 		idps: map[string]IDP{}, profiles: map[string]wire.Profile{}, principals: map[string]Principal{},
 		reserved: map[string]string{}, issuers: map[string]issuerState{}, keys: map[string]keyState{},
+		idpReads: map[string]wire.IDP{}, principalReads: map[string]wire.Principal{},
 	}
 }
 
@@ -124,6 +129,7 @@ func (s *State) readAccess(ctx context.Context, c *client.Client) error {
 		return err
 	}
 	for _, p := range idps {
+		s.idpReads[p.Name] = p
 		if s.idps[p.Name], err = idpOf(&p); err != nil {
 			return fmt.Errorf("read identity provider %s: %w", p.Name, err)
 		}
@@ -149,7 +155,7 @@ func (s *State) readAccess(ctx context.Context, c *client.Client) error {
 		if p.RevokedAt != 0 {
 			s.reserved[p.Name] = "was revoked, and its name cannot be used again"
 		} else if s.reserved[p.Name] == "" {
-			s.principals[p.Name] = principalOf(&p)
+			s.principals[p.Name], s.principalReads[p.Name] = principalOf(&p), p
 		}
 	}
 	return nil

@@ -50,6 +50,8 @@ func selectArguments(s *cmdutil.Session, c *client.Client) (sel selection, err e
 				WithHint("check chancery cert list; if the cluster has lost the record, pass the certificate's file instead")
 		case err != nil:
 			return sel, err
+		case !sameSerial(n.serial, row.Serial): // the request contains the row's serial
+			return sel, fmt.Errorf("the server returned certificate %.80q instead of %s", row.Serial, n.serial)
 		default:
 			if err := sel.addRow(row); err != nil {
 				return sel, err
@@ -57,6 +59,12 @@ func selectArguments(s *cmdutil.Session, c *client.Client) (sel selection, err e
 		}
 	}
 	return sel, nil
+}
+
+func sameSerial(a, b string) bool {
+	x, errX := wire.ParseAnySerial(a)
+	y, errY := wire.ParseAnySerial(b)
+	return errX == nil && errY == nil && x == y
 }
 
 func (sel *selection) addRow(row *wire.Certificate) error {

@@ -301,7 +301,7 @@ func setOver(s *cmdutil.Session, c *client.Client, changes map[string]any) error
 		revision = s.Uint64("if-match")
 	}
 	return operation.RunWithWarnings(s, cmdutil.WithArg((*client.Client).SetCluster, set), removedSafeguards(now.Settings, set.Settings),
-		client.IfMatch(revision), client.Patience(cmdutil.LeaderTimeout))
+		client.IfMatch(revision), client.BasedOn(now), client.Patience(cmdutil.LeaderTimeout))
 }
 
 // settingValue parses the value of a setting.

@@ -142,7 +142,7 @@ func register(s *cmdutil.Session, c *client.Client, r wire.RegisterConsumer, cha
 		return nil, err
 	}
 	keepRegistered(&r, now)
-	return c.ChangeConsumer(s.Ctx, r.Name, r, append(opts, client.IfMatch(now.Revision))...)
+	return c.ChangeConsumer(s.Ctx, r.Name, r, append(opts, client.IfMatch(now.Revision), client.BasedOn(now))...)
 }
 
 // keepRegistered fills in the fields that the command line omits from the existing

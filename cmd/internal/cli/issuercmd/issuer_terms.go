@@ -131,7 +131,7 @@ func newCmdIssuerSet() *cmdutil.Command {
 }
 
 func setIssuer(s *cmdutil.Session) error {
-	is, err := cmdutil.Call(s, cmdutil.WithArg((*client.Client).Issuer, s.Arg(0)))
+	is, err := cmdutil.Call(s, cmdutil.WithArg((*client.Client).Issuer, s.Arg(0)), client.Consistency(wire.Linearizable))
 	if err != nil {
 		return err
 	}
@@ -143,7 +143,11 @@ func setIssuer(s *cmdutil.Session) error {
 		return cmdutil.Usagef("nothing to change: see chancery issuer set --help")
 	}
 	set := cmdutil.WithName(s, (*client.Client).SetIssuer, *terms)
-	return operation.RunWithWarnings(s, set, removedConstraints(is.Terms.Names, terms.Names))
+	var opts []client.Option
+	if terms.Names != nil || terms.ACMEChallenges != nil { // they contain values from the read
+		opts = append(opts, client.BasedOn(is))
+	}
+	return operation.RunWithWarnings(s, set, removedConstraints(is.Terms.Names, terms.Names), opts...)
 }
 
 // removedConstraints returns a warning for each constraint that after removes. A nil after

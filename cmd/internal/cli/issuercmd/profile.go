@@ -92,7 +92,7 @@ func newCmdProfileSet() *cmdutil.Command {
 }
 
 func runProfileSet(s *cmdutil.Session) error {
-	terms, err := baseProfile(s)
+	terms, opts, err := baseProfile(s)
 	if err != nil {
 		return err
 	}
@@ -107,22 +107,24 @@ func runProfileSet(s *cmdutil.Session) error {
 		// Until the fence, a node may still issue unstored certificates.
 		level = wire.Fenced
 	}
-	return operation.Run(s, level, cmdutil.WithName(s, (*client.Client).SetProfile, wire.SetProfile{Terms: terms, Comment: s.String("comment")}))
+	return operation.Run(s, level, cmdutil.WithName(s, (*client.Client).SetProfile, wire.SetProfile{Terms: terms, Comment: s.String("comment")}), opts...)
 }
 
-// baseProfile returns the settings in --file, or the profile's current settings.
-func baseProfile(s *cmdutil.Session) (lifecycle.ProfileTerms, error) {
+// baseProfile returns the settings in --file, or the profile's current settings with the option
+// that makes the change depend on them.
+func baseProfile(s *cmdutil.Session) (terms lifecycle.ProfileTerms, opts []client.Option, err error) {
 	switch {
 	case s.String("file") != "":
-		return profileFile(s)
+		terms, err = profileFile(s)
+		return terms, nil, err
 	case !s.IsSet("store"):
-		return lifecycle.ProfileTerms{}, cmdutil.Usagef("profile set requires --file FILE or --store")
+		return terms, nil, cmdutil.Usagef("profile set requires --file FILE or --store")
 	}
 	p, err := cmdutil.Call(s, cmdutil.WithArg((*client.Client).Profile, s.Arg(0)), client.Consistency(wire.Linearizable))
 	if err != nil {
-		return lifecycle.ProfileTerms{}, err
+		return terms, nil, err
 	}
-	return compose.ExplicitProfile(p.Terms), nil
+	return compose.ExplicitProfile(p.Terms), []client.Option{client.BasedOn(p)}, nil
 }
 
 // completeProfile fills in the omitted fields of a profile and validates it.

@@ -117,6 +117,7 @@ func setPolicy(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
+	basedOn := client.BasedOn(now)
 	if set.Policy, err = wire.MergePolicy(now.Policy, changes); err != nil {
 		return cmdutil.Usagef("--policy: %v", err)
 	}
@@ -134,7 +135,7 @@ func setPolicy(s *cmdutil.Session) error {
 		version = s.Uint64("if-match")
 	}
 	return operation.RunWithWarnings(s, cmdutil.WithName(s, (*client.Client).SetPolicy, set), warnings,
-		client.IfMatch(version), client.Patience(cmdutil.LeaderTimeout))
+		client.IfMatch(version), basedOn, client.Patience(cmdutil.LeaderTimeout))
 }
 
 // keepPrinted also takes the owner, the reason and the labels from the output of `key policy

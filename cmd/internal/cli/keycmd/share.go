@@ -94,6 +94,7 @@ func requestShare(s *cmdutil.Session, c *client.Client, share wire.ShareKey) err
 	if err != nil {
 		return err
 	}
+	requested := share               // without the version from the read, which the client could not check before signing
 	for _, v := range key.Versions { // newest first
 		if share.Version = cmp.Or(share.Version, key.ActiveVersion, v.Version); v.Version != share.Version || v.Shared == nil {
 			continue
@@ -113,7 +114,7 @@ func requestShare(s *cmdutil.Session, c *client.Client, share wire.ShareKey) err
 		return t.Version == share.Version && isNode(share.Node, t.Node, t.NodeID) && t.State != wire.TransferClosed
 	})
 	if !open || s.Bool("plan") {
-		op, err := c.ShareKey(s.Ctx, name, share, s.ChangeOptions()...)
+		op, err := c.ShareKey(s.Ctx, name, requested, s.ChangeOptions()...)
 		switch {
 		case err != nil:
 			return err
