@@ -11,6 +11,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/sshsign"
 	"github.com/chancery-project/chancery/fsm/userinput"
@@ -130,6 +131,7 @@ func proposalView(p *wire.Proposal) output.View {
 	for _, l := range p.Intent {
 		v.AddField("intent", l)
 	}
+	v.AddField("intent digest", command.IntentDigest(p.Intent)) // of the lines above, not the node's
 	v.AddField("approvals", fmt.Sprintf("%d of %d needed, from %s", p.Have, p.Needs, strings.Join(p.Approvers, ", ")))
 	for _, a := range p.Approvals {
 		v.AddField("approved by", fmt.Sprintf("%s at %s with %s", a.By, output.Time(a.At), a.Key))
@@ -137,7 +139,7 @@ func proposalView(p *wire.Proposal) output.View {
 	switch p.Status {
 	case lifecycle.ProposalOpen, lifecycle.ProposalApproved:
 		v.AddField("expires", output.Time(p.ExpiresAt))
-		v.AddField("next", "chancery proposal approve "+p.ID+" --ssh-key FILE")
+		v.AddField("next", "chancery proposal approve "+p.ID+" --ssh-key FILE --intent "+command.IntentDigest(p.Intent))
 		v.AddField("next", "chancery proposal reject "+p.ID+" --comment TEXT")
 	default:
 		v.AddField(string(p.Status), fmt.Sprintf("at %s by %s", output.Time(p.EndedAt), p.EndedBy))
@@ -158,6 +160,7 @@ func newCmdProposalApprove() *cmdutil.Command {
 		Examples: []string{"chancery proposal approve p-81c0ffee0001 --ssh-key ~/.ssh/id_ed25519"},
 		Flags: []cmdutil.Flag{
 			sshKeyFlag().DefaultText("your registered key in ssh-agent"),
+			cmdutil.String("intent", "approve only the change with this `DIGEST`, which 'chancery proposal show' prints"),
 			cmdutil.InputFile("signature", "submit the signature in `FILE`, created with ssh-keygen -Y sign -n "+wire.ApprovalNamespace),
 		},
 		Complete: []cmdutil.Completer{proposalIDs},
@@ -171,6 +174,9 @@ func newCmdProposalApprove() *cmdutil.Command {
 func approveProposal(s *cmdutil.Session) error {
 	if s.String("ssh-key") != "" && s.String("signature") != "" {
 		return cmdutil.Usagef("--signature cannot be combined with --ssh-key")
+	}
+	if s.IsSet("intent") && s.String("signature") != "" {
+		return cmdutil.Usagef("--signature cannot be combined with --intent")
 	}
 	c, err := s.Client()
 	if err != nil {
@@ -212,13 +218,22 @@ func approvalSignature(s *cmdutil.Session, c *client.Client) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	// Apply accepts only a statement whose fifth line has the digest of the proposal's intent.
+	if lines := strings.Split(string(statement), "\n"); s.IsSet("intent") && (len(lines) < 5 || lines[4] != "intent: "+s.String("intent")) {
+		return "", wire.Errorf(wire.IntentMismatch, "proposal %s is not the change with the digest in --intent, so nothing was signed", s.Arg(0)).
+			WithHint("review it again: chancery proposal show %s --statement", s.Arg(0))
+	}
 	key, err := approvalKey(s, c)
 	if err != nil {
 		return "", err
 	}
 	defer key.Close()
-	s.Notef("signing with %s:\n%s", ssh.FingerprintSHA256(key.PublicKey()), statement)
-	signature, err := signWith(key)(wire.ApprovalNamespace, statement)
+	namespace, action := wire.ApprovalNamespace, "signing"
+	if s.Bool("plan") {
+		namespace, action = wire.PreviewNamespace, "would sign"
+	}
+	s.Notef("%s with %s:\n%s", action, ssh.FingerprintSHA256(key.PublicKey()), statement)
+	signature, err := signWith(key)(namespace, statement)
 	if err != nil {
 		return "", fmt.Errorf("sign the statement: %w", err)
 	}
