@@ -96,6 +96,8 @@ func (f *liarFixture) cases() []liarCase {
 		{line: "acme bind bot --issuer corp", signs: 1, plan: &command.AddToken{ExpiresAt: f.n1.service.Now().Add(lifecycle.Day)}},
 		{line: "idp add new --issuer https://127.0.0.1:1/new --audience a --jwks idp.jwks", signs: 1},
 		{line: "proposal approve " + f.proposals[0] + " --ssh-key ann --intent " + command.IntentDigest(f.view().Proposal(f.proposals[0]).Intent), signs: 1, as: "ann"},
+		// The approver has the digest of what a lying proposal show displayed.
+		{line: "proposal approve " + f.proposals[0] + " --ssh-key ann --intent " + command.IntentDigest(f.view().Proposal(f.proposals[1]).Intent), as: "ann"},
 
 		{line: "consumer register new --owner me --key web", signs: 1},
 		{line: "consumer register app --replace --expect 3", signs: 1},
@@ -290,7 +292,7 @@ func newLiarFixture(t *testing.T) *liarFixture {
 		f.do(t, "key create "+name+" --purpose artifact --label team=a"+named)
 	}
 	f.do(t, "key suspend held", "key suspend held-shared", "rotation pause paused --reason r",
-		"key rotate rolling", "key activate rolling --early --comment c", "key rotate rolling --wait published",
+		"key rotate shared --wait published", "key rotate rolling", "key activate rolling --early --comment c", "key rotate rolling --wait published",
 		"consumer register app --owner me --contact me@example.test --key web --key rolling --out app.enrolment")
 	for _, file := range []string{"a", "b"} {
 		f.do(t, fmt.Sprintf("cert issue --issuer corp --dns %s.corp.test --out %[1]s.pem --key-out %[1]s.key", file), "cert revoke "+file+".pem --reason certificateHold --yes")
