@@ -265,7 +265,7 @@ func newLiarFixture(t *testing.T) *liarFixture {
 	f.http = &http.Client{Transport: &http.Transport{TLSClientConfig: f.n1.clientTLS()}}
 	t.Cleanup(f.http.CloseIdleConnections)
 	f.extendSigningDeadlines(t)
-	for _, name := range []string{"n2", "n3"} {
+	for _, name := range []string{"n2", "n3", "n4"} {
 		f.nodes[name] = f.join(t, name).id()
 	}
 	t.Chdir(t.TempDir())
@@ -298,7 +298,7 @@ func newLiarFixture(t *testing.T) *liarFixture {
 		f.do(t, fmt.Sprintf("cert issue --issuer corp --dns %s.corp.test --out %[1]s.pem --key-out %[1]s.key", file), "cert revoke "+file+".pem --reason certificateHold --yes")
 		f.serials = append(f.serials, fmt.Sprintf("%040x", parseLeaf(t, string(must(os.ReadFile(file+".pem"))(t))).SerialNumber))
 	}
-	f.do(t, "node promote n2 --signer", "node quarantine n3 --reason r")
+	f.do(t, "node promote n2 --signer", "node quarantine n3 --reason r", "node quarantine n4 --reason r")
 	pollUntil(t, "n2 has its key pairs and certificates", func() bool { return f.view().CACert("corp", 1, f.nodes["n2"]) != nil })
 	seal := &command.ReportSeal{Node: f.nodes["n2"], ID: "0123456789abcdef", Key: "paused", By: "root", SealedAt: f.n1.service.Now()}
 	noError(t, must(f.n1.node.Propose(t.Context(), &command.Command{Body: seal, Header: command.Header{At: seal.SealedAt, Actor: "node:n2", Node: f.n1.id()}}))(t).Err())
@@ -314,6 +314,7 @@ func newLiarFixture(t *testing.T) *liarFixture {
 		f.twins[pair[0]], f.twins[pair[1]] = pair[1], pair[0]
 	}
 	f.twins["n1"], f.twins[string(f.n1.id())] = "n2", string(f.nodes["n2"])
+	f.twins["n3"], f.twins[string(f.nodes["n3"])] = "n4", string(f.nodes["n4"]) // both can be removed
 	return f
 }
 
