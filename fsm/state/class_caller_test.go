@@ -113,10 +113,10 @@ func TestCallerSignatureRejections(t *testing.T) {
 			f.ok(suspend(1))
 			return f.signedBy("tenant", &command.ResumeVersion{Key: ci, Version: 1})
 		}, "none of the roles"},
-		"resume delayed past a new suspension": {func(f *fixture) *command.Command {
+		"deactivation delayed past a new suspension": {func(f *fixture) *command.Command {
 			resume := &command.ResumeVersion{Key: ci, Version: 1}
 			f.ok(suspend(1))
-			withheld := f.signedBy("ops", resume)
+			withheld := f.signedBy("ops", deactivate(1))
 			f.signed(resume)
 			f.ok(suspend(1))
 			return withheld
