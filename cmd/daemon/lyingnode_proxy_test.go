@@ -261,10 +261,9 @@ func (n *lyingNode) takeSignature(r *http.Request, body []byte) bool {
 		if signed != nil {
 			s.Change = n.trueChange(request.RequestID, signed)
 		} else { // an ACME binding
+			generation := s.Change.Base
 			s.Change = n.trueChange(request.RequestID, &command.AddToken{})
-			if secret := n.view().Cluster().ACMESecret; secret != nil {
-				s.Change.Base.Revision = secret.Newest.Generation
-			}
+			s.Change.Base = generation // assume that the ACME secret reaches it
 		}
 		text, _ := s.Statement()
 		return text
