@@ -93,7 +93,8 @@ func (f *liarFixture) cases() []liarCase {
 		{line: "principal ungrant bot --role operator:web", signs: 1, plan: &command.AddPrincipal{Principal: command.PrincipalRecord{Name: "bot"}}},
 		{line: "token create job", signs: 1},
 		{line: "login --ssh-key ops --out login.token", signs: 1},
-		{line: "acme bind bot --issuer corp", signs: 1, plan: &command.AddToken{ExpiresAt: f.n1.service.Now().Add(lifecycle.Day)}},
+		{line: "acme bind bot --issuer corp", signs: 1, chosen: []string{"secret-generation"},
+			plan: &command.AddToken{ExpiresAt: f.n1.service.Now().Add(lifecycle.Day)}},
 		{line: "idp add new --issuer https://127.0.0.1:1/new --audience a --jwks idp.jwks", signs: 1},
 		{line: "proposal approve " + f.proposals[0] + " --ssh-key ann --intent " + command.IntentDigest(f.view().Proposal(f.proposals[0]).Intent), signs: 1, as: "ann"},
 		// The approver has the digest of what a lying proposal show displayed.
