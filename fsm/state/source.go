@@ -78,6 +78,18 @@ func CredentialsOf(p *lifecycle.Principal) (sources []lifecycle.Source) {
 	return sources
 }
 
+// Ancestry returns a source, followed by the sources from which it was derived through tokens.
+func (v *View) Ancestry(s lifecycle.Source) (chain []lifecycle.Source) {
+	seen := map[lifecycle.Source]bool{"": true} // a faulty leader can record a cycle
+	for !seen[s] {
+		seen[s], chain = true, append(chain, s)
+		if t := v.Token(s.Name()); t != nil && s.Kind() == lifecycle.FromToken {
+			s = t.Source
+		}
+	}
+	return chain
+}
+
 // Derived is what stems from some sources, directly or through tokens.
 type Derived struct {
 	// Sources has those sources, followed by the credentials of the principals among them and by Tokens.

@@ -125,10 +125,12 @@ func (c *call) responderCertificates(n *lifecycle.Node) (certs []*lifecycle.Cert
 // exposedTokens returns every valid bearer token from before the removal, because any of them may
 // have been sent to the node or relayed through it.
 func (c *call) exposedTokens(n *lifecycle.Node) []wire.ExposedToken {
-	tokens := []wire.ExposedToken{}
+	tokens, ancestry := []wire.ExposedToken{}, c.snap.Ancestry(c.caller.Source)
 	for _, t := range c.snap.Tokens() {
 		if t.Account == nil && c.validBeforeRemoval(t, n) {
-			tokens = append(tokens, wire.ExposedToken{ID: t.ID, Principal: t.Principal, Own: t.ID == c.caller.TokenID})
+			own := t.ID == c.caller.TokenID
+			tokens = append(tokens, wire.ExposedToken{ID: t.ID, Principal: t.Principal, Own: own,
+				SourceOfOwn: !own && slices.Contains(ancestry, lifecycle.FromToken.Of(t.ID))})
 		}
 	}
 	return tokens

@@ -40,6 +40,9 @@ type ExposedToken struct {
 	ID        string `json:"id"`
 	Principal string `json:"principal"`
 	Own       bool   `json:"own"` // it authenticated this request
+
+	// SourceOfOwn is set if the token that authenticated this request was derived from this one.
+	SourceOfOwn bool `json:"source_of_own,omitempty"`
 }
 
 // ManualStep is a part of an incident response that the operator must perform.

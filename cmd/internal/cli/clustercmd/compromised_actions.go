@@ -231,15 +231,17 @@ func (in *incident) tokenActions() []action {
 		return nil
 	}
 	return []action{{revokeTokens, "", "revoke " + describeTokens(tokens), func() ([]string, error) {
-		if in.hasSources {
-			return in.revokeAsCompromised(tokens)
-		}
+		var compromised []wire.ExposedToken
 		for _, t := range tokens {
-			if _, err := in.await(in.c.RevokeToken(in.s.Ctx, t.ID)); err != nil {
+			// Revoking a source of the caller's token as compromised would revoke that token too, and
+			// the replacements that were created with it.
+			if in.hasSources && !t.SourceOfOwn {
+				compromised = append(compromised, t)
+			} else if _, err := in.await(in.c.RevokeToken(in.s.Ctx, t.ID)); err != nil {
 				return nil, fmt.Errorf("token %s: %w", t.ID, err)
 			}
 		}
-		return nil, nil
+		return in.revokeAsCompromised(compromised)
 	}}}
 }
 

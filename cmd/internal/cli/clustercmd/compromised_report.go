@@ -108,6 +108,10 @@ func (in *incident) remaining() (steps []wire.ManualStep) {
 		if t.Own {
 			add("chancery token revoke "+t.ID, "Revoke the token that you are using, once you have another")
 		}
+		if t.SourceOfOwn && in.s.Bool("revoke-tokens") {
+			add("chancery token revoke "+t.ID+" --compromised", "Revoke what was derived from token %s, which includes the token that you are using "+
+				"and those that you created with it. First replace them, using an SSH key or a client certificate", t.ID)
+		}
 	}
 	if count := in.certificateCount(); count > 0 && in.s.Bool("keep-certificates") {
 		add("chancery cert list --node "+id, "Renew the legitimate certificates that the node issued. Then revoke the rest, which the attacker can renew too, with `%s`", rerun)
