@@ -31,10 +31,43 @@ type Binding struct {
 	ExpiresAt lifecycle.Instant `cbor:"4,keyasint"`
 	Uses      int               `cbor:"5,keyasint,omitempty"` // number of accounts; 0 = one
 
-	// Source is the credential that created the binding, and CompromisedAt is what the state had for it
-	// at that time. A later compromise voids the binding. From format 6 on.
+	// Source is the credential that created the binding, and CompromisedAt is the latest compromise of
+	// it or of Ancestors at that time. A later compromise voids the binding. From format 6 on.
 	Source        lifecycle.Source  `cbor:"6,keyasint,omitempty"`
 	CompromisedAt lifecycle.Instant `cbor:"7,keyasint,omitempty"`
+
+	// Ancestors are the sources of Source, nearest first. They are set only if the binding can outlive
+	// the row of the token that created it, which is the state's only link to them.
+	Ancestors []lifecycle.Source `cbor:"8,keyasint,omitempty"`
+}
+
+// maxBindingAncestors bounds the length of a binding's key ID.
+const maxBindingAncestors = 8
+
+func (b *Binding) setSource(v *state.View, source lifecycle.Source) {
+	b.Source = source
+	if t := v.Token(source.Name()); t != nil && source.Kind() == lifecycle.FromToken && b.ExpiresAt > t.ExpiresAt.Add(state.ExpiredTokenKept) {
+		// A thief can lengthen only the near end of the chain, so the far end stays.
+		ancestors := v.Ancestry(t.Source)
+		b.Ancestors = ancestors[max(0, len(ancestors)-maxBindingAncestors):]
+	}
+	for _, s := range b.sources() {
+		b.CompromisedAt = max(b.CompromisedAt, v.CompromisedAt(s))
+	}
+}
+
+func (b *Binding) sources() []lifecycle.Source {
+	return append([]lifecycle.Source{b.Source}, b.Ancestors...)
+}
+
+// accountSource returns the nearest source that is not a collected token.
+func (b *Binding) accountSource(v *state.View) lifecycle.Source {
+	for _, s := range b.sources() {
+		if s.Kind() != lifecycle.FromToken || v.Token(s.Name()) != nil {
+			return s
+		}
+	}
+	return b.Source
 }
 
 // MaxBindingUses is the most accounts that one binding can register.
@@ -89,8 +122,7 @@ func (s *Service) Bind(ctx context.Context, req Request, principal, issuer strin
 		}
 		signedWith, req.Caller.Source = ", signed with "+key.Fingerprint(), state.SigningKeySource(fresh.Principal(req.Caller.Principal), key)
 	}
-	b.Source = req.Caller.RecordedSource(fresh.View)
-	b.CompromisedAt = fresh.CompromisedAt(b.Source)
+	b.setSource(fresh.View, req.Caller.RecordedSource(fresh.View))
 	// A binding has the limits of a token. This command is never proposed, so it needs no signature.
 	var hash [32]byte
 	rand.Read(hash[:]) // never fails: crypto/rand ends the process instead
@@ -170,7 +202,7 @@ func (s *Service) AddAccount(ctx context.Context, c *command.AddAccount, remote 
 
 // AddBoundAccount is AddAccount for a caller who has shown a binding.
 func (s *Service) AddBoundAccount(ctx context.Context, c *command.AddAccount, b *Binding, remote string) (Result, error) {
-	return s.changeAccount(ctx, Caller{Principal: c.Principal, Remote: remote, Source: b.Source, binding: b}, c)
+	return s.changeAccount(ctx, Caller{Principal: c.Principal, Remote: remote, Source: b.accountSource(s.View()), binding: b}, c)
 }
 
 // ChangeAccount changes the key or the contacts of the calling account.
@@ -207,9 +239,13 @@ func (s *Service) changeAccount(ctx context.Context, caller Caller, body command
 		if b == nil || b.Source == "" {
 			return body, nil, nil
 		}
-		if v.CompromisedAt(b.Source) > b.CompromisedAt {
-			return nil, nil, &Denied{"the credential that created the binding was revoked as compromised: request another binding"}
+		var reads []command.RowRef
+		for _, source := range b.sources() {
+			if v.CompromisedAt(source) > b.CompromisedAt {
+				return nil, nil, &Denied{"the credential that created the binding was revoked as compromised: request another binding"}
+			}
+			reads = append(reads, v.CompromiseReads(source)...)
 		}
-		return body, v.CompromiseReads(b.Source), nil
+		return body, reads, nil
 	})
 }

@@ -71,9 +71,14 @@ func (journal) Begin(context.Context, ...audit.Record) (func(context.Context) er
 
 func newFixture(t *testing.T) *fixture { return newFixtureWithFormat(t, command.MaxFormat) }
 
+// newFixtureWithFormat starts at the real time, which request IDs carry.
 func newFixtureWithFormat(t *testing.T, format uint64) *fixture {
+	return newFixtureAt(t, format, time.Now())
+}
+
+func newFixtureAt(t *testing.T, format uint64, start time.Time) *fixture {
 	clock := ledgertest.NewClock()
-	clock.Advance(time.Since(clock.Now())) // request ids carry the real time
+	clock.Advance(start.Sub(clock.Now()))
 	f := &fixture{T: t, ledger: ledgertest.New(t, ledgertest.WithClock(clock)), secrets: [][]byte{bytes.Repeat([]byte{7}, 32)}, prover: new(prove.Prover)}
 	ledgertest.GenesisIn(t, f.ledger, format, "n1", "node2")
 	began := time.Now()
