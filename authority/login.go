@@ -138,6 +138,11 @@ const SessionLabel = "console"
 // sessionTTL is how long a session lasts at most.
 const sessionTTL = 8 * lifecycle.Hour
 
+// MayBeSession reports whether a token has the label and the lifetime of a console session.
+func MayBeSession(t *lifecycle.Token) bool {
+	return t.Label == SessionLabel && t.ExpiresAt <= t.Created.At.Add(sessionTTL)
+}
+
 // OpenSession creates a token with which the caller can only read. It expires at until, when
 // the caller's credential expires, or after eight hours.
 func (s *Service) OpenSession(ctx context.Context, req Request, until lifecycle.Instant) (Result, string, error) {

@@ -11,13 +11,11 @@ import (
 )
 
 // RevokeSources ends what was derived from compromised credentials or nodes. Every principal may
-// revoke its own tokens.
+// revoke its own tokens, unless it has used them to give access to others.
 func (s *Service) RevokeSources(ctx context.Context, req Request, sources []lifecycle.Source) (Result, error) {
-	verb := access.TokenSelf
-	for _, source := range sources {
-		if t := s.View().Token(source.Name()); source.Kind() != lifecycle.FromToken || t == nil || t.Principal != req.Caller.Principal {
-			verb = access.TokenEdit
-		}
+	verb := access.TokenEdit
+	if affectsOnly(s.View(), req.Caller.Principal, sources) {
+		verb = access.TokenSelf
 	}
 	return s.change(ctx, req.of("source.revoke"), verb, "", func(v *state.View) (command.Body, []command.RowRef, error) {
 		body := &command.RevokeSources{Sources: sources}
@@ -34,6 +32,20 @@ func (s *Service) RevokeSources(ctx context.Context, req Request, sources []life
 		}
 		return body, nil, nil
 	})
+}
+
+// affectsOnly reports whether the sources, and everything derived from them, are tokens of the principal.
+// A former admin could otherwise still revoke the tokens that it once created for others.
+func affectsOnly(v *state.View, principal string, sources []lifecycle.Source) bool {
+	foreign := func(s lifecycle.Source) bool {
+		t := v.Token(s.Name())
+		return s.Kind() != lifecycle.FromToken || t == nil || t.Principal != principal
+	}
+	if slices.ContainsFunc(sources, foreign) {
+		return false
+	}
+	d := v.DerivedFrom(sources...)
+	return len(d.JoinTokens) == 0 && !slices.ContainsFunc(d.Sources, foreign)
 }
 
 // checkSourceExists keeps a misspelled name from looking like a successful revocation.

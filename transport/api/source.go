@@ -129,8 +129,9 @@ func (c *call) describeDerived(op *wire.Operation, lost lostSources) {
 
 // endsWithSource reports whether a routine revocation of the sources ends a token that was derived from them.
 func endsWithSource(t *lifecycle.Token, sources []lifecycle.Source) bool {
-	isSession := t.Created.By == t.Principal && (t.Label == command.LoginLabel || t.Label == authority.SessionLabel)
-	return isSession || slices.Contains(sources, lifecycle.FromPrincipal.Of(t.Principal))
+	// A label alone proves nothing, because token create accepts any.
+	isLogin := t.Label == command.LoginLabel && t.Source.Kind() == lifecycle.FromSSHKey && slices.Contains(sources, t.Source)
+	return t.Created.By == t.Principal && (isLogin || authority.MayBeSession(t)) || slices.Contains(sources, lifecycle.FromPrincipal.Of(t.Principal))
 }
 
 func abbreviate(ids []string) string {
