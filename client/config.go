@@ -19,8 +19,8 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
+	"github.com/chancery-project/chancery/fsm/nodetrust"
 	"github.com/chancery-project/chancery/fsm/userinput"
-	"github.com/chancery-project/chancery/internal/nodetrust"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/chancery-project/chancery/internal/nodetrust"
+	"github.com/chancery-project/chancery/fsm/nodetrust"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 

@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/chancery-project/chancery/internal/nodetrust"
+	"github.com/chancery-project/chancery/fsm/nodetrust"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 

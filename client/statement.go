@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
-	"github.com/chancery-project/chancery/internal/nodetrust"
+	"github.com/chancery-project/chancery/fsm/nodetrust"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 

@@ -114,6 +114,20 @@ func TestArrows(t *testing.T) {
 	checkMainSize(t)
 }
 
+func TestTopLevelDirectories(t *testing.T) {
+	files, err := filepath.Glob("../*/*")
+	if err != nil {
+		t.Fatal(err)
+	}
+	allowed := []string{"authority", "client", "cluster", "cmd", "fsm", "integration", "scripts", "transport"}
+	for _, file := range files {
+		nested, _ := filepath.Glob(filepath.Join(file, "*.go")) // the pattern is valid
+		if top := filepath.Base(filepath.Dir(file)); (len(nested) > 0 || filepath.Ext(file) == ".go") && !slices.Contains(allowed, top) {
+			t.Errorf("%s: Go code belongs below one of %v", file, allowed)
+		}
+	}
+}
+
 // TestClientModules: a program that uses the client, and the packages that it exposes, links
 // these modules and no others, least of all Raft or an HSM driver.
 func TestClientModules(t *testing.T) {

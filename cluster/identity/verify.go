@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
-	"github.com/chancery-project/chancery/internal/nodetrust"
+	"github.com/chancery-project/chancery/fsm/nodetrust"
 )
 
 // VerifyNode is how a client checks a server. The certificate must chain to the bundle, allow

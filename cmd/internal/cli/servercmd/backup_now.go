@@ -13,8 +13,8 @@ import (
 	"github.com/chancery-project/chancery/cmd/daemon"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/fsm/nodetrust"
 	"github.com/chancery-project/chancery/fsm/userinput"
-	"github.com/chancery-project/chancery/internal/nodetrust"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 

@@ -1,4 +1,4 @@
-package nodetrust_test
+package identity_test
 
 import (
 	"crypto/x509"
@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/cluster/identity"
-	"github.com/chancery-project/chancery/internal/nodetrust"
+	"github.com/chancery-project/chancery/fsm/nodetrust"
 )
 
 const clusterID = "00112233445566778899aabbccddeeff"
@@ -19,7 +19,7 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-func TestVerify(t *testing.T) {
+func TestOnlyMembersAreTrusted(t *testing.T) {
 	now := time.Now()
 	var keys []*identity.Key
 	var cas []*identity.Authority
