@@ -59,6 +59,12 @@ func checkSourceExists(v *state.View, s lifecycle.Source) error {
 		}
 	case kind == lifecycle.FromNode && !slices.ContainsFunc(v.Nodes(), func(n *lifecycle.Node) bool { return n.ID.Source() == s }):
 		return Refuse(state.NodeNotFound, "chancery node list", "no node has the source %s", s)
+	case kind == lifecycle.FromToken, kind == lifecycle.FromNode, v.KnowsSource(s):
+	case kind == lifecycle.FromIDP:
+		return Refuse(state.IDPNotFound, "chancery idp list", "there is no identity provider %.80q, and none was removed at state format 6", s.Name())
+	default:
+		return Refuse(state.NotFound, "compare it with chancery principal show NAME; if it was removed before state format 6, use chancery cert list --source unrecorded:NAME",
+			"no principal has or had the credential %s", s)
 	}
 	return nil
 }

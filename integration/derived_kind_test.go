@@ -106,7 +106,7 @@ var joinToken = &derivedKind{name: "a join token", route: "node.token", sources:
 	file, joiner := h.writeFile(h.name+".join", []byte(token.Token)), h.layOut()
 	h.nodes = h.others(joiner)
 	return func(*node) error {
-		r := run(h.t, nil, "join", "--config", joiner.config, "--token-file", file)
+		r := run(h.t, nil, "join", "--config", joiner.config, "--token-file", file, "--timeout", "2s")
 		if r.code == 0 {
 			return nil
 		}

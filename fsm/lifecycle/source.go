@@ -84,10 +84,16 @@ func (s Source) Check() error {
 	return fmt.Errorf("source %q must have the form KIND:NAME, such as token:3f9c2a7be01d4c58 or idp:github", short(string(s)))
 }
 
-// A RevokedSource ends everything that was derived from a source until a time. It does not affect what
-// is derived later, because a JWT rule or a provider can be added again.
+// A RevokedSource is a credential that was removed from a principal, or any source that was revoked as
+// compromised.
 type RevokedSource struct {
-	Rev    uint64  `cbor:"1,keyasint"`
-	Source Source  `cbor:"2,keyasint"`
-	At     Instant `cbor:"3,keyasint"`
+	Rev    uint64 `cbor:"1,keyasint"`
+	Source Source `cbor:"2,keyasint"`
+
+	// At is the time of the last compromise, or 0 after a routine removal. What was derived later is not
+	// affected, because a JWT rule or a provider can be added again.
+	At Instant `cbor:"3,keyasint"`
+
+	// Principal is the last principal from which the credential was removed, if any.
+	Principal string `cbor:"4,keyasint,omitempty"`
 }

@@ -13,7 +13,7 @@ import (
 // them. A routine revocation of that credential leaves them valid, so that rotating a token does not
 // stop a fleet's renewals. RevokeSources ends them.
 
-// TableRevokedSources has a lifecycle.RevokedSource for each source that was revoked as compromised.
+// TableRevokedSources has a lifecycle.RevokedSource for each source that was removed or compromised.
 const TableRevokedSources Table = "revokedsources"
 
 // EventSourceRevoked records that a source, and what was derived from it, was revoked as compromised.
@@ -33,6 +33,56 @@ func (r rows) CompromisedAt(s lifecycle.Source) (at lifecycle.Instant) {
 		}
 	}
 	return at
+}
+
+// KnowsSource reports whether a key, a JWT rule or an identity provider is registered, or was removed
+// at format 6 or later.
+func (v *View) KnowsSource(s lifecycle.Source) bool {
+	return get[lifecycle.RevokedSource](v.hot, TableRevokedSources, string(s)) != nil || s.Kind() == lifecycle.FromIDP && v.IDP(s.Name()) != nil ||
+		slices.ContainsFunc(v.Principals(), func(p *lifecycle.Principal) bool { return slices.Contains(CredentialsOf(p), s) })
+}
+
+func (x *tx) revokedSource(s lifecycle.Source) lifecycle.RevokedSource {
+	if old := get[lifecycle.RevokedSource](x.hot, TableRevokedSources, string(s)); old != nil {
+		return *old
+	}
+	return lifecycle.RevokedSource{Source: s}
+}
+
+// noteRemoved records a routine removal, so that an admin can report the source as compromised later.
+func (x *tx) noteRemoved(s lifecycle.Source, principal string) {
+	if x.Cluster().Format >= command.Format6 {
+		row := x.revokedSource(s)
+		row.Principal = principal
+		put(x, TableRevokedSources, string(s), &row)
+	}
+}
+
+func (x *tx) noteRemovedCredentials(old, now *lifecycle.Principal) {
+	kept := CredentialsOf(now)
+	for _, s := range CredentialsOf(old) {
+		if !slices.Contains(kept, s) {
+			x.noteRemoved(s, old.Name)
+		}
+	}
+}
+
+// formerCredentials returns the credentials that were removed from a principal, unless another
+// principal has them now.
+func formerCredentials(h *hot, principal string) (sources []lifecycle.Source) {
+	for _, r := range list[lifecycle.RevokedSource](h, TableRevokedSources, "") {
+		if r.Principal == principal {
+			sources = append(sources, r.Source)
+		}
+	}
+	ascend(h, TablePrincipals, "", func(p *lifecycle.Principal) bool {
+		if p.Name != principal && len(sources) > 0 {
+			held := CredentialsOf(p)
+			sources = slices.DeleteFunc(sources, func(s lifecycle.Source) bool { return slices.Contains(held, s) })
+		}
+		return true
+	})
+	return sources
 }
 
 // CompromiseReads returns the rows that CompromisedAt reads, for Header.Reads.
@@ -133,7 +183,7 @@ func derivedFrom(h *hot, now lifecycle.Instant, sources []lifecycle.Source) *Der
 	for i := 0; i < len(d.Sources); i++ { // the loop appends
 		s := d.Sources[i]
 		if p := get[lifecycle.Principal](h, TablePrincipals, s.Name()); p != nil && s.Kind() == lifecycle.FromPrincipal {
-			for _, credential := range CredentialsOf(p) {
+			for _, credential := range slices.Concat(CredentialsOf(p), formerCredentials(h, p.Name)) {
 				d.add(credential)
 			}
 		}
@@ -163,6 +213,11 @@ func unrecordedUses(h *hot, s lifecycle.Source) (sources []lifecycle.Source) {
 		for _, r := range list[NameRow](h, TableIdentities, s.Name()+"\x00") {
 			sources = append(sources, lifecycle.FromUnrecorded.Of(r.Name))
 		}
+		for _, r := range list[lifecycle.RevokedSource](h, TableRevokedSources, string(lifecycle.FromJWTRule.Of(s.Name()+"/"))) {
+			if r.Principal != "" {
+				sources = append(sources, lifecycle.FromUnrecorded.Of(r.Principal))
+			}
+		}
 	}
 	return sources
 }
@@ -182,7 +237,9 @@ func (x *tx) endSources(sources []lifecycle.Source, at lifecycle.Instant) {
 		}
 	}
 	for _, s := range d.Sources {
-		put(x, TableRevokedSources, string(s), &lifecycle.RevokedSource{Source: s, At: max(at, x.CompromisedAt(s))})
+		row := x.revokedSource(s)
+		row.At = max(at, row.At+1) // a binding compares the two
+		put(x, TableRevokedSources, string(s), &row)
 		x.record(Leaf{Kind: EventSourceRevoked, Detail: string(s)})
 		if t := get[lifecycle.Token](x.hot, TableTokens, s.Name()); s.Kind() == lifecycle.FromToken && t != nil && t.RevokedAt == 0 {
 			x.endToken(t)

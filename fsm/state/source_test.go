@@ -2,6 +2,7 @@ package state_test
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/chancery-project/chancery/fsm/command"
@@ -111,6 +112,23 @@ func TestNodeBecomesSourceOnlyForNewKeyOrNames(t *testing.T) {
 				t.Errorf("got %v, want %v", got, want)
 			}
 		})
+	}
+}
+
+func TestRemovedCredentialCanBeReportedLater(t *testing.T) {
+	p := newPKI(t)
+	hash := strings.Repeat("ab", 32)
+	record := command.PrincipalRecord{Name: "carol", Kind: lifecycle.Person, Certs: []string{hash}}
+	p.ok(&command.AddPrincipal{Principal: record})
+	p.addTokenFrom(lifecycle.ClientCertSource(hash), "token-derived", lifecycle.Day)
+	record.Certs = nil
+	p.ok(&command.AddPrincipal{Principal: record, Replace: true})
+	if v := p.l.View(); !v.KnowsSource(lifecycle.ClientCertSource(hash)) || v.KnowsSource("cert:0123456789abcdef") || v.Token("token-derived").RevokedAt != 0 {
+		t.Fatal("a routine removal must record the credential, and revoke nothing")
+	}
+	p.ok(revokeSources("principal:carol"))
+	if p.l.View().Token("token-derived").RevokedAt == 0 {
+		t.Error("the compromise of a principal missed a token from its former credential")
 	}
 }
 

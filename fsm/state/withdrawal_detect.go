@@ -30,7 +30,7 @@ func (x *tx) detectWithdrawals() []lifecycle.Withdrawal {
 		case TableTokens:
 			onUpdate(w, d.token)
 		case TableRevokedSources:
-			d.add(lifecycle.Withdrawal{Kind: lifecycle.SourceRevoked, Name: w.key})
+			d.source(hotChange[lifecycle.RevokedSource](w))
 		case TableConsumers:
 			onUpdate(w, d.consumer)
 		case TableNodes:
@@ -211,6 +211,12 @@ func (d *detector) token(old, now *lifecycle.Token) {
 		if len(all) > 0 && all[len(all)-1].Status == lifecycle.NameGivenUp && !sameEncoding(all, old.Account.Authorizations) {
 			d.add(lifecycle.Withdrawal{Kind: lifecycle.AuthorizationDeactivated, Name: now.ID, Deactivated: all[len(all)-1:]})
 		}
+	}
+}
+
+func (d *detector) source(old, now *lifecycle.RevokedSource) {
+	if now.At != 0 && (old == nil || old.At != now.At) {
+		d.add(lifecycle.Withdrawal{Kind: lifecycle.SourceRevoked, Name: string(now.Source)})
 	}
 }
 

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/chancery-project/chancery/authority"
-	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -37,27 +36,12 @@ func init() {
 
 func (c *call) revokeSources(req authority.Request, in *wire.RevokeSources) (any, error) {
 	before := c.Service.View()
-	for _, s := range in.Sources {
-		if s.Kind() == lifecycle.FromIDP && c.may(access.PrincipalRead, "") == nil && c.isUnknownProvider(before, s) {
-			return nil, wire.Errorf(wire.IDPNotFound, "there is no identity provider %.80q, and nothing was derived from one of that name", s.Name()).WithHint("chancery idp list")
-		}
-	}
 	r, err := c.Service.RevokeSources(c.r.Context(), req, in.Sources)
 	if err != nil {
 		return nil, err
 	}
 	lost := lostSources{before: before, sources: in.Sources, compromised: true}
 	return c.revocation(requested{subject: lost.String()}, r, nil, lost)
-}
-
-// isUnknownProvider distinguishes a misspelled name from that of a removed provider.
-func (c *call) isUnknownProvider(v *state.View, s lifecycle.Source) bool {
-	if v.IDP(s.Name()) != nil || v.CompromisedAt(s) != 0 {
-		return false
-	}
-	q := queryDerived(v, s)
-	live, _ := countLiveCertificates(v, q, c.now()) // an error leaves the count incomplete
-	return live == wire.LiveCertificates{} && len(q.Derived.Tokens)+len(q.Derived.JoinTokens) == 0
 }
 
 // lostSources are the credentials that a change revokes or removes.

@@ -51,9 +51,9 @@ func removeThenRevoke(s *cmdutil.Session, routine removal, done wire.Code, sourc
 		return cmdutil.Usagef("--compromised does not support --request-id: you can safely run the command again")
 	}
 	removed, err := cmdutil.Call(s, routine, append(operation.WaitOptions(s, s.String("wait")), client.Patience(cmdutil.LeaderTimeout))...)
+	removalErr := err
 	switch {
 	case wire.CodeOf(err) == done:
-		s.Notef("nothing was removed: %v", err)
 		removed = &wire.Operation{}
 	case err != nil:
 		return err
@@ -73,9 +73,13 @@ func removeThenRevoke(s *cmdutil.Session, routine removal, done wire.Code, sourc
 		opts = append(opts, client.Plan())
 	}
 	op, err := revokeSources(sources...)(c, s.Ctx, opts...)
-	if err != nil && (s.Bool("plan") || wire.CodeOf(err) == wire.IllegalTransition) {
+	switch {
+	case err == nil:
+	case removalErr != nil && (wire.CodeOf(err) == wire.IllegalTransition || needsUpgrade(err)):
+		return errors.Join(removalErr, err)
+	case removalErr != nil, s.Bool("plan"):
 		return err
-	} else if err != nil {
+	default:
 		return derivedRemain(err)
 	}
 	op.Effects = slices.Concat(removed.Effects, op.Effects)
