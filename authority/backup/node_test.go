@@ -107,6 +107,28 @@ func TestRemovalIsNotReappliedAfterTheRecovery(t *testing.T) {
 	}
 }
 
+// A release with format 5 rejects an entry with this kind of record, so applying it would split the state.
+func TestRevokedSourceStaysOutOfFormat5(t *testing.T) {
+	p := pkitest.NewPKIWithFormat(t, command.Format5, 2)
+	n := p.Ledger.View().Nodes()[0]
+	p.Ledger.Must(t, &command.UpdateNode{ID: n.ID, Addrs: n.Addrs, MaxFormat: command.Format5, Version: n.Version, Driver: n.Driver})
+	backup := p.Ledger.View()
+	records := []lifecycle.Withdrawal{{Kind: lifecycle.SourceRevoked, Name: "token:0123456789abcdef", Index: backup.Position().Index + 1, At: backup.Clock()}}
+	cmd := &command.Command{Header: command.Header{At: backup.Clock(), Actor: "restore"}, Body: &command.ReapplyWithdrawals{Records: records}}
+	if o := state.DryRun(backup, cmd); o.Code != state.FormatTooLow {
+		t.Errorf("the entry got %q, want %q", o.Code, state.FormatTooLow)
+	}
+	for _, witness := range []lifecycle.NodeID{p.Nodes[1], ledgertest.NodeID("stranger")} {
+		e := new(Evidence)
+		if err := e.AddRecords(backup, records, "file", witness); err != nil {
+			t.Fatal(err)
+		}
+		if plan, _ := restoreOn(t, e, backup); len(plan.Commands) != 0 || len(plan.Manual) != 1 {
+			t.Errorf("the plan has the commands %v and the manual steps %v, want only one manual step", plan.Commands, plan.Manual)
+		}
+	}
+}
+
 func TestCompromisedNodeCannotCancelEvidence(t *testing.T) {
 	p := pkitest.NewPKIWithFormat(t, command.Format6, 3)
 	backup, honest, faulty := p.Ledger.View(), p.Nodes[1], p.Nodes[2]

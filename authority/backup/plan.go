@@ -53,11 +53,11 @@ func (e *Evidence) Plan(t *state.Trial, head command.Header) (Plan, error) {
 	if err := p.allowFormat6(proven); err != nil {
 		return Plan{}, fmt.Errorf("raise the state format: %w", err)
 	}
-	if p.Withdrawn, err = p.reapply(proven); err != nil {
+	if p.Withdrawn, err = p.reapply(p.reportUnsupported(proven)); err != nil {
 		return Plan{}, err
 	}
 	p.Proven = len(p.Commands)
-	holds, err := p.precautions(unproven)
+	holds, err := p.precautions(p.reportUnsupported(unproven))
 	if err != nil {
 		return Plan{}, err
 	}
@@ -147,6 +147,18 @@ func (p *planner) noteLost(proven, unproven []Withdrawal) {
 	}
 	slices.Sort(p.Compromised)
 	p.Compromised = slices.Compact(p.Compromised)
+}
+
+// reportUnsupported reports the withdrawals that the state's format cannot store, and returns the rest.
+func (p *planner) reportUnsupported(list []Withdrawal) (supported []Withdrawal) {
+	for _, w := range list {
+		if need := command.WithdrawalFormat(w.Record); need > p.trial.View().Cluster().Format {
+			p.report(w, fmt.Sprintf("it needs state format %d: run chancery cluster raise-format, then repeat the revocation with --compromised", need))
+		} else {
+			supported = append(supported, w)
+		}
+	}
+	return supported
 }
 
 // reapply adds the commands for a list, and returns how many subjects they affect.

@@ -35,6 +35,14 @@ func (c *ReapplyWithdrawals) Check() error {
 	return count("withdrawals", len(c.Records), MaxRevokeItems)
 }
 
+// WithdrawalFormat returns the lowest format in which ReapplyWithdrawals may contain w.
+func WithdrawalFormat(w *lifecycle.Withdrawal) uint64 {
+	if w.Kind == lifecycle.SourceRevoked {
+		return Format6
+	}
+	return Format5
+}
+
 // maxWithdrawalBytes leaves room in an entry for its header.
 const maxWithdrawalBytes = MaxEntryBytes - 4<<10
 
