@@ -19,8 +19,6 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/fxamacker/cbor/v2"
-
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -293,7 +291,7 @@ func (n *lyingNode) walk(field string, value any, signing bool) any {
 	if text, ok := value.(string); ok && signing {
 		if raw, err := base64.StdEncoding.DecodeString(text); err == nil && (field == "plan" || field == "base") {
 			var decoded any
-			if cbor.Unmarshal(raw, &decoded) == nil {
+			if command.Unmarshal(raw, &decoded) == nil {
 				return command.Marshal(n.walk(field+".", decoded, true))
 			}
 		}

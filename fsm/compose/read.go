@@ -3,6 +3,7 @@ package compose
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"slices"
 
 	"github.com/chancery-project/chancery/fsm/command"
 )
@@ -20,10 +21,9 @@ func ReadDigest(read command.Body) string {
 // MatchesRead reports whether digest is the ReadDigest of the object that change replaces. base is
 // that object as in command.Base.Content. It is false for a change that replaces no object.
 func MatchesRead(digest string, change command.Body, base []byte) bool {
-	decode := func(into any) bool { return command.Unmarshal(base, into) == nil }
 	profile := func(name string) bool {
 		if old := new(command.SetProfile); len(base) > 0 {
-			return decode(old) && digest == ReadDigest(old)
+			return command.Unmarshal(base, old) == nil && digest == ReadDigest(old)
 		}
 		if terms, ok := BuiltinProfiles()[name]; ok {
 			return digest == ReadDigest(&command.SetProfile{Name: name, Terms: terms})
@@ -35,29 +35,6 @@ func MatchesRead(digest string, change command.Body, base []byte) bool {
 		return profile(c.Name)
 	case *command.DropProfile:
 		return profile(c.Name)
-	case *command.SetSettings:
-		var old command.SetSettings
-		return decode(&old.Settings) && digest == ReadDigest(&old)
-	case *command.AddPrincipal:
-		var old command.AddPrincipal
-		return decode(&old.Principal) && digest == ReadDigest(&old)
-	case *command.UpdateConsumer:
-		var old command.UpdateConsumer
-		return decode(&old.Consumer) && digest == ReadDigest(&old)
-	case *command.SetIssuer:
-		var old command.SetIssuer
-		return decode(&old) && digest == ReadDigest(&old)
-	case *command.SetPolicy:
-		var old command.SetPolicy
-		ok := decode(&old)
-		old.ConfirmBy = 0 // a request that omits it keeps it
-		return ok && digest == ReadDigest(&old)
-	case *command.AddIDP:
-		var old command.AddIDP
-		ok := decode(&old)
-		withKeys := ReadDigest(&old)
-		old.Keys = nil // a client that supplies all keys itself has not used them
-		return ok && (digest == withKeys || digest == ReadDigest(&old))
 	}
-	return false
+	return slices.ContainsFunc(command.AsRead(change, base), func(read command.Body) bool { return digest == ReadDigest(read) })
 }
