@@ -37,6 +37,9 @@ type heldCredential struct {
 	token string           // a bearer token, or ""
 	cert  *tls.Certificate // if there is no token
 
+	joinArgs []string // the command that uses its join token
+	joined   <-chan ended
+
 	things      map[*derivedKind]useFunc
 	connections map[*derivedKind]useFunc // a restart ends them, so they are checked once
 }

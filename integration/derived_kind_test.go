@@ -103,17 +103,30 @@ var secondGenerationToken = &derivedKind{name: "an API token created with a deri
 var joinToken = &derivedKind{name: "a join token", route: "node.token", sources: credentials, singleUse: true, derive: func(h *heldCredential) useFunc {
 	token, err := h.client(h.survivor).CreateJoinToken(ctx(h.t), wire.CreateJoinToken{TTL: lifecycle.Hour})
 	h.noError(err)
-	file, joiner := h.writeFile(h.name+".join", []byte(token.Token)), h.layOut()
+	joiner := h.layOut()
 	h.nodes = h.others(joiner)
+	h.joinArgs = []string{"join", "--config", joiner.config, "--token-file", h.writeFile(h.name+".join", []byte(token.Token))}
 	return func(*node) error {
-		r := run(h.t, nil, "join", "--config", joiner.config, "--token-file", file, "--timeout", "2s")
+		r := <-h.joined
 		if r.code == 0 {
 			return nil
 		}
 		// A recovery deletes all join tokens, and a restore also replaces the CAs that they pin.
-		return refusedIf(regexp.MustCompile("expired|token is unknown|that the token pins").MatchString(r.stderr), errors.New(r.stderr))
+		if regexp.MustCompile("expired|token is unknown|that the token pins").MatchString(r.stderr) {
+			return errRefused
+		}
+		h.startJoin()
+		return errors.New(r.stderr)
 	}
 }}
+
+// startJoin tries a join token that must have ended. It does not wait, because join retries for 30 s
+// if no node has a CA that the token pins.
+func (h *heldCredential) startJoin() {
+	joined := make(chan ended, 1)
+	h.joined = joined
+	go func() { joined <- run(h.t, nil, h.joinArgs...) }()
+}
 
 func acmeResult(err error) error {
 	problem, ok := errors.AsType[*acme.Error](err)

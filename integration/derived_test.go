@@ -122,6 +122,11 @@ func runRevocationCases(t *testing.T, cases []revocationCase) {
 		m.catchUp(n)
 		m.waitReady(n, "?for=sign")
 		for _, h := range held {
+			if revoked && slices.Contains(h.ends, joinToken) {
+				h.startJoin()
+			}
+		}
+		for _, h := range held {
 			h.verify(n, when, revoked)
 		}
 		m.logf("verified %s", when)

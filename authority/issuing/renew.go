@@ -94,10 +94,11 @@ func (r *Renewal) requester(old *lifecycle.Certificate, why string) (caller auth
 			return caller, err
 		}
 	}
-	if err != nil || caller.Principal != old.Requester {
-		return caller, authority.Refuse(state.Denied, "run chancery cert renew again with a credential of "+old.Requester, "%s, so its key alone cannot renew it", why)
+	if err == nil && caller.Principal == old.Requester {
+		return caller, nil
 	}
-	return caller, nil
+	return caller, authority.Refuse(state.Denied, "run chancery cert renew again with a credential of "+old.Requester,
+		"%s; renewing it requires a valid credential of %s, and the request has none", why, old.Requester)
 }
 
 // checkRenewal finds the certificate to renew and checks the proof. Apply does not verify a CA's

@@ -263,8 +263,6 @@ func (x *tx) reapplyToSource(w *lifecycle.Withdrawal) Outcome {
 	switch {
 	case s.Check() != nil:
 		return incompleteRecord()
-	case x.Cluster().Format < command.Format6:
-		return needsReview("the compromise needs state format %d: run chancery cluster raise-format, then repeat the revocation with --compromised", command.Format6)
 	case x.CompromisedAt(s) >= x.now():
 		return unchanged()
 	}

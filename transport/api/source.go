@@ -89,8 +89,14 @@ func (c *call) describeDerived(op *wire.Operation, lost lostSources) {
 		d.JoinTokens = append(d.JoinTokens, t.ID)
 	}
 	op.Derived = d
+	if op.BlastRadius != nil && lost.compromised {
+		op.BlastRadius = nil // it describes a key, and its count of certificates would contradict d
+	}
 	fate := "stay valid"
-	if lost.compromised {
+	switch {
+	case lost.compromised && op.Plan:
+		fate = "would be revoked too"
+	case lost.compromised:
 		fate = "are revoked too"
 	}
 	reported := len(op.Warnings)
@@ -108,6 +114,9 @@ func (c *call) describeDerived(op *wire.Operation, lost lostSources) {
 	}
 	if len(op.Warnings) > reported && !lost.compromised {
 		op.Warnings = append(op.Warnings, "if the credential was stolen, also run: "+lost.escalate)
+	}
+	if lost.compromised && len(d.Tokens)+len(d.ACMEAccounts)+len(d.JoinTokens) > 0 {
+		op.Next = append(op.Next, "chancery log list")
 	}
 }
 
@@ -144,7 +153,7 @@ func (c *call) describeDerivedCertificates(op *wire.Operation, lost lostSources,
 	v, d := c.Service.View(), op.Derived
 	fate := "stay valid, and X.509 certificates can still renew themselves"
 	if lost.compromised {
-		fate = "can no longer renew themselves, but stay valid until they expire or are revoked"
+		fate = "can no longer renew themselves, but stay valid: renew the legitimate ones with a new credential, then revoke the rest with cert revoke --source"
 	}
 	count := func(sources []lifecycle.Source, which string) (live wire.LiveCertificates) {
 		if len(sources) == 0 {
@@ -158,13 +167,9 @@ func (c *call) describeDerivedCertificates(op *wire.Operation, lost lostSources,
 	}
 	d.Certificates = count(recorded, "derived from "+lost.String())
 	d.Unrecorded = count(unrecorded, fmt.Sprintf("from before state format %d may be derived from %s; they", command.Format6, lost.String()))
-	verb := "list --source %s"
-	if lost.compromised {
-		verb = "revoke --source %s --reason " + string(lifecycle.PrivilegeWithdrawn)
-	}
 	for _, s := range recorded[:min(len(recorded), maxListedIDs)] {
 		if d.Certificates != (wire.LiveCertificates{}) {
-			op.Next = append(op.Next, fmt.Sprintf("chancery cert "+verb, s))
+			op.Next = append(op.Next, "chancery cert list --source "+string(s))
 		}
 	}
 	for _, s := range unrecorded[:min(len(unrecorded), maxListedIDs)] {

@@ -44,6 +44,10 @@ func (c *call) showRenewal() (any, error) {
 	if window, early := c.validity().EarlyRenewal(cert); early {
 		info.RenewEarlyAt = wire.Time(window.From)
 	}
+	// A host that has a new credential moves off a compromised source before an admin revokes the rest.
+	if k := c.snap.Key(cert.Issuer); k != nil && cert.Instance == "" && c.snap.RenewalNeedsCredentials(cert, k.Active) != "" {
+		info.RenewEarlyAt = wire.Time(cert.IntentAt)
+	}
 	return info, nil
 }
 
