@@ -35,6 +35,14 @@ func (c *ReapplyWithdrawals) Check() error {
 	return count("withdrawals", len(c.Records), MaxRevokeItems)
 }
 
+// format covers the records, because an older release rejects the whole entry for an unknown kind.
+func (c *ReapplyWithdrawals) format() (need uint64) {
+	for i := range c.Records {
+		need = max(need, WithdrawalFormat(&c.Records[i]))
+	}
+	return need
+}
+
 // WithdrawalFormat returns the lowest format in which ReapplyWithdrawals may contain w.
 func WithdrawalFormat(w *lifecycle.Withdrawal) uint64 {
 	if w.Kind == lifecycle.SourceRevoked {

@@ -162,16 +162,8 @@ func (m *Machine) admit(x *tx, cmd *command.Command) Outcome {
 	if c == nil && !isInit {
 		return refuse(NotInitialised, "", "the cluster has no genesis entry")
 	}
-	if c != nil && command.MinFormat(cmd.Body.Kind()) > c.Format {
-		return refuse(FormatTooLow, cmd.Body.Kind().String(), "needs format %d, the cluster is at %d: it rises by itself a day after the last node was upgraded", command.MinFormat(cmd.Body.Kind()), c.Format)
-	}
-	if r, ok := cmd.Body.(*command.ReapplyWithdrawals); ok {
-		// In an older release, Check rejects the whole entry if it does not know the kind of a record.
-		for i := range r.Records {
-			if need := command.WithdrawalFormat(&r.Records[i]); need > c.Format {
-				return refuse(FormatTooLow, string(r.Records[i].Kind), "requires format %d, and the cluster is at %d", need, c.Format)
-			}
-		}
+	if need := command.FormatOf(cmd.Body); c != nil && need > c.Format {
+		return refuse(FormatTooLow, cmd.Body.Kind().String(), "needs format %d, the cluster is at %d: it rises by itself a day after the last node was upgraded", need, c.Format)
 	}
 	at := cmd.Header.At
 	if adv, ok := cmd.Body.(*command.AdvanceClock); ok {
