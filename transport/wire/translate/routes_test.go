@@ -19,7 +19,7 @@ var unsignedRoutes = []string{
 	"key.sign", "key.jwt", "key.verify", "ssh.sign", "issuer.csr", "login.challenge", "auth.can-i", "auth.renew",
 	"node.rebuild", "node.remove-orphan", "cluster.transfer-leader",
 	// These withdraw trust.
-	"key.suspend", "rotation.pause", "rotation.rollback", "token.revoke", "idp.remove", "cert.revoke", "cert.revoke-one",
+	"key.suspend", "rotation.pause", "rotation.rollback", "token.revoke", "source.revoke", "idp.remove", "cert.revoke", "cert.revoke-one",
 	"issuer.import-crl", "proposal.reject", "proposal.withdraw", "node.reapply", "acme.rotate-secret", "cluster.rotate-gossip-key",
 	// These record something.
 	"key.confirm", "cert.issue", "cert.renew", "consumer.confirm", "cluster.raise-format",
