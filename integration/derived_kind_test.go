@@ -296,7 +296,7 @@ func (h *heldCredential) upgrade(n *node, path string, header http.Header, wantS
 	h.noError(err)
 	req.Header = header
 	h.noError(req.Write(conn))
-	resp, err := http.ReadResponse(bufio.NewReader(conn), req) //nolint:bodyclose // the connection is closed
+	resp, err := http.ReadResponse(bufio.NewReader(conn), req)
 	h.noError(err)
 	h.noError(expect("status of "+path, resp.StatusCode, wantStatus))
 	return conn, resp.Body

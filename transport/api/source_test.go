@@ -33,6 +33,6 @@ func TestFormerAdminCannotRevokeTokensOfOthers(t *testing.T) {
 	revokeOwn := func(name string) reply {
 		return n.ask(name, "POST", wire.PathRevokeSources, wire.RevokeSources{Sources: []lifecycle.Source{lifecycle.FromToken.Of("token-" + name)}})
 	}
-	refused(t, revokeOwn("auditor"), wire.Denied)
+	_ = refused(t, revokeOwn("auditor"), wire.Denied)
 	get[wire.Operation](t, revokeOwn("signer"))
 }
