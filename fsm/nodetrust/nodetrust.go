@@ -82,7 +82,8 @@ func Subjects(pool *x509.CertPool) []pkix.Name {
 	if pool == nil {
 		return nil
 	}
-	subjects := pool.Subjects() //nolint:staticcheck // deprecated because it omits the system's roots, which are never node CAs
+	//lint:ignore SA1019 It omits the system's roots, which are never node CAs.
+	subjects := pool.Subjects() //nolint:staticcheck // see above
 	names := make([]pkix.Name, len(subjects))
 	for i, der := range subjects {
 		var rdns pkix.RDNSequence
