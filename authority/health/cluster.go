@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
@@ -205,12 +204,8 @@ func (p *problems) votersNeedAdmin() {
 		return n.Vote != lifecycle.VoteSpare || n.Status != lifecycle.Member || !responds(n)
 	})
 	for _, n := range p.Members() {
-		switch h := p.Known.Nodes[n.ID]; {
-		case !n.Voter:
-		case responds(n) && h.AppliedIndex == 0 && c.Format < command.Format6:
-			p.add(warning, codeVotersNeedAdmin, n.Name, "chancery cluster raise-format; if a node is not upgraded yet, join "+n.Name+" again: chancery node token --adopt "+n.Name,
-				"%s was rebuilt and cannot rejoin: it would lose its vote in format %d, and that requires an admin's signature", n.Name, c.Format)
-		case !responds(n) && len(spares) > 0 && n.DrainedUntil == 0 && time.UnixMilli(int64(p.Now)).Sub(h.HeardAt) >= ledger.MaxVoterSilence:
+		silence := time.UnixMilli(int64(p.Now)).Sub(p.Known.Nodes[n.ID].HeardAt)
+		if n.Voter && !responds(n) && len(spares) > 0 && n.DrainedUntil == 0 && silence >= ledger.MaxVoterSilence {
 			p.add(warning, codeVotersNeedAdmin, n.Name, "chancery node promote "+spares[0].Name+" --voter, then chancery node remove "+n.Name,
 				"voter %s does not respond, and the spare %s replaces it only with an admin's signature", n.Name, spares[0].Name)
 			spares = spares[1:]

@@ -126,8 +126,6 @@ var ruleCases = []ruleCase{
 	{"voters_need_admin", warns(cluster, "node2", "chancery node promote node3 --voter, then chancery node remove node2"), silenceVoter(16*time.Minute, true)},
 	{"voters_need_admin", nil, silenceVoter(14*time.Minute, true)},
 	{"voters_need_admin", nil, silenceVoter(time.Hour, false)},
-	{"voters_need_admin", warns(cluster, "node2", "chancery cluster raise-format"), emptyVoter(command.Format5)},
-	{"voters_need_admin", nil, emptyVoter(command.Format6)},
 	{"timing_too_short", warns(cluster, "node2", "timing=wan"), roundTrip(lifecycle.TimingLocal, 80*time.Millisecond)},
 	{"timing_too_short", warns(cluster, "node2", "a nearer node"), roundTrip(lifecycle.TimingWAN, 400*time.Millisecond)},
 	{"timing_too_short", nil, roundTrip("", time.Millisecond)},
@@ -372,14 +370,5 @@ func silenceVoter(d time.Duration, signedChanges bool) func(*world) {
 			w.RequireSignatures(w.t)
 		}
 		w.node2.State, w.node2.HeardAt = "unreachable", w.Clock().Now().Add(-d)
-	}
-}
-
-// emptyVoter starts another cluster, which requires signatures. Its only voter, node2, has no state.
-func emptyVoter(format uint64) func(*world) {
-	return func(w *world) {
-		w.Ledger = ledgertest.New(w.t, ledgertest.WithNode(w.nodes[1]))
-		ledgertest.GenesisIn(w.t, w.Ledger, format, "node2")
-		w.RequireSignatures(w.t)
 	}
 }

@@ -192,7 +192,7 @@ func TestOnlyAnAdminTakesAVote(t *testing.T) {
 			update := &command.UpdateNode{ID: n.ID, Addrs: n.Addrs, MaxFormat: n.MaxFormat, Incarnation: "00000000000000ff"}
 			base, _, _ := c.View().StatementBase(update)
 			return c.header(c.sign(command.NodeStatement(c.View().Cluster().ID, base, update), "node3")), update
-		}, result{dryRun: state.FormatTooLow}, result{votes: true}},
+		}, result{}, result{votes: true}},
 		{"move to a spare", func(c voterCluster) (command.Header, command.Body) {
 			return c.header(c.sign(command.VoteMoveStatement(c.View().Cluster(), c.node("node3"), c.node("spare")), "node1", "node2")),
 				&command.SetNodeRoles{ID: c.node("spare").ID, Voter: true, Replaces: c.node("node3").ID}
