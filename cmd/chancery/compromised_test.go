@@ -7,3 +7,8 @@ import "testing"
 func TestRemoveCompromisedNode(t *testing.T) {
 	liveStories(t, "testdata/compromised")
 }
+
+// The scripts of one directory share a cluster, and this one removes a node too.
+func TestRemoveCompromisedNodeKeepsOwnToken(t *testing.T) {
+	liveStories(t, "testdata/owntoken")
+}
