@@ -70,7 +70,7 @@ func singleNodeRisk(v *state.View, c *command.CreateIssuer) []string {
 	node := v.Node(c.Key.Instances[0].Node)
 	if node.Driver == hsm.DriverAWSKMS { // which cannot share a key, but keeps it when the node is lost
 		return []string{fmt.Sprintf("only node %s can sign with root %s. If that node is lost, verifiers that check CRLs reject every certificate below the root within %s. "+
-			"The key remains in AWS KMS, so a replacement node can use it: chancery node token --adopt %[1]s (see docs/reference/aws-kms.md#root-cas)", node.Name, c.Key.Name, c.Terms.CRLValid)}
+			"The key remains in AWS KMS, so a replacement node can use it: chancery node token --adopt %[1]s (see docs/operations/aws-kms.md#root-cas)", node.Name, c.Key.Name, c.Terms.CRLValid)}
 	}
 	return []string{fmt.Sprintf("the key of root %s exists only on node %s. If that node is lost, verifiers that check CRLs reject every certificate below the root within %s. "+
 		"For production, create the root with --custody shared --escrow FILE", c.Key.Name, node.Name, c.Terms.CRLValid)}

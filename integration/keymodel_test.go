@@ -14,7 +14,7 @@ import (
 )
 
 // The model is what one key does, written a second time and as simply as possible:
-// from docs/reference/key-states.md, not from the code of fsm/state.
+// from docs/key-lifecycle.md, not from the code of fsm/state.
 
 // keyOp is what a caller asked of a key.
 type keyOp struct {

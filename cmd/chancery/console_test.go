@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-var pictures = flag.Bool("update-pictures", false, "write the pictures of docs/guides/console.md anew")
+var pictures = flag.Bool("update-pictures", false, "write the pictures of docs/guides/monitoring.md anew")
 
 // hostile is what somebody may write as a reason: HTML, quotes, text and marks from right to
 // left, emoji, and more than fits into a line.

@@ -10,7 +10,7 @@ import (
 
 // The descriptions are written by hand, because doc comments assume that the reader knows the code.
 func TestCommandTableInDocs(t *testing.T) {
-	const file = "../../docs/reference/formats.md"
+	const file = "../../fsm/FORMATS.md"
 	text, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)

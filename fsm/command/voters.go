@@ -6,7 +6,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
-// Voters sign the statements in this file in NodeNamespace. See docs/reference/formats.md.
+// Voters sign the statements in this file in NodeNamespace. See fsm/FORMATS.md.
 
 func voterStatement(title string, c *lifecycle.Cluster, format string, args ...any) []byte {
 	return fmt.Appendf(fmt.Appendf(nil, "%s\ncluster: %s\nepoch: %d\n", title, c.ID, c.Epoch), format, args...)

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-var updateDocs = flag.Bool("update-docs", false, "write the state table into docs/reference/key-states.md")
+var updateDocs = flag.Bool("update-docs", false, "write the state table into docs/key-lifecycle.md")
 
 // stateTable renders the transitions: a row per state, a column per verb.
 func stateTable() string {
@@ -35,9 +35,9 @@ func stateTable() string {
 	return b.String()
 }
 
-// TestStateTableInDocs keeps the table in docs/reference/key-states.md the one in the code.
+// TestStateTableInDocs keeps the table in docs/key-lifecycle.md the one in the code.
 func TestStateTableInDocs(t *testing.T) {
-	const file, begin, end = "../../docs/reference/key-states.md", "<!-- state table: generated, see fsm/lifecycle/docs_test.go -->\n", "<!-- end of state table -->"
+	const file, begin, end = "../../docs/key-lifecycle.md", "<!-- state table: generated, see fsm/lifecycle/docs_test.go -->\n", "<!-- end of state table -->"
 	text, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)

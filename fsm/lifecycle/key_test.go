@@ -3,7 +3,7 @@ package lifecycle
 import "testing"
 
 // TestTrustAndSigning walks every combination of what decides about trust and
-// signing, against the rules of docs/reference/key-states.md in words.
+// signing, against the rules of docs/key-lifecycle.md in words.
 func TestTrustAndSigning(t *testing.T) {
 	flags := []bool{false, true}
 	for _, s := range States {

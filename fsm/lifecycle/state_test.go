@@ -2,7 +2,7 @@ package lifecycle
 
 import "testing"
 
-// legal is the table as SP 800-57 Part 1 Rev. 5, section 7 and docs/reference/key-states.md describe
+// legal is the table as SP 800-57 Part 1 Rev. 5, section 7 and docs/key-lifecycle.md describe
 // it, written down a second time and in another shape: one line per legal pair.
 // What is not in it must be refused.
 var legal = map[[2]string]string{
@@ -148,7 +148,7 @@ func TestStateText(t *testing.T) {
 }
 
 func TestReasons(t *testing.T) {
-	// RFC 5280 section 5.3.1 without removeFromCRL, and docs/reference/key-states.md for the verbs.
+	// RFC 5280 section 5.3.1 without removeFromCRL, and docs/key-lifecycle.md for the verbs.
 	want := map[Reason]Verb{"keyCompromise": Compromise, "cACompromise": Compromise, "aACompromise": Compromise,
 		"superseded": Retire, "cessationOfOperation": Retire, "affiliationChanged": Retire, "privilegeWithdrawn": Retire,
 		"unspecified": Retire, "certificateHold": Suspend}

@@ -56,7 +56,7 @@ const authorizationIntro = `# Authorization of Raft log entries
 
 Every node checks an entry against this table before it applies the entry. The table is for security
 reviewers. To find out who may run a CLI command, see [Roles and permissions](roles.md). The commands
-are described in [File formats](formats.md).
+are described in [File formats](../../fsm/FORMATS.md).
 
 - **Proof** is the signature that the entry needs with [signed changes](signed-changes.md). If two
   are listed, a principal's request needs the caller's, and the cluster's own needs the other.
@@ -67,7 +67,7 @@ are described in [File formats](formats.md).
 - **Base** is the table of the row whose next change voids the caller's signature. "Content" means
   that the signature and any approvals also cover the values that the command replaces. "Selection"
   means that, from format 6 on, the signature covers [what the command applies to](signed-changes.md#values-from-a-node).
-- **Approval** is the verb of the [approval rule](approval-rules.md) that can apply. Some forms of a
+- **Approval** is the verb of the [approval rule](../guides/approvals.md#approval-rules) that can apply. Some forms of a
   command need no approval, such as a change that only narrows a policy.
 
 | Command | Proof | Permission | Base | Approval | Can remove trust |

@@ -365,7 +365,7 @@ func TestNodesSeeOnlyTheirOwnKeys(t *testing.T) {
 	wantError(t, "Destroy by another cluster", sameName.Destroy(t.Context(), ref.ID, ref.SPKI), hsm.ErrMismatch)
 }
 
-// TestBilledRequests checks the request counts from which docs/reference/aws-kms.md derives the cost.
+// TestBilledRequests checks the request counts from which docs/operations/aws-kms.md derives the cost.
 func TestBilledRequests(t *testing.T) {
 	f := newFakeKMS(t)
 	s := f.start()

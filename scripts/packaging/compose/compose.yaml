@@ -1,4 +1,4 @@
-# Three nodes on one host. See docs/operations/container.md.
+# Three nodes on one host. See docs/operations/kubernetes.md.
 name: chancery
 
 x-node: &node

@@ -4,7 +4,7 @@ umask 077
 public=${CHANCERY_PUBLIC%%,*}
 why=(--owner pki@example.com --reason test)
 newkey=(-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes)
-reference=$TESTDATA/../../../../docs/reference/imported-cas.md
+reference=$TESTDATA/../../../../docs/guides/ca-migration.md
 openssl genrsa 2048 | openssl pkey -pubout -out escrow.pub
 
 # reference_block LANGUAGE prints a code block of the reference page.

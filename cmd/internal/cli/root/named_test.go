@@ -280,7 +280,7 @@ func TestExamplesCanBeTyped(t *testing.T) {
 		}
 		pages = append(pages, more...)
 	}
-	for _, page := range append(pages, "../../../../README.md", "../../../../docs/reference/formats.md") {
+	for _, page := range append(pages, "../../../../README.md", "../../../../fsm/FORMATS.md") {
 		text, err := os.ReadFile(page)
 		if err != nil {
 			t.Fatal(err)

@@ -16,7 +16,6 @@ import (
 	"testing"
 
 	"github.com/chancery-project/chancery/cmd/daemon"
-	"github.com/chancery-project/chancery/transport/wire"
 )
 
 type documented struct{ name, text string }
@@ -45,7 +44,7 @@ var fieldTexts = map[string]string{
 	"destroy_retired":  "Erase an old key version's private keys automatically after a rotation. Once the version is no longer published, Chancery waits for `destroy_wait` and then erases the keys.",
 	"require":          "Attributes that the HSM must report for each key pair: `non-extractable`, `generated-inside`. Nodes with the software key store cannot meet either requirement.",
 	"hashes":           "Hash functions allowed for submitted digests: `SHA-256`, `SHA-384`, `SHA-512`. If the list is empty, a PS256 key accepts only SHA-256, and other keys accept all three. When Chancery hashes a message or JWT itself, it always uses the hash function of the key's algorithm.",
-	"after_recovery":   "Set to `sign` to let the key sign immediately after a [recovery from a lost quorum](../operations/disaster-recovery.md#lost-quorum). By default, the key waits until an admin runs `cluster confirm-recovery`. This field has no effect after a restore from a backup.",
+	"after_recovery":   "Set to `sign` to let the key sign immediately after a [recovery from a lost quorum](operations/disaster-recovery.md#lost-quorum). By default, the key waits until an admin runs `cluster confirm-recovery`. This field has no effect after a restore from a backup.",
 }
 
 // documentedFields returns the JSON fields of the struct T with their descriptions.
@@ -100,7 +99,7 @@ var configTexts = map[string]string{
 	"write_ahead":                   "Speed up writes with a write-ahead log. The node syncs new Raft entries to `raft/log.wal`, and copies them to `raft/log.db` later. With `false`, the node writes directly to `raft/log.db`.",
 	"region":                        "Region of this node, such as `eu-west`. Use the same region names in the cluster settings `leader_regions` and `region_urls`.",
 	"guard":                         "Where to store the [rollback guard](../operations/backups.md#rollback-guard). The node uses this record to detect that `data_dir` was restored from an old copy. Use `token` for the HSM, `file:DIR` for a directory on another volume, or `off`. By default, the node uses the HSM, or runs without a guard if its key store cannot hold one.",
-	"console":                       "Serve the [console](../guides/console.md) on the API listener.",
+	"console":                       "Serve the [console](../guides/monitoring.md#use-the-web-console) on the API listener.",
 	"pprof":                         "Serve the Go profiles `profile` (CPU), `heap`, `allocs` and `goroutine` under `/debug/pprof/` on the metrics listener. The profiles contain call stacks and counts, but no memory contents.",
 	"listen.api":                    "TLS listener for the command line and API clients.",
 	"listen.public":                 "Listener for requests that need no credentials: public keys, CRLs, OCSP, revocation status and health probes.",
@@ -116,18 +115,18 @@ var configTexts = map[string]string{
 	"tls.browser_cert":              "PEM file with a certificate chain that browsers trust. If a client connects to a host name in that certificate, the API listener presents this chain instead of the node's own.",
 	"tls.browser_key":               "Private key for `tls.browser_cert`. The node reloads the key and the certificate when their files change.",
 	"tls.api_min_version":           "Oldest TLS version that the API listener accepts: `1.2` or `1.3`. With TLS 1.2, an eavesdropper can read client certificates.",
-	"trusted_proxies.api":           "IP addresses and networks of the [proxies](proxies.md) that may report a client's address to the API listener.",
+	"trusted_proxies.api":           "IP addresses and networks of the [proxies](../operations/network.md#proxies-and-load-balancers) that may report a client's address to the API listener.",
 	"trusted_proxies.api_header":    "How the proxies in `trusted_proxies.api` report a client's address: `x-forwarded-for` or `proxy-protocol`.",
 	"trusted_proxies.public":        "IP addresses and networks of the proxies that may report a client's address to the public listener.",
 	"trusted_proxies.public_header": "How the proxies in `trusted_proxies.public` report a client's address: `x-forwarded-for` or `proxy-protocol`.",
 	"idp.proxy":                     "HTTP proxy for fetching the keys of identity providers, such as `http://proxy.example.com:3128`. The node does not read `HTTPS_PROXY`.",
 	"idp.no_proxy":                  "IP addresses and DNS names of identity providers that the node contacts without `idp.proxy`. A DNS name also matches its subdomains.",
 	"cluster.name":                  "Name that the cluster gets when it is created.",
-	"cluster.peers":                 "Addresses of the nodes that [form the cluster](bootstrap.md) on their first start. Write each as `host:port`, with the port of `listen.node`. List an odd number of nodes, in the same order everywhere.",
+	"cluster.peers":                 "Addresses of the nodes that [form the cluster](../operations/network.md#bootstrap) on their first start. Write each as `host:port`, with the port of `listen.node`. List an odd number of nodes, in the same order everywhere.",
 	"cluster.secret_file":           "File with a secret of at least 32 bytes. The nodes in `cluster.peers` use it to authenticate each other while they form the cluster.",
 	"cluster.admin_cert":            "File with the client certificate of the new cluster's first admin. The certificate may be self-signed.",
 	"cluster.join_token_file":       "File from which a node with an empty data directory reads a join token. The server waits until the file exists.",
-	"keystore.driver":               "`pkcs11` for an HSM, `awskms` for [AWS KMS](aws-kms.md), or `soft` for files encrypted with a key file or passphrase.",
+	"keystore.driver":               "`pkcs11` for an HSM, `awskms` for [AWS KMS](../operations/aws-kms.md#aws-kms-key-store), or `soft` for files encrypted with a key file or passphrase.",
 	"keystore.process":              "Where the PKCS#11 module runs. `child` uses a separate process, so that a crash in the module does not stop the node. `inside` uses the node's process.",
 	"keystore.module":               "Path to the PKCS#11 module.",
 	"keystore.token_label":          "Label of the PKCS#11 token. If several tokens have this label, also set `token_serial`.",
@@ -139,10 +138,10 @@ var configTexts = map[string]string{
 	"keystore.passphrase_file":      "File with a passphrase to use instead of `key_file`. It must be outside `data_dir`.",
 	"keystore.region":               "AWS Region in which the `awskms` driver stores keys, such as eu-west-1. That driver requires it.",
 	"keystore.endpoint":             "URL of a VPC or FIPS endpoint for the `awskms` driver. If it is empty, the node uses the public endpoint of `keystore.region`.",
-	"keystore.namespace":            "The `CLUSTER/NODE` part of the [aliases](aws-kms.md#key-names) of this node's AWS KMS keys. If it is empty, the node uses `cluster.name` and `node_name`.",
+	"keystore.namespace":            "The `CLUSTER/NODE` part of the [aliases](../operations/aws-kms.md#key-names) of this node's AWS KMS keys. If it is empty, the node uses `cluster.name` and `node_name`.",
 	"keystore.concurrency":          "Maximum number of concurrent key store operations. With 0, the node chooses the limit.",
 	"keystore.queue_max":            "Maximum number of operations that may wait for the key store. When the queue is full, the node rejects further requests. With 0, the limit is twice `concurrency`, but at least 64.",
-	"keystore.protect_identity":     "Encrypt the node's secrets in `data_dir` with a key from the key store. See [Identity protection](identity-protection.md).",
+	"keystore.protect_identity":     "Encrypt the node's secrets in `data_dir` with a key from the key store. See [Identity protection](../operations/hsm.md#identity-protection).",
 	"backup.dir":                    "Directory for [backups](../operations/backups.md), outside `data_dir`. If unset, this node writes no backups.",
 	"backup.hook":                   "Command to run after a backup, for example to upload it. It runs without a shell, with the new files appended as arguments.",
 	"backup.hook_seconds":           "Timeout for `backup.hook`, in seconds. If the command times out, the node stops it and runs it again after a minute.",
@@ -214,31 +213,9 @@ func configurationPage(t *testing.T) string {
 	return b.String()
 }
 
-// portsPage is what a firewall, a load balancer and a client must know.
-func portsPage(t *testing.T) string {
+// limitsTable lists the limits that the API puts on requests.
+func limitsTable(t *testing.T) string {
 	var b strings.Builder
-	b.WriteString("# Ports, probes and limits\n\n## Ports\n\n")
-	markdownTable(&b, []string{"Port", "Configuration key", "Clients", "Protocol"}, [][]string{
-		{"7600", "`listen.api`", "the command line, services that sign, the SDK", "HTTPS, with a client certificate, API token or JWT"},
-		{"7601", "`listen.public`", "verifiers, browsers, load balancers", "HTTPS and HTTP, without credentials"},
-		{"7602", "`listen.node`", "the other nodes", "mutual TLS with node certificates"},
-		{"7603", "`listen.gossip`", "the other nodes", "TCP and UDP, encrypted with the gossip key"},
-		{"7604", "`listen.metrics`", "Prometheus (loopback only by default)", "HTTP"}})
-	writeParagraph(&b, "The public port accepts TLS 1.2 and 1.3. The API port requires TLS 1.3 unless you set `tls.api_min_version = \"1.2\"`. "+
-		"With TLS 1.2, only ECDHE suites with AES-GCM or ChaCha20-Poly1305 are accepted. For load balancers, see [Proxies](proxies.md).")
-	writeParagraph(&b, "## Probes")
-	writeParagraph(&b, "Health probes are served on the public port and need no credentials. They return 200 on "+
-		"success, or 503 with the reason in the body. GET, HEAD and OPTIONS return the same status.")
-	markdownTable(&b, []string{"Path", "Meaning of 200"}, [][]string{
-		{inCode(wire.PathLive), "The process is running and does not need a restart."},
-		{inCode(wire.PathReady), "The node is ready for traffic. The probe fails while the node is catching up with the leader's log. It passes even if the cluster has no quorum, so that CRLs and public keys stay reachable."},
-		{inCode(wire.PathReady + "?for=fresh"), "The node's data is up to date, as recently confirmed by a quorum. The node's clock is also accurate."},
-		{inCode(wire.PathReady + "?for=sign"), "The node can sign."},
-		{inCode(wire.PathReady + "?for=traffic"), "A [load balancer](proxies.md#health-checks) should send requests to this node. The probe fails if `/readyz` fails. It also fails if this node may not sign or cannot use a new key pair yet, but only while another node is fully ready to sign."}})
-	writeParagraph(&b, "If the cluster loses its quorum, a node keeps serving each JWKS and SSH revocation list (KRL) "+
-		"for as long as clients may cache that file. Restarting the node ends this period early. After the period, "+
-		"a client must send the header `Chancery-Consistency: stale` to get the file, which may be outdated.")
-	b.WriteString("## Limits\n\n")
 	var rows [][]string
 	for _, l := range constants(t, "../../../../transport/wire/limits.go") {
 		rows = append(rows, []string{inCode(l.name), l.value, sentence(l.text)})
