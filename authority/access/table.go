@@ -209,7 +209,7 @@ var Table = []Row{
 	// everybody may.
 	{Words: words("init", "join", "server", "dev", "dev kill", "dev start", "dev stop", "seal", "backup now", "backup create-key", "backup decrypt", "principal rescue", "keystore check", "keystore create-key-file", "keystore orphans", "keystore serve",
 		"context add", "context list", "context use", "key rewrap", "completion", "version", "help verbs", "help exit-codes",
-		"key status", "cert status", "log dump", "log verify", "snapshot inspect", "profile check", "recover", "restore", "cluster bootstrap", "cluster rotate-ca")},
+		"key status", "cert status", "crl fetch", "log dump", "log verify", "snapshot inspect", "profile check", "recover", "restore", "cluster bootstrap", "cluster rotate-ca")},
 }
 
 // Title is what answers call the row.

@@ -42,6 +42,7 @@ func (f *tenantFixture) publicMatrix() matrix {
 		{"/issuers/{name}/{file}", allTenants, everyone, get("/issuers/$t-ca/chain.pem")},
 		{"/roots.pem", allTenants, everyone, get("/roots.pem")},
 		{"/crl/{name}/{file}", allTenants, everyone, get("/crl/$t-ca/$caKID.crl")},
+		{"/crl/{name}/signers.json", allTenants, everyone, get("/crl/$t-ca/signers.json")},
 		{"/crl/{file}", allTenants, everyone, get("/crl/$t-ca.pem")},
 		{"/log/checkpoint", allTenants, everyone, get("/log/checkpoint")},
 		{"/log/tile/{tile...}", allTenants, everyone, get("/log/tile/0/000.p/1")},

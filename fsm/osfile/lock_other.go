@@ -4,10 +4,11 @@ package osfile
 
 import (
 	"errors"
+	"fmt"
 	"os"
 )
 
 // Lock fails: only clients run on this system.
 func Lock(string) (*os.File, error) {
-	return nil, errors.New("servers run on Linux and macOS only")
+	return nil, fmt.Errorf("%w: servers run on Linux and macOS only", errors.ErrUnsupported)
 }

@@ -107,6 +107,7 @@ func New(c Config) *Public {
 		{wire.PathIssuerFile, (*call).issuerFile},
 		{wire.PathRoots, (*call).roots},
 		{wire.PathCRL, (*call).list},
+		{wire.PathCRLSigners, (*call).crlSigners},
 		{pathLists, (*call).lists},
 		{wire.PathCheckpoint, (*call).checkpoint},
 		{wire.PathTile, (*call).tile},

@@ -8,13 +8,13 @@ import (
 	"os"
 )
 
-// reloadMark is a marker file beside a certificate. It exists while the server may not have
-// loaded the certificate: it is written before the certificate is replaced, and removed after
-// --exec has succeeded. The next run of a timer then repeats --exec although no renewal is due.
+// reloadMark is a marker file beside a certificate or a file of CRLs. It exists while the server
+// may not have loaded that file: it is written before the file is replaced, and removed after
+// --exec has succeeded. The next run of a timer then repeats --exec although nothing has changed.
 type reloadMark string
 
 func (d reloadMark) set() error {
-	if err := os.WriteFile(string(d), []byte("--exec has not succeeded since this certificate was replaced\n"), 0o600); err != nil {
+	if err := os.WriteFile(string(d), []byte("--exec has not succeeded since this file was replaced\n"), 0o600); err != nil {
 		return fmt.Errorf("record the pending --exec: %w", err)
 	}
 	return nil

@@ -40,6 +40,7 @@ func clientCommands() []*cmdutil.Command {
 		certcmd.NewCmdCert(),
 		issuercmd.NewCmdIssuer(),
 		issuercmd.NewCmdProfile(),
+		certcmd.NewCmdCRL(),
 		authcmd.NewCmdACME(),
 		certcmd.NewCmdSSH(),
 		authcmd.NewCmdLogin(),

@@ -58,6 +58,7 @@ var fileFlagCases = map[string]fileFlagCase{
 	"--jwks":                        {sample: "keys.jwks"},
 	"--policy":                      {sample: "settings.json"},
 	"--public-key":                  {sample: "cert.pem"},
+	"--roots":                       {sample: "cert.pem"},
 	"--sig":                         {sample: "signature"},
 	"--sign-as":                     {sample: "id_ecdsa"},
 	"--signature":                   {sample: "token"},

@@ -1,0 +1,58 @@
+package public
+
+import (
+	"encoding/json"
+	"fmt"
+
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+// crlSigners serves the CA certificates behind the file of lists. Like that file, it needs no
+// quorum.
+func (c *call) crlSigners() error {
+	v, name, now := c.Ledger.View(), lifecycle.KeyID(c.r.PathValue("name")), instant(c.Clock())
+	if v.Issuer(name) == nil {
+		return wire.Errorf(wire.NotFound, "there is no issuer %.63q", string(name))
+	}
+	out := wire.CRLSigners{Signers: []wire.CRLSigner{}}
+	add := func(required bool, ders ...[]byte) {
+		for _, der := range ders {
+			out.Signers = append(out.Signers, wire.CRLSigner{Certificate: der, Required: required})
+		}
+	}
+	for _, issuer := range v.ChainIssuers(name, now) {
+		for _, ca := range v.CACerts(issuer) {
+			if now > ca.NotAfter {
+				continue
+			}
+			former, err := v.FormerCAs(ca)
+			if err != nil {
+				return fmt.Errorf("list CRL signers: %w", err)
+			}
+			add(crlRequired(v, ca, now), append(former, ca.DER)...)
+			add(false, ca.Above...)
+			if ca.Cross != nil {
+				add(false, ca.Cross.DER)
+			}
+		}
+	}
+	body, err := json.Marshal(out)
+	if err != nil {
+		return fmt.Errorf("list CRL signers: %w", err)
+	}
+	c.w.Header()["Cache-Control"] = noStore
+	c.body([]string{wire.TypeJSON}, body)
+	return nil
+}
+
+// crlRequired reports whether verifiers must have a current CRL of ca. The CRL of a retired or
+// compromised CA key is left to expire.
+func crlRequired(v *state.View, ca *lifecycle.CACert, now lifecycle.Instant) bool {
+	if ca.Revocation != nil || v.CACompromise(ca) != nil {
+		return false
+	}
+	tally := v.CertTally(ca.KID)
+	return tally.Lasting || tally.LastNotAfter > now || len(v.CASigners(ca)) > 0
+}
