@@ -40,8 +40,8 @@ func TestReference(t *testing.T) {
 		"metrics.md":       metricsPage(t),
 	}
 	for name, table := range map[string]string{
-		"../key-lifecycle.md":      policyTable(t),
-		"../operations/network.md": limitsTable(t),
+		"../key-lifecycle.md":   policyTable(t),
+		"../guides/http-api.md": limitsTable(t),
 	} {
 		pages[name] = withGeneratedTable(t, filepath.Join(referenceDir, name), table)
 	}

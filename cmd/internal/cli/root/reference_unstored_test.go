@@ -16,8 +16,7 @@ func writeUnstoredSection(b *strings.Builder) {
 		"false`, nodes issue its certificates without writing them to the Raft log. Issuing is then "+
 		"faster and uses less disk space. Put the field in the profile's file, or run `chancery "+
 		"profile set NAME --store=false`.")
-	writeParagraph(b, fmt.Sprintf("To use `store = false`, the cluster must be at state format 5 "+
-		"(the version of its data schema). The profile's `max_validity` must be at most %s. In an "+
+	writeParagraph(b, fmt.Sprintf("The profile's `max_validity` must be at most %s. In an "+
 		"X.509 profile, `extended_usage` may contain only `serverAuth` and `clientAuth`, and `usage` "+
 		"must not contain `contentCommitment`. If you have an approval rule for `profile.write`, "+
 		"setting `store = false` needs approval.", lifecycle.MaxUnstoredValidity))
