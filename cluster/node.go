@@ -297,8 +297,8 @@ func (n *Node) open() (err error) {
 		why, n.unread = truncated, nil // reading the guard cannot end this probation
 	}
 	if why != "" {
-		n.Logger.Error("this node votes only once another leader has brought it up to date", "node", n.ID.Short(), "reason", why)
 		n.probation.begin(why)
+		n.Logger.Error("this node votes only once another leader has brought it up to date", "node", n.ID.Short(), "reason", n.Probation())
 		time.Sleep(2 * n.RaftTimeout) // see probation
 	}
 	n.logs, n.fsm = logs, machine

@@ -56,6 +56,16 @@ var errNoVote = errors.New("this node does not vote until it is up to date again
 // errAlone is the reason when no other node can bring this one up to date.
 var errAlone = errors.New("this node is the only voter, so nobody can bring it up to date. Bring the guard back; or, if this data directory is the newest that you have, start once with: chancery server --without-guard")
 
+// ErrGuardUnread is returned by Start for an only voter that can start once its guard is readable.
+var ErrGuardUnread = errors.New("the rollback guard is unreadable")
+
+// guardMissing is the reason for probation if the guard was lost, or was moved and not yet written.
+// All voters can have it at once, so Probation adds guardMissingAdvice.
+const (
+	guardMissing       = "its rollback guard is missing"
+	guardMissingAdvice = ". If no node votes and no disk was restored from a copy, stop a majority of the voters and start each once with: chancery server --without-guard"
+)
+
 // checkGuard compares the data directory with its rollback guard before Raft starts. It
 // returns why the node must begin on probation, "" if it need not.
 func (n *Node) checkGuard(logs *LogStore, machine *fsm.FSM, snapshot uint64) (why string, err error) {
@@ -77,7 +87,7 @@ func (n *Node) checkGuard(logs *LogStore, machine *fsm.FSM, snapshot uint64) (wh
 	case errors.Is(err, guard.ErrNone) && !n.Dir.Guarded():
 		return "", nil
 	case errors.Is(err, guard.ErrNone):
-		return "its rollback guard is gone", nil
+		return guardMissing, nil
 	case err != nil:
 		n.unread = &held
 		return err.Error(), nil
@@ -154,6 +164,9 @@ func (n *Node) refuseAlone(why string) error {
 	if voters := n.voterServers(); why == "" || len(voters) != 1 || voters[0] != n.serverID {
 		return nil
 	}
+	if n.unread != nil {
+		return fmt.Errorf("%w: %s: %w", ErrGuardUnread, why, errAlone)
+	}
 	return fmt.Errorf("%s: %w", why, errAlone)
 }
 
@@ -166,4 +179,10 @@ func (n *Node) endProbation() {
 }
 
 // Probation returns why this node does not vote, "" if it does.
-func (n *Node) Probation() string { return n.probation.reason() }
+func (n *Node) Probation() string {
+	why := n.probation.reason()
+	if why == guardMissing {
+		return why + guardMissingAdvice
+	}
+	return why
+}

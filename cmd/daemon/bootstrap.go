@@ -77,16 +77,12 @@ func (b *bootstrapper) run(ctx context.Context) (files *nodeFiles, err error) {
 	if err != nil {
 		return nil, err
 	}
-	defer func() {
-		if err := listeners.close(); err != nil {
-			b.log.Warn("close the bootstrap listeners", "err", err)
-		}
-	}()
-	b.notify("READY=1") // systemd must not give up on a node that waits for its peers
+	defer listeners.closeOrWarn()
+	notify(b.log, "READY=1") // systemd must not give up on a node that waits for its peers
 	for {
 		if founded(b.config.DataDir) {
 			if files, err = lockNodeFiles(b.config); !errors.Is(err, disk.ErrLocked) {
-				b.notify("STATUS=")
+				notify(b.log, "STATUS=")
 				return files, err
 			}
 		} else if err = b.step(ctx); err == nil {
@@ -103,7 +99,7 @@ func (b *bootstrapper) run(ctx context.Context) (files *nodeFiles, err error) {
 	}
 }
 
-// prepare discards a cluster whose creation was interrupted, and checks the key store.
+// prepare discards a cluster whose creation was interrupted, and waits for the key store.
 func (b *bootstrapper) prepare(ctx context.Context) (err error) {
 	c := b.config
 	b.status = bootstrap.Status{State: bootstrap.Joining, NodeName: c.NodeName, Address: canonical(c.Advertise.Node), Process: rand.Text(), Reason: "starting"}
@@ -303,12 +299,6 @@ func (b *bootstrapper) setReason(reason string) {
 	b.mu.Unlock()
 	if changed {
 		b.log.Info("this node is not a member yet", "reason", reason)
-		b.notify("STATUS=" + userinput.Line(reason))
-	}
-}
-
-func (b *bootstrapper) notify(state string) {
-	if err := Notify(state); err != nil {
-		b.log.Warn("notify the service manager", "err", err)
+		notify(b.log, "STATUS="+userinput.Line(reason))
 	}
 }

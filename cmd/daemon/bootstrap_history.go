@@ -16,13 +16,18 @@ import (
 var keyPairLabel = regexp.MustCompile(`^[^/\s]+/[0-9]+$`)
 
 // findHistory describes evidence outside the data directory that this node has belonged to a
-// cluster, or returns "". It fails if the key store does not work.
-func findHistory(ctx context.Context, c Config, log *slog.Logger) (evidence string, err error) {
-	ks, err := OpenKeyStore(ctx, c, log)
+// cluster, or returns "". It waits until the key store works.
+func findHistory(ctx context.Context, c Config, log *slog.Logger) (evidence string, _ error) {
+	ks, err := c.awaitKeyStore(ctx, log,
+		func(open openRemote) (hsm.KeyStore, error) { return c.openKeyStoreOfDataDir(ctx, open, log) },
+		func(ks hsm.KeyStore) (err error) { evidence, err = readHistory(ctx, c, ks, log); return err })
 	if err != nil {
-		return "", fmt.Errorf("open the key store: %w", err)
+		return "", err
 	}
-	defer func() { err = errors.Join(err, ks.Close()) }()
+	return evidence, ks.Close()
+}
+
+func readHistory(ctx context.Context, c Config, ks hsm.KeyStore, log *slog.Logger) (string, error) {
 	objects, err := ks.Inventory(ctx)
 	if err != nil {
 		return "", fmt.Errorf("list the key store: %w", err)

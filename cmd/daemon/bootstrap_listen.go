@@ -23,7 +23,7 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
-// waitingListeners are the listeners of a node that has no cluster yet. The API port stays closed,
+// waitingListeners are the listeners of a node that cannot start yet. The API port stays closed,
 // so that clients fail over at once.
 type waitingListeners struct {
 	log     *slog.Logger
@@ -32,10 +32,20 @@ type waitingListeners struct {
 	running sync.WaitGroup
 }
 
-// listen serves the bootstrap protocol and health checks until close is called.
-func (b *bootstrapper) listen(ctx context.Context) (_ *waitingListeners, err error) {
+// listen serves the bootstrap protocol and health checks.
+func (b *bootstrapper) listen(ctx context.Context) (*waitingListeners, error) {
+	var peers *bootstrap.Handler
+	if b.peers != nil {
+		peers = &bootstrap.Handler{Log: b.log, Secret: b.config.Cluster.readSecret, Status: func(bootstrap.Request) bootstrap.Status { return b.currentStatus() }}
+	}
+	return b.config.listenWhileWaiting(ctx, b.log, peers, func() string { return "this node is not a member yet: " + b.currentStatus().Reason })
+}
+
+// listenWhileWaiting serves health checks, and the bootstrap protocol unless peers is nil, until
+// close is called.
+func (c *Config) listenWhileWaiting(ctx context.Context, log *slog.Logger, peers *bootstrap.Handler, reason func() string) (_ *waitingListeners, err error) {
 	ctx, cancel := context.WithCancel(ctx)
-	l := &waitingListeners{log: b.log, cancel: cancel, mux: tlsmux.New(tlsmux.Config{Member: func(lifecycle.NodeID) bool { return false }})}
+	l := &waitingListeners{log: log, cancel: cancel, mux: tlsmux.New(tlsmux.Config{Member: func(lifecycle.NodeID) bool { return false }})}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, l.close())
@@ -45,25 +55,25 @@ func (b *bootstrapper) listen(ctx context.Context) (_ *waitingListeners, err err
 	if err != nil {
 		return nil, fmt.Errorf("create a temporary certificate: %w", err)
 	}
-	if b.peers != nil {
-		if err := l.servePeers(b.config.Listen.Node, cert, bootstrap.Handler{Log: b.log,
-			Secret: b.config.Cluster.readSecret, Status: func(bootstrap.Request) bootstrap.Status { return b.currentStatus() }}); err != nil {
+	if peers != nil {
+		if err := l.servePeers(c.Listen.Node, cert, *peers); err != nil {
 			return nil, err
 		}
 	}
-	_, proxies, err := b.config.Proxies.parse()
+	_, proxies, err := c.Proxies.parse()
 	if err != nil {
 		return nil, err
 	}
-	public := transport.ServerOptions{Logger: b.log, MaxConnections: maxScrapers, Proxies: proxies}
-	if !b.config.TLS.PlainPublic {
+	health := waitingHealth(c.NodeName, log, reason)
+	public := transport.ServerOptions{Logger: log, MaxConnections: maxScrapers, Proxies: proxies}
+	if !c.TLS.PlainPublic {
 		public.TLS, public.PlainToo = &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{*cert}}, true
 	}
-	if err := l.serveHealth(ctx, b.config.Listen.Public, public, b.serveHealth); err != nil {
+	if err := l.serveHealth(ctx, c.Listen.Public, public, health); err != nil {
 		return nil, err
 	}
-	if b.config.Listen.Metrics != "off" {
-		if err := l.serveHealth(ctx, b.config.Listen.Metrics, transport.ServerOptions{Logger: b.log, MaxConnections: maxScrapers}, b.serveHealth); err != nil {
+	if c.Listen.Metrics != "off" {
+		if err := l.serveHealth(ctx, c.Listen.Metrics, transport.ServerOptions{Logger: log, MaxConnections: maxScrapers}, health); err != nil {
 			return nil, err
 		}
 	}
@@ -109,19 +119,27 @@ func (l *waitingListeners) close() error {
 	return err
 }
 
-// serveHealth responds to /livez with 200, and to everything else with 503 and the reason.
-func (b *bootstrapper) serveHealth(w http.ResponseWriter, r *http.Request) {
-	health := wire.Health{OK: r.URL.Path == wire.PathLive, Node: b.config.NodeName}
-	w.Header().Set("Content-Type", wire.TypeJSON)
-	w.Header().Set("Cache-Control", "no-store")
-	w.Header().Set("Connection", "close")
-	if !health.OK {
-		health.Why = wire.Text("this node is not a member yet: " + b.currentStatus().Reason)
-		w.Header().Set("Retry-After", "1")
-		w.WriteHeader(http.StatusServiceUnavailable)
+func (l *waitingListeners) closeOrWarn() {
+	if err := l.close(); err != nil {
+		l.log.Warn("close the temporary listeners", "err", err)
 	}
-	if err := json.NewEncoder(w).Encode(health); err != nil {
-		b.log.Debug("respond to a health check", "err", err)
+}
+
+// waitingHealth responds to /livez with 200, and to everything else with 503 and the reason.
+func waitingHealth(node string, log *slog.Logger, reason func() string) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		health := wire.Health{OK: r.URL.Path == wire.PathLive, Node: node}
+		w.Header().Set("Content-Type", wire.TypeJSON)
+		w.Header().Set("Cache-Control", "no-store")
+		w.Header().Set("Connection", "close")
+		if !health.OK {
+			health.Why = wire.Text(reason())
+			w.Header().Set("Retry-After", "1")
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+		if err := json.NewEncoder(w).Encode(health); err != nil {
+			log.Debug("respond to a health check", "err", err)
+		}
 	}
 }
 

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/cluster"
+	"github.com/chancery-project/chancery/cluster/disk"
 	"github.com/chancery-project/chancery/cluster/guard"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/userinput"
@@ -44,6 +46,62 @@ func (c *Config) checkGuard() error {
 		return fmt.Errorf("guard: %s is inside data_dir, and would be put back together with it: choose a directory on another volume", dir)
 	}
 	return nil
+}
+
+// ErrGuardUnwritable is returned by the first start with a guard directory that cannot be written.
+var ErrGuardUnwritable = errors.New("cannot write the rollback guard")
+
+// guardDirFile is in the data directory, and contains the last guard directory that was writable.
+const guardDirFile = "guard-dir"
+
+// checkNewGuardDir fails if the guard's directory is new and cannot be written. The node would run,
+// but would not vote after its next start. A directory that worked before may be mounted later.
+func (c *Config) checkNewGuardDir() error {
+	dir, isFile := strings.CutPrefix(c.Guard, guardFile)
+	if known, err := os.ReadFile(filepath.Join(c.DataDir, guardDirFile)); !isFile || err == nil && string(known) == dir {
+		return nil
+	}
+	probe := filepath.Join(dir, c.NodeName+".probe")
+	err := disk.WriteFileAtomic(probe, nil, disk.FileMode)
+	if err == nil {
+		return os.Remove(probe)
+	}
+	if pathErr, ok := errors.AsType[*os.PathError](err); ok {
+		err = pathErr.Err // the path is that of a temporary file
+	}
+	return fmt.Errorf(`%w in %s: %w. Create the directory for the node's user. Under systemd, use guard = "file:/var/lib/chancery-guard", or add ReadWritePaths=%[2]s with: systemctl edit chancery`,
+		ErrGuardUnwritable, dir, err)
+}
+
+// recordGuardDir notes that checkNewGuardDir has passed.
+func (d *Daemon) recordGuardDir() {
+	if dir, isFile := strings.CutPrefix(d.config.Guard, guardFile); isFile {
+		if err := writeOwn(filepath.Join(d.files.dir.Root(), guardDirFile), []byte(dir)); err != nil {
+			d.log.Warn("record the directory of the rollback guard", "err", err) // the next start checks it again
+		}
+	}
+}
+
+// startClusterWithGuard is startCluster, except that the only voter of a cluster waits until it
+// can read its guard. Any other node starts without a vote instead.
+func (d *Daemon) startClusterWithGuard(ctx context.Context) error {
+	err := d.startCluster()
+	if !errors.Is(err, cluster.ErrGuardUnread) {
+		return err
+	}
+	err = d.config.awaitDependency(ctx, d.log, func() (string, error) {
+		_, err := d.config.guardStore(d.store).Load(ctx)
+		if errors.Is(err, hsm.ErrLocked) {
+			return "", err
+		} else if err != nil && !errors.Is(err, guard.ErrNone) {
+			return fmt.Sprintf("waiting for the rollback guard: %v. If it is permanently lost, start once with: chancery server --without-guard", err), nil
+		}
+		return "", d.mux.Close() // startCluster creates another
+	})
+	if err != nil {
+		return err
+	}
+	return d.startCluster()
 }
 
 func (c *Config) guardOnToken() bool {

@@ -23,18 +23,22 @@ const noCluster = hsm.NoCluster
 // OpenKeyStore opens the key store of a node that is not running. The directory need not
 // belong to a cluster yet.
 func OpenKeyStore(ctx context.Context, c Config, log *slog.Logger) (hsm.KeyStore, error) {
+	return c.openKeyStoreOfDataDir(ctx, remote.Open, log)
+}
+
+func (c *Config) openKeyStoreOfDataDir(ctx context.Context, open openRemote, log *slog.Logger) (hsm.KeyStore, error) {
 	dir, err := disk.Open(c.DataDir, disk.Options{})
 	if err != nil {
 		return nil, err
 	}
 	p := &nodeFiles{dir: dir, store: identity.NewStore(dir.Identity())}
 	id := noCluster
-	if err := p.loadMembership(c); err == nil {
+	if err := p.loadMembership(*c); err == nil {
 		id = p.member.ClusterID
 	} else if !errors.Is(err, errNotMember) {
 		return nil, errors.Join(err, dir.Close())
 	}
-	ks, err := c.openKeyStore(ctx, dir.Keys(), id, remote.Open, log)
+	ks, err := c.openKeyStore(ctx, dir.Keys(), id, open, log)
 	return ks, errors.Join(err, dir.Close())
 }
 

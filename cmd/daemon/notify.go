@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"fmt"
+	"log/slog"
 	"net"
 	"os"
 )
@@ -22,4 +23,10 @@ func Notify(state string) error {
 		return fmt.Errorf("notify the service manager: %w", err)
 	}
 	return nil
+}
+
+func notify(log *slog.Logger, state string) {
+	if err := Notify(state); err != nil {
+		log.Warn("notify the service manager", "err", err)
+	}
 }

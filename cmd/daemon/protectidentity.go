@@ -20,6 +20,9 @@ var errNoDataObjects = errors.New("keystore.protect_identity: this token cannot 
 
 // identityUnavailable adds the next step to the reason why the identity cannot be decrypted.
 func (c *Config) identityUnavailable(cause error) error {
+	if errors.Is(cause, hsm.ErrLocked) {
+		return cause // it already specifies the fix
+	}
 	restore := "Connect the node's PKCS#11 token"
 	switch c.KeyStore.Driver {
 	case hsm.DriverSoft:
@@ -27,9 +30,21 @@ func (c *Config) identityUnavailable(cause error) error {
 	case hsm.DriverAWSKMS:
 		restore = "Restore the node's access to its identity key in AWS KMS"
 	}
-	return fmt.Errorf("%w: %w. %s and retry. If it is permanently lost, replace the node: chancery node token --replace %s. "+
-		"If the cluster has no other node left, run chancery restore", ErrIdentityUnavailable, cause, restore, c.NodeName)
+	return &identityError{cause, fmt.Sprintf("%s and retry. If it is permanently lost, replace the node: chancery node token --replace %s. "+
+		"If the cluster has no other node left, run chancery restore", restore, c.NodeName)}
 }
+
+// identityError is an ErrIdentityUnavailable.
+type identityError struct {
+	cause  error
+	advice string
+}
+
+func (e *identityError) Error() string {
+	return fmt.Sprintf("%v: %v. %s", ErrIdentityUnavailable, e.cause, e.advice)
+}
+
+func (e *identityError) Unwrap() []error { return []error{ErrIdentityUnavailable, e.cause} }
 
 // identityNeedsKeyStore reports whether secret files are encrypted, or are about to be.
 func (p *nodeFiles) identityNeedsKeyStore(c Config) (bool, error) {
@@ -107,22 +122,24 @@ func (d *Daemon) openKeyStoreAndIdentity(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if !protected {
-		if err := p.loadIdentity(); err != nil {
-			return err
-		}
-		if d.store, err = c.openKeyStore(ctx, p.dir.Keys(), p.member.ClusterID, remote.OpenLater, d.log); err != nil {
-			return fmt.Errorf("open the key store: %w", err)
-		}
-		return nil
-	}
-	if d.store, err = c.openKeyStore(ctx, p.dir.Keys(), p.member.ClusterID, remote.Open, d.log); err != nil {
-		return c.identityUnavailable(err)
-	}
-	if err := p.unlock(ctx, c, d.store); err != nil {
+	d.store, err = c.awaitKeyStore(ctx, d.log,
+		func(open openRemote) (hsm.KeyStore, error) {
+			ks, err := c.openKeyStore(ctx, p.dir.Keys(), p.member.ClusterID, open, d.log)
+			if err != nil && protected {
+				return nil, c.identityUnavailable(err)
+			}
+			return ks, err
+		},
+		func(ks hsm.KeyStore) error {
+			if !protected {
+				return nil // the node can serve while its token is absent
+			}
+			return p.unlock(ctx, c, ks)
+		})
+	if err != nil {
 		return err
 	}
-	if err := p.loadIdentity(); err != nil {
+	if err := p.loadIdentity(); err != nil || !protected {
 		return err
 	}
 	switch converted, err := p.store.ConvertSecrets(); {

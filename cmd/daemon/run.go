@@ -128,8 +128,8 @@ func Run(ctx context.Context, c Config, version string, ready func(*Daemon)) err
 	d := &Daemon{config: c, version: version, log: log, metrics: prometheus.NewRegistry(), sets: new(publish.Cache), attestor: publish.NewAttestor(), failed: make(chan error, 8)}
 	d.metrics.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	if err := d.start(ctx); err != nil {
-		if d.files == nil && errors.Is(err, context.Canceled) {
-			return nil // stopped while it waited for a cluster
+		if d.node == nil && errors.Is(err, context.Canceled) {
+			return d.stop(false) // stopped while it waited for a cluster or its key store
 		}
 		return errors.Join(err, d.stop(false))
 	}
@@ -145,12 +145,16 @@ func Run(ctx context.Context, c Config, version string, ready func(*Daemon)) err
 }
 
 func (d *Daemon) start(ctx context.Context) (err error) {
+	if err = d.config.checkNewGuardDir(); err != nil {
+		return err
+	}
 	if d.files, err = d.lockDataDir(ctx); err != nil {
 		return err
 	}
 	d.archive = archive.Beside(d.files.dir.State())
 	d.reserve = d.files.dir.OpenReserve()
 	d.lookAtSpace() // before anything is written
+	d.recordGuardDir()
 	if err = d.openKeyStoreAndIdentity(ctx); err != nil {
 		return err
 	}
@@ -163,7 +167,7 @@ func (d *Daemon) start(ctx context.Context) (err error) {
 	if d.seals, err = openSeals(d.files); err != nil {
 		return err
 	}
-	if err = d.startCluster(); err != nil {
+	if err = d.startClusterWithGuard(ctx); err != nil {
 		return err
 	}
 	background, cancel := context.WithCancel(context.WithoutCancel(ctx))
@@ -196,6 +200,7 @@ func (d *Daemon) start(ctx context.Context) (err error) {
 	d.background(func() { d.acmeRing.Follow(background, d.node, d.secretsOf(verbACMESecret)) })
 	d.background(func() { d.tendSpace(background) })
 	d.background(func() { d.forecastDisk(background) })
+	d.background(func() { d.showStatus(background) })
 	return d.startListeners(background)
 }
 

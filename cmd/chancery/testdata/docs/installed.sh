@@ -15,7 +15,7 @@ crash() {
 
 wipe_disk() { sudo rm -r /var/lib/chancery/data; }
 replace_hsm() { sudo rm -r /var/lib/chancery/softhsm && sudo /usr/share/chancery/softhsm-token --service; }
-wipe_machine() { sudo apt purge chancery && sudo rm -rf /var/lib/chancery /etc/chancery; }
+wipe_machine() { sudo apt purge chancery && sudo rm -rf /var/lib/chancery /var/lib/chancery-guard /etc/chancery; }
 
 # root_only PATH... hides files from everyone but root.
 root_only() { sudo chown -R root: "$@" && sudo chmod -R go= "$@"; }

@@ -81,6 +81,9 @@ func runServer(c *cli.Context) error {
 	if errors.Is(err, hsm.ErrLocked) {
 		return &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{Exit: cmdutil.ExitLocked}, Cause: err}
 	}
+	if errors.Is(err, daemon.ErrGuardUnwritable) { // a restart cannot help, and would reach systemd's start limit
+		return &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{Exit: fsm.ExitUntrusted}, Cause: err}
+	}
 	if errors.Is(err, daemon.ErrIdentityUnavailable) {
 		return &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{Exit: fsm.ExitStorage}, Cause: err}
 	}
