@@ -23,6 +23,7 @@ type memory struct {
 
 	RecoveryEpoch uint64 `json:"recovery_epoch,omitempty"` // of the last confirmed recovery that is in a backup
 	Inventory     string `json:"inventory,omitempty"`      // inventoryDigest of the newest backup
+	Access        string `json:"access,omitempty"`         // its accessDigest
 
 	PendingUploads []string `json:"failed_uploads,omitempty"` // files for which the hook has not succeeded yet
 }

@@ -66,7 +66,7 @@ func (s *Service) backUp(ctx context.Context, v *state.View, to []age.Recipient)
 	now := s.Clock()
 	return w, s.memory.change(func(m *memory) {
 		m.Written, m.File, m.Size = now, filepath.Base(w.File), w.Size
-		m.RecoveryEpoch, m.Inventory = confirmedRecovery(v), inventoryDigest(v)
+		m.RecoveryEpoch, m.Inventory, m.Access = confirmedRecovery(v), inventoryDigest(v), accessDigest(v)
 	})
 }
 

@@ -3,13 +3,14 @@ package backup
 import (
 	"crypto/sha256"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
-// Limits of the snapshots that changes to CA keys, shared keys and members trigger.
+// Limits of the snapshots that changes to CA keys and shared keys trigger.
 const (
 	settleTime       = 5 * time.Second // lets the entries of one rotation share a snapshot
 	unscheduledBurst = 10
@@ -17,13 +18,14 @@ const (
 )
 
 // unscheduledDue reports whether the newest snapshot lacks a change that withdrawal files cannot
-// bring back. A true result counts against the rate limit. Only keepSchedule's goroutine may call it.
+// bring back. A true result may count against the rate limit. Only keepSchedule's goroutine may call it.
 func (s *Service) unscheduledDue(v *state.View, now time.Time) bool {
 	m := s.memory.get()
 	if epoch := confirmedRecovery(v); epoch != 0 && epoch != m.RecoveryEpoch {
 		return true // restoring an earlier backup would undo the recovery and its manual review
 	}
-	if v.Cluster().Settings.Backup == nil || v.AwaitsConfirmation() || inventoryDigest(v) == m.Inventory {
+	urgent := accessDigest(v) != m.Access
+	if v.Cluster().Settings.Backup == nil || v.AwaitsConfirmation() || !urgent && inventoryDigest(v) == m.Inventory {
 		s.changedAt = time.Time{}
 		return false
 	}
@@ -37,27 +39,43 @@ func (s *Service) unscheduledDue(v *state.View, now time.Time) bool {
 	if s.troubles.get(&s.troubles.state) != nil {
 		return true
 	}
-	if !s.unscheduled.AllowN(now, 1) {
+	// Only admins can cause an urgent snapshot, and a restore may be impossible without it.
+	if !urgent && !s.unscheduled.AllowN(now, 1) {
 		return false
 	}
 	s.changedAt = time.Time{}
 	return true
 }
 
-// inventoryDigest summarizes the CA keys, the shared keys, and the nodes whose withdrawal files a
-// restore can authenticate.
+// accessDigest summarizes what decides whether a backup can be restored: who can decrypt it, the
+// admins who can sign the restore, and the nodes whose files the restore accepts. It omits tokens,
+// which cannot sign, and which every login creates.
+func accessDigest(v *state.View) string {
+	var b []byte
+	if backup := v.Cluster().Settings.Backup; backup != nil {
+		b = fmt.Appendln(b, "recipients", backup.Recipients)
+	}
+	for _, p := range v.Principals() {
+		if p.RevokedAt == 0 && slices.Contains(p.Grants, lifecycle.Grant{Role: lifecycle.Admin, Keys: "*"}) {
+			b = fmt.Appendln(b, "admin", p.Name, p.Certs, p.SSHKeys, p.Identities)
+		}
+	}
+	for _, n := range v.Nodes() {
+		b = fmt.Appendln(b, "node", n.ID, n.Status == lifecycle.Removed, n.Compromised)
+	}
+	return fmt.Sprintf("%x", sha256.Sum256(b))
+}
+
+// inventoryDigest summarizes the CA certificates, the shared keys and the SSH CA keys.
 func inventoryDigest(v *state.View) string {
 	var b []byte
-	for _, n := range v.Nodes() {
-		b = fmt.Appendln(b, "node", n.ID)
-	}
 	for _, ca := range v.CACerts("") {
-		b = fmt.Appendln(b, "ca", ca.KID, v.Key(ca.Issuer).Active)
+		b = fmt.Appendln(b, "ca", ca.KID, ca.Serial, ca.Cross != nil, v.Key(ca.Issuer).Active)
 	}
 	v.EachKey("", func(k *lifecycle.Key) bool {
 		for _, version := range v.Versions(k.ID) {
 			if version.Shared != nil && version.Shared.KID != "" {
-				b = fmt.Appendln(b, "shared", version.Shared.KID, version.Shared.Holders)
+				b = fmt.Appendln(b, "shared", version.Shared.KID, version.Shared.Holders, version.Shared.Escrow != nil)
 			} else if k.Purpose == lifecycle.ForSSH {
 				for _, i := range v.PublicKeys(version) {
 					b = fmt.Appendln(b, "ssh", i.KID)

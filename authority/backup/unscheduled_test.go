@@ -1,6 +1,8 @@
 package backup
 
 import (
+	"crypto/sha256"
+	"encoding/base64"
 	"fmt"
 	"testing"
 
@@ -24,15 +26,24 @@ func TestUnscheduledSnapshotsAreDebouncedAndLimited(t *testing.T) {
 	}
 	n.now()
 	for i := range unscheduledBurst + 1 {
-		ledgertest.Join(t, n.ledger, fmt.Sprint("new", i))
+		n.createSharedKey(t, lifecycle.KeyID(fmt.Sprint("new", i)))
 		if i == 0 {
 			n.Service = New(n.Config) // a restart must not forget the change
 		}
-		check("right after a join", false)
-		check(fmt.Sprint("after join ", i), i < unscheduledBurst)
+		check("right after a new key", false)
+		check(fmt.Sprint("after key ", i), i < unscheduledBurst)
 	}
 	n.ledger.Clock().Advance(unscheduledEvery)
 	check("once the limit allows it", true)
+	admin := &command.AddPrincipal{Principal: command.PrincipalRecord{Name: "second", Kind: lifecycle.Person, Grants: []lifecycle.Grant{{Role: lifecycle.Admin, Keys: "*"}}}}
+	for what, change := range map[string]func(){
+		"a join":      func() { ledgertest.Join(t, n.ledger, "joined") },
+		"a new admin": func() { n.ledger.Must(t, admin) },
+	} {
+		change()
+		check("right after "+what, false)
+		check("after "+what+", in spite of the limit", true)
+	}
 	n.Service = New(n.Config)
 	check("after a restart", false)
 	check("without a change", false)
@@ -52,10 +63,15 @@ func TestInventoryDigest(t *testing.T) {
 
 	n := newNode(t)
 	before = inventoryDigest(n.ledger.View())
-	n.ledger.Must(t, &command.CreateKey{Name: "k", Purpose: lifecycle.ForArtifact, Alg: lifecycle.ES256, Custody: lifecycle.Shared,
-		Sharing: &command.Sharing{Provenance: lifecycle.Adopted, Object: "pkcs11:id=%07", SPKI: []byte("k"), KID: p.Root.KID},
-		Owner:   "o", Reason: "r", Policy: lifecycle.DefaultPolicy(lifecycle.ForArtifact, lifecycle.ES256), Instances: n.intents("k", 1)})
+	n.createSharedKey(t, "k")
 	if inventoryDigest(n.ledger.View()) == before {
 		t.Error("a new shared key triggers no snapshot")
 	}
+}
+
+func (n *node) createSharedKey(t *testing.T, name lifecycle.KeyID) {
+	kid := sha256.Sum256([]byte(name))
+	n.ledger.Must(t, &command.CreateKey{Name: name, Purpose: lifecycle.ForArtifact, Alg: lifecycle.ES256, Custody: lifecycle.Shared,
+		Sharing: &command.Sharing{Provenance: lifecycle.Adopted, Object: "pkcs11:id=%07", SPKI: []byte(name), KID: base64.RawURLEncoding.EncodeToString(kid[:])},
+		Owner:   "o", Reason: "r", Policy: lifecycle.DefaultPolicy(lifecycle.ForArtifact, lifecycle.ES256), Instances: n.intents(name, 1)})
 }
