@@ -238,7 +238,7 @@ func (ca *CA) draftSubordinate(t *x509.Certificate, key crypto.PublicKey, serial
 	}
 	t.IssuingCertificateURL, t.OCSPServer = ca.Links.CA, ca.Links.OCSP
 	if len(ca.Links.CRL) > 0 {
-		t.ExtraExtensions = append(t.ExtraExtensions, crlPoint(ca.Links.CRL))
+		t.ExtraExtensions = append(t.ExtraExtensions, CRLPoint(ca.Links.CRL))
 	}
 	trial, err := ca.signTrial(t, key)
 	if err != nil {

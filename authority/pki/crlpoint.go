@@ -10,10 +10,10 @@ import (
 
 var oidCRLPoints = asn1.ObjectIdentifier{2, 5, 29, 31}
 
-// crlPoint encodes one CRL with several addresses: one distribution point with several names
+// CRLPoint encodes one CRL with several addresses: one distribution point with several names
 // (RFC 5280 section 4.2.1.13). crypto/x509 would write one point for each address, which
 // means several CRLs. Java then fails if the first address is unreachable.
-func crlPoint(urls []string) pkix.Extension {
+func CRLPoint(urls []string) pkix.Extension {
 	var b cryptobyte.Builder
 	constructed := func(n uint8) cbasn1.Tag { return cbasn1.Tag(n).ContextSpecific().Constructed() }
 	b.AddASN1(cbasn1.SEQUENCE, func(points *cryptobyte.Builder) {

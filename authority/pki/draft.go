@@ -312,7 +312,7 @@ func (ca *CA) setRevocation(t *x509.Certificate, p *lifecycle.ProfileTerms) {
 	default:
 		t.OCSPServer = ca.Links.OCSP
 		if len(ca.Links.CRL) > 0 {
-			t.ExtraExtensions = append(t.ExtraExtensions, crlPoint(ca.Links.CRL))
+			t.ExtraExtensions = append(t.ExtraExtensions, CRLPoint(ca.Links.CRL))
 		}
 	}
 }

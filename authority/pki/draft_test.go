@@ -79,7 +79,7 @@ func TestShortLived(t *testing.T) {
 
 // TestOneCRLPoint: several addresses of one list are names of one distribution point.
 func TestOneCRLPoint(t *testing.T) {
-	e := crlPoint([]string{"http://a.test/1.crl", "http://b.test/1.crl"})
+	e := CRLPoint([]string{"http://a.test/1.crl", "http://b.test/1.crl"})
 	var points []struct {
 		Name struct {
 			Full []asn1.RawValue `asn1:"tag:0"`

@@ -1,0 +1,87 @@
+package kit
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/chancery-project/chancery/authority/backup"
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/snapshot"
+	"github.com/chancery-project/chancery/fsm/state"
+)
+
+// ErrUnknownSigner means that the kit cannot tell whether a backup is authentic.
+var ErrUnknownSigner = errors.New("the backup is not signed by a node that was a member at the kit's last ceremony")
+
+// VerifyBackup returns the name of the member that signed a backup. Anyone can encrypt a file to
+// the backup key, so only the signature shows that the backup is authentic.
+func (k *Kit) VerifyBackup(i backup.Info) (node string, err error) {
+	if k.ClusterID != "" && k.ClusterID != i.Cluster {
+		return "", fmt.Errorf("the backup is of cluster %s (%s), but this kit belongs to cluster %s (%s)", i.Name, i.Cluster, k.Cluster, k.ClusterID)
+	}
+	if i.Signer != nil {
+		node = k.node(lifecycle.NodeID(sha256Hex(i.Signer.RawSubjectPublicKeyInfo)))
+	}
+	if node == "" {
+		return "", ErrUnknownSigner
+	}
+	return node, nil
+}
+
+// BackupCheck is what a kit can recover from a backup.
+type BackupCheck struct {
+	RecoveryAdmin string   `json:"recovery_admin"` // the principal that can sign a restore
+	Opened        []string `json:"opened"`         // key versions whose escrow copy the kit decrypted
+	NotEscrowed   []string `json:"not_escrowed"`   // shared key versions without an escrow copy
+	Failures      []string `json:"failures"`
+}
+
+// CheckBackup reads a decrypted backup, and opens every escrow copy in it.
+func (k *Kit) CheckBackup(r io.Reader) (*BackupCheck, error) {
+	in, err := snapshot.NewReader(r)
+	if err != nil {
+		return nil, err
+	}
+	c, recovery := new(BackupCheck), k.Public().RecoveryKeySHA256()
+	err = in.Rows(func(t state.Table, _ string, row []byte) error {
+		switch t {
+		case state.TablePrincipals:
+			var p lifecycle.Principal
+			if err := command.Unmarshal(row, &p); err != nil {
+				return err
+			}
+			if p.RevokedAt == 0 && slices.Contains(p.Certs, recovery) && slices.Contains(p.Grants, lifecycle.Grant{Role: lifecycle.Admin, Keys: "*"}) {
+				c.RecoveryAdmin = p.Name
+			}
+		case state.TableVersions:
+			var v lifecycle.Version
+			if err := command.Unmarshal(row, &v); err != nil {
+				return err
+			}
+			c.addVersion(k, &v)
+		}
+		return nil
+	})
+	if c.RecoveryAdmin == "" {
+		c.Failures = append(c.Failures, "no admin has the kit's recovery key: apply the pki.toml from chancery cluster bootstrap --kit")
+	}
+	return c, err
+}
+
+func (c *BackupCheck) addVersion(k *Kit, v *lifecycle.Version) {
+	name := fmt.Sprintf("%s version %d", v.Key, v.Number)
+	switch {
+	case v.Shared == nil || v.Shared.KID == "" || v.Erasing || v.Distrusts() || v.State == lifecycle.Destroyed:
+	case v.Shared.Escrow == nil:
+		c.NotEscrowed = append(c.NotEscrowed, name)
+	default:
+		if _, err := k.openEscrow(v.Shared.Escrow, v.Shared.KID); err != nil {
+			c.Failures = append(c.Failures, fmt.Sprintf("the kit cannot open the escrow copy of %s: %v", name, err))
+		} else {
+			c.Opened = append(c.Opened, name)
+		}
+	}
+}

@@ -1,0 +1,158 @@
+package kit
+
+import (
+	"bytes"
+	"crypto/rand"
+	"crypto/rsa"
+	"crypto/x509"
+	"encoding/json"
+	"math/big"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/chancery-project/chancery/authority/backup"
+	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
+)
+
+func init() { workFactor = 2 }
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+func wantError(t *testing.T, err error, want string) {
+	t.Helper()
+	if err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("got error %v, want %q", err, want)
+	}
+}
+
+func newRSAKey() *rsa.PrivateKey { return must(rsa.GenerateKey(rand.Reader, 2048)) }
+
+var (
+	escrowKey    = sync.OnceValue(newRSAKey)
+	transportKey = sync.OnceValue(newRSAKey)
+
+	start = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
+)
+
+const year = 365 * 24 * time.Hour
+
+func newKit() *Kit {
+	root := must(GenerateRoot("Test Root", []string{"example.com"}, start, 20*year))
+	return must(New(Options{Root: root, EscrowKey: escrowKey()}))
+}
+
+func passphrase(s string) func() (string, error) {
+	return func() (string, error) { return s, nil }
+}
+
+// reopen returns a copy of the kit as a later ceremony would read it.
+func reopen(k *Kit) *Kit {
+	return must(Decrypt("kit", must(k.Encrypt("secret")), passphrase("secret")))
+}
+
+func TestDecrypt(t *testing.T) {
+	k := newKit()
+	file := must(k.Encrypt("secret"))
+	if bytes.Contains(file, []byte(k.BackupKey)) {
+		t.Fatal("the file is not encrypted")
+	}
+	windows := append([]byte("\ufeff"), bytes.ReplaceAll(file, []byte("\n"), []byte("\r\n"))...)
+	if got := must(Decrypt("kit", windows, passphrase("secret"))); got.BackupKey != k.BackupKey || !bytes.Equal(got.RootKey, k.RootKey) {
+		t.Error("the keys have changed")
+	}
+	_, err := Decrypt("kit", file, passphrase("Secret"))
+	wantError(t, err, "the passphrase is wrong")
+	_, err = Decrypt("kit", file[:len(file)-200], passphrase("secret"))
+	wantError(t, err, "is damaged")
+	public, _, err := Marshal(k.Public())
+	_, err = Decrypt("kit.pub", must(public, err), nil)
+	wantError(t, err, "is not a kit")
+	k.Format++
+	_, err = Decrypt("kit", must(k.Encrypt("secret")), passphrase("secret"))
+	wantError(t, err, "later release")
+}
+
+func TestUnmarshal(t *testing.T) {
+	file, fingerprint, err := Marshal(&Response{Cluster: "prod"})
+	must(0, err)
+	var r Response
+	if got, err := Unmarshal("f", bytes.ReplaceAll(file, []byte("\n"), []byte("\r\n\t")), &r); err != nil || got != fingerprint || r.Cluster != "prod" {
+		t.Errorf("with other white space: %q, %v, %+v", got, err, r)
+	}
+	_, err = Unmarshal("f", bytes.Replace(file, []byte("prod"), []byte("test"), 1), &r)
+	wantError(t, err, "was modified")
+	_, err = Unmarshal("f", file[:len(file)/2], &r)
+	wantError(t, err, "is not a complete ceremony response")
+	_, err = Unmarshal("f", file, new(Request))
+	wantError(t, err, "is not a complete ceremony request")
+}
+
+func TestExistingRoot(t *testing.T) {
+	root := must(GenerateRoot("Old Root", []string{"example.com"}, start, 20*year))
+	root.CRL = must(x509.ParseRevocationList(must(x509.CreateRevocationList(rand.Reader, &x509.RevocationList{Number: big.NewInt(41), ThisUpdate: start, NextUpdate: start.Add(year),
+		RevokedCertificateEntries: []x509.RevocationListEntry{{SerialNumber: big.NewInt(7), RevocationTime: start}}}, root.Certificate, root.Key))))
+	k := must(New(Options{Root: root, EscrowKey: escrowKey()}))
+	if crl := newCluster(k).ceremony(t, k).crl; crl.Number.Int64() != 42 || len(crl.RevokedCertificateEntries) != 1 {
+		t.Errorf("CRL %d has %d entries, want CRL 42 with the old entry", crl.Number, len(crl.RevokedCertificateEntries))
+	}
+	_, err := New(Options{Root: root, PermitDNS: []string{"example.org"}, EscrowKey: escrowKey()})
+	wantError(t, err, "permits only example.com")
+	root.Key = ledgertest.NodeKey("other")
+	_, err = New(Options{Root: root, EscrowKey: escrowKey()})
+	wantError(t, err, "does not belong")
+}
+
+func TestVerifyBackup(t *testing.T) {
+	k := newKit()
+	c := newCluster(k)
+	signedBy := func(node string) backup.Info {
+		return backup.Info{Cluster: "c1", Signer: &x509.Certificate{RawSubjectPublicKeyInfo: spkiOf(ledgertest.NodeKey(node))}}
+	}
+	c.ceremony(t, k)
+	if node, err := k.VerifyBackup(signedBy("n2")); node != "n2" || err != nil {
+		t.Errorf("got %q, %v", node, err)
+	}
+	c.Nodes = c.Nodes[:1]
+	c.ceremony(t, k)
+	for _, i := range []backup.Info{signedBy("n2"), signedBy("stranger"), {Cluster: "c1"}} {
+		_, err := k.VerifyBackup(i)
+		wantError(t, err, ErrUnknownSigner.Error())
+	}
+	other := signedBy("n1")
+	other.Cluster = "c2"
+	_, err := k.VerifyBackup(other)
+	wantError(t, err, "this kit belongs to")
+}
+
+func FuzzUnmarshalAndPlan(f *testing.F) {
+	k := newKit()
+	c := newCluster(k)
+	c.addTransfer("tls", "n2", "n2")
+	f.Add(must(json.Marshal(c.Request)))
+	f.Fuzz(func(t *testing.T, content []byte) {
+		file, err := json.Marshal(container{"ceremony request", fingerprintOf(content), content})
+		r := new(Request)
+		if err == nil {
+			_, err = Unmarshal("f", file, r)
+		}
+		if err != nil {
+			return
+		}
+		p, err := k.Plan(r, RunOptions{Now: start, CRLValidity: year})
+		if err != nil {
+			return
+		}
+		for _, ca := range p.Certificates {
+			if !within(k.PermitDNS, ca.template.PermittedDNSDomains) {
+				t.Errorf("planned a CA for %q", ca.template.PermittedDNSDomains)
+			}
+		}
+	})
+}

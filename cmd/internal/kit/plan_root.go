@@ -1,0 +1,268 @@
+package kit
+
+import (
+	"bytes"
+	"context"
+	"crypto"
+	"crypto/ed25519"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/chancery-project/chancery/authority/pki"
+	"github.com/chancery-project/chancery/authority/publish"
+	"github.com/chancery-project/chancery/fsm/compose"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/userinput"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+// Validity starts at the request's time, because an offline machine's clock is often wrong. These
+// margins cover the clocks of verifiers.
+const (
+	caBackdate  = time.Hour
+	crlBackdate = time.Minute
+)
+
+// PlannedCA is a CA certificate that the root will sign.
+type PlannedCA struct {
+	Issuer   string                    `json:"issuer"`
+	Version  uint64                    `json:"version"`
+	KID      string                    `json:"kid"`
+	Subject  string                    `json:"subject"`
+	PathLen  int                       `json:"path_len"`
+	Names    lifecycle.NameConstraints `json:"names"`
+	NotAfter time.Time                 `json:"not_after"`
+	CRLURLs  []string                  `json:"crl_urls"`
+
+	template *x509.Certificate
+}
+
+// PlannedCRL is the root's next CRL.
+type PlannedCRL struct {
+	Root       string    `json:"root"`
+	Number     uint64    `json:"number"`
+	Entries    int       `json:"entries"`
+	ThisUpdate time.Time `json:"this_update"`
+	NextUpdate time.Time `json:"next_update"`
+}
+
+func (p *Plan) planRoot(o RunOptions) error {
+	r, root := p.request, p.kit.root
+	for _, ca := range r.CAs {
+		if err := lifecycle.CheckName("issuer", ca.Issuer); err != nil {
+			return err
+		}
+	}
+	if root != nil {
+		if !r.CreatedAt.Before(root.NotAfter) {
+			return fmt.Errorf("the root expired at %s: create a new kit", root.NotAfter.Format(time.RFC3339))
+		}
+		if err := p.catchUp(); err != nil {
+			return err
+		}
+		start := r.CreatedAt.Add(-crlBackdate).UTC().Truncate(time.Second)
+		p.CRL = &PlannedCRL{Root: root.Subject.String(), Number: p.next.CRLNumber + 1, ThisUpdate: start, NextUpdate: start.Add(o.CRLValidity)}
+	}
+	if err := p.planRevocations(o.Revoke); err != nil {
+		return err
+	}
+	for _, ca := range r.CAs {
+		switch {
+		case r.CSRs[ca.KID] == "":
+		case !p.isOurs(ca):
+			p.warnf("skipping the certificate of %s, which is not under this kit's root: have its CA sign the output of chancery issuer csr %[1]s", ca.Issuer)
+		default:
+			if err := p.planCertificate(ca); err != nil {
+				return fmt.Errorf("cannot sign %s version %d: %w", ca.Issuer, ca.Version, err)
+			}
+		}
+	}
+	return nil
+}
+
+// catchUp records what the root has signed since this copy of the kit was made. It uses only what
+// has the root's signature.
+func (p *Plan) catchUp() error {
+	outdated := false
+	for _, der := range p.request.ParentCRLs {
+		if crl, err := x509.ParseRevocationList(der); err == nil && crl.CheckSignatureFrom(p.kit.root) == nil {
+			changed, err := p.next.mergeCRL(crl)
+			if err != nil {
+				return err
+			}
+			outdated = outdated || changed
+		}
+	}
+	for _, ca := range p.request.CAs {
+		if c := p.kit.signedByRoot(ca.Certificate); c != nil {
+			added, err := p.next.addCertificate(ca.Issuer, c)
+			if err != nil {
+				return err
+			}
+			outdated = outdated || added
+		}
+	}
+	if outdated {
+		p.warnf("this is an old copy of the kit: it lacks certificates or CRLs that the cluster has, and will now record them. " +
+			"It cannot recover a certificate that the cluster has since replaced, so use the newest copy if you have it")
+	}
+	return nil
+}
+
+func (p *Plan) planRevocations(byOperator []string) error {
+	wanted := map[string]wire.ExternalCARevocation{}
+	for _, ca := range p.request.CAs {
+		if ca.Revocation != nil {
+			wanted[ca.KID] = *ca.Revocation
+		}
+	}
+	for _, kid := range byOperator {
+		if !slices.ContainsFunc(p.next.Certificates, func(c Certificate) bool { return c.KID == kid }) {
+			return fmt.Errorf("the root has signed no CA with the key %s: copy the complete key ID from a line that starts with \"still valid\"", kid)
+		}
+		wanted[kid] = wire.ExternalCARevocation{At: wire.Time(p.request.CreatedAt.UnixMilli()), Reason: lifecycle.CACompromise}
+	}
+	if p.CRL == nil {
+		return nil
+	}
+	for _, c := range p.next.Certificates {
+		rev, revoke := wanted[c.KID]
+		switch {
+		case p.next.isRevoked(c.Serial), c.NotAfter.Before(p.request.CreatedAt):
+		case revoke && rev.Reason != lifecycle.CertificateHold:
+			at := rev.At.Time().UTC()
+			if rev.At == 0 || at.After(p.CRL.ThisUpdate) {
+				at = p.CRL.ThisUpdate
+			}
+			p.next.Revocations = append(p.next.Revocations, revocation{c.Serial, at, rev.Reason.Code()})
+			p.Revocations = append(p.Revocations, c)
+		default:
+			p.StillValid = append(p.StillValid, c)
+		}
+	}
+	p.CRL.Entries = len(p.next.Revocations)
+	return nil
+}
+
+// isOurs reports whether an issuer belongs under the kit's root. A cluster may also have issuers
+// that another CA signs.
+func (p *Plan) isOurs(ca wire.ExternalCA) bool {
+	if slices.ContainsFunc(p.next.Certificates, func(c Certificate) bool { return c.Issuer == ca.Issuer }) {
+		return true
+	}
+	certified := slices.ContainsFunc(p.request.CAs, func(c wire.ExternalCA) bool { return c.Issuer == ca.Issuer && c.Certificate != nil })
+	return p.kit.root != nil && !certified && ca.EscrowKeySHA256 == p.kit.escrowSHA256()
+}
+
+func (p *Plan) planCertificate(ca wire.ExternalCA) error {
+	root, created := p.kit.root, p.request.CreatedAt.UTC().Truncate(time.Second)
+	asked, err := parseCSR(p.request.CSRs[ca.KID])
+	if err != nil {
+		return err
+	}
+	kid, err := publish.Thumbprint(asked.RawSubjectPublicKeyInfo)
+	switch {
+	case err != nil:
+		return err
+	case kid != ca.KID:
+		return fmt.Errorf("its CSR is for the key %s instead of %q: a node may be compromised", kid, ca.KID)
+	case p.next.isKeyRevoked(kid):
+		p.warnf("skipping the certificate of %s version %d, because the root has revoked that key: run chancery key rotate %[1]s", ca.Issuer, ca.Version)
+		return nil
+	case !asked.IsCA || asked.MaxPathLen < 0 || len(asked.SubjectKeyId) == 0 || ca.Validity <= 0:
+		return errors.New("the request lacks a path length, a subject key identifier or a validity")
+	case bytes.Equal(asked.RawSubject, root.RawSubject) || bytes.Equal(asked.SubjectKeyId, root.SubjectKeyId):
+		return errors.New("its CSR has the root's own subject or key identifier")
+	case root.MaxPathLen > 0 && asked.MaxPathLen >= root.MaxPathLen:
+		return fmt.Errorf("the root allows a path length of at most %d: run chancery issuer set %s --path-len %[1]d, and create a new request", root.MaxPathLen-1, ca.Issuer)
+	case !within(p.kit.PermitDNS, asked.PermittedDNSDomains):
+		return fmt.Errorf("it is not limited to %s, as the kit requires: run chancery issuer set %s --permit-dns %s, and create a new request",
+			strings.Join(p.kit.PermitDNS, ", "), ca.Issuer, strings.Join(p.kit.PermitDNS, " --permit-dns "))
+	}
+	// Copy only the fields that the plan shows.
+	t := &x509.Certificate{
+		RawSubject: asked.RawSubject, PublicKey: asked.PublicKey, SubjectKeyId: asked.SubjectKeyId,
+		NotBefore: created.Add(-caBackdate), NotAfter: created.Add(time.Duration(ca.Validity) * time.Millisecond),
+		KeyUsage: caUsage, IsCA: true, BasicConstraintsValid: true, MaxPathLen: asked.MaxPathLen, MaxPathLenZero: asked.MaxPathLen == 0,
+		PermittedDNSDomainsCritical: true,
+		PermittedDNSDomains:         asked.PermittedDNSDomains, ExcludedDNSDomains: asked.ExcludedDNSDomains,
+		PermittedIPRanges: asked.PermittedIPRanges, ExcludedIPRanges: asked.ExcludedIPRanges,
+		PermittedEmailAddresses: asked.PermittedEmailAddresses, ExcludedEmailAddresses: asked.ExcludedEmailAddresses,
+		PermittedURIDomains: asked.PermittedURIDomains, ExcludedURIDomains: asked.ExcludedURIDomains,
+	}
+	if t.NotAfter.After(root.NotAfter) {
+		t.NotAfter = root.NotAfter
+		p.warnf("the root expires at %s, which limits the lifetime of %s: plan to replace the root", root.NotAfter.Format(time.RFC3339), ca.Issuer)
+	}
+	if current := p.kit.signedByRoot(ca.Certificate); current != nil && !t.NotAfter.After(current.NotAfter) {
+		p.warnf("skipping the certificate of %s version %d, because a new one would not expire later", ca.Issuer, ca.Version)
+		return nil
+	}
+	if err := lifecycle.CheckNames("public URL", p.request.PublicURLs); err != nil {
+		return err
+	}
+	var urls []string
+	for _, base := range p.request.PublicURLs {
+		if u, err := url.Parse(base); err != nil || u.Scheme != "http" && u.Scheme != "https" || strings.ContainsFunc(base, func(r rune) bool { return r <= ' ' || r > '~' }) {
+			return fmt.Errorf("the public URL %q is invalid", base)
+		}
+		urls = append(urls, strings.TrimSuffix(base, "/")+wire.ParentCRLPath(root.SubjectKeyId))
+	}
+	if len(urls) > 0 {
+		t.ExtraExtensions = append(t.ExtraExtensions, pki.CRLPoint(urls))
+	}
+	p.Certificates = append(p.Certificates, PlannedCA{ca.Issuer, ca.Version, kid, asked.Subject.String(), t.MaxPathLen, compose.NameConstraints(t), t.NotAfter, urls, t})
+	return nil
+}
+
+// parseCSR verifies a CSR and returns its content as a certificate that a throwaway key has signed,
+// because crypto/x509 parses CA extensions only in certificates.
+func parseCSR(text string) (*x509.Certificate, error) {
+	der, err := userinput.Request("its CSR", []byte(text))
+	if err != nil {
+		return nil, err
+	}
+	csr, err := x509.ParseCertificateRequest(der)
+	if err != nil {
+		return nil, err
+	}
+	if err := csr.CheckSignature(); err != nil {
+		return nil, fmt.Errorf("its CSR was modified: %w", err)
+	}
+	_, throwaway, err := ed25519.GenerateKey(nil)
+	if err != nil {
+		return nil, err
+	}
+	return createCertificate(&x509.Certificate{RawSubject: csr.RawSubject, ExtraExtensions: csr.Extensions}, new(x509.Certificate), csr.PublicKey, throwaway)
+}
+
+func (p *Plan) sign(ctx context.Context, pin PINFunc, out *Response) (err error) {
+	var key crypto.Signer
+	if uri := p.kit.RootKeyURI; uri != "" {
+		token, err := OpenTokenKey(ctx, uri, p.kit.root, pin)
+		if err != nil {
+			return err
+		}
+		defer token.Close() // every signature has been verified by then
+		key = token
+	} else if key, err = parsePrivateKey(p.kit.RootKey); err != nil {
+		return err
+	}
+	for _, ca := range p.Certificates {
+		c, err := createCertificate(ca.template, p.kit.root, ca.template.PublicKey, key)
+		if err == nil {
+			_, err = p.next.addCertificate(ca.Issuer, c)
+		}
+		if err != nil {
+			return fmt.Errorf("sign %s version %d: %w", ca.Issuer, ca.Version, err)
+		}
+		out.Certificates = append(out.Certificates, SignedCA{ca.Issuer, ca.Version, ca.KID, c.Raw})
+	}
+	out.CRL, err = p.next.signCRL(p.kit.root, key, p.CRL.ThisUpdate, p.CRL.NextUpdate)
+	return err
+}

@@ -1,0 +1,247 @@
+package kit
+
+import (
+	"crypto"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/asn1"
+	"encoding/pem"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/chancery-project/chancery/authority/hsm/envelope"
+	"github.com/chancery-project/chancery/authority/publish"
+	"github.com/chancery-project/chancery/cmd/internal/keyfile"
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/nodesign"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+// testCluster builds requests. It has the nodes n1 and n2, the uncertified CA tls and the key firmware.
+type testCluster struct {
+	*Request
+	keys map[string]crypto.Signer
+}
+
+func kidOf(key crypto.Signer) string { return must(publish.Thumbprint(spkiOf(key))) }
+
+func newCluster(k *Kit) *testCluster {
+	c := &testCluster{keys: map[string]crypto.Signer{}, Request: &Request{CreatedAt: start, CSRs: map[string]string{}, Escrow: map[string][]byte{},
+		Ceremony: wire.Ceremony{Cluster: "prod", ClusterID: "c1", Epoch: 1, PublicURLs: []string{"http://127.0.0.1:1"}}}}
+	for _, name := range []string{"n1", "n2"} {
+		c.Nodes = append(c.Nodes, wire.CeremonyNode{Name: name, ID: ledgertest.KeyedNodeID(name)})
+	}
+	for _, name := range []string{"tls", "firmware"} {
+		key := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
+		c.keys[name], c.Escrow[kidOf(key)] = key, must(envelope.Seal(spkiOf(k.escrow), key))
+		c.Keys = append(c.Keys, wire.EscrowedKey{Key: name, Version: 1, KID: kidOf(key), EscrowKeySHA256: k.escrowSHA256()})
+	}
+	c.CAs = []wire.ExternalCA{{Issuer: "tls", Version: 1, KID: kidOf(c.keys["tls"]), EscrowKeySHA256: k.escrowSHA256(), Validity: 1000 * lifecycle.Day}}
+	c.setCSR(c.keys["tls"], func(*x509.Certificate) {})
+	return c
+}
+
+// setCSR requests a certificate for the CA tls, signed by key.
+func (c *testCluster) setCSR(key crypto.Signer, modify func(*x509.Certificate)) {
+	t := &x509.Certificate{Subject: pkix.Name{CommonName: "tls"}, IsCA: true, BasicConstraintsValid: true, MaxPathLenZero: true, PermittedDNSDomains: []string{"example.com"}}
+	modify(t)
+	cert := must(createCertificate(t, t, key.Public(), key))
+	csr := must(x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{RawSubject: cert.RawSubject, ExtraExtensions: cert.Extensions}, key))
+	c.CSRs[c.CAs[0].KID] = string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: csr}))
+}
+
+// addTransfer requests a copy of a key for node, with a transport key that signer has signed.
+func (c *testCluster) addTransfer(key, node, signer string) *wire.Transfer {
+	ref := command.TransferRef{Key: lifecycle.KeyID(key), Version: 1, Node: ledgertest.KeyedNodeID(node), ID: ledgertest.CKAID(key + node)}
+	var base lifecycle.StatementBase
+	signature := must(nodesign.SignBase(ledgertest.NodeKey(signer), c.ClusterID, base, &command.AnnounceTransportKey{TransferRef: ref, SPKI: spkiOf(transportKey())}))
+	c.Transfers = append(c.Transfers, wire.Transfer{ID: ref.ID.String(), Key: key, Version: 1, KID: kidOf(c.keys[key]), Node: node, NodeID: string(ref.Node),
+		TransportKey: spkiOf(transportKey()), Announcement: &wire.NodeSignature{Cluster: c.ClusterID, Digest: base.Digest[:], Signature: string(signature)}})
+	return &c.Transfers[len(c.Transfers)-1]
+}
+
+type outcome struct {
+	plan     *Plan
+	response *Response
+	crl      *x509.RevocationList
+}
+
+// ceremony runs the cluster's request, delivers the response, and advances the time by a day.
+func (c *testCluster) ceremony(t *testing.T, k *Kit, revoke ...string) (o outcome) {
+	t.Helper()
+	var err error
+	if o.plan, err = k.Plan(c.Request, RunOptions{Now: c.CreatedAt, CRLValidity: DefaultCRLValidity, Revoke: revoke}); err != nil {
+		t.Fatal(err)
+	}
+	o.response = must(o.plan.Execute(t.Context(), nil))
+	o.crl = must(x509.ParseRevocationList(o.response.CRL))
+	if err := o.crl.CheckSignatureFrom(k.root); err != nil {
+		t.Fatal(err)
+	}
+	for _, ca := range o.response.Certificates {
+		c.CAs[0].Certificate = ca.DER
+	}
+	c.ParentCRLs, c.CreatedAt = [][]byte{o.response.CRL}, c.CreatedAt.Add(24*time.Hour)
+	return o
+}
+
+func (o outcome) warns(text string) bool {
+	return strings.Contains(strings.Join(o.plan.Warnings, "\n"), text)
+}
+
+func TestCeremony(t *testing.T) {
+	k := newKit()
+	c := newCluster(k)
+	c.setCSR(c.keys["tls"], func(t *x509.Certificate) {
+		t.DNSNames, t.KeyUsage = []string{"smuggled.example.com"}, x509.KeyUsageDigitalSignature
+		t.ExtraExtensions = []pkix.Extension{{Id: asn1.ObjectIdentifier{1, 2, 3}, Value: []byte{5, 0}}}
+	})
+	c.addTransfer("firmware", "n2", "n2")
+	o := c.ceremony(t, k)
+	if !o.plan.FirstUse || !o.plan.Nodes[0].New || len(o.plan.Warnings) > 0 {
+		t.Errorf("first plan: %+v", o.plan)
+	}
+	cert := k.signedByRoot(o.response.Certificates[0].DER)
+	if cert == nil || !cert.MaxPathLenZero || !slices.Equal(cert.PermittedDNSDomains, []string{"example.com"}) || !cert.NotAfter.Equal(start.AddDate(0, 0, 1000)) ||
+		!slices.Equal(cert.CRLDistributionPoints, []string{"http://127.0.0.1:1" + wire.ParentCRLPath(k.root.SubjectKeyId)}) {
+		t.Fatalf("certificate: %+v", cert)
+	}
+	if cert.DNSNames != nil || cert.KeyUsage != caUsage || slices.ContainsFunc(cert.Extensions, func(e pkix.Extension) bool { return len(e.Id) == 3 }) {
+		t.Errorf("the certificate has parts of the CSR that the plan does not show: %v", cert.Extensions)
+	}
+	if key, err := envelope.Open(transportKey(), o.response.Copies[0].Envelope); err != nil || !keyfile.SameKey(key.Public(), c.keys["firmware"].Public()) {
+		t.Errorf("the copy is not the key: %v", err)
+	}
+
+	k, c.Transfers = reopen(k), nil
+	c.Nodes[1].ID = ledgertest.KeyedNodeID("replacement")
+	o = c.ceremony(t, k)
+	if o.plan.FirstUse || o.plan.Nodes[0].New || !o.plan.Nodes[1].New || len(o.plan.FormerNodes) != 1 || len(o.plan.StillValid) != 1 || o.crl.Number.Int64() != 2 {
+		t.Errorf("second plan: %+v", o.plan)
+	}
+}
+
+func TestRevocationIsPermanent(t *testing.T) {
+	for name, byOperator := range map[string]bool{"requested": false, "by the operator": true} {
+		t.Run(name, func(t *testing.T) {
+			k := newKit()
+			c := newCluster(k)
+			c.ceremony(t, k)
+			c.ceremony(t, k) // a renewal
+			var revoke []string
+			if byOperator {
+				revoke = []string{c.CAs[0].KID}
+			} else {
+				c.CAs[0].Revocation = &wire.ExternalCARevocation{Reason: lifecycle.CACompromise}
+			}
+			if entries := c.ceremony(t, k, revoke...).crl.RevokedCertificateEntries; len(entries) != 2 || entries[0].ReasonCode != 2 {
+				t.Fatalf("got %+v, want both certificates of the key", entries)
+			}
+
+			// A restored or compromised cluster knows nothing of the revocation.
+			c.CAs[0].Revocation, c.CAs[0].Certificate, c.ParentCRLs = nil, nil, nil
+			c.addTransfer("tls", "n2", "n2")
+			o := c.ceremony(t, reopen(k))
+			if len(o.crl.RevokedCertificateEntries) != 2 || len(o.response.Certificates)+len(o.response.Copies) > 0 || !o.warns("has revoked that key") {
+				t.Errorf("after the restore: %+v", o.plan)
+			}
+		})
+	}
+}
+
+func TestOldCopyCatchesUp(t *testing.T) {
+	k := newKit()
+	old, c := reopen(k), newCluster(k)
+	c.ceremony(t, k)
+	c.CAs[0].Revocation = &wire.ExternalCARevocation{Reason: lifecycle.KeyCompromise}
+	c.ceremony(t, k)
+	c.CAs[0].Revocation = nil
+	other := newKit()
+	c.ParentCRLs = append(c.ParentCRLs, must((&record{CRLNumber: 99}).signCRL(other.root, must(parsePrivateKey(other.RootKey)), start, start.Add(year))))
+	o := c.ceremony(t, old)
+	if !o.warns("old copy") || o.crl.Number.Int64() != 3 || len(o.crl.RevokedCertificateEntries) != 1 || len(o.response.Certificates) > 0 {
+		t.Errorf("CRL %d with %d entries: %+v", o.crl.Number, len(o.crl.RevokedCertificateEntries), o.plan)
+	}
+}
+
+func TestPlanRefuses(t *testing.T) {
+	csr := func(modify func(*x509.Certificate)) func(*testCluster) {
+		return func(c *testCluster) { c.setCSR(c.keys["tls"], modify) }
+	}
+	for _, test := range []struct {
+		name, want string
+		modify     func(*testCluster)
+	}{
+		{"another cluster", "this kit belongs to", func(c *testCluster) { c.ClusterID = "c2" }},
+		{"replayed", "before that of the last ceremony", func(c *testCluster) { c.CreatedAt = start.Add(-time.Minute) }},
+		{"expired", "valid for seven days", func(c *testCluster) { c.CreatedAt = start.Add(-RequestLifetime) }},
+		{"from the future", "correct the clock", func(c *testCluster) { c.CreatedAt = start.Add(year) }},
+		{"two nodes with one name", "twice", func(c *testCluster) { c.Nodes[1].Name = "n1" }},
+		{"a name that imitates a line", "name", func(c *testCluster) { c.CAs[0].Issuer = "tls\nnode: n4" }},
+		{"a URL that imitates a line", "invalid", func(c *testCluster) { c.PublicURLs[0] += "/ x" }},
+		{"unconstrained CA", "not limited to example.com", csr(func(t *x509.Certificate) { t.PermittedDNSDomains = nil })},
+		{"wider CA", "not limited to", csr(func(t *x509.Certificate) { t.PermittedDNSDomains = []string{"example.com", "notexample.com"} })},
+		{"no path length", "lacks a path length", csr(func(t *x509.Certificate) { t.MaxPathLenZero = false })},
+		{"long path", "at most 1", csr(func(t *x509.Certificate) { t.MaxPathLen = 2 })},
+		{"the root's name", "root's own subject", csr(func(t *x509.Certificate) { t.Subject.CommonName = "Test Root" })},
+		{"CSR of another key", "its CSR is for the key", func(c *testCluster) { c.setCSR(ledgertest.NodeKey("n1"), func(*x509.Certificate) {}) }},
+		{"unlisted receiver", "does not list as a member", func(c *testCluster) { c.addTransfer("tls", "n9", "n9") }},
+		{"receiver under another's name", "does not list as a member", func(c *testCluster) { c.addTransfer("tls", "n1", "n1").Node = "n2" }},
+		{"another node's transport key", "has not signed its transport key", func(c *testCluster) { c.addTransfer("tls", "n2", "n1") }},
+		{"transport key of another cluster", "for another cluster", func(c *testCluster) {
+			c.ClusterID = "c2"
+			c.addTransfer("tls", "n2", "n2")
+			c.ClusterID = "c1"
+		}},
+		{"swapped escrow copy", "it contains key", func(c *testCluster) {
+			c.Escrow[c.addTransfer("firmware", "n2", "n2").KID] = c.Escrow[c.CAs[0].KID]
+		}},
+		{"renamed key", `knows that key as "tls"`, func(c *testCluster) {
+			c.Keys[0].Key = "firmware"
+			c.addTransfer("firmware", "n2", "n2").KID = c.CAs[0].KID
+		}},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			k := newKit()
+			c := newCluster(k)
+			c.ceremony(t, k)
+			k = reopen(k)
+			now := c.CreatedAt
+			test.modify(c)
+			_, err := k.Plan(c.Request, RunOptions{Now: now, CRLValidity: year})
+			wantError(t, err, test.want)
+		})
+	}
+}
+
+func TestKitServesOnlyItsOwnKeys(t *testing.T) {
+	k, other := newKit(), must(New(Options{EscrowKey: transportKey()}))
+	_, err := k.Plan(newCluster(other).Request, RunOptions{Now: start})
+	wantError(t, err, "uses this kit's escrow key")
+
+	c := newCluster(k)
+	c.CAs[0].EscrowKeySHA256, c.Keys[0].EscrowKeySHA256 = other.escrowSHA256(), other.escrowSHA256()
+	c.addTransfer("tls", "n2", "n2")
+	if o := c.ceremony(t, k); len(o.response.Certificates)+len(o.response.Copies) > 0 || !o.warns("not under this kit's root") || !o.warns("another escrow key") {
+		t.Errorf("a partner's CA: %+v", o.plan)
+	}
+
+	c = newCluster(k)
+	c.ClusterID, c.CreatedAt = "c2", start.Add(time.Hour)
+	if p, err := k.Plan(c.Request, RunOptions{Now: c.CreatedAt, NewCluster: true}); err != nil || !p.FirstUse || len(p.Certificates) != 1 {
+		t.Errorf("a new cluster: %+v, %v", p, err)
+	}
+
+	c = newCluster(other)
+	c.addTransfer("tls", "n2", "n2")
+	if r := must(must(other.Plan(c.Request, RunOptions{Now: start})).Execute(t.Context(), nil)); r.CRL != nil || r.Certificates != nil || len(r.Copies) != 1 {
+		t.Errorf("a kit without a root: %+v", r)
+	}
+}
