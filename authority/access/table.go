@@ -199,7 +199,8 @@ var Table = []Row{
 	{Route: "report.certificates", Words: words("report certificates"), Right: CertRead},
 	{Route: "report.signatures", Words: words("report signatures"), Right: AuditRead},
 	{Route: "snapshot.save", Words: words("snapshot save", "snapshot diff"), Right: SnapshotSave},
-	{Words: words("apply"), Right: ClusterRead}, // each change also needs the permission of its own route
+	{Words: words("apply"), Right: ClusterRead},                               // each change also needs the permission of its own route
+	{Words: words("ceremony request", "ceremony deliver"), Right: KeyCustody}, // likewise
 	{Route: "live"},
 	{Route: "ready"},
 	{Route: "openapi"},
@@ -208,7 +209,7 @@ var Table = []Row{
 	// What needs nobody's consent but that of the machine it runs on, or only reads what
 	// everybody may.
 	{Words: words("init", "join", "server", "dev", "dev kill", "dev start", "dev stop", "seal", "backup now", "backup create-key", "backup decrypt", "principal rescue", "keystore check", "keystore create-key-file", "keystore orphans", "keystore serve",
-		"context add", "context list", "context use", "key rewrap", "completion", "version", "help verbs", "help exit-codes",
+		"context add", "context list", "context use", "key rewrap", "ceremony init", "ceremony run", "ceremony check", "ceremony export", "completion", "version", "help verbs", "help exit-codes",
 		"key status", "cert status", "crl fetch", "log dump", "log verify", "snapshot inspect", "profile check", "recover", "restore", "cluster bootstrap", "cluster rotate-ca")},
 }
 

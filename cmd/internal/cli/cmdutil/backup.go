@@ -13,7 +13,7 @@ import (
 // Identity returns the content of the file of --identity, nil without one.
 func (s *Session) Identity() (io.Reader, error) {
 	file := s.String("identity")
-	if file == "" {
+	if file == "" && s.identity == nil {
 		return nil, nil
 	}
 	if s.identity == nil {
@@ -25,6 +25,9 @@ func (s *Session) Identity() (io.Reader, error) {
 	}
 	return bytes.NewReader(s.identity), nil
 }
+
+// SetIdentity supplies the backup key instead of --identity.
+func (s *Session) SetIdentity(identity []byte) { s.identity = identity }
 
 // OpenBackup opens a backup with the identity of --identity.
 func (s *Session) OpenBackup(name string) (*backup.Backup, error) {

@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	"filippo.io/age/armor"
+
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/fsm/osfile"
@@ -70,7 +72,7 @@ func (s *Session) ProtectKeys(outs ...string) error {
 		if err != nil {
 			return err
 		}
-		if userinput.HoldsPrivateKey(b) {
+		if userinput.HoldsPrivateKey(b) || bytes.Contains(b, []byte(armor.Header)) { // the latter is a kit
 			return &wire.Error{Code: "key_exists", Message: name + " holds a private key and will not be overwritten",
 				Hint: "choose another file"}
 		}

@@ -56,15 +56,17 @@ func readPassword(s *cmdutil.Session, keyName string) (string, error) {
 		defer clear(data)
 		return userinput.Secret(name, data)
 	}
-	terminal, ok := s.In.(*os.File)
-	if !ok || !s.Interactive() {
-		return "", cmdutil.Usagef("%s is encrypted: add --password-file FILE, or run the command in a terminal", keyName)
-	}
-	return prompt(s, int(terminal.Fd()), "Password for "+output.Sanitize(keyName)+": ")
+	return Prompt(s, "Password for "+output.Sanitize(keyName)+": ", keyName+" is encrypted: add --password-file FILE")
 }
 
-// prompt reads a line without echo. It restores the terminal if the user interrupts it.
-func prompt(s *cmdutil.Session, fd int, text string) (string, error) {
+// Prompt reads a secret without echo, and restores the terminal if the user interrupts it. Without a
+// terminal, it returns a usage error that starts with alternative.
+func Prompt(s *cmdutil.Session, text, alternative string) (string, error) {
+	terminal, ok := s.In.(*os.File)
+	if !ok || !s.Interactive() {
+		return "", cmdutil.Usagef("%s, or run the command in a terminal", alternative)
+	}
+	fd := int(terminal.Fd())
 	defer s.PauseTimeout()()
 	state, err := term.GetState(fd)
 	if err != nil {

@@ -134,14 +134,19 @@ func issuerCheck(c *client.Client, name string, version uint64) nodeCheck {
 	}
 }
 
+// AwaitIssuer waits briefly until every reachable node can use an issuer.
+func AwaitIssuer(s *cmdutil.Session, name string) error {
+	ctx, cancel := context.WithTimeout(s.Ctx, propagationTimeout)
+	defer cancel()
+	return pollNodes(ctx, s, s.Conn, "", issuerCheck(s.Conn, name, 0))
+}
+
 // FinishIssuer is like Finish, but then waits until every reachable node can use the issuer, unless
 // --no-wait is set. The change has succeeded by then, so a timeout only adds a warning.
 func FinishIssuer(s *cmdutil.Session, name string, op *wire.Operation, err error, level string) error {
 	return FinishWith(s, func(op *wire.Operation) error {
 		if op.Has(cmp.Or(level, wire.Committed)) && !op.Plan && op.Error == nil && !s.Bool("no-wait") {
-			ctx, cancel := context.WithTimeout(s.Ctx, propagationTimeout)
-			defer cancel()
-			if err := pollNodes(ctx, s, s.Conn, "", issuerCheck(s.Conn, name, 0)); err != nil {
+			if err := AwaitIssuer(s, name); err != nil {
 				op.Warnings = append(op.Warnings, fmt.Sprintf("issuer %s may not be usable yet: %v", name, err))
 				op.Next = append(op.Next, "chancery key wait "+name)
 			}

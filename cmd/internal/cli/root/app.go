@@ -16,6 +16,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/auditcmd"
 	"github.com/chancery-project/chancery/cmd/internal/cli/authcmd"
 	"github.com/chancery-project/chancery/cmd/internal/cli/backupcmd"
+	"github.com/chancery-project/chancery/cmd/internal/cli/ceremonycmd"
 	"github.com/chancery-project/chancery/cmd/internal/cli/certcmd"
 	"github.com/chancery-project/chancery/cmd/internal/cli/clustercmd"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
@@ -62,6 +63,7 @@ func clientCommands() []*cmdutil.Command {
 		clustercmd.NewCmdUnseal(),
 		operation.NewCmdOperations(),
 		operation.NewCmdWait(),
+		ceremonycmd.NewCmdCeremony(),
 		backupcmd.NewCmdBackup(),
 		backupcmd.NewCmdSnapshot(),
 		authcmd.NewCmdContext(),

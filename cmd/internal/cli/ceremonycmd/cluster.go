@@ -1,0 +1,100 @@
+package ceremonycmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/chancery-project/chancery/client"
+	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/cmd/internal/cli/custody"
+	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+// probeTimeout is how long a node may take to show that it is running.
+const probeTimeout = 5 * time.Second
+
+// cluster is the connection that request and deliver use.
+type cluster struct {
+	s       *cmdutil.Session
+	conn    *client.Client
+	needs   *wire.Ceremony
+	running map[lifecycle.NodeID]wire.Node
+	stalled map[lifecycle.NodeID]bool // a wait for the node has timed out
+}
+
+func connect(s *cmdutil.Session) (*cluster, error) {
+	custody.ExtendTimeout(s)
+	conn, err := s.Client()
+	if err != nil {
+		return nil, err
+	}
+	c := &cluster{s: s, conn: conn, running: map[lifecycle.NodeID]wire.Node{}, stalled: map[lifecycle.NodeID]bool{}}
+	if c.needs, err = conn.Ceremony(s.Ctx, client.Consistency(wire.Linearizable)); err != nil {
+		return nil, err
+	}
+	nodes, err := conn.Nodes(s.Ctx, client.Page(wire.MaxListLimit, ""))
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(s.Ctx, probeTimeout)
+	defer cancel()
+	var probes sync.WaitGroup
+	var mu sync.Mutex // guards c.running
+	for _, n := range nodes.Items {
+		if n.Status == lifecycle.Removed {
+			continue
+		}
+		probes.Go(func() {
+			if _, err := conn.Node(ctx, n.ID, client.At(n.Addrs.API)); err == nil {
+				mu.Lock()
+				defer mu.Unlock()
+				c.running[lifecycle.NodeID(n.ID)] = n
+			}
+		})
+	}
+	probes.Wait()
+	return c, nil
+}
+
+// changeOptions omits --request-id, because one ID cannot serve several changes.
+func (c *cluster) changeOptions() []client.Option {
+	if why := c.s.String("break-glass"); why != "" {
+		return []client.Option{client.BreakGlass(why)}
+	}
+	return nil
+}
+
+// changeError returns why a change has not been applied, or nil.
+func changeError(op *wire.Operation, err error) error {
+	switch {
+	case err != nil:
+		return err
+	case op.Error != nil:
+		return op.Error
+	case op.Status == wire.PendingApproval:
+		return fmt.Errorf("%w; run this command again after the approval", operation.PendingApprovalError(op))
+	}
+	return nil
+}
+
+// awaitNode calls wait with a fresh timeout. After one timeout it waits only briefly for that node,
+// so that a stuck node costs one timeout and not one for each key.
+func (c *cluster) awaitNode(node lifecycle.NodeID, wait func(context.Context) error) error {
+	custody.ExtendTimeout(c.s)
+	ctx := c.s.Ctx
+	if c.stalled[node] {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, probeTimeout)
+		defer cancel()
+	}
+	err := wait(ctx)
+	if errors.Is(err, context.DeadlineExceeded) {
+		c.stalled[node] = true
+	}
+	return err
+}

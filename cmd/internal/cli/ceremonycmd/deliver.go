@@ -1,0 +1,281 @@
+package ceremonycmd
+
+import (
+	"bytes"
+	"context"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/chancery-project/chancery/client"
+	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/cmd/internal/cli/custody"
+	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
+	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/cmd/internal/kit"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/userinput"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+const newRequestHint = "create a new request with chancery ceremony request --out FILE"
+
+func newCmdDeliver() *cmdutil.Command {
+	return &cmdutil.Command{
+		Name:    "deliver",
+		Args:    "RESPONSE",
+		Summary: "install the certificates, CRL and key copies from a ceremony",
+		Description: `
+			The command reports each item, and returns when the running nodes can use them. A node
+			that is down receives its keys if it returns within seven days. You can safely run the
+			command again.`,
+		Examples: []string{"chancery ceremony deliver response"},
+		Flags: []cmdutil.Flag{
+			cmdutil.ProposalCommentFlag(),
+			operation.BreakGlassFlag(),
+		},
+		Run: runDeliver,
+	}
+}
+
+// itemStatus is the outcome for one item of a response.
+type itemStatus string
+
+const (
+	delivered itemStatus = "delivered"
+	unchanged itemStatus = "unchanged" // the cluster already had it, or something newer
+	queued    itemStatus = "queued"    // the node is down, and receives it later
+	failed    itemStatus = "failed"
+)
+
+type item struct {
+	Item   string     `json:"item"`
+	Status itemStatus `json:"status"`
+	Error  string     `json:"error,omitempty"`
+
+	err error
+}
+
+// deliverResult is the output of ceremony deliver.
+type deliverResult struct {
+	Fingerprint kit.Fingerprint `json:"fingerprint"`
+	Items       []item          `json:"items"`
+	Warnings    []string        `json:"warnings,omitempty"`
+}
+
+// delivery sends a response to the cluster. An item that fails does not stop the others, so that it
+// cannot delay a revocation.
+type delivery struct {
+	*cluster
+	response *kit.Response
+	root     *x509.Certificate // nil if the kit has none
+	result   deliverResult
+	changed  map[string]bool // issuers that got a certificate or a copy
+}
+
+func runDeliver(s *cmdutil.Session) (err error) {
+	d := delivery{response: new(kit.Response), changed: map[string]bool{}}
+	if d.result.Fingerprint, err = custody.ReadDocument(s, s.Arg(0), d.response); err != nil {
+		return err
+	}
+	if d.cluster, err = connect(s); err != nil {
+		return err
+	}
+	if cause := d.check(); cause != "" {
+		return &userinput.Error{Name: s.Arg(0), Cause: cause, Remedy: "nothing was delivered; " + newRequestHint}
+	}
+	s.Notef("response fingerprint: %s", d.result.Fingerprint)
+	// The cluster verifies the root's CRL with the root that came with a certificate.
+	for _, ca := range d.response.Certificates {
+		status, err := d.sendCertificate(ca)
+		d.report(status, err, "certificate of %s version %d", ca.Issuer, ca.Version)
+	}
+	if d.root != nil {
+		status, err := d.sendCRL()
+		d.report(status, err, "CRL of %s", d.root.Subject)
+	}
+	d.sendCopies()
+	d.awaitIssuers()
+	return d.print()
+}
+
+// check returns why no part of the response may be delivered, or "".
+func (d *delivery) check() string {
+	r := d.response
+	switch {
+	case r.ClusterID != d.needs.ClusterID:
+		return fmt.Sprintf("is for cluster %s (%s), but this is cluster %s (%s)", r.Cluster, r.ClusterID, d.needs.Cluster, d.needs.ClusterID)
+	case r.Epoch != d.needs.Epoch:
+		return "was requested before the cluster was restored or recovered"
+	case r.Root == nil && len(r.Certificates) == 0:
+		return ""
+	}
+	var err error
+	if d.root, err = x509.ParseCertificate(r.Root); err != nil {
+		return "has an invalid root certificate"
+	}
+	if crl, err := x509.ParseRevocationList(r.CRL); err != nil || crl.Number == nil || crl.CheckSignatureFrom(d.root) != nil {
+		return "has a CRL that its root has not signed"
+	}
+	for _, ca := range r.Certificates {
+		if !d.isUnderRoot(ca.DER) || slices.ContainsFunc(d.needs.CAs, func(have wire.ExternalCA) bool {
+			return have.Issuer == ca.Issuer && have.Certificate != nil && !d.isUnderRoot(have.Certificate)
+		}) {
+			return "would move " + ca.Issuer + " to another root"
+		}
+	}
+	return ""
+}
+
+func (d *delivery) isUnderRoot(der []byte) bool {
+	c, err := x509.ParseCertificate(der)
+	return err == nil && c.CheckSignatureFrom(d.root) == nil
+}
+
+func (d *delivery) report(status itemStatus, err error, format string, args ...any) {
+	it := item{Item: fmt.Sprintf(format, args...), Status: status, err: err}
+	if err != nil {
+		it.Status, it.Error = failed, err.Error()
+	}
+	d.result.Items = append(d.result.Items, it)
+}
+
+func (d *delivery) sendCertificate(ca kit.SignedCA) (itemStatus, error) {
+	i := slices.IndexFunc(d.needs.CAs, func(have wire.ExternalCA) bool { return have.Issuer == ca.Issuer && have.KID == ca.KID })
+	if i < 0 {
+		return failed, errors.New("the cluster no longer uses that key")
+	}
+	have := &d.needs.CAs[i]
+	if current, err := x509.ParseCertificate(have.Certificate); err == nil {
+		if signed, err := x509.ParseCertificate(ca.DER); err == nil && !signed.NotAfter.After(current.NotAfter) {
+			return unchanged, nil
+		}
+	}
+	var chain []byte
+	for _, der := range [][]byte{ca.DER, d.root.Raw} {
+		chain = append(chain, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})...)
+	}
+	custody.ExtendTimeout(d.s)
+	err := changeError(d.conn.ImportCACert(d.s.Ctx, ca.Issuer, wire.ImportCACert{Certificate: string(chain), Comment: d.s.String("comment")}, d.changeOptions()...))
+	if err == nil {
+		have.Certificate, d.changed[ca.Issuer] = ca.DER, true
+	}
+	return delivered, err
+}
+
+func (d *delivery) sendCRL() (itemStatus, error) {
+	signed, err := x509.ParseRevocationList(d.response.CRL)
+	if err != nil {
+		return failed, err
+	}
+	for _, der := range d.needs.ParentCRLs {
+		have, err := x509.ParseRevocationList(der)
+		if err == nil && have.CheckSignatureFrom(d.root) == nil && (bytes.Equal(der, signed.Raw) || have.Number != nil && have.Number.Cmp(signed.Number) > 0 && listsAll(have, signed)) {
+			return unchanged, nil
+		}
+	}
+	i := slices.IndexFunc(d.needs.CAs, func(ca wire.ExternalCA) bool { return d.isUnderRoot(ca.Certificate) })
+	if i < 0 {
+		return failed, errors.New("the cluster has no CA certificate from this root yet")
+	}
+	custody.ExtendTimeout(d.s)
+	return delivered, changeError(d.conn.ImportParentCRL(d.s.Ctx, d.needs.CAs[i].Issuer, wire.ImportParentCRL{CRL: signed.Raw, Comment: d.s.String("comment")}, d.changeOptions()...))
+}
+
+// listsAll reports whether newer has every entry of older. It may not if they are from different
+// copies of the kit.
+func listsAll(newer, older *x509.RevocationList) bool {
+	listed := map[string]bool{}
+	for _, e := range newer.RevokedCertificateEntries {
+		listed[e.SerialNumber.String()] = true
+	}
+	return !slices.ContainsFunc(older.RevokedCertificateEntries, func(e x509.RevocationListEntry) bool { return !listed[e.SerialNumber.String()] })
+}
+
+// sendCopies sends all envelopes before it waits for any, so that the nodes work at the same time.
+func (d *delivery) sendCopies() {
+	copies := d.response.Copies
+	statuses, errs := make([]itemStatus, len(copies)), make([]error, len(copies))
+	for i, c := range copies {
+		statuses[i], errs[i] = d.sendCopy(c)
+	}
+	progress := d.s.StartProgress("waiting for the nodes to store their keys")
+	defer progress.Stop()
+	for i, c := range copies {
+		switch _, up := d.running[c.NodeID]; {
+		case errs[i] != nil || statuses[i] != delivered:
+		case !up:
+			statuses[i] = queued
+		default:
+			errs[i] = d.awaitNode(c.NodeID, func(ctx context.Context) error { return d.conn.AwaitHolder(ctx, c.Key, c.Version, string(c.NodeID)) })
+			if errs[i] == nil && slices.ContainsFunc(d.needs.CAs, func(ca wire.ExternalCA) bool { return ca.KID == c.KID && ca.Certificate != nil }) {
+				d.changed[c.Key] = true
+			}
+		}
+		d.report(statuses[i], errs[i], "copy of %s version %d for %s", c.Key, c.Version, c.Node)
+	}
+}
+
+func (d *delivery) sendCopy(c kit.WrappedCopy) (itemStatus, error) {
+	custody.ExtendTimeout(d.s)
+	// In this order, a transfer that completes between the two reads is not missed.
+	transfers, err := d.conn.Transfers(d.s.Ctx, c.Key, client.Consistency(wire.Linearizable))
+	if err != nil {
+		return failed, err
+	}
+	key, err := d.conn.Key(d.s.Ctx, c.Key, client.Consistency(wire.Linearizable))
+	if err != nil {
+		return failed, err
+	}
+	for _, v := range key.Versions {
+		if v.Version == c.Version && slices.ContainsFunc(v.Instances, func(i wire.Instance) bool { return i.NodeID == string(c.NodeID) && i.Condition == lifecycle.Ready }) {
+			return unchanged, nil
+		}
+	}
+	switch i := slices.IndexFunc(transfers.Items, func(t wire.Transfer) bool { return t.ID == c.Transfer }); {
+	case i < 0:
+		return failed, errors.New("its transfer no longer exists")
+	case transfers.Items[i].State == wire.TransferClosed:
+		return failed, fmt.Errorf("its transfer was closed: %s", transfers.Items[i].Failure)
+	case transfers.Items[i].State == wire.TransferDelivered:
+		return delivered, nil
+	}
+	envelopes := wire.Envelopes{Version: c.Version, KID: c.KID, Envelopes: []wire.Envelope{{Transfer: c.Transfer, Node: string(c.NodeID), Data: c.Envelope}}}
+	return delivered, changeError(d.conn.DeliverEnvelopes(d.s.Ctx, c.Key, envelopes, d.changeOptions()...))
+}
+
+// awaitIssuers waits until the running nodes can issue and serve CRLs. The delivery has succeeded by
+// then, so a timeout is only a warning.
+func (d *delivery) awaitIssuers() {
+	for _, name := range slices.Sorted(maps.Keys(d.changed)) {
+		custody.ExtendTimeout(d.s)
+		if err := operation.AwaitIssuer(d.s, name); err != nil {
+			d.result.Warnings = append(d.result.Warnings, fmt.Sprintf("issuer %s may not be usable yet: %v; run chancery status", name, err))
+		}
+	}
+}
+
+func (d *delivery) print() error {
+	v := output.View{Value: d.result, Header: []string{"ITEM", "STATUS", "ERROR"}}
+	var failures []error
+	for _, it := range d.result.Items {
+		v.AddRow(it.Item, it.Item, string(it.Status), output.OrDash(it.Error))
+		if it.err != nil {
+			failures = append(failures, it.err)
+		}
+	}
+	if err := d.s.Print(v); err != nil {
+		return err
+	}
+	for _, w := range d.result.Warnings {
+		d.s.Notef("warning: %s", w)
+	}
+	if len(failures) == 0 {
+		return nil
+	}
+	return &cmdutil.Error{Cause: failures[0], ErrorInfo: cmdutil.ErrorInfo{Message: fmt.Sprintf("%d of %d items were not delivered", len(failures), len(d.result.Items)),
+		Hint: "run the command again once the cause is fixed, or " + newRequestHint}}
+}

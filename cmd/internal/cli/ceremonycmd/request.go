@@ -1,0 +1,190 @@
+package ceremonycmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/chancery-project/chancery/client"
+	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/cmd/internal/cli/custody"
+	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
+	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/cmd/internal/kit"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+func newCmdRequest() *cmdutil.Command {
+	return &cmdutil.Command{
+		Name:    "request",
+		Summary: "collect everything that the cluster needs from the kit",
+		Description: `
+			The request asks for the certificates and revocations of issuing CAs, a new root CRL, and
+			a copy of each shared key for each running node that lacks one. It contains no plaintext
+			secret. Carry it to the offline machine, and deliver the response within seven days.`,
+		Examples: []string{"chancery ceremony request --out request"},
+		Flags: []cmdutil.Flag{
+			cmdutil.OutputFile("out", "write the request to `FILE`").Required(),
+			custody.ThroughHostFlag(),
+			cmdutil.ProposalCommentFlag(),
+			operation.BreakGlassFlag(),
+		},
+		Run: runRequest,
+	}
+}
+
+// requestResult is the output of ceremony request.
+type requestResult struct {
+	File        string              `json:"file"`
+	Fingerprint kit.Fingerprint     `json:"fingerprint"`
+	Nodes       []wire.CeremonyNode `json:"nodes"`
+	Copies      []kit.Copy          `json:"copies"`
+	Omitted     []string            `json:"omitted"` // what the cluster needs, but the request lacks
+}
+
+// collector builds a request. An item that fails is omitted, so that it cannot delay a revocation.
+type collector struct {
+	*cluster
+	request *kit.Request
+	result  requestResult
+}
+
+func runRequest(s *cmdutil.Session) error {
+	if err := checkOutput(s, s.String("out")); err != nil {
+		return err
+	}
+	cluster, err := connect(s)
+	if err != nil {
+		return err
+	}
+	c := collector{cluster: cluster, request: &kit.Request{Ceremony: *cluster.needs, CSRs: map[string]string{}, Escrow: map[string][]byte{}},
+		result: requestResult{File: s.String("out"), Nodes: cluster.needs.Nodes, Copies: []kit.Copy{}, Omitted: []string{}}}
+	if len(c.needs.CAs)+len(c.needs.Keys) == 0 {
+		return errors.New("the cluster has no external issuer and no key with escrow: first apply the pki.toml from chancery cluster bootstrap --kit")
+	}
+	c.collectCopies()
+	for _, ca := range c.needs.CAs {
+		if ca.NeedsCertificate {
+			c.omitIf(c.collectCSR(ca), "the certificate of %s version %d", ca.Issuer, ca.Version)
+		}
+	}
+	if err := s.Context.Err(); err != nil { // interrupted
+		return err
+	}
+	c.request.CreatedAt = time.Now().UTC()
+	if c.result.Fingerprint, err = writeDocument(c.result.File, c.request); err != nil {
+		return err
+	}
+	return s.Print(c.view())
+}
+
+func (c *collector) omitIf(err error, format string, args ...any) {
+	if err != nil {
+		c.result.Omitted = append(c.result.Omitted, fmt.Sprintf(format, args...)+": "+err.Error())
+	}
+}
+
+func (c *collector) collectCSR(ca wire.ExternalCA) error {
+	err := errors.New("no running node has its key; request another ceremony after this one")
+	for _, n := range c.running {
+		if !slices.Contains(ca.Holders, n.Name) {
+			continue
+		}
+		custody.ExtendTimeout(c.s)
+		var csr *wire.CACertRequest
+		if csr, err = c.conn.RequestCACert(c.s.Ctx, ca.Issuer, wire.RequestCACert{Version: ca.Version}, client.At(n.Addrs.API)); err == nil {
+			c.request.CSRs[ca.KID] = csr.PEM
+			return nil
+		}
+	}
+	return err
+}
+
+// collectCopies opens all transfers before it waits for any, so that the nodes generate their
+// transport keys at the same time.
+func (c *collector) collectCopies() {
+	const item = "the copy of %s version %d for %s"
+	var opened []kit.Copy
+	for _, n := range c.needs.Nodes {
+		if _, up := c.running[n.ID]; !up && slices.ContainsFunc(c.needs.Keys, func(k wire.EscrowedKey) bool { return slices.Contains(k.Lacking, n.ID) }) {
+			c.omitIf(errors.New("it is not running; start it, and create a new request"), "the copies for %s", n.Name)
+		}
+	}
+	for _, key := range c.needs.Keys {
+		for _, n := range c.needs.Nodes {
+			if _, up := c.running[n.ID]; !up || !slices.Contains(key.Lacking, n.ID) {
+				continue
+			}
+			needed := kit.Copy{Key: key.Key, Version: key.Version, KID: key.KID, Node: n.Name, NodeID: n.ID}
+			err := c.openTransfer(needed)
+			if c.omitIf(err, item, key.Key, key.Version, n.Name); err == nil {
+				opened = append(opened, needed)
+			}
+		}
+	}
+	progress := c.s.StartProgress("waiting for the nodes' transport keys")
+	defer progress.Stop()
+	for _, needed := range opened {
+		c.omitIf(c.collectTransfer(needed), item, needed.Key, needed.Version, needed.Node)
+	}
+}
+
+func (c *collector) openTransfer(needed kit.Copy) error {
+	custody.ExtendTimeout(c.s)
+	transfers, err := c.conn.Transfers(c.s.Ctx, needed.Key, client.Consistency(wire.Linearizable))
+	if err != nil || slices.ContainsFunc(transfers.Items, func(t wire.Transfer) bool {
+		return t.Version == needed.Version && t.NodeID == string(needed.NodeID) && t.State != wire.TransferClosed
+	}) {
+		return err
+	}
+	share := wire.ShareKey{Node: string(needed.NodeID), Version: needed.Version, ThroughHost: c.s.Bool("through-host"), Comment: c.s.String("comment")}
+	return changeError(c.conn.ShareKey(c.s.Ctx, needed.Key, share, c.changeOptions()...))
+}
+
+func (c *collector) collectTransfer(needed kit.Copy) error {
+	return c.awaitNode(needed.NodeID, func(ctx context.Context) error {
+		t, err := c.conn.AwaitTransportKey(ctx, needed.Key, needed.Version, string(needed.NodeID))
+		if errors.Is(err, client.ErrAlreadyHolder) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		if c.request.Escrow[needed.KID] == nil {
+			if c.request.Escrow[needed.KID], err = c.conn.Escrow(ctx, needed.Key, needed.Version); err != nil {
+				return err
+			}
+		}
+		c.request.Transfers, c.result.Copies = append(c.request.Transfers, *t), append(c.result.Copies, needed)
+		return nil
+	})
+}
+
+func (c *collector) view() output.View {
+	r := c.result
+	v := output.View{Value: r, Names: []string{r.File}}
+	v.AddField("request", r.File)
+	v.AddField("fingerprint", string(r.Fingerprint))
+	v.AddField("cluster", fmt.Sprintf("%s (%s)", c.needs.Cluster, c.needs.ClusterID))
+	for _, n := range r.Nodes {
+		v.AddField("node", n.Name+" "+string(n.ID))
+	}
+	for _, ca := range c.needs.CAs {
+		line := fmt.Sprintf("%s version %d, key %s", ca.Issuer, ca.Version, ca.KID)
+		if ca.Revocation != nil && ca.Revocation.Reason != lifecycle.CertificateHold {
+			v.AddField("revoked CA", line)
+		} else if c.request.CSRs[ca.KID] != "" {
+			v.AddField("sign CA", line)
+		}
+	}
+	for _, line := range describeCopies(r.Copies) {
+		v.AddField("copy key", line)
+	}
+	for _, line := range r.Omitted {
+		v.AddField("omitted", line)
+	}
+	v.AddField("next", "on the offline machine: chancery ceremony run "+r.File+" --kit kit --out response")
+	return v
+}

@@ -1,0 +1,200 @@
+package ceremonycmd
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/cmd/internal/cli/custody"
+	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/cmd/internal/kit"
+	"github.com/chancery-project/chancery/fsm/osfile"
+)
+
+const (
+	minCRLValidity = 24 * time.Hour
+	maxCRLValidity = 5 * 366 * 24 * time.Hour
+)
+
+func newCmdRun() *cmdutil.Command {
+	return &cmdutil.Command{
+		Name:    "run",
+		Args:    "REQUEST",
+		Summary: "review a request and sign it with the kit, offline",
+		Description: `
+			The command lists what it will sign and which nodes will receive which keys, and asks
+			for confirmation. It does not contact the cluster.
+
+			A compromised node can falsify a request, so read the list. Compare the ID of each node
+			that is marked NEW with the output of 'chancery keystore check --id' on that node.
+
+			The command records the ceremony in the kit. Afterwards, replace every copy of the kit.`,
+		Examples: []string{"chancery ceremony run request --kit kit --out response"},
+		Flags: []cmdutil.Flag{
+			custody.KitFlag().Required(),
+			custody.KitPasswordFlag(),
+			cmdutil.OutputFile("out", "write the response to `FILE`").Required(),
+			cmdutil.Duration("crl-valid", "make the root's CRL valid for `DURATION`", kit.DefaultCRLValidity),
+			cmdutil.StringSlice("revoke", "revoke the CA with the key ID `KID`, although the request does not ask for it"),
+			cmdutil.Bool("new-cluster", "move the kit to the request's cluster, because the kit's cluster is gone"),
+			cmdutil.YesFlag(),
+		},
+		Run: runRun,
+	}
+}
+
+// runResult is the output of ceremony run.
+type runResult struct {
+	*kit.Plan
+	Request     kit.Fingerprint `json:"request_fingerprint"`
+	File        string          `json:"file"`
+	Fingerprint kit.Fingerprint `json:"fingerprint"`
+}
+
+func runRun(s *cmdutil.Session) (err error) {
+	s.NoTimeout()
+	o := kit.RunOptions{Now: time.Now(), CRLValidity: s.Duration("crl-valid"), Revoke: s.StringSlice("revoke"), NewCluster: s.Bool("new-cluster")}
+	if o.CRLValidity < minCRLValidity || o.CRLValidity > maxCRLValidity {
+		return cmdutil.Usagef("--crl-valid must be between one day and five years")
+	}
+	result, request := runResult{File: s.String("out")}, new(kit.Request)
+	if err := checkOutput(s, result.File); err != nil {
+		return err
+	}
+	if result.Request, err = custody.ReadDocument(s, s.Arg(0), request); err != nil {
+		return err
+	}
+	path, lock, err := lockKit(s.String("kit"))
+	if err != nil {
+		return err
+	}
+	defer lock.Close() // it is empty
+	k, passphrase, err := custody.OpenKit(s)
+	if err != nil {
+		return err
+	}
+	if result.Plan, err = k.Plan(request, o); err != nil {
+		return err
+	}
+	// Not Notef, which -o json would hide while the command still asks.
+	if s.Format != output.FormatJSON && s.Format != output.FormatYAML || !s.Bool("yes") {
+		if err := output.WriteColumns(s.ErrOut, describePlan(result.Plan, result.Request), 2, ": "); err != nil {
+			return err
+		}
+	}
+	if err := s.Confirm("This will sign and copy everything above", result.Cluster); err != nil {
+		return err
+	}
+	response, err := result.Execute(s.Ctx, promptPIN(s))
+	if err != nil {
+		return err
+	}
+	if err := saveKit(path, k, passphrase); err != nil {
+		return fmt.Errorf("%w; no response was written, and you can run the command again", err)
+	}
+	if result.Fingerprint, err = writeDocument(result.File, response); err != nil {
+		return fmt.Errorf("%w; the kit is intact, and you can run the command again", err)
+	}
+	v := output.View{Value: result, Names: []string{result.File}}
+	v.AddField("response", result.File)
+	v.AddField("fingerprint", string(result.Fingerprint))
+	v.AddField("kit", s.String("kit")+" has changed: replace its other copies")
+	v.AddField("next", "chancery ceremony deliver "+result.File)
+	return s.Print(v)
+}
+
+// lockKit keeps two ceremonies from overwriting each other's records. It returns the kit's path
+// without symbolic links, which saveKit would replace.
+func lockKit(name string) (path string, lock *os.File, err error) {
+	if path, err = filepath.EvalSymlinks(name); err != nil {
+		return "", nil, fmt.Errorf("open the kit: %w", err)
+	}
+	lock, err = osfile.Lock(filepath.Join(filepath.Dir(path), "."+filepath.Base(path)+".lock"))
+	if err != nil && !errors.Is(err, osfile.ErrLocked) {
+		err = fmt.Errorf("the ceremony must update the kit, so copy it to a writable directory: %w", err)
+	}
+	return path, lock, err
+}
+
+// saveKit replaces a kit atomically, so that a crash or a full disk leaves the previous one.
+func saveKit(path string, k *kit.Kit, passphrase string) error {
+	data, err := k.Encrypt(passphrase)
+	if err == nil {
+		err = osfile.AtomicWriter{Perm: cmdutil.SecretMode, Sync: osfile.SyncIfSupported}.WriteFile(path, data)
+	}
+	if err != nil {
+		return fmt.Errorf("write the kit: %w", err)
+	}
+	return nil
+}
+
+// describePlan returns the lines that the operator confirms.
+func describePlan(p *kit.Plan, request kit.Fingerprint) [][]string {
+	var v output.View
+	add := func(field, format string, args ...any) { v.AddField(field, fmt.Sprintf(format, args...)) }
+	markNew := func(isNew bool) string {
+		if isNew {
+			return "  NEW"
+		}
+		return ""
+	}
+	add("request", "%s", request)
+	add("cluster", "%s (%s)%s", p.Cluster, p.ClusterID, markNew(p.FirstUse))
+	for _, n := range p.Nodes {
+		add("node", "%s %s%s", n.Name, n.ID, markNew(n.New))
+	}
+	v.AddField("no longer members", strings.Join(p.FormerNodes, ", "))
+	for _, c := range p.Certificates {
+		n := c.Names
+		add("sign CA", "%s version %d, key %s, until %s", c.Issuer, c.Version, c.KID, c.NotAfter.Format(time.DateOnly))
+		add("  subject", "%q, path length %d", c.Subject, c.PathLen)
+		add("  permitted DNS", "%s", cmp.Or(quoteAll(n.PermittedDNS), "any"))
+		v.AddField("  also limited to", quoteAll(slices.Concat(n.PermittedIPs, n.PermittedEmails, n.PermittedURIs)))
+		v.AddField("  excluded", quoteAll(slices.Concat(n.ExcludedDNS, n.ExcludedIPs, n.ExcludedEmails, n.ExcludedURIs)))
+		v.AddField("  CRL at", strings.Join(c.CRLURLs, ", "))
+	}
+	for _, c := range p.Revocations {
+		add("revoke CA", "%s, key %s, serial %s", c.Issuer, c.KID, c.Serial)
+	}
+	for _, c := range p.StillValid {
+		add("still valid", "%s, key %s, until %s", c.Issuer, c.KID, c.NotAfter.Format(time.DateOnly))
+	}
+	if l := p.CRL; l != nil {
+		add("sign CRL", "number %d of %s, until %s (revoked certificates: %d)", l.Number, l.Root, l.NextUpdate.Format(time.DateOnly), l.Entries)
+	}
+	for _, line := range describeCopies(p.Copies) {
+		v.AddField("copy key", line)
+	}
+	for _, w := range p.Warnings {
+		v.AddField("warning", w)
+	}
+	return v.Rows
+}
+
+// quoteAll keeps text from a request from imitating other lines of the plan.
+func quoteAll(names []string) string {
+	var quoted []string
+	for _, name := range names {
+		quoted = append(quoted, fmt.Sprintf("%q", name))
+	}
+	return strings.Join(quoted, ", ")
+}
+
+// describeCopies returns one line for each run of copies of the same key.
+func describeCopies(copies []kit.Copy) (lines []string) {
+	for i, c := range copies {
+		node := fmt.Sprintf("%s (%s)", c.Node, c.NodeID.Short())
+		if i > 0 && copies[i-1].KID == c.KID {
+			lines[len(lines)-1] += ", " + node
+		} else {
+			lines = append(lines, fmt.Sprintf("%s version %d, key %s, to %s", c.Key, c.Version, c.KID, node))
+		}
+	}
+	return lines
+}
