@@ -1,6 +1,7 @@
 package clustercmd
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"os"
@@ -29,15 +30,20 @@ func newCmdClusterBootstrap() *cmdutil.Command {
 			certificate. It also creates a directory named node, which has the configuration for all
 			nodes. Install that directory on every node while the command waits.
 
+			For production, pass --kit. The command then also writes pki.toml, which sets up backups,
+			signed changes and an issuing CA under the kit's offline root.
+
 			When the nodes have formed the cluster, the command saves the connection settings as a
 			context called NAME. Later commands use that context by default. If you interrupt the
 			command, run it again: it keeps the existing files.`,
 		Examples: []string{
 			"chancery cluster bootstrap prod --peers n1.example.com,n2.example.com,n3.example.com",
+			"chancery cluster bootstrap prod --peers n1.example.com,n2.example.com,n3.example.com --tls-host pki.example.com --kit kit.pub",
 		},
 		Flags: []cmdutil.Flag{
 			cmdutil.StringSlice("peers", "form the cluster from the nodes at these `HOSTS`, separated by commas").Required(),
 			cmdutil.StringSlice("tls-host", "add `NAME` to every node's TLS certificate, such as the name of a load balancer").List(),
+			cmdutil.InputFile("kit", "set up the production layout with the public `FILE` from 'chancery ceremony init'"),
 			cmdutil.String("dir", "write the files to `DIR`").DefaultText("the cluster's name"),
 			cmdutil.Bool("no-wait", "write the files and exit, without waiting for the nodes or saving connection settings"),
 		},
@@ -72,6 +78,12 @@ func runClusterBootstrap(s *cmdutil.Session) error {
 	result := bootstrapResult{Name: spec.Name, NodeDir: files.path(nodeDir)}
 	s.Notef("Copy %s to every node, and install it there: sudo /usr/share/chancery/setup-node node", result.NodeDir)
 	s.Notef("Do not copy %s: it is the admin's private key.", files.path(adminKeyFile))
+	if spec.Kit != nil {
+		s.Notef("When the cluster is ready, run: chancery apply -f %s", files.path(pkiFile))
+		if config, err := files.read(nodeConfigFile); err == nil && !bytes.Contains(config, []byte("protect_identity")) {
+			s.Notef("warning: %s already existed: add protect_identity = true under [keystore], and a [backup] dir", files.path(nodeConfigFile))
+		}
+	}
 	if s.Bool("no-wait") {
 		return printBootstrapResult(s, result)
 	}
@@ -114,7 +126,10 @@ func readBootstrapSpec(s *cmdutil.Session) (spec bootstrapSpec, err error) {
 		}
 		spec.TLSHosts = append(spec.TLSHosts, a.Host())
 	}
-	return spec, nil
+	if s.IsSet("kit") {
+		err = spec.readKit(s)
+	}
+	return spec, err
 }
 
 // awaitFormed waits until every peer is a voter, and prints each new reason for waiting.

@@ -2,12 +2,10 @@ package clustercmd
 
 import (
 	"bytes"
-	"crypto"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
 	"crypto/x509"
-	"crypto/x509/pkix"
 	_ "embed"
 	"encoding/pem"
 	"errors"
@@ -24,6 +22,8 @@ import (
 
 	"github.com/chancery-project/chancery/cmd/internal/bootstrap"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/cmd/internal/cli/custody"
+	"github.com/chancery-project/chancery/cmd/internal/kit"
 	"github.com/chancery-project/chancery/fsm/osfile"
 	"github.com/chancery-project/chancery/fsm/userinput"
 )
@@ -49,6 +49,7 @@ type bootstrapSpec struct {
 	Name     string
 	Peers    bootstrap.Peers
 	TLSHosts []string
+	Kit      *kit.Public // nil without --kit
 }
 
 // bootstrapDir is the directory of the files that cluster bootstrap creates.
@@ -58,7 +59,7 @@ func (d bootstrapDir) path(name string) string { return filepath.Join(string(d),
 
 // create writes the files that do not exist yet, and checks the others.
 func (d bootstrapDir) create(spec bootstrapSpec, now time.Time) error {
-	config, err := d.ensure(nodeConfigFile, spec.nodeConfig)
+	config, err := d.ensure(nodeConfigFile, func() ([]byte, error) { return spec.render(nodeConfigTemplate) })
 	if err != nil {
 		return err
 	}
@@ -79,7 +80,7 @@ func (d bootstrapDir) create(spec bootstrapSpec, now time.Time) error {
 		if err != nil {
 			return nil, err
 		}
-		return newAdminCert(signer, now)
+		return custody.NewClientCert("admin", signer, now, firstAdminLifetime)
 	})
 	if err != nil {
 		return err
@@ -91,11 +92,20 @@ func (d bootstrapDir) create(spec bootstrapSpec, now time.Time) error {
 		return err
 	}
 	_, err = d.ensure(nodeSecretFile, func() ([]byte, error) { return bootstrap.NewSecretFile(), nil })
-	return err
+	if err != nil || spec.Kit == nil {
+		return err
+	}
+	return d.createLayout(spec)
 }
 
 // ensure returns the content of a file. It creates a missing file with mode 0600.
 func (d bootstrapDir) ensure(name string, generate func() ([]byte, error)) ([]byte, error) {
+	return d.ensureFile(name, func(path string, content []byte) error {
+		return cmdutil.ReplacePrivateFile(path, content, osfile.SyncIfSupported)
+	}, generate)
+}
+
+func (d bootstrapDir) ensureFile(name string, write func(path string, content []byte) error, generate func() ([]byte, error)) ([]byte, error) {
 	content, err := d.read(name)
 	if !errors.Is(err, fs.ErrNotExist) {
 		return content, err
@@ -103,7 +113,7 @@ func (d bootstrapDir) ensure(name string, generate func() ([]byte, error)) ([]by
 	if content, err = generate(); err != nil {
 		return nil, err
 	}
-	return content, cmdutil.ReplacePrivateFile(d.path(name), content, osfile.SyncIfSupported)
+	return content, write(d.path(name), content)
 }
 
 func (d bootstrapDir) read(name string) ([]byte, error) {
@@ -123,8 +133,8 @@ func (d bootstrapDir) readSecret() (bootstrap.Secret, error) {
 	return bootstrap.ParseSecret(d.path(nodeSecretFile), content)
 }
 
-func (spec bootstrapSpec) nodeConfig() ([]byte, error) {
-	t, err := template.New(nodeConfigFile).Parse(nodeConfigTemplate)
+func (spec bootstrapSpec) render(text string) ([]byte, error) {
+	t, err := template.New("").Parse(text)
 	if err != nil {
 		return nil, err
 	}
@@ -171,18 +181,4 @@ func newAdminKey() ([]byte, error) {
 	}
 	der, err := x509.MarshalPKCS8PrivateKey(key)
 	return pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), err
-}
-
-// newAdminCert returns a self-signed client certificate. The cluster registers its public key.
-func newAdminCert(key crypto.Signer, now time.Time) ([]byte, error) {
-	cert := &x509.Certificate{
-		Subject:               pkix.Name{CommonName: "admin"},
-		NotBefore:             now.Add(-time.Hour), // tolerates clock skew
-		NotAfter:              now.Add(firstAdminLifetime),
-		KeyUsage:              x509.KeyUsageDigitalSignature,
-		ExtKeyUsage:           []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
-		BasicConstraintsValid: true,
-	}
-	der, err := x509.CreateCertificate(rand.Reader, cert, cert, key.Public(), key)
-	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), err
 }
