@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 
 	"github.com/chancery-project/chancery/cluster/disk"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
@@ -90,6 +91,15 @@ func (s Store) LoadLeaf(key *Key) (*tls.Certificate, error) {
 		return nil, fmt.Errorf("load node certificate: %w", err)
 	}
 	return key.TLS(leaf)
+}
+
+// NodeID returns the ID of the node from its certificate, without reading a secret.
+func (s Store) NodeID() (lifecycle.NodeID, error) {
+	leaf, err := readCertificate(s.path(leafFile))
+	if err != nil {
+		return "", fmt.Errorf("load node certificate: %w", err)
+	}
+	return lifecycle.NodeID(SPKIHashOf(leaf)), nil
 }
 
 // TLS combines the key with a certificate for it.

@@ -143,3 +143,11 @@ func CABundle(c Config) ([]byte, error) {
 	}
 	return b.PEM(), nil
 }
+
+// NodeID returns the ID of a node. Its server may be running.
+func NodeID(c Config) (lifecycle.NodeID, error) {
+	if !founded(c.DataDir) {
+		return "", errNotMember
+	}
+	return identity.NewStore(filepath.Join(c.DataDir, "identity")).NodeID()
+}

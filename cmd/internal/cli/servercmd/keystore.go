@@ -15,6 +15,7 @@ import (
 
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/authority/hsm/softkey"
+	"github.com/chancery-project/chancery/cluster/disk"
 	"github.com/chancery-project/chancery/cmd/daemon"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
@@ -79,6 +80,7 @@ func newCmdKeystoreCheck() *cmdutil.Command {
 		},
 		Flags: []cmdutil.Flag{
 			configFlag(),
+			cmdutil.Bool("id", "print only this node's ID, which also works while the node is running"),
 		},
 		RunLocal: checkKeyStore,
 	}
@@ -89,8 +91,18 @@ func checkKeyStore(c *cli.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	id, idErr := daemon.NodeID(conf) // a node has none before it joins
+	if c.Bool("id") {
+		if idErr == nil {
+			fmt.Fprintln(c.App.Writer, id)
+		}
+		return idErr
+	}
 	said := new(learned)
 	ks, err := daemon.OpenKeyStore(c.Context, conf, slog.New(said))
+	if errors.Is(err, disk.ErrLocked) && idErr == nil {
+		fmt.Fprintf(c.App.ErrWriter, "node id: %s\n", id)
+	}
 	if err != nil {
 		return said.add(err)
 	}
@@ -100,7 +112,7 @@ func checkKeyStore(c *cli.Context) (err error) {
 		fmt.Fprintf(c.App.Writer, "driver %s: %s\n", ks.Driver(), "opened")
 		return nil
 	}
-	var report keyStoreReport
+	report := keyStoreReport{NodeID: id}
 	if report.Report, err = prober.Probe(c.Context); err != nil {
 		return said.add(err)
 	}
@@ -127,6 +139,7 @@ type keyStoreReport struct {
 	Guard daemon.GuardState `json:"rollback_guard"`
 
 	Identity daemon.IdentityProtection `json:"identity_protection"`
+	NodeID   lifecycle.NodeID          `json:"node_id,omitempty"`
 }
 
 // identityText describes in one line how the node's secrets are stored.
@@ -177,6 +190,9 @@ func storeVerdict(r *keyStoreReport) [][]string {
 		rows = append(rows, []string{"signed with", r.Signed})
 	}
 	rows = append(rows, []string{"rollback guard", guardText(r.Guard)}, []string{"identity", identityText(r.Identity)})
+	if r.NodeID != "" {
+		rows = append(rows, []string{"node id", string(r.NodeID)})
+	}
 	for _, w := range r.Warnings {
 		rows = append(rows, []string{"warning", w})
 	}
