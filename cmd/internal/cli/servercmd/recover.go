@@ -12,8 +12,10 @@ import (
 	"github.com/chancery-project/chancery/cmd/daemon"
 	"github.com/chancery-project/chancery/cmd/guard"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/cmd/internal/cli/custody"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/cmd/internal/keyfile"
+	"github.com/chancery-project/chancery/cmd/internal/kit"
 )
 
 // NewCmdRecover returns the recover command.
@@ -38,6 +40,8 @@ func NewCmdRecover() *cmdutil.Command {
 			cmdutil.String("gone", "remove `NODES` from the cluster; list every other node, separated by commas").AllowEmpty(),
 			cmdutil.String("others-stopped",
 				"declare that all other nodes had stopped by `TIME`, such as 2026-12-18T09:30:15Z"),
+			custody.KitFlag(),
+			custody.KitPasswordFlag(),
 			signAsFlag(),
 			evidenceFlag(),
 			cmdutil.IdentityFlag(),
@@ -74,7 +78,11 @@ func runRecover(s *cmdutil.Session) error {
 			o.OthersStopped = o.OthersStopped.Add(time.Minute - time.Millisecond) // people leave the seconds out
 		}
 	}
-	if o.Key, err = adminKey(s); err != nil {
+	k, err := openKit(s)
+	if err != nil {
+		return err
+	}
+	if o.Key, err = adminKey(s, k); err != nil {
 		return err
 	}
 	if _, err := s.Identity(); err != nil { // report a bad file before opening the data directory
@@ -93,13 +101,16 @@ func runRecover(s *cmdutil.Session) error {
 }
 
 // adminKey reads the key that begins a new epoch. It is nil with --plan.
-func adminKey(s *cmdutil.Session) (crypto.Signer, error) {
+func adminKey(s *cmdutil.Session, k *kit.Kit) (crypto.Signer, error) {
 	if s.Bool("plan") {
 		return nil, nil
 	}
 	name := s.String("sign-as")
+	if name == "" && k != nil {
+		return k.RecoveryAdmin(), nil
+	}
 	if name == "" {
-		return nil, cmdutil.Usagef("specify --sign-as with the private key of an admin's client certificate, or preview with --plan")
+		return nil, cmdutil.Usagef("specify --kit, or --sign-as with the private key of an admin's client certificate, or preview with --plan")
 	}
 	data, err := s.ReadFile(name, keyfile.MaxSize)
 	if err != nil {

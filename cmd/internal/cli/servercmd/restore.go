@@ -11,6 +11,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/daemon"
 	"github.com/chancery-project/chancery/cmd/guard"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/cmd/internal/cli/custody"
 	"github.com/chancery-project/chancery/cmd/internal/sudo"
 )
 
@@ -23,14 +24,19 @@ func NewCmdRestore() *cmdutil.Command {
 		Summary:  "restore the cluster from a backup",
 		Description: `
 			Use this command when every node's data directory is lost. If you omit FILE, the command
-			restores the newest backup in this node's backup directory. To verify who signed the
-			backup, pass the cluster's CA bundle with --ca.`,
+			restores the newest backup in --evidence, or else in this node's backup directory.
+
+			The kit decrypts and verifies the backup, and authorizes the restore. Without --kit, pass
+			--identity, --sign-as and the cluster's CA bundle in --ca.`,
 		Examples: []string{
+			"chancery restore --kit kit --evidence backups/",
 			"chancery restore state.age --identity backup.key --ca ca.pem --check",
 			"chancery restore state.age --identity backup.key --ca ca.pem --evidence found/ --sign-as admin.key",
 		},
 		Flags: []cmdutil.Flag{
 			configFlag(),
+			custody.KitFlag(),
+			custody.KitPasswordFlag(),
 			cmdutil.IdentityFlag(),
 			signAsFlag(),
 			evidenceFlag(),
@@ -52,7 +58,11 @@ func runRestore(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
-	signAs := sync.OnceValues(func() (crypto.Signer, error) { return adminKey(s) })
+	k, err := openKit(s)
+	if err != nil {
+		return err
+	}
+	signAs := sync.OnceValues(func() (crypto.Signer, error) { return adminKey(s, k) })
 	if s.String("sign-as") != "" && !s.Bool("check") { // report a bad file before the slow verification
 		if _, err := signAs(); err != nil {
 			return err
@@ -63,7 +73,7 @@ func runRestore(s *cmdutil.Session) error {
 		return err
 	}
 	defer b.Close() // read only
-	origin, warning, err := origin(s, b.Info)
+	origin, warning, err := kitOrigin(s, k, b.Info)
 	if err != nil {
 		return err
 	}
@@ -159,10 +169,13 @@ func runClusterCA(s *cmdutil.Session) error {
 	return sudo.ChownToCaller(out)
 }
 
-// backupFile returns the FILE of the command line, or the newest backup that this node has.
+// backupFile returns the FILE of the command line, or else the newest backup in --evidence or on this node.
 func backupFile(s *cmdutil.Session) (string, error) {
 	if s.Arg(0) != "" {
 		return s.Arg(0), nil
+	}
+	if newest, err := backup.Newest(s.String("evidence")); err == nil {
+		return newest, nil
 	}
 	conf, err := loadConfig(s.Context)
 	if err != nil {

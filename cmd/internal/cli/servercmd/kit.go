@@ -1,0 +1,49 @@
+//go:build !clientonly && !windows
+
+package servercmd
+
+import (
+	"errors"
+
+	"github.com/chancery-project/chancery/authority/backup"
+	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/cmd/internal/cli/custody"
+	"github.com/chancery-project/chancery/cmd/internal/kit"
+)
+
+// openKit opens --kit and makes its backup key the session's. It returns nil without that flag.
+func openKit(s *cmdutil.Session) (*kit.Kit, error) {
+	switch {
+	case !s.IsSet("kit") && s.IsSet("password-file"):
+		return nil, cmdutil.Usagef("--password-file requires --kit")
+	case !s.IsSet("kit"):
+		return nil, nil
+	case s.IsSet("identity"):
+		return nil, cmdutil.Usagef("--kit and --identity cannot be used together")
+	}
+	k, _, err := custody.OpenKit(s)
+	if err == nil {
+		s.SetIdentity(k.BackupIdentity())
+	}
+	return k, err
+}
+
+// kitOrigin is like origin, but trusts the nodes that the kit knows. k may be nil. The kit never signs
+// a restore from a backup that neither it nor --ca has verified.
+func kitOrigin(s *cmdutil.Session, k *kit.Kit, i backup.Info) (writer, warning string, err error) {
+	if k == nil {
+		return origin(s, i)
+	}
+	node, err := k.VerifyBackup(i)
+	switch {
+	case err == nil:
+		return node + ", as the kit proves", "", nil
+	case !errors.Is(err, kit.ErrUnknownSigner):
+		return "", "", cmdutil.CheckFailedf("%v", err)
+	}
+	writer, warning, caErr := origin(s, i)
+	if caErr == nil && warning != "" {
+		caErr = cmdutil.CheckFailedf("%v, so it may be forged: specify another node's backup as FILE, or pass a CA bundle that contains its signer with --ca", err)
+	}
+	return writer, "", caErr
+}
