@@ -64,7 +64,7 @@ var revocationCases = []revocationCase{
 // derived can outlive them.
 var revokesNoCredential = map[string]string{
 	"key.policy.set": checkedAtUse, "key.activate": checkedAtUse, "key.suspend": checkedAtUse, "key.deactivate": checkedAtUse,
-	"rotation.rollback": checkedAtUse, "cluster.set": checkedAtUse, "issuer.set": checkedAtUse, "issuer.import-crl": checkedAtUse,
+	"rotation.rollback": checkedAtUse, "cluster.set": checkedAtUse, "issuer.set": checkedAtUse, "issuer.import-crl": checkedAtUse, "issuer.import-parent-crl": checkedAtUse,
 	"profile.set": checkedAtUse, "profile.put": checkedAtUse, "profile.drop": checkedAtUse, "cert.revoke": checkedAtUse, "cert.revoke-one": checkedAtUse,
 	"idp.add":         "replacing a provider's keys is routine; a leak needs idp remove --compromised",
 	"node.promote":    "the node stays a member",

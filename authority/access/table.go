@@ -151,6 +151,8 @@ var Table = []Row{
 	{Route: "issuer.csr", Words: words("issuer csr"), Right: IssuerRequest},
 	{Route: "issuer.import", Words: words("issuer import"), Right: IssuerEdit, Kind: command.KindBindCACert, Governed: true},
 	{Route: "issuer.import-crl", Words: words("issuer import-crl"), Right: IssuerEdit, Kind: command.KindImportCRL, Ends: Fenced},
+	{Route: "issuer.import-parent-crl", Name: "issuer import-parent-crl", Right: IssuerEdit, Kind: command.KindImportParentCRL, Ends: Fenced}, // issuer import-crl --parent
+	{Route: "ceremony.show", Right: KeyCustody},
 	{Route: "issuer.cross-sign", Words: words("issuer cross-sign"), Right: IssuerEdit, Kind: command.KindCrossSignRoot, Governed: true},
 	{Route: "issuer.move", Words: words("issuer move"), Right: IssuerEdit, Kind: command.KindMoveIssuer, Governed: true},
 	{Route: "issuer.affected", Words: words("issuer affected"), Right: CertRead},

@@ -25,15 +25,15 @@ func withoutCompromisedLifts(all []Withdrawal) []Withdrawal {
 	return slices.DeleteFunc(all, func(w Withdrawal) bool { return w.Record.Kind.Lifts() && compromised[w.Signer] })
 }
 
-// allowFormat6 raises the state to format 6 if that lets a recovery remove a node or revoke a source
-// again. Otherwise the format stays, so that nodes with the previous release can still join.
+// allowFormat6 raises the state to format 6 if that lets a recovery remove a node again, or reapply a
+// record of that format. Otherwise the format stays, so that nodes with the previous release can still join.
 func (p *planner) allowFormat6(proven []Withdrawal) error {
 	v, raise := p.trial.View(), &command.RaiseFormat{Format: command.Format6}
 	if v.Cluster().Format >= command.Format6 {
 		return nil
 	}
 	for _, w := range proven {
-		if w.Record.Kind != lifecycle.NodeRemoved && w.Record.Kind != lifecycle.SourceRevoked {
+		if w.Record.Kind != lifecycle.NodeRemoved && command.WithdrawalFormat(w.Record) < command.Format6 {
 			continue
 		}
 		t, err := state.NewTrial(v)

@@ -121,6 +121,8 @@ func nextCommand(w *lifecycle.Withdrawal) string {
 		return fmt.Sprintf("key resume %s --version %d", w.Key, w.Version)
 	case lifecycle.PolicyNarrowed:
 		return "key policy get " + name
+	case lifecycle.ParentCRLImported:
+		return "issuer import-crl " + name + " --parent --crl FILE"
 	case lifecycle.IssuerNarrowed:
 		return "issuer show " + name
 	case lifecycle.PrincipalRevoked:

@@ -186,6 +186,8 @@ func (f *tenantFixture) apiRows() []apiRow {
 		{name: "issuer.cross-sign: by another's root", object: "$t-ca", body: `{"by":"bob-root2"}`, want: only(asAdmin)},
 		{name: "issuer.move", object: "$t-sub", body: `{"parent":"$t-ca"}`, want: only(asOwner | asAdmin)},
 		{name: "issuer.move: below another's issuer", object: "$t-sub", body: `{"parent":"bob-ca"}`, want: only(asAdmin)},
+		{name: "issuer.import-parent-crl", object: "$t-external", body: `{"crl":"MAA="}`, want: expect{"invalid": asOwner | asAdmin}},
+		{name: "ceremony.show", want: only(asAdmin)},
 		{name: "issuer.csr", object: "$t-external", body: `{}`, want: only(keyManagers)},
 		{name: "issuer.import", object: "$t-external", body: `{"certificate":$caPEM}`, want: only(asOwner | asAdmin)},
 		{name: "profile.set", object: "$t-new", body: profile, want: only(asAdmin)},

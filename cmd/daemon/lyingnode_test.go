@@ -113,6 +113,7 @@ func (f *liarFixture) cases() []liarCase {
 		{line: "issuer set corp --acme-networks 10.0.0.0/24", signs: 1},
 		{line: "issuer import corp --file leaf.pem", signs: 1, chosen: []string{"version", "node", "node-name"},
 			plan: &command.BindCACert{Issuer: "corp", Version: 1, Node: n2, DER: f.leaf}},
+		{line: "issuer import-crl corp --parent --crl ca.crl", signs: 1, plan: &command.ImportParentCRL{Issuer: "corp"}},
 		{line: "issuer move corp --parent root2", signs: 1},
 		{line: "issuer cross-sign root --by root2", signs: 1, later: []string{"issuer cross-sign root --by root2"}},
 		{line: "profile set site --file profile.json", signs: 1},

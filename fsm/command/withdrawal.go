@@ -45,7 +45,7 @@ func (c *ReapplyWithdrawals) format() (need uint64) {
 
 // WithdrawalFormat returns the lowest format in which ReapplyWithdrawals may contain w.
 func WithdrawalFormat(w *lifecycle.Withdrawal) uint64 {
-	if w.Kind == lifecycle.SourceRevoked {
+	if w.Kind == lifecycle.SourceRevoked || w.Kind == lifecycle.ParentCRLImported || w.CRL != nil {
 		return Format6
 	}
 	return Format5
@@ -63,6 +63,7 @@ func CheckWithdrawal(w *lifecycle.Withdrawal) error {
 		text("entry", w.Entry, false), text("actor", w.By, false), text("key", string(w.Key), false),
 		text("name", w.Name, false), text("comment", w.Comment, false),
 		count("authorizations", len(w.Deactivated), lifecycle.MaxAuthorizations),
+		size("the CRL", len(w.CRL), 0, MaxParentCRLBytes),
 		count("public keys", len(w.PublicKeys), MaxListItems), size("withdrawal", len(Marshal(w)), 1, maxWithdrawalBytes))
 	if w.Node != "" {
 		err = cmp.Or(err, lifecycle.CheckNodeID(w.Node))

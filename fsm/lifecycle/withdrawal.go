@@ -26,6 +26,9 @@ const (
 	CertificateReleased WithdrawalKind = "certificate-released"
 	CRLImported         WithdrawalKind = "crl-imported" // Key, PublicKeys and CRLNumber
 
+	// Key, CRLNumber and CRL.
+	ParentCRLImported WithdrawalKind = "parent-crl-imported"
+
 	// Name.
 	PrincipalRevoked         WithdrawalKind = "principal-revoked"
 	TokenRevoked             WithdrawalKind = "token-revoked" // an API token or an ACME account
@@ -59,7 +62,7 @@ const (
 var WithdrawalKinds = []WithdrawalKind{
 	VersionRevoked, VersionSuspended, VersionResumed, VersionDeactivated, VersionSuperseded,
 	VersionRolledBack, VersionUnpublished, InstanceRevoked, InstanceExposed,
-	CertificateRevoked, CertificateReleased, CRLImported,
+	CertificateRevoked, CertificateReleased, CRLImported, ParentCRLImported,
 	PrincipalRevoked, TokenRevoked, AccountRekeyed, AuthorizationDeactivated, EnrollmentClosed,
 	ProviderRemoved, ProposalCanceled, ACMESecretRevoked, SourceRevoked,
 	PrincipalNarrowed, ProviderNarrowed, ProfileNarrowed, ProfileDropped, PolicyNarrowed,
@@ -126,6 +129,9 @@ type Withdrawal struct {
 
 	// Deactivated has the ACME authorizations for AuthorizationDeactivated.
 	Deactivated []Authorization `cbor:"22,keyasint,omitempty" json:"deactivated,omitempty"`
+
+	// CRL is the DER of the CRL for ParentCRLImported.
+	CRL []byte `cbor:"23,keyasint,omitempty" json:"crl,omitempty"`
 }
 
 // WithdrawnKey identifies one public key of a version.

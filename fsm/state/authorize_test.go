@@ -78,6 +78,7 @@ func permissionCases(p *pki) []permissionCase {
 		{p.externalCertificate(), "admin:ext"},
 		{&command.CrossSignRoot{Issuer: root, By: "root2"}, "admin:root admin:root2"},
 		{&command.MoveIssuer{Issuer: corp, Parent: "root2"}, "admin:corp admin:root2"},
+		{&command.ImportParentCRL{Issuer: corp}, "admin:corp"},
 		{&command.AuthorizeImport{Issuer: corp}, "admin:corp"},
 		{webProfile(1), "admin:*"},
 		{&command.DropProfile{Name: "web"}, "admin:*"},

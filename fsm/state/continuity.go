@@ -47,6 +47,7 @@ func NewContinuity(v *View, other Position, clock lifecycle.Instant) (*Continuit
 		return nil, err
 	}
 	c.keepKeys(v)
+	c.keepParentCRLs(v)
 	c.keepCredentials(v, clock)
 	err := v.cold(func(r Reader) error {
 		if c.through >= mine.Index { // these rows do not record when they were written

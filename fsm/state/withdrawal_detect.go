@@ -31,6 +31,8 @@ func (x *tx) detectWithdrawals() []lifecycle.Withdrawal {
 			onUpdate(w, d.token)
 		case TableRevokedSources:
 			d.source(hotChange[lifecycle.RevokedSource](w))
+		case TableParentCRLs:
+			d.parentCRL(hotChange[lifecycle.ParentCRL](w))
 		case TableConsumers:
 			onUpdate(w, d.consumer)
 		case TableNodes:

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -42,12 +43,22 @@ func (p *publication) complete() bool { return len(p.pending)+len(p.external) ==
 func (p *publication) require(h health.Cluster, ca *lifecycle.CACert, index uint64) {
 	at := h.PublishedAt(ca.KID, index)
 	if r := ca.Revocation; at == 0 && r != nil && r.Reason != lifecycle.CertificateHold {
-		at = h.PublishedAt(ca.ParentKID, r.Index) // verifiers reject everything below a listed CA
+		at = cmp.Or(h.PublishedAt(ca.ParentKID, r.Index), listedByExternalCA(h.View, ca)) // verifiers reject everything below a listed CA
 	}
 	if at == 0 && !slices.Contains(p.pending, ca) {
 		p.pending = append(p.pending, ca)
 	}
 	p.at = max(p.at, at)
+}
+
+// listedByExternalCA returns when the newest CRL above ca was imported, or 0 if no such CRL has revoked ca.
+func listedByExternalCA(v *state.View, ca *lifecycle.CACert) (at lifecycle.Instant) {
+	if r := ca.Revocation; r != nil && r.Reason != lifecycle.CertificateHold {
+		for _, crl := range v.CRLsAbove(ca) {
+			at = max(at, crl.ImportedAt)
+		}
+	}
+	return at
 }
 
 // certPublication follows a revocation or release of certificates. If kids is empty, it covers
@@ -81,6 +92,8 @@ func caPublication(h health.Cluster, o state.Outcome) publication {
 		}
 		switch parent := h.View.CACertByKID(ca.ParentKID); {
 		case parent == ca: // a root is withdrawn from the trust bundle instead
+		case parent == nil && listedByExternalCA(h.View, ca) != 0:
+			p.at = max(p.at, listedByExternalCA(h.View, ca))
 		case parent == nil:
 			p.external = append(p.external, ca)
 		case ca.Revocation == nil: // the leader revokes it in a later entry
@@ -230,6 +243,9 @@ func (c *call) describeBlockers(op *wire.Operation, v *state.View, p publication
 	for _, ca := range p.external {
 		blocked = true
 		op.Warnings = append(op.Warnings, fmt.Sprintf("CA %q is on no CRL of this cluster: have the external CA revoke serial %x", ca.Subject, ca.Serial))
+		if v.CertifiedByCeremony(ca.Issuer) && !slices.Contains(op.Next, health.CeremonyHint) {
+			op.Next = append(op.Next, health.CeremonyHint)
+		}
 	}
 	for _, ca := range p.pending {
 		h := c.liveHealth(v)

@@ -258,6 +258,7 @@ func (n *node) examples() (bodies map[string]string, named func(*route) string) 
 	bodies["cert.import"] = `{"batches":[{"sha256":"` + strings.Repeat("A", 43) + `=","count":1}]}`
 	bodies["cert.import-batch"] = `{"crl_sha256":"` + strings.Repeat("A", 43) + `=","certificates":["` + base64.StdEncoding.EncodeToString(ca.DER) + `"]}`
 	bodies["issuer.cross-sign"], bodies["issuer.move"] = `{"by":"ext"}`, `{"parent":"ext"}`
+	bodies["issuer.import-parent-crl"] = `{"crl":"MAA="}`
 	bodies["profile.put"] = bodies["profile.set"]
 	return bodies, func(r *route) string {
 		switch noun, _, _ := strings.Cut(r.name, "."); {

@@ -2,6 +2,7 @@ package public
 
 import (
 	"bufio"
+	"bytes"
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/hex"
@@ -53,6 +54,11 @@ func (c *call) lists() error {
 			soonest = l.NextUpdate
 		}
 	}
+	parents := parentCRLs(v, lifecycle.KeyID(name), instant(c.Clock()))
+	for _, p := range parents {
+		_, _ = hash.Write(p.DER)
+		size += pemSize(int64(len(p.DER)))
+	}
 	h := c.w.Header()
 	etag := `"` + hex.EncodeToString(hash.Sum(nil)[:16]) + `"`
 	h["Content-Type"], h["X-Content-Type-Options"], h["Etag"], h["Cache-Control"] = pemType, nosniff, []string{etag}, noStore
@@ -73,6 +79,11 @@ func (c *call) lists() error {
 	for _, l := range open {
 		if err := writePEM(c.w, l.file); err != nil {
 			panic(http.ErrAbortHandler) // a partial file must not look complete
+		}
+	}
+	for _, p := range parents {
+		if err := writePEM(c.w, bytes.NewReader(p.DER)); err != nil {
+			panic(http.ErrAbortHandler)
 		}
 	}
 	return nil

@@ -109,6 +109,7 @@ func New(c Config) *Public {
 		{wire.PathCRL, (*call).list},
 		{wire.PathCRLSigners, (*call).crlSigners},
 		{pathLists, (*call).lists},
+		{pathParentCRL, (*call).parentCRL},
 		{wire.PathCheckpoint, (*call).checkpoint},
 		{wire.PathTile, (*call).tile},
 		{wire.PathLive, (*call).live},

@@ -20,7 +20,7 @@ func ParentCRLPath(subjectKeyID []byte) string {
 // ImportParentCRL is the CRL of the external CA that signed an issuer's certificate.
 type ImportParentCRL struct {
 	CRL     []byte `json:"crl"`               // DER
-	Comment string `json:"comment,omitempty"` // the reason, for approvers
+	Comment string `json:"comment,omitempty"` // recorded in the event
 }
 
 // Ceremony lists everything in a cluster that depends on an offline root or an escrow key.

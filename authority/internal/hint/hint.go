@@ -8,6 +8,9 @@ import (
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
+// Ceremony is health.CeremonyHint.
+const Ceremony = "chancery ceremony request --out FILE"
+
 // Successor implements health.SuccessorHint.
 func Successor(v *state.View, key lifecycle.KeyID) string {
 	if is := v.Issuer(key); is == nil || is.Kind != lifecycle.RootIssuer {

@@ -16,15 +16,20 @@ func newCmdIssuerImportCRL() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:    "import-crl",
 		Args:    "NAME",
-		Summary: "import the CRL of a CA that you migrated to Chancery",
+		Summary: "import the CRL of a migrated CA, or of an issuer's external parent",
 		Description: `
 			Use this command to finish an interrupted import, or to add revocations that the
 			previous CA made after the import. The command verifies the CRL and never removes a
 			revocation. It waits until the nodes serve a CRL with the imported entries.
 
-			A CRL may have up to 250,000 entries and be up to 64 MiB.`,
-		Examples: []string{"chancery issuer import-crl old --crl old.crl"},
-		Flags:    []cmdutil.Flag{custody.CRLFlag().Required(), custody.OldCRLFlag(), operation.CRLWaitFlag(), operation.NoWaitIssuerFlag()},
+			A CRL may have up to 250,000 entries and be up to 64 MiB.
+
+			With --parent, the CRL is from an external CA above the issuer, such as an offline
+			root. Every node then serves it, and the CAs that it lists stop issuing. First import
+			the issuer's certificate with its chain. This CRL needs a number and may be up to 64 KiB.`,
+		Examples: []string{"chancery issuer import-crl old --crl old.crl", "chancery issuer import-crl partner --parent --crl root.crl"},
+		Flags: []cmdutil.Flag{custody.CRLFlag().Required(), custody.OldCRLFlag(), operation.CRLWaitFlag(), operation.NoWaitIssuerFlag(),
+			cmdutil.Bool("parent", "import the CRL of the external CA above the issuer")},
 		Complete: []cmdutil.Completer{cmdutil.IssuerNames},
 		Mutates:  true,
 		Run:      importCRL,
@@ -32,12 +37,15 @@ func newCmdIssuerImportCRL() *cmdutil.Command {
 }
 
 func importCRL(s *cmdutil.Session) error {
+	if s.Bool("parent") {
+		return importParentCRL(s)
+	}
 	is, err := cmdutil.Call(s, cmdutil.WithArg((*client.Client).Issuer, s.Arg(0)))
 	if err != nil {
 		return err
 	}
 	if is.Imported == nil {
-		return fmt.Errorf("issuer %s was created in this cluster, so it has no CRL to import", is.Name)
+		return fmt.Errorf("issuer %s was created in this cluster, so it has no CRL to import; for the CRL of an external CA above it, add --parent", is.Name)
 	}
 	ca, err := userinput.CA("the response", []byte(is.Imported.PEM))
 	if err != nil {
@@ -48,6 +56,30 @@ func importCRL(s *cmdutil.Session) error {
 		return err
 	}
 	return finishImport(s, is.Name, list)
+}
+
+func importParentCRL(s *cmdutil.Session) error {
+	if s.Bool("old-crl") {
+		return cmdutil.Usagef("--old-crl cannot be combined with --parent")
+	}
+	file := s.String("crl")
+	b, err := s.ReadFile(file, wire.MaxAdminBytes/2)
+	if err != nil {
+		return err
+	}
+	ders, err := userinput.CRLs(file, b)
+	if err != nil {
+		return err
+	}
+	if len(ders) != 1 {
+		return fmt.Errorf("%s contains %d CRLs: import one at a time", file, len(ders))
+	}
+	// Nodes serve this CRL from the state, so no CRL has to be signed first.
+	level := wire.Fenced
+	if s.String("wait") == wire.Committed {
+		level = wire.Committed
+	}
+	return operation.Run(s, level, cmdutil.WithName(s, (*client.Client).ImportParentCRL, wire.ImportParentCRL{CRL: ders[0]}))
 }
 
 // finishImport uploads a CRL and waits until the nodes serve the CA.
