@@ -46,6 +46,10 @@ type Config struct {
 	// The client learns the CAs of nodes that join and drops those of removed nodes. It never
 	// changes the pool or the file. If CA contains anything but the node CAs of one cluster, the
 	// client trusts exactly that pool.
+	//
+	// Instead of the bundle, either may hold only the root above the setting tls_issuer. Addrs must
+	// then use one of tls_names. Such a client checks no revocation: it trusts a removed node until
+	// that node's certificate expires.
 	CA     *x509.CertPool
 	CAFile string
 	// CacheDir is where the client stores the nodes that it has learned. It requires CAFile.
@@ -116,6 +120,8 @@ type Client struct {
 	view       atomic.Pointer[memberView]
 	allNodes   atomic.Bool
 	gateway    atomic.Pointer[string] // a configured base URL that works and is not a member's
+
+	statusTrust statusTrust
 
 	certificateKey crypto.PrivateKey // nil without a client certificate
 
@@ -273,6 +279,7 @@ func (cfg *Config) trust(needed bool) (*memberView, error) {
 
 func (cfg *Config) tls() (*tls.Config, error) {
 	t := &tls.Config{
+		// Nodes recognize a client that trusts their CAs by these two values.
 		MinVersion: tls.VersionTLS13,
 		NextProtos: []string{"http/1.1"},
 		// This is safe: handshake sets verifyServer instead of Go's check. A node is identified
@@ -297,8 +304,8 @@ func (cfg *Config) tls() (*tls.Config, error) {
 
 var dialer = &net.Dialer{Timeout: dialTimeout, KeepAlive: 15 * time.Second}
 
-// verifyServer accepts a server certificate by the cluster's CA that names either a member
-// (chancery://<cluster>/node/<id>) or the dialled host.
+// verifyServer accepts a node CA's certificate for a member (chancery://<cluster>/node/<id>), or any
+// trusted CA's certificate for the dialled host. Other CAs may put such a URI in anyone's certificate.
 func verifyServer(cs tls.ConnectionState, view *memberView, host string) error {
 	if view.roots == nil {
 		return fmt.Errorf("no CA of the cluster is known")
@@ -308,14 +315,14 @@ func verifyServer(cs tls.ConnectionState, view *memberView, host string) error {
 	for _, cert := range cs.PeerCertificates[1:] {
 		between.AddCert(cert)
 	}
-	_, err := nodetrust.Verify(leaf, x509.VerifyOptions{Roots: view.roots, Intermediates: between, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}}, view.memberCAs)
+	root, err := nodetrust.Verify(leaf, x509.VerifyOptions{Roots: view.roots, Intermediates: between, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}}, view.memberCAs)
 	if err != nil {
 		if id := view.differentCluster(leaf); id != "" {
 			err = fmt.Errorf("%w (its ID is %.32q, not %q): %w", errDifferentCluster, id, view.cluster, err)
 		}
 		return fmt.Errorf("%w: %w", errUntrustedCertificate, err)
 	}
-	if len(leaf.URIs) == 1 && leaf.URIs[0].Scheme == "chancery" && strings.HasPrefix(leaf.URIs[0].Path, "/node/") {
+	if clusterOfCA(root) != "" && len(leaf.URIs) == 1 && leaf.URIs[0].Scheme == "chancery" && strings.HasPrefix(leaf.URIs[0].Path, "/node/") {
 		return nil
 	}
 	if err := leaf.VerifyHostname(host); err != nil {

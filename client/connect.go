@@ -40,9 +40,9 @@ func (p *connectionPool) reset() { p.current.Swap(p.current.Load().Clone()).Clos
 func (c *Client) dialTLS(ctx context.Context, network, addr string) (net.Conn, error) {
 	gateway := c.gateway.Load()
 	if gateway == nil || c.view.Load().isMember(hostOf(*gateway)) || c.isConfigured(addr) {
-		return c.dialDirect(ctx, network, addr, dialTimeout)
+		return c.dialMember(ctx, network, addr, dialTimeout)
 	}
-	conn, directErr := c.dialDirect(ctx, network, addr, directTimeout)
+	conn, directErr := c.dialMember(ctx, network, addr, directTimeout)
 	if directErr == nil {
 		return conn, nil
 	}
@@ -53,7 +53,7 @@ func (c *Client) dialTLS(ctx context.Context, network, addr string) (net.Conn, e
 	}
 	c.log.DebugContext(ctx, "cannot open a tunnel", "via", *gateway, "to", addr, "err", err)
 	if errors.Is(directErr, context.DeadlineExceeded) { // the node may only be far away
-		return c.dialDirect(ctx, network, addr, dialTimeout)
+		return c.dialMember(ctx, network, addr, dialTimeout)
 	}
 	return nil, directErr
 }
@@ -62,7 +62,8 @@ func (c *Client) isConfigured(addr string) bool {
 	return slices.Contains(c.configured, "https://"+addr) || slices.ContainsFunc(c.cfg.Public, func(p string) bool { return strings.TrimPrefix(p, "https://") == addr })
 }
 
-func (c *Client) dialDirect(ctx context.Context, network, addr string, timeout time.Duration) (net.Conn, error) {
+// dialAs connects to addr, and verifies the server as if it were at the address name.
+func (c *Client) dialAs(ctx context.Context, network, addr, name string, timeout time.Duration) (net.Conn, error) {
 	dialing := ctx
 	if timeout < dialTimeout { // otherwise the dialer's own timeout applies
 		var cancel context.CancelFunc
@@ -73,7 +74,7 @@ func (c *Client) dialDirect(ctx context.Context, network, addr string, timeout t
 	if err != nil {
 		return nil, err
 	}
-	return c.handshake(ctx, raw, addr)
+	return c.handshake(ctx, raw, name)
 }
 
 // handshake verifies the server itself, because net/http's check would not know the dialed host if
@@ -85,6 +86,9 @@ func (c *Client) handshake(ctx context.Context, raw net.Conn, addr string) (net.
 	}
 	cfg := c.tls.Clone()
 	cfg.ServerName = host
+	if c.view.Load().rootOnly {
+		cfg.NextProtos = []string{"http/1.1", rootOnlyProtocol}
+	}
 	cfg.VerifyConnection = func(cs tls.ConnectionState) error { return verifyServer(cs, c.view.Load(), host) }
 	conn := tls.Client(raw, cfg)
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
@@ -111,7 +115,7 @@ func (c *Client) openTunnel(ctx context.Context, gateway, addr string) (_ net.Co
 	if token != "" {
 		req.Header.Set("Authorization", wire.BearerScheme+token)
 	}
-	conn, err := c.dialDirect(ctx, "tcp", hostOf(gateway), dialTimeout)
+	conn, err := c.dialAs(ctx, "tcp", hostOf(gateway), hostOf(gateway), dialTimeout)
 	if err != nil {
 		return nil, err
 	}

@@ -120,6 +120,9 @@ func (c *Client) noteResponse(base string, h http.Header) {
 	if gateway := c.gateway.Load(); (gateway == nil || *gateway != base) && slices.Contains(c.configured, base) && !v.isMember(hostOf(base)) {
 		c.gateway.Store(&base)
 	}
+	if v.rootOnly {
+		c.statusTrust.announced.Store(&digest)
+	}
 	if digest != v.digest && v.learns() {
 		c.startRefresh(base, digest, refreshInterval)
 	}
@@ -220,11 +223,6 @@ func (c *Client) fetchMembers(ctx context.Context, first string) error {
 // fetchMembersFrom does not verify the server, whose CA may be new. It sends no credentials, and
 // uses only what verifyMembers accepts.
 func (c *Client) fetchMembersFrom(ctx context.Context, base string, v *memberView) (*wire.MemberList, error) {
-	nonce := rand.Text()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, base+wire.PathMembers+"?"+wire.QueryNonce+"="+nonce, nil)
-	if err != nil {
-		return nil, err
-	}
 	anonymous := &http.Transport{
 		DialContext: c.cfg.Dial, DisableKeepAlives: true, DisableCompression: true, TLSHandshakeTimeout: dialTimeout,
 		TLSClientConfig:        &tls.Config{MinVersion: tls.VersionTLS13, InsecureSkipVerify: true}, //nolint:gosec // see above
@@ -232,19 +230,34 @@ func (c *Client) fetchMembersFrom(ctx context.Context, base string, v *memberVie
 		MaxResponseHeaderBytes: wire.MaxRequestHeaderBytes,
 	}
 	defer anonymous.CloseIdleConnections() // cancels a pending dial
-	resp, err := anonymous.RoundTrip(req)
+	nonce := rand.Text()
+	statements, _, err := getMembers(ctx, anonymous, base, nonce)
 	if err != nil {
 		return nil, err
 	}
+	return v.verify(statements, nonce)
+}
+
+// getMembers returns the unverified statements of the members, and the digest of the responding
+// node's own list.
+func getMembers(ctx context.Context, transport http.RoundTripper, base, nonce string) (statements []wire.MemberStatement, digest string, err error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, base+wire.PathMembers+"?"+wire.QueryNonce+"="+nonce, nil)
+	if err != nil {
+		return nil, "", err
+	}
+	resp, err := transport.RoundTrip(req)
+	if err != nil {
+		return nil, "", err
+	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("%s responded with status %d", hostOf(base), resp.StatusCode)
+		return nil, "", fmt.Errorf("%s responded with status %d", hostOf(base), resp.StatusCode)
 	}
 	var got wire.MemberStatements
 	if err := json.NewDecoder(io.LimitReader(resp.Body, maxMemberBytes)).Decode(&got); err != nil {
-		return nil, fmt.Errorf("decode the member list of %s: %w", hostOf(base), err)
+		return nil, "", fmt.Errorf("decode the member list of %s: %w", hostOf(base), err)
 	}
-	return v.verify(got.Statements, nonce)
+	return got.Statements, resp.Header.Get(wire.HeaderMembers), nil
 }
 
 // install replaces the view old with one for a verified list.

@@ -29,6 +29,8 @@ type memberView struct {
 	pooled  int                 // number of node CAs in Config.CA, which stand in for voters until a list is verified
 	others  []*x509.Certificate // in the CA file and not of a node, so always trusted
 
+	rootOnly bool // there are roots, and none is a node CA
+
 	digest    string              // of the list that nodeCAs come from; "" = they come from the CA file
 	memberCAs []*x509.Certificate // nodeCAs without those of removed nodes; nil unless they come from a list
 	members   []wire.Member       // sorted as the cluster lists them
@@ -49,7 +51,7 @@ func viewOfFile(certs []*x509.Certificate) *memberView {
 	if !slices.ContainsFunc(v.nodeCAs, func(ca *x509.Certificate) bool { return clusterOfCA(ca) != v.cluster }) {
 		v.voters = v.nodeCAs
 	}
-	v.roots = poolOf(certs)
+	v.roots, v.rootOnly = poolOf(certs), len(v.nodeCAs) == 0
 	return v
 }
 
@@ -58,6 +60,7 @@ func viewOfFile(certs []*x509.Certificate) *memberView {
 // nothing.
 func viewOfPool(pool *x509.CertPool) *memberView {
 	v, cas := &memberView{roots: pool}, nodetrust.Subjects(pool)
+	v.rootOnly = pool != nil && !slices.ContainsFunc(cas, func(ca pkix.Name) bool { return clusterIn(ca) != "" })
 	if len(cas) > 0 && !slices.ContainsFunc(cas, func(ca pkix.Name) bool { return clusterIn(ca) == "" || clusterIn(ca) != clusterIn(cas[0]) }) {
 		v.cluster, v.pooled = clusterIn(cas[0]), len(cas)
 	}

@@ -112,9 +112,12 @@ func (c *Client) attested(ctx context.Context, path, subject string, opts []Opti
 	if err != nil {
 		return err
 	}
-	told, done := false, false
+	told, done, retry := false, false, false
 	cl.check = func(body []byte, asked anchor) error {
-		view := c.view.Load()
+		view, err := c.statusView(ctx, retry)
+		if err != nil {
+			return err
+		}
 		at, final, err := judge(body, Expect{Roots: view.roots, view: view, Cluster: c.cfg.Cluster, Subject: subject, Nonce: nonce, Epoch: asked.epoch, Index: asked.index, Skew: c.cfg.Skew})
 		if err != nil {
 			return err
@@ -129,7 +132,8 @@ func (c *Client) attested(ctx context.Context, path, subject string, opts []Opti
 		if round > 0 && (told || !t.sleep(ctx, firstPause)) {
 			break
 		}
-		if round > 0 && t.findNodes(ctx, failed) {
+		retry = round > 0
+		if retry && (t.findNodes(ctx, failed) || c.dropLearnedPublic()) {
 			if nodes, err = c.publicNodes(ctx, cl); err != nil {
 				return err
 			}
@@ -192,6 +196,18 @@ func (c *Client) publicNodes(ctx context.Context, cl *call) ([]string, error) {
 	c.public = slices.Clone(known)
 	c.mu.Unlock()
 	return known, nil
+}
+
+// dropLearnedPublic makes a root-only client ask for the public listeners again, because no member
+// list updates them. It reports whether it did.
+func (c *Client) dropLearnedPublic() bool {
+	if !c.view.Load().rootOnly || len(c.cfg.Public) > 0 {
+		return false
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.public = nil
+	return true
 }
 
 func (c *Client) preferPublic(base string) {
