@@ -26,6 +26,8 @@ func compromiseScope(v *state.View, principal string, c *lifecycle.Certificate) 
 			"at state format %d a compromise blocks an SSH key for every principal, which requires the admin or operator role on all keys: nothing was revoked", format)
 	case c.Profile == lifecycle.ProfileOCSP && scope.Limited():
 		return 0, &Denied{"a node's OCSP responder key serves every issuer, so reporting its compromise requires the admin or operator role on all keys: use --reason superseded"}
+	case c.NodeTLS() && scope.Limited():
+		return 0, &Denied{"this certificate is for a node's identity key, so reporting its compromise requires the admin or operator role on all keys: use --reason superseded"}
 	case scope == lifecycle.ScopeRequester && c.Revocation != nil && c.Revocation.Unrecorded:
 		// The request may have been rejected because the key belongs to another principal.
 		return 0, Refuse(state.CertificateRevoked, "ask an operator to report the compromise", "certificate %s was never released and is already revoked", c.Serial)

@@ -16,7 +16,7 @@ import (
 // originalDeadline returns when the chain that was delivered with cert fails. It returns nil if
 // that chain is still the current one, or outlasts cert.
 func (v *Validity) originalDeadline(cert *lifecycle.Certificate) *Deadline {
-	if cert.Instance != "" || cert.Profile == lifecycle.ProfileCA || cert.Profile == lifecycle.ProfileOCSP {
+	if cert.Instance != "" || cert.NodeTLS() || cert.Profile == lifecycle.ProfileCA || cert.Profile == lifecycle.ProfileOCSP {
 		return nil // the cluster serves its own certificates with the current chain
 	}
 	var first *Deadline

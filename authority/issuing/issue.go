@@ -265,6 +265,9 @@ func (s *Service) draft(m signing.Authorization, j *issuance) ([]byte, error) {
 	if err != nil {
 		return nil, refuseDraft(j.Issuer, err)
 	}
+	if err := m.View.Cluster().Settings.CheckNotReserved(append([]string{j.draft.Subject}, j.draft.Names.DNS...)...); err != nil {
+		return nil, authority.Refuse(state.CertificateRefused, "request other names; chancery cluster show lists the reserved ones", "%v: nothing was signed", err)
+	}
 	if isCA {
 		if err := checkDistinctCA(m.View, j.request.SPKI, j.draft); err != nil {
 			return nil, err
@@ -324,6 +327,9 @@ func Allows(v *state.View, issuer lifecycle.KeyID, principal, profile string, na
 	}
 	if p.Terms.CA != nil {
 		return fmt.Errorf("profile %s issues CA certificates: use chancery cert sign", profile)
+	}
+	if err := v.Cluster().Settings.CheckNotReserved(names.DNS...); err != nil {
+		return fmt.Errorf("%w: %w", pki.ErrName, err)
 	}
 	return p.Allows(requester(v, issuer, principal), names)
 }

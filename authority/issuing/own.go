@@ -15,8 +15,8 @@ import (
 )
 
 // ownCertificate describes a certificate that the cluster issues to itself without a
-// request: the CA certificate of an instance, the OCSP responder certificate of a node, or
-// the certificate of a key that signs code or timestamps. The node whose instance has to
+// request: the CA certificate of an instance, the OCSP responder or TLS certificate of a node,
+// or the certificate of a key that signs code or timestamps. The node whose instance has to
 // sign it does so when it finds that it is missing.
 type ownCertificate struct {
 	parent   *lifecycle.CACert // whose instance signs
@@ -53,7 +53,7 @@ func (s *Service) issueOwn(ctx context.Context, v *state.View, w ownCertificate)
 				hash = sha256.Sum256([]byte(w.profile))
 			}
 			j.item = command.IssueItem{Serial: d.Serial, Issuer: m.Key.ID, Version: m.Version.Number, KID: m.Instance.KID, Profile: w.profile,
-				ProfileHash: hash[:], TBSHash: d.TBSHash[:], SPKIHash: d.SPKIHash[:], Subject: d.Subject, NotBefore: d.NotBefore, NotAfter: d.NotAfter,
+				ProfileHash: hash[:], TBSHash: d.TBSHash[:], SPKIHash: d.SPKIHash[:], Subject: d.Subject, DNS: d.Names.DNS, NotBefore: d.NotBefore, NotAfter: d.NotAfter,
 				DeadlineAt: s.now().Add(intentLife), Requester: j.Caller.Principal, Instance: w.instance}
 			return d.TBS, nil
 		}}

@@ -23,10 +23,10 @@ const (
 // Task is one missing certificate of the cluster's own that an instance of this node has
 // to sign.
 type Task struct {
-	Kind     string // "root", "ca", "ocsp", TaskInstance or TaskCross
+	Kind     string // "root", "ca", "ocsp", "node", TaskInstance or TaskCross
 	Issuer   *lifecycle.Issuer
 	Instance *lifecycle.Instance // subject of a CA certificate, or of one for code or timestamps
-	Node     *lifecycle.Node     // subject of a responder certificate
+	Node     *lifecycle.Node     // subject of a responder or TLS certificate
 	Parent   *lifecycle.CACert   // whose instance signs; nil for a root
 	Former   []byte              // for a responder: a CA certificate of Parent's key with a former name; nil = Parent
 	Rank     int                 // how many nodes should try before this one
@@ -167,12 +167,14 @@ func sameKey(r *lifecycle.Responder, n *lifecycle.Node) bool {
 }
 
 // KeepCertificates makes the certificates that Plan lists, until ctx ends.
-func (s *Service) KeepCertificates(ctx context.Context) {
+func (s *Service) KeepCertificates(ctx context.Context) { s.keep(ctx, Plan) }
+
+func (s *Service) keep(ctx context.Context, plan func(*state.View, lifecycle.NodeID, lifecycle.Instant) []Task) {
 	pause := firstPause
 	var turns takeover
 	for ctx.Err() == nil {
 		v := s.Ledger.View()
-		tasks, rest := turns.ready(Plan(v, s.Ledger.NodeID(), s.now()), s.Elapsed())
+		tasks, rest := turns.ready(plan(v, s.Ledger.NodeID(), s.now()), s.Elapsed())
 		failed := s.makeMissing(ctx, v, tasks)
 		changed := s.Ledger.Changed(v.Position().Index)
 		if failed { // only time wakes it
@@ -216,6 +218,8 @@ func (s *Service) Do(ctx context.Context, v *state.View, t Task) error {
 		return s.issueCA(ctx, v, t.Issuer, t.Instance, t.Parent)
 	case TaskCross:
 		return s.issueCross(ctx, v, v.CACertByKID(t.Instance.KID), t.Parent)
+	case lifecycle.ProfileNode:
+		return s.issueNodeTLS(ctx, v, t.Node, t.Parent)
 	case TaskInstance:
 		return s.issueInstance(ctx, v, t.Instance, t.Parent)
 	}

@@ -13,9 +13,8 @@ import (
 	"github.com/chancery-project/chancery/transport"
 )
 
-// browserCert is a certificate for the console from a CA that browsers trust. The API
-// listener uses it for clients that ask for a name in it, and its own certificate for all
-// others.
+// browserCert is a certificate from a CA that browsers trust. The API and public listeners use it
+// for clients that ask for a name in it.
 type browserCert struct {
 	certFile, keyFile string
 	callers           func() []byte // the CAs of the callers' certificates, PEM
@@ -49,6 +48,12 @@ func (b *browserCert) load(now time.Time) error {
 // forClient implements tls.Config.GetConfigForClient. nil = the configuration of the
 // listener.
 func (b *browserCert) forClient(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+	return b.configFor(hello), nil
+}
+
+// configFor returns the API listener's configuration with the certificate, or nil if the
+// certificate is not for this client.
+func (b *browserCert) configFor(hello *tls.ClientHelloInfo) *tls.Config {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if now := time.Now(); now.Sub(b.read) > browserCertKept {
@@ -58,24 +63,7 @@ func (b *browserCert) forClient(hello *tls.ClientHelloInfo) (*tls.Config, error)
 		}
 	}
 	if hello.ServerName == "" || slices.Contains(hello.SupportedProtos, relayProtocol) || b.config.Certificates[0].Leaf.VerifyHostname(hello.ServerName) != nil {
-		return nil, nil //nolint:nilnil // as crypto/tls wants it
+		return nil
 	}
-	return b.config, nil
-}
-
-// apiTLS returns the TLS configuration of the API listener.
-func (d *Daemon) apiTLS() (*tls.Config, error) {
-	c, files := d.tls(), d.config.TLS
-	if files.APIMinVersion == "1.2" {
-		c.MinVersion = tls.VersionTLS12
-	}
-	if files.BrowserCert == "" {
-		return c, nil
-	}
-	b := &browserCert{certFile: files.BrowserCert, keyFile: files.BrowserKey, callers: func() []byte { return d.cert.Bundle().PEM() }, log: d.log}
-	if err := b.load(time.Now()); err != nil {
-		return nil, err
-	}
-	c.GetConfigForClient = b.forClient
-	return c, nil
+	return b.config
 }

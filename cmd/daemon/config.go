@@ -70,7 +70,7 @@ type Advertise struct {
 type TLS struct {
 	Hosts       []string `toml:"hosts"`        // further DNS names and IP addresses in the node's certificate
 	PlainPublic bool     `toml:"plain_public"` // the public listener speaks HTTP; trust anchors are then served on loopback only
-	BrowserCert string   `toml:"browser_cert"` // for the API listener and the host names in it; see browserCert
+	BrowserCert string   `toml:"browser_cert"` // for the host names in it; see browserCert
 	BrowserKey  string   `toml:"browser_key"`
 
 	APIMinVersion string `toml:"api_min_version"` // "1.2" or "1.3"
@@ -139,7 +139,7 @@ type Log struct {
 const maxConfigBytes = 1 << 20
 
 // clusterWide are settings that people expect in this file, although they are in the log.
-var clusterWide = []string{"lease", "public_url", "checkpoint_every", "max_token_ttl", "insecure_trust_anchors", "webhooks", "approval", "retention", "policy", "timing", "leader_regions", "region_urls", "audit_retention", "certificate_retention"}
+var clusterWide = []string{"lease", "public_url", "checkpoint_every", "max_token_ttl", "insecure_trust_anchors", "webhooks", "approval", "retention", "policy", "timing", "leader_regions", "region_urls", "audit_retention", "certificate_retention", "tls_issuer", "tls_names"}
 
 // LoadConfig reads the file, applies the environment and checks the result. Errors name the
 // key and suggest a correct value.

@@ -14,6 +14,7 @@ func (d *Daemon) startIssuing(ctx context.Context) {
 		Bases: func() []string { return publish.Bases(d.node.View(), d.node.NodeID()) }})
 	d.background(func() { d.issuing.Run(ctx) })
 	d.background(func() { d.issuing.KeepCertificates(ctx) })
+	d.background(func() { d.issuing.KeepNodeTLS(ctx) })
 	sweeper := issuing.Sweeper{Ledger: &audited{d.node, d.journal}, Clock: time.Now, Log: d.log}
 	d.background(func() { sweeper.Run(ctx) })
 }

@@ -51,11 +51,11 @@ func (d *Daemon) startListeners(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("listen for the API: %w", err)
 	}
-	shown, err := d.apiTLS()
+	apiTLS, publicTLS, err := d.listenerTLS()
 	if err != nil {
 		return err
 	}
-	d.serve("the API", func() error { return d.api.Serve(ctx, callers, shown) })
+	d.serve("the API", func() error { return d.api.Serve(ctx, callers, apiTLS) })
 
 	verifiers, err := net.Listen("tcp", d.config.Listen.Public)
 	if err != nil {
@@ -70,8 +70,7 @@ func (d *Daemon) startListeners(ctx context.Context) error {
 	options := limits
 	options.Proxies = publicProxies
 	if !d.config.TLS.PlainPublic {
-		options.TLS, options.PlainToo = d.tls(), true // verifiers ask for CRLs and OCSP without TLS (RFC 5280 section 8)
-		options.TLS.MinVersion = tls.VersionTLS12
+		options.TLS, options.PlainToo = publicTLS, true // verifiers ask for CRLs and OCSP without TLS (RFC 5280 section 8)
 	}
 	d.serve("the public", func() error { return transport.Serve(ctx, verifiers, pub, options) })
 

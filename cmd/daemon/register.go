@@ -49,7 +49,10 @@ func (d *Daemon) registerOnce(ctx context.Context) error {
 	if row.Incarnation == d.files.dir.Incarnation() {
 		want.Incarnation = ""
 	}
-	if want.Incarnation == "" && row.Addrs == want.Addrs && row.Region == want.Region && row.MaxFormat == want.MaxFormat && row.Version == want.Version && row.Driver == want.Driver {
+	if len(row.IdentityKey) == 0 && d.node.View().Cluster().Settings.TLSIssuer != "" {
+		want.IdentityKey = d.cert.Leaf().RawSubjectPublicKeyInfo
+	}
+	if want.Incarnation == "" && want.IdentityKey == nil && row.Addrs == want.Addrs && row.Region == want.Region && row.MaxFormat == want.MaxFormat && row.Version == want.Version && row.Driver == want.Driver {
 		return nil
 	}
 	if lead := d.node.Leadership(); !lead.Self && lead.Leader != "" {

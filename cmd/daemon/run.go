@@ -2,7 +2,6 @@ package daemon
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -236,12 +235,6 @@ func (d *Daemon) serve(what string, f func() error) {
 			}
 		}
 	})
-}
-
-func (d *Daemon) tls() *tls.Config {
-	return &tls.Config{MinVersion: tls.VersionTLS13, GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-		return d.cert.TLS(), nil
-	}}
 }
 
 // stop stops everything in this order: the lease, so that nothing more is released, then

@@ -17,12 +17,20 @@ func (c *comparison) settings() {
 		c.add(Change{Subject: "cluster", What: fmt.Sprintf("format %d became %d", was.Format, is.Format), Acts: c.is.acts("", state.EventClusterFormatRaised), Note: "older versions cannot read it"})
 	}
 	var terms []difference // they depend on each other: a lease is at least as long as the age of a request
+	var tls []difference   // they are set and removed together
 	for _, f := range differences(was.Settings, is.Settings) {
 		if f.name == "lease" || f.name == "request_age" || f.name == "timing" {
 			terms = append(terms, f)
 			continue
 		}
+		if f.name == "tls_issuer" || f.name == "tls_names" {
+			tls = append(tls, f)
+			continue
+		}
 		c.setting(f)
+	}
+	if len(tls) > 0 {
+		c.setting(tls...)
 	}
 	if len(terms) > 0 {
 		c.setting(terms...)

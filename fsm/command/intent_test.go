@@ -31,6 +31,7 @@ func approvable() []Body {
 			c.Settings.Backup = &lifecycle.Backup{Every: 3600000, Keep: 86400000, Recipients: []string{"age1a", "age1b"}}
 			c.Settings.Timing, c.Settings.LeaderRegions, c.Settings.RegionURLs = lifecycle.TimingWAN, []string{"eu-west"}, []string{"eu-west=http://eu.keys.example"}
 			c.Settings.AuditRetention, c.Settings.CertificateRetention = 90*lifecycle.Day, 30*lifecycle.Day
+			c.Settings.TLSIssuer, c.Settings.TLSNames = "tls", []string{"pki.keys.example"}
 			out = append(out, c)
 		case *AddPrincipal:
 			c.Principal.Identities = []lifecycle.Identity{{IDP: "github", Claims: []lifecycle.Claim{{Name: "repository_id", Value: "1"}, {Name: "ref", Value: "refs/heads/main"}}},

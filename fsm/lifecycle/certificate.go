@@ -114,7 +114,7 @@ func (c *Certificate) Late(now Instant) bool {
 
 // ToRenew reports whether somebody has to renew the certificate if it is still needed.
 func (c *Certificate) ToRenew() bool {
-	return c.State == CertIssued && c.ReplacedBy == nil && c.Profile != ProfileCA && c.Profile != ProfileOCSP && c.Instance == ""
+	return c.State == CertIssued && c.ReplacedBy == nil && c.Profile != ProfileCA && c.Profile != ProfileOCSP && c.Instance == "" && !c.NodeTLS()
 }
 
 // Names returns the names that a verifier may match, including the common name, each once and

@@ -45,6 +45,11 @@ type Settings struct {
 
 	// SignedChanges says whether changes that widen access need a signature. From Format 5 on.
 	SignedChanges SignedChanges `cbor:"25,keyasint,omitempty" json:"signed_changes,omitempty"`
+
+	// TLSIssuer issues each node a server certificate for TLSNames. No caller gets a certificate
+	// for those names. From Format 6 on.
+	TLSIssuer string   `cbor:"26,keyasint,omitempty" json:"tls_issuer,omitempty"`
+	TLSNames  []string `cbor:"27,keyasint,omitempty" json:"tls_names,omitempty"`
 }
 
 // Timing profiles.

@@ -62,6 +62,7 @@ type Node struct {
 	Region          string  `cbor:"20,keyasint,omitempty"` // where it is; "" = unknown
 	Compromised     bool    `cbor:"30,keyasint,omitempty"` // an attacker controlled this removed node; from Format 5 on
 	ResponderKey    []byte  `cbor:"40,keyasint,omitempty"` // DER SubjectPublicKeyInfo of the key for OCSP answers; nil = none yet
+	IdentityKey     []byte  `cbor:"41,keyasint,omitempty"` // DER SubjectPublicKeyInfo whose hash is ID; nil until Settings.TLSIssuer is set
 }
 
 // ServerID identifies the node in the Raft configuration. A node with an empty data directory

@@ -43,6 +43,20 @@ func parseRequest(b []byte) (serial lifecycle.Serial, digest []byte) {
 	return lifecycle.Serial(b[:len(serial)]), b[len(serial):]
 }
 
+// checkProfile checks a certificate against its profile and the cluster's settings.
+func (x *tx) checkProfile(is *lifecycle.Issuer, it *command.IssueItem) Outcome {
+	if x.isNodeTLS(it.Profile, it.Requester) {
+		return x.checkNodeTLS(it)
+	}
+	if o := x.checkProfileCurrent(is, it); !o.OK() {
+		return o
+	}
+	if o := x.checkContent(is, it); !o.OK() {
+		return o
+	}
+	return x.checkReservedNames(it)
+}
+
 // checkProfileCurrent checks that the node used the current version of the profile. The
 // state does not have built-in profiles and remembers their hashes.
 func (x *tx) checkProfileCurrent(is *lifecycle.Issuer, it *command.IssueItem) Outcome {
@@ -88,7 +102,7 @@ func (x *tx) checkWithinCA(is *lifecycle.Issuer, it *command.IssueItem) Outcome 
 // checkKeyOwner refuses a public key that is compromised or was certified for another
 // requester, because then two parties may have the private key.
 func (x *tx) checkKeyOwner(it *command.IssueItem) Outcome {
-	format4, own := x.Cluster().Format >= command.Format4, ownCertificate(it.Profile, it.Instance)
+	format4, own := x.Cluster().Format >= command.Format4, ownCertificate(it.Profile, it.Instance) || x.isNodeTLS(it.Profile, it.Requester)
 	owner, known := x.owners[string(it.SPKIHash)] // an earlier certificate of this entry has passed the checks
 	var serials []lifecycle.Serial
 	switch {
@@ -141,7 +155,7 @@ func (x *tx) checkIssueRight(node *lifecycle.Node, version uint64, c *lifecycle.
 	if node == nil {
 		return refuse(NodeNotFound, name, "no node has this id")
 	}
-	ours := strings.HasPrefix(c.Requester, nodeActor) // checkProfileCurrent allows it only the cluster's own profiles
+	ours := strings.HasPrefix(c.Requester, nodeActor) // checkProfile allows it only the cluster's own profiles
 	r := SigningRequest{Node: node.ID, Key: c.Issuer, Version: version, KID: c.IssuerKID, Itself: ours || c.ByReplaced, Principal: c.Requester, TokenID: c.TokenID,
 		Admission: c.Admission}
 	if c.Profile == lifecycle.ProfileOCSP {
@@ -163,6 +177,9 @@ func (x *tx) checkIssueRight(node *lifecycle.Node, version uint64, c *lifecycle.
 		return refuse(NoCACertificate, name, "the CA certificate of node %s ended at %s", node.Name, ca.NotAfter)
 	}
 	if o := x.checkForInstance(name, c); !o.OK() {
+		return o
+	}
+	if o := x.checkNodeTLSKey(c); !o.OK() {
 		return o
 	}
 	if c.CA {

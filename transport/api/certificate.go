@@ -352,7 +352,7 @@ func (c *call) affected() (any, error) {
 		return nil, err
 	}
 	page, err := c.snap.Affected(is.Name, node, c.now(), c.query.Get(wire.QueryCursor), min(limit, state.MaxCertPage))
-	page.Certificates = slices.DeleteFunc(page.Certificates, func(row *lifecycle.Certificate) bool { return row.Profile == lifecycle.ProfileOCSP })
+	page.Certificates = slices.DeleteFunc(page.Certificates, func(row *lifecycle.Certificate) bool { return row.Profile == lifecycle.ProfileOCSP || row.NodeTLS() })
 	list, err := c.foundCertificates(page, err) // the page may be short, like any other
 	if err != nil {
 		return nil, err

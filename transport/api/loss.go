@@ -142,7 +142,7 @@ func (c *call) toReissue(l *wire.Loss, v *state.View, ca *lifecycle.CACert) (n i
 // issuedAgain reports whether somebody has to request a certificate again after its issuing
 // instance is lost. The cluster renews its own certificates itself.
 func issuedAgain(cert *lifecycle.Certificate) bool {
-	return cert.ReplacedBy == nil && cert.Profile != lifecycle.ProfileOCSP
+	return cert.ReplacedBy == nil && cert.Profile != lifecycle.ProfileOCSP && !cert.NodeTLS()
 }
 
 // reissue returns how and by when to request a certificate again; nil if that is not

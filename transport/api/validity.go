@@ -45,7 +45,7 @@ func (c *call) showRenewal() (any, error) {
 		info.RenewEarlyAt = wire.Time(window.From)
 	}
 	// A host that has a new credential moves off a compromised source before an admin revokes the rest.
-	if k := c.snap.Key(cert.Issuer); k != nil && cert.Instance == "" && c.snap.RenewalNeedsCredentials(cert, k.Active) != "" {
+	if k := c.snap.Key(cert.Issuer); k != nil && cert.Instance == "" && !cert.NodeTLS() && c.snap.RenewalNeedsCredentials(cert, k.Active) != "" {
 		info.RenewEarlyAt = wire.Time(cert.IntentAt)
 	}
 	return info, nil

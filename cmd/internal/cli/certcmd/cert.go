@@ -121,7 +121,7 @@ func listCerts(s *cmdutil.Session) error {
 	list := (*client.Client).Certificates
 	if s.Bool("leaf") {
 		list = cmdutil.Matching(s, list, func(c wire.Certificate) bool {
-			return !c.CA && c.Profile != lifecycle.ProfileCA && c.Profile != lifecycle.ProfileOCSP
+			return !c.CA && c.Profile != lifecycle.ProfileCA && c.Profile != lifecycle.ProfileOCSP && !lifecycle.IsNodeTLS(c.Profile, c.Requester)
 		})
 	}
 	l, err := cmdutil.ListAll(s, list, filters...)

@@ -55,6 +55,9 @@ type bulk struct {
 	hasCA   bool
 	hold    bool // certificates on hold are left out
 	spares  bool // leaves out CA and OCSP responder certificates unless the caller names their profile
+	// sparesNodes does the same for the nodes' TLS certificates, even with --ca-cert. A node whose key
+	// is reported as compromised gets no other certificate.
+	sparesNodes bool
 }
 
 // add includes a certificate, or counts the reason why not.
@@ -68,7 +71,7 @@ func (b *bulk) add(c *wire.Certificate) {
 		b.Skipped[c.Status]++
 		return
 	}
-	if b.spares && (c.CA || c.Profile == lifecycle.ProfileCA || c.Profile == lifecycle.ProfileOCSP) {
+	if b.spares && (c.CA || c.Profile == lifecycle.ProfileCA || c.Profile == lifecycle.ProfileOCSP) || b.sparesNodes && lifecycle.IsNodeTLS(c.Profile, c.Requester) {
 		b.Skipped["profile "+c.Profile]++
 		if len(b.Spared) < sampleSize {
 			b.Spared = append(b.Spared, fmt.Sprintf("%s %s (%s)", c.Serial, certNames(c), c.Profile))
@@ -115,7 +118,8 @@ func revokeMany(s *cmdutil.Session, c *client.Client, in wire.RevokeCertificates
 	b := &bulk{Plan: s.Bool("plan"), Skipped: map[string]int{}, Issuers: map[string]int{}, Nodes: map[string]int{}, Requesters: map[string]int{}, Profiles: map[string]int{},
 		Sample: []string{}, serials: map[string][]string{}, seen: map[string]bool{}, hold: in.Reason == lifecycle.CertificateHold}
 	var err error
-	b.spares = s.String("profile") == "" && !s.Bool("ca-cert")
+	b.sparesNodes = s.String("profile") == ""
+	b.spares = b.sparesNodes && !s.Bool("ca-cert")
 	if s.String("file") != "" {
 		err = listedIn(s, c, b)
 	} else {
@@ -184,7 +188,10 @@ func showBulk(s *cmdutil.Session, b *bulk) error {
 	for _, c := range b.Spared {
 		v.AddField("left out", c)
 	}
-	if len(b.Spared) > 0 {
+	if b.Skipped["profile "+lifecycle.ProfileNode] > 0 {
+		s.Notef("skipped the nodes' TLS certificates: select them with --profile %s", lifecycle.ProfileNode)
+	}
+	if len(b.Spared) > b.Skipped["profile "+lifecycle.ProfileNode] {
 		s.Notef("skipped CA and OCSP responder certificates: include them with --ca-cert, or select them with --profile %s or --profile %s", lifecycle.ProfileCA, lifecycle.ProfileOCSP)
 	}
 	return s.Print(v)

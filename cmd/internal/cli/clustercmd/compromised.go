@@ -150,7 +150,7 @@ func (in *incident) loadCertificates(filter client.Option) error {
 			}
 			for _, cert := range page.Items {
 				// The cluster replaces its own certificates, which other nodes depend on.
-				if cert.Profile != lifecycle.ProfileCA && cert.Profile != lifecycle.ProfileOCSP && cert.Instance == "" {
+				if cert.Profile != lifecycle.ProfileCA && cert.Profile != lifecycle.ProfileOCSP && cert.Instance == "" && !lifecycle.IsNodeTLS(cert.Profile, cert.Requester) {
 					in.certificates[cert.Issuer] = append(in.certificates[cert.Issuer], cert.Serial)
 				}
 			}

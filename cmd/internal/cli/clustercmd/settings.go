@@ -20,7 +20,7 @@ var resetByEmpty = append([]string{"console_url", "leader_regions"}, retentionSe
 
 // resetByNone lists the settings that the value "none" resets. A file may leave them empty, because
 // that is how cluster show prints them.
-var resetByNone = []string{"public_url", "public_urls", "region_urls", "break_glass"}
+var resetByNone = []string{"public_url", "public_urls", "region_urls", "break_glass", "tls_issuer", "tls_names"}
 
 // removedByNone lists the safeguards that the value "none" removes.
 var removedByNone = []string{"approvals", "backup", "webhooks"}
@@ -50,6 +50,9 @@ func removedSafeguards(before, after lifecycle.Settings) (warnings []string) {
 	if before.PublicURL != "" && after.PublicURL == "" {
 		warnings = append(warnings, "this change removes public_url: new certificates then link to the CRLs and OCSP of single nodes")
 	}
+	if slices.ContainsFunc(before.TLSNames, func(name string) bool { return !slices.Contains(after.TLSNames, name) }) {
+		warnings = append(warnings, "this change removes a name from tls_names: clients that trust only the root can no longer use it, and callers can get certificates for it")
+	}
 	if len(before.Webhooks) > 0 && len(after.Webhooks) == 0 {
 		warnings = append(warnings, "this change removes all webhooks")
 	}
@@ -65,6 +68,8 @@ func Settings() []Setting {
 		{"public_url", "base URL for CRL, OCSP and JWKS links, such as http://pki.example.com. Use an address that reaches all nodes, such as a load balancer", "each node's own address"},
 		{"public_urls", "comma-separated base URLs that clients try, in order, if they cannot reach public_url",
 			"every voter's public address"},
+		{"tls_issuer", "issuer of each node's server certificate for tls_names, so that clients of the API and public ports need only that issuer's root", "none"},
+		{"tls_names", "comma-separated host names that lead to all nodes, such as pki.example.com. No caller can get a certificate for these names, or a wildcard that covers them", "none"},
 		{"console_url", "base URL for console links in status and events, such as https://console.example.com:7600",
 			"no links"},
 		{"lease", "how long a node may keep signing after losing contact with the leader",
