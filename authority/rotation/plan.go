@@ -159,6 +159,13 @@ func (p *planner) whyActivate(k *lifecycle.Key, v *lifecycle.Version) string {
 	if k.Policy.ConfirmActivate && len(p.view.RequiredOf(k.ID, lifecycle.GateActivate, v.Number, p.now)) > 0 {
 		return fmt.Sprintf("its lead of %s has passed and its required consumers know it", k.Policy.Lead)
 	}
+	return p.whyLeadIsOver(k)
+}
+
+func (p *planner) whyLeadIsOver(k *lifecycle.Key) string {
+	if p.view.Lead(k, p.now) < k.Policy.Lead {
+		return "the issuer has no other usable key pair"
+	}
 	return fmt.Sprintf("its lead of %s has passed", k.Policy.Lead)
 }
 
@@ -247,7 +254,7 @@ func (p *planner) canActivate(k *lifecycle.Key, v *lifecycle.Version, instances 
 func (p *planner) countUsable(k *lifecycle.Key, v *lifecycle.Version, instances []*lifecycle.Instance) (n int) {
 	for _, i := range instances {
 		if i.Condition == lifecycle.Ready && i.PublishedAt != 0 && p.signs(i.Node) &&
-			(!v.Gated() || p.due(i.PublishedAt.Add(k.Policy.Lead))) {
+			(!v.Gated() || p.due(i.PublishedAt.Add(p.view.Lead(k, p.now)))) {
 			n++
 		}
 	}
@@ -259,9 +266,9 @@ func (p *planner) planActive(k *lifecycle.Key, v *lifecycle.Version) {
 	instances := p.view.Instances(k.ID, v.Number)
 	for _, i := range instances {
 		if i.Condition == lifecycle.Ready && i.PublishedAt != 0 && i.AdmittedAt == 0 && p.signs(i.Node) &&
-			p.due(i.PublishedAt.Add(k.Policy.Lead)) {
+			p.due(i.PublishedAt.Add(p.view.Lead(k, p.now))) {
 			p.add(stepID{key: k.ID, version: v.Number, node: i.Node}, &command.AdmitInstance{Key: k.ID, Version: v.Number, Node: i.Node},
-				fmt.Sprintf("its lead of %s has passed", k.Policy.Lead), state.RefKey(k), state.RefVersion(v), state.RefInstance(i))
+				p.whyLeadIsOver(k), state.RefKey(k), state.RefVersion(v), state.RefInstance(i))
 		}
 	}
 	p.addInstances(k, v, instances)

@@ -39,7 +39,7 @@ func (p *planner) timeDone(k *lifecycle.Key, v *lifecycle.Version) lifecycle.Ins
 	if !v.Gated() {
 		return v.PublishedAt
 	}
-	return v.PublishedAt.Add(k.Policy.Lead)
+	return v.PublishedAt.Add(p.view.Lead(k, p.now))
 }
 
 // waitsFor returns what a version that is not active yet waits for, except time.

@@ -47,12 +47,36 @@ func (v *View) activateGate(k *lifecycle.Key, ver *lifecycle.Version, now lifecy
 		g.Open = len(g.Uncertified) == 0
 		return g
 	}
-	g.OpensAt = v.knownSince(k.ID, ver).Add(k.Policy.Lead)
+	g.OpensAt = v.knownSince(k.ID, ver).Add(v.Lead(k, now))
 	if k.Policy.ConfirmActivate {
 		g.Holdouts = v.MissingConsumers(k.ID, lifecycle.GateActivate, ver.Number, now)
 	}
 	g.Open = now >= g.OpensAt && len(g.Holdouts) == 0 && len(g.Uncertified) == 0
 	return g
+}
+
+// Lead returns how long a new key pair of k must be published before it signs. It is zero for an
+// issuing CA that cannot issue: waiting would only prolong the outage, and verifiers receive the
+// CA certificate with each leaf. A new root must reach the trust stores first.
+func (v *View) Lead(k *lifecycle.Key, now lifecycle.Instant) lifecycle.Milliseconds {
+	is := v.Issuer(k.ID)
+	if is == nil || is.Kind == lifecycle.RootIssuer || v.Cluster().Format < command.Format6 {
+		return k.Policy.Lead
+	}
+	for _, ver := range v.Versions(k.ID) {
+		// A suspension or a quarantine can be lifted, so it does not make a key pair unusable.
+		if ver.State != lifecycle.Active && (ver.State != lifecycle.Suspended || ver.SuspendedFrom != lifecycle.Active) {
+			continue
+		}
+		for _, i := range v.Instances(k.ID, ver.Number) {
+			n, ca := v.Node(i.Node), v.CACert(k.ID, ver.Number, i.Node)
+			if i.Condition == lifecycle.Ready && i.AdmittedAt != 0 && n != nil && n.Status != lifecycle.Removed &&
+				ca != nil && ca.Revocation == nil && now < ca.NotAfter {
+				return k.Policy.Lead
+			}
+		}
+	}
+	return 0
 }
 
 // needsCertificates reports whether a version waits for the certificates of its instances.

@@ -333,7 +333,7 @@ func rotateEffects(p *planned, c *command.PrepareVersion) {
 	}
 	p.say("%s would each make a key pair for the next version of %s", strings.Join(signingNodes(p.v), ", "), c.Key)
 	if k != nil {
-		p.say("it would be published when ready, and sign %s later at the earliest", k.Policy.Lead)
+		p.say("it would be published when ready, and sign %s later at the earliest", p.v.Lead(k, p.v.Clock()))
 	}
 }
 
