@@ -232,7 +232,7 @@ func TestRecoverWithDamagedLog(t *testing.T) {
 	}
 	for _, said := range []string{recover("--plan"), recover("--sign-as", c.path("admin", "admin.key"))} {
 		if !strings.Contains(said, "the log of n2, which is damaged") || !strings.Contains(said, "entries before that are lost: 1") ||
-			!regexp.MustCompile(`withdrawn again: +2\n`).MatchString(said) || !strings.Contains(said, "none signs until an admin has looked") {
+			!regexp.MustCompile(`withdrawn again: +2\n(reapplied: .*, at .*\n){2}`).MatchString(said) || !strings.Contains(said, "none signs until an admin confirms") {
 			t.Errorf("it says\n%s", said)
 		}
 	}

@@ -84,7 +84,7 @@ func TestRestore(t *testing.T) {
 		return run(t, nil, append([]string{"restore", backup, "--identity", identity, "--evidence", dir, "--config", first.config}, more...)...)
 	}
 	if r := restore("--plan"); r.code != 0 || !strings.Contains(r.stdout, "confirm-recovery") || !strings.Contains(r.stdout, "n1, n3") ||
-		!regexp.MustCompile(`withdrawn again: +1\n`).MatchString(r.stdout) || !regexp.MustCompile(`suspended: +1\b`).MatchString(r.stdout) || !regexp.MustCompile(`lost: +5000 versions`).MatchString(r.stdout) || !strings.Contains(r.stdout, "withdrawals-cut.age") {
+		!regexp.MustCompile(`withdrawn again: +1\n`).MatchString(r.stdout) || !regexp.MustCompile(`suspended: +1\b`).MatchString(r.stdout) || !regexp.MustCompile(`lost: +5000 revoked`).MatchString(r.stdout) || !strings.Contains(r.stdout, "withdrawals-cut.age") {
 		t.Errorf("--plan: %d\n%s%s", r.code, r.stdout, r.stderr)
 	}
 	if _, err := os.Stat(first.data()); err == nil {

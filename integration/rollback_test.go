@@ -88,7 +88,7 @@ func TestOldDiskBringsNoKeyBack(t *testing.T) {
 	if r := run(t, c.env, "recover", "--config", old.config, "--gone", "n1,n3", "--plan"); r.code == 0 || !strings.Contains(r.stderr, guard.ErrOlder.Error()) {
 		t.Errorf("recover from the old disk: %d\n%s%s", r.code, r.stdout, r.stderr)
 	}
-	if r := run(t, c.env, "recover", "--config", away.config, "--gone", "n1,n2", "--plan"); r.code != 0 || !strings.Contains(r.stdout, "none signs until an admin has looked") {
+	if r := run(t, c.env, "recover", "--config", away.config, "--gone", "n1,n2", "--plan"); r.code != 0 || !strings.Contains(r.stdout, "none signs until an admin confirms") {
 		t.Errorf("recover from the disk that was away: %d\n%s%s", r.code, r.stdout, r.stderr)
 	}
 	old.start(t)

@@ -19,6 +19,8 @@ type Plan struct {
 	Unproven []Manual                // withdrawals for which a suspension or hold stands in
 	Lost     []lifecycle.LostVersion // withdrawn ones that the state does not have
 
+	Reapplied []Withdrawal // one record for each subject that Withdrawn counts
+
 	Compromised []string          // kids that were compromised and that the state does not have
 	CRLs        []command.LostCRL // numbers of imported CRLs
 
@@ -57,6 +59,12 @@ func (e *Evidence) Plan(t *state.Trial, head command.Header) (Plan, error) {
 		return Plan{}, err
 	}
 	p.Proven = len(p.Commands)
+	for _, w := range proven {
+		if target := w.Record.Target(); p.affected[target] {
+			delete(p.affected, target)
+			p.Reapplied = append(p.Reapplied, w)
+		}
+	}
 	holds, err := p.precautions(p.reportUnsupported(unproven))
 	if err != nil {
 		return Plan{}, err

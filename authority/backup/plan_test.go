@@ -122,7 +122,7 @@ func TestPlanWithdrawsAgain(t *testing.T) {
 	if v.Principal("carol").RevokedAt == 0 || v.Principal("dave").RevokedAt != 0 || v.Token("token-carol").RevokedAt == 0 || v.Token("token-dave").RevokedAt == 0 {
 		t.Error("principals and tokens are not as they were")
 	}
-	if plan.Withdrawn != 6 || len(plan.Manual) > 0 {
+	if plan.Withdrawn != 6 || len(plan.Reapplied) != 6 || len(plan.Manual) > 0 {
 		t.Errorf("%d withdrawn, by hand %v", plan.Withdrawn, plan.Manual)
 	}
 	if again := planOn(t, e, v); len(again.Commands) > 0 {

@@ -96,6 +96,7 @@ type Found struct {
 	Refused   []string `json:"refused"`   // files that are not believed, and why
 	Files     int      `json:"files"`     // withdrawal files that were read
 
+	Reapplied []string `json:"reapplied,omitempty"`  // describes each subject that Withdrawn counts
 	Unproven  []string `json:"unproven,omitempty"`   // withdrawals for which a suspension or hold stands in
 	NotLifted []string `json:"not_lifted,omitempty"` // holds and suspensions whose end was lost
 }
@@ -184,7 +185,7 @@ func (o *RecoverOptions) withdrawals(s *cluster.Survivor, e *backup.Evidence, lo
 		return nil, fmt.Errorf("plan what is withdrawn again: %w", err)
 	}
 	if a := t.View().Principal(head.Actor); o.Key != nil && a != nil && a.RevokedAt != 0 {
-		return nil, fmt.Errorf("the evidence says that %s was revoked later: name the key of another admin: --sign-as", a.Name)
+		return nil, fmt.Errorf("%s was revoked after this state was saved: pass the key of another admin to --sign-as", a.Name)
 	}
 	if o.EvidenceDir != "" {
 		served, err := e.ReadCRLNumbers(s.View, os.DirFS(o.EvidenceDir))
@@ -194,6 +195,9 @@ func (o *RecoverOptions) withdrawals(s *cluster.Survivor, e *backup.Evidence, lo
 		p.CRLs = append(p.CRLs, served...)
 	}
 	found := &Found{Logs: append([]string{}, logs...), Files: e.Files, Withdrawn: p.Withdrawn, Suspended: p.Suspended, Lost: len(p.Lost), Look: []string{}, Refused: []string{}}
+	for _, w := range p.Reapplied {
+		found.Reapplied = append(found.Reapplied, describeWithdrawal(w))
+	}
 	for _, m := range p.Manual {
 		found.Look = append(found.Look, describeManual(m))
 	}
@@ -226,7 +230,11 @@ func (o *RecoverOptions) withdrawals(s *cluster.Survivor, e *backup.Evidence, lo
 }
 
 func describeManual(m backup.Manual) string {
-	return fmt.Sprintf("%s %s, at %s by %s: %s. Next: %s", m.Kind, m.Record.Subject(), m.At, m.Actor, m.Why, m.Next)
+	return fmt.Sprintf("%s: %s. Next: %s", describeWithdrawal(m.Withdrawal), m.Why, m.Next)
+}
+
+func describeWithdrawal(w backup.Withdrawal) string {
+	return fmt.Sprintf("%s %s, at %s by %s", w.Kind, w.Record.Subject(), w.At, w.Actor)
 }
 
 // Recover lets a stopped node go on alone. Without a key it changes nothing.

@@ -139,24 +139,27 @@ func waitText(keys, atOnce int) string {
 	return fmt.Sprintf("%d do not sign (the policy of the others has after_recovery)", keys-atOnce)
 }
 
+// maxReappliedLines keeps a bulk revocation from hiding the rest of the report.
+const maxReappliedLines = 50
+
 func recoveryView(p daemon.RecoveryPlan) output.View {
 	v := output.View{Value: p, Names: []string{p.Node}}
 	v.AddField("cluster", fmt.Sprintf("%s, epoch %d begins", p.Cluster, p.Epoch))
 	v.AddField("goes on", fmt.Sprintf("%s alone, from entry %d of %s", p.Node, p.Entry, p.EntryAt.Format(time.RFC3339)))
 	v.AddField("given up", strings.Join(p.Gone, ", "))
 	if p.Complete.IsZero() {
-		v.AddField("complete", "nobody knows up to when")
+		v.AddField("complete", "unknown")
 	} else {
 		v.AddField("complete", "up to "+p.Complete.Format(time.RFC3339)+": every change that was acknowledged before that time is here")
 	}
 	if p.Repeat {
-		v.AddField("revoke again", "certificates that were revoked after that time, and what ended with exit 3 (not fenced)")
+		v.AddField("revoke again", "certificates that were revoked after that time, and revocations that exited with 3 (not fenced)")
 	}
 	for _, c := range p.Reissue {
 		v.AddField("issue again", fmt.Sprintf("certificate %s of %s, signed at %s: the log has no record of it, so this node revokes it", c.Serial, c.Requester, c.At.Format(time.RFC3339)))
 	}
 	if p.Held {
-		v.AddField("keys", fmt.Sprintf("%d, and %s until an admin has looked: was anything revoked after that time? Revoke it again, then: chancery cluster confirm-recovery", p.Keys, waitText(p.Keys, p.AtOnce)))
+		v.AddField("keys", fmt.Sprintf("%d, and %s until an admin confirms the recovery. Repeat any later revocations, then run: chancery cluster confirm-recovery", p.Keys, waitText(p.Keys, p.AtOnce)))
 	} else {
 		v.AddField("keys", fmt.Sprintf("%d, which sign as soon as the node runs", p.Keys))
 	}
@@ -169,14 +172,20 @@ func recoveryView(p daemon.RecoveryPlan) output.View {
 			v.AddField("read", l)
 		}
 		v.AddField("withdrawn again", fmt.Sprint(e.Withdrawn))
+		for _, l := range e.Reapplied[:min(len(e.Reapplied), maxReappliedLines)] {
+			v.AddField("reapplied", l)
+		}
+		if more := len(e.Reapplied) - maxReappliedLines; more > 0 {
+			v.AddField("reapplied", fmt.Sprintf("and %d more; -o json lists all", more))
+		}
 		if e.Suspended > 0 {
-			v.AddField("suspended", fmt.Sprintf("%d: no member that this state knows has signed that they were withdrawn", e.Suspended))
+			v.AddField("suspended", fmt.Sprintf("%d whose revocation no known member has signed", e.Suspended))
 		}
 		for _, l := range e.Unproven {
 			v.AddField("unproven", l)
 		}
 		if e.Lost > 0 {
-			v.AddField("lost", fmt.Sprintf("%d versions that were withdrawn, and that this state does not have: their key pairs cannot sign again", e.Lost))
+			v.AddField("lost", fmt.Sprintf("%d revoked or suspended versions that this state lacks: their key pairs cannot sign again", e.Lost))
 		}
 		for _, l := range e.Look {
 			v.AddField("look at", l)
@@ -185,7 +194,7 @@ func recoveryView(p daemon.RecoveryPlan) output.View {
 			v.AddField("not lifted", l)
 		}
 		for _, f := range e.Refused {
-			v.AddField("not believed", f)
+			v.AddField("ignored", f)
 		}
 	}
 	if p.Done {
@@ -194,7 +203,7 @@ func recoveryView(p daemon.RecoveryPlan) output.View {
 			v.AddField("then", "clients need the CA certificates of the new node: chancery cluster ca --config FILE --out ca.pem")
 		}
 	} else {
-		v.AddField("next", "the same with --sign-as admin.key instead of --plan")
+		v.AddField("next", "run this command again without --plan, and with --kit or --sign-as")
 	}
 	return v
 }

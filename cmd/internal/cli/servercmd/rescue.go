@@ -58,7 +58,7 @@ func rescuePrincipal(s *cmdutil.Session) error {
 		v := output.View{Value: now, Names: []string{now.Name}}
 		v.AddField("admin", now.Name)
 		v.AddField("agreed", strings.Join(now.By, ", "))
-		v.AddField("made", output.YesNo(now.Done))
+		v.AddField("created", output.YesNo(now.Done))
 		if !now.Done {
 			v.AddField("needs", fmt.Sprintf("%d voters", now.Needs))
 		}

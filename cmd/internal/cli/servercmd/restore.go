@@ -83,7 +83,7 @@ func runRestore(s *cmdutil.Session) error {
 	if s.Bool("check") {
 		return s.Print(backupView(file, origin, warning, b.Info))
 	}
-	s.Notef("%s was made by: %s", file, origin)
+	s.Notef("%s was written by: %s", file, origin)
 	conf, err := loadConfig(s.Context)
 	if err != nil {
 		return err
