@@ -3,6 +3,7 @@ package hsm
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/chancery-project/chancery/authority/hsm/envelope"
 )
@@ -73,4 +74,24 @@ type Delivery struct {
 	// ThroughHost allows the driver to decrypt an Ed25519 key in process memory if the device
 	// cannot unwrap it.
 	ThroughHost bool
+}
+
+// DealInMemory is like Custodian.Deal, but generates the key outside any key store.
+func DealInMemory(spec Spec, recipients [][]byte) (Dealt, error) {
+	private, err := GenerateInMemory(spec.Alg, spec.Bits)
+	if err != nil {
+		return Dealt{}, fmt.Errorf("deal key: %w", err)
+	}
+	var dealt Dealt
+	if dealt.SPKI, err = MarshalSPKI(private.Public()); err != nil {
+		return Dealt{}, fmt.Errorf("deal key: %w", err)
+	}
+	for _, recipient := range recipients {
+		sealed, err := envelope.Seal(recipient, private)
+		if err != nil {
+			return Dealt{}, fmt.Errorf("deal key: %w: %w", ErrCannotWrap, err)
+		}
+		dealt.Envelopes = append(dealt.Envelopes, sealed)
+	}
+	return dealt, nil
 }

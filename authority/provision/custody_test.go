@@ -105,6 +105,20 @@ func TestTokenCannotWrap(t *testing.T) {
 	}
 }
 
+func TestDealInMemoryIfTokenCannotWrap(t *testing.T) {
+	c := newCustodyCluster(t)
+	for _, n := range c.nodes {
+		n.store.Fail(hsmtest.OpDeal, hsm.ErrCannotWrap, -1)
+		n.r.DealInMemory = true
+	}
+	c.create(withEscrow())
+	c.settle()
+	c.wantHolders(1, c.nodes...)
+	if !bytes.Equal(spkiOf(c.fromEscrow()), c.View().Version(sharedKey, 1).Shared.SPKI) {
+		t.Error("the escrow has another key")
+	}
+}
+
 func TestImport(t *testing.T) {
 	c, key := newCustodyCluster(t), newP256()
 	spec := &authority.SharingSpec{PublicKey: spkiOf(key)}

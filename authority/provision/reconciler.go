@@ -47,6 +47,9 @@ type Config struct {
 	Clock     func() time.Time
 	Reachable func(lifecycle.NodeID) bool // whether a node answers and its key store works; nil = all do
 	Log       *slog.Logger
+
+	// DealInMemory lets the node generate a shared key itself if Store cannot wrap one.
+	DealInMemory bool
 }
 
 // Reconciler keeps the key pairs of one partition as the log wants them.

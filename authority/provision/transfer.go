@@ -223,6 +223,12 @@ func (r *Reconciler) deal(ctx context.Context, view *state.View, t *lifecycle.Tr
 		recipients = append(recipients, escrow)
 	}
 	dealt, err := store.Deal(ctx, specOf(view, t), recipients)
+	if errors.Is(err, hsm.ErrCannotWrap) {
+		if !r.DealInMemory {
+			return fmt.Errorf("%w (see keystore.generate_in_memory)", err)
+		}
+		dealt, err = hsm.DealInMemory(specOf(view, t), recipients)
+	}
 	if err != nil {
 		return err
 	}

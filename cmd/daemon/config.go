@@ -94,7 +94,8 @@ type KeyStore struct {
 	Concurrency    int    `toml:"concurrency"`
 	QueueMax       int    `toml:"queue_max"`
 
-	ProtectIdentity bool `toml:"protect_identity"` // encrypt the secrets in data_dir with a key from the key store
+	ProtectIdentity  bool `toml:"protect_identity"`   // encrypt the secrets in data_dir with a key from the key store
+	GenerateInMemory bool `toml:"generate_in_memory"` // for shared keys, if the token cannot wrap
 }
 
 // Where a PKCS#11 library can be loaded.

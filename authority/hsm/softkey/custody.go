@@ -89,22 +89,7 @@ func (s *Store) Deal(ctx context.Context, spec hsm.Spec, recipients [][]byte) (h
 	if err != nil {
 		return hsm.Dealt{}, fmt.Errorf("deal key: %w", err)
 	}
-	private, err := hsm.GenerateInMemory(spec.Alg, spec.Bits)
-	if err != nil {
-		return hsm.Dealt{}, fmt.Errorf("deal key: %w", err)
-	}
-	var dealt hsm.Dealt
-	if dealt.SPKI, err = hsm.MarshalSPKI(private.Public()); err != nil {
-		return hsm.Dealt{}, fmt.Errorf("deal key: %w", err)
-	}
-	for _, recipient := range recipients {
-		sealed, err := envelope.Seal(recipient, private)
-		if err != nil {
-			return hsm.Dealt{}, fmt.Errorf("deal key: %w: %w", hsm.ErrCannotWrap, err)
-		}
-		dealt.Envelopes = append(dealt.Envelopes, sealed)
-	}
-	return dealt, nil
+	return hsm.DealInMemory(spec, recipients)
 }
 
 // Receive implements hsm.Custodian.

@@ -141,6 +141,7 @@ var configTexts = map[string]string{
 	"keystore.namespace":            "The `CLUSTER/NODE` part of the [aliases](../operations/aws-kms.md#key-names) of this node's AWS KMS keys. If it is empty, the node uses `cluster.name` and `node_name`.",
 	"keystore.concurrency":          "Maximum number of concurrent key store operations. With 0, the node chooses the limit.",
 	"keystore.queue_max":            "Maximum number of operations that may wait for the key store. When the queue is full, the node rejects further requests. With 0, the limit is twice `concurrency`, but at least 64.",
+	"keystore.generate_in_memory":   "If the token cannot wrap a private key, generate shared keys in the node's memory. See [Shared keys](../operations/hsm.md#shared-keys).",
 	"keystore.protect_identity":     "Encrypt the node's secrets in `data_dir` with a key from the key store. See [Identity protection](../operations/hsm.md#identity-protection).",
 	"backup.dir":                    "Directory for [backups](../operations/backups.md), outside `data_dir`. If unset, this node writes no backups.",
 	"backup.hook":                   "Command to run after a backup, for example to upload it. It runs without a shell, with the new files appended as arguments.",
