@@ -1,3 +1,5 @@
+openssl genrsa 2048 | openssl pkey -pubout -out escrow.pub
+
 # ocsp FILE URL prints the status of a certificate.
 ocsp() {
 	awk '/BEGIN/{n++} n==2' "$1" >issuer.pem
