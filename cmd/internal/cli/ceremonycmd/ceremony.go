@@ -2,6 +2,8 @@
 package ceremonycmd
 
 import (
+	"os"
+
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/custody"
 	"github.com/chancery-project/chancery/cmd/internal/kit"
@@ -33,8 +35,8 @@ func NewCmdCeremony() *cmdutil.Command {
 
 // checkOutput fails early if writeDocument would fail or destroy an input.
 func checkOutput(s *cmdutil.Session, name string) error {
-	if name == "-" {
-		return cmdutil.Usagef("--out must be a file")
+	if info, err := os.Stat(name); name == "-" || err == nil && !info.Mode().IsRegular() {
+		return cmdutil.Usagef("--out must be a regular file")
 	}
 	for _, in := range []string{s.Arg(0), s.String("kit"), s.String("password-file")} {
 		if cmdutil.SameFile(in, name) {

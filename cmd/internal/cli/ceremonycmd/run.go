@@ -157,7 +157,9 @@ func describePlan(p *kit.Plan, request kit.Fingerprint) [][]string {
 		add("  permitted DNS", "%s", cmp.Or(quoteAll(n.PermittedDNS), "any"))
 		v.AddField("  also limited to", quoteAll(slices.Concat(n.PermittedIPs, n.PermittedEmails, n.PermittedURIs)))
 		v.AddField("  excluded", quoteAll(slices.Concat(n.ExcludedDNS, n.ExcludedIPs, n.ExcludedEmails, n.ExcludedURIs)))
-		v.AddField("  CRL at", strings.Join(c.CRLURLs, ", "))
+		for _, url := range c.CRLURLs {
+			v.AddField("  CRL at", url)
+		}
 	}
 	for _, c := range p.Revocations {
 		add("revoke CA", "%s, key %s, serial %s", c.Issuer, c.KID, c.Serial)

@@ -1,0 +1,8 @@
+//go:build extended && !clientonly && !windows
+
+package main
+
+import "testing"
+
+// TestCeremony takes the production layout through its ceremonies and a restore, with good and bad input.
+func TestCeremony(t *testing.T) { liveStories(t, "testdata/ceremony") }
