@@ -44,6 +44,7 @@ func (f *tenantFixture) publicMatrix() matrix {
 		{"/crl/{name}/{file}", allTenants, everyone, get("/crl/$t-ca/$caKID.crl")},
 		{"/crl/{name}/signers.json", allTenants, everyone, get("/crl/$t-ca/signers.json")},
 		{"/crl/{file}", allTenants, everyone, get("/crl/$t-ca.pem")},
+		{"/parent-crl/{file}: unknown CA", allTenants, expect{"not_found": allTenants}, get("/parent-crl/00.crl")},
 		{"/log/checkpoint", allTenants, everyone, get("/log/checkpoint")},
 		{"/log/tile/{tile...}", allTenants, everyone, get("/log/tile/0/000.p/1")},
 		{"/log/tile/{tile...}: log entries", allTenants, expect{denied: allTenants}, get("/log/tile/entries/000.p/1")},
