@@ -12,3 +12,7 @@ func TestRemoveCompromisedNode(t *testing.T) {
 func TestRemoveCompromisedNodeKeepsOwnToken(t *testing.T) {
 	liveStories(t, "testdata/owntoken")
 }
+
+func TestCompromisedHolderOfExternalCA(t *testing.T) {
+	liveStories(t, "testdata/externalshared", "--nodes", "4")
+}

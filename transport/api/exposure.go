@@ -52,7 +52,7 @@ func (c *call) nodeExposure() (any, error) {
 			out.VoterCAs += pemOf(other.CACert)
 		}
 	}
-	out.Steps = slices.Concat(c.keySteps(n, out.Keys), c.clusterSteps(n, responders))
+	out.Steps = slices.Concat(c.keySteps(n, out.Keys), c.externalCASteps(n), c.missingCopySteps(n), c.clusterSteps(n, responders))
 	return out, nil
 }
 

@@ -3,15 +3,17 @@ package api
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
-func manualStep(command, format string, args ...any) wire.ManualStep {
-	return wire.ManualStep{Description: fmt.Sprintf(format, args...), Command: command}
+func manualStep(urgency wire.Urgency, command, format string, args ...any) wire.ManualStep {
+	return wire.ManualStep{Description: fmt.Sprintf(format, args...), Command: command, Urgency: urgency}
 }
 
 // keySteps returns what the operator must do about the keys of a compromised node.
@@ -21,61 +23,113 @@ func (c *call) keySteps(n *lifecycle.Node, keys []wire.ExposedKey) (steps []wire
 		k := v.Key(lifecycle.KeyID(e.Key))
 		is := v.Issuer(k.ID)
 		if e.Root && len(e.KeyPairs)+len(e.Shared) > 0 {
-			steps = append(steps, manualStep("", "Replace the root CA %s in every trust store, because the attacker can issue certificates with it. "+
+			steps = append(steps, manualStep(wire.StopSigning, "", "Replace the root CA %s in every trust store, because the attacker can issue certificates with it. "+
 				"See docs/operations/key-compromise.md#root-ca", k.ID))
 			continue
 		}
-		for _, version := range e.KeyPairs {
-			ca := v.CACert(k.ID, version, n.ID)
-			if is != nil && is.Kind == lifecycle.ExternalIssuer && ca != nil && c.now() <= ca.NotAfter {
-				steps = append(steps, manualStep("", "Ask the parent CA of %s to revoke the CA certificate with serial %x", k.ID, ca.Serial))
-			}
-		}
 		if slices.Contains(e.KeyPairs, k.Active) && !authority.SignsElsewhere(v, v.Instance(k.ID, k.Active, n.ID)) {
-			steps = append(steps, manualStep("", "No other node can sign with %s; %s", k.ID, health.ReplacementHint(k, is, false)))
+			steps = append(steps, manualStep(wire.RestoreService, "", "No other node can sign with %s; %s", k.ID, health.ReplacementHint(k, is, false)))
 		}
 		if k.Purpose == lifecycle.ForSSH && len(e.KeyPairs) > 0 {
-			steps = append(steps, manualStep("", "Update the trusted CA keys and the revocation list of %s on SSH servers and clients", k.ID))
+			steps = append(steps, manualStep(wire.StopSigning, "", "Update the trusted CA keys and the revocation list of %s on SSH servers and clients", k.ID))
 		} else if is == nil && len(e.KeyPairs) > 0 {
-			steps = append(steps, manualStep("chancery report signatures "+e.Key, "Re-sign what %s signed with %s", n.Name, k.ID))
+			steps = append(steps, manualStep(wire.RestoreService, "chancery report signatures "+e.Key, "Re-sign what %s signed with %s", n.Name, k.ID))
 		}
 	}
 	return steps
 }
 
+const ceremonyCommand = "chancery ceremony request --out FILE"
+
+// externalCASteps returns the step for the CA certificates that only an external parent can revoke
+// or replace.
+func (c *call) externalCASteps(n *lifecycle.Node) []wire.ManualStep {
+	v := c.snap.View
+	var certificates []string
+	for _, ca := range v.CACerts("") {
+		if v.Issuer(ca.Issuer).Kind != lifecycle.ExternalIssuer || ca.Revocation != nil || c.now() > ca.NotAfter {
+			continue
+		}
+		if ver := v.Version(ca.Issuer, ca.Version); ca.Node == n.ID || ver != nil && ver.Shared != nil && slices.Contains(ver.Shared.Holders, n.ID) {
+			certificates = append(certificates, fmt.Sprintf("%s/%d (serial %x)", ca.Issuer, ca.Version, ca.Serial))
+		}
+	}
+	if len(certificates) == 0 {
+		return nil
+	}
+	return []wire.ManualStep{manualStep(wire.StopSigning, ceremonyCommand,
+		"Have the parent CA revoke %s and certify the replacement. To do so, run a ceremony", strings.Join(certificates, ", "))}
+}
+
+// missingCopySteps returns the steps for replaced shared keys that did not reach every node. An
+// emergency replacement waits only briefly for a node, even if it is running.
+func (c *call) missingCopySteps(n *lifecycle.Node) (steps []wire.ManualStep) {
+	v := c.snap.View
+	var escrowed []string
+	v.EachKey("", func(k *lifecycle.Key) bool {
+		ver := v.Version(k.ID, k.Active)
+		if ver == nil || ver.Shared == nil || !ver.Emergency || ver.Created.At < n.RemovedAt || n.Status != lifecycle.Removed {
+			return true
+		}
+		switch lacking := nodesWithoutCopy(v, ver); {
+		case len(lacking) == 0:
+		case ver.Shared.Escrow != nil:
+			escrowed = append(escrowed, fmt.Sprintf("%s/%d to %s", k.ID, ver.Number, strings.Join(lacking, " and ")))
+		default:
+			steps = append(steps, manualStep(wire.RestoreService, "chancery key rotate "+string(k.ID),
+				"Rotate %s, because its new version did not reach %s and has no escrow copy", k.ID, strings.Join(lacking, " and ")))
+		}
+		return true
+	})
+	if len(escrowed) > 0 {
+		steps = append(steps, manualStep(wire.RestoreService, ceremonyCommand,
+			"Copy %s. Without a kit, use `chancery key share`. With one, run a ceremony", strings.Join(escrowed, ", ")))
+	}
+	return steps
+}
+
+// nodesWithoutCopy returns the members that should hold a shared version, and neither have it nor
+// are about to unwrap it.
+func nodesWithoutCopy(v *state.View, ver *lifecycle.Version) (names []string) {
+	for _, n := range v.Nodes() {
+		i, t := v.Instance(ver.Key, ver.Number, n.ID), v.OpenTransfer(ver.Key, ver.Number, n.ID)
+		if n.Signs() && ver.Shared.Includes(n.ID) && (i == nil || i.Condition != lifecycle.Ready) && (t == nil || t.Envelope == nil) {
+			names = append(names, n.Name)
+		}
+	}
+	return names
+}
+
 // clusterSteps returns what the operator must do about everything but keys and API tokens.
 func (c *call) clusterSteps(n *lifecycle.Node, responders []*lifecycle.Certificate) []wire.ManualStep {
 	v := c.snap.View
-	steps := []wire.ManualStep{manualStep("chancery cluster ca --out ca.pem",
+	steps := []wire.ManualStep{manualStep(wire.StopAccess, "chancery cluster ca --out ca.pem",
 		"Give every client the new CA bundle. Until then, the attacker can impersonate a node to that client")}
 	var until lifecycle.Instant
 	for _, cert := range responders {
 		until = max(until, cert.NotAfter)
 	}
 	if until != 0 {
-		steps = append(steps, manualStep("", "Have verifiers check CRLs until %s. OCSP clients do not check whether a responder is revoked, "+
+		steps = append(steps, manualStep(wire.StopAccess, "", "Have verifiers check CRLs until %s. OCSP clients do not check whether a responder is revoked, "+
 			"so the attacker can forge OCSP responses until then", until))
 	}
 	if slices.ContainsFunc(v.Tokens(), func(t *lifecycle.Token) bool { return t.Account != nil && c.validBeforeRemoval(t, n) }) {
-		steps = append(steps, manualStep("chancery acme list", "Revoke any ACME account that you do not recognize"))
+		steps = append(steps, manualStep(wire.Review, "chancery acme list", "Revoke any ACME account that you do not recognize"))
 	}
 	if len(v.IDPs()) > 0 {
-		steps = append(steps, manualStep("chancery audit list", "Review the use of workload tokens. Any that %s saw work until they expire", n.Name))
+		steps = append(steps, manualStep(wire.Review, "chancery audit list", "Review the use of workload tokens. Any that %s saw work until they expire", n.Name))
 	}
 	if v.HasUsableJoinToken() {
-		steps = append(steps, manualStep("chancery node list", "Watch for unknown nodes, because %s may have seen a join token that is still valid", n.Name))
+		steps = append(steps, manualStep(wire.Review, "chancery node list", "Watch for unknown nodes, because %s may have seen a join token that is still valid", n.Name))
 	}
 	for _, other := range v.Nodes() {
 		if other.Predecessor == n.ID && other.Status != lifecycle.Removed {
-			steps = append(steps, manualStep("chancery node remove "+other.ID.Short()+" --compromised",
+			steps = append(steps, manualStep(wire.StopSigning, "chancery node remove "+other.ID.Short()+" --compromised",
 				"Remove %s too if the attacker could use the HSM that it adopted from this node", other.Name))
 		}
 	}
-	if v.Cluster().Settings.Backup != nil {
-		steps = append(steps, manualStep("chancery backup now", "Take a new backup. The new CA bundle may not verify earlier ones"))
-	}
 	if !v.Cluster().Settings.RequiresSignatures() {
-		steps = append(steps, manualStep("chancery log list", "Review recent changes. Without signed_changes=required, a compromised voter can forge them"))
+		steps = append(steps, manualStep(wire.Review, "chancery log list", "Review recent changes. Without signed_changes=required, a compromised voter can forge them"))
 	}
 	return steps
 }

@@ -47,6 +47,18 @@ type ExposedToken struct {
 
 // ManualStep is a part of an incident response that the operator must perform.
 type ManualStep struct {
-	Description string `json:"description"`
-	Command     string `json:"command,omitempty"`
+	Description string  `json:"description"`
+	Command     string  `json:"command,omitempty"`
+	Urgency     Urgency `json:"urgency,omitempty"`
 }
+
+// Urgency orders the steps of an incident response. The lowest value comes first.
+type Urgency int
+
+// Values of Urgency.
+const (
+	StopSigning    Urgency = iota + 1 // the attacker can still sign
+	StopAccess                        // the attacker can still use credentials, or impersonate a node
+	RestoreService                    // something legitimate does not work, or has lost redundancy
+	Review                            // find out what the attacker did
+)

@@ -65,7 +65,7 @@ func removeCompromised(s *cmdutil.Session) (err error) {
 		for _, a := range append(in.containment(), in.cleanup()...) {
 			report.add(a, actionPlanned, nil)
 		}
-		report.Remaining = in.remaining()
+		report.Remaining = byUrgency(in.remaining(), in.exposure.Steps)
 		if err := in.checkCallerBundle(); err != nil {
 			report.Warnings = append(report.Warnings, err.Error())
 		}
@@ -97,7 +97,8 @@ func (in *incident) respond(report *incidentReport) (first error) {
 	if err := in.load(in.node().ID); err != nil {
 		return cmp.Or(first, err)
 	}
-	report.Remaining = in.remaining()
+	own := in.remaining()
+	report.Remaining = byUrgency(own, in.exposure.Steps)
 	for _, a := range in.cleanup() {
 		first = cmp.Or(first, in.perform(a, report))
 		if in.s.Ctx.Err() != nil {
@@ -106,7 +107,12 @@ func (in *incident) respond(report *incidentReport) (first error) {
 	}
 	warnings, err := in.awaitRenewals()
 	report.Warnings = append(report.Warnings, warnings...)
-	return cmp.Or(first, err)
+	// Only now can the cluster report the nodes that a replaced key did not reach.
+	final, readErr := in.c.NodeExposure(in.s.Ctx, in.node().ID, client.Consistency(wire.Linearizable))
+	if readErr == nil {
+		report.Remaining = byUrgency(own, final.Steps)
+	}
+	return cmp.Or(first, err, readErr)
 }
 
 func (in *incident) perform(a action, report *incidentReport) error {

@@ -1,6 +1,7 @@
 package clustercmd
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -73,52 +74,68 @@ func (r *incidentReport) add(a action, status actionStatus, err error) {
 	r.Actions = append(r.Actions, result)
 }
 
-// remaining returns what the operator must still do after the actions have succeeded. Its commands
-// use the node's ID, because a replacement may reuse the name.
+// remaining returns what the operator must still do after the actions have succeeded, except for the
+// steps that the cluster reports. Its commands use the node's ID, because a replacement may reuse
+// the name.
 func (in *incident) remaining() (steps []wire.ManualStep) {
 	id := lifecycle.NodeID(in.node().ID).Short()
 	rerun := "chancery node remove " + id + " --compromised"
-	add := func(command, format string, args ...any) {
-		steps = append(steps, wire.ManualStep{Description: fmt.Sprintf(format, args...), Command: command})
+	add := func(urgency wire.Urgency, command, format string, args ...any) {
+		steps = append(steps, wire.ManualStep{Description: fmt.Sprintf(format, args...), Command: command, Urgency: urgency})
 	}
 	if !in.canMark {
-		add("chancery cluster raise-format && "+rerun, "Finish the upgrade to take the node's CA out of the bundle")
+		add(wire.StopAccess, "chancery cluster raise-format && "+rerun, "Finish the upgrade to take the node's CA out of the bundle")
 	}
-	if keys := in.replaceableKeys(); len(keys) > 0 && in.s.Bool("replace-shared-keys") {
-		add("", "Give verifiers the new public keys of the replaced shared keys, and reissue what the old ones signed")
-	} else if len(keys) > 0 {
-		add(rerun+" --replace-shared-keys", "Replace the shared keys, which are still trusted. This invalidates everything that they signed on any node")
-	}
+	var issuers, others []string
 	for _, k := range in.replaceableKeys() {
 		if k.Issuer {
-			add("", "Renew the certificates of %s with their requesters' credentials once its key is replaced. "+
-				"The node could record forged ones in any node's name, so their keys alone cannot renew them", k.Key)
+			issuers = append(issuers, k.Key)
+		} else {
+			others = append(others, k.Key)
 		}
 	}
+	if !in.s.Bool("replace-shared-keys") && len(issuers)+len(others) > 0 {
+		add(wire.StopSigning, rerun+" --replace-shared-keys", "Replace the shared keys, which are still trusted. This invalidates everything that they signed on any node")
+	} else if len(others) > 0 {
+		add(wire.StopSigning, "", "Give verifiers the new public keys of %s, and re-sign what the old ones signed", strings.Join(others, ", "))
+	}
+	if len(issuers) > 0 {
+		add(wire.RestoreService, "", "Renew all certificates of %s with their requesters' credentials once the CA key is replaced. "+
+			"The node could record forged ones in any node's name, so their keys alone cannot renew them", strings.Join(issuers, ", "))
+	}
 	if !in.hasSources && in.heldIssuerKey() {
-		add("chancery cert list --status good", "Look for certificates that the attacker renewed on other nodes, or requested with stolen tokens. "+
+		add(wire.Review, "chancery cert list --status good", "Look for certificates that the attacker renewed on other nodes, or requested with stolen tokens. "+
 			"The cluster tracks those only from state format 6 on")
 	}
 	if tokens := in.otherTokens(); len(tokens) > 0 && in.s.Bool("revoke-tokens") {
-		add("chancery token create PRINCIPAL", "Replace the revoked API tokens")
+		add(wire.RestoreService, "chancery token create PRINCIPAL", "Replace the revoked API tokens")
 	} else if len(tokens) > 0 {
-		add(rerun+" --revoke-tokens", "Revoke the %s that the attacker can still use. Distribute new tokens first; they stay valid", describeTokens(tokens))
+		add(wire.StopAccess, rerun+" --revoke-tokens", "Revoke the %s that the attacker can still use. Distribute new tokens first; they stay valid", describeTokens(tokens))
 	}
 	for _, t := range in.exposure.Tokens {
 		if t.Own {
-			add("chancery token revoke "+t.ID, "Revoke the token that you are using, once you have another")
+			add(wire.StopAccess, "chancery token revoke "+t.ID, "Revoke the token that you are using, once you have another")
 		}
 		if t.SourceOfOwn && in.s.Bool("revoke-tokens") {
-			add("chancery token revoke "+t.ID+" --compromised", "Revoke what was derived from token %s, which includes the token that you are using "+
+			add(wire.StopAccess, "chancery token revoke "+t.ID+" --compromised", "Revoke what was derived from token %s, which includes the token that you are using "+
 				"and those that you created with it. First replace them, using an SSH key or a client certificate", t.ID)
 		}
 	}
 	if count := in.certificateCount(); count > 0 && in.s.Bool("keep-certificates") {
-		add("chancery cert list --node "+id, "Renew the legitimate certificates that the node issued. Then revoke the rest, which the attacker can renew too, with `%s`", rerun)
-	} else if count > 0 || in.node().Status == lifecycle.Removed && in.heldIssuerKey() {
-		add("chancery cert list --status revoked --node "+id, "Issue new certificates to replace those that the node issued")
+		add(wire.StopAccess, "chancery cert list --node "+id, "Renew the legitimate certificates that the node issued. Then revoke the rest, which the attacker can renew too, with `%s`", rerun)
+	} else if (count > 0 || in.node().Status == lifecycle.Removed) && slices.ContainsFunc(in.exposure.Keys, func(k wire.ExposedKey) bool {
+		return k.Issuer && !slices.Contains(issuers, k.Key) // the step above covers the others
+	}) {
+		add(wire.RestoreService, "chancery cert list --status revoked --node "+id, "Issue new certificates to replace those that the node issued")
 	}
-	return slices.Concat(steps, in.staleCRLSteps(), in.exposure.Steps)
+	return append(steps, in.staleCRLSteps()...)
+}
+
+// byUrgency merges the command's steps with the cluster's.
+func byUrgency(own, cluster []wire.ManualStep) []wire.ManualStep {
+	steps := append([]wire.ManualStep{}, slices.Concat(own, cluster)...)
+	slices.SortStableFunc(steps, func(a, b wire.ManualStep) int { return cmp.Compare(a.Urgency, b.Urgency) })
+	return steps
 }
 
 // staleCRLSteps returns a step for each CA key that only the node held. No other node can sign
@@ -141,7 +158,7 @@ func (in *incident) staleCRLSteps() (steps []wire.ManualStep) {
 				}
 				until = output.Time(at)
 			}
-			steps = append(steps, wire.ManualStep{Description: fmt.Sprintf(
+			steps = append(steps, wire.ManualStep{Urgency: wire.StopAccess, Description: fmt.Sprintf(
 				"%s. The last CRL of %s's CA %s/%d stays valid until %s and does not list the certificates that this command revokes",
 				advice, in.node().Name, k.Key, version, until)})
 		}
