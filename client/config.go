@@ -68,6 +68,9 @@ type Config struct {
 	// does not require it. If it is nil, the client signs when that is required, with the key of
 	// its certificate or else with one of the caller's SSH keys in ssh-agent.
 	SignAs func() (ssh.Signer, error)
+	// FallbackKey is called if a change must be signed and the client has found no key for that. It
+	// may be nil, or return a nil key.
+	FallbackKey func() (ssh.Signer, error)
 	// Timeout limits one call with all its attempts, unless its context ends sooner. 0 = 30
 	// s. A requested wait for a level is added to it.
 	Timeout time.Duration

@@ -3,6 +3,7 @@ package authcmd
 import (
 	"cmp"
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 
@@ -38,9 +39,10 @@ func newCmdContextAdd() *cmdutil.Command {
 		Args:    "NAME",
 		Summary: "save the connection options under a name",
 		Description: `
-			A context stores the values of --addr, --ca, --cert, --cert-key and --token-file. The
-			first context that you add becomes the default. One address is enough, because commands
-			learn the other nodes and cache them.`,
+			A context stores the values of --addr, --ca, --cert, --cert-key, --token-file and
+			--sign-as. The stored key signs only when the cluster requires a signature. The first
+			context that you add becomes the default. One address is enough, because commands learn
+			the other nodes and cache them.`,
 		Examples: []string{
 			"chancery context add prod --addr n1.example.com:7600,n2.example.com:7600 --ca ca.pem",
 		},
@@ -70,6 +72,14 @@ func addContext(s *cmdutil.Session) error {
 	all, err := config.Load()
 	if err != nil {
 		return err
+	}
+	if key := cmp.Or(s.String("sign-as"), os.Getenv("CHANCERY_SIGN_AS")); key != "" {
+		credential := cmp.Or(p.TokenFile, p.Cert)
+		if credential == "" {
+			s.Notef("the context has no credential yet: run chancery login --context %s --ssh-key %s", name, key)
+		} else if err := cmdutil.StoreSigningKey(credential, key); err != nil {
+			return fmt.Errorf("store --sign-as: %w", err)
+		}
 	}
 	all.Contexts[name] = p
 	all.Current = cmp.Or(all.Current, name)
@@ -118,12 +128,17 @@ func listContexts(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
+	keys, err := config.LoadSigningKeys()
+	if err != nil {
+		return err
+	}
 	type listed struct {
 		config.Context
-		Nodes []string `json:"nodes,omitempty"` // learned API addresses
+		SignAs string   `json:"sign_as,omitempty"`
+		Nodes  []string `json:"nodes,omitempty"` // learned API addresses
 	}
 	contexts := map[string]listed{}
-	v := output.View{Header: []string{"USED", "NAME", "ADDRS", "CA", "TOKEN", "NODES"}, Value: struct {
+	v := output.View{Header: []string{"USED", "NAME", "ADDRS", "CA", "TOKEN", "NODES", "SIGN AS"}, Value: struct {
 		Current  string            `json:"current"`
 		Contexts map[string]listed `json:"contexts"`
 	}{all.Current, contexts}}
@@ -133,8 +148,8 @@ func listContexts(s *cmdutil.Session) error {
 			star = "*"
 		}
 		nodes := cmdutil.LearnedAddrs(p)
-		contexts[name] = listed{p, nodes}
-		v.AddRow(name, star, name, strings.Join(p.Addrs, ","), p.CA, p.TokenFile, strings.Join(nodes, ","))
+		contexts[name] = listed{p, keys.For(p), nodes}
+		v.AddRow(name, star, name, strings.Join(p.Addrs, ","), p.CA, p.TokenFile, strings.Join(nodes, ","), keys.For(p))
 	}
 	return s.Print(v)
 }

@@ -18,11 +18,13 @@ import (
 // NewCmdLogin returns the login command.
 func NewCmdLogin() *cmdutil.Command {
 	return &cmdutil.Command{
-		Name:        "login",
-		Category:    cmdutil.CategoryAccess,
-		Summary:     "log in with an SSH key",
-		Description: "The command signs a challenge and saves an API token that expires within eight hours.",
-		Examples:    []string{"chancery login --ssh-key ~/.ssh/id_ed25519"},
+		Name:     "login",
+		Category: cmdutil.CategoryAccess,
+		Summary:  "log in with an SSH key",
+		Description: `
+			The command signs a challenge and saves an API token that expires within eight hours.
+			If the cluster requires signed changes, commands that use this token sign with the same key.`,
+		Examples: []string{"chancery login --ssh-key ~/.ssh/id_ed25519"},
 		Flags: []cmdutil.Flag{
 			sshKeyFlag().Required(),
 			cmdutil.String("principal", "log in as `PRINCIPAL`").
@@ -62,6 +64,9 @@ func login(s *cmdutil.Session) error {
 	}
 	if err := errors.Join(writePrivate(out, []byte(l.Token+"\n")), keep()); err != nil {
 		return err
+	}
+	if err := cmdutil.StoreSigningKey(out, s.String("ssh-key")); err != nil {
+		s.Notef("warning: cannot store the key's path, so signed changes need --sign-as or ssh-agent: %v", err)
 	}
 	l.Token = "" // it is only in the file
 	s.Notef("logged in as %s until %s; the token is in %s", l.Principal, output.Time(l.ExpiresAt), out)

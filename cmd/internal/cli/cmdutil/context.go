@@ -49,14 +49,16 @@ func UnknownContextError(all config.Contexts, name string, err error) error {
 }
 
 // SaveContexts replaces the file of contexts.
-func SaveContexts(all config.Contexts) error {
+func SaveContexts(all config.Contexts) error { return saveConfig(config.ContextsFile, all) }
+
+func saveConfig(name string, content any) error {
 	dir, err := config.Dir()
 	if err != nil {
 		return err
 	}
-	b, err := json.MarshalIndent(all, "", "  ")
+	b, err := json.MarshalIndent(content, "", "  ")
 	if err != nil {
-		return fmt.Errorf("encode the contexts: %w", err)
+		return fmt.Errorf("encode %s: %w", name, err)
 	}
-	return ReplacePrivateFile(filepath.Join(dir, config.ContextsFile), append(b, '\n'), osfile.SyncIfSupported)
+	return ReplacePrivateFile(filepath.Join(dir, name), append(b, '\n'), osfile.SyncIfSupported)
 }

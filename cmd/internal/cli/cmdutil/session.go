@@ -129,7 +129,7 @@ func (s *Session) Client() (*client.Client, error) {
 	}
 	conn, err := client.New(client.Config{
 		Addrs: s.Profile.Addrs, Public: s.Profile.Public, CAFile: s.Profile.CA, CacheDir: memberCacheDir(), AllNodes: s.Profile.SavedAddrs,
-		CertFile: s.Profile.Cert, KeyFile: s.Profile.CertKey, TokenFile: s.Profile.TokenFile, SignAs: s.signAs(),
+		CertFile: s.Profile.Cert, KeyFile: s.Profile.CertKey, TokenFile: s.Profile.TokenFile, SignAs: s.signAs(), FallbackKey: s.storedKey(),
 		Timeout: s.Timeout, Patience: readPatience, Stale: s.Bool("stale"), OnAnswer: s.onResponse, OnRecovery: s.onRecovery, Dial: DialNode,
 		Logger: slog.New(slog.NewTextHandler(s.ErrOut, &slog.HandlerOptions{Level: level})),
 	})

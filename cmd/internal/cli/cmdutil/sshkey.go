@@ -6,12 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 
 	"golang.org/x/crypto/ssh"
 	"golang.org/x/term"
 
+	"github.com/chancery-project/chancery/client/config"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/fsm/sshsign"
 	"github.com/chancery-project/chancery/fsm/userinput"
@@ -87,4 +89,40 @@ func (s *Session) signAs() func() (ssh.Signer, error) {
 		return nil
 	}
 	return sync.OnceValues(func() (ssh.Signer, error) { return s.OpenSSHKey(file) })
+}
+
+// storedKey returns the value of client.Config.FallbackKey.
+func (s *Session) storedKey() func() (ssh.Signer, error) {
+	return sync.OnceValues(func() (ssh.Signer, error) {
+		keys, err := config.LoadSigningKeys()
+		file := keys.For(s.Profile)
+		if file == "" {
+			return nil, err
+		}
+		key, err := s.OpenSSHKey(file)
+		if err != nil {
+			return nil, fmt.Errorf("the stored signing key cannot be used: %w", err)
+		}
+		return key, nil
+	})
+}
+
+// StoreSigningKey records that the SSH key in the file key signs changes for the token or
+// certificate in the file credential. It stores only the paths.
+func StoreSigningKey(credential, key string) error {
+	// A pipe or a file descriptor would be something else for the next command.
+	if info, err := os.Stat(key); err != nil || !info.Mode().IsRegular() || strings.HasPrefix(key, "/dev/fd/") || key == "/dev/stdin" {
+		return Usagef("%s is not a regular file", key)
+	}
+	keys, err := config.LoadSigningKeys()
+	if err != nil {
+		return err
+	}
+	for _, path := range []*string{&credential, &key} {
+		if *path, err = filepath.Abs(*path); err != nil {
+			return fmt.Errorf("find the working directory: %w", err)
+		}
+	}
+	keys.ByCredential[credential] = key
+	return saveConfig(config.SigningKeysFile, keys)
 }
