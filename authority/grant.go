@@ -42,7 +42,11 @@ func (s *Service) UngrantPrincipal(ctx context.Context, req Request, r command.P
 // editPrincipal edits the current row, and starts again if the row changes meanwhile. So it
 // cannot restore a role that somebody else removes at the same moment.
 func (s *Service) editPrincipal(ctx context.Context, req Request, r command.PrincipalRecord, edit func(*state.View, *command.PrincipalRecord) error) (Result, error) {
-	return s.change(ctx, req, access.PrincipalEdit, "", func(v *state.View) (command.Body, []command.RowRef, error) {
+	return s.change(ctx, req, s.orTeam(req, access.PrincipalEdit), "", func(v *state.View) (command.Body, []command.RowRef, error) {
+		// The errors below would reveal the roles of a principal outside a lead's team.
+		if err := deniedIf(v.TeamAccountDenial(v.Principal(req.Caller.Principal), r.Name)); err != nil {
+			return nil, nil, err
+		}
 		old, err := FindPrincipal(v, r.Name)
 		if err != nil {
 			return nil, nil, err

@@ -20,7 +20,7 @@ func (s *Service) AddPrincipal(ctx context.Context, req Request, r command.Princ
 		return Result{}, err
 	}
 	var warnings []string
-	result, err := s.change(ctx, req, access.PrincipalEdit, "", func(v *state.View) (_ command.Body, _ []command.RowRef, err error) {
+	result, err := s.change(ctx, req, s.orTeam(req, access.PrincipalEdit), "", func(v *state.View) (_ command.Body, _ []command.RowRef, err error) {
 		r := r
 		if r.Identities, warnings, err = resolveRules(v, r.Name, r.Identities); err != nil {
 			return nil, nil, err
@@ -35,9 +35,18 @@ func (s *Service) AddPrincipal(ctx context.Context, req Request, r command.Princ
 	return result, err
 }
 
+// orTeam returns the permission that a change to a principal or its tokens requires of the caller. A
+// team lead's change is then limited by authorizeReferences.
+func (s *Service) orTeam(req Request, verb access.Verb) access.Verb {
+	if state.IsTeamLead(s.View().Principal(req.Caller.Principal)) {
+		return access.PrincipalTeam
+	}
+	return verb
+}
+
 // RevokePrincipal ends a principal and its tokens.
 func (s *Service) RevokePrincipal(ctx context.Context, req Request, name string) (Result, error) {
-	return s.change(ctx, req.of("principal.revoke"), access.PrincipalEdit, "", func(*state.View) (command.Body, []command.RowRef, error) {
+	return s.change(ctx, req.of("principal.revoke"), s.orTeam(req, access.PrincipalEdit), "", func(*state.View) (command.Body, []command.RowRef, error) {
 		return &command.RevokePrincipal{Name: name}, nil, nil
 	})
 }
@@ -52,7 +61,11 @@ func (s *Service) CreateToken(ctx context.Context, req Request, principal, label
 	if ttl < 0 {
 		return Result{}, "", Refuse(state.Invalid, "--ttl 30d", "a token cannot live for %s", ttl)
 	}
-	return s.makeToken(ctx, req, access.TokenEdit, TokenPrefix, principal, label, ttl)
+	verb := access.TokenEdit
+	if principal != req.Caller.Principal { // a lead's own tokens come from logins, and expire with them
+		verb = s.orTeam(req, verb)
+	}
+	return s.makeToken(ctx, req, verb, TokenPrefix, principal, label, ttl)
 }
 
 func (s *Service) makeToken(ctx context.Context, req Request, verb access.Verb, prefix, principal, label string, ttl lifecycle.Milliseconds) (Result, string, error) {
@@ -67,7 +80,11 @@ func (s *Service) makeToken(ctx context.Context, req Request, verb access.Verb, 
 		id, hash, token = req.Signature.TokenID, req.Signature.Verifier, ""
 	}
 	r, err := s.change(ctx, req, verb, "", func(v *state.View) (command.Body, []command.RowRef, error) {
-		return &command.AddToken{ID: id, Principal: principal, Hash: hash, Label: label, ExpiresAt: req.SignedTime(s.Now().Add(ttl))}, nil, nil
+		var reads []command.RowRef
+		if p := v.Principal(principal); p != nil && verb == access.PrincipalTeam { // its roles must stay within the lead's
+			reads = append(reads, state.RefPrincipal(p))
+		}
+		return &command.AddToken{ID: id, Principal: principal, Hash: hash, Label: label, ExpiresAt: req.SignedTime(s.Now().Add(ttl))}, reads, nil
 	})
 	if err != nil || r.DryRun || r.Outcome.Replayed {
 		token = ""
@@ -75,10 +92,10 @@ func (s *Service) makeToken(ctx context.Context, req Request, verb access.Verb, 
 	return r, token, err
 }
 
-// RevokeToken revokes a token. Everybody may revoke their own.
+// RevokeToken revokes a token. Everybody may revoke their own, and a team lead those of the team.
 func (s *Service) RevokeToken(ctx context.Context, req Request, id string) (Result, error) {
 	verb := access.TokenEdit
-	if t := s.View().Token(id); t != nil && t.Principal == req.Caller.Principal {
+	if v := s.View(); v.Token(id) != nil && answersFor(v, req.Caller.Principal, v.Token(id).Principal) {
 		verb = access.TokenSelf
 	}
 	return s.change(ctx, req.of("token.revoke"), verb, "", func(v *state.View) (command.Body, []command.RowRef, error) {
@@ -89,8 +106,15 @@ func (s *Service) RevokeToken(ctx context.Context, req Request, id string) (Resu
 	})
 }
 
-// Tokens returns the tokens that the caller may see: all, or the caller's own.
+// Tokens returns the tokens that the caller may see: all, or those that it may revoke.
 func (s *Service) Tokens(v *state.View, c Caller) []*lifecycle.Token {
 	all := access.Decide(v.Principal(c.Principal), access.TokenEdit, "").Allowed
-	return slices.DeleteFunc(v.Tokens(), func(t *lifecycle.Token) bool { return !all && t.Principal != c.Principal })
+	return slices.DeleteFunc(v.Tokens(), func(t *lifecycle.Token) bool { return !all && !answersFor(v, c.Principal, t.Principal) })
+}
+
+// answersFor reports whether principal is the caller, or a service account that the caller manages
+// as a team lead.
+func answersFor(v *state.View, caller, principal string) bool {
+	p := v.Principal(caller)
+	return caller == principal || state.IsTeamLead(p) && v.TeamAccountDenial(p, principal) == ""
 }

@@ -150,7 +150,11 @@ func Approvers(p *lifecycle.Proposal) []string {
 func (s *Service) execute(ctx context.Context, p *lifecycle.Proposal) error {
 	v := s.View()
 	asker := v.Principal(p.RequestedBy)
-	if d := access.Decide(asker, access.Verb(p.Verb), p.Key); !d.Allowed {
+	verb := access.Verb(p.Verb)
+	if command.Kind(p.PlanKind) == command.KindAddPrincipal && state.IsTeamLead(asker) {
+		verb = access.PrincipalTeam // authorizeReferences limits it to the team
+	}
+	if d := access.Decide(asker, verb, p.Key); !d.Allowed {
 		return &Denied{d.Why}
 	}
 	body, err := PlanOf(p)

@@ -34,12 +34,16 @@ func (s *Service) RevokeSources(ctx context.Context, req Request, sources []life
 	})
 }
 
-// affectsOnly reports whether the sources, and everything derived from them, are tokens of the principal.
+// affectsOnly reports whether the sources, and everything derived from them, are tokens of the principal,
+// or service accounts of its team and their tokens.
 // A former admin could otherwise still revoke the tokens that it once created for others.
 func affectsOnly(v *state.View, principal string, sources []lifecycle.Source) bool {
 	foreign := func(s lifecycle.Source) bool {
+		if s.Kind() == lifecycle.FromPrincipal {
+			return s.Name() == principal || !answersFor(v, principal, s.Name())
+		}
 		t := v.Token(s.Name())
-		return s.Kind() != lifecycle.FromToken || t == nil || t.Principal != principal
+		return s.Kind() != lifecycle.FromToken || t == nil || !answersFor(v, principal, t.Principal)
 	}
 	if slices.ContainsFunc(sources, foreign) {
 		return false

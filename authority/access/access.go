@@ -44,6 +44,7 @@ const (
 	ReportRead       = permission.ReportRead
 	PrincipalRead    = permission.PrincipalRead
 	PrincipalEdit    = permission.PrincipalEdit
+	PrincipalTeam    = permission.PrincipalTeam
 	TokenSelf        = permission.TokenSelf
 	TokenEdit        = permission.TokenEdit
 	NodeRead         = permission.NodeRead

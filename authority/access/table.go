@@ -84,12 +84,12 @@ var Table = []Row{
 	{Route: "key.jwt", Words: words("jwt sign"), Right: KeySign},
 	{Route: "key.verify", Words: words("verify", "jwt verify"), Right: KeyVerify},
 
-	{Route: "principal.list", Words: words("principal list"), Right: PrincipalRead},
-	{Route: "principal.add", Words: words("principal add", "principal grant", "principal ungrant"), Right: PrincipalEdit, Kind: command.KindAddPrincipal, Ends: Fenced, Governed: true},
-	{Route: "principal.show", Words: words("principal show"), Right: PrincipalRead},
-	{Route: "principal.revoke", Words: words("principal revoke"), Right: PrincipalEdit, Kind: command.KindRevokePrincipal, Ends: Fenced, Governed: true, Emergency: true},
+	{Route: "principal.list", Words: words("principal list"), Right: PrincipalRead, Own: PrincipalTeam},
+	{Route: "principal.add", Words: words("principal add", "principal grant", "principal ungrant"), Right: PrincipalEdit, Own: PrincipalTeam, Kind: command.KindAddPrincipal, Ends: Fenced, Governed: true},
+	{Route: "principal.show", Words: words("principal show"), Right: PrincipalRead, Own: PrincipalTeam},
+	{Route: "principal.revoke", Words: words("principal revoke"), Right: PrincipalEdit, Own: PrincipalTeam, Kind: command.KindRevokePrincipal, Ends: Fenced, Governed: true, Emergency: true},
 	{Route: "token.list", Words: words("token list", "acme list"), Right: TokenSelf},
-	{Route: "token.create", Words: words("token create"), Right: TokenEdit, Kind: command.KindAddToken},
+	{Route: "token.create", Words: words("token create"), Right: TokenEdit, Own: PrincipalTeam, Kind: command.KindAddToken},
 	{Route: "token.show", Right: TokenSelf},
 	{Route: "token.revoke", Words: words("token revoke", "acme revoke"), Right: TokenEdit, Own: TokenSelf, Kind: command.KindRevokeToken, Ends: Fenced, Emergency: true},
 	{Route: "source.revoke", Name: "source revoke", Right: TokenEdit, Own: TokenSelf, Kind: command.KindRevokeSources, Ends: Fenced, Emergency: true}, // --compromised

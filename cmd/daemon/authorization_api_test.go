@@ -11,6 +11,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -123,9 +124,36 @@ func (f *tenantFixture) apiRows() []apiRow {
 		{name: "ssh.sign", object: "$t-ssh", body: `{"public_key":$sshKey,"hosts":["$t.test"]}`, want: only(asOwner | asSigner)},
 		{name: "ssh.sign: login root", object: "$t-ssh", body: `{"public_key":$sshKey,"logins":["root"]}`, want: needsProfileRule},
 
-		{name: "principal.list", shows: "$t", want: only(auditors)},
+		{name: "principal.list", shows: `"name":"$t"`, want: expect{allowed: auditors, hidden: asOwner | asOtherTenant}},
+		{name: "principal.list: team", shows: "$t-bot", want: expect{allowed: auditors | asOwner, hidden: asOtherTenant}},
+		{name: "principal.show: team", object: "$t-bot", want: only(auditors | asOwner)},
+		{name: "principal.show: created by an admin", object: "$t-central", want: only(auditors)},
 		{name: "principal.show", object: "$t", want: only(auditors | asOwner | asRoleRemoved)},
-		{name: "principal.add", body: `{"name":"$t-new","roles":["signer:$t-key"]}`, want: only(asAdmin)},
+		{name: "principal.add", body: `{"name":"$t-new","roles":["signer:$t-key"]}`, want: only(asAdmin | asOwner)},
+		{name: "principal.add: with new credentials", body: `{"name":"$t-new","kind":"service","roles":["signer:shared-ca"],"ssh_keys":[$sshKey],"jwts":["ci sub=new"]}`, want: only(asAdmin | asOwner)},
+		{name: "principal.add: outside the prefix", body: `{"name":"web-01","roles":["signer:shared-ca"]}`, want: only(asAdmin)},
+		{name: "principal.add: with a dot", body: `{"name":"$t-new.bob","roles":["signer:shared-ca"]}`, want: only(asAdmin)},
+		{name: "principal.add: matches another's profile rule", body: `{"name":"$t-prod","roles":["signer:shared-ca"]}`, want: only(asAdmin)},
+		{name: "principal.add: more keys", body: `{"name":"$t-new","roles":["signer:*"]}`, want: only(asAdmin)},
+		{name: "principal.add: another's key", body: `{"name":"$t-new","roles":["signer:bob-key"]}`, want: only(asAdmin)},
+		{name: "principal.add: admin", body: `{"name":"$t-new","roles":["admin:$t-*"]}`, want: only(asAdmin)},
+		{name: "principal.add: operator", body: `{"name":"$t-new","roles":["operator:$t-*"]}`, want: only(asAdmin)},
+		{name: "principal.add: approver", body: `{"name":"$t-new","roles":["approver:$t-*"]}`, want: only(asAdmin)},
+		{name: "principal.add: person", body: `{"name":"$t-new","kind":"person","roles":["signer:$t-key"]}`, want: only(asAdmin)},
+		{name: "principal.add: another's SSH key", body: `{"name":"$t-new","kind":"service","roles":["signer:$t-key"],"ssh_keys":[` + strconv.Quote(authorizedKey(f.tenants[asOtherTenant].sshKey)) + `]}`, want: only(asAdmin)},
+		{name: "principal.add: another's JWT", body: `{"name":"$t-new","roles":["signer:$t-key"],"jwts":["ci sub=bob ref=main"]}`, want: only(asAdmin)},
+		{name: "principal.add: grant to the team", body: `{"name":"$t-bot","add":true,"roles":["signer:shared-ca"]}`, want: only(asAdmin | asOwner)},
+		{name: "principal.add: grant more to the team", body: `{"name":"$t-bot","add":true,"roles":["signer:*"]}`, want: only(asAdmin)},
+		{name: "principal.add: replace an admin's account", body: `{"name":"$t-central","replace":true,"roles":["signer:$t-key"],"jwts":["ci sub=new"]}`, want: only(asAdmin)},
+		{name: "principal.add: grant to a widened account", body: `{"name":"$t-wide","add":true,"jwts":["ci sub=new"]}`, want: only(asAdmin)},
+		{name: "principal.revoke: team", object: "$t-bot", body: `{}`, want: only(asAdmin | asOwner)},
+		{name: "principal.revoke: created by an admin", object: "$t-central", body: `{}`, want: only(asAdmin)},
+		{name: "token.create: team", body: `{"principal":"$t-bot"}`, want: only(asAdmin | asOwner)},
+		{name: "token.create: created by an admin", body: `{"principal":"$t-central"}`, want: only(asAdmin)},
+		{name: "token.create: widened account", body: `{"principal":"$t-wide"}`, want: only(asAdmin)},
+		{name: "token.revoke: team", object: "$botToken", body: `{}`, want: only(asAdmin | asOwner)},
+		{name: "source.revoke: team", body: `{"sources":["token:$botToken","principal:$t-bot"]}`, want: only(asAdmin | asOwner)},
+		{name: "source.revoke: created by an admin", body: `{"sources":["principal:$t-central"]}`, want: only(asAdmin)},
 		{name: "principal.add: grant", body: `{"name":"$t","add":true,"roles":["signer:*"]}`, want: only(asAdmin)},
 		{name: "principal.add: ungrant", body: `{"name":"$t","take":true,"roles":["signer:$t-*"]}`, want: only(asAdmin)},
 		{name: "principal.revoke", object: "$t", body: `{}`, want: only(asAdmin)},

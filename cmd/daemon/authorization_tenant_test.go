@@ -97,10 +97,13 @@ func newTenantFixture(t *testing.T) *tenantFixture {
 		terms.Names = []lifecycle.NameRule{rule}
 		f.setup(t, "/v1/profiles/"+name, toJSON(t, wire.SetProfile{Terms: terms}))
 	}
+	production := pki.Builtin("server").Terms
+	production.Names = []lifecycle.NameRule{{Requester: "*-prod", DNS: []string{"prod.test"}}}
+	f.setup(t, "/v1/profiles/production", toJSON(t, wire.SetProfile{Terms: production}))
 	f.createIssuer(t, "shared-ca", `"kind":"root","node":"n1","terms":{"acme":["server"]}`)
 	f.awaitCA(t, "shared-ca", f.n1)
 	owners := []*tenant{alice, bob, former, revoked}
-	for _, step := range []func(*testing.T, *tenant){f.addKeys, f.addKeyStates, f.addCertificates, f.addConsumer, f.addACMEAccount} {
+	for _, step := range []func(*testing.T, *tenant){f.addKeys, f.addKeyStates, f.addCertificates, f.addConsumer, f.addACMEAccount, f.addServiceAccounts} {
 		for _, o := range owners {
 			step(t, o)
 		}
@@ -237,6 +240,17 @@ func (f *tenantFixture) addConsumer(t *testing.T, o *tenant) {
 		o.expand(t, "{"+fields+`,"enrol":true}`), "If-Match", wire.ETag(f.view().Consumer(o.name+"-app").Rev))
 	o.enrolmentToken = fromJSON[wire.ConsumerRegistration](t, r).EnrolmentToken
 	o.vars["digest"] = must(f.n1.sets.Set(f.view(), lifecycle.KeyID(o.name+"-key")))(t).Digest
+}
+
+// addServiceAccounts has the tenant add $t-bot and $t-wide, to which an admin then grants more than
+// the tenant has. The admin also adds $t-central.
+func (f *tenantFixture) addServiceAccounts(t *testing.T, o *tenant) {
+	for _, name := range []string{"$t-bot", "$t-wide"} {
+		fromJSON[wire.Operation](t, f.postAs(t, o, "/v1/principals", `{"name":"`+name+`","roles":["signer:$t-key"]}`))
+	}
+	o.vars["botToken"] = fromJSON[wire.CreatedToken](t, f.postAs(t, o, "/v1/tokens", `{"principal":"$t-bot"}`)).ID
+	f.setup(t, "/v1/principals", o.expand(t, `{"name":"$t-wide","add":true,"roles":["signer:*"]}`))
+	f.setup(t, "/v1/principals", o.expand(t, `{"name":"$t-central","roles":["signer:$t-key"]}`))
 }
 
 func newSSHKey(t *testing.T) ssh.Signer { return must(ssh.NewSignerFromKey(pkitest.Key(t)))(t) }

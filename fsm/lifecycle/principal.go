@@ -67,6 +67,12 @@ func (g Grant) String() string { return string(g.Role) + ":" + g.Keys }
 // Matches reports whether the grant is for this key.
 func (g Grant) Matches(name KeyID) bool { return match(g.Keys, string(name)) }
 
+// LeadsTeam reports whether the grant is the admin role on a pattern of the form PREFIX-*. Other
+// patterns do not separate one team's names from another's.
+func (g Grant) LeadsTeam() bool {
+	return g.Role == Admin && strings.HasSuffix(g.Keys, "-*") && strings.Count(g.Keys, "*") == 1
+}
+
 // match compares s with a pattern, in which only '*' is special. It takes linear time: after
 // a mismatch it returns only to the last '*'.
 func match(pattern, s string) bool {
@@ -117,6 +123,9 @@ type Principal struct {
 	// Narrowed is the last entry that removed a certificate or an identity of the principal,
 	// or let one of its tokens also identify another principal. Maintained from Format 4 on.
 	Narrowed uint64 `cbor:"11,keyasint,omitempty"`
+	// Team is the key pattern of the team lead who created this service account, such as pay-*.
+	// From Format 6 on.
+	Team string `cbor:"12,keyasint,omitempty"`
 }
 
 // SignsWith reports whether a role of the principal allows it to sign with the key.

@@ -38,7 +38,8 @@ const (
 	ReportRead    Verb = "report.read"
 	PrincipalRead Verb = "principal.read"
 	PrincipalEdit Verb = "principal.write"
-	TokenSelf     Verb = "token.self" // list and revoke one's own tokens
+	PrincipalTeam Verb = "principal.team" // manage the service accounts of one's own team, and their tokens
+	TokenSelf     Verb = "token.self"     // list and revoke one's own tokens
 	TokenEdit     Verb = "token.write"
 	NodeRead      Verb = "node.read"
 	NodeEdit      Verb = "node.write"
@@ -69,7 +70,7 @@ const (
 
 // Verbs lists every verb, keys first.
 var Verbs = []Verb{KeyCreate, KeyRead, KeyRotate, KeyActivate, KeySkip, KeySuspend, KeyResume, KeyDeactivate, KeyRevoke, KeyReplace, KeyDestroy,
-	KeyPolicy, KeyConfirm, KeyCustody, KeySign, KeyVerify, StatusRead, LogRead, AuditRead, ReportRead, PrincipalRead, PrincipalEdit, TokenSelf, TokenEdit,
+	KeyPolicy, KeyConfirm, KeyCustody, KeySign, KeyVerify, StatusRead, LogRead, AuditRead, ReportRead, PrincipalRead, PrincipalEdit, PrincipalTeam, TokenSelf, TokenEdit,
 	NodeRead, NodeEdit, NodeUnseal, ClusterRead, ClusterEdit, SnapshotSave,
 	ConsumerRead, ConsumerEdit, ConsumerWaive, ConsumerConfirm,
 	IssuerEdit, IssuerRequest, ProfileEdit, CertRead, CertIssueCA, CertRevoke, CertRevokeOwn, CertRelease,
@@ -83,6 +84,7 @@ const (
 	aboutCluster                  // a grant counts when it covers all keys
 	aboutCaller                   // any grant counts
 	aboutChange                   // of one key: a grant counts when its glob matches; of the cluster: any grant counts
+	aboutTeam                     // a grant counts when it covers all keys, or those of a team
 )
 
 type rule struct {
@@ -113,6 +115,7 @@ var rules = map[Verb]rule{
 	ReportRead:    {aboutCluster, []lifecycle.Role{lifecycle.Admin, lifecycle.Auditor, lifecycle.Operator}},
 	PrincipalRead: {aboutCluster, []lifecycle.Role{lifecycle.Admin, lifecycle.Auditor}},
 	PrincipalEdit: {aboutCluster, []lifecycle.Role{lifecycle.Admin}},
+	PrincipalTeam: {aboutTeam, []lifecycle.Role{lifecycle.Admin}},
 	TokenSelf:     {aboutCaller, lifecycle.Roles},
 	TokenEdit:     {aboutCluster, []lifecycle.Role{lifecycle.Admin}},
 	NodeRead:      {aboutCaller, lifecycle.Roles},
@@ -182,6 +185,8 @@ func covers(r rule, g lifecycle.Grant, key lifecycle.KeyID) bool {
 			return g.Matches(key)
 		case aboutCluster:
 			return g.Keys == "*"
+		case aboutTeam:
+			return g.Keys == "*" || g.LeadsTeam()
 		case aboutCaller:
 			return true
 		case aboutChange:

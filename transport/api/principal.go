@@ -19,7 +19,7 @@ import (
 )
 
 func init() {
-	declare(reading[wire.List[wire.Principal]]("principal.list", wire.PathPrincipals, "List principals", (*call).listPrincipals, paged...))
+	declare(reading[wire.List[wire.Principal]]("principal.list", wire.PathPrincipals, "List principals", (*call).listPrincipals, paged...).scoped())
 	declare(changing("principal.add", wire.PathPrincipals, "Add a principal, or change one", (*call).addPrincipal,
 		effects(func(p *planned, c *command.AddPrincipal) {
 			principalEffects(p.say, p.v.Principal(c.Principal.Name), c.Principal)
@@ -97,7 +97,7 @@ func listOf[T any](c *call, items []T, next wire.Text) wire.List[T] {
 }
 
 func (c *call) principal(p *lifecycle.Principal) wire.Principal {
-	w := wire.Principal{Name: p.Name, Kind: p.Kind, Roles: roles(p), SSHKeys: notNil(p.SSHKeys), Certs: notNil(p.Certs), JWTs: []string{},
+	w := wire.Principal{Name: p.Name, Kind: p.Kind, Roles: roles(p), SSHKeys: notNil(p.SSHKeys), Certs: notNil(p.Certs), JWTs: []string{}, Team: p.Team,
 		Created: origin(p.Created), RevokedAt: wire.Time(p.RevokedAt), RevokedBy: wire.Text(p.RevokedBy)}
 	for _, i := range p.Identities {
 		w.JWTs = append(w.JWTs, i.String())
@@ -130,12 +130,21 @@ func notNil[T any](list []T) []T {
 }
 
 func (c *call) listPrincipals() (any, error) {
-	return pageOf(c, c.snap.Principals(), func(p *lifecycle.Principal) string { return p.Name }, c.principal)
+	all, caller := c.snap.Principals(), c.snap.Principal(c.caller.Principal)
+	verb := access.PrincipalRead
+	if state.IsTeamLead(caller) && !access.Decide(caller, verb, "").Allowed {
+		verb, all = access.PrincipalTeam, slices.DeleteFunc(all, func(p *lifecycle.Principal) bool { return !state.InTeamOf(caller, p) })
+	}
+	if err := c.may(verb, ""); err != nil {
+		return nil, err
+	}
+	return pageOf(c, all, func(p *lifecycle.Principal) string { return p.Name }, c.principal)
 }
 
 func (c *call) showPrincipal() (any, error) {
 	name := c.name()
-	if name != c.caller.Principal { // everybody may read their own entry
+	// Everybody may read their own entry, and a team lead those of the team.
+	if name != c.caller.Principal && !state.InTeamOf(c.snap.Principal(c.caller.Principal), c.snap.Principal(name)) {
 		if err := c.may(access.PrincipalRead, ""); err != nil {
 			return nil, err
 		}

@@ -15,6 +15,8 @@ type Principal struct {
 	Created   Origin                  `json:"created"`
 	RevokedAt Time                    `json:"revoked_at"`
 	RevokedBy Text                    `json:"revoked_by"`
+
+	Team string `json:"team,omitempty"` // the key pattern whose admins manage this service account
 }
 
 // AddPrincipal adds a principal or changes one. With add or take, the named roles, keys and

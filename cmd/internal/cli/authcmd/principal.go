@@ -92,6 +92,9 @@ func newCmdPrincipalShow() *cmdutil.Command {
 			v.AddField("principal", p.Name)
 			v.AddField("kind", string(p.Kind))
 			v.AddField("state", revokedText(p.RevokedAt))
+			if p.Team != "" {
+				v.AddField("team", p.Team)
+			}
 			for _, r := range p.Roles {
 				v.AddField("role", r)
 			}
@@ -147,6 +150,9 @@ func newCmdPrincipalAdd() *cmdutil.Command {
 		Name:    "add",
 		Args:    "NAME",
 		Summary: "add a user or service",
+		Description: `
+			A team lead, who has a role such as admin:pay-*, can add service accounts with names that
+			match that pattern. They can have the lead's own roles, except admin, operator and approver.`,
 		Examples: []string{
 			"chancery principal add carol --ssh-key carol.pub --role operator",
 			"chancery principal add ci-bot --role signer:ci",
