@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -27,6 +28,9 @@ var source embed.FS
 // scripts are put together in this order.
 var scripts = []string{"text.js", "parts.js", "data.js", "live.js", "overview.js", "keys.js", "issuers.js", "revocations.js", "certificates.js", "approvals.js", "log.js", "nodes.js", "frame.js"}
 
+// commentLine matches a line of a script that is only a comment, which the browser does not need.
+var commentLine = regexp.MustCompile(`(?m)^ *//.*\n`)
+
 // policy lets the page run the script and use the style that are in it, by their hashes, and
 // talk to its own node. Nothing parses HTML.
 const policy = "default-src 'none'; script-src 'sha256-%s'; style-src 'sha256-%s'; img-src data:; connect-src 'self'; base-uri 'none'; " +
@@ -37,7 +41,7 @@ func document() (page []byte, allows string) {
 	var script bytes.Buffer
 	script.WriteString("'use strict';\n")
 	for _, name := range scripts {
-		script.Write(read(name))
+		script.Write(commentLine.ReplaceAll(read(name), nil))
 	}
 	style, icon := read("console.css"), "data:image/svg+xml;base64,"+base64.StdEncoding.EncodeToString(read("icon.svg"))
 	page = read("page.html")
