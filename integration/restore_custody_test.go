@@ -46,7 +46,7 @@ func TestRestoreSharedKeyFromEscrow(t *testing.T) {
 		awaitProblem(wire.Critical, code, "ci", "key share ci --version 1 --node n1")
 		awaitProblem(wire.Warning, "no_key_pair", "ci", "key share ci --version 2 --node n1")
 		awaitProblem(wire.Critical, "crl_expired", "corp-root", "key share corp-root --version 1 --node n1")
-		status := chancery("status")
+		status := chancery("status -o wide")
 		if t.Log(status); strings.Contains(status, "start n2") || strings.Contains(status, "--adopt n1") {
 			t.Error("status suggests a node that is gone")
 		}

@@ -49,15 +49,15 @@ func (c Cluster) availability(k *lifecycle.Key, active *lifecycle.Version) []Pro
 			return nil
 		}
 		if heir := c.adopter(holders); heir != nil {
-			return []Problem{{Code: NoKeyPair, Critical: true, Key: k.ID,
+			return []Problem{{Code: NoKeyPair, Critical: true, Key: k.ID, Cause: heir.Name + " is searching its key store",
 				Hint:    alternatives("if its HSM has the key: chancery node wait "+heir.Name, c.restoreHint(active, holders), ReplacementHint(k, issuer, false)),
 				Message: fmt.Sprintf("no node can sign with %s: %s has not found version %d in its key store yet", k.ID, heir.Name, k.Active)}}
 		}
 		stays := slices.ContainsFunc(holders, func(h Holder) bool { return h.Node.Status != lifecycle.Removed })
-		return []Problem{{Code: NoKeyPair, Critical: true, Key: k.ID, Hint: alternatives(hint, ReplacementHint(k, issuer, stays)),
+		return []Problem{{Code: NoKeyPair, Critical: true, Key: k.ID, Cause: holders.String(), Hint: alternatives(hint, ReplacementHint(k, issuer, stays)),
 			Message: fmt.Sprintf("no node has a key pair of %s version %d: %s", k.ID, k.Active, holders)}}
 	}
-	p := Problem{Code: KeyUnavailable, Critical: true, Key: k.ID, Hint: hint,
+	p := Problem{Code: KeyUnavailable, Critical: true, Key: k.ID, Cause: holders.String(), Hint: hint,
 		Message: fmt.Sprintf("no running node can sign with %s: %s", k.ID, holders)}
 	if issuer != nil && issuer.Kind == lifecycle.RootIssuer {
 		p.Critical = !c.hasChild(issuer) // its issuers keep working until its CRL expires
@@ -192,10 +192,11 @@ func (p *problems) instances(k *lifecycle.Key) {
 			switch {
 			case n == nil || !n.Signs() || i.Revocation != nil || i.Detail == "" && i.Condition == lifecycle.Pending:
 			case i.Condition == lifecycle.Pending:
-				p.add(warning, codeInstanceNotMade, string(k.ID), "put its key store right, which is tried again every minute; what is left there says chancery node orphans "+n.Name,
-					"%s has no key pair of %s version %d: %s", n.Name, k.ID, v.Number, i.Detail)
+				p.record(Problem{Code: codeInstanceNotMade, Cause: n.Name, Hint: "fix its key store, and the node retries within a minute; to list leftover key pairs: chancery node orphans " + n.Name,
+					Message: fmt.Sprintf("%s has no key pair of %s version %d: %s", n.Name, k.ID, v.Number, i.Detail)}, string(k.ID), "")
 			case i.Condition == lifecycle.Lost && v.Number == k.Active:
-				p.add(critical, codeInstanceLost, string(k.ID), "chancery node reprovision "+n.Name+" --plan", "%s has lost its instance of %s version %d: %s", n.Name, k.ID, v.Number, i.Detail)
+				p.record(Problem{Code: codeInstanceLost, Critical: true, Cause: n.Name, Hint: "chancery node reprovision " + n.Name + " --plan",
+					Message: fmt.Sprintf("%s has lost its instance of %s version %d: %s", n.Name, k.ID, v.Number, i.Detail)}, string(k.ID), "")
 			}
 		}
 	}

@@ -92,6 +92,10 @@ type Problem struct {
 	Message  string
 	Hint     string
 	Deadline lifecycle.Instant // when verifiers start, or started, to fail; 0 if there is no date
+
+	// Cause is what the problem may have in common with those of other keys: a node's name, or a
+	// clause such as "n2 is unreachable". See Summaries.
+	Cause string
 }
 
 // countdown formats a future time as "in 2d3h, at TIME".

@@ -19,7 +19,7 @@ func (c Cluster) sharedProblems(k *lifecycle.Key, ver *lifecycle.Version) []Prob
 		for _, id := range ver.Shared.Exposed {
 			names = append(names, c.View.Node(id).Name)
 		}
-		problems = append(problems, Problem{Code: SharedKeyExposed, Critical: true, Key: k.ID,
+		problems = append(problems, Problem{Code: SharedKeyExposed, Critical: true, Key: k.ID, Cause: strings.Join(names, ", "),
 			Hint:    fmt.Sprintf("chancery key revoke %s --version %d --reason keyCompromise --plan", k.ID, ver.Number),
 			Message: fmt.Sprintf("%s version %d is still trusted, but the compromised key store of %s had a copy", k.ID, ver.Number, strings.Join(names, ", "))})
 	}
@@ -46,7 +46,7 @@ func (c Cluster) pendingWithoutHolder(k *lifecycle.Key, ver *lifecycle.Version) 
 		return nil
 	}
 	discard := fmt.Sprintf("discard the version: chancery key revoke %s --version %d --reason superseded", k.ID, ver.Number)
-	return []Problem{{Code: NoKeyPair, Key: k.ID, Hint: alternatives(c.restoreHint(ver, holders), holders.RecoveryHint(), discard),
+	return []Problem{{Code: NoKeyPair, Key: k.ID, Cause: holders.String(), Hint: alternatives(c.restoreHint(ver, holders), holders.RecoveryHint(), discard),
 		Message: fmt.Sprintf("no node holds %s version %d, which is waiting to be activated: %s", k.ID, ver.Number, holders)}}
 }
 
@@ -78,7 +78,7 @@ func (c Cluster) stuckTransfer(t *lifecycle.Transfer, ver *lifecycle.Version, n 
 	default:
 		step, hint = "it is waiting for the other holders or the importing client", "chancery key show "+string(t.Key)
 	}
-	return Problem{Code: TransferStuck, Key: t.Key, Hint: alternatives(hint, "cancel it: "+share+" --cancel"),
+	return Problem{Code: TransferStuck, Key: t.Key, Cause: n.Name, Hint: alternatives(hint, "cancel it: "+share+" --cancel"),
 		Message: fmt.Sprintf("the transfer of %s version %d to %s has been open since %s: %s", t.Key, t.Version, n.Name, t.Opened.At, step)}
 }
 
@@ -114,12 +114,12 @@ func (c Cluster) redundancy(k *lifecycle.Key, ver *lifecycle.Version) []Problem 
 		return "without escrow, only a new public key can reach other nodes: chancery key rotate " + string(k.ID)
 	}
 	if len(holders) == 1 && ver.Shared.Escrow == nil {
-		return []Problem{{Code: SingleHolder, Key: k.ID, Hint: hint(append(lacking, "NODE")[0]),
+		return []Problem{{Code: SingleHolder, Key: k.ID, Cause: holders[0].Node.Name, Hint: hint(append(lacking, "NODE")[0]),
 			Message: fmt.Sprintf("%s is the only holder of %s version %d, which has no escrow", holders[0].Node.Name, k.ID, ver.Number)}}
 	}
 	var problems []Problem
 	for _, node := range lacking {
-		problems = append(problems, Problem{Code: HolderMissing, Key: k.ID, Hint: hint(node),
+		problems = append(problems, Problem{Code: HolderMissing, Key: k.ID, Cause: node, Hint: hint(node),
 			Message: fmt.Sprintf("%s has no copy of %s version %d (holders left: %d)", node, k.ID, ver.Number, len(holders))})
 	}
 	return problems

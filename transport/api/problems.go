@@ -15,26 +15,41 @@ import (
 // the others.
 const maxProblems = 200
 
-// visibleProblems returns the findings that a principal may see, critical ones first. It hides
-// findings with an unknown topic.
+// visibleProblems returns the findings that a principal may see, the most urgent first.
 func visibleProblems(v *state.View, me *lifecycle.Principal, found []health.Finding) []wire.Problem {
+	found = visibleFindings(v, me, found)
+	health.SortByUrgency(found)
+	problems, groups := []wire.Problem{}, health.Summaries(found)
+	for i, f := range found {
+		w := wire.Problem{Severity: wire.Warning, Code: string(f.Code), Subject: f.Subject, Message: f.Message, Hint: f.Hint,
+			Link: transport.ConsoleLink(v, consolePage(v, f)...), Deadline: wire.Time(f.Deadline), Group: groups[i]}
+		if f.Confidential != "" && access.Decide(me, access.LogRead, "").Allowed {
+			w.Message += "; " + f.Confidential
+		}
+		if f.Critical {
+			w.Severity = wire.Critical
+		}
+		problems = append(problems, w)
+	}
+	return problems
+}
+
+// visibleFindings filters findings by permission. It hides those with an unknown topic.
+func visibleFindings(v *state.View, me *lifecycle.Principal, found []health.Finding) (shown []health.Finding) {
 	may := func(verb access.Verb, key lifecycle.KeyID) bool { return access.Decide(me, verb, key).Allowed }
 	inOwnChain := sync.OnceValue(func() map[lifecycle.KeyID]bool { return readableChains(v, me) })
-	critical, warnings := []wire.Problem{}, []wire.Problem{}
+	critical := 0
 	for _, f := range found {
 		// Warnings must not crowd out a critical problem.
-		hasRoom := len(critical) < maxProblems && (f.Critical || len(critical)+len(warnings) < maxProblems)
-		key, visible, page := lifecycle.KeyID(f.Subject), false, []string{"overview"}
-		if f.Subject != "" && v.NodeByName(f.Subject) != nil {
-			page = []string{"nodes", f.Subject}
-		}
+		hasRoom := critical < maxProblems && (f.Critical || len(shown) < maxProblems)
+		key, visible := lifecycle.KeyID(f.Subject), false
 		switch f.Topic {
 		case health.AboutCluster:
 			visible = true
 		case health.AboutKey:
-			visible, page = hasRoom && key != "" && may(access.KeyRead, key), []string{"keys", f.Subject}
+			visible = hasRoom && key != "" && may(access.KeyRead, key)
 		case health.AboutIssuer: // without a key, it is about all issuers and needs a role for all keys
-			visible, page = hasRoom && (may(access.KeyRead, key) || inOwnChain()[key]), []string{"issuers", f.Subject}
+			visible = hasRoom && (may(access.KeyRead, key) || inOwnChain()[key])
 		case health.AboutCertificates:
 			visible = may(access.CertRead, "")
 		case health.AboutPrincipals:
@@ -43,19 +58,25 @@ func visibleProblems(v *state.View, me *lifecycle.Principal, found []health.Find
 		if !visible {
 			continue
 		}
-		w := wire.Problem{Severity: wire.Warning, Code: string(f.Code), Subject: f.Subject, Message: f.Message, Hint: f.Hint,
-			Link: transport.ConsoleLink(v, page...), Deadline: wire.Time(f.Deadline)}
-		if f.Confidential != "" && may(access.LogRead, "") {
-			w.Message += "; " + f.Confidential
-		}
+		shown = append(shown, f)
 		if f.Critical {
-			w.Severity = wire.Critical
-			critical = append(critical, w)
-		} else {
-			warnings = append(warnings, w)
+			critical++
 		}
 	}
-	return append(critical, warnings...)
+	return shown
+}
+
+// consolePage returns the path of the console's page about a finding.
+func consolePage(v *state.View, f health.Finding) []string {
+	switch {
+	case f.Topic == health.AboutKey:
+		return []string{"keys", f.Subject}
+	case f.Topic == health.AboutIssuer:
+		return []string{"issuers", f.Subject}
+	case f.Subject != "" && v.NodeByName(f.Subject) != nil:
+		return []string{"nodes", f.Subject}
+	}
+	return []string{"overview"}
 }
 
 // readableChains returns the issuers that a principal may read, and the CAs in their chains.

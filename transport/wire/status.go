@@ -117,6 +117,10 @@ type Problem struct {
 	Link     string `json:"link,omitempty"` // page of the console about it, if the cluster settings have console_url
 
 	Deadline Time `json:"deadline,omitzero"` // when verifiers start, or started, to fail
+
+	// Group describes this problem and others like it in one line. All of them have the same Group,
+	// and a client may show it once in their place. It is empty if the problem stands alone.
+	Group string `json:"group,omitempty"`
 }
 
 // Status of a key, kid or certificate. A node may say revoked from any state, but good only

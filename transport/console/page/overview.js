@@ -19,10 +19,20 @@ function subjectOf(p, s) {
   return p.subject || a('nodes', 'cluster');
 }
 
+const severityMark = p => mark(p.severity === 'critical' ? 'red' : 'amber');
+
 function problemRow(p, s) {
   const about = p.subject + ' ', message = p.subject && p.message.startsWith(about) ? p.message.slice(about.length) : p.message;
-  return h('li', {}, mark(p.severity === 'critical' ? 'red' : 'amber'), b(subjectOf(p, s)), h('div', {}, timed(message), p.code === 'leaked_key_trusted' && small(a('revocations', s.open_fences.some(f => f.key === p.subject) ? 'A node may still sign with it' : 'No node signs with it any more'))), h('div', {}, advice(p.hint)));
+  return h('li', {}, severityMark(p), b(subjectOf(p, s)), h('div', {}, timed(message), small(p.code), p.code === 'leaked_key_trusted' && small(a('revocations', s.open_fences.some(f => f.key === p.subject) ? 'A node may still sign with it' : 'No node signs with it any more'))), h('div', {}, advice(p.hint)));
 }
+
+// groupedRows has one row for each group of problems, which unfolds to its members.
+const groupedRows = s => s.problems.map(p => {
+  if (!p.group) return problemRow(p, s);
+  const members = s.problems.filter(x => x.group === p.group && x.severity === p.severity);
+  return members[0] === p && h('li', {}, severityMark(p), b(many(members.length, 'problem')),
+    h('div', {}, h('details', {}, h('summary', {}, p.group), members.map(x => h('p', {}, subjectOf(x, s), ': ', timed(x.message)))), small(p.code)), h('div', {}, small('For ', p.subject), advice(p.hint)));
+});
 
 // problemsOf lists the problems of the named keys and issuers.
 function problemsOf(...names) {
@@ -81,7 +91,7 @@ async function overviewPage() {
   const proposals = waiting?.items || [], mine = proposals.filter(forMe).length, red = s.problems.filter(p => p.severity === 'critical').length, others = s.problems.length - red;
   const next = agenda(rotations?.items || [], ending?.days || [], proposals);
   return [title(verdict(s, red, others)),
-    (s.problems.length > 0 || proposals.length > 0) && h('ul', { class: 'rows' }, s.problems.map(p => problemRow(p, s)),
+    (s.problems.length > 0 || proposals.length > 0) && h('ul', { class: 'rows' }, groupedRows(s),
       proposals.length > 0 && h('li', {}, mark('idle'), b(a('approvals', 'approvals')), h('div', {}, many(proposals.length, 'change'), proposals.length > 1 ? ' wait' : ' waits', mine > 0 && [', ', b(mine, ' for you')]), h('div', {}, command('chancery proposal list')))),
     h('div', { class: 'cols' },
       section('What happens next', next.length ? agendaList(next.slice(0, 15)) : h('p', { class: 'soft' }, 'Nothing that has a date.'), h('p', { class: 'after' }, a('certificates', 'Calendar of certificates'))),

@@ -22,6 +22,9 @@ func NewCmdStatus() *cmdutil.Command {
 		Name:     "status",
 		Category: cmdutil.CategoryAudit,
 		Summary:  "show cluster health and how to fix any problems",
+		Description: `
+			The most urgent problem comes first, and each has its code in brackets. Similar problems
+			of many keys share one line; -o wide lists each of them.`,
 		Examples: []string{
 			"chancery status",
 			"chancery status --watch",
@@ -91,34 +94,53 @@ func showStatus(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
-	return s.Print(clusterStatusView(st))
+	return s.Print(clusterStatusView(st, s.Format))
 }
 
 // farMS is the round trip from which on a node is shown as one at another place.
 const farMS = 10
 
-func clusterStatusView(st *wire.Status) output.View {
-	v := output.View{Value: st, Names: []string{st.Cluster}, Text: statusText(st), Header: []string{"SEVERITY", "CODE", "SUBJECT", "MESSAGE", "HINT"}}
+func clusterStatusView(st *wire.Status, format string) output.View {
+	v := output.View{Value: st, Names: []string{st.Cluster}, Text: statusText(st, format == output.FormatWide),
+		Header: []string{"SEVERITY", "CODE", "SUBJECT", "MESSAGE", "HINT"}}
 	for _, p := range st.Problems {
 		v.Rows = append(v.Rows, []string{p.Severity, p.Code, p.Subject, p.Message, p.Hint})
 	}
 	return v
 }
 
-func statusText(st *wire.Status) string {
-	var b strings.Builder
-	for _, p := range st.Problems {
-		fmt.Fprintf(&b, "%s: %s\n", strings.ToUpper(p.Severity), p.Message)
+// writeProblems prints each group of problems as one, with the hint of its most urgent member.
+// With all, it prints every problem.
+func writeProblems(b *strings.Builder, problems []wire.Problem, all bool) {
+	printed := map[string]bool{}
+	for _, p := range problems {
+		text, next := p.Message, "next:"
+		if p.Group != "" && !all {
+			if printed[p.Severity+p.Group] {
+				continue
+			}
+			printed[p.Severity+p.Group] = true
+			text, next = p.Group, "next: for "+p.Subject+":"
+		}
+		fmt.Fprintf(b, "%s: %s [%s]\n", strings.ToUpper(p.Severity), text, p.Code)
 		if p.Hint != "" {
-			fmt.Fprintf(&b, "  next: %s\n", p.Hint)
+			fmt.Fprintf(b, "  %s %s\n", next, p.Hint)
 		}
 		if p.Link != "" {
-			fmt.Fprintf(&b, "  see:  %s\n", p.Link)
+			fmt.Fprintf(b, "  see:  %s\n", p.Link)
 		}
 	}
-	if len(st.Problems) == 0 {
+	if len(printed) > 0 {
+		fmt.Fprintf(b, "to list all %d problems: chancery status -o wide\n", len(problems))
+	}
+	if len(problems) == 0 {
 		b.WriteString("no problems\n")
 	}
+}
+
+func statusText(st *wire.Status, wide bool) string {
+	var b strings.Builder
+	writeProblems(&b, st.Problems, wide)
 	fmt.Fprintf(&b, "\ncluster %s, epoch %d, format %d, leader %s in term %d\n", st.Cluster, st.Epoch, st.Format.Current, output.OrDash(string(st.Leader)), st.Term)
 	fmt.Fprintf(&b, "voters %d, reachable %d, can lose %d more\n", st.Quorum.Voters, st.Quorum.Reachable, st.Quorum.CanLose)
 	fmt.Fprintf(&b, "keys %d, overdue %d, without an active version %d; open proposals %d\n", st.Keys.Total, st.Keys.Overdue, st.Keys.WithoutActive, st.OpenProposals)

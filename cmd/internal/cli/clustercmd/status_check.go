@@ -62,7 +62,7 @@ func checkStatus(s *cmdutil.Session) error {
 				fmt.Fprintf(s.Out, "  next: %s\n", perfSafe(p.Hint))
 			}
 		}
-	} else if err := s.Print(clusterStatusView(st)); err != nil {
+	} else if err := s.Print(clusterStatusView(st, s.Format)); err != nil {
 		return err
 	}
 	if code == checkFine {

@@ -42,3 +42,21 @@ func TestRunStatusCheck(t *testing.T) {
 		}
 	}
 }
+
+func TestStatusPrintsEachGroupOnce(t *testing.T) {
+	const group = "3 copies of shared keys are missing on n4: a, b, c"
+	st := wire.Status{Problems: []wire.Problem{{Severity: wire.Critical, Code: "disk_full", Message: "the disk of n1 is full"}}}
+	for _, key := range []string{"a", "b", "c"} {
+		st.Problems = append(st.Problems, wire.Problem{Severity: wire.Warning, Code: "holder_missing", Subject: key, Message: "n4 has no copy of " + key, Hint: "share " + key, Group: group})
+	}
+	for line, want := range map[string]string{
+		"status":         "CRITICAL: the disk of n1 is full [disk_full]\nWARNING: " + group + " [holder_missing]\n  next: for a: share a\nto list all 4 problems: chancery status -o wide\n",
+		"status -o wide": "WARNING: n4 has no copy of c [holder_missing]\n  next: share c\n\n",
+		"status --check": "WARNING: n4 has no copy of c\n",
+	} {
+		got := clitest.Run(t, func(w http.ResponseWriter, _ *http.Request) { clitest.Respond(w, st) }, line)
+		if !strings.Contains(got.Stdout, want) {
+			t.Errorf("%s printed\n%s\nwant\n%s", line, got.Stdout, want)
+		}
+	}
+}
