@@ -21,6 +21,7 @@ type KeyScan struct {
 	Outages                       Outages // that the scan assumed
 	found                         []Finding
 	unusable                      unusableKeys
+	scarce                        scarceKeys
 }
 
 // ScanKeys visits every key.
@@ -30,6 +31,7 @@ func (c Cluster) ScanKeys() KeyScan {
 	c.View.EachKey("", func(k *lifecycle.Key) bool {
 		scan.Total++
 		scan.unusable.collect(c.View, nodes, k)
+		scan.scarce.consider(k.ID, string(k.ID), c.Signers(k.ID, k.Active))
 		late := Overdue(c.View, k, c.Now)
 		if late {
 			scan.Overdue++

@@ -346,3 +346,26 @@ func TestSealsAndBreakGlassHideOtherTenants(t *testing.T) {
 		}
 	}
 }
+
+func TestRedundancyCountsKeysAndVotes(t *testing.T) {
+	w := newWorld(t)
+	expect := func(when string, canLose int, why string) {
+		t.Helper()
+		if r := w.input().Redundancy(); r.CanLose != canLose || !regexp.MustCompile("^"+why+"$").MatchString(r.Why) {
+			t.Errorf("%s: got %+v, want %d, %q", when, r, canLose, why)
+		}
+	}
+	w.promote(1, 2)
+	expect("a root on one node, and a CA on each", 0, `n1 has the only live copy of CA corp \[.*\], root; other keys depend on other nodes`)
+	w.status.Readable = nil
+	expect("another tenant", 0, "n1 has the only live copy of a key that you may not read")
+
+	w = newWorld(t)
+	w.use(newKeyFixture(t, lifecycle.Shared, nil))
+	w.promote(1, 2)
+	expect("a key on every node", 1, "")
+	w.node2.Keystore.OK = false
+	expect("a key on two nodes", 1, "")
+	w.quarantine(2)
+	expect("a key on one node", 0, "node1 has the only live copy of rel")
+}

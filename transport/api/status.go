@@ -59,6 +59,8 @@ func (c *call) showStatus() (any, error) {
 	}
 	q := s.Quorum()
 	out.Quorum = wire.Quorum{Voters: q.Voters, Reachable: q.Reachable, CanLose: q.CanLose}
+	r := s.Redundancy()
+	out.Redundancy = &wire.Redundancy{CanLose: r.CanLose, Why: r.Why}
 	out.Keys = wire.KeyCounts{Total: s.Keys.Total, Overdue: s.Keys.Overdue, WithoutActive: s.Keys.WithoutActive}
 	out.Problems = visibleProblems(c.snap.View, me, s.Findings())
 	return out, nil

@@ -22,6 +22,15 @@ type Status struct {
 	Freshness      string       `json:"freshness"`
 
 	SignedChanges lifecycle.SignedChanges `json:"signed_changes,omitempty"`
+
+	Redundancy *Redundancy `json:"redundancy,omitempty"` // nil if the node runs an older release
+}
+
+// Redundancy says how many more nodes may fail before changes become impossible, or a key or CA in
+// use has no running holder. Quorum.CanLose counts only voters.
+type Redundancy struct {
+	CanLose int    `json:"can_lose"`
+	Why     string `json:"why,omitempty"` // the keys that set the limit; absent if the voters alone do
 }
 
 // FormatStatus says which format the log entries have.

@@ -1,8 +1,9 @@
 // The nodes, and how many more may go.
 
 async function nodesPage() {
-  const [s, members] = await Promise.all([need('status'), may('nodes')]), q = s.quorum, about = new Map((members?.items || []).map(n => [n.node, n]));
-  const heading = !s.leader ? 'No node leads: nothing can be changed' : q.can_lose > 0 ? 'The cluster can lose ' + many(q.can_lose, 'more node') : 'Losing one more node would stop all changes';
+  const [s, members] = await Promise.all([need('status'), may('nodes')]), q = s.quorum, r = s.redundancy, about = new Map((members?.items || []).map(n => [n.node, n]));
+  const heading = !s.leader ? 'No node leads: nothing can be changed' : r.can_lose > 0 ? 'The cluster can lose ' + many(r.can_lose, 'more node')
+    : q.can_lose > 0 ? 'Losing one more node could make a key or CA unavailable' : 'Losing one more node would stop all changes';
   const row = n => [[a('nodes/' + address(n.node), b(n.node)), soft(' ', n.status === 'member' ? n.state : n.status)], signs(n) ? [mark(), 'yes', n.unusable_keys && small('except with ', many(n.unusable_keys, 'key'))] : n.lease.usable ? [mark('amber'), 'not known', small('it may, until its lease ends')] : [mark(n.roles.includes('signer') ? 'red' : 'idle'), 'no', n.lease.why && small(n.lease.why)],
     n.lease.usable && n.lease.expires_in_ms != null ? 'in ' + span(n.lease.expires_in_ms) : 'no lease', n.staleness_ms == null ? 'not known' : span(n.staleness_ms) + ' old', [number(n.applied_index), s.position.index > n.applied_index && small(number(s.position.index - n.applied_index), ' behind')],
     silent(n) ? soft('not known') : n.keystore.ok ? n.keystore.driver + ', works' : h('span', { class: 'red' }, n.keystore.why || 'not heard'), n.clock_offset_ms == null ? 'not known' : (n.clock_offset_ms < 0 ? '−' : '') + span(n.clock_offset_ms), at(n.cert_expires_at)];
@@ -13,6 +14,6 @@ async function nodesPage() {
       commands(gone ? [['Start it, on its machine', 'systemctl start chancery'], ['It is lost, but its HSM is intact', 'chancery node token --adopt ' + word], ['It is lost with its HSM', `chancery node remove ${word} --lost`], ['Its disk was wiped', 'chancery node rebuild ' + word], ['Its HSM is lost', 'chancery node reprovision ' + word]]
         : [['Stop it from signing', 'chancery node quarantine ' + word], n.state === 'leader' && ['Let another node lead', 'chancery node transfer-leader']]));
   };
-  return [title(heading), lead(q.reachable + ' of ' + many(q.voters, 'voter') + (q.reachable === 1 ? ' answers. ' : ' answer. '), s.leader && [b(s.leader), ' leads, in term ' + s.term + '. '], 'Without a leader, certificates and other strict signatures stop at once, and the rest when the leases expire.'),
+  return [title(heading), lead(r.why && r.why + '. ', q.reachable + ' of ' + many(q.voters, 'voter') + (q.reachable === 1 ? ' answers. ' : ' answer. '), s.leader && [b(s.leader), ' leads, in term ' + s.term + '. '], 'Without a leader, certificates and other strict signatures stop at once, and the rest when the leases expire.'),
     h('div', { class: 'after' }, table(['Node', 'Signs', '>Lease ends', '>State is', '>Entry', 'Key store', '>Clock is off by', '>Certificate ends'], nodesByName(s).map(row))), nodesByName(s).sort((x, y) => x.lease.usable - y.lease.usable).map(one)];
 }

@@ -142,7 +142,7 @@ func statusText(st *wire.Status, wide bool) string {
 	var b strings.Builder
 	writeProblems(&b, st.Problems, wide)
 	fmt.Fprintf(&b, "\ncluster %s, epoch %d, format %d, leader %s in term %d\n", st.Cluster, st.Epoch, st.Format.Current, output.OrDash(string(st.Leader)), st.Term)
-	fmt.Fprintf(&b, "voters %d, reachable %d, can lose %d more\n", st.Quorum.Voters, st.Quorum.Reachable, st.Quorum.CanLose)
+	fmt.Fprintf(&b, "voters %d, reachable %d, %s\n", st.Quorum.Voters, st.Quorum.Reachable, canLoseText(st))
 	fmt.Fprintf(&b, "keys %d, overdue %d, without an active version %d; open proposals %d\n", st.Keys.Total, st.Keys.Overdue, st.Keys.WithoutActive, st.OpenProposals)
 	if st.SignedChanges == lifecycle.SignaturesOptional {
 		b.WriteString("signed changes are optional, so one compromised voter can grant access: chancery cluster set signed_changes=required --plan\n")
@@ -173,6 +173,13 @@ func statusText(st *wire.Status, wide bool) string {
 	}
 	_ = output.WriteColumns(&b, rows, len(rows[0]), "  ") // a strings.Builder never fails
 	return b.String()
+}
+
+func canLoseText(st *wire.Status) string {
+	if r := st.Redundancy; r != nil && r.Why != "" {
+		return fmt.Sprintf("can lose %d more: %s", r.CanLose, r.Why)
+	}
+	return fmt.Sprintf("can lose %d more", st.Quorum.CanLose)
 }
 
 func fenceText(f *wire.OpenFence) string {
