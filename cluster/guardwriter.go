@@ -153,6 +153,13 @@ func (n *Node) saveGuard(v *state.View, at uint64) error {
 	return n.Dir.NoteGuard()
 }
 
+// GuardUnsupported reports whether the guard's store has turned out to be unable to hold it.
+func (n *Node) GuardUnsupported() bool {
+	n.guardWriter.mu.Lock()
+	defer n.guardWriter.mu.Unlock()
+	return n.guardWriter.never
+}
+
 // GuardTrouble returns why the rollback guard is out of date, "" if it is not or there is
 // none.
 func (n *Node) GuardTrouble() string {

@@ -111,6 +111,10 @@ type Report struct {
 	DiskFullInMS int64 `json:"disk_full_in_ms,omitempty"` // 0 = no forecast
 
 	RejectedSnapshot *SnapshotRejection `json:"rejected_snapshot,omitempty"`
+
+	// From Format 6 on.
+	DiskFree uint64 `json:"disk_free,omitempty"` // bytes; 0 = unknown
+	Guard    string `json:"guard,omitempty"`     // whether the node has a rollback guard, or why not
 }
 
 // LeaseReport describes a node's right to release signatures, as the node itself measures it.

@@ -24,6 +24,29 @@ func (p *problems) recoveryUnconfirmed() {
 		"the cluster was recovered at %s, and %s until an admin has said whether a right was withdrawn after entry %d", r.Began.At, what, r.Base)
 }
 
+// backupsOff reports escrow copies that would be lost together with the nodes. A cluster without
+// any may well be a test, so it gets no warning.
+func (p *problems) backupsOff() {
+	if p.View.Cluster().Settings.Backup == nil && p.Keys.escrowed > 0 {
+		p.add(warning, codeBackupsOff, "", "enable backups: docs/operations/backups.md",
+			"backups are not enabled: if all nodes are lost, the escrow copies of shared keys are lost with them")
+	}
+}
+
+// credential reports the caller's own client certificate. The state has no expiry dates of others.
+func (p *problems) credential() {
+	cert := p.Certificate
+	if cert == nil {
+		return
+	}
+	from, until := lifecycle.Instant(cert.NotBefore.UnixMilli()), lifecycle.Instant(cert.NotAfter.UnixMilli())
+	// A fresh certificate raises no warning, however short its lifetime.
+	if notice := min(expiryNotice, lifecycle.Milliseconds(until-from)/3); p.Now.Add(notice) > until {
+		p.record(Problem{Code: codeCredentialExpiring, Deadline: until, Hint: "chancery auth renew",
+			Message: "your client certificate expires " + p.countdown(until)}, "", "")
+	}
+}
+
 // openFences reports fences that take longer than the leases of silent nodes and an election.
 func (p *problems) openFences() {
 	for _, f := range p.View.OpenFences() {

@@ -22,6 +22,7 @@ type KeyScan struct {
 	found                         []Finding
 	unusable                      unusableKeys
 	scarce                        scarceKeys
+	escrowed                      int // keys with an escrow copy that could restore a version
 }
 
 // ScanKeys visits every key.
@@ -32,6 +33,9 @@ func (c Cluster) ScanKeys() KeyScan {
 		scan.Total++
 		scan.unusable.collect(c.View, nodes, k)
 		scan.scarce.consider(k.ID, string(k.ID), c.Signers(k.ID, k.Active))
+		if slices.ContainsFunc(c.View.Versions(k.ID), func(v *lifecycle.Version) bool { return state.AcceptsHolders(k, v) && v.Shared.Escrow != nil }) {
+			scan.escrowed++
+		}
 		late := Overdue(c.View, k, c.Now)
 		if late {
 			scan.Overdue++

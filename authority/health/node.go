@@ -37,14 +37,28 @@ type NodeHealth struct {
 	CertExpiresAt time.Time
 	DiskFull      bool
 	DiskFullIn    *time.Duration // forecast
-	Probation     string         // why it does not vote, "" = it votes
-	GuardTrouble  string         // why its rollback guard is behind
-	BackupTrouble string         // why its backups are not in order
+	DiskFree      uint64         // bytes; 0 = unknown
+	Guard         GuardState
+	Probation     string // why it does not vote, "" = it votes
+	GuardTrouble  string // why its rollback guard is behind
+	BackupTrouble string // why its backups are not in order
 
 	UnreachableIDPs map[string]string // why it could not fetch the keys of identity providers
 
 	Storage Storage
 }
+
+// GuardState says whether a node has a rollback guard. It is empty if the node has turned its
+// guard off, or does not report it.
+type GuardState string
+
+// Guard states.
+const (
+	GuardPresent     GuardState = "present"
+	GuardUnset       GuardState = "unset"       // the node's configuration has no place for one
+	GuardDropped     GuardState = "dropped"     // like GuardUnset, but the node had one before
+	GuardUnsupported GuardState = "unsupported" // its token cannot store one
+)
 
 // unreachable is the NodeHealth.State of a node that does not answer.
 const unreachable = string(Unreachable)
@@ -156,6 +170,10 @@ func (p *problems) health(n *lifecycle.Node, h NodeHealth, heard bool) {
 	if h.DiskFull {
 		p.add(critical, codeDiskFull, n.Name, "free some space under data_dir on "+n.Name, "the disk of %s is full: it withdraws from what it held in reserve, and does nothing else", n.Name)
 	}
+	if !h.DiskFull && h.DiskFree != 0 && h.DiskFree < lowDiskBytes {
+		p.add(warning, codeDiskLow, n.Name, "free some space under data_dir on "+n.Name+", or enlarge its volume",
+			"the disk of %s has only %d MiB free, and the node stops signing when it is full", n.Name, h.DiskFree>>20)
+	}
 	p.diskFilling(n, h)
 	if h.Probation != "" {
 		p.add(critical, codeNotVoting, n.Name, "start the other nodes; it votes again once one of them has brought it up to date",
@@ -165,6 +183,7 @@ func (p *problems) health(n *lifecycle.Node, h NodeHealth, heard bool) {
 		p.add(warning, codeGuardBehind, n.Name, "look at the volume or token that the setting guard of "+n.Name+" names",
 			"%s could not write its rollback guard, so an older copy of its data directory might not be noticed: %s", n.Name, h.GuardTrouble)
 	}
+	p.guardMissing(n, h)
 	if h.BackupTrouble != "" {
 		p.add(warning, codeBackupFailed, n.Name, "mend that, then on "+n.Name+": chancery backup now", "the backups of %s are not in order: %s", n.Name, h.BackupTrouble)
 	}
@@ -189,6 +208,27 @@ func (p *problems) health(n *lifecycle.Node, h NodeHealth, heard bool) {
 		p.add(warning, codeCertificateExpiring, n.Name, "look at its log, on "+n.Name+": journalctl -u chancery", "the node certificate of %s expires at %s and was not renewed", n.Name, expires)
 	}
 }
+
+// guardMissing reports a node without a rollback guard, if there is reason to expect one.
+func (p *problems) guardMissing(n *lifecycle.Node, h NodeHealth) {
+	var why string
+	switch {
+	case h.Guard == GuardUnsupported:
+		why = "its token cannot store one"
+	case h.Guard == GuardDropped:
+		why = "it had one, but its configuration no longer sets guard"
+	case h.Guard == GuardUnset && slices.ContainsFunc(p.Members(), func(m *lifecycle.Node) bool { return p.Known.Nodes[m.ID].Guard == GuardPresent }):
+		why = "unlike other nodes, it does not set guard"
+	default:
+		return
+	}
+	p.add(warning, codeGuardMissing, n.Name, `in chancery.toml on `+n.Name+`, set guard = "file:DIR" with DIR on another volume, or guard = "off" to accept the risk, and restart the node`,
+		"%s has no rollback guard, so an older copy of its data directory would not be noticed: %s", n.Name, why)
+}
+
+// lowDiskBytes is four times the reserve that a node holds for revocations, so the warning comes
+// before the node needs its reserve, and stays while there is no room for one.
+const lowDiskBytes = 256 << 20
 
 // The shipped Prometheus rules use the same thresholds.
 const (

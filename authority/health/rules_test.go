@@ -1,6 +1,7 @@
 package health_test
 
 import (
+	"crypto/x509"
 	"strings"
 	"testing"
 	"time"
@@ -85,6 +86,14 @@ var ruleCases = []ruleCase{
 	{"disk_filling", critical(cluster, "node2", "full in 1.0 days"), func(w *world) { w.node2.DiskFullIn = new(day) }},
 	{"disk_filling", warns(cluster, "node2", "full in 13.0 days"), func(w *world) { w.node2.DiskFullIn = new(13 * day) }},
 	{"disk_filling", nil, func(w *world) { w.node2.DiskFullIn = new(14 * day) }},
+	{"disk_low", warns(cluster, "node2", "only 39 MiB free"), func(w *world) { w.node2.DiskFree = 39 << 20 }},
+	{"disk_low", nil, func(w *world) { w.node2.DiskFree = 256 << 20 }},
+	{"disk_low", nil, func(w *world) { w.node2.DiskFree, w.node2.DiskFull = 39<<20, true }},
+	{"guard_missing", warns(cluster, "node2", "its token cannot"), func(w *world) { w.node2.Guard = health.GuardUnsupported }},
+	{"guard_missing", warns(cluster, "node2", "it had one"), func(w *world) { w.node2.Guard = health.GuardDropped }},
+	{"guard_missing", warns(cluster, "node2", "unlike other nodes"), func(w *world) { w.node2.Guard, w.others.Guard = health.GuardUnset, health.GuardPresent }},
+	{"guard_missing", nil, func(w *world) { w.node2.Guard, w.others.Guard = health.GuardUnset, health.GuardUnset }},
+	{"guard_missing", nil, func(w *world) { w.others.Guard = health.GuardPresent }},
 	{"not_voting", critical(cluster, "node2", "its disk is old"), func(w *world) { w.node2.Probation = "its disk is old" }},
 	{"guard_behind", warns(cluster, "node2", "no room"), func(w *world) { w.node2.GuardTrouble = "no room" }},
 	{"backup_failed", warns(cluster, "node2", "no room"), func(w *world) { w.node2.BackupTrouble = "no room" }},
@@ -139,6 +148,9 @@ var ruleCases = []ruleCase{
 	{"glass_broken", nil, func(w *world) { breakGlass(w); w.pass(day) }},
 	{"webhook_behind", warns(cluster, "chat", "status 502"), failWebhook(time.Minute)},
 	{"webhook_behind", nil, failWebhook(59 * time.Second)},
+	{"credential_expiring", warns(cluster, "", "expires in 29d0h"), clientCertificate(365*day, 29*day)},
+	{"credential_expiring", nil, clientCertificate(365*day, 31*day)},
+	{"credential_expiring", nil, clientCertificate(7*day, 3*day)},
 	{"checkpoint_old", warns(cluster, "", "chancery log verify"), func(w *world) {
 		w.do(&command.MarkCheckpoint{})
 		for range 1001 {
@@ -161,6 +173,9 @@ var ruleCases = []ruleCase{
 	{"certificate_retention_blocked", warns(cluster, "", "3 archive files"), func(w *world) { w.node2.Storage.ArchiveOverdue = 3 }},
 	{"no_backup_node", warns(cluster, "", "no running node has a backup directory"), enableBackups},
 	{"no_backup_node", nil, func(w *world) { enableBackups(w); w.node2.Storage.NoBackupDir = false }},
+	{"backups_off", warns(cluster, "", "escrow copies"), func(w *world) { w.use(newKeyFixture(w.t, lifecycle.Shared, []byte("escrow"))) }},
+	{"backups_off", nil, func(w *world) { w.use(newKeyFixture(w.t, lifecycle.Shared, []byte("escrow"))); enableBackups(w) }},
+	{"backups_off", nil, func(w *world) { w.use(newKeyFixture(w.t, lifecycle.Shared, nil)) }},
 	{"entries_lost", critical(cluster, "node2", "chancery node reapply node2"), func(w *world) { w.node2.Storage.Lost = &health.LostEntries{} }},
 	{"disk_rolled_back", warns(cluster, "node2", "by 9 entries"), func(w *world) { w.node2.Storage.Rollback = "by 9 entries" }},
 	{"snapshot_rejected", warns(cluster, "node2", "unknown voters"), func(w *world) { w.node2.Storage.UnsignedSnapshot = "unknown voters" }},
@@ -370,5 +385,12 @@ func silenceVoter(d time.Duration, signedChanges bool) func(*world) {
 			w.RequireSignatures(w.t)
 		}
 		w.node2.State, w.node2.HeardAt = "unreachable", w.Clock().Now().Add(-d)
+	}
+}
+
+func clientCertificate(lifetime, left time.Duration) func(*world) {
+	return func(w *world) {
+		end := w.Clock().Now().Add(left)
+		w.status.Certificate = &x509.Certificate{NotBefore: end.Add(-lifetime), NotAfter: end}
 	}
 }

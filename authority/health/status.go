@@ -1,6 +1,7 @@
 package health
 
 import (
+	"crypto/x509"
 	"fmt"
 	"slices"
 	"strings"
@@ -16,6 +17,7 @@ type Status struct {
 	SelfName     string
 	Keys         KeyScan
 	Dependents   *Dependents
+	Certificate  *x509.Certificate // with which the caller authenticated; nil for a token
 
 	FenceLimit    lifecycle.Milliseconds // how long a fence may stay open
 	FenceWaitsFor map[uint64][]string    // names of the pending nodes, by the index of the fence
@@ -50,7 +52,7 @@ type Finding struct {
 // Findings runs every rule, and returns the findings in the order of the rules.
 func (s Status) Findings() []Finding {
 	p := &problems{Status: s}
-	p.run(AboutCluster, p.nodes, p.quorum, p.votersNeedAdmin, p.recoveryUnconfirmed, p.distance, p.auditAndBackups, p.openFences, p.approvals, p.webhooks)
+	p.run(AboutCluster, p.nodes, p.quorum, p.votersNeedAdmin, p.recoveryUnconfirmed, p.distance, p.auditAndBackups, p.backupsOff, p.credential, p.openFences, p.approvals, p.webhooks)
 	p.run(AboutIssuer, p.issuers)
 	p.run(AboutCluster, p.pendingKeys)
 	p.found = append(p.found, s.Keys.found...)

@@ -33,7 +33,8 @@ type world struct {
 	t      *testing.T
 	pki    *pkitest.PKI
 	nodes  []lifecycle.NodeID
-	node2  health.NodeHealth // its report; the other nodes report no trouble
+	node2  health.NodeHealth // its report
+	others health.NodeHealth // the report of each other node
 	down   []int
 	status health.Status // the fields that do not follow from the above
 }
@@ -42,7 +43,7 @@ var running = health.NodeHealth{State: "follower", LeaseUsable: true, Keystore: 
 
 func newWorld(t *testing.T) *world {
 	p := pkitest.NewPKI(t, 3)
-	return &world{Ledger: p.Ledger, t: t, pki: p, nodes: p.Nodes, node2: running, status: health.Status{
+	return &world{Ledger: p.Ledger, t: t, pki: p, nodes: p.Nodes, node2: running, others: running, status: health.Status{
 		Self: p.Nodes[0], Leader: p.Nodes[0], SelfName: "n1", FenceLimit: 10 * lifecycle.Second,
 		LateCertificates: func(lifecycle.Instant) (int, []string) { return 0, nil },
 		Readable:         func(lifecycle.KeyID) bool { return true },
@@ -56,7 +57,7 @@ func (w *world) input() health.Status {
 		if slices.Contains(w.down, i) {
 			continue
 		}
-		s.Known.Reachable[id], s.Known.Nodes[id] = true, running
+		s.Known.Reachable[id], s.Known.Nodes[id] = true, w.others
 		if i == 1 {
 			s.Known.Nodes[id] = w.node2
 		}

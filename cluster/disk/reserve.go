@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"sync/atomic"
 )
 
 // Sizes of a reserve.
@@ -23,12 +24,13 @@ const (
 // The file `reserve` stores this: at full length the space is held, and empty it was released.
 // Without the file there has never been a reserve.
 //
-// A Reserve belongs to one goroutine.
+// A Reserve belongs to one goroutine. Others may only call Free.
 type Reserve struct {
 	path  string
 	space func() (free, total uint64, err error)
 	fill  func(f *os.File, sizeBytes int64) error
 	full  bool
+	free  atomic.Uint64
 }
 
 // OpenReserve returns the reserve of the directory. Call Tend before you use it.
@@ -55,6 +57,9 @@ func reserveOf(total uint64) uint64 { return min(reserveBytes, total/reserveShar
 // Full reports whether the disk counted as full at the last Tend.
 func (r *Reserve) Full() bool { return r.full }
 
+// Free returns the free bytes at the last Tend, without those that the reserve holds.
+func (r *Reserve) Free() uint64 { return r.free.Load() }
+
 // Tend releases the reserve if the disk is full, and creates it if there is room. It reports
 // whether Full has changed.
 func (r *Reserve) Tend() (changed bool, err error) {
@@ -62,6 +67,7 @@ func (r *Reserve) Tend() (changed bool, err error) {
 	if err != nil {
 		return false, fmt.Errorf("ask for free space: %w", err)
 	}
+	r.free.Store(free)
 	size := reserveOf(total)
 	low := size / lowShare
 	var held uint64

@@ -78,6 +78,7 @@ func (d *Daemon) report(r *cluster.Report) {
 		r.DiskFullInMS = d.diskForecast().FullIn.Milliseconds()
 	}
 	d.reportTrouble(r)
+	d.reportRisks(r)
 	h := d.store.Health()
 	r.KeyStore = cluster.KeyStoreReport{Driver: d.store.Driver(), OK: h.OK, Why: h.Why}
 	if d.releasing.Load() != nil { // set after provision

@@ -7,6 +7,7 @@ import (
 	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/cluster"
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/api"
 )
@@ -36,6 +37,27 @@ func (d *Daemon) clusterStatus(ctx context.Context) api.ClusterStatus {
 		out.Nodes[r.Node] = h
 	}
 	return out
+}
+
+// reportRisks adds the free disk space and the state of the rollback guard.
+func (d *Daemon) reportRisks(r *cluster.Report) {
+	if c := d.node.View().Cluster(); c != nil && c.Format >= command.Format6 { // older nodes reject the fields
+		r.DiskFree, r.Guard = d.reserve.Free(), string(d.guardState())
+	}
+}
+
+func (d *Daemon) guardState() health.GuardState {
+	switch {
+	case d.config.Guard == guardOff:
+		return ""
+	case d.node.GuardUnsupported():
+		return health.GuardUnsupported
+	case d.node.Guard != nil:
+		return health.GuardPresent
+	case d.files.dir.Guarded():
+		return health.GuardDropped
+	}
+	return health.GuardUnset
 }
 
 // longestLease returns the longest lease that a node may have at present.
@@ -70,6 +92,7 @@ func nodeHealth(r cluster.Report, state string) api.NodeHealth {
 	h.Storage.AuditDamage, h.Storage.AuditRetentionBlocked = r.AuditDamage, r.AuditRetentionBlocked
 	h.Storage.ArchiveProblem, h.Storage.ArchiveOverdue = r.ArchiveProblem, r.ArchiveOverdue
 	h.Storage.Rollback = r.Rollback
+	h.DiskFree, h.Guard = r.DiskFree, health.GuardState(r.Guard)
 	if s := r.RejectedSnapshot; s != nil && s.Unsigned { // the leader resolves the other reasons by itself
 		h.Storage.UnsignedSnapshot = s.Reason
 	}

@@ -45,6 +45,9 @@ func (c *call) showStatus() (any, error) {
 	s := health.Status{Cluster: c.liveHealth(c.snap.View), Known: known, Self: c.Service.Ledger().NodeID(), SelfName: c.Node, Leader: leadership.Leader,
 		Keys: c.scanKeys(), Dependents: &c.caDependents, LateCertificates: c.lateCertificates, Readable: mayRead,
 		FenceLimit: bounds.Fenced + bounds.Election, FenceWaitsFor: map[uint64][]string{}}
+	if c.caller.TokenID == "" && c.caller.Admission.IDP == "" && c.r.TLS != nil && len(c.r.TLS.PeerCertificates) > 0 {
+		s.Certificate = c.r.TLS.PeerCertificates[0]
+	}
 	for _, f := range out.OpenFences {
 		s.FenceWaitsFor[f.Index] = f.WaitsFor
 	}
