@@ -281,3 +281,12 @@ func (p *problems) leaked(k *lifecycle.Key) {
 // SuccessorHint returns how to continue after the last version of a key was retired. Rotating a
 // root would create a trust anchor that no verifier has.
 func SuccessorHint(v *state.View, key lifecycle.KeyID) string { return hint.Successor(v, key) }
+
+// RevocationHint returns how to continue after the active version of a key is revoked. After a
+// compromise, any key but a root is replaced at once.
+func RevocationHint(v *state.View, key lifecycle.KeyID, reason lifecycle.Reason) string {
+	if is := v.Issuer(key); !reason.IsCompromise() || is != nil && is.Kind == lifecycle.RootIssuer {
+		return SuccessorHint(v, key)
+	}
+	return fmt.Sprintf("chancery key replace %s --emergency --reason %s", key, reason)
+}

@@ -19,7 +19,7 @@ var urgent = []Code{
 	// A failed node causes many of the problems below.
 	codeKeyStoreFailed, codeClockOff, codeNodeUnreachable,
 	// Verifiers reject what they should accept, or nothing can be signed.
-	CRLExpired, Unverifiable, NoKeyPair, KeyUnavailable, codeKeyPairsWait,
+	CRLExpired, Unverifiable, NoKeyPair, KeyUnavailable, codeKeyPairsWait, codeCannotIssue,
 	// One more failure causes an outage.
 	codeNoSpareVoter, SingleHolder,
 }
@@ -58,6 +58,7 @@ var summaries = map[Code]string{
 	RevocationUnpublished:   "{n} CRLs lack a revocation or release ({causes})",
 	ReissueDeadline:         "the certificates below {n} CAs stop verifying when their last CRLs expire ({causes})",
 	Unverifiable:            "certificates of {n} CAs need renewal because their chain fails",
+	codeCannotIssue:         "{n} issuers cannot issue valid certificates ({causes})",
 	codeInstanceLost:        "{causes} lost {n} key pairs",
 	codeInstanceNotMade:     "{causes} could not generate {n} key pairs",
 	codeKeyPairsWait:        "{n} keys cannot sign until verifiers have loaded their new key pairs",

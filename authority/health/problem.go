@@ -47,6 +47,7 @@ const (
 	codeGuardMissing        Code = "guard_missing"
 	codeBackupsOff          Code = "backups_off"
 	codeCredentialExpiring  Code = "credential_expiring"
+	codeCannotIssue         Code = "issuer_cannot_issue"
 	codeNotVoting           Code = "not_voting"
 	codeGuardBehind         Code = "guard_behind"
 	codeBackupFailed        Code = "backup_failed"

@@ -248,6 +248,14 @@ var ruleCases = []ruleCase{
 		w.pki.Issue(1, "a.test")
 		w.do(&command.Revoke{Key: "root", Versions: []uint64{1}, Reason: lifecycle.KeyCompromise})
 	}},
+	{"issuer_cannot_issue", critical(issuer, "corp", "root, a CA in its chain, is revoked\ncreate a new root"), func(w *world) {
+		w.do(&command.Revoke{Key: "root", Versions: []uint64{1}, Reason: lifecycle.KeyCompromise})
+	}},
+	{"issuer_cannot_issue", critical(issuer, "corp", "its CA certificate is revoked\nchancery key rotate corp"), revokeCACertificates(0, 1, 2)},
+	{"issuer_cannot_issue", nil, revokeCACertificates(0, 2)},
+	{"issuer_cannot_issue", critical(issuer, "corp", "expired at"), func(w *world) { w.pass(3000 * day) }},
+	{"issuer_cannot_issue", critical(issuer, "corp", "root has not signed its CA certificate"), replaceCorp(2 * time.Minute)},
+	{"issuer_cannot_issue", nil, replaceCorp(time.Second)},
 	{"revocation_lost", warns(issuer, "gone", "a recovery lost the CA key gone"), func(w *world) {
 		w.do(&command.ReapplyWithdrawals{Records: []lifecycle.Withdrawal{{Kind: lifecycle.CertificateRevoked, Key: "gone", At: w.Clock().At(), Reason: lifecycle.Superseded,
 			Certificate: &lifecycle.WithdrawnCertificate{ID: lifecycle.UntrackedID{KID: strings.Repeat("A", 43), Serial: "02"}}}}})
@@ -392,5 +400,25 @@ func clientCertificate(lifetime, left time.Duration) func(*world) {
 	return func(w *world) {
 		end := w.Clock().Now().Add(left)
 		w.status.Certificate = &x509.Certificate{NotBefore: end.Add(-lifetime), NotAfter: end}
+	}
+}
+
+func revokeCACertificates(nodes ...int) func(*world) {
+	return func(w *world) {
+		for _, i := range nodes {
+			w.pki.Revoke(lifecycle.Serial(w.View().CACert("corp", 1, w.nodes[i]).Serial), lifecycle.Superseded)
+		}
+	}
+}
+
+// replaceCorp activates a version of corp that the root does not certify.
+func replaceCorp(ago time.Duration) func(*world) {
+	return func(w *world) {
+		w.do(&command.Replace{Key: "corp", Version: 2, Instances: w.intents("corp", 2), Reason: lifecycle.KeyCompromise})
+		w.bind("corp", 2, 0, 1, 2)
+		if w.View().Key("corp").Active != 2 {
+			w.do(&command.ActivateVersion{Key: "corp", Version: 2})
+		}
+		w.pass(ago)
 	}
 }

@@ -370,3 +370,13 @@ func TestRedundancyCountsKeysAndVotes(t *testing.T) {
 	w.quarantine(2)
 	expect("a key on one node", 0, "node1 has the only live copy of rel")
 }
+
+func TestRevocationHintNeverReplacesARoot(t *testing.T) {
+	v := newWorld(t).View()
+	if got := health.RevocationHint(v, "root", lifecycle.KeyCompromise); !strings.HasPrefix(got, "create a new root") || !strings.HasSuffix(got, "issuer move corp --parent NEW_ROOT") {
+		t.Errorf("for a root: %s", got)
+	}
+	if got := health.RevocationHint(v, "corp", lifecycle.KeyCompromise); got != "chancery key replace corp --emergency --reason keyCompromise" {
+		t.Errorf("for an issuing CA: %s", got)
+	}
+}

@@ -62,21 +62,12 @@ func whyNotActive(v *state.View, k *lifecycle.Key) error {
 			return authority.Refuse(state.NoActiveVersion, "chancery key show "+string(k.ID), "%s has no active version; version %d waits to be activated", k.ID, ver.Number)
 		case lifecycle.Compromised, lifecycle.Deactivated, lifecycle.Destroyed:
 			if r := ver.Revocation; r != nil {
-				return authority.Refuse(state.KeyRevoked, afterRevocation(v, k.ID, r.Reason), "%s version %d was revoked (%s) at %s", k.ID, ver.Number, r.Reason, r.At)
+				return authority.Refuse(state.KeyRevoked, health.RevocationHint(v, k.ID, r.Reason), "%s version %d was revoked (%s) at %s", k.ID, ver.Number, r.Reason, r.At)
 			}
 			return authority.Refuse(state.NoActiveVersion, health.SuccessorHint(v, k.ID), "%s has no active version; version %d is %s since %s", k.ID, ver.Number, ver.State, ver.SinceAt)
 		}
 	}
 	return authority.Refuse(state.NoActiveVersion, "chancery key show "+string(k.ID), "%s has no active version", k.ID)
-}
-
-// afterRevocation returns the command that makes a new version for a revoked key: active at
-// once after a compromise, otherwise according to the policy.
-func afterRevocation(v *state.View, key lifecycle.KeyID, r lifecycle.Reason) string {
-	if r.IsCompromise() {
-		return "chancery key replace " + string(key) + " --emergency --reason " + string(r)
-	}
-	return health.SuccessorHint(v, key)
 }
 
 // UseNow says how to sign with a key at once, if only new key pairs are left, which wait for the

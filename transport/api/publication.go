@@ -268,11 +268,8 @@ func (*call) revoked(op *wire.Operation, done applied) {
 	}
 	op.StillTrusting = dependents(v.StillTrusting(id, distrusted(v, id, op.Versions), v.Clock()))
 	op.Published = publishedAt(k, done.at)
-	switch {
-	case k.Active == 0 && op.Reason.IsCompromise():
-		op.Next = append(op.Next, fmt.Sprintf("chancery key replace %s --emergency --reason %s", id, op.Reason))
-	case k.Active == 0:
-		op.Next = append(op.Next, health.SuccessorHint(v, id))
+	if k.Active == 0 {
+		op.Next = append(op.Next, health.RevocationHint(v, id, op.Reason))
 	}
 }
 

@@ -16,12 +16,13 @@ func Successor(v *state.View, key lifecycle.KeyID) string {
 	if is := v.Issuer(key); is == nil || is.Kind != lifecycle.RootIssuer {
 		return "chancery key rotate " + string(key)
 	}
+	const create = "create a new root: chancery issuer create NEW_ROOT --root --owner OWNER --reason TEXT"
 	for _, child := range v.Issuers() {
 		if child.Parent == key {
-			return fmt.Sprintf("chancery issuer move %s --parent NEW_ROOT", child.Name)
+			return fmt.Sprintf("%s, then chancery issuer move %s --parent NEW_ROOT", create, child.Name)
 		}
 	}
-	return "chancery issuer list"
+	return "unless it has a successor, " + create
 }
 
 // UseNow implements signing.UseNow.

@@ -1,0 +1,73 @@
+package health
+
+import (
+	"fmt"
+
+	"github.com/chancery-project/chancery/authority/internal/hint"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+)
+
+// certificationGrace is longer than a running parent needs to certify a new key pair.
+const certificationGrace = lifecycle.Minute
+
+// cannotIssue reports issuers whose key can sign, but has no CA certificate that verifiers accept.
+// The rules for keys report an issuer that cannot sign at all.
+func (p *problems) cannotIssue() {
+	for _, is := range p.View.Issuers() {
+		k := p.View.Key(is.Name)
+		var cause, next string
+		for _, h := range p.Signers(k.ID, k.Active) {
+			if h.State != Running {
+				continue
+			}
+			if cause, next = p.certificateDefect(is, h.Instance); cause == "" {
+				break
+			}
+		}
+		if cause != "" {
+			p.record(Problem{Code: codeCannotIssue, Critical: true, Cause: cause, Hint: next + "; if it is no longer needed: chancery key deactivate " + string(k.ID),
+				Message: fmt.Sprintf("%s cannot issue valid certificates: %s", k.ID, cause)}, string(k.ID), "")
+		}
+	}
+}
+
+// certificateDefect returns what is wrong with the CA certificate of an active instance, and a hint.
+func (c Cluster) certificateDefect(is *lifecycle.Issuer, i *lifecycle.Instance) (cause, next string) {
+	ca := c.View.CACert(is.Name, i.Version, i.Node)
+	if ca == nil {
+		// An external issuer is meant to wait until an operator imports its certificate.
+		if is.Kind != lifecycle.IssuingIssuer || c.Now < c.View.Version(is.Name, i.Version).ActivatedAt.Add(certificationGrace) {
+			return "", ""
+		}
+		return fmt.Sprintf("%s has not signed its CA certificate", is.Parent), c.certifyHint(is)
+	}
+	for _, link := range Chain(c.View, ca) {
+		switch revoked := c.DistrustedAt(link) != 0; {
+		case revoked && link.Revocation != nil && link.Revocation.Reason == lifecycle.CertificateHold:
+			return fmt.Sprintf("the CA certificate of %s is on hold", link.Issuer), fmt.Sprintf("chancery cert release %x --ca-cert", link.Serial)
+		case revoked && link == ca:
+			return "its CA certificate is revoked", hint.Successor(c.View, is.Name)
+		case revoked:
+			return fmt.Sprintf("%s, a CA in its chain, is revoked", link.Issuer), c.certifyHint(is)
+		case c.Now > link.NotAfter:
+			return fmt.Sprintf("the CA certificate of %s expired at %s", link.Issuer, link.NotAfter), c.certifyHint(is)
+		}
+	}
+	return "", ""
+}
+
+// certifyHint returns how an issuer gets a new CA certificate.
+func (c Cluster) certifyHint(is *lifecycle.Issuer) string {
+	switch is.Kind {
+	case lifecycle.RootIssuer:
+		return newRootHint
+	case lifecycle.ExternalIssuer:
+		return "have its parent CA sign a new certificate: chancery issuer csr " + string(is.Name)
+	}
+	parent := c.View.Key(is.Parent)
+	if parent.Active == 0 && c.View.Version(parent.ID, parent.Newest).Revocation != nil {
+		return hint.Successor(c.View, parent.ID)
+	}
+	return alternatives(fmt.Sprintf("make sure that a running node can sign with its parent: chancery key show %s", parent.ID),
+		fmt.Sprintf("move it: chancery issuer move %s --parent NEW_ROOT", is.Name))
+}
