@@ -8,6 +8,8 @@ import (
 
 const newRootHint = "create a new root and issuers under it: docs/operations/disaster-recovery.md#lost-root-ca"
 
+const replaceRootHint = "replace the root: docs/operations/key-compromise.md#root-ca"
+
 const renewHint = "renew or revoke them: chancery cert list --status late"
 
 // IssuerProblems returns the problems of all CA certificates and their CRLs.
@@ -103,7 +105,7 @@ func (c Cluster) reissueHint(ca *lifecycle.CACert) string {
 	case c.View.Issuer(ca.Issuer).Kind != lifecycle.RootIssuer:
 		return renewHint
 	case c.DistrustedAt(ca) != 0:
-		return "replace the root: docs/operations/key-compromise.md#root-ca"
+		return replaceRootHint
 	}
 	return newRootHint
 }

@@ -119,14 +119,24 @@ func TestSingleHolderWithoutEscrow(t *testing.T) {
 
 func TestReprovisionedHolder(t *testing.T) {
 	f := newKeyFixture(t, lifecycle.Shared, []byte("escrow"))
-	f.Must(t, &command.Revoke{Key: "rel", Versions: []uint64{1}, Node: f.nodes[2], Reason: lifecycle.KeyCompromise, KeepShared: true})
-	exposed, missing := expected{health.SharedKeyExposed, true, "key store of node3"}, expected{health.HolderMissing, false, "chancery key share rel --version 1 --node node3 --request node3.req"}
-	f.want(exposed, missing)
+	f.Must(t, &command.Revoke{Key: "rel", Versions: []uint64{1}, Node: f.nodes[2], Reason: lifecycle.Superseded})
+	missing := expected{health.HolderMissing, false, "chancery key share rel --version 1 --node node3 --request node3.req"}
+	f.want(missing)
 
 	f.Must(t, &command.ShareKey{Key: "rel", Version: 1, Instance: command.Intent{Node: f.nodes[2], CKAID: ledgertest.CKAID("again")}})
-	f.want(exposed, missing)
+	f.want(missing)
 	f.Pass(t, time.Hour)
-	f.want(exposed, expected{health.TransferStuck, false, "log of node3"}, missing)
+	f.want(expected{health.TransferStuck, false, "log of node3"}, missing)
 	f.Must(t, &command.AnnounceTransportKey{TransferRef: command.RefOf(f.View().OpenTransfer("rel", 1, f.nodes[2])), SPKI: []byte("transport key")})
-	f.want(exposed, expected{health.TransferStuck, false, "--envelope node3.env"}, missing)
+	f.want(expected{health.TransferStuck, false, "--envelope node3.env"}, missing)
+}
+
+func TestExposedKeyIsReplacedNotCopied(t *testing.T) {
+	f := newKeyFixture(t, lifecycle.Shared, []byte("escrow"))
+	f.Must(t, &command.Revoke{Key: "rel", Versions: []uint64{1}, Node: f.nodes[2], Reason: lifecycle.KeyCompromise, KeepShared: true})
+	exposed := expected{health.SharedKeyExposed, true, "chancery key replace rel --emergency --reason keyCompromise --plan"}
+	f.want(exposed)
+	f.Must(t, &command.ShareKey{Key: "rel", Version: 1, Instance: command.Intent{Node: f.nodes[2], CKAID: ledgertest.CKAID("again")}})
+	f.Pass(t, time.Hour)
+	f.want(exposed, expected{health.TransferStuck, false, "the version is compromised"})
 }

@@ -31,7 +31,7 @@ func (c Cluster) ScanKeys() KeyScan {
 	p := &problems{Status: Status{Cluster: c}, topic: AboutKey}
 	c.View.EachKey("", func(k *lifecycle.Key) bool {
 		scan.Total++
-		scan.unusable.collect(c.View, nodes, k)
+		scan.unusable.collect(c, nodes, k)
 		scan.scarce.consider(k.ID, string(k.ID), c.Signers(k.ID, k.Active))
 		if slices.ContainsFunc(c.View.Versions(k.ID), func(v *lifecycle.Version) bool { return state.AcceptsHolders(k, v) && v.Shared.Escrow != nil }) {
 			scan.escrowed++
@@ -60,7 +60,8 @@ func (c Cluster) ScanKeys() KeyScan {
 	return scan
 }
 
-// unusableKey is an active key that a signer is meant to hold but cannot sign with.
+// unusableKey is an active key that a signer is meant to hold but cannot sign with. That
+// includes an issuer with a stranded version, because replacing its last holder would stop a CRL.
 type unusableKey struct {
 	key     lifecycle.KeyID
 	until   lifecycle.Instant // the end of the pre-publication period; 0 if there is another cause
@@ -70,7 +71,8 @@ type unusableKey struct {
 // unusableKeys lists such keys by node.
 type unusableKeys map[lifecycle.NodeID][]unusableKey
 
-func (u unusableKeys) collect(v *state.View, nodes []*lifecycle.Node, k *lifecycle.Key) {
+func (u unusableKeys) collect(c Cluster, nodes []*lifecycle.Node, k *lifecycle.Key) {
+	v := c.View
 	active := v.Version(k.ID, k.Active)
 	if active == nil {
 		return
@@ -88,6 +90,15 @@ func (u unusableKeys) collect(v *state.View, nodes []*lifecycle.Node, k *lifecyc
 			unusable[n.ID] = 0
 		default:
 			signers++
+		}
+	}
+	for _, ver := range c.stranded(k) {
+		holders := c.Holders(k.ID, ver.Number).intact()
+		for _, n := range nodes {
+			holds := slices.ContainsFunc(holders, func(h Holder) bool { return h.Node.ID == n.ID })
+			if _, counted := unusable[n.ID]; !counted && !holds && n.Signs() && ver.Shared.Includes(n.ID) {
+				unusable[n.ID] = 0
+			}
 		}
 	}
 	for node, until := range unusable {

@@ -223,9 +223,10 @@ var ruleCases = []ruleCase{
 		w.remove(2)
 	}},
 	{"shared_key_exposed", critical(key, "rel", "key store of node3"), exposeSharedKey},
-	{"holder_missing", warns(key, "rel", "node3 has no copy"), exposeSharedKey},
+	{"holder_missing", warns(key, "rel", "node3 has no copy"), retireCopy},
+	{"holder_missing", nil, exposeSharedKey},
 	{"transfer_stuck", warns(key, "rel", "log of node3"), func(w *world) {
-		exposeSharedKey(w)
+		retireCopy(w)
 		w.do(&command.ShareKey{Key: "rel", Version: 1, Instance: command.Intent{Node: w.nodes[2], CKAID: ledgertest.CKAID("again")}})
 		w.pass(time.Hour)
 	}},
@@ -348,6 +349,11 @@ func leakKey(verifier lifecycle.ConsumerClass) func(*world) {
 func exposeSharedKey(w *world) {
 	w.use(newKeyFixture(w.t, lifecycle.Shared, []byte("escrow")))
 	w.do(&command.Revoke{Key: "rel", Versions: []uint64{1}, Node: w.nodes[2], Reason: lifecycle.KeyCompromise, KeepShared: true})
+}
+
+func retireCopy(w *world) {
+	w.use(newKeyFixture(w.t, lifecycle.Shared, []byte("escrow")))
+	w.do(&command.Revoke{Key: "rel", Versions: []uint64{1}, Node: w.nodes[2], Reason: lifecycle.Superseded})
 }
 
 func lateCertificates(count int) func(*world) {

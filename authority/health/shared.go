@@ -14,13 +14,13 @@ const transferGrace = 2 * lifecycle.Minute
 
 func (c Cluster) sharedProblems(k *lifecycle.Key, ver *lifecycle.Version) []Problem {
 	var problems []Problem
-	if len(ver.Shared.Exposed) > 0 && ver.InTrustSet() {
+	if exposed(ver) && ver.InTrustSet() {
 		var names []string
 		for _, id := range ver.Shared.Exposed {
 			names = append(names, c.View.Node(id).Name)
 		}
 		problems = append(problems, Problem{Code: SharedKeyExposed, Critical: true, Key: k.ID, Cause: strings.Join(names, ", "),
-			Hint:    fmt.Sprintf("chancery key revoke %s --version %d --reason keyCompromise --plan", k.ID, ver.Number),
+			Hint:    c.exposureHint(k, ver),
 			Message: fmt.Sprintf("%s version %d is still trusted, but the compromised key store of %s had a copy", k.ID, ver.Number, strings.Join(names, ", "))})
 	}
 	for _, n := range c.View.Nodes() {
@@ -28,15 +28,46 @@ func (c Cluster) sharedProblems(k *lifecycle.Key, ver *lifecycle.Version) []Prob
 			problems = append(problems, c.stuckTransfer(t, ver, n))
 		}
 	}
-	signsCRLs := state.AcceptsHolders(k, ver) && c.Now <= c.View.ListedUntil(k.ID, ver.Number)
 	pending := ver.State == lifecycle.PreActivation
 	if pending {
 		problems = append(problems, c.pendingWithoutHolder(k, ver)...)
 	}
-	if ver.Number == k.Active || signsCRLs || pending && ver.PublishedAt != 0 {
+	if !exposed(ver) && (ver.Number == k.Active || c.signsCRLs(k, ver) || pending && ver.PublishedAt != 0) {
 		problems = append(problems, c.redundancy(k, ver)...)
 	}
 	return problems
+}
+
+// exposed reports whether a compromised node had a copy of ver. Such a version must be replaced, so
+// no hint suggests copying it.
+func exposed(ver *lifecycle.Version) bool { return ver.Shared != nil && len(ver.Shared.Exposed) > 0 }
+
+func (c Cluster) exposureHint(k *lifecycle.Key, ver *lifecycle.Version) string {
+	active := c.View.Version(k.ID, k.Active)
+	switch issuer := c.View.Issuer(k.ID); {
+	case active == nil || !exposed(active):
+		return fmt.Sprintf("chancery key revoke %s --version %d --reason keyCompromise --plan", k.ID, ver.Number)
+	case issuer != nil && issuer.Kind == lifecycle.RootIssuer:
+		return replaceRootHint
+	}
+	return RevocationHint(c.View, k.ID, lifecycle.KeyCompromise) + " --plan"
+}
+
+// signsCRLs reports whether a shared version is a CA with unexpired certificates.
+func (c Cluster) signsCRLs(k *lifecycle.Key, ver *lifecycle.Version) bool {
+	return state.AcceptsHolders(k, ver) && c.Now <= c.View.ListedUntil(k.ID, ver.Number)
+}
+
+// stranded returns the earlier versions of an issuer that still sign CRLs, and are down to their last
+// holder or their escrow copy.
+func (c Cluster) stranded(k *lifecycle.Key) []*lifecycle.Version {
+	return slices.DeleteFunc(slices.Clone(c.View.Versions(k.ID)), func(ver *lifecycle.Version) bool {
+		if ver.Number >= k.Active || exposed(ver) || !c.signsCRLs(k, ver) {
+			return true
+		}
+		holders := len(c.Holders(k.ID, ver.Number).intact())
+		return holders > 1 || holders == 0 && !c.View.Restorable(ver)
+	})
 }
 
 // pendingWithoutHolder reports a version that lost all its holders before its activation.
@@ -53,7 +84,7 @@ func (c Cluster) pendingWithoutHolder(k *lifecycle.Key, ver *lifecycle.Version) 
 // restoreHint returns how to give a running signer a version that has no intact holder. It returns
 // "" if there is such a holder, or no source for a copy.
 func (c Cluster) restoreHint(ver *lifecycle.Version, holders Holders) string {
-	if len(holders.intact()) > 0 || !c.View.Restorable(ver) {
+	if len(holders.intact()) > 0 || exposed(ver) || !c.View.Restorable(ver) {
 		return ""
 	}
 	var running []string
@@ -72,6 +103,8 @@ func (c Cluster) stuckTransfer(t *lifecycle.Transfer, ver *lifecycle.Version, n 
 	share := shareCommand(ver, n.Name)
 	step, hint := n.Name+" "+holderPhrases[c.nodeState(n, t.Key)]+" and has not completed its step", "check the log of "+n.Name+": journalctl -u chancery"
 	switch {
+	case exposed(ver):
+		step, hint = "the version is compromised", ""
 	case t.TransportKey == nil || t.Envelope != nil:
 	case len(c.View.PublicKeys(ver)) > 0:
 		step, hint = "it is waiting for the envelope from key rewrap", share+" --envelope "+n.Name+".env"
@@ -118,9 +151,13 @@ func (c Cluster) redundancy(k *lifecycle.Key, ver *lifecycle.Version) []Problem 
 			Message: fmt.Sprintf("%s is the only holder of %s version %d, which has no escrow", holders[0].Node.Name, k.ID, ver.Number)}}
 	}
 	var problems []Problem
+	use := ""
+	if ver.Number < k.Active {
+		use = ", which still signs the CRL for its certificates"
+	}
 	for _, node := range lacking {
 		problems = append(problems, Problem{Code: HolderMissing, Key: k.ID, Cause: node, Hint: hint(node),
-			Message: fmt.Sprintf("%s has no copy of %s version %d (holders left: %d)", node, k.ID, ver.Number, len(holders))})
+			Message: fmt.Sprintf("%s has no copy of %s version %d%s (holders left: %d)", node, k.ID, ver.Number, use, len(holders))})
 	}
 	return problems
 }
