@@ -155,6 +155,7 @@ func (p *problems) certificates() {
 type Quorum struct {
 	Voters, Reachable, CanLose int
 	silent, spare              []string // voters that do not respond, and members without a vote
+	probation                  int      // voters that respond, but refuse to vote
 }
 
 // Quorum returns the voters as this node sees them.
@@ -169,6 +170,9 @@ func (s Status) Quorum() (q Quorum) {
 			q.Voters++
 			if s.Known.Reachable == nil || s.Known.Reachable[n.ID] {
 				q.Reachable++
+				if s.Known.Nodes[n.ID].Probation != "" {
+					q.probation++
+				}
 				if h := s.Known.Nodes[n.ID]; h.Probation != "" || h.Storage.Lost != nil || h.State == nonvoter {
 					idle++
 				}
@@ -181,6 +185,10 @@ func (s Status) Quorum() (q Quorum) {
 	return q
 }
 
+// deadlocked reports whether too few voters would vote even if all of them were running. Only a
+// leader ends a probation, so waiting does not help.
+func (q Quorum) deadlocked() bool { return q.probation > 0 && q.Voters-q.probation <= q.Voters/2 }
+
 // quorum reports what the loss of some voters means.
 func (p *problems) quorum() {
 	q := p.Quorum()
@@ -188,6 +196,10 @@ func (p *problems) quorum() {
 	switch {
 	case p.Leader == "" && q.Reachable >= need && p.Known.Nodes[p.Self].Storage.Lost != nil:
 		// This node ignores the leader, which may still accept changes. entries_lost reports the cause.
+	case p.Leader == "" && q.deadlocked():
+		p.add(critical, codeNoLeader, "", fmt.Sprintf("make the volume or token of each rollback guard available again, and restart the nodes; "+
+			"if the guards are lost, choose %d of those nodes whose data_dir was not restored from a copy, and start each once with: chancery server --without-guard", need-q.Voters+q.probation),
+			"%d of %d voters do not vote, so no leader can be elected: nothing can be changed, and %s", q.probation, q.Voters, p.stillSigning())
 	case q.Reachable < need:
 		code := codeNoQuorum
 		if p.Leader == "" {

@@ -3,6 +3,7 @@ package health
 import (
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/chancery-project/chancery/authority/hsm"
@@ -176,7 +177,7 @@ func (p *problems) health(n *lifecycle.Node, h NodeHealth, heard bool) {
 	}
 	p.diskFilling(n, h)
 	if h.Probation != "" {
-		p.add(critical, codeNotVoting, n.Name, "start the other nodes; it votes again once one of them has brought it up to date",
+		p.add(critical, codeNotVoting, n.Name, p.probationHint(),
 			"%s does not vote, because it may lack acknowledged changes: %s", n.Name, h.Probation)
 	}
 	if h.GuardTrouble != "" {
@@ -207,6 +208,18 @@ func (p *problems) health(n *lifecycle.Node, h NodeHealth, heard bool) {
 	if expires := lifecycle.Instant(h.CertExpiresAt.UnixMilli()); !h.CertExpiresAt.IsZero() && expires < p.Now.Add(2*lifecycle.Day) {
 		p.add(warning, codeCertificateExpiring, n.Name, "look at its log, on "+n.Name+": journalctl -u chancery", "the node certificate of %s expires at %s and was not renewed", n.Name, expires)
 	}
+}
+
+// probationHint returns how a node on probation gets its vote back.
+func (p *problems) probationHint() string {
+	q := p.Quorum()
+	switch {
+	case p.Leader == "" && q.deadlocked():
+		return "follow the hint of no_leader"
+	case p.Leader == "" && len(q.silent) > 0:
+		return "it votes again once a leader has brought it up to date, so start " + strings.Join(q.silent, ", ")
+	}
+	return "it votes again once a leader has brought it up to date: chancery status --watch"
 }
 
 // guardMissing reports a node without a rollback guard, if there is reason to expect one.

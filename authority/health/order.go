@@ -13,7 +13,7 @@ import (
 // urgent lists the codes that precede all others of their severity, the most urgent first.
 var urgent = []Code{
 	// Most other remedies are changes, which need a working cluster.
-	EntriesLost, codeNotVoting, codeNoQuorum, codeNoLeader, codeDiskFull, codeRecoveryUnconfirmed,
+	EntriesLost, codeNoQuorum, codeNoLeader, codeNotVoting, codeDiskFull, codeRecoveryUnconfirmed,
 	// Verifiers accept what they should reject.
 	UnsignedChangeRejected, codeFenceOpen, SharedKeyExposed, RevocationUnpublished, RevocationLost, codeLeakedKeyTrusted,
 	// A failed node causes many of the problems below.

@@ -95,6 +95,12 @@ var ruleCases = []ruleCase{
 	{"guard_missing", nil, func(w *world) { w.node2.Guard, w.others.Guard = health.GuardUnset, health.GuardUnset }},
 	{"guard_missing", nil, func(w *world) { w.others.Guard = health.GuardPresent }},
 	{"not_voting", critical(cluster, "node2", "its disk is old"), func(w *world) { w.node2.Probation = "its disk is old" }},
+	{"not_voting", critical(cluster, "n1", "hint of no_leader"), loseGuards},
+	{"no_leader", critical(cluster, "", "choose 2 of those nodes"), loseGuards},
+	{"not_voting", critical(cluster, "node2", "so start node3"), func(w *world) {
+		w.promote(1, 2)
+		w.node2.Probation, w.down, w.status.Leader = "its disk is old", []int{2}, ""
+	}},
 	{"guard_behind", warns(cluster, "node2", "no room"), func(w *world) { w.node2.GuardTrouble = "no room" }},
 	{"backup_failed", warns(cluster, "node2", "no room"), func(w *world) { w.node2.BackupTrouble = "no room" }},
 	{"idp_unreachable", warns(cluster, "github", "no route"), func(w *world) { w.node2.UnreachableIDPs = map[string]string{"github": "no route"} }},
@@ -289,6 +295,11 @@ func giveUpNode2(w *world) {
 	w.promote(1)
 	w.beginEpoch(false, w.nodes[1])
 	w.down = []int{1}
+}
+
+func loseGuards(w *world) {
+	w.promote(1, 2)
+	w.node2.Probation, w.others.Probation, w.status.Leader = "its rollback guard is gone", "its rollback guard is gone", ""
 }
 
 func sealNode2(w *world) {
