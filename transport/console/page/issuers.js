@@ -19,11 +19,17 @@ function crlCell(ca) {
     ca.in_use && ca.deadline?.passed && h('small', { class: 'red' }, 'Certificates are rejected: ', timed(ca.deadline.detail))];
 }
 
-const holderLine = ({ node, state }) => h('div', {}, mark({ running: 'ok', removed: 'idle', retired: 'idle' }[state] || 'red'), node, state !== 'running' && soft(' ', state.replace('_', ' ')));
+// currentHolders omits a removed node if its replacement has the same name.
+const currentHolders = holders => holders.filter(x => x.state !== 'removed' || !holders.some(y => y.node === x.node && y.state !== 'removed'));
+
+// A removed holder must not be mistaken for a member of the same name.
+const holderName = ({ node, state }) => state === 'removed' && status?.nodes.some(n => n.node === node) ? 'former ' + node : node;
+
+const holderLine = ({ node, state }) => h('div', {}, mark({ running: 'ok', removed: 'idle', retired: 'idle' }[state] || 'red'), holderName({ node, state }), state !== 'running' && soft(' ', state.replace('_', ' ')));
 
 function issuerRow(issuer) {
   const rank = ca => ['red', 'amber', 'ok', 'idle'].indexOf(crlState(ca)[0]), cas = [...issuer.cas || []].sort((x, y) => rank(x) - rank(y));
-  const holders = new Map(cas.filter(ca => ca.in_use).flatMap(ca => ca.holders).map(x => [x.node + x.state, x]));
+  const holders = new Map(cas.filter(ca => ca.in_use).flatMap(ca => currentHolders(ca.holders)).map(x => [x.node + x.state, x]));
   return [[b(issuerLink(issuer.name)), small(issuer.business_reason)], issuer.parent ? issuerLink(issuer.parent) : issuer.kind === 'root' ? 'itself (root)' : 'an external CA',
     [...holders.keys()].sort().map(id => holderLine(holders.get(id))), cas.length ? crlCell(cas[0]) : soft('no CA certificate')];
 }
@@ -40,7 +46,7 @@ async function issuerPage(name) {
   if (!issuer) return [back, title('Issuer ', name, ' not found')];
   const cas = issuer.cas || [], parents = cas.flatMap(ca => ca.chain.map(link => link.issuer));
   const row = ca => [[b('v' + ca.version), ' ', h('code', { title: ca.kid }, ca.kid.slice(0, 8)), small('expires ', at(ca.chain[0].not_after))],
-    ca.chain.map((link, i) => h('div', {}, i ? ['↳ ', a('issuers/' + address(link.issuer), link.subject)] : link.subject)), ca.holders.map(holderLine), crlCell(ca)];
+    ca.chain.map((link, i) => h('div', {}, i ? ['↳ ', a('issuers/' + address(link.issuer), link.subject)] : link.subject)), currentHolders(ca.holders).map(holderLine), crlCell(ca)];
   return [back, title(name), lead(capital(issuer.business_reason), '.'), problemsOf(name, ...parents),
     facts([['Owner', ownerName(issuer.owner)], ['Kind', issuer.kind + ', ' + issuer.alg], ...key ? custodyFacts(key) : [], ['CRL lifetime', lengthOf(issuer.terms.crl_valid)],
       issuer.root_elsewhere && ['External root', issuer.root_elsewhere]]),

@@ -1,6 +1,9 @@
 // Which keys exist, why, and who answers for them.
 
-const cannotSign = k => status?.problems.some(p => p.subject === k.name && ofUnusableKey.test(p.code));
+// no_key_pair is critical for the active version, and a warning for the next one.
+const aboutNext = p => p.code === 'no_key_pair' && p.severity !== 'critical';
+const cannotSign = k => status?.problems.some(p => p.subject === k.name && ofUnusableKey.test(p.code) && !aboutNext(p));
+const nextHasNoHolder = name => status?.problems.some(p => p.subject === name && aboutNext(p));
 const haveLoaded = names => list(names) + (names.length > 1 ? ' have' : ' has') + ' loaded it';
 const provenances = { generated: 'generated in the key store', dealt: 'dealt: copied at creation', imported: 'imported from a file', adopted: 'adopted from the HSM' };
 
@@ -16,6 +19,7 @@ const keyState = k => cannotSign(k) ? ['red', 'cannot sign'] : ({ active: ['ok',
 // comesNext is what happens to a key, in one line.
 function comesNext(k) {
   const r = k.rotation, waits = r.waits_for.filter(w => w.kind === 'consumer').map(w => w.name);
+  if (nextHasNoHolder(k.key || k.name)) return h('span', { class: 'amber' }, 'the next version has no holder, so it cannot sign');
   if (r.paused) return ['held by ', r.paused_by, r.pause_reason && [': ', r.pause_reason]];
   if (r.next === 'activate') {
     const ahead = Date.parse(r.earliest_at) > now();
@@ -105,6 +109,7 @@ function keyPairs(k) {
 async function keyPage(name) {
   const path = address(name), [k, consumers, gone] = await Promise.all([may('keys/' + path), may('consumers?limit=1000&key=' + path), may('reports/revocations?key=' + path)]);
   if (!k) return [above('keys', 'Keys'), title('There is no key ', name, ' that you may see')];
+  const root = k.purpose === 'certificate' && (await may('issuers/' + path))?.kind === 'root';
   const revocations = gone?.items || [], leaked = revocations.find(r => r.consumers_still_trusting.length), word = quoted(k.name);
   const today = k.active_version ? ['Version ', k.active_version, cannotSign(k) ? ' is active, but no node can sign with it; ' : ' signs; ', comesNext(k), '.'] : 'No version signs.';
   return [above('keys', 'Keys'), title(k.name), lead(capital(k.business_reason), '. ', today, k.purpose === 'certificate' && [' ', a('issuers/' + path, 'Chain and CRLs')]), problemsOf(k.name),
@@ -113,7 +118,8 @@ async function keyPage(name) {
       k.policy && ['Published before use', lengthOf(k.policy.lead)], ['Reason to be confirmed', k.business_reason_confirm_by ? at(k.business_reason_confirm_by) : 'never'],
       Object.keys(k.labels).length > 0 && ['Labels', Object.entries(k.labels).map(([name, value]) => name + '=' + value).join(', ')]]),
     section('Versions', lifeOf(k.versions)), verifiers(k, consumers?.items || [], revocations), signaturesOf(k), keyPairs(k),
-    section('What to type', commands([['It has leaked: look first', `chancery key replace ${word} --emergency --reason keyCompromise`], ['It has leaked: end it, make new ones', `chancery key replace ${word} --emergency --reason keyCompromise`, true],
+    section('What to type', commands([root && ['It has leaked: create a new root', 'chancery issuer create NEW_ROOT --root --owner OWNER --reason TEXT'],
+      !root && ['It has leaked: preview the replacement', `chancery key replace ${word} --emergency --reason keyCompromise`], !root && ['It has leaked: replace it', `chancery key replace ${word} --emergency --reason keyCompromise`, true],
       ['New key pairs without haste', 'chancery key rotate ' + word], ['What verifiers load', `chancery key export ${word} --format jwks`], ['Every signature it made', 'chancery report signatures ' + word]])),
     h('p', { class: 'after' }, a('log?key=' + path, 'Everything that happened to it'))];
 }

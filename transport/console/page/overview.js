@@ -8,7 +8,7 @@ const silent = n => n.state === 'unreachable', signs = n => n.lease.usable && !s
 const signers = s => s.nodes.filter(n => n.roles.includes('signer'));
 
 const ofKey = /^(rotation_|instance_|no_active_version|business_reason|leaked_key|key_|no_key_pair|pinned_|holder_|single_holder|shared_key|transfer_|imported_)/;
-const ofIssuer = /^(crl_|revocation_unpublished|reissue_|certificates_unverifiable)/, ofUnusableKey = /^(key_unavailable|no_key_pair|key_pairs_wait)$/;
+const ofIssuer = /^(crl_|revocation_unpublished|reissue_|certificates_unverifiable|issuer_)/, ofUnusableKey = /^(key_unavailable|no_key_pair|key_pairs_wait)$/;
 
 // subjectOf leads from a problem to the page about it.
 function subjectOf(p, s) {
@@ -60,7 +60,7 @@ function agenda(rotations, days, proposals) {
     if (!k.rotation.paused) {
       const step = k.rotation, key = a('keys/' + address(k.key), k.key), waits = step.waits_for.filter(w => w.kind === 'consumer').map(w => w.name);
       if (step.next === 'prepare') add(step.earliest_at, 'idle', key, ' gets its next version');
-      if (step.next === 'activate') add(step.earliest_at, waits.length ? 'amber' : 'idle', key, ' v' + step.version + ' starts to sign', waits.length > 0 && ', if ' + haveLoaded(waits));
+      if (step.next === 'activate' && !nextHasNoHolder(k.key)) add(step.earliest_at, waits.length ? 'amber' : 'idle', key, ' v' + step.version + ' starts to sign', waits.length > 0 && ', if ' + haveLoaded(waits));
     }
     for (const old of k.rotation.retiring) if (old.next === 'withdraw') add(old.earliest_at, 'idle', a('keys/' + address(k.key), k.key), ' v' + old.version + ' is no longer to be trusted');
   }

@@ -11,8 +11,8 @@ function command(text, sure) {
 
 const commands = rows => h('dl', { class: 'cmds' }, rows.filter(Boolean).map(([what, text, sure]) => [h('dt', {}, what), h('dd', {}, command(text, sure))]));
 
-// advice splits a hint into its alternatives, each with its text and command.
-const advice = hint => (hint || '').split('; ').map(step => {
+// advice splits a hint into its alternatives and steps, each with its text and command.
+const advice = hint => (hint || '').split(/; |, (?=(?:and )?then chancery )/).map(step => {
   const [, words, text, effect] = /^(.*?):? ?((?:echo '.*\| )?(?:chancery|systemctl|journalctl) [a-z-].*?)( (?:lets|takes) it .*)?$/s.exec(step) || [null, step];
   return h('div', {}, words && small(words), text && command(text), effect && small(effect));
 });
