@@ -126,7 +126,7 @@ func (n *Node) whyNoOwnLease() string {
 func whyNotSigner(v *state.View, id lifecycle.NodeID) string {
 	switch row := v.Node(id); {
 	case heldWhole(v):
-		return "the cluster was recovered, and nobody has said yet whether a right was withdrawn that was lost with the other nodes: chancery cluster confirm-recovery"
+		return "the cluster was recovered, and no admin has confirmed yet that no revocation was lost with the other nodes: chancery cluster confirm-recovery"
 	case row == nil:
 		return "it is not a member yet"
 	case row.Status != lifecycle.Member:

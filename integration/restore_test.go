@@ -122,7 +122,7 @@ func TestRestore(t *testing.T) {
 	if r := run(t, env(first.api), "key", "export", "ci"); r.code == 0 || !strings.Contains(r.stderr, "confirm-recovery") {
 		t.Errorf("key export before the confirmation: %d %s", r.code, r.stderr)
 	}
-	if r := run(t, env(first.api), "status"); !strings.Contains(r.stdout, "revoke again what is missing, then: chancery cluster confirm-recovery") {
+	if r := run(t, env(first.api), "status"); !strings.Contains(r.stdout, "repeat any lost revocations, then: chancery cluster confirm-recovery") {
 		t.Errorf("status says nothing of it:\n%s", r.stdout)
 	}
 	must(t, env(first.api), "cluster", "confirm-recovery", "--comment", "looked at the tickets")

@@ -16,12 +16,12 @@ func (p *problems) recoveryUnconfirmed() {
 	if !p.View.AwaitsConfirmation() {
 		return
 	}
-	r, what := p.View.Cluster().Recovery, "nobody signs"
+	r, what := p.View.Cluster().Recovery, "no key signs"
 	if held, all := p.View.HeldKeys(); held < all {
 		what = fmt.Sprintf("%d of %d keys do not sign", held, all)
 	}
-	p.add(critical, codeRecoveryUnconfirmed, "", "revoke again what is missing, then: chancery cluster confirm-recovery",
-		"the cluster was recovered at %s, and %s until an admin has said whether a right was withdrawn after entry %d", r.Began.At, what, r.Base)
+	p.add(critical, codeRecoveryUnconfirmed, "", "repeat any lost revocations, then: chancery cluster confirm-recovery",
+		"the cluster was recovered at %s, and %s until an admin confirms that no revocation after entry %d was lost", r.Began.At, what, r.Base)
 }
 
 // backupsOff reports escrow copies that would be lost together with the nodes. A cluster without
@@ -55,7 +55,7 @@ func (p *problems) openFences() {
 			about = string(f.Key)
 		}
 		if age := p.Now - f.OpenedAt; age > lifecycle.Instant(p.FenceLimit) {
-			p.add(critical, codeFenceOpen, about, fenceHint(f, pending), "%s of entry %d is not fenced after %s: %s may still sign with the right that was taken away",
+			p.add(critical, codeFenceOpen, about, fenceHint(f, pending), "%s of entry %d is not fenced after %s: %s may still sign with the removed permission",
 				f.Cause, f.Index, lifecycle.Milliseconds(age), orNobody(pending))
 		}
 	}
@@ -112,7 +112,7 @@ func (p *problems) webhooks() {
 		if first, err := p.View.LeafAfter(d.After); err == nil { // the number of events is optional information
 			waiting -= first
 		}
-		p.add(warning, codeWebhookBehind, w.Name, "mend the receiver, and it gets what it missed; to pass that over, take the webhook out of the settings and put it in again",
+		p.add(warning, codeWebhookBehind, w.Name, "fix the receiver, which then gets the missed events; to skip them, remove the webhook from the settings and add it again",
 			"webhook %s fails since %s: %s; up to %d events wait for it", w.Name, d.FailingSince, d.Why, waiting)
 	}
 }

@@ -42,7 +42,7 @@ type NodeHealth struct {
 	Guard         GuardState
 	Probation     string // why it does not vote, "" = it votes
 	GuardTrouble  string // why its rollback guard is behind
-	BackupTrouble string // why its backups are not in order
+	BackupTrouble string // why its backups are failing or overdue
 
 	UnreachableIDPs map[string]string // why it could not fetch the keys of identity providers
 
@@ -169,7 +169,7 @@ func (p *problems) health(n *lifecycle.Node, h NodeHealth, heard bool) {
 		return
 	}
 	if h.DiskFull {
-		p.add(critical, codeDiskFull, n.Name, "free some space under data_dir on "+n.Name, "the disk of %s is full: it withdraws from what it held in reserve, and does nothing else", n.Name)
+		p.add(critical, codeDiskFull, n.Name, "free some space under data_dir on "+n.Name, "the disk of %s is full: it does not sign, and uses its reserve only for revocations and similar changes", n.Name)
 	}
 	if !h.DiskFull && h.DiskFree != 0 && h.DiskFree < lowDiskBytes {
 		p.add(warning, codeDiskLow, n.Name, "free some space under data_dir on "+n.Name+", or enlarge its volume",
@@ -186,7 +186,7 @@ func (p *problems) health(n *lifecycle.Node, h NodeHealth, heard bool) {
 	}
 	p.guardMissing(n, h)
 	if h.BackupTrouble != "" {
-		p.add(warning, codeBackupFailed, n.Name, "mend that, then on "+n.Name+": chancery backup now", "the backups of %s are not in order: %s", n.Name, h.BackupTrouble)
+		p.add(warning, codeBackupFailed, n.Name, "fix the cause, then run on "+n.Name+": chancery backup now", "the backups of %s are not in order: %s", n.Name, h.BackupTrouble)
 	}
 	for _, name := range slices.Sorted(maps.Keys(h.UnreachableIDPs)) {
 		p.add(warning, codeIDPUnreachable, name, "look at the way from "+n.Name+" to its address: chancery idp show "+name,

@@ -26,7 +26,7 @@ func (s *Signer) whyNot(v *state.View, r *Request, right *state.SigningRight) er
 	case lacks&state.LacksKey != 0:
 		return authority.Refuse(state.KeyNotFound, "chancery key list", "there is no key %q", r.Key)
 	case lacks&state.LacksConfirmation != 0:
-		return &ledger.NoLeaseError{Reason: fmt.Sprintf("the cluster was recovered, and %s waits until somebody has said whether a right was withdrawn that was lost: chancery cluster confirm-recovery", id)}
+		return &ledger.NoLeaseError{Reason: fmt.Sprintf("the cluster was recovered, and %s does not sign until an admin confirms that no revocation was lost: chancery cluster confirm-recovery", id)}
 	case lacks&(state.LacksVersion|state.LacksState) != 0 && (r.use == state.ForCaller || r.use == state.ForAnybody):
 		return whyNotActive(v, right.Key)
 	case lacks&state.LacksVersion != 0:

@@ -72,8 +72,9 @@ func TestConsole(t *testing.T) {
 	}
 	for page, want := range map[string]string{
 		"approvals/" + ended: "Carried out", "approvals/" + open: "1 more approval needed, from ann", "approvals": "Carried out",
-		"overview": "vpn.corp.test ends", "certificates": "pki@example.com",
-		"issuers": "itself (root)", "issuers/corp": "distributed", "keys/corp-root": "singleton, on n3", "keys/apt": "dealt: copied at creation",
+		"overview": "vpn.corp.test expires", "certificates": "pki@example.com",
+		"nodes":   "n3 has the only live copy of",
+		"issuers": "itself (root)", "issuers/corp": "distributed", "keys/corp-root": "singleton, on n3", "keys/apt": "generated once, and copied to each holder",
 	} {
 		if text := b.visit(page); !strings.Contains(text, want) {
 			t.Errorf("%s does not say %q:\n%s", page, want, text)
@@ -87,6 +88,21 @@ func TestConsole(t *testing.T) {
 	}
 	if got := b.run(`return [1, 2, 3].map(n => approverChoice(['a', 'b', 'c'], n)).join('; ')`); got != "a or b or c; any 2 of a, b and c; a, b and c" {
 		t.Errorf("approvers = %q", got)
+	}
+	if got := b.run(`return advice('if too late: chancery key rotate k, then chancery key activate k --early').map(e => e.querySelector('button').textContent).join('|')`); got != "chancery key rotate k|chancery key activate k --early" {
+		t.Errorf("commands of a hint = %q", got)
+	}
+	if got := b.run(`return currentHolders([{ node: 'n2', state: 'removed' }, { node: 'n2', state: 'running' }]).map(x => holderLine(x).textContent).join('|')`); got != "n2" {
+		t.Errorf("holders after a replacement = %q", got)
+	}
+	if got := b.run(`const real = status, k = { name: 'k', state: 'active', rotation: { next: 'activate', version: 4, waits_for: [] } };
+		status = { ...real, problems: [{ code: 'no_key_pair', severity: 'warning', subject: 'k' }] };
+		try { return keyState(k)[1] + '; ' + comesNext(k).textContent } finally { status = real }`); got != "signs; the next version has no holder, so it cannot sign" {
+		t.Errorf("a key whose next version has no holder = %q", got)
+	}
+	if got := b.run(`const p = subject => ({ code: 'holder_missing', severity: 'warning', subject, message: 'no copy', group: '3 copies are missing' });
+		return groupedRows({ ...status, problems: ['a', 'b', 'c'].map(p) }).filter(Boolean).map(row => row.querySelector('summary').textContent + ' ' + row.querySelectorAll('details a').length).join('|')`); got != "3 copies are missing 3" {
+		t.Errorf("rows of a group = %q", got)
 	}
 	b.typing()
 	b.otherClock()

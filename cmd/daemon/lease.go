@@ -35,7 +35,7 @@ func (d *Daemon) whyNoLease() string {
 	case s.Wiped:
 		return "its partition of the key store is empty, and should not be: put the device back that holds its keys"
 	case !s.Looked && d.store.Driver() != hsm.DriverSoft: // a key pair may have lost its protection meanwhile
-		return strings.TrimSuffix("its key pairs are looked at after the start: "+s.Err, ": ")
+		return strings.TrimSuffix("it has not checked its key pairs since it started: "+s.Err, ": ")
 	}
 	if leaf := d.cert.Leaf(); time.Now().After(leaf.NotAfter) {
 		return fmt.Sprintf("its node certificate expired at %s", leaf.NotAfter.UTC().Format(time.RFC3339))

@@ -15,7 +15,7 @@ function drawFrame(page) {
   const n = status ? counts(status) : {};
   patchAll($('nav'), [...menu.map(([to, name, key]) => h('a', { href: '#/' + to, title: 'g ' + key, 'aria-current': to === page ? 'page' : null }, name, n[to] && soft(n[to]))),
     h('p', {}, 'Signed in as ', b(me.principal), '. The console changes nothing: every change is a command, to read and to copy.'), h('p', {}, me.token_id && h('button', { class: 'plain', type: 'button', 'data-do': 'out' }, 'Sign out')), h('p', {}, h('button', { class: 'plain', type: 'button', 'data-do': 'help' }, 'Keyboard: ', h('kbd', {}, '?')))]);
-  if (status) patchAll($('#fresh'), [b(status.cluster), h('span', { class: 'wide' }, ', as told by ' + status.answered_by), ' ', at(status.as_of)]);
+  if (status) patchAll($('#fresh'), [b(status.cluster), h('span', { class: 'wide' }, ', status from ' + status.answered_by), ' ', at(status.as_of)]);
 }
 
 // patch brings a part of the page up to date and keeps what is in it: focus, selection, text

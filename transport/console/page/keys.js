@@ -5,7 +5,7 @@ const aboutNext = p => p.code === 'no_key_pair' && p.severity !== 'critical';
 const cannotSign = k => status?.problems.some(p => p.subject === k.name && ofUnusableKey.test(p.code) && !aboutNext(p));
 const nextHasNoHolder = name => status?.problems.some(p => p.subject === name && aboutNext(p));
 const haveLoaded = names => list(names) + (names.length > 1 ? ' have' : ' has') + ' loaded it';
-const provenances = { generated: 'generated in the key store', dealt: 'dealt: copied at creation', imported: 'imported from a file', adopted: 'adopted from the HSM' };
+const provenances = { generated: 'generated in the key store', dealt: 'generated once, and copied to each holder', imported: 'imported from a file', adopted: 'adopted from the HSM' };
 
 function custodyFacts(k) {
   const { provenance, shared } = k.versions.find(v => v.version === k.active_version) || k.versions[0], escrow = shared?.escrow_key_sha256;
@@ -14,7 +14,7 @@ function custodyFacts(k) {
     shared && ['Escrow key', escrow ? h('code', { title: 'SHA-256 ' + escrow }, escrow.slice(0, 16)) : 'none']];
 }
 
-const keyState = k => cannotSign(k) ? ['red', 'cannot sign'] : ({ active: ['ok', 'signs'], suspended: ['amber', 'suspended'], 'pre-activation': ['idle', 'does not sign yet'], compromised: ['red', 'compromised'] })[k.state] || ['idle', 'ended'];
+const keyState = k => cannotSign(k) ? ['red', 'cannot sign'] : ({ active: ['ok', 'signs'], suspended: ['amber', 'suspended'], 'pre-activation': ['idle', 'does not sign yet'], compromised: ['red', 'compromised'] })[k.state] || ['idle', 'retired'];
 
 // comesNext is what happens to a key, in one line.
 function comesNext(k) {
@@ -43,7 +43,7 @@ async function keysPage(name, q) {
     lead('Which keys exist, why, and who answers for them. With every key pair, for an auditor: ', command('chancery report inventory -o csv')),
     h('div', { class: 'chips' }, filter('keys', q.get('q') || '', 'Name, owner or reason'),
       chips('keys' + (kind && '?f=' + kind), [['keys', 'All'], ['keys?f=prod', 'Code and artifacts'], ['keys?f=token', 'JWTs'], ['keys?f=certificate', 'X.509 and SSH CAs'], ['keys?f=ended', 'No active version']])),
-    table(['Key', '=Why it exists', 'Owner', 'Now', '=What comes next'], found.slice(0, most).map(k => [[a('keys/' + address(k.name), b(k.name)), small(k.custody, k.provenance !== 'generated' && [', ', k.provenance])], k.business_reason, soft(ownerName(k.owner)),
+    table(['Key', '=Why it exists', 'Owner', 'Now', '=What comes next'], found.slice(0, most).map(k => [[a('keys/' + address(k.name), b(k.name)), small(k.custody, /imported|adopted/.test(k.provenance) && [', ', k.provenance])], k.business_reason, soft(ownerName(k.owner)),
       [mark(keyState(k)[0]), keyState(k)[1], k.active_version > 0 && soft(' v' + k.active_version)], plans.has(k.name) ? comesNext(plans.get(k.name)) : '']),
       keys.items.length ? 'No key has that.' : 'There is no key yet, or none that you may see.'), rest(found.length, keys.next)];
 }
@@ -103,7 +103,7 @@ function keyPairs(k) {
     const kind = i.condition === 'pending' ? 'amber' : i.condition !== 'ready' || i.revocation || v.revocation ? 'red' : i.may_sign && !unheard.has(node) ? 'ok' : 'idle';
     return [mark(kind), i.kid ? [h('code', { title: i.kid }, i.kid.slice(0, 8)), small(i.signatures ? [many(i.signatures, 'signature'), ', last ', at(i.last_used_at)] : 'never used')] : 'not made yet'];
   };
-  return section('Key pairs by node', table(['Version', ...nodes.map(n => n + (unheard.has(n) ? ', does not answer' : ''))], versions.map(v => [[b('v' + v.version), soft(' ', versionState(v)), small(v.provenance)], ...nodes.map(n => cell(v, n))]), 'None that is trusted.'));
+  return section('Key pairs by node', table(['Version', ...nodes.map(n => n + (unheard.has(n) ? ', does not answer' : ''))], versions.map(v => [[b('v' + v.version), soft(' ', versionState(v)), small(v.provenance === 'dealt' ? 'shared' : v.provenance)], ...nodes.map(n => cell(v, n))]), 'None that is trusted.'));
 }
 
 async function keyPage(name) {

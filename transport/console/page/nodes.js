@@ -5,7 +5,7 @@ async function nodesPage() {
   const heading = !s.leader ? 'No node leads: nothing can be changed' : r.can_lose > 0 ? 'The cluster can lose ' + many(r.can_lose, 'more node')
     : q.can_lose > 0 ? 'Losing one more node could make a key or CA unavailable' : 'Losing one more node would stop all changes';
   const row = n => [[a('nodes/' + address(n.node), b(n.node)), soft(' ', n.status === 'member' ? n.state : n.status)], signs(n) ? [mark(), 'yes', n.unusable_keys && small('except with ', many(n.unusable_keys, 'key'))] : n.lease.usable ? [mark('amber'), 'not known', small('it may, until its lease ends')] : [mark(n.roles.includes('signer') ? 'red' : 'idle'), 'no', n.lease.why && small(n.lease.why)],
-    n.lease.usable && n.lease.expires_in_ms != null ? 'in ' + span(n.lease.expires_in_ms) : 'no lease', n.staleness_ms == null ? 'not known' : span(n.staleness_ms) + ' old', [number(n.applied_index), s.position.index > n.applied_index && small(number(s.position.index - n.applied_index), ' behind')],
+    n.lease.usable && n.lease.expires_in_ms != null ? 'in ' + span(n.lease.expires_in_ms) : 'no lease', n.staleness_ms == null ? 'not known' : span(n.staleness_ms), [number(n.applied_index), s.position.index > n.applied_index && small(number(s.position.index - n.applied_index), ' behind')],
     silent(n) ? soft('not known') : n.keystore.ok ? n.keystore.driver + ', works' : h('span', { class: 'red' }, n.keystore.why || 'not heard'), n.clock_offset_ms == null ? 'not known' : (n.clock_offset_ms < 0 ? '−' : '') + span(n.clock_offset_ms), at(n.cert_expires_at)];
   const one = n => {
     const word = quoted(n.node), gone = silent(n), m = about.get(n.node);
@@ -15,5 +15,5 @@ async function nodesPage() {
         : [['Stop it from signing', 'chancery node quarantine ' + word], n.state === 'leader' && ['Let another node lead', 'chancery node transfer-leader']]));
   };
   return [title(heading), lead(r.why && r.why + '. ', q.reachable + ' of ' + many(q.voters, 'voter') + (q.reachable === 1 ? ' answers. ' : ' answer. '), s.leader && [b(s.leader), ' leads, in term ' + s.term + '. '], 'Without a leader, certificates and other strict signatures stop at once, and the rest when the leases expire.'),
-    h('div', { class: 'after' }, table(['Node', 'Signs', '>Lease ends', '>State is', '>Entry', 'Key store', '>Clock is off by', '>Certificate ends'], nodesByName(s).map(row))), nodesByName(s).sort((x, y) => x.lease.usable - y.lease.usable).map(one)];
+    h('div', { class: 'after' }, table(['Node', 'Signs', '>Lease expires', '>State age', '>Entry', 'Key store', '>Clock is off by', '>Certificate expires'], nodesByName(s).map(row))), nodesByName(s).sort((x, y) => x.lease.usable - y.lease.usable).map(one)];
 }

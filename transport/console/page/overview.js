@@ -65,9 +65,9 @@ function agenda(rotations, days, proposals) {
     for (const old of k.rotation.retiring) if (old.next === 'withdraw') add(old.earliest_at, 'idle', a('keys/' + address(k.key), k.key), ' v' + old.version + ' is no longer to be trusted');
   }
   for (const d of days.slice(0, 15)) {
-    for (const c of d.first) add(endOf(c), c.late ? 'amber' : 'idle', a('certificates/' + c.serial, c.name), ' ends', c.late ? ', and ' + c.requester + ' has not renewed it' : '; ' + c.requester + ' has to renew it');
+    for (const c of d.first) add(endOf(c), c.late ? 'amber' : 'idle', a('certificates/' + c.serial, c.name), ' expires', c.late ? ', and ' + c.requester + ' has not renewed it' : '; ' + c.requester + ' has to renew it');
     const more = d.ending - d.first.length;
-    if (more > 0) add(d.day + 'T23:59:59Z', 'idle', a('certificates?day=' + d.day, many(more, 'more certificate')), more > 1 ? ' end on that day' : ' ends on that day');
+    if (more > 0) add(d.day + 'T23:59:59Z', 'idle', a('certificates?day=' + d.day, many(more, 'more certificate')), more > 1 ? ' expire on that day' : ' expires on that day');
   }
   for (const p of proposals) add(p.expires_at, 'idle', a('approvals/' + address(p.id), wish(p)), ' lapses without more approvals');
   return out.sort((x, y) => x.t < y.t ? -1 : 1);
