@@ -23,10 +23,14 @@ func suggestCommand(parent *cmdutil.Command, word string, rest []string) string 
 	if found := similarCommands(parent, word); len(found) > 0 {
 		return ": did you mean " + strings.Join(found, " or ") + "?"
 	}
-	// kubectl puts the verb first, as in "get keys". Without a noun, assume keys.
+	// kubectl puts the verb first, as in "get keys". Without a noun, assume keys, unless only
+	// certificates have the verb.
 	nouns := []string{"key"}
+	if hasVerb(parent, "cert", word) && !hasVerb(parent, "key", word) {
+		nouns = []string{"cert"}
+	}
 	if len(rest) > 0 {
-		nouns = []string{rest[0], strings.TrimSuffix(rest[0], "s"), "key"}
+		nouns = append([]string{rest[0], strings.TrimSuffix(rest[0], "s")}, nouns...)
 	}
 	for _, noun := range nouns {
 		if group := parent.Subcommand(noun); group != nil {
@@ -37,6 +41,11 @@ func suggestCommand(parent *cmdutil.Command, word string, rest []string) string 
 		}
 	}
 	return cmdutil.DidYouMean(word, cmdutil.CommandNames(parent.Subcommands))
+}
+
+func hasVerb(parent *cmdutil.Command, noun, verb string) bool {
+	group := parent.Subcommand(noun)
+	return group != nil && group.Subcommand(verb) != nil
 }
 
 // similarCommands returns the subcommand named word, or else those that are its synonyms.
