@@ -87,6 +87,9 @@ func newCmdCertList() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:    "list",
 		Summary: "list certificates",
+		Description: `
+			On a terminal, the table omits the cluster's own CA, OCSP responder and node certificates.
+			Piped output and the other formats, such as -o wide, include them.`,
 		Examples: []string{
 			"chancery cert list --leaf",
 			"chancery cert list --status current --expires-before 7d",
@@ -118,17 +121,32 @@ func listCerts(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
-	list := (*client.Client).Certificates
-	if s.Bool("leaf") {
+	list, hidden := (*client.Client).Certificates, 0
+	switch {
+	case s.Bool("leaf"):
+		list = cmdutil.Matching(s, list, func(c wire.Certificate) bool { return !c.CA && !isClusterCert(&c) })
+	case s.Format == output.FormatTable && cmdutil.IsTerminal(s.Out) && s.String("profile") == "": // scripts get every row
 		list = cmdutil.Matching(s, list, func(c wire.Certificate) bool {
-			return !c.CA && c.Profile != lifecycle.ProfileCA && c.Profile != lifecycle.ProfileOCSP && !lifecycle.IsNodeTLS(c.Profile, c.Requester)
+			if isClusterCert(&c) {
+				hidden++
+			}
+			return !isClusterCert(&c)
 		})
 	}
 	l, err := cmdutil.ListAll(s, list, filters...)
 	if err != nil {
 		return err
 	}
-	return showCertificates(s, l)
+	err = showCertificates(s, l)
+	if hidden > 0 {
+		s.Notef("not shown: %d of the cluster's own CA, OCSP responder and node certificates; to list them, add -o wide", hidden)
+	}
+	return err
+}
+
+// isClusterCert reports whether the cluster issued c to one of its own CAs, OCSP responders or nodes.
+func isClusterCert(c *wire.Certificate) bool {
+	return c.Profile == lifecycle.ProfileCA || c.Profile == lifecycle.ProfileOCSP || lifecycle.IsNodeTLS(c.Profile, c.Requester)
 }
 
 func showCertificates(s *cmdutil.Session, l wire.List[wire.Certificate]) error {
