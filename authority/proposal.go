@@ -151,7 +151,8 @@ func (s *Service) execute(ctx context.Context, p *lifecycle.Proposal) error {
 	v := s.View()
 	asker := v.Principal(p.RequestedBy)
 	verb := access.Verb(p.Verb)
-	if command.Kind(p.PlanKind) == command.KindAddPrincipal && state.IsTeamLead(asker) {
+	forTeams := func(r access.Row) bool { return r.Kind == command.Kind(p.PlanKind) && r.Own == access.PrincipalTeam }
+	if state.IsTeamLead(asker) && slices.ContainsFunc(access.Table, forTeams) {
 		verb = access.PrincipalTeam // authorizeReferences limits it to the team
 	}
 	if d := access.Decide(asker, verb, p.Key); !d.Allowed {
