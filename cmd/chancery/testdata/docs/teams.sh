@@ -2,14 +2,14 @@ ssh-keygen -q -t ed25519 -N '' -f lead
 chancery issuer create company --owner pki@example.com --reason TLS
 
 become_lead() {
-	chancery token create pay-api --out api.token
 	unset CHANCERY_CERT CHANCERY_CERT_KEY
 	chancery login --ssh-key lead --out lead.token
-	export CHANCERY_SIGN_AS=lead CHANCERY_TOKEN_FILE=lead.token
+	export CHANCERY_TOKEN_FILE=lead.token
 }
 
 check_boundaries() {
 	refused 'none of the roles' chancery key create payroll --purpose token --owner pay@example.com --reason test
+	refused operator chancery principal add pay-ops --role operator:pay-receipts
 	local issue=(chancery cert issue --token-file api.token --issuer company --profile pay)
 	"${issue[@]}" --dns api.pay.corp.test --out api.pem --key-out api.key
 	refused shop.corp.test "${issue[@]}" --dns shop.corp.test --out shop.pem --key-out shop.key
