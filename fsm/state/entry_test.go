@@ -66,7 +66,7 @@ are described in [File formats](../../fsm/FORMATS.md).
   can also need permissions on the keys or issuers that it refers to.
 - **Base** is the table of the row whose next change voids the caller's signature. "Content" means
   that the signature and any approvals also cover the values that the command replaces. "Selection"
-  means that, from format 6 on, the signature covers [what the command applies to](signed-changes.md#values-from-a-node).
+  means that the signature covers [what the command applies to](signed-changes.md#values-from-a-node).
 - **Approval** is the verb of the [approval rule](../guides/approvals.md#approval-rules) that can apply. Some forms of a
   command need no approval, such as a change that only narrows a policy.
 
