@@ -146,7 +146,17 @@ func (k *Kit) Public() *Public {
 }
 
 // Check validates a Public that was read from a file.
-func (p *Public) Check() error {
+func (p *Public) Check(now time.Time) error {
+	if p.Root != nil {
+		root, err := x509.ParseCertificate(p.Root)
+		if err != nil {
+			return fmt.Errorf("root: %w", err)
+		}
+		if now.Before(root.NotBefore) || now.After(root.NotAfter) {
+			return fmt.Errorf("its root is valid only from %s to %s, so a clock is wrong: if it is the offline machine's, correct it and create a new kit",
+				root.NotBefore.Format(time.DateOnly), root.NotAfter.Format(time.DateOnly))
+		}
+	}
 	if _, err := envelope.ParseRecipient(p.EscrowKey); err != nil {
 		return fmt.Errorf("escrow key: %w", err)
 	}

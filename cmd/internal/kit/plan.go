@@ -12,6 +12,7 @@ import (
 	"github.com/chancery-project/chancery/authority/hsm/envelope"
 	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/client"
+	"github.com/chancery-project/chancery/cmd/internal/keyfile"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -32,6 +33,7 @@ type RunOptions struct {
 	Now         time.Time
 	CRLValidity time.Duration
 	Revoke      []string // kids of CAs to revoke although the request does not
+	Skip        []string // keys and issuers that get no copy and no certificate
 	NewCluster  bool     // accept a cluster other than the kit's
 }
 
@@ -51,6 +53,7 @@ type Plan struct {
 
 	kit     *Kit
 	request *Request
+	skip    []string
 	next    record // the kit's record after the ceremony
 	wraps   []wrap // one for each of Copies
 }
@@ -71,10 +74,14 @@ func (k *Kit) Plan(r *Request, o RunOptions) (*Plan, error) {
 	if err := k.checkRequest(r, o); err != nil {
 		return nil, err
 	}
-	p := &Plan{Cluster: r.Cluster, ClusterID: r.ClusterID, FirstUse: k.ClusterID != r.ClusterID, kit: k, request: r, next: record{
+	p := &Plan{Cluster: r.Cluster, ClusterID: r.ClusterID, FirstUse: k.ClusterID != r.ClusterID, kit: k, request: r, skip: o.Skip, next: record{
 		Cluster: r.Cluster, ClusterID: r.ClusterID, LastRequest: r.CreatedAt, Nodes: r.Nodes, KeyNames: map[string]string{},
 		Certificates: slices.Clone(k.Certificates), Revocations: slices.Clone(k.Revocations), CRLNumber: k.CRLNumber,
 	}}
+	// This is no error, because one request with a wrong date would then block all later ones.
+	if r.CreatedAt.Before(k.LastRequest) {
+		p.warnf("the request is older than that of the last ceremony (%s), so it may list former nodes: create a new one", k.LastRequest.UTC().Format(time.RFC3339))
+	}
 	for _, key := range r.Keys {
 		if key.EscrowKeySHA256 == k.escrowSHA256() {
 			p.next.KeyNames[key.KID] = key.Key
@@ -115,8 +122,6 @@ func (k *Kit) checkRequest(r *Request, o RunOptions) error {
 		return fmt.Errorf("no key of cluster %s uses this kit's escrow key: use that cluster's kit, or first apply the pki.toml from chancery cluster bootstrap --kit", r.Cluster)
 	case now.Before(r.CreatedAt.Add(-maxClockLag)), now.After(r.CreatedAt.Add(RequestLifetime)):
 		return fmt.Errorf("the request was created at %s and is valid for seven days, but this machine's time is %s: correct the clock, or create a new request", created, now.UTC().Format(time.RFC3339))
-	case r.CreatedAt.Before(k.LastRequest):
-		return fmt.Errorf("the request was created at %s, before that of the last ceremony: create a new one with chancery ceremony request", created)
 	}
 	return nil
 }
@@ -125,6 +130,15 @@ func (p *Plan) warnf(format string, args ...any) {
 	if w := fmt.Sprintf(format, args...); !slices.Contains(p.Warnings, w) {
 		p.Warnings = append(p.Warnings, w)
 	}
+}
+
+// skips reports whether the operator has excluded a key or issuer, and adds a warning if so.
+func (p *Plan) skips(name string) bool {
+	skip := slices.Contains(p.skip, name)
+	if skip {
+		p.warnf("skipping the certificates and copies of %s, as requested", name)
+	}
+	return skip
 }
 
 func (p *Plan) planNodes() error {
@@ -157,21 +171,25 @@ func (p *Plan) planCopies() error {
 			return err
 		}
 		switch {
+		case p.skips(t.Key):
+			continue
 		case foreign[t.KID]:
 			p.warnf("skipping %s version %d, which has another escrow key: copy it with chancery key rewrap", t.Key, t.Version)
 			continue
 		case p.next.isKeyRevoked(t.KID):
 			p.warnf("skipping %s version %d, because its CA certificate is revoked", t.Key, t.Version)
 			continue
-		case p.next.KeyNames[t.KID] != t.Key:
-			return fmt.Errorf("the request asks for key %q as %s, but the kit knows that key as %q: a node may be compromised", t.KID, t.Key, p.next.KeyNames[t.KID])
 		}
 		if opened[t.KID] == nil {
 			key, err := p.kit.openEscrow(r.Escrow[t.KID], t.KID)
 			if err != nil {
-				return fmt.Errorf("the request's escrow copy of %s version %d is invalid: %w", t.Key, t.Version, err)
+				return fmt.Errorf("the request's escrow copy of %s version %d is invalid: %w; to continue without it, add --skip %[1]s", t.Key, t.Version, err)
 			}
 			opened[t.KID] = key
+		}
+		// This is no error, because the first name may be the false one.
+		if first := p.next.KeyNames[t.KID]; first != t.Key {
+			p.warnf("the key %s is called %s here, but the kit knows it as %q: a node has reported a false name", t.KID, t.Key, first)
 		}
 		p.Copies = append(p.Copies, Copy{t.Key, t.Version, t.KID, t.Node, lifecycle.NodeID(t.NodeID)})
 		p.wraps = append(p.wraps, wrap{opened[t.KID], t})
@@ -229,10 +247,11 @@ func (p *Plan) Execute(ctx context.Context, pin PINFunc) (*Response, error) {
 	return out, nil
 }
 
-// signedByRoot parses a certificate if the kit's root has signed it, and otherwise returns nil.
+// signedByRoot parses a certificate if the kit's root has signed it, and otherwise returns nil. It
+// excludes the root's own certificates, or a request could make the root revoke itself.
 func (k *Kit) signedByRoot(der []byte) *x509.Certificate {
 	c, err := x509.ParseCertificate(der)
-	if err != nil || k.root == nil || c.CheckSignatureFrom(k.root) != nil {
+	if err != nil || k.root == nil || c.CheckSignatureFrom(k.root) != nil || keyfile.SameKey(c.PublicKey, k.root.PublicKey) {
 		return nil
 	}
 	return c

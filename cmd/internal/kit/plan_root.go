@@ -73,12 +73,12 @@ func (p *Plan) planRoot(o RunOptions) error {
 	}
 	for _, ca := range r.CAs {
 		switch {
-		case r.CSRs[ca.KID] == "":
+		case r.CSRs[ca.KID] == "", p.skips(ca.Issuer):
 		case !p.isOurs(ca):
 			p.warnf("skipping the certificate of %s, which is not under this kit's root: have its CA sign the output of chancery issuer csr %[1]s", ca.Issuer)
 		default:
 			if err := p.planCertificate(ca); err != nil {
-				return fmt.Errorf("cannot sign %s version %d: %w", ca.Issuer, ca.Version, err)
+				return fmt.Errorf("cannot sign %s version %d: %w; to continue without it, add --skip %[1]s", ca.Issuer, ca.Version, err)
 			}
 		}
 	}

@@ -180,7 +180,6 @@ func TestPlanRefuses(t *testing.T) {
 		modify     func(*testCluster)
 	}{
 		{"another cluster", "this kit belongs to", func(c *testCluster) { c.ClusterID = "c2" }},
-		{"replayed", "before that of the last ceremony", func(c *testCluster) { c.CreatedAt = start.Add(-time.Minute) }},
 		{"expired", "valid for seven days", func(c *testCluster) { c.CreatedAt = start.Add(-RequestLifetime) }},
 		{"from the future", "correct the clock", func(c *testCluster) { c.CreatedAt = start.Add(year) }},
 		{"two nodes with one name", "twice", func(c *testCluster) { c.Nodes[1].Name = "n1" }},
@@ -203,10 +202,6 @@ func TestPlanRefuses(t *testing.T) {
 		{"swapped escrow copy", "it contains key", func(c *testCluster) {
 			c.Escrow[c.addTransfer("firmware", "n2", "n2").KID] = c.Escrow[c.CAs[0].KID]
 		}},
-		{"renamed key", `knows that key as "tls"`, func(c *testCluster) {
-			c.Keys[0].Key = "firmware"
-			c.addTransfer("firmware", "n2", "n2").KID = c.CAs[0].KID
-		}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			k := newKit()
@@ -218,6 +213,42 @@ func TestPlanRefuses(t *testing.T) {
 			_, err := k.Plan(c.Request, RunOptions{Now: now, CRLValidity: year})
 			wantError(t, err, test.want)
 		})
+	}
+}
+
+// A false report or a wrong clock must be visible, but must not block the kit's later ceremonies.
+func TestPlanWarns(t *testing.T) {
+	k := newKit()
+	c := newCluster(k)
+	c.CreatedAt = start.Add(year)
+	c.ceremony(t, k)
+	c.CreatedAt, c.Keys[0].Key = start, "firmware"
+	c.addTransfer("firmware", "n2", "n2").KID = c.CAs[0].KID
+	if o := c.ceremony(t, k); !o.warns("older than that of the last ceremony") || !o.warns(`knows it as "tls"`) {
+		t.Errorf("warnings: %q", o.plan.Warnings)
+	}
+}
+
+func TestRootCannotBeRevoked(t *testing.T) {
+	k := newKit()
+	c := newCluster(k)
+	c.CAs = append(c.CAs, wire.ExternalCA{Issuer: "tls", KID: must(publish.Thumbprint(k.root.RawSubjectPublicKeyInfo)), Certificate: k.Root,
+		Revocation: &wire.ExternalCARevocation{Reason: lifecycle.CACompromise}})
+	if entries := c.ceremony(t, k).crl.RevokedCertificateEntries; len(entries) > 0 {
+		t.Errorf("the CRL lists %+v", entries)
+	}
+}
+
+func TestSkipDoesNotDelayRevocation(t *testing.T) {
+	k := newKit()
+	c := newCluster(k)
+	c.ceremony(t, k)
+	c.setCSR(c.keys["tls"], func(t *x509.Certificate) { t.PermittedDNSDomains = nil })
+	c.addTransfer("firmware", "n2", "n2")
+	c.CAs[0].Revocation = &wire.ExternalCARevocation{Reason: lifecycle.CACompromise}
+	p, err := k.Plan(c.Request, RunOptions{Now: c.CreatedAt, Skip: []string{"tls", "firmware"}})
+	if err != nil || len(p.Revocations) != 1 || len(p.Certificates)+len(p.Copies) > 0 {
+		t.Errorf("got %+v, %v", p, err)
 	}
 }
 

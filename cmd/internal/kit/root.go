@@ -114,6 +114,7 @@ func within(wide, narrow []string) bool {
 type Certificate struct {
 	Serial   string    `json:"serial"` // hex
 	Issuer   string    `json:"issuer"` // the cluster's name for the CA
+	Subject  string    `json:"subject"`
 	KID      string    `json:"kid"`
 	NotAfter time.Time `json:"not_after"`
 }
@@ -144,7 +145,7 @@ func (r *record) addCertificate(issuer string, c *x509.Certificate) (added bool,
 	if err != nil {
 		return false, err
 	}
-	r.Certificates = append(r.Certificates, Certificate{serial, issuer, kid, c.NotAfter})
+	r.Certificates = append(r.Certificates, Certificate{serial, issuer, c.Subject.String(), kid, c.NotAfter})
 	return true, nil
 }
 
@@ -178,6 +179,9 @@ func (r *record) signCRL(root *x509.Certificate, key crypto.Signer, thisUpdate, 
 		serial, ok := new(big.Int).SetString(e.Serial, 16)
 		if !ok {
 			return nil, fmt.Errorf("the kit has the invalid serial number %q", e.Serial)
+		}
+		if e.At.After(thisUpdate) { // it was recorded with a wrong clock
+			e.At = thisUpdate
 		}
 		list.RevokedCertificateEntries = append(list.RevokedCertificateEntries, x509.RevocationListEntry{SerialNumber: serial, RevocationTime: e.At, ReasonCode: e.Reason})
 	}

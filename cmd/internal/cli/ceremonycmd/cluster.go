@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -16,7 +17,7 @@ import (
 )
 
 // probeTimeout is how long a node may take to show that it is running.
-const probeTimeout = 5 * time.Second
+const probeTimeout = 10 * time.Second
 
 // cluster is the connection that request and deliver use.
 type cluster struct {
@@ -25,6 +26,8 @@ type cluster struct {
 	needs   *wire.Ceremony
 	running map[lifecycle.NodeID]wire.Node
 	stalled map[lifecycle.NodeID]bool // a wait for the node has timed out
+
+	dissenters []string // nodes that report other members or CAs than needs has
 }
 
 func connect(s *cmdutil.Session) (*cluster, error) {
@@ -44,21 +47,33 @@ func connect(s *cmdutil.Session) (*cluster, error) {
 	ctx, cancel := context.WithTimeout(s.Ctx, probeTimeout)
 	defer cancel()
 	var probes sync.WaitGroup
-	var mu sync.Mutex // guards c.running
+	var mu sync.Mutex // guards c.running and c.dissenters
 	for _, n := range nodes.Items {
 		if n.Status == lifecycle.Removed {
 			continue
 		}
 		probes.Go(func() {
-			if _, err := conn.Node(ctx, n.ID, client.At(n.Addrs.API)); err == nil {
-				mu.Lock()
-				defer mu.Unlock()
-				c.running[lifecycle.NodeID(n.ID)] = n
+			there, err := conn.Ceremony(ctx, client.At(n.Addrs.API), client.Consistency(wire.Linearizable))
+			if err != nil {
+				return
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			c.running[lifecycle.NodeID(n.ID)] = n
+			if !sameTrust(there, c.needs) {
+				c.dissenters = append(c.dissenters, n.Name)
 			}
 		})
 	}
 	probes.Wait()
 	return c, nil
+}
+
+// sameTrust reports whether two nodes agree on the members, the CA keys and which of those are revoked.
+func sameTrust(a, b *wire.Ceremony) bool {
+	return slices.Equal(a.Nodes, b.Nodes) && slices.EqualFunc(a.CAs, b.CAs, func(a, b wire.ExternalCA) bool {
+		return a.Issuer == b.Issuer && a.KID == b.KID && (a.Revocation == nil) == (b.Revocation == nil)
+	})
 }
 
 // changeOptions omits --request-id, because one ID cannot serve several changes.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/chancery-project/chancery/client"
@@ -64,6 +65,9 @@ func runRequest(s *cmdutil.Session) error {
 		result: requestResult{File: s.String("out"), Nodes: cluster.needs.Nodes, Copies: []kit.Copy{}, Omitted: []string{}}}
 	if len(c.needs.CAs)+len(c.needs.Keys) == 0 {
 		return errors.New("the cluster has no external issuer and no key with escrow: first apply the pki.toml from chancery cluster bootstrap --kit")
+	}
+	if len(c.dissenters) > 0 {
+		return fmt.Errorf("the nodes disagree about the cluster's members or CAs (see %s): run the command again, and if they still do, a node may be compromised", strings.Join(c.dissenters, ", "))
 	}
 	c.collectCopies()
 	for _, ca := range c.needs.CAs {

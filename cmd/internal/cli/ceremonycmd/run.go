@@ -42,6 +42,7 @@ func newCmdRun() *cmdutil.Command {
 			cmdutil.OutputFile("out", "write the response to `FILE`").Required(),
 			cmdutil.Duration("crl-valid", "make the root's CRL valid for `DURATION`", kit.DefaultCRLValidity),
 			cmdutil.StringSlice("revoke", "revoke the CA with the key ID `KID`, although the request does not ask for it"),
+			cmdutil.StringSlice("skip", "do not sign or copy the issuer or key `NAME`; its revocations still apply"),
 			cmdutil.Bool("new-cluster", "move the kit to the request's cluster, because the kit's cluster is gone"),
 			cmdutil.YesFlag(),
 		},
@@ -59,7 +60,7 @@ type runResult struct {
 
 func runRun(s *cmdutil.Session) (err error) {
 	s.NoTimeout()
-	o := kit.RunOptions{Now: time.Now(), CRLValidity: s.Duration("crl-valid"), Revoke: s.StringSlice("revoke"), NewCluster: s.Bool("new-cluster")}
+	o := kit.RunOptions{Now: time.Now(), CRLValidity: s.Duration("crl-valid"), Revoke: s.StringSlice("revoke"), Skip: s.StringSlice("skip"), NewCluster: s.Bool("new-cluster")}
 	if o.CRLValidity < minCRLValidity || o.CRLValidity > maxCRLValidity {
 		return cmdutil.Usagef("--crl-valid must be between one day and five years")
 	}
@@ -162,10 +163,10 @@ func describePlan(p *kit.Plan, request kit.Fingerprint) [][]string {
 		}
 	}
 	for _, c := range p.Revocations {
-		add("revoke CA", "%s, key %s, serial %s", c.Issuer, c.KID, c.Serial)
+		add("revoke CA", "%s %q, key %s, serial %s", c.Issuer, c.Subject, c.KID, c.Serial)
 	}
 	for _, c := range p.StillValid {
-		add("still valid", "%s, key %s, until %s", c.Issuer, c.KID, c.NotAfter.Format(time.DateOnly))
+		add("still valid", "%s %q, key %s, until %s", c.Issuer, c.Subject, c.KID, c.NotAfter.Format(time.DateOnly))
 	}
 	if l := p.CRL; l != nil {
 		add("sign CRL", "number %d of %s, until %s (revoked certificates: %d)", l.Number, l.Root, l.NextUpdate.Format(time.DateOnly), l.Entries)

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"strings"
+	"time"
 
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/custody"
@@ -34,7 +35,7 @@ func (spec *bootstrapSpec) readKit(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
-	if err := spec.Kit.Check(); err != nil {
+	if err := spec.Kit.Check(time.Now()); err != nil {
 		return &userinput.Error{Name: name, Cause: "is not a valid public kit file", Remedy: err.Error()}
 	}
 	if len(spec.TLSNames()) == 0 {

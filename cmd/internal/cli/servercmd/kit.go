@@ -4,6 +4,7 @@ package servercmd
 
 import (
 	"errors"
+	"time"
 
 	"github.com/chancery-project/chancery/authority/backup"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
@@ -28,22 +29,24 @@ func openKit(s *cmdutil.Session) (*kit.Kit, error) {
 	return k, err
 }
 
-// kitOrigin is like origin, but trusts the nodes that the kit knows. k may be nil. The kit never signs
-// a restore from a backup that neither it nor --ca has verified.
+// kitOrigin is like origin, but also trusts the nodes that the kit knows. k may be nil. The kit never
+// signs a restore from a backup that neither it nor --ca has verified. --ca takes precedence, because a
+// node may have been removed since the last ceremony.
 func kitOrigin(s *cmdutil.Session, k *kit.Kit, i backup.Info) (writer, warning string, err error) {
 	if k == nil {
 		return origin(s, i)
 	}
 	node, err := k.VerifyBackup(i)
 	switch {
-	case err == nil:
-		return node + ", as the kit proves", "", nil
-	case !errors.Is(err, kit.ErrUnknownSigner):
+	case err != nil && !errors.Is(err, kit.ErrUnknownSigner):
 		return "", "", cmdutil.CheckFailedf("%v", err)
+	case err == nil && s.Profile.CA == "":
+		return node + ", as the kit proves (a member at the ceremony of " + k.LastRequest.Format(time.DateOnly) + ")", "", nil
 	}
-	writer, warning, caErr := origin(s, i)
-	if caErr == nil && warning != "" {
-		caErr = cmdutil.CheckFailedf("%v, so it may be forged: specify another node's backup as FILE, or pass a CA bundle that contains its signer with --ca", err)
+	writer, warning, err = origin(s, i)
+	if err == nil && warning != "" {
+		err = cmdutil.CheckFailedf("the backup may be forged, because its signer is not in --ca or, without that flag, among the members at the kit's last ceremony: " +
+			"specify another node's backup as FILE, or pass a CA bundle that contains its signer with --ca")
 	}
-	return writer, "", caErr
+	return writer, "", err
 }
