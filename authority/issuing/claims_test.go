@@ -3,6 +3,7 @@ package issuing
 import (
 	"testing"
 
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
@@ -22,4 +23,17 @@ func TestRulesUseTokenClaims(t *testing.T) {
 		_, err := f.service.Issue(ctx, order)
 		code(t, err, c.want)
 	}
+
+	// A team lead chooses the tokens of the team's accounts, so their claims prove nothing.
+	signer := lifecycle.Grant{Role: lifecycle.Signer, Keys: "corp"}
+	f.ledger.Must(t, &command.AddPrincipal{Principal: command.PrincipalRecord{Name: "lead", Kind: lifecycle.Person, Grants: []lifecycle.Grant{signer, {Role: lifecycle.Admin, Keys: "pay-*"}}}})
+	add := f.ledger.Command(&command.AddPrincipal{Principal: command.PrincipalRecord{Name: "pay-ci", Kind: lifecycle.Service, Grants: []lifecycle.Grant{signer}}})
+	add.Header.Actor = "lead"
+	if o, err := f.ledger.Propose(ctx, add); err != nil || !o.OK() {
+		t.Fatal(o, err)
+	}
+	order := f.order(newKey(t), "shop.corp.test")
+	order.Profile, order.Subject, order.Caller.Claims, order.Caller.Principal = "pods", []string{"O=dev"}, claims, "pay-ci"
+	_, err := f.service.Issue(ctx, order)
+	code(t, err, "certificate_refused")
 }

@@ -309,10 +309,11 @@ func requester(v *state.View, issuer lifecycle.KeyID, name string) pki.Requester
 	return r
 }
 
-// callerRequester is requester with the claims of the caller's token.
+// callerRequester is requester with the claims of the caller's token. A team's service account has none,
+// because its lead chooses whose tokens identify it, and could so choose the claims.
 func callerRequester(v *state.View, issuer lifecycle.KeyID, c authority.Caller) pki.Requester {
 	r := requester(v, issuer, c.Principal)
-	if c.Claims != nil {
+	if p := v.Principal(c.Principal); c.Claims != nil && p != nil && p.Team == "" {
 		r.Claim = c.Claims.Values
 	}
 	return r

@@ -131,7 +131,7 @@ func (r Requester) claimHint(patterns []string) string {
 	if r.Claim != nil || !strings.Contains(strings.Join(patterns, " "), "{claim:") {
 		return ""
 	}
-	return "; the request has no claims: request a new certificate with the identity provider's token"
+	return "; the request has no claims: request a new certificate with the identity provider's token, as a principal that no team lead created"
 }
 
 // withoutVariables returns the pattern with a letter for each variable, for syntax checks.

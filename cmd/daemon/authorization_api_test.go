@@ -134,6 +134,7 @@ func (f *tenantFixture) apiRows() []apiRow {
 		{name: "principal.add: outside the prefix", body: `{"name":"web-01","roles":["signer:shared-ca"]}`, want: only(asAdmin)},
 		{name: "principal.add: with a dot", body: `{"name":"$t-new.bob","roles":["signer:shared-ca"]}`, want: only(asAdmin)},
 		{name: "principal.add: matches another's profile rule", body: `{"name":"$t-prod","roles":["signer:shared-ca"]}`, want: only(asAdmin)},
+		{name: "principal.add: matches a rule for part of the team", body: `{"name":"$t-release-1","roles":["signer:shared-ca"]}`, want: only(asAdmin)},
 		{name: "principal.add: more keys", body: `{"name":"$t-new","roles":["signer:*"]}`, want: only(asAdmin)},
 		{name: "principal.add: another's key", body: `{"name":"$t-new","roles":["signer:bob-key"]}`, want: only(asAdmin)},
 		{name: "principal.add: admin", body: `{"name":"$t-new","roles":["admin:$t-*"]}`, want: only(asAdmin)},

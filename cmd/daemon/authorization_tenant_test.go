@@ -98,7 +98,7 @@ func newTenantFixture(t *testing.T) *tenantFixture {
 		f.setup(t, "/v1/profiles/"+name, toJSON(t, wire.SetProfile{Terms: terms}))
 	}
 	production := pki.Builtin("server").Terms
-	production.Names = []lifecycle.NameRule{{Requester: "*-prod", DNS: []string{"prod.test"}}}
+	production.Names = []lifecycle.NameRule{{Requester: "*-prod", DNS: []string{"prod.test"}}, {Requester: "alice-release-*", DNS: []string{"prod.test"}}, {Requester: "bob-release-*", DNS: []string{"prod.test"}}}
 	f.setup(t, "/v1/profiles/production", toJSON(t, wire.SetProfile{Terms: production}))
 	f.createIssuer(t, "shared-ca", `"kind":"root","node":"n1","terms":{"acme":["server"]}`)
 	f.awaitCA(t, "shared-ca", f.n1)

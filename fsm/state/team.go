@@ -106,14 +106,15 @@ func (r rows) teamNameDenial(p *lifecycle.Principal, name string) string {
 	case strings.Contains(name, "."): // in {requester}.example.com it would select another domain
 		return "the name of a team's service account must not contain a dot"
 	}
+	// A pattern for only part of the team, such as pay-prod-*, may exclude the lead on purpose.
 	foreign := func(pattern string) bool {
-		forTeam := strings.HasPrefix(pattern, strings.TrimSuffix(team, "*")) || lifecycle.MatchGlob(pattern, team)
+		forTeam := lifecycle.MatchGlob(pattern, team) || lifecycle.MatchGlob(pattern, p.Name)
 		return !forTeam && lifecycle.MatchGlob(pattern, name)
 	}
 	for _, profile := range list[lifecycle.Profile](r.hot, TableProfiles, "") {
 		for _, rule := range profile.Names {
 			if !profile.Dropped && foreign(rule.Requester) {
-				return fmt.Sprintf("the name %s matches the rule for %q in profile %s, which is not for the team %s: choose another name", name, rule.Requester, profile.Name, team)
+				return fmt.Sprintf("the name %s matches the rule for %q in profile %s, which is not for the whole team %s: choose another name, or ask an admin of all keys", name, rule.Requester, profile.Name, team)
 			}
 		}
 	}
