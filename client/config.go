@@ -124,7 +124,8 @@ type Client struct {
 	allNodes   atomic.Bool
 	gateway    atomic.Pointer[string] // a configured base URL that works and is not a member's
 
-	statusTrust statusTrust
+	statusTrust   statusTrust
+	namesReserved atomic.Bool // a configured address has presented a certificate from tls_issuer
 
 	certificateKey crypto.PrivateKey // nil without a client certificate
 

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"crypto/rand"
+	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -27,10 +29,20 @@ const rootOnlyProtocol = "chancery-root"
 
 // dialMember connects to an address that a node has reported. The member's own host name is usually
 // not in a certificate below the root, so a root-only client then asks it for the configured name.
+//
+// With tls_issuer it asks for no other name. The cluster reserves only tls_names for its nodes, so a
+// tenant may have a certificate for a member's own host name.
 func (c *Client) dialMember(ctx context.Context, network, addr string, timeout time.Duration) (net.Conn, error) {
-	conn, err := c.dialAs(ctx, network, addr, addr, timeout)
-	if !c.view.Load().rootOnly || !errors.Is(err, errUntrustedCertificate) || slices.Contains(c.configured, "https://"+addr) {
-		return conn, err
+	rootOnly, configured := c.view.Load().rootOnly, c.isConfigured(addr)
+	if !rootOnly || configured || !c.namesReserved.Load() {
+		conn, err := c.dialAs(ctx, network, addr, addr, timeout)
+		if server, ok := conn.(*tls.Conn); ok && rootOnly && configured &&
+			strings.HasPrefix(server.ConnectionState().PeerCertificates[0].Subject.CommonName, lifecycle.NodeTLSSubjectPrefix) {
+			c.namesReserved.Store(true)
+		}
+		if !rootOnly || !errors.Is(err, errUntrustedCertificate) || slices.Contains(c.configured, "https://"+addr) {
+			return conn, err
+		}
 	}
 	name := c.configured[0]
 	if gateway := c.gateway.Load(); gateway != nil {

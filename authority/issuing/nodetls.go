@@ -72,7 +72,7 @@ func (s *Service) issueNodeTLS(ctx context.Context, v *state.View, n *lifecycle.
 	if err != nil {
 		return fmt.Errorf("the identity key of %s: %w", n.Name, err)
 	}
-	subject := "node " + n.Name
+	subject := lifecycle.NodeTLSSubjectPrefix + n.Name
 	request := &pki.Request{Key: key, KeyType: kind, SPKI: n.IdentityKey, CommonName: subject[:min(len(subject), lifecycle.MaxSubjectBytes)],
 		Names: pki.Names{DNS: slices.Clone(v.Cluster().Settings.TLSNames)}}
 	return s.issueOwn(ctx, v, ownCertificate{parent: parent, profile: lifecycle.ProfileNode,

@@ -14,6 +14,9 @@ const ProfileNode = "node"
 // node can serve for three days without a quorum.
 const NodeTLSLifetime = 7 * Day
 
+// NodeTLSSubjectPrefix precedes the node's name in the common name of those certificates.
+const NodeTLSSubjectPrefix = "node "
+
 const maxTLSNames = 16
 
 // IsNodeTLS reports whether a certificate with this profile and requester is a node's certificate
