@@ -87,6 +87,7 @@ func (n *Node) checkGuard(logs *LogStore, machine *fsm.FSM, snapshot uint64) (wh
 	case errors.Is(err, guard.ErrNone) && !n.Dir.Guarded():
 		return "", nil
 	case errors.Is(err, guard.ErrNone):
+		n.unread = &held // an empty mount point looks the same until its volume arrives
 		return guardMissing, nil
 	case err != nil:
 		n.unread = &held
@@ -164,7 +165,7 @@ func (n *Node) refuseAlone(why string) error {
 	if voters := n.voterServers(); why == "" || len(voters) != 1 || voters[0] != n.serverID {
 		return nil
 	}
-	if n.unread != nil {
+	if n.unread != nil && why != guardMissing {
 		return fmt.Errorf("%w: %s: %w", ErrGuardUnread, why, errAlone)
 	}
 	return fmt.Errorf("%s: %w", why, errAlone)

@@ -124,9 +124,15 @@ func testGuardIsGone(t *testing.T) {
 
 // TestGuardComesLater: after a power cut the tokens start later than the nodes. A node whose
 // directory is older than its guard does not vote all the same.
-func TestGuardComesLater(t *testing.T) { simulate(t, testGuardComesLater) }
+func TestGuardComesLater(t *testing.T) {
+	simulate(t, func(t *testing.T) { testGuardComesLater(t, false) })
+}
 
-func testGuardComesLater(t *testing.T) {
+func TestGuardIsMountedLater(t *testing.T) {
+	simulate(t, func(t *testing.T) { testGuardComesLater(t, true) })
+}
+
+func testGuardComesLater(t *testing.T, mountPoint bool) {
 	l := newCluster(t, 3)
 	l.guarded()
 	old := l.others(l.leader())[0]
@@ -144,6 +150,11 @@ func testGuardComesLater(t *testing.T) {
 	if err := os.Rename(kept, away); err != nil {
 		t.Fatal(err)
 	}
+	if mountPoint {
+		if err := os.Mkdir(kept, 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
 	for _, m := range l.all() {
 		m.start()
 	}
@@ -157,7 +168,7 @@ func testGuardComesLater(t *testing.T) {
 		}
 	}
 	l.network.isolate(old, true) // or a leader might bring it up to date before it has read its guard
-	if err := os.Rename(away, kept); err != nil {
+	if err := errors.Join(os.RemoveAll(kept), os.Rename(away, kept)); err != nil {
 		t.Fatal(err)
 	}
 	l.eventually("the older directory is noticed", func() bool { return strings.Contains(l.record.String(), "this node goes on without a vote") })

@@ -58,7 +58,7 @@ const guardDirFile = "guard-dir"
 // but would not vote after its next start. A directory that worked before may be mounted later.
 func (c *Config) checkNewGuardDir() error {
 	dir, isFile := strings.CutPrefix(c.Guard, guardFile)
-	if known, err := os.ReadFile(filepath.Join(c.DataDir, guardDirFile)); !isFile || err == nil && string(known) == dir {
+	if known, err := os.ReadFile(filepath.Join(c.DataDir, guardDirFile)); !isFile || c.withoutGuard || err == nil && string(known) == dir {
 		return nil
 	}
 	probe := filepath.Join(dir, c.NodeName+".probe")
@@ -69,7 +69,7 @@ func (c *Config) checkNewGuardDir() error {
 	if pathErr, ok := errors.AsType[*os.PathError](err); ok {
 		err = pathErr.Err // the path is that of a temporary file
 	}
-	return fmt.Errorf(`%w in %s: %w. Create the directory for the node's user. Under systemd, use guard = "file:/var/lib/chancery-guard", or add ReadWritePaths=%[2]s with: systemctl edit chancery`,
+	return fmt.Errorf(`%w in %s: %w. Create the directory for the node's user. Under systemd, mount a volume at /var/lib/chancery-guard and use that, or add ReadWritePaths=%[2]s with: systemctl edit chancery`,
 		ErrGuardUnwritable, dir, err)
 }
 
