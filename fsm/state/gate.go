@@ -71,7 +71,7 @@ func (v *View) Lead(k *lifecycle.Key, now lifecycle.Instant) lifecycle.Milliseco
 		for _, i := range v.Instances(k.ID, ver.Number) {
 			n, ca := v.Node(i.Node), v.CACert(k.ID, ver.Number, i.Node)
 			if i.Condition == lifecycle.Ready && i.AdmittedAt != 0 && n != nil && n.Status != lifecycle.Removed &&
-				ca != nil && ca.Revocation == nil && now < ca.NotAfter {
+				ca != nil && !permanent(ca.Revocation) && now < ca.NotAfter {
 				return k.Policy.Lead
 			}
 		}
