@@ -46,7 +46,7 @@ func (d *Daemon) startPublishing(ctx context.Context) (err error) {
 	}
 	d.crlGate = crl.NewRollbackGate(d.node, d.crls)
 	dialer := &net.Dialer{Timeout: dialTimeout} // an unreachable node must not delay the lists of the others
-	d.fetcher = &http.Client{Transport: &http.Transport{DialContext: dialer.DialContext, TLSClientConfig: d.clientTLS(), IdleConnTimeout: 50 * time.Second}}
+	d.fetcher = &http.Client{Transport: &http.Transport{DialContext: dialer.DialContext, TLSClientConfig: asMember(d.clientTLS()), IdleConnTimeout: 50 * time.Second}}
 	key, err := responderKey(d.files.store)
 	if err != nil {
 		return err

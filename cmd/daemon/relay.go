@@ -17,10 +17,15 @@ const (
 
 // newRelayTransport returns the transport for requests to the API ports of other nodes.
 func newRelayTransport(c *tls.Config) *http.Transport {
-	c = c.Clone()
-	c.NextProtos = []string{"http/1.1", relayProtocol}
 	return &http.Transport{
-		TLSClientConfig: c, DialContext: (&net.Dialer{Timeout: relayConnectTimeout}).DialContext, TLSHandshakeTimeout: relayConnectTimeout,
+		TLSClientConfig: asMember(c), DialContext: (&net.Dialer{Timeout: relayConnectTimeout}).DialContext, TLSHandshakeTimeout: relayConnectTimeout,
 		MaxIdleConnsPerHost: 64, IdleConnTimeout: 50 * time.Second,
 	}
+}
+
+// asMember returns a copy of c that makes the server present its node CA's certificate.
+func asMember(c *tls.Config) *tls.Config {
+	c = c.Clone()
+	c.NextProtos = []string{"http/1.1", relayProtocol}
+	return c
 }
