@@ -43,18 +43,20 @@ func (c *call) lists() error {
 	if err != nil {
 		return fmt.Errorf("serve CRLs: %w", err)
 	}
-	if len(open) == 0 {
+	// The parent's CRL alone is worth serving, because it may revoke the issuer's only CA.
+	parents := parentCRLs(v, lifecycle.KeyID(name), instant(c.Clock()))
+	if len(open)+len(parents) == 0 {
 		return wire.Errorf(wire.NotFound, "this node has no CRL of %s yet", name)
 	}
-	hash, size, soonest := sha256.New(), int64(0), open[0].NextUpdate
+	hash, size := sha256.New(), int64(0)
+	var soonest time.Time // zero if only the parent has a CRL, which then is not cached
 	for _, l := range open {
 		_, _ = io.WriteString(hash, l.ETag) // a hash never fails
 		size += pemSize(l.SizeBytes)
-		if l.NextUpdate.Before(soonest) {
+		if soonest.IsZero() || l.NextUpdate.Before(soonest) {
 			soonest = l.NextUpdate
 		}
 	}
-	parents := parentCRLs(v, lifecycle.KeyID(name), instant(c.Clock()))
 	for _, p := range parents {
 		_, _ = hash.Write(p.DER)
 		size += pemSize(int64(len(p.DER)))

@@ -163,6 +163,9 @@ func (m *merger) walk(roots []*x509.Certificate) {
 				revoked = append(revoked, child)
 			default:
 				queue = append(queue, child)
+				if newest == nil && m.required[idOf(child)] && !required {
+					m.warnf("there is no CRL of %s, so verifiers that check the whole chain reject %s", ca.Subject, child.Subject)
+				}
 				// An external CA need not publish its CRL here. Once it has, the chain depends on it.
 				required = required || newest != nil && m.required[idOf(child)]
 			}
@@ -235,7 +238,8 @@ func (m *merger) install(ca *x509.Certificate, l *list, required bool) {
 		}
 		return
 	}
-	if required || !l.expired(m.now) {
+	// Without a root's expired CRL, an older one with a longer lifetime could be installed again.
+	if required || !l.expired(m.now) || bytes.Equal(ca.RawSubject, ca.RawIssuer) {
 		m.CRLs = append(m.CRLs, l.RevocationList)
 	}
 	switch notice := min(l.NextUpdate.Sub(l.ThisUpdate)/4, maxExpiryNotice); {
