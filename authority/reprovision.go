@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/chancery-project/chancery/authority/access"
+	"github.com/chancery-project/chancery/authority/internal/hint"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -179,7 +180,8 @@ func whyNoNewVersion(v *state.View, k *lifecycle.Key, n *lifecycle.Node, gone []
 	case !slices.Contains(gone, k.Active):
 		return "only versions that sign no more", ""
 	case v.Version(k.ID, k.Active).Shared != nil && !v.Replenishes(v.Version(k.ID, k.Active)):
-		return "it is shared, and verifiers may have pinned its public key", fmt.Sprintf("chancery key share %s --node %s --request FILE", k.ID, n.Name)
+		return "it is shared, and verifiers may have pinned its public key",
+			hint.Share(v, v.Version(k.ID, k.Active), fmt.Sprintf("chancery key share %s --node %s --request FILE", k.ID, n.Name))
 	case k.Custody == lifecycle.Singleton:
 		if is := v.Issuer(k.ID); is != nil && is.Kind == lifecycle.RootIssuer {
 			return "its only key pair is lost: nothing can be signed, issued or revoked under this root any more, and another root has to be trusted", "see docs/operations/disaster-recovery.md#lost-root-ca"

@@ -3,6 +3,7 @@
 package integration
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/rand"
 	"crypto/x509"
@@ -267,6 +268,39 @@ func importedCRLSubject(m *recoveryModel, s *trustSubject) {
 		m.noError(err)
 		m.cli("issuer", "import-crl", importedIssuer, "--crl", m.writeFile("imported.crl", der), "--no-wait")
 	}}}
+}
+
+// parentCRLSubject is a compromised CA that its offline root revokes. The key is revoked first, so
+// that the issuer needs no further certificate when nodes are replaced.
+func parentCRLSubject(m *recoveryModel, s *trustSubject) {
+	root := pkitest.Root(m.t, s.name+" root")
+	m.acknowledged(m.admin.CreateIssuer(ctx(m.t), wire.CreateIssuer{Name: s.name, Kind: lifecycle.ExternalIssuer, Owner: "lab@example.test", Reason: "model"},
+		client.Wait(wire.Activated, patience)))
+	var request *wire.CACertRequest
+	m.retry("a certificate request", func() (err error) {
+		request, err = m.admin.RequestCACert(ctx(m.t), s.name, wire.RequestCACert{})
+		return err
+	})
+	block, _ := pem.Decode([]byte(request.PEM))
+	csr, err := x509.ParseCertificateRequest(block.Bytes)
+	m.noError(err)
+	template := &x509.Certificate{SerialNumber: big.NewInt(2), RawSubject: csr.RawSubject, NotBefore: root.Cert.NotBefore, NotAfter: root.Cert.NotAfter,
+		IsCA: true, ExtraExtensions: csr.Extensions}
+	der, err := x509.CreateCertificate(rand.Reader, template, root.Cert, csr.PublicKey, root.Key)
+	m.noError(err)
+	m.cli("issuer", "import", s.name, "--file", pkitest.WritePEM(m.t, m.dir, s.name+".pem", "CERTIFICATE", der, root.Cert.Raw))
+	m.acknowledged(m.admin.Revoke(ctx(m.t), s.name, wire.Revoke{Reason: lifecycle.CACompromise}))
+
+	list, err := x509.CreateRevocationList(rand.Reader, &x509.RevocationList{Number: big.NewInt(1), ThisUpdate: time.Now(), NextUpdate: time.Now().AddDate(1, 0, 0),
+		RevokedCertificateEntries: []x509.RevocationListEntry{{SerialNumber: template.SerialNumber, RevocationTime: time.Now()}}}, root.Cert, root.Key)
+	m.noError(err)
+	s.steps = []trustStep{{do: func() {
+		m.acknowledged(m.admin.ImportParentCRL(ctx(m.t), s.name, wire.ImportParentCRL{CRL: list}))
+	}}}
+	s.checkLocal = func(n *node) error {
+		served, _ := m.fetchPublic(n, wire.ParentCRLPath(root.Cert.SubjectKeyId)) // not found before the import
+		return expectTrusted("the CA, according to the root's CRL", !bytes.Equal(served, list), s.withdrawn())
+	}
 }
 
 // intermediateSubject is a CA whose key is revoked, which its parent's CRL must show.

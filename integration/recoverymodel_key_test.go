@@ -27,7 +27,7 @@ var slowSubjects = []func(*recoveryModel, *trustSubject){exposedKeySubject, paus
 var trustSubjects = []func(*recoveryModel, *trustSubject){
 	revokedKeySubject, suspendedKeySubject, resumedKeySubject, deactivatedKeySubject, revokedInstanceSubject,
 	rolledBackKeySubject, policySubject, sealSubject,
-	importedCRLSubject, issuerTermsSubject, narrowedProfileSubject, droppedProfileSubject,
+	importedCRLSubject, parentCRLSubject, issuerTermsSubject, narrowedProfileSubject, droppedProfileSubject,
 	principalSubject, roleSubject, tokenSubject, stolenTokenSubject, removedProviderSubject, providerKeySubject,
 	enrollmentSubject, proposalSubject, approverSubject,
 	acmeKeySubject, acmeAuthorizationSubject, acmeSecretSubject,

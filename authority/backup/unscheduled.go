@@ -66,11 +66,14 @@ func accessDigest(v *state.View) string {
 	return fmt.Sprintf("%x", sha256.Sum256(b))
 }
 
-// inventoryDigest summarizes the CA certificates, the shared keys and the SSH CA keys.
+// inventoryDigest summarizes the CA certificates, their parents' CRLs, the shared keys and the SSH CA keys.
 func inventoryDigest(v *state.View) string {
 	var b []byte
 	for _, ca := range v.CACerts("") {
 		b = fmt.Appendln(b, "ca", ca.KID, ca.Serial, ca.Cross != nil, v.Key(ca.Issuer).Active)
+	}
+	for _, crl := range v.ParentCRLs() {
+		b = fmt.Appendln(b, "parent-crl", crl.Rev)
 	}
 	v.EachKey("", func(k *lifecycle.Key) bool {
 		for _, version := range v.Versions(k.ID) {

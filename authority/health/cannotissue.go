@@ -43,6 +43,8 @@ func (c Cluster) certificateDefect(is *lifecycle.Issuer, i *lifecycle.Instance) 
 	}
 	for _, link := range Chain(c.View, ca) {
 		switch revoked := c.DistrustedAt(link) != 0; {
+		case revoked && link.Revocation != nil && link.Revocation.Reason == lifecycle.CertificateHold && link.ParentKID == "":
+			return fmt.Sprintf("the CA certificate of %s is on hold", link.Issuer), hint.ReleaseExternal(link.Issuer)
 		case revoked && link.Revocation != nil && link.Revocation.Reason == lifecycle.CertificateHold:
 			return fmt.Sprintf("the CA certificate of %s is on hold", link.Issuer), fmt.Sprintf("chancery cert release %x --ca-cert", link.Serial)
 		case revoked && link == ca:
@@ -62,7 +64,7 @@ func (c Cluster) certifyHint(is *lifecycle.Issuer) string {
 	case lifecycle.RootIssuer:
 		return newRootHint
 	case lifecycle.ExternalIssuer:
-		return "have its parent CA sign a new certificate: chancery issuer csr " + string(is.Name)
+		return "have its parent CA sign a new certificate: " + hint.Certify(c.View, is.Name, "chancery issuer csr "+string(is.Name))
 	}
 	parent := c.View.Key(is.Parent)
 	if parent.Active == 0 && c.View.Version(parent.ID, parent.Newest).Revocation != nil {

@@ -65,7 +65,7 @@ func (c Cluster) addToCeremony(all *Ceremony, k *lifecycle.Key) {
 
 // needsCopies reports whether a version has an escrow copy, and may still sign anything.
 func (c Cluster) needsCopies(k *lifecycle.Key, ver *lifecycle.Version) bool {
-	if !c.View.Restorable(ver) || ver.Shared.Escrow == nil || len(ver.Shared.Exposed) > 0 {
+	if !c.View.Restorable(ver) || ver.Shared.Escrow == nil || exposed(ver) {
 		return false
 	}
 	return ver.State != lifecycle.Deactivated || c.Now <= c.View.ListedUntil(k.ID, ver.Number)
@@ -75,15 +75,17 @@ func (c Cluster) needsCopies(k *lifecycle.Key, ver *lifecycle.Version) bool {
 func (c Cluster) lacking(ver *lifecycle.Version) []*lifecycle.Node {
 	holders := c.Holders(ver.Key, ver.Number).intact()
 	return slices.DeleteFunc(c.View.Nodes(), func(n *lifecycle.Node) bool {
-		t := c.View.OpenTransfer(ver.Key, ver.Number, n.ID)
-		return t != nil && t.Envelope != nil || !holders.lack(ver, n)
+		if t := c.View.OpenTransfer(ver.Key, ver.Number, n.ID); t != nil && n.Signs() {
+			return t.Envelope != nil
+		}
+		return !holders.lack(ver, n)
 	})
 }
 
 // needsCertificate also covers a shared key without holders, which a ceremony can restore.
 func (c Cluster) needsCertificate(ver *lifecycle.Version, i *lifecycle.Instance, cert *lifecycle.CACert) bool {
 	switch {
-	case ver.State != lifecycle.Active && ver.State != lifecycle.PreActivation, !ver.InTrustSet(), ver.Shared != nil && len(ver.Shared.Exposed) > 0:
+	case ver.State != lifecycle.Active && ver.State != lifecycle.PreActivation, !ver.InTrustSet(), exposed(ver):
 		return false
 	case !c.View.Restorable(ver) && !slices.ContainsFunc(c.View.Holders(ver.Key, ver.Number), func(h *lifecycle.Instance) bool { return h.KID == i.KID }):
 		return false

@@ -21,6 +21,7 @@ type KeyScan struct {
 	Outages                       Outages // that the scan assumed
 	found                         []Finding
 	unusable                      unusableKeys
+	ceremony                      Ceremony
 	scarce                        scarceKeys
 	escrowed                      int // keys with an escrow copy that could restore a version
 }
@@ -31,6 +32,7 @@ func (c Cluster) ScanKeys() KeyScan {
 	p := &problems{Status: Status{Cluster: c}, topic: AboutKey}
 	c.View.EachKey("", func(k *lifecycle.Key) bool {
 		scan.Total++
+		c.addToCeremony(&scan.ceremony, k)
 		scan.unusable.collect(c, nodes, k)
 		scan.scarce.consider(k.ID, string(k.ID), c.Signers(k.ID, k.Active))
 		if slices.ContainsFunc(c.View.Versions(k.ID), func(v *lifecycle.Version) bool { return state.AcceptsHolders(k, v) && v.Shared.Escrow != nil }) {

@@ -15,7 +15,7 @@ var urgent = []Code{
 	// Most other remedies are changes, which need a working cluster.
 	EntriesLost, codeNoQuorum, codeNoLeader, codeNotVoting, codeDiskFull, codeRecoveryUnconfirmed,
 	// Verifiers accept what they should reject.
-	UnsignedChangeRejected, codeFenceOpen, SharedKeyExposed, RevocationUnpublished, RevocationLost, codeLeakedKeyTrusted,
+	UnsignedChangeRejected, codeFenceOpen, SharedKeyExposed, RevocationUnpublished, CeremonyDue, RevocationLost, codeLeakedKeyTrusted,
 	// A failed node causes many of the problems below.
 	codeKeyStoreFailed, codeClockOff, codeNodeUnreachable,
 	// Verifiers reject what they should accept, or nothing can be signed.

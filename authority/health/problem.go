@@ -27,6 +27,7 @@ const (
 	SingleHolder          Code = "single_holder"
 	SharedKeyExposed      Code = "shared_key_exposed"
 	TransferStuck         Code = "transfer_stuck"
+	CeremonyDue           Code = "ceremony_due"
 	CRLImportIncomplete   Code = "crl_import_incomplete"
 	ImportedCertExpiring  Code = "imported_certificate_expiring"
 )
@@ -87,7 +88,7 @@ const (
 
 // Codes lists the codes of problems with keys and CRLs.
 var Codes = []Code{CRLExpiring, CRLExpired, RevocationUnpublished, ReissueDeadline, Unverifiable, KeyUnavailable, NoKeyPair, PinnedKeyRotates,
-	KeyWrappable, HolderMissing, SingleHolder, SharedKeyExposed, TransferStuck, CRLImportIncomplete, ImportedCertExpiring, RevocationLost}
+	KeyWrappable, HolderMissing, SingleHolder, SharedKeyExposed, TransferStuck, CRLImportIncomplete, ImportedCertExpiring, RevocationLost, CeremonyDue}
 
 // Problem is a condition that needs an operator.
 type Problem struct {

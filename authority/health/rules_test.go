@@ -69,6 +69,8 @@ func TestRules(t *testing.T) {
 }
 
 var ruleCases = []ruleCase{
+	{"ceremony_due", warns(issuer, "", "without a kit: chancery issuer csr"), externalIssuer([]byte("escrow"))},
+	{"ceremony_due", nil, externalIssuer(nil)},
 	// Nodes.
 	{"node_drained", warns(cluster, "node2", "chancery node resume node2"), func(w *world) {
 		w.do(&command.SetNodeStatus{ID: w.nodes[1], Status: lifecycle.Quarantined, Reason: "test", Until: w.Clock().At().Add(lifecycle.Hour)})

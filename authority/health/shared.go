@@ -24,7 +24,7 @@ func (c Cluster) sharedProblems(k *lifecycle.Key, ver *lifecycle.Version) []Prob
 			Message: fmt.Sprintf("%s version %d is still trusted, but the compromised key store of %s had a copy", k.ID, ver.Number, strings.Join(names, ", "))})
 	}
 	for _, n := range c.View.Nodes() {
-		if t := c.View.OpenTransfer(k.ID, ver.Number, n.ID); t != nil && c.Now > t.Opened.At.Add(transferGrace) {
+		if t := c.View.OpenTransfer(k.ID, ver.Number, n.ID); t != nil && c.Now > t.Opened.At.Add(transferGrace) && (t.Envelope != nil || !n.Signs() || !c.awaitsCeremony(ver)) {
 			problems = append(problems, c.stuckTransfer(t, ver, n))
 		}
 	}
@@ -32,7 +32,7 @@ func (c Cluster) sharedProblems(k *lifecycle.Key, ver *lifecycle.Version) []Prob
 	if pending {
 		problems = append(problems, c.pendingWithoutHolder(k, ver)...)
 	}
-	if !exposed(ver) && (ver.Number == k.Active || c.signsCRLs(k, ver) || pending && ver.PublishedAt != 0) {
+	if !exposed(ver) && !c.awaitsCeremony(ver) && (ver.Number == k.Active || c.signsCRLs(k, ver) || pending && ver.PublishedAt != 0) {
 		problems = append(problems, c.redundancy(k, ver)...)
 	}
 	return problems
@@ -87,6 +87,9 @@ func (c Cluster) restoreHint(ver *lifecycle.Version, holders Holders) string {
 	if len(holders.intact()) > 0 || exposed(ver) || !c.View.Restorable(ver) {
 		return ""
 	}
+	if c.awaitsCeremony(ver) {
+		return CeremonyHint
+	}
 	var running []string
 	for _, n := range c.View.Nodes() {
 		if c.nodeState(n, ver.Key) == Running {
@@ -126,11 +129,10 @@ func (c Cluster) redundancy(k *lifecycle.Key, ver *lifecycle.Version) []Problem 
 	}
 	var lacking []string
 	for _, n := range c.View.Nodes() {
-		intended := n.Signs() && (ver.Shared.Includes(n.ID) || len(holders) < len(ver.Shared.Nodes))
 		if t := c.View.OpenTransfer(k.ID, ver.Number, n.ID); t != nil && c.Now <= t.Opened.At.Add(transferGrace) && (t.Envelope != nil || ver.Provenance() == lifecycle.Adopted) {
 			return nil // about to change
 		}
-		if intended && !slices.ContainsFunc(holders, func(h Holder) bool { return h.Node.ID == n.ID }) {
+		if holders.lack(ver, n) {
 			lacking = append(lacking, n.Name)
 		}
 	}

@@ -53,7 +53,7 @@ type Finding struct {
 func (s Status) Findings() []Finding {
 	p := &problems{Status: s}
 	p.run(AboutCluster, p.nodes, p.quorum, p.votersNeedAdmin, p.recoveryUnconfirmed, p.distance, p.auditAndBackups, p.backupsOff, p.credential, p.openFences, p.approvals, p.webhooks)
-	p.run(AboutIssuer, p.issuers, p.cannotIssue)
+	p.run(AboutIssuer, p.issuers, p.cannotIssue, p.ceremony)
 	p.run(AboutCluster, p.pendingKeys)
 	p.found = append(p.found, s.Keys.found...)
 	p.run(AboutCertificates, p.certificates, p.profiles)

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/chancery-project/chancery/authority"
+	"github.com/chancery-project/chancery/authority/internal/hint"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -12,18 +13,18 @@ import (
 // noCACertificate refuses to issue with an instance that has no CA certificate, and names who makes
 // it: in an emergency that may be a node that is down.
 func noCACertificate(v *state.View, id lifecycle.KeyID) error {
-	is, hint, from := v.Issuer(id), "chancery issuer show "+string(id), ""
+	is, next, from := v.Issuer(id), "chancery issuer show "+string(id), ""
 	switch {
 	case is.MissingCRLEntries() > 0:
-		hint, from = "chancery issuer import-crl "+string(id)+" --crl FILE", ": the import of its previous CRL is incomplete"
+		next, from = "chancery issuer import-crl "+string(id)+" --crl FILE", ": the import of its previous CRL is incomplete"
 	case is.Kind == lifecycle.ExternalIssuer:
-		hint, from = "chancery issuer csr "+string(id), ": the CA above it has to sign one"
+		next, from = hint.Certify(v, id, "chancery issuer csr "+string(id)), ": the CA above it has to sign one"
 	case is.Parent != "":
 		if nodes := signersOf(v, is.Parent); len(nodes) > 0 {
-			hint, from = "chancery status", ": "+string(is.Parent)+" signs it, on "+strings.Join(nodes, " or ")+", which has to be up"
+			next, from = "chancery status", ": "+string(is.Parent)+" signs it, on "+strings.Join(nodes, " or ")+", which has to be up"
 		}
 	}
-	return authority.Refuse(state.NoCACertificate, hint, "this node's instance of %s has no CA certificate yet%s", id, from)
+	return authority.Refuse(state.NoCACertificate, next, "this node's instance of %s has no CA certificate yet%s", id, from)
 }
 
 // checkIssuerNotRevoked returns a permanent error if ca and the CA certificates of all other signers
@@ -41,11 +42,14 @@ func checkIssuerNotRevoked(v *state.View, ca *lifecycle.CACert) error {
 			return nil
 		}
 	}
-	code, hint := state.KeyRevoked, "chancery key rotate "+string(ca.Issuer)
+	code, next := state.KeyRevoked, "chancery key rotate "+string(ca.Issuer)
 	if r.Reason == lifecycle.CertificateHold {
-		code, hint = state.KeySuspended, "chancery cert release FILE --ca-cert"
+		code, next = state.KeySuspended, "chancery cert release FILE --ca-cert"
+		if ca.ParentKID == "" {
+			next = hint.ReleaseExternal(ca.Issuer)
+		}
 	}
-	return authority.Refuse(code, hint, "%s cannot issue: its CA certificate has been on the CRL since %s (%s)", ca.Issuer, r.At, r.Reason)
+	return authority.Refuse(code, next, "%s cannot issue: its CA certificate has been on the CRL since %s (%s)", ca.Issuer, r.At, r.Reason)
 }
 
 // signersOf names the nodes whose instances of a key may sign.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/chancery-project/chancery/authority/internal/hint"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -54,7 +55,7 @@ func (p *planner) unreadyHint(v *lifecycle.Version, i *lifecycle.Instance, node 
 	case t != nil && t.TransportKey == nil:
 		return "if " + node + " is down, start it, or cancel the transfer: " + share + node + " --cancel"
 	case t == nil && p.view.Restorable(v):
-		return share + "NODE --request FILE"
+		return hint.Share(p.view, v, share+"NODE --request FILE")
 	}
 	return "chancery node show " + node
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/chancery-project/chancery/authority/internal/hint"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -89,7 +90,7 @@ func (p *planner) uncertified(k *lifecycle.Key, v *lifecycle.Version, nodes []*l
 		switch is.Kind {
 		case lifecycle.ExternalIssuer:
 			w.Detail += ": the CA above it signs its request, and somebody imports the answer"
-			w.Hint = fmt.Sprintf("chancery issuer csr %s --node %s", k.ID, n.Name)
+			w.Hint = hint.Certify(p.view, k.ID, fmt.Sprintf("chancery issuer csr %s --node %s", k.ID, n.Name))
 		case lifecycle.IssuingIssuer:
 			w.Detail += ": an instance of " + string(is.Parent) + " signs it"
 		default:

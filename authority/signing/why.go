@@ -90,6 +90,9 @@ func whyNotHere(v *state.View, k *lifecycle.Key, ver *lifecycle.Version, mine *l
 		hint = "try another node: " + strings.Join(can, ", ")
 	} else if s := ver.Shared; mine == nil && s != nil && (s.Escrow != nil || s.Provenance.External()) {
 		hint = "if no holder is left, restore the key with chancery key share"
+		if v.SharedByCeremony(ver) {
+			hint = "if no holder is left, restore the key with chancery ceremony request --out FILE"
+		}
 	}
 	switch {
 	case mine == nil:

@@ -103,6 +103,9 @@ func (c *healthCollector) countKeyProblems(h health.Cluster) map[problemLabels]i
 			}
 			return true
 		})
+		for _, p := range h.CeremonyProblems(h.Ceremony()) {
+			c.keyCounts[problemLabels{p.Code, p.Critical}]++
+		}
 	}
 	return maps.Clone(c.keyCounts)
 }

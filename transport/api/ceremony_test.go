@@ -172,3 +172,53 @@ func TestCeremonyRestoresAKeyWithoutHolders(t *testing.T) {
 	c.ledger.Must(t, &command.Revoke{Key: "tls", Versions: []uint64{1}, Reason: lifecycle.Superseded, Distrust: true})
 	c.wantNeeds("revoke tls as superseded")
 }
+
+// wantDue compares the ceremony_due problem, which must replace the problems of missing copies.
+// An empty severity means that none is due.
+func (c *ceremonyCluster) wantDue(severity, text string) (due wire.Problem) {
+	c.t.Helper()
+	for _, p := range get[wire.Status](c.t, c.ask("admin", "GET", wire.PathStatus, nil)).Problems {
+		switch health.Code(p.Code) {
+		case health.CeremonyDue:
+			due = p
+		case health.HolderMissing, health.TransferStuck:
+			c.t.Errorf("unexpected problem: %+v", p)
+		default:
+		}
+	}
+	if due.Severity != severity || !strings.Contains(due.Message, text) || severity != "" && !strings.HasPrefix(due.Hint, health.CeremonyHint) {
+		c.t.Errorf("ceremony_due = %+v, want severity %q and %q", due, severity, text)
+	}
+	return due
+}
+
+func TestCeremonyDue(t *testing.T) {
+	c := newCeremonyCluster(t)
+	c.wantDue(wire.Warning, "tls version 1 has no CA certificate")
+	c.certify(20 * time.Hour)
+	get[wire.Operation](t, c.importCRL("admin", c.crl(1, 0, 4*time.Hour)))
+	c.wantDue("", "")
+
+	c.advance(3 * time.Hour)
+	if due := c.wantDue(wire.Warning, "the CRL of the CA above tls expires in"); due.Deadline.Instant() != c.ledger.View().ParentCRLs()[0].NextUpdate {
+		t.Errorf("deadline = %s", due.Deadline)
+	}
+	c.advance(2 * time.Hour)
+	c.wantDue(wire.Critical, "the CRL of the CA above tls expired")
+	get[wire.Operation](t, c.importCRL("admin", c.crl(2, 0, 400*day)))
+	c.wantDue("", "")
+
+	c.loseCopy(1)
+	c.wantDue(wire.Warning, "copies of tls are missing on ")
+	c.ledger.Must(t, &command.ShareKey{Key: "tls", Version: 1, Instance: command.Intent{Node: c.pki.Nodes[1], CKAID: ledgertest.CKAID("again")}})
+	c.ledger.Must(t, &command.AnnounceTransportKey{TransferRef: command.RefOf(c.ledger.View().OpenTransfer("tls", 1, c.pki.Nodes[1])), SPKI: []byte("transport key")})
+	c.advance(6 * time.Hour)
+	c.wantDue(wire.Warning, "copies of tls are missing on ")
+	c.wantDue(wire.Warning, "the CA certificate of tls version 1 expires in")
+
+	c.ledger.Must(t, &command.Revoke{Key: "tls", Versions: []uint64{1}, Reason: lifecycle.KeyCompromise})
+	c.ledger.Must(t, &command.CloseTransfer{TransferRef: command.RefOf(c.ledger.View().TransfersOf("tls")[0]), Reason: "revoked"})
+	c.wantDue(wire.Critical, "tls version 1 is revoked")
+	get[wire.Operation](t, c.importCRL("admin", c.crl(3, 0, 400*day, tlsSerial)))
+	c.wantDue("", "")
+}

@@ -75,7 +75,9 @@ func (c *call) loseKey(l *wire.Loss, v *state.View, i *lifecycle.Instance, stays
 		return
 	}
 	next := health.ReplacementHint(k, v.Issuer(k.ID), stays)
-	if !stays {
+	if v.SharedByCeremony(v.Version(i.Key, i.Version)) {
+		next = health.CeremonyHint
+	} else if !stays {
 		next = health.AdoptHint(l.Node) + "; otherwise " + next
 	}
 	l.Keys = append(l.Keys, wire.LostKey{Key: string(k.ID), Version: i.Version, Custody: string(k.Custody), Purpose: string(k.Purpose), Next: next})
@@ -103,7 +105,9 @@ func (c *call) lostIssuer(l *wire.Loss, v *state.View, ca *lifecycle.CACert, nod
 	case is.Kind == lifecycle.ExternalIssuer:
 		w.Next = fmt.Sprintf("have the CA that signed it revoke serial %s after %s", w.Serial, w.CRLUntil)
 	}
-	if w.Certificates > 0 && ca.Shared() {
+	if w.Certificates > 0 && v.SharedByCeremony(v.Version(ca.Issuer, ca.Version)) {
+		w.Next = health.CeremonyHint
+	} else if w.Certificates > 0 && ca.Shared() {
 		w.Next = fmt.Sprintf("chancery key share %s --version %d --node NODE --request FILE", ca.Issuer, ca.Version)
 	} else if w.Certificates > 0 {
 		w.Next = fmt.Sprintf("chancery issuer affected %s --node %s", ca.Issuer, nodeName(v, ca.Node))
@@ -177,6 +181,7 @@ func lost(op *wire.Operation, l *wire.Loss) {
 			op.Next = append(op.Next, i.Next)
 		}
 	}
+	op.Next = slices.Compact(op.Next) // one ceremony serves all keys
 }
 
 func (c *call) reprovisionNode(req authority.Request, in *wire.Reprovision) (any, error) {

@@ -11,6 +11,31 @@ import (
 // Ceremony is health.CeremonyHint.
 const Ceremony = "chancery ceremony request --out FILE"
 
+// Certify returns how an external issuer gets a CA certificate. csr is the command for a cluster
+// without a kit.
+func Certify(v *state.View, issuer lifecycle.KeyID, csr string) string {
+	switch {
+	case !v.CertifiedByCeremony(issuer):
+		return csr
+	case len(v.ParentCRLs()) == 0: // before the first ceremony, the kit is only a guess
+		return Ceremony + "; without a kit: " + csr
+	}
+	return Ceremony
+}
+
+// ReleaseExternal returns how to end a hold by an issuer's external parent.
+func ReleaseExternal(issuer lifecycle.KeyID) string {
+	return fmt.Sprintf("have its parent release it, then run chancery issuer import-crl %s --parent --crl FILE", issuer)
+}
+
+// Share returns how a node gets a copy of a version. share is the command for a cluster without a kit.
+func Share(v *state.View, ver *lifecycle.Version, share string) string {
+	if v.SharedByCeremony(ver) {
+		return Ceremony
+	}
+	return share
+}
+
 // Successor implements health.SuccessorHint.
 func Successor(v *state.View, key lifecycle.KeyID) string {
 	if is := v.Issuer(key); is == nil || is.Kind != lifecycle.RootIssuer {

@@ -34,7 +34,7 @@ func (p *planner) planIssuers() {
 			p.updateTerms(name, is, want.Terms)
 			p.updateMetadata(Issuers, name, key.Key, want.Metadata)
 			if is.External && !is.certified && !key.retired {
-				p.plan.Warnf("%s", uncertified(name))
+				p.plan.Warnf("%s", p.uncertified(name))
 			} else if key.starting || !is.certified && !key.rotated && !key.retired {
 				p.plan.Starting = append(p.plan.Starting, name)
 			}
@@ -42,8 +42,13 @@ func (p *planner) planIssuers() {
 	}
 }
 
-func uncertified(issuer string) string {
-	return "issuer " + issuer + " needs a certificate from its external CA: run chancery issuer csr " + issuer + ", then chancery issuer import " + issuer
+// uncertified suggests a ceremony for an issuer with escrow, because the layout with a kit has one.
+func (p *planner) uncertified(issuer string) string {
+	next := "chancery issuer csr " + issuer + ", then chancery issuer import " + issuer
+	if e := p.file.issuers[issuer]; e != nil && e.spec.Escrow != "" || p.state.keys[issuer].Escrow != "" {
+		next = "chancery ceremony request --out FILE; without a kit, run " + next
+	}
+	return "issuer " + issuer + " needs a certificate from its external CA: run " + next
 }
 
 func (p *planner) createIssuer(name string, e *entry[Issuer]) {
@@ -92,7 +97,7 @@ func (p *planner) createIssuer(name string, e *entry[Issuer]) {
 	}
 	p.followURLs(c)
 	if c.External = want.External; c.External {
-		p.plan.Warnf("%s", uncertified(name))
+		p.plan.Warnf("%s", p.uncertified(name))
 	}
 	p.updateMetadata(Issuers, name, key, want.Metadata).needs(c)
 }
@@ -179,7 +184,7 @@ func (p *planner) linkCertifier(c *Change, field, issuer string) {
 	case !ok && p.file.issuers[issuer] == nil:
 		p.addf(c.path().with(field), "issuer %.80q is not in the file or in the cluster", issuer)
 	case is.External && !is.certified:
-		c.skipf("%s", uncertified(issuer))
+		c.skipf("%s", p.uncertified(issuer))
 	}
 	c.needs(p.issuerChanges[issuer])
 	p.followURLs(c)

@@ -105,7 +105,7 @@ func showIssuer(s *cmdutil.Session) error {
 		case is.RootsPEM == "" && is.RootElsewhere != "":
 			return fmt.Errorf("the root of issuer %s is the external CA %s, whose certificate was not imported; to add it, import the full chain: chancery issuer import %s --file FILE", is.Name, is.RootElsewhere, is.Name)
 		case is.RootsPEM == "" && is.Kind == lifecycle.ExternalIssuer:
-			return fmt.Errorf("issuer %s has no valid CA certificate; request one and import it: chancery issuer csr %s", is.Name, is.Name)
+			return fmt.Errorf("issuer %s has no valid CA certificate; request one with chancery issuer csr %s, or with a kit: chancery ceremony request --out FILE", is.Name, is.Name)
 		case is.RootsPEM == "":
 			return fmt.Errorf("issuer %s has no valid CA certificate; if it was just created, retry shortly, otherwise see: chancery status", is.Name)
 		case is.RootElsewhere != "":

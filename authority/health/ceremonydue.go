@@ -1,0 +1,105 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+)
+
+// ceremonyNotice leaves time to gather the people who can open the safe.
+const ceremonyNotice = 60 * lifecycle.Day
+
+// ceremonyDue collects the reasons for a ceremony.
+type ceremonyDue struct {
+	Problem
+	reasons []string
+}
+
+func (d *ceremonyDue) because(s severity, deadline lifecycle.Instant, format string, args ...any) {
+	if reason := fmt.Sprintf(format, args...); !slices.Contains(d.reasons, reason) {
+		d.reasons = append(d.reasons, reason)
+	}
+	d.Critical = d.Critical || s == critical
+	if deadline != 0 && (d.Deadline == 0 || deadline < d.Deadline) {
+		d.Deadline = deadline
+	}
+}
+
+// CeremonyProblems returns one problem if the cluster uses ceremonies and needs one.
+func (c Cluster) CeremonyProblems(all Ceremony) []Problem {
+	d := &ceremonyDue{Problem: Problem{Code: CeremonyDue, Hint: CeremonyHint}}
+	for _, ca := range all.CAs {
+		if c.View.CertifiedByCeremony(ca.Version.Key) {
+			c.dueForCA(d, ca)
+		}
+	}
+	var keys, nodes []string
+	for _, k := range all.Keys {
+		if len(k.Lacking) > 0 && c.View.SharedByCeremony(k.Version) {
+			keys = append(keys, string(k.Version.Key))
+			for _, n := range k.Lacking {
+				nodes = append(nodes, n.Name)
+			}
+		}
+	}
+	if len(keys) > 0 {
+		d.because(warning, 0, "copies of %s are missing on %s", shortList(keys), shortList(nodes))
+	}
+	if len(d.reasons) == 0 {
+		return nil
+	}
+	if len(c.View.ParentCRLs()) == 0 { // before the first ceremony, the kit is only a guess
+		d.Hint += "; without a kit: chancery issuer csr ISSUER"
+	}
+	d.Message = "an offline ceremony is due: " + strings.Join(d.reasons, "; ")
+	return []Problem{d.Problem}
+}
+
+func (c Cluster) dueForCA(d *ceremonyDue, ca ExternalCA) {
+	name, cert := fmt.Sprintf("%s version %d", ca.Version.Key, ca.Version.Number), ca.Certificate
+	switch {
+	case ca.NeedsCertificate && cert == nil:
+		d.because(warning, 0, "%s has no CA certificate", name)
+	case ca.NeedsCertificate && c.Now.Add(ceremonyNotice) > cert.NotAfter:
+		d.because(c.Now > cert.NotAfter, cert.NotAfter, "the CA certificate of %s %s", name, c.expiry(cert.NotAfter))
+	}
+	if cert == nil || c.Now > cert.NotAfter {
+		return
+	}
+	switch r := ca.Revocation; {
+	case r == nil || r == cert.Revocation:
+	case ca.Version.State == lifecycle.Destroyed && !ca.Version.Distrusted && !r.Reason.IsCompromise():
+		d.because(warning, 0, "%s was destroyed, but is not on the root's CRL", name)
+	default:
+		d.because(critical, r.At, "%s is revoked, but verifiers accept it until it is on the root's CRL", name)
+	}
+	for _, row := range c.View.CRLsAbove(cert) {
+		notice := lifecycle.Instant(ceremonyNotice)
+		if crl, err := lifecycle.ReadCRL(row.DER); err == nil { // a short-lived CRL must not be due at once
+			notice = min(notice, (crl.NextUpdate-crl.ThisUpdate)/2)
+		}
+		if c.Now+notice > row.NextUpdate {
+			d.because(c.Now > row.NextUpdate, row.NextUpdate, "the CRL of the CA above %s %s", cert.Issuer, c.expiry(row.NextUpdate))
+		}
+	}
+}
+
+func (c Cluster) expiry(at lifecycle.Instant) string {
+	if c.Now > at {
+		return "expired at " + at.String()
+	}
+	return "expires " + c.countdown(at)
+}
+
+// awaitsCeremony reports whether ceremony_due covers the missing copies of a version.
+func (c Cluster) awaitsCeremony(ver *lifecycle.Version) bool {
+	return c.View.SharedByCeremony(ver) && c.needsCopies(c.View.Key(ver.Key), ver)
+}
+
+func (p *problems) ceremony() {
+	for _, found := range p.CeremonyProblems(p.Keys.ceremony) {
+		p.record(found, "", "")
+	}
+}
