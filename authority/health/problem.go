@@ -48,6 +48,7 @@ const (
 	codeGuardMissing        Code = "guard_missing"
 	codeBackupsOff          Code = "backups_off"
 	codeCredentialExpiring  Code = "credential_expiring"
+	codeNodeTLSMissing      Code = "node_tls_missing"
 	codeCannotIssue         Code = "issuer_cannot_issue"
 	codeNotVoting           Code = "not_voting"
 	codeGuardBehind         Code = "guard_behind"

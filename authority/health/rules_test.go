@@ -159,6 +159,9 @@ var ruleCases = []ruleCase{
 	{"credential_expiring", warns(cluster, "", "expires in 29d0h"), clientCertificate(365*day, 29*day)},
 	{"credential_expiring", nil, clientCertificate(365*day, 31*day)},
 	{"credential_expiring", nil, clientCertificate(7*day, 3*day)},
+	{"node_tls_missing", warns(cluster, "", "does not exist"), setTLSIssuer("typo", 0)},
+	{"node_tls_missing", warns(cluster, "", "missing or expiring on n1, node2"), setTLSIssuer("corp", time.Hour)},
+	{"node_tls_missing", nil, setTLSIssuer("corp", time.Minute)},
 	{"checkpoint_old", warns(cluster, "", "chancery log verify"), func(w *world) {
 		w.do(&command.MarkCheckpoint{})
 		for range 1001 {
@@ -349,6 +352,13 @@ func failWebhook(since time.Duration) func(*world) {
 
 func enableBackups(w *world) {
 	w.set(func(s *lifecycle.Settings) { s.Backup = &lifecycle.Backup{Recipients: []string{"age1test"}} })
+}
+
+func setTLSIssuer(name string, since time.Duration) func(*world) {
+	return func(w *world) {
+		w.set(func(s *lifecycle.Settings) { s.TLSIssuer, s.TLSNames = name, []string{"pki.corp.test"} })
+		w.pass(since)
+	}
 }
 
 func leakKey(verifier lifecycle.ConsumerClass) func(*world) {

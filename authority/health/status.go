@@ -52,7 +52,7 @@ type Finding struct {
 // Findings runs every rule, and returns the findings in the order of the rules.
 func (s Status) Findings() []Finding {
 	p := &problems{Status: s}
-	p.run(AboutCluster, p.nodes, p.quorum, p.votersNeedAdmin, p.recoveryUnconfirmed, p.distance, p.auditAndBackups, p.backupsOff, p.credential, p.openFences, p.approvals, p.webhooks)
+	p.run(AboutCluster, p.nodes, p.quorum, p.votersNeedAdmin, p.recoveryUnconfirmed, p.distance, p.auditAndBackups, p.backupsOff, p.credential, p.nodeTLS, p.openFences, p.approvals, p.webhooks)
 	p.run(AboutIssuer, p.issuers, p.cannotIssue, p.ceremony)
 	p.run(AboutCluster, p.pendingKeys)
 	p.found = append(p.found, s.Keys.found...)

@@ -1,0 +1,43 @@
+package health
+
+import (
+	"slices"
+
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+)
+
+// nodeTLSGrace is much longer than a new node or CA needs to get the certificates for tls_names.
+const nodeTLSGrace = 5 * lifecycle.Minute
+
+// nodeTLS reports nodes that clients with only the root cannot verify, or soon will not.
+func (p *problems) nodeTLS() {
+	issuer := lifecycle.KeyID(p.View.Cluster().Settings.TLSIssuer)
+	if issuer == "" {
+		return
+	}
+	const effect = "clients that trust only its root cannot connect"
+	if p.View.Issuer(issuer) == nil {
+		p.add(warning, codeNodeTLSMissing, "", "create that issuer, or run chancery cluster set tls_issuer=NAME", "the issuer in tls_issuer does not exist, so %s", effect)
+		return
+	}
+	// An issuer that cannot issue has a problem of its own.
+	if !slices.ContainsFunc(p.View.CACerts(issuer), func(ca *lifecycle.CACert) bool {
+		return p.View.CATrusted(ca, p.Now) && p.Now > ca.BoundAt.Add(nodeTLSGrace)
+	}) {
+		return
+	}
+	var names []string
+	for _, n := range p.View.Nodes() {
+		if !n.Trusted() || p.Now <= n.Joined.At.Add(nodeTLSGrace) {
+			continue
+		}
+		cert, err := p.View.NodeTLSCertificate(n.ID, p.Now)
+		if err == nil && (cert == nil || cert.Revocation != nil || p.Now.Add(lifecycle.NodeTLSLifetime/4) > cert.NotAfter) {
+			names = append(names, n.Name)
+		}
+	}
+	if len(names) > 0 {
+		p.add(warning, codeNodeTLSMissing, "", "check that the issuer permits tls_names, and read the log of a node that has its key",
+			"the certificate for tls_names is missing or expiring on %s; without one from tls_issuer, %s", shortList(names), effect)
+	}
+}
