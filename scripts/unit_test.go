@@ -24,7 +24,12 @@ func TestUnits(t *testing.T) {
 			t.Fatal(err)
 		}
 		settings := sections(t, file, string(text))
-		if !slices.Equal(settings["Install"]["WantedBy"], []string{"multi-user.target"}) || len(settings["Unit"]["Description"]) != 1 {
+		enabled, target := settings, "multi-user.target"
+		timerFile := strings.TrimSuffix(file, ".service") + ".timer"
+		if timer, err := os.ReadFile(timerFile); err == nil { // the timer is enabled instead
+			enabled, target = sections(t, timerFile, string(timer)), "timers.target"
+		}
+		if !slices.Equal(enabled["Install"]["WantedBy"], []string{target}) || len(settings["Unit"]["Description"]) != 1 {
 			t.Errorf("%s: %v", file, settings)
 		}
 		for _, key := range []string{"ExecStart", "ExecStartPre"} {
@@ -53,7 +58,7 @@ func sections(t *testing.T, file, text string) map[string]map[string][]string {
 		}
 		if name, ok := strings.CutPrefix(line, "["); ok && strings.HasSuffix(name, "]") {
 			section = strings.TrimSuffix(name, "]")
-			if !slices.Contains([]string{"Unit", "Service", "Install"}, section) || out[section] != nil {
+			if !slices.Contains([]string{"Unit", "Service", "Timer", "Install"}, section) || out[section] != nil {
 				t.Errorf("%s: section %q", file, section)
 			}
 			out[section] = map[string][]string{}
