@@ -108,7 +108,10 @@ func TestCallerSignatureRejections(t *testing.T) {
 			f.ok(&command.RevokePrincipal{Name: "ops"})
 			return cmd
 		}, "was revoked"},
-		"missing role": {func(f *fixture) *command.Command { return f.signedBy("tenant", intruder()) }, "none of the roles"},
+		"missing role": {func(f *fixture) *command.Command {
+			return f.signedBy("tenant", &command.DropProfile{Name: "server"})
+		}, "none of the roles"},
+		"outside the lead's team": {func(f *fixture) *command.Command { return f.signedBy("tenant", intruder()) }, "must match a pattern"},
 		"another tenant's key": {func(f *fixture) *command.Command {
 			f.ok(suspend(1))
 			return f.signedBy("tenant", &command.ResumeVersion{Key: ci, Version: 1})
