@@ -204,6 +204,7 @@ recovery-model: deps-test ## random withdrawals, restores, rollbacks and power l
 
 .PHONY: survival
 survival: deps ## destroy each node with its HSM over 120 days, checked by nginx, openssl, sshd and cosign (root)
+	@scripts/deps faketime:faketime ip:iproute2
 	@scripts/test/test-survival -timeout $(TESTTIMEOUT) $(TESTFLAGS)
 
 .PHONY: bench-regions
@@ -324,10 +325,20 @@ package: ## Debian packages and container image for amd64 and arm64, archives an
 	@cd dist && sha256sum chancery_* > SHA256SUMS && cat SHA256SUMS
 
 .PHONY: package-test
-package-test: ## install the Debian package on test machines, follow the recovery runbooks, upgrade it (root)
-	@scripts/deps gcc:gcc,libc6-dev dh:debhelper mmdebstrap:mmdebstrap systemd-nspawn:systemd-container ip:iproute2
+package-test: deps-machines ## install, upgrade and remove the Debian package, and recover a cluster without a kit (root)
 	@scripts/package-debian
-	@scripts/test/package-test
+	@scripts/test/package-test dist/chancery_$(VERSION)_$$(dpkg --print-architecture).deb TestPackage
+
+# This package has a movable clock, so it stays out of dist/.
+.PHONY: drill
+drill: deps-machines ## follow the installation guide and every disaster runbook on systemd machines (root)
+	@dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && \
+	  DIST=$$dir DPKG_DEB_COMPRESSOR_TYPE=none GOFLAGS="$$(go env GOFLAGS) -overlay=$$(scripts/test/clock-overlay)" scripts/package-debian && \
+	  scripts/test/package-test "$$dir"/chancery_*.deb TestDrill TestMigration
+
+.PHONY: deps-machines
+deps-machines: # install the tools of scripts/test/test-machines
+	@scripts/deps gcc:gcc,libc6-dev dh:debhelper mmdebstrap:mmdebstrap systemd-nspawn:systemd-container ip:iproute2 pgrep:procps
 
 .PHONY: install-test
 install-test: ## `go install` from a module proxy gives a binary that runs the README's first steps

@@ -126,7 +126,7 @@ type pageRun struct {
 	dir     string   // working directory
 	env     []string // later entries take precedence
 	replace []string // pairs of placeholder and value, applied to commands and expected output
-	shell   string   // program that starts bash; "" means bash itself
+	shell   []string // command that starts bash; nil means bash itself
 
 	scratch string // holds the commands and their output
 	stdin   io.Writer
@@ -168,7 +168,10 @@ func (p *pageRun) startShell(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = stdout.Close() }() // the shell has its own copy
-	shell := exec.Command(cmp.Or(p.shell, "bash"))
+	shell := exec.Command("bash")
+	if p.shell != nil {
+		shell = exec.Command(p.shell[0], p.shell[1:]...)
+	}
 	shell.Dir, shell.Env, shell.Stdout = p.dir, append(p.env, "TESTDATA="+testdata), stdout
 	shell.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	stdin, err := shell.StdinPipe()

@@ -5,6 +5,7 @@ package main
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -17,23 +18,56 @@ func TestRunbooks(t *testing.T) {
 		return
 	}
 	t.Parallel()
-	admin := runScenario(t, "routine.txt", startHosts(t))
+	hosts := startHosts(t)
+	runScenario(t, "routine.txt", hosts)
+	admin := hosts("admin")
 	noSecretsInBackups(t, admin.dir, admin.getenv("DEV"))
 	foreignBundleIsNoticed(t, admin)
 }
 
-// TestRunbooksAreCovered fails if no test runs the commands of a section. Disaster recovery must
-// be run on the installed package.
+// installedScenarios run on the Debian package, in make drill and make package-test.
+var installedScenarios = []string{"drill.txt", "migration.txt", "package.txt"}
+
+// TestRunbooksAreCovered fails if no scenario runs a command of docs/operations. The installation
+// and the disasters must be run on the installed package.
 func TestRunbooksAreCovered(t *testing.T) {
-	scenarios := readPage(t, "testdata/runbooks/routine.txt") + readPage(t, "testdata/runbooks/recovery.txt")
-	installed := readPage(t, "testdata/runbooks/package.txt")
-	for link := range readRunbooks(t) {
-		switch line := "\nfollow " + link + "\n"; {
-		case strings.Contains(installed, line), strings.Contains(installed, "\nfollow "+link+" with "):
-		case strings.HasPrefix(link, "disaster-recovery.md#"):
-			t.Errorf("testdata/runbooks/package.txt lacks the line %q", "follow "+link)
-		case !strings.Contains(scenarios, line):
-			t.Errorf("no scenario in testdata/runbooks has the line %q", "follow "+link)
+	needsPackage := regexp.MustCompile(`^(install|lost-.*|compromised-node|total-loss)\.md#`)
+	type place struct {
+		link string
+		line int
+	}
+	covered := map[place]bool{}
+	for _, name := range append([]string{"routine.txt", "recovery.txt"}, installedScenarios...) {
+		for _, s := range readScenario(t, name) {
+			if slices.Contains(installedScenarios, name) || !needsPackage.MatchString(s.source) {
+				covered[place{s.source, s.line}] = true
+			}
+		}
+	}
+	for link, steps := range readRunbooks(t) {
+		for _, s := range steps {
+			if !covered[place{link, s.line}] {
+				t.Errorf("no suitable scenario in testdata/runbooks follows %s to line %d: %s", link, s.line, s.command)
+			}
+		}
+	}
+}
+
+// TestRunbooksAreShort counts the commands that the drill takes from the manual, for three nodes
+// and ten shared keys. File copies and package installation do not count.
+func TestRunbooksAreShort(t *testing.T) {
+	free := regexp.MustCompile(`^(cp [^&;|]*|scp [^&;|]*( && rm [^&;|]*)?|sudo apt install [^&;|]*)$`)
+	separator := regexp.MustCompile(`&&|;|\|`)
+	counts := map[string]int{}
+	for _, s := range readScenario(t, "drill.txt") {
+		if !s.hidden && !free.MatchString(s.command) {
+			counts[s.phase] += len(separator.Split(s.command, -1))
+		}
+	}
+	for phase, limit := range map[string]int{"installation": 12, "destroyed node": 8, "compromised node": 12, "total loss": 20} {
+		t.Logf("%s: %d commands", phase, counts[phase])
+		if counts[phase] == 0 || counts[phase] > limit {
+			t.Errorf("%s takes %d commands, want 1 to %d", phase, counts[phase], limit)
 		}
 	}
 }
@@ -76,79 +110,100 @@ func readPage(t *testing.T, path string) string {
 	return string(text)
 }
 
-// runScenario runs a file from testdata/runbooks on the hosts and returns the admin's shell.
-// Apart from comments, a scenario has three kinds of lines:
+// scenarioStep is a command of a scenario.
+type scenarioStep struct {
+	step
+	source string // the scenario's name, or the link of a runbook
+	phase  string
+}
+
+// readScenario returns the commands of a file in testdata/runbooks. Apart from comments, it has
+// these lines:
 //
+//	== PHASE                 names the lines that follow
 //	HOST$ COMMAND            causes a failure, performs a manual step, or checks a result
 //	follow LINK before TEXT  runs a runbook up to the next command that contains TEXT
 //	follow LINK              runs the rest of a runbook
+//	skip LINK [before TEXT]  passes over the same commands, where the page tells the reader to
 //
 // A follow line may end in "with OLD NEW ...", to run the commands for another node or key.
-func runScenario(t *testing.T, name string, hosts map[string]*pageRun) *pageRun {
+func readScenario(t *testing.T, name string) (scenario []scenarioStep) {
 	t.Helper()
 	runbooks := readRunbooks(t)
-	for _, host := range hosts {
-		host.run(t, step{command: readPage(t, "testdata/runbooks/checks.sh"), hidden: true})
-	}
-	run := func(file string, s step) {
-		host := hosts[s.host]
-		if host == nil {
-			t.Fatalf("%s:%d: unknown host %q in the prompt", file, s.line, s.host)
-		}
-		host.name = file
-		host.run(t, s)
-	}
 	done := map[string]int{}
+	phase := ""
 	for i, line := range strings.Split(readPage(t, filepath.Join("testdata/runbooks", name)), "\n") {
-		if line == "" || strings.HasPrefix(line, "#") {
-			continue
+		switch verb, rest, _ := strings.Cut(line, " "); verb {
+		case "", "#":
+		case "==":
+			phase = rest
+		case "follow", "skip":
+			target, names, _ := strings.Cut(rest, " with ")
+			rename := strings.NewReplacer(strings.Fields(names)...)
+			link, stop, partial := strings.Cut(target, " before ")
+			steps := runbooks[link][done[link]:]
+			n := len(steps)
+			if partial {
+				n = slices.IndexFunc(steps, func(s step) bool { return strings.Contains(s.command, stop) })
+			}
+			if n <= 0 {
+				t.Fatalf("%s:%d: no commands match %q", name, i+1, target)
+			}
+			done[link] = (done[link] + n) % len(runbooks[link])
+			if verb == "skip" {
+				continue
+			}
+			for _, s := range steps[:n] {
+				s.host, s.command = rename.Replace(s.host), rename.Replace(s.command)
+				scenario = append(scenario, scenarioStep{s, link, phase})
+			}
+		default:
+			s := step{line: i + 1, host: strings.TrimSuffix(verb, "$"), command: rest, hidden: true}
+			scenario = append(scenario, scenarioStep{s, name, phase})
 		}
-		target, follow := strings.CutPrefix(line, "follow ")
-		if !follow {
-			host, command, _ := strings.Cut(line, "$ ")
-			run(name, step{line: i + 1, host: host, command: command, hidden: true})
-			continue
-		}
-		target, names, _ := strings.Cut(target, " with ")
-		rename := strings.NewReplacer(strings.Fields(names)...)
-		link, stop, partial := strings.Cut(target, " before ")
-		steps := runbooks[link][done[link]:]
-		n := len(steps)
-		if partial {
-			n = slices.IndexFunc(steps, func(s step) bool { return strings.Contains(s.command, stop) })
-		}
-		if n <= 0 {
-			t.Fatalf("%s:%d: no commands match %q", name, i+1, target)
-		}
-		for _, s := range steps[:n] {
-			s.host, s.command = rename.Replace(s.host), rename.Replace(s.command)
-			run(link, s)
-		}
-		done[link] = (done[link] + n) % len(runbooks[link])
 	}
-	return hosts["admin"]
+	return scenario
 }
 
-var hostNames = []string{"admin", "app", "n1", "n2", "n3"}
+// runScenario runs a scenario in the shells that shell returns for the prompts.
+func runScenario(t *testing.T, name string, shell func(host string) *pageRun) {
+	t.Helper()
+	phase := ""
+	for _, s := range readScenario(t, name) {
+		if s.phase != phase {
+			phase = s.phase
+			t.Log("==", phase)
+		}
+		host := shell(s.host)
+		if host == nil {
+			t.Fatalf("%s:%d: unknown host %q in the prompt", s.source, s.line, s.host)
+		}
+		host.name = s.source
+		host.run(t, s.step)
+	}
+}
+
+// source defines the functions of a file in testdata/runbooks.
+func (p *pageRun) source(t *testing.T, name string) {
+	t.Helper()
+	p.run(t, step{command: readPage(t, filepath.Join("testdata/runbooks", name)), hidden: true})
+}
 
 // readerInput replaces what the reader types, or copies from an earlier command's output.
 var readerInput = []string{
 	"/dev/stdin", "typed",
-	"*_amd64.deb", "*.deb",
 	"RECIPIENT", `'"$recipient"'`,
 	"--confirm CODE", `--confirm "$code"`,
-	// These commands wait for commands on other hosts.
-	"--peers n1.example.com,n2.example.com,n3.example.com", "--peers n1.example.com,n2.example.com,n3.example.com 2>bootstrap.log &",
-	"rescue --out rescued", "rescue --out rescued 2>rescue.log &",
+	"--out rescued", "--out rescued 2>rescue.log &", // waits for a command on another host
 }
 
 // startHosts starts a SoftHSM cluster and a shell for each prompt. A node's directory stands in for
 // the paths of the Debian package, and testdata/docs/hosts.sh for sudo, systemctl and scp.
-func startHosts(t *testing.T) map[string]*pageRun {
+func startHosts(t *testing.T) func(host string) *pageRun {
 	t.Helper()
 	cluster := startCluster(t, "--keystore", "pkcs11")
 	hosts := map[string]*pageRun{}
-	for _, name := range hostNames {
+	for _, name := range []string{"admin", "app", "n1", "n2", "n3"} {
 		p := &pageRun{name: "hosts", dir: t.TempDir(), env: os.Environ()}
 		p.useCluster(cluster)
 		root := filepath.Join(p.getenv("DEV"), name)
@@ -168,7 +223,8 @@ func startHosts(t *testing.T) map[string]*pageRun {
 			"http://pki.eu.example.com:7601", "${CHANCERY_PUBLIC%%,*}")
 		p.replace = append(p.replace, readerInput...)
 		p.startShell(t)
+		p.source(t, "checks.sh")
 		hosts[name] = p
 	}
-	return hosts
+	return func(host string) *pageRun { return hosts[host] }
 }

@@ -7,11 +7,11 @@ export CHANCERY_CONFIG_DIR=$HOME/.config/chancery
 PUBLIC=${CHANCERY_PUBLIC%%,*}
 case $HOST in
 admin)
-	mkdir admin
-	cp "$DEV/ca.pem" "$ADMIN_CERT" "$ADMIN_KEY" admin
-	chancery context add prod --ca admin/ca.pem --cert admin/admin.crt --cert-key admin/admin.key
+	mkdir -p prod/node
+	cp "$DEV/ca.pem" "$ADMIN_CERT" "$ADMIN_KEY" prod
+	chancery context add prod --ca prod/ca.pem --cert prod/admin.crt --cert-key prod/admin.key
 	;;
-app) export CHANCERY_CA=$DEV/admin/home/admin/ca.pem ;;
+app) export CHANCERY_CA=$DEV/admin/home/prod/ca.pem ;;
 *)
 	unset CHANCERY_ADDR CHANCERY_ADDRS
 	export CHANCERY_CONFIG=$DEV/$HOST/chancery.toml SOFTHSM2_CONF=$DEV/$HOST/softhsm2.conf
@@ -24,12 +24,20 @@ sudo() {
 	# These act on the local node only if --config is given, which CHANCERY_CONFIG would hide.
 	'chancery node '*) env -u CHANCERY_CONFIG "$@" ;;
 	'chancery '* | 'systemctl '* | 'install '* | "rm -r $DEV/"*) "$@" ;;
-	'apt install ./chancery_'*) systemctl restart chancery ;;
+	'apt install ./chancery_'*) exited || systemctl restart chancery ;;
+	'/usr/share/chancery/setup-node --join-token '*) join_cluster "$3" && systemctl start chancery ;;
 	*)
 		echo "not expected to run as root: $*"
 		return 1
 		;;
 	esac
+}
+
+# join_cluster TOKEN_FILE reuses the key pairs in the HSM if there are any, as a waiting server does.
+join_cluster() {
+	local adopt=()
+	! compgen -G "$DEV/$HOST/tokens/*/*-*.object" >/dev/null || adopt=(--adopt)
+	chancery join "${adopt[@]}" --token-file "$1"
 }
 
 # install ignores the owner and group.

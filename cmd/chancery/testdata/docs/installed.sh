@@ -51,3 +51,86 @@ query_ocsp() {
 	awk '/BEGIN/ {n++} n == 2' "$1" >issuer.pem
 	openssl ocsp -CAfile <(cat root.pem issuer.pem) -issuer issuer.pem -cert "$1" -url "$PUBLIC/ocsp" >ocsp.txt
 }
+
+# in_second_terminal COMMAND... starts cluster bootstrap, which waits for commands on other hosts.
+in_second_terminal() {
+	"$@" 2>bootstrap.log &
+	bootstrap=$!
+}
+
+# guide_block N prints the Nth TOML block of the installed installation guide.
+guide_block() {
+	zcat -f /usr/share/doc/chancery/docs/operations/install.md* | awk -v n="$1" '/^```/ {on = /toml/ && ++i == n; next} on'
+}
+
+# matches_guide N FILE compares that block with a generated file, except for comments and keys.
+matches_guide() { diff <(guide_block "$1" | settings_only) <(settings_only <"$2"); }
+settings_only() { sed -E 's/ *#.*//; s/age1[a-z0-9]+/age1.../; s/"[0-9a-f]{64}"/"..."/; /^$/d'; }
+
+# unplug_hsm NODE... hides the token of a machine that is off, and plug_hsm on that machine returns it.
+unplug_hsm() {
+	local node dir
+	for node; do
+		dir=$(machine disk "$node")/var/lib/chancery/softhsm
+		mkdir "$dir/unplugged"
+		mv "$dir"/tokens/* "$dir/unplugged"
+	done
+}
+plug_hsm() { sudo sh -c 'cd /var/lib/chancery/softhsm && mv unplugged/* tokens && rmdir unplugged'; }
+
+stolen_admin_is_refused() {
+	refused 'belongs to no principal' chancery key list --cert /run/shared/stolen/admin.crt --cert-key /run/shared/stolen/admin.key
+}
+
+# install_node_with_defaults leaves the rollback guard in SoftHSM, unlike setup-node --softhsm.
+install_node_with_defaults() {
+	sudo apt install ./chancery_*.deb
+	sudo /usr/share/chancery/softhsm-token --service
+	sudo -- /usr/share/chancery/setup-node node
+}
+
+# apply_online_root creates the CAs of a cluster without a kit: a root on one node, and an issuing CA
+# with a key pair for each node.
+apply_online_root() {
+	cat >online.toml <<-'END'
+		[settings]
+		public_url = "http://pki.example.com:7601"
+		signed_changes = "required"
+		[issuers.tls-root]
+		root = true
+		owner = "pki@example.com"
+		reason = "internal TLS"
+		[issuers.tls]
+		parent = "tls-root"
+		owner = "pki@example.com"
+		reason = "internal TLS"
+		permit_dns = ["example.com"]
+	END
+	chancery apply -f online.toml
+}
+
+# keep_serving acts as the clients of a cluster until the file stop exists, and exits at the first
+# failure. They use the issuer in the file issuer, and trust the CAs in trusted.pem.
+keep_serving() {
+	local name
+	until [[ -e stop ]]; do
+		name=$(<issuer)
+		rm -f load.pem load.key
+		chancery cert issue --issuer "$name" --dns load.example.com --out load.pem --key-out load.key
+		chancery crl fetch --url "http://pki.example.com:7601/crl/$name.pem" --roots roots.pem --out "$name.crls"
+		openssl verify -crl_check_all -CAfile roots.pem -CRLfile "$name.crls" -untrusted load.pem load.pem
+		chancery sign firmware --in /etc/hosts --out load.sig
+		openssl dgst -sha256 -verify firmware.pub -signature load.sig /etc/hosts
+		curl -fsS --retry 3 --cacert trusted.pem -o /dev/null https://pki.example.com:7601/keys/sessions/jwks.json
+		sleep 0.5
+	done
+}
+
+# copy_shared_root NODE gives a node the key of shared-root from its escrow copy.
+copy_shared_root() {
+	chancery key export shared-root --format escrow --out root.escrow
+	chancery key share shared-root --node "$1" --request "$1.req"
+	chancery key rewrap "$1.req" --file root.escrow --escrow-key escrow.key --out "$1.env"
+	chancery key share shared-root --node "$1" --envelope "$1.env"
+	rm root.escrow "$1.req" "$1.env"
+}

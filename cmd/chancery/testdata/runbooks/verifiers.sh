@@ -1,0 +1,262 @@
+# Functions for drill.txt. The admin issues and revokes credentials, and other people's software on
+# the machine app verifies them.
+
+# Credentials are in good/ until they are revoked. exposed/ has those of revoked CA keys, and
+# unrecorded/ the certificates that may be newer than a restored backup.
+CREDENTIALS=/run/shared/credentials
+# Verifiers get this copy of the root once. Nothing replaces it.
+ROOT=/etc/ssl/example-root.pem
+ARTIFACT_KEYS=(release-{1..8})
+
+clock_offset() { od -An -td8 /run/shared/clock | tr -d ' '; }
+
+# now COMMAND... gives a program that is not written in Go the cluster's time.
+now() { faketime -f "+$(clock_offset)" "$@"; }
+
+# Functions for the admin.
+
+# problems CODE... checks that status settles on exactly these problems.
+problems() { eventually has_problems "$@" 2>/dev/null || { chancery status; return 1; }; }
+has_problems() { [[ $(chancery status -o json | jq -r '[.problems[].code] | unique | join(" ")') == "$*" ]]; }
+
+# declare_keys prints what the drill adds to pki.toml. With the issuer tls, that is ten shared keys.
+# Certificates last a year or more, so that only their revocation makes a verifier reject them.
+declare_keys() {
+	local key why=$'owner = "pki@example.com"\nreason = "drill"' shared=$'custody = "shared"\nescrow = "escrow.pub"'
+	for key in "${ARTIFACT_KEYS[@]}"; do
+		printf '%s\n' "[keys.$key]" 'purpose = "artifact"' "$shared" "$why"
+	done
+	cat <<-END
+		[keys.people]
+		purpose = "ssh"
+		policy = { max_ttl = "366d", verify_window = "366d" }
+		$shared
+		$why
+		[keys.sessions]
+		purpose = "token"
+		$why
+		[profiles.device]
+		extended_usage = ["clientAuth"]
+		common_name = "first"
+		default_validity = "500d"
+		max_validity = "500d"
+		names = [{ requester = "role:admin", dns = ["*.example.com"] }]
+		[profiles.ssh-login]
+		usage = ["ssh-login"]
+		default_validity = "366d"
+		max_validity = "366d"
+		names = [{ requester = "role:admin", logins = ["carol"] }]
+		[profiles.web]
+		names = [{ requester = "web", dns = ["app.example.com"] }]
+		[principals.web]
+		roles = ["signer:tls"]
+	END
+}
+
+# pin_keys saves the public keys that verifiers pin.
+pin_keys() {
+	local key
+	mkdir -p $CREDENTIALS/{good,revoked,exposed,unrecorded,pinned}
+	for key in "${ARTIFACT_KEYS[@]}"; do
+		chancery key export "$key" >"$CREDENTIALS/pinned/$key.pub"
+	done
+	chancery key export people --format ssh >$CREDENTIALS/pinned/people.pub
+}
+
+bind_acme() { rm -f /run/shared/web.eab && chancery acme bind web --issuer tls --out /run/shared/web.eab; }
+
+# issue_on NODE NAME creates an X.509 and an SSH certificate.
+issue_on() {
+	local file=$CREDENTIALS/good/$2 node=(--addr "$1.example.com:7600")
+	chancery cert issue --issuer tls --profile device --dns "$2.example.com" --out "$file.pem" --key-out "$file.key" "${node[@]}"
+	ssh-keygen -q -t ed25519 -N '' -f "$file.ssh"
+	chancery ssh sign people --public-key "$file.ssh.pub" --login carol "${node[@]}"
+}
+
+revoke() {
+	chancery cert revoke "$CREDENTIALS/good/$1.pem" --reason keyCompromise
+	chancery ssh revoke "$CREDENTIALS/good/$1.ssh-cert.pub" --reason keyCompromise
+	mv "$CREDENTIALS/good/$1".* $CREDENTIALS/revoked
+}
+
+sign_jwt() { chancery jwt sign sessions --claims - --ttl 1h "${@:2}" <<<'{"sub": "carol"}' >"$CREDENTIALS/good/$1.jwt"; }
+
+# exercise NAME NODE... signs with every shared key on each node and with the JWT key on any node,
+# and revokes a pair of certificates.
+exercise() {
+	local name=$1 node key
+	shift
+	for node; do
+		issue_on "$node" "$name-$node"
+		for key in "${ARTIFACT_KEYS[@]}"; do
+			chancery sign "$key" --in /etc/hosts --out hosts.sig --addr "$node.example.com:7600"
+			openssl dgst -sha256 -verify "$CREDENTIALS/pinned/$key.pub" -signature hosts.sig /etc/hosts
+		done
+	done
+	sign_jwt "$name"
+	issue_on "$1" "$name-stolen"
+	revoke "$name-stolen"
+	chancery issuer show tls --roots current-root.pem
+	cmp current-root.pem /run/shared/root.pem
+}
+
+# pass_hours N moves the clock, so that all JWTs expire.
+pass_hours() {
+	sudo perl -e 'open my $f, "+<", "/run/shared/clock" or die; print $f pack "q", shift' $(($(clock_offset) + $1 * 3600))
+	rm -f $CREDENTIALS/good/*.jwt
+	# A log entry wakes the background loops, whose timers do not follow the wall clock.
+	eventually chancery key confirm tls --reason drill >/dev/null 2>&1
+	eventually has_caught_up || { chancery status; return 1; }
+}
+
+# pass_days N takes steps that are short enough for the nodes to renew their certificates.
+pass_days() {
+	local day
+	for ((day = 0; day < $1; day += 5)); do
+		pass_hours 120
+	done
+}
+
+has_caught_up() {
+	chancery status -o json | jq -e 'all(.problems[]; .severity != "critical" and .code != "certificate_expiring")' >/dev/null
+}
+
+# Functions for app.
+
+# serve_backups accepts the uploads of the nodes' backup hook.
+serve_backups() {
+	sudo install -d -o www-data /srv/chancery
+	cat >backups.conf <<-'END'
+		user www-data; pid /run/backups.pid; events {}
+		http { server { listen 80; root /srv; dav_methods PUT; dav_access all:r; client_max_body_size 0; } }
+	END
+	sudo systemd-run --quiet --property Type=forking nginx -c "$PWD/backups.conf"
+}
+
+install_verifiers() {
+	sudo install -m 0644 /run/shared/root.pem $ROOT
+	sudo tee /etc/chancery/crl-web.env <<-END
+		URL=http://pki.example.com:7601/crl/tls.pem
+		ROOTS=$ROOT
+		RELOAD=systemctl try-reload-or-restart nginx.service
+	END
+	sudo tee /etc/nginx/nginx.conf <<-END
+		user www-data; pid /run/nginx.pid; env FAKETIME; events {}
+		http { server {
+		  listen 443 ssl;
+		  ssl_certificate $PWD/acme/live/app.example.com/fullchain.pem;
+		  ssl_certificate_key $PWD/acme/live/app.example.com/privkey.pem;
+		  ssl_verify_client on; ssl_verify_depth 2; ssl_client_certificate $ROOT;
+		  ssl_crl /var/lib/chancery-crl/web/crls.pem;
+		  error_page 495 /verdict;
+		  location / { return 200 \$ssl_client_verify; }
+		} }
+	END
+	sudo useradd --password '*' carol
+	trust_ssh_ca
+	fetch_krl
+	printf '%s\n' 'TrustedUserCAKeys /etc/ssh/people.pub' 'RevokedKeys /etc/ssh/people.krl' | sudo tee /etc/ssh/sshd_config.d/people.conf
+	printf '[Service]\nEnvironmentFile=/etc/faketime.env\n' >clock.conf
+	sudo install -D clock.conf /etc/systemd/system/nginx.service.d/clock.conf
+	sudo install -D clock.conf /etc/systemd/system/ssh.service.d/clock.conf
+	sudo systemctl daemon-reload
+	sudo systemctl enable --now chancery-crl-fetch@web.timer
+	register_acme
+}
+
+register_acme() {
+	. /run/shared/web.eab
+	rm -rf acme/accounts acme/renewal acme/live acme/archive
+	run_certbot register --agree-tos --email web@example.com --eab-kid="$ACME_EAB_KID" --eab-hmac-key="$ACME_EAB_HMAC_KEY"
+}
+
+trust_ssh_ca() { sudo install -m 0644 $CREDENTIALS/pinned/people.pub /etc/ssh; }
+
+fetch_krl() {
+	now curl -fsS --cacert $ROOT https://pki.example.com:7601/keys/people/krl -o people.krl
+	sudo install -m 0644 people.krl /etc/ssh
+}
+
+run_certbot() {
+	REQUESTS_CA_BUNDLE=$ROOT now certbot "$@" --quiet --non-interactive --config-dir acme --work-dir acme --logs-dir acme \
+		--server https://pki.example.com:7601/acme/tls/directory
+}
+
+renew_acme() { run_certbot certonly --force-renewal --standalone --domain app.example.com; }
+
+# expect PATTERN COMMAND... is like shows, and says which credential failed.
+expect() { shows "$@" || { echo "from: ${*:2}"; return 1; }; }
+
+# each STATE SUFFIX COMMAND... runs a command for each credential.
+each() {
+	local file
+	for file in $(compgen -G "$CREDENTIALS/$1/*.$2"); do
+		"${@:3}" "$file"
+	done
+}
+
+ask_nginx() { now curl -sS --cacert $ROOT --cert "$1" --key "${1%.pem}.key" https://app.example.com/; }
+
+check_nginx() {
+	each good pem expect '^SUCCESS$' ask_nginx
+	each unrecorded pem expect '^SUCCESS$' ask_nginx
+	each revoked pem expect '^FAILED:certificate revoked$' ask_nginx
+	each exposed pem expect '^FAILED:' ask_nginx
+}
+
+ask_ocsp() {
+	sed '1,/END CERT/d' "$2" >issuer.pem
+	now openssl ocsp -url "http://$1.example.com:7601/ocsp" -CAfile $ROOT -issuer issuer.pem -cert "$2" 2>&1 | paste -s
+}
+
+check_ocsp() {
+	each good pem expect '^Response verify OK\s\S+: good' ask_ocsp "$1"
+	each unrecorded pem expect '^Response verify OK\s\S+: (good|unknown)' ask_ocsp "$1"
+	each revoked pem expect '^Response verify OK\s\S+: revoked' ask_ocsp "$1"
+	each exposed pem expect ': revoked|Responder Error|Verify Failure' ask_ocsp "$1"
+}
+
+ask_sshd() { ssh -o BatchMode=yes -o IdentitiesOnly=yes -i "$1" carol@app.example.com whoami; }
+
+check_sshd() {
+	each good ssh expect '^carol$' ask_sshd
+	each revoked ssh expect 'Permission denied' ask_sshd
+	each exposed ssh expect 'Permission denied' ask_sshd
+}
+
+check_jwts() {
+	SSL_CERT_FILE=$ROOT now python3 - $CREDENTIALS <<'END'
+import glob, sys, jwt
+keys = jwt.PyJWKClient("https://pki.example.com:7601/keys/sessions/jwks.json")
+good = glob.glob(sys.argv[1] + "/good/*.jwt")
+assert good, "no JWT to verify"
+for path in good:
+    print(path)
+    token = open(path).read().strip()
+    assert jwt.decode(token, keys.get_signing_key_from_jwt(token).key, ["ES256"])["sub"] == "carol"
+published = {key.key_id for key in keys.get_signing_keys()}
+for path in glob.glob(sys.argv[1] + "/revoked/*.jwt"):
+    assert jwt.get_unverified_header(open(path).read().strip())["kid"] not in published, path
+END
+}
+
+# verify NODE... checks every credential so far. It never retries: status has reported nothing
+# critical, so no verifier may disagree.
+verify() {
+	local node
+	renew_acme
+	sudo systemctl start chancery-crl-fetch@web.service
+	fetch_krl
+	now env | grep -E '^(LD_PRELOAD|FAKETIME)=' | sudo tee /etc/faketime.env
+	sudo systemctl restart nginx ssh
+	check_nginx
+	check_sshd
+	check_jwts
+	for node; do
+		check_ocsp "$node"
+		now curl -fsS --cacert $ROOT --connect-to "::$node.example.com:" https://pki.example.com:7601/readyz
+		now openssl s_client -connect "$node.example.com:7600" -servername pki.example.com -verify_hostname pki.example.com \
+			-CAfile $ROOT -verify_return_error -showcerts </dev/null >node.pem
+		now openssl verify -crl_check_all -CAfile $ROOT -CRLfile /var/lib/chancery-crl/web/crls.pem -untrusted node.pem node.pem
+	done
+}
