@@ -6,12 +6,14 @@ import (
 	"crypto/elliptic"
 	"crypto/rand"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"time"
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/cluster/identity"
 	"github.com/chancery-project/chancery/fsm/ledger"
+	"github.com/chancery-project/chancery/transport/peer"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -76,6 +78,10 @@ func (d *Daemon) confirmRescue(ctx context.Context, ask authority.RescueAsk) (au
 		if err == nil && s.Unsigned != nil && !s.Done {
 			err = ledger.ErrNotLeader // the rescue started again in between, so the caller retries
 		}
+	}
+	// Another node's refusal arrives as plain text, which would be reported as an internal error.
+	if refusal, ok := errors.AsType[*peer.Error](err); ok && refusal.Unwrap() == nil {
+		err = wire.Errorf(wire.Invalid, "%s", refusal.Message)
 	}
 	s.Unsigned = nil
 	return s, err
