@@ -110,10 +110,14 @@ pass_hours() {
 }
 
 # pass_days N takes steps that are short enough for the nodes to renew their certificates.
+# The owners then confirm that they still need their keys.
 pass_days() {
-	local day
+	local day key
 	for ((day = 0; day < $1; day += 5)); do
 		pass_hours 120
+	done
+	for key in people sessions "${ARTIFACT_KEYS[@]}"; do
+		chancery key confirm "$key" --reason drill
 	done
 }
 
