@@ -75,7 +75,7 @@ func runRequest(s *cmdutil.Session) error {
 			c.omitIf(c.collectCSR(ca), "the certificate of %s version %d", ca.Issuer, ca.Version)
 		}
 	}
-	if err := s.Context.Err(); err != nil { // interrupted
+	if err := s.Err(); err != nil { // interrupted
 		return err
 	}
 	c.request.CreatedAt = time.Now().UTC()
