@@ -298,7 +298,10 @@ func parentCRLSubject(m *recoveryModel, s *trustSubject) {
 		m.acknowledged(m.admin.ImportParentCRL(ctx(m.t), s.name, wire.ImportParentCRL{CRL: list}))
 	}}}
 	s.checkLocal = func(n *node) error {
-		served, _ := m.fetchPublic(n, wire.ParentCRLPath(root.Cert.SubjectKeyId)) // not found before the import
+		served, err := m.fetchPublic(n, wire.ParentCRLPath(root.Cert.SubjectKeyId))
+		if err != nil && !bytes.Contains(served, []byte(wire.NotFound)) { // not found before the import
+			return err
+		}
 		return expectTrusted("the CA, according to the root's CRL", !bytes.Equal(served, list), s.withdrawn())
 	}
 }

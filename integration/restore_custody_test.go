@@ -9,6 +9,7 @@ import (
 	"encoding/pem"
 	"errors"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -103,12 +104,20 @@ func TestRestoreSharedKeyFromEscrow(t *testing.T) {
 
 	for _, key := range []string{"ci", "corp-root", "corp"} {
 		escrow, request, envelope := c.path(key+".escrow"), c.path(key+".req"), c.path(key+".env")
-		chancery("key export --format escrow", key, "--out", escrow)
-		chancery("key share --node n1", key, "--request", request)
+		chancery("key export --format escrow --version 1", key, "--out", escrow)
+		chancery("key share --node n1 --version 1", key, "--request", request)
 		chancery("key rewrap", request, "--file", escrow, "--escrow-key", c.path("escrow.key"), "--out", envelope)
 		chancery("key share --node n1", key, "--envelope", envelope)
-		chancery("key wait --version 1 --timeout 2m", key)
 	}
+	chancery("key wait ci --version 1 --timeout 2m")
+	chancery("key wait corp-root --version 1 --timeout 2m")
+	// Once the root is back, corp may activate a new version at once, because it could not issue.
+	eventually(t, 2*time.Minute, "corp can issue", func() string {
+		if r := run(t, env, "cert", "issue", "--issuer", "corp", "--dns", "a.corp.test", "--out", c.path("a.pem"), "--key-out", filepath.Join(t.TempDir(), "a.key")); r.code != 0 {
+			return r.stderr
+		}
+		return ""
+	})
 	c.mustSign(n, "ci")
 	if got := chancery("key export ci --format jwks"); got != pinned {
 		t.Errorf("trust set after the restore:\n%s\nwant:\n%s", got, pinned)
