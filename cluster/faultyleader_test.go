@@ -209,7 +209,6 @@ func TestFaultyLeaderRepeatsAndReordersMessages(t *testing.T) {
 							default:
 								f.send(after, through, entryInTerm(term))
 							}
-							time.Sleep(time.Millisecond) // Raft names a snapshot after the current millisecond
 						}
 					})
 				}

@@ -164,7 +164,6 @@ func testSnapshotInstallDuringAFence(t *testing.T) {
 func (m *member) sendSnapshot(to *member) {
 	t, n := m.lab.t, m.node.Load()
 	t.Helper()
-	time.Sleep(time.Millisecond) // Raft names a snapshot after the current millisecond
 	snapshots, err := n.fsm.Snapshots().List()
 	if err != nil || len(snapshots) == 0 {
 		t.Fatal("no snapshot", err)

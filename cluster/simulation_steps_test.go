@@ -150,7 +150,6 @@ func (s *simulation) snapshotSome() {
 			s.logf("%s: %v", m.name, err)
 		}
 	}
-	s.wait(time.Millisecond) // Raft names a snapshot after the current millisecond
 }
 
 func (s *simulation) snapshotSigned(members []*member, trailing uint64) {

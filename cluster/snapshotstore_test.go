@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"errors"
+	"io"
 	"os"
 	"path/filepath"
 	"testing"
@@ -54,4 +56,41 @@ func TestFailedSnapshotLeavesNothing(t *testing.T) {
 		t.Error(err)
 	}
 	left(1, "written")
+}
+
+// A node can write its own snapshot while it receives the leader's at the same entry. The fake clock
+// puts both in one millisecond.
+func TestConcurrentSnapshotsAtOneEntry(t *testing.T) {
+	for name, finish := range map[string]func(raft.SnapshotSink) error{"cancel": raft.SnapshotSink.Cancel, "close": raft.SnapshotSink.Close} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T) {
+				s, err := openSnapshots(t.TempDir(), hclog.NewNullLogger())
+				if err != nil {
+					t.Fatal(err)
+				}
+				create := func(content string) raft.SnapshotSink {
+					sink, err := s.Create(1, 7, 2, raft.Configuration{}, 1, nil)
+					if err != nil {
+						t.Fatal(err)
+					}
+					if _, err := io.WriteString(sink, content); err != nil {
+						t.Fatal(err)
+					}
+					return sink
+				}
+				own, received := create("own"), create("received")
+				if err := errors.Join(finish(received), own.Close()); err != nil {
+					t.Fatal(err)
+				}
+				_, r, err := s.Open(own.ID())
+				if err != nil {
+					t.Fatal(err)
+				}
+				got, err := io.ReadAll(r)
+				if err := errors.Join(err, r.Close()); err != nil || string(got) != "own" {
+					t.Errorf("got %q, %v, want %q", got, err, "own")
+				}
+			})
+		})
+	}
 }

@@ -133,8 +133,8 @@ func TestFaultyLeaderCannotBecomeTheOnlyVoter(t *testing.T) {
 		leader := rafttest.NewClient(t, cluster.Streams{Listener: mux.Listener(tlsmux.Raft), Dial: dial}, row("n1"), row(name))
 		leader.Term = f.n1.node.Leadership().Term
 		sent := 0
-		for ; sent < 40 && leader.InstallSnapshot(index, f.view().Nodes(), signed) == nil; sent++ {
-			time.Sleep(2 * time.Millisecond) // Raft names a snapshot after the current millisecond
+		for sent < 40 && leader.InstallSnapshot(index, f.view().Nodes(), signed) == nil {
+			sent++
 		}
 		pollUntil(t, name+" has its Raft vote again", func() bool { return p.hasExited() || hasRaftVote(name) })
 		if p.hasExited() {
