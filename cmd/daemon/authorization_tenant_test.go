@@ -248,6 +248,10 @@ func (f *tenantFixture) addServiceAccounts(t *testing.T, o *tenant) {
 	for _, name := range []string{"$t-bot", "$t-wide"} {
 		fromJSON[wire.Operation](t, f.postAs(t, o, "/v1/principals", `{"name":"`+name+`","roles":["signer:$t-key"]}`))
 	}
+	fromJSON[wire.Operation](t, f.postAs(t, o, "/v1/principals", `{"name":"$t-reserved","roles":["signer:$t-key","signer:$t-jwt"]}`))
+	reserved := pki.Builtin("server").Terms
+	reserved.Names = []lifecycle.NameRule{{Requester: o.name + "-reserved", DNS: []string{"prod.test"}}}
+	f.setup(t, o.expand(t, "/v1/profiles/$t-reserved"), toJSON(t, wire.SetProfile{Terms: reserved}))
 	o.vars["botToken"] = fromJSON[wire.CreatedToken](t, f.postAs(t, o, "/v1/tokens", `{"principal":"$t-bot"}`)).ID
 	f.setup(t, "/v1/principals", o.expand(t, `{"name":"$t-wide","add":true,"roles":["signer:*"]}`))
 	f.setup(t, "/v1/principals", o.expand(t, `{"name":"$t-central","roles":["signer:$t-key"]}`))

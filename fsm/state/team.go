@@ -57,6 +57,15 @@ func (r rows) TeamAccountDenial(p *lifecycle.Principal, name string) string {
 	return delegationDenial(p, account.Kind, account.Grants)
 }
 
+// teamAccessDenial explains why p, if it is a team lead, may not give an existing principal a role or
+// a credential. Another lead may have created it under a name that p could not have chosen.
+func (r rows) teamAccessDenial(p *lifecycle.Principal, name string) string {
+	if why := r.TeamAccountDenial(p, name); why != "" || !IsTeamLead(p) {
+		return why
+	}
+	return r.reservedNameDenial(p, name)
+}
+
 // delegationDenial allows a team's accounts only roles that the lead has. It excludes the roles that
 // request and approve changes, with which a lead could approve their own requests.
 func delegationDenial(lead *lifecycle.Principal, kind lifecycle.PrincipalKind, grants []lifecycle.Grant) string {
@@ -83,6 +92,8 @@ func (r rows) teamChangeDenial(p *lifecycle.Principal, c *command.AddPrincipal) 
 	old := get[lifecycle.Principal](r.hot, TablePrincipals, next.Name)
 	if old == nil {
 		old, why = &lifecycle.Principal{}, r.teamNameDenial(p, next.Name)
+	} else if addsAccess(old, next) {
+		why = r.teamAccessDenial(p, next.Name)
 	} else {
 		why = r.TeamAccountDenial(p, next.Name)
 	}
@@ -95,17 +106,22 @@ func (r rows) teamChangeDenial(p *lifecycle.Principal, c *command.AddPrincipal) 
 	return why
 }
 
-// teamNameDenial keeps a lead from choosing a name for the certificates or keys that others reserved for it.
+// teamNameDenial explains why a lead may not create a principal with that name.
 func (r rows) teamNameDenial(p *lifecycle.Principal, name string) string {
-	team := r.teamFor(p, name)
 	switch {
 	case r.Cluster().Format < command.Format6:
 		return fmt.Sprintf("team leads can add service accounts from format %d on: ask an admin of all keys", command.Format6)
-	case team == "":
+	case r.teamFor(p, name) == "":
 		return fmt.Sprintf("the name %s must match a pattern PREFIX-* on which %s is an admin", name, p.Name)
 	case strings.Contains(name, "."): // in {requester}.example.com it would select another domain
 		return "the name of a team's service account must not contain a dot"
 	}
+	return r.reservedNameDenial(p, name)
+}
+
+// reservedNameDenial keeps a lead from the certificates and keys that others reserved for a name.
+func (r rows) reservedNameDenial(p *lifecycle.Principal, name string) string {
+	team := r.teamFor(p, name)
 	// A pattern for only part of the team, such as pay-prod-*, may exclude the lead on purpose.
 	foreign := func(pattern string) bool {
 		forTeam := lifecycle.MatchGlob(pattern, team) || lifecycle.MatchGlob(pattern, p.Name)
@@ -114,13 +130,13 @@ func (r rows) teamNameDenial(p *lifecycle.Principal, name string) string {
 	for _, profile := range list[lifecycle.Profile](r.hot, TableProfiles, "") {
 		for _, rule := range profile.Names {
 			if !profile.Dropped && foreign(rule.Requester) {
-				return fmt.Sprintf("the name %s matches the rule for %q in profile %s, which is not for the whole team %s: choose another name, or ask an admin of all keys", name, rule.Requester, profile.Name, team)
+				return fmt.Sprintf("the name %s matches the rule for %q in profile %s, which is not for the whole team %s: use another name, or ask an admin of all keys", name, rule.Requester, profile.Name, team)
 			}
 		}
 	}
 	for _, k := range list[lifecycle.Key](r.hot, TableKeys, "") {
 		if slices.ContainsFunc(k.Policy.AllowedCallers, foreign) && denial(p, permission.KeyPolicy, k.ID) != "" {
-			return fmt.Sprintf("the name %s matches the allowed callers of another team's key: choose another name", name)
+			return fmt.Sprintf("the name %s matches the allowed callers of another team's key: use another name, or ask an admin of all keys", name)
 		}
 	}
 	return ""
