@@ -54,6 +54,9 @@ func TestGuardDirectory(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "guard")
 	c.Guard = guardFile + dir
 	must(Init(t.Context(), c, filepath.Join(t.TempDir(), "admin"), "test", slog.New(slog.DiscardHandler)))(t)
+	unguarded := c
+	unguarded.WithoutGuard()
+	start(t, unguarded).stop(t) // skips the check, and must not count as passing it
 	if err := Run(t.Context(), c, "test", func(*Daemon) { t.Error("the node started") }); !errors.Is(err, ErrGuardUnwritable) {
 		t.Fatalf("Run with a new, missing directory = %v, want ErrGuardUnwritable", err)
 	}

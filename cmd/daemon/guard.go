@@ -75,7 +75,7 @@ func (c *Config) checkNewGuardDir() error {
 
 // recordGuardDir notes that checkNewGuardDir has passed.
 func (d *Daemon) recordGuardDir() {
-	if dir, isFile := strings.CutPrefix(d.config.Guard, guardFile); isFile {
+	if dir, isFile := strings.CutPrefix(d.config.Guard, guardFile); isFile && !d.config.withoutGuard {
 		if err := writeOwn(filepath.Join(d.files.dir.Root(), guardDirFile), []byte(dir)); err != nil {
 			d.log.Warn("record the directory of the rollback guard", "err", err) // the next start checks it again
 		}
