@@ -78,9 +78,12 @@ func (k *Kit) Plan(r *Request, o RunOptions) (*Plan, error) {
 		Cluster: r.Cluster, ClusterID: r.ClusterID, LastRequest: r.CreatedAt, Nodes: r.Nodes, KeyNames: map[string]string{},
 		Certificates: slices.Clone(k.Certificates), Revocations: slices.Clone(k.Revocations), CRLNumber: k.CRLNumber,
 	}}
-	// This is no error, because one request with a wrong date would then block all later ones.
 	if r.CreatedAt.Before(k.LastRequest) {
-		p.warnf("the request is older than that of the last ceremony (%s), so it may list former nodes: create a new one", k.LastRequest.UTC().Format(time.RFC3339))
+		outdated := fmt.Errorf("the request is older than that of the last ceremony (%s), so it may list former nodes: create a new one", k.LastRequest.UTC().Format(time.RFC3339))
+		if !k.LastRequest.After(o.Now) {
+			return nil, outdated
+		}
+		p.warnf("%v", outdated) // one request with a date in the future must not block all later ones
 	}
 	for _, key := range r.Keys {
 		if key.EscrowKeySHA256 == k.escrowSHA256() {
@@ -88,6 +91,9 @@ func (k *Kit) Plan(r *Request, o RunOptions) (*Plan, error) {
 		}
 	}
 	maps.Copy(p.next.KeyNames, k.KeyNames) // a request cannot rename a key
+	if err := p.checkSkip(); err != nil {
+		return nil, err
+	}
 	if err := p.planNodes(); err != nil {
 		return nil, err
 	}
@@ -132,13 +138,34 @@ func (p *Plan) warnf(format string, args ...any) {
 	}
 }
 
-// skips reports whether the operator has excluded a key or issuer, and adds a warning if so.
-func (p *Plan) skips(name string) bool {
-	skip := slices.Contains(p.skip, name)
-	if skip {
-		p.warnf("skipping the certificates and copies of %s, as requested", name)
+// checkSkip rejects a mistyped name, which would let through what the operator meant to exclude.
+func (p *Plan) checkSkip() error {
+	known := slices.Collect(maps.Values(p.next.KeyNames))
+	for _, key := range p.request.Keys {
+		known = append(known, key.Key)
 	}
-	return skip
+	for _, ca := range p.request.CAs {
+		known = append(known, ca.Issuer)
+	}
+	for _, t := range p.request.Transfers {
+		known = append(known, t.Key)
+	}
+	for _, name := range p.skip {
+		if name == "" || !slices.Contains(known, name) {
+			return fmt.Errorf("cannot skip %q, because neither the request nor the kit has such a key or issuer: run the command without --skip to see the names", name)
+		}
+	}
+	return nil
+}
+
+// skips reports whether the operator has excluded a key or issuer, by its name in the request or in
+// the kit, and adds a warning if so.
+func (p *Plan) skips(name, kid string) bool {
+	i := slices.IndexFunc(p.skip, func(skip string) bool { return skip == name || skip == p.next.KeyNames[kid] })
+	if i >= 0 {
+		p.warnf("skipping the certificates and copies of %s, as requested", p.skip[i])
+	}
+	return i >= 0
 }
 
 func (p *Plan) planNodes() error {
@@ -167,12 +194,13 @@ func (p *Plan) planCopies() error {
 	opened := map[string]crypto.Signer{}
 	for i := range r.Transfers {
 		t := &r.Transfers[i]
+		if p.skips(t.Key, t.KID) {
+			continue
+		}
 		if err := p.checkTransfer(t); err != nil {
-			return err
+			return fmt.Errorf("%w; to continue without that key, add --skip %q", err, t.Key)
 		}
 		switch {
-		case p.skips(t.Key):
-			continue
 		case foreign[t.KID]:
 			p.warnf("skipping %s version %d, which has another escrow key: copy it with chancery key rewrap", t.Key, t.Version)
 			continue

@@ -73,7 +73,7 @@ func (p *Plan) planRoot(o RunOptions) error {
 	}
 	for _, ca := range r.CAs {
 		switch {
-		case r.CSRs[ca.KID] == "", p.skips(ca.Issuer):
+		case r.CSRs[ca.KID] == "", p.skips(ca.Issuer, ca.KID):
 		case !p.isOurs(ca):
 			p.warnf("skipping the certificate of %s, which is not under this kit's root: have its CA sign the output of chancery issuer csr %[1]s", ca.Issuer)
 		default:
@@ -174,8 +174,8 @@ func (p *Plan) planCertificate(ca wire.ExternalCA) error {
 	case p.next.isKeyRevoked(kid):
 		p.warnf("skipping the certificate of %s version %d, because the root has revoked that key: run chancery key rotate %[1]s", ca.Issuer, ca.Version)
 		return nil
-	case !asked.IsCA || asked.MaxPathLen < 0 || len(asked.SubjectKeyId) == 0 || ca.Validity <= 0:
-		return errors.New("the request lacks a path length, a subject key identifier or a validity")
+	case !asked.IsCA || asked.MaxPathLen < 0 || len(asked.Subject.Names) == 0 || len(asked.SubjectKeyId) == 0 || ca.Validity <= 0:
+		return errors.New("the request lacks a path length, a subject, a subject key identifier or a validity")
 	case bytes.Equal(asked.RawSubject, root.RawSubject) || bytes.Equal(asked.SubjectKeyId, root.SubjectKeyId):
 		return errors.New("its CSR has the root's own subject or key identifier")
 	case root.MaxPathLen > 0 && asked.MaxPathLen >= root.MaxPathLen:

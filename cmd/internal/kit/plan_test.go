@@ -182,12 +182,14 @@ func TestPlanRefuses(t *testing.T) {
 		{"another cluster", "this kit belongs to", func(c *testCluster) { c.ClusterID = "c2" }},
 		{"expired", "valid for seven days", func(c *testCluster) { c.CreatedAt = start.Add(-RequestLifetime) }},
 		{"from the future", "correct the clock", func(c *testCluster) { c.CreatedAt = start.Add(year) }},
+		{"older than the last one", "create a new one", func(c *testCluster) { c.CreatedAt = start.Add(-time.Second) }},
 		{"two nodes with one name", "twice", func(c *testCluster) { c.Nodes[1].Name = "n1" }},
 		{"a name that imitates a line", "name", func(c *testCluster) { c.CAs[0].Issuer = "tls\nnode: n4" }},
 		{"a URL that imitates a line", "invalid", func(c *testCluster) { c.PublicURLs[0] += "/ x" }},
 		{"unconstrained CA", "not limited to example.com", csr(func(t *x509.Certificate) { t.PermittedDNSDomains = nil })},
 		{"wider CA", "not limited to", csr(func(t *x509.Certificate) { t.PermittedDNSDomains = []string{"example.com", "notexample.com"} })},
 		{"no path length", "lacks a path length", csr(func(t *x509.Certificate) { t.MaxPathLenZero = false })},
+		{"no subject", "a subject,", csr(func(t *x509.Certificate) { t.Subject = pkix.Name{} })},
 		{"long path", "at most 1", csr(func(t *x509.Certificate) { t.MaxPathLen = 2 })},
 		{"the root's name", "root's own subject", csr(func(t *x509.Certificate) { t.Subject.CommonName = "Test Root" })},
 		{"CSR of another key", "its CSR is for the key", func(c *testCluster) { c.setCSR(ledgertest.NodeKey("n1"), func(*x509.Certificate) {}) }},
@@ -244,11 +246,26 @@ func TestSkipDoesNotDelayRevocation(t *testing.T) {
 	c := newCluster(k)
 	c.ceremony(t, k)
 	c.setCSR(c.keys["tls"], func(t *x509.Certificate) { t.PermittedDNSDomains = nil })
-	c.addTransfer("firmware", "n2", "n2")
+	c.addTransfer("firmware", "n2", "n1") // signed by the wrong node
 	c.CAs[0].Revocation = &wire.ExternalCARevocation{Reason: lifecycle.CACompromise}
 	p, err := k.Plan(c.Request, RunOptions{Now: c.CreatedAt, Skip: []string{"tls", "firmware"}})
 	if err != nil || len(p.Revocations) != 1 || len(p.Certificates)+len(p.Copies) > 0 {
 		t.Errorf("got %+v, %v", p, err)
+	}
+}
+
+func TestSkipFailsClosed(t *testing.T) {
+	k := newKit()
+	c := newCluster(k)
+	c.ceremony(t, k)
+	_, err := k.Plan(c.Request, RunOptions{Now: c.CreatedAt, Skip: []string{"tsl"}})
+	wantError(t, err, `cannot skip "tsl"`)
+
+	// The request asks for the key firmware under the name tls.
+	c.addTransfer("tls", "n2", "n2").KID = c.Keys[1].KID
+	p, err := k.Plan(c.Request, RunOptions{Now: c.CreatedAt, Skip: []string{"firmware"}})
+	if err != nil || len(p.Copies) > 0 {
+		t.Errorf("got %+v, %v; want no copy", p, err)
 	}
 }
 
