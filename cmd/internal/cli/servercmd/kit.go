@@ -43,10 +43,18 @@ func kitOrigin(s *cmdutil.Session, k *kit.Kit, i backup.Info) (writer, warning s
 	case err == nil && s.Profile.CA == "":
 		return node + ", as the kit proves (a member at the ceremony of " + k.LastRequest.Format(time.DateOnly) + ")", "", nil
 	}
+	knownToKit := err == nil
 	writer, warning, err = origin(s, i)
-	if err == nil && warning != "" {
-		err = cmdutil.CheckFailedf("the backup may be forged, because its signer is not in --ca or, without that flag, among the members at the kit's last ceremony: " +
+	switch {
+	case err == nil && warning == "":
+		return writer, "", nil
+	case knownToKit:
+		return "", "", cmdutil.CheckFailedf("the backup may be forged: its signer %s was a member at the kit's last ceremony, but the CA bundle %s does not verify it. "+
+			"If that is not the cluster's current bundle and no node was compromised since the ceremony, run the command without --ca, CHANCERY_CA and a context. "+
+			"Otherwise specify another node's backup as FILE", node, s.Profile.CA)
+	case err == nil:
+		err = cmdutil.CheckFailedf("the backup may be forged, because its signer is neither a member at the kit's last ceremony nor in --ca: " +
 			"specify another node's backup as FILE, or pass a CA bundle that contains its signer with --ca")
 	}
-	return writer, "", err
+	return "", "", err
 }
