@@ -72,8 +72,13 @@ func connect(s *cmdutil.Session) (*cluster, error) {
 // sameTrust reports whether two nodes agree on the members, the CA keys and which of those are revoked.
 func sameTrust(a, b *wire.Ceremony) bool {
 	return slices.Equal(a.Nodes, b.Nodes) && slices.EqualFunc(a.CAs, b.CAs, func(a, b wire.ExternalCA) bool {
-		return a.Issuer == b.Issuer && a.KID == b.KID && (a.Revocation == nil) == (b.Revocation == nil)
+		return a.Issuer == b.Issuer && a.KID == b.KID && isRevoked(a) == isRevoked(b)
 	})
+}
+
+// isRevoked reports whether the kit will revoke a CA. It ignores a hold.
+func isRevoked(ca wire.ExternalCA) bool {
+	return ca.Revocation != nil && ca.Revocation.Reason != lifecycle.CertificateHold
 }
 
 // changeOptions omits --request-id, because one ID cannot serve several changes.

@@ -14,7 +14,6 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/cmd/internal/kit"
-	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -67,7 +66,8 @@ func runRequest(s *cmdutil.Session) error {
 		return errors.New("the cluster has no external issuer and no key with escrow: first apply the pki.toml from chancery cluster bootstrap --kit")
 	}
 	if len(c.dissenters) > 0 {
-		return fmt.Errorf("the nodes disagree about the cluster's members or CAs (see %s): run the command again, and if they still do, a node may be compromised", strings.Join(c.dissenters, ", "))
+		return fmt.Errorf("the node that answered first disagrees with %s about the cluster's members or CAs: run the command again. If they still disagree, "+
+			"compare each node's output of chancery issuer show ISSUER --addr NODE, and remove the one that differs with chancery node remove --compromised", strings.Join(c.dissenters, ", "))
 	}
 	c.collectCopies()
 	for _, ca := range c.needs.CAs {
@@ -173,11 +173,15 @@ func (c *collector) view() output.View {
 	v.AddField("fingerprint", string(r.Fingerprint))
 	v.AddField("cluster", fmt.Sprintf("%s (%s)", c.needs.Cluster, c.needs.ClusterID))
 	for _, n := range r.Nodes {
-		v.AddField("node", n.Name+" "+string(n.ID))
+		answer := "did not answer"
+		if probed, up := c.running[n.ID]; up {
+			answer = "answered at " + probed.Addrs.API
+		}
+		v.AddField("node", fmt.Sprintf("%s %s (%s)", n.Name, n.ID, answer))
 	}
 	for _, ca := range c.needs.CAs {
 		line := fmt.Sprintf("%s version %d, key %s", ca.Issuer, ca.Version, ca.KID)
-		if ca.Revocation != nil && ca.Revocation.Reason != lifecycle.CertificateHold {
+		if isRevoked(ca) {
 			v.AddField("revoked CA", line)
 		} else if c.request.CSRs[ca.KID] != "" {
 			v.AddField("sign CA", line)
