@@ -92,7 +92,7 @@ func (r rows) teamChangeDenial(p *lifecycle.Principal, c *command.AddPrincipal) 
 	old := get[lifecycle.Principal](r.hot, TablePrincipals, next.Name)
 	if old == nil {
 		old, why = &lifecycle.Principal{}, r.teamNameDenial(p, next.Name)
-	} else if addsAccess(old, next) {
+	} else if addsAccess(old, next) || r.mayReachLaterRule(old.Grants, next.Grants) {
 		why = r.teamAccessDenial(p, next.Name)
 	} else {
 		why = r.TeamAccountDenial(p, next.Name)
@@ -135,8 +135,9 @@ func (r rows) reservedNameDenial(p *lifecycle.Principal, name string) string {
 		}
 	}
 	for _, k := range list[lifecycle.Key](r.hot, TableKeys, "") {
-		if slices.ContainsFunc(k.Policy.AllowedCallers, foreign) && denial(p, permission.KeyPolicy, k.ID) != "" {
-			return fmt.Sprintf("the name %s matches the allowed callers of another team's key: use another name, or ask an admin of all keys", name)
+		// A lead can delegate only their own roles, so other keys cannot block the team's names.
+		if p.SignsWith(k.ID) && slices.ContainsFunc(k.Policy.AllowedCallers, foreign) && denial(p, permission.KeyPolicy, k.ID) != "" {
+			return fmt.Sprintf("the name %s matches the allowed callers of the key %s, which is another team's: use another name, or ask an admin of all keys", name, k.ID)
 		}
 	}
 	return ""
