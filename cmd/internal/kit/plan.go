@@ -80,7 +80,7 @@ func (k *Kit) Plan(r *Request, o RunOptions) (*Plan, error) {
 	}}
 	if r.CreatedAt.Before(k.LastRequest) {
 		outdated := fmt.Errorf("the request is older than that of the last ceremony (%s), so it may list former nodes: create a new one", k.LastRequest.UTC().Format(time.RFC3339))
-		if !k.LastRequest.After(o.Now) {
+		if !k.LastRequest.After(o.Now.Add(maxClockLag)) {
 			return nil, outdated
 		}
 		p.warnf("%v", outdated) // one request with a date in the future must not block all later ones

@@ -182,7 +182,6 @@ func TestPlanRefuses(t *testing.T) {
 		{"another cluster", "this kit belongs to", func(c *testCluster) { c.ClusterID = "c2" }},
 		{"expired", "valid for seven days", func(c *testCluster) { c.CreatedAt = start.Add(-RequestLifetime) }},
 		{"from the future", "correct the clock", func(c *testCluster) { c.CreatedAt = start.Add(year) }},
-		{"older than the last one", "create a new one", func(c *testCluster) { c.CreatedAt = start.Add(-time.Second) }},
 		{"two nodes with one name", "twice", func(c *testCluster) { c.Nodes[1].Name = "n1" }},
 		{"a name that imitates a line", "name", func(c *testCluster) { c.CAs[0].Issuer = "tls\nnode: n4" }},
 		{"a URL that imitates a line", "invalid", func(c *testCluster) { c.PublicURLs[0] += "/ x" }},
@@ -215,6 +214,17 @@ func TestPlanRefuses(t *testing.T) {
 			_, err := k.Plan(c.Request, RunOptions{Now: now, CRLValidity: year})
 			wantError(t, err, test.want)
 		})
+	}
+}
+
+func TestPlanRefusesAnOlderRequest(t *testing.T) {
+	k := newKit()
+	c := newCluster(k)
+	c.ceremony(t, k)
+	c.CreatedAt = start.Add(-time.Hour)
+	for _, lag := range []time.Duration{0, 8 * time.Hour} { // the offline clock may show local time
+		_, err := k.Plan(c.Request, RunOptions{Now: start.Add(-lag)})
+		wantError(t, err, "older than that of the last ceremony")
 	}
 }
 
