@@ -48,6 +48,7 @@ func kitOrigin(s *cmdutil.Session, k *kit.Kit, i backup.Info) (writer, warning s
 	switch {
 	case err == nil && warning == "":
 		return writer, "", nil
+	case err != nil && cmdutil.DescribeError(err).Exit != cmdutil.ExitCheckFailed: // the bundle cannot be read
 	case knownToKit:
 		return "", "", cmdutil.CheckFailedf("the backup may be forged: its signer %s was a member at the kit's last ceremony, but the CA bundle %s does not verify it. "+
 			"If that is not the cluster's current bundle and no node was compromised since the ceremony, run the command without --ca, CHANCERY_CA and a context. "+
