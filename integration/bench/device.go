@@ -126,11 +126,15 @@ func (b *bench) withDevices(d device, size int, fn func(*deviceCluster) error) (
 
 // newClient returns an SDK client with default settings.
 func (c *cluster) newClient(token string) (*client.Client, error) {
+	return client.New(c.clientConfig(token))
+}
+
+func (c *cluster) clientConfig(token string) client.Config {
 	cfg := client.Config{CAFile: filepath.Join(c.dir, "ca.pem"), Token: token}
 	for _, node := range c.configs {
 		cfg.Addrs = append(cfg.Addrs, node.Advertise.API)
 	}
-	return client.New(cfg)
+	return cfg
 }
 
 // deviceCall is one use of a device.

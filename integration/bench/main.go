@@ -37,9 +37,9 @@ type options struct {
 var roles = map[string]func([]string) error{
 	"server": serveNode, "bare-sign": bareSign, "raw-sign": rawSign, "bare-read": bareRead, "bare-raft": bareRaft,
 	"pki-state": pkiStateChild, "backup": backupChild,
-	"busy-loop": busyLoop,
-	"peers":     comparePeers,
-	"keystore":  func([]string) error { return daemon.ServeKeyStore() }, // a node's, of this same program
+	"busy-loop": busyLoop, "lone-caller": loneCaller,
+	"peers":    comparePeers,
+	"keystore": func([]string) error { return daemon.ServeKeyStore() }, // a node's, of this same program
 }
 
 func main() {

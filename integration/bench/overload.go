@@ -12,6 +12,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"os"
+	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
@@ -19,6 +20,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -59,7 +61,7 @@ func (b *bench) overload(c *deviceCluster) error {
 }
 
 // besideOverload measures another principal's latency and two revocations during the overload.
-func (b *bench) besideOverload(c *deviceCluster, flood deviceCall) error {
+func (b *bench) besideOverload(c *deviceCluster, flood deviceCall) (err error) {
 	if _, err := c.client.AddPrincipal(b.ctx, wire.AddPrincipal{Name: "second", Kind: "service", Roles: []string{"signer"}}); err != nil {
 		return fmt.Errorf("add a principal: %w", err)
 	}
@@ -67,11 +69,11 @@ func (b *bench) besideOverload(c *deviceCluster, flood deviceCall) error {
 	if err != nil {
 		return fmt.Errorf("create a token: %w", err)
 	}
-	second, err := c.newClient(token.Secret)
+	second, err := c.startCaller(token.Secret)
 	if err != nil {
 		return err
 	}
-	defer second.Close()
+	defer func() { err = errors.Join(err, second.stop()) }()
 	csr, err := newCSR(1)
 	if err != nil {
 		return err
@@ -80,24 +82,57 @@ func (b *bench) besideOverload(c *deviceCluster, flood deviceCall) error {
 	if err != nil {
 		return fmt.Errorf("issue a certificate: %w", err)
 	}
-	idle := closedLoop(b.ctx, 1, deviceRun, signWith(second))
+	idle, err := second.ask("p99")
+	if err != nil {
+		return err
+	}
 
-	var busy *outcomes
+	var busy float64
 	var fences []float64
 	var crl time.Duration
 	c.whileFlooding(b.ctx, flood, func() {
-		busy = closedLoop(b.ctx, 1, deviceRun, signWith(second))
+		if busy, err = second.ask("p99"); err != nil {
+			return
+		}
 		if fences, err = b.suspend(c.cluster, 20); err == nil {
 			crl, err = c.timeToCRL(b.ctx, cert)
 		}
 	})
-	if err := errors.Join(err, idle.err, busy.err, b.ctx.Err()); err != nil {
+	if err := errors.Join(err, b.ctx.Err()); err != nil {
 		return err
 	}
-	b.table.atMost(c.name+", overloaded: a second principal's p99 / idle", percentile(busy.tookMS, 99)/percentile(idle.tookMS, 99), 5, "x", busy.String())
+	b.table.atMost(c.name+", overloaded: a second principal's p99 / idle", busy/idle, 5, "x", fmt.Sprintf("%.0f ms, idle %.0f ms", busy, idle))
 	b.table.atMost(c.name+", overloaded: fenced, worst of 20", percentile(fences, 100)/1000, 4.25, "s", "")
 	b.table.atMost(c.name+", overloaded: revocation on the CRL", crl.Seconds(), 10, "s", "")
 	return nil
+}
+
+// startCaller starts a loneCaller with the given token. In this process, its latency would include
+// the wait behind the flood's goroutines.
+func (c *deviceCluster) startCaller(token string) (*child, error) {
+	file := filepath.Join(c.dir, "caller.token")
+	if err := os.WriteFile(file, []byte(token), 0o600); err != nil {
+		return nil, err
+	}
+	cfg := c.clientConfig("")
+	return startChild(nil, append([]string{"lone-caller", cfg.CAFile, file}, cfg.Addrs...)...)
+}
+
+// loneCaller is a child that signs sequentially on request, and reports its p99 in milliseconds.
+// Its arguments are the CA file, the token file and the addresses.
+func loneCaller(args []string) error {
+	sdk, err := client.New(client.Config{CAFile: args[0], TokenFile: args[1], Addrs: args[2:]})
+	if err != nil {
+		return err
+	}
+	defer sdk.Close()
+	return answerLines(func(string, int) (float64, error) {
+		r := closedLoop(context.Background(), 1, deviceRun, signWith(sdk))
+		if r.err != nil {
+			return 0, r.err
+		}
+		return percentile(r.tookMS, 99), nil
+	})
 }
 
 // goodput prints the share of the devices' rate that reaches overloading callers in time.
