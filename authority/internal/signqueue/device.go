@@ -24,6 +24,8 @@ const (
 	// otherwise miss its deadline.
 	maxQueued = 200 * time.Millisecond
 
+	maxJitter = 4 // ratio of the mean latency to the shortest; beyond it, the mean is outdated
+
 	probeEvery = 40 // calls, after the slots shrank
 
 	// shrinkAfter is how long every call must have been slow before the slots shrink. A queue inside
@@ -47,6 +49,7 @@ type device struct {
 	running  int
 	promptAt time.Time // when a call was last not slow, or the slots shrank
 	growAt   time.Time // when they may grow again
+	aloneAt  time.Time // when a call last had the device to itself
 	useful   usefulCalls
 	kinds    map[Kind]measurement
 	interval time.Duration // between signatures when the device is fully used; 0 = unknown
@@ -58,7 +61,8 @@ type device struct {
 }
 
 type measurement struct {
-	latency time.Duration // of a call that has the device to itself
+	latency time.Duration // the shortest of a call that has the device to itself
+	mean    time.Duration // of such calls
 	at      time.Time     // of the last successful call
 }
 
@@ -150,9 +154,11 @@ func (d *device) leave(now time.Time, s slot, kind Kind, signatures int, ok bool
 		}
 		return share
 	}
-	latency := d.measure(now, s, kind, took)
-	d.useful.add(now, n*latency+slack, s.full)
-	d.resize(now, s, latency, took)
+	alone := s.running == 1 && share/n > took*7/8 // a later call can overtake it
+	m := d.measure(now, kind, took, alone)
+	d.useful.add(now, n*m.mean+slack, s.full)
+	d.remeasure(now, s, took, alone)
+	d.resize(now, s, m.latency, took)
 	switch each := share / n; {
 	case d.interval == 0:
 		d.interval = each
@@ -162,18 +168,32 @@ func (d *device) leave(now time.Time, s slot, kind Kind, signatures int, ok bool
 	return min(share, n*d.interval)
 }
 
-// measure records a successful call, and returns the latency of its kind.
-func (d *device) measure(now time.Time, s slot, kind Kind, took time.Duration) time.Duration {
+// measure records a successful call, and returns what is known of its kind.
+func (d *device) measure(now time.Time, kind Kind, took time.Duration, alone bool) measurement {
 	m, known := d.kinds[kind]
-	latency := m.latency
 	switch {
-	case !known || took < latency:
-		latency = took
-	case s.running == 1: // a device that has become slower loses slots until it is measured here
-		latency += (took - latency) / 4
+	case !known:
+		m.latency, m.mean = took, took
+	case alone: // a device that has become slower loses slots until it is measured here
+		m.latency += (took - m.latency) / 4
+		m.mean += (took - m.mean) / 4
 	}
-	d.kinds[kind] = measurement{latency, now}
-	return latency
+	m.latency, m.at = min(m.latency, took), now
+	m.mean = min(m.mean, m.latency*maxJitter)
+	d.kinds[kind] = m
+	return m
+}
+
+// remeasure occasionally runs a few calls one at a time while few slots are left. Under a backlog,
+// nothing else tells a longer round trip from a queue inside the device.
+func (d *device) remeasure(now time.Time, s slot, took time.Duration, alone bool) {
+	const calls, everyCalls = 6, 100
+	switch {
+	case alone || d.aloneAt.IsZero():
+		d.aloneAt = now
+	case s.full && d.slots <= initialSlots && now.Sub(d.aloneAt) >= max(estimateTTL, everyCalls*took):
+		d.slots, d.aloneAt, d.growAt = 1, now, now.Add(calls*took)
+	}
 }
 
 func (d *device) resize(now time.Time, s slot, latency, took time.Duration) {

@@ -19,7 +19,7 @@ type fakeDevice struct {
 	*Queue
 	engines                chan struct{}
 	signs                  atomic.Int64 // time.Duration
-	roundTrip              time.Duration
+	roundTrip              func() time.Duration
 	luckyOneIn             int64 // calls; 0 = all wait for an engine
 	calls, signed, expired atomic.Int64
 }
@@ -39,13 +39,13 @@ var timings = map[string]timing{
 func (tm timing) rate() float64 { return float64(tm.engines) / tm.signs.Seconds() }
 
 func newFakeDevice(c hsm.Config, tm timing) *fakeDevice {
-	d := &fakeDevice{Queue: New(c), engines: make(chan struct{}, tm.engines), roundTrip: tm.roundTrip}
+	d := &fakeDevice{Queue: New(c), engines: make(chan struct{}, tm.engines), roundTrip: func() time.Duration { return tm.roundTrip }}
 	d.signs.Store(int64(tm.signs))
 	return d
 }
 
 func (d *fakeDevice) call() error {
-	time.Sleep(d.roundTrip)
+	time.Sleep(d.roundTrip())
 	if d.luckyOneIn == 0 || d.calls.Add(1)%d.luckyOneIn != 0 {
 		d.engines <- struct{}{}
 		defer func() { <-d.engines }()
@@ -194,6 +194,29 @@ func TestDeviceChangesSpeed(t *testing.T) {
 			}
 		}
 	})
+}
+
+// A round trip that grows or varies must not be mistaken for a queue inside the device.
+func TestRoundTripVaries(t *testing.T) {
+	for name, roundTripMS := range map[string]func(call int64) int64{
+		"grows":  func(call int64) int64 { return 10 + 45*min(call/400, 1) },
+		"varies": func(call int64) int64 { return call * 31 % 81 },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				d := newFakeDevice(hsm.Config{}, timings["network"])
+				var calls atomic.Int64
+				d.roundTrip = func() time.Duration { return time.Duration(roundTripMS(calls.Add(1)-1)) * time.Millisecond }
+				defer d.flood(t.Context(), 250)()
+				time.Sleep(2 * time.Minute)
+				before := d.signed.Load()
+				time.Sleep(10 * time.Second)
+				if got := d.signed.Load() - before; got < 1700 {
+					t.Errorf("%d of 2000 signatures in ten seconds, with %d slots", got, d.Stats().Slots)
+				}
+			})
+		})
+	}
 }
 
 func TestExplicitSettings(t *testing.T) {
