@@ -4,7 +4,10 @@ package pkcs11
 
 import (
 	"context"
+	"errors"
 	"time"
+
+	"github.com/miekg/pkcs11"
 )
 
 // A lane adds workers for a device that takes time, such as one behind a network. One that signs
@@ -46,7 +49,8 @@ func (w *worker) connect() {
 	}
 	w.sinceAt.Store(stamp())
 	defer w.sinceAt.Store(0)
-	if _, _, err := w.raw(); err != nil {
+	// Any other error is an outage, and the worker's next call tries again.
+	if _, _, err := w.raw(); declined(err) || errors.Is(err, pkcs11.Error(pkcs11.CKR_DEVICE_MEMORY)) {
 		w.sessionDenied()
 	}
 }

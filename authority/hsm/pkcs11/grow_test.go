@@ -80,6 +80,23 @@ func TestAddedWorkerWithoutSession(t *testing.T) {
 	}
 }
 
+func TestOnlyRefusalsLowerTheLimit(t *testing.T) {
+	tokens := newFaulty(t, "a")
+	cfg := tokens.Config("a")
+	cfg.Concurrency, cfg.MaxConcurrency = 1, 8
+	s := open(t, cfg)
+	for _, c := range []struct {
+		code uint
+		want int64
+	}{{pkcs11.CKR_DEVICE_ERROR, 8}, {pkcs11.CKR_DEVICE_MEMORY, 4}} {
+		tokens.set(t, "rv.C_OpenSession", c.code)
+		s.signers.workers[5].connect()
+		if got := s.signers.limit.Load(); got != c.want {
+			t.Errorf("limit after %v = %d, want %d", pkcs11.Error(c.code), got, c.want)
+		}
+	}
+}
+
 func TestHangAfterGrowth(t *testing.T) {
 	tokens := newFaulty(t, "a")
 	cfg := tokens.Config("a")
