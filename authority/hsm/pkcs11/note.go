@@ -123,7 +123,11 @@ func (s *Store) probeNote(ctx context.Context) (bool, error) {
 // removeProbes destroys the objects of a class that have probeLabel, including any that an
 // interrupted probe has left.
 func (w *worker) removeProbes(class uint) error {
-	left, err := w.ofClass(class, pkcs11.NewAttribute(pkcs11.CKA_LABEL, probeLabel))
+	name := []*pkcs11.Attribute{pkcs11.NewAttribute(pkcs11.CKA_LABEL, probeLabel)}
+	if class == pkcs11.CKO_DATA {
+		name = dataName(probeLabel)
+	}
+	left, err := w.ofClass(class, name...)
 	for _, handle := range left {
 		err = errors.Join(err, w.remove(handle))
 	}
@@ -152,7 +156,10 @@ func dataName(label string) []*pkcs11.Attribute {
 func (w *worker) notes() ([]noteObject, error) {
 	objects, err := w.dataObjects(noteLabel)
 	if slices.ContainsFunc(objects, func(o noteObject) bool { return o.private && o.number > 0 }) {
-		objects = slices.DeleteFunc(objects, func(o noteObject) bool { return !o.private })
+		return slices.DeleteFunc(objects, func(o noteObject) bool { return !o.private }), nil
+	}
+	if len(objects) > 0 {
+		err = w.confirmEmpty() // a session that has lost its login sees only the public ones
 	}
 	return objects, err
 }

@@ -112,3 +112,13 @@ func TestPrivateNoteHidesPublicNotes(t *testing.T) {
 	}
 	setAndReadNote(t, s, "second")
 }
+
+func TestPublicNoteNeedsLogin(t *testing.T) {
+	tokens := newFaulty(t, "a")
+	s := open(t, tokens.Config("a"))
+	plantData(t, s, noteLabel, encodeNote(1, []byte("planted")))
+	tokens.set(t, "state", pkcs11.CKS_RO_PUBLIC_SESSION)
+	if note, err := s.Note(hsmtest.Context(t)); !errors.Is(err, hsm.ErrUnavailable) {
+		t.Errorf("Note while logged out = %q, %v; want ErrUnavailable", note, err)
+	}
+}
