@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"slices"
 
 	"github.com/chancery-project/chancery/cluster/disk"
 )
@@ -147,7 +148,7 @@ func (s Store) ConvertSecrets() ([]SecretFile, error) {
 		return nil, err
 	}
 	if s.encrypts() {
-		names = plaintext
+		names = append(plaintext, slices.DeleteFunc(names, func(name SecretFile) bool { return !s.usesOtherKey(name) })...)
 	}
 	for _, name := range names {
 		if err := s.rewriteSecret(name); err != nil {
@@ -155,6 +156,18 @@ func (s Store) ConvertSecrets() ([]SecretFile, error) {
 		}
 	}
 	return names, nil
+}
+
+// usesOtherKey reports whether a file is encrypted with a key that s has, but does not write with.
+// That key may be readable without a login. ReadSecret reports any fault of the file.
+func (s Store) usesOtherKey(name SecretFile) bool {
+	data, err := os.ReadFile(s.secretPath(name))
+	block, _ := pem.Decode(data)
+	if err != nil || block == nil {
+		return false
+	}
+	id := block.Headers[keyIDHeader]
+	return id != s.keys.writeID && s.keys.ciphers[id] != nil
 }
 
 // rewriteSecret preserves the mode, so that a key that others could read is still rejected.

@@ -42,7 +42,7 @@ func TestConvertSecretsResumesAfterCrash(t *testing.T) {
 			}
 			for _, name := range secretFiles {
 				want := []byte("secret of " + name)
-				if got, err := s.ReadSecret(name); err != nil || !bytes.Equal(got, want) {
+				if got, err := withKeys(t, plain, encrypt, 2).ReadSecret(name); err != nil || !bytes.Equal(got, want) {
 					t.Errorf("%d done, encrypt=%t: ReadSecret(%s) = %q, %v", done, encrypt, name, got, err)
 				}
 				if raw, err := os.ReadFile(s.secretPath(name)); err != nil || bytes.Contains(raw, want) == encrypt {

@@ -70,8 +70,8 @@ func (p *nodeFiles) unlock(ctx context.Context, c Config, ks hsm.KeyStore) error
 		}
 	}
 	switch err := keeper.CreateIdentityKey(ctx); {
-	case errors.Is(err, hsm.ErrNoNotes) && known > 0:
-		return nil // the token protects no key, and the one in use is better than plaintext
+	case err != nil && known > 0:
+		return nil // the key in use is better than plaintext; keystore check reports a public one
 	case errors.Is(err, hsm.ErrNoNotes):
 		return fmt.Errorf("%w: %w", errNoIdentityKey, err)
 	case err != nil:
@@ -170,7 +170,7 @@ func (d *Daemon) openKeyStoreAndIdentity(ctx context.Context) error {
 		return fmt.Errorf("apply keystore.protect_identity: %w", err)
 	case len(converted) == 0:
 	case c.KeyStore.ProtectIdentity:
-		d.log.Info("encrypted the node's secrets; earlier copies of data_dir still contain them in plaintext", "files", converted)
+		d.log.Info("encrypted the node's secrets; earlier copies of data_dir still expose them", "files", converted)
 	default:
 		d.log.Warn("decrypted the node's secrets, because keystore.protect_identity is off", "files", converted)
 	}
