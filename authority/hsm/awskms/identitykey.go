@@ -23,7 +23,7 @@ const (
 func (s *Store) identityAlias() string { return s.aliasPrefix() + identityName }
 
 // isIdentityKey reports whether k was created as this node's identity key. It ignores the cluster
-// ID, which each failed attempt to create a cluster chooses anew.
+// ID, which changes with every failed attempt to create a cluster.
 func (s *Store) isIdentityKey(k *key) bool {
 	return k.description.Alias == s.identityAlias() && k.usage == types.KeyUsageTypeGenerateVerifyMac && k.origin == types.OriginTypeAwsKms
 }

@@ -108,14 +108,23 @@ func TestEd25519NeedsThroughHost(t *testing.T) {
 }
 
 func TestReceiveResumesAfterEachStep(t *testing.T) {
-	tokens := newFaulty(t, "a")
+	s, _ := receiveInterrupted(t, newFaulty(t, "a"), pkcs11.CKR_DEVICE_REMOVED,
+		[]receiveStep{{"C_CreateObject", 2}, {"C_UnwrapKey", 3}, {"C_SignInit", 4}, {"C_DestroyObject", 4}})
+	wantObjects(t, s, 2)
+}
+
+type receiveStep struct {
+	call string
+	left int // objects, including the transport key's
+}
+
+// receiveInterrupted receives a key, after one failure with code and a restart at each step.
+func receiveInterrupted(t *testing.T, tokens *faulty, code uint, steps []receiveStep) (*Store, hsm.Delivery) {
+	t.Helper()
 	s := open(t, tokens.Config("a"))
 	d := newDelivery(t, s, lifecycle.ES256)
-	for _, step := range []struct {
-		call string
-		left int // objects, including both halves of the transport key
-	}{{"C_CreateObject", 2}, {"C_UnwrapKey", 3}, {"C_SignInit", 4}, {"C_DestroyObject", 4}} {
-		tokens.set(t, "once."+step.call, pkcs11.CKR_DEVICE_REMOVED)
+	for _, step := range steps {
+		tokens.set(t, "once."+step.call, code)
 		if _, err := s.Receive(hsmtest.Context(t), d); !errors.Is(err, hsm.ErrUnavailable) {
 			t.Fatalf("Receive interrupted in %s = %v, want ErrUnavailable", step.call, err)
 		}
@@ -126,7 +135,7 @@ func TestReceiveResumesAfterEachStep(t *testing.T) {
 		wantObjects(t, s, step.left)
 	}
 	mustReceive(t, s, d)
-	wantObjects(t, s, 2)
+	return s, d
 }
 
 func TestTokenThatCannotWrap(t *testing.T) {

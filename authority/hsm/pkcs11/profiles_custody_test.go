@@ -86,23 +86,7 @@ func wantOnlyKeyPair(t *testing.T, s *Store, d hsm.Delivery) {
 }
 
 func TestReceiveResumesOnYubiHSM(t *testing.T) {
-	tokens := newProfile(t, "yubihsm2")
-	s := open(t, tokens.Config("a"))
-	d := newDelivery(t, s, lifecycle.ES256)
-	for _, step := range []struct {
-		call string
-		left int // objects, including the transport key
-	}{{"C_UnwrapKey", 1}, {"C_SetAttributeValue", 1}, {"C_SignInit", 3}, {"C_DestroyObject", 3}} {
-		tokens.set(t, "once."+step.call, pkcs11.CKR_DEVICE_ERROR)
-		if _, err := s.Receive(hsmtest.Context(t), d); !errors.Is(err, hsm.ErrUnavailable) {
-			t.Fatalf("Receive interrupted in %s = %v, want ErrUnavailable", step.call, err)
-		}
-		if err := s.Close(); err != nil {
-			t.Fatal(err)
-		}
-		s = open(t, tokens.Config("a"))
-		wantObjects(t, s, step.left)
-	}
-	mustReceive(t, s, d)
+	s, d := receiveInterrupted(t, newProfile(t, "yubihsm2"), pkcs11.CKR_DEVICE_ERROR,
+		[]receiveStep{{"C_UnwrapKey", 1}, {"C_SetAttributeValue", 1}, {"C_SignInit", 3}, {"C_DestroyObject", 3}})
 	wantOnlyKeyPair(t, s, d)
 }
