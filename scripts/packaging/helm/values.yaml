@@ -1,5 +1,6 @@
 image:
   # Required. The registry path and tag to which you pushed the image from `make package`.
+  # Quote a tag that looks like a decimal or octal number, such as "1.0" or "010".
   repository: ""
   tag: ""
   pullPolicy: IfNotPresent
@@ -8,11 +9,15 @@ imagePullSecrets: []
 
 # Required. The name of a Secret that you created. The chart generates no secrets.
 # Each key becomes a file in /run/secrets/chancery:
-#   cluster.secret  at least 32 random bytes, with which the first pods authenticate each other
-#   admin.crt       the first admin's certificate
+#   cluster.secret  from `chancery cluster bootstrap`; the first pods authenticate each other with it
+#   admin.crt       from the same command; the first admin's certificate
 #   seal.key        for the soft driver: the output of `chancery keystore create-key-file`
 #   pin             for the pkcs11 driver: the token's PIN
 existingSecret: ""
+
+# Configure the nodes for the production layout. This turns on keystore.protect_identity. Unless the
+# driver is pkcs11, it also stores each node's rollback guard on its backup volume.
+production: false
 
 # The number of pods. Before you lower it, run `chancery node remove` for each pod that will stop.
 replicas: 3
@@ -78,8 +83,8 @@ persistence:
   size: 10Gi
   storageClass: ""
 
-# Each pod's second volume, for encrypted backups. Nodes write backups only after you
-# run `chancery cluster set backup=...`.
+# Each pod's second volume, for encrypted backups. Nodes write backups once the cluster has the
+# setting `backup`, which the production layout's pki.toml contains.
 backups:
   enabled: true
   size: 10Gi
@@ -101,7 +106,8 @@ resources:
   limits:
     memory: 1Gi
 
-# 100 and 101 are the IDs of the image's user and group.
+# 100 and 101 are the IDs of the image's user and group. If you change fsGroup, Kubernetes makes the
+# existing files group-readable; see "Change fsGroup" in docs/operations/kubernetes.md.
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 100

@@ -32,6 +32,20 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{ include "chancery.name" . }}-nodes.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
 {{- end }}
 
+{{/* The image. A tag of digits arrives as a number, which would otherwise print as 2.0261227e+07. */}}
+{{- define "chancery.image" -}}
+{{- $repository := required "set image.repository to the image that you pushed" .Values.image.repository -}}
+{{- $tag := required "set image.tag to the tag of the image that you pushed" .Values.image.tag -}}
+{{ $repository }}:{{ kindIs "string" $tag | ternary $tag (int64 $tag) }}
+{{- end }}
+
+{{/* The directory of the rollback guard. It is empty if the chart leaves the guard to the node. */}}
+{{- define "chancery.guardDir" -}}
+{{- if and .Values.production (ne .Values.keystore.driver "pkcs11") -}}
+/var/lib/chancery-guard
+{{- end -}}
+{{- end }}
+
 {{/* A claim template. The argument is a dict with name, size and storageClass. */}}
 {{- define "chancery.claim" -}}
 - metadata:

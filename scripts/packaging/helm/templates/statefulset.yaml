@@ -2,6 +2,9 @@
 {{- if and .Release.IsInstall (lt (int .Values.replicas) (int .Values.bootstrapReplicas)) }}
 {{- fail "replicas must be at least bootstrapReplicas, because bootstrapping waits for all of those pods" }}
 {{- end }}
+{{- if and .Values.production (not .Values.backups.enabled) }}
+{{- fail "production requires backups.enabled" }}
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -52,10 +55,11 @@ spec:
       {{- end }}
       containers:
         - name: chancery
-          image: "{{ required "set image.repository to the image that you pushed" .Values.image.repository }}:{{ required "set image.tag to the tag of the image that you pushed" .Values.image.tag }}"
+          image: {{ include "chancery.image" . | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           {{- if .Values.maintenance }}
-          command: [sleep, infinity]
+          # Process 1 ignores SIGTERM unless it has a handler.
+          command: [sh, -c, "trap 'exit 0' TERM; sleep infinity & wait"]
           {{- else }}
           command: [chancery, server, --config, /etc/chancery/chancery.toml]
           # A node with a long Raft log may need minutes to start.
@@ -69,6 +73,11 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+          lifecycle:
+            # Keep serving until the Service has stopped sending new connections.
+            preStop:
+              exec:
+                command: [sleep, "5"]
           {{- end }}
           # /readyz passes without a quorum, so that CRLs and public keys stay reachable.
           readinessProbe:
@@ -76,11 +85,6 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 5
             failureThreshold: 2
-          lifecycle:
-            # Keep serving until the Service has stopped sending new connections.
-            preStop:
-              exec:
-                command: [sleep, "5"]
           terminationMessagePolicy: FallbackToLogsOnError
           env:
             - name: POD_NAME
@@ -111,6 +115,9 @@ spec:
             - {name: data, mountPath: /var/lib/chancery}
             {{- if .Values.backups.enabled }}
             - {name: backups, mountPath: /var/backups/chancery}
+            {{- end }}
+            {{- with include "chancery.guardDir" . }}
+            - {name: backups, mountPath: {{ . }}, subPath: guard}
             {{- end }}
             {{- with .Values.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
