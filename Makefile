@@ -345,26 +345,35 @@ deps-machines: # install the tools of scripts/test/test-machines
 install-test: ## `go install` from a module proxy gives a binary that runs the README's first steps
 	@scripts/test/install-test
 
-# The Helm chart and the Compose file, run on the container image without a container runtime.
+# The Helm chart on real pods, and the Compose file on Docker. Each scenario has its own cluster.
 
 IMAGE = dist/chancery_$(VERSION)_oci.tar
 
 .PHONY: deploy-test
-deploy-test: helm-test compose-test ## run the Helm chart and the Compose file on the container image (root)
+deploy-test: helm-test restart-test sidecar-test helm-upgrade-test compose-test ## the Helm chart on real pods, and the Compose file on Docker (root, cgroup v1)
 
-.PHONY: helm-test
-helm-test: deploy-image # with kube-apiserver, the StatefulSet controller and etcd
-	@kubernetes=$$(scripts/test/kubernetes-programs) && tools=$$(scripts/test/deploy-programs) && \
-	  PATH=$$tools:$$kubernetes:$$PATH scripts/test/loopback-only unshare --mount scripts/test/helm-test $(IMAGE)
+.PHONY: helm-test restart-test sidecar-test
+helm-test restart-test sidecar-test: deploy-tools
+	@scripts/test/with-pods $(IMAGE) scripts/test/$@
+
+.PHONY: helm-upgrade-test
+helm-upgrade-test: deploy-tools
+	@release=$$(scripts/test/release-image 08e4196) && scripts/test/with-pods $(IMAGE) scripts/test/$@ "$$release"
 
 .PHONY: compose-test
-compose-test: deploy-image # from the configuration that Compose resolves
-	@tools=$$(scripts/test/deploy-programs) && \
-	  PATH=$$tools:$$PATH scripts/test/loopback-only unshare --mount scripts/test/compose-test $(IMAGE)
+compose-test: deploy-tools
+	@scripts/test/with-docker $(IMAGE) scripts/test/$@
+
+.PHONY: deploy-tools
+deploy-tools: # fail early on a machine that cannot run containers; then build what the scenarios need
+	@scripts/test/sandbox check
+	@scripts/deps containerd:containerd runc:runc /usr/lib/cni/bridge:containernetworking-plugins iptables:iptables conntrack:conntrack \
+	  /bin/busybox:busybox-static tini-static:tini skopeo:skopeo ip:iproute2 pgrep:procps jq:jq curl:curl openssl:openssl
+	@$(MAKE) build deploy-image
 
 .PHONY: deploy-image
 deploy-image: # an image for this machine's architecture, unless dist/ has one of this commit
-	@scripts/deps gcc:gcc,libc6-dev dh:debhelper mmdebstrap:mmdebstrap buildah:buildah ip:iproute2 jq:jq curl:curl openssl:openssl
+	@scripts/deps gcc:gcc,libc6-dev dh:debhelper mmdebstrap:mmdebstrap buildah:buildah
 	@if [[ ! -f $(IMAGE) || $(VERSION) == *dirty ]]; then \
 	  scripts/package-debian && scripts/package/package-image "$$(dpkg --print-architecture)"; fi
 
