@@ -341,6 +341,17 @@ drill: deps-machines ## follow the installation guide and every disaster runbook
 deps-machines: # install the tools of scripts/test/test-machines
 	@scripts/deps gcc:gcc,libc6-dev dh:debhelper mmdebstrap:mmdebstrap systemd-nspawn:systemd-container ip:iproute2 pgrep:procps
 
+# The issuer for cert-manager is a module of its own. Its dependencies take minutes to compile, so
+# these targets use the flags of its release build, and `make test-all` leaves them out.
+
+.PHONY: issuer-test
+issuer-test: export CGO_ENABLED = 0
+issuer-test: export GOFLAGS += -trimpath
+issuer-test: ## vet, lint and unit tests of the issuer for cert-manager
+	go -C cmd/chancery-issuer vet ./...
+	@scripts/test/lint-go $(GOLANGCI_LINT) $(LINTBASE) cmd/chancery-issuer
+	go -C cmd/chancery-issuer test -vet=off -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./...
+
 .PHONY: install-test
 install-test: ## `go install` from a module proxy gives a binary that runs the README's first steps
 	@scripts/test/install-test
