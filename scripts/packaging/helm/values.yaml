@@ -132,6 +132,10 @@ podAntiAffinity: required
 # such as `chancery node rebuild` in them. Other pods keep running.
 maintenance: false
 
+# The external issuer for cert-manager. charts/issuer/values.yaml has its other values.
+issuer:
+  enabled: false
+
 # These values are copied into the pod template.
 podAnnotations: {}
 podLabels: {}
