@@ -254,15 +254,17 @@ func (s *Service) draft(m signing.Authorization, j *issuance) ([]byte, error) {
 		return nil, err
 	}
 	isCA := profile.Terms.CA != nil
+	var reserved []string
 	if isCA {
 		if err := j.authorizeSubordinate(m.View, ca, profile); err != nil {
 			return nil, err
 		}
+		reserved = j.reservedNames(m.View)
 	}
 	serial := s.newSerial().Tagged(j.Caller.Principal, profile.Name)
 	now := serial.At() // a renewal reads the lifetime from it
 	j.draft, err = ca.Draft(pki.Order{Request: j.request, Requester: callerRequester(m.View, m.Key.ID, j.Caller), Profile: j.lifetime.apply(profile),
-		Serial: serial, Now: now, TTL: j.ttlFrom(now), Unstored: j.unstored != nil, AllowCA: isCA})
+		Serial: serial, Now: now, TTL: j.ttlFrom(now), Unstored: j.unstored != nil, AllowCA: isCA, Reserved: reserved})
 	if err != nil {
 		return nil, refuseDraft(j.Issuer, err)
 	}

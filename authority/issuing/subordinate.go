@@ -18,8 +18,13 @@ func (j *issuance) authorizeSubordinate(v *state.View, ca *pki.CA, profile *pki.
 	if j.byCertificate || j.Caller.KeyHash != nil {
 		return &authority.Denied{Why: fmt.Sprintf("profile %s issues CA certificates, which ACME and renewal cannot request: use chancery cert sign", profile.Name)}
 	}
-	if d := access.Decide(v.Principal(j.Caller.Principal), access.CertIssueCA, is.Name); !d.Allowed {
-		return &authority.Denied{Why: fmt.Sprintf("profile %s issues CA certificates, which requires the permission %s: %s", profile.Name, access.CertIssueCA, d.Why)}
+	if p := v.Principal(j.Caller.Principal); !profile.Terms.CA.Lists(p) && !access.Decide(p, access.CertIssueCA, is.Name).Allowed {
+		remedy := "an admin can add it to ca.requesters with chancery profile set " + profile.Name + " --file FILE"
+		if p != nil && p.Team != "" {
+			remedy = "ca.requesters does not apply to it, because a team lead created it: use a principal that an admin of all keys created"
+		}
+		return &authority.Denied{Why: fmt.Sprintf("profile %s issues CA certificates, and %s lacks the permission %s on issuer %s; %s",
+			profile.Name, j.Caller.Principal, access.CertIssueCA, is.Name, remedy)}
 	}
 	have, want := min(is.PathLen, ca.PathLen()), profile.Terms.CA.PathLen
 	if have > want {
@@ -30,6 +35,15 @@ func (j *issuance) authorizeSubordinate(v *state.View, ca *pki.CA, profile *pki.
 		hint = fmt.Sprintf("pass --issuer %s, or %s", parent.Name, hint)
 	}
 	return authority.Refuse(state.CertificateRefused, hint, "issuer %s has path length %d, but profile %s requires at least %d: nothing was signed", is.Name, have, profile.Name, want+1)
+}
+
+// reservedNames returns the DNS names that the caller's subordinate CA must not certify. With the
+// cluster's own names, it could impersonate a node to clients that trust the root.
+func (j *issuance) reservedNames(v *state.View) []string {
+	if access.Decide(v.Principal(j.Caller.Principal), access.CertIssueCA, lifecycle.KeyID(j.Issuer)).Allowed {
+		return nil // an admin of the issuer gets exactly the profile's constraints
+	}
+	return v.Cluster().Settings.TLSNames
 }
 
 // checkDistinctCA rejects a subordinate CA that shares its key or subject with a CA of the cluster.

@@ -58,6 +58,41 @@ func TestSubordinateCA(t *testing.T) {
 	}
 }
 
+func TestListedRequesterGetsSubordinateCA(t *testing.T) {
+	f := buildWithFormat(t, command.Format6)
+	f.keep()
+	for _, name := range []string{"mesh", "other"} {
+		f.ledger.Must(t, &command.AddPrincipal{Principal: command.PrincipalRecord{Name: name, Kind: lifecycle.Service,
+			Grants: []lifecycle.Grant{{Role: lifecycle.Signer, Keys: "root"}}}})
+	}
+	list := func(requesters ...string) {
+		setCompleted(f, "mesh", lifecycle.ProfileTerms{CommonName: "request", CA: &lifecycle.SubordinateCA{Requesters: requesters},
+			Names: []lifecycle.NameRule{{Requester: "*", Subject: []string{"CN=*"}}}})
+	}
+	issue := func(caller authority.Caller) (*Issued, error) {
+		return f.service.Issue(ctx, Order{Caller: caller, RequestID: newID(f), Issuer: "root", Profile: "mesh", CSR: csr(t, newKey(t))})
+	}
+	mesh := authority.Caller{Principal: "mesh"}
+	list()
+	_, err := issue(mesh)
+	code(t, err, "denied")
+
+	list("mesh")
+	is, err := issue(mesh)
+	if err != nil || !verify(t, f, is, "").IsCA {
+		t.Fatalf("got %+v, %v, want a CA", is, err)
+	}
+	_, err = issue(authority.Caller{Principal: "other"})
+	code(t, err, "denied")
+	_, err = issue(authority.Caller{Principal: "mesh", KeyHash: make([]byte, 32)}) // an ACME account
+	code(t, err, "denied")
+
+	f.log.beforeEntry = func() { list("other") } // between the signature and its record
+	if is, err := issue(mesh); err == nil {
+		t.Errorf("certificate %s was released after the requester was removed", is.Serial)
+	}
+}
+
 func TestManyNamesRequireFormat5(t *testing.T) {
 	var names []string
 	for i := range 100 {

@@ -261,6 +261,42 @@ func TestSubordinateCA(t *testing.T) {
 	}
 }
 
+func TestSubordinateConstraints(t *testing.T) {
+	root, r := newRoot(t, lifecycle.ES256), csrFile(t, "sub-ca.csr")
+	const perNamespace = "permitted_dns = ['{claim:ns}.local']\npermitted_uris = ['.{requester}.local']"
+	for name, c := range map[string]struct {
+		constraints string
+		namespaces  []string
+		want, err   string // permitted DNS names, permitted URIs, excluded DNS names
+	}{
+		"variables":              {constraints: perNamespace, namespaces: []string{"shop", "bank"}, want: "[shop.local bank.local] [.mesh.local] []"},
+		"missing claim":          {constraints: perNamespace, err: "no usable value"},
+		"empty claim":            {constraints: perNamespace, namespaces: []string{""}, err: "no usable value"},
+		"claim with a dot":       {constraints: perNamespace, namespaces: []string{"a.b"}, err: "no usable value"},
+		"whole name":             {constraints: "permitted_dns = ['{claim:ns}']", namespaces: []string{"bank.local"}, err: "no usable value"},
+		"unconstrained":          {want: "[] [] [pki.corp.test]"},
+		"reserved name inside":   {constraints: "permitted_dns = ['corp.test']", want: "[corp.test] [] [pki.corp.test]"},
+		"reserved name by claim": {constraints: "permitted_dns = ['{claim:ns}.test']", namespaces: []string{"corp"}, want: "[corp.test] [] [pki.corp.test]"},
+		"reserved name excluded": {constraints: "excluded_dns = ['corp.test']", want: "[] [] [corp.test]"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := profileOf(t, "common_name = 'request'\ndefault_validity = '1h'"+anyRequester+"subject = ['CN=*']\n[ca.constraints]\n"+c.constraints)
+			who := Requester{Name: "mesh", Claim: func(string) []string { return c.namespaces }}
+			d, err := root.Draft(Order{Request: r, Requester: who, Profile: p, Serial: serial(t), Now: now, AllowCA: true, Reserved: []string{"pki.corp.test"}})
+			if c.err != "" {
+				wantError(t, err, c.err)
+				return
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got := fmt.Sprint(d.trial.PermittedDNSDomains, d.trial.PermittedURIDomains, d.trial.ExcludedDNSDomains); got != c.want {
+				t.Errorf("got %s, want %s", got, c.want)
+			}
+		})
+	}
+}
+
 func TestOmittedFieldsHaveBuiltinValues(t *testing.T) {
 	got, want := profileOf(t, "max_validity = '7d'").Terms, Builtin("server").Terms
 	if !slices.Equal(got.Keys, want.Keys) || !slices.Equal(got.Usage, want.Usage) || got.DefaultValidity != 7*lifecycle.Day || len(got.Names) > 0 {
@@ -293,6 +329,12 @@ func TestInvalidContent(t *testing.T) {
 		"store = false\nmax_validity = '1d'\n[ca]":                                "always stored",
 		"extended_usage = ['1.3.6.1.5.5.7.3.9']\n[ca]":                            "OCSPSigning",
 		"ca.constraints.permitted_dns = ['*.test']":                               "asterisk",
+		"ca.constraints.permitted_dns = ['{name}.test']":                          "unknown variable",
+		"ca.constraints.permitted_dns = ['={claim:host}']":                        "no host name",
+		"ca.constraints.excluded_dns = ['{requester}.test']":                      "no host name",
+		"ca.requesters = ['*']":                                                   "exact names",
+		"ca.requesters = ['role:signer']":                                         "exact names",
+		"ca.requesters = ['']":                                                    "exact names",
 		"usage = ['ssh-login']\nsubject = ['O=a']":                                "for X.509",
 		"usage = ['ssh-host']\ncritical_options.verify_required = true":           "host certificates",
 		"usage = ['ssh-login']\ncritical_options.source_address = ['10.0.0.1/8']": "source_address",

@@ -57,6 +57,7 @@ type Order struct {
 	TTL       lifecycle.Milliseconds // 0 = the profile's default
 	Unstored  bool                   // the cluster will have no record of it
 	AllowCA   bool                   // the requester may have a CA certificate
+	Reserved  []string               // DNS names that such a CA must not be able to certify
 }
 
 // ErrOrder is wrapped by every refusal of an order, except those about its names or its

@@ -36,7 +36,49 @@ func checkCAProfile(t *lifecycle.ProfileTerms) error {
 	if t.NoRevocation {
 		return errors.New("CA certificates must be revocable: remove no_revocation")
 	}
-	return checkConstraints(&t.CA.Names)
+	names, err := expandConstraints(t.CA.Names, func(pattern string) ([]string, error) {
+		text, err := withoutVariables(pattern)
+		return []string{text}, err
+	})
+	if err != nil {
+		return err
+	}
+	return checkConstraints(&names)
+}
+
+// expandConstraints replaces each permitted DNS name and URI host with the results of expand, which
+// must return at least one: an empty list would permit every name.
+func expandConstraints(n lifecycle.NameConstraints, expand func(string) ([]string, error)) (lifecycle.NameConstraints, error) {
+	for _, list := range []*[]string{&n.PermittedDNS, &n.PermittedURIs} {
+		var expanded []string
+		for _, pattern := range *list {
+			values, err := expand(pattern)
+			if err != nil {
+				return n, err
+			}
+			expanded = appendNew(expanded, values...)
+		}
+		*list = expanded
+	}
+	return n, nil
+}
+
+// constraints returns the name constraints of the ordered CA.
+func (o *Order) constraints() (lifecycle.NameConstraints, error) {
+	n, err := expandConstraints(o.Profile.Terms.CA.Names, func(pattern string) ([]string, error) { return o.Requester.expand(dnsPattern, pattern) })
+	if err != nil {
+		return n, err
+	}
+	for _, name := range o.Reserved {
+		covers := func(domain string) bool { return coversDomain(domain, name) }
+		if (len(n.PermittedDNS) == 0 || slices.ContainsFunc(n.PermittedDNS, covers)) && !slices.ContainsFunc(n.ExcludedDNS, covers) {
+			n.ExcludedDNS = append(slices.Clip(n.ExcludedDNS), name)
+		}
+	}
+	if err := checkConstraints(&n); err != nil {
+		return n, fmt.Errorf("%w: %w", ErrName, err)
+	}
+	return n, nil
 }
 
 // checkCARequest rejects a request whose basic constraints contradict the profile.
@@ -83,7 +125,11 @@ func (ca *CA) makeCA(t *x509.Certificate, o Order) error {
 	for _, u := range p.Usage {
 		t.KeyUsage |= caUsages[u]
 	}
-	return constrain(t, &p.CA.Names)
+	names, err := o.constraints()
+	if err != nil {
+		return err
+	}
+	return constrain(t, &names)
 }
 
 // lintSubordinate is lint for the certificate of a subordinate CA.

@@ -3,6 +3,7 @@
 package daemon
 
 import (
+	"cmp"
 	"crypto/rand"
 	"crypto/x509"
 	"crypto/x509/pkix"
@@ -25,6 +26,7 @@ var contentProfiles = map[string]string{
 	"claim-name": `{"names":[{"requester":"*","dns":["{claim:sub}.test"]}]}`,
 	"fixed":      `{"subject":["O=system:masters"],"upns":["root@corp.test"],"uris":["urn:a:b"],"policies":["1.2.3"],"extensions":[{"oid":"1.2.4","text":"x"}],"names":[{"requester":"alice"}]}`,
 	"sub-ca":     `{"subject":["CN=mesh"],"ca":{},"names":[{"requester":"*"}]}`,
+	"others-ca":  `{"subject":["CN=mesh"],"ca":{"requesters":["mesh"]},"names":[{"requester":"*"}]}`,
 	"no-rule-ca": `{"subject":["CN=mesh"],"ca":{},"names":[{"requester":"nobody"}]}`,
 	"ssh-deploy": `{"usage":["ssh-login"],"critical_options":{"force_command":"deploy"},"names":[{"requester":"alice","logins":["deploy"]}]}`,
 }
@@ -33,6 +35,7 @@ var contentProfiles = map[string]string{
 func (f *tenantFixture) profileRows() (rows []matrixRow) {
 	const signers = asOwner | asSigner
 	owner, nobody := expect{allowed: asOwner, "certificate_refused": asSigner}, expect{"certificate_refused": signers}
+	nobodyListed := expect{"certificate_refused": asSigner}
 	issue := func(variant, profile, fields string, want expect) apiRow {
 		return apiRow{name: "cert.issue: " + variant, object: "$t-ca", body: `{"profile":"` + profile + `","csr":$csr` + fields + `}`, want: want}
 	}
@@ -53,6 +56,7 @@ func (f *tenantFixture) profileRows() (rows []matrixRow) {
 		issue("the owner's own name", "own-name", `,"dns":["alice.test"]`, owner),
 		issue("claim without a provider's token", "claim-name", `,"dns":["alice.test"]`, nobody),
 		issue("subordinate CA", "sub-ca", "", expect{allowed: asOwner}),
+		issue("subordinate CA that lists another requester", "others-ca", "", expect{allowed: asOwner}),
 		issue("subordinate CA without a rule", "no-rule-ca", "", expect{"certificate_refused": asOwner}),
 		issue("SSH profile", "ssh-deploy", "", nobody),
 		{name: "cert.issue: subordinate CA as a signer of another's issuer", object: "shared-ca", body: `{"profile":"sub-ca","csr":$csr}`},
@@ -83,6 +87,11 @@ func (f *tenantFixture) profileRows() (rows []matrixRow) {
 		matrixRow{"cert.issue: group in the CSR", signers, expect{allowed: asOwner, hidden: asSigner},
 			f.signCSR(x509.CertificateRequest{Subject: pkix.Name{Organization: []string{"dev"}}}, hasGroup)},
 		matrixRow{"cert.issue: subordinate CA as an operator and signer", asOperator, nil, f.subordinateAsOperator},
+		matrixRow{"cert.issue: subordinate CA as a listed requester", asSigner, expect{allowed: asSigner}, f.subordinateAsListed("signer:alice-ca", "", "")},
+		matrixRow{"cert.issue: listed requester without the signer role", asSigner, nil, f.subordinateAsListed("operator:*", "", "")},
+		matrixRow{"cert.issue: listed requester of another issuer", asSigner, nil, f.subordinateAsListed("signer:shared-ca", "", "")},
+		matrixRow{"cert.issue: listed requester with another CA profile", asSigner, nil, f.subordinateAsListed("signer:alice-ca", "sub-ca", "")},
+		matrixRow{"cert.issue: listed requester outside the rule", asSigner, nobodyListed, f.subordinateAsListed("signer:alice-ca", "", `,"dns":["alice.test"]`)},
 	)
 }
 
@@ -125,4 +134,16 @@ func (f *tenantFixture) subordinateAsOperator(t *testing.T, _ callerSet) respons
 	o := newTenant(t, f.uniqueName())
 	f.addPrincipal(t, o, "operator:*", "signer:*")
 	return f.postAs(t, o, "/v1/issuers/alice-ca/certificates", `{"profile":"sub-ca","csr":$csr}`)
+}
+
+// subordinateAsListed requests a CA as a new principal that a CA profile lists. An empty profile
+// selects that one.
+func (f *tenantFixture) subordinateAsListed(role, profile, fields string) sendFunc {
+	return func(t *testing.T, _ callerSet) response {
+		f.ensureContentProfiles(t)
+		o := newTenant(t, f.uniqueName())
+		f.addPrincipal(t, o, role)
+		f.setup(t, "/v1/profiles/"+o.name, `{"terms":{"subject":["CN=mesh"],"ca":{"requesters":["`+o.name+`"]},"names":[{"requester":"*"}]}}`)
+		return f.postAs(t, o, "/v1/issuers/alice-ca/certificates", `{"profile":"`+cmp.Or(profile, o.name)+`","csr":$csr`+fields+`}`)
+	}
 }

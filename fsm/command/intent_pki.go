@@ -99,6 +99,7 @@ func (in *intentLines) profile(c *SetProfile) {
 	if t.CA != nil {
 		in.flag("ca", true)
 		in.constraints(t.CA.PathLen, &t.CA.Names)
+		in.texts("ca-requester", t.CA.Requesters)
 	}
 	if o := t.CriticalOptions; o != nil {
 		in.text("force-command", o.ForceCommand)

@@ -48,6 +48,9 @@ func WithdrawalFormat(w *lifecycle.Withdrawal) uint64 {
 	if w.Kind == lifecycle.SourceRevoked || w.Kind == lifecycle.ParentCRLImported || w.CRL != nil {
 		return Format6
 	}
+	if w.Remaining != nil && w.Remaining.Profile != nil && w.Remaining.Profile.Format6Field() != "" {
+		return Format6
+	}
 	return Format5
 }
 

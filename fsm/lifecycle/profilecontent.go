@@ -19,6 +19,16 @@ type Extension struct {
 type SubordinateCA struct {
 	PathLen int             `cbor:"1,keyasint,omitempty" json:"path_len" toml:"path_len"`
 	Names   NameConstraints `cbor:"2,keyasint,omitempty" json:"constraints" toml:"constraints"`
+
+	// Requesters are the names of the principals that may use the profile without being an admin of
+	// the issuer. From Format 6 on.
+	Requesters []string `cbor:"3,keyasint,omitempty" json:"requesters,omitempty" toml:"requesters,omitempty"`
+}
+
+// Lists reports whether p is one of the Requesters. An account that a team lead created never is,
+// because the lead chooses its name and holds its credentials. c and p may be nil.
+func (c *SubordinateCA) Lists(p *Principal) bool {
+	return c != nil && p != nil && p.Team == "" && slices.Contains(c.Requesters, p.Name)
 }
 
 // CriticalOptions restrict the use of an SSH user certificate.
@@ -72,6 +82,18 @@ func (p *ProfileTerms) Format5Field() string {
 	return ""
 }
 
+// Format6Field is Format5Field for format 6.
+func (p *ProfileTerms) Format6Field() string {
+	switch {
+	case p.CA == nil:
+	case len(p.CA.Requesters) > 0:
+		return "ca.requesters"
+	case slices.ContainsFunc(slices.Concat(p.CA.Names.PermittedDNS, p.CA.Names.PermittedURIs), hasBrace):
+		return "a name constraint with variables"
+	}
+	return ""
+}
+
 // HasBraces reports whether Variables affects the meaning of the rule.
 func (r *NameRule) HasBraces() bool {
 	return slices.ContainsFunc(slices.Concat(r.DNS, r.URIs, r.Emails, r.Logins, r.UPNs, r.Subject), hasBrace)
@@ -117,7 +139,12 @@ func (p *ProfileTerms) checkContent() error {
 			return err
 		}
 	}
-	return nil
+	for _, name := range p.CA.Requesters {
+		if err := CheckPrincipalName(name); err != nil {
+			return fmt.Errorf("ca.requesters takes exact names, not patterns or roles: %w", err)
+		}
+	}
+	return CheckNames("CA requester", p.CA.Requesters)
 }
 
 // widensContent is the part of Widens for the fields that format 5 added.
@@ -155,7 +182,7 @@ func (c *SubordinateCA) widens(old *SubordinateCA) bool {
 		return c != old
 	}
 	n, o := &c.Names, &old.Names
-	return c.PathLen > old.PathLen ||
+	return c.PathLen > old.PathLen || !within(c.Requesters, old.Requesters) ||
 		permitsMore(n.PermittedDNS, o.PermittedDNS, coversSubdomain) || permitsMore(n.PermittedIPs, o.PermittedIPs, sameText) ||
 		permitsMore(n.PermittedEmails, o.PermittedEmails, sameText) || permitsMore(n.PermittedURIs, o.PermittedURIs, sameText) ||
 		!within(o.ExcludedDNS, n.ExcludedDNS) || !within(o.ExcludedIPs, n.ExcludedIPs) ||
@@ -164,7 +191,7 @@ func (c *SubordinateCA) widens(old *SubordinateCA) bool {
 
 func (c *SubordinateCA) intersect(limit *SubordinateCA) *SubordinateCA {
 	n, l := &c.Names, &limit.Names
-	return &SubordinateCA{PathLen: min(c.PathLen, limit.PathLen), Names: NameConstraints{
+	return &SubordinateCA{PathLen: min(c.PathLen, limit.PathLen), Requesters: Intersect(c.Requesters, limit.Requesters), Names: NameConstraints{
 		PermittedDNS:    intersectPermitted(n.PermittedDNS, l.PermittedDNS, coversSubdomain),
 		PermittedIPs:    intersectPermitted(n.PermittedIPs, l.PermittedIPs, sameText),
 		PermittedEmails: intersectPermitted(n.PermittedEmails, l.PermittedEmails, sameText),

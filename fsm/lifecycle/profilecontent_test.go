@@ -25,6 +25,9 @@ func TestProfileContentNarrows(t *testing.T) {
 		"first source_address": {narrow: options(CriticalOptions{SourceAddress: one})},
 		"source_address":       {options(CriticalOptions{SourceAddress: two}), options(CriticalOptions{SourceAddress: one})},
 		"path_len":             {ProfileTerms{CA: &SubordinateCA{PathLen: 1}}, ca(NameConstraints{})},
+		"requesters":           {ProfileTerms{CA: &SubordinateCA{Requesters: two}}, ProfileTerms{CA: &SubordinateCA{Requesters: one}}},
+		"first requester":      {ProfileTerms{CA: &SubordinateCA{Requesters: one}}, ca(NameConstraints{})},
+		"variable label":       {ca(NameConstraints{PermittedDNS: one}), ca(NameConstraints{PermittedDNS: []string{"{requester}.a"}})},
 		"subdomain":            {ca(NameConstraints{PermittedDNS: one}), ca(NameConstraints{PermittedDNS: []string{"x.a"}})},
 		"permitted_dns":        {ca(NameConstraints{}), ca(NameConstraints{PermittedDNS: one})},
 		"permitted_ips":        {ca(NameConstraints{PermittedIPs: two}), ca(NameConstraints{PermittedIPs: one})},
@@ -57,5 +60,17 @@ func TestProfileContentNarrows(t *testing.T) {
 	}
 	if got := variable.Intersect(&literal); len(got.Names[0].Emails) > 0 {
 		t.Errorf("a variable and a literal have %v in common", got.Names[0].Emails)
+	}
+}
+
+func TestSubordinateCALists(t *testing.T) {
+	ca := &SubordinateCA{Requesters: []string{"pay-mesh"}}
+	if !ca.Lists(&Principal{Name: "pay-mesh"}) {
+		t.Error("a requester is not listed")
+	}
+	for _, p := range []*Principal{nil, {}, {Name: "pay"}, {Name: "pay-mesh-2"}, {Name: "pay-mesh", Team: "pay-*"}} {
+		if ca.Lists(p) {
+			t.Errorf("%+v is listed", p)
+		}
 	}
 }

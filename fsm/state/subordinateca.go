@@ -38,12 +38,14 @@ func (r rows) CheckIssueFormat(it *command.IssueItem) Outcome {
 	return r.requiresFormat5(it.Serial.String(), what)
 }
 
-// checkSubordinateRight checks the permission cert.issue_ca, which an ACME account or the key of
-// an earlier certificate cannot exercise.
+// checkSubordinateRight checks the permission cert.issue_ca, or that the profile lists the requester.
+// An ACME account or the key of an earlier certificate can exercise neither.
 func (x *tx) checkSubordinateRight(c *lifecycle.Certificate) Outcome {
 	p, token := x.principal(c.Requester), get[lifecycle.Token](x.hot, TableTokens, c.TokenID)
 	isAdmin := func(g lifecycle.Grant) bool { return g.Role == lifecycle.Admin && g.Matches(c.Issuer) }
-	if p == nil || !slices.ContainsFunc(p.Grants, isAdmin) || c.ByReplaced || token != nil && token.Account != nil {
+	profile := x.Profile(c.Profile)
+	listed := profile != nil && profile.CA.Lists(p) // never before format 6
+	if p == nil || !listed && !slices.ContainsFunc(p.Grants, isAdmin) || c.ByReplaced || token != nil && token.Account != nil {
 		return refuse(Denied, c.Requester, "a CA certificate requires the credentials of an admin of %s", c.Issuer)
 	}
 	return Outcome{}

@@ -31,3 +31,36 @@ func TestSubordinateProfileFallsUnderIssuerRule(t *testing.T) {
 	f.approvedBy(1, "alice", "bob")
 	f.ok(f.execution(1, profile))
 }
+
+func TestDelegatedSubordinateRequiresFormat6(t *testing.T) {
+	for _, ca := range []lifecycle.SubordinateCA{
+		{Requesters: []string{"mesh"}},
+		{Names: lifecycle.NameConstraints{PermittedDNS: []string{"{requester}.test"}}},
+		{Names: lifecycle.NameConstraints{PermittedURIs: []string{"{requester}.test"}}},
+	} {
+		profile := subordinateProfile()
+		profile.Terms.CA = &ca
+		newFixtureWithFormat(t, command.Format5).no(state.FormatTooLow, profile)
+		newFixtureWithFormat(t, command.Format6).ok(profile)
+		narrowed := &lifecycle.Withdrawal{Kind: lifecycle.ProfileNarrowed, Remaining: &lifecycle.Remaining{Profile: &profile.Terms}}
+		if got := command.WithdrawalFormat(narrowed); got != command.Format6 {
+			t.Errorf("a withdrawal with %+v needs format %d", ca, got)
+		}
+	}
+}
+
+func TestAddingCARequesterNeedsApproval(t *testing.T) {
+	f := newFixtureWithFormat(t, command.Format6)
+	with := func(requesters ...string) *command.SetProfile {
+		profile := subordinateProfile()
+		profile.Terms.CA.Requesters = requesters
+		return profile
+	}
+	f.ok(with("mesh"))
+	for _, name := range approverNames {
+		f.ok(approver(name, ed25519Key(name)))
+	}
+	f.ok(f.settings(func(s *lifecycle.Settings) { s.Approvals = allRules() }))
+	f.no(state.ApprovalRequired, with("mesh", "other"))
+	f.ok(with())
+}

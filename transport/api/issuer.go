@@ -297,6 +297,9 @@ func newProfile(say func(string, ...any), c *command.SetProfile) {
 	}
 	if t.CA != nil {
 		say("its certificates would be CAs with path length %d, which may certify %s", t.CA.PathLen, namesText(&t.CA.Names))
+		if len(t.CA.Requesters) > 0 {
+			say("besides admins, %s could request these CAs", strings.Join(t.CA.Requesters, ", "))
+		}
 	}
 	if content := pki.DescribeContent(t); len(content) > 0 {
 		say("every certificate would have %s", strings.Join(content, ", "))

@@ -154,6 +154,8 @@ func TestPlan(t *testing.T) {
 		{name: "any purpose is narrowed", existing: "profiles.wide.extended_usage = ['any']", file: "profiles.wide.extended_usage = ['serverAuth']", want: "update profiles.wide extended_usage"},
 		{name: "any purpose is not implied", existing: "profiles.wide.extended_usage = ['any']", file: "profiles.wide.max_validity = '60d'", err: "omits extended_usage"},
 		{name: "inherited purpose", existing: "profiles.x.extended_usage = ['serverAuth']", file: "[profiles.x]"},
+		{name: "CA requesters", existing: "profiles.x = { ca.requesters = ['bot'], names = [{ requester = '*' }] }", file: "profiles.x = { ca = {}, names = [{ requester = '*' }] }",
+			want: "update profiles.x ca"},
 		{name: "policies before roles", file: "principals.bot.roles = ['signer']\nkeys.web.policy.allowed_callers = ['admin']",
 			want: "update keys.web policy.allowed_callers; update principals.bot roles"},
 		{name: "parents first", file: "keys.a = { purpose = 'code', issuer = 'b', " + owned + " }\nissuers.b = { parent = 'c', " + owned + " }\nissuers.c = { root = true, policy.lead = '2d', " + owned + " }",

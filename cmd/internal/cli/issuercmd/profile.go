@@ -232,6 +232,7 @@ func profileView(p *wire.Profile) output.View {
 		v.AddField("ca", fmt.Sprintf("path length %d", ca.PathLen))
 		v.AddField("permitted", strings.Join(slices.Concat(n.PermittedDNS, n.PermittedIPs, n.PermittedEmails, n.PermittedURIs), " "))
 		v.AddField("excluded", strings.Join(slices.Concat(n.ExcludedDNS, n.ExcludedIPs, n.ExcludedEmails, n.ExcludedURIs), " "))
+		v.AddField("requesters", strings.Join(ca.Requesters, " "))
 	}
 	return v
 }

@@ -56,6 +56,7 @@ var profileTexts = map[string]string{
 	"extensions.text":     "Value of the extension as text, which Chancery encodes as a UTF8String. Set either `text` or `der`.",
 
 	"ca.path_len":    "Number of CA levels allowed below the subordinate CA. The default is 0.",
+	"ca.requesters":  "Principals that may use the profile without being admins. Write exact names.",
 	"ca.constraints": "Name constraints of the subordinate CA. Allow names with `permitted_dns`, `permitted_ips`, `permitted_emails` and `permitted_uris`. Forbid names with `excluded_dns`, `excluded_ips`, `excluded_emails` and `excluded_uris`.",
 
 	"critical_options.force_command":   "Command that the server runs instead of the user's command.",

@@ -271,7 +271,7 @@ func rolesPage() string {
 		"| Create an intermediate CA, or change its subject, name constraints, path length or lifetime | You need `issuer.write` on both that CA and its parent. |\n" +
 		"| Move a CA to a new parent, or cross-sign a root | You need `issuer.write` on both CAs: the one that signs and the one that gets the new certificate. |\n" +
 		"| Manage a [team's service accounts](../guides/teams.md) and their tokens | You need `principal.team`, which the `admin` role on a pattern such as `pay-*` gives, and every role that the account has. |\n" +
-		"| Issue a [subordinate CA certificate](profiles.md#subordinate-cas) | You need both `key.sign` and `cert.issue_ca` on the issuer. Only admins have `cert.issue_ca`. |\n" +
+		"| Issue a [subordinate CA certificate](profiles.md#subordinate-cas) | You need both `key.sign` and `cert.issue_ca` on the issuer. Only admins have `cert.issue_ca`; a profile can exempt its `ca.requesters`. |\n" +
 		"| Enable or change an issuer's ACME challenges | You need `issuer.write` on the issuer, and `token.write` from a role without a key pattern. |\n" +
 		"| Set `publish` in the policy of a JWT key whose `issuer` is an `https` URL | Keys whose `issuer` URLs have the same path are published in one JWKS. You need `key.policy` on every key in that JWKS, because their verifiers will trust your key too. |\n")
 	return b.String()
