@@ -152,6 +152,9 @@ func (m *Mux) deliver(c *Conn) {
 		closeAll([]*Conn{c})
 		return
 	}
+	if needsIdentity(c.peer.Protocol) {
+		m.recordIP(c)
+	}
 	if closed || !l.push(c) {
 		m.overflow.Add(1)
 		closeAll([]*Conn{c})

@@ -15,8 +15,19 @@ type DialFunc func(ctx context.Context, network, address string) (net.Conn, erro
 
 // Dial connects to a member. The node at the address must have the key of want; otherwise the
 // error wraps ErrIdentity. The certificate's text and dates do not matter. In TLS 1.3, the
-// first read returns an error if the server refuses this node's own certificate.
+// first read returns an error if the server refuses this node's own certificate. If the address
+// contains a name that does not lead to the node, Dial also tries the node's last IP address.
 func (m *Mux) Dial(ctx context.Context, address, proto string, want lifecycle.NodeID) (*Conn, error) {
+	c, err := dialWithFallback(ctx, m, address, want, func(ctx context.Context, target string) (*Conn, error) {
+		return m.dialMember(ctx, target, proto, want)
+	})
+	if err == nil {
+		m.recordIP(c)
+	}
+	return c, err
+}
+
+func (m *Mux) dialMember(ctx context.Context, address, proto string, want lifecycle.NodeID) (*Conn, error) {
 	return dial(ctx, m.config.Dial, address, &tls.Config{
 		NextProtos: []string{proto},
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {

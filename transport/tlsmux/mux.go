@@ -11,8 +11,8 @@
 // identity. There is no session resumption, so the membership is checked for every
 // connection.
 //
-// Concurrency: any goroutine may use a Mux. Its lock mu protects the tables of connections
-// and handshakes, and nothing blocks while holding it.
+// Concurrency: any goroutine may use a Mux. Its lock mu protects the tables of connections,
+// handshakes and addresses, and nothing blocks while holding it.
 package tlsmux
 
 import (
@@ -22,7 +22,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
+	"net/netip"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -63,6 +65,8 @@ type Config struct {
 	Logger *slog.Logger
 	// Dial opens the connections of Mux.Dial. If nil, a net.Dialer is used.
 	Dial DialFunc
+	// LastIPs is the result of Mux.LastIPs in an earlier process. It may be nil.
+	LastIPs map[lifecycle.NodeID]netip.Addr
 
 	HandshakeTimeout time.Duration // 5 s
 	MaxHandshakes    int           // 256, at once
@@ -100,6 +104,7 @@ type Mux struct {
 	strangers  []*Conn // connections in live without an identity, oldest first
 	handshakes int
 	perHost    map[string]int
+	lastIPs    map[lifecycle.NodeID]netip.Addr
 }
 
 // New makes a Mux. It serves nothing before Start and SetCertificate.
@@ -119,7 +124,9 @@ func New(config Config) *Mux {
 		listeners: map[string]*listener{},
 		live:      map[*Conn]struct{}{},
 		perHost:   map[string]int{},
+		lastIPs:   map[lifecycle.NodeID]netip.Addr{},
 	}
+	maps.Copy(m.lastIPs, config.LastIPs)
 	m.context, m.cancel = context.WithCancel(context.Background())
 	for _, proto := range protocols {
 		m.server[proto] = m.serverConfig(proto)
