@@ -1,11 +1,15 @@
 package api
 
 import (
+	"net"
+	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -43,10 +47,36 @@ func (c *call) bindAccount(in *wire.BindAccount) (any, error) {
 	}
 	w := wire.AccountBinding{Account: b.ID, Principal: b.Principal, Issuer: string(b.Issuer), KeyID: credential.KeyID, HMACKey: credential.MACKey,
 		ExpiresAt: wire.Time(b.ExpiresAt), RequestID: c.requestID, Position: transport.Position(c.Service.View().Position())}
-	if strings.HasPrefix(c.PublicURL, "https://") {
-		w.Directory = c.PublicURL + "/acme/" + w.Issuer + "/directory"
+	if base := acmeBase(c.Service.View().Cluster().Settings, c.PublicURL, c.TLSHosts); base != "" {
+		w.Directory = base + "/acme/" + w.Issuer + "/directory"
 	}
 	return w, nil
+}
+
+// acmeBase returns an https URL of the public listeners, or "" if there is none. It prefers a name for
+// all nodes to own, this node's URL, because ACME clients store it. hosts are the
+// other names in this node's certificate.
+func acmeBase(s lifecycle.Settings, own string, hosts []string) string {
+	if strings.HasPrefix(s.PublicURL, "https://") {
+		return strings.TrimRight(s.PublicURL, "/")
+	}
+	node, err := url.Parse(own)
+	if err != nil || node.Scheme != "https" {
+		return ""
+	}
+	// The listener serves TLS and plain HTTP on one port. Another port or a path belongs to a proxy.
+	shared, err := url.Parse(s.PublicURL)
+	direct := err == nil && shared.Host != "" && shared.Port() == node.Port() && strings.Trim(shared.Path, "/") == ""
+	if len(s.TLSNames) > 0 {
+		hosts = s.TLSNames // only they verify under the root
+	}
+	switch {
+	case direct && slices.Contains(hosts, shared.Hostname()):
+		return "https://" + shared.Host
+	case len(s.TLSNames) > 0:
+		return "https://" + net.JoinHostPort(s.TLSNames[0], node.Port())
+	}
+	return own
 }
 
 func (c *call) rotateACMESecret(req authority.Request, in *wire.RotateACMESecret) (any, error) {

@@ -41,3 +41,28 @@ func TestBindAccount(t *testing.T) {
 		t.Error("the account is not among the tokens")
 	}
 }
+
+func TestACMEBase(t *testing.T) {
+	const own = "https://n1.test:7601"
+	names := []string{"a.test", "b.test"}
+	for _, c := range []struct {
+		publicURL string
+		tlsNames  []string
+		own, want string
+	}{
+		{"", nil, own, own},
+		{"http://pki.test:7601", nil, own, "https://pki.test:7601"},
+		{"http://other.test:7601", nil, own, own},
+		{"http://pki.test", nil, own, own},
+		{"http://pki.test:7601/ca", nil, own, own},
+		{"", names, own, "https://a.test:7601"},
+		{"http://b.test:7601/", names, own, "https://b.test:7601"},
+		{"http://pki.test:7601", names, own, "https://a.test:7601"},
+		{"http://pki.test:7601", nil, "http://n1.test:7601", ""},
+		{"https://proxy.test/", nil, "http://n1.test:7601", "https://proxy.test"},
+	} {
+		if got := acmeBase(lifecycle.Settings{PublicURL: c.publicURL, TLSNames: c.tlsNames}, c.own, []string{"pki.test"}); got != c.want {
+			t.Errorf("%+v: got %q", c, got)
+		}
+	}
+}

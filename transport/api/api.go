@@ -56,6 +56,8 @@ type Config struct {
 	// PublicURL is the base of published links if the cluster settings name none; "" = https
 	// and this node's public address.
 	PublicURL string
+	// TLSHosts are the names in this node's certificate besides its own.
+	TLSHosts []string
 
 	// Members lets clients follow membership changes; nil = they cannot.
 	Members Members
