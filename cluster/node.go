@@ -114,6 +114,9 @@ type Node struct {
 	raftStarted atomic.Bool  // raft is set; the transport starts earlier
 	trips       trips
 	freshest    atomic.Pointer[readPoint]
+	synced      chan struct{} // closed when freshest is first set
+	syncedOnce  sync.Once
+	peersLeader atomic.Pointer[bool] // whether a peer reports a leader; nil until the peers were asked
 	holder      *lease.Holder
 	rates       *lease.RateCheck
 	voter       *lease.Voter
@@ -148,6 +151,7 @@ type Node struct {
 	snapshotRejected chan struct{} // wakes keepSnapshots
 
 	transferFailedAt atomic.Pointer[time.Time] // see canTransferTo
+	resignedTerm     atomic.Uint64             // the last term in which Resign tried a transfer
 }
 
 var (
@@ -213,7 +217,7 @@ func nodeOf(id raft.ServerID) lifecycle.NodeID {
 func Start(c Config) (*Node, error) {
 	c.defaults()
 	n := &Node{Config: c, lead: newLeadership(), peers: newRegistry(c.Seeds), eligibility: eligibility{initial: c.Seeds},
-		proposals: make(chan struct{}, maxProposals), fences: newFences(), guardWriter: newGuardWriter(), snapshotRejected: make(chan struct{}, 1),
+		proposals: make(chan struct{}, maxProposals), fences: newFences(), guardWriter: newGuardWriter(), snapshotRejected: make(chan struct{}, 1), synced: make(chan struct{}),
 		holder: lease.NewHolder(c.ID, c.Clock, lease.DefaultTiming()), rates: lease.NewRateCheck(c.Clock), voter: lease.NewVoter(c.Clock)}
 	n.watchdog = NewWatchdog(StoreLimit, time.Now, func(reason string) { c.Fatal(fmt.Errorf("%s: %w", reason, errDisk)) })
 	n.watchdog.Start()
@@ -232,6 +236,7 @@ func Start(c Config) (*Node, error) {
 	n.running.Go(func() { n.watchLeadership(ctx) })
 	n.running.Go(func() { n.keepFresh(ctx) })
 	n.running.Go(func() { n.keepWarm(ctx) })
+	n.running.Go(func() { n.lookForLeader(ctx) })
 	n.running.Go(func() { n.watchLeader(ctx) })
 	n.running.Go(func() { n.tendLease(ctx) })
 	n.running.Go(func() { n.keepFences(ctx) })
@@ -378,11 +383,7 @@ func (n *Node) Close() error {
 	}
 	n.GiveUpLease("it is stopping")
 	n.writeLastGuard()
-	if n.Leadership().Self {
-		if err := n.transferToAny(); err != nil {
-			n.Logger.Debug("hand leadership over", "err", err)
-		}
-	}
+	n.Resign()
 	n.cancel()
 	n.running.Wait()
 	n.waitForProposals()
@@ -391,6 +392,15 @@ func (n *Node) Close() error {
 	n.syncCommitIndex()
 	n.watchdog.Stop()
 	return errors.Join(err, n.commits.Close(), n.fsm.Close(), n.logs.Close())
+}
+
+// Resign transfers leadership, if this node leads and is about to stop. It tries once per term.
+func (n *Node) Resign() {
+	if lead := n.Leadership(); lead.Self && n.resignedTerm.Swap(lead.Term) != lead.Term {
+		if err := n.transferToAny(); err != nil {
+			n.Logger.Debug("hand leadership over", "err", err)
+		}
+	}
 }
 
 // waitForProposals waits until Raft has answered all proposals. A leader without a quorum

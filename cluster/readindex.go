@@ -327,6 +327,7 @@ func (n *Node) publish(p *readPoint) {
 			return
 		}
 		if n.freshest.CompareAndSwap(old, p) {
+			n.syncedOnce.Do(func() { close(n.synced) })
 			return
 		}
 	}

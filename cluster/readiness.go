@@ -1,8 +1,10 @@
 package cluster
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/chancery-project/chancery/fsm/ledger"
 )
@@ -22,9 +24,58 @@ func (n *Node) CheckCaughtUp() error {
 	case hasLeader && applied < target:
 		return fmt.Errorf("this node is catching up: it has applied %d of %d entries", applied, target)
 	case hasLeader && !confirmed:
-		return errors.New("this node is catching up: the leader has not confirmed its state yet")
+		return errUnconfirmed
 	case !confirmed && n.Elapsed()-n.startedAt < 2*n.pace().follow:
-		return errors.New("this node has just started and is looking for a leader")
+		return errJustStarted
+	}
+	return n.CheckSynced()
+}
+
+var (
+	errJustStarted = errors.New("this node has just started and is looking for a leader")
+	errUnconfirmed = errors.New("this node is catching up: the leader has not confirmed its state yet")
+)
+
+// Synced returns a channel that closes when a leader first confirms this node's state.
+func (n *Node) Synced() <-chan struct{} { return n.synced }
+
+// CheckSynced returns an error while there may be a leader that has not confirmed this node's state
+// since the node started.
+func (n *Node) CheckSynced() error {
+	select {
+	case <-n.synced:
+		return nil
+	default:
+	}
+	switch reported := n.peersLeader.Load(); {
+	case n.Leadership().Leader != "":
+		return errUnconfirmed
+	case reported == nil:
+		return errJustStarted
+	case *reported:
+		return errors.New("this node is catching up: other nodes have a leader, which has not reached this node yet")
 	}
 	return nil
+}
+
+// lookForLeader asks the other members whether they have a leader, until one has confirmed this
+// node's state. Raft learns of a leader only when that leader connects, which it cannot do while it
+// has an outdated address for this node. The requests also show the members this node's IP address.
+func (n *Node) lookForLeader(ctx context.Context) {
+	var reportedUntil time.Duration // so that one lost response or an election does not count as no leader
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-n.synced:
+			return
+		case <-time.After(n.RefreshEvery):
+		}
+		for id, a := range n.survey.ask(ctx, n) {
+			if a.err == nil && a.report.StalenessMS >= 0 && a.report.StalenessMS < ledger.DefaultBound.Milliseconds() && !n.View().Node(id).Distrusted() {
+				reportedUntil = max(reportedUntil, n.Elapsed()+ledger.DefaultBound-time.Duration(a.report.StalenessMS)*time.Millisecond)
+			}
+		}
+		n.peersLeader.Store(new(n.Elapsed() < reportedUntil))
+	}
 }

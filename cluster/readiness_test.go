@@ -42,3 +42,41 @@ func TestCheckCaughtUp(t *testing.T) {
 		expect("restarted behind the leader", "catching up")
 	})
 }
+
+func TestRestartedNodeWaitsForLeaderOfItsPeers(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		l := newCluster(t, 3)
+		leader := l.leader()
+		m, third := l.others(leader)[0], l.others(leader)[1]
+		l.awaitFresh(third)
+		restartBeyondReach := func() *Node {
+			t.Helper()
+			m.stop()
+			l.network.cut(bothPaths, leader, m) // as if the leader dialed a former address
+			m.start()
+			n := m.node.Load()
+			for range 100 {
+				if n.CheckCaughtUp() == nil || n.CheckSynced() == nil {
+					t.Fatal("the node is ready before the leader has reached it")
+				}
+				time.Sleep(ledger.DefaultBound / 20)
+			}
+			return n
+		}
+
+		n := restartBeyondReach()
+		l.network.heal()
+		<-n.Synced()
+		if err := n.CheckCaughtUp(); err != nil {
+			t.Errorf("after catching up: %v", err)
+		}
+
+		n = restartBeyondReach()
+		l.network.split([]*member{third}, []*member{m})
+		leader.stop()
+		time.Sleep(3 * ledger.DefaultBound)
+		if err := n.CheckCaughtUp(); err != nil {
+			t.Errorf("without a leader: %v", err)
+		}
+	})
+}

@@ -27,7 +27,8 @@ func (c *Config) AcceptLeader(id lifecycle.NodeID) error {
 // startCluster opens the node port and the Raft node on it.
 func (d *Daemon) startCluster() (err error) {
 	id := d.files.key.NodeID()
-	d.mux = tlsmux.New(tlsmux.Config{Member: func(other lifecycle.NodeID) bool { return d.node != nil && d.node.Member(other) }, Logger: d.log})
+	d.mux = tlsmux.New(tlsmux.Config{Member: func(other lifecycle.NodeID) bool { return d.node != nil && d.node.Member(other) }, Logger: d.log,
+		LastIPs: d.takePeerIPs()})
 	d.client = peer.NewClient(d.mux, d.addressOf)
 	if d.cert, err = nodecert.LoadNode(d.files.store, d.files.key, d.mux.SetCertificate); err != nil {
 		return err

@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"crypto"
 	"crypto/tls"
@@ -24,6 +25,7 @@ import (
 
 // startListeners opens the API, public and metrics listeners.
 func (d *Daemon) startListeners(ctx context.Context) error {
+	ctx, d.closeListeners = context.WithCancel(ctx)
 	most, err := d.maxConnections()
 	if err != nil {
 		return err
@@ -39,11 +41,11 @@ func (d *Daemon) startListeners(ctx context.Context) error {
 			return d.api.Session(ctx, remote, token, index)
 		}, time.Now)
 	}
-	peers := newRelayTransport(d.relayTLS())
+	peers := newRelayTransport(d.relayTLS(), d.memberDialer(relayConnectTimeout))
 	d.traffic = &trafficCheck{self: d.node.NodeID(), view: d.node.View, peers: peers}
 	d.api = api.New(api.Config{Pages: pages, Node: d.config.NodeName, Version: d.version, Service: d.service, Signer: d.signer, Issuing: d.issuing, ACME: d.acme, Consumers: d.consumers, Sets: d.sets, Logger: d.log, Metrics: d.metrics, Ready: d.readyFor,
 		ForwardTransport: peers,
-		PublicURL:        d.publicURL(), Journal: d.journal, ReadJournal: d.readJournal, Tally: d.usage.Count, Cluster: d.clusterStatus, Fencing: d.fencing, AwaitFence: d.node.AwaitFence, Partition: d.provision, Snapshot: d.node.WriteSnapshot, EncodeJoinToken: d.encodeJoinToken, Certify: d.certify, IsNode: d.isMember,
+		PublicURL:        d.publicURL(), TLSHosts: d.config.TLS.Hosts, Journal: d.journal, ReadJournal: d.readJournal, Tally: d.usage.Count, Cluster: d.clusterStatus, Fencing: d.fencing, AwaitFence: d.node.AwaitFence, Partition: d.provision, Snapshot: d.node.WriteSnapshot, EncodeJoinToken: d.encodeJoinToken, Certify: d.certify, IsNode: d.isMember,
 		Inventory: d.provision.State, Members: d.members, CRLs: d.crls, LostEntries: caller{d.client},
 		Limits: api.Limits{PerPrincipal: rate(d.config.Limits.RequestsPerSecond), Server: limits}})
 	d.caches.add(d.api.Drop)
@@ -55,7 +57,7 @@ func (d *Daemon) startListeners(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	d.serve("the API", func() error { return d.api.Serve(ctx, callers, apiTLS) })
+	d.serveRequests("the API", func() error { return d.api.Serve(ctx, callers, apiTLS) })
 
 	verifiers, err := net.Listen("tcp", d.config.Listen.Public)
 	if err != nil {
@@ -63,7 +65,7 @@ func (d *Daemon) startListeners(ctx context.Context) error {
 	}
 	config := public.Config{Node: d.config.NodeName, Ledger: d.node, Sets: d.sets, Attestor: d.attestor, Logger: d.log, Metrics: d.metrics,
 		PublicURL: d.publicURL(), Ready: d.readyFor, Fetched: d.consumers.NoteFetch, CRLs: d.crls, OCSP: d.responder, PerAddress: rate(d.config.Limits.AnonymousPerSecond), ACME: d.acmeHTTP,
-		CRLGate: d.crlGate, Timestamps: timestamp.New(d.node, d.signer, time.Now),
+		CRLGate: d.crlGate, StartGate: d.crlStart, Timestamps: timestamp.New(d.node, d.signer, time.Now),
 		TimestampQuota: quota("timestamp requests", d.config.Limits.TimestampsPerMinute, time.Minute)}
 	pub := public.New(config)
 	d.caches.add(pub.Drop)
@@ -72,7 +74,7 @@ func (d *Daemon) startListeners(ctx context.Context) error {
 	if !d.config.TLS.PlainPublic {
 		options.TLS, options.PlainToo = publicTLS, true // verifiers ask for CRLs and OCSP without TLS (RFC 5280 section 8)
 	}
-	d.serve("the public", func() error { return transport.Serve(ctx, verifiers, pub, options) })
+	d.serveRequests("the public", func() error { return transport.Serve(ctx, verifiers, pub, options) })
 
 	if d.config.Listen.Metrics == "off" {
 		return nil
@@ -145,13 +147,16 @@ func signsAtAll(row *lifecycle.Node) error {
 // readyFor returns why this node cannot answer reads (what = ""), answer them from a fresh state,
 // or sign, for load balancers.
 func (d *Daemon) readyFor(what string) error {
+	if d.stopping.Load() {
+		return errors.New("this node is stopping")
+	}
 	v := d.node.View()
 	row := v.Node(d.node.NodeID())
 	if row == nil || row.Status == lifecycle.Removed {
 		return errors.New("this node is not a member yet")
 	}
 	if what != transport.ReadyForSign {
-		if err := d.crlGate.CheckReady(); err != nil {
+		if err := cmp.Or(d.crlGate.CheckReady(), d.crlStart.Check()); err != nil {
 			return err
 		}
 	}

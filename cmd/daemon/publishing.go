@@ -11,7 +11,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"net"
 	"net/http"
 	"path/filepath"
 	"slices"
@@ -45,8 +44,10 @@ func (d *Daemon) startPublishing(ctx context.Context) (err error) {
 		return err
 	}
 	d.crlGate = crl.NewRollbackGate(d.node, d.crls)
-	dialer := &net.Dialer{Timeout: dialTimeout} // an unreachable node must not delay the lists of the others
-	d.fetcher = &http.Client{Transport: &http.Transport{DialContext: dialer.DialContext, TLSClientConfig: asMember(d.clientTLS()), IdleConnTimeout: 50 * time.Second}}
+	d.crlStart = crl.NewStartGate(d.node, d.crls)
+	d.background(func() { d.crlStart.Run(ctx) })
+	dial := d.memberDialer(dialTimeout) // an unreachable node must not delay the lists of the others
+	d.fetcher = &http.Client{Transport: &http.Transport{DialContext: dial, TLSClientConfig: asMember(d.clientTLS()), IdleConnTimeout: 50 * time.Second}}
 	key, err := responderKey(d.files.store)
 	if err != nil {
 		return err

@@ -2,9 +2,10 @@ package daemon
 
 import (
 	"crypto/tls"
-	"net"
 	"net/http"
 	"time"
+
+	"github.com/chancery-project/chancery/transport/tlsmux"
 )
 
 const (
@@ -16,9 +17,9 @@ const (
 )
 
 // newRelayTransport returns the transport for requests to the API ports of other nodes.
-func newRelayTransport(c *tls.Config) *http.Transport {
+func newRelayTransport(c *tls.Config, dial tlsmux.DialFunc) *http.Transport {
 	return &http.Transport{
-		TLSClientConfig: asMember(c), DialContext: (&net.Dialer{Timeout: relayConnectTimeout}).DialContext, TLSHandshakeTimeout: relayConnectTimeout,
+		TLSClientConfig: asMember(c), DialContext: dial, TLSHandshakeTimeout: relayConnectTimeout,
 		MaxIdleConnsPerHost: 64, IdleConnTimeout: 50 * time.Second,
 	}
 }

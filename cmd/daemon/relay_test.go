@@ -21,7 +21,7 @@ func TestRelayGetsNodeCertificate(t *testing.T) {
 	if must(b.forClient(hello))(t) != wildcard {
 		t.Error("a browser got the node's certificate")
 	}
-	hello.SupportedProtos = newRelayTransport(&tls.Config{MinVersion: tls.VersionTLS13}).TLSClientConfig.NextProtos
+	hello.SupportedProtos = newRelayTransport(&tls.Config{MinVersion: tls.VersionTLS13}, nil).TLSClientConfig.NextProtos
 	if must(b.forClient(hello))(t) != nil {
 		t.Error("a node got the certificate for browsers, which it cannot verify")
 	}
@@ -30,7 +30,7 @@ func TestRelayGetsNodeCertificate(t *testing.T) {
 func TestRelayClosesConnectionToFrozenNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		near, frozen := net.Pipe()
-		relay := newRelayTransport(&tls.Config{MinVersion: tls.VersionTLS13})
+		relay := newRelayTransport(&tls.Config{MinVersion: tls.VersionTLS13}, nil)
 		relay.DialContext = func(context.Context, string, string) (net.Conn, error) { return near, nil }
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()

@@ -10,6 +10,7 @@ import (
 	"runtime"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
@@ -76,6 +77,7 @@ type Daemon struct {
 	acmeHTTP  *acmehttp.Handler
 	crls      *crl.Store
 	crlGate   *crl.RollbackGate
+	crlStart  *crl.StartGate
 	responder *ocsp.Responder
 	fetcher   *http.Client // for the public listeners of other nodes
 	usage     *usage.Reporter
@@ -102,6 +104,10 @@ type Daemon struct {
 	auditMaintenance atomic.Pointer[maintenance.Service] // nil until the node has started
 	archiver         atomic.Pointer[archiver.Service]    // likewise
 	archive          *archive.Dir
+
+	stopping       atomic.Bool
+	closeListeners context.CancelFunc
+	serving        sync.WaitGroup // the API and public listeners, until their last request ends
 
 	spaceTrouble string
 	forecast     atomic.Pointer[disk.Forecast] // see diskForecast
@@ -137,6 +143,7 @@ func Run(ctx context.Context, c Config, version string, ready func(*Daemon)) err
 	select {
 	case <-ctx.Done():
 		log.Info("stopping")
+		d.drain()
 		return d.stop(true)
 	case err := <-d.failed:
 		return errors.Join(err, d.stop(false))
@@ -237,6 +244,35 @@ func (d *Daemon) serve(what string, f func() error) {
 	})
 }
 
+// serveRequests is serve for a listener that drain waits for.
+func (d *Daemon) serveRequests(what string, f func() error) {
+	d.serving.Add(1)
+	d.serve(what, func() error {
+		defer d.serving.Done()
+		return f()
+	})
+}
+
+// drainTimeout bounds how long a node that was told to stop keeps its lease for running requests.
+const drainTimeout = 3 * time.Second
+
+// drain lets running requests finish while the node still works. Leadership goes first, because
+// the other nodes forward requests to the leader's API port.
+func (d *Daemon) drain() {
+	d.stopping.Store(true)
+	d.node.Resign()
+	d.closeListeners()
+	drained := make(chan struct{})
+	d.background(func() {
+		d.serving.Wait()
+		close(drained)
+	})
+	select {
+	case <-drained:
+	case <-time.After(drainTimeout):
+	}
+}
+
 // stop stops everything in this order: the lease, so that nothing more is released, then
 // new requests, leadership and Raft, and then the stores.
 func (d *Daemon) stop(clean bool) error {
@@ -268,6 +304,9 @@ func (d *Daemon) stop(clean bool) error {
 	}
 	if d.mux != nil {
 		note(d.mux.Close())
+		if clean {
+			d.savePeerIPs()
+		}
 	}
 	d.running.Wait()
 	if d.journal != nil {

@@ -28,7 +28,7 @@ func TestPinsNodeCAs(t *testing.T) {
 		want   bool
 	}{
 		"every released client": {&tls.Config{MinVersion: tls.VersionTLS13, NextProtos: []string{"http/1.1"}}, true},
-		"a relaying node":       {newRelayTransport(&tls.Config{}).TLSClientConfig, true},
+		"a relaying node":       {newRelayTransport(&tls.Config{}, nil).TLSClientConfig, true},
 		"net/http":              {&tls.Config{MinVersion: tls.VersionTLS13, NextProtos: []string{"h2", "http/1.1"}}, false},
 		"HTTP/1.1 with TLS 1.2": {&tls.Config{NextProtos: []string{"http/1.1"}}, false},
 		"no ALPN":               {&tls.Config{MinVersion: tls.VersionTLS13}, false},

@@ -99,9 +99,12 @@ func (c *call) certificates(snap ledger.Snapshot, ders [][]byte) error {
 // contains its own dates, so the age of the state does not matter.
 func (c *call) list() error {
 	if err := c.CRLGate.CheckNode(); err != nil {
-		return rollbackError(err)
+		return withheldError(err)
 	}
 	kid, shard, ok := crl.ParseFile(c.r.PathValue("file"))
+	if err := c.StartGate.AwaitList(c.r.Context(), kid, shard); err != nil {
+		return withheldError(err)
+	}
 	ca := c.Ledger.View().CACertByKID(crl.InstanceKID(kid))
 	if c.CRLs == nil || !ok || ca == nil || string(ca.Issuer) != c.r.PathValue("name") {
 		return wire.Errorf(wire.NotFound, "there is no path %.100q", c.r.URL.Path)
@@ -110,7 +113,7 @@ func (c *call) list() error {
 		return err
 	}
 	if err := c.CRLGate.Check(kid, shard); err != nil {
-		return rollbackError(err)
+		return withheldError(err)
 	}
 	p, f, err := c.CRLs.Open(kid, shard)
 	if err != nil {

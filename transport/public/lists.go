@@ -27,7 +27,10 @@ const pathLists = "/crl/{file}" // {name}.pem
 // because servers that read a CRL file need one for each certificate of a chain.
 func (c *call) lists() error {
 	if err := c.CRLGate.CheckNode(); err != nil {
-		return rollbackError(err)
+		return withheldError(err)
+	}
+	if err := c.StartGate.Await(c.r.Context()); err != nil {
+		return withheldError(err)
 	}
 	name, ok := strings.CutSuffix(c.r.PathValue("file"), ".pem")
 	v := c.Ledger.View()
@@ -117,7 +120,7 @@ func (c *call) openLists(v *state.View, name lifecycle.KeyID) (open []openList, 
 					if len(v.CASigners(ca)) == 0 {
 						continue // may never be replaced, so it must not block the other CRLs
 					}
-					return open, rollbackError(err)
+					return open, withheldError(err)
 				}
 				p, f, err := c.CRLs.Open(kid, 0)
 				if err != nil {

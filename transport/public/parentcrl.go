@@ -19,7 +19,10 @@ const pathParentCRL = "/parent-crl/{file}"
 // does not matter.
 func (c *call) parentCRL() error {
 	if err := c.CRLGate.CheckNode(); err != nil {
-		return rollbackError(err)
+		return withheldError(err)
+	}
+	if err := c.StartGate.Await(c.r.Context()); err != nil {
+		return withheldError(err)
 	}
 	v := c.Ledger.View()
 	var found *lifecycle.ParentCRL

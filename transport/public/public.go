@@ -41,6 +41,8 @@ type Config struct {
 	CRLs *crl.Store
 	// CRLGate withholds outdated CRLs after a disk rollback. It may be nil.
 	CRLGate *crl.RollbackGate
+	// StartGate withholds outdated CRLs after a restart. It may be nil.
+	StartGate *crl.StartGate
 	// OCSP answers requests at /ocsp; nil = this path does not exist.
 	OCSP *ocsp.Responder
 	// Timestamps answers requests at /tsa/; nil = this path does not exist.

@@ -47,7 +47,7 @@ func checkCRLCurrent(v *state.View, ca *lifecycle.CACert, stored *crl.Published)
 	return nil
 }
 
-// rollbackError converts an error of crl.RollbackGate to a 503 response.
-func rollbackError(err error) error {
+// withheldError converts an error of crl.RollbackGate to a 503 response.
+func withheldError(err error) error {
 	return wire.Errorf(wire.IsStale, "%v", err).WithHint("try another node, or run chancery status")
 }
