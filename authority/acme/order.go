@@ -168,6 +168,9 @@ func (o *order) readCSR(csr []byte) (*pki.Request, error) {
 	if n := r.Names; len(n.URIs)+len(n.Emails)+len(n.UPNs) > 0 {
 		return nil, refuse(BadCSR, "the request asks for URIs, email addresses or UPNs, which no order is for")
 	}
+	if r.AsksForCertSign() {
+		return nil, refuse(BadCSR, "the request asks for a CA certificate (keyCertSign), which ACME does not issue: use chancery cert sign with a CA profile")
+	}
 	asked := r.Names
 	if r.CommonName != "" && isIP(r.CommonName) {
 		asked.IPs = append(asked.IPs, r.CommonName)

@@ -2,9 +2,12 @@ package pki
 
 import (
 	"crypto/x509"
+	"encoding/asn1"
 	"errors"
 	"fmt"
 	"slices"
+
+	"golang.org/x/crypto/cryptobyte"
 
 	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -79,6 +82,16 @@ func (o *Order) constraints() (lifecycle.NameConstraints, error) {
 		return n, fmt.Errorf("%w: %w", ErrName, err)
 	}
 	return n, nil
+}
+
+// AsksForCertSign reports whether the request has the key usage keyCertSign. That is how cert-manager
+// requests a CA, without basic constraints.
+func (r *Request) AsksForCertSign() bool {
+	return slices.ContainsFunc(r.Extensions, func(e Extension) bool {
+		var bits asn1.BitString
+		value := cryptobyte.String(e.Value)
+		return e.OID == extKeyUsage && value.ReadASN1BitString(&bits) && bits.At(slices.Index(keyUsageNames, "keyCertSign")) == 1
+	})
 }
 
 // checkCARequest rejects a request whose basic constraints contradict the profile.

@@ -3,7 +3,9 @@ package acme
 import (
 	"bytes"
 	"crypto/ecdsa"
+	"crypto/rand"
 	"crypto/x509"
+	"crypto/x509/pkix"
 	"encoding/base64"
 	"encoding/json"
 	"encoding/pem"
@@ -253,6 +255,12 @@ func TestNames(t *testing.T) {
 	refused(t, c.post(finalize, csr(t, newKey(t), "", "ftp.corp.test")), acme.BadCSR, "lacks db.corp.test")
 	refused(t, c.post(finalize, csr(t, newKey(t), "ftp.corp.test", "db.corp.test")), acme.BadCSR, "adds ftp.corp.test")
 	refused(t, c.post(finalize, map[string]any{"csr": "AAAA"}), acme.BadCSR, "")
+	certSign := pkix.Extension{Id: []int{2, 5, 29, 15}, Critical: true, Value: []byte{3, 2, 2, 0xa4}} // as cert-manager sends it for isCA
+	forCA, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{DNSNames: []string{"db.corp.test"}, ExtraExtensions: []pkix.Extension{certSign}}, newKey(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	refused(t, c.post(finalize, map[string]any{"csr": base64.RawURLEncoding.EncodeToString(forCA)}), acme.BadCSR, "keyCertSign")
 	stranger := f.account("web-02")
 	refused(t, stranger.post(finalize, csr(t, newKey(t), "", "db.corp.test")), acme.Unauthorized, "another account")
 	refused(t, stranger.post(order.list("authorizations")[0], nil), acme.Unauthorized, "another account")
