@@ -25,12 +25,17 @@ func (p *problems) recoveryUnconfirmed() {
 		"the cluster was recovered at %s, and %s until an admin confirms that no revocation after entry %d was lost", r.Began.At, what, r.Base)
 }
 
-// backupsOff reports escrow copies that would be lost together with the nodes. A cluster without
-// any may well be a test, so it gets no warning.
+// backupsOff reports escrow copies that would be lost together with the nodes, or else backup
+// directories that stay empty. A cluster with neither may well be a test, so it gets no warning.
 func (p *problems) backupsOff() {
-	if p.View.Cluster().Settings.Backup == nil && p.Keys.escrowed > 0 {
-		p.add(warning, codeBackupsOff, "", "enable backups: docs/operations/backups.md",
-			"backups are not enabled: if all nodes are lost, the escrow copies of shared keys are lost with them")
+	const hint = "enable backups: docs/operations/backups.md"
+	failing := func(h NodeHealth) bool { return h.BackupTrouble != "" }
+	switch {
+	case p.View.Cluster().Settings.Backup != nil:
+	case p.Keys.escrowed > 0:
+		p.add(warning, codeBackupsOff, "", hint, "backups are not enabled: if all nodes are lost, the escrow copies of shared keys are lost with them")
+	case slices.ContainsFunc(slices.Collect(maps.Values(p.Known.Nodes)), failing):
+		p.add(warning, codeBackupsOff, "", hint, "backups are not enabled: nodes have a backup directory, but the setting backup has no recipients")
 	}
 }
 

@@ -186,7 +186,7 @@ func (p *problems) health(n *lifecycle.Node, h NodeHealth, heard bool) {
 			"%s could not write its rollback guard, so an older copy of its data directory might not be noticed: %s", n.Name, h.GuardTrouble)
 	}
 	p.guardMissing(n, h)
-	if h.BackupTrouble != "" {
+	if h.BackupTrouble != "" && p.View.Cluster().Settings.Backup != nil { // otherwise see backupsOff
 		p.add(warning, codeBackupFailed, n.Name, "fix the cause, then run on "+n.Name+": chancery backup now", "the backups of %s are not in order: %s", n.Name, h.BackupTrouble)
 	}
 	for _, name := range slices.Sorted(maps.Keys(h.UnreachableIDPs)) {

@@ -106,7 +106,9 @@ var ruleCases = []ruleCase{
 		w.node2.Probation, w.down, w.status.Leader = "its disk is old", []int{2}, ""
 	}},
 	{"guard_behind", warns(cluster, "node2", "no room"), func(w *world) { w.node2.GuardTrouble = "no room" }},
-	{"backup_failed", warns(cluster, "node2", "no room"), func(w *world) { w.node2.BackupTrouble = "no room" }},
+	{"backup_failed", warns(cluster, "node2", "no room"), func(w *world) { enableBackups(w); w.node2.BackupTrouble = "no room" }},
+	{"backup_failed", nil, func(w *world) { w.node2.BackupTrouble = "no recipients" }},
+	{"backups_off", warns(cluster, "", "no recipients"), func(w *world) { w.node2.BackupTrouble = "no recipients" }},
 	{"idp_unreachable", warns(cluster, "github", "no route"), func(w *world) { w.node2.UnreachableIDPs = map[string]string{"github": "no route"} }},
 	{"keystore_saturated", warns(cluster, "node2", "faster than it signs"), func(w *world) { w.node2.Saturated = true }},
 	{"keystore_failed", critical(cluster, "node2", "token gone"), func(w *world) { w.node2.Keystore = hsm.Health{Why: "token gone"} }},

@@ -164,7 +164,7 @@ func TestStatus(t *testing.T) {
 	n.ledger.Must(t, &command.ReportCondition{Key: "ci-new", Version: 1, Node: n.ledger.NodeID(), Condition: lifecycle.Lost, Detail: "the token does not protect it"})
 	n.ledger.SetLeader(false)
 	s = get[wire.Status](t, n.ask("late", "GET", wire.PathStatus, nil))
-	want := []string{"not_voting", "guard_behind", "backup_failed", "idp_unreachable", "keystore_failed", "instances_missing", "orphans", "clock_off", "certificate_expiring", "node_unreachable", "rotation_overdue", "no_active_version", "instance_lost", "instance_not_made"}
+	want := []string{"not_voting", "guard_behind", "backups_off", "idp_unreachable", "keystore_failed", "instances_missing", "orphans", "clock_off", "certificate_expiring", "node_unreachable", "rotation_overdue", "no_active_version", "instance_lost", "instance_not_made"}
 	found, seenWarning := map[string]bool{}, false
 	for _, p := range s.Problems {
 		found[p.Code] = true
