@@ -158,7 +158,7 @@ func New(cfg Config) (*Client, error) {
 		cfg.SignDeadline = defaultSign
 	}
 	if cfg.Dial == nil {
-		cfg.Dial = dialer.DialContext
+		cfg.Dial = redialing(dialer.DialContext)
 	}
 	trips := newDistances(cfg.Dial)
 	cfg.Dial = trips.connect
