@@ -3,6 +3,7 @@ package issuing
 import (
 	"testing"
 
+	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
@@ -36,4 +37,29 @@ func TestRulesUseTokenClaims(t *testing.T) {
 	order.Profile, order.Subject, order.Caller.Claims, order.Caller.Principal = "pods", []string{"O=dev"}, claims, "pay-ci"
 	_, err := f.service.Issue(ctx, order)
 	code(t, err, "certificate_refused")
+}
+
+func TestRenewalUsesCurrentClaims(t *testing.T) {
+	f, key := build(t), newKey(t)
+	f.keep()
+	setCompleted(f, "pods", lifecycle.ProfileTerms{Names: []lifecycle.NameRule{{Requester: "*", DNS: []string{"{claim:ns}.corp.test"}}}})
+	order := f.order(key, "shop.corp.test")
+	pod := func(principal, namespace string) authority.Caller {
+		return authority.Caller{Principal: principal, Claims: lifecycle.NewTokenClaims("", map[string]any{"ns": namespace})}
+	}
+	owner := order.Caller.Principal
+	order.Profile, order.Caller = "pods", pod(owner, "shop")
+	old, err := f.service.Issue(ctx, order)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, caller := range []authority.Caller{{}, {Principal: owner}, pod(owner, "bank"), pod("admin", "shop")} {
+		_, err := f.renewAs(t, caller, old, key)
+		code(t, err, "certificate_refused")
+	}
+	next, err := f.renewAs(t, pod(owner, "shop"), old, key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	verify(t, f, next, "shop.corp.test")
 }

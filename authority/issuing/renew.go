@@ -28,8 +28,8 @@ type Renewal struct {
 	ReceivedAt time.Duration
 	Remote     string
 
-	// Authenticate returns the caller. It is called only if the key alone cannot renew the
-	// certificate because one of its sources is compromised, and may be nil.
+	// Authenticate returns the caller. It is called only if one of the certificate's sources is
+	// compromised or its profile uses claims, and may be nil.
 	Authenticate func() (authority.Caller, error)
 }
 
@@ -80,6 +80,8 @@ func (s *Service) Renew(ctx context.Context, r Renewal) (is *Issued, err error) 
 				return nil, err
 			}
 			j.Caller, j.byCertificate = caller, false
+		} else if caller, ok := r.requesterWithClaims(s.Ledger.View(), old); ok {
+			j.Caller, j.byCertificate = caller, false
 		}
 		return s.issue(ctx, j)
 	})
@@ -99,6 +101,17 @@ func (r *Renewal) requester(old *lifecycle.Certificate, why string) (caller auth
 	}
 	return caller, authority.Refuse(state.Denied, "run chancery cert renew again with a credential of "+old.Requester,
 		"%s; renewing it requires a valid credential of %s, and the request has none", why, old.Requester)
+}
+
+// requesterWithClaims returns the caller if the profile of old uses claims, and the request has a valid
+// JWT of old's requester. Otherwise the key alone must do, and the profile refuses what needs a claim.
+func (r *Renewal) requesterWithClaims(v *state.View, old *lifecycle.Certificate) (authority.Caller, bool) {
+	profile, err := Profile(v, old.Profile)
+	if err != nil || r.Authenticate == nil || !profile.UsesClaims(requester(v, old.Issuer, old.Requester)) {
+		return authority.Caller{}, false
+	}
+	caller, err := r.Authenticate()
+	return caller, err == nil && caller.Principal == old.Requester && caller.Claims != nil
 }
 
 // checkRenewal finds the certificate to renew and checks the proof. Apply does not verify a CA's

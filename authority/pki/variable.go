@@ -126,12 +126,25 @@ func (r Requester) expand(k patternKind, text string) ([]string, error) {
 	return out, nil
 }
 
+// UsesClaims reports whether the profile's content, or the names that it allows r, depend on claims.
+func (p *Profile) UsesClaims(r Requester) bool {
+	patterns := slices.Concat(p.Terms.Subject, p.Terms.URIs, p.Terms.UPNs)
+	if rule := ruleFor(p.Terms.Names, r); rule != nil && rule.Variables {
+		patterns = slices.Concat(patterns, rule.DNS, rule.URIs, rule.Emails, rule.UPNs, rule.Subject)
+	}
+	return mentionsClaim(patterns)
+}
+
+func mentionsClaim(patterns []string) bool {
+	return slices.ContainsFunc(patterns, func(p string) bool { return strings.Contains(p, "{claim:") })
+}
+
 // claimHint explains why patterns with claims cannot match, or returns "".
 func (r Requester) claimHint(patterns []string) string {
-	if r.Claim != nil || !strings.Contains(strings.Join(patterns, " "), "{claim:") {
+	if r.Claim != nil || !mentionsClaim(patterns) {
 		return ""
 	}
-	return "; the request has no claims: request a new certificate with the identity provider's token, as a principal that no team lead created"
+	return "; the request has no claims: send a valid token of the identity provider, as a principal that no team lead created"
 }
 
 // withoutVariables returns the pattern with a letter for each variable, for syntax checks.

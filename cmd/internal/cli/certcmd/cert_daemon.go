@@ -91,12 +91,17 @@ func (r *renewer) step(ctx context.Context) (time.Duration, error) {
 	return r.renewNow(ctx, cert, left)
 }
 
-func (r *renewer) renewNow(ctx context.Context, cert *x509.Certificate, left time.Duration) (time.Duration, error) {
-	fresh := r.id == "" || r.now().Sub(r.drawn) > sameRequest
-	if fresh {
+// requestID returns the id for the next attempt, and whether no earlier attempt has used it.
+func (r *renewer) requestID() (id string, fresh bool) {
+	if fresh = r.id == "" || r.now().Sub(r.drawn) > sameRequest; fresh {
 		r.id, r.drawn = r.newID(), r.now()
 	}
-	issued, err := r.renew(ctx, cert, r.id)
+	return r.id, fresh
+}
+
+func (r *renewer) renewNow(ctx context.Context, cert *x509.Certificate, left time.Duration) (time.Duration, error) {
+	id, fresh := r.requestID()
+	issued, err := r.renew(ctx, cert, id)
 	switch {
 	case err == nil:
 	case ctx.Err() != nil:

@@ -245,3 +245,22 @@ func TestDaemonRenewsWhenItsCAIsLost(t *testing.T) {
 		t.Errorf("renewed at %v, %v; want once, soon after %s", u.renewed, err, lostAt)
 	}
 }
+
+func TestFirstIssuanceWaitsForCluster(t *testing.T) {
+	for _, last := range []error{nil, wire.Errorf(wire.Denied, "no role")} {
+		u := newUpkeep(t, time.Hour, 0.5)
+		ctx, cancel := context.WithCancel(t.Context())
+		u.sleep = func(context.Context, time.Duration) {}
+		u.loaded = func(context.Context) error { cancel(); return nil }
+		results := []error{&client.Unavailable{Err: errors.New("down")}, &client.OutcomeUnknown{Err: errors.New("lost")}, last}
+		ids := map[string]bool{}
+		err := u.issueAndRun(ctx, func(id string) (err error) {
+			ids[id], err, results = true, results[0], results[1:]
+			return err
+		})
+		if !errors.Is(err, last) || len(results) > 0 || len(ids) != 1 || (ctx.Err() != nil) != (last == nil) {
+			t.Errorf("got %v with request ids %v and %d attempts left, want %v", err, ids, len(results), last)
+		}
+		cancel()
+	}
+}

@@ -29,7 +29,11 @@ func newCmdCertIssue() *cmdutil.Command {
 		Description: `
 			Use --key-out to choose where the private key is written. To write the key and the
 			certificates to one PKCS#12 file instead, give --out a name that ends in .p12 or .pfx. A
-			PKCS#12 file requires --password-file.`,
+			PKCS#12 file requires --password-file.
+
+			With --daemon, the command then keeps running like 'chancery cert renew --daemon', for
+			example as a sidecar. It waits for an unavailable cluster. Each start issues a new
+			certificate, for the key in --key-out if that file exists.`,
 		Examples: []string{
 			"chancery cert issue --issuer corp --dns db.corp.test --out db.pem --key-out db.key",
 			"chancery cert issue --issuer corp --dns app.corp.test --out app.p12 --password-file pw",
@@ -41,6 +45,10 @@ func newCmdCertIssue() *cmdutil.Command {
 			certificateOutFlag().Required(),
 			passwordFileFlag(),
 			rootOutFlag(),
+			cmdutil.Bool("daemon", "keep running and renew the certificate whenever it is due"),
+			renewAtFlag().DefaultText("2/3"),
+			execFlag(),
+			execTimeoutFlag(),
 		}),
 		Mutates: true,
 		Run:     issueCert,
@@ -81,6 +89,10 @@ func issueCert(s *cmdutil.Session) error {
 	if _, err := s.Client(); err != nil {
 		return err
 	}
+	daemon, err := newIssueDaemon(s)
+	if err != nil {
+		return err
+	}
 	key, made, err := keyToCertify(s, file)
 	if err != nil {
 		return err
@@ -89,8 +101,14 @@ func issueCert(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
+	issue := func(id string) error {
+		return order(s, csr, ttl, id, outputFile{name: s.String("out"), keystore: store, key: key})
+	}
+	if daemon != nil {
+		return daemon.issueAndRun(s.Ctx, issue) // the next start uses the key
+	}
 	id := cmp.Or(s.RequestID(), client.NewRequestID())
-	err = order(s, csr, ttl, id, outputFile{name: s.String("out"), keystore: store, key: key})
+	err = issue(id)
 	switch {
 	case err == nil || file == "-" || file == "":
 		return err
@@ -108,7 +126,7 @@ func issueCert(s *cmdutil.Session) error {
 }
 
 // keyToCertify makes a key and writes it into a new file. If the file exists, it uses the key
-// in it, but only to repeat a request.
+// in it, but only to repeat a request or with --daemon.
 func keyToCertify(s *cmdutil.Session, file string) (key crypto.Signer, made bool, err error) {
 	if file == "" { // the key goes only into a PKCS#12 file
 		key, err = newKey(s.String("key-type"))
@@ -132,7 +150,7 @@ func keyToCertify(s *cmdutil.Session, file string) (key crypto.Signer, made bool
 }
 
 func keptKey(s *cmdutil.Session, file string) (crypto.Signer, error) {
-	if s.RequestID() == "" {
+	if s.RequestID() == "" && !s.Bool("daemon") {
 		return nil, &wire.Error{Code: "key_exists", Message: file + " already exists and will not be overwritten; no request was sent",
 			Hint: "choose another file, or pass --request-id to retry the request that created this key"}
 	}

@@ -30,7 +30,7 @@ func newCmdCertRenew() *cmdutil.Command {
 		Summary: "renew a certificate",
 		Description: `
 			The certificate's private key authenticates the request, so no other credential is
-			needed. With --renew-at or --daemon, the command renews early if a CA in the
+			needed unless its names depend on the claims of a JWT. With --renew-at or --daemon, the command renews early if a CA in the
 			certificate's chain has been revoked. It also renews early if one of those CAs can no
 			longer sign CRLs, for example because its key is lost.
 
@@ -59,20 +59,31 @@ func newCmdCertRenew() *cmdutil.Command {
 			ttlFlag().DefaultText("the old certificate's lifetime"),
 			cmdutil.String("profile", "apply `PROFILE` if the cluster has no record of the certificate").
 				DefaultText("detected from the certificate").Complete(cmdutil.ProfileNames),
-			cmdutil.String("renew-at", "renew only after `FRACTION` of the lifetime has passed, such as 2/3, 0.5 or 70%").
-				DefaultText("immediately, or 2/3 with --daemon"),
+			renewAtFlag().DefaultText("immediately, or 2/3 with --daemon"),
 			cmdutil.Bool("daemon", "keep running and renew the certificate whenever it is due"),
-			cmdutil.String("exec", "run `COMMAND` after each renewal, for example to reload a server").AllowEmpty(),
-			cmdutil.Duration("exec-timeout", "stop the --exec command after `DURATION`", 30*time.Second),
+			execFlag(),
+			execTimeoutFlag(),
 		},
 		Mutates: true,
 		Run:     renewCert,
 	}
 }
 
+func renewAtFlag() cmdutil.Flag {
+	return cmdutil.String("renew-at", "renew only after `FRACTION` of the lifetime has passed, such as 2/3, 0.5 or 70%")
+}
+
+func execFlag() cmdutil.Flag {
+	return cmdutil.String("exec", "run `COMMAND` after each renewal, for example to reload a server").AllowEmpty()
+}
+
+func execTimeoutFlag() cmdutil.Flag {
+	return cmdutil.Duration("exec-timeout", "stop the --exec command after `DURATION`", 30*time.Second)
+}
+
 // renewCert renews once, or keeps running and renews when it is due.
 func renewCert(s *cmdutil.Session) error {
-	r, err := newRenewer(s)
+	r, err := newRenewer(s, s.Arg(0), s.String("key-file"))
 	if err != nil {
 		return err
 	}
@@ -115,9 +126,9 @@ func renewCert(s *cmdutil.Session) error {
 	return errors.Join(err, d.reload(s.Ctx, r.loaded))
 }
 
-// newRenewer builds a renewer from the flags.
-func newRenewer(s *cmdutil.Session) (*renewer, error) {
-	file, words, err := s.Arg(0), []string(nil), error(nil)
+// newRenewer builds a renewer for the certificate in file from the flags. keyFile is empty if the
+// key is in file too.
+func newRenewer(s *cmdutil.Session, file, keyFile string) (*renewer, error) {
 	switch {
 	case s.Bool("plan"):
 		return nil, cmdutil.Usagef("renewal does not support --plan; to see the expiry date: chancery cert show %s", file)
@@ -129,11 +140,12 @@ func newRenewer(s *cmdutil.Session) (*renewer, error) {
 		return nil, cmdutil.Usagef("--exec-timeout must be positive")
 	}
 	out := cmp.Or(s.String("out"), file)
-	files, err := newRenewalFiles(s, file, out)
+	files, err := newRenewalFiles(s, file, keyFile, out)
 	if err != nil {
 		return nil, err
 	}
-	if words, err = splitWords(s.String("exec")); err != nil {
+	words, err := splitWords(s.String("exec"))
+	if err != nil {
 		return nil, cmdutil.Usagef("--exec: %v", err)
 	}
 	share, err := parseShare(cmp.Or(s.String("renew-at"), "2/3"))

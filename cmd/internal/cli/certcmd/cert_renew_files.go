@@ -24,11 +24,12 @@ import (
 type renewalFiles struct {
 	s       *cmdutil.Session
 	in, out string
+	keyFile string    // empty if the key is in the PKCS#12 file in
 	store   *keystore // nil if neither file is PKCS#12
 }
 
-func newRenewalFiles(s *cmdutil.Session, in, out string) (f renewalFiles, err error) {
-	if s.String("key-file") == "" && !cmdutil.IsPKCS12(in) {
+func newRenewalFiles(s *cmdutil.Session, in, keyFile, out string) (f renewalFiles, err error) {
+	if keyFile == "" && !cmdutil.IsPKCS12(in) {
 		return f, cmdutil.Usagef("chancery cert renew requires --key-file FILE, unless the certificate is in a .p12 or .pfx file")
 	}
 	if err := requirePEMNames(s, "root-out"); err != nil {
@@ -38,7 +39,7 @@ func newRenewalFiles(s *cmdutil.Session, in, out string) (f renewalFiles, err er
 	if cmdutil.SameFile(root, in) || cmdutil.SameFile(root, out) {
 		return f, cmdutil.Usagef("--root-out names the certificate's file: choose another one")
 	}
-	f = renewalFiles{s: s, in: in, out: out}
+	f = renewalFiles{s: s, in: in, out: out, keyFile: keyFile}
 	if f.store, err = openKeystore(s, in, out); err != nil {
 		return f, err
 	}
@@ -81,7 +82,7 @@ func (f renewalFiles) readLeaf(name string) (*x509.Certificate, error) {
 	}
 	data, readErr := readRaw(name)
 	all, parseErr := userinput.Certificates(name, data)
-	if readErr != nil || parseErr != nil || f.s.String("key-file") == "" {
+	if readErr != nil || parseErr != nil || f.keyFile == "" {
 		return nil, err
 	}
 	key, keyErr := f.key()
@@ -100,8 +101,8 @@ func (f renewalFiles) isKeystore(name string) bool {
 }
 
 func (f renewalFiles) key() (key crypto.Signer, err error) {
-	if name := f.s.String("key-file"); name != "" {
-		return f.s.ReadPrivateKey(name)
+	if f.keyFile != "" {
+		return f.s.ReadPrivateKey(f.keyFile)
 	}
 	key, _, err = f.store.read(f.in)
 	return key, err

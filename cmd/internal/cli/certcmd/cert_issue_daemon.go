@@ -1,0 +1,54 @@
+package certcmd
+
+import (
+	"context"
+	"time"
+
+	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+)
+
+// issueBackoff is the longest wait between attempts to get the first certificate, for which an
+// application may be waiting.
+const issueBackoff = 15 * time.Second
+
+// newIssueDaemon returns the renewer for cert issue --daemon, or nil without that flag.
+func newIssueDaemon(s *cmdutil.Session) (*renewer, error) {
+	if !s.Bool("daemon") {
+		for _, name := range []string{"renew-at", "exec", "exec-timeout"} {
+			if s.IsSet(name) {
+				return nil, cmdutil.Usagef("--%s requires --daemon", name)
+			}
+		}
+		return nil, nil //nolint:nilnil // see above
+	}
+	if s.String("out") == "-" || s.String("key-out") == "-" {
+		return nil, cmdutil.Usagef("--daemon cannot write to stdout: give --out and --key-out a file")
+	}
+	s.NoTimeout()
+	r, err := newRenewer(s, s.String("out"), s.String("key-out"))
+	if err != nil {
+		return nil, err
+	}
+	return r, s.FollowMembers()
+}
+
+// issueAndRun calls issue until the cluster has answered, and then keeps the certificate renewed.
+// Like run, it returns nil when ctx ends.
+func (r *renewer) issueAndRun(ctx context.Context, issue func(requestID string) error) error {
+	for ctx.Err() == nil {
+		id, _ := r.requestID()
+		err := issue(id)
+		if err == nil {
+			r.id, r.fails = "", 0
+			return r.run(ctx)
+		}
+		if ctx.Err() != nil {
+			break
+		}
+		if e := cmdutil.DescribeError(err); !e.Retryable && e.Exit != cmdutil.ExitUnavailable && e.Exit != cmdutil.ExitUnknown {
+			return err
+		}
+		r.sleep(ctx, r.failed("cannot issue the certificate; will retry", err, issueBackoff))
+	}
+	return nil
+}
