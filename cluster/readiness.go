@@ -48,6 +48,8 @@ func (n *Node) CheckSynced() error {
 	default:
 	}
 	switch reported := n.peersLeader.Load(); {
+	case n.Conflict() != nil:
+		return nil // no leader will confirm this state, and it may have the only copy of a revocation
 	case n.Leadership().Leader != "":
 		return errUnconfirmed
 	case reported == nil:

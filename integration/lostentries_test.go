@@ -150,6 +150,7 @@ func TestRevocationsSurviveOnOneNode(t *testing.T) {
 		}
 		return ""
 	})
+	awaitListed(t, witness, pair.Leaf)
 	cli("node reapply n1 --plan", "principal-revoked former", "version-revoked ci/1", "certificate-revoked")
 	cli("node reapply n1 --yes", "version-revoked ci/1", "node rebuild")
 	cli("key show ci", "compromised")
