@@ -61,7 +61,7 @@ func newCmdCertRenew() *cmdutil.Command {
 				DefaultText("detected from the certificate").Complete(cmdutil.ProfileNames),
 			renewAtFlag().DefaultText("immediately, or 2/3 with --daemon"),
 			cmdutil.Bool("daemon", "keep running and renew the certificate whenever it is due"),
-			execFlag(),
+			execFlag().AllowEmpty(),
 			execTimeoutFlag(),
 		},
 		Mutates: true,
@@ -74,7 +74,7 @@ func renewAtFlag() cmdutil.Flag {
 }
 
 func execFlag() cmdutil.Flag {
-	return cmdutil.String("exec", "run `COMMAND` after each renewal, for example to reload a server").AllowEmpty()
+	return cmdutil.String("exec", "run `COMMAND` after each renewal, for example to reload a server")
 }
 
 func execTimeoutFlag() cmdutil.Flag {
