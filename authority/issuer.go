@@ -6,6 +6,7 @@ import (
 	"context"
 	"crypto/x509"
 	"fmt"
+	"slices"
 
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/hsm"
@@ -52,7 +53,7 @@ func (s *Service) CreateIssuer(ctx context.Context, req Request, spec IssuerSpec
 		}
 		warnings, err = s.checkKeyStores(v, &c.Key)
 		if existing != nil {
-			warnings = append(warnings, existing.Warnings...)
+			warnings = slices.Concat(warnings, existing.Warnings, pinWarnings(v, c.Key.Name, existing.Cert))
 		}
 		risk := singleNodeRisk(v, c)
 		if risk == nil {
@@ -154,6 +155,7 @@ func (s *Service) ImportCACert(ctx context.Context, req Request, name string, de
 		if n := len(above); n > 0 && !pki.SelfIssued(above[n-1]) {
 			warnings = append(warnings, fmt.Sprintf("the root is not among the certificates: they end below %s", above[n-1].Issuer))
 		}
+		warnings = append(warnings, pinWarnings(v, is.Name, cert)...)
 		parent, err := signingCA(v, cert)
 		if len(above) == 0 && parent != nil && parent.KID != i.KID && v.Issuer(parent.Issuer).IsImported(parent.Version) {
 			body.Above = [][]byte{parent.DER} // Apply links the two by it

@@ -1,8 +1,11 @@
 package authority
 
 import (
+	"bytes"
 	"context"
+	"crypto/x509"
 	"fmt"
+	"slices"
 
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/pki"
@@ -14,7 +17,8 @@ import (
 // CrossSignRoot has one root certify another, so that verifiers that trust only the signer
 // accept the certificates below name.
 func (s *Service) CrossSignRoot(ctx context.Context, req Request, name, by string) (Result, error) {
-	return s.change(ctx, req, access.IssuerEdit, lifecycle.KeyID(name), func(v *state.View) (command.Body, []command.RowRef, error) {
+	var warnings []string
+	r, err := s.change(ctx, req, access.IssuerEdit, lifecycle.KeyID(name), func(v *state.View) (command.Body, []command.RowRef, error) {
 		root, err := FindIssuer(v, name)
 		if err != nil {
 			return nil, nil, err
@@ -23,18 +27,106 @@ func (s *Service) CrossSignRoot(ctx context.Context, req Request, name, by strin
 		if err != nil {
 			return nil, nil, err
 		}
-		below := min(root.PathLen, 1)
+		c := &command.CrossSignRoot{Issuer: root.Name, By: lifecycle.KeyID(by)}
+		if root.Kind != lifecycle.RootIssuer || name == by {
+			return c, nil, nil // Apply rejects it
+		}
+		if err := checkUnpinned(v, root.Name, s.Now()); err != nil {
+			return nil, nil, err
+		}
+		below, remedy := max(min(root.PathLen, 1), depthBelow(v, root.Name, s.Now(), lifecycle.MaxPathLen)), ""
 		for _, is := range v.Issuers() {
-			if is.Parent == root.Name {
-				below = max(below, is.PathLen+1)
+			if is.Parent == root.Name && is.PathLen+1 > below {
+				below, remedy = is.PathLen+1, "; "+lowerPathLenHint(is.Name, 0)
 			}
 		}
-		if have <= below && root.Kind == lifecycle.RootIssuer && name != by { // Apply rejects the other cases
-			return nil, nil, Refuse(state.Invalid, fmt.Sprintf("create the new root with --path-len %d, then run chancery issuer cross-sign OLD --by NEW", below+1),
+		if have <= below {
+			return nil, nil, Refuse(state.Invalid, fmt.Sprintf("create the new root with --path-len %d, then run chancery issuer cross-sign OLD --by NEW%s", below+1, remedy),
 				"%s has path length %d, but chains through %s need %d", by, have, name, below+1)
 		}
-		return &command.CrossSignRoot{Issuer: root.Name, By: lifecycle.KeyID(by)}, nil, nil
+		warnings = unlinkedWarnings(v, root.Name, s.Now())
+		return c, nil, nil
 	})
+	r.Warnings = warnings
+	return r, err
+}
+
+func lowerPathLenHint(issuer lifecycle.KeyID, pathLen int) string {
+	return fmt.Sprintf("if %s needs no longer chains: chancery issuer set %[1]s --path-len %d", issuer, pathLen)
+}
+
+// certifiedBy returns the trusted CA certificates that an issuer has signed for other issuers.
+func certifiedBy(v *state.View, issuer lifecycle.KeyID, now lifecycle.Instant) []*lifecycle.CACert {
+	return slices.DeleteFunc(slices.Clone(v.CACerts("")), func(ca *lifecycle.CACert) bool {
+		parent := v.CACertByKID(ca.ParentKID)
+		return parent == nil || parent.Issuer != issuer || ca.Issuer == issuer || !v.CATrusted(ca, now)
+	})
+}
+
+// depthBelow returns how many CA certificates follow an issuer's in its longest chain, up to limit.
+func depthBelow(v *state.View, issuer lifecycle.KeyID, now lifecycle.Instant, limit int) (depth int) {
+	for _, ca := range certifiedBy(v, issuer, now) {
+		if limit > 0 {
+			depth = max(depth, 1+depthBelow(v, ca.Issuer, now, limit-1))
+		}
+	}
+	return depth
+}
+
+// checkUnpinned refuses to give an issuer another certificate while a CA below it is valid only with
+// the current one.
+func checkUnpinned(v *state.View, issuer lifecycle.KeyID, now lifecycle.Instant) error {
+	for _, ca := range certifiedBy(v, issuer, now) {
+		cert, err := pki.ParseCA(ca.DER)
+		if err != nil {
+			return err
+		}
+		if pki.PinsIssuer(cert) {
+			return Refuse(state.Invalid, reissueHint(v, ca, issuer, now), "%s", pinned(ca.Issuer, issuer))
+		}
+	}
+	return nil
+}
+
+func pinned(child, parent lifecycle.KeyID) string {
+	return fmt.Sprintf("the CA certificate of %s refers to that of %s by serial number (authorityKeyIdentifier), so OpenSSL rejects its chain with any other certificate of %[2]s", child, parent)
+}
+
+// reissueHint returns how a CA gets a certificate that refers only to its parent's key.
+func reissueHint(v *state.View, ca *lifecycle.CACert, parent lifecycle.KeyID, now lifecycle.Instant) string {
+	is := v.Issuer(ca.Issuer)
+	if is.Kind != lifecycle.ExternalIssuer {
+		return fmt.Sprintf("wait until %s has reissued it: chancery issuer show %s", is.Parent, is.Name)
+	}
+	move := fmt.Sprintf("chancery issuer move %s --parent %s", is.Name, parent)
+	if depth := depthBelow(v, is.Name, now, lifecycle.MaxPathLen); depth < is.PathLen {
+		move = fmt.Sprintf("chancery issuer set %s --path-len %d && %s", is.Name, depth, move)
+	}
+	return "reissue it first: " + move
+}
+
+// pinWarnings is checkUnpinned for a CA certificate that is imported after its parent got another
+// certificate.
+func pinWarnings(v *state.View, issuer lifecycle.KeyID, cert *x509.Certificate) []string {
+	parent, _ := signingCA(v, cert) // the plan has reported the error
+	if parent == nil || parent.Issuer == issuer || !pki.PinsIssuer(cert) || parent.CrossSigner == "" && len(v.Issuer(parent.Issuer).ExternalCerts) == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("%s, which has one. Reissue it: chancery issuer move %s --parent %s", pinned(issuer, parent.Issuer), issuer, parent.Issuer)}
+}
+
+// unlinkedWarnings reports the issuers whose chain leads to root through a CA outside the cluster.
+func unlinkedWarnings(v *state.View, root lifecycle.KeyID, now lifecycle.Instant) (warnings []string) {
+	for _, ca := range v.CACerts("") {
+		if ca.ParentKID != "" || len(ca.Above) == 0 || !v.CATrusted(ca, now) {
+			continue
+		}
+		top := ca.Above[len(ca.Above)-1]
+		if slices.ContainsFunc(v.CACerts(root), func(r *lifecycle.CACert) bool { return bytes.Equal(r.DER, top) }) {
+			warnings = append(warnings, fmt.Sprintf("the chains of %s will not include the cross-certificate, because its parent CA is outside the cluster: import that CA", ca.Issuer))
+		}
+	}
+	return slices.Compact(warnings)
 }
 
 // MoveIssuer has another parent certify an intermediate's keys. Their subjects stay the same,
@@ -50,16 +142,45 @@ func (s *Service) MoveIssuer(ctx context.Context, req Request, name, parent stri
 		if err != nil {
 			return nil, nil, err
 		}
+		if is.Kind == lifecycle.ExternalIssuer && v.Cluster().Format < command.Format6 {
+			return nil, nil, Refuse(state.FormatTooLow, "upgrade every node, then run chancery cluster raise-format", "moving an external issuer requires format %d", command.Format6)
+		}
 		if pathLen <= is.PathLen {
-			return nil, nil, Refuse(state.Invalid, "chancery issuer show "+parent, "%s has path length %d, but %s needs %d", parent, pathLen, name, is.PathLen+1)
+			hint := "chancery issuer show " + parent
+			if pathLen > 0 {
+				hint = lowerPathLenHint(is.Name, pathLen-1)
+			}
+			return nil, nil, Refuse(state.Invalid, hint, "%s has path length %d, but %s needs %d", parent, pathLen, name, is.PathLen+1)
 		}
-		if is.Parent != ca.Issuer && (ca.CrossSigner != is.Parent || v.CrossCertificate(ca, s.Now()) == nil) {
-			warnings = []string{fmt.Sprintf("new and renewed certificates chain to %s: verifiers that trust only %s reject them", parent, is.Parent)}
+		if is.Kind != lifecycle.RootIssuer && is.Parent != ca.Issuer {
+			if err := checkUnpinned(v, is.Name, s.Now()); err != nil {
+				return nil, nil, err
+			}
 		}
+		warnings = moveWarnings(v, is, ca, s.Now())
 		return &command.MoveIssuer{Issuer: is.Name, Parent: ca.Issuer}, []command.RowRef{state.RefIssuer(is)}, nil
 	})
 	r.Warnings = warnings
 	return r, err
+}
+
+// moveWarnings describes what verifiers need after an issuer has moved to parent.
+func moveWarnings(v *state.View, is *lifecycle.Issuer, parent *lifecycle.CACert, now lifecycle.Instant) (warnings []string) {
+	former := is.Parent
+	if is.Kind == lifecycle.ExternalIssuer {
+		for _, ca := range v.CACerts(is.Name) {
+			if signer := v.CACertByKID(ca.ParentKID); signer != nil {
+				former = signer.Issuer
+			}
+		}
+	}
+	if former != parent.Issuer && (parent.CrossSigner != former || v.CrossCertificate(parent, now) == nil) {
+		warnings = append(warnings, fmt.Sprintf("new and renewed certificates chain to %s: verifiers that trust only %s reject them", parent.Issuer, former))
+	}
+	if is.Kind == lifecycle.ExternalIssuer && is.Imported != nil {
+		warnings = append(warnings, fmt.Sprintf("certificates from before the import of %s may verify only with its old CA certificate: keep their chains until you renew them", is.Name))
+	}
+	return warnings
 }
 
 // activeCA returns a CA certificate with which the caller may have an issuer certify another,

@@ -23,7 +23,7 @@ func (c Cluster) importProblems(k *lifecycle.Key, active *lifecycle.Version) []P
 	var notAfter lifecycle.Instant
 	what := "the imported certificate"
 	for _, i := range c.View.PublicKeys(active) {
-		if ca := c.View.CACertByKID(i.KID); ca != nil && issuer.IsImported(active.Number) {
+		if ca := c.View.CACertByKID(i.KID); ca != nil && issuer.IsImported(active.Number) && issuer.Kind != lifecycle.IssuingIssuer {
 			notAfter = ca.NotAfter
 			for _, der := range ca.Above {
 				if above, err := lifecycle.ReadCertificate(der); err == nil && above.NotAfter < notAfter && ca.ParentKID == "" {

@@ -82,6 +82,11 @@ func (v *Validity) certificatesOfCA(ca *lifecycle.CACert) []*lifecycle.Certifica
 	if ok || v.cluster.View.Issuer(ca.Issuer).Kind != lifecycle.IssuingIssuer {
 		return certs
 	}
+	for _, old := range v.cluster.View.Issuer(ca.Issuer).ExternalCerts {
+		if old.KID == ca.KID && !bytes.Equal(old.DER, ca.DER) {
+			certs = append(certs, v.externalCertificate(&old))
+		}
+	}
 	facts, _ := lifecycle.ReadCertificate(ca.DER) // Apply has parsed it
 	hash := sha256.Sum256(facts.SPKI)
 	for c, err := range v.cluster.View.AllCertificates(state.CertQuery{SPKIHash: hash[:], Profile: lifecycle.ProfileCA}) {
@@ -95,6 +100,18 @@ func (v *Validity) certificatesOfCA(ca *lifecycle.CACert) []*lifecycle.Certifica
 	}
 	v.history[ca.KID] = certs
 	return certs
+}
+
+// externalCertificate describes a CA certificate from before a move as if it were the first record.
+func (v *Validity) externalCertificate(ca *lifecycle.CACert) *lifecycle.Certificate {
+	c := &lifecycle.Certificate{IssuerKID: ca.ParentKID, NotAfter: ca.NotAfter}
+	r, err := v.cluster.View.Untracked(lifecycle.UntrackedID{KID: ca.ParentKID, Serial: lifecycle.NewRawSerial(ca.Serial)})
+	if err != nil {
+		v.err = fmt.Errorf("read the CA certificates of %s: %w", ca.Issuer, err)
+	} else if r != nil {
+		c.Revocation = &r.CertRevocation
+	}
+	return c
 }
 
 func isCurrent(ca *lifecycle.CACert, c *lifecycle.Certificate) bool {

@@ -3,6 +3,7 @@ package issuing
 import (
 	"bytes"
 	"crypto/sha256"
+	"slices"
 
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -20,8 +21,14 @@ type CACertificate struct {
 // CertificatesOfCA returns the unexpired certificates for the key of ca. A renewal, a move and
 // cross-signing each add one and leave the others valid.
 func CertificatesOfCA(v *state.View, ca *lifecycle.CACert, now lifecycle.Instant) (all []CACertificate, err error) {
-	if v.Issuer(ca.Issuer).Kind == lifecycle.ExternalIssuer {
+	is := v.Issuer(ca.Issuer)
+	if is.Kind == lifecycle.ExternalIssuer {
 		return externalCertificates(v, ca, now)
+	}
+	if i := slices.IndexFunc(is.ExternalCerts, func(old lifecycle.CACert) bool { return old.KID == ca.KID }); i >= 0 {
+		if all, err = externalCertificates(v, &is.ExternalCerts[i], now); err != nil {
+			return nil, err
+		}
 	}
 	facts, _ := lifecycle.ReadCertificate(ca.DER) // Apply has parsed it
 	key := sha256.Sum256(facts.SPKI)

@@ -99,11 +99,15 @@ func (s *Service) issueRoot(ctx context.Context, v *state.View, is *lifecycle.Is
 
 // issueCA makes the CA certificate of an instance, signed by an instance of its parent.
 func (s *Service) issueCA(ctx context.Context, v *state.View, is *lifecycle.Issuer, i *lifecycle.Instance, parent *lifecycle.CACert) error {
+	have := v.CACert(is.Name, i.Version, i.Node)
 	return s.issueOwn(ctx, v, ownCertificate{parent: parent, profile: lifecycle.ProfileCA,
 		draft: func(ca *pki.CA, serial lifecycle.Serial) (*pki.Draft, error) {
-			return ca.DraftCA(pki.NewCAOrder(is, i, v.CACert(is.Name, i.Version, i.Node), serial, s.now()))
+			return ca.DraftCA(pki.NewCAOrder(is, i, have, serial, s.now()))
 		},
 		bind: func(ctx context.Context, der []byte, _ lifecycle.Serial, subject string) (state.Outcome, error) {
+			if have != nil && is.IsImported(i.Version) { // its subject may have no common name
+				subject = have.Subject
+			}
 			return s.Propose(ctx, &command.BindCACert{Issuer: is.Name, Version: i.Version, Node: i.Node, DER: der, Subject: subject})
 		}})
 }

@@ -45,7 +45,7 @@ func Plan(v *state.View, self lifecycle.NodeID, now lifecycle.Instant) (tasks []
 			continue
 		}
 		for _, ver := range v.Versions(is.Name) {
-			if ver.Distrusts() || ver.State == lifecycle.Destroyed || is.IsImported(ver.Number) {
+			if ver.Distrusts() || ver.State == lifecycle.Destroyed || is.IsImported(ver.Number) && is.Kind == lifecycle.RootIssuer {
 				continue
 			}
 			for _, i := range v.PublicKeys(ver) {

@@ -1,10 +1,16 @@
 package issuing_test
 
 import (
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/asn1"
+	"math/big"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/chancery-project/chancery/authority/pki/pkitest"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
@@ -128,4 +134,107 @@ func TestRolloverRejectsInvalidHierarchy(t *testing.T) {
 	wantError(t, err, "path length 0")
 	_, err = c.MoveIssuer(t.Context(), c.as("ada"), "old", "new")
 	wantError(t, err, "kind root")
+}
+
+// pinTo makes a certificate refer to its CA's by issuer and serial number, as easy-rsa does.
+func pinTo(ca *pkitest.CA) func(*x509.Certificate) {
+	id := must(asn1.Marshal(struct {
+		KeyID  []byte          `asn1:"tag:0"`
+		Issuer []asn1.RawValue `asn1:"tag:1"`
+		Serial *big.Int        `asn1:"tag:2"`
+	}{ca.Cert.SubjectKeyId, []asn1.RawValue{{Class: asn1.ClassContextSpecific, Tag: 4, IsCompound: true, Bytes: ca.Cert.RawIssuer}}, ca.Cert.SerialNumber}))
+	return func(c *x509.Certificate) {
+		c.SerialNumber = new(big.Int).Add(ca.Cert.SerialNumber, big.NewInt(1))
+		c.ExtraExtensions = []pkix.Extension{{Id: []int{2, 5, 29, 35}, Value: id}}
+	}
+}
+
+func (c *cluster) move(issuer, parent string, pathLen int) {
+	terms := c.View().Issuer(lifecycle.KeyID(issuer)).IssuerTerms
+	terms.PathLen = pathLen
+	must(c.SetIssuer(c.t.Context(), c.as("ada"), issuer, terms))
+	must(c.MoveIssuer(c.t.Context(), c.as("ada"), issuer, parent))
+	c.run(3)
+}
+
+func TestRolloverOfImportedChain(t *testing.T) {
+	c, root := newCluster(t), externalCA(t, nil, "Old root", nil)
+	sub := externalCA(t, root, "", func(cert *x509.Certificate) {
+		pinTo(root)(cert)
+		cert.Subject.Organization, cert.ExtKeyUsage = []string{"No common name"}, []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
+	})
+	c.importCA("sub", sub, nil)
+	c.createIssuer("new", "", lifecycle.Shared, 2)
+	terms := c.View().Issuer("sub").IssuerTerms
+	terms.PathLen = 0
+	must(c.SetIssuer(t.Context(), c.as("ada"), "sub", terms))
+	_, err := c.MoveIssuer(t.Context(), c.as("ada"), "sub", "new")
+	wantError(t, err, "parent CA is outside the cluster")
+
+	c.importCA("old", root, nil)
+	before := c.issue(c.live(), "sub")
+	_, err = c.CrossSignRoot(t.Context(), c.as("ada"), "old", "new")
+	wantError(t, err, "refers to that of old by serial number")
+
+	c.move("sub", "old", 0)
+	c.crossSign("old", "new")
+	during := c.issue(c.live(), "sub")
+	c.verify(before, "old", accepted)
+	c.verify(during, "old", accepted)
+	c.verify(during, "new", accepted)
+
+	c.move("sub", "new", 0)
+	after := c.issue(c.live(), "sub")
+	c.verify(before, "old", accepted)
+	c.verify(during, "new", accepted)
+	c.verify(after, "new", accepted)
+	if got := after[1].ExtKeyUsage; !slices.Equal(got, sub.Cert.ExtKeyUsage) {
+		t.Errorf("extended key usage after the move = %v, want %v", got, sub.Cert.ExtKeyUsage)
+	}
+
+	c.log.Must(t, &command.Revoke{Key: "sub", Reason: lifecycle.KeyCompromise})
+	c.run(3)
+	c.verify(before, "old", revoked)
+	c.verify(during, "old", revoked)
+	c.verify(after, "new", revoked)
+}
+
+func TestMoveKeepsPinnedCAsBelowValid(t *testing.T) {
+	c, root := newCluster(t), externalCA(t, nil, "Old root", nil)
+	middle := externalCA(t, root, "Middle", pinTo(root))
+	c.importCA("old", root, nil)
+	c.importCA("middle", middle, nil)
+	c.importCA("sub", externalCA(t, middle, "Issuing", pinTo(middle)), nil)
+	_, err := c.MoveIssuer(t.Context(), c.as("ada"), "middle", "old")
+	wantError(t, err, "refers to that of middle by serial number")
+
+	c.move("sub", "middle", 0)
+	c.move("middle", "old", 1)
+	c.createIssuer("new", "", lifecycle.Shared, 3)
+	c.crossSign("old", "new")
+	leaf := c.issue(c.live(), "sub")
+	c.verify(leaf, "old", accepted)
+	c.verify(leaf, "new", accepted)
+
+	r := must(c.CreateIssuer(t.Context(), c.as("ada"), importSpec("late", externalCA(t, root, "Late", pinTo(root)), nil)))
+	if !strings.Contains(strings.Join(r.Warnings, "\n"), "issuer move late --parent old") {
+		t.Errorf("warnings for an import after the cross-signing: %q", r.Warnings)
+	}
+}
+
+func TestCrossSignCountsImportedCAs(t *testing.T) {
+	c, root := newCluster(t), externalCA(t, nil, "Old root", nil)
+	middle := externalCA(t, root, "Middle", nil)
+	c.importCA("old", root, nil)
+	c.importCA("middle", middle, nil)
+	c.importCA("sub", externalCA(t, middle, "Issuing", nil), nil)
+	c.createIssuer("new", "", lifecycle.Shared, 2)
+	_, err := c.CrossSignRoot(t.Context(), c.as("ada"), "old", "new")
+	wantError(t, err, "chains through old need 3")
+
+	terms := c.View().Issuer("middle").IssuerTerms
+	terms.PathLen = 0
+	must(c.SetIssuer(t.Context(), c.as("ada"), "middle", terms))
+	_, err = c.MoveIssuer(t.Context(), c.as("ada"), "middle", "sub")
+	wantError(t, err, "cannot be its parent")
 }

@@ -142,7 +142,7 @@ func caRevocations(v *state.View, now lifecycle.Instant, thorough bool) (bodies 
 		if is == nil || ver == nil {
 			continue
 		}
-		if mayHaveOthers := now <= ca.NotAfter || len(is.FormerParents) > 0; !revocable && (!thorough || !mayHaveOthers) {
+		if mayHaveOthers := now <= ca.NotAfter || len(is.FormerParents)+len(is.ExternalCerts) > 0; !revocable && (!thorough || !mayHaveOthers) {
 			continue
 		}
 		reason, why, ok := caRevocationReason(v, ca, ver, now)

@@ -186,6 +186,10 @@ type CAOrder struct {
 	// key has signed refer to its CA by subject and key identifier, so both stay the same,
 	// even if the issuer was renamed. A new name starts with the next version.
 	Before []byte
+
+	// external is a certificate in DER from before the issuer was moved into the cluster's hierarchy;
+	// nil = none. Terms cannot express its purposes and policies, so every later one copies them.
+	external []byte
 }
 
 // NewCAOrder returns the order for an instance's CA certificate, by the terms of its
@@ -194,6 +198,9 @@ func NewCAOrder(is *lifecycle.Issuer, i *lifecycle.Instance, have *lifecycle.CAC
 	o := CAOrder{Terms: is.IssuerTerms, Subject: is.CASubject(i.Version, i.KID), SPKI: i.SPKI, Serial: serial, Now: now}
 	if have != nil {
 		o.Subject, o.Before = have.Subject, have.DER
+	}
+	if n := len(is.ExternalCerts); n > 0 {
+		o.external = is.ExternalCerts[n-1].DER
 	}
 	return o
 }
@@ -312,6 +319,15 @@ func caTemplate(o CAOrder) (*x509.Certificate, crypto.PublicKey, error) {
 		return nil, nil, err
 	} else if before != nil {
 		t.RawSubject, t.SubjectKeyId = before.RawSubject, before.SubjectKeyId
+	}
+	if o.external != nil {
+		external, err := ParseCA(o.external)
+		if err != nil {
+			return nil, nil, fmt.Errorf("%w: %w", ErrOrder, err)
+		}
+		t.ExtraExtensions = slices.DeleteFunc(external.Extensions, func(e pkix.Extension) bool {
+			return !e.Id.Equal(oidExtendedKeyUsage) && !slices.Contains(policyExtensions, e.Id.String())
+		})
 	}
 	return t, key, constrain(t, &o.Terms.Names)
 }

@@ -2,6 +2,7 @@ package pki
 
 import (
 	"crypto/x509"
+	"encoding/asn1"
 	"math/big"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -14,6 +15,18 @@ func PathLen(c *x509.Certificate) int {
 		return lifecycle.MaxPathLen
 	}
 	return min(c.MaxPathLen, lifecycle.MaxPathLen)
+}
+
+// PinsIssuer reports whether the authority key identifier of a certificate specifies the issuer and
+// serial number of its CA's certificate, as easy-rsa's do. OpenSSL then accepts no other certificate
+// of that CA in the chain, such as a cross-certificate.
+func PinsIssuer(c *x509.Certificate) bool {
+	var id struct {
+		KeyID []byte        `asn1:"optional,tag:0"`
+		More  asn1.RawValue `asn1:"optional"`
+	}
+	_, err := asn1.Unmarshal(extensionValue(c, asn1.ObjectIdentifier{2, 5, 29, 35}), &id)
+	return err == nil && len(id.More.FullBytes) > 0
 }
 
 // DraftCross drafts a certificate in which ca certifies another root's subject and key. It

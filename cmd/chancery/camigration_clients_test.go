@@ -23,3 +23,7 @@ func TestMigrateFromEasyRSA(t *testing.T) {
 func TestMigrateFromStepCA(t *testing.T) {
 	migrate(t, "step-ca", "step-ca", "Import the old CA")
 }
+
+func TestMigrateFromEasyRSAToNewRoot(t *testing.T) {
+	migrate(t, "easy-rsa-chain", "Replace a root")
+}

@@ -80,6 +80,10 @@ type Issuer struct {
 	FormerParents   []KeyID     `cbor:"8,keyasint,omitempty"`  // deployed chains may still lead to these
 	Imported        *ImportedCA `cbor:"9,keyasint,omitempty"`  // nil if the cluster created the CA
 	ImportedEntries uint64      `cbor:"10,keyasint,omitempty"` // entries of Imported.CRL that have arrived
+
+	// ExternalCerts are the CA certificates that the issuer had when a move ended its kind external.
+	// The cluster has no other record of them. From Format 6 on.
+	ExternalCerts []CACert `cbor:"11,keyasint,omitempty"`
 }
 
 // DefaultIssuerTerms returns the settings of a new issuer.

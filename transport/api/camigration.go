@@ -24,7 +24,15 @@ func init() {
 		})))
 	declare(changing("issuer.move", wire.PathMoveIssuer, "Move an intermediate CA to another parent", (*call).moveIssuer,
 		effects(func(p *planned, c *command.MoveIssuer) {
+			is := p.v.Issuer(c.Issuer)
+			if is.Parent == c.Parent {
+				p.say("nothing would change, because %s is the parent of %s", c.Parent, c.Issuer)
+				return
+			}
 			p.say("%s would certify the existing keys of %s", c.Parent, c.Issuer)
+			if is.Kind == lifecycle.ExternalIssuer {
+				p.say("%s would no longer be external: the cluster would renew its CA certificates", c.Issuer)
+			}
 		})))
 }
 

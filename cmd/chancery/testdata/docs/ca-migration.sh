@@ -187,6 +187,10 @@ create_office() {
 	issue office app
 }
 
+check_cross_signing() {
+	verify office old-root.pem app.pem
+}
+
 check_both_roots() {
 	cp app.pem crossed.pem
 	issue office forgotten

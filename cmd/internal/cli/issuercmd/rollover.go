@@ -45,7 +45,10 @@ func newCmdIssuerMove() *cmdutil.Command {
 		Description: `
 			The CA keeps its keys and gets new CA certificates from the new parent. Existing
 			certificates stay valid. New and renewed certificates chain to the new parent. Before
-			you run this command, make sure that verifiers trust the new parent's root.`,
+			you run this command, make sure that verifiers trust the new parent's root.
+
+			You can move an imported intermediate if its parent was imported too. The cluster then
+			renews its CA certificate. To only reissue that certificate, pass the current parent.`,
 		Examples: []string{"chancery issuer move corp --parent corp-root2"},
 		Flags:    rolloverFlags(cmdutil.String("parent", "use `ISSUER` as the new parent")),
 		Complete: []cmdutil.Completer{cmdutil.IssuerNames},
