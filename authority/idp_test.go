@@ -195,3 +195,21 @@ func TestUnreachableIDP(t *testing.T) {
 		t.Errorf("a follower, which fetches nothing, says %v", trouble)
 	}
 }
+
+func TestRuleWithoutSubjectWarns(t *testing.T) {
+	f := build(t)
+	f.knows(idptest.New(t))
+	for text, want := range map[string]bool{"github ref=main": true, "github sub=job-*": true, "github sub=job ref=a/*": false} {
+		rule, err := lifecycle.ParseRule(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, isNew := range []bool{true, false} {
+			record := command.PrincipalRecord{Name: "ci", Kind: lifecycle.Service, Identities: []lifecycle.Identity{rule}}
+			r, err := f.service.AddPrincipal(ctx, as("admin"), record, true)
+			if err != nil || (len(r.Warnings) > 0) != (want && isNew) {
+				t.Errorf("%s, new: %t: warnings %q, error %v", text, isNew, r.Warnings, err)
+			}
+		}
+	}
+}

@@ -34,7 +34,15 @@ func resolveRules(v *state.View, principal string, requested []lifecycle.Identit
 				rule = rule.Exact()
 			}
 		}
+		if provider := v.IDP(rule.IDP); provider != nil && !slices.ContainsFunc(stored, rule.Same) && !lifecycle.IsMultiTenant(provider.Issuer) && !hasExactSubject(rule) {
+			warnings = append(warnings, fmt.Sprintf("rule '%s' has no exact sub: if other organizations can get tokens from %s, make sure that one of its claims identifies yours", rule, provider.Issuer))
+		}
 		rules = append(rules, rule)
 	}
 	return rules, warnings, nil
+}
+
+func hasExactSubject(rule lifecycle.Identity) bool {
+	rule.Claims = slices.DeleteFunc(slices.Clone(rule.Claims), func(c lifecycle.Claim) bool { return c.Name != "sub" })
+	return len(rule.Claims) > 0 && !rule.HasPattern()
 }

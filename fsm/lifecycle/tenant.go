@@ -6,7 +6,20 @@ import (
 	"strings"
 )
 
-const githubActions = "token.actions.githubusercontent.com"
+const (
+	githubActions = "token.actions.githubusercontent.com"
+	circleCI      = "oidc.circleci.com" // with a path, it belongs to one customer
+	codefresh     = "oidc.codefresh.io"
+)
+
+// IsMultiTenant reports whether an issuer is known to serve many customers.
+func IsMultiTenant(issuer string) bool { return tenantClaims(issuer) != nil }
+
+// IsMultiTenantSinceFormat6 reports whether Apply must treat a multi-tenant issuer like any other in
+// earlier formats.
+func IsMultiTenantSinceFormat6(issuer string) bool {
+	return slices.Contains([]string{circleCI, codefresh}, canonicalIssuer(issuer))
+}
 
 // tenantClaims returns the claims that identify one customer of a multi-tenant issuer, with the
 // recommended one first. It returns nil for any other issuer.
@@ -28,6 +41,10 @@ func tenantClaims(issuer string) []string {
 		return []string{"owner_id", "owner", "project_id", "sub"}
 	case "accounts.google.com":
 		return []string{"sub", "email", "hd"}
+	case circleCI:
+		return []string{circleCI + "/project-id", circleCI + "/org-id", circleCI + "/context-ids", "sub"}
+	case codefresh:
+		return []string{"account_id", "account_name", "pipeline_id", "sub"}
 	}
 	return nil
 }
@@ -75,7 +92,11 @@ func patternHasTenant(issuer string, c Claim) bool {
 	case "repository", "workflow_ref", "project_path", "namespace_path", "job_project_path", "job_namespace_path":
 		return strings.Index(prefix, "/") > 0
 	case "sub", "terraform_full_workspace": // these begin with the customer, as in organization:acme:
-		_, customer, _ := strings.Cut(complete, ":")
+		separator := ":"
+		if canonicalIssuer(issuer) == circleCI {
+			separator = "/"
+		}
+		_, customer, _ := strings.Cut(complete, separator)
 		return customer != ""
 	}
 	return false

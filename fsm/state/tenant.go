@@ -7,6 +7,14 @@ import (
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
+// enforcesTenant reports whether the cluster's format requires a tenant at this issuer.
+func (x *tx) enforcesTenant(issuer string) bool {
+	if lifecycle.IsMultiTenantSinceFormat6(issuer) {
+		return x.enforces(command.Format6)
+	}
+	return x.enforces(command.Format5)
+}
+
 // checkTenants rejects new identities that lack a tenant. Stored ones may stay, so that they do
 // not block other changes to the principal; Identified ignores them. The providers must exist.
 func (x *tx) checkTenants(r *command.PrincipalRecord) Outcome {
@@ -15,7 +23,8 @@ func (x *tx) checkTenants(r *command.PrincipalRecord) Outcome {
 		if old != nil && slices.ContainsFunc(old.Identities, i.Same) {
 			continue
 		}
-		if err := i.CheckTenant(x.IDP(i.IDP).Issuer); err != nil && x.enforces(command.Format5) {
+		issuer := x.IDP(i.IDP).Issuer
+		if err := i.CheckTenant(issuer); err != nil && x.enforcesTenant(issuer) {
 			return refuse(Invalid, r.Name, "%v", err)
 		}
 	}
@@ -24,12 +33,12 @@ func (x *tx) checkTenants(r *command.PrincipalRecord) Outcome {
 
 // checkIssuerChange rejects a new issuer at which a working identity would lack a tenant.
 func (x *tx) checkIssuerChange(old *lifecycle.IDP, issuer string) Outcome {
-	if old == nil || old.Issuer == issuer || !x.enforces(command.Format5) {
+	if old == nil || old.Issuer == issuer || !x.enforcesTenant(issuer) {
 		return Outcome{}
 	}
 	for _, r := range list[NameRow](x.freeze(), TableIdentities, old.Name+"\x00") {
 		for _, i := range get[lifecycle.Principal](x.hot, TablePrincipals, r.Name).Identities {
-			if i.IDP != old.Name || i.LacksTenant(old.Issuer) {
+			if i.IDP != old.Name || x.enforcesTenant(old.Issuer) && i.LacksTenant(old.Issuer) {
 				continue
 			}
 			if err := i.CheckTenant(issuer); err != nil {

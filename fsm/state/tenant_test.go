@@ -35,6 +35,9 @@ func TestRuleRequiresTenant(t *testing.T) {
 		{"https://app.terraform.io", []string{"terraform_workspace_id=ws-1"}, []string{"terraform_workspace_name=web"}},
 		{"https://oidc.vercel.com", []string{"owner=shop"}, []string{"project=web"}},
 		{"https://accounts.google.com", []string{"sub=1"}, []string{"name=Ann"}},
+		{"https://oidc.circleci.com", []string{"oidc.circleci.com/project-id=1", "sub=org/1/project/2/user/3"}, []string{"oidc.circleci.com/vcs-ref=refs/heads/main"}},
+		{"https://oidc.circleci.com/org/1", []string{"oidc.circleci.com/vcs-ref=refs/heads/main"}, nil},
+		{"https://oidc.codefresh.io", []string{"account_id=1", "pipeline_id=2"}, []string{"scm_ref=main", "pipeline_name=shop/web"}},
 		{"https://localhost", []string{"ref=main"}, nil},
 	} {
 		for _, format := range []uint64{command.Format4, command.Format5} {
@@ -84,5 +87,30 @@ func TestStoredRuleWithoutTenant(t *testing.T) {
 		if got := f.l.View().Identified("ci", claims("repository_id", repository, "environment", "production")); len(got) != want {
 			t.Errorf("repository %s matches %d principals, want %d", repository, len(got), want)
 		}
+	}
+}
+
+func TestTenantsOfFormat6(t *testing.T) {
+	for issuer, subjects := range map[string]map[string]bool{
+		"https://oidc.circleci.com": {"org/1/*": false, "org/1*": true, "org/*/project/2/*": true},
+		"https://oidc.codefresh.io": {"account:1:*": false, "account:*": true},
+	} {
+		for subject, want := range subjects {
+			rule := lifecycle.Identity{IDP: "ci", Extended: true, Claims: []lifecycle.Claim{{Name: "sub", Value: subject}}}
+			if got := rule.LacksTenant(issuer); got != want {
+				t.Errorf("%s: LacksTenant(%s) = %t, want %t", issuer, subject, got, want)
+			}
+		}
+		f := newFixtureWithFormat(t, command.Format6)
+		f.ok(fileProvider(issuer, false))
+		f.no(state.Invalid, job(t, "web", "ci ref=main"))
+
+		f = newFixtureWithFormat(t, command.Format5) // Apply must accept what older nodes accept
+		f.ok(fileProvider(issuer, false))
+		f.ok(job(t, "web", "ci ref=main"))
+		if got := f.l.View().Identified("ci", claims("ref", "main")); len(got) > 0 {
+			t.Errorf("%s: a stored rule without a tenant matches", issuer)
+		}
+		f.no(state.Invalid, fileProvider(actionsIssuer, true))
 	}
 }
