@@ -3,6 +3,7 @@ package authority
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/chancery-project/chancery/authority/access"
@@ -51,13 +52,13 @@ func (s *Service) RevokePrincipal(ctx context.Context, req Request, name string)
 	})
 }
 
-// DefaultTokenTTL is the default lifetime of a token.
+// DefaultTokenTTL is the default lifetime of a token, unless max_token_ttl is shorter.
 const DefaultTokenTTL = compose.TokenTTL
 
 // CreateToken makes a bearer token. The secret is returned only here: a repeat of the
 // request returns the outcome and an empty secret.
 func (s *Service) CreateToken(ctx context.Context, req Request, principal, label string, ttl lifecycle.Milliseconds) (Result, string, error) {
-	ttl = cmp.Or(ttl, DefaultTokenTTL)
+	ttl = cmp.Or(ttl, min(DefaultTokenTTL, s.View().Cluster().Settings.MaxTokenTTL))
 	if ttl < 0 {
 		return Result{}, "", Refuse(state.Invalid, "--ttl 30d", "a token cannot live for %s", ttl)
 	}
@@ -80,6 +81,9 @@ func (s *Service) makeToken(ctx context.Context, req Request, verb access.Verb, 
 		id, hash, token = req.Signature.TokenID, req.Signature.Verifier, ""
 	}
 	r, err := s.change(ctx, req, verb, "", func(v *state.View) (command.Body, []command.RowRef, error) {
+		if most := v.Cluster().Settings.MaxTokenTTL; ttl > most {
+			return nil, nil, Refuse(state.Invalid, fmt.Sprintf("pass --ttl %s or less", most), "the token would live past max_token_ttl: it must be at most %s, got %s", most, ttl)
+		}
 		var reads []command.RowRef
 		if p := v.Principal(principal); p != nil && verb == access.PrincipalTeam { // its roles must stay within the lead's
 			reads = append(reads, state.RefPrincipal(p))
