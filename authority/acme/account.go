@@ -2,6 +2,7 @@ package acme
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -167,7 +168,11 @@ func (d *Service) checkBinding(raw []byte, m *Message, s *sender) (*authority.Bi
 	if !ok || command.Unmarshal(data, &b) != nil {
 		return nil, refuse(Unauthorized, "the key id of the binding is not from this cluster, or from before its secret was exchanged: ask for another")
 	}
-	inner, err := jws.Verify(bindingKey(secret, text))
+	// go-jose requires a key as long as the hash. HMAC pads a key with zeros to the hash's block
+	// size, so the padded key is the same key, and also serves HS384 and HS512.
+	padded := make([]byte, sha256.BlockSize)
+	copy(padded, bindingKey(secret, text))
+	inner, err := jws.Verify(padded)
 	if err != nil {
 		return nil, refuse(Unauthorized, "the binding's HMAC key is not the one of its key id: copy both from one file")
 	}

@@ -1,8 +1,12 @@
 package acme
 
 import (
+	"crypto"
 	"crypto/ecdsa"
+	"crypto/hmac"
+	"encoding/base64"
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"strings"
 	"testing"
@@ -115,5 +119,29 @@ func TestAccountDuringAnElection(t *testing.T) {
 	time.AfterFunc(300*time.Millisecond, func() { f.ledger.SetLeader(true) })
 	if a := c.post(base+"/new-account", c.bound(bound)); a.status != http.StatusCreated {
 		t.Errorf("%d: %s", a.status, a.body)
+	}
+}
+
+func TestBindingAlgorithms(t *testing.T) {
+	f, encode := newFixture(t), base64.RawURLEncoding.EncodeToString
+	for alg, hash := range map[string]crypto.Hash{"HS256": crypto.SHA256, "HS384": crypto.SHA384, "HS512": crypto.SHA512} {
+		c, b := f.client(), f.binding("web-01")
+		secret, err := base64.RawURLEncoding.DecodeString(b.MACKey)
+		if err != nil {
+			t.Fatal(err)
+		}
+		key, err := json.Marshal(jose.JSONWebKey{Key: c.key.Public()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		header := encode(fmt.Appendf(nil, `{"alg":%q,"kid":%q,"url":%q}`, alg, b.KeyID, base+"/new-account"))
+		register := func(secret []byte) *reply {
+			mac := hmac.New(hash.New, secret)
+			mac.Write([]byte(header + "." + encode(key)))
+			binding := map[string]string{"protected": header, "payload": encode(key), "signature": encode(mac.Sum(nil))}
+			return c.post(base+"/new-account", map[string]any{"termsOfServiceAgreed": true, "externalAccountBinding": binding})
+		}
+		refused(t, register(secret[1:]), acme.Unauthorized, "HMAC key")
+		wantStatus(t, alg, register(secret), http.StatusCreated)
 	}
 }
