@@ -34,6 +34,10 @@ type order struct {
 	Random   []byte            `cbor:"6,keyasint"` // tells it from others with the same names
 	Replaces []byte            `cbor:"7,keyasint,omitempty"`
 	NotAfter lifecycle.Instant `cbor:"8,keyasint,omitempty"` // 0 = the profile's default
+
+	// ReplacesUntracked is the client's "replaces" if the certificate has no row. RFC 9773 section 5
+	// requires that the order shows it. From Format 6 on, because earlier releases cannot read it.
+	ReplacesUntracked string `cbor:"9,keyasint,omitempty"`
 }
 
 const (

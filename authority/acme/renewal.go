@@ -90,6 +90,10 @@ func (d *Service) renewalID(serial []byte) string {
 
 // checkReplaces finds the certificate that an order says it replaces.
 func (d *Service) checkReplaces(s *sender, id string, names []string) ([]byte, error) {
+	const longest = 200 // a key id of 64 bytes and a serial number of 32 need 130
+	if len(id) > longest {
+		return nil, refuse(Malformed, "replaces must have at most %d characters, got %d", longest, len(id))
+	}
 	c, err := findCertificate(d.Ledger.View(), string(s.account.Account.Issuer), id)
 	if p, ok := errors.AsType[*Problem](err); ok && p.Kind == NotFound && mayBeUntracked(d.Ledger.View(), s.account.Account.Issuer, id) {
 		return nil, nil // there is no row to mark, and the order is authorized like any other

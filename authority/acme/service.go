@@ -160,6 +160,9 @@ func (d *Service) NewOrder(ctx context.Context, m Message) (*Order, error) {
 		if o.Replaces, err = d.checkReplaces(s, in.Replaces, o.Names); err != nil {
 			return nil, err
 		}
+		if o.Replaces == nil && d.Ledger.View().Cluster().Format >= command.Format6 {
+			o.ReplacesUntracked = in.Replaces
+		}
 	}
 	text, err := d.writeOrder(&o)
 	if err != nil {
@@ -236,6 +239,7 @@ func (d *Service) show(o *order, text string, now standing) (*Order, error) {
 		}
 		out.Names, out.Authorizations = append(out.Names, identifier(name)), append(out.Authorizations, a)
 	}
+	out.Replaces = o.ReplacesUntracked
 	if len(o.Replaces) > 0 {
 		out.Replaces = d.renewalID(o.Replaces)
 	}

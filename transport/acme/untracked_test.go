@@ -66,5 +66,11 @@ func TestRevokeAndReplaceUntrackedCertificate(t *testing.T) {
 
 	wantStatus(t, "replace without a recovery", owner.orderReplacement(lost, "a.corp.test"), http.StatusNotFound)
 	f.ledger.Must(t, &command.BeginEpoch{Epoch: 2, Incarnation: "0011223344556677"})
-	wantStatus(t, "replace after a recovery", owner.orderReplacement(lost, "a.corp.test"), http.StatusCreated)
+	order := owner.orderReplacement(lost, "a.corp.test")
+	wantStatus(t, "replace after a recovery", order, http.StatusCreated)
+	for _, r := range []*reply{order, owner.post(order.header.Get("Location"), nil)} {
+		if got := r.text("replaces"); got != certID(lost) {
+			t.Errorf("replaces = %q, want %q", got, certID(lost))
+		}
+	}
 }
