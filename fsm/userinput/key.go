@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"crypto"
 	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/asn1"
 	"errors"
 	"slices"
 	"strings"
@@ -26,6 +28,9 @@ func PrivateKey(name string, b []byte) (crypto.Signer, error) {
 		}
 		key, err := parsePrivate(block.DER)
 		if err != nil {
+			if kind := unsupportedKeyType(block.DER); kind != "" {
+				return nil, &Error{Name: name, Line: block.Line, Cause: "holds a private key of the unsupported type " + kind, Remedy: "it has to be plain RSA, ECDSA on a NIST curve, or Ed25519"}
+			}
 			return nil, &Error{Name: name, Line: block.Line, Cause: "begins a private key that cannot be read", Remedy: "it has to be RSA, ECDSA or Ed25519, in PKCS#8, SEC 1 or PKCS#1 form"}
 		}
 		if found != nil && !samePublic(found.Public(), key.Public()) {
@@ -37,6 +42,46 @@ func PrivateKey(name string, b []byte) (crypto.Signer, error) {
 		return nil, without(name, blocks, "private key")
 	}
 	return found, nil
+}
+
+// keyTypes describes key algorithms and curves by OID. It has "" for those that crypto/x509 reads.
+var keyTypes = map[string]string{
+	"1.2.840.113549.1.1.1": "", "1.3.101.112": "", "1.3.132.0.33": "", "1.2.840.10045.3.1.7": "", "1.3.132.0.34": "", "1.3.132.0.35": "",
+	"1.2.840.113549.1.1.10": "RSA-PSS", "1.2.840.10040.4.1": "DSA", "1.3.101.110": "X25519", "1.3.101.111": "X448", "1.3.101.113": "Ed448",
+	"1.3.36.3.3.2.8.1.1.7": "brainpoolP256r1", "1.3.36.3.3.2.8.1.1.11": "brainpoolP384r1", "1.3.36.3.3.2.8.1.1.13": "brainpoolP512r1",
+	"1.3.132.0.10": "secp256k1", "1.2.156.10197.1.301": "SM2",
+}
+
+// unsupportedKeyType describes the algorithm or curve of a PKCS#8 or SEC 1 key. It returns "" if
+// that is not why the key cannot be read.
+func unsupportedKeyType(der []byte) string {
+	var pkcs8 struct {
+		Version   int
+		Algorithm pkix.AlgorithmIdentifier
+	}
+	var sec1 struct {
+		Version int
+		Key     []byte
+		Curve   asn1.RawValue `asn1:"explicit,tag:0"`
+	}
+	var oid asn1.ObjectIdentifier
+	var curve []byte
+	if _, err := asn1.Unmarshal(der, &pkcs8); err == nil {
+		if oid = pkcs8.Algorithm.Algorithm; oid.String() == "1.2.840.10045.2.1" { // id-ecPublicKey
+			curve = pkcs8.Algorithm.Parameters.FullBytes
+		}
+	} else if _, err := asn1.Unmarshal(der, &sec1); err == nil {
+		curve = sec1.Curve.Bytes
+	}
+	if len(curve) > 0 {
+		if _, err := asn1.Unmarshal(curve, &oid); err != nil {
+			return "EC with explicit curve parameters"
+		}
+	}
+	if kind, known := keyTypes[oid.String()]; known {
+		return kind
+	}
+	return oid.String()
 }
 
 // unreadable refuses encrypted keys and keys in OpenSSH's own format.

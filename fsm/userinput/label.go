@@ -2,7 +2,7 @@ package userinput
 
 import (
 	"bytes"
-	"crypto/x509"
+	"crypto/x509/pkix"
 	"encoding/asn1"
 	"fmt"
 	"slices"
@@ -24,7 +24,7 @@ const (
 
 // labelOf returns the PEM label that fits a DER value.
 func labelOf(der []byte) string {
-	if _, err := x509.ParseCertificate(der); err == nil {
+	if isCertificate(der) {
 		return labelCertificate
 	}
 	if isRequest(der) {
@@ -33,13 +33,47 @@ func labelOf(der []byte) string {
 	if isCRL(der) {
 		return labelCRL
 	}
-	if _, err := x509.ParsePKIXPublicKey(der); err == nil {
+	if isPublicKey(der) {
 		return labelPublic
 	}
-	if _, err := parsePrivate(der); err == nil {
+	if IsPrivateKeyDER(der) {
 		return labelPrivate
 	}
 	return containerLabel(der)
+}
+
+// isCertificate recognizes a certificate by its first fields, so that the reason is reported if
+// x509.ParseCertificate rejects it.
+func isCertificate(der []byte) bool {
+	var cert struct {
+		TBS struct {
+			Version                   int `asn1:"optional,explicit,tag:0"`
+			Serial, Algorithm, Issuer asn1.RawValue
+			Validity                  struct{ NotBefore, NotAfter time.Time }
+		}
+	}
+	_, err := asn1.Unmarshal(der, &cert)
+	return err == nil
+}
+
+// isPublicKey recognizes a SubjectPublicKeyInfo of any algorithm.
+func isPublicKey(der []byte) bool {
+	var key struct {
+		Algorithm pkix.AlgorithmIdentifier
+		Bits      asn1.BitString
+	}
+	_, err := asn1.Unmarshal(der, &key)
+	return err == nil
+}
+
+// IsPrivateKeyDER reports whether der begins with an unencrypted private key of any algorithm.
+func IsPrivateKeyDER(der []byte) bool {
+	var key struct {
+		Version int
+		First   asn1.RawValue
+	}
+	_, err := asn1.Unmarshal(der, &key)
+	return err == nil && (key.Version == 0 || key.Version == 1)
 }
 
 // isRequest recognizes a CSR by its first fields. x509.ParseCertificateRequest rejects some that

@@ -4,6 +4,7 @@ import (
 	"crypto"
 	"crypto/ed25519"
 	"crypto/x509"
+	"encoding/asn1"
 	"encoding/json"
 	"encoding/pem"
 	"errors"
@@ -58,15 +59,37 @@ func pkcs12Decoder(name string, der []byte) decoder {
 	}
 }
 
+func init() {
+	for _, c := range []pkcs8.Cipher{pkcs8.AES128CBC, pkcs8.AES192CBC, pkcs8.AES256CBC, pkcs8.TripleDESCBC} {
+		pkcs8.RegisterCipher(c.OID(), func() pkcs8.Cipher { return checkedCipher{c} })
+	}
+}
+
+// checkedCipher returns a *userinput.Error for a key that was decrypted but cannot be used. Package
+// pkcs8 would report that as a wrong password.
+type checkedCipher struct{ pkcs8.Cipher }
+
+func (c checkedCipher) Decrypt(key, iv, ciphertext []byte) ([]byte, error) {
+	plaintext, err := c.Cipher.Decrypt(key, iv, ciphertext)
+	var unpadded asn1.RawValue
+	if _, invalid := asn1.Unmarshal(plaintext, &unpadded); err == nil && invalid == nil && userinput.IsPrivateKeyDER(plaintext) {
+		_, err = userinput.PrivateKey("", unpadded.FullBytes)
+	}
+	return plaintext, err
+}
+
 func pkcs8Decoder(name string, der []byte) decoder {
 	return func(password string) (File, error) {
 		if password == "" {
 			return File{}, errPassword
 		}
 		key, _, err := pkcs8.ParsePrivateKey(der, []byte(password))
-		switch {
+		switch unusable, decrypted := errors.AsType[*userinput.Error](err); {
 		case err == nil:
 			return fileOf(name, key)
+		case decrypted:
+			unusable.Name = name
+			return File{}, unusable
 		case strings.Contains(err.Error(), "incorrect password"): // the library has no sentinel error
 			return File{}, errPassword
 		}
@@ -117,11 +140,11 @@ func legacyPEMDecoder(name string, block userinput.Block, cipher string) decoder
 		}
 		defer clear(der)
 		// The format has no integrity check: a wrong password can yield valid padding.
-		key, err := userinput.PrivateKey(name, der)
-		if err != nil {
+		if !userinput.IsPrivateKeyDER(der) {
 			return File{}, errPassword
 		}
-		return File{Key: key}, nil
+		key, err := userinput.PrivateKey(name, der)
+		return File{Key: key}, err
 	}
 }
 

@@ -209,3 +209,34 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+func TestUnsupportedKeyIsNotAWrongPassword(t *testing.T) {
+	t.Chdir(t.TempDir())
+	openssl := func(args string) {
+		if out, err := exec.Command("openssl", strings.Fields(args)...).CombinedOutput(); err != nil {
+			t.Fatalf("openssl %s: %v\n%s", args, err, out)
+		}
+	}
+	encrypt := " -passout pass:" + testPassword
+	for kind, algorithm := range map[string]string{
+		"RSA-PSS":          "RSA-PSS -pkeyopt rsa_keygen_bits:1024",
+		"Ed448":            "ed448",
+		"brainpoolP256r1":  "EC -pkeyopt ec_paramgen_curve:brainpoolP256r1",
+		"EC with explicit": "EC -pkeyopt ec_paramgen_curve:P-256 -pkeyopt ec_param_enc:explicit",
+	} {
+		openssl("genpkey -out plain -algorithm " + algorithm)
+		forms := []string{"pkey", "pkcs8 -topk8 -nocrypt -outform der", "pkey -aes256" + encrypt, "pkcs8 -topk8 -v2 des3 -outform der" + encrypt}
+		if strings.HasPrefix(algorithm, "EC") {
+			forms = append(forms, "ec -aes128"+encrypt)
+		}
+		for _, form := range forms {
+			openssl(form + " -in plain -out key")
+			_, err := Parse(t.Context(), "key", read(t, "key"), password(testPassword))
+			wantError(t, err, "key holds a private key of the unsupported type "+kind)
+			if strings.HasSuffix(form, encrypt) {
+				_, err = Parse(t.Context(), "key", read(t, "key"), password("wrong"))
+				wantError(t, err, "the password is wrong")
+			}
+		}
+	}
+}
