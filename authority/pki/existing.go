@@ -40,7 +40,17 @@ func ParseCA(der []byte) (*x509.Certificate, error) {
 // SignedBy reports whether cert has ca as its issuer and was signed by its key. Unlike
 // CheckSignatureFrom it accepts SHA-1, so that old certificates can be revoked.
 func SignedBy(cert, ca *x509.Certificate) bool {
-	return cert.Issuer.String() == ca.Subject.String() && ca.CheckSignature(cert.SignatureAlgorithm, cert.RawTBSCertificate, cert.Signature) == nil
+	var issuer pkix.RDNSequence
+	_, _ = asn1.Unmarshal(cert.RawIssuer, &issuer) // if this fails, the comparison of the text remains
+	return (cert.Issuer.String() == ca.Subject.String() || hasSubject(ca, issuer)) &&
+		ca.CheckSignature(cert.SignatureAlgorithm, cert.RawTBSCertificate, cert.Signature) == nil
+}
+
+// hasSubject compares names as RFC 5280 section 7.1 does: without case, extra spaces and string types.
+func hasSubject(c *x509.Certificate, name pkix.RDNSequence) bool {
+	var subject pkix.RDNSequence
+	_, err := asn1.Unmarshal(c.RawSubject, &subject)
+	return err == nil && len(subject) == len(name) && coversSubject(name, subject)
 }
 
 // ExistingCA is the validated certificate chain of a CA that was created outside the cluster.
@@ -90,6 +100,7 @@ func CheckExistingCA(chain [][]byte, now lifecycle.Instant) (*ExistingCA, error)
 	if len(ca.Cert.ExtKeyUsage)+len(ca.Cert.UnknownExtKeyUsage) > 0 {
 		ca.warnf("the CA certificate restricts extended key usage: the issuer refuses certificates for other purposes, and some verifiers may reject its OCSP responses")
 	}
+	ca.Warnings = append(ca.Warnings, PolicyWarnings(append([]*x509.Certificate{ca.Cert}, ca.Above...)...)...)
 	// Issuance copies the chain with a throwaway key. Fail now if it cannot.
 	if _, err := NewCA(ca.Cert, lifecycle.ES256, Links{}, ca.Above...); err != nil {
 		return nil, err

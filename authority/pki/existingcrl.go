@@ -85,7 +85,7 @@ func ReadExistingCRL(name string, file []byte, ca *x509.Certificate, now time.Ti
 		}
 		issuer = pkix.Name{}
 		issuer.FillFromRDNSequence(&tbs.Issuer)
-		if issuer.String() != ca.Subject.String() || !list.signedBy(ca) {
+		if issuer.String() != ca.Subject.String() && !hasSubject(ca, tbs.Issuer) || !list.signedBy(ca) {
 			continue
 		}
 		if found != nil {

@@ -2,6 +2,7 @@ package publish
 
 import (
 	"crypto/sha256"
+	"slices"
 
 	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -13,10 +14,13 @@ import (
 // The result has no Issuer if there is none. A certificate without a row is Good only if it was
 // imported.
 func CertificateStatusByIssuer(view *state.View, issuerHash [sha256.Size]byte, serial lifecycle.RawSerial, now lifecycle.Instant, fresh bool) (Certificate, error) {
-	for _, ca := range view.CACerts("") {
-		if !hasSubject(ca, issuerHash) {
-			continue
-		}
+	cas := view.CACerts("")
+	i := slices.IndexFunc(cas, func(ca *lifecycle.CACert) bool { return hasSubject(ca, issuerHash) })
+	if i < 0 {
+		i = slices.IndexFunc(cas, func(ca *lifecycle.CACert) bool { return importedUnder(view, ca, serial, issuerHash) })
+	}
+	if i >= 0 {
+		ca := cas[i]
 		if own, ok := lifecycle.SerialOf(serial.Bytes()); ok {
 			if status, err := CertificateStatus(view, own, now, fresh); err != nil || hasSubject(view.CACertByKID(status.IssuerKID), issuerHash) {
 				return status, err
@@ -31,6 +35,17 @@ func CertificateStatusByIssuer(view *state.View, issuerHash [sha256.Size]byte, s
 		return status, err
 	}
 	return Certificate{Answer: absent(fresh)}, nil
+}
+
+// importedUnder reports whether ca has an imported certificate with this serial number and issuer
+// name, which may be another spelling of ca's subject.
+func importedUnder(view *state.View, ca *lifecycle.CACert, serial lifecycle.RawSerial, issuerHash [sha256.Size]byte) bool {
+	c, err := view.ImportedCertificate(lifecycle.UntrackedID{KID: ca.KID, Serial: serial})
+	if err != nil || c == nil {
+		return false
+	}
+	facts, _ := lifecycle.ReadCertificate(c.DER) // Apply has parsed it
+	return sha256.Sum256(facts.Issuer) == issuerHash
 }
 
 // importedStatus is untrackedStatus for a certificate that may have been imported.

@@ -15,6 +15,7 @@ import (
 // certificate needs a new Directory.
 type Directory struct {
 	found map[issuerHash]string
+	byKey map[issuerHash]caKey // without the name
 }
 
 // issuerHash contains both hashes with the length of SHA-256. Shorter ones are padded, and
@@ -24,12 +25,23 @@ type issuerHash struct {
 	name, key [32]byte
 }
 
+// caKey is the public key of an instance.
+type caKey struct {
+	kid  string
+	bits []byte
+}
+
+func newDirectory() *Directory {
+	return &Directory{found: map[issuerHash]string{}, byKey: map[issuerHash]caKey{}}
+}
+
 // add adds an instance under the hashes of its subject and its public key.
 func (d *Directory) add(kid string, subject, key []byte) {
-	put := func(hash Hash, name, key []byte) {
+	put := func(hash Hash, nameHash, keyHash []byte) {
 		h := issuerHash{hash: hash}
-		copy(h.name[:], name)
-		copy(h.key[:], key)
+		copy(h.key[:], keyHash)
+		d.byKey[h] = caKey{kid, key}
+		copy(h.name[:], nameHash)
 		d.found[h] = kid
 	}
 	name1, key1 := sha1.Sum(subject), sha1.Sum(key) //nolint:gosec // see Hash
@@ -50,7 +62,7 @@ type Issuer struct {
 
 // NewDirectory makes a Directory. An instance may have several certificates.
 func NewDirectory(issuers []Issuer) (*Directory, error) {
-	d := &Directory{found: make(map[issuerHash]string, len(hashes)*len(issuers))}
+	d := newDirectory()
 	for _, i := range issuers {
 		ca, err := x509.ParseCertificate(i.Certificate)
 		if err != nil {

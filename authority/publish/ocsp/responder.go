@@ -166,10 +166,10 @@ func (r *Responder) isCurrent(ctx context.Context, p cacheKey, k *cachedResponse
 // one signer, and a responder certificate is for one instance.
 func (r *Responder) issuer(q *Request) (string, bool) {
 	d := r.Source.Directory()
-	kid, ok := d.Find(&q.IDs[0])
+	kid, ok := r.find(d, &q.IDs[0])
 	for i := 1; ok && i < len(q.IDs); i++ {
 		var other string
-		other, ok = d.Find(&q.IDs[i])
+		other, ok = r.find(d, &q.IDs[i])
 		ok = ok && other == kid
 	}
 	return kid, ok

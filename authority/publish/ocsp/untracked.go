@@ -9,6 +9,37 @@ import (
 // untrackedSource is a Source that also knows revocations by arbitrary serial numbers.
 type untrackedSource interface {
 	untracked(kid string, serial []byte) (CertStatus, error)
+	findImported(id *CertID) (kid string, ok bool)
+}
+
+// findImported is Directory.Find for an imported certificate that spells or encodes the name of its
+// issuer differently than the CA certificate does. A CertID has the hash of that spelling.
+func (s *State) findImported(id *CertID) (kid string, ok bool) {
+	h := issuerHash{hash: id.Hash}
+	copy(h.key[:], id.KeyHash)
+	key, known := s.Directory().byKey[h]
+	if _, cacheable := lifecycle.SerialOf(id.Serial); !known || cacheable { // cacheKey omits the name
+		return "", false
+	}
+	imported, err := s.ledger.View().ImportedCertificate(lifecycle.UntrackedID{KID: key.kid, Serial: lifecycle.NewRawSerial(id.Serial)})
+	if err != nil || imported == nil {
+		return "", false
+	}
+	facts, _ := lifecycle.ReadCertificate(imported.DER) // Apply has parsed it
+	d := newDirectory()
+	d.add(key.kid, facts.Issuer, key.bits)
+	return d.Find(id)
+}
+
+// find returns the kid of the instance that a CertID refers to.
+func (r *Responder) find(d *Directory, id *CertID) (kid string, ok bool) {
+	if kid, ok = d.Find(id); ok {
+		return kid, true
+	}
+	if source, ok := r.Source.(untrackedSource); ok {
+		return source.findImported(id)
+	}
+	return "", false
 }
 
 // untracked returns the status of a certificate without a row. It is Good only for an imported

@@ -138,8 +138,12 @@ func (im *certImport) readInput() error {
 	}
 	others := set.OtherCAs()
 	if len(others) > 0 && !s.Bool("skip-other-cas") {
-		return &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{Message: fmt.Sprintf("%s: the imported CA %q did not sign the certificate %s, whose issuer is %q",
-			others[0].File, ca.Subject, userinput.Described(others[0].Cert), others[0].Cert.Issuer),
+		cert, cause := others[0].Cert, "did not sign"
+		if ca.CheckSignature(cert.SignatureAlgorithm, cert.RawTBSCertificate, cert.Signature) == nil {
+			cause = "has the same key as, but another name than, the CA that signed"
+		}
+		return &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{Message: fmt.Sprintf("%s: the imported CA %q %s the certificate %s, whose issuer is %q",
+			others[0].File, ca.Subject, cause, userinput.Described(cert), cert.Issuer),
 			Hint: fmt.Sprintf("check --issuer, or add --skip-other-cas to skip all such certificates (%d)", len(others))}}
 	}
 	if im.batches, im.result.Expired, err = set.Batches(); err != nil {
