@@ -5,15 +5,21 @@ import (
 	"cmp"
 	"crypto"
 	"crypto/rand"
+	"crypto/sha256"
 	"crypto/x509"
 	"crypto/x509/pkix"
+	"encoding/asn1"
 	"math/big"
+	"strings"
 	"testing"
 	"time"
+
+	xocsp "golang.org/x/crypto/ocsp"
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/issuing"
 	"github.com/chancery-project/chancery/authority/pki/pkitest"
+	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -241,5 +247,73 @@ func TestImportRejectsUnusableCA(t *testing.T) {
 	}
 	if c.View().Key("old") != nil {
 		t.Error("a rejected import left a key behind")
+	}
+}
+
+func TestImportedCARequiresPolicy(t *testing.T) {
+	c := newCluster(t)
+	sub := externalCA(t, externalCA(t, nil, "Old root", nil), "Old issuing", func(c *x509.Certificate) {
+		c.Policies = []x509.OID{must(x509.ParseOID("1.2.3.4"))}
+		c.ExtraExtensions = []pkix.Extension{{Id: []int{2, 5, 29, 36}, Critical: true, Value: []byte{0x30, 3, 0x80, 1, 0}}} // requireExplicitPolicy:0
+	})
+	imported := must(c.CreateIssuer(t.Context(), c.as("ada"), importSpec("sub", sub, nil)))
+	c.activate("sub", sub.Key)
+	req := c.as("ada")
+	csr := must(x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{DNSNames: []string{"a.test"}}, pkitest.Key(t)))
+	issued := must(c.live().issuing.Issue(t.Context(), issuing.Order{Caller: req.Caller, RequestID: req.RequestID, Issuer: "sub", Profile: "server", CSR: csr}))
+	for _, warnings := range [][]string{imported.Warnings, issued.Warnings} {
+		if !strings.Contains(strings.Join(warnings, ""), "set policies in the profile to one of 1.2.3.4") {
+			t.Errorf("warnings: %q", warnings)
+		}
+	}
+}
+
+func (c *cluster) importCertificates(issuer lifecycle.KeyID, certs ...*x509.Certificate) {
+	crl := lifecycle.ImportedCRL{SHA256: make([]byte, 32), ThisUpdate: c.Now()}
+	must(c.ImportCRL(c.t.Context(), c.as("ada"), &command.ImportCRL{Issuer: issuer, CRL: crl}))
+	batch := &command.ImportCertificates{Issuer: issuer, CRLSHA256: crl.SHA256}
+	for _, cert := range certs {
+		batch.Certificates = append(batch.Certificates, cert.Raw)
+	}
+	must(c.AuthorizeImport(c.t.Context(), c.as("ada"), &command.AuthorizeImport{Issuer: issuer, Batches: []command.ImportBatch{command.NewImportBatch(batch.Certificates)}}))
+	must(c.ImportCertificates(c.t.Context(), c.as("ada"), batch))
+	c.run(2)
+}
+
+func TestImportedIssuerNameVariants(t *testing.T) {
+	c, old := newCluster(t), externalCA(t, nil, "Old CA", nil)
+	c.importCA("old", old, nil)
+	// under returns the CA with another spelling or string type of its common name.
+	under := func(tag int, name string) *pkitest.CA {
+		cert := *old.Cert
+		cert.RawSubject = must(asn1.Marshal(pkix.RDNSequence{{{Type: []int{2, 5, 4, 3}, Value: asn1.RawValue{Tag: tag, Bytes: []byte(name)}}}}))
+		return &pkitest.CA{Cert: &cert, Key: old.Key}
+	}
+	respond := func(leaf *x509.Certificate, ca *pkitest.CA) (*xocsp.Response, error) {
+		return xocsp.ParseResponseForCert(c.live().responder.Respond(t.Context(), must(xocsp.CreateRequest(leaf, ca.Cert, nil))).Body, leaf, old.Cert)
+	}
+	other := under(asn1.TagUTF8String, "Another CA")
+	for i, ca := range []*pkitest.CA{under(asn1.TagUTF8String, "Old CA"), under(asn1.TagPrintableString, "OLD ca"), under(asn1.TagPrintableString, "  Old   CA ")} {
+		leaf := externalLeaf(ca, int64(10+i), pkitest.Key(t))
+		c.importCertificates("old", leaf)
+		for _, want := range []int{xocsp.Good, xocsp.Revoked} {
+			if r, err := respond(leaf, ca); err != nil || r.Status != want {
+				t.Errorf("issuer %q: OCSP response %+v, %v, want status %d", leaf.Issuer, r, err, want)
+			}
+			status := must(publish.CertificateStatusByIssuer(c.View(), sha256.Sum256(leaf.RawIssuer), c.selection(leaf).Presented[0].ID.Serial, c.Now(), true))
+			if status.Issuer != "old" || (status.Answer == publish.Good) != (want == xocsp.Good) {
+				t.Errorf("issuer %q: status %+v", leaf.Issuer, status)
+			}
+			if want == xocsp.Good {
+				if r, err := respond(leaf, other); err == nil {
+					t.Errorf("OCSP status %d under the name of another CA", r.Status)
+				}
+				must(c.revoke("ada", lifecycle.Superseded, leaf))
+			}
+		}
+	}
+	_, err := authority.IdentifyCertificate(c.View(), externalLeaf(other, 20, pkitest.Key(t)))
+	if err == nil {
+		t.Error("a certificate with the name of another CA was accepted")
 	}
 }

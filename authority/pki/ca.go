@@ -54,6 +54,8 @@ type CA struct {
 	roots  *x509.CertPool // the chain, with the throwaway key in every CA
 	inter  *x509.CertPool
 
+	policyWarnings []string // for certificates without a policy of Cert
+
 	pathLen     int
 	limits      []limits                         // of each certificate in the chain that restricts names or purposes
 	chain       []*x509.Certificate              // Cert, and those above it up to the last one with name constraints
@@ -71,6 +73,7 @@ func NewCA(cert *x509.Certificate, alg lifecycle.Algorithm, links Links, chain .
 	above := constraining(chain)
 	ca := &CA{Cert: cert, Links: links, alg: alg, trial: key, roots: x509.NewCertPool(), inter: x509.NewCertPool(),
 		pathLen: chainPathLen(cert, chain), constrained: constrained(cert) || len(above) > 0}
+	ca.policyWarnings = PolicyWarnings(append([]*x509.Certificate{cert}, chain...)...)
 	parent := *cert
 	parent.PublicKey = nil
 	ca.parent = &parent

@@ -134,6 +134,9 @@ func (ca *CA) verifierWarnings(c *x509.Certificate) (warnings []string) {
 			warnings = append(warnings, fmt.Sprintf("Go programs will reject the certificate, although its CA's name constraints allow it: %v", err))
 		}
 	}
+	if len(ca.policyWarnings) > 0 && !hasPolicyOf(c, ca.Cert) {
+		warnings = append(warnings, ca.policyWarnings...)
+	}
 	for _, l := range ca.limits {
 		if unlisted := without(purposesOf(c), l.purposes); slices.Contains(l.purposes, oidAnyPurpose) && len(unlisted) > 0 {
 			warnings = append(warnings, fmt.Sprintf("OpenSSL may reject the certificate, because CA %q allows %s only through anyExtendedKeyUsage", l.ca.Subject, describePurposes(unlisted)))
