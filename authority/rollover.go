@@ -146,11 +146,11 @@ func (s *Service) MoveIssuer(ctx context.Context, req Request, name, parent stri
 			return nil, nil, Refuse(state.FormatTooLow, "upgrade every node, then run chancery cluster raise-format", "moving an external issuer requires format %d", command.Format6)
 		}
 		if pathLen <= is.PathLen {
-			hint := "chancery issuer show " + parent
+			next := "chancery issuer show " + parent
 			if pathLen > 0 {
-				hint = lowerPathLenHint(is.Name, pathLen-1)
+				next = lowerPathLenHint(is.Name, pathLen-1)
 			}
-			return nil, nil, Refuse(state.Invalid, hint, "%s has path length %d, but %s needs %d", parent, pathLen, name, is.PathLen+1)
+			return nil, nil, Refuse(state.Invalid, next, "%s has path length %d, but %s needs %d", parent, pathLen, name, is.PathLen+1)
 		}
 		if is.Kind != lifecycle.RootIssuer && is.Parent != ca.Issuer {
 			if err := checkUnpinned(v, is.Name, s.Now()); err != nil {

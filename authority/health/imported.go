@@ -3,6 +3,7 @@ package health
 import (
 	"fmt"
 
+	"github.com/chancery-project/chancery/authority/internal/hint"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
@@ -41,7 +42,13 @@ func (c Cluster) importProblems(k *lifecycle.Key, active *lifecycle.Version) []P
 	if c.Now <= notAfter {
 		when = "expires " + c.countdown(notAfter)
 	}
+	next := "import a new key with its certificate: docs/guides/key-custody.md"
+	if issuer != nil && issuer.Kind == lifecycle.RootIssuer {
+		next = hint.ReplaceRoot
+	} else if issuer != nil {
+		next = c.certifyHint(issuer)
+	}
 	return append(problems, Problem{Code: ImportedCertExpiring, Critical: c.Now > notAfter, Key: k.ID, Deadline: notAfter,
-		Hint:    "import a new key with its certificate: docs/guides/key-custody.md",
+		Hint:    next,
 		Message: fmt.Sprintf("%s of %s %s, and Chancery does not renew it", what, k.ID, when)})
 }

@@ -39,6 +39,7 @@ func TestImportedCertificateExpiry(t *testing.T) {
 	f := adoptRoot(t, 0)
 	f.Must(t, &command.ActivateVersion{Key: "rel", Version: 1})
 	f.want(expected{health.ImportedCertExpiring, false, "expires in"})
+	f.want(expected{health.ImportedCertExpiring, false, "Replace a root"})
 	f.Pass(t, 3*24*time.Hour)
 	f.want(expected{health.ImportedCertExpiring, true, "expired at"})
 }

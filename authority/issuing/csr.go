@@ -6,6 +6,7 @@ import (
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/access"
+	"github.com/chancery-project/chancery/authority/internal/hint"
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/authority/signing"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -39,6 +40,9 @@ func (s *Service) MakeCSR(ctx context.Context, q CSRSpec) (*CSR, error) {
 	is, err := authority.FindIssuer(v, q.Issuer)
 	if err != nil {
 		return nil, err
+	}
+	if is.Kind == lifecycle.RootIssuer && is.Imported != nil {
+		return nil, authority.Refuse(state.Invalid, hint.ReplaceRoot, "%s is an imported root, whose certificate cannot be replaced", is.Name)
 	}
 	if is.Kind != lifecycle.ExternalIssuer {
 		return nil, authority.Refuse(state.Invalid, "chancery issuer show "+string(is.Name), "the CA certificates of %s are made here: it is of kind %s and needs no request", is.Name, is.Kind)

@@ -56,6 +56,9 @@ func MoveToNewRoot(issuer lifecycle.KeyID) string {
 	return fmt.Sprintf("%s, then chancery issuer move %s --parent NEW_ROOT", createRoot, issuer)
 }
 
+// ReplaceRoot is the hint for an imported root that is about to expire.
+const ReplaceRoot = `follow "Replace a root": docs/guides/ca-migration.md#replace-a-root`
+
 // UseNow implements signing.UseNow.
 func UseNow(key lifecycle.KeyID) string {
 	return fmt.Sprintf("if that is too late: chancery key rotate %s, then chancery key activate %s --early --comment TEXT", key, key)
