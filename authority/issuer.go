@@ -10,6 +10,7 @@ import (
 
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/hsm"
+	"github.com/chancery-project/chancery/authority/internal/hint"
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/compose"
@@ -132,6 +133,9 @@ func (s *Service) ImportCACert(ctx context.Context, req Request, name string, de
 		if err != nil {
 			return nil, nil, err
 		}
+		if is.Kind == lifecycle.RootIssuer && is.Imported != nil {
+			return nil, nil, Refuse(state.Invalid, hint.ReplaceRoot, "%s is an imported root, whose certificate cannot be replaced", name)
+		}
 		if is.Kind != lifecycle.ExternalIssuer {
 			return nil, nil, Refuse(state.Invalid, "", "the CA certificates of %s are made here: it is of kind %s", name, is.Kind)
 		}
@@ -155,7 +159,7 @@ func (s *Service) ImportCACert(ctx context.Context, req Request, name string, de
 		if n := len(above); n > 0 && !pki.SelfIssued(above[n-1]) {
 			warnings = append(warnings, fmt.Sprintf("the root is not among the certificates: they end below %s", above[n-1].Issuer))
 		}
-		warnings = append(warnings, pinWarnings(v, is.Name, cert)...)
+		warnings = slices.Concat(warnings, pinWarnings(v, is.Name, cert), pki.PolicyWarnings(append([]*x509.Certificate{cert}, above...)...))
 		parent, err := signingCA(v, cert)
 		if len(above) == 0 && parent != nil && parent.KID != i.KID && v.Issuer(parent.Issuer).IsImported(parent.Version) {
 			body.Above = [][]byte{parent.DER} // Apply links the two by it
@@ -212,7 +216,7 @@ func instanceByKey(v *state.View, issuer lifecycle.KeyID, spki []byte) *lifecycl
 
 // SetProfile adds or replaces a certificate profile.
 func (s *Service) SetProfile(ctx context.Context, req Request, name string, terms lifecycle.ProfileTerms) (Result, error) {
-	return s.change(ctx, req, access.ProfileEdit, "", func(v *state.View) (command.Body, []command.RowRef, error) {
+	r, err := s.change(ctx, req, access.ProfileEdit, "", func(v *state.View) (command.Body, []command.RowRef, error) {
 		pki.Complete(name, &terms)
 		if err := pki.CheckProfile(&terms); err != nil {
 			return nil, nil, Refuse(state.Invalid, "", "%v", err)
@@ -227,6 +231,8 @@ func (s *Service) SetProfile(ctx context.Context, req Request, name string, term
 		}
 		return c, nil, nil
 	})
+	r.Warnings = append(r.Warnings, pki.RuleWarnings(terms.Names)...)
+	return r, err
 }
 
 // DropProfile removes a profile. If a built-in one has the same name, it applies again.

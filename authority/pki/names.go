@@ -8,8 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"golang.org/x/net/idna"
-
+	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
@@ -99,11 +98,10 @@ func (n *Names) repeats(dns string) bool {
 // normalDNS returns the A-label form in lower case.
 func normalDNS(s string) (string, error) {
 	host, wild := strings.CutPrefix(s, "*.")
-	ascii, err := idna.Lookup.ToASCII(host)
-	if err != nil {
+	ascii, ok := compose.ASCIIHost(host)
+	if !ok {
 		return "", errors.New("no host name")
 	}
-	ascii = strings.ToLower(ascii)
 	if len(ascii) > 253 {
 		return "", errors.New("longer than 253 characters")
 	}

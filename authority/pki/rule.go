@@ -38,6 +38,33 @@ func ruleFor(rules []lifecycle.NameRule, r Requester) *lifecycle.NameRule {
 	return nil
 }
 
+// RuleWarnings reports the rules that never apply, because an earlier one covers their requesters.
+func RuleWarnings(rules []lifecycle.NameRule) (warnings []string) {
+	for i, rule := range rules {
+		first := slices.IndexFunc(rules[:i], func(earlier lifecycle.NameRule) bool {
+			if strings.HasPrefix(rule.Requester, rolePrefix) {
+				return earlier.Requester == rule.Requester || strings.Trim(earlier.Requester, "*") == ""
+			}
+			return glob(earlier.Requester, rule.Requester, "") // only a wildcard matches a wildcard
+		})
+		if first >= 0 {
+			warnings = append(warnings, fmt.Sprintf("rule %d for %q never applies, because rule %d for %q comes first: merge them, or change their order",
+				i+1, rule.Requester, first+1, rules[first].Requester))
+		}
+	}
+	return warnings
+}
+
+// DormantPatterns returns the patterns of stored rules that match more once the profile is set again.
+// Earlier releases stored patterns without normalizing them.
+func DormantPatterns(rules []lifecycle.NameRule) (patterns []string) {
+	all := func(r lifecycle.NameRule) []string { return slices.Concat(r.DNS, r.IPs, r.URIs, r.Emails, r.UPNs) }
+	for i, normal := range compose.NormalRules(rules) {
+		patterns = append(patterns, without(all(rules[i]), all(normal))...)
+	}
+	return patterns
+}
+
 // allow returns an error for the first name that the requester may not have. A requester
 // without a rule is refused even if it requests no name: the key usage alone has value.
 func allow(profile string, rules []lifecycle.NameRule, r Requester, n *Names) error {
@@ -177,7 +204,7 @@ func checkRule(r *lifecycle.NameRule) error {
 	}
 	for _, p := range r.IPs {
 		if prefix, err := netip.ParsePrefix(p); err != nil || prefix != prefix.Masked() {
-			return fmt.Errorf("ip range %q: write an address range, as in 10.0.0.0/8", p)
+			return fmt.Errorf("ip range %q: write an address, or an address range without host bits, as in 10.0.0.0/8", p)
 		}
 	}
 	return cmp.Or(checkPatterns(dnsPattern, r.DNS, checkDNSPattern), checkPatterns(uriPattern, r.URIs, checkURIPattern),

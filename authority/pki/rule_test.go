@@ -96,3 +96,57 @@ func TestCheckRuleQuotesPatternAsWritten(t *testing.T) {
 		}
 	}
 }
+
+func TestRulesAreNormalizedLikeRequests(t *testing.T) {
+	caller := Requester{Name: "web-01", Claim: func(name string) []string { return map[string][]string{"Org.Team": {"shop"}}[name] }}
+	type rule = lifecycle.NameRule
+	for _, tt := range []struct {
+		rule           rule
+		allowed, other Names
+	}{
+		{rule{Emails: []string{"*@Corp.Test"}}, Names{Emails: []string{"ann@CORP.test"}}, Names{Emails: []string{"ann@corp.example"}}},
+		{rule{Emails: []string{"Ann@*.Bücher.Test"}}, Names{Emails: []string{"Ann@eu.bücher.test"}}, Names{Emails: []string{"ann@eu.bücher.test"}}},
+		{rule{UPNs: []string{"{requester}@CORP.TEST"}}, Names{UPNs: []string{"web-01@CORP.TEST"}}, Names{UPNs: []string{"db@corp.test"}}},
+		{rule{DNS: []string{"CORP"}}, Names{DNS: []string{"CORP"}}, Names{DNS: []string{"a.corp"}}},
+		{rule{DNS: []string{"Web-*.Corp.Test."}}, Names{DNS: []string{"WEB-1.corp.test"}}, Names{DNS: []string{"db.corp.test"}}},
+		{rule{DNS: []string{"=*.Bücher.Test"}}, Names{DNS: []string{"*.bücher.test"}}, Names{DNS: []string{"a.bücher.test"}}},
+		{rule{DNS: []string{"{claim:Org.Team}.Corp.Test"}}, Names{DNS: []string{"shop.corp.test"}}, Names{DNS: []string{"db.corp.test"}}},
+		{rule{IPs: []string{"127.0.0.1"}}, Names{IPs: []string{"127.0.0.1"}}, Names{IPs: []string{"127.0.0.2"}}},
+		{rule{IPs: []string{"2001:DB8::1"}}, Names{IPs: []string{"2001:db8::1"}}, Names{IPs: []string{"2001:db8::2"}}},
+		{rule{IPs: []string{"::ffff:10.0.0.0/104"}}, Names{IPs: []string{"::ffff:10.1.2.3"}}, Names{IPs: []string{"11.0.0.1"}}},
+		{rule{URIs: []string{"SPIFFE://Corp.Test/Web/*"}}, Names{URIs: []string{"spiffe://Corp.Test/Web/a"}}, Names{URIs: []string{"spiffe://corp.test/web/a"}}},
+		{rule{URIs: []string{"URN:Corp:*"}}, Names{URIs: []string{"URN:Corp:a"}}, Names{URIs: []string{"urn:corp:a"}}},
+	} {
+		tt.rule.Requester = "web-*"
+		stored := lifecycle.ProfileTerms{Names: []rule{tt.rule}}
+		terms := stored
+		Complete("p", &terms)
+		if err := CheckProfile(&terms); err != nil {
+			t.Errorf("%+v: %v", tt.rule, err)
+		}
+		p := NewProfile("p", 1, terms)
+		if err := p.Allows(caller, tt.allowed); err != nil {
+			t.Errorf("%+v: %v", tt.rule, err)
+		}
+		if p.Allows(caller, tt.other) == nil {
+			t.Errorf("%+v allows %+v", tt.rule, tt.other)
+		}
+		if NewProfile("p", 1, stored).Allows(caller, tt.allowed) == nil {
+			t.Errorf("%+v, as an earlier release stored it, began to match", tt.rule)
+		}
+		if len(DormantPatterns(stored.Names)) != 1 || len(DormantPatterns(terms.Names)) != 0 {
+			t.Errorf("%+v: dormant patterns before and after: %q, %q", tt.rule, DormantPatterns(stored.Names), DormantPatterns(terms.Names))
+		}
+	}
+}
+
+func TestRuleWarnings(t *testing.T) {
+	for requesters, want := range map[[2]string]bool{
+		{"web-*", "web-*"}: true, {"web-*", "web-01"}: true, {"*-eu", "web-*-eu"}: true, {"*", "role:admin"}: true, {"role:admin", "role:admin"}: true,
+		{"web-01", "web-*"}: false, {"r*", "role:admin"}: false, {"role:admin", "*"}: false, {"role:admin", "role:signer"}: false,
+	} {
+		if got := RuleWarnings([]lifecycle.NameRule{{Requester: requesters[0]}, {Requester: requesters[1]}}); (len(got) > 0) != want {
+			t.Errorf("%q: got warnings %q, want one: %t", requesters, got, want)
+		}
+	}
+}

@@ -72,8 +72,8 @@ func BuiltinProfiles() map[string]lifecycle.ProfileTerms {
 }
 
 // CompleteProfile completes a requested profile. It takes omitted fields from a built-in profile,
-// marks the rules that use variables, and gives each default one encoding. It leaves Backdate alone,
-// because only the decoder can tell 0 from an omitted value.
+// normalizes the rules, marks those that use variables, and gives each default one encoding. It
+// leaves Backdate alone, because only the decoder can tell 0 from an omitted value.
 func CompleteProfile(name string, t *lifecycle.ProfileTerms) {
 	builtin := BuiltinProfiles()
 	_, known := builtin[name]
@@ -106,7 +106,7 @@ func CompleteProfile(name string, t *lifecycle.ProfileTerms) {
 	}
 	t.MaxValidity = cmp.Or(t.MaxValidity, max(base.MaxValidity, t.DefaultValidity))
 	t.DefaultValidity = cmp.Or(t.DefaultValidity, min(base.DefaultValidity, t.MaxValidity))
-	t.Names = slices.Clone(t.Names)
+	t.Names = NormalRules(t.Names)
 	for i := range t.Names {
 		t.Names[i].Variables = t.Names[i].HasBraces()
 	}

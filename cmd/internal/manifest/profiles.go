@@ -12,9 +12,12 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
-// comparableProfile fills in a profile's defaults, and clears the fields that the cluster derives.
+// comparableProfile fills in a profile's defaults, and clears the fields that the cluster derives. It
+// keeps the spelling of the rules.
 func comparableProfile(name string, t lifecycle.ProfileTerms) lifecycle.ProfileTerms {
-	pki.Complete(name, &t) // it copies Names
+	rules := slices.Clone(t.Names)
+	pki.Complete(name, &t)
+	t.Names = rules
 	for i := range t.Names {
 		t.Names[i].Variables = false
 	}
@@ -42,6 +45,12 @@ func (p *planner) planProfiles() {
 		if ambiguous {
 			want.ExtendedUsage = have.ExtendedUsage
 		}
+		// A file that an earlier release has applied must not widen a rule without being edited.
+		if dormant := pki.DormantPatterns(have.Names); len(dormant) > 0 && len(diff(have, new(want))) == 0 {
+			p.plan.Warnf("%s: the patterns %q match nothing; to enable them, write schemes and hosts in lower-case ASCII", e.at, dormant)
+			continue
+		}
+		want.Names = compose.NormalRules(want.Names)
 		action, fields := compare(exists, have, &want)
 		if action == "" {
 			continue

@@ -124,6 +124,10 @@ func baseProfile(s *cmdutil.Session) (terms lifecycle.ProfileTerms, opts []clien
 	if err != nil {
 		return terms, nil, err
 	}
+	if dormant := pki.DormantPatterns(p.Terms.Names); len(dormant) > 0 {
+		return terms, nil, fmt.Errorf("the patterns %q of profile %s match nothing now, but would after this change: "+
+			"review the output of chancery profile show %[2]s -o toml, and pass it with --file", dormant, p.Name)
+	}
 	return compose.ExplicitProfile(p.Terms), []client.Option{client.BasedOn(p)}, nil
 }
 
@@ -181,6 +185,9 @@ func runProfileCheck(s *cmdutil.Session) error {
 	}
 	if err := completeProfile(s, "", &terms); err != nil {
 		return err
+	}
+	for _, w := range pki.RuleWarnings(terms.Names) {
+		s.Notef("warning: %s", w)
 	}
 	v := output.View{Value: terms}
 	v.AddField("profile", "good")
