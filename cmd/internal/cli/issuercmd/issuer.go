@@ -1,6 +1,7 @@
 package issuercmd
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,7 +10,9 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -140,7 +143,44 @@ func showIssuer(s *cmdutil.Session) error {
 		v.AddField(fmt.Sprintf("%s version %d", i.Node, i.Version), text)
 	}
 	addOrigin(&v, is)
+	addConstraints(&v, is)
 	return s.Print(v)
+}
+
+// addConstraints describes the name constraints in an issuer's settings, and those of its CA
+// certificates and roots that differ from them.
+func addConstraints(v *output.View, is *wire.Issuer) {
+	configured, bundle := describeConstraints(is.Terms.Names), is.RootsPEM
+	v.AddField("name constraints", configured)
+	for _, i := range slices.Backward(is.Instances) {
+		bundle = i.PEM + bundle
+	}
+	certs, _ := userinput.Certificates("", []byte(bundle)) // there may be none yet
+	var shown []string
+	for _, c := range certs {
+		text := describeConstraints(compose.NameConstraints(c))
+		own := slices.ContainsFunc(is.Instances, func(i wire.IssuerInstance) bool { return i.Subject == "CN="+c.Subject.CommonName })
+		if line := cmp.Or(text, "none") + " in " + c.Subject.String(); text != configured && (own || text != "") && !slices.Contains(shown, line) {
+			v.AddField("certified constraints", line)
+			shown = append(shown, line)
+		}
+	}
+}
+
+func describeConstraints(n lifecycle.NameConstraints) string {
+	var parts []string
+	for _, l := range []struct {
+		label string
+		names []string
+	}{
+		{"permitted DNS", n.PermittedDNS}, {"permitted IP", n.PermittedIPs}, {"permitted email", n.PermittedEmails}, {"permitted URI", n.PermittedURIs},
+		{"excluded DNS", n.ExcludedDNS}, {"excluded IP", n.ExcludedIPs}, {"excluded email", n.ExcludedEmails}, {"excluded URI", n.ExcludedURIs},
+	} {
+		if len(l.names) > 0 {
+			parts = append(parts, l.label+" "+strings.Join(l.names, ", "))
+		}
+	}
+	return strings.Join(parts, "; ")
 }
 
 // addOrigin describes where an issuer's key and certificates come from.
