@@ -196,7 +196,7 @@ zlint: deps ## 10,000 random certificates of each profile, judged by zlint
 
 .PHONY: apply-test
 apply-test: ## test chancery apply on real clusters, also with a node down
-	go test ./cmd/chancery -count=1 -run 'TestApply$$' -apply-node-down
+	go test ./cmd/chancery -count=1 -run 'TestApply$$' -apply-node-down -apply-spellings 8
 
 .PHONY: recovery-model
 recovery-model: deps-test ## random withdrawals, restores, rollbacks and power losses on CLUSTERS (3) clusters; SEED=n repeats a run

@@ -64,9 +64,16 @@ func (d *decoder) cleanKey(e *entry[Key]) {
 		lifecycle.ForAssertion, lifecycle.ForSSH, lifecycle.ForTimestamp)
 	e.none = cutNone(&e.spec.Policy.Issuer)
 	d.cleanMaterial(e.at, &e.spec.Material)
+	e.spec.clean()
+}
+
+// clean does what the API does with text for people.
+func (m *Metadata) clean() {
+	m.Owner, m.Reason = userinput.Line(m.Owner), userinput.Line(m.Reason)
 }
 
 func (d *decoder) cleanIssuer(e *entry[Issuer]) {
+	e.spec.clean()
 	d.cleanMaterial(e.at, &e.spec.Material)
 	lower := func(s string) (string, error) { return strings.ToLower(s), nil }
 	t := &e.spec.Terms

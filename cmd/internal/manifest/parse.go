@@ -237,7 +237,7 @@ func (d *decoder) decode(at path, raw any, into reflect.Value) {
 			d.addf(at, `must be a duration in quotes, such as "30d"`)
 			return
 		}
-		d.check(at, u.UnmarshalText([]byte(text)))
+		d.check(at, u.UnmarshalText([]byte(withoutFinalNewline(text))))
 		return
 	}
 	switch into.Kind() {
@@ -249,7 +249,8 @@ func (d *decoder) decode(at path, raw any, into reflect.Value) {
 	case reflect.Map:
 		table, labels := d.table(at, raw), map[string]string{}
 		for _, name := range sortedKeys(table) {
-			if labels[name], isString = table[name].(string); !isString {
+			text, isString := table[name].(string)
+			if labels[name] = withoutFinalNewline(text); !isString {
 				d.addf(at.with(name), "must be a string in quotes")
 			}
 		}
@@ -279,12 +280,21 @@ func (d *decoder) decode(at path, raw any, into reflect.Value) {
 			d.addf(at, "must be a whole number, without quotes")
 		}
 	default:
-		if into.SetString(text); !isString {
+		if into.SetString(withoutFinalNewline(text)); !isString {
 			d.addf(at, "must be a string in quotes")
 		} else if strings.Contains(text, "PRIVATE KEY-----") {
 			d.addf(at, "contains a private key: remove it from the file")
 		}
 	}
+}
+
+// withoutFinalNewline removes the line end with which YAML and TOML end a block of text, unless the
+// block has several lines, as PEM does.
+func withoutFinalNewline(text string) string {
+	if line, rest, _ := strings.Cut(text, "\n"); strings.Trim(rest, "\n") == "" {
+		return line
+	}
+	return text
 }
 
 func wholeNumber(raw any) (int64, bool) {
