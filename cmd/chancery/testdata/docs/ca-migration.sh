@@ -84,6 +84,7 @@ check_revocation() {
 	check_minimal_ca
 	check_adoption
 	check_same_serial
+	check_constrained_root
 	check_stale_crl
 	check_new_holder
 }
@@ -114,6 +115,25 @@ check_new_holder() {
 	eventually chancery cert issue --addr "${CHANCERY_ADDRS##*,}" --issuer third --dns n3.test --out n3.pem --key-out n3.key
 	chancery cert show n3.pem -o json | jq -e '.issuer_node == "n3"'
 	openssl verify -CAfile third.pem n3.pem
+}
+
+# A root with name constraints, and a certificate whose serial number is given in decimal.
+check_constrained_root() {
+	local serial=200000000000000000000000000000000000001
+	openssl req -x509 "${newkey[@]}" -keyout vpn.key -out vpn.pem -days 10 -subj /CN=VPN \
+		-addext 'nameConstraints=critical,permitted;DNS:corp.test,excluded;email:eu.corp.test'
+	openssl_issue vpn laptop $serial
+	openssl ca -config v1.cnf -cert vpn.pem -keyfile vpn.key -gencrl -out vpn.crl
+	chancery issuer create vpn --file vpn.key --public-key vpn.pem --crl vpn.crl "${why[@]}"
+	chancery issuer show vpn | grep 'name constraints: *permitted DNS corp.test; excluded email eu.corp.test$'
+	refused 'hint: .*Replace a root' chancery issuer import vpn --file vpn.pem
+	chancery cert import --issuer vpn --crl vpn.crl laptop.pem
+	chancery cert show $serial | grep 'CN=laptop'
+	refused 'vpn has no record .* 00ff' chancery cert show ff --issuer vpn
+	refused 'no record' chancery cert show 202 # the decimal serial number of device.pem, but too short
+	echo $serial >serials
+	chancery cert revoke --file serials --reason superseded --yes
+	refused 'is revoked' chancery cert status laptop.pem
 }
 
 # Two imported CAs have issued the serial number 202. The second CA's key is in a PKCS#12 file.

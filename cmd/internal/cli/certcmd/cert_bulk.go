@@ -227,6 +227,7 @@ func listedIn(s *cmdutil.Session, c *client.Client, found *bulk) error {
 				if l.serial = parseImportedSerial(item.Value); l.serial == "" {
 					return l.notOwn
 				}
+				l.decimal = asDecimal(l.serial)
 			}
 			some = append(some, l)
 		}
@@ -240,9 +241,10 @@ func listedIn(s *cmdutil.Session, c *client.Client, found *bulk) error {
 
 // listed is a serial number and its line in the file.
 type listed struct {
-	line   int
-	serial string
-	notOwn error // why the cluster cannot have issued it; the error unless it was imported
+	line    int
+	serial  string
+	decimal string // the serial number if the line is decimal; "" = it cannot be
+	notOwn  error  // why the cluster cannot have issued it; the error unless it was imported
 }
 
 // lookUp asks the cluster for the certificates of some lines and adds them.
@@ -271,8 +273,13 @@ func lookUp(s *cmdutil.Session, c *client.Client, b *bulk, some []listed) error 
 		case len(found) > 1 && found[0].Imported:
 			return cmdutil.Usagef("line %d of %s: both %s and %s have a certificate with the serial %s: add --issuer NAME",
 				l.line, s.String("file"), found[0].Issuer, found[1].Issuer, l.serial)
+		case len(found) == 0 && l.notOwn != nil && l.decimal != "":
+			if err := lookUp(s, c, b, []listed{{line: l.line, serial: l.decimal, notOwn: l.notOwn}}); err != nil {
+				return err
+			}
+			continue
 		case len(found) == 0 && l.notOwn != nil:
-			return l.notOwn
+			return fmt.Errorf("%w, and no imported certificate has it", l.notOwn)
 		case len(found) == 0:
 			return fmt.Errorf("line %d of %s: %w", l.line, s.String("file"), wire.Errorf(wire.CertificateNotFound, "no certificate has the serial %s", l.serial).WithHint("chancery cert list"))
 		}

@@ -1,9 +1,11 @@
 package certcmd
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"crypto/x509"
 	"fmt"
+	"math/big"
 	"os"
 	"strings"
 
@@ -46,14 +48,35 @@ func certificateOrImported(s *cmdutil.Session, arg string, acts bool) (named, er
 	if err != nil {
 		return n, notFound
 	}
-	found, err := c.Certificates(s.Ctx, client.Query(wire.QuerySerials, serial))
-	switch {
-	case err != nil && wire.CodeOf(err) != wire.Invalid: // which means that there is no imported CA
-		return n, err
-	case len(found.Items) == 0:
-		return n, notFound
+	candidates := []string{serial}
+	if decimal := asDecimal(serial); decimal != "" {
+		candidates = append(candidates, decimal)
 	}
-	return named{serial: serial}, nil
+	issuer := s.String("issuer")
+	for _, serial := range candidates {
+		found, err := c.Certificates(s.Ctx, client.Query(wire.QuerySerials, serial))
+		switch {
+		case wire.CodeOf(err) == wire.Invalid && issuer == "": // there is no imported CA
+			return n, notFound
+		case err != nil && wire.CodeOf(err) != wire.Invalid:
+			return n, err
+		case len(found.Items) > 0:
+			return named{serial: serial}, nil
+		}
+	}
+	return n, wire.Errorf(wire.CertificateNotFound, "%s has no record of a certificate with the hex serial number %s, and %.80q is not a file", cmp.Or(issuer, "the cluster"), serial, arg).
+		WithHint("pass the certificate's file")
+}
+
+// asDecimal returns the hex form of a canonical serial number that was meant as decimal, as OpenVPN
+// logs it, or "". A short number stays hex, because a CA that counts may have issued both.
+func asDecimal(serial string) string {
+	const minBits = 48
+	n, ok := new(big.Int).SetString(serial, 10)
+	if !ok || n.BitLen() < minBits {
+		return ""
+	}
+	return parseImportedSerial(n.Text(16))
 }
 
 // importedRow returns the record of an imported certificate, or the error notFound.
