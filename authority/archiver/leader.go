@@ -26,7 +26,7 @@ func (s *Service) Archive(ctx context.Context) error {
 		return nil
 	}
 	var err error
-	for _, step := range []func(context.Context) error{s.finishFiles, s.archiveEvents, s.archiveSignatures, s.archiveCertificates} {
+	for _, step := range []func(context.Context) error{s.finishFiles, s.archiveEvents, s.archiveSignatures, s.archiveCertificates, s.archiveImported} {
 		if err = step(ctx); err != nil {
 			break
 		}
@@ -167,6 +167,18 @@ func (s *Service) archiveCertificates(ctx context.Context) error {
 		batch, started = nil, true
 	}
 	return nil
+}
+
+// archiveImported moves the imported certificates that are past retention to a file, which
+// deleteExpired then backs up and deletes.
+func (s *Service) archiveImported(ctx context.Context) error {
+	ids, err := s.Ledger.View().ImportedPastRetention(s.now())
+	for err == nil && len(ids) > 0 {
+		n := min(len(ids), command.MaxArchiveCertificates)
+		err = s.step(ctx, &command.ArchiveHistory{Of: lifecycle.CertificateArchive, Imported: ids[:n], Seal: n == len(ids)})
+		ids = ids[n:]
+	}
+	return err
 }
 
 // deleteExpired deletes the files that are past retention, each after a node has backed it up.

@@ -21,7 +21,9 @@ type Sweeper struct {
 	Ledger ledger.Ledger
 	Clock  func() time.Time
 	Log    *slog.Logger
-	pruned time.Time // last search for old CRL entries
+
+	pruned   time.Time // last search for old CRL entries and expiring imported certificates
+	imported uint64    // lastImport at that time
 }
 
 // Timing of a Sweeper. The search for old CRL entries reads all of them from the disk. The
@@ -67,9 +69,9 @@ func (s *Sweeper) pass(ctx context.Context, v *state.View, thorough bool) (done 
 	now := max(lifecycle.Instant(s.Clock().UnixMilli()), v.Clock())
 	bodies, err := caRevocations(v, now, false)
 	if thorough {
-		prune := s.Clock().Sub(s.pruned) >= pruneEvery
+		prune := s.Clock().Sub(s.pruned) >= pruneEvery || lastImport(v) != s.imported
 		if prune {
-			s.pruned = s.Clock()
+			s.pruned, s.imported = s.Clock(), lastImport(v)
 		}
 		bodies, err = Due(v, now, prune)
 	}
@@ -123,7 +125,11 @@ func Due(v *state.View, now lifecycle.Instant, prune bool) (bodies []command.Bod
 		bodies = append(bodies, w)
 	}
 	revocations, err := caRevocations(v, now, true)
-	return append(bodies, revocations...), err
+	if bodies = append(bodies, revocations...); err != nil || !prune {
+		return bodies, err
+	}
+	warnings, err := importedWarnings(v, now)
+	return append(bodies, warnings...), err
 }
 
 // caRevocations revokes the certificates of CA keys that are no longer usable. Those of a

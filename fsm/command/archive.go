@@ -25,7 +25,12 @@ type ArchiveHistory struct {
 	LogEnd  uint64                `cbor:"3,keyasint,omitempty"` // log: the first event that stays
 	From    []byte                `cbor:"4,keyasint,omitempty"` // signatures: the hash to start at
 	Seal    bool                  `cbor:"5,keyasint,omitempty"`
+
+	// Imported lists imported certificates that are past retention, instead of Serials. From Format 6 on.
+	Imported []lifecycle.UntrackedID `cbor:"6,keyasint,omitempty"`
 }
+
+func (c *ArchiveHistory) format() uint64 { return importedFormat(c.Imported) }
 
 // Kind implements Body.
 func (*ArchiveHistory) Kind() Kind { return KindArchiveHistory }
@@ -38,6 +43,8 @@ func (c *ArchiveHistory) Check() error {
 	switch {
 	case len(c.Serials) > 0 && c.Of != lifecycle.CertificateArchive, c.LogEnd != 0 && c.Of != lifecycle.LogArchive, len(c.From) > 0 && c.Of != lifecycle.SignatureArchive:
 		return fmt.Errorf("a field is set that does not apply to an archive of %s", c.Of)
+	case len(c.Imported) > 0:
+		return checkImportedIDs(c.Imported, MaxArchiveCertificates, c.Of == lifecycle.CertificateArchive && len(c.Serials) == 0)
 	case len(c.Serials) > 0:
 		return cmp.Or(count("certificates", len(c.Serials), MaxArchiveCertificates), checkSerials(c.Serials))
 	}

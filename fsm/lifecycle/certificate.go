@@ -229,6 +229,9 @@ type CertTally struct {
 	UnstoredUntil Instant `cbor:"20,keyasint,omitempty"`
 	// UnstoredValidity is an upper bound on their lifetime.
 	UnstoredValidity Milliseconds `cbor:"21,keyasint,omitempty"`
+
+	// ImportedIndex is the last entry that imported a certificate. From Format 6 on.
+	ImportedIndex uint64 `cbor:"22,keyasint,omitempty"`
 }
 
 // HasUnstored reports whether an unstored certificate may be valid at now.

@@ -6,5 +6,6 @@ package lifecycle
 type ImportedCertificate struct {
 	DER      []byte  `cbor:"1,keyasint"`
 	NotAfter Instant `cbor:"2,keyasint"`
-	Index    uint64  `cbor:"3,keyasint"` // the entry that imported it
+	Index    uint64  `cbor:"3,keyasint"`           // the entry that imported it
+	Warned   bool    `cbor:"4,keyasint,omitempty"` // its expiry was reported; from Format 6 on
 }
