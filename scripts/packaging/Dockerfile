@@ -1,4 +1,4 @@
-# A node, or the command line, in a container. From the folder with the package:
+# A node, the command line, or the issuer for cert-manager, in a container. After `make package`:
 #
 #   docker build -t chancery -f scripts/packaging/Dockerfile dist
 #   docker run -v chancery:/var/lib/chancery -v ./chancery.toml:/etc/chancery/chancery.toml -p 7600-7603:7600-7603 -p 7603:7603/udp chancery
@@ -17,6 +17,7 @@ RUN [ -f /etc/ssl/certs/ca-certificates.crt ] \
 RUN --mount=type=bind,target=/package addgroup --system --gid 101 chancery \
  && adduser --system --uid 100 --gid 101 --home /var/lib/chancery --no-create-home chancery \
  && dpkg --install /package/chancery_*_"$(dpkg --print-architecture)".deb \
+ && tar -xzf /package/chancery_*_issuer_"$(dpkg --print-architecture)".tar.gz -C / \
  && install -d -m 0700 -o chancery -g chancery /var/backups/chancery \
  && rm -rf /var/log/* /var/cache/* /var/lib/dpkg/*-old /etc/*-
 
