@@ -352,6 +352,12 @@ issuer-test: ## vet, lint and unit tests of the issuer for cert-manager
 	@scripts/test/lint-go $(GOLANGCI_LINT) $(LINTBASE) cmd/chancery-issuer
 	go -C cmd/chancery-issuer test -vet=off -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./...
 
+.PHONY: issuer-pods
+issuer-pods: deploy-tools ## the issuer and cert-manager's controllers with real pods, while every node is replaced (root)
+	CGO_ENABLED=0 go -C cmd/chancery-issuer/testdata/certmanager build -trimpath -o $(CURDIR)/bin/certmanager
+	@module=$$(go -C cmd/chancery-issuer list -m -f '{{.Dir}}' github.com/cert-manager/cert-manager) && \
+	  scripts/test/with-pods $(IMAGE) scripts/test/issuer-test bin/certmanager "$$module/deploy/crds"
+
 .PHONY: install-test
 install-test: ## `go install` from a module proxy gives a binary that runs the README's first steps
 	@scripts/test/install-test
