@@ -31,9 +31,9 @@ const (
 	followInterval = 15 * time.Second
 )
 
-// chancery connects to the Chancery cluster. It keeps no state: each operation reads the ConfigMap
+// connector connects to Chancery. It keeps no state: each operation reads the ConfigMap
 // and has its own SDK client, so namespaces share neither a token nor a connection.
-type chancery struct {
+type connector struct {
 	kube           kube.Client
 	addrs          string // separated by commas
 	namespace      string // of the controller
@@ -43,7 +43,7 @@ type chancery struct {
 }
 
 // connectAs returns a client that authenticates as the service account in a namespace.
-func (c *chancery) connectAs(ctx context.Context, namespace string) (*client.Client, error) {
+func (c *connector) connectAs(ctx context.Context, namespace string) (*client.Client, error) {
 	trust, err := c.readTrust(ctx)
 	if err != nil {
 		return nil, err
@@ -56,7 +56,7 @@ func (c *chancery) connectAs(ctx context.Context, namespace string) (*client.Cli
 	return c.connect(trust, token.Status.Token)
 }
 
-func (c *chancery) connect(trust *corev1.ConfigMap, token string) (*client.Client, error) {
+func (c *connector) connect(trust *corev1.ConfigMap, token string) (*client.Client, error) {
 	key := learnedKey(trust)
 	if trust.Data[key] == "" {
 		key = bundleKey
@@ -68,7 +68,7 @@ func (c *chancery) connect(trust *corev1.ConfigMap, token string) (*client.Clien
 	return client.New(client.Config{Addrs: strings.Split(c.addrs, ","), CA: pool, Token: token, Timeout: callTimeout, AttemptTimeout: callTimeout / 2})
 }
 
-func (c *chancery) readTrust(ctx context.Context) (*corev1.ConfigMap, error) {
+func (c *connector) readTrust(ctx context.Context) (*corev1.ConfigMap, error) {
 	trust := new(corev1.ConfigMap)
 	if err := c.kube.Get(ctx, kube.ObjectKey{Namespace: c.namespace, Name: c.caConfigMap}, trust); err != nil {
 		return nil, fmt.Errorf("read Chancery's CA bundle in namespace %s: %w", c.namespace, err)
@@ -83,7 +83,7 @@ func learnedKey(trust *corev1.ConfigMap) string {
 }
 
 // followMembers calls learnMembers until ctx ends.
-func (c *chancery) followMembers(ctx context.Context) error {
+func (c *connector) followMembers(ctx context.Context) error {
 	wait.UntilWithContext(ctx, func(ctx context.Context) {
 		if err := c.learnMembers(ctx); err != nil && ctx.Err() == nil {
 			slog.Warn("cannot update the CAs of Chancery's nodes", "err", err)
@@ -95,7 +95,7 @@ func (c *chancery) followMembers(ctx context.Context) error {
 // learnMembers stores the CAs of the current voters, from a member list that the stored CAs verify.
 // The SDK can follow the changes from an old bundle by itself, but only for a limited number of
 // removed nodes, and each new client would trust those nodes again.
-func (c *chancery) learnMembers(ctx context.Context) error {
+func (c *connector) learnMembers(ctx context.Context) error {
 	trust, err := c.readTrust(ctx)
 	if err != nil {
 		return err

@@ -90,7 +90,7 @@ func TestTrustFollowsMembers(t *testing.T) {
 	f.setBundle(bundleOf(nodes[:3]))
 	for replaced := range 4 {
 		f.setMembers(nodes[replaced : replaced+4])
-		restarted := *f.chancery
+		restarted := *f.connector
 		check(t, restarted.learnMembers(t.Context()))
 		wantStored(nodes[:3], nodes[replaced:replaced+3])
 	}

@@ -26,7 +26,7 @@ import (
 // fixture is a controller between a fake Kubernetes and a fake Chancery. A test may change the
 // responses between calls of the controller.
 type fixture struct {
-	*chancery
+	*connector
 	t *testing.T
 
 	mu        sync.Mutex // guards the rest against concurrent handlers
@@ -51,7 +51,7 @@ func newFixture(t *testing.T) *fixture {
 	t.Cleanup(server.Close)
 	scheme, err := newScheme()
 	check(t, err)
-	f.chancery = &chancery{addrs: server.URL, namespace: "pki", caConfigMap: "ca", serviceAccount: "requester", audience: "chancery"}
+	f.connector = &connector{addrs: server.URL, namespace: "pki", caConfigMap: "ca", serviceAccount: "requester", audience: "chancery"}
 	f.kube = fake.NewClientBuilder().WithScheme(scheme).
 		WithStatusSubresource(&cmapi.CertificateRequest{}, &ChanceryIssuer{}, &ChanceryClusterIssuer{}).
 		WithInterceptorFuncs(interceptor.Funcs{SubResourceCreate: createToken, SubResourceUpdate: f.updateStatus}).Build()

@@ -25,7 +25,7 @@ const (
 )
 
 // issuerReconciler maintains the condition Ready of both kinds of issuer.
-type issuerReconciler struct{ *chancery }
+type issuerReconciler struct{ *connector }
 
 func (r issuerReconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Result, error) {
 	object, is := newIssuer(req.NamespacedName)
@@ -50,7 +50,7 @@ func (r issuerReconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl
 
 // check returns why a namespace cannot get certificates now. It does not check the profile's rules
 // for names, which depend on the request.
-func (c *chancery) check(ctx context.Context, namespace string, spec IssuerSpec) error {
+func (c *connector) check(ctx context.Context, namespace string, spec IssuerSpec) error {
 	api, err := c.connectAs(ctx, namespace)
 	if err != nil {
 		return err

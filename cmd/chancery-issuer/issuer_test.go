@@ -22,7 +22,7 @@ func (f *fixture) addIssuer(namespace string) {
 func (f *fixture) recheck(namespace string) error {
 	f.t.Helper()
 	key := kube.ObjectKey{Namespace: namespace, Name: "main"}
-	result, err := issuerReconciler{f.chancery}.Reconcile(f.t.Context(), ctrl.Request{NamespacedName: key})
+	result, err := issuerReconciler{f.connector}.Reconcile(f.t.Context(), ctrl.Request{NamespacedName: key})
 	if err == nil && result.RequeueAfter == 0 {
 		f.t.Error("the issuer is never checked again")
 	}

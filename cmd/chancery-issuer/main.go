@@ -45,7 +45,7 @@ const (
 )
 
 func main() {
-	c := new(chancery)
+	c := new(connector)
 	flag.StringVar(&c.addrs, "addr", "", "connect to Chancery's API at `HOST:PORT`; separate several with commas")
 	flag.StringVar(&c.namespace, "namespace", "", "read the CA bundle, and check cluster-wide issuers, in `NAMESPACE`")
 	flag.StringVar(&c.caConfigMap, "ca-configmap", "", "read Chancery's CA bundle from the key "+bundleKey+" of the ConfigMap `NAME`")
@@ -64,7 +64,7 @@ func main() {
 }
 
 // run needs no leader election. Two controllers that sign the same request get the same certificate.
-func run(ctx context.Context, c *chancery) error {
+func run(ctx context.Context, c *connector) error {
 	// Kubernetes would take an empty audience for that of the API server.
 	for _, name := range []string{"addr", "namespace", "ca-configmap", "service-account", "audience"} {
 		if flag.Lookup(name).Value.String() == "" {

@@ -34,7 +34,7 @@ var decisionChanged = predicate.Funcs{UpdateFunc: func(e event.UpdateEvent) bool
 }}
 
 // requestReconciler signs CertificateRequests.
-type requestReconciler struct{ *chancery }
+type requestReconciler struct{ *connector }
 
 func (r requestReconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Result, error) {
 	cr := new(cmapi.CertificateRequest)
@@ -62,7 +62,7 @@ func (r requestReconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctr
 }
 
 // sign sets the certificate and the roots in the status of cr, and returns a message for the user.
-func (c *chancery) sign(ctx context.Context, cr *cmapi.CertificateRequest) (string, error) {
+func (c *connector) sign(ctx context.Context, cr *cmapi.CertificateRequest) (string, error) {
 	spec, err := c.readyIssuer(ctx, cr)
 	if err != nil {
 		return "", err
@@ -110,7 +110,7 @@ func (c *chancery) sign(ctx context.Context, cr *cmapi.CertificateRequest) (stri
 }
 
 // readyIssuer returns the spec of the issuer that a request refers to.
-func (c *chancery) readyIssuer(ctx context.Context, cr *cmapi.CertificateRequest) (IssuerSpec, error) {
+func (c *connector) readyIssuer(ctx context.Context, cr *cmapi.CertificateRequest) (IssuerSpec, error) {
 	ref := cr.Spec.IssuerRef
 	key := kube.ObjectKey{Name: ref.Name}
 	switch ref.Kind {

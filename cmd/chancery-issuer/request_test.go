@@ -41,7 +41,7 @@ func decide(cr *request, decision cmapi.CertificateRequestConditionType) {
 func (f *fixture) reconcile(cr *request) (retry bool) {
 	f.t.Helper()
 	key := kube.ObjectKeyFromObject(cr)
-	_, err := requestReconciler{f.chancery}.Reconcile(f.t.Context(), ctrl.Request{NamespacedName: key})
+	_, err := requestReconciler{f.connector}.Reconcile(f.t.Context(), ctrl.Request{NamespacedName: key})
 	check(f.t, f.kube.Get(f.t.Context(), key, cr))
 	return err != nil
 }
