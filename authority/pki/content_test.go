@@ -274,9 +274,14 @@ func TestSubordinateConstraints(t *testing.T) {
 		"empty claim":            {constraints: perNamespace, namespaces: []string{""}, err: "no usable value"},
 		"claim with a dot":       {constraints: perNamespace, namespaces: []string{"a.b"}, err: "no usable value"},
 		"whole name":             {constraints: "permitted_dns = ['{claim:ns}']", namespaces: []string{"bank.local"}, err: "no usable value"},
-		"unconstrained":          {want: "[] [] [pki.corp.test]"},
-		"reserved name inside":   {constraints: "permitted_dns = ['corp.test']", want: "[corp.test] [] [pki.corp.test]"},
-		"reserved name by claim": {constraints: "permitted_dns = ['{claim:ns}.test']", namespaces: []string{"corp"}, want: "[corp.test] [] [pki.corp.test]"},
+		"unconstrained":          {want: "[] [] [corp.test]"},
+		"reserved name inside":   {constraints: "permitted_dns = ['test']", want: "[test] [] [corp.test]"},
+		"wildcard":               {constraints: "permitted_dns = ['corp.test']", err: "could impersonate pki.corp.test"},
+		"wildcard below a dot":   {constraints: "permitted_dns = ['.corp.test']", err: "could impersonate pki.corp.test"},
+		"reserved name itself":   {constraints: "permitted_dns = ['pki.corp.test']", err: "could impersonate pki.corp.test"},
+		"sibling":                {constraints: "permitted_dns = ['mesh.corp.test']", want: "[mesh.corp.test] [] []"},
+		"listed requester":       {constraints: "permitted_uris = ['a.test']\n[ca]\nrequesters = ['mesh']", want: "[invalid] [a.test] []"},
+		"reserved name by claim": {constraints: "permitted_dns = ['{claim:ns}.test']", namespaces: []string{"corp"}, err: "could impersonate pki.corp.test"},
 		"reserved name excluded": {constraints: "excluded_dns = ['corp.test']", want: "[] [] [corp.test]"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"golang.org/x/crypto/cryptobyte"
 
@@ -73,15 +74,34 @@ func (o *Order) constraints() (lifecycle.NameConstraints, error) {
 		return n, err
 	}
 	for _, name := range o.Reserved {
-		covers := func(domain string) bool { return coversDomain(domain, name) }
-		if (len(n.PermittedDNS) == 0 || slices.ContainsFunc(n.PermittedDNS, covers)) && !slices.ContainsFunc(n.ExcludedDNS, covers) {
-			n.ExcludedDNS = append(slices.Clip(n.ExcludedDNS), name)
+		if err := exclude(&n, name); err != nil {
+			return n, err
 		}
 	}
 	if err := checkConstraints(&n); err != nil {
 		return n, fmt.Errorf("%w: %w", ErrName, err)
 	}
 	return n, nil
+}
+
+// exclude narrows n until it permits neither name nor a wildcard that matches it. Many verifiers
+// compare a wildcard literally with an excluded name, so that takes the whole parent domain.
+func exclude(n *lifecycle.NameConstraints, name string) error {
+	permits := func(name string) bool {
+		covers := func(domain string) bool { return coversDomain(domain, name) }
+		return (len(n.PermittedDNS) == 0 || slices.ContainsFunc(n.PermittedDNS, covers)) && !slices.ContainsFunc(n.ExcludedDNS, covers)
+	}
+	domain := name
+	if _, parent, ok := strings.Cut(name, "."); ok && permits("*."+parent) {
+		domain = parent
+	} else if !permits(name) {
+		return nil
+	}
+	if slices.ContainsFunc(n.PermittedDNS, func(d string) bool { return strings.TrimPrefix(d, ".") == domain }) {
+		return fmt.Errorf("%w: a CA for %s could impersonate %s, which is one of the cluster's tls_names: permit another domain in ca.constraints.permitted_dns", ErrName, domain, name)
+	}
+	n.ExcludedDNS = append(slices.Clip(n.ExcludedDNS), domain)
+	return nil
 }
 
 // AsksForCertSign reports whether the request has the key usage keyCertSign. That is how cert-manager
