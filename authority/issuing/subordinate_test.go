@@ -82,6 +82,10 @@ func TestListedRequesterGetsSubordinateCA(t *testing.T) {
 	if err != nil || !verify(t, f, is, "").IsCA {
 		t.Fatalf("got %+v, %v, want a CA", is, err)
 	}
+	c := verify(t, f, is, "")
+	if got, want := fmt.Sprint(c.PermittedDNSDomains, c.PermittedURIDomains, c.PermittedEmailAddresses, c.PermittedIPRanges), "[invalid] [invalid] [invalid] [0.0.0.0/32]"; got != want {
+		t.Errorf("permitted names are %s, want %s", got, want)
+	}
 	_, err = issue(authority.Caller{Principal: "other"})
 	code(t, err, "denied")
 	_, err = issue(authority.Caller{Principal: "mesh", KeyHash: make([]byte, 32)}) // an ACME account

@@ -116,6 +116,21 @@ func CompleteProfile(name string, t *lifecycle.ProfileTerms) {
 	if o := t.Options(); o.ForceCommand == "" && len(o.SourceAddress) == 0 && !o.VerifyRequired {
 		t.CriticalOptions = nil
 	}
+	if t.CA != nil && len(t.CA.Requesters) > 0 {
+		t.CA = denyOmittedNames(*t.CA)
+	}
+}
+
+// denyOmittedNames fills each empty list of permitted names with one that nobody can use, because
+// an empty list permits every name of its kind. RFC 6761 reserves the domain "invalid".
+func denyOmittedNames(ca lifecycle.SubordinateCA) *lifecycle.SubordinateCA {
+	n := &ca.Names
+	for list, unusable := range map[*[]string]string{&n.PermittedDNS: "invalid", &n.PermittedURIs: "invalid", &n.PermittedEmails: "invalid", &n.PermittedIPs: "0.0.0.0/32"} {
+		if len(*list) == 0 {
+			*list = []string{unusable}
+		}
+	}
+	return &ca
 }
 
 // SetProfile returns the command that stores a requested profile.
