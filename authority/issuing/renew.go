@@ -80,10 +80,17 @@ func (s *Service) Renew(ctx context.Context, r Renewal) (is *Issued, err error) 
 				return nil, err
 			}
 			j.Caller, j.byCertificate = caller, false
-		} else if caller, ok := r.requesterWithClaims(s.Ledger.View(), old); ok {
-			j.Caller, j.byCertificate = caller, false
+			return s.issue(ctx, j)
 		}
-		return s.issue(ctx, j)
+		caller, outage := r.requesterWithClaims(s.Ledger.View(), old)
+		if caller != nil {
+			j.Caller, j.byCertificate = *caller, false
+		}
+		is, err := s.issue(ctx, j)
+		if err != nil && outage != nil {
+			return nil, outage // with the claims, a retry may succeed
+		}
+		return is, err
 	})
 	return is.withWarnings(req, csr), err
 }
@@ -105,13 +112,17 @@ func (r *Renewal) requester(old *lifecycle.Certificate, why string) (caller auth
 
 // requesterWithClaims returns the caller if the profile of old uses claims, and the request has a valid
 // JWT of old's requester. Otherwise the key alone must do, and the profile refuses what needs a claim.
-func (r *Renewal) requesterWithClaims(v *state.View, old *lifecycle.Certificate) (authority.Caller, bool) {
-	profile, err := Profile(v, old.Profile)
-	if err != nil || r.Authenticate == nil || !profile.UsesClaims(requester(v, old.Issuer, old.Requester)) {
-		return authority.Caller{}, false
+// outage is why the JWT could not be checked.
+func (r *Renewal) requesterWithClaims(v *state.View, old *lifecycle.Certificate) (_ *authority.Caller, outage error) {
+	if profile, err := Profile(v, old.Profile); err == nil && r.Authenticate != nil && profile.UsesClaims(requester(v, old.Issuer, old.Requester)) {
+		switch caller, err := r.Authenticate(); {
+		case err == nil && caller.Principal == old.Requester && caller.Claims != nil:
+			return &caller, nil
+		case !errors.Is(err, authority.ErrUnauthenticated):
+			outage = err
+		}
 	}
-	caller, err := r.Authenticate()
-	return caller, err == nil && caller.Principal == old.Requester && caller.Claims != nil
+	return nil, outage
 }
 
 // checkRenewal finds the certificate to renew and checks the proof. Apply does not verify a CA's

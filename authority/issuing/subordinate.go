@@ -15,7 +15,7 @@ import (
 // authorizeSubordinate checks the permission and the path length for a profile with a ca table.
 func (j *issuance) authorizeSubordinate(v *state.View, ca *pki.CA, profile *pki.Profile) error {
 	is := v.Issuer(lifecycle.KeyID(j.Issuer))
-	if j.byCertificate || j.Caller.KeyHash != nil {
+	if j.byCertificate || j.verb == "cert.renew" || j.Caller.KeyHash != nil {
 		return &authority.Denied{Why: fmt.Sprintf("profile %s issues CA certificates, which ACME and renewal cannot request: use chancery cert sign", profile.Name)}
 	}
 	if p := v.Principal(j.Caller.Principal); !profile.Terms.CA.Lists(p) && !access.Decide(p, access.CertIssueCA, is.Name).Allowed {
