@@ -24,6 +24,9 @@ func newIssueDaemon(s *cmdutil.Session) (*renewer, error) {
 	if s.String("out") == "-" || s.String("key-out") == "-" {
 		return nil, cmdutil.Usagef("--daemon cannot write to stdout: give --out and --key-out a file")
 	}
+	if cmdutil.IsPKCS12(s.String("out")) {
+		return nil, cmdutil.Usagef("--daemon needs PEM files; for PKCS#12, omit it and then run: chancery cert renew %s --daemon", s.String("out"))
+	}
 	s.NoTimeout()
 	r, err := newRenewer(s, s.String("out"), s.String("key-out"))
 	if err != nil {
