@@ -45,7 +45,11 @@ func (d *Daemon) startPublishing(ctx context.Context) (err error) {
 	}
 	d.crlGate = crl.NewRollbackGate(d.node, d.crls)
 	d.crlStart = crl.NewStartGate(d.node, d.crls)
-	d.background(func() { d.crlStart.Run(ctx) })
+	d.background(func() {
+		if err := d.crlStart.Run(ctx); err != nil {
+			d.log.Warn("serving older CRLs until newer ones arrive", "err", err)
+		}
+	})
 	dial := d.memberDialer(dialTimeout) // an unreachable node must not delay the lists of the others
 	d.fetcher = &http.Client{Transport: &http.Transport{DialContext: dial, TLSClientConfig: asMember(d.clientTLS()), IdleConnTimeout: 50 * time.Second}}
 	key, err := responderKey(d.files.store)

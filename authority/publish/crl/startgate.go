@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -13,7 +14,7 @@ import (
 )
 
 const (
-	// startFetchTimeout limits the wait for missed CRLs, because a number may have been reserved by
+	// startFetchTimeout limits the wait for the next missed CRL, because a number may have been reserved by
 	// a node that stopped before it signed.
 	startFetchTimeout = 15 * time.Second
 	// startHold is how long a request waits for the gate before it is refused.
@@ -50,16 +51,27 @@ func NewStartGate(node StartingNode, store *Store) *StartGate {
 	return &StartGate{node: node, store: store}
 }
 
-// Run returns when the gate is open for good, or ctx ends.
-func (g *StartGate) Run(ctx context.Context) {
+// Run returns when the gate is open for good, or ctx ends. It fails if a CRL did not arrive.
+func (g *StartGate) Run(ctx context.Context) error {
 	select {
 	case <-g.node.Synced():
 	case <-ctx.Done():
-		return
+		return nil
 	}
-	g.missed.Store(new(g.findMissed(g.node.View())))
-	background.Wait(ctx, startFetchTimeout)
-	g.missed.Store(new([]missedCRL))
+	defer g.missed.Store(new([]missedCRL))
+	for missed := g.findMissed(g.node.View()); len(missed) > 0; {
+		g.missed.Store(new(missed))
+		background.Wait(ctx, startFetchTimeout)
+		left := slices.DeleteFunc(slices.Clone(missed), func(m missedCRL) bool { return !g.lacks(m) })
+		if ctx.Err() != nil {
+			break
+		}
+		if len(left) == len(missed) {
+			return fmt.Errorf("CRL %d of %s has not reached this node", left[0].number, left[0].issuer)
+		}
+		missed = left
+	}
+	return nil
 }
 
 func (g *StartGate) findMissed(v *state.View) (missed []missedCRL) {

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/chancery-project/chancery/authority/publish/crl"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -29,7 +28,8 @@ func TestStartGate(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			node := &startingNode{view: f.Ledger.View, synced: make(chan struct{})}
 			gate := crl.NewStartGate(node, f.store)
-			go gate.Run(t.Context())
+			result := make(chan error, 1)
+			go func() { result <- gate.Run(t.Context()) }()
 			expect := func(situation string, own, other bool) {
 				t.Helper()
 				synctest.Wait()
@@ -45,7 +45,9 @@ func TestStartGate(t *testing.T) {
 			close(node.synced)
 			expect("caught up with the log", true, false)
 			if !arrives {
-				time.Sleep(time.Minute)
+				if err := <-result; err == nil {
+					t.Error("Run did not report the missing CRL")
+				}
 				expect("after the timeout", true, true)
 				return
 			}
