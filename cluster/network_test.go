@@ -6,6 +6,7 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/chancery-project/chancery/cluster/lease"
@@ -227,7 +228,7 @@ func (c caller) call(ctx context.Context, id lifecycle.NodeID, f func(*Node) err
 	}
 	n := to.node.Load()
 	if n == nil {
-		return errors.New("connection refused")
+		return syscall.ECONNREFUSED
 	}
 	if !n.Member(c.from.id) {
 		return errors.New("not a member")
@@ -264,7 +265,7 @@ func (c caller) RemovalStatus(ctx context.Context, id lifecycle.NodeID, _ string
 	}
 	n := to.node.Load()
 	if n == nil {
-		return RemovalStatus{}, errors.New("connection refused")
+		return RemovalStatus{}, syscall.ECONNREFUSED
 	}
 	return n.HandleRemovalStatus(ctx, about)
 }

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"syscall"
 	"time"
 
 	"github.com/chancery-project/chancery/fsm/ledger"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
 // CheckCaughtUp returns an error if other nodes are likely to serve a newer state. A node without
@@ -28,8 +30,15 @@ func (n *Node) CheckCaughtUp() error {
 	case !confirmed && n.Elapsed()-n.startedAt < 2*n.pace().follow:
 		return errJustStarted
 	}
-	return n.CheckSynced()
+	return n.checkSynced()
 }
+
+const (
+	// silenceTimeout is how long a node that has just started waits for silent peers. DNS may return
+	// their former addresses for that long, and a new pod's network may not work at once.
+	silenceTimeout = 30 * time.Second
+	syncTimeout    = 5 * time.Minute
+)
 
 var (
 	errJustStarted = errors.New("this node has just started and is looking for a leader")
@@ -40,8 +49,16 @@ var (
 func (n *Node) Synced() <-chan struct{} { return n.synced }
 
 // CheckSynced returns an error while there may be a leader that has not confirmed this node's state
-// since the node started.
+// since the node started. It gives up after a few minutes, because a compromised peer could report a
+// leader forever.
 func (n *Node) CheckSynced() error {
+	if n.Elapsed()-n.startedAt > syncTimeout {
+		return nil
+	}
+	return n.checkSynced()
+}
+
+func (n *Node) checkSynced() error {
 	select {
 	case <-n.synced:
 		return nil
@@ -73,11 +90,26 @@ func (n *Node) lookForLeader(ctx context.Context) {
 			return
 		case <-time.After(n.RefreshEvery):
 		}
-		for id, a := range n.survey.ask(ctx, n) {
+		answers := n.survey.ask(ctx, n)
+		for id, a := range answers {
 			if a.err == nil && a.report.StalenessMS >= 0 && a.report.StalenessMS < ledger.DefaultBound.Milliseconds() && !n.View().Node(id).Distrusted() {
 				reportedUntil = max(reportedUntil, n.Elapsed()+ledger.DefaultBound-time.Duration(a.report.StalenessMS)*time.Millisecond)
 			}
 		}
-		n.peersLeader.Store(new(n.Elapsed() < reportedUntil))
+		if reported := n.Elapsed() < reportedUntil; reported || n.Elapsed()-n.startedAt > silenceTimeout || !n.quorumIsSilent(answers) {
+			n.peersLeader.Store(&reported)
+		}
 	}
+}
+
+// quorumIsSilent reports whether the voters that did not answer could have a leader among
+// themselves. One that refused the connection is not running.
+func (n *Node) quorumIsSilent(answers map[lifecycle.NodeID]answer) bool {
+	voters, silent := n.View().Voters(), 0
+	for _, v := range voters {
+		if err := answers[v.ID].err; err != nil && !errors.Is(err, syscall.ECONNREFUSED) {
+			silent++
+		}
+	}
+	return silent > len(voters)/2
 }

@@ -34,7 +34,7 @@ func TestCheckCaughtUp(t *testing.T) {
 		m.stop()
 		m.start()
 		expect("just started", "looking for a leader")
-		time.Sleep(4 * l.timeout)
+		time.Sleep(silenceTimeout + 4*l.timeout)
 		expect("restarted without a quorum", "")
 
 		l.network.isolate(m, false)
@@ -72,11 +72,35 @@ func TestRestartedNodeWaitsForLeaderOfItsPeers(t *testing.T) {
 		}
 
 		n = restartBeyondReach()
+		time.Sleep(syncTimeout)
+		if ready, synced := n.CheckCaughtUp(), n.CheckSynced(); ready == nil || synced != nil {
+			t.Errorf("after minutes, the node should be unready (%v), but serve its CRLs (%v)", ready, synced)
+		}
 		l.network.split([]*member{third}, []*member{m})
 		leader.stop()
 		time.Sleep(3 * ledger.DefaultBound)
 		if err := n.CheckCaughtUp(); err != nil {
 			t.Errorf("without a leader: %v", err)
+		}
+	})
+}
+
+func TestRestartedNodeWaitsForSilentPeers(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		l := newCluster(t, 3)
+		m := l.others(l.leader())[0]
+		l.awaitFresh(m)
+		m.stop()
+		l.network.split([]*member{m}, l.others(m))
+		m.start()
+		n := m.node.Load()
+		time.Sleep(silenceTimeout - time.Second)
+		if n.CheckCaughtUp() == nil || n.CheckSynced() == nil {
+			t.Error("the node is ready, although its peers may have a leader")
+		}
+		time.Sleep(ledger.DefaultBound)
+		if err := n.CheckCaughtUp(); err != nil {
+			t.Errorf("after the timeout: %v", err)
 		}
 	})
 }
