@@ -31,6 +31,11 @@ func (c *SubordinateCA) Lists(p *Principal) bool {
 	return c != nil && p != nil && p.Team == "" && slices.Contains(c.Requesters, p.Name)
 }
 
+// HasVariables reports whether a name constraint depends on the requester. c may be nil.
+func (c *SubordinateCA) HasVariables() bool {
+	return c != nil && slices.ContainsFunc(slices.Concat(c.Names.PermittedDNS, c.Names.PermittedURIs), hasBrace)
+}
+
 // CriticalOptions restrict the use of an SSH user certificate.
 type CriticalOptions struct {
 	ForceCommand   string   `cbor:"1,keyasint,omitempty" json:"force_command,omitempty" toml:"force_command,omitempty"`
@@ -88,8 +93,6 @@ func (p *ProfileTerms) Format6Field() string {
 	case p.CA == nil:
 	case len(p.CA.Requesters) > 0:
 		return "ca.requesters"
-	case slices.ContainsFunc(slices.Concat(p.CA.Names.PermittedDNS, p.CA.Names.PermittedURIs), hasBrace):
-		return "a name constraint with variables"
 	}
 	return ""
 }

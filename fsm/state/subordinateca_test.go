@@ -40,8 +40,16 @@ func TestDelegatedSubordinateRequiresFormat6(t *testing.T) {
 	} {
 		profile := subordinateProfile()
 		profile.Terms.CA = &ca
-		newFixtureWithFormat(t, command.Format5).no(state.FormatTooLow, profile)
 		newFixtureWithFormat(t, command.Format6).ok(profile)
+		old := newFixtureWithFormat(t, command.Format5)
+		if o := old.l.View().CheckProfileFormat(profile.Name, &profile.Terms); o.Code != state.FormatTooLow {
+			t.Errorf("a leader at format 5 would propose %+v: %v", ca, o)
+		}
+		if ca.HasVariables() {
+			old.ok(profile) // as older nodes do
+			continue
+		}
+		old.no(state.FormatTooLow, profile)
 		narrowed := &lifecycle.Withdrawal{Kind: lifecycle.ProfileNarrowed, Remaining: &lifecycle.Remaining{Profile: &profile.Terms}}
 		if got := command.WithdrawalFormat(narrowed); got != command.Format6 {
 			t.Errorf("a withdrawal with %+v needs format %d", ca, got)
