@@ -152,6 +152,9 @@ func (s *Service) MoveIssuer(ctx context.Context, req Request, name, parent stri
 			}
 			return nil, nil, Refuse(state.Invalid, next, "%s has path length %d, but %s needs %d", parent, pathLen, name, is.PathLen+1)
 		}
+		if err := checkKeepsConstraints(v, is, s.Now()); err != nil {
+			return nil, nil, err
+		}
 		if is.Kind != lifecycle.RootIssuer && is.Parent != ca.Issuer {
 			if err := checkUnpinned(v, is.Name, s.Now()); err != nil {
 				return nil, nil, err
@@ -162,6 +165,25 @@ func (s *Service) MoveIssuer(ctx context.Context, req Request, name, parent stri
 	})
 	r.Warnings = warnings
 	return r, err
+}
+
+// checkKeepsConstraints refuses to move an external issuer whose former parent constrained it more
+// than its settings do, because those determine its new certificates.
+func checkKeepsConstraints(v *state.View, is *lifecycle.Issuer, now lifecycle.Instant) error {
+	for _, ca := range v.CACerts(is.Name) {
+		if is.Kind != lifecycle.ExternalIssuer || !v.CATrusted(ca, now) {
+			continue
+		}
+		cert, err := pki.ParseCA(ca.DER)
+		if err != nil {
+			return err
+		}
+		if err := pki.CheckReissuable(cert, &is.Names); err != nil {
+			return Refuse(state.Invalid, fmt.Sprintf("give it the same constraints with chancery issuer set %s, or create a new issuer", is.Name),
+				"the CA certificate of %s %v, and moving it would drop that constraint", is.Name, err)
+		}
+	}
+	return nil
 }
 
 // moveWarnings describes what verifiers need after an issuer has moved to parent.

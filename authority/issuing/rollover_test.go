@@ -199,6 +199,27 @@ func TestRolloverOfImportedChain(t *testing.T) {
 	c.verify(after, "new", revoked)
 }
 
+func TestMoveKeepsNameConstraints(t *testing.T) {
+	c, root := newCluster(t), externalCA(t, nil, "Old root", nil)
+	c.importCA("old", root, nil)
+	c.importCA("sub", externalCA(t, root, "Team", func(cert *x509.Certificate) {
+		pinTo(root)(cert)
+		cert.PermittedDNSDomains, cert.ExcludedDNSDomains = []string{"team.test"}, []string{"db.team.test"}
+	}), nil)
+	terms := c.View().Issuer("sub").IssuerTerms
+	kept := terms.Names
+	terms.PathLen = 0
+	for _, wider := range []lifecycle.NameConstraints{{}, {PermittedDNS: kept.PermittedDNS}, {PermittedDNS: []string{"test"}, ExcludedDNS: kept.ExcludedDNS}} {
+		terms.Names = wider
+		must(c.SetIssuer(t.Context(), c.as("ada"), "sub", terms))
+		_, err := c.MoveIssuer(t.Context(), c.as("ada"), "sub", "old")
+		wantError(t, err, "would drop that constraint")
+	}
+	terms.Names = kept
+	must(c.SetIssuer(t.Context(), c.as("ada"), "sub", terms))
+	c.move("sub", "old", 0)
+}
+
 func TestMoveKeepsPinnedCAsBelowValid(t *testing.T) {
 	c, root := newCluster(t), externalCA(t, nil, "Old root", nil)
 	middle := externalCA(t, root, "Middle", pinTo(root))

@@ -202,8 +202,10 @@ func NewCAOrder(is *lifecycle.Issuer, i *lifecycle.Instance, have *lifecycle.CAC
 	if have != nil {
 		o.Subject, o.Before = have.Subject, have.DER
 	}
-	if n := len(is.ExternalCerts); n > 0 {
-		o.external = is.ExternalCerts[n-1].DER
+	for _, external := range is.ExternalCerts { // the key's own, or else the newest
+		if o.external = external.DER; external.KID == i.KID {
+			break
+		}
 	}
 	return o
 }

@@ -164,6 +164,33 @@ func (c *comparison) constraint(what string, permit, permitted, exclude, exclude
 	}
 }
 
+// CheckReissuable returns an error if a CA certificate with the constraints n would permit a name
+// that cert forbids.
+func CheckReissuable(cert *x509.Certificate, n *lifecycle.NameConstraints) error {
+	if !enforceableConstraints(cert) {
+		return errors.New("has name constraints of a kind that Chancery cannot write")
+	}
+	have := compose.NameConstraints(cert)
+	for _, kind := range []struct {
+		name                                 string
+		permitted, permit, excluded, exclude []string
+		covers                               func(wide, narrow string) bool
+	}{
+		{"DNS names", have.PermittedDNS, n.PermittedDNS, have.ExcludedDNS, n.ExcludedDNS, coversDomain},
+		{"addresses", have.PermittedIPs, n.PermittedIPs, have.ExcludedIPs, n.ExcludedIPs, coversRange},
+		{"email addresses", have.PermittedEmails, n.PermittedEmails, have.ExcludedEmails, n.ExcludedEmails, coversEmail},
+		{"URI hosts", have.PermittedURIs, n.PermittedURIs, have.ExcludedURIs, n.ExcludedURIs, coversHost},
+	} {
+		if len(kind.permitted) > 0 && (len(kind.permit) == 0 || !each(kind.permit, kind.permitted, kind.covers)) {
+			return fmt.Errorf("permits only the %s %s", kind.name, strings.Join(kind.permitted, ", "))
+		}
+		if !each(kind.excluded, kind.exclude, kind.covers) {
+			return fmt.Errorf("excludes the %s %s", kind.name, strings.Join(kind.excluded, ", "))
+		}
+	}
+	return nil
+}
+
 // each reports whether wide includes every element of narrow.
 func each(narrow, wide []string, covers func(wide, narrow string) bool) bool {
 	return !slices.ContainsFunc(narrow, func(n string) bool {
