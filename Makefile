@@ -367,7 +367,7 @@ install-test: ## `go install` from a module proxy gives a binary that runs the R
 IMAGE = dist/chancery_$(VERSION)_oci.tar
 
 .PHONY: deploy-test
-deploy-test: helm-test restart-test sidecar-test helm-upgrade-test compose-test ## the Helm chart on real pods, and the Compose file on Docker (root, cgroup v1)
+deploy-test: helm-test restart-test sidecar-test helm-upgrade-test issuer-pods compose-test ## the Helm chart on real pods, and the Compose file on Docker (root, cgroup v1)
 
 .PHONY: helm-test restart-test sidecar-test
 helm-test restart-test sidecar-test: deploy-tools
