@@ -31,6 +31,7 @@ type SharingSpec struct {
 	Object      string   // PKCS#11 URI
 	Chain       [][]byte // the key's certificate, then its issuers
 	ThroughHost bool
+	KID         string // the kid that an existing JWT key keeps; "" = its thumbprint
 }
 
 // Normalize fills in the custody, algorithm and size that a shared key's spec implies.
@@ -108,6 +109,8 @@ func planSharing(v *state.View, spec *SharingSpec, alg lifecycle.Algorithm, bits
 	switch escrow, external := len(spec.EscrowKey) > 0, len(spec.PublicKey) > 0; {
 	case spec.Object != "" && !external:
 		return nil, Refuse(state.Invalid, "add --public-key FILE", "adoption requires the object's public key")
+	case spec.KID != "" && !external:
+		return nil, Refuse(state.Invalid, "chancery key import NAME --kid KID", "only an imported or adopted key can keep a kid")
 	case escrow && spec.NoEscrow:
 		return nil, Refuse(state.Invalid, "", "--escrow and --no-escrow exclude each other")
 	case escrow:
@@ -126,6 +129,12 @@ func planSharing(v *state.View, spec *SharingSpec, alg lifecycle.Algorithm, bits
 		return nil, Refuse(state.Invalid, "", "invalid public key: %v", err)
 	}
 	c.Provenance, c.SPKI = lifecycle.Imported, spec.PublicKey
+	if spec.KID != "" && spec.KID != c.KID {
+		if err := lifecycle.CheckImportedKID(spec.KID, c.SPKI); err != nil {
+			return nil, Refuse(state.Invalid, "add --kid none to use the key's thumbprint instead", "%v", err)
+		}
+		c.ImportedKID = spec.KID
+	}
 	if spec.Object != "" {
 		locator, err := hsm.ParseLocator(spec.Object)
 		if err != nil {

@@ -205,10 +205,10 @@ func (s *Service) checkPastTime(what string, at lifecycle.Instant) (lifecycle.In
 // minPrefix is the length of the shortest accepted prefix of a kid.
 const minPrefix = 8
 
-// FindInstance finds an instance by its kid or a prefix of it. With key "" it may belong to
-// any key.
+// FindInstance finds an instance by its imported kid, its thumbprint or a prefix of that. With key ""
+// it may belong to any key.
 func FindInstance(v *state.View, key lifecycle.KeyID, kid string) (*lifecycle.Instance, error) {
-	if len(kid) < minPrefix {
+	if kid = v.ResolveKID(key, kid); len(kid) < minPrefix {
 		return nil, Refuse(state.Invalid, "", "the kid %q is too short: give at least %d characters", kid, minPrefix)
 	}
 	found := v.ByKID(kid)

@@ -1,12 +1,14 @@
 package client
 
 import (
+	"cmp"
 	"crypto"
 	"crypto/ecdsa"
 	"crypto/ed25519"
 	"crypto/rsa"
 	"crypto/sha256"
 	"crypto/sha512"
+	"crypto/x509"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -34,16 +36,17 @@ var ErrSignature = errors.New("the signature is by no key of this set")
 type KeySet struct{ keys []trusted }
 
 type trusted struct {
-	kid    string
-	alg    lifecycle.Algorithm
-	public crypto.PublicKey
+	kid        string
+	thumbprint string // equals kid, unless the key was imported with its own
+	alg        lifecycle.Algorithm
+	public     crypto.PublicKey
 }
 
 // maxKeySet bounds a JWK Set in bytes.
 const maxKeySet = 1 << 20
 
-// ParseKeySet reads a JWK Set (RFC 7517). Every key must name its algorithm, and its kid must
-// be its thumbprint (RFC 7638), as in all key sets of Chancery.
+// ParseKeySet reads a JWK Set (RFC 7517). Every key must name its algorithm, and have a kid of
+// its own: its thumbprint (RFC 7638), or an imported kid that cannot be another key's thumbprint.
 func ParseKeySet(b []byte) (*KeySet, error) {
 	if len(b) > maxKeySet {
 		return nil, fmt.Errorf("a JWK Set of %d bytes: at most %d are read", len(b), maxKeySet)
@@ -58,16 +61,28 @@ func ParseKeySet(b []byte) (*KeySet, error) {
 		if err != nil {
 			return nil, fmt.Errorf("read the JWK Set: key %q: %w", k.KeyID, err)
 		}
-		if base64.RawURLEncoding.EncodeToString(thumb) != k.KeyID {
-			return nil, fmt.Errorf("read the JWK Set: kid %q is not the thumbprint of its key", k.KeyID)
-		}
-		t := trusted{kid: k.KeyID, alg: lifecycle.Algorithm(k.Algorithm), public: k.Key}
-		if err := t.check(); err != nil {
+		t := trusted{kid: k.KeyID, thumbprint: base64.RawURLEncoding.EncodeToString(thumb), alg: lifecycle.Algorithm(k.Algorithm), public: k.Key}
+		if err := cmp.Or(t.check(), ks.checkKID(t)); err != nil {
 			return nil, fmt.Errorf("read the JWK Set: key %q: %w", k.KeyID, err)
 		}
 		ks.keys = append(ks.keys, t)
 	}
 	return ks, nil
+}
+
+// checkKID refuses a new key whose kid could identify another key.
+func (ks *KeySet) checkKID(t trusted) error {
+	if slices.ContainsFunc(ks.keys, func(other trusted) bool { return other.kid == t.kid && other.thumbprint != t.thumbprint }) {
+		return errors.New("another key has the same kid")
+	}
+	if t.kid == t.thumbprint {
+		return nil
+	}
+	spki, err := x509.MarshalPKIXPublicKey(t.public)
+	if err != nil {
+		return err
+	}
+	return lifecycle.CheckImportedKID(t.kid, spki)
 }
 
 // decodeKeySet reads a set, or a single key as a set of one. An object without the field
@@ -134,7 +149,7 @@ func (ks *KeySet) PublicKey(kid string) crypto.PublicKey {
 
 // Verify verifies a signature over everything that message yields, and returns the kid of the
 // key that made it. format is wire.FormatDER or FormatRaw, "" = DER for ECDSA. kid selects a
-// key by its kid or a prefix of at least 8 characters; "" tries all keys.
+// key by its kid or at least 8 characters of its thumbprint; "" tries all keys.
 func (ks *KeySet) Verify(message io.Reader, sig []byte, format, kid string) (string, error) {
 	return ks.verify(message, sig, kid, format)
 }
@@ -181,7 +196,7 @@ const minKIDPrefix = 8
 
 func (ks *KeySet) try(kid string, good func(trusted) bool) (string, error) {
 	for _, t := range ks.keys {
-		if kid != "" && t.kid != kid && !(len(kid) >= minKIDPrefix && strings.HasPrefix(t.kid, kid)) {
+		if kid != "" && t.kid != kid && !(len(kid) >= minKIDPrefix && strings.HasPrefix(t.thumbprint, kid)) {
 			continue
 		}
 		if good(t) {

@@ -129,11 +129,11 @@ func TestKeySetVerifies(t *testing.T) {
 func TestKeySetRefuses(t *testing.T) {
 	good := jwk(t, newKey(t).Public(), lifecycle.ES256)
 	otherKID, noAlg, wrongAlg := good, good, good
-	otherKID.KeyID, noAlg.Algorithm, wrongAlg.Algorithm = "kid-1", "", "ES384"
+	otherKID.KeyID, noAlg.Algorithm, wrongAlg.Algorithm = jwk(t, newKey(t).Public(), lifecycle.ES256).KeyID, "", "ES384"
 	private := jwk(t, newKey(t), lifecycle.ES256)
 	secret := jose.JSONWebKey{Key: []byte("0123456789abcdef"), Algorithm: "HS256", KeyID: "x"}
 	for what, k := range map[string]jose.JSONWebKey{
-		"a kid that is no thumbprint": otherKID, "no algorithm": noAlg, "another curve": wrongAlg,
+		"another key's thumbprint": otherKID, "no algorithm": noAlg, "another curve": wrongAlg,
 		"a private key": private, "a shared secret": secret,
 	} {
 		if _, err := ParseKeySet(keySetJSON(t, good, k)); err == nil {
@@ -142,6 +142,31 @@ func TestKeySetRefuses(t *testing.T) {
 	}
 	if _, err := ParseKeySet([]byte(`{"keys":7}`)); err == nil {
 		t.Error("nonsense was accepted")
+	}
+}
+
+func TestKeySetWithImportedKID(t *testing.T) {
+	key, victim := newKey(t), jwk(t, newKey(t).Public(), lifecycle.ES256)
+	imported := jwk(t, key.Public(), lifecycle.ES256)
+	thumbprint := imported.KeyID
+	imported.KeyID = victim.KeyID + "-2"
+	set, err := ParseKeySet(keySetJSON(t, victim, imported))
+	if err != nil {
+		t.Fatal(err)
+	}
+	digest := sha256.Sum256(nil)
+	sig, err := key.Sign(rand.Reader, digest[:], crypto.SHA256)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for kid, want := range map[string]string{imported.KeyID: imported.KeyID, thumbprint: imported.KeyID, victim.KeyID: "", victim.KeyID[:8]: ""} {
+		if got, _ := set.VerifyDigest(lifecycle.SHA256, digest[:], sig, "", kid); got != want {
+			t.Errorf("kid %s selected %q, want %q", kid, got, want)
+		}
+	}
+	victim.KeyID = imported.KeyID
+	if _, err := ParseKeySet(keySetJSON(t, victim, imported)); err == nil {
+		t.Error("two keys with the same kid were accepted")
 	}
 }
 

@@ -51,6 +51,7 @@ func Select(view *state.View, name lifecycle.KeyID, s Selection) ([]*lifecycle.I
 	if view.Key(name) == nil {
 		return nil, fmt.Errorf("%w: %s", ErrNoKey, name)
 	}
+	s.KID = view.ResolveKID(name, s.KID)
 	var out []*lifecycle.Instance
 	withheld := 0
 	for _, v := range view.Versions(name) {
@@ -103,10 +104,9 @@ func Export(view *state.View, name lifecycle.KeyID, s Selection, f Format) ([]by
 		}
 		return out, nil
 	case JWKS:
-		alg := view.Key(name).Alg
 		entries := make([]entry, len(found))
 		for n, i := range found {
-			entries[n] = entry{alg, i}
+			entries[n] = newEntry(view, view.Key(name), i)
 		}
 		set, err := build(name, entries, cachePlan{})
 		if err != nil {

@@ -13,8 +13,8 @@ import (
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
-// member is a name and value of a JWK. Values are base64url or registered names, so they need
-// no JSON escapes.
+// member is a name and value of a JWK. Values are base64url, registered names or imported kids,
+// so they need no JSON escapes.
 type member struct{ name, value string }
 
 // members returns the required members of a public key in the order in which RFC 7638 section

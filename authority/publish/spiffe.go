@@ -55,7 +55,7 @@ func SPIFFEBundle(view *state.View, issuer lifecycle.KeyID, tokens []lifecycle.K
 			if err != nil {
 				return nil, err
 			}
-			add(jwk, `"jwt-svid"`, []member{{"kid", `"` + e.instance.KID + `"`}, {"alg", `"` + string(e.alg) + `"`}})
+			add(jwk, `"jwt-svid"`, []member{{"kid", `"` + e.kid + `"`}, {"alg", `"` + string(e.alg) + `"`}})
 		}
 	}
 	b = append(b, `],"spiffe_sequence":`...)

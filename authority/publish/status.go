@@ -36,6 +36,7 @@ type Status struct {
 // View is as fresh as the caller requested.
 func KIDStatus(view *state.View, kid string, fresh bool) Status {
 	s := Status{Answer: absent(fresh), KID: kid}
+	kid = view.ResolveKID("", kid)
 	var i *lifecycle.Instance
 	for _, found := range view.ByKID(kid) {
 		if found.KID == kid {

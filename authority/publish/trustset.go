@@ -23,10 +23,16 @@ type TrustSet struct {
 	horizon cachePlan
 }
 
-// entry is an instance with the algorithm of its key.
+// entry has the contents of one JWK.
 type entry struct {
 	alg      lifecycle.Algorithm
+	kid      string // as verifiers know it
 	instance *lifecycle.Instance
+}
+
+func newEntry(view *state.View, k *lifecycle.Key, i *lifecycle.Instance) entry {
+	v := view.Version(i.Key, i.Version)
+	return entry{alg: k.Alg, kid: v.VerifierKID(i.KID), instance: i}
 }
 
 // Set returns the trust set of one key, or ErrNoKey.
@@ -53,7 +59,7 @@ func Subset(view *state.View, name lifecycle.KeyID, kids []string) (*TrustSet, e
 		if len(found) != 1 || found[0].KID != kid || found[0].Key != name {
 			return nil, fmt.Errorf("%w: %.60q is none of key %s", ErrNoInstance, kid, name)
 		}
-		entries = append(entries, entry{k.Alg, found[0]})
+		entries = append(entries, newEntry(view, k, found[0]))
 	}
 	return build(name, entries, cachePlan{})
 }
@@ -84,7 +90,7 @@ func collect(view *state.View, k *lifecycle.Key) ([]entry, cachePlan) {
 		h.addVersion(k, v, instances)
 		for _, i := range instances {
 			if i.InTrustSet(v) {
-				entries = append(entries, entry{k.Alg, i})
+				entries = append(entries, newEntry(view, k, i))
 				if v.Shared != nil {
 					break // the other instances have the same key
 				}
@@ -103,7 +109,7 @@ func build(name lifecycle.KeyID, entries []entry, h cachePlan) (*TrustSet, error
 			b = append(b, ',')
 		}
 		var err error
-		if b, err = appendJWK(b, e.alg, e.instance.KID, e.instance.SPKI); err != nil {
+		if b, err = appendJWK(b, e.alg, e.kid, e.instance.SPKI); err != nil {
 			return nil, fmt.Errorf("build trust set of %q: %w", name, err)
 		}
 		s.Instances[n] = e.instance

@@ -24,9 +24,10 @@ const MaxClaimsBytes = 16 << 10
 // Token is a released JWT (RFC 7519) in compact serialization.
 type Token struct {
 	Signature
-	Compact string
-	Type    string         // typ of the header
-	Claims  map[string]any // as signed
+	Compact   string
+	Type      string         // typ of the header
+	HeaderKID string         // differs from KID if the key has an imported kid
+	Claims    map[string]any // as signed
 
 	ExpiresAt lifecycle.Instant // what its exp says
 }
@@ -56,7 +57,8 @@ func (s *Signer) SignJWT(ctx context.Context, req Request, claims []byte, typ st
 	if err := s.checkClock(req); err != nil {
 		return nil, err
 	}
-	signing, err := signingInput(j, typ, set)
+	kid := j.right.Version.VerifierKID(j.right.Instance.KID)
+	signing, err := signingInput(j, kid, typ, set)
 	if err != nil {
 		return nil, err
 	}
@@ -69,7 +71,7 @@ func (s *Signer) SignJWT(ctx context.Context, req Request, claims []byte, typ st
 	if err != nil {
 		return nil, err
 	}
-	return &Token{Signature: sig, Claims: set, Type: typ, ExpiresAt: expires, Compact: string(signing) + "." + base64.RawURLEncoding.EncodeToString(raw)}, nil
+	return &Token{Signature: sig, Claims: set, Type: typ, HeaderKID: kid, ExpiresAt: expires, Compact: string(signing) + "." + base64.RawURLEncoding.EncodeToString(raw)}, nil
 }
 
 // JOSESignature returns the signature in the format of RFC 7518: r||s for ECDSA.
@@ -245,12 +247,12 @@ func claimTime(set map[string]any, name string, missing int64) (float64, error) 
 }
 
 // signingInput returns header and claims, each in base64url, with a dot between them.
-func signingInput(j *job, typ string, set map[string]any) ([]byte, error) {
+func signingInput(j *job, kid, typ string, set map[string]any) ([]byte, error) {
 	header, err := json.Marshal(struct {
 		Alg string `json:"alg"`
 		KID string `json:"kid"`
 		Typ string `json:"typ"`
-	}{string(j.right.Key.Alg), j.right.Instance.KID, typ})
+	}{string(j.right.Key.Alg), kid, typ})
 	if err != nil {
 		return nil, fmt.Errorf("encode the token header: %w", err)
 	}

@@ -34,6 +34,7 @@ func Verify(v *state.View, key, kid string, in Input, sig []byte) (Verdict, erro
 	if err := hsm.CheckInput(k.Alg, tbs); err != nil {
 		return Verdict{}, authority.Refuse(state.BadDigest, "", "%v", err)
 	}
+	kid = v.ResolveKID(k.ID, kid)
 	for _, ver := range v.Versions(k.ID) {
 		for _, i := range v.PublicKeys(ver) {
 			if kid != "" && i.KID != kid {

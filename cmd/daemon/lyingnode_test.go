@@ -73,6 +73,7 @@ func (f *liarFixture) cases() []liarCase {
 
 		{line: "key create new --purpose artifact --custody singleton --node n2" + named, signs: 1},
 		{line: "key import new --purpose artifact --file import.key --no-escrow --node n1" + named, signs: 1, chosen: []string{"kid"}},
+		{line: "key import new --purpose token --file import.key --kid legacy --no-escrow --node n1" + named, signs: 1, chosen: []string{"kid"}},
 		{line: "key adopt new --purpose artifact --object pkcs11:object=a --public-key import.pub" + named, signs: 1, chosen: []string{"kid", "object"},
 			plan: &command.CreateKey{Sharing: &command.Sharing{KID: "kid", Object: "pkcs11:object=a"}}},
 		{line: "key policy set web --owner other", signs: 1},

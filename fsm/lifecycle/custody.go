@@ -92,6 +92,8 @@ type SharedVersion struct {
 	// The key's custody before this version, which a rollback restores.
 	PreviousCustody Custody  `cbor:"11,keyasint,omitempty"`
 	PreviousSharing *Sharing `cbor:"12,keyasint,omitempty"`
+
+	ImportedKID string `cbor:"13,keyasint,omitempty" json:",omitempty"` // see CheckImportedKID; from Format 6 on
 }
 
 // Transfer is the delivery of a shared key to one node. The row is deleted when the node binds

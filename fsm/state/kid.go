@@ -3,6 +3,7 @@ package state
 import (
 	"slices"
 
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
@@ -72,4 +73,45 @@ func (r rows) representative(row *KIDRow) *lifecycle.Instance {
 		}
 	}
 	return r.Instance(row.Key, row.Version, row.Node)
+}
+
+// TableImportedKIDs has a KIDRow for each imported kid. Rows are never deleted, so that a JWT of a
+// destroyed key cannot take on the status of another key.
+const TableImportedKIDs Table = "importedkids"
+
+// minKIDPrefix is the length from which lookups accept a prefix of a thumbprint.
+const minKIDPrefix = 8
+
+// ResolveKID returns the thumbprint for an imported kid of key, or of any key if key is "". It returns
+// any other kid unchanged.
+func (r rows) ResolveKID(key lifecycle.KeyID, kid string) string {
+	if row := get[KIDRow](r.hot, TableImportedKIDs, kid); row != nil && (key == "" || key == row.Key) {
+		return r.Version(row.Key, row.Version).Shared.KID
+	}
+	return kid
+}
+
+// VerifierKID is the inverse of ResolveKID.
+func (r rows) VerifierKID(thumbprint string) string {
+	if v := r.VersionByKID(thumbprint); v != nil {
+		return v.VerifierKID(thumbprint)
+	}
+	return thumbprint
+}
+
+// checkImportedKID rejects an imported kid that could be mistaken for the kid of another key pair.
+func (x *tx) checkImportedKID(name string, k *lifecycle.Key, kid string) Outcome {
+	switch format := x.Cluster().Format; {
+	case kid == "":
+		return Outcome{}
+	case format < command.Format6:
+		return refuse(FormatTooLow, name, "keeping a kid requires format %d, and the cluster is at %d: upgrade every node, then run chancery cluster raise-format", command.Format6, format)
+	case !k.Purpose.SignsTokens():
+		return refuse(Invalid, name, "only a key that signs JWTs can keep its kid, and this key has the purpose %s", k.Purpose)
+	case get[KIDRow](x.hot, TableImportedKIDs, kid) != nil:
+		return refuse(AlreadyExists, name, "the kid %q belongs to another key, and kids are never reused: add --kid none to use the thumbprint", kid)
+	case len(kid) >= minKIDPrefix && len(list[KIDRow](x.freeze(), TableKIDs, kid[:minKIDPrefix])) > 0:
+		return refuse(AlreadyExists, name, "the kid %q starts like the kid of another key: add --kid none to use the thumbprint", kid)
+	}
+	return Outcome{}
 }

@@ -79,6 +79,7 @@ var rowTypes = map[Table]rowType{
 	TableVersions:       rowsOf(func(r *lifecycle.Version) *uint64 { return &r.Rev }),
 	TableInstances:      rowsOf(func(r *lifecycle.Instance) *uint64 { return &r.Rev }),
 	TableKIDs:           rowsOf(func(r *KIDRow) *uint64 { return &r.Rev }),
+	TableImportedKIDs:   rowsOf(func(r *KIDRow) *uint64 { return &r.Rev }),
 	TableTransfers:      rowsOf(func(r *lifecycle.Transfer) *uint64 { return &r.Rev }),
 	TablePrincipals:     rowsOf(func(r *lifecycle.Principal) *uint64 { return &r.Rev }),
 	TableCerts:          rowsOf(func(r *NameRow) *uint64 { return &r.Rev }),

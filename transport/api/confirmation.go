@@ -65,7 +65,7 @@ func (c *call) canaryChallenge() (any, error) {
 	}
 	c.w.Header()["Cache-Control"] = []string{"no-store"}
 	out := wire.CanaryChallenge{Challenge: ch.ID, Consumer: con.Name, Instance: label, Key: string(key), Digest: ch.Digest, Format: format, ExpiresAt: wire.Time(ch.ExpiresAt),
-		KIDs: []wire.CanaryKID{}, Proven: notNil(ch.Proven), Missing: []wire.CanaryNotReady{}, Position: transport.Position(c.snap.Position())}
+		KIDs: []wire.CanaryKID{}, Proven: verifierKIDs(c.snap.View, ch.Proven), Missing: []wire.CanaryNotReady{}, Position: transport.Position(c.snap.Position())}
 	for i := range ch.KIDs {
 		k, err := canaryKID(c.snap.View, &ch.KIDs[i], format)
 		if err != nil {
@@ -74,13 +74,13 @@ func (c *call) canaryChallenge() (any, error) {
 		out.KIDs = append(out.KIDs, k)
 	}
 	for _, m := range ch.Missing {
-		out.Missing = append(out.Missing, wire.CanaryNotReady{KID: m.KID, Node: nodeName(c.snap.View, m.Node), Why: m.Why})
+		out.Missing = append(out.Missing, wire.CanaryNotReady{KID: c.snap.VerifierKID(m.KID), Node: nodeName(c.snap.View, m.Node), Why: m.Why})
 	}
 	return out, nil
 }
 
 func canaryKID(v *state.View, k *consumer.CanaryKID, format string) (wire.CanaryKID, error) {
-	out := wire.CanaryKID{KID: k.KID, Version: k.Version, Alg: k.Alg, Node: nodeName(v, k.Node)}
+	out := wire.CanaryKID{KID: v.VerifierKID(k.KID), Version: k.Version, Alg: k.Alg, Node: nodeName(v, k.Node)}
 	for n := range k.Messages {
 		sig := k.Sigs[n]
 		if format == "raw" && (k.Alg == lifecycle.ES256 || k.Alg == lifecycle.ES384) {
@@ -107,11 +107,28 @@ func (c *call) confirm(in *wire.ConfirmTrustSet) (any, error) {
 	if err := c.checkConsumer(con.Name, key); err != nil {
 		return nil, err
 	}
+	for n, kid := range in.KIDs {
+		in.KIDs[n] = c.snap.ResolveKID(key, kid)
+	}
+	verified := map[string][]int{}
+	for kid, items := range in.Verified {
+		verified[c.snap.ResolveKID(key, kid)] = items
+	}
 	r, err := c.Consumers.Confirm(c.r.Context(), consumer.Statement{Caller: c.caller, RequestID: c.requestID, Consumer: con.Name, Instance: in.Instance, Key: key,
-		Digest: in.Digest, KIDs: in.KIDs, Empty: in.Empty, Challenge: in.Challenge, Verified: in.Verified})
+		Digest: in.Digest, KIDs: in.KIDs, Empty: in.Empty, Challenge: in.Challenge, Verified: verified})
 	if err != nil {
 		return nil, err
 	}
-	return wire.Confirmed{Consumer: con.Name, Key: in.Key, Instance: in.Instance, Digest: in.Digest, Current: r.Current, Proven: notNil(r.Proven), Unproven: notNil(r.Unproven),
+	return wire.Confirmed{Consumer: con.Name, Key: in.Key, Instance: in.Instance, Digest: in.Digest, Current: r.Current,
+		Proven: verifierKIDs(c.snap.View, r.Proven), Unproven: verifierKIDs(c.snap.View, r.Unproven),
 		ExpiresAt: wire.Time(r.ExpiresAt), Recorded: r.Recorded, Confirmed: r.Have, Expect: r.Expect, Position: c.newPosition()}, nil
+}
+
+// verifierKIDs returns the kids that a consumer finds in its key set. The result is not nil.
+func verifierKIDs(v *state.View, thumbprints []string) []string {
+	kids := make([]string, len(thumbprints))
+	for n, thumbprint := range thumbprints {
+		kids[n] = v.VerifierKID(thumbprint)
+	}
+	return kids
 }

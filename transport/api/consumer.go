@@ -198,7 +198,7 @@ func consumerKey(v *state.View, con *lifecycle.Consumer, key lifecycle.KeyID, di
 		w.LastSeenAt = max(w.LastSeenAt, wire.Time(r.At))
 		counts = counts || r.Standing(now)
 		if instances {
-			w.Instances = append(w.Instances, wire.ConsumerInstance{Instance: r.Instance, Digest: r.Digest, KIDs: notNil(r.KIDs), Proven: notNil(r.Proven), Weak: r.Weak,
+			w.Instances = append(w.Instances, wire.ConsumerInstance{Instance: r.Instance, Digest: r.Digest, KIDs: verifierKIDs(v, r.KIDs), Proven: verifierKIDs(v, r.Proven), Weak: r.Weak,
 				FirstAt: wire.Time(r.FirstAt), At: wire.Time(r.At), ExpiresAt: wire.Time(r.ExpiresAt), LapsedAt: wire.Time(r.LapsedAt)})
 		}
 	}

@@ -116,7 +116,7 @@ func sharedView(v *state.View, ver *lifecycle.Version) *wire.SharedVersion {
 	if s == nil {
 		return nil
 	}
-	w := &wire.SharedVersion{KID: wire.Text(s.KID), EscrowKeySHA256: s.EscrowKeyHash(), EscrowKey: s.EscrowKey, Object: s.Object, Holders: []string{}, PastHolders: []string{}}
+	w := &wire.SharedVersion{KID: wire.Text(s.KID), ImportedKID: s.ImportedKID, EscrowKeySHA256: s.EscrowKeyHash(), EscrowKey: s.EscrowKey, Object: s.Object, Holders: []string{}, PastHolders: []string{}}
 	holders := v.Holders(ver.Key, ver.Number)
 	for _, node := range s.Holders {
 		if slices.ContainsFunc(holders, func(i *lifecycle.Instance) bool { return i.Node == node }) {
@@ -156,6 +156,9 @@ func sharingEffects(p *planned, sharing *command.Sharing, holders []command.Inte
 	}
 	slices.Sort(names)
 	p.say("one %s key pair would be shared by %s", sharing.Provenance, strings.Join(names, ", "))
+	if sharing.ImportedKID != "" {
+		p.say("it would keep the kid %q", sharing.ImportedKID)
+	}
 	if hash := sharing.EscrowKeyHash(); hash != "" {
 		p.say("the owner of the escrow key %s could recover the private key from any backup", hash)
 	} else {

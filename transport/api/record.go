@@ -103,6 +103,7 @@ const maxHistoryScan = 200_000
 func (c *call) auditFilter() (f audit.Filter, err error) {
 	q := c.query
 	f = audit.Filter{Key: q.Get(wire.QueryKey), KID: q.Get(wire.QueryKID), Principal: q.Get(wire.QueryActor), Node: q.Get(wire.QueryNode)}
+	f.KID = c.snap.ResolveKID(lifecycle.KeyID(f.Key), f.KID)
 	if f.Version, err = c.number(wire.QueryVersion, 0); err != nil {
 		return f, err
 	}

@@ -212,7 +212,7 @@ func (c *call) signToken(in *wire.JWTRequest) (any, error) {
 		return nil, err
 	}
 	c.recorded = t.RecordIndex
-	return wire.JWT{Token: t.Compact, Key: string(t.Key), Version: t.Version, KID: t.KID, Node: c.Node, Alg: t.Alg, Type: t.Type,
+	return wire.JWT{Token: t.Compact, Key: string(t.Key), Version: t.Version, KID: t.HeaderKID, Node: c.Node, Alg: t.Alg, Type: t.Type,
 		ExpiresAt: wire.Time(t.ExpiresAt), Strict: t.RecordIndex != 0, RecordIndex: t.RecordIndex, Position: transport.Position(t.Position), RequestID: c.requestID}, nil
 }
 
@@ -288,7 +288,7 @@ func derSignature(alg lifecycle.Algorithm, format string, sig []byte) ([]byte, e
 }
 
 func (c *call) verification(d signing.Verdict, claims json.RawMessage) wire.Verification {
-	out := wire.Verification{Valid: d.Valid && d.Trusted, Key: string(d.Key), Version: d.Version, KID: wire.Text(d.KID), Status: wire.Unknown,
+	out := wire.Verification{Valid: d.Valid && d.Trusted, Key: string(d.Key), Version: d.Version, KID: wire.Text(c.snap.VerifierKID(d.KID)), Status: wire.Unknown,
 		Why: wire.Text(d.Why), Position: transport.Position(c.snap.Position()), AsOf: wire.AsTime(c.snap.AsOf), Freshness: transport.FreshnessOf(c.snap)}
 	if d.Valid {
 		status := publish.KIDStatus(c.snap.View, d.KID, c.snap.Fresh && !c.snap.KeyAwaitsConfirmation(d.Key))

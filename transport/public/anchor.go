@@ -206,11 +206,11 @@ func (c *call) keyFile() error {
 	if err := c.anchorsAllowed(snap); err != nil {
 		return err
 	}
+	key := lifecycle.KeyID(c.r.PathValue("name"))
 	kid, ok := strings.CutSuffix(c.r.PathValue("file"), ".pem")
-	if !ok || len(kid) < publish.MinKIDPrefix {
+	if !ok || len(snap.ResolveKID(key, kid)) < publish.MinKIDPrefix {
 		return wire.Errorf(wire.NotFound, "there is no path %.100q", c.r.URL.Path)
 	}
-	key := lifecycle.KeyID(c.r.PathValue("name"))
 	if err := transport.CheckConfirmed(snap.View, key); err != nil {
 		return err
 	}

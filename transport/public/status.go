@@ -48,14 +48,11 @@ func keyName(r *http.Request) (lifecycle.KeyID, error) {
 
 func instant(t time.Time) lifecycle.Instant { return lifecycle.Instant(t.UnixMilli()) }
 
-// maxKIDBytes is more than a thumbprint needs.
-const maxKIDBytes = 64
-
 // kidStatus serves the answer to whether one public key may be trusted now.
 func (c *call) kidStatus() error {
 	kid := c.r.PathValue("kid")
-	if len(kid) > maxKIDBytes {
-		return wire.Errorf(wire.Invalid, "a kid of %d characters: they have 43", len(kid))
+	if len(kid) > lifecycle.MaxKIDBytes {
+		return wire.Errorf(wire.Invalid, "a kid has at most %d characters, got %d", lifecycle.MaxKIDBytes, len(kid))
 	}
 	subject, unconfirmed := wire.KIDSubject(kid), func(v *state.View) bool { return v.KeyAwaitsConfirmation(publish.KIDStatus(v, kid, false).Key) }
 	return c.answerStatus(subject, unconfirmed, func(a *statement) (*answer, error) {
@@ -104,7 +101,7 @@ func versionView(snap ledger.Snapshot, v *lifecycle.Version) wire.VersionStatus 
 	}
 	for _, i := range snap.PublicKeys(v) {
 		if i.PublishedAt != 0 {
-			out.KIDs = append(out.KIDs, i.KID)
+			out.KIDs = append(out.KIDs, v.VerifierKID(i.KID))
 		}
 	}
 	return out

@@ -21,6 +21,7 @@ type Sharing struct {
 	Object      string   `json:"object,omitempty"`       // PKCS#11 URI
 	Chain       [][]byte `json:"chain,omitempty"`        // DER certificates of the key, its own first
 	ThroughHost bool     `json:"through_host,omitempty"` // a node whose token cannot unwrap the key may open the envelope in memory
+	KID         string   `json:"kid,omitempty"`          // the kid that an imported or adopted JWT key keeps; "" = its thumbprint
 }
 
 // SharedVersion describes a version whose instances are copies of one key pair.
@@ -33,6 +34,8 @@ type SharedVersion struct {
 	Exposed         []string `json:"exposed,omitempty"`           // holders whose key store was reported as compromised
 
 	EscrowKey []byte `json:"escrow_key,omitempty"` // the public key, as DER SubjectPublicKeyInfo
+
+	ImportedKID string `json:"imported_kid,omitempty"` // replaces kid in key sets and JWTs
 }
 
 // ShareKey opens a transfer of a shared version to a node, or cancels it.

@@ -1,5 +1,5 @@
 // Package keyfile reads a private key and its certificates from the files that other tools
-// export: PEM or DER (PKCS#8, PKCS#1, SEC 1, OpenSSH) and PKCS#12, encrypted or not.
+// export: PEM or DER (PKCS#8, PKCS#1, SEC 1, OpenSSH) and PKCS#12, encrypted or not, and JWK.
 //
 // Only the command line uses it, so no node parses these formats or sees a password. Errors
 // never contain key material or the password.
@@ -43,6 +43,9 @@ var errPassword = errors.New("wrong password")
 func Parse(ctx context.Context, name string, data []byte, password PasswordFunc) (File, error) {
 	if err := rejectOtherFormats(name, data); err != nil {
 		return File{}, err
+	}
+	if isJSON(name, data) {
+		return parseJWK(name, data)
 	}
 	blocks, err := userinput.Blocks(name, data)
 	if err != nil {
@@ -143,7 +146,7 @@ func rejectOtherFormats(name string, data []byte) error {
 		}
 	}
 	if bytes.Contains(data, []byte("BEGIN PGP PRIVATE KEY BLOCK")) {
-		return &userinput.Error{Name: name, Cause: "is an OpenPGP key", Remedy: "only PEM, DER, OpenSSH and PKCS#12 keys are supported"}
+		return &userinput.Error{Name: name, Cause: "is an OpenPGP key", Remedy: "only PEM, DER, JWK, OpenSSH and PKCS#12 keys are supported"}
 	}
 	return nil
 }

@@ -115,6 +115,9 @@ func (b *builder) sharing(in *wire.Sharing, plan *command.Sharing) *command.Shar
 	if len(in.PublicKey) > 0 {
 		s.Provenance, s.SPKI, s.KID = lifecycle.Imported, in.PublicKey, plan.KID
 	}
+	if in.KID != s.KID {
+		s.ImportedKID = in.KID
+	}
 	if in.Object != "" {
 		s.Provenance, s.Object = lifecycle.Adopted, plan.Object
 	}
@@ -155,7 +158,9 @@ func (b *builder) revoke() command.Body {
 		CompromisedSince: b.pastTime(in.CompromisedSince.Instant(), plan.CompromisedSince)}
 	if b.require(in.Node == ""); in.KID != "" {
 		b.require(len(plan.Versions) == 1)
-		b.selects(func(s *command.Selection) bool { return len(s.Names) == 1 && strings.HasPrefix(s.Names[0], in.KID) })
+		b.selects(func(s *command.Selection) bool { // the version's thumbprint, then its imported kid
+			return len(s.Names) > 0 && (strings.HasPrefix(s.Names[0], in.KID) || slices.Contains(s.Names[1:], in.KID))
+		})
 		c.Versions = plan.Versions
 	}
 	return c

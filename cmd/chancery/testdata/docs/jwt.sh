@@ -1,4 +1,5 @@
 cp "$CHANCERY_CA" root.pem
+openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out legacy.pem
 
 # check_jwks KEYS VERSION checks the number of published keys and the version that signs.
 check_jwks() {

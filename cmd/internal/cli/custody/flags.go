@@ -19,7 +19,7 @@ func EscrowFlags() []cmdutil.Flag {
 
 // FileFlag selects the private key to import.
 func FileFlag() cmdutil.Flag {
-	return cmdutil.InputFile("file", "import the private key in `FILE` (PEM, DER, OpenSSH or PKCS#12)")
+	return cmdutil.InputFile("file", "import the private key in `FILE` (PEM, DER, JWK, OpenSSH or PKCS#12)")
 }
 
 // PasswordFlag is the flag that ReadKey uses for an encrypted file.

@@ -24,6 +24,11 @@ func (e FormatError) Unwrap() error { return e.error }
 // ReadKey reads a private key file, with the password from PasswordFlag or the terminal. It
 // first disables core dumps for the rest of the process.
 func ReadKey(s *cmdutil.Session, name string) (keyfile.File, error) {
+	return readKey(s, name, new(keyfile.JOSEHeader))
+}
+
+// readKey is ReadKey that also fills in header if the file is a JWK.
+func readKey(s *cmdutil.Session, name string, header *keyfile.JOSEHeader) (keyfile.File, error) {
 	if name == "-" && s.String("password-file") == "-" {
 		return keyfile.File{}, cmdutil.Usagef("the key and its password cannot both come from standard input")
 	}
@@ -35,6 +40,7 @@ func ReadKey(s *cmdutil.Session, name string) (keyfile.File, error) {
 		return keyfile.File{}, err
 	}
 	defer clear(data)
+	*header = keyfile.HeaderOf(data)
 	encrypted := false
 	// Not s.Ctx, whose timeout could expire while the user types.
 	file, err := keyfile.Parse(s.Context.Context, name, data, func() (string, error) {

@@ -33,6 +33,7 @@ func ExtendTimeout(s *cmdutil.Session) {
 type Source struct {
 	Sharing *wire.Sharing
 	Chain   []*x509.Certificate // of an existing key, its own certificate first
+	Header  keyfile.JOSEHeader  // of an imported JWK
 
 	private crypto.Signer // set for an import
 }
@@ -102,7 +103,7 @@ func (src *Source) readExisting(s *cmdutil.Session) (err error) {
 		}
 	}
 	if keyName := s.String("file"); keyName != "" {
-		file, err := ReadKey(s, keyName)
+		file, err := readKey(s, keyName, &src.Header)
 		if err != nil {
 			return err
 		}

@@ -96,6 +96,9 @@ func createKey(s *cmdutil.Session) error {
 		return err
 	case source != nil:
 		k.Custody, k.Sharing = lifecycle.Shared, source.Sharing
+		if k.Sharing.PublicKey != nil {
+			keepJOSEHeader(s, &k, source)
+		}
 	case len(nodes) > 0:
 		k.Node = nodes[len(nodes)-1]
 	}

@@ -1,15 +1,32 @@
 package keycmd
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/custody"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/transport/wire"
 )
 
 func existingKeyAlgorithmFlag() cmdutil.Flag {
 	return cmdutil.AlgorithmFlag(lifecycle.Algorithms...).Default("").DefaultText("from the key; RS256 for RSA")
+}
+
+func kidFlag() cmdutil.Flag {
+	return cmdutil.String("kid", "keep `KID` as the key ID in JWTs and the JWKS; 'none' selects the key's thumbprint")
+}
+
+// keepJOSEHeader gives an existing key the kid and algorithm that its verifiers already know.
+func keepJOSEHeader(s *cmdutil.Session, k *wire.CreateKey, source *custody.Source) {
+	k.Alg = cmp.Or(k.Alg, lifecycle.Algorithm(source.Header.Alg))
+	switch kid := s.String("kid"); {
+	case kid == "" && k.Purpose.SignsTokens():
+		k.Sharing.KID = source.Header.KID
+	case kid != "none":
+		k.Sharing.KID = kid
+	}
 }
 
 func newCmdKeyImport() *cmdutil.Command {
@@ -33,6 +50,7 @@ func newCmdKeyImport() *cmdutil.Command {
 			custody.PasswordFlag(),
 			custody.PublicKeyFlag(),
 			existingKeyAlgorithmFlag(),
+			kidFlag().DefaultText("from a JWK"),
 			custody.HoldersFlag(),
 			custody.ThroughHostFlag(),
 		}, custody.EscrowFlags())),
@@ -57,6 +75,7 @@ func newCmdKeyAdopt() *cmdutil.Command {
 			custody.ObjectFlag().Required(),
 			custody.PublicKeyFlag().Required(),
 			existingKeyAlgorithmFlag(),
+			kidFlag(),
 			cmdutil.StringSlice("node", "search only the HSM of `NODE`").List().Complete(cmdutil.NodeNames),
 		}),
 		Mutates: true,

@@ -186,6 +186,7 @@ func addCustodyFields(v *output.View, version *wire.Version) {
 	if shared.EscrowKeySHA256 != "" {
 		escrow = "sha256:" + shared.EscrowKeySHA256
 	}
+	v.AddField("  imported kid", shared.ImportedKID)
 	v.AddField("  object", shared.Object)
 	v.AddField("  escrow key", escrow)
 	v.AddField("  holders", output.OrDash(strings.Join(shared.Holders, ", ")))
