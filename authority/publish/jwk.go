@@ -4,13 +4,16 @@ import (
 	"crypto/ecdsa"
 	"crypto/ed25519"
 	"crypto/rsa"
+	"crypto/sha1" //nolint:gosec // RFC 7515 defines x5t with it
 	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
 	"math/big"
 
 	"github.com/chancery-project/chancery/authority/hsm"
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
 )
 
 // member is a name and value of a JWK. Values are base64url, registered names or imported kids,
@@ -69,14 +72,34 @@ func Thumbprint(spki []byte) (string, error) {
 	return b64(sum[:]), nil
 }
 
+// CertificateThumbprints identify a key's certificate in a JOSE header or a JWK (RFC 7515, sections
+// 4.1.7 and 4.1.8). Nimbus ignores a JWK that lacks the header's x5t#S256, so both must have them.
+type CertificateThumbprints struct {
+	SHA1   string `json:"x5t,omitempty"`
+	SHA256 string `json:"x5t#S256,omitempty"`
+}
+
+// X5T returns the thumbprints of the certificate that a JWT key was imported with, if any. It waits
+// for format 6, so that old and new nodes serve the same key set during an upgrade.
+func X5T(view *state.View, k *lifecycle.Key, v *lifecycle.Version) CertificateThumbprints {
+	if !k.Purpose.SignsTokens() || v.Shared == nil || len(v.Shared.Chain) == 0 || view.Cluster().Format < command.Format6 {
+		return CertificateThumbprints{}
+	}
+	sum1, sum256 := sha1.Sum(v.Shared.Chain[0]), sha256.Sum256(v.Shared.Chain[0])
+	return CertificateThumbprints{SHA1: b64(sum1[:]), SHA256: b64(sum256[:])}
+}
+
 // appendJWK appends a public key as a canonical JWK (RFC 7517): the required members with
-// alg, kid and use, sorted and without whitespace.
-func appendJWK(b []byte, alg lifecycle.Algorithm, kid string, spki []byte) ([]byte, error) {
+// alg, kid, use and any certificate thumbprints, sorted and without whitespace.
+func appendJWK(b []byte, alg lifecycle.Algorithm, kid string, spki []byte, x5t CertificateThumbprints) ([]byte, error) {
 	required, err := members(spki)
 	if err != nil {
 		return nil, fmt.Errorf("encode JWK %s: %w", kid, err)
 	}
 	ours := []member{{"alg", string(alg)}, {"kid", kid}, {"use", "sig"}}
+	if x5t.SHA1 != "" {
+		ours = append(ours, member{"x5t", x5t.SHA1}, member{"x5t#S256", x5t.SHA256})
+	}
 	merged := make([]member, 0, len(required)+len(ours))
 	for len(ours) > 0 || len(required) > 0 {
 		if len(required) == 0 || len(ours) > 0 && ours[0].name < required[0].name {

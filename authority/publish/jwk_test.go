@@ -55,7 +55,7 @@ func TestJWKReadByOthers(t *testing.T) {
 			if err != nil || len(kid) != 43 {
 				t.Fatalf("%s: kid %q, %v", alg, kid, err)
 			}
-			b, err := appendJWK(nil, alg, kid, spki)
+			b, err := appendJWK(nil, alg, kid, spki, CertificateThumbprints{})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -27,12 +27,13 @@ type TrustSet struct {
 type entry struct {
 	alg      lifecycle.Algorithm
 	kid      string // as verifiers know it
+	x5t      CertificateThumbprints
 	instance *lifecycle.Instance
 }
 
 func newEntry(view *state.View, k *lifecycle.Key, i *lifecycle.Instance) entry {
 	v := view.Version(i.Key, i.Version)
-	return entry{alg: k.Alg, kid: v.VerifierKID(i.KID), instance: i}
+	return entry{alg: k.Alg, kid: v.VerifierKID(i.KID), x5t: X5T(view, k, v), instance: i}
 }
 
 // Set returns the trust set of one key, or ErrNoKey.
@@ -109,7 +110,7 @@ func build(name lifecycle.KeyID, entries []entry, h cachePlan) (*TrustSet, error
 			b = append(b, ',')
 		}
 		var err error
-		if b, err = appendJWK(b, e.alg, e.kid, e.instance.SPKI); err != nil {
+		if b, err = appendJWK(b, e.alg, e.kid, e.instance.SPKI, e.x5t); err != nil {
 			return nil, fmt.Errorf("build trust set of %q: %w", name, err)
 		}
 		s.Instances[n] = e.instance

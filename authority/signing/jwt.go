@@ -13,6 +13,7 @@ import (
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/hsm"
+	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/fsm/userinput"
@@ -34,6 +35,7 @@ type Token struct {
 
 // SignJWT checks claims against the key's policy, completes them and signs. Chancery alone
 // decides the header: alg is the key's, kid the instance's, and typ one from the policy.
+// A key with a certificate also gets x5t and x5t#S256.
 // typ "" means the policy's first. ttl 0 means as in the claims, or else five minutes.
 func (s *Signer) SignJWT(ctx context.Context, req Request, claims []byte, typ string, ttl lifecycle.Milliseconds) (*Token, error) {
 	j, err := s.admit(req)
@@ -252,7 +254,8 @@ func signingInput(j *job, kid, typ string, set map[string]any) ([]byte, error) {
 		Alg string `json:"alg"`
 		KID string `json:"kid"`
 		Typ string `json:"typ"`
-	}{string(j.right.Key.Alg), kid, typ})
+		publish.CertificateThumbprints
+	}{string(j.right.Key.Alg), kid, typ, publish.X5T(j.view, j.right.Key, j.right.Version)})
 	if err != nil {
 		return nil, fmt.Errorf("encode the token header: %w", err)
 	}
