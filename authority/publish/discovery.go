@@ -54,13 +54,17 @@ func TokenIssuers(view *state.View) ([]*TokenIssuer, error) {
 		if err != nil {
 			return nil, err
 		}
-		document, err := json.Marshal(struct { // as Kubernetes answers, which all clouds take
+		// Nobody logs in here, so nothing is served at the authorization endpoint. OpenID Connect
+		// Discovery requires one, and the Rust and Ruby libraries fail without its URL.
+		base := strings.TrimSuffix(issuer, "/")
+		document, err := json.Marshal(struct {
 			Issuer    string   `json:"issuer"`
 			Keys      string   `json:"jwks_uri"`
 			Responses []string `json:"response_types_supported"`
 			Subjects  []string `json:"subject_types_supported"`
 			Signing   []string `json:"id_token_signing_alg_values_supported"`
-		}{issuer, strings.TrimSuffix(issuer, "/") + IssuerKeysSuffix, []string{"id_token"}, []string{"public"}, algorithms})
+			Login     string   `json:"authorization_endpoint"`
+		}{issuer, base + IssuerKeysSuffix, []string{"id_token"}, []string{"public"}, algorithms, base + "/authorize"})
 		if err != nil {
 			return nil, fmt.Errorf("describe the issuer %s: %w", issuer, err)
 		}

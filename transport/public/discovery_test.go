@@ -23,6 +23,7 @@ func (s *site) tokenKey(name lifecycle.KeyID, issuer string, publish bool) *life
 func (s *site) document(url string) (d struct {
 	Issuer  string   `json:"issuer"`
 	Keys    string   `json:"jwks_uri"`
+	Login   string   `json:"authorization_endpoint"`
 	Signing []string `json:"id_token_signing_alg_values_supported"`
 }) {
 	s.t.Helper()
@@ -43,7 +44,7 @@ func TestDiscovery(t *testing.T) {
 	root := s.tokenKey("root", "https://id.example.com/", true)
 
 	d := s.document(cloud + "/.well-known/openid-configuration")
-	if d.Issuer != cloud || !strings.HasPrefix(d.Keys, cloud+"/") || !slices.Equal(d.Signing, []string{"ES256"}) {
+	if d.Issuer != cloud || !strings.HasPrefix(d.Keys, cloud+"/") || d.Login != cloud+"/authorize" || !slices.Equal(d.Signing, []string{"ES256"}) {
 		t.Errorf("the document is %+v", d)
 	}
 	var set jose.JSONWebKeySet
