@@ -148,6 +148,8 @@ func (f *tenantFixture) apiRows() []apiRow {
 		{name: "principal.add: another's JWT", body: `{"name":"$t-new","roles":["signer:$t-key"],"jwts":["ci sub=bob ref=main"]}`, want: only(asAdmin)},
 		{name: "principal.add: grant to the team", body: `{"name":"$t-bot","add":true,"roles":["signer:shared-ca"]}`, want: only(asAdmin | asOwner)},
 		{name: "principal.add: grant more to the team", body: `{"name":"$t-bot","add":true,"roles":["signer:*"]}`, want: only(asAdmin)},
+		{name: "principal.add: JWT with a scope", body: `{"name":"$t-new","roles":["signer:$t-key"],"jwts":["ci sub=new scope has sign"]}`, want: only(asAdmin | asOwner)},
+		{name: "principal.add: a scope that another's JWT can have", body: `{"name":"$t-new","roles":["signer:$t-key"],"jwts":["ci scope has sign"]}`, want: only(asAdmin)},
 		{name: "principal.add: replace an admin's account", body: `{"name":"$t-central","replace":true,"roles":["signer:$t-key"],"jwts":["ci sub=new"]}`, want: only(asAdmin)},
 		{name: "principal.add: grant to a widened account", body: `{"name":"$t-wide","add":true,"jwts":["ci sub=new"]}`, want: only(asAdmin)},
 		{name: "principal.add: credential for a reserved name", body: `{"name":"$t-reserved","add":true,"jwts":["ci sub=new"]}`, want: only(asAdmin)},

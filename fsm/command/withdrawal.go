@@ -51,6 +51,9 @@ func WithdrawalFormat(w *lifecycle.Withdrawal) uint64 {
 	if w.Remaining != nil && w.Remaining.Profile != nil && w.Remaining.Profile.Format6Field() != "" {
 		return Format6
 	}
+	if w.Remaining != nil && slices.ContainsFunc(w.Remaining.Identities, lifecycle.Identity.HasScope) {
+		return Format6
+	}
 	return Format5
 }
 

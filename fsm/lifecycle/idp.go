@@ -2,6 +2,7 @@ package lifecycle
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -129,7 +130,19 @@ func checkHTTPS(what, s string) error {
 type Claim struct {
 	Name  string `cbor:"1,keyasint"`
 	Value string `cbor:"2,keyasint"`
+
+	// Has requires Value as one of the claim's space-separated OAuth scopes (RFC 6749, section 3.3).
+	// From Format 6 on.
+	Has bool `cbor:"3,keyasint,omitempty" json:",omitempty"`
 }
+
+// hasOperator replaces "=" in a Claim with Has. Claim names contain no spaces, so no older rule can
+// be read that way.
+const hasOperator = " has "
+
+// scopeClaims are the claims that list scopes. Has is limited to them, because a caller can often
+// choose a part of another claim, such as an environment's name in sub.
+var scopeClaims = []string{"scope", "scp"}
 
 // Identity selects tokens of an identity provider: those with all of these claims identify
 // the principal.
@@ -143,14 +156,18 @@ type Identity struct {
 }
 
 // ParseIdentity reads "github repository_id=123 ref=refs/heads/main". A value with spaces is
-// quoted: environment="production eu". The result matches exactly; see ParseRule.
+// quoted: environment="production eu". One scope is written as "scope has sign". The result matches
+// exactly; see ParseRule.
 func ParseIdentity(s string) (Identity, error) {
 	const example = "write it like 'github repository_id=123 ref=refs/heads/main'"
 	name, rest, _ := strings.Cut(strings.TrimSpace(s), " ")
 	id := Identity{IDP: name}
 	for rest = strings.TrimLeft(rest, " "); rest != ""; rest = strings.TrimLeft(rest, " ") {
 		claim, after, ok := strings.Cut(rest, "=")
-		if !ok {
+		first, scope, has := strings.Cut(rest, hasOperator)
+		if has = has && !strings.Contains(first, "="); has {
+			claim, after = strings.TrimRight(first, " "), strings.TrimLeft(scope, " ")
+		} else if !ok {
 			return id, fmt.Errorf("%q is no claim with a value: %s", rest, example)
 		}
 		var value string
@@ -166,7 +183,7 @@ func ParseIdentity(s string) (Identity, error) {
 		} else {
 			value, rest, _ = strings.Cut(after, " ")
 		}
-		id.Claims = append(id.Claims, Claim{Name: claim, Value: value})
+		id.Claims = append(id.Claims, Claim{Name: claim, Value: value, Has: has})
 	}
 	if err := id.Check(); err != nil {
 		return id, fmt.Errorf("%w: %s", err, example)
@@ -181,7 +198,11 @@ func (i Identity) String() string {
 		if value == "" || strings.ContainsAny(value, " \"") {
 			value = strconv.Quote(value)
 		}
-		s += " " + c.Name + "=" + value
+		operator := "="
+		if c.Has {
+			operator = hasOperator
+		}
+		s += " " + c.Name + operator + value
 	}
 	return s
 }
@@ -201,13 +222,21 @@ func (i Identity) Check() error {
 		if len(c.Value) > maxClaimBytes || !Printable(c.Value) {
 			return fmt.Errorf("the value of %s has more than %d bytes or a control character", c.Name, maxClaimBytes)
 		}
+		if c.Has && (!slices.Contains(scopeClaims, c.Name) || c.Value == "" || strings.Contains(c.Value, " ")) {
+			return fmt.Errorf("'has' requires the claim %s and one scope, as in 'scope has sign'", strings.Join(scopeClaims, " or "))
+		}
 		for _, other := range i.Claims[:n] {
-			if other.Name == c.Name {
+			if other.Name == c.Name && (!c.Has || !other.Has || other.Value == c.Value) {
 				return fmt.Errorf("the claim %s is named twice, and all must match", c.Name)
 			}
 		}
 	}
 	return nil
+}
+
+// HasScope reports whether the identity matches a single scope, which requires format 6.
+func (i Identity) HasScope() bool {
+	return slices.ContainsFunc(i.Claims, func(c Claim) bool { return c.Has })
 }
 
 // Same reports whether both are the same identity.

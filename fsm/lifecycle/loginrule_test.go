@@ -56,6 +56,42 @@ func TestDisjointRulesDoNotMeet(t *testing.T) {
 	}
 }
 
+func TestScopeRules(t *testing.T) {
+	for _, c := range []struct {
+		rule  string
+		scope any
+		want  bool
+	}{
+		{"p scope has sign", "read sign", true},
+		{"p scope has sign", "sign", true},
+		{"p scope has sign", []any{"read", "sign"}, true},
+		{"p scope has sign", "cosign sign:x Sign", false},
+		{"p scope has sign", "read\tsign", false},
+		{"p scope has sign scope has read", "read sign", true},
+		{"p scope has sign scope has write", "read sign", false},
+		{"p scope has keys:*:sign", "keys:a:sign read", true},
+		{"p scope has keys:*:sign", "keys:a:read b:sign", false},
+		{"p scope has *", "", false},
+		{"p exact scope has *", "sign", false},
+		{"p scope=sign", "read sign", false},
+		{"p exact scope=sign", "read sign", false},
+		{`p scope="scope has sign"`, "sign", false},
+	} {
+		rule := mustParseRule(t, c.rule)
+		if got := rule.MatchesToken(NewTokenClaims("", map[string]any{"scope": c.scope})); got != c.want || rule.Rule() != c.rule {
+			t.Errorf("rule '%s', read as '%s', matches %q: %v", c.rule, rule.Rule(), c.scope, got)
+		}
+	}
+	for _, text := range []string{"p sub has a", `p scope has "a b"`, `p scope has ""`, "p scope has", "p scope has a scope has a", "p scope=a scope has b"} {
+		if _, err := ParseRule(text); err == nil {
+			t.Errorf("rule '%s' was accepted", text)
+		}
+	}
+	if !mustParseRule(t, "p exact scope has a").Meets(mustParseRule(t, `p exact scope="a b"`)) {
+		t.Error("rules that match the same token do not meet")
+	}
+}
+
 func FuzzParseRule(f *testing.F) {
 	for _, s := range []string{"ci ref=v*", "ci exact ref=v*", "ci exact=1", `ci exact exact="a b"`} {
 		f.Add(s)

@@ -116,6 +116,10 @@ func (i Identity) MatchesToken(token TokenClaims) bool {
 }
 
 func (i Identity) accepts(c Claim, value string) bool {
+	if c.Has {
+		c.Has = false
+		return slices.ContainsFunc(strings.Split(value, " "), func(scope string) bool { return scope != "" && i.accepts(c, scope) })
+	}
 	if i.isPattern(c) {
 		return match(c.Value, value)
 	}
@@ -128,10 +132,10 @@ func (i Identity) isPattern(c Claim) bool { return i.Extended && strings.Contain
 func (i Identity) HasPattern() bool { return slices.ContainsFunc(i.Claims, i.isPattern) }
 
 // IndexClaim returns a claim that every matching token has literally, or the zero Claim if all
-// values are patterns.
+// values are patterns or scopes.
 func (i Identity) IndexClaim() Claim {
 	for _, c := range i.Claims {
-		if !i.isPattern(c) {
+		if !i.isPattern(c) && !c.Has {
 			return c
 		}
 	}
@@ -146,7 +150,7 @@ func (i Identity) Meets(other Identity) bool { return i.MeetsAt("", other) }
 func (i Identity) MeetsAt(issuer string, other Identity) bool {
 	for _, a := range i.Claims {
 		for _, b := range other.Claims {
-			if a.Name != b.Name || i.Extended && other.Extended && !singleValued(issuer, a.Name) {
+			if a.Name != b.Name || a.Has || b.Has || i.Extended && other.Extended && !singleValued(issuer, a.Name) {
 				continue // a list can contain both values
 			}
 			if !i.overlaps(a, other, b) {

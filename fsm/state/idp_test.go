@@ -201,6 +201,18 @@ func TestChangedIDPNeedsApproval(t *testing.T) {
 	f.ok(&command.RemoveIDP{Name: "github"})
 }
 
+func TestScopeRuleNeedsFormat6(t *testing.T) {
+	f := newFixtureWithFormat(t, command.Format5)
+	f.ok(github(idpKey("a")))
+	f.ok(job(t, "whole", "github scope=sign"))
+	f.no(state.FormatTooLow, job(t, "one", "github scope has sign"))
+	f.ok(&command.RaiseFormat{Format: command.Format6})
+	f.ok(job(t, "one", "github scope has sign"))
+	if found := f.l.View().Identified("github", claims("scope", "read sign")); len(found) != 1 || found[0].Name != "one" {
+		t.Errorf("the token identifies %v, want only the principal with the new rule", found)
+	}
+}
+
 func TestIDPNeedsFormat4(t *testing.T) {
 	f := newFixtureWithFormat(t, command.Format4-1)
 	f.no(state.FormatTooLow, github(idpKey("k1")))
