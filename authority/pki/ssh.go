@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"math/big"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -42,10 +43,8 @@ func (p *Profile) ForSSH() bool {
 
 // checkSSHProfile refuses X.509 settings in a profile for SSH.
 func checkSSHProfile(t *lifecycle.ProfileTerms) error {
-	for _, e := range t.ExtendedUsage {
-		if !slices.Contains(sshExtensions, e) && e != sshNoTouch {
-			return fmt.Errorf("extended usage %q: an SSH certificate has %s or %s; put options such as force_command in a [critical_options] table", e, strings.Join(sshExtensions, ", "), sshNoTouch)
-		}
+	if err := checkSSHExtensions(t.ExtendedUsage); err != nil {
+		return err
 	}
 	switch {
 	case len(t.Usage) != 1:
@@ -56,6 +55,52 @@ func checkSSHProfile(t *lifecycle.ProfileTerms) error {
 		return errors.New("common_name, names_optional, no_revocation and ocsp_no_check are for X.509: leave them out")
 	}
 	return nil
+}
+
+// vendorExtension matches NAME@DOMAIN, as in RFC 4251 section 6, with an optional value.
+var vendorExtension = regexp.MustCompile(`^[A-Za-z0-9._-]+@[a-z0-9-]+(\.[a-z0-9-]+)+(=\S(.*\S)?)?$`)
+
+func checkSSHExtensions(extensions []string) error {
+	var vendorNames []string
+	for _, e := range extensions {
+		if slices.Contains(sshExtensions, e) || e == sshNoTouch {
+			continue
+		}
+		if !vendorExtension.MatchString(e) {
+			return fmt.Errorf("extended usage %q: an SSH certificate has %s, %s or a vendor's NAME@DOMAIN[=VALUE]; put options such as force_command in a [critical_options] table",
+				e, strings.Join(sshExtensions, ", "), sshNoTouch)
+		}
+		name, value, _ := strings.Cut(e, "=")
+		if slices.Contains(vendorNames, name) {
+			return fmt.Errorf("extended usage %s is listed twice", name)
+		}
+		if _, err := withoutVariables(value); err != nil {
+			return fmt.Errorf("extended usage %s: %w", name, err)
+		}
+		vendorNames = append(vendorNames, name)
+	}
+	return nil
+}
+
+// extensions returns the extensions of a user certificate. Values come only from the profile, because
+// a vendor may treat them as the user's identity.
+func (o *SSHOrder) extensions() (map[string]string, error) {
+	extensions := map[string]string{}
+	for _, e := range o.Profile.Terms.ExtendedUsage {
+		name, pattern, hasValue := strings.Cut(e, "=")
+		if extensions[name] = ""; !hasValue {
+			continue
+		}
+		values, err := o.Requester.expand(loginPattern, pattern)
+		if err != nil {
+			return nil, err
+		}
+		if len(values) != 1 || values[0] == "" || !lifecycle.Printable(values[0]) {
+			return nil, fmt.Errorf("%w: the extension %s requires exactly one printable value of %s for %s", ErrName, name, pattern, o.Requester.Name)
+		}
+		extensions[name] = values[0]
+	}
+	return extensions, nil
 }
 
 // SSHOrder is a request for an SSH certificate, for people (Logins) or for a host.
@@ -97,11 +142,8 @@ func DraftSSH(o SSHOrder) (*Draft, error) {
 	rand.Read(c.Nonce) // never fails: crypto/rand ends the process instead
 	if len(o.Hosts) > 0 {
 		c.CertType, c.ValidPrincipals = ssh.HostCert, o.Hosts
-	} else if len(o.Profile.Terms.ExtendedUsage) > 0 {
-		c.Extensions = map[string]string{}
-		for _, e := range o.Profile.Terms.ExtendedUsage {
-			c.Extensions[e] = ""
-		}
+	} else if c.Extensions, err = o.extensions(); err != nil {
+		return nil, err
 	}
 	c.CriticalOptions = sshCriticalOptions(o.Profile.Terms.Options())
 	unsigned := c.Marshal()

@@ -28,6 +28,8 @@ var contentProfiles = map[string]string{
 	"sub-ca":     `{"subject":["CN=mesh"],"ca":{},"names":[{"requester":"*"}]}`,
 	"others-ca":  `{"subject":["CN=mesh"],"ca":{"requesters":["mesh"]},"names":[{"requester":"*"}]}`,
 	"no-rule-ca": `{"subject":["CN=mesh"],"ca":{},"names":[{"requester":"nobody"}]}`,
+	"ssh-vendor": `{"usage":["ssh-login"],"extended_usage":["login@github.com={requester}"],"names":[{"requester":"alice","logins":["git"]}]}`,
+	"ssh-claim":  `{"usage":["ssh-login"],"extended_usage":["login@github.com={claim:sub}"],"names":[{"requester":"*","logins":["git"]}]}`,
 	"ssh-deploy": `{"usage":["ssh-login"],"critical_options":{"force_command":"deploy"},"names":[{"requester":"alice","logins":["deploy"]}]}`,
 }
 
@@ -62,6 +64,8 @@ func (f *tenantFixture) profileRows() (rows []matrixRow) {
 		{name: "cert.issue: subordinate CA as a signer of another's issuer", object: "shared-ca", body: `{"profile":"sub-ca","csr":$csr}`},
 		sshSign("profile", "ssh-deploy", "deploy", owner),
 		sshSign("own name outside the default profile", "ssh-deploy", "alice", nobody),
+		sshSign("vendor extension", "ssh-vendor", "git", owner),
+		sshSign("vendor extension with a claim but no provider's token", "ssh-claim", "git", nobody),
 		sshSign("X.509 profile", "content", "alice", nobody),
 	} {
 		rows = append(rows, matrixRow{row.name, allUsers, row.want, func(t *testing.T, c callerSet) response {
