@@ -10,7 +10,6 @@ import (
 
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/hsm"
-	"github.com/chancery-project/chancery/authority/internal/hint"
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/compose"
@@ -124,7 +123,8 @@ func (s *Service) SetIssuer(ctx context.Context, req Request, name string, terms
 }
 
 // ImportCACert imports the CA certificate of an instance of an external issuer, and those
-// above it if they are given. They may be in any order. The warnings name harmless
+// above it if they are given. They may be in any order. It also takes a re-signed certificate of an
+// imported root. The warnings name harmless
 // differences from the certificate request.
 func (s *Service) ImportCACert(ctx context.Context, req Request, name string, ders [][]byte) (Result, error) {
 	var warnings []string
@@ -134,7 +134,7 @@ func (s *Service) ImportCACert(ctx context.Context, req Request, name string, de
 			return nil, nil, err
 		}
 		if is.Kind == lifecycle.RootIssuer && is.Imported != nil {
-			return nil, nil, Refuse(state.Invalid, hint.ReplaceRoot, "%s is an imported root, whose certificate cannot be replaced", name)
+			return planResignedRoot(v, is, ders, s.Now())
 		}
 		if is.Kind != lifecycle.ExternalIssuer {
 			return nil, nil, Refuse(state.Invalid, "", "the CA certificates of %s are made here: it is of kind %s", name, is.Kind)

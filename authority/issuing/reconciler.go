@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/authority/background"
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -50,7 +51,7 @@ func Plan(v *state.View, self lifecycle.NodeID, now lifecycle.Instant) (tasks []
 			}
 			for _, i := range v.PublicKeys(ver) {
 				have := v.CACert(is.Name, ver.Number, i.Node)
-				if i.Condition != lifecycle.Ready || !due(v, have, now) {
+				if i.Condition != lifecycle.Ready || !due(v, have, now) && !rootTooShort(v, is, have) {
 					continue
 				}
 				if is.Kind == lifecycle.RootIssuer {
@@ -80,6 +81,11 @@ func due(v *state.View, have *lifecycle.CACert, now lifecycle.Instant) bool {
 		return true
 	}
 	return have.Revocation == nil && (now > have.NotBefore+(have.NotAfter-have.NotBefore)/2 || v.ParentCARevoked(have) || v.SignedByFormerParent(have))
+}
+
+// rootTooShort reports whether a root's ca_validity was raised after its certificate was signed.
+func rootTooShort(v *state.View, is *lifecycle.Issuer, have *lifecycle.CACert) bool {
+	return is.Kind == lifecycle.RootIssuer && have.Revocation == nil && have.NotAfter < have.NotBefore.Add(is.CAValidity) && v.Cluster().Format >= command.Format6
 }
 
 // canImprove reports whether parent can issue a better CA certificate than have. An imported

@@ -227,6 +227,7 @@ func (f *tenantFixture) apiRows() []apiRow {
 		{name: "issuer.import-parent-crl", object: "$t-external", body: `{"crl":"MAA="}`, want: expect{"invalid": asOwner | asAdmin}},
 		{name: "ceremony.show", want: only(asAdmin)},
 		{name: "issuer.csr", object: "$t-external", body: `{}`, want: only(keyManagers)},
+		{name: "issuer.import: certificate for a generated root", object: "$t-root2", body: `{"certificate":$caPEM}`, want: expect{"invalid": asOwner | asAdmin}},
 		{name: "issuer.import", object: "$t-external", body: `{"certificate":$caPEM}`, want: only(asOwner | asAdmin)},
 		{name: "profile.set", object: "$t-new", body: profile, want: only(asAdmin)},
 		{name: "profile.put", object: "$t-new", body: profile, want: only(asAdmin)},

@@ -209,7 +209,7 @@ func newCmdIssuerImport() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:     "import",
 		Args:     "NAME",
-		Summary:  "import a CA certificate signed by an external CA",
+		Summary:  "import a CA certificate from an external CA, or a re-signed root",
 		Examples: []string{"chancery issuer import partner --file partner-n1.pem"},
 		Flags: []cmdutil.Flag{
 			cmdutil.InputFile("file", "read the CA certificate and, optionally, its chain from `FILE`, or - for stdin").

@@ -1,0 +1,35 @@
+package authority
+
+import (
+	"github.com/chancery-project/chancery/authority/internal/hint"
+	"github.com/chancery-project/chancery/authority/pki"
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
+)
+
+// planResignedRoot replaces the certificate of an imported root with one for the same key.
+func planResignedRoot(v *state.View, is *lifecycle.Issuer, ders [][]byte, now lifecycle.Instant) (command.Body, []command.RowRef, error) {
+	const resign = "re-sign it with openssl x509 -in ROOT.pem -signkey ROOT.key -days DAYS, or " + hint.ReplaceRoot
+	if format := v.Cluster().Format; format < command.Format6 {
+		return nil, nil, Refuse(state.FormatTooLow, "upgrade every node, then run chancery cluster raise-format",
+			"replacing the certificate of an imported root requires format %d, and the cluster is at %d", command.Format6, format)
+	}
+	if len(ders) != 1 {
+		return nil, nil, Refuse(state.Invalid, resign, "the file must contain only the root's new certificate, but has %d certificates", len(ders))
+	}
+	i, der, _, err := matchInstance(v, is.Name, ders)
+	if err != nil {
+		return nil, nil, Refuse(state.InstanceNotFound, resign, "the file has no certificate for the key of %s", is.Name)
+	}
+	current := v.CACertByKID(i.KID)
+	if current == nil || !is.IsImported(i.Version) {
+		return nil, nil, Refuse(state.Invalid, "chancery issuer show "+string(is.Name), "version %d of %s has no imported certificate to replace", i.Version, is.Name)
+	}
+	cert, err := pki.CheckResignedRoot(der, current.DER, now)
+	if err != nil {
+		return nil, nil, Refuse(state.Invalid, resign, "%v", err)
+	}
+	c := &command.BindCACert{Issuer: is.Name, Version: i.Version, Node: i.Node, DER: der, Subject: cert.Subject.CommonName}
+	return c, []command.RowRef{state.RefIssuer(is)}, nil
+}
