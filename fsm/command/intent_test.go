@@ -62,7 +62,7 @@ func approvable() []Body {
 			}
 			c.Terms.Store = new(true)
 			c.Terms.Subject, c.Terms.URIs, c.Terms.UPNs, c.Terms.Policies = []string{"O=Corp"}, []string{"urn:a:b"}, []string{"a@a.test"}, []string{"1.2.5"}
-			c.Terms.Extensions, c.Terms.CA = []lifecycle.Extension{{OID: "1.2.6", Text: "role"}}, &lifecycle.SubordinateCA{Names: everyName()}
+			c.Terms.Extensions, c.Terms.CA = []lifecycle.Extension{{OID: "1.2.6", Text: "role"}}, &lifecycle.SubordinateCA{Names: everyName(), Requesters: []string{"mesh"}}
 			c.Terms.CriticalOptions = &lifecycle.CriticalOptions{ForceCommand: "true", SourceAddress: []string{"10.0.0.0/8"}}
 			out = append(out, c)
 		case *BindCACert:
