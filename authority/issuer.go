@@ -264,6 +264,9 @@ func checkSignedBy(v *state.View, c *command.BindCACert, node lifecycle.NodeID) 
 	}
 	switch is.Kind {
 	case lifecycle.RootIssuer:
+		if is.IsImported(c.Version) {
+			return &Denied{"only an admin can replace the certificate of an imported root"}
+		}
 		if c.Node != node || v.Node(node).Distrusted() || cert.CheckSignatureFrom(cert) != nil {
 			return &Denied{"a root's certificate is signed by its own instance, on its own node"}
 		}

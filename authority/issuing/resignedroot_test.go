@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/authority/pki/pkitest"
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
@@ -72,4 +73,16 @@ func TestImportResignedRoot(t *testing.T) {
 	}
 	c.verify(before, "root", accepted)
 	c.verify(c.issue(c.live(), "root"), "root", accepted)
+}
+
+func TestHolderCannotResignImportedRoot(t *testing.T) {
+	c := newCluster(t)
+	root := externalCA(t, nil, "Old root", func(c *x509.Certificate) { c.PermittedDNSDomains = []string{"corp.test"} })
+	c.importCA("root", root, nil)
+	wider := *root.Cert
+	wider.NotAfter, wider.PermittedDNSDomains = wider.NotAfter.Add(time.Hour), nil
+	der := must(x509.CreateCertificate(rand.Reader, &wider, &wider, root.Key.Public(), root.Key))
+	holder := c.View().Holders("root", 1)[0].Node
+	_, err := c.Peer(holder, "").BindCACert(t.Context(), &command.BindCACert{Issuer: "root", Version: 1, Node: holder, DER: der, Subject: "Old root"})
+	wantError(t, err, "only an admin")
 }
