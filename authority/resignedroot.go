@@ -26,10 +26,9 @@ func planResignedRoot(v *state.View, is *lifecycle.Issuer, ders [][]byte, now li
 	if current == nil || !is.IsImported(i.Version) {
 		return nil, nil, Refuse(state.Invalid, "chancery issuer show "+string(is.Name), "version %d of %s has no imported certificate to replace", i.Version, is.Name)
 	}
-	cert, err := pki.CheckResignedRoot(der, current.DER, now)
-	if err != nil {
+	if err := pki.CheckResignedRoot(der, current.DER, now); err != nil {
 		return nil, nil, Refuse(state.Invalid, resign, "%v", err)
 	}
-	c := &command.BindCACert{Issuer: is.Name, Version: i.Version, Node: i.Node, DER: der, Subject: cert.Subject.CommonName}
+	c := &command.BindCACert{Issuer: is.Name, Version: i.Version, Node: i.Node, DER: der, Subject: current.Subject}
 	return c, []command.RowRef{state.RefIssuer(is)}, nil
 }

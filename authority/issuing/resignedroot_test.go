@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/rand"
 	"crypto/x509"
+	"crypto/x509/pkix"
 	"math/big"
 	"testing"
 	"time"
@@ -85,4 +86,17 @@ func TestHolderCannotResignImportedRoot(t *testing.T) {
 	holder := c.View().Holders("root", 1)[0].Node
 	_, err := c.Peer(holder, "").BindCACert(t.Context(), &command.BindCACert{Issuer: "root", Version: 1, Node: holder, DER: der, Subject: "Old root"})
 	wantError(t, err, "only an admin")
+}
+
+func TestImportResignedRootWithoutCommonName(t *testing.T) {
+	c := newCluster(t)
+	root := externalCA(t, nil, "", func(c *x509.Certificate) { c.Subject = pkix.Name{Organization: []string{"Corp"}} })
+	c.importCA("root", root, nil)
+	longer := *root.Cert
+	longer.NotAfter = longer.NotAfter.Add(time.Hour)
+	der := must(x509.CreateCertificate(rand.Reader, &longer, &longer, root.Key.Public(), root.Key))
+	must(c.ImportCACert(t.Context(), c.as("ada"), "root", [][]byte{der}))
+	if !bytes.Equal(c.ca("root").DER, der) {
+		t.Error("the root still has its old certificate")
+	}
 }

@@ -15,31 +15,31 @@ import (
 
 // CheckResignedRoot validates a new certificate for the key of a root. It must be valid for
 // everything that the current one is, and for nothing else.
-func CheckResignedRoot(der, current []byte, now lifecycle.Instant) (*x509.Certificate, error) {
+func CheckResignedRoot(der, current []byte, now lifecycle.Instant) error {
 	old, err := ParseCA(current)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	ca, err := CheckExistingCA([][]byte{der}, now)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	switch cert := ca.Cert; {
 	case !bytes.Equal(cert.RawSubject, old.RawSubject):
-		return nil, fmt.Errorf("the certificate must keep the subject %q, with the same encoding", old.Subject)
+		return fmt.Errorf("the certificate must keep the subject %q, with the same encoding", old.Subject)
 	case !cert.NotAfter.After(old.NotAfter):
-		return nil, fmt.Errorf("the certificate must expire after the current one, which is valid until %s", old.NotAfter.Format(time.RFC3339))
+		return fmt.Errorf("the certificate must expire after the current one, which is valid until %s", old.NotAfter.Format(time.RFC3339))
 	case !SignedBy(cert, old):
-		return nil, errors.New("the certificate is not signed by the root's own key")
+		return errors.New("the certificate is not signed by the root's own key")
 	case !bytes.Equal(cert.SubjectKeyId, old.SubjectKeyId):
-		return nil, errors.New("the certificate must keep the subject key identifier")
+		return errors.New("the certificate must keep the subject key identifier")
 	case PinsIssuer(old) && cert.SerialNumber.Cmp(old.SerialNumber) != 0:
-		return nil, errors.New("the certificate must keep the serial number, because certificates below this root refer to it")
+		return errors.New("the certificate must keep the serial number, because certificates below this root refer to it")
 	}
 	if id := slices.Concat(missingExtensions(old, ca.Cert), missingExtensions(ca.Cert, old)); len(id) > 0 {
-		return nil, fmt.Errorf("the certificate must keep the root's extensions, but %s differs", id[0])
+		return fmt.Errorf("the certificate must keep the root's extensions, but %s differs", id[0])
 	}
-	return ca.Cert, nil
+	return nil
 }
 
 // missingExtensions lists the extensions of a that b does not have with the same value. It ignores key

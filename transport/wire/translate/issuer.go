@@ -108,7 +108,11 @@ func (b *builder) importCACert() command.Body {
 	} else {
 		b.require(len(plan.Above) == len(certs)-1 && containsAll(given, plan.Above))
 	}
-	return &command.BindCACert{Issuer: b.key(), Version: plan.Version, Node: plan.Node, DER: certs[i].Raw, Subject: certs[i].Subject.CommonName, Above: plan.Above}
+	subject := certs[i].Subject.CommonName
+	if subject == "" || !lifecycle.Printable(subject) { // such a root keeps the label that it got at its import
+		subject = plan.Subject
+	}
+	return &command.BindCACert{Issuer: b.key(), Version: plan.Version, Node: plan.Node, DER: certs[i].Raw, Subject: subject, Above: plan.Above}
 }
 
 func (b *builder) crossSign() command.Body {
