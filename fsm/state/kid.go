@@ -99,6 +99,15 @@ func (r rows) VerifierKID(thumbprint string) string {
 	return thumbprint
 }
 
+func importsKID(s *command.Sharing) bool { return s != nil && s.ImportedKID != "" }
+
+// hasImportedKID reports whether the key's trust set has an imported kid, or may get one.
+func (r rows) hasImportedKID(key lifecycle.KeyID) bool {
+	return slices.ContainsFunc(r.Versions(key), func(v *lifecycle.Version) bool {
+		return v.Shared != nil && v.Shared.ImportedKID != "" && !v.Distrusts()
+	})
+}
+
 // checkImportedKID rejects an imported kid that could be mistaken for the kid of another key pair.
 func (x *tx) checkImportedKID(name string, k *lifecycle.Key, kid string) Outcome {
 	switch format := x.Cluster().Format; {

@@ -60,3 +60,36 @@ func TestImportedKIDSyntax(t *testing.T) {
 		}
 	}
 }
+
+func TestPublishingImportedKIDNeedsAllKeys(t *testing.T) {
+	f := newFixture(t)
+	create := func(name lifecycle.KeyID, kid string, publish bool) *command.CreateKey {
+		c := f.importWithKID(name, kid)
+		c.Policy.Publish = publish
+		return c
+	}
+	f.ok(create("team-private", "a", false))
+	f.ok(create("team-public", "b", true))
+	f.ok(create("team-plain", "", false))
+	published, sharing := lifecycle.Policy{Publish: true}, create("team-new", "c", false).Sharing
+	for name, test := range map[string]struct {
+		body    command.Body
+		leadMay bool
+	}{
+		"import and publish":          {create("team-new", "c", true), false},
+		"import":                      {create("team-new", "c", false), true},
+		"import without a kid":        {create("team-new", "", true), true},
+		"publish":                     {&command.SetPolicy{Key: "team-private", Policy: published}, false},
+		"publish without a kid":       {&command.SetPolicy{Key: "team-plain", Policy: published}, true},
+		"change a published key":      {&command.SetPolicy{Key: "team-public", Policy: lifecycle.Policy{Publish: true, Issuer: "other"}}, true},
+		"import into a published key": {&command.PrepareVersion{Key: "team-public", Sharing: sharing}, false},
+		"import into a private key":   {&command.PrepareVersion{Key: "team-private", Sharing: sharing}, true},
+	} {
+		for keys, want := range map[string]bool{"team-*": test.leadMay, "*": true} {
+			p := &lifecycle.Principal{Name: "lead", Grants: []lifecycle.Grant{{Role: lifecycle.Admin, Keys: keys}}}
+			if why := f.l.View().MissingReferencePermission(p, test.body); (why == "") != want {
+				t.Errorf("%s as admin:%s: got denial %q, want allowed = %v", name, keys, why, want)
+			}
+		}
+	}
+}
