@@ -149,6 +149,9 @@ func (b *builder) deactivate() command.Body {
 	return &command.DeactivateVersion{Key: b.key(), Version: in.Version, Comment: in.Comment}
 }
 
+// minKIDPrefix is the length from which a kid can mean the start of a thumbprint.
+const minKIDPrefix = 8
+
 // revoke takes from the plan which shared version a kid belongs to.
 func (b *builder) revoke() command.Body {
 	in, plan := request[wire.Revoke](b), planned[command.Revoke](b)
@@ -159,7 +162,7 @@ func (b *builder) revoke() command.Body {
 	if b.require(in.Node == ""); in.KID != "" {
 		b.require(len(plan.Versions) == 1)
 		b.selects(func(s *command.Selection) bool { // the version's thumbprint, then its imported kid
-			return len(s.Names) > 0 && (strings.HasPrefix(s.Names[0], in.KID) || slices.Contains(s.Names[1:], in.KID))
+			return len(s.Names) > 0 && (len(in.KID) >= minKIDPrefix && strings.HasPrefix(s.Names[0], in.KID) || slices.Contains(s.Names[1:], in.KID))
 		})
 		c.Versions = plan.Versions
 	}

@@ -75,3 +75,17 @@ func TestHostilePlanIsNotSigned(t *testing.T) {
 		}
 	}
 }
+
+func TestShortKIDIsNoThumbprintPrefix(t *testing.T) {
+	revoke := func(kids ...string) error {
+		_, err := statement("/v1/keys/ci/revoke", `{"kid":"1","reason":"superseded"}`, &command.Revoke{Key: "ci", Versions: []uint64{2}},
+			command.Marshal(command.Selection{Names: kids}), nil)
+		return err
+	}
+	if err := revoke(strings.Repeat("A", 43), "1"); err != nil {
+		t.Errorf("the version with the imported kid: %v", err)
+	}
+	if revoke(strings.Repeat("1", 43)) == nil {
+		t.Error("the plan could select another version")
+	}
+}
