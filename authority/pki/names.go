@@ -8,7 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/chancery-project/chancery/fsm/compose"
+	"golang.org/x/net/idna"
+
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
@@ -98,10 +99,11 @@ func (n *Names) repeats(dns string) bool {
 // normalDNS returns the A-label form in lower case.
 func normalDNS(s string) (string, error) {
 	host, wild := strings.CutPrefix(s, "*.")
-	ascii, ok := compose.ASCIIHost(host)
-	if !ok {
+	ascii, err := idna.Lookup.ToASCII(host)
+	if err != nil {
 		return "", errors.New("no host name")
 	}
+	ascii = strings.ToLower(ascii)
 	if len(ascii) > 253 {
 		return "", errors.New("longer than 253 characters")
 	}

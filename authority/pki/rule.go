@@ -59,7 +59,7 @@ func RuleWarnings(rules []lifecycle.NameRule) (warnings []string) {
 // Earlier releases stored patterns without normalizing them.
 func DormantPatterns(rules []lifecycle.NameRule) (patterns []string) {
 	all := func(r lifecycle.NameRule) []string { return slices.Concat(r.DNS, r.IPs, r.URIs, r.Emails, r.UPNs) }
-	for i, normal := range compose.NormalRules(rules) {
+	for i, normal := range NormalRules(rules) {
 		patterns = append(patterns, without(all(rules[i]), all(normal))...)
 	}
 	return patterns

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"golang.org/x/net/idna"
-
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
@@ -15,20 +13,18 @@ import (
 // normalized when a profile is set, and never when it is matched: a stored pattern that matches
 // nothing must not begin to match after an upgrade.
 
-// ASCIIHost returns a host name as certificates contain it: A-labels in lower case.
-func ASCIIHost(host string) (ascii string, ok bool) {
-	ascii, err := idna.Lookup.ToASCII(host)
-	return strings.ToLower(ascii), err == nil
-}
+// LabelFunc returns the normal spelling of one label of a host pattern. It is a parameter so that the
+// SDK does not link the IDNA tables.
+type LabelFunc func(label string) string
 
 // NormalRules returns a copy of rules with patterns that are spelled like the names of a request. It
 // leaves invalid patterns for the validation to report.
-func NormalRules(rules []lifecycle.NameRule) []lifecycle.NameRule {
+func NormalRules(rules []lifecycle.NameRule, f LabelFunc) []lifecycle.NameRule {
 	rules = slices.Clone(rules)
 	for i := range rules {
 		r := &rules[i]
-		r.DNS, r.IPs, r.URIs = normalPatterns(r.DNS, dnsPattern), normalPatterns(r.IPs, ipPattern), normalPatterns(r.URIs, uriPattern)
-		r.Emails, r.UPNs = normalPatterns(r.Emails, mailboxPattern), normalPatterns(r.UPNs, mailboxPattern)
+		r.DNS, r.IPs, r.URIs = normalPatterns(r.DNS, f.dnsPattern), normalPatterns(r.IPs, ipPattern), normalPatterns(r.URIs, uriPattern)
+		r.Emails, r.UPNs = normalPatterns(r.Emails, f.mailboxPattern), normalPatterns(r.UPNs, f.mailboxPattern)
 	}
 	return rules
 }
@@ -52,31 +48,27 @@ func normalPatterns(patterns []string, normal func(string) string) []string {
 	return patterns
 }
 
-func hostPattern(p string) string {
+func (f LabelFunc) hostPattern(p string) string {
 	labels := strings.Split(p, ".")
 	for i, label := range labels {
-		ascii, ok := ASCIIHost(label)
-		if !ok { // for example, it has a wildcard or a variable
-			ascii = strings.ToLower(label)
-		}
-		labels[i] = ascii
+		labels[i] = f(label)
 	}
 	return strings.Join(labels, ".")
 }
 
-func dnsPattern(p string) string {
+func (f LabelFunc) dnsPattern(p string) string {
 	if strings.Trim(p, ".=") != "" && !strings.HasSuffix(p, "..") {
 		p = strings.TrimSuffix(p, ".")
 	}
 	if name, exact := strings.CutPrefix(p, "="); exact {
-		return "=" + hostPattern(name)
+		return "=" + f.hostPattern(name)
 	}
-	return hostPattern(p)
+	return f.hostPattern(p)
 }
 
-func mailboxPattern(p string) string {
+func (f LabelFunc) mailboxPattern(p string) string {
 	if user, host, ok := strings.Cut(p, "@"); ok {
-		return user + "@" + hostPattern(host)
+		return user + "@" + f.hostPattern(host)
 	}
 	return p
 }

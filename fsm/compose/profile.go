@@ -3,6 +3,7 @@ package compose
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -106,7 +107,7 @@ func CompleteProfile(name string, t *lifecycle.ProfileTerms) {
 	}
 	t.MaxValidity = cmp.Or(t.MaxValidity, max(base.MaxValidity, t.DefaultValidity))
 	t.DefaultValidity = cmp.Or(t.DefaultValidity, min(base.DefaultValidity, t.MaxValidity))
-	t.Names = NormalRules(t.Names)
+	t.Names = NormalRules(t.Names, strings.ToLower)
 	for i := range t.Names {
 		t.Names[i].Variables = t.Names[i].HasBraces()
 	}

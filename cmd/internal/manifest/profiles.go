@@ -50,7 +50,7 @@ func (p *planner) planProfiles() {
 			p.plan.Warnf("%s: the patterns %q match nothing; to enable them, write schemes and hosts in lower-case ASCII", e.at, dormant)
 			continue
 		}
-		want.Names = compose.NormalRules(want.Names)
+		want.Names = pki.NormalRules(want.Names)
 		action, fields := compare(exists, have, &want)
 		if action == "" {
 			continue
