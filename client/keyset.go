@@ -196,7 +196,7 @@ const minKIDPrefix = 8
 
 func (ks *KeySet) try(kid string, good func(trusted) bool) (string, error) {
 	for _, t := range ks.keys {
-		if kid != "" && t.kid != kid && !(len(kid) >= minKIDPrefix && strings.HasPrefix(t.thumbprint, kid)) {
+		if kid != "" && t.kid != kid && (len(kid) < minKIDPrefix || !strings.HasPrefix(t.thumbprint, kid)) {
 			continue
 		}
 		if good(t) {
