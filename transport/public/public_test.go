@@ -232,7 +232,7 @@ func TestStatus(t *testing.T) {
 		t.Errorf("no key = %+v", none)
 	}
 	s.refused(s.ask("GET", "/status/keys/NONE"), wire.Invalid)
-	s.refused(s.ask("GET", "/status/kid/"+strings.Repeat("a", 100)), wire.Invalid)
+	s.refused(s.ask("GET", "/status/kid/"+strings.Repeat("a", lifecycle.MaxKIDBytes+1)), wire.Invalid)
 
 	// An old state is too careful, never too trusting.
 	s.ledger.SetStale(true)
