@@ -47,6 +47,7 @@ keystore:
   # driver: pkcs11
   # module: /opt/hsm/libpkcs11.so
   # token_label: $(POD_NAME)
+  # generate_in_memory: true  # if `chancery keystore check` asks for it
 
 # Additional node configuration in TOML; see docs/reference/configuration.md. Changing it restarts
 # the pods one at a time. For example:
