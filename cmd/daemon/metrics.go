@@ -32,7 +32,7 @@ func (d *Daemon) registerMetrics() {
 	gauge("keystore_ok", "1 if the key store is responding.", func() float64 { return one(d.store.Health().OK) })
 	counter("keystore_busy_seconds_total", "Time that the key store would have needed for its signatures at its highest observed rate. The rate of this counter is its utilization.", func() float64 { return d.signer.QueueStats().Busy.Seconds() })
 	counter("keystore_calls_total", "Signing calls that reached the key store.", func() float64 { return float64(d.signer.QueueStats().Calls) })
-	counter("keystore_queue_seconds_total", "Time that those calls waited for the key store.", func() float64 { return d.signer.QueueStats().Waited.Seconds() })
+	counter("keystore_queue_seconds_total", "Time that signing calls waited for the key store.", func() float64 { return d.signer.QueueStats().Waited.Seconds() })
 	counter("keystore_rejected_total", "Signing requests and batch items that were rejected because the key store had no time for them.", func() float64 { return float64(d.signer.QueueStats().Rejected) })
 	gauge("keystore_queue_length", "Signing calls that are waiting for the key store.", func() float64 { return float64(d.signer.QueueStats().Waiting) })
 	gauge("keystore_concurrency", "Signing calls that the node currently lets into the key store at a time.", func() float64 { return float64(d.signer.QueueStats().Slots) })

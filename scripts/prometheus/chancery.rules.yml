@@ -282,7 +282,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The key store of {{ $labels.instance }} is not responding."
-          command: chancery keystore check --config /etc/chancery/chancery.toml
+          command: chancery status
 
       - alert: ChanceryOrphanedKeyPair
         expr: chancery_provision_orphans > 0

@@ -75,7 +75,8 @@ func newCmdKeystoreCheck() *cmdutil.Command {
 		Name:    "check",
 		Summary: "test the key store by logging in once and signing a message",
 		Description: "It also tries what the production layout needs: a shared key, an identity encryption key and the rollback guard. " +
-			"The test objects are removed afterwards. On a slow device, this can take a minute.",
+			"The test objects are removed afterwards. On a slow device, this can take a minute. Stop the node first. " +
+			"On an HSM or KMS, an existing key signs random test data, even if it is revoked; the signature is discarded.",
 		Examples: []string{
 			"chancery keystore check",
 			"chancery keystore check -o json",
