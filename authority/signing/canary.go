@@ -9,6 +9,7 @@ import (
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/audit"
 	"github.com/chancery-project/chancery/authority/hsm"
+	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -73,8 +74,9 @@ func hexOf(s string, n int) bool {
 // record, signature, verification and release check. The right to ask is the consumer's: it
 // must be registered for the key.
 func (s *Signer) SignCanaries(ctx context.Context, c Canary, items []int) ([][]byte, error) {
-	v := s.Ledger.View()
-	j := &job{Request: Request{Caller: authority.Caller{Principal: c.Consumer}, Key: string(c.Key), ReceivedAt: s.Elapsed()}, limit: s.maxAge(v), view: v}
+	received := s.Elapsed()
+	v := s.canaryView(ctx, c)
+	j := &job{Request: Request{Caller: authority.Caller{Principal: c.Consumer}, Key: string(c.Key), ReceivedAt: received}, limit: s.maxAge(v), view: v}
 	err := c.Check()
 	if err != nil {
 		err = authority.Refuse(state.Invalid, "", "%v", err)
@@ -108,6 +110,19 @@ func (s *Signer) SignCanaries(ctx context.Context, c Canary, items []int) ([][]b
 	defer cancel()
 	s.signAll(ctx, j, out, tbs)
 	return s.releaseCanaries(j, c, out, tbs)
+}
+
+// canaryView returns the state that decides a request for canaries. The requesting node may have
+// applied a registration or publication first, so this node catches up before it denies one.
+func (s *Signer) canaryView(ctx context.Context, c Canary) *state.View {
+	v := s.Ledger.View()
+	if _, err := s.checkCanaryRight(v, c); err == nil {
+		return v
+	}
+	if current, err := s.Ledger.Read(ctx, ledger.Freshness{Level: ledger.Linearizable}); err == nil {
+		return current.View
+	}
+	return v
 }
 
 func (j *job) canaryRecord(kind audit.Kind, s *Signer, tbs []byte) audit.Record {

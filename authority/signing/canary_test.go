@@ -1,6 +1,8 @@
 package signing_test
 
 import (
+	"cmp"
+	"context"
 	"strings"
 	"testing"
 	"time"
@@ -9,7 +11,9 @@ import (
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/authority/signing"
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
 )
 
 // canary of ci's active instance, for a consumer that is registered.
@@ -109,5 +113,32 @@ func TestCanaryIsCheckedAtRelease(t *testing.T) {
 	code(t, err, "too_late")
 	if got := f.audit.count(audit.SignReleased); got != 0 {
 		t.Errorf("%d canaries were released", got)
+	}
+}
+
+// laggingLedger serves an old state until a linearizable read makes it catch up.
+type laggingLedger struct {
+	ledger.Ledger
+	old *state.View
+}
+
+func (l *laggingLedger) View() *state.View {
+	return cmp.Or(l.old, l.Ledger.View())
+}
+
+func (l *laggingLedger) Read(ctx context.Context, f ledger.Freshness) (ledger.Snapshot, error) {
+	snapshot, err := l.Ledger.Read(ctx, f)
+	if err == nil && f.Level == ledger.Linearizable {
+		l.old = nil
+	}
+	return snapshot, err
+}
+
+func TestCanariesOnLaggingFollower(t *testing.T) {
+	f := build(t)
+	f.signer.Ledger = &laggingLedger{Ledger: f.ledger, old: f.ledger.View()}
+	c := f.canary() // registers the consumer
+	if sigs, err := f.signer.SignCanaries(ctx, c, []int{0}); err != nil || len(sigs) != 1 {
+		t.Errorf("SignCanaries() = %d signatures, %v; want 1", len(sigs), err)
 	}
 }
