@@ -113,7 +113,7 @@ check_new_holder() {
 	chancery key rewrap n3.req --file third.escrow --escrow-key escrow.key --out n3.env
 	chancery key share third --node n3 --envelope n3.env
 	eventually chancery cert issue --addr "${CHANCERY_ADDRS##*,}" --issuer third --dns n3.test --out n3.pem --key-out n3.key
-	chancery cert show n3.pem -o json | jq -e '.issuer_node == "n3"'
+	chancery cert show n3.pem -o json | check_json '.issuer_node == "n3"'
 	openssl verify -CAfile third.pem n3.pem
 }
 
@@ -150,7 +150,7 @@ check_same_serial() {
 	refused 'more than an hour old' "${import[@]}" --crl stale.crl twin.pem
 	refused 'not signed by' "${import[@]}" --crl crl.pem twin.pem
 	refused 'server.pem: .* did not sign' "${import[@]}" --crl second.crl twin.pem server.pem
-	chancery issuer show second -o json | jq -e '.imported.crl == null'
+	chancery issuer show second -o json | check_json '.imported.crl == null'
 	"${import[@]}" --crl second.crl twin.pem server.pem --skip-other-cas | grep 'other CA: *1'
 	echo CA >serials
 	refused 'add --issuer' chancery cert revoke ca --reason superseded

@@ -2,7 +2,7 @@ echo app >app.tar.gz
 
 confirm_archive() {
 	"$TESTDATA/../../../../scripts/consumer-confirm" archive release tape-1 archive.token |
-		jq -e '.current and .unproven == [] and .confirmed == 1'
+		check_json '.current and .unproven == [] and .confirmed == 1'
 }
 
 # Shortens the lead, and adds a second consumer that uses the example script.

@@ -24,3 +24,6 @@ refused() {
 	echo "$output"
 	grep -q -- "$1" <<<"$output"
 }
+
+# check_json FILTER checks the JSON on stdin. Unlike `jq -e` in jq 1.6, it fails on empty input.
+check_json() { jq -en "input | $1"; }

@@ -63,7 +63,7 @@ check_governed_import() {
 	chancery dev kill n3 --dir "$DEV"
 	local import=("${as[@]}" cert import --issuer legacy --crl pki/crl.pem pki/issued pki/revoked/certs_by_serial --token-file tenant.token)
 	eventually refused 'bearer token' "${import[@]}"
-	chancery issuer show legacy -o json | jq -e '.imported.crl.entries == 1'
+	chancery issuer show legacy -o json | check_json '.imported.crl.entries == 1'
 	for _ in 1 2; do
 		code=0
 		"${import[@]}" --sign-as tenant || code=$?

@@ -50,7 +50,7 @@ check_revocation() {
 	has_status server.pem revoked
 	chancery cert revoke "$(serial_of serial.pem)" --reason cessationOfOperation
 	has_status serial.pem revoked
-	chancery cert import --issuer legacy --crl crl.pem certs.pem -o json | jq -e '.imported == 0'
+	chancery cert import --issuer legacy --crl crl.pem certs.pem -o json | check_json '.imported == 0'
 	has_status server.pem revoked
 	has_status kept.pem good
 }
