@@ -35,9 +35,12 @@ func (d *devCluster) mainJob() {
 		t.Fatal(err)
 	}
 	d.must("key", "create", "ci", "--purpose", "artifact", "--alg", "ES256", "--owner", "release@example.com", "--reason", "sign release tarballs")
-	for _, alg := range []string{"ES256", "PS256", "EdDSA"} {
+	for _, alg := range []string{"ES256", "EdDSA"} {
 		d.must("key", "create", "web-"+strings.ToLower(alg), "--purpose", "token", "--alg", alg, "--owner", "auth@example.com", "--reason", "session tokens")
 	}
+	// RSA key generation takes a random time, and nodes with an HSM take turns at it.
+	d.must("key", "create", "web-ps256", "--purpose", "token", "--alg", "PS256", "--bits", "2048", "--timeout", "10m",
+		"--owner", "auth@example.com", "--reason", "session tokens")
 	all := []int{1, 2, 3}
 	for _, i := range all {
 		d.signAt(i, "ci", file)

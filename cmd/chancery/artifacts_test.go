@@ -34,7 +34,7 @@ func TestArtifactSigners(t *testing.T) {
 		}
 	}
 	s.run(`chancery key create tsa --purpose timestamp --issuer corp --owner o --reason r
-chancery key create app --purpose code --alg RS256 --issuer corp --owner o --reason r
+chancery key create app --purpose code --alg RS256 --timeout 10m --issuer corp --owner o --reason r
 curl -sS "${CHANCERY_PUBLIC%%,*}/issuers/corp/chain.pem" -o chain.pem
 printf 'name = chancery\nlibrary = %s\n' /usr/lib/*/pkcs11/p11-kit-client.so > java.cfg`)
 	writeSamples(t, s.dir)

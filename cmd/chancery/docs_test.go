@@ -105,7 +105,7 @@ func startSignedCluster(t *testing.T, flags ...string) []string {
 	t.Helper()
 	env := startCluster(t, flags...)
 	runPage(t, "setup", []step{{command: "chancery cluster set signed_changes=required"}}, env)
-	return env
+	return append(env, "CHANCERY_TIMEOUT=3m") // some pages generate RSA keys, which takes a random time
 }
 
 // caMigrationPage is run by TestCAMigration.

@@ -36,10 +36,10 @@ func (s *acmeShell) runToolScript(name, script string, env ...string) {
 
 func TestToolsSign(t *testing.T) {
 	s := startTools(t)
-	s.run(`chancery key create rsa --purpose code --alg RS256 --bits 4096 --issuer corp --owner o --reason r
+	s.run(`chancery key create rsa --purpose code --alg RS256 --bits 4096 --timeout 10m --issuer corp --owner o --reason r
 chancery key create ec --purpose code --alg ES256 --issuer corp --owner o --reason r
 openssl genrsa 2048 | openssl pkey -pubout -out escrow.pub
-chancery key create repo --purpose code --alg RS256 --custody shared --escrow escrow.pub --issuer corp --owner o --reason r
+chancery key create repo --purpose code --alg RS256 --timeout 10m --custody shared --escrow escrow.pub --issuer corp --owner o --reason r
 openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=android -days 10000 -addext basicConstraints=CA:false -keyout android.key -out android.pem
 cat android.key android.pem > android.both
 chancery key import imported --purpose code --file android.both --owner o --reason r`)
