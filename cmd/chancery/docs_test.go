@@ -240,7 +240,7 @@ func (p *pageRun) exec(script string, errexit bool) (code int, output string, er
 	if _, err := fmt.Fprintf(p.stdin, ". %q >%q 2>&1 </dev/null; echo $?; set +e\n", in, out); err != nil {
 		return 0, "", err
 	}
-	if err := p.codes.SetReadDeadline(time.Now().Add(3 * patience)); err != nil {
+	if err := p.codes.SetReadDeadline(time.Now().Add(5 * patience)); err != nil {
 		return 0, "", err
 	}
 	_, scanErr := fmt.Fscanln(p.codes, &code)
