@@ -55,7 +55,8 @@ func (c *Client) Profile(ctx context.Context, name string, opts ...Option) (*wir
 	return one[wire.Profile](ctx, c, wire.Path(wire.PathProfile, name), opts)
 }
 
-// SetProfile adds or replaces a profile.
+// SetProfile adds or replaces a profile. In a signed change, hosts in name rules must be ASCII
+// (A-labels).
 func (c *Client) SetProfile(ctx context.Context, name string, p wire.SetProfile, opts ...Option) (*wire.Operation, error) {
 	return c.operate(ctx, wire.PathProfile, name, p, opts)
 }

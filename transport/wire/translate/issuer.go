@@ -7,6 +7,8 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"slices"
+	"strings"
+	"unicode"
 
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/compose"
@@ -155,6 +157,13 @@ func ProfileTerms(in *wire.SetProfile, body []byte) (lifecycle.ProfileTerms, err
 func (b *builder) setProfile() command.Body {
 	terms, err := ProfileTerms(request[wire.SetProfile](b), b.Body)
 	b.fail(err)
+	// The leader converts Unicode labels, which the SDK cannot, so the signature would not match.
+	compose.NormalRules(terms.Names, func(label string) string {
+		if strings.ContainsFunc(label, func(r rune) bool { return r > unicode.MaxASCII }) {
+			b.fail(wire.Errorf(wire.Invalid, "host label %q is not ASCII: in a signed change, write it as an A-label (xn--)", label))
+		}
+		return label
+	})
 	return compose.SetProfile(b.name, terms)
 }
 

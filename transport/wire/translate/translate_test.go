@@ -89,3 +89,22 @@ func TestShortKIDIsNoThumbprintPrefix(t *testing.T) {
 		t.Error("the plan could select another version")
 	}
 }
+
+func TestSetProfileRequiresASCIIHosts(t *testing.T) {
+	for _, test := range []struct {
+		rule    string
+		wantErr bool
+	}{
+		{`"dns":["*.bücher.example"]`, true},
+		{`"emails":["*@bücher.example"]`, true},
+		{`"upns":["*@bücher.example"]`, true},
+		{`"dns":["*.xn--bcher-kva.example"]`, false},
+		{`"emails":["jürgen@example.com"]`, false},
+	} {
+		body := `{"terms":{"names":[{"requester":"web",` + test.rule + `}]}}`
+		_, err := statement("/v1/profiles/web", body, &command.SetProfile{}, nil, nil)
+		if (err != nil) != test.wantErr || err != nil && !strings.Contains(err.Error(), "A-label") {
+			t.Errorf("%s: got error %v, want an error about A-labels: %t", test.rule, err, test.wantErr)
+		}
+	}
+}
