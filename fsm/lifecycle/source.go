@@ -24,10 +24,11 @@ const (
 	FromPrincipal  SourceKind = "principal"  // every credential of a principal
 	FromNode       SourceKind = "node"       // the node that certified a key, by a prefix of its ID
 	FromUnrecorded SourceKind = "unrecorded" // a credential of the named principal that was used before Format 6
+	FromFirstKey   SourceKind = "key"        // the first key of certificates that renewed themselves to other keys, by a prefix of its hash
 )
 
 // SourceKinds lists every kind.
-var SourceKinds = []SourceKind{FromToken, FromClientCert, FromSSHKey, FromJWTRule, FromIDP, FromPrincipal, FromNode, FromUnrecorded}
+var SourceKinds = []SourceKind{FromToken, FromClientCert, FromSSHKey, FromJWTRule, FromIDP, FromPrincipal, FromNode, FromUnrecorded, FromFirstKey}
 
 const (
 	// sourceDigits keeps certificate rows small. A collision can only make a revocation cover more.
@@ -42,6 +43,12 @@ func hashPrefix(digits string) string { return digits[:min(len(digits), sourceDi
 
 // ClientCertSource returns the source for an element of Principal.Certs.
 func ClientCertSource(spkiHash string) Source { return FromClientCert.Of(hashPrefix(spkiHash)) }
+
+// FirstKeySource returns the source of the certificates that descend from a public key, through
+// renewals that changed the key without a credential.
+func FirstKeySource(spkiHash []byte) Source {
+	return FromFirstKey.Of(hashPrefix(hex.EncodeToString(spkiHash)))
+}
 
 // Source returns the source of the certificates whose keys the node certified.
 func (n NodeID) Source() Source { return FromNode.Of(hashPrefix(string(n))) }

@@ -14,7 +14,8 @@ import (
 const maxCertSources = 32
 
 // SourcesOf returns the credential that requested a certificate, followed by the nodes that certified
-// its key. A certificate that was renewed with a key alone has the sources of its predecessor.
+// its key. A certificate that was renewed with a key alone has the sources of its predecessor. Once
+// such a renewal has changed the key, the first key follows the credential.
 func (r rows) SourcesOf(c *lifecycle.Certificate) []lifecycle.Source {
 	if len(c.Sources) > 1 {
 		return c.Sources
@@ -54,13 +55,45 @@ func (x *tx) sourcesToRecord(node lifecycle.NodeID, it *command.IssueItem) []lif
 		return nil // checkRenewal refuses it
 	}
 	sources := x.SourcesOf(old)
-	same := bytes.Equal(old.SPKIHash, it.SPKIHash) && old.Profile == it.Profile && old.Subject == it.Subject && old.DN == it.DN &&
+	sameKey := bytes.Equal(old.SPKIHash, it.SPKIHash)
+	if first := firstKey(old); !sameKey && !slices.Contains(sources, first) {
+		sources = slices.Concat(sources[:1], []lifecycle.Source{first}, sources[1:])
+	}
+	same := sameKey && old.Profile == it.Profile && old.Subject == it.Subject && old.DN == it.DN &&
 		slices.Equal(slices.Concat(old.DNS, old.IPs, old.URIs, old.Emails, old.UPNs), slices.Concat(it.DNS, it.IPs, it.URIs, it.Emails, it.UPNs))
 	if same || slices.Contains(sources, node.Source()) {
 		return sources
 	}
-	oldestKept := max(1, len(sources)+2-maxCertSources)
-	return slices.Concat(sources[:1], sources[oldestKept:], []lifecycle.Source{node.Source()})
+	oldestKept := max(2, len(sources)+3-maxCertSources)
+	return slices.Concat(sources[:2], sources[oldestKept:], []lifecycle.Source{node.Source()})
+}
+
+// firstKey returns the source that c passes on to successors with other keys.
+func firstKey(c *lifecycle.Certificate) lifecycle.Source {
+	if len(c.Sources) > 1 && c.Sources[1].Kind() == lifecycle.FromFirstKey {
+		return c.Sources[1]
+	}
+	return lifecycle.FirstKeySource(c.SPKIHash)
+}
+
+// endKeyRenewals makes the successors of a compromised key need a credential for their next renewal.
+// Otherwise a thief who has renewed to a key of their own could continue to renew after the report.
+// reported is the certificate in the report, and serials are those of its key, newest first.
+func (x *tx) endKeyRenewals(reported *lifecycle.Certificate, serials []lifecycle.Serial) {
+	if x.Cluster().Format < command.Format6 || reported.SSH() {
+		return
+	}
+	certs := []*lifecycle.Certificate{reported}
+	for _, s := range serials[:min(len(serials), fewCerts)] {
+		if c := x.certificate(s); c != nil && reported.Revocation.Scope.Covers(reported, c) {
+			certs = append(certs, c)
+		}
+	}
+	for _, c := range certs {
+		if s := firstKey(c); (c.ReplacedBy != nil || c.ByReplaced) && x.CompromisedAt(s) < x.now() {
+			x.markSourceCompromised(s, x.now())
+		}
+	}
 }
 
 // RenewalNeedsCredentials returns why a certificate's key alone cannot get a successor from a version

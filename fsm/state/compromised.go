@@ -160,6 +160,7 @@ func (x *tx) revokeKeyOf(c *lifecycle.Certificate, serial string) {
 	x.reportedKeys = append(x.reportedKeys, c)
 	_, serials := keyRows(x.cold, c.SPKIHash, maxKeyCerts)
 	slices.Reverse(serials)
+	x.endKeyRenewals(c, serials)
 	listed := map[lifecycle.KeyID]bool{c.Issuer: true}
 	for _, s := range serials {
 		if len(x.along) >= maxAlong || x.alongSeen >= maxAlongSeen {

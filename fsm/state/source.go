@@ -237,10 +237,7 @@ func (x *tx) endSources(sources []lifecycle.Source, at lifecycle.Instant) {
 		}
 	}
 	for _, s := range d.Sources {
-		row := x.revokedSource(s)
-		row.At = max(at, row.At+1) // a binding compares the two
-		put(x, TableRevokedSources, string(s), &row)
-		x.record(Leaf{Kind: EventSourceRevoked, Detail: string(s)})
+		x.markSourceCompromised(s, at)
 		if t := get[lifecycle.Token](x.hot, TableTokens, s.Name()); s.Kind() == lifecycle.FromToken && t != nil && t.RevokedAt == 0 {
 			x.endToken(t)
 			x.openFence(EventTokenRevoked, "", nil, t.ID)
@@ -254,6 +251,13 @@ func (x *tx) endSources(sources []lifecycle.Source, at lifecycle.Instant) {
 		expired.ExpiresAt = expired.Created.At - 1
 		put(x, TableJoinTokens, t.ID, &expired)
 	}
+}
+
+func (x *tx) markSourceCompromised(s lifecycle.Source, at lifecycle.Instant) {
+	row := x.revokedSource(s)
+	row.At = max(at, row.At+1) // a binding compares the two
+	put(x, TableRevokedSources, string(s), &row)
+	x.record(Leaf{Kind: EventSourceRevoked, Detail: string(s)})
 }
 
 // reapplyToSource dates the compromise at this entry if that is later than the record, because a

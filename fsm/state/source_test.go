@@ -108,6 +108,9 @@ func TestNodeBecomesSourceOnlyForNewKeyOrNames(t *testing.T) {
 			it.KID = p.kid(corp, 1, 1)
 			p.each(p.ok(&command.IssueIntents{Node: p.nodes[1], Items: []command.IssueItem{it}}), "")
 			want := []lifecycle.Source{"unrecorded:web-01", p.nodes[0].Source(), p.nodes[1].Source()}[:1+tc.want]
+			if !tc.sameKey {
+				want = slices.Insert(want, 1, lifecycle.FirstKeySource(hash32(old.spki)))
+			}
 			if got := p.l.View().SourcesOf(p.cert(f.serial)); !slices.Equal(got, want) {
 				t.Errorf("got %v, want %v", got, want)
 			}
