@@ -365,7 +365,7 @@ func (d *Service) Finalize(ctx context.Context, m Message, text string) (*Order,
 	switch authority.CodeOf(err) {
 	case state.RequestIDReused:
 		return nil, refuse(BadCSR, "the order has a certificate for another request: make a new order")
-	case state.CertificateRefused, state.KeyReused, state.KeyCompromised:
+	case state.CertificateRefused, state.KeyReused, state.KeyCompromised, state.KeyTooOld:
 		return nil, refuse(BadCSR, "%v", err)
 	}
 	if err != nil {

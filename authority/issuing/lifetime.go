@@ -4,6 +4,7 @@ import (
 	"crypto/x509"
 	"slices"
 
+	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -83,4 +84,18 @@ func expiresWithCA(v *state.View, kid string, serial lifecycle.Serial, notAfter 
 	}
 	former, err := CertificatesOfCA(v, ca, issued)
 	return slices.ContainsFunc(former, func(c CACertificate) bool { return c.NotAfter == notAfter }), err
+}
+
+// checkKeyAge refuses a certificate that would keep its key in use for longer than the profile allows.
+func checkKeyAge(v *state.View, p *pki.Profile, d *pki.Draft) error {
+	if p.Terms.MaxKeyLifetime == 0 {
+		return nil
+	}
+	since, err := v.KeySince(d.SPKIHash[:])
+	if err != nil || !p.Terms.KeyTooOld(since, d.NotAfter) {
+		return err
+	}
+	return authority.Refuse(state.KeyTooOld, "generate a new key, for example with chancery cert renew --new-key",
+		"the key was first certified at %s, and a certificate until %s would exceed max_key_lifetime = %s of profile %s: nothing was signed",
+		since, d.NotAfter, p.Terms.MaxKeyLifetime, p.Name)
 }

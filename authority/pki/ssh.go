@@ -53,6 +53,8 @@ func checkSSHProfile(t *lifecycle.ProfileTerms) error {
 		return errors.New("extended_usage: a host's certificate has none")
 	case t.CommonName != "" && t.CommonName != "none", t.NamesOptional, t.NoRevocation, t.OCSPNoCheck:
 		return errors.New("common_name, names_optional, no_revocation and ocsp_no_check are for X.509: leave them out")
+	case t.MaxKeyLifetime != 0:
+		return errors.New("max_key_lifetime applies only to X.509 certificates: remove it")
 	}
 	return nil
 }

@@ -149,7 +149,7 @@ func isPermanent(err error) bool {
 	}
 	switch wire.CodeOf(err) {
 	case wire.Unauthenticated, wire.Denied, wire.Invalid, wire.TooLarge, wire.IssuerNotFound, wire.ProfileNotFound,
-		wire.CertificateRefused, wire.OutlivesCA, wire.KeyReused, wire.KeyCompromised, wire.CertificateRevoked, wire.RequestIDReused:
+		wire.CertificateRefused, wire.OutlivesCA, wire.KeyReused, wire.KeyTooOld, wire.KeyCompromised, wire.CertificateRevoked, wire.RequestIDReused:
 		return true
 	}
 	return false

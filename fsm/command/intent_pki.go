@@ -78,6 +78,9 @@ func (in *intentLines) profile(c *SetProfile) {
 	in.texts("keys", t.Keys)
 	in.duration("default-validity", t.DefaultValidity)
 	in.duration("max-validity", t.MaxValidity)
+	if t.MaxKeyLifetime != 0 {
+		in.duration("max-key-lifetime", t.MaxKeyLifetime)
+	}
 	in.duration("backdate", t.Backdate)
 	in.text("common-name", t.CommonName)
 	for _, r := range t.Names {

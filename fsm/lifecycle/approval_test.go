@@ -124,7 +124,8 @@ func TestEveryProfileFieldWidens(t *testing.T) {
 	base := func() *ProfileTerms {
 		return &ProfileTerms{Usage: []string{"digitalSignature"}, ExtendedUsage: []string{"serverAuth", "clientAuth"}, Keys: []string{"P-256", "P-384"},
 			DefaultValidity: Day, MaxValidity: 7 * Day, Backdate: Minute, CommonName: "none", CriticalOptions: &CriticalOptions{VerifyRequired: true},
-			Names: []NameRule{{Requester: "web-*", DNS: []string{"*.a.test", "b.test"}, IPs: []string{"10.0.0.0/8"}}, {Requester: "*", DNS: []string{"c.test"}}}}
+			MaxKeyLifetime: 30 * Day,
+			Names:          []NameRule{{Requester: "web-*", DNS: []string{"*.a.test", "b.test"}, IPs: []string{"10.0.0.0/8"}}, {Requester: "*", DNS: []string{"c.test"}}}}
 	}
 	wider := map[string][]func(*ProfileTerms){
 		"Usage":           {func(p *ProfileTerms) { p.Usage = append(p.Usage, "keyEncipherment") }},
@@ -141,6 +142,7 @@ func TestEveryProfileFieldWidens(t *testing.T) {
 		"URIs": {func(p *ProfileTerms) { p.URIs = []string{"urn:a:b"} }}, "UPNs": {func(p *ProfileTerms) { p.UPNs = []string{"root@a.test"} }},
 		"Extensions": {func(p *ProfileTerms) { p.Extensions = []Extension{{OID: "1.2.3", Text: "admin"}} }},
 		"CA":         {func(p *ProfileTerms) { p.CA = &SubordinateCA{} }}, "CriticalOptions": {func(p *ProfileTerms) { p.CriticalOptions = nil }},
+		"MaxKeyLifetime": {func(p *ProfileTerms) { p.MaxKeyLifetime++ }, func(p *ProfileTerms) { p.MaxKeyLifetime = 0 }},
 	}
 	for i := range reflect.TypeFor[ProfileTerms]().NumField() {
 		name := reflect.TypeFor[ProfileTerms]().Field(i).Name

@@ -92,6 +92,10 @@ type Certificate struct {
 
 	// Sources omits what the other fields imply; see state.View.SourcesOf. From Format 6 on.
 	Sources []Source `cbor:"37,keyasint,omitempty"`
+
+	// KeySince is when an earlier certificate first had the same key, which outlasts the archiving
+	// of that certificate. It is 0 if that is not recorded; see state.View.KeySince. From Format 6 on.
+	KeySince Instant `cbor:"38,keyasint,omitempty"`
 }
 
 // SSH reports whether it is an SSH certificate. Such a certificate always has logins or

@@ -42,6 +42,9 @@ func (p *ProfileTerms) Intersect(limit *ProfileTerms) ProfileTerms {
 	if limit.Stored() {
 		out.Store = nil
 	}
+	if p.allowsOlderKeys(limit) {
+		out.MaxKeyLifetime = limit.MaxKeyLifetime
+	}
 	out.intersectContent(limit)
 	out.Names, bound.Names = nil, nil // Exceeds compares rules by position
 	if out.Exceeds(&bound) {

@@ -1,6 +1,9 @@
 package lifecycle
 
-import "fmt"
+import (
+	"errors"
+	"fmt"
+)
 
 // NameRule says which names certain requesters may have in a certificate. An empty list
 // allows no name of its kind.
@@ -44,6 +47,21 @@ type ProfileTerms struct {
 	Extensions      []Extension      `cbor:"17,keyasint,omitempty" json:"extensions,omitempty" toml:"extensions,omitempty"`
 	CA              *SubordinateCA   `cbor:"18,keyasint,omitempty" json:"ca,omitempty" toml:"ca,omitempty"` // nil = end-entity certificates
 	CriticalOptions *CriticalOptions `cbor:"19,keyasint,omitempty" json:"critical_options,omitempty" toml:"critical_options,omitempty"`
+
+	// MaxKeyLifetime limits how long a key is certified again, from its first certificate to the
+	// expiry of its last. 0 = no limit. From Format 6 on.
+	MaxKeyLifetime Milliseconds `cbor:"20,keyasint,omitempty" json:"max_key_lifetime,omitempty" toml:"max_key_lifetime,omitempty"`
+}
+
+// KeyTooOld reports whether a further certificate until notAfter exceeds MaxKeyLifetime for a key
+// that was first certified at since. since is 0 for a new key.
+func (p *ProfileTerms) KeyTooOld(since, notAfter Instant) bool {
+	return p.MaxKeyLifetime != 0 && since != 0 && notAfter > since.Add(p.MaxKeyLifetime)
+}
+
+// allowsOlderKeys reports whether p certifies a key for longer than limit does.
+func (p *ProfileTerms) allowsOlderKeys(limit *ProfileTerms) bool {
+	return limit.MaxKeyLifetime != 0 && (p.MaxKeyLifetime == 0 || p.MaxKeyLifetime > limit.MaxKeyLifetime)
 }
 
 // Stored reports whether the state records the profile's certificates.
@@ -105,6 +123,12 @@ func (p *ProfileTerms) Check() error {
 	}
 	if p.DefaultValidity < Minute || p.DefaultValidity > p.MaxValidity {
 		return fmt.Errorf("default_validity = %s: allowed are %s to max_validity = %s", p.DefaultValidity, Minute, p.MaxValidity)
+	}
+	if p.MaxKeyLifetime != 0 && (p.MaxKeyLifetime < Minute || p.MaxKeyLifetime > maxCertValidity) {
+		return fmt.Errorf("max_key_lifetime must be between %s and %s, got %s", Minute, maxCertValidity, p.MaxKeyLifetime)
+	}
+	if p.MaxKeyLifetime != 0 && !p.Stored() {
+		return errors.New("max_key_lifetime cannot be combined with store = false, because a key's age is read from its stored certificates")
 	}
 	if p.Backdate < 0 || p.Backdate > maxBackdate {
 		return fmt.Errorf("backdate = %s: allowed are 0 to %s", p.Backdate, maxBackdate)

@@ -95,6 +95,8 @@ func (p *ProfileTerms) HasVendorExtension() bool {
 // Format6Field is Format5Field for format 6.
 func (p *ProfileTerms) Format6Field() string {
 	switch {
+	case p.MaxKeyLifetime != 0:
+		return "max_key_lifetime"
 	case p.CA == nil:
 	case len(p.CA.Requesters) > 0:
 		return "ca.requesters"

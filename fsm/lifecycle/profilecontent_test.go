@@ -74,3 +74,23 @@ func TestSubordinateCALists(t *testing.T) {
 		}
 	}
 }
+
+func TestMaxKeyLifetimeWidens(t *testing.T) {
+	for _, tc := range []struct {
+		old, now, both Milliseconds
+		widens         bool
+	}{
+		{old: 0, now: Day, both: Day},
+		{old: Day, now: Hour, both: Hour},
+		{old: Hour, now: Day, both: Hour, widens: true},
+		{old: Day, now: 0, both: Day, widens: true},
+	} {
+		old, now := ProfileTerms{MaxKeyLifetime: tc.old}, ProfileTerms{MaxKeyLifetime: tc.now}
+		if got := now.Widens(&old); got != tc.widens {
+			t.Errorf("from %s to %s: Widens = %t", tc.old, tc.now, got)
+		}
+		if got := now.Intersect(&old); got.MaxKeyLifetime != tc.both || got.Disabled() || got.Format6Field() == "" {
+			t.Errorf("from %s to %s: Intersect = %+v, want %s", tc.old, tc.now, got, tc.both)
+		}
+	}
+}

@@ -50,7 +50,7 @@ func (p *ProfileTerms) Widens(old *ProfileTerms) bool {
 		return true
 	case p.CommonName != old.CommonName, p.NoRevocation != old.NoRevocation, p.OCSPNoCheck != old.OCSPNoCheck, old.Stored() && !p.Stored():
 		return true
-	case p.widensContent(old):
+	case p.widensContent(old), p.allowsOlderKeys(old):
 		return true
 	case p.NamesOptional && !old.NamesOptional, len(p.Names) != len(old.Names): // the first matching rule is used, so without it the next one applies
 		return true

@@ -65,6 +65,7 @@ const (
 	NoCACertificate     Code = "no_ca_certificate" // the instance has no valid one
 	OutlivesCA          Code = "outlives_ca"
 	KeyReused           Code = "key_reused"      // the public key was certified for another requester
+	KeyTooOld           Code = "key_too_old"     // the certificate would exceed its profile's max_key_lifetime
 	KeyCompromised      Code = "key_compromised" // somebody else may have the private key
 	TBSMismatch         Code = "tbs_mismatch"
 	CertificateRevoked  Code = "certificate_revoked"

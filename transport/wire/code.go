@@ -97,6 +97,7 @@ const (
 	NoCACertificate     Code = "no_ca_certificate"
 	OutlivesCA          Code = "outlives_ca"
 	KeyReused           Code = "key_reused"
+	KeyTooOld           Code = "key_too_old"
 	TBSMismatch         Code = "tbs_mismatch"
 	CertificateRefused  Code = "certificate_refused"
 	KeyCompromised      Code = "key_compromised"
@@ -238,6 +239,7 @@ var Codes = []CodeInfo{
 	{NoCACertificate, http.StatusServiceUnavailable, true, "this node has no valid CA certificate for the issuer; try another node"},
 	{OutlivesCA, http.StatusUnprocessableEntity, false, "the requested certificate would expire after its CA certificate"},
 	{KeyReused, http.StatusUnprocessableEntity, false, "another user or service already has a certificate for this public key; generate a new key pair"},
+	{KeyTooOld, http.StatusUnprocessableEntity, false, "the certificate would keep its key in use for longer than the profile's `max_key_lifetime`; generate a new key pair"},
 	{TBSMismatch, http.StatusUnprocessableEntity, false, "the signed certificate differs from the contents that the node logged before signing it"},
 	{CertificateRefused, http.StatusUnprocessableEntity, false, "the profile or issuer does not allow the requested certificate"},
 	{KeyCompromised, http.StatusUnprocessableEntity, false, "the key was reported as compromised; generate a new key pair"},

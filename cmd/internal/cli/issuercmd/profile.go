@@ -227,6 +227,9 @@ func profileView(p *wire.Profile) output.View {
 	v.AddField("extended usage", output.OrDash(strings.Join(p.Terms.ExtendedUsage, " ")))
 	v.AddField("keys", strings.Join(p.Terms.Keys, " "))
 	v.AddField("lifetime", fmt.Sprintf("%s, at most %s", p.Terms.DefaultValidity, p.Terms.MaxValidity))
+	if limit := p.Terms.MaxKeyLifetime; limit != 0 {
+		v.AddField("key lifetime", "at most "+limit.String())
+	}
 	for _, r := range p.Terms.Names {
 		v.AddField("names of "+r.Requester, output.OrDash(strings.Join(pki.DescribeRule(&r), " ")))
 	}

@@ -23,6 +23,7 @@ var profileTexts = map[string]string{
 	"keys":             "Allowed key types: `P-256`, `P-384`, `Ed25519`, `RSA-2048`, `RSA-3072`, `RSA-4096`.",
 	"default_validity": "Certificate lifetime if the request specifies none.",
 	"max_validity":     "Maximum certificate lifetime.",
+	"max_key_lifetime": "How long a key may stay certified, from its first certificate. After that, a request needs a [new key](certificates.md#new-keys). The default is no limit.",
 	"backdate":         "How far `notBefore` is set in the past, to allow for clock skew. The default is 5m.",
 	"common_name":      "Where the common name comes from. `none` (the default) omits it, `first` uses the first DNS name, and `request` lets the requester choose.",
 	"names":            "Rules that list the names and other values that each user or service may request. Chancery uses only the first rule that matches the requester.",

@@ -1,0 +1,104 @@
+package issuing
+
+import (
+	"crypto/ecdsa"
+	"testing"
+	"time"
+
+	"github.com/chancery-project/chancery/authority/pki"
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+)
+
+// rekey renews old, which certifies key, for a new key.
+func (f *fixture) rekey(t *testing.T, old *Issued, key *ecdsa.PrivateKey) (*Issued, *ecdsa.PrivateKey) {
+	t.Helper()
+	next := newKey(t)
+	r := Renewal{Serial: old.Serial, CSR: csr(t, next), At: f.ledger.Clock().At(), RequestID: newID(f)}
+	r.Proof = prove(t, f, &r, key)
+	cert, err := f.service.Renew(ctx, r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return cert, next
+}
+
+func (f *fixture) limitKeyLifetime(t *testing.T, limit lifecycle.Milliseconds) {
+	t.Helper()
+	terms := pki.Builtin("server").Terms
+	terms.MaxKeyLifetime = limit
+	f.ledger.Must(t, &command.SetProfile{Name: "server", Terms: terms})
+}
+
+func TestMaxKeyLifetime(t *testing.T) {
+	f, key := build(t), newKey(t)
+	f.keep()
+	cert := f.mustIssue(f.order(key, "a.test")) // for 30 days, before there is a limit
+	f.limitKeyLifetime(t, 45*lifecycle.Day)
+
+	f.ledger.Pass(t, 14*24*time.Hour)
+	cert, err := f.renewWithKey(t, cert, key)
+	if err != nil {
+		t.Fatalf("renew until day 44: %v", err)
+	}
+	f.ledger.Pass(t, 2*24*time.Hour)
+	_, err = f.renewWithKey(t, cert, key)
+	code(t, err, "key_too_old")
+	_, err = f.service.Issue(ctx, f.order(key, "b.test"))
+	code(t, err, "key_too_old")
+
+	cert, key = f.rekey(t, cert, key)
+	if _, err := f.renewWithKey(t, cert, key); err != nil {
+		t.Errorf("renew the new key: %v", err)
+	}
+}
+
+func TestShortKeyLifetimeAllowsOneCertificate(t *testing.T) {
+	f, key := build(t), newKey(t)
+	f.keep()
+	f.limitKeyLifetime(t, lifecycle.Minute)
+	order := f.order(key, "a.test")
+	cert := f.mustIssue(order)
+	if again := f.mustIssue(order); again.Serial != cert.Serial {
+		t.Errorf("a retry returned %s, want %s", again.Serial, cert.Serial)
+	}
+	_, err := f.renewWithKey(t, cert, key)
+	code(t, err, "key_too_old")
+}
+
+func TestCompromisedKeyEndsRenewalsToOtherKeys(t *testing.T) {
+	for name, ownerRekeyed := range map[string]bool{"first key": false, "later key": true} {
+		t.Run(name, func(t *testing.T) {
+			f, stolen, otherKey := build(t), newKey(t), newKey(t)
+			f.keep()
+			caller := f.addToken(t, "owner-token")
+			owners, other := f.issueAs(t, caller, stolen), f.issueAs(t, caller, otherKey)
+			if ownerRekeyed {
+				owners, stolen = f.rekey(t, owners, stolen)
+			}
+			other, otherKey = f.rekey(t, other, otherKey)
+
+			thiefs, thiefsKey := f.rekey(t, owners, stolen)
+			for range 40 { // more than a row has sources
+				thiefs, thiefsKey = f.rekey(t, thiefs, thiefsKey)
+			}
+			owners, err := f.renewWithKey(t, owners, stolen)
+			if err != nil {
+				t.Fatal(err)
+			}
+			f.ledger.Must(t, &command.RevokeCertificates{Items: []command.RevokeItem{{Serial: owners.Serial, Reason: lifecycle.KeyCompromise}}})
+
+			_, err = f.renewWithKey(t, thiefs, thiefsKey)
+			code(t, err, "denied")
+			if _, err := f.renewWithKey(t, other, otherKey); err != nil {
+				t.Errorf("renew another certificate of the same token: %v", err)
+			}
+			// The cluster cannot tell a thief's successor from the owner's, but the owner has a credential.
+			renewed, err := f.renewAs(t, caller, thiefs, thiefsKey)
+			if err != nil {
+				t.Fatalf("renew with a credential: %v", err)
+			}
+			f.rekey(t, renewed, thiefsKey)
+		})
+	}
+}
