@@ -61,7 +61,12 @@ func (c *call) makeCalendar(until lifecycle.Instant) (w wire.Calendar, rows int,
 		first += len(of)
 		w.Days[i].First, err = c.firstOf(of)
 	}
-	return w, rows, err
+	if err != nil {
+		return w, rows, err
+	}
+	oldKeys, read, err := c.oldKeys()
+	w.OldKeys = oldKeys
+	return w, rows + read, err
 }
 
 // withDeadlines files certificates whose chain fails by until under that date, which may be in

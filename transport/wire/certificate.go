@@ -370,6 +370,25 @@ type Calendar struct {
 	Days     []CalendarDay `json:"days"`   // days on which certificates expire, the first one first
 	Position Position      `json:"position"`
 	AsOf     Time          `json:"as_of"`
+	OldKeys  OldKeys       `json:"old_keys"` // whenever they expire
+}
+
+// OldKeys lists the current certificates whose keys were renewed for longer than their profile's
+// max_key_lifetime allows.
+type OldKeys struct {
+	Count int      `json:"count"`
+	Items []OldKey `json:"items"` // at most 1000, the oldest key first
+}
+
+// OldKey is a certificate whose key is too old for its profile.
+type OldKey struct {
+	Serial         string                 `json:"serial"`
+	Name           string                 `json:"name"`
+	Requester      string                 `json:"requester"`
+	Profile        string                 `json:"profile"`
+	KeySince       Time                   `json:"key_since"` // when the key was first certified
+	NotAfter       Time                   `json:"not_after"`
+	MaxKeyLifetime lifecycle.Milliseconds `json:"max_key_lifetime"`
 }
 
 // CalendarDay is one day in UTC.

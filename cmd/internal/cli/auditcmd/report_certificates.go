@@ -1,6 +1,7 @@
 package auditcmd
 
 import (
+	"errors"
 	"strconv"
 	"strings"
 
@@ -17,10 +18,12 @@ func newCmdReportCertificates() *cmdutil.Command {
 		Examples: []string{
 			"chancery report certificates",
 			"chancery report certificates --expires-before 90d",
+			"chancery report certificates --old-keys",
 		},
 		Flags: []cmdutil.Flag{
 			cmdutil.FutureTime("expires-before", "include certificates that expire before `TIME`").
 				DefaultText("35d").Query(wire.QueryExpires),
+			cmdutil.Bool("old-keys", "instead list the certificates whose keys were renewed for longer than their profile allows"),
 		},
 		Run: runReportCertificates,
 	}
@@ -35,6 +38,9 @@ func runReportCertificates(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
+	if s.Bool("old-keys") {
+		return printOldKeys(s, r.OldKeys)
+	}
 	v := output.View{Value: r, Columns: 4, Header: []string{"DAY", "END", "LATE", "AMONG THEM", "TO BE RENEWED BY"}}
 	for _, d := range r.Days {
 		var names, requesters []string
@@ -44,5 +50,22 @@ func runReportCertificates(s *cmdutil.Session) error {
 		v.AddRow(d.Day, d.Day, strconv.Itoa(d.Ending), strconv.Itoa(d.Late), strings.Join(names, " "), strings.Join(requesters, " "))
 	}
 	s.Notef("expiring before %s and not yet renewed: %d; overdue for renewal: %d", output.Time(r.Until), r.Ending, r.Late)
+	if r.OldKeys.Count > 0 {
+		s.Notef("keys renewed for longer than their profile allows: %d; to list them: chancery report certificates --old-keys", r.OldKeys.Count)
+	}
+	return s.Print(v)
+}
+
+func printOldKeys(s *cmdutil.Session, keys wire.OldKeys) error {
+	if keys.Items == nil { // an empty list would claim that there are none
+		return errors.New("this node is too old to report the age of keys: upgrade it, or choose another with --addr")
+	}
+	v := output.View{Value: keys, Columns: 7, Header: []string{"SERIAL", "NAME", "REQUESTER", "PROFILE", "KEY SINCE", "EXPIRES", "LIMIT"}}
+	for _, k := range keys.Items {
+		v.AddRow(k.Serial, k.Serial, k.Name, k.Requester, k.Profile, output.Time(k.KeySince), output.Time(k.NotAfter), k.MaxKeyLifetime.String())
+	}
+	if keys.Count > len(keys.Items) {
+		s.Notef("showing the oldest %d of %d keys", len(keys.Items), keys.Count)
+	}
 	return s.Print(v)
 }
