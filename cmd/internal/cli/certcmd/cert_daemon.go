@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -21,10 +22,9 @@ type renewer struct {
 	file  string
 	share float64 // of the certificate's lifetime after which it is renewed
 
-	load   func() (*x509.Certificate, error)
-	renew  func(ctx context.Context, cert *x509.Certificate, requestID string) (*wire.IssuedCertificate, error) // returns after the file has been written
-	loaded func(context.Context) error                                                                          // makes the server load the new file
-	info   func(context.Context, *x509.Certificate) (*wire.RenewalInfo, error)
+	load   func() (*renewable, error)
+	loaded func(context.Context) error // makes the server load the new file
+	info   func(context.Context, *renewable) (*wire.RenewalInfo, error)
 	newID  func() string
 	now    func() time.Time
 	sleep  func(context.Context, time.Duration) // returns early when the context ends
@@ -38,6 +38,39 @@ type renewer struct {
 	drawn  time.Time     // when id was made
 	fails  int           // in a row
 	stale  bool          // the server has not loaded the newest file yet
+}
+
+// A renewable is an X.509 or SSH certificate as the renewer sees it.
+type renewable struct {
+	serial              []byte
+	notBefore, notAfter time.Time
+	issueCommand        string                                                        // replaces the certificate once it has expired
+	renew               func(ctx context.Context, requestID string) (*renewed, error) // returns after the file has been written
+}
+
+// renewed describes the successor of a renewable.
+type renewed struct {
+	serial, node string
+	notAfter     wire.Time
+	view         output.View
+}
+
+// loadX509 returns the value of renewer.load for an X.509 certificate.
+func loadX509(read func() (*x509.Certificate, error), renew func(ctx context.Context, cert *x509.Certificate, requestID string) (*wire.IssuedCertificate, error)) func() (*renewable, error) {
+	return func() (*renewable, error) {
+		cert, err := read()
+		if err != nil {
+			return nil, err
+		}
+		return &renewable{serial: cert.SerialNumber.Bytes(), notBefore: cert.NotBefore, notAfter: cert.NotAfter, issueCommand: "chancery cert issue",
+			renew: func(ctx context.Context, id string) (*renewed, error) {
+				issued, err := renew(ctx, cert, id)
+				if err != nil {
+					return nil, err
+				}
+				return &renewed{serial: issued.Serial, node: issued.Node, notAfter: issued.NotAfter, view: issuedView(issued)}, nil
+			}}, nil
+	}
 }
 
 const (
@@ -72,10 +105,10 @@ func (r *renewer) step(ctx context.Context) (time.Duration, error) {
 		return r.failed("cannot read the certificate; will retry", err, lastBackoff), nil
 	}
 	now := r.now()
-	left := cert.NotAfter.Sub(now)
+	left := cert.notAfter.Sub(now)
 	if left <= 0 {
-		return 0, &wire.Error{Code: wire.CertificateExpired, Message: fmt.Sprintf("%s: the certificate expired at %s and can no longer be renewed", r.file, cert.NotAfter.UTC().Format(time.RFC3339)),
-			Hint: "issue a new one: chancery cert issue"}
+		return 0, &wire.Error{Code: wire.CertificateExpired, Message: fmt.Sprintf("%s: the certificate expired at %s and can no longer be renewed", r.file, cert.notAfter.UTC().Format(time.RFC3339)),
+			Hint: "issue a new one: " + cert.issueCommand}
 	}
 	wait := lookEvery
 	if r.stale {
@@ -99,9 +132,9 @@ func (r *renewer) requestID() (id string, fresh bool) {
 	return r.id, fresh
 }
 
-func (r *renewer) renewNow(ctx context.Context, cert *x509.Certificate, left time.Duration) (time.Duration, error) {
+func (r *renewer) renewNow(ctx context.Context, cert *renewable, left time.Duration) (time.Duration, error) {
 	id, fresh := r.requestID()
-	issued, err := r.renew(ctx, cert, id)
+	issued, err := cert.renew(ctx, id)
 	switch {
 	case err == nil:
 	case ctx.Err() != nil:
@@ -115,19 +148,19 @@ func (r *renewer) renewNow(ctx context.Context, cert *x509.Certificate, left tim
 		return r.failed("cannot renew the certificate; will retry", err, left/4), nil
 	}
 	r.id, r.stale = "", true
-	if r.advice.renewAt == 0 && !issued.NotAfter.Time().After(cert.NotAfter) {
+	if r.advice.renewAt == 0 && !issued.notAfter.Time().After(cert.notAfter) {
 		return r.failed("the new certificate expires no later than the old one", errors.New("check --ttl and the expiry of the issuer's CA certificate"), left/4), nil
 	}
 	r.fails = 0
-	r.log.Info("renewed", "file", r.file, "serial", issued.Serial, "not_after", issued.NotAfter.String(), "node", issued.Node)
+	r.log.Info("renewed", "file", r.file, "serial", issued.serial, "not_after", issued.notAfter.String(), "node", issued.node)
 	return 0, nil
 }
 
 // due returns when to renew the certificate: after its share of the lifetime and a random
 // delay.
-func (r *renewer) due(cert *x509.Certificate) time.Time {
-	if serial := cert.SerialNumber.String(); serial != r.serial {
-		life := cert.NotAfter.Sub(bornAt(cert))
+func (r *renewer) due(cert *renewable) time.Time {
+	if serial := string(cert.serial); serial != r.serial {
+		life := cert.notAfter.Sub(bornAt(cert))
 		r.serial, r.delay = serial, time.Duration(r.random()*min(spread, (1-r.share)/2)*float64(life))
 	}
 	return dueAt(cert, r.share).Add(r.delay)
@@ -144,18 +177,18 @@ func (r *renewer) failed(what string, err error, most time.Duration) time.Durati
 
 // bornAt returns when a certificate was issued. NotBefore is earlier, to allow for slow
 // clocks, but the serial number contains the time.
-func bornAt(cert *x509.Certificate) time.Time {
-	if serial, ok := lifecycle.SerialOf(cert.SerialNumber.Bytes()); ok {
-		if at := time.UnixMilli(int64(serial.At())); at.After(cert.NotBefore) && at.Before(cert.NotAfter) {
+func bornAt(cert *renewable) time.Time {
+	if serial, ok := lifecycle.SerialOf(cert.serial); ok {
+		if at := time.UnixMilli(int64(serial.At())); at.After(cert.notBefore) && at.Before(cert.notAfter) {
 			return at
 		}
 	}
-	return cert.NotBefore
+	return cert.notBefore
 }
 
-func dueAt(cert *x509.Certificate, share float64) time.Time {
+func dueAt(cert *renewable, share float64) time.Time {
 	born := bornAt(cert)
-	return born.Add(time.Duration(share * float64(cert.NotAfter.Sub(born))))
+	return born.Add(time.Duration(share * float64(cert.notAfter.Sub(born))))
 }
 
 // parseShare reads a share of a lifetime: 2/3, 0.5 or 70%.

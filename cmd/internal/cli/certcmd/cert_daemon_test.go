@@ -37,11 +37,10 @@ func newUpkeep(t *testing.T, ttl time.Duration, share float64) *upkeep {
 	u.cert, u.end = u.issue(), u.at.Add(10*ttl)
 	n := 0
 	u.renewer = &renewer{file: "a.pem", share: share, log: slog.New(slog.DiscardHandler),
-		load:   func() (*x509.Certificate, error) { return u.cert, nil },
 		now:    func() time.Time { return u.at },
 		random: func() float64 { return 0.5 },
 		newID:  func() string { n++; return fmt.Sprint(n) }}
-	u.info = func(context.Context, *x509.Certificate) (*wire.RenewalInfo, error) { return &wire.RenewalInfo{}, nil }
+	u.info = func(context.Context, *renewable) (*wire.RenewalInfo, error) { return &wire.RenewalInfo{}, nil }
 	u.loaded = func(context.Context) error {
 		u.reloads++
 		if u.reload != nil {
@@ -49,7 +48,7 @@ func newUpkeep(t *testing.T, ttl time.Duration, share float64) *upkeep {
 		}
 		return nil
 	}
-	u.renew = func(_ context.Context, cert *x509.Certificate, id string) (*wire.IssuedCertificate, error) {
+	renew := func(_ context.Context, cert *x509.Certificate, id string) (*wire.IssuedCertificate, error) {
 		if u.at.After(cert.NotAfter) {
 			t.Errorf("asked at %s with a certificate until %s", u.at, cert.NotAfter)
 		}
@@ -62,6 +61,7 @@ func newUpkeep(t *testing.T, ttl time.Duration, share float64) *upkeep {
 		u.cert, u.renewed = u.issue(), append(u.renewed, u.at)
 		return &wire.IssuedCertificate{Serial: "01", NotAfter: wire.AsTime(u.cert.NotAfter)}, nil
 	}
+	u.load = loadX509(func() (*x509.Certificate, error) { return u.cert, nil }, renew)
 	return u
 }
 
@@ -235,8 +235,8 @@ func TestDaemonRenewsWhenItsCAIsLost(t *testing.T) {
 	u := newUpkeep(t, 30*day, 2.0/3)
 	first, lostAt := u.cert, u.at.Add(day+time.Minute)
 	u.end = u.at.Add(5 * day)
-	u.info = func(_ context.Context, cert *x509.Certificate) (*wire.RenewalInfo, error) {
-		if cert != first || u.at.Before(lostAt) {
+	u.info = func(_ context.Context, cert *renewable) (*wire.RenewalInfo, error) {
+		if !cert.notAfter.Equal(first.NotAfter) || u.at.Before(lostAt) {
 			return nil, context.DeadlineExceeded // must not trigger a renewal
 		}
 		return &wire.RenewalInfo{RenewEarlyAt: wire.AsTime(lostAt)}, nil

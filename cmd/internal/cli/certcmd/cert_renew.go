@@ -87,6 +87,11 @@ func renewCert(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
+	return r.start(s)
+}
+
+// start renews once or, with --daemon, until the session ends.
+func (r *renewer) start(s *cmdutil.Session) error {
 	if s.Bool("daemon") {
 		s.NoTimeout()
 		if err := s.FollowMembers(); err != nil {
@@ -115,20 +120,19 @@ func renewCert(s *cmdutil.Session) error {
 			return err
 		}
 	}
-	issued, err := r.renew(s.Ctx, cert, cmp.Or(s.RequestID(), client.NewRequestID()))
+	issued, err := cert.renew(s.Ctx, cmp.Or(s.RequestID(), client.NewRequestID()))
 	if err != nil {
 		return err
 	}
-	err = s.Print(issuedView(issued))
+	err = s.Print(issued.view)
 	if s.String("exec") == "" {
 		return err
 	}
 	return errors.Join(err, d.reload(s.Ctx, r.loaded))
 }
 
-// newRenewer builds a renewer for the certificate in file from the flags. keyFile is empty if the
-// key is in file too.
-func newRenewer(s *cmdutil.Session, file, keyFile string) (*renewer, error) {
+// newRenewalLoop builds a renewer from the flags that X.509 and SSH share. The caller sets load and info.
+func newRenewalLoop(s *cmdutil.Session, file string) (*renewer, error) {
 	switch {
 	case s.Bool("plan"):
 		return nil, cmdutil.Usagef("renewal does not support --plan; to see the expiry date: chancery cert show %s", file)
@@ -140,15 +144,29 @@ func newRenewer(s *cmdutil.Session, file, keyFile string) (*renewer, error) {
 		return nil, cmdutil.Usagef("--exec-timeout must be positive")
 	}
 	out := cmp.Or(s.String("out"), file)
-	files, err := newRenewalFiles(s, file, keyFile, out)
-	if err != nil {
-		return nil, err
-	}
 	words, err := splitWords(s.String("exec"))
 	if err != nil {
 		return nil, cmdutil.Usagef("--exec: %v", err)
 	}
 	share, err := parseShare(cmp.Or(s.String("renew-at"), "2/3"))
+	if err != nil {
+		return nil, err
+	}
+	r := &renewer{file: file, share: share, now: time.Now, sleep: pause, random: rand.Float64, newID: client.NewRequestID, log: slog.New(slog.NewTextHandler(s.ErrOut, nil))}
+	r.loaded = func(ctx context.Context) error {
+		return cmdutil.RunHook(ctx, words, s.Duration("exec-timeout"), "CHANCERY_CERT_FILE="+out)
+	}
+	return r, nil
+}
+
+// newRenewer builds a renewer for the certificate in file from the flags. keyFile is empty if the
+// key is in file too.
+func newRenewer(s *cmdutil.Session, file, keyFile string) (*renewer, error) {
+	r, err := newRenewalLoop(s, file)
+	if err != nil {
+		return nil, err
+	}
+	files, err := newRenewalFiles(s, file, keyFile, cmp.Or(s.String("out"), file))
 	if err != nil {
 		return nil, err
 	}
@@ -160,12 +178,10 @@ func newRenewer(s *cmdutil.Session, file, keyFile string) (*renewer, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &renewer{file: file, share: share, now: time.Now, sleep: pause, random: rand.Float64, newID: client.NewRequestID, log: slog.New(slog.NewTextHandler(s.ErrOut, nil))}
-	r.load = files.certificate
-	r.info = func(ctx context.Context, cert *x509.Certificate) (*wire.RenewalInfo, error) {
+	r.info = func(ctx context.Context, cert *renewable) (*wire.RenewalInfo, error) {
 		return fetchRenewalInfo(ctx, c, cert)
 	}
-	r.renew = func(ctx context.Context, cert *x509.Certificate, id string) (*wire.IssuedCertificate, error) {
+	renew := func(ctx context.Context, cert *x509.Certificate, id string) (*wire.IssuedCertificate, error) {
 		key, err := files.key()
 		if err != nil {
 			return nil, err
@@ -181,9 +197,7 @@ func newRenewer(s *cmdutil.Session, file, keyFile string) (*renewer, error) {
 		printWarnings(s, issued)
 		return issued, writeIssued(s, output, issued)
 	}
-	r.loaded = func(ctx context.Context) error {
-		return cmdutil.RunHook(ctx, words, s.Duration("exec-timeout"), "CHANCERY_CERT_FILE="+out)
-	}
+	r.load = loadX509(files.certificate, renew)
 	return r, nil
 }
 

@@ -2,7 +2,6 @@ package certcmd
 
 import (
 	"context"
-	"crypto/x509"
 	"fmt"
 	"time"
 
@@ -19,8 +18,8 @@ const (
 )
 
 // fetchRenewalInfo returns no advice for a certificate or route that the node does not know.
-func fetchRenewalInfo(ctx context.Context, c *client.Client, cert *x509.Certificate) (*wire.RenewalInfo, error) {
-	serial, ok := lifecycle.SerialOf(cert.SerialNumber.Bytes())
+func fetchRenewalInfo(ctx context.Context, c *client.Client, cert *renewable) (*wire.RenewalInfo, error) {
+	serial, ok := lifecycle.SerialOf(cert.serial)
 	if !ok {
 		return &wire.RenewalInfo{}, nil
 	}
@@ -42,8 +41,8 @@ type renewalAdvice struct {
 
 // advance returns scheduled, or the earlier time at which the cluster wants cert renewed. A new
 // certificate is first checked at the next interval, which limits the rate of early renewals.
-func (r *renewer) advance(ctx context.Context, cert *x509.Certificate, scheduled time.Time) time.Time {
-	if serial := cert.SerialNumber.String(); serial != r.advice.serial {
+func (r *renewer) advance(ctx context.Context, cert *renewable, scheduled time.Time) time.Time {
+	if serial := string(cert.serial); serial != r.advice.serial {
 		r.advice.serial, r.advice.renewAt = serial, 0
 	}
 	if now := r.now(); now.Before(scheduled) && now.Sub(r.advice.checkedAt).Abs() >= renewalInfoInterval {
