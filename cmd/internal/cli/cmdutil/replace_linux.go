@@ -78,3 +78,15 @@ func readXattrs(path string) (map[string]string, error) {
 	}
 	return attrs, nil
 }
+
+// lockDir waits for an exclusive lock, which lasts until dir is closed.
+func lockDir(dir *os.File) error {
+	for {
+		switch err := unix.Flock(int(dir.Fd()), unix.LOCK_EX); {
+		case errors.Is(err, unix.EBADF), errors.Is(err, unix.ENOLCK): // NFS cannot lock a directory
+			return nil
+		case !errors.Is(err, unix.EINTR):
+			return err
+		}
+	}
+}

@@ -13,3 +13,6 @@ import (
 func canRenameOver(string, fs.FileInfo) bool { return false }
 
 func copyMetadata(*os.File, string, fs.FileInfo) error { return errors.ErrUnsupported }
+
+// lockDir has nothing to exclude, because ReplacePair needs canRenameOver.
+func lockDir(*os.File) error { return nil }
