@@ -1,4 +1,4 @@
-// Package certfile replaces a certificate and its chain in a PEM or PKCS#12 file, and keeps
+// Package certfile replaces a certificate, its chain and optionally its key in a PEM or PKCS#12 file, and keeps
 // everything else in that file.
 package certfile
 
@@ -19,6 +19,7 @@ type Renewal struct {
 	Chain []*x509.Certificate // the intermediates of New, nearest first
 	Root  *x509.Certificate   // nil if it is unknown
 	Now   time.Time
+	Key   *KeyChange // nil if New has the key of Old
 }
 
 var errNotFound = errors.New("the certificate is stored in a form that cannot be edited")

@@ -48,17 +48,23 @@ func RenewPEM(text []byte, r Renewal) ([]byte, error) {
 			continue
 		}
 		out, copied = append(out, text[copied:at[2]]...), at[1]
-		newline := "\n"
-		if bytes.Contains(text[at[0]:at[1]], []byte("\r\n")) {
-			newline = "\r\n"
-		}
 		for _, c := range substitutes[i] {
-			for line := range bytes.Lines(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Raw})) {
-				out = append(append(append(out, text[at[2]:at[3]]...), line[:len(line)-1]...), newline...)
-			}
+			out = appendLike(out, &pem.Block{Type: "CERTIFICATE", Bytes: c.Raw}, text, at)
 		}
 	}
-	return append(out, text[copied:]...), nil
+	return r.Key.editPEM(append(out, text[copied:]...))
+}
+
+// appendLike appends a block with the indentation and line ending of the match at in text.
+func appendLike(out []byte, block *pem.Block, text []byte, at []int) []byte {
+	newline := "\n"
+	if bytes.Contains(text[at[0]:at[1]], []byte("\r\n")) {
+		newline = "\r\n"
+	}
+	for line := range bytes.Lines(pem.EncodeToMemory(block)) {
+		out = append(append(append(out, text[at[2]:at[3]]...), line[:len(line)-1]...), newline...)
+	}
+	return out
 }
 
 func count(certs []*x509.Certificate, want *x509.Certificate) (n int) {

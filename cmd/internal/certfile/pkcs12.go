@@ -1,7 +1,9 @@
 package certfile
 
 import (
+	"crypto"
 	"crypto/x509"
+	"crypto/x509/pkix"
 	"encoding/asn1"
 	"errors"
 	"fmt"
@@ -11,15 +13,17 @@ import (
 )
 
 var (
-	oidData          = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 7, 1}
-	oidEncryptedData = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 7, 6}
-	oidCertBag       = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 12, 10, 1, 3}
-	oidX509          = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 9, 22, 1}
-	oidLocalKeyID    = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 9, 21}
-	oidJavaTrusted   = asn1.ObjectIdentifier{2, 16, 840, 1, 113894, 746875, 1, 1}
+	oidData           = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 7, 1}
+	oidEncryptedData  = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 7, 6}
+	oidKeyBag         = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 12, 10, 1, 1}
+	oidShroudedKeyBag = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 12, 10, 1, 2}
+	oidCertBag        = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 12, 10, 1, 3}
+	oidX509           = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 9, 22, 1}
+	oidLocalKeyID     = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 9, 21}
+	oidJavaTrusted    = asn1.ObjectIdentifier{2, 16, 840, 1, 113894, 746875, 1, 1}
 )
 
-// The structures of RFC 7292, as far as they lead to the certificates.
+// The structures of RFC 7292, as far as they lead to the certificates and the key.
 type (
 	pfx struct {
 		Version  int
@@ -36,6 +40,15 @@ type (
 			Version   int
 			Encrypted pbe.EncryptedContent
 		} `asn1:"tag:0,explicit"`
+	}
+	keyBag struct {
+		Type       asn1.ObjectIdentifier
+		Value      asn1.RawValue   `asn1:"tag:0,explicit"`
+		Attributes []asn1.RawValue `asn1:"set,optional"`
+	}
+	shroudedKey struct {
+		Scheme     pkix.AlgorithmIdentifier
+		Ciphertext []byte
 	}
 	certBag struct {
 		Type       asn1.ObjectIdentifier
@@ -57,8 +70,8 @@ type slot struct {
 }
 
 // RenewPKCS12 applies a renewal to a PKCS#12 file. New certificates get the attributes of those that
-// they replace, which keeps their alias and the link to the key. All other bags are copied byte for
-// byte, and keys are never decrypted.
+// they replace, which keeps their alias and the link to the key. A new key gets the attributes and
+// the encryption of the old one. All other bags are copied byte for byte, and keys are never decrypted.
 //
 // The file sets the cost of key derivation, so the caller must have read it with keyfile.Parse.
 func RenewPKCS12(der []byte, password string, r Renewal) ([]byte, error) {
@@ -94,6 +107,13 @@ func RenewPKCS12(der []byte, password string, r Renewal) ([]byte, error) {
 			return nil, err
 		}
 		safes[at.safe].bags, changed[at.safe] = slices.Replace(safes[at.safe].bags, at.bag, at.bag+1, bags...), true
+	}
+	if r.Key != nil {
+		i, err := replaceKey(safes, r.Key.New, password)
+		if err != nil {
+			return nil, err
+		}
+		changed[i] = true
 	}
 	for i := range changed {
 		if infos[i].FullBytes, err = safes[i].seal(password); err != nil {
@@ -140,6 +160,45 @@ func (s *safe) seal(password string) ([]byte, error) {
 		return nil, err
 	}
 	return asn1.Marshal(*s.encrypted)
+}
+
+// replaceKey replaces the only private key, and returns the index of its safe.
+func replaceKey(safes []safe, key crypto.Signer, password string) (index int, err error) {
+	var found []*asn1.RawValue
+	for i, s := range safes {
+		for j, raw := range s.bags {
+			if kind := typeOf(raw); kind.Equal(oidKeyBag) || kind.Equal(oidShroudedKeyBag) {
+				index, found = i, append(found, &s.bags[j])
+			}
+		}
+	}
+	var bag keyBag
+	if len(found) != 1 || pbe.Unmarshal(found[0].FullBytes, &bag) != nil {
+		return 0, errKeyNotFound
+	}
+	value, err := x509.MarshalPKCS8PrivateKey(key)
+	if err == nil && bag.Type.Equal(oidShroudedKeyBag) {
+		value, err = encryptLike(bag.Value.Bytes, value, password)
+	}
+	if err != nil {
+		return 0, err
+	}
+	bag.Value.FullBytes, bag.Value.Bytes = nil, value // an explicit RawValue includes its tag
+	found[0].FullBytes, err = asn1.Marshal(bag)
+	return index, err
+}
+
+// encryptLike returns an EncryptedPrivateKeyInfo with the scheme of old.
+func encryptLike(old, pkcs8 []byte, password string) ([]byte, error) {
+	var key shroudedKey
+	if err := pbe.Unmarshal(old, &key); err != nil {
+		return nil, err
+	}
+	content := pbe.EncryptedContent{Scheme: key.Scheme}
+	if err := content.Encrypt(pkcs8, password); err != nil {
+		return nil, err
+	}
+	return asn1.Marshal(shroudedKey{content.Scheme, content.Ciphertext})
 }
 
 // findSlots returns the X.509 certificates, except Java's trusted certificate entries, which are
