@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/chancery-project/chancery/cmd/internal/certfile"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 )
 
@@ -33,6 +34,20 @@ func newIssueDaemon(s *cmdutil.Session) (*renewer, error) {
 		return nil, err
 	}
 	return r, s.FollowMembers()
+}
+
+// replaceKeptKey makes out also replace the key in file, which an earlier start generated and which
+// is now too old for the profile. It returns the request for the new key.
+func replaceKeptKey(s *cmdutil.Session, out *outputFile, file string) (csr []byte, err error) {
+	next, err := nextKey(s, out.key.Public())
+	if err != nil {
+		return nil, err
+	}
+	out.newKey = &keyOutput{KeyChange: certfile.KeyChange{Old: out.key.Public(), New: next}, file: file}
+	if err := out.checkNewKey(certfile.Renewal{}); err != nil {
+		return nil, err
+	}
+	return requestFor(next, s.String("cn"))
 }
 
 // issueAndRun calls issue until the cluster has answered, and then keeps the certificate renewed.

@@ -33,7 +33,8 @@ func newCmdCertIssue() *cmdutil.Command {
 
 			With --daemon, the command then keeps running like 'chancery cert renew --daemon', for
 			example as a sidecar. It waits for an unavailable cluster. Each start issues a new
-			certificate, for the key in --key-out if that file exists.`,
+			certificate, for the key in --key-out if that file exists and the profile's
+			max_key_lifetime allows it.`,
 		Examples: []string{
 			"chancery cert issue --issuer corp --dns db.corp.test --out db.pem --key-out db.key",
 			"chancery cert issue --issuer corp --dns app.corp.test --out app.p12 --password-file pw",
@@ -101,8 +102,16 @@ func issueCert(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
+	out := outputFile{name: s.String("out"), keystore: store, key: key}
 	issue := func(id string) error {
-		return order(s, csr, ttl, id, outputFile{name: s.String("out"), keystore: store, key: key})
+		err := order(s, csr, ttl, id, out)
+		if wire.CodeOf(err) != wire.KeyTooOld || daemon == nil || out.newKey != nil {
+			return err
+		}
+		if csr, err = replaceKeptKey(s, &out, file); err != nil {
+			return err
+		}
+		return order(s, csr, ttl, id, out)
 	}
 	if daemon != nil {
 		return daemon.issueAndRun(s.Ctx, issue) // the next start uses the key
@@ -276,6 +285,9 @@ func writeIssued(s *cmdutil.Session, out outputFile, c *wire.IssuedCertificate) 
 	}
 	if err == nil {
 		err = out.write(s, c)
+	}
+	if err != nil && out.newKey != nil {
+		return fmt.Errorf("write certificate %s with its new key: %w; the files still match, so run the command again", c.Serial, err)
 	}
 	if err != nil {
 		return unwrittenCertificate(c.Serial, err)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/authority/issuing"
+	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -37,6 +38,10 @@ func newCmdCertRenew() *cmdutil.Command {
 			Only the certificate and its chain change. The file keeps its other contents, its owner
 			and its permissions. If that is not possible, the command fails before it sends a request.
 
+			With --new-key, or once the key has reached the profile's max_key_lifetime, the command
+			also replaces the private key. The key and the certificate change together, even if the
+			command is interrupted.
+
 			The cluster has no record of some certificates. This can happen after a restore or a CA
 			import, or if the profile has store = false. To renew such a certificate, you must also
 			authenticate as a user or service that may request the names in it. With --renew-at or
@@ -48,11 +53,14 @@ func newCmdCertRenew() *cmdutil.Command {
 			cert renew' runs it again. With --daemon, the --exec command also runs at startup.`,
 		Examples: []string{
 			"chancery cert renew db.pem --key-file db.key",
+			"chancery cert renew db.pem --key-file db.key --new-key",
 			"chancery cert renew app.p12 --password-file pw",
 			"chancery cert renew web.pem --key-file web.key --daemon --exec 'systemctl reload nginx'",
 		},
 		Flags: []cmdutil.Flag{
 			cmdutil.InputFile("key-file", "read the certificate's private key from `FILE`; required unless the certificate is in a PKCS#12 file"),
+			cmdutil.Bool("new-key", "generate a new private key, and replace the old one"),
+			cmdutil.Enum("key-type", "with --new-key, generate a key of `TYPE`", pki.KeyTypes...).DefaultText("the old key's type"),
 			passwordFileFlag(),
 			certificateOutFlag().DefaultText("replace the input file"),
 			rootOutFlag(),
@@ -83,6 +91,9 @@ func execTimeoutFlag() cmdutil.Flag {
 
 // renewCert renews once, or keeps running and renews when it is due.
 func renewCert(s *cmdutil.Session) error {
+	if s.IsSet("key-type") && !s.Bool("new-key") {
+		return cmdutil.Usagef("--key-type requires --new-key")
+	}
 	r, err := newRenewer(s, s.Arg(0), s.String("key-file"))
 	if err != nil {
 		return err
@@ -181,30 +192,66 @@ func newRenewer(s *cmdutil.Session, file, keyFile string) (*renewer, error) {
 	r.info = func(ctx context.Context, cert *renewable) (*wire.RenewalInfo, error) {
 		return fetchRenewalInfo(ctx, c, cert)
 	}
-	renew := func(ctx context.Context, cert *x509.Certificate, id string) (*wire.IssuedCertificate, error) {
-		key, err := files.key()
-		if err != nil {
-			return nil, err
-		}
-		output, err := files.prepare(cert, key)
-		if err != nil {
-			return nil, err
-		}
-		issued, err := successor(s, ctx, cert, key, ttl, id)
-		if err != nil {
-			return nil, err
-		}
-		printWarnings(s, issued)
-		return issued, writeIssued(s, output, issued)
-	}
-	r.load = loadX509(files.certificate, renew)
+	r.load = loadX509(files.certificate, (&x509Renewal{files: files, ttl: ttl}).renew)
 	return r, nil
 }
 
-// successor asks for the certificate that follows cert, with a proof by the key of cert. The
-// same id always returns the same certificate.
-func successor(s *cmdutil.Session, ctx context.Context, cert *x509.Certificate, key crypto.Signer, ttl lifecycle.Milliseconds, id string) (*wire.IssuedCertificate, error) {
-	csr, err := requestFor(key, "")
+// An x509Renewal requests successors and writes them to the files.
+type x509Renewal struct {
+	files renewalFiles
+	ttl   lifecycle.Milliseconds
+
+	// next is the new key of the request nextID. A retry must send the same one. It is not written
+	// until it has a certificate, so a crash loses only a certificate that cannot be used.
+	next   crypto.Signer
+	nextID string
+}
+
+// renew keeps the key, unless --new-key is set or the profile refuses it as too old.
+func (x *x509Renewal) renew(ctx context.Context, cert *x509.Certificate, id string) (*wire.IssuedCertificate, error) {
+	s := x.files.s
+	key, err := x.files.key()
+	if err != nil {
+		return nil, err
+	}
+	if x.nextID != id && !s.Bool("new-key") {
+		output, err := x.files.prepare(cert, key)
+		if err != nil {
+			return nil, err
+		}
+		issued, err := successor(s, ctx, cert, key, key, x.ttl, id)
+		if wire.CodeOf(err) != wire.KeyTooOld {
+			return writeSuccessor(s, output, issued, err)
+		}
+		s.Notef("%s: the key has reached the profile's max_key_lifetime; generating a new one", x.files.in)
+	}
+	if x.nextID != id {
+		if x.next, err = nextKey(s, key.Public()); err != nil {
+			return nil, err
+		}
+		x.nextID = id
+	}
+	output, err := x.files.prepareNewKey(cert, key, x.next)
+	if err != nil {
+		return nil, err
+	}
+	issued, err := successor(s, ctx, cert, key, x.next, x.ttl, id)
+	return writeSuccessor(s, output, issued, err)
+}
+
+// writeSuccessor writes the result of successor.
+func writeSuccessor(s *cmdutil.Session, output outputFile, issued *wire.IssuedCertificate, err error) (*wire.IssuedCertificate, error) {
+	if err != nil {
+		return nil, err
+	}
+	printWarnings(s, issued)
+	return issued, writeIssued(s, output, issued)
+}
+
+// successor requests the certificate for next that follows cert, with a proof by the key of cert.
+// The same id always returns the same certificate.
+func successor(s *cmdutil.Session, ctx context.Context, cert *x509.Certificate, key, next crypto.Signer, ttl lifecycle.Milliseconds, id string) (*wire.IssuedCertificate, error) {
+	csr, err := requestFor(next, "")
 	if err != nil {
 		return nil, err
 	}

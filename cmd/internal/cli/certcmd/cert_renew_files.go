@@ -54,19 +54,30 @@ func newRenewalFiles(s *cmdutil.Session, in, keyFile, out string) (f renewalFile
 func (f renewalFiles) checkAtStartup() error {
 	var key crypto.Signer
 	cert, err := f.certificate()
-	if err == nil && cmdutil.IsPKCS12(f.out) {
+	if err == nil && (cmdutil.IsPKCS12(f.out) || f.s.Bool("new-key")) {
 		key, err = f.key()
 	}
 	if err != nil {
 		return nil //nolint:nilerr // the daemon logs it and retries
 	}
-	if _, err := f.prepare(cert, key); !errors.Is(err, syscall.ENOSPC) && !errors.Is(err, syscall.EDQUOT) {
-		return err
+	if f.s.Bool("new-key") {
+		var next crypto.Signer
+		if next, err = nextKey(f.s, key.Public()); err == nil {
+			_, err = f.prepareNewKey(cert, key, next)
+		}
+	} else {
+		_, err = f.prepare(cert, key)
 	}
-	return nil
+	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+		return nil
+	}
+	return err
 }
 
 func (f renewalFiles) certificate() (*x509.Certificate, error) {
+	if err := cmdutil.FinishPair(f.in); err != nil {
+		return nil, fmt.Errorf("finish an interrupted renewal of %s: %w", f.in, err)
+	}
 	if !f.isKeystore(f.in) {
 		return f.readLeaf(f.in)
 	}

@@ -145,16 +145,20 @@ type outputFile struct {
 	keystore *keystore     // for a PKCS#12 name
 	key      crypto.Signer // likewise
 	edit     editor        // nil = the certificates are the whole content
+	newKey   *keyOutput    // nil = the key stays
 }
 
 func (o outputFile) write(s *cmdutil.Session, c *wire.IssuedCertificate) error {
 	switch {
 	case o.name == "" || c.PEM == "":
 		return nil
-	case o.edit != nil:
+	case o.edit != nil || o.newKey != nil:
 		renewal, err := renewalOf(c)
 		if err != nil {
 			return err
+		}
+		if o.newKey != nil {
+			return o.writeNewKey(renewal, []byte(c.PEM+c.ChainPEM))
 		}
 		data, err := o.edit(renewal)
 		if err != nil {
