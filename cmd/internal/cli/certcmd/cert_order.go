@@ -45,6 +45,7 @@ func newCmdCertIssue() *cmdutil.Command {
 			cmdutil.OutputFile("key-out", "write the private key to a new `FILE` as PKCS#8 PEM with mode 0600"),
 			certificateOutFlag().Required(),
 			passwordFileFlag(),
+			legacyPKCS12Flag(),
 			rootOutFlag(),
 			cmdutil.Bool("daemon", "keep running and renew the certificate whenever it is due"),
 			renewAtFlag().DefaultText("2/3"),

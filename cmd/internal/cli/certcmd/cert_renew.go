@@ -62,6 +62,7 @@ func newCmdCertRenew() *cmdutil.Command {
 			cmdutil.Bool("new-key", "generate a new private key, and replace the old one"),
 			cmdutil.Enum("key-type", "with --new-key, generate a key of `TYPE`", pki.KeyTypes...).DefaultText("the old key's type"),
 			passwordFileFlag(),
+			legacyPKCS12Flag(),
 			certificateOutFlag().DefaultText("replace the input file"),
 			rootOutFlag(),
 			ttlFlag().DefaultText("the old certificate's lifetime"),

@@ -43,6 +43,9 @@ func newRenewalFiles(s *cmdutil.Session, in, keyFile, out string) (f renewalFile
 	if f.store, err = openKeystore(s, in, out); err != nil {
 		return f, err
 	}
+	if s.Bool("legacy-pkcs12") && f.keystoreEditor() != nil {
+		s.Notef("warning: --legacy-pkcs12 applies only to a new file from PEM; %s keeps its encryption", out)
+	}
 	if err := s.ProtectKeys(root); err != nil || !s.Bool("daemon") {
 		return f, err
 	}

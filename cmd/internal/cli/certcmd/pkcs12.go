@@ -30,6 +30,10 @@ func passwordFileFlag() cmdutil.Flag {
 	return cmdutil.PasswordFile("password-file", "read the password of a .p12 or .pfx file from `FILE`")
 }
 
+func legacyPKCS12Flag() cmdutil.Flag {
+	return cmdutil.Bool("legacy-pkcs12", "encrypt a new .p12 or .pfx file with 3DES and SHA-1, for Windows Server 2016 and older readers")
+}
+
 // requirePEMNames rejects a PKCS#12 file name for flags that only write PEM.
 func requirePEMNames(s *cmdutil.Session, flags ...string) error {
 	for _, flag := range flags {
@@ -46,8 +50,12 @@ type keystore struct {
 	password string
 }
 
-// openKeystore reads --password-file. It returns nil if none of the files is PKCS#12.
+// openKeystore reads --password-file. It returns nil if none of the files is PKCS#12. The last one
+// is the output.
 func openKeystore(s *cmdutil.Session, files ...string) (*keystore, error) {
+	if s.Bool("legacy-pkcs12") && !cmdutil.IsPKCS12(files[len(files)-1]) {
+		return nil, cmdutil.Usagef("--legacy-pkcs12 requires an --out that ends in .p12 or .pfx")
+	}
 	passwordFile := s.String("password-file")
 	for _, name := range files {
 		if !cmdutil.IsPKCS12(name) {
@@ -129,7 +137,11 @@ func (k *keystore) write(name string, key crypto.Signer, c *wire.IssuedCertifica
 	if err != nil {
 		return err
 	}
-	data, err := pkcs12.Modern2023.WithIterations(pkcs12Iterations).Encode(key, chain[0], chain[1:], k.password)
+	encoder := pkcs12.Modern2023
+	if k.s.Bool("legacy-pkcs12") {
+		encoder = pkcs12.LegacyDES
+	}
+	data, err := encoder.WithIterations(pkcs12Iterations).Encode(key, chain[0], chain[1:], k.password)
 	if err != nil {
 		return fmt.Errorf("encode PKCS#12: %w", err)
 	}
