@@ -69,11 +69,19 @@ func (s *Service) Renew(ctx context.Context, r Renewal) (is *Issued, err error) 
 	if done, err := s.replay(&order, digest); done != nil || err != nil {
 		return done.withWarnings(req, csr), err
 	}
-	is, err = s.retryAfterRotation(&order, digest, func(version uint64) (*Issued, error) {
+	is, err = s.issueSuccessor(ctx, &r, old, issuance{Order: order, request: req, digest: digest[:], verb: "cert.renew"})
+	return is.withWarnings(req, csr), err
+}
+
+// issueSuccessor issues base as the successor of old. The key of old authorizes it, unless a source
+// of old or its profile requires the requester's credential.
+func (s *Service) issueSuccessor(ctx context.Context, r *Renewal, old *lifecycle.Certificate, base issuance) (*Issued, error) {
+	base.byCertificate = true
+	return s.retryAfterRotation(&base.Order, [sha256.Size]byte(base.digest), func(version uint64) (*Issued, error) {
 		if version == 0 {
 			return nil, authority.Refuse(state.NoActiveVersion, "chancery key show "+string(old.Issuer), "issuer %s signs nothing now", old.Issuer)
 		}
-		j := &issuance{Order: order, request: req, digest: digest[:], verb: "cert.renew", byCertificate: true}
+		j := new(base) // each attempt has its own draft
 		if why := s.Ledger.View().RenewalNeedsCredentials(old, version); why != "" {
 			caller, err := r.requester(old, why)
 			if err != nil {
@@ -92,7 +100,6 @@ func (s *Service) Renew(ctx context.Context, r Renewal) (is *Issued, err error) 
 		}
 		return is, err
 	})
-	return is.withWarnings(req, csr), err
 }
 
 // requester authenticates the caller, who must be the requester of old. why is the reason that the
@@ -106,7 +113,11 @@ func (r *Renewal) requester(old *lifecycle.Certificate, why string) (caller auth
 	if err == nil && caller.Principal == old.Requester {
 		return caller, nil
 	}
-	return caller, authority.Refuse(state.Denied, "run chancery cert renew again with a credential of "+old.Requester,
+	renew := "chancery cert renew"
+	if old.SSH() {
+		renew = "chancery ssh renew"
+	}
+	return caller, authority.Refuse(state.Denied, "run "+renew+" again with a credential of "+old.Requester,
 		"%s; renewing it requires a valid credential of %s, and the request has none", why, old.Requester)
 }
 
@@ -195,10 +206,18 @@ func revocationOf(v *state.View, row *lifecycle.Certificate) (*lifecycle.CertRev
 	return &r.CertRevocation, nil
 }
 
-// verify checks that the proof is recent and was made with the key of cert.
-func (r *Renewal) verify(cert *x509.Certificate, now lifecycle.Instant) error {
+// checkFresh checks that the proof is recent.
+func (r *Renewal) checkFresh(now lifecycle.Instant) error {
 	if skew := r.At - now; skew > lifecycle.Instant(maxProofAge) || -skew > lifecycle.Instant(maxProofAge) {
 		return &authority.Denied{Why: fmt.Sprintf("the proof is of %s and it is %s: set the clock, or make a new proof", r.At, now)}
+	}
+	return nil
+}
+
+// verify checks that the proof is recent and was made with the key of cert.
+func (r *Renewal) verify(cert *x509.Certificate, now lifecycle.Instant) error {
+	if err := r.checkFresh(now); err != nil {
+		return err
 	}
 	if err := checkProof(cert, RenewalStatement(cert.Raw, r.RequestID, r.At, r.CSR), r.Proof); err != nil {
 		return &authority.Denied{Why: fmt.Sprintf("the proof was not made with the key of certificate %x", cert.SerialNumber.Bytes())}
