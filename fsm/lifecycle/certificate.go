@@ -156,7 +156,7 @@ func (m CertMark) Before(other CertMark) bool {
 
 // NeedsWarning reports whether to warn before the certificate expires: if it has no
 // successor, and lives longer than the warning time. The cluster renews its responder
-// certificates itself, and SSH certificates are not linked to their successors.
+// certificates itself, and ssh sign does not link an SSH certificate to the one it replaces.
 func (c *Certificate) NeedsWarning() bool {
 	return c.State == CertIssued && !c.SSH() && c.ReplacedBy == nil && c.Profile != ProfileOCSP && c.Instance == "" && c.NotAfter-c.NotBefore > Instant(2*ExpiryWarning)
 }

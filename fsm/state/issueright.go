@@ -166,6 +166,9 @@ func (x *tx) checkIssueRight(node *lifecycle.Node, version uint64, c *lifecycle.
 		return o
 	}
 	if c.SSH() {
+		if c.ByReplaced {
+			return x.checkRenewal(c, version)
+		}
 		return refuseCaller(&r, &right)
 	}
 	switch ca := x.CACert(c.Issuer, version, node.ID); {
@@ -199,6 +202,11 @@ func (x *tx) checkRenewal(c *lifecycle.Certificate, version uint64) Outcome {
 	old := x.certificate(*c.Replaces)
 	if old == nil || old.State != lifecycle.CertIssued || x.clock > old.NotAfter || old.Requester != c.Requester {
 		return refuse(Denied, c.Requester, "the certificate %s, which asks to be renewed, is none of %s that is valid", *c.Replaces, c.Requester)
+	}
+	if (old.SSH() || c.SSH()) && x.enforces(command.Format6) {
+		if o := x.checkSSHRenewal(old, c); !o.OK() {
+			return o
+		}
 	}
 	if p := get[lifecycle.Principal](x.hot, TablePrincipals, c.Requester); p != nil && p.RevokedAt != 0 {
 		return refuse(Denied, c.Requester, "the principal was revoked")

@@ -2,7 +2,9 @@ package state
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
+	"slices"
 
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -41,6 +43,32 @@ func (x *tx) checkSSH(_ *lifecycle.Issuer, it *command.IssueItem) Outcome {
 		return refuse(CertificateExpired, name, "it would have ended at %s already", it.NotAfter)
 	}
 	return x.checkScopedCompromise(it)
+}
+
+// checkSSHRenewal checks what the key of an SSH certificate may request: a host certificate that
+// differs from old only in its validity. The renewing node therefore never becomes a source.
+func (x *tx) checkSSHRenewal(old, c *lifecycle.Certificate) Outcome {
+	if len(old.Hosts) == 0 || !slices.Equal(old.Hosts, c.Hosts) || !bytes.Equal(old.SPKIHash, c.SPKIHash) || old.Issuer != c.Issuer || old.Profile != c.Profile {
+		return refuse(Denied, c.Requester, "certificate %s is not an SSH host certificate with the same key, names, CA and profile", old.Serial)
+	}
+	if r := x.SSHCARevocation(old.IssuerKID); r != nil {
+		return refuse(Denied, c.Requester, "the CA key that signed certificate %s was revoked at %s (%s)", old.Serial, r.At, r.Reason)
+	}
+	return Outcome{}
+}
+
+// SSHCARevocation returns the revocation or hold that puts an SSH CA's public key on the revocation
+// list, or nil. It covers every certificate of that key, although their rows do not change.
+func (r rows) SSHCARevocation(kid string) *lifecycle.Revocation {
+	row := get[KIDRow](r.hot, TableKIDs, kid)
+	if row == nil {
+		return nil
+	}
+	v := r.Version(row.Key, row.Version)
+	if i := r.InstanceByKID(kid, row.Node); i != nil {
+		return cmp.Or(i.KIDRevocation(v), v.Revocation)
+	}
+	return v.Revocation
 }
 
 // matchesSSH compares an SSH certificate with what was announced.

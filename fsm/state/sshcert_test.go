@@ -185,3 +185,40 @@ func TestSSHNeedsFormat4(t *testing.T) {
 	terms.Names = []lifecycle.NameRule{{Requester: "*", Logins: []string{"web"}}}
 	p.no(state.FormatTooLow, &command.SetProfile{Name: lifecycle.ProfileSSHLogin, Terms: terms})
 }
+
+func (p *pki) sshHostItem() command.IssueItem {
+	p.Helper()
+	it := p.sshForm("web-01", "web").item
+	it.Profile, it.Logins, it.Hosts = lifecycle.ProfileSSHHost, nil, []string{"a.test"}
+	return it
+}
+
+func TestSSHUserCertificateCannotRenew(t *testing.T) {
+	p := newSSH(t)
+	user := p.sshForm("web-01", "web")
+	p.announce(user.item)
+	p.recordSSH(user, "")
+	host := p.sshHostItem()
+	host.SPKIHash, host.Replaces, host.ByCertificate = user.item.SPKIHash, &user.item.Serial, true
+	p.each(p.ok(&command.IssueIntents{Node: p.nodes[0], Items: []command.IssueItem{host}}), state.Denied)
+
+	again := p.sshForm("web-01", "web").item
+	again.Replaces, again.ByCertificate = &user.item.Serial, true
+	if err := (&command.IssueIntents{Node: p.nodes[0], Items: []command.IssueItem{again}}).Check(); err == nil {
+		t.Error("a user certificate can be a renewal")
+	}
+}
+
+func TestSSHRenewalNeedsFormat6(t *testing.T) {
+	p := newSSH(t)
+	it, old := p.sshHostItem(), p.serial()
+	it.Replaces = &old
+	announced := command.IssueIntents{Items: []command.IssueItem{it}}
+	signed := command.IssueCertificates{Items: []command.SignedItem{{IssueItem: it}}}
+	for _, body := range []command.Body{&announced, &signed,
+		&command.GatherIssuance{Announcements: []command.IssueIntents{announced}}, &command.GatherIssuance{Unannounced: []command.IssueCertificates{signed}}} {
+		if got := command.FormatOf(body); got != command.Format6 {
+			t.Errorf("%s needs format %d, want 6", body.Kind(), got)
+		}
+	}
+}
