@@ -73,9 +73,10 @@ func (s *Service) draftSSH(m signing.Authorization, j *issuance) ([]byte, error)
 	if err := checkSSHKey(m.View, j.ssh.PublicKey); err != nil {
 		return nil, err
 	}
-	now := s.now()
+	serial := s.newSerial()
+	now := serial.At() // a renewal reads the lifetime from it
 	j.draft, err = pki.DraftSSH(pki.SSHOrder{Key: j.ssh.PublicKey, Logins: j.ssh.Logins, Hosts: j.ssh.Hosts, Requester: callerRequester(m.View, m.Key.ID, j.Caller),
-		Profile: profile, Serial: s.newSerial(), Now: now, TTL: j.TTL, MaxTTL: m.Key.Policy.MaxTTL, CA: m.Instance.SPKI})
+		Profile: j.lifetime.apply(profile), Serial: serial, Now: now, TTL: j.TTL, MaxTTL: m.Key.Policy.MaxTTL, CA: m.Instance.SPKI})
 	if err != nil {
 		return nil, authority.Refuse(state.CertificateRefused, "chancery profile show "+j.Profile, "%v: nothing was signed", err)
 	}
