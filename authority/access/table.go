@@ -163,6 +163,7 @@ var Table = []Row{
 	{Route: "profile.drop", Words: words("profile drop"), Right: ProfileEdit, Kind: command.KindDropProfile, Ends: Fenced, Governed: true},
 
 	{Route: "ssh.sign", Words: words("ssh sign", "agent"), Right: KeySign},
+	{Route: "ssh.renew", Words: words("ssh renew")}, // authenticated by the certificate's own key
 	{Route: "cert.issue", Words: words("cert issue", "cert sign"), Right: KeySign},
 	{Name: "cert sign with a CA profile", Right: CertIssueCA},
 	{Route: "cert.renew", Words: words("cert renew")}, // the certificate's own key asks

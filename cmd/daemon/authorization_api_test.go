@@ -16,9 +16,12 @@ import (
 	"testing"
 
 	"github.com/google/uuid"
+	"golang.org/x/crypto/ssh"
 
 	"github.com/chancery-project/chancery/authority/issuing"
 	"github.com/chancery-project/chancery/authority/pki/pkitest"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/api"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -379,6 +382,13 @@ func (f *tenantFixture) credentialRows() []matrixRow {
 		{"login", allTenants, expect{allowed: asOwner, "login_failed": othersProof}, f.login},
 		{"cert.renew", allTenants, expect{allowed: asOwner, denied: allTenants &^ asOwner}, f.renewLeaf},
 		{"cert.renew: presented certificate", allUsers, expect{allowed: asOwner | asSigner}, f.renewPresentedLeaf},
+		{"ssh.renew", allTenants, expect{allowed: asOwner, denied: allTenants &^ asOwner}, f.renewSSH(sshRenewalCase{})},
+		{"ssh.renew: token without the key", allUsers, expect{denied: allUsers}, f.renewSSH(sshRenewalCase{tokenOnly: true})},
+		{"ssh.renew: user certificate", asOwner, expect{"certificate_refused": asOwner}, f.renewSSH(sshRenewalCase{user: true})},
+		{"ssh.renew: held certificate", asOwner, expect{"certificate_revoked": asOwner}, f.renewSSH(sshRenewalCase{held: true})},
+		{"ssh.renew: old proof", asOwner, expect{denied: asOwner}, f.renewSSH(sshRenewalCase{age: lifecycle.Hour})},
+		{"ssh.renew: time that the proof does not cover", asOwner, expect{denied: asOwner}, f.renewSSH(sshRenewalCase{edit: func(in *wire.RenewSSH) { in.At++ }})},
+		{"ssh.renew: ttl beyond the profile", asOwner, expect{"certificate_refused": asOwner}, f.renewSSH(sshRenewalCase{edit: func(in *wire.RenewSSH) { in.TTL = 3000 * lifecycle.Day }})},
 		{"key.resume: break glass without being listed", anyRole, nil, func(t *testing.T, c callerSet) response {
 			defer f.requireApprovals(t)()
 			return f.callAPI(t, f.credential(c), f.target(c), apiRow{name: "key.resume", object: "$t-suspended?break_glass=test", body: `{"comment":"test"}`})
@@ -412,6 +422,42 @@ func (f *tenantFixture) renewLeaf(t *testing.T, c callerSet) response {
 	proof := must(ecdsa.SignASN1(rand.Reader, f.tenants[c].leafKey, sha256Of(issuing.RenewalStatement(o.leaf.Raw, id, now, []byte(csr)))))(t)
 	return f.post(t, credential{}, o.expand(t, "/v1/certificates/$serial/renew"),
 		toJSON(t, wire.RenewCertificate{CSR: csr, At: wire.Time(now), Proof: proof}), wire.HeaderRequestID, id)
+}
+
+// An sshRenewalCase is how a request differs from a host's valid renewal.
+type sshRenewalCase struct {
+	tokenOnly  bool // the caller sends its credential, and a proof by an unrelated key
+	user, held bool // describe the certificate
+	age        lifecycle.Milliseconds
+	edit       func(*wire.RenewSSH)
+}
+
+// renewSSH certifies the owner's SSH key, and has the caller renew that certificate with its own key.
+func (f *tenantFixture) renewSSH(tc sshRenewalCase) func(*testing.T, callerSet) response {
+	return func(t *testing.T, c callerSet) response {
+		o := f.tenants[asOwner]
+		order := wire.SignSSH{PublicKey: authorizedKey(o.sshKey), Hosts: []string{o.name + ".test"}}
+		if tc.user {
+			order.Hosts, order.Logins = nil, []string{o.name}
+		}
+		old := fromJSON[wire.SSHCertificate](t, f.postAs(t, o, "/v1/keys/$t-ssh/ssh", toJSON(t, order)))
+		if tc.held {
+			fromJSON[wire.Operation](t, f.postAs(t, o, "/v1/certificates/"+old.Serial+"/revoke", `{"reason":"certificateHold"}`))
+		}
+		as, key := credential{}, newSSHKey(t)
+		if tc.tokenOnly {
+			as = f.credential(c)
+		} else {
+			key = f.tenants[c].sshKey
+		}
+		id, at := must(uuid.NewV7())(t).String(), f.n1.service.Now().Add(-tc.age)
+		statement := issuing.SSHRenewalStatement(must(userinput.SSHCertificate("response", []byte(old.Certificate)))(t).Marshal(), id, at)
+		in := wire.RenewSSH{At: wire.Time(at), Proof: ssh.Marshal(must(key.Sign(rand.Reader, statement))(t))}
+		if tc.edit != nil {
+			tc.edit(&in)
+		}
+		return f.post(t, as, wire.Path(wire.PathRenewSSH, old.Serial), toJSON(t, in), wire.HeaderRequestID, id)
+	}
 }
 
 func (f *tenantFixture) approve(t *testing.T, c callerSet) response {

@@ -68,19 +68,28 @@ func (c *call) renewCertificate(in *wire.RenewCertificate) (any, error) {
 		return nil, wire.Errorf(wire.Invalid, "%v", err)
 	}
 	is, err := service.Renew(c.r.Context(), issuing.Renewal{Serial: serial, CSR: []byte(in.CSR), Proof: in.Proof, At: in.At.Instant(), RequestID: c.requestID,
-		TTL: in.TTL, ReceivedAt: service.Elapsed(), Remote: c.r.RemoteAddr, Authenticate: func() (authority.Caller, error) {
-			err := c.identify(transport.AddressOf(c.r.RemoteAddr))
-			return c.caller, err
-		}})
+		TTL: in.TTL, ReceivedAt: service.Elapsed(), Remote: c.r.RemoteAddr, Authenticate: c.identifyRenewer})
 	if err != nil {
-		if _, ok := errors.AsType[*authority.Denied](err); ok {
-			if slow := c.failures.Take(transport.AddressOf(c.r.RemoteAddr)); slow != nil {
-				return nil, slow
-			}
-		}
-		return nil, err
+		return nil, c.limitFailedProofs(err)
 	}
 	return c.issued(is)
+}
+
+// identifyRenewer authenticates the caller of a renewal for which the certificate's key is not enough.
+func (c *call) identifyRenewer() (authority.Caller, error) {
+	err := c.identify(transport.AddressOf(c.r.RemoteAddr))
+	return c.caller, err
+}
+
+// limitFailedProofs counts a denied renewal as a failed authentication. It returns err, or the
+// error of the rate limit.
+func (c *call) limitFailedProofs(err error) error {
+	if _, ok := errors.AsType[*authority.Denied](err); ok {
+		if slow := c.failures.Take(transport.AddressOf(c.r.RemoteAddr)); slow != nil {
+			return slow
+		}
+	}
+	return err
 }
 
 // issued encodes a certificate for the caller who requested it.

@@ -151,7 +151,7 @@ func (c *call) describeDerivedCertificates(op *wire.Operation, lost lostSources,
 	unrecorded = slices.Compact(unrecorded)
 
 	v, d := c.Service.View(), op.Derived
-	fate := "stay valid, and X.509 certificates can still renew themselves"
+	fate := "stay valid, and X.509 and SSH host certificates can still renew themselves"
 	if lost.compromised {
 		fate = "can no longer renew themselves, but stay valid: renew the legitimate ones with a new credential, then revoke the rest with cert revoke --source"
 	}

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"encoding/base64"
 	"encoding/binary"
 
@@ -13,6 +14,7 @@ import (
 
 func init() {
 	declare(posting("ssh.sign", wire.PathSSH, "Issue an SSH certificate, for people or for a host", (*call).signSSH).ofKind(sign, wire.MaxSignBytes).answers(of[wire.SSHCertificate]()))
+	declare(posting("ssh.renew", wire.PathRenewSSH, "Renew an SSH host certificate with its own key", (*call).renewSSH).ofKind(open, wire.MaxSignBytes).answers(of[wire.SSHCertificate]()))
 }
 
 func (c *call) signSSH(in *wire.SignSSH) (any, error) {
@@ -30,6 +32,36 @@ func (c *call) signSSH(in *wire.SignSSH) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	return c.issuedSSH(c.name(), is)
+}
+
+func (c *call) renewSSH(in *wire.RenewSSH) (any, error) {
+	if err := c.takeRequestID(); err != nil {
+		return nil, err
+	}
+	service, err := c.issuing()
+	if err != nil {
+		return nil, err
+	}
+	serial, err := lifecycle.ParseSerial(c.name())
+	if err != nil {
+		return nil, wire.Errorf(wire.Invalid, "%v", err)
+	}
+	c.signsWith.unknown = true
+	is, err := service.RenewSSH(c.r.Context(), issuing.SSHRenewal{Serial: serial, Proof: in.Proof, At: in.At.Instant(), RequestID: c.requestID, TTL: in.TTL,
+		ReceivedAt: service.Elapsed(), Remote: c.r.RemoteAddr, Authenticate: c.identifyRenewer})
+	if err != nil {
+		return nil, c.limitFailedProofs(err)
+	}
+	old, err := c.Service.View().Certificate(serial)
+	if err != nil || old == nil {
+		return nil, cmp.Or[error](err, wire.Errorf(wire.CertificateNotFound, "certificate %s is no longer recorded", serial))
+	}
+	return c.issuedSSH(string(old.Issuer), is)
+}
+
+// issuedSSH encodes a certificate of the CA key for the caller who requested it.
+func (c *call) issuedSSH(key string, is *issuing.Issued) (any, error) {
 	facts, err := lifecycle.ReadSSHCertificate(is.DER)
 	if err != nil {
 		return nil, err
@@ -37,7 +69,7 @@ func (c *call) signSSH(in *wire.SignSSH) (any, error) {
 	c.markReplay(is.Replayed)
 	v := c.Service.View()
 	c.snap.View, c.recorded = v, is.Index
-	w := wire.SSHCertificate{Serial: is.Serial.String(), Key: c.name(), Node: nodeName(v, is.Node), Profile: is.Profile, Logins: facts.Names, Index: is.Index, RequestID: c.requestID,
+	w := wire.SSHCertificate{Serial: is.Serial.String(), Key: key, Node: nodeName(v, is.Node), Profile: is.Profile, Logins: facts.Names, Index: is.Index, RequestID: c.requestID,
 		NotBefore: wire.Time(facts.NotBefore), NotAfter: wire.Time(facts.NotAfter), Position: transport.Position(v.Position())}
 	if facts.Host {
 		w.Logins, w.Hosts = nil, facts.Names

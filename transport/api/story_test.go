@@ -233,6 +233,7 @@ func (n *node) examples() (bodies map[string]string, named func(*route) string) 
 		"consumer.register": `{"name":"c","owner":"o@example.com","keys":["ci"]}`, "consumer.change": `{"owner":"o@example.com","keys":["ci"]}`,
 		"consumer.waive": `{"key":"ci","version":1,"gate":"activate","comment":"c"}`, "consumer.confirm": `{"key":"ci","instance":"i","digest":"d"}`,
 		"proposal.approve": `{"signature":"x"}`, "cert.renew": `{"csr":"x","at":"2026-01-01T00:00:00Z","proof":"AA=="}`,
+		"ssh.renew":         `{"at":"2026-01-01T00:00:00Z","proof":"AA=="}`,
 		"source.revoke":     `{"sources":["token:token-nobody"]}`,
 		"audit.acknowledge": `{"comment":"c"}`,
 		"token.create":      `{"principal":"admin"}`, "acme.bind": `{"principal":"signer","issuer":"root"}`, "node.promote": `{"voter":true}`, "node.unseal": `{"reason":"r"}`, "node.remove-orphan": `{"id":"000102030405060708090a0b0c0d0e0f"}`,
@@ -268,7 +269,7 @@ func (n *node) examples() (bodies map[string]string, named func(*route) string) 
 			return "ext"
 		case noun == "issuer", r.name == "cert.issue", strings.HasPrefix(r.name, "cert.import"):
 			return "root"
-		case noun == "cert":
+		case noun == "cert", r.name == "ssh.renew":
 			return serial
 		}
 		return "ci"

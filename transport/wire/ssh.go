@@ -12,6 +12,24 @@ type SignSSH struct {
 	Profile   string                 `json:"profile,omitempty"` // "" = ssh-login or ssh-host
 }
 
+// PathRenewSSH takes a RenewSSH and returns an SSHCertificate. The name is the serial number that
+// follows the slash in the certificate's key ID.
+const PathRenewSSH = "/v1/certificates/{name}/renew-ssh"
+
+// RenewSSH requests the successor of an SSH host certificate. The proof replaces any other
+// credential. It is an SSH signature (RFC 4253 section 6.6, but not ssh-rsa) with the certificate's
+// key over these lines, each with its line break:
+//
+//	chancery-ssh-renewal/1
+//	certificate-sha256: HEX of the certificate, in the SSH wire format
+//	request: REQUEST_ID, as in the header Chancery-Request-Id
+//	at: AT, as below
+type RenewSSH struct {
+	At    Time                   `json:"at"`
+	Proof []byte                 `json:"proof"`         // base64
+	TTL   lifecycle.Milliseconds `json:"ttl,omitempty"` // 0 = the old certificate's lifetime
+}
+
 // SSHCertificate is an SSH certificate that was issued.
 type SSHCertificate struct {
 	Serial      string   `json:"serial"`
