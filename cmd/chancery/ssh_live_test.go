@@ -19,7 +19,7 @@ import (
 
 // TestOpenSSH lets Debian's ssh, sshd and git work with certificates of a cluster: logins and
 // signed commits by each node's certificates, through a proxy that spreads requests, and with a
-// node killed; a revocation, a rotation, and a host's certificate.
+// node killed; a revocation, a rotation, and a host's certificate with its renewal.
 func TestOpenSSH(t *testing.T) {
 	if testing.Short() {
 		t.Log("-short: no cluster is started")
@@ -66,6 +66,7 @@ chancery key export hosts --format ssh | sed 's/^/@cert-authority localhost /' >
 		s.run(`chancery ssh sign people --addr ` + proxy + ` --public-key id.pub --login "$ME" --out spread-cert.pub`)
 		s.login("spread-cert.pub")
 	}
+	s.renewHost("spread-cert.pub")
 	s.run(counted("people", "admin"))
 	s.run(`chancery key rotate people --wait active --timeout 1m
 chancery ssh sign people --public-key id.pub --login "$ME" --out next-cert.pub`)
@@ -160,7 +161,7 @@ RevokedKeys $PWD/ca.krl
 AuthorizedKeysFile none
 PasswordAuthentication no
 KbdInteractiveAuthentication no
-PidFile none
+PidFile $PWD/sshd.pid
 StrictModes no
 END`, s.port))
 	s.background("sshd.log", "/usr/sbin/sshd", "-D", "-e", "-f", filepath.Join(s.dir, "sshd_config"))
@@ -187,6 +188,48 @@ func (s *sshShell) login(certificate string) {
 	s.Helper()
 	if out := s.run(s.sshTo(certificate)); !strings.HasSuffix(out, "in\n") {
 		s.Errorf("with %s: %q", certificate, out)
+	}
+}
+
+// renewHost renews the host certificate without a credential, once and then with --daemon. It checks
+// that ssh receives each new certificate from sshd.
+func (s *sshShell) renewHost(login string) {
+	s.Helper()
+	const anonymous = "export CHANCERY_CERT= CHANCERY_CERT_KEY=\n"
+	const reload = `--exec "kill -HUP $(cat sshd.pid)"`
+	awaitServed := func() {
+		s.Helper()
+		s.run(`id=$(ssh-keygen -L -f host-cert.pub | sed -n 's/.*Key ID: //p')
+test "$id" != "$(ssh-keygen -L -f old-cert.pub | sed -n 's/.*Key ID: //p')"
+until ` + strings.Replace(s.sshTo(login), "ssh ", "ssh -v ", 1) + ` >ssh.log 2>&1 && grep 'Server host certificate' ssh.log | grep -F "$id"; do sleep 0.1; done`)
+	}
+	s.run(anonymous + `chmod 640 host-cert.pub; cp host-cert.pub old-cert.pub
+chancery ssh renew host-cert.pub --renew-at 2/3 2>&1 | grep 'not due'
+chancery ssh renew host-cert.pub --ttl 5m ` + reload + `
+ls -l host-cert.pub | grep '^-rw-r-----'`)
+	awaitServed()
+	s.run(anonymous + `cp host-cert.pub old-cert.pub
+chancery ssh renew host-cert.pub --daemon --renew-at 1% --ttl 30d ` + reload + ` >renew.log 2>&1 &
+until grep renewed renew.log; do kill -0 $!; sleep 0.1; done
+kill -INT $!; wait $!
+kill -HUP $(cat sshd.pid)`)
+	awaitServed()
+
+	s.run(`for type in rsa ecdsa; do
+ssh-keygen -q -t $type -N '' -f $type
+chancery ssh sign hosts --public-key $type.pub --host localhost
+CHANCERY_CERT= CHANCERY_CERT_KEY= chancery ssh renew $type-cert.pub
+done
+ssh-keygen -q -s id -I other -h -n localhost ecdsa.pub`)
+	for args, want := range map[string]string{
+		"ssh renew " + login:                             "is a user certificate",
+		"ssh renew ecdsa-cert.pub":                       "not issued by Chancery",
+		"ssh renew host-cert.pub --key-file id --daemon": "is not the key of",
+		"cert renew host-cert.pub --key-file host":       "chancery ssh renew host-cert.pub",
+	} {
+		if out, err := s.try(anonymous + "chancery " + args); err == nil || !strings.Contains(out, want) {
+			s.Errorf("%s: got %v, want %q:\n%s", args, err, want, out)
+		}
 	}
 }
 

@@ -20,9 +20,10 @@ func NewCmdSSH() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:     "ssh",
 		Category: cmdutil.CategoryCertificates,
-		Summary:  "issue and revoke SSH certificates",
+		Summary:  "issue, renew and revoke SSH certificates",
 		Subcommands: []*cmdutil.Command{
 			newCmdSSHSign(),
+			newCmdSSHRenew(),
 			newCmdSSHRevoke(),
 		},
 	}
@@ -102,9 +103,13 @@ func signSSH(s *cmdutil.Session) error {
 	if out == "-" {
 		return nil
 	}
+	return s.Print(sshView(cert, out))
+}
+
+func sshView(cert *wire.SSHCertificate, file string) output.View {
 	v := output.View{Value: cert, Names: []string{cert.Serial}}
 	v.AddField("serial", cert.Serial)
-	v.AddField("file", out)
+	v.AddField("file", file)
 	v.AddField("logins", strings.Join(cert.Logins, " "))
 	v.AddField("hosts", strings.Join(cert.Hosts, " "))
 	v.AddField("key", cert.Key+", instance of "+cert.Node)
@@ -113,7 +118,7 @@ func signSSH(s *cmdutil.Session) error {
 	if cert.Unstored {
 		v.AddField("stored", "no; keep the file to revoke it")
 	}
-	return s.Print(v)
+	return v
 }
 
 func newCmdSSHRevoke() *cmdutil.Command {

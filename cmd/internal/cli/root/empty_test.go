@@ -20,7 +20,7 @@ var acceptsEmpty = []string{
 	// The position of a loop's first request.
 	"--cursor", "events --from",
 	// The systemd units pass an optional hook.
-	"cert renew --exec", "consumer run --exec", "crl fetch --exec",
+	"cert renew --exec", "consumer run --exec", "crl fetch --exec", "ssh renew --exec",
 	// A cluster of one node has no other nodes.
 	"recover --gone",
 	// The help describes ''.

@@ -116,6 +116,7 @@ var fileFlagCases = map[string]fileFlagCase{
 	"principal ungrant --ssh-key":     {sample: "id_ecdsa.pub"},
 	"recover --identity":              {"id_ecdsa", "--config valid.toml --plan"},
 	"recover --sign-as":               {"key.pem", "--config valid.toml"},
+	"ssh renew --key-file":            {"id_ecdsa", "host-cert.pub"},
 	"ssh sign --public-key":           {"id_ecdsa.pub", "x --login x"},
 	"status --cert":                   {"cert.pem", "--cert-key key.pem"},
 	"status --cert-key":               {"key.pem", "--cert cert.pem"},
@@ -178,6 +179,11 @@ func writeSamples(t *testing.T) {
 	must(nil, err)
 	ceremony, _, err := kit.Marshal(new(kit.Request))
 	must(nil, err)
+	serial := lifecycle.NewSerial(1, [13]byte{})
+	host := &ssh.Certificate{Key: sshKey, CertType: ssh.HostCert, KeyId: "x/" + serial.String(), Serial: serial.SSH()}
+	signer, err := ssh.NewSignerFromKey(key)
+	must(nil, err)
+	must(nil, host.SignCert(rand.Reader, signer))
 	const config = "node_name = \"n1\"\ndata_dir = \"data\"\n[keystore]\nkey_file = \"seal.key\"\n" +
 		"[listen]\napi = \"127.0.0.1:1\"\npublic = \"127.0.0.1:2\"\nnode = \"127.0.0.1:3\"\ngossip = \"127.0.0.1:4\"\n"
 	for name, text := range map[string]string{
@@ -190,6 +196,7 @@ func writeSamples(t *testing.T) {
 		"crl.pem":       block("X509 CRL", must(x509.CreateRevocationList(rand.Reader, &x509.RevocationList{Number: big.NewInt(1), ThisUpdate: start, NextUpdate: end}, cert, key))),
 		"csr.pem":       block("CERTIFICATE REQUEST", must(x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, key))),
 		"encrypted.pem": block(encrypted.Type, encrypted.Bytes),
+		"host-cert.pub": string(ssh.MarshalAuthorizedKey(host)),
 		"id_ecdsa":      block(sshPrivate.Type, sshPrivate.Bytes),
 		"id_ecdsa.pub":  string(ssh.MarshalAuthorizedKey(sshKey)),
 		"invalid.toml":  config + "[log]\nformat = \"xml\"\n", // fails the last check, so no node starts

@@ -27,6 +27,7 @@ func writeUnstoredSection(b *strings.Builder) {
 		{"OCSP and `cert status`", "The status is `unknown` unless the certificate is revoked. It has no OCSP address."},
 		{"Lists, reports and plans", "They omit unstored certificates, and warn that they are incomplete. There is no expiry warning."},
 		{"`cert renew`", "It needs a credential as well as the private key, and `--profile` if several profiles match. `--daemon` does not renew early if the CA is revoked."},
+		{"`ssh renew`", "It is refused. Issue a new certificate with `ssh sign`."},
 		{"Retries", "A retry with the same request ID issues another certificate. One that was signed just before a crash stays valid."},
 		{"Key reuse", "The check that one key is not certified for two requesters misses these certificates."},
 		{"Records", "There is no `cert.issued` event; only the audit journal and its backups have a record."},
