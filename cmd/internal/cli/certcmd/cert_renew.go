@@ -95,6 +95,9 @@ func renewCert(s *cmdutil.Session) error {
 	if s.IsSet("key-type") && !s.Bool("new-key") {
 		return cmdutil.Usagef("--key-type requires --new-key")
 	}
+	if err := refuseSSHCertificate(s, s.Arg(0)); err != nil {
+		return err
+	}
 	r, err := newRenewer(s, s.Arg(0), s.String("key-file"))
 	if err != nil {
 		return err
