@@ -22,11 +22,13 @@ import (
 	"time"
 
 	"golang.org/x/crypto/acme"
+	"golang.org/x/crypto/ssh"
 
 	"github.com/chancery-project/chancery/authority/issuing"
 	"github.com/chancery-project/chancery/authority/pki/pkitest"
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -65,7 +67,7 @@ var (
 	fromNode    = []lifecycle.SourceKind{lifecycle.FromNode}
 
 	derivedKinds = []*derivedKind{
-		loginToken, consoleSession, tunnel, eventStream, renewableCertificate, successorCertificate,
+		loginToken, consoleSession, tunnel, eventStream, renewableCertificate, successorCertificate, hostCertificate, successorHostCertificate,
 		apiToken, secondGenerationToken, acmeAccount, acmeBinding, joinToken,
 		nodeTLSCertificate, nodeStatusCertificate, nodeBackup, nodeMembership, nodeSuccessorCertificate, sharedCACertificate,
 	}
@@ -212,6 +214,45 @@ var renewableCertificate = &derivedKind{name: "a certificate", route: "cert.issu
 var successorCertificate = &derivedKind{name: "the successor of a certificate", route: "cert.renew", sources: credentials, derive: func(h *heldCredential) useFunc {
 	return h.useCertificate(h.successorOf(h.successorOf(h.issueWith(h.client(h.survivor), sharedIssuer))))
 }}
+
+var (
+	hostCertificate          = &derivedKind{name: "an SSH host certificate", route: "ssh.sign", sources: credentials, derive: deriveHostCertificate(0)}
+	successorHostCertificate = &derivedKind{name: "the successor of an SSH host certificate", route: "ssh.renew", sources: credentials, derive: deriveHostCertificate(2)}
+)
+
+func deriveHostCertificate(renewals int) func(*heldCredential) useFunc {
+	return func(h *heldCredential) useFunc {
+		key, err := ssh.NewSignerFromKey(pkitest.Key(h.t))
+		h.noError(err)
+		var cert *wire.SSHCertificate
+		h.retry("issue a host certificate", func() (err error) {
+			order := wire.SignSSH{PublicKey: string(ssh.MarshalAuthorizedKey(key.PublicKey())), Hosts: []string{h.name + ".corp.test"}}
+			cert, err = h.client(h.survivor).SignSSH(ctx(h.t), sshCA, order)
+			return err
+		})
+		renew := func(n *node) (*wire.SSHCertificate, error) {
+			old, err := userinput.SSHCertificate("response", []byte(cert.Certificate))
+			h.noError(err)
+			id, at := client.NewRequestID(), lifecycle.Instant(time.Now().UnixMilli())
+			proof, err := key.Sign(rand.Reader, issuing.SSHRenewalStatement(old.Marshal(), id, at))
+			h.noError(err)
+			return h.clientAs(n, "", nil).RenewSSH(ctx(h.t), cert.Serial, wire.RenewSSH{At: wire.Time(at), Proof: ssh.Marshal(proof)}, client.WithRequestID(id))
+		}
+		for range renewals {
+			h.retry("renew a host certificate", func() error {
+				next, err := renew(h.survivor)
+				if err == nil {
+					cert = next
+				}
+				return err
+			})
+		}
+		return func(n *node) error {
+			_, err := renew(n)
+			return refusedWith(err, wire.Denied)
+		}
+	}
+}
 
 var sharedCACertificate = &derivedKind{name: "a certificate of the shared key", sources: []lifecycle.SourceKind{fromSharedCA}, derive: func(h *heldCredential) useFunc {
 	return h.useCertificate(h.issueWith(h.admin, h.name), wire.NoActiveVersion)

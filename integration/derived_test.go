@@ -27,7 +27,7 @@ type revocationCase struct {
 
 var (
 	sessions   = []*derivedKind{loginToken, consoleSession, tunnel, eventStream}
-	ownedByIt  = slices.Concat(sessions, []*derivedKind{renewableCertificate, successorCertificate})
+	ownedByIt  = slices.Concat(sessions, []*derivedKind{renewableCertificate, successorCertificate, hostCertificate, successorHostCertificate})
 	everything = slices.Concat(ownedByIt, []*derivedKind{apiToken, secondGenerationToken, acmeAccount, acmeBinding, joinToken})
 	ofNode     = []*derivedKind{nodeTLSCertificate, nodeStatusCertificate, nodeBackup, nodeMembership, nodeSuccessorCertificate}
 )
@@ -78,7 +78,7 @@ const checkedAtUse = "every signature and renewal checks the current row"
 var derivesNothing = map[string]string{
 	"auth.can-i": onlyData, "consumer.confirm": onlyData, "issuer.csr": onlyData, "key.verify": onlyData, "login.challenge": onlyData,
 	"node.reapply": onlyData, "node.remove-orphan": onlyData, "node.reprovision": onlyData,
-	"key.sign": expiresOrIsRevoked, "key.sign-batch": expiresOrIsRevoked, "key.jwt": expiresOrIsRevoked, "ssh.sign": expiresOrIsRevoked,
+	"key.sign": expiresOrIsRevoked, "key.sign-batch": expiresOrIsRevoked, "key.jwt": expiresOrIsRevoked,
 	"auth.renew":        "a client certificate grants nothing unless its key is registered",
 	"consumer.register": "it adds a principal, which the review of the log must find",
 	"consumer.change":   "it changes a principal, which the review of the log must find",
