@@ -6,9 +6,11 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/chancery-project/chancery/authority/pki/pkitest"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
 )
 
 func TestPlanKeepsCompromisesOfSharedKeys(t *testing.T) {
@@ -46,5 +48,50 @@ func TestPlanKeepsCompromisesOfSharedKeys(t *testing.T) {
 	}
 	if !slices.Equal(plan.Compromised, []string{lost}) {
 		t.Errorf("got compromised kids %v, want %s", plan.Compromised, lost)
+	}
+}
+
+func TestRestoreKeepsImportedKIDReserved(t *testing.T) {
+	for name, c := range map[string]struct {
+		format     uint64 // of the backup
+		reason     lifecycle.Reason
+		originalIs state.Code // the outcome of importing the same key pair again
+	}{
+		"compromised":        {command.Format6, lifecycle.KeyCompromise, state.KeyCompromised},
+		"superseded":         {command.Format6, lifecycle.Superseded, state.OK},
+		"backup in format 5": {command.Format5, lifecycle.Superseded, state.OK},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := pkitest.NewPKIWithFormat(t, c.format, 1)
+			node, backup := p.Nodes[0], p.Ledger.View()
+			adopt := func(name lifecycle.KeyID) *command.CreateKey {
+				sum := sha256.Sum256([]byte(name))
+				s := &command.Sharing{Provenance: lifecycle.Adopted, Object: "pkcs11:id=%07", SPKI: []byte(name), KID: base64.RawURLEncoding.EncodeToString(sum[:]), ImportedKID: "2024-01"}
+				return &command.CreateKey{Name: name, Purpose: lifecycle.ForToken, Alg: lifecycle.ES256, Custody: lifecycle.Shared, Sharing: s,
+					Owner: "o", Reason: "r", Policy: lifecycle.DefaultPolicy(lifecycle.ForToken, lifecycle.ES256), Instances: []command.Intent{{Node: node, CKAID: ledgertest.CKAID(string(name))}}}
+			}
+			if c.format < command.Format6 {
+				p.Ledger.Must(t, &command.RaiseFormat{Format: command.Format6})
+			}
+			lost := adopt("lost")
+			p.Ledger.Must(t, lost)
+			p.Ledger.Must(t, &command.BindInstance{Key: "lost", Version: 1, Node: node, CKAID: lost.Instances[0].CKAID, SPKI: lost.Sharing.SPKI, KID: lost.Sharing.KID, Driver: "soft"})
+			p.Ledger.Must(t, &command.Revoke{Key: "lost", Reason: c.reason})
+
+			trial, err := state.NewTrial(backup)
+			if err != nil {
+				t.Fatal(err)
+			}
+			head := command.Header{At: backup.Clock(), Actor: "restore", Node: node}
+			if plan, err := historyOf(t, backup, p.Ledger.View(), node).Plan(trial, head); err != nil || len(plan.Manual) > 0 {
+				t.Fatalf("plan %+v, %v", plan, err)
+			}
+			if o := trial.DryRun(&command.Command{Header: head, Body: adopt("other")}); o.Code != state.AlreadyExists {
+				t.Errorf("another key pair with the kid: %+v", o)
+			}
+			if o := trial.DryRun(&command.Command{Header: head, Body: adopt("lost")}); o.Code != c.originalIs {
+				t.Errorf("the original key pair: %+v, want %q", o, c.originalIs)
+			}
+		})
 	}
 }

@@ -44,7 +44,7 @@ func (p *planner) allowFormat6(proven []Withdrawal) error {
 			return err // nil if this node's server has only run an earlier release
 		}
 		o := t.DryRun(&command.Command{Header: p.head, Body: &command.ReapplyWithdrawals{Records: []lifecycle.Withdrawal{*w.Record}}})
-		if o.OK() && o.Groups[0].Reapplied() {
+		if o.OK() && (o.Groups[0].Reapplied() || w.Record.HasImportedKID()) {
 			_, err := p.do(raise)
 			return err
 		}

@@ -45,7 +45,7 @@ func (c *ReapplyWithdrawals) format() (need uint64) {
 
 // WithdrawalFormat returns the lowest format in which ReapplyWithdrawals may contain w.
 func WithdrawalFormat(w *lifecycle.Withdrawal) uint64 {
-	if w.Kind == lifecycle.SourceRevoked || w.Kind == lifecycle.ParentCRLImported || w.CRL != nil {
+	if w.Kind == lifecycle.SourceRevoked || w.Kind == lifecycle.ParentCRLImported || w.CRL != nil || w.HasImportedKID() {
 		return Format6
 	}
 	if w.Remaining != nil && w.Remaining.Profile != nil && w.Remaining.Profile.Format6Field() != "" {
@@ -78,7 +78,7 @@ func CheckWithdrawal(w *lifecycle.Withdrawal) error {
 		err = cmp.Or(err, checkVersion(w.Key, w.Version))
 	}
 	for _, k := range w.PublicKeys {
-		err = cmp.Or(err, checkKID(k.KID), optionalHash(k.Hash))
+		err = cmp.Or(err, checkKID(k.KID), optionalHash(k.Hash), size("imported kid", len(k.ImportedKID), 0, lifecycle.MaxKIDBytes))
 	}
 	if w.Reason != "" || w.Kind == lifecycle.CertificateRevoked {
 		_, invalid := lifecycle.ParseReason(string(w.Reason))

@@ -138,6 +138,9 @@ type Withdrawal struct {
 type WithdrawnKey struct {
 	KID  string `cbor:"1,keyasint" json:"kid"`
 	Hash []byte `cbor:"2,keyasint,omitempty" json:"hash,omitempty"` // SHA-256 of the SPKI
+
+	// ImportedKID is the kid that the key pair kept at its import. From Format 6 on.
+	ImportedKID string `cbor:"3,keyasint,omitempty" json:"imported_kid,omitempty"`
 }
 
 // WithdrawnCertificate describes a certificate to a state that may have no row for it.
@@ -215,6 +218,11 @@ func (w *Withdrawal) LiftedBy(later *Withdrawal) bool {
 	}
 	return later.Kind.lifted() == w.Kind && !permanent && !otherSubject &&
 		w.Target() == later.Target() && w.RevokedAt <= later.RevokedAt
+}
+
+// HasImportedKID reports whether reapplying the record reserves an imported kid.
+func (w *Withdrawal) HasImportedKID() bool {
+	return slices.ContainsFunc(w.PublicKeys, func(k WithdrawnKey) bool { return k.ImportedKID != "" })
 }
 
 // BlocksVersion reports whether the version's key pairs must not be recovered from key stores.

@@ -108,8 +108,27 @@ func (r rows) hasImportedKID(key lifecycle.KeyID) bool {
 	})
 }
 
+// lostImportedKIDKey is the key in TableLostVersions of an imported kid whose version a restore has
+// lost. The value is the thumbprint of its key pair. No thumbprint starts with NUL; see lostKIDKey.
+func lostImportedKIDKey(kid string) string { return lostKIDKey("\x00" + kid) }
+
+// reserveImportedKIDs keeps other key pairs from taking the imported kids of a reapplied record. It
+// never replaces a reservation, so that a forged record cannot free a kid.
+func (x *tx) reserveImportedKIDs(w *lifecycle.Withdrawal) (o Outcome) {
+	for _, k := range w.PublicKeys {
+		switch row := get[KIDRow](x.hot, TableImportedKIDs, k.ImportedKID); {
+		case k.ImportedKID == "":
+		case row != nil && x.ResolveKID("", k.ImportedKID) != k.KID:
+			o = needsReview("its kid %q now belongs to another key pair: run chancery key rotate %s", k.ImportedKID, row.Key)
+		case row == nil && x.coldGet(TableLostVersions, lostImportedKIDKey(k.ImportedKID)) == nil:
+			x.coldPut(TableLostVersions, lostImportedKIDKey(k.ImportedKID), []byte(k.KID))
+		}
+	}
+	return o
+}
+
 // checkImportedKID rejects an imported kid that could be mistaken for the kid of another key pair.
-func (x *tx) checkImportedKID(name string, k *lifecycle.Key, kid string) Outcome {
+func (x *tx) checkImportedKID(name string, k *lifecycle.Key, kid, thumbprint string) Outcome {
 	switch format := x.Cluster().Format; {
 	case kid == "":
 		return Outcome{}
@@ -121,6 +140,9 @@ func (x *tx) checkImportedKID(name string, k *lifecycle.Key, kid string) Outcome
 		return refuse(AlreadyExists, name, "the kid %q belongs to another key, and kids are never reused: add --kid none to use the thumbprint", kid)
 	case len(kid) >= minKIDPrefix && len(list[KIDRow](x.freeze(), TableKIDs, kid[:minKIDPrefix])) > 0:
 		return refuse(AlreadyExists, name, "the kid %q starts like the kid of another key: add --kid none to use the thumbprint", kid)
+	}
+	if owner := x.coldGet(TableLostVersions, lostImportedKIDKey(kid)); owner != nil && string(owner) != thumbprint {
+		return refuse(AlreadyExists, name, "the kid %q belonged to another key before the cluster was restored, and kids are never reused: add --kid none to use the thumbprint", kid)
 	}
 	return Outcome{}
 }

@@ -93,3 +93,21 @@ func TestPublishingImportedKIDNeedsAllKeys(t *testing.T) {
 		}
 	}
 }
+
+func TestReappliedRecordCannotMoveImportedKID(t *testing.T) {
+	f := newFixture(t)
+	revoked := func(thumbprint, kid string) state.GroupOutcome {
+		return f.forged(lifecycle.Withdrawal{Kind: lifecycle.VersionRevoked, Key: "lost", Version: 1, Reason: lifecycle.Superseded,
+			PublicKeys: []lifecycle.WithdrawnKey{{KID: thumbprint, ImportedKID: kid}}})
+	}
+	lost, other := bind("lost", 1, "").KID, f.importWithKID("other", "reserved")
+	revoked(lost, "reserved")
+	revoked(other.Sharing.KID, "reserved")
+	f.no(state.AlreadyExists, other)
+
+	f.ok(f.importWithKID(ci, "taken"))
+	f.completeTransfers(1)
+	if g := revoked(lost, "taken"); !g.NeedsReview() {
+		t.Errorf("another key pair has the kid, but the record needs no review: %+v", g)
+	}
+}

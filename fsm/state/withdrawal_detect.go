@@ -98,7 +98,11 @@ func (r rows) versionWithdrawal(kind lifecycle.WithdrawalKind, v *lifecycle.Vers
 	for _, i := range r.PublicKeys(v) {
 		if node == "" || i.Node == node || v.Shared != nil {
 			hash := sha256.Sum256(i.SPKI)
-			w.PublicKeys = append(w.PublicKeys, lifecycle.WithdrawnKey{KID: i.KID, Hash: hash[:]})
+			k := lifecycle.WithdrawnKey{KID: i.KID, Hash: hash[:]}
+			if v.Shared != nil {
+				k.ImportedKID = v.Shared.ImportedKID
+			}
+			w.PublicKeys = append(w.PublicKeys, k)
 		}
 	}
 	return w
