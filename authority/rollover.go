@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/chancery-project/chancery/authority/access"
+	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -152,7 +153,7 @@ func (s *Service) MoveIssuer(ctx context.Context, req Request, name, parent stri
 			}
 			return nil, nil, Refuse(state.Invalid, next, "%s has path length %d, but %s needs %d", parent, pathLen, name, is.PathLen+1)
 		}
-		if err := checkKeepsConstraints(v, is, s.Now()); err != nil {
+		if err := checkKeepsConstraints(v, is, ca.Issuer, s.Now()); err != nil {
 			return nil, nil, err
 		}
 		if is.Kind != lifecycle.RootIssuer && is.Parent != ca.Issuer {
@@ -167,23 +168,60 @@ func (s *Service) MoveIssuer(ctx context.Context, req Request, name, parent stri
 	return r, err
 }
 
-// checkKeepsConstraints refuses to move an external issuer whose former parent constrained it more
-// than its settings do, because those determine its new certificates.
-func checkKeepsConstraints(v *state.View, is *lifecycle.Issuer, now lifecycle.Instant) error {
+// checkKeepsConstraints refuses a move that would drop a name constraint of the issuer's current
+// chains. Afterwards, only the issuer's settings and the chains of parent constrain it.
+func checkKeepsConstraints(v *state.View, is *lifecycle.Issuer, parent lifecycle.KeyID, now lifecycle.Instant) error {
+	if is.Kind == lifecycle.RootIssuer || is.Kind == lifecycle.IssuingIssuer && is.Parent == parent {
+		return nil // Apply rejects the first, and ignores the second
+	}
+	var former []*x509.Certificate
 	for _, ca := range v.CACerts(is.Name) {
-		if is.Kind != lifecycle.ExternalIssuer || !v.CATrusted(ca, now) {
+		// The active version counts even if its root is revoked, because the move makes it valid again.
+		if ca.Version != v.Key(is.Name).Active && !v.CATrusted(ca, now) {
 			continue
 		}
-		cert, err := pki.ParseCA(ca.DER)
+		chain, err := parseChain(v, ca)
 		if err != nil {
 			return err
 		}
-		if err := pki.CheckReissuable(cert, &is.Names); err != nil {
-			return Refuse(state.Invalid, fmt.Sprintf("give it the same constraints with chancery issuer set %s, or create a new issuer", is.Name),
-				"the CA certificate of %s %v, and moving it would drop that constraint", is.Name, err)
+		if is.Kind != lifecycle.ExternalIssuer {
+			chain = chain[1:] // its own constraints already follow its settings
+		}
+		former = append(former, chain...)
+	}
+	for _, ca := range v.CACerts(parent) {
+		if ca.Version != v.Key(parent).Active || !v.CATrusted(ca, now) {
+			continue
+		}
+		next, err := parseChain(v, ca)
+		if err != nil {
+			return err
+		}
+		for _, cert := range former {
+			if err := pki.CheckReissuable(cert, &is.Names, next); err != nil {
+				return Refuse(state.Invalid, fmt.Sprintf("give it the same constraints with chancery issuer set %s or chancery apply, or create a new issuer", is.Name),
+					"the CA certificate %q in the chain of %s %v, and moving it would drop that constraint", cert.Subject, is.Name, err)
+			}
 		}
 	}
 	return nil
+}
+
+// parseChain returns a CA certificate and all known ones above it, including those of external CAs.
+func parseChain(v *state.View, ca *lifecycle.CACert) (chain []*x509.Certificate, err error) {
+	var ders [][]byte
+	rows := health.Chain(v, ca)
+	for _, row := range rows {
+		ders = append(ders, row.DER)
+	}
+	for _, der := range append(ders, rows[len(rows)-1].Above...) {
+		cert, err := pki.ParseCA(der)
+		if err != nil {
+			return nil, err
+		}
+		chain = append(chain, cert)
+	}
+	return chain, nil
 }
 
 // moveWarnings describes what verifiers need after an issuer has moved to parent.

@@ -164,31 +164,49 @@ func (c *comparison) constraint(what string, permit, permitted, exclude, exclude
 	}
 }
 
-// CheckReissuable returns an error if a CA certificate with the constraints n would permit a name
-// that cert forbids.
-func CheckReissuable(cert *x509.Certificate, n *lifecycle.NameConstraints) error {
+// CheckReissuable returns an error if a CA certificate with the constraints n, below the certificates
+// of chain, could permit a name that cert forbids.
+func CheckReissuable(cert *x509.Certificate, n *lifecycle.NameConstraints, chain []*x509.Certificate) error {
+	if slices.ContainsFunc(chain, cert.Equal) {
+		return nil
+	}
 	if !enforceableConstraints(cert) {
 		return errors.New("has name constraints of a kind that Chancery cannot write")
 	}
-	have := compose.NameConstraints(cert)
-	for _, kind := range []struct {
-		name                                 string
-		permitted, permit, excluded, exclude []string
-		covers                               func(wide, narrow string) bool
-	}{
-		{"DNS names", have.PermittedDNS, n.PermittedDNS, have.ExcludedDNS, n.ExcludedDNS, coversDomain},
-		{"addresses", have.PermittedIPs, n.PermittedIPs, have.ExcludedIPs, n.ExcludedIPs, coversRange},
-		{"email addresses", have.PermittedEmails, n.PermittedEmails, have.ExcludedEmails, n.ExcludedEmails, coversEmail},
-		{"URI hosts", have.PermittedURIs, n.PermittedURIs, have.ExcludedURIs, n.ExcludedURIs, coversHost},
-	} {
-		if len(kind.permitted) > 0 && (len(kind.permit) == 0 || !each(kind.permit, kind.permitted, kind.covers)) {
+	next := [][]constraintKind{constraintKinds(*n)}
+	for _, above := range chain {
+		next = append(next, constraintKinds(compose.NameConstraints(above)))
+	}
+	for i, kind := range constraintKinds(compose.NameConstraints(cert)) {
+		limited, excluded := len(kind.permitted) == 0, []string(nil)
+		for _, link := range next {
+			limited = limited || len(link[i].permitted) > 0 && each(link[i].permitted, kind.permitted, kind.covers)
+			excluded = append(excluded, link[i].excluded...)
+		}
+		if !limited {
 			return fmt.Errorf("permits only the %s %s", kind.name, strings.Join(kind.permitted, ", "))
 		}
-		if !each(kind.excluded, kind.exclude, kind.covers) {
+		if !each(kind.excluded, excluded, kind.covers) {
 			return fmt.Errorf("excludes the %s %s", kind.name, strings.Join(kind.excluded, ", "))
 		}
 	}
 	return nil
+}
+
+// constraintKind has the constraints for one kind of name.
+type constraintKind struct {
+	name                string
+	permitted, excluded []string
+	covers              func(wide, narrow string) bool
+}
+
+func constraintKinds(n lifecycle.NameConstraints) []constraintKind {
+	return []constraintKind{
+		{"DNS names", n.PermittedDNS, n.ExcludedDNS, coversDomain},
+		{"addresses", n.PermittedIPs, n.ExcludedIPs, coversRange},
+		{"email addresses", n.PermittedEmails, n.ExcludedEmails, coversEmail},
+		{"URI hosts", n.PermittedURIs, n.ExcludedURIs, coversHost},
+	}
 }
 
 // each reports whether wide includes every element of narrow.

@@ -41,8 +41,18 @@ func importCA(t *testing.T, c *pkiCluster, name string, key crypto.Signer) *impo
 	template.IsCA, template.BasicConstraintsValid = true, true
 	f.ca = &pkitest.CA{Key: key, Cert: template}
 	f.ca.Cert = f.sign(template, f.ca.Key)
+	return f.adopt()
+}
+
+// adopt creates the issuer for f.ca.
+func (f *importFixture) adopt() *importFixture {
+	t, name := f.tb, f.name
+	var chain [][]byte
+	for ca := f.ca; ca != nil; ca = ca.Parent {
+		chain = append(chain, ca.Cert.Raw)
+	}
 	get[wire.Operation](t, f.ask("admin", "POST", wire.PathIssuers, wire.CreateIssuer{Name: name, Owner: "pki", Reason: "test", NoCRL: true,
-		Sharing: &wire.Sharing{Nodes: []string{"n1"}, Object: "pkcs11:object=" + name, PublicKey: f.ca.Cert.RawSubjectPublicKeyInfo, Chain: [][]byte{f.ca.Cert.Raw}}}))
+		Sharing: &wire.Sharing{Nodes: []string{"n1"}, Object: "pkcs11:object=" + name, PublicKey: f.ca.Cert.RawSubjectPublicKeyInfo, Chain: chain}}))
 	id := lifecycle.KeyID(name)
 	transfer, shared := f.ledger.View().TransfersOf(id)[0], f.ledger.View().Version(id, 1).Shared
 	f.ledger.Must(t, &command.BindInstance{Key: id, Version: 1, Node: transfer.Node, CKAID: transfer.CKAID, SPKI: shared.SPKI, KID: shared.KID, Driver: "soft"})
