@@ -72,6 +72,27 @@ func (v *View) findImported(match func(*Imported) bool) (ids []lifecycle.Untrack
 	if c := v.Cluster(); c == nil || c.Format < command.Format6 {
 		return nil, nil
 	}
+	err = v.scanImported(func(c *Imported) {
+		if match(c) {
+			ids = append(ids, c.ID)
+		}
+	})
+	return ids, err
+}
+
+// ImportedToRenew calls fn for each unrevoked imported certificate that expires between two instants,
+// and returns how many rows it has read. fn must not read cold rows.
+func (v *View) ImportedToRenew(from, to lifecycle.Instant, fn func(id lifecycle.UntrackedID, notBefore, notAfter lifecycle.Instant)) (rows int, err error) {
+	err = v.scanImported(func(c *Imported) {
+		if rows++; c.Revocation == nil && from <= c.NotAfter && c.NotAfter <= to {
+			fn(c.ID, certFacts(c.DER).NotBefore, c.NotAfter)
+		}
+	})
+	return rows, err
+}
+
+// scanImported calls fn for every imported certificate. fn must not read cold rows.
+func (v *View) scanImported(fn func(*Imported)) error {
 	const page = 1000 // bounds how long one read of the state file stays open
 	for _, ca := range v.ImportedCAs() {
 		for from, more := (lifecycle.UntrackedID{KID: ca.KID}), true; more; {
@@ -80,17 +101,17 @@ func (v *View) findImported(match func(*Imported) bool) (ids []lifecycle.Untrack
 			err := v.EachImportedCertificate(from, func(c *Imported) bool {
 				if read++; read > page {
 					from, more = c.ID, true
-				} else if match(c) {
-					ids = append(ids, c.ID)
+				} else {
+					fn(c)
 				}
 				return !more
 			})
 			if err != nil {
-				return nil, err
+				return err
 			}
 		}
 	}
-	return ids, nil
+	return nil
 }
 
 // ImportedPastRetention returns the imported certificates that ArchiveHistory accepts at now.

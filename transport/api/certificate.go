@@ -280,8 +280,8 @@ func (c *call) listCertificates() (any, error) {
 		page.Certificates, err = c.filterLate(page.Certificates)
 	}
 	list, err := c.foundCertificates(page, err)
-	if err == nil && list.Next == "" && !onlyLate {
-		err = c.appendImported(&list, q)
+	if err == nil && list.Next == "" {
+		err = c.appendImported(&list, q, onlyLate)
 	}
 	list.Warnings = c.unstoredWarnings(c.snap.View, q.Issuer)
 	return list, err

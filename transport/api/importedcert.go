@@ -120,6 +120,7 @@ func (c *call) importedRow(imported *state.Imported) (*lifecycle.Certificate, *x
 func (c *call) importedCertificate(imported *state.Imported, row *lifecycle.Certificate) wire.Certificate {
 	w, sum := c.certificate(row), sha256.Sum256(imported.DER)
 	w.Serial, w.Imported, w.FingerprintSHA256 = string(imported.ID.Serial), true, hex.EncodeToString(sum[:])
+	w.Late = c.validity().Late(row) && !c.hasSuccessor(row)
 	return w
 }
 
@@ -164,8 +165,8 @@ func (c *call) importedOf(serials []string) (items []wire.Certificate, rest []st
 }
 
 // appendImported fills a page with the imported certificates that match q, starting at q.Cursor if
-// that is an importedCursor. An imported certificate has no requester, profile, node or successor.
-func (c *call) appendImported(list *wire.List[wire.Certificate], q state.CertQuery) error {
+// that is an importedCursor. An imported certificate has no requester, profile or node.
+func (c *call) appendImported(list *wire.List[wire.Certificate], q state.CertQuery, onlyLate bool) error {
 	if q.Requester != "" || q.Profile != "" || q.Node != "" || q.Derived != nil {
 		return nil
 	}
@@ -208,7 +209,9 @@ func (c *call) appendImported(list *wire.List[wire.Certificate], q state.CertQue
 				return err
 			}
 			if matchesImported(&q, row) && c.endsWithin(row, endsAfter, endsBefore) {
-				list.Items = append(list.Items, c.importedCertificate(imported, row))
+				if w := c.importedCertificate(imported, row); w.Late || !onlyLate {
+					list.Items = append(list.Items, w)
+				}
 			}
 		}
 	}

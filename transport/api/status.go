@@ -152,5 +152,17 @@ func (c *call) endingSoon(until lifecycle.Instant) (soon endings, rows int, err 
 	for _, cert := range first {
 		soon.names = append(soon.names, cert.Name)
 	}
-	return soon, rows, err
+	if err != nil {
+		return soon, rows, err
+	}
+	imported, read, err := c.importedEnding(until)
+	for _, cert := range imported {
+		if !cert.Late {
+			continue
+		}
+		if soon.count++; len(soon.names) < calendarFirst {
+			soon.names = append(soon.names, cert.Name)
+		}
+	}
+	return soon, rows + read, err
 }

@@ -1,0 +1,102 @@
+package api
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
+	"github.com/chancery-project/chancery/transport"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+const (
+	// maxSameKey bounds the certificates that a search for a successor with the same key compares.
+	maxSameKey = 16
+	// maxImportedEnding bounds the imported certificates that one report parses and checks for a
+	// successor. Later ones count as not renewed.
+	maxImportedEnding = 10_000
+)
+
+// hasSuccessor reports whether an imported certificate was renewed. No row links it to its successor,
+// so any longer-lived certificate counts that has its key, or that the cluster issued for its names.
+// After a read error it reports false, so that the certificate still gets its warning.
+func (c *call) hasSuccessor(row *lifecycle.Certificate) bool {
+	found, err := c.findSuccessor(row)
+	if err != nil {
+		c.Logger.Warn("look for the successor of an imported certificate", "err", err)
+	}
+	return found && err == nil
+}
+
+func (c *call) findSuccessor(row *lifecycle.Certificate) (bool, error) {
+	end := max(c.validity().End(row), c.now())
+	page, err := c.snap.FindCertificates(state.CertQuery{SPKIHash: row.SPKIHash, From: end + 1, States: []lifecycle.CertState{lifecycle.CertIssued}, Limit: maxSameKey})
+	if err != nil {
+		return false, err
+	}
+	imported, err := c.snap.ImportedWithKey(row.SPKIHash, maxSameKey)
+	if err != nil {
+		return false, err
+	}
+	sameKey := page.Certificates
+	for _, other := range imported {
+		if other.Revocation == nil && other.NotAfter > row.NotAfter {
+			next, _, err := c.importedRow(other)
+			if err != nil {
+				return false, err
+			}
+			sameKey = append(sameKey, next)
+		}
+	}
+	if slices.ContainsFunc(sameKey, func(other *lifecycle.Certificate) bool { return c.validity().End(other) > end }) {
+		return true, nil
+	}
+	names := *row
+	if len(row.DNS)+len(row.IPs)+len(row.URIs)+len(row.Emails) > 0 {
+		names.Subject = "" // verifiers ignore the common name, and a renewal may change it
+	}
+	return c.validity().Reissued(&names)
+}
+
+// importedEnding returns the imported certificates that expire by until and have no successor, ordered
+// by expiry. It also returns how many rows it has read.
+func (c *call) importedEnding(until lifecycle.Instant) (ending []wire.EndingCertificate, rows int, err error) {
+	type dated struct {
+		id                  lifecycle.UntrackedID
+		notBefore, notAfter lifecycle.Instant
+	}
+	var all []dated
+	rows, err = c.snap.ImportedToRenew(c.now(), until, func(id lifecycle.UntrackedID, notBefore, notAfter lifecycle.Instant) {
+		all = append(all, dated{id, notBefore, notAfter})
+	})
+	if err != nil {
+		return nil, rows, err
+	}
+	slices.SortStableFunc(all, func(a, b dated) int { return cmp.Compare(a.notAfter, b.notAfter) })
+	for i, d := range all {
+		row := &lifecycle.Certificate{State: lifecycle.CertIssued, NotBefore: d.notBefore, NotAfter: d.notAfter}
+		w := wire.EndingCertificate{Serial: string(d.id.Serial), Name: string(d.id.Serial), NotAfter: wire.Time(d.notAfter), Late: row.Late(c.now())}
+		if i < maxImportedEnding {
+			imported, err := c.snap.ImportedCertificate(d.id)
+			if err != nil {
+				return nil, rows, err
+			}
+			if imported == nil { // it was archived after the scan
+				continue
+			}
+			if row, _, err = c.importedRow(imported); err != nil {
+				return nil, rows, err
+			}
+			if c.hasSuccessor(row) {
+				continue
+			}
+			if name := nameOf(row); name != row.Serial.String() { // the row has no serial number
+				w.Name = name
+			}
+			w.Late, w.Deadline = c.validity().Late(row), transport.ChainDeadline(c.validity().Deadline(row), c.now())
+		}
+		ending = append(ending, w)
+	}
+	return ending, rows, nil
+}

@@ -1,0 +1,58 @@
+package api
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/chancery-project/chancery/authority/pki/pkitest"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+// newExpiringImports imports certificates of which only 02 is late. 03 is not due yet, 04 is
+// revoked, 05 has a successor with its name, and 07 is the successor of 06 with the same key.
+func newExpiringImports(t *testing.T) *importFixture {
+	const day = 24 * time.Hour
+	f, kept := newImportFixture(t), pkitest.Key(t)
+	var ders [][]byte
+	for serial, left := range map[int64]time.Duration{2: time.Minute, 3: 20 * day, 4: time.Minute, 5: time.Minute, 6: time.Minute, 7: 40 * day} {
+		template, key := pkitest.Template("", left), pkitest.Key(t)
+		template.SerialNumber.SetInt64(serial)
+		template.DNSNames = []string{"host" + template.SerialNumber.String() + ".test"}
+		template.NotBefore, template.NotAfter = f.clock.Now().Add(-10*day), f.clock.Now().Add(left)
+		if serial >= 6 {
+			key = kept
+		}
+		ders = append(ders, f.sign(template, key).Raw)
+	}
+	f.importAll(ders...)
+	f.revokeSerial("04", lifecycle.Superseded)
+	f.pki.Issue(0, "host5.test")
+	return f
+}
+
+func TestImportedCertificateIsLate(t *testing.T) {
+	f := newExpiringImports(t)
+	for state, want := range map[string][]string{"late": {"02 late"}, "good": {"02 late", "03", "05", "06", "07"}} {
+		var got []string
+		for _, c := range get[wire.List[wire.Certificate]](t, f.ask("admin", "GET", wire.PathCertificates+"?issuer=old&state="+state, nil)).Items {
+			if c.Late {
+				c.Serial += " late"
+			}
+			got = append(got, c.Serial)
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("state=%s lists %q, want %q", state, got, want)
+		}
+	}
+	if p := f.problems(f.afresh("admin"), "certificates_ending"); len(p) != 1 || !strings.HasSuffix(p[0].Message, "renewed it: host2.test") {
+		t.Errorf("status reports %+v, want only host2.test", p)
+	}
+	now := instantOf(f.clock.Now())
+	counts, err := f.ledger.View().Ending(now, now.Add(7*lifecycle.Day), now.Add(30*lifecycle.Day))
+	if want := []uint64{4, 5}; err != nil || !slices.Equal(counts[f.kid], want) {
+		t.Errorf("the metric counts %v (%v), want %v", counts[f.kid], err, want)
+	}
+}
