@@ -26,13 +26,19 @@ func (c *Client) MoveIssuer(ctx context.Context, issuer string, r wire.MoveIssue
 }
 
 // CertificateStatusByIssuer is CertificateStatus for a certificate with any serial number, such
-// as one that a CA issued before it was imported. Like OCSP, it identifies the certificate by
-// issuer and serial number and does not verify it. The status of a certificate that the cluster
-// has no record of is revoked, on hold or unknown.
+// as one that a CA issued before it was imported. It identifies an imported certificate by
+// its fingerprint. Like OCSP, it identifies any other by issuer and serial number, and does not
+// verify it. The status of a certificate that the cluster has no record of is revoked, on hold or
+// unknown.
 func (c *Client) CertificateStatusByIssuer(ctx context.Context, cert *x509.Certificate, opts ...Option) (*CertificateStatus, error) {
 	facts, err := lifecycle.ReadCertificate(cert.Raw)
 	if err != nil {
 		return nil, fmt.Errorf("parse certificate: %w", err)
 	}
-	return c.certificateStatus(ctx, wire.IssuedBySubject(sha256.Sum256(facts.Issuer), lifecycle.NewRawSerial(facts.Serial)), opts)
+	// The fingerprint comes first, because two imported CAs can have used one name and serial number.
+	serial := lifecycle.NewRawSerial(facts.Serial)
+	if status, err := c.certificateStatus(ctx, wire.IssuedBySubject(sha256.Sum256(cert.Raw), serial), opts); err != nil || status.Issuer != "" {
+		return status, err
+	}
+	return c.certificateStatus(ctx, wire.IssuedBySubject(sha256.Sum256(facts.Issuer), serial), opts)
 }

@@ -10,23 +10,28 @@ import (
 )
 
 // CertificateStatusByIssuer returns the status of a certificate with any serial number.
-// issuerHash is the SHA-256 of its DER issuer name, which identifies one CA key of the cluster.
-// The result has no Issuer if there is none. A certificate without a row is Good only if it was
-// imported.
+// issuerHash is the SHA-256 of its DER issuer name, or of the whole DER of an imported certificate.
+// The result has no Issuer if the hash identifies no CA key. A certificate without a row is Good
+// only if it was imported, and no other CA has one with this issuer name and serial number.
 func CertificateStatusByIssuer(view *state.View, issuerHash [sha256.Size]byte, serial lifecycle.RawSerial, now lifecycle.Instant, fresh bool) (Certificate, error) {
 	cas := view.CACerts("")
-	i := slices.IndexFunc(cas, func(ca *lifecycle.CACert) bool { return hasSubject(ca, issuerHash) })
-	if i < 0 {
-		i = slices.IndexFunc(cas, func(ca *lifecycle.CACert) bool { return importedUnder(view, ca, serial, issuerHash) })
+	importers := slices.DeleteFunc(view.ImportedCAs(), func(ca *lifecycle.CACert) bool { return !importedUnder(view, ca, serial, issuerHash) })
+	var ca *lifecycle.CACert
+	if i := slices.IndexFunc(cas, func(ca *lifecycle.CACert) bool { return hasSubject(ca, issuerHash) }); i >= 0 {
+		ca = cas[i]
+	} else if len(importers) > 0 {
+		ca = importers[0]
 	}
-	if i >= 0 {
-		ca := cas[i]
+	if ca != nil {
 		if own, ok := lifecycle.SerialOf(serial.Bytes()); ok {
 			if status, err := CertificateStatus(view, own, now, fresh); err != nil || hasSubject(view.CACertByKID(status.IssuerKID), issuerHash) {
 				return status, err
 			}
 		}
 		status, err := importedStatus(view, ca, serial, now, fresh)
+		if status.Answer == Good && len(importers) > 1 { // the caller may have the other CA's certificate
+			status = Certificate{Answer: absent(fresh), Issuer: ca.Issuer, IssuerKID: ca.KID}
+		}
 		for _, r := range []*lifecycle.CertRevocation{view.CACompromise(ca), health.CARevocation(view, ca.KID)} {
 			if r != nil && status.Answer != Revoked {
 				status.Answer, status.Revocation = Revoked, r
@@ -37,15 +42,15 @@ func CertificateStatusByIssuer(view *state.View, issuerHash [sha256.Size]byte, s
 	return Certificate{Answer: absent(fresh)}, nil
 }
 
-// importedUnder reports whether ca has an imported certificate with this serial number and issuer
-// name, which may be another spelling of ca's subject.
+// importedUnder reports whether ca has an imported certificate with this serial number, and with
+// this hash of its DER or of its issuer name. The name may be another spelling of ca's subject.
 func importedUnder(view *state.View, ca *lifecycle.CACert, serial lifecycle.RawSerial, issuerHash [sha256.Size]byte) bool {
 	c, err := view.ImportedCertificate(lifecycle.UntrackedID{KID: ca.KID, Serial: serial})
 	if err != nil || c == nil {
 		return false
 	}
 	facts, _ := lifecycle.ReadCertificate(c.DER) // Apply has parsed it
-	return sha256.Sum256(facts.Issuer) == issuerHash
+	return sha256.Sum256(facts.Issuer) == issuerHash || sha256.Sum256(c.DER) == issuerHash
 }
 
 // importedStatus is untrackedStatus for a certificate that may have been imported.

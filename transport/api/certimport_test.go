@@ -278,3 +278,16 @@ func TestListPagesThroughImportedCertificates(t *testing.T) {
 	}
 	_ = refused(t, f.ask("admin", "GET", wire.PathCertificates+"?cursor=imported.x.01", nil), wire.Invalid)
 }
+
+// A client that sends only the issuer's name must not get the status of another CA's certificate.
+func TestAmbiguousIssuerNameIsNotGood(t *testing.T) {
+	lower := newImportFixture(t)
+	twin := &importFixture{pkiCluster: lower.pkiCluster, tb: t, name: "twin", ca: &pkitest.CA{Key: pkitest.Key(t), Cert: pkitest.Template("OLD CA", 1000*time.Hour)}}
+	twin.ca.Cert.IsCA, twin.ca.Cert.BasicConstraintsValid = true, true
+	twin.ca.Cert = twin.sign(twin.ca.Cert, twin.ca.Key)
+	twin.adopt().ca.Cert.RawSubject = lower.ca.Cert.RawSubject
+	lower.importAll(lower.leaf(2, pkitest.Key(t), time.Hour), lower.leaf(3, pkitest.Key(t), time.Hour))
+	twin.importAll(twin.leaf(2, pkitest.Key(t), time.Hour))
+	lower.wantStatus("02", publish.Unknown)
+	lower.wantStatus("03", publish.Good)
+}

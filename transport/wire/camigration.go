@@ -25,7 +25,8 @@ const (
 )
 
 // IssuedBySubject returns the subject of a status answer about a certificate with any serial
-// number. issuerHash is the SHA-256 of the certificate's DER issuer name.
+// number. issuerHash is the SHA-256 of the certificate's DER issuer name, or of the whole DER of an
+// imported certificate.
 func IssuedBySubject(issuerHash [sha256.Size]byte, serial lifecycle.RawSerial) string {
 	return "issued-by/" + hex.EncodeToString(issuerHash[:]) + "/" + string(serial)
 }
