@@ -1,7 +1,6 @@
 package certcmd
 
 import (
-	"cmp"
 	"crypto/sha256"
 	"crypto/x509"
 	"fmt"
@@ -64,8 +63,17 @@ func certificateOrImported(s *cmdutil.Session, arg string, acts bool) (named, er
 			return named{serial: serial}, nil
 		}
 	}
-	return n, wire.Errorf(wire.CertificateNotFound, "%s has no record of a certificate with the hex serial number %s, and %.80q is not a file", cmp.Or(issuer, "the cluster"), serial, arg).
-		WithHint("pass the certificate's file")
+	const unknown = "%s has no record of a certificate with the hex serial number %s, and %.80q is not a file"
+	if issuer == "" { // scripts expect a usage error, because arg may be a mistyped serial number or file
+		return n, cmdutil.Usagef(unknown+": pass the certificate's file", "the cluster", serial, arg)
+	}
+	switch is, err := c.Issuer(s.Ctx, issuer); {
+	case err != nil && wire.CodeOf(err) != wire.IssuerNotFound:
+		return n, err
+	case err != nil || is.Imported == nil: // only an imported CA can have such a serial number
+		return n, notFound
+	}
+	return n, wire.Errorf(wire.CertificateNotFound, unknown, issuer, serial, arg).WithHint("pass the certificate's file")
 }
 
 // asDecimal returns the hex form of a canonical serial number that was meant as decimal, as OpenVPN
