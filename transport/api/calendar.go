@@ -64,6 +64,10 @@ func (c *call) makeCalendar(until lifecycle.Instant) (w wire.Calendar, rows int,
 	if err != nil {
 		return w, rows, err
 	}
+	imported, err := c.addImported(&w, until)
+	if rows += imported; err != nil {
+		return w, rows, err
+	}
 	oldKeys, read, err := c.oldKeys()
 	w.OldKeys = oldKeys
 	return w, rows + read, err

@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -99,4 +100,28 @@ func (c *call) importedEnding(until lifecycle.Instant) (ending []wire.EndingCert
 		ending = append(ending, w)
 	}
 	return ending, rows, nil
+}
+
+// addImported files imported certificates under their expiry, and returns how many rows it has read.
+func (c *call) addImported(w *wire.Calendar, until lifecycle.Instant) (rows int, err error) {
+	ending, rows, err := c.importedEnding(until)
+	for _, cert := range ending {
+		day := cert.NotAfter.Time().UTC().Format(time.DateOnly)
+		i, found := slices.BinarySearchFunc(w.Days, day, func(d wire.CalendarDay, day string) int { return cmp.Compare(d.Day, day) })
+		if !found {
+			w.Days = slices.Insert(w.Days, i, wire.CalendarDay{Day: day})
+		}
+		d := &w.Days[i]
+		position := len(d.First)
+		if cert.Late {
+			position = min(d.Late, position)
+			w.Late++
+			d.Late++
+		}
+		w.Ending++
+		d.Ending++
+		d.First = slices.Insert(d.First, position, cert)
+		d.First = d.First[:min(len(d.First), calendarFirst)]
+	}
+	return rows, err
 }

@@ -56,3 +56,19 @@ func TestImportedCertificateIsLate(t *testing.T) {
 		t.Errorf("the metric counts %v (%v), want %v", counts[f.kid], err, want)
 	}
 }
+
+func TestCalendarHasImportedCertificates(t *testing.T) {
+	f := newExpiringImports(t)
+	calendar := get[wire.Calendar](t, f.ask("admin", "GET", wire.PathCalendar, nil))
+	var got []string
+	for _, d := range calendar.Days {
+		for _, c := range d.First {
+			if c.Requester == "" {
+				got = append(got, c.Name)
+			}
+		}
+	}
+	if want := []string{"host2.test", "host3.test"}; !slices.Equal(got, want) || calendar.Late != 1 {
+		t.Errorf("the calendar has %q and %d late, want %q and 1", got, calendar.Late, want)
+	}
+}
