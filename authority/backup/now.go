@@ -10,6 +10,7 @@ import (
 
 	"filippo.io/age"
 
+	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -39,6 +40,20 @@ func (s *Service) Now(ctx context.Context) (w Written, err error) {
 	}
 	s.announce(w.File)
 	return w, errors.Join(s.copyJournal(ctx, c, to), s.copyArchives(ctx, c, to), s.removeOld(c, w))
+}
+
+// catchUpTimeout bounds how long a requested backup waits for the leader.
+const catchUpTimeout = 5 * time.Second
+
+// Latest is like Now, but first applies every acknowledged change, such as new recipients. Without
+// a leader it backs up the state that this node has.
+func (s *Service) Latest(ctx context.Context) (Written, error) {
+	readCtx, cancel := context.WithTimeout(ctx, catchUpTimeout)
+	defer cancel()
+	if _, err := s.Ledger.Read(readCtx, ledger.Freshness{Level: ledger.Linearizable}); err != nil {
+		s.Log.Warn("the backup may lack recent changes: cannot catch up with the leader", "err", err)
+	}
+	return s.Now(ctx)
 }
 
 // ErrNoRecipients is returned as long as nobody could decrypt a backup.

@@ -62,7 +62,7 @@ func (d *Daemon) backupHere(ctx context.Context, _ socketPeer, _ empty) (a Backu
 	if s == nil {
 		return a, wire.Errorf(wire.NotAvailable, "this node has no directory for backups").WithHint("add to its configuration, and restart it: [backup] dir = \"/var/backups/chancery\"")
 	}
-	done, err := s.Now(ctx)
+	done, err := s.Latest(ctx)
 	if err != nil {
 		return a, wire.Errorf(wire.NotAvailable, "%v", err)
 	}
