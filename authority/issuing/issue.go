@@ -371,7 +371,7 @@ func refuseDraft(issuer string, err error) error {
 		hint = "chancery profile list"
 	}
 	if e, ok := errors.AsType[*pki.KeyTypeError](err); ok {
-		hint = fmt.Sprintf("get a certificate for a new key with chancery cert issue or cert renew --new-key --key-type, or use a profile whose keys include %s; "+
+		hint = fmt.Sprintf("get a certificate for a new key with chancery cert renew FILE --new-key --key-type TYPE, or use a profile whose keys include %s; "+
 			"to edit this profile, save the output of chancery profile show %s -o toml, then run chancery profile set %[2]s --file FILE", e.KeyType, e.Profile)
 	}
 	return authority.Refuse(state.CertificateRefused, hint, "%v: nothing was signed", err)

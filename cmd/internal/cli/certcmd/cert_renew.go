@@ -60,7 +60,7 @@ func newCmdCertRenew() *cmdutil.Command {
 		Flags: []cmdutil.Flag{
 			cmdutil.InputFile("key-file", "read the certificate's private key from `FILE`; required unless the certificate is in a PKCS#12 file"),
 			cmdutil.Bool("new-key", "generate a new private key, and replace the old one"),
-			cmdutil.Enum("key-type", "with --new-key, generate a key of `TYPE`", pki.KeyTypes...).DefaultText("the old key's type"),
+			cmdutil.Enum("key-type", "make --new-key generate a key of `TYPE`", pki.KeyTypes...).DefaultText("the old key's type"),
 			passwordFileFlag(),
 			legacyPKCS12Flag(),
 			certificateOutFlag().DefaultText("replace the input file"),
