@@ -2,12 +2,15 @@ package api
 
 import (
 	"bytes"
+	"crypto/rand"
 	"strings"
 	"testing"
 
 	"golang.org/x/crypto/ssh"
 
+	"github.com/chancery-project/chancery/authority/issuing"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -72,4 +75,39 @@ func TestSSH(t *testing.T) {
 	}
 	refused(t, n.ask("signer", "POST", path, wire.SignSSH{PublicKey: adaKey, Logins: []string{"signer"}}), wire.Code("key_compromised"))
 	refused(t, n.ask("signer", "POST", wire.Path(wire.PathSign, "ci-ssh"), wire.SignRequest{Message: []byte("x")}), wire.WrongPurpose)
+}
+
+func TestRenewSSH(t *testing.T) {
+	n := start(t)
+	n.enableIssuing()
+	n.create(wire.CreateKey{Name: "ci-ssh", Purpose: lifecycle.ForSSH, Alg: lifecycle.ES256, Owner: "o", BusinessReason: "r"})
+	profile := wire.Path(wire.PathProfile, lifecycle.ProfileSSHHost)
+	terms := get[wire.Profile](t, n.ask("admin", "GET", profile, nil)).Terms
+	terms.Names = []lifecycle.NameRule{{Requester: "signer", DNS: []string{"*.test"}}}
+	get[wire.Operation](t, n.ask("admin", "PUT", profile, wire.SetProfile{Terms: terms}))
+	key, err := ssh.NewSignerFromKey(newKey(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	order := wire.SignSSH{PublicKey: string(ssh.MarshalAuthorizedKey(key.PublicKey())), Hosts: []string{"web.test"}}
+	old := get[wire.SSHCertificate](t, n.ask("signer", "POST", wire.Path(wire.PathSSH, "ci-ssh"), order))
+	cert, err := userinput.SSHCertificate("response", []byte(old.Certificate))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	id, now := newID(), n.clock.At()
+	proof, err := key.Sign(rand.Reader, issuing.SSHRenewalStatement(cert.Marshal(), id, now))
+	if err != nil {
+		t.Fatal(err)
+	}
+	path, in := wire.Path(wire.PathRenewSSH, old.Serial), wire.RenewSSH{At: wire.Time(now), Proof: ssh.Marshal(proof)}
+	renewed := get[wire.SSHCertificate](t, n.ask("", "POST", path, in, wire.HeaderRequestID, id))
+	if renewed.Serial == old.Serial || renewed.Key != "ci-ssh" || len(renewed.Hosts) != 1 || renewed.Hosts[0] != "web.test" {
+		t.Errorf("renewed %s as %+v, want a new certificate of ci-ssh for web.test", old.Serial, renewed)
+	}
+	if retried := get[wire.SSHCertificate](t, n.ask("", "POST", path, in, wire.HeaderRequestID, id)); retried.Serial != renewed.Serial {
+		t.Errorf("a retry returned %s, want %s", retried.Serial, renewed.Serial)
+	}
+	refused(t, n.ask("", "POST", path, in, wire.HeaderRequestID, newID()), wire.Denied) // the proof covers the request ID
 }
