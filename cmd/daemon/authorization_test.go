@@ -26,6 +26,7 @@ func TestAuthorization(t *testing.T) {
 		t.Run("p11-kit", f.p11kitMatrix().run)
 		t.Run("admin socket", f.adminSocketMatrix().run)
 		t.Run("migration", func(t *testing.T) { f.migrationMatrix(t).run(t) })
+		t.Run("renewal", f.renewalMatrix().run)
 		f.requireSignatures(t)
 		t.Run("signed changes", f.checkRoutesWithSignatures)
 		t.Run("signed binding", f.checkBindingSignature)
