@@ -109,5 +109,7 @@ func TestRenewSSH(t *testing.T) {
 	if retried := get[wire.SSHCertificate](t, n.ask("", "POST", path, in, wire.HeaderRequestID, id)); retried.Serial != renewed.Serial {
 		t.Errorf("a retry returned %s, want %s", retried.Serial, renewed.Serial)
 	}
-	refused(t, n.ask("", "POST", path, in, wire.HeaderRequestID, newID()), wire.Denied) // the proof covers the request ID
+	if e := refused(t, n.ask("", "POST", path, in, wire.HeaderRequestID, newID()), wire.Denied); !strings.Contains(e.Message, "proof") {
+		t.Errorf("with another request ID, the error is %q; want it to name the proof", e.Message)
+	}
 }
