@@ -40,6 +40,9 @@ func (s *Service) RenewUntracked(ctx context.Context, r UntrackedRenewal) (*Issu
 			return nil, err
 		}
 	}
+	if p := v.Profile(r.Profile); p != nil && p.CA != nil { // Issue cannot tell that this order is a renewal
+		return nil, caProfileDenied(p.Name)
+	}
 	lifetime, err := untrackedLifetime(v, r.Old.ID.KID, r.Old.Cert)
 	if err != nil {
 		return nil, err

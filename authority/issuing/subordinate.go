@@ -16,7 +16,7 @@ import (
 func (j *issuance) authorizeSubordinate(v *state.View, ca *pki.CA, profile *pki.Profile) error {
 	is := v.Issuer(lifecycle.KeyID(j.Issuer))
 	if j.byCertificate || j.verb == "cert.renew" || j.Caller.KeyHash != nil {
-		return &authority.Denied{Why: fmt.Sprintf("profile %s issues CA certificates, which ACME and renewal cannot request: use chancery cert sign", profile.Name)}
+		return caProfileDenied(profile.Name)
 	}
 	if p := v.Principal(j.Caller.Principal); !profile.Terms.CA.Lists(p) && !access.Decide(p, access.CertIssueCA, is.Name).Allowed {
 		remedy := "an admin can add it to ca.requesters with chancery profile set " + profile.Name + " --file FILE"
@@ -35,6 +35,10 @@ func (j *issuance) authorizeSubordinate(v *state.View, ca *pki.CA, profile *pki.
 		hint = fmt.Sprintf("pass --issuer %s, or %s", parent.Name, hint)
 	}
 	return authority.Refuse(state.CertificateRefused, hint, "issuer %s has path length %d, but profile %s requires at least %d: nothing was signed", is.Name, have, profile.Name, want+1)
+}
+
+func caProfileDenied(profile string) error {
+	return &authority.Denied{Why: fmt.Sprintf("profile %s issues CA certificates, which ACME and renewal cannot request: use chancery cert sign", profile)}
 }
 
 // reservedNames returns the DNS names that the caller's subordinate CA must not certify. With the

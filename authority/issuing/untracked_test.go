@@ -13,6 +13,7 @@ import (
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/issuing"
+	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/authority/pki/pkitest"
 	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/fsm/command"
@@ -167,4 +168,19 @@ func TestRenewUntracked(t *testing.T) {
 	must(c.revoke("ada", lifecycle.CertificateHold, old))
 	_, err = renew("ada", "mtls", key)
 	wantError(t, err, "was revoked")
+}
+
+func TestRenewUntrackedRefusesCAProfile(t *testing.T) {
+	c, key := newCluster(t), pkitest.Key(t)
+	c.createIssuer("root", "", lifecycle.Singleton, 1)
+	terms := lifecycle.ProfileTerms{CommonName: "request", CA: &lifecycle.SubordinateCA{}, Names: []lifecycle.NameRule{{Requester: "*"}}}
+	pki.Complete("mesh", &terms)
+	c.log.Must(t, &command.SetProfile{Name: "mesh", Terms: terms})
+	ca, req := c.copyOf("root"), c.as("ada")
+	old := must(x509.ParseCertificate(must(x509.CreateCertificate(rand.Reader, pkitest.Template("db", time.Hour), ca.Cert, key.Public(), ca.Key))))
+	csr := must(x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, key))
+	digest := sha256.Sum256(issuing.RenewalStatement(old.Raw, req.RequestID, c.Now(), csr))
+	_, err := c.live().issuing.RenewUntracked(t.Context(), issuing.UntrackedRenewal{Old: c.selection(old).Presented[0], Caller: req.Caller, Profile: "mesh",
+		Renewal: issuing.Renewal{CSR: csr, At: c.Now(), RequestID: req.RequestID, Proof: must(key.Sign(rand.Reader, digest[:], crypto.SHA256))}})
+	wantError(t, err, "renewal cannot request")
 }
