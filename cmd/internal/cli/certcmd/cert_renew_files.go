@@ -43,7 +43,7 @@ func newRenewalFiles(s *cmdutil.Session, in, keyFile, out string) (f renewalFile
 	if f.store, err = openKeystore(s, in, out); err != nil {
 		return f, err
 	}
-	if s.Bool("legacy-pkcs12") && f.keystoreEditor() != nil {
+	if s.Bool("legacy-pkcs12") && f.keystoreEditor(nil) != nil {
 		s.Notef("warning: --legacy-pkcs12 applies only to a new file from PEM; %s keeps its encryption", out)
 	}
 	if err := s.ProtectKeys(root); err != nil || !s.Bool("daemon") {
@@ -128,7 +128,7 @@ func (f renewalFiles) prepare(cert *x509.Certificate, key crypto.Signer) (output
 	out := outputFile{name: f.out, keystore: f.store, key: key}
 	var err error
 	if cmdutil.IsPKCS12(f.out) {
-		out.edit, err = f.keystoreEditor(), f.store.checkReplaceable(f.out, key)
+		out.edit, err = f.keystoreEditor(key.Public()), f.store.checkReplaceable(f.out, key)
 	} else if out.edit = f.textEditor(cert); out.edit == nil {
 		err = f.s.ProtectKeys(f.out)
 	}
@@ -149,8 +149,8 @@ func (f renewalFiles) prepare(cert *x509.Certificate, key crypto.Signer) (output
 type editor func(certfile.Renewal) ([]byte, error)
 
 // keystoreEditor edits the output file, or a copy of the input file if the output is new. It
-// returns nil if neither is a keystore.
-func (f renewalFiles) keystoreEditor() editor {
+// returns nil if neither is a keystore. The editor fails unless the file still has key.
+func (f renewalFiles) keystoreEditor(key crypto.PublicKey) editor {
 	source := f.out
 	if _, err := os.Stat(source); errors.Is(err, fs.ErrNotExist) {
 		source = f.in
@@ -165,6 +165,9 @@ func (f renewalFiles) keystoreEditor() editor {
 		}
 		if _, r.Old, err = f.store.parse(source, data); err != nil {
 			return nil, err
+		}
+		if !keyfile.SameKey(r.Old.PublicKey, key) {
+			return nil, errors.New("the file now has another private key")
 		}
 		return certfile.RenewPKCS12(data, f.store.password, r)
 	}

@@ -101,3 +101,27 @@ func TestPKCS12(t *testing.T) {
 		}
 	}
 }
+
+// A daemon's request may be in flight while an operator replaces the key.
+func TestRenewPKCS12AfterConcurrentKeyChange(t *testing.T) {
+	t.Chdir(t.TempDir())
+	if err := os.WriteFile("pw", []byte("secret"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	ca := countingCA(t, new(int64))
+	for _, file := range []string{"a.p12", "rekeyed.p12"} {
+		if got := clitest.Run(t, ca, "cert issue --issuer corp --dns a.test --password-file pw --out "+file); got.Code != cmdutil.ExitOK {
+			t.Fatalf("%+v", got)
+		}
+	}
+	want := clitest.ReadFile(t, "rekeyed.p12")
+	got := clitest.Run(t, func(w http.ResponseWriter, r *http.Request) {
+		if err := os.Rename("rekeyed.p12", "a.p12"); err != nil {
+			t.Error(err)
+		}
+		ca(w, r)
+	}, "cert renew a.p12 --password-file pw")
+	if got.Code == cmdutil.ExitOK || clitest.ReadFile(t, "a.p12") != want {
+		t.Errorf("the new key got a certificate for the old one: %+v", got)
+	}
+}
