@@ -82,7 +82,11 @@ func (s *Service) issueSuccessor(ctx context.Context, r *Renewal, old *lifecycle
 			return nil, authority.Refuse(state.NoActiveVersion, "chancery key show "+string(old.Issuer), "issuer %s signs nothing now", old.Issuer)
 		}
 		j := new(base) // each attempt has its own draft
-		if why := s.Ledger.View().RenewalNeedsCredentials(old, version); why != "" {
+		why, err := s.Ledger.View().RenewalNeedsCredentials(old, version)
+		if err != nil {
+			return nil, err
+		}
+		if why != "" {
 			caller, err := r.requester(old, why)
 			if err != nil {
 				return nil, err

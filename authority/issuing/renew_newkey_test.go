@@ -102,3 +102,25 @@ func TestCompromisedKeyEndsRenewalsToOtherKeys(t *testing.T) {
 		})
 	}
 }
+
+// cert issue --daemon certifies the same key at each start, so the certificate that a thief renewed
+// need not be among the key's newest.
+func TestCompromisedKeyWithManyCertificates(t *testing.T) {
+	f, stolen := build(t), newKey(t)
+	f.keep()
+	caller := f.addToken(t, "owner-token")
+	owners := f.issueAs(t, caller, stolen)
+	thiefs, thiefsKey := f.rekey(t, owners, stolen)
+	for range 20 {
+		f.ledger.Pass(t, time.Second)
+		owners = f.issueAs(t, caller, stolen)
+	}
+	f.ledger.Must(t, &command.RevokeCertificates{Items: []command.RevokeItem{{Serial: owners.Serial, Reason: lifecycle.KeyCompromise}}})
+	_, err := f.renewWithKey(t, thiefs, thiefsKey)
+	code(t, err, "denied")
+	renewed, err := f.renewAs(t, caller, thiefs, thiefsKey)
+	if err != nil {
+		t.Fatalf("renew with a credential: %v", err)
+	}
+	f.rekey(t, renewed, thiefsKey)
+}

@@ -3,8 +3,10 @@ package state
 import (
 	"bytes"
 	"cmp"
+	"encoding/hex"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -96,9 +98,34 @@ func (x *tx) endKeyRenewals(reported *lifecycle.Certificate, serials []lifecycle
 	}
 }
 
+// whyFirstKeyCompromised returns the reason if c descends from a key that is marked as compromised.
+// endKeyRenewals misses such a key if the certificate that was renewed is archived, or is one of many.
+func whyFirstKeyCompromised(cold Reader, c *lifecycle.Certificate) (why string) {
+	source := firstKey(c)
+	prefix, err := hex.DecodeString(source.Name())
+	if err != nil || !slices.Contains(c.Sources, source) {
+		return ""
+	}
+	cold.Ascend(TableCertKeys, string(prefix), func(key string, row []byte) bool {
+		if strings.HasPrefix(key, string(prefix)) && serialAt(key) == (lifecycle.Serial{}) && bytes.HasPrefix(row, []byte{keyCompromised}) {
+			why = fmt.Sprintf("certificate %s was derived from %s, which was reported as compromised", c.Serial, source)
+		}
+		return false // a key's mark precedes its certificates
+	})
+	return why
+}
+
 // RenewalNeedsCredentials returns why a certificate's key alone cannot get a successor from a version
 // of its issuer, or "" if the certificate's sources allow it.
-func (r rows) RenewalNeedsCredentials(c *lifecycle.Certificate, version uint64) string {
+func (v *View) RenewalNeedsCredentials(c *lifecycle.Certificate, version uint64) (why string, err error) {
+	err = v.cold(func(cold Reader) error {
+		why = v.renewalNeedsCredentials(cold, c, version)
+		return nil
+	})
+	return why, err
+}
+
+func (r rows) renewalNeedsCredentials(cold Reader, c *lifecycle.Certificate, version uint64) string {
 	for _, s := range r.SourcesOf(c) {
 		switch at := r.CompromisedAt(s); {
 		case at == 0 || at < c.IntentAt:
@@ -113,7 +140,7 @@ func (r rows) RenewalNeedsCredentials(c *lifecycle.Certificate, version uint64) 
 	if v := r.VersionByKID(c.IssuerKID); v != nil && v.Shared != nil && v.Number != version && r.sharedKeyLeaked(v) {
 		return fmt.Sprintf("certificate %s was signed by %s, whose shared key is compromised", c.Serial, subject(v.Key, v.Number))
 	}
-	return ""
+	return whyFirstKeyCompromised(cold, c)
 }
 
 func (r rows) sharedKeyLeaked(v *lifecycle.Version) bool {

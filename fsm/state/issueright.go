@@ -217,7 +217,7 @@ func (x *tx) checkRenewal(c *lifecycle.Certificate, version uint64) Outcome {
 	if p := x.principal(c.Requester); x.enforces(command.Format5) && (p == nil || !p.SignsWith(c.Issuer)) {
 		return refuse(Denied, c.Requester, "renewal requires the signer role: chancery principal grant %s --role signer:%s", c.Requester, c.Issuer)
 	}
-	if why := x.RenewalNeedsCredentials(old, version); why != "" && x.enforces(command.Format6) {
+	if why := x.renewalNeedsCredentials(x.cold, old, version); why != "" && x.enforces(command.Format6) {
 		return refuse(Denied, c.Requester, "%s: renew it with the credentials of %s", why, c.Requester)
 	}
 	if old.Account == "" { // always so before format 5

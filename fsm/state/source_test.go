@@ -66,9 +66,18 @@ func TestCompromiseDoesNotAffectLaterCertificates(t *testing.T) {
 	p.ok(revokeSources("idp:github"))
 	p.pass(lifecycle.Minute)
 	later := issue()
-	if v := p.l.View(); v.RenewalNeedsCredentials(earlier, 1) == "" || v.RenewalNeedsCredentials(later, 1) != "" {
-		t.Errorf("earlier: %q, later: %q", v.RenewalNeedsCredentials(earlier, 1), v.RenewalNeedsCredentials(later, 1))
+	if p.needsCredentials(earlier) == "" || p.needsCredentials(later) != "" {
+		t.Errorf("earlier: %q, later: %q", p.needsCredentials(earlier), p.needsCredentials(later))
 	}
+}
+
+func (p *pki) needsCredentials(c *lifecycle.Certificate) string {
+	p.Helper()
+	why, err := p.l.View().RenewalNeedsCredentials(c, 1)
+	if err != nil {
+		p.Fatal(err)
+	}
+	return why
 }
 
 // A certificate may renew itself between a restore and the discovery of the lost entry.
@@ -78,7 +87,7 @@ func TestReappliedCompromiseCoversLaterSuccessors(t *testing.T) {
 	p.pass(lifecycle.Minute)
 	cert := p.cert(p.issued("a.test", "web-01").serial)
 	p.each(p.ok(&command.ReapplyWithdrawals{Records: []lifecycle.Withdrawal{record}}), "")
-	if p.l.View().RenewalNeedsCredentials(cert, 1) == "" {
+	if p.needsCredentials(cert) == "" {
 		t.Error("the certificate can still renew itself")
 	}
 	if o := p.ok(&command.ReapplyWithdrawals{Records: []lifecycle.Withdrawal{record}}); o.Groups[0].Code != state.AlreadyExists {
@@ -142,4 +151,28 @@ func TestOlderFormatsRecordNoSource(t *testing.T) {
 		t.Errorf("the token has the source %s", source)
 	}
 	p.no(state.FormatTooLow, revokeSources("token:token-format-5"))
+}
+
+func TestCompromiseOfArchivedFirstKeyEndsRenewals(t *testing.T) {
+	p := withArchive(newPKI(t))
+	first := p.issued("a.test", "web-01")
+	renew := func(old form) (form, command.IssueItem) {
+		next := p.leafForm("a.test")
+		it := p.item(next, "web-01")
+		p.renewing(&it, old.serial)
+		return next, it
+	}
+	last := first
+	for range 2 {
+		p.pass(16 * lifecycle.Day)
+		next, it := renew(last)
+		p.announce(it)
+		p.each(p.record(next), "")
+		last = next
+	}
+	p.mustSystem(archiveCerts(true, first.serial))
+	p.each(p.ok(&command.RevokeCertificates{Untracked: []command.UntrackedItem{{Reason: lifecycle.KeyCompromise, SPKIHash: hash32(first.spki),
+		ID: lifecycle.UntrackedID{KID: p.kid(corp, 1, 0), Serial: lifecycle.NewRawSerial(first.serial[:])}}}}), "")
+	_, it := renew(last)
+	p.each(p.ok(&command.IssueIntents{Node: p.nodes[0], Items: []command.IssueItem{it}}), state.Denied)
 }

@@ -45,8 +45,14 @@ func (c *call) showRenewal() (any, error) {
 		info.RenewEarlyAt = wire.Time(window.From)
 	}
 	// A host that has a new credential moves off a compromised source before an admin revokes the rest.
-	if k := c.snap.Key(cert.Issuer); k != nil && cert.Instance == "" && !cert.NodeTLS() && c.snap.RenewalNeedsCredentials(cert, k.Active) != "" {
-		info.RenewEarlyAt = wire.Time(cert.IntentAt)
+	if k := c.snap.Key(cert.Issuer); k != nil && cert.Instance == "" && !cert.NodeTLS() {
+		why, err := c.snap.RenewalNeedsCredentials(cert, k.Active)
+		if err != nil {
+			return nil, err
+		}
+		if why != "" {
+			info.RenewEarlyAt = wire.Time(cert.IntentAt)
+		}
 	}
 	return info, nil
 }
