@@ -56,14 +56,25 @@ func TestRestoreKeepsImportedKIDReserved(t *testing.T) {
 		format     uint64 // of the backup
 		reason     lifecycle.Reason
 		originalIs state.Code // the outcome of importing the same key pair again
+		oldNode    bool       // the backup predates the node's upgrade, so the restore cannot raise the format
 	}{
-		"compromised":        {command.Format6, lifecycle.KeyCompromise, state.KeyCompromised},
-		"superseded":         {command.Format6, lifecycle.Superseded, state.OK},
-		"backup in format 5": {command.Format5, lifecycle.Superseded, state.OK},
+		"compromised":         {command.Format6, lifecycle.KeyCompromise, state.KeyCompromised, false},
+		"superseded":          {command.Format6, lifecycle.Superseded, state.OK, false},
+		"backup in format 5":  {command.Format5, lifecycle.Superseded, state.OK, false},
+		"backup of a release": {command.Format5, lifecycle.KeyCompromise, state.KeyCompromised, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := pkitest.NewPKIWithFormat(t, c.format, 1)
-			node, backup := p.Nodes[0], p.Ledger.View()
+			node := p.Nodes[0]
+			install := func(format uint64) {
+				n := p.Ledger.View().Node(node)
+				p.Ledger.Must(t, &command.UpdateNode{ID: node, Addrs: n.Addrs, MaxFormat: format, Version: n.Version, Driver: n.Driver})
+			}
+			if c.oldNode {
+				install(command.Format5)
+			}
+			backup := p.Ledger.View()
+			install(command.Format6)
 			adopt := func(name lifecycle.KeyID) *command.CreateKey {
 				sum := sha256.Sum256([]byte(name))
 				s := &command.Sharing{Provenance: lifecycle.Adopted, Object: "pkcs11:id=%07", SPKI: []byte(name), KID: base64.RawURLEncoding.EncodeToString(sum[:]), ImportedKID: "2024-01"}
@@ -83,8 +94,15 @@ func TestRestoreKeepsImportedKIDReserved(t *testing.T) {
 				t.Fatal(err)
 			}
 			head := command.Header{At: backup.Clock(), Actor: "restore", Node: node}
-			if plan, err := historyOf(t, backup, p.Ledger.View(), node).Plan(trial, head); err != nil || len(plan.Manual) > 0 {
+			if plan, err := historyOf(t, backup, p.Ledger.View(), node).Plan(trial, head); err != nil || len(plan.Manual) > 0 != c.oldNode {
 				t.Fatalf("plan %+v, %v", plan, err)
+			}
+			if c.oldNode {
+				hash := sha256.Sum256(lost.Sharing.SPKI)
+				if because, err := trial.View().Compromised(hash[:]); err != nil || because == "" {
+					t.Errorf("the key pair is not marked as compromised (%v)", err)
+				}
+				return
 			}
 			if o := trial.DryRun(&command.Command{Header: head, Body: adopt("other")}); o.Code != state.AlreadyExists {
 				t.Errorf("another key pair with the kid: %+v", o)

@@ -160,6 +160,9 @@ func (p *planner) noteLost(proven, unproven []Withdrawal) {
 // reportUnsupported reports the withdrawals that the state's format cannot store, and returns the rest.
 func (p *planner) reportUnsupported(list []Withdrawal) (supported []Withdrawal) {
 	for _, w := range list {
+		if w.Record.HasImportedKID() && p.trial.View().Cluster().Format < command.Format6 {
+			w = p.withoutImportedKID(w)
+		}
 		if need := command.WithdrawalFormat(w.Record); need > p.trial.View().Cluster().Format {
 			p.report(w, fmt.Sprintf("it needs state format %d: run chancery cluster raise-format, then repeat the revocation with --compromised", need))
 		} else {
@@ -167,6 +170,23 @@ func (p *planner) reportUnsupported(list []Withdrawal) (supported []Withdrawal) 
 		}
 	}
 	return supported
+}
+
+// withoutImportedKID returns w as a format before 6 can store it, and reports the kid that is lost.
+// The withdrawal itself must still take effect, because it may mark a key pair as compromised.
+func (p *planner) withoutImportedKID(w Withdrawal) Withdrawal {
+	r := *w.Record
+	r.PublicKeys = slices.Clone(r.PublicKeys)
+	for i, k := range r.PublicKeys {
+		if subject := "kid " + k.ImportedKID; k.ImportedKID != "" && !p.reported[subject] {
+			p.reported[subject] = true
+			p.Manual = append(p.Manual, Manual{Withdrawal: w, Next: "chancery cluster raise-format",
+				Why: fmt.Sprintf("reserving its kid %q needs state format %d: do not import another key with that kid", k.ImportedKID, command.Format6)})
+		}
+		r.PublicKeys[i].ImportedKID = ""
+	}
+	w.Record = &r
+	return w
 }
 
 // reapply adds the commands for a list, and returns how many subjects they affect.
