@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"crypto/x509"
+	"encoding/hex"
 	"fmt"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -29,16 +30,22 @@ func (c *Client) MoveIssuer(ctx context.Context, issuer string, r wire.MoveIssue
 // as one that a CA issued before it was imported. It identifies an imported certificate by
 // its fingerprint. Like OCSP, it identifies any other by issuer and serial number, and does not
 // verify it. The status of a certificate that the cluster has no record of is revoked, on hold or
-// unknown.
+// unknown. If it is not revoked, and a different certificate was imported with its issuer name and
+// serial number, the error has the code wire.CertificateNotFound.
 func (c *Client) CertificateStatusByIssuer(ctx context.Context, cert *x509.Certificate, opts ...Option) (*CertificateStatus, error) {
 	facts, err := lifecycle.ReadCertificate(cert.Raw)
 	if err != nil {
 		return nil, fmt.Errorf("parse certificate: %w", err)
 	}
 	// The fingerprint comes first, because two imported CAs can have used one name and serial number.
-	serial := lifecycle.NewRawSerial(facts.Serial)
-	if status, err := c.certificateStatus(ctx, wire.IssuedBySubject(sha256.Sum256(cert.Raw), serial), opts); err != nil || status.Issuer != "" {
+	serial, fingerprint := lifecycle.NewRawSerial(facts.Serial), sha256.Sum256(cert.Raw)
+	if status, err := c.certificateStatus(ctx, wire.IssuedBySubject(fingerprint, serial), opts); err != nil || status.Issuer != "" {
 		return status, err
 	}
-	return c.certificateStatus(ctx, wire.IssuedBySubject(sha256.Sum256(facts.Issuer), serial), opts)
+	status, err := c.certificateStatus(ctx, wire.IssuedBySubject(sha256.Sum256(facts.Issuer), serial), opts)
+	if err == nil && status.Revocation == nil && status.FingerprintSHA256 != "" && status.FingerprintSHA256 != hex.EncodeToString(fingerprint[:]) {
+		return nil, wire.Errorf(wire.CertificateNotFound, "%s has imported a different certificate with this issuer name and the serial number %s", status.Issuer, serial).
+			WithHint("if another imported CA issued this one, run chancery cert import --issuer NAME")
+	}
+	return status, err
 }

@@ -23,6 +23,8 @@ type Certificate struct {
 	NotAfter   lifecycle.Instant
 	Revocation *lifecycle.CertRevocation // nil = never put on the CRL, or taken off
 	Deadline   *health.Deadline          // nil = it verifies until NotAfter
+
+	Fingerprint []byte // SHA-256 of the DER; set only for an imported certificate
 }
 
 // CertificateStatus returns the status of one certificate. fresh means that the View is as

@@ -63,7 +63,8 @@ func importedStatus(view *state.View, ca *lifecycle.CACert, serial lifecycle.Raw
 		return untrackedStatus(view, ca.Issuer, ca.KID, serial, fresh)
 	}
 	facts, _ := lifecycle.ReadCertificate(c.DER) // Apply has parsed it
-	out := Certificate{Issuer: ca.Issuer, IssuerKID: ca.KID, NotBefore: facts.NotBefore, NotAfter: c.NotAfter}
+	sum := sha256.Sum256(c.DER)
+	out := Certificate{Issuer: ca.Issuer, IssuerKID: ca.KID, NotBefore: facts.NotBefore, NotAfter: c.NotAfter, Fingerprint: sum[:]}
 	out.Serial, _ = lifecycle.SerialOf(facts.Serial)
 	if c.Revocation != nil {
 		out.Revocation = &c.Revocation.CertRevocation

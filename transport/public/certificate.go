@@ -190,7 +190,7 @@ func (s *statement) certificate(subject, serial string, status publish.Certifica
 // certificateView omits who requested and who revoked the certificate.
 func certificateView(serial string, c publish.Certificate) wire.CertificateStatus {
 	out := wire.CertificateStatus{Serial: serial, Status: string(c.Answer), Issuer: wire.Text(c.Issuer), IssuerKID: wire.Text(c.IssuerKID),
-		NotBefore: wire.Time(c.NotBefore), NotAfter: wire.Time(c.NotAfter)}
+		NotBefore: wire.Time(c.NotBefore), NotAfter: wire.Time(c.NotAfter), FingerprintSHA256: hex.EncodeToString(c.Fingerprint)}
 	if c.Answer == publish.OnHold {
 		out.Status = wire.CertificateOnHold
 	}

@@ -180,6 +180,10 @@ type CertificateStatus struct {
 	Revocation *CertificateRevocation `json:"revocation"`
 
 	Deadline *ChainDeadline `json:"deadline,omitempty"` // set if it stops verifying before not_after
+
+	// FingerprintSHA256 is set for an imported certificate, whose issuer name and serial number
+	// another CA may have used too.
+	FingerprintSHA256 string `json:"fingerprint_sha256,omitempty"`
 }
 
 // CertificateRevocation has the same information as a CRL entry.
