@@ -78,12 +78,22 @@ type Validity struct {
 	byLink  map[string]*Deadline
 	history map[string][]*lifecycle.Certificate
 	err     error
+
+	permanent bool // see NewPermanentValidity
 }
 
 // NewValidity returns a Validity for one state and time.
 func NewValidity(v *state.View, now lifecycle.Instant) *Validity {
 	return &Validity{cluster: Cluster{View: v, Now: now}, byKID: map[string]*Deadline{}, byLink: map[string]*Deadline{},
 		history: map[string][]*lifecycle.Certificate{}}
+}
+
+// NewPermanentValidity is NewValidity for a decision that cannot be taken back, such as an event. It
+// ignores overdue CRLs, because their deadlines disappear after an outage.
+func NewPermanentValidity(v *state.View, now lifecycle.Instant) *Validity {
+	validity := NewValidity(v, now)
+	validity.permanent = true
+	return validity
 }
 
 // Err returns the read error, if any, that may have hidden the deadline of an original chain.
@@ -93,7 +103,9 @@ func (v *Validity) Err() error { return v.err }
 func (v *Validity) linkDeadline(ca *lifecycle.CACert) *Deadline {
 	d, ok := v.byLink[ca.KID]
 	if !ok {
-		d = v.cluster.deadline(ca)
+		if d = v.cluster.deadline(ca); v.permanent && d != nil && d.Cause == CRLOverdue {
+			d = nil
+		}
 		v.byLink[ca.KID] = d
 	}
 	return d

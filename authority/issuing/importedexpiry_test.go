@@ -40,3 +40,21 @@ func TestImportedCertificatesGetOneExpiryWarning(t *testing.T) {
 	c.run(1)
 	wantWarnings()
 }
+
+func TestSuccessorUnderCompromisedCADoesNotCount(t *testing.T) {
+	c, old, other := newCluster(t), externalCA(t, nil, "Old CA", nil), externalCA(t, nil, "Other CA", nil)
+	c.importCA("old", old, nil)
+	c.importCA("other", other, nil)
+	key := pkitest.Key(t)
+	c.importCertificates("old", externalLeaf(old, 2, key))
+	c.log.Pass(t, 290*24*time.Hour)
+	must(c.tryIssue(c.live(), "other", "renewed.test", key))
+	c.log.Must(t, &command.Revoke{Key: "other", Reason: lifecycle.KeyCompromise})
+	c.log.Pass(t, 4*24*time.Hour)
+	if !slices.ContainsFunc(must(issuing.Due(c.View(), c.Now(), true)), func(body command.Body) bool {
+		w, ok := body.(*command.WarnExpiring)
+		return ok && len(w.Imported) == 1
+	}) {
+		t.Error("the imported certificate gets no warning, although verifiers reject its successor")
+	}
+}

@@ -2,14 +2,13 @@ package api
 
 import (
 	"crypto/sha256"
-	"crypto/x509"
 	"encoding/hex"
 	"slices"
 	"strings"
 
 	"github.com/chancery-project/chancery/authority"
+	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/issuing"
-	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -92,31 +91,6 @@ func (c *call) splitImported(issuer string, serials []string) (imported []author
 	return imported, rest, nil
 }
 
-// importedRow describes an imported certificate like a stored one, but without its serial number.
-func (c *call) importedRow(imported *state.Imported) (*lifecycle.Certificate, *x509.Certificate, error) {
-	p, err := authority.PresentImported(c.snap.View, imported)
-	if err != nil {
-		return nil, nil, err
-	}
-	cert, keyHash := p.Cert, sha256.Sum256(p.Cert.RawSubjectPublicKeyInfo)
-	row := &lifecycle.Certificate{Issuer: p.Issuer, IssuerKID: p.ID.KID, State: lifecycle.CertIssued, CA: cert.IsCA, SPKIHash: keyHash[:],
-		Subject: cert.Subject.CommonName, DN: cert.Subject.String(), DNS: cert.DNSNames, Emails: cert.EmailAddresses,
-		NotBefore: instantOf(cert.NotBefore), NotAfter: imported.NotAfter, IssuedAt: instantOf(cert.NotBefore), Index: imported.Index}
-	if dn := pki.FormatSubject(cert.RawSubject); dn != "" {
-		row.DN = dn
-	}
-	for _, ip := range cert.IPAddresses {
-		row.IPs = append(row.IPs, ip.String())
-	}
-	for _, uri := range cert.URIs {
-		row.URIs = append(row.URIs, uri.String())
-	}
-	if r := imported.Revocation; r != nil {
-		row.State, row.Revocation = r.State(), &r.CertRevocation
-	}
-	return row, cert, nil
-}
-
 func (c *call) importedCertificate(imported *state.Imported, row *lifecycle.Certificate) wire.Certificate {
 	w, sum := c.certificate(row), sha256.Sum256(imported.DER)
 	w.Serial, w.Imported, w.FingerprintSHA256 = string(imported.ID.Serial), true, hex.EncodeToString(sum[:])
@@ -125,7 +99,7 @@ func (c *call) importedCertificate(imported *state.Imported, row *lifecycle.Cert
 }
 
 func (c *call) showImported(imported *state.Imported) (any, error) {
-	row, cert, err := c.importedRow(imported)
+	row, cert, err := health.ImportedRow(c.snap.View, imported)
 	if err != nil {
 		return nil, err
 	}
@@ -150,7 +124,7 @@ func (c *call) importedOf(serials []string) (items []wire.Certificate, rest []st
 			return nil, nil, err
 		}
 		for _, imported := range found {
-			row, _, err := c.importedRow(imported)
+			row, _, err := health.ImportedRow(c.snap.View, imported)
 			if err != nil {
 				return nil, nil, err
 			}
@@ -204,7 +178,7 @@ func (c *call) appendImported(list *wire.List[wire.Certificate], q state.CertQue
 				list.Next = wire.Text(importedCursor + imported.ID.KID + "." + string(imported.ID.Serial))
 				return c.validity().Err()
 			}
-			row, _, err := c.importedRow(imported)
+			row, _, err := health.ImportedRow(c.snap.View, imported)
 			if err != nil {
 				return err
 			}

@@ -5,59 +5,24 @@ import (
 	"slices"
 	"time"
 
+	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
-	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
-const (
-	// maxSameKey bounds the certificates that a search for a successor with the same key compares.
-	maxSameKey = 16
-	// maxImportedEnding bounds the imported certificates that one report parses and checks for a
-	// successor. Later ones count as not renewed.
-	maxImportedEnding = 10_000
-)
+// maxImportedEnding bounds the imported certificates that one report parses and checks for a
+// successor. Later ones count as not renewed.
+const maxImportedEnding = 10_000
 
-// hasSuccessor reports whether an imported certificate was renewed. No row links it to its successor,
-// so any longer-lived certificate counts that has its key, or that the cluster issued for its names.
-// After a read error it reports false, so that the certificate still gets its warning.
+// hasSuccessor reports whether an imported certificate was renewed. After a read error it reports
+// false, so that the certificate still gets its warning.
 func (c *call) hasSuccessor(row *lifecycle.Certificate) bool {
-	found, err := c.findSuccessor(row)
+	found, err := c.validity().ImportedRenewed(row)
 	if err != nil {
 		c.Logger.Warn("look for the successor of an imported certificate", "err", err)
 	}
 	return found && err == nil
-}
-
-func (c *call) findSuccessor(row *lifecycle.Certificate) (bool, error) {
-	end := max(c.validity().End(row), c.now())
-	page, err := c.snap.FindCertificates(state.CertQuery{SPKIHash: row.SPKIHash, From: end + 1, States: []lifecycle.CertState{lifecycle.CertIssued}, Limit: maxSameKey})
-	if err != nil {
-		return false, err
-	}
-	imported, err := c.snap.ImportedWithKey(row.SPKIHash, maxSameKey)
-	if err != nil {
-		return false, err
-	}
-	sameKey := page.Certificates
-	for _, other := range imported {
-		if other.Revocation == nil && other.NotAfter > row.NotAfter {
-			next, _, err := c.importedRow(other)
-			if err != nil {
-				return false, err
-			}
-			sameKey = append(sameKey, next)
-		}
-	}
-	if slices.ContainsFunc(sameKey, func(other *lifecycle.Certificate) bool { return c.validity().End(other) > end }) {
-		return true, nil
-	}
-	names := *row
-	if len(row.DNS)+len(row.IPs)+len(row.URIs)+len(row.Emails) > 0 {
-		names.Subject = "" // verifiers ignore the common name, and a renewal may change it
-	}
-	return c.validity().Reissued(&names)
 }
 
 // importedEnding returns the imported certificates that expire by until and have no successor, ordered
@@ -86,7 +51,7 @@ func (c *call) importedEnding(until lifecycle.Instant) (ending []wire.EndingCert
 			if imported == nil { // it was archived after the scan
 				continue
 			}
-			if row, _, err = c.importedRow(imported); err != nil {
+			if row, _, err = health.ImportedRow(c.snap.View, imported); err != nil {
 				return nil, rows, err
 			}
 			if c.hasSuccessor(row) {
