@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/authority/pki/pkitest"
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -70,5 +71,15 @@ func TestCalendarHasImportedCertificates(t *testing.T) {
 	}
 	if want := []string{"host2.test", "host3.test"}; !slices.Equal(got, want) || calendar.Late != 1 {
 		t.Errorf("the calendar has %q and %d late, want %q and 1", got, calendar.Late, want)
+	}
+}
+
+func TestCalendarFilesImportedCertificatesUnderChainDeadline(t *testing.T) {
+	f := newImportFixture(t)
+	f.importAll(f.leaf(2, pkitest.Key(t), 40*24*time.Hour))
+	f.ledger.Must(t, &command.Revoke{Key: "old", Reason: lifecycle.KeyCompromise})
+	calendar, today := get[wire.Calendar](t, f.ask("admin", "GET", wire.PathCalendar, nil)), f.clock.Now().UTC().Format(time.DateOnly)
+	if len(calendar.Days) != 1 || calendar.Days[0].Day != today || calendar.Late != 1 {
+		t.Errorf("the calendar has %+v, want one late certificate on %s", calendar.Days, today)
 	}
 }

@@ -155,7 +155,7 @@ func (c *call) endingSoon(until lifecycle.Instant) (soon endings, rows int, err 
 	if err != nil {
 		return soon, rows, err
 	}
-	imported, read, err := c.importedEnding(until)
+	imported, read, err := c.importedEnding(until, nil)
 	for _, cert := range imported {
 		if !cert.Late {
 			continue
