@@ -205,7 +205,10 @@ func TestReserve(t *testing.T) {
 
 	var free []func()
 	for _, n := range c.nodes {
+		// A running node could release its reserve before fill ends, and fill would take that too.
+		n.Signal(syscall.SIGSTOP)
 		free = append(free, fill(t, n))
+		n.Signal(syscall.SIGCONT)
 	}
 	eventually(t, 30*time.Second, "every node says that its disk is full", func() string {
 		s, err := c.admin.Status(ctx(t), client.Consistency(wire.Stale))
