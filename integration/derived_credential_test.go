@@ -30,12 +30,14 @@ type heldCredential struct {
 	revocationCase
 
 	name string // of its principal, provider or issuer
-	id   string // of its token, or its JWT rule
+	id   string // of its token or its JWT rule, or the serial of stolen
 	file string // with its public key
 	node *node  // that the command removes
 
 	token string           // a bearer token, or ""
 	cert  *tls.Certificate // if there is no token
+
+	stolen keyedCertificate // whose key the command reports
 
 	joinArgs []string // the command that uses its join token
 	joined   <-chan ended
@@ -51,6 +53,9 @@ func (m *recoveryModel) holdCredential(c revocationCase) *heldCredential {
 	case lifecycle.FromNode:
 		h.node = m.retiredSigner()
 		m.createIssuer(h.name, nil)
+	case lifecycle.FromFirstKey:
+		h.stolen = h.issueWith(m.admin, sharedIssuer)
+		h.id = h.stolen.Serial
 	case fromSharedCA:
 		m.cli("issuer", "create", h.name, "--parent", sharedIssuer+"-root", "--custody", "shared", "--no-escrow", "--owner", "lab@example.test", "--reason", "test")
 	default:

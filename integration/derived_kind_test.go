@@ -69,7 +69,7 @@ var (
 	derivedKinds = []*derivedKind{
 		loginToken, consoleSession, tunnel, eventStream, renewableCertificate, successorCertificate, hostCertificate, successorHostCertificate,
 		apiToken, secondGenerationToken, acmeAccount, acmeBinding, joinToken,
-		nodeTLSCertificate, nodeStatusCertificate, nodeBackup, nodeMembership, nodeSuccessorCertificate, sharedCACertificate,
+		nodeTLSCertificate, nodeStatusCertificate, nodeBackup, nodeMembership, nodeSuccessorCertificate, sharedCACertificate, rekeyedCertificate,
 	}
 )
 
@@ -169,11 +169,16 @@ type keyedCertificate struct {
 	csr string
 }
 
-func (h *heldCredential) issueWith(c *client.Client, issuer string) (k keyedCertificate) {
-	k.key = pkitest.Key(h.t)
-	der, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{DNSNames: []string{h.name + ".corp.test"}}, k.key)
+// newRequest returns a new key and its CSR, without a certificate.
+func (h *heldCredential) newRequest() keyedCertificate {
+	key := pkitest.Key(h.t)
+	der, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{DNSNames: []string{h.name + ".corp.test"}}, key)
 	h.noError(err)
-	k.csr = string(encodePEM("CERTIFICATE REQUEST", der))
+	return keyedCertificate{key: key, csr: string(encodePEM("CERTIFICATE REQUEST", der))}
+}
+
+func (h *heldCredential) issueWith(c *client.Client, issuer string) keyedCertificate {
+	k := h.newRequest()
 	h.retry("issue a certificate of "+issuer, func() (err error) {
 		k.IssuedCertificate, err = c.IssueCertificate(ctx(h.t), issuer, wire.IssueCertificate{Profile: derivedProfile, CSR: k.csr})
 		return err
@@ -213,6 +218,19 @@ var renewableCertificate = &derivedKind{name: "a certificate", route: "cert.issu
 
 var successorCertificate = &derivedKind{name: "the successor of a certificate", route: "cert.renew", sources: credentials, derive: func(h *heldCredential) useFunc {
 	return h.useCertificate(h.successorOf(h.successorOf(h.issueWith(h.client(h.survivor), sharedIssuer))))
+}}
+
+// rekeyedCertificate is what a thief has after renewing a stolen key's certificate twice, each time to a
+// key of their own.
+var rekeyedCertificate = &derivedKind{name: "a successor with another key", route: "cert.renew", sources: []lifecycle.SourceKind{lifecycle.FromFirstKey}, derive: func(h *heldCredential) useFunc {
+	k := h.stolen
+	for range 2 {
+		next := h.newRequest()
+		k.csr = next.csr
+		k = h.successorOf(k)
+		k.key = next.key
+	}
+	return h.useCertificate(k)
 }}
 
 var (

@@ -56,6 +56,7 @@ var revocationCases = []revocationCase{
 	{"principal.revoke", "principal revoke $NAME", lifecycle.FromPrincipal, ownedByIt, "ACME accounts derived from"},
 	{"source.revoke", "principal revoke $NAME --compromised", lifecycle.FromPrincipal, everything, renewsNoMore},
 	{"node.remove", "node remove $NODE --compromised --yes", lifecycle.FromNode, ofNode, "from renewing themselves"},
+	{"cert.revoke", "cert revoke $ID --reason keyCompromise", lifecycle.FromFirstKey, []*derivedKind{rekeyedCertificate}, ""},
 	{"key.replace", "key replace $NAME --emergency --reason keyCompromise", fromSharedCA, []*derivedKind{sharedCACertificate}, ""},
 	{"key.revoke", "key revoke $NAME --reason keyCompromise", fromSharedCA, []*derivedKind{sharedCACertificate}, ""},
 }
@@ -65,7 +66,8 @@ var revocationCases = []revocationCase{
 var revokesNoCredential = map[string]string{
 	"key.policy.set": checkedAtUse, "key.activate": checkedAtUse, "key.suspend": checkedAtUse, "key.deactivate": checkedAtUse,
 	"rotation.rollback": checkedAtUse, "cluster.set": checkedAtUse, "issuer.set": checkedAtUse, "issuer.import-crl": checkedAtUse, "issuer.import-parent-crl": checkedAtUse,
-	"profile.set": checkedAtUse, "profile.put": checkedAtUse, "profile.drop": checkedAtUse, "cert.revoke": checkedAtUse, "cert.revoke-one": checkedAtUse,
+	"profile.set": checkedAtUse, "profile.put": checkedAtUse, "profile.drop": checkedAtUse,
+	"cert.revoke-one": "it proposes the same entry as cert.revoke",
 	"idp.add":         "replacing a provider's keys is routine; a leak needs idp remove --compromised",
 	"node.promote":    "the node stays a member",
 	"node.quarantine": "the node stays a member",
