@@ -62,6 +62,9 @@ const (
 	// signed is how long a node usually needs to sign a list after its number was reserved.
 	// An earlier request would return the previous list.
 	signed = 100 * time.Millisecond
+	// maxDateWait is the longest wait for the next list's thisUpdate. A longer one could delay
+	// a revocation beyond gatherMost.
+	maxDateWait = gatherMost / 2
 	// retry is the pause after an error.
 	retry = 2 * time.Second
 	// pace is the shortest time between two looks at the state, which may change often.
@@ -186,13 +189,18 @@ func (m *Maker) age(p listID, row *lifecycle.CRLState) time.Duration {
 // verifiers with slow clocks, but not before that of the CA certificate, and always after
 // that of the previous list, because some verifiers choose by it.
 func (l *List) setValidity(now lifecycle.Instant, ca *lifecycle.CACert, before *lifecycle.CRLState, valid lifecycle.Milliseconds) {
-	const second = lifecycle.Instant(lifecycle.Second)
-	now -= now % second
+	now -= now % lifecycle.Instant(lifecycle.Second)
 	l.ThisUpdate = max(now.Add(-lifecycle.Backdate), min(ca.NotBefore, now))
 	if before != nil {
-		l.ThisUpdate = max(l.ThisUpdate, before.ThisUpdate-before.ThisUpdate%second+second)
+		l.ThisUpdate = max(l.ThisUpdate, nextSecond(before.ThisUpdate))
 	}
 	l.NextUpdate = max(now, l.ThisUpdate).Add(valid)
+}
+
+// nextSecond returns the first whole second after t.
+func nextSecond(t lifecycle.Instant) lifecycle.Instant {
+	const second = lifecycle.Instant(lifecycle.Second)
+	return t - t%second + second
 }
 
 // signOwn signs the list of an instance of this node if it is due.
@@ -212,6 +220,11 @@ func (m *Maker) signNow(ctx context.Context, v *state.View, is *lifecycle.Issuer
 	i := v.Instance(ca.Issuer, ca.Version, m.Ledger.NodeID())
 	if version == nil || i == nil || !v.MayUphold(i, version) || m.Clock().After(time.UnixMilli(int64(ca.NotAfter))) {
 		return m.refetchOwn(ctx, v, ca, shard), nil // it signs nothing any more; its last list is served until it expires
+	}
+	// An imported CRL is not backdated. Verifiers would reject a successor that is dated in the future.
+	earliest := time.UnixMilli(int64(nextSecond(v.PreviousCRL(ca.KID, shard).ThisUpdate)))
+	if wait := earliest.Sub(m.Clock()); wait > 0 && wait <= maxDateWait {
+		return wait, nil
 	}
 	cert, alg, err := issuerOf(v, ca)
 	if err != nil {

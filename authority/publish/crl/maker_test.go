@@ -189,6 +189,23 @@ func TestMakerBackdates(t *testing.T) {
 	}
 }
 
+// The previous CRL of an imported CA is dated now, or a little later.
+func TestMakerWaitsForThisUpdate(t *testing.T) {
+	f := buildMaker(t)
+	f.tend(0, 1)
+	previous := instant(f.Ledger.Clock().Now().Add(5 * time.Second))
+	f.Ledger.Must(t, &command.AllocateCRL{Node: f.Nodes[0], KID: f.Corp[0].KID, Number: 2, TBSHash: make([]byte, 32),
+		ThisUpdate: previous, NextUpdate: previous.Add(lifecycle.Day), AtIndex: f.Ledger.View().Position().Index})
+	wait := f.tend(4*time.Second, 1)
+	if wait > 2*time.Second {
+		t.Errorf("wait = %s, want at most 2s", wait)
+	}
+	f.tend(2*time.Second, 3)
+	if got, now := f.list(f.Corp[0].KID).ThisUpdate, f.Ledger.Clock().Now(); got.After(now) || instant(got) <= previous {
+		t.Errorf("thisUpdate = %s, want after %s and not after %s", got, previous, now)
+	}
+}
+
 // A number is given out once for one list, whatever dies when.
 func TestMakerRestarts(t *testing.T) {
 	f := buildMaker(t)
