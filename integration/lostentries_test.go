@@ -152,7 +152,20 @@ func TestRevocationsSurviveOnOneNode(t *testing.T) {
 	})
 	awaitListed(t, witness, pair.Leaf)
 	cli("node reapply n1 --plan", "principal-revoked former", "version-revoked ci/1", "certificate-revoked")
-	cli("node reapply n1 --yes", "version-revoked ci/1", "node rebuild")
+	// Until the leader has contacted the restarted node, the command asks to be run again.
+	var reapplied ended
+	var printed string
+	eventually(t, patience, "the restarted node knows the leader", func() string {
+		reapplied = run(t, env, "node", "reapply", "n1", "--yes")
+		printed += reapplied.stdout
+		if strings.Contains(reapplied.stdout, "is not the leader that this node knows") {
+			return reapplied.stdout
+		}
+		return ""
+	})
+	if reapplied.code != 0 || !strings.Contains(printed, "version-revoked ci/1") || !strings.Contains(reapplied.stdout, "node rebuild") {
+		t.Fatalf("node reapply: exit %d:\n%s%s", reapplied.code, printed, reapplied.stderr)
+	}
 	cli("key show ci", "compromised")
 	witness.stop(t)
 	must(t, c.env, "node", "rebuild", "--config", witness.config)
