@@ -209,10 +209,11 @@ chancery ssh renew host-cert.pub --ttl 5m ` + reload + `
 ls -l host-cert.pub | grep '^-rw-r-----'`)
 	awaitServed()
 	s.run(anonymous + `cp host-cert.pub old-cert.pub
+sshd=$(cat sshd.pid) # sshd removes the file while it restarts
 chancery ssh renew host-cert.pub --daemon --renew-at 1% --ttl 30d ` + reload + ` >renew.log 2>&1 &
 until grep renewed renew.log; do kill -0 $!; sleep 0.1; done
 kill -INT $!; wait $!
-kill -HUP $(cat sshd.pid)`)
+kill -HUP $sshd`)
 	awaitServed()
 
 	s.run(`for type in rsa ecdsa; do
