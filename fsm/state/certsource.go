@@ -126,7 +126,9 @@ func (v *View) RenewalNeedsCredentials(c *lifecycle.Certificate, version uint64)
 }
 
 func (r rows) renewalNeedsCredentials(cold Reader, c *lifecycle.Certificate, version uint64) string {
-	for _, s := range r.SourcesOf(c) {
+	// A certificate that still has the first key does not list it as a source. It needs a credential
+	// too, because a thief may have copied that key before the owner replaced it.
+	for _, s := range append(slices.Clip(r.SourcesOf(c)), firstKey(c)) {
 		switch at := r.CompromisedAt(s); {
 		case at == 0 || at < c.IntentAt:
 		case s.Kind() == lifecycle.FromUnrecorded:

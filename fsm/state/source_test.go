@@ -176,3 +176,22 @@ func TestCompromiseOfArchivedFirstKeyEndsRenewals(t *testing.T) {
 	_, it := renew(last)
 	p.each(p.ok(&command.IssueIntents{Node: p.nodes[0], Items: []command.IssueItem{it}}), state.Denied)
 }
+
+func TestCompromiseOfLaterKeyEndsRenewalsWithFirstKey(t *testing.T) {
+	p := newPKI(t)
+	first, unrelated := p.issued("a.test", "web-01"), p.issued("b.test", "web-01")
+	renew := func(old form, name string) (form, command.IssueItem) {
+		next := p.leafForm(name)
+		it := p.item(next, "web-01")
+		p.renewing(&it, old.serial)
+		return next, it
+	}
+	current, it := renew(first, "a.test")
+	p.announce(it)
+	p.each(p.record(current), "")
+	p.each(p.ok(&command.RevokeCertificates{Items: []command.RevokeItem{{Serial: current.serial, Reason: lifecycle.KeyCompromise}}}), "")
+
+	_, byThief := renew(first, "a.test")
+	_, byOther := renew(unrelated, "b.test")
+	p.each(p.ok(&command.IssueIntents{Node: p.nodes[0], Items: []command.IssueItem{byThief, byOther}}), state.Denied, "")
+}
