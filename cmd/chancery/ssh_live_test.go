@@ -221,9 +221,13 @@ ssh-keygen -q -t $type -N '' -f $type
 chancery ssh sign hosts --public-key $type.pub --host localhost
 CHANCERY_CERT= CHANCERY_CERT_KEY= chancery ssh renew $type-cert.pub
 done
+chancery ssh revoke rsa-cert.pub --reason superseded
+until ! chancery ssh renew rsa-cert.pub --renew-at 2/3; do sleep 0.1; done
 ssh-keygen -q -s id -I other -h -n localhost ecdsa.pub`)
 	for args, want := range map[string]string{
 		"ssh renew " + login:                             "is a user certificate",
+		"ssh renew rsa-cert.pub --renew-at 2/3":          "was revoked",
+		"ssh renew rsa-cert.pub --daemon":                "was revoked",
 		"ssh renew ecdsa-cert.pub":                       "not issued by Chancery",
 		"ssh renew host-cert.pub --key-file id --daemon": "is not the key of",
 		"cert renew host-cert.pub --key-file host":       "chancery ssh renew host-cert.pub",

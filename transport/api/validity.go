@@ -44,6 +44,9 @@ func (c *call) showRenewal() (any, error) {
 	if window, early := c.validity().EarlyRenewal(cert); early {
 		info.RenewEarlyAt = wire.Time(window.From)
 	}
+	if r := cert.Revocation; r != nil {
+		info.RevocationReason = r.Reason
+	}
 	// A host that has a new credential moves off a compromised source before an admin revokes the rest.
 	if k := c.snap.Key(cert.Issuer); k != nil && cert.Instance == "" && !cert.NodeTLS() {
 		why, err := c.snap.RenewalNeedsCredentials(cert, k.Active)

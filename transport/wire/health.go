@@ -1,5 +1,7 @@
 package wire
 
+import "github.com/chancery-project/chancery/fsm/lifecycle"
+
 // PathRenewalInfo returns a RenewalInfo. The name is a serial number.
 const PathRenewalInfo = "/v1/certificates/{name}/renewal"
 
@@ -26,6 +28,8 @@ type RenewalInfo struct {
 	Serial       string         `json:"serial"`
 	Deadline     *ChainDeadline `json:"deadline,omitempty"`
 	RenewEarlyAt Time           `json:"renew_early_at"` // null if an early renewal is unnecessary or would not help
+	// RevocationReason is set if the certificate itself is revoked or on hold.
+	RevocationReason lifecycle.Reason `json:"revocation_reason,omitempty"`
 }
 
 // CAHealth describes one CA key of an issuer, as the responding node sees it.

@@ -44,6 +44,7 @@ type renewer struct {
 type renewable struct {
 	serial              []byte
 	notBefore, notAfter time.Time
+	needsRecord         bool                                                          // it cannot be renewed if the cluster has not stored it
 	issueCommand        string                                                        // replaces the certificate once it has expired
 	renew               func(ctx context.Context, requestID string) (*renewed, error) // returns after the file has been written
 }

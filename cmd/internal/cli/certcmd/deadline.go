@@ -17,7 +17,8 @@ const (
 	renewalInfoTimeout  = 5 * time.Second
 )
 
-// fetchRenewalInfo returns no advice for a certificate or route that the node does not know.
+// fetchRenewalInfo returns no advice for a certificate or route that the node does not know, unless
+// the certificate cannot be renewed without its record.
 func fetchRenewalInfo(ctx context.Context, c *client.Client, cert *renewable) (*wire.RenewalInfo, error) {
 	serial, ok := lifecycle.SerialOf(cert.serial)
 	if !ok {
@@ -26,7 +27,9 @@ func fetchRenewalInfo(ctx context.Context, c *client.Client, cert *renewable) (*
 	ctx, cancel := context.WithTimeout(ctx, renewalInfoTimeout)
 	defer cancel()
 	info, err := c.RenewalInfo(ctx, serial.String())
-	if code := wire.CodeOf(err); code == wire.NotFound || code == wire.CertificateNotFound {
+	if code := wire.CodeOf(err); code == wire.CertificateNotFound && cert.needsRecord {
+		return nil, fmt.Errorf("the cluster has no record of it, so its renewal will fail: replace it with %s", cert.issueCommand)
+	} else if code == wire.NotFound || code == wire.CertificateNotFound {
 		return &wire.RenewalInfo{}, nil
 	}
 	return info, err
@@ -51,6 +54,13 @@ func (r *renewer) advance(ctx context.Context, cert *renewable, scheduled time.T
 			r.log.Warn("cannot check whether the certificate needs early renewal", "file", r.file, "err", err)
 		} else {
 			r.advice.renewAt = info.RenewEarlyAt
+			switch info.RevocationReason {
+			case "":
+			case lifecycle.CertificateHold: // the daemon continues, because the hold may end
+				r.log.Warn("the certificate is on hold, and verifiers reject it", "file", r.file)
+			default: // the renewal fails, and reports the revocation
+				r.advice.renewAt = wire.Time(cert.notBefore.UnixMilli())
+			}
 			if d := info.Deadline; d != nil {
 				r.log.Warn("the certificate stops verifying before it expires", "file", r.file, "at", d.At.String(), "cause", d.Detail, "renewal_helps", info.RenewEarlyAt != 0)
 			}

@@ -182,7 +182,7 @@ func (f hostFiles) load(c *client.Client) (*renewable, error) {
 		return &renewed{serial: issued.Serial, node: issued.Node, notAfter: issued.NotAfter, view: sshView(issued, f.cert)}, nil
 	}
 	return &renewable{serial: serial[:], notBefore: time.Unix(int64(cert.ValidAfter), 0), notAfter: time.Unix(int64(cert.ValidBefore), 0),
-		issueCommand: "chancery ssh sign", renew: renew}, nil
+		needsRecord: true, issueCommand: "chancery ssh sign", renew: renew}, nil
 }
 
 // request signs a request for the successor of cert with the host's key.
