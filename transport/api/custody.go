@@ -104,6 +104,7 @@ func transferView(v *state.View, t *lifecycle.Transfer) wire.Transfer {
 		w.Announcement = &wire.NodeSignature{Cluster: v.Cluster().ID, Epoch: a.Base.Epoch, Revision: a.Base.Revision, Digest: a.Base.Digest[:], Signature: string(a.Signature)}
 	}
 	s := v.Version(t.Key, t.Version).Shared
+	w.ThroughHost = t.ThroughHost
 	w.Provenance, w.KID, w.PublicKey, w.TransportKey, w.ExpiresAt = s.Provenance, s.KID, s.SPKI, t.TransportKey, wire.Time(t.ExpiresAt)
 	if w.Initial = t.Opened.Index == v.Version(t.Key, t.Version).Created.Index; len(s.Holders) == 0 {
 		w.EscrowKey = s.EscrowKey

@@ -75,6 +75,7 @@ type Transfer struct {
 	ExpiresAt    Time                 `json:"expires_at,omitzero"`
 	Failure      string               `json:"failure,omitempty"`
 	Announcement *NodeSignature       `json:"announcement,omitempty"` // the node's signature of TransportKey
+	ThroughHost  bool                 `json:"through_host,omitempty"` // as in Sharing
 }
 
 // NodeSignature is a node's signature, with the parts of the signed text that depend on the state.

@@ -186,7 +186,7 @@ func (s *Store) diagnose(ctx context.Context, spec hsm.Spec) error {
 	case !errors.Is(err, errUnwrap):
 		return err
 	case spec.Alg == lifecycle.EdDSA:
-		return fmt.Errorf("%w: use --through-host to let the node decrypt an Ed25519 key in memory: %w", hsm.ErrCannotWrap, err)
+		return fmt.Errorf("%w: use --through-host with key import, key share --request or ceremony request, to let the node decrypt an Ed25519 key in memory: %w", hsm.ErrCannotWrap, err)
 	}
 	return fmt.Errorf("%w: %w", hsm.ErrCannotWrap, err)
 }

@@ -2,6 +2,8 @@ package ceremonycmd
 
 import (
 	"context"
+	"crypto/ed25519"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"slices"
@@ -43,6 +45,7 @@ type requestResult struct {
 	Nodes       []wire.CeremonyNode `json:"nodes"`
 	Copies      []kit.Copy          `json:"copies"`
 	Omitted     []string            `json:"omitted"` // what the cluster needs, but the request lacks
+	Warnings    []string            `json:"warnings,omitempty"`
 }
 
 // collector builds a request. An item that fails is omitted, so that it cannot delay a revocation.
@@ -139,13 +142,32 @@ func (c *collector) collectCopies() {
 func (c *collector) openTransfer(needed kit.Copy) error {
 	custody.ExtendTimeout(c.s)
 	transfers, err := c.conn.Transfers(c.s.Ctx, needed.Key, client.Consistency(wire.Linearizable))
-	if err != nil || slices.ContainsFunc(transfers.Items, func(t wire.Transfer) bool {
-		return t.Version == needed.Version && t.NodeID == string(needed.NodeID) && t.State != wire.TransferClosed
-	}) {
+	if err != nil {
 		return err
 	}
-	share := wire.ShareKey{Node: string(needed.NodeID), Version: needed.Version, ThroughHost: c.s.Bool("through-host"), Comment: c.s.String("comment")}
+	share := wire.ShareKey{Node: string(needed.NodeID), Version: needed.Version, Comment: c.s.String("comment")}
+	for _, t := range transfers.Items {
+		if t.Version != needed.Version || t.NodeID != string(needed.NodeID) || t.State == wire.TransferClosed {
+			continue
+		}
+		if !c.s.Bool("through-host") || !mayNeedHost(&t) {
+			return nil
+		}
+		cancel := share
+		cancel.Cancel = true
+		if err := changeError(c.conn.ShareKey(c.s.Ctx, needed.Key, cancel, c.changeOptions()...)); err != nil {
+			return err
+		}
+	}
+	share.ThroughHost = c.s.Bool("through-host")
 	return changeError(c.conn.ShareKey(c.s.Ctx, needed.Key, share, c.changeOptions()...))
+}
+
+// mayNeedHost reports whether some HSMs would reject the envelope of t for lack of --through-host.
+func mayNeedHost(t *wire.Transfer) bool {
+	key, _ := x509.ParsePKIXPublicKey(t.PublicKey) // nil if it is invalid
+	_, isEd25519 := key.(ed25519.PublicKey)
+	return isEd25519 && !t.ThroughHost
 }
 
 func (c *collector) collectTransfer(needed kit.Copy) error {
@@ -160,6 +182,10 @@ func (c *collector) collectTransfer(needed kit.Copy) error {
 			if c.request.Escrow[needed.KID], err = c.conn.Escrow(ctx, needed.Key, needed.Version); err != nil {
 				return err
 			}
+		}
+		// Otherwise the operator would find out only after the trip to the safe.
+		if w := needed.Key + " is an Ed25519 key: if you imported it with --through-host, create this request again with --through-host"; mayNeedHost(t) && !slices.Contains(c.result.Warnings, w) {
+			c.result.Warnings = append(c.result.Warnings, w)
 		}
 		c.request.Transfers, c.result.Copies = append(c.request.Transfers, *t), append(c.result.Copies, needed)
 		return nil
@@ -192,6 +218,9 @@ func (c *collector) view() output.View {
 	}
 	for _, line := range r.Omitted {
 		v.AddField("omitted", line)
+	}
+	for _, line := range r.Warnings {
+		v.AddField("warning", line)
 	}
 	v.AddField("next", "on the offline machine: chancery ceremony run "+r.File+" --kit kit --out response")
 	return v
