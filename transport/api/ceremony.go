@@ -67,6 +67,9 @@ func externalCAView(v *state.View, ca health.ExternalCA) wire.ExternalCA {
 	}
 	if ca.Certificate != nil {
 		w.Certificate = ca.Certificate.DER
+		if above := ca.Certificate.Above; len(above) > 0 {
+			w.Root = above[len(above)-1]
+		}
 	}
 	for _, held := range v.Holders(i.Key, i.Version) {
 		if held.KID == i.KID && held.MayIntroduce(ca.Version) {

@@ -51,6 +51,7 @@ type ExternalCA struct {
 	PublicKey        []byte                 `json:"public_key"`                  // DER SubjectPublicKeyInfo
 	EscrowKeySHA256  string                 `json:"escrow_key_sha256,omitempty"` // as in SharedVersion
 	Certificate      []byte                 `json:"certificate,omitempty"`       // DER; the current one
+	Root             []byte                 `json:"root,omitempty"`              // DER; the last certificate of the current one's chain
 	NeedsCertificate bool                   `json:"needs_certificate,omitempty"` // it has none, or that one should be renewed
 	Validity         lifecycle.Milliseconds `json:"validity"`                    // of its next certificate
 	Holders          []string               `json:"holders"`                     // nodes that can sign its CSR

@@ -32,9 +32,10 @@ const (
 type RunOptions struct {
 	Now         time.Time
 	CRLValidity time.Duration
-	Revoke      []string // kids of CAs to revoke although the request does not
-	Skip        []string // keys and issuers that get no copy and no certificate
-	NewCluster  bool     // accept a cluster other than the kit's
+	ExtendRoot  time.Duration // if not 0, re-sign the root to be valid for this long
+	Revoke      []string      // kids of CAs to revoke although the request does not
+	Skip        []string      // keys and issuers that get no copy and no certificate
+	NewCluster  bool          // accept a cluster other than the kit's
 }
 
 // Plan lists everything that a ceremony will do.
@@ -43,7 +44,8 @@ type Plan struct {
 	ClusterID    string        `json:"cluster_id"`
 	FirstUse     bool          `json:"first_use"` // the kit will accept only this cluster from now on
 	Nodes        []Node        `json:"nodes"`
-	FormerNodes  []string      `json:"former_nodes"` // members at the last ceremony, but not now
+	FormerNodes  []string      `json:"former_nodes"`            // members at the last ceremony, but not now
+	RootNotAfter time.Time     `json:"root_not_after,omitzero"` // set if the root will be re-signed
 	Certificates []PlannedCA   `json:"certificates"`
 	Revocations  []Certificate `json:"revocations"`
 	StillValid   []Certificate `json:"still_valid"` // earlier certificates that the CRL will not list
@@ -53,6 +55,7 @@ type Plan struct {
 
 	kit     *Kit
 	request *Request
+	root    *x509.Certificate // the newest certificate of the kit's root, or nil
 	skip    []string
 	next    record // the kit's record after the ceremony
 	wraps   []wrap // one for each of Copies
@@ -74,7 +77,7 @@ func (k *Kit) Plan(r *Request, o RunOptions) (*Plan, error) {
 	if err := k.checkRequest(r, o); err != nil {
 		return nil, err
 	}
-	p := &Plan{Cluster: r.Cluster, ClusterID: r.ClusterID, FirstUse: k.ClusterID != r.ClusterID, kit: k, request: r, skip: o.Skip, next: record{
+	p := &Plan{Cluster: r.Cluster, ClusterID: r.ClusterID, FirstUse: k.ClusterID != r.ClusterID, kit: k, request: r, root: k.root, skip: o.Skip, next: record{
 		Cluster: r.Cluster, ClusterID: r.ClusterID, LastRequest: r.CreatedAt, Nodes: r.Nodes, KeyNames: map[string]string{},
 		Certificates: slices.Clone(k.Certificates), Revocations: slices.Clone(k.Revocations), CRLNumber: k.CRLNumber,
 	}}
@@ -258,7 +261,7 @@ func (k *Kit) openEscrow(sealed []byte, kid string) (crypto.Signer, error) {
 // Execute carries out the plan and updates the kit in memory. The caller must store the kit before
 // it releases the response, or a certificate could exist that the kit cannot revoke.
 func (p *Plan) Execute(ctx context.Context, pin PINFunc) (*Response, error) {
-	out := &Response{Cluster: p.Cluster, ClusterID: p.ClusterID, Epoch: p.request.Epoch, Root: p.kit.Root}
+	out := &Response{Cluster: p.Cluster, ClusterID: p.ClusterID, Epoch: p.request.Epoch}
 	for i, w := range p.wraps {
 		sealed, err := envelope.Seal(w.transfer.TransportKey, w.key)
 		if err != nil {
@@ -270,6 +273,7 @@ func (p *Plan) Execute(ctx context.Context, pin PINFunc) (*Response, error) {
 		if err := p.sign(ctx, pin, out); err != nil {
 			return nil, err
 		}
+		p.kit.root, p.kit.Root, out.Root = p.root, p.root.Raw, p.root.Raw
 	}
 	p.kit.record = p.next
 	return out, nil

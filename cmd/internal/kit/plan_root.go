@@ -2,6 +2,7 @@ package kit
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto"
 	"crypto/ed25519"
@@ -58,12 +59,20 @@ func (p *Plan) planRoot(o RunOptions) error {
 			return err
 		}
 	}
+	if root == nil && o.ExtendRoot != 0 {
+		return errors.New("the kit has no root to extend")
+	}
 	if root != nil {
-		if !r.CreatedAt.Before(root.NotAfter) {
-			return fmt.Errorf("the root expired at %s: create a new kit", root.NotAfter.Format(time.RFC3339))
-		}
 		if err := p.catchUp(); err != nil {
 			return err
+		}
+		if o.ExtendRoot != 0 {
+			p.RootNotAfter = r.CreatedAt.Add(o.ExtendRoot).UTC().Truncate(time.Second)
+			if !p.RootNotAfter.After(p.root.NotAfter) {
+				return fmt.Errorf("the root is already valid until %s: pass a longer --extend-root, or omit it", p.root.NotAfter.Format(time.RFC3339))
+			}
+		} else if !r.CreatedAt.Before(p.root.NotAfter) {
+			return fmt.Errorf("the root expired at %s: add --extend-root DURATION, or create a new kit", p.root.NotAfter.Format(time.RFC3339))
 		}
 		start := r.CreatedAt.Add(-crlBackdate).UTC().Truncate(time.Second)
 		p.CRL = &PlannedCRL{Root: root.Subject.String(), Number: p.next.CRLNumber + 1, ThisUpdate: start, NextUpdate: start.Add(o.CRLValidity)}
@@ -105,6 +114,13 @@ func (p *Plan) catchUp() error {
 				return err
 			}
 			outdated = outdated || added
+		}
+		if pki.CheckResignedRoot(ca.Root, p.root.Raw, lifecycle.Instant(p.request.CreatedAt.UnixMilli())) == nil {
+			root, err := x509.ParseCertificate(ca.Root)
+			if err != nil {
+				return err
+			}
+			p.root, outdated = root, true
 		}
 	}
 	if outdated {
@@ -195,9 +211,9 @@ func (p *Plan) planCertificate(ca wire.ExternalCA) error {
 		PermittedEmailAddresses: asked.PermittedEmailAddresses, ExcludedEmailAddresses: asked.ExcludedEmailAddresses,
 		PermittedURIDomains: asked.PermittedURIDomains, ExcludedURIDomains: asked.ExcludedURIDomains,
 	}
-	if t.NotAfter.After(root.NotAfter) {
-		t.NotAfter = root.NotAfter
-		p.warnf("the root expires at %s, which limits the lifetime of %s: plan to replace the root", root.NotAfter.Format(time.RFC3339), ca.Issuer)
+	if limit := cmp.Or(p.RootNotAfter, p.root.NotAfter); t.NotAfter.After(limit) {
+		t.NotAfter = limit
+		p.warnf("the root expires at %s, which limits the lifetime of %s: extend it with --extend-root, or plan to replace it", limit.Format(time.RFC3339), ca.Issuer)
 	}
 	if current := p.kit.signedByRoot(ca.Certificate); current != nil && !t.NotAfter.After(current.NotAfter) {
 		p.warnf("skipping the certificate of %s version %d, because a new one would not expire later", ca.Issuer, ca.Version)
@@ -252,6 +268,11 @@ func (p *Plan) sign(ctx context.Context, pin PINFunc, out *Response) (err error)
 		key = token
 	} else if key, err = parsePrivateKey(p.kit.RootKey); err != nil {
 		return err
+	}
+	if !p.RootNotAfter.IsZero() {
+		if p.root, err = resignRoot(p.root, key, p.RootNotAfter); err != nil {
+			return fmt.Errorf("re-sign the root: %w", err)
+		}
 	}
 	for _, ca := range p.Certificates {
 		c, err := createCertificate(ca.template, p.kit.root, ca.template.PublicKey, key)

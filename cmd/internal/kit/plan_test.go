@@ -1,6 +1,7 @@
 package kit
 
 import (
+	"bytes"
 	"crypto"
 	"crypto/ecdsa"
 	"crypto/elliptic"
@@ -9,6 +10,7 @@ import (
 	"crypto/x509/pkix"
 	"encoding/asn1"
 	"encoding/pem"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -168,6 +170,35 @@ func TestOldCopyCatchesUp(t *testing.T) {
 	o := c.ceremony(t, old)
 	if !o.warns("old copy") || o.crl.Number.Int64() != 3 || len(o.crl.RevokedCertificateEntries) != 1 || len(o.response.Certificates) > 0 {
 		t.Errorf("CRL %d with %d entries: %+v", o.crl.Number, len(o.crl.RevokedCertificateEntries), o.plan)
+	}
+}
+
+func TestExtendExpiredRoot(t *testing.T) {
+	k := newKit()
+	first, old, c := k.root, reopen(k), newCluster(k)
+	c.CreatedAt = first.NotAfter.Add(year)
+	o := RunOptions{Now: c.CreatedAt, CRLValidity: DefaultCRLValidity}
+	_, err := k.Plan(c.Request, o)
+	wantError(t, err, "add --extend-root")
+
+	o.ExtendRoot = 10 * year
+	response := must(must(k.Plan(c.Request, o)).Execute(t.Context(), nil))
+	root, ca := reopen(k).root, k.signedByRoot(response.Certificates[0].DER)
+	if !bytes.Equal(root.Raw, response.Root) || !root.NotAfter.Equal(c.CreatedAt.Add(10*year)) || root.SerialNumber.Cmp(first.SerialNumber) == 0 ||
+		!reflect.DeepEqual(root.Extensions, first.Extensions) || root.CheckSignatureFrom(first) != nil {
+		t.Errorf("root: %+v", root)
+	}
+	if want := c.CreatedAt.AddDate(0, 0, 1000); !ca.NotAfter.Equal(want) {
+		t.Errorf("the CA expires at %s, want %s", ca.NotAfter, want)
+	}
+
+	// An old copy of the kit takes the extended root from the request, but no other root.
+	c.CAs[0].Root = must(GenerateRoot("Test Root", []string{"example.com"}, start, 90*year)).Certificate.Raw
+	_, err = old.Plan(c.Request, RunOptions{Now: c.CreatedAt})
+	wantError(t, err, "the root expired")
+	c.CAs[0].Root = root.Raw
+	if got := c.ceremony(t, old); !got.warns("old copy") || !bytes.Equal(got.response.Root, root.Raw) {
+		t.Errorf("the old copy kept its root: %+v", got.plan)
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/cmd/internal/keyfile"
 )
@@ -51,6 +52,16 @@ func GenerateRoot(name string, permitDNS []string, now time.Time, validity time.
 	}
 	cert, err := createCertificate(template, template, key.Public(), key)
 	return &Root{Certificate: cert, Key: key}, err
+}
+
+// resignRoot returns root with a later expiry and the same subject, key and extensions.
+func resignRoot(root *x509.Certificate, key crypto.Signer, notAfter time.Time) (*x509.Certificate, error) {
+	t := &x509.Certificate{RawSubject: root.RawSubject, NotBefore: root.NotBefore, NotAfter: notAfter, ExtraExtensions: root.Extensions}
+	// Browsers reject two certificates with one issuer and serial number, so it changes if it can.
+	if pki.PinsIssuer(root) {
+		t.SerialNumber = root.SerialNumber
+	}
+	return createCertificate(t, t, root.PublicKey, key)
 }
 
 func createCertificate(template, parent *x509.Certificate, public crypto.PublicKey, key crypto.Signer) (*x509.Certificate, error) {

@@ -94,6 +94,7 @@ func runDeliver(s *cmdutil.Session) (err error) {
 		d.report(status, err, "certificate of %s version %d", ca.Issuer, ca.Version)
 	}
 	if d.root != nil {
+		d.sendExtendedRoot()
 		status, err := d.sendCRL()
 		d.report(status, err, "CRL of %s", d.root.Subject)
 	}
@@ -154,16 +155,33 @@ func (d *delivery) sendCertificate(ca kit.SignedCA) (itemStatus, error) {
 			return unchanged, nil
 		}
 	}
+	return delivered, d.importChain(have, ca.DER)
+}
+
+// sendExtendedRoot gives a re-signed root to the CAs that got no new certificate with it.
+func (d *delivery) sendExtendedRoot() {
+	for i, ca := range d.needs.CAs {
+		root, err := x509.ParseCertificate(ca.Root)
+		if err != nil || !d.root.NotAfter.After(root.NotAfter) || !d.isUnderRoot(ca.Certificate) || ca.Revocation != nil {
+			continue
+		}
+		err = d.importChain(&d.needs.CAs[i], ca.Certificate)
+		d.report(delivered, err, "extended root of %s version %d", ca.Issuer, ca.Version)
+	}
+}
+
+// importChain imports a certificate of ca with the response's root, and updates ca.
+func (d *delivery) importChain(ca *wire.ExternalCA, certificate []byte) error {
 	var chain []byte
-	for _, der := range [][]byte{ca.DER, d.root.Raw} {
+	for _, der := range [][]byte{certificate, d.root.Raw} {
 		chain = append(chain, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})...)
 	}
 	custody.ExtendTimeout(d.s)
 	err := changeError(d.conn.ImportCACert(d.s.Ctx, ca.Issuer, wire.ImportCACert{Certificate: string(chain), Comment: d.s.String("comment")}, d.changeOptions()...))
 	if err == nil {
-		have.Certificate, d.changed[ca.Issuer] = ca.DER, true
+		ca.Certificate, ca.Root, d.changed[ca.Issuer] = certificate, d.root.Raw, true
 	}
-	return delivered, err
+	return err
 }
 
 func (d *delivery) sendCRL() (itemStatus, error) {

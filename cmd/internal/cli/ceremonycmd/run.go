@@ -41,6 +41,7 @@ func newCmdRun() *cmdutil.Command {
 			custody.KitPasswordFlag(),
 			cmdutil.OutputFile("out", "write the response to `FILE`").Required(),
 			cmdutil.Duration("crl-valid", "make the root's CRL valid for `DURATION`", kit.DefaultCRLValidity),
+			cmdutil.Duration("extend-root", "re-sign the root with the same key, valid for `DURATION` from now", 0),
 			cmdutil.StringSlice("revoke", "revoke the CA with the key ID `KID`, although the request does not ask for it"),
 			cmdutil.StringSlice("skip", "do not sign or copy the issuer or key `NAME`; its revocations still apply"),
 			cmdutil.Bool("new-cluster", "move the kit to the request's cluster, because the kit's cluster is gone"),
@@ -60,9 +61,13 @@ type runResult struct {
 
 func runRun(s *cmdutil.Session) (err error) {
 	s.NoTimeout()
-	o := kit.RunOptions{Now: time.Now(), CRLValidity: s.Duration("crl-valid"), Revoke: s.StringSlice("revoke"), Skip: s.StringSlice("skip"), NewCluster: s.Bool("new-cluster")}
+	o := kit.RunOptions{Now: time.Now(), CRLValidity: s.Duration("crl-valid"), ExtendRoot: s.Duration("extend-root"),
+		Revoke: s.StringSlice("revoke"), Skip: s.StringSlice("skip"), NewCluster: s.Bool("new-cluster")}
 	if o.CRLValidity < minCRLValidity || o.CRLValidity > maxCRLValidity {
 		return cmdutil.Usagef("--crl-valid must be between one day and five years")
+	}
+	if s.IsSet("extend-root") && o.ExtendRoot <= 0 {
+		return cmdutil.Usagef("--extend-root must be positive")
 	}
 	result, request := runResult{File: s.String("out")}, new(kit.Request)
 	if err := checkOutput(s, result.File); err != nil {
@@ -151,6 +156,9 @@ func describePlan(p *kit.Plan, request kit.Fingerprint) [][]string {
 		add("node", "%s %s%s", n.Name, n.ID, markNew(n.New))
 	}
 	v.AddField("no longer members", strings.Join(p.FormerNodes, ", "))
+	if !p.RootNotAfter.IsZero() {
+		add("extend root", "%s, until %s", p.CRL.Root, p.RootNotAfter.Format(time.DateOnly))
+	}
 	for _, c := range p.Certificates {
 		n := c.Names
 		add("sign CA", "%s version %d, key %s, until %s", c.Issuer, c.Version, c.KID, c.NotAfter.Format(time.DateOnly))
