@@ -1,6 +1,8 @@
 package authority
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -18,6 +20,9 @@ type RevokedCertificate struct {
 	// the key.
 	AlsoRevoked, StillValid []lifecycle.Serial
 	Principal               string
+
+	// Successors are its valid renewals that have other keys.
+	Successors []lifecycle.Serial
 
 	// The same for imported certificates. They may include the revoked certificate itself.
 	AlsoRevokedImported, StillValidImported []lifecycle.RawSerial
@@ -42,13 +47,28 @@ func (s *Service) DescribeRevoked(v *state.View, serials []lifecycle.Serial) ([]
 			w.IssuerSubject = ca.Subject
 		}
 		if r := c.Revocation; r != nil && r.Reason.IsCompromise() && len(c.SPKIHash) > 0 {
-			if err := w.sameKey(v); err != nil {
+			if err := errors.Join(w.sameKey(v), w.findSuccessors(v)); err != nil {
 				return nil, err
 			}
 		}
 		out = append(out, w)
 	}
 	return out, nil
+}
+
+func (w *RevokedCertificate) findSuccessors(v *state.View) error {
+	next := w.ReplacedBy
+	for n := 0; next != nil && n < maxSameKey; n++ {
+		c, err := v.Certificate(*next)
+		if err != nil || c == nil {
+			return err
+		}
+		if c.Revocation == nil && v.Clock() <= c.NotAfter && !bytes.Equal(c.SPKIHash, w.SPKIHash) {
+			w.Successors = append(w.Successors, c.Serial)
+		}
+		next = c.ReplacedBy
+	}
+	return nil
 }
 
 // sameKey finds what else belongs to the same public key.

@@ -131,6 +131,7 @@ func (c *call) certsRevoked(op *wire.Operation, done applied) {
 func addRevoked(op *wire.Operation, serial string, g authority.RevokedCertificate) {
 	w := wire.RevokedCertificate{Serial: serial, Subject: g.Subject, Issuer: string(g.Issuer), IssuerSubject: g.IssuerSubject}
 	w.AlsoRevoked, w.StillValid, w.Principal = serialTexts(g.AlsoRevoked), serialTexts(g.StillValid), g.Principal
+	w.Successors = serialTexts(g.Successors)
 	for _, s := range g.AlsoRevokedImported {
 		if string(s) != serial {
 			w.AlsoRevoked = append(w.AlsoRevoked, string(s))

@@ -328,6 +328,7 @@ type RevokedCertificate struct {
 	AlsoRevoked   []string `json:"also_revoked,omitempty"` // serial numbers of those that were revoked with it
 	StillValid    []string `json:"still_valid,omitempty"`  // serial numbers of those that are still valid
 	Principal     string   `json:"principal,omitempty"`    // who can still log in with the key
+	Successors    []string `json:"successors,omitempty"`   // serial numbers of valid renewals with other keys
 }
 
 // ReleaseCertificates ends the hold of certificates of one issuer.

@@ -40,6 +40,9 @@ func revokedPairs(v *output.View, c *wire.RevokedCertificate, plan bool) {
 	if len(c.StillValid) > 0 {
 		v.AddField("still valid", "same public key: chancery cert revoke "+strings.Join(c.StillValid, " ")+" --reason keyCompromise")
 	}
+	if len(c.Successors) > 0 {
+		v.AddField("still valid", "renewed to other keys; if a thief may have done that: chancery cert revoke "+strings.Join(c.Successors, " ")+" --reason keyCompromise")
+	}
 	if c.Principal != "" {
 		v.AddField("still logs in", fmt.Sprintf("%s, with the same key: chancery principal revoke %s", c.Principal, c.Principal))
 	}
