@@ -104,7 +104,7 @@ func (c *call) issued(is *issuing.Issued) (any, error) {
 	w := wire.IssuedCertificate{Serial: is.Serial.String(), Node: nodeName(v, is.Node), Profile: is.Profile, PEM: pemOf(is.DER), Index: is.Index, RequestID: c.requestID,
 		NotBefore: wire.Time(cert.NotBefore), NotAfter: wire.Time(cert.NotAfter), Position: transport.Position(v.Position())}
 	w.Subject, w.Warnings = pki.FormatSubject(cert.Subject), is.Warnings
-	w.RenewAfter = wire.Time(lifecycle.RenewAfter(cert.NotBefore, cert.NotAfter))
+	w.RenewAfter = renewAfter(is.Serial, cert.NotBefore, cert.NotAfter)
 	if len(is.Chain) > 0 {
 		w.Issuer, w.IssuerKID = string(is.Chain[0].Issuer), is.Chain[0].KID
 		w.ChainPEM, w.RootPEM = pathPEM(is.Chain)
@@ -193,7 +193,7 @@ func first(list []string) string {
 func (c *call) certificate(row *lifecycle.Certificate) wire.Certificate {
 	w := wire.Certificate{Serial: row.Serial.String(), Issuer: string(row.Issuer), IssuerKID: row.IssuerKID, IssuerNode: nodeName(c.snap.View, row.Node),
 		Profile: row.Profile, SAN: wire.SAN{DNS: notNil(row.DNS), IP: notNil(row.IPs), URI: notNil(row.URIs), Email: notNil(row.Emails), Login: row.Logins, Host: row.Hosts, UPN: row.UPNs}, CA: row.CA, Instance: row.Instance,
-		NotBefore: wire.Time(row.NotBefore), NotAfter: wire.Time(row.NotAfter), RenewAfter: wire.Time(lifecycle.RenewAfter(row.NotBefore, row.NotAfter)),
+		NotBefore: wire.Time(row.NotBefore), NotAfter: wire.Time(row.NotAfter), RenewAfter: renewAfter(row.Serial, row.NotBefore, row.NotAfter),
 		Status: certStatus(row, c.now()), Requester: row.Requester, SPKISHA256: hex.EncodeToString(row.SPKIHash),
 		Issued: wire.CertIssued{ByNode: nodeName(c.snap.View, row.Node), At: wire.Time(row.IssuedAt), Index: row.Index, RequestID: row.RequestID}}
 	if w.Subject = row.DN; row.DN == "" && row.Subject != "" {
@@ -211,6 +211,16 @@ func (c *call) certificate(row *lifecycle.Certificate) wire.Certificate {
 		w.ReplacedBy = wire.Text(row.ReplacedBy.String())
 	}
 	return w
+}
+
+// renewAfter counts from the issuance if a certificate is so short-lived that its backdating makes up
+// two thirds of its validity.
+func renewAfter(serial lifecycle.Serial, notBefore, notAfter lifecycle.Instant) wire.Time {
+	at := lifecycle.RenewAfter(notBefore, notAfter)
+	if issued := serial.At(); at <= issued && issued < notAfter {
+		at = lifecycle.RenewAfter(issued, notAfter)
+	}
+	return wire.Time(at)
 }
 
 func certRevocation(r *lifecycle.CertRevocation) *wire.CertRevocation {
