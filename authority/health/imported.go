@@ -44,7 +44,7 @@ func (c Cluster) importProblems(k *lifecycle.Key, active *lifecycle.Version) []P
 	}
 	next := "import a new key with its certificate: docs/guides/key-custody.md"
 	if issuer != nil && issuer.Kind == lifecycle.RootIssuer {
-		next = hint.ReplaceRoot
+		next = hint.ExtendRoot + ", or " + hint.ReplaceRoot
 	} else if issuer != nil {
 		next = c.certifyHint(issuer)
 	}

@@ -42,7 +42,7 @@ func (s *Service) MakeCSR(ctx context.Context, q CSRSpec) (*CSR, error) {
 		return nil, err
 	}
 	if is.Kind == lifecycle.RootIssuer && is.Imported != nil {
-		return nil, authority.Refuse(state.Invalid, hint.ReplaceRoot, "%s is an imported root, which needs no request: re-sign its certificate and import that", is.Name)
+		return nil, authority.Refuse(state.Invalid, hint.ExtendRoot, "%s is an imported root, which needs no request: re-sign its certificate and import that", is.Name)
 	}
 	if is.Kind != lifecycle.ExternalIssuer {
 		return nil, authority.Refuse(state.Invalid, "chancery issuer show "+string(is.Name), "the CA certificates of %s are made here: it is of kind %s and needs no request", is.Name, is.Kind)

@@ -72,7 +72,7 @@ func (s *Service) authenticateSSHRenewal(v *state.View, r *Renewal) (*lifecycle.
 		return nil, nil, err
 	}
 	if old == nil || blob == nil || !old.SSH() {
-		return nil, nil, authority.Refuse(state.CertificateNotFound, "issue a new one with chancery ssh sign; to renew that one, its profile must not have store = false",
+		return nil, nil, authority.Refuse(state.CertificateNotFound, "issue a new one with chancery ssh sign; a certificate has no record if a restore lost it, or if its profile has store = false",
 			"the cluster has no record of SSH certificate %s, so its key cannot renew it", r.Serial)
 	}
 	parsed, err := ssh.ParsePublicKey(blob)

@@ -59,6 +59,9 @@ func MoveToNewRoot(issuer lifecycle.KeyID) string {
 // ReplaceRoot is the hint for an imported root that is about to expire.
 const ReplaceRoot = `follow "Replace a root": docs/guides/ca-migration.md#replace-a-root`
 
+// ExtendRoot is the alternative to ReplaceRoot that keeps the root's key.
+const ExtendRoot = `follow "Extend a root" to keep its key: docs/guides/ca-migration.md#extend-a-root`
+
 // UseNow implements signing.UseNow.
 func UseNow(key lifecycle.KeyID) string {
 	return fmt.Sprintf("if that is too late: chancery key rotate %s, then chancery key activate %s --early --comment TEXT", key, key)

@@ -205,7 +205,9 @@ func profileFile(s *cmdutil.Session) (t lifecycle.ProfileTerms, err error) {
 	}
 	shown := wire.Profile{Terms: lifecycle.ProfileTerms{Backdate: lifecycle.Backdate}}
 	if f.Object("terms") != nil {
-		err = f.Decode(&shown)
+		if err = f.Decode(&shown); err != nil {
+			err = fmt.Errorf("%w; this file has the table terms, which must contain all of the profile's settings", err)
+		}
 	} else {
 		err = f.Decode(&shown.Terms)
 	}

@@ -204,7 +204,7 @@ func recoveryView(p daemon.RecoveryPlan, format string, hasAdminKey bool) output
 		}
 	}
 	if p.Restored {
-		v.AddField("newer certificates", "OCSP reports those issued after the backup as unknown, and servers that check it reject them; renew each with: chancery cert renew FILE --key-file KEY")
+		v.AddField("newer certificates", "OCSP reports those issued after the backup as unknown, and servers that check it reject them; log in as the requester, and renew each with: chancery cert renew FILE --key-file KEY")
 	}
 	if p.Done {
 		v.AddField("next", "systemctl start chancery")
