@@ -90,7 +90,8 @@ func (c Cluster) needsCertificate(ver *lifecycle.Version, i *lifecycle.Instance,
 	case !c.View.Restorable(ver) && !slices.ContainsFunc(c.View.Holders(ver.Key, ver.Number), func(h *lifecycle.Instance) bool { return h.KID == i.KID }):
 		return false
 	}
-	return cert == nil || cert.Revocation == nil && c.Now > cert.NotBefore+(cert.NotAfter-cert.NotBefore)/2
+	// A CA expires with its root, so the ceremony that extends the root must also renew the CA.
+	return cert == nil || cert.Revocation == nil && (c.Now > cert.NotBefore+(cert.NotAfter-cert.NotBefore)/2 || c.expiringRoot(cert) != 0)
 }
 
 // keyPairRevocation follows the rule for CAs with a parent in the cluster: a version that is only

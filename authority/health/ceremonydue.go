@@ -1,20 +1,26 @@
 package health
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/chancery-project/chancery/authority/internal/hint"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
 // ceremonyNotice leaves time to gather the people who can open the safe.
 const ceremonyNotice = 60 * lifecycle.Day
 
+// rootNotice also leaves time to give a re-signed root to every verifier.
+const rootNotice = 180 * lifecycle.Day
+
 // ceremonyDue collects the reasons for a ceremony.
 type ceremonyDue struct {
 	Problem
-	reasons []string
+	reasons     []string
+	rootExpires bool
 }
 
 func (d *ceremonyDue) because(s severity, deadline lifecycle.Instant, format string, args ...any) {
@@ -53,6 +59,9 @@ func (c Cluster) CeremonyProblems(all Ceremony) []Problem {
 	if len(c.View.ParentCRLs()) == 0 { // before the first ceremony, the kit is only a guess
 		d.Hint += "; without a kit: chancery issuer csr ISSUER"
 	}
+	if d.rootExpires {
+		d.Hint += "; add --extend-root DURATION to ceremony run, and " + hint.ExtendRoot
+	}
 	d.Message = "an offline ceremony is due: " + strings.Join(d.reasons, "; ")
 	return []Problem{d.Problem}
 }
@@ -64,6 +73,10 @@ func (c Cluster) dueForCA(d *ceremonyDue, ca ExternalCA) {
 		d.because(warning, 0, "%s has no CA certificate", name)
 	case ca.NeedsCertificate && c.Now.Add(ceremonyNotice) > cert.NotAfter:
 		d.because(c.Now > cert.NotAfter, cert.NotAfter, "the CA certificate of %s %s", name, c.expiry(cert.NotAfter))
+	}
+	if at := c.expiringRoot(cert); at != 0 && ca.NeedsCertificate {
+		d.rootExpires = true
+		d.because(c.Now > at, at, "the root above %s %s", cert.Issuer, c.expiry(at))
 	}
 	if cert == nil || c.Now > cert.NotAfter {
 		return
@@ -84,6 +97,22 @@ func (c Cluster) dueForCA(d *ceremonyDue, ca ExternalCA) {
 			d.because(c.Now > row.NextUpdate, row.NextUpdate, "the CRL of the CA above %s %s", cert.Issuer, c.expiry(row.NextUpdate))
 		}
 	}
+}
+
+// expiringRoot returns when the external root above cert expires, or 0 if that is not soon.
+func (c Cluster) expiringRoot(cert *lifecycle.CACert) lifecycle.Instant {
+	if cert == nil || len(cert.Above) == 0 {
+		return 0
+	}
+	root, err := lifecycle.ReadCertificate(cert.Above[len(cert.Above)-1])
+	if err != nil || !bytes.Equal(root.Subject, root.Issuer) {
+		return 0
+	}
+	// A short-lived root must not be due at once.
+	if notice := min(lifecycle.Instant(rootNotice), (root.NotAfter-root.NotBefore)/2); c.Now+notice <= root.NotAfter {
+		return 0
+	}
+	return root.NotAfter
 }
 
 func (c Cluster) expiry(at lifecycle.Instant) string {

@@ -226,6 +226,28 @@ func TestCeremonyDue(t *testing.T) {
 	c.wantDue("", "")
 }
 
+func TestCeremonyDueBeforeRootExpires(t *testing.T) {
+	c := newCeremonyCluster(t)
+	c.root = nil
+	c.root = c.sign("Offline Root", 1, c.rootKey, 20*time.Hour)
+	c.advance(9 * time.Hour)
+	c.certify(11 * time.Hour)
+	get[wire.Operation](t, c.importCRL("admin", c.crl(1, 0, 400*day)))
+	c.wantDue("", "")
+
+	// The CA is in the first half of its lifetime, but the same ceremony must renew it.
+	c.advance(2 * time.Hour)
+	due := c.wantDue(wire.Warning, "the root above tls expires in")
+	if !strings.Contains(due.Hint, "--extend-root") || !due.Deadline.Time().Equal(c.root.NotAfter) {
+		t.Errorf("ceremony_due = %+v, want --extend-root by %s", due, c.root.NotAfter)
+	}
+	c.wantNeeds("certify tls, tls lacks 0")
+
+	c.root = c.sign("Offline Root", 2, c.rootKey, 7000*day)
+	c.certify(1000 * day)
+	c.wantDue("", "")
+}
+
 func TestHintsForALostCAKeyNameTheCeremony(t *testing.T) {
 	c := newCeremonyCluster(t)
 	c.certify(20 * time.Hour)
