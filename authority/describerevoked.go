@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -47,7 +48,7 @@ func (s *Service) DescribeRevoked(v *state.View, serials []lifecycle.Serial) ([]
 			w.IssuerSubject = ca.Subject
 		}
 		if r := c.Revocation; r != nil && r.Reason.IsCompromise() && len(c.SPKIHash) > 0 {
-			if err := errors.Join(w.sameKey(v), w.findSuccessors(v)); err != nil {
+			if err := errors.Join(w.sameKey(v), w.findSuccessors(v), w.findBranches(v)); err != nil {
 				return nil, err
 			}
 		}
@@ -67,6 +68,29 @@ func (w *RevokedCertificate) findSuccessors(v *state.View) error {
 			w.Successors = append(w.Successors, c.Serial)
 		}
 		next = c.ReplacedBy
+	}
+	return nil
+}
+
+// findBranches adds the renewals that findSuccessors misses. A certificate links only to its last
+// renewal, so the owner's renewal hides an earlier one by a thief. Both have the same first key.
+func (w *RevokedCertificate) findBranches(v *state.View) error {
+	names := w.Names()
+	if len(names) == 0 {
+		return nil
+	}
+	page, err := v.FindCertificates(state.CertQuery{Name: names[0], Requester: w.Requester, Issuer: w.Issuer, From: v.Clock(),
+		States: []lifecycle.CertState{lifecycle.CertIssued}, Limit: maxSameKey})
+	if err != nil {
+		return fmt.Errorf("look for renewals with other keys: %w", err)
+	}
+	isFirstKey := func(s lifecycle.Source) bool {
+		return s == lifecycle.FirstKeySource(w.SPKIHash) || s.Kind() == lifecycle.FromFirstKey && slices.Contains(w.Sources, s)
+	}
+	for _, c := range page.Certificates {
+		if slices.ContainsFunc(c.Sources, isFirstKey) && !bytes.Equal(c.SPKIHash, w.SPKIHash) && !slices.Contains(w.Successors, c.Serial) {
+			w.Successors = append(w.Successors, c.Serial)
+		}
 	}
 	return nil
 }
