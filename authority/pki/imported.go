@@ -33,8 +33,11 @@ func CheckImported(der []byte, o CAOrder) (cert *x509.Certificate, notes []strin
 	c.authority()
 	c.validity()
 	c.subject()
-	c.pathLen()
-	c.names()
+	// The current certificate is imported again to replace its chain. The terms may have changed since.
+	if !cert.Equal(c.before) {
+		c.pathLen()
+		c.names()
+	}
 	if len(c.faults) > 0 {
 		return nil, nil, errors.New("the CA certificate " + strings.Join(c.faults, "; "))
 	}
