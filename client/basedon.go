@@ -59,6 +59,9 @@ func commandThatStores(response any) command.Body {
 		return &command.AddPrincipal{Principal: record}
 	case *wire.IDP:
 		c := &command.AddIDP{Name: r.Name, Issuer: r.Issuer, Audience: r.Audience, CA: r.CA}
+		if r.SSO {
+			c.SSO = &lifecycle.SSO{Scopes: r.Scopes, PersonClaim: r.PersonClaim, ClientSecret: r.ClientSecret}
+		}
 		if r.Source != "discovery" {
 			c.Source = r.Source
 		}

@@ -25,3 +25,8 @@ func (c *Client) AddIDP(ctx context.Context, p wire.AddIDP, opts ...Option) (*wi
 func (c *Client) RemoveIDP(ctx context.Context, name string, opts ...Option) (*wire.Operation, error) {
 	return c.operate(ctx, wire.PathRemoveIDP, name, struct{}{}, opts)
 }
+
+// LoginProviders lists the identity providers at which people log in. It requires no credential.
+func (c *Client) LoginProviders(ctx context.Context, opts ...Option) (wire.List[wire.LoginProvider], error) {
+	return list[wire.LoginProvider](ctx, c, wire.PathLoginProviders, opts)
+}

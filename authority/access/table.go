@@ -104,6 +104,7 @@ var Table = []Row{
 	// What clients of the protocol ask for themselves.
 	{Name: "acme account change", Right: TokenSelf, Kind: command.KindChangeAccount, Ends: Fenced},
 	{Name: "acme authorization", Right: TokenSelf, Kind: command.KindRecordAuthorization},
+	{Route: "login.providers"},
 	{Route: "login.challenge"},
 	{Route: "login", Words: words("login"), Kind: command.KindAddToken},
 	{Route: "auth.whoami", Words: words("auth whoami")},

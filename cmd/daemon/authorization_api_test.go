@@ -183,6 +183,7 @@ func (f *tenantFixture) apiRows() []apiRow {
 		{name: "idp.show", object: "ci", want: only(auditors)},
 		{name: "idp.add", body: fmt.Sprintf(`{"name":"new","issuer":"%s/new","audience":"chancery","jwks":%q}`, f.idp.URL, f.idp.Keys()), want: only(asAdmin)},
 		{name: "idp.remove", object: "ci", body: `{}`, want: only(asAdmin)},
+		{name: "login.providers", want: only(allUsers)},
 		{name: "login.challenge", body: `{"principal":"$t"}`, want: only(allUsers)},
 		{name: "auth.whoami", want: only(anyRole | noRole | sessions)},
 		{name: "auth.can-i", body: `{"verb":"sign","key":"$t-key"}`, want: only(anyRole | noRole)},

@@ -54,6 +54,9 @@ func WithdrawalFormat(w *lifecycle.Withdrawal) uint64 {
 	if w.Remaining != nil && slices.ContainsFunc(w.Remaining.Identities, lifecycle.Identity.HasScope) {
 		return Format6
 	}
+	if w.Remaining != nil && w.Remaining.Provider != nil && w.Remaining.Provider.SSO != nil {
+		return Format6
+	}
 	return Format5
 }
 

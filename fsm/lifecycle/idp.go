@@ -23,6 +23,8 @@ type IDP struct {
 	// Narrowed is the last entry that took a right from somebody with a token of this
 	// provider. Tokens that were checked in an older state are checked again.
 	Narrowed uint64 `cbor:"10,keyasint,omitempty"`
+
+	SSO *SSO `cbor:"11,keyasint,omitempty" json:",omitempty"` // nil = its tokens identify workloads
 }
 
 // FixedKeys is the Source of an identity provider whose keys were given in a file and are not
@@ -94,7 +96,7 @@ func (p *IDP) Check() error {
 	if len(p.CA) > MaxIDPCertBytes || !Printable(strings.ReplaceAll(p.CA, "\n", "")) {
 		return fmt.Errorf("the CA is no PEM of at most %d bytes", MaxIDPCertBytes)
 	}
-	return nil
+	return p.checkSSO()
 }
 
 // ExtendedURLs reports whether a valid provider has an issuer or a JWKS URL that requires state
@@ -216,7 +218,7 @@ func (i Identity) Check() error {
 		return fmt.Errorf("an identity names %d claims: 1 to %d are needed", len(i.Claims), MaxClaims)
 	}
 	for n, c := range i.Claims {
-		if c.Name == "" || len(c.Name) > maxClaimName || !Printable(c.Name) || strings.ContainsAny(c.Name, " =\"") {
+		if !isClaimName(c.Name) {
 			return fmt.Errorf("%q is no name of a claim", short(c.Name))
 		}
 		if len(c.Value) > maxClaimBytes || !Printable(c.Value) {
@@ -232,6 +234,10 @@ func (i Identity) Check() error {
 		}
 	}
 	return nil
+}
+
+func isClaimName(s string) bool {
+	return s != "" && len(s) <= maxClaimName && Printable(s) && !strings.ContainsAny(s, " =\"")
 }
 
 // HasScope reports whether the identity matches a single scope, which requires format 6.

@@ -200,7 +200,7 @@ func (x *tx) reapplyToProvider(w *lifecycle.Withdrawal) Outcome {
 		if len(keys) == 0 {
 			keys = lifecycle.EmptyIDPKeys()
 		}
-		o = x.run(&command.AddIDP{Replace: true, Name: old.Name, Issuer: old.Issuer, Audience: old.Audience, Source: old.Source, CA: old.CA, Keys: keys})
+		o = x.run(&command.AddIDP{Replace: true, Name: old.Name, Issuer: old.Issuer, Audience: old.Audience, Source: old.Source, CA: old.CA, Keys: keys, SSO: old.SSO})
 	}
 	if !sameProviderSettings(old, limit) || !old.Fetched() && x.IDP(w.Name).PublicKeys() == nil {
 		return notFullyReapplied()

@@ -275,7 +275,7 @@ func (d *detector) cluster(old, now *lifecycle.Cluster) {
 }
 
 func sameProviderSettings(a, b *lifecycle.IDP) bool {
-	return a.Issuer == b.Issuer && a.Audience == b.Audience && a.Source == b.Source && a.CA == b.CA
+	return a.Issuer == b.Issuer && a.Audience == b.Audience && a.Source == b.Source && a.CA == b.CA && a.PersonClaim() == b.PersonClaim()
 }
 
 func (d *detector) provider(old, now *lifecycle.IDP) {
@@ -284,7 +284,11 @@ func (d *detector) provider(old, now *lifecycle.IDP) {
 	case now == nil:
 		d.add(lifecycle.Withdrawal{Kind: lifecycle.ProviderRemoved, Name: old.Name})
 	case !sameProviderSettings(old, now) || lifecycle.KeysLost(old.PublicKeys(), now.Keys):
-		d.add(lifecycle.Withdrawal{Kind: lifecycle.ProviderNarrowed, Name: now.Name, Remaining: &lifecycle.Remaining{Provider: now}})
+		limit := *now
+		if now.SSO != nil { // journals retain the record, and must not contain the client secret
+			limit.SSO = &lifecycle.SSO{PersonClaim: now.SSO.PersonClaim}
+		}
+		d.add(lifecycle.Withdrawal{Kind: lifecycle.ProviderNarrowed, Name: now.Name, Remaining: &lifecycle.Remaining{Provider: &limit}})
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/fsm/command"
@@ -21,11 +22,15 @@ func init() {
 	declare(reading[wire.IDP]("idp.show", wire.PathIDP, "An identity provider", (*call).showIDP))
 	declare(changing("idp.remove", wire.PathRemoveIDP, "End an identity provider", (*call).removeIDP,
 		effects(func(p *planned, c *command.RemoveIDP) { idpRemovalEffects(p.say, p.v, c.Name) })))
+	declare(reading[wire.List[wire.LoginProvider]]("login.providers", wire.PathLoginProviders, "List the identity providers at which people log in", (*call).listLoginProviders).ofKindOpen())
 }
 
 func idpView(p *lifecycle.IDP) wire.IDP {
 	w := wire.IDP{Name: p.Name, Issuer: p.Issuer, Audience: p.Audience, Source: p.Source, Keys: []wire.IDPKey{}, KeysAt: wire.Time(p.KeysAt), Created: origin(p.Created), CA: p.CA}
 	w.Source = cmp.Or(w.Source, "discovery")
+	if s := p.SSO; s != nil {
+		w.SSO, w.Scopes, w.PersonClaim, w.ClientSecret = true, s.Scopes, s.PersonClaim, s.ClientSecret
+	}
 	for _, k := range p.PublicKeys() {
 		w.Keys = append(w.Keys, wire.IDPKey{KID: k.KID, Alg: wire.Text(k.Alg), PublicKey: base64.StdEncoding.EncodeToString(k.SPKI)})
 	}
@@ -34,6 +39,17 @@ func idpView(p *lifecycle.IDP) wire.IDP {
 
 func (c *call) listIDPs() (any, error) {
 	return pageOf(c, c.snap.IDPs(), func(p *lifecycle.IDP) string { return p.Name }, idpView)
+}
+
+// listLoginProviders omits the providers of workloads, because its caller is not authenticated.
+func (c *call) listLoginProviders() (any, error) {
+	var list wire.List[wire.LoginProvider]
+	for _, p := range c.Service.View().IDPs() {
+		if s := p.SSO; s != nil {
+			list.Items = append(list.Items, wire.LoginProvider{Name: p.Name, Issuer: p.Issuer, ClientID: p.Audience, ClientSecret: s.ClientSecret, Scopes: s.LoginScopes(), CA: p.CA})
+		}
+	}
+	return list, nil
 }
 
 func (c *call) showIDP() (any, error) {
@@ -52,6 +68,9 @@ func (c *call) addIDP(req authority.Request, in *wire.AddIDP) (any, error) {
 	}
 	r, err := c.Service.AddIDP(c.r.Context(), req, body)
 	r.Warnings = append(r.Warnings, skipped...)
+	if in.ClientSecret != "" {
+		r.Warnings = append(r.Warnings, "the client secret is published at "+wire.PathLoginProviders+" without authentication: use an OAuth client that can do nothing but log people in")
+	}
 	return c.operation(requested{subject: in.Name, comment: in.Comment}, r, err)
 }
 
@@ -69,6 +88,9 @@ func idpEffects(p *planned, c *command.AddIDP) {
 	what, old, next := "identity provider "+c.Name, p.v.IDP(c.Name), c.Row()
 	if old == nil {
 		p.say("%s would be added for JWTs with the issuer %s and the audience %s", what, c.Issuer, c.Audience)
+		if c.SSO != nil {
+			p.say("people could log in at %s, and would be identified by the claim %s", what, c.SSO.PersonClaim)
+		}
 		exchanged(p.say, what, "key", nil, idpKeyTexts(&next))
 		return
 	}
@@ -91,6 +113,12 @@ func idpSettings(p *lifecycle.IDP) map[string]string {
 	settings := map[string]string{"issuer": p.Issuer, "audience": p.Audience, "source": idpView(p).Source}
 	if p.CA != "" {
 		settings["ca"] = command.IntentDigest([]string{p.CA})
+	}
+	if s := p.SSO; s != nil {
+		settings["sso"], settings["person_claim"], settings["scopes"] = "true", s.PersonClaim, strings.Join(s.LoginScopes(), " ")
+		if s.ClientSecret != "" {
+			settings["client_secret"] = command.IntentDigest([]string{s.ClientSecret})
+		}
 	}
 	return settings
 }

@@ -53,6 +53,10 @@ const (
 	TypeBinary = "application/octet-stream"
 )
 
+// HeaderPrincipal selects one of the principals that a person's ID token matches. With any other
+// credential, it must be absent or specify that credential's principal.
+const HeaderPrincipal = "Chancery-Principal"
+
 // BearerScheme precedes the token in the Authorization header. TokenPrefix begins every
 // token, so that secret scanners find leaked ones.
 const (

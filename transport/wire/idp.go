@@ -10,6 +10,11 @@ type IDP struct {
 	KeysAt   Time     `json:"keys_at"` // they were changed last
 	Created  Origin   `json:"created"`
 	CA       string   `json:"ca,omitempty"` // PEM; verifies the host of its keys
+
+	SSO          bool     `json:"sso,omitempty"`           // people log in at this provider; the audience is the OAuth client ID
+	Scopes       []string `json:"scopes,omitempty"`        // requested in addition to openid, email and profile
+	PersonClaim  string   `json:"person_claim,omitempty"`  // identifies the person
+	ClientSecret string   `json:"client_secret,omitempty"` // published to unauthenticated callers
 }
 
 // IDPKey is a public key of an identity provider.
@@ -31,4 +36,19 @@ type AddIDP struct {
 	JWKSURL  string `json:"jwks_url,omitempty"`
 	Replace  bool   `json:"replace,omitempty"`
 	Comment  string `json:"comment,omitempty"` // why, for those who have to approve it
+
+	SSO          bool     `json:"sso,omitempty"`           // people log in at this provider; the audience is the OAuth client ID
+	Scopes       []string `json:"scopes,omitempty"`        // requested in addition to openid, email and profile
+	PersonClaim  string   `json:"person_claim,omitempty"`  // identifies the person; "" = email
+	ClientSecret string   `json:"client_secret,omitempty"` // published to unauthenticated callers
+}
+
+// LoginProvider is an identity provider at which people log in with OpenID Connect.
+type LoginProvider struct {
+	Name         string   `json:"name"`
+	Issuer       string   `json:"issuer"`
+	ClientID     string   `json:"client_id"`
+	ClientSecret string   `json:"client_secret,omitempty"`
+	Scopes       []string `json:"scopes"`       // all that a login requests; add offline_access for a refresh token
+	CA           string   `json:"ca,omitempty"` // PEM; verifies the provider's TLS certificate
 }

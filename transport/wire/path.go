@@ -43,12 +43,13 @@ const (
 	PathIDP             = "/v1/idps/{name}"
 	PathRemoveIDP       = "/v1/idps/{name}/remove"
 
-	PathChallenge = "/v1/login/challenge"
-	PathLogin     = "/v1/login"
-	PathWhoAmI    = "/v1/auth/whoami"
-	PathCanI      = "/v1/auth/can-i"
-	PathRenewCert = "/v1/auth/certificate"
-	PathSession   = "/v1/auth/session"
+	PathChallenge      = "/v1/login/challenge"
+	PathLogin          = "/v1/login"
+	PathLoginProviders = "/v1/login/providers"
+	PathWhoAmI         = "/v1/auth/whoami"
+	PathCanI           = "/v1/auth/can-i"
+	PathRenewCert      = "/v1/auth/certificate"
+	PathSession        = "/v1/auth/session"
 
 	// The console: pages for a browser. They are not part of the API and its description.
 	PathConsole        = "/console/"

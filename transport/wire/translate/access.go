@@ -105,6 +105,9 @@ func Login(req Request, inputs *wire.SigningInputs, expires lifecycle.Instant) (
 // IDP converts a request to add an identity provider. skipped explains each key that is left out.
 func IDP(in *wire.AddIDP) (c *command.AddIDP, skipped []string, err error) {
 	c = &command.AddIDP{Name: in.Name, Issuer: in.Issuer, Audience: in.Audience, CA: in.CA, Source: in.JWKSURL, Replace: in.Replace}
+	if c.SSO, err = SSO(in); err != nil {
+		return nil, nil, err
+	}
 	switch {
 	case in.JWKS == "":
 		return c, nil, nil
@@ -119,6 +122,17 @@ func IDP(in *wire.AddIDP) (c *command.AddIDP, skipped []string, err error) {
 	}
 	c.Source, c.Keys = lifecycle.FixedKeys, set.Keys
 	return c, set.Skipped, nil
+}
+
+// SSO returns the single sign-on settings in a request, or nil for a provider of workloads.
+func SSO(in *wire.AddIDP) (settings *lifecycle.SSO, err error) {
+	switch {
+	case in.SSO:
+		settings = &lifecycle.SSO{Scopes: in.Scopes, PersonClaim: cmp.Or(in.PersonClaim, lifecycle.EmailClaim), ClientSecret: in.ClientSecret}
+	case len(in.Scopes) > 0 || in.PersonClaim != "" || in.ClientSecret != "":
+		err = wire.Errorf(wire.Invalid, "scopes, person_claim and client_secret require sso")
+	}
+	return settings, err
 }
 
 func (b *builder) addIDP() command.Body {

@@ -62,6 +62,12 @@ func newCmdIDPShow() *cmdutil.Command {
 			for _, k := range p.Keys {
 				v.AddField("key", strings.TrimSpace(k.KID+" "+string(k.Alg)))
 			}
+			if p.SSO {
+				v.AddField("single sign-on", "people are identified by the claim "+p.PersonClaim)
+				for _, scope := range p.Scopes {
+					v.AddField("scope", scope)
+				}
+			}
 			v.AddField("created", output.Time(p.Created.At)+" by "+p.Created.By)
 			return v
 		}),
@@ -101,6 +107,7 @@ func newCmdIDPAdd() *cmdutil.Command {
 		Examples: []string{
 			"chancery idp add github --issuer https://token.actions.githubusercontent.com --audience chancery",
 			"chancery idp add k8s --issuer https://kubernetes.default.svc --audience chancery --jwks k8s.jwks",
+			"chancery idp add corp --issuer https://sso.example.com --audience CLIENT_ID --sso --scope groups",
 		},
 		Flags: []cmdutil.Flag{
 			cmdutil.String("issuer", "accept JWTs whose iss claim equals `URL` (spiffe://DOMAIN for SPIFFE); any string is allowed with --jwks").
@@ -111,6 +118,10 @@ func newCmdIDPAdd() *cmdutil.Command {
 			cmdutil.InputFile("jwks",
 				"load the provider's public keys from `SOURCE`, an HTTPS URL or a JWKS or PEM file").
 				DefaultText("OIDC discovery"),
+			cmdutil.Bool("sso", "let people log in at this provider; --audience is the OAuth client ID"),
+			cmdutil.StringSlice("scope", "with --sso, request `SCOPE` in addition to openid, email and profile"),
+			cmdutil.String("person-claim", "with --sso, identify each person by `CLAIM`").DefaultText(lifecycle.EmailClaim),
+			cmdutil.PasswordFile("client-secret-file", "with --sso, read the OAuth client secret from `FILE`; nodes publish it without authentication"),
 			cmdutil.Bool("replace", "replace an existing provider's settings"),
 			cmdutil.ProposalCommentFlag(),
 			operation.FenceOrApprovalWaitFlag(),
@@ -126,7 +137,10 @@ func addIDP(s *cmdutil.Session) error {
 	if err := lifecycle.CheckName("identity provider", p.Name); err != nil {
 		return cmdutil.Usagef("%v", err)
 	}
-	var err error
+	err := readSSOFlags(s, &p)
+	if err != nil {
+		return err
+	}
 	if f := s.String("ca"); f != "" {
 		if p.CA, err = s.ReadCertificatePEM(f); err != nil {
 			return err
@@ -143,6 +157,28 @@ func addIDP(s *cmdutil.Session) error {
 		}
 	}
 	return operation.RunFenced(s, cmdutil.WithArg((*client.Client).AddIDP, p))
+}
+
+// maxClientSecretFile bounds the read. The node enforces the exact limit.
+const maxClientSecretFile = 4 << 10
+
+func readSSOFlags(s *cmdutil.Session, p *wire.AddIDP) error {
+	p.SSO, p.Scopes, p.PersonClaim = s.Bool("sso"), s.StringSlice("scope"), s.String("person-claim")
+	file := s.String("client-secret-file")
+	if !p.SSO && (len(p.Scopes) > 0 || p.PersonClaim != "" || file != "") {
+		return cmdutil.Usagef("--scope, --person-claim and --client-secret-file require --sso")
+	}
+	if file == "" {
+		return nil
+	}
+	secret, err := s.ReadFile(file, maxClientSecretFile)
+	if err != nil {
+		return err
+	}
+	if p.ClientSecret = strings.TrimSpace(string(secret)); p.ClientSecret == "" {
+		return cmdutil.Usagef("--client-secret-file: %s is empty", file)
+	}
+	return nil
 }
 
 // of names the identity provider of a token, "" when it is the cluster's own.
