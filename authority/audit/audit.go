@@ -75,6 +75,7 @@ type Record struct {
 	Node      string    // set by the journal
 	Kind      Kind
 	Principal string
+	Person    string // who logged in as Principal with single sign-on, as PROVIDER/NAME
 	Verb      string
 	Key       string
 	Version   uint64

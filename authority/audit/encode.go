@@ -31,6 +31,7 @@ func appendBody(dst []byte, r *Record, node string) []byte {
 	dst = appendMember(dst, `,"node":`, node)
 	dst = appendMember(dst, `,"kind":`, string(r.Kind))
 	dst = appendMember(dst, `,"principal":`, r.Principal)
+	dst = appendMember(dst, `,"person_id":`, r.Person)
 	dst = appendMember(dst, `,"verb":`, r.Verb)
 	dst = appendMember(dst, `,"key":`, r.Key)
 	dst = appendNumber(dst, `,"version":`, r.Version)

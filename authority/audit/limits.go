@@ -12,6 +12,7 @@ const (
 	maxNodeBytes      = 64   // a label
 	maxKindBytes      = 32   // names from this package
 	maxPrincipalBytes = 256  // a principal's URI with room
+	maxPersonBytes    = 320  // a provider's name and an email address
 	maxVerbBytes      = 64   // our own words
 	maxKeyBytes       = 63   // the grammar of key names
 	maxKIDBytes       = 64   // 43 characters of thumbprint
@@ -78,6 +79,7 @@ func (r *Record) check() error {
 		max   int
 	}{
 		{"principal", r.Principal, maxPrincipalBytes},
+		{"person_id", r.Person, maxPersonBytes},
 		{"verb", r.Verb, maxVerbBytes},
 		{"key", r.Key, maxKeyBytes},
 		{"kid", r.KID, maxKIDBytes},

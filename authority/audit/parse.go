@@ -34,6 +34,7 @@ func parseLine(line, scratch []byte) (Entry, []byte, error) {
 	e.Node = c.member(`,"node":`)
 	e.Kind = Kind(c.member(`,"kind":`))
 	e.Principal = c.member(`,"principal":`)
+	e.Person = c.member(`,"person_id":`)
 	e.Verb = c.member(`,"verb":`)
 	e.Key = c.member(`,"key":`)
 	e.Version = c.optionalNumber(`,"version":`)

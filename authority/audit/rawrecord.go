@@ -25,6 +25,7 @@ func scanLine(line []byte, r *rawRecord) error {
 	c.rawMember(`,"node":"`)
 	r.kind = c.rawMember(`,"kind":"`)
 	r.principal = c.rawMember(`,"principal":"`)
+	c.rawMember(`,"person_id":"`)
 	c.rawMember(`,"verb":"`)
 	keyPair := c.rest
 	c.rawMember(`,"key":"`)
