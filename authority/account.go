@@ -39,16 +39,26 @@ type Binding struct {
 	// Ancestors are the sources of Source, nearest first. They are set only if the binding can outlive
 	// the row of the token that created it, which is the state's only link to them.
 	Ancestors []lifecycle.Source `cbor:"8,keyasint,omitempty"`
+
+	// Person is who created the binding or, if Ancestors is set, the earliest of them.
+	Person lifecycle.PersonID `cbor:"9,keyasint,omitempty"`
 }
 
 // maxBindingAncestors bounds the length of a binding's key ID.
 const maxBindingAncestors = 8
 
-func (b *Binding) setSource(v *state.View, source lifecycle.Source) {
-	b.Source = source
+func (b *Binding) setSource(v *state.View, caller Caller) {
+	source := caller.RecordedSource(v)
+	b.Source, b.Person = source, caller.Person
 	if t := v.Token(source.Name()); t != nil && source.Kind() == lifecycle.FromToken && b.ExpiresAt > t.ExpiresAt.Add(state.ExpiredTokenKept) {
 		// A thief can lengthen only the near end of the chain, so the far end stays.
 		ancestors := v.Ancestry(t.Source)
+		b.Person = t.Person
+		for _, s := range ancestors {
+			if parent := v.Token(s.Name()); parent != nil && s.Kind() == lifecycle.FromToken {
+				b.Person = cmp.Or(b.Person, parent.Person)
+			}
+		}
 		b.Ancestors = ancestors[max(0, len(ancestors)-maxBindingAncestors):]
 	}
 	for _, s := range b.sources() {
@@ -57,12 +67,16 @@ func (b *Binding) setSource(v *state.View, source lifecycle.Source) {
 }
 
 func (b *Binding) sources() []lifecycle.Source {
-	return append([]lifecycle.Source{b.Source}, b.Ancestors...)
+	sources := append([]lifecycle.Source{b.Source}, b.Ancestors...)
+	if b.Person != "" {
+		sources = append(sources, b.Person.Source())
+	}
+	return sources
 }
 
 // accountSource returns the nearest source that is not a collected token.
 func (b *Binding) accountSource(v *state.View) lifecycle.Source {
-	for _, s := range b.sources() {
+	for _, s := range append([]lifecycle.Source{b.Source}, b.Ancestors...) {
 		if s.Kind() != lifecycle.FromToken || v.Token(s.Name()) != nil {
 			return s
 		}
@@ -122,17 +136,17 @@ func (s *Service) Bind(ctx context.Context, req Request, principal, issuer strin
 		}
 		signedWith, req.Caller.Source = ", signed with "+key.Fingerprint(), state.SigningKeySource(fresh.Principal(req.Caller.Principal), key)
 	}
-	b.setSource(fresh.View, req.Caller.RecordedSource(fresh.View))
+	b.setSource(fresh.View, req.Caller)
 	// A binding has the limits of a token. This command is never proposed, so it needs no signature.
 	var hash [32]byte
 	rand.Read(hash[:]) // never fails: crypto/rand ends the process instead
 	o, _ := state.Preview(fresh.View, &command.Command{Body: &command.AddToken{ID: b.ID, Principal: principal, Hash: hash[:], ExpiresAt: b.ExpiresAt},
-		Header: command.Header{At: s.Now(), Actor: req.Caller.Principal, Node: s.ledger.NodeID(), RequestID: req.RequestID, RequestDigest: req.Digest[:]}})
+		Header: command.Header{At: s.Now(), Actor: req.Caller.Principal, Person: req.Caller.Person, Node: s.ledger.NodeID(), RequestID: req.RequestID, RequestDigest: req.Digest[:]}})
 	if err := o.Err(); err != nil {
 		return b, err
 	}
 	what := fmt.Sprintf("binding %s: %s of %s at %s, until %s%s", b.ID, accounts, principal, issuer, b.ExpiresAt, signedWith)
-	if _, err := s.audit.Append(ctx, audit.Record{Kind: audit.Decision, Principal: req.Caller.Principal, Verb: string(access.TokenEdit), Key: issuer, RequestID: req.RequestID,
+	if _, err := s.audit.Append(ctx, audit.Record{Kind: audit.Decision, Principal: req.Caller.Principal, Person: string(req.Caller.Person), Verb: string(access.TokenEdit), Key: issuer, RequestID: req.RequestID,
 		Remote: req.Caller.Remote, Allowed: true, Detail: what, Index: fresh.Position().Index}); err != nil {
 		return b, fmt.Errorf("%w: %w", ErrAudit, err)
 	}
@@ -202,7 +216,7 @@ func (s *Service) AddAccount(ctx context.Context, c *command.AddAccount, remote 
 
 // AddBoundAccount is AddAccount for a caller who has shown a binding.
 func (s *Service) AddBoundAccount(ctx context.Context, c *command.AddAccount, b *Binding, remote string) (Result, error) {
-	return s.changeAccount(ctx, Caller{Principal: c.Principal, Remote: remote, Source: b.accountSource(s.View()), binding: b}, c)
+	return s.changeAccount(ctx, Caller{Principal: c.Principal, Person: b.Person, Remote: remote, Source: b.accountSource(s.View()), binding: b}, c)
 }
 
 // ChangeAccount changes the key or the contacts of the calling account.

@@ -22,14 +22,19 @@ type Credential struct {
 	Remote   string // network address, for the audit record
 	Looks    bool   // the request only reads what the console shows, so a session of the console is enough
 
+	// Principal selects one of the principals that a person's ID token matches. Any other credential
+	// must belong to it. "" = the credential's only principal.
+	Principal string
+
 	Verifier *idp.Verifier // remembers tokens of identity providers; nil = each is verified every time
 }
 
 // Caller is an authenticated principal.
 type Caller struct {
 	Principal string
-	TokenID   string // "" if the credential is not a token of this cluster
-	KeyHash   []byte // of the key pair with which an ACME account signed the request; nil for others
+	Person    lifecycle.PersonID // who logged in as Principal with single sign-on; "" for other credentials
+	TokenID   string             // "" if the credential is not a token of this cluster
+	KeyHash   []byte             // of the key pair with which an ACME account signed the request; nil for others
 	Remote    string
 	Admission lifecycle.Admission   // for credentials other than tokens of this cluster: the check of the credential, on which the right to sign depends
 	Shown     string                // issuer, subject and id of an identity provider's token, for the journal
@@ -38,6 +43,11 @@ type Caller struct {
 
 	parent  sessionParent
 	binding *Binding // with which an ACME client registers an account
+}
+
+// Owner returns the owner of what the caller creates for itself.
+func (c Caller) Owner() lifecycle.Owner {
+	return lifecycle.Owner{Principal: c.Principal, Person: c.Person}
 }
 
 // TokenPrefix is the prefix of every bearer token, so that secret scanners find leaked
@@ -50,13 +60,26 @@ const maxTokenBytes = 256
 // Authenticate finds the principal of a credential. The error says no more than the owner
 // of a valid credential needs to know.
 func Authenticate(v *state.View, c Credential, now time.Time) (Caller, error) {
+	caller, err := resolve(v, c, now)
+	switch {
+	case err != nil:
+		return Caller{}, err
+	case c.Principal != "" && c.Principal != caller.Principal:
+		return Caller{}, fmt.Errorf("%w: the credential belongs to %s, but the request selects %.80q", ErrUnauthenticated, caller.Principal, c.Principal)
+	case caller.Person == "" && v.Principal(caller.Principal).SSOOnly:
+		return Caller{}, fmt.Errorf("%w: %s is limited to single sign-on: run chancery login --sso PROVIDER", ErrUnauthenticated, caller.Principal)
+	}
+	return caller, nil
+}
+
+func resolve(v *state.View, c Credential, now time.Time) (Caller, error) {
 	switch {
 	case idp.IsToken(c.Token):
-		who, err := c.Verifier.Identify(v, c.Token, lifecycle.Instant(now.UnixMilli()))
+		who, err := c.Verifier.IdentifyAs(v, c.Token, c.Principal, lifecycle.Instant(now.UnixMilli()))
 		if err != nil {
 			return Caller{}, fmt.Errorf("%w: %w", ErrUnauthenticated, err)
 		}
-		return Caller{Principal: who.Principal, Remote: c.Remote, Admission: who.Admission, Shown: who.Token, Claims: who.Claims, Source: who.Rule}, nil
+		return Caller{Principal: who.Principal, Person: who.Person, Remote: c.Remote, Admission: who.Admission, Shown: who.Token, Claims: who.Claims, Source: who.Rule}, nil
 	case c.Token != "":
 		return byToken(v, c, lifecycle.Instant(now.UnixMilli()))
 	case c.CertSPKI != "":
@@ -114,7 +137,11 @@ func byToken(v *state.View, c Credential, now lifecycle.Instant) (Caller, error)
 		return Caller{}, fmt.Errorf("%w: the token's principal was revoked", ErrUnauthenticated)
 	}
 	caller := Caller{Principal: p.Name, TokenID: t.ID, Remote: c.Remote, Source: lifecycle.FromToken.Of(t.ID)}
+	if t.Owner().Person != "" && !session {
+		return Caller{}, fmt.Errorf("%w: token %s is recorded as a console session, but is not one", ErrUnauthenticated, t.ID)
+	}
 	if session {
+		caller.Person = t.Owner().Person
 		var err error
 		if caller.parent, err = parseSessionParent(c.Token, t); err != nil || caller.ParentRevoked(v) {
 			return Caller{}, fmt.Errorf("%w: the credential that opened this session was revoked or changed: run chancery console again", ErrUnauthenticated)

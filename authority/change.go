@@ -152,7 +152,7 @@ func (s *Service) decideAhead(ctx context.Context, v *state.View, req Request, v
 	if d.Allowed {
 		said = req.Caller.Shown
 	}
-	rec := audit.Record{Kind: audit.Decision, Principal: req.Caller.Principal, Verb: string(verb), Key: string(key),
+	rec := audit.Record{Kind: audit.Decision, Principal: req.Caller.Principal, Person: string(req.Caller.Person), Verb: string(verb), Key: string(key),
 		RequestID: req.RequestID, Remote: req.Caller.Remote, Allowed: d.Allowed, Detail: said,
 		Digest: hex.EncodeToString(req.Digest[:]), Index: v.Position().Index}
 	if !d.Allowed {
@@ -236,7 +236,7 @@ func (s *Service) planAndPropose(ctx context.Context, known *state.View, req Req
 		if d, ok := body.(*command.ScheduleDestroy); ok && !d.Cancel { // the waiting period starts at the cluster's time, which can be later than the plan's
 			d.DestroyAt = max(d.DestroyAt, max(at, v.Clock()).Add(v.Key(d.Key).Policy.DestroyWait))
 		}
-		cmd := &command.Command{Body: body, Header: command.Header{At: at, Actor: req.Caller.Principal, Node: s.ledger.NodeID(),
+		cmd := &command.Command{Body: body, Header: command.Header{At: at, Actor: req.Caller.Principal, Person: req.Caller.Person, Node: s.ledger.NodeID(),
 			RequestID: req.RequestID, RequestDigest: req.Digest[:], Reads: reads, Source: req.Caller.RecordedSource(v)}}
 		if o, fence = state.Preview(v, cmd); o.Code == state.ApprovalRequired || o.Code == state.NotEnoughApprovers && req.BreakGlass != "" {
 			if waits = o.Detail; req.BreakGlass != "" {
@@ -301,7 +301,7 @@ func (s *Service) planAndPropose(ctx context.Context, known *state.View, req Req
 // recordOutcome records how a change ended. The decision is already on the disk, so nobody
 // waits for this record.
 func (s *Service) recordOutcome(req Request, verb access.Verb, key lifecycle.KeyID, o state.Outcome, err error) {
-	rec := audit.Record{Kind: audit.Outcome, Principal: req.Caller.Principal, Verb: string(verb), Key: string(key),
+	rec := audit.Record{Kind: audit.Outcome, Principal: req.Caller.Principal, Person: string(req.Caller.Person), Verb: string(verb), Key: string(key),
 		RequestID: req.RequestID, Remote: req.Caller.Remote, Allowed: err == nil, Index: o.Index, Code: string(o.Code), Detail: o.Detail}
 	if len(o.Versions) == 1 {
 		rec.Version = o.Versions[0]
@@ -328,7 +328,7 @@ func (s *Service) Check(ctx context.Context, v *state.View, c Caller, verb acces
 	if d.Allowed {
 		return nil
 	}
-	if err := s.audit.AppendAsync(audit.Record{Kind: audit.Decision, Principal: c.Principal, Verb: string(verb), Key: string(key), Remote: c.Remote, Detail: d.Why, Index: v.Position().Index}); err != nil {
+	if err := s.audit.AppendAsync(audit.Record{Kind: audit.Decision, Principal: c.Principal, Person: string(c.Person), Verb: string(verb), Key: string(key), Remote: c.Remote, Detail: d.Why, Index: v.Position().Index}); err != nil {
 		s.log.Warn("record a denial", "key", key, "err", err)
 	}
 	return &Denied{d.Why}

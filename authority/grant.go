@@ -25,7 +25,7 @@ func (s *Service) GrantPrincipal(ctx context.Context, req Request, r command.Pri
 		compose.Grant(now, &r)
 		return nil
 	})
-	result.Warnings = append(result.Warnings, warnings...)
+	result.Warnings = slices.Concat(result.Warnings, warnings, cannotSignWarning(s.View(), result.Change))
 	return result, err
 }
 
@@ -52,7 +52,7 @@ func (s *Service) editPrincipal(ctx context.Context, req Request, r command.Prin
 			return nil, nil, err
 		}
 		edited := command.PrincipalRecord{Name: old.Name, Kind: old.Kind, Grants: slices.Clone(old.Grants), SSHKeys: slices.Clone(old.SSHKeys), Certs: slices.Clone(old.Certs),
-			Identities: slices.Clone(old.Identities)}
+			Identities: slices.Clone(old.Identities), SSOOnly: old.SSOOnly}
 		if err := edit(v, &edited); err != nil {
 			return nil, nil, err
 		}

@@ -46,3 +46,24 @@ func hasExactSubject(rule lifecycle.Identity) bool {
 	rule.Claims = slices.DeleteFunc(slices.Clone(rule.Claims), func(c lifecycle.Claim) bool { return c.Name != "sub" })
 	return len(rule.Claims) > 0 && !rule.HasPattern()
 }
+
+// cannotSignWarning warns about a change that lets people log in to a role whose work needs a key. An
+// identity provider only authenticates.
+func cannotSignWarning(v *state.View, change command.Body) []string {
+	c, ok := change.(*command.AddPrincipal)
+	if !ok || len(c.Principal.SSHKeys) > 0 {
+		return nil
+	}
+	p := &c.Principal
+	forPeople := slices.ContainsFunc(p.Identities, func(rule lifecycle.Identity) bool {
+		provider := v.IDP(rule.IDP)
+		return provider != nil && provider.SSO != nil
+	})
+	governs := slices.ContainsFunc(p.Grants, func(g lifecycle.Grant) bool {
+		return g.Role == lifecycle.Admin || g.Role == lifecycle.Operator || g.Role == lifecycle.Approver
+	})
+	if !forPeople || !governs {
+		return nil
+	}
+	return []string{p.Name + " has no SSH key, so people who log in as it cannot approve proposals, or sign changes under signed_changes=required: add a principal for each of them with --ssh-key FILE --sso-only"}
+}

@@ -34,7 +34,7 @@ func (s *Service) RemoveOrphan(ctx context.Context, req Request, id lifecycle.CK
 	if req.Comment != "" {
 		what += ": " + req.Comment
 	}
-	if _, err := s.audit.Append(ctx, audit.Record{Kind: audit.Decision, Principal: req.Caller.Principal, Verb: string(access.NodeEdit), RequestID: req.RequestID,
+	if _, err := s.audit.Append(ctx, audit.Record{Kind: audit.Decision, Principal: req.Caller.Principal, Person: string(req.Caller.Person), Verb: string(access.NodeEdit), RequestID: req.RequestID,
 		Remote: req.Caller.Remote, Allowed: true, Detail: what, Index: fresh.Position().Index}); err != nil {
 		return fmt.Errorf("%w: %w", ErrAudit, err)
 	}

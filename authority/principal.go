@@ -32,7 +32,7 @@ func (s *Service) AddPrincipal(ctx context.Context, req Request, r command.Princ
 		}
 		return &command.AddPrincipal{Principal: r, Replace: replace}, []command.RowRef{ref}, nil
 	})
-	result.Warnings = append(result.Warnings, warnings...)
+	result.Warnings = slices.Concat(result.Warnings, warnings, cannotSignWarning(s.View(), result.Change))
 	return result, err
 }
 
@@ -61,6 +61,9 @@ func (s *Service) CreateToken(ctx context.Context, req Request, principal, label
 	ttl = cmp.Or(ttl, min(DefaultTokenTTL, s.View().Cluster().Settings.MaxTokenTTL))
 	if ttl < 0 {
 		return Result{}, "", Refuse(state.Invalid, "--ttl 30d", "a token cannot live for %s", ttl)
+	}
+	if label == lifecycle.SessionLabel && req.Caller.Person != "" { // Apply would take it for a session
+		return Result{}, "", Refuse(state.Invalid, "use another --label", "the label %q is reserved for console sessions", label)
 	}
 	verb := access.TokenEdit
 	if principal != req.Caller.Principal { // a lead's own tokens come from logins, and expire with them
@@ -99,7 +102,7 @@ func (s *Service) makeToken(ctx context.Context, req Request, verb access.Verb, 
 // RevokeToken revokes a token. Everybody may revoke their own, and a team lead those of the team.
 func (s *Service) RevokeToken(ctx context.Context, req Request, id string) (Result, error) {
 	verb := access.TokenEdit
-	if v := s.View(); v.Token(id) != nil && answersFor(v, req.Caller.Principal, v.Token(id).Principal) {
+	if v := s.View(); v.Token(id) != nil && answersFor(v, req.Caller.Owner(), v.Token(id).Owner()) {
 		verb = access.TokenSelf
 	}
 	return s.change(ctx, req.of("token.revoke"), verb, "", func(v *state.View) (command.Body, []command.RowRef, error) {
@@ -113,12 +116,12 @@ func (s *Service) RevokeToken(ctx context.Context, req Request, id string) (Resu
 // Tokens returns the tokens that the caller may see: all, or those that it may revoke.
 func (s *Service) Tokens(v *state.View, c Caller) []*lifecycle.Token {
 	all := access.Decide(v.Principal(c.Principal), access.TokenEdit, "").Allowed
-	return slices.DeleteFunc(v.Tokens(), func(t *lifecycle.Token) bool { return !all && !answersFor(v, c.Principal, t.Principal) })
+	return slices.DeleteFunc(v.Tokens(), func(t *lifecycle.Token) bool { return !all && !answersFor(v, c.Owner(), t.Owner()) })
 }
 
-// answersFor reports whether principal is the caller, or a service account that the caller manages
+// answersFor reports whether owner is the caller, or a service account that the caller manages
 // as a team lead.
-func answersFor(v *state.View, caller, principal string) bool {
-	p := v.Principal(caller)
-	return caller == principal || state.IsTeamLead(p) && v.TeamAccountDenial(p, principal) == ""
+func answersFor(v *state.View, caller, owner lifecycle.Owner) bool {
+	p := v.Principal(caller.Principal)
+	return caller == owner || state.IsTeamLead(p) && v.TeamAccountDenial(p, owner.Principal) == ""
 }

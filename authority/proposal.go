@@ -46,7 +46,7 @@ func (s *Service) breakGlass(ctx context.Context, v *state.View, req Request, bo
 	}
 	_, subject, _, _ := command.IntentOf(body)
 	key, _ := command.Target(body)
-	_, err := s.audit.Append(ctx, audit.Record{Kind: audit.BreakGlass, Principal: req.Caller.Principal, Verb: string(access.ProposalBreak), Key: string(key),
+	_, err := s.audit.Append(ctx, audit.Record{Kind: audit.BreakGlass, Principal: req.Caller.Principal, Person: string(req.Caller.Person), Verb: string(access.ProposalBreak), Key: string(key),
 		RequestID: req.RequestID, Remote: req.Caller.Remote, Allowed: d.Allowed, Detail: strings.TrimSpace(body.Kind().String() + " " + subject + ": " + req.BreakGlass + " " + d.Why)})
 	if !d.Allowed {
 		return &Denied{d.Why}
@@ -106,8 +106,8 @@ func (s *Service) Reject(ctx context.Context, req Request, id, comment string) (
 // Withdraw lets the requester take a proposal back.
 func (s *Service) Withdraw(ctx context.Context, req Request, id, comment string) (Result, error) {
 	return s.onProposal(ctx, req, access.ProposalWithdraw, id, func(p *lifecycle.Proposal) (command.Body, error) {
-		if p.RequestedBy != req.Caller.Principal {
-			return nil, &Denied{fmt.Sprintf("%s was asked for by %s, who alone can withdraw it; an approver can reject it", id, p.RequestedBy)}
+		if p.Owner() != req.Caller.Owner() {
+			return nil, &Denied{fmt.Sprintf("%s was asked for by %s, who alone can withdraw it; an approver can reject it", id, p.Owner())}
 		}
 		return &command.WithdrawProposal{Proposal: id, Comment: comment}, nil
 	})
@@ -180,7 +180,7 @@ func (s *Service) execute(ctx context.Context, p *lifecycle.Proposal) error {
 	if o := state.DryRun(v, cmd); !o.OK() {
 		return o.Err()
 	}
-	if _, err := s.audit.Append(ctx, audit.Record{Kind: audit.Decision, Principal: p.RequestedBy, Verb: string(p.Verb), Key: string(p.Key), RequestID: p.RequestID,
+	if _, err := s.audit.Append(ctx, audit.Record{Kind: audit.Decision, Principal: p.RequestedBy, Person: string(p.Person), Verb: string(p.Verb), Key: string(p.Key), RequestID: p.RequestID,
 		Allowed: true, Detail: "approved as " + p.ID, Index: v.Position().Index}); err != nil {
 		return fmt.Errorf("%w: %w", ErrAudit, err)
 	}

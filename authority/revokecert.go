@@ -13,7 +13,7 @@ import (
 )
 
 // RevokeCertificates revokes certificates of one issuer. Operators of the issuer may do it,
-// and a principal that requested all of the certificates. It refuses CA certificates.
+// and a caller who requested all of the certificates. It refuses CA certificates.
 func (s *Service) RevokeCertificates(ctx context.Context, req Request, issuer string, items []command.RevokeItem) (Result, error) {
 	return s.revokeCertificates(ctx, req, issuer, items, false)
 }
@@ -33,7 +33,7 @@ func (s *Service) revokeCertificates(ctx context.Context, req Request, issuer st
 		return Result{}, fmt.Errorf("look for certificates: %w", err)
 	}
 	verb := access.CertRevoke
-	if requestedAll(req.Caller.Principal, found) {
+	if requestedAll(req.Caller.Owner(), found) {
 		verb = access.CertRevokeOwn
 	}
 	return s.change(ctx, req.of("cert.revoke"), verb, lifecycle.KeyID(issuer), func(v *state.View) (command.Body, []command.RowRef, error) {
@@ -78,10 +78,10 @@ func checkIssuer(issuer string, serials []lifecycle.Serial, found []*lifecycle.C
 	return nil
 }
 
-// requestedAll reports whether the principal requested all of the certificates.
-func requestedAll(principal string, certs []*lifecycle.Certificate) bool {
+// requestedAll reports whether the caller requested all of the certificates.
+func requestedAll(caller lifecycle.Owner, certs []*lifecycle.Certificate) bool {
 	for _, c := range certs {
-		if c == nil || c.Requester != principal {
+		if c == nil || c.Owner() != caller {
 			return false
 		}
 	}

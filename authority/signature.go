@@ -67,7 +67,7 @@ const verbRecord = "signature.record"
 
 // recordGroup writes an audit record about a refused group.
 func (p *Peer) recordGroup(n *lifecycle.Node, g *command.SignatureGroup, why string) error {
-	if err := p.s.audit.AppendAsync(audit.Record{Kind: audit.Decision, Principal: g.Principal, Verb: verbRecord, Key: string(g.Key), Version: g.Version,
+	if err := p.s.audit.AppendAsync(audit.Record{Kind: audit.Decision, Principal: g.Principal, Person: string(g.Person), Verb: verbRecord, Key: string(g.Key), Version: g.Version,
 		KID: g.KID, RequestID: g.RequestID, Remote: p.remote, Detail: "node " + n.Name + ": " + why}); err != nil {
 		return fmt.Errorf("%w: %w", ErrAudit, err)
 	}

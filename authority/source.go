@@ -14,7 +14,7 @@ import (
 // revoke its own tokens, unless it has used them to give access to others.
 func (s *Service) RevokeSources(ctx context.Context, req Request, sources []lifecycle.Source) (Result, error) {
 	verb := access.TokenEdit
-	if affectsOnly(s.View(), req.Caller.Principal, sources) {
+	if affectsOnly(s.View(), req.Caller.Owner(), sources) {
 		verb = access.TokenSelf
 	}
 	return s.change(ctx, req.of("source.revoke"), verb, "", func(v *state.View) (command.Body, []command.RowRef, error) {
@@ -34,16 +34,16 @@ func (s *Service) RevokeSources(ctx context.Context, req Request, sources []life
 	})
 }
 
-// affectsOnly reports whether the sources, and everything derived from them, are tokens of the principal,
+// affectsOnly reports whether the sources, and everything derived from them, are tokens of the caller,
 // or service accounts of its team and their tokens.
 // A former admin could otherwise still revoke the tokens that it once created for others.
-func affectsOnly(v *state.View, principal string, sources []lifecycle.Source) bool {
+func affectsOnly(v *state.View, caller lifecycle.Owner, sources []lifecycle.Source) bool {
 	foreign := func(s lifecycle.Source) bool {
 		if s.Kind() == lifecycle.FromPrincipal {
-			return s.Name() == principal || !answersFor(v, principal, s.Name())
+			return s.Name() == caller.Principal || !answersFor(v, caller, lifecycle.Owner{Principal: s.Name()})
 		}
 		t := v.Token(s.Name())
-		return s.Kind() != lifecycle.FromToken || t == nil || !answersFor(v, principal, t.Principal)
+		return s.Kind() != lifecycle.FromToken || t == nil || !answersFor(v, caller, t.Owner())
 	}
 	if slices.ContainsFunc(sources, foreign) {
 		return false
@@ -63,6 +63,8 @@ func checkSourceExists(v *state.View, s lifecycle.Source) error {
 		}
 	case kind == lifecycle.FromNode && !slices.ContainsFunc(v.Nodes(), func(n *lifecycle.Node) bool { return n.ID.Source() == s }):
 		return Refuse(state.NodeNotFound, "chancery node list", "no node has the source %s", s)
+	case kind == lifecycle.FromPerson: // a login stores nothing, so only the provider can be checked
+		return checkSourceExists(v, lifecycle.FromIDP.Of(lifecycle.PersonID(s.Name()).Provider()))
 	case kind == lifecycle.FromToken, kind == lifecycle.FromNode, v.KnowsSource(s):
 	case kind == lifecycle.FromIDP:
 		return Refuse(state.IDPNotFound, "chancery idp list", "there is no identity provider %.80q, and none was removed at state format 6", s.Name())

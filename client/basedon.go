@@ -50,7 +50,7 @@ func commandThatStores(response any) command.Body {
 		}
 		return &command.UpdateConsumer{Consumer: record}
 	case *wire.Principal:
-		record := command.PrincipalRecord{Name: r.Name, Kind: r.Kind, SSHKeys: r.SSHKeys, Certs: r.Certs}
+		record := command.PrincipalRecord{Name: r.Name, Kind: r.Kind, SSHKeys: r.SSHKeys, Certs: r.Certs, SSOOnly: r.SSOOnly}
 		for _, role := range r.Roles {
 			grant, _ := lifecycle.ParseGrant(role)
 			record.Grants = append(record.Grants, grant)

@@ -12,7 +12,7 @@ import (
 // Event converts a leaf of the lifecycle log to its JSON form, for the API and for webhooks.
 func Event(v *state.View, l *state.Leaf) wire.Event {
 	e := wire.Event{ID: wire.EventID(v.Position().Epoch, l.Index), At: wire.Time(l.At), Kind: l.Kind, Key: wire.Text(l.Key), Version: wire.Number(l.Version),
-		KID: wire.Text(l.KID), Actor: l.Actor, RequestID: wire.Text(l.RequestID), Before: wire.Text(l.Before), After: wire.Text(l.After),
+		KID: wire.Text(l.KID), Actor: l.Actor, PersonID: l.Person, RequestID: wire.Text(l.RequestID), Before: wire.Text(l.Before), After: wire.Text(l.After),
 		Link: eventLink(v, l), Reason: wire.Text(l.Reason), Consumer: wire.Text(l.Consumer), Proposal: wire.Text(l.Proposal), Detail: l.Detail, Data: eventData(v, l), Index: l.Index}
 	if len(l.Serials) == 1 && l.Count <= 1 {
 		e.Serial = wire.Text(l.Serials[0].String())

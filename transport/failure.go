@@ -12,6 +12,7 @@ import (
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/audit"
 	"github.com/chancery-project/chancery/authority/hsm"
+	"github.com/chancery-project/chancery/authority/idp"
 	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -22,12 +23,13 @@ import (
 // Internal, and its text is not sent.
 func Failure(err error) *wire.Error {
 	var (
-		known    *wire.Error
-		rejected *state.Rejection
-		refusal  *authority.Refusal
-		denied   *authority.Denied
-		expired  *authority.Expired
-		busy     *hsm.Busy
+		known     *wire.Error
+		rejected  *state.Rejection
+		refusal   *authority.Refusal
+		denied    *authority.Denied
+		expired   *authority.Expired
+		busy      *hsm.Busy
+		ambiguous *idp.AmbiguousError
 	)
 	switch {
 	case errors.Is(err, ledger.ErrIndeterminate):
@@ -48,6 +50,10 @@ func Failure(err error) *wire.Error {
 		return e
 	case errors.As(err, &denied):
 		return wire.Errorf(wire.Denied, "%s", denied.Why).WithHint("chancery auth whoami")
+	case errors.As(err, &ambiguous):
+		e := wire.Errorf(wire.AmbiguousPrincipal, "%s", ambiguous.Error())
+		e.Principals = ambiguous.Principals
+		return e.WithHint("chancery login --sso %s --principal NAME", ambiguous.Person.Provider())
 	case errors.As(err, &expired):
 		return wire.Errorf(wire.Unauthenticated, "%s", expired.Error()).WithHint("within 30 days: chancery auth renew")
 	case errors.Is(err, ledger.ErrNoLease):

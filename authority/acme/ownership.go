@@ -47,7 +47,7 @@ func (d *Service) authorizeRevocation(v *state.View, s *sender, c *lifecycle.Cer
 
 // mayReplace reports whether the account may mark c as replaced by an order for names.
 func (d *Service) mayReplace(account *lifecycle.Token, c *lifecycle.Certificate, names []string) bool {
-	if c.Requester != account.Principal {
+	if c.Owner() != account.Owner() {
 		return false
 	}
 	// Certificates from before format 5 record no account, and their authorizations have
@@ -58,7 +58,7 @@ func (d *Service) mayReplace(account *lifecycle.Token, c *lifecycle.Certificate,
 
 // mayDownload reports whether the account may fetch c.
 func mayDownload(account *lifecycle.Token, c *lifecycle.Certificate) bool {
-	return c.Requester == account.Principal && (!account.Account.Unbound || c.Account == "" || c.Account == account.ID)
+	return c.Owner() == account.Owner() && (!account.Account.Unbound || c.Account == "" || c.Account == account.ID)
 }
 
 // controls reports whether an unbound account ordered c or holds valid authorizations for
@@ -70,7 +70,7 @@ func (d *Service) controls(account *lifecycle.Token, c *lifecycle.Certificate) b
 			validated = append(validated, a.Name)
 		}
 	}
-	return c.Requester == account.Principal && (c.Account == account.ID || coversNames(validated, c))
+	return c.Owner() == account.Owner() && (c.Account == account.ID || coversNames(validated, c))
 }
 
 // coversNames reports whether identifiers, as a client spelled them, include all names of c.

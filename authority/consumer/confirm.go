@@ -48,7 +48,7 @@ func (s *Service) Confirm(ctx context.Context, st Statement) (*Receipt, error) {
 		return nil, ledger.ErrNotLeader
 	}
 	r, err := s.confirm(ctx, s.Ledger.View(), &st)
-	rec := audit.Record{Kind: audit.Outcome, Principal: st.Caller.Principal, Verb: "consumer.confirm", Key: string(st.Key), RequestID: st.RequestID,
+	rec := audit.Record{Kind: audit.Outcome, Principal: st.Caller.Principal, Person: string(st.Caller.Person), Verb: "consumer.confirm", Key: string(st.Key), RequestID: st.RequestID,
 		Remote: st.Caller.Remote, Allowed: err == nil, Detail: st.Instance}
 	if err != nil {
 		rec.Detail = strings.TrimSpace(st.Instance + ": " + err.Error())

@@ -47,7 +47,8 @@ type token struct {
 	idp    *lifecycle.IDP
 	key    lifecycle.IDPKey // that verified it
 	claims lifecycle.TokenClaims
-	text   string // issuer, subject and id, for the audit journal
+	person lifecycle.PersonID // "" unless the provider has single sign-on
+	text   string             // issuer, subject and id, for the audit journal
 	times
 }
 
@@ -109,6 +110,11 @@ func verify(v *state.View, compact string, now lifecycle.Instant) (*token, error
 	t.limitToWarnAfter()
 	if err := t.check(now); err != nil {
 		return nil, err
+	}
+	if idp.SSO != nil {
+		if err := t.identifyPerson(said.audiences); err != nil {
+			return nil, err
+		}
 	}
 	return t, nil
 }

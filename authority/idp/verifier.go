@@ -21,13 +21,20 @@ type Verifier struct {
 	Fetched KeyCache
 
 	mu    sync.RWMutex // guards seen and bytes
-	seen  map[[sha256.Size]byte]*Identified
+	seen  map[cacheKey]*Identified
 	bytes int
+}
+
+// A cacheKey identifies a token and the principal that the request selected for it.
+type cacheKey struct {
+	digest    [sha256.Size]byte
+	principal string
 }
 
 // Identified says which principal a token belongs to.
 type Identified struct {
 	Principal string
+	Person    lifecycle.PersonID // "" unless the provider has single sign-on
 	Admission lifecycle.Admission
 	Rule      lifecycle.Source // the first rule of the principal that matches
 	Token     string           // issuer, subject and id, for the audit journal
@@ -41,8 +48,14 @@ type Identified struct {
 // Identify returns the principal of a token. A nil Verifier remembers nothing, and has fetched
 // no keys.
 func (r *Verifier) Identify(v *state.View, compact string, now lifecycle.Instant) (*Identified, error) {
-	digest := sha256.Sum256([]byte(compact))
-	if known := r.known(digest); known != nil && known.holds(v) && r.trusts(v, known.Admission.IDP, known.key) {
+	return r.IdentifyAs(v, compact, "", now)
+}
+
+// IdentifyAs is Identify for a request that may select one of the principals that a person's token
+// matches. A workload's token must match only one, and principal has no effect on it.
+func (r *Verifier) IdentifyAs(v *state.View, compact, principal string, now lifecycle.Instant) (*Identified, error) {
+	key := cacheKey{sha256.Sum256([]byte(compact)), principal}
+	if known := r.known(key); known != nil && known.holds(v) && r.trusts(v, known.Admission.IDP, known.key) {
 		if err := known.times.check(now); err != nil {
 			return nil, err
 		}
@@ -55,20 +68,33 @@ func (r *Verifier) Identify(v *state.View, compact string, now lifecycle.Instant
 	if !r.trusts(v, t.idp.Name, t.key) {
 		return nil, &UnconfirmedKeyError{IDP: t.idp.Name, kid: t.key.KID}
 	}
-	found := v.PrincipalsOfToken(t.idp.Name, t.claims)
-	if len(found) != 1 {
-		return nil, notOne(t, found)
+	p, err := principalOf(v, t, principal)
+	if err != nil {
+		return nil, err
 	}
 	at := v.Position()
-	who := &Identified{Principal: found[0].Name, Token: t.text, Claims: t.claims, key: t.key, size: len(compact), times: t.times, epoch: at.Epoch,
+	who := &Identified{Principal: p.Name, Person: t.person, Token: t.text, Claims: t.claims, key: t.key, size: len(compact), times: t.times, epoch: at.Epoch,
 		Admission: lifecycle.Admission{Index: at.Index, IDP: t.idp.Name, ExpiresAt: t.ends}}
-	for _, rule := range slices.Backward(found[0].Identities) {
+	for _, rule := range slices.Backward(p.Identities) {
 		if rule.IDP == t.idp.Name && rule.MatchesToken(t.claims) && !rule.LacksTenant(t.idp.Issuer) {
 			who.Rule = rule.Source()
 		}
 	}
-	r.remember(digest, who, now)
+	if principal == "" || principal == p.Name { // other values would let one token fill the cache
+		r.remember(key, who, now)
+	}
 	return who, nil
+}
+
+func principalOf(v *state.View, t *token, requested string) (*lifecycle.Principal, error) {
+	switch found := v.PrincipalsOfToken(t.idp.Name, t.claims); {
+	case t.person != "":
+		return selectPrincipal(t, found, requested)
+	case len(found) != 1:
+		return nil, notOne(t, found)
+	default:
+		return found[0], nil
+	}
 }
 
 // trusts reports whether this node may use a provider's key from the log.
@@ -91,59 +117,55 @@ func notOne(t *token, found []*lifecycle.Principal) error {
 	if len(found) == 0 {
 		return fmt.Errorf("no principal has the claims of this token of %s; an admin gives it to one with: chancery principal grant NAME --jwt '%.300s'", t.idp.Name, suggestRule(t))
 	}
-	names := make([]string, len(found))
-	for i, p := range found {
-		names[i] = p.Name
-	}
-	return fmt.Errorf("the token stands for %d principals, %s: an admin names further claims for one of them (--jwt)", len(found), strings.Join(names, " and "))
+	return fmt.Errorf("the token stands for %d principals, %s: an admin names further claims for one of them (--jwt)", len(found), strings.Join(principalNames(found), " and "))
 }
 
-func (r *Verifier) known(digest [sha256.Size]byte) *Identified {
+func (r *Verifier) known(key cacheKey) *Identified {
 	if r == nil {
 		return nil
 	}
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	return r.seen[digest]
+	return r.seen[key]
 }
 
-func (r *Verifier) remember(digest [sha256.Size]byte, who *Identified, now lifecycle.Instant) {
+func (r *Verifier) remember(key cacheKey, who *Identified, now lifecycle.Instant) {
 	if r == nil {
 		return
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.seen == nil {
-		r.seen = map[[sha256.Size]byte]*Identified{}
+		r.seen = map[cacheKey]*Identified{}
 	}
-	r.evict(digest)
+	r.evict(key)
 	if r.bytes >= maxRememberedBytes {
 		r.forget(now)
 	}
-	r.seen[digest] = who
+	r.seen[key] = who
 	r.bytes += who.size
 }
 
-func (r *Verifier) evict(digest [sha256.Size]byte) {
-	if who := r.seen[digest]; who != nil {
+func (r *Verifier) evict(key cacheKey) {
+	if who := r.seen[key]; who != nil {
 		r.bytes -= who.size
-		delete(r.seen, digest)
+		delete(r.seen, key)
 	}
 }
 
 // forget makes room. It removes expired tokens first, and then others, which are verified
 // again when they are used.
 func (r *Verifier) forget(now lifecycle.Instant) {
-	for digest, who := range r.seen {
+	for key, who := range r.seen {
 		if who.times.ends <= now {
-			r.evict(digest)
+			r.evict(key)
 		}
 	}
-	for digest := range r.seen {
+	for key := range r.seen {
 		if r.bytes < maxRememberedBytes*7/8 {
 			return
 		}
-		r.evict(digest)
+		r.evict(key)
 	}
 }
 

@@ -296,7 +296,7 @@ func (j *issuance) announcement(m signing.Authorization, profile *pki.Profile, n
 	return command.IssueItem{Source: source, Serial: d.Serial, Issuer: m.Key.ID, Version: m.Version.Number, KID: m.Instance.KID, Profile: profile.Name,
 		ProfileHash: profile.Hash[:], TBSHash: d.TBSHash[:], SPKIHash: d.SPKIHash[:], Subject: d.Subject, DNS: d.Names.DNS, IPs: d.Names.IPs,
 		URIs: d.Names.URIs, Emails: d.Names.Emails, Logins: d.Logins, Hosts: d.Hosts, NotBefore: d.NotBefore, NotAfter: d.NotAfter, DeadlineAt: now.Add(intentLife),
-		Requester: j.Caller.Principal, TokenID: j.Caller.TokenID, Admission: j.Caller.Admission, RequestID: j.RequestID, RequestDigest: j.digest,
+		Requester: j.Caller.Principal, Person: j.Caller.Person, TokenID: j.Caller.TokenID, Admission: j.Caller.Admission, RequestID: j.RequestID, RequestDigest: j.digest,
 		Replaces: j.Replaces, ByCertificate: j.byCertificate, DN: d.DN, UPNs: d.Names.UPNs, CA: d.IsCA}
 }
 
@@ -319,6 +319,7 @@ func requester(v *state.View, issuer lifecycle.KeyID, name string) pki.Requester
 // because its lead chooses whose tokens identify it, and could so choose the claims.
 func callerRequester(v *state.View, issuer lifecycle.KeyID, c authority.Caller) pki.Requester {
 	r := requester(v, issuer, c.Principal)
+	r.Person = c.Person
 	if p := v.Principal(c.Principal); c.Claims != nil && p != nil && p.Team == "" {
 		r.Claim = c.Claims.Values
 	}

@@ -28,8 +28,8 @@ type Renewal struct {
 	ReceivedAt time.Duration
 	Remote     string
 
-	// Authenticate returns the caller. It is called only if one of the certificate's sources is
-	// compromised or its profile uses claims, and may be nil.
+	// Authenticate returns the caller. It is called only if the certificate is a person's, one of its
+	// sources is compromised or its profile uses claims, and may be nil.
 	Authenticate func() (authority.Caller, error)
 }
 
@@ -114,12 +114,16 @@ func (r *Renewal) requester(old *lifecycle.Certificate, why string) (caller auth
 			return caller, err
 		}
 	}
-	if err == nil && caller.Principal == old.Requester {
+	if err == nil && caller.Principal == old.Requester && (old.Person == "" || caller.Person == old.Person) {
 		return caller, nil
 	}
 	renew := "chancery cert renew"
 	if old.SSH() {
 		renew = "chancery ssh renew"
+	}
+	if old.Person != "" {
+		return caller, authority.Refuse(state.Denied, fmt.Sprintf("run chancery login --sso %s --principal %s, then %s", old.Person.Provider(), old.Requester, renew),
+			"%s; renewing it requires that person's login as %s", why, old.Requester)
 	}
 	return caller, authority.Refuse(state.Denied, "run "+renew+" again with a credential of "+old.Requester,
 		"%s; renewing it requires a valid credential of %s, and the request has none", why, old.Requester)

@@ -100,7 +100,7 @@ func (s *Service) authenticateSSHRenewal(v *state.View, r *Renewal) (*lifecycle.
 // signature nor the key ID, which binds the requester and the whole serial number, so the record
 // counts only once this node has.
 func (s *Service) checkSSHRenewable(v *state.View, old *lifecycle.Certificate, cert *ssh.Certificate) error {
-	if p, err := authority.IdentifySSHCertificate(v, cert); err != nil || p.ID.KID != old.IssuerKID || cert.KeyId != pki.SSHKeyID(old.Requester, old.Serial) {
+	if p, err := authority.IdentifySSHCertificate(v, cert); err != nil || p.ID.KID != old.IssuerKID || cert.KeyId != pki.PersonSSHKeyID(old.Requester, old.Person, old.Serial) {
 		if err != nil && authority.CodeOf(err) == "" {
 			return err
 		}

@@ -24,10 +24,11 @@ import (
 const reservationMargin = lifecycle.Hour
 
 // skipsLog reports whether the order's certificate may be issued without a log entry. A renewal is
-// stored because the row of its predecessor must point to it.
+// stored because the row of its predecessor must point to it, and a person's certificate so that it
+// can be revoked when the person leaves.
 func (o *Order) skipsLog(v *state.View) bool {
 	p := v.Profile(o.Profile)
-	return p != nil && !p.Stored() && !o.Store && o.Replaces == nil && !mustAnnounce(v, lifecycle.KeyID(o.Issuer), o.Profile)
+	return p != nil && !p.Stored() && !o.Store && o.Replaces == nil && o.Caller.Person == "" && !mustAnnounce(v, lifecycle.KeyID(o.Issuer), o.Profile)
 }
 
 // unstoredCert is the state of a request for an unstored certificate.

@@ -17,6 +17,8 @@ type Requester struct {
 	Name  string // of the principal
 	Roles []lifecycle.Role
 	Claim func(name string) []string // of its identity provider's token; nil if it has none
+
+	Person lifecycle.PersonID // who logged in as the principal; "" = no single sign-on
 }
 
 // rolePrefix begins a rule for everybody with a role.

@@ -139,7 +139,7 @@ func DraftSSH(o SSHOrder) (*Draft, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: the CA's key: %w", ErrOrder, err)
 	}
-	c := &ssh.Certificate{Nonce: make([]byte, 32), Key: o.Key, Serial: o.Serial.SSH(), CertType: ssh.UserCert, KeyId: SSHKeyID(o.Requester.Name, o.Serial),
+	c := &ssh.Certificate{Nonce: make([]byte, 32), Key: o.Key, Serial: o.Serial.SSH(), CertType: ssh.UserCert, KeyId: PersonSSHKeyID(o.Requester.Name, o.Requester.Person, o.Serial),
 		ValidPrincipals: o.Logins, ValidAfter: uint64(o.Now.Add(-o.Profile.Terms.Backdate) / 1000), ValidBefore: uint64(o.Now.Add(o.TTL) / 1000), SignatureKey: ca}
 	rand.Read(c.Nonce) // never fails: crypto/rand ends the process instead
 	if len(o.Hosts) > 0 {
@@ -161,6 +161,14 @@ func DraftSSH(o SSHOrder) (*Draft, error) {
 // SSHKeyID returns the name that sshd writes into its log when somebody uses the certificate:
 // the requester and the serial.
 func SSHKeyID(requester string, s lifecycle.Serial) string { return requester + "/" + s.String() }
+
+// PersonSSHKeyID is SSHKeyID with the person's name after the principal's, if there is a person.
+func PersonSSHKeyID(principal string, person lifecycle.PersonID, s lifecycle.Serial) string {
+	if person != "" {
+		principal += ":" + person.Name()
+	}
+	return SSHKeyID(principal, s)
+}
 
 // ParseSSHKeyID finds the serial in such a name.
 func ParseSSHKeyID(id string) (lifecycle.Serial, error) {

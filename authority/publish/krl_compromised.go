@@ -26,7 +26,10 @@ func findCompromisedKeys(view *state.View, name lifecycle.KeyID) (*compromisedKe
 	if err != nil {
 		return nil, err
 	}
-	type report struct{ keyHash, requester string }
+	type report struct {
+		keyHash, requester string
+		person             lifecycle.PersonID
+	}
 	out, seen := &compromisedKeys{serials: map[string][]uint64{}}, map[report]bool{}
 	untracked, err := untrackedCompromises(view, name)
 	if err != nil {
@@ -38,15 +41,15 @@ func findCompromisedKeys(view *state.View, name lifecycle.KeyID) (*compromisedKe
 		case r.Scope >= lifecycle.ScopeIssuer && len(r.SSHKey) > 0 && !isSSHCA(view, r.SSHKey):
 			out.keys = append(out.keys, r.SSHKey)
 		default:
-			certs = append(certs, &lifecycle.Certificate{SPKIHash: r.SPKIHash, Requester: r.Requester, Revocation: &r.CertRevocation})
+			certs = append(certs, &lifecycle.Certificate{SPKIHash: r.SPKIHash, Requester: r.Requester, Person: r.Person, Revocation: &r.CertRevocation})
 		}
 	}
 	for _, c := range certs {
 		q := state.CertQuery{Issuer: name, SPKIHash: c.SPKIHash}
 		if c.Revocation.Scope < lifecycle.ScopeIssuer {
-			q.Requester = c.Requester
+			q.Requester, q.Person = c.Requester, c.Person
 		}
-		r := report{string(q.SPKIHash), q.Requester}
+		r := report{string(q.SPKIHash), q.Requester, q.Person}
 		if seen[r] || r.keyHash == "" { // the key of an unrecorded certificate is unknown
 			continue
 		}

@@ -104,7 +104,7 @@ func notRecorded(format string, args ...any) error {
 // group returns what the log records about a request: the signatures that were made,
 // without failed ones.
 func (j *job) group(items []Item, tbs [][]byte) command.SignatureGroup {
-	g := command.SignatureGroup{Key: j.right.Key.ID, Version: j.right.Version.Number, KID: j.right.Instance.KID, Principal: j.Caller.Principal,
+	g := command.SignatureGroup{Key: j.right.Key.ID, Version: j.right.Version.Number, KID: j.right.Instance.KID, Principal: j.Caller.Principal, Person: j.Caller.Person,
 		TokenID: j.Caller.TokenID, Admission: j.Caller.Admission, RequestID: j.ID, Items: make([]command.SignatureItem, 0, len(items))}
 	for i := range items {
 		if items[i].Err == nil {

@@ -256,7 +256,7 @@ func (j *job) record(kind audit.Kind, at time.Time, tbs []byte) audit.Record {
 		sum = sha256Of(j.right.Key.Alg, tbs)
 	}
 	verb := cmp.Or(j.verb, "key.sign")
-	return audit.Record{At: at, Kind: kind, Principal: j.Caller.Principal, Verb: verb, Key: string(j.right.Key.ID), Version: j.right.Version.Number,
+	return audit.Record{At: at, Kind: kind, Principal: j.Caller.Principal, Person: string(j.Caller.Person), Verb: verb, Key: string(j.right.Key.ID), Version: j.right.Version.Number,
 		KID: j.right.Instance.KID, RequestID: j.ID, Remote: j.Caller.Remote, Allowed: true, Detail: j.Caller.Shown, Digest: hex.EncodeToString(sum), Index: j.position().Index}
 }
 
@@ -272,7 +272,7 @@ func sha256Of(alg lifecycle.Algorithm, tbs []byte) []byte {
 
 // refused records that a request was refused before the key was used.
 func (s *Signer) refused(r Request, err error) error {
-	rec := audit.Record{At: s.Clock(), Kind: audit.SignRefused, Principal: r.Caller.Principal, Verb: "key.sign", Key: r.Key, RequestID: r.ID, Remote: r.Caller.Remote, Detail: err.Error()}
+	rec := audit.Record{At: s.Clock(), Kind: audit.SignRefused, Principal: r.Caller.Principal, Person: string(r.Caller.Person), Verb: "key.sign", Key: r.Key, RequestID: r.ID, Remote: r.Caller.Remote, Detail: err.Error()}
 	if recErr := s.Audit.AppendAsync(rec); recErr != nil {
 		return errors.Join(err, recErr)
 	}

@@ -2,6 +2,7 @@ package command
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
@@ -55,6 +56,8 @@ type Header struct {
 
 	// Source is the credential with which the actor authenticated. From Format 6 on.
 	Source lifecycle.Source `cbor:"12,keyasint,omitempty"`
+	// Person is who authenticated as the actor, or who created its ACME binding. From Format 6 on.
+	Person lifecycle.PersonID `cbor:"13,keyasint,omitempty"`
 }
 
 // Body is one command. Kind returns its number, which never changes. Check validates
@@ -158,7 +161,7 @@ func (c *Command) Check() error {
 	if err := checkSignatures(h.Signatures); err != nil {
 		return err
 	}
-	if err := optionalSource(h.Source); err != nil {
+	if err := cmp.Or(optionalSource(h.Source), h.Person.Check()); err != nil {
 		return err
 	}
 	if h.RequestID != "" {

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
+	"slices"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
@@ -25,7 +26,8 @@ type SignatureGroup struct {
 	RequestID string          `cbor:"6,keyasint,omitempty"`
 	Items     []SignatureItem `cbor:"7,keyasint"`
 
-	Admission lifecycle.Admission `cbor:"8,keyasint,omitzero"` // how a caller without a token was admitted; from Format 4 on
+	Admission lifecycle.Admission `cbor:"8,keyasint,omitzero"`  // how a caller without a token was admitted; from Format 4 on
+	Person    lifecycle.PersonID  `cbor:"9,keyasint,omitempty"` // who authenticated as Principal; from Format 6 on
 }
 
 func (g *SignatureGroup) check() error {
@@ -37,7 +39,7 @@ func (g *SignatureGroup) check() error {
 			return err
 		}
 	}
-	if err := cmp.Or(checkAdmission(g.Admission), text("request id", g.RequestID, false)); err != nil {
+	if err := cmp.Or(checkAdmission(g.Admission), g.Person.Check(), text("request id", g.RequestID, false)); err != nil {
 		return err
 	}
 	if len(g.Items) == 0 {
@@ -88,4 +90,8 @@ func checkKID(kid string) error {
 		return fmt.Errorf("kid %q is not the base64url of a SHA-256", kid)
 	}
 	return nil
+}
+
+func (c *RecordSignatures) format() uint64 {
+	return format6If(slices.ContainsFunc(c.Groups, func(g SignatureGroup) bool { return g.Person != "" }))
 }

@@ -24,6 +24,8 @@ type UntrackedItem struct {
 	Requester    string                    `cbor:"9,keyasint,omitempty" json:"requester,omitempty"`   // required for ScopeRequester
 	SSHKey       []byte                    `cbor:"10,keyasint,omitempty" json:"ssh_key,omitempty"`    // the public key, for the KRL to list after a compromise
 	SSHKeyID     []byte                    `cbor:"11,keyasint,omitempty" json:"ssh_key_id,omitempty"` // the KRL lists it in place of the serial number 0
+
+	Person lifecycle.PersonID `cbor:"-" json:"-"` // of a reapplied withdrawal; only Apply sets it
 }
 
 // Limits of an UntrackedItem.

@@ -54,7 +54,7 @@ func WithdrawalFormat(w *lifecycle.Withdrawal) uint64 {
 	if w.Remaining != nil && slices.ContainsFunc(w.Remaining.Identities, lifecycle.Identity.HasScope) {
 		return Format6
 	}
-	if w.Remaining != nil && w.Remaining.Provider != nil && w.Remaining.Provider.SSO != nil {
+	if r := w.Remaining; r != nil && (r.SSOOnly || r.Provider != nil && r.Provider.SSO != nil) || w.Certificate != nil && w.Certificate.Person != "" {
 		return Format6
 	}
 	return Format5
@@ -103,7 +103,7 @@ func CheckWithdrawal(w *lifecycle.Withdrawal) error {
 	if c.CA != nil {
 		err = cmp.Or(err, checkKID(c.CA.KID), c.CA.Serial.Check())
 	}
-	return cmp.Or(err, c.ID.Serial.Check(), checkDates(c.NotAfter), optionalHash(c.KeyHash), text("requester", c.Requester, false),
+	return cmp.Or(err, c.ID.Serial.Check(), checkDates(c.NotAfter), optionalHash(c.KeyHash), text("requester", c.Requester, false), c.Person.Check(),
 		size("SSH key", len(c.SSHKey), 0, maxSSHKeyBytes), size("SSH key ID", len(c.SSHKeyID), 0, maxSSHKeyIDBytes))
 }
 

@@ -25,8 +25,12 @@ func StaysExact(stored []lifecycle.Identity, rule lifecycle.Identity) bool {
 	return rule.Extended && !slices.ContainsFunc(stored, rule.Same) && slices.ContainsFunc(stored, rule.Exact().Same)
 }
 
-// Grant adds the roles and credentials of more to p.
+// Grant adds the roles and credentials of more to p. If more limits p to single sign-on, p loses its
+// client certificates.
 func Grant(p, more *command.PrincipalRecord) {
+	if more.SSOOnly {
+		p.SSOOnly, p.Certs = true, nil
+	}
 	p.Grants = union(p.Grants, more.Grants, same)
 	p.SSHKeys = union(p.SSHKeys, more.SSHKeys, sameSSHKey)
 	p.Certs = union(p.Certs, more.Certs, same)
@@ -36,10 +40,11 @@ func Grant(p, more *command.PrincipalRecord) {
 // Ungrant removes the roles and credentials of less from p. If p lacks one of them, it changes
 // nothing and returns false.
 func Ungrant(p, less *command.PrincipalRecord) bool {
-	if !containsAll(p.Grants, less.Grants, same) || !containsAll(p.SSHKeys, less.SSHKeys, sameSSHKey) ||
+	if less.SSOOnly && !p.SSOOnly || !containsAll(p.Grants, less.Grants, same) || !containsAll(p.SSHKeys, less.SSHKeys, sameSSHKey) ||
 		!containsAll(p.Certs, less.Certs, same) || !containsAll(p.Identities, less.Identities, selectsRule) {
 		return false
 	}
+	p.SSOOnly = p.SSOOnly && !less.SSOOnly
 	p.Grants = difference(p.Grants, less.Grants, same)
 	p.SSHKeys = difference(p.SSHKeys, less.SSHKeys, sameSSHKey)
 	p.Certs = difference(p.Certs, less.Certs, same)

@@ -96,6 +96,9 @@ type Certificate struct {
 	// KeySince is when an earlier certificate first had the same key, which outlasts the archiving
 	// of that certificate. It is 0 if that is not recorded; see state.View.KeySince. From Format 6 on.
 	KeySince Instant `cbor:"38,keyasint,omitempty"`
+
+	// Person requested it as Requester, and must log in to renew it. From Format 6 on.
+	Person PersonID `cbor:"39,keyasint,omitempty"`
 }
 
 // SSH reports whether it is an SSH certificate. Such a certificate always has logins or

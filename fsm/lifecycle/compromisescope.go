@@ -10,7 +10,7 @@ const (
 	// Format 5. It covers all certificates for the key but says nothing about the reporter,
 	// so any other scope may replace it.
 	ScopeUnset     CompromiseScope = iota
-	ScopeRequester                 // certificates of the same requester
+	ScopeRequester                 // certificates of the same requester and, if it has one, the same person
 	ScopeIssuer                    // certificates signed by the same CA key
 	ScopeCluster                   // all certificates
 )
@@ -22,7 +22,7 @@ func (s CompromiseScope) Limited() bool { return s == ScopeRequester || s == Sco
 func (s CompromiseScope) Covers(c, other *Certificate) bool {
 	switch s {
 	case ScopeRequester:
-		return other.Requester == c.Requester
+		return other.Requester == c.Requester && (c.Person == "" || other.Person == c.Person)
 	case ScopeIssuer:
 		return other.Issuer == c.Issuer
 	}

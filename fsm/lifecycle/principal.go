@@ -126,6 +126,9 @@ type Principal struct {
 	// Team is the key pattern of the team lead who created this service account, such as pay-*.
 	// From Format 6 on.
 	Team string `cbor:"12,keyasint,omitempty"`
+	// SSOOnly makes single sign-on the only way to authenticate as the principal. Its SSH keys still
+	// sign changes and approvals. From Format 6 on.
+	SSOOnly bool `cbor:"13,keyasint,omitempty"`
 }
 
 // SignsWith reports whether a role of the principal allows it to sign with the key.
@@ -154,6 +157,8 @@ type Token struct {
 
 	// Source is the credential that created the token, or the binding of an ACME account. From Format 6 on.
 	Source Source `cbor:"11,keyasint,omitempty"`
+	// Person created the token or the binding. From Format 6 on.
+	Person PersonID `cbor:"12,keyasint,omitempty"`
 }
 
 // Ended reports whether the token has expired.
@@ -170,4 +175,6 @@ type JoinToken struct {
 	Place     Place   `cbor:"7,keyasint,omitzero"`
 	PublicKey []byte  `cbor:"8,keyasint,omitempty"` // Ed25519, verifies a proof; from format 5 on
 	Source    Source  `cbor:"9,keyasint,omitempty"` // the credential that created it; from format 6 on
+
+	Person PersonID `cbor:"10,keyasint,omitempty"` // who created it; from format 6 on
 }

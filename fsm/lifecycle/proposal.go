@@ -53,6 +53,8 @@ type Proposal struct {
 	Comment      string           `cbor:"25,keyasint,omitempty"` // of the person who rejected or withdrew it
 	Versions     []uint64         `cbor:"26,keyasint,omitempty"` // of an executed one: the changed versions of the key
 	OwnKeys      []string         `cbor:"27,keyasint,omitempty"` // SSH keys of the requester when it was opened; an approval with one of them does not count, under any name
+
+	Person PersonID `cbor:"28,keyasint,omitempty"` // who opened it as RequestedBy; from Format 6 on
 }
 
 // FrozenApprover is a person who may approve a proposal, with the keys at the time when it

@@ -25,15 +25,16 @@ const (
 	FromNode       SourceKind = "node"       // the node that certified a key, by a prefix of its ID
 	FromUnrecorded SourceKind = "unrecorded" // a credential of the named principal that was used before Format 6
 	FromFirstKey   SourceKind = "key"        // the first key of certificates that renewed themselves to other keys, by a prefix of its hash
+	FromPerson     SourceKind = "person"     // a PersonID; rows record it in addition to the credential
 )
 
 // SourceKinds lists every kind.
-var SourceKinds = []SourceKind{FromToken, FromClientCert, FromSSHKey, FromJWTRule, FromIDP, FromPrincipal, FromNode, FromUnrecorded, FromFirstKey}
+var SourceKinds = []SourceKind{FromToken, FromClientCert, FromSSHKey, FromJWTRule, FromIDP, FromPrincipal, FromNode, FromUnrecorded, FromFirstKey, FromPerson}
 
 const (
 	// sourceDigits keeps certificate rows small. A collision can only make a revocation cover more.
 	sourceDigits   = 16
-	maxSourceBytes = 256
+	maxSourceBytes = 384 // a PersonID has up to 318
 )
 
 // Of returns the source of this kind with a name. Kinds that use a hash have their own constructors.

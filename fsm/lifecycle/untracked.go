@@ -65,6 +65,8 @@ type UntrackedRevocation struct {
 	Requester string `cbor:"4,keyasint,omitempty"` // "" = unknown
 	SSHKey    []byte `cbor:"5,keyasint,omitempty"` // the compromised public key of an SSH certificate
 	SSHKeyID  []byte `cbor:"6,keyasint,omitempty"` // identifies an SSH certificate with serial number 0
+
+	Person PersonID `cbor:"7,keyasint,omitempty"` // who requested it as Requester; from Format 6 on
 }
 
 // State returns CertHeld or CertRevoked.

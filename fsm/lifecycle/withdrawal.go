@@ -155,6 +155,8 @@ type WithdrawnCertificate struct {
 
 	// CA identifies the issuing CA's own certificate. It is nil unless a CA of this cluster signed it.
 	CA *UntrackedID `cbor:"8,keyasint,omitempty" json:"ca,omitempty"`
+
+	Person PersonID `cbor:"9,keyasint,omitempty" json:"person_id,omitempty"` // who requested it as Requester
 }
 
 // Remaining is what the subject still allowed after it was narrowed. It is an upper bound:
@@ -172,6 +174,8 @@ type Remaining struct {
 
 	// SignedChanges is set if the entry switched to signed_changes=required.
 	SignedChanges bool `cbor:"10,keyasint,omitempty" json:"signed_changes,omitempty"`
+	// SSOOnly is set if the principal could authenticate only with single sign-on.
+	SSOOnly bool `cbor:"11,keyasint,omitempty" json:"sso_only,omitempty"`
 }
 
 // Subject names what lost trust, such as "release/3" or a serial number.

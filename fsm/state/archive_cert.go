@@ -32,8 +32,8 @@ func archivable(get func(Table, string) []byte, c *lifecycle.Certificate, now li
 		return !lifecycle.SignsForLater(get(TableCertDERs, serial))
 	}
 	// A KRL lists even the expired certificates of a compromised key.
-	for _, scope := range []lifecycle.CompromiseScope{lifecycle.ScopeUnset, lifecycle.ScopeRequester, lifecycle.ScopeIssuer} {
-		if mark := get(TableCertKeys, keyMark(scopedKeyHash(scope, c.SPKIHash, c.Requester, c.Issuer))); len(mark) > 0 && mark[0] == keyCompromised {
+	for _, hash := range append(scopedKeyHashes(c.SPKIHash, c.Owner(), c.Issuer, true), c.SPKIHash) {
+		if mark := get(TableCertKeys, keyMark(hash)); len(mark) > 0 && mark[0] == keyCompromised {
 			return false
 		}
 	}

@@ -19,6 +19,7 @@ type CertQuery struct {
 	Name      string // any name in it, in full or with '*' for any run of characters: "web-*", "*.a.test"
 	SPKIHash  []byte
 	Requester string
+	Person    lifecycle.PersonID
 	Issuer    lifecycle.KeyID
 	Node      lifecycle.NodeID // of the issuer's instance
 	KID       string           // likewise
@@ -233,7 +234,8 @@ func (f *finder) fits(c *lifecycle.Certificate) bool {
 		len(q.States) > 0 && !slices.Contains(q.States, c.State),
 		q.Node != "" && c.Node != q.Node,
 		q.Requester != "" && c.Requester != q.Requester,
-		q.Derived != nil && !slices.ContainsFunc(f.v.SourcesOf(c), q.Derived.Includes),
+		q.Person != "" && c.Person != q.Person,
+		q.Derived != nil && !q.Derived.Includes(c.Person.Source()) && !slices.ContainsFunc(f.v.SourcesOf(c), q.Derived.Includes),
 		q.Profile != "" && c.Profile != q.Profile,
 		len(q.SPKIHash) > 0 && string(c.SPKIHash) != string(q.SPKIHash),
 		q.From != 0 && c.NotAfter < q.From,

@@ -126,6 +126,12 @@ func (v *View) RenewalNeedsCredentials(c *lifecycle.Certificate, version uint64)
 }
 
 func (r rows) renewalNeedsCredentials(cold Reader, c *lifecycle.Certificate, version uint64) string {
+	if c.Person != "" {
+		return fmt.Sprintf("certificate %s was issued to %s after a single sign-on", c.Serial, c.Person)
+	}
+	if p := get[lifecycle.Principal](r.hot, TablePrincipals, c.Requester); p != nil && p.SSOOnly {
+		return p.Name + " is limited to single sign-on"
+	}
 	// A certificate that still has the first key does not list it as a source. It needs a credential
 	// too, because a thief may have copied that key before the owner replaced it.
 	for _, s := range append(slices.Clip(r.SourcesOf(c)), firstKey(c)) {

@@ -156,7 +156,7 @@ func (x *tx) revokeKeyOf(c *lifecycle.Certificate, serial string) {
 		return
 	}
 	scope := c.Revocation.Scope
-	x.markCompromisedKey(scopedKeyHash(scope, c.SPKIHash, c.Requester, c.Issuer))
+	x.markCompromisedKey(scopedKeyHash(scope, c.SPKIHash, c.Owner(), c.Issuer))
 	x.reportedKeys = append(x.reportedKeys, c)
 	_, serials := keyRows(x.cold, c.SPKIHash, maxKeyCerts)
 	slices.Reverse(serials)

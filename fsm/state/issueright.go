@@ -122,15 +122,17 @@ func (x *tx) checkKeyOwner(it *command.IssueItem) Outcome {
 	if !known {
 		owner = x.keyOwner(it.SPKIHash, serials)
 	}
-	if owner != "" && owner != it.Requester {
+	// A renewal proves possession of the key, so a person may take over from before single sign-on.
+	adopts := it.Replaces != nil && owner == lifecycle.Owner{Principal: it.Requester}
+	if owner.Principal != "" && owner != it.Owner() && !adopts {
 		return refuse(KeyReused, it.Serial.String(), "the public key was certified for somebody else: make a new key pair")
 	}
 	return Outcome{}
 }
 
-// keyOwner returns the requester of the certificates for a public key, "" if there is none.
-// All of them have the same requester.
-func (x *tx) keyOwner(spkiHash []byte, serials []lifecycle.Serial) (owner string) {
+// keyOwner returns the requester of the certificates for a public key, or zero if there is none.
+// All of them have the same principal.
+func (x *tx) keyOwner(spkiHash []byte, serials []lifecycle.Serial) (owner lifecycle.Owner) {
 	var first *lifecycle.Serial
 	if len(serials) > 0 {
 		first = &serials[0]
@@ -139,13 +141,13 @@ func (x *tx) keyOwner(spkiHash []byte, serials []lifecycle.Serial) (owner string
 		return held.requester
 	}
 	if first == nil {
-		return ""
+		return lifecycle.Owner{}
 	}
 	c := x.certificate(*first)
 	if c == nil {
 		panic(&Corruption{Index: x.index, Err: fmt.Errorf("the index of public keys names certificate %s, which is not there", *first)})
 	}
-	return c.Requester
+	return c.Owner()
 }
 
 // checkIssueRight checks the right to issue a certificate, except for its names: node,

@@ -21,6 +21,7 @@ type Leaf struct {
 	Index     uint64
 	Sub       int // 0 for the first leaf of an entry
 	Actor     string
+	Person    lifecycle.PersonID // who acted as Actor or, for "cert.issued", requested the certificates; from format 6 on
 	RequestID string
 	Key       lifecycle.KeyID
 	Version   uint64
@@ -52,9 +53,9 @@ type field struct {
 
 // fields lists them in the order in which they are written. A name is never reused with
 // another meaning.
-func (l *Leaf) fields() [24]field {
+func (l *Leaf) fields() [25]field {
 	return [...]field{
-		{"kind", &l.Kind}, {"at", &l.At}, {"index", &l.Index}, {"sub", &l.Sub}, {"actor", &l.Actor}, {"request", &l.RequestID},
+		{"kind", &l.Kind}, {"at", &l.At}, {"index", &l.Index}, {"sub", &l.Sub}, {"actor", &l.Actor}, {"person", (*string)(&l.Person)}, {"request", &l.RequestID},
 		{"key", (*string)(&l.Key)}, {"version", &l.Version}, {"kid", &l.KID}, {"node", (*string)(&l.Node)}, {"before", &l.Before}, {"after", &l.After},
 		{"reason", &l.Reason}, {"detail", &l.Detail}, {"consumer", &l.Consumer}, {"proposal", &l.Proposal}, {"fence", &l.Fence}, {"fenced", &l.Nodes},
 		{"count", &l.Count}, {"digest", &l.Digest}, {"item", &l.Items}, {"serial", &l.Serials}, {"untracked", &l.Untracked}, {"command", &l.Command},

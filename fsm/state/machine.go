@@ -165,6 +165,9 @@ func (m *Machine) admit(x *tx, cmd *command.Command) Outcome {
 	if need := command.FormatOf(cmd.Body); c != nil && need > c.Format {
 		return refuse(FormatTooLow, cmd.Body.Kind().String(), "needs format %d, the cluster is at %d: it rises by itself a day after the last node was upgraded", need, c.Format)
 	}
+	if cmd.Header.Person != "" && c != nil && c.Format < command.Format6 {
+		return x.requiresFormat(command.Format6, "", "single sign-on")
+	}
 	at := cmd.Header.At
 	if adv, ok := cmd.Body.(*command.AdvanceClock); ok {
 		median, o := x.median(adv)

@@ -100,13 +100,16 @@ func (x *tx) narrowPrincipal(p *lifecycle.Principal, limit lifecycle.Remaining) 
 		signer := sha256.Sum256(r.SPKI)
 		keep.Certs = slices.Concat(keep.Certs, []string{hex.EncodeToString(signer[:])})
 	}
+	if x.lastAdmin(p.Name) || x.lastSigningAdmin(p) || len(lifecycle.Intersect(p.Certs, keep.Certs)) > 0 {
+		keep.SSOOnly = false
+	}
 	grants := lifecycle.IntersectFunc(p.Grants, keep.Grants, lifecycle.Grant.Covers)
 	widens := x.requiresSignatures() && x.mayReachLaterRule(p.Grants, grants)
 	if widens {
 		grants = slices.DeleteFunc(slices.Clone(grants), func(g lifecycle.Grant) bool { return g.Role == lifecycle.Signer })
 	}
 	if principalExceeds(p, &keep) {
-		o := x.writePrincipal(command.PrincipalRecord{Name: p.Name, Kind: p.Kind,
+		o := x.writePrincipal(command.PrincipalRecord{Name: p.Name, Kind: p.Kind, SSOOnly: p.SSOOnly || keep.SSOOnly,
 			Grants:     grants,
 			SSHKeys:    lifecycle.Intersect(p.SSHKeys, keep.SSHKeys),
 			Certs:      lifecycle.Intersect(p.Certs, keep.Certs),

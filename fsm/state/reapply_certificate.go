@@ -13,7 +13,7 @@ func (x *tx) reapplyToCertificate(w *lifecycle.Withdrawal) Outcome {
 	r := lifecycle.CertRevocation{Reason: w.Reason, At: x.clock, By: x.head.Actor, InvalidityAt: w.InvalidityAt,
 		Comment: w.Comment, Index: x.index, Scope: c.Scope}
 	x.clock = max(x.clock, w.At) // when other certificates for the key were revoked
-	ban := &lifecycle.Certificate{Issuer: w.Key, Requester: c.Requester, SPKIHash: c.KeyHash, Revocation: &r}
+	ban := &lifecycle.Certificate{Issuer: w.Key, Requester: c.Requester, Person: c.Person, SPKIHash: c.KeyHash, Revocation: &r}
 
 	var o Outcome
 	serial, _ := lifecycle.SerialOf(c.ID.Serial.Bytes()) // no row has the zero serial
@@ -29,7 +29,7 @@ func (x *tx) reapplyToCertificate(w *lifecycle.Withdrawal) Outcome {
 			return unchanged()
 		}
 		if len(row.SPKIHash) > 0 {
-			ban.Issuer, ban.Requester, ban.SPKIHash = row.Issuer, row.Requester, row.SPKIHash
+			ban.Issuer, ban.Requester, ban.Person, ban.SPKIHash = row.Issuer, row.Requester, row.Person, row.SPKIHash
 		} else if len(c.KeyHash) > 0 && c.ID.KID != "" && w.Reason.IsCompromise() {
 			o = x.reapplyToUntracked(c, *row.Revocation) // stores the key for the KRL
 		}
@@ -60,7 +60,7 @@ func (x *tx) reapplyToUntracked(c *lifecycle.WithdrawnCertificate, r lifecycle.C
 		if old.State() == lifecycle.CertRevoked { // revokeUntracked cannot change its date
 			old.CertRevocation = merged
 			if len(old.SPKIHash) == 0 {
-				old.SPKIHash, old.Requester, old.SSHKey, old.SSHKeyID = c.KeyHash, c.Requester, c.SSHKey, c.SSHKeyID
+				old.SPKIHash, old.Requester, old.Person, old.SSHKey, old.SSHKeyID = c.KeyHash, c.Requester, c.Person, c.SSHKey, c.SSHKeyID
 				x.keepSubject(old, x.untracked(c.ID))
 			}
 			x.coldPut(TableUntracked, untrackedKey(c.ID), command.Marshal(old))
@@ -70,7 +70,7 @@ func (x *tx) reapplyToUntracked(c *lifecycle.WithdrawnCertificate, r lifecycle.C
 		}
 	}
 	return x.revokeUntracked(&command.UntrackedItem{ID: c.ID, Reason: r.Reason, At: r.At, InvalidityAt: r.InvalidityAt, Comment: r.Comment,
-		NotAfter: c.NotAfter, SPKIHash: c.KeyHash, Scope: c.Scope, Requester: c.Requester, SSHKey: c.SSHKey, SSHKeyID: c.SSHKeyID})
+		NotAfter: c.NotAfter, SPKIHash: c.KeyHash, Scope: c.Scope, Requester: c.Requester, Person: c.Person, SSHKey: c.SSHKey, SSHKeyID: c.SSHKeyID})
 }
 
 // mergeRevocations combines a certificate's revocation, which may be nil, with a reapplied one. The
@@ -107,5 +107,7 @@ func (x *tx) keepSubject(row, old *lifecycle.UntrackedRevocation) {
 	if len(old.SSHKey) > 0 || len(old.SPKIHash) > 0 && !bytes.Equal(old.SPKIHash, row.SPKIHash) {
 		row.SPKIHash, row.SSHKey = old.SPKIHash, old.SSHKey
 	}
-	row.Requester = cmp.Or(old.Requester, row.Requester)
+	if old.Requester != "" {
+		row.Requester, row.Person = old.Requester, old.Person
+	}
 }

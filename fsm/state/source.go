@@ -10,8 +10,8 @@ import (
 )
 
 // A token, an ACME account, a join token and a certificate each record the credential that requested
-// them. A routine revocation of that credential leaves them valid, so that rotating a token does not
-// stop a fleet's renewals. RevokeSources ends them.
+// them, and the person who used it. A routine revocation of that credential leaves them valid, so that
+// rotating a token does not stop a fleet's renewals. RevokeSources ends them.
 
 // TableRevokedSources has a lifecycle.RevokedSource for each source that was removed or compromised.
 const TableRevokedSources Table = "revokedsources"
@@ -171,7 +171,7 @@ func (v *View) DerivedFrom(sources ...lifecycle.Source) *Derived {
 func derivedFrom(h *hot, now lifecycle.Instant, sources []lifecycle.Source) *Derived {
 	children := map[lifecycle.Source][]*lifecycle.Token{}
 	ascend(h, TableTokens, "", func(t *lifecycle.Token) bool {
-		for _, parent := range [...]lifecycle.Source{t.Source, t.Source.Provider(), lifecycle.FromPrincipal.Of(t.Principal), lifecycle.FromPrincipal.Of(t.Created.By)} {
+		for _, parent := range [...]lifecycle.Source{t.Source, t.Source.Provider(), t.Person.Source(), lifecycle.FromPrincipal.Of(t.Principal), lifecycle.FromPrincipal.Of(t.Created.By)} {
 			children[parent] = append(children[parent], t)
 		}
 		return true
@@ -194,7 +194,7 @@ func derivedFrom(h *hot, now lifecycle.Instant, sources []lifecycle.Source) *Der
 		}
 	}
 	for _, t := range list[lifecycle.JoinToken](h, TableJoinTokens, "") {
-		if t.UsedBy == "" && now <= t.ExpiresAt && (d.Includes(t.Source) || d.Includes(lifecycle.FromPrincipal.Of(t.Created.By))) {
+		if t.UsedBy == "" && now <= t.ExpiresAt && (d.Includes(t.Source) || d.Includes(t.Person.Source()) || d.Includes(lifecycle.FromPrincipal.Of(t.Created.By))) {
 			d.JoinTokens = append(d.JoinTokens, t)
 		}
 	}
@@ -287,15 +287,16 @@ func (x *tx) endLogins(p *lifecycle.Principal) (ended bool) {
 	return ended
 }
 
-// adoptOrphans passes the source of each collected token on to what was derived from that token.
-func (x *tx) adoptOrphans(collected map[lifecycle.Source]lifecycle.Source) {
+// adoptOrphans passes the source and person of each collected token on to what was derived from that token.
+func (x *tx) adoptOrphans(collected map[lifecycle.Source]*lifecycle.Token) {
 	for _, t := range list[lifecycle.Token](x.freeze(), TableTokens, "") {
 		row := *t
 		for range len(collected) { // bounded, because a faulty leader can record a cycle
-			if collected[row.Source] == "" {
+			parent := collected[row.Source]
+			if parent == nil || parent.Source == "" {
 				break
 			}
-			row.Source = collected[row.Source]
+			row.Source, row.Person = parent.Source, cmp.Or(row.Person, parent.Person)
 		}
 		if row.Source != t.Source {
 			put(x, TableTokens, row.ID, &row)

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -75,11 +76,11 @@ type tx struct {
 	lastRead rowID  // the last row read from a cold table, without this entry's changes
 	lastRow  []byte // its content
 
-	owners      map[string]string      // by public key: the requester of the certificates that this entry, or one part of it, has announced
-	heldKeys    map[string]keyHolder   // by public key: the first certificate that earlier parts of this entry have announced
-	openIntents []byte                 // announced by this entry, in the encoding of their row
-	tallies     []*lifecycle.CertTally // changed and not written yet
-	proposalID  string                 // the proposal that this entry executes
+	owners      map[string]lifecycle.Owner // by public key: the requester of the certificates that this entry, or one part of it, has announced
+	heldKeys    map[string]keyHolder       // by public key: the first certificate that earlier parts of this entry have announced
+	openIntents []byte                     // announced by this entry, in the encoding of their row
+	tallies     []*lifecycle.CertTally     // changed and not written yet
+	proposalID  string                     // the proposal that this entry executes
 
 	along         []*lifecycle.Certificate // revoked because of their public key, and not by name
 	alongSeen     int                      // certificates read to find them
@@ -187,6 +188,11 @@ func (x *tx) origin() lifecycle.Origin {
 	return o
 }
 
+// caller returns the actor of the entry, with the person who acted as it.
+func (x *tx) caller() lifecycle.Owner {
+	return lifecycle.Owner{Principal: x.head.Actor, Person: x.head.Person}
+}
+
 // record appends a leaf with the facts of the entry. A leaf has the proposer's time,
 // because it is evidence. Rows have Clock.
 func (x *tx) record(l Leaf) {
@@ -196,7 +202,7 @@ func (x *tx) record(l Leaf) {
 		l.Proposal = x.proposalID
 	}
 	if l.Actor == "" { // the actor of a signature is its caller, not the node that records it
-		l.Actor, l.RequestID = x.head.Actor, x.head.RequestID
+		l.Actor, l.Person, l.RequestID = x.head.Actor, cmp.Or(l.Person, x.head.Person), x.head.RequestID
 	}
 	x.leaves = append(x.leaves, l)
 }

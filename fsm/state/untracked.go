@@ -60,7 +60,7 @@ func (x *tx) revokeUntracked(it *command.UntrackedItem) Outcome {
 	x.record(Leaf{Kind: EventCertRevoked, Key: issuer, KID: it.ID.KID, Untracked: []lifecycle.RawSerial{it.ID.Serial},
 		Reason: string(it.Reason), Detail: it.Comment, After: row.State().String()})
 	if it.Reason.IsCompromise() {
-		x.revokeKeyOf(&lifecycle.Certificate{Issuer: issuer, Requester: it.Requester, SPKIHash: it.SPKIHash, Revocation: &row.CertRevocation}, string(it.ID.Serial))
+		x.revokeKeyOf(&lifecycle.Certificate{Issuer: issuer, Requester: it.Requester, Person: it.Person, SPKIHash: it.SPKIHash, Revocation: &row.CertRevocation}, string(it.ID.Serial))
 	}
 	return Outcome{Key: issuer}
 }
@@ -87,7 +87,7 @@ func (x *tx) putUntracked(it *command.UntrackedItem) (*lifecycle.UntrackedRevoca
 	row := &lifecycle.UntrackedRevocation{NotAfter: it.NotAfter, SPKIHash: it.SPKIHash, CertRevocation: lifecycle.CertRevocation{
 		Reason: it.Reason, At: min(cmp.Or(it.At, x.now()), x.now()), By: x.head.Actor, InvalidityAt: it.InvalidityAt,
 		Comment: it.Comment, Index: x.index, Scope: it.Scope},
-		Requester: it.Requester, SSHKey: it.SSHKey, SSHKeyID: it.SSHKeyID}
+		Requester: it.Requester, Person: it.Person, SSHKey: it.SSHKey, SSHKeyID: it.SSHKeyID}
 	old, t := x.untracked(it.ID), x.tally(it.ID.KID)
 	switch {
 	case old == nil && row.State() == lifecycle.CertHeld:

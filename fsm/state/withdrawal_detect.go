@@ -186,12 +186,12 @@ func (d *detector) issuer(old, now *lifecycle.Issuer) {
 }
 
 func principalAccess(p *lifecycle.Principal) *lifecycle.Remaining {
-	return &lifecycle.Remaining{Grants: p.Grants, SSHKeys: p.SSHKeys, Certs: p.Certs, Identities: p.Identities}
+	return &lifecycle.Remaining{Grants: p.Grants, SSHKeys: p.SSHKeys, Certs: p.Certs, Identities: p.Identities, SSOOnly: p.SSOOnly}
 }
 
 func principalExceeds(p *lifecycle.Principal, limit *lifecycle.Remaining) bool {
 	return lifecycle.GrantsLost(p.Grants, limit.Grants) || missing(p.SSHKeys, limit.SSHKeys) ||
-		missing(p.Certs, limit.Certs) || lifecycle.IdentitiesLost(p.Identities, limit.Identities)
+		missing(p.Certs, limit.Certs) || lifecycle.IdentitiesLost(p.Identities, limit.Identities) || limit.SSOOnly && !p.SSOOnly
 }
 
 func (d *detector) principal(old, now *lifecycle.Principal) {
@@ -317,7 +317,7 @@ func certificateWithdrawal(issuer lifecycle.KeyID, c *lifecycle.WithdrawnCertifi
 // describeCertificate converts a row. get reads other rows of the same state.
 func describeCertificate(c *lifecycle.Certificate, get func(Table, string) []byte) *lifecycle.WithdrawnCertificate {
 	out := &lifecycle.WithdrawnCertificate{ID: lifecycle.UntrackedID{KID: c.IssuerKID, Serial: lifecycle.NewRawSerial(c.Serial[:])},
-		NotAfter: c.NotAfter, KeyHash: c.SPKIHash, Requester: c.Requester}
+		NotAfter: c.NotAfter, KeyHash: c.SPKIHash, Requester: c.Requester, Person: c.Person}
 	if c.SSH() {
 		// A certificate that was only announced has no stored encoding.
 		if cert, err := lifecycle.ReadSSHCertificate(get(TableCertDERs, serialKey(c.Serial))); err == nil {
@@ -357,7 +357,7 @@ func (d *detector) untrackedCertificate(change *write) {
 	r, key := decodeRow[lifecycle.UntrackedRevocation](d.tx, row), []byte(change.key)
 	id := lifecycle.UntrackedID{KID: base64.RawURLEncoding.EncodeToString(key[:sha256.Size]), Serial: lifecycle.NewRawSerial(key[sha256.Size:])}
 	w := certificateWithdrawal("", &lifecycle.WithdrawnCertificate{ID: id, NotAfter: r.NotAfter,
-		KeyHash: r.SPKIHash, Requester: r.Requester, SSHKey: r.SSHKey, SSHKeyID: r.SSHKeyID}, &r.CertRevocation)
+		KeyHash: r.SPKIHash, Requester: r.Requester, Person: r.Person, SSHKey: r.SSHKey, SSHKeyID: r.SSHKeyID}, &r.CertRevocation)
 	if ca := d.holder(id.KID); ca != nil {
 		w.Key = ca.Key
 	}

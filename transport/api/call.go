@@ -149,6 +149,9 @@ func (c *call) identify(address string) (err error) {
 	if cred.Token, err = bearer(c.r); err != nil {
 		return err
 	}
+	if cred.Principal, err = selectedPrincipal(c.r); err != nil {
+		return err
+	}
 	if cred.Token == "" && cred.Looks {
 		cred.Token = c.sessionCookie()
 	}
@@ -189,7 +192,7 @@ func (c *call) identify(address string) (err error) {
 		}
 		return err
 	}
-	return c.principals.Take(c.caller.Principal)
+	return c.principals.Take(c.caller.Owner().String())
 }
 
 // openState chooses the state for the request: as fresh as the caller asks for a read, and

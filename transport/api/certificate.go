@@ -23,7 +23,7 @@ func init() {
 	declare(reading[wire.Certificate]("cert.show", wire.PathCertificate, "A certificate and what became of it", (*call).showCertificate, wire.QueryIssuer).forConsole())
 	declare(reading[wire.List[wire.Certificate]]("issuer.affected", wire.PathAffected, "Certificates that one node's instance signed and that have not ended", (*call).affected, with(paged, wire.QueryNode)...))
 	declare(reading[wire.List[wire.Certificate]]("cert.list", wire.PathCertificates, "Find certificates", (*call).listCertificates,
-		with(paged, wire.QueryIssuer, wire.QueryName, wire.QueryActor, wire.QueryNode, wire.QueryProfile, wire.QueryState, wire.QueryExpires, wire.QueryLasts, wire.QuerySerials, wire.QueryEndsAfter, wire.QueryEndsBefore, wire.QuerySource)...).forConsole())
+		with(paged, wire.QueryIssuer, wire.QueryName, wire.QueryActor, wire.QueryNode, wire.QueryProfile, wire.QueryState, wire.QueryExpires, wire.QueryLasts, wire.QuerySerials, wire.QueryEndsAfter, wire.QueryEndsBefore, wire.QuerySource, wire.QueryPerson)...).forConsole())
 }
 
 func (c *call) issuing() (*issuing.Service, error) {
@@ -194,7 +194,7 @@ func (c *call) certificate(row *lifecycle.Certificate) wire.Certificate {
 	w := wire.Certificate{Serial: row.Serial.String(), Issuer: string(row.Issuer), IssuerKID: row.IssuerKID, IssuerNode: nodeName(c.snap.View, row.Node),
 		Profile: row.Profile, SAN: wire.SAN{DNS: notNil(row.DNS), IP: notNil(row.IPs), URI: notNil(row.URIs), Email: notNil(row.Emails), Login: row.Logins, Host: row.Hosts, UPN: row.UPNs}, CA: row.CA, Instance: row.Instance,
 		NotBefore: wire.Time(row.NotBefore), NotAfter: wire.Time(row.NotAfter), RenewAfter: renewAfter(row.Serial, row.NotBefore, row.NotAfter),
-		Status: certStatus(row, c.now()), Requester: row.Requester, SPKISHA256: hex.EncodeToString(row.SPKIHash),
+		Status: certStatus(row, c.now()), Requester: row.Requester, Person: row.Person.Name(), PersonID: row.Person, SPKISHA256: hex.EncodeToString(row.SPKIHash),
 		Issued: wire.CertIssued{ByNode: nodeName(c.snap.View, row.Node), At: wire.Time(row.IssuedAt), Index: row.Index, RequestID: row.RequestID}}
 	if w.Subject = row.DN; row.DN == "" && row.Subject != "" {
 		w.Subject = "CN=" + row.Subject
@@ -258,6 +258,9 @@ func (c *call) listCertificates() (any, error) {
 	if q.Node, err = c.nodeID(c.query.Get(wire.QueryNode)); err != nil {
 		return nil, err
 	}
+	if q.Person, err = c.queriedPerson(); err != nil {
+		return nil, err
+	}
 	if err := c.filterBySource(&q); err != nil {
 		return nil, err
 	}
@@ -293,7 +296,9 @@ func (c *call) listCertificates() (any, error) {
 	if err == nil && list.Next == "" {
 		err = c.appendImported(&list, q, onlyLate)
 	}
-	list.Warnings = c.unstoredWarnings(c.snap.View, q.Issuer)
+	if q.Person == "" { // a person's certificates are always stored
+		list.Warnings = c.unstoredWarnings(c.snap.View, q.Issuer)
+	}
 	return list, err
 }
 

@@ -141,7 +141,7 @@ func (c *call) importedOf(serials []string) (items []wire.Certificate, rest []st
 // appendImported fills a page with the imported certificates that match q, starting at q.Cursor if
 // that is an importedCursor. An imported certificate has no requester, profile or node.
 func (c *call) appendImported(list *wire.List[wire.Certificate], q state.CertQuery, onlyLate bool) error {
-	if q.Requester != "" || q.Profile != "" || q.Node != "" || q.Derived != nil {
+	if q.Requester != "" || q.Person != "" || q.Profile != "" || q.Node != "" || q.Derived != nil {
 		return nil
 	}
 	cas := c.importedCAs(string(q.Issuer))

@@ -38,7 +38,7 @@ func init() {
 				c.describeLiveCertificates(op, done.v, done.outcome.Subject)
 			},
 		}))
-	declare(reading[wire.List[wire.Token]]("token.list", wire.PathTokens, "List tokens: one's own, or all", (*call).listTokens, with(paged, wire.QueryActor)...))
+	declare(reading[wire.List[wire.Token]]("token.list", wire.PathTokens, "List tokens: one's own, or all", (*call).listTokens, with(paged, wire.QueryActor, wire.QueryPerson)...))
 	declare(changing("token.create", wire.PathTokens, "Make a bearer token; its secret is in the answer and nowhere else", (*call).createToken).answers(of[wire.CreatedToken]()))
 	declare(reading[wire.Token]("token.show", wire.PathToken, "A token without its secret", (*call).showToken))
 	declare(changing("token.revoke", wire.PathRevokeToken, "End a token", (*call).revokeToken,
@@ -97,7 +97,7 @@ func listOf[T any](c *call, items []T, next wire.Text) wire.List[T] {
 }
 
 func (c *call) principal(p *lifecycle.Principal) wire.Principal {
-	w := wire.Principal{Name: p.Name, Kind: p.Kind, Roles: roles(p), SSHKeys: notNil(p.SSHKeys), Certs: notNil(p.Certs), JWTs: []string{}, Team: p.Team,
+	w := wire.Principal{Name: p.Name, Kind: p.Kind, Roles: roles(p), SSHKeys: notNil(p.SSHKeys), Certs: notNil(p.Certs), JWTs: []string{}, Team: p.Team, SSOOnly: p.SSOOnly,
 		Created: origin(p.Created), RevokedAt: wire.Time(p.RevokedAt), RevokedBy: wire.Text(p.RevokedBy)}
 	for _, i := range p.Identities {
 		w.JWTs = append(w.JWTs, i.String())
@@ -203,7 +203,7 @@ func (c *call) revokePrincipal(req authority.Request, _ *nothing) (any, error) {
 
 func tokenView(t *lifecycle.Token) wire.Token {
 	w := wire.Token{ID: t.ID, Principal: t.Principal, Label: t.Label, ExpiresAt: wire.Time(t.ExpiresAt), Created: origin(t.Created), RevokedAt: wire.Time(t.RevokedAt),
-		Unsigned: t.Unsigned, Source: t.Source}
+		Unsigned: t.Unsigned, Source: t.Source, PersonID: t.Person}
 	if a := t.Account; a != nil {
 		w.ACME = &wire.TokenAccount{Issuer: string(a.Issuer), Contact: append([]string{}, a.Contact...)}
 		w.ExpiresAt = 0 // it ends with its principal
@@ -213,9 +213,17 @@ func tokenView(t *lifecycle.Token) wire.Token {
 
 func (c *call) listTokens() (any, error) {
 	of := c.query.Get(wire.QueryActor)
+	person, err := c.queriedPerson()
+	if err != nil {
+		return nil, err
+	}
+	var derived *state.Derived
+	if person != "" {
+		derived = c.snap.DerivedFrom(person.Source())
+	}
 	var mine []*lifecycle.Token
 	for _, t := range c.Service.Tokens(c.snap.View, c.caller) {
-		if of == "" || of == t.Principal {
+		if (of == "" || of == t.Principal) && (derived == nil || derived.Includes(lifecycle.FromToken.Of(t.ID))) {
 			mine = append(mine, t)
 		}
 	}
@@ -364,7 +372,7 @@ func (c *call) renewCredential(*wire.RenewCredential) (any, error) {
 func (c *call) whoAmI() (any, error) {
 	p := c.snap.Principal(c.caller.Principal)
 	out := wire.WhoAmI{Principal: p.Name, Kind: p.Kind, Roles: roles(p), Via: "certificate", TokenID: wire.Text(c.caller.TokenID),
-		Cluster: c.snap.Cluster().Name, Node: c.Node, Position: transport.Position(c.snap.Position())}
+		Person: c.caller.Person.Name(), PersonID: c.caller.Person, Cluster: c.snap.Cluster().Name, Node: c.Node, Position: transport.Position(c.snap.Position())}
 	if a := c.caller.Admission; a.IDP != "" {
 		out.Via, out.IDP, out.ExpiresAt = "token", wire.Text(a.IDP), wire.Time(a.ExpiresAt)
 	} else if c.caller.TokenID != "" {
@@ -383,7 +391,15 @@ func principalEffects(say func(string, ...any), old *lifecycle.Principal, now co
 		say("%s would be added with the roles %s", now.Name, grantText(now.Grants))
 		say("%s would log in and approve with %d SSH keys, and call with %d certificates", now.Name, len(now.SSHKeys), len(now.Certs))
 		exchanged(say, now.Name, "JWT identity", nil, identityTexts(now.Identities))
+		if now.SSOOnly {
+			say("%s could log in only with single sign-on", now.Name)
+		}
 		return
+	}
+	if now.SSOOnly && !old.SSOOnly {
+		say("%s could log in only with single sign-on, and its API tokens and ACME accounts would be revoked", now.Name)
+	} else if old.SSOOnly && !now.SSOOnly {
+		say("%s could log in without single sign-on again", now.Name)
 	}
 	if was, is := grantText(old.Grants), grantText(now.Grants); was != is {
 		say("%s would have the roles %s, now %s", now.Name, is, was)

@@ -155,7 +155,7 @@ func (c *call) listAudit() (any, error) {
 
 // AuditRecord converts an entry of an audit journal to its JSON form.
 func AuditRecord(e audit.Entry) wire.AuditRecord {
-	return wire.AuditRecord{Seq: e.Seq, At: wire.AsTime(e.At), Node: e.Node, Kind: string(e.Kind), Principal: e.Principal, Verb: e.Verb, Key: e.Key,
+	return wire.AuditRecord{Seq: e.Seq, At: wire.AsTime(e.At), Node: e.Node, Kind: string(e.Kind), Principal: e.Principal, PersonID: lifecycle.PersonID(e.Person), Verb: e.Verb, Key: e.Key,
 		Version: e.Version, KID: e.KID, RequestID: e.RequestID, Remote: e.Remote, Allowed: e.Allowed, Code: e.Code, Detail: e.Detail,
 		Digest: e.Digest, Index: e.Index, Prev: e.Prev, Hash: e.Hash}
 }

@@ -36,6 +36,12 @@ func init() {
 
 func (c *call) revokeSources(req authority.Request, in *wire.RevokeSources) (any, error) {
 	before := c.Service.View()
+	for i, s := range in.Sources {
+		var err error
+		if in.Sources[i], err = resolvePersonSource(before, s); err != nil {
+			return nil, err
+		}
+	}
 	r, err := c.Service.RevokeSources(c.r.Context(), req, in.Sources)
 	if err != nil {
 		return nil, err
@@ -111,6 +117,9 @@ func (c *call) describeDerived(op *wire.Operation, lost lostSources) {
 	// The revocation of a principal has its own count of certificates, which cannot be renewed.
 	if lost.compromised || lost.sources[0].Kind() != lifecycle.FromPrincipal {
 		c.describeDerivedCertificates(op, lost, from)
+	}
+	if len(op.Warnings) == reported && lost.sources[0].Kind() == lifecycle.FromPerson {
+		op.Warnings = append(op.Warnings, "nothing valid was derived from "+lost.String()+": compare the name with chancery log list -o json")
 	}
 	if len(op.Warnings) > reported && !lost.compromised {
 		op.Warnings = append(op.Warnings, "if the credential was stolen, also run: "+lost.escalate)
@@ -210,7 +219,10 @@ func (c *call) filterBySource(q *state.CertQuery) error {
 	if !c.query.Has(wire.QuerySource) {
 		return nil
 	}
-	s := lifecycle.Source(c.query.Get(wire.QuerySource))
+	s, err := resolvePersonSource(c.snap.View, lifecycle.Source(c.query.Get(wire.QuerySource)))
+	if err != nil {
+		return err
+	}
 	if rule, err := lifecycle.ParseRule(s.Name()); err == nil && s.Kind() == lifecycle.FromJWTRule {
 		s = rule.Source()
 	}

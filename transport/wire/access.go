@@ -17,6 +17,8 @@ type Principal struct {
 	RevokedBy Text                    `json:"revoked_by"`
 
 	Team string `json:"team,omitempty"` // the key pattern whose admins manage this service account
+
+	SSOOnly bool `json:"sso_only,omitempty"` // it authenticates only with single sign-on
 }
 
 // AddPrincipal adds a principal or changes one. With add or take, the named roles, keys and
@@ -32,6 +34,10 @@ type AddPrincipal struct {
 	Add     bool                    `json:"add,omitempty"`     // an existing principal gets these in addition
 	Take    bool                    `json:"take,omitempty"`    // an existing principal loses these
 	Comment string                  `json:"comment,omitempty"` // the reason, for those who approve the change
+
+	// SSOOnly limits the principal to single sign-on, which revokes its tokens, ACME accounts and client
+	// certificates. With take, it lifts the limit.
+	SSOOnly bool `json:"sso_only,omitempty"`
 }
 
 // Token is a bearer token without its secret.
@@ -52,6 +58,8 @@ type Token struct {
 
 	// Source is the credential that created it, if that was recorded.
 	Source lifecycle.Source `json:"source,omitempty"`
+	// PersonID is the person who created it, as PROVIDER/NAME.
+	PersonID lifecycle.PersonID `json:"person_id,omitempty"`
 }
 
 // TokenAccount has the further fields of an ACME account.
@@ -165,6 +173,9 @@ type WhoAmI struct {
 	Cluster   string                  `json:"cluster"`
 	Node      string                  `json:"node"`
 	Position  Position                `json:"position"`
+
+	Person   string             `json:"person,omitempty"`    // who logged in with single sign-on
+	PersonID lifecycle.PersonID `json:"person_id,omitempty"` // PROVIDER/NAME
 }
 
 // RenewCredential asks for a new certificate for the caller's own key.

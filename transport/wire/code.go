@@ -14,10 +14,11 @@ const (
 	BadDigest       Code = "bad_digest"
 
 	// The caller is unknown or may not do this.
-	Unauthenticated Code = "unauthenticated"
-	LoginFailed     Code = "login_failed"
-	Denied          Code = "denied"
-	NeedsTLS        Code = "needs_tls"
+	Unauthenticated    Code = "unauthenticated"
+	LoginFailed        Code = "login_failed"
+	AmbiguousPrincipal Code = "ambiguous_principal"
+	Denied             Code = "denied"
+	NeedsTLS           Code = "needs_tls"
 
 	// The object does not exist.
 	NotFound          Code = "not_found"
@@ -169,6 +170,7 @@ var Codes = []CodeInfo{
 
 	{Unauthenticated, http.StatusUnauthorized, false, "the credential is missing, unknown, expired or revoked"},
 	{LoginFailed, http.StatusUnauthorized, false, "the login was rejected, for example because the SSH key is unknown or the challenge has expired"},
+	{AmbiguousPrincipal, http.StatusUnauthorized, false, "the person can log in as several principals; select one in the Chancery-Principal header"},
 	{Denied, http.StatusForbidden, false, "the caller does not have permission"},
 	{NeedsTLS, http.StatusForbidden, false, "the request used plain HTTP, but TLS is required for ACME, root certificates and public keys"},
 

@@ -25,6 +25,8 @@ type Error struct {
 
 	Signing *SigningInputs `json:"signing,omitempty"` // with signature_required
 
+	Principals []string `json:"principals,omitempty"` // with ambiguous_principal: the values for HeaderPrincipal
+
 	Status int           `json:"-"` // HTTP status as received; 0 = that of the code
 	After  time.Duration `json:"-"` // for the Retry-After header; 0 = the default of the code
 }

@@ -24,6 +24,8 @@ type Event struct {
 	Data      map[string]any `json:"data"`
 	Link      string         `json:"link,omitempty"` // page of the console about it, if the cluster settings have console_url
 	Index     uint64         `json:"index"`
+
+	PersonID lifecycle.PersonID `json:"person_id,omitempty"` // who acted as the actor, or requested the certificates, as PROVIDER/NAME
 }
 
 // EventClaims is the payload of a webhook's request: the event, and fields with which the
@@ -76,6 +78,8 @@ type AuditRecord struct {
 	Index     uint64 `json:"index,omitempty"`
 	Prev      string `json:"prev"`
 	Hash      string `json:"hash"`
+
+	PersonID lifecycle.PersonID `json:"person_id,omitempty"` // who logged in as the principal, as PROVIDER/NAME
 }
 
 // AcknowledgeJournalLoss acknowledges that a node lost audit records.

@@ -7,6 +7,9 @@ const (
 	PathRevokeSources = "/v1/sources/revoke"
 	// QuerySource selects the certificates that were derived from a source, directly or through tokens.
 	QuerySource = "source"
+	// QueryPerson selects what a person requested. Its value is PROVIDER/NAME, or NAME if only one
+	// identity provider has single sign-on.
+	QueryPerson = "person"
 )
 
 // RevokeSources reports credentials or nodes as compromised, and ends what was derived from them.

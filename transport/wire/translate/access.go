@@ -27,7 +27,7 @@ func init() {
 
 // Principal parses the roles and credentials in a request.
 func Principal(in *wire.AddPrincipal) (command.PrincipalRecord, error) {
-	r := command.PrincipalRecord{Name: in.Name, Kind: in.Kind, SSHKeys: in.SSHKeys, Certs: in.Certs}
+	r := command.PrincipalRecord{Name: in.Name, Kind: in.Kind, SSHKeys: in.SSHKeys, Certs: in.Certs, SSOOnly: in.SSOOnly}
 	for _, role := range in.Roles {
 		g, err := lifecycle.ParseGrant(role)
 		if err != nil {
