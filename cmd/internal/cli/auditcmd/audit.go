@@ -150,7 +150,7 @@ func readAudit(s *cmdutil.Session) (l wire.List[wire.AuditRecord], err error) {
 }
 
 func auditView(value any, items []wire.AuditRecord) output.View {
-	v := output.View{Value: value, Columns: 7, Header: []string{"SEQ", "AT", "KIND", "PRINCIPAL", "VERB", "SUBJECT", "RESULT", "NODE", "KID", "REMOTE", "REQUEST", "DETAIL", "DIGEST"}}
+	v := output.View{Value: value, Columns: 7, Header: []string{"SEQ", "AT", "KIND", "PRINCIPAL", "VERB", "SUBJECT", "RESULT", "NODE", "KID", "REMOTE", "REQUEST", "DETAIL", "DIGEST", "PERSON"}}
 	for _, r := range items {
 		result := "allowed"
 		switch audit.Kind(r.Kind) {
@@ -168,7 +168,7 @@ func auditView(value any, items []wire.AuditRecord) output.View {
 		if r.Version > 0 {
 			subject += "/" + output.Number(r.Version)
 		}
-		v.AddRow(fmt.Sprint(r.Seq), fmt.Sprint(r.Seq), output.Time(r.At), r.Kind, r.Principal, r.Verb, subject, result, r.Node, output.ShortID(r.KID), r.Remote, r.RequestID, r.Detail, r.Digest)
+		v.AddRow(fmt.Sprint(r.Seq), fmt.Sprint(r.Seq), output.Time(r.At), r.Kind, r.Principal, r.Verb, subject, result, r.Node, output.ShortID(r.KID), r.Remote, r.RequestID, r.Detail, r.Digest, string(r.PersonID))
 	}
 	return v
 }

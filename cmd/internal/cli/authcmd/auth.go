@@ -47,6 +47,9 @@ func runAuthWhoami(s *cmdutil.Session) error {
 	v.AddField("until", output.Time(w.ExpiresAt))
 	v.AddField("cluster", w.Cluster)
 	v.AddField("node", w.Node)
+	if w.Person != "" {
+		v.AddField("person", w.Person)
+	}
 	return s.Print(v)
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -175,10 +176,8 @@ func readSSOFlags(s *cmdutil.Session, p *wire.AddIDP) error {
 	if err != nil {
 		return err
 	}
-	if p.ClientSecret = strings.TrimSpace(string(secret)); p.ClientSecret == "" {
-		return cmdutil.Usagef("--client-secret-file: %s is empty", file)
-	}
-	return nil
+	p.ClientSecret, err = userinput.Secret(file, secret)
+	return err
 }
 
 // of names the identity provider of a token, "" when it is the cluster's own.

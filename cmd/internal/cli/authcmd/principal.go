@@ -44,7 +44,7 @@ func newCmdPrincipalGrant() *cmdutil.Command {
 		Args:     "NAME",
 		Summary:  "add roles or credentials to a principal",
 		Examples: []string{"chancery principal grant carol --role 'signer:release-*'"},
-		Flags:    grantFlags("add"),
+		Flags:    append(grantFlags("add"), ssoOnlyFlag()),
 		Complete: []cmdutil.Completer{cmdutil.PrincipalNames},
 		Mutates:  true,
 		Run:      editPrincipal(wire.AddPrincipal{Add: true}),
@@ -57,7 +57,7 @@ func newCmdPrincipalUngrant() *cmdutil.Command {
 		Args:     "NAME",
 		Summary:  "remove roles or credentials from a principal",
 		Examples: []string{"chancery principal ungrant carol --role operator", "chancery principal ungrant carol --ssh-key stolen.pub --compromised"},
-		Flags:    append(grantFlags("remove"), compromisedFlag()),
+		Flags:    append(grantFlags("remove"), compromisedFlag(), cmdutil.Bool("sso-only", "allow credentials other than single sign-on again")),
 		Complete: []cmdutil.Completer{cmdutil.PrincipalNames},
 		Mutates:  true,
 		Run:      editPrincipal(wire.AddPrincipal{Take: true}),
@@ -110,6 +110,9 @@ func newCmdPrincipalShow() *cmdutil.Command {
 			for _, i := range p.ExactJWTs {
 				v.AddField("exact match", i)
 			}
+			if p.SSOOnly {
+				v.AddField("login", "single sign-on only")
+			}
 			v.AddField("live tokens", fmt.Sprint(p.Tokens))
 			v.AddField("created", output.Time(p.Created.At)+" by "+p.Created.By)
 			return v
@@ -157,11 +160,13 @@ func newCmdPrincipalAdd() *cmdutil.Command {
 			"chancery principal add carol --ssh-key carol.pub --role operator",
 			"chancery principal add ci-bot --role signer:ci",
 			"chancery principal add ci-job --role signer:ci --jwt 'github repository_id=123 ref=refs/heads/main'",
+			"chancery principal add dana --role admin --jwt 'corp sub=00u1' --ssh-key dana.pub --sso-only",
 		},
 		Flags: slices.Concat([]cmdutil.Flag{
 			cmdutil.Enum("kind", "set the principal's `KIND`", lifecycle.Person, lifecycle.Service).
 				Lenient().DefaultText("person with --ssh-key, otherwise service"),
 			cmdutil.Bool("replace", "replace all roles and credentials of an existing principal"),
+			ssoOnlyFlag(),
 		}, grantFlags("add")),
 		Complete: []cmdutil.Completer{cmdutil.PrincipalNames},
 		Mutates:  true,
@@ -197,8 +202,8 @@ func editPrincipal(p wire.AddPrincipal) func(*cmdutil.Session) error {
 		if err := namePrincipal(s, &p); err != nil {
 			return err
 		}
-		if len(p.Roles)+len(p.SSHKeys)+len(p.Certs)+len(p.JWTs) == 0 {
-			return cmdutil.Usagef("specify at least one of --role, --ssh-key, --cert-of and --jwt")
+		if len(p.Roles)+len(p.SSHKeys)+len(p.Certs)+len(p.JWTs) == 0 && !p.SSOOnly {
+			return cmdutil.Usagef("specify at least one of --role, --ssh-key, --cert-of, --jwt and --sso-only")
 		}
 		edit := cmdutil.WithArg((*client.Client).AddPrincipal, p)
 		if !p.Take || !s.Bool("compromised") {
@@ -214,7 +219,7 @@ func editPrincipal(p wire.AddPrincipal) func(*cmdutil.Session) error {
 
 // namePrincipal reads the name, roles and keys from the command line.
 func namePrincipal(s *cmdutil.Session, p *wire.AddPrincipal) error {
-	p.Name, p.Comment = s.Arg(0), s.String("comment")
+	p.Name, p.Comment, p.SSOOnly = s.Arg(0), s.String("comment"), s.Bool("sso-only")
 	if err := lifecycle.CheckPrincipalName(p.Name); err != nil {
 		return cmdutil.Usagef("%v", err)
 	}
@@ -312,6 +317,10 @@ func canSignChanges(cert *x509.Certificate) bool {
 		_, err = sshsig.ParseKey(key.Marshal())
 	}
 	return err == nil
+}
+
+func ssoOnlyFlag() cmdutil.Flag {
+	return cmdutil.Bool("sso-only", "allow login only with single sign-on; this revokes the principal's API tokens, ACME accounts and client certificates")
 }
 
 func grantFlags(verb string) []cmdutil.Flag {

@@ -32,6 +32,7 @@ func newCmdTokenList() *cmdutil.Command {
 		Examples: []string{"chancery token list"},
 		Flags: []cmdutil.Flag{
 			cmdutil.String("principal", "filter by `PRINCIPAL`").Query(wire.QueryActor).Complete(cmdutil.PrincipalNames),
+			cmdutil.String("person", "select what was derived from the logins of `PERSON`, written NAME or PROVIDER/NAME").Query(wire.QueryPerson),
 			cmdutil.LimitFlag(),
 			cmdutil.CursorFlag(),
 		},
@@ -44,15 +45,19 @@ func newCmdTokenList() *cmdutil.Command {
 func newCmdTokenRevoke() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:    "revoke",
-		Args:    "ID",
+		Args:    "[ID]",
 		Summary: "revoke an API token",
 		Description: `
 			Certificates that were requested with the token can still renew themselves, so that you
 			can rotate tokens. If the token was stolen, add --compromised. That also works for a
-			token that has expired or was already revoked.`,
-		Examples: []string{"chancery token revoke 3f9c2a7be01d4c58", "chancery token revoke 3f9c2a7be01d4c58 --compromised"},
+			token that has expired or was already revoked.
+
+			When a person leaves, disable the account at the identity provider first. Then use --person
+			here and in 'chancery cert revoke'.`,
+		Examples: []string{"chancery token revoke 3f9c2a7be01d4c58", "chancery token revoke 3f9c2a7be01d4c58 --compromised", "chancery token revoke --person carol@example.com"},
 		Flags: []cmdutil.Flag{
 			compromisedFlag(),
+			cmdutil.String("person", "revoke as compromised every console session, API token, ACME account and join token derived from the logins of `PERSON`"),
 			operation.FenceWaitFlag(),
 		},
 		Complete: []cmdutil.Completer{tokenIDs},
@@ -62,6 +67,13 @@ func newCmdTokenRevoke() *cmdutil.Command {
 }
 
 func runTokenRevoke(s *cmdutil.Session) error {
+	person := s.String("person")
+	switch {
+	case (person == "") == (s.NArg() == 0):
+		return cmdutil.Usagef("specify either a token ID or --person")
+	case person != "":
+		return operation.RunFenced(s, revokeSources(lifecycle.FromPerson.Of(person)))
+	}
 	return revokeCredential(s, cmdutil.WithArg((*client.Client).RevokeToken, s.Arg(0)), lifecycle.FromToken.Of(s.Arg(0)))
 }
 

@@ -150,9 +150,9 @@ func isClusterCert(c *wire.Certificate) bool {
 }
 
 func showCertificates(s *cmdutil.Session, l wire.List[wire.Certificate]) error {
-	v := output.View{Value: l, Columns: 6, Header: []string{"SERIAL", "NAMES", "STATUS", "UNTIL", "ISSUER", "REQUESTER", "PROFILE", "NODE"}}
+	v := output.View{Value: l, Columns: 6, Header: []string{"SERIAL", "NAMES", "STATUS", "UNTIL", "ISSUER", "REQUESTER", "PROFILE", "NODE", "PERSON"}}
 	for _, c := range l.Items {
-		v.AddRow(c.Serial, c.Serial, s.NamesCell(&c), c.Deadline.Status(c.Status), output.Time(c.End()), c.Issuer, c.Requester, c.Profile, c.IssuerNode)
+		v.AddRow(c.Serial, c.Serial, s.NamesCell(&c), c.Deadline.Status(c.Status), output.Time(c.End()), c.Issuer, c.Requester, c.Profile, c.IssuerNode, output.OrDash(string(c.PersonID)))
 	}
 	return s.PrintPage(v, l.Next)
 }
@@ -214,6 +214,9 @@ func certView(c *wire.Certificate) output.View {
 	}
 	v.AddField("subject", c.Subject)
 	v.AddField("derived from", strings.Join(cmdutil.Strings(c.Sources), " "))
+	if c.Person != "" {
+		v.AddField("person", string(c.PersonID))
+	}
 	if c.CA {
 		v.AddField("ca", "subordinate CA outside the cluster")
 	}
@@ -228,6 +231,8 @@ func filterFlags() []cmdutil.Flag {
 			Query(wire.QueryName),
 		cmdutil.String("requester", "select certificates requested by `PRINCIPAL`").
 			Query(wire.QueryActor).Complete(cmdutil.PrincipalNames),
+		cmdutil.String("person", "select certificates requested by `PERSON` after a single sign-on, written NAME or PROVIDER/NAME").
+			Query(wire.QueryPerson),
 		cmdutil.String("node", "select certificates signed on `NODE`").
 			Query(wire.QueryNode).Complete(cmdutil.NodeNames),
 		cmdutil.String("source", "select certificates derived from `SOURCE`, such as token:ID, idp:NAME or node:NAME").
