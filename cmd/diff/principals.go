@@ -1,6 +1,7 @@
 package diff
 
 import (
+	"reflect"
 	"slices"
 	"strings"
 
@@ -42,6 +43,11 @@ func (c *comparison) principal(was, is *lifecycle.Principal) {
 func (c *comparison) rights(was, is *lifecycle.Principal) {
 	before, after := rights(was), rights(is)
 	acts := c.is.acts(is.Name, state.EventPrincipalChanged, state.EventIDPRemoved)
+	if was.SSOOnly && !is.SSOOnly {
+		c.add(Change{Subject: "principal " + is.Name, What: "is no longer limited to single sign-on", Acts: acts, Undo: typed("principal", "grant", is.Name, "--sso-only")})
+	} else if is.SSOOnly && !was.SSOOnly {
+		c.add(Change{Subject: "principal " + is.Name, What: "was limited to single sign-on", Acts: acts, Undo: typed("principal", "ungrant", is.Name, "--sso-only")})
+	}
 	if gained := after.without(before); !gained.empty() {
 		c.add(Change{Subject: "principal " + is.Name, What: "gained " + quote(gained.words()), Acts: acts, Undo: gained.command("principal", "ungrant", is.Name)})
 	}
@@ -51,7 +57,11 @@ func (c *comparison) rights(was, is *lifecycle.Principal) {
 }
 
 func addPrincipal(name string, p *lifecycle.Principal) string {
-	return rights(p).command("principal", "add", name, "--kind", string(p.Kind))
+	words := []string{"principal", "add", name, "--kind", string(p.Kind)}
+	if p.SSOOnly {
+		words = append(words, "--sso-only")
+	}
+	return rights(p).command(words...)
 }
 
 // holdings are the roles and credentials of a principal, in the form that flags take.
@@ -108,7 +118,7 @@ func (c *comparison) idp(was, is *lifecycle.IDP) {
 		c.add(Change{Subject: "identity provider " + was.Name, What: "was removed", Acts: c.is.acts(was.Name, state.EventIDPRemoved), Undo: addIDP(was), Note: keysNote(was)})
 	case was == nil:
 		c.add(Change{Subject: "identity provider " + is.Name, What: "was added: " + is.Issuer, Acts: origin(is.Created), Undo: typed("idp", "remove", is.Name)})
-	case was.Issuer != is.Issuer || was.Audience != is.Audience || was.Source != is.Source || was.CA != is.CA:
+	case was.Issuer != is.Issuer || was.Audience != is.Audience || was.Source != is.Source || was.CA != is.CA || !reflect.DeepEqual(was.SSO, is.SSO):
 		c.add(Change{Subject: "identity provider " + is.Name, What: "was changed: " + is.Issuer + " for " + is.Audience, Acts: c.is.acts(is.Name, state.EventIDPChanged),
 			Undo: addIDP(was, "--replace"), Note: keysNote(was)})
 	}
@@ -123,18 +133,34 @@ func addIDP(p *lifecycle.IDP, more ...string) string {
 	default:
 		words = append(words, "--jwks", p.Source)
 	}
+	if s := p.SSO; s != nil {
+		words = append(words, "--sso", "--person-claim", s.PersonClaim)
+		for _, scope := range s.Scopes {
+			words = append(words, "--scope", scope)
+		}
+		if s.ClientSecret != "" {
+			words = append(words, "--client-secret-file", p.Name+".secret")
+		}
+	}
 	if p.CA == "" {
 		return typed(words...)
 	}
 	return fed(pemLines(p.CA), append(words, "--ca", "-")...)
 }
 
-// keysNote names the file that the command of addIDP reads.
+// keysNote names the files that the command of addIDP reads.
 func keysNote(p *lifecycle.IDP) string {
-	if p.Source != lifecycle.FixedKeys {
+	var files []string
+	if p.Source == lifecycle.FixedKeys {
+		files = append(files, "the provider's public keys from "+p.Name+".jwks")
+	}
+	if p.SSO != nil && p.SSO.ClientSecret != "" {
+		files = append(files, "the client secret from "+p.Name+".secret")
+	}
+	if len(files) == 0 {
 		return ""
 	}
-	return "the command reads the provider's public keys from " + p.Name + ".jwks"
+	return "the command reads " + strings.Join(files, ", and ")
 }
 
 func pemLines(pem string) []string { return strings.Split(strings.TrimRight(pem, "\n"), "\n") }

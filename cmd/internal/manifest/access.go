@@ -24,20 +24,28 @@ func (p *planner) planIDPs() {
 		}
 		have, exists := p.state.idps[name]
 		want := e.over(have)
+		if want.SSO {
+			want.PersonClaim = cmp.Or(want.PersonClaim, lifecycle.EmailClaim)
+		} else if have.SSO { // the stored settings end with sso
+			want = e.over(IDP{Issuer: have.Issuer, Audience: have.Audience, JWKS: have.JWKS, CA: have.CA})
+		}
 		action, fields := compare(exists, have, &want)
 		if action == "" {
 			continue
 		}
 		p.checkRemoval(e.at.with("ca"), have.CA, want.CA, e.none)
-		request := wire.AddIDP{Name: name, Issuer: want.Issuer, Audience: want.Audience, CA: want.CA, Replace: exists}
-		row := lifecycle.IDP{Name: name, Issuer: want.Issuer, Audience: want.Audience, CA: want.CA}
+		request := wire.AddIDP{Name: name, Issuer: want.Issuer, Audience: want.Audience, CA: want.CA, Replace: exists,
+			SSO: want.SSO, Scopes: want.Scopes, PersonClaim: want.PersonClaim, ClientSecret: want.ClientSecret}
+		sso, err := translate.SSO(&request)
+		p.check(e.at, err)
+		row := lifecycle.IDP{Name: name, Issuer: want.Issuer, Audience: want.Audience, CA: want.CA, SSO: sso}
 		if isURL(want.JWKS) {
 			request.JWKSURL, row.Source = want.JWKS, want.JWKS
 		} else if want.JWKS != "" {
 			request.JWKS, row.Source = want.JWKS, lifecycle.FixedKeys
 		}
 		p.check(e.at, row.Check())
-		c := p.add(action, IDPs, name, fields)
+		c := p.add(action, IDPs, name, hideClientSecret(fields))
 		if exists {
 			read := p.state.idpReads[name]
 			if read.Keys = append([]wire.IDPKey{}, read.Keys...); e.set["jwks"] {
@@ -54,6 +62,22 @@ func (p *planner) planIDPs() {
 		p.require(c, permission.PrincipalEdit, "")
 		p.idps[name], p.idpChanges[name] = want, c
 	}
+}
+
+// hideClientSecret keeps the secret out of the plan, which CI systems log.
+func hideClientSecret(fields []FieldChange) []FieldChange {
+	hide := func(value any) any {
+		if secret, _ := value.(string); secret != "" {
+			return "(hidden)"
+		}
+		return value
+	}
+	for i, f := range fields {
+		if f.Field == "client_secret" {
+			fields[i].Old, fields[i].New = hide(f.Old), hide(f.New)
+		}
+	}
+	return fields
 }
 
 // compare returns the action that turns have into want, or "" if they are equal.
@@ -152,14 +176,14 @@ func (p *planner) setPrincipal(name string, want Principal) {
 		return
 	}
 	request := wire.AddPrincipal{Name: name, Kind: want.Kind, Roles: append([]string{}, want.Roles...),
-		SSHKeys: want.SSHKeys, Certs: want.Certs, JWTs: want.JWTs, Replace: exists}
+		SSHKeys: want.SSHKeys, Certs: want.Certs, JWTs: want.JWTs, SSOOnly: want.SSOOnly, Replace: exists}
 	c := p.add(action, Principals, name, fields)
 	if record, err := translate.Principal(&request); p.check(c.path(), err) {
 		p.check(c.path(), (&command.AddPrincipal{Principal: record}).Check())
 	}
 	if exists {
 		c.before, c.basedOn = have, client.BasedOn(new(p.state.principalReads[name]))
-		c.narrows = have.Kind == want.Kind && !lifecycle.GrantsLost(grants(want.Roles), grants(have.Roles)) &&
+		c.narrows = have.Kind == want.Kind && (want.SSOOnly || !have.SSOOnly) && !lifecycle.GrantsLost(grants(want.Roles), grants(have.Roles)) &&
 			len(slices.Concat(without(want.SSHKeys, have.SSHKeys), without(want.Certs, have.Certs), without(want.JWTs, have.JWTs))) == 0
 		c.reload = func(ctx context.Context, conn *client.Client, opts ...client.Option) (any, uint64, error) {
 			principal, err := conn.Principal(ctx, name, opts...)
@@ -225,6 +249,8 @@ func (p *planner) linkPrincipals() {
 					p.check(at.with("jwts"), rule.CheckTenant(provider.Issuer))
 				}
 				c.needs(p.idpChanges[providerOf(text)])
+			case want.SSOOnly && !have.SSOOnly:
+				c.needs(p.idpChanges[providerOf(text)]) // it may turn on sso
 			}
 		}
 	}

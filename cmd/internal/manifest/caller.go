@@ -36,6 +36,9 @@ func (p *planner) checkCaller() {
 			lockout(at.with("roles"), "the admin role")
 		}
 	}
+	if want.SSOOnly && me.Person == "" {
+		lockout(at.with("sso_only"), "the credential that authenticates this command")
+	}
 	lostCerts := without(have.Certs, want.Certs)
 	switch provider := string(me.IDP); {
 	case provider != "":
@@ -59,7 +62,7 @@ func (p *planner) checkCaller() {
 
 // stillAccepts reports whether a provider certainly accepts the JWTs that it accepted before.
 func stillAccepts(have, want IDP) bool {
-	if have.Issuer != want.Issuer || have.Audience != want.Audience || have.CA != want.CA {
+	if have.Issuer != want.Issuer || have.Audience != want.Audience || have.CA != want.CA || have.PersonClaim != want.PersonClaim {
 		return false
 	}
 	old, oldErr := parseJWKS(have.JWKS)

@@ -43,7 +43,7 @@ func TestParseErrors(t *testing.T) {
 		{"capital letter", "[keys.web]\nOwner = 'a'", "did you mean owner?"},
 		{"API name", "[keys.web]\nbusiness_reason = 'a'", "did you mean reason?"},
 		{"singular", "[principals.a]\nrole = ['admin']", "did you mean roles?"},
-		{"no suggestion", "[idps.a]\nzzz = 1", "expected one of audience, ca, issuer, jwks"},
+		{"no suggestion", "[idps.a]\nzzz = 1", "expected one of audience, ca, client_secret, issuer, jwks, person_claim, scopes, sso"},
 		{"array of tables", "[profiles.a]\n[[profiles.a.names]]\n[[profiles.a.names]]\ndsn = []", "f.toml:1: profiles.a.names[1].dsn: unknown field; did you mean dns?"},
 		{"field without object", "[keys]\npurpose = 'token'", "f.toml:2: keys.purpose: must be a table"},
 		{"string for list", "[principals.a]\nroles = 'admin'", "must be a list"},

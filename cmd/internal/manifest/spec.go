@@ -34,6 +34,11 @@ type IDP struct {
 	Audience string `json:"audience"`
 	JWKS     string `json:"jwks"` // an https URL, a JWK set, or "" for OIDC discovery
 	CA       string `json:"ca"`   // PEM
+
+	SSO          bool     `json:"sso,omitempty"`
+	Scopes       []string `json:"scopes,omitempty"`
+	PersonClaim  string   `json:"person_claim,omitempty"`
+	ClientSecret string   `json:"client_secret,omitempty"` // not confidential: nodes publish it
 }
 
 // Principal is a user or service.
@@ -43,6 +48,7 @@ type Principal struct {
 	SSHKeys []string                `json:"ssh_keys"`
 	Certs   []string                `json:"certs"` // hex SHA-256 of each public key
 	JWTs    []string                `json:"jwts"`
+	SSOOnly bool                    `json:"sso_only,omitempty"`
 }
 
 // Material holds the fields of a key or issuer that are fixed when it is created.

@@ -245,7 +245,7 @@ func (s *State) readKeys(ctx context.Context, c *client.Client, wanted func(stri
 }
 
 func idpOf(p *wire.IDP) (out IDP, err error) {
-	out = IDP{Issuer: p.Issuer, Audience: p.Audience, CA: p.CA}
+	out = IDP{Issuer: p.Issuer, Audience: p.Audience, CA: p.CA, SSO: p.SSO, Scopes: p.Scopes, PersonClaim: p.PersonClaim, ClientSecret: p.ClientSecret}
 	if ca, err := certificatesPEM("", []byte(p.CA)); err == nil {
 		out.CA = ca
 	}
@@ -266,7 +266,7 @@ func idpOf(p *wire.IDP) (out IDP, err error) {
 }
 
 func principalOf(p *wire.Principal) Principal {
-	out := Principal{Kind: p.Kind, Roles: p.Roles, SSHKeys: p.SSHKeys, Certs: p.Certs}
+	out := Principal{Kind: p.Kind, Roles: p.Roles, SSHKeys: p.SSHKeys, Certs: p.Certs, SSOOnly: p.SSOOnly}
 	exact := slices.Clone(p.ExactJWTs)
 	for _, text := range p.JWTs {
 		if i := slices.Index(exact, text); i >= 0 {
