@@ -120,9 +120,9 @@ func newCmdIDPAdd() *cmdutil.Command {
 				"load the provider's public keys from `SOURCE`, an HTTPS URL or a JWKS or PEM file").
 				DefaultText("OIDC discovery"),
 			cmdutil.Bool("sso", "let people log in at this provider; --audience is the OAuth client ID"),
-			cmdutil.StringSlice("scope", "with --sso, request `SCOPE` in addition to openid, email and profile"),
-			cmdutil.String("person-claim", "with --sso, identify each person by `CLAIM`").DefaultText(lifecycle.EmailClaim),
-			cmdutil.PasswordFile("client-secret-file", "with --sso, read the OAuth client secret from `FILE`; nodes publish it without authentication"),
+			cmdutil.StringSlice("scope", "request `SCOPE` at login, in addition to openid, email and profile"),
+			cmdutil.String("person-claim", "identify each person who logs in by `CLAIM`").DefaultText(lifecycle.EmailClaim),
+			cmdutil.PasswordFile("client-secret-file", "read the OAuth client secret from `FILE`; nodes publish it without authentication"),
 			cmdutil.Bool("replace", "replace an existing provider's settings"),
 			cmdutil.ProposalCommentFlag(),
 			operation.FenceOrApprovalWaitFlag(),

@@ -107,6 +107,7 @@ var fileFlagCases = map[string]fileFlagCase{
 	"join --token-file":               {"token", "--config valid.toml"},
 	"jwt verify --jwks":               {"keys.jwks", "a.b.c"},
 	"key import --file":               {sample: "key.pem"},
+	"idp add --client-secret-file":    {"token", "x --sso"},
 	"key import --password-file":      {"token", "x --file encrypted.pem"},
 	"key rewrap --escrow-key":         {"key.pem", "request.json"},
 	"key rewrap --password-file":      {"token", "request.json --file encrypted.pem"},
