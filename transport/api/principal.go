@@ -174,7 +174,9 @@ func (c *call) addPrincipal(req authority.Request, in *wire.AddPrincipal) (any, 
 	default:
 		r, err = c.Service.AddPrincipal(c.r.Context(), req, rec, in.Replace)
 	}
+	next, _ := r.Change.(*command.AddPrincipal)
 	return c.revocation(requested{subject: in.Name, comment: in.Comment}, r, err, lostSources{before: before, sources: removedCredentials(before.Principal(in.Name), r.Change),
+		ssoOnly:  next != nil && next.Principal.SSOOnly,
 		escalate: "chancery principal ungrant " + in.Name + " --compromised, with its --ssh-key, --cert-of or --jwt"})
 }
 

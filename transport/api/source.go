@@ -55,6 +55,7 @@ type lostSources struct {
 	before      *state.View
 	sources     []lifecycle.Source
 	compromised bool
+	ssoOnly     bool   // their principal is limited to single sign-on
 	escalate    string // the command that revokes them as compromised
 }
 
@@ -161,6 +162,9 @@ func (c *call) describeDerivedCertificates(op *wire.Operation, lost lostSources,
 
 	v, d := c.Service.View(), op.Derived
 	fate := "stay valid, and X.509 and SSH host certificates can still renew themselves"
+	if lost.ssoOnly {
+		fate = "stay valid, but can no longer renew themselves"
+	}
 	if lost.compromised {
 		fate = "can no longer renew themselves, but stay valid: renew the legitimate ones with a new credential, then revoke the rest with cert revoke --source"
 	}
