@@ -30,7 +30,7 @@ type heldCredential struct {
 	revocationCase
 
 	name string // of its principal, provider or issuer
-	id   string // of its token or its JWT rule, or the serial of stolen
+	id   string // of its token, its JWT rule or its person, or the serial of stolen
 	file string // with its public key
 	node *node  // that the command removes
 
@@ -103,6 +103,11 @@ func (h *heldCredential) addAdmin() {
 		h.acknowledged(h.admin.AddIDP(ctx(h.t), wire.AddIDP{Name: h.name, Issuer: p.URL, Audience: "chancery", JWKS: string(p.Keys())}))
 		h.id, h.token = h.name+" sub=job", p.Token("chancery", "sub", "job", "exp", h.started.Unix()+3000)
 		add("--jwt", h.id)
+	case lifecycle.FromPerson:
+		p := idptest.New(h.t)
+		h.acknowledged(h.admin.AddIDP(ctx(h.t), wire.AddIDP{Name: h.name, Issuer: p.URL, Audience: "chancery", JWKS: string(p.Keys()), SSO: true}))
+		h.id, h.token = h.name+"/dana@example.test", p.Token("chancery", "sub", "dana", "email", "dana@example.test", "exp", h.started.Unix()+3000)
+		add("--jwt", h.name+" sub=dana", "--sso-only")
 	default: // The approval rule forbids creating a token for another admin, so this one logs in.
 		public, err := ssh.NewPublicKey(key.Public())
 		h.noError(err)

@@ -63,13 +63,15 @@ type derivedKind struct {
 }
 
 var (
-	credentials = []lifecycle.SourceKind{lifecycle.FromToken, lifecycle.FromClientCert, lifecycle.FromSSHKey, lifecycle.FromJWTRule, lifecycle.FromIDP, lifecycle.FromPrincipal}
-	fromNode    = []lifecycle.SourceKind{lifecycle.FromNode}
+	credentials          = []lifecycle.SourceKind{lifecycle.FromToken, lifecycle.FromClientCert, lifecycle.FromSSHKey, lifecycle.FromJWTRule, lifecycle.FromIDP, lifecycle.FromPrincipal}
+	credentialsAndPeople = append(slices.Clone(credentials), lifecycle.FromPerson)
+	fromNode             = []lifecycle.SourceKind{lifecycle.FromNode}
 
 	derivedKinds = []*derivedKind{
 		loginToken, consoleSession, tunnel, eventStream, renewableCertificate, successorCertificate, hostCertificate, successorHostCertificate,
 		apiToken, secondGenerationToken, acmeAccount, acmeBinding, joinToken,
 		nodeTLSCertificate, nodeStatusCertificate, nodeBackup, nodeMembership, nodeSuccessorCertificate, sharedCACertificate, rekeyedCertificate,
+		personalCertificate,
 	}
 )
 
@@ -82,7 +84,7 @@ func (h *heldCredential) useToken(token string) useFunc {
 var loginToken = &derivedKind{name: "a login token", route: "login", sources: []lifecycle.SourceKind{lifecycle.FromSSHKey},
 	derive: func(h *heldCredential) useFunc { return h.useToken(h.token) }}
 
-var consoleSession = &derivedKind{name: "a console session", route: "auth.session", sources: credentials, derive: func(h *heldCredential) useFunc {
+var consoleSession = &derivedKind{name: "a console session", route: "auth.session", sources: credentialsAndPeople, derive: func(h *heldCredential) useFunc {
 	session, err := h.client(h.survivor).OpenSession(ctx(h.t))
 	h.noError(err)
 	return h.useToken(session.Token)
@@ -94,7 +96,7 @@ func (h *heldCredential) createTokenWith(c *client.Client, principal string) str
 	return token.Secret
 }
 
-var apiToken = &derivedKind{name: "another principal's API token", route: "token.create", sources: credentials, derive: func(h *heldCredential) useFunc {
+var apiToken = &derivedKind{name: "another principal's API token", route: "token.create", sources: credentialsAndPeople, derive: func(h *heldCredential) useFunc {
 	return h.useToken(h.createTokenWith(h.client(h.survivor), "prober"))
 }}
 
@@ -103,7 +105,7 @@ var secondGenerationToken = &derivedKind{name: "an API token created with a deri
 	return h.useToken(h.createTokenWith(h.clientAs(h.survivor, own, nil), "prober"))
 }}
 
-var joinToken = &derivedKind{name: "a join token", route: "node.token", sources: credentials, singleUse: true, derive: func(h *heldCredential) useFunc {
+var joinToken = &derivedKind{name: "a join token", route: "node.token", sources: credentialsAndPeople, singleUse: true, derive: func(h *heldCredential) useFunc {
 	token, err := h.client(h.survivor).CreateJoinToken(ctx(h.t), wire.CreateJoinToken{TTL: lifecycle.Hour})
 	h.noError(err)
 	joiner := h.layOut()
@@ -144,7 +146,7 @@ func (h *heldCredential) bind() *acme.Account {
 	return &acme.Account{ExternalAccountBinding: &acme.ExternalAccountBinding{KID: b.KeyID, Key: key}}
 }
 
-var acmeAccount = &derivedKind{name: "an ACME account", route: "acme.bind", sources: credentials, derive: func(h *heldCredential) useFunc {
+var acmeAccount = &derivedKind{name: "an ACME account", route: "acme.bind", sources: credentialsAndPeople, derive: func(h *heldCredential) useFunc {
 	key := pkitest.Key(h.t)
 	_, err := h.acmeClient(h.survivor, sharedIssuer, key).Register(ctx(h.t), h.bind(), acme.AcceptTOS)
 	h.noError(err)
@@ -154,7 +156,7 @@ var acmeAccount = &derivedKind{name: "an ACME account", route: "acme.bind", sour
 	}
 }}
 
-var acmeBinding = &derivedKind{name: "an ACME binding", route: "acme.bind", sources: credentials, lostByRestore: true, derive: func(h *heldCredential) useFunc {
+var acmeBinding = &derivedKind{name: "an ACME binding", route: "acme.bind", sources: credentialsAndPeople, lostByRestore: true, derive: func(h *heldCredential) useFunc {
 	binding := h.bind()
 	return func(n *node) error {
 		_, err := h.acmeClient(n, sharedIssuer, pkitest.Key(h.t)).Register(ctx(h.t), binding, acme.AcceptTOS)
@@ -187,12 +189,16 @@ func (h *heldCredential) issueWith(c *client.Client, issuer string) keyedCertifi
 }
 
 func (h *heldCredential) renew(n *node, old keyedCertificate) (next keyedCertificate, err error) {
+	return h.renewWith(h.clientAs(n, "", nil), old)
+}
+
+func (h *heldCredential) renewWith(c *client.Client, old keyedCertificate) (next keyedCertificate, err error) {
 	id, at := client.NewRequestID(), lifecycle.Instant(time.Now().UnixMilli())
 	digest := sha256.Sum256(issuing.RenewalStatement(h.parseCertificate(old.PEM).Raw, id, at, []byte(old.csr)))
 	proof, err := old.key.Sign(rand.Reader, digest[:], crypto.SHA256)
 	h.noError(err)
 	next = old
-	next.IssuedCertificate, err = h.clientAs(n, "", nil).RenewCertificate(ctx(h.t), old.Serial,
+	next.IssuedCertificate, err = c.RenewCertificate(ctx(h.t), old.Serial,
 		wire.RenewCertificate{CSR: old.csr, At: wire.Time(at), Proof: proof}, client.WithRequestID(id))
 	return next, err
 }
@@ -218,6 +224,18 @@ var renewableCertificate = &derivedKind{name: "a certificate", route: "cert.issu
 
 var successorCertificate = &derivedKind{name: "the successor of a certificate", route: "cert.renew", sources: credentials, derive: func(h *heldCredential) useFunc {
 	return h.useCertificate(h.successorOf(h.successorOf(h.issueWith(h.client(h.survivor), sharedIssuer))))
+}}
+
+// personalCertificate never renews with its key alone, so it is used with the person's login.
+var personalCertificate = &derivedKind{name: "a person's certificate", route: "cert.issue", sources: []lifecycle.SourceKind{lifecycle.FromPerson}, derive: func(h *heldCredential) useFunc {
+	k := h.issueWith(h.client(h.survivor), sharedIssuer)
+	return func(n *node) error {
+		if _, err := h.renew(n, k); err == nil {
+			h.t.Errorf("certificate %s of %s renewed with its key alone", k.Serial, h.id)
+		}
+		_, err := h.renewWith(h.client(n), k)
+		return refusedWith(err, wire.CertificateRevoked)
+	}
 }}
 
 // rekeyedCertificate is what a thief has after renewing a stolen key's certificate twice, each time to a

@@ -29,6 +29,7 @@ var (
 	sessions   = []*derivedKind{loginToken, consoleSession, tunnel, eventStream}
 	ownedByIt  = slices.Concat(sessions, []*derivedKind{renewableCertificate, successorCertificate, hostCertificate, successorHostCertificate})
 	everything = slices.Concat(ownedByIt, []*derivedKind{apiToken, secondGenerationToken, acmeAccount, acmeBinding, joinToken})
+	ofPerson   = []*derivedKind{consoleSession, apiToken, acmeAccount, acmeBinding, joinToken}
 	ofNode     = []*derivedKind{nodeTLSCertificate, nodeStatusCertificate, nodeBackup, nodeMembership, nodeSuccessorCertificate}
 )
 
@@ -53,6 +54,9 @@ var revocationCases = []revocationCase{
 	{"source.revoke", "principal ungrant $NAME --jwt $ID --break-glass=test --compromised", lifecycle.FromJWTRule, everything, renewsNoMore},
 	{"idp.remove", "idp remove $NAME", lifecycle.FromIDP, sessions, stillRenews},
 	{"source.revoke", "idp remove $NAME --compromised", lifecycle.FromIDP, everything, renewsNoMore},
+	{"source.revoke", "token revoke --person $ID", lifecycle.FromPerson, ofPerson, "are revoked too"},
+	{"cert.revoke", "cert revoke --person $ID --reason affiliationChanged --yes", lifecycle.FromPerson, []*derivedKind{personalCertificate}, ""},
+	{"principal.add", "principal grant $NAME --sso-only --break-glass=test", lifecycle.FromClientCert, ownedByIt, renewsNoMore},
 	{"principal.revoke", "principal revoke $NAME", lifecycle.FromPrincipal, ownedByIt, "ACME accounts derived from"},
 	{"source.revoke", "principal revoke $NAME --compromised", lifecycle.FromPrincipal, everything, renewsNoMore},
 	{"node.remove", "node remove $NODE --compromised --yes", lifecycle.FromNode, ofNode, "from renewing themselves"},

@@ -22,6 +22,21 @@ func fullRecord() Record {
 	}
 }
 
+func TestLineWithPerson(t *testing.T) {
+	r := fullRecord()
+	r.Person = `corp/"carol"@example.com`
+	line, _ := appendLine(nil, 12, &zeroHash, appendBody(nil, &r, r.Node))
+	if want := `alice","person_id":"corp/\"carol\"@example.com","verb"`; !strings.Contains(string(line), want) {
+		t.Errorf("line %s does not contain %s", line, want)
+	}
+	if e, _, err := parseLine(line[:len(line)-1], nil); err != nil || !reflect.DeepEqual(e.Record, r) {
+		t.Errorf("parseLine = %+v, %v", e, err)
+	}
+	if err := scanLine(line, new(rawRecord)); err != nil {
+		t.Errorf("scanLine: %v", err)
+	}
+}
+
 // TestLineGolden holds the file format. These bytes are never regenerated: a
 // journal written today must verify for as long as it is kept.
 func TestLineGolden(t *testing.T) {

@@ -70,6 +70,7 @@ func TestApply(t *testing.T) {
 		{name: "round-trip", nodes: "1", empty: true},
 		{name: "access", nodes: "1"},
 		{name: "spelling", nodes: "1"},
+		{name: "sso", nodes: "1"},
 	}
 	if *applyNodeDown {
 		scripts = append(scripts, script{name: "node-down", nodes: "3"})

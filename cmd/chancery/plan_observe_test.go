@@ -120,6 +120,7 @@ func (o *observer) observe(ts *testscript.TestScript, line []string) *observatio
 	}
 	for _, p := range must(o.c.Principals(o.ctx, all))(ts).Items {
 		f.set(p.RevokedAt != 0, "%s is revoked", p.Name)
+		f.set(p.SSOOnly, "%s is limited to single sign-on", p.Name)
 		f.set(strings.Join(p.Roles, " "), "roles of %s", p.Name)
 		for kind, credentials := range map[string][]string{"SSH key": p.SSHKeys, "certificate": p.Certs, "JWT identity": p.JWTs} {
 			for _, c := range credentials {

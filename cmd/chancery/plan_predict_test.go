@@ -143,6 +143,10 @@ var sentences = map[string]func(p *prediction, m []string){
 		p.facts.set("", "consumer %s", m[1])
 		p.revokePrincipal(m[1])
 	},
+	`(\S+) could log in only with single sign-on, and its API tokens .*`: func(p *prediction, m []string) {
+		p.facts.set(true, "%s is limited to single sign-on", m[1])
+		p.revokeTokens(m[1])
+	},
 	`(\S+) would have the roles (.*), now .*`:                func(p *prediction, m []string) { p.facts.set(strings.TrimPrefix(m[2], "none"), "roles of %s", m[1]) },
 	`(\S+) would lose the (.*)`:                              func(p *prediction, m []string) { p.facts.set("", "%s has the %s", m[1], m[2]) },
 	`(\S+) would get the (.*)`:                               func(p *prediction, m []string) { p.facts.set(true, "%s has the %s", m[1], m[2]) },
@@ -191,6 +195,10 @@ func (p *prediction) addVersion(key, version, state string, nodes []string) {
 
 func (p *prediction) revokePrincipal(name string) {
 	p.facts.set(true, "%s is revoked", name)
+	p.revokeTokens(name)
+}
+
+func (p *prediction) revokeTokens(name string) {
 	for _, t := range p.before.tokens {
 		if t.Principal == name {
 			p.facts.set(true, "token %s is revoked", t.ID)

@@ -176,14 +176,19 @@ func (f *tenantFixture) apiRows() []apiRow {
 		{name: "token.revoke", object: "$token", body: `{}`, want: only(asOwner | asAdmin)},
 		{name: "source.revoke", body: `{"sources":["token:$token"]}`, want: only(asOwner | asAdmin)},
 		{name: "source.revoke: with a provider", body: `{"sources":["token:$token","idp:ci"]}`, want: only(asAdmin)},
+		{name: "source.revoke: person", body: `{"sources":["person:corp/$t@example.test"]}`, want: only(asAdmin)},
+		{name: "principal.add: single sign-on only", body: `{"name":"$t-central","add":true,"sso_only":true}`, want: only(asAdmin)},
+		{name: "principal.add: lift single sign-on only", body: `{"name":"staff","take":true,"sso_only":true}`, want: only(asAdmin)},
+		{name: "token.create: single sign-on only", body: `{"principal":"staff"}`, want: expect{}},
 		{name: "source.revoke: unrecorded", body: `{"sources":["unrecorded:$t"]}`, want: only(asAdmin)},
 		{name: "acme.bind", body: `{"principal":"$t","issuer":"$t-ca"}`, want: only(asAdmin)},
 		{name: "acme.rotate-secret", body: `{}`, want: only(asAdmin)},
 		{name: "idp.list", want: only(auditors)},
 		{name: "idp.show", object: "ci", want: only(auditors)},
 		{name: "idp.add", body: fmt.Sprintf(`{"name":"new","issuer":"%s/new","audience":"chancery","jwks":%q}`, f.idp.URL, f.idp.Keys()), want: only(asAdmin)},
+		{name: "idp.add: single sign-on", body: fmt.Sprintf(`{"name":"new","issuer":"%s/new","audience":"chancery","jwks":%q,"sso":true}`, f.idp.URL, f.idp.Keys()), want: only(asAdmin)},
 		{name: "idp.remove", object: "ci", body: `{}`, want: only(asAdmin)},
-		{name: "login.providers", want: only(allUsers)},
+		{name: "login.providers", shows: ssoClientID, want: only(allUsers)},
 		{name: "login.challenge", body: `{"principal":"$t"}`, want: only(allUsers)},
 		{name: "auth.whoami", want: only(anyRole | noRole | sessions)},
 		{name: "auth.can-i", body: `{"verb":"sign","key":"$t-key"}`, want: only(anyRole | noRole)},
@@ -305,7 +310,7 @@ func (f *tenantFixture) apiMatrix() matrix {
 			return f.callAPI(t, f.credential(c), f.target(c), row)
 		}})
 	}
-	m.rows = slices.Concat(m.rows, f.credentialRows(), f.effectRows(), f.profileRows())
+	m.rows = slices.Concat(m.rows, f.credentialRows(), f.effectRows(), f.profileRows(), f.ssoRows())
 	return m
 }
 

@@ -168,6 +168,7 @@ func (f *authzCluster) extendSigningDeadlines(t *testing.T) {
 type credential struct {
 	token, cookie string
 	cert          *tls.Certificate
+	principal     string // for wire.HeaderPrincipal
 }
 
 func (f *authzCluster) apiURL(path string) string {
@@ -189,6 +190,9 @@ func (f *authzCluster) roundTrip(t *testing.T, as credential, method, target, bo
 	r.Header.Set("Content-Type", wire.TypeJSON)
 	for pair := range slices.Chunk(header, 2) {
 		r.Header.Set(pair[0], pair[1])
+	}
+	if as.principal != "" {
+		r.Header.Set(wire.HeaderPrincipal, as.principal)
 	}
 	config := f.n1.clientTLS()
 	config.CurvePreferences = []tls.CurveID{tls.X25519}

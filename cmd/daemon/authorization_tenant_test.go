@@ -84,6 +84,8 @@ func newTenantFixture(t *testing.T) *tenantFixture {
 	n2 := f.join(t, "n2")
 	must(f.n1.service.Peer(n2.id(), "").ReportSeal(t.Context(), sealOf(n2.id())))(t)
 	f.setup(t, "/v1/idps", toJSON(t, wire.AddIDP{Name: "ci", Issuer: f.idp.URL, Audience: "chancery", JWKS: string(f.idp.Keys())}))
+	f.setup(t, "/v1/idps", toJSON(t, wire.AddIDP{Name: "corp", Issuer: f.idp.URL, Audience: ssoClientID, JWKS: string(f.idp.Keys()), SSO: true}))
+	f.setup(t, "/v1/principals", `{"name":"staff","roles":["signer:staff-*"],"jwts":["corp groups=staff"],"sso_only":true}`)
 	for c := range globalRoles.each {
 		f.tenants[c] = newTenant(t, "global-"+callerNames[c])
 		f.addPrincipal(t, f.tenants[c], callerNames[c]+":*")
@@ -154,7 +156,7 @@ func (f *tenantFixture) createToken(t *testing.T, principal string) wire.Created
 
 func (f *tenantFixture) addPrincipal(t *testing.T, o *tenant, roles ...string) {
 	f.setup(t, "/v1/principals", toJSON(t, wire.AddPrincipal{Name: o.name, Roles: roles, SSHKeys: []string{authorizedKey(o.sshKey)},
-		Certs: []string{identity.SPKIHashOf(o.clientCert.Leaf)}, JWTs: []string{"ci sub=" + o.name}}))
+		Certs: []string{identity.SPKIHashOf(o.clientCert.Leaf)}, JWTs: []string{"ci sub=" + o.name, "corp groups=" + o.name}}))
 	token := f.createToken(t, o.name)
 	o.token, o.vars["token"] = token.Secret, token.ID
 	o.session = fromJSON[wire.Login](t, f.postAs(t, o, "/v1/auth/session", `{}`)).Token

@@ -39,6 +39,8 @@ type lie struct {
 
 	strip  bool // treat a preview as the real change
 	demand bool // ask for the signature of a new admin, whatever the request
+
+	principal string // select this principal for a person's ID token, in place of the person's choice
 }
 
 // A lyingNode stands between the CLI and n1. It turns every change into a dry run, so that the state
@@ -106,6 +108,9 @@ func (n *lyingNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func (n *lyingNode) forward(r *http.Request, target string, body []byte, header ...string) upstream {
+	if principal := cmp.Or(n.lie.principal, n.c.principal); principal != "" {
+		header = append(header, wire.HeaderPrincipal, principal)
+	}
 	key := fmt.Sprint(r.Method, target, string(body), header)
 	if u, ok := n.cache[key]; ok {
 		return u

@@ -29,6 +29,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"github.com/chancery-project/chancery/authority/access"
+	"github.com/chancery-project/chancery/authority/idp/idptest"
 	"github.com/chancery-project/chancery/authority/pki/pkitest"
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
@@ -43,9 +44,10 @@ var RunCLI func(ctx context.Context, args []string, in io.Reader, out, errOut io
 
 // A liarCase is a command line that runs once for each lie that its responses allow.
 type liarCase struct {
-	line  string
-	as    string // "" = ops
-	signs int    // how many changes it signs for an honest node
+	line      string
+	as        string // "" = ops
+	principal string // that the ID token of as must select
+	signs     int    // how many changes it signs for an honest node
 
 	continues bool              // it has several steps, so its changes appear to succeed
 	plan      command.Body      // what the node asks it to sign, if the real cluster would refuse the request
@@ -97,6 +99,13 @@ func (f *liarFixture) cases() []liarCase {
 		{line: "acme bind bot --issuer corp", signs: 1, chosen: []string{"secret-generation"},
 			plan: &command.AddToken{ExpiresAt: f.n1.service.Now().Add(lifecycle.Day)}},
 		{line: "idp add new --issuer https://127.0.0.1:1/new --audience a --jwks idp.jwks", signs: 1},
+		{line: "idp add new --issuer https://127.0.0.1:1/new --audience a --jwks idp.jwks --sso --scope groups --person-claim upn --client-secret-file client.secret", signs: 1},
+		{line: "principal add new --role admin --ssh-key intruder.pub --sso-only", signs: 1},
+		{line: "principal grant dana --role auditor", signs: 1},
+		{line: "principal ungrant dana --sso-only", signs: 1},
+		{line: "principal grant bot --sso-only", signs: 1},
+		{line: "apply -f sso.toml", signs: 2, continues: true},
+		{line: "key policy set web --owner dana", signs: 1, as: "dana", principal: "dana"},
 		{line: "proposal approve " + f.proposals[0] + " --ssh-key ann --intent " + command.IntentDigest(f.view().Proposal(f.proposals[0]).Intent), signs: 1, as: "ann"},
 		// The approver has the digest of what a lying proposal show displayed.
 		{line: "proposal approve " + f.proposals[0] + " --ssh-key ann --intent " + command.IntentDigest(f.view().Proposal(f.proposals[1]).Intent), as: "ann"},
@@ -135,7 +144,7 @@ func (f *liarFixture) cases() []liarCase {
 	}
 	for _, line := range []string{
 		"key confirm web --reason r", "key suspend web", "rotation pause web --reason r", "rotation rollback rolling --comment c",
-		"principal revoke bot", "token revoke 0123456789abcdef", "acme revoke 0123456789abcdef", "acme rotate-secret", "idp remove ci",
+		"principal revoke bot", "token revoke 0123456789abcdef", "token revoke --person dana@example.test", "acme revoke 0123456789abcdef", "acme rotate-secret", "idp remove ci",
 		"node quarantine n2 --reason r", "node drain n2 --reason r", "node resume n2", "node reapply n2 --yes", "node transfer-leader",
 		"cluster raise-format", "cluster rotate-gossip-key", "consumer enrol app --enrolment ops.token --out app.token",
 		"issuer import-crl legacy --crl ca.crl", "cert revoke " + f.serials[0] + " --reason superseded --yes",
@@ -200,6 +209,9 @@ func (f *liarFixture) check(t *testing.T, c *liarCase) {
 		t.Fatalf("the command sent no request:\n%s", output)
 	}
 	lies := append(slices.Collect(maps.Keys(n.lies)), lie{demand: true})
+	if c.principal != "" {
+		lies = append(lies, lie{principal: "operators"})
+	}
 	for _, l := range lies {
 		usable, _, _ := run(l, "")
 		for _, got := range usable {
@@ -280,6 +292,7 @@ func newLiarFixture(t *testing.T) *liarFixture {
 		must(f.admin.AddPrincipal(t.Context(), wire.AddPrincipal{Name: name, Roles: roles, SSHKeys: []string{writeSSHKey(t, name)}}))(t)
 		writeHere(t, name+".token", must(f.admin.CreateToken(t.Context(), wire.CreateToken{Principal: name}))(t).Secret)
 	}
+	f.addPerson(t)
 	botKey, intruderKey := writeSSHKey(t, "bot"), writeSSHKey(t, "intruder")
 
 	f.do(t, "idp add ci --issuer https://127.0.0.1:1/ci --audience a --jwks idp.jwks",
@@ -321,6 +334,15 @@ func newLiarFixture(t *testing.T) *liarFixture {
 	return f
 }
 
+// addPerson adds dana, whose ID token also matches a group that has no signing key.
+func (f *liarFixture) addPerson(t *testing.T) {
+	provider := idptest.New(t)
+	must(f.admin.AddIDP(t.Context(), wire.AddIDP{Name: "sso", Issuer: provider.URL, Audience: "a", JWKS: string(provider.Keys()), SSO: true, Scopes: []string{"groups"}, ClientSecret: "public"}))(t)
+	must(f.admin.AddPrincipal(t.Context(), wire.AddPrincipal{Name: "operators", Roles: []string{"operator"}, JWTs: []string{"sso groups=ops"}}))(t)
+	must(f.admin.AddPrincipal(t.Context(), wire.AddPrincipal{Name: "dana", Roles: []string{"operator"}, JWTs: []string{"sso sub=dana"}, SSHKeys: []string{writeSSHKey(t, "dana")}, SSOOnly: true}))(t)
+	writeHere(t, "dana.token", provider.Token("a", "sub", "dana", "email", "dana@example.test", "groups", "ops", "exp", time.Now().Add(24*time.Hour).Unix()))
+}
+
 func writeHere(t *testing.T, name, content string) {
 	noError(t, os.WriteFile(name, []byte(content), 0o600))
 }
@@ -358,7 +380,9 @@ func (f *liarFixture) writeFiles(t *testing.T) {
 		"rules.json":   `{"approvals": [{"verb": "cluster.write", "needs": 1, "approvers": ["ann"]}, {"verb": "principal.write", "needs": 1, "approvers": ["ann"]}]}`,
 		"create.toml":  "[keys.team-new]\npurpose = 'artifact'\nowner = 'me'\nreason = 'test'\n",
 		"prune.toml": "[principals.ops]\n[principals.admin]\n[principals.ann]\n[principals.team]\n[principals.bot]\n" +
-			"[idps.ci]\n",
+			"[principals.dana]\n[principals.operators]\n[idps.ci]\n[idps.sso]\n",
+		"client.secret": "public",
+		"sso.toml":      "idps.sso.scopes = ['roles']\nprincipals.dana.roles = ['operator', 'auditor']\n",
 		"update.toml": `
 			settings.max_token_ttl = "90d"
 			idps.ci.audience = "other"

@@ -37,6 +37,9 @@ func approvable() []Body {
 			c.Principal.Identities = []lifecycle.Identity{{IDP: "github", Claims: []lifecycle.Claim{{Name: "repository_id", Value: "1"}, {Name: "ref", Value: "refs/heads/main"}}},
 				{IDP: "spire", Claims: []lifecycle.Claim{{Name: "sub", Value: "spiffe://prod/web"}}}}
 			out = append(out, c)
+		case *AddIDP:
+			c.SSO = &lifecycle.SSO{Scopes: []string{"groups"}, PersonClaim: "email", ClientSecret: "public"}
+			out = append(out, c)
 		case *LiftSeal:
 			c.Reason = "over"
 			out = append(out, c)
@@ -77,7 +80,7 @@ func approvable() []Body {
 			out = append(out, c)
 		case *ShareKey, *DropProfile, *CrossSignRoot, *MoveIssuer, *AuthorizeImport:
 			out = append(out, c)
-		case *UpdateConsumer, *RetireConsumer, *WaiveConsumer, *ResumeVersion, *ConfirmRecovery, *ActivateVersion, *ScheduleDestroy, *AddIDP, *RevokePrincipal, *SkipGate:
+		case *UpdateConsumer, *RetireConsumer, *WaiveConsumer, *ResumeVersion, *ConfirmRecovery, *ActivateVersion, *ScheduleDestroy, *RevokePrincipal, *SkipGate:
 			out = append(out, c)
 		}
 	}
