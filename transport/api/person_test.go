@@ -103,13 +103,13 @@ func TestLoginProvidersListsOnlySSO(t *testing.T) {
 	n := startWithSSO(t)
 	workloads := n.sso("ci")
 	workloads.SSO, workloads.Scopes = false, []string{"groups"}
-	refused(t, n.ask("admin", "POST", wire.PathIDPs, workloads), wire.Invalid)
+	_ = refused(t, n.ask("admin", "POST", wire.PathIDPs, workloads), wire.Invalid)
 	workloads.Scopes = nil
 	n.change(wire.PathIDPs, workloads)
 
 	corp := n.sso("corp")
 	corp.Replace, corp.Scopes, corp.ClientSecret = true, []string{"a b"}, "not-confidential"
-	refused(t, n.ask("admin", "POST", wire.PathIDPs, corp), wire.Invalid)
+	_ = refused(t, n.ask("admin", "POST", wire.PathIDPs, corp), wire.Invalid)
 	corp.Scopes = []string{"groups", "email"}
 	if op := n.change(wire.PathIDPs, corp); !strings.Contains(strings.Join(op.Warnings, " "), "client secret is published") {
 		t.Errorf("warnings = %q", op.Warnings)
@@ -136,9 +136,9 @@ func TestPrincipalHeader(t *testing.T) {
 	if who.Principal != "pki" || who.Person != "carol@example.test" || who.PersonID != carolID || len(who.Roles) != 1 {
 		t.Errorf("whoami = %+v", who)
 	}
-	refused(t, whoami("erin", wire.HeaderPrincipal, "pki"), wire.Unauthenticated)
-	refused(t, whoami("signer", wire.HeaderPrincipal, "admin"), wire.Unauthenticated)
-	refused(t, whoami("erin", wire.HeaderPrincipal, ""), wire.Invalid)
+	_ = refused(t, whoami("erin", wire.HeaderPrincipal, "pki"), wire.Unauthenticated)
+	_ = refused(t, whoami("signer", wire.HeaderPrincipal, "admin"), wire.Unauthenticated)
+	_ = refused(t, whoami("erin", wire.HeaderPrincipal, ""), wire.Invalid)
 }
 
 func TestCertificateBelongsToPerson(t *testing.T) {
@@ -154,18 +154,18 @@ func TestCertificateBelongsToPerson(t *testing.T) {
 	n.change(wire.PathIDPs, n.sso("partner"))
 	n.change(wire.PathPrincipals, wire.AddPrincipal{Name: "engineers", Add: true, JWTs: []string{"partner groups=eng"}})
 	n.logIn("namesake", "partner", "carol", "eng")
-	refused(t, n.renew("", first, key), wire.Denied)
+	_ = refused(t, n.renew("", first, key), wire.Denied)
 	for _, other := range []string{"erin", "namesake", "shared"} {
-		refused(t, n.renew(other, first, key), wire.Denied)
-		refused(t, n.revoke(other, "ca", first.Serial, lifecycle.Superseded), wire.Denied)
-		refused(t, n.issue(other, key), wire.Code(state.KeyReused))
+		_ = refused(t, n.renew(other, first, key), wire.Denied)
+		_ = refused(t, n.revoke(other, "ca", first.Serial, lifecycle.Superseded), wire.Denied)
+		_ = refused(t, n.issue(other, key), wire.Code(state.KeyReused))
 	}
 	get[wire.IssuedCertificate](t, n.renew("carol", first, key))
 	get[wire.Operation](t, n.revoke("carol", "ca", first.Serial, lifecycle.Superseded))
 
-	refused(t, n.ask("admin", "GET", wire.PathCertificates+"?person=carol@example.test", nil), wire.Invalid)
-	refused(t, n.ask("admin", "GET", wire.PathCertificates+"?person=", nil), wire.Invalid)
-	refused(t, n.ask("admin", "GET", wire.PathCertificates+"?person=crop/carol@example.test", nil), wire.IDPNotFound)
+	_ = refused(t, n.ask("admin", "GET", wire.PathCertificates+"?person=carol@example.test", nil), wire.Invalid)
+	_ = refused(t, n.ask("admin", "GET", wire.PathCertificates+"?person=", nil), wire.Invalid)
+	_ = refused(t, n.ask("admin", "GET", wire.PathCertificates+"?person=crop/carol@example.test", nil), wire.IDPNotFound)
 	for query, want := range map[string]int{"person=" + string(carolID): 2, "source=" + string(carolID.Source()): 2, "person=partner/carol@example.test": 0} {
 		if got := n.certificates(query); len(got) != want {
 			t.Errorf("%s: got %d certificates, want %d", query, len(got), want)
@@ -193,13 +193,13 @@ func TestSSOOnlyEndsRenewalWithKeyAlone(t *testing.T) {
 	n.addIssuer()
 	n.setSecret("shared", get[wire.CreatedToken](t, n.ask("admin", "POST", wire.PathTokens, wire.CreateToken{Principal: "engineers"})).Secret)
 	old := get[wire.IssuedCertificate](t, n.issue("shared", key))
-	refused(t, n.issue("carol", key), wire.Code(state.KeyReused))
+	_ = refused(t, n.issue("carol", key), wire.Code(state.KeyReused))
 
 	n.change(wire.PathPrincipals, wire.AddPrincipal{Name: "engineers", Add: true, SSOOnly: true})
-	refused(t, n.ask("shared", "GET", wire.PathWhoAmI, nil), wire.Unauthenticated)
-	refused(t, n.renew("", old, key), wire.Denied)
+	_ = refused(t, n.ask("shared", "GET", wire.PathWhoAmI, nil), wire.Unauthenticated)
+	_ = refused(t, n.renew("", old, key), wire.Denied)
 	next := get[wire.IssuedCertificate](t, n.renew("carol", old, key))
-	refused(t, n.renew("erin", next, key), wire.Denied)
+	_ = refused(t, n.renew("erin", next, key), wire.Denied)
 	get[wire.IssuedCertificate](t, n.renew("carol", next, key))
 
 	n.change(wire.PathPrincipals, wire.AddPrincipal{Name: "engineers", Add: true, Roles: []string{"auditor"}})
@@ -239,7 +239,7 @@ func TestSSHCertificateBelongsToPerson(t *testing.T) {
 
 	// Anyone can have any public key certified, so erin's report must not reach carol's certificates.
 	get[wire.Operation](t, n.revoke("erin", "ssh", get[wire.SSHCertificate](t, sign("erin")).Serial, lifecycle.KeyCompromise))
-	refused(t, sign("erin"), wire.Code(state.KeyCompromised))
+	_ = refused(t, sign("erin"), wire.Code(state.KeyCompromised))
 
 	renew := func(as string) reply {
 		id, now := newID(), n.clock.At()
@@ -249,8 +249,8 @@ func TestSSHCertificateBelongsToPerson(t *testing.T) {
 		}
 		return n.ask(as, "POST", wire.Path(wire.PathRenewSSH, carols.Serial), wire.RenewSSH{At: wire.Time(now), Proof: ssh.Marshal(proof)}, wire.HeaderRequestID, id)
 	}
-	refused(t, renew(""), wire.Denied)
-	refused(t, renew("erin"), wire.Denied)
+	_ = refused(t, renew(""), wire.Denied)
+	_ = refused(t, renew("erin"), wire.Denied)
 	get[wire.SSHCertificate](t, renew("carol"))
 	if got := n.certificates("state=good&person=carol@example.test"); len(got) != 2 {
 		t.Errorf("carol has %d valid certificates, want 2", len(got))
@@ -264,8 +264,8 @@ func TestTokensOfPerson(t *testing.T) {
 	create := func(principal, label string) reply {
 		return n.ask("dana", "POST", wire.PathTokens, wire.CreateToken{Principal: principal, Label: label})
 	}
-	refused(t, create("dana", ""), wire.Denied)
-	refused(t, create("dana", authority.SessionLabel), wire.Invalid)
+	_ = refused(t, create("dana", ""), wire.Denied)
+	_ = refused(t, create("dana", authority.SessionLabel), wire.Invalid)
 	n.setSecret("bot", get[wire.CreatedToken](t, create("signer", "")).Secret)
 	if who := get[wire.WhoAmI](t, n.ask("bot", "GET", wire.PathWhoAmI, nil)); who.Person != "" {
 		t.Errorf("another principal's token acts as %s", who.Person)
@@ -276,7 +276,7 @@ func TestTokensOfPerson(t *testing.T) {
 	if who := get[wire.WhoAmI](t, n.ask("session", "GET", wire.PathWhoAmI, nil)); who.PersonID != carolID {
 		t.Errorf("the session has the person %q", who.PersonID)
 	}
-	refused(t, n.ask("erin", "POST", wire.Path(wire.PathRevokeToken, session.TokenID), struct{}{}), wire.Denied)
+	_ = refused(t, n.ask("erin", "POST", wire.Path(wire.PathRevokeToken, session.TokenID), struct{}{}), wire.Denied)
 	for _, tc := range []struct {
 		as, query string
 		want      int
@@ -287,9 +287,9 @@ func TestTokensOfPerson(t *testing.T) {
 	}
 
 	leaver := wire.RevokeSources{Sources: []lifecycle.Source{"person:dana@example.test"}}
-	refused(t, n.ask("erin", "POST", wire.PathRevokeSources, leaver), wire.Denied)
+	_ = refused(t, n.ask("erin", "POST", wire.PathRevokeSources, leaver), wire.Denied)
 	n.change(wire.PathRevokeSources, leaver)
-	refused(t, n.ask("bot", "GET", wire.PathWhoAmI, nil), wire.Unauthenticated)
+	_ = refused(t, n.ask("bot", "GET", wire.PathWhoAmI, nil), wire.Unauthenticated)
 	get[wire.WhoAmI](t, n.ask("session", "GET", wire.PathWhoAmI, nil))
 }
 
@@ -302,5 +302,5 @@ func TestAPITokenCannotPassAsSession(t *testing.T) {
 	if o, err := n.ledger.Propose(t.Context(), cmd); err != nil || !o.OK() {
 		t.Fatal(o, err)
 	}
-	refused(t, n.ask("forged", "GET", wire.PathWhoAmI, nil), wire.Unauthenticated)
+	_ = refused(t, n.ask("forged", "GET", wire.PathWhoAmI, nil), wire.Unauthenticated)
 }
