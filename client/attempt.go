@@ -34,6 +34,14 @@ func (t *attempts) attempt(ctx context.Context, base string) (r result, redirect
 // "" = none.
 func (t *attempts) send(ctx context.Context, base string) (r result, redirect string) {
 	cl := t.call
+	var bearer Bearer
+	if !cl.public {
+		// A refresh can take longer than an attempt may, so it precedes the timer.
+		var err error
+		if bearer, err = t.client.token.bearer(ctx); err != nil {
+			return result{err: err}, ""
+		}
+	}
 	defer func() {
 		if errors.Is(r.err, errSlow) || errors.Is(r.err, ErrLate) {
 			if t.silent == nil {
@@ -60,7 +68,7 @@ func (t *attempts) send(ctx context.Context, base string) (r result, redirect st
 		GotConn:      func(httptrace.GotConnInfo) { connected = time.Now() },
 		WroteHeaders: func() { sent.Store(true) },
 	})
-	req, asked, err := t.request(traced, base)
+	req, asked, err := t.request(traced, base, bearer)
 	if err != nil {
 		done()
 		return result{err: err}, ""
@@ -82,7 +90,7 @@ func (t *attempts) send(ctx context.Context, base string) (r result, redirect st
 		t.client.noteResponse(base, resp.Header)
 	}
 	if cl.raw && resp.StatusCode == http.StatusOK && timer.Stop() {
-		return result{base: base, answered: true, stream: &stream{resp.Body, done}}, ""
+		return result{base: base, answered: true, stream: &stream{resp.Body, resp.Header, done}}, ""
 	}
 	defer done()
 	defer resp.Body.Close()
@@ -260,7 +268,8 @@ func elapsed(from, to time.Time) time.Duration {
 // stream is the body of a raw answer; closing it ends the request.
 type stream struct {
 	io.ReadCloser
-	done func()
+	header http.Header
+	done   func()
 }
 
 func (s *stream) Close() error {

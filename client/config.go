@@ -64,6 +64,9 @@ type Config struct {
 	// Token, or TokenFile, identify the caller by a bearer token. The file is
 	// read for each request.
 	Token, TokenFile string
+	// TokenSource identifies the caller by a bearer token that changes, such as an ID token that
+	// must be refreshed. It takes precedence over Token and TokenFile.
+	TokenSource TokenSource
 	// SignAs returns the key that signs changes, and makes the client sign them even if the cluster
 	// does not require it. If it is nil, the client signs when that is required, with the key of
 	// its certificate or else with one of the caller's SSH keys in ssh-agent.
@@ -169,7 +172,7 @@ func New(cfg Config) (*Client, error) {
 	if len(cfg.Addrs) == 0 {
 		return nil, fmt.Errorf("no address of the cluster: give at least one host:port of an api listener")
 	}
-	c := &Client{cfg: cfg, log: log, trips: trips, token: &token{text: cfg.Token, file: cfg.TokenFile}}
+	c := &Client{cfg: cfg, log: log, trips: trips, token: &token{text: cfg.Token, file: cfg.TokenFile, source: cfg.TokenSource}}
 	secure := false
 	for _, a := range cfg.Addrs {
 		base, err := baseURL(a)
@@ -204,7 +207,7 @@ func New(cfg Config) (*Client, error) {
 	if len(c.tls.Certificates) > 0 {
 		c.certificateKey = c.tls.Certificates[0].PrivateKey
 	}
-	if cfg.TokenFile != "" {
+	if cfg.TokenFile != "" && cfg.TokenSource == nil {
 		if _, err := c.token.read(); err != nil {
 			return nil, err
 		}

@@ -108,13 +108,11 @@ func (c *Client) openTunnel(ctx context.Context, gateway, addr string) (_ net.Co
 	}
 	req.Header.Set("Connection", "Upgrade")
 	req.Header.Set("Upgrade", wire.TunnelProtocol)
-	token, err := c.token.read()
+	bearer, err := c.token.bearer(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if token != "" {
-		req.Header.Set("Authorization", wire.BearerScheme+token)
-	}
+	bearer.setHeaders(req.Header)
 	conn, err := c.dialAs(ctx, "tcp", hostOf(gateway), hostOf(gateway), dialTimeout)
 	if err != nil {
 		return nil, err

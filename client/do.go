@@ -347,7 +347,7 @@ func (t *attempts) sleep(ctx context.Context, pause time.Duration) bool {
 	return !time.Now().Add(pause).After(t.giveUp) && wait(ctx, pause) == nil
 }
 
-func (t *attempts) request(ctx context.Context, base string) (*http.Request, anchor, error) {
+func (t *attempts) request(ctx context.Context, base string, bearer Bearer) (*http.Request, anchor, error) {
 	cl, c := t.call, t.client
 	u := base + cl.path
 	if len(cl.query) > 0 {
@@ -366,15 +366,7 @@ func (t *attempts) request(ctx context.Context, base string) (*http.Request, anc
 	if cl.requestID != "" {
 		req.Header.Set(wire.HeaderRequestID, cl.requestID)
 	}
-	token := ""
-	if !cl.public {
-		if token, err = c.token.read(); err != nil {
-			return nil, anchor{}, err
-		}
-	}
-	if token != "" {
-		req.Header.Set("Authorization", wire.BearerScheme+token)
-	}
+	bearer.setHeaders(req.Header)
 	var asked anchor
 	if !cl.stale {
 		c.mu.Lock()

@@ -3,6 +3,7 @@ package client
 import (
 	"errors"
 	"os"
+	"strings"
 
 	"github.com/chancery-project/chancery/client/config"
 )
@@ -11,6 +12,9 @@ import (
 // line. The variables CHANCERY_ADDR, CHANCERY_PUBLIC, CHANCERY_CA, CHANCERY_CERT,
 // CHANCERY_CERT_KEY and CHANCERY_TOKEN_FILE override the context, which is the one that
 // CHANCERY_CONTEXT names or the current one. changes can set further fields.
+//
+// Only the command line can refresh a single sign-on login. With such a context, changes must set
+// another credential.
 func FromEnv(changes ...func(*Config)) (*Client, error) {
 	contexts, err := config.Load()
 	if err != nil {
@@ -30,6 +34,9 @@ func FromEnv(changes ...func(*Config)) (*Client, error) {
 	}
 	for _, change := range changes {
 		change(&cfg)
+	}
+	if cfg.TokenSource == nil && strings.HasSuffix(cfg.TokenFile, config.SSOFileSuffix) {
+		return nil, errors.New("the context uses single sign-on, which only the chancery command supports: set CHANCERY_TOKEN_FILE or CHANCERY_CERT")
 	}
 	return New(cfg)
 }

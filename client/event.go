@@ -9,6 +9,7 @@ import (
 	"io"
 	"iter"
 	"net/http"
+	"strconv"
 	"strings"
 	"time"
 
@@ -85,7 +86,7 @@ var errBroken = errors.New("the event stream broke off")
 
 func isBroken(err error) bool {
 	_, gone := errors.AsType[*Unavailable](err)
-	return gone || errors.Is(err, errBroken)
+	return gone || errors.Is(err, errBroken) || wire.CodeOf(err) == wire.IDPUnreachable
 }
 
 // watchOnce reads one connection. more is false if the caller has stopped.
@@ -101,6 +102,9 @@ func (c *Client) watchOnce(ctx context.Context, w *watch, opts []Option, yield f
 		return true, err
 	}
 	defer body.Close()
+	if s, ok := body.(*stream); ok && w.from == "" {
+		w.from = streamStart(s.header)
+	}
 	err = readEvents(body, func(e wire.Event) bool {
 		return !w.take(e) || yield(e, nil)
 	})
@@ -113,6 +117,19 @@ func (c *Client) watchOnce(ctx context.Context, w *watch, opts []Option, yield f
 		err = io.ErrUnexpectedEOF
 	}
 	return true, fmt.Errorf("%w: %w", errBroken, err)
+}
+
+// streamStart returns the position at which a stream "from now on" began, or "" if the node does
+// not report it. Without it, a stream that breaks before its first event would lose the events
+// until the next connection. That is common: a node ends the stream of an expired token only when
+// it has something to send.
+func streamStart(h http.Header) string {
+	epoch, epochErr := strconv.ParseUint(h.Get(wire.HeaderEpoch), 10, 64)
+	index, indexErr := strconv.ParseUint(h.Get(wire.HeaderIndex), 10, 64)
+	if epochErr != nil || indexErr != nil {
+		return ""
+	}
+	return wire.EventID(epoch, index)
 }
 
 // errStop is returned by readEvents when the caller has stopped.

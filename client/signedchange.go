@@ -137,7 +137,7 @@ func (c *Client) changeKey(ctx context.Context, sshKeys []string) (key ssh.Signe
 		return key, func() {}, err
 	}
 	why := "a bearer token cannot sign it"
-	if private, ok := c.certificateKey.(crypto.Signer); ok && c.cfg.Token == "" && c.cfg.TokenFile == "" {
+	if private, ok := c.certificateKey.(crypto.Signer); ok && c.cfg.Token == "" && c.cfg.TokenFile == "" && c.cfg.TokenSource == nil {
 		if key, err = ssh.NewSignerFromSigner(private); err == nil {
 			if _, err = sshsig.ParseKey(key.PublicKey().Marshal()); err == nil {
 				return key, func() {}, nil

@@ -1,20 +1,53 @@
 package client
 
 import (
+	"context"
 	"fmt"
+	"net/http"
 	"os"
 	"sync"
 
 	"github.com/chancery-project/chancery/fsm/userinput"
+	"github.com/chancery-project/chancery/transport/wire"
 )
+
+// A TokenSource returns the bearer token for a request. The client calls it before every attempt,
+// from any goroutine, so it should cache the token. An error ends the call.
+type TokenSource func(ctx context.Context) (Bearer, error)
+
+// Bearer is a bearer token and the principal that its holder acts as.
+type Bearer struct {
+	Token string
+	// Principal selects one of the principals that a person's ID token matches. It may be empty if
+	// there is only one.
+	Principal string
+}
+
+func (b Bearer) setHeaders(h http.Header) {
+	if b.Token != "" {
+		h.Set("Authorization", wire.BearerScheme+b.Token)
+	}
+	if b.Principal != "" {
+		h.Set(wire.HeaderPrincipal, b.Principal)
+	}
+}
 
 // token is the bearer token. Its file is read for each request: a login in another terminal,
 // or a token that its provider renews every few minutes, needs no restart.
 type token struct {
-	file string
+	file   string
+	source TokenSource
 
 	mu   sync.Mutex // guards the rest
 	text string
+}
+
+func (t *token) bearer(ctx context.Context) (Bearer, error) {
+	if t.source != nil {
+		return t.source(ctx)
+	}
+	text, err := t.read()
+	return Bearer{Token: text}, err
 }
 
 func (t *token) read() (string, error) {

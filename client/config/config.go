@@ -29,6 +29,10 @@ type Context struct {
 	SavedAddrs bool `json:"-"`
 }
 
+// SSOFileSuffix ends the name of a token file that `chancery login --sso` wrote. Such a file is
+// JSON, and includes a refresh token that must never be sent to the cluster.
+const SSOFileSuffix = ".sso-login.json"
+
 // Or fills the empty fields of c from next. A credential is taken as a whole: the token of
 // one context is never combined with the certificate of another.
 func (c Context) Or(next Context) Context {
