@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/client"
+	"github.com/chancery-project/chancery/cmd/internal/sso"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -78,7 +79,7 @@ func answerTo(args []string, in io.Reader) (a answer, err error) {
 	case "createKey":
 		return a, fmt.Errorf("keys have an owner and a reason: chancery key create %s --purpose artifact --owner TEAM --reason TEXT", ref.key)
 	}
-	c, err := newClient()
+	c, err := newClient(sso.Configure)
 	if err != nil {
 		return a, err
 	}

@@ -3,8 +3,6 @@ package authcmd
 import (
 	"errors"
 	"fmt"
-	"os/exec"
-	"runtime"
 
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
@@ -52,21 +50,9 @@ func console(s *cmdutil.Session) error {
 		}
 		return err
 	}
-	if s.Bool("print") || openBrowser(link) != nil {
+	if s.Bool("print") || systemBrowser(link).Run() != nil {
 		return s.Print(output.View{Value: map[string]string{"link": link}, Names: []string{link}, Text: link + "\n"})
 	}
 	s.Notef("opened the console in your browser until %s, as %s; to log out: chancery token revoke %s", output.Time(in.ExpiresAt), in.Principal, in.TokenID)
 	return nil
-}
-
-// openBrowser opens a link in the default browser. The login code in the link can be used
-// only once.
-func openBrowser(link string) error {
-	switch runtime.GOOS {
-	case "darwin":
-		return exec.Command("open", link).Run()
-	case "windows":
-		return exec.Command("rundll32", "url.dll,FileProtocolHandler", link).Run()
-	}
-	return exec.Command("xdg-open", link).Run()
 }

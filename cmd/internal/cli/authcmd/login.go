@@ -5,9 +5,11 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"golang.org/x/crypto/ssh"
 
+	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/client/config"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
@@ -20,22 +22,51 @@ func NewCmdLogin() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:     "login",
 		Category: cmdutil.CategoryAccess,
-		Summary:  "log in with an SSH key",
+		Summary:  "log in with single sign-on or an SSH key",
 		Description: `
-			The command signs a challenge and saves an API token that expires within eight hours.
-			If the cluster requires signed changes, commands that use this token sign with the same key.`,
-		Examples: []string{"chancery login --ssh-key ~/.ssh/id_ed25519"},
+			With --sso, the command opens your identity provider in $BROWSER or the default browser,
+			and saves the login in the context. Later commands refresh it until you run 'chancery
+			logout' or the provider ends it. If you pass --sign-as, they also use that key when the
+			cluster requires a signed change.
+
+			With --ssh-key, the command signs a challenge and saves an API token that expires within
+			eight hours. If the cluster requires signed changes, commands that use this token sign
+			with the same key.`,
+		Examples: []string{
+			"chancery login --sso corp",
+			"chancery login --sso corp --device --principal dana",
+			"chancery login --ssh-key ~/.ssh/id_ed25519",
+		},
 		Flags: []cmdutil.Flag{
-			sshKeyFlag().Required(),
+			cmdutil.String("sso", "log in at the identity provider `NAME`").Complete(loginProviderNames),
+			cmdutil.Bool("device", "with --sso, print a code to enter on another device instead of opening a browser"),
+			cmdutil.Int("callback-port", "with --sso, receive the browser's redirect on `PORT` of 127.0.0.1", 0).DefaultText("a free port"),
+			sshKeyFlag(),
 			cmdutil.String("principal", "log in as `PRINCIPAL`").
-				DefaultText("the SSH key's owner").Complete(cmdutil.PrincipalNames),
+				DefaultText("the only one that matches").Complete(cmdutil.PrincipalNames),
 			cmdutil.OutputFile("out", "write the API token to `FILE` with mode 0600").DefaultText("the context's token file"),
 		},
 		Run: login,
 	}
 }
 
+var loginProviderNames = cmdutil.ListCompleter((*client.Client).LoginProviders, func(p wire.LoginProvider) string { return p.Name })
+
 func login(s *cmdutil.Session) error {
+	switch {
+	case s.IsSet("sso") && s.IsSet("ssh-key"):
+		return cmdutil.Usagef("--sso cannot be combined with --ssh-key; to sign changes with that key, pass it to --sign-as")
+	case s.IsSet("sso"):
+		return loginWithSSO(s)
+	case s.Bool("device") || s.IsSet("callback-port"):
+		return cmdutil.Usagef("--device and --callback-port require --sso")
+	case s.IsSet("ssh-key"):
+		return loginWithSSHKey(s)
+	}
+	return cmdutil.Usagef("login requires --ssh-key FILE or --sso NAME")
+}
+
+func loginWithSSHKey(s *cmdutil.Session) error {
 	out, keep, err := loginTarget(s)
 	if err != nil {
 		return err
@@ -65,9 +96,7 @@ func login(s *cmdutil.Session) error {
 	if err := errors.Join(writePrivate(out, []byte(l.Token+"\n")), keep()); err != nil {
 		return err
 	}
-	if err := cmdutil.StoreSigningKey(out, s.String("ssh-key")); err != nil {
-		s.Notef("warning: cannot store the key's path, so signed changes need --sign-as or ssh-agent: %v", err)
-	}
+	storeSigningKey(s, out, s.String("ssh-key"))
 	l.Token = "" // it is only in the file
 	s.Notef("logged in as %s until %s; the token is in %s", l.Principal, output.Time(l.ExpiresAt), out)
 	if s.Format == output.FormatJSON || s.Format == output.FormatYAML {
@@ -81,8 +110,14 @@ func login(s *cmdutil.Session) error {
 // context.
 func loginTarget(s *cmdutil.Session) (out string, keep func() error, err error) {
 	nothing := func() error { return nil }
-	if out := cmp.Or(s.String("out"), s.Profile.TokenFile); out != "" {
-		return out, nothing, nil
+	// A single sign-on file is not overwritten, because it pins the provider.
+	switch {
+	case strings.HasSuffix(s.String("out"), config.SSOFileSuffix):
+		return "", nil, cmdutil.Usagef("--out must not end in %s, which is reserved for single sign-on", config.SSOFileSuffix)
+	case s.String("out") != "":
+		return s.String("out"), nothing, nil
+	case s.Profile.TokenFile != "" && !strings.HasSuffix(s.Profile.TokenFile, config.SSOFileSuffix):
+		return s.Profile.TokenFile, nothing, nil
 	}
 	dir, err := config.Dir()
 	if err != nil {
@@ -92,14 +127,39 @@ func loginTarget(s *cmdutil.Session) (out string, keep func() error, err error) 
 	if err != nil {
 		return "", nil, err
 	}
-	name := cmp.Or(s.String("context"), os.Getenv("CHANCERY_CONTEXT"), all.Current)
-	p, known := all.Contexts[name]
-	if !known {
+	name := selectedContext(s, all)
+	if _, known := all.Contexts[name]; !known {
 		return "", nil, cmdutil.Usagef("no file for the API token: specify --out FILE, or create a context first: chancery context add NAME --addr ... --ca ...")
 	}
-	p.Cert, p.CertKey, p.TokenFile = "", "", filepath.Join(dir, "token-"+name)
-	all.Contexts[name] = p
-	return p.TokenFile, func() error { return cmdutil.SaveContexts(all) }, nil
+	out = filepath.Join(dir, "token-"+name)
+	return out, func() error { return useTokenFile(name, out) }, nil
+}
+
+func selectedContext(s *cmdutil.Session, all config.Contexts) string {
+	return cmp.Or(s.String("context"), os.Getenv("CHANCERY_CONTEXT"), all.Current)
+}
+
+// useTokenFile makes file the only credential of a context. It reads the contexts again, because
+// they may have changed while the user was logging in.
+func useTokenFile(contextName, file string) error {
+	all, err := config.Load()
+	if err != nil {
+		return err
+	}
+	p, err := all.Find(contextName)
+	if err != nil {
+		return err
+	}
+	p.Cert, p.CertKey, p.TokenFile = "", "", file
+	all.Contexts[contextName] = p
+	return cmdutil.SaveContexts(all)
+}
+
+// storeSigningKey only warns if it fails, because the login has succeeded.
+func storeSigningKey(s *cmdutil.Session, tokenFile, key string) {
+	if err := cmdutil.StoreSigningKey(tokenFile, key); err != nil {
+		s.Notef("warning: cannot store the key's path, so signed changes need --sign-as or ssh-agent: %v", err)
+	}
 }
 
 // signWith returns a function that signs like `ssh-keygen -Y sign`.

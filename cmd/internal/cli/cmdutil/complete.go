@@ -7,6 +7,7 @@ import (
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/client/config"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/cmd/internal/sso"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -58,7 +59,7 @@ func ListCompleter[T any](list Request[wire.List[T]], name func(T) string) Compl
 func RequestCompleter[T any](request Request[T], names func(T) []string) Completer {
 	const timeout = 2 * time.Second // a shell must not hang on Tab
 	return func() []string {
-		c, err := client.FromEnv(func(c *client.Config) { c.Timeout = timeout })
+		c, err := client.FromEnv(sso.Configure, func(c *client.Config) { c.Timeout = timeout })
 		if err != nil {
 			return nil
 		}

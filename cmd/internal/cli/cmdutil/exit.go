@@ -133,7 +133,7 @@ func describeRefusal(err error) ErrorInfo {
 			out.Hint = "a node may run an older release than this client; check the versions with chancery status, and upgrade every node"
 		}
 		if refused.Code == wire.Unauthenticated && out.Hint == "" {
-			out.Hint = "log in with chancery login --ssh-key FILE, or pass --token-file"
+			out.Hint = "log in with chancery login --ssh-key FILE or chancery login --sso NAME, or pass --token-file"
 		}
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
 		out.Code, out.Exit, out.Retryable = "timed_out", ExitUnavailable, true

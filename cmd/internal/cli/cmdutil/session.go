@@ -19,6 +19,7 @@ import (
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/client/config"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/cmd/internal/sso"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -34,7 +35,8 @@ type Session struct {
 	Out, ErrOut io.Writer
 	Format      string
 	Timeout     time.Duration
-	Profile     config.Context // the cluster and the caller's credentials
+	Profile     config.Context     // the cluster and the caller's credentials
+	TokenSource client.TokenSource // replaces the token in Profile; nil = none
 	Conn        *client.Client
 	flags       []Flag
 	identity    []byte // content of --identity, which may be a pipe
@@ -127,12 +129,15 @@ func (s *Session) Client() (*client.Client, error) {
 	if s.Bool("verbose") {
 		level = slog.LevelDebug
 	}
-	conn, err := client.New(client.Config{
+	cfg := client.Config{
 		Addrs: s.Profile.Addrs, Public: s.Profile.Public, CAFile: s.Profile.CA, CacheDir: memberCacheDir(), AllNodes: s.Profile.SavedAddrs,
-		CertFile: s.Profile.Cert, KeyFile: s.Profile.CertKey, TokenFile: s.Profile.TokenFile, SignAs: s.signAs(), FallbackKey: s.storedKey(),
+		CertFile: s.Profile.Cert, KeyFile: s.Profile.CertKey, TokenFile: s.Profile.TokenFile, TokenSource: s.TokenSource,
+		SignAs: s.signAs(), FallbackKey: s.storedKey(),
 		Timeout: s.Timeout, Patience: readPatience, Stale: s.Bool("stale"), OnAnswer: s.onResponse, OnRecovery: s.onRecovery, Dial: DialNode,
 		Logger: slog.New(slog.NewTextHandler(s.ErrOut, &slog.HandlerOptions{Level: level})),
-	})
+	}
+	sso.Configure(&cfg)
+	conn, err := client.New(cfg)
 	if err != nil {
 		return nil, err
 	}

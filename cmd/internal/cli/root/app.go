@@ -45,6 +45,7 @@ func clientCommands() []*cmdutil.Command {
 		authcmd.NewCmdACME(),
 		certcmd.NewCmdSSH(),
 		authcmd.NewCmdLogin(),
+		authcmd.NewCmdLogout(),
 		authcmd.NewCmdAuth(),
 		authcmd.NewCmdPrincipal(),
 		authcmd.NewCmdToken(),
