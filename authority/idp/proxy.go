@@ -40,6 +40,16 @@ func ParseProxy(address string, direct []string) (Proxy, error) {
 	return p, nil
 }
 
+// Transport returns the transport for requests to a provider. ca is the provider's CA in PEM, or ""
+// for the system's roots.
+func (p Proxy) Transport(ca string) (http.RoundTripper, error) {
+	client, err := newClient(ca, p)
+	if err != nil {
+		return nil, err
+	}
+	return client.Transport, nil
+}
+
 // forRequest implements http.Transport.Proxy.
 func (p Proxy) forRequest(r *http.Request) (*url.URL, error) {
 	host := strings.ToLower(r.URL.Hostname())

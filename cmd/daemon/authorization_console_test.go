@@ -14,7 +14,7 @@ import (
 )
 
 // The console's pages are static. What a session can read is in the table of the API.
-func (f *tenantFixture) consoleMatrix() matrix {
+func (f *tenantFixture) consoleMatrix(t *testing.T) matrix {
 	page := func(path string) sendFunc {
 		return func(t *testing.T, c callerSet) response {
 			r, _ := f.roundTrip(t, f.credential(c), http.MethodGet, f.apiURL(path), "")
@@ -34,7 +34,7 @@ func (f *tenantFixture) consoleMatrix() matrix {
 		return f.post(t, credential{}, "/console/session", body)
 	}
 	signedIn := expect{allowed: asOwner | asOtherTenant | noRole}
-	return matrix{entryPoints: console.Patterns(), rejections: expect{unauthenticated: allTenants}, rows: []matrixRow{
+	return matrix{entryPoints: console.Patterns(), rejections: expect{unauthenticated: allTenants}, rows: append([]matrixRow{
 		{"GET /console", allTenants, expect{allowed: allTenants}, page("/console")},
 		{"GET /console/{$}", allTenants, expect{allowed: allTenants}, page("/console/")},
 		{"POST /console/code", allTenants, signedIn, present("/console/code", session)},
@@ -43,5 +43,5 @@ func (f *tenantFixture) consoleMatrix() matrix {
 		{"POST /console/session: API token", allTenants, nil, present("/console/session", apiToken)},
 		{"POST /console/session: cross-site", allTenants, expect{denied: allTenants}, present("/console/session", session, "Sec-Fetch-Site", "cross-site")},
 		{"POST /console/session: used code", asOwner, expect{"login_failed": asOwner}, reuseCode},
-	}}
+	}, f.consoleSSORows(t)...)}
 }

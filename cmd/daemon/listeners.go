@@ -37,9 +37,9 @@ func (d *Daemon) startListeners(ctx context.Context) error {
 	limits := transport.ServerOptions{MaxConnections: most, Logger: d.log, Proxies: apiProxies}
 	var pages http.Handler
 	if d.config.Console {
-		pages = console.New(func(ctx context.Context, remote, token string, index uint64) (time.Time, error) {
+		pages = console.NewWithSSO(func(ctx context.Context, remote, token string, index uint64) (time.Time, error) {
 			return d.api.Session(ctx, remote, token, index)
-		}, time.Now)
+		}, consoleSSO{d}, time.Now)
 	}
 	peers := newRelayTransport(d.relayTLS(), d.memberDialer(relayConnectTimeout))
 	d.traffic = &trafficCheck{self: d.node.NodeID(), view: d.node.View, peers: peers}

@@ -18,7 +18,7 @@ import (
 var sameOrigin = http.NewCrossOriginProtection()
 
 func init() {
-	declare(changing("auth.session", wire.PathSession, "A token for the console, which can only read and ends with the credential that asks, after eight hours at the latest", (*call).openSession).
+	declare(changing("auth.session", wire.PathSession, "A token for the console, which can only read and ends with the credential that asks, after eight hours at the latest; with single sign-on, it lasts one hour", (*call).openSession).
 		answers(of[wire.Login]()))
 }
 
@@ -41,6 +41,8 @@ func (c *call) openSession(req authority.Request, _ *nothing) (any, error) {
 	until := c.now().Add(lifecycle.Day)
 	if t := c.snap.Token(c.caller.TokenID); t != nil {
 		until = t.ExpiresAt
+	} else if p := c.snap.IDP(c.caller.Admission.IDP); p != nil && p.SSO != nil {
+		until = c.now().Add(ssoSessionTTL)
 	} else if a := c.caller.Admission; a.IDP != "" {
 		until = a.ExpiresAt
 	} else if c.r.TLS != nil && len(c.r.TLS.PeerCertificates) > 0 {

@@ -26,7 +26,7 @@ import (
 var source embed.FS
 
 // scripts are put together in this order.
-var scripts = []string{"text.js", "parts.js", "data.js", "live.js", "overview.js", "keys.js", "issuers.js", "revocations.js", "certificates.js", "approvals.js", "log.js", "nodes.js", "frame.js"}
+var scripts = []string{"text.js", "parts.js", "data.js", "live.js", "overview.js", "keys.js", "issuers.js", "revocations.js", "certificates.js", "approvals.js", "log.js", "nodes.js", "sso.js", "frame.js"}
 
 // commentLine matches a line of a script that is only a comment, which the browser does not need.
 var commentLine = regexp.MustCompile(`(?m)^ *//.*\n`)
@@ -59,10 +59,15 @@ func hashOf(b []byte) string {
 // Session says until when a session of the console lasts; see api.Session.
 type Session func(ctx context.Context, remote, token string, index uint64) (time.Time, error)
 
-// New makes the handler of everything under wire.PathConsole.
+// New makes the handler of everything under wire.PathConsole, without single sign-on.
 func New(session Session, clock func() time.Time) http.Handler {
+	return NewWithSSO(session, nil, clock)
+}
+
+// NewWithSSO is like New, and also lets people sign in through sso, unless that is nil.
+func NewWithSSO(session Session, sso SSO, clock func() time.Time) http.Handler {
 	mux := http.NewServeMux()
-	for pattern, h := range routes(file(document()), &door{session: session, clock: clock, open: map[string]entry{}}) {
+	for pattern, h := range routes(file(document()), &door{session: session, sso: sso, clock: clock, open: map[string]entry{}}) {
 		mux.Handle(pattern, h)
 	}
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
@@ -77,6 +82,8 @@ func routes(page http.Handler, d *door) map[string]http.Handler {
 		"GET " + strings.TrimSuffix(wire.PathConsole, "/"): page,
 		"POST " + wire.PathConsoleCode:                     http.HandlerFunc(d.code),
 		"POST " + wire.PathConsoleSession:                  http.HandlerFunc(d.enter),
+		"POST " + wire.PathConsoleSSOStart:                 http.HandlerFunc(d.startSSO),
+		"POST " + wire.PathConsoleSSO:                      http.HandlerFunc(d.finishSSO),
 	}
 }
 

@@ -20,6 +20,7 @@ const (
 // live on this node only, which is the one that the link leads to.
 type door struct {
 	session Session
+	sso     SSO // nil = none
 	clock   func() time.Time
 
 	mu   sync.Mutex
@@ -57,8 +58,8 @@ func (d *door) code(w http.ResponseWriter, r *http.Request) {
 
 // enter gives the browser its cookie. Without a code and a token it takes the cookie away.
 func (d *door) enter(w http.ResponseWriter, r *http.Request) {
-	if err := sameOrigin.Check(r); err != nil { // nobody is signed in as somebody else unawares
-		transport.WriteError(w, wire.Errorf(wire.Denied, "a page of another site sent this request: %v", err))
+	if err := checkOrigin(r); err != nil {
+		transport.WriteError(w, transport.Failure(err))
 		return
 	}
 	in, ends, err := d.known(r)
@@ -66,8 +67,13 @@ func (d *door) enter(w http.ResponseWriter, r *http.Request) {
 		transport.WriteError(w, transport.Failure(err))
 		return
 	}
-	cookie := http.Cookie{Name: wire.ConsoleCookie(r.Host), Value: in.Token, Path: "/", Secure: true, HttpOnly: true, SameSite: http.SameSiteStrictMode, MaxAge: -1}
-	if in.Token != "" {
+	d.setCookie(w, r, in.Token, ends)
+}
+
+// setCookie responds with the cookie for a session. An empty token removes the cookie.
+func (d *door) setCookie(w http.ResponseWriter, r *http.Request, token string, ends time.Time) {
+	cookie := http.Cookie{Name: wire.ConsoleCookie(r.Host), Value: token, Path: "/", Secure: true, HttpOnly: true, SameSite: http.SameSiteStrictMode, MaxAge: -1}
+	if token != "" {
 		cookie.MaxAge = max(1, int(ends.Sub(d.clock()).Seconds()))
 	}
 	http.SetCookie(w, &cookie)
@@ -75,6 +81,14 @@ func (d *door) enter(w http.ResponseWriter, r *http.Request) {
 }
 
 var sameOrigin = http.NewCrossOriginProtection()
+
+// checkOrigin keeps another website from signing the browser in as someone else.
+func checkOrigin(r *http.Request) error {
+	if err := sameOrigin.Check(r); err != nil {
+		return wire.Errorf(wire.Denied, "a page of another site sent this request: %v", err)
+	}
+	return nil
+}
 
 // known reads a session, or the one that a code stands for, and says when it ends.
 func (d *door) known(r *http.Request) (in wire.ConsoleSession, ends time.Time, err error) {

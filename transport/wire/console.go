@@ -30,3 +30,34 @@ type ConsoleSession struct {
 type ConsoleCode struct {
 	Code string `json:"code"`
 }
+
+// The console's routes for single sign-on.
+const (
+	PathConsoleSSOStart = "/console/sso/start"
+	PathConsoleSSO      = "/console/sso"
+)
+
+// ConsoleSSOStart starts a login at an identity provider.
+type ConsoleSSOStart struct {
+	Provider string `json:"provider"`
+}
+
+// ConsoleAuthorization is a started login. Nodes do not store it: the page retains it while the
+// browser is at URL.
+type ConsoleAuthorization struct {
+	URL         string `json:"url"`
+	Issuer      string `json:"issuer"`
+	RedirectURI string `json:"redirect_uri"`
+	State       string `json:"state"`
+	Nonce       string `json:"nonce"`
+	Verifier    string `json:"verifier"`
+}
+
+// ConsoleSSO exchanges the provider's authorization code for a cookie.
+type ConsoleSSO struct {
+	Provider  string `json:"provider"`
+	Code      string `json:"code"`
+	Nonce     string `json:"nonce"`
+	Verifier  string `json:"verifier"`
+	Principal string `json:"principal,omitempty"` // as in HeaderPrincipal
+}

@@ -14,7 +14,7 @@ function counts(s) {
 function drawFrame(page) {
   const n = status ? counts(status) : {};
   patchAll($('nav'), [...menu.map(([to, name, key]) => h('a', { href: '#/' + to, title: 'g ' + key, 'aria-current': to === page ? 'page' : null }, name, n[to] && soft(n[to]))),
-    h('p', {}, 'Signed in as ', b(me.principal), '. The console changes nothing: every change is a command, to read and to copy.'), h('p', {}, me.token_id && h('button', { class: 'plain', type: 'button', 'data-do': 'out' }, 'Sign out')), h('p', {}, h('button', { class: 'plain', type: 'button', 'data-do': 'help' }, 'Keyboard: ', h('kbd', {}, '?')))]);
+    h('p', {}, 'Signed in as ', b(me.principal), me.person && [' (', me.person, ')'], '. The console changes nothing: every change is a command, to read and to copy.'), h('p', {}, me.token_id && h('button', { class: 'plain', type: 'button', 'data-do': 'out' }, 'Sign out')), h('p', {}, h('button', { class: 'plain', type: 'button', 'data-do': 'help' }, 'Keyboard: ', h('kbd', {}, '?')))]);
   if (status) patchAll($('#fresh'), [b(status.cluster), h('span', { class: 'wide' }, ', status from ' + status.answered_by), ' ', at(status.as_of)]);
 }
 
@@ -92,9 +92,10 @@ function signedOut(why) {
   me = null; status = null; lastEvent = ''; answers.clear(); drawing++;
   document.body.classList.remove('busy', 'old');
   $('nav').replaceChildren(); $('#fresh').replaceChildren(); $('#old').hidden = true;
-  $('main').replaceChildren(title('Sign in to see this cluster'), why ? h('p', { class: 'alert' }, mark('red'), h('span', {}, why)) : '', lead('Type this where you use the command line; it opens this page with a session that can only read:'), h('p', { class: 'after' }, command('chancery console')),
+  $('main').replaceChildren(title('Sign in to see this cluster'), why ? h('p', { class: 'alert' }, mark('red'), h('span', {}, why)) : '', h('div', { id: 'providers' }), lead('Type this where you use the command line; it opens this page with a session that can only read:'), h('p', { class: 'after' }, command('chancery console')),
     section('Or with a token', h('form', { id: 'token' }, h('input', { type: 'password', name: 'token', 'aria-label': 'Token', placeholder: 'chy_...', autocomplete: 'off', required: true }), ' ', h('button', { class: 'go' }, 'Sign in')), h('p', { class: 'soft after' }, 'It is traded for a session of at most eight hours, and not kept.')));
   document.title = 'Sign in · Chancery';
+  offerProviders($('#providers'));
 }
 
 async function withToken(token) {
@@ -106,11 +107,13 @@ async function begin() {
   const code = /^#([A-Z2-7]{20,})$/.exec(location.hash)?.[1];
   let why;
   if (code) history.replaceState(null, '', location.pathname); // it is worth nothing now, and must not look as if it were
+  const returned = takeProviderResponse();
   try {
+    if (returned) await finishSSO(returned);
     await signIn(code && { code });
   } catch (e) {
     if (!(e instanceof Refused)) why = 'The node does not answer. Load this page again when it does.';
-    else if (code || e.status !== 401) why = e.message;
+    else if (code || returned || e.status !== 401) why = e.message;
     signedOut(why);
     return;
   }
@@ -188,6 +191,7 @@ document.addEventListener('click', e => {
 
 document.addEventListener('submit', async e => {
   e.preventDefault();
+  if (e.target.id === 'sso') startSSO(e.submitter.value, new FormData(e.target).get('principal').trim());
   if (e.target.id !== 'token') return;
   const token = new FormData(e.target).get('token');
   try { await withToken(token); } catch (x) { signedOut(x instanceof Refused ? x.message : 'The node does not answer.'); return; }

@@ -1,0 +1,43 @@
+// Single sign-on. The node talks to the provider; the page only carries the code, and sees no token.
+
+const loginFailed = message => new Refused(401, { code: 'login_failed', message });
+
+// offerProviders fills place with a button for each provider. Without an answer, the other ways to sign in remain.
+async function offerProviders(place) {
+  const providers = (await request('/v1/login/providers').catch(() => null))?.items;
+  if (!providers?.length) return;
+  place.replaceChildren(h('form', { id: 'sso', class: 'after' },
+    h('p', {}, providers.map(p => [h('button', { class: 'go', value: p.name }, 'Sign in with ' + p.name), ' '])),
+    h('p', { class: 'after' }, h('input', { name: 'principal', 'aria-label': 'Principal', placeholder: 'Principal, if you have several', autocomplete: 'off', spellcheck: 'false' }))));
+}
+
+async function startSSO(provider, principal) {
+  try {
+    const { url, ...login } = await post('/console/sso/start', { provider });
+    // The provider returns to that address, and another origin cannot read this one's sessionStorage.
+    if (new URL(login.redirect_uri).origin !== location.origin) throw loginFailed('Single sign-on works only at ' + login.redirect_uri);
+    sessionStorage.sso = JSON.stringify({ ...login, provider, principal, page: location.hash });
+    location.assign(url);
+  } catch (e) {
+    signedOut(e instanceof Refused ? e.message : 'The node does not answer, or this browser blocks session storage.');
+  }
+}
+
+// takeProviderResponse returns the parameters of the provider's redirect, or null, and removes them from the address.
+function takeProviderResponse() {
+  const response = new URLSearchParams(location.search);
+  if (!['code', 'state', 'error'].some(name => response.has(name))) return null;
+  history.replaceState(null, '', location.pathname);
+  return response;
+}
+
+async function finishSSO(response) {
+  const login = JSON.parse(sessionStorage.sso || 'null');
+  // Anyone can link here with any parameters, so nothing in them is shown or sent before the state matches.
+  if (!login || response.get('state') !== login.state) throw loginFailed('This sign-in was not started in this tab. Sign in again.');
+  sessionStorage.removeItem('sso');
+  if (response.has('iss') && response.get('iss') !== login.issuer) throw loginFailed('The response is from another identity provider than ' + login.provider + '.');
+  if (response.has('error')) throw loginFailed(login.provider + ' refused the sign-in: ' + (response.get('error_description') || response.get('error')));
+  await post('/console/sso', { provider: login.provider, code: response.get('code') || '', nonce: login.nonce, verifier: login.verifier, principal: login.principal || undefined });
+  if (login.page.startsWith('#/')) history.replaceState(null, '', login.page);
+}
