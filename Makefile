@@ -243,7 +243,7 @@ aws-kms: build ## the AWS KMS driver and a cluster on local-kms, with only loopb
 # Software that nobody here wrote judges what a cluster gives out.
 
 .PHONY: clients
-clients: clients-acme clients-cosign clients-failover clients-kubernetes clients-migration clients-profiles clients-tools clients-typescript clients-verifiers ## other people's servers, tools and libraries against a cluster
+clients: clients-acme clients-cosign clients-failover clients-kubernetes clients-migration clients-profiles clients-sso clients-tools clients-typescript clients-verifiers ## other people's servers, tools and libraries against a cluster
 
 .PHONY: clients-verifiers
 clients-verifiers: build # revocation: nginx, Apache, HAProxy, PostgreSQL, Java, NSS and others, with a node down
@@ -275,6 +275,14 @@ clients-acme: build # Caddy, Apache, the newest lego 4, and the ACME libraries o
 clients-profiles: # openssl with a subordinate CA, and sshd with critical options
 	@scripts/deps
 	go test -tags extended,clients -vet=off -count=1 -exec $(CURDIR)/scripts/test/loopback-only -run '^TestProfiles' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./cmd/chancery
+
+.PHONY: clients-sso
+clients-sso: # single sign-on at npm's oidc-provider, with Chromium and sshd, in a network namespace that has only loopback
+	@scripts/deps
+	@scripts/test/deps-clients
+	@dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && cp integration/clients/oidc-provider/* "$$dir" && \
+	  (cd "$$dir" && npm install --no-package-lock --no-audit --no-fund --silent) && OIDC_PROVIDER=$$dir/provider.mjs \
+	  go test -tags extended,clients -vet=off -count=1 -exec $(CURDIR)/scripts/test/loopback-only -run '^TestSSOWithOIDCProvider$$' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./cmd/chancery
 
 .PHONY: clients-failover
 clients-failover: build # clients while every node is replaced, and behind HAProxy; needs root

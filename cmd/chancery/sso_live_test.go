@@ -1,0 +1,124 @@
+//go:build !clientonly && !windows
+
+package main
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/chancery-project/chancery/authority/idp/idptest"
+)
+
+// ssoFunctions are for the scripts of an ssoShell.
+const ssoFunctions = `set -o pipefail
+# as PERSON ARGUMENTS runs chancery with only that person's configuration.
+as() { env $(compgen -v CHANCERY_ | sed 's/^/-u /') CHANCERY_CONFIG_DIR="$PWD/$1" chancery "${@:2}"; }
+# fails TEXT COMMAND requires that the command fails, and prints TEXT but no JWT.
+fails() { if "${@:2}" >failure 2>&1; then echo "${*:2} succeeded"; return 1; fi; cat failure; grep -qF -- "$1" failure && ! grep -q eyJ failure; }
+# expire PERSON backdates the saved ID token, so that the next command must refresh it.
+expire() {
+  jq '.id_token |= (split(".") | .[1] |= (gsub("-"; "+") | gsub("_"; "/") | @base64d | fromjson | {sub, exp: 1} | tojson | @base64 | gsub("="; "") | gsub("[+]"; "-") | gsub("/"; "_")) | join("."))' \
+    "$1/prod.sso-login.json" >expired
+  cat expired >"$1/prod.sso-login.json"
+}
+# concurrently PERSON runs six commands at once.
+concurrently() {
+  local pids=()
+  for _ in 1 2 3 4 5 6; do as "$1" auth whoami & pids+=($!); done
+  for pid in "${pids[@]}"; do wait "$pid"; done
+}
+`
+
+// An ssoShell runs scripts as the admin of a new cluster, in one directory.
+type ssoShell struct {
+	*testing.T
+	dir string
+	env []string
+}
+
+func newSSOShell(t *testing.T, devFlags ...string) *ssoShell {
+	s := &ssoShell{T: t, dir: t.TempDir(), env: append(os.Environ(), startCluster(t, devFlags...)...)}
+	for _, kv := range s.env {
+		if cluster, ok := strings.CutPrefix(kv, "DEV="); ok {
+			s.env = append(s.env, "PATH="+filepath.Dir(cluster)+":"+os.Getenv("PATH")+":/usr/sbin", "SSH_AUTH_SOCK=")
+		}
+	}
+	s.run(`for person in carol erin; do as $person context add prod --ca "$CHANCERY_CA" --addr "$CHANCERY_ADDRS"; done`)
+	return s
+}
+
+func (s *ssoShell) run(script string) string {
+	s.Helper()
+	cmd := exec.Command("bash", "-ec", ssoFunctions+script)
+	cmd.Dir, cmd.Env = s.dir, s.env
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		s.Fatalf("%s\n%v\n%s", script, err, out)
+	}
+	return strings.TrimSpace(string(out))
+}
+
+// TestSSO logs in at a fake provider. make clients-sso uses a real one.
+func TestSSO(t *testing.T) {
+	if testing.Short() {
+		t.Log("-short: no cluster is started")
+		return
+	}
+	t.Parallel()
+	o, s := idptest.New(t).ServeOpenID("chancery"), newSSOShell(t, "--nodes", "1")
+	s.env = append(s.env, "IDP_CA="+o.CA, "BROWSER=curl -sL --noproxy * --cacert idp.pem")
+	s.run(`echo "$IDP_CA" >idp.pem
+ssh-keygen -q -t ed25519 -N '' -f id
+chancery idp add corp --issuer ` + o.URL + ` --audience chancery --ca idp.pem --sso
+chancery principal add engineers --role auditor --jwt 'corp groups=eng'
+chancery principal add pki --role admin --jwt 'corp groups=pki' --ssh-key id.pub
+chancery cluster set signed_changes=required
+fails 'one of these to --sso: corp' as carol login --sso other`)
+
+	twoGroups := map[string]any{"groups": []string{"eng", "pki"}}
+	for want, behavior := range map[string]idptest.Behavior{
+		"nonce":          {Claims: map[string]any{"nonce": "other"}},
+		"verified":       {Claims: map[string]any{"email_verified": false}},
+		"email":          {Claims: map[string]any{"email": "carol\x1b[2J@example.test"}},
+		"no principal":   {Claims: map[string]any{"groups": nil}},
+		"--principal":    {Claims: twoGroups},
+		"is unavailable": {Unhealthy: true},
+	} {
+		o.Behave(behavior)
+		s.run(`fails '` + want + `' as carol login --sso corp
+test ! -e carol/prod.sso-login.json
+jq -e '.contexts.prod.token_file == null' carol/contexts.json`)
+	}
+
+	o.Behave(idptest.Behavior{})
+	s.run(`as carol login --sso corp --verbose >login.log 2>&1
+grep 'logged in as' login.log
+test -z "$(grep eyJ login.log)$(find carol -type f -perm /077)"`)
+
+	// She joins a second group, which must not change whom she acts as.
+	o.Behave(idptest.Behavior{Claims: twoGroups})
+	s.run(`expire carol; concurrently carol
+as carol auth whoami -o json | jq -e '.principal == "engineers"'`)
+	if n := o.Refreshes(); n != 1 {
+		t.Errorf("six commands caused %d refreshes, want 1", n)
+	}
+	s.run(`as erin login --sso corp --principal pki --sign-as id
+as erin principal add bot --role operator`)
+
+	o.Behave(idptest.Behavior{Disabled: true})
+	s.run(`expire carol; fails 'chancery login --sso corp' as carol status`)
+
+	refreshToken := s.run(`jq -r .refresh_token erin/prod.sso-login.json`)
+	s.run(`as erin logout; as erin logout
+fails 'not logged in' as erin status
+as erin login --ssh-key id
+as erin status
+fails 'not a single sign-on login' as erin logout
+jq -e '.provider.client_id == "chancery" and keys == ["provider"]' erin/prod.sso-login.json`)
+	if o.Accepts(refreshToken) {
+		t.Error("logout did not revoke the refresh token")
+	}
+}
