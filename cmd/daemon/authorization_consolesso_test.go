@@ -96,7 +96,7 @@ func (f *tenantFixture) consoleSSORows(t *testing.T) []matrixRow {
 		{"POST /console/sso: cross-site", one, expect{denied: one}, finish(nil, unchanged, "Sec-Fetch-Site", "cross-site")},
 		{"POST /console/sso: no principal", one, rejected, finish(map[string]any{"groups": nil}, unchanged)},
 		{"POST /console/sso: unverified email", one, rejected, finish(map[string]any{"email_verified": false}, unchanged)},
-		{"POST /console/sso: two principals", one, rejected, finish(twoGroups, unchanged)},
+		{"POST /console/sso: two principals", one, expect{"ambiguous_principal": one}, finish(twoGroups, unchanged)},
 		{"POST /console/sso: chosen principal", one, expect{allowed: one}, finish(twoGroups, as("console-pki"))},
 		{"POST /console/sso: another's principal", one | asOwner, expect{unauthenticated: one | asOwner}, finish(nil, as("alice"))},
 		{"POST /console/sso: the session reads", one, expect{allowed: one}, readWithSession},

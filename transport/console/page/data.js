@@ -5,7 +5,7 @@ const asked = new Map(); // likewise, of requests under way: { answer, old }
 let shown = new Set(); // paths that the page on the screen was made from
 
 class Refused extends Error {
-  constructor(status, e) { super(e.message || 'The node answered ' + status + '.'); this.status = status; this.code = e.code; this.hint = e.hint; }
+  constructor(status, e) { super(e.message || 'The node answered ' + status + '.'); this.status = status; this.code = e.code; this.hint = e.hint; this.principals = e.principals; }
 }
 
 // request asks the node that served this page for what it knows. Without a leader that gets

@@ -181,6 +181,7 @@ document.addEventListener('click', e => {
   const button = e.target.closest('button'), time = e.target.closest('time');
   if (button?.classList.contains('cmd')) copy(button);
   else if (button?.dataset.do === 'out') signOut();
+  else if (button?.dataset.do === 'sso') startSSO(button.dataset.provider, button.dataset.principal);
   else if (button?.dataset.do === 'help') $('dialog').showModal();
   else if (button?.dataset.do === 'theme') theme();
   else if (button?.dataset.do === 'close') $('dialog').close();
@@ -191,7 +192,6 @@ document.addEventListener('click', e => {
 
 document.addEventListener('submit', async e => {
   e.preventDefault();
-  if (e.target.id === 'sso') startSSO(e.submitter.value, new FormData(e.target).get('principal').trim());
   if (e.target.id !== 'token') return;
   const token = new FormData(e.target).get('token');
   try { await withToken(token); } catch (x) { signedOut(x instanceof Refused ? x.message : 'The node does not answer.'); return; }

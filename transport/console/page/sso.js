@@ -2,13 +2,16 @@
 
 const loginFailed = message => new Refused(401, { code: 'login_failed', message });
 
-// offerProviders fills place with a button for each provider. Without an answer, the other ways to sign in remain.
+let ambiguous = null; // { provider, principals } after a login that matched several principals
+
+// offerProviders fills place with a button for each provider, or for each principal that the person can choose.
 async function offerProviders(place) {
-  const providers = (await request('/v1/login/providers').catch(() => null))?.items;
-  if (!providers?.length) return;
-  place.replaceChildren(h('form', { id: 'sso', class: 'after' },
-    h('p', {}, providers.map(p => [h('button', { class: 'go', value: p.name }, 'Sign in with ' + p.name), ' '])),
-    h('p', { class: 'after' }, h('input', { name: 'principal', 'aria-label': 'Principal', placeholder: 'Principal, if you have several', autocomplete: 'off', spellcheck: 'false' }))));
+  const button = (provider, principal) => h('p', { class: 'after' }, h('button', { class: 'go', type: 'button', 'data-do': 'sso', 'data-provider': provider, 'data-principal': principal },
+    principal ? 'Continue as ' + principal : 'Sign in with ' + provider));
+  if (ambiguous) place.append(...ambiguous.principals.map(name => button(ambiguous.provider, name)));
+  ambiguous = null;
+  const list = await request('/v1/login/providers').catch(() => null); // the other ways to sign in remain
+  place.append(...(list?.items || []).map(p => button(p.name)));
 }
 
 async function startSSO(provider, principal) {
@@ -38,6 +41,11 @@ async function finishSSO(response) {
   sessionStorage.removeItem('sso');
   if (response.has('iss') && response.get('iss') !== login.issuer) throw loginFailed('The response is from another identity provider than ' + login.provider + '.');
   if (response.has('error')) throw loginFailed(login.provider + ' refused the sign-in: ' + (response.get('error_description') || response.get('error')));
-  await post('/console/sso', { provider: login.provider, code: response.get('code') || '', nonce: login.nonce, verifier: login.verifier, principal: login.principal || undefined });
   if (login.page.startsWith('#/')) history.replaceState(null, '', login.page);
+  try {
+    await post('/console/sso', { provider: login.provider, code: response.get('code') || '', nonce: login.nonce, verifier: login.verifier, principal: login.principal });
+  } catch (e) {
+    if (e.principals) ambiguous = { provider: login.provider, principals: e.principals }; // the code is spent, so the choice starts a new login
+    throw e;
+  }
 }
