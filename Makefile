@@ -279,7 +279,7 @@ clients-profiles: # openssl with a subordinate CA, and sshd with critical option
 .PHONY: clients-sso
 clients-sso: # single sign-on at npm's oidc-provider, with Chromium and sshd, in a network namespace that has only loopback
 	@scripts/deps
-	@scripts/test/deps-clients
+	@scripts/deps node:nodejs npm:npm
 	@dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && cp integration/clients/oidc-provider/* "$$dir" && \
 	  (cd "$$dir" && npm install --no-package-lock --no-audit --no-fund --silent) && OIDC_PROVIDER=$$dir/provider.mjs \
 	  go test -tags extended,clients -vet=off -count=1 -exec $(CURDIR)/scripts/test/loopback-only -run '^TestSSOWithOIDCProvider$$' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./cmd/chancery

@@ -83,19 +83,21 @@ fails carol@example.test as erin cert renew c.pem --key-file c.key
 expire carol; concurrently carol
 test "$(grep -c 'granted refresh_token' provider.log)" = 3`)
 	servers.serve()
-	throughAgent := `as carol agent --ssh people --login "$ME" -- ssh -F none -p ` + strconv.Itoa(servers.port) +
-		` -o BatchMode=yes -o UserKnownHostsFile=known_hosts -o GlobalKnownHostsFile=none -o StrictHostKeyChecking=yes "$ME"@localhost true`
-	s.run(`expire carol; ` + throughAgent + `; grep 'Accepted publickey.*engineers:carol@example.test/' sshd.log`)
+	s.run(`expire carol; eval "$(as carol agent --ssh people --login "$ME")"
+trap 'kill $SSH_AGENT_PID' EXIT
+ssh -F none -p ` + strconv.Itoa(servers.port) + ` -o BatchMode=yes -o UserKnownHostsFile=known_hosts -o GlobalKnownHostsFile=none -o StrictHostKeyChecking=yes "$ME"@localhost true
+until grep 'Accepted publickey' sshd.log; do sleep 0.1; done
+grep 'Accepted publickey.*engineers:carol@example.test/' sshd.log`)
 
 	b.open(follower + "/console/")
-	b.chooseProvider("")
+	b.click("Sign in with corp")
 	b.awaitAlert("works only at " + consoleURL)
 	b.signInToConsole(consoleURL)
-	s.run(`chancery principal ungrant pki --jwt 'corp groups=pki'`)
+	s.run(`chancery token revoke --person erin@example.test`)
 	b.wait("the end of the session", `document.getElementById('token')`)
 
 	s.run(`echo '{"erin": ["eng"]}' >people.json; expire carol
-fails 'chancery login --sso corp' ` + throughAgent + `
+fails 'chancery login --sso corp' as carol agent --ssh people
 fails 'chancery login --sso corp' as carol cert renew c.pem --key-file c.key
 fails 'chancery login --sso corp' as carol ssh renew host-cert.pub
 cp erin/prod.sso-login.json copy; as erin logout
@@ -108,19 +110,20 @@ func (b *browser) signInToConsole(consoleURL string) {
 	b.t.Helper()
 	b.open(consoleURL + "/console/?code=forged&state=forged")
 	b.awaitAlert("not started in this tab")
+	b.run(`history.replaceState(null, '', '#/keys'); return ''`)
 	b.clearCookies()
-	b.chooseProvider("")
+	b.click("Sign in with corp")
 	b.enterAccount("erin")
-	b.awaitAlert("engineers")
+	b.awaitAlert("several principals")
 
 	b.clearCookies()
 	b.complaints() // about the refusals above
-	b.run(`history.replaceState(null, '', '#/keys'); return ''`)
-	b.chooseProvider("pki")
+	b.click("Continue as pki")
 	b.enterAccount("erin")
 	b.wait("the page that she asked for", `document.querySelector('nav a') && document.querySelector('main').innerText.includes('people')`)
 	for expression, want := range map[string]string{
 		`location.href`: consoleURL + "/console/#/keys",
+		`me.person`:     "erin@example.test",
 		`me.principal`:  "pki",
 		`document.cookie + JSON.stringify(sessionStorage)`:                    "{}",
 		`String(Math.round((Date.parse(me.expires_at) - Date.now()) / 36e5))`: "1", // hour; the ID token lasts ten minutes
@@ -140,10 +143,11 @@ func (b *browser) signInToConsole(consoleURL string) {
 	}
 }
 
-func (b *browser) chooseProvider(principal string) {
+func (b *browser) click(label string) {
 	b.t.Helper()
-	b.wait("the provider's button", `document.querySelector('#sso button')?.textContent === 'Sign in with corp'`)
-	b.run(`const form = document.getElementById('sso'); form.principal.value = arguments[0]; form.querySelector('button').click(); return ''`, principal)
+	const button = `[...document.querySelectorAll('button')].find(e => e.textContent === arguments[0])`
+	b.wait(label, button, label)
+	b.run(button+`.click(); return ''`, label)
 }
 
 func (b *browser) enterAccount(account string) {

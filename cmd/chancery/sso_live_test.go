@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/chancery-project/chancery/authority/idp/idptest"
+	"github.com/chancery-project/chancery/fsm/fsmtest/testport"
 )
 
 // ssoFunctions are for the scripts of an ssoShell.
@@ -94,7 +95,9 @@ jq -e '.contexts.prod.token_file == null' carol/contexts.json`)
 	}
 
 	o.Behave(idptest.Behavior{})
-	s.run(`as carol login --sso corp --verbose >login.log 2>&1
+	_, port, _ := strings.Cut(testport.Reserve(t), ":")
+	s.run(`as carol login --sso corp --callback-port ` + port + ` --verbose >login.log 2>&1
+grep 'redirect_uri=http%3A%2F%2F127.0.0.1%3A` + port + `%2Fcallback' login.log
 grep 'logged in as' login.log
 test -z "$(grep eyJ login.log)$(find carol -type f -perm /077)"`)
 

@@ -72,7 +72,10 @@ func loginWithSSO(s *cmdutil.Session) error {
 	if key := cmp.Or(s.String("sign-as"), os.Getenv("CHANCERY_SIGN_AS")); key != "" {
 		storeSigningKey(s, string(file), key)
 	}
-	s.Notef("logged in as %s through %s", me.Principal, provider.Name)
+	s.Notef("logged in as %s (%s at %s)", me.Principal, me.Person, provider.Name)
+	if env := config.Environment(); env.Cert != "" || env.TokenFile != "" {
+		s.Notef("warning: the credential in CHANCERY_CERT or CHANCERY_TOKEN_FILE overrides this login unless you pass --context")
+	}
 	if tokens.Refresh == "" {
 		s.Notef("warning: %s issued no refresh token, so the login expires at %s", provider.Name, output.Time(me.ExpiresAt))
 	}
