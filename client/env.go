@@ -36,7 +36,7 @@ func FromEnv(changes ...func(*Config)) (*Client, error) {
 		change(&cfg)
 	}
 	if cfg.TokenSource == nil && strings.HasSuffix(cfg.TokenFile, config.SSOFileSuffix) {
-		return nil, errors.New("the context uses single sign-on, which only the chancery command supports: set CHANCERY_TOKEN_FILE or CHANCERY_CERT")
+		return nil, errors.New("the context uses single sign-on, which only the command line supports: set CHANCERY_TOKEN_FILE or CHANCERY_CERT")
 	}
 	return New(cfg)
 }

@@ -39,8 +39,8 @@ func NewCmdLogin() *cmdutil.Command {
 		},
 		Flags: []cmdutil.Flag{
 			cmdutil.String("sso", "log in at the identity provider `NAME`").Complete(loginProviderNames),
-			cmdutil.Bool("device", "with --sso, print a code to enter on another device instead of opening a browser"),
-			cmdutil.Int("callback-port", "with --sso, receive the browser's redirect on `PORT` of 127.0.0.1", 0).DefaultText("a free port"),
+			cmdutil.Bool("device", "print a code to enter on another device, instead of opening a browser for --sso"),
+			cmdutil.Int("callback-port", "receive the browser's redirect for --sso on `PORT` of 127.0.0.1", 0).DefaultText("a free port"),
 			sshKeyFlag(),
 			cmdutil.String("principal", "log in as `PRINCIPAL`").
 				DefaultText("the only one that matches").Complete(cmdutil.PrincipalNames),

@@ -31,7 +31,8 @@ func newCmdCertRenew() *cmdutil.Command {
 		Summary: "renew a certificate",
 		Description: `
 			The certificate's private key authenticates the request, so no other credential is
-			needed unless its names depend on the claims of a JWT. With --renew-at or --daemon, the command renews early if a CA in the
+			needed unless its names depend on the claims of a JWT, or a person requested it with single
+			sign-on. With --renew-at or --daemon, the command renews early if a CA in the
 			certificate's chain has been revoked. It also renews early if one of those CAs can no
 			longer sign CRLs, for example because its key is lost.
 

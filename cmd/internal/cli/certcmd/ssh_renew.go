@@ -28,9 +28,9 @@ func newCmdSSHRenew() *cmdutil.Command {
 		Summary: "renew an SSH host certificate",
 		Description: `
 			The host's private key authenticates the request, so no other credential is needed unless
-			the names depend on the claims of a JWT, or the certificate was derived from a compromised
-			credential or node. The new certificate has the same key, names and profile. The file keeps
-			its owner and its permissions.
+			the names depend on the claims of a JWT, a person requested the certificate with single
+			sign-on, or it was derived from a compromised credential or node. The new certificate has
+			the same key, names and profile. The file keeps its owner and its permissions.
 
 			You cannot renew a user certificate, or one that the cluster has no record of. Issue a new
 			one with 'chancery ssh sign'.
