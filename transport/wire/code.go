@@ -275,7 +275,7 @@ var Codes = []CodeInfo{
 	{Stopping, http.StatusServiceUnavailable, true, "the node is stopping"},
 	{NoLease, http.StatusServiceUnavailable, true, "the node cannot sign, because the leader has not renewed the node's permission to sign (its lease)"},
 	{InstanceNotHere, http.StatusServiceUnavailable, true, "this node cannot sign with the key; try another node"},
-	{IDPUnreachable, http.StatusServiceUnavailable, true, "this node cannot fetch the identity provider's keys; try another node"},
+	{IDPUnreachable, http.StatusServiceUnavailable, true, "this node or the CLI cannot reach the identity provider; retry, or try another node"},
 	{BeingReplaced, http.StatusServiceUnavailable, true, "the key is being replaced, and its new version is not ready yet"},
 	{KeystoreBusy, http.StatusServiceUnavailable, true, "the key store's queue is full"},
 	{KeystoreUnavailable, http.StatusServiceUnavailable, true, "the key store is not responding"},
