@@ -11,6 +11,8 @@ import (
 	"fmt"
 	"slices"
 
+	pqx509 "filippo.io/mldsa/x509"
+
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/authority/hsm/envelope"
@@ -53,13 +55,13 @@ func (spec *KeySpec) Normalize() error {
 	if err != nil {
 		return Refuse(state.Invalid, "", "invalid public key: %v", err)
 	}
-	for _, alg := range []lifecycle.Algorithm{lifecycle.ES256, lifecycle.ES384, lifecycle.EdDSA, lifecycle.RS256} {
+	for _, alg := range lifecycle.Algorithms {
 		if spec.Alg == "" && hsm.CheckKey(alg, pub) == nil {
 			spec.Alg = string(alg)
 		}
 	}
 	if spec.Alg == "" {
-		return Refuse(state.Unsupported, "", "the key must be P-256, P-384, Ed25519, or RSA with %d to %d bits", lifecycle.MinRSABits, lifecycle.MaxRSABits)
+		return Refuse(state.Unsupported, "", "the key must be P-256, P-384, Ed25519, ML-DSA, or RSA with %d to %d bits", lifecycle.MinRSABits, lifecycle.MaxRSABits)
 	}
 	if key, ok := pub.(*rsa.PublicKey); ok && spec.Bits == 0 {
 		spec.Bits = key.N.BitLen()
@@ -74,7 +76,7 @@ func kidOf(spki []byte, alg lifecycle.Algorithm, bits int) (string, error) {
 		return "", err
 	}
 	// Compromised keys are recorded by the hash of these bytes.
-	if der, err := x509.MarshalPKIXPublicKey(pub); err != nil || !bytes.Equal(der, spki) {
+	if der, err := hsm.MarshalSPKI(pub); err != nil || !bytes.Equal(der, spki) {
 		return "", errors.New("it is not in canonical DER")
 	}
 	if hsm.CheckKey(alg, pub) != nil {
@@ -277,7 +279,7 @@ func checkEnvelopes(v *state.View, ver *lifecycle.Version, c *command.DealKey) e
 		if err == nil {
 			_, _, err = envelope.Split(key, data)
 		}
-		_, pkcs8 := x509.ParsePKCS8PrivateKey(data)
+		_, pkcs8 := pqx509.ParsePKCS8PrivateKey(data)
 		_, pkcs1 := x509.ParsePKCS1PrivateKey(data)
 		if err != nil || pkcs8 == nil || pkcs1 == nil || bytes.Contains(data, []byte("PRIVATE KEY")) {
 			return Refuse(state.Invalid, "create it with chancery key rewrap", "the data is not an envelope for this request")

@@ -8,7 +8,6 @@ import (
 	"crypto/rsa"
 	"crypto/sha256"
 	"crypto/sha512"
-	"crypto/x509"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -20,6 +19,8 @@ import (
 	"strings"
 	"time"
 
+	"filippo.io/mldsa"
+	pqx509 "filippo.io/mldsa/x509"
 	"github.com/go-jose/go-jose/v4"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -51,19 +52,14 @@ func ParseKeySet(b []byte) (*KeySet, error) {
 	if len(b) > maxKeySet {
 		return nil, fmt.Errorf("a JWK Set of %d bytes: at most %d are read", len(b), maxKeySet)
 	}
-	set, err := decodeKeySet(b)
+	keys, err := decodeKeySet(b)
 	if err != nil {
 		return nil, fmt.Errorf("read the JWK Set: %w", err)
 	}
 	ks := new(KeySet)
-	for _, k := range set.Keys {
-		thumb, err := k.Thumbprint(crypto.SHA256)
-		if err != nil {
-			return nil, fmt.Errorf("read the JWK Set: key %q: %w", k.KeyID, err)
-		}
-		t := trusted{kid: k.KeyID, thumbprint: base64.RawURLEncoding.EncodeToString(thumb), alg: lifecycle.Algorithm(k.Algorithm), public: k.Key}
+	for _, t := range keys {
 		if err := cmp.Or(t.check(), ks.checkKID(t)); err != nil {
-			return nil, fmt.Errorf("read the JWK Set: key %q: %w", k.KeyID, err)
+			return nil, fmt.Errorf("read the JWK Set: key %q: %w", t.kid, err)
 		}
 		ks.keys = append(ks.keys, t)
 	}
@@ -78,7 +74,7 @@ func (ks *KeySet) checkKID(t trusted) error {
 	if t.kid == t.thumbprint {
 		return nil
 	}
-	spki, err := x509.MarshalPKIXPublicKey(t.public)
+	spki, err := pqx509.MarshalPKIXPublicKey(t.public)
 	if err != nil {
 		return err
 	}
@@ -87,7 +83,7 @@ func (ks *KeySet) checkKID(t trusted) error {
 
 // decodeKeySet reads a set, or a single key as a set of one. An object without the field
 // `keys` is an error, not an empty set.
-func decodeKeySet(b []byte) (set jose.JSONWebKeySet, err error) {
+func decodeKeySet(b []byte) (set []trusted, err error) {
 	var whole json.RawMessage
 	if err := userinput.JSON("the text", b, &whole); err != nil {
 		return set, err
@@ -102,13 +98,26 @@ func decodeKeySet(b []byte) (set jose.JSONWebKeySet, err error) {
 	if names.Keys == nil {
 		names.Keys = &[]json.RawMessage{whole}
 	}
-	set.Keys = make([]jose.JSONWebKey, len(*names.Keys))
+	set = make([]trusted, len(*names.Keys))
 	for i, key := range *names.Keys {
-		if err := json.Unmarshal(key, &set.Keys[i]); err != nil {
+		if set[i], err = decodeKey(key); err != nil {
 			return set, fmt.Errorf("key %d of it cannot be read: %s", i+1, strings.TrimPrefix(err.Error(), "go-jose/go-jose: "))
 		}
 	}
 	return set, nil
+}
+
+func decodeKey(b []byte) (trusted, error) {
+	var akp akpKey
+	if json.Unmarshal(b, &akp) == nil && akp.Type == "AKP" {
+		return akp.parse()
+	}
+	var k jose.JSONWebKey
+	if err := json.Unmarshal(b, &k); err != nil {
+		return trusted{}, err
+	}
+	thumb, err := k.Thumbprint(crypto.SHA256)
+	return trusted{kid: k.KeyID, thumbprint: base64.RawURLEncoding.EncodeToString(thumb), alg: lifecycle.Algorithm(k.Algorithm), public: k.Key}, err
 }
 
 // check refuses private keys, and keys that do not match their algorithm.
@@ -121,6 +130,8 @@ func (t trusted) check() error {
 		ok = t.alg.IsRSA() && k.N.BitLen() >= lifecycle.MinRSABits
 	case ed25519.PublicKey:
 		ok = t.alg == lifecycle.EdDSA
+	case *mldsa.PublicKey:
+		ok = string(t.alg) == k.Parameters().String()
 	}
 	if !ok {
 		return fmt.Errorf("%T does not go with algorithm %q", t.public, t.alg)
@@ -161,7 +172,10 @@ func (ks *KeySet) VerifyAny(message io.Reader, sig []byte, kid string) (string, 
 
 func (ks *KeySet) verify(message io.Reader, sig []byte, kid string, formats ...string) (string, error) {
 	h256, h384 := sha256.New(), sha512.New384()
-	whole := &head{max: wire.MaxMessageBytes + 1} // EdDSA signs no longer messages
+	whole := &head{max: wire.MaxMessageBytes + 1} // Chancery signs no longer messages
+	for _, t := range ks.keys {
+		whole.max = max(whole.max, t.alg.MaxMessageBytes()+1)
+	}
 	if _, err := io.Copy(io.MultiWriter(h256, h384, whole), message); err != nil {
 		return "", fmt.Errorf("read the message: %w", err)
 	}
@@ -169,6 +183,10 @@ func (ks *KeySet) verify(message io.Reader, sig []byte, kid string, formats ...s
 		lifecycle.SHA256: h256.Sum(nil), lifecycle.SHA384: h384.Sum(nil), lifecycle.NoHash: whole.b,
 	}
 	return ks.try(kid, func(t trusted) bool {
+		// Otherwise a signature over the first bytes of a longer message would verify.
+		if t.alg.SignsMessages() && len(whole.b) > t.alg.MaxMessageBytes() {
+			return false
+		}
 		return slices.ContainsFunc(formats, func(f string) bool { return t.verify(inputs[t.alg.Hash()], sig, f) })
 	})
 }
@@ -224,6 +242,8 @@ func (t trusted) verify(input, sig []byte, format string) bool {
 		return rsa.VerifyPKCS1v15(k, crypto.SHA256, input, sig) == nil
 	case ed25519.PublicKey:
 		return ed25519.Verify(k, input, sig)
+	case *mldsa.PublicKey:
+		return mldsa.Verify(k, input, sig, nil) == nil
 	}
 	return false
 }
@@ -236,7 +256,8 @@ type Claims struct {
 }
 
 // joseAlgs are the accepted algorithms of tokens: no "none" and no HMAC.
-var joseAlgs = []jose.SignatureAlgorithm{jose.ES256, jose.ES384, jose.EdDSA, jose.RS256, jose.PS256}
+var joseAlgs = []jose.SignatureAlgorithm{jose.ES256, jose.ES384, jose.EdDSA, jose.RS256, jose.PS256,
+	jose.SignatureAlgorithm(lifecycle.MLDSA44), jose.SignatureAlgorithm(lifecycle.MLDSA65), jose.SignatureAlgorithm(lifecycle.MLDSA87)}
 
 // maxSkew is the accepted error of the signer's clock.
 const maxSkew = time.Minute
@@ -281,7 +302,11 @@ func (ks *KeySet) jws(token string, detached []byte) (header, []byte, error) {
 		if k.kid != h.KeyID || string(k.alg) != h.Algorithm {
 			continue
 		}
-		payload, err := sig.Verify(k.public)
+		key := k.public
+		if public, ok := key.(*mldsa.PublicKey); ok {
+			key = mldsaVerifier{public}
+		}
+		payload, err := sig.Verify(key)
 		if err != nil {
 			return header{}, nil, ErrSignature
 		}

@@ -104,7 +104,7 @@ func (s *Signer) SignDetailed(digest []byte) (*wire.Signature, error) {
 // signRequest builds the request for one signature over a digest, or over a message for
 // Ed25519.
 func signRequest(alg lifecycle.Algorithm, digest []byte, kid string) wire.SignRequest {
-	if alg == lifecycle.EdDSA {
+	if alg.SignsMessages() {
 		return wire.SignRequest{Message: digest, Hash: alg.Hash(), KID: kid}
 	}
 	return wire.SignRequest{Digest: digest, Hash: alg.Hash(), KID: kid}

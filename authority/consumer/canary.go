@@ -13,6 +13,8 @@ import (
 	mathrand "math/rand/v2"
 	"time"
 
+	"filippo.io/mldsa"
+
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/authority/signing"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -120,6 +122,9 @@ func newDecoySigner(alg lifecycle.Algorithm, spki []byte) (decoySigner, error) {
 	case ed25519.PublicKey:
 		_, private, err := ed25519.GenerateKey(rand.Reader)
 		return func(tbs []byte) ([]byte, error) { return ed25519.Sign(private, tbs), nil }, err
+	case *mldsa.PublicKey:
+		private, err := mldsa.GenerateKey(k.Parameters())
+		return func(tbs []byte) ([]byte, error) { return private.Sign(nil, tbs, nil) }, err
 	case *rsa.PublicKey:
 		// Making an RSA key takes a second. Without the public key, any number below the
 		// modulus looks like a signature.

@@ -9,11 +9,16 @@ import (
 	"crypto/rsa"
 	"fmt"
 
+	"filippo.io/mldsa"
+
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
 // GenerateInMemory generates a private key outside any key store. bits only applies to RSA.
 func GenerateInMemory(alg lifecycle.Algorithm, bits int) (crypto.Signer, error) {
+	if params, ok := alg.MLDSA(); ok {
+		return mldsa.GenerateKey(params)
+	}
 	switch alg {
 	case lifecycle.ES256:
 		return ecdsa.GenerateKey(elliptic.P256(), rand.Reader)

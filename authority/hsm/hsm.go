@@ -151,8 +151,8 @@ type KeyStore interface {
 	Find(ctx context.Context, id ObjectID) (Object, error)
 	// Inventory lists all key pairs.
 	Inventory(ctx context.Context) ([]Object, error)
-	// Sign signs a digest of exactly ref.Alg.Hash().Size() bytes, or for EdDSA the message
-	// itself, of at most MaxMessage bytes. ECDSA signatures are ASN.1 DER; RSA and Ed25519
+	// Sign signs a digest of exactly ref.Alg.Hash().Size() bytes, or for EdDSA and ML-DSA the
+	// message itself, of at most ref.Alg.MaxMessageBytes(). ECDSA signatures are ASN.1 DER; other
 	// signatures have their native format. The caller must verify the signature.
 	Sign(ctx context.Context, ref Ref, input []byte) ([]byte, error)
 	// Destroy removes the key pair with this CKA_ID and SPKI. It succeeds only if two

@@ -9,15 +9,17 @@ import (
 	"crypto/rsa"
 	"crypto/sha256"
 	"crypto/sha512"
-	"crypto/x509"
 	"fmt"
 	"sync"
+
+	"filippo.io/mldsa"
+	pqx509 "filippo.io/mldsa/x509"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
 // VerifySignature verifies a signature over input (a digest of exactly alg.Hash().Size()
-// bytes, or the message itself for EdDSA) with the public key in spki. It returns
+// bytes, or the message itself if alg.SignsMessages) with the public key in spki. It returns
 // ErrSignature if the signature is wrong, ErrInput if input has the wrong length, and
 // ErrMismatch if spki is not a key for alg. ECDSA signatures must be strict DER, and PSS
 // salts must have the length of the hash.
@@ -44,6 +46,8 @@ func verifies(alg lifecycle.Algorithm, pub crypto.PublicKey, input, sig []byte) 
 		return ecdsa.VerifyASN1(key, input, sig)
 	case ed25519.PublicKey:
 		return ed25519.Verify(key, input, sig)
+	case *mldsa.PublicKey:
+		return mldsa.Verify(key, input, sig, nil) == nil
 	case *rsa.PublicKey:
 		if alg == lifecycle.PS256 {
 			return rsa.VerifyPSS(key, crypto.SHA256, input, sig, &rsa.PSSOptions{SaltLength: rsa.PSSSaltLengthEqualsHash}) == nil
@@ -59,10 +63,10 @@ func CheckInput(alg lifecycle.Algorithm, input []byte) error {
 	switch want := alg.Hash().Size(); {
 	case want != 0 && len(input) != want:
 		return fmt.Errorf("%s signs a digest of %d bytes, not %d: %w", alg, want, len(input), ErrInput)
-	case want == 0 && alg != lifecycle.EdDSA:
+	case want == 0 && !alg.SignsMessages():
 		return fmt.Errorf("%q: %w", string(alg), ErrUnsupported)
-	case len(input) > MaxMessage:
-		return fmt.Errorf("%s signs at most %d bytes at once, not %d: sign a digest: %w", alg, MaxMessage, len(input), ErrInput)
+	case len(input) > alg.MaxMessageBytes():
+		return fmt.Errorf("%s signs at most %d bytes at once, not %d: sign a digest: %w", alg, alg.MaxMessageBytes(), len(input), ErrInput)
 	}
 	return nil
 }
@@ -76,6 +80,8 @@ func CheckKey(alg lifecycle.Algorithm, pub crypto.PublicKey) error {
 			alg == lifecycle.ES384 && key.Curve == elliptic.P384()
 	case ed25519.PublicKey:
 		fits = alg == lifecycle.EdDSA
+	case *mldsa.PublicKey:
+		fits = string(alg) == key.Parameters().String()
 	case *rsa.PublicKey:
 		fits = alg.KeyAlgorithm().IsRSA()
 	}
@@ -86,19 +92,19 @@ func CheckKey(alg lifecycle.Algorithm, pub crypto.PublicKey) error {
 }
 
 // ParseSPKI reads a DER SubjectPublicKeyInfo (RFC 5280 section 4.1.2.7) of a supported type:
-// P-256, P-384, Ed25519, or RSA with 2048 to 4096 bits and exponent 65537. It accepts only
+// P-256, P-384, Ed25519, ML-DSA, or RSA with 2048 to 4096 bits and exponent 65537. It accepts only
 // the canonical encoding, because the bytes identify the key.
 func ParseSPKI(spki []byte) (crypto.PublicKey, error) {
 	// x509 returns an Ed25519 key as a part of its input. The key may be used longer than the
 	// caller's buffer, so copy it.
-	pub, err := x509.ParsePKIXPublicKey(bytes.Clone(spki))
+	pub, err := pqx509.ParsePKIXPublicKey(bytes.Clone(spki))
 	if err != nil {
 		return nil, fmt.Errorf("parse public key: %w", err)
 	}
 	if err := checkPublic(pub); err != nil {
 		return nil, err
 	}
-	canonical, err := x509.MarshalPKIXPublicKey(pub)
+	canonical, err := pqx509.MarshalPKIXPublicKey(pub)
 	if err != nil {
 		return nil, fmt.Errorf("encode public key: %w", err)
 	}
@@ -114,7 +120,7 @@ func checkPublic(pub crypto.PublicKey) error {
 		if key.Curve != elliptic.P256() && key.Curve != elliptic.P384() {
 			return fmt.Errorf("curve %s: %w", key.Curve.Params().Name, ErrUnsupported)
 		}
-	case ed25519.PublicKey:
+	case ed25519.PublicKey, *mldsa.PublicKey:
 	case *rsa.PublicKey:
 		if bits := key.N.BitLen(); bits < lifecycle.MinRSABits || bits > lifecycle.MaxRSABits {
 			return fmt.Errorf("RSA modulus of %d bits: %w", bits, ErrUnsupported)
@@ -136,7 +142,7 @@ func MarshalSPKI(pub crypto.PublicKey) ([]byte, error) {
 	if err := checkPublic(pub); err != nil {
 		return nil, err
 	}
-	der, err := x509.MarshalPKIXPublicKey(pub)
+	der, err := pqx509.MarshalPKIXPublicKey(pub)
 	if err != nil {
 		return nil, fmt.Errorf("encode public key: %w", err)
 	}
@@ -188,8 +194,8 @@ func (c *KeyCache) Get(spki []byte) (crypto.PublicKey, error) {
 	return pub, nil
 }
 
-// Digest returns what an algorithm signs for a message: its hash, or for EdDSA the message
-// itself.
+// Digest returns what an algorithm signs for a message: its hash, or the message itself if
+// alg.SignsMessages.
 func Digest(alg lifecycle.Algorithm, message []byte) []byte {
 	switch alg.Hash() {
 	case lifecycle.SHA256:

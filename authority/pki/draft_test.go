@@ -19,6 +19,12 @@ import (
 func TestChains(t *testing.T) {
 	for _, alg := range lifecycle.Algorithms {
 		t.Run(string(alg), func(t *testing.T) {
+			if alg.IsMLDSA() {
+				if lifecycle.ForCertificate.CheckAlgorithm(alg) == nil {
+					t.Error("an issuer may have this algorithm, but Go cannot verify its certificates")
+				}
+				return
+			}
 			root := newRoot(t, alg)
 			issuing := root.issuing(t, alg, nil)
 			d, err := issuing.Draft(Order{Request: request(t, keyOf(t, KeyP256), "", Names{DNS: []string{"a.test"}, IPs: []string{"10.1.2.3"}}),

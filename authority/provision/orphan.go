@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 
+	"filippo.io/mldsa"
+
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/fsm/ledger"
@@ -171,6 +173,8 @@ func kindOf(spki []byte) string {
 		return k.Curve.Params().Name
 	case ed25519.PublicKey:
 		return "Ed25519"
+	case *mldsa.PublicKey:
+		return k.Parameters().String()
 	case *rsa.PublicKey:
 		return fmt.Sprintf("RSA %d", k.N.BitLen())
 	}

@@ -23,6 +23,12 @@ func newKey(t testing.TB, alg lifecycle.Algorithm) []byte {
 	t.Helper()
 	var pub crypto.PublicKey
 	switch alg {
+	case lifecycle.MLDSA44, lifecycle.MLDSA65, lifecycle.MLDSA87:
+		k, err := hsm.GenerateInMemory(alg, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		pub = k.Public()
 	case lifecycle.ES256, lifecycle.ES384:
 		curve := elliptic.P256()
 		if alg == lifecycle.ES384 {

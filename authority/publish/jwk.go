@@ -10,6 +10,8 @@ import (
 	"fmt"
 	"math/big"
 
+	"filippo.io/mldsa"
+
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -40,6 +42,8 @@ func members(spki []byte) ([]member, error) {
 			{"x", b64(point[1 : 1+half])}, {"y", b64(point[1+half:])}}, nil
 	case ed25519.PublicKey:
 		return []member{{"crv", "Ed25519"}, {"kty", "OKP"}, {"x", b64(key)}}, nil
+	case *mldsa.PublicKey: // RFC 9964 section 6
+		return []member{{"alg", key.Parameters().String()}, {"kty", "AKP"}, {"pub", b64(key.Bytes())}}, nil
 	case *rsa.PublicKey:
 		return []member{{"e", b64(big.NewInt(int64(key.E)).Bytes())}, {"kty", "RSA"}, {"n", b64(key.N.Bytes())}}, nil
 	}
@@ -97,6 +101,9 @@ func appendJWK(b []byte, alg lifecycle.Algorithm, kid string, spki []byte, x5t C
 		return nil, fmt.Errorf("encode JWK %s: %w", kid, err)
 	}
 	ours := []member{{"alg", string(alg)}, {"kid", kid}, {"use", "sig"}}
+	if alg.IsMLDSA() {
+		ours = ours[1:] // alg is a required member
+	}
 	if x5t.SHA1 != "" {
 		ours = append(ours, member{"x5t", x5t.SHA1}, member{"x5t#S256", x5t.SHA256})
 	}

@@ -4,6 +4,7 @@ import (
 	"crypto"
 	"crypto/ed25519"
 	"crypto/rsa"
+	"crypto/sha256"
 	"encoding/base64"
 	"math/big"
 	"testing"
@@ -59,11 +60,26 @@ func TestJWKReadByOthers(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+			if alg.IsMLDSA() {
+				checkAKP(t, alg, b, kid, spki)
+				break
+			}
 			checkJose(t, alg, b, kid, spki)
 			if alg.IsRSA() {
 				break
 			}
 		}
+	}
+}
+
+// checkAKP compares an ML-DSA key with RFC 9964, because go-jose cannot read it on Go 1.26.
+func checkAKP(t *testing.T, alg lifecycle.Algorithm, b []byte, kid string, spki []byte) {
+	t.Helper()
+	const header = 22 // bytes of the SubjectPublicKeyInfo before the key
+	pub := b64(spki[header:])
+	sum := sha256.Sum256([]byte(`{"alg":"` + string(alg) + `","kty":"AKP","pub":"` + pub + `"}`))
+	if want := `{"alg":"` + string(alg) + `","kid":"` + b64(sum[:]) + `","kty":"AKP","pub":"` + pub + `","use":"sig"}`; string(b) != want {
+		t.Errorf("kid %s: got %s, want %s", kid, b, want)
 	}
 }
 

@@ -66,13 +66,15 @@ func Subset(view *state.View, name lifecycle.KeyID, kids []string) (*TrustSet, e
 }
 
 // WellKnown returns the trust set of /.well-known/jwks.json: all token and assertion keys
-// whose policy allows it.
+// whose policy allows it. It omits ML-DSA keys, because some libraries reject a whole set for one
+// unknown key type, and one team could then break the verifiers of all others.
 func WellKnown(view *state.View) (*TrustSet, error) {
 	var entries []entry
 	h := cachePlan{}
 	view.EachKey("", func(k *lifecycle.Key) bool {
 		if wellKnown(k) {
 			es, kh := collect(view, k)
+			es = slices.DeleteFunc(es, func(e entry) bool { return e.alg.IsMLDSA() })
 			entries, h = append(entries, es...), h.merge(kh)
 		}
 		return true

@@ -229,8 +229,8 @@ func (j *job) prepare(form string, in Input) ([]byte, error) {
 		return nil, authority.Refuse(state.InputRefused, "chancery key policy get "+string(j.right.Key.ID), "the policy of %s does not allow signing a JWS", j.right.Key.ID)
 	case form == "sign" && !p.Allows(lifecycle.InputMessage):
 		return nil, authority.Refuse(state.InputRefused, "send the digest", "the policy of %s does not allow signing a message", j.right.Key.ID)
-	case len(in.Message) > MaxMessageBytes:
-		return nil, authority.Refuse(state.TooLarge, "hash it and send the digest", "a message of %d bytes: at most %d are signed directly", len(in.Message), MaxMessageBytes)
+	case len(in.Message) > j.right.Key.Alg.MaxMessageBytes():
+		return nil, authority.Refuse(state.TooLarge, "hash it and send the digest", "a message of %d bytes: at most %d are signed directly", len(in.Message), j.right.Key.Alg.MaxMessageBytes())
 	}
 	return hsm.Digest(j.right.Key.Alg, in.Message), nil
 }

@@ -73,7 +73,9 @@ func answerTo(args []string, in io.Reader) (a answer, err error) {
 	case "supportedAlgorithms":
 		a.Supported = &supportedAnswer{}
 		for _, alg := range lifecycle.Algorithms {
-			a.Supported.Algorithms = append(a.Supported.Algorithms, string(alg))
+			if !alg.IsMLDSA() {
+				a.Supported.Algorithms = append(a.Supported.Algorithms, string(alg))
+			}
 		}
 		return a, nil
 	case "createKey":
@@ -224,6 +226,9 @@ func find(k *wire.Key, ref reference, answered string) (found *instance, err err
 				continue
 			}
 			if found == nil || i.Node == answered {
+				if k.Alg.IsMLDSA() {
+					return nil, fmt.Errorf("key %s has the algorithm %s, which cosign cannot verify: use chancery sign, or a key with ES256", k.Name, k.Alg)
+				}
 				found = &instance{KID: string(i.KID), Alg: k.Alg, PEM: i.PEM}
 			}
 		}

@@ -156,7 +156,7 @@ func TestBytes(t *testing.T) {
 	bad(t, "short MAC key", func(c *AddJoinToken) { c.MACKey = c.MACKey[1:] })
 	bad(t, "long hash", func(c *AddToken) { c.Hash = append(c.Hash, 0) })
 	bad(t, "no public key", func(c *BindInstance) { c.SPKI = nil })
-	bad(t, "a huge public key", func(c *BindInstance) { c.SPKI = make([]byte, MaxSPKIBytes+1) })
+	bad(t, "a huge public key", func(c *BindInstance) { c.SPKI = make([]byte, maxInstanceSPKIBytes+1) })
 	bad(t, "a kid of 31 bytes", func(c *BindInstance) { c.KID = c.KID[:42] })
 	bad(t, "a kid with loose bits", func(c *BindInstance) { c.KID = c.KID[:42] + "F" })
 	bad(t, "a kid with padding", func(c *BindInstance) { c.KID += "=" })

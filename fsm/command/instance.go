@@ -68,11 +68,21 @@ func (*BindInstance) Kind() Kind { return KindBindInstance }
 func (c *BindInstance) Check() error {
 	return cmp.Or(
 		checkInstance(c.Key, c.Version, c.Node),
-		size("public key", len(c.SPKI), 1, MaxSPKIBytes),
+		size("public key", len(c.SPKI), 1, maxInstanceSPKIBytes),
 		checkKID(c.KID),
 		checkAttributes(c.Attributes),
 		text("driver", c.Driver, true),
 	)
+}
+
+func (c *BindInstance) format() uint64 { return spkiFormat(c.SPKI) }
+
+// spkiFormat returns the Format that a signing key needs. Older nodes stop at a larger one.
+func spkiFormat(spki []byte) uint64 {
+	if len(spki) > MaxSPKIBytes {
+		return Format6
+	}
+	return 0
 }
 
 func checkAttributes(attributes []string) error {

@@ -9,30 +9,31 @@ import (
 
 // All limits of the log, each with its reason.
 const (
-	MaxEntryBytes    = 1 << 20 // a larger Raft entry delays heartbeats on a slow link
-	MaxListItems     = 4096    // elements in any list of a command
-	MaxNodes         = 64      // voters and non-voters together
-	MaxTextBytes     = 1024    // owner, business reason, comment, detail: they must fit on one screen
-	MaxLabels        = 32      // labels of a key
-	MaxLabelBytes    = 128     // one label name or value
-	MaxSPKIBytes     = 1024    // RSA-4096 needs 550
-	MaxEnvelopeBytes = 4 << 10 // RSA-4096 wrapped for RSA-4096 needs 2.9 KiB
-	MaxCertBytes     = 8 << 10 // a CA certificate
-	MaxCertsAbove    = 4       // CA certificates above an imported one
-	MaxAttributes    = 32      // PKCS#11 attributes recorded per instance
-	MaxGrants        = 64      // roles of a principal
-	MaxSSHKeys       = 16      // SSH keys of a principal
-	MaxSSHKeyBytes   = 2 << 10 // an authorized_keys line
-	MaxAddrBytes     = 260     // host:port, 253 + 7
-	MaxRequestIDSize = 36      // a UUID in text
-	MaxReads         = 256     // rows that one plan has read
-	MaxSignerBytes   = 128     // a hash, an id or a token id, as text
-	MaxFences        = 1024    // fences that one entry records; further ones wait for the next entry
-	MaxGroups        = 256     // requests whose signatures one entry records
-	MaxGroupItems    = 1024    // signatures of one request; MaxEntryBytes limits the total
-	MaxTallies       = 2000    // instances in one report; more need further entries
-	MaxReleased      = 1 << 53 // signatures of one instance: a million a second for centuries, and exact in JSON
-	MaxSeals         = 64      // seals of one node; more would be a mistake
+	MaxEntryBytes        = 1 << 20 // a larger Raft entry delays heartbeats on a slow link
+	MaxListItems         = 4096    // elements in any list of a command
+	MaxNodes             = 64      // voters and non-voters together
+	MaxTextBytes         = 1024    // owner, business reason, comment, detail: they must fit on one screen
+	MaxLabels            = 32      // labels of a key
+	MaxLabelBytes        = 128     // one label name or value
+	MaxSPKIBytes         = 1024    // RSA-4096 needs 550
+	maxInstanceSPKIBytes = 2614    // of a signing key, from Format6 on: ML-DSA-87
+	MaxEnvelopeBytes     = 4 << 10 // RSA-4096 wrapped for RSA-4096 needs 2.9 KiB
+	MaxCertBytes         = 8 << 10 // a CA certificate
+	MaxCertsAbove        = 4       // CA certificates above an imported one
+	MaxAttributes        = 32      // PKCS#11 attributes recorded per instance
+	MaxGrants            = 64      // roles of a principal
+	MaxSSHKeys           = 16      // SSH keys of a principal
+	MaxSSHKeyBytes       = 2 << 10 // an authorized_keys line
+	MaxAddrBytes         = 260     // host:port, 253 + 7
+	MaxRequestIDSize     = 36      // a UUID in text
+	MaxReads             = 256     // rows that one plan has read
+	MaxSignerBytes       = 128     // a hash, an id or a token id, as text
+	MaxFences            = 1024    // fences that one entry records; further ones wait for the next entry
+	MaxGroups            = 256     // requests whose signatures one entry records
+	MaxGroupItems        = 1024    // signatures of one request; MaxEntryBytes limits the total
+	MaxTallies           = 2000    // instances in one report; more need further entries
+	MaxReleased          = 1 << 53 // signatures of one instance: a million a second for centuries, and exact in JSON
+	MaxSeals             = 64      // seals of one node; more would be a mistake
 
 	MaxPlanBytes     = 64 << 10           // the command inside a proposal
 	MaxIntentBytes   = 48 << 10           // the text of its effect, which people must be able to read before they sign it

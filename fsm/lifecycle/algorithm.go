@@ -1,9 +1,12 @@
 package lifecycle
 
-import "fmt"
+import (
+	"fmt"
 
-// Algorithm is the JOSE name of a signature algorithm (RFC 7518, RFC 8037). A key has the
-// same algorithm for its whole life.
+	"filippo.io/mldsa"
+)
+
+// Algorithm is the JOSE name of a signature algorithm (RFC 7518, RFC 8037, RFC 9964).
 type Algorithm string
 
 const (
@@ -12,6 +15,11 @@ const (
 	EdDSA Algorithm = "EdDSA" // Ed25519, signs the message itself
 	RS256 Algorithm = "RS256" // RSASSA-PKCS1-v1_5 with SHA-256
 	PS256 Algorithm = "PS256" // RSASSA-PSS with SHA-256, salt length = hash length
+
+	// Pure ML-DSA (FIPS 204) with an empty context. It signs the message itself. From Format 6 on.
+	MLDSA44 Algorithm = "ML-DSA-44"
+	MLDSA65 Algorithm = "ML-DSA-65"
+	MLDSA87 Algorithm = "ML-DSA-87"
 )
 
 // RS384 and RS512 describe a signature that an RS256 key makes over a longer digest. No key has
@@ -22,13 +30,13 @@ const (
 )
 
 // Algorithms lists the supported algorithms in the order of the documentation.
-var Algorithms = []Algorithm{ES256, ES384, EdDSA, RS256, PS256}
+var Algorithms = []Algorithm{ES256, ES384, EdDSA, RS256, PS256, MLDSA44, MLDSA65, MLDSA87}
 
 // Hash is the name of the digest that an algorithm signs.
 type Hash string
 
 const (
-	NoHash Hash = "" // EdDSA: it signs the message, not a digest
+	NoHash Hash = "" // see SignsMessages
 	SHA256 Hash = "SHA-256"
 	SHA384 Hash = "SHA-384"
 	SHA512 Hash = "SHA-512"
@@ -63,6 +71,40 @@ func (a Algorithm) Hash() Hash {
 // IsRSA reports whether keys of the algorithm have a modulus size.
 func (a Algorithm) IsRSA() bool { return a == RS256 || a == PS256 }
 
+// MLDSA returns the parameter set of an ML-DSA algorithm.
+func (a Algorithm) MLDSA() (params mldsa.Parameters, ok bool) {
+	switch a {
+	case MLDSA44:
+		return mldsa.MLDSA44(), true
+	case MLDSA65:
+		return mldsa.MLDSA65(), true
+	case MLDSA87:
+		return mldsa.MLDSA87(), true
+	}
+	return params, false
+}
+
+// IsMLDSA reports whether the algorithm is one of the ML-DSA parameter sets.
+func (a Algorithm) IsMLDSA() bool {
+	_, ok := a.MLDSA()
+	return ok
+}
+
+// SignsMessages reports whether the algorithm signs whole messages, and never digests.
+func (a Algorithm) SignsMessages() bool { return a == EdDSA || a.IsMLDSA() }
+
+// MaxMessageBytes returns the size limit of a message that is sent to a node for signing or
+// verification. ML-DSA has a high limit, because its callers cannot send a digest instead.
+func (a Algorithm) MaxMessageBytes() int {
+	if a.IsMLDSA() {
+		return MaxMLDSAMessageBytes
+	}
+	return 64 << 10
+}
+
+// MaxMLDSAMessageBytes keeps a message within one frame to the key store's process.
+const MaxMLDSAMessageBytes = 48 << 20
+
 // KeyAlgorithm returns the algorithm of the keys that make signatures with a.
 func (a Algorithm) KeyAlgorithm() Algorithm {
 	if a == RS384 || a == RS512 {
@@ -82,6 +124,9 @@ const (
 
 // CheckAlgorithm refuses algorithms that verifiers of such signatures do not support.
 func (p Purpose) CheckAlgorithm(a Algorithm) error {
+	if a.IsMLDSA() && p != ForArtifact && !p.SignsTokens() {
+		return fmt.Errorf("%s is only for artifact, token and assertion keys, because Chancery cannot create X.509 or SSH certificates with it: choose ES256 or ES384", a)
+	}
 	if p == ForSSH && a == PS256 {
 		return fmt.Errorf("OpenSSH knows no %s: choose ES256, ES384, EdDSA or RS256", a)
 	}
@@ -97,6 +142,11 @@ func CheckAlgorithm(a Algorithm, bits int) error {
 	case ES256, ES384, EdDSA:
 		if bits != 0 {
 			return fmt.Errorf("%s has no --bits: its curve fixes the size", a)
+		}
+		return nil
+	case MLDSA44, MLDSA65, MLDSA87:
+		if bits != 0 {
+			return fmt.Errorf("%s has no --bits: its name fixes the size", a)
 		}
 		return nil
 	case RS256, PS256:

@@ -54,8 +54,11 @@ func selfSignedCerts(t testing.TB) (certs []selfSignedCert) {
 
 func TestCertificateSignedBy(t *testing.T) {
 	certs := selfSignedCerts(t)
-	if len(certs) != len(Algorithms) {
-		t.Fatalf("%d of %d algorithms are covered", len(certs), len(Algorithms))
+	for _, alg := range Algorithms {
+		covered := slices.ContainsFunc(certs, func(c selfSignedCert) bool { return c.alg == alg })
+		if allowed := ForCertificate.CheckAlgorithm(alg) == nil; covered != allowed {
+			t.Fatalf("%s: covered = %t, but allowed for issuers = %t", alg, covered, allowed)
+		}
 	}
 	for _, c := range certs {
 		for _, issuer := range certs {

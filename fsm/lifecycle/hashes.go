@@ -40,7 +40,7 @@ func (p Policy) DigestHashes(alg Algorithm) []Hash {
 }
 
 func (p Policy) checkHashes(purpose Purpose, alg Algorithm) error {
-	if len(p.Hashes) > 0 && (!purpose.SignsBytes() || alg == EdDSA) {
+	if len(p.Hashes) > 0 && (!purpose.SignsBytes() || alg.SignsMessages()) {
 		return fmt.Errorf("policy hashes: a %s key with %s does not sign digests; remove the field", purpose, alg)
 	}
 	for i, h := range p.Hashes {

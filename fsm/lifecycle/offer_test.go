@@ -10,7 +10,7 @@ func TestOffers(t *testing.T) {
 		makes func(Algorithm, int) bool
 		want  string
 	}{
-		{func(Algorithm, int) bool { return true }, "[ES256 ES384 EdDSA RS256 PS256]"},
+		{func(Algorithm, int) bool { return true }, "[ES256 ES384 EdDSA RS256 PS256 ML-DSA-44 ML-DSA-65 ML-DSA-87]"},
 		{func(Algorithm, int) bool { return false }, "[]"},
 		{func(a Algorithm, bits int) bool { return a == ES256 || a == RS256 && bits <= 3072 }, "[ES256 RS256 with 2048 to 3072 bits]"},
 	} {

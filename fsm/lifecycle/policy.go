@@ -78,7 +78,7 @@ func DefaultPolicy(p Purpose, a Algorithm) Policy {
 		pol.Strict = p == ForCode
 		pol.RotateEvery, pol.Lead = 90*Day, 24*Hour
 		pol.Inputs = []string{InputMessage, InputDigest}
-		if a == EdDSA {
+		if a.SignsMessages() {
 			pol.Inputs = []string{InputMessage}
 		}
 	}
@@ -199,7 +199,7 @@ func (p Policy) checkInputs(purpose Purpose, alg Algorithm) error {
 		case InputMessage:
 			ok = purpose.SignsBytes()
 		case InputDigest:
-			ok = purpose.SignsBytes() && alg != EdDSA
+			ok = purpose.SignsBytes() && !alg.SignsMessages()
 		case InputJWS:
 			ok = purpose.SignsTokens() || purpose.SignsBytes()
 		case InputX509:

@@ -16,7 +16,7 @@ func TestDefaultPoliciesAreAllowed(t *testing.T) {
 			if pol.Allows(InputJWS) != p.SignsTokens() || pol.Allows(InputMessage) != p.SignsBytes() {
 				t.Errorf("%s with %s allows %v", p, a, pol.Inputs)
 			}
-			if pol.Allows(InputDigest) != (p.SignsBytes() && a != EdDSA) {
+			if pol.Allows(InputDigest) != (p.SignsBytes() && a.Hash() != NoHash) {
 				t.Errorf("%s with %s allows %v", p, a, pol.Inputs)
 			}
 		}
@@ -91,7 +91,8 @@ func TestOverdue(t *testing.T) {
 }
 
 func TestAlgorithms(t *testing.T) {
-	sizes := map[Algorithm]string{ES256: "SHA-256 32", ES384: "SHA-384 48", EdDSA: " 0", RS256: "SHA-256 32", PS256: "SHA-256 32"}
+	sizes := map[Algorithm]string{ES256: "SHA-256 32", ES384: "SHA-384 48", EdDSA: " 0", RS256: "SHA-256 32", PS256: "SHA-256 32",
+		MLDSA44: " 0", MLDSA65: " 0", MLDSA87: " 0"}
 	if len(sizes) != len(Algorithms) {
 		t.Errorf("%d algorithms are known, the test expects %d", len(Algorithms), len(sizes))
 	}

@@ -9,6 +9,8 @@ import (
 	"errors"
 	"slices"
 	"strings"
+
+	pqx509 "filippo.io/mldsa/x509"
 )
 
 // PrivateKey returns the only private key of a file that can sign. It may be PKCS#8, SEC 1 or
@@ -27,7 +29,10 @@ func PrivateKey(name string, b []byte) (crypto.Signer, error) {
 			return nil, err
 		}
 		key, err := parsePrivate(block.DER)
-		if err != nil {
+		if invalid, ok := errors.AsType[mldsaError](err); ok {
+			return nil, &Error{Name: name, Line: block.Line, Cause: "holds an ML-DSA key " + string(invalid),
+				Remedy: "use the file that has the key's seed, which openssl genpkey writes by default"}
+		} else if err != nil {
 			if kind := unsupportedKeyType(block.DER); kind != "" {
 				return nil, &Error{Name: name, Line: block.Line, Cause: "holds a private key of the unsupported type " + kind, Remedy: "it has to be plain RSA, ECDSA on a NIST curve, or Ed25519"}
 			}
@@ -49,6 +54,7 @@ var keyTypes = map[string]string{
 	"1.2.840.113549.1.1.1": "", "1.3.101.112": "", "1.3.132.0.33": "", "1.2.840.10045.3.1.7": "", "1.3.132.0.34": "", "1.3.132.0.35": "",
 	"1.2.840.113549.1.1.10": "RSA-PSS", "1.2.840.10040.4.1": "DSA", "1.3.101.110": "X25519", "1.3.101.111": "X448", "1.3.101.113": "Ed448",
 	"1.3.36.3.3.2.8.1.1.7": "brainpoolP256r1", "1.3.36.3.3.2.8.1.1.11": "brainpoolP384r1", "1.3.36.3.3.2.8.1.1.13": "brainpoolP512r1",
+	"2.16.840.1.101.3.4.3.32": "HashML-DSA", "2.16.840.1.101.3.4.3.33": "HashML-DSA", "2.16.840.1.101.3.4.3.34": "HashML-DSA",
 	"1.3.132.0.10": "secp256k1", "1.2.156.10197.1.301": "SM2",
 }
 
@@ -108,6 +114,9 @@ func HoldsPrivateKey(b []byte) bool {
 }
 
 func parsePrivate(der []byte) (crypto.Signer, error) {
+	if key, err := parseMLDSA(der); !errors.Is(err, errNotMLDSA) {
+		return key, err
+	}
 	parsed, err := x509.ParsePKCS8PrivateKey(der)
 	if err != nil {
 		if parsed, err = x509.ParseECPrivateKey(der); err != nil {
@@ -135,7 +144,7 @@ func PublicKey(name string, b []byte) (crypto.PublicKey, error) {
 		if !strings.HasSuffix(block.Type, labelPublic) {
 			continue
 		}
-		key, err := x509.ParsePKIXPublicKey(block.DER)
+		key, err := pqx509.ParsePKIXPublicKey(block.DER)
 		if err != nil {
 			if key, err = x509.ParsePKCS1PublicKey(block.DER); err != nil {
 				return nil, &Error{Name: name, Line: block.Line, Cause: "begins a public key that cannot be read", Remedy: "it has to be RSA, ECDSA or Ed25519"}

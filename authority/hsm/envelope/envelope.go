@@ -19,6 +19,7 @@ import (
 	"errors"
 	"fmt"
 
+	pqx509 "filippo.io/mldsa/x509"
 	kwp "github.com/tink-crypto/tink-go/v2/kwp/subtle"
 )
 
@@ -67,7 +68,7 @@ func Seal(recipient []byte, key crypto.Signer) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	pkcs8, err := x509.MarshalPKCS8PrivateKey(key)
+	pkcs8, err := pqx509.MarshalPKCS8PrivateKey(key)
 	if err != nil {
 		return nil, fmt.Errorf("encode private key: %w", err)
 	}
@@ -125,7 +126,7 @@ func Unwrap(aesKey, wrapped []byte) (crypto.Signer, error) {
 		return nil, ErrOpen
 	}
 	defer clear(pkcs8)
-	parsed, err := x509.ParsePKCS8PrivateKey(pkcs8)
+	parsed, err := pqx509.ParsePKCS8PrivateKey(pkcs8)
 	key, ok := parsed.(crypto.Signer)
 	if err != nil || !ok {
 		return nil, ErrOpen

@@ -69,6 +69,9 @@ var needs = map[lifecycle.Algorithm][2]uint{
 // check returns an error if the token does not support an algorithm with this size. It
 // compares only RSA sizes, because tokens use different units for curves.
 func (t *mechanismTable) check(alg lifecycle.Algorithm, bits int) error {
+	if _, known := needs[alg]; !known {
+		return fmt.Errorf("the PKCS#11 driver does not support %s: %w", alg, hsm.ErrUnsupported)
+	}
 	for _, mechanism := range []uint{t.generator(alg), needs[alg][1]} {
 		info, ok := t.info[mechanism]
 		if !ok {

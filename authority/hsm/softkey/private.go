@@ -4,7 +4,8 @@ import (
 	"crypto"
 	"crypto/rand"
 	"crypto/rsa"
-	"crypto/x509"
+
+	pqx509 "filippo.io/mldsa/x509"
 
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/fsm/fault"
@@ -40,7 +41,7 @@ func newPair(id hsm.ObjectID, label string, alg lifecycle.Algorithm, private cry
 
 // openPair makes a key pair from a decrypted record.
 func openPair(id hsm.ObjectID, rec record) (*pair, error) {
-	parsed, err := x509.ParsePKCS8PrivateKey(rec.pkcs8)
+	parsed, err := pqx509.ParsePKCS8PrivateKey(rec.pkcs8)
 	if err != nil {
 		return nil, damaged("encrypted private key does not parse: %v", err)
 	}

@@ -15,7 +15,6 @@ package softkey
 import (
 	"bytes"
 	"context"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -24,6 +23,8 @@ import (
 	"path/filepath"
 	"sync"
 	"sync/atomic"
+
+	pqx509 "filippo.io/mldsa/x509"
 
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -266,7 +267,7 @@ func (s *Store) store(key encryptionKey, p *pair) error {
 }
 
 func (s *Store) write(key encryptionKey, p *pair) error {
-	pkcs8, err := x509.MarshalPKCS8PrivateKey(p.private)
+	pkcs8, err := pqx509.MarshalPKCS8PrivateKey(p.private)
 	if err != nil {
 		return fmt.Errorf("encode private key: %w", err)
 	}

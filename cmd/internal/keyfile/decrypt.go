@@ -12,6 +12,7 @@ import (
 	"regexp"
 	"strings"
 
+	"filippo.io/mldsa"
 	"github.com/youmark/pkcs8"
 	"golang.org/x/crypto/nacl/secretbox"
 	"golang.org/x/crypto/scrypt"
@@ -69,14 +70,24 @@ func init() {
 // pkcs8 would report that as a wrong password.
 type checkedCipher struct{ pkcs8.Cipher }
 
-func (c checkedCipher) Decrypt(key, iv, ciphertext []byte) ([]byte, error) {
-	plaintext, err := c.Cipher.Decrypt(key, iv, ciphertext)
+func (c checkedCipher) Decrypt(secret, iv, ciphertext []byte) ([]byte, error) {
+	plaintext, err := c.Cipher.Decrypt(secret, iv, ciphertext)
 	var unpadded asn1.RawValue
 	if _, invalid := asn1.Unmarshal(plaintext, &unpadded); err == nil && invalid == nil && userinput.IsPrivateKeyDER(plaintext) {
-		_, err = userinput.PrivateKey("", unpadded.FullBytes)
+		var key crypto.Signer
+		if key, err = userinput.PrivateKey("", unpadded.FullBytes); err == nil {
+			if key, ok := key.(*mldsa.PrivateKey); ok {
+				return nil, decryptedMLDSA{key}
+			}
+		}
 	}
 	return plaintext, err
 }
+
+// decryptedMLDSA carries a key out of package pkcs8, which cannot parse it.
+type decryptedMLDSA struct{ key *mldsa.PrivateKey }
+
+func (decryptedMLDSA) Error() string { return "the key is an ML-DSA key" }
 
 func pkcs8Decoder(name string, der []byte) decoder {
 	return func(password string) (File, error) {
@@ -84,6 +95,9 @@ func pkcs8Decoder(name string, der []byte) decoder {
 			return File{}, errPassword
 		}
 		key, _, err := pkcs8.ParsePrivateKey(der, []byte(password))
+		if found, ok := errors.AsType[decryptedMLDSA](err); ok {
+			return File{Key: found.key}, nil
+		}
 		switch unusable, decrypted := errors.AsType[*userinput.Error](err); {
 		case err == nil:
 			return fileOf(name, key)

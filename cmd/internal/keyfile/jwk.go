@@ -4,12 +4,15 @@ import (
 	"bytes"
 	"crypto"
 	"crypto/x509"
+	"encoding/base64"
 	"encoding/json"
 	"slices"
 	"strings"
 
+	"filippo.io/mldsa"
 	"github.com/go-jose/go-jose/v4"
 
+	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
@@ -29,10 +32,13 @@ func parseJWK(name string, data []byte) (File, error) {
 		return File{}, &userinput.Error{Name: name, Cause: "contains an encryption key", Remedy: `a signing key has "use": "sig"`}
 	}
 	toBase64URL := strings.NewReplacer("+", "-", "/", "_", "=", "")
-	for _, member := range []string{"n", "e", "d", "p", "q", "dp", "dq", "qi", "x", "y"} {
+	for _, member := range []string{"n", "e", "d", "p", "q", "dp", "dq", "qi", "x", "y", "pub", "priv"} {
 		if value, ok := members[member].(string); ok {
 			members[member] = toBase64URL.Replace(value)
 		}
+	}
+	if members["kty"] == "AKP" {
+		return parseAKP(name, members)
 	}
 	var jwk jose.JSONWebKey
 	text, err := json.Marshal(members)
@@ -48,6 +54,26 @@ func parseJWK(name string, data []byte) (File, error) {
 		return File{}, damaged(name)
 	}
 	return File{Key: key, Certificates: jwk.Certificates}, nil
+}
+
+// parseAKP reads an ML-DSA key (RFC 9964), which go-jose does not know.
+func parseAKP(name string, members map[string]any) (File, error) {
+	alg, _ := members["alg"].(string)
+	params, ok := lifecycle.Algorithm(alg).MLDSA()
+	if !ok {
+		return File{}, &userinput.Error{Name: name, Cause: "contains an unsupported key", Remedy: `the "alg" of an AKP key must be ML-DSA-44, ML-DSA-65 or ML-DSA-87`}
+	}
+	private, _ := members["priv"].(string)
+	seed, err := base64.RawURLEncoding.DecodeString(private)
+	defer clear(seed)
+	if err != nil || len(seed) != mldsa.PrivateKeySize {
+		return File{}, &userinput.Error{Name: name, Cause: "is not a valid JWK", Remedy: `"priv" must be a seed of 32 bytes`}
+	}
+	key, err := mldsa.NewPrivateKey(params, seed)
+	if err != nil || members["pub"] != base64.RawURLEncoding.EncodeToString(key.PublicKey().Bytes()) {
+		return File{}, damaged(name)
+	}
+	return File{Key: key}, nil
 }
 
 // JOSEHeader has the parameters by which verifiers of JWTs know a key.
@@ -76,7 +102,7 @@ func findPrivateJWK(name string, data []byte) (map[string]any, error) {
 	}
 	keys = slices.DeleteFunc(keys, func(key any) bool {
 		members, _ := key.(map[string]any)
-		return members["d"] == nil
+		return members["d"] == nil && members["priv"] == nil
 	})
 	switch {
 	case len(keys) == 1:

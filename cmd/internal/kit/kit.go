@@ -26,6 +26,7 @@ import (
 
 	"filippo.io/age"
 	"filippo.io/age/armor"
+	pqx509 "filippo.io/mldsa/x509"
 
 	"github.com/chancery-project/chancery/authority/hsm/envelope"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -158,7 +159,7 @@ func parsePrivateKey(der []byte) (crypto.Signer, error) {
 }
 
 func spkiOf(key crypto.Signer) []byte {
-	spki, _ := x509.MarshalPKIXPublicKey(key.Public()) // fails only for types that PKCS #8 does not have
+	spki, _ := pqx509.MarshalPKIXPublicKey(key.Public()) // fails only for types that PKCS #8 does not have
 	return spki
 }
 

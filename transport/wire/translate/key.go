@@ -6,11 +6,13 @@ import (
 	"crypto/ed25519"
 	"crypto/elliptic"
 	"crypto/rsa"
-	"crypto/x509"
 	"encoding/hex"
 	"maps"
 	"slices"
 	"strings"
+
+	"filippo.io/mldsa"
+	pqx509 "filippo.io/mldsa/x509"
 
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/compose"
@@ -85,10 +87,12 @@ func (b *builder) newKey(in *wire.CreateKey, plan *command.CreateKey) *command.C
 
 // algorithmOf returns the default algorithm of an existing key, or zero values if there is none.
 func algorithmOf(spki []byte) (lifecycle.Algorithm, int) {
-	public, _ := x509.ParsePKIXPublicKey(spki)
+	public, _ := pqx509.ParsePKIXPublicKey(spki)
 	switch key := public.(type) {
 	case *rsa.PublicKey:
 		return lifecycle.RS256, key.N.BitLen()
+	case *mldsa.PublicKey:
+		return lifecycle.Algorithm(key.Parameters().String()), 0
 	case ed25519.PublicKey:
 		return lifecycle.EdDSA, 0
 	case *ecdsa.PublicKey:

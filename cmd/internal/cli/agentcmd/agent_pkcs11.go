@@ -48,7 +48,7 @@ func loadToken(ctx context.Context, c *client.Client, name, node string) (*p11ki
 	if err != nil {
 		return nil, err
 	}
-	if !k.Purpose.SignsBytes() || k.Alg == lifecycle.EdDSA || k.Alg == lifecycle.PS256 {
+	if !k.Purpose.SignsBytes() || k.Alg.SignsMessages() || k.Alg == lifecycle.PS256 {
 		return nil, wire.Errorf(wire.WrongPurpose, "programs with PKCS #11 cannot use %s, a key of purpose %s with %s", name, k.Purpose, k.Alg).
 			WithHint("choose a code or artifact key with ES256, ES384 or RS256")
 	}

@@ -3,10 +3,11 @@ package keycmd
 import (
 	"crypto"
 	"crypto/rsa"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"slices"
+
+	pqx509 "filippo.io/mldsa/x509"
 
 	"github.com/chancery-project/chancery/authority/hsm/envelope"
 	"github.com/chancery-project/chancery/client"
@@ -85,7 +86,7 @@ func runKeyRewrap(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
-	if want, err := x509.ParsePKIXPublicKey(request.PublicKey); err != nil || !keyfile.SameKey(want, key.Public()) {
+	if want, err := pqx509.ParsePKIXPublicKey(request.PublicKey); err != nil || !keyfile.SameKey(want, key.Public()) {
 		return &userinput.Error{Name: file, Cause: fmt.Sprintf("does not contain the key of %s version %d", request.Key, request.Version)}
 	}
 	if request.Envelope, err = envelope.Seal(request.TransportKey, key); err != nil {

@@ -165,8 +165,8 @@ func inputOf(in io.Reader, alg lifecycle.Algorithm, isDigest, isJWS bool) (wire.
 		h = sha512.New384()
 	}
 	switch {
-	case isDigest && (alg == lifecycle.EdDSA || isJWS):
-		return wire.SignRequest{}, cmdutil.Usagef("--digest cannot be used with EdDSA or --format jws, which sign the whole message")
+	case isDigest && (alg.SignsMessages() || isJWS):
+		return wire.SignRequest{}, cmdutil.Usagef("--digest cannot be used with EdDSA, ML-DSA or --format jws, which sign the whole message")
 	case isDigest:
 		req, err := digestOf(in, alg.Hash())
 		req.Hash = alg.Hash() // if that is unknown, the node requires the key's own, which verify checks
