@@ -19,6 +19,7 @@ import (
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -168,6 +169,9 @@ func checkChain(spki []byte, chain [][]byte) error {
 // planRotation plans the holders of a key's next version.
 func (s *Service) planRotation(v *state.View, k *lifecycle.Key, spec RotateSpec) (c *command.PrepareVersion, err error) {
 	c = &command.PrepareVersion{Key: k.ID, Version: k.Newest + 1}
+	if c.Alg, c.Bits = compose.NewAlgorithm(spec.Alg, spec.Bits); c.Alg == "" && c.Bits != 0 {
+		return nil, Refuse(state.Invalid, "add --alg", "a key size requires an algorithm")
+	}
 	placed := k.PlacedOn
 	switch {
 	case len(spec.Pairs) > 0 && (k.Sharing != nil || spec.Sharing != nil):
@@ -363,6 +367,7 @@ func (p *Peer) DealKey(ctx context.Context, c *command.DealKey) (state.Outcome, 
 	if err != nil {
 		return state.Outcome{}, err
 	}
+	k = k.ForVersion(c.Version)
 	if kid, err := kidOf(c.SPKI, k.Alg, k.Bits); err != nil || kid != c.KID {
 		return state.Outcome{}, Refuse(state.Invalid, "", "the dealt public key must be a %s key with the kid %.60q", k.Alg, c.KID)
 	}

@@ -190,9 +190,11 @@ type RotateSpec struct {
 	Key     string
 	Pairs   map[string]lifecycle.CKAID // see RotateKey
 	Sharing *SharingSpec               // the custody from this version on; nil = unchanged
+	Alg     lifecycle.Algorithm        // likewise; "" = unchanged
+	Bits    int
 }
 
-// Rotate is RotateKey that can also change the key's custody.
+// Rotate is RotateKey that can also change the key's custody or algorithm.
 func (s *Service) Rotate(ctx context.Context, req Request, spec RotateSpec) (Result, error) {
 	var warnings []string
 	r, err := s.changeKey(ctx, req, access.KeyRotate, spec.Key, func(v *state.View, k *lifecycle.Key) (command.Body, error) {
@@ -203,8 +205,18 @@ func (s *Service) Rotate(ctx context.Context, req Request, spec RotateSpec) (Res
 		if err := usePairs(v, k, c.Instances, spec.Pairs); err != nil {
 			return nil, err
 		}
-		if warnings, err = s.checkKeyStores(v, &command.CreateKey{Alg: k.Alg, Bits: k.Bits, Policy: k.Policy, Instances: c.Instances, Sharing: c.Sharing}); err != nil {
+		next := &command.CreateKey{Alg: k.Alg, Bits: k.Bits, Policy: k.Policy, Instances: c.Instances, Sharing: c.Sharing}
+		if c.Alg != "" {
+			next.Alg, next.Bits = c.Alg, c.Bits
+			if err := s.checkAlgorithmChange(v, k, c, next); err != nil {
+				return nil, err
+			}
+		}
+		if warnings, err = s.checkKeyStores(v, next); err != nil {
 			return nil, err
+		}
+		if next.Alg != k.Alg {
+			warnings = append(warnings, algorithmChangeWarnings(v, k, next.Alg)...)
 		}
 		if c.Sharing != nil && k.Policy.RotateEvery > 0 {
 			warnings = append(warnings, "the key still rotates every "+k.Policy.RotateEvery.String()+": if verifiers pin it, set rotate_every to 0 with chancery key policy set")

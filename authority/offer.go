@@ -19,7 +19,12 @@ func (s *Service) Offers(id lifecycle.NodeID) []lifecycle.Offer { return s.offer
 // checkKeyStores refuses key pairs that none of the nodes can make. If some nodes can, it
 // returns warnings that name the others.
 func (s *Service) checkKeyStores(v *state.View, k *command.CreateKey) (warnings []string, err error) {
-	for _, check := range []func(*state.View, *command.CreateKey) (string, error){s.checkAlgorithm, checkProtection, checkCopyable} {
+	if k.Alg.IsMLDSA() && k.Name != "" { // a new key; an existing one must still rotate
+		if err := s.requireAlgorithm(v, k); err != nil {
+			return nil, err
+		}
+	}
+	for _, check := range []func(*state.View, *command.CreateKey) (string, error){s.checkAlgorithm, checkProtection, checkCopyable, checkPublication} {
 		w, err := check(v, k)
 		if err != nil {
 			return nil, err
@@ -29,6 +34,27 @@ func (s *Service) checkKeyStores(v *state.View, k *command.CreateKey) (warnings 
 		}
 	}
 	return warnings, nil
+}
+
+// requireAlgorithm is checkAlgorithm without tolerance: every node that has reported must offer it.
+func (s *Service) requireAlgorithm(v *state.View, k *command.CreateKey) error {
+	if k.Alg.IsMLDSA() && v.Cluster().Format < command.Format6 { // older nodes would be blamed on their key stores
+		return Refuse(state.FormatTooLow, "upgrade every node, then run chancery cluster raise-format", "%s requires format %d, and the cluster is at %d", k.Alg, command.Format6, v.Cluster().Format)
+	}
+	var unable []string
+	offered := s.offered()
+	for _, in := range k.Instances {
+		offers, n := offered[in.Node], v.Node(in.Node)
+		if offers != nil && n != nil && !slices.ContainsFunc(offers, func(o lifecycle.Offer) bool { return o.Covers(k.Alg, k.Bits) }) {
+			unable = append(unable, n.Name)
+		}
+	}
+	if len(unable) == 0 {
+		return nil
+	}
+	slices.Sort(unable)
+	return Refuse(state.Unsupported, "choose another --alg, or see what the node supports with chancery keystore check",
+		"the key store of %s cannot generate such %s keys", strings.Join(unable, ", "), k.Alg)
 }
 
 // checkAlgorithm compares the algorithm with what the nodes have reported. It refuses

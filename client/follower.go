@@ -40,16 +40,22 @@ type Follower struct {
 	// nil = the installed one. Set it if the application reads the keys from a file.
 	Loaded func() (jwks []byte, err error)
 
+	// TestAlgorithm lets a rotation to another algorithm proceed. It must use the library that verifies
+	// the application's signatures. If that is KeySet, set it to TestWithKeySet. nil = the rotation waits.
+	TestAlgorithm AlgorithmTester
+
 	Every time.Duration // time between two polls; 0 = 10 s
 	Log   *slog.Logger  // nil = none
 
 	digest string    // of the installed trust set; "" = none yet
 	jwks   []byte    // the installed trust set
 	next   time.Time // when to confirm again
+	tested uint64    // the last version with another algorithm that has caused a confirmation
 }
 
 const (
 	defaultLook = 10 * time.Second
+	retestPolls = 6   // between two attempts at an algorithm test, which costs the node 16 signatures
 	renewAfter  = 0.6 // of the lifetime of a confirmation; the cluster does not need a new one sooner
 )
 
@@ -59,14 +65,18 @@ func (f *Follower) Run(ctx context.Context) error {
 		if _, err := f.Step(ctx); err != nil && ctx.Err() == nil {
 			f.log().Warn("follow the trust set; it is tried again", "key", f.Key, "consumer", f.Consumer, "err", err)
 		}
-		every := f.Every
-		if every <= 0 {
-			every = defaultLook
-		}
+		every := f.every()
 		if wait(ctx, every-rand.N(every/8+1)) != nil { // random, so that instances do not all poll at the same time
 			return nil
 		}
 	}
+}
+
+func (f *Follower) every() time.Duration {
+	if f.Every <= 0 {
+		return defaultLook
+	}
+	return f.Every
 }
 
 // Step polls once. It installs a new trust set, and confirms it if a confirmation is due;
@@ -81,7 +91,7 @@ func (f *Follower) Step(ctx context.Context) (*wire.Confirmed, error) {
 			return nil, err
 		}
 	}
-	if time.Now().Before(f.next) {
+	if time.Now().Before(f.next) && claims.NextAlgorithmOf <= f.tested {
 		return nil, nil
 	}
 	jwks := f.jwks
@@ -95,10 +105,11 @@ func (f *Follower) Step(ctx context.Context) (*wire.Confirmed, error) {
 			return nil, errors.New("the keys in use are not those that were installed: somebody else writes there")
 		}
 	}
-	done, err := f.Client.Confirm(ctx, f.Consumer, f.Key, f.Instance, jwks)
+	done, err := f.Confirm(ctx, jwks)
 	if err != nil {
 		return nil, err
 	}
+	f.tested = claims.NextAlgorithmOf
 	f.schedule(done)
 	return done, nil
 }
@@ -126,6 +137,10 @@ func (f *Follower) schedule(c *wire.Confirmed) {
 		f.next = time.Time{}
 		return
 	}
+	if c.UnprovenAlgorithm != "" && f.TestAlgorithm != nil { // the verifier may be upgraded at any time
+		f.next = time.Now().Add(retestPolls * f.every())
+		return
+	}
 	life := float64(time.Until(c.ExpiresAt.Time()))
 	f.next = time.Now().Add(time.Duration(life * renewAfter * (0.9 + 0.2*rand.Float64())))
 }
@@ -141,22 +156,33 @@ func (f *Follower) log() *slog.Logger {
 // verifies test signatures with the keys in jwks, which must be exactly the text that was
 // fetched.
 func (c *Client) Confirm(ctx context.Context, consumer, key, instance string, jwks []byte) (*wire.Confirmed, error) {
+	return (&Follower{Client: c, Consumer: consumer, Key: key, Instance: instance}).Confirm(ctx, jwks)
+}
+
+// Confirm is Client.Confirm that also runs TestAlgorithm if a rotation waits for it. A failed test is
+// logged and does not prevent the confirmation, whose UnprovenAlgorithm is then set.
+func (f *Follower) Confirm(ctx context.Context, jwks []byte) (*wire.Confirmed, error) {
 	set, err := ParseKeySet(jwks)
 	if err != nil {
 		return nil, err
 	}
-	ch, err := c.CanaryChallenge(ctx, consumer, key, instance)
+	ch, err := f.Client.CanaryChallenge(ctx, f.Consumer, f.Key, f.Instance)
 	if err != nil {
 		return nil, fmt.Errorf("ask for canaries: %w", err)
 	}
-	s := wire.ConfirmTrustSet{Key: key, Instance: instance, Digest: fmt.Sprintf("sha256:%x", sha256.Sum256(jwks)), KIDs: set.KIDs(), Challenge: ch.Challenge}
+	s := wire.ConfirmTrustSet{Key: f.Key, Instance: f.Instance, Digest: fmt.Sprintf("sha256:%x", sha256.Sum256(jwks)), KIDs: set.KIDs(), Challenge: ch.Challenge}
 	slices.Sort(s.KIDs)
 	s.Empty = len(s.KIDs) == 0
 	s.Verified = set.canaries(ch)
-	if len(s.Verified) == 0 {
+	if t := ch.Algorithm; t != nil {
+		if s.VerifiedAlgorithm, err = f.TestAlgorithm.run(ctx, t); err != nil {
+			f.log().Warn("a rotation waits for this verifier to support another algorithm", "key", f.Key, "alg", t.Alg, "err", err)
+		}
+	}
+	if len(s.Verified)+len(s.VerifiedAlgorithm) == 0 {
 		s.Challenge = "" // there is nothing to prove, or this set cannot prove it
 	}
-	done, err := c.ConfirmTrustSet(ctx, consumer, s)
+	done, err := f.Client.ConfirmTrustSet(ctx, f.Consumer, s)
 	if err != nil {
 		return nil, fmt.Errorf("confirm: %w", err)
 	}

@@ -64,11 +64,11 @@ func (s *Service) canaries(ctx context.Context, v *state.View, con *lifecycle.Co
 	if len(sigs) != len(half) {
 		return nil, 0, fmt.Errorf("%d canaries were asked for and %d came", len(half), len(sigs))
 	}
-	out := &CanaryKID{KID: i.KID, Version: i.Version, Alg: key.Alg, Node: i.Node, Messages: make([][]byte, signing.CanaryItems), Sigs: make([][]byte, signing.CanaryItems)}
+	out := &CanaryKID{KID: i.KID, Version: i.Version, Alg: key.ForVersion(i.Version).Alg, Node: i.Node, Messages: make([][]byte, signing.CanaryItems), Sigs: make([][]byte, signing.CanaryItems)}
 	for n, item := range half {
 		out.Sigs[item] = sigs[n]
 	}
-	decoy, err := newDecoySigner(key.Alg, i.SPKI)
+	decoy, err := newDecoySigner(out.Alg, i.SPKI)
 	if err != nil {
 		return nil, 0, err
 	}

@@ -34,6 +34,7 @@ type Challenge struct {
 	KIDs      []CanaryKID
 	Proven    []string // by this instance, before
 	Missing   []Missing
+	Algorithm *AlgorithmTest // nil unless a new algorithm waits for this instance's proof
 }
 
 // CanaryKID has the canaries of one public key.
@@ -59,6 +60,9 @@ type pending struct {
 	key                lifecycle.KeyID
 	expiresAt          lifecycle.Instant
 	good               map[string]uint16 // kid -> bit n: item n is good
+
+	algorithmOf   uint64 // the version of the AlgorithmTest; 0 = there is none
+	algorithmGood uint16
 }
 
 // challenges are the open challenges of this node. They are only in memory: after a restart
@@ -96,7 +100,8 @@ func (s *Service) Challenge(ctx context.Context, v *state.View, con *lifecycle.C
 			ask = append(ask, i)
 		}
 	}
-	if len(ask) == 0 {
+	next := unprovenAlgorithm(v, con, key, instance, now)
+	if len(ask) == 0 && next == "" {
 		return c, nil
 	}
 	select {
@@ -105,21 +110,38 @@ func (s *Service) Challenge(ctx context.Context, v *state.View, con *lifecycle.C
 	case <-ctx.Done():
 		return nil, fmt.Errorf("%w: too many challenges are being made", ledger.ErrBusy)
 	}
-	return c, s.fill(ctx, v, con, c, ask, instance)
+	p := &pending{consumer: con.Name, instance: instance, key: key, good: map[string]uint16{}}
+	if next != "" {
+		p.algorithmOf = v.Key(key).Newest
+		if c.Algorithm, p.algorithmGood, err = s.newAlgorithmTest(set, p.algorithmOf, next); err != nil {
+			return nil, err
+		}
+	}
+	return c, s.fill(ctx, v, con, c, p, ask)
+}
+
+// unprovenAlgorithm returns the key's next algorithm, unless the instance has proven it.
+func unprovenAlgorithm(v *state.View, con *lifecycle.Consumer, key lifecycle.KeyID, instance string, now lifecycle.Instant) lifecycle.Algorithm {
+	k := v.Key(key)
+	next := v.NextAlgorithm(k)
+	if r := v.Confirmation(con.Name, key, instance); next != "" && r != nil && r.Standing(now) && v.ProvesNextAlgorithm(k, r) {
+		return ""
+	}
+	return next
 }
 
 // fill has the canaries signed, on all nodes at the same time, and remembers which are
 // valid.
-func (s *Service) fill(ctx context.Context, v *state.View, con *lifecycle.Consumer, c *Challenge, ask []*lifecycle.Instance, instance string) error {
-	key := v.Key(ask[0].Key)
+func (s *Service) fill(ctx context.Context, v *state.View, con *lifecycle.Consumer, c *Challenge, p *pending, ask []*lifecycle.Instance) error {
+	key := v.Key(p.key)
 	kids, whys := make([]*CanaryKID, len(ask)), make([]error, len(ask))
 	good := make([]uint16, len(ask))
 	var wg sync.WaitGroup
 	for n, i := range ask {
-		wg.Go(func() { kids[n], good[n], whys[n] = s.canariesOfKID(ctx, v, con, key, i.KID, instance) })
+		wg.Go(func() { kids[n], good[n], whys[n] = s.canariesOfKID(ctx, v, con, key, i.KID, p.instance) })
 	}
 	wg.Wait()
-	p := &pending{consumer: con.Name, instance: instance, key: key.ID, expiresAt: s.now().Add(challengeLife), good: map[string]uint16{}}
+	p.expiresAt = s.now().Add(challengeLife)
 	for n, i := range ask {
 		if whys[n] != nil {
 			s.Log.Warn("have canaries signed", "key", key.ID, "kid", i.KID, "node", i.Node.Short(), "err", whys[n])
@@ -129,7 +151,7 @@ func (s *Service) fill(ctx context.Context, v *state.View, con *lifecycle.Consum
 		p.good[i.KID] = good[n]
 		c.KIDs = append(c.KIDs, *kids[n])
 	}
-	if len(c.KIDs) == 0 {
+	if len(c.KIDs) == 0 && c.Algorithm == nil {
 		return nil
 	}
 	c.ExpiresAt = p.expiresAt
@@ -169,12 +191,13 @@ type Answer struct {
 	Consumer  string           `json:"consumer"`
 	Instance  string           `json:"instance"`
 	Key       lifecycle.KeyID  `json:"key"`
-	Verified  map[string][]int `json:"verified"` // kid -> items that are good
+	Verified  map[string][]int `json:"verified"`            // kid -> items that are good
+	Algorithm []int            `json:"algorithm,omitempty"` // the good items of the AlgorithmTest
 }
 
 // Check checks the size of an answer before it is used.
 func (a *Answer) Check() error {
-	if len(a.Challenge) > maxChallengeBytes || len(a.Verified) > maxKIDs {
+	if len(a.Challenge) > maxChallengeBytes || len(a.Verified) > maxKIDs || len(a.Algorithm) > signing.CanaryItems {
 		return authority.Refuse(state.Invalid, "", "an answer about %d kids to a challenge of %d bytes", len(a.Verified), len(a.Challenge))
 	}
 	for kid, items := range a.Verified {
@@ -192,6 +215,8 @@ type Verdict struct {
 	Proven []string   `json:"proven"` // kids, ascending
 	Code   state.Code `json:"code,omitempty"`
 	Why    string     `json:"why,omitempty"` // nothing is proven
+
+	AlgorithmOf uint64 `json:"algorithm_of,omitempty"` // the version whose algorithm is proven
 }
 
 // Judge checks the answer to a challenge that this node made. The challenge cannot be used
@@ -224,26 +249,43 @@ func (p *pending) judge(a Answer) (v Verdict) {
 		if !ok {
 			return Verdict{Code: state.UnknownKID, Why: fmt.Sprintf("the challenge has no canaries of kid %.60q", kid)}
 		}
-		var said uint16
-		for _, n := range items {
-			if n < 0 || n >= signing.CanaryItems || said&(1<<n) != 0 {
-				return Verdict{Code: state.Invalid, Why: fmt.Sprintf("item %d of kid %s: items are 0 to %d, each once", n, kid, signing.CanaryItems-1)}
-			}
-			said |= 1 << n
-		}
-		if subtle.ConstantTimeEq(int32(said), int32(good)) != 1 {
-			return Verdict{Code: state.CanaryFailed, Why: fmt.Sprintf("kid %s: the items that were called good are not those that are: the instance does not verify with this key", kid)}
+		if wrong := compareItems("kid "+kid, items, good); wrong.Code != "" {
+			return wrong
 		}
 		v.Proven = append(v.Proven, kid)
+	}
+	if len(a.Algorithm) > 0 {
+		if p.algorithmOf == 0 {
+			return Verdict{Code: state.Invalid, Why: "the challenge has no algorithm test"}
+		}
+		if wrong := compareItems("the algorithm test", a.Algorithm, p.algorithmGood); wrong.Code != "" {
+			return wrong
+		}
+		v.AlgorithmOf = p.algorithmOf
 	}
 	slices.Sort(v.Proven)
 	return v
 }
 
+// compareItems returns a Verdict with a Code unless items are exactly the bits of good.
+func compareItems(what string, items []int, good uint16) Verdict {
+	var said uint16
+	for _, n := range items {
+		if n < 0 || n >= signing.CanaryItems || said&(1<<n) != 0 {
+			return Verdict{Code: state.Invalid, Why: fmt.Sprintf("item %d of %s: items are 0 to %d, each once", n, what, signing.CanaryItems-1)}
+		}
+		said |= 1 << n
+	}
+	if subtle.ConstantTimeEq(int32(said), int32(good)) != 1 {
+		return Verdict{Code: state.CanaryFailed, Why: what + ": the items that were called good are not those that are: the instance does not verify with this key"}
+	}
+	return Verdict{}
+}
+
 // verdict brings an answer to the node that made the challenge.
-func (s *Service) verdict(ctx context.Context, v *state.View, a Answer) ([]string, error) {
+func (s *Service) verdict(ctx context.Context, v *state.View, a Answer) (Verdict, error) {
 	if err := a.Check(); err != nil {
-		return nil, err
+		return Verdict{}, err
 	}
 	node, _, ok := strings.Cut(a.Challenge, ".")
 	holder := v.Node(lifecycle.NodeID(node))
@@ -257,16 +299,16 @@ func (s *Service) verdict(ctx context.Context, v *state.View, a Answer) ([]strin
 		var err error
 		if out, err = s.Peers.AnswerChallenge(ctx, holder.ID, a); err != nil {
 			if errors.Is(err, context.Canceled) {
-				return nil, err
+				return Verdict{}, err
 			}
 			s.Log.Warn("ask the node that made a challenge", "node", holder.Name, "err", err)
 			out = Verdict{Code: state.ChallengeUnknown, Why: fmt.Sprintf("node %s, which made the challenge, does not answer: ask for another", holder.Name)}
 		}
 	}
 	if out.Code != "" {
-		return nil, authority.Refuse(out.Code, "GET /v1/consumers/"+a.Consumer+"/challenge?key="+string(a.Key)+"&instance="+a.Instance, "%s", out.Why)
+		return Verdict{}, authority.Refuse(out.Code, "GET /v1/consumers/"+a.Consumer+"/challenge?key="+string(a.Key)+"&instance="+a.Instance, "%s", out.Why)
 	}
-	return out.Proven, nil
+	return out, nil
 }
 
 // newNonce returns 128 random bits in hex.

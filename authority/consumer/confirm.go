@@ -29,6 +29,7 @@ type Statement struct {
 	Empty     bool
 	Challenge string
 	Verified  map[string][]int // kid -> good items
+	Algorithm []int            // the good items of the challenge's AlgorithmTest
 }
 
 // Receipt is the answer to a statement.
@@ -39,6 +40,8 @@ type Receipt struct {
 	ExpiresAt    lifecycle.Instant
 	Recorded     bool // false = the log had it already, with more than half of its lifetime left
 	Have, Expect int  // instances that have this set
+
+	UnprovenAlgorithm lifecycle.Algorithm // the key's next algorithm, until the instance has proven it
 }
 
 // Confirm checks and records a statement, on the leader. It checks the digest and the
@@ -78,7 +81,7 @@ func (s *Service) confirm(ctx context.Context, v *state.View, st *Statement) (*R
 		return nil, err
 	}
 	item := command.ConfirmationItem{Consumer: con.Name, Instance: st.Instance}
-	if item.Proven, err = s.proven(ctx, v, st, set.KIDs); err != nil {
+	if err := s.addProofs(ctx, v, st, set.KIDs, &item); err != nil {
 		return nil, err
 	}
 	news := s.addsEvidence(v, con, set, &item)
@@ -135,30 +138,30 @@ func (s *Service) setOf(v *state.View, st *Statement, kids []string) (*command.L
 	return loadedSet(st.Key, set), nil
 }
 
-// proven has the canaries checked and returns the positions in kids of those that the
-// instance has proven.
-func (s *Service) proven(ctx context.Context, v *state.View, st *Statement, kids []string) (places []uint64, err error) {
+// addProofs has the canaries checked, and adds to item what the instance has proven.
+func (s *Service) addProofs(ctx context.Context, v *state.View, st *Statement, kids []string, item *command.ConfirmationItem) error {
 	if st.Challenge == "" {
-		if len(st.Verified) > 0 {
-			return nil, authority.Refuse(state.Invalid, "send the challenge that the canaries came with", "verified canaries of no challenge")
+		if len(st.Verified)+len(st.Algorithm) > 0 {
+			return authority.Refuse(state.Invalid, "send the challenge that the canaries came with", "verified canaries of no challenge")
 		}
-		return nil, nil
+		return nil
 	}
 	for kid := range st.Verified {
 		if _, in := slices.BinarySearch(kids, kid); !in {
-			return nil, authority.Refuse(state.UnknownKID, "", "canaries of kid %.60q were verified, which the confirmed set does not have", kid)
+			return authority.Refuse(state.UnknownKID, "", "canaries of kid %.60q were verified, which the confirmed set does not have", kid)
 		}
 	}
-	proven, err := s.verdict(ctx, v, Answer{Challenge: st.Challenge, Consumer: st.Consumer, Instance: st.Instance, Key: st.Key, Verified: st.Verified})
+	verdict, err := s.verdict(ctx, v, Answer{Challenge: st.Challenge, Consumer: st.Consumer, Instance: st.Instance, Key: st.Key, Verified: st.Verified, Algorithm: st.Algorithm})
 	if err != nil {
-		return nil, err
+		return err
 	}
 	for n, kid := range kids {
-		if slices.Contains(proven, kid) {
-			places = append(places, uint64(n))
+		if slices.Contains(verdict.Proven, kid) {
+			item.Proven = append(item.Proven, uint64(n))
 		}
 	}
-	return places, nil
+	item.AlgorithmOf = verdict.AlgorithmOf
+	return nil
 }
 
 // addsEvidence reports whether the confirmation would change what the log knows: another
@@ -166,7 +169,7 @@ func (s *Service) proven(ctx context.Context, v *state.View, st *Statement, kids
 func (s *Service) addsEvidence(v *state.View, con *lifecycle.Consumer, set *command.LoadedSet, item *command.ConfirmationItem) bool {
 	now := s.now()
 	old := v.Confirmation(con.Name, set.Key, item.Instance)
-	if old == nil || !old.Standing(now) || old.Digest != set.Digest || old.Weak != item.Weak || now >= old.At.Add(con.Lifetime/2) {
+	if old == nil || !old.Standing(now) || old.Digest != set.Digest || old.Weak != item.Weak || item.AlgorithmOf > old.AlgorithmOf || now >= old.At.Add(con.Lifetime/2) {
 		return true
 	}
 	return slices.ContainsFunc(item.Proven, func(n uint64) bool {
@@ -176,7 +179,7 @@ func (s *Service) addsEvidence(v *state.View, con *lifecycle.Consumer, set *comm
 }
 
 func (s *Service) receipt(v *state.View, con *lifecycle.Consumer, st *Statement, set *command.LoadedSet, news bool) (*Receipt, error) {
-	r := &Receipt{Recorded: news}
+	r := &Receipt{Recorded: news, UnprovenAlgorithm: unprovenAlgorithm(v, con, st.Key, st.Instance, s.now())}
 	r.Have, r.Expect = s.counts.of(v, con, st.Key, set.Digest, s.now()), con.Expect
 	if row := v.Confirmation(con.Name, st.Key, st.Instance); row != nil {
 		r.Proven, r.ExpiresAt = row.Proven, row.ExpiresAt

@@ -3,6 +3,7 @@ package consumer
 import (
 	"cmp"
 	"context"
+	"crypto"
 	"log/slog"
 	"time"
 
@@ -45,6 +46,7 @@ type Config struct {
 type Service struct {
 	Config
 	challenges   challenges
+	testKeys     testKeys
 	queue        confirmationQueue
 	counts       counts
 	sets         loadedSets
@@ -64,6 +66,7 @@ func New(c Config) *Service {
 	c.Sets = cmp.Or(c.Sets, new(publish.Cache))
 	d := &Service{Config: c, hsm: make(chan struct{}, signingAtOnce)}
 	d.challenges.open = map[string]*pending{}
+	d.testKeys.keys = map[lifecycle.Algorithm]crypto.Signer{}
 	d.queue = confirmationQueue{Process: d.recordBatch, Interval: c.BatchInterval, MaxItems: command.MaxConfirmations, MaxWeight: maxBatchBytes, Weigh: confirmation.weight}
 	d.fetches.seen, d.fetches.taken = map[fetchKey]lifecycle.Instant{}, make(chan struct{}, 1)
 	d.unregistered.seen = map[unregisteredKey]*Unregistered{}

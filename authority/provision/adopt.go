@@ -41,7 +41,7 @@ func (r *Reconciler) locate(ctx context.Context, view *state.View, v *lifecycle.
 	}
 	ctx, cancel := withDeviceTimeout(ctx)
 	defer cancel()
-	o, err := store.Locate(ctx, hsm.Ref{Locator: hsm.Locator(v.Object()), SPKI: v.Shared.SPKI, Alg: view.Key(v.Key).Alg})
+	o, err := store.Locate(ctx, hsm.Ref{Locator: hsm.Locator(v.Object()), SPKI: v.Shared.SPKI, Alg: view.Key(v.Key).ForVersion(v.Number).Alg})
 	o.SPKI = v.Shared.SPKI // the token may have no public object; the proof of possession decides
 	return o, err
 }

@@ -31,7 +31,7 @@ func (r *Reconciler) inheritable(view *state.View) map[lifecycle.CKAID]holding {
 			return true
 		}
 		if v := view.Version(i.Key, i.Version); i.Inheritable(v) {
-			out[i.CKAID] = holding{i, v, view.Key(i.Key)}
+			out[i.CKAID] = holding{i, v, view.Key(i.Key).ForVersion(i.Version)}
 		}
 		return true
 	})

@@ -119,7 +119,7 @@ func (w knownPairs) isInherited(i *lifecycle.Instance, o hsm.Object) bool {
 	if self == nil || k == nil || self.Predecessor == "" || self.Predecessor != i.Node || !i.Inheritable(w.view.Version(i.Key, i.Version)) {
 		return false
 	}
-	_, err := holding{i, w.view.Version(i.Key, i.Version), k}.checkObject(w.driver, self.Name, o)
+	_, err := holding{i, w.view.Version(i.Key, i.Version), k.ForVersion(i.Version)}.checkObject(w.driver, self.Name, o)
 	return err == nil
 }
 
@@ -152,7 +152,7 @@ func (w knownPairs) classifyByID(out Orphan, i *lifecycle.Instance, o hsm.Object
 	if i.Node != w.self || i.Condition != lifecycle.Pending || n == nil || k == nil {
 		return out, &Needed{fmt.Sprintf("%s has a row with its CKA_ID and another public key: look at the token", name)}
 	}
-	err := checkPublicKey(k, o.SPKI)
+	err := checkPublicKey(k.ForVersion(i.Version), o.SPKI)
 	if err == nil {
 		_, err = checkPair(w.driver, k, n.Name, o)
 	}

@@ -59,6 +59,7 @@ func CheckProof(k *lifecycle.Key, clusterID string, b *command.BindInstance, pro
 	if k.ID != b.Key {
 		return fmt.Errorf("check proof of possession: it is for key %s, not %s", b.Key, k.ID)
 	}
+	k = k.ForVersion(b.Version)
 	if err := checkPublicKey(k, b.SPKI); err != nil {
 		return fmt.Errorf("check proof of possession: %w", err)
 	}

@@ -299,7 +299,7 @@ func (r *Reconciler) reconcileInstance(ctx context.Context, view *state.View, h 
 func (r *Reconciler) provisionUrgent(ctx context.Context, view *state.View) {
 	for _, v := range view.Emergencies() {
 		if i := view.Instance(v.Key, v.Number, r.Ledger.NodeID()); i != nil && i.Condition == lifecycle.Pending {
-			r.reconcileInstance(ctx, view, holding{i, v, view.Key(v.Key)})
+			r.reconcileInstance(ctx, view, holding{i, v, view.Key(v.Key).ForVersion(v.Number)})
 			r.finishRegistration(ctx)
 		}
 	}
@@ -310,7 +310,7 @@ func (r *Reconciler) holdings(view *state.View) (mine []holding) {
 	self := r.Ledger.NodeID()
 	view.EachInstance(func(i *lifecycle.Instance) bool {
 		if i.Node == self {
-			mine = append(mine, holding{i, view.Version(i.Key, i.Version), view.Key(i.Key)})
+			mine = append(mine, holding{i, view.Version(i.Key, i.Version), view.Key(i.Key).ForVersion(i.Version)})
 		}
 		return true
 	})

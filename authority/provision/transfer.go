@@ -168,7 +168,7 @@ func (r *Reconciler) custodian() (hsm.Custodian, error) {
 }
 
 func specOf(view *state.View, t *lifecycle.Transfer) hsm.Spec {
-	k := view.Key(t.Key)
+	k := view.Key(t.Key).ForVersion(t.Version)
 	return hsm.Spec{ID: hsm.ObjectID(t.CKAID), Alg: k.Alg, Bits: k.Bits, Label: labelOf(t.Key, t.Version)}
 }
 
@@ -266,7 +266,7 @@ func (r *Reconciler) receive(ctx context.Context, view *state.View, t *lifecycle
 
 // bindCopy proves possession of a shared key and makes this node a holder.
 func (r *Reconciler) bindCopy(ctx context.Context, view *state.View, v *lifecycle.Version, id lifecycle.CKAID, o hsm.Object) error {
-	h, self := holding{v: v, k: view.Key(v.Key)}, view.Node(r.Ledger.NodeID())
+	h, self := holding{v: v, k: view.Key(v.Key).ForVersion(v.Number)}, view.Node(r.Ledger.NodeID())
 	if !h.adopted() {
 		if err := checkOwner(view, o, v.Key, v.Number); err != nil {
 			return err

@@ -79,7 +79,7 @@ func (r *Reconciler) nodesAhead(view *state.View, self *lifecycle.Node) (busy in
 			return true
 		}
 		moved = max(moved, i.ReadyAt)
-		if i.Condition == lifecycle.Pending && i.Detail == "" && (holding{i, view.Version(i.Key, i.Version), view.Key(i.Key)}).toMake() {
+		if i.Condition == lifecycle.Pending && i.Detail == "" && (holding{i, view.Version(i.Key, i.Version), view.Key(i.Key).ForVersion(i.Version)}).toMake() {
 			before[i.Node], moved = true, max(moved, i.IntentAt)
 		}
 		return true

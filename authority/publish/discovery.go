@@ -43,8 +43,10 @@ func TokenIssuers(view *state.View) ([]*TokenIssuer, error) {
 		for _, k := range of {
 			es, p := collect(view, k)
 			entries, plan = append(entries, es...), plan.merge(p)
-			if len(es) > 0 && !slices.Contains(algorithms, string(k.Alg)) {
-				algorithms = append(algorithms, string(k.Alg))
+			for _, e := range es {
+				if !slices.Contains(algorithms, string(e.alg)) {
+					algorithms = append(algorithms, string(e.alg))
+				}
 			}
 		}
 		if len(entries) == 0 {

@@ -33,7 +33,7 @@ type entry struct {
 
 func newEntry(view *state.View, k *lifecycle.Key, i *lifecycle.Instance) entry {
 	v := view.Version(i.Key, i.Version)
-	return entry{alg: k.Alg, kid: v.VerifierKID(i.KID), x5t: X5T(view, k, v), instance: i}
+	return entry{alg: k.ForVersion(i.Version).Alg, kid: v.VerifierKID(i.KID), x5t: X5T(view, k, v), instance: i}
 }
 
 // Set returns the trust set of one key, or ErrNoKey.
@@ -63,6 +63,19 @@ func Subset(view *state.View, name lifecycle.KeyID, kids []string) (*TrustSet, e
 		entries = append(entries, newEntry(view, k, found[0]))
 	}
 	return build(name, entries, cachePlan{})
+}
+
+// With returns the set's JWKS with one more key, which belongs to no version, and that key's kid.
+func (s *TrustSet) With(alg lifecycle.Algorithm, spki []byte) (jwks []byte, kid string, err error) {
+	if kid, err = Thumbprint(spki); err != nil {
+		return nil, "", err
+	}
+	jwks = slices.Clone(s.JWKS[:len(s.JWKS)-len("]}")])
+	if len(s.Instances) > 0 {
+		jwks = append(jwks, ',')
+	}
+	jwks, err = appendJWK(jwks, alg, kid, spki, CertificateThumbprints{})
+	return append(jwks, "]}"...), kid, err
 }
 
 // WellKnown returns the trust set of /.well-known/jwks.json: all token and assertion keys

@@ -135,6 +135,7 @@ func (p *planner) explainPending(k *lifecycle.Key, v *lifecycle.Version) Progres
 	} else if ready, _ := p.countInstances(instances); ready > 0 && k.Policy.MinReady == 0 && !v.Emergency {
 		pr.EarliestAt = graceEnds(k, v, instances)
 	}
+	pr.WaitsFor = append(pr.WaitsFor, p.waitsForAlgorithm(k, v)...)
 	if !enough {
 		pr.WaitsFor = append(pr.WaitsFor, p.unready(k, v, instances)...)
 	}

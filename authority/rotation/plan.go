@@ -99,6 +99,13 @@ func (p *planner) gate(k *lifecycle.Key, v *lifecycle.Version, gate lifecycle.Ga
 	return g
 }
 
+// algorithmHoldouts is like gate for the consumers that must prove a new algorithm.
+func (p *planner) algorithmHoldouts(k *lifecycle.Key) []state.ConsumerStatus {
+	holdouts := p.view.AlgorithmHoldouts(k, p.now)
+	p.asks = p.asks || len(holdouts) > 0
+	return holdouts
+}
+
 // add plans a step. id specifies what it changes, and gets its kind from body.
 func (p *planner) add(id stepID, body command.Body, why string, reads ...command.RowRef) {
 	id.kind = body.Kind()
@@ -129,7 +136,7 @@ func (p *planner) planPending(k *lifecycle.Key, v *lifecycle.Version) {
 	instances := p.view.Instances(k.ID, v.Number)
 	switch {
 	case paused(k, v):
-	case v.PublishedAt == 0 && p.enoughReady(k, v, instances):
+	case v.PublishedAt == 0 && len(p.algorithmHoldouts(k)) == 0 && p.enoughReady(k, v, instances):
 		if why := whyNoLead(k, v); why != "" {
 			p.add(stepID{key: k.ID, version: v.Number}, &command.ActivateVersion{Key: k.ID, Version: v.Number}, "its instances are ready and "+why, state.RefKey(k), state.RefVersion(v))
 			return
@@ -223,7 +230,7 @@ const (
 // graceEnds returns when a version with a ready instance stops waiting for the others.
 func graceEnds(k *lifecycle.Key, v *lifecycle.Version, instances []*lifecycle.Instance) lifecycle.Instant {
 	end := v.Created.At.Add(ReadyGrace)
-	if !k.Alg.IsRSA() && v.Shared == nil { // transport keys are RSA
+	if !k.ForVersion(v.Number).Alg.IsRSA() && v.Shared == nil { // transport keys are RSA
 		return end
 	}
 	made := []lifecycle.Instant{v.Created.At}

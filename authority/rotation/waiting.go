@@ -49,6 +49,7 @@ func (p *planner) waitsFor(k *lifecycle.Key, v *lifecycle.Version, instances []*
 		g := p.view.Gate(k, v, lifecycle.GateActivate, p.now)
 		out = append(p.uncertified(k, v, g.Uncertified), waitsForConsumers(g.Holdouts, v.PublishedAt)...)
 	}
+	out = append(out, p.waitsForAlgorithm(k, v)...)
 	if ready, _ := p.countInstances(instances); ready < state.MinReady(k, v) {
 		out = append(out, p.unready(k, v, instances)...)
 	}
@@ -97,6 +98,16 @@ func (p *planner) uncertified(k *lifecycle.Key, v *lifecycle.Version, nodes []*l
 			w.Detail += ": it signs its own"
 		}
 		out = append(out, w)
+	}
+	return out
+}
+
+// waitsForAlgorithm returns the consumers that delay the publication of v, which is k's newest version.
+func (p *planner) waitsForAlgorithm(k *lifecycle.Key, v *lifecycle.Version) (out []Wait) {
+	for _, h := range p.algorithmHoldouts(k) {
+		out = append(out, Wait{Kind: "consumer", Name: h.Consumer.Name, Owner: h.Consumer.Owner, SinceAt: v.Created.At,
+			Detail: fmt.Sprintf("%d of %d instances have proven that they verify %s", h.Have, h.Expect, p.view.NextAlgorithm(k)),
+			Hint:   fmt.Sprintf("upgrade its verifier, and run there: chancery consumer run %s --out FILE --test-exec COMMAND", h.Consumer.Name)})
 	}
 	return out
 }

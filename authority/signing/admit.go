@@ -27,8 +27,11 @@ type job struct {
 
 func (j *job) position() state.Position { return j.view.Position() }
 
+// alg returns the algorithm of the version that signs, which need not be the active one.
+func (j *job) alg() lifecycle.Algorithm { return j.right.Key.ForVersion(j.right.Version.Number).Alg }
+
 func (j *job) ref() hsm.Ref {
-	return hsm.Ref{ID: hsm.ObjectID(j.right.Instance.CKAID), SPKI: j.right.Instance.SPKI, Alg: j.right.Key.Alg, Locator: hsm.Locator(j.right.Version.Object())}
+	return hsm.Ref{ID: hsm.ObjectID(j.right.Instance.CKAID), SPKI: j.right.Instance.SPKI, Alg: j.alg(), Locator: hsm.Locator(j.right.Version.Object())}
 }
 
 // admit does the first check of a request: the lease, the caller, the active version and

@@ -96,7 +96,7 @@ func (s *Signer) SignCanaries(ctx context.Context, c Canary, items []int) ([][]b
 		if n < 0 || n >= CanaryItems {
 			return nil, s.refused(j.Request, authority.Refuse(state.Invalid, "", "a canary has items 0 to %d, not %d", CanaryItems-1, n))
 		}
-		tbs[i] = hsm.Digest(j.right.Key.Alg, c.Message(v.Cluster().ID, n))
+		tbs[i] = hsm.Digest(j.alg(), c.Message(v.Cluster().ID, n))
 		intents = append(intents, j.canaryRecord(audit.SignIntent, s, tbs[i]))
 	}
 	if err := s.enqueue(ctx, j, len(items)); err != nil {

@@ -23,7 +23,7 @@ func (s *Signer) SignJWS(ctx context.Context, req Request, inputs []Input) ([]It
 	header, err := json.Marshal(struct {
 		Alg string `json:"alg"`
 		KID string `json:"kid"`
-	}{string(j.right.Key.Alg), j.right.Instance.KID})
+	}{string(j.alg()), j.right.Instance.KID})
 	if err != nil {
 		return nil, fmt.Errorf("encode the JWS header: %w", err)
 	}

@@ -255,7 +255,7 @@ func signingInput(j *job, kid, typ string, set map[string]any) ([]byte, error) {
 		KID string `json:"kid"`
 		Typ string `json:"typ"`
 		publish.CertificateThumbprints
-	}{string(j.right.Key.Alg), kid, typ, publish.X5T(j.view, j.right.Key, j.right.Version)})
+	}{string(j.alg()), kid, typ, publish.X5T(j.view, j.right.Key, j.right.Version)})
 	if err != nil {
 		return nil, fmt.Errorf("encode the token header: %w", err)
 	}

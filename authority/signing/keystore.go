@@ -59,7 +59,7 @@ func (s *Signer) enqueue(ctx context.Context, j *job, signatures int) (err error
 	j.ticket, err = s.queue.Admit(signqueue.Request{
 		Principal:  j.Caller.Principal,
 		Urgent:     j.use == state.ForNode || j.use == state.BeforeActive && j.needs == "",
-		Kind:       signqueue.Kind{Alg: j.right.Key.Alg, SPKISize: len(j.right.Instance.SPKI)},
+		Kind:       signqueue.Kind{Alg: j.alg(), SPKISize: len(j.right.Instance.SPKI)},
 		Signatures: signatures,
 		Timeout:    timeout,
 	})
@@ -89,7 +89,7 @@ func (s *Signer) signAll(ctx context.Context, j *job, items []Item, tbs [][]byte
 	workers = min(cmp.Or(s.MaxWorkers, workers), len(open))
 	batch, _ := s.Store.(hsm.BatchSigner)
 	size := 1
-	otherHash := slices.ContainsFunc(open, func(i int) bool { return items[i].Hash != j.right.Key.Alg.Hash() })
+	otherHash := slices.ContainsFunc(open, func(i int) bool { return items[i].Hash != j.alg().Hash() })
 	if batch != nil && fast && workers > 0 && !otherHash { // one call has one algorithm
 		rounds := (len(open) + workers*maxPerCall - 1) / (workers * maxPerCall) // so that every worker gets equal shares
 		size = (len(open) + workers*rounds - 1) / (workers * rounds)
@@ -130,7 +130,7 @@ func (s *Signer) signPart(ctx context.Context, j *job, batch hsm.BatchSigner, it
 		signatures, errs = make([][]byte, len(part)), slices.Repeat([]error{err}, len(part))
 	}
 	for n, i := range part {
-		s.acceptSignature(j, &items[i], j.right.Key.Alg, tbs[i], signatures[n], errs[n])
+		s.acceptSignature(j, &items[i], j.alg(), tbs[i], signatures[n], errs[n])
 	}
 }
 

@@ -40,7 +40,7 @@ func FindRecord(v *state.View, d Verdict, sig []byte) (LogStatus, error) {
 	}
 	leaf, err := v.RecordedSince(sha256.Sum256(sig), since)
 	if err == nil && leaf == nil {
-		if other, ok := otherForm(k.Alg, sig); ok {
+		if other, ok := otherForm(k.ForVersion(d.Version).Alg, sig); ok {
 			if leaf, err = v.RecordedSince(sha256.Sum256(other), since); leaf != nil {
 				s.Why = "the log has it with the other of the two values that s may take: somebody rewrote it, which takes no key"
 			}

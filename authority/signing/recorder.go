@@ -108,7 +108,7 @@ func (j *job) group(items []Item, tbs [][]byte) command.SignatureGroup {
 		TokenID: j.Caller.TokenID, Admission: j.Caller.Admission, RequestID: j.ID, Items: make([]command.SignatureItem, 0, len(items))}
 	for i := range items {
 		if items[i].Err == nil {
-			of, sig := sha256Of(j.right.Key.Alg, tbs[i]), sha256.Sum256(items[i].Bytes)
+			of, sig := sha256Of(j.alg(), tbs[i]), sha256.Sum256(items[i].Bytes)
 			g.Items = append(g.Items, command.SignatureItem{TBS: of, Sig: sig[:]})
 		}
 	}

@@ -205,8 +205,8 @@ func (s *Signer) recordIntents(ctx context.Context, j *job, intents []audit.Reco
 }
 
 func (j *job) signature(in Input) Signature {
-	sig := Signature{Key: j.right.Key.ID, Version: j.right.Version.Number, KID: j.right.Instance.KID, Node: j.right.Instance.Node, Alg: j.right.Key.Alg,
-		Deadline: j.ReceivedAt + j.limit, Kind: lifecycle.InputMessage, Hash: j.right.Key.Alg.Hash(), Position: j.position()}
+	sig := Signature{Key: j.right.Key.ID, Version: j.right.Version.Number, KID: j.right.Instance.KID, Node: j.right.Instance.Node, Alg: j.alg(),
+		Deadline: j.ReceivedAt + j.limit, Kind: lifecycle.InputMessage, Hash: j.alg().Hash(), Position: j.position()}
 	if in.Digest != nil {
 		sig.Kind, sig.Hash = lifecycle.InputDigest, cmp.Or(in.Hash, sig.Hash)
 	}
@@ -229,19 +229,19 @@ func (j *job) prepare(form string, in Input) ([]byte, error) {
 		return nil, authority.Refuse(state.InputRefused, "chancery key policy get "+string(j.right.Key.ID), "the policy of %s does not allow signing a JWS", j.right.Key.ID)
 	case form == "sign" && !p.Allows(lifecycle.InputMessage):
 		return nil, authority.Refuse(state.InputRefused, "send the digest", "the policy of %s does not allow signing a message", j.right.Key.ID)
-	case len(in.Message) > j.right.Key.Alg.MaxMessageBytes():
-		return nil, authority.Refuse(state.TooLarge, "hash it and send the digest", "a message of %d bytes: at most %d are signed directly", len(in.Message), j.right.Key.Alg.MaxMessageBytes())
+	case len(in.Message) > j.alg().MaxMessageBytes():
+		return nil, authority.Refuse(state.TooLarge, "hash it and send the digest", "a message of %d bytes: at most %d are signed directly", len(in.Message), j.alg().MaxMessageBytes())
 	}
-	return hsm.Digest(j.right.Key.Alg, in.Message), nil
+	return hsm.Digest(j.alg(), in.Message), nil
 }
 
 func (j *job) prepareDigest(in Input, p lifecycle.Policy) ([]byte, error) {
-	want := j.right.Key.Alg.Hash()
+	want := j.alg().Hash()
 	if !p.Allows(lifecycle.InputDigest) || want == lifecycle.NoHash {
 		return nil, authority.Refuse(state.InputRefused, "send the message", "%s does not sign digests", j.right.Key.ID)
 	}
 	want = cmp.Or(in.Hash, want)
-	if allowed := p.DigestHashes(j.right.Key.Alg); !slices.Contains(allowed, want) {
+	if allowed := p.DigestHashes(j.alg()); !slices.Contains(allowed, want) {
 		return nil, authority.Refuse(state.BadDigest, "hash with "+string(allowed[0]), "%s signs digests of %v, not %.20s", j.right.Key.ID, allowed, want)
 	}
 	if len(in.Digest) != want.Size() {
@@ -252,8 +252,8 @@ func (j *job) prepareDigest(in Input, p lifecycle.Policy) ([]byte, error) {
 
 func (j *job) record(kind audit.Kind, at time.Time, tbs []byte) audit.Record {
 	sum := tbs
-	if j.right.Key.Alg.Hash() == lifecycle.NoHash {
-		sum = sha256Of(j.right.Key.Alg, tbs)
+	if j.alg().Hash() == lifecycle.NoHash {
+		sum = sha256Of(j.alg(), tbs)
 	}
 	verb := cmp.Or(j.verb, "key.sign")
 	return audit.Record{At: at, Kind: kind, Principal: j.Caller.Principal, Person: string(j.Caller.Person), Verb: verb, Key: string(j.right.Key.ID), Version: j.right.Version.Number,

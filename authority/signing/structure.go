@@ -93,7 +93,7 @@ func (s *Signer) SignStructure(ctx context.Context, req Request, st Structure) (
 		return Signature{}, err
 	}
 	fault.Reached(fault.SignAdmitted)
-	in := hsm.Digest(j.right.Key.Alg, tbs)
+	in := hsm.Digest(j.alg(), tbs)
 	ctx, cancel := context.WithTimeout(ctx, j.limit-(s.Elapsed()-j.ReceivedAt))
 	defer cancel()
 	if err := s.recordIntent(ctx, j, in, st); err != nil {

@@ -1,6 +1,9 @@
 package signing
 
 import (
+	"cmp"
+	"fmt"
+
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -27,20 +30,37 @@ func Verify(v *state.View, key, kid string, in Input, sig []byte) (Verdict, erro
 	if err != nil {
 		return Verdict{}, err
 	}
-	tbs := in.Digest
-	if in.Message != nil {
-		tbs = hsm.Digest(k.Alg, in.Message)
+	return VerifyEncoded(v, k, kid, in, func(lifecycle.Algorithm) []byte { return sig })
+}
+
+// VerifyEncoded is Verify for a signature whose encoding depends on the algorithm. Each version is tried
+// with its own algorithm.
+func VerifyEncoded(v *state.View, k *lifecycle.Key, kid string, in Input, sig func(lifecycle.Algorithm) []byte) (Verdict, error) {
+	inputs := map[lifecycle.Algorithm][]byte{}
+	var unfit error
+	for _, alg := range k.AllAlgorithms() {
+		tbs := in.Digest
+		if in.Message != nil {
+			tbs = hsm.Digest(alg, in.Message)
+		} else if alg.SignsMessages() { // it would take the digest for the message
+			unfit = cmp.Or(unfit, fmt.Errorf("%s does not sign digests", alg))
+			continue
+		}
+		if err := hsm.CheckInput(alg, tbs); err != nil {
+			unfit = cmp.Or(unfit, err)
+			continue
+		}
+		inputs[alg] = tbs
 	}
-	if err := hsm.CheckInput(k.Alg, tbs); err != nil {
-		return Verdict{}, authority.Refuse(state.BadDigest, "", "%v", err)
+	if len(inputs) == 0 {
+		return Verdict{}, authority.Refuse(state.BadDigest, "", "%v", unfit)
 	}
 	kid = v.ResolveKID(k.ID, kid)
 	for _, ver := range v.Versions(k.ID) {
+		alg := k.ForVersion(ver.Number).Alg
+		tbs, fits := inputs[alg]
 		for _, i := range v.PublicKeys(ver) {
-			if kid != "" && i.KID != kid {
-				continue
-			}
-			if hsm.VerifySignature(k.Alg, i.SPKI, tbs, sig) == nil {
+			if fits && (kid == "" || i.KID == kid) && hsm.VerifySignature(alg, i.SPKI, tbs, sig(alg)) == nil {
 				return verdict(ver, i), nil
 			}
 		}

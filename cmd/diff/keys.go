@@ -30,6 +30,10 @@ func (c *comparison) key(was, is *lifecycle.Key) {
 	}
 	c.policy(was, is)
 	name := string(is.ID)
+	if next := is.ForVersion(is.Newest).Alg; next != was.ForVersion(was.Newest).Alg || is.Alg != was.Alg {
+		c.add(Change{Subject: "key " + name, What: fmt.Sprintf("signed with %s and signs with %s; its newest version has %s", was.Alg, is.Alg, next),
+			Note: "to undo a change of algorithm, use chancery rotation rollback before the activation, and chancery key rotate --alg after it"})
+	}
 	if before, after := c.custody(was), c.custody(is); before != after {
 		c.add(Change{Subject: "key " + name, What: "custody changed from " + before + " to " + after,
 			Note: "existing copies cannot be recalled; if this was not intended, revoke the affected versions"})

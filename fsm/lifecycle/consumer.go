@@ -78,6 +78,9 @@ type Confirmation struct {
 	ExpiresAt Instant  `cbor:"10,keyasint"`
 	LapsedAt  Instant  `cbor:"11,keyasint,omitempty"` // 0 = it was not found to be expired
 	Weak      bool     `cbor:"12,keyasint,omitempty"` // it only fetched the keys and found them unchanged; nobody has confirmed that they are loaded
+
+	// AlgorithmOf is the last version whose new algorithm the instance has proven to verify. From Format 6 on.
+	AlgorithmOf uint64 `cbor:"13,keyasint,omitempty"`
 }
 
 // Lists reports whether the consumer is registered for the key.

@@ -27,7 +27,7 @@ type Key struct {
 	Rev           uint64    `cbor:"1,keyasint"`
 	ID            KeyID     `cbor:"2,keyasint"`
 	Purpose       Purpose   `cbor:"3,keyasint"`
-	Alg           Algorithm `cbor:"4,keyasint"`
+	Alg           Algorithm `cbor:"4,keyasint"` // of the version that was activated last; see ForVersion
 	Bits          int       `cbor:"5,keyasint,omitempty"`
 	Custody       Custody   `cbor:"6,keyasint"`
 	Node          NodeID    `cbor:"7,keyasint,omitempty"` // for singleton custody only
@@ -45,6 +45,9 @@ type Key struct {
 	Issuer        KeyID     `cbor:"22,keyasint,omitempty"` // gives each instance a certificate; "" = they have none
 
 	Sharing *Sharing `cbor:"23,keyasint,omitempty"` // for new versions; set exactly if Custody is Shared
+
+	// Algorithms is empty if all versions have Alg and Bits. It is ordered by version. From Format 6 on.
+	Algorithms []VersionAlgorithm `cbor:"24,keyasint,omitempty"`
 }
 
 // Revocation says why a version or instance must not be trusted, and since when.

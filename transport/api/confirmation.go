@@ -2,11 +2,14 @@ package api
 
 import (
 	"cmp"
+	"encoding/base64"
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/consumer"
 	"github.com/chancery-project/chancery/authority/hsm"
+	"github.com/chancery-project/chancery/authority/publish"
+	"github.com/chancery-project/chancery/authority/signing"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport"
@@ -73,6 +76,11 @@ func (c *call) canaryChallenge() (any, error) {
 		}
 		out.KIDs = append(out.KIDs, k)
 	}
+	if ch.Algorithm != nil {
+		if out.Algorithm, err = algorithmTest(c.snap.View, ch.Algorithm, format); err != nil {
+			return nil, err
+		}
+	}
 	for _, m := range ch.Missing {
 		out.Missing = append(out.Missing, wire.CanaryNotReady{KID: c.snap.VerifierKID(m.KID), Node: nodeName(c.snap.View, m.Node), Why: m.Why})
 	}
@@ -91,6 +99,22 @@ func canaryKID(v *state.View, k *consumer.CanaryKID, format string) (wire.Canary
 			sig = raw
 		}
 		out.Items = append(out.Items, wire.CanaryItem{Item: n, Message: k.Messages[n], Signature: sig})
+	}
+	return out, nil
+}
+
+func algorithmTest(v *state.View, t *consumer.AlgorithmTest, format string) (*wire.AlgorithmTest, error) {
+	detached, err := canaryKID(v, &t.CanaryKID, format)
+	if err != nil {
+		return nil, err
+	}
+	out := &wire.AlgorithmTest{Version: t.Version, Alg: t.Alg, KID: t.KID, PEM: string(publish.EncodePEM(t.SPKI)), JWKS: t.JWKS}
+	for n, item := range detached.Items {
+		sig, err := signing.JOSESignature(t.Alg, t.Sigs[n])
+		if err != nil {
+			return nil, err
+		}
+		out.Items = append(out.Items, wire.AlgorithmTestItem{CanaryItem: item, Token: string(item.Message) + "." + base64.RawURLEncoding.EncodeToString(sig)})
 	}
 	return out, nil
 }
@@ -115,13 +139,13 @@ func (c *call) confirm(in *wire.ConfirmTrustSet) (any, error) {
 		verified[c.snap.ResolveKID(key, kid)] = items
 	}
 	r, err := c.Consumers.Confirm(c.r.Context(), consumer.Statement{Caller: c.caller, RequestID: c.requestID, Consumer: con.Name, Instance: in.Instance, Key: key,
-		Digest: in.Digest, KIDs: in.KIDs, Empty: in.Empty, Challenge: in.Challenge, Verified: verified})
+		Digest: in.Digest, KIDs: in.KIDs, Empty: in.Empty, Challenge: in.Challenge, Verified: verified, Algorithm: in.VerifiedAlgorithm})
 	if err != nil {
 		return nil, err
 	}
 	return wire.Confirmed{Consumer: con.Name, Key: in.Key, Instance: in.Instance, Digest: in.Digest, Current: r.Current,
 		Proven: verifierKIDs(c.snap.View, r.Proven), Unproven: verifierKIDs(c.snap.View, r.Unproven),
-		ExpiresAt: wire.Time(r.ExpiresAt), Recorded: r.Recorded, Confirmed: r.Have, Expect: r.Expect, Position: c.newPosition()}, nil
+		ExpiresAt: wire.Time(r.ExpiresAt), Recorded: r.Recorded, Confirmed: r.Have, Expect: r.Expect, Position: c.newPosition(), UnprovenAlgorithm: r.UnprovenAlgorithm}, nil
 }
 
 // verifierKIDs returns the kids that a consumer finds in its key set. The result is not nil.

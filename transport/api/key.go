@@ -302,7 +302,7 @@ func (c *call) rotateKey(req authority.Request, in *wire.Rotate) (any, error) {
 		}
 		pairs[node] = id
 	}
-	r, err := c.Service.Rotate(c.r.Context(), req, authority.RotateSpec{Key: c.name(), Pairs: pairs, Sharing: sharingSpec(in.Sharing)})
+	r, err := c.Service.Rotate(c.r.Context(), req, authority.RotateSpec{Key: c.name(), Pairs: pairs, Sharing: sharingSpec(in.Sharing), Alg: in.Alg, Bits: in.Bits})
 	return c.operation(requested{key: c.name(), comment: in.Comment}, r, err)
 }
 
@@ -324,6 +324,12 @@ func newKeyEffects(p *planned, c *command.CreateKey) {
 
 func rotateEffects(p *planned, c *command.PrepareVersion) {
 	k, sharing := p.v.Key(c.Key), c.Sharing
+	if k != nil && c.Alg != "" && c.Alg != k.Alg {
+		p.say("the next version would have %s instead of %s, and be published only after every required consumer has proven that it verifies %[1]s", c.Alg, k.Alg)
+		if inputs := k.PolicyFor(c.Alg).Inputs; len(inputs) != len(k.Policy.Inputs) {
+			p.say("its activation would set the policy's inputs to %s", strings.Join(inputs, ", "))
+		}
+	}
 	if sharing == nil && k != nil && k.Sharing != nil {
 		sharing = &command.Sharing{Sharing: *k.Sharing, Provenance: lifecycle.Dealt}
 	}

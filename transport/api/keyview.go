@@ -60,6 +60,9 @@ func (a *API) versions(v *state.View, k *lifecycle.Key) []wire.Version {
 			Revocation: revocation(ver.Revocation), Created: new(origin(ver.Created)), PublishedAt: wire.Time(ver.PublishedAt),
 			ActivatedAt: wire.Time(ver.ActivatedAt), DeactivatedAt: wire.Time(ver.DeactivatedAt), WithdrawnAt: wire.Time(ver.LeftTrustSetAt()), DestroyAt: wire.Time(ver.DestroyAt), Emergency: ver.Emergency,
 			Instances: []wire.Instance{}, Provenance: ver.Provenance(), Shared: sharedView(v, ver)}
+		if k := v.Key(ver.Key); k.ForVersion(ver.Number) != k {
+			w.Alg, w.Bits = k.ForVersion(ver.Number).Alg, k.ForVersion(ver.Number).Bits
+		}
 		if ver.State == lifecycle.Suspended {
 			w.SuspendedFrom = wire.Text(ver.SuspendedFrom.String())
 		}

@@ -189,6 +189,7 @@ func (c *call) inventoryOf(k *lifecycle.Key) (out []wire.InventoryItem) {
 		if v.Shared != nil {
 			escrow = v.Shared.EscrowKeyHash()
 		}
+		k := k.ForVersion(v.Number)
 		for _, i := range c.snap.Instances(k.ID, v.Number) {
 			out = append(out, wire.InventoryItem{Key: string(k.ID), Purpose: k.Purpose, Alg: k.Alg, Bits: k.Bits, Owner: k.Owner, BusinessReason: k.Reason,
 				Version: v.Number, State: v.State, Node: nodeName(c.snap.View, i.Node), KID: wire.Text(i.KID), Condition: i.Condition,

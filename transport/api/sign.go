@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/authority/signing"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -59,6 +61,9 @@ func (c *call) signBytes(in *wire.SignRequest) (any, error) {
 		items, err = c.Signer.Sign(c.r.Context(), c.signRequest(), inputs)
 	}
 	if err != nil {
+		return nil, err
+	}
+	if format, err = signFormat(items[0].Alg, in.Format); err != nil { // a version with another algorithm may have been activated
 		return nil, err
 	}
 	if err := transport.BoundRelease(c.w, c.Signer, items[0].Deadline); err != nil {
@@ -226,8 +231,9 @@ func (c *call) verify(in *wire.VerifyRequest) (any, error) {
 		return nil, err
 	}
 	var claims json.RawMessage
+	algs := k.AllAlgorithms()
 	if in.Token != "" {
-		t, err := parseToken(in, k)
+		t, err := parseToken(in, k, c.snap.View)
 		if err != nil {
 			return c.verification(signing.Verdict{Key: k.ID, Why: err.Error()}, nil), nil
 		}
@@ -236,7 +242,9 @@ func (c *call) verify(in *wire.VerifyRequest) (any, error) {
 	if (in.Message == nil) == (in.Digest == nil) || in.Signature == nil {
 		return nil, wire.Errorf(wire.Invalid, "send message or digest with signature, or token")
 	}
-	if in.Digest != nil && (in.Hash != "" && in.Hash != k.Alg.Hash() || len(in.Digest) != k.Alg.Hash().Size()) {
+	if in.Digest != nil && !slices.ContainsFunc(algs, func(a lifecycle.Algorithm) bool {
+		return cmp.Or(in.Hash, a.Hash()) == a.Hash() && len(in.Digest) == a.Hash().Size()
+	}) {
 		return nil, wire.Errorf(wire.BadDigest, "%s signs %s digests", k.ID, k.Alg.Hash())
 	}
 	if in.KID != "" && in.Token == "" {
@@ -246,11 +254,14 @@ func (c *call) verify(in *wire.VerifyRequest) (any, error) {
 		}
 		in.KID = i.KID
 	}
-	sig, err := derSignature(k.Alg, in.Format, in.Signature)
-	if err != nil {
-		return nil, err
+	sigs := map[lifecycle.Algorithm][]byte{}
+	for _, alg := range algs {
+		if sigs[alg], err = derSignature(alg, in.Format, in.Signature); err != nil {
+			return nil, err
+		}
 	}
-	d, err := signing.Verify(c.snap.View, string(k.ID), in.KID, signing.Input{Message: in.Message, Digest: in.Digest, Hash: in.Hash}, sig)
+	d, err := signing.VerifyEncoded(c.snap.View, k, in.KID, signing.Input{Message: in.Message, Digest: in.Digest, Hash: in.Hash},
+		func(alg lifecycle.Algorithm) []byte { return sigs[alg] })
 	if err != nil {
 		return nil, err
 	}
@@ -261,7 +272,7 @@ func (c *call) verify(in *wire.VerifyRequest) (any, error) {
 	}
 	out := c.verification(d, claims)
 	if d.Valid {
-		if err := c.addRecord(&out, d, k, in.Message, sig); err != nil {
+		if err := c.addRecord(&out, d, k, in.Message, sigs[k.ForVersion(d.Version).Alg]); err != nil {
 			return nil, err
 		}
 	}
@@ -309,9 +320,9 @@ type token struct {
 	claims           json.RawMessage
 }
 
-// parseToken reads a compact JWS. The key determines the algorithm, and the header must agree
-// with it.
-func parseToken(in *wire.VerifyRequest, k *lifecycle.Key) (t token, err error) {
+// parseToken reads a compact JWS. The version of its kid determines the algorithm, and the header
+// must agree with it.
+func parseToken(in *wire.VerifyRequest, k *lifecycle.Key, v *state.View) (t token, err error) {
 	parts := strings.Split(in.Token, ".")
 	if len(in.Token) > wire.MaxJWSBytes || len(parts) != 3 {
 		return t, fmt.Errorf("it is not a compact JWS of at most %d bytes", wire.MaxJWSBytes)
@@ -329,6 +340,9 @@ func parseToken(in *wire.VerifyRequest, k *lifecycle.Key) (t token, err error) {
 	}
 	if err := json.Unmarshal(header, &h); err != nil {
 		return t, fmt.Errorf("its header is not JSON")
+	}
+	if ver := v.VersionByKID(v.ResolveKID(k.ID, h.KID)); ver != nil && ver.Key == k.ID {
+		k = k.ForVersion(ver.Number)
 	}
 	switch {
 	case h.Alg != string(k.Alg):

@@ -204,9 +204,13 @@ func (c *call) signedSet() error {
 	a, err := c.answers.get("set/"+string(key), s, func() (*answer, error) {
 		age := set.MaxAge(instant(s.now))
 		expires := s.now.Add(age)
+		var next uint64
+		if k := snap.Key(key); snap.NextAlgorithm(k) != "" {
+			next = k.Newest
+		}
 		jws, err := s.sign(wire.TypTrustSet, func(notAfter time.Time, node string) any {
 			return &wire.TrustSetClaims{Statement: s.commonFields(wire.TrustSetSubject(string(key)), expires, notAfter, node),
-				Digest: set.Digest, MaxAgeSeconds: int64(age / time.Second), JWKS: json.RawMessage(set.JWKS)}
+				Digest: set.Digest, MaxAgeSeconds: int64(age / time.Second), JWKS: json.RawMessage(set.JWKS), NextAlgorithmOf: next}
 		})
 		return &answer{control: s.control(expires), body: []byte(jws)}, err
 	})

@@ -1,6 +1,10 @@
 package wire
 
-import "github.com/chancery-project/chancery/fsm/lifecycle"
+import (
+	"encoding/json"
+
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+)
 
 // EnrolPrefix begins every enrolment token, so that secret scanners find leaked ones.
 const EnrolPrefix = TokenPrefix + "enrol_"
@@ -148,6 +152,26 @@ type CanaryChallenge struct {
 	Proven    []string         `json:"proven"`  // kids that this instance has proven before
 	Missing   []CanaryNotReady `json:"missing"` // kids without test signatures so far: ask again later
 	Position  Position         `json:"position"`
+
+	// Algorithm is set while a rotation to another algorithm waits for this instance's proof.
+	Algorithm *AlgorithmTest `json:"algorithm,omitempty"`
+}
+
+// AlgorithmTest has signatures by a test key with a key's next algorithm. Never trust that key for
+// anything but this test.
+type AlgorithmTest struct {
+	Version uint64              `json:"version"` // that will have the algorithm
+	Alg     lifecycle.Algorithm `json:"alg"`
+	KID     string              `json:"kid"`  // of the test key
+	PEM     string              `json:"pem"`  // the test key
+	JWKS    json.RawMessage     `json:"jwks"` // the trust set with the test key
+	Items   []AlgorithmTestItem `json:"items"`
+}
+
+// AlgorithmTestItem is a signature that may be invalid, both detached and as a JWT. Verify either.
+type AlgorithmTestItem struct {
+	CanaryItem
+	Token string `json:"token"` // it has no iss, aud or exp
 }
 
 // CanaryKID has the test signatures of one public key.
@@ -183,6 +207,8 @@ type ConfirmTrustSet struct {
 	Empty     bool             `json:"empty,omitempty"`     // the loaded set has no keys at all, in contrast to omitted kids
 	Challenge string           `json:"challenge,omitempty"` // from CanaryChallenge
 	Verified  map[string][]int `json:"verified,omitempty"`  // kid -> the items with valid signatures
+
+	VerifiedAlgorithm []int `json:"verified_algorithm,omitempty"` // the valid items of the challenge's AlgorithmTest
 }
 
 // Confirmed is the result of a confirmation.
@@ -199,4 +225,7 @@ type Confirmed struct {
 	Confirmed int      `json:"confirmed"` // number of instances of the consumer that have this set
 	Expect    int      `json:"expect"`
 	Position  Position `json:"position"`
+
+	// UnprovenAlgorithm is the algorithm of the key's next version, until this instance has proven it.
+	UnprovenAlgorithm lifecycle.Algorithm `json:"unproven_algorithm,omitempty"`
 }

@@ -68,20 +68,22 @@ type TrustSet struct {
 
 // Version is one version of a key.
 type Version struct {
-	Version       uint64          `json:"version"`
-	State         lifecycle.State `json:"state"`
-	Since         Time            `json:"since"`
-	InTrustSet    bool            `json:"in_trust_set"`
-	Revocation    *Revocation     `json:"revocation"`
-	Created       *Origin         `json:"created,omitempty"`
-	PublishedAt   Time            `json:"published_at,omitzero"`
-	ActivatedAt   Time            `json:"activated_at,omitzero"`
-	DeactivatedAt Time            `json:"deactivated_at,omitzero"`
-	WithdrawnAt   Time            `json:"withdrawn_at,omitzero"` // when it left the trust set
-	DestroyAt     Time            `json:"destroy_at,omitzero"`
-	SuspendedFrom Text            `json:"suspended_from,omitzero"`
-	Emergency     bool            `json:"emergency,omitempty"` // made by an emergency replacement, without lead and confirmations
-	Instances     []Instance      `json:"instances"`
+	Version       uint64              `json:"version"`
+	Alg           lifecycle.Algorithm `json:"alg,omitempty"` // set if it or Bits differs from the key's
+	Bits          int                 `json:"bits,omitempty"`
+	State         lifecycle.State     `json:"state"`
+	Since         Time                `json:"since"`
+	InTrustSet    bool                `json:"in_trust_set"`
+	Revocation    *Revocation         `json:"revocation"`
+	Created       *Origin             `json:"created,omitempty"`
+	PublishedAt   Time                `json:"published_at,omitzero"`
+	ActivatedAt   Time                `json:"activated_at,omitzero"`
+	DeactivatedAt Time                `json:"deactivated_at,omitzero"`
+	WithdrawnAt   Time                `json:"withdrawn_at,omitzero"` // when it left the trust set
+	DestroyAt     Time                `json:"destroy_at,omitzero"`
+	SuspendedFrom Text                `json:"suspended_from,omitzero"`
+	Emergency     bool                `json:"emergency,omitempty"` // made by an emergency replacement, without lead and confirmations
+	Instances     []Instance          `json:"instances"`
 
 	Provenance lifecycle.Provenance `json:"provenance,omitempty"`
 	Shared     *SharedVersion       `json:"shared,omitempty"`
@@ -182,6 +184,11 @@ type Rotate struct {
 	// Sharing changes the key to shared custody, or changes its holders or escrow key, from this
 	// version on.
 	Sharing *Sharing `json:"sharing,omitempty"`
+
+	// Alg and Bits change the algorithm of an artifact or token key, from this version on. The version
+	// is published once every required consumer has proven that it verifies the algorithm.
+	Alg  lifecycle.Algorithm `json:"alg,omitempty"`
+	Bits int                 `json:"bits,omitempty"`
 }
 
 // Revoke revokes the whole key unless versions, kid or node select a part of it. kid is given

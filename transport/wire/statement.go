@@ -82,4 +82,7 @@ type TrustSetClaims struct {
 	Digest        string          `json:"digest"` // "sha256:<hex>" over jwks exactly as it is here
 	MaxAgeSeconds int64           `json:"max_age_seconds"`
 	JWKS          json.RawMessage `json:"jwks"`
+	// NextAlgorithmOf is a version with another algorithm, whose publication may wait for the proofs of
+	// consumers. They find the test in a CanaryChallenge.
+	NextAlgorithmOf uint64 `json:"next_algorithm_of,omitempty"`
 }

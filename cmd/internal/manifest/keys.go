@@ -63,7 +63,7 @@ func (p *planner) checkExisting(at path, name string, have keyState, want Materi
 	want.Nodes, want.Create = have.Nodes, have.Create
 	for _, f := range diff(have.Material, &want) {
 		remedy := "see chancery key rotate --help, then update the file"
-		if f.Field == "alg" || f.Field == "bits" {
+		if (f.Field == "alg" || f.Field == "bits") && have.Purpose != lifecycle.ForArtifact && !have.Purpose.SignsTokens() {
 			remedy = "create a key with another name"
 		}
 		p.rejectChanges(at, []FieldChange{f}, remedy)

@@ -131,6 +131,7 @@ func (b *builder) sharing(in *wire.Sharing, plan *command.Sharing) *command.Shar
 func (b *builder) rotate() command.Body {
 	in, plan := request[wire.Rotate](b), planned[command.PrepareVersion](b)
 	c := &command.PrepareVersion{Key: b.key(), Version: plan.Version, Comment: in.Comment}
+	c.Alg, c.Bits = compose.NewAlgorithm(in.Alg, in.Bits)
 	if in.Sharing != nil {
 		c.Sharing = b.sharing(in.Sharing, plan.Sharing)
 	}

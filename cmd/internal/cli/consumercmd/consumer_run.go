@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -23,7 +24,12 @@ func follower(s *cmdutil.Session) (*client.Follower, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &client.Follower{Client: c, Consumer: s.Arg(0), Key: s.String("key"), Instance: s.String("instance")}
+	f := &client.Follower{Client: c, Consumer: s.Arg(0), Key: s.String("key"), Instance: s.String("instance"), Log: slog.New(slog.NewTextHandler(s.ErrOut, nil))}
+	if s.String("test-exec") != "" {
+		f.TestAlgorithm = func(ctx context.Context, test *wire.AlgorithmTest, item wire.AlgorithmTestItem) error {
+			return runAlgorithmTest(ctx, s.String("test-exec"), test, item)
+		}
+	}
 	if f.Key == "" {
 		x, err := c.Consumer(s.Ctx, f.Consumer)
 		if err != nil {
@@ -65,7 +71,7 @@ func confirmConsumer(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
-	done, err := f.Client.Confirm(s.Ctx, f.Consumer, f.Key, f.Instance, jwks)
+	done, err := f.Confirm(s.Ctx, jwks)
 	if err != nil {
 		return err
 	}
@@ -81,6 +87,7 @@ func confirmedView(c *wire.Confirmed) output.View {
 	v.AddField("published now", fmt.Sprint(c.Current))
 	v.AddField("proven", output.OrDash(strings.Join(c.Proven, " ")))
 	v.AddField("unproven", output.OrDash(strings.Join(c.Unproven, " ")))
+	v.AddField("unproven algorithm", string(c.UnprovenAlgorithm))
 	v.AddField("instances", fmt.Sprintf("%d of %d", c.Confirmed, c.Expect))
 	v.AddField("expires", output.Time(c.ExpiresAt))
 	return v
@@ -96,7 +103,12 @@ func newCmdConsumerRun() *cmdutil.Command {
 		Summary: "keep a local file of trusted public keys up to date",
 		Description: `
 			When the public keys change, the command replaces the file atomically and runs the
-			--exec command. It then tells the cluster that this verifier has the new keys.`,
+			--exec command. It then tells the cluster that this verifier has the new keys.
+
+			Before 'chancery key rotate --alg' publishes a new algorithm, the --test-exec command must
+			verify test signatures with your verifier's library. It runs once for each signature, and
+			exits with 0 only if that is valid. The directory CHANCERY_TEST has the files jwks and token
+			for JWTs, and key.pem, message and signature for artifacts.`,
 		Examples: []string{"chancery consumer run eu --out web.jwks"},
 		Flags: slices.Concat([]cmdutil.Flag{
 			cmdutil.OutputFile("out", "write the public keys to `FILE`").Required(),
@@ -128,7 +140,6 @@ func runConsumer(s *cmdutil.Session) error {
 		return err
 	}
 	f.Every = s.Duration("every")
-	f.Log = slog.New(slog.NewTextHandler(s.ErrOut, nil))
 	f.Install = func(ctx context.Context, _ *client.KeySet, jwks []byte) error { return installKeys(s, ctx, out, jwks) }
 	f.Loaded = func() ([]byte, error) { return s.ReadFile(out, maxKeySetFile) }
 	var files *sshdFiles
@@ -153,6 +164,25 @@ func runConsumer(s *cmdutil.Session) error {
 	return s.Print(confirmedView(done))
 }
 
+// testTimeout limits one run of --test-exec. All 16 must end before the challenge expires.
+const testTimeout = 15 * time.Second
+
+func runAlgorithmTest(ctx context.Context, line string, test *wire.AlgorithmTest, item wire.AlgorithmTestItem) error {
+	dir, err := os.MkdirTemp("", "chancery-test-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	for name, data := range map[string][]byte{
+		"jwks": test.JWKS, "token": []byte(item.Token), "key.pem": []byte(test.PEM), "message": item.Message, "signature": item.Signature,
+	} {
+		if err := os.WriteFile(filepath.Join(dir, name), data, 0o600); err != nil {
+			return err
+		}
+	}
+	return cmdutil.RunHook(ctx, []string{"sh", "-c", line}, testTimeout, "CHANCERY_TEST="+dir)
+}
+
 // installKeys replaces the key file and makes the server load it.
 func installKeys(s *cmdutil.Session, ctx context.Context, file string, jwks []byte) error {
 	if err := cmdutil.ReplacePublicFile(file, jwks); err != nil {
@@ -173,5 +203,6 @@ func instanceFlags() []cmdutil.Flag {
 		cmdutil.String("key", "track the public keys of the signing key `KEY`").
 			DefaultText("the consumer's only key").Complete(cmdutil.KeyNames),
 		cmdutil.Text("instance", "identify this machine to the cluster as `NAME`").DefaultText("the host name"),
+		cmdutil.String("test-exec", "run the shell `COMMAND` to prove that the verifier supports a key's next algorithm"),
 	}
 }

@@ -49,7 +49,7 @@ func newCmdKeyCreate() *cmdutil.Command {
 		},
 		Flags: newKeyFlags(append([]cmdutil.Flag{
 			cmdutil.AlgorithmFlag(lifecycle.Algorithms...),
-			cmdutil.Int("bits", "generate an RSA key of `N` bits, from 2048 to 4096", 0).DefaultText("3072"),
+			bitsFlag(),
 			cmdutil.Bool("if-absent", "succeed if the key already exists with the same purpose, algorithm and issuer"),
 			cmdutil.Enum("custody", "store the private keys according to `MODE`", lifecycle.Distributed, lifecycle.Singleton, lifecycle.Shared).
 				Explain(custodyMeanings).Lenient().DefaultText("distributed"),
@@ -194,4 +194,8 @@ func sameKey(s *cmdutil.Session, c *client.Client, want wire.CreateKey) error {
 	}
 	s.Notef("key %s exists", k.Name)
 	return s.Print(keyView(k))
+}
+
+func bitsFlag() cmdutil.Flag {
+	return cmdutil.Int("bits", "generate an RSA key of `N` bits, from 2048 to 4096", 0).DefaultText("3072")
 }

@@ -145,13 +145,9 @@ func runKeyConfirm(s *cmdutil.Session) error {
 
 func keyView(k *wire.Key) output.View {
 	v := output.View{Value: k, Names: []string{k.Name}}
-	alg := string(k.Alg)
-	if k.Bits > 0 {
-		alg += fmt.Sprintf(" (%d bits)", k.Bits)
-	}
 	v.AddField("key", k.Name)
 	v.AddField("purpose", string(k.Purpose))
-	v.AddField("algorithm", alg)
+	v.AddField("algorithm", algorithmText(k.Alg, k.Bits))
 	v.AddField("custody", strings.TrimSpace(string(k.Custody)+" "+k.Node))
 	if k.Issuer != "" {
 		v.AddField("certified by", k.Issuer)
@@ -168,12 +164,20 @@ func keyView(k *wire.Key) output.View {
 	}
 	for _, ver := range k.Versions {
 		v.AddField(fmt.Sprintf("version %d", ver.Version), versionText(&ver))
+		v.AddField("  algorithm", algorithmText(ver.Alg, ver.Bits))
 		addCustodyFields(&v, &ver)
 		for _, i := range ver.Instances {
 			v.AddField("  on "+i.Node, fmt.Sprintf("%s %s, %d signatures", output.OrDash(output.ShortID(string(i.KID))), conditionText(&i), i.Signatures))
 		}
 	}
 	return v
+}
+
+func algorithmText(alg lifecycle.Algorithm, bits int) string {
+	if bits > 0 {
+		return fmt.Sprintf("%s (%d bits)", alg, bits)
+	}
+	return string(alg)
 }
 
 func addCustodyFields(v *output.View, version *wire.Version) {

@@ -23,10 +23,15 @@ func newCmdKeyRotate() *cmdutil.Command {
 
 			To give every node the same key pair from now on, pass --custody=shared. To change the
 			--escrow or --node settings of a key that is already shared, pass --custody=shared with
-			the new settings.`,
+			the new settings.
+
+			With --alg, an artifact or token key moves to another algorithm. The new version is
+			published only after every required consumer has proven that it verifies the algorithm;
+			'chancery rotation show' lists those that have not.`,
 		Examples: []string{
 			"chancery key rotate ci",
 			"chancery key rotate ci --wait active --timeout 2h",
+			"chancery key rotate ci --alg ML-DSA-65",
 			"chancery key rotate ci --custody shared --escrow escrow.pub",
 		},
 		Flags: append([]cmdutil.Flag{
@@ -38,6 +43,8 @@ func newCmdKeyRotate() *cmdutil.Command {
 			cmdutil.Enum("custody", "store the private keys of new versions according to `MODE`", lifecycle.Shared).
 				Explain(map[string]string{string(lifecycle.Shared): "the same key pair on every node"}),
 			custody.HoldersFlag(),
+			cmdutil.AlgorithmFlag(lifecycle.Algorithms...).Default("").DefaultText("the key's algorithm"),
+			bitsFlag(),
 		}, custody.EscrowFlags()...),
 		Complete: []cmdutil.Completer{cmdutil.KeyNames},
 		Mutates:  true,
@@ -47,7 +54,7 @@ func newCmdKeyRotate() *cmdutil.Command {
 
 func runKeyRotate(s *cmdutil.Session) error {
 	level := s.String("wait")
-	r := wire.Rotate{Comment: s.String("comment")}
+	r := wire.Rotate{Comment: s.String("comment"), Alg: lifecycle.Algorithm(s.String("alg")), Bits: s.Int("bits")}
 	source, err := custody.Load(s, s.String("custody") == string(lifecycle.Shared), s.StringSlice("node"))
 	switch {
 	case err != nil:

@@ -157,13 +157,7 @@ func algorithmOf(s *cmdutil.Session, c *client.Client, key string) (lifecycle.Al
 // inputOf builds the request: the digest of the input, whatever its size, or the message
 // itself for EdDSA, for a JWS and for an unknown algorithm.
 func inputOf(in io.Reader, alg lifecycle.Algorithm, isDigest, isJWS bool) (wire.SignRequest, error) {
-	var h hash.Hash
-	switch alg.Hash() {
-	case lifecycle.SHA256:
-		h = sha256.New()
-	case lifecycle.SHA384:
-		h = sha512.New384()
-	}
+	h := newHash(alg)
 	switch {
 	case isDigest && (alg.SignsMessages() || isJWS):
 		return wire.SignRequest{}, cmdutil.Usagef("--digest cannot be used with EdDSA, ML-DSA or --format jws, which sign the whole message")
@@ -186,6 +180,17 @@ func inputOf(in io.Reader, alg lifecycle.Algorithm, isDigest, isJWS bool) (wire.
 		return wire.SignRequest{}, fmt.Errorf("read the input: %w", err)
 	}
 	return wire.SignRequest{Digest: h.Sum(nil), Hash: alg.Hash()}, nil
+}
+
+// newHash returns the hash function of an algorithm, or nil if it has none.
+func newHash(alg lifecycle.Algorithm) hash.Hash {
+	switch alg.Hash() {
+	case lifecycle.SHA256:
+		return sha256.New()
+	case lifecycle.SHA384:
+		return sha512.New384()
+	}
+	return nil
 }
 
 // hexDigest finds a SHA-256 or SHA-384 digest in the output of sha256sum, openssl, PowerShell

@@ -6,12 +6,16 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"hash"
 	"io"
+	"maps"
+	"slices"
 
 	"github.com/chancery-project/chancery/authority/signing"
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -190,27 +194,85 @@ func verifyOnline(s *cmdutil.Session, sig signature) error {
 	text := bufio.NewReader(in)
 	all, short := text.Peek(signing.MaxCanaryBytes)
 	canary := errors.Is(short, io.EOF) && bytes.HasPrefix(all, []byte(signing.CanaryDomain)) && !s.Bool("digest")
-	input, err := inputOf(text, k.Alg, s.Bool("digest"), canary || sig.jws != "")
+	algs := algorithmsOf(k)
+	inputs, err := inputsOf(text, algs, s.Bool("digest"), canary || sig.jws != "")
 	if err != nil {
 		return err
 	}
-	req := wire.VerifyRequest{Message: input.Message, Digest: input.Digest, Hash: input.Hash, KID: sig.kid}
-	if req.Token = sig.jws; sig.jws == "" {
-		req.Signature = sig.bytes
+	formats := formatsToTry[:1]
+	if sig.jws != "" {
+		formats = []string{""}
+	} else if slices.Contains(algs, lifecycle.ES256) || slices.Contains(algs, lifecycle.ES384) {
+		formats = formatsToTry
 	}
 	var result *wire.Verification
-	for _, f := range formatsToTry {
-		if req.Format = f; sig.jws != "" {
-			req.Format = ""
+	for _, input := range inputs {
+		req := wire.VerifyRequest{Message: input.Message, Digest: input.Digest, Hash: input.Hash, KID: sig.kid}
+		if req.Token = sig.jws; sig.jws == "" {
+			req.Signature = sig.bytes
 		}
-		if result, err = c.Verify(s.Ctx, s.Arg(0), req); err != nil {
-			return err
-		}
-		if result.State != "" || sig.jws != "" || k.Alg != "ES256" && k.Alg != "ES384" {
-			break
+		for _, req.Format = range formats {
+			if result, err = c.Verify(s.Ctx, s.Arg(0), req); err != nil {
+				return err
+			}
+			if result.State != "" { // a version made the signature
+				return verdict(s, result)
+			}
 		}
 	}
 	return verdict(s, result)
+}
+
+// algorithmsOf returns the algorithms of a key's versions.
+func algorithmsOf(k *wire.Key) []lifecycle.Algorithm {
+	algs := []lifecycle.Algorithm{k.Alg}
+	for _, v := range k.Versions {
+		if v.Alg != "" && !slices.Contains(algs, v.Alg) {
+			algs = append(algs, v.Alg)
+		}
+	}
+	return algs
+}
+
+// inputsOf is inputOf for a key whose versions may have several algorithms. It reads in once, and
+// returns each form of it that one of them could have signed.
+func inputsOf(in io.Reader, algs []lifecycle.Algorithm, isDigest, isJWS bool) ([]wire.SignRequest, error) {
+	if len(algs) == 1 || isJWS {
+		input, err := inputOf(in, algs[0], isDigest, isJWS)
+		return []wire.SignRequest{input}, err
+	}
+	if isDigest {
+		input, err := digestOf(in, "")
+		return []wire.SignRequest{input}, err
+	}
+	hashes, limit := map[lifecycle.Hash]hash.Hash{}, -1
+	var writers []io.Writer
+	for _, alg := range algs {
+		if h := newHash(alg); h == nil {
+			limit = max(limit, alg.MaxMessageBytes())
+		} else if hashes[alg.Hash()] == nil {
+			hashes[alg.Hash()], writers = h, append(writers, h)
+		}
+	}
+	in = io.TeeReader(in, io.MultiWriter(writers...))
+	message, err := io.ReadAll(io.LimitReader(in, int64(limit+1)))
+	if err == nil {
+		_, err = io.Copy(io.Discard, in)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read the input: %w", err)
+	}
+	var inputs []wire.SignRequest
+	for _, name := range slices.Sorted(maps.Keys(hashes)) {
+		inputs = append(inputs, wire.SignRequest{Digest: hashes[name].Sum(nil), Hash: name})
+	}
+	if len(message) <= limit {
+		inputs = append(inputs, wire.SignRequest{Message: message})
+	}
+	if len(inputs) == 0 {
+		return nil, wire.Errorf(wire.TooLarge, "the message has more than %d bytes, so this key cannot have signed it", limit)
+	}
+	return inputs, nil
 }
 
 // verdict prints the result. A signature that does not verify exits with code 5.

@@ -1,0 +1,41 @@
+package authority
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
+)
+
+// checkAlgorithmChange refuses a rotation after which a node that signs now could not sign.
+func (s *Service) checkAlgorithmChange(v *state.View, k *lifecycle.Key, c *command.PrepareVersion, next *command.CreateKey) error {
+	if err := c.Check(); err != nil {
+		return Refuse(state.Invalid, "", "%v", err)
+	}
+	if err := k.CheckAlgorithmChange(c.Alg); err != nil {
+		return Refuse(state.Invalid, "", "%v", err)
+	}
+	return s.requireAlgorithm(v, next)
+}
+
+// algorithmChangeWarnings describes the verifiers and callers that the rotation cannot wait for.
+func algorithmChangeWarnings(v *state.View, k *lifecycle.Key, alg lifecycle.Algorithm) (warnings []string) {
+	if !slices.ContainsFunc(v.ConsumersOf(k.ID), func(c *lifecycle.Consumer) bool { return c.Class == lifecycle.Required }) {
+		warnings = append(warnings, fmt.Sprintf("no required consumer is registered, so nothing checks that verifiers support %s; to stop the rotation: chancery rotation rollback %s", alg, k.ID))
+	}
+	if k.Policy.Allows(lifecycle.InputDigest) && alg.SignsMessages() {
+		warnings = append(warnings, fmt.Sprintf("%s cannot sign digests, so callers must send whole messages once the new version is active", alg))
+	}
+	return warnings
+}
+
+// checkPublication warns about the shared key sets of an ML-DSA key.
+func checkPublication(_ *state.View, k *command.CreateKey) (warning string, err error) {
+	if k.Alg.IsMLDSA() && k.Policy.Publish {
+		warning = "/.well-known/jwks.json omits ML-DSA keys, so verifiers must load the key's own JWKS or its token issuer's. " +
+			"If other keys have the same token issuer, their verifiers must accept ML-DSA keys in that set too"
+	}
+	return warning, nil
+}

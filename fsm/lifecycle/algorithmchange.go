@@ -1,0 +1,80 @@
+package lifecycle
+
+import (
+	"fmt"
+	"slices"
+)
+
+// VersionAlgorithm is the algorithm of a key's versions from Since until the next VersionAlgorithm.
+type VersionAlgorithm struct {
+	Since uint64    `cbor:"1,keyasint"`
+	Alg   Algorithm `cbor:"2,keyasint"`
+	Bits  int       `cbor:"3,keyasint,omitempty"`
+}
+
+// ForVersion returns k with the Alg and Bits of one version. The caller must not store the result.
+func (k *Key) ForVersion(number uint64) *Key {
+	if k == nil {
+		return nil
+	}
+	for _, a := range slices.Backward(k.Algorithms) {
+		if a.Since > number {
+			continue
+		}
+		if a.Alg == k.Alg && a.Bits == k.Bits {
+			break
+		}
+		other := *k
+		other.Alg, other.Bits = a.Alg, a.Bits
+		return &other
+	}
+	return k
+}
+
+// SetNewestAlgorithm records the algorithm of version k.Newest.
+func (k *Key) SetNewestAlgorithm(alg Algorithm, bits int) {
+	if last := k.ForVersion(k.Newest); last.Alg == alg && last.Bits == bits {
+		return
+	}
+	if len(k.Algorithms) == 0 {
+		k.Algorithms = []VersionAlgorithm{{1, k.Alg, k.Bits}}
+	}
+	k.Algorithms = append(slices.Clip(k.Algorithms), VersionAlgorithm{k.Newest, alg, bits})
+}
+
+// AllAlgorithms returns the algorithms of all versions, starting with k.Alg.
+func (k *Key) AllAlgorithms() []Algorithm {
+	all := []Algorithm{k.Alg}
+	for _, a := range k.Algorithms {
+		if !slices.Contains(all, a.Alg) {
+			all = append(all, a.Alg)
+		}
+	}
+	return all
+}
+
+// CheckAlgorithmChange returns why the key cannot rotate to alg.
+func (k *Key) CheckAlgorithmChange(alg Algorithm) error {
+	switch {
+	case k.Purpose != ForArtifact && !k.Purpose.SignsTokens():
+		return fmt.Errorf("only artifact, token and assertion keys can change their algorithm: replace this %s key with a new one", k.Purpose)
+	case alg.IsMLDSA() && k.Issuer != "":
+		return fmt.Errorf("the key has certificates from %s, and Chancery does not support ML-DSA in X.509: create a key without an issuer", k.Issuer)
+	case alg.SignsMessages() && k.Policy.Allows(InputDigest) && !k.Policy.Allows(InputMessage):
+		return fmt.Errorf("%s cannot sign digests: first add %q to the inputs of the key's policy", alg, InputMessage)
+	}
+	return k.PolicyFor(alg).Check(k.Purpose, alg)
+}
+
+// PolicyFor returns the policy that the key gets when a version with alg is activated. A key that may
+// sign any message may also sign its digest, if the algorithm can.
+func (k *Key) PolicyFor(alg Algorithm) Policy {
+	p := k.Policy
+	switch {
+	case alg.SignsMessages() && !k.Alg.SignsMessages():
+		p.Inputs, p.Hashes = slices.DeleteFunc(slices.Clone(p.Inputs), func(in string) bool { return in == InputDigest }), nil
+	case !alg.SignsMessages() && k.Alg.SignsMessages() && p.Allows(InputMessage):
+		p.Inputs = append(slices.Clip(p.Inputs), InputDigest)
+	}
+	return p
+}
