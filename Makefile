@@ -243,7 +243,7 @@ aws-kms: build ## the AWS KMS driver and a cluster on local-kms, with only loopb
 # Software that nobody here wrote judges what a cluster gives out.
 
 .PHONY: clients
-clients: clients-acme clients-cosign clients-failover clients-kubernetes clients-migration clients-profiles clients-sso clients-tools clients-typescript clients-verifiers ## other people's servers, tools and libraries against a cluster
+clients: clients-acme clients-cosign clients-failover clients-kubernetes clients-migration clients-mldsa clients-profiles clients-sso clients-tools clients-typescript clients-verifiers ## other people's servers, tools and libraries against a cluster
 
 .PHONY: clients-verifiers
 clients-verifiers: build # revocation: nginx, Apache, HAProxy, PostgreSQL, Java, NSS and others, with a node down
@@ -318,6 +318,12 @@ clients-tools: # signing tools from Debian and conda-forge, and ACME clients beh
 	@scripts/test/deps-clients
 	@prefix=$$(scripts/test/conda-tools) && CONDA_TOOLS=$$prefix \
 	  go test -tags extended,clients -vet=off -count=1 -exec $(CURDIR)/scripts/test/loopback-only -run '^TestTools' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./cmd/chancery
+
+.PHONY: clients-mldsa
+clients-mldsa: # ML-DSA with OpenSSL and jose from conda-forge and npm, and a key that moves to it under load
+	@scripts/deps
+	@prefix=$$(scripts/test/client-mldsa) && MLDSA_TOOLS=$$prefix \
+	  go test -tags extended,clients -vet=off -count=1 -v -exec $(CURDIR)/scripts/test/loopback-only -run '^TestMLDSA' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./cmd/chancery
 
 # What people install. Everything goes to dist/, which holds one version.
 

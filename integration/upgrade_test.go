@@ -15,7 +15,9 @@ import (
 
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/userinput"
+	"github.com/chancery-project/chancery/transport/wire"
 )
 
 // release is a released version.
@@ -117,7 +119,14 @@ func raiseToSelfCertification(t *testing.T, c *lab, r release, old string) {
 		t.Errorf("the plan does not warn about incomplete bundles:\n%s", plan.stdout)
 	}
 
+	postQuantum := wire.CreateKey{Name: "post-quantum", Purpose: lifecycle.ForArtifact, Alg: lifecycle.MLDSA65, Owner: "pq@example.test", BusinessReason: "upgrade test"}
+	if _, err := c.admin.CreateKey(ctx(t), postQuantum); wire.CodeOf(err) != wire.FormatTooLow {
+		t.Errorf("an ML-DSA key before format 6: %v", err)
+	}
 	if _, err := c.admin.RaiseFormat(ctx(t)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := c.admin.CreateKey(ctx(t), postQuantum, client.Wait(wire.Activated, time.Minute)); err != nil {
 		t.Fatal(err)
 	}
 	c.agree()

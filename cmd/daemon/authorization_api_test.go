@@ -101,6 +101,7 @@ func (f *tenantFixture) apiRows() []apiRow {
 		{name: "key.create: import with another key's kid", body: newKey + `,"purpose":"token","sharing":{"public_key":$publicKey,"kid":"$kid"}}`, want: expect{"invalid": asOwner | asAdmin | asOperator}},
 		{name: "key.create: import with a kid like another key's", body: newKey + `,"purpose":"token","sharing":{"public_key":$publicKey,"kid":"$kid.2"}}`, want: expect{"already_exists": asOwner | asAdmin}},
 		{name: "key.create: adopt", body: newKey + `,"purpose":"artifact","sharing":{"public_key":$publicKey,"object":"pkcs11:id=%07"}}`, want: only(asAdmin)},
+		{name: "key.rotate: change algorithm", object: "$t-key", body: `{"alg":"ML-DSA-44"}`, want: only(keyManagers)},
 		{name: "key.rotate: shared", object: "$t-shared", body: comment, want: only(keyManagers)},
 		{name: "key.rotate: change escrow", object: "$t-shared", body: `{"sharing":{"no_escrow":true}}`, want: only(asOwner | asAdmin)},
 		{name: "key.rotate: change custody below another's issuer", object: "$t-sub", body: `{"sharing":{"no_escrow":true}}`, want: only(asAdmin)},

@@ -80,6 +80,7 @@ func (f *liarFixture) cases() []liarCase {
 			plan: &command.CreateKey{Sharing: &command.Sharing{KID: "kid", Object: "pkcs11:object=a"}}},
 		{line: "key policy set web --owner other", signs: 1},
 		{line: "key rotate web", signs: 1, chosen: nextVersion},
+		{line: "key rotate web --alg RS256", signs: 1, chosen: nextVersion},
 		{line: "key replace web --emergency --reason keyCompromise --yes", signs: 1, chosen: nextVersion},
 		{line: "key activate rolling --early --comment c", signs: 1, chosen: nextVersion},
 		{line: "rotation skip rolling --comment c", signs: 1},
