@@ -16,6 +16,7 @@ import (
 	"crypto/rsa"
 	"crypto/sha1"
 	"crypto/x509"
+	"encoding/asn1"
 	"errors"
 	"fmt"
 
@@ -126,7 +127,12 @@ func Unwrap(aesKey, wrapped []byte) (crypto.Signer, error) {
 		return nil, ErrOpen
 	}
 	defer clear(pkcs8)
-	parsed, err := pqx509.ParsePKCS8PrivateKey(pkcs8)
+	// SoftHSM pads the key before it wraps it, and pqx509 rejects trailing bytes.
+	var der asn1.RawValue
+	if _, err := asn1.Unmarshal(pkcs8, &der); err != nil {
+		return nil, ErrOpen
+	}
+	parsed, err := pqx509.ParsePKCS8PrivateKey(der.FullBytes)
 	key, ok := parsed.(crypto.Signer)
 	if err != nil || !ok {
 		return nil, ErrOpen

@@ -13,6 +13,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	kwp "github.com/tink-crypto/tink-go/v2/kwp/subtle"
 )
 
 var testKey = ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
@@ -53,6 +55,25 @@ func TestOpenSSLOpensEnvelope(t *testing.T) {
 	pkcs8 := openssl(sealed[recipient.Size():], "enc", "-d", "-id-aes256-wrap-pad", "-iv", "A65959A6", "-K", hex.EncodeToString(aesKey))
 	if key, err := x509.ParsePKCS8PrivateKey(pkcs8); err != nil || !testKey.Equal(key) {
 		t.Errorf("openssl decrypted a different key (%v)", err)
+	}
+}
+
+func TestUnwrapAcceptsPaddedKey(t *testing.T) {
+	pkcs8, err := x509.MarshalPKCS8PrivateKey(testKey)
+	if err != nil {
+		t.Fatal(err)
+	}
+	aesKey := make([]byte, 32)
+	cipher, err := kwp.NewKWP(aesKey)
+	if err != nil {
+		t.Fatal(err)
+	}
+	wrapped, err := cipher.Wrap(append(pkcs8, 0, 0, 0, 0, 0))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if key, err := Unwrap(aesKey, wrapped); err != nil || !testKey.Equal(key) {
+		t.Errorf("Unwrap returned another key (%v)", err)
 	}
 }
 
