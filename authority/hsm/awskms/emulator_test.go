@@ -16,7 +16,7 @@ import (
 )
 
 // emulatorAlgorithms are those that local-kms implements as AWS documents them. It lacks Ed25519,
-// and its PSS salt has another length. TestConformance covers both.
+// and its PSS salt has another length. TestConformance covers both, and ML-DSA.
 var emulatorAlgorithms = []lifecycle.Algorithm{lifecycle.ES256, lifecycle.ES384, lifecycle.RS256}
 
 // emulatorStore offers only emulatorAlgorithms.

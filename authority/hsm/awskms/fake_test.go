@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"filippo.io/mldsa/mldsacrypto"
 	"github.com/google/uuid"
 
 	"github.com/chancery-project/chancery/authority/hsm"
@@ -225,7 +226,8 @@ func (f *fakeKMS) createKey(in fakeRequest) *fakeKey {
 		origin: "AWS_KMS", state: "Enabled", created: f.clock, visible: f.clock.Add(f.delay)}
 	if in.KeySpec != "HMAC_256" {
 		algs := map[string]lifecycle.Algorithm{"ECC_NIST_P256": lifecycle.ES256, "ECC_NIST_P384": lifecycle.ES384,
-			"ECC_NIST_EDWARDS25519": lifecycle.EdDSA, "RSA_2048": lifecycle.RS256}
+			"ECC_NIST_EDWARDS25519": lifecycle.EdDSA, "RSA_2048": lifecycle.RS256,
+			"ML_DSA_44": lifecycle.MLDSA44, "ML_DSA_65": lifecycle.MLDSA65, "ML_DSA_87": lifecycle.MLDSA87}
 		var err error
 		if k.signer, err = hsm.GenerateInMemory(algs[in.KeySpec], 2048); err != nil {
 			f.t.Errorf("CreateKey %s: %v", in.KeySpec, err)
@@ -264,8 +266,17 @@ func (f *fakeKMS) sign(in fakeRequest, k *fakeKey) fakeResponse {
 		"DIGEST RSASSA_PKCS1_V1_5_SHA_512": crypto.SHA512,
 		"DIGEST RSASSA_PSS_SHA_256":        &rsa.PSSOptions{Hash: crypto.SHA256, SaltLength: 32},
 		"RAW ED25519_SHA_512":              crypto.Hash(0),
+		"EXTERNAL_MU ML_DSA_SHAKE_256":     mldsacrypto.MLDSAMu,
 	}[in.MessageType+" "+in.SigningAlgorithm]
-	if size := len(in.Message); !known || size == 0 || size > 4096 || options.HashFunc() != 0 && size != options.HashFunc().Size() {
+	size := len(in.Message)
+	valid := known && size > 0 && size <= 4096
+	switch in.MessageType {
+	case "DIGEST":
+		valid = valid && size == options.HashFunc().Size()
+	case "EXTERNAL_MU":
+		valid = valid && size == 64
+	}
+	if !valid {
 		return failure("ValidationException")
 	}
 	if in.DryRun {

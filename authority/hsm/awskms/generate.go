@@ -27,6 +27,12 @@ func keySpec(alg lifecycle.Algorithm, bits int) (types.KeySpec, error) {
 		return types.KeySpecEccNistP384, nil
 	case alg == lifecycle.EdDSA && bits == 0:
 		return types.KeySpecEccNistEdwards25519, nil
+	case alg == lifecycle.MLDSA44 && bits == 0:
+		return types.KeySpecMlDsa44, nil
+	case alg == lifecycle.MLDSA65 && bits == 0:
+		return types.KeySpecMlDsa65, nil
+	case alg == lifecycle.MLDSA87 && bits == 0:
+		return types.KeySpecMlDsa87, nil
 	case alg.IsRSA() && rsaSpecs[bits] != "":
 		return rsaSpecs[bits], nil
 	}

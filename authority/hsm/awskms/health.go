@@ -91,8 +91,12 @@ func (s *Store) checkSignPermission(ctx context.Context) error {
 			if len(requests) == maxDryRuns || (name != c.key.arn) != own {
 				continue
 			}
-			if alg, ok := c.key.algorithm(); ok {
-				requests = append(requests, signInput(c.key, alg, hsm.Digest(alg, []byte(probeDomain))))
+			alg, ok := c.key.algorithm()
+			if !ok {
+				continue
+			}
+			if in, err := signInput(c.key, alg, hsm.Digest(alg, []byte(probeDomain))); err == nil {
+				requests = append(requests, in)
 			}
 		}
 	}

@@ -3,9 +3,11 @@ package awskms
 import (
 	"bytes"
 	"context"
+	"crypto/ed25519"
 	"errors"
 	"fmt"
 
+	"filippo.io/mldsa"
 	"github.com/aws/aws-sdk-go-v2/service/kms"
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 
@@ -24,6 +26,10 @@ var signingAlgorithms = map[lifecycle.Algorithm]types.SigningAlgorithmSpec{
 	lifecycle.RS384: types.SigningAlgorithmSpecRsassaPkcs1V15Sha384,
 	lifecycle.RS512: types.SigningAlgorithmSpecRsassaPkcs1V15Sha512,
 	lifecycle.PS256: types.SigningAlgorithmSpecRsassaPssSha256,
+
+	lifecycle.MLDSA44: types.SigningAlgorithmSpecMlDsaShake256,
+	lifecycle.MLDSA65: types.SigningAlgorithmSpecMlDsaShake256,
+	lifecycle.MLDSA87: types.SigningAlgorithmSpecMlDsaShake256,
 }
 
 var publicKeys = hsm.KeyCache{Parse: hsm.ParseSPKI}
@@ -33,7 +39,7 @@ func (s *Store) Sign(ctx context.Context, ref hsm.Ref, input []byte) ([]byte, er
 	if err := hsm.CheckInput(ref.Alg, input); err != nil {
 		return nil, err
 	}
-	if len(input) == 0 || len(input) > maxMessage {
+	if ref.Alg == lifecycle.EdDSA && (len(input) == 0 || len(input) > maxMessage) {
 		return nil, fmt.Errorf("AWS KMS signs EdDSA messages of 1 to %d bytes, not %d: %w", maxMessage, len(input), hsm.ErrInput)
 	}
 	if err := s.acquire(ctx); err != nil {
@@ -44,7 +50,11 @@ func (s *Store) Sign(ctx context.Context, ref hsm.Ref, input []byte) ([]byte, er
 	if err != nil {
 		return nil, err
 	}
-	out, err := send(ctx, s, s.client.Sign, signInput(k, ref.Alg, input), inRegionOf(k.arn))
+	in, err := signInput(k, ref.Alg, input)
+	if err != nil {
+		return nil, err
+	}
+	out, err := send(ctx, s, s.client.Sign, in, inRegionOf(k.arn))
 	if errors.Is(err, hsm.ErrDenied) {
 		s.signDenied.Store(true)
 		s.requestHealthCheck()
@@ -55,12 +65,19 @@ func (s *Store) Sign(ctx context.Context, ref hsm.Ref, input []byte) ([]byte, er
 	return out.Signature, nil
 }
 
-func signInput(k *key, alg lifecycle.Algorithm, input []byte) *kms.SignInput {
-	in := &kms.SignInput{KeyId: &k.arn, Message: input, MessageType: types.MessageTypeDigest, SigningAlgorithm: signingAlgorithms[alg]}
-	if alg == lifecycle.EdDSA {
-		in.MessageType = types.MessageTypeRaw
+func signInput(k *key, alg lifecycle.Algorithm, input []byte) (*kms.SignInput, error) {
+	public, err := publicKeys.Get(k.spki)
+	if err != nil {
+		return nil, err
 	}
-	return in
+	in := &kms.SignInput{KeyId: &k.arn, Message: input, MessageType: types.MessageTypeDigest, SigningAlgorithm: signingAlgorithms[alg]}
+	switch public := public.(type) {
+	case ed25519.PublicKey:
+		in.MessageType = types.MessageTypeRaw
+	case *mldsa.PublicKey:
+		in.MessageType, in.Message = types.MessageTypeExternalMu, externalMu(public, input)
+	}
+	return in, nil
 }
 
 // acquire waits for a slot. It fails at once if the queue is full.
