@@ -14,6 +14,9 @@ import (
 // a list with an element for each input: a byte, which is 1 after an error, and the signature
 // or the error. Each element of a list begins with its length.
 
+// maxList limits the inputs that are sent together. Longer ones gain nothing from sharing a frame.
+const maxList = 4 << 20
+
 func appendElement(to, b []byte) []byte {
 	return append(binary.LittleEndian.AppendUint32(to, uint32(len(b))), b...)
 }
@@ -41,8 +44,9 @@ func (s *Store) SignEach(ctx context.Context, ref hsm.Ref, inputs [][]byte) ([][
 	}
 	var list []byte
 	for _, input := range inputs {
-		if hsm.CheckInput(ref.Alg, input) != nil {
-			for i := range inputs { // one invalid input does not affect the others
+		// One invalid input must not affect the others, and the list must fit in a frame.
+		if hsm.CheckInput(ref.Alg, input) != nil || len(list)+len(input) > maxList {
+			for i := range inputs {
 				signatures[i], errs[i] = s.Sign(ctx, ref, inputs[i])
 			}
 			return signatures, errs

@@ -47,6 +47,10 @@ func TestSignEach(t *testing.T) {
 	message := hsmtest.RefTo(hsmtest.Generate(t, s, lifecycle.EdDSA), lifecycle.EdDSA)
 	check(message, [][]byte{{}, bytes.Repeat([]byte("m"), hsm.MaxMessage), []byte("short")}, nil)
 
+	// Together, these messages exceed a frame.
+	half := bytes.Repeat([]byte("m"), maxFrame/2)
+	check(hsmtest.RefTo(hsmtest.Generate(t, s, lifecycle.MLDSA44), lifecycle.MLDSA44), [][]byte{half, half}, nil)
+
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	if _, errs := s.SignEach(ctx, ref, inputs[:2]); !errors.Is(errs[0], context.Canceled) || !errors.Is(errs[1], context.Canceled) {

@@ -17,10 +17,11 @@ const (
 	headerBytes = lengthBytes + 1 + 8
 )
 
-// maxFrame is the longest frame: an inventory of 100,000 keys fits.
+// maxFrame is the longest frame: the longest ML-DSA message fits, and so does an inventory of
+// 100,000 ECDSA keys or 15,000 ML-DSA keys.
 const maxFrame = 64 << 20
 
-// readBuffer has room for many answers at the same time, and for the longest message to sign.
+// readBuffer has room for many answers at the same time, and for the longest EdDSA message.
 const readBuffer = 128 << 10
 
 // kind is the kind of a frame.
@@ -134,7 +135,8 @@ func (r *reader) fill(n int) error {
 }
 
 // room makes place for n bytes after start. For a large frame, the buffer grows with the
-// received bytes, so a forged length uses no memory.
+// received bytes, so a forged length uses no memory. It never grows beyond that frame, so it is
+// empty afterwards and is released.
 func (r *reader) room(n int) error {
 	if r.start == r.end {
 		r.start, r.end = 0, 0
@@ -152,7 +154,7 @@ func (r *reader) room(n int) error {
 			return nil
 		}
 	}
-	larger := make([]byte, min(2*len(r.buffer), lengthBytes+maxFrame))
+	larger := make([]byte, min(2*len(r.buffer), n))
 	copy(larger, r.buffer[:r.end])
 	r.buffer = larger
 	return nil

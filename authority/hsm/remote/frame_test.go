@@ -42,6 +42,25 @@ func TestFrames(t *testing.T) {
 	}
 }
 
+func TestLargeBuffersAreReleased(t *testing.T) {
+	large := frame{kindSign, 1, make([]byte, 3*keepBuffer)}
+	r := newReader(bytes.NewReader(encode(large, frame{kindAlive, 0, nil}, frame{kindAlive, 0, nil})))
+	for range 2 {
+		if _, err := r.next(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if len(r.buffer) != readBuffer {
+		t.Errorf("the reader retains %d bytes while small frames follow, want %d", len(r.buffer), readBuffer)
+	}
+	j, l := &job{buffer: large.payload}, newLink(nil)
+	j.reset()
+	l.give(large.payload)
+	if j.buffer != nil || l.spare != nil {
+		t.Errorf("a job retains %d bytes and a link %d, want none", cap(j.buffer), cap(l.spare))
+	}
+}
+
 func TestBadFrames(t *testing.T) {
 	whole := encode(frame{kindDone, 1, []byte("payload")})
 	for name, c := range map[string]struct {

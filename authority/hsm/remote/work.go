@@ -25,6 +25,15 @@ type job struct {
 
 var jobs = sync.Pool{New: func() any { return new(job) }}
 
+// reset prepares a finished job for reuse. It drops a large buffer, which a busy pool would
+// retain forever.
+func (j *job) reset() {
+	j.ctx, j.ref, j.input = nil, hsm.Ref{}, nil
+	if cap(j.buffer) > keepBuffer {
+		j.buffer = nil
+	}
+}
+
 // take passes a call to a worker.
 func (s *server) take(f frame) error {
 	if !s.opened.Load() {
@@ -68,7 +77,7 @@ func (s *server) work(j *job) {
 		default:
 			s.execute(j)
 		}
-		j.ctx, j.ref, j.input = nil, hsm.Ref{}, nil
+		j.reset()
 		jobs.Put(j)
 	}
 }
