@@ -224,6 +224,11 @@ hsm: deps ## the PKCS#11 driver on SoftHSM, NSS, imitated devices and a TPM, or 
 	@if [[ -n "$${CHANCERY_TEST_PKCS11_MODULE:-}" ]]; then run=; else scripts/test/deps-hsm; run=scripts/test/with-tpm; fi; \
 	  $$run go test -vet=off -count=1 -v -run 'TestConformanceOfDevice$$' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./authority/hsm/pkcs11
 
+.PHONY: hsm-mldsa
+hsm-mldsa: deps-test ## ML-DSA in the PKCS#11 driver, on a test module over OpenSSL; needs micromamba
+	@dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && scripts/test/mldsa-module "$$dir/mldsa.so" && \
+	  CHANCERY_TEST_MLDSA_MODULE=$$dir/mldsa.so go test -tags devices -vet=off -count=1 -run '^TestMLDSAModule' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./authority/hsm/pkcs11 ./authority/hsm/remote
+
 .PHONY: hsm-clusters
 hsm-clusters: deps ## whole clusters on SoftHSM, NSS and a TPM: sign, rotate, revoke, issue, miss a token
 	@scripts/test/deps-hsm

@@ -32,3 +32,15 @@ func Device(t testing.TB) hsm.Config {
 	}
 	return cfg
 }
+
+// MLDSAModule returns the path of the module that scripts/test/mldsa-module has built, or fails
+// the test.
+func MLDSAModule(t testing.TB) string {
+	t.Helper()
+	const variable = "CHANCERY_TEST_MLDSA_MODULE"
+	module := os.Getenv(variable)
+	if module == "" {
+		t.Fatalf("%s is not set; run make hsm-mldsa", variable)
+	}
+	return module
+}

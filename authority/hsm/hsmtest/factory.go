@@ -31,6 +31,10 @@ type Factory struct {
 	// all of them and grants every attribute asked for.
 	Offers []lifecycle.Algorithm
 
+	// NoMLDSA makes the suite check that the device refuses ML-DSA. Unlike Offers, it does not
+	// relax any other check.
+	NoMLDSA bool
+
 	// Slow says that the device is one of metal: what is done many times to find rare
 	// errors is done a few times.
 	Slow bool
@@ -48,6 +52,9 @@ type Factory struct {
 }
 
 func (f Factory) offers(alg lifecycle.Algorithm) bool {
+	if f.NoMLDSA && alg.IsMLDSA() {
+		return false
+	}
 	return f.Offers == nil || slices.Contains(f.Offers, alg)
 }
 

@@ -108,7 +108,7 @@ func (f *Fault) signInner(ctx context.Context, ref hsm.Ref, input []byte) ([]byt
 	switch ref.Alg {
 	case lifecycle.ES384:
 		opts = crypto.SHA384
-	case lifecycle.EdDSA:
+	case lifecycle.EdDSA, lifecycle.MLDSA44, lifecycle.MLDSA65, lifecycle.MLDSA87:
 		opts = crypto.Hash(0)
 	case lifecycle.PS256:
 		opts = &rsa.PSSOptions{SaltLength: rsa.PSSSaltLengthEqualsHash, Hash: crypto.SHA256}

@@ -17,7 +17,7 @@ func testParallel(t *testing.T, f Factory) {
 	const signers, makers = 6, 2
 	signatures, keysEach := f.times(150), f.times(8)
 	ks := open(t, f)
-	algs := f.some(lifecycle.ES256, lifecycle.EdDSA)
+	algs := f.some(lifecycle.ES256, lifecycle.EdDSA, lifecycle.MLDSA44)
 	refs := make([]hsm.Ref, len(algs))
 	for i, alg := range algs {
 		refs[i] = RefTo(Generate(t, ks, alg), alg)

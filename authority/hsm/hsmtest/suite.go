@@ -22,6 +22,7 @@ func Run(t *testing.T, newFactory func(t *testing.T) Factory) {
 	}{
 		{"Algorithms", testAlgorithms},
 		{"InputLengths", testInputLengths},
+		{"MLDSAInputs", testMLDSAInputs},
 		{"Unsupported", testUnsupported},
 		{"Exists", testExists},
 		{"NotFound", testNotFound},
@@ -186,11 +187,43 @@ func testInputLengths(t *testing.T, f Factory) {
 	}
 }
 
+func testMLDSAInputs(t *testing.T, f Factory) {
+	ks := open(t, f)
+	offered := f.some(lifecycle.Algorithms...)
+	i := slices.IndexFunc(offered, lifecycle.Algorithm.IsMLDSA)
+	if i < 0 {
+		if err := ks.Check(lifecycle.MLDSA65, 0); !errors.Is(err, hsm.ErrUnsupported) {
+			t.Errorf("Check: %v, want ErrUnsupported", err)
+		}
+		return
+	}
+	alg := offered[i]
+	ref := RefTo(Generate(t, ks, alg), alg)
+	// The period of 7 bytes divides no part size, so that misplaced parts change the message.
+	message := strings.Repeat("message", lifecycle.MaxMLDSAMessageBytes/7+1)
+	sizes := []int{0, 1, 64, 4097, hsm.MaxMessage, hsm.MaxMessage + 1, 3 * hsm.MaxMessage}
+	if !f.Slow {
+		sizes = append(sizes, lifecycle.MaxMLDSAMessageBytes)
+	}
+	for _, size := range sizes {
+		SignAndVerify(t, ks, ref, message[:size])
+	}
+	if _, err := ks.Sign(Context(t), ref, make([]byte, lifecycle.MaxMLDSAMessageBytes+1)); !errors.Is(err, hsm.ErrInput) {
+		t.Errorf("%s over MaxMLDSAMessageBytes+1 bytes: %v, want ErrInput", alg, err)
+	}
+	for _, ref.Alg = range []lifecycle.Algorithm{lifecycle.EdDSA, lifecycle.MLDSA44, lifecycle.MLDSA65, lifecycle.MLDSA87} {
+		if _, err := ks.Sign(Context(t), ref, []byte("m")); ref.Alg != alg && !errors.Is(err, hsm.ErrMismatch) {
+			t.Errorf("%s with a key for %s: %v, want ErrMismatch", ref.Alg, alg, err)
+		}
+	}
+}
+
 func testUnsupported(t *testing.T, f Factory) {
 	ks := open(t, f)
 	for _, bad := range []hsm.Spec{
 		{Alg: "HS256"}, {Alg: "none"}, {Alg: ""}, {Alg: lifecycle.RS256, Bits: 1024},
 		{Alg: lifecycle.PS256, Bits: 0}, {Alg: lifecycle.RS256, Bits: 8192}, {Alg: lifecycle.ES256, Bits: 256},
+		{Alg: lifecycle.MLDSA65, Bits: 256},
 	} {
 		if err := ks.Check(bad.Alg, bad.Bits); !errors.Is(err, hsm.ErrUnsupported) {
 			t.Errorf("Check(%q, %d): %v, want ErrUnsupported", bad.Alg, bad.Bits, err)
@@ -272,7 +305,7 @@ func testInventory(t *testing.T, f Factory) {
 		t.Fatalf("empty partition: %d objects, %v", len(objects), err)
 	}
 	made := map[hsm.ObjectID]hsm.Object{}
-	algs := f.some(lifecycle.ES256, lifecycle.EdDSA, lifecycle.ES384)
+	algs := f.some(lifecycle.ES256, lifecycle.EdDSA, lifecycle.ES384, lifecycle.MLDSA87)
 	for i := range f.times(12) {
 		alg := algs[i%len(algs)]
 		spec := SpecFor(t, alg)
@@ -303,7 +336,7 @@ func testInventory(t *testing.T, f Factory) {
 
 func testDestroy(t *testing.T, f Factory) {
 	ks := open(t, f)
-	for _, alg := range f.some(lifecycle.ES256, lifecycle.EdDSA) {
+	for _, alg := range f.some(lifecycle.ES256, lifecycle.EdDSA, lifecycle.MLDSA65) {
 		victim, bystander := Generate(t, ks, alg), Generate(t, ks, alg)
 		SignAndVerify(t, ks, RefTo(victim, alg), "before") // so that caches know it
 		for name, spki := range map[string][]byte{"another SPKI": bystander.SPKI, "no SPKI": nil} {

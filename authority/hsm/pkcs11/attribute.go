@@ -62,6 +62,8 @@ func (w *worker) publicKey(handle pkcs11.ObjectHandle) ([]byte, error) {
 		first, second = pkcs11.CKA_MODULUS, pkcs11.CKA_PUBLIC_EXPONENT
 	case pkcs11.CKK_EC, ckkECEdwards:
 		first, second = pkcs11.CKA_EC_PARAMS, pkcs11.CKA_EC_POINT
+	case ckkMLDSA:
+		first, second = ckaParameterSet, pkcs11.CKA_VALUE
 	default:
 		return nil, fmt.Errorf("read public key: key type %#x: %w", kind, hsm.ErrUnsupported)
 	}
@@ -75,8 +77,8 @@ func (w *worker) publicKey(handle pkcs11.ObjectHandle) ([]byte, error) {
 	return hsm.MarshalSPKI(pub)
 }
 
-// decodePublic makes a public key from the attributes of a token: modulus and exponent, or
-// curve and point.
+// decodePublic makes a public key from the attributes of a token: modulus and exponent,
+// curve and point, or parameter set and value.
 func decodePublic(kind uint, first, second []byte) (crypto.PublicKey, error) {
 	switch kind {
 	case pkcs11.CKK_RSA:
@@ -85,6 +87,8 @@ func decodePublic(kind uint, first, second []byte) (crypto.PublicKey, error) {
 			return nil, fmt.Errorf("RSA exponent of %d bits: %w", exponent.BitLen(), hsm.ErrUnsupported)
 		}
 		return &rsa.PublicKey{N: new(big.Int).SetBytes(first), E: int(exponent.Int64())}, nil
+	case ckkMLDSA:
+		return decodeMLDSA(first, second)
 	case ckkECEdwards:
 		if !bytes.Equal(first, oidEd25519) && string(first) != ed25519PrintableParams {
 			return nil, fmt.Errorf("curve %x of Edwards form: %w", first, hsm.ErrUnsupported)
@@ -168,7 +172,7 @@ func (w *worker) protection(private pkcs11.ObjectHandle) (hsm.Attributes, error)
 		case broken(err):
 			return a, err
 		case (f.name == pkcs11.CKA_DECRYPT || f.name == pkcs11.CKA_UNWRAP) &&
-			errors.Is(err, pkcs11.Error(pkcs11.CKR_ATTRIBUTE_TYPE_INVALID)) && w.isEC(private):
+			errors.Is(err, pkcs11.Error(pkcs11.CKR_ATTRIBUTE_TYPE_INVALID)) && w.cannotDecrypt(private):
 			*f.value = false // AWS CloudHSM has these attributes only for keys that could decrypt
 		default:
 			*f.value = f.worse
@@ -177,14 +181,14 @@ func (w *worker) protection(private pkcs11.ObjectHandle) (hsm.Attributes, error)
 	return a, nil
 }
 
-// isEC reports whether the token confirms that a key is on an elliptic curve.
-func (w *worker) isEC(handle pkcs11.ObjectHandle) bool {
+// cannotDecrypt reports whether the token confirms that a key is of a type that never decrypts.
+func (w *worker) cannotDecrypt(handle pkcs11.ObjectHandle) bool {
 	values, err := w.attributes(handle, pkcs11.CKA_KEY_TYPE)
 	if err != nil {
 		return false
 	}
 	kind, _ := ulong(values[0])
-	return kind == pkcs11.CKK_EC || kind == ckkECEdwards
+	return kind == pkcs11.CKK_EC || kind == ckkECEdwards || kind == ckkMLDSA
 }
 
 func boolean(value []byte, worse bool) bool {

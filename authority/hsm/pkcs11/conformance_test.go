@@ -32,7 +32,9 @@ func factory(cfg hsm.Config) hsmtest.Factory {
 
 func TestConformance(t *testing.T) {
 	hsmtest.Run(t, func(t *testing.T) hsmtest.Factory {
-		return factory(hsmtest.NewSoftHSM(t, "conformance").Config("conformance"))
+		f := factory(hsmtest.NewSoftHSM(t, "conformance").Config("conformance"))
+		f.NoMLDSA = true
+		return f
 	})
 }
 

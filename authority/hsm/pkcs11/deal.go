@@ -23,6 +23,9 @@ func (s *Store) Deal(ctx context.Context, spec hsm.Spec, recipients [][]byte) (h
 	if err := s.Check(spec.Alg, spec.Bits); err != nil {
 		return hsm.Dealt{}, fmt.Errorf("deal key: %w", err)
 	}
+	if spec.Alg.IsMLDSA() {
+		return hsm.Dealt{}, errMLDSACustody
+	}
 	keys := make([]*rsa.PublicKey, len(recipients))
 	for i, spki := range recipients {
 		var err error

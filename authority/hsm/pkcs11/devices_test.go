@@ -5,6 +5,7 @@ package pkcs11
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -143,8 +144,8 @@ func TestPairsThatDoNotSign(t *testing.T) {
 	if objects, err := s.Inventory(hsmtest.Context(t)); err != nil || len(objects) != 0 {
 		t.Errorf("left on the token: %+v, %v", objects, err)
 	}
-	if got := s.algorithms(); len(got) != len(lifecycle.Algorithms)-1 {
-		t.Errorf("still usable: %v", got)
+	if got, want := s.algorithms(), []string{"ES384", "EdDSA", "RS256", "PS256"}; !slices.Equal(got, want) {
+		t.Errorf("usable algorithms: %v, want %v", got, want)
 	}
 }
 

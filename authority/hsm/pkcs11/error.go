@@ -41,6 +41,7 @@ var refusals = map[pkcs11.Error]error{
 	pkcs11.CKR_KEY_FUNCTION_NOT_PERMITTED:   hsm.ErrUnsupported,
 	pkcs11.CKR_CURVE_NOT_SUPPORTED:          hsm.ErrUnsupported,
 	pkcs11.CKR_DOMAIN_PARAMS_INVALID:        hsm.ErrUnsupported,
+	ckrParameterSetNotSupported:             hsm.ErrUnsupported,
 	pkcs11.CKR_FUNCTION_NOT_SUPPORTED:       hsm.ErrUnsupported,
 	pkcs11.CKR_TEMPLATE_INCONSISTENT:        hsm.ErrUnsupported,
 	pkcs11.CKR_TEMPLATE_INCOMPLETE:          hsm.ErrUnsupported,

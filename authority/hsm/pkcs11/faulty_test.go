@@ -26,9 +26,15 @@ type faulty struct {
 // of the process and remembers its directory.
 func newFaulty(t testing.TB, labels ...string) *faulty {
 	t.Helper()
+	return newFaultyWith(t, faultModule(t), labels...)
+}
+
+// newFaultyWith is newFaulty with another build of the module.
+func newFaultyWith(t testing.TB, module []byte, labels ...string) *faulty {
+	t.Helper()
 	f := &faulty{SoftHSM: hsmtest.NewSoftHSM(t, labels...), dir: t.TempDir()}
 	library := filepath.Join(f.dir, "faultmodule.so")
-	if err := os.WriteFile(library, faultModule(t), 0o700); err != nil {
+	if err := os.WriteFile(library, module, 0o700); err != nil {
 		t.Fatal(err)
 	}
 	t.Setenv("CHANCERY_FAULT_MODULE", f.Module)

@@ -144,7 +144,7 @@ func (w *worker) request(spec hsm.Spec, t template, public, private []*pkcs11.At
 	p11 := w.store.conn.p11
 	usual := w.store.mechanisms.Load().generator(spec.Alg) == needs[spec.Alg][0]
 	w.undo = nil
-	if p11 == nil || spec.Alg == lifecycle.EdDSA || !usual || !t.forCrypto11() {
+	if p11 == nil || spec.Alg == lifecycle.EdDSA || spec.Alg.IsMLDSA() || !usual || !t.forCrypto11() {
 		pub, priv, err := w.requestRaw(spec, public, private)
 		w.undo = func() error { return errors.Join(w.remove(priv), w.remove(pub)) }
 		return err
@@ -174,14 +174,17 @@ func (w *worker) requestRaw(spec hsm.Spec, public, private []*pkcs11.Attribute) 
 	if err != nil {
 		return 0, 0, err
 	}
-	generator := w.store.mechanisms.Load().generator(spec.Alg)
+	generator := []*pkcs11.Mechanism{pkcs11.NewMechanism(w.store.mechanisms.Load().generator(spec.Alg), nil)}
+	if set, ok := parameterSets[spec.Alg]; ok {
+		return raw.GenerateKeyPair(session, generator, append(slices.Clip(public), pkcs11.NewAttribute(ckaParameterSet, set)), private)
+	}
 	for _, kind := range kinds[spec.Alg] {
 		withKind := append(public[:len(public):len(public)], pkcs11.NewAttribute(pkcs11.CKA_EC_PARAMS, kind))
 		if spec.Alg.IsRSA() {
 			withKind = append(public[:len(public):len(public)],
 				pkcs11.NewAttribute(pkcs11.CKA_MODULUS_BITS, spec.Bits), pkcs11.NewAttribute(pkcs11.CKA_PUBLIC_EXPONENT, kind))
 		}
-		pub, priv, err = raw.GenerateKeyPair(session, []*pkcs11.Mechanism{pkcs11.NewMechanism(generator, nil)}, withKind, private)
+		pub, priv, err = raw.GenerateKeyPair(session, generator, withKind, private)
 		if err == nil {
 			return pub, priv, nil
 		}
@@ -192,7 +195,7 @@ func (w *worker) requestRaw(spec hsm.Spec, public, private []*pkcs11.Attribute) 
 	return 0, 0, err
 }
 
-// kinds has the parameters for each algorithm: a curve, for Ed25519 also its name for tokens
+// kinds has the parameters for each algorithm but ML-DSA: a curve, for Ed25519 also its name for tokens
 // from before RFC 8410, and for RSA the exponent.
 var kinds = map[lifecycle.Algorithm][][]byte{
 	lifecycle.ES256: {oidP256},

@@ -102,6 +102,7 @@ func (l *lane) submit(s *Store, c *call) (left bool, err error) {
 			return false, c.failure
 		case <-c.ctx.Done():
 			if c.state.CompareAndSwap(queued, abandoned) {
+				c.input = nil // no worker will read it, and a stalled queue must not retain long messages
 				return true, fmt.Errorf("%w: deadline passed in the queue: %w", hsm.ErrBusy, c.ctx.Err())
 			}
 			return true, fmt.Errorf("%w: abandoned inside the device, the outcome is unknown: %w", hsm.ErrUnavailable, c.ctx.Err())

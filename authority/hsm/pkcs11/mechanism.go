@@ -64,6 +64,10 @@ var needs = map[lifecycle.Algorithm][2]uint{
 	lifecycle.EdDSA: {ckmEdwardsKeyPairGen, ckmEdDSA},
 	lifecycle.RS256: {pkcs11.CKM_RSA_PKCS_KEY_PAIR_GEN, pkcs11.CKM_RSA_PKCS},
 	lifecycle.PS256: {pkcs11.CKM_RSA_PKCS_KEY_PAIR_GEN, pkcs11.CKM_RSA_PKCS_PSS},
+
+	lifecycle.MLDSA44: {ckmMLDSAKeyPairGen, ckmMLDSA},
+	lifecycle.MLDSA65: {ckmMLDSAKeyPairGen, ckmMLDSA},
+	lifecycle.MLDSA87: {ckmMLDSAKeyPairGen, ckmMLDSA},
 }
 
 // check returns an error if the token does not support an algorithm with this size. It
@@ -75,7 +79,7 @@ func (t *mechanismTable) check(alg lifecycle.Algorithm, bits int) error {
 	for _, mechanism := range []uint{t.generator(alg), needs[alg][1]} {
 		info, ok := t.info[mechanism]
 		if !ok {
-			return fmt.Errorf("%s needs %s, which the token does not offer: %w", alg, mechanismName(mechanism), hsm.ErrUnsupported)
+			return fmt.Errorf("%s needs %s, which the token does not offer: %w", alg, describeMechanism(mechanism), hsm.ErrUnsupported)
 		}
 		// Some tokens report RSA sizes in bytes, and others not at all.
 		if most := info.MaxKeySize; alg.IsRSA() && most >= lifecycle.MinRSABits && uint(bits) > most {
@@ -113,6 +117,17 @@ func mechanismName(m uint) string {
 		return name
 	}
 	return fmt.Sprintf("%#x", m)
+}
+
+// describeMechanism is mechanismName for errors, which may name more mechanisms than a report.
+func describeMechanism(m uint) string {
+	switch m {
+	case ckmMLDSAKeyPairGen:
+		return "CKM_ML_DSA_KEY_PAIR_GEN (0x1c)"
+	case ckmMLDSA:
+		return "CKM_ML_DSA (0x1d)"
+	}
+	return mechanismName(m)
 }
 
 // mechanismNames has the mechanisms that matter to operators. Others are shown as numbers.

@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"math/big"
 
+	"filippo.io/mldsa"
 	"github.com/miekg/pkcs11"
 
 	"github.com/chancery-project/chancery/authority/hsm"
@@ -24,11 +25,13 @@ func keyType(public crypto.PublicKey) uint {
 		return pkcs11.CKK_RSA
 	case ed25519.PublicKey:
 		return ckkECEdwards
+	case *mldsa.PublicKey:
+		return ckkMLDSA
 	}
 	return pkcs11.CKK_EC
 }
 
-// sizeAttribute returns the modulus size or the curve of a key that hsm.ParseSPKI accepts.
+// sizeAttribute returns the modulus size or the curve of an RSA, ECDSA or Ed25519 key.
 func sizeAttribute(public crypto.PublicKey) *pkcs11.Attribute {
 	curve := oidEd25519
 	switch key := public.(type) {

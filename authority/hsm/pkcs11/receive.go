@@ -22,6 +22,9 @@ import (
 // It destroys the transport key last: while that exists, the key pair has not been returned to
 // any caller, and Receive may remove it.
 func (s *Store) Receive(ctx context.Context, d hsm.Delivery) (hsm.Object, error) {
+	if d.Spec.Alg.IsMLDSA() {
+		return hsm.Object{}, errMLDSACustody
+	}
 	d.SPKI, d.Envelope = bytes.Clone(d.SPKI), bytes.Clone(d.Envelope)
 	public, err := hsm.ParseSPKI(d.SPKI)
 	if err == nil {

@@ -261,9 +261,18 @@ func TestPINChangedUnderneath(t *testing.T) {
 // TestWrongSignature: a handle that is another key, or a device that computes
 // wrongly, is caught before anything leaves the driver.
 func TestWrongSignature(t *testing.T) {
-	tokens := newFaulty(t, "a")
+	testWrongSignature(t, newFaulty(t, "a"), func(alg lifecycle.Algorithm) bool { return !alg.IsMLDSA() })
+}
+
+func testWrongSignature(t *testing.T, tokens *faulty, offers func(lifecycle.Algorithm) bool) {
 	s := open(t, tokens.Config("a"))
 	for _, alg := range lifecycle.Algorithms {
+		if !offers(alg) {
+			if _, err := s.Generate(hsmtest.Context(t), hsmtest.SpecFor(t, alg)); !errors.Is(err, hsm.ErrUnsupported) {
+				t.Errorf("Generate(%s) = %v, want ErrUnsupported", alg, err)
+			}
+			continue
+		}
 		ref := hsmtest.RefTo(hsmtest.Generate(t, s, alg), alg)
 		tokens.set(t, "corrupt", 1)
 		if sig, err := s.Sign(hsmtest.Context(t), ref, hsmtest.InputFor(alg, "m")); !errors.Is(err, hsm.ErrMismatch) || sig != nil {

@@ -58,6 +58,9 @@ func (s *Store) Sign(ctx context.Context, ref hsm.Ref, input []byte) ([]byte, er
 	}
 	sig := c.signature
 	c.ctx, c.signature, c.failure = nil, nil, nil
+	if len(c.input) > maxPart {
+		c.input = nil // the pool must not retain the buffer of a long message
+	}
 	calls.Put(c)
 	if err != nil {
 		return nil, fmt.Errorf("sign with key %s: %w", ref.ID, err)
@@ -80,10 +83,10 @@ func (w *worker) sign(conn *conn, c *call) ([]byte, error) {
 	if err := hsm.CheckKey(c.alg, k.public); err != nil {
 		return nil, err
 	}
-	sig, err := w.signWith(k, c.alg, c.input)
+	sig, err := w.signInput(k, c)
 	if own, ok := w.ownKey(c.name, k, err); ok {
 		k = own
-		sig, err = w.signWith(k, c.alg, c.input)
+		sig, err = w.signInput(k, c)
 	}
 	if err != nil {
 		return nil, err
@@ -100,6 +103,17 @@ func (w *worker) sign(conn *conn, c *call) ([]byte, error) {
 	return sig, nil
 }
 
+// signInput signs the input of c. A long message is sent in parts if the token supports that.
+func (w *worker) signInput(k *key, c *call) ([]byte, error) {
+	if len(c.input) > maxPart {
+		sig, err := w.signInParts(c.ctx, k.private, signMechanisms[c.alg], c.input)
+		if !errors.Is(err, hsm.ErrUnsupported) {
+			return sig, err
+		}
+	}
+	return w.signWith(k, c.alg, c.input)
+}
+
 // signMechanisms are made once, because signing must not allocate them.
 var signMechanisms = map[lifecycle.Algorithm][]*pkcs11.Mechanism{
 	lifecycle.ES256: {pkcs11.NewMechanism(pkcs11.CKM_ECDSA, nil)},
@@ -109,6 +123,10 @@ var signMechanisms = map[lifecycle.Algorithm][]*pkcs11.Mechanism{
 	lifecycle.RS384: {pkcs11.NewMechanism(pkcs11.CKM_RSA_PKCS, nil)},
 	lifecycle.RS512: {pkcs11.NewMechanism(pkcs11.CKM_RSA_PKCS, nil)},
 	lifecycle.PS256: {pkcs11.NewMechanism(pkcs11.CKM_RSA_PKCS_PSS, pkcs11.NewPSSParams(pkcs11.CKM_SHA256, pkcs11.CKG_MGF1_SHA256, sha256.Size))},
+
+	lifecycle.MLDSA44: {pkcs11.NewMechanism(ckmMLDSA, nil)},
+	lifecycle.MLDSA65: {pkcs11.NewMechanism(ckmMLDSA, nil)},
+	lifecycle.MLDSA87: {pkcs11.NewMechanism(ckmMLDSA, nil)},
 }
 
 // signWith signs in the worker's own read-only session and not with crypto11's Signer, which

@@ -163,7 +163,7 @@ func TestConformanceSoftHSM(t *testing.T) {
 			Open: func(t testing.TB, change func(*hsm.Config)) hsm.KeyStore {
 				return withLongGrace(tokens.open(t, change))
 			},
-			Hold: tokens.hold,
+			Hold: tokens.hold, NoMLDSA: true,
 		}
 	})
 }

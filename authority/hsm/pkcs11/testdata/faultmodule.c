@@ -26,11 +26,11 @@
  *   nosession     C_GenerateKeyPair makes no key that ends with its session
  *   deny          C_GetAttributeValue says false for this attribute type
  *   deny2         and for this one
- *   calls         the module appends the names of the logins and ends it sees,
+ *   calls         the module appends the names of the logins, ends and message parts it sees,
  *                 and "hang" for each call that starts to hang
  *
  * Codes are decimal. $CHANCERY_FAULT_MODULE is the module behind. profiles.h makes it
- * behave like a particular device.
+ * behave like a particular device. If WITH_ML_DSA is defined, mldsa.h adds ML-DSA instead.
  *
  * The function list is treated as an array: all its entries are function pointers,
  * and all arguments are words, so one signature of eight words serves every call.
@@ -48,7 +48,7 @@ enum {
 	FINALIZE = 1, GET_INFO = 2, GET_MECHANISM_INFO = 8, GET_ATTRIBUTE_VALUE = 24,
 	OPEN_SESSION = 12, GET_SESSION_INFO = 15, LOGIN = 18, DESTROY_OBJECT = 22,
 	GET_TOKEN_INFO = 6, FIND_OBJECTS_INIT = 26, FIND_OBJECTS = 27,
-	SIGN_INIT = 42, SIGN = 43, GENERATE_KEY_PAIR = 59,
+	SIGN_INIT = 42, SIGN = 43, SIGN_UPDATE = 44, GENERATE_KEY_PAIR = 59,
 	CREATE_OBJECT = 20, WRAP_KEY = 60, UNWRAP_KEY = 61, ENTRIES = 68,
 	GET_MECHANISM_LIST = 7, SET_ATTRIBUTE_VALUE = 25, FIND_OBJECTS_FINAL = 28, GENERATE_KEY = 58,
 };
@@ -127,6 +127,9 @@ WRAP(C_CreateObject, CREATE_OBJECT)
 WRAP(C_SetAttributeValue, SET_ATTRIBUTE_VALUE)
 
 #include "profiles.h"
+#ifdef WITH_ML_DSA
+#include "mldsa.h"
+#endif
 
 static word C_OpenSession(ARGS)
 {
@@ -297,6 +300,13 @@ static word C_Sign(ARGS)
 	return rv;
 }
 
+static word C_SignUpdate(ARGS)
+{
+	word rv;
+	note("C_SignUpdate");
+	return misbehave("C_SignUpdate", &rv) ? rv : PASS(SIGN_UPDATE);
+}
+
 static word C_GenerateKeyPair(ARGS)
 {
 	static unsigned char yes = 1, no = 0;
@@ -351,6 +361,10 @@ word C_GetFunctionList(struct list **out)
 	if (!get || get(&theirs) != 0)
 		return 5;
 	theirs = with_profile(theirs);
+#ifdef WITH_ML_DSA
+	if (profile == NONE)
+		theirs = with_mldsa(theirs);
+#endif
 	ours = *theirs;
 	ours.call[SET_ATTRIBUTE_VALUE] = C_SetAttributeValue;
 	ours.call[FINALIZE] = C_Finalize;
@@ -366,6 +380,7 @@ word C_GetFunctionList(struct list **out)
 	ours.call[FIND_OBJECTS] = C_FindObjects;
 	ours.call[SIGN_INIT] = C_SignInit;
 	ours.call[SIGN] = C_Sign;
+	ours.call[SIGN_UPDATE] = C_SignUpdate;
 	ours.call[GENERATE_KEY_PAIR] = C_GenerateKeyPair;
 	ours.call[CREATE_OBJECT] = C_CreateObject;
 	ours.call[WRAP_KEY] = C_WrapKey;
