@@ -64,7 +64,7 @@ func exit(err error) {
 
 func run() error {
 	var o options
-	only := flag.String("only", "reports,gate,driver,sign,sign-shared,apart,read,write,strict,fence,emergency,fail,issue,issue-shared,acme,ocsp,revoke,pkistate,backup,signed,devices", "which groups to measure")
+	only := flag.String("only", "reports,gate,driver,sign,sign-shared,apart,read,write,strict,fence,emergency,fail,issue,issue-shared,acme,ocsp,revoke,pkistate,backup,signed,mldsa,devices", "which groups to measure")
 	dir := flag.String("dir", "", "where the nodes live: the disk to measure; a temporary directory if empty")
 	flag.IntVar(&o.rounds, "rounds", 9, "rounds of each measurement")
 	flag.DurationVar(&o.each, "each", 500*time.Millisecond, "length of a round")
@@ -99,7 +99,7 @@ func run() error {
 	for _, g := range []struct {
 		name string
 		run  func() error
-	}{{"reports", b.reports}, {"gate", b.gate}, {"driver", b.driver}, {"sign", b.sign}, {"sign-shared", b.signShared}, {"apart", b.apart}, {"read", b.read}, {"write", b.write}, {"strict", b.strict}, {"fence", b.fence}, {"emergency", b.emergency}, {"fail", b.fail}, {"issue", b.issue}, {"issue-shared", b.issueShared}, {"acme", b.acme}, {"ocsp", b.ocsp}, {"revoke", b.revoke}, {"pkistate", b.pkiState}, {"backup", b.backups}, {"signed", b.signedChanges}, {"devices", b.devices}, {"storm", b.storm}, {"journal", b.journalGrowth}, {"history", b.historyGrowth}} {
+	}{{"reports", b.reports}, {"gate", b.gate}, {"driver", b.driver}, {"sign", b.sign}, {"sign-shared", b.signShared}, {"apart", b.apart}, {"read", b.read}, {"write", b.write}, {"strict", b.strict}, {"fence", b.fence}, {"emergency", b.emergency}, {"fail", b.fail}, {"issue", b.issue}, {"issue-shared", b.issueShared}, {"acme", b.acme}, {"ocsp", b.ocsp}, {"revoke", b.revoke}, {"pkistate", b.pkiState}, {"backup", b.backups}, {"signed", b.signedChanges}, {"mldsa", b.signMLDSA}, {"devices", b.devices}, {"storm", b.storm}, {"journal", b.journalGrowth}, {"history", b.historyGrowth}} {
 		if slices.Contains(groups, g.name) {
 			if err := g.run(); err != nil {
 				return fmt.Errorf("measure %s: %w", g.name, err)
