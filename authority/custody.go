@@ -11,8 +11,6 @@ import (
 	"fmt"
 	"slices"
 
-	pqx509 "filippo.io/mldsa/x509"
-
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/authority/hsm/envelope"
@@ -22,6 +20,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
+	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
 // SharingSpec requests shared custody. A node generates the key unless PublicKey is set: then it
@@ -283,9 +282,9 @@ func checkEnvelopes(v *state.View, ver *lifecycle.Version, c *command.DealKey) e
 		if err == nil {
 			_, _, err = envelope.Split(key, data)
 		}
-		_, pkcs8 := pqx509.ParsePKCS8PrivateKey(data)
+		_, pkcs8 := x509.ParsePKCS8PrivateKey(data)
 		_, pkcs1 := x509.ParsePKCS1PrivateKey(data)
-		if err != nil || pkcs8 == nil || pkcs1 == nil || bytes.Contains(data, []byte("PRIVATE KEY")) {
+		if err != nil || pkcs8 == nil || pkcs1 == nil || userinput.IsPrivateKeyDER(data) || bytes.Contains(data, []byte("PRIVATE KEY")) {
 			return Refuse(state.Invalid, "create it with chancery key rewrap", "the data is not an envelope for this request")
 		}
 		return nil
