@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -17,6 +18,13 @@ func (s *Service) checkAlgorithmChange(v *state.View, k *lifecycle.Key, c *comma
 	if err := k.CheckAlgorithmChange(c.Alg); err != nil {
 		return Refuse(state.Invalid, "", "%v", err)
 	}
+	if k.Sharing != nil {
+		dealt := *next
+		dealt.Sharing = &command.Sharing{Sharing: *k.Sharing, Provenance: lifecycle.Dealt}
+		if _, err := checkSharedMLDSA(v, &dealt); err != nil {
+			return err
+		}
+	}
 	return s.requireAlgorithm(v, next)
 }
 
@@ -29,6 +37,20 @@ func algorithmChangeWarnings(v *state.View, k *lifecycle.Key, alg lifecycle.Algo
 		warnings = append(warnings, fmt.Sprintf("%s cannot sign digests, so callers must send whole messages once the new version is active", alg))
 	}
 	return warnings
+}
+
+// checkSharedMLDSA refuses to deal or import an ML-DSA key to a token, whose driver cannot unwrap it.
+func checkSharedMLDSA(v *state.View, k *command.CreateKey) (warning string, err error) {
+	if !k.Alg.IsMLDSA() || k.Sharing == nil || k.Sharing.Provenance == lifecycle.Adopted {
+		return "", nil
+	}
+	for _, in := range k.Instances {
+		if n := v.Node(in.Node); n != nil && n.Driver == hsm.DriverPKCS11 {
+			return "", Refuse(state.Unsupported, "create a key with --custody distributed, or adopt one",
+				"an ML-DSA key cannot be shared or imported with PKCS#11, which %s uses", n.Name)
+		}
+	}
+	return "", nil
 }
 
 // checkPublication warns about the shared key sets of an ML-DSA key.

@@ -24,7 +24,7 @@ func (s *Service) checkKeyStores(v *state.View, k *command.CreateKey) (warnings 
 			return nil, err
 		}
 	}
-	for _, check := range []func(*state.View, *command.CreateKey) (string, error){s.checkAlgorithm, checkProtection, checkCopyable, checkPublication} {
+	for _, check := range []func(*state.View, *command.CreateKey) (string, error){s.checkAlgorithm, checkProtection, checkCopyable, checkSharedMLDSA, checkPublication} {
 		w, err := check(v, k)
 		if err != nil {
 			return nil, err
