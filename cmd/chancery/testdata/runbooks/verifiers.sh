@@ -40,7 +40,7 @@ declare_keys() {
 		common_name = "first"
 		default_validity = "500d"
 		max_validity = "500d"
-		names = [{ requester = "role:admin", dns = ["*.example.com"] }]
+		names = [{ requester = "role:admin", dns = ["*.example.com"] }, { requester = "engineers", dns = ["*.example.com"] }]
 		[profiles.ssh-login]
 		usage = ["ssh-login"]
 		default_validity = "366d"
@@ -61,6 +61,53 @@ pin_keys() {
 		chancery key export "$key" >"$CREDENTIALS/pinned/$key.pub"
 	done
 	chancery key export people --format ssh >$CREDENTIALS/pinned/people.pub
+}
+
+# add_sso adds a provider whose ID tokens as_person signs.
+add_sso() {
+	openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 | tee /run/shared/sso.key | openssl pkey -pubout -out sso.pub
+	chancery idp add corp --issuer https://sso.example.com --audience chancery --jwks sso.pub --sso
+	chancery principal add engineers --role signer:tls --jwt 'corp groups=eng' --sso-only
+}
+
+# as_person EMAIL ARG... runs chancery with that person's ID token.
+as_person() {
+	now python3 - "$1" >id.token <<'END'
+import sys, time, jwt
+now = int(time.time())
+claims = {"iss": "https://sso.example.com", "aud": "chancery", "sub": sys.argv[1], "email": sys.argv[1], "groups": ["eng"], "iat": now, "exp": now + 300}
+print(jwt.encode(claims, open("/run/shared/sso.key").read(), "ES256"))
+END
+	chancery "${@:2}" --token-file id.token
+}
+
+# leaver NAME has a person get a certificate and renew it with a new key, and then revokes all of hers.
+leaver() {
+	local file=$CREDENTIALS/good/$1 person=$1@example.com
+	as_person "$person" cert issue --issuer tls --profile device --dns "$1.example.com" --out "$file.pem" --key-out "$file.key"
+	as_person "$person" cert renew "$file.pem" --key-file "$file.key" --new-key
+	refused '' as_person colleague@example.com cert revoke "$file.pem" --reason superseded
+	chancery cert revoke --person "$person" --reason affiliationChanged --yes
+	mv "$file".* $CREDENTIALS/revoked
+}
+
+# move_algorithm moves the JWT key to ES384, once PyJWT has passed the test. SoftHSM has no ML-DSA.
+move_algorithm() {
+	refused 'cannot generate' chancery key rotate sessions --alg ML-DSA-65
+	chancery consumer register api --key sessions --owner api@example.com --out api.enrolment
+	chancery consumer enrol api --enrolment api.enrolment --out api.token
+	chancery key rotate sessions --alg ES384
+	refused 'have not proven' chancery key activate sessions --early --comment drill
+	cat >test.py <<-'END'
+		import jwt
+		token = open("token").read()
+		key = jwt.PyJWKSet.from_json(open("jwks").read())[jwt.get_unverified_header(token)["kid"]]
+		jwt.decode(token, key.key, ["ES384"])
+	END
+	chancery consumer run api --token-file api.token --out api.jwks --once --test-exec "cd \$CHANCERY_TEST && python3 $PWD/test.py"
+	chancery key wait sessions --version 2 --for published
+	chancery key activate sessions --early --comment drill
+	chancery consumer retire api --comment drill
 }
 
 bind_acme() { rm -f /run/shared/web.eab && chancery acme bind web --issuer tls --out /run/shared/web.eab; }
@@ -96,6 +143,7 @@ exercise() {
 	sign_jwt "$name"
 	issue_on "$1" "$name-stolen"
 	revoke "$name-stolen"
+	leaver "$name-leaver"
 	chancery issuer show tls --roots current-root.pem
 	cmp current-root.pem /run/shared/root.pem
 }
@@ -237,7 +285,7 @@ assert good, "no JWT to verify"
 for path in good:
     print(path)
     token = open(path).read().strip()
-    assert jwt.decode(token, keys.get_signing_key_from_jwt(token).key, ["ES256"])["sub"] == "carol"
+    assert jwt.decode(token, keys.get_signing_key_from_jwt(token).key, ["ES384"])["sub"] == "carol"
 published = {key.key_id for key in keys.get_signing_keys()}
 for path in glob.glob(sys.argv[1] + "/revoked/*.jwt"):
     assert jwt.get_unverified_header(open(path).read().strip())["kid"] not in published, path
