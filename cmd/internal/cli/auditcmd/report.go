@@ -28,9 +28,18 @@ func NewCmdReport() *cmdutil.Command {
 
 func newCmdReportInventory() *cmdutil.Command {
 	return &cmdutil.Command{
-		Name:     "inventory",
-		Summary:  "list every key pair, where it is stored, and whether it can be exported",
-		Examples: []string{"chancery report inventory -o csv > keys.csv"},
+		Name:    "inventory",
+		Summary: "list every key pair, where it is stored, and whether it can be exported",
+		Description: `
+			With -o cyclonedx, the command prints a cryptographic bill of materials in CycloneDX
+			1.6. It lists the keys that you may read and their CA certificates, with owner,
+			algorithm and NIST quantum security level, which is 0 for classical algorithms. This
+			format needs no role for all keys, so a team can list its own.`,
+		Examples: []string{
+			"chancery report inventory -o csv > keys.csv",
+			"chancery report inventory -o cyclonedx > cbom.json",
+		},
+		ExtraFormats: []string{formatCycloneDX},
 		Flags: []cmdutil.Flag{
 			cmdutil.LimitFlag(),
 			cmdutil.CursorFlag(),
@@ -40,6 +49,9 @@ func newCmdReportInventory() *cmdutil.Command {
 }
 
 func runReportInventory(s *cmdutil.Session) error {
+	if s.Format == formatCycloneDX {
+		return printCBOM(s)
+	}
 	l, err := cmdutil.ListAll(s, (*client.Client).Inventory)
 	if err != nil {
 		return err

@@ -24,6 +24,8 @@ type Command struct {
 	Terms    *TermList
 	Examples []string
 	Flags    []Flag
+	// ExtraFormats lists the values of --output that only this command accepts. Run prints them itself.
+	ExtraFormats []string
 	// Complete holds a completer for each argument. Without one, the shell completes file names.
 	Complete []Completer
 	// Mutates makes the command accept --plan and reject --stale.
@@ -135,7 +137,7 @@ func (c *Command) execute(ctx *cli.Context) error {
 	case c.Mutates && ctx.Bool("stale"):
 		return Usagef("%s does not support --stale, which applies only to reads", name)
 	}
-	s, err := newSession(ctx, c.Flags)
+	s, err := newSession(ctx, c.Flags, c.ExtraFormats...)
 	if err != nil {
 		return err
 	}

@@ -47,15 +47,16 @@ type Session struct {
 	stopFollowing func() // set by FollowMembers
 }
 
-func newSession(c *cli.Context, flags []Flag) (*Session, error) {
+func newSession(c *cli.Context, flags []Flag, extraFormats ...string) (*Session, error) {
 	s := &Session{Context: c, flags: flags, In: c.App.Reader, Out: c.App.Writer, ErrOut: c.App.ErrWriter}
 	p, err := findCluster(c)
 	if err != nil {
 		return nil, err
 	}
 	s.Profile = p
-	if s.Format = cmp.Or(c.String("output"), os.Getenv("CHANCERY_OUTPUT"), output.FormatTable); !slices.Contains(output.Formats, s.Format) {
-		return nil, Usagef("unknown output format %q: choose one of %s", s.Format, strings.Join(output.Formats, ", "))
+	formats := slices.Concat(output.Formats, extraFormats)
+	if s.Format = cmp.Or(c.String("output"), os.Getenv("CHANCERY_OUTPUT"), output.FormatTable); !slices.Contains(formats, s.Format) {
+		return nil, Usagef("unknown output format %q: choose one of %s", s.Format, strings.Join(formats, ", "))
 	}
 	if s.Timeout, err = timeLimit(c); err != nil {
 		return nil, err
