@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -55,7 +56,7 @@ func (t *attempts) send(ctx context.Context, base string) (r result, redirect st
 		limit = min(limit, briskAttempt)
 	}
 	limit = min(limit+cl.hold+cl.slow, time.Until(t.giveUp))
-	if cl.deadline > 0 {
+	if cl.deadline > 0 && cl.upload == nil {
 		limit = min(limit, cl.deadline)
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -73,6 +74,11 @@ func (t *attempts) send(ctx context.Context, base string) (r result, redirect st
 		done()
 		return result{err: err}, ""
 	}
+	var up *upload
+	if cl.upload != nil {
+		up = &upload{message: cl.upload, timer: timer, stall: t.client.cfg.AttemptTimeout, deadline: cl.deadline}
+		req, limit = up.attach(req), cl.deadline
+	}
 	if deadline, ok := ctx.Deadline(); ok {
 		limit = min(limit, time.Until(deadline))
 	}
@@ -84,7 +90,13 @@ func (t *attempts) send(ctx context.Context, base string) (r result, redirect st
 	if err != nil {
 		defer done() // after lost has read the cause
 		t.uncertain = t.uncertain || sent.Load()
+		if up != nil && up.completedAt().IsZero() && errors.Is(context.Cause(ctx), errSlow) {
+			return result{err: fmt.Errorf("the upload stalled: %w", errSlow), retry: true}, ""
+		}
 		return t.unanswered(ctx, err), ""
+	}
+	if up != nil {
+		started = cmp.Or(up.completedAt(), started)
 	}
 	if !cl.public {
 		t.client.noteResponse(base, resp.Header)

@@ -75,7 +75,8 @@ type Config struct {
 	// may be nil, or return a nil key.
 	FallbackKey func() (ssh.Signer, error)
 	// Timeout limits one call with all its attempts, unless its context ends sooner. 0 = 30
-	// s. A requested wait for a level is added to it.
+	// s. A requested wait for a level is added to it. It does not interrupt the upload of a large
+	// message that makes progress.
 	Timeout time.Duration
 	// AttemptTimeout limits one attempt, so that a hanging node does not use up the whole
 	// Timeout. 0 = 10 s.
@@ -94,7 +95,8 @@ type Config struct {
 	OnRecovery func(EpochChanged) bool
 	// SignDeadline is the age limit for signatures: one that arrives later than this after
 	// its request was sent is discarded. 0 = 2 s. It must not exceed the cluster's
-	// request_age, because *settled* would then not cover this client.
+	// request_age, because *settled* would then not cover this client. For a large message, it
+	// begins when the last byte is sent.
 	SignDeadline time.Duration
 	// Dial connects to a node, for instance through a tunnel. TLS runs on top of it. nil = a
 	// plain connection.

@@ -284,8 +284,8 @@ func (ks *KeySet) VerifyJWS(token string, message []byte) (kid string, err error
 type header struct{ kid, typ string }
 
 func (ks *KeySet) jws(token string, detached []byte) (header, []byte, error) {
-	if len(token) > wire.MaxJWSBytes {
-		return header{}, nil, fmt.Errorf("a token of %d bytes: at most %d are read", len(token), wire.MaxJWSBytes)
+	if len(token) > wire.MaxCompactJWSBytes {
+		return header{}, nil, fmt.Errorf("a token of %d bytes: at most %d are read", len(token), wire.MaxCompactJWSBytes)
 	}
 	var sig *jose.JSONWebSignature
 	var err error

@@ -213,7 +213,7 @@ func TestVerifyJWT(t *testing.T) {
 		"none":                  base64.RawURLEncoding.EncodeToString([]byte(`{"alg":"none","kid":"`+k.KeyID+`"}`)) + "." + parts[1] + ".",
 		"cut":                   good[:len(good)-4],
 		"no token":              "hello",
-		"too long":              good + strings.Repeat("x", wire.MaxJWSBytes),
+		"too long":              good + strings.Repeat("x", wire.MaxCompactJWSBytes),
 	} {
 		if c, err := ks.VerifyJWT(token, now); err == nil {
 			t.Errorf("%s: accepted %+v", what, c)

@@ -18,6 +18,7 @@ type call struct {
 	query        url.Values
 	header       http.Header
 	body         any
+	upload       []byte        // a message to send as the body, instead of JSON
 	raw          bool          // the answer is returned as a stream
 	mutation     bool          // if the answer is lost, the change may have happened
 	read         bool          // the answer must not come from an older state than the client has seen

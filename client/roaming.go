@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"crypto"
 	"fmt"
@@ -14,7 +15,8 @@ import (
 
 // RoamingSigner is a crypto.Signer that uses all instances of a key. Any node that can sign
 // makes the signature; a slow node or one without a lease is skipped. It keeps working across
-// rotations.
+// rotations, unless the new algorithm signs another kind of input, such as a message instead of a
+// SHA-256 digest.
 //
 // Its public key changes: Public returns that of the last signature. So use it where a
 // signature is sent together with its kid and verifiers use the trust set. For a fixed public
@@ -26,9 +28,9 @@ type RoamingSigner struct {
 	client *Client
 	ctx    context.Context
 	key    string
+	alg    lifecycle.Algorithm // when the signer was created; it determines what the caller's input is
 
-	mu     sync.Mutex // guards the rest
-	alg    lifecycle.Algorithm
+	mu     sync.Mutex                  // guards the rest
 	keys   map[string]crypto.PublicKey // by kid
 	latest string                      // kid
 }
@@ -37,7 +39,8 @@ type RoamingSigner struct {
 // because crypto.Signer has no parameter for one.
 func (c *Client) RoamingSigner(ctx context.Context, key string) (*RoamingSigner, error) {
 	s := &RoamingSigner{client: c, ctx: ctx, key: key}
-	if err := s.load(); err != nil {
+	var err error
+	if s.alg, err = s.load(); err != nil {
 		return nil, err
 	}
 	if s.latest == "" {
@@ -46,11 +49,11 @@ func (c *Client) RoamingSigner(ctx context.Context, key string) (*RoamingSigner,
 	return s, nil
 }
 
-// load gets the public keys of the versions that verifiers trust.
-func (s *RoamingSigner) load() error {
+// load gets the public keys of the versions that verifiers trust, and returns the key's algorithm.
+func (s *RoamingSigner) load() (lifecycle.Algorithm, error) {
 	k, err := s.client.Key(s.ctx, s.key)
 	if err != nil {
-		return err
+		return "", err
 	}
 	keys, first := map[string]crypto.PublicKey{}, ""
 	for _, v := range k.Versions {
@@ -60,7 +63,7 @@ func (s *RoamingSigner) load() error {
 			}
 			public, err := userinput.PublicKey("what the server sent", []byte(i.PEM))
 			if err != nil {
-				return fmt.Errorf("read the public key of %s on %s: %w", s.key, i.Node, err)
+				return "", fmt.Errorf("read the public key of %s on %s: %w", s.key, i.Node, err)
 			}
 			keys[string(i.KID)] = public
 			if first == "" && v.Version == k.ActiveVersion && i.MaySign {
@@ -70,11 +73,11 @@ func (s *RoamingSigner) load() error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.alg, s.keys = k.Alg, keys
+	s.keys = keys
 	if s.latest == "" {
 		s.latest = first
 	}
-	return nil
+	return k.Alg, nil
 }
 
 // Public returns the public key of the last signature. Before the first signature it is that
@@ -87,27 +90,28 @@ func (s *RoamingSigner) Public() crypto.PublicKey {
 
 // Sign implements crypto.Signer; see Signer.Sign.
 func (s *RoamingSigner) Sign(_ io.Reader, digest []byte, opts crypto.SignerOpts) ([]byte, error) {
-	s.mu.Lock()
-	alg := s.alg
-	s.mu.Unlock()
-	if err := checkInput(s.key, alg, digest, opts); err != nil {
+	if err := checkInput(s.key, s.alg, digest, opts); err != nil {
 		return nil, err
 	}
 	sig, err := s.SignDetailed(digest)
 	if err != nil {
 		return nil, err
 	}
+	if err := checkInput(s.key, cmp.Or(sig.Alg, s.alg), digest, opts); err != nil { // a rotation may have changed the padding
+		return nil, err
+	}
 	return sig.Signature, nil
 }
 
-// SignDetailed signs a digest, or a message for Ed25519, and also returns the kid.
+// SignDetailed signs a digest, or a message for Ed25519 and ML-DSA, and also returns the kid.
 func (s *RoamingSigner) SignDetailed(digest []byte) (*wire.Signature, error) {
-	s.mu.Lock()
-	alg := s.alg
-	s.mu.Unlock()
-	sig, err := s.client.Sign(s.ctx, s.key, signRequest(alg, digest, ""))
+	sig, err := s.client.Sign(s.ctx, s.key, signRequest(s.alg, digest, ""))
 	if err != nil {
 		return nil, err
+	}
+	alg := cmp.Or(sig.Alg, s.alg)
+	if alg.Hash() != s.alg.Hash() {
+		return nil, fmt.Errorf("sign with %s: its algorithm changed from %s to %s, which signs another kind of input: create a new RoamingSigner", s.key, s.alg, alg)
 	}
 	public, err := s.publicOf(sig.KID)
 	if err != nil {
@@ -127,7 +131,7 @@ func (s *RoamingSigner) SignDetailed(digest []byte) (*wire.Signature, error) {
 func (s *RoamingSigner) publicOf(kid string) (crypto.PublicKey, error) {
 	for _, again := range []bool{false, true} {
 		if again {
-			if err := s.load(); err != nil {
+			if _, err := s.load(); err != nil {
 				return nil, fmt.Errorf("find the public key of instance %s: %w", kid, err)
 			}
 		}

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"encoding/base64"
 	"net/http"
 	"slices"
 
@@ -21,9 +22,25 @@ func issue[T any](ctx context.Context, c *Client, path, group string, in any, op
 	return send[T](ctx, c, http.MethodPost, path, in, append(slices.Clip(opts), func(cl *call) { cl.target.path = group }))
 }
 
-// Sign makes one signature over r.Message or r.Digest.
+// Sign makes one signature over r.Message or r.Digest. The message may be empty, but not nil. It may
+// have wire.MaxUploadBytes for an ML-DSA key, and wire.MaxMessageBytes for other keys.
 func (c *Client) Sign(ctx context.Context, key string, r wire.SignRequest, opts ...Option) (*wire.Signature, error) {
-	return sign[wire.Signature](ctx, c, target{path: wire.Path(wire.PathSign, key), kid: r.KID}, r, opts)
+	to := target{path: wire.Path(wire.PathSign, key), kid: r.KID}
+	var body any = r
+	switch {
+	case r.Message == nil || len(r.Digest) > 0 || len(r.Items) > 0:
+	case len(r.Message) == 0:
+		body = struct {
+			wire.SignRequest
+			Message string `json:"message"` // without omitempty
+		}{SignRequest: r}
+	case len(r.Message) > wire.MaxMessageBytes && r.Format != wire.FormatJWS:
+		if err := checkUploadSize(r.Message); err != nil {
+			return nil, err
+		}
+		to.upload, body, opts = true, nil, append(slices.Clip(opts), uploading(r.Message, r.Format, r.KID))
+	}
+	return sign[wire.Signature](ctx, c, to, body, opts)
 }
 
 // SignBatch signs all r.Items. The results have the same order, and each has its own error.
@@ -37,7 +54,33 @@ func (c *Client) SignJWT(ctx context.Context, key string, r wire.JWTRequest, opt
 }
 
 // Verify asks the cluster to verify a signature or token. A KeySet does it without the
-// cluster.
+// cluster. The limits of r.Message are those of Sign.
 func (c *Client) Verify(ctx context.Context, key string, r wire.VerifyRequest, opts ...Option) (*wire.Verification, error) {
-	return ask[wire.Verification](ctx, c, wire.Path(wire.PathVerify, key), r, opts)
+	var body any = r
+	switch {
+	case r.Message == nil || len(r.Digest) > 0:
+	case len(r.Message) == 0:
+		body = struct {
+			wire.VerifyRequest
+			Message string `json:"message"` // without omitempty
+		}{VerifyRequest: r}
+	case len(r.Message) > wire.MaxMessageBytes && r.Token == "" && !fitsJSON(r):
+		if err := checkUploadSize(r.Message); err != nil {
+			return nil, err
+		}
+		body, opts = nil, append(slices.Clip(opts), uploading(r.Message, r.Format, r.KID), func(cl *call) {
+			cl.header.Set(wire.HeaderMessageSignature, base64.StdEncoding.EncodeToString(r.Signature))
+		})
+	}
+	return ask[wire.Verification](ctx, c, wire.Path(wire.PathVerify, key), body, opts)
+}
+
+// fitsJSON reports whether a node reads r as JSON. That includes messages slightly above
+// wire.MaxMessageBytes, which a node refuses as an upload unless the key is ML-DSA.
+func fitsJSON(r wire.VerifyRequest) bool {
+	if len(r.Message) > wire.MaxSignBytes {
+		return false
+	}
+	b, err := encode(r)
+	return err == nil && len(b) <= wire.MaxSignBytes
 }

@@ -9,6 +9,8 @@ import (
 	"net/http"
 	"sync"
 
+	"filippo.io/mldsa"
+
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -77,7 +79,7 @@ func (s *Signer) KID() string  { return s.kid }
 func (s *Signer) Node() string { return s.node }
 
 // Sign implements crypto.Signer. digest is hashed with opts.HashFunc(), or is the message
-// itself for Ed25519. rand is ignored. ECDSA signatures are ASN.1 DER.
+// itself for Ed25519 and ML-DSA. rand is ignored. ECDSA signatures are ASN.1 DER.
 func (s *Signer) Sign(_ io.Reader, digest []byte, opts crypto.SignerOpts) ([]byte, error) {
 	if err := checkInput(s.key, s.alg, digest, opts); err != nil {
 		return nil, err
@@ -89,7 +91,7 @@ func (s *Signer) Sign(_ io.Reader, digest []byte, opts crypto.SignerOpts) ([]byt
 	return sig.Signature, nil
 }
 
-// SignDetailed signs a digest, or a message for Ed25519, and also returns the kid.
+// SignDetailed signs a digest, or a message for Ed25519 and ML-DSA, and also returns the kid.
 func (s *Signer) SignDetailed(digest []byte) (*wire.Signature, error) {
 	sig, err := s.locate(signRequest(s.alg, digest, s.kid))
 	if err != nil {
@@ -102,9 +104,12 @@ func (s *Signer) SignDetailed(digest []byte) (*wire.Signature, error) {
 }
 
 // signRequest builds the request for one signature over a digest, or over a message for
-// Ed25519.
+// Ed25519 and ML-DSA.
 func signRequest(alg lifecycle.Algorithm, digest []byte, kid string) wire.SignRequest {
 	if alg.SignsMessages() {
+		if digest == nil {
+			digest = []byte{} // nil would mean that there is no message
+		}
 		return wire.SignRequest{Message: digest, Hash: alg.Hash(), KID: kid}
 	}
 	return wire.SignRequest{Digest: digest, Hash: alg.Hash(), KID: kid}
@@ -141,11 +146,17 @@ func checkInput(key string, alg lifecycle.Algorithm, digest []byte, opts crypto.
 	case lifecycle.ES384:
 		want = crypto.SHA384
 	}
+	if opts == nil && alg.IsMLDSA() { // as mldsa.PrivateKey accepts
+		return nil
+	}
 	if opts.HashFunc() != want {
 		return fmt.Errorf("sign with %s: %s signs %v, not %v", key, alg, want, opts.HashFunc())
 	}
 	if want != 0 && len(digest) != want.Size() {
 		return fmt.Errorf("sign with %s: a digest of %d bytes, not %d", key, len(digest), want.Size())
+	}
+	if o, ok := opts.(*mldsa.Options); ok && o != nil && o.Context != "" {
+		return fmt.Errorf("sign with %s: ML-DSA context strings are not supported", key)
 	}
 	pss, isPSS := opts.(*rsa.PSSOptions)
 	if isPSS != (alg == lifecycle.PS256) {

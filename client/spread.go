@@ -26,7 +26,7 @@ var lastingCodes = []wire.Code{wire.InstanceNotHere, wire.Sealed, wire.NotAvaila
 // belongs to calls that do not sign.
 type target struct {
 	path, kid, pinned string
-	batch             bool
+	batch, upload     bool
 }
 
 // workload tracks a client's signing calls. It is safe for concurrent use.

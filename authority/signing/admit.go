@@ -20,6 +20,7 @@ type job struct {
 	view    *state.View
 	right   state.SigningRight // according to view
 	grounds state.RightRows    // rows on which right depends
+	largest int                // size of the largest input of the key store
 	ticket  *signqueue.Ticket  // set by enqueue
 
 	checkRelease func(*state.View) error // see Structure.CheckRelease

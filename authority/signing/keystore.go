@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/bits"
 	"slices"
 	"sync"
 	"time"
@@ -59,7 +60,7 @@ func (s *Signer) enqueue(ctx context.Context, j *job, signatures int) (err error
 	j.ticket, err = s.queue.Admit(signqueue.Request{
 		Principal:  j.Caller.Principal,
 		Urgent:     j.use == state.ForNode || j.use == state.BeforeActive && j.needs == "",
-		Kind:       signqueue.Kind{Alg: j.alg(), SPKISize: len(j.right.Instance.SPKI)},
+		Kind:       signqueue.Kind{Alg: j.alg(), SPKISize: len(j.right.Instance.SPKI), SizeClass: bits.Len(uint(j.largest / (2 * MaxMessageBytes)))},
 		Signatures: signatures,
 		Timeout:    timeout,
 	})

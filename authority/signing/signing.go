@@ -154,6 +154,31 @@ func (s *Signer) Sign(ctx context.Context, req Request, inputs []Input) ([]Item,
 	return s.sign(ctx, j, "sign", inputs)
 }
 
+// CheckMessage returns the error with which Sign would now refuse a message of size bytes, so that
+// a node need not receive it. It grants nothing: Sign repeats every check.
+func (s *Signer) CheckMessage(req Request, size int64) error {
+	j, err := s.admit(req)
+	if err != nil {
+		return err
+	}
+	if _, err := j.prepare("sign", Input{Message: []byte{}}); err != nil {
+		return err
+	}
+	return CheckMessageSize(j.alg(), size)
+}
+
+// CheckMessageSize refuses a message that is too large for alg to sign or verify.
+func CheckMessageSize(alg lifecycle.Algorithm, size int64) error {
+	if size <= int64(alg.MaxMessageBytes()) {
+		return nil
+	}
+	hint := "hash it and send the digest"
+	if alg.IsMLDSA() {
+		hint = "sign a file that contains its checksum instead"
+	}
+	return authority.Refuse(state.TooLarge, hint, "a message of %d bytes: at most %d are signed directly", size, alg.MaxMessageBytes())
+}
+
 // sign signs the inputs of an admitted request. form is "sign" for bytes, "jws" or "jwt".
 func (s *Signer) sign(ctx context.Context, j *job, form string, inputs []Input) ([]Item, error) {
 	if len(inputs) == 0 || len(inputs) > MaxItems {
@@ -166,6 +191,7 @@ func (s *Signer) sign(ctx context.Context, j *job, form string, inputs []Input) 
 		items[i].Signature = j.signature(inputs[i])
 		if tbs[i], items[i].Err = j.prepare(form, inputs[i]); items[i].Err == nil {
 			intents = append(intents, j.record(audit.SignIntent, s.Clock(), tbs[i]))
+			j.largest = max(j.largest, len(tbs[i]))
 		}
 	}
 	if len(intents) > 0 {
@@ -229,8 +255,9 @@ func (j *job) prepare(form string, in Input) ([]byte, error) {
 		return nil, authority.Refuse(state.InputRefused, "chancery key policy get "+string(j.right.Key.ID), "the policy of %s does not allow signing a JWS", j.right.Key.ID)
 	case form == "sign" && !p.Allows(lifecycle.InputMessage):
 		return nil, authority.Refuse(state.InputRefused, "send the digest", "the policy of %s does not allow signing a message", j.right.Key.ID)
-	case len(in.Message) > j.alg().MaxMessageBytes():
-		return nil, authority.Refuse(state.TooLarge, "hash it and send the digest", "a message of %d bytes: at most %d are signed directly", len(in.Message), j.alg().MaxMessageBytes())
+	}
+	if err := CheckMessageSize(j.alg(), int64(len(in.Message))); err != nil {
+		return nil, err
 	}
 	return hsm.Digest(j.alg(), in.Message), nil
 }

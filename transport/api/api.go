@@ -149,6 +149,7 @@ type API struct {
 	memberLists  *transport.Buckets
 	collecting   *memberSlots
 	tunnels      *tunnelSlots
+	uploads      *uploadBudget
 	failedSigner atomic.Pointer[string] // the API address at which a relayed signing request last failed
 
 	stopOnce sync.Once
@@ -175,6 +176,7 @@ func New(c Config) *API {
 		memberLists: transport.NewBuckets(memberListRate, nil),
 		collecting:  newMemberSlots(),
 		tunnels:     &tunnelSlots{free: c.Limits.maxTunnels(), held: map[string]int{}},
+		uploads:     &uploadBudget{free: uploadBudgetBytes, held: map[string]int64{}},
 	}
 	a.operations = routes()
 	a.describes = sync.OnceValues(func() ([]byte, error) { return json.MarshalIndent(describe(a.operations), "", " ") })

@@ -54,8 +54,13 @@ func (c *call) badBody(err error) error {
 	return wire.Errorf(wire.Malformed, "the body broke off")
 }
 
+const largeMessageHint = "hash it and send the digest; for ML-DSA, send the message as " + wire.TypeBinary
+
 func (c *call) tooLarge() error {
 	e := wire.Errorf(wire.TooLarge, "the body has more than %d bytes", c.route.limit)
+	if c.route.upload != nil {
+		return e.WithHint(largeMessageHint)
+	}
 	if c.route.kind == sign {
 		return e.WithHint("hash it and send the digest")
 	}

@@ -112,6 +112,9 @@ func (c *call) run() (any, error) {
 	if err := c.addresses.Take(address); err != nil {
 		return nil, err
 	}
+	if c.isUpload() {
+		return c.serveUpload(address)
+	}
 	if err := c.parseQuery(); err != nil {
 		return nil, err
 	}

@@ -128,17 +128,36 @@ func (d *describer) operation(r *route, answer object) object {
 	if r.ifMatch {
 		params = append(params, parameter("header", "If-Match", true, object{"type": "string", "description": "the ETag of what is replaced", "examples": []string{wire.ETag(7)}}))
 	}
+	if r.upload != nil {
+		params = append(params, r.upload.parameters()...)
+	}
 	if params != nil {
 		op["parameters"] = params
 	}
 	if r.in != nil {
 		schema := d.schema(r.in)
 		named := d.schemas[strings.TrimPrefix(schema["$ref"].(string), schemasAt)].(object)
-		op["requestBody"] = object{"content": object{wire.TypeJSON: object{"schema": schema}}, "required": named["required"] != nil,
-			"description": "at most " + strconv.FormatInt(r.limit, 10) + " bytes"}
+		content, limit := object{wire.TypeJSON: object{"schema": schema}}, "at most "+strconv.FormatInt(r.limit, 10)+" bytes"
+		if r.upload != nil {
+			content[wire.TypeBinary] = object{"schema": object{"type": "string", "format": "binary"}}
+			limit += fmt.Sprintf(", or an upload: the message itself as %s, at most %d bytes for ML-DSA", wire.TypeBinary, wire.MaxUploadBytes)
+		}
+		op["requestBody"] = object{"content": content, "required": named["required"] != nil, "description": limit}
 	}
 	op["responses"] = responses
 	return op
+}
+
+// parameters describes what an upload sends instead of the fields of a JSON request.
+func (u *upload) parameters() []object {
+	params := []object{
+		parameter("query", queryFormat, false, object{"type": "string", "enum": []string{wire.FormatDER, wire.FormatRaw}, "description": "uploads only: the encoding of the signature"}),
+		parameter("query", wire.QueryKID, false, object{"type": "string", "description": "uploads only: the required key pair"}),
+	}
+	if u.hasSignature {
+		params = append(params, parameter("header", wire.HeaderMessageSignature, false, object{"type": "string", "description": "uploads only: the signature in base64"}))
+	}
+	return params
 }
 
 var inPath = regexp.MustCompile(`\{(\w+)\}`)

@@ -44,6 +44,7 @@ type route struct {
 	more    []string          // media types that the caller can request instead
 	other   reflect.Type      // type of the answer to another form of the request; nil = none
 	handle  func(*call) (any, error)
+	upload  *upload // handles a body of wire.TypeBinary; nil = only JSON is accepted
 
 	upgrades bool // a success is 101 Switching Protocols
 	console  bool // accepts a session of the console
@@ -139,6 +140,7 @@ func (r *route) forConsole() *route { r.console = r.kind == read && r.method == 
 func (r *route) scoped() *route { r.right = ""; return r }
 
 func (r *route) alsoSends(media ...string) *route { r.more = media; return r }
+func (r *route) orUpload(u upload) *route         { r.upload = &u; return r }
 func (r *route) orAnswers(t reflect.Type) *route  { r.other = t; return r }
 
 // nothing is the body of a request without parameters.

@@ -21,9 +21,11 @@ import (
 )
 
 func init() {
-	declare(posting("key.sign", wire.PathSign, "Sign a message, a digest, or many", (*call).signBytes).ofKind(sign, wire.MaxBatchBytes).answers(of[wire.Signature]()).orAnswers(of[wire.Signatures]()))
+	declare(posting("key.sign", wire.PathSign, "Sign a message, a digest, or many", (*call).signBytes).ofKind(sign, wire.MaxBatchBytes).answers(of[wire.Signature]()).orAnswers(of[wire.Signatures]()).
+		orUpload(upload{admit: (*call).admitSign, handle: (*call).signUpload}))
 	declare(posting("key.jwt", wire.PathJWT, "Sign a token", (*call).signToken).ofKind(sign, wire.MaxSignBytes).answers(of[wire.JWT]()))
-	declare(posting("key.verify", wire.PathVerify, "Verify a signature or a token", (*call).verify).ofKind(read, wire.MaxSignBytes).answers(of[wire.Verification]()))
+	declare(posting("key.verify", wire.PathVerify, "Verify a signature or a token", (*call).verify).ofKind(read, wire.MaxSignBytes).answers(of[wire.Verification]()).
+		orUpload(upload{admit: (*call).admitVerify, handle: (*call).verifyUpload, hasSignature: true}))
 }
 
 // signRequest returns the request in the form of the signer.
@@ -78,11 +80,38 @@ func (c *call) signBytes(in *wire.SignRequest) (any, error) {
 	return c.manySignatures(items, format)
 }
 
+// admitSign checks an upload to sign before its message is read.
+func (c *call) admitSign(size int64) error {
+	if c.Signer == nil {
+		return wire.Errorf(wire.NotAvailable, "this node does not sign").WithHint("try another node")
+	}
+	kid, format := c.query.Get(wire.QueryKID), c.query.Get(queryFormat)
+	if format == wire.FormatJWS {
+		return wire.Errorf(wire.Invalid, "an upload cannot be signed as a JWS").WithHint("send the message in JSON")
+	}
+	c.signsWith = keyChoice{key: lifecycle.KeyID(c.name()), kid: kid}
+	if err := c.Signer.CheckMessage(c.signRequest(), size); err != nil {
+		return err
+	}
+	k, err := authority.FindKey(c.snap.View, c.name())
+	if err != nil {
+		return err
+	}
+	if _, err := signFormat(k.Alg, format); err != nil {
+		return err
+	}
+	return c.pinned(k, kid)
+}
+
+func (c *call) signUpload(message []byte) (any, error) {
+	return c.signBytes(&wire.SignRequest{Message: message, Format: c.query.Get(queryFormat), KID: c.query.Get(wire.QueryKID)})
+}
+
 // signInputs reads one input or a batch.
 func signInputs(in *wire.SignRequest, size int) ([]signing.Input, error) {
 	if in.Items == nil {
 		if size > wire.MaxSignBytes {
-			return nil, wire.Errorf(wire.TooLarge, "the body has more than %d bytes", wire.MaxSignBytes).WithHint("hash it and send the digest")
+			return nil, wire.Errorf(wire.TooLarge, "the body has more than %d bytes", wire.MaxSignBytes).WithHint(largeMessageHint)
 		}
 		return []signing.Input{{Message: in.Message, Digest: in.Digest, Hash: in.Hash}}, nil
 	}
@@ -279,6 +308,51 @@ func (c *call) verify(in *wire.VerifyRequest) (any, error) {
 	return out, nil
 }
 
+// admitVerify checks an upload to verify before its message is read.
+func (c *call) admitVerify(size int64) error {
+	if err := c.may(access.KeyVerify, lifecycle.KeyID(c.name())); err != nil {
+		return err
+	}
+	k, err := authority.FindKey(c.snap.View, c.name())
+	if err != nil {
+		return err
+	}
+	in, err := c.uploadedSignature()
+	if err != nil {
+		return err
+	}
+	if _, err := derSignature(k.Alg, in.Format, in.Signature); err != nil {
+		return err
+	}
+	if in.KID != "" {
+		if _, err := authority.FindInstance(c.snap.View, k.ID, in.KID); err != nil {
+			return err
+		}
+	}
+	widest := slices.MaxFunc(k.AllAlgorithms(), func(a, b lifecycle.Algorithm) int { return cmp.Compare(a.MaxMessageBytes(), b.MaxMessageBytes()) })
+	return signing.CheckMessageSize(widest, size)
+}
+
+func (c *call) verifyUpload(message []byte) (any, error) {
+	in, err := c.uploadedSignature()
+	if err != nil {
+		return nil, err
+	}
+	in.Message = message
+	return c.verify(in)
+}
+
+// uploadedSignature returns the request of an upload to verify, without the message.
+func (c *call) uploadedSignature() (*wire.VerifyRequest, error) {
+	values := c.r.Header[wire.HeaderMessageSignature]
+	if len(values) == 1 {
+		if sig, err := base64.StdEncoding.DecodeString(values[0]); err == nil && len(sig) > 0 {
+			return &wire.VerifyRequest{Signature: sig, Format: c.query.Get(queryFormat), KID: c.query.Get(wire.QueryKID)}, nil
+		}
+	}
+	return nil, wire.Errorf(wire.Invalid, "an upload to verify requires one %s header", wire.HeaderMessageSignature).WithHint("send the signature in it, as base64")
+}
+
 // derSignature converts r||s to the ASN.1 form that the verifier reads.
 func derSignature(alg lifecycle.Algorithm, format string, sig []byte) ([]byte, error) {
 	ecdsa := alg == lifecycle.ES256 || alg == lifecycle.ES384
@@ -324,8 +398,8 @@ type token struct {
 // must agree with it.
 func parseToken(in *wire.VerifyRequest, k *lifecycle.Key, v *state.View) (t token, err error) {
 	parts := strings.Split(in.Token, ".")
-	if len(in.Token) > wire.MaxJWSBytes || len(parts) != 3 {
-		return t, fmt.Errorf("it is not a compact JWS of at most %d bytes", wire.MaxJWSBytes)
+	if len(in.Token) > wire.MaxCompactJWSBytes || len(parts) != 3 {
+		return t, fmt.Errorf("it is not a compact JWS of at most %d bytes", wire.MaxCompactJWSBytes)
 	}
 	header, err := base64.RawURLEncoding.Strict().DecodeString(parts[0])
 	if err != nil {

@@ -21,7 +21,8 @@ import (
 // A request for this node's own address is only refused, because that caller chose the node. Any
 // other request came through a load balancer. It is relayed if the other node can authenticate it:
 // by its token, or by the proof in a renewal. A client certificate cannot be relayed, so its
-// holder gets the addresses of the signers, and can reach them through a tunnel.
+// holder gets the addresses of the signers, and can reach them through a tunnel. So does the
+// caller of an upload, because a relay could not send the message within the age limit.
 func (c *call) signElsewhere(refusal error) error {
 	if c.signsWith == (keyChoice{}) || c.streamed || transport.Failure(refusal).Code != wire.InstanceNotHere || len(c.r.Header[headerForwarded]) > 0 {
 		return refusal
@@ -37,7 +38,7 @@ func (c *call) signElsewhere(refusal error) error {
 	}
 	// Some renewals need an identity although their route is open.
 	anonymous := c.route.kind == open && c.caller.Principal == ""
-	if token, _ := bearer(c.r); c.ForwardTransport != nil && (token != "" || anonymous) {
+	if token, _ := bearer(c.r); c.ForwardTransport != nil && !c.isUpload() && (token != "" || anonymous) {
 		_, age := v.Cluster().Settings.SigningTerms()
 		if c.relayToAny(signers, time.Duration(age)*time.Millisecond) {
 			return nil

@@ -22,6 +22,18 @@ const (
 	HeaderNode        = "Chancery-Node"         // the node that answered
 )
 
+// Headers of an upload, which is a request to sign or verify with the message as its body.
+const (
+	// HeaderMessageSignature is the signature to verify, in base64.
+	HeaderMessageSignature = "Chancery-Message-Signature"
+	// HeaderProgress, with the value "true", requests informational responses with HeaderReceived:
+	// status 100 when the node accepts the upload, and 102 after each UploadStepBytes and before the
+	// last byte.
+	HeaderProgress = "Chancery-Progress"
+	// HeaderReceived is the number of bytes of the body that the node has read.
+	HeaderReceived = "Chancery-Received"
+)
+
 // Consistency levels of a read.
 const (
 	Stale        = "stale"

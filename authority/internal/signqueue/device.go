@@ -10,6 +10,9 @@ import (
 type Kind struct {
 	Alg      lifecycle.Algorithm
 	SPKISize int
+	// SizeClass grows with the logarithm of the input's size, and is 0 for digests and small messages.
+	// A large message takes a hundred times as long, and must not set the estimate for small ones.
+	SizeClass int
 }
 
 const (

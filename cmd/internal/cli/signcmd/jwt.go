@@ -47,7 +47,7 @@ func newCmdJWTSign() *cmdutil.Command {
 }
 
 func signJWT(s *cmdutil.Session) error {
-	claims, err := s.ReadFile(s.String("claims"), wire.MaxJWSBytes)
+	claims, err := s.ReadFile(s.String("claims"), wire.MaxCompactJWSBytes)
 	if err != nil {
 		return err
 	}
@@ -78,7 +78,7 @@ func givenToken(s *cmdutil.Session) (string, error) {
 	if len(b) == 0 || string(b) == "-" {
 		var err error
 		name = "-"
-		if b, err = s.ReadFile(name, 4*wire.MaxJWSBytes); err != nil { // the file may be UTF-16
+		if b, err = s.ReadFile(name, 4*wire.MaxCompactJWSBytes); err != nil { // the file may be UTF-16
 			return "", err
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
@@ -31,7 +32,11 @@ func NewCmdSign() *cmdutil.Command {
 		Description: `
 			Chancery signs exactly the input bytes, and adds no prefix to them. By default, the
 			signature is printed as base64. With --out, the command writes a binary file: DER for
-			ECDSA keys, and raw bytes for other keys.`,
+			ECDSA keys, and raw bytes for other keys.
+
+			ECDSA and RSA keys sign a digest, so the input may have any size. EdDSA keys sign up to
+			64 KiB. ML-DSA keys sign up to 48 MiB, which the command uploads to a node. The default
+			timeout does not interrupt an upload that makes progress.`,
 		Examples: []string{
 			"chancery sign ci --in hello.txt --out hello.sig",
 			"tar c src | chancery sign ci --in - --out src.sig",
@@ -82,6 +87,7 @@ func sign(s *cmdutil.Session) error {
 	if req.Format = format; format == wire.FormatBase64 {
 		req.Format = ""
 	}
+	allowSlowUpload(s, req.Message)
 	sig, err := c.Sign(s.Ctx, s.Arg(0), req, s.ChangeOptions()...)
 	if err != nil {
 		return err
@@ -96,6 +102,14 @@ func sign(s *cmdutil.Session) error {
 		}
 	}
 	return putSignature(s, sig, format)
+}
+
+// allowSlowUpload adds the longest time that a node allows for a large message to the default timeout.
+// The SDK still gives up on a node that makes no progress.
+func allowSlowUpload(s *cmdutil.Session, message []byte) {
+	if len(message) > wire.MaxMessageBytes {
+		s.SetTimeout(s.Timeout + time.Duration(len(message)/wire.UploadStepBytes+2)*wire.BodyTimeout)
+	}
 }
 
 // signatureBundle is the file that `sign --bundle` writes and `verify --sig` reads.
@@ -155,7 +169,7 @@ func algorithmOf(s *cmdutil.Session, c *client.Client, key string) (lifecycle.Al
 }
 
 // inputOf builds the request: the digest of the input, whatever its size, or the message
-// itself for EdDSA, for a JWS and for an unknown algorithm.
+// itself for EdDSA and ML-DSA, for a JWS and for an unknown algorithm.
 func inputOf(in io.Reader, alg lifecycle.Algorithm, isDigest, isJWS bool) (wire.SignRequest, error) {
 	h := newHash(alg)
 	switch {
@@ -166,20 +180,30 @@ func inputOf(in io.Reader, alg lifecycle.Algorithm, isDigest, isJWS bool) (wire.
 		req.Hash = alg.Hash() // if that is unknown, the node requires the key's own, which verify checks
 		return req, err
 	case h == nil || isJWS:
-		b, err := io.ReadAll(io.LimitReader(in, wire.MaxMessageBytes+1))
-		if err != nil {
-			return wire.SignRequest{}, fmt.Errorf("read the input: %w", err)
+		limit := wire.MaxMessageBytes
+		if !isJWS && (alg.IsMLDSA() || alg == "") { // the node checks an unknown algorithm before the upload
+			limit = wire.MaxUploadBytes
 		}
-		if len(b) > wire.MaxMessageBytes {
-			return wire.SignRequest{}, wire.Errorf(wire.TooLarge, "the message has more than %d bytes, and this key or format signs messages, not digests", wire.MaxMessageBytes).
-				WithHint("hash it yourself and sign the hash, or use a key with another algorithm")
-		}
-		return wire.SignRequest{Message: b}, nil
+		b, err := readMessage(in, limit)
+		return wire.SignRequest{Message: b}, err
 	}
 	if _, err := io.Copy(h, in); err != nil {
 		return wire.SignRequest{}, fmt.Errorf("read the input: %w", err)
 	}
 	return wire.SignRequest{Digest: h.Sum(nil), Hash: alg.Hash()}, nil
+}
+
+// readMessage reads an input that is signed as a whole. The result is not nil, even if it is empty.
+func readMessage(in io.Reader, limit int) ([]byte, error) {
+	b, err := io.ReadAll(io.LimitReader(in, int64(limit)+1))
+	if err != nil {
+		return nil, fmt.Errorf("read the input: %w", err)
+	}
+	if len(b) > limit {
+		return nil, wire.Errorf(wire.TooLarge, "the message has more than %d bytes, and this key or format signs messages, not digests", limit).
+			WithHint("hash it yourself and sign the hash, or use a key with another algorithm")
+	}
+	return b, nil
 }
 
 // newHash returns the hash function of an algorithm, or nil if it has none.

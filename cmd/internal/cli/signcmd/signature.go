@@ -7,9 +7,11 @@ import (
 	"encoding/json"
 	"math/big"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
@@ -78,14 +80,22 @@ func parseSignature(name string, b []byte) (signature, error) {
 var digestLine = regexp.MustCompile(`^[A-Za-z0-9-]+\([^)]*\) ?= ?`)
 
 // isSignature reports whether b has the form of a signature: r and s in DER, or the length of
-// r||s, of Ed25519 or of an RSA modulus.
+// r||s, of Ed25519, of ML-DSA or of an RSA modulus.
 func isSignature(b []byte) bool {
 	var ecdsa struct{ R, S *big.Int }
 	if rest, err := asn1.Unmarshal(b, &ecdsa); err == nil && len(rest) == 0 {
 		return true
 	}
 	const es256, es384, rsa2048, rsa4096 = 64, 96, 256, 512
-	return len(b) == es256 || len(b) == es384 || len(b) >= rsa2048 && len(b) <= rsa4096 && len(b)%32 == 0
+	return len(b) == es256 || len(b) == es384 || len(b) >= rsa2048 && len(b) <= rsa4096 && len(b)%32 == 0 || isMLDSA(b)
+}
+
+// isMLDSA reports whether sig has the length of an ML-DSA signature. Other signatures are shorter.
+func isMLDSA(sig []byte) bool {
+	return slices.ContainsFunc(lifecycle.Algorithms, func(alg lifecycle.Algorithm) bool {
+		params, ok := alg.MLDSA()
+		return ok && len(sig) == params.SignatureSize()
+	})
 }
 
 // printedSignature has the fields to read from the bundle of `sign --bundle`, from the output

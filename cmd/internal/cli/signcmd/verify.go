@@ -30,7 +30,10 @@ func NewCmdVerify() *cmdutil.Command {
 		Description: `
 			The signature may be DER, raw, base64, hex, PEM, a JWS or a JSON bundle. The exit code
 			is 5 if the signature does not verify. With --offline, the command cannot tell if the
-			key was revoked after you downloaded the JWKS file.`,
+			key was revoked after you downloaded the JWKS file.
+
+			For an ML-DSA signature, the command uploads the input to a node, unless you use
+			--offline. The input may have up to 48 MiB.`,
 		Examples: []string{
 			"chancery verify ci --in hello.txt --sig hello.sig",
 			"chancery verify ci --in hello.txt --sig hello.sig --offline --jwks ci.jwks",
@@ -158,6 +161,13 @@ func offlineKID(s *cmdutil.Session, set *client.KeySet, sig signature) (string, 
 		}
 		return "", client.ErrSignature
 	}
+	if isMLDSA(sig.bytes) { // to report an oversized input as such, and not as an invalid signature
+		message, err := readMessage(in, wire.MaxUploadBytes)
+		if err != nil {
+			return "", err
+		}
+		return set.VerifyAny(bytes.NewReader(message), sig.bytes, sig.kid)
+	}
 	return set.VerifyAny(in, sig.bytes, sig.kid)
 }
 
@@ -194,7 +204,7 @@ func verifyOnline(s *cmdutil.Session, sig signature) error {
 	text := bufio.NewReader(in)
 	all, short := text.Peek(signing.MaxCanaryBytes)
 	canary := errors.Is(short, io.EOF) && bytes.HasPrefix(all, []byte(signing.CanaryDomain)) && !s.Bool("digest")
-	algs := algorithmsOf(k)
+	algs := algorithmsFor(k, sig)
 	inputs, err := inputsOf(text, algs, s.Bool("digest"), canary || sig.jws != "")
 	if err != nil {
 		return err
@@ -211,6 +221,7 @@ func verifyOnline(s *cmdutil.Session, sig signature) error {
 		if req.Token = sig.jws; sig.jws == "" {
 			req.Signature = sig.bytes
 		}
+		allowSlowUpload(s, req.Message)
 		for _, req.Format = range formats {
 			if result, err = c.Verify(s.Ctx, s.Arg(0), req); err != nil {
 				return err
@@ -223,13 +234,18 @@ func verifyOnline(s *cmdutil.Session, sig signature) error {
 	return verdict(s, result)
 }
 
-// algorithmsOf returns the algorithms of a key's versions.
-func algorithmsOf(k *wire.Key) []lifecycle.Algorithm {
+// algorithmsFor returns the algorithms of a key's versions that could have created sig, or else the
+// key's own. It keeps a file from being uploaded for an older, classical signature.
+func algorithmsFor(k *wire.Key, sig signature) []lifecycle.Algorithm {
 	algs := []lifecycle.Algorithm{k.Alg}
 	for _, v := range k.Versions {
 		if v.Alg != "" && !slices.Contains(algs, v.Alg) {
 			algs = append(algs, v.Alg)
 		}
+	}
+	algs = slices.DeleteFunc(algs, func(alg lifecycle.Algorithm) bool { return alg.IsMLDSA() != isMLDSA(sig.bytes) })
+	if len(algs) == 0 {
+		return []lifecycle.Algorithm{k.Alg}
 	}
 	return algs
 }
