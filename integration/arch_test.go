@@ -137,7 +137,7 @@ func TestClientModules(t *testing.T) {
 		t.Fatal(err)
 	}
 	linked := slices.Compact(slices.Sorted(strings.FieldsSeq(string(out))))
-	want := []string{modulePath, "github.com/fxamacker/cbor/v2", "github.com/go-jose/go-jose/v4", "github.com/google/uuid", "github.com/x448/float16", "golang.org/x/crypto", "golang.org/x/mod"}
+	want := []string{"filippo.io/mldsa", modulePath, "github.com/fxamacker/cbor/v2", "github.com/go-jose/go-jose/v4", "github.com/google/uuid", "github.com/x448/float16", "golang.org/x/crypto", "golang.org/x/mod"}
 	if !slices.Equal(linked, want) {
 		t.Errorf("the client links %q, and not %q", linked, want)
 	}
