@@ -43,7 +43,7 @@ type unsettled struct {
 	marked    uint64 // the newest Settled record is about this one
 	postponed int    // times since then that there was something to mark
 
-	lost      chan struct{} // capacity 1: a request ended without a record
+	lost      chan struct{} // capacity 1: a request ended without a record, or waits for recovered
 	recovered chan struct{} // closed when nothing is left from before the start
 	once      sync.Once     // closes recovered
 }
@@ -124,7 +124,9 @@ func (s *Service) Run(ctx context.Context) {
 			break
 		}
 		s.Logger.Info("this node issues no certificates until the log has those that it was signing when it stopped; it tries again", "err", err)
-		background.Wait(ctx, pause)
+		// A waiting request ends the pause. After a long outage, the cause may be gone long before.
+		background.Wait(ctx, settlePause)
+		background.Wait(ctx, pause, s.unsettled.lost)
 		pause = min(2*pause, maxPause)
 	}
 	for ctx.Err() == nil {
@@ -267,6 +269,7 @@ func (s *Service) waitRecovered(ctx context.Context) error {
 		return nil
 	default:
 	}
+	s.unsettled.wake()
 	ctx, cancel := context.WithTimeout(ctx, recoveredWait)
 	defer cancel()
 	select {

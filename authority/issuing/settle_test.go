@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/chancery-project/chancery/authority/audit"
@@ -107,6 +108,27 @@ func TestStoppedBeforeTheRecord(t *testing.T) {
 	if again := f.unhanded(); !slices.Equal(again, lost) {
 		t.Errorf("after another start %v were revoked", again)
 	}
+}
+
+// TestRequestEndsBackoff: a node that started long before the quorum returned issues at once.
+func TestRequestEndsBackoff(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := build(t)
+		f.keep()
+		f.log.fail(errCut)
+		_, err := f.service.Issue(t.Context(), f.order(newKey(t), "a.test"))
+		code(t, err, "not_recorded")
+		f.restart()
+		run, stop := context.WithCancel(t.Context())
+		var running sync.WaitGroup
+		running.Go(func() { f.service.Run(run) })
+		defer func() { stop(); running.Wait() }()
+		time.Sleep(90 * time.Second) // to the middle of the longest pause
+		f.log.fail(nil)
+		if _, err := f.service.Issue(t.Context(), f.order(newKey(t), "b.test")); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // TestSettledWhileRunning: what a failed request leaves is revoked without a restart, and the
