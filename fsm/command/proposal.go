@@ -42,6 +42,15 @@ func (p Plan) check() error {
 	return b.Check()
 }
 
+// format returns Format6 if the plan needs it. A lower Format is not required of a plan, because
+// released nodes do not require it.
+func (p Plan) format() uint64 {
+	if b, err := p.Open(); err == nil && FormatOf(b) >= Format6 {
+		return FormatOf(b)
+	}
+	return 0
+}
+
 // OpenProposal asks the approvers to approve a change.
 type OpenProposal struct {
 	ID        string            `cbor:"1,keyasint"` // random, chosen by the proposer
@@ -51,6 +60,8 @@ type OpenProposal struct {
 }
 
 func (*OpenProposal) Kind() Kind { return KindOpenProposal }
+
+func (c *OpenProposal) format() uint64 { return c.Plan.format() }
 
 func (c *OpenProposal) Check() error {
 	if err := cmp.Or(lifecycle.CheckProposalID(c.ID), text("reason", c.Reason, true)); err != nil {
@@ -108,6 +119,8 @@ type ExecuteProposal struct {
 
 func (*ExecuteProposal) Kind() Kind { return KindExecuteProposal }
 
+func (c *ExecuteProposal) format() uint64 { return c.Plan.format() }
+
 func (c *ExecuteProposal) Check() error {
 	return cmp.Or(lifecycle.CheckProposalID(c.Proposal), c.Plan.check())
 }
@@ -142,6 +155,8 @@ type BreakGlass struct {
 }
 
 func (*BreakGlass) Kind() Kind { return KindBreakGlass }
+
+func (c *BreakGlass) format() uint64 { return c.Plan.format() }
 
 func (c *BreakGlass) Check() error {
 	return cmp.Or(text("reason", c.Reason, true), c.Plan.check())

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -158,4 +159,17 @@ func TestAlgorithmsNeedFormat6(t *testing.T) {
 	large := bind(ci, 2, f.nodes[0])
 	large.SPKI = make([]byte, command.MaxSPKIBytes+1)
 	f.prepared(2).no(state.FormatTooLow, large)
+}
+
+// A node of an older release cannot read such a plan, so it would not execute it.
+func TestPlansWithAlgorithmsNeedFormat6(t *testing.T) {
+	f := newFixtureWithFormat(t, command.Format5).active(1)
+	for _, name := range approverNames {
+		f.ok(approver(name, ed25519Key(name)))
+	}
+	f.ok(f.settings(func(s *lifecycle.Settings) { s.Approvals, s.BreakGlass = allRules(), []string{ledgertest.Admin} }))
+	rotation := f.rotationTo(2, lifecycle.ES384)
+	f.no(state.FormatTooLow, f.opening(1, rotation))
+	f.no(state.FormatTooLow, f.execution(1, rotation))
+	f.no(state.FormatTooLow, &command.BreakGlass{Plan: command.PlanOf(rotation), Reason: "now"})
 }
