@@ -291,7 +291,7 @@ func (n *node) create(k wire.CreateKey) {
 func (n *node) bind(key lifecycle.KeyID, version uint64) {
 	n.t.Helper()
 	v := n.ledger.View()
-	k, i := v.Key(key), v.Instance(key, version, n.ledger.NodeID())
+	k, i := v.Key(key).ForVersion(version), v.Instance(key, version, n.ledger.NodeID())
 	o, err := n.store.Generate(hsmtest.Context(n.t), hsm.Spec{ID: hsm.ObjectID(i.CKAID), Label: string(key), Alg: k.Alg, Bits: k.Bits})
 	if err != nil {
 		n.t.Fatal(err)

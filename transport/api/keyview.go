@@ -83,7 +83,10 @@ func (a *API) instance(v *state.View, ver *lifecycle.Version, i *lifecycle.Insta
 	}
 	if len(i.SPKI) > 0 {
 		w.SPKISHA256 = wire.Text(authority.SPKIHash(i.SPKI))
-		w.PEM = string(publish.EncodePEM(i.SPKI))
+		// Released SDKs parse the public keys of all versions, and could no longer sign with a classical key.
+		if k := v.Key(ver.Key); k.Alg.IsMLDSA() || !k.ForVersion(ver.Number).Alg.IsMLDSA() {
+			w.PEM = string(publish.EncodePEM(i.SPKI))
+		}
 	}
 	w.Certificate = instanceCert(v, i)
 	count := a.signed(v, i)
