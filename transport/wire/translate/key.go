@@ -87,7 +87,10 @@ func (b *builder) newKey(in *wire.CreateKey, plan *command.CreateKey) *command.C
 
 // algorithmOf returns the default algorithm of an existing key, or zero values if there is none.
 func algorithmOf(spki []byte) (lifecycle.Algorithm, int) {
-	public, _ := pqx509.ParsePKIXPublicKey(spki)
+	public, err := pqx509.ParsePKIXPublicKey(spki)
+	if err != nil { // public may be a nil *mldsa.PublicKey
+		return "", 0
+	}
 	switch key := public.(type) {
 	case *rsa.PublicKey:
 		return lifecycle.RS256, key.N.BitLen()

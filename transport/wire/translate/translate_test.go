@@ -108,3 +108,12 @@ func TestSetProfileRequiresASCIIHosts(t *testing.T) {
 		}
 	}
 }
+
+func TestShortMLDSAKeyIsNotMLDSA(t *testing.T) {
+	const spki = "MBEwCwYJYIZIAWUDBAMSAwIAAA==" // ML-DSA-65 with a key of one byte
+	body := `{"name":"ci","purpose":"artifact","sharing":{"no_escrow":true,"public_key":"` + spki + `"}}`
+	got, err := statement(wire.PathKeys, body, &command.CreateKey{Sharing: new(command.Sharing)}, nil, nil)
+	if err != nil || !strings.Contains(got, "algorithm: ES256\n") { // the default, with which the node refuses the key
+		t.Errorf("got error %v and\n%s", err, got)
+	}
+}
