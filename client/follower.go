@@ -137,12 +137,12 @@ func (f *Follower) schedule(c *wire.Confirmed) {
 		f.next = time.Time{}
 		return
 	}
-	if c.UnprovenAlgorithm != "" && f.TestAlgorithm != nil { // the verifier may be upgraded at any time
-		f.next = time.Now().Add(retestPolls * f.every())
-		return
-	}
 	life := float64(time.Until(c.ExpiresAt.Time()))
-	f.next = time.Now().Add(time.Duration(life * renewAfter * (0.9 + 0.2*rand.Float64())))
+	delay := time.Duration(life * renewAfter * (0.9 + 0.2*rand.Float64()))
+	if c.UnprovenAlgorithm != "" && f.TestAlgorithm != nil { // the verifier may be upgraded at any time
+		delay = min(delay, retestPolls*f.every())
+	}
+	f.next = time.Now().Add(delay)
 }
 
 func (f *Follower) log() *slog.Logger {

@@ -362,3 +362,19 @@ func eventually(t *testing.T, what string, is func() bool) {
 		}
 	}
 }
+
+func TestFailedAlgorithmTestDoesNotDelayRenewal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := newFakeCluster(t) // its confirmations last an hour
+		cluster.answer = func(c *wire.Confirmed) { c.UnprovenAlgorithm = "ML-DSA-65" }
+		for every, want := range map[time.Duration]time.Duration{10 * time.Second: time.Minute, 15 * time.Minute: 45 * time.Minute} {
+			f, _ := cluster.follow(t)
+			f.Every, f.TestAlgorithm = every, TestWithKeySet
+			step(t, f)
+			time.Sleep(want)
+			if step(t, f) == nil {
+				t.Errorf("polling every %s: no confirmation after %s", every, want)
+			}
+		}
+	})
+}
