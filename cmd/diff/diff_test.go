@@ -175,3 +175,15 @@ func TestEveryTermHasAFlag(t *testing.T) {
 		}
 	}
 }
+
+func TestKeySizeChangeIsReported(t *testing.T) {
+	was := &lifecycle.Key{ID: "ci", Alg: lifecycle.RS256, Bits: 4096, Newest: 1}
+	is := *was
+	is.Newest = 2
+	is.SetNewestAlgorithm(lifecycle.RS256, 2048)
+	changes := Compare(&State{keys: map[string]*lifecycle.Key{"ci": was}}, &State{keys: map[string]*lifecycle.Key{"ci": &is}})
+	const want = "signed with RS256 (4096 bits) and signs with RS256 (4096 bits); its newest version has RS256 (2048 bits)"
+	if len(changes) != 1 || changes[0].What != want {
+		t.Errorf("got %+v, want %q", changes, want)
+	}
+}

@@ -30,8 +30,8 @@ func (c *comparison) key(was, is *lifecycle.Key) {
 	}
 	c.policy(was, is)
 	name := string(is.ID)
-	if next := is.ForVersion(is.Newest).Alg; next != was.ForVersion(was.Newest).Alg || is.Alg != was.Alg {
-		c.add(Change{Subject: "key " + name, What: fmt.Sprintf("signed with %s and signs with %s; its newest version has %s", was.Alg, is.Alg, next),
+	if next := algorithm(is.ForVersion(is.Newest)); next != algorithm(was.ForVersion(was.Newest)) || algorithm(is) != algorithm(was) {
+		c.add(Change{Subject: "key " + name, What: fmt.Sprintf("signed with %s and signs with %s; its newest version has %s", algorithm(was), algorithm(is), next),
 			Note: "to undo a change of algorithm, use chancery rotation rollback before the activation, and chancery key rotate --alg after it"})
 	}
 	if before, after := c.custody(was), c.custody(is); before != after {
@@ -45,6 +45,13 @@ func (c *comparison) key(was, is *lifecycle.Key) {
 	case was.Pause != nil && is.Pause == nil:
 		c.add(Change{Subject: "key " + name, What: "has a rotation that goes on", Acts: c.is.acts(name, state.EventRotationResumed), Undo: typed("rotation", "pause", name, "--reason", was.Pause.Reason)})
 	}
+}
+
+func algorithm(k *lifecycle.Key) string {
+	if k.Bits != 0 {
+		return fmt.Sprintf("%s (%d bits)", k.Alg, k.Bits)
+	}
+	return string(k.Alg)
 }
 
 // custody describes who receives the key's new versions.
