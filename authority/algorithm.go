@@ -18,14 +18,20 @@ func (s *Service) checkAlgorithmChange(v *state.View, k *lifecycle.Key, c *comma
 	if err := k.CheckAlgorithmChange(c.Alg); err != nil {
 		return Refuse(state.Invalid, "", "%v", err)
 	}
-	if k.Sharing != nil {
-		dealt := *next
-		dealt.Sharing = &command.Sharing{Sharing: *k.Sharing, Provenance: lifecycle.Dealt}
-		if _, err := checkSharedMLDSA(v, &dealt); err != nil {
-			return err
-		}
+	if err := checkDealing(v, k, *next); err != nil {
+		return err
 	}
 	return s.requireAlgorithm(v, next)
+}
+
+// checkDealing is checkSharedMLDSA for the next version of k, which is dealt if k is shared, even if
+// k was adopted.
+func checkDealing(v *state.View, k *lifecycle.Key, next command.CreateKey) error {
+	if next.Sharing == nil && k.Sharing != nil {
+		next.Sharing = &command.Sharing{Sharing: *k.Sharing, Provenance: lifecycle.Dealt}
+	}
+	_, err := checkSharedMLDSA(v, &next)
+	return err
 }
 
 // algorithmChangeWarnings describes the verifiers and callers that the rotation cannot wait for.

@@ -208,9 +208,12 @@ func (s *Service) Rotate(ctx context.Context, req Request, spec RotateSpec) (Res
 		next := &command.CreateKey{Alg: k.Alg, Bits: k.Bits, Policy: k.Policy, Instances: c.Instances, Sharing: c.Sharing}
 		if c.Alg != "" {
 			next.Alg, next.Bits = c.Alg, c.Bits
-			if err := s.checkAlgorithmChange(v, k, c, next); err != nil {
-				return nil, err
-			}
+			err = s.checkAlgorithmChange(v, k, c, next)
+		} else {
+			err = checkDealing(v, k, *next)
+		}
+		if err != nil {
+			return nil, err
 		}
 		if warnings, err = s.checkKeyStores(v, next); err != nil {
 			return nil, err
