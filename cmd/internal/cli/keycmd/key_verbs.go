@@ -8,6 +8,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/custody"
 	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
+	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -65,7 +66,7 @@ func runKeyRotate(s *cmdutil.Session) error {
 		return cmdutil.Usagef("--node requires --custody shared")
 	}
 	if s.Bool("from-keystores") {
-		if r.Pairs, err = lostPairs(s, s.Arg(0)); err != nil {
+		if r.Pairs, err = lostPairs(s, s.Arg(0), r); err != nil {
 			return err
 		}
 	}
@@ -269,8 +270,9 @@ func revokeKey(s *cmdutil.Session) error {
 	return operation.RunRevocation(s, cmdutil.WithName(s, (*client.Client).Revoke, r))
 }
 
-// lostPairs finds the key pairs that nodes have for the next version of a key, by node.
-func lostPairs(s *cmdutil.Session, name string) (map[string]string, error) {
+// lostPairs finds the key pairs that nodes have for the next version of a key, by node. They must
+// fit the algorithm of r, because a rotation that cannot use them would still take their version number.
+func lostPairs(s *cmdutil.Session, name string, r wire.Rotate) (map[string]string, error) {
 	c, err := s.Client()
 	if err != nil {
 		return nil, err
@@ -284,11 +286,15 @@ func lostPairs(s *cmdutil.Session, name string) (map[string]string, error) {
 		newest = max(newest, v.Version)
 	}
 	label := fmt.Sprintf("%s/%d", name, newest+1)
+	want := pairKind(k.Alg, k.Bits)
+	if r.Alg != "" {
+		want = pairKind(compose.NewAlgorithm(r.Alg, r.Bits))
+	}
 	nodes, err := cmdutil.ListAll(s, (*client.Client).Nodes)
 	if err != nil {
 		return nil, err
 	}
-	pairs := map[string]string{}
+	pairs, other := map[string]string{}, ""
 	for _, n := range nodes.Items {
 		if n.Status != lifecycle.Member || !slices.Contains(n.Roles, "signer") {
 			continue
@@ -298,15 +304,35 @@ func lostPairs(s *cmdutil.Session, name string) (map[string]string, error) {
 			return nil, fmt.Errorf("list the key store of %s: %w", n.Name, err)
 		}
 		for _, o := range l.Items {
-			if o.Label == label {
+			if o.Label == label && o.Algorithm == want {
 				pairs[n.Name] = o.ID
+			} else if o.Label == label {
+				other = o.Algorithm
 			}
 		}
+	}
+	if len(pairs) == 0 && other != "" {
+		return nil, cmdutil.Usagef("the key pairs called %s are %s, not %s: pass the --alg and --bits of the lost version", label, other, want)
 	}
 	if len(pairs) == 0 {
 		return nil, cmdutil.Usagef("no key store has a key pair called %s: chancery node orphans", label)
 	}
 	return pairs, nil
+}
+
+// pairKind returns the wire.Orphan.Algorithm of a key pair for alg.
+func pairKind(alg lifecycle.Algorithm, bits int) string {
+	switch alg {
+	case lifecycle.ES256:
+		return "P-256"
+	case lifecycle.ES384:
+		return "P-384"
+	case lifecycle.EdDSA:
+		return "Ed25519"
+	case lifecycle.RS256, lifecycle.PS256:
+		return fmt.Sprintf("RSA %d", bits)
+	}
+	return string(alg)
 }
 
 func versionFlag(defaultText string) cmdutil.Flag {

@@ -1,0 +1,38 @@
+package keycmd_test
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/chancery-project/chancery/cmd/internal/cli/clitest"
+	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+func TestLostVersionWithAnotherAlgorithm(t *testing.T) {
+	rotations := 0
+	node := func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case wire.Path(wire.PathKey, "ci"):
+			clitest.Respond(w, wire.Key{Name: "ci", Alg: lifecycle.ES256, Versions: []wire.Version{{Version: 1, State: lifecycle.Active}}})
+		case wire.PathNodes:
+			n := wire.Node{Name: "n1", Status: lifecycle.Member, Roles: []string{"signer"}}
+			n.Addrs.API = "http://" + r.Host
+			clitest.Pages([]wire.Node{n})(w, r)
+		case wire.Path(wire.PathOrphans, "n1"):
+			clitest.Pages([]wire.Orphan{{ID: "0a", Label: "ci/2", Algorithm: "ML-DSA-65"}})(w, r)
+		default:
+			rotations++
+			clitest.Respond(w, wire.Operation{RequestID: "r-1", Reached: wire.Committed, Committed: &wire.Reached{At: 1}})
+		}
+	}
+	const rotate = "key rotate ci --from-keystores --wait committed"
+	if got := clitest.Run(t, node, rotate); got.Code != cmdutil.ExitUsage || !strings.Contains(got.Stderr, "are ML-DSA-65, not P-256") || rotations != 0 {
+		t.Errorf("without --alg: got %+v after %d rotations, want a usage error", got, rotations)
+	}
+	if got := clitest.Run(t, node, rotate+" --alg ML-DSA-65"); got.Code != cmdutil.ExitOK || rotations != 1 {
+		t.Errorf("with --alg: got %+v after %d rotations", got, rotations)
+	}
+}
