@@ -153,6 +153,7 @@ var failures = []struct {
 	{publish.ErrUntrusted, wire.InstanceNotFound, "", "it may not be trusted; an auditor sees it in chancery key show NAME"},
 	{publish.ErrSeveral, wire.AmbiguousPrefix, "", "name one with --kid"},
 	{publish.ErrFormat, wire.Invalid, "", ""},
+	{publish.ErrNotSSH, wire.Invalid, "", "choose the format pem, der or jwks, or a version with another algorithm"},
 	{publish.ErrNoList, wire.WrongPurpose, "", "chancery key list --purpose ssh"},
 
 	{os.ErrDeadlineExceeded, wire.BodyTimedOut, "the body did not arrive in time", "send it faster, or by digest"},

@@ -79,7 +79,7 @@ func TestEverySentinel(t *testing.T) {
 		"audit.ErrUnavailable": audit.ErrUnavailable, "audit.ErrBusy": audit.ErrBusy, "audit.ErrInvalid": audit.ErrInvalid, "audit.ErrClosed": audit.ErrClosed,
 		"publish.ErrNoKey": publish.ErrNoKey, "publish.ErrNoInstance": publish.ErrNoInstance, "publish.ErrUntrusted": publish.ErrUntrusted,
 		"publish.ErrNoStatusKey": publish.ErrNoStatusKey, "publish.ErrSigningBusy": publish.ErrSigningBusy,
-		"publish.ErrSeveral": publish.ErrSeveral, "publish.ErrFormat": publish.ErrFormat,
+		"publish.ErrSeveral": publish.ErrSeveral, "publish.ErrFormat": publish.ErrFormat, "publish.ErrNotSSH": publish.ErrNotSSH,
 		"deadline": context.DeadlineExceeded, "canceled": context.Canceled, "timeout": os.ErrDeadlineExceeded, "body": &http.MaxBytesError{Limit: 3},
 	}
 	for name, err := range all {

@@ -27,6 +27,8 @@ var (
 	ErrSeveral = errors.New("several public keys match: name one with its kid")
 	// ErrFormat is returned for an export format that does not exist.
 	ErrFormat = errors.New("unknown export format: choose pem, der, jwks, ssh or krl")
+	// ErrNotSSH is returned when an ML-DSA key was requested in an OpenSSH format.
+	ErrNotSSH = errors.New("OpenSSH has no format for ML-DSA keys")
 	// ErrNoList is returned when an OpenSSH revocation list is requested for a key with
 	// another purpose.
 	ErrNoList = errors.New("only keys of purpose ssh have a revocation list of OpenSSH")

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"filippo.io/mldsa"
 	"golang.org/x/crypto/ssh"
 
 	"github.com/chancery-project/chancery/authority/hsm"
@@ -140,6 +141,9 @@ func sshKey(spki []byte) (ssh.PublicKey, error) {
 	pub, err := hsm.ParseSPKI(spki)
 	if err != nil {
 		return nil, err
+	}
+	if _, ok := pub.(*mldsa.PublicKey); ok {
+		return nil, ErrNotSSH
 	}
 	key, err := ssh.NewPublicKey(pub)
 	if err != nil {
