@@ -73,3 +73,15 @@ func TestBadRequests(t *testing.T) {
 		}
 	}
 }
+
+func TestFindUsesAlgorithmOfVersion(t *testing.T) {
+	instances := []wire.Instance{{KID: "a", Node: "n1", MaySign: true, PEM: "a"}}
+	k := &wire.Key{Name: "ci", Alg: lifecycle.MLDSA65, ActiveVersion: 2, Versions: []wire.Version{
+		{Version: 2, Instances: instances}, {Version: 1, Alg: lifecycle.ES256, Instances: instances}}}
+	if i, err := find(k, reference{key: "ci", version: 1}, ""); err != nil || i.Alg != lifecycle.ES256 {
+		t.Errorf("version 1: got %+v and error %v, want ES256", i, err)
+	}
+	if _, err := find(k, reference{key: "ci"}, ""); err == nil || !strings.Contains(err.Error(), "ML-DSA-65, which cosign cannot verify") {
+		t.Errorf("the active version: %v", err)
+	}
+}

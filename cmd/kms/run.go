@@ -134,8 +134,12 @@ func verify(ctx context.Context, c *client.Client, ref reference, signature, dig
 	if err != nil {
 		return err
 	}
+	alg, err := algorithmOf(k, ref)
+	if err != nil {
+		return err
+	}
 	r := wire.VerifyRequest{Signature: signature}
-	if r.Message, r.Digest, r.Hash, err = input(k.Alg, digest, in); err != nil {
+	if r.Message, r.Digest, r.Hash, err = input(alg, digest, in); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
@@ -220,16 +224,17 @@ func choose(ctx context.Context, c *client.Client, ref reference) (*instance, er
 // the reference names is binding.
 func find(k *wire.Key, ref reference, answered string) (found *instance, err error) {
 	number := cmp.Or(ref.version, k.ActiveVersion)
+	alg, err := algorithmOf(k, ref)
+	if err != nil {
+		return nil, err
+	}
 	for _, v := range k.Versions {
 		for _, i := range v.Instances {
 			if v.Version != number || i.PEM == "" || ref.node != "" && i.Node != ref.node || ref.version == 0 && !i.MaySign {
 				continue
 			}
 			if found == nil || i.Node == answered {
-				if k.Alg.IsMLDSA() {
-					return nil, fmt.Errorf("key %s has the algorithm %s, which cosign cannot verify: use chancery sign, or a key with ES256", k.Name, k.Alg)
-				}
-				found = &instance{KID: string(i.KID), Alg: k.Alg, PEM: i.PEM}
+				found = &instance{KID: string(i.KID), Alg: alg, PEM: i.PEM}
 			}
 		}
 	}
@@ -240,6 +245,20 @@ func find(k *wire.Key, ref reference, answered string) (found *instance, err err
 		return nil, fmt.Errorf("%s has no key pair that fits chancery://%s: chancery key show %s", k.Name, ref, k.Name)
 	}
 	return found, nil
+}
+
+// algorithmOf returns the algorithm of the version in ref, or else the key's.
+func algorithmOf(k *wire.Key, ref reference) (lifecycle.Algorithm, error) {
+	alg := k.Alg
+	for _, v := range k.Versions {
+		if v.Version == ref.version {
+			alg = cmp.Or(v.Alg, alg)
+		}
+	}
+	if alg.IsMLDSA() {
+		return "", fmt.Errorf("key %s has the algorithm %s, which cosign cannot verify: use chancery sign, or a key with ES256", ref, alg)
+	}
+	return alg, nil
 }
 
 // SignsNoMore returns the reason why a key has no active version.
