@@ -85,3 +85,13 @@ func TestFindUsesAlgorithmOfVersion(t *testing.T) {
 		t.Errorf("the active version: %v", err)
 	}
 }
+
+// A node would accept the first bytes of the message if an ML-DSA version of the key has signed them.
+func TestLongMessageIsNotTruncated(t *testing.T) {
+	if message, _, _, err := input(lifecycle.EdDSA, nil, bytes.NewReader(make([]byte, wire.MaxMessageBytes))); err != nil || len(message) != wire.MaxMessageBytes {
+		t.Errorf("the longest message: got %d bytes and error %v", len(message), err)
+	}
+	if message, _, _, err := input(lifecycle.EdDSA, nil, bytes.NewReader(make([]byte, 2*wire.MaxMessageBytes))); err == nil {
+		t.Errorf("a longer message: got %d bytes and no error", len(message))
+	}
+}

@@ -180,6 +180,9 @@ func input(alg lifecycle.Algorithm, digest []byte, in io.Reader) (message, sum [
 			return nil, nil, "", fmt.Errorf("cosign sends a digest, and %s signs messages: choose a key with ES256", alg)
 		}
 		message, err = io.ReadAll(io.LimitReader(in, wire.MaxMessageBytes+1))
+		if len(message) > wire.MaxMessageBytes {
+			return nil, nil, "", fmt.Errorf("%s signs messages of at most %d bytes: choose a key with ES256", alg, wire.MaxMessageBytes)
+		}
 		return message, nil, "", err
 	case lifecycle.SHA384:
 		h = sha512.New384()
