@@ -173,3 +173,28 @@ func TestPlansWithAlgorithmsNeedFormat6(t *testing.T) {
 	f.no(state.FormatTooLow, f.execution(1, rotation))
 	f.no(state.FormatTooLow, &command.BreakGlass{Plan: command.PlanOf(rotation), Reason: "now"})
 }
+
+func TestNewAlgorithmFollowsPolicyRule(t *testing.T) {
+	f := governed(t)
+	rotation := f.rotationTo(2, mldsa65)
+	f.no(state.ApprovalRequired, rotation)
+	f.ok(f.opening(1, rotation))
+	if p := f.proposal(1); p.Verb != lifecycle.ApprovePolicy || !slices.Contains(p.Intent, "algorithm: ML-DSA-65") {
+		t.Errorf("the proposal has the verb %s and the lines %q", p.Verb, p.Intent)
+	}
+	f.no(state.NotApproved, f.execution(1, rotation))
+	f.approvedBy(1, "alice", "bob")
+	f.no(state.IntentMismatch, f.execution(1, f.rotationTo(2, lifecycle.MLDSA44)))
+	f.ok(f.execution(1, rotation))
+	f.wantAlgorithms(es256, es256, mldsa65)
+}
+
+func TestApprovedAlgorithmIsForOneVersion(t *testing.T) {
+	f := governed(t)
+	f.ok(f.opening(1, f.rotationTo(2, mldsa65)))
+	f.approvedBy(1, "alice", "bob")
+	f.ok(f.rotationTo(2, "")) // a plain rotation needs no approval
+	f.ok(&command.Revoke{Key: ci, Versions: []uint64{2}, Reason: lifecycle.Superseded})
+	f.no(state.Conflict, f.execution(1, f.rotationTo(2, mldsa65)))
+	f.no(state.IntentMismatch, f.execution(1, f.rotationTo(3, mldsa65)))
+}

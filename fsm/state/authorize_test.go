@@ -53,6 +53,7 @@ func permissionCases(p *pki) []permissionCase {
 		{p.editPolicy(lifecycle.Minute), "operator:ci"},
 		{&command.SetPolicy{Key: "cd", Policy: published.Policy}, "operator:cd operator:ci"},
 		{&command.PrepareVersion{Key: ci, Version: 2}, "operator:ci"},
+		{&command.PrepareVersion{Key: ci, Version: 2, Alg: lifecycle.MLDSA65}, "operator:ci"},
 		{&command.PrepareVersion{Key: corp, Version: 2, Sharing: escrowed()}, "admin:corp admin:root"},
 		{early(1), "operator:ci"},
 		{resume(1), "operator:ci"},
