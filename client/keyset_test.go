@@ -241,7 +241,9 @@ func TestFetchKeySet(t *testing.T) {
 }
 
 func FuzzVerifyJWT(f *testing.F) {
-	ks, err := ParseKeySet([]byte(`{"keys":[{"kty":"OKP","crv":"Ed25519","alg":"EdDSA","use":"sig","kid":"kPrK_qmxVWaYVA9wwBF6Iuo3vVzz7TxHCTwXBygrS4k","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}`))
+	pq := newAKPSigner(f)
+	f.Add(newAKPSigner(f).token("ML-DSA-44", pq.kid))
+	ks, err := ParseKeySet([]byte(`{"keys":[` + pq.jwk + `,{"kty":"OKP","crv":"Ed25519","alg":"EdDSA","use":"sig","kid":"kPrK_qmxVWaYVA9wwBF6Iuo3vVzz7TxHCTwXBygrS4k","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}`))
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -268,6 +270,7 @@ func FuzzParseKeySet(f *testing.F) {
 	f.Add([]byte(`{"keys":[{"kty":"OKP","crv":"Ed25519","alg":"EdDSA","kid":"kPrK_qmxVWaYVA9wwBF6Iuo3vVzz7TxHCTwXBygrS4k","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}`))
 	f.Add([]byte(`{"keys":[{"kty":"RSA","n":"AQ","e":"AQAB"}]}`))
 	f.Add([]byte(`{"keys":[{"kty":"oct","k":"AQ"}]}`))
+	f.Add([]byte(`{"keys":[` + newAKPSigner(f).jwk + `]}`))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		ks, err := ParseKeySet(b)
 		if err != nil {

@@ -211,6 +211,15 @@ func FuzzRawECDSA(f *testing.F) {
 func FuzzParseSPKI(f *testing.F) {
 	f.Add(spkiOf(f, &ecdsaKey(f, elliptic.P256()).PublicKey))
 	f.Add(spkiOf(f, ed25519.PublicKey(make([]byte, 32))))
+	pq, err := hsm.GenerateInMemory(lifecycle.MLDSA44, 0)
+	if err != nil {
+		f.Fatal(err)
+	}
+	spki, err := hsm.MarshalSPKI(pq.Public())
+	if err != nil {
+		f.Fatal(err)
+	}
+	f.Add(spki)
 	f.Fuzz(func(t *testing.T, spki []byte) {
 		pub, err := hsm.ParseSPKI(spki)
 		if err != nil {

@@ -13,7 +13,13 @@ func FuzzBlocks(f *testing.F) {
 		f.Add(b)
 	}
 	f.Add(p.web.Raw)
+	pq := newMLDSAFile(f)
+	f.Add(pq.encode(signatureAlgorithm(18), seedOnly(pq.key.Bytes())))
+	f.Add(pq.encode(signatureAlgorithm(18), seedAndExpanded(pq.key.Bytes(), pq.expanded)))
 	f.Fuzz(func(t *testing.T, b []byte) {
+		if key, err := PrivateKey("file", b); err == nil && key.Public() == nil {
+			t.Fatal("a private key without a public key")
+		}
 		blocks, err := Blocks("file", b)
 		if err != nil {
 			if !strings.Contains(err.Error(), "file") {

@@ -198,6 +198,9 @@ func TestCosignAndKeytoolFiles(t *testing.T) {
 
 func FuzzParse(f *testing.F) {
 	f.Add(scryptPKCS8(f, 2))
+	pq := newMLDSA(f)
+	f.Add(akp("ML-DSA-44", pq.PublicKey().Bytes(), pq.Bytes()))
+	f.Add(encryptedMLDSA(f, pq.Bytes()))
 	f.Add([]byte("\x30\x0e\x02\x01\x03\x30\x00\x30\x07\x30\x00\x04\x00\x02\x01\x01"))
 	f.Add([]byte("-----BEGIN EC PRIVATE KEY-----\nProc-Type: 4,ENCRYPTED\nDEK-Info: DES-CBC,0011223344556677\n\nAAAAAAAAAAA=\n-----END EC PRIVATE KEY-----\n"))
 	f.Fuzz(func(t *testing.T, data []byte) {
