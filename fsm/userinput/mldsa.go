@@ -62,5 +62,6 @@ func parseMLDSA(der []byte) (crypto.Signer, error) {
 // K and tr, and tr is the hash of the public key (FIPS 204, algorithms 6 and 24).
 func expands(public *mldsa.PublicKey, expanded []byte) bool {
 	const trOffset, trSize = 64, 64
-	return len(expanded) > trOffset+trSize && bytes.Equal(expanded[trOffset:trOffset+trSize], sha3.SumSHAKE256(public.Bytes(), trSize))
+	size := map[mldsa.Parameters]int{mldsa.MLDSA44(): 2560, mldsa.MLDSA65(): 4032, mldsa.MLDSA87(): 4896}[public.Parameters()] // table 2
+	return len(expanded) == size && bytes.Equal(expanded[trOffset:trOffset+trSize], sha3.SumSHAKE256(public.Bytes(), trSize))
 }

@@ -70,6 +70,7 @@ func TestMLDSAPrivateKey(t *testing.T) {
 		{f.encode(alg, seedAndExpanded(append(slices.Clone(seed), 0), f.expanded)), "seed has 33 bytes instead of 32"},
 		{f.encode(alg, seedAndExpanded(seed, newMLDSAFile(t).expanded)), "does not belong to its expanded key"},
 		{f.encode(alg, seedAndExpanded(seed, nil)), "does not belong to its expanded key"},
+		{f.encode(alg, seedAndExpanded(seed, f.expanded[:4031])), "does not belong to its expanded key"},
 		{f.encode(signatureAlgorithm(17), seedAndExpanded(seed, f.expanded)), "does not belong to its expanded key"},
 		{f.encode(withNull, seedOnly(seed)), "algorithm identifier has parameters"},
 		{f.encode(signatureAlgorithm(33), seedOnly(seed)), "unsupported type HashML-DSA"},
