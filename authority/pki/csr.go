@@ -151,6 +151,8 @@ func verifyKey(csr *x509.CertificateRequest) (r *Request, err error) {
 	switch csr.SignatureAlgorithm {
 	case x509.ECDSAWithSHA256, x509.ECDSAWithSHA384, x509.ECDSAWithSHA512, x509.PureEd25519, x509.SHA256WithRSA, x509.SHA384WithRSA,
 		x509.SHA512WithRSA, x509.SHA256WithRSAPSS, x509.SHA384WithRSAPSS, x509.SHA512WithRSAPSS:
+	case x509.UnknownSignatureAlgorithm:
+		return nil, errors.New("its signature algorithm is not supported: use ECDSA, Ed25519 or RSA, with SHA-256 or better")
 	default:
 		return nil, fmt.Errorf("signed with %s: use SHA-256 or better", csr.SignatureAlgorithm)
 	}

@@ -154,3 +154,11 @@ func FuzzParseCSR(f *testing.F) {
 		}
 	})
 }
+
+func TestCSRWithUnknownSignatureAlgorithm(t *testing.T) {
+	// crypto/x509 reports this for ML-DSA.
+	_, err := verifyKey(&x509.CertificateRequest{SignatureAlgorithm: x509.UnknownSignatureAlgorithm})
+	if err == nil || !strings.Contains(err.Error(), "signature algorithm is not supported") {
+		t.Errorf("got error %v", err)
+	}
+}
