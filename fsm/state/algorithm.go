@@ -32,11 +32,15 @@ func (v *View) AlgorithmHoldouts(k *lifecycle.Key, now lifecycle.Instant) (holdo
 		}
 		h := ConsumerStatus{Consumer: c, Expect: c.Expect, Waiver: c.Waiver(k.ID, k.Newest, lifecycle.GateActivate, now)}
 		for _, row := range v.ConfirmationsOf(c.Name, k.ID) {
-			if row.Standing(now) && v.ProvesNextAlgorithm(k, row) {
+			switch {
+			case !row.Standing(now):
+			case v.ProvesNextAlgorithm(k, row):
 				h.Have++
+			default: // it would break, even if the expected number of instances is reached without it
+				h.Still++
 			}
 		}
-		if h.Blocks() {
+		if h.Expect = max(h.Expect, h.Have+h.Still); h.Blocks() {
 			holdouts = append(holdouts, h)
 		}
 	}

@@ -63,6 +63,9 @@ func TestNewAlgorithmIsPublishedAfterProof(t *testing.T) {
 	f.proveAlgorithm(2, "a")
 	wantBlocked()
 	f.proveAlgorithm(2, "b")
+	f.says(confirming(eu, f.kids(1), f.kids(1), "more-than-expected"))
+	wantBlocked()
+	f.proveAlgorithm(2, "more-than-expected")
 	f.pass(lifecycle.Day) // a proof expires with its confirmation
 	wantBlocked()
 	f.proveAlgorithm(2, "a", "b")

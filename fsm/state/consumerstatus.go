@@ -14,7 +14,7 @@ type ConsumerStatus struct {
 	Expect   int               // instances that have to
 	LastAt   lifecycle.Instant // last confirmation of any instance for the key, whatever it confirmed; 0 = none
 	Lapsed   bool              // it has confirmed before, and all its confirmations have expired
-	Still    int               // gate withdraw: instances that said they still use a kid of the version
+	Still    int               // gate withdraw: instances that said they still use a kid of the version; for a new algorithm, those that have not proven it
 	Waiver   *lifecycle.Waiver // lets the gate open without this consumer; nil = none
 }
 
