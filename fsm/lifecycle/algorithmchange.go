@@ -1,6 +1,7 @@
 package lifecycle
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 )
@@ -66,15 +67,34 @@ func (k *Key) CheckAlgorithmChange(alg Algorithm) error {
 	return k.PolicyFor(alg).Check(k.Purpose, alg)
 }
 
-// PolicyFor returns the policy that the key gets when a version with alg is activated. A key that may
-// sign any message may also sign its digest, if the algorithm can.
+// DigestPolicy is what a key's policy said about digests, before an algorithm made that impossible.
+type DigestPolicy struct {
+	Allowed bool   `cbor:"1,keyasint,omitempty"`
+	Hashes  []Hash `cbor:"2,keyasint,omitempty"`
+}
+
+// PolicyFor returns the policy that the key gets when a version with alg is activated. A key that can
+// sign digests again gets its DigestPolicy back, and one that never could gets the default.
 func (k *Key) PolicyFor(alg Algorithm) Policy {
-	p := k.Policy
+	p, was := k.Policy, cmp.Or(k.Digests, &DigestPolicy{Allowed: true})
 	switch {
 	case alg.SignsMessages() && !k.Alg.SignsMessages():
 		p.Inputs, p.Hashes = slices.DeleteFunc(slices.Clone(p.Inputs), func(in string) bool { return in == InputDigest }), nil
-	case !alg.SignsMessages() && k.Alg.SignsMessages() && p.Allows(InputMessage):
-		p.Inputs = append(slices.Clip(p.Inputs), InputDigest)
+	case !alg.SignsMessages() && k.Alg.SignsMessages() && was.Allowed && p.Allows(InputMessage):
+		if hashes := Intersect(was.Hashes, alg.DigestHashes()); len(hashes) > 0 || len(was.Hashes) == 0 {
+			p.Inputs, p.Hashes = append(slices.Clip(p.Inputs), InputDigest), hashes
+		}
 	}
 	return p
+}
+
+// AdoptAlgorithm makes alg the key's algorithm, with the policy of PolicyFor.
+func (k *Key) AdoptAlgorithm(alg Algorithm, bits int) {
+	policy := k.PolicyFor(alg)
+	if !alg.SignsMessages() {
+		k.Digests = nil
+	} else if !k.Alg.SignsMessages() {
+		k.Digests = &DigestPolicy{Allowed: k.Policy.Allows(InputDigest), Hashes: k.Policy.Hashes}
+	}
+	k.Alg, k.Bits, k.Policy, k.PolicyVersion = alg, bits, policy, k.PolicyVersion+1
 }

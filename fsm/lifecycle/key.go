@@ -48,6 +48,8 @@ type Key struct {
 
 	// Algorithms is empty if all versions have Alg and Bits. It is ordered by version. From Format 6 on.
 	Algorithms []VersionAlgorithm `cbor:"24,keyasint,omitempty"`
+	// Digests is set while the key has moved to an algorithm that cannot sign digests. From Format 6 on.
+	Digests *DigestPolicy `cbor:"25,keyasint,omitempty"`
 }
 
 // Revocation says why a version or instance must not be trusted, and since when.

@@ -88,6 +88,5 @@ func (x *tx) adoptAlgorithm(k *lifecycle.Key) {
 	}
 	x.record(Leaf{Kind: EventKeyPolicyChanged, Key: k.ID, Before: strconv.FormatUint(k.PolicyVersion, 10), After: strconv.FormatUint(k.PolicyVersion+1, 10),
 		Detail: fmt.Sprintf("version %d changes the algorithm from %s to %s", k.Active, k.Alg, next.Alg)})
-	k.Policy, k.PolicyVersion = k.PolicyFor(next.Alg), k.PolicyVersion+1
-	k.Alg, k.Bits = next.Alg, next.Bits
+	k.AdoptAlgorithm(next.Alg, next.Bits)
 }
