@@ -133,7 +133,7 @@ func signedBy(p *lifecycle.Principal, namespace string, text, signature []byte) 
 const SessionPrefix = "chysession_"
 
 // SessionLabel is the label of a console session's token.
-const SessionLabel = "console"
+const SessionLabel = lifecycle.SessionLabel
 
 // sessionTTL is how long a session lasts at most.
 const sessionTTL = 8 * lifecycle.Hour
