@@ -47,7 +47,7 @@ func (a *API) OpenSession(r *http.Request, idToken, principal string) (login wir
 	req.Header.Set("Content-Type", wire.TypeJSON)
 	req.Header.Set("Authorization", wire.BearerScheme+idToken)
 	if principal != "" {
-		if err := lifecycle.CheckName("principal", principal); err != nil {
+		if err := lifecycle.CheckPrincipalName(principal); err != nil {
 			return login, wire.Errorf(wire.Invalid, "%v", err)
 		}
 		req.Header.Set(wire.HeaderPrincipal, principal)

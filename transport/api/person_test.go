@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/pem"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
@@ -303,4 +304,13 @@ func TestAPITokenCannotPassAsSession(t *testing.T) {
 		t.Fatal(o, err)
 	}
 	_ = refused(t, n.ask("forged", "GET", wire.PathWhoAmI, nil), wire.Unauthenticated)
+}
+
+func TestConsoleSelectsPrincipalWithDot(t *testing.T) {
+	n := startWithSSO(t)
+	n.change(wire.PathPrincipals, wire.AddPrincipal{Name: "carol.smith", Roles: []string{"auditor"}, JWTs: []string{"corp sub=carol"}})
+	login, err := n.api.OpenSession(httptest.NewRequestWithContext(t.Context(), "POST", wire.PathConsoleSSO, nil), secrets["carol"], "carol.smith")
+	if err != nil || login.Principal != "carol.smith" {
+		t.Errorf("got the principal %q, %v; want carol.smith", login.Principal, err)
+	}
 }
