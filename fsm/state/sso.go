@@ -35,7 +35,7 @@ func refuseSSOOnly(p *lifecycle.Principal) Outcome {
 func (x *tx) checkSSORules(old *lifecycle.Principal, r *command.PrincipalRecord) Outcome {
 	for _, rule := range r.Identities {
 		known := old != nil && old.SSOOnly && slices.ContainsFunc(old.Identities, rule.Same)
-		if r.SSOOnly && !known && x.IDP(rule.IDP).SSO == nil {
+		if p := x.IDP(rule.IDP); r.SSOOnly && !known && p != nil && p.SSO == nil {
 			return refuse(Invalid, r.Name, "the principal is limited to single sign-on, but identity provider %s was added without --sso", rule.IDP)
 		}
 	}

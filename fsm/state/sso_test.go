@@ -139,18 +139,40 @@ func TestRecoveryReappliesSSOOnly(t *testing.T) {
 	restored.ok(dana)
 	restored.ok(restored.tokenFor("dana", "token-before", ""))
 	lost.ok(replacing(dana, true))
+	restored.reapplyFrom(lost)
+	if v := restored.l.View(); !v.Principal("dana").SSOOnly || v.Token("token-before").RevokedAt == 0 {
+		t.Errorf("principal %+v, token %+v", v.Principal("dana"), v.Token("token-before"))
+	}
+}
+
+// The backup is from before the provider had single sign-on.
+func TestRecoveryNarrowsSSOOnlyPrincipalOfWorkloadProvider(t *testing.T) {
+	lost, restored := newFixture(t), newFixture(t)
+	dana := job(t, "dana", "github sub=dana")
+	lost.ok(ssoProvider())
+	lost.ok(dana)
+	restored.ok(github(idpKey("k1")))
+	restored.ok(dana)
+	narrowed := replacing(dana, true)
+	narrowed.Principal.Grants = nil
+	lost.ok(narrowed)
+	restored.reapplyFrom(lost)
+	if p := restored.l.View().Principal("dana"); !p.SSOOnly || len(p.Grants) > 0 {
+		t.Errorf("got %+v, want single sign-on only and no roles", p)
+	}
+}
+
+func (f *fixture) reapplyFrom(lost *fixture) {
+	f.Helper()
 	var records []lifecycle.Withdrawal
 	err := lost.l.View().Withdrawals(0, func(_ uint64, w *lifecycle.Withdrawal) bool {
 		records = append(records, *w)
 		return true
 	})
 	if err != nil {
-		t.Fatal(err)
+		f.Fatal(err)
 	}
-	restored.ok(&command.ReapplyWithdrawals{Records: records})
-	if v := restored.l.View(); !v.Principal("dana").SSOOnly || v.Token("token-before").RevokedAt == 0 {
-		t.Errorf("principal %+v, token %+v", v.Principal("dana"), v.Token("token-before"))
-	}
+	f.ok(&command.ReapplyWithdrawals{Records: records})
 }
 
 func TestProposalBelongsToPerson(t *testing.T) {
