@@ -293,12 +293,16 @@ func (x *tx) adoptOrphans(collected map[lifecycle.Source]*lifecycle.Token) {
 		row := *t
 		for range len(collected) { // bounded, because a faulty leader can record a cycle
 			parent := collected[row.Source]
-			if parent == nil || parent.Source == "" {
+			if parent == nil {
 				break
 			}
-			row.Source, row.Person = parent.Source, cmp.Or(row.Person, parent.Person)
+			// A token that a proposal created has a person, but no source.
+			row.Source, row.Person = cmp.Or(parent.Source, row.Source), cmp.Or(row.Person, parent.Person)
+			if parent.Source == "" {
+				break
+			}
 		}
-		if row.Source != t.Source {
+		if row.Source != t.Source || row.Person != t.Person {
 			put(x, TableTokens, row.ID, &row)
 		}
 	}

@@ -218,6 +218,23 @@ func TestPersonOutlastsCollectedToken(t *testing.T) {
 	}
 }
 
+// The token of an approved proposal has a person, but no source.
+func TestPersonOutlastsCollectedTokenWithoutSource(t *testing.T) {
+	p := newPKI(t)
+	cmd := p.l.Command(p.tokenFor("web-01", "token-short", ""))
+	cmd.Header.Person = personCarol
+	if o := p.propose(cmd); !o.OK() {
+		t.Fatal(o)
+	}
+	p.addTokenFrom("token:token-short", "token-long", 20*lifecycle.Day)
+	p.pass(8 * lifecycle.Day)
+	p.collect("day 8", "token-short")
+	p.ok(revokeSources(personCarol.Source()))
+	if p.l.View().Token("token-long").RevokedAt == 0 {
+		t.Error("the token outlived its person")
+	}
+}
+
 // Apply must not rely on the node that checks a renewal.
 func TestPersonsKeyCannotRenewAlone(t *testing.T) {
 	p := newPKI(t)
