@@ -53,6 +53,8 @@ func TestSSORequiresFormat6(t *testing.T) {
 	f.asPerson(state.FormatTooLow, "dana", personCarol, f.tokenFor("dana", "token-session", lifecycle.SessionLabel))
 	for _, body := range []command.Body{
 		&command.IssueIntents{Items: []command.IssueItem{{Person: personCarol}}},
+		f.opening(1, ssoProvider()),
+		f.opening(1, replacing(dana, true)),
 		&command.RecordSignatures{Groups: []command.SignatureGroup{{Person: personCarol}}},
 		&command.ReapplyWithdrawals{Records: []lifecycle.Withdrawal{{Remaining: &lifecycle.Remaining{SSOOnly: true}}}},
 		&command.ReapplyWithdrawals{Records: []lifecycle.Withdrawal{{Certificate: &lifecycle.WithdrawnCertificate{Person: personCarol}}}},
