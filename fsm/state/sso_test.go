@@ -106,11 +106,39 @@ func TestOneAdminStaysWithoutSSOOnly(t *testing.T) {
 	for _, body := range []command.Body{
 		replacing(admin, true), replacing(withCertificate(ledgertest.Admin, lifecycle.Auditor, "*"), false), &command.RevokePrincipal{Name: ledgertest.Admin},
 	} {
-		if o := f.no(state.IllegalTransition, body); !strings.Contains(o.Detail, "without --sso-only") {
+		if o := f.no(state.IllegalTransition, body); !strings.Contains(o.Detail, "independent of single sign-on") {
 			t.Errorf("%s: the error is %q", body.Kind(), o.Detail)
 		}
 	}
 	f.ok(&command.RevokePrincipal{Name: "dana"})
+}
+
+func TestOneAdminStaysIndependentOfSSO(t *testing.T) {
+	withRule := func(name string) *command.AddPrincipal {
+		c := job(t, name, "github sub="+name)
+		c.Principal.Kind, c.Principal.Grants = lifecycle.Person, []lifecycle.Grant{{Role: lifecycle.Admin, Keys: "*"}}
+		return c
+	}
+	t.Run("principals", func(t *testing.T) {
+		f := newFixture(t)
+		f.ok(ssoProvider())
+		f.ok(withRule("dana"))
+		f.no(state.IllegalTransition, &command.RevokePrincipal{Name: ledgertest.Admin})
+		f.no(state.IllegalTransition, replacing(withCertificate(ledgertest.Admin, lifecycle.Auditor, "*"), false))
+		f.no(state.IllegalTransition, replacing(withRule(ledgertest.Admin), false))
+		f.ok(replacing(withCertificate("dana", lifecycle.Admin, "*"), false))
+		f.ok(replacing(withRule(ledgertest.Admin), false))
+	})
+	t.Run("provider", func(t *testing.T) {
+		f := newFixture(t)
+		f.ok(github(idpKey("k1")))
+		f.ok(replacing(withRule(ledgertest.Admin), false))
+		withSSO := ssoProvider()
+		withSSO.Replace = true
+		f.no(state.IllegalTransition, withSSO)
+		f.ok(withCertificate("dana", lifecycle.Admin, "*"))
+		f.ok(withSSO)
+	})
 }
 
 func TestClearingSSOOnlyWidensAccess(t *testing.T) {
