@@ -46,17 +46,24 @@ func Configure(cfg *client.Config) {
 	}
 }
 
-// CheckProvider refuses a provider whose issuer or client ID differs from that of the first login.
-// Otherwise a hostile node could collect the person's ID tokens for another application.
+// CheckProvider refuses a provider whose issuer, client ID or CA differs from that of the first login.
+// Otherwise a hostile node could collect the person's ID tokens for another application, or let
+// someone on the network impersonate the provider.
 func (f File) CheckProvider(ctx context.Context, p wire.LoginProvider) error {
 	return f.update(ctx, func(l *Login) error {
-		pinned := l.Provider
-		if pinned.Issuer == "" || pinned.Issuer == p.Issuer && pinned.ClientID == p.ClientID {
+		var changed *wire.Error
+		switch pinned := l.Provider; {
+		case pinned.Issuer == "":
+			return nil
+		case pinned.Issuer != p.Issuer || pinned.ClientID != p.ClientID:
+			changed = wire.Errorf(wire.LoginFailed, "the cluster specifies the issuer %.200q and client ID %.200q, but this context first logged in with %q and %q",
+				p.Issuer, p.ClientID, pinned.Issuer, pinned.ClientID)
+		case p.CA != pinned.CA:
+			changed = wire.Errorf(wire.LoginFailed, "the cluster specifies another CA for %q than this context first logged in with", pinned.Issuer)
+		default:
 			return nil
 		}
-		return wire.Errorf(wire.LoginFailed, "the cluster specifies the issuer %.200q and client ID %.200q, but this context first logged in with %q and %q",
-			p.Issuer, p.ClientID, pinned.Issuer, pinned.ClientID).
-			WithHint("a node may be compromised; if your admin confirms the new values, delete %s and log in again", f)
+		return changed.WithHint("a node may be compromised; if your admin confirms the new values, delete %s and log in again", f)
 	})
 }
 

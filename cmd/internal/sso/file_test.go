@@ -174,6 +174,7 @@ func TestLogoutRevokesAndKeepsPin(t *testing.T) {
 		{Name: "corp", Issuer: o.URL, ClientID: "payroll"},
 		{Name: "renamed", Issuer: o.URL, ClientID: "payroll"},
 		{Name: "corp", Issuer: o.URL + "/other", ClientID: "chancery"},
+		{Name: "corp", Issuer: o.URL, ClientID: login.Provider.ClientID, CA: o.CA + "another certificate"},
 		{Name: "corp"},
 	} {
 		checkError(t, f.CheckProvider(t.Context(), p), wire.LoginFailed, "first logged in with")
