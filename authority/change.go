@@ -145,7 +145,7 @@ func (s *Service) decideAhead(ctx context.Context, v *state.View, req Request, v
 			d = access.Decision{Why: "the token was revoked"}
 		}
 	}
-	if d.Allowed && !v.Admits(p.Name, req.Caller.Admission) {
+	if d.Allowed && (!v.Admits(p.Name, req.Caller.Admission) || req.Caller.loginRevoked(v)) {
 		d = access.Decision{Why: "the credential was taken away: ask again"}
 	}
 	said := d.Why
@@ -231,6 +231,9 @@ func (s *Service) planAndPropose(ctx context.Context, known *state.View, req Req
 		}
 		if p := v.IDP(req.Caller.Admission.IDP); p != nil {
 			reads = append(reads, state.RefIDP(p))
+			if req.Caller.Person != "" {
+				reads = append(reads, v.CompromiseReads(req.Caller.Person.Source())...)
+			}
 		}
 		at = s.Now()
 		if d, ok := body.(*command.ScheduleDestroy); ok && !d.Cancel { // the waiting period starts at the cluster's time, which can be later than the plan's
@@ -280,6 +283,9 @@ func (s *Service) planAndPropose(ctx context.Context, known *state.View, req Req
 			if t := s.ledger.View().Token(id); t == nil || t.RevokedAt != 0 {
 				return Result{}, &Denied{"the token was revoked while the request was planned"}
 			}
+		}
+		if req.Caller.loginRevoked(s.ledger.View()) {
+			return Result{}, &Denied{"the login was revoked while the request was planned"}
 		}
 		if !s.ledger.View().Admits(caller.Name, req.Caller.Admission) {
 			return Result{}, &Denied{"the identity provider or its keys changed while the request was planned: ask again"}

@@ -387,7 +387,7 @@ func (h *heldCredential) upgrade(n *node, path string, header http.Header, wantS
 	return conn, resp.Body
 }
 
-var tunnel = &derivedKind{name: "a tunnel", route: "node.tunnel", sources: credentials, connect: func(h *heldCredential, n *node) useFunc {
+var tunnel = &derivedKind{name: "a tunnel", route: "node.tunnel", sources: credentialsAndPeople, connect: func(h *heldCredential, n *node) useFunc {
 	outer, _ := h.upgrade(n, wire.PathTunnel+"?to="+n.api, http.Header{"Connection": {"Upgrade"}, "Upgrade": {wire.TunnelProtocol}}, http.StatusSwitchingProtocols)
 	config := h.https.Transport.(*http.Transport).TLSClientConfig.Clone()
 	config.NextProtos, config.ServerName = nil, strings.Split(n.api, ":")[0]
@@ -405,7 +405,7 @@ var tunnel = &derivedKind{name: "a tunnel", route: "node.tunnel", sources: crede
 	}
 }}
 
-var eventStream = &derivedKind{name: "an event stream", route: "event.list", sources: credentials, connect: func(h *heldCredential, n *node) useFunc {
+var eventStream = &derivedKind{name: "an event stream", route: "event.list", sources: credentialsAndPeople, connect: func(h *heldCredential, n *node) useFunc {
 	_, events := h.upgrade(n, wire.PathEvents, http.Header{"Accept": {wire.TypeEvents}}, http.StatusOK)
 	closed := make(chan struct{})
 	go func() {

@@ -97,6 +97,9 @@ func principalOf(v *state.View, t *token, requested string) (*lifecycle.Principa
 	}
 }
 
+// IssuedAt returns the token's claim iat, or 0 if it has none.
+func (i *Identified) IssuedAt() lifecycle.Instant { return i.times.issued }
+
 // trusts reports whether this node may use a provider's key from the log.
 func (r *Verifier) trusts(v *state.View, provider string, key lifecycle.IDPKey) bool {
 	if !v.Cluster().Settings.RequiresSignatures() {

@@ -242,6 +242,9 @@ func (x *tx) endSources(sources []lifecycle.Source, at lifecycle.Instant) {
 			x.endToken(t)
 			x.openFence(EventTokenRevoked, "", nil, t.ID)
 		}
+		if s.Kind() == lifecycle.FromPerson { // nodes reject the ID tokens that were issued until now
+			x.openFence(EventTokenRevoked, "", nil, string(s))
+		}
 		if s.Kind() == lifecycle.FromIDP && x.IDP(s.Name()) != nil {
 			x.removeIDP(&command.RemoveIDP{Name: s.Name()})
 		}

@@ -294,6 +294,22 @@ func TestTokensOfPerson(t *testing.T) {
 	get[wire.WhoAmI](t, n.ask("session", "GET", wire.PathWhoAmI, nil))
 }
 
+func TestRevokingPersonEndsIDTokens(t *testing.T) {
+	n := startWithSSO(t)
+	whoami := func(as string) reply { return n.ask(as, "GET", wire.PathWhoAmI, nil) }
+	get[wire.WhoAmI](t, whoami("carol")) // fills the verifier's cache
+	if op := n.change(wire.PathRevokeSources, wire.RevokeSources{Sources: []lifecycle.Source{carolID.Source()}}); op.Fenced == nil {
+		t.Error("the revocation opened no fence")
+	}
+	_ = refused(t, whoami("carol"), wire.Unauthenticated)
+	_ = refused(t, n.ask("carol", "POST", wire.PathSession, struct{}{}), wire.Unauthenticated)
+	get[wire.WhoAmI](t, whoami("erin"))
+
+	later := n.clock.Now().Unix() + 2
+	n.setSecret("carol", n.provider.Token("corp-client", "sub", "carol", "email", carolID.Name(), "groups", "eng", "iat", later, "exp", later+3600))
+	get[wire.Login](t, n.ask("carol", "POST", wire.PathSession, struct{}{}))
+}
+
 // A faulty leader can store any secret under the label of a session.
 func TestAPITokenCannotPassAsSession(t *testing.T) {
 	n := startWithSSO(t)
