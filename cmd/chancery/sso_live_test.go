@@ -125,3 +125,47 @@ jq -e '.provider.client_id == "chancery" and keys == ["provider"]' erin/prod.sso
 		t.Error("logout did not revoke the refresh token")
 	}
 }
+
+func TestOneCommandRevokesLeaver(t *testing.T) {
+	if testing.Short() {
+		t.Log("-short: no cluster is started")
+		return
+	}
+	t.Parallel()
+	o, s := idptest.New(t).ServeOpenID("chancery"), newSSOShell(t, "--nodes", "1")
+	s.env = append(s.env, "IDP_CA="+o.CA, "BROWSER=curl -sL --noproxy * --cacert idp.pem")
+	s.run(`echo "$IDP_CA" >idp.pem
+ssh-keygen -q -t ed25519 -N '' -f id
+printf '%s\n' 'extended_usage = ["serverAuth"]' '[[names]]' 'requester = "*"' 'dns = ["*.dev.test"]' >dev.toml
+printf '%s\n' 'usage = ["ssh-login"]' '[[names]]' 'requester = "*"' 'logins = ["deploy"]' >logins.toml
+chancery issuer create root --root --owner me --reason test
+chancery issuer create corp --parent root --owner me --reason test
+chancery key create people --purpose ssh --owner me --reason test
+chancery profile set dev --file dev.toml
+chancery profile set ssh-login --file logins.toml
+chancery idp add corp --issuer ` + o.URL + ` --audience chancery --ca idp.pem --sso
+chancery principal add engineers --role admin --role signer --jwt 'corp groups=eng'
+chancery principal add bot --role signer
+as carol login --sso corp`)
+	o.Behave(idptest.Behavior{Claims: map[string]any{"sub": "erin", "email": "erin@example.test"}})
+	t.Log(s.run(`as erin login --sso corp
+issue() { as "$1" cert issue --issuer corp --profile dev --dns "$2.dev.test" --out "$2.pem" --key-out "$2.key" "${@:3}"; }
+valid() { chancery cert list --profile "$1" -o json | jq -e --argjson want "$2" '[.items[] | select(.status == "good") | .person // .requester] | sort == $want'; }
+issue carol carol
+issue erin erin
+as carol ssh sign people --public-key id.pub --login deploy
+as carol token create bot --out bot.token
+issue carol bot --token-file bot.token
+
+chancery token revoke --person carol@example.test --plan
+chancery token revoke --person carol@example.test --plan -o json | jq -e '(.revoked | length) == 2 and (.derived.tokens | length) == 1'
+valid dev '["bot", "carol@example.test", "erin@example.test"]'
+
+chancery token revoke --person carol@example.test
+valid dev '["bot", "erin@example.test"]'
+valid ssh-login '[]'
+fails 'chancery login --sso corp' as carol auth whoami
+fails 'revoked' as carol auth whoami --token-file bot.token
+as erin auth whoami
+chancery token revoke --person carol@example.test`))
+}

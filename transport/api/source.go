@@ -168,6 +168,9 @@ func (c *call) describeDerivedCertificates(op *wire.Operation, lost lostSources,
 	if lost.compromised {
 		fate = "can no longer renew themselves, but stay valid: renew the legitimate ones with a new credential, then revoke the rest with cert revoke --source"
 	}
+	if lost.sources[0].Kind() == lifecycle.FromPerson {
+		fate = "can no longer renew themselves. token revoke --person revokes the person's own; those of services stay valid: renew them with a new credential, then revoke the rest with cert revoke --source"
+	}
 	count := func(sources []lifecycle.Source, which string) (live wire.LiveCertificates) {
 		if len(sources) == 0 {
 			return live

@@ -52,12 +52,13 @@ func newCmdTokenRevoke() *cmdutil.Command {
 			can rotate tokens. If the token was stolen, add --compromised. That also works for a
 			token that has expired or was already revoked.
 
-			When a person leaves, disable the account at the identity provider first. Then use --person
-			here and in 'chancery cert revoke'.`,
+			When a person leaves, disable the account at the identity provider first. Then use --person,
+			which revokes their logins, the certificates that they requested, and the tokens, ACME
+			accounts and join tokens that they created. Add --plan to list all of these.`,
 		Examples: []string{"chancery token revoke 3f9c2a7be01d4c58", "chancery token revoke 3f9c2a7be01d4c58 --compromised", "chancery token revoke --person carol@example.com"},
 		Flags: []cmdutil.Flag{
 			compromisedFlag(),
-			cmdutil.String("person", "revoke as compromised every console session, API token, ACME account and join token derived from the logins of `PERSON`"),
+			cmdutil.String("person", "revoke the logins, tokens and certificates of `PERSON`, written NAME or PROVIDER/NAME"),
 			operation.FenceWaitFlag(),
 		},
 		Complete: []cmdutil.Completer{tokenIDs},
@@ -72,7 +73,7 @@ func runTokenRevoke(s *cmdutil.Session) error {
 	case (person == "") == (s.NArg() == 0):
 		return cmdutil.Usagef("specify either a token ID or --person")
 	case person != "":
-		return operation.RunFenced(s, revokeSources(lifecycle.FromPerson.Of(person)))
+		return revokePerson(s, person)
 	}
 	return revokeCredential(s, cmdutil.WithArg((*client.Client).RevokeToken, s.Arg(0)), lifecycle.FromToken.Of(s.Arg(0)))
 }
