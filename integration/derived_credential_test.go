@@ -37,6 +37,8 @@ type heldCredential struct {
 	token string           // a bearer token, or ""
 	cert  *tls.Certificate // if there is no token
 
+	provider *idptest.OpenID // at which its person logs in
+
 	stolen keyedCertificate // whose key the command reports
 
 	joinArgs []string // the command that uses its join token
@@ -104,8 +106,10 @@ func (h *heldCredential) addAdmin() {
 		h.id, h.token = h.name+" sub=job", p.Token("chancery", "sub", "job", "exp", h.started.Unix()+3000)
 		add("--jwt", h.id)
 	case lifecycle.FromPerson:
-		p := idptest.New(h.t)
-		h.acknowledged(h.admin.AddIDP(ctx(h.t), wire.AddIDP{Name: h.name, Issuer: p.URL, Audience: "chancery", JWKS: string(p.Keys()), SSO: true}))
+		p := idptest.New(h.t).ServeOpenID("chancery")
+		p.Behave(idptest.Behavior{Claims: map[string]any{"sub": "dana", "email": "dana@example.test"}})
+		h.provider = p
+		h.acknowledged(h.admin.AddIDP(ctx(h.t), wire.AddIDP{Name: h.name, Issuer: p.URL, Audience: "chancery", CA: p.CA, JWKS: string(p.Keys()), SSO: true}))
 		h.id, h.token = h.name+"/dana@example.test", p.Token("chancery", "sub", "dana", "email", "dana@example.test", "exp", h.started.Unix()+3000)
 		add("--jwt", h.name+" sub=dana", "--sso-only")
 	default: // The approval rule forbids creating a token for another admin, so this one logs in.

@@ -4,6 +4,7 @@ package integration
 
 import (
 	"bufio"
+	"bytes"
 	"crypto"
 	"crypto/rand"
 	"crypto/sha256"
@@ -71,7 +72,7 @@ var (
 		loginToken, consoleSession, tunnel, eventStream, renewableCertificate, successorCertificate, hostCertificate, successorHostCertificate,
 		apiToken, secondGenerationToken, acmeAccount, acmeBinding, joinToken,
 		nodeTLSCertificate, nodeStatusCertificate, nodeBackup, nodeMembership, nodeSuccessorCertificate, sharedCACertificate, rekeyedCertificate,
-		personalCertificate,
+		personalCertificate, ssoSession, idToken,
 	}
 )
 
@@ -88,6 +89,40 @@ var consoleSession = &derivedKind{name: "a console session", route: "auth.sessio
 	session, err := h.client(h.survivor).OpenSession(ctx(h.t))
 	h.noError(err)
 	return h.useToken(session.Token)
+}}
+
+var idToken = &derivedKind{name: "an ID token", sources: []lifecycle.SourceKind{lifecycle.FromPerson},
+	derive: func(h *heldCredential) useFunc { return h.useToken(h.token) }}
+
+var ssoSession = &derivedKind{name: "a session from the console's single sign-on", sources: []lifecycle.SourceKind{lifecycle.FromPerson}, derive: func(h *heldCredential) useFunc {
+	post := func(path string, in, out any) []*http.Cookie {
+		body, err := json.Marshal(in)
+		h.noError(err)
+		resp, err := h.https.Post("https://"+h.survivor.api+path, wire.TypeJSON, bytes.NewReader(body))
+		h.noError(err)
+		defer resp.Body.Close()
+		if resp.StatusCode != http.StatusOK {
+			h.t.Fatalf("POST %s: %v", path, wire.ReadError(resp.StatusCode, resp.Body))
+		}
+		h.noError(json.NewDecoder(resp.Body).Decode(out))
+		return resp.Cookies()
+	}
+	h.catchUp(h.survivor)
+	var a wire.ConsoleAuthorization
+	post(wire.PathConsoleSSOStart, wire.ConsoleSSOStart{Provider: h.name}, &a)
+
+	roots, err := userinput.Pool("the provider's CA", []byte(h.provider.CA))
+	h.noError(err)
+	visit, err := http.NewRequestWithContext(ctx(h.t), http.MethodGet, a.URL, nil)
+	h.noError(err)
+	resp, err := (&http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: roots}}).RoundTrip(visit)
+	h.noError(err)
+	defer resp.Body.Close()
+	redirect, err := resp.Location()
+	h.noError(err)
+
+	cookies := post(wire.PathConsoleSSO, wire.ConsoleSSO{Provider: h.name, Code: redirect.Query().Get("code"), Nonce: a.Nonce, Verifier: a.Verifier}, &struct{}{})
+	return h.useToken(cookies[0].Value)
 }}
 
 func (h *heldCredential) createTokenWith(c *client.Client, principal string) string {

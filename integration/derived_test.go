@@ -29,7 +29,7 @@ var (
 	sessions   = []*derivedKind{loginToken, consoleSession, tunnel, eventStream}
 	ownedByIt  = slices.Concat(sessions, []*derivedKind{renewableCertificate, successorCertificate, hostCertificate, successorHostCertificate})
 	everything = slices.Concat(ownedByIt, []*derivedKind{apiToken, secondGenerationToken, acmeAccount, acmeBinding, joinToken})
-	ofPerson   = []*derivedKind{consoleSession, tunnel, eventStream, apiToken, acmeAccount, acmeBinding, joinToken, personalCertificate}
+	ofPerson   = []*derivedKind{idToken, ssoSession, consoleSession, tunnel, eventStream, apiToken, acmeAccount, acmeBinding, joinToken, personalCertificate}
 	ofNode     = []*derivedKind{nodeTLSCertificate, nodeStatusCertificate, nodeBackup, nodeMembership, nodeSuccessorCertificate}
 )
 
