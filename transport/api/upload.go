@@ -136,8 +136,9 @@ func (c *call) reportProgress(read int) {
 	c.w.Header().Del(wire.HeaderReceived)
 }
 
-// uploadBudgetBytes has room for five of the largest messages, of which one principal gets two.
-const uploadBudgetBytes = 256 << 20
+// uploadBudgetBytes has room for two of the largest messages, of which one principal gets one. With
+// PKCS#11, each is copied on its way to the device, and the node must stay within a pod's 1 GiB.
+const uploadBudgetBytes = 128 << 20
 
 // uploadBudget limits the bytes of the uploads that a node holds in memory. A principal's first upload
 // only has to fit. With further ones, it gets at most half of what the others have left.

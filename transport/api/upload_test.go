@@ -175,7 +175,6 @@ func TestUploadsOfOnePrincipalLeaveRoom(t *testing.T) {
 	_, addr := startForUploads(t, time.Minute)
 	first := beginUpload(t, addr, "signer", signPQPath, wire.MaxUploadBytes)
 	first.awaitReceived(0)
-	beginUpload(t, addr, "signer", signPQPath, wire.MaxUploadBytes).awaitReceived(0)
 	_ = refused(t, beginUpload(t, addr, "signer", signPQPath, wire.MaxUploadBytes).next(), wire.Busy)
 	beginUpload(t, addr, "auditor", verifyPQPath, wire.MaxUploadBytes).awaitReceived(0)
 }
@@ -200,8 +199,8 @@ func TestUploadBudgetIsBounded(t *testing.T) {
 			admitted++
 		}
 	}
-	if admitted != 5 {
-		t.Errorf("%d uploads were admitted, want 5", admitted)
+	if admitted != 2 {
+		t.Errorf("%d uploads were admitted, want 2", admitted)
 	}
 }
 

@@ -154,7 +154,7 @@ func (r *reader) room(n int) error {
 			return nil
 		}
 	}
-	larger := make([]byte, min(2*len(r.buffer), n))
+	larger := make([]byte, min(8*len(r.buffer), n)) // few steps, because each leaves garbage
 	copy(larger, r.buffer[:r.end])
 	r.buffer = larger
 	return nil

@@ -41,7 +41,11 @@ func (s *server) take(f frame) error {
 	}
 	j := jobs.Get().(*job)
 	j.kind, j.call = f.kind, f.call
-	j.buffer = append(j.buffer[:0], f.payload...)
+	if len(f.payload) > readBuffer { // the reader does not reuse the buffer of such a frame
+		j.buffer = f.payload
+	} else {
+		j.buffer = append(j.buffer[:0], f.payload...)
+	}
 	var left time.Duration
 	if f.kind == kindSign || f.kind == kindSignEach {
 		var err error
