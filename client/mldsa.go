@@ -11,6 +11,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
 // akpKey is the JWK of an ML-DSA key (RFC 9964). go-jose supports it only on Go 1.27.
@@ -23,7 +24,7 @@ type akpKey struct {
 }
 
 func (k akpKey) parse() (trusted, error) {
-	params, ok := k.Alg.MLDSA()
+	params, ok := userinput.MLDSAParameters(k.Alg)
 	if !ok {
 		return trusted{}, fmt.Errorf("unsupported algorithm %.20q", k.Alg)
 	}

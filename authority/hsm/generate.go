@@ -12,11 +12,12 @@ import (
 	"filippo.io/mldsa"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
 // GenerateInMemory generates a private key outside any key store. bits only applies to RSA.
 func GenerateInMemory(alg lifecycle.Algorithm, bits int) (crypto.Signer, error) {
-	if params, ok := alg.MLDSA(); ok {
+	if params, ok := userinput.MLDSAParameters(alg); ok {
 		return mldsa.GenerateKey(params)
 	}
 	switch alg {

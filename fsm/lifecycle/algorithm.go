@@ -1,10 +1,6 @@
 package lifecycle
 
-import (
-	"fmt"
-
-	"filippo.io/mldsa"
-)
+import "fmt"
 
 // Algorithm is the JOSE name of a signature algorithm (RFC 7518, RFC 8037, RFC 9964).
 type Algorithm string
@@ -71,24 +67,8 @@ func (a Algorithm) Hash() Hash {
 // IsRSA reports whether keys of the algorithm have a modulus size.
 func (a Algorithm) IsRSA() bool { return a == RS256 || a == PS256 }
 
-// MLDSA returns the parameter set of an ML-DSA algorithm.
-func (a Algorithm) MLDSA() (params mldsa.Parameters, ok bool) {
-	switch a {
-	case MLDSA44:
-		return mldsa.MLDSA44(), true
-	case MLDSA65:
-		return mldsa.MLDSA65(), true
-	case MLDSA87:
-		return mldsa.MLDSA87(), true
-	}
-	return params, false
-}
-
 // IsMLDSA reports whether the algorithm is one of the ML-DSA parameter sets.
-func (a Algorithm) IsMLDSA() bool {
-	_, ok := a.MLDSA()
-	return ok
-}
+func (a Algorithm) IsMLDSA() bool { return a == MLDSA44 || a == MLDSA65 || a == MLDSA87 }
 
 // SignsMessages reports whether the algorithm signs whole messages, and never digests.
 func (a Algorithm) SignsMessages() bool { return a == EdDSA || a.IsMLDSA() }

@@ -19,6 +19,16 @@ var mldsaParameters = map[string]mldsa.Parameters{
 	"2.16.840.1.101.3.4.3.19": mldsa.MLDSA87(),
 }
 
+// MLDSAParameters returns the parameter set that a JOSE algorithm name such as ML-DSA-65 specifies.
+func MLDSAParameters[T ~string](alg T) (mldsa.Parameters, bool) {
+	for _, params := range mldsaParameters {
+		if params.String() == string(alg) {
+			return params, true
+		}
+	}
+	return mldsa.Parameters{}, false
+}
+
 var errNotMLDSA = errors.New("not an ML-DSA key")
 
 // mldsaError is a clause that describes what is wrong with an ML-DSA key.

@@ -14,6 +14,7 @@ import (
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/fsm/fault"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
 // Constants of PKCS#11 3.2 that the Go binding lacks.
@@ -38,7 +39,7 @@ func decodeMLDSA(parameterSet, value []byte) (crypto.PublicKey, error) {
 		if set != got {
 			continue
 		}
-		params, _ := alg.MLDSA()
+		params, _ := userinput.MLDSAParameters(alg)
 		public, err := mldsa.NewPublicKey(params, value)
 		if err != nil {
 			return nil, fmt.Errorf("%s key of %d bytes, expected %d: %w", alg, len(value), params.PublicKeySize(), hsm.ErrMismatch)

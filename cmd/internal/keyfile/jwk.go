@@ -12,7 +12,6 @@ import (
 	"filippo.io/mldsa"
 	"github.com/go-jose/go-jose/v4"
 
-	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
@@ -59,7 +58,7 @@ func parseJWK(name string, data []byte) (File, error) {
 // parseAKP reads an ML-DSA key (RFC 9964), which go-jose does not know.
 func parseAKP(name string, members map[string]any) (File, error) {
 	alg, _ := members["alg"].(string)
-	params, ok := lifecycle.Algorithm(alg).MLDSA()
+	params, ok := userinput.MLDSAParameters(alg)
 	if !ok {
 		return File{}, &userinput.Error{Name: name, Cause: "contains an unsupported key", Remedy: `the "alg" of an AKP key must be ML-DSA-44, ML-DSA-65 or ML-DSA-87`}
 	}

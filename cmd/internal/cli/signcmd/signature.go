@@ -93,7 +93,7 @@ func isSignature(b []byte) bool {
 // isMLDSA reports whether sig has the length of an ML-DSA signature. Other signatures are shorter.
 func isMLDSA(sig []byte) bool {
 	return slices.ContainsFunc(lifecycle.Algorithms, func(alg lifecycle.Algorithm) bool {
-		params, ok := alg.MLDSA()
+		params, ok := userinput.MLDSAParameters(alg)
 		return ok && len(sig) == params.SignatureSize()
 	})
 }
