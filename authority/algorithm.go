@@ -37,7 +37,7 @@ func checkDealing(v *state.View, k *lifecycle.Key, next command.CreateKey) error
 // algorithmChangeWarnings describes the verifiers and callers that the rotation cannot wait for.
 func algorithmChangeWarnings(v *state.View, k *lifecycle.Key, alg lifecycle.Algorithm) (warnings []string) {
 	if !slices.ContainsFunc(v.ConsumersOf(k.ID), func(c *lifecycle.Consumer) bool { return c.Class == lifecycle.Required }) {
-		warnings = append(warnings, fmt.Sprintf("no required consumer is registered, so nothing checks that verifiers support %s; to stop the rotation: chancery rotation rollback %s", alg, k.ID))
+		warnings = append(warnings, fmt.Sprintf("no required consumer is registered, so nothing checks that verifiers support %s; to stop the rotation: chancery rotation rollback %s --comment TEXT", alg, k.ID))
 	}
 	if k.Policy.Allows(lifecycle.InputDigest) && alg.SignsMessages() {
 		warnings = append(warnings, fmt.Sprintf("%s cannot sign digests, so callers must send whole messages once the new version is active", alg))

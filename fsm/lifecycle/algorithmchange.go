@@ -88,6 +88,15 @@ func (k *Key) PolicyFor(alg Algorithm) Policy {
 	return p
 }
 
+// PolicyWithDigests returns the key's policy without the restriction that a move to an algorithm
+// without digests has caused.
+func (k *Key) PolicyWithDigests() Policy {
+	if k.Digests == nil {
+		return k.Policy
+	}
+	return k.PolicyFor(ES256) // it supports every hash
+}
+
 // AdoptAlgorithm makes alg the key's algorithm, with the policy of PolicyFor.
 func (k *Key) AdoptAlgorithm(alg Algorithm, bits int) {
 	policy := k.PolicyFor(alg)

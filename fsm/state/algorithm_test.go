@@ -113,7 +113,8 @@ func TestSuspendedVersionCannotEscapeTheTest(t *testing.T) {
 	f.no(state.NotConfirmed, &command.PublishVersion{Key: ci, Version: 2})
 }
 
-func TestPolicyFollowsAlgorithm(t *testing.T) {
+// artifactFixture has ci as an artifact key whose first version is ready.
+func artifactFixture(t *testing.T) *fixture {
 	f := newFixture(t)
 	create := newKey(ci, f.nodes...)
 	create.Purpose, create.Policy = lifecycle.ForArtifact, lifecycle.DefaultPolicy(lifecycle.ForArtifact, es256)
@@ -121,6 +122,31 @@ func TestPolicyFollowsAlgorithm(t *testing.T) {
 	for _, node := range f.nodes {
 		f.ok(bind(ci, 1, node))
 	}
+	return f
+}
+
+func TestRestoreFromBeforeMoveKeepsDigests(t *testing.T) {
+	lost, restored := artifactFixture(t), artifactFixture(t)
+	for _, f := range []*fixture{lost, restored} {
+		f.ok(&command.ActivateVersion{Key: ci, Version: 1})
+	}
+	lost.boundWith(2, mldsa65).ok(&command.ActivateVersion{Key: ci, Version: 2, Early: true, Comment: "now"})
+	narrower := lost.l.View().Key(ci).Policy
+	narrower.AllowedCallers = []string{"release"}
+	lost.ok(&command.SetPolicy{Key: ci, Policy: narrower})
+	err := lost.l.View().Withdrawals(0, func(_ uint64, w *lifecycle.Withdrawal) bool {
+		if w.Kind == lifecycle.PolicyNarrowed {
+			restored.forged(*w)
+		}
+		return true
+	})
+	if p := restored.l.View().Key(ci).Policy; err != nil || !p.Allows(lifecycle.InputDigest) || !slices.Equal(p.AllowedCallers, narrower.AllowedCallers) {
+		t.Errorf("inputs %v and callers %v (%v), want digests and only release", p.Inputs, p.AllowedCallers, err)
+	}
+}
+
+func TestPolicyFollowsAlgorithm(t *testing.T) {
+	f := artifactFixture(t)
 	activate := func(n uint64, wantInputs ...string) {
 		t.Helper()
 		f.ok(&command.ActivateVersion{Key: ci, Version: n, Early: true, Comment: "now"})
@@ -130,7 +156,7 @@ func TestPolicyFollowsAlgorithm(t *testing.T) {
 	}
 	activate(1, lifecycle.InputMessage, lifecycle.InputDigest)
 	f.boundWith(2, mldsa65)
-	digestsOnly := create.Policy
+	digestsOnly := f.l.View().Key(ci).Policy
 	digestsOnly.Inputs = []string{lifecycle.InputDigest}
 	f.no(state.Invalid, &command.SetPolicy{Key: ci, Policy: digestsOnly})
 	activate(2, lifecycle.InputMessage)

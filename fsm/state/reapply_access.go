@@ -270,10 +270,15 @@ func (x *tx) reapplyToPolicy(w *lifecycle.Withdrawal) Outcome {
 		return unknownSubject()
 	case w.Remaining == nil || w.Remaining.Policy == nil:
 		return incompleteRecord()
-	case !policyExceeds(&k.Policy, w.Remaining.Policy):
+	}
+	limit := *w.Remaining.Policy
+	if k.Digests != nil { // the key signs no digests now, so its policy cannot list hashes
+		limit.Hashes = nil
+	}
+	if !policyExceeds(&k.Policy, &limit) {
 		return unchanged()
 	}
-	policy := k.Policy.Intersect(*w.Remaining.Policy)
+	policy := k.Policy.Intersect(limit)
 	if x.requiresSignatures() {
 		policy.Issuer = k.Policy.Issuer // OIDC discovery would list the key for the verifiers of that issuer
 	}
@@ -282,7 +287,7 @@ func (x *tx) reapplyToPolicy(w *lifecycle.Withdrawal) Outcome {
 			return o
 		}
 	}
-	if policyExceeds(&policy, w.Remaining.Policy) {
+	if policyExceeds(&policy, &limit) {
 		return notFullyReapplied()
 	}
 	return Outcome{}

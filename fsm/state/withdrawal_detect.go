@@ -163,8 +163,10 @@ func policyExceeds(p, limit *lifecycle.Policy) bool {
 }
 
 func (d *detector) policy(old, now *lifecycle.Key) {
-	if old.PolicyVersion != now.PolicyVersion && policyExceeds(&old.Policy, &now.Policy) {
-		d.add(lifecycle.Withdrawal{Kind: lifecycle.PolicyNarrowed, Key: now.ID, Remaining: &lifecycle.Remaining{Policy: &now.Policy}})
+	// A restore may bring back the former algorithm, whose callers still need to send digests.
+	before, after := old.PolicyWithDigests(), now.PolicyWithDigests()
+	if old.PolicyVersion != now.PolicyVersion && policyExceeds(&before, &after) {
+		d.add(lifecycle.Withdrawal{Kind: lifecycle.PolicyNarrowed, Key: now.ID, Remaining: &lifecycle.Remaining{Policy: &after}})
 	}
 }
 
