@@ -27,24 +27,32 @@ func (v *View) AlgorithmHoldouts(k *lifecycle.Key, now lifecycle.Instant) (holdo
 		return nil
 	}
 	for _, c := range v.ConsumersOf(k.ID) {
-		if c.Class != lifecycle.Required {
-			continue
-		}
-		h := ConsumerStatus{Consumer: c, Expect: c.Expect, Waiver: c.Waiver(k.ID, k.Newest, lifecycle.GateActivate, now)}
-		for _, row := range v.ConfirmationsOf(c.Name, k.ID) {
-			switch {
-			case !row.Standing(now):
-			case v.ProvesNextAlgorithm(k, row):
-				h.Have++
-			default: // it would break, even if the expected number of instances is reached without it
-				h.Still++
-			}
-		}
-		if h.Expect = max(h.Expect, h.Have+h.Still); h.Blocks() {
-			holdouts = append(holdouts, h)
+		if h := v.AlgorithmStatus(k, c, now); h != nil {
+			holdouts = append(holdouts, *h)
 		}
 	}
 	return holdouts
+}
+
+// AlgorithmStatus returns the status of c if it is one of the AlgorithmHoldouts, and otherwise nil.
+func (v *View) AlgorithmStatus(k *lifecycle.Key, c *lifecycle.Consumer, now lifecycle.Instant) *ConsumerStatus {
+	if c.Class != lifecycle.Required || c.RetiredAt != 0 || v.NextAlgorithm(k) == "" {
+		return nil
+	}
+	h := &ConsumerStatus{Consumer: c, Waiver: c.Waiver(k.ID, k.Newest, lifecycle.GateActivate, now)}
+	for _, row := range v.ConfirmationsOf(c.Name, k.ID) {
+		switch {
+		case !row.Standing(now):
+		case v.ProvesNextAlgorithm(k, row):
+			h.Have++
+		default: // it would break, even if the expected number of instances is reached without it
+			h.Still++
+		}
+	}
+	if h.Expect = max(c.Expect, h.Have+h.Still); !h.Blocks() {
+		return nil
+	}
+	return h
 }
 
 // ProvesNextAlgorithm reports whether an instance has passed the test of the newest version's

@@ -203,6 +203,9 @@ func consumerKey(v *state.View, con *lifecycle.Consumer, key lifecycle.KeyID, di
 		}
 	}
 	w.Lapsed = len(rows) > 0 && !counts
+	if k := v.Key(key); k != nil && v.AlgorithmStatus(k, con, now) != nil {
+		w.UnprovenAlgorithm = v.NextAlgorithm(k)
+	}
 	return w
 }
 

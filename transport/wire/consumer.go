@@ -101,6 +101,9 @@ type ConsumerKey struct {
 	Lapsed     bool               `json:"lapsed"`              // it has confirmed before, and all its confirmations have expired
 	LastSeenAt Time               `json:"last_seen_at"`        // time of the last confirmation for this key
 	Instances  []ConsumerInstance `json:"instances,omitempty"` // show only
+
+	// UnprovenAlgorithm is the algorithm of the key's next version, while that waits for this consumer.
+	UnprovenAlgorithm lifecycle.Algorithm `json:"unproven_algorithm,omitempty"`
 }
 
 // ConsumerInstance is what one instance has confirmed.

@@ -220,7 +220,7 @@ func consumerState(c *wire.ConsumerView, k *wire.ConsumerKey) string {
 	switch {
 	case c.RetiredAt != 0:
 		return "retired"
-	case k.Confirmed >= k.Expect:
+	case k.Confirmed >= k.Expect && k.UnprovenAlgorithm == "":
 		return "confirmed"
 	case k.Lapsed:
 		return "lapsed"
@@ -245,6 +245,7 @@ func consumerView(x *wire.ConsumerView) output.View {
 	}
 	for _, k := range x.Keys {
 		v.AddField("key "+k.Key, fmt.Sprintf("%s: %d of %d instances have %s", consumerState(x, &k), k.Confirmed, k.Expect, k.Digest))
+		v.AddField("  unproven algorithm", string(k.UnprovenAlgorithm))
 		for _, i := range k.Instances {
 			state := "until " + output.Time(i.ExpiresAt)
 			if i.LapsedAt != 0 {
