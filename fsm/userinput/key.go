@@ -34,7 +34,7 @@ func PrivateKey(name string, b []byte) (crypto.Signer, error) {
 				Remedy: "use the file that has the key's seed, which openssl genpkey writes by default"}
 		} else if err != nil {
 			if kind := unsupportedKeyType(block.DER); kind != "" {
-				return nil, &Error{Name: name, Line: block.Line, Cause: "holds a private key of the unsupported type " + kind, Remedy: "it has to be plain RSA, ECDSA on a NIST curve, or Ed25519"}
+				return nil, &Error{Name: name, Line: block.Line, Cause: "holds a private key of the unsupported type " + kind, Remedy: "it has to be plain RSA, ECDSA on a NIST curve, Ed25519 or ML-DSA"}
 			}
 			return nil, &Error{Name: name, Line: block.Line, Cause: "begins a private key that cannot be read", Remedy: "it has to be RSA, ECDSA or Ed25519, in PKCS#8, SEC 1 or PKCS#1 form"}
 		}

@@ -19,6 +19,11 @@ const maxShown = 500
 // RunHook runs a command, or nothing if there are no words. The end of ctx does not stop the
 // command, because an interrupted reload could leave the server broken.
 func RunHook(ctx context.Context, words []string, within time.Duration, env ...string) error {
+	return RunHookOf(ctx, "--exec", words, within, env...)
+}
+
+// RunHookOf is RunHook for the command of another flag, which its errors specify.
+func RunHookOf(ctx context.Context, flag string, words []string, within time.Duration, env ...string) error {
 	if len(words) == 0 {
 		return nil
 	}
@@ -33,11 +38,11 @@ func RunHook(ctx context.Context, words []string, within time.Duration, env ...s
 	var exit *exec.ExitError
 	switch {
 	case ctx.Err() != nil:
-		return fmt.Errorf("--exec: %s timed out after %s", words[0], within)
+		return fmt.Errorf("%s: %s timed out after %s", flag, words[0], within)
 	case errors.As(err, &exit):
-		return fmt.Errorf("--exec: %s failed with exit code %d: %s", words[0], exit.ExitCode(), cmp.Or(output.Sanitize(string(bytes.TrimSpace(printed.kept))), "no output"))
+		return fmt.Errorf("%s: %s failed with exit code %d: %s", flag, words[0], exit.ExitCode(), cmp.Or(output.Sanitize(string(bytes.TrimSpace(printed.kept))), "no output"))
 	case err != nil:
-		return fmt.Errorf("--exec: %w", err)
+		return fmt.Errorf("%s: %w", flag, err)
 	}
 	return nil
 }

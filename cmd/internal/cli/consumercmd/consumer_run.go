@@ -180,7 +180,7 @@ func runAlgorithmTest(ctx context.Context, line string, test *wire.AlgorithmTest
 			return err
 		}
 	}
-	return cmdutil.RunHook(ctx, []string{"sh", "-c", line}, testTimeout, "CHANCERY_TEST="+dir)
+	return cmdutil.RunHookOf(ctx, "--test-exec", []string{"sh", "-c", line}, testTimeout, "CHANCERY_TEST="+dir)
 }
 
 // installKeys replaces the key file and makes the server load it.

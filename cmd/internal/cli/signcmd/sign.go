@@ -148,7 +148,7 @@ func recordedAt(index uint64) string {
 }
 
 // algorithmOf asks for the algorithm of a key. It returns "" for a caller who may sign but
-// not read the key; the input is then sent as a message.
+// not read the key, and if the policy forbids the algorithm's digests. The input is then sent as a message.
 func algorithmOf(s *cmdutil.Session, c *client.Client, key string) (lifecycle.Algorithm, error) {
 	k, err := c.Key(s.Ctx, key)
 	switch {
@@ -164,6 +164,8 @@ func algorithmOf(s *cmdutil.Session, c *client.Client, key string) (lifecycle.Al
 	case !k.Purpose.SignsBytes():
 		return "", wire.Errorf(wire.WrongPurpose, "key %s has purpose %s and cannot sign arbitrary data", key, k.Purpose).
 			WithHint("create a key with --purpose artifact")
+	case k.Policy != nil && !k.Alg.SignsMessages() && k.Policy.Allows(lifecycle.InputMessage) && !k.Policy.Allows(lifecycle.InputDigest):
+		return "", nil
 	}
 	return k.Alg, nil
 }
@@ -201,7 +203,7 @@ func readMessage(in io.Reader, limit int) ([]byte, error) {
 	}
 	if len(b) > limit {
 		return nil, wire.Errorf(wire.TooLarge, "the message has more than %d bytes, and this key or format signs messages, not digests", limit).
-			WithHint("hash it yourself and sign the hash, or use a key with another algorithm")
+			WithHint("sign and verify a file that contains its checksum instead, or use a key with another algorithm")
 	}
 	return b, nil
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/asn1"
 	"encoding/base64"
 	"encoding/json"
+	"fmt"
 	"math/big"
 	"regexp"
 	"slices"
@@ -34,6 +35,7 @@ func parseSignature(name string, b []byte) (signature, error) {
 				return signature{bytes: raw}, nil
 			}
 		}
+		unknown.Cause += fmt.Sprintf(", and no signature has its length of %d bytes", len(b))
 		return signature{}, unknown
 	}
 	text = strings.TrimSpace(text)
