@@ -99,12 +99,7 @@ func (c *Client) buildChange(cl *call, inputs *wire.SigningInputs) (*translate.S
 
 // supportedKey is changeKey with errors that tell the caller how to get a key that can sign changes.
 func (c *Client) supportedKey(ctx context.Context, refusal *wire.Error) (key ssh.Signer, release func(), err error) {
-	key, release, err = c.changeKey(ctx, refusal.Signing.SSHKeys)
-	if err != nil && c.cfg.SignAs == nil && c.cfg.FallbackKey != nil {
-		if fallback, failed := c.cfg.FallbackKey(); fallback != nil || failed != nil {
-			key, release, err = fallback, func() {}, failed
-		}
-	}
+	key, release, err = c.changeKeyOrFallback(ctx, refusal.Signing.SSHKeys)
 	if err != nil {
 		return nil, nil, wire.Errorf(wire.SignatureRequired, "%s: %v", refusal.Message, err).
 			WithHint("use a client certificate, or an SSH key of %s: add it to ssh-agent or pass --sign-as FILE", refusal.Signing.Actor)

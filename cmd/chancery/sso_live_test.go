@@ -126,6 +126,31 @@ jq -e '.provider.client_id == "chancery" and keys == ["provider"]' erin/prod.sso
 	}
 }
 
+func TestStoredKeySignsApplyAndApproval(t *testing.T) {
+	if testing.Short() {
+		t.Log("-short: no cluster is started")
+		return
+	}
+	t.Parallel()
+	o, s := idptest.New(t).ServeOpenID("chancery"), newSSOShell(t, "--nodes", "1")
+	s.env = append(s.env, "IDP_CA="+o.CA, "BROWSER=curl -sL --noproxy * --cacert idp.pem", "SSH_AUTH_SOCK=")
+	s.run(`echo "$IDP_CA" >idp.pem
+ssh-keygen -q -t ed25519 -N '' -f id
+chancery idp add corp --issuer ` + o.URL + ` --audience chancery --ca idp.pem --sso
+chancery principal add carol --role admin --role approver --jwt 'corp groups=eng' --ssh-key id.pub --sso-only
+chancery cluster set signed_changes=required
+as carol login --sso corp --sign-as id
+printf '%s\n' '[principals.bot]' 'roles = ["signer"]' >bot.toml
+as carol apply -f bot.toml
+chancery principal show bot
+rule() { printf '{"verb": "%s", "needs": 1, "approvers": ["carol"]}' "$1"; }
+echo "{\"approvals\": [$(rule principal.write), $(rule cluster.write)]}" >rules.json
+chancery cluster set --file rules.json
+chancery principal add second --role signer --comment test >proposed || true
+as carol proposal approve "$(grep -o 'p-[0-9a-f]*' proposed | head -1)"
+until chancery principal show second; do sleep 0.1; done`)
+}
+
 func TestOneCommandRevokesLeaver(t *testing.T) {
 	if testing.Short() {
 		t.Log("-short: no cluster is started")

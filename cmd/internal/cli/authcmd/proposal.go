@@ -8,6 +8,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"github.com/chancery-project/chancery/client"
+	"github.com/chancery-project/chancery/client/config"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
@@ -241,7 +242,7 @@ func approvalSignature(s *cmdutil.Session, c *client.Client) (string, error) {
 }
 
 // approvalKey returns the key that --ssh-key names, or one of the caller's registered keys
-// that the agent holds.
+// that the agent holds, or the key that the login has stored.
 func approvalKey(s *cmdutil.Session, c *client.Client) (*sshsign.Key, error) {
 	if s.String("ssh-key") != "" {
 		return s.OpenSSHKey(s.String("ssh-key"))
@@ -264,6 +265,9 @@ func approvalKey(s *cmdutil.Session, c *client.Client) (*sshsign.Key, error) {
 		return nil, cmdutil.Usagef("%s has no SSH key in this cluster: an admin adds one with chancery principal grant %s --ssh-key FILE", p.Name, p.Name)
 	}
 	key, err := cmdutil.AgentKey(s.Ctx, own...)
+	if stored, failed := config.LoadSigningKeys(); err != nil && failed == nil && stored.For(s.Profile) != "" {
+		return s.OpenSSHKey(stored.For(s.Profile))
+	}
 	if err != nil && cmdutil.DescribeError(err).Exit == cmdutil.ExitUsage {
 		return nil, cmdutil.Usagef("%v; alternatively, pass --ssh-key FILE or --signature FILE", err)
 	}
