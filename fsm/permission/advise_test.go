@@ -21,7 +21,7 @@ func TestAdviseChangesOnlyTheRemedy(t *testing.T) {
 	}{
 		{Decide(lead, KeySign, "tls"), "lead has none of the roles [signer] on key \"tls\": an admin can grant one with `chancery principal grant lead --role ROLE:tls`"},
 		{Advise(lead, KeySign, "tls"), "lead has none of the roles [signer] on key \"tls\": an admin can grant one with `chancery principal grant lead --role signer:tls`"},
-		{Advise(lead, CertRevoke, "tls"), `lead has none of the roles [admin operator] on key "tls": ask an admin to revoke it, or use a token of the principal that requested the certificate`},
+		{Advise(lead, CertRevoke, "tls"), `lead has none of the roles [admin operator] on key "tls": ask an admin to revoke it, or log in as the principal or person that requested the certificate`},
 	} {
 		if c.got.Why != c.want {
 			t.Errorf("got %q, want %q", c.got.Why, c.want)

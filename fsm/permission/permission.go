@@ -163,7 +163,7 @@ func Advise(p *lifecycle.Principal, verb Verb, key lifecycle.KeyID) Decision {
 	return decide(p, verb, key, func() string {
 		switch roles := rules[verb].roles; {
 		case verb == CertRevoke: // a grant would cover the certificates of every other requester
-			return "ask an admin to revoke it, or use a token of the principal that requested the certificate"
+			return "ask an admin to revoke it, or log in as the principal or person that requested the certificate"
 		case len(roles) == 1:
 			return grantHint(p, roles[0], key)
 		}

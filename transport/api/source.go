@@ -122,12 +122,25 @@ func (c *call) describeDerived(op *wire.Operation, lost lostSources) {
 	if len(op.Warnings) == reported && lost.sources[0].Kind() == lifecycle.FromPerson {
 		op.Warnings = append(op.Warnings, "nothing valid was derived from "+lost.String()+": compare the name with chancery log list -o json")
 	}
+	if lost.sources[0].Kind() == lifecycle.FromPerson {
+		op.Warnings = append(op.Warnings, leaverWarnings(c.Service.View())...)
+	}
 	if len(op.Warnings) > reported && !lost.compromised {
 		op.Warnings = append(op.Warnings, "if the credential was stolen, also run: "+lost.escalate)
 	}
 	if lost.compromised && len(d.Tokens)+len(d.ACMEAccounts)+len(d.JoinTokens) > 0 {
 		op.Next = append(op.Next, "chancery log list")
 	}
+}
+
+// leaverWarnings describes what the revocation of a person cannot reach.
+func leaverWarnings(v *state.View) []string {
+	warnings := []string{"unless the account is disabled at the identity provider, the person's login works again after its next refresh"}
+	if r := v.Cluster().Recovery; r != nil {
+		warnings = append(warnings, fmt.Sprintf("the cluster was restored or recovered at %s, and certificates that it lost then stay valid: "+
+			"find them in the old nodes' audit journals, and revoke each by its file", cmp.Or(r.WallTime, r.Began.At)))
+	}
+	return warnings
 }
 
 // endsWithSource reports whether a routine revocation of the sources ends a token that was derived from them.
@@ -169,7 +182,7 @@ func (c *call) describeDerivedCertificates(op *wire.Operation, lost lostSources,
 		fate = "can no longer renew themselves, but stay valid: renew the legitimate ones with a new credential, then revoke the rest with cert revoke --source"
 	}
 	if lost.sources[0].Kind() == lifecycle.FromPerson {
-		fate = "can no longer renew themselves. token revoke --person revokes the person's own; those of services stay valid: renew them with a new credential, then revoke the rest with cert revoke --source"
+		fate = "can no longer renew themselves. token revoke --person revokes the person's own. If any belong to services, renew those with a new credential, then use cert revoke --source"
 	}
 	count := func(sources []lifecycle.Source, which string) (live wire.LiveCertificates) {
 		if len(sources) == 0 {
