@@ -44,16 +44,17 @@ func newCmdTokenList() *cmdutil.Command {
 
 func newCmdTokenRevoke() *cmdutil.Command {
 	return &cmdutil.Command{
-		Name:    "revoke",
-		Args:    "[ID]",
-		Summary: "revoke an API token",
+		Name:          "revoke",
+		Args:          "ID",
+		InsteadOfArgs: "person",
+		Summary:       "revoke an API token",
 		Description: `
 			Certificates that were requested with the token can still renew themselves, so that you
 			can rotate tokens. If the token was stolen, add --compromised. That also works for a
 			token that has expired or was already revoked.
 
-			When a person leaves, disable the account at the identity provider first. Then use --person,
-			which revokes their logins, the certificates that they requested, and the tokens, ACME
+			When a person leaves, disable the account at the identity provider first. Then use --person
+			instead of ID. It revokes their logins, the certificates that they requested, and the tokens, ACME
 			accounts and join tokens that they created. Add --plan to list all of these.`,
 		Examples: []string{"chancery token revoke 3f9c2a7be01d4c58", "chancery token revoke 3f9c2a7be01d4c58 --compromised", "chancery token revoke --person carol@example.com"},
 		Flags: []cmdutil.Flag{
@@ -68,12 +69,8 @@ func newCmdTokenRevoke() *cmdutil.Command {
 }
 
 func runTokenRevoke(s *cmdutil.Session) error {
-	person := s.String("person")
-	switch {
-	case (person == "") == (s.NArg() == 0):
-		return cmdutil.Usagef("specify either a token ID or --person")
-	case person != "":
-		return revokePerson(s, person)
+	if s.IsSet("person") {
+		return revokePerson(s, s.String("person"))
 	}
 	return revokeCredential(s, cmdutil.WithArg((*client.Client).RevokeToken, s.Arg(0)), lifecycle.FromToken.Of(s.Arg(0)))
 }

@@ -14,6 +14,8 @@ type Command struct {
 	// Args describes the arguments, such as "NAME [FILE]". Brackets mark an optional one, and
 	// a trailing "..." allows more.
 	Args string
+	// InsteadOfArgs is the name of a flag with which the command takes no arguments.
+	InsteadOfArgs string
 	// Category is the heading under which the parent's help lists the command.
 	Category Category
 	// Summary is one line that starts with a lowercase verb.
@@ -120,7 +122,11 @@ func (c *Command) execute(ctx *cli.Context) error {
 	if !c.Runnable() {
 		return Usagef("%s requires a subcommand: %s", name, strings.Join(CommandNames(c.Subcommands), ", "))
 	}
-	if err := c.checkArgs(name, ctx.Args().Slice()); err != nil {
+	if flag := c.InsteadOfArgs; flag != "" && ctx.IsSet(flag) {
+		if ctx.NArg() > 0 {
+			return Usagef("specify either %s or --%s", c.Args, flag)
+		}
+	} else if err := c.checkArgs(name, ctx.Args().Slice()); err != nil {
 		if c.OnNode != nil && len(c.OnNode.Examples) > 0 {
 			return &Error{ErrorInfo: ErrorInfo{Hint: "on the node itself, run: " + c.OnNode.Examples[0]}, Cause: err}
 		}

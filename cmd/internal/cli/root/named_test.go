@@ -312,6 +312,9 @@ func typed(app *cmdutil.Command, line string) error {
 	flags := end > 1+len(strings.Fields(parsed.name))
 	args := parsed.argv[end+1:]
 	spec := strings.Fields(c.Args)
+	if c.InsteadOfArgs != "" && slices.ContainsFunc(parsed.argv, func(word string) bool { return strings.HasPrefix(word, "--"+c.InsteadOfArgs) }) {
+		spec = nil
+	}
 	required := 0
 	for _, w := range spec {
 		if w != "..." && w[0] != '[' {
