@@ -11,7 +11,7 @@ check_boundaries() {
 	refused 'none of the roles' chancery key create payroll --purpose token --owner pay@example.com --reason test
 	refused operator chancery principal add pay-ops --role operator:pay-receipts
 	local issue=(chancery cert issue --token-file api.token --issuer company --profile pay)
-	refused 'token of the principal that requested' chancery cert revoke api.pem --reason superseded
+	refused 'principal or person that requested' chancery cert revoke api.pem --reason superseded
 	refused shop.corp.test "${issue[@]}" --dns shop.corp.test --out shop.pem --key-out shop.key
 	chancery cert list --issuer company | grep api.pay.corp.test
 	local why=(--owner pay@example.com --reason test)
