@@ -3,10 +3,12 @@
 package servercmd
 
 import (
+	"bufio"
 	"bytes"
 	"io"
 	"os"
 	"os/exec"
+	"strings"
 	"syscall"
 	"testing"
 )
@@ -41,6 +43,10 @@ func TestSurviveSignals(t *testing.T) {
 	again.Stdout = &out
 	if err := again.Start(); err != nil {
 		t.Fatal(err)
+	}
+	// A signal is delivered asynchronously. The child must not remove its handler before that.
+	if line, err := bufio.NewReader(log).ReadString('\n'); !strings.Contains(line, "SIGHUP ignored") {
+		t.Errorf("first log line is %q (%v), want the message for SIGHUP", line, err)
 	}
 	if err := log.Close(); err != nil {
 		t.Fatal(err)
