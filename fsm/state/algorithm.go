@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -97,4 +98,27 @@ func (x *tx) adoptAlgorithm(k *lifecycle.Key) {
 	x.record(Leaf{Kind: EventKeyPolicyChanged, Key: k.ID, Before: strconv.FormatUint(k.PolicyVersion, 10), After: strconv.FormatUint(k.PolicyVersion+1, 10),
 		Detail: fmt.Sprintf("version %d changes the algorithm from %s to %s", k.Active, k.Alg, next.Alg)})
 	k.AdoptAlgorithm(next.Alg, next.Bits)
+}
+
+// narrowDigests applies limit to the DigestPolicy of a key that signs no digests now, so that a move
+// to another algorithm does not allow what limit had excluded. It reports whether k has changed.
+func (x *tx) narrowDigests(k lifecycle.Key, limit lifecycle.Policy) bool {
+	if k.Digests == nil && len(limit.Hashes) == 0 { // limit may lack digests only because the key never had them
+		return false
+	}
+	old := *cmp.Or(k.Digests, &lifecycle.DigestPolicy{Allowed: true})
+	now := lifecycle.DigestPolicy{Allowed: limit.Allows(lifecycle.InputDigest), Hashes: old.Hashes}
+	if len(limit.Hashes) > 0 {
+		if len(now.Hashes) == 0 {
+			now.Hashes = lifecycle.Hashes
+		}
+		now.Hashes = lifecycle.Intersect(now.Hashes, limit.Hashes)
+		now.Allowed = now.Allowed && len(now.Hashes) > 0
+	}
+	if !old.Allowed || sameEncoding(old, now) {
+		return false
+	}
+	k.Digests = &now
+	x.putKey(k)
+	return true
 }

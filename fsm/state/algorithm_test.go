@@ -114,10 +114,10 @@ func TestSuspendedVersionCannotEscapeTheTest(t *testing.T) {
 }
 
 // artifactFixture has ci as an artifact key whose first version is ready.
-func artifactFixture(t *testing.T) *fixture {
+func artifactFixture(t *testing.T, alg lifecycle.Algorithm) *fixture {
 	f := newFixture(t)
 	create := newKey(ci, f.nodes...)
-	create.Purpose, create.Policy = lifecycle.ForArtifact, lifecycle.DefaultPolicy(lifecycle.ForArtifact, es256)
+	create.Purpose, create.Alg, create.Policy = lifecycle.ForArtifact, alg, lifecycle.DefaultPolicy(lifecycle.ForArtifact, alg)
 	f.ok(create)
 	for _, node := range f.nodes {
 		f.ok(bind(ci, 1, node))
@@ -126,7 +126,7 @@ func artifactFixture(t *testing.T) *fixture {
 }
 
 func TestRestoreFromBeforeMoveKeepsDigests(t *testing.T) {
-	lost, restored := artifactFixture(t), artifactFixture(t)
+	lost, restored := artifactFixture(t, es256), artifactFixture(t, es256)
 	for _, f := range []*fixture{lost, restored} {
 		f.ok(&command.ActivateVersion{Key: ci, Version: 1})
 	}
@@ -145,8 +145,50 @@ func TestRestoreFromBeforeMoveKeepsDigests(t *testing.T) {
 	}
 }
 
+// moveTo activates a new version with another algorithm.
+func (f *fixture) moveTo(alg lifecycle.Algorithm) {
+	f.Helper()
+	n := f.l.View().Key(ci).Newest + 1
+	f.boundWith(n, alg).ok(&command.ActivateVersion{Key: ci, Version: n, Early: true, Comment: "now"})
+}
+
+// The record is from a time when the key had ES256, and the restored key signs no digests.
+func TestRestoredMLDSAKeyKeepsLaterRestrictions(t *testing.T) {
+	messages := []string{lifecycle.InputMessage}
+	both := []string{lifecycle.InputMessage, lifecycle.InputDigest}
+	sha384 := []lifecycle.Hash{lifecycle.SHA384}
+	for name, tc := range map[string]struct {
+		created lifecycle.Algorithm
+		inputs  []string
+		hashes  []lifecycle.Hash
+	}{
+		"digests removed":       {es256, messages, nil},
+		"hashes restricted":     {es256, both, sha384},
+		"created with ML-DSA":   {mldsa65, both, sha384},
+		"digests not withdrawn": {es256, both, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := artifactFixture(t, tc.created)
+			f.ok(&command.ActivateVersion{Key: ci, Version: 1})
+			if tc.created != mldsa65 {
+				f.moveTo(mldsa65)
+			}
+			limit := f.l.View().Key(ci).Policy
+			limit.Inputs, limit.Hashes, limit.AllowedCallers = tc.inputs, tc.hashes, []string{"release"}
+			g := f.forged(lifecycle.Withdrawal{Kind: lifecycle.PolicyNarrowed, Key: ci, Remaining: &lifecycle.Remaining{Policy: &limit}})
+			if callers := f.l.View().Key(ci).Policy.AllowedCallers; g.Code != state.OK || !slices.Equal(callers, limit.AllowedCallers) {
+				t.Errorf("got %+v and the callers %v, want only release", g, callers)
+			}
+			f.moveTo(es256)
+			if p := f.l.View().Key(ci).Policy; !slices.Equal(p.Inputs, tc.inputs) || !slices.Equal(p.Hashes, tc.hashes) {
+				t.Errorf("with ES256, got the inputs %v and hashes %v, want %v and %v", p.Inputs, p.Hashes, tc.inputs, tc.hashes)
+			}
+		})
+	}
+}
+
 func TestPolicyFollowsAlgorithm(t *testing.T) {
-	f := artifactFixture(t)
+	f := artifactFixture(t, es256)
 	activate := func(n uint64, wantInputs ...string) {
 		t.Helper()
 		f.ok(&command.ActivateVersion{Key: ci, Version: n, Early: true, Comment: "now"})

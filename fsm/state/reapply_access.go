@@ -271,18 +271,19 @@ func (x *tx) reapplyToPolicy(w *lifecycle.Withdrawal) Outcome {
 	case w.Remaining == nil || w.Remaining.Policy == nil:
 		return incompleteRecord()
 	}
-	limit := *w.Remaining.Policy
-	if k.Digests != nil { // the key signs no digests now, so its policy cannot list hashes
-		limit.Hashes = nil
+	limit, digestsNarrowed := *w.Remaining.Policy, false
+	if k.Alg.SignsMessages() && x.Cluster().Format >= command.Format6 {
+		digestsNarrowed = x.narrowDigests(*k, limit)
+		limit.Hashes = nil // the key signs no digests now, so its policy cannot list hashes
 	}
-	if !policyExceeds(&k.Policy, &limit) {
+	if !digestsNarrowed && !policyExceeds(&k.Policy, &limit) {
 		return unchanged()
 	}
 	policy := k.Policy.Intersect(limit)
 	if x.requiresSignatures() {
 		policy.Issuer = k.Policy.Issuer // OIDC discovery would list the key for the verifiers of that issuer
 	}
-	if policy.Narrows(k.Policy) {
+	if digestsNarrowed || policy.Narrows(k.Policy) {
 		if o := x.run(&command.SetPolicy{Key: k.ID, Policy: policy}); !o.OK() {
 			return o
 		}
