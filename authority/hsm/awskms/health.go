@@ -82,7 +82,8 @@ func (s *Store) checkHealth(ctx context.Context) {
 
 // checkSignPermission returns hsm.ErrDenied if the node may sign with none of several keys. It
 // uses dry runs, which sign nothing. The node's own keys come first, because the cache also has
-// every key whose adoption has failed.
+// every key whose adoption has failed. If no dry run succeeds and one fails for another reason, such
+// as throttling, it returns that error.
 func (s *Store) checkSignPermission(ctx context.Context) error {
 	var requests []*kms.SignInput
 	s.mu.Lock()
@@ -101,17 +102,22 @@ func (s *Store) checkSignPermission(ctx context.Context) error {
 		}
 	}
 	s.mu.Unlock()
-	var denied error
+	var denied, failed error
 	for _, in := range requests {
 		in.DryRun = aws.Bool(true)
 		_, err := send(ctx, s, s.client.Sign, in, inRegionOf(*in.KeyId))
-		if err == nil || errorCode(err) == codeDryRun {
-			denied = nil
-			break
-		}
-		if errors.Is(err, hsm.ErrDenied) {
+		switch code := errorCode(err); {
+		case err == nil || code == codeDryRun:
+			s.signDenied.Store(false)
+			return nil
+		case errors.Is(err, hsm.ErrDenied):
 			denied = err
+		case code != codeDisabled && code != codeInvalidState && code != codeNotFound: // those concern one key
+			failed = err
 		}
+	}
+	if failed != nil { // the permission is unknown, so the next check repeats the dry runs
+		return failed
 	}
 	s.signDenied.Store(denied != nil)
 	return denied

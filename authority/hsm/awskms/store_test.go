@@ -133,6 +133,31 @@ func TestDeniedSigning(t *testing.T) {
 	hsmtest.SignAndVerify(t, s, allowed, "m")
 }
 
+func TestFailedDryRunDoesNotEndDenial(t *testing.T) {
+	for _, code := range []string{"ThrottlingException", "KMSInternalException"} {
+		f := newFakeKMS(t)
+		s := f.start()
+		if err := s.Close(); err != nil { // stops the background checks
+			t.Fatal(err)
+		}
+		s.closed = t.Context()
+		ref := generate(t, s)
+		f.fail(fault{operation: "Sign", code: codeAccessDenied})
+		wantError(t, "Sign", sign(t, s, ref), hsm.ErrDenied)
+		for _, response := range []string{codeAccessDenied, code, codeAccessDenied} {
+			f.fail(fault{operation: "Sign", code: response})
+			if s.checkHealth(t.Context()); s.Health().OK {
+				t.Errorf("with %s: the store is healthy after a dry run got %s", code, response)
+			}
+		}
+		// A disabled key must not keep the node from using its other keys.
+		f.fail(fault{operation: "Sign", code: codeDisabled})
+		if s.checkHealth(t.Context()); !s.Health().OK {
+			t.Errorf("Health = %+v", s.Health())
+		}
+	}
+}
+
 // Keys stay in the cache after their adoption has failed, and any tenant's admin can start one.
 func TestDeniedAdoptionsDoNotFailTheStore(t *testing.T) {
 	f := newFakeKMS(t)
