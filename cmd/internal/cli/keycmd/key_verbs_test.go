@@ -36,3 +36,20 @@ func TestLostVersionWithAnotherAlgorithm(t *testing.T) {
 		t.Errorf("with --alg: got %+v after %d rotations", got, rotations)
 	}
 }
+
+// Only the response to the request has its warnings.
+func TestReplaceKeepsWarningsWhileItWaits(t *testing.T) {
+	node := func(w http.ResponseWriter, r *http.Request) {
+		op := wire.Operation{RequestID: "r-1", Verb: "key.replace", Reached: wire.Fenced, Committed: &wire.Reached{At: 1}, Fenced: &wire.Reached{At: 1}}
+		if r.Method == http.MethodPost {
+			op.Warnings = []string{"no node can receive it"}
+		} else {
+			op.Complete = true
+		}
+		clitest.Respond(w, op)
+	}
+	got := clitest.Run(t, node, "key replace ci --emergency --reason keyCompromise")
+	if got.Code == cmdutil.ExitOK || strings.Count(got.Stdout, "no node can receive it") != 1 {
+		t.Errorf("got %+v, want a failure with the warning", got)
+	}
+}
