@@ -1,6 +1,7 @@
 package authority
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -24,14 +25,41 @@ func (s *Service) checkAlgorithmChange(v *state.View, k *lifecycle.Key, c *comma
 	return s.requireAlgorithm(v, next)
 }
 
-// checkDealing is checkSharedMLDSA for the next version of k, which is dealt if k is shared, even if
-// k was adopted.
+// checkDealing is checkSharedMLDSA and checkAnyReceiver for the next version of k, which is dealt if k
+// is shared, even if k was adopted.
 func checkDealing(v *state.View, k *lifecycle.Key, next command.CreateKey) error {
 	if next.Sharing == nil && k.Sharing != nil {
 		next.Sharing = &command.Sharing{Sharing: *k.Sharing, Provenance: lifecycle.Dealt}
 	}
 	_, err := checkSharedMLDSA(v, &next)
+	return cmp.Or(err, checkAnyReceiver(v, next))
+}
+
+// checkAnyReceiver refuses a shared version if none of its nodes has a key store that can receive it.
+func checkAnyReceiver(v *state.View, next command.CreateKey) (err error) {
+	for _, in := range next.Instances {
+		one := next
+		one.Instances = []command.Intent{in}
+		_, mldsaErr := checkSharedMLDSA(v, &one)
+		_, copyErr := checkCopyable(v, &one)
+		if err = cmp.Or(mldsaErr, copyErr); err == nil {
+			return nil
+		}
+	}
 	return err
+}
+
+// successorWarnings reports a replacement whose new version cannot be dealt to any node. The
+// replacement must still revoke the key.
+func successorWarnings(v *state.View, k *lifecycle.Key, intents []command.Intent) []string {
+	if k.Sharing == nil {
+		return nil
+	}
+	next := command.CreateKey{Alg: k.Alg, Instances: intents, Sharing: &command.Sharing{Provenance: lifecycle.Dealt}}
+	if err := checkAnyReceiver(v, next); err != nil {
+		return []string{fmt.Sprintf("this only revokes %s, because no node can receive a new version (%v): create or adopt a key with another name", k.ID, err)}
+	}
+	return nil
 }
 
 // algorithmChangeWarnings describes the verifiers and callers that the rotation cannot wait for.

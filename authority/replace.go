@@ -41,6 +41,7 @@ func (s *Service) Replace(ctx context.Context, req Request, spec ReplaceSpec) (R
 		return Result{}, err
 	}
 	spec.CompromisedSince = req.SignedTime(spec.CompromisedSince)
+	var warnings []string
 	r, err := s.change(ctx, req.of("key.replace"), access.KeyReplace, lifecycle.KeyID(spec.Key), func(v *state.View) (command.Body, []command.RowRef, error) {
 		k, err := findVersions(v, spec.Key, spec.Versions)
 		if err != nil {
@@ -57,14 +58,16 @@ func (s *Service) Replace(ctx context.Context, req Request, spec ReplaceSpec) (R
 		if err != nil {
 			return nil, nil, err
 		}
+		warnings = successorWarnings(v, k, intents)
 		// Like a revocation it depends on no row: it ends the versions in whatever state
 		// they are. Apply only checks that the number of the new version is free.
 		return &command.Replace{Key: k.ID, Versions: spec.Versions, Version: k.Newest + 1, Instances: intents, Reason: reason,
 			CompromisedSince: spec.CompromisedSince, Comment: spec.Comment, Distrust: spec.Distrust}, nil, nil
 	})
 	if err == nil && (reason.IsCompromise() || spec.Distrust) {
-		r.Warnings = importedCertificateWarnings(s.View(), r.Outcome)
+		warnings = append(warnings, importedCertificateWarnings(s.View(), r.Outcome)...)
 	}
+	r.Warnings = warnings
 	return r, err
 }
 
