@@ -78,12 +78,7 @@ func (c *BindInstance) Check() error {
 func (c *BindInstance) format() uint64 { return spkiFormat(c.SPKI) }
 
 // spkiFormat returns the Format that a signing key needs. Older nodes stop at a larger one.
-func spkiFormat(spki []byte) uint64 {
-	if len(spki) > MaxSPKIBytes {
-		return Format6
-	}
-	return 0
-}
+func spkiFormat(spki []byte) uint64 { return format6If(len(spki) > MaxSPKIBytes) }
 
 func checkAttributes(attributes []string) error {
 	if err := count("attributes", len(attributes), MaxAttributes); err != nil {
