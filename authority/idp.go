@@ -119,6 +119,12 @@ func (s *Service) AddIDP(ctx context.Context, req Request, c *command.AddIDP) (R
 		if err := row.Check(); err != nil {
 			return nil, nil, Refuse(state.Invalid, "chancery idp add github --issuer https://token.actions.githubusercontent.com --audience chancery", "%v", err)
 		}
+		// A client of an older release omits SSO, which would turn people into workloads that can create
+		// their own tokens. req.Read shows that the caller has seen the setting.
+		if old := v.IDP(c.Name); c.Replace && old != nil && old.SSO != nil && c.SSO == nil && req.Read == "" {
+			return nil, nil, Refuse(state.Invalid, "upgrade an older CLI; then pass --sso, or set sso = false with chancery apply",
+				"identity provider %s has single sign-on, and the request would turn it off", c.Name)
+		}
 		if len(c.Keys) == 0 {
 			set, err := s.idpProxy.Fetch(ctx, &row)
 			if c.Replace && errors.Is(err, idp.ErrNoKeys) {

@@ -28,12 +28,32 @@ func (s *Service) AddPrincipal(ctx context.Context, req Request, r command.Princ
 		}
 		ref := command.RowRef{Table: string(state.TablePrincipals), Key: r.Name}
 		if old := v.Principal(r.Name); old != nil {
+			if replace && !r.SSOOnly {
+				if err := checkMayLiftSSOOnly(v, req, old); err != nil {
+					return nil, nil, err
+				}
+			}
 			ref = state.RefPrincipal(old)
 		}
 		return &command.AddPrincipal{Principal: r, Replace: replace}, []command.RowRef{ref}, nil
 	})
 	result.Warnings = slices.Concat(result.Warnings, warnings, cannotSignWarning(s.View(), result.Change))
 	return result, err
+}
+
+// checkMayLiftSSOOnly rejects a replacement of old that omits SSOOnly, unless the caller has read
+// that field. A client of an older release does not know it, and would widen access by accident.
+// planAndPropose compares req.Read with the stored row.
+func checkMayLiftSSOOnly(v *state.View, req Request, old *lifecycle.Principal) error {
+	if !old.SSOOnly || old.RevokedAt != 0 || req.Read != "" {
+		return nil
+	}
+	// The error below would reveal a setting of a principal outside a lead's team.
+	if err := deniedIf(v.TeamAccountDenial(v.Principal(req.Caller.Principal), old.Name)); err != nil {
+		return err
+	}
+	return Refuse(state.Invalid, "upgrade an older CLI; then pass --sso-only, or first run chancery principal ungrant "+old.Name+" --sso-only",
+		"%s is limited to single sign-on, and the request would lift that limit", old.Name)
 }
 
 // orTeam returns the permission that a change to a principal or its tokens requires of the caller. A

@@ -189,6 +189,23 @@ func TestCertificateBelongsToPerson(t *testing.T) {
 	}
 }
 
+// A client of an older release sends these requests, because it does not know the fields.
+func TestReplaceCannotDropSSOUnseen(t *testing.T) {
+	n := startWithSSO(t)
+	n.change(wire.PathPrincipals, wire.AddPrincipal{Name: "engineers", Add: true, SSOOnly: true})
+	principal := wire.AddPrincipal{Name: "engineers", Roles: []string{"auditor"}, JWTs: []string{"corp groups=eng"}, Replace: true}
+	_ = refused(t, n.ask("admin", "POST", wire.PathPrincipals, principal), wire.Invalid)
+	principal.SSOOnly = true
+	n.change(wire.PathPrincipals, principal)
+	n.change(wire.PathPrincipals, wire.AddPrincipal{Name: "engineers", Take: true, SSOOnly: true})
+
+	provider := n.sso("corp")
+	provider.Replace = true
+	n.change(wire.PathIDPs, provider)
+	provider.SSO = false
+	_ = refused(t, n.ask("admin", "POST", wire.PathIDPs, provider), wire.Invalid)
+}
+
 func TestSSOOnlyEndsRenewalWithKeyAlone(t *testing.T) {
 	n, key := startWithSSO(t), newKey(t)
 	n.addIssuer()
