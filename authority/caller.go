@@ -44,7 +44,7 @@ type Caller struct {
 	parent  sessionParent
 	binding *Binding // with which an ACME client registers an account
 
-	issuedAt lifecycle.Instant // of an identity provider's token
+	earliestIssue lifecycle.Instant // of an identity provider's token
 }
 
 // Owner returns the owner of what the caller creates for itself.
@@ -71,19 +71,19 @@ func Authenticate(v *state.View, c Credential, now time.Time) (Caller, error) {
 	case caller.Person == "" && v.Principal(caller.Principal).SSOOnly:
 		return Caller{}, fmt.Errorf("%w: %s is limited to single sign-on: run chancery login --sso PROVIDER", ErrUnauthenticated, caller.Principal)
 	case caller.loginRevoked(v):
-		return Caller{}, fmt.Errorf("%w: an admin revoked the logins of %s: run chancery login --sso %s", ErrUnauthenticated, caller.Person.Name(), caller.Person.Provider())
+		return Caller{}, fmt.Errorf("%w: an admin revoked the logins of %s: wait a minute, then run chancery login --sso %s", ErrUnauthenticated, caller.Person.Name(), caller.Person.Provider())
 	}
 	return caller, nil
 }
 
-// loginRevoked reports whether the caller has an ID token from before its person was revoked. Such a
-// token could otherwise replace everything that the revocation ended.
+// loginRevoked reports whether the caller has an ID token that may predate its person's revocation. Such
+// a token could otherwise replace everything that the revocation ended.
 func (c Caller) loginRevoked(v *state.View) bool {
 	if c.Person == "" || c.Admission.IDP == "" {
 		return false
 	}
 	at := v.CompromisedAt(c.Person.Source())
-	return at != 0 && c.issuedAt <= at
+	return at != 0 && c.earliestIssue <= at
 }
 
 func resolve(v *state.View, c Credential, now time.Time) (Caller, error) {
@@ -93,7 +93,7 @@ func resolve(v *state.View, c Credential, now time.Time) (Caller, error) {
 		if err != nil {
 			return Caller{}, fmt.Errorf("%w: %w", ErrUnauthenticated, err)
 		}
-		return Caller{Principal: who.Principal, Person: who.Person, Remote: c.Remote, Admission: who.Admission, Shown: who.Token, Claims: who.Claims, Source: who.Rule, issuedAt: who.IssuedAt()}, nil
+		return Caller{Principal: who.Principal, Person: who.Person, Remote: c.Remote, Admission: who.Admission, Shown: who.Token, Claims: who.Claims, Source: who.Rule, earliestIssue: who.EarliestIssue()}, nil
 	case c.Token != "":
 		return byToken(v, c, lifecycle.Instant(now.UnixMilli()))
 	case c.CertSPKI != "":

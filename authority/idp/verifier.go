@@ -97,8 +97,11 @@ func principalOf(v *state.View, t *token, requested string) (*lifecycle.Principa
 	}
 }
 
-// IssuedAt returns the token's claim iat, or 0 if it has none.
-func (i *Identified) IssuedAt() lifecycle.Instant { return i.times.issued }
+// EarliestIssue returns the earliest time at which the token can have been issued. That is before
+// its claim iat, because the provider's clock may be ahead. Without that claim, it is negative.
+func (i *Identified) EarliestIssue() lifecycle.Instant {
+	return i.times.issued - lifecycle.Instant(skew)
+}
 
 // trusts reports whether this node may use a provider's key from the log.
 func (r *Verifier) trusts(v *state.View, provider string, key lifecycle.IDPKey) bool {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"golang.org/x/crypto/ssh"
 
@@ -322,9 +323,18 @@ func TestRevokingPersonEndsIDTokens(t *testing.T) {
 	_ = refused(t, n.ask("carol", "POST", wire.PathSession, struct{}{}), wire.Unauthenticated)
 	get[wire.WhoAmI](t, whoami("erin"))
 
-	later := n.clock.Now().Unix() + 2
-	n.setSecret("carol", n.provider.Token("corp-client", "sub", "carol", "email", carolID.Name(), "groups", "eng", "iat", later, "exp", later+3600))
+	n.clock.Advance(time.Minute + 2*time.Second)
+	n.logIn("carol", "corp", "carol", "eng")
 	get[wire.Login](t, n.ask("carol", "POST", wire.PathSession, struct{}{}))
+}
+
+func TestRevokingPersonEndsIDTokenFromFastClock(t *testing.T) {
+	n := startWithSSO(t)
+	ahead := n.clock.Now().Unix() + 59
+	n.setSecret("carol", n.provider.Token("corp-client", "sub", "carol", "email", carolID.Name(), "groups", "eng", "iat", ahead, "exp", ahead+3600))
+	get[wire.WhoAmI](t, n.ask("carol", "GET", wire.PathWhoAmI, nil))
+	n.change(wire.PathRevokeSources, wire.RevokeSources{Sources: []lifecycle.Source{carolID.Source()}})
+	_ = refused(t, n.ask("carol", "GET", wire.PathWhoAmI, nil), wire.Unauthenticated)
 }
 
 // A faulty leader can store any secret under the label of a session.
