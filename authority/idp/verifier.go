@@ -115,7 +115,8 @@ func (r *Verifier) trusts(v *state.View, provider string, key lifecycle.IDPKey) 
 // holds reports whether the result is still valid in a state.
 func (i *Identified) holds(v *state.View) bool {
 	p := v.Principal(i.Principal)
-	return p != nil && p.RevokedAt == 0 && v.Position().Epoch == i.epoch && v.Admits(i.Principal, i.Admission)
+	return p != nil && p.RevokedAt == 0 && v.Position().Epoch == i.epoch && v.Admits(i.Principal, i.Admission) &&
+		!v.PersonRevokedSince(i.Person, i.Admission)
 }
 
 // notOne explains why a token does not belong to exactly one principal.

@@ -167,6 +167,9 @@ func (x *tx) checkIssueRight(node *lifecycle.Node, version uint64, c *lifecycle.
 	if o := x.refuseUse(&r, &right); !o.OK() {
 		return o
 	}
+	if x.PersonRevokedSince(c.Person, c.Admission) {
+		return refuse(Denied, c.Requester, "the logins of %s were revoked during the request", c.Person)
+	}
 	if c.SSH() {
 		if c.ByReplaced {
 			return x.checkRenewal(c, version)

@@ -265,6 +265,27 @@ func TestPersonOutlastsCollectedTokenWithoutSource(t *testing.T) {
 	}
 }
 
+// The command that revokes a person's certificates lists only those that have been recorded.
+func TestRevokingPersonStopsIssuanceInProgress(t *testing.T) {
+	p := newPKI(t)
+	p.ok(ssoProvider())
+	request := func(name string, person lifecycle.PersonID) (form, command.IssueItem) {
+		f := p.leafForm(name)
+		it := p.item(f, "web-01")
+		it.Person, it.Admission = person, lifecycle.Admission{Index: p.l.View().Position().Index, IDP: "github", ExpiresAt: p.now().Add(lifecycle.Hour)}
+		return f, it
+	}
+	announced, it := request("a.test", personCarol)
+	p.announce(it)
+	_, authenticated := request("b.test", personCarol)
+	_, colleague := request("c.test", personErin)
+	p.ok(revokeSources(personCarol.Source()))
+	_, afterNewLogin := request("d.test", personCarol)
+
+	p.each(p.record(announced), state.Denied)
+	p.each(p.ok(&command.IssueIntents{Node: p.nodes[0], Items: []command.IssueItem{authenticated, colleague, afterNewLogin}}), state.Denied, "", "")
+}
+
 // Apply must not rely on the node that checks a renewal.
 func TestPersonsKeyCannotRenewAlone(t *testing.T) {
 	p := newPKI(t)
