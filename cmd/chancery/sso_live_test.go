@@ -147,7 +147,11 @@ rule() { printf '{"verb": "%s", "needs": 1, "approvers": ["carol"]}' "$1"; }
 echo "{\"approvals\": [$(rule principal.write), $(rule cluster.write)]}" >rules.json
 chancery cluster set --file rules.json
 chancery principal add second --role signer --comment test >proposed || true
-as carol proposal approve "$(grep -o 'p-[0-9a-f]*' proposed | head -1)"
+proposal=$(grep -o 'p-[0-9a-f]*' proposed | head -1)
+cp -p carol/signing-keys.json keys; echo damaged >carol/signing-keys.json
+fails 'read the signing keys' as carol proposal approve "$proposal"
+mv keys carol/signing-keys.json
+as carol proposal approve "$proposal"
 until chancery principal show second; do sleep 0.1; done`)
 }
 

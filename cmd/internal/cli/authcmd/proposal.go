@@ -265,13 +265,20 @@ func approvalKey(s *cmdutil.Session, c *client.Client) (*sshsign.Key, error) {
 		return nil, cmdutil.Usagef("%s has no SSH key in this cluster: an admin adds one with chancery principal grant %s --ssh-key FILE", p.Name, p.Name)
 	}
 	key, err := cmdutil.AgentKey(s.Ctx, own...)
-	if stored, failed := config.LoadSigningKeys(); err != nil && failed == nil && stored.For(s.Profile) != "" {
-		return s.OpenSSHKey(stored.For(s.Profile))
+	if err == nil {
+		return key, nil
 	}
-	if err != nil && cmdutil.DescribeError(err).Exit == cmdutil.ExitUsage {
+	stored, loadErr := config.LoadSigningKeys()
+	if loadErr != nil {
+		return nil, loadErr
+	}
+	if file := stored.For(s.Profile); file != "" {
+		return s.OpenSSHKey(file)
+	}
+	if cmdutil.DescribeError(err).Exit == cmdutil.ExitUsage {
 		return nil, cmdutil.Usagef("%v; alternatively, pass --ssh-key FILE or --signature FILE", err)
 	}
-	return key, err
+	return nil, err
 }
 
 type ending = func(*client.Client, context.Context, string, wire.EndProposal, ...client.Option) (*wire.Operation, error)
