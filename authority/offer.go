@@ -78,10 +78,7 @@ func (s *Service) checkAlgorithm(v *state.View, k *command.CreateKey) (warning s
 		}
 	}
 	slices.Sort(unable)
-	kind := string(k.Alg)
-	if k.Alg.IsRSA() {
-		kind = fmt.Sprintf("%s (%d bits)", k.Alg, k.Bits)
-	}
+	kind := k.Alg.Describe(k.Bits)
 	switch {
 	case len(unable) == 0:
 		return "", nil

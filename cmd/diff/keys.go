@@ -47,12 +47,7 @@ func (c *comparison) key(was, is *lifecycle.Key) {
 	}
 }
 
-func algorithm(k *lifecycle.Key) string {
-	if k.Bits != 0 {
-		return fmt.Sprintf("%s (%d bits)", k.Alg, k.Bits)
-	}
-	return string(k.Alg)
-}
+func algorithm(k *lifecycle.Key) string { return k.Alg.Describe(k.Bits) }
 
 // custody describes who receives the key's new versions.
 func (c *comparison) custody(k *lifecycle.Key) string {

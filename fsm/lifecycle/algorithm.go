@@ -67,6 +67,14 @@ func (a Algorithm) Hash() Hash {
 // IsRSA reports whether keys of the algorithm have a modulus size.
 func (a Algorithm) IsRSA() bool { return a == RS256 || a == PS256 }
 
+// Describe returns the algorithm's name for a message, with the key size if it has one.
+func (a Algorithm) Describe(bits int) string {
+	if bits != 0 {
+		return fmt.Sprintf("%s (%d bits)", a, bits)
+	}
+	return string(a)
+}
+
 // IsMLDSA reports whether the algorithm is one of the ML-DSA parameter sets.
 func (a Algorithm) IsMLDSA() bool { return a == MLDSA44 || a == MLDSA65 || a == MLDSA87 }
 
