@@ -135,8 +135,8 @@ func (k *modelKey) resume() {
 	k.setStopped(false)
 }
 
-func (k *modelKey) prepareRotation() {
-	k.m.acknowledged(k.m.admin.Rotate(ctx(k.m.t), k.name, wire.Rotate{}))
+func (k *modelKey) prepareRotation(r wire.Rotate) {
+	k.m.acknowledged(k.m.admin.Rotate(ctx(k.m.t), k.name, r))
 	k.awaitVersion(2)
 }
 
@@ -180,7 +180,7 @@ func deactivatedKeySubject(m *recoveryModel, s *trustSubject) {
 
 func rolledBackKeySubject(m *recoveryModel, s *trustSubject) {
 	k := m.watchKey(s, false)
-	k.prepareRotation()
+	k.prepareRotation(wire.Rotate{})
 	s.steps = []trustStep{{do: func() {
 		m.acknowledged(m.admin.RollBack(ctx(m.t), k.name, wire.RollBack{Version: 2, Comment: "model"}))
 		k.distrust(2, m.nodes...)
@@ -189,7 +189,7 @@ func rolledBackKeySubject(m *recoveryModel, s *trustSubject) {
 
 func rotatedKeySubject(m *recoveryModel, s *trustSubject) {
 	k := m.watchKey(s, false)
-	k.prepareRotation()
+	k.prepareRotation(wire.Rotate{Alg: lifecycle.ES384})
 	s.steps = []trustStep{{review: planItem{lifecycle.VersionUnpublished, k.name}, do: func() {
 		m.retry("activate "+k.name, func() error {
 			_, err := m.admin.Activate(ctx(m.t), k.name, wire.VersionVerb{Version: 2, Early: true, Comment: "model"})

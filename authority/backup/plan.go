@@ -79,9 +79,15 @@ func (e *Evidence) Plan(t *state.Trial, head command.Header) (Plan, error) {
 // outstanding returns the withdrawals that the state lacks and that no later record has lifted. If
 // sameSigner is set, a node can lift only what it has reported itself.
 func outstanding(v *state.View, all []Withdrawal, sameSigner bool) (out []Withdrawal, err error) {
-	lifts := map[string][]Withdrawal{}
+	lifts, moved := map[string][]Withdrawal{}, map[string]bool{}
 	for _, w := range slices.Backward(withRecords(all)) {
 		target := w.Record.Target()
+		if w.Record.Kind == lifecycle.AlgorithmChanged { // only a key's last algorithm matters
+			if moved[target] {
+				continue
+			}
+			moved[target] = true
+		}
 		if w.Record.Kind.Lifts() {
 			lifts[target] = append(lifts[target], w)
 			continue
@@ -163,10 +169,13 @@ func (p *planner) reportUnsupported(list []Withdrawal) (supported []Withdrawal) 
 		if w.Record.HasImportedKID() && p.trial.View().Cluster().Format < command.Format6 {
 			w = p.withoutImportedKID(w)
 		}
-		if need := command.WithdrawalFormat(w.Record); need > p.trial.View().Cluster().Format {
-			p.report(w, fmt.Sprintf("it needs state format %d: run chancery cluster raise-format, then repeat the revocation with --compromised", need))
-		} else {
+		switch v, need := p.trial.View(), command.WithdrawalFormat(w.Record); {
+		case need <= v.Cluster().Format:
 			supported = append(supported, w)
+		case w.Record.Kind != lifecycle.AlgorithmChanged:
+			p.report(w, fmt.Sprintf("it needs state format %d: run chancery cluster raise-format, then repeat the revocation with --compromised", need))
+		case v.LostAlgorithm(w.Record) != "":
+			p.report(w, v.LostAlgorithm(w.Record)+" (after chancery cluster raise-format)")
 		}
 	}
 	return supported

@@ -57,7 +57,11 @@ func WithdrawalFormat(w *lifecycle.Withdrawal) uint64 {
 	if r := w.Remaining; r != nil && (r.SSOOnly || r.Provider != nil && r.Provider.SSO != nil) || w.Certificate != nil && w.Certificate.Person != "" {
 		return Format6
 	}
-	return Format5
+	return max(Format5, format6If(w.Kind == lifecycle.AlgorithmChanged || hasAlgorithm(w)))
+}
+
+func hasAlgorithm(w *lifecycle.Withdrawal) bool {
+	return w.Remaining != nil && (w.Remaining.Alg != "" || w.Remaining.Bits != 0)
 }
 
 // maxWithdrawalBytes leaves room in an entry for its header.
@@ -76,6 +80,9 @@ func CheckWithdrawal(w *lifecycle.Withdrawal) error {
 		count("public keys", len(w.PublicKeys), MaxListItems), size("withdrawal", len(Marshal(w)), 1, maxWithdrawalBytes))
 	if w.Node != "" {
 		err = cmp.Or(err, lifecycle.CheckNodeID(w.Node))
+	}
+	if hasAlgorithm(w) {
+		err = cmp.Or(err, lifecycle.CheckAlgorithm(w.Remaining.Alg, w.Remaining.Bits))
 	}
 	if w.Version != 0 || w.BlocksVersion() {
 		err = cmp.Or(err, checkVersion(w.Key, w.Version))

@@ -48,6 +48,7 @@ const (
 	PolicyNarrowed    WithdrawalKind = "policy-narrowed"
 	IssuerNarrowed    WithdrawalKind = "issuer-narrowed"
 	ApprovalsChanged  WithdrawalKind = "approvals-changed" // or signed_changes became required
+	AlgorithmChanged  WithdrawalKind = "algorithm-changed" // from format 6 on
 
 	// Node. Name is the node's name, or the ID of the seal.
 	NodeDrained     WithdrawalKind = "node-drained"
@@ -66,7 +67,7 @@ var WithdrawalKinds = []WithdrawalKind{
 	PrincipalRevoked, TokenRevoked, AccountRekeyed, AuthorizationDeactivated, EnrollmentClosed,
 	ProviderRemoved, ProposalCanceled, ACMESecretRevoked, SourceRevoked,
 	PrincipalNarrowed, ProviderNarrowed, ProfileNarrowed, ProfileDropped, PolicyNarrowed,
-	IssuerNarrowed, ApprovalsChanged,
+	IssuerNarrowed, ApprovalsChanged, AlgorithmChanged,
 	NodeDrained, NodeQuarantined, NodeReadmitted, NodeRemoved, NodeSealed, NodeUnsealed,
 }
 
@@ -176,6 +177,10 @@ type Remaining struct {
 	SignedChanges bool `cbor:"10,keyasint,omitempty" json:"signed_changes,omitempty"`
 	// SSOOnly is set if the principal could authenticate only with single sign-on.
 	SSOOnly bool `cbor:"11,keyasint,omitempty" json:"sso_only,omitempty"`
+
+	// Alg and Bits are the key's new algorithm, for AlgorithmChanged.
+	Alg  Algorithm `cbor:"12,keyasint,omitempty" json:"alg,omitempty"`
+	Bits int       `cbor:"13,keyasint,omitempty" json:"bits,omitempty"`
 }
 
 // Subject names what lost trust, such as "release/3" or a serial number.

@@ -122,3 +122,17 @@ func (x *tx) narrowDigests(k lifecycle.Key, limit lifecycle.Policy) bool {
 	x.putKey(k)
 	return true
 }
+
+// LostAlgorithm describes how a key differs from its AlgorithmChanged record, or returns "" if it does
+// not. Only an operator can repeat the move, because it needs key pairs and the verifiers' proofs.
+func (r rows) LostAlgorithm(w *lifecycle.Withdrawal) string {
+	k, to := r.Key(w.Key), w.Remaining
+	if k == nil || to == nil || to.Alg == "" || k.Alg == to.Alg && k.Bits == to.Bits {
+		return ""
+	}
+	why := fmt.Sprintf("the key had moved to %s, but has %s again", to.Alg.Describe(to.Bits), k.Alg.Describe(k.Bits))
+	if next, v := k.ForVersion(k.Newest), r.Version(k.ID, k.Newest); next.Alg == to.Alg && next.Bits == to.Bits && v != nil && awaitsActivation(v) {
+		return fmt.Sprintf("%s until version %d is activated", why, k.Newest)
+	}
+	return why + ": run chancery key rotate with --alg, and add --from-keystores to recover the lost key pairs"
+}

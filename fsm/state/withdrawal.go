@@ -150,6 +150,8 @@ func EventFor(kind lifecycle.WithdrawalKind) string {
 		return EventKeyDeactivated
 	case lifecycle.VersionUnpublished:
 		return EventKeyWithdrawn
+	case lifecycle.AlgorithmChanged:
+		return EventKeyPolicyChanged
 	case lifecycle.NodeDrained:
 		return EventNodeQuarantined
 	}

@@ -168,6 +168,9 @@ func (d *detector) policy(old, now *lifecycle.Key) {
 	if old.PolicyVersion != now.PolicyVersion && policyExceeds(&before, &after) {
 		d.add(lifecycle.Withdrawal{Kind: lifecycle.PolicyNarrowed, Key: now.ID, Remaining: &lifecycle.Remaining{Policy: &after}})
 	}
+	if old.Alg != now.Alg || old.Bits != now.Bits { // only Format6 has entries that change them
+		d.add(lifecycle.Withdrawal{Kind: lifecycle.AlgorithmChanged, Key: now.ID, Remaining: &lifecycle.Remaining{Alg: now.Alg, Bits: now.Bits}})
+	}
 }
 
 // issuerExceeds reports whether t may allow something that limit refuses.
