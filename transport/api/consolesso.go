@@ -31,8 +31,7 @@ func (a *API) ConsoleProvider(r *http.Request, name string) (provider wire.Login
 	}
 	// The caller chooses the host, but providers redirect only to registered addresses.
 	base := cmp.Or(v.Cluster().Settings.ConsoleURL, "https://"+r.Host)
-	provider = wire.LoginProvider{Name: p.Name, Issuer: p.Issuer, ClientID: p.Audience, ClientSecret: p.SSO.ClientSecret, Scopes: p.SSO.LoginScopes(), CA: p.CA}
-	return provider, strings.TrimSuffix(base, "/") + wire.PathConsole, nil
+	return loginProviderView(p), strings.TrimSuffix(base, "/") + wire.PathConsole, nil
 }
 
 // OpenSession opens a console session for the sender of r, with an ID token that this node has

@@ -41,12 +41,17 @@ func (c *call) listIDPs() (any, error) {
 	return pageOf(c, c.snap.IDPs(), func(p *lifecycle.IDP) string { return p.Name }, idpView)
 }
 
+// loginProviderView describes a provider that has single sign-on.
+func loginProviderView(p *lifecycle.IDP) wire.LoginProvider {
+	return wire.LoginProvider{Name: p.Name, Issuer: p.Issuer, ClientID: p.Audience, ClientSecret: p.SSO.ClientSecret, Scopes: p.SSO.LoginScopes(), CA: p.CA}
+}
+
 // listLoginProviders omits the providers of workloads, because its caller is not authenticated.
 func (c *call) listLoginProviders() (any, error) {
 	var list wire.List[wire.LoginProvider]
 	for _, p := range c.Service.View().IDPs() {
-		if s := p.SSO; s != nil {
-			list.Items = append(list.Items, wire.LoginProvider{Name: p.Name, Issuer: p.Issuer, ClientID: p.Audience, ClientSecret: s.ClientSecret, Scopes: s.LoginScopes(), CA: p.CA})
+		if p.SSO != nil {
+			list.Items = append(list.Items, loginProviderView(p))
 		}
 	}
 	return list, nil
