@@ -74,6 +74,8 @@ type delivery struct {
 	root     *x509.Certificate // nil if the kit has none
 	result   deliverResult
 	changed  map[string]bool // issuers that got a certificate or a copy
+
+	postponed []func() // chains to send again after the copies
 }
 
 func runDeliver(s *cmdutil.Session) (err error) {
@@ -90,8 +92,9 @@ func runDeliver(s *cmdutil.Session) (err error) {
 	s.Notef("response fingerprint: %s", d.result.Fingerprint)
 	// The cluster verifies the root's CRL with the root that came with a certificate.
 	for _, ca := range d.response.Certificates {
-		status, err := d.sendCertificate(ca)
-		d.report(status, err, "certificate of %s version %d", ca.Issuer, ca.Version)
+		d.sendChain(fmt.Sprintf("certificate of %s version %d", ca.Issuer, ca.Version), func() (itemStatus, error) {
+			return d.sendCertificate(ca)
+		})
 	}
 	if d.root != nil {
 		d.sendExtendedRoot()
@@ -99,6 +102,9 @@ func runDeliver(s *cmdutil.Session) (err error) {
 		d.report(status, err, "CRL of %s", d.root.Subject)
 	}
 	d.sendCopies()
+	for _, retry := range d.postponed {
+		retry()
+	}
 	d.awaitIssuers()
 	return d.print()
 }
@@ -144,6 +150,20 @@ func (d *delivery) report(status itemStatus, err error, format string, args ...a
 	d.result.Items = append(d.result.Items, it)
 }
 
+// sendChain reports the outcome of send. If every holder of the CA's key was removed, as after a
+// restore, the cluster accepts a chain only once a member has received a copy.
+func (d *delivery) sendChain(name string, send func() (itemStatus, error)) {
+	status, err := send()
+	if wire.CodeOf(err) != wire.NodeNotMember {
+		d.report(status, err, "%s", name)
+		return
+	}
+	d.postponed = append(d.postponed, func() {
+		status, err := send()
+		d.report(status, err, "%s", name)
+	})
+}
+
 func (d *delivery) sendCertificate(ca kit.SignedCA) (itemStatus, error) {
 	i := slices.IndexFunc(d.needs.CAs, func(have wire.ExternalCA) bool { return have.Issuer == ca.Issuer && have.KID == ca.KID })
 	if i < 0 {
@@ -165,8 +185,9 @@ func (d *delivery) sendExtendedRoot() {
 		if err != nil || !d.root.NotAfter.After(root.NotAfter) || !d.isUnderRoot(ca.Certificate) || ca.Revocation != nil {
 			continue
 		}
-		err = d.importChain(&d.needs.CAs[i], ca.Certificate)
-		d.report(delivered, err, "extended root of %s version %d", ca.Issuer, ca.Version)
+		d.sendChain(fmt.Sprintf("extended root of %s version %d", ca.Issuer, ca.Version), func() (itemStatus, error) {
+			return delivered, d.importChain(&d.needs.CAs[i], ca.Certificate)
+		})
 	}
 }
 
