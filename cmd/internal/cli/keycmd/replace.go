@@ -1,8 +1,6 @@
 package keycmd
 
 import (
-	"slices"
-
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
@@ -60,14 +58,5 @@ func replaceKey(s *cmdutil.Session) error {
 		levels = []string{level}
 	}
 	op, err := cmdutil.Call(s, cmdutil.WithName(s, (*client.Client).Replace, r), append(operation.WaitOptions(s, levels[0]), client.Patience(cmdutil.LeaderTimeout))...)
-	return operation.FinishWith(s, func(last *wire.Operation) error {
-		if err == nil { // later responses lack the warnings about the request
-			for _, w := range op.Warnings {
-				if !slices.Contains(last.Warnings, w) {
-					last.Warnings = append(last.Warnings, w)
-				}
-			}
-		}
-		return s.Print(operation.View(last))
-	}, op, err, levels...)
+	return operation.Finish(s, op, err, levels...)
 }

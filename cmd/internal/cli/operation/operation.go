@@ -128,6 +128,11 @@ func FinishWith(s *cmdutil.Session, show func(*wire.Operation) error, op *wire.O
 		}
 		var last *wire.Operation
 		if last, waitErr = Follow(s, c, op, level); last != nil {
+			for _, w := range op.Warnings { // only the first response has the warnings about the request
+				if !slices.Contains(last.Warnings, w) {
+					last.Warnings = append(last.Warnings, w)
+				}
+			}
 			op = last
 		}
 	}
