@@ -184,7 +184,10 @@ AGEING ?= Ageing|MonthOff|Archive|AdoptIntoLargeState|RestoreLargeState
 .PHONY: ageing
 ageing: deps ## two years in minutes: the clocks of a cluster are moved, nodes replaced, keys rotated (AGEING=Archive runs one test)
 	go vet -tags extended,ageing ./integration
-	$(MOVABLE_CLOCK) go test -tags extended,ageing -count=1 -v -timeout 60m -run 'Test($(AGEING))$$' ./integration
+	@# Each test gets its own process and clock, because time must not run backwards.
+	status=0; for test in $(subst |, ,$(AGEING)); do \
+	  ($(MOVABLE_CLOCK) go test -tags extended,ageing -count=1 -v -timeout 60m -run "^Test$$test\$$" ./integration) || status=1; \
+	done; exit $$status
 
 .PHONY: bench-growth
 bench-growth: ## size and speed after 10 million signatures and 30 simulated days (BENCHFLAGS='-only history -v')
