@@ -249,14 +249,14 @@ func (a *aged) replace(i int) {
 		if err != nil {
 			return err
 		}
+		// The lead starts at publication, so the clock must not move before that.
+		published := func(i wire.Instance) bool { return i.Node == next.name && !i.PublishedAt.IsZero() }
 		for _, v := range k.Versions {
-			for _, i := range v.Instances {
-				if i.Node == next.name && i.Condition == lifecycle.Ready {
-					return nil
-				}
+			if v.State == lifecycle.Active && slices.ContainsFunc(v.Instances, published) {
+				return nil
 			}
 		}
-		return errors.New("not yet")
+		return errors.New("not published yet")
 	})
 	old := a.nodes[i]
 	a.do("remove "+old.name, func() error {
