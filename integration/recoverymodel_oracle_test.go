@@ -11,6 +11,7 @@ import (
 	"io"
 	"net/http"
 	"slices"
+	"time"
 
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -116,6 +117,9 @@ func (m *recoveryModel) request(n *node, token, method, path, body string) error
 	var refusal wire.Error
 	if err := json.Unmarshal(b, &refusal); err != nil {
 		return err
+	}
+	if refusal.Code == wire.RateLimited { // an immediate retry would keep the bucket for failed logins empty
+		time.Sleep(time.Second)
 	}
 	return &refusal
 }
