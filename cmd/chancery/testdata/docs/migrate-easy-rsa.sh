@@ -55,7 +55,10 @@ check_governed_import() {
 	jq -n '{approvals: [{verb: ("issuer.write", "principal.write", "cluster.write"), needs: 1, approvers: ["dana"]}]}' >rules.json
 	chancery cluster set --file rules.json
 	local as=(env -u CHANCERY_CERT -u CHANCERY_CERT_KEY chancery) code proposal
-	for name in tenant dana; do "${as[@]}" login --ssh-key $name --out $name.token; done
+	for name in tenant dana; do
+		"${as[@]}" login --ssh-key $name --out login.token
+		mv login.token $name.token # login stores the signing key for the original path only
+	done
 	easyrsa_issue late
 	easyrsa_issue gone
 	./easyrsa revoke gone superseded
