@@ -238,6 +238,7 @@ func (m *recoveryModel) rollBackDiskAndGuard(withdraw func()) {
 	m.survivor.start(m.t)
 	m.reconnect(m.nodes...)
 	m.awaitHealthy()
+	m.cli("node", "promote", m.survivor.name) // a rebuild costs the node its vote
 	m.followPlan(fork, r.stdout+r.stderr)
 
 	// Before it issues again, a rebuilt node revokes the unrecorded certificates that it signed
