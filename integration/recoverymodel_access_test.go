@@ -39,13 +39,15 @@ func (m *recoveryModel) addSigner(name string, flags ...string) {
 
 // watchCredential requires that a bearer token can read and use controlKey until withdraw runs.
 func (m *recoveryModel) watchCredential(s *trustSubject, token string, withdraw func()) {
+	// After many failed logins from one address, a node reports RateLimited in place of Unauthenticated.
+	refusals := []wire.Code{wire.Unauthenticated, wire.RateLimited, wire.Denied}
 	s.steps = []trustStep{{do: withdraw}}
 	s.checkLocal = func(n *node) error {
 		err := m.request(n, token, http.MethodGet, wire.Path(wire.PathKey, controlKey), "")
-		return expectAllowed("read with the credential", err, s.withdrawn(), wire.Unauthenticated, wire.Denied)
+		return expectAllowed("read with the credential", err, s.withdrawn(), refusals...)
 	}
 	s.checkLive = func(n *node) error {
-		return expectAllowed("sign with the credential", m.trySign(n, token, controlKey), s.withdrawn(), wire.Unauthenticated, wire.Denied)
+		return expectAllowed("sign with the credential", m.trySign(n, token, controlKey), s.withdrawn(), refusals...)
 	}
 }
 

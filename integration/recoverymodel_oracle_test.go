@@ -11,7 +11,6 @@ import (
 	"io"
 	"net/http"
 	"slices"
-	"time"
 
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -117,9 +116,6 @@ func (m *recoveryModel) request(n *node, token, method, path, body string) error
 	var refusal wire.Error
 	if err := json.Unmarshal(b, &refusal); err != nil {
 		return err
-	}
-	if refusal.Code == wire.RateLimited { // an immediate retry would keep the bucket for failed logins empty
-		time.Sleep(time.Second)
 	}
 	return &refusal
 }
