@@ -23,37 +23,55 @@ type AlgorithmTest struct {
 	JWKS []byte // the trust set with the test key, because one unknown key can break a whole set
 }
 
-// testKeys caches one test key for each algorithm, because an RSA key takes long to generate.
-type testKeys struct {
-	mu   sync.Mutex // guards keys, and makes concurrent requests wait for one generation
-	keys map[lifecycle.Algorithm]crypto.Signer
+// algorithmTests caches one test for each algorithm, because an RSA key takes long to generate, and
+// every instance would cost 16 signatures.
+type algorithmTests struct {
+	mu    sync.Mutex // guards tests, and makes concurrent requests wait for one generation
+	tests map[lifecycle.Algorithm]cachedTest
 }
 
-func (t *testKeys) get(alg lifecycle.Algorithm) (crypto.Signer, error) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if key, ok := t.keys[alg]; ok {
-		return key, nil
-	}
-	key, err := hsm.GenerateInMemory(alg, lifecycle.MinRSABits)
-	if err != nil {
-		return nil, fmt.Errorf("generate a test key: %w", err)
-	}
-	t.keys[alg] = key
-	return key, nil
+type cachedTest struct {
+	test      AlgorithmTest // without Version, Node and JWKS
+	good      uint16
+	expiresAt lifecycle.Instant
 }
 
-// newAlgorithmTest returns a test for the algorithm of a version, and its valid items.
-func (s *Service) newAlgorithmTest(set *publish.TrustSet, version uint64, alg lifecycle.Algorithm) (t *AlgorithmTest, good uint16, err error) {
-	key, err := s.testKeys.get(alg)
+func (c *algorithmTests) get(alg lifecycle.Algorithm, now lifecycle.Instant) (cachedTest, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if now >= c.tests[alg].expiresAt {
+		t, good, err := newAlgorithmTest(alg)
+		if err != nil {
+			return cachedTest{}, err
+		}
+		c.tests[alg] = cachedTest{*t, good, now.Add(canaryTTL)}
+	}
+	return c.tests[alg], nil
+}
+
+// algorithmTest returns a test for the algorithm of a version, and its valid items.
+func (s *Service) algorithmTest(set *publish.TrustSet, version uint64, alg lifecycle.Algorithm) (*AlgorithmTest, uint16, error) {
+	cached, err := s.algorithmTests.get(alg, s.now())
 	if err != nil {
 		return nil, 0, err
 	}
-	t = &AlgorithmTest{CanaryKID: CanaryKID{Version: version, Alg: alg, Node: s.Ledger.NodeID()}}
+	t := cached.test
+	t.Version, t.Node = version, s.Ledger.NodeID()
+	t.JWKS, _, err = set.With(alg, t.SPKI)
+	return &t, cached.good, err
+}
+
+// newAlgorithmTest generates a test key and signs the items.
+func newAlgorithmTest(alg lifecycle.Algorithm) (t *AlgorithmTest, good uint16, err error) {
+	key, err := hsm.GenerateInMemory(alg, lifecycle.MinRSABits)
+	if err != nil {
+		return nil, 0, fmt.Errorf("generate a test key: %w", err)
+	}
+	t = &AlgorithmTest{CanaryKID: CanaryKID{Alg: alg}}
 	if t.SPKI, err = hsm.MarshalSPKI(key.Public()); err != nil {
 		return nil, 0, err
 	}
-	if t.JWKS, t.KID, err = set.With(alg, t.SPKI); err != nil {
+	if t.KID, err = publish.Thumbprint(t.SPKI); err != nil {
 		return nil, 0, err
 	}
 	decoy, err := newDecoySigner(alg, t.SPKI)

@@ -26,7 +26,7 @@ import (
 const askTimeout = 3 * time.Second
 
 // canariesOfKID requests canaries from the holders of a kid, this node first, until one responds.
-func (s *Service) canariesOfKID(ctx context.Context, v *state.View, con *lifecycle.Consumer, key *lifecycle.Key, kid, label string) (out *CanaryKID, good uint16, err error) {
+func (s *Service) canariesOfKID(ctx context.Context, v *state.View, con *lifecycle.Consumer, key *lifecycle.Key, kid, label string) (out *canarySet, err error) {
 	holders := v.InstancesByKID(kid)
 	for n, i := range holders {
 		if i.Node == s.Ledger.NodeID() {
@@ -37,42 +37,49 @@ func (s *Service) canariesOfKID(ctx context.Context, v *state.View, con *lifecyc
 		if !v.Provable(i) {
 			continue
 		}
-		if out, good, err = s.canaries(ctx, v, con, key, i, label); err == nil {
+		r := canaryRequest{cluster: v.Cluster().ID, consumer: con.Name, instance: label, holder: i, alg: key.ForVersion(i.Version).Alg}
+		if out, err = s.cacheEntry(r).requests.Do(ctx, r); err == nil {
 			break
 		}
 	}
-	return out, good, err
+	return out, err
 }
 
-// canaries makes the items of one kid. The instance signs a random half of them, on
-// whichever node it is, and a throwaway key signs the other half.
-func (s *Service) canaries(ctx context.Context, v *state.View, con *lifecycle.Consumer, key *lifecycle.Key, i *lifecycle.Instance, label string) (*CanaryKID, uint16, error) {
-	c := signing.Canary{Consumer: con.Name, Instance: label, Key: key.ID, KID: i.KID, Nonce: newNonce()}
-	half, good := chooseGood()
+// signAt calls Signer.SignCanaries on a node, which may be this one.
+func (s *Service) signAt(ctx context.Context, node lifecycle.NodeID, c signing.Canary, items []int) ([][]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	var sigs [][]byte
-	var err error
-	if i.Node == s.Ledger.NodeID() {
-		sigs, err = s.Signer.SignCanaries(ctx, c, half)
-	} else {
-		sigs, err = s.Peers.SignCanaries(ctx, i.Node, c, half)
+	if node == s.Ledger.NodeID() {
+		return s.Signer.SignCanaries(ctx, c, items)
 	}
+	return s.Peers.SignCanaries(ctx, node, c, items)
+}
+
+// newCanarySet creates the items of one kid. The holder signs a random half of them, and a
+// throwaway key signs the other half.
+func (s *Service) newCanarySet(ctx context.Context, r canaryRequest) (*canarySet, error) {
+	i := r.holder
+	c := signing.Canary{Consumer: r.consumer, Instance: r.instance, Key: i.Key, KID: i.KID, Nonce: newNonce()}
+	half, good := chooseGood()
+	sigs, err := s.signAt(ctx, i.Node, c, half)
 	if err != nil {
-		return nil, 0, err
+		return nil, err
 	}
 	if len(sigs) != len(half) {
-		return nil, 0, fmt.Errorf("%d canaries were asked for and %d came", len(half), len(sigs))
+		return nil, fmt.Errorf("%d canaries were asked for and %d came", len(half), len(sigs))
 	}
-	out := &CanaryKID{KID: i.KID, Version: i.Version, Alg: key.ForVersion(i.Version).Alg, Node: i.Node, Messages: make([][]byte, signing.CanaryItems), Sigs: make([][]byte, signing.CanaryItems)}
+	out := &CanaryKID{KID: i.KID, Version: i.Version, Alg: r.alg, Node: i.Node, Messages: make([][]byte, signing.CanaryItems), Sigs: make([][]byte, signing.CanaryItems)}
 	for n, item := range half {
 		out.Sigs[item] = sigs[n]
 	}
 	decoy, err := newDecoySigner(out.Alg, i.SPKI)
 	if err != nil {
-		return nil, 0, err
+		return nil, err
 	}
-	return out, good, s.complete(out, c, v.Cluster().ID, i.SPKI, good, decoy)
+	if err := s.complete(out, c, r.cluster, i.SPKI, good, decoy); err != nil {
+		return nil, err
+	}
+	return &canarySet{CanaryKID: *out, canary: c, good: good}, nil
 }
 
 // complete adds the invalid half and then checks all items: those of another node may be

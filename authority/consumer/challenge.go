@@ -20,8 +20,7 @@ import (
 
 const (
 	challengeLife = 5 * lifecycle.Minute
-	maxOpen       = 16_384 // challenges in memory, over all consumers; some hundred bytes each
-	maxKIDs       = 64     // of one challenge: eight signatures each
+	maxKIDs       = 64 // of one challenge: eight signatures each
 	goodItems     = signing.CanaryItems / 2
 )
 
@@ -37,7 +36,7 @@ type Challenge struct {
 	Algorithm *AlgorithmTest // nil unless a new algorithm waits for this instance's proof
 }
 
-// CanaryKID has the canaries of one public key.
+// CanaryKID has the canaries of one public key. Challenges share its slices, which must not be changed.
 type CanaryKID struct {
 	KID      string
 	Version  uint64
@@ -52,24 +51,6 @@ type Missing struct {
 	KID  string
 	Node lifecycle.NodeID
 	Why  string
-}
-
-// pending is a challenge that waits for its answer.
-type pending struct {
-	consumer, instance string
-	key                lifecycle.KeyID
-	expiresAt          lifecycle.Instant
-	good               map[string]uint16 // kid -> bit n: item n is good
-
-	algorithmOf   uint64 // the version of the AlgorithmTest; 0 = there is none
-	algorithmGood uint16
-}
-
-// challenges are the open challenges of this node. They are only in memory: after a restart
-// the consumer asks for a new one.
-type challenges struct {
-	mu   sync.Mutex // owns what follows
-	open map[string]*pending
 }
 
 // Challenge makes canaries of each kid of a key that could sign soon and that the instance
@@ -104,16 +85,10 @@ func (s *Service) Challenge(ctx context.Context, v *state.View, con *lifecycle.C
 	if len(ask) == 0 && next == "" {
 		return c, nil
 	}
-	select {
-	case s.hsm <- struct{}{}:
-		defer func() { <-s.hsm }()
-	case <-ctx.Done():
-		return nil, fmt.Errorf("%w: too many challenges are being made", ledger.ErrBusy)
-	}
-	p := &pending{consumer: con.Name, instance: instance, key: key, good: map[string]uint16{}}
+	p := &pending{recipient: recipient{con.Name, instance, key}, good: map[string]uint16{}}
 	if next != "" {
 		p.algorithmOf = v.Key(key).Newest
-		if c.Algorithm, p.algorithmGood, err = s.newAlgorithmTest(set, p.algorithmOf, next); err != nil {
+		if c.Algorithm, p.algorithmGood, err = s.algorithmTest(set, p.algorithmOf, next); err != nil {
 			return nil, err
 		}
 	}
@@ -134,55 +109,34 @@ func unprovenAlgorithm(v *state.View, con *lifecycle.Consumer, key lifecycle.Key
 // valid.
 func (s *Service) fill(ctx context.Context, v *state.View, con *lifecycle.Consumer, c *Challenge, p *pending, ask []*lifecycle.Instance) error {
 	key := v.Key(p.key)
-	kids, whys := make([]*CanaryKID, len(ask)), make([]error, len(ask))
-	good := make([]uint16, len(ask))
+	kids, whys := make([]*canarySet, len(ask)), make([]error, len(ask))
 	var wg sync.WaitGroup
 	for n, i := range ask {
-		wg.Go(func() { kids[n], good[n], whys[n] = s.canariesOfKID(ctx, v, con, key, i.KID, p.instance) })
+		wg.Go(func() { kids[n], whys[n] = s.canariesOfKID(ctx, v, con, key, i.KID, p.instance) })
 	}
 	wg.Wait()
+	if ctx.Err() != nil { // an abandoned request must not replace the challenge of its retry
+		return fmt.Errorf("%w: the canaries were not signed in time", ledger.ErrBusy)
+	}
 	p.expiresAt = s.now().Add(challengeLife)
+	v = s.Ledger.View() // one kid may have been revoked while another's holder was slow
 	for n, i := range ask {
+		if whys[n] == nil && !slices.ContainsFunc(v.InstancesByKID(i.KID), v.Provable) {
+			whys[n] = errors.New("the key may no longer sign")
+		}
 		if whys[n] != nil {
-			s.Log.Warn("have canaries signed", "key", key.ID, "kid", i.KID, "node", i.Node.Short(), "err", whys[n])
 			c.Missing = append(c.Missing, Missing{KID: i.KID, Node: i.Node, Why: whys[n].Error()})
 			continue
 		}
-		p.good[i.KID] = good[n]
-		c.KIDs = append(c.KIDs, *kids[n])
+		p.good[i.KID] = kids[n].good
+		c.KIDs = append(c.KIDs, kids[n].CanaryKID)
 	}
 	if len(c.KIDs) == 0 && c.Algorithm == nil {
 		return nil
 	}
-	c.ExpiresAt = p.expiresAt
-	c.ID = string(s.Ledger.NodeID()) + "." + newNonce()
-	return s.challenges.add(c.ID, p, s.now(), con.MaxInstances())
-}
-
-// add stores a challenge. It replaces an older one of the same instance, and the oldest of
-// a consumer that has too many, so that no consumer fills the memory.
-func (cs *challenges) add(id string, p *pending, now lifecycle.Instant, most int) error {
-	cs.mu.Lock()
-	defer cs.mu.Unlock()
-	own, oldest := 0, ""
-	for other, q := range cs.open {
-		switch {
-		case q.expiresAt <= now, q.consumer == p.consumer && q.instance == p.instance && q.key == p.key:
-			delete(cs.open, other)
-		case q.consumer == p.consumer:
-			if own++; oldest == "" || q.expiresAt < cs.open[oldest].expiresAt {
-				oldest = other
-			}
-		}
-	}
-	if own >= most {
-		delete(cs.open, oldest)
-	}
-	if len(cs.open) >= maxOpen {
-		return fmt.Errorf("%w: %d challenges are open on this node", ledger.ErrBusy, len(cs.open))
-	}
-	cs.open[id] = p
-	return nil
+	p.id = string(s.Ledger.NodeID()) + "." + newNonce()
+	c.ID, c.ExpiresAt = p.id, p.expiresAt
+	return s.challenges.add(p, s.now(), con.MaxInstances())
 }
 
 // Answer is an instance's answer to a challenge.
@@ -225,17 +179,12 @@ func (s *Service) Judge(a Answer) Verdict {
 	if err := a.Check(); err != nil {
 		return Verdict{Code: state.Invalid, Why: err.Error()}
 	}
-	s.challenges.mu.Lock()
-	p, ok := s.challenges.open[a.Challenge]
-	other := ok && (p.consumer != a.Consumer || p.instance != a.Instance || p.key != a.Key)
-	if !other {
-		delete(s.challenges.open, a.Challenge)
-	}
-	s.challenges.mu.Unlock()
+	from := recipient{a.Consumer, a.Instance, a.Key}
+	p := s.challenges.take(a.Challenge, from)
 	switch {
-	case !ok || s.now() >= p.expiresAt:
+	case p == nil || s.now() >= p.expiresAt:
 		return Verdict{Code: state.ChallengeUnknown, Why: fmt.Sprintf("the challenge is unknown, was used, or is older than %s: ask for another", challengeLife)}
-	case other:
+	case p.recipient != from:
 		return Verdict{Code: state.ChallengeOther, Why: "the challenge was not given to this instance of this consumer for this key"}
 	}
 	return p.judge(a)

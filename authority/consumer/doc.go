@@ -10,6 +10,17 @@
 // made for. A consumer can still lie about itself: it may prove with one process and load
 // nothing in another.
 //
+// For an hour, a node sends the same 16 items to all instances of a consumer, so HSM
+// signatures do not grow with their number. The texts name the instance that requested them
+// first. The decoys repeat too, so comparing challenges reveals nothing. Within that hour,
+// an instance can copy another's answer, or try all 12,870 answers, each of which is
+// audited. Fetching the public key is easier than either: the proof detects a broken
+// verifier, not a dishonest one. Algorithm tests use no HSM, and all consumers share them.
+//
+// Before a node sends cached canaries, the node that signed them repeats its release check.
+// So a revocation, a seal or a lost lease stops them as it stops new signatures. The audit
+// journal records each signature once, and not its reuse.
+//
 // A node never trusts the digest that a consumer sends. It computes the digest again from
 // the public keys in the log.
 //

@@ -96,7 +96,7 @@ type fixture struct {
 	services []*consumer.Service
 	audit    *journal
 	peers    *peers
-	store    []hsm.KeyStore
+	store    []*hsmtest.Fault
 
 	mu      sync.Mutex
 	entries []command.Body
@@ -152,7 +152,7 @@ func build(t testing.TB, alg lifecycle.Algorithm) *fixture {
 	began := time.Now()
 	for i, id := range ids {
 		s := &seat{Ledger: f.l, id: id, leads: i == 0, mu: &f.mu, entries: &f.entries}
-		store := hsmtest.Soft(t)
+		store := hsmtest.NewFault(hsmtest.Soft(t))
 		signer := signing.New(signing.Config{Ledger: s, Lease: f.l, Store: store, Audit: f.audit, Clock: f.l.Clock().Now,
 			Elapsed: func() time.Duration { return time.Since(began) }, MaxAge: time.Minute})
 		f.seats, f.store = append(f.seats, s), append(f.store, store)

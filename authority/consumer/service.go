@@ -2,8 +2,8 @@ package consumer
 
 import (
 	"cmp"
+	"container/list"
 	"context"
-	"crypto"
 	"log/slog"
 	"time"
 
@@ -45,28 +45,25 @@ type Config struct {
 // Service serves the consumers that ask one node.
 type Service struct {
 	Config
-	challenges   challenges
-	testKeys     testKeys
-	queue        confirmationQueue
-	counts       counts
-	sets         loadedSets
-	fetches      fetches
-	unregistered unregisteredFetchers
-	hsm          chan struct{} // semaphore for challenges that are being signed
+	challenges     challenges
+	canaries       canaryCache
+	algorithmTests algorithmTests
+	queue          confirmationQueue
+	counts         counts
+	sets           loadedSets
+	fetches        fetches
+	unregistered   unregisteredFetchers
 }
-
-// signingAtOnce is how many challenges may use the key store at the same time. A trust set
-// has few new keys, so most of the key store's capacity stays free for callers.
-const signingAtOnce = 2
 
 // New makes a Service; it starts nothing.
 func New(c Config) *Service {
 	c.BatchInterval = cmp.Or(c.BatchInterval, DefaultBatchInterval)
 	c.Log = cmp.Or(c.Log, slog.Default())
 	c.Sets = cmp.Or(c.Sets, new(publish.Cache))
-	d := &Service{Config: c, hsm: make(chan struct{}, signingAtOnce)}
-	d.challenges.open = map[string]*pending{}
-	d.testKeys.keys = map[lifecycle.Algorithm]crypto.Signer{}
+	d := &Service{Config: c}
+	d.challenges = challenges{byID: map[string]*pending{}, byRecipient: map[recipient]*pending{}, byConsumer: map[string]*list.List{}}
+	d.canaries = canaryCache{entries: map[canaryCacheKey]*cachedCanaries{}, slots: map[lifecycle.NodeID]chan struct{}{}}
+	d.algorithmTests.tests = map[lifecycle.Algorithm]cachedTest{}
 	d.queue = confirmationQueue{Process: d.recordBatch, Interval: c.BatchInterval, MaxItems: command.MaxConfirmations, MaxWeight: maxBatchBytes, Weigh: confirmation.weight}
 	d.fetches.seen, d.fetches.taken = map[fetchKey]lifecycle.Instant{}, make(chan struct{}, 1)
 	d.unregistered.seen = map[unregisteredKey]*Unregistered{}

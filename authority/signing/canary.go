@@ -25,11 +25,11 @@ const MaxCanaryBytes = 512
 // CanaryItems is the number of canaries for each kid of a challenge.
 const CanaryItems = 16
 
-// Canary identifies the canaries of one challenge and kid. Their bytes depend on nothing
+// Canary identifies the canaries of one consumer and kid. Their bytes depend on nothing
 // else, so no caller and no other node chooses what a version signs before it is active.
 type Canary struct {
 	Consumer string          `json:"consumer"`
-	Instance string          `json:"instance"` // of the consumer
+	Instance string          `json:"instance"` // of the consumer: the first that requested them
 	Key      lifecycle.KeyID `json:"key"`
 	KID      string          `json:"kid"`
 	Nonce    string          `json:"nonce"` // 128 random bits, hex
@@ -73,6 +73,9 @@ func hexOf(s string, n int) bool {
 // published but need not be active. It takes the same steps as any signature: lease,
 // record, signature, verification and release check. The right to ask is the consumer's: it
 // must be registered for the key.
+//
+// Without items, it only runs the release check. A caller that has cached canaries must pass
+// that check before each reuse.
 func (s *Signer) SignCanaries(ctx context.Context, c Canary, items []int) ([][]byte, error) {
 	received := s.Elapsed()
 	v := s.canaryView(ctx, c)
@@ -89,6 +92,9 @@ func (s *Signer) SignCanaries(ctx context.Context, c Canary, items []int) ([][]b
 	}
 	if err != nil {
 		return nil, s.refused(j.Request, err)
+	}
+	if len(items) == 0 {
+		return nil, s.verifyCanaryRelease(j, c)
 	}
 	out, tbs := make([]Item, len(items)), make([][]byte, len(items))
 	var intents []audit.Record
