@@ -7,6 +7,8 @@ import (
 	"net"
 	"net/http"
 	"sync"
+
+	"github.com/chancery-project/chancery/transport/internal/admission"
 )
 
 // connections limits the open connections of a server. If there is one too many, it closes
@@ -61,6 +63,7 @@ func (c *connections) move(conn net.Conn, s http.ConnState) (victim net.Conn) {
 // peer is stored with a connection, so that the key of a client certificate is hashed only
 // once.
 type peer struct {
+	conn   *admission.Conn
 	socket net.Addr // see SocketAddr
 
 	once sync.Once

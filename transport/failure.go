@@ -16,6 +16,7 @@ import (
 	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/state"
+	"github.com/chancery-project/chancery/transport/internal/admission"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -118,6 +119,7 @@ var failures = []struct {
 	{ledger.ErrStale, wire.IsStale, "this node has heard nothing from the leader for too long to answer that: nothing was done", "try another node, or ask with Chancery-Consistency: stale"},
 	{ledger.ErrBehind, wire.Behind, "this node did not reach the position asked for in time", "try again, or another node; a position that lies far ahead is not of this cluster"},
 	{ledger.ErrEpoch, wire.EpochChanged, "the position asked for is of another epoch: the cluster was restored since", "forget remembered positions, and read anew"},
+	{admission.ErrBusy, wire.Busy, "too many anonymous requests are queued on this node", "retry in a moment, or use another node"},
 	{ledger.ErrBusy, wire.Busy, "too much is waiting on this node: nothing was done", "try again in a moment"},
 	{ledger.ErrClock, wire.ClockUnsure, "the leader's clock disagrees with the other voters, so it decides nothing: nothing was done", "try again in a moment; chancery status shows the clocks"},
 	{ledger.ErrReelected, wire.TooLate, "leadership transfer failed: the same node was elected again", "retry the command; if it keeps failing, run chancery status"},

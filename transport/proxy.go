@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/pires/go-proxyproto"
+
+	"github.com/chancery-project/chancery/transport/internal/admission"
 )
 
 // A ProxyHeader is the way in which a proxy reports the client's address. A listener reads only
@@ -127,9 +129,14 @@ func SocketAddr(r *http.Request) string {
 }
 
 func withConn(ctx context.Context, c net.Conn) context.Context {
-	c = bottom(c)
+	conn := bottom(c).(*admission.Conn)
+	return context.WithValue(ctx, connKey{}, &peer{conn: conn, socket: socketOf(conn.Conn).RemoteAddr()})
+}
+
+// socketOf returns the connection below the PROXY protocol.
+func socketOf(c net.Conn) net.Conn {
 	if proxied, ok := c.(*proxyproto.Conn); ok {
-		c = proxied.Raw()
+		return proxied.Raw()
 	}
-	return context.WithValue(ctx, connKey{}, &peer{socket: c.RemoteAddr()})
+	return c
 }

@@ -11,6 +11,8 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -24,6 +26,11 @@ type ServerOptions struct {
 	HeaderTimeout  time.Duration // 0 = wire.HeaderTimeout
 	BodyTimeout    time.Duration // 0 = wire.BodyTimeout
 	OnShutdown     func()        // called once when it begins to end, to release held requests
+	Metrics        prometheus.Registerer
+
+	// Authenticates reports whether the handler refuses the request unless its credential is valid.
+	// All other requests queue for admission. nil = every request is anonymous.
+	Authenticates func(*http.Request) bool
 }
 
 // DefaultConnections is the limit of open connections of one listener.
@@ -39,7 +46,7 @@ const writeTimeout = wire.MaxHold + 15*time.Second
 // Serve serves the listener until ctx ends, and then lets running requests finish within the
 // grace period. It returns nil if it ended as intended.
 func Serve(ctx context.Context, l net.Listener, h http.Handler, o ServerOptions) error {
-	srv, l := newServer(l, h, o)
+	srv, l := newServer(ctx, l, h, o)
 	done := make(chan error, 1)
 	go func() { done <- srv.Serve(l) }()
 	select {
@@ -59,11 +66,12 @@ func Serve(ctx context.Context, l net.Listener, h http.Handler, o ServerOptions)
 	return err
 }
 
-func newServer(l net.Listener, h http.Handler, o ServerOptions) (*http.Server, net.Listener) {
+func newServer(ctx context.Context, l net.Listener, h http.Handler, o ServerOptions) (*http.Server, net.Listener) {
 	o.Logger = cmp.Or(o.Logger, slog.Default())
-	conns := newConnections(cmp.Or(o.MaxConnections, DefaultConnections))
+	o.MaxConnections = cmp.Or(o.MaxConnections, DefaultConnections)
+	conns := newConnections(o.MaxConnections)
 	srv := &http.Server{
-		Handler:           boundBodies(o.Proxies.handler(h), cmp.Or(o.BodyTimeout, wire.BodyTimeout)),
+		Handler:           boundBodies(o.Proxies.handler(limitAnonymous(ctx, h, o)), cmp.Or(o.BodyTimeout, wire.BodyTimeout)),
 		ReadHeaderTimeout: cmp.Or(o.HeaderTimeout, wire.HeaderTimeout),
 		IdleTimeout:       wire.IdleTimeout,
 		WriteTimeout:      writeTimeout,
@@ -75,7 +83,7 @@ func newServer(l net.Listener, h http.Handler, o ServerOptions) (*http.Server, n
 	if o.OnShutdown != nil {
 		srv.RegisterOnShutdown(o.OnShutdown)
 	}
-	l = o.Proxies.listener(l, srv.ReadHeaderTimeout)
+	l = admissionListener{o.Proxies.listener(l, srv.ReadHeaderTimeout)}
 	if o.TLS == nil {
 		return srv, l
 	}
@@ -85,10 +93,8 @@ func newServer(l net.Listener, h http.Handler, o ServerOptions) (*http.Server, n
 	c.NextProtos = []string{"h2", "http/1.1"}
 	c.DynamicRecordSizingDisabled = true // clients need the whole response, and each small record costs a system call
 	srv.TLSConfig = c
-	if o.PlainToo {
-		return srv, newTLSOrPlainListener(l, c, srv.ReadHeaderTimeout, conns)
-	}
-	return srv, tls.NewListener(l, c)
+	o.TLS, o.HeaderTimeout = c, srv.ReadHeaderTimeout
+	return srv, newTLSListener(l, o, conns)
 }
 
 // boundBodies limits the time in which a body must arrive. That includes bodies that no

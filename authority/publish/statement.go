@@ -131,12 +131,15 @@ func Enter(ctx context.Context, slots chan struct{}) error {
 		return nil
 	default: // no timer is needed
 	}
+	// Calling ctx.Done would return the request's admission slot, and move the listener's whole queue
+	// here, where the timeout is much shorter.
+	if err := ctx.Err(); err != nil {
+		return fmt.Errorf("wait to sign a statement: %w", err)
+	}
 	select {
 	case slots <- struct{}{}:
 		return nil
 	case <-time.After(signWait):
 		return ErrSigningBusy
-	case <-ctx.Done():
-		return fmt.Errorf("wait to sign a statement: %w", ctx.Err())
 	}
 }

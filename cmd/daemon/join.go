@@ -191,6 +191,9 @@ func joinOnce(ctx context.Context, t authority.JoinToken, addr string, req joinR
 		return resp, err
 	}
 	defer answer.Body.Close()
+	if answer.StatusCode == http.StatusServiceUnavailable {
+		return resp, fmt.Errorf("%s: %w", addr, wire.ReadError(answer.StatusCode, answer.Body))
+	}
 	if err := json.NewDecoder(io.LimitReader(answer.Body, maxJoinBytes)).Decode(&resp); err != nil {
 		return resp, fmt.Errorf("%s answers %s: %w", addr, answer.Status, err)
 	}
@@ -231,7 +234,7 @@ var joinRoutes = map[string]func(*joinHandler, http.ResponseWriter, *http.Reques
 }
 
 func newJoinServer(h http.Handler, log *slog.Logger) *http.Server {
-	return &http.Server{Handler: h, ConnContext: bootstrap.ConnContext, ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 10 * time.Second,
+	return &http.Server{Handler: transport.LimitAnonymous(h), ConnContext: bootstrap.ConnContext, ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 10 * time.Second,
 		MaxHeaderBytes: 8 << 10, ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug)}
 }
 

@@ -34,7 +34,7 @@ func (d *Daemon) startListeners(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	limits := transport.ServerOptions{MaxConnections: most, Logger: d.log, Proxies: apiProxies}
+	limits := transport.ServerOptions{MaxConnections: most, Logger: d.log, Metrics: d.metrics, Proxies: apiProxies}
 	var pages http.Handler
 	if d.config.Console {
 		pages = console.NewWithSSO(func(ctx context.Context, remote, token string, index uint64) (time.Time, error) {
@@ -88,7 +88,7 @@ func (d *Daemon) startListeners(ctx context.Context) error {
 		metrics = withProfiles(metrics)
 	}
 	d.serve("metrics", func() error {
-		return transport.Serve(ctx, scrapers, metrics, transport.ServerOptions{MaxConnections: maxScrapers, Logger: d.log})
+		return transport.Serve(ctx, scrapers, metrics, transport.ServerOptions{MaxConnections: maxScrapers, Logger: d.log, Metrics: d.metrics})
 	})
 	return nil
 }

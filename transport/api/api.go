@@ -145,6 +145,7 @@ type API struct {
 	operations   []*route
 	describes    func() ([]byte, error) // the OpenAPI description, made for the first request
 	handler      http.Handler
+	router       *http.ServeMux
 
 	memberLists  *transport.Buckets
 	collecting   *memberSlots
@@ -204,7 +205,7 @@ func (a *API) Drop() {
 // them. The state says to whom a certificate belongs.
 func (a *API) Serve(ctx context.Context, l net.Listener, c *tls.Config) error {
 	o := a.Limits.Server
-	o.Logger, o.OnShutdown = a.Logger, a.Stop
+	o.Logger, o.OnShutdown, o.Metrics, o.Authenticates = a.Logger, a.Stop, a.Metrics, a.authenticates
 	if c != nil {
 		c = c.Clone()
 		c.ClientAuth = tls.RequestClientCert
@@ -216,9 +217,14 @@ func (a *API) Serve(ctx context.Context, l net.Listener, c *tls.Config) error {
 // mux routes requests by method and path. Unknown paths also get an error object.
 func (a *API) mux() http.Handler {
 	m := http.NewServeMux()
+	a.router = m
 	byPath := map[string][]string{}
 	for _, r := range a.operations {
-		m.HandleFunc(r.method+" "+r.pattern, a.serve(r))
+		if r.anonymous() {
+			m.Handle(r.method+" "+r.pattern, a.serve(r))
+		} else {
+			m.Handle(r.method+" "+r.pattern, authenticated{a.serve(r)})
+		}
 		if r.kind == probe { // load balancers such as HAProxy probe with OPTIONS by default
 			m.HandleFunc(http.MethodOptions+" "+r.pattern, a.serve(r))
 		}
@@ -239,19 +245,28 @@ func (a *API) mux() http.Handler {
 		e.Unrecognized = true
 		transport.WriteError(w, e)
 	})
-	return withoutSlash(transport.Dispatch(m))
+	dispatch := transport.Dispatch(m)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { dispatch.ServeHTTP(w, withoutSlash(r)) })
+}
+
+// authenticated marks the handler of a route that requires a credential.
+type authenticated struct{ http.Handler }
+
+// authenticates reports whether r has a credential, and its route checks it.
+func (a *API) authenticates(r *http.Request) bool {
+	h, _ := a.router.Handler(withoutSlash(r))
+	_, checked := h.(authenticated)
+	return checked && (len(r.Header["Authorization"])+len(r.Header["Cookie"]) > 0 || transport.PeerSPKI(r) != "")
 }
 
 // withoutSlash serves /v1/keys/ as /v1/keys. No path of the API ends with a slash, but
 // programs often add one when they join a base and a path.
-func withoutSlash(next http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if p := r.URL.Path; len(p) > 1 && p[len(p)-1] == '/' && p[len(p)-2] != '/' {
-			plain, at := *r, *r.URL
-			at.Path, at.RawPath = p[:len(p)-1], strings.TrimSuffix(at.RawPath, "/")
-			plain.URL = &at
-			r = &plain
-		}
-		next.ServeHTTP(w, r)
-	})
+func withoutSlash(r *http.Request) *http.Request {
+	if p := r.URL.Path; len(p) > 1 && p[len(p)-1] == '/' && p[len(p)-2] != '/' {
+		plain, at := *r, *r.URL
+		at.Path, at.RawPath = p[:len(p)-1], strings.TrimSuffix(at.RawPath, "/")
+		plain.URL = &at
+		return &plain
+	}
+	return r
 }

@@ -121,7 +121,7 @@ func (c *call) run() (any, error) {
 	if err := c.readBody(); err != nil {
 		return nil, err
 	}
-	if c.route.kind == open || c.route.kind == entry || c.route.kind == probe {
+	if c.route.anonymous() {
 		if c.route.kind == entry {
 			if err := c.failures.Take(address); err != nil {
 				return nil, err

@@ -39,7 +39,7 @@ func served(describes func() ([]byte, error), at string) (any, error) {
 	if err != nil {
 		return nil, fmt.Errorf("encode the servers: %w", err)
 	}
-	return raw{body: slices.Concat([]byte(`{"servers": `), servers, []byte(",\n"), b[1:])}, nil
+	return raw{body: slices.Concat([]byte(`{"servers": `), servers, []byte(",\n")), tail: b[1:]}, nil
 }
 
 var hostAndPort = regexp.MustCompile(`^([A-Za-z0-9.-]+|\[[0-9A-Fa-f:.]+\])(:\d{1,5})?$`)

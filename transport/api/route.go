@@ -132,6 +132,9 @@ func (r *route) switchesProtocol() *route                 { r.upgrades = true; r
 // ofKindOpen removes the authentication of a GET route and keeps its parameters.
 func (r *route) ofKindOpen() *route { r.kind = open; return r }
 
+// anonymous reports whether the handler runs without a credential.
+func (r *route) anonymous() bool { return r.kind == open || r.kind == entry || r.kind == probe }
+
 // forConsole lets the console's sessions use a route. They can use no others, and only read.
 func (r *route) forConsole() *route { r.console = r.kind == read && r.method == "GET"; return r }
 

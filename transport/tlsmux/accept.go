@@ -1,7 +1,6 @@
 package tlsmux
 
 import (
-	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -10,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/chancery-project/chancery/transport/internal/admission"
 )
 
 // serve accepts connections until the port is closed. It continues after errors such as too
@@ -86,10 +87,8 @@ func (m *Mux) count(err error) {
 }
 
 func (m *Mux) handshake(raw net.Conn) (*Conn, error) {
-	ctx, cancel := context.WithTimeout(m.context, m.config.HandshakeTimeout)
-	defer cancel()
-	conn := tls.Server(raw, &tls.Config{MinVersion: tls.VersionTLS13, GetConfigForClient: m.configFor})
-	if err := conn.HandshakeContext(ctx); err != nil {
+	conn, err := m.queue.Run(m.context, admission.NewConn(raw, raw), &tls.Config{MinVersion: tls.VersionTLS13, GetConfigForClient: m.configFor})
+	if err != nil {
 		return nil, err
 	}
 	return newConn(m, conn), nil

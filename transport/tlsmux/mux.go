@@ -30,6 +30,7 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/transport/internal/admission"
 )
 
 // Protocols, as named in ALPN. The number is part of the name, so that an incompatible
@@ -94,6 +95,7 @@ type Mux struct {
 	context     context.Context        // ends with Close, and with it all handshakes
 	cancel      context.CancelFunc
 	work        sync.WaitGroup
+	queue       *admission.Handshakes
 
 	accepted, busy, failed, notMember, overflow, evicted atomic.Uint64
 
@@ -120,6 +122,7 @@ func New(config Config) *Mux {
 	setDefault(&config.MaxStrangers, 256)
 	m := &Mux{
 		config:    config,
+		queue:     admission.NewHandshakes(config.HandshakeTimeout),
 		server:    map[string]*tls.Config{},
 		listeners: map[string]*listener{},
 		live:      map[*Conn]struct{}{},

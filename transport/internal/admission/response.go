@@ -1,0 +1,89 @@
+package admission
+
+import (
+	"io"
+	"net/http"
+	"strconv"
+)
+
+// downloadBytes is the Content-Length from which a response counts as a download.
+const downloadBytes = 256 << 10
+
+// A response returns the request's slot before it writes, because a write waits for the client.
+type response struct {
+	http.ResponseWriter
+	ticket ticket
+	conn   *Conn
+	class  Class
+	head   bool
+
+	started  bool
+	download bool
+	err      error // set if a refusal has replaced the handler's response
+}
+
+// Unwrap supports http.ResponseController.
+func (w *response) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+
+func (w *response) WriteHeader(status int) {
+	if w.start() == nil {
+		w.ResponseWriter.WriteHeader(status)
+	}
+}
+
+func (w *response) Write(p []byte) (int, error) {
+	if err := w.start(); err != nil {
+		return 0, err
+	}
+	return w.ResponseWriter.Write(p)
+}
+
+// ReadFrom lets net/http pass files on to Conn.ReadFrom.
+func (w *response) ReadFrom(r io.Reader) (int64, error) {
+	if err := w.start(); err != nil {
+		return 0, err
+	}
+	return io.Copy(w.ResponseWriter, r)
+}
+
+// start queues a download before its status is sent, while it can still be refused.
+func (w *response) start() error {
+	if w.started {
+		return w.err
+	}
+	w.started = true
+	w.ticket.release()
+	if !w.isDownload() {
+		return nil
+	}
+	g := w.ticket.gate
+	if g.lasting.Add(1) > g.maxDownloads || g.downloads.acquire(w.ticket.Context) != nil {
+		g.lasting.Add(-1)
+		w.err = ErrBusy
+		clear(w.Header())
+		g.refuse(w.ResponseWriter, w.class)
+		return w.err
+	}
+	g.downloads.release() // each write takes its own slot
+	w.download = true
+	w.conn.writes.Store(g.downloads)
+	w.conn.downloads.Add(1)
+	return nil
+}
+
+func (w *response) isDownload() bool {
+	length := w.Header()["Content-Length"]
+	if w.head || w.conn == nil || len(length) == 0 {
+		return false
+	}
+	n, err := strconv.ParseInt(length[0], 10, 64)
+	return err == nil && n >= downloadBytes
+}
+
+func (w *response) finish() {
+	w.ticket.release()
+	if w.download {
+		w.conn.downloads.Add(-1)
+		w.ticket.gate.lasting.Add(-1)
+	}
+}
