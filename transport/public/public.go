@@ -72,6 +72,7 @@ type Public struct {
 	addresses *transport.Buckets
 	counters  *transport.Metrics
 	answers   answers
+	watches   watches
 	ocsp      *transport.RouteMetrics
 	discovery http.HandlerFunc // below the path of any token issuer, which no pattern of mux matches
 
