@@ -10,7 +10,7 @@ import (
 )
 
 // spiffeRefresh is how many seconds SPIFFE servers should wait before they fetch a bundle
-// again.
+// again, unless a token key has a shorter jwks_max_age.
 const spiffeRefresh = 300
 
 // SPIFFEBundle returns the trust bundle of a SPIFFE trust domain: the CA certificates of an
@@ -18,6 +18,7 @@ const spiffeRefresh = 300
 // Its sequence number follows the last log entry that changed one of their rows.
 func SPIFFEBundle(view *state.View, issuer lifecycle.KeyID, tokens []lifecycle.KeyID, now lifecycle.Instant) ([]byte, error) {
 	var rows rowStamp
+	refresh := spiffeRefresh
 	b, n := []byte(`{"keys":[`), 0
 	add := func(jwk []byte, use string, more []member) {
 		if n++; n > 1 {
@@ -49,6 +50,7 @@ func SPIFFEBundle(view *state.View, issuer lifecycle.KeyID, tokens []lifecycle.K
 			return nil, fmt.Errorf("%w: %s is no token key that is published", ErrNoKey, name)
 		}
 		rows.key(view, k)
+		refresh = min(refresh, int(newCachePlan(k).cap/lifecycle.Second))
 		entries, _ := collect(view, k)
 		for _, e := range entries {
 			jwk, err := bareJWK(e.instance.SPKI)
@@ -60,7 +62,7 @@ func SPIFFEBundle(view *state.View, issuer lifecycle.KeyID, tokens []lifecycle.K
 	}
 	b = append(b, `],"spiffe_sequence":`...)
 	b = strconv.AppendUint(b, view.Sequence(rows.newest), 10)
-	return append(b, `,"spiffe_refresh_hint":`+strconv.Itoa(spiffeRefresh)+`}`...), nil
+	return append(b, `,"spiffe_refresh_hint":`+strconv.Itoa(refresh)+`}`...), nil
 }
 
 // bareJWK has the required members of a public key and nothing else.

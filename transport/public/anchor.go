@@ -104,11 +104,7 @@ func (c *call) set(snap ledger.Snapshot, set *publish.TrustSet, maxAge time.Dura
 	h["Etag"] = []string{set.ETag}
 	h["Access-Control-Allow-Origin"] = anyone
 	c.stamper.Snapshot(h, snap)
-	if maxAge > 0 {
-		h["Cache-Control"] = []string{"public, max-age=" + strconv.Itoa(int(maxAge.Seconds()))}
-	} else {
-		h["Cache-Control"] = noStore
-	}
+	c.cacheFor(maxAge)
 	unchanged := matches(c.r.Header["If-None-Match"], set.ETag)
 	c.fetched(snap, set, unchanged)
 	if unchanged {
@@ -225,13 +221,7 @@ func (c *call) keyFile() error {
 	if err != nil {
 		return err
 	}
-	h := c.w.Header()
-	c.stamper.Snapshot(h, snap)
-	h["Cache-Control"] = noStore
-	if snap.Fresh {
-		age := set.MaxAge(lifecycle.Instant(c.Clock().UnixMilli()))
-		h["Cache-Control"] = []string{"public, max-age=" + strconv.Itoa(int(age.Seconds()))}
-	}
+	c.cacheIfFresh(snap, set.MaxAge(instant(c.Clock())))
 	c.body(pemType, publish.EncodePEM(found[0].SPKI))
 	return nil
 }

@@ -55,8 +55,7 @@ func (c *call) issuerFile() error {
 	if !ok || ca == nil || ca.Issuer != name {
 		return wire.Errorf(wire.NotFound, "there is no path %.100q", c.r.URL.Path)
 	}
-	c.stamper.Snapshot(c.w.Header(), snap)
-	c.w.Header()["Cache-Control"] = briefly
+	c.cacheIfFresh(snap, certificateMaxAge)
 	c.body(certType, ca.DER)
 	return nil
 }
@@ -84,8 +83,7 @@ func (c *call) certificates(snap ledger.Snapshot, ders [][]byte) error {
 	for _, der := range ders {
 		text = append(text, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})...)
 	}
-	c.stamper.Snapshot(c.w.Header(), snap)
-	c.w.Header()["Cache-Control"] = briefly
+	c.cacheIfFresh(snap, certificateMaxAge)
 	c.body(pemType, text)
 	return nil
 }

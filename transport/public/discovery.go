@@ -32,9 +32,8 @@ func (c *call) tokenIssuer() error {
 	if _, err := c.lasting(snap, issuer.Set); err != nil {
 		return err
 	}
-	h := c.w.Header()
-	h["Access-Control-Allow-Origin"], h["Cache-Control"] = anyone, briefly
-	c.stamper.Snapshot(h, snap.Snapshot)
+	c.w.Header()["Access-Control-Allow-Origin"] = anyone
+	c.cacheIfFresh(snap.Snapshot, certificateMaxAge)
 	c.body(jsonType, issuer.Discovery)
 	return nil
 }
@@ -69,8 +68,15 @@ func (c *call) spiffeBundle(name lifecycle.KeyID) error {
 	if err != nil {
 		return err
 	}
-	c.stamper.Snapshot(c.w.Header(), snap)
-	c.w.Header()["Cache-Control"] = briefly
+	maxAge := certificateMaxAge
+	for _, key := range tokens {
+		set, err := c.Sets.Set(snap.View, key)
+		if err != nil {
+			return err
+		}
+		maxAge = min(maxAge, set.MaxAge(instant(c.Clock())))
+	}
+	c.cacheIfFresh(snap, maxAge)
 	c.body(jsonType, bundle)
 	return nil
 }

@@ -91,12 +91,12 @@ func isOCSPRequest(contentType string) bool {
 	return err == nil && media == wire.TypeOCSPRequest
 }
 
-// writeOCSP sends an answer with the headers of RFC 5019 section 6.2, so that caches keep it
-// exactly as long as it is valid.
+// writeOCSP sends an answer with the headers of RFC 5019 section 6.2. Caches may store it for
+// half of its remaining validity, because some serve it for a while after max-age.
 func (c *call) writeOCSP(a *ocsp.Answer) error {
 	h := c.w.Header()
 	h["Content-Type"] = ocspResponseType
-	left := int64(a.NextUpdate.Sub(c.Clock()) / time.Second)
+	left := int64(a.NextUpdate.Sub(c.Clock()) / time.Second / 2)
 	if !a.Cacheable || left <= 0 {
 		h["Cache-Control"] = noStore
 	} else {

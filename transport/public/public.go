@@ -217,7 +217,7 @@ func (c *call) admit() error {
 
 // read returns a snapshot that is as fresh as the caller asks for.
 func (c *call) read() (ledger.Snapshot, error) {
-	f, err := transport.ParseFreshness(c.r.Header, false)
+	f, err := c.freshness()
 	if err != nil {
 		return ledger.Snapshot{}, err
 	}
@@ -238,7 +238,7 @@ func (c *call) readConfirmed(f ledger.Freshness, unconfirmed func(*state.View) b
 // readAny is read, but returns an old state, marked as such, rather than an error. It is for
 // answers that can say less from an older state.
 func (c *call) readAny(unconfirmed func(*state.View) bool) (ledger.Snapshot, ledger.Freshness, error) {
-	f, err := transport.ParseFreshness(c.r.Header, false)
+	f, err := c.freshness()
 	if err != nil {
 		return ledger.Snapshot{}, f, err
 	}

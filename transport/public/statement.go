@@ -175,7 +175,7 @@ var joseType = []string{wire.TypeJOSE}
 // verifier can check it with the cluster's CA bundle. It is made only from a fresh state,
 // because it calls all its keys good.
 func (c *call) signedSet() error {
-	f, err := transport.ParseFreshness(c.r.Header, false)
+	f, err := c.freshness()
 	if err != nil {
 		return err
 	}
