@@ -104,11 +104,9 @@ func TestCRLFiles(t *testing.T) {
 	if err != nil || list.CheckSignatureFrom(q.Corp[0].Cert) != nil || w.Code != 200 || w.Header().Get("Content-Type") != wire.TypeCRL {
 		t.Fatalf("%d %v %v", w.Code, w.Header(), err)
 	}
-	tag, since := w.Header().Get("Etag"), w.Header().Get("Last-Modified")
-	for name, v := range map[string]string{"If-None-Match": tag, "If-Modified-Since": since} {
-		if w := q.ask(http.MethodGet, path, name, v); w.Code != http.StatusNotModified || w.Body.Len() != 0 {
-			t.Errorf("%s: %d", name, w.Code)
-		}
+	tag := w.Header().Get("Etag")
+	if w := q.ask(http.MethodGet, path, "If-None-Match", tag); w.Code != http.StatusNotModified || w.Body.Len() != 0 {
+		t.Errorf("If-None-Match: %d", w.Code)
 	}
 	if w := q.ask(http.MethodGet, path, "Range", "bytes=0-9"); w.Code != http.StatusPartialContent || w.Body.Len() != 10 {
 		t.Errorf("a part: %d of %d bytes", w.Code, w.Body.Len())

@@ -16,10 +16,24 @@ func (c *call) crlSigners() error {
 	if v.Issuer(name) == nil {
 		return wire.Errorf(wire.NotFound, "there is no issuer %.63q", string(name))
 	}
-	out := wire.CRLSigners{Signers: []wire.CRLSigner{}}
+	signers, err := listCRLSigners(v, name, now)
+	if err != nil {
+		return err
+	}
+	body, err := json.Marshal(wire.CRLSigners{Signers: signers})
+	if err != nil {
+		return fmt.Errorf("list CRL signers: %w", err)
+	}
+	c.w.Header()["Cache-Control"] = noStore
+	c.body([]string{wire.TypeJSON}, body)
+	return nil
+}
+
+func listCRLSigners(v *state.View, name lifecycle.KeyID, now lifecycle.Instant) ([]wire.CRLSigner, error) {
+	signers := []wire.CRLSigner{}
 	add := func(required bool, ders ...[]byte) {
 		for _, der := range ders {
-			out.Signers = append(out.Signers, wire.CRLSigner{Certificate: der, Required: required})
+			signers = append(signers, wire.CRLSigner{Certificate: der, Required: required})
 		}
 	}
 	for _, issuer := range v.ChainIssuers(name, now) {
@@ -29,7 +43,7 @@ func (c *call) crlSigners() error {
 			}
 			former, err := v.FormerCAs(ca)
 			if err != nil {
-				return fmt.Errorf("list CRL signers: %w", err)
+				return nil, fmt.Errorf("list CRL signers: %w", err)
 			}
 			add(crlRequired(v, ca, now), append(former, ca.DER)...)
 			add(false, ca.Above...)
@@ -38,13 +52,7 @@ func (c *call) crlSigners() error {
 			}
 		}
 	}
-	body, err := json.Marshal(out)
-	if err != nil {
-		return fmt.Errorf("list CRL signers: %w", err)
-	}
-	c.w.Header()["Cache-Control"] = noStore
-	c.body([]string{wire.TypeJSON}, body)
-	return nil
+	return signers, nil
 }
 
 // crlRequired reports whether verifiers must have a current CRL of ca. The CRL of a retired or

@@ -3,7 +3,6 @@ package public
 import (
 	"crypto/sha256"
 	"encoding/hex"
-	"net/http"
 	"slices"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -18,36 +17,49 @@ const pathParentCRL = "/parent-crl/{file}"
 // parentCRL serves the CRL of an external CA. A CRL contains its own dates, so the age of the state
 // does not matter.
 func (c *call) parentCRL() error {
-	if err := c.CRLGate.CheckNode(); err != nil {
-		return withheldError(err)
+	p, path := c.Public, c.r.URL.Path
+	err := c.awaitChange(path, func() (string, error) {
+		row, err := findParentCRL(p.Ledger.View(), path)
+		if err != nil {
+			return "", err
+		}
+		return parentCRLETag(row), nil
+	})
+	if err != nil {
+		return err
 	}
-	if err := c.StartGate.Await(c.r.Context()); err != nil {
-		return withheldError(err)
+	if err := c.awaitCRLGates(); err != nil {
+		return err
 	}
-	v := c.Ledger.View()
+	row, err := findParentCRL(c.Ledger.View(), path)
+	if err != nil {
+		return err
+	}
+	c.w.Header()["Cache-Control"] = briefly
+	if !c.crlNotModified(parentCRLETag(row)) {
+		c.body(crlType, row.DER)
+	}
+	return nil
+}
+
+func parentCRLETag(row *lifecycle.ParentCRL) string {
+	sum := sha256.Sum256(row.DER)
+	return `"` + hex.EncodeToString(sum[:16]) + `"`
+}
+
+// findParentCRL returns the CRL at a URL path, unless the node must withhold it.
+func findParentCRL(v *state.View, path string) (*lifecycle.ParentCRL, error) {
 	var found *lifecycle.ParentCRL
 	for _, row := range v.ParentCRLs() {
 		// Any CA can copy a key identifier, so the path belongs to the first one that used it.
-		if row.KeyID != nil && wire.ParentCRLPath(row.KeyID) == c.r.URL.Path && (found == nil || row.First < found.First) {
+		if row.KeyID != nil && wire.ParentCRLPath(row.KeyID) == path && (found == nil || row.First < found.First) {
 			found = row
 		}
 	}
 	if found == nil {
-		return wire.Errorf(wire.NotFound, "there is no path %.100q", c.r.URL.Path)
+		return nil, wire.Errorf(wire.NotFound, "there is no path %.100q", path)
 	}
-	if err := checkParentCRLConfirmed(v, found); err != nil {
-		return err
-	}
-	sum := sha256.Sum256(found.DER)
-	etag, h := `"`+hex.EncodeToString(sum[:16])+`"`, c.w.Header()
-	h["Etag"], h["Cache-Control"] = []string{etag}, briefly
-	if matches(c.r.Header["If-None-Match"], etag) {
-		c.status = http.StatusNotModified
-		c.w.WriteHeader(c.status)
-		return nil
-	}
-	c.body(crlType, found.DER)
-	return nil
+	return found, checkParentCRLConfirmed(v, found)
 }
 
 // checkParentCRLConfirmed fails while a recovery holds an issuer below the CRL.

@@ -77,6 +77,7 @@ type Public struct {
 	discovery http.HandlerFunc // below the path of any token issuer, which no pattern of mux matches
 
 	timestamps *transport.RouteMetrics
+	crlCache   *crlCache
 	patterns   []string
 }
 
@@ -135,6 +136,7 @@ func newPublic(c Config) *Public {
 	}
 	p := &Public{Config: c, mux: http.NewServeMux(), reader: &transport.Reader{Ledger: c.Ledger}, stamper: transport.NewStamper(c.Node),
 		addresses: transport.NewBuckets(c.PerAddress, nil), counters: transport.NewMetrics(c.Metrics)}
+	p.crlCache = newCRLCache(c.Clock)
 	p.dispatch = transport.Dispatch(p.mux)
 	p.ocsp = p.register(wire.PathOCSP)
 	if p.timestamps = p.register(wire.PathTimestamp); c.Timestamps != nil {

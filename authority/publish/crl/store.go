@@ -1,6 +1,7 @@
 package crl
 
 import (
+	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -11,6 +12,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/chancery-project/chancery/fsm/osfile"
 )
 
 // Published is a signed list on this node's disk. It is immutable. A newer one replaces it,
@@ -21,6 +24,7 @@ type Published struct {
 	Number                 uint64
 	ThisUpdate, NextUpdate time.Time
 	TBSHash                [32]byte
+	SHA256                 [32]byte // of the whole DER
 	SizeBytes              int64
 	ETag                   string // quoted
 
@@ -97,13 +101,13 @@ func (s *Store) load(p listID) error {
 	if err != nil {
 		return fmt.Errorf("open the CRLs: %s: %w: remove it, the node gets it again", path, err)
 	}
-	s.lists[p] = published(p, f, path, int64(len(der)))
+	s.lists[p] = published(p, f, path, der)
 	return nil
 }
 
-func published(p listID, f *Facts, path string, sizeBytes int64) *Published {
+func published(p listID, f *Facts, path string, der []byte) *Published {
 	return &Published{KID: p.kid, Shard: p.shard, Number: f.Number, ThisUpdate: f.ThisUpdate, NextUpdate: f.NextUpdate, TBSHash: f.TBSHash,
-		SizeBytes: sizeBytes, ETag: ETag(f.TBSHash[:]), path: path}
+		SHA256: sha256.Sum256(der), SizeBytes: int64(len(der)), ETag: ETag(f.TBSHash[:]), path: path}
 }
 
 // ETag returns the entity tag of the list with this hash.
@@ -134,6 +138,18 @@ func (s *Store) Open(kid string, shard uint64) (*Published, *os.File, error) {
 	return p, f, nil
 }
 
+// CreateTemp creates a file without a name beside the lists. Closing it frees its space.
+func (s *Store) CreateTemp() (*os.File, error) {
+	f, err := os.CreateTemp(s.dir, "bundle"+osfile.TempInfix)
+	if err != nil {
+		return nil, err
+	}
+	if err := os.Remove(f.Name()); err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return f, nil
+}
+
 // Put stores a verified list and replaces the older one.
 func (s *Store) Put(kid string, shard uint64, f *Facts, der []byte) error {
 	p := listID{kid, shard}
@@ -149,6 +165,6 @@ func (s *Store) Put(kid string, shard uint64, f *Facts, der []byte) error {
 	if err := s.write(path, der); err != nil {
 		return fmt.Errorf("keep a CRL: %w", err)
 	}
-	s.lists[p] = published(p, f, path, int64(len(der)))
+	s.lists[p] = published(p, f, path, der)
 	return nil
 }
