@@ -2,6 +2,7 @@ package publish
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"fmt"
 
 	"github.com/chancery-project/chancery/authority/publish/krl"
@@ -83,13 +84,20 @@ type cachedList struct {
 	rows  rowStamp
 	lists rowStamp // of the revoked certificates: last change, and number
 	list  []byte
+	etag  string
 }
 
 // RevocationList is the function RevocationList with a cache.
 func (c *Cache) RevocationList(view *state.View, name lifecycle.KeyID) ([]byte, error) {
+	list, _, err := c.TaggedRevocationList(view, name)
+	return list, err
+}
+
+// TaggedRevocationList also returns the list's entity tag, which clients compute from their copy.
+func (c *Cache) TaggedRevocationList(view *state.View, name lifecycle.KeyID) (list []byte, etag string, err error) {
 	k := view.Key(name)
 	if k == nil {
-		return RevocationList(view, name)
+		return nil, "", fmt.Errorf("%w: %s", ErrNoKey, name)
 	}
 	now := &cachedList{base: view.Sequence(0)}
 	now.rows.key(view, k)
@@ -101,13 +109,13 @@ func (c *Cache) RevocationList(view *state.View, name lifecycle.KeyID) ([]byte, 
 	}
 	if old, ok := c.lists.Load(name); ok {
 		if old := old.(*cachedList); old.base == now.base && old.rows == now.rows && old.lists == now.lists {
-			return old.list, nil
+			return old.list, old.etag, nil
 		}
 	}
-	var err error
 	if now.list, err = RevocationList(view, name); err != nil {
-		return nil, err
+		return nil, "", err
 	}
+	now.etag = fmt.Sprintf(`"sha256:%x"`, sha256.Sum256(now.list))
 	c.lists.Store(name, now)
-	return now.list, nil
+	return now.list, now.etag, nil
 }

@@ -17,12 +17,12 @@ import (
 )
 
 // wellKnown serves the public keys of all token keys whose policy allows it.
-func (c *call) wellKnown() error { return c.serveSet(c.Sets.WellKnown) }
+func (c *call) wellKnown() error { return c.serveSet(wire.PathWellKnownJWKS, c.Sets.WellKnown) }
 
 // keySet serves the trust set of one key.
 func (c *call) keySet() error {
-	return c.serveSet(func(v *state.View) (*publish.TrustSet, error) {
-		key := lifecycle.KeyID(c.r.PathValue("name"))
+	key := lifecycle.KeyID(c.r.PathValue("name"))
+	return c.serveSet(c.r.URL.Path, func(v *state.View) (*publish.TrustSet, error) {
 		if err := transport.CheckConfirmed(v, key); err != nil {
 			return nil, err
 		}
@@ -30,8 +30,17 @@ func (c *call) keySet() error {
 	})
 }
 
-// serveSet serves a trust set.
-func (c *call) serveSet(load func(*state.View) (*publish.TrustSet, error)) error {
+// serveSet serves a trust set. resource and load are for awaitChange.
+func (c *call) serveSet(resource string, load func(*state.View) (*publish.TrustSet, error)) error {
+	if err := c.awaitChange(resource, func() (string, error) {
+		set, err := load(c.Ledger.View())
+		if err != nil {
+			return "", err
+		}
+		return set.ETag, nil
+	}); err != nil {
+		return err
+	}
 	snap, err := c.readSets()
 	if err != nil {
 		return err
@@ -169,6 +178,13 @@ var pemType = []string{wire.TypePEM}
 // revocationList serves the RevokedKeys file for SSH servers. OpenSSH verifies no signature
 // of it, so it needs the same protection as public keys.
 func (c *call) revocationList() error {
+	key := lifecycle.KeyID(c.r.PathValue("name"))
+	if err := c.awaitChange(c.r.URL.Path, func() (string, error) {
+		_, etag, err := c.Sets.TaggedRevocationList(c.Ledger.View(), key)
+		return etag, err
+	}); err != nil {
+		return err
+	}
 	snap, err := c.read()
 	if err != nil {
 		return err
@@ -176,11 +192,10 @@ func (c *call) revocationList() error {
 	if err := c.anchorsAllowed(snap); err != nil {
 		return err
 	}
-	key := lifecycle.KeyID(c.r.PathValue("name"))
 	if err := transport.CheckConfirmed(snap.View, key); err != nil {
 		return err
 	}
-	list, err := c.Sets.RevocationList(snap.View, key)
+	list, etag, err := c.Sets.TaggedRevocationList(snap.View, key)
 	if errors.Is(err, publish.ErrNoList) {
 		return wire.Errorf(wire.NotFound, "%v", err)
 	}
@@ -189,7 +204,9 @@ func (c *call) revocationList() error {
 	}
 	c.stamper.Snapshot(c.w.Header(), snap)
 	c.w.Header()["Cache-Control"] = noStore
-	c.body(binaryType, list)
+	if !c.respondIfUnchanged(etag) {
+		c.body(binaryType, list)
+	}
 	return nil
 }
 

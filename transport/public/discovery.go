@@ -5,6 +5,7 @@ import (
 
 	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -12,22 +13,25 @@ import (
 // tokenIssuer serves the discovery document of a token issuer, and its keys. Every node
 // answers for every issuer: its URL names none of them.
 func (c *call) tokenIssuer() error {
+	host := c.r.Host
+	path, document := strings.CutSuffix(c.r.URL.Path, publish.DiscoverySuffix)
+	path = strings.TrimSuffix(path, publish.IssuerKeysSuffix)
+	if !document {
+		return c.serveSet("https://"+host+path, func(v *state.View) (*publish.TrustSet, error) {
+			issuer, err := c.findTokenIssuer(v, host, path)
+			if err != nil {
+				return nil, err
+			}
+			return issuer.Set, nil
+		})
+	}
 	snap, err := c.readSets()
 	if err != nil {
 		return err
 	}
-	all, err := c.Sets.TokenIssuers(snap.View)
+	issuer, err := c.findTokenIssuer(snap.View, host, path)
 	if err != nil {
 		return err
-	}
-	path, document := strings.CutSuffix(c.r.URL.Path, publish.DiscoverySuffix)
-	path = strings.TrimSuffix(path, publish.IssuerKeysSuffix)
-	issuer := publish.FindTokenIssuer(all, c.r.Host, path)
-	if issuer == nil {
-		return wire.Errorf(wire.NotFound, "no token key that is published has the issuer https://%.100s%.100s", c.r.Host, path)
-	}
-	if !document {
-		return c.sendSet(snap, issuer.Set)
 	}
 	if _, err := c.lasting(snap, issuer.Set); err != nil {
 		return err
@@ -36,6 +40,18 @@ func (c *call) tokenIssuer() error {
 	c.cacheIfFresh(snap.Snapshot, certificateMaxAge)
 	c.body(jsonType, issuer.Discovery)
 	return nil
+}
+
+func (p *Public) findTokenIssuer(v *state.View, host, path string) (*publish.TokenIssuer, error) {
+	all, err := p.Sets.TokenIssuers(v)
+	if err != nil {
+		return nil, err
+	}
+	issuer := publish.FindTokenIssuer(all, host, path)
+	if issuer == nil {
+		return nil, wire.Errorf(wire.NotFound, "no token key that is published has the issuer https://%.100s%.100s", host, path)
+	}
+	return issuer, nil
 }
 
 // queryJWT names a token key for a SPIFFE bundle.

@@ -12,6 +12,8 @@ import (
 
 	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/fsm/ledger"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -182,15 +184,25 @@ func (c *call) signedSet() error {
 	if f.Level == ledger.Stale {
 		return wire.Errorf(wire.Invalid, "%s: a trust set is not signed out of an old state", wire.HeaderConsistency).WithHint("ask for bounded")
 	}
+	key, err := keyName(c.r)
+	if err != nil {
+		return err
+	}
+	if err := c.awaitChange(c.r.URL.Path, func() (string, error) {
+		v := c.Ledger.View()
+		set, err := c.Sets.Set(v, key)
+		if err != nil {
+			return "", err
+		}
+		return signedSetETag(set, nextAlgorithmOf(v, key)), nil
+	}); err != nil {
+		return err
+	}
 	snap, err := c.reader.Read(c.r.Context(), f)
 	if err != nil {
 		return err
 	}
 	s, err := c.newStatement(snap, f)
-	if err != nil {
-		return err
-	}
-	key, err := keyName(c.r)
 	if err != nil {
 		return err
 	}
@@ -201,13 +213,19 @@ func (c *call) signedSet() error {
 	if err != nil {
 		return err
 	}
+	next := nextAlgorithmOf(snap.View, key)
+	c.w.Header()["Access-Control-Allow-Origin"] = anyone
+	// A cacheable statement has no entity tag, or a cache would revalidate it beyond its expiry.
+	conditional := s.nonce != "" || len(c.r.Header["Prefer"]) > 0
+	if conditional {
+		c.cacheIfFresh(snap, 0)
+		if c.respondIfUnchanged(signedSetETag(set, next)) {
+			return nil
+		}
+	}
 	a, err := c.answers.get("set/"+string(key), s, func() (*answer, error) {
 		age := set.MaxAge(instant(s.now))
 		expires := s.now.Add(age)
-		var next uint64
-		if k := snap.Key(key); snap.NextAlgorithm(k) != "" {
-			next = k.Newest
-		}
 		jws, err := s.sign(wire.TypTrustSet, func(notAfter time.Time, node string) any {
 			return &wire.TrustSetClaims{Statement: s.commonFields(wire.TrustSetSubject(string(key)), expires, notAfter, node),
 				Digest: set.Digest, MaxAgeSeconds: int64(age / time.Second), JWKS: json.RawMessage(set.JWKS), NextAlgorithmOf: next}
@@ -217,9 +235,24 @@ func (c *call) signedSet() error {
 	if err != nil {
 		return err
 	}
-	c.w.Header()["Access-Control-Allow-Origin"] = anyone
+	if conditional {
+		a = &answer{control: noStore, body: a.body}
+	}
 	s.write(joseType, a)
 	return nil
+}
+
+// nextAlgorithmOf returns the version that waits for verifiers to test its algorithm, or 0.
+func nextAlgorithmOf(v *state.View, key lifecycle.KeyID) uint64 {
+	if k := v.Key(key); v.NextAlgorithm(k) != "" {
+		return k.Newest
+	}
+	return 0
+}
+
+// signedSetETag covers the claims on which a verifier acts, not the dates or the signature.
+func signedSetETag(set *publish.TrustSet, nextAlgorithmOf uint64) string {
+	return `"` + set.Digest + "." + strconv.FormatUint(nextAlgorithmOf, 10) + `"`
 }
 
 // unsigned reports whether to send a status answer without a signature after this error,
