@@ -142,6 +142,9 @@ func (t *attempts) answer(ctx context.Context, base string, resp *http.Response,
 		}
 		return result{}, to
 	}
+	if resp.StatusCode == http.StatusNotModified && cl.public && cl.hold > 0 {
+		return result{err: errNotModified, answered: true}, ""
+	}
 	if resp.StatusCode/100 != 2 {
 		return t.refusal(resp, asked), ""
 	}

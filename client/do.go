@@ -248,7 +248,7 @@ func (t *attempts) try(ctx context.Context, base string) result {
 		}
 		r.answered = true // the node itself answered; a new leader will follow the one that is gone
 	}
-	if r.err != nil {
+	if r.err != nil && !errors.Is(r.err, errNotModified) {
 		if r.retry && (!r.answered || t.call.deadline > 0 && cannotSign(r.err)) {
 			t.client.trips.failed(base)
 		}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"net/http"
 	"slices"
 	"time"
 
@@ -23,8 +24,9 @@ import (
 //		Install: func(_ context.Context, set *client.KeySet, _ []byte) error { keys.Store(set); return nil }}
 //	err := f.Run(ctx)
 //
-// It polls, because a verifier that misses an event must notice as well. Nodes that are
-// away are passed over. It is for one goroutine.
+// Between polls, Run waits at a node for a change and installs it at once. It still polls, because
+// only a response with a nonce proves that nothing was withheld. Unreachable nodes are skipped.
+// A Follower is for one goroutine.
 type Follower struct {
 	Client   *Client // with the consumer's own token and the cluster's CA
 	Consumer string
@@ -47,10 +49,11 @@ type Follower struct {
 	Every time.Duration // time between two polls; 0 = 10 s
 	Log   *slog.Logger  // nil = none
 
-	digest string    // of the installed trust set; "" = none yet
-	jwks   []byte    // the installed trust set
-	next   time.Time // when to confirm again
-	tested uint64    // the last version with another algorithm that has caused a confirmation
+	latest taggedTrustSet // zero unless the last poll has succeeded
+	digest string         // of the installed trust set; "" = none yet
+	jwks   []byte         // the installed trust set
+	next   time.Time      // when to confirm again
+	tested uint64         // the last version with another algorithm that has caused a confirmation
 }
 
 const (
@@ -66,10 +69,39 @@ func (f *Follower) Run(ctx context.Context) error {
 			f.log().Warn("follow the trust set; it is tried again", "key", f.Key, "consumer", f.Consumer, "err", err)
 		}
 		every := f.every()
-		if wait(ctx, every-rand.N(every/8+1)) != nil { // random, so that instances do not all poll at the same time
+		poll := time.Now().Add(every - rand.N(every/8+1)) // random, so that instances do not all poll at the same time
+		if every >= time.Second {                         // the shortest wait that a node offers
+			poll = f.installChanges(ctx, poll)
+		}
+		if wait(ctx, time.Until(poll)) != nil || ctx.Err() != nil {
 			return nil
 		}
 	}
+}
+
+// installChanges installs the trust sets that are published before the next poll, and returns the time
+// of that poll. The poll confirms them, so that a fleet's confirmations do not arrive together.
+func (f *Follower) installChanges(ctx context.Context, poll time.Time) time.Time {
+	for f.latest.etag != "" && time.Now().Before(poll) {
+		next, err := f.Client.awaitTrustSet(ctx, f.Key, f.latest, poll)
+		if err != nil {
+			if !errors.Is(err, errNotModified) {
+				f.log().Debug("cannot wait for a change of the trust set; polling instead", "key", f.Key, "err", err)
+			}
+			break
+		}
+		f.latest = next
+		if time.Until(poll) > defaultLook {
+			poll = time.Now().Add(rand.N(defaultLook))
+		}
+		if next.Digest == f.digest {
+			continue
+		}
+		if err := f.install(ctx, next.TrustSetClaims); err != nil {
+			f.log().Warn("cannot install the trust set; will retry", "key", f.Key, "consumer", f.Consumer, "err", err)
+		}
+	}
+	return poll
 }
 
 func (f *Follower) every() time.Duration {
@@ -82,10 +114,13 @@ func (f *Follower) every() time.Duration {
 // Step polls once. It installs a new trust set, and confirms it if a confirmation is due;
 // otherwise the answer is nil.
 func (f *Follower) Step(ctx context.Context) (*wire.Confirmed, error) {
-	_, claims, err := f.Client.TrustSet(ctx, f.Key)
+	var etag string
+	_, claims, err := f.Client.TrustSet(ctx, f.Key, OnAnswer(func(_ string, h http.Header) { etag = h.Get("ETag") }))
+	f.latest = taggedTrustSet{}
 	if err != nil {
 		return nil, fmt.Errorf("look at the trust set: %w", err)
 	}
+	f.latest = taggedTrustSet{claims, etag}
 	if claims.Digest != f.digest {
 		if err := f.install(ctx, claims); err != nil {
 			return nil, err

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"math/rand/v2"
 	"os"
 	"sync"
 	"time"
@@ -68,11 +69,19 @@ func (f *sshdFiles) loaded() ([]byte, error) {
 
 // keepRevoked replaces the revocation list if the cluster has another one.
 func (f *sshdFiles) keepRevoked(ctx context.Context) error {
-	list, err := f.client.Export(ctx, f.key, client.Query(wire.QueryFormat, "krl"))
+	list, err := f.fetchRevoked(ctx)
 	if err != nil {
-		return fmt.Errorf("fetch the revocation list: %w", err)
+		return err
 	}
 	return f.writeRevoked(list)
+}
+
+func (f *sshdFiles) fetchRevoked(ctx context.Context) ([]byte, error) {
+	list, err := f.client.Export(ctx, f.key, client.Query(wire.QueryFormat, "krl"))
+	if err != nil {
+		return nil, fmt.Errorf("fetch the revocation list: %w", err)
+	}
+	return list, nil
 }
 
 // writeRevoked stores a revocation list. If the file has a later version, which happens after
@@ -100,17 +109,38 @@ func (f *sshdFiles) writeRevoked(list []byte) error {
 	return cmdutil.ReplacePublicFile(f.revoked, list)
 }
 
-// follow looks for new revocations until ctx ends. While no node answers, the last list
-// stays.
+// follow installs new revocations until ctx ends. While no node responds, the last list stays.
 func (f *sshdFiles) follow(ctx context.Context, every time.Duration) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(every):
+	var current []byte
+	for ctx.Err() == nil {
+		// Each change downloads the whole list, so combine the revocations of one second.
+		earliest := time.Now().Add(min(every, time.Second))
+		list, err := f.nextRevoked(ctx, current, every-rand.N(every/8+1))
+		if err == nil {
+			current, err = list, f.writeRevoked(list)
 		}
-		if err := f.keepRevoked(ctx); err != nil && ctx.Err() == nil {
+		if err != nil && ctx.Err() == nil {
 			f.log.Warn("cannot update the revocation list; will retry", "key", f.key, "err", err)
 		}
+		sleepUntil(ctx, earliest)
+	}
+}
+
+// nextRevoked returns the revocation list when it changes, or after the interval.
+func (f *sshdFiles) nextRevoked(ctx context.Context, current []byte, interval time.Duration) ([]byte, error) {
+	poll := time.Now().Add(interval)
+	list, err := f.client.WaitForKRL(ctx, f.key, current, interval)
+	if err == nil {
+		return list, nil
+	}
+	f.log.Debug("polling for the revocation list instead", "err", err)
+	sleepUntil(ctx, poll)
+	return f.fetchRevoked(ctx)
+}
+
+func sleepUntil(ctx context.Context, t time.Time) {
+	select {
+	case <-ctx.Done():
+	case <-time.After(time.Until(t)):
 	}
 }

@@ -1,0 +1,131 @@
+package client
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+// longPollGrace is how late the response to a long poll may be before the connection counts as dead.
+const longPollGrace = 3 * time.Second
+
+var (
+	// errNotModified ends a long poll whose resource has not changed.
+	errNotModified = errors.New("not modified")
+	// errNoLongPoll means that an older node, a full node or a cache has responded without waiting.
+	errNoLongPoll = errors.New("the server does not wait for changes")
+)
+
+// longPoll requests a public resource once its entity tag differs from etag. It returns nil if
+// cl.check has accepted a response, and errNotModified if the deadline has passed without a change.
+func (c *Client) longPoll(ctx context.Context, cl *call, nodes []string, etag string, deadline time.Time) error {
+	cl.header.Set("If-None-Match", etag)
+	err := errNoLongPoll
+	for len(nodes) > 0 && time.Now().Before(deadline) {
+		began := time.Now()
+		cl.hold = min(time.Until(deadline).Truncate(time.Second)+time.Second, wire.MaxHold)
+		cl.header.Set("Prefer", fmt.Sprintf("wait=%d; etag=%s", cl.hold/time.Second, etag))
+		t := c.newAttempts(cl)
+		t.giveUp = began.Add(cl.hold + longPollGrace)
+		r := t.try(ctx, nodes[0])
+		waited := time.Since(began)
+		if err = r.err; errors.Is(err, errNotModified) {
+			if waited >= cl.hold*9/10 { // the node's clock may run faster
+				continue
+			}
+			err = errNoLongPoll
+		} else if !r.retry || errors.Is(err, errNoLongPoll) {
+			return err
+		}
+		// A node that stops releases all its verifiers at once. Spread their new connections.
+		nodes = nodes[1:]
+		if err := wait(ctx, rand.N(max(min(waited, time.Until(deadline)), 1))); err != nil {
+			return err
+		}
+	}
+	return err
+}
+
+func newPublicCall(path string) *call {
+	cl := newCall(http.MethodGet, path, nil)
+	cl.public, cl.read = true, true
+	return cl
+}
+
+// A taggedTrustSet is a verified trust set with its entity tag, which older nodes do not send.
+type taggedTrustSet struct {
+	*wire.TrustSetClaims
+	etag string
+}
+
+// awaitTrustSet returns the next trust set after last. The request has no nonce, so that the node signs
+// one response for all verifiers. Its position proves that it is newer than last, but not that it is
+// the newest; the caller must continue to poll.
+func (c *Client) awaitTrustSet(ctx context.Context, key string, last taggedTrustSet, deadline time.Time) (next taggedTrustSet, err error) {
+	cl := newPublicCall(wire.Path(wire.PathTrustSet, key))
+	nodes, err := c.publicNodes(ctx, cl)
+	if err != nil {
+		return next, err
+	}
+	cl.answer = func(_ string, h http.Header) { next.etag = h.Get("ETag") }
+	cl.check = func(body []byte, asked anchor) error {
+		view, err := c.statusView(ctx, false)
+		if err != nil {
+			return err
+		}
+		_, claims, err := VerifyTrustSet(string(body), Expect{Roots: view.roots, view: view, Cluster: c.cfg.Cluster,
+			Subject: wire.TrustSetSubject(key), Epoch: last.Position.Epoch, Index: max(asked.index, last.Position.Index), Skew: c.cfg.Skew})
+		if err != nil {
+			return err
+		}
+		if claims.Digest == last.Digest && claims.NextAlgorithmOf == last.NextAlgorithmOf {
+			return errNoLongPoll
+		}
+		c.Anchor(claims.Position.Epoch, claims.Position.Index)
+		next.TrustSetClaims = claims
+		return nil
+	}
+	err = c.longPoll(ctx, cl, nodes, last.etag, deadline)
+	return next, err
+}
+
+// WaitForKRL returns the OpenSSH revocation list of a key as soon as it differs from current, or
+// current if it is unchanged after timeout, rounded up to whole seconds.
+//
+// A KRL is not signed, so this needs a public listener with TLS or on loopback. It also fails if no
+// node can wait for changes. The caller should then poll with Export.
+func (c *Client) WaitForKRL(ctx context.Context, key string, current []byte, timeout time.Duration) ([]byte, error) {
+	cl, deadline := newPublicCall(wire.Path(wire.PathKRL, key)), time.Now().Add(timeout)
+	nodes, err := c.publicNodes(ctx, cl)
+	if err != nil {
+		return nil, err
+	}
+	nodes = slices.DeleteFunc(nodes, func(base string) bool {
+		_, notLoopback := baseURL(base)
+		return !strings.HasPrefix(base, "https://") && notLoopback != nil
+	})
+	list := current
+	cl.check = func(body []byte, _ anchor) error {
+		if slices.Equal(body, current) {
+			return errNoLongPoll
+		}
+		if !strings.HasPrefix(string(body), "SSHKRL\n\x00") {
+			return errors.New("the response is not an OpenSSH revocation list")
+		}
+		list = body
+		return nil
+	}
+	err = c.longPoll(ctx, cl, nodes, fmt.Sprintf(`"sha256:%x"`, sha256.Sum256(current)), deadline)
+	if err != nil && !errors.Is(err, errNotModified) {
+		return nil, fmt.Errorf("wait for the revocation list of %s: %w", key, err)
+	}
+	return list, nil
+}
