@@ -5,9 +5,11 @@ package daemon
 import (
 	"crypto/ecdsa"
 	"crypto/rand"
+	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"testing"
@@ -222,6 +224,11 @@ func (f *peerFixture) matrix() matrix {
 			return toJSON(t, command.ReserveUnstored{Node: s.name.id(), KID: f.signedItem(t, s.keys).KID, Until: now()})
 		}},
 		// The last shard is one that n1 does not allocate by itself meanwhile.
+		{verb: verbCRL, want: trusted, request: func(t *testing.T, _ subject) string {
+			kid := f.rootOf(f.n1).KID
+			pollUntil(t, "n1 has a CRL", func() bool { return f.n1.crls.Get(kid, 0) != nil })
+			return toJSON(t, crlRequest{KID: kid})
+		}},
 		{verb: "allocate-crl", want: signers, otherName: true, otherKeys: true, request: func(t *testing.T, s subject) string {
 			return toJSON(t, command.AllocateCRL{Node: s.name.id(), KID: f.rootOf(s.keys).KID, Shard: command.MaxCRLShards, Number: 1, TBSHash: digest,
 				ThisUpdate: now(), NextUpdate: now().Add(lifecycle.Hour), AtIndex: 1})
@@ -299,16 +306,20 @@ func muxAs(t *testing.T, n authzNode) *tlsmux.Mux {
 func (f *peerFixture) call(t *testing.T, c callerSet, verb, request string) response {
 	rpc := peer.NewClient(muxAs(t, f.nodes[c]), f.n1.addressOf)
 	defer rpc.Close()
-	body, err := peer.Call[json.RawMessage, json.RawMessage](t.Context(), rpc, f.n1.id(), verb, json.RawMessage(request))
+	stream, err := peer.CallStream(t.Context(), rpc, f.n1.id(), verb, json.RawMessage(request))
 	if e, ok := errors.AsType[*peer.Error](err); ok {
 		return peerErrors.classify(e.Message)
 	}
 	if err != nil {
 		return response{disconnected, err.Error()}
 	}
+	defer stream.Close()
+	body := must(io.ReadAll(stream))(t)
 	// Some RPCs succeed and report a rejection in the response.
 	r, rejection := response{allowed, string(body)}, ""
 	switch {
+	case verb == verbCRL:
+		must(x509.ParseRevocationList(body))(t)
 	case verb == "bind-instances":
 		rejection = fromJSON[[]string](t, r)[0]
 	case verb == "read-index":

@@ -160,7 +160,10 @@ func (d *Daemon) fetchCRL(ctx context.Context, node lifecycle.NodeID, kid string
 		if n.ID != node {
 			only = newest
 		}
-		b, err := d.fetchAt(ctx, n.Addrs.Public+path, only)
+		b, err := d.readPeerCRL(ctx, n.ID, crlRequest{KID: kid, Shard: shard, ETag: only})
+		if err != nil { // older nodes lack the RPC, and a quarantined node may not call it
+			b, err = d.fetchAt(ctx, n.Addrs.Public+path, only)
+		}
 		if err == nil {
 			return b, nil
 		}

@@ -220,6 +220,7 @@ func (d *Daemon) startPeers() error {
 	serveACME(d.peers, d.acmeHTTP, d.acmeRing, d.node.View)
 	serveArchive(d.peers, d.archiver.Load())
 	serveConsumers(d.peers, d.signer, d.consumers)
+	serveCRLs(d.peers, d.crls)
 	d.serveMembers()
 	d.serve("peers", func() error { return d.peers.Serve(d.mux.Listener(tlsmux.Peer)) })
 	door := newJoinServer(&joinHandler{d.config, d.service, d.node, d.files, d.ring, d.issuer, d.log}, d.log)

@@ -29,8 +29,9 @@ import (
 )
 
 const (
-	maxBodyBytes = 256 << 10 // the largest answer is a bundle of CA certificates
-	pathPrefix   = "/peer/v1/"
+	maxBodyBytes  = 256 << 10 // the largest answer is a bundle of CA certificates
+	streamTimeout = time.Minute
+	pathPrefix    = "/peer/v1/"
 
 	signatureHeader = "Chancery-Node-Signature" // in base64
 )
@@ -70,6 +71,25 @@ func NewServer(log *slog.Logger) *Server {
 
 // Handle registers the handler of a verb.
 func Handle[Req, Resp any](s *Server, verb string, fn func(ctx context.Context, from From, req Req) (Resp, error)) {
+	handle(s, verb, fn, func(w http.ResponseWriter, resp Resp) error {
+		w.Header().Set("Content-Type", "application/json")
+		return json.NewEncoder(w).Encode(resp)
+	})
+}
+
+// HandleStream registers an RPC whose response is a stream of any length. The server closes it.
+func HandleStream[Req any](s *Server, verb string, fn func(ctx context.Context, from From, req Req) (io.ReadCloser, error)) {
+	handle(s, verb, fn, func(w http.ResponseWriter, stream io.ReadCloser) error {
+		defer stream.Close()
+		if err := http.NewResponseController(w).SetWriteDeadline(time.Now().Add(streamTimeout)); err != nil {
+			return err
+		}
+		_, err := io.Copy(w, stream)
+		return err
+	})
+}
+
+func handle[Req, Resp any](s *Server, verb string, fn func(context.Context, From, Req) (Resp, error), write func(http.ResponseWriter, Resp) error) {
 	s.verbs = append(s.verbs, verb)
 	s.mux.HandleFunc("POST "+pathPrefix+verb, func(w http.ResponseWriter, r *http.Request) {
 		p, ok := tlsmux.PeerFrom(r.Context())
@@ -101,9 +121,9 @@ func Handle[Req, Resp any](s *Server, verb string, fn func(ctx context.Context, 
 			writeError(w, err)
 			return
 		}
-		w.Header().Set("Content-Type", "application/json")
-		if err := json.NewEncoder(w).Encode(resp); err != nil {
+		if err := write(w, resp); err != nil {
 			s.log.Debug("answer a peer", "verb", verb, "node", p.NodeID, "err", err)
+			panic(http.ErrAbortHandler) // a partial response must not look complete
 		}
 	})
 }
@@ -172,13 +192,27 @@ func Call[Req, Resp any](ctx context.Context, c *Client, node lifecycle.NodeID, 
 
 // CallSigned is Call with a signature, which the handler finds in From. It may be nil.
 func CallSigned[Req, Resp any](ctx context.Context, c *Client, node lifecycle.NodeID, verb string, req Req, signature []byte) (resp Resp, err error) {
+	body, err := post(ctx, c, node, verb, req, signature)
+	if err != nil {
+		return resp, err
+	}
+	defer body.Close()
+	return resp, decode(body, &resp)
+}
+
+// CallStream is Call for an RPC of HandleStream. The caller limits and closes the stream.
+func CallStream[Req any](ctx context.Context, c *Client, node lifecycle.NodeID, verb string, req Req) (io.ReadCloser, error) {
+	return post(ctx, c, node, verb, req, nil)
+}
+
+func post[Req any](ctx context.Context, c *Client, node lifecycle.NodeID, verb string, req Req, signature []byte) (io.ReadCloser, error) {
 	body, err := json.Marshal(req)
 	if err != nil {
-		return resp, fmt.Errorf("encode %s: %w", verb, err)
+		return nil, fmt.Errorf("encode %s: %w", verb, err)
 	}
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+string(node)+pathPrefix+verb, bytes.NewReader(body))
 	if err != nil {
-		return resp, fmt.Errorf("call %s: %w", verb, err)
+		return nil, fmt.Errorf("call %s: %w", verb, err)
 	}
 	r.Header.Set("Content-Type", "application/json")
 	if signature != nil {
@@ -186,21 +220,21 @@ func CallSigned[Req, Resp any](ctx context.Context, c *Client, node lifecycle.No
 	}
 	answer, err := c.http.Do(r)
 	if err != nil {
-		return resp, fmt.Errorf("call %s of node %s: %w", verb, node.Short(), err)
+		return nil, fmt.Errorf("call %s of node %s: %w", verb, node.Short(), err)
+	}
+	if answer.StatusCode == http.StatusOK {
+		return answer.Body, nil
 	}
 	defer answer.Body.Close()
 	if answer.StatusCode == http.StatusNotFound {
-		return resp, fmt.Errorf("call %s of node %s: status %d: %w", verb, node.Short(), answer.StatusCode, ErrUnknownVerb)
+		return nil, fmt.Errorf("call %s of node %s: status %d: %w", verb, node.Short(), answer.StatusCode, ErrUnknownVerb)
 	}
-	if answer.StatusCode != http.StatusOK {
-		var e Error
-		if err := decode(answer.Body, &e); err != nil {
-			return resp, fmt.Errorf("call %s of node %s: status %d", verb, node.Short(), answer.StatusCode)
-		}
-		e.Node, e.Verb = node, verb
-		return resp, &e
+	var e Error
+	if err := decode(answer.Body, &e); err != nil {
+		return nil, fmt.Errorf("call %s of node %s: status %d", verb, node.Short(), answer.StatusCode)
 	}
-	return resp, decode(answer.Body, &resp)
+	e.Node, e.Verb = node, verb
+	return nil, &e
 }
 
 // errDenied is for callers without a verified identity.
