@@ -80,10 +80,17 @@ func (w *response) isDownload() bool {
 	return err == nil && n >= downloadBytes
 }
 
+// finish must be deferred.
 func (w *response) finish() {
 	w.ticket.release()
 	if w.download {
 		w.conn.downloads.Add(-1)
 		w.ticket.gate.lasting.Add(-1)
+	}
+	if w.err != nil {
+		// A handler may abort after a failed write, which would discard the refusal.
+		if p := recover(); p != nil && p != http.ErrAbortHandler {
+			panic(p)
+		}
 	}
 }
