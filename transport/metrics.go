@@ -31,7 +31,7 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 			Help:    "Request latency, from receiving the headers to responding.",
 			Buckets: []float64{.0001, .0003, .001, .003, .01, .03, .1, .3, 1, 3, 10, 60}}, []string{"route"})),
 		Held: registered[prometheus.Gauge](reg, prometheus.NewGauge(prometheus.GaugeOpts{Name: "chancery_transport_held_requests",
-			Help: "Long-poll requests waiting for an operation or an event."})),
+			Help: "Long-poll requests waiting for an operation, an event, or new keys or revocations."})),
 		fences: registered(reg, prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "chancery_transport_withdrawal_seconds",
 			Help:    "Time that callers waited for a revocation or other restriction to take effect. The `level` label is the caller's `--wait` value, such as `fenced` (enforced on every node). The `reached` label is `false` if the wait ended before the change reached that level.",
 			Buckets: []float64{.001, .003, .005, .01, .02, .03, .05, .1, .3, 1, 2, 3, 4.25, 6, 8, 15, 30, 60}}, []string{"level", "reached"})),
