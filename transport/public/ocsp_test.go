@@ -97,7 +97,7 @@ func TestOCSPOverHTTP(t *testing.T) {
 		}
 	}
 	var age int
-	if _, err := fmt.Sscanf(last.Get("Cache-Control"), "max-age=%d, public, no-transform, must-revalidate", &age); err != nil || age <= 0 || age > 3600 {
+	if _, err := fmt.Sscanf(last.Get("Cache-Control"), "max-age=%d, public, no-transform, must-revalidate", &age); err != nil || age <= 0 || age > 1800 {
 		t.Errorf("Cache-Control: %s", last.Get("Cache-Control"))
 	}
 	expires, err := http.ParseTime(last.Get("Expires"))

@@ -2,6 +2,7 @@ package transport
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
@@ -41,7 +42,8 @@ func onePort(t *testing.T, l net.Listener, h http.Handler, o ServerOptions) (add
 	}
 	pool := x509.NewCertPool()
 	pool.AddCert(leaf)
-	o.TLS, o.PlainToo = &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}}, true
+	o.TLS, o.PlainToo = cmp.Or(o.TLS, new(tls.Config)), true
+	o.TLS.Certificates = []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}
 	ctx, cancel := context.WithCancel(context.Background())
 	served := make(chan error, 1)
 	go func() { served <- Serve(ctx, l, h, o) }()

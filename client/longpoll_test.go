@@ -1,0 +1,147 @@
+package client
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// holdUntilChanged imitates a node's long poll, and reports whether it has sent 304.
+func holdUntilChanged(w http.ResponseWriter, r *http.Request, etag func() string) bool {
+	var seconds time.Duration
+	_, _ = fmt.Sscanf(r.Header.Get("Prefer"), "wait=%d", &seconds) // 0 without the header
+	for end := time.Now().Add(seconds * time.Second); r.Header.Get("If-None-Match") == etag(); {
+		if !time.Now().Before(end) || wait(r.Context(), 100*time.Millisecond) != nil {
+			w.WriteHeader(http.StatusNotModified)
+			return true
+		}
+	}
+	return false
+}
+
+func TestFollowerWaitsForChanges(t *testing.T) {
+	for server, within := range map[string]time.Duration{
+		"node": 100 * time.Millisecond, "older node": defaultLook, "cache": defaultLook, "replay": defaultLook,
+		"hang up": defaultLook, "false 304": defaultLook, "dead connection": defaultLook + longPollGrace,
+	} {
+		t.Run(server, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				cluster := newFakeCluster(t)
+				old := httptest.NewRecorder()
+				cluster.publish(old, httptest.NewRequest(http.MethodGet, "/", nil))
+				cluster.rotate(p256(t))
+				etag := func() (tag string) {
+					cluster.now(func() { tag = `"` + digestOf(cluster.jwks) + `"` })
+					return tag
+				}
+				var requests atomic.Int64
+				cluster.public = startNode(t, func(w http.ResponseWriter, r *http.Request) {
+					requests.Add(1)
+					switch {
+					case server == "older node":
+						cluster.locked(cluster.publish)(w, r)
+					case server == "node" || r.Header.Get("Prefer") == "":
+						if !holdUntilChanged(w, r, etag) {
+							w.Header().Set("ETag", etag())
+							cluster.locked(cluster.publish)(w, r)
+						}
+					case server == "cache":
+						w.WriteHeader(http.StatusNotModified)
+					case server == "replay":
+						_, _ = w.Write(old.Body.Bytes())
+					case server == "hang up":
+						hangUp(w, r)
+					case server == "false 304":
+						holdUntilChanged(w, r, func() string { return r.Header.Get("If-None-Match") })
+					default:
+						<-r.Context().Done()
+					}
+				})
+				f, _ := cluster.follow(t)
+				var installed atomic.Int64
+				f.Install = func(context.Context, *KeySet, []byte) error { installed.Add(1); return nil }
+				ctx, stop := context.WithCancel(t.Context())
+				done := make(chan error)
+				go func() { done <- f.Run(ctx) }()
+				defer func() { stop(); <-done }()
+
+				began := time.Now()
+				for want := int64(2); want < 8; want++ {
+					time.Sleep(17 * time.Second)
+					cluster.rotate(p256(t))
+					time.Sleep(within)
+					if synctest.Wait(); installed.Load() != want {
+						t.Fatalf("%d trust sets installed after %v, want %d", installed.Load(), within, want)
+					}
+				}
+				time.Sleep(defaultLook + time.Second)
+				if n := len(cluster.confirmations()); n != 7 {
+					t.Errorf("%d confirmations, want 7", n)
+				}
+				if most := 4 * int64(time.Since(began)/defaultLook); requests.Load() > most {
+					t.Errorf("%d requests, want at most %d", requests.Load(), most)
+				}
+			})
+		})
+	}
+}
+
+func TestWaitForKRL(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const first, second = "SSHKRL\n\x00first", "SSHKRL\n\x00second"
+		change := time.Now().Add(15 * time.Second)
+		list := func() []byte {
+			if time.Now().Before(change) {
+				return []byte(first)
+			}
+			return []byte(second)
+		}
+		node := startNode(t, func(w http.ResponseWriter, r *http.Request) {
+			if !holdUntilChanged(w, r, func() string { return fmt.Sprintf(`"sha256:%x"`, sha256.Sum256(list())) }) {
+				_, _ = w.Write(list())
+			}
+		})
+		c := newClient(t, Config{Addrs: []string{node.URL}, Public: []string{startNode(t, hangUp).URL, node.URL}})
+		for _, want := range []string{first, second} {
+			if got, err := c.WaitForKRL(t.Context(), "ssh", []byte(first), 10*time.Second); err != nil || string(got) != want {
+				t.Errorf("got %q, %v; want %q", got, err, want)
+			}
+		}
+		if late := time.Since(change); late > 100*time.Millisecond {
+			t.Errorf("the change arrived after %v", late)
+		}
+
+		for name, public := range map[string]string{
+			"older node": startNode(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte(first)) }).URL,
+			"cache":      startNode(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNotModified) }).URL,
+			"empty body": startNode(t, func(http.ResponseWriter, *http.Request) {}).URL,
+		} {
+			c := newClient(t, Config{Addrs: []string{node.URL}, Public: []string{public}})
+			if got, err := c.WaitForKRL(t.Context(), "ssh", []byte(first), time.Minute); err == nil {
+				t.Errorf("%s: got %q, want an error", name, got)
+			}
+		}
+	})
+}
+
+func TestWaitForKRLRefusesPlainHTTP(t *testing.T) {
+	c, err := New(Config{Addrs: []string{"http://127.0.0.1:1"}, Public: []string{"http://node.test:7601"},
+		Dial: func(_ context.Context, _, addr string) (net.Conn, error) {
+			t.Errorf("connected to %s", addr)
+			return nil, net.ErrClosed
+		}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	if _, err := c.WaitForKRL(t.Context(), "ssh", nil, time.Minute); err == nil {
+		t.Error("no error")
+	}
+}
