@@ -193,3 +193,25 @@ func TestDownload(t *testing.T) {
 		}
 	}
 }
+
+func TestMergeWhileAURLIsDown(t *testing.T) {
+	root, oldRoot := newCA(t, "root", nil), newCA(t, "old root", nil)
+	retired, old := newCA(t, "retired", root), newCA(t, "old", oldRoot)
+	responses := []*Response{
+		{Source: "up", url: new(url.URL), CRLs: [][]byte{root.crl(1, valid(0, 90*day)), retired.crl(1)}, Signers: []wire.CRLSigner{{Certificate: retired.cert.Raw}}},
+		{Source: "down", url: new(url.URL), Err: errors.New("404")},
+	}
+	for _, ca := range []*testCA{old, oldRoot} {
+		for after, problem := range map[time.Duration]string{day: "", 4*day - time.Hour: "expires at", 5 * day: "expired at"} {
+			result, err := Merge([][]byte{ca.crl(1)}, responses, []*x509.Certificate{root.cert, oldRoot.cert}, start.Add(after))
+			if err != nil {
+				t.Fatal(err)
+			}
+			checkText(t, "problems", strings.Join(result.Problems, "\n"), problem)
+			retained := slices.ContainsFunc(result.CRLs, func(l *x509.RevocationList) bool { return l.CheckSignatureFrom(ca.cert) == nil })
+			if !retained || len(result.Problems) > 1 {
+				t.Errorf("%s after %v: retained = %t, problems = %q", ca.cert.Subject, after, retained, result.Problems)
+			}
+		}
+	}
+}

@@ -4,7 +4,8 @@
 // an attacker can replay, omit or forge anything. So a CRL enters the file only if its CA chains
 // to the verifier's roots, and it replaces only a lower number of the same CA. A CRL leaves the
 // file only when its CA is revoked, or when it has expired and no server requires it. An attacker
-// can therefore let CRLs expire, as any outage does, but cannot bring back an older one.
+// can therefore let CRLs expire, as any outage does, but cannot bring back an older one. While a
+// URL fails, the CRLs of all CAs that the other servers do not list count as required.
 //
 // The file holds no certificates, because OpenSSL would trust them.
 package crlfile
@@ -74,12 +75,13 @@ type merger struct {
 	now      time.Time
 	lists    []*list
 	certs    []*x509.Certificate // the roots, and the signers that the servers sent
-	required map[caID]bool
+	required map[caID]bool       // has an entry for each signer that a server listed
+	urlDown  bool                // all servers of some URL failed, so its requirements are unknown
 }
 
-// Merge combines the installed CRLs, in DER, with the successful responses.
+// Merge combines the installed CRLs, in DER, with the responses, including failed ones.
 func Merge(installed [][]byte, responses []*Response, roots []*x509.Certificate, now time.Time) (*Result, error) {
-	m := &merger{now: now, certs: slices.Clone(roots), required: map[caID]bool{}}
+	m := &merger{now: now, certs: slices.Clone(roots), required: map[caID]bool{}, urlDown: anyURLDown(responses)}
 	if err := m.parse(installed, responses); err != nil {
 		return nil, err
 	}
@@ -96,6 +98,12 @@ func Merge(installed [][]byte, responses []*Response, roots []*x509.Certificate,
 		return cmp.Or(bytes.Compare(a.RawIssuer, b.RawIssuer), bytes.Compare(a.AuthorityKeyId, b.AuthorityKeyId))
 	})
 	return &m.Result, nil
+}
+
+func anyURLDown(responses []*Response) bool {
+	return slices.ContainsFunc(responses, func(r *Response) bool {
+		return !slices.ContainsFunc(responses, func(other *Response) bool { return other.url == r.url && other.Err == nil })
+	})
 }
 
 // parse reads each distinct CRL and certificate once.
@@ -155,7 +163,9 @@ func (m *merger) walk(roots []*x509.Certificate) {
 			continue
 		}
 		visited[idOf(ca)] = true
-		newest, required := m.claim(ca), m.required[idOf(ca)]
+		newest := m.claim(ca)
+		required, listed := m.required[idOf(ca)]
+		required = required || m.urlDown && !listed && newest != nil
 		for _, child := range valid {
 			switch {
 			case !bytes.Equal(child.RawIssuer, ca.RawSubject) || child.CheckSignatureFrom(ca) != nil:
@@ -242,8 +252,13 @@ func (m *merger) install(ca *x509.Certificate, l *list, required bool) {
 	if required || !l.expired(m.now) || bytes.Equal(ca.RawSubject, ca.RawIssuer) {
 		m.CRLs = append(m.CRLs, l.RevocationList)
 	}
+	if required {
+		m.checkExpiry(l)
+	}
+}
+
+func (m *merger) checkExpiry(l *list) {
 	switch notice := min(l.NextUpdate.Sub(l.ThisUpdate)/4, maxExpiryNotice); {
-	case !required:
 	case l.expired(m.now):
 		m.problemf("CRL %d of %s expired at %s", l.Number, l.Issuer, formatTime(l.NextUpdate))
 	case l.expired(m.now.Add(notice)):
@@ -253,7 +268,11 @@ func (m *merger) install(ca *x509.Certificate, l *list, required bool) {
 
 // handleUnclaimed decides about a CRL that could not be verified in this run.
 func (m *merger) handleUnclaimed(l *list) {
-	if l.installed && !l.expired(m.now) {
+	required := l.installed && m.urlDown
+	if required {
+		m.checkExpiry(l)
+	}
+	if required || l.installed && !l.expired(m.now) {
 		m.CRLs = append(m.CRLs, l.RevocationList) // an outdated node may not know its CA yet
 	}
 	switch {

@@ -2,6 +2,7 @@ package certcmd
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/x509"
 	"errors"
@@ -10,6 +11,7 @@ import (
 	"net"
 	"net/url"
 	"os"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -40,7 +42,11 @@ func newCmdCRLFetch() *cmdutil.Command {
 		Description: `
 			The command needs no credentials. It queries every address of every URL, verifies the
 			CRLs with the roots, and keeps the newest CRL of each CA. It never replaces a CRL with
-			an older one. Run it regularly, for example with chancery-crl-fetch@.timer.
+			an older one. Run it regularly, for example with chancery-crl-fetch@.timer. It downloads
+			only what has changed, and records what each server sent in FILE.cache beside --out.
+
+			With --daemon, the command keeps running and installs a new CRL as soon as a node has it.
+			It logs failures and retries them.
 
 			The --exec command runs without a shell, with the file's path in CHANCERY_CRL_FILE. If it
 			fails, the next 'chancery crl fetch' runs it again.
@@ -49,6 +55,7 @@ func newCmdCRLFetch() *cmdutil.Command {
 			be verified, or has less than a quarter of its lifetime and less than 7 days left.`,
 		Examples: []string{
 			"chancery crl fetch --url http://pki.example.com:7601/crl/tls.pem --roots root.pem --out crls.pem --exec 'systemctl reload nginx'",
+			"chancery crl fetch --url http://pki.example.com:7601/crl/tls.pem --roots root.pem --out crls.pem --daemon",
 		},
 		Flags: []cmdutil.Flag{
 			cmdutil.StringSlice("url", "download CRLs from `URL`").Required(),
@@ -56,17 +63,15 @@ func newCmdCRLFetch() *cmdutil.Command {
 			cmdutil.OutputFile("out", "update the CRLs in `FILE`").Required(),
 			cmdutil.String("exec", "run `COMMAND` after the file has changed, for example to reload a server").AllowEmpty(),
 			cmdutil.Duration("exec-timeout", "stop the --exec command after `DURATION`", 30*time.Second),
+			cmdutil.Bool("daemon", "keep running and update the file whenever a CRL changes"),
+			cmdutil.Duration("every", "with --daemon, also poll all servers every `DURATION`", time.Minute),
 		},
 		Run: runCRLFetch,
 	}
 }
 
 func runCRLFetch(s *cmdutil.Session) error {
-	text, err := s.ReadFile(s.String("roots"), userinput.MaxCertificateFile)
-	if err != nil {
-		return err
-	}
-	roots, err := userinput.Certificates(s.String("roots"), text)
+	roots, err := readCRLRoots(s)
 	if err != nil {
 		return err
 	}
@@ -81,6 +86,10 @@ func runCRLFetch(s *cmdutil.Session) error {
 		return cmdutil.Usagef("--exec: %v", err)
 	case s.Duration("exec-timeout") <= 0:
 		return cmdutil.Usagef("--exec-timeout must be positive")
+	case s.IsSet("every") && !s.Bool("daemon"):
+		return cmdutil.Usagef("--every requires --daemon")
+	case s.Duration("every") < time.Second:
+		return cmdutil.Usagef("--every must be at least 1s")
 	case out == "-":
 		return cmdutil.Usagef("--out must be a file, because its CRLs are compared with the downloaded ones")
 	}
@@ -94,19 +103,33 @@ func runCRLFetch(s *cmdutil.Session) error {
 	default:
 		defer lock.Close()
 	}
-	mark := reloadMark(out + ".reload")
-	err = updateCRLFile(s, urls, roots, func() error {
-		if len(words) == 0 {
-			return nil
-		}
-		return mark.set()
-	})
-	if len(words) == 0 || !mark.isSet() {
+	f := &crlFetcher{s: s, urls: urls, out: out, hook: words, mark: reloadMark(out + ".reload"),
+		warn: func(text string) { s.Notef("warning: %s", output.Sanitize(text)) }}
+	if err := f.read(); err != nil {
 		return err
 	}
-	return errors.Join(err, mark.reload(s.Ctx, func(ctx context.Context) error {
-		return cmdutil.RunHook(ctx, words, s.Duration("exec-timeout"), "CHANCERY_CRL_FILE="+out)
-	}))
+	f.downloader = crlfile.Downloader{Roots: roots, LookupHost: net.DefaultResolver.LookupHost, Cache: crlfile.OpenCache(out+".cache", f.installed)}
+	if s.Bool("daemon") {
+		f.follow()
+		return nil
+	}
+	before := f.installed
+	update, err := f.install(f.downloader.Download(s.Ctx, urls))
+	if update.crls != nil {
+		err = cmp.Or(s.Print(crlFileView(update.crls, before, update.changed)), err)
+	}
+	if failed := f.reload(); failed != nil {
+		return errors.Join(err, failed)
+	}
+	return err
+}
+
+func readCRLRoots(s *cmdutil.Session) ([]*x509.Certificate, error) {
+	text, err := s.ReadFile(s.String("roots"), userinput.MaxCertificateFile)
+	if err != nil {
+		return nil, err
+	}
+	return userinput.Certificates(s.String("roots"), text)
 }
 
 func parseCRLURLs(texts []string) (urls []*url.URL, err error) {
@@ -120,51 +143,128 @@ func parseCRLURLs(texts []string) (urls []*url.URL, err error) {
 	return urls, nil
 }
 
-// updateCRLFile merges the downloaded CRLs into --out. It calls beforeChange before it writes.
-func updateCRLFile(s *cmdutil.Session, urls []*url.URL, roots []*x509.Certificate, beforeChange func() error) error {
-	out := s.String("out")
-	old, installed, err := readCRLFile(s, out)
-	if err != nil {
+// A crlFetcher maintains the --out file, whose lock the caller holds.
+type crlFetcher struct {
+	s          *cmdutil.Session
+	urls       []*url.URL
+	out        string
+	hook       []string
+	mark       reloadMark
+	warn       func(string)
+	downloader crlfile.Downloader
+
+	text      []byte   // of the file
+	installed [][]byte // its CRLs
+}
+
+// A crlUpdate describes the file after a merge. It is zero if the merge failed.
+type crlUpdate struct {
+	crls    []*x509.RevocationList
+	changed bool
+}
+
+func (f *crlFetcher) read() (err error) {
+	if f.text, f.installed, err = readCRLFile(f.s, f.out); err != nil {
 		return &cmdutil.Error{Cause: err, ErrorInfo: cmdutil.ErrorInfo{Hint: "--out must be a file of CRLs; if it is damaged, delete it"}}
 	}
-	responses := crlfile.Downloader{Roots: roots, LookupHost: net.DefaultResolver.LookupHost}.Download(s.Ctx, urls)
-	responses = slices.DeleteFunc(responses, func(r *crlfile.Response) bool {
-		if r.Err != nil {
-			s.Notef("warning: %s", output.Sanitize(r.Source+": "+r.Err.Error()))
+	return nil
+}
+
+// install merges the downloaded CRLs into the file. It returns both an update and an error if a
+// required CRL is missing or expiring, or every download was incomplete.
+func (f *crlFetcher) install(responses []*crlfile.Response) (crlUpdate, error) {
+	defer func() {
+		if err := f.downloader.Cache.Save(responses, f.installed); err != nil {
+			f.warn("cannot save the cache, so the next run may download more: " + err.Error())
 		}
-		return r.Err != nil
-	})
-	if len(responses) == 0 {
-		return &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{Code: "unavailable", Message: "no server sent CRLs, so " + out + " is unchanged", Retryable: true, Exit: cmdutil.ExitUnavailable}}
-	}
-	result, err := crlfile.Merge(installed, responses, roots, time.Now())
-	if errors.Is(err, crlfile.ErrUnverified) {
-		return &cmdutil.Error{Cause: cmdutil.CheckFailedf("%s: %v", s.String("roots"), err),
-			ErrorInfo: cmdutil.ErrorInfo{Hint: "export the issuer's roots: chancery issuer show ISSUER --roots FILE"}}
-	} else if err != nil {
-		return fmt.Errorf("%s: %w", out, err)
-	}
-	for _, w := range result.Warnings {
-		s.Notef("warning: %s", output.Sanitize(w))
+	}()
+	result, err := f.merge(responses)
+	if err != nil {
+		return crlUpdate{}, err
 	}
 	text := result.PEM()
 	if len(text) == 0 { // some verifiers would take an empty file for "do not check"
-		return cmdutil.CheckFailedf("no server sent a current CRL, so %s is unchanged", out)
+		return crlUpdate{}, cmdutil.CheckFailedf("no server sent a current CRL, so %s is unchanged", f.out)
 	}
-	changed := !bytes.Equal(text, old)
-	if changed {
-		if err := beforeChange(); err != nil {
-			return err
-		}
-		if err := cmdutil.ReplaceFile(out, text, 0o644); err != nil {
-			return err
+	update := crlUpdate{crls: result.CRLs, changed: !bytes.Equal(text, f.text)}
+	if update.changed {
+		if err := f.write(text, result.CRLs); err != nil {
+			return crlUpdate{}, err
 		}
 	}
-	if err := s.Print(crlFileView(result.CRLs, installed, changed)); err != nil || len(result.Problems) == 0 {
+	if len(result.Problems) == 0 {
+		if !slices.ContainsFunc(responses, func(r *crlfile.Response) bool { return r.Err == nil }) {
+			return update, &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{Code: "unavailable", Message: "no download was complete, so " + f.out + " may lack a newer CRL", Retryable: true, Exit: cmdutil.ExitUnavailable}}
+		}
+		return update, nil
+	}
+	return update, &cmdutil.Error{Cause: cmdutil.CheckFailedf("%s: %s", f.out, strings.Join(result.Problems, "; ")),
+		ErrorInfo: cmdutil.ErrorInfo{Hint: cmp.Or(bundleHint(f.urls), "to find the cause, run as an admin: chancery status")}}
+}
+
+func (f *crlFetcher) merge(responses []*crlfile.Response) (*crlfile.Result, error) {
+	for _, r := range responses {
+		if r.Err != nil {
+			f.warn(r.Source + ": " + r.Err.Error())
+		}
+	}
+	if !slices.ContainsFunc(responses, func(r *crlfile.Response) bool { return len(r.CRLs) > 0 }) {
+		return nil, &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{Code: "unavailable", Message: "no server sent CRLs, so " + f.out + " is unchanged", Retryable: true, Exit: cmdutil.ExitUnavailable}}
+	}
+	result, err := crlfile.Merge(f.installed, responses, f.downloader.Roots, time.Now())
+	switch hint := bundleHint(f.urls); {
+	case errors.Is(err, crlfile.ErrUnverified) && hint != "":
+		return nil, &cmdutil.Error{Cause: cmdutil.CheckFailedf("--url specifies a single CRL, which cannot be verified without its CA's certificate"),
+			ErrorInfo: cmdutil.ErrorInfo{Hint: hint}}
+	case errors.Is(err, crlfile.ErrUnverified):
+		return nil, &cmdutil.Error{Cause: cmdutil.CheckFailedf("%s: %v", f.s.String("roots"), err),
+			ErrorInfo: cmdutil.ErrorInfo{Hint: "export the issuer's roots: chancery issuer show ISSUER --roots FILE"}}
+	case err != nil:
+		return nil, fmt.Errorf("%s: %w", f.out, err)
+	}
+	for _, w := range result.Warnings {
+		f.warn(w)
+	}
+	return result, nil
+}
+
+func (f *crlFetcher) write(text []byte, crls []*x509.RevocationList) error {
+	if len(f.hook) > 0 {
+		if err := f.mark.set(); err != nil {
+			return err
+		}
+	}
+	if err := cmdutil.ReplaceFile(f.out, text, 0o644); err != nil {
 		return err
 	}
-	return &cmdutil.Error{Cause: cmdutil.CheckFailedf("%s: %s", out, strings.Join(result.Problems, "; ")),
-		ErrorInfo: cmdutil.ErrorInfo{Hint: "to find the cause, run as an admin: chancery status"}}
+	f.text, f.installed = text, nil
+	for _, l := range crls {
+		f.installed = append(f.installed, l.Raw)
+	}
+	return nil
+}
+
+// reload runs --exec if it has not succeeded since the file changed.
+func (f *crlFetcher) reload() error {
+	if len(f.hook) == 0 || !f.mark.isSet() {
+		return nil
+	}
+	return f.mark.reload(f.s.Ctx, func(ctx context.Context) error {
+		return cmdutil.RunHook(ctx, f.hook, f.s.Duration("exec-timeout"), "CHANCERY_CRL_FILE="+f.out)
+	})
+}
+
+// singleCRLPath matches the path that certificates contain: /crl/ISSUER/KID.crl, or a shard of it.
+var singleCRLPath = regexp.MustCompile(`^(.*/crl/[^/]+)/[\w-]{43}(\.\d+)?\.crl$`)
+
+// bundleHint returns the remedy for a URL that was copied from a certificate, or "".
+func bundleHint(urls []*url.URL) string {
+	for _, u := range urls {
+		if m := singleCRLPath.FindStringSubmatch(u.Path); m != nil {
+			return "download all CRLs of the issuer: --url " + u.ResolveReference(&url.URL{Path: m[1] + ".pem"}).Redacted()
+		}
+	}
+	return ""
 }
 
 // readCRLFile returns a file's content and its CRLs. A missing or empty file has none.

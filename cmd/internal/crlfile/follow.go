@@ -1,0 +1,107 @@
+package crlfile
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"net/url"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+// firstDelay is the longest delay between a reported change and its download. It spreads the
+// verifiers' requests, and lets the other nodes catch up.
+const firstDelay = 250 * time.Millisecond
+
+// A Follower downloads CRLs at an interval, and in between whenever a server reports a change.
+type Follower struct {
+	// Downloader must have a Cache. Install may change its Roots.
+	*Downloader
+	URLs []*url.URL
+	// Every is the longest time between the starts of two polls, unless one takes longer.
+	Every time.Duration
+	// Timeout limits each download.
+	Timeout time.Duration
+	// Install merges the responses and saves the cache. It reports whether the installed CRLs changed.
+	Install func([]*Response) bool
+}
+
+// Run returns when ctx ends.
+func (f Follower) Run(ctx context.Context) {
+	for ctx.Err() == nil {
+		f.runInterval(ctx)
+	}
+}
+
+// runInterval polls all servers, and follows those that responded until the next poll is due.
+// An unreachable server therefore delays only the poll.
+func (f Follower) runInterval(ctx context.Context) {
+	interval, cancel := context.WithTimeout(ctx, f.Every-rand.N(f.Every/10+1))
+	defer cancel()
+	download, stop := context.WithTimeout(ctx, f.Timeout)
+	responses := f.Download(download, f.URLs)
+	stop()
+	for delay := firstDelay; ctx.Err() == nil; delay *= 2 { // false reports of changes must not cause a busy loop
+		if f.Install(responses) {
+			delay = firstDelay
+		}
+		f.awaitAny(interval, responses)
+		select {
+		case <-interval.Done():
+			return
+		case <-time.After(delay - rand.N(delay/2)):
+		}
+		download, stop := context.WithTimeout(ctx, f.Timeout)
+		f.refresh(download, responses)
+		stop()
+	}
+}
+
+// awaitAny returns when a server reports a change, or ctx ends.
+func (f Follower) awaitAny(ctx context.Context, responses []*Response) {
+	ctx, wake := context.WithCancel(ctx)
+	defer wake()
+	var waiting sync.WaitGroup
+	for _, r := range responses {
+		if r.Err == nil {
+			waiting.Go(func() {
+				s := f.server(r, wire.MaxHold+responseTimeout)
+				defer s.client.CloseIdleConnections()
+				if s.awaitChange(ctx) {
+					wake()
+				}
+			})
+		}
+	}
+	<-ctx.Done()
+	waiting.Wait()
+}
+
+// awaitChange reports whether the server's CRLs change before ctx's deadline. It gives up if the
+// server fails or does not wait, as caches and older nodes do not.
+func (s *server) awaitChange(ctx context.Context) bool {
+	etag := strings.TrimPrefix(s.cache.listing(s.source).ETag, "W/")
+	deadline, _ := ctx.Deadline()
+	for {
+		began, wait := time.Now(), min(time.Until(deadline), wire.MaxHold).Truncate(time.Second)
+		if etag == "" || wait <= 0 {
+			return false
+		}
+		resp, err := s.request(ctx, http.MethodHead, s.url, http.Header{"Accept": {acceptIndex}, "Cache-Control": {"no-cache"},
+			"If-None-Match": {etag}, "Prefer": {fmt.Sprintf("wait=%d; etag=%s", wait/time.Second, etag)}})
+		if err != nil {
+			return false
+		}
+		_ = resp.Body.Close() // it is empty
+		if current := strings.TrimPrefix(resp.Header.Get("Etag"), "W/"); resp.StatusCode == http.StatusOK && current != "" && current != etag {
+			return true
+		}
+		if time.Since(began) < wait/2 {
+			return false
+		}
+	}
+}
