@@ -61,6 +61,7 @@ func publicRoutes() []*route {
 		file("issuer.chain", "/issuers/{name}/chain.pem", "The CA certificates of an issuer and those above it", wire.TypePEM),
 		file("roots", wire.PathRoots, "The roots that verifiers load", wire.TypePEM),
 		file("issuer.crl", "/crl/{name}/{kid}.crl", "The certificate revocation list of one instance of an issuer", wire.TypeCRL),
+		file("issuer.crl-by-digest", "/crl/{name}/{sha256}.der", "A current or recently replaced revocation list, as a patch (RFC 9842) if the caller has an earlier one", wire.TypeCRL),
 		file("issuer.crls", "/crl/{name}.pem", "The revocation lists that a server needs for an issuer, in one file", wire.TypePEM),
 		reading[wire.CRLSigners]("issuer.crl-signers", wire.PathCRLSigners, "The CA certificates that verify the revocation lists of an issuer", nil),
 		file("log.checkpoint", wire.PathCheckpoint, "Size and root of the lifecycle log", wire.TypeText),

@@ -45,7 +45,7 @@ func TestPublicDescription(t *testing.T) {
 		if r.name == "key.krl" {
 			name = "people"
 		}
-		if status := ask(r, fill(r.pattern, name, of, serial)); status != 200 && r.name != "key.trust-set" && r.name != "issuer.crl" && r.name != "issuer.crls" && r.name != "log.tile" { // which need a status key, a list and a full log
+		if status := ask(r, fill(r.pattern, name, of, serial)); status != 200 && r.name != "key.trust-set" && r.name != "issuer.crl" && r.name != "issuer.crls" && r.name != "issuer.crl-by-digest" && r.name != "log.tile" { // which need a status key, a list and a full log
 			t.Errorf("%s answers %d", r.name, status)
 		}
 		ask(r, fill(r.pattern, "nothing", strings.Repeat("A", 43), "01"))
