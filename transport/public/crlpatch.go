@@ -54,11 +54,15 @@ func (c *crlCache) buildPatch(base, target blobcache.Key) (blobcache.Content, er
 	if err != nil {
 		return blobcache.Content{}, err
 	}
-	// The default level finds few matches in a large dictionary. The window must reach from an
-	// entry back to the same entry in the base.
-	encoder, err := zstd.NewWriter(nil, zstd.WithEncoderDictRaw(0, from), zstd.WithEncoderLevel(zstd.SpeedBetterCompression),
+	// Each level indexes a dictionary only up to some size. Beyond it, a patch has megabytes.
+	level := zstd.SpeedBetterCompression
+	if len(from) > 8<<20 {
+		level = zstd.SpeedBestCompression
+	}
+	// The window must reach from an entry back to the same entry in the base.
+	encoder, err := zstd.NewWriter(nil, zstd.WithEncoderDictRaw(0, from), zstd.WithEncoderLevel(level),
 		zstd.WithWindowSize(1<<bits.Len(uint(max(len(from), len(to))))), zstd.WithSingleSegment(true),
-		zstd.WithEncoderConcurrency(1))
+		zstd.WithEncoderConcurrency(1), zstd.WithLowerEncoderMem(true))
 	if err != nil {
 		return blobcache.Content{}, err
 	}
