@@ -65,7 +65,7 @@ func (d *Daemon) startListeners(ctx context.Context) error {
 	}
 	config := public.Config{Node: d.config.NodeName, Ledger: d.node, Sets: d.sets, Attestor: d.attestor, Logger: d.log, Metrics: d.metrics,
 		PublicURL: d.publicURL(), Ready: d.readyFor, Fetched: d.consumers.NoteFetch, CRLs: d.crls, OCSP: d.responder, PerAddress: rate(d.config.Limits.AnonymousPerSecond), ACME: d.acmeHTTP,
-		CRLGate: d.crlGate, StartGate: d.crlStart, Timestamps: timestamp.New(d.node, d.signer, time.Now),
+		DiskFree: d.reserve.Free, CRLGate: d.crlGate, StartGate: d.crlStart, Timestamps: timestamp.New(d.node, d.signer, time.Now),
 		TimestampQuota: quota("timestamp requests", d.config.Limits.TimestampsPerMinute, time.Minute)}
 	pub := public.New(config)
 	d.caches.add(pub.Drop)

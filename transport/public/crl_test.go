@@ -10,7 +10,9 @@ import (
 	"net/http"
 	"os"
 	"strings"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/klauspost/compress/zstd"
@@ -88,18 +90,46 @@ func TestLargeBundle(t *testing.T) {
 		}
 	}
 	check(q.storeCRL(5000))
-	check(q.storeCRL(5001))
 	if files, err := os.ReadDir(dir); err != nil || len(files) != 1 {
 		t.Errorf("the store contains %v, %v; want only the CRL", files, err)
 	}
 
-	// Without the directory, no file can be created, as on a full disk.
-	der := q.storeCRL(5002)
+	replaced := q.storeCRL(5001)
+	check(replaced)
+	q.public.crlCache.diskFree = func() uint64 { return 0 }
+	check(q.storeCRL(5002))
+	q.refused(q.ask(http.MethodGet, fmt.Sprintf("/crl/corp/%x.der", sha256.Sum256(replaced))), wire.NotFound)
+	q.public.crlCache.diskFree = nil
+
+	// Without the directory, no file can be created.
+	der := q.storeCRL(5003)
 	q.ask(http.MethodHead, crl.Path(pkitest.CorpName, q.Corp[0].KID, 0))
 	if err := os.RemoveAll(dir); err != nil {
 		t.Fatal(err)
 	}
 	check(der)
+}
+
+func TestWaitForCRL(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q, _ := emptyCRLStore(t)
+		q.storeCRL(1)
+		var waiting sync.WaitGroup
+		for accept, path := range map[string]string{wire.TypeCRLIndex: "/crl/corp.pem", wire.TypePEM: "/crl/corp.pem", wire.TypeCRL: crl.Path(pkitest.CorpName, q.Corp[0].KID, 0)} {
+			etag := q.ask(http.MethodHead, path, "Accept", accept).Header().Get("Etag")
+			done := q.startLongPoll(path, "Accept", accept, "If-None-Match", etag)
+			waiting.Go(func() {
+				began := time.Now()
+				w := <-done
+				if w.Code != http.StatusOK || time.Since(began) < time.Second || time.Since(began) > 2*time.Second {
+					t.Errorf("%s: %d after %v", accept, w.Code, time.Since(began))
+				}
+			})
+		}
+		time.Sleep(time.Second)
+		q.storeCRL(2)
+		waiting.Wait()
+	})
 }
 
 func dictionaryHeader(der []byte) string {

@@ -21,6 +21,8 @@ const (
 	maxInMemory = 64 << 10
 	// retainReplaced is how long a replaced CRL remains a base for patches.
 	retainReplaced = 15 * time.Minute
+	// minDiskFree is the space that cached files leave to the Raft log and to new CRLs.
+	minDiskFree = 256 << 20
 )
 
 var errEvicted = errors.New("the CRL is no longer cached")
@@ -31,22 +33,28 @@ type crlCache struct {
 	smallDER, largeDER *blobcache.Cache
 	smallPEM, largePEM *blobcache.Cache
 	patches            *blobcache.Cache
+	diskFree           func() uint64 // may be nil
 	// streaming is held while encoding an uncached bundle, which limits that work to one processor.
 	streaming sync.Mutex
 }
 
-func newCRLCache(clock func() time.Time) *crlCache {
+func newCRLCache(clock func() time.Time, diskFree func() uint64) *crlCache {
 	const mib = 1 << 20
 	cache := func(maxBytes, maxBlobs int, retain time.Duration) *blobcache.Cache {
 		return &blobcache.Cache{MaxBytes: int64(maxBytes), MaxBlobs: maxBlobs, Retain: retain, Clock: clock, BuildRate: rate.NewLimiter(16*mib, maxBytes)}
 	}
 	return &crlCache{
+		diskFree: diskFree,
 		smallDER: cache(16*mib, 2048, retainReplaced),
 		largeDER: cache(256*mib, 64, retainReplaced),
 		smallPEM: cache(16*mib, 1024, 0),
 		largePEM: cache(256*mib, 32, 0),
 		patches:  cache(64*mib, 1024, time.Minute),
 	}
+}
+
+func (c *crlCache) diskHasRoom(size int64) bool {
+	return c.diskFree == nil || c.diskFree() >= minDiskFree+uint64(size)
 }
 
 // An openCRL is one version of a CRL, in DER. The caller must release it.
@@ -65,6 +73,10 @@ func (c *crlCache) lookup(key blobcache.Key) *blobcache.Blob {
 
 // open returns the current version of a stored CRL, or nil if the node has none.
 func (c *crlCache) open(store *crl.Store, kid string, shard uint64) (*openCRL, error) {
+	if !c.diskHasRoom(0) {
+		c.largeDER.EvictUnused()
+		c.largePEM.EvictUnused()
+	}
 	p := store.Get(kid, shard)
 	if p == nil {
 		return nil, nil

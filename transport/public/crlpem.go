@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"encoding/base64"
+	"errors"
 	"io"
 	"sync"
 
@@ -58,6 +59,9 @@ func (p *Public) encodeInMemory(crls crlBundle, size int64) (blobcache.Content, 
 }
 
 func (p *Public) encodeToFile(crls crlBundle, size int64) (blobcache.Content, error) {
+	if !p.crlCache.diskHasRoom(size) {
+		return blobcache.Content{}, errors.New("the disk is almost full")
+	}
 	f, err := p.CRLs.CreateTemp()
 	if err != nil {
 		return blobcache.Content{}, err

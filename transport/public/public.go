@@ -39,6 +39,8 @@ type Config struct {
 	Attestor *publish.Attestor
 	// CRLs are the lists to serve; nil = none.
 	CRLs *crl.Store
+	// DiskFree cheaply returns the free bytes on the disk of CRLs. It may be nil.
+	DiskFree func() uint64
 	// CRLGate withholds outdated CRLs after a disk rollback. It may be nil.
 	CRLGate *crl.RollbackGate
 	// StartGate withholds outdated CRLs after a restart. It may be nil.
@@ -136,7 +138,7 @@ func newPublic(c Config) *Public {
 	}
 	p := &Public{Config: c, mux: http.NewServeMux(), reader: &transport.Reader{Ledger: c.Ledger}, stamper: transport.NewStamper(c.Node),
 		addresses: transport.NewBuckets(c.PerAddress, nil), counters: transport.NewMetrics(c.Metrics)}
-	p.crlCache = newCRLCache(c.Clock)
+	p.crlCache = newCRLCache(c.Clock, c.DiskFree)
 	p.dispatch = transport.Dispatch(p.mux)
 	p.ocsp = p.register(wire.PathOCSP)
 	if p.timestamps = p.register(wire.PathTimestamp); c.Timestamps != nil {

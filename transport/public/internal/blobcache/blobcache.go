@@ -212,6 +212,17 @@ func (c *Cache) makeRoom(key Key, size int64) bool {
 	return true
 }
 
+// EvictUnused frees all content that is not in use.
+func (c *Cache) EvictUnused() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, b := range c.blobs {
+		if b.users == 0 && b.err == nil {
+			c.evict(b)
+		}
+	}
+}
+
 func (c *Cache) evict(b *Blob) {
 	delete(c.blobs, b.Key)
 	c.bytes -= b.Size
