@@ -49,7 +49,7 @@ func (d *Daemon) startAuthority(ctx context.Context) (err error) {
 	if err = d.startPublishing(ctx); err != nil {
 		return err
 	}
-	d.consumers = consumer.New(consumer.Config{Ledger: &audited{d.node, d.journal}, Signer: d.signer, Peers: consumerPeers{d.client}, Audit: d.journal, Sets: d.sets, Verifier: d.service.Verifier(), Clock: time.Now, Log: d.log})
+	d.consumers = consumer.New(consumer.Config{Ledger: &audited{d.node, d.journal}, Signer: d.signer, Peers: &consumerPeers{client: d.client}, Audit: d.journal, Sets: d.sets, Verifier: d.service.Verifier(), Clock: time.Now, Log: d.log})
 	d.background(func() { d.consumers.Run(ctx) })
 	d.webhooks = webhook.New(webhook.Config{Ledger: &audited{d.node, d.journal}, Body: d.eventBody, Sign: d.signEvent, Clock: time.Now, Log: d.log})
 	d.background(func() { d.webhooks.Run(ctx) })

@@ -176,6 +176,7 @@ func (f *peerFixture) matrix() matrix {
 			return toJSON(t, canariesReq{signing.Canary{Consumer: "app", Instance: "host", Key: "strict", KID: strictKID(f.n1), Nonce: nonce}, []int{0}})
 		}},
 		{verb: "answer-challenge", want: trusted, request: literal(`{"challenge":"expired","consumer":"app","instance":"host","key":"strict"}`)},
+		{verb: "answer-challenges", want: trusted, request: literal(`[{"challenge":"expired","consumer":"app","instance":"host","key":"strict"}]`)},
 		{verb: "report-fetches", want: trusted, request: func(t *testing.T, _ subject) string {
 			return toJSON(t, []consumer.Fetch{{Consumer: "app", Instance: "host", Key: "strict", Digest: must(f.n1.sets.Set(f.view(), "strict"))(t).Digest}})
 		}},

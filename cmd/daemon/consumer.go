@@ -2,7 +2,11 @@ package daemon
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
+	"sync"
 
+	"github.com/chancery-project/chancery/authority/batch"
 	"github.com/chancery-project/chancery/authority/consumer"
 	"github.com/chancery-project/chancery/authority/signing"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -13,9 +17,10 @@ import (
 // that asked for canaries checks them itself, a node judges only challenges that it has made,
 // and fetches are weak evidence.
 const (
-	verbCanaries  = "sign-canaries"
-	verbChallenge = "answer-challenge"
-	verbFetches   = "report-fetches"
+	verbCanaries   = "sign-canaries"
+	verbChallenge  = "answer-challenge" // for older nodes
+	verbChallenges = "answer-challenges"
+	verbFetches    = "report-fetches"
 )
 
 type canariesReq struct {
@@ -31,25 +36,56 @@ func serveConsumers(s *peer.Server, signer *signing.Signer, service *consumer.Se
 	peer.Handle(s, verbChallenge, func(_ context.Context, _ peer.From, a consumer.Answer) (consumer.Verdict, error) {
 		return service.Judge(a), nil
 	})
+	peer.Handle(s, verbChallenges, func(_ context.Context, _ peer.From, answers []consumer.Answer) ([]consumer.Verdict, error) {
+		verdicts := make([]consumer.Verdict, len(answers))
+		for n, a := range answers {
+			verdicts[n] = service.Judge(a)
+		}
+		return verdicts, nil
+	})
 	peer.Handle(s, verbFetches, func(_ context.Context, _ peer.From, list []consumer.Fetch) (empty, error) {
 		return empty{}, service.RecordFetches(list)
 	})
 }
 
 // consumerPeers sends requests of the consumer service to other nodes.
-type consumerPeers struct{ client *peer.Client }
+type consumerPeers struct {
+	client  *peer.Client
+	answers sync.Map // lifecycle.NodeID to *answerQueue
+}
 
-func (p consumerPeers) SignCanaries(ctx context.Context, node lifecycle.NodeID, c signing.Canary, items []int) ([][]byte, error) {
+// answerQueue batches the answers for one node. A fleet confirms all at once, and a call for each
+// machine would open thousands of TLS connections to the port that carries Raft and the leases.
+type answerQueue = batch.Batcher[consumer.Answer, consumer.Verdict]
+
+// maxAnswerBatchBytes is half of the limit of a peer message.
+const maxAnswerBatchBytes = 128 << 10
+
+// answerBytes is the size of an answer, with room for the reason in its verdict.
+func answerBytes(a consumer.Answer) int {
+	encoded, _ := json.Marshal(a) // strings and integers always encode
+	return len(encoded) + 256
+}
+
+func (p *consumerPeers) SignCanaries(ctx context.Context, node lifecycle.NodeID, c signing.Canary, items []int) ([][]byte, error) {
 	return peer.Call[canariesReq, [][]byte](ctx, p.client, node, verbCanaries, canariesReq{c, items})
 }
 
-func (p consumerPeers) AnswerChallenge(ctx context.Context, node lifecycle.NodeID, a consumer.Answer) (consumer.Verdict, error) {
+func (p *consumerPeers) AnswerChallenge(ctx context.Context, node lifecycle.NodeID, a consumer.Answer) (consumer.Verdict, error) {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
-	return peer.Call[consumer.Answer, consumer.Verdict](ctx, p.client, node, verbChallenge, a)
+	queue, _ := p.answers.LoadOrStore(node, &answerQueue{InFlight: 2, MaxWeight: maxAnswerBatchBytes, Weigh: answerBytes,
+		Process: func(ctx context.Context, answers []consumer.Answer) ([]consumer.Verdict, error) {
+			return peer.Call[[]consumer.Answer, []consumer.Verdict](ctx, p.client, node, verbChallenges, answers)
+		}})
+	verdict, err := queue.(*answerQueue).Do(ctx, a)
+	if errors.Is(err, peer.ErrUnknownVerb) {
+		return peer.Call[consumer.Answer, consumer.Verdict](ctx, p.client, node, verbChallenge, a)
+	}
+	return verdict, err
 }
 
-func (p consumerPeers) ReportFetches(ctx context.Context, leader lifecycle.NodeID, list []consumer.Fetch) error {
+func (p *consumerPeers) ReportFetches(ctx context.Context, leader lifecycle.NodeID, list []consumer.Fetch) error {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	_, err := peer.Call[[]consumer.Fetch, empty](ctx, p.client, leader, verbFetches, list)
