@@ -35,8 +35,8 @@ type acmeClient struct {
 // acmePatience is how long certbot waits for an answer.
 const acmePatience = 45 * time.Second
 
-// acmeTarget is a node's public listener over TLS.
-func (c *cluster) acmeTarget(node int) *target {
+// publicTLS is a node's public listener over TLS.
+func (c *cluster) publicTLS(node int) *target {
 	return &target{address: c.configs[node-1].Advertise.Public, tls: &tls.Config{RootCAs: c.roots, ServerName: "127.0.0.1", MinVersion: tls.VersionTLS13}}
 }
 
@@ -51,7 +51,7 @@ func (p *pkiCluster) newACMEClient(b *bench, node int) (*acmeClient, error) {
 		return nil, fmt.Errorf("bind an account: %w", err)
 	}
 	c := &acmeClient{key: key}
-	if err := c.connect(p.acmeTarget(node)); err != nil {
+	if err := c.connect(p.publicTLS(node)); err != nil {
 		return nil, err
 	}
 	mac, err := base64.RawURLEncoding.DecodeString(binding.HMACKey)

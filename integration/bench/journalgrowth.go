@@ -85,10 +85,11 @@ func (b *bench) journalGrowth() (err error) {
 }
 
 func (b *bench) startJournalNode(dir string) (*journalNode, error) {
-	n := &journalNode{bench: b, binary: filepath.Join(dir, "chancery")}
-	if out, err := exec.CommandContext(b.ctx, "go", "build", "-o", n.binary, "github.com/chancery-project/chancery/cmd/chancery").CombinedOutput(); err != nil {
-		return nil, fmt.Errorf("build chancery: %w: %s", err, out)
+	program, err := b.buildChancery(dir)
+	if err != nil {
+		return nil, err
 	}
+	n := &journalNode{bench: b, binary: program}
 	ctx, cancel := context.WithCancel(b.ctx)
 	n.cluster = &cluster{dir: filepath.Join(dir, "cluster"), cancel: cancel, done: make(chan error, 1)}
 	ready := make(chan struct{})

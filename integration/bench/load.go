@@ -27,6 +27,7 @@ type target struct {
 	address string
 	tls     *tls.Config // nil = plain
 	header  string      // lines, each with its line end
+	discard bool        // callers do not store successful responses of known length
 }
 
 // request renders one request.
@@ -62,6 +63,17 @@ func (t *target) dial() (*caller, error) {
 		conn = tls.Client(conn, t.tls)
 	}
 	return &caller{target: t, conn: conn, r: bufio.NewReaderSize(conn, 16<<10)}, nil
+}
+
+// once sends a request on a new connection, and returns the response's body.
+func (t *target) once(request []byte) ([]byte, error) {
+	c, err := t.dial()
+	if err != nil {
+		return nil, err
+	}
+	defer c.conn.Close()
+	err = c.do(request)
+	return c.body, err
 }
 
 // again connects anew.
@@ -125,6 +137,9 @@ func (c *caller) finish(status, length int) error {
 		c.body = c.body[:0]
 	case length < 0:
 		return fmt.Errorf("status %d without a length", status)
+	case c.target.discard && status == http.StatusOK:
+		_, err := c.r.Discard(length)
+		return err
 	default:
 		if cap(c.body) < length {
 			c.body = make([]byte, length)

@@ -28,6 +28,11 @@ type options struct {
 	revoked      int
 	accounts     int
 	renewals     int
+	verifiers    int
+	clients      int
+	routes       string
+	poll         time.Duration
+	floodTime    time.Duration
 	profile      string // directory for CPU profiles of the servers, "" = none
 	verbose      bool
 	binary       string // that the nodes run, "" = this program
@@ -37,7 +42,7 @@ type options struct {
 var roles = map[string]func([]string) error{
 	"server": serveNode, "bare-sign": bareSign, "raw-sign": rawSign, "bare-read": bareRead, "bare-raft": bareRaft,
 	"pki-state": pkiStateChild, "backup": backupChild,
-	"busy-loop": busyLoop, "lone-caller": loneCaller,
+	"busy-loop": busyLoop, "lone-caller": loneCaller, "followers": runFollowers, "flood": runFlood,
 	"peers":    comparePeers,
 	"keystore": func([]string) error { return daemon.ServeKeyStore() }, // a node's, of this same program
 }
@@ -64,16 +69,21 @@ func exit(err error) {
 
 func run() error {
 	var o options
-	only := flag.String("only", "reports,gate,driver,sign,sign-shared,apart,read,write,strict,fence,emergency,fail,issue,issue-shared,acme,ocsp,revoke,pkistate,backup,signed,mldsa,devices", "which groups to measure")
+	only := flag.String("only", "reports,gate,driver,sign,sign-shared,apart,read,write,strict,fence,emergency,fail,issue,issue-shared,acme,ocsp,revoke,pkistate,backup,signed,mldsa,devices,fleet", "which groups to measure; fleet is fleet-verifiers,fleet-crl,fleet-routes")
 	dir := flag.String("dir", "", "where the nodes live: the disk to measure; a temporary directory if empty")
 	flag.IntVar(&o.rounds, "rounds", 9, "rounds of each measurement")
 	flag.DurationVar(&o.each, "each", 500*time.Millisecond, "length of a round")
 	flag.IntVar(&o.kills, "kills", 7, "leaders to kill")
 	flag.IntVar(&o.entries, "entries", 100_000, "log entries of the node that restarts")
 	flag.IntVar(&o.certificates, "certificates", 1_000_000, "certificates in the state of one node")
-	flag.IntVar(&o.revoked, "revoked", 100_000, "certificates that are revoked before revoking is measured again")
+	flag.IntVar(&o.revoked, "revoked", 100_000, "certificates that are revoked before revoking is measured again, and entries of the fleet's CRL")
 	flag.IntVar(&o.accounts, "accounts", 10_000, "ACME accounts of the storm, which runs with -only storm")
 	flag.IntVar(&o.renewals, "renewals", 50_000, "certificates that they renew")
+	flag.IntVar(&o.verifiers, "verifiers", 10_000, "verifiers of the fleet")
+	flag.DurationVar(&o.poll, "poll", 5*time.Minute, "time between a waiting verifier's polls; with the SDK's default of 10s, the verifiers need processors of their own")
+	flag.IntVar(&o.clients, "clients", 3000, "clients that load each anonymous route")
+	flag.StringVar(&o.routes, "routes", "", "which anonymous routes to load, as named in the table; all if empty")
+	flag.DurationVar(&o.floodTime, "flood", 6*time.Second, "how long to load each anonymous route; twice as long for CRLs")
 	flag.StringVar(&o.profile, "profile", "", "write CPU profiles of the servers into this directory")
 	flag.BoolVar(&o.verbose, "v", false, "say what every round gave")
 	flag.Parse()
@@ -96,10 +106,14 @@ func run() error {
 	t.header()
 	b := &bench{options: o, ctx: ctx, dir: *dir, table: t}
 	groups := strings.Split(*only, ",")
+	if slices.Contains(groups, "fleet") {
+		groups = append(groups, "fleet-verifiers", "fleet-crl", "fleet-routes")
+	}
 	for _, g := range []struct {
 		name string
 		run  func() error
-	}{{"reports", b.reports}, {"gate", b.gate}, {"driver", b.driver}, {"sign", b.sign}, {"sign-shared", b.signShared}, {"apart", b.apart}, {"read", b.read}, {"write", b.write}, {"strict", b.strict}, {"fence", b.fence}, {"emergency", b.emergency}, {"fail", b.fail}, {"issue", b.issue}, {"issue-shared", b.issueShared}, {"acme", b.acme}, {"ocsp", b.ocsp}, {"revoke", b.revoke}, {"pkistate", b.pkiState}, {"backup", b.backups}, {"signed", b.signedChanges}, {"mldsa", b.signMLDSA}, {"devices", b.devices}, {"storm", b.storm}, {"journal", b.journalGrowth}, {"history", b.historyGrowth}} {
+	}{{"reports", b.reports}, {"gate", b.gate}, {"driver", b.driver}, {"sign", b.sign}, {"sign-shared", b.signShared}, {"apart", b.apart}, {"read", b.read}, {"write", b.write}, {"strict", b.strict}, {"fence", b.fence}, {"emergency", b.emergency}, {"fail", b.fail}, {"issue", b.issue}, {"issue-shared", b.issueShared}, {"acme", b.acme}, {"ocsp", b.ocsp}, {"revoke", b.revoke}, {"pkistate", b.pkiState}, {"backup", b.backups}, {"signed", b.signedChanges}, {"mldsa", b.signMLDSA}, {"devices", b.devices}, {"storm", b.storm}, {"journal", b.journalGrowth}, {"history", b.historyGrowth},
+		{"fleet-verifiers", b.onFleet("verifiers", (*fleet).followKey)}, {"fleet-crl", b.onFleet("crl", (*fleet).fetchCRLs)}, {"fleet-routes", b.onFleet("routes", (*fleet).floodRoutes)}} {
 		if slices.Contains(groups, g.name) {
 			if err := g.run(); err != nil {
 				return fmt.Errorf("measure %s: %w", g.name, err)

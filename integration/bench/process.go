@@ -4,6 +4,7 @@ package main
 
 import (
 	"bufio"
+	"encoding/json"
 	"fmt"
 	"io"
 	"os"
@@ -82,6 +83,59 @@ func answerLines(do func(verb string, number int) (float64, error)) error {
 		fmt.Println(got)
 	}
 	return nil
+}
+
+// startJSONChild starts a child that calls answerJSON, and sends it spec.
+func startJSONChild(role string, spec any) (*child, error) {
+	c, err := startChild(nil, role)
+	if err != nil {
+		return nil, err
+	}
+	return c, json.NewEncoder(c.in).Encode(spec)
+}
+
+// askJSON sends a request to such a child, and waits for its response.
+func (c *child) askJSON(request, response any) error {
+	if err := json.NewEncoder(c.in).Encode(request); err != nil {
+		return fmt.Errorf("write to %s: %w", c.cmd.Args[1], err)
+	}
+	line, err := c.line()
+	if err != nil {
+		return fmt.Errorf("read from %s: %w", c.cmd.Args[1], err)
+	}
+	return json.Unmarshal([]byte(line), response)
+}
+
+// answerJSON is the loop of a child that first reads its spec, and then responds to requests.
+func answerJSON[Request, Response any](spec any, do func(Request) (Response, error)) error {
+	fmt.Println("ready")
+	in := json.NewDecoder(os.Stdin)
+	if err := in.Decode(spec); err != nil {
+		return err
+	}
+	for in.More() {
+		var request Request
+		if err := in.Decode(&request); err != nil {
+			return err
+		}
+		response, err := do(request)
+		if err != nil {
+			return err
+		}
+		if err := json.NewEncoder(os.Stdout).Encode(response); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// buildChancery builds the real program in dir, and returns its path.
+func (b *bench) buildChancery(dir string) (string, error) {
+	path := filepath.Join(dir, "chancery")
+	if out, err := exec.CommandContext(b.ctx, "go", "build", "-o", path, "github.com/chancery-project/chancery/cmd/chancery").CombinedOutput(); err != nil {
+		return "", fmt.Errorf("build chancery: %w: %s", err, out)
+	}
+	return path, nil
 }
 
 // stop closes the child's input and waits for its end.

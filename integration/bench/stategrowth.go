@@ -102,10 +102,11 @@ func (b *bench) startAging() (*agingCluster, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the clock cannot be moved, use make bench-growth: %w", err)
 	}
-	a := &agingCluster{bench: b, clock: clock, binary: filepath.Join(b.dir, "chancery")}
-	if out, err := exec.CommandContext(b.ctx, "go", "build", "-o", a.binary, "github.com/chancery-project/chancery/cmd/chancery").CombinedOutput(); err != nil {
-		return nil, fmt.Errorf("build chancery: %w: %s", err, out)
+	program, err := b.buildChancery(b.dir)
+	if err != nil {
+		return nil, err
 	}
+	a := &agingCluster{bench: b, clock: clock, binary: program}
 	withBinary := *b
 	withBinary.binary = a.binary
 	c, err := withBinary.startCluster("history", "soft")
