@@ -17,9 +17,10 @@ import (
 )
 
 const (
-	maxFetches      = 1000 // remembered, or queued for the leader
-	maxUnregistered = 1000 // unregistered clients remembered
-	maxAgentLen     = 100  // of a User-Agent
+	maxFetches      = 1000   // queued for the leader
+	maxSeenFetches  = 32_768 // already sent; more than a fleet, whose repeats would otherwise fill the queue
+	maxUnregistered = 1000   // unregistered clients remembered
+	maxAgentLen     = 100    // of a User-Agent
 )
 
 // FetchRequest is one fetch of a trust set.
@@ -113,7 +114,7 @@ func (s *Service) noteConsumerFetch(con *lifecycle.Consumer, r FetchRequest) {
 	if len(f.queue) >= maxFetches {
 		return
 	}
-	if len(f.seen) >= maxFetches {
+	if len(f.seen) >= maxSeenFetches {
 		clear(f.seen) // some are sent twice: the leader sees that it knows them
 	}
 	f.seen[k] = now

@@ -155,3 +155,23 @@ func TestUnregisteredFetchers(t *testing.T) {
 		}
 	}
 }
+
+// More instances than fit in one report poll in the same order. The first must not crowd out the last.
+func TestFetchesOfAFleetAreAllRecorded(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		const instances = 2500
+		f := build(t, lifecycle.ES256)
+		f.register("adviser", lifecycle.Advisory, instances)
+		request := consumer.FetchRequest{Set: f.set(), Unchanged: true, Token: f.token("adviser")}
+		for range 3 {
+			for n := range instances {
+				request.Remote = fmt.Sprintf("[2001:db8::%x]:1", n+1)
+				f.services[0].NoteFetch(f.l.View(), request)
+			}
+			f.services[0].RunOnce(ctx)
+		}
+		if got := len(f.l.View().Confirmations("adviser")); got != instances {
+			t.Errorf("%d of %d instances are recorded", got, instances)
+		}
+	})
+}
