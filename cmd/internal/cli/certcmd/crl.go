@@ -64,7 +64,7 @@ func newCmdCRLFetch() *cmdutil.Command {
 			cmdutil.String("exec", "run `COMMAND` after the file has changed, for example to reload a server").AllowEmpty(),
 			cmdutil.Duration("exec-timeout", "stop the --exec command after `DURATION`", 30*time.Second),
 			cmdutil.Bool("daemon", "keep running and update the file whenever a CRL changes"),
-			cmdutil.Duration("every", "with --daemon, also poll all servers every `DURATION`", time.Minute),
+			cmdutil.Duration("every", "poll all servers every `DURATION` with --daemon", time.Minute),
 		},
 		Run: runCRLFetch,
 	}
