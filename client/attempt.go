@@ -63,6 +63,9 @@ func (t *attempts) send(ctx context.Context, base string) (r result, redirect st
 	timer := time.AfterFunc(limit, func() { cancel(errSlow) })
 	done := func() { timer.Stop(); cancel(nil) }
 
+	if t.slowDials[base] >= quickDials {
+		ctx = context.WithValue(ctx, handshakeTimeoutKey{}, queuedHandshakeTimeout)
+	}
 	var sent atomic.Bool
 	var connected time.Time
 	traced := httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
@@ -90,6 +93,12 @@ func (t *attempts) send(ctx context.Context, base string) (r result, redirect st
 	if err != nil {
 		defer done() // after lost has read the cause
 		t.uncertain = t.uncertain || sent.Load()
+		if !sent.Load() && (errors.Is(err, context.DeadlineExceeded) || errors.Is(context.Cause(ctx), errSlow)) {
+			if t.slowDials == nil {
+				t.slowDials = map[string]int{}
+			}
+			t.slowDials[base]++
+		}
 		if up != nil && up.completedAt().IsZero() && errors.Is(context.Cause(ctx), errSlow) {
 			return result{err: fmt.Errorf("the upload stalled: %w", errSlow), retry: true}, ""
 		}
@@ -160,7 +169,11 @@ func (t *attempts) answer(ctx context.Context, base string, resp *http.Response,
 		return result{err: ErrLate, retry: true, answered: true}, ""
 	}
 	if cl.check != nil {
-		if err := cl.check(b, asked); err != nil {
+		err := cl.check(b, asked)
+		if err == nil && cl.unsigned {
+			err = t.client.observe(resp.Header, asked, cl.read)
+		}
+		if err != nil {
 			return result{err: err, retry: !final(err), answered: true}, ""
 		}
 	} else if err := t.client.observe(resp.Header, asked, cl.read); err != nil {

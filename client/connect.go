@@ -21,6 +21,16 @@ import (
 // directTimeout is how long a client waits for one path to a node before it tries another.
 const directTimeout = 500 * time.Millisecond
 
+// A call first gives up on a slow handshake quickly, in order to try other nodes. After quickDials
+// attempts it waits as long as a busy node queues handshakes, or it would never reach the front.
+// net/http continues a handshake after its attempt has ended, and gives the connection to the next one.
+const (
+	quickDials             = 2
+	queuedHandshakeTimeout = 30 * time.Second
+)
+
+type handshakeTimeoutKey struct{}
+
 // connectionPool is an http.RoundTripper whose connections can be discarded.
 type connectionPool struct {
 	current atomic.Pointer[http.Transport]
@@ -91,7 +101,8 @@ func (c *Client) handshake(ctx context.Context, raw net.Conn, addr string) (net.
 	}
 	cfg.VerifyConnection = func(cs tls.ConnectionState) error { return verifyServer(cs, c.view.Load(), host) }
 	conn := tls.Client(raw, cfg)
-	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	timeout, _ := ctx.Value(handshakeTimeoutKey{}).(time.Duration)
+	ctx, cancel := context.WithTimeout(ctx, max(timeout, dialTimeout))
 	defer cancel()
 	if err := conn.HandshakeContext(ctx); err != nil {
 		_ = raw.Close() // the handshake error matters more

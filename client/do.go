@@ -215,6 +215,7 @@ type attempts struct {
 	untrusted []string             // nodes whose certificate did not verify at their last attempt
 	foreign   bool                 // a server belongs to a different cluster
 	silent    map[string]time.Time // when a node gave no answer in time
+	slowDials map[string]int       // by base URL, the attempts that timed out while connecting
 	last      error
 	refused   error // the last error that a node answered; it says more than a connection error
 	uncertain bool  // an attempt without an answer may have been carried out

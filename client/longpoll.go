@@ -46,8 +46,11 @@ func (c *Client) longPoll(ctx context.Context, cl *call, nodes []string, etag st
 			return err
 		}
 		// A node that stops releases all its verifiers at once. Spread their new connections.
-		nodes = nodes[1:]
-		if err := wait(ctx, rand.N(max(min(waited, time.Until(deadline)), 1))); err != nil {
+		pause := r.after + rand.N(max(min(waited, time.Until(deadline)), 1))
+		if nodes = nodes[1:]; len(nodes) == 0 || time.Until(deadline) < pause+dialTimeout {
+			break // another attempt could delay the caller's poll
+		}
+		if err := wait(ctx, pause); err != nil {
 			return err
 		}
 	}
@@ -100,7 +103,7 @@ func (c *Client) awaitTrustSet(ctx context.Context, key string, last taggedTrust
 // WaitForKRL returns the OpenSSH revocation list of a key as soon as it differs from current, or
 // current if it is unchanged after timeout, rounded up to whole seconds.
 //
-// A KRL is not signed, so this needs a public listener with TLS or on loopback. It also fails if no
+// A KRL is not signed, so this uses TLS unless the API is plain HTTP on loopback too. It fails if no
 // node can wait for changes. The caller should then poll with Export.
 func (c *Client) WaitForKRL(ctx context.Context, key string, current []byte, timeout time.Duration) ([]byte, error) {
 	cl, deadline := newPublicCall(wire.Path(wire.PathKRL, key)), time.Now().Add(timeout)
@@ -108,11 +111,17 @@ func (c *Client) WaitForKRL(ctx context.Context, key string, current []byte, tim
 	if err != nil {
 		return nil, err
 	}
+	if slices.ContainsFunc(c.configured, func(api string) bool { return strings.HasPrefix(api, "https://") }) {
+		for i, base := range nodes { // the public port also accepts TLS
+			nodes[i] = strings.Replace(base, "http://", "https://", 1)
+		}
+	}
 	nodes = slices.DeleteFunc(nodes, func(base string) bool {
 		_, notLoopback := baseURL(base)
 		return !strings.HasPrefix(base, "https://") && notLoopback != nil
 	})
-	list := current
+	cl.unsigned = true
+	var list []byte
 	cl.check = func(body []byte, _ anchor) error {
 		if slices.Equal(body, current) {
 			return errNoLongPoll
@@ -124,7 +133,10 @@ func (c *Client) WaitForKRL(ctx context.Context, key string, current []byte, tim
 		return nil
 	}
 	err = c.longPoll(ctx, cl, nodes, fmt.Sprintf(`"sha256:%x"`, sha256.Sum256(current)), deadline)
-	if err != nil && !errors.Is(err, errNotModified) {
+	if errors.Is(err, errNotModified) {
+		return current, nil
+	}
+	if err != nil {
 		return nil, fmt.Errorf("wait for the revocation list of %s: %w", key, err)
 	}
 	return list, nil

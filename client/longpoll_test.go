@@ -3,7 +3,10 @@ package client
 import (
 	"context"
 	"crypto/sha256"
+	"crypto/tls"
+	"crypto/x509"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -11,6 +14,9 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/chancery-project/chancery/fsm/fsmtest/memnet"
+	"github.com/chancery-project/chancery/transport/wire"
 )
 
 // holdUntilChanged imitates a node's long poll, and reports whether it has sent 304.
@@ -105,6 +111,8 @@ func TestWaitForKRL(t *testing.T) {
 		}
 		node := startNode(t, func(w http.ResponseWriter, r *http.Request) {
 			if !holdUntilChanged(w, r, func() string { return fmt.Sprintf(`"sha256:%x"`, sha256.Sum256(list())) }) {
+				w.Header().Set(wire.HeaderEpoch, "1")
+				w.Header().Set(wire.HeaderIndex, "20")
 				_, _ = w.Write(list())
 			}
 		})
@@ -116,6 +124,10 @@ func TestWaitForKRL(t *testing.T) {
 		}
 		if late := time.Since(change); late > 100*time.Millisecond {
 			t.Errorf("the change arrived after %v", late)
+		}
+		c.Anchor(1, 21)
+		if got, err := c.WaitForKRL(t.Context(), "ssh", []byte(first), time.Minute); err == nil {
+			t.Errorf("accepted %q from an older state", got)
 		}
 
 		for name, public := range map[string]string{
@@ -144,4 +156,22 @@ func TestWaitForKRLRefusesPlainHTTP(t *testing.T) {
 	if _, err := c.WaitForKRL(t.Context(), "ssh", nil, time.Minute); err == nil {
 		t.Error("no error")
 	}
+}
+
+func TestCallOutlastsHandshakeQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		queue := func(*tls.ClientHelloInfo) (*tls.Config, error) { time.Sleep(5 * dialTimeout); return nil, nil }
+		node := &httptest.Server{Listener: memnet.Listen(), TLS: &tls.Config{GetConfigForClient: queue}, Config: &http.Server{
+			ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelError),
+			Handler:  http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { answer(w, 1, 1, wire.List[wire.Node]{}) })}}
+		node.StartTLS()
+		defer time.Sleep(time.Minute) // for the abandoned handshakes
+		defer node.Close()
+		roots := x509.NewCertPool()
+		roots.AddCert(node.Certificate())
+		c := newClient(t, Config{Addrs: []string{node.URL}, CA: roots, Timeout: defaultTimeout})
+		if _, err := c.Nodes(t.Context()); err != nil {
+			t.Error(err)
+		}
+	})
 }

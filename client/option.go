@@ -36,9 +36,10 @@ type call struct {
 
 	// public calls go to public listeners. They send no credentials, and use only those parts
 	// of the answer that are signed.
-	public bool
-	bare   bool // do not send the highest position; the answer is still compared with it
-	check  func(body []byte, asked anchor) error
+	public   bool
+	bare     bool // do not send the highest position; the answer is still compared with it
+	unsigned bool // the connection authenticates the response, so its position is in the headers
+	check    func(body []byte, asked anchor) error
 }
 
 // Option changes one call.

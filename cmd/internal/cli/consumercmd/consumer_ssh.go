@@ -32,6 +32,8 @@ type sshdFiles struct {
 
 	mu sync.Mutex // serializes updates of the revocation list
 
+	polls int // since follow could last wait for a change
+
 	text, jwks []byte // what was written into keys, and the trust set that it was made of
 }
 
@@ -129,11 +131,16 @@ func (f *sshdFiles) follow(ctx context.Context, every time.Duration) {
 // nextRevoked returns the revocation list when it changes, or after the interval.
 func (f *sshdFiles) nextRevoked(ctx context.Context, current []byte, interval time.Duration) ([]byte, error) {
 	poll := time.Now().Add(interval)
-	list, err := f.client.WaitForKRL(ctx, f.key, current, interval)
-	if err == nil {
-		return list, nil
+	// An older node responds to each attempt with the whole list, so retry less often.
+	if f.polls < 3 || f.polls%6 == 0 {
+		list, err := f.client.WaitForKRL(ctx, f.key, current, interval)
+		if err == nil {
+			f.polls = 0
+			return list, nil
+		}
+		f.log.Debug("polling for the revocation list instead", "err", err)
 	}
-	f.log.Debug("polling for the revocation list instead", "err", err)
+	f.polls++
 	sleepUntil(ctx, poll)
 	return f.fetchRevoked(ctx)
 }
