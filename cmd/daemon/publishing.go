@@ -161,7 +161,8 @@ func (d *Daemon) fetchCRL(ctx context.Context, node lifecycle.NodeID, kid string
 			only = newest
 		}
 		b, err := d.readPeerCRL(ctx, n.ID, crlRequest{KID: kid, Shard: shard, ETag: only})
-		if err != nil { // older nodes lack the RPC, and a quarantined node may not call it
+		// Older nodes lack the RPC, and a quarantined node may not call it.
+		if err != nil && !errors.Is(err, context.DeadlineExceeded) {
 			b, err = d.fetchAt(ctx, n.Addrs.Public+path, only)
 		}
 		if err == nil {
