@@ -57,16 +57,27 @@ func limitAnonymous(ctx context.Context, next http.Handler, o ServerOptions) htt
 		writeBusy(w, class)
 	})
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if o.Authenticates != nil && o.Authenticates(r) {
+		p, ok := r.Context().Value(connKey{}).(*peer)
+		if !ok {
+			p = new(peer)
+		}
+		switch {
+		case o.Authenticates == nil || !o.Authenticates(r):
+			gate.Serve(w, r, p.conn, classOf(r), next)
+		case p.rejected.Load():
+			gate.Serve(w, r, p.conn, admission.Class{Name: "rejected", Blocking: true}, next)
+		default:
 			next.ServeHTTP(w, r)
-			return
 		}
-		var conn *admission.Conn
-		if p, ok := r.Context().Value(connKey{}).(*peer); ok {
-			conn = p.conn
-		}
-		gate.Serve(w, r, conn, classOf(r), next)
 	})
+}
+
+// NoteAuthentication records whether r had a valid credential. After an invalid one, the connection's
+// requests queue until one is valid. The handshake queue limits how often a caller can start over.
+func NoteAuthentication(r *http.Request, valid bool) {
+	if p, ok := r.Context().Value(connKey{}).(*peer); ok {
+		p.rejected.Store(!valid)
+	}
 }
 
 // writeBusy varies Retry-After, so that refused clients do not return together.

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"sync"
+	"sync/atomic"
 
 	"github.com/chancery-project/chancery/transport/internal/admission"
 )
@@ -65,6 +66,8 @@ func (c *connections) move(conn net.Conn, s http.ConnState) (victim net.Conn) {
 type peer struct {
 	conn   *admission.Conn
 	socket net.Addr // see SocketAddr
+
+	rejected atomic.Bool // see NoteAuthentication
 
 	once sync.Once
 	spki string

@@ -11,6 +11,7 @@ import (
 
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/state"
+	"github.com/chancery-project/chancery/transport/internal/admission"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -118,6 +119,7 @@ func number(h http.Header, name string) (uint64, error) {
 // already.
 func (r *Reader) Read(ctx context.Context, f ledger.Freshness) (ledger.Snapshot, error) {
 	if f.MinIndex > r.Ledger.View().Position().Index {
+		defer admission.Resume(ctx)
 		defer r.waiting.Add(-1)
 		if r.waiting.Add(1) > maxWaiting {
 			return ledger.Snapshot{}, ledger.ErrBusy

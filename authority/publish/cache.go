@@ -21,6 +21,8 @@ type Cache struct {
 	lists sync.Map // lifecycle.KeyID -> *cachedList; only for the few keys of purpose ssh
 	count atomic.Int64
 
+	buildList sync.Mutex // makes concurrent requests wait for one build of a revocation list
+
 	issuers atomic.Pointer[issuersOf]
 
 	known struct {

@@ -107,10 +107,21 @@ func (c *Cache) TaggedRevocationList(view *state.View, name lifecycle.KeyID) (li
 			now.lists.newest, now.lists.count = max(now.lists.newest, t.RevokedIndex), now.lists.count+t.OnCRL
 		}
 	}
-	if old, ok := c.lists.Load(name); ok {
-		if old := old.(*cachedList); old.base == now.base && old.rows == now.rows && old.lists == now.lists {
-			return old.list, old.etag, nil
+	cached := func() bool {
+		found, _ := c.lists.Load(name)
+		old, ok := found.(*cachedList)
+		if ok = ok && old.base == now.base && old.rows == now.rows && old.lists == now.lists; ok {
+			list, etag = old.list, old.etag
 		}
+		return ok
+	}
+	if cached() {
+		return list, etag, nil
+	}
+	c.buildList.Lock()
+	defer c.buildList.Unlock()
+	if cached() {
+		return list, etag, nil
 	}
 	if now.list, err = RevocationList(view, name); err != nil {
 		return nil, "", err

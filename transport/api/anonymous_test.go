@@ -28,19 +28,11 @@ func TestAnonymousRoutesAreBounded(t *testing.T) {
 	for _, rt := range n.api.operations {
 		rt.handle = func(c *call) (any, error) { check(c.r); return nothing{}, nil }
 	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, stop := context.WithCancel(t.Context())
-	served := make(chan error)
-	go func() { served <- n.api.Serve(ctx, l, nil) }()
-	defer func() { stop(); <-served }()
-
+	base := n.listenPlain(t)
 	variable := regexp.MustCompile(`\{.*?\}`)
 	for _, rt := range append([]*route{{kind: open, method: http.MethodGet, pattern: wire.PathConsole}}, n.api.operations...) {
 		for _, header := range []http.Header{{}, {"Authorization": {"Bearer wrong"}}, {"Cookie": {"a=b"}}} {
-			req, err := http.NewRequest(rt.method, "http://"+l.Addr().String()+variable.ReplaceAllString(rt.pattern, "x"), nil)
+			req, err := http.NewRequest(rt.method, base+variable.ReplaceAllString(rt.pattern, "x"), nil)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -57,5 +49,33 @@ func TestAnonymousRoutesAreBounded(t *testing.T) {
 				t.Errorf("%s %s with %v: exempt from the queue = %t", rt.method, rt.pattern, header, got)
 			}
 		}
+	}
+}
+
+func (n *node) listenPlain(t *testing.T) (baseURL string) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, stop := context.WithCancel(t.Context())
+	served := make(chan error)
+	go func() { served <- n.api.Serve(ctx, l, nil) }()
+	t.Cleanup(func() { stop(); <-served })
+	return "http://" + l.Addr().String()
+}
+
+func TestConnectionQueuesAfterInvalidCredential(t *testing.T) {
+	n := start(t)
+	var admitted atomic.Bool
+	for _, rt := range n.api.operations {
+		handle := rt.handle
+		rt.handle = func(c *call) (any, error) { admitted.Store(admission.Admitted(c.r.Context())); return handle(c) }
+	}
+	n.server.URL = n.listenPlain(t)
+	queued := func() bool { n.ask("admin", http.MethodGet, wire.PathKeys, nil); return admitted.Load() }
+	before := queued()
+	refused(t, n.ask("", http.MethodGet, wire.PathKeys, nil, "Authorization", "Bearer wrong"), wire.Unauthenticated)
+	if next, later := queued(), queued(); before || !next || later {
+		t.Errorf("queued: %t, %t, %t; want only the request after the failure", before, next, later)
 	}
 }

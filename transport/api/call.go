@@ -39,6 +39,8 @@ type call struct {
 
 	receivedAt time.Duration // reading of the signer's clock, for the age limit of signatures; kind sign only
 
+	authenticated bool
+
 	query     url.Values
 	body      []byte
 	caller    authority.Caller
@@ -195,6 +197,7 @@ func (c *call) identify(address string) (err error) {
 		}
 		return err
 	}
+	c.authenticated = true
 	return c.principals.Take(c.caller.Owner().String())
 }
 
@@ -436,6 +439,9 @@ func (c *call) recover() {
 func (c *call) done() {
 	took := time.Since(c.began)
 	c.status = cmp.Or(c.status, http.StatusOK)
+	if !c.route.anonymous() { // a relayed request has no caller here
+		transport.NoteAuthentication(c.r, c.authenticated || c.status < http.StatusMultipleChoices)
+	}
 	c.route.metrics.Observe(c.status, took)
 	if ctx := context.Background(); c.Logger.Enabled(ctx, slog.LevelDebug) {
 		c.Logger.LogAttrs(ctx, slog.LevelDebug, "request", slog.String("route", c.route.name), slog.Int("status", c.status),

@@ -17,7 +17,11 @@ func (c *call) tokenIssuer() error {
 	path, document := strings.CutSuffix(c.r.URL.Path, publish.DiscoverySuffix)
 	path = strings.TrimSuffix(path, publish.IssuerKeysSuffix)
 	if !document {
-		return c.serveSet("https://"+host+path, func(v *state.View) (*publish.TrustSet, error) {
+		resource := host + path
+		if issuer, err := c.findTokenIssuer(c.Ledger.View(), host, path); err == nil {
+			resource = issuer.URL // any number of hosts can select one issuer
+		}
+		return c.serveSet(resource, func(v *state.View) (*publish.TrustSet, error) {
 			issuer, err := c.findTokenIssuer(v, host, path)
 			if err != nil {
 				return nil, err

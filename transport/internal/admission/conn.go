@@ -20,6 +20,7 @@ type Conn struct {
 	peeked []byte // returned by the next Read
 
 	handshake atomic.Pointer[handshake] // set while one runs
+	occupants atomic.Int32              // see Gate.occupy
 	downloads atomic.Int32              // running on this connection
 	writes    atomic.Pointer[queue]     // set before downloads becomes positive
 }

@@ -22,6 +22,9 @@ const (
 
 	// maxBody is the largest body that any anonymous route accepts.
 	maxBody = wire.MaxSignBytes
+	// Bodies up to smallBody cost no more memory than the rest of a request. Larger ones are counted.
+	smallBody      = 7 << 10
+	maxLargeBodies = 512
 )
 
 // A Class is a group of routes that share a queue. Load on one class does not delay the others.
@@ -42,10 +45,13 @@ type Gate struct {
 	downloads *queue
 	stopping  context.Context
 
-	// Long polls and downloads keep their connections busy. Their limits leave connections for other
-	// requests, and long polls leave some for downloads.
-	lasting                atomic.Int64
+	// Long polls and downloads occupy their connections. Their limits leave connections for other
+	// requests, and long polls leave some for downloads. Further requests on an occupied connection
+	// are counted separately, or a few HTTP/2 clients could reach the limit for all.
+	occupied, multiplexed  atomic.Int64
 	maxPolls, maxDownloads int64
+
+	largeBodies atomic.Int64
 }
 
 // NewGate returns a gate for a listener with the given connection limit. Long polls end with ctx.
@@ -67,15 +73,49 @@ func (g *Gate) queue(class Class) *queue {
 	return q.(*queue)
 }
 
+// reserve increments count unless that exceeds limit.
+func reserve(count *atomic.Int64, limit int64) bool {
+	if count.Add(1) > limit {
+		count.Add(-1)
+		return false
+	}
+	return true
+}
+
+// occupy counts a long poll or download until leave is called. It returns nil if the limit is reached.
+func (g *Gate) occupy(conn *Conn, limit int64) (leave func()) {
+	count := &g.occupied
+	if conn.occupants.Add(1) > 1 {
+		count = &g.multiplexed
+	}
+	if !reserve(count, limit) {
+		conn.occupants.Add(-1)
+		return nil
+	}
+	return func() { count.Add(-1); conn.occupants.Add(-1) }
+}
+
 // Serve calls next once the body has arrived and a slot is free. The handler holds the slot until it
 // starts its response or waits. conn is the request's connection, or nil if that is unknown.
 func (g *Gate) Serve(w http.ResponseWriter, r *http.Request, conn *Conn, class Class, next http.Handler) {
-	out := &response{ResponseWriter: w, conn: conn, class: class, head: r.Method == http.MethodHead,
-		ticket: ticket{Context: r.Context(), gate: g, queue: g.queue(class), blocking: class.Blocking}}
+	if conn == nil {
+		conn = new(Conn)
+	}
+	out := &response{ResponseWriter: w, class: class, head: r.Method == http.MethodHead,
+		ticket: ticket{Context: r.Context(), gate: g, conn: conn, queue: g.queue(class), blocking: class.Blocking}}
 	t := &out.ticket
 	r = r.WithContext(t)
 	if r.ContentLength != 0 {
-		r.Body = receiveBody(r, t)
+		b := &body{ReadCloser: r.Body, ticket: t}
+		r.Body = b
+		if r.ContentLength <= maxBody && b.receive(smallBody) {
+			if !reserve(&g.largeBodies, maxLargeBodies) {
+				g.refuse(w, class)
+				return
+			}
+			defer g.largeBodies.Add(-1)
+			b.receive(maxBody - smallBody)
+		}
 	}
 	if t.acquire() != nil {
 		g.refuse(w, class)
@@ -92,6 +132,7 @@ func (g *Gate) Serve(w http.ResponseWriter, r *http.Request, conn *Conn, class C
 type ticket struct {
 	context.Context
 	gate     *Gate
+	conn     *Conn
 	queue    *queue
 	blocking bool
 	held     atomic.Bool
@@ -128,6 +169,14 @@ func (t *ticket) release() {
 // Admitted reports whether ctx belongs to a request that has passed a Gate.
 func Admitted(ctx context.Context) bool { return ctx.Value(ticketKey{}) != nil }
 
+// Resume takes a slot again if the request has returned its own in order to wait.
+func Resume(ctx context.Context) {
+	if t, ok := ctx.Value(ticketKey{}).(*ticket); ok && !t.blocking && !t.held.Load() {
+		t.queue.resume()
+		t.held.Store(true)
+	}
+}
+
 // LongPoll suspends a request without a slot until wake is closed, the timeout expires or the listener
 // stops. The request then queues again, which can fail with ErrBusy. If the listener has no room for
 // another long poll, or the request has not passed a Gate, LongPoll returns false at once.
@@ -136,10 +185,11 @@ func LongPoll(ctx context.Context, wake <-chan struct{}, timeout time.Duration) 
 	if !ok {
 		return false, nil
 	}
-	defer t.gate.lasting.Add(-1)
-	if t.gate.lasting.Add(1) > t.gate.maxPolls {
+	leave := t.gate.occupy(t.conn, t.gate.maxPolls)
+	if leave == nil {
 		return false, nil
 	}
+	defer leave()
 	t.release()
 	select {
 	case <-wake:
@@ -158,13 +208,11 @@ type body struct {
 	ticket        *ticket
 }
 
-// receiveBody leaves errors and limits to the handler, which reports them in its protocol's format.
-func receiveBody(r *http.Request, t *ticket) *body {
-	b := &body{ReadCloser: r.Body, ticket: t}
-	if r.ContentLength <= maxBody {
-		_, b.err = io.CopyN(&b.received, r.Body, maxBody+1)
-	}
-	return b
+// receive reads just over n bytes, and reports whether more may follow. It leaves errors and limits to
+// the handler, which reports them in its protocol's format.
+func (b *body) receive(n int64) (more bool) {
+	_, b.err = io.CopyN(&b.received, b.ReadCloser, n+1)
+	return b.err == nil
 }
 
 func (b *body) Read(p []byte) (int, error) {

@@ -149,8 +149,53 @@ func TestLongRequestsLeaveConnections(t *testing.T) {
 		}
 		stop()
 		synctest.Wait()
-		if polls.Load() != 15 || downloads.Load() != 3 || refused.Load() != 2 || g.lasting.Load() != 0 {
-			t.Errorf("%d long polls, %d downloads, %d refusals, %d left; want 15, 3, 2, 0", polls.Load(), downloads.Load(), refused.Load(), g.lasting.Load())
+		if polls.Load() != 15 || downloads.Load() != 3 || refused.Load() != 2 || g.occupied.Load() != 0 {
+			t.Errorf("%d long polls, %d downloads, %d refusals, %d left; want 15, 3, 2, 0", polls.Load(), downloads.Load(), refused.Load(), g.occupied.Load())
 		}
+	})
+}
+
+func TestOneConnectionCannotReachTheLimits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g, shared := newTestGate(t.Context(), 20), new(Conn)
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		var polls atomic.Int64
+		poll := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			if waited, _ := LongPoll(r.Context(), nil, time.Hour); waited {
+				polls.Add(1)
+			}
+		})
+		for range 50 {
+			wg.Go(func() {
+				g.Serve(httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "/", nil), shared, Class{}, poll)
+			})
+			synctest.Wait()
+		}
+		request(g, Class{}, nil, poll)
+		if wg.Wait(); polls.Load() != 1+15+1 {
+			t.Errorf("%d long polls, want 16 on the shared connection and one on the other", polls.Load())
+		}
+	})
+}
+
+func TestLargeBodiesAreCounted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g, large := newTestGate(t.Context(), 20), strings.Repeat("x", smallBody+1)
+		expect := func(body string, want int) {
+			t.Helper()
+			if w := request(g, Class{}, strings.NewReader(body), noContent); w.Code != want {
+				t.Errorf("%d bytes: status %d, want %d", len(body), w.Code, want)
+			}
+		}
+		var wg sync.WaitGroup
+		for range maxLargeBodies {
+			wg.Go(func() { request(g, Class{}, io.MultiReader(strings.NewReader(large), stalledReader{}), noContent) })
+		}
+		synctest.Wait()
+		expect(large, http.StatusServiceUnavailable)
+		expect(large[1:], http.StatusNoContent)
+		wg.Wait()
+		expect(large, http.StatusNoContent)
 	})
 }

@@ -13,13 +13,13 @@ const downloadBytes = 256 << 10
 type response struct {
 	http.ResponseWriter
 	ticket ticket
-	conn   *Conn
 	class  Class
 	head   bool
 
 	started  bool
 	download bool
-	err      error // set if a refusal has replaced the handler's response
+	leave    func() // from Gate.occupy
+	err      error  // set if a refusal has replaced the handler's response
 }
 
 // Unwrap supports http.ResponseController.
@@ -56,9 +56,8 @@ func (w *response) start() error {
 	if !w.isDownload() {
 		return nil
 	}
-	g := w.ticket.gate
-	if g.lasting.Add(1) > g.maxDownloads || g.downloads.acquire(w.ticket.Context) != nil {
-		g.lasting.Add(-1)
+	g, conn := w.ticket.gate, w.ticket.conn
+	if w.leave = g.occupy(conn, g.maxDownloads); w.leave == nil || g.downloads.acquire(w.ticket.Context) != nil {
 		w.err = ErrBusy
 		clear(w.Header())
 		g.refuse(w.ResponseWriter, w.class)
@@ -66,14 +65,14 @@ func (w *response) start() error {
 	}
 	g.downloads.release() // each write takes its own slot
 	w.download = true
-	w.conn.writes.Store(g.downloads)
-	w.conn.downloads.Add(1)
+	conn.writes.Store(g.downloads)
+	conn.downloads.Add(1)
 	return nil
 }
 
 func (w *response) isDownload() bool {
 	length := w.Header()["Content-Length"]
-	if w.head || w.conn == nil || len(length) == 0 {
+	if w.head || len(length) == 0 {
 		return false
 	}
 	n, err := strconv.ParseInt(length[0], 10, 64)
@@ -84,8 +83,10 @@ func (w *response) isDownload() bool {
 func (w *response) finish() {
 	w.ticket.release()
 	if w.download {
-		w.conn.downloads.Add(-1)
-		w.ticket.gate.lasting.Add(-1)
+		w.ticket.conn.downloads.Add(-1)
+	}
+	if w.leave != nil {
+		w.leave()
 	}
 	if w.err != nil {
 		// A handler may abort after a failed write, which would discard the refusal.
