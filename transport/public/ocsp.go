@@ -101,7 +101,11 @@ func (c *call) writeOCSP(a *ocsp.Answer) error {
 		h["Cache-Control"] = noStore
 	} else {
 		h["Cache-Control"] = []string{"max-age=" + strconv.FormatInt(left, 10) + ", public, no-transform, must-revalidate"}
-		h["Etag"], h["Last-Modified"], h["Expires"] = a.ETag, a.LastModified, a.Expires
+		h["Etag"], h["Expires"] = a.ETag, a.Expires
+		// curl -z discards a response whose date precedes its last download, even if the status has changed.
+		if len(c.r.Header["If-Modified-Since"]) == 0 {
+			h["Last-Modified"] = a.LastModified
+		}
 		if c.r.Method != http.MethodPost && matches(c.r.Header["If-None-Match"], a.ETag[0]) {
 			c.status = http.StatusNotModified
 			c.w.WriteHeader(c.status)

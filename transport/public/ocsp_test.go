@@ -107,6 +107,9 @@ func TestOCSPOverHTTP(t *testing.T) {
 	if w := r.ask(http.MethodGet, wire.PathOCSP+"/"+url.PathEscape(text), "If-None-Match", last.Get("Etag")); w.Code != http.StatusNotModified || w.Body.Len() != 0 {
 		t.Errorf("conditional: %d", w.Code)
 	}
+	if w := r.ask(http.MethodGet, wire.PathOCSP+"/"+url.PathEscape(text), "If-Modified-Since", last.Get("Date")); w.Code != http.StatusOK || w.Header().Get("Last-Modified") != "" {
+		t.Errorf("If-Modified-Since: %d %v", w.Code, w.Header())
+	}
 	if w := r.post(der); w.Code != 200 || w.Header().Get("Etag") != last.Get("Etag") {
 		t.Errorf("POST: %d %v", w.Code, w.Header())
 	}
