@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"runtime"
 	"sync"
 	"time"
 
@@ -13,17 +14,30 @@ import (
 // disk. Only the end of its process lets another node lead.
 const StoreLimit = 5 * time.Second
 
+const (
+	// busyDelay is the wait for a CPU above which the process counts as busy. With shorter waits, a
+	// call can be scheduled a hundred times within StoreLimit.
+	busyDelay = StoreLimit / 100
+	// busyFactor is how many times longer a call may take while the process is busy.
+	busyFactor = 6
+)
+
 // Watchdog ends the process if a store call hangs. A call into a blocked kernel cannot be
 // interrupted.
 //
 // The watchdog only counts time while it runs itself: each check adds at most twice its
 // interval. So a stopped process or a paused virtual machine is not mistaken for a slow
 // disk.
+//
+// In a busy process, a call waits for a CPU after each disk operation. The watchdog waits in the
+// same run queue before each check, and divides the elapsed time by busyFactor if that wait was
+// long. Every check adds some time, so load delays the detection of a hung disk but cannot prevent it.
 type Watchdog struct {
 	limit    time.Duration
 	interval time.Duration
 	now      func() time.Time
 	exit     func(reason string)
+	yield    func() // runtime.Gosched outside tests
 
 	mu      sync.Mutex // protects the fields below
 	watched time.Duration
@@ -49,6 +63,7 @@ func NewWatchdog(limit time.Duration, now func() time.Time, exit func(reason str
 		interval: limit / 20,
 		now:      now,
 		exit:     exit,
+		yield:    runtime.Gosched,
 		lookAt:   now(),
 		calls:    map[uint64]storeCall{},
 		stop:     make(chan struct{}),
@@ -73,17 +88,24 @@ func (w *Watchdog) End(id uint64) {
 }
 
 // Look updates the time, and calls exit if a call has taken too long.
-func (w *Watchdog) Look() {
-	if reason := w.look(); reason != "" {
+func (w *Watchdog) Look() { w.check(0) }
+
+// check is Look for a caller that has waited cpuWait for a CPU.
+func (w *Watchdog) check(cpuWait time.Duration) {
+	if reason := w.look(cpuWait); reason != "" {
 		w.exit(reason)
 	}
 }
 
-func (w *Watchdog) look() (reason string) {
+func (w *Watchdog) look(cpuWait time.Duration) (reason string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	now := w.now()
-	w.watched += max(0, min(now.Sub(w.lookAt), 2*w.interval))
+	elapsed := now.Sub(w.lookAt)
+	if cpuWait > busyDelay {
+		elapsed /= busyFactor
+	}
+	w.watched += max(0, min(elapsed, 2*w.interval))
 	w.lookAt = now
 	if w.fired {
 		return ""
@@ -98,14 +120,18 @@ func (w *Watchdog) look() (reason string) {
 	return ""
 }
 
-// Start calls Look regularly until Stop.
+// Start checks the calls regularly until Stop.
 func (w *Watchdog) Start() {
 	go func() {
 		defer close(w.done)
 		for {
+			due := time.Now().Add(clock.UntilTick(w.interval))
 			select {
-			case <-time.After(clock.UntilTick(w.interval)):
-				w.Look()
+			case <-time.After(time.Until(due)):
+				// Go runs a goroutine that a timer wakes ahead of the run queue, so the timer is
+				// punctual even under load. One that returns from a slow system call joins the end.
+				w.yield()
+				w.check(time.Since(due))
 			case <-w.stop:
 				return
 			}

@@ -78,6 +78,43 @@ func testWatchdogRuns(t *testing.T) {
 	}
 }
 
+// TestWatchdogInBusyProcess: a call gets more time while goroutines wait for a CPU, but a call that
+// never returns still ends the process.
+func TestWatchdogInBusyProcess(t *testing.T) {
+	const s = time.Second
+	for name, c := range map[string]struct{ cpuWait, busyFor, aliveAt, exitedAt time.Duration }{
+		"idle":          {0, 0, 5 * s, 6 * s},
+		"light load":    {20 * time.Millisecond, time.Hour, 5 * s, 6 * s},
+		"busy":          {100 * time.Millisecond, time.Hour, 29 * s, 31 * s},
+		"very busy":     {2 * s, time.Hour, 29 * s, 33 * s},
+		"starved":       {10 * s, time.Hour, 100 * s, 115 * s},
+		"the load ends": {s, 12 * s, 14 * s, 17 * s},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				start, exited := time.Now(), make(chan time.Duration, 1)
+				w := NewWatchdog(StoreLimit, time.Now, func(string) { exited <- time.Since(start) })
+				w.yield = func() {
+					if time.Since(start) < c.busyFor {
+						time.Sleep(c.cpuWait)
+					}
+				}
+				w.Begin("StoreLogs")
+				w.Start()
+				defer w.Stop()
+				select {
+				case after := <-exited:
+					if after <= c.aliveAt {
+						t.Errorf("exited after %s, want more than %s", after, c.aliveAt)
+					}
+				case <-time.After(c.exitedAt):
+					t.Errorf("still running after %s", c.exitedAt)
+				}
+			})
+		})
+	}
+}
+
 // TestStoreReportsToWatchdog counts calls through a clock that the watchdog asks
 // for nothing: every call to the disk begins and ends.
 func TestStoreReportsToWatchdog(t *testing.T) {
