@@ -6,6 +6,8 @@ import (
 	"context"
 	"fmt"
 	"time"
+
+	"github.com/chancery-project/chancery/authority/hsm/internal/stall"
 )
 
 // exclusivePatience is the time limit for a generation, destruction or recovery in multiples
@@ -23,7 +25,7 @@ func (s *Store) watch() {
 			return
 		case <-tick.C:
 		}
-		if reason := s.hung(); reason != "" {
+		if reason := s.hung(); reason != "" && stall.Confirm(func() bool { return s.hung() != "" }) {
 			s.cfg.Exit(reason)
 			return
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/chancery-project/chancery/authority/background"
 	"github.com/chancery-project/chancery/authority/hsm"
+	"github.com/chancery-project/chancery/authority/hsm/internal/stall"
 )
 
 // openPatience is the time limit for opening a key store, in multiples of AbandonAfter.
@@ -114,7 +115,7 @@ func (s *Store) watch(now *session, every, silence time.Duration) {
 		// process is stopped.
 		if n := now.heard.Load(); n != heard {
 			heard, quiet = n, 0
-		} else if quiet += every; quiet == silence {
+		} else if quiet += every; quiet == silence && stall.Confirm(func() bool { return now.heard.Load() == heard }) {
 			why := fmt.Sprintf("the process with the PKCS#11 library stood still for %v", silence)
 			now.hung.Store(&why)
 			now.process.kill()
