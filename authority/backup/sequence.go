@@ -58,7 +58,7 @@ func readCRLNumbers(v *state.View, dir fs.FS, name string) (found []command.Lost
 		return nil, err
 	}
 	for _, der := range ders {
-		list, err := x509.ParseRevocationList(der)
+		list, err := userinput.ParseCRL(der)
 		if err != nil {
 			return found, err
 		}

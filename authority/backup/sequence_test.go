@@ -3,8 +3,11 @@ package backup
 import (
 	"crypto/rand"
 	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/asn1"
 	"math/big"
 	"slices"
+	"strings"
 	"testing"
 	"testing/fstest"
 	"time"
@@ -51,5 +54,28 @@ func TestReadCRLNumbers(t *testing.T) {
 		"huge.crl": sign(p.Root, 70), "damaged.crl": {Data: []byte("x")}})
 	if want := []command.LostCRL{{KID: p.Root.KID, Number: 1 << 50}}; err != nil || !slices.Equal(got, want) || len(e.Refused) != 2 {
 		t.Errorf("got %v, %v, refused %v; want %v and two refused files", got, err, e.Refused, want)
+	}
+}
+
+func TestVersion1CRLIsRefusedWithRemedy(t *testing.T) {
+	p := pkitest.NewPKI(t, 1)
+	type tbs struct { // without the version field
+		Algorithm  pkix.AlgorithmIdentifier
+		Issuer     pkix.RDNSequence
+		ThisUpdate time.Time
+	}
+	alg := pkix.AlgorithmIdentifier{Algorithm: asn1.ObjectIdentifier{1, 2, 840, 10045, 4, 3, 2}}
+	der, err := asn1.Marshal(struct {
+		TBS       tbs
+		Algorithm pkix.AlgorithmIdentifier
+		Signature asn1.BitString
+	}{TBS: tbs{alg, p.Root.Cert.Subject.ToRDNSequence(), p.Ledger.Clock().Now()}, Algorithm: alg})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var e Evidence
+	_, err = e.ReadCRLNumbers(p.Ledger.View(), fstest.MapFS{"old.crl": {Data: der}})
+	if err != nil || len(e.Refused) != 1 || !strings.Contains(e.Refused[0].Why, "crlnumber") {
+		t.Errorf("got %v, refused %v; want a refusal that mentions crlnumber", err, e.Refused)
 	}
 }

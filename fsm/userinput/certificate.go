@@ -4,6 +4,7 @@ import (
 	"crypto"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -196,6 +197,19 @@ func Request(name string, b []byte) ([]byte, error) {
 		return nil, without(name, blocks, "certificate request")
 	}
 	return found, nil
+}
+
+// ErrCRLVersion1 is the error of ParseCRL for a version 1 CRL.
+var ErrCRLVersion1 = errors.New("a version 1 CRL is not supported: have its CA sign one with a CRL number " +
+	"(for OpenSSL, set crlnumber in its configuration and run openssl ca -gencrl)")
+
+// ParseCRL is x509.ParseRevocationList, but returns ErrCRLVersion1 for a version 1 CRL.
+func ParseCRL(der []byte) (*x509.RevocationList, error) {
+	list, err := x509.ParseRevocationList(der)
+	if err != nil && crlVersion(der) == 1 {
+		return nil, ErrCRLVersion1
+	}
+	return list, err
 }
 
 // CRLs returns the revocation lists of a file as DER.

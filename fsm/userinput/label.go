@@ -99,7 +99,10 @@ func isRequest(der []byte) bool {
 }
 
 // isCRL recognizes a CRL by its first fields. x509.ParseRevocationList rejects version 1.
-func isCRL(der []byte) bool {
+func isCRL(der []byte) bool { return crlVersion(der) != 0 }
+
+// crlVersion returns the version of a CRL, counted from 1, or 0 if der is not a CRL.
+func crlVersion(der []byte) int {
 	var list struct {
 		TBS struct {
 			Version           int `asn1:"optional"`
@@ -107,8 +110,10 @@ func isCRL(der []byte) bool {
 			ThisUpdate        time.Time
 		}
 	}
-	_, err := asn1.Unmarshal(der, &list)
-	return err == nil
+	if _, err := asn1.Unmarshal(der, &list); err != nil {
+		return 0
+	}
+	return list.TBS.Version + 1
 }
 
 // containerLabel recognizes encrypted keys and the containers of Microsoft's tools by their

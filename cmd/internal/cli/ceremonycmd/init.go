@@ -203,10 +203,14 @@ func readRootCRL(s *cmdutil.Session, root *x509.Certificate) (*x509.RevocationLi
 	if err != nil {
 		return nil, err
 	}
+	refusal := &userinput.Error{Name: name, Cause: "contains no version 2 CRL that " + root.Subject.String() + " has signed"}
 	for _, der := range ders {
-		if crl, err := x509.ParseRevocationList(der); err == nil && crl.CheckSignatureFrom(root) == nil {
+		switch crl, err := userinput.ParseCRL(der); {
+		case errors.Is(err, userinput.ErrCRLVersion1):
+			refusal.Remedy = err.Error()
+		case err == nil && crl.CheckSignatureFrom(root) == nil:
 			return crl, nil
 		}
 	}
-	return nil, &userinput.Error{Name: name, Cause: "contains no version 2 CRL that " + root.Subject.String() + " has signed"}
+	return nil, refusal
 }
