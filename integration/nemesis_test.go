@@ -149,6 +149,7 @@ func (s *scenarioRun) restart(n *node) {
 // TestNemesis breaks two to four things at once, each for one to ten seconds, again
 // and again, for as many minutes as the environment says; then checks the history. In `make test-all`
 // it is a quarter of a minute. During the faults, the nodes take frequent snapshots.
+// If the environment sets the length, anonymous load is a further fault in some rounds.
 func TestNemesis(t *testing.T) {
 	t.Parallel()
 	random := seeded(t)
@@ -162,6 +163,10 @@ func TestNemesis(t *testing.T) {
 	}
 	c := startBreakable(t, random.Uint64(), 3, 1)
 	pki := c.foundPKIWith(&wire.Sharing{NoEscrow: true})
+	var load *anonymousLoad
+	if os.Getenv(envMinutes) != "" { // it would starve the tests that run in parallel in CI
+		load = pki.prepareAnonymousLoad()
+	}
 	s := c.startScenarios(random, traffic{slots: 6, shared: 1, every: 30 * time.Millisecond, think: 60 * time.Millisecond})
 	issuing := rand.New(rand.NewPCG(random.Uint64(), 0))
 	s.r.wg.Go(func() { pki.revokeContinuously(s.r, issuing) })
@@ -172,6 +177,12 @@ func TestNemesis(t *testing.T) {
 		var names []string
 		var wg sync.WaitGroup
 		s.snapshotFrequently(true)
+		stopLoad := func() {}
+		if load != nil && rounds%loadEvery == 1 {
+			names = append(names, "anonymous load")
+			played["anonymous load"]++
+			stopLoad = load.start(s)
+		}
 		for range 2 + random.IntN(3) {
 			m, n := nodeFaults[random.IntN(len(nodeFaults))], c.nodes[random.IntN(len(c.nodes))]
 			names = append(names, n.name+" "+m.name)
@@ -185,6 +196,7 @@ func TestNemesis(t *testing.T) {
 			s.wait(time.Duration(random.Int64N(int64(time.Second))))
 		}
 		wg.Wait()
+		stopLoad()
 		s.snapshotFrequently(false) // or a slow install would always be followed by another
 		s.repair()
 		s.wait(time.Duration(random.Int64N(int64(2 * time.Second)))) // in health
@@ -197,6 +209,9 @@ func TestNemesis(t *testing.T) {
 	installs := 0
 	for _, n := range c.nodes {
 		installs += strings.Count(n.Text(), "copied to local snapshot")
+		if load != nil && strings.Contains(n.Text(), "the disk hangs") { // repair has restarted it
+			found = append(found, n.name+" exited because of a hung disk, but no fault touches the disk")
+		}
 	}
 	t.Logf("nemesis: %s, %v: %d fences, %d snapshot installs, %d violations", time.Since(begun).Round(time.Second), played, s.r.fences(), installs, len(found))
 	reportViolations(t, found)

@@ -1,0 +1,307 @@
+//go:build extended
+
+package integration
+
+import (
+	"bytes"
+	"context"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/pem"
+	"fmt"
+	"io"
+	"math/big"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/crypto/ocsp"
+
+	"github.com/chancery-project/chancery/client"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+const (
+	loadEvery      = 4               // rounds of the nemesis
+	loadLimit      = 2 * time.Minute // ends a load whose clients are never served
+	loadCRLEntries = 100_000
+	loadKey        = "polled"
+	loadIssuer     = "large"
+	largeBundle    = "/crl/" + loadIssuer + ".pem"
+)
+
+// loadKinds are the kinds of anonymous clients. Each client has one connection at a time.
+var loadKinds = []struct {
+	name    string
+	perNode int
+	request func(*loadClient, context.Context) error
+}{
+	{"CRL bundle", 100, func(c *loadClient, ctx context.Context) error { return c.get(ctx, largeBundle) }},
+	{"JWKS", 20, func(c *loadClient, ctx context.Context) error {
+		return c.get(ctx, wire.Path(wire.PathKeyJWKS, loadKey))
+	}},
+	{"OCSP", 20, (*loadClient).postOCSP},
+	{"status with nonce", 20, func(c *loadClient, ctx context.Context) error {
+		return c.get(ctx, wire.Path(wire.PathKeyStatus, loadKey)+"?"+wire.QueryNonce+"="+rand.Text())
+	}},
+	{"TLS handshake", 20, (*loadClient).handshake},
+	{"slow reader", 20, (*loadClient).readSlowly},
+	{"long poll, unchanged", 50, func(c *loadClient, ctx context.Context) error {
+		return c.longPoll(ctx, wire.Path(wire.PathKeyJWKS, loadKey))
+	}},
+	{"long poll, changing", 50, func(c *loadClient, ctx context.Context) error { return c.longPoll(ctx, "/crl/corp.pem") }},
+}
+
+// anonymousLoad is a fault: many clients without a credential send requests to every node.
+type anonymousLoad struct {
+	ocspRequest []byte
+}
+
+// prepareAnonymousLoad creates the key, the certificate and the CRL that the clients request.
+func (p *pkiLab) prepareAnonymousLoad() *anonymousLoad {
+	p.createKey(loadKey, "")
+	var issued *wire.IssuedCertificate
+	eventually(p.t, time.Minute, "a certificate for OCSP requests", func() string {
+		var err error
+		if issued, err = p.issue(p.nodes[0], client.NewRequestID(), p.request()); err != nil {
+			return err.Error()
+		}
+		return ""
+	})
+	request, err := ocsp.CreateRequest(certOf(p.t, issued.PEM), certOf(p.t, issued.ChainPEM), nil)
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	p.importLargeCA()
+	return &anonymousLoad{ocspRequest: request}
+}
+
+// importLargeCA creates loadIssuer, and waits until every node serves all its revocations.
+func (c *lab) importLargeCA() {
+	caFile, crlFile := c.path("large.pem"), c.path("large.crl")
+	if err := writeLargeCA(caFile, crlFile); err != nil {
+		c.t.Fatal(err)
+	}
+	cmd := exec.Command(binary(c.t), "issuer", "create", loadIssuer, "--file", caFile, "--crl", crlFile, "--no-escrow",
+		"--timeout", "5m", "--owner", "lab@example.com", "--reason", "integration test")
+	if got := finish(c.t, cmd, c.adminEnvFor(c.nodes...), func() error { return c.outside.Run(cmd) }); got.code != 0 {
+		c.t.Fatalf("import a CA with a large CRL: exit %d: %s", got.code, got.stderr)
+	}
+	for _, n := range c.nodes {
+		k := newLoadClient(nil, n, 0)
+		eventually(c.t, 3*time.Minute, n.name+" serves the large CRL", func() string {
+			const entryBytes = 35 // at least: the serial number and the date
+			var bundle bytes.Buffer
+			if err := k.send(ctx(c.t), http.MethodGet, largeBundle, nil, nil, &bundle); err != nil || bundle.Len() < loadCRLEntries*entryBytes {
+				return fmt.Sprintf("%d bytes, %v", bundle.Len(), err)
+			}
+			return ""
+		})
+		k.transport.CloseIdleConnections()
+	}
+}
+
+// writeLargeCA writes a root with its key, and a CRL with loadCRLEntries random serial numbers.
+func writeLargeCA(caFile, crlFile string) error {
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		return err
+	}
+	keyDER, err := x509.MarshalPKCS8PrivateKey(key)
+	if err != nil {
+		return err
+	}
+	now := time.Now()
+	ca := &x509.Certificate{Subject: pkix.Name{CommonName: loadIssuer}, SubjectKeyId: []byte(loadIssuer), NotBefore: now.Add(-time.Hour), NotAfter: now.AddDate(3, 0, 0),
+		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign}
+	caDER, err := x509.CreateCertificate(rand.Reader, ca, ca, key.Public(), key)
+	if err != nil {
+		return err
+	}
+	list := &x509.RevocationList{Number: big.NewInt(1), ThisUpdate: now, NextUpdate: now.AddDate(0, 0, 7)}
+	for range loadCRLEntries {
+		serial := new(big.Int).SetBytes([]byte(rand.Text()[:20]))
+		list.RevokedCertificateEntries = append(list.RevokedCertificateEntries, x509.RevocationListEntry{SerialNumber: serial, RevocationTime: now})
+	}
+	crl, err := x509.CreateRevocationList(rand.Reader, list, ca, key)
+	if err != nil {
+		return err
+	}
+	if err := os.WriteFile(crlFile, crl, 0o600); err != nil {
+		return err
+	}
+	return os.WriteFile(caFile, slices.Concat(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: caDER}),
+		pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: keyDER})), 0o600)
+}
+
+// loadCount counts the requests of one kind of client.
+type loadCount struct {
+	served, failed atomic.Int64
+	lastError      atomic.Pointer[error]
+}
+
+// start starts the clients. It returns when each kind has had as many successes as it has clients
+// on one node, because the faults that follow may fail every request. If loadLimit comes first,
+// stop reports a violation.
+func (l *anonymousLoad) start(s *scenarioRun) (stop func()) {
+	ctx, cancel := context.WithTimeout(s.t.Context(), loadLimit)
+	began, counts := time.Now(), make([]loadCount, len(loadKinds))
+	var clients sync.WaitGroup
+	for _, n := range s.c.nodes {
+		var id uint16
+		for i, kind := range loadKinds {
+			for range kind.perNode {
+				id++
+				c := newLoadClient(l, n, id)
+				clients.Go(func() { c.run(ctx, kind.request, &counts[i]) })
+			}
+		}
+	}
+	for i, kind := range loadKinds {
+		for counts[i].served.Load() < int64(kind.perNode) && ctx.Err() == nil {
+			pause(ctx, 100*time.Millisecond)
+		}
+	}
+	return func() {
+		cancel()
+		clients.Wait()
+		var summary []string
+		for i, kind := range loadKinds {
+			served := counts[i].served.Load()
+			line := fmt.Sprintf("%s: %d served, %d failed", kind.name, served, counts[i].failed.Load())
+			if err := counts[i].lastError.Load(); err != nil {
+				line += fmt.Sprintf(" (last: %v)", *err)
+			}
+			if served < int64(kind.perNode) {
+				s.violation("too little anonymous load within %s: %s", loadLimit, line)
+			}
+			summary = append(summary, line)
+		}
+		s.t.Logf("anonymous load for %s:\n%s", time.Since(began).Round(time.Second), strings.Join(summary, "\n"))
+	}
+}
+
+// loadClient is one anonymous client of one node.
+type loadClient struct {
+	load      *anonymousLoad
+	node      *node
+	transport *http.Transport
+	etag      string // of the last response
+}
+
+// newLoadClient returns a client inside the node's network namespace, because the laboratory's
+// links would saturate before the node does. Each id has its own loopback address, so that the
+// rate limit per address does not absorb the load.
+func newLoadClient(l *anonymousLoad, n *node, id uint16) *loadClient {
+	dialer := net.Dialer{Timeout: 3 * time.Second, LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 1, byte(id>>8), byte(id))}}
+	dial := func(ctx context.Context, network, addr string) (conn net.Conn, err error) {
+		err = n.host.Do(func() (err error) {
+			conn, err = dialer.DialContext(ctx, network, addr)
+			return err
+		})
+		return conn, err
+	}
+	return &loadClient{load: l, node: n, transport: &http.Transport{DialContext: dial, MaxConnsPerHost: 1, DisableCompression: true}}
+}
+
+// run sends requests until ctx ends. It ignores Retry-After, as a careless client does.
+func (c *loadClient) run(ctx context.Context, request func(*loadClient, context.Context) error, count *loadCount) {
+	defer c.transport.CloseIdleConnections()
+	for ctx.Err() == nil {
+		if err := request(c, ctx); err == nil {
+			count.served.Add(1)
+		} else if ctx.Err() == nil {
+			count.failed.Add(1)
+			count.lastError.Store(&err)
+			pause(ctx, 500*time.Millisecond)
+		}
+	}
+}
+
+// send copies the response's body to out. Any status but 200 and 304 is an error.
+func (c *loadClient) send(ctx context.Context, method, path string, header map[string]string, body io.Reader, out io.Writer) error {
+	req, err := http.NewRequestWithContext(ctx, method, "http://"+c.node.public+path, body)
+	if err != nil {
+		return err
+	}
+	for name, value := range header {
+		req.Header.Set(name, value)
+	}
+	resp, err := c.transport.RoundTrip(req)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK && resp.StatusCode != http.StatusNotModified {
+		return wire.ReadError(resp.StatusCode, resp.Body)
+	}
+	c.etag = resp.Header.Get("ETag")
+	_, err = io.Copy(out, resp.Body)
+	return err
+}
+
+func (c *loadClient) get(ctx context.Context, path string) error {
+	return c.send(ctx, http.MethodGet, path, nil, nil, io.Discard)
+}
+
+func (c *loadClient) postOCSP(ctx context.Context) error {
+	var response bytes.Buffer
+	header := map[string]string{"Content-Type": "application/ocsp-request"}
+	if err := c.send(ctx, http.MethodPost, wire.PathOCSP, header, bytes.NewReader(c.load.ocspRequest), &response); err != nil {
+		return err
+	}
+	if response.Len() <= len(ocsp.TryLaterErrorResponse) { // OCSP sends its errors with status 200
+		return fmt.Errorf("OCSP error response %x", response.Bytes())
+	}
+	return nil
+}
+
+// handshake completes a full TLS handshake with the API listener, and disconnects.
+func (c *loadClient) handshake(ctx context.Context) error {
+	conn, err := c.transport.DialContext(ctx, "tcp", c.node.api)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	return tls.Client(conn, &tls.Config{InsecureSkipVerify: true}).HandshakeContext(ctx) // it sends no data
+}
+
+// readSlowly reads the start of the large bundle for five seconds, and disconnects.
+func (c *loadClient) readSlowly(ctx context.Context) error {
+	r, w := io.Pipe()
+	var download sync.WaitGroup
+	defer download.Wait()
+	defer r.Close()
+	download.Go(func() { w.CloseWithError(c.send(ctx, http.MethodGet, largeBundle, nil, nil, w)) })
+	for range 5 {
+		if _, err := io.CopyN(io.Discard, r, 1024); err != nil {
+			return err
+		}
+		pause(ctx, time.Second)
+	}
+	return ctx.Err()
+}
+
+// longPoll waits for a change of the resource, which it first downloads if it has no ETag.
+func (c *loadClient) longPoll(ctx context.Context, path string) error {
+	if c.etag == "" {
+		if err := c.get(ctx, path); err != nil {
+			return err
+		}
+		if c.etag == "" {
+			return fmt.Errorf("%s has no ETag", path)
+		}
+	}
+	pause(ctx, 100*time.Millisecond) // a stale node responds at once
+	return c.send(ctx, http.MethodGet, path, map[string]string{"If-None-Match": c.etag, "Prefer": "wait=5"}, nil, io.Discard)
+}
