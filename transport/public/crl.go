@@ -45,7 +45,7 @@ func (c *call) list() error {
 	h := c.w.Header()
 	h["Content-Type"], h["X-Content-Type-Options"] = crlType, nosniff
 	h["Cache-Control"], h["Expires"] = c.crlCacheControl(l.stored.NextUpdate), []string{l.stored.NextUpdate.UTC().Format(http.TimeFormat)}
-	if !c.crlNotModified(l.stored.ETag) {
+	if !c.respondIfUnchanged(l.stored.ETag) {
 		// No Last-Modified is safe. curl and caches compare it with the time of the last download,
 		// which may have come from a lagging node or cache, or in the same second as the next CRL.
 		http.ServeContent(c.w, c.r, "", time.Time{}, l.Reader())
@@ -106,17 +106,6 @@ func (p *Public) crlCacheControl(nextUpdate time.Time) []string {
 // addVary extends Vary within one line, because older versions of nginx read only the last line.
 func addVary(h http.Header, names string) {
 	h["Vary"] = []string{strings.Join(append([]string{names}, h["Vary"]...), ", ")}
-}
-
-// crlNotModified sets the entity tag, and responds with 304 if the caller has that version.
-func (c *call) crlNotModified(etag string) bool {
-	c.w.Header()["Etag"] = []string{etag}
-	if !matches(c.r.Header["If-None-Match"], etag) {
-		return false
-	}
-	c.status = http.StatusNotModified
-	c.w.WriteHeader(c.status)
-	return true
 }
 
 func (c *call) sendContent(contentType []string, content blobcache.Content) {

@@ -28,7 +28,7 @@ func (c *call) crlIndex(name lifecycle.KeyID) error {
 	}
 	// A cached index would hide a new CRL, and a cache that ignores Vary would serve it as the bundle.
 	c.w.Header()["Cache-Control"] = noStore
-	if !c.crlNotModified(wire.CRLIndexETag(body)) {
+	if !c.respondIfUnchanged(wire.CRLIndexETag(body)) {
 		c.body(crlIndexType, body)
 	}
 	return nil

@@ -41,7 +41,7 @@ func (c *call) lists() error {
 	}
 	defer crls.release()
 	c.w.Header()["Cache-Control"] = c.crlCacheControl(crls.nextUpdate())
-	if version := crls.version(); !c.crlNotModified(crl.ETag(version[:])) {
+	if version := crls.version(); !c.respondIfUnchanged(crl.ETag(version[:])) {
 		c.sendPEM(blobcache.Key{Series: base, Version: version}, crls)
 	}
 	return nil

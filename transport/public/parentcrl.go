@@ -36,7 +36,7 @@ func (c *call) parentCRL() error {
 		return err
 	}
 	c.w.Header()["Cache-Control"] = briefly
-	if !c.crlNotModified(parentCRLETag(row)) {
+	if !c.respondIfUnchanged(parentCRLETag(row)) {
 		c.body(crlType, row.DER)
 	}
 	return nil
