@@ -182,6 +182,28 @@ func TestCRLIndexAndPatch(t *testing.T) {
 	}
 }
 
+func TestPatchesAreBuiltOnlyForTheCurrentCRL(t *testing.T) {
+	q, _ := emptyCRLStore(t)
+	publish := func(entries int) []byte {
+		der := q.storeCRL(entries)
+		q.ask(http.MethodHead, "/crl/corp.pem") // caches it
+		return der
+	}
+	check := func(name string, base, target []byte, want string) {
+		t.Helper()
+		w := q.ask(http.MethodGet, fmt.Sprintf("/crl/corp/%x.der", sha256.Sum256(target)), "Accept-Encoding", "dcz", "Available-Dictionary", dictionaryHeader(base))
+		if got := w.Header().Get("Content-Encoding"); w.Code != http.StatusOK || got != want {
+			t.Errorf("%s: %d with encoding %q, want %q", name, w.Code, got, want)
+		}
+	}
+	first, second, third := publish(200), publish(201), publish(202)
+	check("current", second, third, "dcz")
+	check("replaced", first, second, "")
+	check("backward", third, first, "")
+	publish(203)
+	check("replaced after the build", second, third, "dcz")
+}
+
 func FuzzAvailableDictionary(f *testing.F) {
 	f.Add("gzip, dcz;q=0.5", dictionaryHeader(nil))
 	f.Fuzz(func(t *testing.T, encoding, dictionary string) {

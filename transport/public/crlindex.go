@@ -78,18 +78,18 @@ func (c *call) indexedCRL(name lifecycle.KeyID, hexDigest string) error {
 	for _, l := range crls {
 		if der := c.crlCache.lookup(blobcache.Key{Series: l.Key.Series, Version: [sha256.Size]byte(digest)}); der != nil {
 			defer der.Release()
-			c.sendCRLOrPatch(der)
+			c.sendCRLOrPatch(der, der.Key == l.Key)
 			return nil
 		}
 	}
 	return wire.Errorf(wire.NotFound, "this node has no CRL of %s with that digest", name)
 }
 
-func (c *call) sendCRLOrPatch(der *blobcache.Blob) {
+func (c *call) sendCRLOrPatch(der *blobcache.Blob, current bool) {
 	h, content := c.w.Header(), der.Content
 	h["Cache-Control"], h["Use-As-Dictionary"] = briefly, []string{`match="*.der"`}
 	addVary(h, "Accept-Encoding, Available-Dictionary")
-	if patch := c.patchTo(der); patch != nil {
+	if patch := c.patchTo(der, current); patch != nil {
 		defer patch.Release()
 		h["Content-Encoding"], content = []string{wire.PatchEncoding}, patch.Content
 	}

@@ -19,8 +19,9 @@ import (
 const minPatched = 4 << 10
 
 // patchTo returns a patch from the caller's version of a CRL to target, or nil if the caller must
-// get the whole CRL. Only cached versions of the same CRL are bases, so few patches are possible.
-func (c *call) patchTo(target *blobcache.Blob) *blobcache.Blob {
+// get the whole CRL. It builds patches only from a cached version to the current one. Otherwise, a
+// caller could use up the build rate by requesting every pair of versions.
+func (c *call) patchTo(target *blobcache.Blob, current bool) *blobcache.Blob {
 	digest, ok := availableDictionary(c.r.Header)
 	if !ok || target.Size < minPatched {
 		return nil
@@ -36,6 +37,9 @@ func (c *call) patchTo(target *blobcache.Blob) *blobcache.Blob {
 	}
 	key := target.Key
 	key.Base = digest
+	if !current {
+		return cache.patches.Lookup(key)
+	}
 	patch, err := cache.patches.Build(c.r.Context(), key, target.Size, func() (blobcache.Content, error) {
 		return cache.buildPatch(base.Key, target.Key)
 	})
