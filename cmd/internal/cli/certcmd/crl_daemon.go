@@ -10,7 +10,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/crlfile"
 )
 
-// follow updates the file until the session ends. It logs errors and retries at the next poll.
+// follow updates the file until it is interrupted. It logs errors and retries at the next poll.
 func (f *crlFetcher) follow() {
 	f.s.NoTimeout()
 	log := slog.New(slog.NewTextHandler(f.s.ErrOut, nil)).With("file", f.out)
@@ -31,7 +31,8 @@ func (f *crlFetcher) follow() {
 		}
 		return update.changed
 	}
-	crlfile.Follower{Downloader: &f.downloader, URLs: f.urls, Every: f.s.Duration("every"), Timeout: f.s.Timeout, Install: install}.Run(f.s.Ctx)
+	// An explicit --timeout ends f.s.Ctx. It must limit each download, not the daemon.
+	crlfile.Follower{Downloader: &f.downloader, URLs: f.urls, Every: f.s.Duration("every"), Timeout: f.s.Timeout, Install: install}.Run(f.s.Context.Context)
 }
 
 // reread picks up new roots, and notices a deleted or altered --out, which the next merge then
