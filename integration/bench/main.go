@@ -50,7 +50,7 @@ var roles = map[string]func([]string) error{
 func main() {
 	if len(os.Args) > 1 {
 		if role, ok := roles[os.Args[1]]; ok {
-			if os.Args[1] != "peers" { // servers and their baselines run like chancery server
+			if !slices.Contains([]string{"peers", "followers", "flood"}, os.Args[1]) { // servers and their baselines run like chancery server
 				cpu.AddSpareProcs()
 			}
 			exit(role(os.Args[2:]))
