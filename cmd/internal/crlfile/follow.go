@@ -17,6 +17,9 @@ import (
 // verifiers' requests, and lets the other nodes catch up.
 const firstDelay = 250 * time.Millisecond
 
+// firstBackoff is the longest delay before the first reconnect, and a busy node's longest Retry-After.
+const firstBackoff = 5 * time.Second
+
 // A Follower downloads CRLs at an interval, and in between whenever a server reports a change.
 type Follower struct {
 	// Downloader must have a Cache. Install may change its Roots.
@@ -37,7 +40,7 @@ func (f Follower) Run(ctx context.Context) {
 	}
 }
 
-// runInterval polls all servers, and follows those that responded until the next poll is due.
+// runInterval polls all servers, and follows them until the next poll is due.
 // An unreachable server therefore delays only the poll.
 func (f Follower) runInterval(ctx context.Context) {
 	interval, cancel := context.WithTimeout(ctx, f.Every-rand.N(f.Every/10+1))
@@ -67,41 +70,54 @@ func (f Follower) awaitAny(ctx context.Context, responses []*Response) {
 	defer wake()
 	var waiting sync.WaitGroup
 	for _, r := range responses {
-		if r.Err == nil {
-			waiting.Go(func() {
-				s := f.server(r, wire.MaxHold+responseTimeout)
-				defer s.client.CloseIdleConnections()
-				if s.awaitChange(ctx) {
-					wake()
-				}
-			})
-		}
+		waiting.Go(func() {
+			s := f.server(r, wire.MaxHold+responseTimeout)
+			defer s.client.CloseIdleConnections()
+			if s.awaitChange(ctx, r.Err != nil) {
+				r.Err = nil // it is reachable again
+				wake()
+			}
+		})
 	}
 	<-ctx.Done()
 	waiting.Wait()
 }
 
-// awaitChange reports whether the server's CRLs change before ctx's deadline. It gives up if the
-// server fails or does not wait, as caches and older nodes do not.
-func (s *server) awaitChange(ctx context.Context) bool {
+// awaitChange reports whether the server's CRLs change before ctx's deadline. It reconnects after a
+// failure, but gives up on a server that does not wait, such as a cache or an older node.
+func (s *server) awaitChange(ctx context.Context, failed bool) bool {
 	etag := strings.TrimPrefix(s.cache.listing(s.source).ETag, "W/")
 	deadline, _ := ctx.Deadline()
-	for {
+	for backoff := firstBackoff; ; {
+		if failed {
+			select {
+			case <-ctx.Done():
+				return false
+			case <-time.After(backoff - rand.N(backoff/2)):
+				backoff *= 2
+			}
+		}
 		began, wait := time.Now(), min(time.Until(deadline), wire.MaxHold).Truncate(time.Second)
 		if etag == "" || wait <= 0 {
 			return false
 		}
 		resp, err := s.request(ctx, http.MethodHead, s.url, http.Header{"Accept": {acceptIndex}, "Cache-Control": {"no-cache"},
 			"If-None-Match": {etag}, "Prefer": {fmt.Sprintf("wait=%d; etag=%s", wait/time.Second, etag)}})
-		if err != nil {
+		if isAbsent(err) {
 			return false
+		} else if err != nil {
+			failed = true
+			continue
 		}
 		_ = resp.Body.Close() // it is empty
 		if current := strings.TrimPrefix(resp.Header.Get("Etag"), "W/"); resp.StatusCode == http.StatusOK && current != "" && current != etag {
 			return true
 		}
-		if time.Since(began) < wait/2 {
+		// A node releases the request when it stops, and does not wait until it has caught up again.
+		early := time.Since(began) < wait*9/10
+		if early && !failed && resp.Header.Get("Preference-Applied") == "" {
 			return false
 		}
+		failed = early
 	}
 }

@@ -18,7 +18,8 @@ func TestFollower(t *testing.T) {
 	}{
 		"node":            {nil, time.Second, 30},
 		"does not wait":   {status(304), time.Minute, 30},
-		"fails":           {status(503), time.Minute, 30},
+		"fails":           {status(503), time.Minute, 70},
+		"restarts":        {nil, time.Second, 35},
 		"dead connection": {stall, time.Minute, 30},
 		"cache": {func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Etag", "W/"+r.Header.Get("If-None-Match"))
@@ -28,9 +29,14 @@ func TestFollower(t *testing.T) {
 		runFleet(t, name, func(t *testing.T, f *fleet) {
 			published, cancel := context.WithTimeout(t.Context(), publishAfter)
 			defer cancel()
+			restart := time.Now().Add(publishAfter - 40*time.Second)
 			before, after := f.node(1), f.node(2)
 			d, urls := f.connect(stall, func(w http.ResponseWriter, r *http.Request) {
 				f.count("request")
+				if down := time.Since(restart); name == "restarts" && down > 0 && down < 15*time.Second {
+					status(503)(w, r)
+					return
+				}
 				if r.Header.Get("Prefer") != "" {
 					if tc.onWait != nil {
 						tc.onWait(w, r)
