@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/crypto/ocsp"
 
+	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -48,7 +49,7 @@ func StandingByCRL(cert, issuer *x509.Certificate, now time.Time, lists ...[]byt
 	}
 	var newest *x509.RevocationList
 	for _, der := range lists {
-		l, err := x509.ParseRevocationList(der)
+		l, err := userinput.ParseCRL(der)
 		if err != nil {
 			return nil, fmt.Errorf("read a CRL: %w", err)
 		}

@@ -1,6 +1,7 @@
 package crlfile
 
 import (
+	"bytes"
 	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
@@ -213,5 +214,19 @@ func TestMergeWhileAURLIsDown(t *testing.T) {
 				t.Errorf("%s after %v: retained = %t, problems = %q", ca.cert.Subject, after, retained, result.Problems)
 			}
 		}
+	}
+}
+
+func TestVersion1CRLIsReported(t *testing.T) {
+	root := newCA(t, "root", nil)
+	current := root.crl(1, func(*x509.RevocationList) {})
+	version1 := bytes.Replace(current, []byte{2, 1, 1}, []byte{2, 1, 0}, 1) // the first INTEGER is the version
+	roots := []*x509.Certificate{root.cert}
+	if _, err := Merge(nil, []*Response{{Source: "a", CRLs: [][]byte{version1}}}, roots, start); err == nil || !strings.Contains(err.Error(), "crlnumber") {
+		t.Errorf("alone: %v", err)
+	}
+	r, err := Merge(nil, []*Response{{Source: "a", CRLs: [][]byte{current, version1}}}, roots, start)
+	if err != nil || len(r.CRLs) != 1 || len(r.Problems) != 1 || !strings.Contains(r.Problems[0], "crlnumber") {
+		t.Errorf("beside a valid CRL: %+v, %v", r, err)
 	}
 }

@@ -22,6 +22,8 @@ import (
 	"math/big"
 	"slices"
 	"time"
+
+	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
 const (
@@ -77,6 +79,8 @@ type merger struct {
 	certs    []*x509.Certificate // the roots, and the signers that the servers sent
 	required map[caID]bool       // has an entry for each signer that a server listed
 	urlDown  bool                // all servers of some URL failed, so its requirements are unknown
+
+	unsupported error // set if a server sent a version 1 CRL
 }
 
 // Merge combines the installed CRLs, in DER, with the responses, including failed ones.
@@ -87,7 +91,7 @@ func Merge(installed [][]byte, responses []*Response, roots []*x509.Certificate,
 	}
 	m.walk(roots)
 	if !slices.ContainsFunc(m.lists, func(l *list) bool { return l.claimed && l.source != "" }) {
-		return nil, ErrUnverified
+		return nil, cmp.Or(m.unsupported, ErrUnverified)
 	}
 	for _, l := range m.lists {
 		if !l.claimed {
@@ -115,7 +119,7 @@ func (m *merger) parse(installed [][]byte, responses []*Response) error {
 			l.source = cmp.Or(l.source, source)
 			return nil
 		}
-		crl, err := x509.ParseRevocationList(der)
+		crl, err := userinput.ParseCRL(der)
 		if err != nil {
 			return err
 		}
@@ -131,7 +135,10 @@ func (m *merger) parse(installed [][]byte, responses []*Response) error {
 	}
 	for _, r := range responses {
 		for _, der := range r.CRLs {
-			if err := add(der, r.Source); err != nil {
+			if err := add(der, r.Source); errors.Is(err, userinput.ErrCRLVersion1) {
+				m.unsupported = fmt.Errorf("%s: %w", r.Source, err)
+				m.problemf("%v", m.unsupported)
+			} else if err != nil {
 				m.warnf("%s: ignored a CRL: %v", r.Source, err)
 			}
 		}

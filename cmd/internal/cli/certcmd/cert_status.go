@@ -172,7 +172,7 @@ func offlineStatuses(s *cmdutil.Session, now time.Time) (found []*client.Standin
 	if len(lists) > 0 {
 		st, err := client.StandingByCRL(cert, issuer, now, lists...)
 		if err != nil {
-			return nil, explainCRLVersion(err, lists)
+			return nil, err
 		}
 		found = append(found, st)
 	}
@@ -188,16 +188,6 @@ func offlineStatuses(s *cmdutil.Session, now time.Time) (found []*client.Standin
 		found = append(found, st)
 	}
 	return found, nil
-}
-
-// explainCRLVersion replaces err with an error that has a remedy if one of lists has version 1.
-func explainCRLVersion(err error, lists [][]byte) error {
-	for _, der := range lists {
-		if _, cause := userinput.ParseCRL(der); errors.Is(cause, userinput.ErrCRLVersion1) {
-			return cause
-		}
-	}
-	return err
 }
 
 // issuerOf finds the CA certificate that signed cert among the trusted ones.

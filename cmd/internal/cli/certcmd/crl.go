@@ -213,6 +213,8 @@ func (f *crlFetcher) merge(responses []*crlfile.Response) (*crlfile.Result, erro
 	}
 	result, err := crlfile.Merge(f.installed, responses, f.downloader.Roots, time.Now())
 	switch hint := bundleHint(f.urls); {
+	case errors.Is(err, userinput.ErrCRLVersion1):
+		return nil, cmdutil.CheckFailedf("%v", err)
 	case errors.Is(err, crlfile.ErrUnverified) && hint != "":
 		return nil, &cmdutil.Error{Cause: cmdutil.CheckFailedf("--url specifies a single CRL, which cannot be verified without its CA's certificate"),
 			ErrorInfo: cmdutil.ErrorInfo{Hint: hint}}
