@@ -4,6 +4,7 @@ package integration
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
@@ -11,6 +12,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
+	"encoding/json"
 	"encoding/pem"
 	"fmt"
 	"io"
@@ -22,7 +24,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/crypto/ocsp"
@@ -41,7 +42,7 @@ const (
 )
 
 // loadKinds are the kinds of anonymous clients. Each client has one connection at a time.
-var loadKinds = []struct {
+var loadKinds = [...]struct {
 	name    string
 	perNode int
 	request func(*loadClient, context.Context) error
@@ -57,7 +58,7 @@ var loadKinds = []struct {
 	{"TLS handshake", 20, (*loadClient).handshake},
 	{"slow reader", 20, (*loadClient).readSlowly},
 	{"long poll, unchanged", 50, func(c *loadClient, ctx context.Context) error {
-		return c.longPoll(ctx, wire.Path(wire.PathKeyJWKS, loadKey))
+		return c.longPoll(ctx, wire.Path(wire.PathTrustSet, loadKey)) // fails unless the node has a leader
 	}},
 	{"long poll, changing", 50, func(c *loadClient, ctx context.Context) error { return c.longPoll(ctx, "/crl/corp.pem") }},
 }
@@ -98,7 +99,7 @@ func (c *lab) importLargeCA() {
 		c.t.Fatalf("import a CA with a large CRL: exit %d: %s", got.code, got.stderr)
 	}
 	for _, n := range c.nodes {
-		k := newLoadClient(nil, n, 0)
+		k := &loadClient{target: loadTarget{Public: n.public}, transport: &http.Transport{DialContext: n.host.Dial}}
 		eventually(c.t, 3*time.Minute, n.name+" serves the large CRL", func() string {
 			const entryBytes = 35 // at least: the serial number and the date
 			var bundle bytes.Buffer
@@ -146,43 +147,117 @@ func writeLargeCA(caFile, crlFile string) error {
 
 // loadCount counts the requests of one kind of client.
 type loadCount struct {
-	served, failed atomic.Int64
-	lastError      atomic.Pointer[error]
+	Served, Failed int
+	LastError      string
+}
+
+// loadCounts has one count for each of loadKinds.
+type loadCounts struct {
+	mu    sync.Mutex
+	kinds [len(loadKinds)]loadCount
+}
+
+func (c *loadCounts) add(kind int, n loadCount) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	k := &c.kinds[kind]
+	*k = loadCount{k.Served + n.Served, k.Failed + n.Failed, cmp.Or(n.LastError, k.LastError)}
+}
+
+func (c *loadCounts) get(kind int) loadCount {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.kinds[kind]
+}
+
+func (c *loadCounts) reset() (was [len(loadKinds)]loadCount) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	was, c.kinds = c.kinds, was
+	return was
+}
+
+// loadTarget is the node of one child process.
+type loadTarget struct {
+	Public, API string
+	OCSPRequest []byte
+}
+
+const envLoadTarget = "CHANCERY_TEST_LOAD_TARGET"
+
+// The clients run in child processes. The test process routes the nodes' packets, so load in it would
+// cut their links. A child reports its new counts until its parent stops reading.
+func init() {
+	var target loadTarget
+	if json.Unmarshal([]byte(os.Getenv(envLoadTarget)), &target) != nil {
+		return
+	}
+	var counts loadCounts
+	var id uint16
+	for i, kind := range loadKinds {
+		for range kind.perNode {
+			id++
+			go newLoadClient(target, id).run(i, &counts)
+		}
+	}
+	for out := json.NewEncoder(os.Stdout); out.Encode(counts.reset()) == nil; {
+		time.Sleep(200 * time.Millisecond)
+	}
+	os.Exit(0)
+}
+
+// loadNode runs the clients of one node until ctx ends. They run in the node's network namespace,
+// because the laboratory's links would saturate before the node does.
+func (l *anonymousLoad) loadNode(ctx context.Context, n *node, counts *loadCounts) error {
+	target, err := json.Marshal(loadTarget{n.public, n.api, l.ocspRequest})
+	if err != nil {
+		return err
+	}
+	cmd := exec.CommandContext(ctx, os.Args[0])
+	cmd.Env, cmd.Stderr = []string{envLoadTarget + "=" + string(target)}, os.Stderr
+	out, err := cmd.StdoutPipe()
+	if err != nil {
+		return err
+	}
+	if err := n.host.Start(cmd); err != nil {
+		return err
+	}
+	var report []loadCount
+	for reports := json.NewDecoder(out); reports.Decode(&report) == nil; {
+		for kind, count := range report {
+			counts.add(kind, count)
+		}
+	}
+	return cmd.Wait()
 }
 
 // start starts the clients. It returns when each kind has had as many successes as it has clients
-// on one node, because the faults that follow may fail every request. If loadLimit comes first,
+// in total, because the faults that follow may fail every request. If loadLimit comes first,
 // stop reports a violation.
 func (l *anonymousLoad) start(s *scenarioRun) (stop func()) {
 	ctx, cancel := context.WithTimeout(s.t.Context(), loadLimit)
-	began, counts := time.Now(), make([]loadCount, len(loadKinds))
-	var clients sync.WaitGroup
+	began, counts := time.Now(), new(loadCounts)
+	var children sync.WaitGroup
 	for _, n := range s.c.nodes {
-		var id uint16
-		for i, kind := range loadKinds {
-			for range kind.perNode {
-				id++
-				c := newLoadClient(l, n, id)
-				clients.Go(func() { c.run(ctx, kind.request, &counts[i]) })
+		children.Go(func() {
+			if err := l.loadNode(ctx, n, counts); ctx.Err() == nil {
+				s.t.Errorf("the anonymous clients of %s have exited: %v", n.name, err)
 			}
-		}
+		})
 	}
-	for i, kind := range loadKinds {
-		for counts[i].served.Load() < int64(kind.perNode) && ctx.Err() == nil {
+	enough := func(kind int) bool { return counts.get(kind).Served >= loadKinds[kind].perNode*len(s.c.nodes) }
+	for i := range loadKinds {
+		for !enough(i) && ctx.Err() == nil {
 			pause(ctx, 100*time.Millisecond)
 		}
 	}
 	return func() {
 		cancel()
-		clients.Wait()
+		children.Wait()
 		var summary []string
 		for i, kind := range loadKinds {
-			served := counts[i].served.Load()
-			line := fmt.Sprintf("%s: %d served, %d failed", kind.name, served, counts[i].failed.Load())
-			if err := counts[i].lastError.Load(); err != nil {
-				line += fmt.Sprintf(" (last: %v)", *err)
-			}
-			if served < int64(kind.perNode) {
+			line := fmt.Sprintf("%s: %+v", kind.name, counts.get(i))
+			if !enough(i) {
 				s.violation("too little anonymous load within %s: %s", loadLimit, line)
 			}
 			summary = append(summary, line)
@@ -193,44 +268,33 @@ func (l *anonymousLoad) start(s *scenarioRun) (stop func()) {
 
 // loadClient is one anonymous client of one node.
 type loadClient struct {
-	load      *anonymousLoad
-	node      *node
+	target    loadTarget
 	transport *http.Transport
 	etag      string // of the last response
 }
 
-// newLoadClient returns a client inside the node's network namespace, because the laboratory's
-// links would saturate before the node does. Each id has its own loopback address, so that the
-// rate limit per address does not absorb the load.
-func newLoadClient(l *anonymousLoad, n *node, id uint16) *loadClient {
+// newLoadClient gives each id its own loopback address, so that the rate limit per address does not
+// absorb the load.
+func newLoadClient(target loadTarget, id uint16) *loadClient {
 	dialer := net.Dialer{Timeout: 3 * time.Second, LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 1, byte(id>>8), byte(id))}}
-	dial := func(ctx context.Context, network, addr string) (conn net.Conn, err error) {
-		err = n.host.Do(func() (err error) {
-			conn, err = dialer.DialContext(ctx, network, addr)
-			return err
-		})
-		return conn, err
-	}
-	return &loadClient{load: l, node: n, transport: &http.Transport{DialContext: dial, MaxConnsPerHost: 1, DisableCompression: true}}
+	return &loadClient{target: target, transport: &http.Transport{DialContext: dialer.DialContext, MaxConnsPerHost: 1, DisableCompression: true}}
 }
 
-// run sends requests until ctx ends. It ignores Retry-After, as a careless client does.
-func (c *loadClient) run(ctx context.Context, request func(*loadClient, context.Context) error, count *loadCount) {
-	defer c.transport.CloseIdleConnections()
-	for ctx.Err() == nil {
-		if err := request(c, ctx); err == nil {
-			count.served.Add(1)
-		} else if ctx.Err() == nil {
-			count.failed.Add(1)
-			count.lastError.Store(&err)
-			pause(ctx, 500*time.Millisecond)
+// run sends requests until the process exits. It ignores Retry-After, as a careless client does.
+func (c *loadClient) run(kind int, counts *loadCounts) {
+	for {
+		if err := loadKinds[kind].request(c, context.Background()); err == nil {
+			counts.add(kind, loadCount{Served: 1})
+		} else {
+			counts.add(kind, loadCount{Failed: 1, LastError: err.Error()})
+			time.Sleep(500 * time.Millisecond)
 		}
 	}
 }
 
 // send copies the response's body to out. Any status but 200 and 304 is an error.
 func (c *loadClient) send(ctx context.Context, method, path string, header map[string]string, body io.Reader, out io.Writer) error {
-	req, err := http.NewRequestWithContext(ctx, method, "http://"+c.node.public+path, body)
+	req, err := http.NewRequestWithContext(ctx, method, "http://"+c.target.Public+path, body)
 	if err != nil {
 		return err
 	}
@@ -257,7 +321,7 @@ func (c *loadClient) get(ctx context.Context, path string) error {
 func (c *loadClient) postOCSP(ctx context.Context) error {
 	var response bytes.Buffer
 	header := map[string]string{"Content-Type": "application/ocsp-request"}
-	if err := c.send(ctx, http.MethodPost, wire.PathOCSP, header, bytes.NewReader(c.load.ocspRequest), &response); err != nil {
+	if err := c.send(ctx, http.MethodPost, wire.PathOCSP, header, bytes.NewReader(c.target.OCSPRequest), &response); err != nil {
 		return err
 	}
 	if response.Len() <= len(ocsp.TryLaterErrorResponse) { // OCSP sends its errors with status 200
@@ -268,7 +332,7 @@ func (c *loadClient) postOCSP(ctx context.Context) error {
 
 // handshake completes a full TLS handshake with the API listener, and disconnects.
 func (c *loadClient) handshake(ctx context.Context) error {
-	conn, err := c.transport.DialContext(ctx, "tcp", c.node.api)
+	conn, err := c.transport.DialContext(ctx, "tcp", c.target.API)
 	if err != nil {
 		return err
 	}
@@ -295,7 +359,7 @@ func (c *loadClient) readSlowly(ctx context.Context) error {
 // longPoll waits for a change of the resource, which it first downloads if it has no ETag.
 func (c *loadClient) longPoll(ctx context.Context, path string) error {
 	if c.etag == "" {
-		if err := c.get(ctx, path); err != nil {
+		if err := c.send(ctx, http.MethodGet, path, map[string]string{"Prefer": "wait=5"}, nil, io.Discard); err != nil {
 			return err
 		}
 		if c.etag == "" {
