@@ -131,6 +131,7 @@ type Client struct {
 	gateway    atomic.Pointer[string] // a configured base URL that works and is not a member's
 
 	statusTrust   statusTrust
+	lastSigner    atomic.Pointer[statementSigner]
 	namesReserved atomic.Bool // a configured address has presented a certificate from tls_issuer
 
 	certificateKey crypto.PrivateKey // nil without a client certificate

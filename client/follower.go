@@ -54,6 +54,9 @@ type Follower struct {
 	jwks   []byte         // the installed trust set
 	next   time.Time      // when to confirm again
 	tested uint64         // the last version with another algorithm that has caused a confirmation
+
+	fleet    int       // the number of instances that the consumer expects
+	deferred time.Time // when to confirm a change that woke all of them; zero = none is pending
 }
 
 const (
@@ -64,44 +67,84 @@ const (
 
 // Run polls until ctx ends, and then returns nil. It logs errors and tries again.
 func (f *Follower) Run(ctx context.Context) error {
-	for {
-		if _, err := f.Step(ctx); err != nil && ctx.Err() == nil {
-			f.log().Warn("follow the trust set; it is tried again", "key", f.Key, "consumer", f.Consumer, "err", err)
-		}
+	f.Client.trips.markVerifier()
+	// If a fleet abandoned its queued handshakes, each retry would add to the queue.
+	ctx = context.WithValue(ctx, handshakeTimeoutKey{}, queuedHandshakeTimeout)
+	for ctx.Err() == nil {
+		_, err := f.Step(ctx)
+		f.warn(ctx, err)
 		every := f.every()
 		poll := time.Now().Add(every - rand.N(every/8+1)) // random, so that instances do not all poll at the same time
-		if every >= time.Second {                         // the shortest wait that a node offers
+		if err != nil {
+			poll = retrySoon(poll)
+		}
+		if every >= time.Second { // the shortest wait that a node offers
 			poll = f.installChanges(ctx, poll)
 		}
-		if wait(ctx, time.Until(poll)) != nil || ctx.Err() != nil {
-			return nil
-		}
+		_ = wait(ctx, time.Until(poll)) // the loop checks ctx
+	}
+	return nil
+}
+
+// retrySoon moves a distant poll forward, so that one failure does not cost a long interval.
+func retrySoon(poll time.Time) time.Time {
+	const longest = 30 * time.Second
+	return time.Now().Add(min(time.Until(poll), longest-rand.N(longest/2)))
+}
+
+func (f *Follower) warn(ctx context.Context, err error) {
+	if err != nil && ctx.Err() == nil {
+		f.log().Warn("follow the trust set; it is tried again", "key", f.Key, "consumer", f.Consumer, "err", err)
 	}
 }
 
-// installChanges installs the trust sets that are published before the next poll, and returns the time
-// of that poll. The poll confirms them, so that a fleet's confirmations do not arrive together.
+// installChanges installs and confirms the trust sets that are published before the next poll.
+// It returns the time of that poll, which is sooner after a failure.
 func (f *Follower) installChanges(ctx context.Context, poll time.Time) time.Time {
 	for f.latest.etag != "" && time.Now().Before(poll) {
-		next, err := f.Client.awaitTrustSet(ctx, f.Key, f.latest, poll)
-		if err != nil {
-			if !errors.Is(err, errNotModified) {
-				f.log().Debug("cannot wait for a change of the trust set; polling instead", "key", f.Key, "err", err)
+		deadline, confirm := poll, !f.deferred.IsZero() && f.deferred.Before(poll)
+		if confirm {
+			deadline = f.deferred
+		}
+		if confirm && time.Until(deadline) < time.Second {
+			if wait(ctx, time.Until(deadline)) != nil {
+				break
 			}
-			break
-		}
-		f.latest = next
-		if time.Until(poll) > defaultLook {
-			poll = time.Now().Add(rand.N(defaultLook))
-		}
-		if next.Digest == f.digest {
+			if done, err := f.confirmIfDue(ctx); err != nil || done != nil && f.next.IsZero() {
+				f.warn(ctx, err)
+				poll = retrySoon(poll)
+			}
 			continue
 		}
-		if err := f.install(ctx, next.TrustSetClaims); err != nil {
-			f.log().Warn("cannot install the trust set; will retry", "key", f.Key, "consumer", f.Consumer, "err", err)
+		next, err := f.Client.awaitTrustSet(ctx, f.Key, f.latest, deadline)
+		if errors.Is(err, errNotModified) {
+			continue
+		} else if err != nil {
+			f.log().Debug("cannot wait for a change of the trust set; polling instead", "key", f.Key, "err", err)
+			if errors.Is(err, errNoLongPoll) || confirm {
+				return deadline
+			}
+			return retrySoon(poll)
+		}
+		window := confirmationWindow(f.fleet)
+		quiet := min(window/7, f.every()) // lets the nodes send the change to the other instances first
+		if err := f.use(ctx, next); err != nil {
+			f.warn(ctx, err)
+			poll = retrySoon(poll)
+		} else if f.deferred.IsZero() {
+			f.deferred = time.Now().Add(quiet + rand.N(window))
+		}
+		if wait(ctx, quiet) != nil {
+			break
 		}
 	}
 	return poll
+}
+
+// confirmationWindow spreads the confirmations of instances that were woken together, at 500 a second.
+func confirmationWindow(instances int) time.Duration {
+	const maxInstances = 10_000
+	return time.Duration(min(max(instances, 1), maxInstances)) * 2 * time.Millisecond
 }
 
 func (f *Follower) every() time.Duration {
@@ -120,12 +163,30 @@ func (f *Follower) Step(ctx context.Context) (*wire.Confirmed, error) {
 	if err != nil {
 		return nil, fmt.Errorf("look at the trust set: %w", err)
 	}
-	f.latest = taggedTrustSet{claims, etag}
-	if claims.Digest != f.digest {
-		if err := f.install(ctx, claims); err != nil {
-			return nil, err
-		}
+	if err := f.use(ctx, taggedTrustSet{claims, etag}); err != nil {
+		return nil, err
 	}
+	return f.confirmIfDue(ctx)
+}
+
+// use installs a trust set, unless it is in use.
+func (f *Follower) use(ctx context.Context, set taggedTrustSet) error {
+	if f.latest = set; set.Digest == f.digest {
+		return nil
+	}
+	err := f.install(ctx, set.TrustSetClaims)
+	if err != nil {
+		f.deferred = time.Time{} // a failed installation leaves nothing to confirm
+	}
+	return err
+}
+
+func (f *Follower) confirmIfDue(ctx context.Context) (_ *wire.Confirmed, err error) {
+	if time.Now().Before(f.deferred) {
+		return nil, nil
+	}
+	f.deferred = time.Time{}
+	claims := f.latest
 	if time.Now().Before(f.next) && claims.NextAlgorithmOf <= f.tested {
 		return nil, nil
 	}
@@ -144,7 +205,7 @@ func (f *Follower) Step(ctx context.Context) (*wire.Confirmed, error) {
 	if err != nil {
 		return nil, err
 	}
-	f.tested = claims.NextAlgorithmOf
+	f.tested, f.fleet = claims.NextAlgorithmOf, done.Expect
 	f.schedule(done)
 	return done, nil
 }

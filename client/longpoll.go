@@ -46,7 +46,7 @@ func (c *Client) longPoll(ctx context.Context, cl *call, nodes []string, etag st
 			return err
 		}
 		// A node that stops releases all its verifiers at once. Spread their new connections.
-		pause := r.after + rand.N(max(min(waited, time.Until(deadline)), 1))
+		pause := r.after + rand.N(max(min(waited, time.Until(deadline), defaultLook), 1))
 		if nodes = nodes[1:]; len(nodes) == 0 || time.Until(deadline) < pause+dialTimeout {
 			break // another attempt could delay the caller's poll
 		}
@@ -84,7 +84,7 @@ func (c *Client) awaitTrustSet(ctx context.Context, key string, last taggedTrust
 		if err != nil {
 			return err
 		}
-		_, claims, err := VerifyTrustSet(string(body), Expect{Roots: view.roots, view: view, Cluster: c.cfg.Cluster,
+		_, claims, err := VerifyTrustSet(string(body), Expect{Roots: view.roots, view: view, lastSigner: &c.lastSigner, Cluster: c.cfg.Cluster,
 			Subject: wire.TrustSetSubject(key), Epoch: last.Position.Epoch, Index: max(asked.index, last.Position.Index), Skew: c.cfg.Skew})
 		if err != nil {
 			return err

@@ -43,10 +43,7 @@ func TestFollowerWaitsForChanges(t *testing.T) {
 				old := httptest.NewRecorder()
 				cluster.publish(old, httptest.NewRequest(http.MethodGet, "/", nil))
 				cluster.rotate(p256(t))
-				etag := func() (tag string) {
-					cluster.now(func() { tag = `"` + digestOf(cluster.jwks) + `"` })
-					return tag
-				}
+				etag := cluster.etag
 				var requests atomic.Int64
 				cluster.public = startNode(t, func(w http.ResponseWriter, r *http.Request) {
 					requests.Add(1)
@@ -174,4 +171,45 @@ func TestCallOutlastsHandshakeQueue(t *testing.T) {
 			t.Error(err)
 		}
 	})
+}
+
+func TestFollowerSpreadsAndRetriesConfirmations(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := newFakeCluster(t)
+		cluster.answer = func(c *wire.Confirmed) { c.Expect = 10_000 }
+		cluster.public = startNode(t, func(w http.ResponseWriter, r *http.Request) {
+			if !holdUntilChanged(w, r, cluster.etag) {
+				w.Header().Set("ETag", cluster.etag())
+				cluster.locked(cluster.publish)(w, r)
+			}
+		})
+		f, _ := cluster.follow(t)
+		f.Every = time.Hour
+		ctx, stop := context.WithCancel(t.Context())
+		done := make(chan error)
+		go func() { done <- f.Run(ctx) }()
+		defer func() { stop(); <-done }()
+		expect := func(after time.Duration, want int) {
+			t.Helper()
+			time.Sleep(after)
+			if n := len(cluster.confirmations()); n != want {
+				t.Fatalf("%d confirmations, want %d", n, want)
+			}
+		}
+		expect(time.Second, 1)
+		cluster.rotate(p256(t))
+		expect(2*time.Second, 1)
+		expect(23*time.Second, 2)
+
+		cluster.now(func() { cluster.refuse = wire.Busy })
+		cluster.rotate(p256(t))
+		expect(2*time.Minute, 2)
+		cluster.now(func() { cluster.refuse = "" })
+		expect(35*time.Second, 3)
+	})
+}
+
+func (cluster *fakeCluster) etag() (tag string) {
+	cluster.now(func() { tag = `"` + digestOf(cluster.jwks) + `"` })
+	return tag
 }

@@ -28,6 +28,10 @@ const (
 	longestAway  = time.Minute
 	recheckAfter = 100 * time.Millisecond // doubles each time
 	maxRechecks  = 5
+
+	// A comparison opens two connections to every listener. Thousands of verifiers must not do that
+	// every minute, or all together when a node is slow. They compare after about this many calls.
+	verifierCalls = 128
 )
 
 // distances has what a client knows about its nodes' distances. It is safe for concurrent use.
@@ -38,6 +42,9 @@ type distances struct {
 	nodes  map[string]*distance
 	next   time.Time // when the nodes are compared again; zero = no call was made yet
 	active bool      // they are being compared
+
+	verifier  bool // the client waits for changes
+	callsLeft int  // until a verifier may compare again
 
 	rechecks  int       // since the last regular comparison
 	recheckAt time.Time // the earliest time for the next one
@@ -69,6 +76,13 @@ func (d *distances) connect(ctx context.Context, network, addr string) (net.Conn
 		}
 	}
 	return c, err
+}
+
+// markVerifier makes comparisons rare unless the client is busy.
+func (d *distances) markVerifier() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.verifier = true
 }
 
 // compared reports whether the nodes have been compared. The caller holds the mutex.
@@ -104,7 +118,9 @@ func (d *distances) sort(list []string) {
 			nearest = n.trip
 		}
 	}
-	if !d.active && !now.Before(d.next) {
+	d.callsLeft = max(d.callsLeft-1, 0)
+	if !d.active && !now.Before(d.next) && (!d.verifier || d.callsLeft == 0) {
+		d.callsLeft = verifierCalls/2 + rand.N(verifierCalls)
 		d.active, d.rechecks = true, 0
 		go d.compare(false)
 	}
@@ -131,6 +147,8 @@ func (n *distance) compare(o *distance, nearest time.Duration) int {
 	switch {
 	case mine != its:
 		return cmp.Compare(mine, its)
+	case n.away:
+		return n.until.Compare(o.until)
 	case mine == 0:
 		return cmp.Compare(n.order, o.order)
 	}
@@ -246,7 +264,7 @@ func (n *distance) fail(now time.Time) {
 func (d *distances) failed(base string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if n := d.nodes[base]; n != nil && !n.away {
+	if n := d.nodes[base]; n != nil && (!n.away || d.verifier) {
 		n.fail(time.Now())
 		if n.until.Before(d.next) {
 			d.next = n.until

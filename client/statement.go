@@ -12,6 +12,7 @@ import (
 	"math/big"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -33,7 +34,8 @@ type Expect struct {
 	// refused with ErrWentBack, one from another epoch with *EpochChanged. Epoch 0 = none.
 	Epoch, Index uint64
 
-	view *memberView // of the client that sent the request; nil = only Roots is known
+	view       *memberView                      // of the client that sent the request; nil = only Roots is known
+	lastSigner *atomic.Pointer[statementSigner] // that client's cache; set with view
 }
 
 // VerifyStatus verifies a signed status answer and returns its claims. It asks no server: the
@@ -103,14 +105,11 @@ func (e *Expect) authentic(jws, typ string, limit int, read func(payload []byte)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrForged, err)
 	}
-	var memberCAs []*x509.Certificate
-	if e.view != nil {
-		memberCAs = e.view.memberCAs
-	}
-	node, cluster, err := s.signer(e.Roots, memberCAs, now)
+	signer, err := e.signerOf(s, now)
 	if err != nil {
 		return err
 	}
+	node, cluster := signer.node, signer.cluster
 	if err := s.checkSignature(); err != nil {
 		return err
 	}
@@ -209,38 +208,63 @@ func parseStatement(jws, typ string, limit int) (s signedStatement, err error) {
 	return s, nil
 }
 
+// A statementSigner is a verified status certificate.
+type statementSigner struct {
+	view          *memberView // that accepted it
+	leaf, root    *x509.Certificate
+	node, cluster string
+}
+
+// signerOf caches the last certificate with the member list that accepted it, which halves the cost of
+// a poll.
+func (e *Expect) signerOf(s signedStatement, now time.Time) (*statementSigner, error) {
+	if e.view == nil {
+		return s.signer(e.Roots, nil, now)
+	}
+	valid := func(c *x509.Certificate) bool { return !now.Before(c.NotBefore) && !now.After(c.NotAfter) }
+	if last := e.lastSigner.Load(); last != nil && last.view == e.view && last.leaf.Equal(s.chain[0]) && valid(last.leaf) && valid(last.root) {
+		return last, nil
+	}
+	signer, err := s.signer(e.Roots, e.view.memberCAs, now)
+	if err == nil {
+		signer.view = e.view
+		e.lastSigner.Store(signer)
+	}
+	return signer, err
+}
+
 // signer verifies that the statement's certificate is for a member's status key, by a CA
 // instance among the roots. It uses only the first certificate of x5c; the others are for
 // other libraries.
-func (s *signedStatement) signer(roots *x509.CertPool, memberCAs []*x509.Certificate, now time.Time) (node, cluster string, err error) {
+func (s *signedStatement) signer(roots *x509.CertPool, memberCAs []*x509.Certificate, now time.Time) (*statementSigner, error) {
 	leaf := s.chain[0]
 	root, err := nodetrust.Verify(leaf, x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool(), CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}, memberCAs)
 	var invalid x509.CertificateInvalidError
 	switch {
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
-		return "", "", fmt.Errorf("%w: its certificate is valid from %s to %s, and it is %s here", ErrExpired, wire.AsTime(leaf.NotBefore), wire.AsTime(leaf.NotAfter), wire.AsTime(now))
+		return nil, fmt.Errorf("%w: its certificate is valid from %s to %s, and it is %s here", ErrExpired, wire.AsTime(leaf.NotBefore), wire.AsTime(leaf.NotAfter), wire.AsTime(now))
 	case err != nil:
-		return "", "", fmt.Errorf("%w: its certificate: %w", ErrForged, err)
+		return nil, fmt.Errorf("%w: its certificate: %w", ErrForged, err)
 	}
 	usage := []asn1.ObjectIdentifier{lifecycle.StatusUsage()}
 	if leaf.IsCA || len(leaf.ExtKeyUsage) > 0 || !slices.EqualFunc(leaf.UnknownExtKeyUsage, usage, asn1.ObjectIdentifier.Equal) || leaf.KeyUsage&x509.KeyUsageDigitalSignature == 0 {
-		return "", "", fmt.Errorf("%w: its certificate is not one for status answers", ErrForged)
+		return nil, fmt.Errorf("%w: its certificate is not one for status answers", ErrForged)
 	}
 	if len(leaf.URIs) != 1 {
-		return "", "", fmt.Errorf("%w: its certificate names %d subjects", ErrForged, len(leaf.URIs))
+		return nil, fmt.Errorf("%w: its certificate names %d subjects", ErrForged, len(leaf.URIs))
 	}
 	rest, ok := strings.CutPrefix(leaf.URIs[0].String(), "chancery://")
 	parts := strings.Split(rest, "/")
 	if !ok || len(parts) != 3 || parts[1] != "status" || lifecycle.CheckNodeID(lifecycle.NodeID(parts[2])) != nil {
-		return "", "", fmt.Errorf("%w: its certificate names no node's status key", ErrForged)
+		return nil, fmt.Errorf("%w: its certificate names no node's status key", ErrForged)
 	}
 	// A CA instance belongs to one cluster, which its certificate names. Without this check,
 	// a bundle with the CAs of two clusters would let one cluster make statements for the
 	// other.
 	if org := root.Subject.Organization; len(org) != 1 || org[0] != "chancery "+parts[0] {
-		return "", "", fmt.Errorf("%w: its certificate is of cluster %.40q, its CA is not", ErrForged, parts[0])
+		return nil, fmt.Errorf("%w: its certificate is of cluster %.40q, its CA is not", ErrForged, parts[0])
 	}
-	return parts[2], parts[0], nil
+	return &statementSigner{leaf: leaf, root: root, node: parts[2], cluster: parts[0]}, nil
 }
 
 func (s *signedStatement) checkSignature() error {

@@ -18,6 +18,7 @@ import (
 	"math/big"
 	"net/url"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -359,13 +360,34 @@ func TestStatusOfRemovedNodeIsRejected(t *testing.T) {
 	leaderCA, otherCA, ownCA := caOf("11111111"), caOf("22222222"), caOf(ourNode)
 	s := signedStatement{chain: []*x509.Certificate{leader.issue(leader.leaf, leaderCA, leader.key.Public())}}
 	all, remaining := []*x509.Certificate{leaderCA, otherCA, ownCA}, []*x509.Certificate{leaderCA, otherCA}
-	if _, _, err := s.signer(poolOf(all), nil, today); err != nil {
+	if _, err := s.signer(poolOf(all), nil, today); err != nil {
 		t.Errorf("a member: %v", err)
 	}
-	if _, _, err := s.signer(poolOf(remaining), nil, today); !errors.Is(err, ErrForged) || !isUnknownCA(err) {
+	if _, err := s.signer(poolOf(remaining), nil, today); !errors.Is(err, ErrForged) || !isUnknownCA(err) {
 		t.Errorf("not in the bundle: got %v", err)
 	}
-	if _, _, err := s.signer(poolOf(all), remaining, today); !errors.Is(err, ErrForged) {
+	if _, err := s.signer(poolOf(all), remaining, today); !errors.Is(err, ErrForged) {
 		t.Errorf("not in the member list: got %v", err)
+	}
+}
+
+func TestCachedSignerIsCheckedAgain(t *testing.T) {
+	ca, other := newStatusCA(t, ourCluster), newStatusCA(t, ourCluster)
+	by := func(ca *statusCA) signedStatement {
+		return signedStatement{chain: []*x509.Certificate{ca.issue(ca.leaf, ca.cert, ca.key.Public())}}
+	}
+	e, good := Expect{Roots: ca.pool(), view: viewOfPool(ca.pool()), lastSigner: new(atomic.Pointer[statementSigner])}, by(ca)
+	for _, tc := range []struct {
+		s    signedStatement
+		at   time.Time
+		want error
+	}{{good, today, nil}, {by(other), today, ErrForged}, {good, today, nil}, {good, ca.leaf.NotAfter.Add(time.Second), ErrExpired}} {
+		if _, err := e.signerOf(tc.s, tc.at); !errors.Is(err, tc.want) {
+			t.Errorf("got %v, want %v", err, tc.want)
+		}
+	}
+	e.Roots, e.view = other.pool(), viewOfPool(other.pool())
+	if _, err := e.signerOf(good, today); !errors.Is(err, ErrForged) {
+		t.Errorf("after the CA has left the member list: %v", err)
 	}
 }

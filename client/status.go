@@ -118,7 +118,7 @@ func (c *Client) attested(ctx context.Context, path, subject string, opts []Opti
 		if err != nil {
 			return err
 		}
-		at, final, err := judge(body, Expect{Roots: view.roots, view: view, Cluster: c.cfg.Cluster, Subject: subject, Nonce: nonce, Epoch: asked.epoch, Index: asked.index, Skew: c.cfg.Skew})
+		at, final, err := judge(body, Expect{Roots: view.roots, view: view, lastSigner: &c.lastSigner, Cluster: c.cfg.Cluster, Subject: subject, Nonce: nonce, Epoch: asked.epoch, Index: asked.index, Skew: c.cfg.Skew})
 		if err != nil {
 			return err
 		}
@@ -148,6 +148,7 @@ func (c *Client) attested(ctx context.Context, path, subject string, opts []Opti
 			}
 			switch {
 			case r.err == nil && done:
+				c.trips.worked(base)
 				c.preferPublic(base)
 				return nil
 			case r.err != nil && !r.retry:
