@@ -15,6 +15,10 @@ import (
 // request begins with it.
 const recordHandshake = 0x16
 
+// handshakeTimeouts is the time for a client's part of the handshake, in header timeouts. A proxy that
+// opens thousands of connections is slow on each, and one that is dropped comes back. Waiting holds no slot.
+const handshakeTimeouts = 4
+
 // admissionListener returns every connection as an *admission.Conn.
 type admissionListener struct{ net.Listener }
 
@@ -43,7 +47,7 @@ type tlsListener struct {
 }
 
 func newTLSListener(l net.Listener, o ServerOptions, conns *connections) *tlsListener {
-	b := &tlsListener{Listener: l, options: o, handshakes: admission.NewHandshakes(o.HeaderTimeout), conns: conns, ready: make(chan net.Conn), failed: make(chan error)}
+	b := &tlsListener{Listener: l, options: o, handshakes: admission.NewHandshakes(handshakeTimeouts * o.HeaderTimeout), conns: conns, ready: make(chan net.Conn), failed: make(chan error)}
 	b.ctx, b.cancel = context.WithCancel(context.Background())
 	return b
 }
@@ -100,7 +104,7 @@ func (b *tlsListener) listen(raw *admission.Conn) {
 
 func (b *tlsListener) negotiate(raw *admission.Conn) (net.Conn, error) {
 	if b.options.PlainToo {
-		if first, err := raw.Peek(b.options.HeaderTimeout); err != nil || first != recordHandshake {
+		if first, err := raw.Peek(handshakeTimeouts * b.options.HeaderTimeout); err != nil || first != recordHandshake {
 			return raw, err
 		}
 	}

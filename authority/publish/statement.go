@@ -55,7 +55,7 @@ type loadedStatusKey struct {
 }
 
 // signWait is how long a statement waits for its turn.
-const signWait = 200 * time.Millisecond
+const signWait = 2 * time.Second
 
 // NewAttestor makes an Attestor without a key. It uses at most half of the processors,
 // because anybody may ask for statements, and callers need signatures at the same time.
@@ -132,7 +132,7 @@ func Enter(ctx context.Context, slots chan struct{}) error {
 	default: // no timer is needed
 	}
 	// Calling ctx.Done would return the request's admission slot, and move the listener's whole queue
-	// here, where the timeout is much shorter.
+	// here, where the timeout is shorter.
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("wait to sign a statement: %w", err)
 	}

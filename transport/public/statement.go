@@ -177,13 +177,6 @@ var joseType = []string{wire.TypeJOSE}
 // verifier can check it with the cluster's CA bundle. It is made only from a fresh state,
 // because it calls all its keys good.
 func (c *call) signedSet() error {
-	f, err := c.freshness()
-	if err != nil {
-		return err
-	}
-	if f.Level == ledger.Stale {
-		return wire.Errorf(wire.Invalid, "%s: a trust set is not signed out of an old state", wire.HeaderConsistency).WithHint("ask for bounded")
-	}
 	key, err := keyName(c.r)
 	if err != nil {
 		return err
@@ -197,6 +190,17 @@ func (c *call) signedSet() error {
 		return signedSetETag(set, nextAlgorithmOf(v, key)), nil
 	}); err != nil {
 		return err
+	}
+	return c.sendSignedSet(key)
+}
+
+func (c *call) sendSignedSet(key lifecycle.KeyID) error {
+	f, err := c.freshness()
+	if err != nil {
+		return err
+	}
+	if f.Level == ledger.Stale {
+		return wire.Errorf(wire.Invalid, "%s: a trust set is not signed out of an old state", wire.HeaderConsistency).WithHint("ask for bounded")
 	}
 	snap, err := c.reader.Read(c.r.Context(), f)
 	if err != nil {

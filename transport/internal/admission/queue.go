@@ -23,6 +23,10 @@ var ErrBusy = errors.New("too many requests are queued")
 // maxQueued bounds the memory of one queue, because an HTTP/2 connection carries many requests.
 const maxQueued = 20_000
 
+// maxResuming is how much started work may be waiting for a slot when new work is admitted. A download
+// over TLS takes hundreds of steps, and would slow down with every one that joins it.
+const maxResuming = 32
+
 // processorSlots is the size of a queue for work that only computes. A single slot would stall the
 // queue whenever the operating system preempts its holder.
 func processorSlots() int { return max(2, cpu.Half()) }
@@ -30,10 +34,11 @@ func processorSlots() int { return max(2, cpu.Half()) }
 // A queue grants slots in the order of arrival. Work that has started takes precedence, so that
 // under overload some of it finishes instead of all of it timing out.
 type queue struct {
-	slots   chan struct{}
-	head    chan struct{} // held by the one new arrival that competes for a slot
-	queued  atomic.Int64
-	timeout time.Duration
+	slots    chan struct{}
+	head     chan struct{} // held by the one new arrival that competes for a slot
+	queued   atomic.Int64
+	resuming atomic.Int64
+	timeout  time.Duration
 }
 
 func newQueue(slots int, timeout time.Duration) *queue {
@@ -68,10 +73,19 @@ func (q *queue) acquire(ctx context.Context) error {
 		return err
 	}
 	defer func() { <-q.head }()
-	return enter(q.slots)
+	for {
+		if err := enter(q.slots); err != nil || q.resuming.Load() <= maxResuming {
+			return err
+		}
+		q.release()
+	}
 }
 
 // resume waits for a slot for the next step of work that acquire has admitted.
-func (q *queue) resume() { q.slots <- struct{}{} }
+func (q *queue) resume() {
+	q.resuming.Add(1)
+	q.slots <- struct{}{}
+	q.resuming.Add(-1)
+}
 
 func (q *queue) release() { <-q.slots }
