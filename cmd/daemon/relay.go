@@ -20,7 +20,8 @@ const (
 func newRelayTransport(c *tls.Config, dial tlsmux.DialFunc) *http.Transport {
 	return &http.Transport{
 		TLSClientConfig: asMember(c), DialContext: dial, TLSHandshakeTimeout: relayConnectTimeout,
-		MaxIdleConnsPerHost: 64, IdleConnTimeout: 50 * time.Second,
+		MaxIdleConnsPerHost: 512, // a fleet's confirmations end in batches of hundreds
+		IdleConnTimeout:     50 * time.Second,
 	}
 }
 

@@ -206,6 +206,7 @@ func (d *Daemon) start(ctx context.Context) (err error) {
 	d.background(func() { d.acmeRing.Follow(background, d.node, d.secretsOf(verbACMESecret)) })
 	d.background(func() { d.tendSpace(background) })
 	d.background(func() { d.forecastDisk(background) })
+	d.background(func() { tuneGC(background) })
 	d.background(func() { d.showStatus(background) })
 	return d.startListeners(background)
 }
