@@ -4,10 +4,11 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"net"
+	"net/http"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -49,9 +50,10 @@ type followerReport struct {
 
 // verifier is one machine of the fleet.
 type verifier struct {
-	follower client.Follower
-	stop     func() // ends Follower.Run and waits for it
-	dropped  atomic.Int64
+	follower   client.Follower
+	stop       func() // ends Follower.Run and waits for it
+	dropped    atomic.Int64
+	onResponse atomic.Pointer[context.CancelFunc]
 
 	mu         sync.Mutex // guards what follows
 	conns      map[*verifierConn]bool
@@ -73,9 +75,14 @@ func runFollowers([]string) error {
 				all = append(all, v)
 				group.Go(func() error { return v.start(spec, spec.First+n) })
 			}
+			if err := group.Wait(); err != nil {
+				return r, err
+			}
 		}
 		for _, v := range all {
 			switch command {
+			case startFollowers:
+				group.Go(func() error { return v.settle(spec) })
 			case reconnectFollowers:
 				group.Go(func() error {
 					if v.reconnect(spec) {
@@ -101,7 +108,7 @@ func runFollowers([]string) error {
 
 func (v *verifier) start(spec followerSpec, n int) error {
 	rotated := func(addrs []string) []string { return slices.Concat(addrs[n%nodes:], addrs[:n%nodes]) }
-	c, err := client.New(client.Config{Addrs: rotated(spec.API), Public: rotated(spec.Public), CAFile: spec.CAFile, CacheDir: spec.CacheDir, Token: spec.Token, Dial: v.dial})
+	c, err := client.New(client.Config{Addrs: rotated(spec.API), Public: rotated(spec.Public), CAFile: spec.CAFile, CacheDir: spec.CacheDir, Token: spec.Token, Dial: v.dial, OnAnswer: v.responded})
 	if err != nil {
 		return err
 	}
@@ -112,6 +119,17 @@ func (v *verifier) start(spec followerSpec, n int) error {
 		err = eventually(ctx, func() error { return c.RefreshMembers(ctx) })
 	}
 	v.disconnect(spec.API)
+	return err
+}
+
+// settle lets the client select its nearest node, as it does in its first minute, and closes the
+// connections that the idle timeout would.
+func (v *verifier) settle(spec followerSpec) error {
+	v.follower.Client.Addrs()
+	time.Sleep(100 * time.Millisecond)
+	v.disconnect(spec.Public)
+	ctx := context.Background()
+	err := eventually(ctx, func() error { _, err := v.follower.Step(ctx); return err })
 	v.follow()
 	return err
 }
@@ -123,24 +141,23 @@ func (v *verifier) follow() {
 	v.stop = func() { cancel(); <-done }
 }
 
-// reconnect bypasses the Follower's jitter, so that all connections arrive together. After a failure,
-// it pauses like a Follower with the default interval. It reports whether it got the trust set.
+// reconnect restarts the Follower, which bypasses its jitter, so that all connections arrive together.
+// It reports whether a node has responded.
 func (v *verifier) reconnect(spec followerSpec) bool {
 	v.stop()
 	v.disconnect(slices.Concat(spec.API, spec.Public))
 	v.dropped.Store(0)
 	ctx, cancel := context.WithTimeout(context.Background(), reconnectTimeout)
 	defer cancel()
-	for {
-		if _, _, err := v.follower.Client.TrustSet(ctx, fleetKey); err == nil {
-			v.follow()
-			return true
-		}
-		select {
-		case <-ctx.Done():
-			return false
-		case <-time.After(9*time.Second + rand.N(time.Second)):
-		}
+	v.onResponse.Store(&cancel)
+	v.follow()
+	<-ctx.Done()
+	return errors.Is(ctx.Err(), context.Canceled)
+}
+
+func (v *verifier) responded(string, http.Header) {
+	if notify := v.onResponse.Load(); notify != nil {
+		(*notify)()
 	}
 }
 

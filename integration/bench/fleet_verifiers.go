@@ -41,9 +41,8 @@ func (fs followers) tell(command followerCommand) (sum followerReport, err error
 	return sum, err
 }
 
-// followKey measures verifiers that follow one key: while they wait, when the key is replaced, when it
-// is revoked, and when they all reconnect.
-func (f *fleet) followKey() error {
+// followKey starts verifiers that follow one key, measures them while they wait, and calls next.
+func (f *fleet) followKey(next func(followers) error) error {
 	spec, err := f.registerFleet()
 	if err != nil {
 		return err
@@ -61,12 +60,19 @@ func (f *fleet) followKey() error {
 	if err := f.waitingMemory(fs); err != nil {
 		return err
 	}
-	if err := f.propagate(fs, "replaced", 1, func() error {
+	return next(fs)
+}
+
+// replaceFollowedKey makes every verifier prove a new key.
+func (f *fleet) replaceFollowedKey(fs followers) error {
+	return f.propagate(fs, "replaced", 1, func() error {
 		_, err := f.client.Replace(f.ctx, fleetKey, wire.Replace{Emergency: true, Reason: lifecycle.KeyCompromise})
 		return err
-	}); err != nil {
-		return err
-	}
+	})
+}
+
+// revokeFollowedKey measures a revocation, and then makes all verifiers reconnect.
+func (f *fleet) revokeFollowedKey(fs followers) error {
 	if err := f.propagate(fs, "revoked", 0, func() error {
 		_, err := f.client.Revoke(f.ctx, fleetKey, wire.Revoke{Reason: lifecycle.KeyCompromise})
 		return err

@@ -113,7 +113,9 @@ func run() error {
 		name string
 		run  func() error
 	}{{"reports", b.reports}, {"gate", b.gate}, {"driver", b.driver}, {"sign", b.sign}, {"sign-shared", b.signShared}, {"apart", b.apart}, {"read", b.read}, {"write", b.write}, {"strict", b.strict}, {"fence", b.fence}, {"emergency", b.emergency}, {"fail", b.fail}, {"issue", b.issue}, {"issue-shared", b.issueShared}, {"acme", b.acme}, {"ocsp", b.ocsp}, {"revoke", b.revoke}, {"pkistate", b.pkiState}, {"backup", b.backups}, {"signed", b.signedChanges}, {"mldsa", b.signMLDSA}, {"devices", b.devices}, {"storm", b.storm}, {"journal", b.journalGrowth}, {"history", b.historyGrowth},
-		{"fleet-verifiers", b.onFleet("verifiers", (*fleet).followKey)}, {"fleet-crl", b.onFleet("crl", (*fleet).fetchCRLs)}, {"fleet-routes", b.onFleet("routes", (*fleet).floodRoutes)}} {
+		{"fleet-verifiers", b.onFleet("verifiers", func(f *fleet) error { return f.followKey(f.revokeFollowedKey) })},
+		{"fleet-replace", b.onFleet("replace", func(f *fleet) error { return f.followKey(f.replaceFollowedKey) })},
+		{"fleet-crl", b.onFleet("crl", (*fleet).fetchCRLs)}, {"fleet-routes", b.onFleet("routes", (*fleet).floodRoutes)}} {
 		if slices.Contains(groups, g.name) {
 			if err := g.run(); err != nil {
 				return fmt.Errorf("measure %s: %w", g.name, err)
