@@ -31,8 +31,9 @@ type Response struct {
 	Signers []wire.CRLSigner
 	Err     error // CRLs can still contain what arrived before the error
 
-	url *url.URL
-	ip  string // empty behind a proxy
+	url     *url.URL
+	ip      string // empty behind a proxy
+	retried bool   // a Follower has queried the server again after a failure
 }
 
 // A Downloader fetches CRLs from every server behind some URLs.

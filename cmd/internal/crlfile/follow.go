@@ -58,9 +58,12 @@ func (f Follower) runInterval(ctx context.Context) {
 			return
 		case <-time.After(delay - rand.N(delay/2)):
 		}
-		download, stop := context.WithTimeout(ctx, f.Timeout)
+		download, stop := context.WithTimeout(interval, f.Timeout)
 		f.refresh(download, responses)
 		stop()
+		if interval.Err() != nil {
+			return // the poll is due
+		}
 	}
 }
 
@@ -70,11 +73,14 @@ func (f Follower) awaitAny(ctx context.Context, responses []*Response) {
 	defer wake()
 	var waiting sync.WaitGroup
 	for _, r := range responses {
+		if r.Err != nil && r.retried {
+			continue // it may stall every download, which delays the other servers
+		}
 		waiting.Go(func() {
 			s := f.server(r, wire.MaxHold+responseTimeout)
 			defer s.client.CloseIdleConnections()
 			if s.awaitChange(ctx, r.Err != nil) {
-				r.Err = nil // it is reachable again
+				r.retried, r.Err = r.retried || r.Err != nil, nil
 				wake()
 			}
 		})
@@ -94,7 +100,7 @@ func (s *server) awaitChange(ctx context.Context, failed bool) bool {
 			case <-ctx.Done():
 				return false
 			case <-time.After(backoff - rand.N(backoff/2)):
-				backoff *= 2
+				backoff = min(2*backoff, wire.MaxHold)
 			}
 		}
 		began, wait := time.Now(), min(time.Until(deadline), wire.MaxHold).Truncate(time.Second)
@@ -118,6 +124,8 @@ func (s *server) awaitChange(ctx context.Context, failed bool) bool {
 		if early && !failed && resp.Header.Get("Preference-Applied") == "" {
 			return false
 		}
-		failed = early
+		if failed = early; !failed {
+			backoff = firstBackoff
+		}
 	}
 }
