@@ -68,6 +68,7 @@ const (
 // Run polls until ctx ends, and then returns nil. It logs errors and tries again.
 func (f *Follower) Run(ctx context.Context) error {
 	f.Client.trips.markVerifier()
+	defer func() { f.deferred = time.Time{} }() // a later Step confirms at once
 	// If a fleet abandoned its queued handshakes, each retry would add to the queue.
 	ctx = context.WithValue(ctx, handshakeTimeoutKey{}, queuedHandshakeTimeout)
 	for ctx.Err() == nil {
@@ -127,14 +128,14 @@ func (f *Follower) installChanges(ctx context.Context, poll time.Time) time.Time
 			return retrySoon(poll)
 		}
 		window := confirmationWindow(f.fleet)
-		quiet := min(window/7, f.every()) // lets the nodes send the change to the other instances first
+		quiet := window / 7 // lets the nodes send the change to the other instances first
 		if err := f.use(ctx, next); err != nil {
 			f.warn(ctx, err)
 			poll = retrySoon(poll)
 		} else if f.deferred.IsZero() {
 			f.deferred = time.Now().Add(quiet + rand.N(window))
 		}
-		if wait(ctx, quiet) != nil {
+		if wait(ctx, min(quiet, time.Until(poll))) != nil {
 			break
 		}
 	}

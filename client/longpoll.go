@@ -41,7 +41,9 @@ func (c *Client) longPoll(ctx context.Context, cl *call, nodes []string, etag st
 			if waited >= cl.hold*9/10 { // the node's clock may run faster
 				continue
 			}
-			err = errNoLongPoll
+			if err = errNoLongPoll; waited > time.Second {
+				err = errors.New("the node has stopped waiting")
+			}
 		} else if !r.retry || errors.Is(err, errNoLongPoll) {
 			return err
 		}

@@ -30,8 +30,10 @@ const (
 	maxRechecks  = 5
 
 	// A comparison opens two connections to every listener. Thousands of verifiers must not do that
-	// every minute, or all together when a node is slow. They compare after about this many calls.
+	// every minute, or all together when a node is slow. They compare after about this many calls,
+	// or this long after a comparison was due.
 	verifierCalls = 128
+	verifierDelay = 10 * time.Minute
 )
 
 // distances has what a client knows about its nodes' distances. It is safe for concurrent use.
@@ -119,7 +121,7 @@ func (d *distances) sort(list []string) {
 		}
 	}
 	d.callsLeft = max(d.callsLeft-1, 0)
-	if !d.active && !now.Before(d.next) && (!d.verifier || d.callsLeft == 0) {
+	if !d.active && !now.Before(d.next) && (!d.verifier || d.callsLeft == 0 || now.Sub(d.next) > verifierDelay) {
 		d.callsLeft = verifierCalls/2 + rand.N(verifierCalls)
 		d.active, d.rechecks = true, 0
 		go d.compare(false)
