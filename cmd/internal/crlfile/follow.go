@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -52,14 +53,12 @@ func (f Follower) runInterval(ctx context.Context) {
 		if f.Install(responses) {
 			delay = firstDelay
 		}
-		f.awaitAny(interval, responses)
-		select {
-		case <-interval.Done():
+		changed := f.awaitAny(interval, responses, delay-rand.N(delay/2))
+		if interval.Err() != nil {
 			return
-		case <-time.After(delay - rand.N(delay/2)):
 		}
 		download, stop := context.WithTimeout(interval, f.Timeout)
-		f.refresh(download, responses)
+		f.refresh(download, changed)
 		stop()
 		if interval.Err() != nil {
 			return // the poll is due
@@ -67,12 +66,14 @@ func (f Follower) runInterval(ctx context.Context) {
 	}
 }
 
-// awaitAny returns when a server reports a change, or ctx ends.
-func (f Follower) awaitAny(ctx context.Context, responses []*Response) {
+// awaitAny returns the servers that report a change within delay of the first. The others may be
+// silent, and must not hold up the download. It also returns when ctx ends.
+func (f Follower) awaitAny(ctx context.Context, responses []*Response, delay time.Duration) []*Response {
+	changed := make([]*Response, len(responses))
 	ctx, wake := context.WithCancel(ctx)
 	defer wake()
 	var waiting sync.WaitGroup
-	for _, r := range responses {
+	for i, r := range responses {
 		if r.Err != nil && r.retried {
 			continue // it may stall every download, which delays the other servers
 		}
@@ -81,12 +82,14 @@ func (f Follower) awaitAny(ctx context.Context, responses []*Response) {
 			defer s.client.CloseIdleConnections()
 			if s.awaitChange(ctx, r.Err != nil) {
 				r.retried, r.Err = r.retried || r.Err != nil, nil
-				wake()
+				changed[i] = r
+				time.AfterFunc(delay, wake)
 			}
 		})
 	}
 	<-ctx.Done()
 	waiting.Wait()
+	return slices.DeleteFunc(changed, func(r *Response) bool { return r == nil })
 }
 
 // awaitChange reports whether the server's CRLs change before ctx's deadline. It reconnects after a

@@ -16,11 +16,12 @@ func TestFollower(t *testing.T) {
 		within      time.Duration
 		maxRequests int
 	}{
-		"node":            {nil, time.Second, 30},
-		"does not wait":   {status(304), time.Minute, 30},
-		"fails":           {status(503), time.Minute, 70},
-		"restarts":        {nil, time.Second, 35},
-		"dead connection": {stall, time.Minute, 30},
+		"node":                    {nil, time.Second, 30},
+		"does not wait":           {status(304), time.Minute, 30},
+		"fails":                   {status(503), time.Minute, 70},
+		"restarts":                {nil, time.Second, 35},
+		"other node falls silent": {nil, time.Second, 30},
+		"dead connection":         {stall, time.Minute, 30},
 		"cache": {func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Etag", "W/"+r.Header.Get("If-None-Match"))
 		}, time.Minute, 30},
@@ -31,7 +32,15 @@ func TestFollower(t *testing.T) {
 			defer cancel()
 			restart := time.Now().Add(publishAfter - 40*time.Second)
 			before, after := f.node(1), f.node(2)
-			d, urls := f.connect(stall, func(w http.ResponseWriter, r *http.Request) {
+			silence := time.Now().Add(publishAfter - 10*time.Second)
+			other := func(w http.ResponseWriter, r *http.Request) {
+				if name == "other node falls silent" && time.Now().Before(silence) && r.Header.Get("Prefer") == "" {
+					before(w, r)
+				} else {
+					stall(w, r)
+				}
+			}
+			d, urls := f.connect(other, func(w http.ResponseWriter, r *http.Request) {
 				f.count("request")
 				if down := time.Since(restart); name == "restarts" && down > 0 && down < 15*time.Second {
 					status(503)(w, r)
