@@ -19,7 +19,7 @@ const fleetTimeout = 2 * time.Minute
 type fleet struct {
 	*bench
 	*pkiCluster
-	cli      string // the chancery program
+	cli      string // path of the binary
 	replaced uint64 // the last version of watchRevokedKey that was revoked
 }
 
@@ -47,10 +47,10 @@ func (b *bench) onFleet(name string, measure func(*fleet) error) func() error {
 // file returns a path in the cluster's directory.
 func (f *fleet) file(name string) string { return filepath.Join(f.pkiCluster.dir, name) }
 
-// chancery runs a command as the admin.
-func (f *fleet) chancery(args ...string) (err error) {
+// runCLI runs a command as the admin.
+func (f *fleet) runCLI(args ...string) (err error) {
 	if f.cli == "" {
-		if f.cli, err = f.buildChancery(f.bench.dir); err != nil {
+		if f.cli, err = f.buildChancery(f.dir); err != nil {
 			return err
 		}
 	}

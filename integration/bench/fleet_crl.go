@@ -67,7 +67,7 @@ func (f *fleet) importLargeCRL() (path string, err error) {
 		os.WriteFile(f.file("corp.crl"), encode("X509 CRL", crl), 0o600)); err != nil {
 		return "", err
 	}
-	if err := f.chancery("issuer", "create", largeIssuer, "--file", f.file("corp.key"), "--crl", f.file("corp.crl"), "--no-escrow",
+	if err := f.runCLI("issuer", "create", largeIssuer, "--file", f.file("corp.key"), "--crl", f.file("corp.crl"), "--no-escrow",
 		"--timeout", "5m", "--owner", "bench@example.com", "--reason", "measure"); err != nil {
 		return "", err
 	}
@@ -137,7 +137,7 @@ func (f *fleet) fetchCRLs() error {
 		if bundle, err = f.awaitBundle(entries); err != nil {
 			return err
 		}
-		if err := f.chancery(args...); err != nil {
+		if err := f.runCLI(args...); err != nil {
 			return err
 		}
 		installed, err := os.ReadFile(f.file("fetched.pem"))

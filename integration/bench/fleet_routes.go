@@ -39,7 +39,7 @@ func (f *fleet) anonymousRoutes() ([]anonymousRoute, error) {
 	if _, err := f.client.SetIssuer(f.ctx, issuerName, wire.IssuerTerms{ACME: &[]string{"server"}}); err != nil {
 		return nil, fmt.Errorf("enable ACME: %w", err)
 	}
-	if err := f.chancery("key", "create", "tsa", "--purpose", "timestamp", "--issuer", issuerName, "--owner", "bench@example.com", "--reason", "measure"); err != nil {
+	if err := f.runCLI("key", "create", "tsa", "--purpose", "timestamp", "--issuer", issuerName, "--owner", "bench@example.com", "--reason", "measure"); err != nil {
 		return nil, err
 	}
 	serial, err := f.issueOne(issuerName)

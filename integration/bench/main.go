@@ -69,7 +69,7 @@ func exit(err error) {
 
 func run() error {
 	var o options
-	only := flag.String("only", "reports,gate,driver,sign,sign-shared,apart,read,write,strict,fence,emergency,fail,issue,issue-shared,acme,ocsp,revoke,pkistate,backup,signed,mldsa,devices,fleet", "which groups to measure; fleet is fleet-verifiers,fleet-crl,fleet-routes")
+	only := flag.String("only", "reports,gate,driver,sign,sign-shared,apart,read,write,strict,fence,emergency,fail,issue,issue-shared,acme,ocsp,revoke,pkistate,backup,signed,mldsa,devices,fleet", "which groups to measure; fleet is fleet-verifiers,fleet-crl,fleet-routes; fleet-replace runs only if named")
 	dir := flag.String("dir", "", "where the nodes live: the disk to measure; a temporary directory if empty")
 	flag.IntVar(&o.rounds, "rounds", 9, "rounds of each measurement")
 	flag.DurationVar(&o.each, "each", 500*time.Millisecond, "length of a round")
