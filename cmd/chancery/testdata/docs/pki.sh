@@ -48,7 +48,8 @@ check_revocation() {
 # The key compromise runbook gives this command for a shared issuer.
 check_emergency_replacement() {
 	chancery key replace corp --emergency --reason keyCompromise
-	chancery key wait corp
+	# If a slow node misses version 2, the cluster prepares version 3, which waits for its lead.
+	chancery key wait corp --version 2
 	chancery cert renew n1.pem --key-file n1.key
 	eventually refused 'certificate revoked' verify_with_crls n2.pem
 	verify_with_crls n1.pem
