@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"bufio"
 	"bytes"
 	"crypto/rand"
 	"crypto/tls"
@@ -145,4 +146,73 @@ func TestHandshakesQueue(t *testing.T) {
 		}
 		wg.Wait()
 	})
+}
+
+func TestHeaderTimeoutStartsWithFirstRequest(t *testing.T) {
+	const (
+		request = "GET / HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n"
+		late    = wire.IdleTimeout - time.Second
+		hold    = wire.IdleTimeout + time.Second
+	)
+	for _, tt := range []struct {
+		name   string
+		delay  time.Duration
+		send   string
+		closed time.Duration
+	}{
+		{"immediate request", 0, request, hold},
+		{"late request", late, request, late + hold},
+		{"incomplete request", late, request[:20], late + wire.HeaderTimeout},
+		{"no request", 0, "", wire.IdleTimeout},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				address, trust := onePort(t, memnet.Listen(), http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+					select {
+					case <-r.Context().Done():
+					case <-time.After(hold):
+					}
+				}), ServerOptions{})
+				raw, err := memnet.Dial(t.Context(), "tcp", address)
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer raw.Close()
+				trust.ServerName = "127.0.0.1"
+				buffered := &bufferedConn{raw, bufio.NewWriter(raw)}
+				conn, start := tls.Client(buffered, trust), time.Now()
+				if err := conn.Handshake(); err != nil {
+					t.Fatal(err)
+				}
+				if tt.delay > 0 {
+					if err := buffered.w.Flush(); err != nil {
+						t.Fatal(err)
+					}
+					time.Sleep(tt.delay)
+				}
+				if _, err := io.WriteString(conn, tt.send); err != nil {
+					t.Fatal(err)
+				}
+				got, err := io.ReadAll(conn)
+				if served := bytes.Contains(got, []byte("200 OK")); served != (tt.send == request) || time.Since(start) != tt.closed {
+					t.Errorf("closed after %v, want %v; read %q, %v", time.Since(start), tt.closed, got, err)
+				}
+			})
+		})
+	}
+}
+
+// bufferedConn delays writes until the next read, so that a request arrives with the handshake.
+type bufferedConn struct {
+	net.Conn
+	w *bufio.Writer
+}
+
+func (c *bufferedConn) Write(p []byte) (int, error) { return c.w.Write(p) }
+
+func (c *bufferedConn) Read(p []byte) (int, error) {
+	if err := c.w.Flush(); err != nil {
+		return 0, err
+	}
+	return c.Conn.Read(p)
 }

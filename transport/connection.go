@@ -28,6 +28,9 @@ func newConnections(most int) *connections {
 
 // state is the ConnState hook of the server.
 func (c *connections) state(conn net.Conn, s http.ConnState) {
+	if raw, ok := bottom(conn).(*admission.Conn); ok && s == http.StateActive {
+		raw.SetActive()
+	}
 	if victim := c.move(conn, s); victim != nil {
 		_ = victim.Close() // an error could not be handled
 	}

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/chancery-project/chancery/transport/internal/admission"
+	"github.com/chancery-project/chancery/transport/wire"
 )
 
 // recordHandshake is the first byte of every TLS connection (RFC 8446 section 5.1). No HTTP
@@ -114,8 +115,14 @@ func (b *tlsListener) negotiate(raw *admission.Conn) (net.Conn, error) {
 	}
 	if err != nil {
 		b.options.Logger.Debug("TLS handshake failed", "remote", socketOf(raw.Conn).RemoteAddr(), "err", err)
+		return conn, err
 	}
-	return conn, err
+	// A client whose request timed out in the queue keeps the connection for its retry. Closing it
+	// would waste every handshake for as long as the queue stays long.
+	if conn.ConnectionState().NegotiatedProtocol != "h2" {
+		raw.SetIdle(wire.IdleTimeout, b.options.HeaderTimeout)
+	}
+	return conn, nil
 }
 
 func (b *tlsListener) Close() error {

@@ -19,10 +19,11 @@ type Conn struct {
 	socket net.Conn
 	peeked []byte // returned by the next Read
 
-	handshake atomic.Pointer[handshake] // set while one runs
-	occupants atomic.Int32              // see Gate.occupy
-	downloads atomic.Int32              // running on this connection
-	writes    atomic.Pointer[queue]     // set before downloads becomes positive
+	handshake atomic.Pointer[handshake]    // set while one runs
+	idle      atomic.Pointer[idleTimeouts] // see SetIdle
+	occupants atomic.Int32                 // see Gate.occupy
+	downloads atomic.Int32                 // running on this connection
+	writes    atomic.Pointer[queue]        // set before downloads becomes positive
 }
 
 // NewConn wraps c. socket is c or the TCP connection below it, to which downloads write directly.
@@ -41,10 +42,35 @@ func (c *Conn) Peek(timeout time.Duration) (byte, error) {
 	return first[0], c.SetReadDeadline(time.Time{})
 }
 
+type idleTimeouts struct{ firstByte, header time.Duration }
+
+// SetIdle makes the next Read wait up to firstByte, and only then start the header timeout. net/http
+// does that for every HTTP/1 request but the first.
+func (c *Conn) SetIdle(firstByte, header time.Duration) {
+	c.idle.Store(&idleTimeouts{firstByte, header})
+}
+
+// SetActive cancels SetIdle. A request that arrives with the handshake causes no Read.
+func (c *Conn) SetActive() { c.idle.Store(nil) }
+
+func (c *Conn) readIdle(p []byte, t *idleTimeouts) (int, error) {
+	if err := c.SetReadDeadline(time.Now().Add(t.firstByte)); err != nil {
+		return 0, err
+	}
+	n, err := c.Conn.Read(p)
+	if err != nil {
+		return n, err
+	}
+	return n, c.SetReadDeadline(time.Now().Add(t.header))
+}
+
 func (c *Conn) Read(p []byte) (int, error) {
 	if n := copy(p, c.peeked); n > 0 {
 		c.peeked = nil
 		return n, nil
+	}
+	if t := c.idle.Swap(nil); t != nil {
+		return c.readIdle(p, t)
 	}
 	h := c.handshake.Load()
 	if h == nil {
