@@ -19,8 +19,6 @@ import (
 	"github.com/chancery-project/chancery/client"
 )
 
-const reconnectTimeout = time.Minute
-
 // followerSpec describes the verifiers of one child process.
 type followerSpec struct {
 	API, Public   []string
@@ -147,7 +145,7 @@ func (v *verifier) reconnect(spec followerSpec) bool {
 	v.stop()
 	v.disconnect(slices.Concat(spec.API, spec.Public))
 	v.dropped.Store(0)
-	ctx, cancel := context.WithTimeout(context.Background(), reconnectTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), fleetTimeout)
 	defer cancel()
 	v.onResponse.Store(&cancel)
 	v.follow()
