@@ -28,7 +28,7 @@ var (
 // cl.check has accepted a response, and errNotModified if the deadline has passed without a change.
 func (c *Client) longPoll(ctx context.Context, cl *call, nodes []string, etag string, deadline time.Time) error {
 	cl.header.Set("If-None-Match", etag)
-	err := errNoLongPoll
+	err, held := errNoLongPoll, false
 	for len(nodes) > 0 && time.Now().Before(deadline) {
 		began := time.Now()
 		cl.hold = min(time.Until(deadline).Truncate(time.Second)+time.Second, wire.MaxHold)
@@ -37,11 +37,12 @@ func (c *Client) longPoll(ctx context.Context, cl *call, nodes []string, etag st
 		t.giveUp = began.Add(cl.hold + longPollGrace)
 		r := t.try(ctx, nodes[0])
 		waited := time.Since(began)
+		held = held || waited > time.Second // if so, the next node may only lack a quorum
 		if err = r.err; errors.Is(err, errNotModified) {
 			if waited >= cl.hold*9/10 { // the node's clock may run faster
 				continue
 			}
-			if err = errNoLongPoll; waited > time.Second {
+			if err = errNoLongPoll; held {
 				err = errors.New("the node has stopped waiting")
 			}
 		} else if !r.retry || errors.Is(err, errNoLongPoll) {

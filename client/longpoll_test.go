@@ -213,3 +213,36 @@ func (cluster *fakeCluster) etag() (tag string) {
 	cluster.now(func() { tag = `"` + digestOf(cluster.jwks) + `"` })
 	return tag
 }
+
+func TestFollowerWaitsAgainAfterQuorumLoss(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := newFakeCluster(t)
+		lost := time.Now().Add(20 * time.Second)
+		regained := lost.Add(12 * time.Second)
+		node := func(w http.ResponseWriter, r *http.Request) {
+			if r.Header.Get("Prefer") != "" && time.Now().Before(regained) {
+				time.Sleep(time.Until(lost))
+				w.WriteHeader(http.StatusNotModified)
+			} else if !holdUntilChanged(w, r, cluster.etag) {
+				w.Header().Set("ETag", cluster.etag())
+				cluster.locked(cluster.publish)(w, r)
+			}
+		}
+		cluster.public = startNode(t, node)
+		f, _ := cluster.follow(t)
+		cfg := f.Client.cfg
+		cfg.Public = []string{cluster.public.URL, startNode(t, node).URL}
+		f.Client, f.Every = newClient(t, cfg), time.Hour
+		ctx, stop := context.WithCancel(t.Context())
+		done := make(chan error)
+		go func() { done <- f.Run(ctx) }()
+		defer func() { stop(); <-done }()
+
+		time.Sleep(2 * time.Minute)
+		cluster.rotate(p256(t))
+		time.Sleep(time.Second)
+		if n := len(cluster.confirmations()); n != 2 {
+			t.Errorf("%d confirmations, want 2", n)
+		}
+	})
+}
