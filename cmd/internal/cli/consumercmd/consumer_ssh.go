@@ -128,6 +128,9 @@ func (f *sshdFiles) follow(ctx context.Context, every time.Duration) {
 	}
 }
 
+// krlRetryDelay keeps an outage from costing a whole polling interval.
+const krlRetryDelay = 30 * time.Second
+
 // nextRevoked returns the revocation list when it changes, or after the interval.
 func (f *sshdFiles) nextRevoked(ctx context.Context, current []byte, interval time.Duration) ([]byte, error) {
 	poll := time.Now().Add(interval)
@@ -140,9 +143,16 @@ func (f *sshdFiles) nextRevoked(ctx context.Context, current []byte, interval ti
 		}
 		f.log.Debug("polling for the revocation list instead", "err", err)
 	}
+	if soon := time.Now().Add(krlRetryDelay - rand.N(krlRetryDelay/2)); f.polls < 3 && soon.Before(poll) {
+		poll = soon
+	}
 	f.polls++
 	sleepUntil(ctx, poll)
-	return f.fetchRevoked(ctx)
+	list, err := f.fetchRevoked(ctx)
+	if err != nil {
+		f.polls = 0 // the cluster is unavailable, which says nothing about its release
+	}
+	return list, err
 }
 
 func sleepUntil(ctx context.Context, t time.Time) {

@@ -2,12 +2,17 @@ package consumercmd
 
 import (
 	"bytes"
+	"context"
 	"log/slog"
+	"net"
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/chancery-project/chancery/authority/publish/krl"
+	"github.com/chancery-project/chancery/client"
 )
 
 func TestOlderKRLRemovesNoEntry(t *testing.T) {
@@ -32,4 +37,24 @@ func TestOlderKRLRemovesNoEntry(t *testing.T) {
 			t.Fatalf("%s: got %x, %v; want %x", step.name, got, err, step.want)
 		}
 	}
+}
+
+func TestKRLIsRetriedDuringOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		addrs := []string{"http://127.0.0.1:1"}
+		c, err := client.New(client.Config{Addrs: addrs, Public: addrs,
+			Dial: func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed }})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		f := &sshdFiles{client: c, key: "ssh", log: slog.New(slog.DiscardHandler)}
+		for range 10 {
+			start := time.Now()
+			_, err := f.nextRevoked(t.Context(), nil, time.Hour)
+			if took := time.Since(start); err == nil || took < krlRetryDelay/2 || took > 2*krlRetryDelay {
+				t.Fatalf("got %v after %v, want an error after about %v", err, took, krlRetryDelay)
+			}
+		}
+	})
 }
