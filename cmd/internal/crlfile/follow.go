@@ -53,6 +53,9 @@ func (f Follower) runInterval(ctx context.Context) {
 		if f.Install(responses) {
 			delay = firstDelay
 		}
+		for _, r := range responses {
+			r.retried = r.retried && r.Err != nil
+		}
 		changed := f.awaitAny(interval, responses, delay-rand.N(delay/2))
 		if interval.Err() != nil {
 			return
@@ -60,10 +63,14 @@ func (f Follower) runInterval(ctx context.Context) {
 		download, stop := context.WithTimeout(interval, f.Timeout)
 		f.refresh(download, changed)
 		stop()
-		if interval.Err() != nil {
+		if interval.Err() != nil && !anyComplete(changed) {
 			return // the poll is due
 		}
 	}
+}
+
+func anyComplete(responses []*Response) bool {
+	return slices.ContainsFunc(responses, func(r *Response) bool { return r.Err == nil })
 }
 
 // awaitAny returns the servers that report a change within delay of the first. The others may be
@@ -73,15 +80,16 @@ func (f Follower) awaitAny(ctx context.Context, responses []*Response, delay tim
 	ctx, wake := context.WithCancel(ctx)
 	defer wake()
 	var waiting sync.WaitGroup
+	healthy := anyComplete(responses)
 	for i, r := range responses {
-		if r.Err != nil && r.retried {
+		if r.retried && healthy {
 			continue // it may stall every download, which delays the other servers
 		}
 		waiting.Go(func() {
 			s := f.server(r, wire.MaxHold+responseTimeout)
 			defer s.client.CloseIdleConnections()
 			if s.awaitChange(ctx, r.Err != nil) {
-				r.retried, r.Err = r.retried || r.Err != nil, nil
+				r.retried, r.Err = r.Err != nil, nil
 				changed[i] = r
 				time.AfterFunc(delay, wake)
 			}

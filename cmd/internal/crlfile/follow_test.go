@@ -92,3 +92,71 @@ func hold(published context.Context, t *testing.T, r *http.Request) {
 	case <-time.After(time.Duration(seconds) * time.Second):
 	}
 }
+
+func TestFollowerRetriesOnlyNode(t *testing.T) {
+	const publishAfter, busyFor, within = 20 * time.Minute, 15 * time.Second, 2 * time.Minute
+	runFleet(t, "busy", func(t *testing.T, f *fleet) {
+		published, cancel := context.WithTimeout(t.Context(), publishAfter)
+		defer cancel()
+		publishedAt, _ := published.Deadline()
+		before, after := f.node(1), f.node(2)
+		servers := []http.HandlerFunc{func(w http.ResponseWriter, r *http.Request) {
+			waits := r.Header.Get("Prefer") != ""
+			if waits && published.Err() == nil {
+				hold(published, t, r)
+			}
+			switch {
+			case published.Err() == nil:
+				before(w, r)
+			case !waits && time.Since(publishedAt) < busyFor:
+				status(503)(w, r)
+			default:
+				after(w, r)
+			}
+		}}
+		d, urls := f.connect(servers...)
+		ctx, stop := context.WithDeadline(t.Context(), publishedAt.Add(within))
+		defer stop()
+		Follower{Downloader: d, URLs: urls, Every: time.Hour, Timeout: 10 * time.Second, Install: func(responses []*Response) bool {
+			if anyComplete(responses) {
+				f.install(d, responses)
+			}
+			return false
+		}}.Run(ctx)
+		if !bytes.Equal(f.installed[0], f.versions[2]) {
+			t.Errorf("the new CRL is not installed after %v", within)
+		}
+	})
+}
+
+func TestFollowerInstallsBeforeNextPoll(t *testing.T) {
+	runFleet(t, "other node stalls", func(t *testing.T, f *fleet) {
+		const every = 8 * time.Second // ends before the stalled download times out
+		published, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		before, after := f.node(1), f.node(2)
+		node := func(download http.HandlerFunc) http.HandlerFunc {
+			return func(w http.ResponseWriter, r *http.Request) {
+				switch {
+				case r.Header.Get("Prefer") != "":
+					hold(published, t, r)
+					after(w, r)
+				case published.Err() == nil:
+					before(w, r)
+				default:
+					download(w, r)
+				}
+			}
+		}
+		d, urls := f.connect(node(stall), node(after))
+		ctx, stop := context.WithTimeout(t.Context(), every+time.Second)
+		defer stop()
+		Follower{Downloader: d, URLs: urls, Every: every, Timeout: time.Minute, Install: func(responses []*Response) bool {
+			f.install(d, responses)
+			return false
+		}}.Run(ctx)
+		if !bytes.Equal(f.installed[0], f.versions[2]) {
+			t.Error("the downloaded CRL is not installed")
+		}
+	})
+}
