@@ -74,7 +74,7 @@ func TestConnectionQueuesAfterInvalidCredential(t *testing.T) {
 	n.server.URL = n.listenPlain(t)
 	queued := func() bool { n.ask("admin", http.MethodGet, wire.PathKeys, nil); return admitted.Load() }
 	before := queued()
-	refused(t, n.ask("", http.MethodGet, wire.PathKeys, nil, "Authorization", "Bearer wrong"), wire.Unauthenticated)
+	_ = refused(t, n.ask("", http.MethodGet, wire.PathKeys, nil, "Authorization", "Bearer wrong"), wire.Unauthenticated)
 	if next, later := queued(), queued(); before || !next || later {
 		t.Errorf("queued: %t, %t, %t; want only the request after the failure", before, next, later)
 	}
