@@ -216,6 +216,8 @@ func instanceByKey(v *state.View, issuer lifecycle.KeyID, spki []byte) *lifecycl
 
 // SetProfile adds or replaces a certificate profile.
 func (s *Service) SetProfile(ctx context.Context, req Request, name string, terms lifecycle.ProfileTerms) (Result, error) {
+	var warnings []string
+	requested := terms
 	r, err := s.change(ctx, req, access.ProfileEdit, "", func(v *state.View) (command.Body, []command.RowRef, error) {
 		pki.Complete(name, &terms)
 		if err := pki.CheckProfile(&terms); err != nil {
@@ -225,13 +227,25 @@ func (s *Service) SetProfile(ctx context.Context, req Request, name string, term
 			return nil, nil, Refuse(state.Invalid, "choose another name", "built-in profile %s cannot be replaced by one with a ca table", name)
 		}
 		c := compose.SetProfile(name, terms)
+		warnings = nil
+		old := v.Profile(name)
+		if old != nil && compose.AllowsAnyPurpose(&old.ProfileTerms) && len(requested.ExtendedUsage) == 0 && len(terms.ExtendedUsage) > 0 {
+			warning, err := retainAnyPurpose(req, old.ProfileTerms, requested.Names, c)
+			if err != nil {
+				return nil, nil, err
+			}
+			warnings = append(warnings, warning)
+		}
 		// A proposal is logged before the command's handler sees it.
 		if err := v.CheckProfileFormat(name, &c.Terms).Err(); err != nil {
 			return nil, nil, err
 		}
+		if len(warnings) > 0 { // the command depends on the stored profile
+			return c, v.BaseReads(c), nil
+		}
 		return c, nil, nil
 	})
-	r.Warnings = append(r.Warnings, pki.RuleWarnings(terms.Names)...)
+	r.Warnings = slices.Concat(r.Warnings, warnings, pki.RuleWarnings(terms.Names))
 	return r, err
 }
 
