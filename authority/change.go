@@ -29,6 +29,9 @@ type Request struct {
 
 	Read string // compose.ReadDigest of the values from which the caller built the change; "" = none
 
+	ClientFormat   uint64 // the newest format whose fields the client knows; 0 = not declared
+	UnversionedSDK bool   // the client may be a CLI or SDK from before ClientFormat
+
 	Signature       *ChangeSignature // nil = unsigned
 	OffersSignature bool             // the caller wants to sign even if the cluster does not require it
 

@@ -227,14 +227,9 @@ func (s *Service) SetProfile(ctx context.Context, req Request, name string, term
 			return nil, nil, Refuse(state.Invalid, "choose another name", "built-in profile %s cannot be replaced by one with a ca table", name)
 		}
 		c := compose.SetProfile(name, terms)
-		warnings = nil
-		old := v.Profile(name)
-		if old != nil && compose.AllowsAnyPurpose(&old.ProfileTerms) && len(requested.ExtendedUsage) == 0 && len(terms.ExtendedUsage) > 0 {
-			warning, err := retainAnyPurpose(req, old.ProfileTerms, requested.Names, c)
-			if err != nil {
-				return nil, nil, err
-			}
-			warnings = append(warnings, warning)
+		var err error
+		if warnings, err = retainProfileFields(v, req, requested, c); err != nil {
+			return nil, nil, err
 		}
 		// A proposal is logged before the command's handler sees it.
 		if err := v.CheckProfileFormat(name, &c.Terms).Err(); err != nil {

@@ -271,18 +271,26 @@ func usePairs(v *state.View, k *lifecycle.Key, intents []command.Intent, pairs m
 // SetPolicy replaces a key's policy. ifMatch is the policy version that the caller has
 // read, 0 = any.
 func (s *Service) SetPolicy(ctx context.Context, req Request, name string, ifMatch uint64, set command.SetPolicy) (Result, error) {
-	var warnings []string
+	var retained, warnings []string
 	r, err := s.changeKey(ctx, req, access.KeyPolicy, name, func(v *state.View, k *lifecycle.Key) (_ command.Body, err error) {
 		if ifMatch != 0 && ifMatch != k.PolicyVersion {
 			return nil, Refuse(state.PreconditionFailed, "chancery key policy get "+name, "the policy of %s is at version %d, yours was made from %d", name, k.PolicyVersion, ifMatch)
 		}
+		set := set // a later plan starts from the request again
 		set.Key = k.ID
+		removable := command.Format5
+		if set.Owner != "" && set.Owner != k.Owner || set.Reason != "" && set.Reason != k.Reason || set.ConfirmBy != 0 || len(set.Labels) > 0 && !slices.Equal(set.Labels, k.Labels) {
+			removable = 0 // the request has an effect outside the policy
+		}
+		if retained, err = retainAddedFields(v, req, addedPolicyFields, removable, k.Policy, &set.Policy); err != nil {
+			return nil, err
+		}
 		if !slices.Equal(set.Policy.Require, k.Policy.Require) {
 			warnings, err = s.checkProtectionChange(v, k, set.Policy)
 		}
 		return &set, err
 	})
-	r.Warnings = warnings
+	r.Warnings = slices.Concat(retained, warnings)
 	return r, err
 }
 

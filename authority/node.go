@@ -366,7 +366,8 @@ func (s *Service) TransferLeadership(ctx context.Context, req Request, name stri
 // SetSettings changes the cluster's settings. ifMatch is the revision that the caller has
 // read, 0 = any.
 func (s *Service) SetSettings(ctx context.Context, req Request, ifMatch uint64, edit func(lifecycle.Settings) (lifecycle.Settings, error)) (Result, error) {
-	return s.change(ctx, req, access.ClusterEdit, "", func(v *state.View) (command.Body, []command.RowRef, error) {
+	var warnings []string
+	r, err := s.change(ctx, req, access.ClusterEdit, "", func(v *state.View) (command.Body, []command.RowRef, error) {
 		c := v.Cluster()
 		if ifMatch != 0 && ifMatch != c.Rev {
 			return nil, nil, Refuse(state.PreconditionFailed, "chancery cluster show", "the settings are at revision %d, yours were made from %d", c.Rev, ifMatch)
@@ -377,6 +378,10 @@ func (s *Service) SetSettings(ctx context.Context, req Request, ifMatch uint64, 
 				return nil, nil, err
 			}
 			return nil, nil, Refuse(state.Invalid, "chancery cluster show", "%v", err)
+		}
+		// A CLI that removes a setting of format 6 sets req.Read.
+		if warnings, err = retainAddedFields(v, req, addedSettings, command.Format5, c.Settings, &settings); err != nil {
+			return nil, nil, err
 		}
 		if settings.PublicURL != c.Settings.PublicURL || !slices.Equal(settings.PublicURLs, c.Settings.PublicURLs) {
 			if err := settings.CheckPublicURLs(); err != nil { // from format 4 on Apply requires it
@@ -395,4 +400,6 @@ func (s *Service) SetSettings(ctx context.Context, req Request, ifMatch uint64, 
 		}
 		return &command.SetSettings{Settings: settings}, []command.RowRef{state.RefCluster(c)}, nil
 	})
+	r.Warnings = append(r.Warnings, warnings...)
+	return r, err
 }

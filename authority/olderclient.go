@@ -2,6 +2,7 @@ package authority
 
 import (
 	"bytes"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -12,10 +13,193 @@ import (
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
+// An addedField is a field that older clients omit when they replace its object.
+type addedField struct {
+	path  string // JSON names, joined by dots
+	since uint64 // the format that added it
+
+	// retain allows copying the stored value into a request. It requires a top-level field that cannot
+	// grant anything in combination with the request's other changes.
+	retain bool
+}
+
+// The fields that were added after the first release, oldest first. TestAddedFieldsAreDeclared fails
+// if one is missing.
+var (
+	addedSettings = []addedField{
+		{"public_urls", command.Format4, true},
+		{"console_url", command.Format4, true},
+		{"backup", command.Format4, true},
+		{"timing", command.Format4, true},
+		{"leader_regions", command.Format4, true},
+		{"region_urls", command.Format4, true},
+		{"audit_retention", command.Format5, true},
+		{"certificate_retention", command.Format5, true},
+		{"signed_changes", command.Format5, true},
+		{"tls_issuer", command.Format6, true},
+		{"tls_names", command.Format6, true},
+	}
+	addedPolicyFields = []addedField{
+		{"require", command.Format4, true},
+		{"after_recovery", command.Format4, true},
+		{"hashes", command.Format5, true},
+	}
+	addedProfileFields = []addedField{
+		{"names.logins", command.Format4, false},
+		{"names.subject", command.Format5, false},
+		{"names.upns", command.Format5, false},
+		{"names.policies", command.Format5, false},
+		{"names.extensions", command.Format5, false},
+		{"store", command.Format5, false},
+		{"subject", command.Format5, false},
+		{"uris", command.Format5, false},
+		{"upns", command.Format5, false},
+		{"policies", command.Format5, false},
+		{"extensions", command.Format5, false},
+		{"ca", command.Format5, false},
+		{"critical_options", command.Format5, true},
+		{"ca.requesters", command.Format6, false},
+		{"max_key_lifetime", command.Format6, true},
+	}
+)
+
+// retainAddedFields copies the fields that the client may not know from stored to next, which replaces
+// it. Where it cannot, it refuses a client that certainly does not know the field, and warns any other.
+//
+// Unversioned SDKs also omit a field to remove it, so a request without another effect counts as a
+// removal. removable is the newest format to whose fields that applies, or 0 for none.
+func retainAddedFields[T any](v *state.View, req Request, added []addedField, removable uint64, stored T, next *T) (warnings []string, err error) {
+	signs := req.Signature != nil || req.OffersSignature || !req.DryRun && v.Cluster().Settings.RequiresSignatures()
+	known, certain := req.knownFormat(signs)
+	from, to := reflect.ValueOf(stored), reflect.ValueOf(next).Elem()
+	var omitted []addedField
+	for _, f := range added {
+		if sent := hasField(to, f.path); sent && !certain {
+			known = max(known, f.since)
+		} else if !sent && hasField(from, f.path) {
+			omitted = append(omitted, f)
+		}
+	}
+	omitted = slices.DeleteFunc(omitted, func(f addedField) bool { return f.since <= known })
+	if len(omitted) == 0 {
+		return nil, nil
+	}
+	switch oldest, bare := omitted[0].since, onlyOmits(stored, *next, omitted); {
+	case certain:
+	case bare && oldest <= removable && !signs:
+		known = oldest // assume the oldest release that could request a removal
+	case !bare && oldest > removable && signs:
+		certain = true // otherwise the client reports the unknown field as a falsified read
+	}
+	for _, f := range omitted {
+		switch {
+		case (certain || f.since > command.Format6) && (signs || !f.retain): // format 6 has the last unversioned SDK
+			return nil, Refuse(state.Invalid, upgradeClient, "the request would remove %s, which this client does not know", f.path)
+		case f.retain && f.since > known:
+			fieldByJSONName(to, f.path).Set(fieldByJSONName(from, f.path))
+			warnings = append(warnings, f.path+" is unchanged, because this client may not know it: to remove it, "+upgradeClient)
+		default:
+			warnings = append(warnings, "this change removes "+f.path+": if you did not intend that, "+upgradeClient+", and set it again")
+		}
+	}
+	return warnings, nil
+}
+
+const upgradeClient = "upgrade the CLI or SDK"
+
+// knownFormat returns the newest format whose fields the client knows. Unless certain is true, it is
+// only a lower bound. signs is whether the client has signed the change, or will have to.
+func (r Request) knownFormat(signs bool) (format uint64, certain bool) {
+	switch {
+	case r.ClientFormat != 0:
+		return r.ClientFormat, true
+	case !r.UnversionedSDK:
+		return command.MaxFormat, true
+	case r.fromFormat5Apply():
+		return command.Format5, true
+	case r.Read != "":
+		return command.Format6, true
+	case r.Signature != nil:
+		// The client has decoded the plan, which contained the retained fields. One that does not know
+		// them fails there, and tells its user to upgrade.
+		return command.Format6, true
+	case signs:
+		return command.Format5, false
+	}
+	return 0, false
+}
+
+// onlyOmits reports whether next equals stored except for the top-level fields in omitted.
+func onlyOmits[T any](stored, next T, omitted []addedField) bool {
+	for _, f := range omitted {
+		if field := fieldByJSONName(reflect.ValueOf(&stored).Elem(), f.path); field.IsValid() {
+			field.SetZero()
+		}
+	}
+	return sameEncoding(stored, next)
+}
+
+// hasField reports whether the field at path is set in v or, if v is a list, in one of its items. An
+// empty list counts as set, because a client that sends one knows the field.
+func hasField(v reflect.Value, path string) bool {
+	switch {
+	case path == "", v.IsZero():
+		return !v.IsZero()
+	case v.Kind() == reflect.Slice:
+		for _, item := range v.Seq2() {
+			if hasField(item, path) {
+				return true
+			}
+		}
+		return false
+	}
+	name, rest, _ := strings.Cut(path, ".")
+	return hasField(fieldByJSONName(reflect.Indirect(v), name), rest)
+}
+
+// fieldByJSONName returns the zero Value if the struct v has no such field.
+func fieldByJSONName(v reflect.Value, name string) reflect.Value {
+	for field, value := range v.Fields() {
+		if jsonName(field) == name {
+			return value
+		}
+	}
+	return reflect.Value{}
+}
+
+func jsonName(f reflect.StructField) string {
+	name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+	return name
+}
+
 // fromFormat5Apply reports whether the request comes from the apply command of the format 5 release.
 // Every apply marks its comment, and later ones also set Read.
 func (r Request) fromFormat5Apply() bool {
-	return r.Read == "" && strings.Contains(r.Comment, "(chancery apply: ")
+	return r.UnversionedSDK && r.Read == "" && strings.Contains(r.Comment, "(chancery apply: ")
+}
+
+// retainProfileFields copies into c, the command for the requested settings, what an older client
+// would drop from the stored profile. It returns a warning whenever it changes c.
+func retainProfileFields(v *state.View, req Request, requested lifecycle.ProfileTerms, c *command.SetProfile) ([]string, error) {
+	old := v.Profile(c.Name)
+	if old == nil {
+		return nil, nil
+	}
+	warnings, err := retainAddedFields(v, req, addedProfileFields, command.Format6, old.ProfileTerms, &c.Terms)
+	if err != nil {
+		return nil, err
+	}
+	if err := pki.CheckProfile(new(compose.ExplicitProfile(c.Terms))); err != nil {
+		return nil, Refuse(state.Invalid, upgradeClient, "the request conflicts with a stored field that this client may not know: %v", err)
+	}
+	if compose.AllowsAnyPurpose(&old.ProfileTerms) && len(requested.ExtendedUsage) == 0 && len(c.Terms.ExtendedUsage) > 0 {
+		warning, err := retainAnyPurpose(req, old.ProfileTerms, requested.Names, c)
+		if err != nil {
+			return nil, err
+		}
+		warnings = append(warnings, warning)
+	}
+	return warnings, nil
 }
 
 // retainAnyPurpose handles a request that omits extended_usage for a stored profile that allows any

@@ -3,9 +3,11 @@ package client
 import (
 	"context"
 	"net/http"
+	"strconv"
 	"strings"
 	"time"
 
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -23,6 +25,7 @@ const (
 func send[T any](ctx context.Context, c *Client, method, path string, body any, opts []Option) (*T, error) {
 	cl := newCall(method, path, opts)
 	cl.body, cl.mutation = body, cl.query.Get(wire.QueryPlan) == ""
+	cl.header.Set(wire.HeaderFormat, strconv.FormatUint(command.MaxFormat, 10))
 	out := new(T)
 	if op, ok := any(out).(*wire.Operation); ok && cl.mutation {
 		if err := c.changeAndWait(ctx, cl, op); err != nil {

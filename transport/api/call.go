@@ -321,9 +321,23 @@ func (c *call) request(body any) (authority.Request, error) {
 	req := authority.Request{Caller: c.caller, RequestID: c.requestID, Digest: [32]byte(h.Sum(nil)), DryRun: plan, BreakGlass: why,
 		Read: c.r.Header.Get(wire.HeaderRead)}
 	if err == nil {
-		err = c.takeSignature(&req)
+		err = cmp.Or(c.takeSignature(&req), c.takeClientFormat(&req))
 	}
 	return req, err
+}
+
+// takeClientFormat reads wire.HeaderFormat. SDKs from before that header send Go's default
+// User-Agent. Other programs, such as curl, send exactly the fields that their user wants.
+func (c *call) takeClientFormat(req *authority.Request) (err error) {
+	header := c.r.Header.Get(wire.HeaderFormat)
+	if header == "" {
+		req.UnversionedSDK = strings.HasPrefix(c.r.UserAgent(), "Go-http-client/")
+		return nil
+	}
+	if req.ClientFormat, err = strconv.ParseUint(header, 10, 64); err != nil || req.ClientFormat == 0 {
+		return wire.Errorf(wire.Invalid, "%s must be a state format, such as %d", wire.HeaderFormat, command.MaxFormat)
+	}
+	return nil
 }
 
 // may checks whether the caller's roles allow a read.

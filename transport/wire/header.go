@@ -69,6 +69,10 @@ const (
 // credential, it must be absent or specify that credential's principal.
 const HeaderPrincipal = "Chancery-Principal"
 
+// HeaderFormat carries the newest state format whose fields the client knows. If a change replaces an
+// object, the cluster does not take the omission of a newer field as a request to remove it.
+const HeaderFormat = "Chancery-Format"
+
 // BearerScheme precedes the token in the Authorization header. TokenPrefix begins every
 // token, so that secret scanners find leaked ones.
 const (
