@@ -73,6 +73,8 @@ type TLS struct {
 	BrowserCert string   `toml:"browser_cert"` // for the host names in it; see browserCert
 	BrowserKey  string   `toml:"browser_key"`
 
+	BrowserAPIOnly bool `toml:"browser_api_only"` // the public listener does not present BrowserCert
+
 	APIMinVersion string `toml:"api_min_version"` // "1.2" or "1.3"
 }
 

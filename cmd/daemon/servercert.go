@@ -42,6 +42,9 @@ func (d *Daemon) listenerTLS() (api, public *tls.Config, err error) {
 		return nil, nil, err
 	}
 	api.GetConfigForClient = b.forClient
+	if files.BrowserAPIOnly {
+		return api, public, nil
+	}
 	public.GetCertificate = func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 		if c := b.configFor(hello); c != nil && !pinsNodeCAs(hello) {
 			return &c.Certificates[0], nil

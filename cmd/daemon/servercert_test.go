@@ -171,3 +171,25 @@ func TestOneTrustAnchor(t *testing.T) {
 		t.Errorf("the certificate of the removed node is %s", got.Status)
 	}
 }
+
+func TestBrowserCertOnlyOnAPI(t *testing.T) {
+	const name = "pki.example.com"
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	config, admin := configure(t, "n1"), filepath.Join(t.TempDir(), "admin")
+	config.TLS.PlainPublic, config.TLS.BrowserAPIOnly, config.TLS.Hosts = false, true, []string{name}
+	config.TLS.BrowserCert, config.TLS.BrowserKey, _ = writeCertificate(t, t.TempDir(), "for browsers", name)
+	if _, err := Init(ctx, config, admin, "test", slog.New(slog.DiscardHandler)); err != nil {
+		t.Fatal(err)
+	}
+	start(t, config)
+	for addr, caFile := range map[string]string{config.Advertise.API: config.TLS.BrowserCert, config.Advertise.Public: filepath.Join(admin, "ca.pem")} {
+		bundle, err := os.ReadFile(caFile)
+		if err != nil {
+			t.Fatal(err)
+		}
+		roots := x509.NewCertPool()
+		roots.AppendCertsFromPEM(bundle)
+		awaitCertificate(ctx, t, addr, name, roots, nil)
+	}
+}
