@@ -74,7 +74,7 @@ func (s *Service) RaiseFormat(ctx context.Context, req Request) (Result, error) 
 		if len(older) == 0 {
 			return nil, nil, Refuse(state.FormatRefused, "chancery cluster show", "the format is %d, the newest that this version knows", c.Format)
 		}
-		return nil, nil, Refuse(state.FormatRefused, "chancery node list", "the format stays %d until these nodes run a newer version too: %s", c.Format, strings.Join(older, ", "))
+		return nil, nil, Refuse(state.FormatRefused, "chancery node list", "the format stays %d until these nodes run a newer version too, without hold_format: %s", c.Format, strings.Join(older, ", "))
 	})
 	r.Warnings = append(r.Warnings, warnings...)
 	return r, err

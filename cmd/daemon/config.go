@@ -30,6 +30,7 @@ type Config struct {
 	Guard      string         `toml:"guard"`       // where the rollback guard is: "token", "file:DIR" or "off"
 	Console    bool           `toml:"console"`     // pages for browsers on the API listener
 	Pprof      bool           `toml:"pprof"`       // Go profiles on the metrics listener
+	HoldFormat bool           `toml:"hold_format"` // see reportedFormat
 	Listen     Listen         `toml:"listen"`
 	Advertise  Advertise      `toml:"advertise"`
 	TLS        TLS            `toml:"tls"`

@@ -67,8 +67,18 @@ func (d *Daemon) update() command.UpdateNode {
 	if c := d.node.View().Cluster(); c == nil || c.Format < command.Format4 { // older nodes do not know the field
 		region = ""
 	}
-	return command.UpdateNode{Region: region, ID: d.node.NodeID(), Addrs: d.config.addrs(), MaxFormat: command.MaxFormat, Version: d.version,
+	return command.UpdateNode{Region: region, ID: d.node.NodeID(), Addrs: d.config.addrs(), MaxFormat: d.config.reportedFormat(d.node.View().Cluster()), Version: d.version,
 		Driver: d.config.KeyStore.Driver, Incarnation: d.files.dir.Incarnation()}
+}
+
+// reportedFormat returns the newest format that the node claims to support. No leader of any release
+// raises the format beyond it, so hold_format works whichever node leads. cluster is nil while a
+// rebuilt node has no state; registerOnce corrects the claim long before a raise is due.
+func (c *Config) reportedFormat(cluster *lifecycle.Cluster) uint64 {
+	if c.HoldFormat && cluster != nil {
+		return cluster.Format
+	}
+	return command.MaxFormat
 }
 
 // reportIncarnation reports the new incarnation to the known members, until the leader has

@@ -101,6 +101,8 @@ type Config struct {
 	EncodeJoinToken func(s authority.JoinSecret) (token, command string, err error)
 
 	Limits Limits
+
+	HoldFormat bool // this node reports the cluster's format as the newest that it supports
 }
 
 // Limits of an API. Zero values mean the defaults.

@@ -87,7 +87,7 @@ func (c *call) nodeReadiness(n *lifecycle.Node, inheritable []*lifecycle.Instanc
 		return nil
 	}
 	pending, empty := []string{}, false
-	if c.Version != "" && !n.Distrusted() && (n.Version != c.Version || n.MaxFormat < command.MaxFormat) {
+	if c.Version != "" && !n.Distrusted() && (n.Version != c.Version || n.MaxFormat < command.MaxFormat && !c.HoldFormat) {
 		pending = append(pending, "the cluster to record its release "+c.Version)
 	}
 	if c.awaitsVote(n) {

@@ -94,7 +94,8 @@ func newCmdClusterRaiseFormat() *cmdutil.Command {
 		Description: `
 			Older versions of Chancery cannot read the new format, so you cannot downgrade
 			afterward. If you do not run this command, the cluster enables the new format
-			automatically one day after the last node is upgraded.
+			automatically one day after the last node is upgraded. To prevent both, set hold_format
+			in the configuration of any node.
 
 			A new format can affect clients. First read the upgrade notes in
 			docs/operations/upgrading.md, and preview the warnings with --plan.`,

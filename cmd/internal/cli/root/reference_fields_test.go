@@ -100,6 +100,7 @@ var configTexts = map[string]string{
 	"region":                        "Region of this node, such as `eu-west`. Use the same region names in the cluster settings `leader_regions` and `region_urls`.",
 	"guard":                         "Where to store the [rollback guard](../operations/backups.md#rollback-guard). The node uses this record to detect that `data_dir` was restored from an old copy. Use `token` for the HSM, `file:DIR` for a directory on another volume, or `off`. The package provides `/var/lib/chancery-guard`. The node does not start with a new directory that it cannot write. By default, the node uses the HSM, or runs without a guard if its key store cannot hold one.",
 	"console":                       "Serve the [console](../guides/monitoring.md#use-the-web-console) on the API listener.",
+	"hold_format":                   "Prevent the cluster from [finishing an upgrade](../operations/upgrading.md#hold-the-format), so that you can still downgrade. It is enough to set this on one node.",
 	"pprof":                         "Serve the Go profiles `profile` (CPU), `heap`, `allocs` and `goroutine` under `/debug/pprof/` on the metrics listener. The profiles contain call stacks and counts, but no memory contents.",
 	"listen.api":                    "TLS listener for the command line and API clients.",
 	"listen.public":                 "Listener for requests that need no credentials: public keys, CRLs, OCSP, revocation status and health probes.",
