@@ -2,6 +2,7 @@ package authority
 
 import (
 	"context"
+	"fmt"
 	"strings"
 
 	"github.com/chancery-project/chancery/authority/access"
@@ -54,23 +55,68 @@ const selfCertificationWarning = "in the new format, each node presents certific
 	"Programs that do not discover nodes, such as curl, proxies and ACME clients, cannot verify a node whose CA is missing from their bundle. " +
 	"Give them the current bundle: chancery cluster ca --out ca.pem"
 
+// formatWarning returns what operators must do before the format rises to next, or "".
+func (s *Service) formatWarning(v *state.View, next uint64) string {
+	if v.Cluster().Format < command.Format6 && next >= command.Format6 && len(v.NodeCAs(s.Now())) > 1 {
+		return selfCertificationWarning
+	}
+	return ""
+}
+
+// olderNodes returns the names of the members that do not report this program's newest format.
+func olderNodes(v *state.View) []string {
+	var older []string
+	for _, n := range v.Nodes() {
+		if n.Status != lifecycle.Removed && n.MaxFormat < command.MaxFormat {
+			older = append(older, n.Name)
+		}
+	}
+	return older
+}
+
+// FormatRaise describes the next automatic raise of the format.
+type FormatRaise struct {
+	At       lifecycle.Instant // 0 = not scheduled
+	WaitsFor []string          // members that run an older release or hold the format
+	Warning  string            // what operators must do first, if anything
+}
+
+// NextFormatRaise returns the zero value if the cluster has this program's newest format. It works on
+// every node, because the time follows from the log.
+func (s *Service) NextFormatRaise(v *state.View) (FormatRaise, error) {
+	current, known, now := v.Cluster().Format, FormatKnown(v), s.Now()
+	if current >= command.MaxFormat {
+		return FormatRaise{}, nil
+	}
+	if known <= current {
+		return FormatRaise{WaitsFor: olderNodes(v), Warning: s.formatWarning(v, command.MaxFormat)}, nil
+	}
+	s.upgradeMu.Lock()
+	defer s.upgradeMu.Unlock()
+	for {
+		from := s.upgrade.next
+		done, err := s.upgrade.read(v, now)
+		if err != nil {
+			return FormatRaise{}, fmt.Errorf("find the last upgrade of a node: %w", err)
+		}
+		if done || s.upgrade.next == from {
+			return FormatRaise{At: max(now, s.upgrade.last.Add(upgradeWait)), Warning: s.formatWarning(v, known)}, nil
+		}
+	}
+}
+
 // RaiseFormat raises the format at once, without waiting a day.
 func (s *Service) RaiseFormat(ctx context.Context, req Request) (Result, error) {
 	var warnings []string
 	r, err := s.change(ctx, req, access.ClusterEdit, "", func(v *state.View) (command.Body, []command.RowRef, error) {
 		c, known := v.Cluster(), FormatKnown(v)
 		if known > c.Format {
-			if c.Format < command.Format6 && known >= command.Format6 && len(v.NodeCAs(s.Now())) > 1 {
-				warnings = []string{selfCertificationWarning}
+			if warning := s.formatWarning(v, known); warning != "" {
+				warnings = []string{warning}
 			}
 			return &command.RaiseFormat{Format: known}, []command.RowRef{state.RefCluster(c)}, nil
 		}
-		var older []string
-		for _, n := range v.Nodes() {
-			if n.Status != lifecycle.Removed && n.MaxFormat < command.MaxFormat {
-				older = append(older, n.Name)
-			}
-		}
+		older := olderNodes(v)
 		if len(older) == 0 {
 			return nil, nil, Refuse(state.FormatRefused, "chancery cluster show", "the format is %d, the newest that this version knows", c.Format)
 		}

@@ -72,3 +72,33 @@ func TestRaiseFormat(t *testing.T) {
 		t.Fatalf("a second time: %v", err)
 	}
 }
+
+func TestNextFormatRaise(t *testing.T) {
+	f := buildWithFormat(t, command.MaxFormat-1)
+	next := func() authority.FormatRaise {
+		t.Helper()
+		raise, err := f.service.NextFormatRaise(f.ledger.View())
+		if err != nil {
+			t.Fatal(err)
+		}
+		return raise
+	}
+	n := f.ledger.View().Node(f.node2)
+	report := func(format uint64) {
+		f.ledger.Must(t, &command.UpdateNode{ID: n.ID, Addrs: n.Addrs, MaxFormat: format, Version: n.Version, Driver: n.Driver})
+	}
+	first := next().At
+	report(command.MaxFormat - 1)
+	if got := next(); got.At != 0 || len(got.WaitsFor) != 1 || got.WaitsFor[0] != n.Name {
+		t.Errorf("while a node holds the format: %+v", got)
+	}
+	f.ledger.Pass(t, time.Hour)
+	report(command.MaxFormat)
+	if got, want := next(), f.ledger.View().Clock().Add(lifecycle.Day); got.At != want || got.At <= first {
+		t.Errorf("after the hold: got %+v, want %s", got, want)
+	}
+	f.ledger.Must(t, &command.RaiseFormat{Format: command.MaxFormat})
+	if got := next(); got.At != 0 || got.Warning != "" {
+		t.Errorf("after the raise: %+v", got)
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"encoding/base64"
 	"encoding/hex"
 	"log/slog"
+	"sync"
 	"time"
 
 	"github.com/chancery-project/chancery/authority/audit"
@@ -66,6 +67,9 @@ type Service struct {
 	rescues rescues
 
 	approvedCRLs approvedCRLs
+
+	upgradeMu sync.Mutex // held by NextFormatRaise, so that concurrent requests read each event once
+	upgrade   upgradeWatch
 
 	unavailable func(context.Context) []lifecycle.NodeID // may be nil
 

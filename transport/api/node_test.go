@@ -74,6 +74,19 @@ func TestRaiseFormat(t *testing.T) {
 	}
 }
 
+func TestStatusAnnouncesFormatRaise(t *testing.T) {
+	n := startIn(t, command.MaxFormat-1)
+	before := get[wire.Status](t, n.ask("admin", "GET", wire.PathStatus, nil))
+	n.ledger.Must(t, &command.RaiseFormat{Format: command.MaxFormat})
+	after := get[wire.Status](t, n.ask("admin", "GET", wire.PathStatus, nil))
+	if before.FormatRaise == nil || before.FormatRaise.At == 0 || after.FormatRaise != nil {
+		t.Errorf("got %+v before the raise, and %+v after it", before.FormatRaise, after.FormatRaise)
+	}
+	if len(before.Problems) > len(after.Problems) {
+		t.Errorf("a scheduled raise counts as a problem: %+v", before.Problems)
+	}
+}
+
 func TestRevisions(t *testing.T) {
 	n := start(t)
 	n.create(createCI)

@@ -65,6 +65,11 @@ func (c *call) showStatus() (any, error) {
 	r := s.Redundancy()
 	out.Redundancy = &wire.Redundancy{CanLose: r.CanLose, Why: r.Why}
 	out.Keys = wire.KeyCounts{Total: s.Keys.Total, Overdue: s.Keys.Overdue, WithoutActive: s.Keys.WithoutActive}
+	if raise, err := c.Service.NextFormatRaise(c.snap.View); err != nil {
+		c.Logger.Warn("cannot report the next format raise", "err", err)
+	} else if raise.At != 0 || len(raise.WaitsFor) > 0 {
+		out.FormatRaise = &wire.FormatRaise{At: wire.Time(raise.At), WaitsFor: raise.WaitsFor, Warning: raise.Warning}
+	}
 	out.Problems = visibleProblems(c.snap.View, me, s.Findings())
 	return out, nil
 }

@@ -24,6 +24,15 @@ type Status struct {
 	SignedChanges lifecycle.SignedChanges `json:"signed_changes,omitempty"`
 
 	Redundancy *Redundancy `json:"redundancy,omitempty"` // nil if the node runs an older release
+
+	FormatRaise *FormatRaise `json:"format_raise,omitempty"` // nil unless an upgrade is unfinished
+}
+
+// FormatRaise announces the automatic switch to a newer format, after which no node can be downgraded.
+type FormatRaise struct {
+	At       Time     `json:"at,omitzero"`         // omitted while WaitsFor is set
+	WaitsFor []string `json:"waits_for,omitempty"` // nodes that run an older release or set hold_format
+	Warning  string   `json:"warning,omitempty"`   // what operators must do first
 }
 
 // Redundancy says how many more nodes may fail before changes become impossible, or no node can sign

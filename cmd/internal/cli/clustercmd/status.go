@@ -144,12 +144,28 @@ func writeProblems(b *strings.Builder, problems []wire.Problem, all bool) {
 	}
 }
 
+func writeFormatRaise(b *strings.Builder, st *wire.Status) {
+	raise := st.FormatRaise
+	if raise == nil {
+		return
+	}
+	if len(raise.WaitsFor) > 0 {
+		fmt.Fprintf(b, "the format stays %d while these nodes run an older release or set hold_format: %s\n", st.Format.Current, strings.Join(raise.WaitsFor, ", "))
+	} else {
+		fmt.Fprintf(b, "the format rises to %d at %s, and you cannot downgrade afterward: to postpone that, restart one node with hold_format = true\n", st.Format.CanRaiseTo, output.Time(raise.At))
+	}
+	if raise.Warning != "" {
+		fmt.Fprintf(b, "  %s\n", raise.Warning)
+	}
+}
+
 func statusText(st *wire.Status, wide bool) string {
 	var b strings.Builder
 	writeProblems(&b, st.Problems, wide)
 	fmt.Fprintf(&b, "\ncluster %s, epoch %d, format %d, leader %s in term %d\n", st.Cluster, st.Epoch, st.Format.Current, output.OrDash(string(st.Leader)), st.Term)
 	fmt.Fprintf(&b, "voters %d, reachable %d, %s\n", st.Quorum.Voters, st.Quorum.Reachable, canLoseText(st))
 	fmt.Fprintf(&b, "keys %d, overdue %d, without an active version %d; open proposals %d\n", st.Keys.Total, st.Keys.Overdue, st.Keys.WithoutActive, st.OpenProposals)
+	writeFormatRaise(&b, st)
 	if st.SignedChanges == lifecycle.SignaturesOptional {
 		b.WriteString("signed changes are optional, so one compromised voter can grant access: chancery cluster set signed_changes=required --plan\n")
 	}

@@ -60,3 +60,21 @@ func TestStatusPrintsEachGroupOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestStatusPrintsFormatRaise(t *testing.T) {
+	for want, raise := range map[string]wire.FormatRaise{
+		"the format rises to 6 at 20": {At: 1_800_000_000_000},
+		"set hold_format: n2, n3":     {WaitsFor: []string{"n2", "n3"}},
+		"distribute the bundle":       {At: 1_800_000_000_000, Warning: "distribute the bundle"},
+	} {
+		node := func(w http.ResponseWriter, _ *http.Request) {
+			clitest.Respond(w, wire.Status{Format: wire.FormatStatus{Current: 5, CanRaiseTo: 6}, FormatRaise: &raise})
+		}
+		if got := clitest.Run(t, node, "status"); !strings.Contains(got.Stdout, want) {
+			t.Errorf("got %+v, want %q", got, want)
+		}
+		if got := clitest.Run(t, node, "status --check"); got.Code != 0 {
+			t.Errorf("status --check: %+v", got)
+		}
+	}
+}
