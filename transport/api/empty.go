@@ -16,7 +16,7 @@ import (
 // parameter or field must not be empty, unless it is listed here as harmless.
 var (
 	emptyParameters = []string{
-		wire.QueryBreak, wire.QueryCursor, wire.QueryFormat, wire.QueryFrom, wire.QueryLimit, wire.QueryWait, wire.QueryWithin,
+		wire.QueryBreak, wire.QueryCursor, wire.QueryFormat, wire.QueryFrom, wire.QueryLimit, wire.QueryPurpose, wire.QueryWait, wire.QueryWithin,
 	}
 	emptyFields = slices.Concat(proseFields, []string{
 		// The default does not allow more than another value would.
@@ -73,6 +73,10 @@ func firstEmpty(value any, t reflect.Type) string {
 		// jq turns an unset variable into null. That means "omitted", except where it widens a revocation.
 		if present && value == nil && t == of[wire.Revoke]() && f.Type.Kind() == reflect.String {
 			value = ""
+		}
+		// In a request to sign, kid only selects among key pairs that the caller may use anyway.
+		if name == "kid" && t == of[wire.SignRequest]() {
+			continue
 		}
 		if options == "omitempty" && isEmptyString(value) && !slices.Contains(emptyFields, name) {
 			return "." + name

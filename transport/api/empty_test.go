@@ -38,6 +38,10 @@ func TestEmptyValues(t *testing.T) {
 
 	// Harmless values, and those that released clients send for an omitted one.
 	get[wire.List[wire.KeySummary]](t, n.ask("admin", "GET", wire.PathKeys+"?cursor=", nil))
+	if keys := get[wire.List[wire.KeySummary]](t, n.ask("admin", "GET", wire.PathKeys+"?purpose=", nil)); len(keys.Items) != 1 {
+		t.Errorf("an empty purpose selects %+v", keys.Items)
+	}
+	get[wire.Signature](t, n.ask("signer", "POST", wire.Path(wire.PathSign, "ci"), `{"message":"aGk=","kid":""}`))
 	get[wire.Operation](t, n.ask("admin", "POST", revoke+"?plan=true&wait=", `{"reason":"superseded","comment":"","versions":null}`))
 	get[wire.Operation](t, n.ask("admin", "POST", wire.PathKeys,
 		`{"name":"k","purpose":"token","alg":"ES256","owner":"o","business_reason":"r","labels":{"audited":""},"policy":{"issuer":""}}`))

@@ -40,7 +40,7 @@ func newCmdCertIssue() *cmdutil.Command {
 			"chancery cert issue --issuer corp --dns app.corp.test --out app.p12 --password-file pw",
 		},
 		Flags: slices.Concat(orderFlags(), []cmdutil.Flag{
-			cmdutil.String("cn", "request the common name `NAME`, if the profile allows it"),
+			cmdutil.String("cn", "request the common name `NAME`, if the profile allows it").AllowEmpty(),
 			cmdutil.Enum("key-type", "generate a key of `TYPE`", pki.KeyTypes...).Default(pki.KeyP256),
 			cmdutil.OutputFile("key-out", "write the private key to a new `FILE` as PKCS#8 PEM with mode 0600"),
 			certificateOutFlag().Required(),
@@ -85,7 +85,7 @@ func issueCert(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
-	if s.IsSet("cn") && slices.ContainsFunc(s.StringSlice("subject"), isCommonName) {
+	if s.String("cn") != "" && slices.ContainsFunc(s.StringSlice("subject"), isCommonName) {
 		return cmdutil.Usagef("--cn cannot be combined with --subject CN=...")
 	}
 	if _, err := s.Client(); err != nil {

@@ -47,6 +47,9 @@ func (f Flag) normalize(c *cli.Context) (err error) {
 	case kindText:
 		value, err = CleanText("--"+f.name, value)
 	case kindEnum:
+		if value == "" && f.allowEmpty {
+			return nil
+		}
 		value, err = f.canonical(value)
 	default:
 		return nil

@@ -169,8 +169,8 @@ func removedConstraints(before lifecycle.NameConstraints, after *lifecycle.NameC
 func caCertificateFlags() []cmdutil.Flag {
 	return []cmdutil.Flag{
 		cmdutil.String("cn",
-			"set the CA's common name to `NAME`; if each node has its own key pair, Chancery appends the pair's key ID"),
-		cmdutil.String("organization", "set the organization in the CA's subject to `NAME`"),
+			"set the CA's common name to `NAME`; if each node has its own key pair, Chancery appends the pair's key ID").AllowEmpty(),
+		cmdutil.String("organization", "set the organization in the CA's subject to `NAME`").AllowEmpty(),
 		cmdutil.Int("path-len",
 			"allow at most `N` levels of CAs below this one; a new root defaults to 1, other CAs to 0", 0),
 		cmdutil.StringSlice("permit-dns", "restrict certificates to `DOMAIN` and its subdomains; 'none' removes the restriction"),

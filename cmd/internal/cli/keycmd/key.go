@@ -68,7 +68,7 @@ func newCmdKeyList() *cmdutil.Command {
 		Flags: []cmdutil.Flag{
 			cmdutil.String("selector", "filter by label `SELECTOR`, such as team=release,tier!=dev").List().
 				Alias("l").Query(wire.QuerySelector),
-			cmdutil.Enum("purpose", "filter by `PURPOSE`", lifecycle.Purposes...).Lenient().Query(wire.QueryPurpose),
+			cmdutil.Enum("purpose", "filter by `PURPOSE`", lifecycle.Purposes...).Lenient().AllowEmpty().Query(wire.QueryPurpose),
 			cmdutil.Enum("state", "filter by the `STATE` of each key's current version", stateNames()...).
 				Lenient().Query(wire.QueryState),
 			cmdutil.Text("owner", "filter by `OWNER`").Query(wire.QueryOwner),

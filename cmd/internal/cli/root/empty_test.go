@@ -23,6 +23,8 @@ var acceptsEmpty = []string{
 	"cert renew --exec", "consumer run --exec", "crl fetch --exec", "ssh renew --exec",
 	// A cluster of one node has no other nodes.
 	"recover --gone",
+	// The default grants nothing, and scripts pass '' to select it.
+	"--cn", "--organization", "sign --format", "key list --purpose",
 	// The help describes ''.
 	"issuer set --acme", "issuer set --acme-challenges", "issuer set --acme-terms",
 }

@@ -107,7 +107,8 @@ func commandsPage() string {
 	b.WriteString("# Commands\n\n")
 	writeParagraph(&b, "Options can appear before or after arguments. `chancery COMMAND --help` prints the same information as this page.")
 	writeParagraph(&b, "An empty argument, option value or list item is a usage error, so that an unset variable cannot select a default. "+
-		"The exceptions are `--comment`, `--cursor`, `--exec`, `events --from`, `recover --gone`, a token's `--label`, "+
+		"The exceptions are `--cn`, `--comment`, `--cursor`, `--exec`, `--organization`, `events --from`, `key list --purpose`, "+
+		"`recover --gone`, `sign --format`, a token's `--label`, "+
 		"a consumer's `--contact`, the free-text `--reason` of `node` commands, and options whose description mentions `''`. An empty environment variable counts as unset. "+
 		"To pass a value that is also one of the command's options, use `=`, as in `--comment=--plan`.")
 	var index [][]string

@@ -134,3 +134,24 @@ func TestRemovingSafeguardWarns(t *testing.T) {
 		}
 	}
 }
+
+func TestHarmlessEmptyFlagsReachTheNode(t *testing.T) {
+	t.Chdir(t.TempDir())
+	if err := os.WriteFile("message", []byte("hello"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, line := range []string{
+		"cert issue --issuer corp --dns a.test --out a.pem --key-out a.key --cn=",
+		"issuer create c --owner o --reason r --cn= --organization=",
+		"sign ci --in message --out message.sig --format=",
+		"key list --purpose=",
+	} {
+		got := clitest.Run(t, func(w http.ResponseWriter, _ *http.Request) {
+			w.WriteHeader(http.StatusForbidden)
+			clitest.Respond(w, wire.Errorf(wire.Denied, "reached the node"))
+		}, line)
+		if !strings.Contains(got.Stderr, "reached the node") {
+			t.Errorf("%s: %+v", line, got)
+		}
+	}
+}

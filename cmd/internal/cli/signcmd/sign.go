@@ -45,7 +45,7 @@ func NewCmdSign() *cmdutil.Command {
 			cmdutil.BinaryFile("in", "sign `FILE`, or - for stdin").Required(),
 			cmdutil.OutputFile("out", "write the signature to `FILE`").DefaultText("stdout"),
 			cmdutil.Enum("format", "encode the signature as `FORMAT`",
-				wire.FormatDER, wire.FormatRaw, wire.FormatBase64, wire.FormatJWS),
+				wire.FormatDER, wire.FormatRaw, wire.FormatBase64, wire.FormatJWS).AllowEmpty(),
 			cmdutil.Bool("digest", "treat the input as a precomputed digest, in binary or hex"),
 			cmdutil.OutputFile("bundle", "write a JSON bundle with the signature, key ID and digest to `FILE`"),
 		},
