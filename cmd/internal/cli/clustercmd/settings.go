@@ -15,8 +15,8 @@ const keepForever = "forever"
 
 var retentionSettings = []string{"audit_retention", "certificate_retention"}
 
-// resetByEmpty lists the settings that an empty value resets. None of them is a safeguard.
-var resetByEmpty = append([]string{"console_url", "leader_regions"}, retentionSettings...)
+// resetByEmpty lists the settings that an empty value resets. Resetting them grants nothing.
+var resetByEmpty = append([]string{"break_glass", "console_url", "leader_regions", "public_url", "public_urls", "region_urls", "timing"}, retentionSettings...)
 
 // resetByNone lists the settings that the value "none" resets. A file may leave them empty, because
 // that is how cluster show prints them.
