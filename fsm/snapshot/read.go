@@ -22,7 +22,7 @@ type Reader struct {
 
 	in      *bufio.Reader
 	sum     hash.Hash
-	check   *Checker
+	check   *Checker // nil = tables and rows are not interpreted
 	cluster lifecycle.Cluster
 	buf     []byte
 
@@ -31,7 +31,21 @@ type Reader struct {
 
 // NewReader reads the header. The error is ErrDamaged, ErrNewer or that of r.
 func NewReader(r io.Reader) (*Reader, error) {
-	rd := &Reader{in: bufio.NewReaderSize(r, 64<<10), sum: sha256.New(), check: NewChecker()}
+	return newReader(r, NewChecker())
+}
+
+// VerifyChecksums reads a whole snapshot without interpreting its rows, so it also accepts a newer
+// state format. It detects truncation and accidental damage.
+func VerifyChecksums(r io.Reader) (Header, error) {
+	rd, err := newReader(r, nil)
+	if err != nil {
+		return Header{}, err
+	}
+	return rd.Header, rd.Rows(func(state.Table, string, []byte) error { return nil })
+}
+
+func newReader(r io.Reader, check *Checker) (*Reader, error) {
+	rd := &Reader{in: bufio.NewReaderSize(r, 64<<10), sum: sha256.New(), check: check}
 	if err := rd.header(); err != nil {
 		return nil, fmt.Errorf("read snapshot header: %w", err)
 	}
@@ -69,7 +83,7 @@ func (r *Reader) header() error {
 	if err := command.Unmarshal(body, &r.Header); err != nil {
 		return fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
-	if r.Header.Format > command.MaxFormat {
+	if r.Header.Format > command.MaxFormat && r.check != nil {
 		return fmt.Errorf("%w (format %d, this one supports %d)", ErrNewer, r.Header.Format, command.MaxFormat)
 	}
 	return nil
@@ -117,6 +131,7 @@ func (r *Reader) tableName(next *int) (state.Table, error) {
 	t := state.Table(name)
 	i := slices.Index(state.Tables, t)
 	switch {
+	case r.check == nil:
 	case i < 0:
 		return "", fmt.Errorf("%w: table %q is unknown here", ErrDamaged, t)
 	case i < *next:
@@ -183,6 +198,9 @@ func (r *Reader) row() (string, []byte, error) {
 }
 
 func (r *Reader) accept(t state.Table, key string, row []byte) error {
+	if r.check == nil {
+		return nil
+	}
 	if t == state.TableCluster {
 		if err := command.Unmarshal(row, &r.cluster); err != nil {
 			return fmt.Errorf("%w: %w", ErrDamaged, err)
@@ -204,7 +222,7 @@ func (r *Reader) close() error {
 	if !bytes.Equal(got, want) {
 		return fmt.Errorf("%w: its SHA-256 is %x, its trailer says %x", ErrDamaged, want, got)
 	}
-	if err := r.readSignatures(); err != nil {
+	if err := r.readSignatures(); err != nil || r.check == nil {
 		return err
 	}
 	m, err := r.check.Finish()

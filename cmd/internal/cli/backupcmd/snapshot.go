@@ -40,7 +40,7 @@ func newCmdSnapshotInspect() *cmdutil.Command {
 }
 
 func runSnapshotInspect(s *cmdutil.Session) error {
-	return inspectSnapshot(s, s.Arg(0))
+	return inspectSnapshot(s, s.Arg(0), false)
 }
 
 func newCmdSnapshotSave() *cmdutil.Command {
@@ -74,10 +74,12 @@ func saveSnapshot(s *cmdutil.Session) error {
 	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
 		return fmt.Errorf("store the snapshot: %w; %s is incomplete", err, name)
 	}
-	return inspectSnapshot(s, name)
+	return inspectSnapshot(s, name, true)
 }
 
-func inspectSnapshot(s *cmdutil.Session, name string) error {
+// inspectSnapshot verifies and summarizes a file. With allowNewer, the checksums suffice for a state
+// format that this binary does not know.
+func inspectSnapshot(s *cmdutil.Session, name string, allowNewer bool) error {
 	f, err := os.Open(name)
 	if err != nil {
 		return fmt.Errorf("open the snapshot: %w", err)
@@ -85,11 +87,20 @@ func inspectSnapshot(s *cmdutil.Session, name string) error {
 	defer f.Close()
 	progress := s.StartProgress("verifying the snapshot")
 	info, err := snapshot.Inspect(io.TeeReader(f, progress))
+	newer := allowNewer && errors.Is(err, snapshot.ErrNewer)
+	if newer {
+		if _, err = f.Seek(0, io.SeekStart); err == nil {
+			info.Header, err = snapshot.VerifyChecksums(io.TeeReader(f, progress))
+		}
+	}
 	progress.Stop()
 	if err != nil {
 		return cmdutil.CheckFailedf("%s is not a valid snapshot: %v", name, err)
 	}
-	return s.Print(snapshotView(name, info))
+	if newer {
+		s.Notef("warning: only the checksums were verified, because format %d is newer than this CLI: upgrade it, then run chancery snapshot inspect %s", info.Header.Format, name)
+	}
+	return s.Print(snapshotView(name, info, newer))
 }
 
 // contents is the JSON output of `snapshot inspect`.
@@ -102,6 +113,8 @@ type contents struct {
 	Tables   []tableCount  `json:"tables"`
 	Keys     []string      `json:"keys"`
 	Position wire.Position `json:"position"`
+
+	ChecksumsOnly bool `json:"checksums_only,omitempty"` // the rows were not interpreted, so Tables and Keys are empty
 }
 
 type tableCount struct {
@@ -110,13 +123,17 @@ type tableCount struct {
 	SizeBytes int64  `json:"size_bytes"`
 }
 
-func snapshotView(name string, info snapshot.Info) output.View {
+func snapshotView(name string, info snapshot.Info, checksumsOnly bool) output.View {
 	h := info.Header
 	c := contents{File: name, Cluster: h.ClusterID, Format: h.Format, ClockAt: wire.Time(h.Clock), Digest: h.Digest[:], Tables: []tableCount{}, Keys: []string{},
-		Position: wire.Position{Epoch: h.Epoch, Index: h.Index, LogSize: h.LogSize, LogRoot: h.LogRoot[:]}}
+		Position: wire.Position{Epoch: h.Epoch, Index: h.Index, LogSize: h.LogSize, LogRoot: h.LogRoot[:]}, ChecksumsOnly: checksumsOnly}
 	v := output.View{Names: []string{name}}
 	v.AddField("snapshot", name)
-	v.AddField("check", "ok")
+	if checksumsOnly {
+		v.AddField("check", "checksums only")
+	} else {
+		v.AddField("check", "ok")
+	}
 	v.AddField("cluster", c.Cluster)
 	v.AddField("epoch", fmt.Sprint(h.Epoch))
 	v.AddField("entry", fmt.Sprint(h.Index))
