@@ -278,11 +278,7 @@ func (s *Service) SetPolicy(ctx context.Context, req Request, name string, ifMat
 		}
 		set := set // a later plan starts from the request again
 		set.Key = k.ID
-		removable := command.Format5
-		if set.Owner != "" && set.Owner != k.Owner || set.Reason != "" && set.Reason != k.Reason || set.ConfirmBy != 0 || len(set.Labels) > 0 && !slices.Equal(set.Labels, k.Labels) {
-			removable = 0 // the request has an effect outside the policy
-		}
-		if retained, err = retainAddedFields(v, req, addedPolicyFields, removable, k.Policy, &set.Policy); err != nil {
+		if retained, err = retainAddedFields(v, req, addedPolicyFields, command.Format5, k.Policy, &set.Policy); err != nil {
 			return nil, err
 		}
 		if !slices.Equal(set.Policy.Require, k.Policy.Require) {

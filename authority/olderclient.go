@@ -66,8 +66,8 @@ var (
 // retainAddedFields copies the fields that the client may not know from stored to next, which replaces
 // it. Where it cannot, it refuses a client that certainly does not know the field, and warns any other.
 //
-// Unversioned SDKs also omit a field to remove it, so a request without another effect counts as a
-// removal. removable is the newest format to whose fields that applies, or 0 for none.
+// Unversioned SDKs also omit a field to remove it, and that must keep working. removable is the newest
+// format whose fields they remove in a request that an older release could have sent too.
 func retainAddedFields[T any](v *state.View, req Request, added []addedField, removable uint64, stored T, next *T) (warnings []string, err error) {
 	signs := req.Signature != nil || req.OffersSignature || !req.DryRun && v.Cluster().Settings.RequiresSignatures()
 	known, certain := req.knownFormat(signs)
@@ -84,11 +84,11 @@ func retainAddedFields[T any](v *state.View, req Request, added []addedField, re
 	if len(omitted) == 0 {
 		return nil, nil
 	}
-	switch oldest, bare := omitted[0].since, onlyOmits(stored, *next, omitted); {
+	switch {
 	case certain:
-	case bare && oldest <= removable && !signs:
-		known = oldest // assume the oldest release that could request a removal
-	case !bare && oldest > removable && signs:
+	case !signs:
+		known = max(known, removable)
+	case omitted[0].since > removable && !onlyOmits(stored, *next, omitted):
 		certain = true // otherwise the client reports the unknown field as a falsified read
 	}
 	for _, f := range omitted {

@@ -50,7 +50,7 @@ func TestOlderClientRewritesProfile(t *testing.T) {
 		headers  []string
 		retained bool
 	}{
-		"older SDK":        {wire.SetProfile{Terms: edited}, nil, true},
+		"edit and removal": {wire.SetProfile{Terms: edited}, nil, false},
 		"older apply":      {wire.SetProfile{Terms: same, Comment: applyComment}, nil, true},
 		"declared older":   {wire.SetProfile{Terms: same}, []string{wire.HeaderFormat, "5"}, true},
 		"only a removal":   {wire.SetProfile{Terms: same}, nil, false},
@@ -73,7 +73,7 @@ func TestOlderClientRewritesProfile(t *testing.T) {
 	}
 	n.ledger.Must(t, compose.SetProfile("p", stored))
 	unstored.DefaultValidity, unstored.MaxValidity = lifecycle.Hour, lifecycle.Hour
-	wantUpgrade(wire.SetProfile{Terms: unstored})
+	wantUpgrade(wire.SetProfile{Terms: unstored, Comment: applyComment})
 	wantUpgrade(wire.SetProfile{Terms: edited, Comment: applyComment}, wire.HeaderSignature, wire.SignatureOffer)
 	_ = refused(t, n.ask("admin", "POST", path, wire.SetProfile{Terms: same}, wire.HeaderFormat, "new"), wire.Invalid)
 
@@ -114,8 +114,7 @@ func TestOlderClientRewritesSettings(t *testing.T) {
 	}
 	stored := withTLS(format5)
 	for name, c := range map[string]struct{ sent, want lifecycle.Settings }{
-		"format 3 edits":                    {edited(format3), edited(stored)},
-		"format 4 edits":                    {edited(format4), edited(stored)},
+		"format 5 edits and removes others": {edited(format3), edited(withTLS(format3))},
 		"format 5 edits":                    {edited(format5), edited(stored)},
 		"format 5 changes nothing":          {format5, stored},
 		"format 5 removes a setting":        {format4, withTLS(format4)},
@@ -145,14 +144,15 @@ func TestOlderClientRewritesPolicy(t *testing.T) {
 	edited.RotateEvery = 20 * lifecycle.Day
 	for i, c := range []struct {
 		set    wire.SetPolicy
+		format string
 		hashes int
 	}{
-		{wire.SetPolicy{Policy: newer}, 1},
-		{wire.SetPolicy{Policy: older, Owner: "new@example.com"}, 1},
-		{wire.SetPolicy{Policy: edited}, 1},
-		{wire.SetPolicy{Policy: edited}, 0}, // only a removal
+		{wire.SetPolicy{Policy: newer}, "", 1},
+		{wire.SetPolicy{Policy: older, Owner: "new@example.com"}, "4", 1},
+		{wire.SetPolicy{Policy: edited}, "4", 1},
+		{wire.SetPolicy{Policy: older}, "", 0}, // released clients remove it this way
 	} {
-		get[wire.Operation](t, n.ask("admin", "PUT", wire.Path(wire.PathPolicy, "ci"), c.set, "If-Match", wire.ETag(n.ledger.View().Key("ci").PolicyVersion)))
+		get[wire.Operation](t, n.ask("admin", "PUT", wire.Path(wire.PathPolicy, "ci"), c.set, wire.HeaderFormat, c.format, "If-Match", wire.ETag(n.ledger.View().Key("ci").PolicyVersion)))
 		if got := n.ledger.View().Key("ci").Policy.Hashes; len(got) != c.hashes {
 			t.Errorf("request %d: stored the hashes %q", i, got)
 		}
