@@ -84,12 +84,8 @@ func retainAddedFields[T any](v *state.View, req Request, added []addedField, re
 	if len(omitted) == 0 {
 		return nil, nil
 	}
-	switch {
-	case certain:
-	case !signs:
+	if !certain && !signs {
 		known = max(known, removable)
-	case omitted[0].since > removable && !onlyOmits(stored, *next, omitted):
-		certain = true // otherwise the client reports the unknown field as a falsified read
 	}
 	for _, f := range omitted {
 		switch {
@@ -127,16 +123,6 @@ func (r Request) knownFormat(signs bool) (format uint64, certain bool) {
 		return command.Format5, false
 	}
 	return 0, false
-}
-
-// onlyOmits reports whether next equals stored except for the top-level fields in omitted.
-func onlyOmits[T any](stored, next T, omitted []addedField) bool {
-	for _, f := range omitted {
-		if field := fieldByJSONName(reflect.ValueOf(&stored).Elem(), f.path); field.IsValid() {
-			field.SetZero()
-		}
-	}
-	return sameEncoding(stored, next)
 }
 
 // hasField reports whether the field at path is set in v or, if v is a list, in one of its items. An
@@ -185,12 +171,16 @@ func retainProfileFields(v *state.View, req Request, requested lifecycle.Profile
 	if old == nil {
 		return nil, nil
 	}
+	planned := c.Terms
 	warnings, err := retainAddedFields(v, req, addedProfileFields, command.Format6, old.ProfileTerms, &c.Terms)
 	if err != nil {
 		return nil, err
 	}
 	if err := pki.CheckProfile(new(compose.ExplicitProfile(c.Terms))); err != nil {
-		return nil, Refuse(state.Invalid, upgradeClient, "the request conflicts with a stored field that this client may not know: %v", err)
+		if _, certain := req.knownFormat(false); certain {
+			return nil, Refuse(state.Invalid, upgradeClient, "the request conflicts with a stored field that this client does not know: %v", err)
+		}
+		c.Terms, warnings = planned, nil // the requested change requires the removal
 	}
 	if compose.AllowsAnyPurpose(&old.ProfileTerms) && len(requested.ExtendedUsage) == 0 && len(c.Terms.ExtendedUsage) > 0 {
 		warning, err := retainAnyPurpose(req, old.ProfileTerms, requested.Names, c)
@@ -211,6 +201,7 @@ func retainAnyPurpose(req Request, stored lifecycle.ProfileTerms, rules []lifecy
 	pki.Complete(c.Name, &narrowed)
 	unchanged := sameEncoding(narrowed, c.Terms) && slices.Equal(pki.DormantPatterns(stored.Names), pki.DormantPatterns(rules))
 	switch {
+	case req.ClientFormat >= command.Format6, req.Read != "": // the client knows the current default
 	case unchanged && (req.Signature == nil || req.fromFormat5Apply()): // later clients sign the default purposes
 		c.Terms = stored // normalizing them would enable dormant patterns
 		return "profile " + c.Name + " is unchanged, and still allows any purpose: to restrict it, set extended_usage", nil

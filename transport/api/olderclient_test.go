@@ -29,6 +29,12 @@ func TestUnchangedProfileStillAllowsAnyPurpose(t *testing.T) {
 			}
 		}
 
+		get[wire.Operation](t, n.ask("admin", "POST", path, wire.SetProfile{Terms: terms}, wire.HeaderFormat, "6"))
+		if got := n.ledger.View().Profile("p").ExtendedUsage; !slices.Equal(got, []string{"serverAuth"}) {
+			t.Errorf("a current client stored the purposes %q", got)
+		}
+
+		n.ledger.Must(t, &command.SetProfile{Name: "p", Terms: terms})
 		terms.DefaultValidity = lifecycle.Day
 		_ = refused(t, n.ask("admin", "POST", path, wire.SetProfile{Terms: terms, Comment: applyComment}), wire.Invalid)
 		op := get[wire.Operation](t, n.ask("admin", "POST", path, wire.SetProfile{Terms: terms}))
@@ -74,6 +80,7 @@ func TestOlderClientRewritesProfile(t *testing.T) {
 	n.ledger.Must(t, compose.SetProfile("p", stored))
 	unstored.DefaultValidity, unstored.MaxValidity = lifecycle.Hour, lifecycle.Hour
 	wantUpgrade(wire.SetProfile{Terms: unstored, Comment: applyComment})
+	_ = refused(t, n.ask("admin", "POST", path, wire.SetProfile{Terms: unstored}, wire.HeaderSignature, wire.SignatureOffer), wire.SignatureRequired)
 	wantUpgrade(wire.SetProfile{Terms: edited, Comment: applyComment}, wire.HeaderSignature, wire.SignatureOffer)
 	_ = refused(t, n.ask("admin", "POST", path, wire.SetProfile{Terms: same}, wire.HeaderFormat, "new"), wire.Invalid)
 
@@ -129,8 +136,9 @@ func TestOlderClientRewritesSettings(t *testing.T) {
 	n.ledger.Must(t, &command.SetSettings{Settings: stored})
 	signed := n.ask("admin", "PUT", wire.PathCluster, wire.SetCluster{Settings: edited(format5)},
 		"If-Match", wire.ETag(n.ledger.View().Cluster().Rev), wire.HeaderSignature, wire.SignatureOffer)
-	if e := refused(t, signed, wire.Invalid); !strings.Contains(e.Hint, "upgrade the CLI") {
-		t.Errorf("a signed change: got %+v, want a hint to upgrade", e)
+	var plan command.SetSettings
+	if err := command.Unmarshal(refused(t, signed, wire.SignatureRequired).Signing.Plan, &plan); err != nil || plan.Settings.TLSIssuer == "" {
+		t.Errorf("a signed change: planned %+v: %v", plan.Settings, err)
 	}
 }
 
