@@ -105,6 +105,7 @@ func (c *call) sendTo(ctx context.Context, addr string) (*http.Response, error) 
 	for _, name := range hopHeaders {
 		req.Header.Del(name)
 	}
+	req.Header.Set("User-Agent", c.r.UserAgent()) // if empty, this suppresses Go's default, which implies an older SDK
 	req.Header[headerForwarded] = []string{c.Node}
 	req.Header[headerClientAddr] = []string{c.r.RemoteAddr}
 	req.Header.Del("X-Forwarded-For") // the leader may count this node among its trusted proxies
