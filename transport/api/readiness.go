@@ -90,6 +90,9 @@ func (c *call) nodeReadiness(n *lifecycle.Node, inheritable []*lifecycle.Instanc
 	if c.Version != "" && !n.Distrusted() && (n.Version != c.Version || n.MaxFormat < command.MaxFormat && !c.HoldFormat) {
 		pending = append(pending, "the cluster to record its release "+c.Version)
 	}
+	if c.HoldFormat && !n.Distrusted() && n.MaxFormat > c.snap.View.Cluster().Format {
+		pending = append(pending, "the cluster to record its hold_format")
+	}
 	if c.awaitsVote(n) {
 		pending = append(pending, "promotion to voter")
 	}
