@@ -80,7 +80,11 @@ func (r *Reader) header() error {
 	if !bytes.Equal(got, want) {
 		return fmt.Errorf("%w: SHA-256 of the header is %x, the snapshot says %x", ErrDamaged, want, got)
 	}
-	if err := command.Unmarshal(body, &r.Header); err != nil {
+	err = command.UnmarshalPart(body, &r.Header) // a newer format may add fields
+	if err == nil && r.Header.Format <= command.MaxFormat {
+		err = command.Unmarshal(body, &r.Header)
+	}
+	if err != nil {
 		return fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
 	if r.Header.Format > command.MaxFormat && r.check != nil {

@@ -19,7 +19,10 @@ func newerSnapshot() []byte {
 		sum := sha256.Sum256(b)
 		return append(b, sum[:]...)
 	}
-	header := command.Marshal(snapshot.Header{Format: command.MaxFormat + 1})
+	header := command.Marshal(struct {
+		snapshot.Header
+		Unknown bool `cbor:"99,keyasint"`
+	}{snapshot.Header{Format: command.MaxFormat + 1}, true})
 	b := binary.BigEndian.AppendUint32([]byte("CHCYSNAP\x00\x01"), uint32(len(header)))
 	b = withSum(append(b, header...))
 	b = append(b, "T\x06future"+"R\x00\x00\x00\x03\x00\x00\x00\x03keyrow"+"E"...)
