@@ -119,7 +119,11 @@ func (f *sshdFiles) follow(ctx context.Context, every time.Duration) {
 		earliest := time.Now().Add(min(every, time.Second))
 		list, err := f.nextRevoked(ctx, current, every-rand.N(every/8+1))
 		if err == nil {
-			current, err = list, f.writeRevoked(list)
+			if err = f.writeRevoked(list); err == nil {
+				current = list
+			} else {
+				earliest = time.Now().Add(min(every, krlRetryDelay))
+			}
 		}
 		if err != nil && ctx.Err() == nil {
 			f.log.Warn("cannot update the revocation list; will retry", "key", f.key, "err", err)
