@@ -34,6 +34,7 @@ type Response struct {
 	url     *url.URL
 	ip      string // empty behind a proxy
 	retried bool   // a Follower has queried the server again after a failure
+	reports int    // changes that the server has reported since a Follower last installed a new CRL
 }
 
 // A Downloader fetches CRLs from every server behind some URLs.

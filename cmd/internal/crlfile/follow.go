@@ -18,6 +18,9 @@ import (
 // verifiers' requests, and lets the other nodes catch up.
 const firstDelay = 250 * time.Millisecond
 
+// maxDoublings limits that delay to about a minute for a server whose reports bring no new CRL.
+const maxDoublings = 8
+
 // firstBackoff is the longest delay before the first reconnect, and a busy node's longest Retry-After.
 const firstBackoff = 5 * time.Second
 
@@ -49,14 +52,15 @@ func (f Follower) runInterval(ctx context.Context) {
 	download, stop := context.WithTimeout(ctx, f.Timeout)
 	responses := f.Download(download, f.URLs)
 	stop()
-	for delay := firstDelay; ctx.Err() == nil; delay *= 2 { // false reports of changes must not cause a busy loop
-		if f.Install(responses) {
-			delay = firstDelay
-		}
+	for ctx.Err() == nil {
+		installed := f.Install(responses)
 		for _, r := range responses {
 			r.retried = r.retried && r.Err != nil
+			if installed {
+				r.reports = 0
+			}
 		}
-		changed := f.awaitAny(interval, responses, delay-rand.N(delay/2))
+		changed := f.awaitAny(interval, responses)
 		if interval.Err() != nil {
 			return
 		}
@@ -73,9 +77,9 @@ func anyComplete(responses []*Response) bool {
 	return slices.ContainsFunc(responses, func(r *Response) bool { return r.Err == nil })
 }
 
-// awaitAny returns the servers that report a change within delay of the first. The others may be
+// awaitAny returns the servers that report a change shortly after the first. The others may be
 // silent, and must not hold up the download. It also returns when ctx ends.
-func (f Follower) awaitAny(ctx context.Context, responses []*Response, delay time.Duration) []*Response {
+func (f Follower) awaitAny(ctx context.Context, responses []*Response) []*Response {
 	changed := make([]*Response, len(responses))
 	ctx, wake := context.WithCancel(ctx)
 	defer wake()
@@ -91,7 +95,9 @@ func (f Follower) awaitAny(ctx context.Context, responses []*Response, delay tim
 			if s.awaitChange(ctx, r.Err != nil) {
 				r.retried, r.Err = r.Err != nil, nil
 				changed[i] = r
-				time.AfterFunc(delay, wake)
+				delay := firstDelay << min(r.reports, maxDoublings) // false reports must not cause a busy loop
+				r.reports++
+				time.AfterFunc(delay-rand.N(delay/2), wake)
 			}
 		})
 	}

@@ -89,44 +89,63 @@ func hold(published context.Context, t *testing.T, r *http.Request) {
 	}
 	select {
 	case <-published.Done():
+	case <-r.Context().Done():
 	case <-time.After(time.Duration(seconds) * time.Second):
 	}
 }
 
-func TestFollowerRetriesOnlyNode(t *testing.T) {
-	const publishAfter, busyFor, within = 20 * time.Minute, 15 * time.Second, 2 * time.Minute
-	runFleet(t, "busy", func(t *testing.T, f *fleet) {
-		published, cancel := context.WithTimeout(t.Context(), publishAfter)
-		defer cancel()
-		publishedAt, _ := published.Deadline()
-		before, after := f.node(1), f.node(2)
-		servers := []http.HandlerFunc{func(w http.ResponseWriter, r *http.Request) {
-			waits := r.Header.Get("Prefer") != ""
-			if waits && published.Err() == nil {
-				hold(published, t, r)
+func TestFollowerDelayAfterFailures(t *testing.T) {
+	const publishAfter = 20 * time.Minute
+	for name, tc := range map[string]struct {
+		busyFor      time.Duration // the node refuses downloads after the change
+		falseReports bool          // from a second server
+		within       time.Duration
+	}{
+		"only node is busy":                {busyFor: 15 * time.Second, within: 45 * time.Second},
+		"other node reports false changes": {falseReports: true, within: time.Second},
+	} {
+		runFleet(t, name, func(t *testing.T, f *fleet) {
+			published, cancel := context.WithTimeout(t.Context(), publishAfter)
+			defer cancel()
+			publishedAt, _ := published.Deadline()
+			before, after := f.node(1), f.node(2)
+			servers := []http.HandlerFunc{func(w http.ResponseWriter, r *http.Request) {
+				waits := r.Header.Get("Prefer") != ""
+				if waits && published.Err() == nil {
+					hold(published, t, r)
+				}
+				switch {
+				case published.Err() == nil:
+					before(w, r)
+				case !waits && time.Since(publishedAt) < tc.busyFor:
+					status(503)(w, r)
+				default:
+					after(w, r)
+				}
+			}}
+			if tc.falseReports {
+				servers = append(servers, func(w http.ResponseWriter, r *http.Request) {
+					if r.Header.Get("Prefer") == "" {
+						before(w, r)
+					} else {
+						w.Header().Set("Etag", `"new"`)
+					}
+				})
 			}
-			switch {
-			case published.Err() == nil:
-				before(w, r)
-			case !waits && time.Since(publishedAt) < busyFor:
-				status(503)(w, r)
-			default:
-				after(w, r)
+			d, urls := f.connect(servers...)
+			ctx, stop := context.WithDeadline(t.Context(), publishedAt.Add(tc.within))
+			defer stop()
+			Follower{Downloader: d, URLs: urls, Every: time.Hour, Timeout: 10 * time.Second, Install: func(responses []*Response) bool {
+				if anyComplete(responses) {
+					f.install(d, responses)
+				}
+				return false
+			}}.Run(ctx)
+			if !bytes.Equal(f.installed[0], f.versions[2]) {
+				t.Errorf("the new CRL is not installed after %v", tc.within)
 			}
-		}}
-		d, urls := f.connect(servers...)
-		ctx, stop := context.WithDeadline(t.Context(), publishedAt.Add(within))
-		defer stop()
-		Follower{Downloader: d, URLs: urls, Every: time.Hour, Timeout: 10 * time.Second, Install: func(responses []*Response) bool {
-			if anyComplete(responses) {
-				f.install(d, responses)
-			}
-			return false
-		}}.Run(ctx)
-		if !bytes.Equal(f.installed[0], f.versions[2]) {
-			t.Errorf("the new CRL is not installed after %v", within)
-		}
-	})
+		})
+	}
 }
 
 func TestFollowerInstallsBeforeNextPoll(t *testing.T) {
