@@ -21,8 +21,10 @@ import (
 // TestPages runs the commands of the README and the manual (see parseSteps), except for the pages
 // that need an ACME client or a JDK. To run one page: go test -run TestPages/pki.md.
 func TestPages(t *testing.T) {
-	runPages(t, "acme.md", "code-signing.md")
+	runPages(t, func(page string) bool { return !needsClients(page) })
 }
+
+func needsClients(page string) bool { return page == "acme.md" || page == "code-signing.md" }
 
 var (
 	htmlComment = regexp.MustCompile(`(?s)<!--.*?-->`)
@@ -69,11 +71,7 @@ func manualPages(t *testing.T) []string {
 
 // runPages runs each page in its own directory and shell. A cluster is slow to start, so pages
 // share one, and must use distinct names for what they create.
-func runPages(t *testing.T, except ...string) {
-	if testing.Short() {
-		t.Log("-short: no cluster is started")
-		return
-	}
+func runPages(t *testing.T, include func(page string) bool) {
 	t.Parallel()
 	cluster := startSignedCluster(t)
 	for _, path := range manualPages(t) {
@@ -87,7 +85,7 @@ func runPages(t *testing.T, except ...string) {
 		}
 		name := filepath.Base(path)
 		runbook := filepath.Base(filepath.Dir(path)) == "operations" // see TestRunbooks
-		if len(steps) == 0 || runbook || name == caMigrationPage || slices.Contains(except, name) {
+		if len(steps) == 0 || runbook || name == caMigrationPage || !include(name) {
 			continue
 		}
 		t.Run(name, func(t *testing.T) {

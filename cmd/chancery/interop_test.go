@@ -4,9 +4,9 @@ package main
 
 import "testing"
 
-// TestAllPages runs every page of the manual, including those that use certbot, lego and a JDK.
+// TestAllPages runs the pages that TestPages omits, which use certbot, lego and a JDK.
 func TestAllPages(t *testing.T) {
-	runPages(t)
+	runPages(t, needsClients)
 }
 
 // TestInterop runs the scripts that need a third-party server.
