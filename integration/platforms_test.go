@@ -15,15 +15,20 @@ import (
 // (`make cross`) takes minutes on a new machine, and finds the same errors.
 func TestPlatforms(t *testing.T) {
 	t.Parallel()
-	for platform, pattern := range map[string]string{
-		"linux/amd64": "./...", "linux/arm64": "./...", "darwin/arm64": "./...", "windows/amd64": "./cmd/chancery",
+	for _, build := range []struct{ platform, module, pattern string }{
+		{"linux/amd64", "..", "./..."},
+		{"linux/arm64", "..", "./..."},
+		{"darwin/arm64", "..", "./..."},
+		{"windows/amd64", "..", "./cmd/chancery"},
+		{"linux/amd64", "../cmd/chancery-issuer", "./..."}, // a separate module that uses the SDK
 	} {
+		platform := build.platform
 		system, processor, _ := strings.Cut(platform, "/")
 		loaded, err := packages.Load(&packages.Config{
 			// With NeedDeps everything comes from source, and nothing is compiled.
 			Mode: packages.NeedName | packages.NeedFiles | packages.NeedCompiledGoFiles | packages.NeedImports | packages.NeedDeps | packages.NeedTypes | packages.NeedSyntax | packages.NeedTypesSizes | packages.NeedModule,
-			Dir:  "..", Env: append(os.Environ(), "GOOS="+system, "GOARCH="+processor, "CGO_ENABLED=0"),
-		}, pattern)
+			Dir:  build.module, Env: append(os.Environ(), "GOOS="+system, "GOARCH="+processor, "CGO_ENABLED=0"),
+		}, build.pattern)
 		if err != nil {
 			t.Fatal(err)
 		}
