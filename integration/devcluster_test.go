@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/chancery-project/chancery/fsm/fsmtest/testenv"
 	"github.com/chancery-project/chancery/integration/internal/testcluster"
 )
 
@@ -89,7 +90,7 @@ func (d *devCluster) signAt(i int, key, file string) {
 	sig, pub := d.path(name+".sig"), d.path(name+".pem")
 	d.must("sign", key, "--in", file, "--out", sig, "--addr", d.addr(i))
 	d.must("key", "export", key, "--node", name, "--format", "pem", "--out", pub)
-	out, err := exec.Command("openssl", "dgst", "-sha256", "-verify", pub, "-signature", sig, file).CombinedOutput()
+	out, err := exec.Command(testenv.Tool(d.t, "openssl"), "dgst", "-sha256", "-verify", pub, "-signature", sig, file).CombinedOutput()
 	if err != nil || !strings.Contains(string(out), "Verified OK") {
 		d.t.Errorf("openssl about %s: %s %v", name, out, err)
 	}
@@ -100,11 +101,7 @@ func needSoftHSM(t *testing.T) {
 	if os.Getenv("CHANCERY_TEST_NO_SOFTHSM") == "1" {
 		t.Skip("CHANCERY_TEST_NO_SOFTHSM=1")
 	}
-	for _, program := range []string{"softhsm2-util", "openssl"} {
-		if _, err := exec.LookPath(program); err != nil {
-			t.Fatalf("%v: run scripts/deps, or set CHANCERY_TEST_NO_SOFTHSM=1", err)
-		}
-	}
+	testenv.Tool(t, "softhsm2-util")
 }
 
 // json runs a command and reads what it prints.

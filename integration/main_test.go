@@ -13,6 +13,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/chancery-project/chancery/fsm/fsmtest/testenv"
 )
 
 // What the environment sets. None of it is needed for `go test`.
@@ -95,6 +97,7 @@ func build(name string, flags ...string) (string, error) {
 
 func binary(t *testing.T) string {
 	t.Helper()
+	testenv.NeedServers(t)
 	path, err := built()
 	if err != nil {
 		t.Fatal(err)
@@ -104,6 +107,7 @@ func binary(t *testing.T) string {
 
 func breakableBinary(t *testing.T) string {
 	t.Helper()
+	testenv.NeedServers(t)
 	path, err := builtBreakable()
 	if err != nil {
 		t.Fatal(err)

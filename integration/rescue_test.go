@@ -8,11 +8,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/chancery-project/chancery/fsm/fsmtest/testenv"
 )
 
 // TestRescue: nobody has an admin's credential any more. Whoever is root on a majority of the
 // voters makes another admin.
 func TestRescue(t *testing.T) {
+	testenv.NeedLinux(t, "the admin socket")
 	t.Parallel()
 	c := new(lab).startHardened(t, 3)
 	first, second := c.nodes[0], c.nodes[1]

@@ -8,12 +8,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/chancery-project/chancery/fsm/fsmtest/testenv"
 )
 
 // TestVersionSorts makes the history of a release and asks dpkg for the order of the
 // versions, which must be that of the commits.
 func TestVersionSorts(t *testing.T) {
-	need(t, "dpkg")
+	testenv.Tool(t, "dpkg")
 	dir := t.TempDir()
 	text, err := os.ReadFile("package/version")
 	if err != nil {
@@ -30,7 +32,7 @@ func TestVersionSorts(t *testing.T) {
 		t.Helper()
 		second++
 		date := "2026-12-18T17:31:" + string([]byte{'0' + byte(second/10), '0' + byte(second%10)}) + "Z"
-		c := exec.Command("git", append([]string{"-C", dir, "-c", "user.name=a", "-c", "user.email=a@example.com", "-c", "commit.gpgsign=false"}, args...)...)
+		c := exec.Command(testenv.Tool(t, "git"), append([]string{"-C", dir, "-c", "user.name=a", "-c", "user.email=a@example.com", "-c", "commit.gpgsign=false"}, args...)...)
 		c.Env = append(os.Environ(), "GIT_COMMITTER_DATE="+date, "GIT_AUTHOR_DATE="+date, "GIT_CONFIG_GLOBAL=/dev/null")
 		if out, err := c.CombinedOutput(); err != nil {
 			t.Fatalf("git %v: %v: %s", args, err, out)

@@ -40,14 +40,6 @@ func command(t *testing.T, env []string, name string, args ...string) result {
 	return result{out.String(), errs.String(), c.ProcessState.ExitCode()}
 }
 
-// need finds a program or says how to get it.
-func need(t *testing.T, program string) {
-	t.Helper()
-	if _, err := exec.LookPath(program); err != nil {
-		t.Fatalf("%s is missing: run scripts/deps", program)
-	}
-}
-
 // tripwires is a PATH in front of which every command that changes a machine is
 // replaced by one that leaves a mark.
 func tripwires(t *testing.T) (env []string, sprung func() []string) {

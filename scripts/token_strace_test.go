@@ -7,13 +7,15 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/chancery-project/chancery/fsm/fsmtest/testenv"
 )
 
 // TestTokenPINsStayOutOfArguments makes a token under strace, which writes down
 // every program started with its arguments and environment.
 func TestTokenPINsStayOutOfArguments(t *testing.T) {
 	needSoftHSM(t)
-	need(t, "strace")
+	testenv.Tool(t, "strace")
 	dir, trace := filepath.Join(t.TempDir(), "hsm"), filepath.Join(t.TempDir(), "trace")
 	r := command(t, nil, "strace", "-f", "-v", "-s", "4096", "-e", "trace=execve", "-o", trace,
 		"bash", "./softhsm-token", "--dir", dir, "--label", "node-1")

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/chancery-project/chancery/fsm/fsmtest/testenv"
 )
 
 // softHSM is the module that pkcs11-tool loads; Debian has it at both places.
@@ -12,11 +14,12 @@ const softHSM = "/usr/lib/softhsm/libsofthsm2.so"
 
 func needSoftHSM(t *testing.T) {
 	t.Helper()
+	testenv.NeedLinux(t, "softhsm-token")
 	if os.Getenv("CHANCERY_TEST_NO_SOFTHSM") == "1" {
 		t.Skip("CHANCERY_TEST_NO_SOFTHSM=1")
 	}
 	for _, program := range []string{"softhsm2-util", "pkcs11-tool", "script"} {
-		need(t, program)
+		testenv.Tool(t, program)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/fsmtest/testenv"
 	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -38,6 +39,8 @@ func (v *krlVerifier) write(name string, data []byte) {
 // run asserts that a shell command prints want, and returns its output.
 func (v *krlVerifier) run(script, want string) []byte {
 	v.t.Helper()
+	testenv.Tool(v.t, "ssh-keygen")
+	testenv.Tool(v.t, "git")
 	cmd := exec.CommandContext(v.t.Context(), "sh", "-ec", script)
 	cmd.Dir, cmd.Env = v.dir, []string{"PATH=" + os.Getenv("PATH"), "HOME=" + v.dir, "GIT_CONFIG_NOSYSTEM=1", "TZ=UTC"}
 	out, err := cmd.CombinedOutput()

@@ -18,6 +18,7 @@ import (
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/fsmtest/testenv"
 	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -249,7 +250,7 @@ func TestRevocationListReadByOpenSSH(t *testing.T) {
 		if err := os.WriteFile(file, list, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		out, err := exec.Command("ssh-keygen", "-Q", "-f", file, filepath.Join(dir, is.Serial.String())).CombinedOutput()
+		out, err := exec.Command(testenv.Tool(t, "ssh-keygen"), "-Q", "-f", file, filepath.Join(dir, is.Serial.String())).CombinedOutput()
 		if !strings.HasSuffix(string(out), ": ok\n") && !strings.HasSuffix(string(out), ": REVOKED\n") {
 			t.Fatalf("ssh-keygen says %q, %v", out, err)
 		}

@@ -20,6 +20,8 @@ import (
 
 	"golang.org/x/crypto/cryptobyte"
 	cbasn1 "golang.org/x/crypto/cryptobyte/asn1"
+
+	"github.com/chancery-project/chancery/fsm/fsmtest/testenv"
 )
 
 func TestParseCSR(t *testing.T) {
@@ -94,7 +96,7 @@ func TestRefusedCSRs(t *testing.T) {
 func TestOpenSSLRequest(t *testing.T) {
 	dir := t.TempDir()
 	out := filepath.Join(dir, "csr.pem")
-	if b, err := exec.Command("openssl", "req", "-new", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=a.test",
+	if b, err := exec.Command(testenv.Tool(t, "openssl"), "req", "-new", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=a.test",
 		"-addext", "subjectAltName=DNS:a.test,IP:10.0.0.1", "-keyout", filepath.Join(dir, "key.pem"), "-out", out).CombinedOutput(); err != nil {
 		t.Fatalf("openssl req (scripts/deps installs it): %v\n%s", err, b)
 	}

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chancery-project/chancery/fsm/fsmtest/testenv"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
@@ -60,7 +61,7 @@ func opensslVerifies(t *testing.T, root, issuing, leaf *x509.Certificate) {
 		}
 		return path
 	}
-	out, err := exec.Command("openssl", "verify", "-x509_strict", "-attime", "1772366400", "-CAfile", write("root", root),
+	out, err := exec.Command(testenv.Tool(t, "openssl"), "verify", "-x509_strict", "-attime", "1772366400", "-CAfile", write("root", root),
 		"-untrusted", write("issuing", issuing), write("leaf", leaf)).CombinedOutput()
 	if err != nil {
 		t.Errorf("openssl verify (scripts/deps installs it): %v\n%s", err, out)

@@ -19,6 +19,7 @@ import (
 	"golang.org/x/crypto/cryptobyte"
 	cbasn1 "golang.org/x/crypto/cryptobyte/asn1"
 
+	"github.com/chancery-project/chancery/fsm/fsmtest/testenv"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
@@ -87,7 +88,7 @@ func verifyWithOpenSSL(t *testing.T, chain ...*x509.Certificate) {
 			args = append(args, flag, name)
 		}
 	}
-	if out, err := exec.Command("openssl", append(args, filepath.Join(dir, "0"))...).CombinedOutput(); err != nil {
+	if out, err := exec.Command(testenv.Tool(t, "openssl"), append(args, filepath.Join(dir, "0"))...).CombinedOutput(); err != nil {
 		t.Errorf("openssl verify: %v\n%s", err, out)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/chancery-project/chancery/fsm/fsmtest/testenv"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
@@ -66,7 +67,7 @@ func TestCommonNameUnderConstraints(t *testing.T) {
 		if !slices.Equal(cert.DNSNames, c.dns) || !slices.Equal(d.Names.DNS, c.dns) || c.name != "" && cert.Subject.CommonName != c.name {
 			t.Errorf("%q: %s with %v", c.name, cert.Subject, cert.DNSNames)
 		}
-		out, err := exec.Command("openssl", "verify", "-no_check_time", "-CAfile", above, "-untrusted", issuer, file("leaf.pem", cert.Raw)).CombinedOutput()
+		out, err := exec.Command(testenv.Tool(t, "openssl"), "verify", "-no_check_time", "-CAfile", above, "-untrusted", issuer, file("leaf.pem", cert.Raw)).CombinedOutput()
 		if err != nil {
 			t.Errorf("%q: %v\n%s", c.name, err, out)
 		}

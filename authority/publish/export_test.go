@@ -10,12 +10,13 @@ import (
 	"testing"
 
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/fsmtest/testenv"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
 func run(t *testing.T, stdin []byte, name string, args ...string) []byte {
 	t.Helper()
-	cmd := exec.Command(name, args...)
+	cmd := exec.Command(testenv.Tool(t, name), args...)
 	cmd.Stdin = bytes.NewReader(stdin)
 	var errs strings.Builder
 	cmd.Stderr = &errs

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chancery-project/chancery/fsm/fsmtest/testenv"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
@@ -303,7 +304,7 @@ func TestOpenSSL(t *testing.T) {
 	os.WriteFile(caPath, must(NewBundle(ca.Certificate())).PEM(), 0o600)
 	os.WriteFile(leafPath, encodeCertificates(leaf), 0o600)
 	for _, purpose := range []string{"sslserver", "sslclient"} {
-		out, err := exec.Command("openssl", "verify", "-x509_strict", "-purpose", purpose, "-verify_hostname", "node1.example", "-CAfile", caPath, leafPath).CombinedOutput()
+		out, err := exec.Command(testenv.Tool(t, "openssl"), "verify", "-x509_strict", "-purpose", purpose, "-verify_hostname", "node1.example", "-CAfile", caPath, leafPath).CombinedOutput()
 		if err != nil {
 			t.Errorf("openssl verify %s: %v\n%s", purpose, err, out)
 		}

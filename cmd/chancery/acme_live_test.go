@@ -19,10 +19,6 @@ import (
 // from each node, through a proxy that takes another node for each connection, and with a
 // node killed.
 func TestACMEClients(t *testing.T) {
-	if testing.Short() {
-		t.Log("-short: no cluster is started")
-		return
-	}
 	t.Parallel()
 	s := startACME(t)
 	for i, node := range s.nodes {

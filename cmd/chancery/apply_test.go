@@ -51,10 +51,6 @@ func respell(ts *testscript.TestScript, _ bool, args []string) {
 // TestApply gives each script its own cluster, because the scripts change cluster-wide settings.
 func TestApply(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Log("-short: no cluster is started")
-		return
-	}
 	example, err := filepath.Abs("../../scripts/packaging/pki.toml")
 	if err != nil {
 		t.Fatal(err)

@@ -21,10 +21,6 @@ import (
 // certificates: at each node in turn, and through a proxy that spreads requests while a node is
 // dead. Each is told why it gets nothing, and what it got is counted where a revocation is planned.
 func TestArtifactSigners(t *testing.T) {
-	if testing.Short() {
-		t.Log("-short: no cluster is started")
-		return
-	}
 	t.Parallel()
 	s := startACME(t)
 	fails := func(says, script string) {

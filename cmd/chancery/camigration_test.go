@@ -11,10 +11,6 @@ import (
 // TestCAMigration runs the guide on its own cluster, because its checks adopt a key from a
 // PKCS#11 token and kill a node.
 func TestCAMigration(t *testing.T) {
-	if testing.Short() {
-		t.Log("-short: no cluster is started")
-		return
-	}
 	t.Parallel()
 	steps := migrationSteps(t, "OpenSSL", "Import the old CA", "Replace a root")
 	runPage(t, caMigrationPage, steps, startCluster(t, "--keystore", "pkcs11"))

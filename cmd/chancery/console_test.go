@@ -20,10 +20,6 @@ var hostile = `<img src=x onerror=document.title=1> "it's" $(reboot) ` + "\u05e9
 // follows a revocation there while a node is dead.
 func TestConsole(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Log("-short: no cluster is started")
-		return
-	}
 	b := startBrowser(t)
 	env := startCluster(t)
 	dir := ""

@@ -16,10 +16,6 @@ import (
 // TestJobsOfAnIdentityProvider has jobs sign at each node, with a key that the provider
 // published a moment ago, while the provider is down, and after the leader was killed.
 func TestJobsOfAnIdentityProvider(t *testing.T) {
-	if testing.Short() {
-		t.Log("-short: no cluster is started")
-		return
-	}
 	t.Parallel()
 	dir, p := t.TempDir(), idptest.New(t)
 	env := append(os.Environ(), startCluster(t)...)

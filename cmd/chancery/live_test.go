@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"github.com/rogpeppe/go-internal/testscript"
+
+	"github.com/chancery-project/chancery/fsm/fsmtest/testenv"
 )
 
 // TestLive runs the stories that need a cluster: one of three real nodes for all
@@ -31,10 +33,6 @@ func TestClusterCommands(t *testing.T) {
 func liveStories(t *testing.T, dir string, flags ...string) {
 	t.Helper()
 	t.Parallel()
-	if testing.Short() {
-		t.Log("-short: no cluster is started")
-		return
-	}
 	env := startCluster(t, flags...)
 	testscript.Run(t, testscript.Params{Dir: dir, Cmds: commands, Setup: func(e *testscript.Env) error {
 		if err := isolate(e); err != nil {
@@ -56,6 +54,7 @@ func liveStories(t *testing.T, dir string, flags ...string) {
 // their executable.
 func startCluster(t *testing.T, flags ...string) []string {
 	t.Helper()
+	testenv.NeedServers(t)
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)

@@ -77,10 +77,6 @@ func TestEveryDestructiveCommandHasPlanCase(t *testing.T) {
 // TestPlansMatchOutcomes compares --plan with what a cluster looks like after the real command.
 func TestPlansMatchOutcomes(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Log("-short: no cluster is started")
-		return
-	}
 	env := map[string]string{}
 	for _, kv := range startCluster(t) {
 		k, v, _ := strings.Cut(kv, "=")

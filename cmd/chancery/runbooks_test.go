@@ -13,10 +13,6 @@ import (
 
 // TestRunbooks runs the routine procedures of docs/operations. TestRecoveryRunbooks runs the rest.
 func TestRunbooks(t *testing.T) {
-	if testing.Short() {
-		t.Log("-short: no cluster is started")
-		return
-	}
 	t.Parallel()
 	hosts := startHosts(t)
 	runScenario(t, "routine.txt", hosts)

@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"runtime"
 	"strconv"
 	"testing"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/chancery-project/chancery/client/config"
+	"github.com/chancery-project/chancery/fsm/fsmtest/testenv"
 )
 
 func TestMain(m *testing.M) {
@@ -20,6 +22,7 @@ func TestMain(m *testing.M) {
 
 // TestScript runs the stories that need no cluster.
 func TestScript(t *testing.T) {
+	testenv.Tool(t, "openssl")
 	testscript.Run(t, testscript.Params{Dir: "testdata/script", Setup: isolate, Cmds: commands})
 }
 
@@ -98,8 +101,12 @@ func TestConfigDirDefault(t *testing.T) {
 	t.Setenv("CHANCERY_CONFIG_DIR", "")
 	t.Setenv("HOME", t.TempDir())
 	t.Setenv("XDG_CONFIG_HOME", "")
+	want := "/.config/chancery"
+	if runtime.GOOS == "darwin" {
+		want = "/Library/Application Support/chancery"
+	}
 	dir, err := config.Dir()
-	if err != nil || dir != os.Getenv("HOME")+"/.config/chancery" {
+	if err != nil || dir != os.Getenv("HOME")+want {
 		t.Errorf("dir = %q, %v", dir, err)
 	}
 }

@@ -21,10 +21,6 @@ import (
 // signed commits by each node's certificates, through a proxy that spreads requests, and with a
 // node killed; a revocation, a rotation, and a host's certificate with its renewal.
 func TestOpenSSH(t *testing.T) {
-	if testing.Short() {
-		t.Log("-short: no cluster is started")
-		return
-	}
 	if os.Getenv("CHANCERY_TEST_NO_SSH") == "1" {
 		t.Skip("CHANCERY_TEST_NO_SSH=1")
 	}

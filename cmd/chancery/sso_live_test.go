@@ -64,10 +64,6 @@ func (s *ssoShell) run(script string) string {
 
 // TestSSO logs in at a fake provider. make clients-sso uses a real one.
 func TestSSO(t *testing.T) {
-	if testing.Short() {
-		t.Log("-short: no cluster is started")
-		return
-	}
 	t.Parallel()
 	o, s := idptest.New(t).ServeOpenID("chancery"), newSSOShell(t, "--nodes", "1")
 	s.env = append(s.env, "IDP_CA="+o.CA, "BROWSER=curl -sL --noproxy * --cacert idp.pem")
@@ -127,10 +123,6 @@ jq -e '.provider.client_id == "chancery" and keys == ["provider"]' erin/prod.sso
 }
 
 func TestStoredKeySignsApplyAndApproval(t *testing.T) {
-	if testing.Short() {
-		t.Log("-short: no cluster is started")
-		return
-	}
 	t.Parallel()
 	o, s := idptest.New(t).ServeOpenID("chancery"), newSSOShell(t, "--nodes", "1")
 	s.env = append(s.env, "IDP_CA="+o.CA, "BROWSER=curl -sL --noproxy * --cacert idp.pem", "SSH_AUTH_SOCK=")
@@ -156,10 +148,6 @@ until chancery principal show second; do sleep 0.1; done`)
 }
 
 func TestOneCommandRevokesLeaver(t *testing.T) {
-	if testing.Short() {
-		t.Log("-short: no cluster is started")
-		return
-	}
 	t.Parallel()
 	o, s := idptest.New(t).ServeOpenID("chancery"), newSSOShell(t, "--nodes", "1")
 	s.env = append(s.env, "IDP_CA="+o.CA, "BROWSER=curl -sL --noproxy * --cacert idp.pem")

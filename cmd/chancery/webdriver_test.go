@@ -16,6 +16,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/chancery-project/chancery/fsm/fsmtest/testenv"
 )
 
 // browser is a window of Chromium, steered through WebDriver: that is HTTP and JSON.
@@ -32,11 +34,7 @@ func startBrowser(t *testing.T) *browser {
 	if os.Getenv("CHANCERY_TEST_NO_BROWSER") == "1" {
 		t.Skip("CHANCERY_TEST_NO_BROWSER=1")
 	}
-	program, err := exec.LookPath("chromedriver")
-	if err != nil {
-		t.Fatal("chromedriver is missing: install chromium and chromium-driver (scripts/deps does), or set CHANCERY_TEST_NO_BROWSER=1")
-	}
-	driver := exec.Command(program, "--port=0")
+	driver := exec.Command(testenv.Tool(t, "chromedriver"), "--port=0")
 	out, err := driver.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)

@@ -30,6 +30,7 @@ import (
 	"github.com/chancery-project/chancery/authority/pki/pkitest"
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cluster"
+	"github.com/chancery-project/chancery/fsm/fsmtest/testenv"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/fsm/userinput"
@@ -93,6 +94,7 @@ func authzConfig(t *testing.T, name string) Config {
 }
 
 func startAuthzNode(t *testing.T, c Config) authzNode {
+	testenv.NeedServers(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	t.Cleanup(cancel)
 	ready, done := make(chan *Daemon, 1), make(chan error, 1)

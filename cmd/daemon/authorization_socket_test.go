@@ -20,6 +20,7 @@ import (
 
 	"github.com/chancery-project/chancery/authority/pki/pkitest"
 	"github.com/chancery-project/chancery/cluster/disk"
+	"github.com/chancery-project/chancery/fsm/fsmtest/testenv"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
@@ -44,6 +45,7 @@ func (f *tenantFixture) adminSocketMatrix() matrix {
 // callAdminSocket uses the real socket for the node's user. Switching users needs root, so for
 // the others it calls the socket's handler with the credentials that the kernel would report.
 func (f *tenantFixture) callAdminSocket(t *testing.T, c callerSet, path, body string) response {
+	testenv.NeedLinux(t, "the admin socket")
 	ctx := t.Context()
 	switch c {
 	case asNodeUser:

@@ -19,6 +19,7 @@ import (
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cluster/disk"
 	"github.com/chancery-project/chancery/cmd/internal/bootstrap"
+	"github.com/chancery-project/chancery/fsm/fsmtest/testenv"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -47,6 +48,7 @@ func newBootstrapCluster(t *testing.T) *bootstrapCluster {
 
 // runInBackground starts a server without waiting for it, and returns the function that stops it.
 func runInBackground(t *testing.T, c Config) (stop func()) {
+	testenv.NeedServers(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { done <- Run(ctx, c, "test", func(*Daemon) {}) }()

@@ -17,6 +17,7 @@ import (
 	"github.com/chancery-project/chancery/authority/hsm/softkey"
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cluster/disk"
+	"github.com/chancery-project/chancery/fsm/fsmtest/testenv"
 	"github.com/chancery-project/chancery/fsm/fsmtest/testport"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -56,6 +57,7 @@ func configure(t *testing.T, name string) Config {
 
 func start(t *testing.T, c Config) *node {
 	t.Helper()
+	testenv.NeedServers(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	n := &node{config: c, cancel: cancel, done: make(chan error, 1)}
 	ready := make(chan struct{})

@@ -15,12 +15,14 @@ import (
 
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cluster/disk"
+	"github.com/chancery-project/chancery/fsm/fsmtest/testenv"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
 // TestSealLocally seals a key and then the node over its socket, restarts it in
 // between, and lifts both through the API.
 func TestSealLocally(t *testing.T) {
+	testenv.NeedLinux(t, "the admin socket")
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	conf := configure(t, "n1")
@@ -219,6 +221,7 @@ func (r *mute) WriteHeader(status int)      { r.status = status }
 // TestSocketPathOfAnyLength: a data directory may lie deeper than a socket's address
 // is long.
 func TestSocketPathOfAnyLength(t *testing.T) {
+	testenv.NeedLinux(t, "the admin socket")
 	dir := filepath.Join(t.TempDir(), strings.Repeat("d", 120))
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)

@@ -6,21 +6,18 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"github.com/chancery-project/chancery/fsm/fsmtest/testenv"
 )
 
 // sshKeygen finds OpenSSH, the independent implementation these tests compare
 // with.
 func sshKeygen(t *testing.T) string {
 	t.Helper()
-	path, err := exec.LookPath("ssh-keygen")
-	if err == nil {
-		return path
-	}
 	if os.Getenv("CHANCERY_TEST_NO_SSH") == "1" {
 		t.Skip("CHANCERY_TEST_NO_SSH=1")
 	}
-	t.Fatal("ssh-keygen is missing: install openssh-client (scripts/deps does), or set CHANCERY_TEST_NO_SSH=1")
-	return ""
+	return testenv.Tool(t, "ssh-keygen")
 }
 
 // TestOpenSSHSignsForUs: keys and signatures that the installed ssh-keygen makes

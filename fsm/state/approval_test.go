@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/fsmtest/testenv"
 	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -279,13 +280,10 @@ func TestStatementBytes(t *testing.T) {
 
 // TestOpenSSHApproves: a signature that the installed ssh-keygen makes.
 func TestOpenSSHApproves(t *testing.T) {
-	keygen, err := exec.LookPath("ssh-keygen")
-	if err != nil {
-		if os.Getenv("CHANCERY_TEST_NO_SSH") == "1" {
-			t.Skip("CHANCERY_TEST_NO_SSH=1")
-		}
-		t.Fatal("ssh-keygen is missing: install openssh-client, or set CHANCERY_TEST_NO_SSH=1")
+	if os.Getenv("CHANCERY_TEST_NO_SSH") == "1" {
+		t.Skip("CHANCERY_TEST_NO_SSH=1")
 	}
+	keygen := testenv.Tool(t, "ssh-keygen")
 	file := filepath.Join(t.TempDir(), "key")
 	if out, err := exec.Command(keygen, "-t", "ed25519", "-q", "-N", "", "-C", "alice", "-f", file).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)

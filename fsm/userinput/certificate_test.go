@@ -20,6 +20,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/chancery-project/chancery/fsm/fsmtest/testenv"
 )
 
 // papers are a CA, two certificates below it, and what else people keep in such files.
@@ -190,7 +192,7 @@ func TestContainer(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, form := range []string{"DER", "PEM"} {
-		b, err := exec.Command("openssl", "crl2pkcs7", "-nocrl", "-certfile", chain, "-outform", form).Output()
+		b, err := exec.Command(testenv.Tool(t, "openssl"), "crl2pkcs7", "-nocrl", "-certfile", chain, "-outform", form).Output()
 		if err != nil {
 			t.Fatalf("openssl crl2pkcs7 (scripts/deps installs it): %v", err)
 		}

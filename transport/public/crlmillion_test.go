@@ -15,6 +15,7 @@ import (
 
 	"github.com/chancery-project/chancery/authority/pki/pkitest"
 	"github.com/chancery-project/chancery/authority/publish/crl"
+	"github.com/chancery-project/chancery/fsm/fsmtest/testenv"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
@@ -73,7 +74,7 @@ func TestMillionServed(t *testing.T) {
 	}
 	pem := ca + ".pem"
 	for _, args := range [][]string{{"x509", "-inform", "DER", "-in", ca, "-out", pem}, {"crl", "-inform", "DER", "-in", file, "-noout", "-crlnumber", "-CAfile", pem}} {
-		out, err := exec.Command("openssl", args...).CombinedOutput()
+		out, err := exec.Command(testenv.Tool(t, "openssl"), args...).CombinedOutput()
 		if err != nil || args[0] == "crl" && (!strings.Contains(string(out), "verify OK") || !strings.Contains(string(out), "crlNumber=0x07")) {
 			t.Errorf("openssl %s: %v: %s", args[0], err, out)
 		}

@@ -15,6 +15,8 @@ import (
 	"testing"
 
 	kwp "github.com/tink-crypto/tink-go/v2/kwp/subtle"
+
+	"github.com/chancery-project/chancery/fsm/fsmtest/testenv"
 )
 
 var testKey = ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
@@ -43,7 +45,7 @@ func TestOpenSSLOpensEnvelope(t *testing.T) {
 		t.Fatal(err)
 	}
 	openssl := func(input []byte, args ...string) []byte {
-		cmd := exec.Command("openssl", args...)
+		cmd := exec.Command(testenv.Tool(t, "openssl"), args...)
 		cmd.Stdin, cmd.Stderr = bytes.NewReader(input), t.Output()
 		out, err := cmd.Output()
 		if err != nil {

@@ -10,12 +10,12 @@ import (
 	"testing"
 
 	"github.com/chancery-project/chancery/authority/hsm"
+	"github.com/chancery-project/chancery/fsm/fsmtest/testenv"
 )
 
 // Environment of the SoftHSM tests.
 const (
-	// EnvNoSoftHSM=1 skips tests that need SoftHSM. Without it a missing SoftHSM
-	// fails them, so that nobody believes in tests that did not run.
+	// EnvNoSoftHSM=1 skips tests that need SoftHSM. Without it, testenv.Missing decides.
 	EnvNoSoftHSM = "CHANCERY_TEST_NO_SOFTHSM"
 )
 
@@ -56,29 +56,28 @@ func NewSoftHSM(t testing.TB, labels ...string) *SoftHSM {
 	return s
 }
 
-// Module finds the SoftHSM library, or fails the test, or skips it when that was
-// asked for.
+// Module returns the path of the SoftHSM library. See EnvNoSoftHSM if it is not installed.
 func Module(t testing.TB) string {
 	t.Helper()
 	if os.Getenv(EnvNoSoftHSM) == "1" {
 		t.Skip("skipped because " + EnvNoSoftHSM + "=1")
 	}
-	return library(t, "libsofthsm2.so", "softhsm2")
+	return library(t, "libsofthsm2.so")
 }
 
 // library finds a PKCS#11 module where systems keep them.
-func library(t testing.TB, name, pkg string) string {
+func library(t testing.TB, name string) string {
 	t.Helper()
 	triplet := map[string]string{"amd64": "x86_64-linux-gnu", "arm64": "aarch64-linux-gnu"}[runtime.GOARCH]
 	for _, dir := range []string{
 		"/usr/lib/softhsm", "/usr/lib/" + triplet + "/softhsm", "/usr/lib/" + triplet + "/pkcs11", "/usr/lib/" + triplet,
-		"/usr/lib64/pkcs11", "/usr/lib64", "/usr/local/lib/softhsm", "/opt/homebrew/lib/softhsm", "/opt/homebrew/lib",
+		"/usr/lib64/pkcs11", "/usr/lib64", "/usr/local/lib/softhsm", "/usr/local/lib", "/opt/homebrew/lib/softhsm", "/opt/homebrew/lib",
 	} {
 		if path := filepath.Join(dir, name); exists(path) {
 			return path
 		}
 	}
-	t.Fatalf("%s not found. Install it (Debian: apt-get install %s), or set %s=1 to go without these tests", name, pkg, EnvNoSoftHSM)
+	testenv.Missing(t, name)
 	return ""
 }
 
@@ -91,7 +90,7 @@ func exists(path string) bool {
 func (s *SoftHSM) util(t testing.TB, args ...string) {
 	t.Helper()
 	args = append(args, "--module", s.Module, "--so-pin", SOPIN, "--pin", UserPIN)
-	cmd := exec.Command("softhsm2-util", args...)
+	cmd := exec.Command(testenv.Tool(t, "softhsm2-util"), args...)
 	cmd.Env = append(os.Environ(), s.Env()...)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("softhsm2-util %s: %v\n%s", args[0], err, out)

@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/authority/publish"
+	"github.com/chancery-project/chancery/fsm/fsmtest/testenv"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
@@ -177,11 +178,7 @@ func WritePEM(t testing.TB, dir, name, kind string, ders ...[]byte) string {
 // installed: scripts/deps does it.
 func Run(t testing.TB, tool string, args ...string) (output string, err error) {
 	t.Helper()
-	path, err := exec.LookPath(tool)
-	if err != nil {
-		t.Fatalf("%s is needed for this test: run scripts/deps", tool)
-	}
-	cmd := exec.Command(path, args...)
+	cmd := exec.Command(testenv.Tool(t, tool), args...)
 	var out bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &out
 	err = cmd.Run()

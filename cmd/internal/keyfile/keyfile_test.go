@@ -13,6 +13,8 @@ import (
 
 	"golang.org/x/crypto/cryptobyte"
 	tags "golang.org/x/crypto/cryptobyte/asn1"
+
+	"github.com/chancery-project/chancery/fsm/fsmtest/testenv"
 )
 
 const testPassword = "hunter22"
@@ -81,6 +83,8 @@ func checkParse(t *testing.T, name string, data []byte) {
 }
 
 func TestExportedFiles(t *testing.T) {
+	testenv.Tool(t, "openssl")
+	testenv.Tool(t, "ssh-keygen")
 	script, err := filepath.Abs("testdata/generate.sh")
 	if err != nil {
 		t.Fatal(err)
@@ -216,7 +220,7 @@ func FuzzParse(f *testing.F) {
 func TestUnsupportedKeyIsNotAWrongPassword(t *testing.T) {
 	t.Chdir(t.TempDir())
 	openssl := func(args string) {
-		if out, err := exec.Command("openssl", strings.Fields(args)...).CombinedOutput(); err != nil {
+		if out, err := exec.Command(testenv.Tool(t, "openssl"), strings.Fields(args)...).CombinedOutput(); err != nil {
 			t.Fatalf("openssl %s: %v\n%s", args, err, out)
 		}
 	}
