@@ -10,9 +10,12 @@ MAKEFLAGS += --no-print-directory
 # the module proxy.
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.7.0
 GOLANGCI_LINT := v2.12.2
+GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.10.0
 
 # `make lint` ignores code that this commit already had.
 LINTBASE ?= c7f3cb1
+# The last release, with which `make compat` compares.
+RELEASE ?= b734c86
 
 VERSION := $(shell scripts/package/version 2>/dev/null || echo unknown)
 COMMIT  := $(shell git rev-parse HEAD 2>/dev/null || echo unknown)
@@ -32,6 +35,7 @@ REGIONS     ?=
 DEVFLAGS    ?=
 CLUSTERS    ?= 3
 PEERSFLAGS  ?=
+VULNDB      ?= https://vuln.go.dev
 
 .PHONY: help
 help: ## list these targets
@@ -53,36 +57,44 @@ deps: ## install the tools of every test tier
 deps-test: # install only the tools of `make test`
 	scripts/deps --test
 
-# Packages that mostly wait, for elections and leases. They start first, in extra slots,
-# so that the others use the processors meanwhile.
-WAITING = ./cmd/chancery ./cluster ./integration
-SLOTS   = $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 2)))
-
 .PHONY: test
-test: deps-test ## all package tests and the main scenarios on real clusters; needs no root
-	go test -vet=off -count=1 -p $(SLOTS) -parallel 2 -timeout $(TESTTIMEOUT) $(TESTFLAGS) $(WAITING) ./...
+test: ## the tests that start no server, and two scenarios on real clusters; needs no root
+	@scripts/test/fast-tier -timeout $(TESTTIMEOUT) $(TESTFLAGS)
 
 .PHONY: test-all
-test-all: ## everything CI checks: test, then test-rest (root)
-	@$(MAKE) -k test test-rest
+test-all: ## everything CI checks (root)
+	@CI=true $(MAKE) -k deps check lint test test-servers test-rest
+
+# These packages mostly wait, so all three run at once.
+.PHONY: test-servers
+test-servers: deps-test ## the packages whose tests start servers, including the manual's examples
+	scripts/test/go-test -vet=off -count=1 -p 3 -parallel 2 -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./cmd/chancery ./cmd/daemon ./integration
 
 # `extended` mostly waits while `race` computes, so they run side by side.
 .PHONY: test-rest
-test-rest: ## what test-all adds: check, lint, race detector, go install, extended tests (root)
-	@failed=0; $(MAKE) -k deps check lint || failed=1; \
-	  $(MAKE) extended & $(MAKE) -k race seeded install-test || failed=1; wait $$! && exit $$failed
+test-rest: deps ## extended tests, race detector, seeded faults and go install (root)
+	@failed=0; $(MAKE) extended & $(MAKE) -k race seeded install-test || failed=1; wait $$! && exit $$failed
+
+RELEASE_CHECKS := test-all compat race-daemon cross issuer-test fuzz zlint simulation integration seeded-faults \
+  nemesis recovery-model apply-test upgrade ageing survival hsm hsm-mldsa hsm-clusters aws-kms clients \
+  package package-test drill deploy-test
+
+.PHONY: release-check
+release-check: ## every check that a release must pass; takes hours, and resumes where it stopped (root)
+	@scripts/test/release-check $(RELEASE_CHECKS)
+
+.PHONY: compat
+compat: deps ## the CLI tests and Go API of the last RELEASE against this source
+	@scripts/test/compat $(RELEASE)
+
+.PHONY: vuln
+vuln: ## known vulnerabilities in the code that we ship, by govulncheck; needs the network
+	go run $(GOVULNCHECK) -db $(VULNDB) ./cmd/... ./client/...
+	go -C cmd/chancery-issuer run $(GOVULNCHECK) -db $(VULNDB) ./...
 
 .PHONY: extended
 extended: ## tests with the build tag extended: faults, model checker, browser, third-party servers (root)
 	@scripts/test/test-tag extended -vet=off -parallel 2 -timeout $(TESTTIMEOUT) $(TESTFLAGS)
-
-# Left out: clusters and a hundred killed processes.
-SLOW = $(STARTING) ./cluster ./fsm/store
-
-.PHONY: quick
-quick: deps-test check ## check, the quick packages and one scenario on a real cluster
-	go test -vet=off $(TESTFLAGS) $(filter-out $(shell go list $(SLOW)),$(shell go list ./...))
-	go test -vet=off $(TESTFLAGS) -run '^Test(MainJob|Arrows|Purity|NoMisleadingRaftMethods)$$/^(soft)?$$' ./integration
 
 .PHONY: lint
 lint: ## golangci-lint (pinned) on the code written since LINTBASE
@@ -115,25 +127,20 @@ scripts: # syntax and lint of shell scripts and Vagrantfile
 	@scripts/test/lint
 
 # The packages that guard shared memory, by their imports.
-SHARING = $(shell go list -f '{{range .Imports}}{{if eq . "sync" "sync/atomic"}}{{$$.ImportPath}}{{"\n"}}{{end}}{{end}}' ./fsm/... ./cluster/... ./authority/... | sort -u)
-STARTING = ./cmd/chancery/... ./integration/...
+SHARING = $(shell go list -f '{{range .Imports}}{{if eq . "sync" "sync/atomic"}}{{$$.ImportPath}}{{"\n"}}{{end}}{{end}}' ./fsm/... ./cluster/... ./authority/... ./transport/... ./client/... | sort -u)
 
 .PHONY: race
-race: ## the race detector over fsm, cluster and authority, where goroutines share memory
-	go test -race -vet=off -timeout $(TESTTIMEOUT) $(TESTFLAGS) $(SHARING)
+race: ## the race detector over the packages outside cmd in which goroutines share memory
+	scripts/test/go-test -race -vet=off -timeout $(TESTTIMEOUT) $(TESTFLAGS) $(SHARING)
 
-.PHONY: unit
-unit: # the other packages that start no processes
-	go test -tags extended -vet=off -timeout $(TESTTIMEOUT) $(TESTFLAGS) $(filter-out $(SHARING) $(shell go list $(STARTING)),$(shell go list ./...))
+.PHONY: race-daemon
+race-daemon: deps-test ## the race detector over whole nodes
+	go test -race -vet=off -count=1 -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./cmd/daemon
 
 .PHONY: seeded
 seeded: # errors that we put into our own protocol: its simulator must find each
-	failed=0; go test -vet=off -tags chancery_faults -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./fsm/fault || failed=1; \
-	  seeds=$$(go run ./integration/seeds) && go test -vet=off -tags chancery_faults -overlay "$$seeds" -run Seeded -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./cluster/lease && exit $$failed
-
-.PHONY: processes
-processes: # real processes: stories of the command line, kills, damage
-	go test -tags extended -vet=off -parallel 2 -timeout $(TESTTIMEOUT) $(TESTFLAGS) $(STARTING)
+	failed=0; scripts/test/go-test -vet=off -tags chancery_faults -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./fsm/fault || failed=1; \
+	  seeds=$$(go run ./integration/seeds) && scripts/test/go-test -vet=off -tags chancery_faults -overlay "$$seeds" -run Seeded -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./cluster/lease && exit $$failed
 
 .PHONY: fuzz
 fuzz: ## each fuzz target for FUZZTIME (10s)
@@ -364,7 +371,7 @@ deps-machines: # install the tools of scripts/test/test-machines
 	@scripts/deps gcc:gcc,libc6-dev dh:debhelper mmdebstrap:mmdebstrap systemd-nspawn:systemd-container ip:iproute2 pgrep:procps
 
 # The issuer for cert-manager is a module of its own. Its dependencies take minutes to compile, so
-# these targets use the flags of its release build, and `make test-all` leaves them out.
+# these targets use the flags of its release build, and `make test-all` only type-checks it.
 
 .PHONY: issuer-test
 issuer-test: export CGO_ENABLED = 0

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/chancery-project/chancery/fsm/fsmtest/testenv"
 )
 
 // enterTree changes to a temporary directory with the given executable files and returns the
@@ -43,6 +45,35 @@ func TestDepsInstallsFirstTier(t *testing.T) {
 				t.Errorf("%+v", r)
 			}
 		})
+	}
+}
+
+func TestDepsListsMissingTools(t *testing.T) {
+	scripts := enterTree(t, map[string]string{"sudo": "#!/bin/sh\necho fake", "apt-get": "#!/bin/sh\necho fake"})
+	r := command(t, []string{"PATH=.", "CHANCERY_TEST_NO_SOFTHSM="}, "bash", filepath.Join(scripts, "deps"), "--list-missing")
+	if r.code != 0 || !strings.Contains(r.stdout, "softhsm2") || strings.Contains(r.stdout, "fake") {
+		t.Errorf("%+v", r)
+	}
+}
+
+func TestReportShowsSlowSkippedAndFailedTests(t *testing.T) {
+	testenv.Tool(t, "jq")
+	scripts := enterTree(t, map[string]string{
+		"go.mod": "module m\ngo 1.26\n",
+		"short": `{"Package":"m/p","Test":"Slow","Action":"skip","Elapsed":0}
+{"Package":"m/p","Test":"Never","Action":"skip","Elapsed":1}
+`,
+		"long": `{"Package":"m/p","Test":"Slow","Action":"pass","Elapsed":9}
+{"Package":"m/p","Test":"Wrong","Action":"output","Output":"got 1\n"}
+{"Package":"m/p","Test":"Wrong","Action":"fail","Elapsed":2}
+{"Package":"m/p","Test":"Queued","Action":"pause"}
+{"Package":"m/p","Test":"Hung","Action":"output","Output":"timed out\n"}
+{"Packa`,
+	})
+	const want = "+ slowest tests\n9 s\tp Slow\n2 s\tp Wrong\n1 s\tp Never\n0 s\tp Slow\n" +
+		"+ skipped: p Never\n+ failed: p Hung\ntimed out\n+ failed: p Wrong\ngot 1\n"
+	if r := command(t, nil, filepath.Join(scripts, "test", "test-report"), "short", "long"); r.code != 0 || r.stdout != want {
+		t.Errorf("got %+v, want %q", r, want)
 	}
 }
 
