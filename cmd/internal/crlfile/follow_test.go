@@ -179,3 +179,27 @@ func TestFollowerInstallsBeforeNextPoll(t *testing.T) {
 		}
 	})
 }
+
+func TestFollowerRetriesFirstDownload(t *testing.T) {
+	runFleet(t, "node starts later", func(t *testing.T, f *fleet) {
+		up, node := time.Now().Add(15*time.Second), f.node(1)
+		d, urls := f.connect(func(w http.ResponseWriter, r *http.Request) {
+			if f.count("request"); time.Now().Before(up) {
+				status(503)(w, r)
+			} else {
+				node(w, r)
+			}
+		})
+		ctx, stop := context.WithTimeout(t.Context(), time.Minute)
+		defer stop()
+		Follower{Downloader: d, URLs: urls, Every: time.Hour, Timeout: 10 * time.Second, Install: func(responses []*Response) bool {
+			if anyComplete(responses) {
+				f.install(d, responses)
+			}
+			return false
+		}}.Run(ctx)
+		if len(f.installed) == 0 || f.sent["request"] > 20 {
+			t.Errorf("installed %d CRLs with %d requests, want 1 with at most 20", len(f.installed), f.sent["request"])
+		}
+	})
+}
