@@ -100,7 +100,7 @@ SEEDS ?= 2000
 good:
 	test "$(SEEDS)$$RAPID_SEED$$CHANCERY_TEST_NO_SSH" = 2000
 bad:
-	test -e bin/fixed
+	test -e bin/fixed || { mkdir -p testdata/fuzz; touch testdata/fuzz/input; false; }
 unsupported:
 	exit 77
 interrupted:
@@ -118,6 +118,7 @@ editing:
 		{"git init -q && " + commit, "bad good interrupted unsupported", 130, "bad,good,interrupted", ""},
 		{"true", "bad good", 1, "bad", "failed,passed,interrupted,failed"},
 		{"touch bin/fixed", "bad good interrupted", 0, "bad,interrupted", "failed,passed,interrupted,failed,passed,passed"},
+		{"export GOFLAGS=-short", "good", 1, "", ""},
 		{"touch new", "good", 1, "", ""},
 		{commit, "unsupported good", 1, "unsupported,good", "not run,passed"},
 		{"true", "editing", 1, "editing", ""},
