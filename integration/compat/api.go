@@ -1,0 +1,35 @@
+package main
+
+import (
+	"context"
+	"regexp"
+	"strings"
+)
+
+const apidiff = "golang.org/x/exp/cmd/apidiff@v0.0.0-20261121134650-e1094eeca1b5"
+
+// exempt matches apidiff's messages about test helpers, and about the constant that rises with
+// each state format.
+var exempt = regexp.MustCompile(`^(\.|package ` + regexp.QuoteMeta(module) + `)/(integration|[\w/]+/(fsm|hsm|idp|ledger|ocsp|pki|raft)test)\b` +
+	`|^\./fsm/command\.MaxFormat: value changed `)
+
+func compareAPI(ctx context.Context, w workspace) (outcome, error) {
+	before, after := w.path("release.api"), w.path("new.api")
+	for dir, file := range map[string]string{w.path("release"): before, ".": after} {
+		if _, err := output(ctx, dir, "go", "run", apidiff, "-m", "-w", file, module); err != nil {
+			return outcome{}, err
+		}
+	}
+	report, err := output(ctx, ".", "go", "run", apidiff, "-m", "-incompatible", before, after)
+	return outcome{differences: apiDifferences(report), complete: err == nil}, err
+}
+
+func apiDifferences(report string) []difference {
+	var found []difference
+	for line := range strings.Lines(report) {
+		if message := strings.TrimPrefix(strings.TrimSpace(line), "- "); !exempt.MatchString(message) {
+			found = append(found, difference{message: message})
+		}
+	}
+	return found
+}
