@@ -24,9 +24,6 @@ const maxDoublings = 8
 // firstBackoff is the longest delay before the first reconnect, and a busy node's longest Retry-After.
 const firstBackoff = 5 * time.Second
 
-// pollRetry is the longest delay before a failed first download is retried.
-const pollRetry = 30 * time.Second
-
 // A Follower downloads CRLs at an interval, and in between whenever a server reports a change.
 type Follower struct {
 	// Downloader must have a Cache. Install may change its Roots.
@@ -63,10 +60,6 @@ func (f Follower) runInterval(ctx context.Context) {
 				r.reports = 0
 			}
 		}
-		if !anyComplete(responses) && !slices.ContainsFunc(responses, f.hasETag) {
-			// No server can be waited on, so poll again soon.
-			defer time.AfterFunc(pollRetry-rand.N(pollRetry/2), cancel).Stop()
-		}
 		changed := f.awaitAny(interval, responses)
 		if interval.Err() != nil {
 			return
@@ -79,8 +72,6 @@ func (f Follower) runInterval(ctx context.Context) {
 		}
 	}
 }
-
-func (f Follower) hasETag(r *Response) bool { return f.Cache.listing(r.Source).ETag != "" }
 
 func anyComplete(responses []*Response) bool {
 	return slices.ContainsFunc(responses, func(r *Response) bool { return r.Err == nil })
@@ -119,6 +110,9 @@ func (f Follower) awaitAny(ctx context.Context, responses []*Response) []*Respon
 // failure, but gives up on a server that does not wait, such as a cache or an older node.
 func (s *server) awaitChange(ctx context.Context, failed bool) bool {
 	etag := strings.TrimPrefix(s.cache.listing(s.source).ETag, "W/")
+	if etag == "" && failed {
+		etag = `"none"` // nothing is cached, so the server reports a change as soon as it is up
+	}
 	deadline, _ := ctx.Deadline()
 	for backoff := firstBackoff; ; {
 		if failed {

@@ -182,8 +182,8 @@ func TestFollowerInstallsBeforeNextPoll(t *testing.T) {
 
 func TestFollowerRetriesFirstDownload(t *testing.T) {
 	runFleet(t, "node starts later", func(t *testing.T, f *fleet) {
-		up, node := time.Now().Add(15*time.Second), f.node(1)
-		d, urls := f.connect(func(w http.ResponseWriter, r *http.Request) {
+		up, node := time.Now().Add(15*time.Second), f.node(2)
+		d, urls := f.connect(f.node(1), func(w http.ResponseWriter, r *http.Request) {
 			if f.count("request"); time.Now().Before(up) {
 				status(503)(w, r)
 			} else {
@@ -193,13 +193,11 @@ func TestFollowerRetriesFirstDownload(t *testing.T) {
 		ctx, stop := context.WithTimeout(t.Context(), time.Minute)
 		defer stop()
 		Follower{Downloader: d, URLs: urls, Every: time.Hour, Timeout: 10 * time.Second, Install: func(responses []*Response) bool {
-			if anyComplete(responses) {
-				f.install(d, responses)
-			}
+			f.install(d, responses)
 			return false
 		}}.Run(ctx)
-		if len(f.installed) == 0 || f.sent["request"] > 20 {
-			t.Errorf("installed %d CRLs with %d requests, want 1 with at most 20", len(f.installed), f.sent["request"])
+		if current := bytes.Equal(f.installed[0], f.versions[2]); !current || f.sent["request"] > 20 {
+			t.Errorf("installed the late node's CRL: %v, with %d requests; want true, with at most 20", current, f.sent["request"])
 		}
 	})
 }
