@@ -126,7 +126,7 @@ func (s *Service) RaiseFormat(ctx context.Context, req Request) (Result, error) 
 	return r, err
 }
 
-// upgradeWatch finds the time of the last upgrade, move or rebuild of a node in the
+// upgradeWatch finds the time of the last upgrade, move, rebuild or removal of a node in the
 // lifecycle log. It reads the last day once, and then only new leaves. So every new leader
 // finds the same time, and nothing has to be stored.
 type upgradeWatch struct {
@@ -148,7 +148,7 @@ func (w *upgradeWatch) read(v *state.View, now lifecycle.Instant) (done bool, er
 	if w.next < end {
 		err = v.Leaves(w.next, func(n uint64, leaf *state.Leaf, _ []byte) bool {
 			switch leaf.Kind {
-			case state.EventNodeJoined, state.EventNodeUpdated, state.EventNodeRebuilt:
+			case state.EventNodeJoined, state.EventNodeUpdated, state.EventNodeRebuilt, state.EventNodeRemoved, state.EventNodeCompromised:
 				w.last = max(w.last, leaf.At)
 			}
 			w.next = n + 1

@@ -102,3 +102,19 @@ func TestNextFormatRaise(t *testing.T) {
 		t.Errorf("after the raise: %+v", got)
 	}
 }
+
+func TestFormatWaitsADayAfterRemovalOfHoldingNode(t *testing.T) {
+	f := buildWithFormat(t, command.MaxFormat-1)
+	n := f.ledger.View().Node(f.node2)
+	f.ledger.Must(t, &command.UpdateNode{ID: n.ID, Addrs: n.Addrs, MaxFormat: command.MaxFormat - 1, Version: n.Version, Driver: n.Driver})
+	f.ledger.Pass(t, 48*time.Hour)
+	f.ledger.Must(t, &command.SetNodeStatus{ID: n.ID, Status: lifecycle.Quarantined, Reason: "test"})
+	f.ledger.Must(t, &command.SetNodeStatus{ID: n.ID, Status: lifecycle.Removed, Reason: "test"})
+	for _, want := range []uint64{command.MaxFormat - 1, command.MaxFormat} {
+		authority.NewLeaderTasks(f.service).RunDue(ctx, f.ledger.View())
+		if got := f.ledger.View().Cluster().Format; got != want {
+			t.Fatalf("the format is %d, want %d", got, want)
+		}
+		f.ledger.Pass(t, 25*time.Hour)
+	}
+}
