@@ -117,7 +117,7 @@ func (r Request) knownFormat(signs bool) (format uint64, certain bool) {
 		return command.Format6, true
 	case r.Signature != nil:
 		// The client has decoded the plan, which contained the retained fields. One that does not know
-		// them fails there, and tells its user to upgrade.
+		// them fails before it signs.
 		return command.Format6, true
 	case signs:
 		return command.Format5, false
