@@ -82,7 +82,18 @@ func SignRescue(key crypto.Signer, v *state.View, code string, r command.Rescue,
 }
 
 // Rescue handles the request or confirmation of a node on which root asked for it.
-func (p *Peer) Rescue(ctx context.Context, ask RescueAsk) (RescueState, error) {
+func (p *Peer) Rescue(ctx context.Context, ask RescueAsk) (out RescueState, err error) {
+	for range maxPlans {
+		if out, err = p.tryRescue(ctx, ask); CodeOf(err) != state.Conflict {
+			break
+		}
+	}
+	return out, err
+}
+
+// tryRescue counts the confirmations once. From format 5 on, it fails with a Conflict if a node or the
+// settings change before the admin is created.
+func (p *Peer) tryRescue(ctx context.Context, ask RescueAsk) (RescueState, error) {
 	n, err := p.admit(ctx, "principal.rescue", p.id)
 	if err != nil {
 		return RescueState{}, err

@@ -87,3 +87,30 @@ func TestRescueDropsConfirmationOfQuarantinedVoter(t *testing.T) {
 		t.Errorf("got %+v, %v; want one confirmation and no admin", s, err)
 	}
 }
+
+func TestRescueCountsAgainWhenNodeChanges(t *testing.T) {
+	for _, quarantine := range []bool{false, true} {
+		f := build(t)
+		third := ledgertest.Join(t, f.ledger, "node3")
+		for _, id := range []lifecycle.NodeID{f.node2, third} {
+			f.ledger.Must(t, &command.SetNodeRoles{ID: id, Voter: true, Signer: true})
+		}
+		cert := strings.Repeat("ab", 32)
+		ask := authority.RescueAsk{Code: authority.RescueCode(f.ledger.View().Cluster().ID, "eve", cert), Name: "eve", Cert: cert}
+		if _, err := f.service.Peer(f.node2, "").Rescue(ctx, ask); err != nil {
+			t.Fatal(err)
+		}
+		f.race.before = func() {
+			f.race.before = nil
+			if quarantine {
+				f.ledger.Must(t, &command.SetNodeStatus{ID: f.node2, Status: lifecycle.Quarantined, Reason: "test"})
+			} else {
+				f.ledger.Must(t, &command.SetNodeRoles{ID: f.node2, Voter: true})
+			}
+		}
+		got, err := f.service.Peer(third, "").Rescue(ctx, authority.RescueAsk{Code: ask.Code})
+		if created := f.ledger.View().Principal("eve") != nil; err != nil || got.Done != created || created == quarantine {
+			t.Errorf("quarantine %v: got %+v, %v; admin created: %v", quarantine, got, err, created)
+		}
+	}
+}
