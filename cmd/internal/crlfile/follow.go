@@ -24,6 +24,9 @@ const maxDoublings = 8
 // firstBackoff is the longest delay before the first reconnect, and a busy node's longest Retry-After.
 const firstBackoff = 5 * time.Second
 
+// pollRetry is the longest delay before a failed first download is retried.
+const pollRetry = 30 * time.Second
+
 // A Follower downloads CRLs at an interval, and in between whenever a server reports a change.
 type Follower struct {
 	// Downloader must have a Cache. Install may change its Roots.
@@ -60,6 +63,10 @@ func (f Follower) runInterval(ctx context.Context) {
 				r.reports = 0
 			}
 		}
+		if !anyComplete(responses) && !slices.ContainsFunc(responses, f.hasETag) {
+			// No server has ever sent CRLs. Poll again soon, which also resolves the names again.
+			defer time.AfterFunc(pollRetry-rand.N(pollRetry/2), cancel).Stop()
+		}
 		changed := f.awaitAny(interval, responses)
 		if interval.Err() != nil {
 			return
@@ -72,6 +79,8 @@ func (f Follower) runInterval(ctx context.Context) {
 		}
 	}
 }
+
+func (f Follower) hasETag(r *Response) bool { return f.Cache.listing(r.Source).ETag != "" }
 
 func anyComplete(responses []*Response) bool {
 	return slices.ContainsFunc(responses, func(r *Response) bool { return r.Err == nil })

@@ -181,23 +181,38 @@ func TestFollowerInstallsBeforeNextPoll(t *testing.T) {
 }
 
 func TestFollowerRetriesFirstDownload(t *testing.T) {
-	runFleet(t, "node starts later", func(t *testing.T, f *fleet) {
-		up, node := time.Now().Add(15*time.Second), f.node(2)
-		d, urls := f.connect(f.node(1), func(w http.ResponseWriter, r *http.Request) {
-			if f.count("request"); time.Now().Before(up) {
-				status(503)(w, r)
-			} else {
-				node(w, r)
+	for name, tc := range map[string]struct {
+		status    int
+		otherNode bool
+	}{
+		"only node is unavailable": {503, false},
+		"proxy has no route yet":   {404, false},
+		"other node is outdated":   {503, true},
+	} {
+		runFleet(t, name, func(t *testing.T, f *fleet) {
+			up, node := time.Now().Add(15*time.Second), f.node(2)
+			servers := []http.HandlerFunc{func(w http.ResponseWriter, r *http.Request) {
+				if f.count("request"); time.Now().Before(up) {
+					status(tc.status)(w, r)
+				} else {
+					node(w, r)
+				}
+			}}
+			if tc.otherNode {
+				servers = append(servers, f.node(1))
+			}
+			d, urls := f.connect(servers...)
+			ctx, stop := context.WithTimeout(t.Context(), time.Minute)
+			defer stop()
+			Follower{Downloader: d, URLs: urls, Every: time.Hour, Timeout: 10 * time.Second, Install: func(responses []*Response) bool {
+				if anyComplete(responses) {
+					f.install(d, responses)
+				}
+				return false
+			}}.Run(ctx)
+			if current := len(f.installed) > 0 && bytes.Equal(f.installed[0], f.versions[2]); !current || f.sent["request"] > 20 {
+				t.Errorf("installed the late node's CRL: %v, with %d requests; want true, with at most 20", current, f.sent["request"])
 			}
 		})
-		ctx, stop := context.WithTimeout(t.Context(), time.Minute)
-		defer stop()
-		Follower{Downloader: d, URLs: urls, Every: time.Hour, Timeout: 10 * time.Second, Install: func(responses []*Response) bool {
-			f.install(d, responses)
-			return false
-		}}.Run(ctx)
-		if current := bytes.Equal(f.installed[0], f.versions[2]); !current || f.sent["request"] > 20 {
-			t.Errorf("installed the late node's CRL: %v, with %d requests; want true, with at most 20", current, f.sent["request"])
-		}
-	})
+	}
 }
