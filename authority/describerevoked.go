@@ -22,6 +22,9 @@ type RevokedCertificate struct {
 	AlsoRevoked, StillValid []lifecycle.Serial
 	Principal               string
 
+	// OtherOwners have valid certificates for the compromised key that the reporter's scope does not cover.
+	OtherOwners []lifecycle.Owner
+
 	// Successors are its valid renewals that have other keys.
 	Successors []lifecycle.Serial
 
@@ -111,6 +114,8 @@ func (w *RevokedCertificate) sameKey(v *state.View) error {
 			w.AlsoRevoked = append(w.AlsoRevoked, c.Serial)
 		case r == nil && v.Clock() <= c.NotAfter && w.Revocation.Scope.Covers(w.Certificate, c):
 			w.StillValid = append(w.StillValid, c.Serial)
+		case r == nil && v.Clock() <= c.NotAfter && !slices.Contains(w.OtherOwners, c.Owner()):
+			w.OtherOwners = append(w.OtherOwners, c.Owner())
 		}
 	}
 	imported, err := v.ImportedWithKey(w.SPKIHash, maxSameKey)

@@ -141,6 +141,13 @@ func addRevoked(op *wire.Operation, serial string, g authority.RevokedCertificat
 		w.StillValid = append(w.StillValid, string(s))
 	}
 	op.Revoked = append(op.Revoked, w)
+	var owners []string
+	for _, o := range g.OtherOwners {
+		owners = append(owners, o.String())
+	}
+	if len(owners) > 0 {
+		op.Warnings = append(op.Warnings, "certificates of "+abbreviate(owners)+" have the same public key as "+serial+", and stay valid: an admin of all keys can report the key for everyone")
+	}
 }
 
 // maxNamed is the number of revoked certificates that an answer describes.
