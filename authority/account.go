@@ -42,6 +42,8 @@ type Binding struct {
 
 	// Person is who created the binding or, if Ancestors is set, the earliest of them.
 	Person lifecycle.PersonID `cbor:"9,keyasint,omitempty"`
+	// PersonSub identifies Person. From format 7 on.
+	PersonSub lifecycle.PersonSub `cbor:"10,keyasint,omitempty"`
 }
 
 // maxBindingAncestors bounds the length of a binding's key ID.
@@ -49,27 +51,32 @@ const maxBindingAncestors = 8
 
 func (b *Binding) setSource(v *state.View, caller Caller) {
 	source := caller.RecordedSource(v)
-	b.Source, b.Person = source, caller.Person
+	if v.Cluster().Format >= command.Format7 {
+		source = source.UsedBy(caller.Principal) // an account's row has no other record of the binding's creator
+	}
+	b.Source, b.Person, b.PersonSub = source, caller.Person, caller.PersonSub
 	if t := v.Token(source.Name()); t != nil && source.Kind() == lifecycle.FromToken && b.ExpiresAt > t.ExpiresAt.Add(state.ExpiredTokenKept) {
 		// A thief can lengthen only the near end of the chain, so the far end stays.
-		ancestors := v.Ancestry(t.Source)
-		b.Person = t.Person
+		ancestors := v.Ancestry(source)[1:]
+		b.Person, b.PersonSub = t.Person, t.PersonSub
 		for _, s := range ancestors {
-			if parent := v.Token(s.Name()); parent != nil && s.Kind() == lifecycle.FromToken {
-				b.Person = cmp.Or(b.Person, parent.Person)
+			if parent := v.Token(s.Name()); parent != nil && s.Kind() == lifecycle.FromToken && b.Person == "" {
+				b.Person, b.PersonSub = parent.Person, parent.PersonSub
 			}
 		}
 		b.Ancestors = ancestors[max(0, len(ancestors)-maxBindingAncestors):]
 	}
-	for _, s := range b.sources() {
+	for _, s := range b.sources(v) {
 		b.CompromisedAt = max(b.CompromisedAt, v.CompromisedAt(s))
 	}
 }
 
-func (b *Binding) sources() []lifecycle.Source {
-	sources := append([]lifecycle.Source{b.Source}, b.Ancestors...)
-	if b.Person != "" {
-		sources = append(sources, b.Person.Source())
+// sources returns the sources whose compromise voids the binding.
+func (b *Binding) sources(v *state.View) []lifecycle.Source {
+	sources := v.PersonSources(b.Person, b.PersonSub)
+	for _, s := range append([]lifecycle.Source{b.Source}, b.Ancestors...) {
+		// Before format 7, a binding did not record which principal used a credential.
+		sources = append(append(sources, s), v.CompromisedUses(s)...)
 	}
 	return sources
 }
@@ -216,7 +223,7 @@ func (s *Service) AddAccount(ctx context.Context, c *command.AddAccount, remote 
 
 // AddBoundAccount is AddAccount for a caller who has shown a binding.
 func (s *Service) AddBoundAccount(ctx context.Context, c *command.AddAccount, b *Binding, remote string) (Result, error) {
-	return s.changeAccount(ctx, Caller{Principal: c.Principal, Person: b.Person, Remote: remote, Source: b.accountSource(s.View()), binding: b}, c)
+	return s.changeAccount(ctx, Caller{Principal: c.Principal, Person: b.Person, PersonSub: b.PersonSub, Remote: remote, Source: b.accountSource(s.View()), binding: b}, c)
 }
 
 // ChangeAccount changes the key or the contacts of the calling account.
@@ -254,7 +261,7 @@ func (s *Service) changeAccount(ctx context.Context, caller Caller, body command
 			return body, nil, nil
 		}
 		var reads []command.RowRef
-		for _, source := range b.sources() {
+		for _, source := range b.sources(v) {
 			if v.CompromisedAt(source) > b.CompromisedAt {
 				return nil, nil, &Denied{"the credential that created the binding was revoked as compromised: request another binding"}
 			}

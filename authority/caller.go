@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -32,9 +33,10 @@ type Credential struct {
 // Caller is an authenticated principal.
 type Caller struct {
 	Principal string
-	Person    lifecycle.PersonID // who logged in as Principal with single sign-on; "" for other credentials
-	TokenID   string             // "" if the credential is not a token of this cluster
-	KeyHash   []byte             // of the key pair with which an ACME account signed the request; nil for others
+	Person    lifecycle.PersonID  // who logged in as Principal with single sign-on; "" for other credentials
+	PersonSub lifecycle.PersonSub // identifies Person; "" before format 7
+	TokenID   string              // "" if the credential is not a token of this cluster
+	KeyHash   []byte              // of the key pair with which an ACME account signed the request; nil for others
 	Remote    string
 	Admission lifecycle.Admission   // for credentials other than tokens of this cluster: the check of the credential, on which the right to sign depends
 	Shown     string                // issuer, subject and id of an identity provider's token, for the journal
@@ -49,7 +51,7 @@ type Caller struct {
 
 // Owner returns the owner of what the caller creates for itself.
 func (c Caller) Owner() lifecycle.Owner {
-	return lifecycle.Owner{Principal: c.Principal, Person: c.Person}
+	return lifecycle.Owner{Principal: c.Principal, Person: c.Person, PersonSub: c.PersonSub}
 }
 
 // TokenPrefix is the prefix of every bearer token, so that secret scanners find leaked
@@ -82,8 +84,10 @@ func (c Caller) loginRevoked(v *state.View) bool {
 	if c.Person == "" || c.Admission.IDP == "" {
 		return false
 	}
-	at := v.CompromisedAt(c.Person.Source())
-	return at != 0 && c.earliestIssue <= at
+	return slices.ContainsFunc(v.PersonSources(c.Person, c.PersonSub), func(s lifecycle.Source) bool {
+		at := v.CompromisedAt(s)
+		return at != 0 && c.earliestIssue <= at
+	})
 }
 
 func resolve(v *state.View, c Credential, now time.Time) (Caller, error) {
@@ -93,7 +97,8 @@ func resolve(v *state.View, c Credential, now time.Time) (Caller, error) {
 		if err != nil {
 			return Caller{}, fmt.Errorf("%w: %w", ErrUnauthenticated, err)
 		}
-		return Caller{Principal: who.Principal, Person: who.Person, Remote: c.Remote, Admission: who.Admission, Shown: who.Token, Claims: who.Claims, Source: who.Rule, earliestIssue: who.EarliestIssue()}, nil
+		return Caller{Principal: who.Principal, Person: who.Person, PersonSub: who.Admission.PersonSub, Remote: c.Remote,
+			Admission: who.Admission, Shown: who.Token, Claims: who.Claims, Source: who.Rule, earliestIssue: who.EarliestIssue()}, nil
 	case c.Token != "":
 		return byToken(v, c, lifecycle.Instant(now.UnixMilli()))
 	case c.CertSPKI != "":
@@ -155,7 +160,7 @@ func byToken(v *state.View, c Credential, now lifecycle.Instant) (Caller, error)
 		return Caller{}, fmt.Errorf("%w: token %s is recorded as a console session, but is not one", ErrUnauthenticated, t.ID)
 	}
 	if session {
-		caller.Person = t.Owner().Person
+		caller.Person, caller.PersonSub = t.Owner().Person, t.Owner().PersonSub
 		var err error
 		if caller.parent, err = parseSessionParent(c.Token, t); err != nil || caller.ParentRevoked(v) {
 			return Caller{}, fmt.Errorf("%w: the credential that opened this session was revoked or changed: run chancery console again", ErrUnauthenticated)

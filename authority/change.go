@@ -234,15 +234,15 @@ func (s *Service) planAndPropose(ctx context.Context, known *state.View, req Req
 		}
 		if p := v.IDP(req.Caller.Admission.IDP); p != nil {
 			reads = append(reads, state.RefIDP(p))
-			if req.Caller.Person != "" {
-				reads = append(reads, v.CompromiseReads(req.Caller.Person.Source())...)
+			for _, source := range v.PersonSources(req.Caller.Person, req.Caller.PersonSub) {
+				reads = append(reads, v.CompromiseReads(source)...)
 			}
 		}
 		at = s.Now()
 		if d, ok := body.(*command.ScheduleDestroy); ok && !d.Cancel { // the waiting period starts at the cluster's time, which can be later than the plan's
 			d.DestroyAt = max(d.DestroyAt, max(at, v.Clock()).Add(v.Key(d.Key).Policy.DestroyWait))
 		}
-		cmd := &command.Command{Body: body, Header: command.Header{At: at, Actor: req.Caller.Principal, Person: req.Caller.Person, Node: s.ledger.NodeID(),
+		cmd := &command.Command{Body: body, Header: command.Header{At: at, Actor: req.Caller.Principal, Person: req.Caller.Person, PersonSub: req.Caller.PersonSub, Node: s.ledger.NodeID(),
 			RequestID: req.RequestID, RequestDigest: req.Digest[:], Reads: reads, Source: req.Caller.RecordedSource(v)}}
 		if o, fence = state.Preview(v, cmd); o.Code == state.ApprovalRequired || o.Code == state.NotEnoughApprovers && req.BreakGlass != "" {
 			if waits = o.Detail; req.BreakGlass != "" {

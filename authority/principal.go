@@ -143,5 +143,5 @@ func (s *Service) Tokens(v *state.View, c Caller) []*lifecycle.Token {
 // as a team lead.
 func answersFor(v *state.View, caller, owner lifecycle.Owner) bool {
 	p := v.Principal(caller.Principal)
-	return caller == owner || state.IsTeamLead(p) && v.TeamAccountDenial(p, owner.Principal) == ""
+	return caller.Same(owner) || state.IsTeamLead(p) && v.TeamAccountDenial(p, owner.Principal) == ""
 }

@@ -81,7 +81,7 @@ func checkIssuer(issuer string, serials []lifecycle.Serial, found []*lifecycle.C
 // requestedAll reports whether the caller requested all of the certificates.
 func requestedAll(caller lifecycle.Owner, certs []*lifecycle.Certificate) bool {
 	for _, c := range certs {
-		if c == nil || c.Owner() != caller {
+		if c == nil || !c.Owner().Same(caller) {
 			return false
 		}
 	}

@@ -47,6 +47,9 @@ type Config struct {
 	RefreshIDP func(ctx context.Context, name string) (state.Outcome, error)
 	IDPProxy   idp.Proxy
 
+	// Propose has the leader propose a command of this node. If it is nil, this node must be the leader.
+	Propose func(context.Context, command.Body) (state.Outcome, error)
+
 	Clock  func() time.Time
 	Logger *slog.Logger
 }
@@ -73,6 +76,8 @@ type Service struct {
 
 	unavailable func(context.Context) []lifecycle.NodeID // may be nil
 
+	names nameRecorder
+
 	verifier   idp.Verifier
 	idpFetches idpFetches
 	idpProxy   idp.Proxy
@@ -91,6 +96,7 @@ func New(c Config) *Service {
 	if s.offered == nil {
 		s.offered = func() Offered { return nil }
 	}
+	s.names.propose = c.Propose
 	s.log = cmp.Or(s.log, slog.Default())
 	s.logins = &challenges{open: map[string]challenge{}}
 	s.revocations = &revocations{Process: s.proposeRevocations, MaxItems: command.MaxGathered, Gather: 10 * time.Millisecond}

@@ -1,6 +1,7 @@
 package authority
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -30,17 +31,35 @@ func (s *Service) RevokeSources(ctx context.Context, req Request, sources []life
 				return nil, nil, err
 			}
 		}
-		return body, nil, nil
+		return body, nil, adaptToFormat(v, body)
 	})
 }
 
+// adaptToFormat rewrites an entry so that format 6 revokes the same tokens as format 7.
+func adaptToFormat(v *state.View, body *command.RevokeSources) error {
+	if v.Cluster().Format != command.Format6 {
+		return nil
+	}
+	sources, ok := v.Format6Sources(body.Sources)
+	if !ok {
+		return Refuse(state.FormatTooLow, "upgrade every node, then run chancery cluster raise-format",
+			"revoking %s without affecting others who share the credential or the name requires state format %d", body.Sources[0], command.Format7)
+	}
+	body.Sources = sources
+	return nil
+}
+
 // affectsOnly reports whether the sources, and everything derived from them, are tokens of the caller,
-// or service accounts of its team and their tokens.
+// or service accounts of its team and their credentials.
 // A former admin could otherwise still revoke the tokens that it once created for others.
 func affectsOnly(v *state.View, caller lifecycle.Owner, sources []lifecycle.Source) bool {
 	foreign := func(s lifecycle.Source) bool {
-		if s.Kind() == lifecycle.FromPrincipal {
-			return s.Name() == caller.Principal || !answersFor(v, caller, lifecycle.Owner{Principal: s.Name()})
+		principal := s.Principal()
+		if s.Kind() == lifecycle.FromPrincipal || s.Kind() == lifecycle.FromUnrecorded {
+			principal = s.Name()
+		}
+		if principal != "" {
+			return principal == caller.Principal || !answersFor(v, caller, lifecycle.Owner{Principal: principal})
 		}
 		t := v.Token(s.Name())
 		return s.Kind() != lifecycle.FromToken || t == nil || !answersFor(v, caller, t.Owner())
@@ -63,7 +82,7 @@ func checkSourceExists(v *state.View, s lifecycle.Source) error {
 		}
 	case kind == lifecycle.FromNode && !slices.ContainsFunc(v.Nodes(), func(n *lifecycle.Node) bool { return n.ID.Source() == s }):
 		return Refuse(state.NodeNotFound, "chancery node list", "no node has the source %s", s)
-	case kind == lifecycle.FromPerson: // a login stores nothing, so only the provider can be checked
+	case kind == lifecycle.FromPerson: // not every login is recorded, so only the provider can be checked
 		return checkSourceExists(v, lifecycle.FromIDP.Of(lifecycle.PersonID(s.Name()).Provider()))
 	case kind == lifecycle.FromToken, kind == lifecycle.FromNode, v.KnowsSource(s):
 	case kind == lifecycle.FromIDP:
@@ -79,8 +98,9 @@ func checkSourceExists(v *state.View, s lifecycle.Source) error {
 // principals, their keys or nodes, because that can need approval or a signature.
 func checkSourceUnusable(v *state.View, s lifecycle.Source) error {
 	for _, p := range v.Principals() {
-		if p.RevokedAt == 0 && (s == lifecycle.FromPrincipal.Of(p.Name) || slices.Contains(state.CredentialsOf(p), s)) {
-			return Refuse(state.IllegalTransition, "chancery principal show "+p.Name, "%s can still authenticate as %s: remove or revoke it first", s, p.Name)
+		holds := cmp.Or(s.Principal(), p.Name) == p.Name && slices.Contains(state.CredentialsOf(p), s.Credential())
+		if p.RevokedAt == 0 && (s == lifecycle.FromPrincipal.Of(p.Name) || holds) {
+			return Refuse(state.IllegalTransition, "chancery principal show "+p.Name, "%s can still authenticate as %s: remove or revoke it first", s.Credential(), p.Name)
 		}
 	}
 	for _, n := range v.Nodes() {

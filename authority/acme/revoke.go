@@ -78,7 +78,7 @@ func (d *Service) Revoke(ctx context.Context, m Message) error {
 	case c.State == lifecycle.CertRevoked && (!reason.IsCompromise() || c.Revocation.Reason.IsCompromise()):
 		return refuse(AlreadyRevoked, "the certificate was revoked at %s (%s)", c.Revocation.At, c.Revocation.Reason)
 	}
-	caller := authority.Caller{Principal: c.Requester, Person: c.Person, Remote: s.remote}
+	caller := authority.Caller{Principal: c.Requester, Person: c.Person, PersonSub: c.PersonSub, Remote: s.remote}
 	if !s.holdsKey(cert) {
 		if err := d.authorizeRevocation(v, s, c, reason); err != nil {
 			return err

@@ -5,11 +5,13 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
 )
 
 // identifyPerson applies the rules for ID tokens to a token of a provider with single sign-on, and
-// sets t.person.
+// sets t.person and t.sub.
 func (t *token) identifyPerson(audiences []string) (err error) {
 	p, claim := t.idp, t.idp.SSO.PersonClaim
 	// OpenID Connect Core, section 3.1.3.7: another client must not use its own tokens here.
@@ -29,7 +31,16 @@ func (t *token) identifyPerson(audiences []string) (err error) {
 	if t.person, err = lifecycle.NewPersonID(p.Name, name); err != nil {
 		return fmt.Errorf("claim %q of the token: %w", claim, err)
 	}
+	t.sub = lifecycle.NewPersonSub(p.Name, t.claims.Text("sub"))
 	return nil
+}
+
+// recordedSub returns sub, or "" while older nodes could not read it in an entry.
+func recordedSub(v *state.View, sub lifecycle.PersonSub) lifecycle.PersonSub {
+	if v.Cluster().Format < command.Format7 {
+		return ""
+	}
+	return sub
 }
 
 // AmbiguousError is returned if a person's token matches several principals and the request selects

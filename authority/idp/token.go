@@ -47,8 +47,9 @@ type token struct {
 	idp    *lifecycle.IDP
 	key    lifecycle.IDPKey // that verified it
 	claims lifecycle.TokenClaims
-	person lifecycle.PersonID // "" unless the provider has single sign-on
-	text   string             // issuer, subject and id, for the audit journal
+	person lifecycle.PersonID  // "" unless the provider has single sign-on
+	sub    lifecycle.PersonSub // likewise
+	text   string              // issuer, subject and id, for the audit journal
 	times
 }
 

@@ -43,6 +43,7 @@ type Identified struct {
 	size      int              // of the token
 	times     times
 	epoch     uint64
+	sub       lifecycle.PersonSub // of the token, even if Admission omits it
 }
 
 // Identify returns the principal of a token. A nil Verifier remembers nothing, and has fetched
@@ -73,8 +74,8 @@ func (r *Verifier) IdentifyAs(v *state.View, compact, principal string, now life
 		return nil, err
 	}
 	at := v.Position()
-	who := &Identified{Principal: p.Name, Person: t.person, Token: t.text, Claims: t.claims, key: t.key, size: len(compact), times: t.times, epoch: at.Epoch,
-		Admission: lifecycle.Admission{Index: at.Index, IDP: t.idp.Name, ExpiresAt: t.ends}}
+	who := &Identified{Principal: p.Name, Person: t.person, Token: t.text, Claims: t.claims, key: t.key, size: len(compact), times: t.times, epoch: at.Epoch, sub: t.sub,
+		Admission: lifecycle.Admission{Index: at.Index, IDP: t.idp.Name, ExpiresAt: t.ends, PersonSub: recordedSub(v, t.sub)}}
 	for _, rule := range slices.Backward(p.Identities) {
 		if rule.IDP == t.idp.Name && rule.MatchesToken(t.claims) && !rule.LacksTenant(t.idp.Issuer) {
 			who.Rule = rule.Source()
@@ -116,7 +117,7 @@ func (r *Verifier) trusts(v *state.View, provider string, key lifecycle.IDPKey) 
 func (i *Identified) holds(v *state.View) bool {
 	p := v.Principal(i.Principal)
 	return p != nil && p.RevokedAt == 0 && v.Position().Epoch == i.epoch && v.Admits(i.Principal, i.Admission) &&
-		!v.PersonRevokedSince(i.Person, i.Admission)
+		i.Admission.PersonSub == recordedSub(v, i.sub) && !v.PersonRevokedSince(i.Person, i.Admission)
 }
 
 // notOne explains why a token does not belong to exactly one principal.

@@ -1,6 +1,7 @@
 package publish
 
 import (
+	"cmp"
 	"crypto/x509"
 	"fmt"
 
@@ -47,7 +48,7 @@ func findCompromisedKeys(view *state.View, name lifecycle.KeyID) (*compromisedKe
 	for _, c := range certs {
 		q := state.CertQuery{Issuer: name, SPKIHash: c.SPKIHash}
 		if c.Revocation.Scope < lifecycle.ScopeIssuer {
-			q.Requester, q.Person = c.Requester, c.Person
+			q.Requester, q.Person = c.Requester, cmp.Or(lifecycle.PersonID(c.PersonSub), c.Person)
 		}
 		r := report{string(q.SPKIHash), q.Requester, q.Person}
 		if seen[r] || r.keyHash == "" { // the key of an unrecorded certificate is unknown

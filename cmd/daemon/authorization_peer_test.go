@@ -137,6 +137,9 @@ func (f *peerFixture) matrix() matrix {
 			return toJSON(t, command.UpdateNode{ID: n.ID, Addrs: n.Addrs, MaxFormat: n.MaxFormat, Version: n.Version, Driver: n.Driver})
 		}},
 		{verb: "report-seal", want: members, otherName: true, request: func(t *testing.T, s subject) string { return toJSON(t, sealOf(s.name.id())) }},
+		{verb: "record-login", want: trusted, otherName: true, request: func(t *testing.T, s subject) string {
+			return toJSON(t, command.RecordLogin{Node: s.name.id(), Person: "ci/carol@example.test", PersonSub: "ci/sub/00u1"})
+		}},
 		{verb: "report-tally", want: members, otherName: true, otherKeys: true, request: func(t *testing.T, s subject) string {
 			return toJSON(t, command.ReportTally{Node: s.name.id(), Seq: 1 << 20, Hash: digest, At: now(), More: true,
 				Items: []command.TallyItem{{Key: "strict", Version: 1, KID: strictKID(s.keys)}}})

@@ -27,6 +27,7 @@ var nodeProposals = []nodeProposal{
 	proposalBy("confirm-cleanup", (*authority.Peer).ConfirmCleanup),
 	proposalBy(verbUpdateNode, (*authority.Peer).UpdateNode),
 	proposalBy("record-signatures", (*authority.Peer).RecordSignatures),
+	proposalBy("record-login", (*authority.Peer).RecordLogin),
 	proposalBy("report-seal", (*authority.Peer).ReportSeal),
 	proposalBy("report-tally", (*authority.Peer).ReportTally),
 	proposalBy("issue-intents", (*authority.Peer).IssueIntents),
@@ -38,6 +39,11 @@ var nodeProposals = []nodeProposal{
 	proposalBy("announce-responder", (*authority.Peer).AnnounceResponder),
 	proposalBy("bind-responder", (*authority.Peer).BindResponder),
 	proposalBy("allocate-crl", (*authority.Peer).AllocateCRL),
+}
+
+// propose is authority.Config.Propose. The reporter depends on the service, so it is created later.
+func (d *Daemon) propose(ctx context.Context, c command.Body) (state.Outcome, error) {
+	return d.reporter.Propose(ctx, c)
 }
 
 func proposalBy[C any, B interface {

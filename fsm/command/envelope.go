@@ -58,6 +58,8 @@ type Header struct {
 	Source lifecycle.Source `cbor:"12,keyasint,omitempty"`
 	// Person is who authenticated as the actor, or who created its ACME binding. From Format 6 on.
 	Person lifecycle.PersonID `cbor:"13,keyasint,omitempty"`
+	// PersonSub identifies Person. From Format 7 on.
+	PersonSub lifecycle.PersonSub `cbor:"14,keyasint,omitempty" json:",omitempty"`
 }
 
 // Body is one command. Kind returns its number, which never changes. Check validates
@@ -161,7 +163,7 @@ func (c *Command) Check() error {
 	if err := checkSignatures(h.Signatures); err != nil {
 		return err
 	}
-	if err := cmp.Or(optionalSource(h.Source), h.Person.Check()); err != nil {
+	if err := cmp.Or(optionalSource(h.Source), checkPerson(h.Person, h.PersonSub)); err != nil {
 		return err
 	}
 	if h.RequestID != "" {

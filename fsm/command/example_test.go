@@ -225,6 +225,7 @@ func examples() []Body {
 		&DeleteArchive{Number: 3, BackedUpBy: nodeA},
 		&CollectTokens{IDs: []string{"tok-0001"}},
 		&RevokeSources{Sources: []lifecycle.Source{"token:tok-0001", "idp:github"}},
+		&RecordLogin{Node: nodeA, Person: "corp/carol@example.com", PersonSub: "corp/sub/00u1"},
 		&ImportParentCRL{Issuer: "tls", CRL: filled(0x23), Comment: "yearly"},
 	}
 }

@@ -39,7 +39,7 @@ func (g *SignatureGroup) check() error {
 			return err
 		}
 	}
-	if err := cmp.Or(checkAdmission(g.Admission), g.Person.Check(), text("request id", g.RequestID, false)); err != nil {
+	if err := cmp.Or(checkAdmission(g.Admission), checkPerson(g.Person, g.Admission.PersonSub), text("request id", g.RequestID, false)); err != nil {
 		return err
 	}
 	if len(g.Items) == 0 {
@@ -93,5 +93,8 @@ func checkKID(kid string) error {
 }
 
 func (c *RecordSignatures) format() uint64 {
+	if slices.ContainsFunc(c.Groups, func(g SignatureGroup) bool { return g.Admission.PersonSub != "" }) {
+		return Format7
+	}
 	return format6If(slices.ContainsFunc(c.Groups, func(g SignatureGroup) bool { return g.Person != "" }))
 }

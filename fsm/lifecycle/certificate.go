@@ -99,6 +99,8 @@ type Certificate struct {
 
 	// Person requested it as Requester, and must log in to renew it. From Format 6 on.
 	Person PersonID `cbor:"39,keyasint,omitempty"`
+	// PersonSub identifies Person. From Format 7 on.
+	PersonSub PersonSub `cbor:"40,keyasint,omitempty"`
 }
 
 // SSH reports whether it is an SSH certificate. Such a certificate always has logins or

@@ -22,7 +22,7 @@ func (s CompromiseScope) Limited() bool { return s == ScopeRequester || s == Sco
 func (s CompromiseScope) Covers(c, other *Certificate) bool {
 	switch s {
 	case ScopeRequester:
-		return other.Requester == c.Requester && (c.Person == "" || other.Person == c.Person)
+		return other.Requester == c.Requester && (c.Person == "" || c.Owner().Same(other.Owner()))
 	case ScopeIssuer:
 		return other.Issuer == c.Issuer
 	}

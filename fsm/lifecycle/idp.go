@@ -259,4 +259,7 @@ type Admission struct {
 	Index     uint64  `cbor:"1,keyasint"`           // the state in which the credential was checked
 	IDP       string  `cbor:"2,keyasint,omitempty"` // the provider of the token; "" = a client certificate
 	ExpiresAt Instant `cbor:"3,keyasint,omitempty"` // of that token
+
+	// PersonSub is set if that token is a person's. From Format 7 on.
+	PersonSub PersonSub `cbor:"4,keyasint,omitempty" json:",omitempty"`
 }

@@ -129,6 +129,8 @@ type Principal struct {
 	// SSOOnly makes single sign-on the only way to authenticate as the principal. Its SSH keys still
 	// sign changes and approvals. From Format 6 on.
 	SSOOnly bool `cbor:"13,keyasint,omitempty"`
+	// Registered has an element for each credential that was added at Format 7 or later.
+	Registered []Registration `cbor:"14,keyasint,omitempty"`
 }
 
 // SignsWith reports whether a role of the principal allows it to sign with the key.
@@ -156,9 +158,12 @@ type Token struct {
 	Unsigned bool `cbor:"10,keyasint,omitempty"`
 
 	// Source is the credential that created the token, or the binding of an ACME account. From Format 6 on.
+	// From Format 7 on, it includes the credential's principal if that need not be Created.By.
 	Source Source `cbor:"11,keyasint,omitempty"`
 	// Person created the token or the binding. From Format 6 on.
 	Person PersonID `cbor:"12,keyasint,omitempty"`
+	// PersonSub identifies Person. From Format 7 on.
+	PersonSub PersonSub `cbor:"13,keyasint,omitempty"`
 }
 
 // Ended reports whether the token has expired.
@@ -176,5 +181,6 @@ type JoinToken struct {
 	PublicKey []byte  `cbor:"8,keyasint,omitempty"` // Ed25519, verifies a proof; from format 5 on
 	Source    Source  `cbor:"9,keyasint,omitempty"` // the credential that created it; from format 6 on
 
-	Person PersonID `cbor:"10,keyasint,omitempty"` // who created it; from format 6 on
+	Person    PersonID  `cbor:"10,keyasint,omitempty"` // who created it; from format 6 on
+	PersonSub PersonSub `cbor:"11,keyasint,omitempty"` // identifies Person; from format 7 on
 }

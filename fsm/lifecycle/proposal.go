@@ -54,7 +54,8 @@ type Proposal struct {
 	Versions     []uint64         `cbor:"26,keyasint,omitempty"` // of an executed one: the changed versions of the key
 	OwnKeys      []string         `cbor:"27,keyasint,omitempty"` // SSH keys of the requester when it was opened; an approval with one of them does not count, under any name
 
-	Person PersonID `cbor:"28,keyasint,omitempty"` // who opened it as RequestedBy; from Format 6 on
+	Person    PersonID  `cbor:"28,keyasint,omitempty"` // who opened it as RequestedBy; from Format 6 on
+	PersonSub PersonSub `cbor:"29,keyasint,omitempty"` // identifies Person; from Format 7 on
 }
 
 // FrozenApprover is a person who may approve a proposal, with the keys at the time when it

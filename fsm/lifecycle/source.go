@@ -9,6 +9,9 @@ import (
 
 // A Source identifies what a token, an ACME account or a certificate was derived from. Its form is
 // KIND:NAME, such as token:3f9c2a7be01d4c58. Rows have one from Format 6 on.
+//
+// Several principals can have the same SSH key, client certificate or JWT rule. From Format 7 on,
+// KIND:NAME@PRINCIPAL stands for one principal's use of such a credential.
 type Source string
 
 // SourceKind is the part of a Source before the colon. The values are stored and never change.
@@ -25,7 +28,7 @@ const (
 	FromNode       SourceKind = "node"       // the node that certified a key, by a prefix of its ID
 	FromUnrecorded SourceKind = "unrecorded" // a credential of the named principal that was used before Format 6
 	FromFirstKey   SourceKind = "key"        // the first key of certificates that renewed themselves to other keys, by a prefix of its hash
-	FromPerson     SourceKind = "person"     // a PersonID; rows record it in addition to the credential
+	FromPerson     SourceKind = "person"     // a PersonID or a PersonSub; rows record it in addition to the credential
 )
 
 // SourceKinds lists every kind.
@@ -34,7 +37,7 @@ var SourceKinds = []SourceKind{FromToken, FromClientCert, FromSSHKey, FromJWTRul
 const (
 	// sourceDigits keeps certificate rows small. A collision can only make a revocation cover more.
 	sourceDigits   = 16
-	maxSourceBytes = 384 // a PersonID has up to 318
+	maxSourceBytes = 384 // a PersonSub has up to 323
 )
 
 // Of returns the source of this kind with a name. Kinds that use a hash have their own constructors.
@@ -73,6 +76,34 @@ func (s Source) Name() string {
 	return name
 }
 
+// Shareable reports whether s is an SSH key, a client certificate or a JWT rule.
+func (s Source) Shareable() bool {
+	kind := s.Kind()
+	return kind == FromSSHKey || kind == FromClientCert || kind == FromJWTRule
+}
+
+// UsedBy returns the source for a principal's use of s. It returns s if s is not shareable, or already
+// has a principal.
+func (s Source) UsedBy(principal string) Source {
+	if !s.Shareable() || s.Principal() != "" {
+		return s
+	}
+	return s + "@" + Source(principal)
+}
+
+// Credential returns s without its principal.
+func (s Source) Credential() Source {
+	if credential, _, ok := strings.Cut(string(s), "@"); ok && s.Shareable() {
+		return Source(credential)
+	}
+	return s
+}
+
+// Principal returns the principal that UsedBy added, or "" if there is none.
+func (s Source) Principal() string {
+	return strings.TrimPrefix(string(s[len(s.Credential()):]), "@")
+}
+
 // Provider returns the identity provider of a JWT rule, or "" for other kinds.
 func (s Source) Provider() Source {
 	if s.Kind() != FromJWTRule {
@@ -104,4 +135,14 @@ type RevokedSource struct {
 
 	// Principal is the last principal from which the credential was removed, if any.
 	Principal string `cbor:"4,keyasint,omitempty"`
+}
+
+// A Registration records who gave a principal an SSH key, a client certificate or a JWT rule. That
+// caller may be able to log in with it. From Format 7 on.
+type Registration struct {
+	Credential Source    `cbor:"1,keyasint"`
+	By         string    `cbor:"2,keyasint"`
+	Source     Source    `cbor:"3,keyasint,omitempty"` // the credential of By
+	Person     PersonID  `cbor:"4,keyasint,omitempty"`
+	PersonSub  PersonSub `cbor:"5,keyasint,omitempty"`
 }

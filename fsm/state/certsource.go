@@ -127,7 +127,11 @@ func (r rows) whySourcesCannotRenew(c *lifecycle.Certificate) string {
 	// A certificate that still has the first key does not list it as a source. It needs a credential
 	// too, because a thief may have copied that key before the owner replaced it.
 	for _, s := range append(slices.Clip(r.SourcesOf(c)), firstKey(c)) {
-		switch at := r.CompromisedAt(s); {
+		at := r.CompromisedAt(s)
+		if s.Shareable() && r.Cluster().Format >= command.Format7 {
+			at = r.CompromisedAt(s.UsedBy(c.Requester))
+		}
+		switch {
 		case at == 0 || at < c.IntentAt:
 		case s.Kind() == lifecycle.FromUnrecorded:
 			return fmt.Sprintf("a credential of %s was revoked as compromised at %s, and may have requested certificate %s", c.Requester, at, c.Serial)

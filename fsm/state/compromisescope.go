@@ -14,6 +14,9 @@ func scopedKeyHash(scope lifecycle.CompromiseScope, keyHash []byte, requester li
 		return keyHash
 	}
 	prefix := "requester\x00" + requester.String()
+	if requester.PersonSub != "" {
+		prefix = "requester\x00" + requester.Principal + ":" + string(requester.PersonSub)
+	}
 	if scope == lifecycle.ScopeIssuer {
 		prefix = "issuer\x00" + string(issuer)
 	}
@@ -39,6 +42,9 @@ func scopedKeyHashes(keyHash []byte, requester lifecycle.Owner, issuer lifecycle
 		hashes = append(hashes, scopedKeyHash(lifecycle.ScopeRequester, keyHash, lifecycle.Owner{Principal: requester.Principal}, issuer))
 	}
 	if ssh && requester.Person != "" {
+		hashes = append(hashes, scopedKeyHash(lifecycle.ScopeRequester, keyHash, lifecycle.Owner{Principal: requester.Principal, Person: requester.Person}, issuer))
+	}
+	if ssh && requester.PersonSub != "" {
 		hashes = append(hashes, scopedKeyHash(lifecycle.ScopeRequester, keyHash, requester, issuer))
 	}
 	return hashes

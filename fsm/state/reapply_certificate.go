@@ -29,7 +29,7 @@ func (x *tx) reapplyToCertificate(w *lifecycle.Withdrawal) Outcome {
 			return unchanged()
 		}
 		if len(row.SPKIHash) > 0 {
-			ban.Issuer, ban.Requester, ban.Person, ban.SPKIHash = row.Issuer, row.Requester, row.Person, row.SPKIHash
+			ban.Issuer, ban.Requester, ban.Person, ban.PersonSub, ban.SPKIHash = row.Issuer, row.Requester, row.Person, row.PersonSub, row.SPKIHash
 		} else if len(c.KeyHash) > 0 && c.ID.KID != "" && w.Reason.IsCompromise() {
 			o = x.reapplyToUntracked(c, *row.Revocation) // stores the key for the KRL
 		}

@@ -27,7 +27,7 @@ func init() {
 // CompromisedAt returns when a source was last revoked as compromised, or 0 if it never was. Whatever
 // was derived from the source at or before that time has ended.
 func (r rows) CompromisedAt(s lifecycle.Source) (at lifecycle.Instant) {
-	for _, key := range [...]lifecycle.Source{s, s.Provider()} {
+	for _, key := range r.coveringSources(s) {
 		if c := get[lifecycle.RevokedSource](r.hot, TableRevokedSources, string(key)); c != nil {
 			at = max(at, c.At)
 		}
@@ -35,9 +35,30 @@ func (r rows) CompromisedAt(s lifecycle.Source) (at lifecycle.Instant) {
 	return at
 }
 
+// coveringSources returns s and the wider sources that include it. Some of them may be "".
+func (r rows) coveringSources(s lifecycle.Source) [3]lifecycle.Source {
+	if s.Principal() == "" || r.Cluster().Format < command.Format7 {
+		return [...]lifecycle.Source{s, s.Provider(), ""}
+	}
+	return [...]lifecycle.Source{s, s.Provider(), s.Credential()}
+}
+
+// CompromisedUses returns the uses of a credential by single principals that were revoked as compromised.
+func (v *View) CompromisedUses(credential lifecycle.Source) (uses []lifecycle.Source) {
+	for _, r := range list[lifecycle.RevokedSource](v.hot, TableRevokedSources, string(credential)+"@") {
+		if r.At != 0 && r.Source.Credential() == credential {
+			uses = append(uses, r.Source)
+		}
+	}
+	return uses
+}
+
 // KnowsSource reports whether a key, a JWT rule or an identity provider is registered, or was removed
 // at format 6 or later.
 func (v *View) KnowsSource(s lifecycle.Source) bool {
+	if s.Principal() != "" {
+		return v.credentialHolders().has(s.Credential(), s.Principal())
+	}
 	return get[lifecycle.RevokedSource](v.hot, TableRevokedSources, string(s)) != nil || s.Kind() == lifecycle.FromIDP && v.IDP(s.Name()) != nil ||
 		slices.ContainsFunc(v.Principals(), func(p *lifecycle.Principal) bool { return slices.Contains(CredentialsOf(p), s) })
 }
@@ -53,6 +74,9 @@ func (x *tx) revokedSource(s lifecycle.Source) lifecycle.RevokedSource {
 func (x *tx) noteRemoved(s lifecycle.Source, principal string) {
 	if x.Cluster().Format >= command.Format6 {
 		row := x.revokedSource(s)
+		if row.Principal != "" && row.Principal != principal && x.Cluster().Format >= command.Format7 {
+			x.noteRemoved(s.UsedBy(row.Principal), row.Principal) // the row has room for only one former holder
+		}
 		row.Principal = principal
 		put(x, TableRevokedSources, string(s), &row)
 	}
@@ -67,28 +91,12 @@ func (x *tx) noteRemovedCredentials(old, now *lifecycle.Principal) {
 	}
 }
 
-// formerCredentials returns the credentials that were removed from a principal, unless another
-// principal has them now.
-func formerCredentials(h *hot, principal string) (sources []lifecycle.Source) {
-	for _, r := range list[lifecycle.RevokedSource](h, TableRevokedSources, "") {
-		if r.Principal == principal {
-			sources = append(sources, r.Source)
-		}
-	}
-	ascend(h, TablePrincipals, "", func(p *lifecycle.Principal) bool {
-		if p.Name != principal && len(sources) > 0 {
-			held := CredentialsOf(p)
-			sources = slices.DeleteFunc(sources, func(s lifecycle.Source) bool { return slices.Contains(held, s) })
-		}
-		return true
-	})
-	return sources
-}
-
 // CompromiseReads returns the rows that CompromisedAt reads, for Header.Reads.
 func (v *View) CompromiseReads(s lifecycle.Source) (refs []command.RowRef) {
-	for _, key := range slices.Compact([]lifecycle.Source{s, cmp.Or(s.Provider(), s)}) {
-		refs = append(refs, command.RowRef{Table: string(TableRevokedSources), Key: string(key), Rev: v.tx().revision(TableRevokedSources, string(key))})
+	for _, key := range v.coveringSources(s) {
+		if key != "" {
+			refs = append(refs, command.RowRef{Table: string(TableRevokedSources), Key: string(key), Rev: v.tx().revision(TableRevokedSources, string(key))})
+		}
 	}
 	return refs
 }
@@ -131,74 +139,22 @@ func CredentialsOf(p *lifecycle.Principal) (sources []lifecycle.Source) {
 // Ancestry returns a source, followed by the sources from which it was derived through tokens.
 func (v *View) Ancestry(s lifecycle.Source) (chain []lifecycle.Source) {
 	seen := map[lifecycle.Source]bool{"": true} // a faulty leader can record a cycle
+	holders := v.credentialHolders()
 	for !seen[s] {
 		seen[s], chain = true, append(chain, s)
 		if t := v.Token(s.Name()); t != nil && s.Kind() == lifecycle.FromToken {
-			s = t.Source
+			s = v.inheritedSource(holders, t)
 		}
 	}
 	return chain
 }
 
-// Derived is what stems from some sources, directly or through tokens.
-type Derived struct {
-	// Sources has those sources, followed by the credentials of the principals among them and by Tokens.
-	Sources []lifecycle.Source
-	// Tokens has API tokens, console sessions and ACME accounts, including expired and revoked ones.
-	Tokens []*lifecycle.Token
-	// JoinTokens has the unused ones that have not expired.
-	JoinTokens []*lifecycle.JoinToken
-
-	known map[lifecycle.Source]bool
-}
-
-// Includes reports whether s is one of d.Sources, or a JWT rule of a provider among them.
-func (d *Derived) Includes(s lifecycle.Source) bool { return d.known[s] || d.known[s.Provider()] }
-
-func (d *Derived) add(s lifecycle.Source) bool {
-	if d.known[s] {
-		return false
+// inheritedSource returns the source that replaces a token once its row is collected.
+func (r rows) inheritedSource(h holderMap, t *lifecycle.Token) lifecycle.Source {
+	if uses := h.usesBy(t); len(uses) == 1 && r.Cluster().Format >= command.Format7 {
+		return uses[0]
 	}
-	d.known[s], d.Sources = true, append(d.Sources, s)
-	return true
-}
-
-// DerivedFrom returns what was derived from the sources.
-func (v *View) DerivedFrom(sources ...lifecycle.Source) *Derived {
-	return derivedFrom(v.hot, v.Clock(), sources)
-}
-
-func derivedFrom(h *hot, now lifecycle.Instant, sources []lifecycle.Source) *Derived {
-	children := map[lifecycle.Source][]*lifecycle.Token{}
-	ascend(h, TableTokens, "", func(t *lifecycle.Token) bool {
-		for _, parent := range [...]lifecycle.Source{t.Source, t.Source.Provider(), t.Person.Source(), lifecycle.FromPrincipal.Of(t.Principal), lifecycle.FromPrincipal.Of(t.Created.By)} {
-			children[parent] = append(children[parent], t)
-		}
-		return true
-	})
-	d := &Derived{known: map[lifecycle.Source]bool{}}
-	for _, s := range sources {
-		d.add(s)
-	}
-	for i := 0; i < len(d.Sources); i++ { // the loop appends
-		s := d.Sources[i]
-		if p := get[lifecycle.Principal](h, TablePrincipals, s.Name()); p != nil && s.Kind() == lifecycle.FromPrincipal {
-			for _, credential := range slices.Concat(CredentialsOf(p), formerCredentials(h, p.Name)) {
-				d.add(credential)
-			}
-		}
-		for _, t := range children[s] {
-			if d.add(lifecycle.FromToken.Of(t.ID)) {
-				d.Tokens = append(d.Tokens, t)
-			}
-		}
-	}
-	for _, t := range list[lifecycle.JoinToken](h, TableJoinTokens, "") {
-		if t.UsedBy == "" && now <= t.ExpiresAt && (d.Includes(t.Source) || d.Includes(t.Person.Source()) || d.Includes(lifecycle.FromPrincipal.Of(t.Created.By))) {
-			d.JoinTokens = append(d.JoinTokens, t)
-		}
-	}
-	return d
+	return t.Source
 }
 
 // UnrecordedUses returns the FromUnrecorded sources of the principals that may have used a token or a
@@ -230,7 +186,11 @@ func (x *tx) revokeSources(c *command.RevokeSources) Outcome {
 // endSources stores a row for each derived token too, so that a check reads only one source.
 func (x *tx) endSources(sources []lifecycle.Source, at lifecycle.Instant) {
 	before := x.freeze()
-	d := derivedFrom(before, x.now(), sources)
+	derive := derivedFrom
+	if x.Cluster().Format < command.Format7 {
+		derive = derivedInFormat6
+	}
+	d := derive(before, x.now(), sources)
 	for _, s := range slices.Clone(d.Sources) {
 		for _, unrecorded := range unrecordedUses(before, s) {
 			d.add(unrecorded)
@@ -292,6 +252,7 @@ func (x *tx) endLogins(p *lifecycle.Principal) (ended bool) {
 
 // adoptOrphans passes the source and person of each collected token on to what was derived from that token.
 func (x *tx) adoptOrphans(collected map[lifecycle.Source]*lifecycle.Token) {
+	holders := x.credentialHolders()
 	for _, t := range list[lifecycle.Token](x.freeze(), TableTokens, "") {
 		row := *t
 		for range len(collected) { // bounded, because a faulty leader can record a cycle
@@ -300,7 +261,10 @@ func (x *tx) adoptOrphans(collected map[lifecycle.Source]*lifecycle.Token) {
 				break
 			}
 			// A token that a proposal created has a person, but no source.
-			row.Source, row.Person = cmp.Or(parent.Source, row.Source), cmp.Or(row.Person, parent.Person)
+			row.Source = cmp.Or(x.inheritedSource(holders, parent), row.Source)
+			if row.Person == "" {
+				row.Person, row.PersonSub = parent.Person, parent.PersonSub
+			}
 			if parent.Source == "" {
 				break
 			}

@@ -30,15 +30,6 @@ func refuseSSOOnly(p *lifecycle.Principal) Outcome {
 	return refuse(Denied, p.Name, "the principal is limited to single sign-on, so it cannot have API tokens, SSH key logins or ACME accounts: use chancery login --sso PROVIDER")
 }
 
-// PersonRevokedSince reports whether a person was revoked after the check of their ID token.
-func (r rows) PersonRevokedSince(person lifecycle.PersonID, a lifecycle.Admission) bool {
-	if person == "" {
-		return false
-	}
-	revoked := get[lifecycle.RevokedSource](r.hot, TableRevokedSources, string(person.Source()))
-	return revoked != nil && revoked.Rev > a.Index
-}
-
 // checkSSORules rejects a new JWT rule of a principal with SSOOnly that could never be used. Existing
 // rules pass, so that access can always be narrowed. old may be nil.
 func (x *tx) checkSSORules(old *lifecycle.Principal, r *command.PrincipalRecord) Outcome {

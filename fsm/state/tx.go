@@ -190,7 +190,7 @@ func (x *tx) origin() lifecycle.Origin {
 
 // caller returns the actor of the entry, with the person who acted as it.
 func (x *tx) caller() lifecycle.Owner {
-	return lifecycle.Owner{Principal: x.head.Actor, Person: x.head.Person}
+	return lifecycle.Owner{Principal: x.head.Actor, Person: x.head.Person, PersonSub: x.head.PersonSub}
 }
 
 // record appends a leaf with the facts of the entry. A leaf has the proposer's time,

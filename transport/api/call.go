@@ -198,7 +198,11 @@ func (c *call) identify(address string) (err error) {
 		return err
 	}
 	c.authenticated = true
-	return c.principals.Take(c.caller.Owner().String())
+	if err := c.principals.Take(c.caller.Owner().String()); err != nil {
+		return err
+	}
+	c.Service.RecordLogin(c.r.Context(), c.caller)
+	return nil
 }
 
 // openState chooses the state for the request: as fresh as the caller asks for a read, and

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"fmt"
 	"net/http"
 	"strings"
 
@@ -29,8 +30,8 @@ func (c *call) queriedPerson() (lifecycle.PersonID, error) {
 	return resolvePerson(c.snap.View, c.query.Get(wire.QueryPerson))
 }
 
-// resolvePerson parses PROVIDER/NAME or NAME. It never guesses among several providers, because the
-// result may select certificates to revoke.
+// resolvePerson parses NAME, PROVIDER/NAME or PROVIDER/sub/VALUE. It never guesses among several
+// providers or people, because the result may select certificates to revoke.
 func resolvePerson(v *state.View, text string) (lifecycle.PersonID, error) {
 	provider, name, qualified := strings.Cut(text, "/")
 	if !qualified {
@@ -46,13 +47,49 @@ func resolvePerson(v *state.View, text string) (lifecycle.PersonID, error) {
 		provider, name = providers[0], text
 	}
 	person, err := lifecycle.NewPersonID(provider, name)
+	if sub := lifecycle.PersonSub(text); sub.Value() != "" {
+		person, err = lifecycle.PersonID(sub), sub.Check()
+	}
 	if err != nil {
 		return "", wire.Errorf(wire.Invalid, "%v", err)
 	}
 	if !v.KnowsSource(lifecycle.FromIDP.Of(provider)) {
 		return "", wire.Errorf(wire.IDPNotFound, "there is no identity provider %q", provider).WithHint("chancery idp list")
 	}
-	return person, nil
+	return person, checkUnambiguous(v, person)
+}
+
+// checkUnambiguous rejects a name that several people have used, and a name that is known only in
+// another letter case that may be significant.
+func checkUnambiguous(v *state.View, person lifecycle.PersonID) error {
+	subs := v.PeopleNamed(person)
+	if len(subs) > 1 {
+		var people []string
+		for _, sub := range subs {
+			people = append(people, describePerson(v, sub))
+		}
+		return wire.Errorf(wire.Invalid, "%d people have logged in as %s: %s", len(subs), person, abbreviate(people)).
+			WithHint("look up the person's sub at the identity provider, and pass --person %s/sub/VALUE", person.Provider())
+	}
+	if p := v.IDP(person.Provider()); len(subs) == 1 || p != nil && p.PersonClaim() == "sub" {
+		return nil
+	}
+	for _, known := range v.PersonNames(person.Provider()) {
+		if strings.EqualFold(string(known.Person), string(person)) {
+			return wire.Errorf(wire.Invalid, "no login of %s is recorded, but one of %s is", person, known.Person).
+				WithHint("use that spelling or, for another person, pass --person %s/sub/VALUE", person.Provider())
+		}
+	}
+	return nil
+}
+
+// describePerson returns a sub with the names under which that person has logged in.
+func describePerson(v *state.View, sub lifecycle.PersonSub) string {
+	var names []string
+	for _, name := range v.NamesOf(sub) {
+		names = append(names, name.Name())
+	}
+	return fmt.Sprintf("%s (%s)", sub, abbreviate(names))
 }
 
 // resolvePersonSource applies resolvePerson to a person's source, and returns other sources unchanged.

@@ -175,7 +175,7 @@ func (c *call) addPrincipal(req authority.Request, in *wire.AddPrincipal) (any, 
 		r, err = c.Service.AddPrincipal(c.r.Context(), req, rec, in.Replace)
 	}
 	next, _ := r.Change.(*command.AddPrincipal)
-	return c.revocation(requested{subject: in.Name, comment: in.Comment}, r, err, lostSources{before: before, sources: removedCredentials(before.Principal(in.Name), r.Change),
+	return c.revocation(requested{subject: in.Name, comment: in.Comment}, r, err, lostSources{before: before, sources: before.LimitToPrincipal(removedCredentials(before.Principal(in.Name), r.Change), in.Name),
 		ssoOnly:  next != nil && next.Principal.SSOOnly,
 		escalate: "chancery principal ungrant " + in.Name + " --compromised, with its --ssh-key, --cert-of or --jwt"})
 }
@@ -205,7 +205,7 @@ func (c *call) revokePrincipal(req authority.Request, _ *nothing) (any, error) {
 
 func tokenView(t *lifecycle.Token) wire.Token {
 	w := wire.Token{ID: t.ID, Principal: t.Principal, Label: t.Label, ExpiresAt: wire.Time(t.ExpiresAt), Created: origin(t.Created), RevokedAt: wire.Time(t.RevokedAt),
-		Unsigned: t.Unsigned, Source: t.Source, PersonID: t.Person}
+		Unsigned: t.Unsigned, Source: t.Source.Credential(), PersonID: t.Person, PersonSub: t.PersonSub}
 	if a := t.Account; a != nil {
 		w.ACME = &wire.TokenAccount{Issuer: string(a.Issuer), Contact: append([]string{}, a.Contact...)}
 		w.ExpiresAt = 0 // it ends with its principal
@@ -374,7 +374,7 @@ func (c *call) renewCredential(*wire.RenewCredential) (any, error) {
 func (c *call) whoAmI() (any, error) {
 	p := c.snap.Principal(c.caller.Principal)
 	out := wire.WhoAmI{Principal: p.Name, Kind: p.Kind, Roles: roles(p), Via: "certificate", TokenID: wire.Text(c.caller.TokenID),
-		Person: c.caller.Person.Name(), PersonID: c.caller.Person, Cluster: c.snap.Cluster().Name, Node: c.Node, Position: transport.Position(c.snap.Position())}
+		Person: c.caller.Person.Name(), PersonID: c.caller.Person, PersonSub: c.caller.PersonSub, Cluster: c.snap.Cluster().Name, Node: c.Node, Position: transport.Position(c.snap.Position())}
 	if a := c.caller.Admission; a.IDP != "" {
 		out.Via, out.IDP, out.ExpiresAt = "token", wire.Text(a.IDP), wire.Time(a.ExpiresAt)
 	} else if c.caller.TokenID != "" {

@@ -42,6 +42,9 @@ func (c *call) revokeSources(req authority.Request, in *wire.RevokeSources) (any
 			return nil, err
 		}
 	}
+	if n := len(in.Sources); n > 0 && in.Sources[n-1].Kind() == lifecycle.FromUnrecorded {
+		in.Sources = before.LimitToPrincipal(in.Sources, in.Sources[n-1].Name())
+	}
 	r, err := c.Service.RevokeSources(c.r.Context(), req, in.Sources)
 	if err != nil {
 		return nil, err
@@ -61,9 +64,9 @@ type lostSources struct {
 
 func (l lostSources) String() string {
 	if len(l.sources) > 1 && l.sources[1].Kind() != lifecycle.FromUnrecorded {
-		return string(l.sources[0]) + " and others"
+		return string(l.sources[0].Credential()) + " and others"
 	}
-	return string(l.sources[0])
+	return string(l.sources[0].Credential())
 }
 
 // revocation is operation for a change that revokes credentials. Its response also reports what was
@@ -120,33 +123,22 @@ func (c *call) describeDerived(op *wire.Operation, lost lostSources) {
 		c.describeDerivedCertificates(op, lost, from)
 	}
 	if len(op.Warnings) == reported && lost.sources[0].Kind() == lifecycle.FromPerson {
-		op.Warnings = append(op.Warnings, "nothing valid was derived from "+lost.String()+": compare the name with chancery log list -o json")
-	}
-	if lost.sources[0].Kind() == lifecycle.FromPerson {
-		op.Warnings = append(op.Warnings, leaverWarnings(c.Service.View())...)
+		op.Warnings = append(op.Warnings, "nothing valid was derived from "+lost.String())
 	}
 	if len(op.Warnings) > reported && !lost.compromised {
 		op.Warnings = append(op.Warnings, "if the credential was stolen, also run: "+lost.escalate)
 	}
+	op.Warnings = append(op.Warnings, c.remainingAccess(lost, from)...)
 	if lost.compromised && len(d.Tokens)+len(d.ACMEAccounts)+len(d.JoinTokens) > 0 {
 		op.Next = append(op.Next, "chancery log list")
 	}
 }
 
-// leaverWarnings describes what the revocation of a person cannot reach.
-func leaverWarnings(v *state.View) []string {
-	warnings := []string{"unless the account is disabled at the identity provider, the person's login works again after its next refresh"}
-	if r := v.Cluster().Recovery; r != nil {
-		warnings = append(warnings, fmt.Sprintf("the cluster was restored or recovered at %s, and certificates that it lost then stay valid: "+
-			"find them in the old nodes' audit journals, and revoke each by its file", cmp.Or(r.WallTime, r.Began.At)))
-	}
-	return warnings
-}
-
 // endsWithSource reports whether a routine revocation of the sources ends a token that was derived from them.
 func endsWithSource(t *lifecycle.Token, sources []lifecycle.Source) bool {
 	// A label alone proves nothing, because token create accepts any.
-	isLogin := t.Label == command.LoginLabel && t.Source.Kind() == lifecycle.FromSSHKey && slices.Contains(sources, t.Source)
+	isLogin := t.Label == command.LoginLabel && t.Source.Kind() == lifecycle.FromSSHKey &&
+		(slices.Contains(sources, t.Source) || slices.Contains(sources, t.Source.UsedBy(t.Principal)))
 	return t.Created.By == t.Principal && (isLogin || authority.MayBeSession(t)) || slices.Contains(sources, lifecycle.FromPrincipal.Of(t.Principal))
 }
 
@@ -230,7 +222,7 @@ func requesterOf(v *state.View, s lifecycle.Source) string {
 	if s.Kind() == lifecycle.FromUnrecorded {
 		return s.Name()
 	}
-	return ""
+	return s.Principal()
 }
 
 // filterBySource restricts a query to the source in the request, if there is one. A node may be
@@ -265,24 +257,34 @@ func (c *call) filterBySource(q *state.CertQuery) error {
 }
 
 // countLiveCertificates counts the results of q that are neither expired nor revoked.
-func countLiveCertificates(v *state.View, q state.CertQuery, now lifecycle.Instant) (wire.LiveCertificates, error) {
-	live := wire.LiveCertificates{Incomplete: true}
+func countLiveCertificates(v *state.View, q state.CertQuery, now lifecycle.Instant) (live wire.LiveCertificates, err error) {
+	live.Incomplete, err = eachLiveCertificate(v, q, now, func(c *lifecycle.Certificate) {
+		if c.SSH() {
+			live.SSH++
+		} else {
+			live.X509++
+		}
+	})
+	return live, err
+}
+
+// eachLiveCertificate calls fn for the results of q that are neither expired nor revoked, on at most
+// maxLiveCertPages pages.
+func eachLiveCertificate(v *state.View, q state.CertQuery, now lifecycle.Instant, fn func(*lifecycle.Certificate)) (incomplete bool, err error) {
 	q.From, q.States, q.Limit = now, []lifecycle.CertState{lifecycle.CertIssued}, state.MaxCertPage
-	for i := 0; i < maxLiveCertPages && live.Incomplete; i++ {
+	for range maxLiveCertPages {
 		page, err := v.FindCertificates(q)
 		if err != nil {
-			return live, err
+			return true, err
 		}
 		for _, c := range page.Certificates {
-			if c.SSH() {
-				live.SSH++
-			} else {
-				live.X509++
-			}
+			fn(c)
 		}
-		q.Cursor, live.Incomplete = page.Next, page.Next != ""
+		if q.Cursor = page.Next; q.Cursor == "" {
+			return false, nil
+		}
 	}
-	return live, nil
+	return true, nil
 }
 
 // describeCount returns a sentence about the result of countLiveCertificates.

@@ -60,6 +60,8 @@ type Token struct {
 	Source lifecycle.Source `json:"source,omitempty"`
 	// PersonID is the person who created it, as PROVIDER/NAME.
 	PersonID lifecycle.PersonID `json:"person_id,omitempty"`
+	// PersonSub identifies that person under any name, as PROVIDER/sub/VALUE.
+	PersonSub lifecycle.PersonSub `json:"person_sub,omitempty"`
 }
 
 // TokenAccount has the further fields of an ACME account.
@@ -174,8 +176,9 @@ type WhoAmI struct {
 	Node      string                  `json:"node"`
 	Position  Position                `json:"position"`
 
-	Person   string             `json:"person,omitempty"`    // who logged in with single sign-on
-	PersonID lifecycle.PersonID `json:"person_id,omitempty"` // PROVIDER/NAME
+	Person    string              `json:"person,omitempty"`     // who logged in with single sign-on
+	PersonID  lifecycle.PersonID  `json:"person_id,omitempty"`  // PROVIDER/NAME
+	PersonSub lifecycle.PersonSub `json:"person_sub,omitempty"` // PROVIDER/sub/VALUE
 }
 
 // RenewCredential asks for a new certificate for the caller's own key.

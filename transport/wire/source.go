@@ -7,12 +7,15 @@ const (
 	PathRevokeSources = "/v1/sources/revoke"
 	// QuerySource selects the certificates that were derived from a source, directly or through tokens.
 	QuerySource = "source"
-	// QueryPerson selects what a person requested. Its value is PROVIDER/NAME, or NAME if only one
-	// identity provider has single sign-on.
+	// QueryPerson selects what a person requested. Its value is PROVIDER/NAME, PROVIDER/sub/VALUE, or
+	// NAME if only one identity provider has single sign-on.
 	QueryPerson = "person"
 )
 
 // RevokeSources reports credentials or nodes as compromised, and ends what was derived from them.
+//
+// If the last source is unrecorded:NAME, the SSH keys, client certificates and JWT rules of that
+// principal cover only what it obtained with them. So does the form KIND:NAME@PRINCIPAL.
 type RevokeSources struct {
 	Sources []lifecycle.Source `json:"sources"`
 }

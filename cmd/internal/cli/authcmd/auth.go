@@ -50,6 +50,9 @@ func runAuthWhoami(s *cmdutil.Session) error {
 	if w.Person != "" {
 		v.AddField("person", w.Person)
 	}
+	if w.PersonSub != "" {
+		v.AddField("sub", string(w.PersonSub))
+	}
 	return s.Print(v)
 }
 

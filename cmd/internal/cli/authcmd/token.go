@@ -32,7 +32,7 @@ func newCmdTokenList() *cmdutil.Command {
 		Examples: []string{"chancery token list"},
 		Flags: []cmdutil.Flag{
 			cmdutil.String("principal", "filter by `PRINCIPAL`").Query(wire.QueryActor).Complete(cmdutil.PrincipalNames),
-			cmdutil.String("person", "select what was derived from the logins of `PERSON`, written NAME or PROVIDER/NAME").Query(wire.QueryPerson),
+			cmdutil.String("person", "select what was derived from the logins of `PERSON`, written NAME, PROVIDER/NAME or PROVIDER/sub/VALUE").Query(wire.QueryPerson),
 			cmdutil.LimitFlag(),
 			cmdutil.CursorFlag(),
 		},
@@ -55,11 +55,12 @@ func newCmdTokenRevoke() *cmdutil.Command {
 
 			When a person leaves, disable the account at the identity provider first. Then use --person
 			instead of ID. It revokes their logins, the certificates that they requested, and the tokens, ACME
-			accounts and join tokens that they created. Add --plan to list all of these.`,
+			accounts and join tokens that they created. Add --plan to list all of these. A name covers
+			the other names under which that person has logged in.`,
 		Examples: []string{"chancery token revoke 3f9c2a7be01d4c58", "chancery token revoke 3f9c2a7be01d4c58 --compromised", "chancery token revoke --person carol@example.com"},
 		Flags: []cmdutil.Flag{
 			compromisedFlag(),
-			cmdutil.String("person", "revoke the logins, tokens and certificates of `PERSON`, written NAME or PROVIDER/NAME"),
+			cmdutil.String("person", "revoke the logins, tokens and certificates of `PERSON`, written NAME, PROVIDER/NAME or PROVIDER/sub/VALUE"),
 			operation.FenceWaitFlag(),
 		},
 		Complete: []cmdutil.Completer{tokenIDs},
