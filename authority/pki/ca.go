@@ -191,7 +191,7 @@ type CAOrder struct {
 	Before []byte
 
 	// external is a certificate in DER from before the issuer was moved into the cluster's hierarchy;
-	// nil = none. Terms cannot express its purposes and policies, so every later one copies them.
+	// nil = none. Every later one copies its policies, and its purposes unless Terms has some.
 	external []byte
 }
 
@@ -331,9 +331,11 @@ func caTemplate(o CAOrder) (*x509.Certificate, crypto.PublicKey, error) {
 			return nil, nil, fmt.Errorf("%w: %w", ErrOrder, err)
 		}
 		t.ExtraExtensions = slices.DeleteFunc(external.Extensions, func(e pkix.Extension) bool {
-			return !e.Id.Equal(oidExtendedKeyUsage) && !slices.Contains(policyExtensions, e.Id.String())
+			inheritsPurposes := e.Id.Equal(oidExtendedKeyUsage) && len(o.Terms.ExtendedUsage) == 0
+			return !inheritsPurposes && !slices.Contains(policyExtensions, e.Id.String())
 		})
 	}
+	addPurposes(t, o.Terms.ExtendedUsage)
 	return t, key, constrain(t, &o.Terms.Names)
 }
 
@@ -368,6 +370,9 @@ func ranges(list []string) (out []*net.IPNet, err error) {
 // CheckTerms checks the parts of an issuer's terms that appear in X.509 certificates.
 func CheckTerms(t *lifecycle.IssuerTerms) error {
 	if err := t.Check(); err != nil {
+		return err
+	}
+	if err := checkCAPurposes(t.ExtendedUsage); err != nil {
 		return err
 	}
 	return checkConstraints(&t.Names)

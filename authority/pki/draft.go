@@ -277,13 +277,7 @@ func setUsage(t *x509.Certificate, p *lifecycle.ProfileTerms, keyType string) {
 	default:
 		t.KeyUsage &^= x509.KeyUsageKeyEncipherment | x509.KeyUsageDataEncipherment // only RSA keys can encrypt
 	}
-	for _, name := range p.ExtendedUsage {
-		if u, err := extendedUsage(name); err == nil && u.named { // a checked profile has only valid ones
-			t.ExtKeyUsage = append(t.ExtKeyUsage, u.known)
-		} else if err == nil {
-			t.UnknownExtKeyUsage = append(t.UnknownExtKeyUsage, u.oid)
-		}
-	}
+	addPurposes(t, p.ExtendedUsage)
 	if len(p.ExtendedUsage) == 1 && p.ExtendedUsage[0] == "timeStamping" {
 		t.ExtraExtensions = append(t.ExtraExtensions, pkix.Extension{Id: oidExtendedKeyUsage, Critical: true, Value: timeStampingOnly})
 	}

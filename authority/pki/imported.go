@@ -37,6 +37,7 @@ func CheckImported(der []byte, o CAOrder) (cert *x509.Certificate, notes []strin
 	if !cert.Equal(c.before) {
 		c.pathLen()
 		c.names()
+		c.purposes()
 	}
 	if len(c.faults) > 0 {
 		return nil, nil, errors.New("the CA certificate " + strings.Join(c.faults, "; "))
@@ -74,7 +75,7 @@ func (c *comparison) authority() {
 	case usage != usageOfCA:
 		c.note("its keyUsage allows more than to sign certificates and CRLs: the key does nothing else here")
 	}
-	if len(c.cert.ExtKeyUsage)+len(c.cert.UnknownExtKeyUsage) > 0 {
+	if len(c.cert.ExtKeyUsage)+len(c.cert.UnknownExtKeyUsage) > 0 && len(c.order.Terms.ExtendedUsage) == 0 {
 		c.note("it has extended key usages: the issuer refuses certificates for other purposes")
 	}
 	if len(c.cert.SubjectKeyId) == 0 {
@@ -130,6 +131,14 @@ func (c *comparison) pathLen() {
 		c.fault("has path length %d and the issuer's terms say %d", n, asked)
 	default:
 		c.note("it has path length %d; the issuer's terms say %d, and no more is signed here", n, asked)
+	}
+}
+
+// purposes compares the extended key usages, if the issuer's settings have any.
+func (c *comparison) purposes() {
+	asked, got := ScopeOfTerms(&c.order.Terms).ExtendedUsage, ScopeOf(c.cert).ExtendedUsage
+	if len(asked) > 0 {
+		c.constraint("purposes", asked, got, nil, nil, func(a, b string) bool { return a == b })
 	}
 }
 

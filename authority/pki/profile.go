@@ -183,6 +183,17 @@ func extendedUsage(s string) (u extended, err error) {
 	return u, nil
 }
 
+// addPurposes adds extended key usages, which the caller has validated, to a template.
+func addPurposes(t *x509.Certificate, names []string) {
+	for _, name := range names {
+		if u, err := extendedUsage(name); err == nil && u.named {
+			t.ExtKeyUsage = append(t.ExtKeyUsage, u.known)
+		} else if err == nil {
+			t.UnknownExtKeyUsage = append(t.UnknownExtKeyUsage, u.oid)
+		}
+	}
+}
+
 // extended is one extended key usage.
 type extended struct {
 	known x509.ExtKeyUsage

@@ -26,16 +26,8 @@ func checkCAProfile(t *lifecycle.ProfileTerms) error {
 	if !slices.Contains(t.Usage, "keyCertSign") || slices.ContainsFunc(t.Usage, func(u string) bool { return caUsages[u] == 0 }) {
 		return errors.New("usage of a CA must include keyCertSign, and may include cRLSign and digitalSignature")
 	}
-	if slices.Contains(t.ExtendedUsage, compose.AnyPurpose) {
-		return fmt.Errorf("extended usage %q is for end-entity certificates: for a CA without a restriction, omit extended_usage", compose.AnyPurpose)
-	}
-	for _, name := range t.ExtendedUsage {
-		if _, err := extendedUsage(name); err != nil {
-			return err
-		}
-		if name == "OCSPSigning" || name == "1.3.6.1.5.5.7.3.9" {
-			return errors.New("a CA cannot have the extended usage OCSPSigning, which would let it sign OCSP responses for its issuer")
-		}
+	if err := checkCAPurposes(t.ExtendedUsage); err != nil {
+		return err
 	}
 	if t.NoRevocation {
 		return errors.New("CA certificates must be revocable: remove no_revocation")
@@ -48,6 +40,22 @@ func checkCAProfile(t *lifecycle.ProfileTerms) error {
 		return err
 	}
 	return checkConstraints(&names)
+}
+
+// checkCAPurposes validates the extended key usages of a CA certificate.
+func checkCAPurposes(names []string) error {
+	if slices.Contains(names, compose.AnyPurpose) {
+		return fmt.Errorf("extended usage %q is for end-entity certificates: for a CA without a restriction, omit extended_usage", compose.AnyPurpose)
+	}
+	for _, name := range names {
+		if _, err := extendedUsage(name); err != nil {
+			return err
+		}
+		if name == "OCSPSigning" || name == "1.3.6.1.5.5.7.3.9" {
+			return errors.New("a CA cannot have the extended usage OCSPSigning, which would let it sign OCSP responses for its issuer")
+		}
+	}
+	return nil
 }
 
 // expandConstraints replaces each permitted DNS name and URI host with the results of expand, which

@@ -69,6 +69,13 @@ func termFlags(field string, t *lifecycle.IssuerTerms) (words []string) {
 			return []string{"--acme-challenges", strings.Join(c.Types, ","), "--acme-networks", strings.Join(c.Networks, ","), "--acme-as", c.Principal}
 		}
 		return []string{"--acme-challenges", ""}
+	case "extended_usage":
+		if len(t.ExtendedUsage) == 0 {
+			return []string{"--extended-usage", "none"}
+		}
+		for _, purpose := range t.ExtendedUsage {
+			words = append(words, "--extended-usage", purpose)
+		}
 	case "names":
 		for _, l := range []struct {
 			flag string

@@ -26,6 +26,7 @@ func (in *intentLines) issuer(c *SetIssuer) {
 	in.text("common-name", t.CommonName)
 	in.text("organization", t.Organization)
 	in.constraints(t.PathLen, &t.Names)
+	in.texts("extended-usage", t.ExtendedUsage)
 	in.duration("ca-validity", t.CAValidity)
 	in.duration("crl-every", t.CRLEvery)
 	in.duration("crl-valid", t.CRLValid)

@@ -63,6 +63,10 @@ type IssuerTerms struct {
 	// StrictIssuance says that the log learns of each certificate before it is signed, and not
 	// only the journal of the node that signs. From Format 4 on.
 	StrictIssuance bool `cbor:"13,keyasint,omitempty" json:"strict_issuance,omitempty"`
+
+	// ExtendedUsage limits the purposes of all certificates below the CA. Empty means no limit.
+	// From Format 7 on.
+	ExtendedUsage []string `cbor:"14,keyasint,omitempty" json:"extended_usage,omitempty"`
 }
 
 // Issuer is a Key of purpose certificate with its settings as a CA. Each of its instances has
@@ -145,6 +149,9 @@ func (t *IssuerTerms) Check() error {
 	}
 	if err := checkSpans([]span{{"ca_validity", t.CAValidity, minCAValidity, maxCAValidity}, {"crl_every", t.CRLEvery, minCRLEvery, maxCRLValid},
 		{"crl_valid", t.CRLValid, minCRLEvery, maxCRLValid}, {"ocsp_valid", t.OCSPValid, minOCSPValid, maxOCSPValid}}); err != nil {
+		return err
+	}
+	if err := CheckNames("extended usage", t.ExtendedUsage); err != nil {
 		return err
 	}
 	if err := CheckNames("profile for ACME", t.ACME); err != nil {

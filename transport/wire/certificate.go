@@ -39,6 +39,8 @@ type IssuerTerms struct {
 	ACMEChallenges *lifecycle.ACMEChallenges `json:"acme_challenges,omitempty"`
 
 	StrictIssuance *bool `json:"strict_issuance,omitempty"` // the log learns of each certificate before it is signed
+
+	ExtendedUsage *[]string `json:"extended_usage,omitempty"` // purposes that the CA may certify; an empty list allows any
 }
 
 // Over returns terms with the fields that t sets.
@@ -68,6 +70,9 @@ func (t *IssuerTerms) Over(terms lifecycle.IssuerTerms) lifecycle.IssuerTerms {
 	}
 	if t.ACME != nil {
 		terms.ACME = *t.ACME
+	}
+	if t.ExtendedUsage != nil {
+		terms.ExtendedUsage = *t.ExtendedUsage
 	}
 	if t.ShardCRL != nil {
 		terms.ShardCRL = *t.ShardCRL

@@ -92,7 +92,7 @@ func (p *planner) createIssuer(name string, e *entry[Issuer]) {
 	c.send = func(ctx context.Context, conn *client.Client, _ string, opts ...client.Option) (*wire.Operation, error) {
 		return conn.CreateIssuer(ctx, wire.CreateIssuer{
 			Name: name, Kind: kind, Parent: want.Parent, Alg: string(want.Alg), Bits: want.Bits, Node: want.node(), Sharing: want.sharing(),
-			Owner: want.Owner, Reason: want.Reason, Terms: want.Terms.request(),
+			Owner: want.Owner, Reason: want.Reason, Terms: want.Terms.request(Terms{}),
 		}, opts...)
 	}
 	p.followURLs(c)
@@ -133,7 +133,7 @@ func (p *planner) updateTerms(name string, have issuerState, want Terms) {
 		return termsOf(is.Terms), 0, nil
 	}
 	c.send = func(ctx context.Context, conn *client.Client, _ string, opts ...client.Option) (*wire.Operation, error) {
-		return conn.SetIssuer(ctx, name, *want.request(), opts...)
+		return conn.SetIssuer(ctx, name, *want.request(have.Terms), opts...)
 	}
 	c.intent = &command.SetIssuer{Issuer: lifecycle.KeyID(name), Terms: want.stored()}
 	p.issuers[name], p.issuerChanges[name] = issuerState{have.Hierarchy, want, have.certified}, c
@@ -153,7 +153,7 @@ func (p *planner) checkTerms(c *Change, parent string, have, want Terms) {
 	p.require(c, permission.IssuerEdit, c.Name)
 	var certified, challenges bool
 	for _, f := range diff(have, &want) {
-		certified = certified || slices.Contains([]string{"cn", "organization", "path_len", "validity"}, f.Field) ||
+		certified = certified || slices.Contains([]string{"cn", "organization", "path_len", "validity", "extended_usage"}, f.Field) ||
 			strings.HasPrefix(f.Field, "permit_") || strings.HasPrefix(f.Field, "exclude_")
 		challenges = challenges || slices.Contains([]string{"acme_challenges", "acme_networks", "acme_as"}, f.Field)
 	}
@@ -165,15 +165,20 @@ func (p *planner) checkTerms(c *Change, parent string, have, want Terms) {
 	}
 }
 
-func (t Terms) request() *wire.IssuerTerms {
+// request returns the request that replaces have with t.
+func (t Terms) request(have Terms) *wire.IssuerTerms {
 	s := t.stored()
+	var purposes *[]string // older servers reject the field
+	if len(t.ExtendedUsage)+len(have.ExtendedUsage) > 0 {
+		purposes = new(append([]string{}, t.ExtendedUsage...))
+	}
 	if s.ACMEChallenges == nil {
 		s.ACMEChallenges = &lifecycle.ACMEChallenges{}
 	}
 	return &wire.IssuerTerms{
 		CommonName: s.CommonName, Organization: s.Organization, PathLen: &s.PathLen, Names: &s.Names, CAValidity: s.CAValidity,
 		CRLEvery: s.CRLEvery, CRLValid: s.CRLValid, OCSPValid: s.OCSPValid, ShardCRL: &s.ShardCRL, StrictIssuance: &s.StrictIssuance,
-		ACME: new(append([]string{}, s.ACME...)), ACMETerms: &s.ACMETerms, ACMEChallenges: s.ACMEChallenges,
+		ACME: new(append([]string{}, s.ACME...)), ACMETerms: &s.ACMETerms, ACMEChallenges: s.ACMEChallenges, ExtendedUsage: purposes,
 	}
 }
 

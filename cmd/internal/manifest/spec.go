@@ -104,6 +104,7 @@ type Terms struct {
 	ExcludeIPs     []string               `json:"exclude_ips,omitempty"`
 	ExcludeEmails  []string               `json:"exclude_emails,omitempty"`
 	ExcludeURIs    []string               `json:"exclude_uris,omitempty"`
+	ExtendedUsage  []string               `json:"extended_usage,omitempty"`
 	CRLEvery       lifecycle.Milliseconds `json:"crl_every"`
 	CRLValid       lifecycle.Milliseconds `json:"crl_valid"`
 	ShardCRL       bool                   `json:"shard_crl"`
@@ -141,7 +142,7 @@ func termsOf(t lifecycle.IssuerTerms) Terms {
 		PermitDNS: n.PermittedDNS, PermitIPs: n.PermittedIPs, PermitEmails: n.PermittedEmails, PermitURIs: n.PermittedURIs,
 		ExcludeDNS: n.ExcludedDNS, ExcludeIPs: n.ExcludedIPs, ExcludeEmails: n.ExcludedEmails, ExcludeURIs: n.ExcludedURIs,
 		CRLEvery: t.CRLEvery, CRLValid: t.CRLValid, ShardCRL: t.ShardCRL, OCSPValid: t.OCSPValid,
-		StrictIssuance: t.StrictIssuance, ACME: t.ACME, ACMETerms: t.ACMETerms,
+		StrictIssuance: t.StrictIssuance, ACME: t.ACME, ACMETerms: t.ACMETerms, ExtendedUsage: t.ExtendedUsage,
 	}
 	if c := t.ACMEChallenges; c != nil {
 		out.ACMEChallenges, out.ACMENetworks, out.ACMEAs = c.Types, c.Networks, c.Principal
@@ -158,7 +159,7 @@ func (t Terms) stored() lifecycle.IssuerTerms {
 			ExcludedDNS: t.ExcludeDNS, ExcludedIPs: t.ExcludeIPs, ExcludedEmails: t.ExcludeEmails, ExcludedURIs: t.ExcludeURIs,
 		},
 		CRLEvery: t.CRLEvery, CRLValid: t.CRLValid, ShardCRL: t.ShardCRL, OCSPValid: t.OCSPValid,
-		StrictIssuance: t.StrictIssuance, ACME: t.ACME, ACMETerms: t.ACMETerms,
+		StrictIssuance: t.StrictIssuance, ACME: t.ACME, ACMETerms: t.ACMETerms, ExtendedUsage: t.ExtendedUsage,
 	}
 	if len(t.ACMEChallenges) > 0 {
 		out.ACMEChallenges = &lifecycle.ACMEChallenges{Types: t.ACMEChallenges, Networks: t.ACMENetworks, Principal: t.ACMEAs}

@@ -144,6 +144,9 @@ func showIssuer(s *cmdutil.Session) error {
 	}
 	addOrigin(&v, is)
 	addConstraints(&v, is)
+	if len(is.Terms.ExtendedUsage) > 0 {
+		v.AddField("extended usage", strings.Join(is.Terms.ExtendedUsage, ", "))
+	}
 	return s.Print(v)
 }
 

@@ -28,18 +28,20 @@ func terms(s *cmdutil.Session, now lifecycle.IssuerTerms) (t *wire.IssuerTerms, 
 	for _, l := range []struct {
 		flag string
 		to   *[]string
-	}{{"permit-dns", &names.PermittedDNS}, {"permit-ip", &names.PermittedIPs}} {
+	}{{"permit-dns", &names.PermittedDNS}, {"permit-ip", &names.PermittedIPs}, {"permit-email", &names.PermittedEmails}, {"permit-uri", &names.PermittedURIs}} {
 		if !s.IsSet(l.flag) {
 			continue
 		}
-		t.Names, *l.to = &names, s.StringSlice(l.flag)
-		if slices.ContainsFunc(*l.to, cmdutil.IsNone) {
-			if len(*l.to) > 1 {
-				return nil, cmdutil.Usagef("--%s none cannot be combined with other values", l.flag)
-			}
-			*l.to = nil
+		t.Names = &names
+		if *l.to, err = listOrNone(s, l.flag); err != nil {
+			return nil, err
 		}
 	}
+	purposes, err := listOrNone(s, "extended-usage")
+	if err != nil {
+		return nil, err
+	}
+	t.ExtendedUsage = given(s, "extended-usage", append([]string{}, purposes...))
 	t.PathLen = given(s, "path-len", s.Int("path-len"))
 	t.ACME, t.ACMETerms = given(s, "acme", commaList(s.String("acme"))), given(s, "acme-terms", s.String("acme-terms"))
 	t.ShardCRL, t.StrictIssuance = given(s, "shard-crl", s.Bool("shard-crl")), given(s, "strict-issuance", s.Bool("strict-issuance"))
@@ -49,6 +51,18 @@ func terms(s *cmdutil.Session, now lifecycle.IssuerTerms) (t *wire.IssuerTerms, 
 		}
 	}
 	return t, nil
+}
+
+// listOrNone returns the values of a repeatable flag, or nil for "none".
+func listOrNone(s *cmdutil.Session, flag string) ([]string, error) {
+	list := s.StringSlice(flag)
+	switch {
+	case !slices.ContainsFunc(list, cmdutil.IsNone):
+		return list, nil
+	case len(list) > 1:
+		return nil, cmdutil.Usagef("--%s none cannot be combined with other values", flag)
+	}
+	return nil, nil
 }
 
 // given returns the value of a flag, nil if the command line does not have it.
@@ -163,6 +177,12 @@ func removedConstraints(before lifecycle.NameConstraints, after *lifecycle.NameC
 	if len(before.PermittedIPs) > 0 && len(after.PermittedIPs) == 0 {
 		warnings = append(warnings, fmt.Sprintf(format, strings.Join(before.PermittedIPs, ", "), "IP address"))
 	}
+	if len(before.PermittedEmails) > 0 && len(after.PermittedEmails) == 0 {
+		warnings = append(warnings, fmt.Sprintf(format, strings.Join(before.PermittedEmails, ", "), "email address"))
+	}
+	if len(before.PermittedURIs) > 0 && len(after.PermittedURIs) == 0 {
+		warnings = append(warnings, fmt.Sprintf(format, strings.Join(before.PermittedURIs, ", "), "URI"))
+	}
 	return warnings
 }
 
@@ -175,6 +195,9 @@ func caCertificateFlags() []cmdutil.Flag {
 			"allow at most `N` levels of CAs below this one; a new root defaults to 1, other CAs to 0", 0),
 		cmdutil.StringSlice("permit-dns", "restrict certificates to `DOMAIN` and its subdomains; 'none' removes the restriction"),
 		cmdutil.StringSlice("permit-ip", "restrict certificates to IP addresses in `CIDR`, such as 10.0.0.0/8; 'none' removes the restriction"),
+		cmdutil.StringSlice("permit-email", "restrict certificates to email addresses at `HOST`, or at its subdomains with .HOST; 'none' removes the restriction"),
+		cmdutil.StringSlice("permit-uri", "restrict certificates to URIs with `HOST`, or its subdomains with .HOST; 'none' removes the restriction"),
+		cmdutil.StringSlice("extended-usage", "restrict certificates to `PURPOSE`, such as serverAuth; 'none' removes the restriction"),
 		cmdutil.String("validity", "expire CA certificates after `DURATION`, such as 365d"),
 	}
 }
