@@ -311,6 +311,10 @@ func (s *Service) Escrow(ctx context.Context, v *state.View, caller Caller, name
 	if err != nil {
 		return nil, err
 	}
+	if err := deniedIf(v.KeyMaterialDenial(v.Principal(caller.Principal), k.ID)); err != nil {
+		s.recordOutcome(Request{Caller: caller}, access.KeyCustody, k.ID, state.Outcome{}, err)
+		return nil, err
+	}
 	ver, err := findShared(v, k, number)
 	if err != nil {
 		return nil, err

@@ -202,6 +202,9 @@ func (s *Service) Rotate(ctx context.Context, req Request, spec RotateSpec) (Res
 		if err != nil {
 			return nil, err
 		}
+		if why := v.KeyMaterialDenial(v.Principal(req.Caller.Principal), k.ID); why != "" && len(spec.Pairs) > 0 {
+			return nil, &Denied{why}
+		}
 		if err := usePairs(v, k, c.Instances, spec.Pairs); err != nil {
 			return nil, err
 		}

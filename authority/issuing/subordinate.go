@@ -26,6 +26,11 @@ func (j *issuance) authorizeSubordinate(v *state.View, ca *pki.CA, profile *pki.
 		return &authority.Denied{Why: fmt.Sprintf("profile %s issues CA certificates, and %s lacks the permission %s on issuer %s; %s",
 			profile.Name, j.Caller.Principal, access.CertIssueCA, is.Name, remedy)}
 	}
+	if p := v.Principal(j.Caller.Principal); !profile.Terms.CA.Lists(p) {
+		if why := v.SubordinateCADenial(p, is.Name); why != "" {
+			return &authority.Denied{Why: why + ", or to add " + j.Caller.Principal + " to ca.requesters of profile " + profile.Name}
+		}
+	}
 	have, want := min(is.PathLen, ca.PathLen()), profile.Terms.CA.PathLen
 	if have > want {
 		return nil
@@ -44,7 +49,8 @@ func caProfileDenied(profile string) error {
 // reservedNames returns the DNS names that the caller's subordinate CA must not certify. With the
 // cluster's own names, it could impersonate a node to clients that trust the root.
 func (j *issuance) reservedNames(v *state.View) []string {
-	if access.Decide(v.Principal(j.Caller.Principal), access.CertIssueCA, lifecycle.KeyID(j.Issuer)).Allowed {
+	p, issuer := v.Principal(j.Caller.Principal), lifecycle.KeyID(j.Issuer)
+	if access.Decide(p, access.CertIssueCA, issuer).Allowed && v.SubordinateCADenial(p, issuer) == "" {
 		return nil // an admin of the issuer gets exactly the profile's constraints
 	}
 	return v.Cluster().Settings.TLSNames

@@ -87,7 +87,7 @@ func (p *planner) createIssuer(name string, e *entry[Issuer]) {
 	if !ok {
 		return
 	}
-	p.checkTerms(c, want.Parent, Terms{}, want.Terms)
+	p.checkTerms(c, want.Hierarchy, Terms{}, want.Terms)
 	c.intent = &command.CreateIssuer{Of: kind, Parent: lifecycle.KeyID(want.Parent), Key: *intent, Terms: want.stored()}
 	c.send = func(ctx context.Context, conn *client.Client, _ string, opts ...client.Option) (*wire.Operation, error) {
 		return conn.CreateIssuer(ctx, wire.CreateIssuer{
@@ -123,7 +123,7 @@ func (p *planner) updateTerms(name string, have issuerState, want Terms) {
 	if have.Organization != "" && want.Organization == "" {
 		p.addf(c.path().with("organization"), "cannot be removed once it is set")
 	}
-	p.checkTerms(c, have.Parent, have.Terms, want)
+	p.checkTerms(c, have.Hierarchy, have.Terms, want)
 	c.before, c.basedOn = have.Terms, client.BasedOn(&wire.Issuer{Name: name, Terms: have.stored()})
 	c.reload = func(ctx context.Context, conn *client.Client, opts ...client.Option) (any, uint64, error) {
 		is, err := conn.Issuer(ctx, name, opts...)
@@ -140,7 +140,7 @@ func (p *planner) updateTerms(name string, have issuerState, want Terms) {
 }
 
 // checkTerms validates new terms and the caller's permission to set them.
-func (p *planner) checkTerms(c *Change, parent string, have, want Terms) {
+func (p *planner) checkTerms(c *Change, h Hierarchy, have, want Terms) {
 	at := c.path()
 	if challenges := len(want.ACMEChallenges) > 0; challenges != (len(want.ACMENetworks) > 0) || challenges != (want.ACMEAs != "") {
 		p.addf(at, "acme_challenges, acme_networks and acme_as must be set together")
@@ -157,8 +157,8 @@ func (p *planner) checkTerms(c *Change, parent string, have, want Terms) {
 			strings.HasPrefix(f.Field, "permit_") || strings.HasPrefix(f.Field, "exclude_")
 		challenges = challenges || slices.Contains([]string{"acme_challenges", "acme_networks", "acme_as"}, f.Field)
 	}
-	if certified && parent != "" {
-		p.require(c, permission.IssuerEdit, parent)
+	if certified && !h.Root { // an external issuer has no parent, and needs the permission on all keys
+		p.require(c, permission.IssuerEdit, h.Parent)
 	}
 	if challenges && want.ACMEAs != "" {
 		p.require(c, permission.TokenEdit, "")

@@ -277,6 +277,8 @@ func rolesPage() string {
 		"| Create or import a shared key, or convert a key to a shared key | You need `key.custody` on the key. If a CA in the cluster certifies the key, you need `key.custody` on that CA too. |\n" +
 		"| Run `key adopt` or `issuer create --object` | You need the `admin` role without a key pattern, because these commands can use any existing key in the HSM. |\n" +
 		"| Create an intermediate CA, or change its subject, name constraints, path length or lifetime | You need `issuer.write` on both that CA and its parent. |\n" +
+		"| Create an external CA, change its subject, constraints, purposes, path length or lifetime, or import its certificate | You need the `admin` role without a key pattern, because no role can be granted on an offline or external root. |\n" +
+		"| Choose the custody of a key below an offline or external root, copy it, export its escrow, move a CA there, or use `cert.issue_ca` there | You need the `admin` role without a key pattern. This applies at any depth below the root. |\n" +
 		"| Move a CA to a new parent, or cross-sign a root | You need `issuer.write` on both CAs: the one that signs and the one that gets the new certificate. |\n" +
 		"| Manage a [team's service accounts](../guides/teams.md) and their tokens | You need `principal.team`, which the `admin` role on a pattern such as `pay-*` gives, and every role that the account has. |\n" +
 		"| Issue a [subordinate CA certificate](profiles.md#subordinate-cas) | You need both `key.sign` and `cert.issue_ca` on the issuer. Only admins have `cert.issue_ca`; a profile can exempt its `ca.requesters`. |\n" +

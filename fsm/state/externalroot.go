@@ -1,0 +1,83 @@
+package state
+
+import (
+	"slices"
+
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+)
+
+// A CA outside the cluster, such as the kit's root, has no row on which to grant a role. The admins
+// of all keys own it: only they change what it certifies, or who can obtain a key below it. The
+// state cannot tell the kit's root from other external CAs, so this applies to all of them.
+
+// BelowExternalRoot reports whether a CA outside the cluster certifies an issuer, directly or through
+// its parents. Former parents count, because the certificates that they issued are still valid.
+func (r rows) BelowExternalRoot(issuer lifecycle.KeyID) bool {
+	chain := []lifecycle.KeyID{issuer}
+	for i := 0; i < len(chain); i++ {
+		is := r.Issuer(chain[i])
+		if is == nil {
+			continue
+		}
+		if is.Kind == lifecycle.ExternalIssuer {
+			return true
+		}
+		for _, parent := range append([]lifecycle.KeyID{is.Parent}, is.FormerParents...) {
+			if !slices.Contains(chain, parent) {
+				chain = append(chain, parent)
+			}
+		}
+	}
+	return false
+}
+
+// keyBelowExternalRoot is BelowExternalRoot for an issuer's key, or a key that an issuer certifies.
+func (r rows) keyBelowExternalRoot(key lifecycle.KeyID) bool {
+	k := r.Key(key)
+	return k != nil && (r.BelowExternalRoot(key) || r.BelowExternalRoot(k.Issuer))
+}
+
+func (r rows) isExternalIssuer(name lifecycle.KeyID) bool {
+	is := r.Issuer(name)
+	return is != nil && is.Kind == lifecycle.ExternalIssuer
+}
+
+// externalRootDenial explains why p may not make a change that only the owner of an external root
+// may make, or returns "".
+func (r rows) externalRootDenial(p *lifecycle.Principal, body command.Body) string {
+	return rootOwnerDenial(p, declared(body).needsRootOwner(r, body))
+}
+
+// KeyMaterialDenial explains why p may not export the escrow copy of a key, or choose its key pairs,
+// whatever roles p has on that key. It returns "" unless the key is below an external root.
+func (r rows) KeyMaterialDenial(p *lifecycle.Principal, key lifecycle.KeyID) string {
+	return rootOwnerDenial(p, r.keyBelowExternalRoot(key))
+}
+
+// SubordinateCADenial explains why p, who has cert.issue_ca on an issuer, may not use it to certify
+// a CA key outside the cluster, or returns "".
+func (r rows) SubordinateCADenial(p *lifecycle.Principal, issuer lifecycle.KeyID) string {
+	return rootOwnerDenial(p, r.BelowExternalRoot(issuer))
+}
+
+func rootOwnerDenial(p *lifecycle.Principal, applies bool) string {
+	if !applies || p != nil && administers(p.Grants) {
+		return ""
+	}
+	return "only an admin of all keys can change what an offline or external root certifies, or who can obtain a key below it: ask one to run this command"
+}
+
+// InTeamHierarchy reports whether an issuer is, or is below, a CA that was created by a principal who
+// is not an admin of all keys. Such a principal can give a root any subject.
+func (r rows) InTeamHierarchy(issuer lifecycle.KeyID) bool {
+	top := r.Issuer(issuer)
+	for top != nil && top.Parent != "" { // path lengths rule out cycles
+		top = r.Issuer(top.Parent)
+	}
+	if top == nil {
+		return false
+	}
+	creator := get[lifecycle.Principal](r.hot, TablePrincipals, top.Created.By)
+	return creator != nil && !administers(creator.Grants)
+}
