@@ -10,6 +10,7 @@ import (
 
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/hsm"
+	"github.com/chancery-project/chancery/authority/internal/hint"
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/compose"
@@ -111,15 +112,27 @@ func (s *Service) planIssuer(v *state.View, spec IssuerSpec, existing *pki.Exist
 
 // SetIssuer changes the terms of an issuer's next CA certificates, CRLs and OCSP answers.
 func (s *Service) SetIssuer(ctx context.Context, req Request, name string, terms lifecycle.IssuerTerms) (Result, error) {
-	return s.change(ctx, req, access.IssuerEdit, lifecycle.KeyID(name), func(v *state.View) (command.Body, []command.RowRef, error) {
+	var warnings []string
+	r, err := s.change(ctx, req, access.IssuerEdit, lifecycle.KeyID(name), func(v *state.View) (command.Body, []command.RowRef, error) {
 		if err := pki.CheckTerms(&terms); err != nil {
 			return nil, nil, Refuse(state.Invalid, "", "%v", err)
 		}
 		if err := checkACME(v, lifecycle.KeyID(name), &terms); err != nil {
 			return nil, nil, err
 		}
+		warnings = uncertifiedChange(v, v.Issuer(lifecycle.KeyID(name)), &terms)
 		return &command.SetIssuer{Issuer: lifecycle.KeyID(name), Terms: terms}, nil, nil
 	})
+	r.Warnings = append(r.Warnings, warnings...)
+	return r, err
+}
+
+// uncertifiedChange warns that new limits of an external issuer wait for its parent.
+func uncertifiedChange(v *state.View, is *lifecycle.Issuer, next *lifecycle.IssuerTerms) []string {
+	if is == nil || is.Kind != lifecycle.ExternalIssuer || len(v.CACerts(is.Name)) == 0 || len(pki.ScopeOfTerms(&is.IssuerTerms).Changes(pki.ScopeOfTerms(next))) == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("the new limits of %s take effect with its next CA certificate: %s", is.Name, hint.Certify(v, is.Name, "chancery issuer csr "+string(is.Name)))}
 }
 
 // ImportCACert imports the CA certificate of an instance of an external issuer, and those
@@ -148,6 +161,9 @@ func (s *Service) ImportCACert(ctx context.Context, req Request, name string, de
 		if err != nil {
 			return nil, nil, Refuse(state.Invalid, csrHint(v, is.Name, i), "%v", err)
 		}
+		if err := checkReplaces(v, is, i, cert); err != nil {
+			return nil, nil, err
+		}
 		body := &command.BindCACert{Issuer: is.Name, Version: i.Version, Node: i.Node, DER: der, Subject: cert.Subject.CommonName}
 		above, err := pki.Above(cert, others, s.Now())
 		if err != nil {
@@ -168,6 +184,30 @@ func (s *Service) ImportCACert(ctx context.Context, req Request, name string, de
 	})
 	r.Warnings = warnings
 	return r, err
+}
+
+// checkReplaces rejects a CA certificate that neither expires later than the instance's current one,
+// nor changes its limits. Apply cannot compare them, because it parses no extensions.
+func checkReplaces(v *state.View, is *lifecycle.Issuer, i *lifecycle.Instance, cert *x509.Certificate) error {
+	old := v.CACert(is.Name, i.Version, i.Node)
+	if old == nil || old.Revocation != nil || v.ParentCARevoked(old) {
+		return nil
+	}
+	current, err := pki.ParseCA(old.DER)
+	if err != nil {
+		return err
+	}
+	if cert.Equal(current) || cert.NotAfter.After(current.NotAfter) {
+		return nil
+	}
+	scope := pki.ScopeOf(current)
+	if len(scope.Changes(pki.ScopeOfTerms(&is.IssuerTerms))) == 0 || len(scope.Changes(pki.ScopeOf(cert))) == 0 {
+		return Refuse(state.Invalid, "", "it has a CA certificate until %s, and this one ends at %s", old.NotAfter, lifecycle.Instant(cert.NotAfter.UnixMilli()))
+	}
+	if v.Cluster().Format < command.Format7 {
+		return Refuse(state.FormatTooLow, "upgrade every node, then run chancery cluster raise-format", "a CA certificate that does not expire later than the current one requires format %d", command.Format7)
+	}
+	return nil
 }
 
 // csrHint says how to get a CA certificate that fits.

@@ -1,9 +1,12 @@
 package health
 
 import (
+	"crypto/x509"
 	"slices"
+	"strings"
 
 	"github.com/chancery-project/chancery/authority/internal/hint"
+	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
@@ -91,7 +94,25 @@ func (c Cluster) needsCertificate(ver *lifecycle.Version, i *lifecycle.Instance,
 		return false
 	}
 	// A CA expires with its root, so the ceremony that extends the root must also renew the CA.
-	return cert == nil || cert.Revocation == nil && (c.Now > cert.NotBefore+(cert.NotAfter-cert.NotBefore)/2 || c.expiringRoot(cert) != 0)
+	return cert == nil || cert.Revocation == nil && (c.Now > cert.NotBefore+(cert.NotAfter-cert.NotBefore)/2 || c.expiringRoot(cert) != 0 || len(c.uncertifiedChanges(cert)) > 0)
+}
+
+// uncertifiedChanges returns how an issuer's settings differ from a certificate that the kit signed.
+// Other CAs may add limits of their own, which a new certificate would have again.
+func (c Cluster) uncertifiedChanges(ca *lifecycle.CACert) []string {
+	is := c.View.Issuer(ca.Issuer)
+	cert, err := pki.ParseCA(ca.DER)
+	if err != nil || is.IsImported(ca.Version) || !mayBeFromKit(cert) {
+		return nil
+	}
+	return pki.ScopeOf(cert).Changes(pki.ScopeOfTerms(&is.IssuerTerms))
+}
+
+// mayBeFromKit rules out certificates that the kit would not sign: it always sets a path length, and
+// links only to the CRL that the cluster serves.
+func mayBeFromKit(cert *x509.Certificate) bool {
+	foreign := func(url string) bool { return !strings.Contains(url, "/parent-crl/") }
+	return cert.MaxPathLen >= 0 && len(cert.IssuingCertificateURL) == 0 && !slices.ContainsFunc(cert.CRLDistributionPoints, foreign)
 }
 
 // keyPairRevocation follows the rule for CAs with a parent in the cluster: a version that is only

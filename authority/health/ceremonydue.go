@@ -74,6 +74,11 @@ func (c Cluster) dueForCA(d *ceremonyDue, ca ExternalCA) {
 	case ca.NeedsCertificate && c.Now.Add(ceremonyNotice) > cert.NotAfter:
 		d.because(c.Now > cert.NotAfter, cert.NotAfter, "the CA certificate of %s %s", name, c.expiry(cert.NotAfter))
 	}
+	if ca.NeedsCertificate && cert != nil {
+		if changes := c.uncertifiedChanges(cert); len(changes) > 0 {
+			d.because(warning, 0, "the CA certificate of %s differs from the issuer's settings (%s)", name, strings.Join(changes, ", "))
+		}
+	}
 	if at := c.expiringRoot(cert); at != 0 && ca.NeedsCertificate {
 		d.rootExpires = true
 		d.because(c.Now > at, at, "the root above %s %s", cert.Issuer, c.expiry(at))
