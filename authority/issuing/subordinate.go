@@ -67,6 +67,9 @@ func checkDistinctCA(v *state.View, spki []byte, d *pki.Draft) error {
 		return authority.Refuse(state.CertificateRefused, "for a CA in the cluster, use chancery issuer create --parent", "the CSR's public key belongs to the cluster's key %s: nothing was signed", version.Key)
 	}
 	for _, is := range v.Issuers() {
+		if !v.ReservesSubject(is.Name, "") { // lintSubordinate rejects the subject of the signing CA
+			continue
+		}
 		for _, row := range v.CACerts(is.Name) {
 			facts, err := lifecycle.ReadCertificate(row.DER)
 			if err != nil {

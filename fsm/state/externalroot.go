@@ -71,13 +71,20 @@ func rootOwnerDenial(p *lifecycle.Principal, applies bool) string {
 // InTeamHierarchy reports whether an issuer is, or is below, a CA that was created by a principal who
 // is not an admin of all keys. Such a principal can give a root any subject.
 func (r rows) InTeamHierarchy(issuer lifecycle.KeyID) bool {
-	top := r.Issuer(issuer)
-	for top != nil && top.Parent != "" { // path lengths rule out cycles
-		top = r.Issuer(top.Parent)
-	}
+	top := r.topIssuer(issuer)
 	if top == nil {
 		return false
 	}
 	creator := get[lifecycle.Principal](r.hot, TablePrincipals, top.Created.By)
 	return creator != nil && !administers(creator.Grants)
+}
+
+// topIssuer returns the root or external issuer at the top of an issuer's chain, or nil if the issuer
+// does not exist.
+func (r rows) topIssuer(issuer lifecycle.KeyID) *lifecycle.Issuer {
+	top := r.Issuer(issuer)
+	for top != nil && top.Parent != "" { // path lengths rule out cycles
+		top = r.Issuer(top.Parent)
+	}
+	return top
 }
