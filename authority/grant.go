@@ -23,6 +23,7 @@ func (s *Service) GrantPrincipal(ctx context.Context, req Request, r command.Pri
 			return err
 		}
 		compose.Grant(now, &r)
+		warnings = append(warnings, teamWarnings(v, req.Caller, now)...)
 		return nil
 	})
 	result.Warnings = slices.Concat(result.Warnings, warnings, cannotSignWarning(s.View(), result.Change))

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/chancery-project/chancery/authority/access"
+	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/authority/internal/hint"
 	"github.com/chancery-project/chancery/authority/pki"
@@ -281,6 +282,9 @@ func (s *Service) SetProfile(ctx context.Context, req Request, name string, term
 		return c, nil, nil
 	})
 	r.Warnings = slices.Concat(r.Warnings, warnings, pki.RuleWarnings(terms.Names))
+	if text := health.DelegationWarning(name, &terms); text != "" {
+		r.Warnings = append(r.Warnings, text+`: add extended_usage = ["serverAuth", "clientAuth"], or the purposes that it needs`)
+	}
 	return r, err
 }
 

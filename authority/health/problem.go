@@ -88,6 +88,14 @@ const (
 	codeProfileInvalid      Code = "profile_invalid"
 )
 
+// Codes of notices.
+const (
+	codeTeamRoot         Code = "team_root"
+	codeTeamCAUnconfined Code = "team_ca_unconfined"
+	codeTeamHoldsKey     Code = "team_holds_key"
+	codeJWTRuleOverlap   Code = "jwt_rule_overlap"
+)
+
 // Codes lists the codes of problems with keys and CRLs.
 var Codes = []Code{CRLExpiring, CRLExpired, RevocationUnpublished, ReissueDeadline, Unverifiable, KeyUnavailable, NoKeyPair, PinnedKeyRotates,
 	KeyWrappable, HolderMissing, SingleHolder, SharedKeyExposed, TransferStuck, CRLImportIncomplete, ImportedCertExpiring, RevocationLost, CeremonyDue}

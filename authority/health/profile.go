@@ -44,13 +44,14 @@ func (p *problems) tokenRules(principal *lifecycle.Principal) {
 	}
 }
 
+const restrictPurposes = `list the purposes that its certificates need, for example: chancery profile show %[1]s -o json | jq '.terms.extended_usage = [%[2]s]' | chancery profile set %[1]s --file -`
+
 // profiles reports stored profiles that refuse every requester or allow any purpose.
 func (p *problems) profiles() {
 	const repair = `chancery profile show %[1]s -o json | jq '.terms.names = [{requester: "role:admin"}, {requester: "role:operator"}]' | chancery profile set %[1]s --file -`
-	const restrict = `list the purposes that its certificates need, for example: chancery profile show %[1]s -o json | jq '.terms.extended_usage = ["serverAuth"]' | chancery profile set %[1]s --file -`
 	for _, profile := range p.View.Profiles() {
 		if compose.AllowsAnyPurpose(&profile.ProfileTerms) && !profile.Disabled() {
-			p.add(warning, ProfileAnyPurpose, profile.Name, fmt.Sprintf(restrict, profile.Name),
+			p.add(warning, ProfileAnyPurpose, profile.Name, fmt.Sprintf(restrictPurposes, profile.Name, `"serverAuth"`),
 				"profile %s issues certificates without an extended key usage, which verifiers accept for any purpose, including code signing", profile.Name)
 		}
 		if pki.LacksRules(&profile.ProfileTerms) {

@@ -304,6 +304,18 @@ var ruleCases = []ruleCase{
 	{"idp_no_keys", nil, addGitHub},
 	{"jwt_rule_invalid", warns(principals, "job", `--jwt 'github repository_id=<ID> environment=ann'\''s'`), tokenRule("environment", "ann's")},
 	{"jwt_rule_invalid", nil, tokenRule("repository_id", "1")},
+
+	// Notices.
+	{"team_root", warns(principals, "root", "trust lead"), addLead("ro*")},
+	{"team_root", nil, addLead("corp")},
+	{"team_ca_unconfined", warns(principals, "corp", "any DNS names, IP addresses, URIs, email addresses, purposes"), addLead("corp")},
+	{"team_ca_unconfined", nil, addLead("*")},
+	{"team_holds_key", warns(principals, "pay-ca", "lead, who is not an admin of all keys, chose the escrow key"), escrowChosenBy("lead")},
+	{"team_holds_key", nil, escrowChosenBy(ledgertest.Admin)},
+	{"profile_any_purpose", warns(certificates, "vpn", "gives mesh a CA"), delegateCA()},
+	{"profile_any_purpose", nil, delegateCA("serverAuth")},
+	{"jwt_rule_overlap", warns(principals, "pay-job", "tokens of shop-job"), rulesOfTwoTeams("1")},
+	{"jwt_rule_overlap", nil, rulesOfTwoTeams("2")},
 }
 
 const (

@@ -68,7 +68,7 @@ func (w *world) input() health.Status {
 }
 
 func (w *world) findings(code health.Code) []health.Finding {
-	return slices.DeleteFunc(w.input().Findings(), func(f health.Finding) bool { return f.Code != code })
+	return slices.DeleteFunc(append(w.input().Findings(), w.input().Notices()...), func(f health.Finding) bool { return f.Code != code })
 }
 
 func (w *world) do(bodies ...command.Body) {
@@ -81,8 +81,13 @@ func (w *world) do(bodies ...command.Body) {
 // doAsSystem applies a command that only the cluster itself may propose.
 func (w *world) doAsSystem(body command.Body) {
 	w.t.Helper()
+	w.doAs("system", body)
+}
+
+func (w *world) doAs(actor string, body command.Body) {
+	w.t.Helper()
 	cmd := w.Command(body)
-	cmd.Header.Actor = "system"
+	cmd.Header.Actor = actor
 	if o, err := w.Propose(w.t.Context(), cmd); err != nil || !o.OK() {
 		w.t.Fatalf("%s: %+v, %v", body.Kind(), o, err)
 	}

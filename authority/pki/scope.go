@@ -91,6 +91,9 @@ func (s CAScope) Unlimited() (kinds []string) {
 	return kinds
 }
 
+// PermitsDNS reports whether the name constraints allow a DNS name.
+func (s CAScope) PermitsDNS(name string) bool { return permitsDNS(&s.Names, name) }
+
 func scopeKinds(n lifecycle.NameConstraints) []constraintKind {
 	return []constraintKind{
 		{name: "DNS names", permitted: n.PermittedDNS, excluded: n.ExcludedDNS},

@@ -95,14 +95,10 @@ func (o *Order) constraints() (lifecycle.NameConstraints, error) {
 // exclude narrows n until it permits neither name nor a wildcard that matches it. Many verifiers
 // compare a wildcard literally with an excluded name, so that takes the whole parent domain.
 func exclude(n *lifecycle.NameConstraints, name string) error {
-	permits := func(name string) bool {
-		covers := func(domain string) bool { return coversDomain(domain, name) }
-		return (len(n.PermittedDNS) == 0 || slices.ContainsFunc(n.PermittedDNS, covers)) && !slices.ContainsFunc(n.ExcludedDNS, covers)
-	}
 	domain := name
-	if _, parent, ok := strings.Cut(name, "."); ok && permits("*."+parent) {
+	if _, parent, ok := strings.Cut(name, "."); ok && permitsDNS(n, "*."+parent) {
 		domain = parent
-	} else if !permits(name) {
+	} else if !permitsDNS(n, name) {
 		return nil
 	}
 	if slices.ContainsFunc(n.PermittedDNS, func(d string) bool { return strings.TrimPrefix(d, ".") == domain }) {
@@ -110,6 +106,11 @@ func exclude(n *lifecycle.NameConstraints, name string) error {
 	}
 	n.ExcludedDNS = append(slices.Clip(n.ExcludedDNS), domain)
 	return nil
+}
+
+func permitsDNS(n *lifecycle.NameConstraints, name string) bool {
+	covers := func(domain string) bool { return coversDomain(domain, name) }
+	return (len(n.PermittedDNS) == 0 || slices.ContainsFunc(n.PermittedDNS, covers)) && !slices.ContainsFunc(n.ExcludedDNS, covers)
 }
 
 // AsksForCertSign reports whether the request has the key usage keyCertSign. That is how cert-manager

@@ -157,7 +157,7 @@ func (r rows) sharedCredentialDenial(old *lifecycle.Principal, next *command.Pri
 			}
 		}
 		for _, i := range next.Identities {
-			if idp := r.IDP(i.IDP); idp != nil && !slices.ContainsFunc(old.Identities, i.Same) && meets(idp.Issuer, i, other.Identities) {
+			if !slices.ContainsFunc(old.Identities, i.Same) && r.RuleMeets(i, other.Identities) {
 				return fmt.Sprintf("the rule '%s' can match the tokens of another principal: add a claim that tells them apart", i)
 			}
 		}

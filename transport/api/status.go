@@ -71,6 +71,10 @@ func (c *call) showStatus() (any, error) {
 		out.FormatRaise = &wire.FormatRaise{At: wire.Time(raise.At), WaitsFor: raise.WaitsFor, Warning: raise.Warning}
 	}
 	out.Problems = visibleProblems(c.snap.View, me, s.Findings())
+	for _, notice := range visibleProblems(c.snap.View, me, s.Notices()) {
+		notice.Severity, notice.Group = wire.Notice, ""
+		out.Notices = append(out.Notices, notice)
+	}
 	return out, nil
 }
 

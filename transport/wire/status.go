@@ -26,6 +26,9 @@ type Status struct {
 	Redundancy *Redundancy `json:"redundancy,omitempty"` // nil if the node runs an older release
 
 	FormatRaise *FormatRaise `json:"format_raise,omitempty"` // nil unless an upgrade is unfinished
+
+	// Notices list access that is wider than it should be. They do not affect the cluster's health.
+	Notices []Problem `json:"notices,omitempty"`
 }
 
 // FormatRaise announces the automatic switch to a newer format, after which no node can be downgraded.
@@ -123,6 +126,7 @@ type OpenFence struct {
 const (
 	Critical = "critical"
 	Warning  = "warning"
+	Notice   = "notice" // only in Status.Notices
 )
 
 // Problem is something that needs attention, with the next command.

@@ -162,6 +162,9 @@ func writeFormatRaise(b *strings.Builder, st *wire.Status) {
 func statusText(st *wire.Status, wide bool) string {
 	var b strings.Builder
 	writeProblems(&b, st.Problems, wide)
+	if len(st.Notices) > 0 {
+		writeProblems(&b, st.Notices, true)
+	}
 	fmt.Fprintf(&b, "\ncluster %s, epoch %d, format %d, leader %s in term %d\n", st.Cluster, st.Epoch, st.Format.Current, output.OrDash(string(st.Leader)), st.Term)
 	fmt.Fprintf(&b, "voters %d, reachable %d, %s\n", st.Quorum.Voters, st.Quorum.Reachable, canLoseText(st))
 	fmt.Fprintf(&b, "keys %d, overdue %d, without an active version %d; open proposals %d\n", st.Keys.Total, st.Keys.Overdue, st.Keys.WithoutActive, st.OpenProposals)
