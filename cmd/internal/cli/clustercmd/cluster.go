@@ -119,6 +119,8 @@ func newCmdClusterConfirmRecovery() *cmdutil.Command {
 		Examples: []string{"chancery cluster confirm-recovery --comment 'nothing else was revoked'"},
 		Flags: []cmdutil.Flag{
 			cmdutil.CommentFlag(),
+			operation.ApprovalWaitFlag(),
+			operation.BreakGlassFlag(),
 		},
 		Mutates: true,
 		Run:     runClusterConfirmRecovery,
