@@ -15,7 +15,7 @@ import (
 // authorizeSubordinate checks the permission and the path length for a profile with a ca table.
 func (j *issuance) authorizeSubordinate(v *state.View, ca *pki.CA, profile *pki.Profile) error {
 	is := v.Issuer(lifecycle.KeyID(j.Issuer))
-	if j.byCertificate || j.verb == "cert.renew" || j.Caller.KeyHash != nil {
+	if j.verb == "cert.renew" || j.Caller.KeyHash != nil {
 		return caProfileDenied(profile.Name)
 	}
 	if p := v.Principal(j.Caller.Principal); !profile.Terms.CA.Lists(p) && !access.Decide(p, access.CertIssueCA, is.Name).Allowed {

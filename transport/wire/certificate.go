@@ -208,6 +208,10 @@ type RenewCertificate struct {
 	// then needs a caller who may request its names. Profile is needed if several profiles fit.
 	Certificate string `json:"certificate,omitempty"`
 	Profile     string `json:"profile,omitempty"`
+
+	// DiscardsKey declares that the caller will erase the old private key. The renewal is then refused
+	// if that key is a principal's credential.
+	DiscardsKey bool `json:"discards_key,omitempty"`
 }
 
 // IssuedCertificate is a certificate with the other certificates that a server needs.
