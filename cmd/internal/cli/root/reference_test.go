@@ -263,7 +263,7 @@ func rolesPage() string {
 		"certificates or requests. Even if a role permits a change, the change may require [approval](../guides/approvals.md).")
 	writeParagraph(&b, "To make a change with `apply`, you also need permission to run the equivalent command, such as `key create` for a new key.")
 	b.WriteString("## People who share a principal\n\n")
-	writeParagraph(&b, "An identity provider with `--sso` also identifies the person, as `PROVIDER/NAME`. Tokens, certificates and proposals "+
+	writeParagraph(&b, "An identity provider with `--sso` also identifies the person, by the claim `sub`; `PROVIDER/NAME` is their name. Tokens, certificates and proposals "+
 		"are then a caller's *own* only if both the principal and the person match. A person who matches several principals selects one with "+
 		"the header `Chancery-Principal`, and gets only its roles. Without the header, the error `ambiguous_principal` lists them.")
 	writeParagraph(&b, "A person cannot create an API token or ACME account for their own principal, or approve their own proposal as another "+
