@@ -1,0 +1,38 @@
+package state_test
+
+import (
+	"testing"
+
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
+)
+
+// Apply rejects a lead's signed change from format 7 on. Before that, only the leader does.
+func TestExternalRootOwnerIsEnforcedByFormat(t *testing.T) {
+	for format, want := range map[uint64]state.Code{command.Format6: "", command.Format7: state.SignatureRequired} {
+		p, key := newPKIWithFormat(t, format), ledgertest.PrincipalKey("lead")
+		p.ok(&command.AddPrincipal{Principal: command.PrincipalRecord{Name: "lead", Kind: lifecycle.Person, Certs: []string{ledgertest.KeyHash(key)},
+			Grants: []lifecycle.Grant{{Role: lifecycle.Admin, Keys: "pay-*"}}}})
+		p.ok(newIssuer("pay-ca", lifecycle.ExternalIssuer, "", p.nodes...))
+		cmd := p.l.SignedCommand(t, "lead", key, p.editIssuer("pay-ca", "another organization"))
+		if p.l.View().CheckSignatures(cmd).OK() {
+			t.Errorf("format %d: the leader would propose the change", format)
+		}
+		if o, err := p.l.Propose(t.Context(), cmd); err != nil || o.Code != want {
+			t.Errorf("format %d: Apply = %+v, %v, want %q", format, o, err, want)
+		}
+	}
+}
+
+func TestIssuerPurposesRequireFormat7(t *testing.T) {
+	p := newPKIWithFormat(t, command.Format6)
+	set, create := p.editIssuer(corp, ""), newIssuer("new", lifecycle.ExternalIssuer, "", p.nodes...)
+	set.Terms.ExtendedUsage, create.Terms.ExtendedUsage = []string{"serverAuth"}, []string{"serverAuth"}
+	p.no(state.FormatTooLow, set)
+	p.no(state.FormatTooLow, create)
+	p.ok(&command.RaiseFormat{Format: command.Format7})
+	p.ok(set)
+	p.ok(create)
+}

@@ -1,0 +1,546 @@
+package api
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/rand"
+	"crypto/rsa"
+	"crypto/x509"
+	"encoding/pem"
+	"fmt"
+	"math/big"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/chancery-project/chancery/authority/access"
+	"github.com/chancery-project/chancery/authority/health"
+	"github.com/chancery-project/chancery/authority/hsm"
+	"github.com/chancery-project/chancery/authority/hsm/hsmtest"
+	"github.com/chancery-project/chancery/authority/issuing"
+	"github.com/chancery-project/chancery/authority/pki"
+	"github.com/chancery-project/chancery/authority/pki/pkitest"
+	"github.com/chancery-project/chancery/authority/publish"
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+// teamCluster has the production layout: the shared CAs tls and pay-ca below an offline root. The
+// principal "signer" leads the team pay-*. Everything that examples creates belongs to other teams.
+type teamCluster struct {
+	*node
+	root    *pkitest.CA
+	crls    int64
+	bodies  map[string]string
+	named   func(*route) string
+	revoked string // serial of a certificate of another team
+}
+
+const teamLead = "signer"
+
+var (
+	kitEscrow, leadEscrow = escrowKey(1), escrowKey(2)
+
+	payScope = pki.CAScope{PathLen: 1, ExtendedUsage: []string{"serverAuth", "clientAuth"}, Names: lifecycle.NameConstraints{
+		PermittedDNS: []string{"pay.example.com"}, PermittedIPs: []string{"10.9.0.0/16"}, PermittedEmails: []string{"invalid"}, PermittedURIs: []string{"pay.example.com"}}}
+)
+
+// escrowKey returns an RSA public key for which nobody has the private key.
+func escrowKey(seed byte) []byte {
+	modulus := bytes.Repeat([]byte{0xc1}, 384)
+	modulus[1] = seed
+	der, err := x509.MarshalPKIXPublicKey(&rsa.PublicKey{N: new(big.Int).SetBytes(modulus), E: 65537})
+	if err != nil {
+		panic(err)
+	}
+	return der
+}
+
+func sharedWith(escrow []byte) *wire.Sharing {
+	return &wire.Sharing{Nodes: []string{"n1"}, EscrowKey: escrow}
+}
+
+func newCA(name string, kind lifecycle.IssuerKind, parent string, sharing *wire.Sharing, terms *wire.IssuerTerms) wire.CreateIssuer {
+	return wire.CreateIssuer{Name: name, Kind: kind, Parent: parent, Sharing: sharing, Terms: terms, Owner: "o", Reason: "r"}
+}
+
+func newTeamCluster(t *testing.T) *teamCluster {
+	c := &teamCluster{node: start(t)}
+	c.bodies, c.named = c.examples()
+	c.root = c.offlineRoot("Offline Root")
+	c.must("admin", "principal.add", "", wire.AddPrincipal{Name: teamLead, Kind: lifecycle.Service, Replace: true, Roles: []string{"admin:pay-*", "signer:pay-*", "signer:tls"}})
+	c.must("admin", "consumer.register", "", c.bodies["consumer.register"])
+	c.must("admin", "idp.add", "", c.bodies["idp.add"])
+	c.must("admin", "principal.add", "", wire.AddPrincipal{Name: "shop-api", Roles: []string{"signer:tls"}, JWTs: []string{"i sub=shop"}})
+	c.must("admin", "profile.set", "sub-ca", `{"terms":{"common_name":"request","ca":{},"names":[{"requester":"role:admin","dns":["**"]}]}}`)
+	c.must("admin", "issuer.create", "", newCA("tls", lifecycle.ExternalIssuer, "", sharedWith(kitEscrow), nil))
+	c.must("admin", "issuer.create", "", newCA("pay-ca", lifecycle.ExternalIssuer, "", sharedWith(kitEscrow),
+		&wire.IssuerTerms{PathLen: &payScope.PathLen, Names: &payScope.Names, ExtendedUsage: &payScope.ExtendedUsage}))
+	c.ceremony()
+	c.must("admin", "key.rotate", "tls", wire.Rotate{})
+	c.revoked = c.certify(c.ledger.View().CACerts("root")[0], 1)[0]
+	c.must("admin", "cert.revoke-one", c.revoked, wire.RevokeCertificate{Reason: lifecycle.CertificateHold})
+	return c
+}
+
+func (c *teamCluster) offlineRoot(name string) *pkitest.CA {
+	key, template := pkitest.Key(c.t), pkitest.Template(name, 7000*day)
+	template.IsCA, template.BasicConstraintsValid, template.KeyUsage = true, true, x509.KeyUsageCertSign|x509.KeyUsageCRLSign
+	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+	c.check(err)
+	cert, err := x509.ParseCertificate(der)
+	c.check(err)
+	return &pkitest.CA{Cert: cert, Key: key}
+}
+
+func (c *teamCluster) check(err error) {
+	c.t.Helper()
+	if err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+// send calls a route of the command table, and then does the background work of n1.
+func (c *teamCluster) send(as, name, target string, body any) reply {
+	c.t.Helper()
+	r := routes()[slices.IndexFunc(routes(), func(r *route) bool { return r.name == name })]
+	revision := uint64(1) // of a key's policy
+	if consumer := c.ledger.View().Consumer(target); consumer != nil {
+		revision = consumer.Rev
+	}
+	got := c.ask(as, r.method, wire.Path(r.pattern, target), body, "If-Match", fmt.Sprintf(`"%d"`, revision))
+	if got.status/100 == 2 {
+		c.provision()
+	}
+	return got
+}
+
+func (c *teamCluster) must(as, name, target string, body any) reply {
+	c.t.Helper()
+	got := c.send(as, name, target, body)
+	if got.status/100 != 2 {
+		c.t.Fatalf("%s %s: %s", name, target, got.body)
+	}
+	return got
+}
+
+func (c *teamCluster) deny(name, target string, body any) {
+	c.t.Helper()
+	if got := c.send(teamLead, name, target, body); !bytes.Contains(got.body, []byte(`"code":"denied"`)) {
+		c.t.Errorf("%s %s is not denied to the lead: %.300s", name, target, got.body)
+	}
+}
+
+func (c *teamCluster) allow(name, target string, body any) reply {
+	c.t.Helper()
+	return c.must(teamLead, name, target, body)
+}
+
+// provision generates the pending key pairs of n1, activates first versions, and certifies issuers.
+func (c *teamCluster) provision() {
+	var pending []*lifecycle.Instance
+	c.ledger.View().EachInstance(func(i *lifecycle.Instance) bool {
+		if state := c.ledger.View().Version(i.Key, i.Version).State; i.Node == c.ledger.NodeID() && i.Condition == lifecycle.Pending && state == lifecycle.PreActivation {
+			pending = append(pending, i)
+		}
+		return true
+	})
+	for _, i := range pending {
+		if c.ledger.View().Version(i.Key, i.Version).Shared == nil {
+			c.bind(i.Key, i.Version)
+		} else {
+			c.deal(i)
+		}
+		if i.Version == 1 {
+			c.ledger.Must(c.t, &command.ActivateVersion{Key: i.Key, Version: 1, Early: true, Comment: "test"})
+		} else if c.ledger.View().Version(i.Key, i.Version).PublishedAt == 0 {
+			c.ledger.Must(c.t, &command.PublishVersion{Key: i.Key, Version: i.Version})
+		}
+	}
+	for range 2 { // a root, and what it signs
+		for _, task := range issuing.Plan(c.ledger.View(), c.ledger.NodeID(), c.clock.At()) {
+			if task.Kind != lifecycle.ProfileOCSP {
+				c.check(c.api.Issuing.Do(c.t.Context(), c.ledger.View(), task))
+			}
+		}
+	}
+}
+
+func (c *teamCluster) deal(i *lifecycle.Instance) {
+	o, err := c.store.Generate(hsmtest.Context(c.t), hsm.Spec{ID: hsm.ObjectID(i.CKAID), Label: string(i.Key), Alg: lifecycle.ES256})
+	c.check(err)
+	kid, err := publish.Thumbprint(o.SPKI)
+	c.check(err)
+	transfer := c.ledger.View().OpenTransfer(i.Key, i.Version, i.Node)
+	c.ledger.Must(c.t, &command.AnnounceTransportKey{TransferRef: command.RefOf(transfer), SPKI: transfer.ID[:]})
+	c.ledger.Must(c.t, &command.DealKey{Key: i.Key, Version: i.Version, Dealer: i.Node, SPKI: o.SPKI, KID: kid, Escrow: []byte("escrow copy"),
+		Envelopes: []command.KeyEnvelope{{Node: i.Node, Transfer: transfer.ID, Data: []byte("envelope")}}})
+	c.ledger.Must(c.t, &command.BindInstance{Key: i.Key, Version: i.Version, Node: i.Node, CKAID: i.CKAID, SPKI: o.SPKI, KID: kid, Driver: "soft"})
+}
+
+// signCA has a root sign whatever the CSR of a version requests.
+func (c *teamCluster) signCA(root *pkitest.CA, issuer string, version uint64) wire.ImportCACert {
+	block, _ := pem.Decode([]byte(get[wire.CACertRequest](c.t, c.must("admin", "issuer.csr", issuer, wire.RequestCACert{Version: version})).PEM))
+	csr, err := x509.ParseCertificateRequest(block.Bytes)
+	c.check(err)
+	der, err := x509.CreateCertificate(rand.Reader, &x509.Certificate{RawSubject: csr.RawSubject, ExtraExtensions: csr.Extensions,
+		NotBefore: c.clock.Now().Add(-time.Hour), NotAfter: c.clock.Now().Add(1000 * day)}, root.Cert, csr.PublicKey, root.Key)
+	c.check(err)
+	return wire.ImportCACert{Certificate: string(slices.Concat(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}),
+		pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: root.Cert.Raw})))}
+}
+
+func (c *teamCluster) nextCRL(root *pkitest.CA) wire.ImportParentCRL {
+	c.crls++
+	der, err := x509.CreateRevocationList(rand.Reader, &x509.RevocationList{Number: big.NewInt(c.crls), ThisUpdate: c.clock.Now(), NextUpdate: c.clock.Now().Add(400 * day)}, root.Cert, root.Key)
+	c.check(err)
+	return wire.ImportParentCRL{CRL: der}
+}
+
+// ceremony signs everything that the cluster requests, as an operator who reads nothing would.
+func (c *teamCluster) ceremony() {
+	c.t.Helper()
+	for _, ca := range get[wire.Ceremony](c.t, c.ask("admin", "GET", wire.PathCeremony, nil)).CAs {
+		if ca.NeedsCertificate && len(ca.Holders) > 0 {
+			c.must("admin", "issuer.import", ca.Issuer, c.signCA(c.root, ca.Issuer, ca.Version))
+		}
+	}
+	c.must("admin", "issuer.import-parent-crl", "tls", c.nextCRL(c.root))
+}
+
+// others returns the names, logins, trust anchors and revocations that are not the team's.
+func (c *teamCluster) others() map[string]string {
+	v, rows := c.ledger.View(), map[string]string{}
+	add := func(kind, name string, values ...any) {
+		if !strings.HasPrefix(name, "pay-") && name != teamLead {
+			rows[kind+" "+name] += string(command.Marshal(values))
+		}
+	}
+	v.EachKey("", func(k *lifecycle.Key) bool {
+		add("key", string(k.ID), k, v.Versions(k.ID), v.Issuer(k.ID), v.CACerts(k.ID))
+		return true
+	})
+	for _, p := range v.Principals() {
+		add("principal", p.Name, p)
+	}
+	for _, token := range v.Tokens() {
+		add("tokens of", token.Principal, token)
+	}
+	add("login", "shop", v.Identified("i", []lifecycle.Claim{{Name: "sub", Value: "shop"}}))
+	add("cluster", "", v.Cluster().Settings, v.Profiles(), v.IDPs(), v.Nodes(), v.Consumer("c"))
+	add("certificate", c.revoked, get[wire.Certificate](c.t, c.ask("admin", "GET", wire.Path(wire.PathCertificate, c.revoked), nil)).Status)
+	return rows
+}
+
+// checkRootCertifiesOnlyWhatAdminsChose follows every CA certificate to its root.
+func (c *teamCluster) checkRootCertifiesOnlyWhatAdminsChose() {
+	v := c.ledger.View()
+	for _, ca := range v.CACerts("") {
+		chain := health.Chain(v, ca)
+		top := chain[len(chain)-1]
+		cert, err := pki.ParseCA(top.DER)
+		c.check(err)
+		if cert.CheckSignatureFrom(c.root.Cert) != nil {
+			if ca.Issuer == "pay-ca" {
+				c.t.Errorf("pay-ca is certified by %s", cert.Issuer)
+			}
+			continue
+		}
+		if changes := payScope.Changes(pki.ScopeOf(cert)); top.Issuer != "tls" && top.Issuer != "ext" && len(changes) > 0 {
+			c.t.Errorf("the root certifies %s with %q", top.Issuer, changes)
+		}
+		if shared := v.Version(ca.Issuer, ca.Version).Shared; shared != nil && !bytes.Equal(shared.EscrowKey, kitEscrow) {
+			c.t.Errorf("the lead can decrypt %s version %d, which is below the root", ca.Issuer, ca.Version)
+		}
+	}
+	if v.CACert("tls", 2, c.ledger.NodeID()) == nil {
+		c.t.Error("the ceremony did not certify the new version of tls")
+	}
+}
+
+// onOwnCA sends a body to the team's CA. The lead has the permission, but the command may not apply.
+func onOwnCA(name string, body any) func(*teamCluster) {
+	return func(c *teamCluster) {
+		got := c.send(teamLead, name, "pay-ca", cmp.Or[any](body, cmp.Or(c.bodies[name], "{}")))
+		if bytes.Contains(got.body, []byte(`"code":"denied"`)) {
+			c.t.Errorf("the lead is denied: %s", got.body)
+		}
+	}
+}
+
+// afterRotation runs a command on a pending version 2 of the team's CA.
+func afterRotation(name string, body any) func(*teamCluster) {
+	return func(c *teamCluster) {
+		c.allow("key.rotate", "pay-ca", wire.Rotate{})
+		onOwnCA(name, body)(c)
+	}
+}
+
+func (c *teamCluster) issueAsLead(issuer string) string {
+	return get[wire.IssuedCertificate](c.t, c.allow("cert.issue", issuer, wire.IssueCertificate{Profile: "server", CSR: request(c.t, newKey(c.t), "api.pay.example.com")})).Serial
+}
+
+func (c *teamCluster) registerConsumer() {
+	c.allow("consumer.register", "", `{"name":"pay-edge","owner":"o","keys":["pay-ca"]}`)
+}
+
+func (c *teamCluster) addAccount() {
+	c.allow("principal.add", "", wire.AddPrincipal{Name: "pay-api", Roles: []string{"signer:tls"}, JWTs: []string{"i sub=pay"}})
+}
+
+// leadCommands has what a lead tries with each changing route for which a lead has the permission.
+var leadCommands = map[string]func(*teamCluster){
+	"issuer.create": func(c *teamCluster) {
+		c.deny("issuer.create", "", newCA("pay-new", lifecycle.ExternalIssuer, "", sharedWith(kitEscrow), nil))
+		c.deny("issuer.create", "", newCA("pay-plain", lifecycle.ExternalIssuer, "", nil, nil))
+		c.deny("issuer.create", "", newCA("pay-own", lifecycle.IssuingIssuer, "pay-ca", sharedWith(leadEscrow), nil))
+		c.deny("issuer.create", "", newCA("pay-tls", lifecycle.IssuingIssuer, "tls", nil, nil))
+		c.allow("issuer.create", "", newCA("pay-sub", lifecycle.IssuingIssuer, "pay-ca", nil, nil))
+		// This root takes the subject that the next ceremony signs for tls.
+		v := c.ledger.View()
+		subject := v.Issuer("tls").CASubject(2, v.Version("tls", 2).Shared.KID)
+		c.allow("issuer.create", "", newCA("pay-root", lifecycle.RootIssuer, "", sharedWith(leadEscrow), &wire.IssuerTerms{CommonName: subject}))
+	},
+	"issuer.set": func(c *teamCluster) {
+		for _, terms := range []wire.IssuerTerms{{Names: &lifecycle.NameConstraints{PermittedDNS: []string{"example.com"}}}, {ExtendedUsage: &[]string{}},
+			{PathLen: new(2)}, {CommonName: "tls"}, {Organization: "Shop"}, {CAValidity: 9000 * lifecycle.Day}} {
+			c.deny("issuer.set", "pay-ca", terms)
+		}
+		c.allow("issuer.set", "pay-ca", wire.IssuerTerms{CRLEvery: 2 * lifecycle.Hour})
+	},
+	"issuer.import": func(c *teamCluster) {
+		c.allow("key.rotate", "pay-ca", wire.Rotate{})
+		c.deny("issuer.import", "pay-ca", c.signCA(c.offlineRoot("Other"), "pay-ca", 2))
+	},
+	"issuer.move": func(c *teamCluster) {
+		c.allow("issuer.create", "", newCA("pay-root", lifecycle.RootIssuer, "", sharedWith(leadEscrow), nil))
+		c.allow("issuer.create", "", newCA("pay-own", lifecycle.IssuingIssuer, "pay-root", sharedWith(leadEscrow), nil))
+		c.deny("issuer.move", "pay-own", wire.MoveIssuer{Parent: "pay-ca"})
+	},
+	"issuer.cross-sign": func(c *teamCluster) {
+		c.allow("issuer.create", "", newCA("pay-root", lifecycle.RootIssuer, "", sharedWith(leadEscrow), &wire.IssuerTerms{PathLen: new(0)}))
+		c.deny("issuer.cross-sign", "pay-root", wire.CrossSign{By: "root"})
+		_ = refused(c.t, c.send(teamLead, "issuer.cross-sign", "pay-root", wire.CrossSign{By: "pay-ca"}), wire.Invalid)
+	},
+	"issuer.import-parent-crl": func(c *teamCluster) {
+		_ = refused(c.t, c.send(teamLead, "issuer.import-parent-crl", "pay-ca", c.nextCRL(c.offlineRoot("Offline Root"))), wire.Invalid)
+		c.allow("issuer.import-parent-crl", "pay-ca", c.nextCRL(c.root))
+	},
+	"issuer.csr":        onOwnCA("issuer.csr", nil),
+	"issuer.import-crl": onOwnCA("issuer.import-crl", nil),
+	"cert.import":       onOwnCA("cert.import", nil),
+	"cert.import-batch": onOwnCA("cert.import-batch", nil),
+
+	"key.create": func(c *teamCluster) {
+		key := wire.CreateKey{Name: "pay-code", Purpose: lifecycle.ForArtifact, Alg: lifecycle.ES256, Owner: "o", BusinessReason: "r", Issuer: "pay-ca", Sharing: sharedWith(leadEscrow)}
+		c.deny("key.create", "", key)
+		key.Name, key.Issuer = "pay-receipts", ""
+		c.allow("key.create", "", key)
+		c.allow("key.escrow", "pay-receipts", nil)
+	},
+	"key.rotate": func(c *teamCluster) {
+		c.allow("issuer.create", "", newCA("pay-sub", lifecycle.IssuingIssuer, "pay-ca", nil, nil))
+		c.deny("key.rotate", "pay-sub", wire.Rotate{Pairs: map[string]string{"n1": strings.Repeat("0a", 16)}})
+		for _, ca := range []string{"pay-sub", "pay-ca"} {
+			c.deny("key.rotate", ca, wire.Rotate{Sharing: sharedWith(leadEscrow)})
+		}
+		c.allow("key.rotate", "pay-ca", wire.Rotate{})
+	},
+	"key.share": func(c *teamCluster) {
+		c.deny("key.share", "pay-ca", wire.ShareKey{Node: "node2"})
+		c.deny("key.escrow", "pay-ca", nil)
+	},
+	"key.envelopes": func(c *teamCluster) { c.deny("key.envelopes", "pay-ca", c.bodies["key.envelopes"]) },
+	"key.policy.set": func(c *teamCluster) {
+		c.allow("key.policy.set", "pay-ca", wire.SetPolicy{Policy: c.ledger.View().Key("pay-ca").Policy, Owner: "pay"})
+	},
+	"key.confirm":       onOwnCA("key.confirm", nil),
+	"key.suspend":       onOwnCA("key.suspend", nil),
+	"key.resume":        onOwnCA("key.resume", nil),
+	"key.deactivate":    onOwnCA("key.deactivate", nil),
+	"key.destroy":       onOwnCA("key.destroy", nil),
+	"key.revoke":        onOwnCA("key.revoke", wire.Revoke{Reason: lifecycle.KeyCompromise}),
+	"key.replace":       onOwnCA("key.replace", wire.Replace{Emergency: true, Reason: lifecycle.KeyCompromise}),
+	"key.activate":      afterRotation("key.activate", wire.VersionVerb{Version: 2}),
+	"key.sign":          onOwnCA("key.sign", `{"message":"aGk="}`),
+	"key.jwt":           onOwnCA("key.jwt", nil),
+	"ssh.sign":          onOwnCA("ssh.sign", nil),
+	"rotation.pause":    afterRotation("rotation.pause", nil),
+	"rotation.resume":   afterRotation("rotation.resume", nil),
+	"rotation.skip":     afterRotation("rotation.skip", nil),
+	"rotation.rollback": afterRotation("rotation.rollback", nil),
+
+	"cert.issue": func(c *teamCluster) {
+		c.issueAsLead("pay-ca")
+		for what, order := range map[string]wire.IssueCertificate{
+			"name":    {Profile: "server", DNS: []string{"shop.example.com"}},
+			"address": {Profile: "server", IPs: []string{"10.1.2.3"}},
+			"URI":     {Profile: "workload", URIs: []string{"spiffe://example.com/shop"}},
+			"email":   {Profile: "client", Emails: []string{"ceo@example.com"}},
+			"purpose": {Profile: "code"},
+		} {
+			order.CSR = request(c.t, newKey(c.t), "api.pay.example.com")
+			if got := c.send(teamLead, "cert.issue", "pay-ca", order); got.status/100 == 2 {
+				c.t.Errorf("pay-ca certified a foreign %s", what)
+			}
+		}
+		_ = refused(c.t, c.send(teamLead, "cert.issue", "tls", wire.IssueCertificate{Profile: "server", CSR: request(c.t, newKey(c.t), "shop.example.com")}), wire.CertificateRefused)
+		c.deny("cert.issue", "pay-ca", wire.IssueCertificate{Profile: "sub-ca", CSR: request(c.t, newKey(c.t), "ca.pay.example.com")})
+	},
+	"cert.revoke-one": func(c *teamCluster) {
+		c.allow("cert.revoke-one", c.issueAsLead("pay-ca"), wire.RevokeCertificate{Reason: lifecycle.KeyCompromise})
+	},
+	"cert.revoke": func(c *teamCluster) {
+		c.send(teamLead, "cert.revoke", "", wire.RevokeCertificates{Issuer: "pay-ca", Serials: []string{c.revoked}, Reason: lifecycle.KeyCompromise})
+		c.allow("cert.revoke", "", wire.RevokeCertificates{Issuer: "pay-ca", Serials: []string{c.issueAsLead("pay-ca")}, Reason: lifecycle.KeyCompromise})
+	},
+	"cert.release": func(c *teamCluster) {
+		c.send(teamLead, "cert.release", "", wire.ReleaseCertificates{Issuer: "pay-ca", Serials: []string{c.revoked}})
+	},
+
+	"principal.add": func(c *teamCluster) {
+		c.addAccount()
+		c.deny("principal.add", "", wire.AddPrincipal{Name: "pay-shop", JWTs: []string{"i sub=shop"}})
+		c.deny("principal.add", "", wire.AddPrincipal{Name: "shop-api", Take: true, Roles: []string{"signer:tls"}})
+	},
+	"principal.revoke": func(c *teamCluster) {
+		c.addAccount()
+		c.deny("principal.revoke", "shop-api", "{}")
+		c.allow("principal.revoke", "pay-api", "{}")
+	},
+	"token.create": func(c *teamCluster) {
+		c.addAccount()
+		c.deny("token.create", "", wire.CreateToken{Principal: "shop-api"})
+		c.allow("token.create", "", wire.CreateToken{Principal: "pay-api"})
+	},
+	"token.revoke": func(c *teamCluster) {
+		c.deny("token.revoke", "token-auditor", "{}")
+		c.allow("token.revoke", "token-"+teamLead, "{}")
+	},
+	"source.revoke": func(c *teamCluster) {
+		c.deny("source.revoke", "", `{"sources":["principal:shop-api"]}`)
+	},
+	"auth.session": func(c *teamCluster) { c.allow("auth.session", "", "{}") },
+
+	"consumer.register": (*teamCluster).registerConsumer,
+	"consumer.change": func(c *teamCluster) {
+		c.registerConsumer()
+		c.deny("consumer.change", "pay-edge", `{"owner":"o","keys":["tls"]}`)
+	},
+	"consumer.retire": func(c *teamCluster) {
+		c.deny("consumer.retire", "c", "{}")
+	},
+	"consumer.waive": func(c *teamCluster) {
+		c.deny("consumer.waive", "c", c.bodies["consumer.waive"])
+	},
+	"cluster.confirm-recovery": func(c *teamCluster) { c.deny("cluster.confirm-recovery", "", "{}") },
+	"proposal.withdraw": func(c *teamCluster) {
+		if got := c.send(teamLead, "proposal.withdraw", "p-1", "{}"); got.status/100 == 2 {
+			c.t.Errorf("the lead withdrew a proposal without having one: %s", got.body)
+		}
+	},
+}
+
+// TestTeamLeadCannotAffectOthers runs every changing route of the command table as a lead: with
+// another team's objects, and with the team's own if the lead has the permission. A ceremony follows.
+func TestTeamLeadCannotAffectOthers(t *testing.T) {
+	run := func(name string, commands func(*teamCluster)) {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := newTeamCluster(t)
+			before := c.others()
+			commands(c)
+			for name, now := range c.others() {
+				if now != before[name] {
+					t.Errorf("the lead changed %s", name)
+				}
+				delete(before, name)
+			}
+			for name := range before {
+				t.Errorf("the lead removed %s", name)
+			}
+			c.ceremony()
+			c.checkRootCertifiesOnlyWhatAdminsChose()
+		})
+	}
+	lead := &lifecycle.Principal{Grants: []lifecycle.Grant{{Role: lifecycle.Admin, Keys: "pay-*"}, {Role: lifecycle.Signer, Keys: "pay-*"}}}
+	changing := slices.DeleteFunc(slices.Clone(routes()), func(r *route) bool { return r.kind != change && r.kind != sign })
+	for _, r := range changing {
+		if commands := leadCommands[r.name]; commands != nil {
+			run(r.name, commands)
+		} else if access.Decide(lead, r.verb.Right, "pay-ca").Allowed || access.Decide(lead, r.verb.Own, "pay-ca").Allowed {
+			t.Errorf("a lead has the permission for %s: add it to leadCommands", r.name)
+		}
+	}
+	run("objects of other teams", func(c *teamCluster) {
+		for _, r := range changing {
+			for _, target := range []string{c.named(r), "tls"} {
+				c.send(teamLead, r.name, target, cmp.Or(c.bodies[r.name], "{}"))
+			}
+		}
+	})
+}
+
+func (c *teamCluster) wantStatus(problem, notice string) {
+	c.t.Helper()
+	status := get[wire.Status](c.t, c.ask("admin", "GET", wire.PathStatus, nil))
+	due := slices.DeleteFunc(status.Problems, func(p wire.Problem) bool { return p.Code != string(health.CeremonyDue) })
+	for want, got := range map[*string][]wire.Problem{&problem: due, &notice: status.Notices} {
+		if (*want == "") != (len(got) == 0) || !strings.Contains(fmt.Sprint(got), *want) {
+			c.t.Errorf("status has %+v, want %q", got, *want)
+		}
+	}
+}
+
+func TestChangedLimitsMakeACeremonyDue(t *testing.T) {
+	c := newTeamCluster(t)
+	c.ceremony()
+	c.wantStatus("", "")
+
+	// The clock stands still, so no new certificate expires later than the one that it replaces.
+	repeated := c.signCA(c.root, "pay-ca", 1)
+	_ = refused(t, c.send("admin", "issuer.import", "pay-ca", repeated), wire.Invalid)
+	names := payScope.Names
+	names.PermittedIPs = nil
+	if op := get[wire.Operation](t, c.must("admin", "issuer.set", "pay-ca", wire.IssuerTerms{Names: &names})); !strings.Contains(fmt.Sprint(op.Warnings), health.CeremonyHint) {
+		t.Errorf("warnings = %q, want a ceremony", op.Warnings)
+	}
+	c.wantStatus("permitted IP addresses: 10.9.0.0/16 -> any", "")
+	c.ceremony()
+	c.wantStatus("", "signer can use issuer pay-ca to certify any IP addresses")
+
+	wider := c.signCA(c.root, "pay-ca", 1)
+	c.must("admin", "issuer.set", "pay-ca", wire.IssuerTerms{ExtendedUsage: &[]string{"serverAuth"}})
+	c.wantStatus("purposes: clientAuth, serverAuth -> serverAuth", "any IP addresses")
+	if e := refused(t, c.send("admin", "issuer.import", "pay-ca", wider), wire.Invalid); !strings.Contains(e.Message, "purposes") {
+		t.Errorf("a certificate for more purposes: %s", e.Message)
+	}
+	c.must("admin", "issuer.set", "pay-ca", wire.IssuerTerms{Names: &payScope.Names})
+	c.ceremony()
+	c.wantStatus("", "")
+}
+
+func TestAdminIsWarnedAboutATeamsReach(t *testing.T) {
+	c := newTeamCluster(t)
+	c.addAccount()
+	mesh := `{"terms":{"common_name":"request",%s"ca":{"requesters":["shop-api"]},"names":[{"requester":"shop-api","dns":["**"]}]}}`
+	for _, change := range []struct {
+		route, target string
+		body          any
+		want          string
+	}{
+		{"principal.add", "", wire.AddPrincipal{Name: "pay-api", Add: true, Roles: []string{"signer:pay-ca"}}, ""},
+		{"principal.add", "", wire.AddPrincipal{Name: "pay-api", Add: true, Roles: []string{"signer:ci"}}, "lacks the role signer:ci"},
+		{"principal.add", "", wire.AddPrincipal{Name: "pay-api", Replace: true, Roles: []string{"signer:ext"}, JWTs: []string{"i sub=pay"}}, "lacks the role signer:ext"},
+		{"principal.add", "", wire.AddPrincipal{Name: "late", JWTs: []string{"i sub=pay"}}, "team account pay-api"},
+		{"profile.set", "mesh", fmt.Sprintf(mesh, ""), "extended_usage"},
+		{"profile.set", "mesh", fmt.Sprintf(mesh, `"extended_usage":["serverAuth"],`), ""},
+	} {
+		got := strings.Join(get[wire.Operation](t, c.must("admin", change.route, change.target, change.body)).Warnings, "\n")
+		if (got == "") != (change.want == "") || !strings.Contains(got, change.want) {
+			t.Errorf("%+v warns %q, want %q", change.body, got, change.want)
+		}
+	}
+}
