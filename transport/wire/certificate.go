@@ -275,8 +275,9 @@ type Certificate struct {
 	// Sources has the credential that requested it, and the nodes that certified its key.
 	Sources []lifecycle.Source `json:"sources,omitempty"`
 
-	Person   string             `json:"person,omitempty"`    // who requested it after a single sign-on
-	PersonID lifecycle.PersonID `json:"person_id,omitempty"` // PROVIDER/NAME
+	Person    string              `json:"person,omitempty"`     // who requested it after a single sign-on
+	PersonID  lifecycle.PersonID  `json:"person_id,omitempty"`  // PROVIDER/NAME
+	PersonSub lifecycle.PersonSub `json:"person_sub,omitempty"` // PROVIDER/sub/VALUE
 }
 
 // SAN lists names by kind. The four of X.509 are never nil.
