@@ -44,7 +44,7 @@ func newCmdInit() *cmdutil.Command {
 		},
 		Flags: []cmdutil.Flag{
 			cmdutil.Text("name", "create a root CA with the common name `TEXT`"),
-			cmdutil.StringSlice("permit-dns", "limit the root's CAs to `DOMAIN` and its subdomains").List(),
+			cmdutil.StringSlice("permit-dns", "limit the root's CAs to `DOMAIN` and its subdomains, or \"none\" for no limit").List(),
 			cmdutil.Duration("validity", "make the new root valid for `DURATION`", defaultRootValidity),
 			cmdutil.InputFile("root-cert", "use the existing root certificate in `FILE`"),
 			cmdutil.InputFile("root-key", "read the existing root's key from `FILE`, or use it in the token of a PKCS#11 URI"),
@@ -135,7 +135,14 @@ func readInitOptions(s *cmdutil.Session) (o kit.Options, err error) {
 	// An offline root follows the same rules as the cluster's own.
 	terms := lifecycle.DefaultIssuerTerms(lifecycle.RootIssuer, cmp.Or(s.String("name"), "existing"))
 	terms.CAValidity = lifecycle.Milliseconds(s.Duration("validity").Milliseconds())
-	for _, domain := range config.Split(s.StringSlice("permit-dns")...) {
+	domains := config.Split(s.StringSlice("permit-dns")...)
+	if slices.ContainsFunc(domains, cmdutil.IsNone) {
+		if len(domains) > 1 {
+			return o, cmdutil.Usagef("--permit-dns none cannot be combined with other values")
+		}
+		domains = nil
+	}
+	for _, domain := range domains {
 		terms.Names.PermittedDNS = append(terms.Names.PermittedDNS, strings.ToLower(domain))
 	}
 	if err := cmp.Or(terms.Check(), pki.CheckTerms(&terms)); err != nil {
