@@ -61,7 +61,7 @@ func (c *call) showCeremony() (any, error) {
 func externalCAView(v *state.View, ca health.ExternalCA) wire.ExternalCA {
 	i := ca.Instance
 	w := wire.ExternalCA{Issuer: string(i.Key), Version: i.Version, KID: i.KID, PublicKey: i.SPKI, NeedsCertificate: ca.NeedsCertificate,
-		Validity: v.Issuer(i.Key).CAValidity, Holders: []string{}}
+		Validity: v.Issuer(i.Key).CAValidity, Holders: []string{}, Provenance: ca.Version.Provenance()}
 	if shared := ca.Version.Shared; shared != nil {
 		w.EscrowKeySHA256 = shared.EscrowKeyHash()
 	}

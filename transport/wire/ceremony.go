@@ -56,6 +56,7 @@ type ExternalCA struct {
 	Validity         lifecycle.Milliseconds `json:"validity"`                    // of its next certificate
 	Holders          []string               `json:"holders"`                     // nodes that can sign its CSR
 	Revocation       *ExternalCARevocation  `json:"revocation,omitempty"`        // set if the parent must revoke it, or has
+	Provenance       lifecycle.Provenance   `json:"provenance,omitempty"`        // of its private key
 }
 
 // ExternalCARevocation is a CRL entry for every certificate of an ExternalCA.

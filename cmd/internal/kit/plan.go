@@ -52,6 +52,7 @@ type Plan struct {
 	CRL          *PlannedCRL   `json:"crl"`         // nil without a root
 	Copies       []Copy        `json:"copies"`
 	Warnings     []string      `json:"warnings"`
+	Rejected     []string      `json:"rejected"` // invalid items, which the ceremony omits
 
 	kit     *Kit
 	request *Request
@@ -72,7 +73,8 @@ type wrap struct {
 	transfer *wire.Transfer
 }
 
-// Plan validates a request. It does not change the kit.
+// Plan validates a request. It does not change the kit. An invalid certificate or copy is listed in
+// Plan.Rejected, so that it cannot delay a revocation or another team's certificate.
 func (k *Kit) Plan(r *Request, o RunOptions) (*Plan, error) {
 	if err := k.checkRequest(r, o); err != nil {
 		return nil, err
@@ -103,7 +105,8 @@ func (k *Kit) Plan(r *Request, o RunOptions) (*Plan, error) {
 	if err := p.planRoot(o); err != nil {
 		return nil, err
 	}
-	return p, p.planCopies()
+	p.planCopies()
+	return p, nil
 }
 
 func (k *Kit) escrowSHA256() string { return sha256Hex(spkiOf(k.escrow)) }
@@ -138,6 +141,12 @@ func (k *Kit) checkRequest(r *Request, o RunOptions) error {
 func (p *Plan) warnf(format string, args ...any) {
 	if w := fmt.Sprintf(format, args...); !slices.Contains(p.Warnings, w) {
 		p.Warnings = append(p.Warnings, w)
+	}
+}
+
+func (p *Plan) rejectf(format string, args ...any) {
+	if r := fmt.Sprintf(format, args...); !slices.Contains(p.Rejected, r) {
+		p.Rejected = append(p.Rejected, r)
 	}
 }
 
@@ -188,7 +197,7 @@ func (p *Plan) planNodes() error {
 	return nil
 }
 
-func (p *Plan) planCopies() error {
+func (p *Plan) planCopies() {
 	r := p.request
 	foreign := map[string]bool{}
 	for _, key := range r.Keys {
@@ -201,7 +210,8 @@ func (p *Plan) planCopies() error {
 			continue
 		}
 		if err := p.checkTransfer(t); err != nil {
-			return fmt.Errorf("%w; to continue without that key, add --skip %q", err, t.Key)
+			p.rejectf("cannot copy %q: %v", t.Key, err)
+			continue
 		}
 		switch {
 		case foreign[t.KID]:
@@ -214,7 +224,8 @@ func (p *Plan) planCopies() error {
 		if opened[t.KID] == nil {
 			key, err := p.kit.openEscrow(r.Escrow[t.KID], t.KID)
 			if err != nil {
-				return fmt.Errorf("the request's escrow copy of %s version %d is invalid: %w; to continue without it, add --skip %[1]s", t.Key, t.Version, err)
+				p.rejectf("the request's escrow copy of %s version %d is invalid: %v", t.Key, t.Version, err)
+				continue
 			}
 			opened[t.KID] = key
 		}
@@ -225,7 +236,6 @@ func (p *Plan) planCopies() error {
 		p.Copies = append(p.Copies, Copy{t.Key, t.Version, t.KID, t.Node, lifecycle.NodeID(t.NodeID)})
 		p.wraps = append(p.wraps, wrap{opened[t.KID], t})
 	}
-	return nil
 }
 
 // checkTransfer verifies that a listed member has signed the transport key for this cluster.

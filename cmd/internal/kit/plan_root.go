@@ -40,6 +40,9 @@ type PlannedCA struct {
 	NotAfter time.Time                 `json:"not_after"`
 	CRLURLs  []string                  `json:"crl_urls"`
 
+	ExtendedUsage []string `json:"extended_usage,omitempty"`
+	Review
+
 	template *x509.Certificate
 }
 
@@ -87,7 +90,7 @@ func (p *Plan) planRoot(o RunOptions) error {
 			p.warnf("skipping the certificate of %s, which is not under this kit's root: have its CA sign the output of chancery issuer csr %[1]s", ca.Issuer)
 		default:
 			if err := p.planCertificate(ca); err != nil {
-				return fmt.Errorf("cannot sign %s version %d: %w; to continue without it, add --skip %[1]s", ca.Issuer, ca.Version, err)
+				p.rejectf("cannot sign %s version %d: %v", ca.Issuer, ca.Version, err)
 			}
 		}
 	}
@@ -166,10 +169,13 @@ func (p *Plan) planRevocations(byOperator []string) error {
 }
 
 // isOurs reports whether an issuer belongs under the kit's root. A cluster may also have issuers
-// that another CA signs.
+// that another CA signs, also after the kit has signed them. Those return once the other CA's
+// versions are revoked.
 func (p *Plan) isOurs(ca wire.ExternalCA) bool {
 	if slices.ContainsFunc(p.next.Certificates, func(c Certificate) bool { return c.Issuer == ca.Issuer }) {
-		return true
+		return !slices.ContainsFunc(p.request.CAs, func(c wire.ExternalCA) bool {
+			return c.Issuer == ca.Issuer && c.Certificate != nil && c.Revocation == nil && p.kit.signedByRoot(c.Certificate) == nil
+		})
 	}
 	certified := slices.ContainsFunc(p.request.CAs, func(c wire.ExternalCA) bool { return c.Issuer == ca.Issuer && c.Certificate != nil })
 	return p.kit.root != nil && !certified && ca.EscrowKeySHA256 == p.kit.escrowSHA256()
@@ -194,6 +200,8 @@ func (p *Plan) planCertificate(ca wire.ExternalCA) error {
 		return errors.New("the request lacks a path length, a subject, a subject key identifier or a validity")
 	case bytes.Equal(asked.RawSubject, root.RawSubject) || bytes.Equal(asked.SubjectKeyId, root.SubjectKeyId):
 		return errors.New("its CSR has the root's own subject or key identifier")
+	case slices.Contains(asked.ExtKeyUsage, x509.ExtKeyUsageOCSPSigning):
+		return errors.New("it has the purpose OCSPSigning, which would let it sign the status of the root's other CAs")
 	case root.MaxPathLen > 0 && asked.MaxPathLen >= root.MaxPathLen:
 		return fmt.Errorf("the root allows a path length of at most %d: run chancery issuer set %s --path-len %[1]d, and create a new request", root.MaxPathLen-1, ca.Issuer)
 	case !within(p.kit.PermitDNS, asked.PermittedDNSDomains):
@@ -202,9 +210,10 @@ func (p *Plan) planCertificate(ca wire.ExternalCA) error {
 	}
 	// Copy only the fields that the plan shows.
 	t := &x509.Certificate{
-		RawSubject: asked.RawSubject, PublicKey: asked.PublicKey, SubjectKeyId: asked.SubjectKeyId,
+		RawSubject: asked.RawSubject, Subject: asked.Subject, PublicKey: asked.PublicKey, SubjectKeyId: asked.SubjectKeyId,
 		NotBefore: created.Add(-caBackdate), NotAfter: created.Add(time.Duration(ca.Validity) * time.Millisecond),
 		KeyUsage: caUsage, IsCA: true, BasicConstraintsValid: true, MaxPathLen: asked.MaxPathLen, MaxPathLenZero: asked.MaxPathLen == 0,
+		ExtKeyUsage: asked.ExtKeyUsage, UnknownExtKeyUsage: asked.UnknownExtKeyUsage,
 		PermittedDNSDomainsCritical: true,
 		PermittedDNSDomains:         asked.PermittedDNSDomains, ExcludedDNSDomains: asked.ExcludedDNSDomains,
 		PermittedIPRanges: asked.PermittedIPRanges, ExcludedIPRanges: asked.ExcludedIPRanges,
@@ -215,7 +224,13 @@ func (p *Plan) planCertificate(ca wire.ExternalCA) error {
 		t.NotAfter = limit
 		p.warnf("the root expires at %s, which limits the lifetime of %s: extend it with --extend-root, or plan to replace it", limit.Format(time.RFC3339), ca.Issuer)
 	}
-	if current := p.kit.signedByRoot(ca.Certificate); current != nil && !t.NotAfter.After(current.NotAfter) {
+	scope := pki.ScopeOf(asked)
+	switch current := p.kit.signedByRoot(ca.Certificate); {
+	case current == nil:
+	case len(pki.ScopeOf(current).Changes(scope)) > 0:
+		p.warnf("the current certificate of %s version %d keeps its old limits until %s, unless you revoke that version",
+			ca.Issuer, ca.Version, current.NotAfter.Format(time.DateOnly))
+	case !t.NotAfter.After(current.NotAfter):
 		p.warnf("skipping the certificate of %s version %d, because a new one would not expire later", ca.Issuer, ca.Version)
 		return nil
 	}
@@ -232,7 +247,8 @@ func (p *Plan) planCertificate(ca wire.ExternalCA) error {
 	if len(urls) > 0 {
 		t.ExtraExtensions = append(t.ExtraExtensions, pki.CRLPoint(urls))
 	}
-	p.Certificates = append(p.Certificates, PlannedCA{ca.Issuer, ca.Version, kid, asked.Subject.String(), t.MaxPathLen, compose.NameConstraints(t), t.NotAfter, urls, t})
+	p.Certificates = append(p.Certificates, PlannedCA{Issuer: ca.Issuer, Version: ca.Version, KID: kid, Subject: asked.Subject.String(), PathLen: t.MaxPathLen,
+		Names: compose.NameConstraints(t), NotAfter: t.NotAfter, CRLURLs: urls, ExtendedUsage: scope.ExtendedUsage, Review: p.review(ca, t, scope, urls), template: t})
 	return nil
 }
 

@@ -202,19 +202,46 @@ func TestExtendExpiredRoot(t *testing.T) {
 	}
 }
 
+type badRequest struct {
+	name, want string
+	modify     func(*testCluster)
+}
+
+// plan modifies the request of a second ceremony, in which the cluster also revokes another CA.
+func (test badRequest) plan(t *testing.T) (*Plan, error) {
+	k := newKit()
+	c := newCluster(k)
+	c.ceremony(t, k)
+	other := newCluster(k)
+	other.CAs[0].Issuer, other.CreatedAt = "other", c.CreatedAt
+	other.ceremony(t, k)
+	other.CAs[0].Revocation = &wire.ExternalCARevocation{Reason: lifecycle.CACompromise}
+	c.CAs = append(c.CAs, other.CAs[0])
+	now := c.CreatedAt
+	test.modify(c)
+	return reopen(k).Plan(c.Request, RunOptions{Now: now, CRLValidity: year})
+}
+
 func TestPlanRefuses(t *testing.T) {
-	csr := func(modify func(*x509.Certificate)) func(*testCluster) {
-		return func(c *testCluster) { c.setCSR(c.keys["tls"], modify) }
-	}
-	for _, test := range []struct {
-		name, want string
-		modify     func(*testCluster)
-	}{
+	for _, test := range []badRequest{
 		{"another cluster", "this kit belongs to", func(c *testCluster) { c.ClusterID = "c2" }},
 		{"expired", "valid for seven days", func(c *testCluster) { c.CreatedAt = start.Add(-RequestLifetime) }},
 		{"from the future", "correct the clock", func(c *testCluster) { c.CreatedAt = start.Add(year) }},
 		{"two nodes with one name", "twice", func(c *testCluster) { c.Nodes[1].Name = "n1" }},
 		{"a name that imitates a line", "name", func(c *testCluster) { c.CAs[0].Issuer = "tls\nnode: n4" }},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			_, err := test.plan(t)
+			wantError(t, err, test.want)
+		})
+	}
+}
+
+func TestPlanRejectsOnlyTheInvalidItem(t *testing.T) {
+	csr := func(modify func(*x509.Certificate)) func(*testCluster) {
+		return func(c *testCluster) { c.setCSR(c.keys["tls"], modify) }
+	}
+	for _, test := range []badRequest{
 		{"a URL that imitates a line", "invalid", func(c *testCluster) { c.PublicURLs[0] += "/ x" }},
 		{"unconstrained CA", "not limited to example.com", csr(func(t *x509.Certificate) { t.PermittedDNSDomains = nil })},
 		{"wider CA", "not limited to", csr(func(t *x509.Certificate) { t.PermittedDNSDomains = []string{"example.com", "notexample.com"} })},
@@ -222,6 +249,7 @@ func TestPlanRefuses(t *testing.T) {
 		{"no subject", "a subject,", csr(func(t *x509.Certificate) { t.Subject = pkix.Name{} })},
 		{"long path", "at most 1", csr(func(t *x509.Certificate) { t.MaxPathLen = 2 })},
 		{"the root's name", "root's own subject", csr(func(t *x509.Certificate) { t.Subject.CommonName = "Test Root" })},
+		{"OCSP responder", "OCSPSigning", csr(func(t *x509.Certificate) { t.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageOCSPSigning} })},
 		{"CSR of another key", "its CSR is for the key", func(c *testCluster) { c.setCSR(ledgertest.NodeKey("n1"), func(*x509.Certificate) {}) }},
 		{"unlisted receiver", "does not list as a member", func(c *testCluster) { c.addTransfer("tls", "n9", "n9") }},
 		{"receiver under another's name", "does not list as a member", func(c *testCluster) { c.addTransfer("tls", "n1", "n1").Node = "n2" }},
@@ -236,14 +264,15 @@ func TestPlanRefuses(t *testing.T) {
 		}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			k := newKit()
-			c := newCluster(k)
-			c.ceremony(t, k)
-			k = reopen(k)
-			now := c.CreatedAt
-			test.modify(c)
-			_, err := k.Plan(c.Request, RunOptions{Now: now, CRLValidity: year})
-			wantError(t, err, test.want)
+			p, err := test.plan(t)
+			if err != nil || len(p.Rejected) != 1 || !strings.Contains(p.Rejected[0], test.want) {
+				t.Fatalf("got %+v, %v; want one rejection with %q", p, err, test.want)
+			}
+			wantCertificates := min(len(p.request.Transfers), 1) // tls is valid in the cases with a transfer
+			r := must(p.Execute(t.Context(), nil))
+			if revoked := must(x509.ParseRevocationList(r.CRL)).RevokedCertificateEntries; len(revoked) != 1 || len(r.Copies) > 0 || len(r.Certificates) != wantCertificates {
+				t.Errorf("got %d revocations, %d copies and %d certificates; want 1, 0 and %d", len(revoked), len(r.Copies), len(r.Certificates), wantCertificates)
+			}
 		})
 	}
 }
@@ -332,5 +361,20 @@ func TestKitServesOnlyItsOwnKeys(t *testing.T) {
 	c.addTransfer("tls", "n2", "n2")
 	if r := must(must(other.Plan(c.Request, RunOptions{Now: start})).Execute(t.Context(), nil)); r.CRL != nil || r.Certificates != nil || len(r.Copies) != 1 {
 		t.Errorf("a kit without a root: %+v", r)
+	}
+}
+
+func TestKitSkipsAnIssuerThatMoved(t *testing.T) {
+	k, other := newKit(), newKit()
+	c := newCluster(k)
+	c.ceremony(t, k)
+	c.CAs[0].Certificate = other.Root
+	if o := c.ceremony(t, k); !o.warns("not under this kit's root") || len(o.response.Certificates) > 0 {
+		t.Errorf("plan: %+v", o.plan)
+	}
+	c.CAs = append(c.CAs, wire.ExternalCA{Issuer: "tls", Certificate: other.Root, Revocation: &wire.ExternalCARevocation{Reason: lifecycle.Superseded}})
+	c.CAs[0].Certificate = nil
+	if o := c.ceremony(t, k); len(o.response.Certificates) != 1 {
+		t.Errorf("after the other root's version was revoked: %+v", o.plan)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/custody"
@@ -90,6 +91,7 @@ func runDeliver(s *cmdutil.Session) (err error) {
 		return &userinput.Error{Name: s.Arg(0), Cause: cause, Remedy: "nothing was delivered; " + newRequestHint}
 	}
 	s.Notef("response fingerprint: %s", d.result.Fingerprint)
+	before := slices.Clone(d.needs.CAs)
 	// The cluster verifies the root's CRL with the root that came with a certificate.
 	for _, ca := range d.response.Certificates {
 		d.sendChain(fmt.Sprintf("certificate of %s version %d", ca.Issuer, ca.Version), func() (itemStatus, error) {
@@ -97,7 +99,7 @@ func runDeliver(s *cmdutil.Session) (err error) {
 		})
 	}
 	if d.root != nil {
-		d.sendExtendedRoot()
+		d.sendExtendedRoot(before)
 		status, err := d.sendCRL()
 		d.report(status, err, "CRL of %s", d.root.Subject)
 	}
@@ -127,12 +129,8 @@ func (d *delivery) check() string {
 	if crl, err := x509.ParseRevocationList(r.CRL); err != nil || crl.Number == nil || crl.CheckSignatureFrom(d.root) != nil {
 		return "has a CRL that its root has not signed"
 	}
-	for _, ca := range r.Certificates {
-		if !d.isUnderRoot(ca.DER) || slices.ContainsFunc(d.needs.CAs, func(have wire.ExternalCA) bool {
-			return have.Issuer == ca.Issuer && have.Certificate != nil && !d.isUnderRoot(have.Certificate)
-		}) {
-			return "would move " + ca.Issuer + " to another root"
-		}
+	if slices.ContainsFunc(r.Certificates, func(ca kit.SignedCA) bool { return !d.isUnderRoot(ca.DER) }) {
+		return "has a certificate that its root has not signed"
 	}
 	return ""
 }
@@ -169,24 +167,53 @@ func (d *delivery) sendCertificate(ca kit.SignedCA) (itemStatus, error) {
 	if i < 0 {
 		return failed, errors.New("the cluster no longer uses that key")
 	}
+	if d.movesToAnotherRoot(ca.Issuer) {
+		return failed, errors.New("it would move " + ca.Issuer + " to another root")
+	}
 	have := &d.needs.CAs[i]
 	if current, err := x509.ParseCertificate(have.Certificate); err == nil {
-		if signed, err := x509.ParseCertificate(ca.DER); err == nil && !signed.NotAfter.After(current.NotAfter) {
+		if signed, err := x509.ParseCertificate(ca.DER); err == nil && !supersedes(signed, current) {
 			return unchanged, nil
 		}
 	}
 	return delivered, d.importChain(have, ca.DER)
 }
 
-// sendExtendedRoot gives a re-signed root to the CAs that got no new certificate with it.
-func (d *delivery) sendExtendedRoot() {
-	for i, ca := range d.needs.CAs {
+// movesToAnotherRoot reports whether an issuer has a certificate from a root other than the response's.
+// A revoked one counts unless the cluster has a CRL of the response's root, because a forged response
+// could otherwise take over an issuer after an emergency replacement.
+func (d *delivery) movesToAnotherRoot(issuer string) bool {
+	known := slices.ContainsFunc(d.needs.ParentCRLs, func(der []byte) bool {
+		crl, err := x509.ParseRevocationList(der)
+		return err == nil && crl.CheckSignatureFrom(d.root) == nil
+	})
+	return slices.ContainsFunc(d.needs.CAs, func(ca wire.ExternalCA) bool {
+		return ca.Issuer == issuer && ca.Certificate != nil && !d.isUnderRoot(ca.Certificate) && (ca.Revocation == nil || !known)
+	})
+}
+
+// supersedes reports whether signed should replace current. An older response must not undo a change
+// of a CA's limits, even if its certificate expires later.
+func supersedes(signed, current *x509.Certificate) bool {
+	if len(pki.ScopeOf(current).Changes(pki.ScopeOf(signed))) > 0 {
+		return !signed.NotBefore.Before(current.NotBefore)
+	}
+	return signed.NotAfter.After(current.NotAfter)
+}
+
+// sendExtendedRoot gives a re-signed root to the CAs that had an older one before this delivery.
+func (d *delivery) sendExtendedRoot(before []wire.ExternalCA) {
+	for i, ca := range before {
 		root, err := x509.ParseCertificate(ca.Root)
 		if err != nil || !d.root.NotAfter.After(root.NotAfter) || !d.isUnderRoot(ca.Certificate) || ca.Revocation != nil {
 			continue
 		}
 		d.sendChain(fmt.Sprintf("extended root of %s version %d", ca.Issuer, ca.Version), func() (itemStatus, error) {
-			return delivered, d.importChain(&d.needs.CAs[i], ca.Certificate)
+			now := &d.needs.CAs[i]
+			if bytes.Equal(now.Root, d.root.Raw) { // it came with a new certificate
+				return delivered, nil
+			}
+			return delivered, d.importChain(now, now.Certificate)
 		})
 	}
 }
@@ -216,7 +243,8 @@ func (d *delivery) sendCRL() (itemStatus, error) {
 			return unchanged, nil
 		}
 	}
-	i := slices.IndexFunc(d.needs.CAs, func(ca wire.ExternalCA) bool { return d.isUnderRoot(ca.Certificate) })
+	// An issuer whose chain was imported without the root cannot verify the CRL.
+	i := slices.IndexFunc(d.needs.CAs, func(ca wire.ExternalCA) bool { return d.isUnderRoot(ca.Certificate) && ca.Root != nil })
 	if i < 0 {
 		return failed, errors.New("the cluster has no CA certificate from this root yet")
 	}

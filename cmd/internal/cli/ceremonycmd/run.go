@@ -14,6 +14,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/custody"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/cmd/internal/kit"
+	"github.com/chancery-project/chancery/cmd/shell"
 	"github.com/chancery-project/chancery/fsm/osfile"
 )
 
@@ -33,6 +34,9 @@ func newCmdRun() *cmdutil.Command {
 
 			A compromised node can falsify a request, so read the list. Compare the ID of each node
 			that is marked NEW with the output of 'chancery keystore check --id' on that node.
+
+			It omits invalid certificates and copies, writes the response with the other items, and
+			then exits with 1.
 
 			The command records the ceremony in the kit. Afterwards, replace every copy of the kit.`,
 		Examples: []string{"chancery ceremony run request --kit kit --out response"},
@@ -111,8 +115,13 @@ func runRun(s *cmdutil.Session) (err error) {
 	v.AddField("response", result.File)
 	v.AddField("fingerprint", string(result.Fingerprint))
 	v.AddField("kit", s.String("kit")+" has changed: replace its other copies")
-	v.AddField("next", "chancery ceremony deliver "+result.File)
-	return s.Print(v)
+	deliver := "chancery ceremony deliver " + shell.Quote(result.File)
+	v.AddField("next", deliver)
+	if err := s.Print(v); err != nil || len(result.Rejected) == 0 {
+		return err
+	}
+	return &cmdutil.Error{Cause: errors.New(result.Rejected[0]), ErrorInfo: cmdutil.ErrorInfo{
+		Message: "the response is incomplete: " + strings.Join(result.Rejected, "; "), Hint: "deliver its other items with " + deliver}}
 }
 
 // lockKit keeps two ceremonies from overwriting each other's records. It returns the kit's path
@@ -161,11 +170,20 @@ func describePlan(p *kit.Plan, request kit.Fingerprint) [][]string {
 	}
 	for _, c := range p.Certificates {
 		n := c.Names
-		add("sign CA", "%s version %d, key %s, until %s", c.Issuer, c.Version, c.KID, c.NotAfter.Format(time.DateOnly))
+		add("sign CA", "%s version %d, key %s, until %s%s", c.Issuer, c.Version, c.KID, c.NotAfter.Format(time.DateOnly), markNew(c.New))
+		for _, change := range c.Changes {
+			add("  CHANGED", "%q", change)
+		}
 		add("  subject", "%q, path length %d", c.Subject, c.PathLen)
 		add("  permitted DNS", "%s", cmp.Or(quoteAll(n.PermittedDNS), "any"))
 		v.AddField("  also limited to", quoteAll(slices.Concat(n.PermittedIPs, n.PermittedEmails, n.PermittedURIs)))
 		v.AddField("  excluded", quoteAll(slices.Concat(n.ExcludedDNS, n.ExcludedIPs, n.ExcludedEmails, n.ExcludedURIs)))
+		v.AddField("  purposes", quoteAll(c.ExtendedUsage))
+		v.AddField("  unlimited", strings.Join(c.Unlimited, ", "))
+		v.AddField("  escrow key", describeEscrow(c.Review))
+		if c.ExternalKey {
+			v.AddField("  private key", "IMPORTED, so it also exists outside the cluster")
+		}
 		for _, url := range c.CRLURLs {
 			v.AddField("  CRL at", url)
 		}
@@ -185,7 +203,20 @@ func describePlan(p *kit.Plan, request kit.Fingerprint) [][]string {
 	for _, w := range p.Warnings {
 		v.AddField("warning", w)
 	}
+	for _, r := range p.Rejected {
+		v.AddField("rejected", r)
+	}
 	return v.Rows
+}
+
+func describeEscrow(r kit.Review) string {
+	switch {
+	case r.OtherEscrowKey:
+		return fmt.Sprintf("NOT this kit's (SHA-256 %.64q)", r.EscrowKeySHA256)
+	case r.EscrowKeySHA256 == "":
+		return "none"
+	}
+	return "this kit's"
 }
 
 // quoteAll keeps text from a request from imitating other lines of the plan.
