@@ -93,8 +93,8 @@ func upgradeFrom(t *testing.T, r release) *lab {
 	return c
 }
 
-// raiseToSelfCertification raises the format. Each node then switches to its own CA, while clients
-// keep their CA files.
+// raiseToSelfCertification raises the format. Each node then uses its own CA, while clients keep their
+// CA files.
 func raiseToSelfCertification(t *testing.T, c *lab, r release, old string) {
 	c.createKey("switch", "")
 	for _, n := range c.nodes {
@@ -115,13 +115,15 @@ func raiseToSelfCertification(t *testing.T, c *lab, r release, old string) {
 	}
 	useEveryNode(binary(t), c.path("admin", "ca.pem"))
 	plan := must(t, c.adminEnvFor(c.nodes...), "cluster", "raise-format", "--plan")
-	if !strings.Contains(plan.stdout, "chancery cluster ca --out") {
-		t.Errorf("the plan does not warn about incomplete bundles:\n%s", plan.stdout)
+	if got, want := strings.Contains(plan.stdout, "chancery cluster ca --out"), r.format < command.Format6; got != want {
+		t.Errorf("the plan warns about incomplete bundles: %t, want %t\n%s", got, want, plan.stdout)
 	}
 
 	postQuantum := wire.CreateKey{Name: "post-quantum", Purpose: lifecycle.ForArtifact, Alg: lifecycle.MLDSA65, Owner: "pq@example.test", BusinessReason: "upgrade test"}
-	if _, err := c.admin.CreateKey(ctx(t), postQuantum); wire.CodeOf(err) != wire.FormatTooLow {
-		t.Errorf("an ML-DSA key before format 6: %v", err)
+	if r.format < command.Format6 {
+		if _, err := c.admin.CreateKey(ctx(t), postQuantum); wire.CodeOf(err) != wire.FormatTooLow {
+			t.Errorf("an ML-DSA key before format 6: %v", err)
+		}
 	}
 	if _, err := c.admin.RaiseFormat(ctx(t)); err != nil {
 		t.Fatal(err)
