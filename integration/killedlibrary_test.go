@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chancery-project/chancery/fsm/osfile"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -27,6 +28,7 @@ func (d *devCluster) killedLibrary() {
 	d.must("key", "create", "doomed", "--purpose", "artifact", "--alg", "ES256", "--owner", "lab@example.com", "--reason", "integration test")
 	leader := d.leader()
 	node := readPID(t, d.path("n"+strconv.Itoa(leader), "pid"))
+	restoreToken := d.saveTokenFile(leader)
 
 	stop := make(chan struct{})
 	var busy sync.WaitGroup
@@ -76,12 +78,35 @@ func (d *devCluster) killedLibrary() {
 	})
 	close(stop)
 	busy.Wait()
+	restoreToken()
 	d.signs(leader)
 	if r := d.do("sign", "doomed", "--in", d.path("release.tar"), "--addr", d.addr(leader), "--timeout", "2s"); r.code == 0 {
 		t.Error("a revoked key signs")
 	}
 	if len(killed) < 2 {
 		t.Errorf("%d processes were killed", len(killed))
+	}
+}
+
+// saveTokenFile returns a function that restores the file that describes a node's token. SoftHSM
+// truncates and rewrites it at every login, so a kill at that moment destroys the token. The keys are
+// in other files.
+func (d *devCluster) saveTokenFile(node int) (restore func()) {
+	d.t.Helper()
+	files, err := filepath.Glob(d.path("n"+strconv.Itoa(node), "tokens", "*", "token.object"))
+	if err != nil || len(files) != 1 {
+		d.t.Fatalf("got the token files %q, %v; want one", files, err)
+	}
+	content, err := os.ReadFile(files[0])
+	if err != nil {
+		d.t.Fatal(err)
+	}
+	return func() {
+		d.t.Helper()
+		// Atomically, because the library may be starting.
+		if err := (osfile.AtomicWriter{Perm: 0o600}).WriteFile(files[0], content); err != nil {
+			d.t.Fatal(err)
+		}
 	}
 }
 
