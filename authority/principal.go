@@ -35,6 +35,7 @@ func (s *Service) AddPrincipal(ctx context.Context, req Request, r command.Princ
 			}
 			ref = state.RefPrincipal(old)
 		}
+		warnings = append(warnings, teamWarnings(v, req.Caller, &r)...)
 		return &command.AddPrincipal{Principal: r, Replace: replace}, []command.RowRef{ref}, nil
 	})
 	result.Warnings = slices.Concat(result.Warnings, warnings, cannotSignWarning(s.View(), result.Change))
