@@ -25,15 +25,26 @@ func withoutCompromisedLifts(all []Withdrawal) []Withdrawal {
 	return slices.DeleteFunc(all, func(w Withdrawal) bool { return w.Record.Kind.Lifts() && compromised[w.Signer] })
 }
 
-// allowFormat6 raises the state to format 6 if that lets a recovery remove a node again, or reapply a
+// effectiveFormat returns the lowest format in which reapplying a record has its full effect. Format 6
+// stores the report of a person's sub, or of one principal's use of a credential, but never reads it.
+func effectiveFormat(r *lifecycle.Withdrawal) uint64 {
+	s := lifecycle.Source(r.Name)
+	if r.Kind == lifecycle.SourceRevoked && (s.Principal() != "" || s.Kind() == lifecycle.FromPerson && lifecycle.PersonSub(s.Name()).Value() != "") {
+		return command.Format7
+	}
+	return command.WithdrawalFormat(r)
+}
+
+// allowFormat raises the state to a format if that lets a recovery remove a node again, or reapply a
 // record of that format. Otherwise the format stays, so that nodes with the previous release can still join.
-func (p *planner) allowFormat6(proven []Withdrawal) error {
-	v, raise := p.trial.View(), &command.RaiseFormat{Format: command.Format6}
-	if v.Cluster().Format >= command.Format6 {
+func (p *planner) allowFormat(format uint64, proven []Withdrawal) error {
+	v, raise := p.trial.View(), &command.RaiseFormat{Format: format}
+	if v.Cluster().Format >= format {
 		return nil
 	}
 	for _, w := range proven {
-		if w.Record.Kind != lifecycle.NodeRemoved && command.WithdrawalFormat(w.Record) < command.Format6 {
+		removesNode := w.Record.Kind == lifecycle.NodeRemoved && format == command.Format6
+		if !removesNode && effectiveFormat(w.Record) < format {
 			continue
 		}
 		t, err := state.NewTrial(v)

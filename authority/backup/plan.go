@@ -52,8 +52,10 @@ func (e *Evidence) Plan(t *state.Trial, head command.Header) (Plan, error) {
 	if err := p.raiseFormat(); err != nil {
 		return Plan{}, fmt.Errorf("raise the state format: %w", err)
 	}
-	if err := p.allowFormat6(proven); err != nil {
-		return Plan{}, fmt.Errorf("raise the state format: %w", err)
+	for _, format := range []uint64{command.Format6, command.Format7} {
+		if err := p.allowFormat(format, proven); err != nil {
+			return Plan{}, fmt.Errorf("raise the state format: %w", err)
+		}
 	}
 	if p.Withdrawn, err = p.reapply(p.reportUnsupported(proven)); err != nil {
 		return Plan{}, err
@@ -169,7 +171,7 @@ func (p *planner) reportUnsupported(list []Withdrawal) (supported []Withdrawal) 
 		if w.Record.HasImportedKID() && p.trial.View().Cluster().Format < command.Format6 {
 			w = p.withoutImportedKID(w)
 		}
-		switch v, need := p.trial.View(), command.WithdrawalFormat(w.Record); {
+		switch v, need := p.trial.View(), effectiveFormat(w.Record); {
 		case need <= v.Cluster().Format:
 			supported = append(supported, w)
 		case w.Record.Kind != lifecycle.AlgorithmChanged:

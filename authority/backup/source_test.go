@@ -1,0 +1,35 @@
+package backup
+
+import (
+	"testing"
+
+	"github.com/chancery-project/chancery/authority/pki/pkitest"
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+)
+
+func TestRestoreRaisesFormatForReportedSource(t *testing.T) {
+	for source, want := range map[lifecycle.Source]uint64{
+		"cert:0123456789abcdef":      command.Format6,
+		"cert:0123456789abcdef@dana": command.Format7,
+		"person:corp/sub/1":          command.Format7,
+	} {
+		t.Run(string(source), func(t *testing.T) {
+			p := pkitest.NewPKIWithFormat(t, command.Format6, 2)
+			backup := p.Ledger.View()
+			p.Ledger.Must(t, &command.RaiseFormat{Format: command.Format7})
+			p.Ledger.Must(t, &command.RevokeSources{Sources: []lifecycle.Source{source}})
+			f, _, err := collect(p.Ledger.View(), backup.Position().LogSize, readBytes)
+			if err != nil {
+				t.Fatal(err)
+			}
+			e := new(Evidence)
+			if err := e.AddRecords(backup, f.records, "file", p.Nodes[0]); err != nil {
+				t.Fatal(err)
+			}
+			if _, v := restoreOn(t, e, backup); v.Cluster().Format != want || v.CompromisedAt(source) == 0 {
+				t.Errorf("format %d, compromised at %s; want format %d and a time", v.Cluster().Format, v.CompromisedAt(source), want)
+			}
+		})
+	}
+}
