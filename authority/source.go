@@ -18,7 +18,8 @@ func (s *Service) RevokeSources(ctx context.Context, req Request, sources []life
 	if affectsOnly(s.View(), req.Caller.Owner(), sources) {
 		verb = access.TokenSelf
 	}
-	return s.change(ctx, req.of("source.revoke"), verb, "", func(v *state.View) (command.Body, []command.RowRef, error) {
+	complete := true
+	r, err := s.change(ctx, req.of("source.revoke"), verb, "", func(v *state.View) (command.Body, []command.RowRef, error) {
 		body := &command.RevokeSources{Sources: sources}
 		if err := body.Check(); err != nil {
 			return nil, nil, Refuse(state.Invalid, "", "%v", err)
@@ -31,23 +32,23 @@ func (s *Service) RevokeSources(ctx context.Context, req Request, sources []life
 				return nil, nil, err
 			}
 		}
-		return body, nil, adaptToFormat(v, body)
+		if v.Cluster().Format != command.Format6 {
+			return body, nil, nil
+		}
+		if body.Sources, complete = v.Format6Sources(sources); len(body.Sources) == 0 {
+			return nil, nil, Refuse(state.FormatTooLow, raiseFormatHint,
+				"revoking %s without affecting others who share the credential or the name requires state format %d", sources[0], command.Format7)
+		}
+		return body, nil, nil
 	})
+	if err == nil && !complete {
+		err = Refuse(state.FormatTooLow, raiseFormatHint, "%s shares a credential with another principal, so before state format %d each run of this command revokes "+
+			"at most %d of its tokens, and no join token that it created with that credential", sources[0], command.Format7, command.MaxSources)
+	}
+	return r, err
 }
 
-// adaptToFormat rewrites an entry so that format 6 revokes the same tokens as format 7.
-func adaptToFormat(v *state.View, body *command.RevokeSources) error {
-	if v.Cluster().Format != command.Format6 {
-		return nil
-	}
-	sources, ok := v.Format6Sources(body.Sources)
-	if !ok {
-		return Refuse(state.FormatTooLow, "upgrade every node, then run chancery cluster raise-format",
-			"revoking %s without affecting others who share the credential or the name requires state format %d", body.Sources[0], command.Format7)
-	}
-	body.Sources = sources
-	return nil
-}
+const raiseFormatHint = "upgrade every node, then run chancery cluster raise-format"
 
 // affectsOnly reports whether the sources, and everything derived from them, are tokens of the caller,
 // or service accounts of its team and their credentials.

@@ -145,4 +145,7 @@ type Registration struct {
 	Source     Source    `cbor:"3,keyasint,omitempty"` // the credential of By
 	Person     PersonID  `cbor:"4,keyasint,omitempty"`
 	PersonSub  PersonSub `cbor:"5,keyasint,omitempty"`
+
+	// Root is the credential from which Source was derived, if Source is a token. It outlasts the token's row.
+	Root Source `cbor:"6,keyasint,omitempty"`
 }

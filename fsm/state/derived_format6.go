@@ -59,8 +59,9 @@ func formerCredentials(h *hot, principal string) (sources []lifecycle.Source) {
 }
 
 // Format6Sources returns the sources with which an entry of format 6 revokes the tokens that DerivedFrom
-// returns, and spares other principals. It reports false if there are no such sources.
-func (v *View) Format6Sources(sources []lifecycle.Source) ([]lifecycle.Source, bool) {
+// returns, and spares other principals. If one entry cannot revoke them all, complete is false, and the
+// result revokes as many as possible.
+func (v *View) Format6Sources(sources []lifecycle.Source) (_ []lifecycle.Source, complete bool) {
 	want := v.DerivedFrom(sources...)
 	explicit := &Derived{known: map[lifecycle.Source]bool{}}
 	for _, s := range sources {
@@ -78,7 +79,7 @@ func (v *View) Format6Sources(sources []lifecycle.Source) ([]lifecycle.Source, b
 	}
 	got := derivedInFormat6(v.hot, v.Clock(), explicit.Sources)
 	missed := slices.ContainsFunc(want.JoinTokens, func(t *lifecycle.JoinToken) bool { return !slices.Contains(got.JoinTokens, t) })
-	return explicit.Sources, !missed && len(explicit.Sources) <= command.MaxSources
+	return explicit.Sources[:min(len(explicit.Sources), command.MaxSources)], !missed && len(explicit.Sources) <= command.MaxSources
 }
 
 // addSpellings adds the folded name, which upgraded nodes check for every login, and the spellings in
@@ -101,7 +102,7 @@ func (d *Derived) addSpellings(of *Derived, folded lifecycle.PersonID) {
 // No credential of a team's account is exclusive, because format 6 records only the last former holder.
 func (d *Derived) addPrincipal(v *View, h holderMap, p *lifecycle.Principal) {
 	all := v.credentialsEver(p)
-	exclusive := slices.DeleteFunc(slices.Clone(all), func(s lifecycle.Source) bool { return p.Team != "" || h.shared(s, p.Name) })
+	exclusive := slices.DeleteFunc(slices.Clone(all), func(s lifecycle.Source) bool { return p.Team != "" || h.shared(s, p) })
 	if len(exclusive) == len(all) {
 		d.add(lifecycle.FromPrincipal.Of(p.Name))
 		return
@@ -110,6 +111,8 @@ func (d *Derived) addPrincipal(v *View, h holderMap, p *lifecycle.Principal) {
 		d.add(s)
 	}
 	for _, t := range v.DerivedFrom(lifecycle.FromPrincipal.Of(p.Name)).Tokens {
-		d.addToken(t)
+		if v.CompromisedAt(lifecycle.FromToken.Of(t.ID)) == 0 { // so that another run continues with the rest
+			d.addToken(t)
+		}
 	}
 }

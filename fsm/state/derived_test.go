@@ -1,6 +1,7 @@
 package state_test
 
 import (
+	"strconv"
 	"strings"
 	"testing"
 
@@ -50,6 +51,34 @@ func TestPrincipalOfSourceOutlastsTokensAndRemovals(t *testing.T) {
 	p.collect("day 8", "token-short-a", "token-short-b")
 	p.ok(revokeSources("principal:a"))
 	p.checkRevoked(map[string]bool{"token-long-a": true, "account-a": true, "token-long-b": false, "account-b": false})
+}
+
+func TestRegistrationOutlastsLoginToken(t *testing.T) {
+	p := newPKI(t)
+	p.ok(withSharedCert("a", "a"))
+	p.proposeFrom("a", sharedCert, p.tokenFor("a", "token-login", ""))
+	p.proposeFrom("a", "token:token-login", withSharedCert("b", "b"))
+	p.pass(8 * lifecycle.Day)
+	p.collect("day 8", "token-login")
+	v := p.l.View()
+	for principal, want := range map[string]int{"a": 1, "web-01": 0} {
+		if got, err := v.RegisteredWith(v.DerivedFrom(sharedCert.UsedBy(principal)), v.Principal("b")); err != nil || len(got) != want {
+			t.Errorf("registered with the certificate of %s: got %v, %v; want %d credentials", principal, got, err, want)
+		}
+	}
+}
+
+func TestPersonKeepsNewestNames(t *testing.T) {
+	f := newFixture(t)
+	f.ok(ssoProvider())
+	const sub lifecycle.PersonSub = "github/sub/1"
+	name := func(i int) lifecycle.PersonID { return lifecycle.PersonID("github/" + strconv.Itoa(i)) }
+	for i := range 40 {
+		f.ok(&command.RecordLogin{Node: f.nodes[0], Person: name(i), PersonSub: sub})
+	}
+	if v := f.l.View(); len(v.NamesOf(sub)) != 32 || !v.KnowsPersonName(name(8), sub) || !v.KnowsPersonName(name(39), sub) {
+		t.Errorf("got %v, want the names 8 to 39", v.NamesOf(sub))
+	}
 }
 
 // Format 6 did not record who created the binding of an ACME account.

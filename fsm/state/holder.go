@@ -39,10 +39,16 @@ func (h holderMap) has(credential lifecycle.Source, principal string) bool {
 	return slices.ContainsFunc(h[credential], func(p *lifecycle.Principal) bool { return p.Name == principal })
 }
 
-// shared reports whether a principal other than the given one has or had a credential.
-func (h holderMap) shared(credential lifecycle.Source, principal string) bool {
-	return slices.ContainsFunc(h[credential], func(p *lifecycle.Principal) bool { return p.Name != principal })
+// shared reports whether a report of p's credential in format 6 would affect another principal. Revoked
+// ones count only for a team's account, whose lead could otherwise reach what they had created.
+func (h holderMap) shared(credential lifecycle.Source, p *lifecycle.Principal) bool {
+	return slices.ContainsFunc(h[credential], func(other *lifecycle.Principal) bool {
+		return other.Name != p.Name && (other.RevokedAt == 0 || p.Team != "")
+	})
 }
+
+// mayCreateTokens is false for a team's account, unless an admin has given it a role that leads cannot.
+func mayCreateTokens(p *lifecycle.Principal) bool { return p.Team == "" || governs(p.Grants) }
 
 // usesBy returns a token's source with the principal that used it. Before format 7, that principal was
 // not recorded for an ACME account, or when the token in between was collected. The result then has
@@ -52,7 +58,7 @@ func (h holderMap) usesBy(t *lifecycle.Token) (uses []lifecycle.Source) {
 		return []lifecycle.Source{t.Source.UsedBy(t.Created.By)}
 	}
 	for _, p := range h[t.Source] {
-		if p.Created.At <= t.Created.At && (p.Team == "" || governs(p.Grants)) {
+		if p.Created.At <= t.Created.At && mayCreateTokens(p) {
 			uses = append(uses, t.Source.UsedBy(p.Name))
 		}
 	}
@@ -75,7 +81,7 @@ func (r rows) credentialsEver(p *lifecycle.Principal) []lifecycle.Source {
 func (v *View) LimitToPrincipal(sources []lifecycle.Source, principal string) []lifecycle.Source {
 	limited, h := slices.Clone(sources), v.credentialHolders()
 	for i, s := range sources {
-		if h.has(s, principal) && (v.Cluster().Format >= command.Format7 || h.shared(s, principal)) {
+		if h.has(s, principal) && (v.Cluster().Format >= command.Format7 || h.shared(s, v.Principal(principal))) {
 			limited[i] = s.UsedBy(principal)
 		}
 	}

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -37,11 +38,11 @@ func lowerASCII(p lifecycle.PersonID) lifecycle.PersonID {
 // foldName returns an email address or a username in lower case. It returns any other name unchanged,
 // because that may be an opaque ID.
 func (r rows) foldName(p lifecycle.PersonID) lifecycle.PersonID {
-	claim := ""
-	if idp := r.IDP(p.Provider()); idp != nil {
-		claim = idp.PersonClaim()
+	idp := r.IDP(p.Provider())
+	if idp == nil {
+		return p
 	}
-	if claim == "preferred_username" || claim != "sub" && strings.Contains(p.Name(), "@") {
+	if claim := idp.PersonClaim(); claim == "preferred_username" || claim != "sub" && strings.Contains(p.Name(), "@") {
 		return lowerASCII(p)
 	}
 	return p
@@ -58,10 +59,20 @@ func (x *tx) recordLogin(c *command.RecordLogin) Outcome {
 	return Outcome{Subject: string(c.Person)}
 }
 
+// maxPersonNames bounds the rows of a person who can change their own name.
+const maxPersonNames = 32
+
+// notePersonName stores a name. If the person has too many, it evicts the oldest.
 func (x *tx) notePersonName(p lifecycle.PersonID, sub lifecycle.PersonSub) {
-	if sub != "" && !x.KnowsPersonName(p, sub) {
-		put(x, TablePersonNames, personNameKey(p, sub), &lifecycle.PersonName{Person: p, PersonSub: sub})
+	if sub == "" || x.KnowsPersonName(p, sub) {
+		return
 	}
+	known := slices.DeleteFunc(x.PersonNames(sub.Provider()), func(n *lifecycle.PersonName) bool { return n.PersonSub != sub })
+	if len(known) >= maxPersonNames {
+		oldest := slices.MinFunc(known, func(a, b *lifecycle.PersonName) int { return cmp.Compare(a.Rev, b.Rev) })
+		x.drop(TablePersonNames, personNameKey(oldest.Person, sub))
+	}
+	put(x, TablePersonNames, personNameKey(p, sub), &lifecycle.PersonName{Person: p, PersonSub: sub})
 }
 
 // KnowsPersonName reports whether a login of a person under exactly that name is recorded.

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/chancery-project/chancery/fsm/command"
@@ -20,13 +21,32 @@ func (x *tx) registrations(old, next *lifecycle.Principal) (all []lifecycle.Regi
 	}
 	had := CredentialsOf(old)
 	for _, s := range CredentialsOf(next) {
-		if i := slices.IndexFunc(old.Registered, func(r lifecycle.Registration) bool { return r.Credential == s }); i >= 0 {
+		if !slices.Contains(had, s) {
+			all = append(all, x.registration(s))
+		} else if i := slices.IndexFunc(old.Registered, func(r lifecycle.Registration) bool { return r.Credential == s }); i >= 0 {
 			all = append(all, old.Registered[i])
-		} else if !slices.Contains(had, s) {
-			all = append(all, lifecycle.Registration{Credential: s, By: x.head.Actor, Source: x.callerSource(), Person: x.head.Person, PersonSub: x.head.PersonSub})
 		}
 	}
 	return all
+}
+
+// maxRegistrationAncestors bounds the walk, because a faulty leader can record a cycle of tokens.
+const maxRegistrationAncestors = 1000
+
+func (x *tx) registration(credential lifecycle.Source) lifecycle.Registration {
+	r := lifecycle.Registration{Credential: credential, By: x.head.Actor, Source: x.callerSource(), Person: x.head.Person, PersonSub: x.head.PersonSub}
+	for range maxRegistrationAncestors {
+		s := cmp.Or(r.Root, r.Source)
+		t := get[lifecycle.Token](x.hot, TableTokens, s.Name())
+		if t == nil || s.Kind() != lifecycle.FromToken {
+			break
+		}
+		if r.Person == "" {
+			r.Person, r.PersonSub = t.Person, t.PersonSub
+		}
+		r.Root = cmp.Or(t.Source.UsedBy(t.Created.By), lifecycle.FromPrincipal.Of(t.Created.By))
+	}
+	return r
 }
 
 // RegisteredWith returns the credentials of p that were registered with one of d.Sources. A credential
@@ -34,8 +54,12 @@ func (x *tx) registrations(old, next *lifecycle.Principal) (all []lifecycle.Regi
 func (v *View) RegisteredWith(d *Derived, p *lifecycle.Principal) (credentials []lifecycle.Source, err error) {
 	unrecorded := CredentialsOf(p)
 	for _, r := range p.Registered {
-		unrecorded = slices.DeleteFunc(unrecorded, func(s lifecycle.Source) bool { return s == r.Credential })
-		if d.includesCaller(r.By, r.Source) || d.IncludesPerson(r.Person, r.PersonSub) {
+		i := slices.Index(unrecorded, r.Credential)
+		if i < 0 {
+			continue // a JWT rule that was removed with its provider
+		}
+		unrecorded = slices.Delete(unrecorded, i, i+1)
+		if d.includesCaller(r.By, r.Source) || d.Includes(r.Root) || d.IncludesPerson(r.Person, r.PersonSub) {
 			credentials = append(credentials, r.Credential)
 		}
 	}

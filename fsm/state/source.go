@@ -43,10 +43,11 @@ func (r rows) coveringSources(s lifecycle.Source) [3]lifecycle.Source {
 	return [...]lifecycle.Source{s, s.Provider(), s.Credential()}
 }
 
-// CompromisedUses returns the uses of a credential by single principals that were revoked as compromised.
+// CompromisedUses returns the uses of a credential that were revoked as compromised, by principals that
+// could have created an ACME binding with it.
 func (v *View) CompromisedUses(credential lifecycle.Source) (uses []lifecycle.Source) {
 	for _, r := range list[lifecycle.RevokedSource](v.hot, TableRevokedSources, string(credential)+"@") {
-		if r.At != 0 && r.Source.Credential() == credential {
+		if p := v.Principal(r.Source.Principal()); r.At != 0 && r.Source.Credential() == credential && (p == nil || mayCreateTokens(p)) {
 			uses = append(uses, r.Source)
 		}
 	}
@@ -242,7 +243,11 @@ func (x *tx) endLogins(p *lifecycle.Principal) (ended bool) {
 	kept := CredentialsOf(p)
 	for _, t := range list[lifecycle.Token](x.freeze(), TableTokens, "") {
 		isLogin := t.Principal == p.Name && t.Created.By == p.Name && t.Label == command.LoginLabel && t.Source.Kind() == lifecycle.FromSSHKey
-		if isLogin && t.RevokedAt == 0 && !t.Ended(x.now()) && !slices.Contains(kept, t.Source) {
+		key := t.Source
+		if x.Cluster().Format >= command.Format7 {
+			key = key.Credential()
+		}
+		if isLogin && t.RevokedAt == 0 && !t.Ended(x.now()) && !slices.Contains(kept, key) {
 			x.endToken(t)
 			ended = true
 		}

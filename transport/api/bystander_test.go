@@ -83,6 +83,48 @@ func TestRevocationSparesAndNamesBystander(t *testing.T) {
 	}
 }
 
+func TestSharedCredentialBeforeFormat7(t *testing.T) {
+	n := startWithSSOIn(t, command.Format6)
+	n.openIssuerToAll()
+	key := []string{newSSHKey(t)}
+	first, second := n.addHolder(wire.AddPrincipal{Name: "first", SSHKeys: key}), n.addHolder(wire.AddPrincipal{Name: "second", SSHKeys: key})
+	report := func(principal string) reply {
+		n.change(wire.Path(wire.PathRevokePrincipal, principal), struct{}{})
+		return n.ask("admin", "POST", wire.PathRevokeSources, wire.RevokeSources{Sources: []lifecycle.Source{lifecycle.FromPrincipal.Of(principal)}})
+	}
+	// Format 6 cannot revoke the join token without the bystander's, so the command revokes the rest and fails.
+	_ = refused(t, report("first"), wire.FormatTooLow)
+	n.checkRejected(first.id)
+	second.checkKept()
+
+	get[wire.Operation](t, report("second"))
+	first.checkLost()
+}
+
+func TestBindingOfFormat6EndsWithItsCreator(t *testing.T) {
+	n := startWithSSOIn(t, command.Format6)
+	n.openIssuerToAll()
+	const prefix = "0123456789abcdef"
+	n.addHolder(wire.AddPrincipal{Name: "ops", Certs: []string{prefix + strings.Repeat("1", 48)}})
+	caller := command.Header{Actor: "ops", Source: "cert:" + prefix}
+	kept, lost := n.bindAs(caller, "bot-ops"), n.bindAs(caller, "bot-ops")
+	n.ledger.Must(t, &command.RaiseFormat{Format: command.Format7})
+	n.change(wire.PathPrincipals, wire.AddPrincipal{Name: "nobody", Add: true, Roles: []string{"admin:pay-*"}})
+	get[wire.Operation](t, n.ask("nobody", "POST", wire.PathPrincipals, wire.AddPrincipal{Name: "pay-x", Kind: lifecycle.Service, Certs: []string{prefix + strings.Repeat("0", 48)}}))
+	report := func(principal string) {
+		n.change(wire.Path(wire.PathRevokePrincipal, principal), struct{}{})
+		n.report(lifecycle.FromPrincipal.Of(principal))
+	}
+	report("pay-x")
+	if err := n.useBinding(kept); err != nil {
+		t.Errorf("the report of a team's account voided an admin's binding: %v", err)
+	}
+	report("ops")
+	if n.useBinding(lost) == nil {
+		t.Error("the binding outlived its creator")
+	}
+}
+
 func subtests(cases map[string]func(*testing.T)) func(*testing.T) {
 	return func(t *testing.T) {
 		for name, run := range cases {
@@ -185,10 +227,11 @@ type holdings struct {
 	key       *ecdsa.PrivateKey
 	cert      wire.IssuedCertificate // requested with the token
 	direct    *lifecycle.Certificate // requested with the credential itself
+	binding   *authority.Binding
 }
 
 func (n *ssoNode) addHolder(p wire.AddPrincipal) *holdings {
-	p.Roles = []string{"signer:*"}
+	p.Roles = []string{"admin:*", "signer:*"}
 	n.change(wire.PathPrincipals, p)
 	return n.obtain(p.Name, command.Header{Actor: p.Name, Source: n.credentialOf(p.Name)})
 }
@@ -204,7 +247,7 @@ func (n *ssoNode) obtain(name string, caller command.Header) *holdings {
 	h.cert = get[wire.IssuedCertificate](n.t, n.issue(h.id, h.key))
 	h.principal = n.ledger.View().Principal(caller.Actor)
 	if caller.Person == "" { // a person's certificates never renew with their keys alone
-		h.direct = n.issueAs(caller)
+		h.direct, h.binding = n.issueAs(caller), n.bindAs(caller, "bot-"+name)
 	}
 	return h
 }
@@ -230,6 +273,9 @@ func (h *holdings) checkKept() {
 	if p := v.Principal(h.principal.Name); p.RevokedAt != 0 || !reflect.DeepEqual(state.CredentialsOf(p), state.CredentialsOf(h.principal)) {
 		h.t.Errorf("the bystander's principal has changed to %+v", p)
 	}
+	if h.binding != nil && h.useBinding(h.binding) != nil {
+		h.t.Error("the bystander's ACME binding is void")
+	}
 	if why := h.whyDirectCannotRenew(); why != "" {
 		h.t.Errorf("the bystander's certificate cannot renew itself: %s", why)
 	}
@@ -241,6 +287,9 @@ func (h *holdings) checkLost() {
 	_ = refused(h.t, h.renew("", h.cert, h.key), wire.Denied)
 	if v := h.ledger.View(); v.JoinToken(h.id).ExpiresAt > v.Clock() {
 		h.t.Error("the join token is still valid")
+	}
+	if h.binding != nil && h.useBinding(h.binding) == nil {
+		h.t.Error("the ACME binding is still valid")
 	}
 	if h.direct != nil && h.whyDirectCannotRenew() == "" {
 		h.t.Error("the certificate can still renew itself")
@@ -273,6 +322,21 @@ func (n *ssoNode) issueAs(caller command.Header) *lifecycle.Certificate {
 	return page.Certificates[0]
 }
 
+func (n *ssoNode) bindAs(caller command.Header, principal string) *authority.Binding {
+	n.t.Helper()
+	req := authority.Request{Caller: authority.Caller{Principal: caller.Actor, Source: caller.Source}, RequestID: newID()}
+	b, err := n.service.Bind(n.t.Context(), req, principal, "ca", 0, 1)
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	return &b
+}
+
+func (n *ssoNode) useBinding(b *authority.Binding) error {
+	_, err := n.service.AddBoundAccount(n.t.Context(), &command.AddAccount{ID: b.ID, Principal: b.Principal, Issuer: b.Issuer, SPKI: []byte("key of " + b.ID)}, b, "test")
+	return err
+}
+
 func (n *ssoNode) credentialOf(principal string) lifecycle.Source {
 	return state.CredentialsOf(n.ledger.View().Principal(principal))[0]
 }
@@ -286,6 +350,13 @@ func (n *ssoNode) whoami(as string) reply { return n.ask(as, "GET", wire.PathWho
 
 func (n *ssoNode) addIssuerForAll() {
 	n.addIssuer()
+	n.openIssuerToAll()
+}
+
+func (n *ssoNode) openIssuerToAll() {
+	issuer := n.ledger.View().Issuer("ca").IssuerTerms
+	issuer.ACME = []string{"server"}
+	n.ledger.Must(n.t, &command.SetIssuer{Issuer: "ca", Terms: issuer})
 	path := wire.Path(wire.PathProfile, "server")
 	terms := get[wire.Profile](n.t, n.ask("admin", "GET", path, nil)).Terms
 	terms.Names[0].Requester = "*"

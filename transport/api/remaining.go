@@ -114,11 +114,13 @@ func (l *leaver) warnings(now lifecycle.Instant) (warnings []string) {
 		warn("this covers every name of %s", describePerson(l.v, l.sub))
 	}
 	for _, other := range l.namesakes() {
-		warn("%s is another person who has used the same name, and keeps their access", describePerson(l.v, other))
+		warn("%s is another person who has used the same name, and keeps their logins and all that is recorded with that sub", describePerson(l.v, other))
 	}
-	if names, err := l.possibleAliases(now); err != nil {
-		warn("cannot check for certificates under another name of this person: %v", err)
-	} else if len(names) > 0 {
+	names, incomplete := l.possibleAliases(now)
+	if incomplete {
+		warn("not all certificates could be checked for an earlier name of this person: review chancery cert list --source idp:%s -o wide", l.selector.Provider())
+	}
+	if len(names) > 0 {
 		warn("certificates or tokens under other names stay valid: %s. If one of these names was this person's, revoke it too", abbreviate(names))
 	}
 	for _, p := range l.ownPrincipals() {
@@ -146,7 +148,7 @@ func (l *leaver) namesakes() (others []lifecycle.PersonSub) {
 
 // possibleAliases returns the other names in valid certificates and tokens that could be the leaver's,
 // because the sub of either is unknown. Like countLiveCertificates, it reads a limited number of pages.
-func (l *leaver) possibleAliases(now lifecycle.Instant) ([]string, error) {
+func (l *leaver) possibleAliases(now lifecycle.Instant) (_ []string, incomplete bool) {
 	provider, names := l.selector.Provider(), map[string]bool{}
 	check := func(p lifecycle.PersonID, sub lifecycle.PersonSub) {
 		if p.Provider() == provider && !l.from.IncludesPerson(p, sub) && (l.sub == "" || sub == "" && len(l.v.PeopleNamed(p)) == 0) {
@@ -158,8 +160,12 @@ func (l *leaver) possibleAliases(now lifecycle.Instant) ([]string, error) {
 			check(t.Person, t.PersonSub)
 		}
 	}
-	_, err := eachLiveCertificate(l.v, queryDerived(l.v, lifecycle.FromIDP.Of(provider)), now, func(c *lifecycle.Certificate) { check(c.Person, c.PersonSub) })
-	return slices.Sorted(maps.Keys(names)), err
+	q := queryDerived(l.v, lifecycle.FromIDP.Of(provider))
+	for _, t := range q.Derived.JoinTokens {
+		check(t.Person, t.PersonSub)
+	}
+	incomplete, err := eachLiveCertificate(l.v, q, now, func(c *lifecycle.Certificate) { check(c.Person, c.PersonSub) })
+	return slices.Sorted(maps.Keys(names)), incomplete || err != nil
 }
 
 // ownPrincipals returns the principals that match the leaver by name or sub alone, and have a key or

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/chancery-project/chancery/authority"
+	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -39,7 +40,7 @@ func (c *call) revokeSources(req authority.Request, in *wire.RevokeSources) (any
 	for i, s := range in.Sources {
 		var err error
 		if in.Sources[i], err = resolvePersonSource(before, s); err != nil {
-			return nil, err
+			return nil, cmp.Or(c.may(access.TokenEdit, ""), err) // err can list other people
 		}
 	}
 	if n := len(in.Sources); n > 0 && in.Sources[n-1].Kind() == lifecycle.FromUnrecorded {
