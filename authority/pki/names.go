@@ -86,6 +86,31 @@ func (n Names) Normalize() (out Names, err error) {
 	return out, nil
 }
 
+// NormalForms returns the other spellings that a name has in a certificate, if it is requested as any
+// kind of name. A selector must match them as well as the name itself, which may be a common name or
+// an SSH user name. In the name, '*' matches any characters.
+func NormalForms(name string) (forms []string) {
+	add := func(form string) {
+		if form != name {
+			forms = appendNew(forms, form)
+		}
+	}
+	one := []string{name}
+	for _, n := range []Names{{DNS: one}, {IPs: one}, {URIs: one}, {Emails: one}, {UPNs: one}} {
+		if normal, err := n.withoutRootDots().Normalize(); err == nil {
+			add(normal.all()[0])
+		}
+	}
+	switch rule := NormalRules([]lifecycle.NameRule{{DNS: one, Emails: one}})[0]; {
+	case !strings.Contains(name, "*"):
+	case strings.Contains(name, "@"):
+		add(rule.Emails[0])
+	case !strings.ContainsAny(name, ":/ ") && !strings.HasSuffix(rule.DNS[0], "*"): // "*." must not become "*"
+		add(rule.DNS[0])
+	}
+	return forms
+}
+
 // repeats reports whether a DNS name is an IP address that is also requested as an address.
 // Old tools write both, because old browsers needed it.
 func (n *Names) repeats(dns string) bool {

@@ -68,7 +68,7 @@ func (f *finder) searchFile(h *history, a *lifecycle.Archive, at archiveCursor) 
 			if err != nil {
 				return err
 			}
-			if f.fits(c) && (f.name == "" || slices.ContainsFunc(c.Names(), func(name string) bool { return lifecycle.MatchGlob(f.name, name) })) {
+			if f.fits(c) && f.q.HasName(c) {
 				f.page.Certificates = append(f.page.Certificates, c)
 			}
 		}

@@ -32,6 +32,47 @@ type CertQuery struct {
 	Archived  bool              // also search the archive, after the state
 	Cursor    string            // Next of the previous page
 	Limit     int               // of the page; 0 = DefaultCertPage, at most MaxCertPage
+
+	OtherNames []string // other spellings of Name, any of which may match instead
+}
+
+// HasName reports whether one of a certificate's names matches the query, or the query has no name.
+func (q *CertQuery) HasName(c *lifecycle.Certificate) bool {
+	return q.Name == "" || slices.ContainsFunc(c.Names(), q.patterns().match)
+}
+
+// namePatterns are patterns in the form of the index of names.
+type namePatterns []string
+
+func (q *CertQuery) patterns() namePatterns {
+	patterns := namePatterns{lifecycle.IndexName(q.Name)}
+	for _, name := range q.OtherNames {
+		patterns = append(patterns, lifecycle.IndexName(name))
+	}
+	return patterns
+}
+
+func (p namePatterns) match(name string) bool {
+	return slices.ContainsFunc(p, func(pattern string) bool { return lifecycle.MatchGlob(pattern, name) })
+}
+
+// prefixes returns the disjoint ranges of the index that contain all matches, in ascending order.
+func (p namePatterns) prefixes() (disjoint []string) {
+	var all []string
+	for _, pattern := range p {
+		prefix, _, wildcard := strings.Cut(pattern, "*")
+		if !wildcard {
+			prefix += "\x00"
+		}
+		all = append(all, prefix)
+	}
+	slices.Sort(all)
+	for _, prefix := range all {
+		if len(disjoint) == 0 || !strings.HasPrefix(prefix, disjoint[len(disjoint)-1]) {
+			disjoint = append(disjoint, prefix)
+		}
+	}
+	return disjoint
 }
 
 const (
@@ -69,15 +110,20 @@ func (v *View) FindCertificates(q CertQuery) (page CertPage, err error) {
 			err = v.history(func(h *history) error { return f.searchArchive(h, at) })
 			return page, err
 		}
-		if err != nil || !strings.HasPrefix(string(raw), string(f.table)+"\x00"+f.prefix) {
+		if err != nil || !slices.ContainsFunc(f.prefixes, func(prefix string) bool { return strings.HasPrefix(string(raw), string(f.table)+"\x00"+prefix) }) {
 			return page, ErrCursor
 		}
 		f.from = string(raw[len(f.table)+1:])
 	}
 	err = v.history(func(h *history) error {
-		h.r.Ascend(f.table, f.from, func(key string, b []byte) bool { return f.look(h.r, key, b) })
-		if f.err != nil || page.Next != "" || !q.Archived {
-			return f.err
+		for _, prefix := range f.prefixes {
+			h.r.Ascend(f.table, max(f.from, prefix), func(key string, b []byte) bool { return strings.HasPrefix(key, prefix) && f.look(h.r, key, b) })
+			if f.err != nil || page.Next != "" {
+				return f.err
+			}
+		}
+		if !q.Archived {
+			return nil
 		}
 		return f.searchArchive(h, archiveCursor{file: h.head.CertificateFiles})
 	})
@@ -118,14 +164,14 @@ type finder struct {
 	kids []string // in binary; nil = any
 	page *CertPage
 
-	table  Table
-	prefix string // of the keys looked at
-	from   string
-	name   string // pattern that names in keys of TableCertNames must match
-	limit  int
-	keys   int
-	rows   int
-	err    error
+	table    Table
+	prefixes []string // of the keys looked at, ascending
+	from     string
+	names    namePatterns // for the keys of TableCertNames
+	limit    int
+	keys     int
+	rows     int
+	err      error
 }
 
 // kidsOf returns the kids of the instances that the query selects.
@@ -146,23 +192,20 @@ func (v *View) kidsOf(q *CertQuery) (kids []string) {
 // plan chooses the index.
 func (f *finder) plan() {
 	q := f.q
+	f.prefixes = []string{""}
 	switch {
 	case q.Name != "":
-		f.table, f.name = TableCertNames, lifecycle.IndexName(q.Name)
-		f.prefix, _, _ = strings.Cut(f.name, "*")
-		if f.prefix == f.name {
-			f.prefix += "\x00"
-		}
+		f.table, f.names = TableCertNames, q.patterns()
+		f.prefixes = f.names.prefixes()
 	case len(q.SPKIHash) > 0:
-		f.table, f.prefix = TableCertKeys, string(q.SPKIHash)
+		f.table, f.prefixes[0] = TableCertKeys, string(q.SPKIHash)
 	case q.Requester != "":
-		f.table, f.prefix = TableCertRequesters, q.Requester+"\x00"
+		f.table, f.prefixes[0] = TableCertRequesters, q.Requester+"\x00"
 	case q.From != 0 || q.To != 0 || f.kids != nil && !slices.Contains(q.States, lifecycle.CertIntent):
 		f.table = TableCertExpiry
 	default:
 		f.table = TableCertificates
 	}
-	f.from = f.prefix
 	if f.table == TableCertExpiry && q.From > 0 {
 		f.from = instantKey(q.From)
 	}
@@ -170,7 +213,7 @@ func (f *finder) plan() {
 
 // look handles one row of the index and returns false at the end of the page.
 func (f *finder) look(r Reader, key string, b []byte) bool {
-	if !strings.HasPrefix(key, f.prefix) || f.table == TableCertExpiry && f.q.To != 0 && keyInstant(key) > f.q.To {
+	if f.table == TableCertExpiry && f.q.To != 0 && keyInstant(key) > f.q.To {
 		return false
 	}
 	if len(f.page.Certificates) == f.limit || f.keys == maxIndexLooks || f.rows == maxRowLooks {
@@ -208,7 +251,7 @@ func (f *finder) fitsIndex(key string, b []byte) bool {
 	switch f.table {
 	case TableCertNames:
 		name, _, _ := strings.Cut(key, "\x00")
-		return lifecycle.MatchGlob(f.name, name)
+		return f.names.match(name)
 	case TableCertKeys:
 		return serialAt(key) != lifecycle.Serial{} // a serial of zeros is the mark of the key itself
 	case TableCertExpiry:
@@ -224,7 +267,7 @@ func (f *finder) firstName(key string, c *lifecycle.Certificate) bool {
 		return true
 	}
 	here, _, _ := strings.Cut(key, "\x00")
-	return !slices.ContainsFunc(c.Names(), func(name string) bool { return name < here && lifecycle.MatchGlob(f.name, name) })
+	return !slices.ContainsFunc(c.Names(), func(name string) bool { return name < here && f.names.match(name) })
 }
 
 func (f *finder) fits(c *lifecycle.Certificate) bool {

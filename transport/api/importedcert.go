@@ -193,7 +193,5 @@ func (c *call) appendImported(list *wire.List[wire.Certificate], q state.CertQue
 }
 
 func matchesImported(q *state.CertQuery, row *lifecycle.Certificate) bool {
-	pattern := lifecycle.IndexName(q.Name)
-	return (len(q.States) == 0 || slices.Contains(q.States, row.State)) && row.NotAfter >= q.From && (q.To == 0 || row.NotAfter <= q.To) &&
-		(pattern == "" || slices.ContainsFunc(row.Names(), func(name string) bool { return lifecycle.MatchGlob(pattern, name) }))
+	return (len(q.States) == 0 || slices.Contains(q.States, row.State)) && row.NotAfter >= q.From && (q.To == 0 || row.NotAfter <= q.To) && q.HasName(row)
 }
