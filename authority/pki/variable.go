@@ -6,10 +6,14 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+
+	"golang.org/x/net/idna"
+
+	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
 // A pattern may contain the variables {requester} and {claim:NAME}. A variable that is the whole
-// pattern is compared exactly. Anywhere else, its value is substituted only if it has no character
+// pattern is compared in the normal form of its kind of name. Anywhere else, its value is substituted only if it has no character
 // with a meaning at that position, so it can neither be a wildcard nor add a label or segment.
 var variable = regexp.MustCompile(`\{(?:requester|claim:[^{}]+)\}`)
 
@@ -52,6 +56,39 @@ func (k patternKind) wholeVariable(pattern string) (string, bool) {
 	return pattern, ok && pattern != "" && variable.FindString(pattern) == pattern
 }
 
+// normalize returns a name as a request for it would be normalized. An invalid name stays as it is.
+func (k patternKind) normalize(name string) string {
+	var n Names
+	switch k {
+	case dnsPattern:
+		n.DNS = []string{name}
+	case uriPattern:
+		n.URIs = []string{name}
+	case emailPattern:
+		n.UPNs = []string{name} // every email address is a valid UPN, with the same normal form
+	default:
+		return name
+	}
+	normal, err := n.withoutRootDots().Normalize()
+	if err != nil || k != uriPattern && !sameHost(name, normal.all()[0]) {
+		return name
+	}
+	return normal.all()[0]
+}
+
+// sameHost reports whether the host in a name differs from its normal form only by ASCII case, a root
+// dot or Punycode. IDNA also maps lookalikes, which an identity provider takes for different names.
+func sameHost(name, normal string) bool {
+	host := func(s string) string {
+		return lifecycle.IndexName(strings.TrimSuffix(s[strings.Index(s, "@")+1:], "."))
+	}
+	decoded, err := idna.Lookup.ToUnicode(host(normal))
+	return host(name) == host(normal) || err == nil && host(name) == decoded
+}
+
+// subjectClaim is never normalized. It is an opaque ID, so two spellings are two people.
+const subjectClaim = "{claim:sub}"
+
 // accepts reports whether value is plain text after prefix. literal is the pattern without variables.
 func (k patternKind) accepts(literal, prefix, value string) bool {
 	_, authority, hasHost := strings.Cut(prefix, "://")
@@ -77,6 +114,17 @@ func (r Requester) values(v string) []string {
 		return nil
 	}
 	return r.Claim(name)
+}
+
+// names returns the values of a variable that is a whole name.
+func (r Requester) names(k patternKind, v string) []string {
+	values := slices.Clone(r.values(v))
+	if v != subjectClaim {
+		for i := range values {
+			values[i] = k.normalize(values[i])
+		}
+	}
+	return values
 }
 
 // substitute returns the pattern once for each combination of acceptable values.
@@ -107,7 +155,7 @@ func (r Requester) matches(k patternKind, variables bool, pattern, name string) 
 		return k.match(pattern, name)
 	}
 	if v, ok := k.wholeVariable(pattern); ok {
-		return slices.Contains(r.values(v), name) && (k != dnsPattern || !strings.HasPrefix(name, "*"))
+		return slices.Contains(r.names(k, v), name) && (k != dnsPattern || !strings.HasPrefix(name, "*"))
 	}
 	return slices.ContainsFunc(r.substitute(k, pattern), func(p string) bool { return k.match(p, name) })
 }
@@ -116,7 +164,7 @@ func (r Requester) matches(k patternKind, variables bool, pattern, name string) 
 func (r Requester) expand(k patternKind, text string) ([]string, error) {
 	var out []string
 	if v, ok := k.wholeVariable(text); ok {
-		out = r.values(v)
+		out = r.names(k, v)
 	} else {
 		out = r.substitute(k, text)
 	}

@@ -55,6 +55,35 @@ func TestVariablesAreLiteral(t *testing.T) {
 	}
 }
 
+func TestClaimsAreNormalizedLikeRequests(t *testing.T) {
+	for _, c := range []struct {
+		kind                 patternKind
+		pattern, value, name string
+		want                 bool
+	}{
+		{emailPattern, "{v}", "First.Last@Corp.Test", "First.Last@corp.test", true},
+		{emailPattern, "{v}", "a@bücher.test", "a@xn--bcher-kva.test", true},
+		{emailPattern, "{v}", "First.Last@corp.test", "first.last@corp.test", false},
+		{emailPattern, "{v}@corp.test", "Carol", "carol@corp.test", false},
+		{emailPattern, "{v}", "ceo@\uFF43orp.test", "ceo@corp.test", false}, // FULLWIDTH LATIN SMALL LETTER C
+		{dnsPattern, "={v}", "DB.Corp.Test.", "db.corp.test", true},
+		{dnsPattern, "{v}.corp.test", "Main", "main.corp.test", false},
+		{dnsPattern, "={v}", "\u212Aim.corp.test", "kim.corp.test", false}, // KELVIN SIGN
+		{uriPattern, "{v}", "HTTPS://Corp.Test/A", "https://corp.test/A", true},
+		{uriPattern, "{v}", "spiffe://corp.test/A", "spiffe://corp.test/a", false},
+		{uriPattern, "https://corp.test/{v}", "A", "https://corp.test/a", false},
+		{loginPattern, "{v}", "Root", "root", false},
+		{subjectPattern, "{v}", "Admins", "admins", false},
+	} {
+		r := Requester{Claim: func(string) []string { return []string{c.value} }}
+		for v, want := range map[string]bool{"{claim:name}": c.want, "{claim:sub}": false} {
+			if pattern := strings.ReplaceAll(c.pattern, "{v}", v); r.matches(c.kind, true, pattern, c.name) != want {
+				t.Errorf("%s with value %q and name %q: want %t", pattern, c.value, c.name, want)
+			}
+		}
+	}
+}
+
 func TestStoredBracesStayLiteral(t *testing.T) {
 	terms := Builtin("client").Terms
 	terms.Names = []lifecycle.NameRule{{Requester: "*", Emails: []string{"{requester}@corp.test"}}}
