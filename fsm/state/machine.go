@@ -200,6 +200,7 @@ func execute(x *tx, cmd *command.Command) Outcome {
 	if o := x.checkApprovalRules(cmd.Body); !o.OK() {
 		return o
 	}
+	before := rows{x.freeze()}
 	o := declared(cmd.Body).handle(x, cmd.Body)
 	if !o.OK() {
 		return o
@@ -208,6 +209,9 @@ func execute(x *tx, cmd *command.Command) Outcome {
 		return o
 	}
 	if o := x.checkSigningAdminRemains(cmd.Body); !o.OK() {
+		return o
+	}
+	if o := x.checkAdminCanLogIn(before, cmd.Body); !o.OK() {
 		return o
 	}
 	x.fenceUnstored()

@@ -51,6 +51,8 @@ func (x *tx) revokeOrRestrict(p *lifecycle.Principal) Outcome {
 	o := x.checkRevocationRules(revoke)
 	if x.lastSigningAdmin(p) {
 		o = needsReview("this is the last admin who can sign changes")
+	} else if x.lastAdminWithLogin(p) && !x.lastAdmin(p.Name) { // the handler refuses the last admin
+		o = needsReview("this is the last admin who can log in")
 	}
 	if o.OK() {
 		o = x.run(revoke)
@@ -82,7 +84,8 @@ func (x *tx) narrowPrincipal(p *lifecycle.Principal, limit lifecycle.Remaining) 
 			keep.Certs = p.Certs
 		}
 	}
-	if x.lastSigningAdmin(p) {
+	lastLogin := x.lastAdminWithLogin(p) && p.CanSignChanges() // it has keys to keep
+	if x.lastSigningAdmin(p) || lastLogin {
 		keep.Grants = slices.Concat(keep.Grants, grantsOf(lifecycle.Admin, p.Grants))
 		if len(lifecycle.Intersect(p.SSHKeys, keep.SSHKeys))+len(lifecycle.Intersect(p.Certs, keep.Certs)) == 0 {
 			keep.SSHKeys, keep.Certs = p.SSHKeys, p.Certs
@@ -100,7 +103,7 @@ func (x *tx) narrowPrincipal(p *lifecycle.Principal, limit lifecycle.Remaining) 
 		signer := sha256.Sum256(r.SPKI)
 		keep.Certs = slices.Concat(keep.Certs, []string{hex.EncodeToString(signer[:])})
 	}
-	if x.lastAdmin(p.Name) || x.lastSigningAdmin(p) || len(lifecycle.Intersect(p.Certs, keep.Certs)) > 0 {
+	if x.lastAdmin(p.Name) || x.lastSigningAdmin(p) || lastLogin || len(lifecycle.Intersect(p.Certs, keep.Certs)) > 0 {
 		keep.SSOOnly = false
 	}
 	grants := lifecycle.IntersectFunc(p.Grants, keep.Grants, lifecycle.Grant.Covers)

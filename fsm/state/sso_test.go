@@ -101,6 +101,7 @@ func TestSSOOnlyLeavesOnlyConsoleSessions(t *testing.T) {
 func TestOneAdminStaysWithoutSSOOnly(t *testing.T) {
 	f := newFixture(t)
 	admin, dana := withCertificate(ledgertest.Admin, lifecycle.Admin, "*"), withCertificate("dana", lifecycle.Admin, "*")
+	f.ok(replacing(admin, false))
 	f.ok(dana)
 	f.ok(replacing(dana, true))
 	for _, body := range []command.Body{
