@@ -271,7 +271,7 @@ func (s *Service) draft(m signing.Authorization, j *issuance) ([]byte, error) {
 	if err := m.View.Cluster().Settings.CheckNotReserved(append([]string{j.draft.Subject}, j.draft.Names.DNS...)...); err != nil {
 		return nil, authority.Refuse(state.CertificateRefused, "request other names; chancery cluster show lists the reserved ones", "%v: nothing was signed", err)
 	}
-	if err := checkKeyAge(m.View, profile, j.draft); err != nil {
+	if err := checkKeyAge(m.View, j.Caller.Principal, profile, j.draft); err != nil {
 		return nil, err
 	}
 	if isCA {

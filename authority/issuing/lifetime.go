@@ -2,6 +2,8 @@ package issuing
 
 import (
 	"crypto/x509"
+	"encoding/hex"
+	"fmt"
 	"slices"
 
 	"github.com/chancery-project/chancery/authority"
@@ -87,7 +89,7 @@ func expiresWithCA(v *state.View, kid string, serial lifecycle.Serial, notAfter 
 }
 
 // checkKeyAge refuses a certificate that would keep its key in use for longer than the profile allows.
-func checkKeyAge(v *state.View, p *pki.Profile, d *pki.Draft) error {
+func checkKeyAge(v *state.View, requester string, p *pki.Profile, d *pki.Draft) error {
 	if p.Terms.MaxKeyLifetime == 0 {
 		return nil
 	}
@@ -95,7 +97,27 @@ func checkKeyAge(v *state.View, p *pki.Profile, d *pki.Draft) error {
 	if err != nil || !p.Terms.KeyTooOld(since, d.NotAfter) {
 		return err
 	}
+	// Clients erase the key after KeyTooOld.
+	if err := checkKeyReplaceable(v, requester, hex.EncodeToString(d.SPKIHash[:]), "the key has reached max_key_lifetime of profile "+p.Name); err != nil {
+		return err
+	}
 	return authority.Refuse(state.KeyTooOld, "generate a new key, for example with chancery cert renew --new-key",
 		"the key was first certified at %s, and a certificate until %s would exceed max_key_lifetime = %s of profile %s: nothing was signed",
 		since, d.NotAfter, p.Terms.MaxKeyLifetime, p.Name)
+}
+
+// checkKeyReplaceable refuses to replace a key with which a principal logs in. cause says what calls
+// for the new key.
+func checkKeyReplaceable(v *state.View, requester, spkiHash, cause string) error {
+	p := v.PrincipalByCert(spkiHash)
+	if p == nil || p.RevokedAt != 0 {
+		return nil
+	}
+	// A team lead can register any public key, and must not stop the renewals of other teams that way.
+	if p.Team != "" && !lifecycle.MatchGlob(p.Team, requester) {
+		return nil
+	}
+	return authority.Refuse(state.CertificateRefused,
+		fmt.Sprintf("issue a certificate to new files with chancery cert issue, then run chancery principal grant %s --cert-of NEW and chancery principal ungrant %[1]s --cert-of OLD", p.Name),
+		"%s, but %s logs in with this key, and a new one would not be registered: nothing was signed", cause, p.Name)
 }

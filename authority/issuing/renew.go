@@ -31,6 +31,8 @@ type Renewal struct {
 	// Authenticate returns the caller. It is called only if the certificate is a person's, one of its
 	// sources is compromised or its profile uses claims, and may be nil.
 	Authenticate func() (authority.Caller, error)
+
+	DiscardsKey bool // the caller will erase the key of the old certificate
 }
 
 // maxProofAge is the largest difference between the time in a proof and this node's clock.
@@ -55,6 +57,9 @@ func (s *Service) Renew(ctx context.Context, r Renewal) (is *Issued, err error) 
 		return nil, err
 	}
 	defer func() { s.count(string(old.Issuer), old.Profile, is, err) }()
+	if err := r.checkDiscardedKey(v, old.Requester, cert); err != nil {
+		return nil, err
+	}
 	order := Order{Caller: authority.Caller{Principal: old.Requester, Remote: r.Remote}, RequestID: r.RequestID, ReceivedAt: r.ReceivedAt,
 		Issuer: string(old.Issuer), Profile: old.Profile, CSR: r.CSR, TTL: r.TTL, Replaces: &r.Serial}
 	if order.lifetime, err = storedLifetime(v, old); err != nil {
@@ -212,6 +217,13 @@ func revocationOf(v *state.View, row *lifecycle.Certificate) (*lifecycle.CertRev
 		return nil, err
 	}
 	return &r.CertRevocation, nil
+}
+
+func (r *Renewal) checkDiscardedKey(v *state.View, requester string, old *x509.Certificate) error {
+	if !r.DiscardsKey {
+		return nil
+	}
+	return checkKeyReplaceable(v, requester, authority.SPKIHash(old.RawSubjectPublicKeyInfo), "the renewal would erase the certificate's key")
 }
 
 // checkFresh checks that the proof is recent.

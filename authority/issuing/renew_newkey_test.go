@@ -7,6 +7,7 @@ import (
 
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
@@ -50,6 +51,45 @@ func TestMaxKeyLifetime(t *testing.T) {
 	cert, key = f.rekey(t, cert, key)
 	if _, err := f.renewWithKey(t, cert, key); err != nil {
 		t.Errorf("renew the new key: %v", err)
+	}
+}
+
+func TestKeyOfPrincipalIsNotDiscarded(t *testing.T) {
+	f, key := build(t), newKey(t)
+	f.keep()
+	cert := f.mustIssue(f.order(key, "a.test"))
+	rekey := func(discard bool) error {
+		r := Renewal{Serial: cert.Serial, CSR: csr(t, newKey(t)), At: f.ledger.Clock().At(), RequestID: newID(f), DiscardsKey: discard}
+		r.Proof = prove(t, f, &r, key)
+		_, err := f.service.Renew(ctx, r)
+		return err
+	}
+	f.ledger.Must(t, &command.AddPrincipal{Principal: command.PrincipalRecord{Name: "ops", Kind: lifecycle.Person, Certs: []string{ledgertest.KeyHash(key)}}})
+	code(t, rekey(true), "certificate_refused")
+	if err := rekey(false); err != nil {
+		t.Errorf("a caller who keeps the old key: %v", err)
+	}
+
+	// After key_too_old, cert renew and cert issue --daemon would replace the key.
+	f.limitKeyLifetime(t, lifecycle.Minute)
+	_, err := f.renewWithKey(t, cert, key)
+	code(t, err, "certificate_refused")
+	_, err = f.service.Issue(ctx, f.order(key, "a.test"))
+	code(t, err, "certificate_refused")
+
+	f.ledger.Must(t, &command.RevokePrincipal{Name: "ops"})
+	if err := rekey(true); err != nil {
+		t.Errorf("after the principal was revoked: %v", err)
+	}
+
+	f.ledger.Must(t, &command.AddPrincipal{Principal: command.PrincipalRecord{Name: "lead", Kind: lifecycle.Person, Grants: []lifecycle.Grant{{Role: lifecycle.Admin, Keys: "pay-*"}}}})
+	byLead := f.ledger.Command(&command.AddPrincipal{Principal: command.PrincipalRecord{Name: "pay-x", Kind: lifecycle.Service, Certs: []string{ledgertest.KeyHash(key)}}})
+	byLead.Header.Actor = "lead"
+	if o, err := f.ledger.Propose(ctx, byLead); err != nil || !o.OK() {
+		t.Fatal(o.Err(), err)
+	}
+	if err := rekey(true); err != nil {
+		t.Errorf("after another team registered the key: %v", err)
 	}
 }
 

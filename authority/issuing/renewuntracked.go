@@ -29,6 +29,9 @@ func (s *Service) RenewUntracked(ctx context.Context, r UntrackedRenewal) (*Issu
 	if err := r.check(v, s.now()); err != nil {
 		return nil, err
 	}
+	if err := r.checkDiscardedKey(v, r.Caller.Principal, r.Old.Cert); err != nil {
+		return nil, err
+	}
 	csr, err := pki.ParseCSR(r.CSR)
 	if err != nil {
 		return nil, authority.Refuse(state.Invalid, "", "%v", err)

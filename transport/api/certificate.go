@@ -68,7 +68,7 @@ func (c *call) renewCertificate(in *wire.RenewCertificate) (any, error) {
 		return nil, wire.Errorf(wire.Invalid, "%v", err)
 	}
 	is, err := service.Renew(c.r.Context(), issuing.Renewal{Serial: serial, CSR: []byte(in.CSR), Proof: in.Proof, At: in.At.Instant(), RequestID: c.requestID,
-		TTL: in.TTL, ReceivedAt: service.Elapsed(), Remote: c.r.RemoteAddr, Authenticate: c.identifyRenewer})
+		TTL: in.TTL, ReceivedAt: service.Elapsed(), Remote: c.r.RemoteAddr, Authenticate: c.identifyRenewer, DiscardsKey: in.DiscardsKey})
 	if err != nil {
 		return nil, c.limitFailedProofs(err)
 	}

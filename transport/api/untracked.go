@@ -54,7 +54,7 @@ func (c *call) identifyCertificate(text string) (p authority.PresentedCertificat
 // renewPresented renews a certificate without a row. Unlike other renewals, it needs a caller.
 func (c *call) renewPresented(service *issuing.Service, in *wire.RenewCertificate) (any, error) {
 	r := issuing.UntrackedRenewal{Profile: in.Profile, Renewal: issuing.Renewal{CSR: []byte(in.CSR), Proof: in.Proof, At: in.At.Instant(),
-		RequestID: c.requestID, TTL: in.TTL, ReceivedAt: service.Elapsed()}}
+		RequestID: c.requestID, TTL: in.TTL, ReceivedAt: service.Elapsed(), DiscardsKey: in.DiscardsKey}}
 	err := c.identify(transport.AddressOf(c.r.RemoteAddr))
 	if errors.Is(err, authority.ErrUnauthenticated) {
 		return nil, wire.Errorf(wire.Unauthenticated, "%s", issuing.UntrackedRenewalRule).WithHint("run chancery cert renew again with that caller's credentials")

@@ -20,6 +20,7 @@ import (
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/cmd/internal/keyfile"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -41,7 +42,7 @@ func newCmdCertRenew() *cmdutil.Command {
 
 			With --new-key, or once the key has reached the profile's max_key_lifetime, the command
 			also replaces the private key. The key and the certificate change together, even if the
-			command is interrupted.
+			command is interrupted. It refuses to replace a key with which a principal logs in.
 
 			The cluster has no record of some certificates. This can happen after a restore or a CA
 			import, or if the profile has store = false. To renew such a certificate, you must also
@@ -269,7 +270,17 @@ func successor(s *cmdutil.Session, ctx context.Context, cert *x509.Certificate, 
 	if err != nil {
 		return nil, err
 	}
-	in := wire.RenewCertificate{CSR: string(csr), At: wire.Time(at), Proof: proof, TTL: ttl}
+	in := wire.RenewCertificate{CSR: string(csr), At: wire.Time(at), Proof: proof, TTL: ttl, DiscardsKey: !keyfile.SameKey(key.Public(), next.Public())}
+	issued, err := sendRenewal(s, ctx, c, cert, in, id)
+	if refused, ok := errors.AsType[*wire.Error](err); ok && in.DiscardsKey && refused.MayNeedNewerServer() {
+		in.DiscardsKey = false // older nodes reject the field
+		return sendRenewal(s, ctx, c, cert, in, id)
+	}
+	return issued, err
+}
+
+// sendRenewal adds the certificate to the request if the cluster has no record of it.
+func sendRenewal(s *cmdutil.Session, ctx context.Context, c *client.Client, cert *x509.Certificate, in wire.RenewCertificate, id string) (*wire.IssuedCertificate, error) {
 	if serial, ok := lifecycle.SerialOf(cert.SerialNumber.Bytes()); ok {
 		issued, err := c.RenewCertificate(ctx, serial.String(), in, client.WithRequestID(id))
 		if wire.CodeOf(err) != wire.CertificateNotFound {
