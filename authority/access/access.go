@@ -96,5 +96,8 @@ func WhyNotSign(r *state.SigningRight, key lifecycle.KeyID) string {
 	if d := DecideSign(r.Caller, key, r.Key); !d.Allowed {
 		return d.Why
 	}
+	if r.Denial != "" {
+		return r.Denial
+	}
 	return "the token was revoked, or has expired"
 }

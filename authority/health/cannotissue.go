@@ -44,17 +44,18 @@ func (c Cluster) certificateDefect(is *lifecycle.Issuer, i *lifecycle.Instance) 
 		}
 		return fmt.Sprintf("%s has not signed its CA certificate", is.Parent), c.certifyHint(is)
 	}
-	for _, link := range Chain(c.View, ca) {
-		switch revoked := c.DistrustedAt(link) != 0; {
-		case revoked && link.Revocation != nil && link.Revocation.Reason == lifecycle.CertificateHold && link.ParentKID == "":
-			return fmt.Sprintf("the CA certificate of %s is on hold", link.Issuer), hint.ReleaseExternal(link.Issuer)
-		case revoked && link.Revocation != nil && link.Revocation.Reason == lifecycle.CertificateHold:
-			return fmt.Sprintf("the CA certificate of %s is on hold", link.Issuer), fmt.Sprintf("chancery cert release %x --ca-cert", link.Serial)
-		case revoked && link == ca:
+	if revoked := c.View.RevokedInChain(ca); revoked != nil {
+		link := revoked.CA
+		switch held := link.Revocation != nil && link.Revocation.Reason == lifecycle.CertificateHold; {
+		case held:
+			return fmt.Sprintf("the CA certificate of %s is on hold", link.Issuer), hint.Release(link)
+		case link == ca:
 			return "its CA certificate is revoked", hint.Successor(c.View, is.Name)
-		case revoked:
-			return fmt.Sprintf("%s, a CA in its chain, is revoked", link.Issuer), c.certifyHint(is)
-		case c.Now > link.NotAfter:
+		}
+		return fmt.Sprintf("%s, a CA in its chain, is revoked", link.Issuer), c.certifyHint(is)
+	}
+	for _, link := range Chain(c.View, ca) {
+		if c.Now > link.NotAfter {
 			return fmt.Sprintf("the CA certificate of %s expired at %s", link.Issuer, link.NotAfter), c.certifyHint(is)
 		}
 	}

@@ -46,10 +46,8 @@ func unverifiable(ca *lifecycle.CACert, d *Deadline, hint string) Problem {
 }
 
 func (c Cluster) revokedLink(ca *lifecycle.CACert) *Deadline {
-	for _, link := range Chain(c.View, ca) {
-		if c.DistrustedAt(link) != 0 {
-			return c.deadline(link)
-		}
+	if revoked := c.View.RevokedInChain(ca); revoked != nil {
+		return c.deadline(revoked.CA)
 	}
 	return nil
 }

@@ -186,20 +186,7 @@ func (c Cluster) deadline(ca *lifecycle.CACert) *Deadline {
 
 // DistrustedAt returns when a CA certificate or its key was revoked, or 0 if it is trusted.
 func (c Cluster) DistrustedAt(ca *lifecycle.CACert) lifecycle.Instant {
-	if r := c.View.CACompromise(ca); r != nil {
-		return r.At
-	}
-	if ca.Revocation != nil {
-		return ca.Revocation.At
-	}
-	switch ver := c.View.Version(ca.Issuer, ca.Version); {
-	case ver == nil || !ver.Distrusts():
-		return 0
-	case ver.Revocation != nil:
-		return ver.Revocation.At
-	default:
-		return ver.SinceAt
-	}
+	return c.View.CADistrustedAt(ca)
 }
 
 // Window is the period in which a certificate should be renewed.

@@ -45,7 +45,7 @@ func needsCertificate(v *state.View, have *lifecycle.InstanceCertificate, parent
 		return false
 	}
 	ca := v.CACertByKID(have.IssuerKID)
-	return ca == nil || ca.Revocation != nil || now > have.NotBefore+(have.NotAfter-have.NotBefore)/2 && parent.NotAfter > have.NotAfter
+	return ca == nil || v.RevokedInChain(ca) != nil || now > have.NotBefore+(have.NotAfter-have.NotBefore)/2 && parent.NotAfter > have.NotAfter
 }
 
 // issueInstance makes the certificate of an instance.

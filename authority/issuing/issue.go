@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/chancery-project/chancery/authority"
@@ -39,7 +40,12 @@ type Order struct {
 	Subject    []string               // attributes that the certificate must have, as TYPE=VALUE
 	Policies   []string               // OIDs that it must have
 
-	lifetime keptLifetime // replaces the profile's default
+	lifetime keptLifetime           // replaces the profile's default
+	renews   *lifecycle.Certificate // its key is the requester's only credential
+}
+
+func (o *Order) signingRequest() signing.Request {
+	return signing.Request{Caller: o.Caller, ID: o.RequestID, Key: o.Issuer, ReceivedAt: o.ReceivedAt, Renews: o.renews}
 }
 
 // ttlFrom returns the requested lifetime of a certificate that is issued now.
@@ -195,18 +201,18 @@ func (s *Service) activeVersion(issuer string) uint64 {
 // issuance is the state of one request for a certificate.
 type issuance struct {
 	Order
-	request       *pki.Request
-	digest        []byte
-	verb          string
-	byCertificate bool          // the requester proved to hold the key of the certificate to renew
-	ssh           *SSHOrder     // nil = X.509
-	announced     bool          // the log learns of it before it is signed
-	unstored      *unstoredCert // nil = the log records it
+	request   *pki.Request
+	digest    []byte
+	verb      string
+	ssh       *SSHOrder     // nil = X.509
+	announced bool          // the log learns of it before it is signed
+	unstored  *unstoredCert // nil = the log records it
 
-	draft *pki.Draft
-	item  command.IssueItem
-	ca    *lifecycle.CACert
-	der   []byte
+	draft    *pki.Draft
+	item     command.IssueItem
+	ca       *lifecycle.CACert
+	der      []byte
+	admitted *state.View // in which a caller's request was admitted and drafted
 }
 
 func (s *Service) issue(ctx context.Context, j *issuance) (*Issued, error) {
@@ -217,11 +223,13 @@ func (s *Service) issue(ctx context.Context, j *issuance) (*Issued, error) {
 	if j.skipsLog(s.Ledger.View()) {
 		j.unstored = new(unstoredCert)
 	}
-	req := signing.Request{Caller: j.Caller, ID: j.RequestID, Key: j.Issuer, ReceivedAt: j.ReceivedAt}
-	sig, err := s.sign(ctx, j, signing.Structure{Verb: j.verb, Purpose: purpose, Make: func(m signing.Authorization) ([]byte, error) { return draft(m, j) }},
-		func(st signing.Structure) (signing.Signature, error) {
-			return s.Signer.SignStructure(ctx, req, st)
-		})
+	st := signing.Structure{Verb: j.verb, Purpose: purpose, CheckRelease: j.checkRelease, Make: func(m signing.Authorization) ([]byte, error) {
+		j.admitted = m.View
+		return draft(m, j)
+	}}
+	sig, err := s.sign(ctx, j, st, func(st signing.Structure) (signing.Signature, error) {
+		return s.Signer.SignStructure(ctx, j.signingRequest(), st)
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -241,9 +249,6 @@ func (s *Service) draft(m signing.Authorization, j *issuance) ([]byte, error) {
 	j.ca = m.View.CACert(m.Key.ID, m.Version.Number, m.Instance.Node)
 	if j.ca == nil {
 		return nil, noCACertificate(m.View, m.Key.ID)
-	}
-	if err := checkIssuerNotRevoked(m.View, j.ca); err != nil {
-		return nil, err
 	}
 	ca, err := s.prepareCA(m.View, j.ca)
 	if err != nil {
@@ -297,7 +302,7 @@ func (j *issuance) announcement(m signing.Authorization, profile *pki.Profile, n
 		ProfileHash: profile.Hash[:], TBSHash: d.TBSHash[:], SPKIHash: d.SPKIHash[:], Subject: d.Subject, DNS: d.Names.DNS, IPs: d.Names.IPs,
 		URIs: d.Names.URIs, Emails: d.Names.Emails, Logins: d.Logins, Hosts: d.Hosts, NotBefore: d.NotBefore, NotAfter: d.NotAfter, DeadlineAt: now.Add(intentLife),
 		Requester: j.Caller.Principal, Person: j.Caller.Person, TokenID: j.Caller.TokenID, Admission: j.Caller.Admission, RequestID: j.RequestID, RequestDigest: j.digest,
-		Replaces: j.Replaces, ByCertificate: j.byCertificate, DN: d.DN, UPNs: d.Names.UPNs, CA: d.IsCA}
+		Replaces: j.Replaces, ByCertificate: j.renews != nil, DN: d.DN, UPNs: d.Names.UPNs, CA: d.IsCA}
 }
 
 // requester returns a principal and its roles on the issuer, for the profile's rules.
@@ -313,6 +318,22 @@ func requester(v *state.View, issuer lifecycle.KeyID, name string) pki.Requester
 		}
 	}
 	return r
+}
+
+// checkRolesKept withholds a stored certificate if its requester has lost a role on the issuer since the
+// draft. The roles selected the profile's rule for names, which Apply does not evaluate.
+func (j *issuance) checkRolesKept(v *state.View) error {
+	name := j.Caller.Principal
+	if j.admitted == nil || v.Principal(name) == j.admitted.Principal(name) {
+		return nil
+	}
+	kept := requester(v, j.item.Issuer, name).Roles
+	for _, role := range requester(j.admitted, j.item.Issuer, name).Roles {
+		if !slices.Contains(kept, role) {
+			return authority.Refuse(state.Denied, "chancery principal show "+name, "%s lost the role %s during the request: the certificate was not released", name, role)
+		}
+	}
+	return nil
 }
 
 // callerRequester is requester with the claims of the caller's token. A team's service account has none,
@@ -391,6 +412,9 @@ func (s *Service) sign(ctx context.Context, j *issuance, st signing.Structure, d
 		if j.unstored != nil {
 			return 0, s.assembleUnstored(j, sig)
 		}
+		if err := j.checkRolesKept(s.Ledger.View()); err != nil {
+			return 0, err
+		}
 		return s.recordOne(ctx, j, sig)
 	}
 	if j.announced = mustAnnounce(s.Ledger.View(), lifecycle.KeyID(j.Issuer), j.Profile); j.announced {
@@ -414,7 +438,6 @@ func (s *Service) sign(ctx context.Context, j *issuance, st signing.Structure, d
 		}
 		return tbs, s.checkIssue(m.View, &j.item)
 	}
-	st.CheckRelease = j.checkRelease
 	st.Detail = func() string {
 		if j.unstored != nil {
 			return j.unstored.detail
@@ -430,7 +453,8 @@ func (s *Service) sign(ctx context.Context, j *issuance, st signing.Structure, d
 	return sig, err
 }
 
-// replay finds the certificate of an earlier request with the same id.
+// replay finds the certificate of an earlier request with the same id. It refuses a caller who has
+// lost the right since, because the release check may have withheld that certificate.
 func (s *Service) replay(order *Order, digest [32]byte) (*Issued, error) {
 	v := s.Ledger.View()
 	serial, before, ok, err := v.RequestedCertificate(order.Caller.Principal, order.RequestID)
@@ -440,7 +464,8 @@ func (s *Service) replay(order *Order, digest [32]byte) (*Issued, error) {
 	if !bytes.Equal(before, digest[:]) {
 		return nil, authority.Refuse(state.RequestIDReused, "use a new request id", "request id %s was used for another certificate (digest %s)", order.RequestID, hex.EncodeToString(before[:4]))
 	}
-	if c, err := v.Certificate(serial); err != nil || c != nil && c.Revocation != nil && c.Revocation.Unrecorded {
+	c, err := v.Certificate(serial)
+	if err != nil || c != nil && c.Revocation != nil && c.Revocation.Unrecorded {
 		return nil, err // the earlier certificate was never given out, so a new one may be made
 	}
 	done, err := Find(v, serial)
@@ -451,8 +476,28 @@ func (s *Service) replay(order *Order, digest [32]byte) (*Issued, error) {
 		return nil, authority.Refuse(state.NotRecorded, "wait, or ask again with a new request id: whatever was signed is revoked by then",
 			"certificate %s was announced for this request and is not recorded yet", serial)
 	}
+	if err := s.Signer.CheckCaller(order.signingRequest()); err != nil {
+		return nil, err
+	}
+	if name := stoppedSigner(v, c); name != "" {
+		return nil, authority.Refuse(state.CertificateRefused, "retry with a new request ID",
+			"certificate %s was issued for this request, but %s has since been revoked or suspended", serial, name)
+	}
 	done.Replayed = true
 	return done, nil
+}
+
+// stoppedSigner returns the name of a revoked CA above a certificate, or of its own CA key if that is
+// revoked or suspended. Otherwise it returns "".
+func stoppedSigner(v *state.View, c *lifecycle.Certificate) lifecycle.KeyID {
+	if revoked := v.RevokedInChain(v.CACertByKID(c.IssuerKID)); revoked != nil {
+		return revoked.CA.Issuer
+	}
+	version, instance := v.VersionByKID(c.IssuerKID), v.InstanceByKID(c.IssuerKID, c.Node)
+	if version != nil && (version.Revocation != nil || version.State == lifecycle.Suspended) || instance != nil && instance.Revocation != nil {
+		return c.Issuer
+	}
+	return ""
 }
 
 // Find returns a recorded certificate with its chain, or nil if there is none. It refuses

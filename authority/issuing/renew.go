@@ -71,44 +71,59 @@ func (s *Service) Renew(ctx context.Context, r Renewal) (is *Issued, err error) 
 		return nil, authority.Refuse(state.Invalid, "chancery cert renew makes one", "%v", err)
 	}
 	req := csr.Renewing(cert, true)
-	if done, err := s.replay(&order, digest); done != nil || err != nil {
-		return done.withWarnings(req, csr), err
-	}
 	is, err = s.issueSuccessor(ctx, &r, old, issuance{Order: order, request: req, digest: digest[:], verb: "cert.renew"})
 	return is.withWarnings(req, csr), err
 }
 
-// issueSuccessor issues base as the successor of old. The key of old authorizes it, unless a source
-// of old or its profile requires the requester's credential.
+// issueSuccessor issues base as the successor of old, or returns the certificate of an earlier attempt.
 func (s *Service) issueSuccessor(ctx context.Context, r *Renewal, old *lifecycle.Certificate, base issuance) (*Issued, error) {
-	base.byCertificate = true
-	return s.retryAfterRotation(&base.Order, [sha256.Size]byte(base.digest), func(version uint64) (*Issued, error) {
+	digest, checked := [sha256.Size]byte(base.digest), s.activeVersion(base.Issuer)
+	outage, denied := s.chooseCredential(r, old, checked, &base.Order)
+	if denied == nil {
+		if done, err := s.replay(&base.Order, digest); done != nil || err != nil {
+			return done, err
+		}
+	}
+	return s.retryAfterRotation(&base.Order, digest, func(version uint64) (*Issued, error) {
 		if version == 0 {
 			return nil, authority.Refuse(state.NoActiveVersion, "chancery key show "+string(old.Issuer), "issuer %s signs nothing now", old.Issuer)
 		}
-		j := new(base) // each attempt has its own draft
-		why, err := s.Ledger.View().RenewalNeedsCredentials(old, version)
-		if err != nil {
-			return nil, err
+		if version != checked {
+			checked = version
+			outage, denied = s.chooseCredential(r, old, version, &base.Order)
 		}
-		if why != "" {
-			caller, err := r.requester(old, why)
-			if err != nil {
-				return nil, err
-			}
-			j.Caller, j.byCertificate = caller, false
-			return s.issue(ctx, j)
+		if denied != nil {
+			return nil, denied
 		}
-		caller, outage := r.requesterWithClaims(s.Ledger.View(), old)
-		if caller != nil {
-			j.Caller, j.byCertificate = *caller, false
-		}
-		is, err := s.issue(ctx, j)
+		is, err := s.issue(ctx, new(base)) // each attempt has its own draft
 		if err != nil && outage != nil {
 			return nil, outage // with the claims, a retry may succeed
 		}
 		return is, err
 	})
+}
+
+// chooseCredential sets what authorizes the order: the key of old, unless a source of old or its
+// profile requires the requester's credential. outage is as in requesterWithClaims.
+func (s *Service) chooseCredential(r *Renewal, old *lifecycle.Certificate, version uint64, o *Order) (outage, err error) {
+	v := s.Ledger.View()
+	o.Caller, o.renews = authority.Caller{Principal: old.Requester, Remote: o.Caller.Remote}, old
+	why, err := v.RenewalNeedsCredentials(old, version)
+	if err != nil {
+		return nil, err
+	}
+	if why != "" {
+		caller, err := r.requester(old, why)
+		if err == nil {
+			o.Caller, o.renews = caller, nil
+		}
+		return nil, err
+	}
+	caller, outage := r.requesterWithClaims(v, old)
+	if caller != nil {
+		o.Caller, o.renews = *caller, nil
+	}
+	return outage, nil
 }
 
 // requester authenticates the caller, who must be the requester of old. why is the reason that the

@@ -55,9 +55,6 @@ func (s *Service) RenewSSH(ctx context.Context, in SSHRenewal) (is *Issued, err 
 	order := Order{Caller: authority.Caller{Principal: old.Requester, Remote: in.Remote}, RequestID: in.RequestID, ReceivedAt: in.ReceivedAt,
 		Issuer: string(old.Issuer), Profile: old.Profile, TTL: in.TTL, Replaces: &in.Serial, lifetime: keptLifetime{ttl: lifetimeFrom(old.Serial, old.NotAfter)}}
 	digest := order.digest()
-	if done, err := s.replay(&order, digest); done != nil || err != nil {
-		return done, err
-	}
 	return s.issueSuccessor(ctx, r, old, issuance{Order: order, digest: digest[:], verb: "ssh.renew", ssh: &SSHOrder{PublicKey: cert.Key, Hosts: old.Hosts}})
 }
 

@@ -30,11 +30,11 @@ func certifier(v *state.View, parent lifecycle.KeyID, subject *lifecycle.Instanc
 			}
 		}
 	}
-	rank := slices.Index(nodes, self)
-	if rank < 0 {
+	own, rank := v.CACert(parent, ca.Version, self), slices.Index(nodes, self)
+	if rank < 0 || v.RevokedInChain(own) != nil {
 		return nil, 0
 	}
-	return v.CACert(parent, ca.Version, self), rank
+	return own, rank
 }
 
 // taskID identifies a Task across passes.

@@ -27,31 +27,6 @@ func noCACertificate(v *state.View, id lifecycle.KeyID) error {
 	return authority.Refuse(state.NoCACertificate, next, "this node's instance of %s has no CA certificate yet%s", id, from)
 }
 
-// checkIssuerNotRevoked returns a permanent error if ca and the CA certificates of all other signers
-// are revoked. Otherwise Apply rejects a revoked ca with a code that sends the client to another node.
-func checkIssuerNotRevoked(v *state.View, ca *lifecycle.CACert) error {
-	r := ca.Revocation
-	if r == nil {
-		return nil
-	}
-	for _, i := range v.Instances(ca.Issuer, ca.Version) {
-		if n := v.Node(i.Node); n == nil || !n.Signs() || !i.MaySign(v.Version(ca.Issuer, ca.Version)) {
-			continue
-		}
-		if other := v.CACertByKID(i.KID); other == nil || other.Revocation == nil {
-			return nil
-		}
-	}
-	code, next := state.KeyRevoked, "chancery key rotate "+string(ca.Issuer)
-	if r.Reason == lifecycle.CertificateHold {
-		code, next = state.KeySuspended, "chancery cert release FILE --ca-cert"
-		if ca.ParentKID == "" {
-			next = hint.ReleaseExternal(ca.Issuer)
-		}
-	}
-	return authority.Refuse(code, next, "%s cannot issue: its CA certificate has been on the CRL since %s (%s)", ca.Issuer, r.At, r.Reason)
-}
-
 // signersOf names the nodes whose instances of a key may sign.
 func signersOf(v *state.View, id lifecycle.KeyID) (names []string) {
 	k := v.Key(id)

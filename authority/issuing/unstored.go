@@ -134,11 +134,13 @@ func (s *Service) assembleUnstored(j *issuance, sig []byte) (err error) {
 	return err
 }
 
-// checkRelease extends the signer's release check. Revoking the CA certificate, reporting the
-// subject's key as compromised and enabling strict issuance all change LastWithdrawal.
+// checkRelease extends the signer's release check. For an unstored certificate, reporting the
+// subject's key as compromised and enabling strict issuance both change LastWithdrawal.
 func (j *issuance) checkRelease(v *state.View) error {
 	switch {
-	case j.unstored == nil || v == j.unstored.checked:
+	case j.unstored == nil:
+		return j.checkRolesKept(v)
+	case v == j.unstored.checked:
 		return nil
 	case v.LastWithdrawal() != j.unstored.checked.LastWithdrawal():
 		return changedWhileSigning("the cluster's revocations")

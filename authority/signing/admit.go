@@ -77,12 +77,27 @@ func (s *Signer) checkAge(j *job) (now time.Duration, err error) {
 	return now, nil
 }
 
+func (s *Signer) rightOf(v *state.View, r *Request) state.SigningRight {
+	return v.RightToSign(state.SigningRequest{Use: r.use, Node: s.Ledger.NodeID(), Key: lifecycle.KeyID(r.Key), Version: r.version,
+		Itself: r.use != state.ForCaller && r.needs == "", Principal: r.Caller.Principal, TokenID: r.Caller.TokenID, KeyHash: r.Caller.KeyHash,
+		Admission: r.Caller.Admission, Person: r.Caller.Person, Renews: r.Renews})
+}
+
+// CheckCaller returns an error if the caller may no longer get a signature of the key from any node.
+// It is the release check for a certificate that an earlier attempt has signed and recorded.
+func (s *Signer) CheckCaller(r Request) error {
+	v := s.Ledger.View()
+	if right := s.rightOf(v, &r); right.Lacks&state.OfCaller != 0 {
+		return s.refused(r, s.whyNot(v, &r, &right))
+	}
+	return nil
+}
+
 // checkRight checks the right to sign in the state, and then what only this machine knows:
 // its own seals, and whether it can use the instance.
 func (s *Signer) checkRight(v *state.View, r Request) (state.SigningRight, error) {
 	id := lifecycle.KeyID(r.Key)
-	right := v.RightToSign(state.SigningRequest{Use: r.use, Node: s.Ledger.NodeID(), Key: id, Version: r.version,
-		Itself: r.use != state.ForCaller && r.needs == "", Principal: r.Caller.Principal, TokenID: r.Caller.TokenID, KeyHash: r.Caller.KeyHash, Admission: r.Caller.Admission})
+	right := s.rightOf(v, &r)
 	if r.needs != "" {
 		if d := access.Decide(right.Caller, r.needs, id); !d.Allowed {
 			return right, &authority.Denied{Why: d.Why}

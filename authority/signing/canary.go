@@ -190,6 +190,9 @@ func (s *Signer) checkCanaryRight(v *state.View, c Canary) (r state.SigningRight
 	if con == nil || con.RetiredAt != 0 || !con.Lists(c.Key) {
 		return r, &authority.Denied{Why: fmt.Sprintf("%s is no consumer of key %s: it gets no canaries of it", c.Consumer, c.Key)}
 	}
+	if v.RightToSign(state.SigningRequest{Use: state.BeforeActive, Key: c.Key, Principal: c.Consumer}).Lacks&state.OfCaller != 0 {
+		return r, &authority.Denied{Why: fmt.Sprintf("the principal of consumer %s was revoked", c.Consumer)}
+	}
 	if r.Version = v.VersionByKID(c.KID); r.Version == nil || r.Version.Key != c.Key {
 		return r, authority.Refuse(state.UnknownKID, "chancery key show "+string(c.Key), "kid %.60q is none of key %s", c.KID, c.Key)
 	}

@@ -103,6 +103,9 @@ type Request struct {
 	Key        string        // name
 	ReceivedAt time.Duration // reading of Config.Elapsed when the request arrived
 
+	// Renews is the certificate whose key authenticated the request, if it has no other credential.
+	Renews *lifecycle.Certificate
+
 	use     state.Use
 	version uint64      // to sign with; 0 = the active one
 	needs   access.Verb // that a caller needs for state.BeforeActive; "" = the node itself asks

@@ -2,6 +2,7 @@ package signing
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/chancery-project/chancery/authority"
@@ -21,6 +22,8 @@ func (s *Signer) whyNot(v *state.View, r *Request, right *state.SigningRight) er
 	switch lacks := right.Lacks; {
 	case lacks&state.OfCaller == state.LacksAdmission:
 		return authority.Refuse(state.Conflict, "send the request again", "a credential of %s, or its identity provider, has changed since the request was let in: nothing was released", r.Caller.Principal)
+	case lacks&state.OfCaller == state.LacksToken && r.Renews != nil: // its proof was valid, so this is no failed authentication
+		return authority.Refuse(state.Denied, "chancery cert show "+r.Renews.Serial.String(), "%s", right.Denial)
 	case lacks&state.OfCaller != 0:
 		return &authority.Denied{Why: access.WhyNotSign(right, id)}
 	case lacks&state.LacksKey != 0:
@@ -41,10 +44,48 @@ func (s *Signer) whyNot(v *state.View, r *Request, right *state.SigningRight) er
 	if err := s.checkSeal(n, id); err != nil {
 		return err
 	}
-	if right.Lacks == state.LacksCertificate {
+	if right.Lacks == state.LacksChain {
+		return whyNotBelow(v, r, right)
+	}
+	if right.Lacks&^state.LacksChain == state.LacksCertificate {
 		return authority.Refuse(state.InstanceNotHere, "try another node", "the instance of %s version %d on %s has no valid certificate", id, right.Version.Number, n.Name)
 	}
 	return whyNotHere(v, right.Key, right.Version, right.Instance, n)
+}
+
+// whyNotBelow explains a revoked chain. The error is permanent unless another node can sign, or the
+// cluster is about to replace the chain.
+func whyNotBelow(v *state.View, r *Request, right *state.SigningRight) error {
+	id, link := right.Key.ID, right.RevokedCA.CA
+	if r.use == state.ForAnybody {
+		return authority.Refuse(state.InstanceNotHere, "try another node; chancery status reports what the CA needs",
+			"the CA certificate of %s, above that of %s on this node, was revoked at %s", link.Issuer, id, right.RevokedCA.At)
+	}
+	cause := fmt.Sprintf("%s, a CA in its chain, was revoked at %s", link.Issuer, right.RevokedCA.At)
+	if rev := link.Revocation; rev != nil && link.Issuer == id {
+		cause = fmt.Sprintf("its CA certificate has been on the CRL since %s (%s)", rev.At, rev.Reason)
+	} else if rev != nil {
+		cause = fmt.Sprintf("the certificate of %s, a CA in its chain, has been on the CRL since %s (%s)", link.Issuer, rev.At, rev.Reason)
+	}
+	switch {
+	case hasValidChain(v, link.Issuer):
+		return authority.Refuse(state.NoCACertificate, "retry, or try another node; if the error persists, run chancery status", "%s cannot issue on this node: %s", id, cause)
+	case link.Revocation != nil && link.Revocation.Reason == lifecycle.CertificateHold:
+		return authority.Refuse(state.KeySuspended, hint.Release(link), "%s cannot issue: %s", id, cause)
+	case link.Issuer == id:
+		return authority.Refuse(state.KeyRevoked, "chancery key rotate "+string(id), "%s cannot issue: %s", id, cause)
+	}
+	return authority.Refuse(state.KeyRevoked, "chancery status reports how to replace "+string(link.Issuer), "%s cannot issue: %s", id, cause)
+}
+
+// hasValidChain reports whether a node can sign with an issuer's active version below no revoked CA,
+// or is only waiting for its CA certificate.
+func hasValidChain(v *state.View, issuer lifecycle.KeyID) bool {
+	active := v.Key(issuer).Active
+	return slices.ContainsFunc(v.Instances(issuer, active), func(i *lifecycle.Instance) bool {
+		n := v.Node(i.Node)
+		return n != nil && n.Signs() && i.MaySign(v.Version(issuer, active)) && v.RevokedInChain(v.CACertByKID(i.KID)) == nil
+	})
 }
 
 // whyNotActive explains why no node can sign with a key.

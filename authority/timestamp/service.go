@@ -16,7 +16,6 @@ import (
 	"github.com/chancery-project/chancery/authority/signing"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
-	"github.com/chancery-project/chancery/fsm/state"
 )
 
 // Anybody is the principal in the audit records of timestamps, because callers have no
@@ -125,10 +124,6 @@ func choosePolicy(k *lifecycle.Key, asked []byte) ([]byte, error) {
 func (s *Service) signerOf(a signing.Authorization, now time.Time) (*signer, error) {
 	i := a.Instance
 	ca := a.View.CACertByKID(i.Certificate.IssuerKID)
-	if ca != nil && ca.Revocation != nil { // verifiers refuse what is below it
-		return nil, authority.Refuse(state.InstanceNotHere, "ask another node, or again in a moment: this one gets another certificate by itself",
-			"the CA certificate above that of %s on this node was revoked at %s", i.Key, ca.Revocation.At)
-	}
 	if k := s.known.Load(); k != nil && k.instance == i && k.issuer == ca && now.Before(k.until) {
 		return &k.signer, nil
 	}

@@ -69,6 +69,9 @@ func (v *View) ParentCARevoked(ca *lifecycle.CACert) bool {
 	if above == nil || above.KID == ca.KID {
 		return false
 	}
+	if v.Cluster().Format >= command.Format7 { // a compromised instance counts too
+		return v.CADistrustedAt(above) != 0
+	}
 	ver := v.Version(above.Issuer, above.Version)
 	return above.Revocation != nil || ver == nil || ver.Distrusts()
 }
@@ -76,21 +79,21 @@ func (v *View) ParentCARevoked(ca *lifecycle.CACert) bool {
 // CACompromise says since when and why nothing that an instance has signed can be trusted:
 // its CA certificate, its version or the instance itself was revoked because of a
 // compromise. It returns nil if none is known. A revoked CA certificate further up does not
-// count, see ParentCARevoked.
-func (v *View) CACompromise(ca *lifecycle.CACert) *lifecycle.CertRevocation {
-	if r := ca.Revocation; r != nil && r.Reason.IsCompromise() {
-		return r
+// count, see RevokedInChain.
+func (r rows) CACompromise(ca *lifecycle.CACert) *lifecycle.CertRevocation {
+	if ca.Revocation != nil && ca.Revocation.Reason.IsCompromise() {
+		return ca.Revocation
 	}
 	var of []*lifecycle.Revocation // their revocation may be in the state before that of the CA certificate
-	if ver := v.Version(ca.Issuer, ca.Version); ver != nil {
+	if ver := r.Version(ca.Issuer, ca.Version); ver != nil {
 		of = append(of, ver.Revocation)
 	}
-	if i := v.Instance(ca.Issuer, ca.Version, v.caNode(ca.Issuer, ca.Version, ca.Node)); i != nil {
+	if i := r.Instance(ca.Issuer, ca.Version, r.caNode(ca.Issuer, ca.Version, ca.Node)); i != nil {
 		of = append(of, i.Revocation)
 	}
-	for _, r := range of {
-		if r != nil && r.Reason.IsCompromise() {
-			return &lifecycle.CertRevocation{Reason: r.Reason, At: r.At, By: r.By, Comment: r.Comment, Index: r.Index}
+	for _, rev := range of {
+		if rev != nil && rev.Reason.IsCompromise() {
+			return &lifecycle.CertRevocation{Reason: rev.Reason, At: rev.At, By: rev.By, Comment: rev.Comment, Index: rev.Index}
 		}
 	}
 	return nil

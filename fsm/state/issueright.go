@@ -158,8 +158,12 @@ func (x *tx) checkIssueRight(node *lifecycle.Node, version uint64, c *lifecycle.
 		return refuse(NodeNotFound, name, "no node has this id")
 	}
 	ours := strings.HasPrefix(c.Requester, nodeActor) // checkProfile allows it only the cluster's own profiles
-	r := SigningRequest{Node: node.ID, Key: c.Issuer, Version: version, KID: c.IssuerKID, Itself: ours || c.ByReplaced, Principal: c.Requester, TokenID: c.TokenID,
-		Admission: c.Admission}
+	r := SigningRequest{Node: node.ID, Key: c.Issuer, Version: version, KID: c.IssuerKID, Itself: ours, Principal: c.Requester, TokenID: c.TokenID,
+		Admission: c.Admission, Person: c.Person}
+	renewal := c.ByReplaced && (c.SSH() || !ours)
+	if renewal {
+		r.Itself, r.Renews = false, x.certificate(*c.Replaces)
+	}
 	if c.Profile == lifecycle.ProfileOCSP {
 		r.Use = ForNode
 	}
@@ -167,15 +171,24 @@ func (x *tx) checkIssueRight(node *lifecycle.Node, version uint64, c *lifecycle.
 	if o := x.refuseUse(&r, &right); !o.OK() {
 		return o
 	}
-	if x.PersonRevokedSince(c.Person, c.Admission) {
-		return refuse(Denied, c.Requester, "the logins of %s were revoked during the request", c.Person)
+	if right.personRevoked { // format 6 reports it before a defect of the CA
+		return refuse(Denied, c.Requester, "%s", right.Denial)
 	}
-	if c.SSH() {
-		if c.ByReplaced {
-			return x.checkRenewal(c, version)
+	if !c.SSH() {
+		if o := x.checkX509Right(node, version, c); !o.OK() {
+			return o
 		}
-		return refuseCaller(&r, &right)
 	}
+	if renewal {
+		return x.checkRenewal(c, r.Renews, &right)
+	}
+	return refuseCaller(&r, &right)
+}
+
+// checkX509Right checks the node's own CA certificate, and the kinds of certificates that are not for
+// every signer.
+func (x *tx) checkX509Right(node *lifecycle.Node, version uint64, c *lifecycle.Certificate) Outcome {
+	name := c.Serial.String()
 	switch ca := x.CACert(c.Issuer, version, node.ID); {
 	case ca == nil || ca.KID != c.IssuerKID:
 		return refuse(NoCACertificate, name, "the instance of node %s has no CA certificate", node.Name)
@@ -191,20 +204,14 @@ func (x *tx) checkIssueRight(node *lifecycle.Node, version uint64, c *lifecycle.
 		return o
 	}
 	if c.CA {
-		if o := x.checkSubordinateRight(c); !o.OK() {
-			return o
-		}
+		return x.checkSubordinateRight(c)
 	}
-	if c.ByReplaced && !ours {
-		return x.checkRenewal(c, version)
-	}
-	return refuseCaller(&r, &right)
+	return Outcome{}
 }
 
-// checkRenewal checks that the certificate to renew is valid and its requester is still
-// allowed.
-func (x *tx) checkRenewal(c *lifecycle.Certificate, version uint64) Outcome {
-	old := x.certificate(*c.Replaces)
+// checkRenewal checks that old, the certificate to renew, is valid, and that its requester has not
+// lost the right. old may be nil.
+func (x *tx) checkRenewal(c, old *lifecycle.Certificate, right *SigningRight) Outcome {
 	if old == nil || old.State != lifecycle.CertIssued || x.clock > old.NotAfter || old.Requester != c.Requester {
 		return refuse(Denied, c.Requester, "the certificate %s, which asks to be renewed, is none of %s that is valid", *c.Replaces, c.Requester)
 	}
@@ -213,26 +220,18 @@ func (x *tx) checkRenewal(c *lifecycle.Certificate, version uint64) Outcome {
 			return o
 		}
 	}
-	if p := get[lifecycle.Principal](x.hot, TablePrincipals, c.Requester); p != nil && p.RevokedAt != 0 {
+	switch {
+	case right.Lacks&LacksCaller != 0 && right.Caller != nil:
 		return refuse(Denied, c.Requester, "the principal was revoked")
-	}
-	if k := x.Key(c.Issuer); k == nil || !k.Policy.AllowsCaller(c.Requester) {
+	case right.Lacks&LacksPermission != 0:
 		return refuse(Denied, c.Requester, "the policy of %s does not name the principal among its callers", c.Issuer)
-	}
-	if p := x.principal(c.Requester); x.enforces(command.Format5) && (p == nil || !p.SignsWith(c.Issuer)) {
+	case right.Lacks&LacksRole != 0 && x.enforces(command.Format5):
 		return refuse(Denied, c.Requester, "renewal requires the signer role: chancery principal grant %s --role signer:%s", c.Requester, c.Issuer)
+	case right.Denial != "":
+		return refuse(Denied, c.Requester, "%s", right.Denial)
 	}
-	if why := x.renewalNeedsCredentials(x.cold, old, version); why != "" && x.enforces(command.Format6) {
-		return refuse(Denied, c.Requester, "%s: renew it with the credentials of %s", why, c.Requester)
-	}
-	if old.Account == "" { // always so before format 5
-		return Outcome{}
-	}
-	switch t := get[lifecycle.Token](x.hot, TableTokens, old.Account); {
-	case t == nil || t.RevokedAt != 0:
-		return refuse(Denied, c.Requester, "ACME account %s, which ordered the certificate, was revoked: order a new certificate", old.Account)
-	case t.Account.Unbound:
-		return refuse(Denied, c.Requester, "the certificate's names must be validated again: renew it with the ACME client")
+	if why := whyFirstKeyCompromised(x.cold, old); why != "" && x.enforces(command.Format6) {
+		return refuse(Denied, c.Requester, "%s", needsCredentials(old, why))
 	}
 	return Outcome{}
 }

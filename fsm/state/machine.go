@@ -215,6 +215,7 @@ func execute(x *tx, cmd *command.Command) Outcome {
 		return o
 	}
 	x.fenceUnstored()
+	x.fenceTimestamps()
 	x.storeStatement()
 	return o
 }

@@ -1,9 +1,11 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
@@ -11,28 +13,55 @@ import (
 // of its issuer, or "" if the certificate's sources allow it.
 func (v *View) RenewalNeedsCredentials(c *lifecycle.Certificate, version uint64) (why string, err error) {
 	err = v.cold(func(cold Reader) error {
-		why = v.renewalNeedsCredentials(cold, c, version)
+		why = cmp.Or(v.nodeTx().whyKeyCannotRenew(c, version), whyFirstKeyCompromised(cold, c))
 		return nil
 	})
 	return why, err
 }
 
-func (r rows) renewalNeedsCredentials(cold Reader, c *lifecycle.Certificate, version uint64) string {
-	if why := r.whySourcesCannotRenew(c); why != "" {
+// renewalDenial is the part of RightToSign for a caller whose only credential is the key of c. It
+// returns "" if that key is still enough.
+func (x *tx) renewalDenial(c *lifecycle.Certificate, version uint64) string {
+	if why := x.whyKeyCannotRenew(c, version); why != "" && x.enforces(command.Format6) {
+		return needsCredentials(c, why)
+	}
+	if c.Account == "" { // always so before format 5
+		return ""
+	}
+	switch t := get[lifecycle.Token](x.hot, TableTokens, c.Account); {
+	case t == nil || t.RevokedAt != 0:
+		return fmt.Sprintf("ACME account %s, which ordered the certificate, was revoked: order a new certificate", c.Account)
+	case t.Account.Unbound:
+		return "the certificate's names must be validated again: renew it with the ACME client"
+	}
+	return ""
+}
+
+func needsCredentials(c *lifecycle.Certificate, why string) string {
+	return why + ": renew it with the credentials of " + c.Requester
+}
+
+func (x *tx) whyKeyCannotRenew(c *lifecycle.Certificate, version uint64) string {
+	if why := x.whySourcesCannotRenew(c); why != "" {
 		return why
 	}
 	// A node with a copy of a shared key can record its certificates in any node's name. They stay
 	// under that version, so that replacing the key ends them.
-	if v := r.VersionByKID(c.IssuerKID); v != nil && v.Shared != nil && v.Number != version && r.sharedKeyLeaked(v) {
+	if v := x.VersionByKID(c.IssuerKID); v != nil && v.Shared != nil && v.Number != version && x.sharedKeyLeaked(v) {
 		return fmt.Sprintf("certificate %s was signed by %s, whose shared key is compromised", c.Serial, subject(v.Key, v.Number))
 	}
-	return whyFirstKeyCompromised(cold, c)
+	return ""
 }
 
-func (r rows) sharedKeyLeaked(v *lifecycle.Version) bool {
+// sharedKeyLeaked reports whether the key of a shared version may be in other hands. The report can
+// also come from the CA above it, such as an offline root.
+func (x *tx) sharedKeyLeaked(v *lifecycle.Version) bool {
+	if ca := x.CACert(v.Key, v.Number, ""); ca != nil && x.CACompromise(ca) != nil && x.enforces(command.Format7) {
+		return true
+	}
 	return v.Revocation != nil && v.Revocation.Reason.IsCompromise() || len(v.Shared.Exposed) > 0 ||
 		slices.ContainsFunc(v.Shared.Holders, func(id lifecycle.NodeID) bool {
-			n := r.Node(id)
+			n := x.Node(id)
 			return n != nil && n.Compromised
 		})
 }

@@ -2,6 +2,7 @@ package state
 
 import (
 	"bytes"
+	"fmt"
 
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -30,6 +31,8 @@ type SigningRequest struct {
 	TokenID   string // the caller's token; "" = another credential
 	KeyHash   []byte // of the key pair by which an ACME account asked; nil = it does not matter
 	Admission lifecycle.Admission
+	Person    lifecycle.PersonID     // who authenticated as Principal with single sign-on
+	Renews    *lifecycle.Certificate // its key is the caller's only credential; nil = another credential
 }
 
 // SigningRight is the answer to a SigningRequest. Lacks is 0 if the signature is allowed.
@@ -44,7 +47,12 @@ type SigningRight struct {
 	Node     *lifecycle.Node
 	Instance *lifecycle.Instance
 
-	ends lifecycle.Instant // expiry of the caller's token; 0 = never
+	RevokedCA *RevokedCA // set with LacksChain
+	Denial    string     // why a person's login or a certificate's key is no longer a credential
+
+	ends          lifecycle.Instant // expiry of the caller's token; 0 = never
+	personRevoked bool
+	otherRows     bool // the right also depends on rows that are not listed here, or on their absence
 }
 
 // Lack is a set of reasons against a signature.
@@ -52,7 +60,7 @@ type Lack uint16
 
 const (
 	LacksCaller       Lack = 1 << iota // the principal is unknown or revoked
-	LacksToken                         // the token is unknown, revoked, expired, unsigned or another principal's
+	LacksToken                         // the token is unknown, revoked, expired, unsigned or another principal's, or Denial is set
 	LacksRole                          // the caller is no signer of the key
 	LacksPermission                    // the key's policy names other callers
 	LacksKey                           // there is no such key
@@ -64,14 +72,23 @@ const (
 	LacksAdmission                     // the caller's credential must be checked again
 	LacksCertificate                   // the instance has no valid certificate, for a timestamp
 	LacksConfirmation                  // the key waits for the confirmation of a recovery
+	LacksChain                         // a CA above the certificate or timestamp is revoked
 
 	OfCaller = LacksCaller | LacksToken | LacksRole | LacksPermission | LacksAdmission
 )
 
 // RightToSign decides whether this state allows a signature. The signing node asks before
 // it uses the key and again before it releases the signature. Apply asks when it records a
-// signature.
-func (v *View) RightToSign(r SigningRequest) SigningRight { return v.tx().rightToSign(&r) }
+// signature or a certificate. It reads only hot rows, because fences wait for the release check.
+func (v *View) RightToSign(r SigningRequest) SigningRight { return v.nodeTx().rightToSign(&r) }
+
+// nodeTx returns a tx for a node's own decision, which enforces new restrictions before the format
+// is raised.
+func (v *View) nodeTx() *tx {
+	x := v.tx()
+	x.dryRun = true
+	return x
+}
 
 func (x *tx) rightToSign(r *SigningRequest) SigningRight {
 	s := SigningRight{Key: x.Key(r.Key), Node: x.Node(r.Node)}
@@ -97,6 +114,10 @@ func (x *tx) rightToSign(r *SigningRequest) SigningRight {
 		}
 		lacks(LacksAdmission, !x.admits(s.Caller, r.Admission))
 	}
+	s.otherRows = r.Person != "" || r.Renews != nil
+	if s.personRevoked = x.PersonRevokedSince(r.Person, r.Admission); s.personRevoked {
+		s.Lacks, s.Denial = s.Lacks|LacksToken, fmt.Sprintf("the logins of %s were revoked during the request", r.Person)
+	}
 	if !r.Itself && r.Use != BeforeActive {
 		lacks(LacksRole, s.Caller == nil || !s.Caller.SignsWith(r.Key))
 		lacks(LacksPermission, s.Key != nil && !s.Key.Policy.AllowsCaller(r.Principal))
@@ -113,6 +134,10 @@ func (x *tx) rightToSign(r *SigningRequest) SigningRight {
 	if number == 0 {
 		number = s.Key.Active
 	}
+	if r.Renews != nil && s.Denial == "" {
+		s.Denial = x.renewalDenial(r.Renews, number)
+		lacks(LacksToken, s.Denial != "")
+	}
 	if s.Version = x.Version(r.Key, number); s.Version == nil {
 		s.Lacks |= LacksVersion
 		return s
@@ -122,7 +147,24 @@ func (x *tx) rightToSign(r *SigningRequest) SigningRight {
 	lacks(LacksState, !version)
 	lacks(LacksInstance, !instance || r.KID != "" && s.Instance.KID != r.KID)
 	lacks(LacksCertificate, r.Use == ForAnybody && s.Instance != nil && !s.Instance.Certified(x.clock))
+	if ca := x.chainOf(r, &s); ca != nil && x.enforces(command.Format7) {
+		s.RevokedCA, s.otherRows = x.RevokedInChain(ca), true
+		lacks(LacksChain, s.RevokedCA != nil)
+	}
 	return s
+}
+
+// chainOf returns the first CA certificate with which the caller's certificate or timestamp will be
+// verified, or nil. A node's own requests have none: CRLs and OCSP must continue below a revoked CA,
+// which another parent may certify again.
+func (x *tx) chainOf(r *SigningRequest, s *SigningRight) *lifecycle.CACert {
+	switch {
+	case r.Use == ForAnybody && s.Instance != nil && s.Instance.Certificate != nil:
+		return x.caCertByKID(s.Instance.Certificate.IssuerKID)
+	case r.Use == ForCaller && !r.Itself && s.Key.Purpose == lifecycle.ForCertificate:
+		return x.CACert(r.Key, s.Version.Number, r.Node)
+	}
+	return nil
 }
 
 // allows reports whether the states of a version and of its instance allow the use.

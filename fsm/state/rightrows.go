@@ -12,6 +12,8 @@ type RightRows struct {
 	view *View
 	rows []rightRow
 	ends lifecycle.Instant // expiry of the caller's token; 0 = never
+
+	incomplete bool // the right depends on other rows too, so any write may have changed it
 }
 
 type rightRow struct {
@@ -40,7 +42,7 @@ func (v *View) RowsOf(r *SigningRight) RightRows {
 	if r.IDP != nil {
 		rows = append(rows, rightRow{TableIDPs, r.IDP.Name, r.IDP})
 	}
-	return RightRows{view: v, rows: rows, ends: r.ends}
+	return RightRows{view: v, rows: rows, ends: r.ends, incomplete: r.otherRows}
 }
 
 // Unchanged reports whether v has the same rows and the token is still valid. It returns
@@ -51,6 +53,9 @@ func (g *RightRows) Unchanged(v *View) bool {
 	}
 	if v.hot == g.view.hot {
 		return true // no hot row was written since
+	}
+	if g.incomplete {
+		return false
 	}
 	for i := range g.rows {
 		if row, ok := v.hot.get(g.rows[i].table, g.rows[i].key); !ok || row != g.rows[i].row {

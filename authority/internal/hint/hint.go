@@ -23,9 +23,12 @@ func Certify(v *state.View, issuer lifecycle.KeyID, csr string) string {
 	return Ceremony
 }
 
-// ReleaseExternal returns how to end a hold by an issuer's external parent.
-func ReleaseExternal(issuer lifecycle.KeyID) string {
-	return fmt.Sprintf("have its parent release it, then run chancery issuer import-crl %s --parent --crl FILE", issuer)
+// Release returns how to end the hold of a CA certificate.
+func Release(ca *lifecycle.CACert) string {
+	if ca.ParentKID == "" {
+		return fmt.Sprintf("have its parent release it, then run chancery issuer import-crl %s --parent --crl FILE", ca.Issuer)
+	}
+	return fmt.Sprintf("chancery cert release %x --ca-cert", ca.Serial)
 }
 
 // Share returns how a node gets a copy of a version. share is the command for a cluster without a kit.
