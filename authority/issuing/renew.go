@@ -134,7 +134,7 @@ func (r *Renewal) requester(old *lifecycle.Certificate, why string) (caller auth
 			return caller, err
 		}
 	}
-	if err == nil && caller.Principal == old.Requester && (old.Person == "" || caller.Person == old.Person) {
+	if err == nil && caller.Principal == old.Requester && (old.Person == "" || caller.Owner().Same(old.Owner())) {
 		return caller, nil
 	}
 	renew := "chancery cert renew"

@@ -19,7 +19,7 @@ type CertQuery struct {
 	Name      string // any name in it, in full or with '*' for any run of characters: "web-*", "*.a.test"
 	SPKIHash  []byte
 	Requester string
-	Person    lifecycle.PersonID
+	Person    lifecycle.PersonID // any name of the person, or a PersonSub
 	Issuer    lifecycle.KeyID
 	Node      lifecycle.NodeID // of the issuer's instance
 	KID       string           // likewise
@@ -96,7 +96,7 @@ var ErrCursor = errors.New("the cursor is not one of this query")
 // FindCertificates returns one page. Later pages may have certificates that were issued in
 // the meantime. A certificate appears twice only if it is archived during the search.
 func (v *View) FindCertificates(q CertQuery) (page CertPage, err error) {
-	f := &finder{v: v, q: &q, kids: v.kidsOf(&q), page: &page, limit: q.Limit}
+	f := &finder{v: v, q: &q, kids: v.kidsOf(&q), person: v.selectPerson(q.Person), page: &page, limit: q.Limit}
 	switch {
 	case f.limit <= 0:
 		f.limit = DefaultCertPage
@@ -163,6 +163,8 @@ type finder struct {
 	q    *CertQuery
 	kids []string // in binary; nil = any
 	page *CertPage
+
+	person *personSet // nil = any
 
 	table    Table
 	prefixes []string // of the keys looked at, ascending
@@ -277,8 +279,8 @@ func (f *finder) fits(c *lifecycle.Certificate) bool {
 		len(q.States) > 0 && !slices.Contains(q.States, c.State),
 		q.Node != "" && c.Node != q.Node,
 		q.Requester != "" && c.Requester != q.Requester,
-		q.Person != "" && c.Person != q.Person,
-		q.Derived != nil && !q.Derived.Includes(c.Person.Source()) && !slices.ContainsFunc(f.v.SourcesOf(c), q.Derived.Includes),
+		f.person != nil && !f.person.has(c.Person, c.PersonSub),
+		q.Derived != nil && !f.v.isDerived(c, q.Derived),
 		q.Profile != "" && c.Profile != q.Profile,
 		len(q.SPKIHash) > 0 && string(c.SPKIHash) != string(q.SPKIHash),
 		q.From != 0 && c.NotAfter < q.From,

@@ -124,7 +124,7 @@ func (x *tx) checkKeyOwner(it *command.IssueItem) Outcome {
 	}
 	// A renewal proves possession of the key, so a person may take over from before single sign-on.
 	adopts := it.Replaces != nil && owner == lifecycle.Owner{Principal: it.Requester}
-	if owner.Principal != "" && owner != it.Owner() && !adopts {
+	if owner.Principal != "" && !owner.Same(it.Owner()) && !adopts {
 		return refuse(KeyReused, it.Serial.String(), "the public key was certified for somebody else: make a new key pair")
 	}
 	return Outcome{}

@@ -168,6 +168,9 @@ func (m *Machine) admit(x *tx, cmd *command.Command) Outcome {
 	if cmd.Header.Person != "" && c != nil && c.Format < command.Format6 {
 		return x.requiresFormat(command.Format6, "", "single sign-on")
 	}
+	if cmd.Header.PersonSub != "" && c != nil && c.Format < command.Format7 {
+		return x.requiresFormat(command.Format7, "", "a person's sub")
+	}
 	at := cmd.Header.At
 	if adv, ok := cmd.Body.(*command.AdvanceClock); ok {
 		median, o := x.median(adv)
@@ -214,6 +217,7 @@ func execute(x *tx, cmd *command.Command) Outcome {
 	if o := x.checkAdminCanLogIn(before, cmd.Body); !o.OK() {
 		return o
 	}
+	x.notePersonName(cmd.Header.Person, cmd.Header.PersonSub)
 	x.fenceUnstored()
 	x.fenceTimestamps()
 	x.storeStatement()
