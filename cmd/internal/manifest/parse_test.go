@@ -118,7 +118,7 @@ func TestTermsCoverEveryStoredField(t *testing.T) {
 	if got := termsOf(stored).stored(); !reflect.DeepEqual(got, stored) {
 		t.Errorf("got %+v, want %+v", got, stored)
 	}
-	if got := termsOf(stored).request().Over(lifecycle.IssuerTerms{}); !reflect.DeepEqual(got, stored) {
+	if got := termsOf(stored).request(Terms{}).Over(lifecycle.IssuerTerms{}); !reflect.DeepEqual(got, stored) {
 		t.Errorf("the request sets %+v, want %+v", got, stored)
 	}
 }
