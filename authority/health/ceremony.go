@@ -109,10 +109,10 @@ func (c Cluster) uncertifiedChanges(ca *lifecycle.CACert) []string {
 }
 
 // mayBeFromKit rules out certificates that the kit would not sign: it always sets a path length, and
-// links only to the CRL that the cluster serves.
+// a link to the CRL that the cluster serves.
 func mayBeFromKit(cert *x509.Certificate) bool {
 	foreign := func(url string) bool { return !strings.Contains(url, "/parent-crl/") }
-	return cert.MaxPathLen >= 0 && len(cert.IssuingCertificateURL) == 0 && !slices.ContainsFunc(cert.CRLDistributionPoints, foreign)
+	return cert.MaxPathLen >= 0 && len(cert.CRLDistributionPoints) > 0 && !slices.ContainsFunc(cert.CRLDistributionPoints, foreign)
 }
 
 // keyPairRevocation follows the rule for CAs with a parent in the cluster: a version that is only

@@ -31,11 +31,12 @@ import (
 // principal "signer" leads the team pay-*. Everything that examples creates belongs to other teams.
 type teamCluster struct {
 	*node
-	root    *pkitest.CA
-	crls    int64
-	bodies  map[string]string
-	named   func(*route) string
-	revoked string // serial of a certificate of another team
+	root     *pkitest.CA
+	crls     int64
+	crlLinks []string // in the CA certificates that the root signs
+	bodies   map[string]string
+	named    func(*route) string
+	revoked  string // serial of a certificate of another team
 }
 
 const teamLead = "signer"
@@ -70,6 +71,7 @@ func newTeamCluster(t *testing.T) *teamCluster {
 	c := &teamCluster{node: start(t)}
 	c.bodies, c.named = c.examples()
 	c.root = c.offlineRoot("Offline Root")
+	c.crlLinks = []string{"http://127.0.0.1" + wire.ParentCRLPath(c.root.Cert.SubjectKeyId)}
 	c.must("admin", "principal.add", "", wire.AddPrincipal{Name: teamLead, Kind: lifecycle.Service, Replace: true, Roles: []string{"admin:pay-*", "signer:pay-*", "signer:tls"}})
 	c.must("admin", "consumer.register", "", c.bodies["consumer.register"])
 	c.must("admin", "idp.add", "", c.bodies["idp.add"])
@@ -185,7 +187,7 @@ func (c *teamCluster) signCA(root *pkitest.CA, issuer string, version uint64) wi
 	block, _ := pem.Decode([]byte(get[wire.CACertRequest](c.t, c.must("admin", "issuer.csr", issuer, wire.RequestCACert{Version: version})).PEM))
 	csr, err := x509.ParseCertificateRequest(block.Bytes)
 	c.check(err)
-	der, err := x509.CreateCertificate(rand.Reader, &x509.Certificate{RawSubject: csr.RawSubject, ExtraExtensions: csr.Extensions,
+	der, err := x509.CreateCertificate(rand.Reader, &x509.Certificate{RawSubject: csr.RawSubject, ExtraExtensions: csr.Extensions, CRLDistributionPoints: c.crlLinks,
 		NotBefore: c.clock.Now().Add(-time.Hour), NotAfter: c.clock.Now().Add(1000 * day)}, root.Cert, csr.PublicKey, root.Key)
 	c.check(err)
 	return wire.ImportCACert{Certificate: string(slices.Concat(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}),
@@ -519,6 +521,16 @@ func TestChangedLimitsMakeACeremonyDue(t *testing.T) {
 	}
 	c.must("admin", "issuer.set", "pay-ca", wire.IssuerTerms{Names: &payScope.Names})
 	c.ceremony()
+	c.wantStatus("", "")
+}
+
+// A parent other than the kit may add limits, and would add them again to a new certificate.
+func TestLimitsOfAnotherParentNeedNoCeremony(t *testing.T) {
+	c := newTeamCluster(t)
+	c.crlLinks = nil
+	c.must("admin", "issuer.set", "tls", wire.IssuerTerms{ExtendedUsage: &[]string{"serverAuth"}})
+	c.ceremony()
+	c.must("admin", "issuer.set", "tls", wire.IssuerTerms{ExtendedUsage: &[]string{}})
 	c.wantStatus("", "")
 }
 
