@@ -128,12 +128,16 @@ func (s *Service) SetIssuer(ctx context.Context, req Request, name string, terms
 	return r, err
 }
 
-// uncertifiedChange warns that new limits of an external issuer wait for its parent.
+// uncertifiedChange warns that new limits do not apply to the CA certificates that an issuer has.
 func uncertifiedChange(v *state.View, is *lifecycle.Issuer, next *lifecycle.IssuerTerms) []string {
-	if is == nil || is.Kind != lifecycle.ExternalIssuer || len(v.CACerts(is.Name)) == 0 || len(pki.ScopeOfTerms(&is.IssuerTerms).Changes(pki.ScopeOfTerms(next))) == 0 {
+	if is == nil || is.Kind == lifecycle.RootIssuer || len(v.CACerts(is.Name)) == 0 || len(pki.ScopeOfTerms(&is.IssuerTerms).Changes(pki.ScopeOfTerms(next))) == 0 {
 		return nil
 	}
-	return []string{fmt.Sprintf("the new limits of %s take effect with its next CA certificate: %s", is.Name, hint.Certify(v, is.Name, "chancery issuer csr "+string(is.Name)))}
+	recertify := "chancery key rotate " + string(is.Name)
+	if is.Kind == lifecycle.ExternalIssuer {
+		recertify = hint.Certify(v, is.Name, "chancery issuer csr "+string(is.Name))
+	}
+	return []string{fmt.Sprintf("the new limits of %s take effect with its next CA certificate: %s", is.Name, recertify)}
 }
 
 // ImportCACert imports the CA certificate of an instance of an external issuer, and those

@@ -74,8 +74,13 @@ func (c Cluster) dueForCA(d *ceremonyDue, ca ExternalCA) {
 	case ca.NeedsCertificate && c.Now.Add(ceremonyNotice) > cert.NotAfter:
 		d.because(c.Now > cert.NotAfter, cert.NotAfter, "the CA certificate of %s %s", name, c.expiry(cert.NotAfter))
 	}
-	if ca.NeedsCertificate && cert != nil {
+	// A request omits a suspended version, which issues under its old limits again once it is resumed.
+	resumable := ca.Version.State == lifecycle.Suspended && ca.Version.SuspendedFrom != lifecycle.Deactivated && ca.Revocation == nil
+	if (ca.NeedsCertificate || resumable) && cert != nil {
 		if changes := c.uncertifiedChanges(cert); len(changes) > 0 {
+			if resumable {
+				changes = append(changes, "resume or revoke the version first")
+			}
 			d.because(warning, 0, "the CA certificate of %s differs from the issuer's settings (%s)", name, strings.Join(changes, ", "))
 		}
 	}

@@ -60,7 +60,7 @@ func (p *problems) teamCAs() {
 		case len(owners) == 0, teamMade && !p.View.BelowExternalRoot(is.Name): // team_root covers the latter
 		default:
 			if excess := p.unconfined(is); len(excess) > 0 {
-				p.add(warning, codeTeamCAUnconfined, string(is.Name), "limit it with chancery issuer set "+string(is.Name)+": "+teamsGuide,
+				p.add(warning, codeTeamCAUnconfined, string(is.Name), "limit it with chancery issuer set "+string(is.Name)+", which shows how to renew its certificate: "+teamsGuide,
 					"%s can use issuer %s to certify %s", shortList(owners), is.Name, strings.Join(excess, ", and "))
 			}
 		}

@@ -510,6 +510,9 @@ func TestChangedLimitsMakeACeremonyDue(t *testing.T) {
 		t.Errorf("warnings = %q, want a ceremony", op.Warnings)
 	}
 	c.wantStatus("permitted IP addresses: 10.9.0.0/16 -> any", "")
+	c.allow("key.suspend", "pay-ca", "{}")
+	c.wantStatus("resume or revoke", "")
+	c.allow("key.resume", "pay-ca", "{}")
 	c.ceremony()
 	c.wantStatus("", "signer can use issuer pay-ca to certify any IP addresses")
 
@@ -537,6 +540,7 @@ func TestLimitsOfAnotherParentNeedNoCeremony(t *testing.T) {
 func TestAdminIsWarnedAboutATeamsReach(t *testing.T) {
 	c := newTeamCluster(t)
 	c.addAccount()
+	c.allow("issuer.create", "", newCA("pay-sub", lifecycle.IssuingIssuer, "pay-ca", nil, nil))
 	mesh := `{"terms":{"common_name":"request",%s"ca":{"requesters":["shop-api"]},"names":[{"requester":"shop-api","dns":["**"]}]}}`
 	for _, change := range []struct {
 		route, target string
@@ -547,6 +551,7 @@ func TestAdminIsWarnedAboutATeamsReach(t *testing.T) {
 		{"principal.add", "", wire.AddPrincipal{Name: "pay-api", Add: true, Roles: []string{"signer:ci"}}, "lacks the role signer:ci"},
 		{"principal.add", "", wire.AddPrincipal{Name: "pay-api", Replace: true, Roles: []string{"signer:ext"}, JWTs: []string{"i sub=pay"}}, "lacks the role signer:ext"},
 		{"principal.add", "", wire.AddPrincipal{Name: "late", JWTs: []string{"i sub=pay"}}, "team account pay-api"},
+		{"issuer.set", "pay-sub", wire.IssuerTerms{ExtendedUsage: &[]string{"serverAuth"}}, "chancery key rotate pay-sub"},
 		{"profile.set", "mesh", fmt.Sprintf(mesh, ""), "extended_usage"},
 		{"profile.set", "mesh", fmt.Sprintf(mesh, `"extended_usage":["serverAuth"],`), ""},
 	} {
