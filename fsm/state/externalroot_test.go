@@ -36,3 +36,22 @@ func TestIssuerPurposesRequireFormat7(t *testing.T) {
 	p.ok(set)
 	p.ok(create)
 }
+
+func TestNarrowedPurposesAreAWithdrawal(t *testing.T) {
+	p := newPKI(t)
+	for _, step := range []struct {
+		purposes []string
+		narrows  bool
+	}{{[]string{"serverAuth", "clientAuth"}, true}, {[]string{"serverAuth"}, true}, {nil, false}} {
+		before, set, recorded := p.l.View().Position().Index, p.editIssuer(corp, ""), false
+		set.Terms.ExtendedUsage = step.purposes
+		p.ok(set)
+		err := p.l.View().Withdrawals(before, func(_ uint64, w *lifecycle.Withdrawal) bool {
+			recorded = recorded || w.Kind == lifecycle.IssuerNarrowed
+			return true
+		})
+		if err != nil || recorded != step.narrows {
+			t.Errorf("purposes %q: recorded = %t, %v", step.purposes, recorded, err)
+		}
+	}
+}
