@@ -70,8 +70,8 @@ func (x *tx) checkAdminCanLogIn(before rows, body command.Body) Outcome {
 	if has, _ := (rows{x.freeze()}).bestAdminLogin(x.clock, "", sameProvider); has >= had {
 		return Outcome{}
 	}
-	return refuse(IllegalTransition, name, "%s is the last admin of all keys who can log in, and this change could lock it out: "+
-		"first give an admin a new credential with chancery principal grant ADMIN --ssh-key FILE, or run chancery principal rescue", name)
+	return refuse(IllegalTransition, name, "this is the last admin of all keys who can log in, and the change could lock it out: "+
+		"first give an admin a new credential with chancery principal grant ADMIN --ssh-key FILE, or run chancery principal rescue")
 }
 
 // changedAdminLogins reports whether the entry wrote a row on which an admin's login may depend. A
