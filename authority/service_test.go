@@ -286,6 +286,8 @@ func TestCallerRevokedWhilePlanning(t *testing.T) {
 	f.ledger.Must(t, &command.AddToken{ID: "token-id", Principal: "admin", Hash: hash[:], ExpiresAt: f.ledger.Clock().At().Add(lifecycle.Hour)})
 	f.race.before = func() {
 		f.race.before = nil
+		f.ledger.Must(t, &command.AddPrincipal{Principal: command.PrincipalRecord{Name: "other-admin", Kind: lifecycle.Person,
+			Grants: []lifecycle.Grant{{Role: lifecycle.Admin, Keys: "*"}}, Certs: []string{authority.SPKIHash([]byte("other-admin"))}}})
 		f.ledger.Must(t, &command.RevokeToken{ID: "token-id"})
 	}
 	req := as("admin")

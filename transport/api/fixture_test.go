@@ -120,6 +120,8 @@ func startIn(t testing.TB, format uint64, opts ...option) *node {
 	for name, roles := range map[string][]lifecycle.Grant{"signer": {{Role: lifecycle.Signer, Keys: "ci*"}}, "auditor": {{Role: lifecycle.Auditor, Keys: "*"}}, "nobody": nil} {
 		l.Must(t, &command.AddPrincipal{Principal: command.PrincipalRecord{Name: name, Kind: lifecycle.Service, Grants: roles}})
 	}
+	l.Must(t, &command.AddPrincipal{Replace: true, Principal: command.PrincipalRecord{Name: ledgertest.Admin, Kind: lifecycle.Person, // its token is too short-lived to be its only credential
+		Grants: []lifecycle.Grant{{Role: lifecycle.Admin, Keys: "*"}}, Certs: []string{strings.Repeat("ad", 32)}}})
 	for name, secret := range secrets {
 		hash := authority.HashToken(secret)
 		l.Must(t, &command.AddToken{ID: "token-" + name, Principal: name, Hash: hash[:], ExpiresAt: clock.At().Add(lifecycle.Day)})
