@@ -105,6 +105,12 @@ func (d *Derived) addPrincipal(v *View, h holderMap, p *lifecycle.Principal) {
 	exclusive := slices.DeleteFunc(slices.Clone(all), func(s lifecycle.Source) bool { return p.Team != "" || h.shared(s, p) })
 	if len(exclusive) == len(all) {
 		d.add(lifecycle.FromPrincipal.Of(p.Name))
+		implied := slices.Concat(CredentialsOf(p), formerCredentials(v.hot, p.Name))
+		for _, s := range all {
+			if !slices.Contains(implied, s) { // a revoked principal still has it
+				d.add(s)
+			}
+		}
 		return
 	}
 	for _, s := range append(exclusive, lifecycle.FromUnrecorded.Of(p.Name)) {

@@ -68,7 +68,7 @@ func TestRegistrationOutlastsLoginToken(t *testing.T) {
 	}
 }
 
-func TestPersonKeepsNewestNames(t *testing.T) {
+func TestPersonKeepsFirstAndCurrentNames(t *testing.T) {
 	f := newFixture(t)
 	f.ok(ssoProvider())
 	const sub lifecycle.PersonSub = "github/sub/1"
@@ -76,8 +76,8 @@ func TestPersonKeepsNewestNames(t *testing.T) {
 	for i := range 40 {
 		f.ok(&command.RecordLogin{Node: f.nodes[0], Person: name(i), PersonSub: sub})
 	}
-	if v := f.l.View(); len(v.NamesOf(sub)) != 32 || !v.KnowsPersonName(name(8), sub) || !v.KnowsPersonName(name(39), sub) {
-		t.Errorf("got %v, want the names 8 to 39", v.NamesOf(sub))
+	if v := f.l.View(); len(v.NamesOf(sub)) != 32 || !v.KnowsPersonName(name(0), sub) || !v.KnowsPersonName(name(39), sub) {
+		t.Errorf("got %v, want the names 0 to 30, and 39", v.NamesOf(sub))
 	}
 }
 
@@ -93,6 +93,22 @@ func TestAccountOfFormat6EndsWithEveryEarlierHolder(t *testing.T) {
 	p.ok(revokeSources("principal:b"))
 	p.checkRevoked(map[string]bool{"account-a": false})
 	p.ok(revokeSources("principal:a"))
+	p.checkRevoked(map[string]bool{"account-a": true})
+}
+
+func TestFormat6RevokesFormerCredentialOfRevokedHolder(t *testing.T) {
+	p := newPKIWithFormat(t, command.Format6)
+	p.ok(p.acme("server"))
+	p.ok(withSharedCert("a", "a"))
+	p.ok(withSharedCert("b", "b"))
+	p.proposeFrom("web-01", sharedCert, account("account-a", "web-01"))
+	p.ok(&command.AddPrincipal{Replace: true, Principal: command.PrincipalRecord{Name: "a", Kind: lifecycle.Service}})
+	p.ok(&command.RevokePrincipal{Name: "b"})
+	sources, complete := p.l.View().Format6Sources([]lifecycle.Source{"principal:a"})
+	if !complete {
+		t.Errorf("%q is incomplete", sources)
+	}
+	p.ok(&command.RevokeSources{Sources: sources})
 	p.checkRevoked(map[string]bool{"account-a": true})
 }
 

@@ -62,15 +62,16 @@ func (x *tx) recordLogin(c *command.RecordLogin) Outcome {
 // maxPersonNames bounds the rows of a person who can change their own name.
 const maxPersonNames = 32
 
-// notePersonName stores a name. If the person has too many, it evicts the oldest.
+// notePersonName stores a name. If the person has too many, it replaces the newest, so that a series of
+// renames cannot evict the name by which an admin knows them.
 func (x *tx) notePersonName(p lifecycle.PersonID, sub lifecycle.PersonSub) {
 	if sub == "" || x.KnowsPersonName(p, sub) {
 		return
 	}
 	known := slices.DeleteFunc(x.PersonNames(sub.Provider()), func(n *lifecycle.PersonName) bool { return n.PersonSub != sub })
 	if len(known) >= maxPersonNames {
-		oldest := slices.MinFunc(known, func(a, b *lifecycle.PersonName) int { return cmp.Compare(a.Rev, b.Rev) })
-		x.drop(TablePersonNames, personNameKey(oldest.Person, sub))
+		newest := slices.MaxFunc(known, func(a, b *lifecycle.PersonName) int { return cmp.Compare(a.Rev, b.Rev) })
+		x.drop(TablePersonNames, personNameKey(newest.Person, sub))
 	}
 	put(x, TablePersonNames, personNameKey(p, sub), &lifecycle.PersonName{Person: p, PersonSub: sub})
 }
