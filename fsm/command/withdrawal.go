@@ -45,6 +45,9 @@ func (c *ReapplyWithdrawals) format() (need uint64) {
 
 // WithdrawalFormat returns the lowest format in which ReapplyWithdrawals may contain w.
 func WithdrawalFormat(w *lifecycle.Withdrawal) uint64 {
+	if r := w.Remaining; r != nil && r.Issuer != nil && len(r.Issuer.ExtendedUsage) > 0 {
+		return Format7
+	}
 	if w.Kind == lifecycle.SourceRevoked || w.Kind == lifecycle.ParentCRLImported || w.CRL != nil || w.HasImportedKID() {
 		return Format6
 	}

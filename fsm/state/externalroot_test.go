@@ -47,7 +47,12 @@ func TestNarrowedPurposesAreAWithdrawal(t *testing.T) {
 		set.Terms.ExtendedUsage = step.purposes
 		p.ok(set)
 		err := p.l.View().Withdrawals(before, func(_ uint64, w *lifecycle.Withdrawal) bool {
-			recorded = recorded || w.Kind == lifecycle.IssuerNarrowed
+			if w.Kind == lifecycle.IssuerNarrowed {
+				recorded = true
+				if got := command.WithdrawalFormat(w); got != command.Format7 {
+					t.Errorf("purposes %q: the record can be reapplied in format %d", step.purposes, got)
+				}
+			}
 			return true
 		})
 		if err != nil || recorded != step.narrows {
