@@ -172,6 +172,8 @@ var ruleCases = []ruleCase{
 	{"credential_expiring", nil, apiTokens(lifecycle.Signer, 21*day, 30*day)},
 	{"credential_expiring", nil, func(w *world) {
 		apiTokens(lifecycle.Admin, 21*day, 30*day)(w)
+		w.do(&command.AddPrincipal{Principal: command.PrincipalRecord{Name: "ops", Kind: lifecycle.Person,
+			Grants: []lifecycle.Grant{{Role: lifecycle.Admin, Keys: "*"}}, Certs: []string{strings.Repeat("ab", 32)}}})
 		w.do(&command.RevokeToken{ID: "bot-token-0"})
 	}},
 	{"node_tls_missing", warns(cluster, "", "does not exist"), setTLSIssuer("typo", 0)},
