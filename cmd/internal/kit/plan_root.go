@@ -228,7 +228,8 @@ func (p *Plan) planCertificate(ca wire.ExternalCA) error {
 	switch current := p.kit.signedByRoot(ca.Certificate); {
 	case current == nil:
 	case len(pki.ScopeOf(current).Changes(scope)) > 0:
-		p.warnf("the current certificate of %s version %d keeps its old limits until %s, unless you revoke that version",
+		p.warnf("the current certificate of %s version %d keeps its old limits until %s: to end them, rotate %[1]s, "+
+			"run chancery key revoke %[1]s --version %[2]d --reason superseded --distrust, and hold another ceremony",
 			ca.Issuer, ca.Version, current.NotAfter.Format(time.DateOnly))
 	case !t.NotAfter.After(current.NotAfter):
 		p.warnf("skipping the certificate of %s version %d, because a new one would not expire later", ca.Issuer, ca.Version)

@@ -176,7 +176,9 @@ func describePlan(p *kit.Plan, request kit.Fingerprint) [][]string {
 		}
 		add("  subject", "%q, path length %d", c.Subject, c.PathLen)
 		add("  permitted DNS", "%s", cmp.Or(quoteAll(n.PermittedDNS), "any"))
-		v.AddField("  also limited to", quoteAll(slices.Concat(n.PermittedIPs, n.PermittedEmails, n.PermittedURIs)))
+		v.AddField("  permitted IPs", quoteAll(n.PermittedIPs))
+		v.AddField("  permitted emails", quoteAll(n.PermittedEmails))
+		v.AddField("  permitted URIs", quoteAll(n.PermittedURIs))
 		v.AddField("  excluded", quoteAll(slices.Concat(n.ExcludedDNS, n.ExcludedIPs, n.ExcludedEmails, n.ExcludedURIs)))
 		v.AddField("  purposes", quoteAll(c.ExtendedUsage))
 		v.AddField("  unlimited", strings.Join(c.Unlimited, ", "))
@@ -192,7 +194,7 @@ func describePlan(p *kit.Plan, request kit.Fingerprint) [][]string {
 		add("revoke CA", "%s %q, key %s, serial %s", c.Issuer, c.Subject, c.KID, c.Serial)
 	}
 	for _, c := range p.StillValid {
-		add("still valid", "%s %q, key %s, until %s", c.Issuer, c.Subject, c.KID, c.NotAfter.Format(time.DateOnly))
+		add("still valid", "%s %q, key %s, until %s, serial %s", c.Issuer, c.Subject, c.KID, c.NotAfter.Format(time.DateOnly), c.Serial)
 	}
 	if l := p.CRL; l != nil {
 		add("sign CRL", "number %d of %s, until %s (revoked certificates: %d)", l.Number, l.Root, l.NextUpdate.Format(time.DateOnly), l.Entries)
