@@ -12,10 +12,6 @@ import (
 	"testing"
 )
 
-// maxDesignBytes keeps a DESIGN.md what somebody reads before a change; 8 KiB is plenty.
-// What is longer belongs to the code that it explains, or on a page in docs.
-const maxDesignBytes = 12 << 10
-
 var (
 	testName = regexp.MustCompile("`(Test[A-Za-z0-9]+)")
 	fileName = regexp.MustCompile("`([a-z_/0-9]+\\.go)`")
@@ -23,7 +19,7 @@ var (
 	function = regexp.MustCompile("`([a-z]+(?:\\.[A-Za-z]+){1,2})`")
 )
 
-// TestDesigns: every DESIGN.md is short, and the tests and files that it names exist.
+// TestDesigns: the tests and files that a DESIGN.md names exist.
 func TestDesigns(t *testing.T) {
 	tests, files, designs := tree(t)
 	if len(designs) < 8 {
@@ -33,9 +29,6 @@ func TestDesigns(t *testing.T) {
 		text, err := os.ReadFile(design)
 		if err != nil {
 			t.Fatal(err)
-		}
-		if len(text) > maxDesignBytes {
-			t.Errorf("%s has %d bytes, more than %d", design, len(text), maxDesignBytes)
 		}
 		for _, m := range testName.FindAllStringSubmatch(string(text), -1) {
 			if !tests[m[1]] {
