@@ -23,7 +23,7 @@ import (
 func (c *cluster) rootCRL(number int64, mid *pkitest.CA, reason lifecycle.Reason) *command.ImportParentCRL {
 	list := &x509.RevocationList{Number: big.NewInt(number), ThisUpdate: c.now(), NextUpdate: c.now().Add(time.Hour)}
 	if reason != "" {
-		list.RevokedCertificateEntries = []x509.RevocationListEntry{{SerialNumber: mid.Cert.SerialNumber, RevocationTime: c.now(), ReasonCode: int(reason.Code())}}
+		list.RevokedCertificateEntries = []x509.RevocationListEntry{{SerialNumber: mid.Cert.SerialNumber, RevocationTime: c.now(), ReasonCode: reason.Code()}}
 	}
 	return &command.ImportParentCRL{Issuer: "mid", CRL: must(x509.CreateRevocationList(rand.Reader, list, mid.Parent.Cert, mid.Parent.Key))}
 }
