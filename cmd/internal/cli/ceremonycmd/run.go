@@ -170,7 +170,10 @@ func describePlan(p *kit.Plan, request kit.Fingerprint) [][]string {
 	}
 	for _, c := range p.Certificates {
 		n := c.Names
-		add("sign CA", "%s version %d, key %s, until %s%s", c.Issuer, c.Version, c.KID, c.NotAfter.Format(time.DateOnly), markNew(c.New))
+		add("sign CA", "%s version %d, key %s, until %s", c.Issuer, c.Version, c.KID, c.NotAfter.Format(time.DateOnly))
+		if c.New { // not marked NEW, which scripts search for to detect an unknown node or cluster
+			add("  FIRST", "there is no earlier certificate to compare with: check every limit")
+		}
 		for _, change := range c.Changes {
 			add("  CHANGED", "%q", change)
 		}
