@@ -23,7 +23,7 @@ func (p *problems) nodeTLS() {
 	}
 	// An issuer that cannot issue has a problem of its own.
 	if !slices.ContainsFunc(p.View.CACerts(issuer), func(ca *lifecycle.CACert) bool {
-		return p.View.CATrusted(ca, p.Now) && p.Now > ca.BoundAt.Add(nodeTLSGrace)
+		return p.View.CATrusted(ca, p.Now) && p.View.RevokedInChain(ca) == nil && p.Now > ca.BoundAt.Add(nodeTLSGrace)
 	}) {
 		return
 	}
@@ -33,7 +33,7 @@ func (p *problems) nodeTLS() {
 			continue
 		}
 		cert, err := p.View.NodeTLSCertificate(n.ID, p.Now)
-		if err == nil && !servesTLSNames(cert, settings, p.Now) {
+		if err == nil && (!servesTLSNames(cert, settings, p.Now) || p.View.RevokedInChain(p.View.CACertByKID(cert.IssuerKID)) != nil) {
 			names = append(names, n.Name)
 		}
 	}

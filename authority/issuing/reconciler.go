@@ -95,7 +95,7 @@ func canImprove(v *state.View, have, parent *lifecycle.CACert) bool {
 }
 
 // signingParent returns the CA certificate of the parent's instance that signs for an
-// instance on a node: the one on the same node, or else the parent's first.
+// instance on a node: the one on the same node, or else the parent's first. It skips revoked chains.
 func signingParent(v *state.View, parent lifecycle.KeyID, node lifecycle.NodeID, now lifecycle.Instant) (found *lifecycle.CACert) {
 	k := v.Key(parent)
 	if k == nil {
@@ -107,7 +107,7 @@ func signingParent(v *state.View, parent lifecycle.KeyID, node lifecycle.NodeID,
 	}
 	for _, i := range v.Instances(parent, ver.Number) {
 		ca, n := v.CACert(parent, ver.Number, i.Node), v.Node(i.Node)
-		if ca == nil || ca.Revocation != nil || now >= ca.NotAfter || n == nil || !n.Signs() || !i.MaySign(ver) {
+		if ca == nil || v.RevokedInChain(ca) != nil || now >= ca.NotAfter || n == nil || !n.Signs() || !i.MaySign(ver) {
 			continue
 		}
 		if i.Node == node || found == nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/chancery-project/chancery/authority/issuing"
 	"github.com/chancery-project/chancery/authority/pki/pkitest"
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -74,4 +75,87 @@ func TestRootRevokesChainAtEveryDepth(t *testing.T) {
 			t.Errorf("renewing a certificate of %s after a rotation needs credentials: %q, want %t", issuer, why, want)
 		}
 	}
+}
+
+// setTLSIssuer also adds two nodes that have identity keys, and hold no CA.
+func (c *cluster) setTLSIssuer(issuer string) {
+	for _, name := range []string{"tls1", "tls2"} {
+		id := ledgertest.KeyedNodeID(name)
+		node := ledgertest.Record(id, name)
+		c.log.Must(c.t, &command.AddJoinToken{ID: "join-" + name, MACKey: make([]byte, 32), ExpiresAt: c.Now().Add(lifecycle.Hour)})
+		c.log.Must(c.t, &command.JoinNode{TokenID: "join-" + name, Node: node})
+		c.log.Must(c.t, &command.UpdateNode{ID: id, Addrs: node.Addrs, MaxFormat: node.MaxFormat, IdentityKey: spkiOf(ledgertest.NodeKey(name))})
+	}
+	settings := c.View().Cluster().Settings
+	settings.TLSIssuer, settings.TLSNames = issuer, []string{"pki.corp.test"}
+	c.log.Must(c.t, &command.SetSettings{Settings: settings})
+}
+
+func (c *cluster) nodeTLSTasks() (tasks []issuing.Task) {
+	for _, m := range c.nodes {
+		tasks = append(tasks, issuing.NodeTLSTasks(c.View(), m.id, c.Now())...)
+	}
+	return tasks
+}
+
+// newRevocableCluster has the shared CA "mid" below an offline root.
+func newRevocableCluster(t *testing.T) (*cluster, *pkitest.CA) {
+	c := newCluster(t)
+	mid := externalCA(t, externalCA(t, nil, "Offline root", nil), "Intermediate", func(c *x509.Certificate) { c.SerialNumber, c.MaxPathLen = big.NewInt(2), 2 })
+	c.importCA("mid", mid, nil)
+	return c, mid
+}
+
+func TestNodeTLSStopsBelowRevokedCA(t *testing.T) {
+	c, mid := newRevocableCluster(t)
+	c.createIssuer("low", "mid", lifecycle.Shared, 0)
+	c.setTLSIssuer("low")
+	before, tasks := c.View(), issuing.NodeTLSTasks(c.View(), c.live().id, c.Now())
+	if len(tasks) < 2 {
+		t.Fatalf("got %d tasks, want one for each node", len(tasks))
+	}
+	if err := c.live().issuing.Do(t.Context(), before, tasks[0]); err != nil {
+		t.Fatal(err)
+	}
+	c.log.Must(t, c.rootCRL(1, mid, lifecycle.CACompromise))
+	if planned := c.nodeTLSTasks(); len(planned) > 0 {
+		t.Errorf("%d certificates are planned below the revoked CA", len(planned))
+	}
+	if err := c.live().issuing.Do(t.Context(), before, tasks[1]); err == nil {
+		t.Error("a certificate that was planned before the revocation was issued after it")
+	}
+	if chain := must(issuing.NodeTLSChain(c.View(), tasks[0].Node.ID, c.Now())); len(chain) == 0 {
+		t.Error("the node no longer presents its certificate, so the admin cannot connect")
+	}
+}
+
+func TestOwnCertificatesUseTheValidChain(t *testing.T) {
+	c := newCluster(t)
+	c.createIssuer("root", "", lifecycle.Shared, 3)
+	c.createIssuer("top", "root", lifecycle.Distributed, 2)
+	c.createIssuer("mid", "top", lifecycle.Distributed, 1)
+	c.createIssuer("low", "mid", lifecycle.Distributed, 0)
+	c.setTLSIssuer("mid")
+	first := c.View().Instances("mid", 1)[0].Node
+	must(c.revoke("ada", lifecycle.Superseded, must(x509.ParseCertificate(c.View().CACert("top", 1, first).DER))))
+
+	tasks := c.nodeTLSTasks()
+	if len(tasks) != 2 {
+		t.Errorf("%d TLS certificates are planned, want 2", len(tasks))
+	}
+	for _, m := range c.nodes {
+		tasks = append(tasks, issuing.Plan(c.View(), m.id, c.Now())...)
+	}
+	if !slices.ContainsFunc(tasks, func(task issuing.Task) bool {
+		return task.Kind == lifecycle.ProfileCA && task.Issuer.Name == "low" && task.Instance.Node == first
+	}) {
+		t.Error("no node plans a valid chain for the lowest CA")
+	}
+	for _, task := range tasks {
+		if task.Kind != lifecycle.ProfileOCSP && c.View().RevokedInChain(task.Parent) != nil {
+			t.Errorf("a %s certificate of %s is planned below the revoked CA", task.Kind, task.Issuer.Name)
+		}
+	}
+	c.run(2)
+	c.verify(c.issue(c.member(first), "low"), "root", accepted)
 }

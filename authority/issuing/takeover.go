@@ -30,11 +30,11 @@ func certifier(v *state.View, parent lifecycle.KeyID, subject *lifecycle.Instanc
 			}
 		}
 	}
-	own, rank := v.CACert(parent, ca.Version, self), slices.Index(nodes, self)
-	if rank < 0 || v.RevokedInChain(own) != nil {
+	rank := slices.Index(nodes, self)
+	if rank < 0 {
 		return nil, 0
 	}
-	return own, rank
+	return v.CACert(parent, ca.Version, self), rank
 }
 
 // taskID identifies a Task across passes.

@@ -69,8 +69,8 @@ func (v *View) ParentCARevoked(ca *lifecycle.CACert) bool {
 	if above == nil || above.KID == ca.KID {
 		return false
 	}
-	if v.Cluster().Format >= command.Format7 { // a compromised instance counts too
-		return v.CADistrustedAt(above) != 0
+	if v.Cluster().Format >= command.Format7 { // a compromised instance or a revoked CA further up counts too
+		return v.RevokedInChain(above) != nil
 	}
 	ver := v.Version(above.Issuer, above.Version)
 	return above.Revocation != nil || ver == nil || ver.Distrusts()

@@ -196,6 +196,8 @@ func (x *tx) checkX509Right(node *lifecycle.Node, version uint64, c *lifecycle.C
 		return refuse(NoCACertificate, name, "the CA certificate of node %s is on the CRL since %s (%s)", node.Name, ca.Revocation.At, ca.Revocation.Reason)
 	case x.clock > ca.NotAfter:
 		return refuse(NoCACertificate, name, "the CA certificate of node %s ended at %s", node.Name, ca.NotAfter)
+	case c.Profile != lifecycle.ProfileOCSP && x.enforces(command.Format7) && x.RevokedInChain(ca) != nil: // rightToSign covers only callers
+		return refuse(NoCACertificate, name, "a CA in the chain of node %s was revoked or put on hold", node.Name)
 	}
 	if o := x.checkForInstance(name, c); !o.OK() {
 		return o
