@@ -38,6 +38,27 @@ func (r rows) keyBelowExternalRoot(key lifecycle.KeyID) bool {
 	return k != nil && (r.BelowExternalRoot(key) || r.BelowExternalRoot(k.Issuer))
 }
 
+// undoesRootCustody reports whether retiring only version n of a key below an external root would
+// undo that version's change of custody. Without another version in use, as in an emergency
+// replacement, no earlier escrow key returns, so a team can always stop its own key.
+func (r rows) undoesRootCustody(key lifecycle.KeyID, n uint64) bool {
+	v := r.Version(key, n)
+	if v == nil || v.Shared == nil || v.Shared.PreviousCustody == "" || !awaitsActivation(v) {
+		return false
+	}
+	previous := v.Shared.PreviousSharing
+	return (previous == nil || !sameEncoding(*previous, v.Shared.Sharing)) && r.otherSigns(v) && r.keyBelowExternalRoot(key)
+}
+
+// revocationUndoesRootCustody is undoesRootCustody for a revocation.
+func (r rows) revocationUndoesRootCustody(c *command.Revoke) bool {
+	if c.Node != "" || c.Reason == lifecycle.CertificateHold {
+		return false
+	}
+	sparesOneInUse := slices.ContainsFunc(r.Versions(c.Key), func(v *lifecycle.Version) bool { return signsOrWill(v) && !slices.Contains(c.Versions, v.Number) })
+	return sparesOneInUse && slices.ContainsFunc(c.Versions, func(n uint64) bool { return r.undoesRootCustody(c.Key, n) })
+}
+
 func (r rows) isExternalIssuer(name lifecycle.KeyID) bool {
 	is := r.Issuer(name)
 	return is != nil && is.Kind == lifecycle.ExternalIssuer

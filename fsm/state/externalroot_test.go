@@ -60,3 +60,47 @@ func TestNarrowedPurposesAreAWithdrawal(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyRootOwnerUndoesCustodyChange(t *testing.T) {
+	const ca = "pay-ca"
+	lead := &lifecycle.Principal{Name: "lead", Grants: []lifecycle.Grant{{Role: lifecycle.Admin, Keys: "pay-*"}}}
+	admin := &lifecycle.Principal{Name: "admin", Grants: []lifecycle.Grant{{Role: lifecycle.Admin, Keys: "*"}}}
+	for _, changesEscrow := range []bool{true, false} {
+		p := newPKI(t)
+		create := newIssuer(ca, lifecycle.ExternalIssuer, "", p.nodes...)
+		create.Key.Custody, create.Key.Sharing = lifecycle.Shared, escrowed()
+		p.ok(create)
+		for range 3 {
+			for _, transfer := range p.l.View().OpenTransfers(ca, 1) {
+				p.ok(nextTransferStep(p.l.View(), p.l.View().Transfer(command.RefOf(transfer))))
+			}
+		}
+		p.ok(&command.ActivateVersion{Key: ca, Version: 1})
+		rotate := &command.PrepareVersion{Key: ca, Version: 2, Instances: intents(ca, 2, p.nodes...)}
+		if changesEscrow {
+			rotate.Sharing = escrowed()
+			rotate.Sharing.EscrowKey = []byte("second escrow key")
+		}
+		p.ok(rotate)
+		for _, test := range []struct {
+			body   command.Body
+			undoes bool
+		}{
+			{&command.RollBack{Key: ca, Version: 2}, true},
+			{&command.DeactivateVersion{Key: ca, Version: 2}, true},
+			{&command.Revoke{Key: ca, Versions: []uint64{2}, Reason: lifecycle.Superseded}, true},
+			{&command.Revoke{Key: ca, Versions: []uint64{2}, Reason: lifecycle.CertificateHold}, false},
+			{&command.Revoke{Key: ca, Versions: []uint64{1, 2}, Reason: lifecycle.KeyCompromise}, false},
+			{&command.Revoke{Key: ca, Reason: lifecycle.KeyCompromise}, false},
+			{&command.Replace{Key: ca, Version: 3, Reason: lifecycle.KeyCompromise}, false},
+			{&command.SuspendVersion{Key: ca, Version: 2}, false},
+		} {
+			if why := p.l.View().MissingReferencePermission(lead, test.body); (why != "") != (test.undoes && changesEscrow) {
+				t.Errorf("new escrow key = %t, %T%+[2]v: the lead's denial is %q", changesEscrow, test.body, why)
+			}
+			if why := p.l.View().MissingReferencePermission(admin, test.body); why != "" {
+				t.Errorf("%T%+[1]v: the admin is denied: %s", test.body, why)
+			}
+		}
+	}
+}
