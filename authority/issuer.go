@@ -133,11 +133,7 @@ func uncertifiedChange(v *state.View, is *lifecycle.Issuer, next *lifecycle.Issu
 	if is == nil || is.Kind == lifecycle.RootIssuer || len(v.CACerts(is.Name)) == 0 || len(pki.ScopeOfTerms(&is.IssuerTerms).Changes(pki.ScopeOfTerms(next))) == 0 {
 		return nil
 	}
-	recertify := "chancery key rotate " + string(is.Name)
-	if is.Kind == lifecycle.ExternalIssuer {
-		recertify = hint.Certify(v, is.Name, "chancery issuer csr "+string(is.Name))
-	}
-	return []string{fmt.Sprintf("the new limits of %s take effect with its next CA certificate: %s", is.Name, recertify)}
+	return []string{fmt.Sprintf("the new limits of %s take effect with its next CA certificate: %s", is.Name, hint.Recertify(v, is))}
 }
 
 // ImportCACert imports the CA certificate of an instance of an external issuer, and those

@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/chancery-project/chancery/authority/health"
+	"github.com/chancery-project/chancery/authority/internal/hint"
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -21,6 +23,8 @@ func (p *planner) review(w Withdrawal, g state.GroupOutcome) error {
 		return p.overrideBuiltin(w)
 	case !g.NeedsReview() && p.removalCommand(r) != "":
 		p.report(w, p.removalCaveat(r))
+	case r.Kind == lifecycle.IssuerNarrowed && r.Remaining != nil && r.Remaining.Issuer != nil && (g.NeedsReview() || p.reported[r.Target()] && g.Code != state.NotFound):
+		p.reportIssuer(w, g)
 	case !g.NeedsReview():
 	case r.Kind == lifecycle.ProfileDropped && pki.Builtin(r.Name) == nil:
 		return p.doOrReport(w, &command.DropProfile{Name: r.Name})
@@ -90,6 +94,52 @@ func (p *planner) reportProfile(w Withdrawal, why string) {
 	p.Manual = slices.DeleteFunc(p.Manual, func(m Manual) bool { return m.Record.Target() == subject })
 	delete(p.reported, subject)
 	p.report(w, why)
+}
+
+// reportIssuer reports how an issuer gets its lost limits back. It replaces the issuer's earlier
+// step, whose limits are out of date.
+func (p *planner) reportIssuer(w Withdrawal, g state.GroupOutcome) {
+	v, limit := p.trial.View(), w.Record.Remaining.Issuer
+	is := v.Issuer(w.Record.Key)
+	have, want := pki.ScopeOfTerms(&is.IssuerTerms), pki.ScopeOfTerms(limit)
+	step := Manual{Withdrawal: w, Why: g.Detail, Next: "chancery " + nextCommand(w.Record)}
+	switch changes := have.Changes(want); {
+	case len(changes) > 0:
+		step.Why = fmt.Sprintf("issuer %s has lost a change of its limits (%s): repeat it, then renew its CA certificate", is.Name, strings.Join(changes, "; "))
+		if flags := scopeFlags(have, want); len(flags) > 0 {
+			step.Next = fmt.Sprintf("chancery issuer set %s %s", is.Name, strings.Join(flags, " "))
+		}
+	case g.Reapplied() || !g.NeedsReview():
+		step.Why = fmt.Sprintf("the limits of issuer %s are set again, but take effect only with its next CA certificate", is.Name)
+		if is.Kind != lifecycle.RootIssuer {
+			step.Next = hint.Recertify(v, is)
+		}
+	}
+	subject := w.Record.Target()
+	p.Manual = append(slices.DeleteFunc(p.Manual, func(m Manual) bool { return m.Record.Target() == subject }), step)
+	p.reported[subject] = true
+}
+
+// scopeFlags returns the flags of issuer set that change have to want. Excluded names have no flag.
+func scopeFlags(have, want pki.CAScope) (flags []string) {
+	add := func(flag string, old, values []string) {
+		if slices.Equal(old, values) {
+			return
+		}
+		if len(values) == 0 {
+			values = []string{"none"}
+		}
+		for _, value := range values {
+			flags = append(flags, flag, value)
+		}
+	}
+	add("--path-len", []string{fmt.Sprint(have.PathLen)}, []string{fmt.Sprint(want.PathLen)})
+	add("--permit-dns", have.Names.PermittedDNS, want.Names.PermittedDNS)
+	add("--permit-ip", have.Names.PermittedIPs, want.Names.PermittedIPs)
+	add("--permit-email", have.Names.PermittedEmails, want.Names.PermittedEmails)
+	add("--permit-uri", have.Names.PermittedURIs, want.Names.PermittedURIs)
+	add("--extended-usage", have.ExtendedUsage, want.ExtendedUsage)
+	return flags
 }
 
 // report adds a manual step, once per subject. The certificates of a lost CA key share one step.

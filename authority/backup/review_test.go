@@ -126,3 +126,36 @@ func TestRestoreReportsReplacedJWTRule(t *testing.T) {
 		})
 	}
 }
+
+func TestRestoreOfNarrowedIssuer(t *testing.T) {
+	const corp, rotate, set = "corp", "chancery key rotate corp", "chancery issuer set corp --permit-dns "
+	for _, test := range []struct {
+		name      string
+		format    uint64
+		lost      []string // the permitted domain after each lost change; "" permits any
+		want      string
+		why, next string
+	}{
+		{"narrower", command.Format7, []string{"pay.corp.test"}, "pay.corp.test", "next CA certificate", rotate},
+		{"older format", command.Format6, []string{"a.corp.test", "pay.corp.test"}, "corp.test", "corp.test -> pay.corp.test", set + "pay.corp.test"},
+		{"same suffix", command.Format7, []string{"othercorp.test"}, "corp.test", "corp.test -> othercorp.test", set + "othercorp.test"},
+		{"wider", command.Format7, []string{""}, "corp.test", "corp.test -> any", set + "none"},
+		{"other, then narrower", command.Format7, []string{"other.test", "pay.corp.test"}, "pay.corp.test", "next CA certificate", rotate},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			p := pkitest.NewPKIWithFormat(t, test.format, 1)
+			permit := func(domain string) command.Body {
+				terms := p.Ledger.View().Issuer(corp).IssuerTerms
+				terms.Names.PermittedDNS = strings.Fields(domain)
+				return &command.SetIssuer{Issuer: corp, Terms: terms}
+			}
+			n := narrowing{before: []command.Body{permit("corp.test")}}
+			for _, domain := range test.lost {
+				n.after = append(n.after, permit(domain))
+			}
+			if got := restoreWithStep(t, p, n, test.why, test.next).Issuer(corp).Names.PermittedDNS; strings.Join(got, " ") != test.want {
+				t.Errorf("the issuer permits %q, want %q", got, test.want)
+			}
+		})
+	}
+}

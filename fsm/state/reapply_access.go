@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"slices"
+	"strings"
 
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -308,13 +309,56 @@ func (x *tx) reapplyToIssuer(w *lifecycle.Withdrawal) Outcome {
 		return unchanged()
 	}
 	terms := old.Intersect(w.Remaining.Issuer)
+	narrowed := x.Cluster().Format >= command.Format7 && x.narrowCALimits(old.Name, &terms, w.Remaining.Issuer)
 	if o := x.run(&command.SetIssuer{Issuer: old.Name, Terms: terms}); !o.OK() {
 		return o
 	}
 	if issuerExceeds(&terms, w.Remaining.Issuer) {
 		return notFullyReapplied()
 	}
+	if narrowed {
+		return appliedWithCaveat("the issuer's limits are set again, but take effect only with its next CA certificate")
+	}
 	return Outcome{}
+}
+
+// narrowCALimits gives t each limit of a CA certificate that is narrower in limit, and reports whether
+// t changed. The record may be forged, so a list that allows anything new is ignored.
+func (x *tx) narrowCALimits(issuer lifecycle.KeyID, t, limit *lifecycle.IssuerTerms) bool {
+	before := *t
+	permit := func(list *[]string, narrow []string, covers func(wide, narrow string) bool) {
+		exceeds := func(n string) bool {
+			return !slices.ContainsFunc(*list, func(w string) bool { return w == n || covers(w, n) })
+		}
+		if len(narrow) > 0 && (len(*list) == 0 || !slices.ContainsFunc(narrow, exceeds)) {
+			*list = narrow
+		}
+	}
+	exclude := func(list *[]string, more []string) {
+		if !missing(*list, more) {
+			*list = more
+		}
+	}
+	onlyItself := func(_, _ string) bool { return false }
+	subdomain := func(w, n string) bool { return strings.HasSuffix(n, "."+strings.TrimPrefix(w, ".")) }
+	belowDot := func(w, n string) bool { return strings.HasPrefix(w, ".") && strings.HasSuffix(n, w) }
+	n, l := &t.Names, &limit.Names
+	permit(&n.PermittedDNS, l.PermittedDNS, subdomain)
+	permit(&n.PermittedIPs, l.PermittedIPs, onlyItself)
+	permit(&n.PermittedEmails, l.PermittedEmails, belowDot)
+	permit(&n.PermittedURIs, l.PermittedURIs, belowDot)
+	exclude(&n.ExcludedDNS, l.ExcludedDNS)
+	exclude(&n.ExcludedIPs, l.ExcludedIPs)
+	exclude(&n.ExcludedEmails, l.ExcludedEmails)
+	exclude(&n.ExcludedURIs, l.ExcludedURIs)
+	// A CA with the purpose OCSPSigning could sign OCSP responses for its parent.
+	if len(lifecycle.Intersect(limit.ExtendedUsage, []string{"OCSPSigning", "1.3.6.1.5.5.7.3.9"})) == 0 {
+		permit(&t.ExtendedUsage, limit.ExtendedUsage, onlyItself)
+	}
+	if limit.PathLen > x.deepest(issuer) {
+		t.PathLen = min(t.PathLen, limit.PathLen)
+	}
+	return !sameEncoding(before, *t)
 }
 
 // reviewCluster reports changes that cannot be reapplied without trusting a new approver or secret.

@@ -23,6 +23,14 @@ func Certify(v *state.View, issuer lifecycle.KeyID, csr string) string {
 	return Ceremony
 }
 
+// Recertify returns how an issuer gets a CA certificate that follows its settings.
+func Recertify(v *state.View, is *lifecycle.Issuer) string {
+	if is.Kind == lifecycle.ExternalIssuer {
+		return Certify(v, is.Name, "chancery issuer csr "+string(is.Name))
+	}
+	return "chancery key rotate " + string(is.Name)
+}
+
 // Release returns how to end the hold of a CA certificate.
 func Release(ca *lifecycle.CACert) string {
 	if ca.ParentKID == "" {
