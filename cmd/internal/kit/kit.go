@@ -87,6 +87,10 @@ type record struct {
 	Certificates []Certificate `json:"certificates,omitempty"`
 	Revocations  []revocation  `json:"revocations,omitempty"`
 	CRLNumber    uint64        `json:"crl_number,omitempty"`
+
+	// LastSigned has the DER of each issuer's last entry in Certificates, because a restored cluster
+	// may have lost it. Kits from older releases lack it until a request contains that certificate.
+	LastSigned map[string][]byte `json:"last_signed,omitempty"`
 }
 
 // Options describes a new kit.

@@ -81,8 +81,9 @@ func (k *Kit) Plan(r *Request, o RunOptions) (*Plan, error) {
 	}
 	p := &Plan{Cluster: r.Cluster, ClusterID: r.ClusterID, FirstUse: k.ClusterID != r.ClusterID, kit: k, request: r, root: k.root, skip: o.Skip, next: record{
 		Cluster: r.Cluster, ClusterID: r.ClusterID, LastRequest: r.CreatedAt, Nodes: r.Nodes, KeyNames: map[string]string{},
-		Certificates: slices.Clone(k.Certificates), Revocations: slices.Clone(k.Revocations), CRLNumber: k.CRLNumber,
+		Certificates: slices.Clone(k.Certificates), Revocations: slices.Clone(k.Revocations), CRLNumber: k.CRLNumber, LastSigned: map[string][]byte{},
 	}}
+	maps.Copy(p.next.LastSigned, k.LastSigned)
 	if r.CreatedAt.Before(k.LastRequest) {
 		outdated := fmt.Errorf("the request is older than that of the last ceremony (%s), so it may list former nodes: create a new one", k.LastRequest.UTC().Format(time.RFC3339))
 		if !k.LastRequest.After(o.Now.Add(maxClockLag)) {

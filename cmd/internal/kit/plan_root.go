@@ -94,6 +94,9 @@ func (p *Plan) planRoot(o RunOptions) error {
 			}
 		}
 	}
+	for _, ca := range r.CAs {
+		p.reviewUnsigned(ca)
+	}
 	return nil
 }
 

@@ -62,22 +62,30 @@ func lifetimeDays(c *x509.Certificate) int {
 	return int(c.NotAfter.Sub(c.NotBefore) / (24 * time.Hour))
 }
 
-// lastSigned returns the certificate that the kit recorded last for an issuer, or nil if the request
-// does not contain it. An older one could hide a change.
+// lastSigned returns the certificate that the kit recorded last for an issuer, or nil if neither the
+// kit nor the request contains it. An older one could hide a change.
 func (p *Plan) lastSigned(issuer string) (last *x509.Certificate, kid string) {
-	for _, recorded := range slices.Backward(p.next.Certificates) {
-		if recorded.Issuer != issuer {
-			continue
-		}
-		for _, ca := range p.request.CAs {
-			if ca.KID != recorded.KID {
-				continue
-			}
-			if c := p.kit.signedByRoot(ca.Certificate); c != nil && c.SerialNumber.Text(16) == recorded.Serial {
-				return c, recorded.KID
-			}
-		}
-		break
+	return p.kit.signedByRoot(p.next.LastSigned[issuer]), p.next.lastRecorded(issuer).KID
+}
+
+// reviewUnsigned warns if a CA that this ceremony does not sign has other limits than the kit last gave
+// its issuer, and the cluster has lost that certificate. Such a cluster cannot notice the difference.
+func (p *Plan) reviewUnsigned(ca wire.ExternalCA) {
+	current, recorded := p.kit.signedByRoot(ca.Certificate), p.next.lastRecorded(ca.Issuer)
+	if current == nil || p.next.isKeyRevoked(ca.KID) || slices.ContainsFunc(p.Certificates, func(c PlannedCA) bool { return c.Issuer == ca.Issuer }) {
+		return
 	}
-	return nil, ""
+	for _, other := range p.request.CAs {
+		if c := p.kit.signedByRoot(other.Certificate); c != nil && c.SerialNumber.Text(16) == recorded.Serial {
+			return
+		}
+	}
+	last, _ := p.lastSigned(ca.Issuer)
+	if last == nil {
+		p.warnf("the cluster lacks the last certificate that the kit signed for %s, whose limits may have been narrower: check them with chancery issuer show %[1]s", ca.Issuer)
+	} else if changes := pki.ScopeOf(last).Changes(pki.ScopeOf(current)); len(changes) > 0 {
+		p.warnf("%s version %d differs from the last certificate that the kit signed for that issuer (%q): "+
+			"if the cluster was restored, check its limits with chancery issuer show %[1]s, correct them with chancery issuer set %[1]s, and hold another ceremony",
+			ca.Issuer, ca.Version, strings.Join(changes, "; "))
+	}
 }

@@ -10,8 +10,9 @@ import (
 
 func forPay(t *x509.Certificate) { t.PermittedDNSDomains = []string{"pay.example.com"} }
 
+const widened = "permitted DNS names: pay.example.com -> example.com"
+
 func TestReviewShowsChanges(t *testing.T) {
-	const widened = "permitted DNS names: pay.example.com -> example.com"
 	for _, test := range []struct {
 		name   string
 		modify func(*testCluster)
@@ -54,8 +55,27 @@ func TestOlderCertificateDoesNotHideAChange(t *testing.T) {
 	c.ceremony(t, k)
 	c.setCSR(c.keys["tls"], func(*x509.Certificate) {})
 	c.CAs[0].Certificate = wide
-	if got := c.ceremony(t, k).plan.Certificates[0]; !got.New {
+	if got := c.ceremony(t, reopen(k)).plan.Certificates[0]; !slices.Equal(got.Changes, []string{widened}) {
 		t.Errorf("review: %+v", got.Review)
+	}
+}
+
+func TestCeremonyReportsLimitsThatARestoreLost(t *testing.T) {
+	k := newKit()
+	c := newCluster(k)
+	wide := c.ceremony(t, k).response.Certificates[0].DER
+	c.setCSR(c.keys["tls"], forPay)
+	narrow := c.ceremony(t, k).response.Certificates[0].DER
+	clear(c.CSRs)
+	k.LastSigned = nil // as an older release wrote it
+	for i, step := range []struct {
+		certificate []byte
+		want        string
+	}{{wide, "may have been narrower"}, {narrow, ""}, {wide, widened}, {wide, widened}} {
+		k, c.CAs[0].Certificate = reopen(k), step.certificate
+		if o := c.ceremony(t, k); !o.warns(step.want) || step.want == "" && len(o.plan.Warnings) > 0 {
+			t.Errorf("ceremony %d warns %q, want %q", i, o.plan.Warnings, step.want)
+		}
 	}
 }
 

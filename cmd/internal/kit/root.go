@@ -150,6 +150,9 @@ func (r *record) isKeyRevoked(kid string) bool {
 func (r *record) addCertificate(issuer string, c *x509.Certificate) (added bool, err error) {
 	serial := c.SerialNumber.Text(16)
 	if slices.ContainsFunc(r.Certificates, func(c Certificate) bool { return c.Serial == serial }) {
+		if r.lastRecorded(issuer).Serial == serial {
+			r.LastSigned[issuer] = c.Raw
+		}
 		return false, nil
 	}
 	kid, err := publish.Thumbprint(c.RawSubjectPublicKeyInfo)
@@ -157,7 +160,18 @@ func (r *record) addCertificate(issuer string, c *x509.Certificate) (added bool,
 		return false, err
 	}
 	r.Certificates = append(r.Certificates, Certificate{serial, issuer, c.Subject.String(), kid, c.NotAfter})
+	r.LastSigned[issuer] = c.Raw
 	return true, nil
+}
+
+// lastRecorded returns an issuer's newest record, or zero if the root has never signed it.
+func (r *record) lastRecorded(issuer string) Certificate {
+	for _, c := range slices.Backward(r.Certificates) {
+		if c.Issuer == issuer {
+			return c
+		}
+	}
+	return Certificate{}
 }
 
 // mergeCRL adds the entries and number of a verified CRL, and reports whether the record lacked any.
