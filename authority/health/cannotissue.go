@@ -10,12 +10,17 @@ import (
 // certificationGrace is longer than a running parent needs to certify a new key pair.
 const certificationGrace = lifecycle.Minute
 
+const ownCertificateRevoked = "its CA certificate is revoked"
+
 // cannotIssue reports issuers whose key can sign, but has no CA certificate that verifiers accept.
-// The rules for keys report an issuer that cannot sign at all.
+// The rules for keys report an issuer that cannot sign at all, but not that its certificate is revoked.
 func (p *problems) cannotIssue() {
 	for _, is := range p.View.Issuers() {
 		k := p.View.Key(is.Name)
 		var cause, next string
+		if p.caRevoked(p.View.Version(k.ID, k.Active)) {
+			cause, next = ownCertificateRevoked, hint.Successor(p.View, k.ID)
+		}
 		for _, h := range p.Signers(k.ID, k.Active) {
 			if h.State != Running {
 				continue
@@ -50,7 +55,7 @@ func (c Cluster) certificateDefect(is *lifecycle.Issuer, i *lifecycle.Instance) 
 		case held:
 			return fmt.Sprintf("the CA certificate of %s is on hold", link.Issuer), hint.Release(link)
 		case link == ca:
-			return "its CA certificate is revoked", hint.Successor(c.View, is.Name)
+			return ownCertificateRevoked, hint.Successor(c.View, is.Name)
 		}
 		return fmt.Sprintf("%s, a CA in its chain, is revoked", link.Issuer), c.certifyHint(is)
 	}

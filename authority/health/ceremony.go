@@ -68,7 +68,7 @@ func (c Cluster) addToCeremony(all *Ceremony, k *lifecycle.Key) {
 
 // needsCopies reports whether a version has an escrow copy, and may still sign anything.
 func (c Cluster) needsCopies(k *lifecycle.Key, ver *lifecycle.Version) bool {
-	if !c.View.Restorable(ver) || ver.Shared.Escrow == nil || exposed(ver) {
+	if !c.View.Restorable(ver) || ver.Shared.Escrow == nil || c.mustBeReplaced(ver) {
 		return false
 	}
 	return ver.State != lifecycle.Deactivated || c.Now <= c.View.ListedUntil(k.ID, ver.Number)

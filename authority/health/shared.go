@@ -32,7 +32,7 @@ func (c Cluster) sharedProblems(k *lifecycle.Key, ver *lifecycle.Version) []Prob
 	if pending {
 		problems = append(problems, c.pendingWithoutHolder(k, ver)...)
 	}
-	if !exposed(ver) && !c.awaitsCeremony(ver) && (ver.Number == k.Active || c.signsCRLs(k, ver) || pending && ver.PublishedAt != 0) {
+	if !c.mustBeReplaced(ver) && !c.awaitsCeremony(ver) && (ver.Number == k.Active || c.signsCRLs(k, ver) || pending && ver.PublishedAt != 0) {
 		problems = append(problems, c.redundancy(k, ver)...)
 	}
 	return problems
@@ -41,6 +41,19 @@ func (c Cluster) sharedProblems(k *lifecycle.Key, ver *lifecycle.Version) []Prob
 // exposed reports whether a compromised node had a copy of ver. Such a version must be replaced, so
 // no hint suggests copying it.
 func exposed(ver *lifecycle.Version) bool { return ver.Shared != nil && len(ver.Shared.Exposed) > 0 }
+
+// caRevoked reports whether the CA certificate of a shared version is permanently revoked. Its key
+// gets no other certificate, and the kit refuses to copy it. ver may be nil.
+func (c Cluster) caRevoked(ver *lifecycle.Version) bool {
+	if ver == nil || ver.Shared == nil {
+		return false
+	}
+	ca := c.View.CACertByKID(ver.Shared.KID)
+	return ca != nil && ca.Revocation != nil && ca.Revocation.Reason != lifecycle.CertificateHold
+}
+
+// mustBeReplaced reports whether more copies of a version would not help.
+func (c Cluster) mustBeReplaced(ver *lifecycle.Version) bool { return exposed(ver) || c.caRevoked(ver) }
 
 func (c Cluster) exposureHint(k *lifecycle.Key, ver *lifecycle.Version) string {
 	active := c.View.Version(k.ID, k.Active)
@@ -62,7 +75,7 @@ func (c Cluster) signsCRLs(k *lifecycle.Key, ver *lifecycle.Version) bool {
 // holder or their escrow copy.
 func (c Cluster) stranded(k *lifecycle.Key) []*lifecycle.Version {
 	return slices.DeleteFunc(slices.Clone(c.View.Versions(k.ID)), func(ver *lifecycle.Version) bool {
-		if ver.Number >= k.Active || exposed(ver) || !c.signsCRLs(k, ver) {
+		if ver.Number >= k.Active || c.mustBeReplaced(ver) || !c.signsCRLs(k, ver) {
 			return true
 		}
 		holders := len(c.Holders(k.ID, ver.Number).intact())
@@ -84,7 +97,7 @@ func (c Cluster) pendingWithoutHolder(k *lifecycle.Key, ver *lifecycle.Version) 
 // restoreHint returns how to give a running signer a version that has no intact holder. It returns
 // "" if there is such a holder, or no source for a copy.
 func (c Cluster) restoreHint(ver *lifecycle.Version, holders Holders) string {
-	if len(holders.intact()) > 0 || exposed(ver) || !c.View.Restorable(ver) {
+	if len(holders.intact()) > 0 || c.mustBeReplaced(ver) || !c.View.Restorable(ver) {
 		return ""
 	}
 	if c.awaitsCeremony(ver) {
@@ -108,6 +121,8 @@ func (c Cluster) stuckTransfer(t *lifecycle.Transfer, ver *lifecycle.Version, n 
 	switch {
 	case exposed(ver):
 		step, hint = "the version is compromised", ""
+	case c.caRevoked(ver):
+		step, hint = "its CA certificate is revoked", ""
 	case t.TransportKey == nil || t.Envelope != nil:
 	case len(c.View.PublicKeys(ver)) > 0:
 		step, hint = "it is waiting for the envelope from key rewrap", share+" --envelope "+n.Name+".env"

@@ -20,11 +20,25 @@ func noCACertificate(v *state.View, id lifecycle.KeyID) error {
 	case is.Kind == lifecycle.ExternalIssuer:
 		next, from = hint.Certify(v, id, "chancery issuer csr "+string(id)), ": the CA above it has to sign one"
 	case is.Parent != "":
+		if revoked := revokedAbove(v, is.Parent); revoked != nil {
+			return authority.Refuse(state.KeyRevoked, "chancery status reports what "+string(revoked.CA.Issuer)+" needs",
+				"%s cannot get a CA certificate: %s, a CA in its chain, was revoked or put on hold at %s", id, revoked.CA.Issuer, revoked.At)
+		}
 		if nodes := signersOf(v, is.Parent); len(nodes) > 0 {
 			next, from = "chancery status", ": "+string(is.Parent)+" signs it, on "+strings.Join(nodes, " or ")+", which has to be up"
 		}
 	}
 	return authority.Refuse(state.NoCACertificate, next, "this node's instance of %s has no CA certificate yet%s", id, from)
+}
+
+// revokedAbove returns a revoked CA if every key pair of a parent's active version has one in its chain.
+func revokedAbove(v *state.View, parent lifecycle.KeyID) (revoked *state.RevokedCA) {
+	for _, i := range v.Instances(parent, v.Key(parent).Active) {
+		if revoked = v.RevokedInChain(v.CACert(parent, i.Version, i.Node)); revoked == nil {
+			return nil
+		}
+	}
+	return revoked
 }
 
 // signersOf names the nodes whose instances of a key may sign.

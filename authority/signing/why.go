@@ -44,7 +44,8 @@ func (s *Signer) whyNot(v *state.View, r *Request, right *state.SigningRight) er
 	if err := s.checkSeal(n, id); err != nil {
 		return err
 	}
-	if right.Lacks == state.LacksChain {
+	// If no node has a valid chain, neither another node nor a copy of the key would help.
+	if right.Lacks == state.LacksChain || right.Lacks&state.LacksChain != 0 && r.use == state.ForCaller && !hasValidChain(v, id) && !hasValidChain(v, right.RevokedCA.CA.Issuer) {
 		return whyNotBelow(v, r, right)
 	}
 	if right.Lacks&^state.LacksChain == state.LacksCertificate {

@@ -226,6 +226,24 @@ func TestCeremonyDue(t *testing.T) {
 	c.wantDue("", "")
 }
 
+func TestRevokedCANeedsNoCopies(t *testing.T) {
+	c := newCeremonyCluster(t)
+	c.certify(400 * day)
+	get[wire.Operation](t, c.importCRL("admin", c.crl(1, 0, 400*day)))
+	for node := range c.pki.Nodes {
+		c.loseCopy(node)
+	}
+	c.wantDue(wire.Warning, "copies of tls are missing on ")
+	get[wire.Operation](t, c.importCRL("admin", c.crl(2, 0, 400*day, tlsSerial)))
+	c.wantDue("", "")
+	status := c.ask("admin", "GET", wire.PathStatus, nil)
+	problems := fmt.Sprint(get[wire.Status](t, status).Problems)
+	if !strings.Contains(problems, "its CA certificate is revoked") || !strings.Contains(problems, "chancery key rotate tls") ||
+		strings.Contains(problems, "ceremony request") || strings.Contains(problems, "key share") {
+		t.Errorf("want the revocation and a rotation, but no copies: %s", problems)
+	}
+}
+
 func TestCeremonyDueBeforeRootExpires(t *testing.T) {
 	c := newCeremonyCluster(t)
 	c.root = nil
