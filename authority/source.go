@@ -13,13 +13,14 @@ import (
 
 // RevokeSources ends what was derived from compromised credentials or nodes. Every principal may
 // revoke its own tokens, unless it has used them to give access to others.
+//
+// In format 6, it may revoke only a part. The caller must check state.View.Format6Remainder.
 func (s *Service) RevokeSources(ctx context.Context, req Request, sources []lifecycle.Source) (Result, error) {
 	verb := access.TokenEdit
 	if affectsOnly(s.View(), req.Caller.Owner(), sources) {
 		verb = access.TokenSelf
 	}
-	complete := true
-	r, err := s.change(ctx, req.of("source.revoke"), verb, "", func(v *state.View) (command.Body, []command.RowRef, error) {
+	return s.change(ctx, req.of("source.revoke"), verb, "", func(v *state.View) (command.Body, []command.RowRef, error) {
 		body := &command.RevokeSources{Sources: sources}
 		if err := body.Check(); err != nil {
 			return nil, nil, Refuse(state.Invalid, "", "%v", err)
@@ -35,20 +36,13 @@ func (s *Service) RevokeSources(ctx context.Context, req Request, sources []life
 		if v.Cluster().Format != command.Format6 {
 			return body, nil, nil
 		}
-		if body.Sources, complete = v.Format6Sources(sources); len(body.Sources) == 0 {
-			return nil, nil, Refuse(state.FormatTooLow, raiseFormatHint,
-				"revoking %s without affecting others who share the credential or the name requires state format %d", sources[0], command.Format7)
+		if body.Sources = v.Format6Sources(sources); len(body.Sources) == 0 {
+			return nil, nil, Refuse(state.FormatTooLow, "upgrade every node, then run chancery cluster raise-format; until then, specify a person by name",
+				"revoking %s without affecting others who share the credential or the name requires state format %d: nothing was revoked", sources[0], command.Format7)
 		}
 		return body, nil, nil
 	})
-	if err == nil && !complete {
-		err = Refuse(state.FormatTooLow, raiseFormatHint, "%s shares a credential with another principal, so before state format %d each run of this command revokes "+
-			"at most %d of its tokens, and no join token that it created with that credential", sources[0], command.Format7, command.MaxSources)
-	}
-	return r, err
 }
-
-const raiseFormatHint = "upgrade every node, then run chancery cluster raise-format"
 
 // affectsOnly reports whether the sources, and everything derived from them, are tokens of the caller,
 // or service accounts of its team and their credentials.

@@ -104,9 +104,9 @@ func TestFormat6RevokesFormerCredentialOfRevokedHolder(t *testing.T) {
 	p.proposeFrom("web-01", sharedCert, account("account-a", "web-01"))
 	p.ok(&command.AddPrincipal{Replace: true, Principal: command.PrincipalRecord{Name: "a", Kind: lifecycle.Service}})
 	p.ok(&command.RevokePrincipal{Name: "b"})
-	sources, complete := p.l.View().Format6Sources([]lifecycle.Source{"principal:a"})
-	if !complete {
-		t.Errorf("%q is incomplete", sources)
+	sources := p.l.View().Format6Sources([]lifecycle.Source{"principal:a"})
+	if r := p.l.View().Format6Remainder([]lifecycle.Source{"principal:a"}, sources); !r.Empty() {
+		t.Errorf("%q leaves %+v", sources, r)
 	}
 	p.ok(&command.RevokeSources{Sources: sources})
 	p.checkRevoked(map[string]bool{"account-a": true})
@@ -119,11 +119,7 @@ func TestFormat6RevokesEveryUseOfCredential(t *testing.T) {
 		p.ok(withSharedCert(name, name))
 		p.proposeFrom(name, sharedCert, p.tokenFor("web-01", "token-of-"+name, ""))
 	}
-	sources, ok := p.l.View().Format6Sources([]lifecycle.Source{"principal:a"})
-	if !ok {
-		t.Fatal("Format6Sources failed")
-	}
-	p.ok(revokeSources(sources...))
+	p.ok(revokeSources(p.l.View().Format6Sources([]lifecycle.Source{"principal:a"})...))
 	p.checkRevoked(map[string]bool{"token-of-a": true, "token-of-b": false})
 	p.ok(revokeSources("principal:a"))
 	p.checkRevoked(map[string]bool{"token-of-b": true})

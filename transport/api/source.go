@@ -51,7 +51,18 @@ func (c *call) revokeSources(req authority.Request, in *wire.RevokeSources) (any
 		return nil, err
 	}
 	lost := lostSources{before: before, sources: in.Sources, compromised: true}
-	return c.revocation(requested{subject: lost.String()}, r, nil, lost)
+	if before.Cluster().Format == command.Format6 {
+		var planned []lifecycle.Source
+		if body, ok := r.Change.(*command.RevokeSources); ok { // a retry has none
+			planned = body.Sources
+		}
+		lost.remainder = c.Service.View().Format6Remainder(in.Sources, planned)
+	}
+	response, err := c.revocation(requested{subject: lost.String()}, r, nil, lost)
+	if op, ok := response.(*wire.Operation); ok && err == nil && !lost.remainder.Empty() {
+		return nil, partialRevocation(op, lost)
+	}
+	return response, err
 }
 
 // lostSources are the credentials that a change revokes or removes.
@@ -61,6 +72,7 @@ type lostSources struct {
 	compromised bool
 	ssoOnly     bool   // their principal is limited to single sign-on
 	escalate    string // the command that revokes them as compromised
+	remainder   state.Remainder
 }
 
 func (l lostSources) String() string {
@@ -84,11 +96,12 @@ func (c *call) revocation(a requested, r authority.Result, err error, lost lostS
 func (c *call) describeDerived(op *wire.Operation, lost lostSources) {
 	v, now := c.Service.View(), c.now()
 	from := lost.before.DerivedFrom(lost.sources...)
-	d := &wire.Derived{Ended: lost.compromised, Tokens: []string{}, ACMEAccounts: []string{}, JoinTokens: []string{}}
+	d := &wire.Derived{Ended: lost.compromised && lost.remainder.Empty(), Tokens: []string{}, ACMEAccounts: []string{}, JoinTokens: []string{}}
 	for _, t := range from.Tokens {
 		current := v.Token(t.ID)
 		switch {
 		case t.RevokedAt != 0 || t.Ended(now):
+		case slices.ContainsFunc(lost.remainder.Tokens, func(left *lifecycle.Token) bool { return left.ID == t.ID }):
 		case !lost.compromised && (current == nil || current.RevokedAt != 0 || endsWithSource(t, lost.sources)):
 		case t.Account != nil:
 			d.ACMEAccounts = append(d.ACMEAccounts, t.ID)
@@ -97,7 +110,9 @@ func (c *call) describeDerived(op *wire.Operation, lost lostSources) {
 		}
 	}
 	for _, t := range from.JoinTokens {
-		d.JoinTokens = append(d.JoinTokens, t.ID)
+		if !slices.ContainsFunc(lost.remainder.JoinTokens, func(left *lifecycle.JoinToken) bool { return left.ID == t.ID }) {
+			d.JoinTokens = append(d.JoinTokens, t.ID)
+		}
 	}
 	op.Derived = d
 	if op.BlastRadius != nil && lost.compromised {
@@ -176,6 +191,9 @@ func (c *call) describeDerivedCertificates(op *wire.Operation, lost lostSources,
 	}
 	if lost.sources[0].Kind() == lifecycle.FromPerson {
 		fate = "can no longer renew themselves. token revoke --person revokes the person's own. If any belong to services, renew those with a new credential, then use cert revoke --source"
+	}
+	if len(lost.remainder.Tokens)+len(lost.remainder.Uses) > 0 {
+		fate = "stay valid, and some may still renew themselves: renew the legitimate ones with a new credential, then revoke the rest with cert revoke --source"
 	}
 	count := func(sources []lifecycle.Source, which string) (live wire.LiveCertificates) {
 		if len(sources) == 0 {

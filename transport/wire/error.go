@@ -27,6 +27,9 @@ type Error struct {
 
 	Principals []string `json:"principals,omitempty"` // with ambiguous_principal: the values for HeaderPrincipal
 
+	// Operation is set with format_too_low if a part of a revocation was carried out. It describes that part.
+	Operation *Operation `json:"operation,omitempty"`
+
 	Status int           `json:"-"` // HTTP status as received; 0 = that of the code
 	After  time.Duration `json:"-"` // for the Retry-After header; 0 = the default of the code
 }

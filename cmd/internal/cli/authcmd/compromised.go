@@ -7,6 +7,7 @@ import (
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
+	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -73,6 +74,10 @@ func removeThenRevoke(s *cmdutil.Session, routine removal, done wire.Code, sourc
 		opts = append(opts, client.Plan())
 	}
 	op, err := revokeSources(sources...)(c, s.Ctx, opts...)
+	if partial, ok := errors.AsType[*wire.Error](err); ok && partial.Operation != nil {
+		partial.Operation.Effects = slices.Concat(removed.Effects, partial.Operation.Effects)
+		return finishPartial(s, partial)
+	}
 	switch {
 	case err == nil:
 	case removalErr != nil && (wire.CodeOf(err) == wire.IllegalTransition || needsUpgrade(err)):
@@ -84,6 +89,22 @@ func removeThenRevoke(s *cmdutil.Session, routine removal, done wire.Code, sourc
 	}
 	op.Effects = slices.Concat(removed.Effects, op.Effects)
 	return operation.Finish(s, op, nil, wire.Fenced)
+}
+
+// finishPartial waits for the fence of a partial revocation, prints it, and returns what remains as an error.
+func finishPartial(s *cmdutil.Session, partial *wire.Error) error {
+	op := partial.Operation
+	err := operation.FinishWith(s, func(last *wire.Operation) error {
+		if op = last; s.Format == output.FormatJSON {
+			return nil // the printed error object contains the operation
+		}
+		return s.Print(operation.View(op))
+	}, op, nil, wire.Fenced)
+	message := partial.Message
+	if err != nil {
+		message += ". Also, " + err.Error()
+	}
+	return &cmdutil.Error{Cause: partial, ErrorInfo: cmdutil.ErrorInfo{Message: message, Operation: op}}
 }
 
 func needsUpgrade(err error) bool {
