@@ -218,3 +218,20 @@ func TestLeadReportsTeamAccount(t *testing.T) {
 		})
 	}
 }
+
+func TestProviderWithPeopleKeepsItsIssuer(t *testing.T) {
+	n := startWithSSO(t)
+	other := n.sso("corp")
+	other.Issuer = idptest.New(t).URL
+	replace := func(p wire.AddIDP) wire.AddIDP { p.Replace = true; return p }
+	n.change(wire.PathIDPs, replace(other)) // no one has logged in yet
+	n.change(wire.PathIDPs, replace(n.sso("corp")))
+
+	get[wire.WhoAmI](t, n.whoami("carol"))
+	_ = refused(t, n.ask("admin", "POST", wire.PathIDPs, replace(other)), wire.IllegalTransition)
+	n.change(wire.Path(wire.PathRemoveIDP, "corp"), struct{}{})
+	_ = refused(t, n.ask("admin", "POST", wire.PathIDPs, other), wire.IllegalTransition)
+	n.change(wire.PathIDPs, n.sso("corp"))
+	other.Name = "corp2"
+	n.change(wire.PathIDPs, other)
+}
