@@ -198,7 +198,7 @@ func (c *call) identify(address string) (err error) {
 		return err
 	}
 	c.authenticated = true
-	if err := c.principals.Take(c.caller.Owner().String()); err != nil {
+	if err := c.principals.Take(c.limitKey()); err != nil {
 		return err
 	}
 	c.Service.RecordLogin(c.r.Context(), c.caller)

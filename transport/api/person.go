@@ -100,3 +100,13 @@ func resolvePersonSource(v *state.View, s lifecycle.Source) (lifecycle.Source, e
 	person, err := resolvePerson(v, s.Name())
 	return person.Source(), err
 }
+
+// limitKey returns the key under which the caller's requests and tunnels are limited. It prefers the sub,
+// because a person may be able to take another's name.
+func (c *call) limitKey() string {
+	owner := c.caller.Owner()
+	if owner.PersonSub != "" {
+		return owner.Principal + ":" + string(owner.PersonSub)
+	}
+	return owner.String()
+}

@@ -9,6 +9,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
+	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -234,4 +235,15 @@ func TestProviderWithPeopleKeepsItsIssuer(t *testing.T) {
 	n.change(wire.PathIDPs, n.sso("corp"))
 	other.Name = "corp2"
 	n.change(wire.PathIDPs, other)
+}
+
+func TestRateLimitFollowsSub(t *testing.T) {
+	n := startWithSSO(t)
+	n.api.principals = transport.NewBuckets(transport.Rate{PerSecond: 0.001, Burst: 1}, nil)
+	n.logInAs("first", "1", "dana@example.test")
+	n.logInAs("namesake", "2", "dana@example.test")
+	n.logInAs("renamed", "1", "other@example.test")
+	get[wire.WhoAmI](t, n.whoami("first"))
+	get[wire.WhoAmI](t, n.whoami("namesake"))
+	_ = refused(t, n.whoami("renamed"), wire.RateLimited)
 }

@@ -74,10 +74,10 @@ func (c *call) tunnel() (any, error) {
 	if c.r.ProtoMajor != 1 || !strings.EqualFold(c.r.Header.Get("Upgrade"), wire.TunnelProtocol) {
 		return nil, wire.Errorf(wire.Invalid, "a tunnel requires HTTP/1.1 and the header Upgrade: %s", wire.TunnelProtocol)
 	}
-	if !c.tunnels.acquire(c.caller.Owner().String()) {
+	if !c.tunnels.acquire(c.limitKey()) {
 		return nil, wire.Errorf(wire.Busy, "this node has too many open tunnels").WithHint("retry in a moment, or connect to %s directly", to)
 	}
-	defer c.tunnels.release(c.caller.Owner().String())
+	defer c.tunnels.release(c.limitKey())
 	member, err := c.dialMember(to)
 	if err != nil {
 		c.Logger.Debug("open a tunnel", "to", to, "err", err)
