@@ -247,3 +247,16 @@ func TestRateLimitFollowsSub(t *testing.T) {
 	get[wire.WhoAmI](t, n.whoami("namesake"))
 	_ = refused(t, n.whoami("renamed"), wire.RateLimited)
 }
+
+func TestUnknownPersonWarnsOfSimilarNames(t *testing.T) {
+	n := startWithSSO(t)
+	get[wire.WhoAmI](t, n.whoami("carol"))
+	get[wire.WhoAmI](t, n.whoami("erin"))
+	for _, typo := range []string{"Carlo@example.test", "carol@example.org", "carol"} {
+		op := n.report(lifecycle.FromPerson.Of(typo))
+		checkNamed(t, op, "MAY STILL HAVE ACCESS")
+		if !slices.Contains(op.Warnings, "people have logged in under similar names: carol@example.test") {
+			t.Errorf("%s: warnings = %q", typo, op.Warnings)
+		}
+	}
+}

@@ -5,6 +5,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
+
+	"github.com/xrash/smetrics"
 
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -109,7 +112,10 @@ func (l *leaver) warnings(now lifecycle.Instant) (warnings []string) {
 	case l.v.Cluster().Format < command.Format7:
 		warn("until the state format is raised to %d, an ID token with another name stays valid, and so does one in another letter case on a node that is not upgraded", command.Format7)
 	case len(l.names) == 0:
-		warn("no login of %s is recorded: if the person has logged in under another name, revoke that name too", l.selector)
+		warn("no login of %s is recorded, so THE PERSON MAY STILL HAVE ACCESS: check the spelling, and revoke any other name under which they have logged in", l.selector)
+		if similar := l.similarNames(); len(similar) > 0 {
+			warn("people have logged in under similar names: %s", abbreviate(similar))
+		}
 	case len(l.names) > 1:
 		warn("this covers every name of %s", describePerson(l.v, l.sub))
 	}
@@ -132,6 +138,24 @@ func (l *leaver) warnings(now lifecycle.Instant) (warnings []string) {
 			"find them in the old nodes' audit journals, and revoke each by its file", cmp.Or(r.WallTime, r.Began.At))
 	}
 	return warnings
+}
+
+// maxTypos is the largest edit distance of a similar name. Swapping two letters counts as two.
+const maxTypos = 2
+
+// similarNames returns the recorded names that resemble the selector, ignoring case and the domain.
+func (l *leaver) similarNames() []string {
+	user := func(p lifecycle.PersonID) string {
+		name, _, _ := strings.Cut(strings.ToLower(p.Name()), "@")
+		return name
+	}
+	names := map[string]bool{}
+	for _, known := range l.v.PersonNames(l.selector.Provider()) {
+		if smetrics.WagnerFischer(user(known.Person), user(l.selector), 1, 1, 1) <= maxTypos {
+			names[known.Person.Name()] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(names))
 }
 
 // namesakes returns the other people who have logged in under one of the leaver's names.

@@ -139,7 +139,11 @@ func (c *call) describeDerived(op *wire.Operation, lost lostSources) {
 		c.describeDerivedCertificates(op, lost, from)
 	}
 	if len(op.Warnings) == reported && lost.sources[0].Kind() == lifecycle.FromPerson {
-		op.Warnings = append(op.Warnings, "nothing valid was derived from "+lost.String())
+		warning := "nothing valid was derived from " + lost.String()
+		if v.Cluster().Format < command.Format7 { // no login is recorded
+			warning += ": check the spelling, because an unknown name has the same result"
+		}
+		op.Warnings = append(op.Warnings, warning)
 	}
 	if len(op.Warnings) > reported && !lost.compromised {
 		op.Warnings = append(op.Warnings, "if the credential was stolen, also run: "+lost.escalate)
