@@ -72,8 +72,12 @@ func Authenticate(v *state.View, c Credential, now time.Time) (Caller, error) {
 		return Caller{}, fmt.Errorf("%w: the credential belongs to %s, but the request selects %.80q", ErrUnauthenticated, caller.Principal, c.Principal)
 	case caller.Person == "" && v.Principal(caller.Principal).SSOOnly:
 		return Caller{}, fmt.Errorf("%w: %s is limited to single sign-on: run chancery login --sso PROVIDER", ErrUnauthenticated, caller.Principal)
+	case caller.earliestIssue < 0 && caller.loginRevoked(v):
+		return Caller{}, fmt.Errorf("%w: an admin revoked the logins of %s, and an ID token without the claim iat may predate that: make %s include the claim",
+			ErrUnauthenticated, caller.Person.Name(), caller.Person.Provider())
 	case caller.loginRevoked(v):
-		return Caller{}, fmt.Errorf("%w: an admin revoked the logins of %s: wait a minute, then run chancery login --sso %s", ErrUnauthenticated, caller.Person.Name(), caller.Person.Provider())
+		return Caller{}, fmt.Errorf("%w: an admin revoked the logins of %s: unless the account is disabled at the provider, wait a minute, then run chancery login --sso %s",
+			ErrUnauthenticated, caller.Person.Name(), caller.Person.Provider())
 	}
 	return caller, nil
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/chancery-project/chancery/authority/idp/idptest"
 	"github.com/chancery-project/chancery/fsm/command"
@@ -258,5 +259,31 @@ func TestUnknownPersonWarnsOfSimilarNames(t *testing.T) {
 		if !slices.Contains(op.Warnings, "people have logged in under similar names: carol@example.test") {
 			t.Errorf("%s: warnings = %q", typo, op.Warnings)
 		}
+	}
+}
+
+func TestRevokedPersonCanFollowLoginAdvice(t *testing.T) {
+	for _, selector := range []string{"dana@example.test", "DANA@example.test", "old@example.test", "corp/sub/1"} {
+		t.Run(selector, func(t *testing.T) {
+			n := startWithSSO(t)
+			for _, name := range []string{"old@example.test", "dana@example.test"} {
+				n.logInAs("dana", "1", name)
+				get[wire.WhoAmI](t, n.whoami("dana"))
+			}
+			n.report(lifecycle.FromPerson.Of(selector))
+			if e := refused(t, n.whoami("dana"), wire.Unauthenticated); !strings.Contains(e.Message, "wait a minute") {
+				t.Errorf("message = %s", e.Message)
+			}
+			n.clock.Advance(time.Minute + 2*time.Second)
+			n.logInAs("dana", "1", "dana@example.test")
+			get[wire.WhoAmI](t, n.whoami("dana"))
+
+			claims := n.provider.Claims("corp-client", "sub", "1", "email", "dana@example.test", "groups", "eng")
+			delete(claims, "iat")
+			n.setSecret("undated", idptest.Sign(t, n.provider.Signing(), claims))
+			if e := refused(t, n.whoami("undated"), wire.Unauthenticated); !strings.Contains(e.Message, "without the claim iat") {
+				t.Errorf("message = %s", e.Message)
+			}
+		})
 	}
 }
