@@ -317,6 +317,28 @@ func TestConfirmRecovery(t *testing.T) {
 	}
 }
 
+func TestConfirmRecoveryWithBreakGlass(t *testing.T) {
+	n := start(t)
+	set := n.ledger.View().Cluster().Settings
+	set.BreakGlass = []string{"admin"}
+	n.ledger.Must(t, &command.SetSettings{Settings: set})
+	n.create(createCI)
+	n.govern()
+	n.ledger.Must(t, &command.BeginEpoch{Epoch: 2, Incarnation: "0011223344556677", Held: true, Base: n.ledger.View().Position().Index})
+	confirm := func(query string) wire.Operation {
+		return get[wire.Operation](t, n.ask("admin", "POST", wire.PathConfirmRecovery+query, wire.ConfirmRecovery{Comment: "checked"}))
+	}
+	if op := confirm("?plan=true"); !op.NeedsApproval {
+		t.Fatalf("the confirmation needs no approval: %+v", op)
+	}
+	if op := confirm("?break_glass=asleep"); n.ledger.View().AwaitsConfirmation() {
+		t.Errorf("keys are still held: %+v", op)
+	}
+	if found := n.problems("admin", "glass_broken"); len(found) != 1 {
+		t.Errorf("status reports %+v, want the use of break-glass", found)
+	}
+}
+
 // TestNoKeyPair: a key whose only node was removed looks active, and nobody signs with it.
 func TestNoKeyPair(t *testing.T) {
 	n := start(t)

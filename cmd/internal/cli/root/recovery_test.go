@@ -71,3 +71,16 @@ func TestResumeKeepsQuarantine(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 }
+
+func TestConfirmRecoverySendsBreakGlass(t *testing.T) {
+	var reason string
+	got := clitest.Run(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == wire.PathConfirmRecovery {
+			reason = r.URL.Query().Get(wire.QueryBreak)
+		}
+		clitest.Respond(w, wire.Operation{Reached: wire.Committed, Complete: true})
+	}, "cluster confirm-recovery --comment checked --break-glass asleep")
+	if got.Code != 0 || reason != "asleep" {
+		t.Errorf("sent the reason %q: %+v", reason, got)
+	}
+}
