@@ -171,6 +171,9 @@ func (p *planner) reportUnsupported(list []Withdrawal) (supported []Withdrawal) 
 		if w.Record.HasImportedKID() && p.trial.View().Cluster().Format < command.Format6 {
 			w = p.withoutImportedKID(w)
 		}
+		if r := w.Record.Remaining; r != nil && r.Issuer != nil && len(r.Issuer.ExtendedUsage) > 0 && p.trial.View().Cluster().Format < command.Format7 {
+			w = p.withoutPurposes(w)
+		}
 		switch v, need := p.trial.View(), effectiveFormat(w.Record); {
 		case need <= v.Cluster().Format:
 			supported = append(supported, w)
@@ -197,6 +200,18 @@ func (p *planner) withoutImportedKID(w Withdrawal) Withdrawal {
 		r.PublicKeys[i].ImportedKID = ""
 	}
 	w.Record = &r
+	return w
+}
+
+// withoutPurposes returns w as a format before 7 can store it, and reports the issuer's purposes. The
+// rest must still take effect, because it may turn off ACME.
+func (p *planner) withoutPurposes(w Withdrawal) Withdrawal {
+	if p.trial.View().Issuer(w.Record.Key) != nil {
+		p.report(w, fmt.Sprintf("limiting its purposes needs state format %d: run chancery cluster raise-format, then repeat the change", command.Format7))
+	}
+	r, remaining, terms := *w.Record, *w.Record.Remaining, *w.Record.Remaining.Issuer
+	terms.ExtendedUsage = nil
+	w.Record, r.Remaining, remaining.Issuer = &r, &remaining, &terms
 	return w
 }
 
