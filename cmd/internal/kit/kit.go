@@ -90,6 +90,13 @@ type record struct {
 
 	// LastSigned has the DER of each issuer's last entry in Certificates, because a restored cluster
 	// may have lost it. Kits from older releases lack it until a request contains that certificate.
+	LastSigned map[string][]byte `json:"-"` // stored in the appendix
+}
+
+// appendix is a second JSON value in a kit file. Older releases reject unknown fields in the first
+// value, but read no further, so they can still restore with the kit. Their ceremonies drop the
+// appendix, so it must hold only what the kit can work without.
+type appendix struct {
 	LastSigned map[string][]byte `json:"last_signed,omitempty"`
 }
 
@@ -185,7 +192,9 @@ func (k *Kit) Encrypt(passphrase string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	_, err = w.Write(plain)
+	if _, err = w.Write(plain); err == nil {
+		err = json.NewEncoder(w).Encode(appendix{k.LastSigned})
+	}
 	if err := errors.Join(err, w.Close(), armored.Close()); err != nil {
 		return nil, err
 	}
@@ -227,9 +236,11 @@ func Decrypt(name string, data []byte, passphrase func() (string, error)) (*Kit,
 	k := new(Kit)
 	d := json.NewDecoder(bytes.NewReader(plain))
 	d.DisallowUnknownFields()
-	if d.Decode(&k.stored) != nil || k.Format != kitFormat {
+	var more appendix
+	if d.Decode(&k.stored) != nil || k.Format != kitFormat || d.More() && d.Decode(&more) != nil {
 		return nil, &userinput.Error{Name: name, Cause: "is not a kit, or is from a later release", Remedy: "install a newer release on this machine"}
 	}
+	k.LastSigned = more.LastSigned
 	if err := k.parseKeys(); err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}

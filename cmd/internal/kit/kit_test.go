@@ -6,11 +6,15 @@ import (
 	"crypto/rsa"
 	"crypto/x509"
 	"encoding/json"
+	"errors"
 	"math/big"
 	"strings"
 	"sync"
 	"testing"
 	"time"
+
+	"filippo.io/age"
+	"filippo.io/age/armor"
 
 	"github.com/chancery-project/chancery/authority/backup"
 	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
@@ -77,6 +81,45 @@ func TestDecrypt(t *testing.T) {
 	k.Format++
 	_, err = Decrypt("kit", must(k.Encrypt("secret")), passphrase("secret"))
 	wantError(t, err, "later release")
+}
+
+// A cluster that runs the previous release restores with a kit that this one has written.
+func TestKitIsCompatibleWithPreviousRelease(t *testing.T) {
+	k := newKit()
+	newCluster(k).ceremony(t, k)
+	if len(reopen(k).LastSigned) != 1 {
+		t.Fatal("the kit does not store the last certificate")
+	}
+	// That release decodes one JSON value, and rejects unknown fields.
+	var released struct {
+		Format, Root, Cluster, Nodes, Certificates, Revocations json.RawMessage
+
+		EscrowKey   json.RawMessage `json:"escrow_key"`
+		RecoveryKey json.RawMessage `json:"recovery_key"`
+		BackupKey   json.RawMessage `json:"backup_key"`
+		RootKey     json.RawMessage `json:"root_key"`
+		RootKeyURI  json.RawMessage `json:"root_key_uri"`
+		PermitDNS   json.RawMessage `json:"permit_dns"`
+		ClusterID   json.RawMessage `json:"cluster_id"`
+		LastRequest json.RawMessage `json:"last_request"`
+		KeyNames    json.RawMessage `json:"key_names"`
+		CRLNumber   json.RawMessage `json:"crl_number"`
+	}
+	d := json.NewDecoder(must(age.Decrypt(armor.NewReader(bytes.NewReader(must(k.Encrypt("secret")))), must(age.NewScryptIdentity("secret")))))
+	d.DisallowUnknownFields()
+	if err := d.Decode(&released); err != nil {
+		t.Fatalf("the previous release cannot open the kit: %v", err)
+	}
+
+	var file bytes.Buffer
+	armored, recipient := armor.NewWriter(&file), must(age.NewScryptRecipient("secret"))
+	recipient.SetWorkFactor(workFactor)
+	w := must(age.Encrypt(armored, recipient))
+	must(w.Write(must(json.Marshal(released))))
+	must(0, errors.Join(w.Close(), armored.Close()))
+	if got := must(Decrypt("kit", file.Bytes(), passphrase("secret"))); len(got.Certificates) != 1 || got.LastSigned != nil {
+		t.Errorf("after the previous release has written the kit: %+v", got.record)
+	}
 }
 
 func TestUnmarshal(t *testing.T) {
