@@ -171,10 +171,7 @@ func (p *planner) reportUnsupported(list []Withdrawal) (supported []Withdrawal) 
 		if w.Record.HasImportedKID() && p.trial.View().Cluster().Format < command.Format6 {
 			w = p.withoutImportedKID(w)
 		}
-		if r := w.Record.Remaining; r != nil && r.Issuer != nil && len(r.Issuer.ExtendedUsage) > 0 && p.trial.View().Cluster().Format < command.Format7 {
-			w = p.withoutPurposes(w)
-		}
-		switch v, need := p.trial.View(), effectiveFormat(w.Record); {
+		switch v, need := p.trial.View(), effectiveFormat(p.storable(w.Record)); {
 		case need <= v.Cluster().Format:
 			supported = append(supported, w)
 		case w.Record.Kind != lifecycle.AlgorithmChanged:
@@ -203,16 +200,21 @@ func (p *planner) withoutImportedKID(w Withdrawal) Withdrawal {
 	return w
 }
 
-// withoutPurposes returns w as a format before 7 can store it, and reports the issuer's purposes. The
-// rest must still take effect, because it may turn off ACME.
-func (p *planner) withoutPurposes(w Withdrawal) Withdrawal {
-	if p.trial.View().Issuer(w.Record.Key) != nil {
-		p.report(w, fmt.Sprintf("limiting its purposes needs state format %d: run chancery cluster raise-format, then repeat the change", command.Format7))
+// losesPurposes reports whether r limits an issuer's purposes, which the state's format cannot store.
+func (p *planner) losesPurposes(r *lifecycle.Withdrawal) bool {
+	return r.Remaining != nil && r.Remaining.Issuer != nil && len(r.Remaining.Issuer.ExtendedUsage) > 0 && p.trial.View().Cluster().Format < command.Format7
+}
+
+// storable returns r without any purposes that the state's format cannot store. The rest must still
+// take effect, because it may turn off ACME. review reports the purposes.
+func (p *planner) storable(r *lifecycle.Withdrawal) *lifecycle.Withdrawal {
+	if !p.losesPurposes(r) {
+		return r
 	}
-	r, remaining, terms := *w.Record, *w.Record.Remaining, *w.Record.Remaining.Issuer
+	stored, remaining, terms := *r, *r.Remaining, *r.Remaining.Issuer
 	terms.ExtendedUsage = nil
-	w.Record, r.Remaining, remaining.Issuer = &r, &remaining, &terms
-	return w
+	stored.Remaining, remaining.Issuer = &remaining, &terms
+	return &stored
 }
 
 // reapply adds the commands for a list, and returns how many subjects they affect.
@@ -246,7 +248,7 @@ const maxBatch = 128
 func (p *planner) nextBatch(list []Withdrawal) *command.ReapplyWithdrawals {
 	v, batch, size := p.trial.View(), new(command.ReapplyWithdrawals), 0
 	for i, w := range list[:min(len(list), maxBatch)] {
-		r := w.Record
+		r := p.storable(w.Record)
 		if size += len(command.Marshal(r)); i > 0 && size > command.MaxEntryBytes/2 {
 			break
 		}
@@ -263,7 +265,7 @@ func (p *planner) nextBatch(list []Withdrawal) *command.ReapplyWithdrawals {
 func (p *planner) precautions(unproven []Withdrawal) (holds []Withdrawal, err error) {
 	v := p.trial.View()
 	for _, w := range unproven {
-		r := w.Record
+		r := p.storable(w.Record)
 		hold := lifecycle.Withdrawal{Kind: r.Kind, Key: r.Key, At: min(cmp.Or(r.RevokedAt, r.At), p.head.At),
 			Comment: fmt.Sprintf("an unproven withdrawal in %+.80q", w.File)}
 		switch {
@@ -284,7 +286,7 @@ func (p *planner) precautions(unproven []Withdrawal) (holds []Withdrawal, err er
 			if !o.OK() {
 				return nil, fmt.Errorf("check %s: %w", r, o.Err())
 			}
-			if g := o.Groups[0]; g.Code == state.OK || g.NeedsReview() || overridesBuiltin(r, g) || p.removalCommand(r) != "" {
+			if g := o.Groups[0]; g.Code == state.OK || g.NeedsReview() || p.losesPurposes(w.Record) || overridesBuiltin(r, g) || p.removalCommand(r) != "" {
 				p.report(w, "no member that this state knows has signed it")
 			}
 		}

@@ -23,7 +23,7 @@ func (p *planner) review(w Withdrawal, g state.GroupOutcome) error {
 		return p.overrideBuiltin(w)
 	case !g.NeedsReview() && p.removalCommand(r) != "":
 		p.report(w, p.removalCaveat(r))
-	case r.Kind == lifecycle.IssuerNarrowed && r.Remaining != nil && r.Remaining.Issuer != nil && (g.NeedsReview() || p.reported[r.Target()] && g.Code != state.NotFound):
+	case p.changesIssuer(r) && (g.NeedsReview() || p.losesPurposes(r) || p.reported[r.Target()]):
 		p.reportIssuer(w, g)
 	case !g.NeedsReview():
 	case r.Kind == lifecycle.ProfileDropped && pki.Builtin(r.Name) == nil:
@@ -96,6 +96,11 @@ func (p *planner) reportProfile(w Withdrawal, why string) {
 	p.report(w, why)
 }
 
+// changesIssuer reports whether r has new settings for an issuer that exists.
+func (p *planner) changesIssuer(r *lifecycle.Withdrawal) bool {
+	return r.Kind == lifecycle.IssuerNarrowed && r.Remaining != nil && r.Remaining.Issuer != nil && p.trial.View().Issuer(r.Key) != nil
+}
+
 // reportIssuer reports how an issuer gets its lost limits back. It replaces the issuer's earlier
 // step, whose limits are out of date.
 func (p *planner) reportIssuer(w Withdrawal, g state.GroupOutcome) {
@@ -106,6 +111,9 @@ func (p *planner) reportIssuer(w Withdrawal, g state.GroupOutcome) {
 	switch changes := have.Changes(want); {
 	case len(changes) > 0:
 		step.Why = fmt.Sprintf("issuer %s has lost a change of its limits (%s): repeat it, then renew its CA certificate", is.Name, strings.Join(changes, "; "))
+		if p.losesPurposes(w.Record) {
+			step.Why += fmt.Sprintf(". Limiting its purposes needs state format %d: run chancery cluster raise-format first", command.Format7)
+		}
 		if flags := scopeFlags(have, want); len(flags) > 0 {
 			step.Next = fmt.Sprintf("chancery issuer set %s %s", is.Name, strings.Join(flags, " "))
 		}
@@ -130,7 +138,7 @@ func scopeFlags(have, want pki.CAScope) (flags []string) {
 			values = []string{"none"}
 		}
 		for _, value := range values {
-			flags = append(flags, flag, value)
+			flags = append(flags, flag, hint.Quote(value))
 		}
 	}
 	add("--path-len", []string{fmt.Sprint(have.PathLen)}, []string{fmt.Sprint(want.PathLen)})

@@ -3,8 +3,8 @@ package health
 import (
 	"fmt"
 	"slices"
-	"strings"
 
+	"github.com/chancery-project/chancery/authority/internal/hint"
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -37,7 +37,7 @@ func (p *problems) tokenRules(principal *lifecycle.Principal) {
 		}
 		repaired := rule.WithTenant(provider.Issuer, "<ID>")
 		hint := fmt.Sprintf("chancery principal ungrant %[1]s --jwt %[2]s && chancery principal grant %[1]s --jwt %[3]s",
-			principal.Name, shellQuote(rule.String()), shellQuote(repaired.String()))
+			principal.Name, hint.Quote(rule.String()), hint.Quote(repaired.String()))
 		p.add(warning, codeJWTRuleInvalid, principal.Name, hint,
 			"rule '%s' of %s is ignored because it does not restrict the repository or owner: replace it, using your %s for <ID>",
 			rule, principal.Name, repaired.Claims[0].Name)
@@ -60,5 +60,3 @@ func (p *problems) profiles() {
 		}
 	}
 }
-
-func shellQuote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
