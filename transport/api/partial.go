@@ -32,8 +32,8 @@ func partialRevocation(op *wire.Operation, lost lostSources) error {
 		steps = append(steps, "revoke the certificates with chancery cert revoke --source "+string(s))
 	}
 	if len(lost.remainder.JoinTokens)+len(lost.remainder.Uses) > 0 {
-		steps = append(steps, "to revoke the rest, run chancery principal ungrant NAME --compromised for each other principal that has the credential, "+
-			"or upgrade every node, run chancery cluster raise-format and run this command again")
+		steps = append(steps, "to revoke the rest, upgrade every node, run chancery cluster raise-format and run this command again; "+
+			"or, if no team's account has the credential, run chancery principal ungrant NAME --compromised for each other principal that has it")
 	}
 	outcome := "was"
 	if op.Plan {
