@@ -15,10 +15,6 @@ import (
 // TablePersonNames has a lifecycle.PersonName for each name under which a person has logged in.
 const TablePersonNames Table = "personnames"
 
-// TablePersonIssuers has a NameRow with the issuer URL of each provider that has rows in
-// TablePersonNames. It outlasts the provider, as the subs in certificates and tokens do.
-const TablePersonIssuers Table = "personissuers"
-
 func init() {
 	entries[command.KindRecordLogin] = &entry[*command.RecordLogin]{apply: (*tx).recordLogin, free: true}
 }
@@ -78,20 +74,6 @@ func (x *tx) notePersonName(p lifecycle.PersonID, sub lifecycle.PersonSub) {
 		x.drop(TablePersonNames, personNameKey(newest.Person, sub))
 	}
 	put(x, TablePersonNames, personNameKey(p, sub), &lifecycle.PersonName{Person: p, PersonSub: sub})
-	if idp := x.IDP(sub.Provider()); idp != nil && get[NameRow](x.hot, TablePersonIssuers, idp.Name) == nil {
-		put(x, TablePersonIssuers, idp.Name, &NameRow{Name: idp.Issuer})
-	}
-}
-
-// checkPersonIssuer rejects single sign-on at another issuer under a name at which people have logged in.
-// A sub is unique only at one issuer, so a stranger could own a person's certificates. Before format 7,
-// no sub is recorded.
-func (r rows) checkPersonIssuer(c *command.AddIDP) Outcome {
-	if known := get[NameRow](r.hot, TablePersonIssuers, c.Name); known != nil && c.SSO != nil && known.Name != c.Issuer {
-		return refuse(IllegalTransition, c.Name, "people have logged in at %s with the issuer %s, and another issuer can give their subs to others: "+
-			"add it under a new name with chancery idp add", c.Name, known.Name)
-	}
-	return Outcome{}
 }
 
 // KnowsPersonName reports whether a login of a person under exactly that name is recorded.
@@ -102,6 +84,19 @@ func (r rows) KnowsPersonName(p lifecycle.PersonID, sub lifecycle.PersonSub) boo
 // PersonNames returns the names under which the people of an identity provider have logged in.
 func (r rows) PersonNames(provider string) []*lifecycle.PersonName {
 	return list[lifecycle.PersonName](r.hot, TablePersonNames, provider+"/")
+}
+
+// NamesAtOtherProviders returns the recorded names at other providers, including removed ones, that
+// equal one of a person's names in any letter case.
+func (r rows) NamesAtOtherProviders(names []lifecycle.PersonID) (others []lifecycle.PersonID) {
+	for _, known := range list[lifecycle.PersonName](r.hot, TablePersonNames, "") {
+		if slices.ContainsFunc(names, func(p lifecycle.PersonID) bool {
+			return p.Provider() != known.Person.Provider() && strings.EqualFold(p.Name(), known.Person.Name())
+		}) {
+			others = append(others, known.Person)
+		}
+	}
+	return slices.Compact(others)
 }
 
 // PeopleNamed returns the people who have logged in under a name, in any equivalent spelling.

@@ -104,7 +104,6 @@ var rowTypes = map[Table]rowType{
 	TableLedgers:        rowsOf(func(r *lifecycle.LedgerHead) *uint64 { return &r.Rev }),
 	TableRevokedSources: rowsOf(func(r *lifecycle.RevokedSource) *uint64 { return &r.Rev }),
 	TablePersonNames:    rowsOf(func(r *lifecycle.PersonName) *uint64 { return &r.Rev }),
-	TablePersonIssuers:  rowsOf(func(r *NameRow) *uint64 { return &r.Rev }),
 	TableParentCRLs:     rowsOf(func(r *lifecycle.ParentCRL) *uint64 { return &r.Rev }),
 	TableOperations:     rowsOf(func(r *Operation) *uint64 { return &r.Rev }),
 }

@@ -71,12 +71,27 @@ func (c *call) addIDP(req authority.Request, in *wire.AddIDP) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	before := c.Service.View()
 	r, err := c.Service.AddIDP(c.r.Context(), req, body)
 	r.Warnings = append(r.Warnings, skipped...)
+	if body.SSO != nil && inheritsPeople(before, body) {
+		r.Warnings = append(r.Warnings, fmt.Sprintf("a person at %s with the sub or name of an earlier person at %s owns that person's certificates and tokens: "+
+			"unless it is the same provider with the same accounts, add it under a new name", body.Issuer, body.Name))
+	}
 	if in.ClientSecret != "" {
 		r.Warnings = append(r.Warnings, "the client secret is published at "+wire.PathLoginProviders+" without authentication: use an OAuth client that can do nothing but log people in")
 	}
 	return c.operation(requested{subject: in.Name, comment: in.Comment}, r, err)
+}
+
+// inheritsPeople reports whether people may have logged in under a provider's name at another issuer.
+// The issuer of a removed provider is unknown.
+func inheritsPeople(v *state.View, next *command.AddIDP) bool {
+	old, recorded := v.IDP(next.Name), len(v.PersonNames(next.Name)) > 0
+	if old == nil {
+		return recorded
+	}
+	return old.Issuer != next.Issuer && (recorded || old.SSO != nil)
 }
 
 func (c *call) removeIDP(req authority.Request, _ *nothing) (any, error) {

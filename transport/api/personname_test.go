@@ -221,21 +221,32 @@ func TestLeadReportsTeamAccount(t *testing.T) {
 	}
 }
 
-func TestProviderWithPeopleKeepsItsIssuer(t *testing.T) {
+func TestChangeOfProviderWarnsOfItsPeople(t *testing.T) {
 	n := startWithSSO(t)
-	other := n.sso("corp")
-	other.Issuer = idptest.New(t).URL
-	replace := func(p wire.AddIDP) wire.AddIDP { p.Replace = true; return p }
-	n.change(wire.PathIDPs, replace(other)) // no one has logged in yet
-	n.change(wire.PathIDPs, replace(n.sso("corp")))
+	n.logInAs("carol-login", "c1", "carol@example.test")
+	get[wire.WhoAmI](t, n.whoami("carol-login"))
+	same, moved := n.sso("corp"), n.sso("corp")
+	moved.Issuer = idptest.New(t).URL
+	add := func(p wire.AddIDP, name string, replace, warns bool) {
+		t.Helper()
+		p.Name, p.Replace = name, replace
+		got := strings.Join(n.change(wire.PathIDPs, p).Warnings, "\n")
+		if strings.Contains(got, "add it under a new name") != warns {
+			t.Errorf("adding %s at %s warns %q, want a warning of earlier people: %t", name, p.Issuer, got, warns)
+		}
+	}
+	remove := func(name string) { n.change(wire.Path(wire.PathRemoveIDP, name), struct{}{}) }
+	add(same, "corp", true, false)
+	add(moved, "corp", true, true)
+	remove("corp")
+	add(moved, "corp", false, true)
+	remove("corp")
+	add(moved, "corp2", false, false)
 
-	get[wire.WhoAmI](t, n.whoami("carol"))
-	_ = refused(t, n.ask("admin", "POST", wire.PathIDPs, replace(other)), wire.IllegalTransition)
-	n.change(wire.Path(wire.PathRemoveIDP, "corp"), struct{}{})
-	_ = refused(t, n.ask("admin", "POST", wire.PathIDPs, other), wire.IllegalTransition)
-	n.change(wire.PathIDPs, n.sso("corp"))
-	other.Name = "corp2"
-	n.change(wire.PathIDPs, other)
+	op := n.change(wire.PathRevokeSources, wire.RevokeSources{Sources: []lifecycle.Source{lifecycle.FromPerson.Of("corp2/Carol@example.test")}})
+	if got := strings.Join(op.Warnings, "\n"); !strings.Contains(got, "corp/carol@example.test has logged in at another provider") {
+		t.Errorf("the warnings omit the person at the removed provider:\n%s", got)
+	}
 }
 
 func TestRateLimitFollowsSub(t *testing.T) {

@@ -122,6 +122,9 @@ func (l *leaver) warnings(now lifecycle.Instant) (warnings []string) {
 	for _, other := range l.namesakes() {
 		warn("%s is another person who has used the same name, and keeps their logins and all that is recorded with that sub", describePerson(l.v, other))
 	}
+	for _, other := range l.v.NamesAtOtherProviders(append([]lifecycle.PersonID{l.selector}, l.names...)) {
+		warn("%s has logged in at another provider, and keeps what they obtained there: if that is the same person, revoke that name too", other)
+	}
 	names, incomplete := l.possibleAliases(now)
 	if incomplete {
 		warn("not all certificates could be checked for an earlier name of this person: review chancery cert list --source idp:%s -o wide", l.selector.Provider())
