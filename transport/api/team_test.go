@@ -14,7 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/authority/hsm/hsmtest"
@@ -27,8 +26,8 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
-// teamCluster has the production layout: the shared CAs tls and pay-ca below an offline root. The
-// principal "signer" leads the team pay-*. Everything that examples creates belongs to other teams.
+// teamCluster has the shared CAs tls and pay-ca below a simulated offline root. The principal
+// "signer" leads the team pay-*. Everything that examples creates belongs to other teams.
 type teamCluster struct {
 	*node
 	root     *pkitest.CA
@@ -42,16 +41,15 @@ type teamCluster struct {
 const teamLead = "signer"
 
 var (
-	kitEscrow, leadEscrow = escrowKey(1), escrowKey(2)
+	kitEscrow = escrowKey()
 
 	payScope = pki.CAScope{PathLen: 1, ExtendedUsage: []string{"serverAuth", "clientAuth"}, Names: lifecycle.NameConstraints{
 		PermittedDNS: []string{"pay.example.com"}, PermittedIPs: []string{"10.9.0.0/16"}, PermittedEmails: []string{"invalid"}, PermittedURIs: []string{"pay.example.com"}}}
 )
 
 // escrowKey returns an RSA public key for which nobody has the private key.
-func escrowKey(seed byte) []byte {
+func escrowKey() []byte {
 	modulus := bytes.Repeat([]byte{0xc1}, 384)
-	modulus[1] = seed
 	der, err := x509.MarshalPKIXPublicKey(&rsa.PublicKey{N: new(big.Int).SetBytes(modulus), E: 65537})
 	if err != nil {
 		panic(err)
@@ -236,253 +234,41 @@ func (c *teamCluster) others() map[string]string {
 	return rows
 }
 
-// checkRootCertifiesOnlyWhatAdminsChose follows every CA certificate to its root.
-func (c *teamCluster) checkRootCertifiesOnlyWhatAdminsChose() {
-	v := c.ledger.View()
-	for _, ca := range v.CACerts("") {
-		chain := health.Chain(v, ca)
-		top := chain[len(chain)-1]
-		cert, err := pki.ParseCA(top.DER)
-		c.check(err)
-		if cert.CheckSignatureFrom(c.root.Cert) != nil {
-			if ca.Issuer == "pay-ca" {
-				c.t.Errorf("pay-ca is certified by %s", cert.Issuer)
-			}
-			continue
-		}
-		if changes := payScope.Changes(pki.ScopeOf(cert)); top.Issuer != "tls" && top.Issuer != "ext" && len(changes) > 0 {
-			c.t.Errorf("the root certifies %s with %q", top.Issuer, changes)
-		}
-		if shared := v.Version(ca.Issuer, ca.Version).Shared; shared != nil && !bytes.Equal(shared.EscrowKey, kitEscrow) {
-			c.t.Errorf("the lead can decrypt %s version %d, which is below the root", ca.Issuer, ca.Version)
-		}
-	}
-	if v.CACert("tls", 2, c.ledger.NodeID()) == nil {
-		c.t.Error("the ceremony did not certify the new version of tls")
-	}
-}
-
-// onOwnCA sends a body to the team's CA. The lead has the permission, but the command may not apply.
-func onOwnCA(name string, body any) func(*teamCluster) {
-	return func(c *teamCluster) {
-		got := c.send(teamLead, name, "pay-ca", cmp.Or[any](body, cmp.Or(c.bodies[name], "{}")))
-		if bytes.Contains(got.body, []byte(`"code":"denied"`)) {
-			c.t.Errorf("the lead is denied: %s", got.body)
-		}
-	}
-}
-
-// afterRotation runs a command on a pending version 2 of the team's CA.
-func afterRotation(name string, body any) func(*teamCluster) {
-	return func(c *teamCluster) {
-		c.allow("key.rotate", "pay-ca", wire.Rotate{})
-		onOwnCA(name, body)(c)
-	}
-}
-
-func (c *teamCluster) issueAsLead(issuer string) string {
-	return get[wire.IssuedCertificate](c.t, c.allow("cert.issue", issuer, wire.IssueCertificate{Profile: "server", CSR: request(c.t, newKey(c.t), "api.pay.example.com")})).Serial
-}
-
-func (c *teamCluster) registerConsumer() {
-	c.allow("consumer.register", "", `{"name":"pay-edge","owner":"o","keys":["pay-ca"]}`)
-}
-
 func (c *teamCluster) addAccount() {
 	c.allow("principal.add", "", wire.AddPrincipal{Name: "pay-api", Roles: []string{"signer:tls"}, JWTs: []string{"i sub=pay"}})
 }
 
-// leadCommands has what a lead tries with each changing route for which a lead has the permission.
-var leadCommands = map[string]func(*teamCluster){
-	"issuer.create": func(c *teamCluster) {
-		c.deny("issuer.create", "", newCA("pay-new", lifecycle.ExternalIssuer, "", sharedWith(kitEscrow), nil))
-		c.deny("issuer.create", "", newCA("pay-plain", lifecycle.ExternalIssuer, "", nil, nil))
-		c.deny("issuer.create", "", newCA("pay-own", lifecycle.IssuingIssuer, "pay-ca", sharedWith(leadEscrow), nil))
-		c.deny("issuer.create", "", newCA("pay-tls", lifecycle.IssuingIssuer, "tls", nil, nil))
-		c.allow("issuer.create", "", newCA("pay-sub", lifecycle.IssuingIssuer, "pay-ca", nil, nil))
-		// This root takes the subject that the next ceremony signs for tls.
-		v := c.ledger.View()
-		subject := v.Issuer("tls").CASubject(2, v.Version("tls", 2).Shared.KID)
-		c.allow("issuer.create", "", newCA("pay-root", lifecycle.RootIssuer, "", sharedWith(leadEscrow), &wire.IssuerTerms{CommonName: subject}))
-	},
-	"issuer.set": func(c *teamCluster) {
-		for _, terms := range []wire.IssuerTerms{{Names: &lifecycle.NameConstraints{PermittedDNS: []string{"example.com"}}}, {ExtendedUsage: &[]string{}},
-			{PathLen: new(2)}, {CommonName: "tls"}, {Organization: "Shop"}, {CAValidity: 9000 * lifecycle.Day}} {
-			c.deny("issuer.set", "pay-ca", terms)
+// The CLI stops at its first denied request, so TestTeamLeadCannotAffectOthers in cmd/chancery does
+// not reach every route.
+func TestLeadsRequestsChangeNothingOfOthers(t *testing.T) {
+	c := newTeamCluster(t)
+	before := c.others()
+	for _, r := range routes() {
+		if r.kind != change && r.kind != sign {
+			continue
 		}
-		c.allow("issuer.set", "pay-ca", wire.IssuerTerms{CRLEvery: 2 * lifecycle.Hour})
-	},
-	"issuer.import": func(c *teamCluster) {
-		c.allow("key.rotate", "pay-ca", wire.Rotate{})
-		c.deny("issuer.import", "pay-ca", c.signCA(c.offlineRoot("Other"), "pay-ca", 2))
-	},
-	"issuer.move": func(c *teamCluster) {
-		c.allow("issuer.create", "", newCA("pay-root", lifecycle.RootIssuer, "", sharedWith(leadEscrow), nil))
-		c.allow("issuer.create", "", newCA("pay-own", lifecycle.IssuingIssuer, "pay-root", sharedWith(leadEscrow), nil))
-		c.deny("issuer.move", "pay-own", wire.MoveIssuer{Parent: "pay-ca"})
-	},
-	"issuer.cross-sign": func(c *teamCluster) {
-		c.allow("issuer.create", "", newCA("pay-root", lifecycle.RootIssuer, "", sharedWith(leadEscrow), &wire.IssuerTerms{PathLen: new(0)}))
-		c.deny("issuer.cross-sign", "pay-root", wire.CrossSign{By: "root"})
-		_ = refused(c.t, c.send(teamLead, "issuer.cross-sign", "pay-root", wire.CrossSign{By: "pay-ca"}), wire.Invalid)
-	},
-	"issuer.import-parent-crl": func(c *teamCluster) {
-		_ = refused(c.t, c.send(teamLead, "issuer.import-parent-crl", "pay-ca", c.nextCRL(c.offlineRoot("Offline Root"))), wire.Invalid)
-		c.allow("issuer.import-parent-crl", "pay-ca", c.nextCRL(c.root))
-	},
-	"issuer.csr":        onOwnCA("issuer.csr", nil),
-	"issuer.import-crl": onOwnCA("issuer.import-crl", nil),
-	"cert.import":       onOwnCA("cert.import", nil),
-	"cert.import-batch": onOwnCA("cert.import-batch", nil),
-
-	"key.create": func(c *teamCluster) {
-		key := wire.CreateKey{Name: "pay-code", Purpose: lifecycle.ForArtifact, Alg: lifecycle.ES256, Owner: "o", BusinessReason: "r", Issuer: "pay-ca", Sharing: sharedWith(leadEscrow)}
-		c.deny("key.create", "", key)
-		key.Name, key.Issuer = "pay-receipts", ""
-		c.allow("key.create", "", key)
-		c.allow("key.escrow", "pay-receipts", nil)
-	},
-	"key.rotate": func(c *teamCluster) {
-		c.allow("issuer.create", "", newCA("pay-sub", lifecycle.IssuingIssuer, "pay-ca", nil, nil))
-		c.deny("key.rotate", "pay-sub", wire.Rotate{Pairs: map[string]string{"n1": strings.Repeat("0a", 16)}})
-		for _, ca := range []string{"pay-sub", "pay-ca"} {
-			c.deny("key.rotate", ca, wire.Rotate{Sharing: sharedWith(leadEscrow)})
+		for _, target := range []string{c.named(r), "tls"} {
+			c.send(teamLead, r.name, target, cmp.Or(c.bodies[r.name], "{}"))
 		}
-		c.allow("key.rotate", "pay-ca", wire.Rotate{})
-	},
-	"key.share": func(c *teamCluster) {
-		c.deny("key.share", "pay-ca", wire.ShareKey{Node: "node2"})
-		c.deny("key.escrow", "pay-ca", nil)
-	},
-	"key.envelopes": func(c *teamCluster) { c.deny("key.envelopes", "pay-ca", c.bodies["key.envelopes"]) },
-	"key.policy.set": func(c *teamCluster) {
-		c.allow("key.policy.set", "pay-ca", wire.SetPolicy{Policy: c.ledger.View().Key("pay-ca").Policy, Owner: "pay"})
-	},
-	"key.confirm":       onOwnCA("key.confirm", nil),
-	"key.suspend":       onOwnCA("key.suspend", nil),
-	"key.resume":        onOwnCA("key.resume", nil),
-	"key.deactivate":    onOwnCA("key.deactivate", nil),
-	"key.destroy":       onOwnCA("key.destroy", nil),
-	"key.revoke":        onOwnCA("key.revoke", wire.Revoke{Reason: lifecycle.KeyCompromise}),
-	"key.replace":       onOwnCA("key.replace", wire.Replace{Emergency: true, Reason: lifecycle.KeyCompromise}),
-	"key.activate":      afterRotation("key.activate", wire.VersionVerb{Version: 2}),
-	"key.sign":          onOwnCA("key.sign", `{"message":"aGk="}`),
-	"key.jwt":           onOwnCA("key.jwt", nil),
-	"ssh.sign":          onOwnCA("ssh.sign", nil),
-	"rotation.pause":    afterRotation("rotation.pause", nil),
-	"rotation.resume":   afterRotation("rotation.resume", nil),
-	"rotation.skip":     afterRotation("rotation.skip", nil),
-	"rotation.rollback": afterRotation("rotation.rollback", nil),
-
-	"cert.issue": func(c *teamCluster) {
-		c.issueAsLead("pay-ca")
-		for what, order := range map[string]wire.IssueCertificate{
-			"name":    {Profile: "server", DNS: []string{"shop.example.com"}},
-			"address": {Profile: "server", IPs: []string{"10.1.2.3"}},
-			"URI":     {Profile: "workload", URIs: []string{"spiffe://example.com/shop"}},
-			"email":   {Profile: "client", Emails: []string{"ceo@example.com"}},
-			"purpose": {Profile: "code"},
-		} {
-			order.CSR = request(c.t, newKey(c.t), "api.pay.example.com")
-			if got := c.send(teamLead, "cert.issue", "pay-ca", order); got.status/100 == 2 {
-				c.t.Errorf("pay-ca certified a foreign %s", what)
-			}
+	}
+	for name, now := range c.others() {
+		if now != before[name] {
+			t.Errorf("the lead changed %s", name)
 		}
-		_ = refused(c.t, c.send(teamLead, "cert.issue", "tls", wire.IssueCertificate{Profile: "server", CSR: request(c.t, newKey(c.t), "shop.example.com")}), wire.CertificateRefused)
-		c.deny("cert.issue", "pay-ca", wire.IssueCertificate{Profile: "sub-ca", CSR: request(c.t, newKey(c.t), "ca.pay.example.com")})
-	},
-	"cert.revoke-one": func(c *teamCluster) {
-		c.allow("cert.revoke-one", c.issueAsLead("pay-ca"), wire.RevokeCertificate{Reason: lifecycle.KeyCompromise})
-	},
-	"cert.revoke": func(c *teamCluster) {
-		c.send(teamLead, "cert.revoke", "", wire.RevokeCertificates{Issuer: "pay-ca", Serials: []string{c.revoked}, Reason: lifecycle.KeyCompromise})
-		c.allow("cert.revoke", "", wire.RevokeCertificates{Issuer: "pay-ca", Serials: []string{c.issueAsLead("pay-ca")}, Reason: lifecycle.KeyCompromise})
-	},
-	"cert.release": func(c *teamCluster) {
-		c.send(teamLead, "cert.release", "", wire.ReleaseCertificates{Issuer: "pay-ca", Serials: []string{c.revoked}})
-	},
-
-	"principal.add": func(c *teamCluster) {
-		c.addAccount()
-		c.deny("principal.add", "", wire.AddPrincipal{Name: "pay-shop", JWTs: []string{"i sub=shop"}})
-		c.deny("principal.add", "", wire.AddPrincipal{Name: "shop-api", Take: true, Roles: []string{"signer:tls"}})
-	},
-	"principal.revoke": func(c *teamCluster) {
-		c.addAccount()
-		c.deny("principal.revoke", "shop-api", "{}")
-		c.allow("principal.revoke", "pay-api", "{}")
-	},
-	"token.create": func(c *teamCluster) {
-		c.addAccount()
-		c.deny("token.create", "", wire.CreateToken{Principal: "shop-api"})
-		c.allow("token.create", "", wire.CreateToken{Principal: "pay-api"})
-	},
-	"token.revoke": func(c *teamCluster) {
-		c.deny("token.revoke", "token-auditor", "{}")
-		c.allow("token.revoke", "token-"+teamLead, "{}")
-	},
-	"source.revoke": func(c *teamCluster) {
-		c.deny("source.revoke", "", `{"sources":["principal:shop-api"]}`)
-	},
-	"auth.session": func(c *teamCluster) { c.allow("auth.session", "", "{}") },
-
-	"consumer.register": (*teamCluster).registerConsumer,
-	"consumer.change": func(c *teamCluster) {
-		c.registerConsumer()
-		c.deny("consumer.change", "pay-edge", `{"owner":"o","keys":["tls"]}`)
-	},
-	"consumer.retire": func(c *teamCluster) {
-		c.deny("consumer.retire", "c", "{}")
-	},
-	"consumer.waive": func(c *teamCluster) {
-		c.deny("consumer.waive", "c", c.bodies["consumer.waive"])
-	},
-	"cluster.confirm-recovery": func(c *teamCluster) { c.deny("cluster.confirm-recovery", "", "{}") },
-	"proposal.withdraw": func(c *teamCluster) {
-		if got := c.send(teamLead, "proposal.withdraw", "p-1", "{}"); got.status/100 == 2 {
-			c.t.Errorf("the lead withdrew a proposal without having one: %s", got.body)
-		}
-	},
+		delete(before, name)
+	}
+	for name := range before {
+		t.Errorf("the lead removed %s", name)
+	}
 }
 
-// TestTeamLeadCannotAffectOthers runs every changing route of the command table as a lead: with
-// another team's objects, and with the team's own if the lead has the permission. A ceremony follows.
-func TestTeamLeadCannotAffectOthers(t *testing.T) {
-	run := func(name string, commands func(*teamCluster)) {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			c := newTeamCluster(t)
-			before := c.others()
-			commands(c)
-			for name, now := range c.others() {
-				if now != before[name] {
-					t.Errorf("the lead changed %s", name)
-				}
-				delete(before, name)
-			}
-			for name := range before {
-				t.Errorf("the lead removed %s", name)
-			}
-			c.ceremony()
-			c.checkRootCertifiesOnlyWhatAdminsChose()
-		})
-	}
-	lead := &lifecycle.Principal{Grants: []lifecycle.Grant{{Role: lifecycle.Admin, Keys: "pay-*"}, {Role: lifecycle.Signer, Keys: "pay-*"}}}
-	changing := slices.DeleteFunc(slices.Clone(routes()), func(r *route) bool { return r.kind != change && r.kind != sign })
-	for _, r := range changing {
-		if commands := leadCommands[r.name]; commands != nil {
-			run(r.name, commands)
-		} else if access.Decide(lead, r.verb.Right, "pay-ca").Allowed || access.Decide(lead, r.verb.Own, "pay-ca").Allowed {
-			t.Errorf("a lead has the permission for %s: add it to leadCommands", r.name)
-		}
-	}
-	run("objects of other teams", func(c *teamCluster) {
-		for _, r := range changing {
-			for _, target := range []string{c.named(r), "tls"} {
-				c.send(teamLead, r.name, target, cmp.Or(c.bodies[r.name], "{}"))
-			}
-		}
-	})
+// The CLI sends these requests only for a second node, or after a restore.
+func TestLeadCannotChooseKeyMaterialBelowTheRoot(t *testing.T) {
+	c := newTeamCluster(t)
+	c.allow("issuer.create", "", newCA("pay-sub", lifecycle.IssuingIssuer, "pay-ca", nil, nil))
+	c.deny("key.rotate", "pay-sub", wire.Rotate{Pairs: map[string]string{"n1": strings.Repeat("0a", 16)}})
+	c.deny("key.share", "pay-ca", wire.ShareKey{Node: "node2"})
+	c.deny("key.envelopes", "pay-ca", c.bodies["key.envelopes"])
 }
 
 func (c *teamCluster) wantStatus(problem, notice string) {
