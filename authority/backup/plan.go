@@ -286,7 +286,7 @@ func (p *planner) precautions(unproven []Withdrawal) (holds []Withdrawal, err er
 			if !o.OK() {
 				return nil, fmt.Errorf("check %s: %w", r, o.Err())
 			}
-			if g := o.Groups[0]; g.Code == state.OK || g.NeedsReview() || p.losesPurposes(w.Record) || overridesBuiltin(r, g) || p.removalCommand(r) != "" {
+			if g := o.Groups[0]; g.Code == state.OK || g.NeedsReview() || p.changesIssuer(r) && p.losesPurposes(w.Record) || overridesBuiltin(r, g) || p.removalCommand(r) != "" {
 				p.report(w, "no member that this state knows has signed it")
 			}
 		}
