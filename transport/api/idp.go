@@ -87,11 +87,14 @@ func (c *call) addIDP(req authority.Request, in *wire.AddIDP) (any, error) {
 // inheritsPeople reports whether people may have logged in under a provider's name at another issuer.
 // The issuer of a removed provider is unknown.
 func inheritsPeople(v *state.View, next *command.AddIDP) bool {
-	old, recorded := v.IDP(next.Name), len(v.PersonNames(next.Name)) > 0
-	if old == nil {
-		return recorded
+	switch old := v.IDP(next.Name); {
+	case old == nil:
+		return v.KnowsSource(lifecycle.FromIDP.Of(next.Name))
+	case old.SSO == nil:
+		return len(v.PersonNames(next.Name)) > 0
+	default:
+		return old.Issuer != next.Issuer
 	}
-	return old.Issuer != next.Issuer && (recorded || old.SSO != nil)
 }
 
 func (c *call) removeIDP(req authority.Request, _ *nothing) (any, error) {

@@ -241,10 +241,13 @@ func TestChangeOfProviderWarnsOfItsPeople(t *testing.T) {
 	remove("corp")
 	add(moved, "corp", false, true)
 	remove("corp")
+	add(wire.AddIDP{Issuer: same.Issuer, Audience: same.Audience, CA: same.CA}, "corp", false, false) // no single sign-on
+	add(same, "corp", true, true)
+	remove("corp")
 	add(moved, "corp2", false, false)
 
 	op := n.change(wire.PathRevokeSources, wire.RevokeSources{Sources: []lifecycle.Source{lifecycle.FromPerson.Of("corp2/Carol@example.test")}})
-	if got := strings.Join(op.Warnings, "\n"); !strings.Contains(got, "corp/carol@example.test has logged in at another provider") {
+	if got := strings.Join(op.Warnings, "\n"); !strings.Contains(got, "does not cover corp/carol@example.test") {
 		t.Errorf("the warnings omit the person at the removed provider:\n%s", got)
 	}
 }

@@ -123,7 +123,7 @@ func (l *leaver) warnings(now lifecycle.Instant) (warnings []string) {
 		warn("%s is another person who has used the same name, and keeps their logins and all that is recorded with that sub", describePerson(l.v, other))
 	}
 	for _, other := range l.v.NamesAtOtherProviders(append([]lifecycle.PersonID{l.selector}, l.names...)) {
-		warn("%s has logged in at another provider, and keeps what they obtained there: if that is the same person, revoke that name too", other)
+		warn("this does not cover %s at another provider: if that is the same person, revoke that name too", other)
 	}
 	names, incomplete := l.possibleAliases(now)
 	if incomplete {
