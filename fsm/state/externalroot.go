@@ -1,6 +1,7 @@
 package state
 
 import (
+	"bytes"
 	"slices"
 
 	"github.com/chancery-project/chancery/fsm/command"
@@ -39,15 +40,11 @@ func (r rows) keyBelowExternalRoot(key lifecycle.KeyID) bool {
 }
 
 // undoesRootCustody reports whether retiring only version n of a key below an external root would
-// undo that version's change of custody. Without another version in use, as in an emergency
-// replacement, no earlier escrow key returns, so a team can always stop its own key.
+// undo that version's change of custody. Without another version in use, no earlier escrow key
+// returns, so a team can always revoke its whole key.
 func (r rows) undoesRootCustody(key lifecycle.KeyID, n uint64) bool {
 	v := r.Version(key, n)
-	if v == nil || v.Shared == nil || v.Shared.PreviousCustody == "" || !awaitsActivation(v) {
-		return false
-	}
-	previous := v.Shared.PreviousSharing
-	return (previous == nil || !sameEncoding(*previous, v.Shared.Sharing)) && r.otherSigns(v) && r.keyBelowExternalRoot(key)
+	return v != nil && changesCustody(v) && awaitsActivation(v) && r.otherSigns(v) && r.keyBelowExternalRoot(key)
 }
 
 // revocationUndoesRootCustody is undoesRootCustody for a revocation.
@@ -57,6 +54,28 @@ func (r rows) revocationUndoesRootCustody(c *command.Revoke) bool {
 	}
 	sparesOneInUse := slices.ContainsFunc(r.Versions(c.Key), func(v *lifecycle.Version) bool { return signsOrWill(v) && !slices.Contains(c.Versions, v.Number) })
 	return sparesOneInUse && slices.ContainsFunc(c.Versions, func(n uint64) bool { return r.undoesRootCustody(c.Key, n) })
+}
+
+// skipsRootCustodyChange reports whether the next version of a key below an external root would get the
+// holders or the escrow key that its newest version was to replace. It does not matter why that change is
+// not in effect, because a team can make a rotation fail.
+func (r rows) skipsRootCustodyChange(key lifecycle.KeyID) bool {
+	if !r.keyBelowExternalRoot(key) {
+		return false
+	}
+	k := r.Key(key)
+	v := r.Version(key, k.Newest)
+	if v == nil || v.ActivatedAt != 0 || !changesCustody(v) {
+		return false
+	}
+	next, previous := r.KeyForReplacement(k).Sharing, v.Shared.PreviousSharing
+	return next == nil || !bytes.Equal(next.EscrowKey, v.Shared.EscrowKey) || previous != nil && sameEncoding(*next, *previous)
+}
+
+// changesCustody reports whether a version has other holders or another escrow key than its key had.
+func changesCustody(v *lifecycle.Version) bool {
+	s := v.Shared
+	return s != nil && s.PreviousCustody != "" && (s.PreviousSharing == nil || !sameEncoding(*s.PreviousSharing, s.Sharing))
 }
 
 func (r rows) isExternalIssuer(name lifecycle.KeyID) bool {

@@ -61,27 +61,69 @@ func TestNarrowedPurposesAreAWithdrawal(t *testing.T) {
 	}
 }
 
+// transferSteps is how many steps a transfer takes: transport key, envelope and binding.
+const transferSteps = 3
+
+// advanceTransfers takes steps of each open transfer of a shared version.
+func (p *pki) advanceTransfers(key lifecycle.KeyID, version uint64, steps int) {
+	for range steps {
+		for _, transfer := range p.l.View().OpenTransfers(key, version) {
+			p.ok(nextTransferStep(p.l.View(), p.l.View().Transfer(command.RefOf(transfer))))
+		}
+	}
+}
+
+// rotatingCA has a shared CA below an external root. No node holds its version 2 yet.
+func rotatingCA(t *testing.T, ca lifecycle.KeyID, changesEscrow bool) *pki {
+	p := newPKI(t)
+	create := newIssuer(ca, lifecycle.ExternalIssuer, "", p.nodes...)
+	create.Key.Custody, create.Key.Sharing = lifecycle.Shared, escrowed()
+	p.ok(create)
+	p.advanceTransfers(ca, 1, transferSteps)
+	p.ok(&command.ActivateVersion{Key: ca, Version: 1})
+	rotate := &command.PrepareVersion{Key: ca, Version: 2, Instances: intents(ca, 2, p.nodes...)}
+	if changesEscrow {
+		rotate.Sharing = escrowed()
+		rotate.Sharing.EscrowKey = []byte("second escrow key")
+	}
+	p.ok(rotate)
+	return p
+}
+
+func TestLeadCannotReplaceKeyWithEarlierEscrowKey(t *testing.T) {
+	const ca = "pay-ca"
+	lead := &lifecycle.Principal{Name: "lead", Grants: []lifecycle.Grant{{Role: lifecycle.Admin, Keys: "pay-*"}}}
+	for name, then := range map[string]command.Body{
+		"pending":           nil,
+		"suspended":         &command.SuspendVersion{Key: ca, Version: 2},
+		"whole key revoked": &command.Revoke{Key: ca, Reason: lifecycle.KeyCompromise},
+		"rolled back":       &command.RollBack{Key: ca, Version: 2, Comment: "test"},
+	} {
+		for steps := range transferSteps + 1 {
+			p := rotatingCA(t, ca, true)
+			p.advanceTransfers(ca, 2, steps)
+			if then != nil {
+				p.ok(then)
+			}
+			replace := &command.Replace{Key: ca, Version: 3, Reason: lifecycle.KeyCompromise, Instances: intents(ca, 3, p.nodes...)}
+			allowed := p.l.View().MissingReferencePermission(lead, replace) == ""
+			p.ok(replace)
+			if escrow := p.l.View().Version(ca, 3).Shared.EscrowKey; allowed != (string(escrow) == "second escrow key") {
+				t.Errorf("%s after %d steps: the replacement has the escrow key %q, and the lead is allowed: %t", name, steps, escrow, allowed)
+			}
+			if want := steps == transferSteps && name != "rolled back"; steps%transferSteps == 0 && allowed != want {
+				t.Errorf("%s after %d steps: the lead is allowed: %t, want %t", name, steps, allowed, want)
+			}
+		}
+	}
+}
+
 func TestOnlyRootOwnerUndoesCustodyChange(t *testing.T) {
 	const ca = "pay-ca"
 	lead := &lifecycle.Principal{Name: "lead", Grants: []lifecycle.Grant{{Role: lifecycle.Admin, Keys: "pay-*"}}}
 	admin := &lifecycle.Principal{Name: "admin", Grants: []lifecycle.Grant{{Role: lifecycle.Admin, Keys: "*"}}}
 	for _, changesEscrow := range []bool{true, false} {
-		p := newPKI(t)
-		create := newIssuer(ca, lifecycle.ExternalIssuer, "", p.nodes...)
-		create.Key.Custody, create.Key.Sharing = lifecycle.Shared, escrowed()
-		p.ok(create)
-		for range 3 {
-			for _, transfer := range p.l.View().OpenTransfers(ca, 1) {
-				p.ok(nextTransferStep(p.l.View(), p.l.View().Transfer(command.RefOf(transfer))))
-			}
-		}
-		p.ok(&command.ActivateVersion{Key: ca, Version: 1})
-		rotate := &command.PrepareVersion{Key: ca, Version: 2, Instances: intents(ca, 2, p.nodes...)}
-		if changesEscrow {
-			rotate.Sharing = escrowed()
-			rotate.Sharing.EscrowKey = []byte("second escrow key")
-		}
-		p.ok(rotate)
+		p := rotatingCA(t, ca, changesEscrow)
 		for _, test := range []struct {
 			body   command.Body
 			undoes bool
@@ -92,7 +134,8 @@ func TestOnlyRootOwnerUndoesCustodyChange(t *testing.T) {
 			{&command.Revoke{Key: ca, Versions: []uint64{2}, Reason: lifecycle.CertificateHold}, false},
 			{&command.Revoke{Key: ca, Versions: []uint64{1, 2}, Reason: lifecycle.KeyCompromise}, false},
 			{&command.Revoke{Key: ca, Reason: lifecycle.KeyCompromise}, false},
-			{&command.Replace{Key: ca, Version: 3, Reason: lifecycle.KeyCompromise}, false},
+			{&command.Replace{Key: ca, Version: 3, Reason: lifecycle.KeyCompromise}, true},
+			{&command.PrepareVersion{Key: ca, Version: 3}, true},
 			{&command.SuspendVersion{Key: ca, Version: 2}, false},
 		} {
 			if why := p.l.View().MissingReferencePermission(lead, test.body); (why != "") != (test.undoes && changesEscrow) {
