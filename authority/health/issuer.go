@@ -41,8 +41,12 @@ func (c Cluster) IssuerProblems(dependents *Dependents) []Problem {
 }
 
 func unverifiable(ca *lifecycle.CACert, d *Deadline, hint string) Problem {
+	since := "stopped verifying at"
+	if d.Cause == CARevoked { // verifiers may not know yet: an external CA must list it, and nothing can list a root
+		since = "have been below a revoked CA since"
+	}
 	return Problem{Code: Unverifiable, Critical: true, Key: ca.Issuer, Deadline: d.At, Hint: hint,
-		Message: fmt.Sprintf("certificates of %s stopped verifying at %s and have not been renewed: %s", caName(ca), d.At, d)}
+		Message: fmt.Sprintf("certificates of %s %s %s and have not been renewed: %s", caName(ca), since, d.At, d)}
 }
 
 func (c Cluster) revokedLink(ca *lifecycle.CACert) *Deadline {

@@ -7,6 +7,7 @@ import (
 	"crypto/x509"
 	"math/big"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -54,6 +55,11 @@ func TestRootRevokesChainAtEveryDepth(t *testing.T) {
 	}{{lifecycle.CertificateHold, state.KeySuspended}, {"", state.OK}, {lifecycle.CACompromise, state.KeyRevoked}} {
 		c.log.Must(t, c.rootCRL(int64(i+1), mid, step.reason))
 		problems := health.Cluster{View: c.View(), Now: c.Now()}.IssuerProblems(new(health.Dependents))
+		for _, p := range problems {
+			if strings.Contains(p.Message, "stopped verifying") {
+				t.Errorf("after %q, status claims to know what verifiers do: %s", step.reason, p.Message)
+			}
+		}
 		for _, issuer := range issuers {
 			_, issueErr := c.tryIssue(c.live(), issuer, "a.test", pkitest.Key(t))
 			_, renewErr := c.live().issuing.Renew(t.Context(), c.renewal(certs[issuer], keys[issuer]))
