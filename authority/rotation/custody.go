@@ -64,7 +64,7 @@ func (p *planner) unreadyHint(v *lifecycle.Version, i *lifecycle.Instance, node 
 // signer can take the free place. A node whose copy failed or was revoked does not count as such a
 // signer, so the rotation does not repeat.
 func (p *planner) planReplenish(k *lifecycle.Key, v *lifecycle.Version, versions []*lifecycle.Version) bool {
-	if v.Shared == nil || !p.view.Replenishes(v) || k.Pause != nil || state.RotationInProgress(v, versions) || p.draw == nil {
+	if v.Shared == nil || !p.view.Replenishes(v) || k.Pause != nil || state.RotationInProgress(v, versions) || p.draw == nil || p.view.SkipsRootCustodyChange(k.ID) {
 		return false
 	}
 	left, planned := p.view.HolderCount(v)

@@ -194,6 +194,10 @@ func (p *planner) explainActive(k *lifecycle.Key, active *lifecycle.Version, ver
 	if k.Pause != nil {
 		pr.WaitsFor = append(pr.WaitsFor, waitForResume(k))
 	}
+	if p.view.SkipsRootCustodyChange(k.ID) {
+		pr.WaitsFor = append(pr.WaitsFor, Wait{Kind: "operator", Hint: "chancery key rotate " + string(k.ID),
+			Detail: fmt.Sprintf("an admin of all keys to start the rotation, because the change of custody in version %d is not in effect", k.Newest)})
+	}
 	pr.Next, pr.EarliestAt = "prepare", state.RotationDueAt(k, active)
 	if len(p.holders(k)) == 0 {
 		pr.WaitsFor = append(pr.WaitsFor, Wait{Kind: "node", Detail: "no node that may hold an instance signs", Hint: "chancery node list"})

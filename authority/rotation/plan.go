@@ -316,7 +316,7 @@ func (p *planner) planSuccessor(k *lifecycle.Key, v *lifecycle.Version, versions
 		return
 	}
 	holders := p.holders(k)
-	if len(holders) == 0 || p.draw == nil {
+	if len(holders) == 0 || p.draw == nil || p.view.SkipsRootCustodyChange(k.ID) {
 		return
 	}
 	intents, reads := p.intents(holders)

@@ -1,6 +1,7 @@
 package rotation
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -287,4 +288,27 @@ func TestEmergencyIsNotPlanned(t *testing.T) {
 		t.Errorf("it is explained as %+v", p)
 	}
 	f.expect("one node must do", "ActivateVersion k/3")
+}
+
+func TestScheduledRotationDoesNotSkipRootCustodyChange(t *testing.T) {
+	const ca = "pay-ca"
+	for _, sharing := range []*command.Sharing{nil, {Sharing: lifecycle.Sharing{EscrowKey: []byte("escrow key")}, Provenance: lifecycle.Dealt}} {
+		f := newFixture(t)
+		policy := lifecycle.DefaultPolicy(lifecycle.ForCertificate, lifecycle.ES256)
+		policy.RotateEvery = 400 * lifecycle.Day
+		key := f.creation(ca, policy, f.nodes...)
+		key.Purpose = lifecycle.ForCertificate
+		f.Must(t, &command.CreateIssuer{Of: lifecycle.ExternalIssuer, Terms: lifecycle.DefaultIssuerTerms(lifecycle.ExternalIssuer, "Pay CA"), Key: *key})
+		f.bind(ca, 1, f.nodes...)
+		f.Must(t, &command.ActivateVersion{Key: ca, Version: 1})
+		f.Must(t, &command.PrepareVersion{Key: ca, Version: 2, Sharing: sharing, Instances: f.creation(ca, policy, f.nodes...).Instances})
+		f.Must(t, &command.RollBack{Key: ca, Version: 2, Comment: "test"})
+		f.Must(t, &command.ResumeRotation{Key: ca})
+		f.Pass(t, 400*day)
+
+		prepares := slices.ContainsFunc(f.plan(), func(s Step) bool { return s.Body.Kind() == command.KindPrepareVersion })
+		if prepares != (sharing == nil) {
+			t.Errorf("after a rotation with the custody %+v, the cluster prepares the next version: %t", sharing, prepares)
+		}
+	}
 }

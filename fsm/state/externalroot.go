@@ -56,10 +56,10 @@ func (r rows) revocationUndoesRootCustody(c *command.Revoke) bool {
 	return sparesOneInUse && slices.ContainsFunc(c.Versions, func(n uint64) bool { return r.undoesRootCustody(c.Key, n) })
 }
 
-// skipsRootCustodyChange reports whether the next version of a key below an external root would get the
+// SkipsRootCustodyChange reports whether the next version of a key below an external root would get the
 // holders or the escrow key that its newest version was to replace. It does not matter why that change is
 // not in effect, because a team can make a rotation fail.
-func (r rows) skipsRootCustodyChange(key lifecycle.KeyID) bool {
+func (r rows) SkipsRootCustodyChange(key lifecycle.KeyID) bool {
 	if !r.keyBelowExternalRoot(key) {
 		return false
 	}
