@@ -31,7 +31,8 @@ func NewCmdLogin() *cmdutil.Command {
 
 			With --ssh-key, the command signs a challenge and saves an API token that expires within
 			eight hours. If the cluster requires signed changes, commands that use this token sign
-			with the same key.`,
+			with the same key. If several principals have the key, select one with --principal.
+			Otherwise the node picks one.`,
 		Examples: []string{
 			"chancery login --sso corp",
 			"chancery login --sso corp --device --principal dana",
