@@ -188,15 +188,15 @@ func (p *planner) explainActive(k *lifecycle.Key, active *lifecycle.Version, ver
 			pr.WaitsFor = append(pr.WaitsFor, p.unready(k, active, []*lifecycle.Instance{i})...)
 		}
 	}
+	if p.view.SkipsRootCustodyChange(k.ID) {
+		pr.WaitsFor = append(pr.WaitsFor, Wait{Kind: "operator", Hint: "chancery key rotate " + string(k.ID) + " --custody shared --escrow FILE",
+			Detail: fmt.Sprintf("the change of custody in version %d is not in effect: an admin of all keys must repeat it, or abandon it by rotating without --custody", k.Newest)})
+	}
 	if k.Policy.RotateEvery == 0 {
 		return pr
 	}
 	if k.Pause != nil {
 		pr.WaitsFor = append(pr.WaitsFor, waitForResume(k))
-	}
-	if p.view.SkipsRootCustodyChange(k.ID) {
-		pr.WaitsFor = append(pr.WaitsFor, Wait{Kind: "operator", Hint: "chancery key rotate " + string(k.ID),
-			Detail: fmt.Sprintf("an admin of all keys to start the rotation, because the change of custody in version %d is not in effect", k.Newest)})
 	}
 	pr.Next, pr.EarliestAt = "prepare", state.RotationDueAt(k, active)
 	if len(p.holders(k)) == 0 {
