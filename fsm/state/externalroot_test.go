@@ -150,18 +150,23 @@ func TestOnlyRootOwnerUndoesCustodyChange(t *testing.T) {
 
 func TestLateBindKeepsSuccessorsEscrowKey(t *testing.T) {
 	const ca = "pay-ca"
-	p := rotatingCA(t, ca, false)
-	p.ok(&command.SuspendVersion{Key: ca, Version: 2})
-	rotate := &command.PrepareVersion{Key: ca, Version: 3, Sharing: escrowed(), Instances: intents(ca, 3, p.nodes...)}
-	rotate.Sharing.EscrowKey = []byte("second escrow key")
-	p.ok(rotate)
-	p.advanceTransfers(ca, 3, transferSteps)
-	p.advanceTransfers(ca, 2, transferSteps)
-	v := p.l.View()
-	if len(v.PublicKeys(v.Version(ca, 2))) == 0 {
-		t.Fatal("version 2 did not bind")
-	}
-	if got := v.Key(ca).Sharing.EscrowKey; string(got) != "second escrow key" {
-		t.Errorf("the key has the escrow key %q, want that of version 3", got)
+	for rolledBack, want := range map[bool]string{false: "third escrow key", true: "second escrow key"} {
+		p := rotatingCA(t, ca, true)
+		p.ok(&command.SuspendVersion{Key: ca, Version: 2})
+		rotate := &command.PrepareVersion{Key: ca, Version: 3, Sharing: escrowed(), Instances: intents(ca, 3, p.nodes...)}
+		rotate.Sharing.EscrowKey = []byte("third escrow key")
+		p.ok(rotate)
+		p.advanceTransfers(ca, 3, transferSteps)
+		if rolledBack {
+			p.ok(&command.RollBack{Key: ca, Version: 3, Comment: "test"})
+		}
+		p.advanceTransfers(ca, 2, transferSteps)
+		v := p.l.View()
+		if len(v.PublicKeys(v.Version(ca, 2))) == 0 {
+			t.Fatal("version 2 did not bind")
+		}
+		if got := v.Key(ca).Sharing.EscrowKey; string(got) != want {
+			t.Errorf("version 3 rolled back = %t: the key has the escrow key %q, want %q", rolledBack, got, want)
+		}
 	}
 }
