@@ -188,7 +188,7 @@ func (p *planner) explainActive(k *lifecycle.Key, active *lifecycle.Version, ver
 			pr.WaitsFor = append(pr.WaitsFor, p.unready(k, active, []*lifecycle.Instance{i})...)
 		}
 	}
-	if p.view.SkipsRootCustodyChange(k.ID) {
+	if p.view.SkipsRootCustodyChange(k.ID) && p.view.Version(k.ID, k.Newest).State != lifecycle.Suspended {
 		pr.WaitsFor = append(pr.WaitsFor, Wait{Kind: "operator", Hint: "chancery key rotate " + string(k.ID) + " --custody shared --escrow FILE",
 			Detail: fmt.Sprintf("the change of custody in version %d is not in effect: an admin of all keys must repeat it, or abandon it by rotating without --custody", k.Newest)})
 	}
