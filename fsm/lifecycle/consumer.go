@@ -51,6 +51,9 @@ type Consumer struct {
 	Created        Origin        `cbor:"13,keyasint"`
 	RetiredAt      Instant       `cbor:"14,keyasint,omitempty"`
 	RetiredBy      string        `cbor:"15,keyasint,omitempty"`
+
+	// Ephemeral excuses machines whose confirmation has expired. From Format 7 on.
+	Ephemeral bool `cbor:"16,keyasint,omitempty"`
 }
 
 // Waiver lets one version pass one gate without this consumer.
@@ -81,6 +84,10 @@ type Confirmation struct {
 
 	// AlgorithmOf is the last version whose new algorithm the instance has proven to verify. From Format 6 on.
 	AlgorithmOf uint64 `cbor:"13,keyasint,omitempty"`
+
+	// From Format 7 on.
+	Report    *VerifierReport `cbor:"14,keyasint,omitempty"`
+	RetiredAt Instant         `cbor:"15,keyasint,omitempty"` // an operator declared the machine gone; its next confirmation clears that
 }
 
 // Lists reports whether the consumer is registered for the key.

@@ -240,4 +240,7 @@ type CRLState struct {
 	AtIndex     uint64  `cbor:"10,keyasint"` // the state from which the list was made
 	AllocatedAt Instant `cbor:"11,keyasint"`
 	Signer      NodeID  `cbor:"12,keyasint,omitempty"` // set only for a shared key; from Format 5 on
+
+	// Earlier has the predecessors of a full CRL, oldest first. From Format 7 on.
+	Earlier []EarlierCRL `cbor:"13,keyasint,omitempty"`
 }

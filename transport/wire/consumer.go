@@ -19,6 +19,9 @@ type RegisterConsumer struct {
 	Keys     []string                `json:"keys"`               // in any order
 	Lifetime lifecycle.Milliseconds  `json:"lifetime,omitempty"` // of a confirmation; 0 = a day
 	Enrol    bool                    `json:"enrol,omitempty"`    // PUT only: make another enrolment token
+
+	// Ephemeral excuses machines whose confirmation has expired, such as deleted pods.
+	Ephemeral bool `json:"ephemeral,omitempty"`
 }
 
 // ConsumerRegistration is the operation and the enrolment token. A repeated request does not
@@ -32,6 +35,9 @@ type ConsumerRegistration struct {
 // RetireConsumer ends the registration of a consumer.
 type RetireConsumer struct {
 	Comment string `json:"comment,omitempty"`
+
+	// Instance retires only this machine, and keeps the registration. It must not be empty.
+	Instance *string `json:"instance,omitempty"`
 }
 
 // WaiveConsumer lets one version pass one gate without a consumer's confirmation.
@@ -79,6 +85,7 @@ type ConsumerView struct {
 	LastSeenAt         Time                    `json:"last_seen_at"`
 	Position           *Position               `json:"position,omitempty"`
 	AsOf               Time                    `json:"as_of,omitzero"`
+	Ephemeral          bool                    `json:"ephemeral,omitempty"`
 }
 
 // Waiver lets one version pass one gate without a consumer's confirmation.
@@ -117,6 +124,10 @@ type ConsumerInstance struct {
 	At        Time     `json:"at"`
 	ExpiresAt Time     `json:"expires_at"`
 	LapsedAt  Time     `json:"lapsed_at"`
+	RetiredAt Time     `json:"retired_at,omitzero"`
+
+	Files lifecycle.VerifierFiles `json:"files,omitempty"` // "crl", "none", or omitted for public keys
+	Probe string                  `json:"probe,omitempty"` // the result of its last probe
 }
 
 // ConsumerList is a page of consumers. It also lists unregistered clients that fetch keys, as
@@ -212,6 +223,14 @@ type ConfirmTrustSet struct {
 	Verified  map[string][]int `json:"verified,omitempty"`  // kid -> the items with valid signatures
 
 	VerifiedAlgorithm []int `json:"verified_algorithm,omitempty"` // the valid items of the challenge's AlgorithmTest
+
+	KRLVersion *uint64      `json:"krl_version,omitempty"` // of the loaded SSH revocation list
+	Probe      *ProbeReport `json:"probe,omitempty"`
+
+	// CRLs reports roots and CRLs instead of public keys, and NoFiles reports only Probe. With either,
+	// Digest, KIDs, Empty, Challenge and KRLVersion must be omitted.
+	CRLs    *LoadedCRLs `json:"crls,omitempty"`
+	NoFiles bool        `json:"no_files,omitempty"`
 }
 
 // Confirmed is the result of a confirmation.
@@ -231,4 +250,7 @@ type Confirmed struct {
 
 	// UnprovenAlgorithm is the algorithm of the key's next version, until this instance has proven it.
 	UnprovenAlgorithm lifecycle.Algorithm `json:"unproven_algorithm,omitempty"`
+
+	// RevokedRoots are the reported roots that must be removed from the trust store, as KEY/VERSION.
+	RevokedRoots []string `json:"revoked_roots,omitempty"`
 }

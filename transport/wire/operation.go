@@ -69,6 +69,7 @@ type Operation struct {
 	Derived          *Derived          `json:"derived,omitempty"`           // an operation that revokes or removes credentials
 	Import           *ImportCounts     `json:"import,omitempty"`            // one batch of cert import
 	NeedsApproval    bool              `json:"needs_approval,omitempty"`    // plan only: the change would open a proposal
+	Verifiers        VerifierCounts    `json:"verifiers,omitzero"`          // a revocation: the machines of its consumers
 }
 
 // LiveCertificates counts a principal's certificates that are neither expired nor revoked.

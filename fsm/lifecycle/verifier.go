@@ -1,0 +1,111 @@
+package lifecycle
+
+import (
+	"fmt"
+	"slices"
+)
+
+// VerifierState is what is known about one machine of a consumer and one revocation.
+type VerifierState string
+
+const (
+	VerifierTrusts  VerifierState = "trusts"  // it has the key or an older list, or it accepted a sample
+	VerifierSilent  VerifierState = "silent"  // unknown: it has not reported, or its probe was inconclusive
+	VerifierExcused VerifierState = "excused" // it was retired before it dropped the key
+	VerifierLoaded  VerifierState = "loaded"  // its files are correct
+	VerifierTested  VerifierState = "tested"  // the running service rejected a sample
+)
+
+// VerifierStates lists every state, the least safe first.
+var VerifierStates = []VerifierState{VerifierTrusts, VerifierSilent, VerifierExcused, VerifierLoaded, VerifierTested}
+
+// AtLeast reports whether s is as safe as floor. An unknown state never is.
+func (s VerifierState) AtLeast(floor VerifierState) bool {
+	n := slices.Index(VerifierStates, floor)
+	return n >= 0 && slices.Index(VerifierStates, s) >= n
+}
+
+// VerifierFiles specifies which files a machine reports.
+type VerifierFiles string
+
+const (
+	KeyFiles VerifierFiles = ""     // the public keys in the confirmation, and possibly a KRL
+	CRLFiles VerifierFiles = "crl"  // roots and CRLs; the confirmation lists the CAs whose CRL it has
+	NoFiles  VerifierFiles = "none" // it only runs a probe; the confirmation lists the accepted controls
+)
+
+// MaxReportItems limits each list in a VerifierReport.
+const MaxReportItems = 256
+
+// VerifierReport is what a machine has reported besides its public keys. From Format 7 on.
+type VerifierReport struct {
+	Files       VerifierFiles `cbor:"1,keyasint,omitempty"`
+	Lists       []LoadedList  `cbor:"2,keyasint,omitempty"`
+	RejectedCAs []string      `cbor:"3,keyasint,omitempty"` // kids that have no valid chain with its roots and CRLs
+	Probe       *ProbeResult  `cbor:"4,keyasint,omitempty"`
+}
+
+// LoadedList is a CRL or KRL that a machine has loaded.
+type LoadedList struct {
+	KID    string `cbor:"1,keyasint,omitempty"` // of the CA that signed the CRL; "" for a KRL
+	Number uint64 `cbor:"2,keyasint"`           // the CRL number or KRL version
+	Index  uint64 `cbor:"3,keyasint,omitempty"` // it has all revocations up to this log entry
+}
+
+// ProbeResult is the response of a running service to samples of revoked keys and certificates.
+type ProbeResult struct {
+	Inconclusive string         `cbor:"1,keyasint,omitempty"` // the cause; "" if the probe was conclusive
+	Accepted     []ProbedSample `cbor:"2,keyasint,omitempty"`
+	Rejected     []ProbedSample `cbor:"3,keyasint,omitempty"`
+}
+
+// ProbedSample is a sample of a revoked key, or a revoked certificate of a trusted one.
+type ProbedSample struct {
+	KID   string `cbor:"1,keyasint"`
+	Index uint64 `cbor:"2,keyasint,omitempty"` // the entry that revoked the certificate; 0 if the key is revoked
+}
+
+// Check validates the report's size and values.
+func (r *VerifierReport) Check() error {
+	if r.Files != KeyFiles && r.Files != CRLFiles && r.Files != NoFiles {
+		return fmt.Errorf("unknown kind of files %q", short(string(r.Files)))
+	}
+	longest := max(len(r.Lists), len(r.RejectedCAs))
+	if p := r.Probe; p != nil {
+		if len(p.Inconclusive) > MaxNameTextBytes || !Printable(p.Inconclusive) {
+			return fmt.Errorf("the cause of an inconclusive probe is longer than %d bytes, or has a control character", MaxNameTextBytes)
+		}
+		longest = max(longest, len(p.Accepted), len(p.Rejected))
+	}
+	if longest > MaxReportItems {
+		return fmt.Errorf("a list in the report has %d items: at most %d are allowed", longest, MaxReportItems)
+	}
+	return nil
+}
+
+// List returns the CRL of a CA, or the KRL if kid is empty. It returns nil if the machine has not
+// reported one. r may be nil.
+func (r *VerifierReport) List(kid string) *LoadedList {
+	if r == nil {
+		return nil
+	}
+	return find(r.Lists, func(l *LoadedList) bool { return l.KID == kid })
+}
+
+// Reported returns the confirmation's report, which is empty if it only lists public keys.
+func (c *Confirmation) Reported() VerifierReport {
+	if c.Report == nil {
+		return VerifierReport{}
+	}
+	return *c.Report
+}
+
+// EarlierCRL records which revocations a superseded CRL contains.
+type EarlierCRL struct {
+	Number  uint64 `cbor:"1,keyasint"`
+	AtIndex uint64 `cbor:"2,keyasint"`
+}
+
+// MaxEarlierCRLs limits CRLState.Earlier. During a mass revocation, it leaves a verifier at least 16
+// seconds to report a CRL.
+const MaxEarlierCRLs = 16

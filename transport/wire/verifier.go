@@ -1,0 +1,46 @@
+package wire
+
+import "github.com/chancery-project/chancery/fsm/lifecycle"
+
+// LoadedCRLs describes the files of an X.509 verifier. A CA is identified by the RFC 7638 thumbprint
+// of its public key, also if it is outside the cluster.
+type LoadedCRLs struct {
+	Roots []string    `json:"roots"` // every certificate that the verifier uses as a trust anchor
+	CRLs  []LoadedCRL `json:"crls"`
+}
+
+// LoadedCRL is a full CRL whose signature was verified.
+type LoadedCRL struct {
+	KID    string `json:"kid"` // of the CA that signed it
+	Number uint64 `json:"number"`
+}
+
+// ProbeReport is how a running service responded to samples of revoked keys and certificates.
+type ProbeReport struct {
+	// Inconclusive is the reason why the probe shows nothing, in at most 256 bytes. If it is set,
+	// Rejected and Controls are ignored.
+	Inconclusive string `json:"inconclusive,omitempty"`
+
+	Accepted []SampleID `json:"accepted,omitempty"`
+	Rejected []SampleID `json:"rejected,omitempty"`
+	Controls []string   `json:"controls,omitempty"` // trusted kids whose control was accepted; at least one unless Inconclusive
+}
+
+// SampleID identifies a sample.
+type SampleID struct {
+	KID    string `json:"kid"`              // thumbprint of the key that signed it
+	Serial string `json:"serial,omitempty"` // set if it is a certificate
+}
+
+// Verifier is the state of one machine of a consumer with respect to a revocation.
+type Verifier struct {
+	Consumer string                  `json:"consumer"` // "" if the caller may not read its key
+	Instance string                  `json:"instance"` // "" for expected machines that have never reported
+	State    lifecycle.VerifierState `json:"state"`
+	At       Time                    `json:"at"`  // of its last report
+	Key      string                  `json:"key"` // that it is registered for: the revoked key, or a CA above or below it
+	Detail   string                  `json:"detail,omitempty"`
+}
+
+// VerifierCounts is the number of machines in each state.
+type VerifierCounts map[lifecycle.VerifierState]int
