@@ -2,7 +2,9 @@ package consumer
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
+	"io"
 	"net/netip"
 	"slices"
 	"strings"
@@ -21,6 +23,8 @@ const (
 	maxSeenFetches  = 32_768 // already sent; more than a fleet, whose repeats would otherwise fill the queue
 	maxUnregistered = 1000   // unregistered clients remembered
 	maxAgentLen     = 100    // of a User-Agent
+
+	maxUnregisteredBytes = maxUnregistered << 10 // of another node's list, in JSON
 )
 
 // FetchRequest is one fetch of a trust set.
@@ -178,6 +182,25 @@ func (s *Service) UnregisteredFetchers() []Unregistered {
 		return strings.Compare(a.Prefix, b.Prefix)
 	})
 	return out
+}
+
+// DecodeUnregistered reads another node's UnregisteredFetchers from JSON. That node may be
+// compromised, so it rejects anything that NoteFetch would not have stored.
+func DecodeUnregistered(r io.Reader) ([]Unregistered, error) {
+	var list []Unregistered
+	if err := json.NewDecoder(io.LimitReader(r, maxUnregisteredBytes)).Decode(&list); err != nil {
+		return nil, fmt.Errorf("decode unregistered clients: %w", err)
+	}
+	if len(list) > maxUnregistered {
+		return nil, fmt.Errorf("%d unregistered clients: at most %d are allowed", len(list), maxUnregistered)
+	}
+	for i, u := range list {
+		if _, err := netip.ParsePrefix(u.Prefix); err != nil || u.Key != "" && lifecycle.CheckName("key", string(u.Key)) != nil {
+			return nil, fmt.Errorf("unregistered client %d has an invalid address or key", i)
+		}
+		list[i].Agent = agent(u.Agent)
+	}
+	return list, nil
 }
 
 func address(remote string) (netip.Addr, bool) {

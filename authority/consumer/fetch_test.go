@@ -175,3 +175,22 @@ func TestFetchesOfAFleetAreAllRecorded(t *testing.T) {
 		}
 	})
 }
+
+func TestDecodeUnregistered(t *testing.T) {
+	const row = `{"Key":"ci","Prefix":"192.0.2.0/24","Agent":"a\u001b[2J","Count":2}`
+	list, err := consumer.DecodeUnregistered(strings.NewReader("[" + row + "]"))
+	if want := (consumer.Unregistered{Key: "ci", Prefix: "192.0.2.0/24", Count: 2}); err != nil || len(list) != 1 || list[0] != want {
+		t.Errorf("got %+v, %v", list, err)
+	}
+	for name, body := range map[string]string{
+		"truncated": "[" + row,
+		"too many":  "[" + strings.Repeat(row+",", 1000) + row + "]",
+		"too large": `[{"Prefix":"192.0.2.0/24","Agent":"` + strings.Repeat("a", 1<<20) + `"}]`,
+		"address":   `[{"Prefix":"\u001b[2J"}]`,
+		"key":       `[{"Key":"\u001b[2J","Prefix":"192.0.2.0/24"}]`,
+	} {
+		if _, err := consumer.DecodeUnregistered(strings.NewReader(body)); err == nil {
+			t.Errorf("%s: no error", name)
+		}
+	}
+}

@@ -1,9 +1,11 @@
 package daemon
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
+	"io"
 	"sync"
 
 	"github.com/chancery-project/chancery/authority/batch"
@@ -21,6 +23,8 @@ const (
 	verbChallenge  = "answer-challenge" // for older nodes
 	verbChallenges = "answer-challenges"
 	verbFetches    = "report-fetches"
+
+	verbUnregistered = "list-unregistered"
 )
 
 type canariesReq struct {
@@ -46,6 +50,20 @@ func serveConsumers(s *peer.Server, signer *signing.Signer, service *consumer.Se
 	peer.Handle(s, verbFetches, func(_ context.Context, _ peer.From, list []consumer.Fetch) (empty, error) {
 		return empty{}, service.RecordFetches(list)
 	})
+	// A full list can exceed the size of a peer message.
+	peer.HandleStream(s, verbUnregistered, func(context.Context, peer.From, empty) (io.ReadCloser, error) {
+		list, err := json.Marshal(service.UnregisteredFetchers())
+		return io.NopCloser(bytes.NewReader(list)), err
+	})
+}
+
+func (d *Daemon) readUnregistered(ctx context.Context, node lifecycle.NodeID) ([]consumer.Unregistered, error) {
+	body, err := peer.CallStream(ctx, d.client, node, verbUnregistered, empty{})
+	if err != nil {
+		return nil, err
+	}
+	defer body.Close()
+	return consumer.DecodeUnregistered(body)
 }
 
 // consumerPeers sends requests of the consumer service to other nodes.

@@ -70,6 +70,8 @@ type Config struct {
 	Journal *audit.Journal
 	// ReadJournal asks a node for its signatures with a key.
 	ReadJournal usage.QueryNode
+	// ReadUnregistered returns the unregistered clients that another node has served.
+	ReadUnregistered func(ctx context.Context, node lifecycle.NodeID) ([]consumer.Unregistered, error)
 	// Tally counts the signatures of an instance of this node; false = unknown. nil = use
 	// only what the nodes have reported.
 	Tally func(kid string) (usage.Count, bool)

@@ -56,6 +56,8 @@ type call struct {
 
 	outages   health.Outages   // see liveHealth
 	deadlines *health.Validity // see validity
+
+	clients *unregisteredClients // see collectUnregistered
 }
 
 // raw is an answer that is already encoded.
