@@ -145,6 +145,7 @@ func examples() []Body {
 			Items: []ConfirmationItem{{Consumer: "deploy-eu", Instance: "web-01", Set: 0, Proven: []uint64{0, 1}}, {Consumer: "deploy-us", Instance: "10.0.0.7", Set: 1, Weak: true}}},
 		&LapseConfirmations{Items: []ConfirmationName{{Consumer: "deploy-eu", Key: "ci", Instance: "web-01"}}},
 		&WaiveConsumer{Consumer: "deploy-eu", Key: "ci", Version: 2, Gate: lifecycle.GateActivate, Until: 1767614400000, Comment: "the region is down"},
+		&RecordSamples{Node: nodeA, Samples: []Sample{{KID: kidA, Signature: []byte("signature")}}},
 		&PauseRotation{Key: "ci", Reason: "a verifier is down"},
 		&ResumeRotation{Key: "ci", Comment: "it is back"},
 		&SkipGate{Key: "ci", Version: 3, Gate: lifecycle.GateWithdraw, Comment: "nobody uses it"},

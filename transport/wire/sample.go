@@ -1,0 +1,37 @@
+package wire
+
+import "github.com/chancery-project/chancery/fsm/lifecycle"
+
+// PathSamples takes QueryKey, and optionally QuerySubjectKeys.
+const PathSamples = "/v1/consumers/{name}/samples"
+
+// QuerySubjectKeys restricts samples and controls to the certificates of some public keys. Its value
+// is at most MaxSubjectKeys SHA-256 hashes of a SubjectPublicKeyInfo, in hex, separated by commas.
+const QuerySubjectKeys = "subject_keys"
+
+// MaxSubjectKeys limits QuerySubjectKeys.
+const MaxSubjectKeys = 64
+
+// Samples is what a probe offers to a running verifier. None of it is a credential.
+type Samples struct {
+	Key     string            `json:"key"`
+	Purpose lifecycle.Purpose `json:"purpose"`
+	Digest  string            `json:"digest"` // changes only when another probe could show something new
+
+	Samples  []Sample `json:"samples"`  // a verifier must reject these; the latest revocation first
+	Controls []Sample `json:"controls"` // a verifier should accept these
+}
+
+// Sample is a certificate, or a signature over a fixed message: an expired JWT for a key that signs
+// tokens, and otherwise a short text.
+type Sample struct {
+	SampleID
+
+	Alg         lifecycle.Algorithm `json:"alg,omitempty"`
+	VerifierKID string              `json:"verifier_kid,omitempty"` // in the JWT; differs from KID if it was imported
+	PublicKey   []byte              `json:"public_key,omitempty"`   // DER SubjectPublicKeyInfo
+	Signature   []byte              `json:"signature,omitempty"`    // DER for ECDSA
+
+	Certificate []byte   `json:"certificate,omitempty"` // DER, or the SSH wire format
+	Chain       [][]byte `json:"chain,omitempty"`       // of an X.509 certificate, starting with its issuer
+}
