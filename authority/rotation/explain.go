@@ -187,6 +187,9 @@ func (p *planner) explainActive(k *lifecycle.Key, active *lifecycle.Version, ver
 		if i.Condition == lifecycle.Pending && p.signs(i.Node) {
 			pr.WaitsFor = append(pr.WaitsFor, p.unready(k, active, []*lifecycle.Instance{i})...)
 		}
+		if p.dueForAdmission(k, i) {
+			pr.WaitsFor = append(pr.WaitsFor, p.waitsForAdmission(i)...)
+		}
 	}
 	if p.view.SkipsRootCustodyChange(k.ID) && p.view.Version(k.ID, k.Newest).State != lifecycle.Suspended {
 		pr.WaitsFor = append(pr.WaitsFor, Wait{Kind: "operator", Hint: "chancery key rotate " + string(k.ID) + " --custody shared --escrow FILE",
@@ -250,7 +253,7 @@ func (p *planner) explainVerified(k *lifecycle.Key, v *lifecycle.Version) Progre
 			Hint: fmt.Sprintf("chancery rotation skip %s --version %d --gate %s", k.ID, v.Number, lifecycle.GateWithdraw)})
 	}
 	if !g.Open {
-		pr.WaitsFor = append(pr.WaitsFor, waitsForConsumers(g.Holdouts, v.DeactivatedAt)...)
+		pr.WaitsFor = append(pr.WaitsFor, waitsForWithdrawal(g, v)...)
 	}
 	return pr
 }

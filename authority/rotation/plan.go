@@ -272,13 +272,27 @@ func (p *planner) countUsable(k *lifecycle.Key, v *lifecycle.Version, instances 
 func (p *planner) planActive(k *lifecycle.Key, v *lifecycle.Version) {
 	instances := p.view.Instances(k.ID, v.Number)
 	for _, i := range instances {
-		if i.Condition == lifecycle.Ready && i.PublishedAt != 0 && i.AdmittedAt == 0 && p.signs(i.Node) &&
-			p.due(i.PublishedAt.Add(p.view.Lead(k, p.now))) {
+		if p.dueForAdmission(k, i) && len(p.admissionHoldouts(i)) == 0 {
 			p.add(stepID{key: k.ID, version: v.Number, node: i.Node}, &command.AdmitInstance{Key: k.ID, Version: v.Number, Node: i.Node},
 				p.whyLeadIsOver(k), state.RefKey(k), state.RefVersion(v), state.RefInstance(i))
+			if len(p.view.ConsumersOf(k.ID)) > 0 {
+				break // if this is the only signer, its admission makes the others wait for the consumers
+			}
 		}
 	}
 	p.addInstances(k, v, instances)
+}
+
+// dueForAdmission reports whether a new key pair of the active version has been published for its lead.
+func (p *planner) dueForAdmission(k *lifecycle.Key, i *lifecycle.Instance) bool {
+	return i.WaitsForLead() && p.signs(i.Node) && p.due(i.PublishedAt.Add(p.view.Lead(k, p.now)))
+}
+
+// admissionHoldouts is like gate for the consumers that must prove a new key pair.
+func (p *planner) admissionHoldouts(i *lifecycle.Instance) []state.ConsumerStatus {
+	holdouts := p.view.AdmissionHoldouts(i, p.now)
+	p.asks = p.asks || len(holdouts) > 0
+	return holdouts
 }
 
 // addInstances plans instances for nodes that joined after the version was prepared.

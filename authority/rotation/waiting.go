@@ -112,6 +112,32 @@ func (p *planner) waitsForAlgorithm(k *lifecycle.Key, v *lifecycle.Version) (out
 	return out
 }
 
+// waitsForAdmission returns the consumers that keep a new key pair from signing.
+func (p *planner) waitsForAdmission(i *lifecycle.Instance) []Wait {
+	waits := waitsForConsumers(p.admissionHoldouts(i), i.PublishedAt)
+	for n := range waits {
+		w := &waits[n]
+		w.Detail = fmt.Sprintf("%s cannot sign until its new public key is confirmed; %s", p.nodes[i.Node].Name, w.Detail)
+		w.Hint += fmt.Sprintf("; to continue without it: chancery consumer waive %s --key %s --version %d --gate %s --comment TEXT", w.Name, i.Key, i.Version, lifecycle.GateActivate)
+	}
+	return waits
+}
+
+// waitsForWithdrawal returns the consumers that still have a deactivated version. consumer run installs
+// whatever is published, so waiting for it would never end.
+func waitsForWithdrawal(g state.Gate, v *lifecycle.Version) []Wait {
+	remedy := "set verify_window with chancery key policy set " + string(v.Key)
+	if g.OpensAt != 0 {
+		remedy = "wait until verify_window has passed"
+	}
+	waits := waitsForConsumers(g.Holdouts, v.DeactivatedAt)
+	for n := range waits {
+		waits[n].Detail += "; consumer run only drops a version after it is withdrawn"
+		waits[n].Hint = fmt.Sprintf("chancery rotation skip %s --version %d --gate %s --comment TEXT, or %s", v.Key, v.Number, lifecycle.GateWithdraw, remedy)
+	}
+	return waits
+}
+
 // waitsForConsumers returns the consumers that a gate of the version waits for.
 func waitsForConsumers(holdouts []state.ConsumerStatus, since lifecycle.Instant) (out []Wait) {
 	for _, h := range holdouts {

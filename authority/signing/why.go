@@ -143,6 +143,9 @@ func whyNotHere(v *state.View, k *lifecycle.Key, ver *lifecycle.Version, mine *l
 		if len(can) == 0 {
 			hint = UseNow(k.ID)
 		}
+		if now := v.Clock(); now >= mine.PublishedAt.Add(k.Policy.Lead) && len(v.AdmissionHoldouts(mine, now)) > 0 {
+			return authority.Refuse(state.InstanceNotHere, hint, "%s cannot sign with %s until required consumers have confirmed its new public key: chancery rotation show %[2]s lists them", n.Name, k.ID)
+		}
 		return authority.Refuse(state.InstanceNotHere, hint, "the instance of %s on %s was published at %s and may sign from %s", k.ID, n.Name, mine.PublishedAt, mine.PublishedAt.Add(k.Policy.Lead))
 	case mine.Condition == lifecycle.InstanceBad:
 		return authority.Refuse(state.InstanceNotHere, hint, "the instance of %s version %d on %s was revoked", k.ID, ver.Number, n.Name)

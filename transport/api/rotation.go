@@ -131,6 +131,14 @@ func skipEffects(say func(string, ...any), v *state.View, k *lifecycle.Key, vers
 		return
 	}
 	name := versionsText(string(k.ID), versions)
+	if ver.State == lifecycle.Active {
+		for _, i := range v.Instances(k.ID, ver.Number) {
+			for _, h := range v.AdmissionHoldouts(i, v.Clock()) {
+				say("%s would sign with %s after its lead, although consumer %s of %s has not confirmed its public key", nodeName(v, i.Node), name, h.Consumer.Name, h.Consumer.Owner)
+			}
+		}
+		return
+	}
 	gate := lifecycle.GateWithdraw
 	if ver.State == lifecycle.PreActivation {
 		gate = lifecycle.GateActivate

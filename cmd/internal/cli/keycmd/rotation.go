@@ -190,7 +190,10 @@ func newCmdRotationSkip() *cmdutil.Command {
 		Summary: "advance a rotation without waiting for verifiers",
 		Description: `
 			Skipping the wait can cause verifiers to reject valid signatures. A verifier may not
-			have the new key yet, or may still need the old key.`,
+			have the new key yet, or may still need the old key.
+
+			To let a new node sign before consumers have confirmed its public key, specify the
+			active version and --gate activate.`,
 		Examples: []string{
 			"chancery rotation show ci",
 			"chancery rotation skip ci --gate activate --comment 'the region is down'",
