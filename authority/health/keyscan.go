@@ -68,6 +68,8 @@ type unusableKey struct {
 	key     lifecycle.KeyID
 	until   lifecycle.Instant // the end of the pre-publication period; 0 if there is another cause
 	signers int               // how many other nodes can sign with the key
+
+	holdouts []state.ConsumerStatus // that have yet to prove the node's new key pair
 }
 
 // unusableKeys lists such keys by node.
@@ -104,7 +106,11 @@ func (u unusableKeys) collect(c Cluster, nodes []*lifecycle.Node, k *lifecycle.K
 		}
 	}
 	for node, until := range unusable {
-		u[node] = append(u[node], unusableKey{k.ID, until, signers})
+		key := unusableKey{key: k.ID, until: until, signers: signers}
+		if until != 0 {
+			key.holdouts = v.AdmissionHoldouts(v.Instance(k.ID, k.Active, node), c.Now)
+		}
+		u[node] = append(u[node], key)
 	}
 }
 

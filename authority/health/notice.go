@@ -15,12 +15,14 @@ import (
 
 const teamsGuide = "docs/guides/teams.md#give-a-team-its-own-ca"
 
-// Notices returns the CAs, profiles and rules that give a team or a service more than it should have.
-// They are not problems: they may be intended, and must not fail a monitoring check.
+// Notices returns the findings that must not fail a monitoring check, such as CAs, profiles and rules
+// that give a team more than it should have. They may be intended.
 func (s Status) Notices() []Finding {
 	p := &problems{Status: s}
 	p.run(AboutCertificates, p.delegatedProfiles)
 	p.run(AboutPrincipals, p.teamCAs, p.teamHeldKeys, p.teamRules)
+	p.run(AboutCluster, func() { p.unconfirmedKeys(false) })
+	p.run(AboutConsumers, func() { p.consumerTokens(false) })
 	return p.found
 }
 

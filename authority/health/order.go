@@ -67,6 +67,9 @@ var summaries = map[Code]string{
 	codeRotationWaiting:     "{n} rotations are waiting",
 	codeRotationPaused:      "{n} rotations are paused",
 	codeBusinessReasonStale: "the business reasons of {n} keys need confirmation",
+
+	codeConsumerTokenExpiring: "the last tokens of {n} consumers expire soon",
+	codeConsumerTokenInvalid:  "{n} consumers have no valid token",
 }
 
 // causeSeparator separates the causes of one problem, so that a summary lists each only once.

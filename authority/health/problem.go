@@ -86,6 +86,9 @@ const (
 	codeIDPNoKeys           Code = "idp_no_keys"
 	codeJWTRuleInvalid      Code = "jwt_rule_invalid"
 	codeProfileInvalid      Code = "profile_invalid"
+
+	codeConsumerTokenExpiring Code = "consumer_token_expiring"
+	codeConsumerTokenInvalid  Code = "consumer_token_invalid"
 )
 
 // Codes of notices.

@@ -236,6 +236,12 @@ var ruleCases = []ruleCase{
 	{"key_pairs_wait", nil, func(w *world) { w.activeKey(1); w.quarantine(1) }},
 	{"leaked_key_trusted", critical(key, "ci", "deploy may still trust it"), leakKey(lifecycle.Required)},
 	{"leaked_key_trusted", warns(key, "ci", "deploy may still trust it"), leakKey(lifecycle.Advisory)},
+	{"consumer_token_expiring", nil, consumerTokenAged(59 * day)},
+	{"consumer_token_expiring", warns(health.AboutConsumers, "deploy", "expires in 8d0h"), consumerTokenAged(82 * day)},
+	{"consumer_token_expiring", nil, consumerTokenAged(82*day, renewConsumerToken)},
+	{"consumer_token_invalid", warns(health.AboutConsumers, "deploy", "consumer register deploy --again"), consumerTokenAged(90 * day)},
+	{"consumer_token_invalid", nil, consumerTokenAged(0, revokeConsumerToken, renewConsumerToken)},
+	{"consumer_token_invalid", nil, func(w *world) { w.activeKey(0, 1, 2); w.registerConsumer(lifecycle.Required) }},
 	{"key_unavailable", critical(key, "ci", "node2 is quarantined"), func(w *world) { w.activeKey(1); w.quarantine(1) }},
 	{"no_key_pair", critical(key, "rel", "node3 was removed"), func(w *world) { w.use(newKeyFixture(w.t, lifecycle.Singleton, nil)); w.remove(2) }},
 	{"key_wrappable", warns(key, "ci", "token of n1 can export"), func(w *world) {

@@ -39,6 +39,7 @@ const (
 	AboutIssuer             // the issuer that is its Subject
 	AboutCertificates       // certificates and profiles
 	AboutPrincipals         // principals and identity providers
+	AboutConsumers          // the consumer that is its Subject
 )
 
 // Finding is a problem as `chancery status` lists it.
@@ -54,10 +55,11 @@ func (s Status) Findings() []Finding {
 	p := &problems{Status: s}
 	p.run(AboutCluster, p.nodes, p.quorum, p.votersNeedAdmin, p.recoveryUnconfirmed, p.distance, p.auditAndBackups, p.backupsOff, p.credential, p.nodeTLS, p.openFences, p.approvals, p.webhooks)
 	p.run(AboutIssuer, p.issuers, p.cannotIssue, p.ceremony)
-	p.run(AboutCluster, p.pendingKeys)
+	p.run(AboutCluster, p.pendingKeys, func() { p.unconfirmedKeys(true) })
 	p.found = append(p.found, s.Keys.found...)
 	p.run(AboutCertificates, p.certificates, p.profiles)
 	p.run(AboutPrincipals, p.identityProviders, p.adminTokens)
+	p.run(AboutConsumers, func() { p.consumerTokens(true) })
 	p.run(AboutCluster, p.log)
 	return p.found
 }

@@ -54,6 +54,8 @@ func visibleFindings(v *state.View, me *lifecycle.Principal, found []health.Find
 			visible = may(access.CertRead, "")
 		case health.AboutPrincipals:
 			visible = may(access.PrincipalRead, "")
+		case health.AboutConsumers:
+			visible = hasRoom && may(access.ConsumerRead, "")
 		}
 		if !visible {
 			continue
