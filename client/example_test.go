@@ -2,8 +2,13 @@ package client_test
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"log"
+	"net/http"
+	"os"
+	"time"
 
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -21,4 +26,26 @@ func ExampleFromEnv() {
 		log.Fatal(err)
 	}
 	fmt.Println(s.KID, s.Signature)
+}
+
+// A server rejects client certificates at most 10 seconds after they are revoked.
+func ExampleClient_VerifyConnection() {
+	c, err := client.FromEnv()
+	if err != nil {
+		log.Fatal(err)
+	}
+	root, err := os.ReadFile("root.pem")
+	if err != nil {
+		log.Fatal(err)
+	}
+	roots := x509.NewCertPool()
+	if !roots.AppendCertsFromPEM(root) {
+		log.Fatal("root.pem contains no certificate")
+	}
+	server := &http.Server{Addr: "localhost:8443", TLSConfig: &tls.Config{
+		ClientAuth:       tls.RequireAndVerifyClientCert,
+		ClientCAs:        roots,
+		VerifyConnection: c.VerifyConnection(10 * time.Second),
+	}}
+	log.Fatal(server.ListenAndServeTLS("server.pem", "server.key"))
 }
