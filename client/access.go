@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -39,9 +40,9 @@ func (c *Client) CreateToken(ctx context.Context, t wire.CreateToken, opts ...Op
 	return send[wire.CreatedToken](ctx, c, http.MethodPost, wire.PathTokens, t, opts)
 }
 
-// RevokeToken revokes a token.
+// RevokeToken revokes a token. id may be the whole token, of which only the ID is sent.
 func (c *Client) RevokeToken(ctx context.Context, id string, opts ...Option) (*wire.Operation, error) {
-	return c.operate(ctx, wire.PathRevokeToken, id, struct{}{}, opts)
+	return c.operate(ctx, wire.PathRevokeToken, userinput.TokenID(id), struct{}{}, opts)
 }
 
 // BindAccount makes a binding with which one ACME account can be opened. Only this answer

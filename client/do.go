@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -264,7 +265,7 @@ func (t *attempts) try(ctx context.Context, base string) result {
 			t.untrusted = append(t.untrusted, base)
 		}
 		t.foreign = t.foreign || errors.Is(r.err, errDifferentCluster)
-		t.client.log.DebugContext(ctx, "attempt failed", "node", base, "request_id", t.call.requestID, "retry", r.retry, "err", r.err)
+		t.client.log.DebugContext(ctx, "attempt failed", "node", base, "request_id", t.call.requestID, "retry", r.retry, "err", userinput.Redact(r.err.Error()))
 	}
 	return r
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/json"
+	"io"
 	"net/http"
 	"strconv"
 	"sync/atomic"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/state"
+	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -130,7 +132,7 @@ func JSON(h http.Header) {
 
 var nosniff = []string{"nosniff"}
 
-// WriteError sends an error object.
+// WriteError sends an error object. It redacts tokens, because errors quote the caller's input.
 func WriteError(w http.ResponseWriter, e *wire.Error) {
 	h := w.Header()
 	JSON(h)
@@ -148,7 +150,7 @@ func WriteError(w http.ResponseWriter, e *wire.Error) {
 		body = []byte(`{"code":"internal","message":"","retryable":false}`)
 	}
 	w.WriteHeader(e.HTTPStatus())
-	_, _ = w.Write(append(body, '\n')) // the caller has gone, so nobody can be told
+	_, _ = io.WriteString(w, userinput.Redact(string(body))+"\n") // the caller has gone, so nobody can be told
 }
 
 // AppendPosition appends the field position to a JSON object.

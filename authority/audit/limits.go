@@ -5,6 +5,8 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
 // Limits of this package.
@@ -57,6 +59,7 @@ const (
 // fit makes a detail storable. It may quote text from an attacker, so it is corrected and
 // cut, while other fields are refused.
 func (r *Record) fit() {
+	r.Detail = userinput.Redact(r.Detail)
 	if !utf8.ValidString(r.Detail) {
 		r.Detail = strings.ToValidUTF8(r.Detail, "\uFFFD")
 	}

@@ -25,6 +25,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -123,6 +124,9 @@ func (c *call) run() (any, error) {
 		return nil, err
 	}
 	if err := c.readBody(); err != nil {
+		return nil, err
+	}
+	if err := c.checkNoSecret(); err != nil {
 		return nil, err
 	}
 	if c.route.anonymous() {
@@ -423,7 +427,7 @@ func (c *call) fail(err error) {
 	e := transport.Failure(withSigningInputs(err))
 	e.RequestID = c.requestID
 	if e.Code == wire.Internal {
-		c.Logger.Error("answer a request", "route", c.route.name, "request_id", c.requestID, "err", err)
+		c.Logger.Error("answer a request", "route", c.route.name, "request_id", c.requestID, "err", userinput.Redact(err.Error()))
 	}
 	if e.Code == wire.NotLeader && c.route.level == authority.Fenced && c.leader() == nil {
 		c.withoutLeader(e)

@@ -8,6 +8,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -49,6 +50,8 @@ func newCmdTokenRevoke() *cmdutil.Command {
 		InsteadOfArgs: "person",
 		Summary:       "revoke an API token",
 		Description: `
+			ID may be the whole token, such as one that has leaked. Only its ID is sent.
+
 			Certificates that were requested with the token can still renew themselves, so that you
 			can rotate tokens. If the token was stolen, add --compromised. That also works for a
 			token that has expired or was already revoked.
@@ -73,7 +76,8 @@ func runTokenRevoke(s *cmdutil.Session) error {
 	if s.IsSet("person") {
 		return revokePerson(s, s.String("person"))
 	}
-	return revokeCredential(s, cmdutil.WithArg((*client.Client).RevokeToken, s.Arg(0)), lifecycle.FromToken.Of(s.Arg(0)))
+	id := userinput.TokenID(s.Arg(0))
+	return revokeCredential(s, cmdutil.WithArg((*client.Client).RevokeToken, id), lifecycle.FromToken.Of(id))
 }
 
 // makeToken creates a token. If the first answer was lost, and the secret with it, that token is

@@ -13,6 +13,7 @@ import (
 
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -70,13 +71,19 @@ func CheckFailedf(format string, args ...any) error {
 
 // DescribeError finds the code, the message and the hint of an error.
 func DescribeError(err error) ErrorInfo {
+	e := describeError(err)
+	e.Message, e.Hint = userinput.Redact(e.Message), userinput.Redact(e.Hint) // errors quote arguments and files
+	return e
+}
+
+func describeError(err error) ErrorInfo {
 	own, ok := errors.AsType[*Error](err)
 	if !ok {
 		return describeRefusal(err)
 	}
 	out := ErrorInfo{Code: "failed", Exit: ExitRefused}
 	if own.Cause != nil {
-		out = DescribeError(own.Cause)
+		out = describeError(own.Cause)
 	}
 	out.Code, out.Message, out.Hint, out.Exit = cmp.Or(own.Code, out.Code), err.Error(), cmp.Or(own.Hint, out.Hint), cmp.Or(own.Exit, out.Exit)
 	out.RequestID, out.Operation = cmp.Or(own.RequestID, out.RequestID), cmp.Or(own.Operation, out.Operation)

@@ -12,13 +12,13 @@ import (
 	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
-// CleanText joins the lines of a text. It refuses other control characters, because the text
-// is written to logs and terminals.
+// CleanText joins the lines of a text and redacts tokens. It refuses other control characters,
+// because the text is written to logs and terminals.
 func CleanText(what, s string) (string, error) {
 	if !utf8.ValidString(s) {
 		return "", Usagef("%s is not UTF-8: set your terminal or script encoding to UTF-8", what)
 	}
-	s = userinput.Line(s)
+	s = userinput.Redact(userinput.Line(s))
 	for _, r := range s {
 		if !lifecycle.Printable(string(r)) {
 			return "", Usagef("%s must not contain the character %U%s", what, r, characterText(r))

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/signal"
 	"slices"
+	"strings"
 	"syscall"
 
 	"github.com/urfave/cli/v2"
@@ -26,6 +27,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/cmd/internal/cli/signcmd"
+	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
 // clientCommands returns the commands of every build. Help keeps this order within a category.
@@ -140,7 +142,7 @@ func RunContext(ctx context.Context, args []string, in io.Reader, out, errOut io
 }
 
 func execute(ctx context.Context, root *cmdutil.Command, args []string, in io.Reader, out, errOut io.Writer) error {
-	line, err := permute(root, args)
+	line, err := permute(root, redactTokens(args))
 	if err != nil {
 		return err
 	}
@@ -164,6 +166,18 @@ func execute(ctx context.Context, root *cmdutil.Command, args []string, in io.Re
 		ExitErrHandler:            func(*cli.Context, error) {}, // RunContext chooses the exit code
 	}
 	return app.RunContext(ctx, line.argv)
+}
+
+// redactTokens removes the secret from each argument that is a token, so that no command can print
+// or send it. Commands read secrets from files.
+func redactTokens(args []string) []string {
+	args = slices.Clone(args)
+	for i, arg := range args {
+		if strings.HasPrefix(arg, "chy") {
+			args[i] = userinput.Redact(arg)
+		}
+	}
+	return args
 }
 
 func globalFlags() []cmdutil.Flag {

@@ -1,0 +1,38 @@
+package userinput
+
+import (
+	"regexp"
+	"strings"
+)
+
+// Both patterns capture the part that is not secret. They also match a token that an error message
+// has truncated, but not their own replacement.
+var (
+	chanceryToken = regexp.MustCompile(`(chy(?:session)?_[0-9a-f]{16}_|chy_enrol_|chyjoin_)[\w-]{12,}`)
+	signedJWT     = regexp.MustCompile(`(eyJ[\w-]+\.eyJ[\w-]+\.)[\w-]{12,}`)
+	tokenID       = regexp.MustCompile(`^\s*chy(?:session)?_([0-9a-f]{16})_`)
+)
+
+// HasToken reports whether s contains the secret of an API, session, enrolment or join token.
+func HasToken(s string) bool { return strings.Contains(s, "chy") && chanceryToken.MatchString(s) }
+
+// Redact replaces the secrets of Chancery's tokens, and the signatures of JWTs, with REDACTED.
+func Redact(s string) string {
+	const replacement = "${1}REDACTED"
+	if HasToken(s) {
+		s = chanceryToken.ReplaceAllString(s, replacement)
+	}
+	if strings.Contains(s, ".eyJ") {
+		s = signedJWT.ReplaceAllString(s, replacement)
+	}
+	return s
+}
+
+// TokenID returns the ID of an API or session token, which may be redacted. It returns any other
+// text redacted, so the result never contains a secret.
+func TokenID(s string) string {
+	if m := tokenID.FindStringSubmatch(s); m != nil {
+		return m[1]
+	}
+	return Redact(s)
+}

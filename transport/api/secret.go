@@ -1,0 +1,22 @@
+package api
+
+import (
+	"bytes"
+
+	"github.com/chancery-project/chancery/fsm/userinput"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+// checkNoSecret rejects a request that has a token outside its Authorization header, before a handler
+// can copy it to a response or to the log. Logins take a secret, and signing requests any payload.
+func (c *call) checkNoSecret() error {
+	found := userinput.HasToken(c.r.URL.Path) || userinput.HasToken(c.r.URL.RawQuery)
+	if !found && c.route.kind != entry && c.route.kind != sign && bytes.Contains(c.body, []byte("chy")) {
+		found = userinput.HasToken(string(c.body))
+	}
+	if !found {
+		return nil
+	}
+	return wire.Errorf(wire.Invalid, "the request's URL or body contains the secret of a token: nothing was done").
+		WithHint("specify an API token by its ID, the 16 hex digits after %s", wire.TokenPrefix)
+}
