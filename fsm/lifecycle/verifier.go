@@ -59,6 +59,9 @@ type ProbeResult struct {
 	Rejected     []ProbedSample `cbor:"3,keyasint,omitempty"`
 }
 
+// Failed reports whether a sample was accepted or the probe was inconclusive. p may be nil.
+func (p *ProbeResult) Failed() bool { return p != nil && (p.Inconclusive != "" || len(p.Accepted) > 0) }
+
 // ProbedSample is a sample of a revoked key, or a revoked certificate of a trusted one.
 type ProbedSample struct {
 	KID   string `cbor:"1,keyasint"`

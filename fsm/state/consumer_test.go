@@ -399,8 +399,9 @@ func TestConfirmationsLapse(t *testing.T) {
 
 // TestInstancesUnderNewNames: pods come back under new names. The oldest name goes.
 func TestInstancesUnderNewNames(t *testing.T) {
-	f := newFixture(t).active(1)
-	f.ok(f.registering(verifier(eu, lifecycle.Required, 1, ci)))
+	f, pods := newFixture(t).active(1), verifier(eu, lifecycle.Required, 1, ci)
+	pods.Ephemeral = true
+	f.ok(f.registering(pods))
 	most := f.l.View().Consumer(eu).MaxInstances()
 	for i := range most + 5 {
 		f.says(confirming(eu, f.kids(1), nil, fmt.Sprintf("pod-%03d", i)))

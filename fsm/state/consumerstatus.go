@@ -104,9 +104,8 @@ func (v *View) RequiredOf(key lifecycle.KeyID, gate lifecycle.Gate, version uint
 	return out
 }
 
-// StillTrusting returns the consumers of the key, of any class, that may still trust the
-// versions: they have not confirmed a set without them. Versions that were never published
-// do not count.
+// StillTrusting is Holdouts for versions, whether or not they are revoked. Versions that were
+// never published do not count.
 func (v *View) StillTrusting(key lifecycle.KeyID, versions []uint64, now lifecycle.Instant) []ConsumerStatus {
 	return v.StillTrustingKIDs(key, v.PublishedKIDs(key, versions), now)
 }
@@ -120,17 +119,8 @@ func (v *View) PublishedKIDs(key lifecycle.KeyID, versions []uint64) (kids []str
 }
 
 // StillTrustingKIDs is StillTrusting for single instances.
-func (v *View) StillTrustingKIDs(key lifecycle.KeyID, kids []string, now lifecycle.Instant) (out []ConsumerStatus) {
-	if len(kids) == 0 {
-		return nil
-	}
-	want := gateKIDs{ever: slices.Sorted(slices.Values(kids))}
-	for _, c := range v.ConsumersOf(key) {
-		if h := v.consumerStatus(c, key, lifecycle.GateWithdraw, 0, want, now); !h.met() {
-			out = append(out, h)
-		}
-	}
-	return out
+func (v *View) StillTrustingKIDs(key lifecycle.KeyID, kids []string, now lifecycle.Instant) []ConsumerStatus {
+	return v.Holdouts(Revoked{Key: key, KIDs: kids}, now)
 }
 
 // gateKIDs are the kids of a version that matter for its gates, in ascending order.
@@ -191,7 +181,7 @@ func (v *View) consumerStatus(c *lifecycle.Consumer, key lifecycle.KeyID, gate l
 			}
 		case slices.ContainsFunc(want.ever, func(kid string) bool { return listed(r.KIDs, kid) }):
 			h.Still++
-		default:
+		case r.Reported().Files != lifecycle.NoFiles: // a probe does not list every key that the service has
 			h.Have++
 		}
 		return true

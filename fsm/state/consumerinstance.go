@@ -1,0 +1,66 @@
+package state
+
+import (
+	"slices"
+
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+)
+
+// EventConsumerInstanceRetired records that an operator declared one machine of a consumer gone.
+const EventConsumerInstanceRetired = "consumer.instance_retired"
+
+func init() { eventRegistry[EventConsumerInstanceRetired] = noWithdrawal }
+
+// evictedInstance names the confirmation that represents all evicted machines of a consumer.
+const evictedInstance = "evicted-machines"
+
+// retireInstance keeps the machine's confirmations, so that reports list it as excused.
+func (x *tx) retireInstance(con *lifecycle.Consumer, c *command.RetireConsumer) Outcome {
+	found := false
+	for _, key := range con.Keys {
+		name := confirmationKey(con.Name, key, c.Instance)
+		if old := get[lifecycle.Confirmation](x.hot, TableConfirmations, name); old != nil && old.RetiredAt == 0 {
+			row := *old
+			row.RetiredAt, row.LapsedAt, found = x.now(), x.now(), true
+			put(x, TableConfirmations, name, &row)
+		}
+	}
+	if !found {
+		return refuse(ConsumerNotFound, con.Name, "the consumer has no machine %s, or it is already retired: chancery consumer show %s", c.Instance, con.Name)
+	}
+	x.record(Leaf{Kind: EventConsumerInstanceRetired, Consumer: con.Name, Reason: c.Comment, Detail: c.Instance})
+	return Outcome{Subject: con.Name}
+}
+
+// recordEviction merges an evicted confirmation into that of evictedInstance, which keeps whatever
+// any of them may still trust. Otherwise enough new machine names would hide a stale machine.
+func (x *tx) recordEviction(evicted *lifecycle.Confirmation) {
+	name := confirmationKey(evicted.Consumer, evicted.Key, evictedInstance)
+	row := *evicted
+	row.Instance, row.Proven, row.LapsedAt = evictedInstance, nil, x.now()
+	if old := get[lifecycle.Confirmation](x.hot, TableConfirmations, name); old != nil && old.RetiredAt == 0 {
+		row.KIDs = slices.Compact(slices.Sorted(slices.Values(slices.Concat(old.KIDs, row.KIDs))))
+		row.At, row.Report = min(old.At, row.At), weakerReport(old.Reported(), row.Reported())
+	}
+	put(x, TableConfirmations, name, &row)
+}
+
+// weakerReport returns a report that shows only what both show.
+func weakerReport(a, b lifecycle.VerifierReport) *lifecycle.VerifierReport {
+	if a.Files != b.Files || a.Probe.Failed() || b.Probe.Failed() {
+		return &lifecycle.VerifierReport{Files: lifecycle.NoFiles}
+	}
+	both := &lifecycle.VerifierReport{Files: a.Files}
+	for _, l := range a.Lists {
+		if other := b.List(l.KID); other != nil {
+			both.Lists = append(both.Lists, lifecycle.LoadedList{KID: l.KID, Index: min(l.Index, other.Index)})
+		}
+	}
+	for _, kid := range a.RejectedCAs {
+		if slices.Contains(b.RejectedCAs, kid) {
+			both.RejectedCAs = append(both.RejectedCAs, kid)
+		}
+	}
+	return both
+}

@@ -1,0 +1,147 @@
+package state
+
+import (
+	"slices"
+
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+)
+
+// Revoked identifies what verifiers must stop accepting: key pairs, or certificates that they signed.
+type Revoked struct {
+	Key  lifecycle.KeyID
+	KIDs []string // that were published at any time
+	At   lifecycle.Instant
+
+	// CertIndex is the log entry that revoked certificates of KIDs. It is 0 if KIDs are revoked.
+	CertIndex uint64
+}
+
+// KeyRevocation is one log entry's revocation of a key's versions, key pairs or CA certificates.
+type KeyRevocation struct {
+	Revoked
+	Record   *lifecycle.Revocation
+	Versions []uint64
+	Node     lifecycle.NodeID // "" unless it concerns only this node's key pairs
+}
+
+// KeyRevocations returns all revocations of a key.
+func (r rows) KeyRevocations(key lifecycle.KeyID) (out []KeyRevocation) {
+	add := func(record *lifecycle.Revocation, version uint64, node lifecycle.NodeID, instances ...*lifecycle.Instance) {
+		n := slices.IndexFunc(out, func(k KeyRevocation) bool { return k.Record.Index == record.Index })
+		if n < 0 {
+			n, out = len(out), append(out, KeyRevocation{Revoked: Revoked{Key: key, At: record.At}, Record: record, Node: node})
+		}
+		k := &out[n]
+		if k.Node != node {
+			k.Node = ""
+		}
+		if !slices.Contains(k.Versions, version) {
+			k.Versions = append(k.Versions, version)
+		}
+		for _, i := range instances {
+			if i.PublishedAt != 0 && !slices.Contains(k.KIDs, i.KID) {
+				k.KIDs = append(k.KIDs, i.KID)
+			}
+		}
+	}
+	isCA := r.Issuer(key) != nil
+	for _, ver := range r.Versions(key) {
+		instances := r.Instances(key, ver.Number)
+		if ver.Revocation != nil {
+			add(ver.Revocation, ver.Number, "", instances...)
+		}
+		for _, i := range instances {
+			switch {
+			case i.Revocation == nil:
+			case ver.Shared == nil || i.Condition == lifecycle.InstanceBad:
+				add(i.Revocation, ver.Number, i.Node, i)
+			default: // only this copy stopped signing
+				add(i.Revocation, ver.Number, i.Node)
+			}
+			if !isCA || ver.Revocation != nil || i.KIDRevocation(ver) != nil {
+				continue
+			}
+			if ca := r.caCertByKID(i.KID); ca != nil && ca.Revocation != nil { // by its parent; the key itself is not revoked
+				c := ca.Revocation
+				add(&lifecycle.Revocation{Reason: c.Reason, At: c.At, By: c.By, Comment: c.Comment, Index: c.Index, FencedAt: c.At, SettledAt: c.At}, ver.Number, i.Node, i)
+			}
+		}
+	}
+	return out
+}
+
+// RevokedKeys merges the revocations of a key for which match returns true.
+func (r rows) RevokedKeys(key lifecycle.KeyID, match func(*KeyRevocation) bool) Revoked {
+	all := Revoked{Key: key}
+	for _, k := range r.KeyRevocations(key) {
+		if !match(&k) {
+			continue
+		}
+		if all.KIDs = append(all.KIDs, k.KIDs...); all.At == 0 || k.At < all.At {
+			all.At = k.At
+		}
+	}
+	return all
+}
+
+// RevokedVersions returns the revoked key pairs of some versions. A later revocation can replace
+// the record of an earlier one, so the log index would not find those of a request.
+func (r rows) RevokedVersions(key lifecycle.KeyID, versions []uint64) Revoked {
+	revoked := r.RevokedKeys(key, func(k *KeyRevocation) bool {
+		return slices.ContainsFunc(k.Versions, func(n uint64) bool { return slices.Contains(versions, n) })
+	})
+	revoked.KIDs = slices.DeleteFunc(revoked.KIDs, func(kid string) bool {
+		ver := r.VersionByKID(kid)
+		return ver != nil && !slices.Contains(versions, ver.Number)
+	})
+	return revoked
+}
+
+// IssuersAbove returns the issuers to which a chain from a key's CA certificates can lead.
+func (r rows) IssuersAbove(key lifecycle.KeyID) []lifecycle.KeyID {
+	return reachable(key, r.parentsOf)
+}
+
+// IssuersBelow returns the issuers whose chains can lead to a key.
+func (r rows) IssuersBelow(key lifecycle.KeyID) []lifecycle.KeyID {
+	if r.Issuer(key) == nil {
+		return nil
+	}
+	children := map[lifecycle.KeyID][]lifecycle.KeyID{}
+	for _, is := range list[lifecycle.Issuer](r.hot, TableIssuers, "") {
+		for _, parent := range r.parentsOf(is.Name) {
+			children[parent] = append(children[parent], is.Name)
+		}
+	}
+	return reachable(key, func(k lifecycle.KeyID) []lifecycle.KeyID { return children[k] })
+}
+
+// parentsOf includes former parents and cross-signing roots. It may repeat them, or return key.
+func (r rows) parentsOf(key lifecycle.KeyID) []lifecycle.KeyID {
+	is := r.Issuer(key)
+	if is == nil {
+		return nil
+	}
+	parents := slices.Concat(is.FormerParents, []lifecycle.KeyID{is.Parent})
+	for _, ca := range list[lifecycle.CACert](r.hot, TableCACerts, string(key)+"\x00") {
+		if parents = append(parents, ca.CrossSigner); is.Parent == "" && ca.ParentKID != "" {
+			if ver := r.VersionByKID(ca.ParentKID); ver != nil {
+				parents = append(parents, ver.Key)
+			}
+		}
+	}
+	return slices.DeleteFunc(parents, func(k lifecycle.KeyID) bool { return k == "" })
+}
+
+// reachable returns the keys that next leads to from start, nearest first and without start.
+func reachable(start lifecycle.KeyID, next func(lifecycle.KeyID) []lifecycle.KeyID) []lifecycle.KeyID {
+	found, seen := []lifecycle.KeyID{start}, map[lifecycle.KeyID]bool{start: true}
+	for n := 0; n < len(found); n++ {
+		for _, k := range next(found[n]) {
+			if !seen[k] {
+				found, seen[k] = append(found, k), true
+			}
+		}
+	}
+	return found[1:]
+}

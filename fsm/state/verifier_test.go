@@ -1,0 +1,175 @@
+package state_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
+)
+
+func (f *fixture) leak(version uint64) {
+	f.Helper()
+	f.pass(lifecycle.Second)
+	f.ok(&command.Revoke{Key: ci, Versions: []uint64{version}, Reason: lifecycle.KeyCompromise})
+}
+
+// wantVerifiers checks the machines for the revocation of version 1, each as "instance=state", and
+// that Holdouts agrees with them.
+func (f *fixture) wantVerifiers(want string) {
+	f.Helper()
+	v := f.l.View()
+	revoked := v.RevokedVersions(ci, []uint64{1})
+	var got []string
+	for _, m := range v.Verifiers(revoked, f.now()) {
+		got = append(got, m.Instance+"="+string(m.State))
+	}
+	if strings.Join(got, " ") != want {
+		f.Errorf("verifiers = %q, want %q", got, want)
+	}
+	blocks := strings.Contains(want, "=trusts") || strings.Contains(want, "=silent")
+	if h := v.Holdouts(revoked, f.now()); blocks != (len(h) > 0) {
+		f.Errorf("holdouts = %+v for %q", h, want)
+	}
+}
+
+func (f *fixture) probes(instance string, files lifecycle.VerifierFiles, kids []string, p lifecycle.ProbeResult) {
+	f.Helper()
+	c := confirming(eu, kids, kids, instance)
+	c.Items[0].Report = &lifecycle.VerifierReport{Files: files, Probe: &p}
+	f.says(c)
+}
+
+func samplesOf(kids []string) (out []lifecycle.ProbedSample) {
+	for _, kid := range kids {
+		out = append(out, lifecycle.ProbedSample{KID: kid})
+	}
+	return out
+}
+
+func TestSilenceDoesNotConfirm(t *testing.T) {
+	f := consumers(t)
+	f.says(confirming(eu, f.kids(1), nil, "a", "b", "c"))
+	f.says(confirming(eu, nil, nil, "d")) // it may load the key at any time
+	f.leak(1)
+	f.wantVerifiers("a=trusts b=trusts c=trusts d=loaded")
+	f.pass(lifecycle.Day)
+	f.says(confirming(eu, nil, nil, "a", "b"))
+	f.wantVerifiers("a=loaded b=loaded c=silent d=silent")
+	f.holds(lifecycle.GateWithdraw, 1) // a rotation does not wait for them
+
+	f.no(state.ConsumerNotFound, &command.RetireConsumer{Name: eu, Instance: "e"})
+	f.ok(&command.RetireConsumer{Name: eu, Instance: "c"})
+	f.ok(&command.RetireConsumer{Name: eu, Instance: "d"})
+	f.pass(lifecycle.Day)
+	f.wantVerifiers("a=loaded b=loaded c=excused d=excused")
+	f.says(confirming(eu, f.kids(1), nil, "c"))
+	f.wantVerifiers("a=loaded b=loaded c=trusts d=excused")
+	f.ok(&command.RetireConsumer{Name: eu})
+	f.wantVerifiers("a=loaded b=loaded c=excused d=excused")
+}
+
+func TestEphemeralMachinesAreExcusedButExpected(t *testing.T) {
+	f, pods := newFixture(t).active(1), verifier(eu, lifecycle.Required, 1, ci)
+	pods.Ephemeral = true
+	f.ok(f.registering(pods))
+	f.says(confirming(eu, f.kids(1), nil, "old"))
+	f.pass(lifecycle.Day)
+	f.says(confirming(eu, f.kids(1), nil, "a"))
+	f.leak(1)
+	f.wantVerifiers("a=trusts")
+	f.pass(lifecycle.Day)
+	f.wantVerifiers("a=excused =silent")
+	f.says(confirming(eu, nil, nil, "b"))
+	f.wantVerifiers("a=excused b=loaded")
+}
+
+func TestEvictionDoesNotHideAMachine(t *testing.T) {
+	f := consumers(t)
+	f.says(confirming(eu, f.kids(1), nil, "stale"))
+	f.leak(1)
+	most := f.l.View().Consumer(eu).MaxInstances()
+	for n := range most + 2 {
+		f.says(confirming(eu, nil, nil, fmt.Sprintf("pod-%03d", n)))
+	}
+	want := ""
+	for n := 2; n < most+2; n++ {
+		want += fmt.Sprintf(" pod-%03d=loaded", n)
+	}
+	f.wantVerifiers("evicted-machines=silent" + want)
+	f.ok(&command.RetireConsumer{Name: eu, Instance: "evicted-machines"})
+	f.wantVerifiers("evicted-machines=excused" + want)
+}
+
+func TestProbeStates(t *testing.T) {
+	base := consumers(t)
+	old := base.kids(1)
+	all, one := samplesOf(old), samplesOf(old[:1])
+	base.leak(1)
+	base.says(confirming(eu, nil, nil, "b"))
+	for _, c := range []struct {
+		files lifecycle.VerifierFiles
+		kids  []string
+		probe lifecycle.ProbeResult
+		want  string
+	}{
+		{lifecycle.KeyFiles, nil, lifecycle.ProbeResult{Rejected: all}, "tested"},
+		{lifecycle.NoFiles, nil, lifecycle.ProbeResult{Rejected: all}, "tested"},
+		{lifecycle.KeyFiles, nil, lifecycle.ProbeResult{Rejected: one}, "loaded"},
+		{lifecycle.NoFiles, nil, lifecycle.ProbeResult{Rejected: one}, "silent"},
+		{lifecycle.KeyFiles, old, lifecycle.ProbeResult{Rejected: all}, "trusts"},
+		{lifecycle.KeyFiles, nil, lifecycle.ProbeResult{Accepted: one, Rejected: all[1:]}, "trusts"},
+		{lifecycle.KeyFiles, nil, lifecycle.ProbeResult{Accepted: samplesOf([]string{fakeKID})}, "silent"},
+		{lifecycle.KeyFiles, nil, lifecycle.ProbeResult{Inconclusive: "timeout", Rejected: all}, "silent"},
+	} {
+		base.probes("a", c.files, c.kids, c.probe)
+		base.wantVerifiers("a=" + c.want + " b=loaded")
+	}
+}
+
+func TestProbeWithoutFilesDoesNotShortenTheVerifyWindow(t *testing.T) {
+	f := consumers(t).published(2)
+	for _, instance := range []string{"a", "b"} {
+		f.probes(instance, lifecycle.NoFiles, f.kids(2), lifecycle.ProbeResult{})
+	}
+	f.holds(lifecycle.GateActivate, 2)
+	f.holds(lifecycle.GateWithdraw, 1, eu+" 0/2")
+}
+
+func TestDroppedIsRecordedOncePerState(t *testing.T) {
+	f := consumers(t)
+	f.says(confirming(eu, f.kids(1), nil, "a"))
+	f.leak(1)
+	rejects := lifecycle.ProbeResult{Rejected: samplesOf(f.kids(1))}
+	for n, step := range []struct {
+		do      func()
+		dropped bool
+	}{
+		{func() { f.says(confirming(eu, nil, nil, "a")) }, false},
+		{func() { f.says(confirming(eu, nil, nil, "b")) }, true},
+		{func() { f.says(confirming(eu, nil, nil, "a", "b", "c")) }, false},
+		{func() {
+			f.probes("a", lifecycle.KeyFiles, nil, rejects)
+			f.probes("b", lifecycle.KeyFiles, nil, rejects)
+		}, false},
+		{func() { f.probes("c", lifecycle.KeyFiles, nil, rejects) }, true},
+	} {
+		size := f.l.View().Position().LogSize
+		step.do()
+		if kinds := f.leafKinds(size); slices.Contains(kinds, state.EventConsumerDropped) != step.dropped {
+			t.Errorf("step %d: events %q", n, kinds)
+		}
+	}
+}
+
+func TestExcusingMachinesNeedsApproval(t *testing.T) {
+	f, record := governed(t), verifier(eu, lifecycle.Required, 1, ci)
+	f.ok(f.registering(record))
+	f.says(confirming(eu, nil, nil, "a"))
+	record.Ephemeral = true
+	f.no(state.ApprovalRequired, &command.UpdateConsumer{Consumer: record})
+	f.no(state.ApprovalRequired, &command.RetireConsumer{Name: eu, Instance: "a"})
+}
