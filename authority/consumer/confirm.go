@@ -30,6 +30,13 @@ type Statement struct {
 	Challenge string
 	Verified  map[string][]int // kid -> good items
 	Algorithm []int            // the good items of the challenge's AlgorithmTest
+
+	KRLVersion *uint64
+	Probe      *Probe
+
+	// With either of these, the fields about public keys must be empty.
+	CRLs    *TrustStore
+	NoFiles bool
 }
 
 // Receipt is the answer to a statement.
@@ -42,6 +49,9 @@ type Receipt struct {
 	Have, Expect int  // instances that have this set
 
 	UnprovenAlgorithm lifecycle.Algorithm // the key's next algorithm, until the instance has proven it
+
+	Digest       string              // of the recorded set
+	RevokedRoots []*lifecycle.CACert // that the instance must remove from its trust store
 }
 
 // Confirm checks and records a statement, on the leader. It checks the digest and the
@@ -76,13 +86,35 @@ func (s *Service) confirm(ctx context.Context, v *state.View, st *Statement) (*R
 	if !con.Lists(st.Key) {
 		return nil, notADependent(con, st.Key)
 	}
-	set, err := s.loaded(v, st)
+	if err := checkReport(v, st); err != nil {
+		return nil, err
+	}
+	var previous lifecycle.VerifierReport
+	if old := v.Confirmation(con.Name, st.Key, st.Instance); old != nil && old.RetiredAt == 0 {
+		previous = old.Reported()
+	}
+	set, proven, report, err := s.files(v, st, &previous)
 	if err != nil {
+		return nil, err
+	}
+	if report.Probe, err = probeResult(v, st.Probe, previous.Probe); err != nil {
 		return nil, err
 	}
 	item := command.ConfirmationItem{Consumer: con.Name, Instance: st.Instance}
 	if err := s.addProofs(ctx, v, st, set.KIDs, &item); err != nil {
 		return nil, err
+	}
+	for n, kid := range set.KIDs {
+		if (slices.Contains(proven, kid) || st.Probe.accepts(kid)) && !slices.Contains(item.Proven, uint64(n)) {
+			item.Proven = append(item.Proven, uint64(n))
+		}
+	}
+	slices.Sort(item.Proven)
+	if v.Cluster().Format >= command.Format7 && !sameEvidence(report, new(lifecycle.VerifierReport)) {
+		item.Report = report
+		if err := report.Check(); err != nil { // it would make the log refuse the whole batch
+			return nil, authority.Refuse(state.Invalid, "", "%v", err)
+		}
 	}
 	news := s.addsEvidence(v, con, set, &item)
 	if news {
@@ -172,7 +204,7 @@ func (s *Service) addsEvidence(v *state.View, con *lifecycle.Consumer, set *comm
 	if old == nil || !old.Standing(now) || old.Digest != set.Digest || old.Weak != item.Weak || item.AlgorithmOf > old.AlgorithmOf || now >= old.At.Add(con.Lifetime/2) {
 		return true
 	}
-	return slices.ContainsFunc(item.Proven, func(n uint64) bool {
+	return !sameEvidence(old.Report, item.Report) || slices.ContainsFunc(item.Proven, func(n uint64) bool {
 		_, known := slices.BinarySearch(old.Proven, set.KIDs[n])
 		return !known
 	})
@@ -180,6 +212,7 @@ func (s *Service) addsEvidence(v *state.View, con *lifecycle.Consumer, set *comm
 
 func (s *Service) receipt(v *state.View, con *lifecycle.Consumer, st *Statement, set *command.LoadedSet, news bool) (*Receipt, error) {
 	r := &Receipt{Recorded: news, UnprovenAlgorithm: unprovenAlgorithm(v, con, st.Key, st.Instance, s.now())}
+	r.Digest, r.RevokedRoots = set.Digest, revokedRoots(v, st.Key, st.CRLs)
 	r.Have, r.Expect = s.counts.of(v, con, st.Key, set.Digest, s.now()), con.Expect
 	if row := v.Confirmation(con.Name, st.Key, st.Instance); row != nil {
 		r.Proven, r.ExpiresAt = row.Proven, row.ExpiresAt

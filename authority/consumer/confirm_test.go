@@ -210,8 +210,11 @@ func TestConfirmationsLapse(t *testing.T) {
 	}
 	f.l.Pass(t, 31*24*hour)
 	f.services[0].RunOnce(ctx)
-	if n := len(f.l.View().Confirmations(eu)); n != 0 {
-		t.Errorf("%d rows are left", n)
+	f.l.Must(t, &command.RetireConsumer{Name: eu, Instance: "web-1"})
+	f.l.Pass(t, 31*24*hour)
+	f.services[0].RunOnce(ctx)
+	if rows := f.l.View().Confirmations(eu); len(rows) != 1 || rows[0].Instance != "web-2" {
+		t.Errorf("rows %+v, want only the silent machine that was not retired", rows)
 	}
 	entries := len(f.entries)
 	f.services[0].RunOnce(ctx)

@@ -36,7 +36,7 @@ type confirmation struct {
 
 // weight is the most that a confirmation adds to an entry, in bytes.
 func (c confirmation) weight() int {
-	return len(c.item.Consumer) + len(c.item.Instance) + 9*len(c.item.Proven) + len(c.set.Key) + len(c.set.Digest) + 48*len(c.set.KIDs) + 32
+	return len(c.item.Consumer) + len(c.item.Instance) + 9*len(c.item.Proven) + len(c.set.Key) + len(c.set.Digest) + 48*len(c.set.KIDs) + reportWeight(c.item.Report) + 32
 }
 
 // record records a confirmation and returns the outcome.

@@ -72,10 +72,13 @@ func (s *Service) lapse(ctx context.Context) int {
 func due(v *state.View, r *lifecycle.Confirmation, now lifecycle.Instant) bool {
 	con := v.Consumer(r.Consumer)
 	switch {
-	case con == nil || con.RetiredAt != 0 || !con.Lists(r.Key):
+	case con == nil || !con.Lists(r.Key):
 		return true
+	case con.RetiredAt != 0:
+		return now >= con.RetiredAt.Add(state.RetiredConsumerKept)
 	case r.LapsedAt == 0:
 		return now >= r.ExpiresAt
 	}
-	return r.Forgettable(now)
+	// A silent machine may still trust a key that is revoked later.
+	return (con.Ephemeral || r.RetiredAt != 0 || r.Weak) && r.Forgettable(now)
 }

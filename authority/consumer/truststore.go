@@ -1,0 +1,162 @@
+package consumer
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/chancery-project/chancery/authority/issuing"
+	"github.com/chancery-project/chancery/authority/publish"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
+)
+
+// TrustStore is what an X.509 verifier has loaded. CAs are identified by their thumbprints.
+type TrustStore struct {
+	Roots []string
+	CRLs  map[string]uint64 // the CRL number of each CA
+}
+
+// chainCheck decides which CAs a verifier with a TrustStore accepts. If in doubt, it accepts.
+type chainCheck struct {
+	TrustStore
+	view     *state.View
+	now      lifecycle.Instant
+	previous *lifecycle.VerifierReport // of the same machine; may be nil
+	decided  map[string]bool
+}
+
+// list returns which revocations the verifier's CRL of a CA contains, or nil if it has none.
+func (c *chainCheck) list(kid string) *lifecycle.LoadedList {
+	number, loaded := c.CRLs[kid]
+	if !loaded {
+		return nil
+	}
+	l := &lifecycle.LoadedList{KID: kid, Number: number}
+	row := c.view.CRLState(kid, 0)
+	if row == nil || number > row.Number { // this cluster has no record of signing it
+		return l
+	}
+	known := append([]lifecycle.EarlierCRL{{Number: row.Number, AtIndex: row.AtIndex}}, row.Earlier...)
+	if old := c.previous.List(kid); old != nil {
+		known = append(known, lifecycle.EarlierCRL{Number: old.Number, AtIndex: old.Index})
+	}
+	for _, crl := range known {
+		if crl.Number <= number {
+			l.Index = max(l.Index, crl.AtIndex)
+		}
+	}
+	l.Index = min(l.Index, c.view.CertTally(kid).RevokedIndex) // so that a scheduled CRL changes nothing
+	return l
+}
+
+// accepts reports whether any certificate of a CA key chains to the roots without being revoked.
+func (c *chainCheck) accepts(ca *lifecycle.CACert) bool {
+	accepted, decided := c.decided[ca.KID]
+	if !decided {
+		c.decided[ca.KID] = true // ends a cycle of cross-signatures
+		accepted = slices.Contains(c.Roots, ca.KID) || c.hasChain(ca)
+		c.decided[ca.KID] = accepted
+	}
+	return accepted
+}
+
+func (c *chainCheck) hasChain(ca *lifecycle.CACert) bool {
+	via := func(parentKID string, r *lifecycle.CertRevocation) bool {
+		if l := c.list(parentKID); parentKID == ca.KID || r != nil && l != nil && l.Index >= r.Index {
+			return false
+		}
+		parent := c.view.CACertByKID(parentKID)
+		return parent == nil || c.accepts(parent)
+	}
+	if ca.ParentKID == "" && c.hasExternalChain(ca) || ca.ParentKID != "" && via(ca.ParentKID, ca.Revocation) {
+		return true
+	}
+	for _, former := range c.view.Issuer(ca.Issuer).ExternalCerts {
+		if former.KID == ca.KID && former.ParentKID == "" && c.now <= former.NotAfter && c.hasExternalChain(&former) {
+			return true
+		}
+	}
+	others, err := issuing.CertificatesOfCA(c.view, ca, c.now)
+	return err != nil || slices.ContainsFunc(others, func(o issuing.CACertificate) bool { return via(o.ID.KID, o.Revocation) })
+}
+
+// hasExternalChain follows the imported certificates above ca, and checks the imported CRLs.
+func (c *chainCheck) hasExternalChain(ca *lifecycle.CACert) bool {
+	cert, err := lifecycle.ReadCertificate(ca.DER)
+	for _, der := range ca.Above {
+		parent, errParent := lifecycle.ReadCertificate(der)
+		kid, errKID := publish.Thumbprint(parent.SPKI)
+		if err != nil || errParent != nil || errKID != nil {
+			return true
+		}
+		if ca.Revocation != nil && c.listedBy(kid, &parent, &cert) {
+			return false
+		}
+		if slices.Contains(c.Roots, kid) {
+			return true
+		}
+		cert = parent
+	}
+	return err != nil || !bytes.Equal(cert.Issuer, cert.Subject) // an incomplete chain may lead to any root
+}
+
+// listedBy reports whether the verifier has the imported CRL of parent, and that revokes cert.
+func (c *chainCheck) listedBy(kid string, parent, cert *lifecycle.CertFacts) bool {
+	for _, row := range c.view.ParentCRLs() {
+		if number, loaded := c.CRLs[kid]; !loaded || number != row.Number || !parent.Signed(row.DER) {
+			continue
+		}
+		serial := lifecycle.NewRawSerial(cert.Serial)
+		crl, err := lifecycle.ReadCRL(row.DER)
+		return err == nil && slices.ContainsFunc(crl.Entries, func(e lifecycle.CRLEntry) bool { return e.Serial == serial })
+	}
+	return false
+}
+
+// report describes the trust store for a consumer of key.
+func (c *chainCheck) report(key lifecycle.KeyID) *lifecycle.VerifierReport {
+	r := &lifecycle.VerifierReport{Files: lifecycle.CRLFiles}
+	for _, ca := range relatedCAs(c.view, key) {
+		if c.now > ca.NotAfter && !c.view.CertTally(ca.KID).Lasting {
+			continue
+		}
+		// Omitting an item only makes the machine look less safe.
+		if l := c.list(ca.KID); l != nil && len(r.Lists) < lifecycle.MaxReportItems {
+			r.Lists = append(r.Lists, *l)
+		}
+		if !c.accepts(ca) && len(r.RejectedCAs) < lifecycle.MaxReportItems {
+			r.RejectedCAs = append(r.RejectedCAs, ca.KID)
+		}
+	}
+	return r
+}
+
+// kids returns the kids of a trust set whose certificates the verifier can check. It includes those
+// that no longer sign, because they may have no CRL to wait for.
+func (c *chainCheck) kids(set *publish.TrustSet) (loaded []string) {
+	for _, i := range set.Instances {
+		ca := c.view.CACertByKID(i.KID)
+		if ca != nil && c.list(i.KID) != nil && c.accepts(ca) || !slices.ContainsFunc(c.view.InstancesByKID(i.KID), c.view.Provable) {
+			loaded = append(loaded, i.KID)
+		}
+	}
+	return loaded
+}
+
+// relatedCAs returns the CA certificates of key, and of the issuers above and below it.
+func relatedCAs(v *state.View, key lifecycle.KeyID) (cas []*lifecycle.CACert) {
+	for _, issuer := range slices.Concat([]lifecycle.KeyID{key}, v.IssuersAbove(key), v.IssuersBelow(key)) {
+		cas = append(cas, v.CACerts(issuer)...)
+	}
+	return cas
+}
+
+// revokedRoots returns the revoked CAs that a consumer of key uses as trust anchors.
+func revokedRoots(v *state.View, key lifecycle.KeyID, store *TrustStore) (cas []*lifecycle.CACert) {
+	if store == nil {
+		return nil
+	}
+	return slices.DeleteFunc(relatedCAs(v, key), func(ca *lifecycle.CACert) bool {
+		return v.CADistrustedAt(ca) == 0 || !slices.Contains(store.Roots, ca.KID)
+	})
+}
