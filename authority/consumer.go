@@ -57,6 +57,7 @@ func (s *Service) UpdateConsumer(ctx context.Context, req Request, ifMatch uint6
 	} else {
 		secret, enrolment.ExpiresAt = "", 0
 	}
+	var warnings []string
 	res, err := s.change(ctx, req, access.ConsumerEdit, "", func(v *state.View) (command.Body, []command.RowRef, error) {
 		c, err := FindConsumer(v, r.Name)
 		if err != nil {
@@ -68,8 +69,11 @@ func (s *Service) UpdateConsumer(ctx context.Context, req Request, ifMatch uint6
 		if err := mayEditConsumer(v, req.Caller, append(r.Keys[:len(r.Keys):len(r.Keys)], c.Keys...)); err != nil {
 			return nil, nil, err
 		}
-		return body, []command.RowRef{state.RefConsumer(c)}, nil
+		body.Consumer = r // a later plan starts from the request again
+		warnings, err = retainAddedFields(v, req, addedConsumerFields, command.Format6, command.ConsumerRecord{Ephemeral: c.Ephemeral}, &body.Consumer)
+		return body, []command.RowRef{state.RefConsumer(c)}, err
 	})
+	res.Warnings = append(res.Warnings, warnings...)
 	if err != nil || res.DryRun || res.Outcome.Replayed {
 		return res, "", 0, err
 	}
@@ -78,12 +82,24 @@ func (s *Service) UpdateConsumer(ctx context.Context, req Request, ifMatch uint6
 
 // RetireConsumer removes a consumer and its principal.
 func (s *Service) RetireConsumer(ctx context.Context, req Request, name, comment string) (Result, error) {
+	return s.retireConsumer(ctx, req, &command.RetireConsumer{Name: name, Comment: comment})
+}
+
+// RetireConsumerInstance excuses one machine of a consumer, until it confirms again.
+func (s *Service) RetireConsumerInstance(ctx context.Context, req Request, name, instance, comment string) (Result, error) {
+	if err := lifecycle.CheckInstanceLabel(instance); err != nil { // an empty one would retire the consumer
+		return Result{}, Refuse(state.Invalid, "chancery consumer show "+name, "%v", err)
+	}
+	return s.retireConsumer(ctx, req, &command.RetireConsumer{Name: name, Instance: instance, Comment: comment})
+}
+
+func (s *Service) retireConsumer(ctx context.Context, req Request, retire *command.RetireConsumer) (Result, error) {
 	return s.change(ctx, req, access.ConsumerEdit, "", func(v *state.View) (command.Body, []command.RowRef, error) {
-		c, err := FindConsumer(v, name)
+		c, err := FindConsumer(v, retire.Name)
 		if err != nil {
 			return nil, nil, err
 		}
-		return &command.RetireConsumer{Name: name, Comment: comment}, []command.RowRef{state.RefConsumer(c)}, mayEditConsumer(v, req.Caller, c.Keys)
+		return retire, []command.RowRef{state.RefConsumer(c)}, mayEditConsumer(v, req.Caller, c.Keys)
 	})
 }
 

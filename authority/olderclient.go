@@ -44,6 +44,9 @@ var (
 		{"after_recovery", command.Format4, true},
 		{"hashes", command.Format5, true},
 	}
+	addedConsumerFields = []addedField{
+		{"ephemeral", command.Format7, true},
+	}
 	addedProfileFields = []addedField{
 		{"names.logins", command.Format4, false},
 		{"names.subject", command.Format5, false},

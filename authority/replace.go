@@ -133,7 +133,7 @@ type Confirmation struct {
 func ConfirmationOf(v *state.View, o state.Outcome) Confirmation {
 	old, made := ReplacedVersions(o)
 	now := v.Clock()
-	c := Confirmation{Trusting: v.StillTrusting(o.Key, old, now)}
+	c := Confirmation{Trusting: v.Holdouts(v.RevokedVersions(o.Key, old), now)}
 	ver := v.Version(o.Key, made)
 	if ver == nil || ver.PublishedAt == 0 {
 		return c

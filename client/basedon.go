@@ -44,7 +44,7 @@ func commandThatStores(response any) command.Body {
 		}
 		return &command.SetProfile{Name: r.Name, Terms: terms}
 	case *wire.ConsumerView:
-		record := command.ConsumerRecord{Name: r.Name, Owner: r.Owner, Contact: r.Contact, Class: r.Class, Expect: r.Expect, Lifetime: r.Lifetime}
+		record := command.ConsumerRecord{Name: r.Name, Owner: r.Owner, Contact: r.Contact, Class: r.Class, Expect: r.Expect, Lifetime: r.Lifetime, Ephemeral: r.Ephemeral}
 		for _, k := range r.Keys {
 			record.Keys = append(record.Keys, lifecycle.KeyID(k.Key))
 		}

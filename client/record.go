@@ -42,7 +42,8 @@ func (c *Client) waitAt(ctx context.Context, first, requestID, level string, pro
 		if progress != nil {
 			progress(op)
 		}
-		if op.Has(level) || op.Complete && (level != wire.Published || !op.AwaitsCRL()) || op.Error != nil || op.Status == wire.PendingApproval && level != wire.Approved {
+		pending := level == wire.Published && op.AwaitsCRL() || level == wire.AllConfirmed && op.AwaitsVerifiers()
+		if op.Has(level) || op.Complete && !pending || op.Error != nil || op.Status == wire.PendingApproval && level != wire.Approved {
 			return op, nil
 		}
 		if err := pace(ctx, began); err != nil {

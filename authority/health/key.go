@@ -148,15 +148,6 @@ func Overdue(v *state.View, k *lifecycle.Key, now lifecycle.Instant) bool {
 	return ver != nil && age > 0 && now > ver.ActivatedAt.Add(age)
 }
 
-// StillTrusting returns the verifiers that may still accept instances that were revoked at an
-// instant. It omits those that were registered later and have never confirmed, because they
-// have never loaded these keys.
-func (c Cluster) StillTrusting(key lifecycle.KeyID, kids []string, at lifecycle.Instant) []state.ConsumerStatus {
-	return slices.DeleteFunc(c.View.StillTrustingKIDs(key, kids, c.Now), func(h state.ConsumerStatus) bool {
-		return h.LastAt == 0 && h.Consumer.Created.At > at
-	})
-}
-
 func (p *problems) key(k *lifecycle.Key, late, ended bool) {
 	name := string(k.ID)
 	if late {
@@ -255,44 +246,6 @@ func who(waits []rotation.Wait) string {
 		parts = append(parts, s)
 	}
 	return strings.Join(parts, "; ")
-}
-
-// leaked reports verifiers that still trust compromised key pairs.
-func (p *problems) leaked(k *lifecycle.Key) {
-	var gone []string
-	var last lifecycle.Instant
-	for _, v := range p.View.Versions(k.ID) {
-		if v.Revocation != nil && v.Revocation.Reason.IsCompromise() && !v.InTrustSet() {
-			gone, last = append(gone, p.View.PublishedKIDs(k.ID, []uint64{v.Number})...), max(last, v.Revocation.At)
-			continue
-		}
-		for _, i := range p.View.Instances(k.ID, v.Number) {
-			if r := i.Revocation; r != nil && r.Reason.IsCompromise() && i.Condition == lifecycle.InstanceBad && i.PublishedAt != 0 {
-				gone, last = append(gone, i.KID), max(last, r.At)
-			}
-		}
-	}
-	trusting := p.StillTrusting(k.ID, gone, last)
-	if len(trusting) == 0 {
-		return
-	}
-	severity, first := warning, trusting[0].Consumer
-	var names, owners []string
-	for _, t := range trusting {
-		if t.Consumer.Class == lifecycle.Required && severity != critical {
-			severity, first = critical, t.Consumer
-		}
-		names = append(names, t.Consumer.Name)
-		who := t.Consumer.Owner
-		if contact := t.Consumer.Contact; contact != "" && contact != who {
-			who += " (" + contact + ")"
-		}
-		if !slices.Contains(owners, who) {
-			owners = append(owners, who)
-		}
-	}
-	p.add(severity, codeLeakedKeyTrusted, string(k.ID), "chancery consumer show "+first.Name,
-		"%s has leaked, and %s may still trust it: ask %s", k.ID, strings.Join(names, ", "), strings.Join(owners, ", "))
 }
 
 // SuccessorHint returns how to continue after the last version of a key was retired. Rotating a

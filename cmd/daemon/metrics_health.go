@@ -16,6 +16,7 @@ import (
 
 var (
 	custodyProblems = prometheus.NewDesc("chancery_custody_problems", "Number of key and CRL problems that chancery status reports, by problem code.", []string{"code", "severity"}, nil)
+	leakedVerifiers = prometheus.NewDesc("chancery_leaked_key_verifiers", "Number of verifier machines in each state, summed over all compromised keys. Those that trust or are silent may still accept one.", []string{"class", "state"}, nil)
 	pkiCRLSigners   = pkiDesc("crl_signers", "Number of running nodes that can sign this CRL.", "issuer", "kid")
 	pkiCRLOutdated  = pkiDesc("crl_outdated", "1 if the CRL that this node serves is missing a revocation, or still lists a reinstated certificate.", "issuer", "kid")
 	pkiCRLInUse     = pkiDesc("crl_in_use", "1 if verifiers still need this CRL. They need it as long as the CA key issues certificates, or any of its certificates is valid.", "issuer", "kid")
@@ -30,6 +31,11 @@ type problemLabels struct {
 	critical bool
 }
 
+type verifierLabels struct {
+	class lifecycle.ConsumerClass
+	state lifecycle.VerifierState
+}
+
 // healthCollector exports the problems of package health.
 type healthCollector struct {
 	cluster    func() health.Cluster
@@ -37,6 +43,7 @@ type healthCollector struct {
 
 	mu        sync.Mutex // protects the fields below
 	keyCounts map[problemLabels]int
+	verifiers map[verifierLabels]int // replaced, never modified
 	countedAt lifecycle.Instant
 	outages   health.Outages // at countedAt
 }
@@ -52,7 +59,7 @@ func (d *Daemon) unavailableNodes(ctx context.Context) []lifecycle.NodeID {
 
 // Describe implements prometheus.Collector.
 func (c *healthCollector) Describe(out chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{custodyProblems, pkiCRLSigners, pkiCRLOutdated, pkiCRLInUse, pkiDeadline} {
+	for _, d := range []*prometheus.Desc{custodyProblems, leakedVerifiers, pkiCRLSigners, pkiCRLOutdated, pkiCRLInUse, pkiDeadline} {
 		out <- d
 	}
 }
@@ -63,7 +70,13 @@ func (c *healthCollector) Collect(out chan<- prometheus.Metric) {
 		out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(value), labels...)
 	}
 	h := c.cluster()
-	counts, deadlines := c.countKeyProblems(h), map[lifecycle.KeyID]lifecycle.Instant{}
+	counts, verifiers := c.scanKeys(h)
+	for _, class := range lifecycle.ConsumerClasses {
+		for _, state := range lifecycle.VerifierStates {
+			emit(leakedVerifiers, verifiers[verifierLabels{class, state}], string(class), string(state))
+		}
+	}
+	deadlines := map[lifecycle.KeyID]lifecycle.Instant{}
 	for _, p := range h.IssuerProblems(&c.dependents) {
 		counts[problemLabels{p.Code, p.Critical}]++
 		if first, ok := deadlines[p.Key]; p.Code == health.ReissueDeadline && (!ok || p.Deadline < first) {
@@ -91,13 +104,17 @@ func (c *healthCollector) Collect(out chan<- prometheus.Metric) {
 	}
 }
 
-// countKeyProblems returns a map that the caller may modify.
-func (c *healthCollector) countKeyProblems(h health.Cluster) map[problemLabels]int {
+// scanKeys counts the problems and verifiers of all keys. The caller may modify the first map.
+func (c *healthCollector) scanKeys(h health.Cluster) (map[problemLabels]int, map[verifierLabels]int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if h.Now < c.countedAt || h.Now >= c.countedAt.Add(keyProblemsTTL) || !maps.Equal(h.Outages, c.outages) {
 		c.keyCounts, c.countedAt, c.outages = map[problemLabels]int{}, h.Now, h.Outages
+		c.verifiers = map[verifierLabels]int{}
 		h.View.EachKey("", func(k *lifecycle.Key) bool {
+			for _, m := range h.View.Verifiers(h.Leaked(k.ID), h.Now) {
+				c.verifiers[verifierLabels{m.Consumer.Class, m.State}] += m.Machines
+			}
 			for _, p := range h.KeyProblems(k) {
 				c.keyCounts[problemLabels{p.Code, p.Critical}]++
 			}
@@ -107,7 +124,7 @@ func (c *healthCollector) countKeyProblems(h health.Cluster) map[problemLabels]i
 			c.keyCounts[problemLabels{p.Code, p.Critical}]++
 		}
 	}
-	return maps.Clone(c.keyCounts)
+	return maps.Clone(c.keyCounts), c.verifiers
 }
 
 func oneIf(b bool) int {

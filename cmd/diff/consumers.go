@@ -14,6 +14,9 @@ func (c *comparison) consumer(was, is *lifecycle.Consumer) {
 	register := func(name string, more ...string) string {
 		words := append([]string{"consumer", "register", name, "--owner", was.Owner, "--class", string(was.Class), "--expect", strconv.Itoa(was.Expect),
 			"--lifetime", was.Lifetime.String()}, more...)
+		if was.Ephemeral || is != nil && is.Ephemeral {
+			words = append(words, "--ephemeral="+strconv.FormatBool(was.Ephemeral))
+		}
 		if was.Contact != "" {
 			words = append(words, "--contact", was.Contact)
 		}
@@ -34,7 +37,7 @@ func (c *comparison) consumer(was, is *lifecycle.Consumer) {
 	case is.RetiredAt != 0 && was.RetiredAt == 0:
 		c.add(Change{Subject: "consumer " + is.Name, What: "was retired", Acts: []Act{{At: wire.Time(is.RetiredAt), By: is.RetiredBy}},
 			Next: register(is.Name + "-2"), Note: "its name is gone for good; the way on is another name, and it has to enrol again"})
-	case is.RetiredAt == 0 && (was.Owner != is.Owner || was.Contact != is.Contact || was.Class != is.Class || was.Expect != is.Expect || was.Lifetime != is.Lifetime || !slices.Equal(was.Keys, is.Keys)):
+	case is.RetiredAt == 0 && (was.Owner != is.Owner || was.Contact != is.Contact || was.Class != is.Class || was.Expect != is.Expect || was.Lifetime != is.Lifetime || was.Ephemeral != is.Ephemeral || !slices.Equal(was.Keys, is.Keys)):
 		c.add(Change{Subject: "consumer " + is.Name, What: fmt.Sprintf("is %s for %v, expects %d, owner %s", is.Class, is.Keys, is.Expect, is.Owner),
 			Acts: c.is.acts(is.Name, state.EventConsumerChanged), Undo: register(is.Name, "--replace")})
 	}

@@ -10,7 +10,8 @@ import (
 
 func init() {
 	declare(changing("cert.revoke-one", wire.PathRevokeCertificate, "Revoke a certificate", (*call).revokeCertificate,
-		about[*command.RevokeCertificates]{preview: (*call).previewRevokeCertificates, progress: (*call).certsRevoked, crls: (*crlTracker).certificates, crlsLater: true}))
+		about[*command.RevokeCertificates]{preview: (*call).previewRevokeCertificates, progress: (*call).certsRevoked, crls: (*crlTracker).certificates, crlsLater: true,
+			revokes: (*crlTracker).revokedCertificates}))
 	declare(changing("cert.revoke", wire.PathRevokeCertificates, "Revoke certificates of one issuer", (*call).revokeCertificates))
 	declare(changing("cert.release", wire.PathReleaseCertificates, "End the hold of certificates of one issuer", (*call).releaseCertificates,
 		about[*command.ReleaseCertificates]{progress: (*call).certsPublished, crls: (*crlTracker).certificates}))

@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"encoding/base64"
+	"fmt"
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/access"
@@ -16,8 +17,8 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
-// maxConfirmationBytes is the longest confirmation: 256 kids, and 16 items for 64 of them.
-const maxConfirmationBytes = 64 << 10
+// maxConfirmationBytes is the longest confirmation: 256 kids, 16 items for 64 of them, and a probe.
+const maxConfirmationBytes = 128 << 10
 
 func init() {
 	declare(reading[wire.CanaryChallenge]("consumer.challenge", wire.PathCanaryChallenge, "Canaries to prove one's public keys with", (*call).canaryChallenge,
@@ -139,13 +140,49 @@ func (c *call) confirm(in *wire.ConfirmTrustSet) (any, error) {
 		verified[c.snap.ResolveKID(key, kid)] = items
 	}
 	r, err := c.Consumers.Confirm(c.r.Context(), consumer.Statement{Caller: c.caller, RequestID: c.requestID, Consumer: con.Name, Instance: in.Instance, Key: key,
-		Digest: in.Digest, KIDs: in.KIDs, Empty: in.Empty, Challenge: in.Challenge, Verified: verified, Algorithm: in.VerifiedAlgorithm})
+		Digest: in.Digest, KIDs: in.KIDs, Empty: in.Empty, Challenge: in.Challenge, Verified: verified, Algorithm: in.VerifiedAlgorithm,
+		KRLVersion: in.KRLVersion, CRLs: trustStore(in.CRLs), NoFiles: in.NoFiles, Probe: c.probeOf(key, in.Probe)})
 	if err != nil {
 		return nil, err
 	}
-	return wire.Confirmed{Consumer: con.Name, Key: in.Key, Instance: in.Instance, Digest: in.Digest, Current: r.Current,
+	var revokedRoots []string
+	for _, ca := range r.RevokedRoots {
+		revokedRoots = append(revokedRoots, fmt.Sprintf("%s/%d", ca.Issuer, ca.Version))
+	}
+	return wire.Confirmed{Consumer: con.Name, Key: in.Key, Instance: in.Instance, Digest: r.Digest, Current: r.Current, RevokedRoots: revokedRoots,
 		Proven: verifierKIDs(c.snap.View, r.Proven), Unproven: verifierKIDs(c.snap.View, r.Unproven),
 		ExpiresAt: wire.Time(r.ExpiresAt), Recorded: r.Recorded, Confirmed: r.Have, Expect: r.Expect, Position: c.newPosition(), UnprovenAlgorithm: r.UnprovenAlgorithm}, nil
+}
+
+// trustStore keeps the lowest number if a CA has several CRLs, because a verifier may use any of them.
+func trustStore(in *wire.LoadedCRLs) *consumer.TrustStore {
+	if in == nil {
+		return nil
+	}
+	store := &consumer.TrustStore{Roots: in.Roots, CRLs: map[string]uint64{}}
+	for _, crl := range in.CRLs {
+		if number, seen := store.CRLs[crl.KID]; !seen || crl.Number < number {
+			store.CRLs[crl.KID] = crl.Number
+		}
+	}
+	return store
+}
+
+func (c *call) probeOf(key lifecycle.KeyID, in *wire.ProbeReport) *consumer.Probe {
+	if in == nil {
+		return nil
+	}
+	samples := func(ids []wire.SampleID) (out []consumer.ProbedSample) {
+		for _, id := range ids {
+			out = append(out, consumer.ProbedSample{KID: c.snap.ResolveKID(key, id.KID), Serial: id.Serial})
+		}
+		return out
+	}
+	p := &consumer.Probe{Inconclusive: in.Inconclusive, Accepted: samples(in.Accepted), Rejected: samples(in.Rejected)}
+	for _, kid := range in.Controls {
+		p.Controls = append(p.Controls, c.snap.ResolveKID(key, kid))
+	}
+	return p
 }
 
 // verifierKIDs returns the kids that a consumer finds in its key set. The result is not nil.

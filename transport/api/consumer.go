@@ -27,6 +27,10 @@ func init() {
 		effects(func(p *planned, c *command.UpdateConsumer) { consumerEffects(p.say, p.v.Consumer(c.Consumer.Name), c) })).put().answers(of[wire.ConsumerRegistration]()))
 	declare(changing("consumer.retire", wire.PathRetireConsumer, "End a verifier: nothing waits for it any more", (*call).retireConsumer,
 		effects(func(p *planned, c *command.RetireConsumer) {
+			if c.Instance != "" {
+				p.say("revocations would no longer wait for machine %s of consumer %s, unless it reports again", c.Instance, c.Name)
+				return
+			}
 			p.say("nothing would wait for consumer %s any more, and it could not confirm: its principal and tokens end, and the name never comes back", c.Name)
 		})))
 	declare(changing("consumer.waive", wire.PathWaiveConsumer, "Let one gate of one version pass without a verifier", (*call).waiveConsumer,
@@ -68,6 +72,10 @@ func (c *call) registration(a requested, r authority.Result, secret string, expi
 }
 
 func (c *call) retireConsumer(req authority.Request, in *wire.RetireConsumer) (any, error) {
+	if in.Instance != nil {
+		r, err := c.Service.RetireConsumerInstance(c.r.Context(), req, c.name(), *in.Instance, in.Comment)
+		return c.operation(requested{subject: c.name(), comment: in.Comment, final: true}, r, err)
+	}
 	r, err := c.Service.RetireConsumer(c.r.Context(), req, c.name(), in.Comment)
 	return c.operation(requested{subject: c.name(), comment: in.Comment, final: true}, r, err)
 }
@@ -132,15 +140,12 @@ func (c *call) listConsumers() (any, error) {
 	}
 	l := listOf(c, items, next)
 	out := wire.ConsumerList{Items: l.Items, Next: l.Next, Shadow: []wire.ShadowConsumer{}, Position: l.Position, AsOf: l.AsOf}
-	if c.Consumers == nil {
-		return out, nil
-	}
-	for _, s := range c.Consumers.UnregisteredFetchers() {
-		if key == "" || s.Key == key {
-			out.Shadow = append(out.Shadow, wire.ShadowConsumer{Key: string(s.Key), Address: s.Prefix, Agent: s.Agent, Fetches: s.Count,
-				FirstAt: wire.Time(s.FirstAt), LastAt: wire.Time(s.LastAt), Node: c.Node})
+	for _, s := range c.unregistered() {
+		if key == "" || s.Key == string(key) {
+			out.Shadow = append(out.Shadow, s)
 		}
 	}
+	out.Warnings = c.unregisteredWarnings()
 	return out, nil
 }
 
@@ -168,7 +173,7 @@ func (c *call) consumerView(con *lifecycle.Consumer, instances bool) (wire.Consu
 	now := c.now()
 	w := wire.ConsumerView{Name: con.Name, Owner: con.Owner, Contact: con.Contact, Class: con.Class, Expect: con.Expect, Lifetime: con.Lifetime,
 		Keys: []wire.ConsumerKey{}, Waivers: []wire.Waiver{}, Created: origin(con.Created), EnrolledAt: wire.Time(con.EnrolledAt),
-		RetiredAt: wire.Time(con.RetiredAt), RetiredBy: wire.Text(con.RetiredBy), Revision: con.Rev}
+		RetiredAt: wire.Time(con.RetiredAt), RetiredBy: wire.Text(con.RetiredBy), Revision: con.Rev, Ephemeral: con.Ephemeral}
 	if len(con.EnrolHash) > 0 && now < con.EnrolExpiresAt {
 		w.EnrolmentExpiresAt = wire.Time(con.EnrolExpiresAt)
 	}
@@ -197,9 +202,13 @@ func consumerKey(v *state.View, con *lifecycle.Consumer, key lifecycle.KeyID, di
 	for _, r := range rows {
 		w.LastSeenAt = max(w.LastSeenAt, wire.Time(r.At))
 		counts = counts || r.Standing(now)
+		if r.Standing(now) && r.Reported().Probe.Failed() {
+			w.FailedProbes++
+		}
 		if instances {
 			w.Instances = append(w.Instances, wire.ConsumerInstance{Instance: r.Instance, Digest: r.Digest, KIDs: verifierKIDs(v, r.KIDs), Proven: verifierKIDs(v, r.Proven), Weak: r.Weak,
-				FirstAt: wire.Time(r.FirstAt), At: wire.Time(r.At), ExpiresAt: wire.Time(r.ExpiresAt), LapsedAt: wire.Time(r.LapsedAt)})
+				FirstAt: wire.Time(r.FirstAt), At: wire.Time(r.At), ExpiresAt: wire.Time(r.ExpiresAt), LapsedAt: wire.Time(r.LapsedAt),
+				RetiredAt: wire.Time(r.RetiredAt), Files: r.Reported().Files, Probe: probeText(r.Reported().Probe)})
 		}
 	}
 	w.Lapsed = len(rows) > 0 && !counts
@@ -207,6 +216,20 @@ func consumerKey(v *state.View, con *lifecycle.Consumer, key lifecycle.KeyID, di
 		w.UnprovenAlgorithm = v.NextAlgorithm(k)
 	}
 	return w
+}
+
+func probeText(p *lifecycle.ProbeResult) string {
+	switch {
+	case p == nil:
+		return ""
+	case len(p.Accepted) > 0:
+		return "accepted a revoked sample"
+	case p.Inconclusive != "":
+		return "inconclusive: " + p.Inconclusive
+	case len(p.Rejected) > 0:
+		return "rejected every sample"
+	}
+	return "accepted a control; there are no samples"
 }
 
 // consumerCounts returns the number of required consumers of a key, and how many of them have
@@ -217,7 +240,7 @@ func consumerCounts(v *state.View, key lifecycle.KeyID, digest string, now lifec
 		k := consumerKey(v, con, key, digest, now, false)
 		if con.Class == lifecycle.Required {
 			w.Required++
-			if k.Confirmed >= k.Expect {
+			if k.Confirmed >= k.Expect && k.FailedProbes == 0 {
 				w.Confirmed++
 			}
 		}
@@ -252,6 +275,7 @@ func consumerEffects(say func(string, ...any), old *lifecycle.Consumer, c *comma
 	differ("class", old.Class, r.Class)
 	differ("number of instances", old.Expect, r.Expect)
 	differ("lifetime of confirmations", old.Lifetime, r.Lifetime)
+	differ("ephemeral setting", old.Ephemeral, r.Ephemeral)
 	differ("keys", keyNames(old.Keys), keyNames(r.Keys))
 	if c.Enrolment != nil {
 		say("another enrolment token would be made: whoever has it can confirm as %s", r.Name)

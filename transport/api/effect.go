@@ -30,6 +30,9 @@ type about[B command.Body] struct {
 	// crls makes the level "published" refer to CRLs, and reports which of them lack the change.
 	crls      func(*crlTracker, health.Cluster) publication
 	crlsLater bool // the first response precedes the CRLs, so it does not look at them
+
+	// revokes adds the level "confirmed", and returns what verifiers must drop for it.
+	revokes func(*crlTracker, *state.View) (revoked []state.Revoked, known bool)
 }
 
 // effects is short for an about that has no other field.
@@ -46,7 +49,7 @@ func (a about[B]) register() {
 	if _, taken := descriptions[zero.Kind()]; taken {
 		panic("api: only the first route that enters " + zero.Kind().String() + " may describe it")
 	}
-	d := about[command.Body]{progress: a.progress, ownLevels: a.ownLevels, crls: a.crls, crlsLater: a.crlsLater}
+	d := about[command.Body]{progress: a.progress, ownLevels: a.ownLevels, crls: a.crls, crlsLater: a.crlsLater, revokes: a.revokes}
 	if a.effects != nil {
 		d.effects = func(p *planned, body command.Body) { a.effects(p, body.(B)) }
 	}

@@ -136,7 +136,10 @@ func (c *call) progress(op *wire.Operation, v *state.View, k command.Kind, level
 		d.progress(c, op, applied{v: v, outcome: o, at: at, levels: levels})
 	}
 	if d.crls != nil {
-		c.describePublication(op, v, k, o)
+		tracker := &crlTracker{call: c, kind: k, outcome: o, requestID: op.RequestID, at: at}
+		if c.describePublication(op, v, tracker); d.revokes != nil {
+			c.describeVerifiers(op, v, tracker)
+		}
 	}
 	if len(levels) <= 1 || d.ownLevels {
 		return

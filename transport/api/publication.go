@@ -23,10 +23,14 @@ const crlPollInterval = 25 * time.Millisecond
 
 // waitLevels returns the values that ?wait= accepts for a command.
 func waitLevels(k command.Kind) []authority.Level {
+	levels := authority.Levels(k)
 	if descriptions[k].crls != nil {
-		return append(authority.Levels(k), authority.Published)
+		levels = append(levels, authority.Published)
 	}
-	return authority.Levels(k)
+	if descriptions[k].revokes != nil {
+		levels = append(levels, authority.Confirmed)
+	}
+	return levels
 }
 
 // publication is the progress of a change towards the CRLs that this node serves.
@@ -155,13 +159,14 @@ func (c *call) changedKIDs(v *state.View, o state.Outcome, requestID string) map
 	return kids
 }
 
-// A crlTracker follows a committed request to the CRLs.
+// A crlTracker follows a committed request to the CRLs, and to the verifiers.
 type crlTracker struct {
 	call      *call
 	kind      command.Kind
 	outcome   state.Outcome
 	requestID string
-	kids      map[string]bool // see changedKIDs; nil until they are needed
+	at        lifecycle.Instant // when it was committed; only set to describe it
+	kids      map[string]bool   // see changedKIDs; nil until they are needed
 }
 
 func (t *crlTracker) progress(v *state.View) publication {
@@ -182,7 +187,8 @@ func (t *crlTracker) certificates(h health.Cluster) publication {
 
 // awaitLevel is await for a command of kind k.
 func (c *call) awaitLevel(k command.Kind, o state.Outcome, requestID string, l authority.Level) (*state.View, bool) {
-	if l != authority.Published || descriptions[k].crls == nil {
+	confirms := l == authority.Confirmed && descriptions[k].revokes != nil
+	if !confirms && (l != authority.Published || descriptions[k].crls == nil) {
 		return c.await(o, l)
 	}
 	if p := authority.ProposalOf(c.Service.View(), o); p != nil {
@@ -196,6 +202,9 @@ func (c *call) awaitLevel(k command.Kind, o state.Outcome, requestID string, l a
 	c.counters.Held.Inc()
 	defer c.counters.Held.Dec()
 	tracker := &crlTracker{call: c, kind: k, outcome: o, requestID: requestID}
+	if confirms {
+		return c.awaitConfirmed(ctx, tracker)
+	}
 	for {
 		v := c.Service.View()
 		if p := tracker.progress(v); p.complete() && v.Position().Index >= o.Index {
@@ -212,17 +221,14 @@ func (c *call) awaitLevel(k command.Kind, o state.Outcome, requestID string, l a
 }
 
 // describePublication clears op.Published while a CRL lacks the change, and explains why.
-func (c *call) describePublication(op *wire.Operation, v *state.View, k command.Kind, o state.Outcome) {
-	if op.Published == nil || v.Issuer(o.Key) == nil {
+func (c *call) describePublication(op *wire.Operation, v *state.View, tracker *crlTracker) {
+	if op.Published == nil || v.Issuer(tracker.outcome.Key) == nil {
 		return
 	}
-	// The first response to a certificate revocation precedes its CRL, and must not be delayed
-	// by reading the log or polling an unreachable node.
-	if descriptions[k].crlsLater && c.r.Method == http.MethodPost && !o.Replayed && c.level != authority.Published {
+	if c.precedesCRLs(tracker.kind, tracker.outcome) {
 		markPending(op)
 		return
 	}
-	tracker := &crlTracker{call: c, kind: k, outcome: o, requestID: op.RequestID}
 	p := tracker.progress(v)
 	if blocked := c.describeBlockers(op, v, p); p.complete() {
 		op.Published.At = max(op.Published.At, wire.Time(p.at))
@@ -230,6 +236,12 @@ func (c *call) describePublication(op *wire.Operation, v *state.View, k command.
 		markPending(op)
 		op.Published.Blocked = blocked
 	}
+}
+
+// precedesCRLs reports whether this is the first response to a certificate revocation. That precedes
+// its CRL, and must not be delayed by reading the log or polling an unreachable node.
+func (c *call) precedesCRLs(k command.Kind, o state.Outcome) bool {
+	return descriptions[k].crlsLater && c.r.Method == http.MethodPost && !o.Replayed && c.level != authority.Published && c.level != authority.Confirmed
 }
 
 func markPending(op *wire.Operation) {
@@ -270,7 +282,6 @@ func (*call) revoked(op *wire.Operation, done applied) {
 	if k == nil {
 		return
 	}
-	op.StillTrusting = dependents(v.StillTrusting(id, distrusted(v, id, op.Versions), v.Clock()))
 	op.Published = publishedAt(k, done.at)
 	if k.Active == 0 {
 		op.Next = append(op.Next, health.RevocationHint(v, id, op.Reason))

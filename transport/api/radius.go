@@ -18,13 +18,19 @@ func (c *call) blastRadius(v *state.View, k *lifecycle.Key, versions []uint64, n
 	if k == nil {
 		return b
 	}
-	for _, con := range v.ConsumersOf(k.ID) {
-		d := dependent(con)
-		for _, conf := range v.ConfirmationsOf(con.Name, k.ID) {
-			d.LastSeenAt = max(d.LastSeenAt, wire.Time(conf.At))
+	var consumers []state.ConsumerStatus
+	for _, key := range slices.Concat([]lifecycle.KeyID{k.ID}, v.IssuersAbove(k.ID), v.IssuersBelow(k.ID)) {
+		for _, con := range v.ConsumersOf(key) {
+			h := state.ConsumerStatus{Consumer: con}
+			for _, conf := range v.ConfirmationsOf(con.Name, key) {
+				h.LastAt = max(h.LastAt, conf.At)
+			}
+			if key == k.ID || !slices.ContainsFunc(consumers, func(o state.ConsumerStatus) bool { return o.Consumer == con }) {
+				consumers = append(consumers, h)
+			}
 		}
-		b.Consumers = append(b.Consumers, d)
 	}
+	b.Consumers = c.dependents(consumers)
 	unknown := func(format string, args ...any) { b.Unknown = append(b.Unknown, fmt.Sprintf(format, args...)) }
 	for _, n := range versions {
 		if p := v.Version(k.ID, n).Provenance(); p.External() {
@@ -118,25 +124,4 @@ func (c *call) certificates(v *state.View, k *lifecycle.Key, versions []uint64, 
 
 func dependent(c *lifecycle.Consumer) wire.Dependent {
 	return wire.Dependent{Name: c.Name, Class: string(c.Class), Owner: c.Owner, Contact: c.Contact, Expect: c.Expect}
-}
-
-// dependents describes consumers and what they have confirmed.
-func dependents(list []state.ConsumerStatus) []wire.Dependent {
-	out := make([]wire.Dependent, 0, len(list))
-	for _, h := range list {
-		d := dependent(h.Consumer)
-		d.LastSeenAt, d.Have = wire.Time(h.LastAt), h.Have
-		out = append(out, d)
-	}
-	return out
-}
-
-// distrusted returns the versions that verifiers should not accept any more.
-func distrusted(v *state.View, key lifecycle.KeyID, versions []uint64) (out []uint64) {
-	for _, n := range versions {
-		if ver := v.Version(key, n); ver != nil && !ver.InTrustSet() {
-			out = append(out, n)
-		}
-	}
-	return out
 }

@@ -43,11 +43,11 @@ func (c *call) replacementProgress(op *wire.Operation, done applied) {
 // replaced adds how far a replacement is: the end of the old versions and the start of the
 // new one. These happen at the same time, in any order. Reached is the last level for which
 // all earlier ones are reached.
-func (a *API) replaced(op *wire.Operation, v *state.View, levels []authority.Level, at lifecycle.Instant, o state.Outcome) {
+func (c *call) replaced(op *wire.Operation, v *state.View, levels []authority.Level, at lifecycle.Instant, o state.Outcome) {
 	op.Versions, op.NewVersion = exchangedVersions(o)
 	op.Nodes = []wire.NodeOutcome{}
 	if f := v.Fence(o.Index); f != nil {
-		a.describeFence(op, v, f, at)
+		c.describeFence(op, v, f, at)
 	}
 	p := authority.ProgressOf(v, o.Key, op.NewVersion)
 	op.Published, op.Active = &wire.PublishedAt{}, &wire.Reached{}
@@ -57,9 +57,10 @@ func (a *API) replaced(op *wire.Operation, v *state.View, levels []authority.Lev
 	if p.ActiveAt != 0 {
 		op.Active = &wire.Reached{At: wire.Time(p.ActiveAt), MS: max(0, int64(p.ActiveAt-at))}
 	}
-	a.joining(op, v, o.Key, at)
+	c.joining(op, v, o.Key, at)
 	conf := authority.ConfirmationOf(v, o)
-	op.StillTrusting, op.Confirmed = dependents(conf.Trusting), &wire.Reached{}
+	op.StillTrusting, op.Confirmed = c.dependents(conf.Trusting), &wire.Reached{}
+	c.countVerifiers(op, v, []state.Revoked{v.RevokedVersions(o.Key, op.Versions)})
 	if conf.At != 0 {
 		op.Confirmed = &wire.Reached{At: wire.Time(conf.At), MS: max(0, int64(conf.At-at))}
 	}
@@ -74,7 +75,7 @@ func (a *API) replaced(op *wire.Operation, v *state.View, levels []authority.Lev
 	if p.ActiveAt == 0 && !p.Ended {
 		op.Next = append(op.Next, "chancery wait "+op.RequestID+" --for "+wire.Activated)
 		if k := v.Key(o.Key); k != nil {
-			op.WaitsFor = rotationView(v, k, lifecycle.Instant(a.Clock().UnixMilli())).WaitsFor
+			op.WaitsFor = rotationView(v, k, lifecycle.Instant(c.Clock().UnixMilli())).WaitsFor
 		}
 	}
 	if p.Ended {
@@ -83,10 +84,7 @@ func (a *API) replaced(op *wire.Operation, v *state.View, levels []authority.Lev
 		}
 		return
 	}
-	for _, h := range conf.Missing {
-		op.WaitsFor = append(op.WaitsFor, wire.Blocker{Kind: "consumer", Name: h.Consumer.Name, Owner: h.Consumer.Owner, Since: wire.Time(h.LastAt),
-			Hint: "chancery consumer show " + h.Consumer.Name})
-	}
+	op.WaitsFor = append(op.WaitsFor, c.consumerBlockers(conf.Missing)...)
 }
 
 // joining adds how far each node is with its key pair of the new version.

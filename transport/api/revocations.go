@@ -1,18 +1,26 @@
 package api
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 
 	"github.com/chancery-project/chancery/authority/access"
+	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
 func init() {
-	declare(reading[wire.List[wire.KeyRevocation]]("report.revocations", wire.PathRevocationReport, "Every revocation of versions or of one node's key pairs, newest first, and who still trusts them", (*call).listRevocations, with(paged, wire.QueryKey)...).scoped().forConsole())
+	declare(reading[wire.List[wire.KeyRevocation]]("report.revocations", wire.PathRevocationReport, "Every revocation of versions or of one node's key pairs, newest first, and who still trusts them", (*call).listRevocations, with(paged, wire.QueryKey, wire.QueryCertificate)...).scoped().forConsole())
 }
+
+// A page lists at most maxListedVerifiers machines, but at least minListedVerifiers for each revocation.
+const (
+	maxListedVerifiers = 25_000
+	minListedVerifiers = 100
+)
 
 // listRevocations returns all revocations, newest first. It reads them from the keys, because
 // operations are forgotten after a day.
@@ -25,88 +33,150 @@ func (c *call) listRevocations() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	only, me := lifecycle.KeyID(c.query.Get(wire.QueryKey)), c.snap.Principal(c.caller.Principal)
-	found := []wire.KeyRevocation{}
-	c.snap.EachKey("", func(k *lifecycle.Key) bool {
-		if (only == "" || k.ID == only) && access.Decide(me, access.KeyRead, k.ID).Allowed {
-			found = append(found, revocationsOf(c.snap.View, k.ID, before)...)
+	var found []state.KeyRevocation
+	var serial lifecycle.RawSerial
+	only := lifecycle.KeyID(c.query.Get(wire.QueryKey))
+	switch {
+	case c.query.Has(wire.QueryCertificate) && only != "":
+		return nil, wire.Errorf(wire.Invalid, "specify either key or certificate")
+	case c.query.Has(wire.QueryCertificate):
+		if found, serial, err = c.certificateRevocations(c.query.Get(wire.QueryCertificate)); err != nil {
+			return nil, err
 		}
-		return true
-	})
-	slices.SortFunc(found, func(a, b wire.KeyRevocation) int {
-		return int(int64(b.Index) - int64(a.Index)) //nolint:gosec // indexes are far below 2^63
-	})
-	next := wire.Text("")
-	if len(found) > limit { // one entry revokes versions of only one key
-		found, next = found[:limit], wire.Text(strconv.FormatUint(found[limit-1].Index, 10))
+	default:
+		c.snap.EachKey("", func(k *lifecycle.Key) bool {
+			if (only == "" || k.ID == only) && c.readsKey(k.ID) {
+				found = append(found, c.snap.KeyRevocations(k.ID)...)
+			}
+			return true
+		})
 	}
-	for i := range found {
-		if err := c.addDetails(&found[i]); err != nil {
+	found = slices.DeleteFunc(found, func(r state.KeyRevocation) bool { return before != 0 && r.Record.Index >= before })
+	slices.SortStableFunc(found, func(a, b state.KeyRevocation) int { return cmp.Compare(b.Record.Index, a.Record.Index) })
+	next := wire.Text("")
+	for limit < len(found) && found[limit].Record.Index == found[limit-1].Record.Index {
+		limit++ // the cursor cannot point into an entry that revokes several keys
+	}
+	if len(found) > limit {
+		found, next = found[:limit], wire.Text(strconv.FormatUint(found[limit-1].Record.Index, 10))
+	}
+	items := make([]wire.KeyRevocation, len(found))
+	for i, r := range found {
+		if items[i], err = c.describeRevoked(r, serial, max(minListedVerifiers, maxListedVerifiers/len(found))); err != nil {
 			return nil, err
 		}
 	}
-	return listOf(c, found, next), nil
+	l := listOf(c, items, next)
+	if len(items) > 0 {
+		l.Warnings = append(l.Warnings, c.unregisteredWarnings()...)
+	}
+	return l, nil
 }
 
-// revocationsOf returns the revocations of one key that are older than a log entry, 0 = all.
-func revocationsOf(v *state.View, id lifecycle.KeyID, before uint64) (out []wire.KeyRevocation) {
-	add := func(r *lifecycle.Revocation, version uint64, node string) {
-		if r == nil || before != 0 && r.Index >= before {
-			return
-		}
-		at := slices.IndexFunc(out, func(o wire.KeyRevocation) bool { return o.Index == r.Index })
-		if at < 0 {
-			at = len(out)
-			out = append(out, wire.KeyRevocation{Key: string(id), Node: wire.Text(node), Revocation: *revocation(r)})
-		}
-		if string(out[at].Node) != node {
-			out[at].Node = "" // several nodes means all of them
-		}
-		if !slices.Contains(out[at].Versions, version) {
-			out[at].Versions = append(out[at].Versions, version)
-		}
-	}
-	for _, ver := range v.Versions(id) {
-		add(ver.Revocation, ver.Number, "")
-		for _, i := range v.Instances(id, ver.Number) {
-			add(i.Revocation, ver.Number, nodeName(v, i.Node))
-		}
-	}
-	for i := range out {
-		slices.Sort(out[i].Versions)
-	}
-	return out
+func (c *call) readsKey(key lifecycle.KeyID) bool {
+	return access.Decide(c.snap.Principal(c.caller.Principal), access.KeyRead, key).Allowed
 }
 
-// addDetails adds what the log knows about a revocation, and who still trusts the revoked keys.
-func (c *call) addDetails(r *wire.KeyRevocation) error {
-	id := lifecycle.KeyID(r.Key)
-	kids := c.snap.PublishedKIDs(id, distrusted(c.snap.View, id, r.Versions))
+// certificateRevocations returns the revocation of a certificate, or else those of the CAs above it.
+// text is a serial number, or an X.509 or SSH certificate.
+func (c *call) certificateRevocations(text string) ([]state.KeyRevocation, lifecycle.RawSerial, error) {
+	id, record, err := c.findRevocation(text)
+	if err != nil {
+		return nil, "", err
+	}
+	ver := c.snap.VersionByKID(id.KID)
+	if ver == nil || !c.readsKey(ver.Key) {
+		return nil, "", wire.Errorf(wire.CertificateNotFound, "no CA that you may read has issued this certificate").WithHint("chancery cert list")
+	}
+	if record != nil {
+		return []state.KeyRevocation{{Revoked: state.Revoked{Key: ver.Key, KIDs: []string{id.KID}, At: record.At, CertIndex: record.Index}, Versions: []uint64{ver.Number},
+			Record: &lifecycle.Revocation{Reason: record.Reason, At: record.At, By: record.By, CompromisedSince: record.InvalidityAt, Comment: record.Comment, Index: record.Index}}}, id.Serial, nil
+	}
+	signers := []*lifecycle.CACert{{Issuer: ver.Key, KID: id.KID}} // an SSH CA has no certificate
+	if chain := health.Chain(c.snap.View, c.snap.CACertByKID(id.KID)); chain != nil {
+		signers = chain
+	}
+	var found []state.KeyRevocation
+	for _, ca := range signers {
+		for _, r := range c.snap.KeyRevocations(ca.Issuer) {
+			if slices.Contains(r.KIDs, ca.KID) && c.readsKey(ca.Issuer) {
+				found = append(found, r)
+			}
+		}
+	}
+	return found, "", nil
+}
+
+// findRevocation identifies a certificate, and returns its revocation if it has one.
+func (c *call) findRevocation(text string) (id lifecycle.UntrackedID, r *lifecycle.CertRevocation, err error) {
+	serial, err := lifecycle.ParseSerial(text)
+	if err != nil {
+		p, err := c.identifyCertificate(text)
+		if err != nil {
+			return id, nil, err
+		}
+		id = p.ID
+		serial, _ = lifecycle.SerialOf(id.Serial.Bytes()) // no row has the zero serial
+	}
+	row, err := c.snap.CertificateOrArchived(serial)
+	if err != nil {
+		return id, nil, err
+	}
+	if row != nil && (id.KID == "" || id.KID == row.IssuerKID) {
+		if id = (lifecycle.UntrackedID{KID: row.IssuerKID, Serial: lifecycle.NewRawSerial(serial[:])}); row.Revocation != nil {
+			return id, row.Revocation, nil
+		}
+	}
+	untracked, err := c.snap.Untracked(id)
+	if untracked == nil {
+		return id, nil, err
+	}
+	return id, &untracked.CertRevocation, nil
+}
+
+// describeRevoked adds what the log knows about a revocation, and who still trusts what it revoked.
+// It lists at most limit machines.
+func (c *call) describeRevoked(r state.KeyRevocation, serial lifecycle.RawSerial, limit int) (wire.KeyRevocation, error) {
+	w := wire.KeyRevocation{Key: string(r.Key), Versions: r.Versions, Revocation: *revocation(r.Record), Serial: string(serial),
+		StillTrusting: c.dependents(c.snap.Holdouts(r.Revoked, c.now())), Verifiers: []wire.Verifier{}, Unregistered: []wire.ShadowConsumer{}}
 	if r.Node != "" {
-		kids = c.revokedInstances(string(r.Node), id, r.Versions)
+		w.Node = wire.Text(nodeName(c.snap.View, r.Node))
 	}
-	r.StillTrusting = dependents(c.localHealth(c.snap.View).StillTrusting(id, kids, r.At.Instant()))
-	return eachLeafOf(c.snap.View, r.Index, func(l *state.Leaf) {
-		if l.Key != id {
+	machines := c.snap.Verifiers(r.Revoked, c.now())
+	w.VerifierCounts = verifierCounts(machines)
+	slices.SortStableFunc(machines, func(a, b state.Verifier) int {
+		return slices.Index(lifecycle.VerifierStates, a.State) - slices.Index(lifecycle.VerifierStates, b.State)
+	})
+	visible := map[*lifecycle.Consumer]bool{}
+	for _, m := range machines[:min(len(machines), limit)] {
+		if _, known := visible[m.Consumer]; !known {
+			visible[m.Consumer] = c.seesConsumer(m.Consumer)
+		}
+		item := wire.Verifier{Consumer: hiddenConsumer, State: m.State}
+		if visible[m.Consumer] {
+			item = wire.Verifier{Consumer: m.Consumer.Name, Instance: m.Instance, State: m.State, At: wire.Time(m.At), Key: string(m.Key), Detail: m.Detail}
+		}
+		w.Verifiers = append(w.Verifiers, item)
+	}
+	isToken := c.snap.Key(r.Key).Purpose == lifecycle.ForToken
+	for _, u := range c.unregistered() {
+		if u.Key == w.Key || u.Key == "" && isToken {
+			w.Unregistered = append(w.Unregistered, u)
+		}
+	}
+	return w, eachLeafOf(c.snap.View, r.Record.Index, func(l *state.Leaf) {
+		if l.Key != r.Key {
 			return
 		}
 		switch l.Kind {
 		case state.EventKeyReplaced:
-			r.NewVersion, r.RequestID = wire.Number(l.Version), wire.Text(l.RequestID)
+			w.NewVersion, w.RequestID = wire.Number(l.Version), wire.Text(l.RequestID)
 		case state.EventKeyRevoked, state.EventInstanceCompromised, state.EventInstanceLost:
-			r.RequestID = wire.Text(l.RequestID)
-		}
-	})
-}
-
-// revokedInstances returns the instances of a node that verifiers must not accept any more.
-func (c *call) revokedInstances(node string, id lifecycle.KeyID, versions []uint64) (kids []string) {
-	for _, number := range versions {
-		for _, i := range c.snap.Instances(id, number) {
-			if i.Condition == lifecycle.InstanceBad && i.PublishedAt != 0 && nodeName(c.snap.View, i.Node) == node {
-				kids = append(kids, i.KID)
+			w.RequestID = wire.Text(l.RequestID)
+		case state.EventCertRevoked:
+			if slices.Contains(l.Untracked, serial) || slices.ContainsFunc(l.Serials, func(s lifecycle.Serial) bool { return s.String() == string(serial) }) {
+				w.RequestID = wire.Text(l.RequestID)
 			}
 		}
-	}
-	return kids
+	})
 }

@@ -59,8 +59,8 @@ func TestLeakedKeyIsAProblem(t *testing.T) {
 
 	n.clock.Advance(time.Second)
 	n.register("later", lifecycle.Required)
-	if p = n.problems("admin", "leaked_key_trusted"); len(p) != 0 {
-		t.Errorf("one that came afterwards has never seen it: %+v", p)
+	if p = n.problems("admin", "leaked_key_trusted"); len(p) != 1 {
+		t.Errorf("a consumer that was registered later may have the key too: %+v", p)
 	}
 
 	n.ledger.Pass(t, 48*time.Hour)

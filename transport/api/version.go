@@ -36,7 +36,7 @@ func init() {
 	declare(changing("key.deactivate", wire.PathDeactivate, "End the signing life of a version", onVersion((*authority.Service).DeactivateVersion),
 		about[*command.DeactivateVersion]{preview: previewStop[*command.DeactivateVersion]}))
 	declare(changing("key.revoke", wire.PathRevoke, "Revoke a key, versions of it or one instance", (*call).revokeKey,
-		about[*command.Revoke]{preview: (*call).previewRevoke, progress: (*call).revoked,
+		about[*command.Revoke]{preview: (*call).previewRevoke, progress: (*call).revoked, revokes: (*crlTracker).revokedKeys,
 			crls: func(t *crlTracker, h health.Cluster) publication { return caPublication(h, t.outcome) }}))
 	declare(changing("key.destroy", wire.PathDestroy, "Erase the private keys of a version after the waiting period", (*call).destroyVersion,
 		effects(func(p *planned, c *command.ScheduleDestroy) {

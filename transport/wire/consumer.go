@@ -111,6 +111,9 @@ type ConsumerKey struct {
 
 	// UnprovenAlgorithm is the algorithm of the key's next version, while that waits for this consumer.
 	UnprovenAlgorithm lifecycle.Algorithm `json:"unproven_algorithm,omitempty"`
+
+	// FailedProbes is the number of instances whose probe accepted a sample or is inconclusive.
+	FailedProbes int `json:"failed_probes,omitempty"`
 }
 
 // ConsumerInstance is what one instance has confirmed.
@@ -130,14 +133,14 @@ type ConsumerInstance struct {
 	Probe string                  `json:"probe,omitempty"` // the result of its last probe
 }
 
-// ConsumerList is a page of consumers. It also lists unregistered clients that fetch keys, as
-// far as the answering node has seen them.
+// ConsumerList is a page of consumers. It also lists unregistered clients that fetch keys.
 type ConsumerList struct {
 	Items    []ConsumerView   `json:"items"`
 	Next     Text             `json:"next"`
 	Shadow   []ShadowConsumer `json:"shadow"`
 	Position *Position        `json:"position,omitempty"`
 	AsOf     Time             `json:"as_of,omitzero"`
+	Warnings []string         `json:"warnings,omitempty"` // nodes whose unregistered clients are unknown
 }
 
 // ShadowConsumer is an unregistered client that fetches a key's trust set.
@@ -148,7 +151,7 @@ type ShadowConsumer struct {
 	Fetches uint64 `json:"fetches"`
 	FirstAt Time   `json:"first_at"`
 	LastAt  Time   `json:"last_at"`
-	Node    string `json:"node"` // the node that saw it
+	Node    string `json:"node"` // the node that served it last
 }
 
 // CanaryChallenge is a test with which a consumer proves that it has loaded the public keys:

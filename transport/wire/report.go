@@ -68,7 +68,8 @@ type KeyRevocation struct {
 	RequestID     Text        `json:"request_id"`
 	StillTrusting []Dependent `json:"consumers_still_trusting"`
 
-	Verifiers    []Verifier       `json:"verifiers"`        // every machine, the least safe first
-	Unregistered []ShadowConsumer `json:"unregistered"`     // clients that fetched the key's trust set
-	Serial       string           `json:"serial,omitempty"` // set if a certificate of Key is revoked, not the key
+	Verifiers      []Verifier       `json:"verifiers"` // the least safe first; a large page omits the safest
+	VerifierCounts VerifierCounts   `json:"verifier_counts"`
+	Unregistered   []ShadowConsumer `json:"unregistered"`     // clients that fetched the key's trust set
+	Serial         string           `json:"serial,omitempty"` // set if a certificate of Key is revoked, not the key
 }

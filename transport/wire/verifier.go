@@ -1,6 +1,15 @@
 package wire
 
-import "github.com/chancery-project/chancery/fsm/lifecycle"
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+)
+
+// QueryCertificate selects a certificate by its serial number, or by its PEM or OpenSSH text.
+const QueryCertificate = "certificate"
 
 // LoadedCRLs describes the files of an X.509 verifier. A CA is identified by the RFC 7638 thumbprint
 // of its public key, also if it is outside the cluster.
@@ -34,7 +43,7 @@ type SampleID struct {
 
 // Verifier is the state of one machine of a consumer with respect to a revocation.
 type Verifier struct {
-	Consumer string                  `json:"consumer"` // "" if the caller may not read its key
+	Consumer string                  `json:"consumer"` // "(another team)" if the caller may read none of its keys
 	Instance string                  `json:"instance"` // "" for expected machines that have never reported
 	State    lifecycle.VerifierState `json:"state"`
 	At       Time                    `json:"at"`  // of its last report
@@ -44,3 +53,20 @@ type Verifier struct {
 
 // VerifierCounts is the number of machines in each state.
 type VerifierCounts map[lifecycle.VerifierState]int
+
+// String lists the counts, the least safe first.
+func (c VerifierCounts) String() string {
+	var parts []string
+	for _, state := range lifecycle.VerifierStates {
+		if c[state] > 0 {
+			parts = append(parts, fmt.Sprintf("%d %s", c[state], state))
+		}
+	}
+	return cmp.Or(strings.Join(parts, ", "), "none")
+}
+
+// AwaitsVerifiers reports whether a revocation can still reach the level AllConfirmed, although it
+// may be Complete.
+func (o *Operation) AwaitsVerifiers() bool {
+	return o.Confirmed != nil && o.Confirmed.At == 0 && o.NewVersion == 0
+}

@@ -144,7 +144,7 @@ func (b *builder) addIDP() command.Body {
 // Consumer returns a registration with its default values.
 func Consumer(name string, in *wire.RegisterConsumer) command.ConsumerRecord {
 	r := command.ConsumerRecord{Name: name, Owner: in.Owner, Contact: in.Contact, Class: cmp.Or(in.Class, lifecycle.Required),
-		Expect: cmp.Or(in.Expect, 1), Lifetime: cmp.Or(in.Lifetime, lifecycle.DefaultConfirmation)}
+		Expect: cmp.Or(in.Expect, 1), Lifetime: cmp.Or(in.Lifetime, lifecycle.DefaultConfirmation), Ephemeral: in.Ephemeral}
 	for _, k := range in.Keys {
 		r.Keys = append(r.Keys, lifecycle.KeyID(k))
 	}
@@ -167,7 +167,12 @@ func (b *builder) updateConsumer() command.Body {
 }
 
 func (b *builder) retireConsumer() command.Body {
-	return &command.RetireConsumer{Name: b.name, Comment: request[wire.RetireConsumer](b).Comment}
+	in := request[wire.RetireConsumer](b)
+	c := &command.RetireConsumer{Name: b.name, Comment: in.Comment}
+	if in.Instance != nil {
+		c.Instance = cmp.Or(*in.Instance, " ") // invalid, whereas an empty one would retire the consumer
+	}
+	return c
 }
 
 func (b *builder) waiveConsumer() command.Body {

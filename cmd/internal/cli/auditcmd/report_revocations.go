@@ -1,33 +1,162 @@
 package auditcmd
 
 import (
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"slices"
 	"strings"
+
+	"golang.org/x/crypto/ssh"
 
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
 func newCmdReportRevocations() *cmdutil.Command {
 	return &cmdutil.Command{
-		Name:     "revocations",
-		Summary:  "list revoked keys and the verifiers that still trust them",
-		Examples: []string{"chancery report revocations --key ci"},
+		Name:    "revocations",
+		Summary: "list revoked keys and the verifiers that still trust them",
+		Description: `
+			Each machine of a registered verifier has one of five states. It "trusts" if it has the
+			key or an older list, or if its service accepted a sample. It is "silent" if that is
+			unknown, and "excused" if it was retired first. It is "loaded" if its files are correct,
+			and "tested" if its running service rejected a sample.
+
+			With --require, the exit code is 5 if a machine is below that state, if a revocation has
+			no registered verifier, or if nothing is revoked.`,
+		Examples: []string{
+			"chancery report revocations --key ci",
+			"chancery report revocations --key web --verifiers --require tested",
+			"chancery report revocations --cert leaked.pem --require loaded",
+		},
 		Flags: []cmdutil.Flag{
 			cmdutil.String("key", "filter by `KEY`").Query(wire.QueryKey).Complete(cmdutil.KeyNames),
+			cmdutil.String("cert", "report on one X.509 or SSH `CERTIFICATE`, given as a file or serial number"),
+			cmdutil.Bool("verifiers", "list each machine and its state"),
+			cmdutil.Enum("require", "fail unless every machine has reached `STATE`", lifecycle.VerifierLoaded, lifecycle.VerifierTested),
 			cmdutil.LimitFlag(),
 			cmdutil.CursorFlag(),
 		},
-		Run: cmdutil.ListAction((*client.Client).Revocations, output.View{Columns: 7, Header: []string{"KEY", "VERSIONS", "REASON", "REVOKED", "BY", "STOPPED", "STILL TRUSTED BY", "COMPROMISED SINCE", "REQUEST", "COMMENT", "ONLY ON"}}, func(r wire.KeyRevocation) []string {
-			var versions, trusting []string
-			for _, n := range r.Versions {
-				versions = append(versions, output.Number(n))
-			}
-			for _, d := range r.StillTrusting {
-				trusting = append(trusting, d.Name)
-			}
-			return []string{r.Key, strings.Join(versions, " "), string(r.Reason), output.Time(r.At), r.By, output.Time(r.FencedAt), strings.Join(trusting, " "), output.Time(r.CompromisedSince), string(r.RequestID), r.Comment, output.OrDash(string(r.Node))}
-		}),
+		Run: reportRevocations,
 	}
+}
+
+func reportRevocations(s *cmdutil.Session) error {
+	filters, err := s.Filters()
+	if err != nil {
+		return err
+	}
+	if s.IsSet("cert") {
+		if s.IsSet("key") {
+			return cmdutil.Usagef("specify either --key or --cert")
+		}
+		text, err := certificateText(s, s.String("cert"))
+		if err != nil {
+			return err
+		}
+		filters = append(filters, client.Query(wire.QueryCertificate, text))
+	}
+	required := lifecycle.VerifierState(s.String("require"))
+	if required != "" && !s.Bool("stale") {
+		filters = append(filters, client.Consistency(wire.Linearizable))
+	}
+	l, err := cmdutil.ListAll(s, (*client.Client).Revocations, filters...)
+	if err != nil {
+		return err
+	}
+	v := revocationTable(l.Items)
+	if s.Bool("verifiers") {
+		v = verifierTable(l.Items)
+	}
+	v.Value = l
+	return errors.Join(s.PrintPage(v, l.Next), checkRequired(l.Items, required))
+}
+
+// certificateText returns a serial number, or a file's certificate without its chain and private key.
+func certificateText(s *cmdutil.Session, arg string) (string, error) {
+	if serial, err := lifecycle.ParseSerial(arg); err == nil {
+		return serial.String(), nil
+	}
+	data, err := s.ReadFile(arg, userinput.MaxCertificateFile)
+	if err != nil {
+		return "", err
+	}
+	if cert, err := userinput.SSHCertificate(arg, data); err == nil {
+		return string(ssh.MarshalAuthorizedKey(cert)), nil
+	}
+	certs, err := userinput.Certificates(arg, data)
+	if err != nil {
+		return "", err
+	}
+	leaf := max(0, slices.IndexFunc(certs, func(c *x509.Certificate) bool { return !c.IsCA }))
+	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certs[leaf].Raw})), nil
+}
+
+func revocationTable(items []wire.KeyRevocation) output.View {
+	v := output.View{Columns: 7, Header: []string{"KEY", "VERSIONS", "REASON", "REVOKED", "BY", "STOPPED", "STILL TRUSTED BY", "COMPROMISED SINCE", "REQUEST", "COMMENT", "ONLY ON", "MACHINES", "UNREGISTERED"}}
+	for _, r := range items {
+		var trusting []string
+		for _, d := range r.StillTrusting {
+			trusting = append(trusting, d.Name)
+		}
+		v.AddRow(r.Key, r.Key, versionsText(&r), string(r.Reason), output.Time(r.At), r.By, output.Time(r.FencedAt), strings.Join(trusting, " "), output.Time(r.CompromisedSince),
+			string(r.RequestID), r.Comment, output.OrDash(string(r.Node)), r.VerifierCounts.String(), fmt.Sprint(len(r.Unregistered)))
+	}
+	return v
+}
+
+func verifierTable(items []wire.KeyRevocation) output.View {
+	v := output.View{Header: []string{"KEY", "VERSIONS", "CONSUMER", "INSTANCE", "STATE", "LAST SEEN", "DETAIL"}}
+	for _, r := range items {
+		if len(r.Verifiers) == 0 {
+			v.AddRow(r.Key, r.Key, versionsText(&r), "-", "-", "unknown", "-", "no verifier is registered")
+		}
+		for _, m := range r.Verifiers {
+			v.AddRow(r.Key, r.Key, versionsText(&r), m.Consumer, output.OrDash(m.Instance), string(m.State), output.Time(m.At), m.Detail)
+		}
+		for _, u := range r.Unregistered {
+			v.AddRow(r.Key, r.Key, versionsText(&r), "-", u.Address, "unknown", output.Time(u.LastAt), strings.TrimSpace("unregistered client "+u.Agent))
+		}
+	}
+	return v
+}
+
+func versionsText(r *wire.KeyRevocation) string {
+	var versions []string
+	for _, n := range r.Versions {
+		versions = append(versions, output.Number(n))
+	}
+	return strings.Join(versions, " ")
+}
+
+// checkRequired fails unless every machine has reached the required state, which may be empty.
+func checkRequired(items []wire.KeyRevocation, required lifecycle.VerifierState) error {
+	if required == "" {
+		return nil
+	}
+	if len(items) == 0 {
+		return cmdutil.CheckFailedf("no matching revocation was found")
+	}
+	for _, r := range items {
+		what := fmt.Sprintf("%s version %s", r.Key, versionsText(&r))
+		if r.Serial != "" {
+			what = "certificate " + r.Serial
+		}
+		if len(r.Verifiers) == 0 {
+			return cmdutil.CheckFailedf("no verifier is known for %s: register one with chancery consumer register", what)
+		}
+		for _, m := range r.Verifiers {
+			if !m.State.AtLeast(required) {
+				return cmdutil.CheckFailedf("%s is not %s on every machine (%s), for example %s: list them with --verifiers",
+					what, required, r.VerifierCounts, strings.TrimSpace(m.Consumer+" "+m.Instance))
+			}
+		}
+	}
+	return nil
 }

@@ -51,11 +51,18 @@ func newCmdConsumerShow() *cmdutil.Command {
 
 func newCmdConsumerRetire() *cmdutil.Command {
 	return &cmdutil.Command{
-		Name:     "retire",
-		Args:     "NAME",
-		Summary:  "unregister a verifier so that rotations no longer wait for it",
-		Examples: []string{"chancery consumer retire eu --comment 'the region was closed'"},
+		Name:    "retire",
+		Args:    "NAME",
+		Summary: "unregister a verifier so that rotations no longer wait for it",
+		Description: `
+			With --instance, the verifier stays registered. Revocations stop waiting for that machine
+			and list it as excused, until it reports again.`,
+		Examples: []string{
+			"chancery consumer retire eu --comment 'the region was closed'",
+			"chancery consumer retire eu --instance web-02 --comment scrapped",
+		},
 		Flags: []cmdutil.Flag{
+			cmdutil.String("instance", "retire only the machine `NAME`"),
 			cmdutil.CommentFlag(),
 			operation.ApprovalWaitFlag(),
 			operation.BreakGlassFlag(),
@@ -67,7 +74,11 @@ func newCmdConsumerRetire() *cmdutil.Command {
 }
 
 func runConsumerRetire(s *cmdutil.Session) error {
-	return operation.RunAndWait(s, cmdutil.WithName(s, (*client.Client).RetireConsumer, wire.RetireConsumer{Comment: s.String("comment")}))
+	r := wire.RetireConsumer{Comment: s.String("comment")}
+	if s.IsSet("instance") {
+		r.Instance = new(s.String("instance"))
+	}
+	return operation.RunAndWait(s, cmdutil.WithName(s, (*client.Client).RetireConsumer, r))
 }
 
 func newCmdConsumerRegister() *cmdutil.Command {
@@ -92,6 +103,7 @@ func newCmdConsumerRegister() *cmdutil.Command {
 				}),
 			cmdutil.Int("expect", "make rotations wait until `N` of this verifier's machines have loaded the new keys", 0).DefaultText("1"),
 			cmdutil.String("lifetime", "expire the verifier's report of its loaded keys after `DURATION`").DefaultText("24h"),
+			cmdutil.Bool("ephemeral", "stop counting a machine when its report expires; use for pods and other short-lived machines"),
 			cmdutil.OutputFile("out", "write the enrolment token to a new `FILE` with mode 0600").DefaultText("stdout"),
 			cmdutil.Bool("replace", "update an existing consumer; settings that you omit keep their current values"),
 			cmdutil.Bool("again", "update an existing consumer and create a new enrolment token"),
@@ -105,7 +117,7 @@ func newCmdConsumerRegister() *cmdutil.Command {
 
 func registerConsumer(s *cmdutil.Session) error {
 	r := wire.RegisterConsumer{Name: s.Arg(0), Owner: s.String("owner"), Contact: s.String("contact"), Class: lifecycle.ConsumerClass(s.String("class")),
-		Expect: s.Int("expect"), Keys: s.StringSlice("key"), Enrol: s.Bool("again")}
+		Expect: s.Int("expect"), Keys: s.StringSlice("key"), Enrol: s.Bool("again"), Ephemeral: s.Bool("ephemeral")}
 	change := s.Bool("replace") || r.Enrol
 	var err error
 	if r.Lifetime, err = s.Milliseconds("lifetime"); err != nil {
@@ -142,6 +154,9 @@ func register(s *cmdutil.Session, c *client.Client, r wire.RegisterConsumer, cha
 		return nil, err
 	}
 	keepRegistered(&r, now)
+	if !s.IsSet("ephemeral") {
+		r.Ephemeral = now.Ephemeral
+	}
 	return c.ChangeConsumer(s.Ctx, r.Name, r, append(opts, client.IfMatch(now.Revision), client.BasedOn(now))...)
 }
 
@@ -203,6 +218,9 @@ func listConsumers(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
+	for _, w := range l.Warnings {
+		s.Notef("%s", w)
+	}
 	v := output.View{Value: l, Header: []string{"CONSUMER", "CLASS", "OWNER", "KEY", "HAVE", "EXPECT", "STATE", "LAST SEEN"}}
 	for _, x := range l.Items {
 		v.Names = append(v.Names, x.Name)
@@ -220,7 +238,7 @@ func consumerState(c *wire.ConsumerView, k *wire.ConsumerKey) string {
 	switch {
 	case c.RetiredAt != 0:
 		return "retired"
-	case k.Confirmed >= k.Expect && k.UnprovenAlgorithm == "":
+	case k.Confirmed >= k.Expect && k.UnprovenAlgorithm == "" && k.FailedProbes == 0:
 		return "confirmed"
 	case k.Lapsed:
 		return "lapsed"
@@ -237,6 +255,9 @@ func consumerView(x *wire.ConsumerView) output.View {
 	v.AddField("owner", x.Owner)
 	v.AddField("contact", x.Contact)
 	v.AddField("confirmations live", x.Lifetime.String())
+	if x.Ephemeral {
+		v.AddField("ephemeral", "true")
+	}
 	if x.EnrolmentExpiresAt != 0 {
 		v.AddField("enrolment", "waits until "+output.Time(x.EnrolmentExpiresAt))
 	}
@@ -245,16 +266,23 @@ func consumerView(x *wire.ConsumerView) output.View {
 	}
 	for _, k := range x.Keys {
 		v.AddField("key "+k.Key, fmt.Sprintf("%s: %d of %d instances have %s", consumerState(x, &k), k.Confirmed, k.Expect, k.Digest))
+		if k.FailedProbes > 0 {
+			v.AddField("  failed probes", fmt.Sprintf("%d accepted a sample or are inconclusive", k.FailedProbes))
+		}
 		v.AddField("  unproven algorithm", string(k.UnprovenAlgorithm))
 		for _, i := range k.Instances {
 			state := "until " + output.Time(i.ExpiresAt)
 			if i.LapsedAt != 0 {
 				state = "lapsed " + output.Time(i.LapsedAt)
 			}
+			if i.RetiredAt != 0 {
+				state = "retired " + output.Time(i.RetiredAt)
+			}
 			if i.Weak {
 				state += ", known from its fetches only"
 			}
 			v.AddField("instance "+i.Instance, fmt.Sprintf("%s, %d kids, %d proven, %s", i.Digest, len(i.KIDs), len(i.Proven), state))
+			v.AddField("  probe", i.Probe)
 		}
 	}
 	for _, w := range x.Waivers {

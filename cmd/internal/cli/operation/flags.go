@@ -19,7 +19,7 @@ var levelMeanings = map[string]string{
 	wire.Activated:    "the new version is signing",
 	wire.Fenced:       "all reachable nodes enforce the change, and unreachable nodes have lost their permission to sign",
 	wire.Settled:      "signing requests that were already in progress have finished or timed out",
-	wire.AllConfirmed: "every verifier registered as 'required' has loaded the updated public keys",
+	wire.AllConfirmed: "every machine of every required verifier has loaded the updated public keys or revocation lists",
 	wire.Destroyed:    "the private keys are erased",
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -261,6 +262,13 @@ func View(op *wire.Operation) output.View {
 	}
 	for _, b := range op.WaitsFor {
 		v.AddField("waits for", strings.TrimSpace(b.Kind+" "+b.Name+" "+b.Hint))
+	}
+	if len(op.Verifiers) > 0 {
+		text := op.Verifiers.String()
+		if op.Verifiers[lifecycle.VerifierLoaded] > 0 {
+			text += "; a loaded machine has the files, but its running service was not tested"
+		}
+		v.AddField("machines", text)
 	}
 	for _, c := range op.StillTrusting {
 		v.AddField("still trusts", consumerText(&c))

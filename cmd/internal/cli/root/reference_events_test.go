@@ -29,6 +29,8 @@ var eventTexts = map[string]string{
 	"cluster.settled":             "All signing requests that started before a change to the cluster settings have finished or timed out.",
 	"consumer.changed":            "The settings of a registered verifier (consumer) were changed.",
 	"consumer.confirmed":          "A registered verifier has loaded a key's current public keys on the required number of machines (`--expect`).",
+	"consumer.dropped":            "Every machine of a registered verifier has stopped trusting a revoked key. `after` is `loaded` if their files show that, and `tested` if their running services rejected a sample.",
+	"consumer.instance_retired":   "An operator declared one machine of a registered verifier gone, so revocations no longer wait for it.",
 	"consumer.enrolled":           "A registered verifier exchanged its one-time enrolment token for an API token.",
 	"consumer.lapsed":             "A registered verifier now has fewer than the required number of machines (`--expect`) reporting their public keys. Chancery no longer assumes that the verifier has the current keys.",
 	"consumer.loaded":             "A machine that runs a registered verifier reported that it has loaded the public keys.",

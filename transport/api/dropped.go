@@ -1,0 +1,170 @@
+package api
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/chancery-project/chancery/authority"
+	"github.com/chancery-project/chancery/authority/access"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+// hiddenConsumer replaces the name of a consumer that the caller may not see.
+const hiddenConsumer = "(another team)"
+
+// revokedKeys returns what a key revocation revoked.
+func (t *crlTracker) revokedKeys(v *state.View) (revoked []state.Revoked, known bool) {
+	return []state.Revoked{v.RevokedVersions(t.outcome.Key, t.outcome.Versions)}, true
+}
+
+// revokedCertificates returns what a certificate revocation revoked, by issuer. A compromise also
+// revokes certificates of other issuers, and a CA certificate takes its key with it.
+func (t *crlTracker) revokedCertificates(v *state.View) (revoked []state.Revoked, known bool) {
+	if !v.HasConsumers() {
+		return nil, true
+	}
+	if t.kids == nil {
+		t.kids = t.call.changedKIDs(v, t.outcome, t.requestID)
+	}
+	for _, kid := range slices.Sorted(maps.Keys(t.kids)) {
+		ver := v.VersionByKID(kid)
+		if ver == nil {
+			return nil, false
+		}
+		n := slices.IndexFunc(revoked, func(r state.Revoked) bool { return r.Key == ver.Key })
+		if n < 0 {
+			n, revoked = len(revoked), append(revoked, state.Revoked{Key: ver.Key, At: t.at, CertIndex: t.outcome.Index})
+		}
+		revoked[n].KIDs = append(revoked[n].KIDs, kid)
+	}
+	for _, ca := range v.CACerts("") {
+		if r := ca.Revocation; r != nil && r.Index == t.outcome.Index && t.kids[ca.ParentKID] {
+			revoked = append(revoked, state.Revoked{Key: ca.Issuer, KIDs: []string{ca.KID}, At: r.At})
+		}
+	}
+	return revoked, len(t.kids) > 0
+}
+
+// confirmed reports whether every required consumer has dropped what the request revoked.
+func (t *crlTracker) confirmed(v *state.View) bool {
+	revoked, known := descriptions[t.kind].revokes(t, v)
+	return known && !slices.ContainsFunc(holdouts(v, revoked), isRequired)
+}
+
+func isRequired(h state.ConsumerStatus) bool { return h.Consumer.Class == lifecycle.Required }
+
+// holdouts returns each consumer once. It uses the log's clock, so that all nodes agree.
+func holdouts(v *state.View, revoked []state.Revoked) (out []state.ConsumerStatus) {
+	for _, r := range revoked {
+		for _, h := range v.Holdouts(r, v.Clock()) {
+			if !slices.ContainsFunc(out, func(o state.ConsumerStatus) bool { return o.Consumer == h.Consumer }) {
+				out = append(out, h)
+			}
+		}
+	}
+	return out
+}
+
+// awaitConfirmed holds the request until the revocation is confirmed, its time is up or the node stops.
+func (c *call) awaitConfirmed(ctx context.Context, t *crlTracker) (*state.View, bool) {
+	for {
+		v := c.Service.View()
+		if v.Position().Index >= t.outcome.Index && t.confirmed(v) {
+			return v, true
+		}
+		select {
+		case <-c.Service.Ledger().Changed(v.Position().Index):
+		case <-ctx.Done():
+			return v, false
+		case <-c.stopping:
+			return v, false
+		}
+	}
+}
+
+// describeVerifiers adds who still trusts what a request revoked. Confirmed is not one of the levels
+// that complete a revocation. It is omitted if it would be trivially true, unless the caller waits for it.
+func (c *call) describeVerifiers(op *wire.Operation, v *state.View, t *crlTracker) {
+	asked := c.query.Get(wire.QueryWait) == string(authority.Confirmed)
+	if c.precedesCRLs(t.kind, t.outcome) {
+		return
+	}
+	revoked, known := descriptions[t.kind].revokes(t, v)
+	lastAt, required := c.countVerifiers(op, v, revoked)
+	waiting := holdouts(v, revoked)
+	if len(waiting) > 0 {
+		op.StillTrusting = c.dependents(waiting)
+	}
+	switch waiting = slices.DeleteFunc(waiting, func(h state.ConsumerStatus) bool { return !isRequired(h) }); {
+	case len(waiting) > 0 || !known && asked:
+		op.Confirmed, op.WaitsFor = &wire.Reached{}, append(op.WaitsFor, c.consumerBlockers(waiting)...)
+		op.Next = append(op.Next, "chancery wait "+op.RequestID+" --for "+wire.AllConfirmed)
+	case known && (required || asked):
+		op.Confirmed = &wire.Reached{At: wire.Time(max(lastAt, t.at)), MS: max(0, int64(lastAt-t.at))}
+	}
+}
+
+// countVerifiers sets op.Verifiers. It returns whether a required consumer is among them, and the time
+// of its last report.
+func (c *call) countVerifiers(op *wire.Operation, v *state.View, revoked []state.Revoked) (lastAt lifecycle.Instant, required bool) {
+	var machines []state.Verifier
+	for _, r := range revoked {
+		machines = append(machines, v.Verifiers(r, v.Clock())...)
+	}
+	if len(machines) > 0 {
+		op.Verifiers = verifierCounts(machines)
+	}
+	for _, m := range machines {
+		if m.Consumer.Class == lifecycle.Required {
+			lastAt, required = max(lastAt, m.At), true
+		}
+	}
+	if !required && c.query.Get(wire.QueryWait) == string(authority.Confirmed) {
+		op.Warnings = append(op.Warnings, fmt.Sprintf("no required verifier is registered for %s, so this does not show that any verifier rejects it: see docs/guides/verifiers.md", op.Key))
+	}
+	return lastAt, required
+}
+
+func verifierCounts(machines []state.Verifier) wire.VerifierCounts {
+	counts := wire.VerifierCounts{}
+	for _, m := range machines {
+		counts[m.State] += m.Machines
+	}
+	return counts
+}
+
+// seesConsumer reports whether the caller may read one of a consumer's keys. The revocation of a CA
+// also concerns the consumers of the CAs above and below it, which other teams may own.
+func (c *call) seesConsumer(con *lifecycle.Consumer) bool {
+	me := c.snap.Principal(c.caller.Principal)
+	return slices.ContainsFunc(con.Keys, func(k lifecycle.KeyID) bool { return access.Decide(me, access.KeyRead, k).Allowed })
+}
+
+// dependents describes consumers and what they have confirmed.
+func (c *call) dependents(list []state.ConsumerStatus) []wire.Dependent {
+	out := make([]wire.Dependent, 0, len(list))
+	for _, h := range list {
+		d := wire.Dependent{Name: hiddenConsumer, Class: string(h.Consumer.Class)}
+		if c.seesConsumer(h.Consumer) {
+			d = dependent(h.Consumer)
+			d.LastSeenAt, d.Have = wire.Time(h.LastAt), h.Have
+		}
+		out = append(out, d)
+	}
+	return out
+}
+
+func (c *call) consumerBlockers(list []state.ConsumerStatus) (out []wire.Blocker) {
+	for _, d := range c.dependents(list) {
+		b := wire.Blocker{Kind: "consumer", Name: d.Name, Owner: d.Owner, Since: d.LastSeenAt}
+		if d.Name != hiddenConsumer {
+			b.Hint = "chancery consumer show " + d.Name
+		}
+		out = append(out, b)
+	}
+	return out
+}

@@ -1,0 +1,168 @@
+package api
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/chancery-project/chancery/authority"
+	"github.com/chancery-project/chancery/authority/consumer"
+	"github.com/chancery-project/chancery/authority/pki/pkitest"
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+// edgeCluster is a pkiCluster with the consumer edge, which verifies the certificates of corp.
+type edgeCluster struct{ *pkiCluster }
+
+func newEdgeCluster(t *testing.T) edgeCluster {
+	c := newPKICluster(t)
+	c.ledger.Must(t, &command.RaiseFormat{Format: command.MaxFormat})
+	c.api.Consumers = consumer.New(consumer.Config{Ledger: c.ledger, Peers: alone{}, Audit: c.journal, Clock: c.clock.Now, BatchInterval: time.Nanosecond})
+	c.ledger.Must(t, &command.RegisterConsumer{
+		Consumer:  command.ConsumerRecord{Name: "edge", Owner: "o", Class: lifecycle.Required, Expect: 1, Keys: []lifecycle.KeyID{"corp"}, Lifetime: lifecycle.Day},
+		Enrolment: command.Enrolment{Hash: make([]byte, 32), ExpiresAt: c.clock.At().Add(lifecycle.Day)}})
+	secrets["edge"] = "chy_edge"
+	t.Cleanup(func() { delete(secrets, "edge") })
+	hash := authority.HashToken(secrets["edge"])
+	c.ledger.Must(t, &command.AddToken{ID: "token-edge", Principal: "edge", Hash: hash[:], ExpiresAt: c.clock.At().Add(lifecycle.Day)})
+	return edgeCluster{c}
+}
+
+// download signs the next CRLs, and returns them with the given roots.
+func (c edgeCluster) download(roots ...string) *wire.LoadedCRLs {
+	c.signCRLs()
+	files := &wire.LoadedCRLs{Roots: roots}
+	for _, ca := range c.ledger.View().CACerts("") {
+		if row := c.ledger.View().CRLState(ca.KID, 0); row != nil {
+			files.CRLs = append(files.CRLs, wire.LoadedCRL{KID: ca.KID, Number: row.Number})
+		}
+	}
+	return files
+}
+
+func (c edgeCluster) report(files *wire.LoadedCRLs, probe *wire.ProbeReport) wire.Confirmed {
+	c.t.Helper()
+	return get[wire.Confirmed](c.t, c.ask("edge", "POST", wire.Path(wire.PathConfirmations, "edge"),
+		wire.ConfirmTrustSet{Key: "corp", Instance: "a", CRLs: files, NoFiles: files == nil, Probe: probe}))
+}
+
+// wantState checks that the report with this query and the wait for op agree on the state of edge.
+func (c edgeCluster) wantState(op wire.Operation, query string, want lifecycle.VerifierState) {
+	c.t.Helper()
+	dropped := want.AtLeast(lifecycle.VerifierLoaded)
+	items := get[wire.List[wire.KeyRevocation]](c.t, c.ask("admin", "GET", wire.PathRevocationReport+"?"+query, nil)).Items
+	if len(items) != 1 || len(items[0].Verifiers) != 1 || items[0].Verifiers[0].State != want || (len(items[0].StillTrusting) == 0) != dropped {
+		c.t.Errorf("report = %+v, want %s", items, want)
+	}
+	r := c.ask("admin", "GET", wire.Path(wire.PathOperation, op.RequestID)+"?wait=confirmed&within=1ms", nil)
+	if op = get[wire.Operation](c.t, r); op.Has(wire.AllConfirmed) != dropped || op.AwaitsVerifiers() == dropped || (r.status == accepted) == dropped || op.Verifiers[want] != 1 {
+		c.t.Errorf("operation = %d %s, want %s", r.status, r.body, want)
+	}
+}
+
+func sampleOf(leaf *pkitest.Leaf) []wire.SampleID {
+	return []wire.SampleID{{KID: leaf.Issuer.KID, Serial: leaf.Serial().String()}}
+}
+
+func TestCertificateRevocationIsConfirmed(t *testing.T) {
+	c := newEdgeCluster(t)
+	root, controls := c.pki.Root.KID, []string{c.pki.Corp[1].KID}
+	first, second := c.pki.Issue(1, "a.test"), c.pki.Issue(1, "b.test")
+	stale := c.download(root)
+	op, query := c.revoke(first), "certificate="+first.Serial().String()
+	c.wantState(op, query, lifecycle.VerifierSilent)
+	if done := c.report(stale, nil); !done.Current || len(done.Unproven) > 0 {
+		t.Errorf("confirmation = %+v", done)
+	}
+	c.wantState(op, query, lifecycle.VerifierTrusts)
+
+	files := c.download(root)
+	later, laterQuery := c.revoke(second), "certificate="+second.Serial().String()
+	c.signCRLs() // the verifier is now one CRL behind
+	c.report(files, nil)
+	c.wantState(op, query, lifecycle.VerifierLoaded)
+	c.wantState(later, laterQuery, lifecycle.VerifierTrusts)
+	c.report(c.download(root), nil)
+	if files = c.download(root); c.report(files, nil).Recorded {
+		t.Error("a scheduled CRL was recorded")
+	}
+
+	c.report(files, &wire.ProbeReport{Rejected: sampleOf(first), Controls: controls})
+	c.wantState(op, query, lifecycle.VerifierTested)
+	c.wantState(later, laterQuery, lifecycle.VerifierLoaded)
+	c.report(files, &wire.ProbeReport{Accepted: sampleOf(second), Controls: controls})
+	c.report(files, nil) // dropping the probe hides nothing
+	c.wantState(later, laterQuery, lifecycle.VerifierTrusts)
+	c.report(files, &wire.ProbeReport{Rejected: sampleOf(second)}) // a service that rejects everything
+	c.wantState(later, laterQuery, lifecycle.VerifierTrusts)
+	c.report(nil, &wire.ProbeReport{Rejected: sampleOf(second), Controls: controls})
+	c.wantState(op, query, lifecycle.VerifierTested)
+
+	files.CRLs = []wire.LoadedCRL{{KID: c.pki.Corp[1].KID, Number: 1000}} // not signed by this cluster
+	c.report(files, nil)
+	c.wantState(op, query, lifecycle.VerifierTrusts)
+	refused(t, c.ask("auditor", "GET", wire.PathRevocationReport+"?"+query, nil), wire.CertificateNotFound)
+	refused(t, c.ask("admin", "POST", wire.Path(wire.PathConfirmations, "edge"), wire.ConfirmTrustSet{Key: "corp", Instance: "a", CRLs: files}), wire.Denied)
+}
+
+func TestIssuingCAIsDroppedWithItsParentsCRL(t *testing.T) {
+	c := newEdgeCluster(t)
+	root, kid := c.pki.Root.KID, c.pki.Corp[1].KID
+	stale := c.download(root)
+	op := get[wire.Operation](t, c.ask("admin", "POST", wire.Path(wire.PathRevoke, "corp"), wire.Revoke{KID: kid, Reason: lifecycle.KeyCompromise}))
+	c.confirmKeys()
+	c.wantState(op, "key=corp", lifecycle.VerifierSilent)
+	c.report(stale, nil)
+	c.wantState(op, "key=corp", lifecycle.VerifierTrusts)
+	if done := c.report(c.download(root, kid), nil); len(done.RevokedRoots) != 1 { // a trust anchor is never checked
+		t.Errorf("revoked roots = %q", done.RevokedRoots)
+	}
+	c.wantState(op, "key=corp", lifecycle.VerifierTrusts)
+	c.report(c.download(root), nil)
+	c.wantState(op, "key=corp", lifecycle.VerifierLoaded)
+}
+
+// confirmKeys reports an empty JWKS, as a released agent would.
+func (c edgeCluster) confirmKeys() {
+	c.t.Helper()
+	cmd := c.ledger.Command(&command.RecordConfirmations{Sets: []command.LoadedSet{{Key: "corp", Digest: "sha256:" + strings.Repeat("ab", 32)}},
+		Items: []command.ConfirmationItem{{Consumer: "edge", Instance: "a"}}})
+	cmd.Header.Actor = "system"
+	if o, err := c.ledger.Propose(c.t.Context(), cmd); err != nil || !o.OK() || o.Groups[0].Code != "" {
+		c.t.Fatalf("confirm: %+v, %v", o, err)
+	}
+}
+
+func TestRootIsTrustedUntilItIsRemoved(t *testing.T) {
+	c := newEdgeCluster(t)
+	files := c.download(c.pki.Root.KID)
+	op := get[wire.Operation](t, c.ask("admin", "POST", wire.Path(wire.PathRevoke, "root"), wire.Revoke{Reason: lifecycle.KeyCompromise}))
+	if done := c.report(files, nil); len(done.RevokedRoots) != 1 || done.RevokedRoots[0] != "root/1" {
+		t.Errorf("revoked roots = %q", done.RevokedRoots)
+	}
+	c.wantState(op, "key=root", lifecycle.VerifierTrusts)
+	if p := c.problems("signer", "leaked_key_trusted"); len(p) != 1 || !strings.Contains(p[0].Message, "edge") || !strings.Contains(p[0].Hint, "trust stores") {
+		t.Errorf("the team that owns corp sees %+v", p)
+	}
+
+	c.ledger.Must(t, &command.AddPrincipal{Replace: true, Principal: command.PrincipalRecord{Name: "auditor", Kind: lifecycle.Service, Grants: []lifecycle.Grant{{Role: lifecycle.Admin, Keys: "root"}}}})
+	for _, path := range []string{wire.PathRevocationReport, wire.PathStatus} {
+		if r := c.ask("auditor", "GET", path, nil); !strings.Contains(string(r.body), "keyCompromise") && !strings.Contains(string(r.body), "leaked") || strings.Contains(string(r.body), `edge`) {
+			t.Errorf("another team sees %s", r.body)
+		}
+	}
+
+	files.Roots = nil
+	c.report(files, nil)
+	c.wantState(op, "key=root", lifecycle.VerifierLoaded)
+	if p := c.problems("admin", "leaked_key_trusted"); len(p) != 0 {
+		t.Errorf("problems = %+v", p)
+	}
+}
+
+func TestRetiringAnEmptyInstanceRetiresNothing(t *testing.T) {
+	c := newEdgeCluster(t)
+	refused(t, c.ask("admin", "POST", wire.Path(wire.PathRetireConsumer, "edge"), `{"instance": ""}`), wire.Invalid)
+}
