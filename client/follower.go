@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
-	"net/http"
 	"slices"
 	"time"
 
@@ -38,7 +37,8 @@ type Follower struct {
 	// After an error, it is called again at the next poll.
 	Install func(ctx context.Context, set *KeySet, jwks []byte) error
 
-	// Loaded returns the trust set that is in use, and is called before each confirmation.
+	// Loaded returns the trust set that is in use. It is called at each poll and before each
+	// confirmation, and Install is called again if the result is not the installed set.
 	// nil = the installed one. Set it if the application reads the keys from a file.
 	Loaded func() (jwks []byte, err error)
 
@@ -48,6 +48,8 @@ type Follower struct {
 
 	Every time.Duration // time between two polls; 0 = 10 s
 	Log   *slog.Logger  // nil = none
+
+	verified *wire.TrustSetClaims // the last trust set received, even if Install failed
 
 	latest taggedTrustSet // zero unless the last poll has succeeded
 	digest string         // of the installed trust set; "" = none yet
@@ -75,7 +77,7 @@ func (f *Follower) Run(ctx context.Context) error {
 		_, err := f.Step(ctx)
 		f.warn(ctx, err)
 		every := f.every()
-		poll := time.Now().Add(every - rand.N(every/8+1)) // random, so that instances do not all poll at the same time
+		poll := nextPoll(every)
 		if err != nil {
 			poll = retrySoon(poll)
 		}
@@ -86,6 +88,9 @@ func (f *Follower) Run(ctx context.Context) error {
 	}
 	return nil
 }
+
+// nextPoll varies the interval, so that instances do not all poll at the same time.
+func nextPoll(every time.Duration) time.Time { return time.Now().Add(every - rand.N(every/8+1)) }
 
 // retrySoon moves a distant poll forward, so that one failure does not cost a long interval.
 func retrySoon(poll time.Time) time.Time {
@@ -158,20 +163,39 @@ func (f *Follower) every() time.Duration {
 // Step polls once. It installs a new trust set, and confirms it if a confirmation is due;
 // otherwise the answer is nil.
 func (f *Follower) Step(ctx context.Context) (*wire.Confirmed, error) {
-	var etag string
-	_, claims, err := f.Client.TrustSet(ctx, f.Key, OnAnswer(func(_ string, h http.Header) { etag = h.Get("ETag") }))
+	set, err := f.Client.pollTrustSet(ctx, f.Key)
 	f.latest = taggedTrustSet{}
+	f.compareLoaded()
 	if err != nil {
-		return nil, fmt.Errorf("look at the trust set: %w", err)
+		err = fmt.Errorf("look at the trust set: %w", err)
+		if f.verified != nil && f.verified.Digest != f.digest { // an outage must not prevent the repair
+			err = errors.Join(err, f.install(ctx, f.verified))
+		}
+		return nil, err
 	}
-	if err := f.use(ctx, taggedTrustSet{claims, etag}); err != nil {
+	if err := f.use(ctx, set); err != nil {
 		return nil, err
 	}
 	return f.confirmIfDue(ctx)
 }
 
+// compareLoaded schedules another installation if the installed trust set is no longer in use.
+func (f *Follower) compareLoaded() {
+	if f.Loaded == nil || f.digest == "" {
+		return
+	}
+	if jwks, err := f.Loaded(); err != nil || !bytes.Equal(jwks, f.jwks) {
+		f.log().Warn("the keys in use are not those that were installed; installing them again", "key", f.Key, "err", err)
+		f.digest = ""
+	}
+}
+
 // use installs a trust set, unless it is in use.
 func (f *Follower) use(ctx context.Context, set taggedTrustSet) error {
+	if f.verified != nil && f.verified.Position.Epoch != set.Position.Epoch {
+		f.next = time.Time{} // a recovery or restore may have lost the confirmation
+	}
+	f.verified = set.TrustSetClaims
 	if f.latest = set; set.Digest == f.digest {
 		return nil
 	}
@@ -259,6 +283,20 @@ func (c *Client) Confirm(ctx context.Context, consumer, key, instance string, jw
 // Confirm is Client.Confirm that also runs TestAlgorithm if a rotation waits for it. A failed test is
 // logged and does not prevent the confirmation, whose UnprovenAlgorithm is then set.
 func (f *Follower) Confirm(ctx context.Context, jwks []byte) (*wire.Confirmed, error) {
+	s, err := f.Confirmation(ctx, jwks)
+	if err != nil {
+		return nil, err
+	}
+	done, err := f.Client.ConfirmTrustSet(ctx, f.Consumer, *s)
+	if err != nil {
+		return nil, fmt.Errorf("confirm: %w", err)
+	}
+	return done, nil
+}
+
+// Confirmation returns the request that Confirm would send, for callers that add to it. Pass it to
+// Client.ConfirmTrustSet at once, because its challenge expires.
+func (f *Follower) Confirmation(ctx context.Context, jwks []byte) (*wire.ConfirmTrustSet, error) {
 	set, err := ParseKeySet(jwks)
 	if err != nil {
 		return nil, err
@@ -267,7 +305,7 @@ func (f *Follower) Confirm(ctx context.Context, jwks []byte) (*wire.Confirmed, e
 	if err != nil {
 		return nil, fmt.Errorf("ask for canaries: %w", err)
 	}
-	s := wire.ConfirmTrustSet{Key: f.Key, Instance: f.Instance, Digest: fmt.Sprintf("sha256:%x", sha256.Sum256(jwks)), KIDs: set.KIDs(), Challenge: ch.Challenge}
+	s := &wire.ConfirmTrustSet{Key: f.Key, Instance: f.Instance, Digest: fmt.Sprintf("sha256:%x", sha256.Sum256(jwks)), KIDs: set.KIDs(), Challenge: ch.Challenge}
 	slices.Sort(s.KIDs)
 	s.Empty = len(s.KIDs) == 0
 	s.Verified = set.canaries(ch)
@@ -279,11 +317,7 @@ func (f *Follower) Confirm(ctx context.Context, jwks []byte) (*wire.Confirmed, e
 	if len(s.Verified)+len(s.VerifiedAlgorithm) == 0 {
 		s.Challenge = "" // there is nothing to prove, or this set cannot prove it
 	}
-	done, err := f.Client.ConfirmTrustSet(ctx, f.Consumer, s)
-	if err != nil {
-		return nil, fmt.Errorf("confirm: %w", err)
-	}
-	return done, nil
+	return s, nil
 }
 
 // canaries verifies the test signatures with the keys of this set and returns the valid ones

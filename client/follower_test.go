@@ -2,6 +2,7 @@ package client
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/ecdsa"
 	"crypto/rand"
@@ -32,6 +33,7 @@ type fakeCluster struct {
 	mu     sync.Mutex // owns what follows
 	keys   []*ecdsa.PrivateKey
 	index  uint64
+	epoch  uint64                  // 0 = that of claims
 	signer *statusCA               // nil = statusCA
 	down   bool                    // both listeners hang up
 	told   []wire.ConfirmTrustSet  // the confirmations
@@ -85,6 +87,7 @@ func (cluster *fakeCluster) rotate(keys ...*ecdsa.PrivateKey) {
 func (cluster *fakeCluster) publish(rw http.ResponseWriter, r *http.Request) {
 	about := claims().Statement
 	about.Subject, about.Nonce, about.Position.Index = wire.TrustSetSubject("ci"), r.URL.Query().Get(wire.QueryNonce), cluster.index
+	about.Position.Epoch = cmp.Or(cluster.epoch, about.Position.Epoch)
 	about.AsOf, about.ExpiresAt = wire.AsTime(time.Now()), wire.AsTime(time.Now().Add(time.Minute))
 	ca := cluster.statusCA
 	if cluster.signer != nil {
@@ -116,7 +119,7 @@ func (cluster *fakeCluster) challenge(rw http.ResponseWriter, r *http.Request) {
 	unknownKey := p256(cluster.t)
 	_, kid := keySetOf(cluster.t, unknownKey)
 	c.KIDs = append(c.KIDs, wire.CanaryKID{KID: kid, Alg: "ES256", Items: []wire.CanaryItem{{Message: []byte("m"), Signature: derOf(cluster.t, unknownKey, []byte("m"))}}})
-	answer(rw, 1, cluster.index, c)
+	answer(rw, max(cluster.epoch, 1), cluster.index, c)
 }
 
 func derOf(t testing.TB, key *ecdsa.PrivateKey, message []byte) []byte {
@@ -144,7 +147,7 @@ func (cluster *fakeCluster) confirm(rw http.ResponseWriter, r *http.Request) {
 	if cluster.answer != nil {
 		cluster.answer(&out)
 	}
-	answer(rw, 1, cluster.index, out)
+	answer(rw, max(cluster.epoch, 1), cluster.index, out)
 }
 
 // confirmations are what was told until now.
@@ -375,6 +378,50 @@ func TestFailedAlgorithmTestDoesNotDelayRenewal(t *testing.T) {
 			if step(t, f) == nil {
 				t.Errorf("polling every %s: no confirmation after %s", every, want)
 			}
+		}
+	})
+}
+
+func TestFollowerRepairsAtEachPoll(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := newFakeCluster(t)
+		f, _ := cluster.follow(t)
+		var file []byte
+		var reload error
+		f.Install = func(_ context.Context, _ *KeySet, jwks []byte) error { file = jwks; return reload }
+		f.Loaded = func() ([]byte, error) { return file, nil }
+		step(t, f)
+		old := file
+		poll := func(when string) {
+			t.Helper()
+			if _, err := f.Step(t.Context()); !bytes.Equal(file, cluster.jwks) {
+				t.Fatalf("%s: the file has an old set; error: %v", when, err)
+			}
+		}
+		cluster.rotate(p256(t))
+		poll("after a rotation")
+		file = old
+		poll("after a rollback")
+
+		cluster.rotate(p256(t))
+		reload = errors.New("exit status 1")
+		poll("with a failed reload")
+		cluster.now(func() { cluster.down = true })
+		poll("after a failed reload, during an outage")
+		reload, file = nil, old
+		poll("after a rollback during an outage")
+	})
+}
+
+func TestFollowerConfirmsAfterRestore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := newFakeCluster(t)
+		f, _ := cluster.follow(t)
+		f.Client.cfg.OnRecovery = func(EpochChanged) bool { return true }
+		step(t, f)
+		cluster.now(func() { cluster.epoch = 2 })
+		if step(t, f) == nil {
+			t.Error("no confirmation in the new epoch")
 		}
 	})
 }

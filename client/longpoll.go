@@ -60,6 +60,20 @@ func (c *Client) longPoll(ctx context.Context, cl *call, nodes []string, etag st
 	return err
 }
 
+// getPublic tries each node once, until cl.check has accepted a response.
+func (c *Client) getPublic(ctx context.Context, cl *call, nodes []string) error {
+	if len(nodes) == 0 {
+		return errors.New("no public listener uses TLS")
+	}
+	t := c.newAttempts(cl)
+	for _, base := range nodes {
+		if r := t.try(ctx, base); !r.retry {
+			return r.err
+		}
+	}
+	return t.noAnswerError(ctx)
+}
+
 func newPublicCall(path string) *call {
 	cl := newCall(http.MethodGet, path, nil)
 	cl.public, cl.read = true, true
@@ -70,6 +84,39 @@ func newPublicCall(path string) *call {
 type taggedTrustSet struct {
 	*wire.TrustSetClaims
 	etag string
+}
+
+func (c *Client) pollTrustSet(ctx context.Context, key string) (set taggedTrustSet, err error) {
+	_, set.TrustSetClaims, err = c.TrustSet(ctx, key, OnAnswer(func(_ string, h http.Header) { set.etag = h.Get("ETag") }))
+	return set, err
+}
+
+// WatchTrustSet calls use with the result of each poll of a key's trust set, and in between as soon
+// as the set changes. It polls like a Follower, but confirms nothing and needs no credential.
+// It returns when ctx ends. If every is not positive, the interval is 10 s.
+func (c *Client) WatchTrustSet(ctx context.Context, key string, every time.Duration, use func(*wire.TrustSetClaims, error)) {
+	if every <= 0 {
+		every = defaultLook
+	}
+	c.trips.markVerifier()
+	ctx = context.WithValue(ctx, handshakeTimeoutKey{}, queuedHandshakeTimeout)
+	for {
+		last, err := c.pollTrustSet(ctx, key)
+		if ctx.Err() != nil {
+			return
+		}
+		use(last.TrustSetClaims, err)
+		poll := nextPoll(every)
+		for err == nil && every >= time.Second && last.etag != "" && time.Now().Before(poll) {
+			if last, err = c.awaitTrustSet(ctx, key, last, poll); err == nil {
+				use(last.TrustSetClaims, nil)
+			}
+		}
+		if err != nil && !errors.Is(err, errNoLongPoll) {
+			poll = retrySoon(poll)
+		}
+		_ = wait(ctx, time.Until(poll)) // the loop checks ctx
+	}
 }
 
 // awaitTrustSet returns the next trust set after last. The request has no nonce, so that the node signs
@@ -104,7 +151,8 @@ func (c *Client) awaitTrustSet(ctx context.Context, key string, last taggedTrust
 }
 
 // WaitForKRL returns the OpenSSH revocation list of a key as soon as it differs from current, or
-// current if it is unchanged after timeout, rounded up to whole seconds.
+// current if it is unchanged after timeout, rounded up to whole seconds. If current is nil, it returns
+// the list without waiting.
 //
 // A KRL is not signed, so this uses TLS unless the API is plain HTTP on loopback too. It fails if no
 // node can wait for changes. The caller should then poll with Export.
@@ -135,7 +183,11 @@ func (c *Client) WaitForKRL(ctx context.Context, key string, current []byte, tim
 		list = body
 		return nil
 	}
-	err = c.longPoll(ctx, cl, nodes, fmt.Sprintf(`"sha256:%x"`, sha256.Sum256(current)), deadline)
+	if current == nil {
+		err = c.getPublic(ctx, cl, nodes)
+	} else {
+		err = c.longPoll(ctx, cl, nodes, fmt.Sprintf(`"sha256:%x"`, sha256.Sum256(current)), deadline)
+	}
 	if errors.Is(err, errNotModified) {
 		return current, nil
 	}

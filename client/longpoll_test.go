@@ -246,3 +246,34 @@ func TestFollowerWaitsAgainAfterQuorumLoss(t *testing.T) {
 		}
 	})
 }
+
+func TestWatchTrustSet(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := newFakeCluster(t)
+		cluster.public = startNode(t, func(w http.ResponseWriter, r *http.Request) {
+			if !holdUntilChanged(w, r, cluster.etag) {
+				w.Header().Set("ETag", cluster.etag())
+				cluster.locked(cluster.publish)(w, r)
+			}
+		})
+		f, _ := cluster.follow(t)
+		var digest atomic.Value
+		go f.Client.WatchTrustSet(t.Context(), "ci", time.Hour, func(set *wire.TrustSetClaims, err error) {
+			if err != nil {
+				t.Error(err)
+				return
+			}
+			digest.Store(set.Digest)
+		})
+		for range 3 {
+			time.Sleep(90 * time.Second)
+			cluster.rotate(p256(t))
+			if time.Sleep(time.Second); digest.Load() != digestOf(cluster.jwks) {
+				t.Fatal("the change has not arrived after a second")
+			}
+		}
+		if n := len(cluster.api.requests()); n > 0 {
+			t.Errorf("%d requests to the API", n)
+		}
+	})
+}
