@@ -45,7 +45,8 @@ type Config struct {
 	//
 	// The client learns the CAs of nodes that join and drops those of removed nodes. It never
 	// changes the pool or the file. If CA contains anything but the node CAs of one cluster, the
-	// client trusts exactly that pool.
+	// client trusts exactly that pool. If no node can be verified or reached, the client reads
+	// CAFile again, so a new bundle of the same cluster needs no restart.
 	//
 	// Instead of the bundle, either may hold only the root above the setting tls_issuer. Addrs must
 	// then use one of tls_names. Such a client checks no revocation: it trusts a removed node until
@@ -125,10 +126,13 @@ type Client struct {
 	pool     connectionPool
 
 	configured []string // base URLs of Config.Addrs
-	cache      memberCache
 	view       atomic.Pointer[memberView]
 	allNodes   atomic.Bool
 	gateway    atomic.Pointer[string] // a configured base URL that works and is not a member's
+
+	trustMu sync.Mutex  // guards the next two fields and stores to view, so that the cache matches the view
+	caFile  *memberView // of Config.CAFile, as last read
+	cache   memberCache
 
 	statusTrust   statusTrust
 	lastSigner    atomic.Pointer[statementSigner]
@@ -197,7 +201,7 @@ func New(cfg Config) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.cache = newMemberCache(cfg.CacheDir, cfg.CAFile, view)
+	c.caFile, c.cache = view, newMemberCache(cfg.CacheDir, cfg.CAFile, view)
 	if view, err = c.cache.load(view); err != nil {
 		log.Debug("ignore the member cache", "err", err)
 	}

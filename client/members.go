@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -166,7 +167,10 @@ func (c *Client) stopRefresh() {
 	if r == nil {
 		return
 	}
-	if c.cache.path != "" {
+	c.trustMu.Lock()
+	cached := c.cache.path != ""
+	c.trustMu.Unlock()
+	if cached {
 		ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 		defer cancel()
 		_ = awaitClosed(ctx, r.done) // the next client tries again
@@ -262,7 +266,9 @@ func getMembers(ctx context.Context, transport http.RoundTripper, base, nonce st
 
 // install replaces the view old with one for a verified list.
 func (c *Client) install(old *memberView, list *wire.MemberList) error {
-	if list.Digest() == old.digest {
+	c.trustMu.Lock()
+	defer c.trustMu.Unlock()
+	if list.Digest() == old.digest || c.view.Load() != old { // the latter after reloadCAFile
 		return nil
 	}
 	v, err := old.with(list)
@@ -281,6 +287,26 @@ func (c *Client) install(old *memberView, list *wire.MemberList) error {
 		c.log.Debug("cannot cache the member list", "err", err)
 	}
 	return nil
+}
+
+// reloadCAFile resets what the client trusts if Config.CAFile has been replaced, as after a restore.
+// It ignores the file of another cluster, to which the client's position does not apply.
+func (c *Client) reloadCAFile() {
+	if info, err := os.Stat(c.cfg.CAFile); err != nil || !info.Mode().IsRegular() { // a pipe can be read only once
+		return
+	}
+	c.trustMu.Lock()
+	defer c.trustMu.Unlock()
+	old := c.view.Load()
+	file, err := c.cfg.trust(true)
+	if err != nil || file.roots.Equal(c.caFile.roots) || file.cluster != old.cluster && file.cluster != "" && old.cluster != "" {
+		return
+	}
+	c.caFile, c.cache = file, newMemberCache(c.cfg.CacheDir, c.cfg.CAFile, file)
+	v := *file
+	v.members, v.retired = old.members, old.retired
+	c.view.Store(&v)
+	c.pool.reset()
 }
 
 // updateAddrs brings the addresses in line with the view. The members' addresses are used from the
@@ -309,7 +335,7 @@ func (c *Client) updateAddrs(widen bool) (added bool) {
 // addresses or CAs to try.
 func (t *attempts) findNodes(ctx context.Context, round []result) bool {
 	c := t.client
-	if !c.view.Load().learns() {
+	if c.reloadCAFile(); !c.view.Load().learns() {
 		return false
 	}
 	untrusted := slices.ContainsFunc(round, func(r result) bool { return isUnknownCA(r.err) })

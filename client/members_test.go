@@ -1,6 +1,7 @@
 package client
 
 import (
+	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -64,7 +65,7 @@ func (m *testMember) issue(template *x509.Certificate) *x509.Certificate {
 func listOf(nodes ...*testMember) *wire.MemberList {
 	l := new(wire.MemberList)
 	for _, n := range nodes {
-		l.Members = append(l.Members, wire.Member{Name: n.ca.Subject.CommonName, API: n.addr, Voter: true, CA: n.ca.Raw})
+		l.Members = append(l.Members, wire.Member{Name: n.ca.Subject.CommonName, API: n.addr, Public: n.addr, Voter: true, CA: n.ca.Raw})
 	}
 	return l
 }
@@ -270,6 +271,39 @@ func TestNewCAFileResetsTrust(t *testing.T) {
 		c := newClient(t, cfg)
 		if got := c.NodeCAs(); len(got) != 1 || !got[0].Equal(nodes[1].ca) || len(c.Members()) != 3 {
 			t.Errorf("got %d CAs and %d addresses, want the file's CA and the cached addresses", len(got), len(c.Members()))
+		}
+	})
+}
+
+func TestRunningClientRereadsCAFile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster, nodes, cfg := threeNodes(t)
+		restored := cluster.start("restored", 4)
+		cfg.Addrs = append(cfg.Addrs, restored.addr)
+		c := newClient(t, cfg)
+		if err := c.RefreshMembers(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		for _, n := range nodes {
+			n.stop()
+		}
+		cluster.set(restored)
+		if _, err := c.Node(t.Context(), "any"); err == nil {
+			t.Fatal("the client trusts a node that is not in its CA file")
+		}
+		writeBundle(t, cfg.CAFile, restored)
+		if _, err := c.Node(t.Context(), "any"); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestPublicAddrsNeedNoToken(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, nodes, cfg := threeNodes(t)
+		cfg.TokenSource = func(context.Context) (Bearer, error) { return Bearer{}, os.ErrNotExist }
+		if got, err := newClient(t, cfg).PublicAddrs(t.Context()); err != nil || len(got) != len(nodes) {
+			t.Errorf("got %q, %v", got, err)
 		}
 	})
 }

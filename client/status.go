@@ -181,14 +181,9 @@ func (c *Client) publicNodes(ctx context.Context, cl *call) ([]string, error) {
 		c.trips.sort(known)
 		return known, nil
 	}
-	l, err := c.Nodes(ctx)
+	known, err := c.findPublic(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("find the public listeners: %w", err)
-	}
-	for _, n := range l.Items {
-		if base, err := publicURL(n.Addrs.Public); err == nil && n.Status != lifecycle.Removed {
-			known = append(known, base)
-		}
 	}
 	if len(known) == 0 {
 		return nil, errors.New("no public listener is known: give Config.Public")
@@ -197,6 +192,31 @@ func (c *Client) publicNodes(ctx context.Context, cl *call) ([]string, error) {
 	c.public = slices.Clone(known)
 	c.mu.Unlock()
 	return known, nil
+}
+
+// PublicAddrs returns the base URLs of the public listeners that the client uses, the preferred one first.
+func (c *Client) PublicAddrs(ctx context.Context) ([]string, error) {
+	return c.publicNodes(ctx, &call{})
+}
+
+// findPublic returns the members' public listeners. Listing the nodes needs a credential, so it
+// falls back to the signed member list.
+func (c *Client) findPublic(ctx context.Context) (bases []string, err error) {
+	l, err := c.Nodes(ctx)
+	if err == nil {
+		for _, n := range l.Items {
+			if base, err := publicURL(n.Addrs.Public); err == nil && n.Status != lifecycle.Removed {
+				bases = append(bases, base)
+			}
+		}
+		return bases, nil
+	}
+	if _, down := errors.AsType[*Unavailable](err); !down && c.RefreshMembers(ctx) == nil {
+		if v, err := c.statusView(ctx, false); err == nil && len(v.members) > 0 {
+			return v.publicURLs("https"), nil
+		}
+	}
+	return nil, err
 }
 
 // dropLearnedPublic makes a root-only client ask for the public listeners again, because no member
