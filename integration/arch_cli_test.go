@@ -31,6 +31,7 @@ func cliArrows(t *testing.T) []forbidden {
 		rule("output", layered),
 		rule("cmdutil", layered, "output"),
 		rule("custody", layered, "cmdutil", "output"),
+		rule("crlupdate", layered, "cmdutil", "output"),
 		rule("operation", layered, "cmdutil", "output"),
 	}
 	dirs, err := filepath.Glob("../" + cliDir + "/*cmd")
@@ -39,7 +40,7 @@ func cliArrows(t *testing.T) []forbidden {
 	}
 	for _, dir := range dirs {
 		const why = "command packages are independent; move shared code to a lower layer"
-		rules = append(rules, rule(filepath.Base(dir), why, "custody", "operation", "cmdutil", "output"))
+		rules = append(rules, rule(filepath.Base(dir), why, "crlupdate", "custody", "operation", "cmdutil", "output"))
 	}
 	return rules
 }

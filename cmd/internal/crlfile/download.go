@@ -45,6 +45,9 @@ type Downloader struct {
 	LookupHost func(ctx context.Context, host string) ([]string, error)
 	// Cache may be nil. Otherwise, the caller must call its Save after each download.
 	Cache *Cache
+	// Direct is for the addresses of nodes. It uses no proxy, and treats HTTPS like HTTP, because a node's
+	// certificate need not contain its host name. Only its signature authenticates a CRL.
+	Direct bool
 
 	transport http.RoundTripper // replaces the network in tests
 }
@@ -128,7 +131,7 @@ func (d Downloader) server(r *Response, headerTimeout time.Duration) *server {
 
 // addresses returns the IP addresses of u's host, or one empty address if a proxy resolves it.
 func (d Downloader) addresses(ctx context.Context, u *url.URL) ([]string, error) {
-	if proxy, err := http.ProxyFromEnvironment(&http.Request{URL: u}); err != nil || proxy != nil {
+	if proxy, err := http.ProxyFromEnvironment(&http.Request{URL: u}); !d.Direct && (err != nil || proxy != nil) {
 		return []string{""}, nil //nolint:nilerr // the request reports an invalid proxy
 	}
 	addrs, err := d.LookupHost(ctx, u.Hostname())
@@ -147,12 +150,16 @@ func (d Downloader) client(ip string, headerTimeout time.Duration) *http.Client 
 	for _, root := range d.Roots {
 		roots.AddCert(root)
 	}
+	proxy := http.ProxyFromEnvironment
+	if d.Direct {
+		proxy = nil
+	}
 	dialer := &net.Dialer{Timeout: responseTimeout}
 	return &http.Client{
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		Transport: &http.Transport{
-			Proxy:                 http.ProxyFromEnvironment,
-			TLSClientConfig:       &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12},
+			Proxy:                 proxy,
+			TLSClientConfig:       &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12, InsecureSkipVerify: d.Direct}, //nolint:gosec // see Direct
 			TLSHandshakeTimeout:   responseTimeout,
 			ResponseHeaderTimeout: headerTimeout,
 			DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {

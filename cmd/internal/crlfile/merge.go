@@ -226,7 +226,7 @@ func allowsCA(chain []*x509.Certificate) bool {
 func (m *merger) claim(ca *x509.Certificate) (newest *list) {
 	var signed []*list
 	for _, l := range m.lists {
-		if !l.isFull() || !bytes.Equal(l.RawIssuer, ca.RawSubject) || l.CheckSignatureFrom(ca) != nil {
+		if !l.isSignedBy(ca) {
 			continue
 		}
 		l.claimed = true
@@ -291,6 +291,22 @@ func (m *merger) handleUnclaimed(l *list) {
 	default:
 		m.problemf("%s sent a CRL of %s without that CA's certificate", l.source, l.Issuer)
 	}
+}
+
+// Signer returns the certificate whose key has signed a full CRL, or nil.
+func Signer(crl *x509.RevocationList, certs []*x509.Certificate) *x509.Certificate {
+	l := &list{RevocationList: crl}
+	for _, ca := range certs {
+		if l.isSignedBy(ca) {
+			return ca
+		}
+	}
+	return nil
+}
+
+// isSignedBy reports whether l is a full CRL of ca.
+func (l *list) isSignedBy(ca *x509.Certificate) bool {
+	return l.isFull() && bytes.Equal(l.RawIssuer, ca.RawSubject) && l.CheckSignatureFrom(ca) == nil
 }
 
 // isFull reports whether l covers all certificates of its CA. A shard or a delta CRL has a critical

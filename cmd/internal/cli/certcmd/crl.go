@@ -6,21 +6,13 @@ import (
 	"context"
 	"crypto/x509"
 	"errors"
-	"fmt"
-	"io/fs"
-	"net"
-	"net/url"
-	"os"
-	"regexp"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/cmd/internal/cli/crlupdate"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
-	"github.com/chancery-project/chancery/cmd/internal/crlfile"
-	"github.com/chancery-project/chancery/fsm/osfile"
 	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -75,7 +67,7 @@ func runCRLFetch(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
-	urls, err := parseCRLURLs(s.StringSlice("url"))
+	urls, err := crlupdate.ParseURLs(s.StringSlice("url"))
 	if err != nil {
 		return err
 	}
@@ -93,30 +85,21 @@ func runCRLFetch(s *cmdutil.Session) error {
 	case out == "-":
 		return cmdutil.Usagef("--out must be a file, because its CRLs are compared with the downloaded ones")
 	}
-	// Without the lock, a slow run could overwrite the newer result of another.
-	switch lock, err := osfile.Lock(out + ".lock"); {
-	case errors.Is(err, errors.ErrUnsupported):
-	case errors.Is(err, osfile.ErrLocked):
-		return &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{Message: "another process is updating " + out, Retryable: true, Exit: cmdutil.ExitUnavailable}}
-	case err != nil:
-		return fmt.Errorf("lock %s: %w", out, err)
-	default:
-		defer lock.Close()
-	}
-	f := &crlFetcher{s: s, urls: urls, out: out, hook: words, mark: reloadMark(out + ".reload"),
-		warn: func(text string) { s.Notef("warning: %s", output.Sanitize(text)) }}
-	if err := f.read(); err != nil {
+	updater, err := crlupdate.Open(s)
+	if err != nil {
 		return err
 	}
-	f.downloader = crlfile.Downloader{Roots: roots, LookupHost: net.DefaultResolver.LookupHost, Cache: crlfile.OpenCache(out+".cache", f.installed)}
+	defer updater.Close()
+	f := &crlFetcher{Updater: updater, s: s, out: out, hook: words, mark: reloadMark(out + ".reload")}
+	f.URLs, f.Downloader.Roots, f.Write = urls, roots, f.write
 	if s.Bool("daemon") {
 		f.follow()
 		return nil
 	}
-	before := f.installed
-	update, err := f.install(f.downloader.Download(s.Ctx, urls))
-	if update.crls != nil {
-		err = cmp.Or(s.Print(crlFileView(update.crls, before, update.changed)), err)
+	before := f.CRLs
+	update, err := f.Merge(f.Downloader.Download(s.Ctx, urls))
+	if update.CRLs != nil {
+		err = cmp.Or(s.Print(crlFileView(update.CRLs, before, update.Changed)), err)
 	}
 	if failed := f.reload(); failed != nil {
 		return errors.Join(err, failed)
@@ -132,118 +115,22 @@ func readCRLRoots(s *cmdutil.Session) ([]*x509.Certificate, error) {
 	return userinput.Certificates(s.String("roots"), text)
 }
 
-func parseCRLURLs(texts []string) (urls []*url.URL, err error) {
-	for _, text := range texts {
-		u, err := url.Parse(text)
-		if err != nil || u.Hostname() == "" || u.Scheme != "http" && u.Scheme != "https" {
-			return nil, cmdutil.Usagef("--url must look like http://pki.example.com:7601/crl/ISSUER.pem, got %q", text)
-		}
-		urls = append(urls, u)
-	}
-	return urls, nil
-}
-
-// A crlFetcher maintains the --out file, whose lock the caller holds.
+// A crlFetcher updates the --out file and runs --exec.
 type crlFetcher struct {
-	s          *cmdutil.Session
-	urls       []*url.URL
-	out        string
-	hook       []string
-	mark       reloadMark
-	warn       func(string)
-	downloader crlfile.Downloader
-
-	text      []byte   // of the file
-	installed [][]byte // its CRLs
+	*crlupdate.Updater
+	s    *cmdutil.Session
+	out  string
+	hook []string
+	mark reloadMark
 }
 
-// A crlUpdate describes the file after a merge. It is zero if the merge failed.
-type crlUpdate struct {
-	crls    []*x509.RevocationList
-	changed bool
-}
-
-func (f *crlFetcher) read() (err error) {
-	if f.text, f.installed, err = readCRLFile(f.s, f.out); err != nil {
-		return &cmdutil.Error{Cause: err, ErrorInfo: cmdutil.ErrorInfo{Hint: "--out must be a file of CRLs; if it is damaged, delete it"}}
-	}
-	return nil
-}
-
-// install merges the downloaded CRLs into the file. It returns both an update and an error if a
-// required CRL is missing or expiring, or every download was incomplete.
-func (f *crlFetcher) install(responses []*crlfile.Response) (crlUpdate, error) {
-	defer func() {
-		if err := f.downloader.Cache.Save(responses, f.installed); err != nil {
-			f.warn("cannot save the cache, so the next run may download more: " + err.Error())
-		}
-	}()
-	result, err := f.merge(responses)
-	if err != nil {
-		return crlUpdate{}, err
-	}
-	text := result.PEM()
-	if len(text) == 0 { // some verifiers would take an empty file for "do not check"
-		return crlUpdate{}, cmdutil.CheckFailedf("no server sent a current CRL, so %s is unchanged", f.out)
-	}
-	update := crlUpdate{crls: result.CRLs, changed: !bytes.Equal(text, f.text)}
-	if update.changed {
-		if err := f.write(text, result.CRLs); err != nil {
-			return crlUpdate{}, err
-		}
-	}
-	if len(result.Problems) == 0 {
-		if !slices.ContainsFunc(responses, func(r *crlfile.Response) bool { return r.Err == nil }) {
-			return update, &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{Code: "unavailable", Message: "no download was complete, so " + f.out + " may lack a newer CRL", Retryable: true, Exit: cmdutil.ExitUnavailable}}
-		}
-		return update, nil
-	}
-	return update, &cmdutil.Error{Cause: cmdutil.CheckFailedf("%s: %s", f.out, strings.Join(result.Problems, "; ")),
-		ErrorInfo: cmdutil.ErrorInfo{Hint: cmp.Or(bundleHint(f.urls), "to find the cause, run as an admin: chancery status")}}
-}
-
-func (f *crlFetcher) merge(responses []*crlfile.Response) (*crlfile.Result, error) {
-	for _, r := range responses {
-		if r.Err != nil {
-			f.warn(r.Source + ": " + r.Err.Error())
-		}
-	}
-	if !slices.ContainsFunc(responses, func(r *crlfile.Response) bool { return len(r.CRLs) > 0 }) {
-		return nil, &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{Code: "unavailable", Message: "no server sent CRLs, so " + f.out + " is unchanged", Retryable: true, Exit: cmdutil.ExitUnavailable}}
-	}
-	result, err := crlfile.Merge(f.installed, responses, f.downloader.Roots, time.Now())
-	switch hint := bundleHint(f.urls); {
-	case errors.Is(err, userinput.ErrCRLVersion1):
-		return nil, cmdutil.CheckFailedf("%v", err)
-	case errors.Is(err, crlfile.ErrUnverified) && hint != "":
-		return nil, &cmdutil.Error{Cause: cmdutil.CheckFailedf("--url specifies a single CRL, which cannot be verified without its CA's certificate"),
-			ErrorInfo: cmdutil.ErrorInfo{Hint: hint}}
-	case errors.Is(err, crlfile.ErrUnverified):
-		return nil, &cmdutil.Error{Cause: cmdutil.CheckFailedf("%s: %v", f.s.String("roots"), err),
-			ErrorInfo: cmdutil.ErrorInfo{Hint: "export the issuer's roots: chancery issuer show ISSUER --roots FILE"}}
-	case err != nil:
-		return nil, fmt.Errorf("%s: %w", f.out, err)
-	}
-	for _, w := range result.Warnings {
-		f.warn(w)
-	}
-	return result, nil
-}
-
-func (f *crlFetcher) write(text []byte, crls []*x509.RevocationList) error {
+func (f *crlFetcher) write(text []byte) error {
 	if len(f.hook) > 0 {
 		if err := f.mark.set(); err != nil {
 			return err
 		}
 	}
-	if err := cmdutil.ReplaceFile(f.out, text, 0o644); err != nil {
-		return err
-	}
-	f.text, f.installed = text, nil
-	for _, l := range crls {
-		f.installed = append(f.installed, l.Raw)
-	}
-	return nil
+	return cmdutil.ReplaceFile(f.out, text, 0o644)
 }
 
 // reload runs --exec if it has not succeeded since the file changed.
@@ -254,36 +141,6 @@ func (f *crlFetcher) reload() error {
 	return f.mark.reload(f.s.Ctx, func(ctx context.Context) error {
 		return cmdutil.RunHook(ctx, f.hook, f.s.Duration("exec-timeout"), "CHANCERY_CRL_FILE="+f.out)
 	})
-}
-
-// singleCRLPath matches the path that certificates contain: /crl/ISSUER/KID.crl, or a shard of it.
-var singleCRLPath = regexp.MustCompile(`^(.*/crl/[^/]+)/[\w-]{43}(\.\d+)?\.crl$`)
-
-// bundleHint returns the remedy for a URL that was copied from a certificate, or "".
-func bundleHint(urls []*url.URL) string {
-	for _, u := range urls {
-		if m := singleCRLPath.FindStringSubmatch(u.Path); m != nil {
-			return "download all CRLs of the issuer: --url " + u.ResolveReference(&url.URL{Path: m[1] + ".pem"}).Redacted()
-		}
-	}
-	return ""
-}
-
-// readCRLFile returns a file's content and its CRLs. A missing or empty file has none.
-func readCRLFile(s *cmdutil.Session, name string) (text []byte, ders [][]byte, err error) {
-	if info, err := os.Stat(name); errors.Is(err, fs.ErrNotExist) || err == nil && info.Size() == 0 {
-		return nil, nil, nil
-	}
-	if text, err = s.ReadFile(name, crlfile.MaxFile); err != nil {
-		return nil, nil, err
-	}
-	if ders, err = userinput.CRLs(name, text); err != nil {
-		return nil, nil, err
-	}
-	if blocks, err := userinput.Blocks(name, text); err != nil || len(blocks) != len(ders) {
-		return nil, nil, fmt.Errorf("%s contains more than CRLs and will not be overwritten", name)
-	}
-	return text, ders, nil
 }
 
 func crlFileView(crls []*x509.RevocationList, installed [][]byte, changed bool) output.View {

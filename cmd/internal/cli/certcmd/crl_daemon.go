@@ -14,12 +14,12 @@ import (
 func (f *crlFetcher) follow() {
 	f.s.NoTimeout()
 	log := slog.New(slog.NewTextHandler(f.s.ErrOut, nil)).With("file", f.out)
-	f.warn = func(text string) { log.Warn(text) }
+	f.Warn = func(text string) { log.Warn(text) }
 	install := func(responses []*crlfile.Response) bool {
 		f.reread()
-		update, err := f.install(responses)
-		if update.changed {
-			log.Info("updated", "crls", len(update.crls))
+		update, err := f.Merge(responses)
+		if update.Changed {
+			log.Info("updated", "crls", len(update.CRLs))
 		}
 		if e, ok := errors.AsType[*cmdutil.Error](err); ok && e.Hint != "" {
 			log.Error("the CRLs are not current; will retry", "err", err, "hint", e.Hint)
@@ -29,25 +29,25 @@ func (f *crlFetcher) follow() {
 		if err := f.reload(); err != nil {
 			log.Error("the server has not loaded the CRLs; will retry", "err", err)
 		}
-		return update.changed
+		return update.Changed
 	}
 	// An explicit --timeout ends f.s.Ctx. It must limit each download, not the daemon.
-	crlfile.Follower{Downloader: &f.downloader, URLs: f.urls, Every: f.s.Duration("every"), Timeout: f.s.Timeout, Install: install}.Run(f.s.Context.Context)
+	crlfile.Follower{Downloader: &f.Downloader, URLs: f.URLs, Every: f.s.Duration("every"), Timeout: f.s.Timeout, Install: install}.Run(f.s.Context.Context)
 }
 
 // reread picks up new roots, and notices a deleted or altered --out, which the next merge then
 // restores. It does not adopt that file's CRLs, which could be older.
 func (f *crlFetcher) reread() {
-	if text, err := os.ReadFile(f.out); err != nil || !bytes.Equal(text, f.text) {
-		f.text = nil
+	if text, err := os.ReadFile(f.out); err != nil || !bytes.Equal(text, f.Text) {
+		f.Text = nil
 	}
 	if info, err := os.Stat(f.s.String("roots")); f.s.String("roots") == "-" || err == nil && !info.Mode().IsRegular() {
 		return // a pipe can be read only once
 	}
 	roots, err := readCRLRoots(f.s)
 	if err != nil {
-		f.warn("using the previous roots: " + err.Error())
+		f.Warn("using the previous roots: " + err.Error())
 		return
 	}
-	f.downloader.Roots = roots
+	f.Downloader.Roots = roots
 }
