@@ -67,6 +67,14 @@ func keepPosition(c *client.Client, p config.Context) error {
 	return ReplacePrivateFile(file, b, osfile.SyncNone) // it may be lost in a power failure
 }
 
+// SavePosition stores the position that the command has seen. Every command does that when it ends.
+// A service also calls it after a change, so that a lagging node cannot undo that after a crash.
+func (s *Session) SavePosition() {
+	if err := keepPosition(s.Conn, s.Profile); err != nil && s.Bool("verbose") {
+		s.Notef("chancery: %v", err)
+	}
+}
+
 // onRecovery warns that the cluster was recovered, and lets the command continue. A command that
 // has already received a response stops instead, so that it does not mix two histories, unless it
 // runs until it is stopped. The warning is printed in every output format, because it comes once.

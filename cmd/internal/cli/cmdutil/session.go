@@ -89,9 +89,7 @@ func (s *Session) close() {
 	if s.stopFollowing != nil {
 		s.stopFollowing()
 	}
-	if err := keepPosition(s.Conn, s.Profile); err != nil && s.Bool("verbose") {
-		s.Notef("chancery: %v", err)
-	}
+	s.SavePosition()
 	s.Conn.Close()
 }
 

@@ -3,6 +3,8 @@ package consumercmd
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -12,14 +14,16 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/client"
+	"github.com/chancery-project/chancery/client/config"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/fsm/osfile"
+	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
-// follower builds what `consumer run` and `consumer confirm` share: the consumer's name and
-// the key.
-func follower(s *cmdutil.Session) (*client.Follower, error) {
+// newFollower returns what `consumer run` and `consumer confirm` share. Its Key is empty without --key.
+func newFollower(s *cmdutil.Session) (*client.Follower, error) {
 	c, err := s.Client()
 	if err != nil {
 		return nil, err
@@ -30,22 +34,82 @@ func follower(s *cmdutil.Session) (*client.Follower, error) {
 			return runAlgorithmTest(ctx, s.String("test-exec"), test, item)
 		}
 	}
-	if f.Key == "" {
-		x, err := c.Consumer(s.Ctx, f.Consumer)
-		if err != nil {
-			return nil, err
-		}
-		if len(x.Keys) != 1 {
-			return nil, cmdutil.Usagef("%s trusts %d keys: run this command once per key, with --key", f.Consumer, len(x.Keys))
-		}
-		f.Key = x.Keys[0].Key
-	}
 	if f.Instance == "" {
 		if f.Instance, err = os.Hostname(); err != nil {
 			return nil, cmdutil.Usagef("cannot determine the host name: specify --instance")
 		}
 	}
 	return f, nil
+}
+
+// onlyKey returns the key that a consumer is registered for.
+func onlyKey(ctx context.Context, f *client.Follower) (string, error) {
+	x, err := f.Client.Consumer(ctx, f.Consumer)
+	if err != nil {
+		return "", err
+	}
+	if len(x.Keys) != 1 {
+		return "", cmdutil.Usagef("%s trusts %d keys: run this command once per key, with --key", f.Consumer, len(x.Keys))
+	}
+	return x.Keys[0].Key, nil
+}
+
+func isUsageError(err error) bool {
+	return err != nil && cmdutil.DescribeError(err).Exit == cmdutil.ExitUsage
+}
+
+// findKey sets the key if --key is omitted. The lookup needs the token, so the key is cached for
+// a run without one.
+func findKey(ctx context.Context, f *client.Follower, out string) error {
+	cache := keyCacheFile(f.Consumer, out)
+	cached, _ := os.ReadFile(cache) // empty before the first run
+	if f.Key == "" {
+		var err error
+		switch f.Key, err = onlyKey(ctx, f); {
+		case isUsageError(err):
+			return err
+		case err != nil && len(cached) == 0:
+			return fmt.Errorf("find the key of %s (pass --key to install without a token): %w", f.Consumer, err)
+		case err != nil:
+			f.Key = string(cached)
+			f.Log.Warn("cannot look up the consumer's key; using that of the last run", "key", f.Key, "err", err)
+		}
+	}
+	if cache != "" && f.Key != string(cached) {
+		if err := cmdutil.ReplacePrivateFile(cache, []byte(f.Key), osfile.SyncIfSupported); err != nil {
+			f.Log.Warn("cannot cache the key's name; a run without a token will need --key", "err", err)
+		}
+	}
+	return nil
+}
+
+// keyCacheFile returns "" if there is no configuration directory.
+func keyCacheFile(consumer, out string) string {
+	dir, errDir := config.Dir()
+	out, errOut := filepath.Abs(out)
+	if errDir != nil || errOut != nil {
+		return ""
+	}
+	sum := sha256.Sum256([]byte(consumer + "\n" + out))
+	return filepath.Join(dir, fmt.Sprintf("consumer-key-%x", sum[:8]))
+}
+
+// deferTokenErrors lets the client start without a usable token file, which only reporting needs.
+func deferTokenErrors(s *cmdutil.Session) {
+	name := s.Profile.TokenFile
+	if info, err := os.Stat(name); name == "" || s.TokenSource != nil || err == nil && !info.Mode().IsRegular() {
+		return // a pipe can be read only once
+	}
+	s.TokenSource = func(context.Context) (bearer client.Bearer, err error) {
+		text, err := readRegularFile(name, userinput.MaxCredentialFile)
+		if err == nil {
+			bearer.Token, err = userinput.Token(name, text)
+		}
+		if err != nil {
+			return bearer, fmt.Errorf("read the token: %w", err)
+		}
+		return bearer, nil
+	}
 }
 
 func newCmdConsumerConfirm() *cmdutil.Command {
@@ -67,9 +131,14 @@ func confirmConsumer(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
-	f, err := follower(s)
+	f, err := newFollower(s)
 	if err != nil {
 		return err
+	}
+	if f.Key == "" {
+		if f.Key, err = onlyKey(s.Ctx, f); err != nil {
+			return err
+		}
 	}
 	done, err := f.Confirm(s.Ctx, jwks)
 	if err != nil {
@@ -96,72 +165,167 @@ func confirmedView(c *wire.Confirmed) output.View {
 // maxKeySetFile is the size of the largest JWK Set that is read.
 const maxKeySetFile = 1 << 20
 
+// Values of --format.
+const (
+	formatJWKS = "jwks"
+	formatSSH  = "ssh"
+	formatCRL  = "crl"
+	formatPEM  = "pem"
+)
+
 func newCmdConsumerRun() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:    "run",
 		Args:    "NAME",
-		Summary: "keep a local file of trusted public keys up to date",
+		Summary: "keep a verifier's keys and revocation lists up to date",
 		Description: `
-			When the public keys change, the command replaces the file atomically and runs the
-			--exec command. It then tells the cluster that this verifier has the new keys.
+			The command replaces the verifier's files when keys or revocations change, and repairs them
+			if another process changes them. It runs the --exec command at its start and after each
+			update, and then reports to the cluster what the verifier has loaded. Only reporting needs
+			the token. The token and CA files can be replaced without a restart.
+
+			The jwks format is a JSON Web Key Set. The pem format lists public keys, the active one
+			first, and requires a key with shared custody. The ssh format writes the files for sshd's
+			TrustedUserCAKeys and RevokedKeys. The crl format writes the CRLs of a CA and its parents,
+			like 'chancery crl fetch'. Pass the verifier's own trust store as --roots; the command
+			never changes it.
+
+			With --once, the exit code is 5 if --roots contains a revoked root, a required CRL is
+			missing or about to expire, or a probe is inconclusive or shows that something revoked is
+			accepted.
 
 			Before 'chancery key rotate --alg' publishes a new algorithm, the --test-exec command must
 			verify test signatures with your verifier's library. It runs once for each signature, and
 			exits with 0 only if that is valid. The directory CHANCERY_TEST has the files jwks and token
 			for JWTs, and key.pem, message and signature for artifacts.`,
-		Examples: []string{"chancery consumer run eu --out web.jwks"},
+		Examples: []string{
+			"chancery consumer run eu --out web.jwks",
+			"chancery consumer run edge --format crl --roots root.pem --out crls.pem --exec 'systemctl reload nginx'",
+			"chancery consumer run servers --format ssh --out ca.pub --probe ssh://127.0.0.1:22",
+			"chancery consumer run api --probe https://api.example.com/me",
+		},
 		Flags: slices.Concat([]cmdutil.Flag{
-			cmdutil.OutputFile("out", "write the public keys to `FILE`").Required(),
-			cmdutil.Enum("format", "write the public keys in `FORMAT`", "jwks", "ssh").Default("jwks"),
+			cmdutil.OutputFile("out", "write the public keys or CRLs to `FILE`; required without a probe"),
+			cmdutil.Enum("format", "write --out in `FORMAT`", formatJWKS, formatSSH, formatCRL, formatPEM).Default(formatJWKS),
 			cmdutil.OutputFile("revoked-out", "write the SSH key revocation list (KRL) to `FILE`; use with --format=ssh").
 				DefaultText("the --out path plus .krl"),
-			cmdutil.String("exec", "run the shell `COMMAND` after each update, with the file's path in CHANCERY_JWKS").AllowEmpty(),
+			cmdutil.InputFile("roots", "verify the CRLs with the root certificates in `FILE`; required with --format=crl"),
+			cmdutil.StringSlice("url", "download CRLs from `URL`; use with --format=crl").DefaultText("the key's CRLs on each public address"),
+			cmdutil.String("exec", "run the shell `COMMAND` after each update, with the file's path in CHANCERY_JWKS or CHANCERY_CRL_FILE").AllowEmpty(),
 			cmdutil.Duration("exec-timeout", "stop the --exec command after `DURATION`", 30*time.Second),
 			cmdutil.Duration("every", "check for changes every `DURATION`", 10*time.Second),
 			cmdutil.Bool("once", "update once and exit"),
-		}, instanceFlags()),
+		}, probeFlags(), instanceFlags()),
 		Complete: []cmdutil.Completer{consumerNames},
 		Run:      runConsumer,
 	}
 }
 
-// runConsumer retries after everything that can pass: unreachable nodes, a failed reload, an
-// expired token whose file is replaced later.
-func runConsumer(s *cmdutil.Session) error {
-	if s.Duration("every") <= 0 || s.Duration("exec-timeout") <= 0 {
+func checkRunFlags(s *cmdutil.Session, probes bool) error {
+	out, format := s.String("out"), s.String("format")
+	for _, flag := range []string{"format", "exec", "test-exec", "revoked-out"} {
+		if out == "" && s.IsSet(flag) && s.String(flag) != "" {
+			return cmdutil.Usagef("--%s requires --out", flag)
+		}
+	}
+	switch {
+	case s.Duration("every") <= 0 || s.Duration("exec-timeout") <= 0:
 		return cmdutil.Usagef("--every and --exec-timeout must be positive")
+	case out == "" && !probes:
+		return cmdutil.Usagef("consumer run requires --out, --probe or --probe-exec")
+	case out == "-" || s.String("roots") == "-":
+		return cmdutil.Usagef("--out and --roots must be the files that the verifier reads")
+	case format != formatCRL && (s.IsSet("roots") || s.IsSet("url")):
+		return cmdutil.Usagef("--roots and --url require --format=crl")
+	case format == formatCRL && !s.IsSet("roots"):
+		return cmdutil.Usagef("--format=crl requires --roots: pass the root certificates that the verifier trusts")
+	case format == formatCRL && s.IsSet("test-exec"):
+		return cmdutil.Usagef("--test-exec cannot be used with --format=crl")
+	case format == formatCRL && isSamePath(out, s.String("roots")):
+		return cmdutil.Usagef("--out and --roots must be different files")
+	case format == formatSSH && isSamePath(out, s.String("revoked-out")):
+		return cmdutil.Usagef("--out and --revoked-out must be different files")
+	case format == formatJWKS && s.IsSet("revoked-out"): // released versions accept this
+		s.Notef("warning: --revoked-out is ignored without --format=ssh")
+	case format != formatSSH && s.IsSet("revoked-out"):
+		return cmdutil.Usagef("--revoked-out requires --format=ssh")
 	}
-	out := s.String("out")
-	if err := s.ProtectKeys(out, s.String("revoked-out")); err != nil {
-		return err
-	}
-	f, err := follower(s)
+	return s.ProtectKeys(out, s.String("revoked-out"))
+}
+
+func isSamePath(a, b string) bool {
+	return filepath.Clean(a) == filepath.Clean(b) || cmdutil.SameFile(a, b)
+}
+
+func runConsumer(s *cmdutil.Session) error {
+	prober, err := newProber(s)
 	if err != nil {
 		return err
 	}
-	f.Every = s.Duration("every")
-	f.Install = func(ctx context.Context, _ *client.KeySet, jwks []byte) error { return installKeys(s, ctx, out, jwks) }
-	f.Loaded = func() ([]byte, error) { return s.ReadFile(out, maxKeySetFile) }
-	var files *sshdFiles
-	if s.String("format") == "ssh" {
-		files = &sshdFiles{s: s, log: f.Log, client: f.Client, key: f.Key, keys: out, revoked: cmp.Or(s.String("revoked-out"), out+".krl")}
-		f.Install, f.Loaded = files.install, files.loaded
+	if err := checkRunFlags(s, prober != nil); err != nil {
+		return err
+	}
+	if !s.Bool("once") || prober != nil { // a probe limits its own time
+		s.NoTimeout()
+	}
+	deferTokenErrors(s)
+	f, err := newFollower(s)
+	if err != nil {
+		return err
+	}
+	a := newAgent(f, s.String("out"), reloadCommand(s), s.Duration("every"))
+	a.savePosition, a.reporter.token = s.SavePosition, s.TokenSource
+	if prober != nil {
+		a.reporter.probes = &probeSchedule{prober: prober}
+	}
+	switch format := s.String("format"); {
+	case s.String("out") == "":
+	case format == formatCRL:
+		crls, err := openCRLFiles(s, f, a.files)
+		if err != nil {
+			return err
+		}
+		defer crls.updater.Close()
+		a.lists = crls
+	case format == formatSSH:
+		sshd := &sshdFiles{follower: f, files: a.files, revoked: cmp.Or(s.String("revoked-out"), s.String("out")+".krl")}
+		a.encode, a.lists = sshd.encode, sshd
+	case format == formatPEM:
+		a.encode = (&pemFile{follower: f}).encode
+	default:
+		a.encode = encodeJWKS
+	}
+	if err := findKey(s.Ctx, f, s.String("out")); err != nil {
+		return err
 	}
 	if !s.Bool("once") {
-		s.NoTimeout()
 		if err := s.FollowMembers(); err != nil {
 			return err
 		}
-		if files != nil {
-			go files.follow(s.Ctx, f.Every)
+		return a.run(s.Ctx)
+	}
+	result, err := a.runOnce(s.Ctx)
+	if result != nil {
+		err = errors.Join(s.Print(result.view()), err)
+	}
+	return err
+}
+
+// reloadCommand returns nil without --exec.
+func reloadCommand(s *cmdutil.Session) func(context.Context) error {
+	line, env := s.String("exec"), "CHANCERY_JWKS="
+	if line == "" {
+		return nil
+	}
+	if s.String("format") == formatCRL {
+		env = "CHANCERY_CRL_FILE="
+	}
+	return func(ctx context.Context) error {
+		if err := cmdutil.RunHook(ctx, []string{"sh", "-c", line}, s.Duration("exec-timeout"), env+s.String("out")); err != nil {
+			return fmt.Errorf("%q: %w", line, err)
 		}
-		return f.Run(s.Ctx)
+		return nil
 	}
-	done, err := f.Step(s.Ctx)
-	if err != nil {
-		return err
-	}
-	return s.Print(confirmedView(done))
 }
 
 // testTimeout limits one run of --test-exec. All 16 must end before the challenge expires.
@@ -181,21 +345,6 @@ func runAlgorithmTest(ctx context.Context, line string, test *wire.AlgorithmTest
 		}
 	}
 	return cmdutil.RunHookOf(ctx, "--test-exec", []string{"sh", "-c", line}, testTimeout, "CHANCERY_TEST="+dir)
-}
-
-// installKeys replaces the key file and makes the server load it.
-func installKeys(s *cmdutil.Session, ctx context.Context, file string, jwks []byte) error {
-	if err := cmdutil.ReplacePublicFile(file, jwks); err != nil {
-		return err
-	}
-	line := s.String("exec")
-	if line == "" {
-		return nil
-	}
-	if err := cmdutil.RunHook(ctx, []string{"sh", "-c", line}, s.Duration("exec-timeout"), "CHANCERY_JWKS="+file); err != nil {
-		return fmt.Errorf("%q: %w", line, err)
-	}
-	return nil
 }
 
 func instanceFlags() []cmdutil.Flag {

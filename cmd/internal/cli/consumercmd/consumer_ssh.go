@@ -6,10 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"log/slog"
 	"math/rand/v2"
 	"os"
-	"sync"
+	"slices"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/crypto/ssh"
@@ -20,134 +20,121 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
-// sshdFiles keeps the two files that sshd reads at each login. Without the revocation list
-// sshd lets nobody in, so that file comes first.
+// sshdFiles maintains the two files that sshd reads at each login: TrustedUserCAKeys and RevokedKeys.
 type sshdFiles struct {
-	s       *cmdutil.Session
-	client  *client.Client
-	key     string
-	keys    string // TrustedUserCAKeys
-	revoked string // RevokedKeys
-	log     *slog.Logger
+	follower *client.Follower
+	files    *installer
+	revoked  string // path of the KRL
 
-	mu sync.Mutex // serializes updates of the revocation list
+	fetched atomic.Bool // a KRL has been received
 
-	polls int // since follow could last wait for a change
-
-	text, jwks []byte // what was written into keys, and the trust set that it was made of
+	current   []byte // the last KRL received
+	installed []byte // that KRL after merging
+	polls     int    // since follow could last wait for a change
 }
 
-// install replaces both files, and has the first one loaded.
-func (f *sshdFiles) install(ctx context.Context, set *client.KeySet, jwks []byte) error {
-	if err := f.keepRevoked(ctx); err != nil {
-		return err
+// encode returns TrustedUserCAKeys. sshd rejects all logins without the KRL, so a first installation
+// waits for that. An existing file is always replaced, because it may contain a revoked CA.
+func (f *sshdFiles) encode(_ context.Context, set *client.KeySet, _ []byte) (text []byte, err error) {
+	if _, err := os.Stat(f.files.out); err != nil && !f.fetched.Load() {
+		return nil, errors.New("the revocation list is not installed yet")
 	}
-	var text []byte
+	text = []byte{}
 	for _, kid := range set.KIDs() {
 		key, err := ssh.NewPublicKey(set.PublicKey(kid))
 		if err != nil {
-			return fmt.Errorf("encode key %s for OpenSSH: %w", kid, err)
+			return nil, fmt.Errorf("encode key %s for OpenSSH: %w", kid, err)
 		}
-		text = append(append(text, bytes.TrimSuffix(ssh.MarshalAuthorizedKey(key), []byte("\n"))...), " "+f.key+" "+kid+"\n"...)
+		text = fmt.Appendf(text, "%s %s %s\n", bytes.TrimSpace(ssh.MarshalAuthorizedKey(key)), f.follower.Key, kid)
 	}
-	if err := installKeys(f.s, ctx, f.keys, text); err != nil {
-		return err
-	}
-	f.text, f.jwks = text, jwks
-	return nil
+	return text, nil
 }
 
-// loaded is the trust set that the file stands for.
-func (f *sshdFiles) loaded() ([]byte, error) {
-	text, err := f.s.ReadFile(f.keys, maxKeySetFile)
-	if err != nil {
-		return nil, err
-	}
-	if !bytes.Equal(text, f.text) {
-		return nil, errors.New("another process has modified the file")
-	}
-	return f.jwks, nil
-}
-
-// keepRevoked replaces the revocation list if the cluster has another one.
-func (f *sshdFiles) keepRevoked(ctx context.Context) error {
+func (f *sshdFiles) update(ctx context.Context) error {
 	list, err := f.fetchRevoked(ctx)
 	if err != nil {
 		return err
 	}
-	return f.writeRevoked(list)
+	return f.installRevoked(ctx, list)
 }
 
+// fetchRevoked uses the token only if no public listener serves the KRL, as with tls.plain_public.
 func (f *sshdFiles) fetchRevoked(ctx context.Context) ([]byte, error) {
-	list, err := f.client.Export(ctx, f.key, client.Query(wire.QueryFormat, "krl"))
-	if err != nil {
-		return nil, fmt.Errorf("fetch the revocation list: %w", err)
+	list, err := f.follower.Client.WaitForKRL(ctx, f.follower.Key, nil, 0)
+	if err == nil {
+		return list, nil
+	}
+	list, errAPI := f.follower.Client.Export(ctx, f.follower.Key, client.Query(wire.QueryFormat, "krl"))
+	if errAPI != nil {
+		return nil, errors.Join(err, fmt.Errorf("fetch it from the API: %w", errAPI))
 	}
 	return list, nil
 }
 
-// writeRevoked stores a revocation list. If the file has a later version, which happens after
-// a response from a lagging node, it keeps the entries of both. Ignoring the response instead
-// would block new revocations if the cluster's versions had started over.
-func (f *sshdFiles) writeRevoked(list []byte) error {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	old, err := os.ReadFile(f.revoked)
+// installRevoked installs a KRL. If a later version is installed, which happens after a response
+// from a lagging node, it keeps the entries of both. Ignoring the response instead would block new
+// revocations if the cluster's versions had started over.
+func (f *sshdFiles) installRevoked(ctx context.Context, list []byte) error {
+	if bytes.Equal(list, f.current) {
+		return nil
+	}
+	file, err := os.ReadFile(f.revoked)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("read the revocation list: %w", err)
 	}
-	fetched, errFetched := krl.Parse(list)
-	stored, errStored := krl.Parse(old)
-	if errFetched == nil && errStored == nil && stored.Comment == fetched.Comment && stored.Version > fetched.Version {
-		f.log.Warn("the cluster's revocation list is older than the file; keeping the entries of both",
-			"file", f.revoked, "file_version", stored.Version, "cluster_version", fetched.Version,
-			"hint", "if the cluster was replaced, overwrite the file with the new cluster's list")
-		stored.Merge(fetched)
-		list = stored.Marshal()
+	text := list
+	var version *uint64 // unknown for a list of a later release
+	if fetched, err := krl.Parse(list); err == nil {
+		version = new(fetched.Version) // only the cluster's own version shows which revocations it covers
+		for _, old := range slices.CompactFunc([][]byte{f.installed, file}, bytes.Equal) {
+			if stored, err := krl.Parse(old); err == nil && stored.Comment == fetched.Comment && stored.Version > *version {
+				f.follower.Log.Warn("the cluster's revocation list is older than the file; keeping the entries of both",
+					"file", f.revoked, "file_version", stored.Version, "cluster_version", *version,
+					"hint", "if the cluster was replaced, delete the file and restart this command")
+				stored.Merge(fetched)
+				fetched, text = stored, stored.Marshal()
+			}
+		}
 	}
-	if bytes.Equal(old, list) {
-		return nil
-	}
-	return cmdutil.ReplacePublicFile(f.revoked, list)
+	f.current, f.installed = list, text
+	defer f.fetched.Store(true)
+	return f.files.update(ctx, func(c *contents) {
+		f.files.stage(f.revoked, text, cmdutil.ReplacePublicFile)
+		if c.krlVersion, c.lists = version, ""; version != nil {
+			c.lists = fmt.Sprint(*version)
+		}
+	})
 }
 
 // follow installs new revocations until ctx ends. While no node responds, the last list stays.
 func (f *sshdFiles) follow(ctx context.Context, every time.Duration) {
-	var current []byte
 	for ctx.Err() == nil {
 		// Each change downloads the whole list, so combine the revocations of one second.
 		earliest := time.Now().Add(min(every, time.Second))
-		list, err := f.nextRevoked(ctx, current, every-rand.N(every/8+1))
+		list, err := f.nextRevoked(ctx, jitter(every))
 		if err == nil {
-			if err = f.writeRevoked(list); err == nil {
-				current = list
-			} else {
-				earliest = time.Now().Add(min(every, krlRetryDelay))
+			if err = f.installRevoked(ctx, list); !bytes.Equal(list, f.current) {
+				earliest = time.Now().Add(min(every, retryDelay))
 			}
 		}
-		if err != nil && ctx.Err() == nil {
-			f.log.Warn("cannot update the revocation list; will retry", "key", f.key, "err", err)
-		}
+		warn(ctx, f.follower, "cannot update the revocation list; will retry", err)
 		sleepUntil(ctx, earliest)
 	}
 }
 
-// krlRetryDelay keeps an outage from costing a whole polling interval.
-const krlRetryDelay = 30 * time.Second
-
 // nextRevoked returns the revocation list when it changes, or after the interval.
-func (f *sshdFiles) nextRevoked(ctx context.Context, current []byte, interval time.Duration) ([]byte, error) {
+func (f *sshdFiles) nextRevoked(ctx context.Context, interval time.Duration) ([]byte, error) {
 	poll := time.Now().Add(interval)
 	// An older node responds to each attempt with the whole list, so retry less often.
 	if f.polls < 3 || f.polls%6 == 0 {
-		list, err := f.client.WaitForKRL(ctx, f.key, current, interval)
+		list, err := f.follower.Client.WaitForKRL(ctx, f.follower.Key, f.current, interval)
 		if err == nil {
 			f.polls = 0
 			return list, nil
 		}
-		f.log.Debug("polling for the revocation list instead", "err", err)
+		f.follower.Log.Debug("polling for the revocation list instead", "err", err)
 	}
-	if soon := time.Now().Add(krlRetryDelay - rand.N(krlRetryDelay/2)); f.polls < 3 && soon.Before(poll) {
+	if soon := time.Now().Add(retryDelay - rand.N(retryDelay/2)); f.polls < 3 && soon.Before(poll) {
 		poll = soon
 	}
 	f.polls++
@@ -157,11 +144,4 @@ func (f *sshdFiles) nextRevoked(ctx context.Context, current []byte, interval ti
 		f.polls = 0 // the cluster is unavailable, which says nothing about its release
 	}
 	return list, err
-}
-
-func sleepUntil(ctx context.Context, t time.Time) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(time.Until(t)):
-	}
 }

@@ -16,7 +16,8 @@ import (
 )
 
 func TestOlderKRLRemovesNoEntry(t *testing.T) {
-	f := &sshdFiles{revoked: filepath.Join(t.TempDir(), "krl"), log: slog.New(slog.DiscardHandler)}
+	log := slog.New(slog.DiscardHandler)
+	f := &sshdFiles{revoked: filepath.Join(t.TempDir(), "krl"), follower: &client.Follower{Log: log}, files: newInstaller("ca", nil, log)}
 	list := func(key string, version uint64, serials ...uint64) []byte {
 		return (&krl.List{Version: version, Comment: key, CAs: []krl.Certificates{{CA: []byte("ca"), Serials: serials}}}).Marshal()
 	}
@@ -30,11 +31,14 @@ func TestOlderKRLRemovesNoEntry(t *testing.T) {
 		{"newer", list("a", 10, 2), list("a", 10, 2)},
 		{"another key", list("b", 1, 4), list("b", 1, 4)},
 	} {
-		if err := f.writeRevoked(step.fetched); err != nil {
+		if err := f.installRevoked(t.Context(), step.fetched); err != nil {
 			t.Fatal(err)
 		}
 		if got, err := os.ReadFile(f.revoked); err != nil || !bytes.Equal(got, step.want) {
 			t.Fatalf("%s: got %x, %v; want %x", step.name, got, err, step.want)
+		}
+		if fetched, err := krl.Parse(step.fetched); err != nil || *f.files.contents.krlVersion != fetched.Version {
+			t.Errorf("%s: reports version %d, not the fetched one", step.name, *f.files.contents.krlVersion)
 		}
 	}
 }
@@ -48,12 +52,12 @@ func TestKRLIsRetriedDuringOutage(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer c.Close()
-		f := &sshdFiles{client: c, key: "ssh", log: slog.New(slog.DiscardHandler)}
+		f := &sshdFiles{follower: &client.Follower{Client: c, Key: "ssh", Log: slog.New(slog.DiscardHandler)}}
 		for range 10 {
 			start := time.Now()
-			_, err := f.nextRevoked(t.Context(), nil, time.Hour)
-			if took := time.Since(start); err == nil || took < krlRetryDelay/2 || took > 2*krlRetryDelay {
-				t.Fatalf("got %v after %v, want an error after about %v", err, took, krlRetryDelay)
+			_, err := f.nextRevoked(t.Context(), time.Hour)
+			if took := time.Since(start); err == nil || took < retryDelay/2 || took > 2*retryDelay {
+				t.Fatalf("got %v after %v, want an error after about %v", err, took, retryDelay)
 			}
 		}
 	})

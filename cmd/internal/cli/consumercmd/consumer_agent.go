@@ -1,0 +1,154 @@
+package consumercmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"github.com/chancery-project/chancery/client"
+	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+// retryDelay keeps one failure from costing a long polling interval.
+const retryDelay = 30 * time.Second
+
+// An agent implements consumer run. It installs in other goroutines than it reports, so that neither
+// the token nor a slow probe can delay a revocation.
+type agent struct {
+	follower     *client.Follower // has the client, the names and the logger; it is never run
+	every        time.Duration
+	files        *installer
+	reporter     *reporter
+	savePosition func()
+
+	// encode returns --out for a trust set. It is nil unless that file has public keys. With an error,
+	// it may still return a text, which is installed but not reported.
+	encode func(ctx context.Context, set *client.KeySet, jwks []byte) ([]byte, error)
+	lists  revocationLists // nil if the format has none
+}
+
+// revocationLists installs a KRL or CRLs.
+type revocationLists interface {
+	update(ctx context.Context) error
+	// follow logs errors, and returns when ctx ends.
+	follow(ctx context.Context, every time.Duration)
+}
+
+func newAgent(f *client.Follower, out string, reload func(context.Context) error, every time.Duration) *agent {
+	files := newInstaller(out, reload, f.Log)
+	return &agent{follower: f, every: every, files: files, reporter: &reporter{follower: f, files: files, every: every}, savePosition: func() {}}
+}
+
+func encodeJWKS(_ context.Context, _ *client.KeySet, jwks []byte) ([]byte, error) { return jwks, nil }
+
+// runOnce reports even if a part of the update has failed, as long as it knows what is loaded.
+func (a *agent) runOnce(ctx context.Context) (*outcome, error) {
+	var errLists, errKeys error
+	if a.lists != nil {
+		errLists = a.lists.update(ctx)
+	}
+	if a.encode != nil {
+		_, claims, err := a.follower.Client.TrustSet(ctx, a.follower.Key)
+		if err != nil {
+			return nil, fmt.Errorf("fetch the trust set: %w", err)
+		}
+		errKeys = a.useTrustSet(ctx, claims)
+	}
+	errInstall := errors.Join(errLists, errKeys)
+	result, err := a.reporter.step(ctx)
+	if result == nil {
+		if errInstall == nil && err != nil && a.files.out != "" {
+			err = fmt.Errorf("%s is up to date, but the report failed: %w", a.files.out, err)
+		}
+		return nil, cmp.Or(errors.Join(errInstall, err), errNotInstalled)
+	}
+	return result, errors.Join(result.check(), errInstall)
+}
+
+// run returns when ctx ends, or with a usage error that only the cluster's response reveals.
+func (a *agent) run(ctx context.Context) (err error) {
+	ctx, stop := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer stop()
+	if a.lists != nil {
+		if a.encode != nil { // the KRL comes first
+			warn(ctx, a.follower, "cannot update the revocation list; will retry", a.lists.update(ctx))
+		}
+		running.Go(func() { a.lists.follow(ctx, a.every) })
+	}
+	running.Go(func() { a.reporter.run(ctx) })
+	running.Go(func() {
+		for sleepUntil(ctx, time.Now().Add(min(a.every, retryDelay))) {
+			warn(ctx, a.follower, "the verifier has not loaded its files; will retry", a.files.repair(ctx))
+		}
+	})
+	var digest string
+	a.follower.Client.WatchTrustSet(ctx, a.follower.Key, a.every, func(claims *wire.TrustSetClaims, failed error) {
+		if failed == nil {
+			failed = a.useTrustSet(ctx, claims)
+		}
+		if isUsageError(failed) {
+			err = failed
+			stop()
+		}
+		warn(ctx, a.follower, "cannot update the trust set; will retry", failed)
+		if claims != nil && claims.Digest != digest {
+			digest = claims.Digest
+			a.savePosition()
+			sleepUntil(ctx, time.Now().Add(a.reporter.quietPeriod()))
+		}
+	})
+	return err
+}
+
+// useTrustSet installs a trust set. If the format has no public keys, it only wakes the reporter.
+func (a *agent) useTrustSet(ctx context.Context, claims *wire.TrustSetClaims) error {
+	var text []byte
+	var errEncode error
+	if a.encode != nil {
+		set, err := client.ParseKeySet(claims.JWKS)
+		if err != nil {
+			return err
+		}
+		text, errEncode = a.encode(ctx, set, claims.JWKS)
+	}
+	return errors.Join(errEncode, a.files.update(ctx, func(c *contents) {
+		c.trustSet = trustSetID{claims.Digest, claims.NextAlgorithmOf, claims.Position.Epoch}
+		if text != nil {
+			a.files.stage(a.files.out, text, cmdutil.ReplacePublicFile)
+		}
+		if c.jwks = nil; text != nil && errEncode == nil {
+			c.jwks = claims.JWKS
+		}
+	}))
+}
+
+// warn logs err unless it is nil or the command is stopping.
+func warn(ctx context.Context, f *client.Follower, message string, err error) {
+	if err == nil || ctx.Err() != nil {
+		return
+	}
+	args := []any{"consumer", f.Consumer, "key", f.Key, "err", err}
+	if hint := cmdutil.DescribeError(err).Hint; hint != "" {
+		args = append(args, "hint", hint)
+	}
+	f.Log.Warn(message, args...)
+}
+
+// jitter shortens an interval at random, so that a fleet does not act in step.
+func jitter(d time.Duration) time.Duration { return d - rand.N(d/8+1) }
+
+// sleepUntil reports whether ctx is still active.
+func sleepUntil(ctx context.Context, t time.Time) bool {
+	select {
+	case <-ctx.Done():
+	case <-time.After(time.Until(t)):
+	}
+	return ctx.Err() == nil
+}

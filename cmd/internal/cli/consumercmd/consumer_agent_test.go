@@ -1,0 +1,329 @@
+package consumercmd
+
+import (
+	"bytes"
+	"context"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/big"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/chancery-project/chancery/client"
+	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/cmd/internal/cli/crlupdate"
+	"github.com/chancery-project/chancery/fsm/fsmtest/memnet"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+const emptyJWKS = `{"keys":[]}`
+
+// A testAgent is an agent with a fake API, verifier and prober. It runs under synctest.
+type testAgent struct {
+	*agent
+	t *testing.T
+
+	mu        sync.Mutex // guards the rest
+	reports   []wire.ConfirmTrustSet
+	expect    int
+	released  bool // the node rejects new fields
+	reloadErr error
+	samples   wire.Samples
+	result    wire.ProbeReport
+	probeTime time.Duration
+	probes    int
+	log       bytes.Buffer
+}
+
+func newTestAgent(t *testing.T) *testAgent {
+	a := &testAgent{t: t, expect: 1}
+	api := &httptest.Server{Listener: memnet.Listen(), Config: &http.Server{Handler: a}}
+	api.Start()
+	t.Cleanup(api.Close)
+	c, err := client.New(client.Config{Addrs: []string{api.URL}, Dial: memnet.Dial})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(c.Close)
+	f := &client.Follower{Client: c, Consumer: "edge", Key: "k", Instance: "h1", Log: slog.New(slog.NewTextHandler(a, nil))}
+	a.agent = newAgent(f, filepath.Join(t.TempDir(), "out"), func(context.Context) (err error) {
+		a.locked(func() { err = a.reloadErr })
+		return err
+	}, 10*time.Second)
+	return a
+}
+
+func (a *testAgent) locked(do func()) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	do()
+}
+
+func (a *testAgent) Write(b []byte) (n int, err error) {
+	a.locked(func() { n, err = a.log.Write(b) })
+	return n, err
+}
+
+func (a *testAgent) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	var response any = struct{}{}
+	switch r.URL.Path {
+	case wire.PathWhoAmI:
+		response = wire.WhoAmI{TokenID: "t", ExpiresAt: wire.AsTime(time.Now().Add(tokenNotice / 2))}
+	case wire.Path(wire.PathConfirmations, "edge"):
+		var in wire.ConfirmTrustSet
+		if err := json.NewDecoder(r.Body).Decode(&in); err != nil {
+			a.t.Error(err)
+		}
+		if a.released && (in.KRLVersion != nil || in.Probe != nil) {
+			w.WriteHeader(http.StatusBadRequest)
+			response = wire.Errorf(wire.Malformed, "unknown field %q", "krl_version")
+			break
+		}
+		a.reports = append(a.reports, in)
+		response = wire.Confirmed{Current: true, Recorded: true, Expect: a.expect, ExpiresAt: wire.AsTime(time.Now().Add(24 * time.Hour))}
+	}
+	_ = json.NewEncoder(w).Encode(response) // the client sees what has arrived
+}
+
+func (a *testAgent) Fetch(context.Context, *client.Client, string, string) (samples *wire.Samples, _ error) {
+	a.locked(func() { samples = new(a.samples) })
+	return samples, nil
+}
+
+func (a *testAgent) Run(ctx context.Context, _ *wire.Samples) (result *wire.ProbeReport) {
+	var takes time.Duration
+	a.locked(func() { result, takes, a.probes = new(a.result), a.probeTime, a.probes+1 })
+	sleepUntil(ctx, time.Now().Add(takes))
+	return result
+}
+
+// install installs a KRL version, with a file that contains it.
+func (a *testAgent) install(version uint64) error {
+	return a.files.update(a.t.Context(), func(c *contents) {
+		c.jwks, c.krlVersion, c.lists = []byte(emptyJWKS), &version, fmt.Sprint(version)
+		a.files.stage(a.files.out, []byte(c.lists), cmdutil.ReplacePublicFile)
+	})
+}
+
+func (a *testAgent) mustInstall(version uint64) {
+	a.t.Helper()
+	if err := a.install(version); err != nil {
+		a.t.Fatal(err)
+	}
+}
+
+// after waits, checks the number of reports and returns the last one.
+func (a *testAgent) after(d time.Duration, want int) wire.ConfirmTrustSet {
+	a.t.Helper()
+	time.Sleep(d)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if len(a.reports) != want {
+		a.t.Fatalf("%d reports, want %d; log:\n%s", len(a.reports), want, &a.log)
+	}
+	return a.reports[want-1]
+}
+
+func TestAgentReportsWhatIsLoaded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestAgent(t)
+		go a.reporter.run(t.Context())
+		a.mustInstall(1)
+		a.after(time.Second, 1)
+		a.mustInstall(2)
+		if got := a.after(time.Second, 2); *got.KRLVersion != 2 {
+			t.Errorf("reported version %d, want 2", *got.KRLVersion)
+		}
+		a.after(12*time.Hour, 2)
+		a.after(4*time.Hour, 3) // the renewal
+
+		a.follower.Client.Anchor(2, 1) // a restore
+		a.after(a.every, 4)
+
+		a.locked(func() { a.reloadErr = errors.New("exit status 1") })
+		if a.install(3) == nil || a.files.repair(t.Context()) == nil {
+			t.Fatal("the failed reload is not an error")
+		}
+		a.after(time.Minute, 4)
+		a.locked(func() { a.reloadErr = nil })
+		if err := a.files.repair(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		a.after(time.Second, 5)
+		a.locked(func() {
+			if n := strings.Count(a.log.String(), "the token expires soon"); n != 1 {
+				t.Errorf("%d warnings of the token's expiry in one day", n)
+			}
+		})
+	})
+}
+
+func TestAgentRetractsUntilRepaired(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestAgent(t)
+		go a.reporter.run(t.Context())
+		a.mustInstall(2)
+		a.after(time.Second, 1)
+		if err := os.WriteFile(a.files.out, []byte("1"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		a.locked(func() { a.reloadErr = errors.New("exit status 1") })
+		if err := a.files.repair(t.Context()); err == nil {
+			t.Fatal("the failed reload is not an error")
+		}
+		if got := a.after(time.Minute, 2); !got.NoFiles || got.Probe.Inconclusive == "" {
+			t.Errorf("got %+v, want a report that confirms nothing", got)
+		}
+		a.locked(func() { a.reloadErr = nil })
+		if err := a.files.repair(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if text, err := os.ReadFile(a.files.out); err != nil || string(text) != "2" || a.after(time.Second, 3).NoFiles {
+			t.Errorf("the file has %q, %v", text, err)
+		}
+	})
+}
+
+func TestFleetSpacesReports(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestAgent(t)
+		a.expect = 10_000
+		go a.reporter.run(t.Context())
+		const last = 600
+		for version := range uint64(last + 1) {
+			a.mustInstall(version)
+			time.Sleep(time.Second)
+		}
+		time.Sleep(3 * time.Minute)
+		a.locked(func() {
+			if n := len(a.reports); n > 10 || *a.reports[n-1].KRLVersion != last {
+				t.Errorf("%d reports, the last of version %d", n, *a.reports[n-1].KRLVersion)
+			}
+		})
+	})
+}
+
+func TestAgentWithReleasedNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestAgent(t)
+		a.released = true
+		a.mustInstall(1)
+		if result, err := a.reporter.step(t.Context()); result == nil {
+			t.Errorf("no fallback without the KRL version: %v", err)
+		}
+		a.reporter.probes = &probeSchedule{prober: a}
+		if _, err := a.reporter.step(t.Context()); err == nil {
+			t.Error("the files were reported without the probe")
+		}
+	})
+}
+
+func TestProbeSchedule(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestAgent(t)
+		a.reporter.probes = &probeSchedule{prober: a}
+		probesAfter := func(d time.Duration) (n int) {
+			time.Sleep(d)
+			a.locked(func() { n, a.probes = a.probes, 0 })
+			return n
+		}
+		go a.reporter.run(t.Context())
+		a.mustInstall(1)
+		if n := probesAfter(time.Hour); n != 1 || a.after(0, 1).Probe == nil {
+			t.Fatalf("%d probes without a change", n)
+		}
+
+		a.locked(func() { a.samples.Digest, a.result.Accepted = "new", []wire.SampleID{{KID: "old"}} })
+		if n := probesAfter(time.Hour); n < 15 || n > 25 || len(a.after(0, 2).Probe.Accepted) != 1 {
+			t.Fatalf("%d probes in an hour of accepted samples", n)
+		}
+		a.locked(func() {
+			a.result.Accepted, a.samples.Controls = nil, []wire.Sample{{SampleID: wire.SampleID{KID: "next"}}}
+		})
+		a.after(maxProbeBackoff, 3)
+		a.locked(func() { a.result.Controls = []string{"next"} })
+		a.after(maxProbeBackoff, 4)
+		probesAfter(0)
+		if n := probesAfter(16 * time.Hour); n != 1 {
+			t.Errorf("%d probes until after the renewal, want 1", n)
+		}
+		a.after(0, 5)
+
+		// A change cancels a slow probe, whose result must not be reported for the later files.
+		a.locked(func() { a.probeTime = 10 * time.Minute })
+		a.mustInstall(2)
+		a.after(5*time.Minute, 5)
+		a.mustInstall(3)
+		a.after(9*time.Minute, 5)
+		if got := a.after(2*time.Minute, 6); *got.KRLVersion != 3 {
+			t.Errorf("reported version %d, want 3", *got.KRLVersion)
+		}
+	})
+}
+
+func TestDescribeCRLs(t *testing.T) {
+	newCA := func() (*x509.Certificate, func(number int64, serials ...int64) []byte) {
+		key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+		if err != nil {
+			t.Fatal(err)
+		}
+		ca := &x509.Certificate{Subject: pkix.Name{CommonName: "ca"}, IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCRLSign}
+		der, err := x509.CreateCertificate(rand.Reader, ca, ca, key.Public(), key)
+		if err == nil {
+			ca, err = x509.ParseCertificate(der)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		return ca, func(number int64, serials ...int64) []byte {
+			list := &x509.RevocationList{Number: big.NewInt(number), NextUpdate: time.Unix(number, 0)}
+			for _, serial := range serials {
+				list.RevokedCertificateEntries = append(list.RevokedCertificateEntries, x509.RevocationListEntry{SerialNumber: big.NewInt(serial), RevocationTime: time.Unix(1, 0)})
+			}
+			der, err := x509.CreateRevocationList(rand.Reader, list, ca, key)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return der
+		}
+	}
+	root, sign := newCA()
+	_, forge := newCA()
+	c := &crlFiles{follower: &client.Follower{Client: new(client.Client)}, updater: new(crlupdate.Updater)}
+	var before string
+	for _, step := range []struct {
+		name       string
+		crls       [][]byte
+		number     uint64
+		reportable bool
+	}{
+		{"first", [][]byte{sign(1, 7)}, 1, true},
+		{"routine", [][]byte{sign(2, 7)}, 2, false},
+		{"another signer", [][]byte{sign(2, 7), forge(1, 8)}, 2, false},
+		{"revocation", [][]byte{sign(3, 7, 8)}, 3, true},
+		{"two of one key", [][]byte{sign(5, 7, 8), sign(4, 7)}, 4, true},
+	} {
+		c.updater.CRLs = step.crls
+		got, lists := c.describe([]*x509.Certificate{root}, nil)
+		if len(got.CRLs) != 1 || got.CRLs[0] != (wire.LoadedCRL{KID: got.Roots[0], Number: step.number}) || (lists != before) != step.reportable {
+			t.Errorf("%s: got %+v, reportable: %t", step.name, got, lists != before)
+		}
+		before = lists
+	}
+}

@@ -1,0 +1,192 @@
+package consumercmd
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"slices"
+	"sync"
+
+	"github.com/chancery-project/chancery/fsm/userinput"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+var (
+	errNotInstalled = errors.New("the verifier has not loaded its files")
+	errAltered      = errors.New("another process has changed the verifier's files, and the repair has failed")
+)
+
+// contents describes a verifier's files. The values that it points to are never modified.
+type contents struct {
+	trustSet   trustSetID
+	jwks       []byte // nil unless the file has the public keys of trustSet
+	krlVersion *uint64
+	crls       *wire.LoadedCRLs
+
+	lists      string // changes when a change of krlVersion or crls is worth a report
+	generation uint64 // counts the completed updates of the files
+}
+
+// A trustSetID has the claims of a trust set whose change requires a report.
+type trustSetID struct {
+	digest          string
+	nextAlgorithmOf uint64
+	epoch           uint64
+}
+
+// An installer writes a verifier's files, repairs them, and runs --exec.
+type installer struct {
+	out     string                      // "" if there are no files
+	reload  func(context.Context) error // nil without --exec
+	log     *slog.Logger
+	changed chan struct{} // wakes the reporter
+
+	// mu is held from the first write until the reload has ended, so that the reporter never sees
+	// contents that the verifier has not loaded.
+	mu       sync.Mutex
+	contents contents
+	files    []*managedFile
+	staged   bool // something has changed since the last attempt to write and reload
+	pending  bool // the last attempt has failed
+	altered  bool // another process has changed a file since the last reload
+}
+
+type managedFile struct {
+	path    string
+	text    []byte
+	write   func(path string, text []byte) error
+	written bool // the file has had text
+}
+
+func newInstaller(out string, reload func(context.Context) error, log *slog.Logger) *installer {
+	return &installer{out: out, reload: reload, log: log, changed: make(chan struct{}, 1)}
+}
+
+// update calls edit, and installs what that has staged.
+func (in *installer) update(ctx context.Context, edit func(*contents)) error {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	before := in.contents
+	edit(&in.contents)
+	if c := in.contents; c.trustSet != before.trustSet || c.lists != before.lists {
+		in.notify()
+	}
+	if !in.staged {
+		return nil
+	}
+	return in.install(ctx)
+}
+
+// stage sets the text of a file. It may only be called during update. The first call for a file always
+// causes a reload, because that of an earlier run may have failed.
+func (in *installer) stage(path string, text []byte, write func(string, []byte) error) {
+	f := in.file(path)
+	if f == nil {
+		f = &managedFile{path: path, write: write}
+		in.files = append(in.files, f)
+	} else if bytes.Equal(f.text, text) {
+		return
+	}
+	f.text, f.written, in.staged = text, false, true
+}
+
+// requireReload is stage for a file that the operator has changed.
+func (in *installer) requireReload() { in.staged = true }
+
+func (in *installer) file(path string) *managedFile {
+	if i := slices.IndexFunc(in.files, func(f *managedFile) bool { return f.path == path }); i >= 0 {
+		return in.files[i]
+	}
+	return nil
+}
+
+// repair restores files that another process has changed, and retries a failed write or reload.
+func (in *installer) repair(ctx context.Context) error {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if !in.pending && !slices.ContainsFunc(in.files, (*managedFile).differs) {
+		return nil
+	}
+	return in.install(ctx)
+}
+
+func (f *managedFile) differs() bool {
+	text, err := readRegularFile(f.path, int64(len(f.text))+1)
+	return err != nil || !bytes.Equal(text, f.text)
+}
+
+func (in *installer) install(ctx context.Context) (err error) {
+	in.staged, in.pending = false, true
+	defer in.notify()
+	for _, f := range in.files {
+		err = errors.Join(err, in.write(f)) // one failure must not leave a revoked key in another file
+	}
+	if err != nil {
+		return err
+	}
+	if in.reload != nil {
+		if in.file(in.out) == nil {
+			return nil // the verifier cannot load it yet
+		}
+		if err := in.reload(ctx); err != nil {
+			return err
+		}
+		if i := slices.IndexFunc(in.files, (*managedFile).differs); i >= 0 {
+			return fmt.Errorf("%s has changed during --exec", in.files[i].path)
+		}
+	}
+	in.pending, in.altered = false, false
+	in.contents.generation++
+	return nil
+}
+
+func (in *installer) write(f *managedFile) error {
+	if f.differs() {
+		if f.written {
+			in.log.Warn("another process has changed the file; restoring it", "file", f.path)
+			in.altered = true
+		}
+		if err := f.write(f.path, f.text); err != nil {
+			return err
+		}
+		in.log.Info("updated", "file", f.path)
+	}
+	f.written = true
+	return nil
+}
+
+func (in *installer) notify() {
+	select {
+	case in.changed <- struct{}{}:
+	default:
+	}
+}
+
+// loaded returns what the verifier has loaded, or errNotInstalled or errAltered.
+func (in *installer) loaded() (contents, error) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	switch c := in.contents; {
+	case in.altered:
+		return contents{}, errAltered
+	case in.pending, in.out != "" && c.jwks == nil && c.crls == nil:
+		return contents{}, errNotInstalled
+	}
+	return in.contents, nil
+}
+
+// readRegularFile is safe for any goroutine, unlike Session.ReadFile, and never waits for a pipe.
+func readRegularFile(name string, limit int64) ([]byte, error) {
+	if info, err := os.Stat(name); err == nil && !info.Mode().IsRegular() {
+		return nil, fmt.Errorf("%s must be a regular file", name)
+	}
+	f, err := os.Open(name)
+	if err != nil {
+		return nil, userinput.Unopened(name, err)
+	}
+	defer f.Close()
+	return userinput.Read(name, f, limit)
+}

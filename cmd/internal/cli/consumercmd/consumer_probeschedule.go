@@ -1,0 +1,137 @@
+package consumercmd
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/chancery-project/chancery/client"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+const (
+	// reloadDelay is the time for an asynchronous reload, such as that of nginx.
+	reloadDelay = 500 * time.Millisecond
+	// quickProbe is the longest probe that can have been too early for such a reload.
+	quickProbe = 5 * time.Second
+	// Probes look like failed logins, so one that fails is repeated less and less often.
+	firstProbeBackoff = time.Second
+	maxProbeBackoff   = 5 * time.Minute
+	// maxAbandoned limits the consecutive probes that a change may cancel, so that a slow probe still
+	// leads to reports during continuous revocations.
+	maxAbandoned = 3
+)
+
+// A sampleProber is a *probe.Prober, except in tests.
+type sampleProber interface {
+	Fetch(ctx context.Context, c *client.Client, consumer, key string) (*wire.Samples, error)
+	Run(ctx context.Context, samples *wire.Samples) *wire.ProbeReport
+}
+
+// A probeSchedule has the last probe's result, and decides when to probe again.
+type probeSchedule struct {
+	prober sampleProber
+
+	result     *wire.ProbeReport
+	generation uint64    // of the files that were loaded before the probe
+	digest     string    // of its samples
+	at         time.Time // when it ended
+	retryAt    time.Time // zero if it left nothing to wait for
+	backoff    time.Duration
+	abandoned  int
+}
+
+// isDue reports whether to probe although nothing has changed. A renewal needs a recent result.
+func (p *probeSchedule) isDue(renewAt time.Time) bool {
+	now := time.Now()
+	if !p.retryAt.IsZero() && !now.Before(p.retryAt) {
+		return true
+	}
+	return !now.Before(renewAt) && (p.at.Before(renewAt) || now.Sub(p.at) > maxProbeBackoff)
+}
+
+// probe returns a result that is newer than a generation of the files, for the current samples. It
+// returns nil after an error, and if a change has made the running probe obsolete.
+func (r *reporter) probe(ctx context.Context, generation uint64) (*wire.ProbeReport, error) {
+	p := r.probes
+	samples, err := r.fetchSamples(ctx)
+	if err != nil {
+		return nil, err
+	}
+	reloaded := generation != p.generation
+	if p.result == nil || reloaded || samples.Digest != p.digest {
+		p.backoff = firstProbeBackoff
+	} else if !p.isDue(r.renewAt) {
+		return p.result, nil
+	}
+	round, cancel := context.WithCancel(ctx)
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	defer cancel()
+	if p.result != nil && p.abandoned < maxAbandoned { // never with --once
+		watching.Go(func() {
+			r.awaitObsolete(round, generation, samples.Digest)
+			cancel()
+		})
+	}
+	began := time.Now()
+	result := p.prober.Run(round, samples)
+	if reloaded && r.files.reload != nil && !passed(result) && time.Since(began) < quickProbe && sleepUntil(round, time.Now().Add(reloadDelay)) {
+		result = p.prober.Run(round, samples)
+	}
+	if round.Err() != nil {
+		p.abandoned++
+		r.files.notify()
+		return nil, ctx.Err()
+	}
+	p.result, p.generation, p.digest, p.abandoned = result, generation, samples.Digest, 0
+	p.at, p.retryAt = time.Now(), time.Time{}
+	// A verifier may need time to learn a new key, and a rotation waits for that.
+	if !passed(result) || slices.ContainsFunc(samples.Controls, func(c wire.Sample) bool { return !slices.Contains(result.Controls, c.KID) }) {
+		p.retryAt, p.backoff = p.at.Add(jitter(p.backoff)), min(2*p.backoff, maxProbeBackoff)
+	}
+	return result, nil
+}
+
+func (r *reporter) fetchSamples(ctx context.Context) (*wire.Samples, error) {
+	samples, err := r.probes.prober.Fetch(ctx, r.follower.Client, r.follower.Consumer, r.follower.Key)
+	if err != nil {
+		return nil, fmt.Errorf("fetch the samples for the probe: %w", err)
+	}
+	return samples, nil
+}
+
+// awaitObsolete returns when the files or the samples have changed, or ctx ends.
+func (r *reporter) awaitObsolete(ctx context.Context, generation uint64, digest string) {
+	for sleepUntil(ctx, time.Now().Add(max(r.every, r.window(), quickProbe))) {
+		if files, err := r.files.loaded(); err != nil || files.generation != generation {
+			return
+		}
+		if samples, err := r.fetchSamples(ctx); err == nil && samples.Digest != digest {
+			return
+		}
+	}
+}
+
+func passed(p *wire.ProbeReport) bool { return p.Inconclusive == "" && len(p.Accepted) == 0 }
+
+func describeProbe(p *wire.ProbeReport) string {
+	var accepted []string
+	for _, id := range p.Accepted {
+		if id.Serial != "" {
+			accepted = append(accepted, "certificate "+id.Serial)
+		} else {
+			accepted = append(accepted, "key "+id.KID)
+		}
+	}
+	switch {
+	case len(accepted) > 0:
+		return "the verifier accepts what is revoked: " + strings.Join(accepted, ", ")
+	case p.Inconclusive != "":
+		return "inconclusive: " + p.Inconclusive
+	}
+	return fmt.Sprintf("%d revoked samples rejected, %d trusted keys accepted", len(p.Rejected), len(p.Controls))
+}
