@@ -114,10 +114,7 @@ func (r *reporter) step(ctx context.Context) (*outcome, error) {
 		}
 	}
 	if r.token != nil {
-		bearer, err := r.token(ctx)
-		if err != nil {
-			return nil, err
-		}
+		bearer, _ := r.token(ctx) // the request fails with the same error
 		state.token = bearer.Token
 	}
 	unchanged := reflect.DeepEqual(state, r.sent)
@@ -134,6 +131,9 @@ func (r *reporter) step(ctx context.Context) (*outcome, error) {
 	r.fleet.Store(int64(max(done.Expect, done.Confirmed)))
 	if sameKeys && !unchanged && r.sent != (reportState{}) {
 		r.quietUntil = time.Now().Add(listSpacing*r.window() + rand.N(r.window()))
+	}
+	if state.token != r.sent.token {
+		r.checkTokenAt = time.Time{}
 	}
 	r.sent, r.epoch = state, max(r.epoch, done.Position.Epoch)
 	r.schedule(done, files.jwks != nil)
@@ -182,7 +182,7 @@ func (r *reporter) schedule(done *wire.Confirmed, hasKeys bool) {
 	switch {
 	case hasKeys && (len(done.Unproven) > 0 || !done.Current):
 		delay = min(delay, r.every)
-	case done.UnprovenAlgorithm != "" && r.follower.TestAlgorithm != nil: // the verifier may be upgraded at any time
+	case !done.Current, done.UnprovenAlgorithm != "" && r.follower.TestAlgorithm != nil: // either can change at any time
 		delay = min(delay, 6*r.every)
 	}
 	r.resendAt = now.Add(delay)
