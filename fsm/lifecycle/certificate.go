@@ -44,6 +44,18 @@ type CertRevocation struct {
 	Unrecorded   bool    `cbor:"7,keyasint,omitempty" json:"unrecorded,omitempty"` // its record came too late or never: nobody got it
 
 	Scope CompromiseScope `cbor:"8,keyasint,omitempty" json:"scope,omitempty"` // from Format 5 on
+
+	// FirstIndex is the entry of the hold or revocation that this one has replaced. From Format 7 on.
+	FirstIndex uint64 `cbor:"20,keyasint,omitempty" json:"-"`
+}
+
+// ListedIndex returns the entry that put the certificate on the revocation list. A verifier that rejects
+// the certificate need not have any later entry.
+func (r *CertRevocation) ListedIndex() uint64 {
+	if r.FirstIndex != 0 {
+		return r.FirstIndex
+	}
+	return r.Index
 }
 
 // Certificate describes a certificate that an instance of an issuer has signed or may have
