@@ -225,6 +225,10 @@ func (ks *KeySet) try(kid string, good func(trusted) bool) (string, error) {
 }
 
 func (t trusted) verify(input, sig []byte, format string) bool {
+	return t.signed(input, sig, format) && !t.isSample(input)
+}
+
+func (t trusted) signed(input, sig []byte, format string) bool {
 	switch k := t.public.(type) {
 	case *ecdsa.PublicKey:
 		if format != wire.FormatRaw {
@@ -277,7 +281,10 @@ func (ks *KeySet) VerifyJWT(token string, now time.Time) (*Claims, error) {
 
 // VerifyJWS verifies a compact JWS with a detached payload.
 func (ks *KeySet) VerifyJWS(token string, message []byte) (kid string, err error) {
-	t, _, err := ks.jws(token, message)
+	t, payload, err := ks.jws(token, message)
+	if err == nil && isSampleToken(payload) {
+		return "", ErrSignature
+	}
 	return t.kid, err
 }
 
