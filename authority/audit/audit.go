@@ -66,6 +66,11 @@ const (
 	Stop         Kind = "stop"          // the node stopped cleanly
 	Recovered    Kind = "recovered"     // Open dropped an incomplete last line
 	Pruned       Kind = "pruned"        // retention deleted the records up to the one with the number Index and the hash Digest
+
+	// These are the signing kinds for a key pair's sample, which is not counted as a use of the key.
+	SampleIntent   Kind = "sample.intent"
+	SampleReleased Kind = "sample.released"
+	SampleRefused  Kind = "sample.refused"
 )
 
 // Record is one event. Empty strings and zero numbers are left out of the stored

@@ -10,6 +10,7 @@ import (
 	"github.com/chancery-project/chancery/authority/audit"
 	"github.com/chancery-project/chancery/authority/idp"
 	"github.com/chancery-project/chancery/authority/publish"
+	"github.com/chancery-project/chancery/authority/sample"
 	"github.com/chancery-project/chancery/authority/signing"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger"
@@ -45,6 +46,8 @@ type Config struct {
 // Service serves the consumers that ask one node.
 type Service struct {
 	Config
+	Samples sample.Selector
+
 	challenges     challenges
 	canaries       canaryCache
 	algorithmTests algorithmTests

@@ -21,6 +21,7 @@ type Verdict struct {
 	State      lifecycle.State
 	Revocation *lifecycle.Revocation
 	Why        string // when not trusted
+	Sample     bool   // the message is the key pair's sample, which is never trusted
 }
 
 // Verify finds the instance that made a signature: the named one, or any that was ever
@@ -61,7 +62,11 @@ func VerifyEncoded(v *state.View, k *lifecycle.Key, kid string, in Input, sig fu
 		tbs, fits := inputs[alg]
 		for _, i := range v.PublicKeys(ver) {
 			if fits && (kid == "" || i.KID == kid) && hsm.VerifySignature(alg, i.SPKI, tbs, sig(alg)) == nil {
-				return verdict(ver, i), nil
+				d := verdict(ver, i)
+				if d.Sample = isSample(v, i, tbs); d.Sample {
+					d.Trusted, d.Why = false, "it is a sample for testing verifiers, not a token or a release"
+				}
+				return d, nil
 			}
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/authority/provision"
 	"github.com/chancery-project/chancery/authority/rotation"
+	"github.com/chancery-project/chancery/authority/sample"
 	"github.com/chancery-project/chancery/authority/signing"
 	"github.com/chancery-project/chancery/authority/usage"
 	"github.com/chancery-project/chancery/authority/webhook"
@@ -51,6 +52,8 @@ func (d *Daemon) startAuthority(ctx context.Context) (err error) {
 	}
 	d.consumers = consumer.New(consumer.Config{Ledger: &audited{d.node, d.journal}, Signer: d.signer, Peers: &consumerPeers{client: d.client}, Audit: d.journal, Sets: d.sets, Verifier: d.service.Verifier(), Clock: time.Now, Log: d.log})
 	d.background(func() { d.consumers.Run(ctx) })
+	samples := &sample.Recorder{Ledger: d.node, Sign: d.signer.SignSample, Propose: d.reporter.Propose, Log: d.log}
+	d.background(func() { samples.Run(ctx) })
 	d.webhooks = webhook.New(webhook.Config{Ledger: &audited{d.node, d.journal}, Body: d.eventBody, Sign: d.signEvent, Clock: time.Now, Log: d.log})
 	d.background(func() { d.webhooks.Run(ctx) })
 	d.usage = usage.New(usage.Config{Ledger: d.node, Journal: d.journal, Propose: d.reporter.Propose, Clock: time.Now, Log: d.log})

@@ -277,6 +277,7 @@ func (f *tenantFixture) apiRows() []apiRow {
 		{name: "consumer.retire", object: "$t-app", body: comment, want: only(keyManagers)},
 		{name: "consumer.waive", object: "$t-app", body: `{"key":"$t-key","version":1,"gate":"withdraw","comment":"test"}`, want: only(keyManagers)},
 		{name: "consumer.challenge: without the consumer's token", object: consumerChallenge},
+		{name: "consumer.samples: without the consumer's token", object: "$t-app?key=$t-key"},
 		{name: "consumer.confirm: without the consumer's token", object: "$t-app", body: confirmBody},
 
 		{name: "proposal.list", shows: "$proposal", want: expect{allowed: proposalReaders, hidden: outsiders&^asRoleRemoved | asSigner | asConsumer}},
@@ -381,6 +382,7 @@ func (f *tenantFixture) credentialRows() []matrixRow {
 		with(cookie, apiRow{name: "key.show: console cookie", object: "$t-key", want: owner}),
 		with(cookie, apiRow{name: "key.sign: console cookie", object: "$t-key", body: signBody, want: expect{unauthenticated: allTenants}}),
 		with(consumerToken, apiRow{name: "consumer.challenge", object: consumerChallenge, want: owner}),
+		with(consumerToken, apiRow{name: "consumer.samples", object: "$t-app?key=$t-key", want: owner}),
 		with(consumerToken, apiRow{name: "consumer.confirm", object: "$t-app", body: confirmBody, want: owner}),
 		with(consumerToken, apiRow{name: "consumer.show: consumer token", object: "$t-app", want: expect{allowed: asOwner | asRoleRemoved}}),
 		with(enrolmentToken, apiRow{name: "auth.whoami: enrolment token", want: expect{unauthenticated: allTenants}}),

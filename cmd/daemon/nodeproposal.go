@@ -28,6 +28,7 @@ var nodeProposals = []nodeProposal{
 	proposalBy(verbUpdateNode, (*authority.Peer).UpdateNode),
 	proposalBy("record-signatures", (*authority.Peer).RecordSignatures),
 	proposalBy("record-login", (*authority.Peer).RecordLogin),
+	proposalBy("record-samples", (*authority.Peer).RecordSamples),
 	proposalBy("report-seal", (*authority.Peer).ReportSeal),
 	proposalBy("report-tally", (*authority.Peer).ReportTally),
 	proposalBy("issue-intents", (*authority.Peer).IssueIntents),

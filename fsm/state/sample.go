@@ -25,6 +25,17 @@ func (r rows) MaySignSample(i *lifecycle.Instance) bool {
 	return provable(v, i, r.Node(i.Node)) && v.Revocation == nil && i.Revocation == nil
 }
 
+// SameSigners reports in constant time that MaySignSample has the same results in both Views. It can
+// return false although it has.
+func (v *View) SameSigners(other *View) bool {
+	for _, t := range []Table{TableCluster, TableNodes, TableVersions, TableInstances} {
+		if !v.hot.table(t).Same(other.hot.table(t)) {
+			return false
+		}
+	}
+	return true
+}
+
 // SampleMessage returns the message of an instance's sample, and the algorithm that signs it.
 func (r rows) SampleMessage(i *lifecycle.Instance) (message []byte, alg lifecycle.Algorithm) {
 	k := r.Key(i.Key).ForVersion(i.Version)

@@ -44,6 +44,10 @@ type kid[V any] struct {
 	node *node[V]
 }
 
+// Same reports whether two trees that nobody writes to share all their nodes. If not, their values
+// may still be equal.
+func (t Tree[V]) Same(other Tree[V]) bool { return t.root == other.root }
+
 // Fork returns a tree with the same values that can be written to. t does not change.
 func (t Tree[V]) Fork() Tree[V] {
 	t.gen++

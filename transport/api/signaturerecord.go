@@ -37,6 +37,8 @@ func (c *call) addRecord(out *wire.Verification, d signing.Verdict, k *lifecycle
 	}
 	out.Record = c.record(s)
 	switch canary, ok := signing.CanaryOf(v, d, message); {
+	case d.Sample && s.Leaf == nil:
+		out.Record.State, out.Record.Why = wire.SignatureNotRecorded, "samples are not recorded"
 	case ok && s.Leaf == nil:
 		out.Canary = &wire.SignedCanary{Consumer: canary.Consumer, Instance: canary.Instance}
 		out.Record.State, out.Record.Why = wire.SignatureNotRecorded, "no canary is"

@@ -1,0 +1,167 @@
+package sample
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/chancery-project/chancery/authority"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
+)
+
+const (
+	maxSamples = lifecycle.MaxReportItems
+
+	// maxKeyControls limits the controls of a key, whose old versions can stay trusted forever.
+	maxKeyControls = 64
+
+	// cacheTTL must be less than minValidity, or a cached certificate could expire.
+	cacheTTL = time.Minute
+)
+
+// Set is the samples and controls of one key.
+type Set struct {
+	Samples  []Sample // the latest revocation first
+	Controls []Sample
+}
+
+// Sample is a stored signature or a certificate.
+type Sample struct {
+	KID string
+
+	Alg       lifecycle.Algorithm
+	PublicKey []byte
+	Signature []byte
+
+	Serial      lifecycle.Serial
+	Certificate []byte
+	Chain       [][]byte
+
+	revokedAt  lifecycle.Instant
+	listed     bool // the certificate is revoked, not its CA
+	controlled bool // the set has a control for the certificate
+}
+
+// Digest identifies what a probe with the set can show. It ignores which unrevoked certificate
+// represents a CA, because that changes all the time.
+func (s *Set) Digest() string {
+	h := sha256.New()
+	for _, sample := range s.Samples {
+		if !sample.listed {
+			sample.Serial = lifecycle.Serial{}
+		}
+		fmt.Fprintln(h, sample.KID, sample.Serial, sample.controlled)
+	}
+	var kids []string
+	for _, control := range s.Controls {
+		kids = append(kids, control.KID)
+	}
+	fmt.Fprintln(h, slices.Compact(slices.Sorted(slices.Values(kids))))
+	return fmt.Sprintf("sha256:%x", h.Sum(nil))
+}
+
+func (s *Set) sortAndLimit(maxControls int) {
+	slices.SortStableFunc(s.Samples, func(a, b Sample) int { return cmp.Compare(b.revokedAt, a.revokedAt) })
+	s.Samples, s.Controls = s.Samples[:min(len(s.Samples), maxSamples)], s.Controls[:min(len(s.Controls), maxControls)]
+}
+
+// A Selector chooses samples and controls. The zero value is ready for concurrent use.
+type Selector struct {
+	once sync.Once
+	// searching admits one search for certificates at a time, so that a fleet that polls during a mass
+	// revocation uses one core.
+	searching chan struct{}
+	cache     sync.Map // lifecycle.KeyID to *cachedSet
+}
+
+type cachedSet struct {
+	*Set
+	index           uint64
+	revoked, issued string // see search.stamps
+	complete        bool   // another certificate would add nothing
+	at              time.Time
+	cost            time.Duration
+}
+
+// Select returns the samples and controls of a key. If subjectKeys has SHA-256 hashes of public keys,
+// it only considers their certificates. The caller must not change the result.
+func (s *Selector) Select(ctx context.Context, v *state.View, key *lifecycle.Key, subjectKeys [][]byte, now lifecycle.Instant) (*Set, error) {
+	switch {
+	case key.Purpose.HasSamples():
+		return signatures(v, key)
+	case key.Purpose != lifecycle.ForCertificate && key.Purpose != lifecycle.ForSSH:
+		return nil, authority.Refuse(state.Invalid, "run the consumer without a probe", "%s has the purpose %s, which has no samples", key.ID, key.Purpose)
+	}
+	search := newSearch(v, key, subjectKeys, now)
+	if set := s.cached(search); set != nil {
+		return set, nil
+	}
+	s.once.Do(func() { s.searching = make(chan struct{}, 1) })
+	select {
+	case s.searching <- struct{}{}:
+		defer func() { <-s.searching }()
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	if set := s.cached(search); set != nil {
+		return set, nil
+	}
+	began := time.Now()
+	set, complete, err := search.run()
+	if err == nil && len(subjectKeys) == 0 {
+		c := &cachedSet{Set: set, index: v.Position().Index, complete: complete, at: time.Now(), cost: time.Since(began)}
+		c.revoked, c.issued = search.stamps()
+		s.cache.Store(key.ID, c)
+	}
+	return set, err
+}
+
+// cached never returns a set that lacks a revocation. It may lack a new control for a moment.
+func (s *Selector) cached(search *search) *Set {
+	entry, ok := s.cache.Load(search.key.ID)
+	if !ok || len(search.subjectKeys) > 0 {
+		return nil
+	}
+	c := entry.(*cachedSet)
+	revoked, issued := search.stamps()
+	switch age := time.Since(c.at); {
+	case age >= cacheTTL:
+		return nil
+	case c.index >= search.view.Position().Index, c.revoked == revoked && (c.complete || c.issued == issued || age < 4*c.cost):
+		return c.Set
+	}
+	return nil
+}
+
+// signatures returns the stored samples of a key's trusted kids as controls, and those of the kids that
+// are revoked and no longer published as samples.
+func signatures(v *state.View, key *lifecycle.Key) (*Set, error) {
+	set := new(Set)
+	for _, ver := range slices.Backward(v.Versions(key.ID)) {
+		for _, i := range v.PublicKeys(ver) {
+			s := Sample{KID: i.KID, Alg: key.ForVersion(ver.Number).Alg, PublicKey: i.SPKI}
+			trusted, revocation := i.InTrustSet(ver), cmp.Or(i.KIDRevocation(ver), ver.Revocation)
+			if trusted && len(set.Controls) == maxKeyControls || !trusted && revocation == nil {
+				continue
+			}
+			var err error
+			switch s.Signature, err = v.Sample(i.KID); {
+			case err != nil:
+				return nil, err
+			case s.Signature == nil:
+			case trusted:
+				set.Controls = append(set.Controls, s)
+			default:
+				s.revokedAt = revocation.At
+				set.Samples = append(set.Samples, s)
+			}
+		}
+	}
+	set.sortAndLimit(maxKeyControls)
+	return set, nil
+}
