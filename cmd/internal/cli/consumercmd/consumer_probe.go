@@ -1,9 +1,27 @@
 package consumercmd
 
 import (
+	"log/slog"
+
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/probe"
 )
+
+const probeHelp = `
+
+			A probe tests the running service. It offers samples of revoked keys and certificates, and
+			controls of trusted ones. None of them is a credential, and all look like failed logins.
+
+			For JWTs, --probe is an http or https URL that requires a bearer token, and whose errors
+			distinguish an expired token from a bad signature. For a CA, it is tls://HOST:PORT or
+			ssh://[USER@]HOST[:PORT]. nginx and Node.js report an untrusted certificate only after the
+			handshake: give them an https URL that responds with 200, and put the private keys of a
+			revoked and a valid certificate in --probe-keys. A TLS server's certificate is verified
+			unless its address is a loopback address. An SSH host key is not.
+
+			The --probe-exec command must exit with 0 only for a valid signature. The directory
+			CHANCERY_TEST has the files message and signature, and for JWTs an expired token. It has no
+			public key: the command must use the verifier's own.`
 
 func probeFlags() []cmdutil.Flag {
 	return []cmdutil.Flag{
@@ -15,8 +33,14 @@ func probeFlags() []cmdutil.Flag {
 
 // newProber returns nil if no probe is configured.
 func newProber(s *cmdutil.Session) (*probe.Prober, error) {
-	if s.String("probe") == "" && s.String("probe-exec") == "" {
+	c := probe.Config{URL: s.String("probe"), KeyDir: s.String("probe-keys"), Command: s.String("probe-exec")}
+	if c == (probe.Config{}) {
 		return nil, nil
 	}
-	return &probe.Prober{}, nil
+	c.Log = slog.New(slog.NewTextHandler(s.ErrOut, nil))
+	p, err := probe.New(s.Ctx, c)
+	if err != nil {
+		return nil, cmdutil.Usagef("%v", err)
+	}
+	return p, nil
 }
