@@ -97,7 +97,7 @@ func (s *Service) confirm(ctx context.Context, v *state.View, st *Statement) (*R
 	if err != nil {
 		return nil, err
 	}
-	if report.Probe, err = probeResult(v, st.Probe, previous.Probe); err != nil {
+	if report.Probe, err = probeResult(v, st.Probe, previous.Probe, s.now()); err != nil {
 		return nil, err
 	}
 	item := command.ConfirmationItem{Consumer: con.Name, Instance: st.Instance}
@@ -204,7 +204,7 @@ func (s *Service) addsEvidence(v *state.View, con *lifecycle.Consumer, set *comm
 	if old == nil || !old.Standing(now) || old.Digest != set.Digest || old.Weak != item.Weak || item.AlgorithmOf > old.AlgorithmOf || now >= old.At.Add(con.Lifetime/2) {
 		return true
 	}
-	return !sameEvidence(old.Report, item.Report) || slices.ContainsFunc(item.Proven, func(n uint64) bool {
+	return !sameEvidence(old.Report, item.Report) || predatesRevocation(v, old) || slices.ContainsFunc(item.Proven, func(n uint64) bool {
 		_, known := slices.BinarySearch(old.Proven, set.KIDs[n])
 		return !known
 	})

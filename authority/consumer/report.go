@@ -93,8 +93,9 @@ func krlList(v *state.View, version uint64, previous *lifecycle.LoadedList) life
 }
 
 // probeResult converts a probe, which may be nil. A service that has accepted a sample is stale until
-// it gives a conclusive response to another, so restarting the agent without its probe hides nothing.
-func probeResult(v *state.View, p *Probe, previous *lifecycle.ProbeResult) (*lifecycle.ProbeResult, error) {
+// it gives a conclusive response to another or the sample expires, so restarting the agent without
+// its probe hides nothing.
+func probeResult(v *state.View, p *Probe, previous *lifecycle.ProbeResult, now lifecycle.Instant) (*lifecycle.ProbeResult, error) {
 	r := new(lifecycle.ProbeResult)
 	if p != nil {
 		if r.Inconclusive = p.Inconclusive; r.Inconclusive == "" && len(p.Controls) == 0 {
@@ -110,7 +111,7 @@ func probeResult(v *state.View, p *Probe, previous *lifecycle.ProbeResult) (*lif
 			case n < len(p.Accepted):
 				r.Accepted = append(r.Accepted, causes...)
 			case len(causes) > 0: // only the nearest cause is needed for the rejection
-				r.Rejected = append(r.Rejected, causes[0])
+				r.Rejected = append(r.Rejected, lifecycle.ProbedSample{KID: causes[0].KID, Index: causes[0].Index})
 			}
 		}
 	}
@@ -119,7 +120,7 @@ func probeResult(v *state.View, p *Probe, previous *lifecycle.ProbeResult) (*lif
 	}
 	if previous != nil && (r.Inconclusive != "" || len(r.Accepted)+len(r.Rejected) == 0) {
 		for _, sample := range previous.Accepted {
-			if !slices.Contains(r.Accepted, sample) {
+			if (sample.NotAfter == 0 || now <= sample.NotAfter) && !slices.Contains(r.Accepted, sample) {
 				r.Accepted = append(r.Accepted, sample)
 			}
 		}
@@ -144,7 +145,7 @@ func revocationsOf(v *state.View, sample ProbedSample) (causes []lifecycle.Probe
 		return nil, false, err
 	}
 	if cert.Revocation != nil {
-		causes = append(causes, lifecycle.ProbedSample{KID: cert.IssuerKID, Index: cert.Revocation.Index})
+		causes = append(causes, lifecycle.ProbedSample{KID: cert.IssuerKID, Index: cert.Revocation.Index, NotAfter: cert.NotAfter})
 	}
 	if cert.SSH() && slices.Contains(v.RevokedVersions(cert.Issuer, []uint64{cert.Version}).KIDs, cert.IssuerKID) {
 		causes = append(causes, lifecycle.ProbedSample{KID: cert.IssuerKID})
@@ -166,6 +167,12 @@ func sameEvidence(a, b *lifecycle.VerifierReport) bool {
 		slices.EqualFunc(a.Lists, b.Lists, func(x, y lifecycle.LoadedList) bool { return x.KID == y.KID && x.Index == y.Index })
 }
 
+// predatesRevocation reports whether a key was revoked after a confirmation. The machine may have loaded
+// that key in between, so only a new confirmation shows that it has not.
+func predatesRevocation(v *state.View, old *lifecycle.Confirmation) bool {
+	return slices.ContainsFunc(v.KeyRevocations(old.Key), func(r state.KeyRevocation) bool { return old.At < r.At })
+}
+
 // reportWeight is the most that a report adds to an entry, in bytes.
 func reportWeight(r *lifecycle.VerifierReport) int {
 	if r == nil {
@@ -173,7 +180,7 @@ func reportWeight(r *lifecycle.VerifierReport) int {
 	}
 	items := len(r.Lists) + len(r.RejectedCAs)
 	if p := r.Probe; p != nil {
-		return 72*(items+len(p.Accepted)+len(p.Rejected)) + len(p.Inconclusive) + 32
+		return 80*(items+len(p.Accepted)+len(p.Rejected)) + len(p.Inconclusive) + 32
 	}
 	return 72*items + 16
 }

@@ -68,11 +68,16 @@ func (c *chainCheck) hasChain(ca *lifecycle.CACert) bool {
 		parent := c.view.CACertByKID(parentKID)
 		return parent == nil || c.accepts(parent)
 	}
-	if ca.ParentKID == "" && c.hasExternalChain(ca) || ca.ParentKID != "" && via(ca.ParentKID, ca.Revocation) {
+	if ca.ParentKID == "" && c.hasExternalChain(ca, ca.DER, ca.Above) || ca.ParentKID != "" && via(ca.ParentKID, ca.Revocation) {
 		return true
 	}
 	for _, former := range c.view.Issuer(ca.Issuer).ExternalCerts {
-		if former.KID == ca.KID && former.ParentKID == "" && c.now <= former.NotAfter && c.hasExternalChain(&former) {
+		if former.KID == ca.KID && former.ParentKID == "" && c.now <= former.NotAfter && c.hasExternalChain(ca, former.DER, former.Above) {
+			return true
+		}
+	}
+	for _, r := range ca.Replaced {
+		if c.now <= r.NotAfter && c.hasExternalChain(ca, r.DER, r.Above) {
 			return true
 		}
 	}
@@ -80,10 +85,10 @@ func (c *chainCheck) hasChain(ca *lifecycle.CACert) bool {
 	return err != nil || slices.ContainsFunc(others, func(o issuing.CACertificate) bool { return via(o.ID.KID, o.Revocation) })
 }
 
-// hasExternalChain follows the imported certificates above ca, and checks the imported CRLs.
-func (c *chainCheck) hasExternalChain(ca *lifecycle.CACert) bool {
-	cert, err := lifecycle.ReadCertificate(ca.DER)
-	for _, der := range ca.Above {
+// hasExternalChain follows one certificate of ca through those above it, and checks the imported CRLs.
+func (c *chainCheck) hasExternalChain(ca *lifecycle.CACert, own []byte, above [][]byte) bool {
+	cert, err := lifecycle.ReadCertificate(own)
+	for _, der := range above {
 		parent, errParent := lifecycle.ReadCertificate(der)
 		kid, errKID := publish.Thumbprint(parent.SPKI)
 		if err != nil || errParent != nil || errKID != nil {

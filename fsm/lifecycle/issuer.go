@@ -206,6 +206,17 @@ type CACert struct {
 	// For a root, from Format 5 on.
 	CrossSigner KeyID                `cbor:"15,keyasint,omitempty"` // the root that cross-signs this one
 	Cross       *InstanceCertificate `cbor:"16,keyasint,omitempty"` // nil until CrossSigner has issued it
+
+	// Replaced has the earlier certificates from an external parent that were still valid when this
+	// one was bound. From Format 7 on.
+	Replaced []ReplacedCACert `cbor:"17,keyasint,omitempty"`
+}
+
+// ReplacedCACert is an earlier certificate for the key of a CACert.
+type ReplacedCACert struct {
+	DER      []byte   `cbor:"1,keyasint"`
+	Above    [][]byte `cbor:"2,keyasint,omitempty"`
+	NotAfter Instant  `cbor:"3,keyasint"`
 }
 
 // Shared reports whether the certificate is for a shared key. Node is then empty.

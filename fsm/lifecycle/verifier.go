@@ -66,6 +66,8 @@ func (p *ProbeResult) Failed() bool { return p != nil && (p.Inconclusive != "" |
 type ProbedSample struct {
 	KID   string `cbor:"1,keyasint"`
 	Index uint64 `cbor:"2,keyasint,omitempty"` // the entry that revoked the certificate; 0 if the key is revoked
+
+	NotAfter Instant `cbor:"3,keyasint,omitempty"` // of an accepted certificate
 }
 
 // Check validates the report's size and values.

@@ -400,7 +400,7 @@ func TestConfirmationsLapse(t *testing.T) {
 // TestInstancesUnderNewNames: pods come back under new names. The oldest name goes.
 func TestInstancesUnderNewNames(t *testing.T) {
 	f, pods := newFixture(t).active(1), verifier(eu, lifecycle.Required, 1, ci)
-	pods.Ephemeral = true
+	pods.Ephemeral, pods.Lifetime = true, lifecycle.Minute
 	f.ok(f.registering(pods))
 	most := f.l.View().Consumer(eu).MaxInstances()
 	for i := range most + 5 {

@@ -12,8 +12,13 @@ const EventConsumerInstanceRetired = "consumer.instance_retired"
 
 func init() { eventRegistry[EventConsumerInstanceRetired] = noWithdrawal }
 
-// evictedInstance names the confirmation that represents all evicted machines of a consumer.
-const evictedInstance = "evicted-machines"
+// evictedInstances name the confirmations that represent the evicted machines of a consumer. An
+// ephemeral consumer alternates between them, so that each expires although evictions continue.
+var evictedInstances = [2]string{"evicted-machines", "evicted-machines-2"}
+
+func isEvicted(c *lifecycle.Confirmation) bool {
+	return slices.Contains(evictedInstances[:], c.Instance)
+}
 
 // retireInstance keeps the machine's confirmations, so that reports list it as excused.
 func (x *tx) retireInstance(con *lifecycle.Consumer, c *command.RetireConsumer) Outcome {
@@ -33,13 +38,23 @@ func (x *tx) retireInstance(con *lifecycle.Consumer, c *command.RetireConsumer) 
 	return Outcome{Subject: con.Name}
 }
 
-// recordEviction merges an evicted confirmation into that of evictedInstance, which keeps whatever
+// recordEviction merges an evicted confirmation into one of evictedInstances, which keeps whatever
 // any of them may still trust. Otherwise enough new machine names would hide a stale machine.
-func (x *tx) recordEviction(evicted *lifecycle.Confirmation) {
-	name := confirmationKey(evicted.Consumer, evicted.Key, evictedInstance)
+func (x *tx) recordEviction(c *lifecycle.Consumer, evicted *lifecycle.Confirmation) {
+	counts := func(r *lifecycle.Confirmation) bool {
+		return r != nil && r.RetiredAt == 0 && !r.Weak && (!c.Ephemeral || x.now() < r.ExpiresAt)
+	}
+	if !counts(evicted) {
+		return
+	}
 	row := *evicted
-	row.Instance, row.Proven, row.LapsedAt = evictedInstance, nil, x.now()
-	if old := get[lifecycle.Confirmation](x.hot, TableConfirmations, name); old != nil && old.RetiredAt == 0 {
+	row.Instance, row.Proven, row.LapsedAt = evictedInstances[0], nil, x.now()
+	if c.Ephemeral {
+		row.Instance = evictedInstances[int64(row.ExpiresAt)/int64(c.Lifetime)%2]
+	}
+	name := confirmationKey(row.Consumer, row.Key, row.Instance)
+	if old := get[lifecycle.Confirmation](x.hot, TableConfirmations, name); counts(old) {
+		row.ExpiresAt = max(old.ExpiresAt, row.ExpiresAt)
 		row.KIDs = slices.Compact(slices.Sorted(slices.Values(slices.Concat(old.KIDs, row.KIDs))))
 		row.At, row.Report = min(old.At, row.At), weakerReport(old.Reported(), row.Reported())
 	}

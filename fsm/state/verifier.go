@@ -78,14 +78,14 @@ type trustCheck struct {
 	kids    []revokedKID
 
 	// A consumer reports for the first of these groups of which it lists a key: the revoked key,
-	// the CAs above and below it, and other keys that it certifies.
-	groups [3][]lifecycle.KeyID
+	// the CAs above and below it, and other keys that it certifies. See keyGroups.
+	groups [][]lifecycle.KeyID
 }
 
 type revokedKID struct {
 	kid         string
 	listedIndex uint64            // a KRL or CRL with this entry rejects what is revoked; 0 = none does
-	removedAt   lifecycle.Instant // when it left the trust set; 0 = it has not
+	removedAt   lifecycle.Instant // when it was revoked, or left the trust set if that was earlier; 0 = neither
 }
 
 // newTrustCheck returns nil if there is nothing that a verifier could accept, or no consumer.
@@ -100,18 +100,25 @@ func (r rows) newTrustCheck(revoked Revoked, now lifecycle.Instant) *trustCheck 
 			t.kids = append(t.kids, t.describe(kid))
 		}
 	}
-	t.groups[0], t.groups[1] = []lifecycle.KeyID{key.ID}, r.IssuersAbove(key.ID)
-	if t.CertIndex != 0 {
-		return t
+	return t
+}
+
+// keyGroups computes groups on first use, because that visits every issuer.
+func (t *trustCheck) keyGroups() [][]lifecycle.KeyID {
+	if t.groups != nil {
+		return t.groups
 	}
-	below := r.IssuersBelow(key.ID)
-	t.groups[1] = append(t.groups[1], slices.DeleteFunc(slices.Clone(below), func(k lifecycle.KeyID) bool { return slices.Contains(t.groups[1], k) })...)
-	for _, name := range append(below, key.ID) {
-		if is := r.Issuer(name); is != nil {
-			t.groups[2] = append(t.groups[2], is.Certifies...)
+	var below, certified []lifecycle.KeyID
+	if t.CertIndex == 0 {
+		below = t.rows.IssuersBelow(t.Key)
+		for _, name := range slices.Concat(below, []lifecycle.KeyID{t.Key}) {
+			if is := t.rows.Issuer(name); is != nil {
+				certified = append(certified, is.Certifies...)
+			}
 		}
 	}
-	return t
+	t.groups = [][]lifecycle.KeyID{{t.Key}, slices.Concat(t.rows.IssuersAbove(t.Key), below), certified}
+	return t.groups
 }
 
 // caUnusable reports whether kid is a CA key that no verifier accepts, because it never had a
@@ -131,13 +138,19 @@ func (t *trustCheck) describe(kid string) revokedKID {
 		return k
 	}
 	record := ver.Revocation
-	k.removedAt = ver.LeftTrustSetAt()
 	for _, i := range t.rows.Instances(ver.Key, ver.Number) {
 		if own := i.KIDRevocation(ver); i.KID == kid && own != nil {
-			if record = own; i.Condition == lifecycle.InstanceBad && (k.removedAt == 0 || own.At < k.removedAt) {
-				k.removedAt = own.At
-			}
+			record = own
 		}
+	}
+	k.removedAt = t.At
+	if record != nil && (t.CertIndex == 0 || record.At < t.At) {
+		k.removedAt = record.At
+	} else if ca := t.rows.caCertByKID(kid); t.CertIndex == 0 && ca != nil && ca.Revocation != nil {
+		k.removedAt = ca.Revocation.At
+	}
+	if left := ver.LeftTrustSetAt(); left != 0 && left < k.removedAt {
+		k.removedAt = left
 	}
 	if t.CertIndex == 0 && t.purpose == lifecycle.ForSSH && record != nil {
 		k.listedIndex = record.Index
@@ -147,7 +160,7 @@ func (t *trustCheck) describe(kid string) revokedKID {
 
 // consumers returns the active consumers that the revocation concerns, by name.
 func (t *trustCheck) consumers() (out []*lifecycle.Consumer) {
-	for _, key := range slices.Concat(t.groups[:]...) {
+	for _, key := range slices.Concat(t.keyGroups()...) {
 		for _, row := range list[NameRow](t.rows.hot, TableDependents, string(key)+"\x00") {
 			if c := t.rows.Consumer(row.Name); c != nil {
 				out = append(out, c)
@@ -160,7 +173,7 @@ func (t *trustCheck) consumers() (out []*lifecycle.Consumer) {
 
 // keysOf returns the keys whose confirmations decide for a consumer.
 func (t *trustCheck) keysOf(c *lifecycle.Consumer) (keys []lifecycle.KeyID) {
-	for _, group := range t.groups {
+	for _, group := range t.keyGroups() {
 		for _, key := range c.Keys {
 			if slices.Contains(group, key) {
 				keys = append(keys, key)
@@ -180,7 +193,8 @@ func (t *trustCheck) each(c *lifecycle.Consumer, yield func(Verifier) bool) {
 		ascend(t.rows.hot, TableConfirmations, confirmationPrefix(c.Name, key), func(row *lifecycle.Confirmation) bool {
 			m := Verifier{Consumer: c, Key: key, Instance: row.Instance, Machines: 1, At: row.At}
 			m.State, m.Detail = t.stateOf(row)
-			dropped, deleted := m.State.AtLeast(lifecycle.VerifierLoaded), c.Ephemeral && !row.Standing(t.now)
+			dropped, deleted := m.State.AtLeast(lifecycle.VerifierLoaded), c.Ephemeral && t.now >= row.ExpiresAt
+			counts := !isEvicted(row)
 			switch retiredAt := cmp.Or(row.RetiredAt, c.RetiredAt); {
 			case retiredAt != 0 && retiredAt < t.At, deleted && (dropped || row.ExpiresAt < t.At):
 				return true
@@ -189,9 +203,11 @@ func (t *trustCheck) each(c *lifecycle.Consumer, yield func(Verifier) bool) {
 				m.State, m.Detail = lifecycle.VerifierExcused, "it was retired"
 			case deleted:
 				m.State, m.Detail = lifecycle.VerifierExcused, "it is ephemeral, and its report has expired"
-				missing++ // otherwise a fleet that lost its token would be excused as a whole
+				counts = false // otherwise a fleet that lost its token would be excused as a whole
 			}
-			missing--
+			if counts {
+				missing--
+			}
 			more = yield(m)
 			return more
 		})
@@ -223,8 +239,8 @@ func (t *trustCheck) stateOf(row *lifecycle.Confirmation) (lifecycle.VerifierSta
 	switch {
 	case state.AtLeast(lifecycle.VerifierLoaded) || row.Standing(t.now):
 		return state, detail
-	case row.Instance == evictedInstance:
-		return lifecycle.VerifierSilent, "the consumer had more machine names than are stored: raise --expect, or set --ephemeral"
+	case isEvicted(row):
+		return lifecycle.VerifierSilent, "the consumer had more machine names than are stored: raise --expect"
 	}
 	return lifecycle.VerifierSilent, "its report has expired"
 }
@@ -269,7 +285,8 @@ func (t *trustCheck) stateOfFiles(row *lifecycle.Confirmation, k *revokedKID) (l
 	case report.Files == lifecycle.NoFiles:
 		return lifecycle.VerifierSilent, "it reports no files, and has not been probed with a sample of this revocation"
 	case report.Files == lifecycle.CRLFiles:
-		if slices.Contains(report.RejectedCAs, k.kid) || covers(report.List(k.kid)) {
+		// A root that was absent may have been added since, so an expired report must postdate the revocation.
+		if slices.Contains(report.RejectedCAs, k.kid) && (row.Standing(t.now) || row.At >= k.removedAt) || covers(report.List(k.kid)) {
 			return lifecycle.VerifierLoaded, ""
 		}
 		return lifecycle.VerifierTrusts, "its roots and CRLs accept it"
@@ -283,7 +300,7 @@ func (t *trustCheck) stateOfFiles(row *lifecycle.Confirmation, k *revokedKID) (l
 		return lifecycle.VerifierTrusts, "it has an older KRL"
 	case hasKey:
 		return lifecycle.VerifierSilent, "it reports no KRL: run consumer run --format ssh of this release"
-	case row.Standing(t.now), k.removedAt != 0 && row.At >= k.removedAt:
+	case k.removedAt == 0 && row.Standing(t.now), k.removedAt != 0 && row.At >= k.removedAt:
 		return lifecycle.VerifierLoaded, ""
 	}
 	return lifecycle.VerifierSilent, "it may have loaded the key after its last report"

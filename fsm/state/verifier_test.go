@@ -55,7 +55,7 @@ func TestSilenceDoesNotConfirm(t *testing.T) {
 	f.says(confirming(eu, f.kids(1), nil, "a", "b", "c"))
 	f.says(confirming(eu, nil, nil, "d")) // it may load the key at any time
 	f.leak(1)
-	f.wantVerifiers("a=trusts b=trusts c=trusts d=loaded")
+	f.wantVerifiers("a=trusts b=trusts c=trusts d=silent")
 	f.pass(lifecycle.Day)
 	f.says(confirming(eu, nil, nil, "a", "b"))
 	f.wantVerifiers("a=loaded b=loaded c=silent d=silent")
@@ -102,6 +102,26 @@ func TestEvictionDoesNotHideAMachine(t *testing.T) {
 	f.wantVerifiers("evicted-machines=silent" + want)
 	f.ok(&command.RetireConsumer{Name: eu, Instance: "evicted-machines"})
 	f.wantVerifiers("evicted-machines=excused" + want)
+}
+
+func TestEvictedPodCountsUntilItsReportExpires(t *testing.T) {
+	f, pods := newFixture(t).active(1), verifier(eu, lifecycle.Required, 1, ci)
+	pods.Ephemeral = true
+	f.ok(f.registering(pods))
+	f.says(confirming(eu, f.kids(1), nil, "stale"))
+	f.leak(1)
+	for hour := range 49 {
+		var names []string
+		for n := range f.l.View().Consumer(eu).MaxInstances() {
+			names = append(names, fmt.Sprintf("pod-%d-%d", hour, n))
+		}
+		f.says(confirming(eu, nil, nil, names...))
+		v := f.l.View()
+		if waits := len(v.Holdouts(v.RevokedVersions(ci, []uint64{1}), f.now())) > 0; hour < 24 && !waits || hour == 48 && waits {
+			t.Errorf("after %d hours: waits = %t", hour, waits)
+		}
+		f.pass(lifecycle.Hour)
+	}
 }
 
 func TestProbeStates(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/access"
+	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -18,7 +19,13 @@ const hiddenConsumer = "(another team)"
 
 // revokedKeys returns what a key revocation revoked.
 func (t *crlTracker) revokedKeys(v *state.View) (revoked []state.Revoked, known bool) {
-	return []state.Revoked{v.RevokedVersions(t.outcome.Key, t.outcome.Versions)}, true
+	keys := v.RevokedVersions(t.outcome.Key, t.outcome.Versions)
+	for _, own := range v.KeyRevocations(keys.Key) {
+		if own.Record.Index == t.outcome.Index && own.Node != "" { // other nodes' key pairs may stay published
+			keys = v.RevokedKeys(keys.Key, func(r *state.KeyRevocation) bool { return r.Node == own.Node && r.Record.Index >= own.Record.Index })
+		}
+	}
+	return []state.Revoked{keys}, true
 }
 
 // revokedCertificates returns what a certificate revocation revoked, by issuer. A compromise also
@@ -123,10 +130,44 @@ func (c *call) countVerifiers(op *wire.Operation, v *state.View, revoked []state
 			lastAt, required = max(lastAt, m.At), true
 		}
 	}
-	if !required && c.query.Get(wire.QueryWait) == string(authority.Confirmed) {
+	if c.query.Get(wire.QueryWait) != string(authority.Confirmed) {
+		return lastAt, required
+	}
+	for _, r := range revoked {
+		op.Warnings = append(op.Warnings, siblingWarnings(v, r)...)
+	}
+	if !required {
 		op.Warnings = append(op.Warnings, fmt.Sprintf("no required verifier is registered for %s, so this does not show that any verifier rejects it: see docs/guides/verifiers.md", op.Key))
 	}
 	return lastAt, required
+}
+
+// siblingWarnings points out the verifiers that trust the same root as a revoked CA, but are not counted
+// because they are registered for another CA.
+func siblingWarnings(v *state.View, r state.Revoked) []string {
+	if r.CertIndex != 0 || v.Issuer(r.Key) == nil || !v.HasConsumers() {
+		return nil
+	}
+	counted := slices.Concat([]lifecycle.KeyID{r.Key}, v.IssuersAbove(r.Key), v.IssuersBelow(r.Key))
+	roots := rootsOf(v, r.Key)
+	for _, is := range v.Issuers() {
+		omits := func(con *lifecycle.Consumer) bool { return !slices.ContainsFunc(counted, con.Lists) }
+		if slices.ContainsFunc(v.ConsumersOf(is.Name), omits) && slices.ContainsFunc(rootsOf(v, is.Name), func(root string) bool { return slices.Contains(roots, root) }) {
+			return []string{fmt.Sprintf("verifiers of other CAs under the same root are not counted, and may accept %s until they load the root's CRL: to track one, register it for %[1]s too", r.Key)}
+		}
+	}
+	return nil
+}
+
+// rootsOf returns the topmost certificates of an issuer's chains, in DER.
+func rootsOf(v *state.View, issuer lifecycle.KeyID) (roots []string) {
+	for _, ca := range v.CACerts(issuer) {
+		chain := health.Chain(v, ca)
+		top := chain[len(chain)-1]
+		ders := slices.Concat([][]byte{top.DER}, top.Above)
+		roots = append(roots, string(ders[len(ders)-1]))
+	}
+	return roots
 }
 
 func verifierCounts(machines []state.Verifier) wire.VerifierCounts {

@@ -122,6 +122,12 @@ func TestIssuingCAIsDroppedWithItsParentsCRL(t *testing.T) {
 	c.wantState(op, "key=corp", lifecycle.VerifierTrusts)
 	c.report(c.download(root), nil)
 	c.wantState(op, "key=corp", lifecycle.VerifierLoaded)
+
+	// This key pair stays trusted, which must not reopen the other node's revocation.
+	c.ledger.Must(t, &command.Revoke{Key: "corp", Versions: []uint64{1}, Node: c.pki.Nodes[2], Reason: lifecycle.CessationOfOperation})
+	if op = get[wire.Operation](t, c.ask("admin", "GET", wire.Path(wire.PathOperation, op.RequestID), nil)); !op.Has(wire.AllConfirmed) {
+		t.Errorf("operation = %+v", op)
+	}
 }
 
 // confirmKeys reports an empty JWKS, as a released agent would.
@@ -159,6 +165,20 @@ func TestRootIsTrustedUntilItIsRemoved(t *testing.T) {
 	c.wantState(op, "key=root", lifecycle.VerifierLoaded)
 	if p := c.problems("admin", "leaked_key_trusted"); len(p) != 0 {
 		t.Errorf("problems = %+v", p)
+	}
+}
+
+func TestMachineNamesNeedPermission(t *testing.T) {
+	n := start(t)
+	n.create(createCI)
+	n.register("deploy", lifecycle.Required)
+	n.confirm("deploy", 1)
+	n.ledger.Must(t, &command.Revoke{Key: "ci", Reason: lifecycle.KeyCompromise})
+	for as, want := range map[string]string{"auditor": "one", "signer": ""} {
+		m := get[wire.List[wire.KeyRevocation]](t, n.ask(as, "GET", wire.PathRevocationReport, nil)).Items[0].Verifiers[0]
+		if m.Consumer != "deploy" || m.Instance != want {
+			t.Errorf("%s sees %+v", as, m)
+		}
 	}
 }
 

@@ -256,6 +256,11 @@ func (c *call) describeBlockers(op *wire.Operation, v *state.View, p publication
 		blocked = true
 		if !v.CertifiedByCeremony(ca.Issuer) {
 			op.Warnings = append(op.Warnings, fmt.Sprintf("CA %q is on no CRL of this cluster: have the external CA revoke serial %x", ca.Subject, ca.Serial))
+			for _, r := range ca.Replaced {
+				if cert, err := lifecycle.ReadCertificate(r.DER); err == nil && c.now() <= r.NotAfter {
+					op.Warnings = append(op.Warnings, fmt.Sprintf("an earlier certificate for the same key is valid until %s: have serial %x revoked too", r.NotAfter, cert.Serial))
+				}
+			}
 			continue
 		}
 		op.Warnings = append(op.Warnings, fmt.Sprintf("verifiers accept CA %q (serial %x) until a ceremony puts it on the root's CRL", ca.Subject, ca.Serial))

@@ -67,10 +67,22 @@ func (c *call) listRevocations() (any, error) {
 		}
 	}
 	l := listOf(c, items, next)
-	if len(items) > 0 {
+	switch {
+	case len(items) == 0:
+		return l, nil
+	case c.readsConsumers():
 		l.Warnings = append(l.Warnings, c.unregisteredWarnings()...)
+	default:
+		l.Warnings = append(l.Warnings, "machine names and unregistered clients are omitted, because you lack the permission "+string(access.ConsumerRead))
+	}
+	if only != "" || c.query.Has(wire.QueryCertificate) {
+		l.Warnings = append(l.Warnings, siblingWarnings(c.snap.View, found[0].Revoked)...)
 	}
 	return l, nil
+}
+
+func (c *call) readsConsumers() bool {
+	return access.Decide(c.snap.Principal(c.caller.Principal), access.ConsumerRead, "").Allowed
 }
 
 func (c *call) readsKey(key lifecycle.KeyID) bool {
@@ -137,7 +149,7 @@ func (c *call) findRevocation(text string) (id lifecycle.UntrackedID, r *lifecyc
 // describeRevoked adds what the log knows about a revocation, and who still trusts what it revoked.
 // It lists at most limit machines.
 func (c *call) describeRevoked(r state.KeyRevocation, serial lifecycle.RawSerial, limit int) (wire.KeyRevocation, error) {
-	w := wire.KeyRevocation{Key: string(r.Key), Versions: r.Versions, Revocation: *revocation(r.Record), Serial: string(serial),
+	w := wire.KeyRevocation{Key: string(r.Key), Versions: r.Versions, Revocation: *revocation(r.Record), Serial: string(serial), NothingToDrop: len(r.KIDs) == 0,
 		StillTrusting: c.dependents(c.snap.Holdouts(r.Revoked, c.now())), Verifiers: []wire.Verifier{}, Unregistered: []wire.ShadowConsumer{}}
 	if r.Node != "" {
 		w.Node = wire.Text(nodeName(c.snap.View, r.Node))
@@ -147,21 +159,25 @@ func (c *call) describeRevoked(r state.KeyRevocation, serial lifecycle.RawSerial
 	slices.SortStableFunc(machines, func(a, b state.Verifier) int {
 		return slices.Index(lifecycle.VerifierStates, a.State) - slices.Index(lifecycle.VerifierStates, b.State)
 	})
-	visible := map[*lifecycle.Consumer]bool{}
+	readsConsumers, visible := c.readsConsumers(), map[*lifecycle.Consumer]bool{}
 	for _, m := range machines[:min(len(machines), limit)] {
 		if _, known := visible[m.Consumer]; !known {
 			visible[m.Consumer] = c.seesConsumer(m.Consumer)
 		}
 		item := wire.Verifier{Consumer: hiddenConsumer, State: m.State}
 		if visible[m.Consumer] {
-			item = wire.Verifier{Consumer: m.Consumer.Name, Instance: m.Instance, State: m.State, At: wire.Time(m.At), Key: string(m.Key), Detail: m.Detail}
+			item.Consumer, item.At, item.Key = m.Consumer.Name, wire.Time(m.At), string(m.Key)
+			if readsConsumers || m.Consumer.Name == c.caller.Principal {
+				item.Instance, item.Detail = m.Instance, m.Detail
+			}
 		}
 		w.Verifiers = append(w.Verifiers, item)
 	}
-	isToken := c.snap.Key(r.Key).Purpose == lifecycle.ForToken
-	for _, u := range c.unregistered() {
-		if u.Key == w.Key || u.Key == "" && isToken {
-			w.Unregistered = append(w.Unregistered, u)
+	if isToken := c.snap.Key(r.Key).Purpose == lifecycle.ForToken; readsConsumers {
+		for _, u := range c.unregistered() {
+			if u.Key == w.Key || u.Key == "" && isToken {
+				w.Unregistered = append(w.Unregistered, u)
+			}
 		}
 	}
 	return w, eachLeafOf(c.snap.View, r.Record.Index, func(l *state.Leaf) {

@@ -72,4 +72,7 @@ type KeyRevocation struct {
 	VerifierCounts VerifierCounts   `json:"verifier_counts"`
 	Unregistered   []ShadowConsumer `json:"unregistered"`     // clients that fetched the key's trust set
 	Serial         string           `json:"serial,omitempty"` // set if a certificate of Key is revoked, not the key
+
+	// NothingToDrop is set if it revoked only an unpublished version, or one node's copy of a shared key.
+	NothingToDrop bool `json:"nothing_to_drop,omitempty"`
 }

@@ -114,7 +114,7 @@ func revocationTable(items []wire.KeyRevocation) output.View {
 func verifierTable(items []wire.KeyRevocation) output.View {
 	v := output.View{Header: []string{"KEY", "VERSIONS", "CONSUMER", "INSTANCE", "STATE", "LAST SEEN", "DETAIL"}}
 	for _, r := range items {
-		if len(r.Verifiers) == 0 {
+		if len(r.Verifiers) == 0 && !r.NothingToDrop {
 			v.AddRow(r.Key, r.Key, versionsText(&r), "-", "-", "unknown", "-", "no verifier is registered")
 		}
 		for _, m := range r.Verifiers {
@@ -140,8 +140,8 @@ func checkRequired(items []wire.KeyRevocation, required lifecycle.VerifierState)
 	if required == "" {
 		return nil
 	}
-	if len(items) == 0 {
-		return cmdutil.CheckFailedf("no matching revocation was found")
+	if items = slices.DeleteFunc(slices.Clone(items), func(r wire.KeyRevocation) bool { return r.NothingToDrop }); len(items) == 0 {
+		return cmdutil.CheckFailedf("found no revocation of a published key or certificate")
 	}
 	for _, r := range items {
 		what := fmt.Sprintf("%s version %s", r.Key, versionsText(&r))

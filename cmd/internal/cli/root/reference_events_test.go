@@ -53,7 +53,7 @@ var eventTexts = map[string]string{
 	"idp.removed":                 "An identity provider was removed.",
 	"idp.settled":                 "All signing requests that started before an identity provider was changed or removed have finished or timed out.",
 	"instance.attributes_changed": "A node reported a change in a key pair's HSM attributes, such as whether the private key is extractable.",
-	"instance.admitted":           "A node's key pair can now sign, because verifiers have had time to fetch its public key. This event occurs only for key pairs that were added to an already active key version.",
+	"instance.admitted":           "A node's key pair can now sign, because verifiers have had time to fetch its public key, and required consumers have confirmed it. This event occurs only for key pairs that were added to an already active key version.",
 	"instance.compromised":        "A key pair was revoked as compromised.",
 	"instance.erased":             "A node erased a private key.",
 	"instance.lost":               "A key pair was recorded as lost, or revoked for a reason other than compromise.",
