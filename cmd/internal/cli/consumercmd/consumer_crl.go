@@ -172,17 +172,26 @@ func (c *crlFiles) describe(roots []*x509.Certificate, responses []*crlfile.Resp
 	slices.Sort(report.Roots)
 	report.Roots = slices.Compact(report.Roots)
 
-	signers := slices.Clone(roots)
+	// A root's revocation is in no CRL. It only ends the need for the root's own CRL, and the response
+	// to the report then says that the root must be removed.
+	signers, unneeded := slices.Clone(roots), map[string]bool{}
 	for _, r := range responses {
 		for _, s := range r.Signers {
-			if cert, err := x509.ParseCertificate(s.Certificate); err == nil && !slices.ContainsFunc(signers, cert.Equal) {
+			cert, err := x509.ParseCertificate(s.Certificate)
+			if err != nil {
+				continue
+			}
+			if !s.Required && slices.ContainsFunc(roots, cert.Equal) {
+				unneeded[kidOf(cert)] = true
+			}
+			if !slices.ContainsFunc(signers, cert.Equal) {
 				signers = append(signers, cert)
 			}
 		}
 	}
 	// After a recovery, the cluster may not know which revocations an earlier number covers.
 	epoch, _ := c.follower.Client.Seen()
-	known, lowest, lists := map[[sha256.Size]byte]crlSummary{}, map[string]uint64{}, fmt.Sprint(report.Roots)
+	known, lowest, lists := map[[sha256.Size]byte]crlSummary{}, map[string]uint64{}, fmt.Sprint(report.Roots, unneeded)
 	for _, der := range c.updater.CRLs {
 		sum := sha256.Sum256(der)
 		crl, ok := c.known[sum]
