@@ -197,7 +197,7 @@ func newCmdConsumerRun() *cmdutil.Command {
 			Before 'chancery key rotate --alg' publishes a new algorithm, the --test-exec command must
 			verify test signatures with your verifier's library. It runs once for each signature, and
 			exits with 0 only if that is valid. The directory CHANCERY_TEST has the files jwks and token
-			for JWTs, and key.pem, message and signature for artifacts.`,
+			for JWTs, and key.pem, message and signature for artifacts.` + probeHelp,
 		Examples: []string{
 			"chancery consumer run eu --out web.jwks",
 			"chancery consumer run edge --format crl --roots root.pem --out crls.pem --exec 'systemctl reload nginx'",
