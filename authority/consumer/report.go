@@ -145,7 +145,7 @@ func revocationsOf(v *state.View, sample ProbedSample) (causes []lifecycle.Probe
 		return nil, false, err
 	}
 	if cert.Revocation != nil {
-		causes = append(causes, lifecycle.ProbedSample{KID: cert.IssuerKID, Index: cert.Revocation.Index, NotAfter: cert.NotAfter})
+		causes = append(causes, lifecycle.ProbedSample{KID: cert.IssuerKID, Index: cert.Revocation.ListedIndex(), NotAfter: cert.NotAfter})
 	}
 	if cert.SSH() && slices.Contains(v.RevokedVersions(cert.Issuer, []uint64{cert.Version}).KIDs, cert.IssuerKID) {
 		causes = append(causes, lifecycle.ProbedSample{KID: cert.IssuerKID})

@@ -101,7 +101,7 @@ func (c *call) certificateRevocations(text string) ([]state.KeyRevocation, lifec
 		return nil, "", wire.Errorf(wire.CertificateNotFound, "no CA that you may read has issued this certificate").WithHint("chancery cert list")
 	}
 	if record != nil {
-		return []state.KeyRevocation{{Revoked: state.Revoked{Key: ver.Key, KIDs: []string{id.KID}, At: record.At, CertIndex: record.Index}, Versions: []uint64{ver.Number},
+		return []state.KeyRevocation{{Revoked: state.Revoked{Key: ver.Key, KIDs: []string{id.KID}, At: record.At, CertIndex: record.ListedIndex()}, Versions: []uint64{ver.Number},
 			Record: &lifecycle.Revocation{Reason: record.Reason, At: record.At, By: record.By, CompromisedSince: record.InvalidityAt, Comment: record.Comment, Index: record.Index}}}, id.Serial, nil
 	}
 	signers := []*lifecycle.CACert{{Issuer: ver.Key, KID: id.KID}} // an SSH CA has no certificate
