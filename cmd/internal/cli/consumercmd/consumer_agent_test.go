@@ -258,7 +258,7 @@ func TestProbeSchedule(t *testing.T) {
 		})
 		a.after(maxProbeBackoff, 3)
 		a.locked(func() { a.result.Controls = []string{"next"} })
-		a.after(maxProbeBackoff, 4)
+		a.after(maxControlBackoff, 4)
 		probesAfter(0)
 		if n := probesAfter(16 * time.Hour); n != 1 {
 			t.Errorf("%d probes until after the renewal, want 1", n)

@@ -20,6 +20,8 @@ const (
 	// Probes look like failed logins, so one that fails is repeated less and less often.
 	firstProbeBackoff = time.Second
 	maxProbeBackoff   = 5 * time.Minute
+	// maxControlBackoff is longer, because a verifier may never accept some trusted keys.
+	maxControlBackoff = time.Hour
 	// maxAbandoned limits the consecutive probes that a change may cancel, so that a slow probe still
 	// leads to reports during continuous revocations.
 	maxAbandoned = 3
@@ -91,7 +93,11 @@ func (r *reporter) probe(ctx context.Context, generation uint64) (*wire.ProbeRep
 	p.at, p.retryAt = time.Now(), time.Time{}
 	// A verifier may need time to learn a new key, and a rotation waits for that.
 	if !passed(result) || slices.ContainsFunc(samples.Controls, func(c wire.Sample) bool { return !slices.Contains(result.Controls, c.KID) }) {
-		p.retryAt, p.backoff = p.at.Add(jitter(p.backoff)), min(2*p.backoff, maxProbeBackoff)
+		delay := min(p.backoff, maxControlBackoff)
+		if !passed(result) {
+			delay = min(delay, maxProbeBackoff)
+		}
+		p.retryAt, p.backoff = p.at.Add(jitter(delay)), 2*delay
 	}
 	return result, nil
 }
