@@ -110,15 +110,19 @@ func (a *agent) run(ctx context.Context) (err error) {
 // useTrustSet installs a trust set. If the format has no public keys, it only wakes the reporter.
 func (a *agent) useTrustSet(ctx context.Context, claims *wire.TrustSetClaims) error {
 	var text []byte
+	var kids []string
 	var errEncode error
 	if a.encode != nil {
 		set, err := client.ParseKeySet(claims.JWKS)
 		if err != nil {
 			return err
 		}
+		kids = set.KIDs()
 		text, errEncode = a.encode(ctx, set, claims.JWKS)
 	}
-	return errors.Join(errEncode, a.files.update(ctx, func(c *contents) {
+	var isNew bool
+	err := errors.Join(errEncode, a.files.update(ctx, func(c *contents) {
+		isNew = text != nil && c.trustSet.digest != claims.Digest
 		c.trustSet = trustSetID{claims.Digest, claims.NextAlgorithmOf, claims.Position.Epoch}
 		if text != nil {
 			a.files.stage(a.files.out, text, cmdutil.ReplacePublicFile)
@@ -127,6 +131,10 @@ func (a *agent) useTrustSet(ctx context.Context, claims *wire.TrustSetClaims) er
 			c.jwks = claims.JWKS
 		}
 	}))
+	if err == nil && isNew {
+		a.follower.Log.Info("the trust set is in use", "key", a.follower.Key, "digest", claims.Digest, "kids", kids)
+	}
+	return err
 }
 
 // warn logs err unless it is nil or the command is stopping.
@@ -134,9 +142,10 @@ func warn(ctx context.Context, f *client.Follower, message string, err error) {
 	if err == nil || ctx.Err() != nil {
 		return
 	}
-	args := []any{"consumer", f.Consumer, "key", f.Key, "err", err}
-	if hint := cmdutil.DescribeError(err).Hint; hint != "" {
-		args = append(args, "hint", hint)
+	e := cmdutil.DescribeError(err) // redacts a token that was given as a file name
+	args := []any{"consumer", f.Consumer, "key", f.Key, "err", e.Message}
+	if e.Hint != "" {
+		args = append(args, "hint", e.Hint)
 	}
 	f.Log.Warn(message, args...)
 }

@@ -67,7 +67,6 @@ func (r *reporter) run(ctx context.Context) {
 		result, err := r.step(ctx)
 		warn(ctx, r.follower, "cannot report; installing continues", err)
 		if result != nil {
-			r.follower.Log.Info("confirmed", "key", result.Key, "digest", result.Digest, "proven", result.Proven, "unproven", result.Unproven, "expires_at", result.ExpiresAt.String())
 			warn(ctx, r.follower, "the verifier may trust something that is revoked", result.check())
 		}
 		interval := max(r.every, r.window())
@@ -128,6 +127,7 @@ func (r *reporter) step(ctx context.Context) (*outcome, error) {
 	if err != nil {
 		return nil, err
 	}
+	r.follower.Log.Info("confirmed", "key", done.Key, "digest", done.Digest, "proven", done.Proven, "unproven", done.Unproven, "expires_at", done.ExpiresAt.String())
 	r.fleet.Store(int64(max(done.Expect, done.Confirmed)))
 	if sameKeys && !unchanged && r.sent != (reportState{}) {
 		r.quietUntil = time.Now().Add(listSpacing*r.window() + rand.N(r.window()))

@@ -72,7 +72,7 @@ func findKey(ctx context.Context, f *client.Follower, out string) error {
 			return fmt.Errorf("find the key of %s (pass --key to install without a token): %w", f.Consumer, err)
 		case err != nil:
 			f.Key = string(cached)
-			f.Log.Warn("cannot look up the consumer's key; using that of the last run", "key", f.Key, "err", err)
+			warn(ctx, f, "cannot look up the consumer's key; using that of the last run", err)
 		}
 	}
 	if cache != "" && f.Key != string(cached) {
