@@ -47,7 +47,7 @@ func TestTokenIssuer(t *testing.T) {
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	if out, err := exec.Command("npm", "install", "--prefix", dir, "--no-audit", "--no-fund", "openid-client@6").CombinedOutput(); err != nil {
+	if out, err := exec.Command("npm", "install", "--prefix", dir, "--no-audit", "--no-fund", "openid-client@6", "jwks-rsa@4.1.0", "jsonwebtoken@9").CombinedOutput(); err != nil {
 		t.Fatalf("npm install: %v\n%s", err, out)
 	}
 	script := write("verify.mjs", `import * as client from 'openid-client';
@@ -81,6 +81,7 @@ console.log('token of', payload.sub);
 		}
 	}
 	verify("all nodes")
+	c.checkSampleIsNoCredential(t, dir, program, base)
 	for i := 1; i <= 3; i++ {
 		leadTo(t, address(i))
 		verify(nodeName(i))
