@@ -140,6 +140,9 @@ func (f *peerFixture) matrix() matrix {
 		{verb: "record-login", want: trusted, otherName: true, request: func(t *testing.T, s subject) string {
 			return toJSON(t, command.RecordLogin{Node: s.name.id(), Person: "ci/carol@example.test", PersonSub: "ci/sub/00u1"})
 		}},
+		{verb: "record-samples", want: trusted, otherName: true, request: func(t *testing.T, s subject) string {
+			return toJSON(t, command.RecordSamples{Node: s.name.id(), Samples: []command.Sample{{KID: strings.Repeat("A", 43), Signature: []byte{1}}}})
+		}},
 		{verb: "report-tally", want: members, otherName: true, otherKeys: true, request: func(t *testing.T, s subject) string {
 			return toJSON(t, command.ReportTally{Node: s.name.id(), Seq: 1 << 20, Hash: digest, At: now(), More: true,
 				Items: []command.TallyItem{{Key: "strict", Version: 1, KID: strictKID(s.keys)}}})
