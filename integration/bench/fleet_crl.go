@@ -19,7 +19,6 @@ import (
 	"os/exec"
 	"slices"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/chancery-project/chancery/authority/publish"
@@ -209,30 +208,25 @@ http {
 
 // besideNginx compares one node with nginx serving the same bundle.
 func (f *fleet) besideNginx(bundle []byte) error {
-	free, err := net.Listen("tcp", "127.0.0.1:0")
+	address, err := freeAddress()
 	if err != nil {
 		return err
 	}
-	ours, theirs := f.public(2), &target{address: free.Addr().String()}
+	ours, theirs := f.public(2), &target{address: address}
 	ours.discard, theirs.discard = true, true
 	config := fmt.Sprintf(nginxConfig, theirs.address)
 	if os.Geteuid() == 0 {
 		config = "user root; " + config // its default user cannot read our directory
 	}
-	if err := errors.Join(free.Close(), os.MkdirAll(f.file("www/crl"), 0o700), os.WriteFile(f.file("www"+largeBundle), bundle, 0o600),
+	if err := errors.Join(os.MkdirAll(f.file("www/crl"), 0o700), os.WriteFile(f.file("www"+largeBundle), bundle, 0o600),
 		os.WriteFile(f.file("nginx.conf"), []byte(config), 0o600)); err != nil {
 		return err
 	}
-	program, err := exec.LookPath("nginx")
-	if err != nil {
-		program = "/usr/sbin/nginx" // not in a Debian user's PATH
+	var running servers
+	defer running.stop()
+	if err := running.start(exec.Command(sbin("nginx"), "-p", f.file(""), "-c", "nginx.conf", "-e", "stderr")); err != nil {
+		return err
 	}
-	nginx := exec.Command(program, "-p", f.file(""), "-c", "nginx.conf", "-e", "stderr")
-	nginx.Stderr = os.Stderr
-	if err := nginx.Start(); err != nil {
-		return fmt.Errorf("start nginx (make deps installs it): %w", err)
-	}
-	defer func() { _, _ = nginx.Process.Signal(syscall.SIGTERM), nginx.Wait() }() // it may have exited
 	request := ours.request("GET", largeBundle, "")
 	if err := eventually(f.ctx, func() error { _, err := theirs.once(request); return err }); err != nil {
 		return fmt.Errorf("download from nginx: %w", err)

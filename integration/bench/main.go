@@ -69,7 +69,7 @@ func exit(err error) {
 
 func run() error {
 	var o options
-	only := flag.String("only", "reports,gate,driver,sign,sign-shared,apart,read,write,strict,fence,emergency,fail,issue,issue-shared,acme,ocsp,revoke,pkistate,backup,signed,mldsa,devices,fleet", "which groups to measure; fleet is fleet-verifiers,fleet-crl,fleet-routes; fleet-replace runs only if named")
+	only := flag.String("only", "reports,gate,driver,sign,sign-shared,apart,read,write,strict,fence,emergency,fail,issue,issue-shared,acme,ocsp,revoke,pkistate,backup,signed,mldsa,devices,reject,fleet", "which groups to measure; fleet is fleet-verifiers,fleet-crl,fleet-routes; fleet-replace runs only if named")
 	dir := flag.String("dir", "", "where the nodes live: the disk to measure; a temporary directory if empty")
 	flag.IntVar(&o.rounds, "rounds", 9, "rounds of each measurement")
 	flag.DurationVar(&o.each, "each", 500*time.Millisecond, "length of a round")
@@ -113,6 +113,7 @@ func run() error {
 		name string
 		run  func() error
 	}{{"reports", b.reports}, {"gate", b.gate}, {"driver", b.driver}, {"sign", b.sign}, {"sign-shared", b.signShared}, {"apart", b.apart}, {"read", b.read}, {"write", b.write}, {"strict", b.strict}, {"fence", b.fence}, {"emergency", b.emergency}, {"fail", b.fail}, {"issue", b.issue}, {"issue-shared", b.issueShared}, {"acme", b.acme}, {"ocsp", b.ocsp}, {"revoke", b.revoke}, {"pkistate", b.pkiState}, {"backup", b.backups}, {"signed", b.signedChanges}, {"mldsa", b.signMLDSA}, {"devices", b.devices}, {"storm", b.storm}, {"journal", b.journalGrowth}, {"history", b.historyGrowth},
+		{"reject", b.onFleet("reject", (*fleet).rejections)},
 		{"fleet-verifiers", b.onFleet("verifiers", func(f *fleet) error { return f.followKey(f.revokeFollowedKey) })},
 		{"fleet-replace", b.onFleet("replace", func(f *fleet) error { return f.followKey(f.replaceFollowedKey) })},
 		{"fleet-crl", b.onFleet("crl", (*fleet).fetchCRLs)}, {"fleet-routes", b.onFleet("routes", (*fleet).floodRoutes)}} {
