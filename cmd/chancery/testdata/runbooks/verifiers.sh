@@ -7,6 +7,10 @@ CREDENTIALS=/run/shared/credentials
 # Verifiers get this copy of the root once. Nothing replaces it.
 ROOT=/etc/ssl/example-root.pem
 ARTIFACT_KEYS=(release-{1..8})
+CONSUMERS=(edge bastion backend stale)
+FILES=/var/lib/chancery-consumer
+PROBE_KEYS=$CREDENTIALS/probe-keys
+FAKETIME_FILE=/run/shared/faketime
 
 clock_offset() { od -An -td8 /run/shared/clock | tr -d ' '; }
 
@@ -56,11 +60,30 @@ declare_keys() {
 # pin_keys saves the public keys that verifiers pin.
 pin_keys() {
 	local key
-	mkdir -p $CREDENTIALS/{good,revoked,exposed,unrecorded,pinned}
+	mkdir -p $CREDENTIALS/{good,revoked,exposed,unrecorded,pinned,probe-keys}
 	for key in "${ARTIFACT_KEYS[@]}"; do
 		chancery key export "$key" >"$CREDENTIALS/pinned/$key.pub"
 	done
-	chancery key export people --format ssh >$CREDENTIALS/pinned/people.pub
+}
+
+# register_consumers uses a lifetime that outlasts the jumps of the clock.
+register_consumers() {
+	local name key class
+	while read -r name key class; do
+		chancery consumer register "$name" --key "$key" --class "$class" --lifetime 366d --owner app@example.com --out "/run/shared/$name.enrolment"
+	done <<-END
+		edge tls required
+		bastion people required
+		backend sessions required
+		stale people advisory
+	END
+}
+
+renew_enrolments() {
+	local name
+	for name in "${CONSUMERS[@]}"; do
+		chancery consumer register "$name" --again --out "/run/shared/$name.enrolment"
+	done
 }
 
 # add_sso adds a provider whose ID tokens as_person signs.
@@ -116,6 +139,7 @@ bind_acme() { rm -f /run/shared/web.eab && chancery acme bind web --issuer tls -
 issue_on() {
 	local file=$CREDENTIALS/good/$2 node=(--addr "$1.example.com:7600")
 	chancery cert issue --issuer tls --profile device --dns "$2.example.com" --out "$file.pem" --key-out "$file.key" "${node[@]}"
+	cp "$file.key" $PROBE_KEYS
 	ssh-keygen -q -t ed25519 -N '' -f "$file.ssh"
 	chancery ssh sign people --public-key "$file.ssh.pub" --login carol "${node[@]}"
 }
@@ -125,6 +149,9 @@ revoke() {
 	chancery ssh revoke "$CREDENTIALS/good/$1.ssh-cert.pub" --reason keyCompromise
 	mv "$CREDENTIALS/good/$1".* $CREDENTIALS/revoked
 }
+
+# steal NODE NAME issues and revokes a pair of certificates.
+steal() { issue_on "$1" "$2"; revoke "$2"; }
 
 sign_jwt() { chancery jwt sign sessions --claims - --ttl 1h "${@:2}" <<<'{"sub": "carol"}' >"$CREDENTIALS/good/$1.jwt"; }
 
@@ -141,9 +168,8 @@ exercise() {
 		done
 	done
 	sign_jwt "$name"
-	issue_on "$1" "$name-stolen"
-	revoke "$name-stolen"
 	leaver "$name-leaver"
+	steal "$1" "$name-stolen"
 	chancery issuer show tls --roots current-root.pem
 	cmp current-root.pem /run/shared/root.pem
 }
@@ -151,6 +177,8 @@ exercise() {
 # pass_hours N moves the clock, so that all JWTs expire.
 pass_hours() {
 	sudo perl -e 'open my $f, "+<", "/run/shared/clock" or die; print $f pack "q", shift' $(($(clock_offset) + $1 * 3600))
+	echo "+$(clock_offset)" >$FAKETIME_FILE.new
+	mv $FAKETIME_FILE{.new,}
 	rm -f $CREDENTIALS/good/*.jwt
 	# A log entry wakes the background loops, whose timers do not follow the wall clock.
 	eventually chancery key confirm tls --reason drill >/dev/null 2>&1
@@ -185,48 +213,108 @@ serve_backups() {
 	sudo systemd-run --quiet --property Type=forking nginx -c "$PWD/backups.conf"
 }
 
+# install_verifiers starts nginx, sshd and a JWT API, each with its chancery-consumer@ unit. After
+# that, only those units update or reload them. The sshd on port 2222 is deliberately stale: it has
+# copies of the files, and its unit only probes.
 install_verifiers() {
 	sudo install -m 0644 /run/shared/root.pem $ROOT
-	sudo tee /etc/chancery/crl-web.env <<-END
-		URL=http://pki.example.com:7601/crl/tls.pem
-		ROOTS=$ROOT
-		RELOAD=systemctl try-reload-or-restart nginx.service
-	END
+	printf '%s\n' URL=http://pki.example.com:7601/crl/tls.pem ROOTS=$ROOT | sudo tee /etc/chancery/crl-web.env
+	install_ca_bundle
+	enrol_consumers
+	start_consumer edge "--key tls --format crl --roots $ROOT --out crls.pem --probe https://127.0.0.1/ --probe-keys $PROBE_KEYS" \
+		'systemctl try-reload-or-restart nginx.service'
+	start_consumer bastion '--key people --format ssh --out people.pub --revoked-out people.krl --probe ssh://127.0.0.1'
+	start_consumer backend '--key sessions --out jwks.json --probe http://127.0.0.1:9001/' 'systemctl try-restart backend.service'
+	start_consumer stale '--key people --probe ssh://127.0.0.1:2222'
+	eventually ls $FILES/{edge/crls.pem,bastion/people.{pub,krl},backend/jwks.json}
+
+	register_acme
+	renew_acme
 	sudo tee /etc/nginx/nginx.conf <<-END
-		user www-data; pid /run/nginx.pid; env FAKETIME; events {}
+		user www-data; pid /run/nginx.pid; env FAKETIME_TIMESTAMP_FILE; events {}
 		http { server {
 		  listen 443 ssl;
 		  ssl_certificate $PWD/acme/live/app.example.com/fullchain.pem;
 		  ssl_certificate_key $PWD/acme/live/app.example.com/privkey.pem;
 		  ssl_verify_client on; ssl_verify_depth 2; ssl_client_certificate $ROOT;
-		  ssl_crl /var/lib/chancery-crl/web/crls.pem;
+		  ssl_crl $FILES/edge/crls.pem;
 		  error_page 495 /verdict;
 		  location / { return 200 \$ssl_client_verify; }
 		} }
 	END
 	sudo useradd --password '*' carol
-	trust_ssh_ca
-	fetch_krl
-	printf '%s\n' 'TrustedUserCAKeys /etc/ssh/people.pub' 'RevokedKeys /etc/ssh/people.krl' | sudo tee /etc/ssh/sshd_config.d/people.conf
-	printf '[Service]\nEnvironmentFile=/etc/faketime.env\n' >clock.conf
-	sudo install -D clock.conf /etc/systemd/system/nginx.service.d/clock.conf
-	sudo install -D clock.conf /etc/systemd/system/ssh.service.d/clock.conf
+	printf '%s\n' "TrustedUserCAKeys $FILES/bastion/people.pub" "RevokedKeys $FILES/bastion/people.krl" | sudo tee /etc/ssh/sshd_config.d/people.conf
+	update_stale
+	add_service stale-ssh '/usr/sbin/sshd -D -p 2222 -o PidFile=none -o TrustedUserCAKeys=/etc/ssh/people.pub -o RevokedKeys=/etc/ssh/people.krl'
+	write_backend
+	add_service backend "/usr/bin/python3 $PWD/backend.py file://$FILES/backend/jwks.json"
+
+	# libfaketime reads the offset for every call, so the servers need no restart when the clock moves.
+	local unit
+	cat >clock.conf <<-END
+		[Service]
+		Environment=$(now env | grep ^LD_PRELOAD=) FAKETIME_TIMESTAMP_FILE=$FAKETIME_FILE FAKETIME_NO_CACHE=1 FAKETIME_DONT_FAKE_MONOTONIC=1
+	END
+	for unit in nginx ssh stale-ssh backend; do
+		sudo install -D -m 0644 clock.conf "/etc/systemd/system/$unit.service.d/clock.conf"
+	done
 	sudo systemctl daemon-reload
-	sudo systemctl enable --now chancery-crl-fetch@web.timer
-	register_acme
+	sudo systemctl restart nginx ssh
+	sudo systemctl start stale-ssh backend
+}
+
+add_service() { printf '[Service]\nExecStart=%s\n[Unit]\nStartLimitIntervalSec=0\n' "$2" | sudo tee "/etc/systemd/system/$1.service"; }
+
+# start_consumer NAME OPTIONS [RELOAD]
+start_consumer() {
+	sudo tee "/etc/chancery/consumer-$1.env" <<-END
+		CHANCERY_ADDRS=$N1,$N2,$N3
+		CHANCERY_PUBLIC=n1.example.com:7601,n2.example.com:7601,n3.example.com:7601
+		OPTIONS=$2
+		RELOAD=${3:-}
+	END
+	sudo systemctl enable --now "chancery-consumer@$1.service"
+}
+
+install_ca_bundle() { scp admin.example.com:prod/ca.pem . && sudo install -m 0644 ca.pem /etc/chancery; }
+
+enrol_consumers() {
+	local name
+	for name in "${CONSUMERS[@]}"; do
+		chancery consumer enrol "$name" --enrolment "/run/shared/$name.enrolment" --out "$name.token" --addr "$N1" --ca ca.pem
+		sudo install -m 0600 "$name.token" "/etc/chancery/consumer-$name.token"
+		rm "$name.token" "/run/shared/$name.enrolment"
+	done
+}
+
+# restart_consumers gives the agents time to fetch from whichever nodes are running.
+restart_consumers() { sudo systemctl restart chancery-consumer@{edge,bastion}.service && sleep 5; }
+
+update_stale() { sudo cp $FILES/bastion/people.{pub,krl} /etc/ssh; }
+
+# write_backend creates an API whose PyJWKClient never evicts a key that it has used.
+write_backend() {
+	cat >backend.py <<'END'
+import http.server, sys, jwt
+keys = jwt.PyJWKClient(sys.argv[1], cache_keys=True)
+class API(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        token = self.headers.get("Authorization", "").removeprefix("Bearer ")
+        try:
+            status, body = 200, jwt.decode(token, keys.get_signing_key_from_jwt(token).key, ["ES384"])["sub"]
+        except jwt.PyJWTError as e:
+            status, body = 401, type(e).__name__
+        self.send_response(status)
+        self.end_headers()
+        self.wfile.write(body.encode())
+http.server.HTTPServer(("127.0.0.1", 9001), API).serve_forever()
+END
 }
 
 register_acme() {
 	. /run/shared/web.eab
 	rm -rf acme/accounts acme/renewal acme/live acme/archive
 	run_certbot register --agree-tos --email web@example.com --eab-kid="$ACME_EAB_KID" --eab-hmac-key="$ACME_EAB_HMAC_KEY"
-}
-
-trust_ssh_ca() { sudo install -m 0644 $CREDENTIALS/pinned/people.pub /etc/ssh; }
-
-fetch_krl() {
-	now curl -fsS --cacert $ROOT https://pki.example.com:7601/keys/people/krl -o people.krl
-	sudo install -m 0644 people.krl /etc/ssh
 }
 
 run_certbot() {
@@ -243,17 +331,17 @@ expect() { shows "$@" || { echo "from: ${*:2}"; return 1; }; }
 each() {
 	local file
 	for file in $(compgen -G "$CREDENTIALS/$1/*.$2"); do
-		"${@:3}" "$file"
+		"${@:3}" "$file" || return
 	done
 }
 
 ask_nginx() { now curl -sS --cacert $ROOT --cert "$1" --key "${1%.pem}.key" https://app.example.com/; }
 
 check_nginx() {
-	each good pem expect '^SUCCESS$' ask_nginx
-	each unrecorded pem expect '^SUCCESS$' ask_nginx
-	each revoked pem expect '^FAILED:certificate revoked$' ask_nginx
-	each exposed pem expect '^FAILED:' ask_nginx
+	each good pem expect '^SUCCESS$' ask_nginx &&
+		each unrecorded pem expect '^SUCCESS$' ask_nginx &&
+		each revoked pem expect '^FAILED:certificate revoked$' ask_nginx &&
+		each exposed pem expect '^FAILED:' ask_nginx
 }
 
 ask_ocsp() {
@@ -268,42 +356,90 @@ check_ocsp() {
 	each exposed pem expect ': revoked|Responder Error|Verify Failure' ask_ocsp "$1"
 }
 
-ask_sshd() { ssh -o BatchMode=yes -o IdentitiesOnly=yes -i "$1" carol@app.example.com whoami; }
+# ask_sshd [OPTION...] FILE
+ask_sshd() { ssh -n -o BatchMode=yes -o IdentitiesOnly=yes "${@:1:$#-1}" -i "${!#}" carol@app.example.com whoami; }
 
 check_sshd() {
-	each good ssh expect '^carol$' ask_sshd
-	each revoked ssh expect 'Permission denied' ask_sshd
-	each exposed ssh expect 'Permission denied' ask_sshd
+	each good ssh expect '^carol$' ask_sshd &&
+		each revoked ssh expect 'Permission denied' ask_sshd &&
+		each exposed ssh expect 'Permission denied' ask_sshd
 }
+
+# ask_backend retries a refused connection, because the API restarts for every new JWKS.
+ask_backend() { curl -s --retry 5 --retry-connrefused -H "Authorization: Bearer $(<"$1")" http://127.0.0.1:9001/; }
 
 check_jwts() {
-	SSL_CERT_FILE=$ROOT now python3 - $CREDENTIALS <<'END'
-import glob, sys, jwt
-keys = jwt.PyJWKClient("https://pki.example.com:7601/keys/sessions/jwks.json")
-good = glob.glob(sys.argv[1] + "/good/*.jwt")
-assert good, "no JWT to verify"
-for path in good:
-    print(path)
-    token = open(path).read().strip()
-    assert jwt.decode(token, keys.get_signing_key_from_jwt(token).key, ["ES384"])["sub"] == "carol"
-published = {key.key_id for key in keys.get_signing_keys()}
-for path in glob.glob(sys.argv[1] + "/revoked/*.jwt"):
-    assert jwt.get_unverified_header(open(path).read().strip())["kid"] not in published, path
-END
+	compgen -G "$CREDENTIALS/good/*.jwt" &&
+		each good jwt expect '^carol$' ask_backend &&
+		each revoked jwt expect '^PyJWKClientError$' ask_backend
 }
 
-# verify NODE... checks every credential so far. It never retries: status has reported nothing
-# critical, so no verifier may disagree.
+# states CONSUMER ARG... prints a consumer's distinct states in the admin's report revocations ARG....
+states() {
+	ssh -n admin.example.com WALL_CLOCK="$WALL_CLOCK" chancery report revocations "${@:2}" -o json >report.json &&
+		jq -r --arg name "$1" '[.items[].verifiers[] | select(.consumer == $name).state] | unique | join(" ")' report.json
+}
+
+# reported PATTERN CONSUMER ARG... waits until those states match.
+reported() { eventually has_states "$@" || { echo "want $*"; cat report.json; return 1; }; }
+has_states() { [[ $(states "${@:2}") =~ ^($1)$ ]]; }
+
+# check_reports waits until the report claims that the maintained verifiers reject everything that is
+# revoked. A revoked CA has no sample once all its certificates are revoked too.
+check_reports() {
+	each revoked pem reported tested edge --cert
+	each revoked ssh-cert.pub reported tested bastion --cert
+	if [[ -e $CREDENTIALS/revoked/forged.jwt ]]; then
+		reported 'loaded|tested|loaded tested' edge --key tls
+		reported 'loaded|tested|loaded tested' bastion --key people
+		reported tested backend --key sessions
+	fi
+}
+
+# check_stale checks that the report names the stale sshd for every revoked certificate that logs in
+# there, and clears it after an update.
+check_stale() {
+	local file accepted=() revocation
+	for file in $(compgen -G "$CREDENTIALS/revoked/*.ssh"); do
+		if ask_sshd -p 2222 "$file"; then accepted+=("--cert=$file-cert.pub"); fi
+	done
+	for file in $(compgen -G "$CREDENTIALS/exposed/*.ssh"); do
+		if ask_sshd -p 2222 "$file"; then accepted+=(--key=people) && break; fi
+	done
+	for revocation in "${accepted[@]}"; do
+		expect '^(silent|trusts|silent trusts)$' states stale "$revocation"
+		check_json 'any(.items[].consumers_still_trusting[]; .name == "stale")' <report.json
+	done
+	eventually stale_trusts "${accepted[@]}" || { cat report.json; return 1; }
+
+	update_stale
+	sudo systemctl restart chancery-consumer@stale.service # its failed probes have backed off
+	for revocation in "${accepted[@]}"; do
+		reported tested stale "$revocation"
+	done
+	each revoked ssh expect 'Permission denied' ask_sshd -p 2222
+}
+
+# stale_trusts ARG... succeeds if the probe has shown that the stale sshd accepts one of the revocations.
+stale_trusts() {
+	local revocation
+	for revocation; do
+		[[ $(states stale "$revocation") != *trusts* ]] || return 0
+	done
+	return 1
+}
+
+# verify NODE... checks every credential so far. It only waits for the report: once that claims a
+# rejection, and status has reported nothing critical, no verifier may disagree.
 verify() {
 	local node
 	renew_acme
-	sudo systemctl start chancery-crl-fetch@web.service
-	fetch_krl
-	now env | grep -E '^(LD_PRELOAD|FAKETIME)=' | sudo tee /etc/faketime.env
-	sudo systemctl restart nginx ssh
+	check_reports
 	check_nginx
 	check_sshd
 	check_jwts
+	check_stale
+	sudo systemctl start chancery-crl-fetch@web.service
 	for node; do
 		check_ocsp "$node"
 		now curl -fsS --cacert $ROOT --connect-to "::$node.example.com:" https://pki.example.com:7601/readyz
