@@ -92,15 +92,13 @@ func krlList(v *state.View, version uint64, previous *lifecycle.LoadedList) life
 	return l
 }
 
-// probeResult converts a probe, which may be nil. A service that has accepted a sample is stale until
-// it gives a conclusive response to another or the sample expires, so restarting the agent without
-// its probe hides nothing.
+// probeResult converts a probe, which may be nil. An accepted sample stays on record until the service
+// rejects one that covers it, or it expires. So restarting the agent without its probe hides nothing.
 func probeResult(v *state.View, p *Probe, previous *lifecycle.ProbeResult, now lifecycle.Instant) (*lifecycle.ProbeResult, error) {
 	r := new(lifecycle.ProbeResult)
+	var cleared []lifecycle.ProbedSample // every revocation that can explain a rejection
 	if p != nil {
-		if r.Inconclusive = p.Inconclusive; r.Inconclusive == "" && len(p.Controls) == 0 {
-			r.Inconclusive = "the service accepted no control"
-		}
+		r.Inconclusive = p.Inconclusive
 		for n, sample := range slices.Concat(p.Accepted, p.Rejected) {
 			causes, known, err := revocationsOf(v, sample)
 			switch {
@@ -110,23 +108,29 @@ func probeResult(v *state.View, p *Probe, previous *lifecycle.ProbeResult, now l
 				r.Inconclusive = "the cluster has no record of a sample"
 			case n < len(p.Accepted):
 				r.Accepted = append(r.Accepted, causes...)
-			case len(causes) > 0: // only the nearest cause is needed for the rejection
-				r.Rejected = append(r.Rejected, lifecycle.ProbedSample{KID: causes[0].KID, Index: causes[0].Index})
+			case len(causes) > 0 && len(p.Controls) > 0: // the nearest cause suffices for the rejection
+				r.Rejected, cleared = append(r.Rejected, lifecycle.ProbedSample{KID: causes[0].KID, Index: causes[0].Index}), append(cleared, causes...)
 			}
 		}
 	}
 	if r.Inconclusive != "" {
-		r.Rejected = nil
+		r.Rejected, cleared = nil, nil
 	}
-	if previous != nil && (r.Inconclusive != "" || len(r.Accepted)+len(r.Rejected) == 0) {
-		for _, sample := range previous.Accepted {
-			if (sample.NotAfter == 0 || now <= sample.NotAfter) && !slices.Contains(r.Accepted, sample) {
-				r.Accepted = append(r.Accepted, sample)
+	if previous != nil {
+		for _, old := range previous.Accepted {
+			covers := func(s lifecycle.ProbedSample) bool {
+				return s.KID == old.KID && (s.Index == 0 || old.Index != 0 && s.Index >= old.Index)
+			}
+			superseded := func(s lifecycle.ProbedSample) bool {
+				return s == old || s.KID == old.KID && old.Index != 0 && s.Index != 0
+			}
+			if (old.NotAfter == 0 || now <= old.NotAfter) && !slices.ContainsFunc(cleared, covers) && !slices.ContainsFunc(r.Accepted, superseded) {
+				r.Accepted = append(r.Accepted, old)
 			}
 		}
 	}
-	if r.Accepted = r.Accepted[:min(len(r.Accepted), lifecycle.MaxReportItems)]; p == nil && len(r.Accepted) == 0 {
-		return nil, nil
+	if r.Accepted = r.Accepted[:min(len(r.Accepted), lifecycle.MaxReportItems)]; !r.Failed() && (p == nil || len(p.Controls) == 0) {
+		return nil, nil // no probe, or the cluster had no control to offer
 	}
 	return r, nil
 }

@@ -97,8 +97,15 @@ func TestCertificateRevocationIsConfirmed(t *testing.T) {
 	c.wantState(later, laterQuery, lifecycle.VerifierTrusts)
 	c.report(files, &wire.ProbeReport{Rejected: sampleOf(second)}) // a service that rejects everything
 	c.wantState(later, laterQuery, lifecycle.VerifierTrusts)
+	other := c.pki.Issue(2, "c.test")
+	c.revoke(other)
+	c.report(files, &wire.ProbeReport{Rejected: sampleOf(other), Controls: controls}) // it is on another CRL
+	c.wantState(later, laterQuery, lifecycle.VerifierTrusts)
 	c.report(nil, &wire.ProbeReport{Rejected: sampleOf(second), Controls: controls})
 	c.wantState(op, query, lifecycle.VerifierTested)
+
+	c.report(files, &wire.ProbeReport{}) // there was nothing to probe with
+	c.wantState(op, query, lifecycle.VerifierLoaded)
 
 	files.CRLs = []wire.LoadedCRL{{KID: c.pki.Corp[1].KID, Number: 1000}} // not signed by this cluster
 	c.report(files, nil)

@@ -32,7 +32,7 @@ type ProbeReport struct {
 
 	Accepted []SampleID `json:"accepted,omitempty"`
 	Rejected []SampleID `json:"rejected,omitempty"`
-	Controls []string   `json:"controls,omitempty"` // trusted kids whose control was accepted; at least one unless Inconclusive
+	Controls []string   `json:"controls,omitempty"` // trusted kids whose control was accepted; without one, Rejected is ignored
 }
 
 // SampleID identifies a sample.
