@@ -9,12 +9,15 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"syscall"
 )
 
 const (
 	maxBodyBytes     = 64 << 10
 	maxResponseBytes = 2 * maxBodyBytes
 )
+
+var errClosed = errors.New("the service closes the connection without a response")
 
 // sendToken is the responder for a service that takes a bearer token.
 func (p *Prober) sendToken(ctx context.Context, it *item, signature []byte) (response, error) {
@@ -61,7 +64,15 @@ func (p *Prober) get(conn net.Conn, header http.Header) (*http.Response, error) 
 	header.Set("Cache-Control", "no-cache")
 	req := &http.Request{Method: http.MethodGet, URL: p.url, Header: header, Close: true}
 	_ = req.Write(conn) // a server that has closed the connection may have sent its reason, and otherwise the read fails
-	resp, err := http.ReadResponse(bufio.NewReader(&limitedReader{conn, maxResponseBytes}), req)
+	in := bufio.NewReader(&limitedReader{conn, maxResponseBytes})
+	_, err := in.Peek(1)
+	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) {
+		return nil, errClosed
+	}
+	var resp *http.Response
+	if err == nil {
+		resp, err = http.ReadResponse(in, req)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("read the response: %w", err)
 	}

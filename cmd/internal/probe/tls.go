@@ -139,7 +139,7 @@ func (p *Prober) handshakes(roots *x509.CertPool) protocol {
 }
 
 // logins returns the protocol for https URLs with private keys, for servers that report an untrusted
-// certificate with an HTTP status.
+// certificate with an HTTP status, like nginx, or by closing the connection, like Node.js.
 func (p *Prober) logins(roots *x509.CertPool, keys keySet) protocol {
 	try := func(ctx context.Context, cert *tls.Certificate) (status int, err error) {
 		err = p.withClientCertificate(ctx, roots, cert, func(conn *tls.Conn) error {
@@ -161,8 +161,9 @@ func (p *Prober) logins(roots *x509.CertPool, keys keySet) protocol {
 			return nil, err
 		}
 		refusal, err := try(ctx, untrusted)
+		closes := errors.Is(err, errClosed)
 		switch {
-		case err != nil && !isAlert(err):
+		case err != nil && !closes && !isAlert(err):
 			return nil, explainTLS(err)
 		case refusal/100 == 2:
 			return nil, errors.New("the service accepts a self-signed certificate: probe a URL that requires a trusted one")
@@ -171,6 +172,8 @@ func (p *Prober) logins(roots *x509.CertPool, keys keySet) protocol {
 			status, err := try(ctx, cert)
 			text := fmt.Sprint("status ", status)
 			switch {
+			case closes && errors.Is(err, errClosed):
+				return verdict{rejected, err.Error()}, nil
 			case err != nil:
 				return alertVerdict(err)
 			case status/100 == 2:

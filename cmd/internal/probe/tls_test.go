@@ -153,29 +153,35 @@ func TestLogin(t *testing.T) {
 	}
 	sample, control := issued[0], issued[1]
 	for name, c := range map[string]struct {
-		sample, control, untrusted int
+		sample, control, untrusted int // 0 = it closes the connection
 		want                       string
 	}{
-		"current":            {400, 200, 400, "tested"},
-		"stale":              {200, 200, 400, "accepted"},
-		"not authorized":     {403, 200, 400, "status 403 instead of 200"},
-		"accepts everything": {200, 200, 200, "accepts a self-signed"},
-		"rejects everything": {400, 400, 400, "refuses every valid certificate"},
-		"redirect":           {400, 302, 400, "the service redirects"},
-		"server error":       {500, 200, 500, "status 500"},
+		"current":             {400, 200, 400, "tested"},
+		"stale":               {200, 200, 400, "accepted"},
+		"not authorized":      {403, 200, 400, "status 403 instead of 200"},
+		"accepts everything":  {200, 200, 200, "accepts a self-signed"},
+		"rejects everything":  {400, 400, 400, "refuses every valid certificate"},
+		"redirect":            {400, 302, 400, "the service redirects"},
+		"closes":              {0, 200, 0, "tested"},
+		"closes unexpectedly": {0, 200, 400, "closes the connection"},
+		"always closes":       {0, 0, 0, "refuses every valid certificate"},
+		"server error":        {500, 200, 500, "status 500"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			address := serveTLS(t, &tls.Config{ClientAuth: tls.RequireAnyClientCert}, func(w http.ResponseWriter, r *http.Request) {
+				status := c.untrusted
 				switch presented := r.TLS.PeerCertificates[0].Raw; {
 				case r.TLS.DidResume:
 					t.Error("a session was resumed")
 				case bytes.Equal(presented, sample.Certificate):
-					w.WriteHeader(c.sample)
+					status = c.sample
 				case bytes.Equal(presented, control.Certificate):
-					w.WriteHeader(c.control)
-				default:
-					w.WriteHeader(c.untrusted)
+					status = c.control
 				}
+				if status == 0 {
+					panic(http.ErrAbortHandler)
+				}
+				w.WriteHeader(status)
 			})
 			check(t, newProber(t, Config{URL: "https://" + address, KeyDir: dir}).Run(t.Context(), certificates(sample, control)), c.want)
 		})
