@@ -3,8 +3,11 @@
 package verifiers
 
 import (
+	"errors"
 	"fmt"
+	"os"
 	"os/exec"
+	"strings"
 	"testing"
 )
 
@@ -18,44 +21,83 @@ func (f *fixture) testLanguages(t *testing.T) {
 import (
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/pem"
 	"fmt"
 	"net/http"
 	"os"
 	"time"
+
+	"github.com/chancery-project/chancery/client"
 )
 
 func main() {
 	root, _ := os.ReadFile(%[1]q)
-	crls, _ := os.ReadFile(%[2]q)
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(root)
-	server := &http.Server{Addr: "127.0.0.1:%[5]d", Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, "ok") }),
-		TLSConfig: &tls.Config{ClientCAs: roots, ClientAuth: tls.RequireAndVerifyClientCert, VerifyConnection: refuseRevoked(crls)}}
-	fmt.Println(server.ListenAndServeTLS(%[3]q, %[4]q))
+	config, err := serverConfig(roots)
+	if err != nil {
+		panic(err)
+	}
+	server := &http.Server{Addr: "127.0.0.1:%[4]d", TLSConfig: config,
+		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, "ok") })}
+	fmt.Println(server.ListenAndServeTLS(%[2]q, %[3]q))
 }
 
-`, f.file("root.pem"), f.file("crls.pem"), f.file("server.pem"), f.file("server.key"), p)+f.page.block("go", 0))
-		f.start(t, exec.Command("go", "run", source))
+`, f.file("root.pem"), f.file("server.pem"), f.file("server.key"), p)+f.page.block("go", 0))
+		c, server := f.cluster, exec.Command("go", "run", source)
+		var api, public []string
+		for i := 1; i <= 3; i++ {
+			api, public = append(api, c.api(i)), append(public, fmt.Sprintf("%s:%d", nodeName(i), c.port+1))
+		}
+		server.Env = append(os.Environ(), "CHANCERY_ADDRS="+strings.Join(api, ","), "CHANCERY_PUBLIC="+strings.Join(public, ","),
+			"CHANCERY_CA="+c.path("admin", "ca.pem"), "CHANCERY_CONFIG_DIR="+t.TempDir())
+		f.start(t, server)
 		f.judges(t, p)
+		f.checkLaterRevocation(t, p)
 	})
 	t.Run("Python", func(t *testing.T) {
 		p := port(t)
-		f.start(t, exec.Command("python3", "-c", "import http.server, ssl\n"+f.page.block("python", 0)+fmt.Sprintf(`
+		f.start(t, exec.Command("python3", "-c", "import functools, http.server, os, ssl\n"+f.page.block("python", 0)+fmt.Sprintf(`
 class Answer(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
         self.send_response(200)
         self.end_headers()
-server = http.server.HTTPServer(("127.0.0.1", %d), Answer)
-server.socket = context.wrap_socket(server.socket, server_side=True)
-server.serve_forever()
+class Server(http.server.HTTPServer):
+    def get_request(self):
+        connection, address = super().get_request()
+        return wrap(connection), address
+Server(("127.0.0.1", %d), Answer).serve_forever()
 `, p)))
 		f.judges(t, p)
+		f.checkLaterRevocation(t, p)
 	})
 	t.Run("Node", func(t *testing.T) {
 		p := port(t)
-		f.start(t, exec.Command("node", "-e", "const fs = require('fs');\n"+f.page.block("js", 0)+
-			fmt.Sprintf("require('https').createServer(options, (request, answer) => answer.end('ok')).listen(%d, '127.0.0.1');\n", p)))
+		f.start(t, exec.Command("node", "-e", "const fs = require('fs'), https = require('https');\n"+
+			"const app = (request, response) => response.end('ok');\n"+f.page.block("js", 0)+
+			fmt.Sprintf("server.listen(%d, '127.0.0.1');\n", p)))
 		f.judges(t, p)
+		f.checkLaterRevocation(t, p)
 	})
+}
+
+// checkLaterRevocation revokes a certificate that a running server has accepted, and only updates crls.pem.
+func (f *fixture) checkLaterRevocation(t *testing.T, port int) {
+	t.Helper()
+	name := fmt.Sprint("client-", port)
+	f.cluster.until("cert", "issue", "--addr", f.cluster.api(f.alive), "--issuer", "edge", "--profile", "client", "--cn", "bob",
+		"--out", f.file(name+".pem"), "--key-out", f.file(name+".key"))
+	eventually(t, func() error { return f.get(port, name) })
+	f.cluster.until("cert", "revoke", f.file(name+".pem"), "--reason", "keyCompromise")
+	eventually(t, func() error {
+		if err := f.fetchLists(t, f.alive); err != nil {
+			return err
+		}
+		if f.get(port, name) == nil {
+			return errors.New("the server still accepts the revoked certificate")
+		}
+		return nil
+	})
+	if err := f.get(port, "good"); err != nil {
+		t.Errorf("the good client, after the revocation: %v", err)
+	}
 }
