@@ -169,23 +169,23 @@ func (f *fleet) startSSHD(running *servers) (followingServer, error) {
 	}
 	logins := map[string]ssh.Signer{}
 	return followingServer{
-		name:   "sshd",
-		issue:  func(name string) (err error) { logins[name], err = f.issueSSH(name, me.Username); return err },
-		revoke: func(name string) []string { return []string{"ssh", "revoke", f.file(name + "-cert.pub")} },
-		accepts: func(name string) (bool, error) {
-			conn, err := ssh.Dial("tcp", address, &ssh.ClientConfig{User: me.Username, Auth: []ssh.AuthMethod{ssh.PublicKeys(logins[name])},
-				HostKeyCallback: ssh.FixedHostKey(host.PublicKey()), Timeout: 5 * time.Second})
-			if err == nil {
-				return true, conn.Close()
-			}
-			if strings.Contains(err.Error(), "unable to authenticate") { // x/crypto has no type for it
-				return false, nil
-			}
-			return false, err
-		},
-	}, running.start(exec.Command(sbin("sshd"), "-D", "-e", "-f", os.DevNull, "-h", f.file("host"), "-o", "ListenAddress="+address, "-o", "LogLevel=QUIET",
-		"-o", "PidFile=none", "-o", "AuthorizedKeysFile=none", "-o", "AuthenticationMethods=publickey", "-o", "ForceCommand=true", "-o", "DisableForwarding=yes",
-		"-o", "TrustedUserCAKeys="+f.file("people.pub"), "-o", "RevokedKeys="+f.file("people.krl")))
+			name:   "sshd",
+			issue:  func(name string) (err error) { logins[name], err = f.issueSSH(name, me.Username); return err },
+			revoke: func(name string) []string { return []string{"ssh", "revoke", f.file(name + "-cert.pub")} },
+			accepts: func(name string) (bool, error) {
+				conn, err := ssh.Dial("tcp", address, &ssh.ClientConfig{User: me.Username, Auth: []ssh.AuthMethod{ssh.PublicKeys(logins[name])},
+					HostKeyCallback: ssh.FixedHostKey(host.PublicKey()), Timeout: 5 * time.Second})
+				if err == nil {
+					return true, conn.Close()
+				}
+				if strings.Contains(err.Error(), "unable to authenticate") { // x/crypto has no type for it
+					return false, nil
+				}
+				return false, err
+			},
+		}, running.start(exec.Command(sbin("sshd"), "-D", "-e", "-f", os.DevNull, "-h", f.file("host"), "-o", "ListenAddress="+address, "-o", "LogLevel=QUIET",
+			"-o", "PidFile=none", "-o", "AuthorizedKeysFile=none", "-o", "AuthenticationMethods=publickey", "-o", "ForceCommand=true", "-o", "DisableForwarding=yes",
+			"-o", "TrustedUserCAKeys="+f.file("people.pub"), "-o", "RevokedKeys="+f.file("people.krl")))
 }
 
 func (f *fleet) issueSSH(name, login string) (ssh.Signer, error) {
