@@ -113,6 +113,9 @@ type Certificate struct {
 	Person PersonID `cbor:"39,keyasint,omitempty"`
 	// PersonSub identifies Person. From Format 7 on.
 	PersonSub PersonSub `cbor:"40,keyasint,omitempty"`
+
+	// WasHeld is set by the release of a hold: an old revocation list may contain it. From Format 7 on.
+	WasHeld bool `cbor:"41,keyasint,omitempty"`
 }
 
 // SSH reports whether it is an SSH certificate. Such a certificate always has logins or
