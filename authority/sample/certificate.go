@@ -20,6 +20,7 @@ type Certificate struct {
 
 	// class describes everything but names that can make a server reject an unrevoked certificate.
 	class string
+	names string // "" for SSH
 }
 
 var errNotClient = errors.New("the certificate is not for a client or a login")
@@ -40,7 +41,8 @@ func ParseCertificate(raw []byte) (*Certificate, error) {
 		return nil, errNotClient
 	}
 	return &Certificate{X509: c, class: fmt.Sprint(keyType(c.PublicKey), c.KeyUsage, slices.Sorted(slices.Values(c.ExtKeyUsage)),
-		c.UnknownExtKeyUsage, c.Policies, c.UnhandledCriticalExtensions)}, nil
+		c.UnknownExtKeyUsage, c.Policies, c.UnhandledCriticalExtensions),
+		names: fmt.Sprintf("%q %q %q %q %q", c.Subject, c.DNSNames, c.EmailAddresses, c.IPAddresses, c.URIs)}, nil
 }
 
 func parseSSH(raw []byte) (*Certificate, error) {
@@ -80,3 +82,7 @@ func (c *Certificate) Controls(sample *Certificate) bool {
 		return !slices.Contains(sample.SSH.ValidPrincipals, login)
 	})
 }
+
+// SameNames reports whether a server that authorizes clients by name treats both certificates alike.
+// For SSH, Controls has compared the names.
+func (c *Certificate) SameNames(other *Certificate) bool { return c.names == other.names }

@@ -22,8 +22,9 @@ const (
 
 	// These limit the work of a search.
 	maxRevoked    = 512 // newest entries of a revocation list that are considered
-	maxCandidates = 8   // samples of one CA key for which a control is sought
-	maxQueries    = 512 // pages of certificates
+	maxCandidates = 8   // samples of one CA key
+	maxQueries    = 512 // first pages of certificates
+	maxExtraPages = 64  // later pages, of all queries; each covers up to 50,000 certificates
 
 	clientProfile = "client" // the built-in one
 )
@@ -46,6 +47,7 @@ type search struct {
 
 	pages  map[string][]*lifecycle.Certificate // by query
 	parsed map[lifecycle.Serial]*candidate     // nil if unusable
+	extra  int                                 // later pages that were read
 	err    error
 }
 
@@ -123,16 +125,14 @@ func (s *search) run() (set *Set, complete bool, err error) {
 		}
 	}
 	for _, ca := range s.cas {
-		first, controlled, control := s.choose(ca)
-		if controlled != nil {
-			sample := controlled.Sample
-			sample.controlled = true
-			set.Samples = append(set.Samples, sample)
-			addControl(control)
-		}
-		// Without a control, a rejection shows nothing, but an acceptance does.
-		if first != controlled && (first.listed || controlled == nil) {
-			set.Samples, complete = append(set.Samples, first.Sample), false
+		pairs := s.choose(ca)
+		for _, p := range pairs {
+			sample := p.sample.Sample
+			sample.revokedAt = pairs[0].sample.revokedAt // so that sorting keeps the order of their listing
+			if sample.controlled = p.control != nil; sample.controlled {
+				addControl(p.control)
+			}
+			set.Samples, complete = append(set.Samples, sample), complete && sample.controlled
 		}
 	}
 	// A rotation needs a control of each CA key.
@@ -152,66 +152,93 @@ func (s *search) run() (set *Set, complete bool, err error) {
 	return set, complete, s.err
 }
 
-// choose returns the best sample of a CA key, and the best one that has a control. A revoked CA key
-// needs an unrevoked certificate, or a rejection would not show that the CA's revocation is known.
-func (s *search) choose(ca *caKey) (first, controlled, control *candidate) {
+// A pair lacks its control if there is none. A rejection then shows nothing, but an acceptance does.
+type pair struct{ sample, control *candidate }
+
+// choose returns the samples of a CA key. A revoked CA key needs unrevoked certificates, or a rejection
+// would not show that the CA's revocation is known.
+//
+// A TLS server can reject a certificate for its name, so there is a sample for each of several names.
+// For SSH, the control has the sample's logins, so one pair is enough.
+func (s *search) choose(ca *caKey) (pairs []pair) {
 	candidates := s.revoked(ca)
 	if ca.revokedAt != 0 {
 		candidates = s.unrevoked(ca, nil)
 	}
-	tried := 0
 	for sample := range candidates {
-		first = cmp.Or(first, sample)
-		if control := s.control(ca, sample); control != nil {
-			return first, sample, control
+		if slices.ContainsFunc(pairs, func(p pair) bool { return p.sample.cert.Controls(sample.cert) && p.sample.cert.SameNames(sample.cert) }) {
+			continue
 		}
-		if tried++; tried == maxCandidates {
+		p := pair{sample, s.control(ca, sample)}
+		if pairs = append(pairs, p); len(pairs) == maxCandidates || sample.row.SSH() && p.control != nil {
 			break
 		}
 	}
-	return first, nil, nil
+	if s.key.Purpose != lifecycle.ForSSH || len(pairs) < 2 {
+		return pairs
+	}
+	// sshd limits failed logins, so of the samples without a control, only the latest revocation stays.
+	switch last := pairs[len(pairs)-1]; {
+	case last.control == nil:
+		return pairs[:1]
+	case ca.revokedAt != 0:
+		return []pair{last}
+	default:
+		return []pair{pairs[0], last}
+	}
 }
 
-// control prefers a certificate of the sample's own CA key.
-func (s *search) control(own *caKey, sample *candidate) *candidate {
-	for n, ca := range slices.Concat([]*caKey{own}, s.cas) {
-		if !ca.trusted || n > 0 && ca == own {
-			continue
-		}
-		for c := range s.unrevoked(ca, sample.row) {
-			if c.cert.Controls(sample.cert) {
-				return c
+// control prefers a certificate with the sample's names, and then one of the sample's own CA key.
+func (s *search) control(own *caKey, sample *candidate) (control *candidate) {
+	names := sample.row.Logins
+	if !sample.row.SSH() {
+		names = sample.row.Names()
+	}
+	var byName []state.CertQuery
+	for _, name := range names[:min(len(names), 4)] {
+		byName = append(byName, state.CertQuery{Name: name})
+	}
+	for _, sameNames := range []bool{true, false} {
+		for n, ca := range slices.Concat([]*caKey{own}, s.cas) {
+			if !ca.trusted || n > 0 && ca == own {
+				continue
+			}
+			queries := byName
+			if !sameNames || len(byName) == 0 {
+				queries = []state.CertQuery{{KID: ca.kid, Profile: sample.row.Profile}}
+			}
+			for c := range s.unrevoked(ca, queries) {
+				if c.cert.Controls(sample.cert) && (!sameNames || c.cert.SameNames(sample.cert)) {
+					return c
+				}
 			}
 		}
 	}
 	return nil
 }
 
-// unrevoked yields valid certificates of a CA key, possibly more than once. If like is set, they have
-// one of its names or its profile, because a server can also reject a certificate for its name.
-func (s *search) unrevoked(ca *caKey, like *lifecycle.Certificate) iter.Seq[*candidate] {
-	var queries []state.CertQuery
+// unrevoked yields the valid certificates of a CA key that match a query, or any if there is none. It
+// can yield one more than once.
+func (s *search) unrevoked(ca *caKey, queries []state.CertQuery) iter.Seq[*candidate] {
+	tally := s.view.CertTally(ca.kid)
 	switch {
-	case s.view.CertTally(ca.kid).Issued == 0:
+	case tally.Issued == 0 || tally.LastNotAfter < s.now:
+		queries = nil
 	case len(s.subjectKeys) > 0:
 		queries = s.subjectQueries()
-	case like == nil:
+	case queries == nil:
 		queries = []state.CertQuery{{KID: ca.kid, Profile: clientProfile}, {KID: ca.kid}}
-	default:
-		names := like.Logins
-		if !like.SSH() {
-			names = like.Names()
-		}
-		for _, name := range names[:min(len(names), 4)] {
-			queries = append(queries, state.CertQuery{KID: ca.kid, Name: name})
-		}
-		queries = append(queries, state.CertQuery{KID: ca.kid, Profile: like.Profile})
 	}
+	// All CAs share the index by expiry, and the certificates of a new CA key are at its end.
+	good, latest, least := s.now.Add(goodValidity), tally.LastNotAfter.Add(-goodValidity), s.now.Add(minValidity)
 	return func(yield func(*candidate) bool) {
-		for _, validity := range []lifecycle.Milliseconds{goodValidity, minValidity} {
+		for _, from := range []lifecycle.Instant{good, max(good, latest), least} {
 			for _, q := range queries {
-				q.From, q.States = s.now.Add(validity), []lifecycle.CertState{lifecycle.CertIssued}
-				for _, row := range s.page(q) {
+				if q.KID == "" && from > good {
+					continue
+				}
+				q.From, q.States = from, []lifecycle.CertState{lifecycle.CertIssued}
+				for _, row := range s.page(q, from == least) {
 					if c := s.candidate(ca, row); c != nil && !yield(c) {
 						return
 					}
@@ -230,7 +257,7 @@ func (s *search) revoked(ca *caKey) iter.Seq[*candidate] {
 		}
 		for _, q := range s.subjectQueries() {
 			q.From, q.States = s.now.Add(minValidity), []lifecycle.CertState{lifecycle.CertRevoked, lifecycle.CertHeld}
-			rows = append(rows, s.page(q)...)
+			rows = append(rows, s.page(q, true)...)
 		}
 		rows = slices.DeleteFunc(rows, func(c *lifecycle.Certificate) bool { return c == nil || c.Revocation == nil })
 		slices.SortStableFunc(rows, func(a, b *lifecycle.Certificate) int {
@@ -296,20 +323,28 @@ func (s *search) newestRevoked(kid string) []*lifecycle.Certificate {
 	return rows
 }
 
-// page returns the first page of a query.
-func (s *search) page(q state.CertQuery) []*lifecycle.Certificate {
+// page returns the first page of a query, or with follow, the first that is not empty.
+func (s *search) page(q state.CertQuery, follow bool) []*lifecycle.Certificate {
 	id := fmt.Sprint(q.KID, "\x00", q.Name, "\x00", q.Profile, "\x00", q.SPKIHash, int64(q.From), q.States)
-	if _, ok := s.pages[id]; !ok && s.err == nil && len(s.pages) < maxQueries {
+	if rows, ok := s.pages[id]; ok || s.err != nil || len(s.pages) == maxQueries {
+		return rows
+	}
+	for {
 		var page state.CertPage
 		page, s.err = s.view.FindCertificates(q)
-		s.pages[id] = page.Certificates
+		if !follow || len(page.Certificates) > 0 || page.Next == "" || s.err != nil || s.extra == maxExtraPages {
+			s.pages[id] = page.Certificates
+			return page.Certificates
+		}
+		q.Cursor = page.Next
+		s.extra++
 	}
-	return s.pages[id]
 }
 
 // candidate returns nil unless the row is a valid client certificate of ca.
 func (s *search) candidate(ca *caKey, row *lifecycle.Certificate) *candidate {
-	if row.IssuerKID != ca.kid || row.NotBefore > s.now || s.err != nil {
+	// A list from the time of a released hold rejects the certificate, and so could pass for a new one.
+	if row.IssuerKID != ca.kid || row.NotBefore > s.now || row.WasHeld || s.err != nil {
 		return nil
 	}
 	c, ok := s.parsed[row.Serial]

@@ -1,6 +1,7 @@
 package sample
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/sha256"
@@ -21,7 +22,8 @@ const (
 	maxKeyControls = 64
 
 	// cacheTTL must be less than minValidity, or a cached certificate could expire.
-	cacheTTL = time.Minute
+	cacheTTL  = time.Minute
+	maxCached = 4096
 )
 
 // Set is the samples and controls of one key.
@@ -73,10 +75,22 @@ func (s *Set) sortAndLimit(maxControls int) {
 // A Selector chooses samples and controls. The zero value is ready for concurrent use.
 type Selector struct {
 	once sync.Once
-	// searching admits one search for certificates at a time, so that a fleet that polls during a mass
-	// revocation uses one core.
+	// searching admits one search of whole revocation lists at a time, so that a fleet that polls during
+	// a mass revocation uses one core.
 	searching chan struct{}
-	cache     sync.Map // lifecycle.KeyID to *cachedSet
+
+	mu    sync.Mutex // guards cache, whose values are immutable
+	cache map[cacheKey]*cachedSet
+}
+
+type cacheKey struct {
+	key         lifecycle.KeyID
+	subjectKeys [sha256.Size]byte
+}
+
+func (s *search) cacheKey() cacheKey {
+	sorted := slices.SortedFunc(slices.Values(s.subjectKeys), bytes.Compare)
+	return cacheKey{s.key.ID, sha256.Sum256(bytes.Join(sorted, nil))}
 }
 
 type cachedSet struct {
@@ -89,8 +103,10 @@ type cachedSet struct {
 }
 
 // Select returns the samples and controls of a key. If subjectKeys has SHA-256 hashes of public keys,
-// it only considers their certificates. The caller must not change the result.
-func (s *Selector) Select(ctx context.Context, v *state.View, key *lifecycle.Key, subjectKeys [][]byte, now lifecycle.Instant) (*Set, error) {
+// it only considers their certificates. view returns the newest state. The caller must not change the
+// result.
+func (s *Selector) Select(ctx context.Context, view func() *state.View, key *lifecycle.Key, subjectKeys [][]byte, now lifecycle.Instant) (*Set, error) {
+	v := view()
 	switch {
 	case key.Purpose.HasSamples():
 		return signatures(v, key)
@@ -100,6 +116,9 @@ func (s *Selector) Select(ctx context.Context, v *state.View, key *lifecycle.Key
 	search := newSearch(v, key, subjectKeys, now)
 	if set := s.cached(search); set != nil {
 		return set, nil
+	}
+	if len(subjectKeys) > 0 { // an index finds their certificates
+		return s.runAndCache(search)
 	}
 	s.once.Do(func() { s.searching = make(chan struct{}, 1) })
 	select {
@@ -111,28 +130,40 @@ func (s *Selector) Select(ctx context.Context, v *state.View, key *lifecycle.Key
 	if set := s.cached(search); set != nil {
 		return set, nil
 	}
+	// With the newest state, the result also serves every request that is waiting.
+	return s.runAndCache(newSearch(view(), key, nil, now))
+}
+
+func (s *Selector) runAndCache(search *search) (*Set, error) {
 	began := time.Now()
 	set, complete, err := search.run()
-	if err == nil && len(subjectKeys) == 0 {
-		c := &cachedSet{Set: set, index: v.Position().Index, complete: complete, at: time.Now(), cost: time.Since(began)}
-		c.revoked, c.issued = search.stamps()
-		s.cache.Store(key.ID, c)
+	if err != nil {
+		return nil, err
 	}
-	return set, err
+	c := &cachedSet{Set: set, index: search.view.Position().Index, complete: complete, at: time.Now(), cost: time.Since(began)}
+	c.revoked, c.issued = search.stamps()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.cache == nil || len(s.cache) == maxCached {
+		s.cache = map[cacheKey]*cachedSet{}
+	}
+	s.cache[search.cacheKey()] = c
+	return set, nil
 }
 
 // cached never returns a set that lacks a revocation. It may lack a new control for a moment.
 func (s *Selector) cached(search *search) *Set {
-	entry, ok := s.cache.Load(search.key.ID)
-	if !ok || len(search.subjectKeys) > 0 {
+	s.mu.Lock()
+	c := s.cache[search.cacheKey()]
+	s.mu.Unlock()
+	if c == nil {
 		return nil
 	}
-	c := entry.(*cachedSet)
 	revoked, issued := search.stamps()
 	switch age := time.Since(c.at); {
 	case age >= cacheTTL:
 		return nil
-	case c.index >= search.view.Position().Index, c.revoked == revoked && (c.complete || c.issued == issued || age < 4*c.cost):
+	case c.index >= search.view.Position().Index, c.revoked == revoked && (c.complete || c.issued == issued || age < 10*c.cost):
 		return c.Set
 	}
 	return nil

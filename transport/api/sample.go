@@ -38,7 +38,7 @@ func (c *call) samples() (any, error) {
 	if key == nil || !con.Lists(id) {
 		return nil, authority.Refuse(state.NotADependent, "chancery consumer show "+con.Name, "consumer %s is not registered for key %s", con.Name, id)
 	}
-	set, err := c.Consumers.Samples.Select(c.r.Context(), v, key, subjectKeys, c.now())
+	set, err := c.Consumers.Samples.Select(c.r.Context(), c.Service.View, key, subjectKeys, c.now())
 	if err != nil {
 		return nil, err
 	}

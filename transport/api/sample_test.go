@@ -297,27 +297,33 @@ func TestCertificateSamples(t *testing.T) {
 		n.revokeSerial("ci-a", held, lifecycle.KeyCompromise) // a CRL with the hold rejects it too
 		n.revokeSerial("ci-a", expiring, lifecycle.KeyCompromise)
 		n.revokeSerial("ci-a", server, lifecycle.KeyCompromise)
-		wantSamples(t, "after the revocations", samples(), []string{expiring}, []string{control})
+		wantSamples(t, "after the revocations", samples(), []string{expiring, old, held}, []string{control})
 		n.clock.Advance(59 * time.Minute)
 		time.Sleep(time.Minute)
 		got := samples()
-		wantSamples(t, "when the newest expires", got, []string{old}, []string{control})
+		wantSamples(t, "when the newest expires", got, []string{old, held}, []string{control})
 		if s := got.Samples[0]; s.KID != n.kid("ci-a", 1) || len(s.Chain) != 2 {
 			t.Errorf("kid %s with a chain of %d", s.KID, len(s.Chain))
 		}
 		renewed := issue("ci-a", "client", "old", 0)
 		wantSamples(t, "with --probe-keys", samples("&subject_keys=", hashes[held], ",", hashes[renewed]), []string{held}, []string{renewed})
 		time.Sleep(time.Minute)
-		if again := samples(); again.Controls[0].Serial != renewed || again.Digest != got.Digest {
+		if again := samples(); len(again.Controls) != 2 || again.Controls[0].Serial != renewed || again.Digest != got.Digest {
 			t.Errorf("the control with the sample's name is not preferred, or changes the digest")
 		}
 
+		released := issue("ci-a", "client", "released", 0)
+		n.revokeSerial("ci-a", released, lifecycle.CertificateHold)
+		get[wire.Operation](t, n.ask("admin", "POST", wire.PathReleaseCertificates, wire.ReleaseCertificates{Issuer: "ci-a", Serials: []string{released}}))
+		n.revokeSerial("ci-a", released, lifecycle.Superseded)
+		wantSamples(t, "after a released hold", samples(), []string{old, held}, []string{renewed, control})
+
 		sibling := issue("ci-b", "client", "sibling", 0)
 		n.ledger.Must(t, &command.Revoke{Key: "ci-a", Versions: []uint64{1}, Reason: lifecycle.KeyCompromise})
-		wantSamples(t, "a revoked CA", samples(), []string{control}, nil)
-		wantSamples(t, "a revoked CA below the key", ofRoot(), []string{control}, []string{sibling})
+		wantSamples(t, "a revoked CA", samples(), []string{control, renewed}, nil)
+		wantSamples(t, "a revoked CA below the key", ofRoot(), []string{control, renewed}, []string{sibling})
 		n.ledger.Must(t, &command.Revoke{Key: "root", Versions: []uint64{1}, Reason: lifecycle.KeyCompromise})
-		if got := ofRoot(); len(got.Samples) != 2 || len(got.Controls) != 0 {
+		if got := ofRoot(); len(got.Samples) != 3 || len(got.Controls) != 0 {
 			t.Errorf("a revoked root has %d samples and %d controls", len(got.Samples), len(got.Controls))
 		}
 	})
