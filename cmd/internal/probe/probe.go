@@ -182,7 +182,8 @@ func (p *Prober) protocolFor(ctx context.Context, purpose lifecycle.Purpose, con
 	return nil, fmt.Errorf("for a key of purpose %.20s, use %s", purpose, use)
 }
 
-// Run probes the verifier once. It reports an accepted sample even if the round is inconclusive.
+// Run probes the verifier once. It reports an accepted sample even if the round is inconclusive. If the
+// cluster has no control, the report has neither controls nor rejections, and is not inconclusive.
 func (p *Prober) Run(ctx context.Context, s *wire.Samples) *wire.ProbeReport {
 	ctx, cancel := context.WithTimeout(ctx, roundTimeout)
 	defer cancel()
@@ -220,6 +221,9 @@ func (r *round) run(ctx context.Context, s *wire.Samples) (err error) {
 	// A control with a new kid can make the verifier refresh its keys, and so hide a stale cache.
 	var errs []error
 	for _, sample := range r.samples {
+		if r.isCovered(sample) {
+			continue
+		}
 		v, err := repeat(ctx, start, sample, repeats, rejected, revoked)
 		if r.verdicts[sample] = v; err == nil && v.outcome == accepted {
 			r.report.Accepted = append(r.report.Accepted, sample.SampleID)
@@ -240,7 +244,11 @@ func (r *round) run(ctx context.Context, s *wire.Samples) (err error) {
 			r.report.Controls = append(r.report.Controls, control.KID)
 		}
 	}
-	if len(r.report.Controls) == 0 {
+	switch {
+	case len(r.controls) == 0 && r.config.KeyDir == "": // not the service's fault
+		r.config.Log.Warn("no rejection can be tested, because the cluster has no control: the key needs an active version, and a CA a valid client or login certificate")
+		return nil
+	case len(r.report.Controls) == 0:
 		return r.noControl(s.Purpose)
 	}
 	for _, sample := range r.samples {
@@ -248,6 +256,10 @@ func (r *round) run(ctx context.Context, s *wire.Samples) (err error) {
 			return err
 		}
 	}
+	// A rejection covers the older revocations of a CA key, so an acceptance by the same key voids it.
+	r.report.Rejected = slices.DeleteFunc(r.report.Rejected, func(id wire.SampleID) bool {
+		return slices.ContainsFunc(r.report.Accepted, func(a wire.SampleID) bool { return a.KID == id.KID })
+	})
 	return nil
 }
 
@@ -270,47 +282,58 @@ func repeat(ctx context.Context, start protocol, it *item, n int, expected ...ou
 	return v, nil
 }
 
+// isCovered reports whether the verifier has called a later certificate of the same CA key revoked.
+func (r *round) isCovered(sample *item) bool {
+	return slices.ContainsFunc(r.samples, func(later *item) bool { return later.KID == sample.KID && r.verdicts[later].outcome == revoked })
+}
+
 // conclude reports a sample as rejected, if only its revocation explains that.
 func (r *round) conclude(sample *item) error {
-	v := r.verdicts[sample]
+	v, offered := r.verdicts[sample]
 	switch {
-	case v.outcome == accepted || sample.expired():
+	case !offered || v.outcome == accepted || sample.expired():
 		return nil
 	case v.outcome == unclear:
 		return fmt.Errorf("%s was refused, but not as untrusted: %s", sample, v.response)
 	}
-	var refused *item
-	explained := v.outcome == revoked
+	if control := r.control(sample); sample.cert == nil && r.verdicts[control].response == v.response {
+		return errors.New("the service responds to a revoked key and its forgery as it does to a trusted key: it must check the signature before the expiry")
+	} else if control != nil || v.outcome == revoked {
+		r.report.Rejected = append(r.report.Rejected, sample.SampleID)
+		return nil
+	}
+	// A service need not admit every client, as long as another sample tests the CA key.
+	if slices.ContainsFunc(r.samples, func(other *item) bool { return other.KID == sample.KID && r.control(other) != nil }) {
+		return nil
+	}
 	for _, control := range r.controls {
-		switch c := r.verdicts[control]; {
-		case !control.controls(sample):
-		case c.outcome != accepted:
-			refused = control
-		case sample.cert == nil && c.response == v.response:
-			return errors.New("the service responds to a revoked key and its forgery as it does to a trusted key: it must check the signature before the expiry")
-		default:
-			explained = true
+		if c := r.verdicts[control]; control.controls(sample) && c.outcome != accepted {
+			return fmt.Errorf("the service also refuses %s, which is not revoked (%s): probe a service that accepts it", control, c.response)
 		}
 	}
-	switch {
-	case explained:
-		r.report.Rejected = append(r.report.Rejected, sample.SampleID)
-	case refused != nil:
-		return fmt.Errorf("the service also refuses %s, which is not revoked (%s): probe a service that accepts it", refused, r.verdicts[refused].response)
-	default:
-		r.config.Log.Warn("a rejected certificate does not count as tested: issue one with the same profile, logins and type of key", "serial", sample.Serial)
+	r.config.Log.Warn("a rejected certificate does not count as tested: issue one with the same profile, logins and type of key", "serial", sample.Serial)
+	return nil
+}
+
+// control returns an accepted control for a sample, or nil. If the service has shown that it selects
+// clients by name, the control needs the sample's names.
+func (r *round) control(sample *item) *item {
+	sameNames := func(c *item) bool { return c.cert == nil || c.cert.SameNames(sample.cert) }
+	selective := slices.ContainsFunc(r.controls, func(c *item) bool {
+		return c.controls(sample) && r.verdicts[c].outcome != accepted && (sameNames(c) || slices.Contains(r.report.Controls, c.KID))
+	})
+	for _, c := range r.controls {
+		if c.controls(sample) && r.verdicts[c].outcome == accepted && (!selective || sameNames(c)) {
+			return c
+		}
 	}
 	return nil
 }
 
 func (r *round) noControl(purpose lifecycle.Purpose) error {
 	switch {
-	case len(r.controls) == 0 && purpose.HasSamples():
-		return errors.New("no trusted key has a sample yet: retry, or check the key with chancery key show")
-	case len(r.controls) == 0 && r.config.KeyDir != "":
-		return errors.New("there is no control: add the key of a valid client certificate to --probe-keys")
 	case len(r.controls) == 0:
-		return errors.New("there is no control: issue a client or login certificate that the service accepts")
+		return errors.New("there is no control: add the key of a valid client certificate to --probe-keys")
 	case !purpose.HasSamples():
 		return fmt.Errorf("the service refuses every valid certificate, such as %s (%s): check its CAs and revocation lists", r.controls[0], r.verdicts[r.controls[0]].response)
 	case r.url == nil:

@@ -52,7 +52,7 @@ func newProber(t *testing.T, c Config) *Prober {
 	return p
 }
 
-// check compares a report with "tested", "accepted", "controls", or a part of an inconclusive one's cause.
+// check compares a report with "tested", "accepted", "controls", "nothing", or a part of an inconclusive one's cause.
 func check(t *testing.T, r *wire.ProbeReport, want string) {
 	t.Helper()
 	got := "controls"
@@ -63,11 +63,13 @@ func check(t *testing.T, r *wire.ProbeReport, want string) {
 		got = "inconclusive: " + r.Inconclusive
 	case len(r.Rejected) > 0:
 		got = "tested"
+	case len(r.Controls) == 0:
+		got = "nothing"
 	}
 	if got != want && (!strings.HasPrefix(got, "inconclusive") || len(want) < 10 || !strings.Contains(got, want)) {
 		t.Errorf("got %s, want %s", got, want)
 	}
-	if (r.Inconclusive == "") != (len(r.Controls) > 0) || r.Inconclusive != "" && len(r.Rejected) > 0 || len(r.Inconclusive) > 256 {
+	if r.Inconclusive != "" && len(r.Controls) > 0 || len(r.Controls) == 0 && len(r.Rejected) > 0 || len(r.Inconclusive) > 256 {
 		t.Errorf("malformed report %+v", r)
 	}
 }

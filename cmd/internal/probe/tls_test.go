@@ -114,7 +114,7 @@ func TestTLS(t *testing.T) {
 		"expired sample":           {ca.verifying(sample, 1), certificates(expired, control), "controls"},
 		"control of another usage": {ca.verifying(sample, 0), certificates(sample, otherUsage), "controls"},
 		"control of another type":  {ca.verifying(rsaSample, 0), certificates(rsaSample, control), "controls"},
-		"no control":               {ca.verifying(sample, 0), certificates(sample), "there is no control"},
+		"no control":               {ca.verifying(sample, 0), certificates(sample), "nothing"},
 		"rejects everything":       {next.verifying(sample, 0), certificates(sample, control), "refuses every valid certificate"},
 		"checks after handshake":   {&tls.Config{ClientAuth: tls.RequestClientCert}, certificates(sample, control), "--probe-keys"},
 		"no client certificates":   {&tls.Config{}, certificates(sample, control), "does not request"},
@@ -123,6 +123,29 @@ func TestTLS(t *testing.T) {
 			address := serveTLS(t, c.server, func(http.ResponseWriter, *http.Request) { t.Error("the probe has logged in") })
 			check(t, newProber(t, Config{URL: "tls://" + address}).Run(t.Context(), c.samples), c.want)
 		})
+	}
+}
+
+// The server has no CRLs, and admits only the name web.
+func TestRejectionForTheName(t *testing.T) {
+	ca := newCA()
+	named := func(name string) wire.Sample {
+		return ca.issue(newKey(), func(c *x509.Certificate) { c.Subject.CommonName = name })
+	}
+	revokedDB, revokedWeb, db, web, mail := named("db"), named("web"), named("db"), named("web"), named("mail")
+	p := newProber(t, Config{URL: "tls://" + serveTLS(t, &tls.Config{ClientCAs: ca.pool, ClientAuth: tls.RequireAndVerifyClientCert,
+		VerifyConnection: func(c tls.ConnectionState) error {
+			if c.PeerCertificates[0].Subject.CommonName != "web" {
+				return errors.New("unknown client")
+			}
+			return nil
+		}}, nil)})
+	check(t, p.Run(t.Context(), certificates(revokedDB, web, db)), "also refuses certificate")
+	check(t, p.Run(t.Context(), certificates(revokedDB, web, mail)), "also refuses certificate")
+	both := certificates(revokedDB, web)
+	both.Samples = append(both.Samples, revokedWeb)
+	if r := p.Run(t.Context(), both); len(r.Accepted) != 1 || len(r.Rejected) != 0 {
+		t.Errorf("with an older sample for web: %+v", r)
 	}
 }
 
