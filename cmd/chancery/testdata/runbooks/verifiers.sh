@@ -192,9 +192,15 @@ pass_days() {
 	for ((day = 0; day < $1; day += 5)); do
 		pass_hours 120
 	done
+	eventually finish_rotation
 	for key in people sessions "${ARTIFACT_KEYS[@]}"; do
 		chancery key confirm "$key" --reason drill
 	done
+}
+
+# finish_rotation lets the lead pass if the last step has started a rotation of the JWT key.
+finish_rotation() {
+	chancery rotation show sessions -o json | check_json '.rotation.phase == "idle" and (.overdue | not)' || { pass_hours 1; return 1; }
 }
 
 has_caught_up() {
