@@ -37,7 +37,7 @@ type Follower struct {
 	// After an error, it is called again at the next poll.
 	Install func(ctx context.Context, set *KeySet, jwks []byte) error
 
-	// Loaded returns the trust set that is in use. It is called at each poll and before each
+	// Loaded returns the trust set that is in use. It is called after each successful poll and before each
 	// confirmation, and Install is called again if the result is not the installed set.
 	// nil = the installed one. Set it if the application reads the keys from a file.
 	Loaded func() (jwks []byte, err error)
@@ -49,8 +49,7 @@ type Follower struct {
 	Every time.Duration // time between two polls; 0 = 10 s
 	Log   *slog.Logger  // nil = none
 
-	verified *wire.TrustSetClaims // the last trust set received, even if Install failed
-
+	epoch  uint64         // of the last trust set received
 	latest taggedTrustSet // zero unless the last poll has succeeded
 	digest string         // of the installed trust set; "" = none yet
 	jwks   []byte         // the installed trust set
@@ -165,14 +164,10 @@ func (f *Follower) every() time.Duration {
 func (f *Follower) Step(ctx context.Context) (*wire.Confirmed, error) {
 	set, err := f.Client.pollTrustSet(ctx, f.Key)
 	f.latest = taggedTrustSet{}
-	f.compareLoaded()
 	if err != nil {
-		err = fmt.Errorf("look at the trust set: %w", err)
-		if f.verified != nil && f.verified.Digest != f.digest { // an outage must not prevent the repair
-			err = errors.Join(err, f.install(ctx, f.verified))
-		}
-		return nil, err
+		return nil, fmt.Errorf("look at the trust set: %w", err)
 	}
+	f.compareLoaded() // only now, because during an outage an operator may have removed a key by hand
 	if err := f.use(ctx, set); err != nil {
 		return nil, err
 	}
@@ -192,10 +187,10 @@ func (f *Follower) compareLoaded() {
 
 // use installs a trust set, unless it is in use.
 func (f *Follower) use(ctx context.Context, set taggedTrustSet) error {
-	if f.verified != nil && f.verified.Position.Epoch != set.Position.Epoch {
+	if f.epoch != set.Position.Epoch {
 		f.next = time.Time{} // a recovery or restore may have lost the confirmation
 	}
-	f.verified = set.TrustSetClaims
+	f.epoch = set.Position.Epoch
 	if f.latest = set; set.Digest == f.digest {
 		return nil
 	}

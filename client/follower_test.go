@@ -407,9 +407,12 @@ func TestFollowerRepairsAtEachPoll(t *testing.T) {
 		reload = errors.New("exit status 1")
 		poll("with a failed reload")
 		cluster.now(func() { cluster.down = true })
-		poll("after a failed reload, during an outage")
 		reload, file = nil, old
-		poll("after a rollback during an outage")
+		if _, err := f.Step(t.Context()); err == nil || !bytes.Equal(file, old) {
+			t.Fatalf("an edit was undone during an outage; error: %v", err)
+		}
+		cluster.now(func() { cluster.down = false })
+		poll("after the outage")
 	})
 }
 
