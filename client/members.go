@@ -76,14 +76,16 @@ func (c *Client) RefreshMembers(ctx context.Context) error {
 	return r.err
 }
 
-// FollowMembers checks for membership changes every 15 seconds until ctx ends, and turns on
-// Config.AllNodes. Run it in a goroutine if the client can be idle while all nodes get new addresses.
+// FollowMembers checks for membership changes and a new Config.CAFile every 15 seconds until ctx ends, and
+// turns on Config.AllNodes. Run it in a goroutine if the client can be idle while all nodes get new addresses.
 func (c *Client) FollowMembers(ctx context.Context) {
 	c.allNodes.Store(true)
-	for began := time.Now(); c.view.Load().learns() && ctx.Err() == nil; {
-		responds := slices.ContainsFunc(c.Addrs(), func(base string) bool { return c.probe(ctx, base) })
+	for began := time.Now(); (c.view.Load().learns() || c.cfg.CAFile != "") && ctx.Err() == nil; {
+		c.reloadCAFile() // a node that the old file trusts may still respond
+		learns := c.view.Load().learns()
+		responds := learns && slices.ContainsFunc(c.Addrs(), func(base string) bool { return c.probe(ctx, base) })
 		switch {
-		case ctx.Err() != nil:
+		case ctx.Err() != nil, !learns:
 		case !responds:
 			c.startRefresh("", "", refreshInterval)
 		case time.Since(began) >= verifyInterval: // a compromised node does not report its own removal
@@ -282,6 +284,9 @@ func (c *Client) install(old *memberView, list *wire.MemberList) error {
 	if v.narrows(old) {
 		c.pool.reset() // open connections may lead to a node that is no longer trusted
 	}
+	if v.removesMember(old) {
+		c.suspectAnchor()
+	}
 	c.updateAddrs(false)
 	if err := c.cache.save(list, v.retired); err != nil {
 		c.log.Debug("cannot cache the member list", "err", err)
@@ -307,6 +312,7 @@ func (c *Client) reloadCAFile() {
 	v.members, v.retired = old.members, old.retired
 	c.view.Store(&v)
 	c.pool.reset()
+	c.suspectAnchor()
 }
 
 // updateAddrs brings the addresses in line with the view. The members' addresses are used from the
