@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"net"
 	"net/http"
 	"net/url"
@@ -24,6 +25,8 @@ const (
 	responseTimeout = 10 * time.Second
 )
 
+var errLate = errors.New("the download is still running")
+
 // A Response is what one server sent. Nothing in it has been verified.
 type Response struct {
 	Source  string // the URL and the server's address
@@ -35,6 +38,8 @@ type Response struct {
 	ip      string // empty behind a proxy
 	retried bool   // a Follower has queried the server again after a failure
 	reports int    // changes that the server has reported since a Follower last installed a new CRL
+
+	late chan *Response // receives the result of a Follower's download that is still running
 }
 
 // A Downloader fetches CRLs from every server behind some URLs.
@@ -54,7 +59,20 @@ type Downloader struct {
 
 // Download queries all addresses of all URLs at once, because any one node may be outdated.
 func (d Downloader) Download(ctx context.Context, urls []*url.URL) []*Response {
-	var responses []*Response
+	if d.Cache == nil {
+		d.Cache = newCache()
+	}
+	responses := d.resolve(ctx, urls)
+	wait := d.start(ctx, responses, func() {})
+	wait()
+	for _, r := range responses {
+		r.collect()
+	}
+	return responses
+}
+
+// resolve returns an empty response for each server, and a failed one for each unknown host.
+func (d Downloader) resolve(ctx context.Context, urls []*url.URL) (responses []*Response) {
 	for _, u := range urls {
 		addrs, err := d.addresses(ctx, u)
 		if err != nil {
@@ -68,29 +86,46 @@ func (d Downloader) Download(ctx context.Context, urls []*url.URL) []*Response {
 			responses = append(responses, r)
 		}
 	}
-	if d.Cache == nil {
-		d.Cache = newCache()
-	}
-	d.refresh(ctx, responses)
 	return responses
 }
 
-// refresh queries the servers that have not failed, and updates their responses.
-func (d Downloader) refresh(ctx context.Context, responses []*Response) {
+// start queries the servers that have not failed. Their responses have errLate until they are collected.
+// It calls completed after each successful download. The caller must call wait.
+func (d Downloader) start(ctx context.Context, responses []*Response, completed func()) (wait func()) {
 	t := newTurns(ctx)
-	defer t.overdue.Stop()
 	var running sync.WaitGroup
 	for _, r := range responses {
-		if r.Err == nil {
-			running.Go(func() {
-				s := d.server(r, responseTimeout)
-				defer s.client.CloseIdleConnections()
-				r.CRLs, r.Signers = nil, nil
-				r.Err = s.fetch(ctx, r, t)
-			})
+		if r.Err != nil {
+			continue
 		}
+		s, late := d.server(r, responseTimeout), make(chan *Response, 1)
+		r.CRLs, r.Signers, r.Err, r.late = nil, nil, errLate, late
+		running.Go(func() {
+			defer s.client.CloseIdleConnections()
+			got := new(Response)
+			if got.Err = s.fetch(ctx, got, t); got.Err == nil {
+				defer completed()
+			}
+			late <- got
+		})
 	}
-	running.Wait()
+	return func() {
+		running.Wait()
+		t.overdue.Stop()
+	}
+}
+
+// collect takes the result of the download if that has ended.
+func (r *Response) collect() {
+	select {
+	case got := <-r.late:
+		r.finish(got)
+	default:
+	}
+}
+
+func (r *Response) finish(got *Response) {
+	r.CRLs, r.Signers, r.Err, r.late = got.CRLs, got.Signers, got.Err, nil
 }
 
 // turns lets one server at a time send CRLs, so that the others need not send the same ones. It

@@ -27,34 +27,65 @@ const firstBackoff = 5 * time.Second
 // pollRetry is the longest delay before a failed first download is retried.
 const pollRetry = 30 * time.Second
 
+// installDelay is how long the other servers may delay the installation after one download is complete.
+const installDelay = 500 * time.Millisecond
+
 // A Follower downloads CRLs at an interval, and in between whenever a server reports a change.
 type Follower struct {
 	// Downloader must have a Cache. Install may change its Roots.
 	*Downloader
 	URLs []*url.URL
-	// Every is the longest time between the starts of two polls, unless one takes longer.
+	// Every is the longest time between the starts of two polls, unless no download is complete by then.
 	Every time.Duration
 	// Timeout limits each download.
 	Timeout time.Duration
 	// Install merges the responses and saves the cache. It reports whether the installed CRLs changed.
 	Install func([]*Response) bool
+
+	downloads *sync.WaitGroup
 }
 
 // Run returns when ctx ends.
 func (f Follower) Run(ctx context.Context) {
+	f.downloads = new(sync.WaitGroup)
+	defer f.downloads.Wait()
+	var responses []*Response
 	for ctx.Err() == nil {
-		f.runInterval(ctx)
+		responses = f.runInterval(ctx, responses)
 	}
 }
 
-// runInterval polls all servers, and follows them until the next poll is due.
-// An unreachable server therefore delays only the poll.
-func (f Follower) runInterval(ctx context.Context) {
+// refresh starts downloads, and returns when all have ended, shortly after the first is complete, or
+// when until ends. The others continue, because a slow server may have the newest CRL.
+func (f Follower) refresh(ctx, until context.Context, responses []*Response) {
+	until, wake := context.WithCancel(until)
+	ctx, stop := context.WithTimeout(ctx, f.Timeout)
+	wait := f.start(ctx, responses, func() { time.AfterFunc(installDelay, wake) })
+	f.downloads.Go(func() {
+		wait()
+		stop()
+		wake()
+	})
+	<-until.Done()
+	for _, r := range responses {
+		r.collect()
+	}
+}
+
+// runInterval polls all servers, and follows them until the next poll is due. It takes over the running
+// downloads of the previous interval.
+func (f Follower) runInterval(ctx context.Context, previous []*Response) (responses []*Response) {
 	interval, cancel := context.WithTimeout(ctx, f.Every-rand.N(f.Every/10+1))
 	defer cancel()
-	download, stop := context.WithTimeout(ctx, f.Timeout)
-	responses := f.Download(download, f.URLs)
+	lookup, stop := context.WithTimeout(ctx, f.Timeout)
+	responses = f.resolve(lookup, f.URLs)
 	stop()
+	for _, r := range responses {
+		if i := slices.IndexFunc(previous, func(old *Response) bool { return old.late != nil && old.Source == r.Source }); i >= 0 {
+			r.Err, r.late, previous[i].late = errLate, previous[i].late, nil
+		}
+	}
+	f.refresh(ctx, ctx, responses)
 	for ctx.Err() == nil {
 		installed := f.Install(responses)
 		for _, r := range responses {
@@ -69,15 +100,14 @@ func (f Follower) runInterval(ctx context.Context) {
 		}
 		changed := f.awaitAny(interval, responses)
 		if interval.Err() != nil {
-			return
+			break
 		}
-		download, stop := context.WithTimeout(interval, f.Timeout)
-		f.refresh(download, changed)
-		stop()
+		f.refresh(ctx, interval, changed)
 		if interval.Err() != nil && !anyComplete(changed) {
-			return // the poll is due
+			break // the poll is due
 		}
 	}
+	return responses
 }
 
 func (f Follower) hasETag(r *Response) bool { return f.Cache.listing(r.Source).ETag != "" }
@@ -87,7 +117,8 @@ func anyComplete(responses []*Response) bool {
 }
 
 // awaitAny returns the servers that report a change shortly after the first. The others may be
-// silent, and must not hold up the download. It also returns when ctx ends.
+// silent, and must not hold up the download. It also returns when a late download has brought CRLs,
+// and when ctx ends.
 func (f Follower) awaitAny(ctx context.Context, responses []*Response) []*Response {
 	changed := make([]*Response, len(responses))
 	ctx, wake := context.WithCancel(ctx)
@@ -95,10 +126,21 @@ func (f Follower) awaitAny(ctx context.Context, responses []*Response) []*Respon
 	var waiting sync.WaitGroup
 	healthy := anyComplete(responses)
 	for i, r := range responses {
-		if r.retried && healthy {
-			continue // it may stall every download, which delays the other servers
-		}
 		waiting.Go(func() {
+			if r.late != nil {
+				select {
+				case <-ctx.Done():
+					return
+				case got := <-r.late:
+					if r.finish(got); len(r.CRLs) > 0 {
+						wake()
+						return
+					}
+				}
+			}
+			if r.retried && healthy {
+				return // it may stall every download, which delays the other servers
+			}
 			s := f.server(r, wire.MaxHold+responseTimeout)
 			defer s.client.CloseIdleConnections()
 			if s.awaitChange(ctx, r.Err != nil) {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"net/url"
 	"testing"
 	"time"
 )
@@ -214,5 +215,45 @@ func TestFollowerRetriesFirstDownload(t *testing.T) {
 				t.Errorf("installed the late node's CRL: %v, with %d requests; want true, with at most 20", current, f.sent["request"])
 			}
 		})
+	}
+}
+
+func TestFollowerDoesNotWaitForSlowServer(t *testing.T) {
+	runFleet(t, "silent during a poll", func(t *testing.T, f *fleet) {
+		published, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+		defer cancel()
+		before, after := f.node(1), f.node(2)
+		d, urls := f.connect(stall, func(w http.ResponseWriter, r *http.Request) {
+			if r.Header.Get("Prefer") != "" {
+				hold(published, t, r)
+			}
+			if published.Err() == nil {
+				before(w, r)
+			} else {
+				after(w, r)
+			}
+		})
+		f.followFor(3*time.Second, d, urls, 2)
+	})
+	runFleet(t, "newest CRL takes several intervals", func(_ *testing.T, f *fleet) {
+		slow := f.node(2)
+		d, urls := f.connect(f.node(1), func(w http.ResponseWriter, r *http.Request) {
+			time.Sleep(12 * time.Second)
+			slow(w, r)
+		})
+		f.followFor(26*time.Second, d, urls, 2)
+	})
+}
+
+func (f *fleet) followFor(limit time.Duration, d *Downloader, urls []*url.URL, wantNumber int) {
+	f.t.Helper()
+	ctx, stop := context.WithTimeout(f.t.Context(), limit)
+	defer stop()
+	Follower{Downloader: d, URLs: urls, Every: 10 * time.Second, Timeout: time.Minute, Install: func(responses []*Response) bool {
+		f.install(d, responses)
+		return false
+	}}.Run(ctx)
+	if len(f.installed) == 0 || !bytes.Equal(f.installed[0], f.versions[wantNumber]) {
+		f.t.Errorf("CRL %d is not installed after %v", wantNumber, limit)
 	}
 }
