@@ -34,8 +34,8 @@ type crlFiles struct {
 	minPoll   time.Duration // between polls, each of which queries all nodes and parses all CRLs
 
 	inputs      crlInputs
-	loadedRoots []*x509.Certificate              // at the last reload
-	known       map[[sha256.Size]byte]crlSummary // the file's verified CRLs, by the hash of their DER
+	loadedRoots []*x509.Certificate                  // at the last reload
+	known       map[[sha256.Size]byte]wire.LoadedCRL // the file's verified CRLs, by the hash of their DER
 }
 
 // crlInputs can change while the command runs.
@@ -47,11 +47,6 @@ type crlInputs struct {
 
 func (a crlInputs) equal(b crlInputs) bool {
 	return slices.EqualFunc(a.roots, b.roots, (*x509.Certificate).Equal) && slices.EqualFunc(a.urls, b.urls, func(x, y *url.URL) bool { return *x == *y })
-}
-
-type crlSummary struct {
-	wire.LoadedCRL
-	entries string // equal for a CRL and its routine successor
 }
 
 func openCRLFiles(s *cmdutil.Session, f *client.Follower, files *installer) (*crlFiles, error) {
@@ -189,18 +184,16 @@ func (c *crlFiles) describe(roots []*x509.Certificate, responses []*crlfile.Resp
 			}
 		}
 	}
-	// After a recovery, the cluster may not know which revocations an earlier number covers.
-	epoch, _ := c.follower.Client.Seen()
-	known, lowest, lists := map[[sha256.Size]byte]crlSummary{}, map[string]uint64{}, fmt.Sprint(report.Roots, unneeded)
+	known, lowest := map[[sha256.Size]byte]wire.LoadedCRL{}, map[string]uint64{}
 	for _, der := range c.updater.CRLs {
 		sum := sha256.Sum256(der)
 		crl, ok := c.known[sum]
 		if !ok {
-			if crl, ok = summarize(der, signers, epoch); !ok {
+			if crl, ok = summarize(der, signers); !ok {
 				continue
 			}
 		}
-		known[sum], lists = crl, lists+" "+crl.entries
+		known[sum] = crl
 		if n, seen := lowest[crl.KID]; !seen || crl.Number < n { // a renamed CA has several
 			lowest[crl.KID] = crl.Number
 		}
@@ -209,24 +202,21 @@ func (c *crlFiles) describe(roots []*x509.Certificate, responses []*crlfile.Resp
 	for _, kid := range slices.Sorted(maps.Keys(lowest)) {
 		report.CRLs = append(report.CRLs, wire.LoadedCRL{KID: kid, Number: lowest[kid]})
 	}
-	return report, lists
+	// Each new number is reported, because a revocation need not change the entries.
+	return report, fmt.Sprint(*report, unneeded)
 }
 
 // summarize fails unless der is a full CRL of one of the signers.
-func summarize(der []byte, signers []*x509.Certificate, epoch uint64) (crlSummary, bool) {
+func summarize(der []byte, signers []*x509.Certificate) (wire.LoadedCRL, bool) {
 	crl, err := userinput.ParseCRL(der)
 	if err != nil || crl.Number == nil || !crl.Number.IsUint64() {
-		return crlSummary{}, false
+		return wire.LoadedCRL{}, false
 	}
 	ca := crlfile.Signer(crl, signers)
 	if ca == nil {
-		return crlSummary{}, false
+		return wire.LoadedCRL{}, false
 	}
-	kid, entries := kidOf(ca), sha256.New()
-	for _, e := range crl.RevokedCertificateEntries {
-		entries.Write(e.Raw)
-	}
-	return crlSummary{wire.LoadedCRL{KID: kid, Number: crl.Number.Uint64()}, fmt.Sprintf("%s/%d/%x", kid, epoch, entries.Sum(nil))}, true
+	return wire.LoadedCRL{KID: kidOf(ca), Number: crl.Number.Uint64()}, true
 }
 
 // kidOf returns the thumbprint of a CA's key, or a substitute if the cluster does not support its type.
