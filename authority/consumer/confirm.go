@@ -52,6 +52,7 @@ type Receipt struct {
 
 	Digest       string              // of the recorded set
 	RevokedRoots []*lifecycle.CACert // that the instance must remove from its trust store
+	ListsIgnored bool                // the state format is too low to record its KRL or CRLs
 }
 
 // Confirm checks and records a statement, on the leader. It checks the digest and the
@@ -213,6 +214,7 @@ func (s *Service) addsEvidence(v *state.View, con *lifecycle.Consumer, set *comm
 func (s *Service) receipt(v *state.View, con *lifecycle.Consumer, st *Statement, set *command.LoadedSet, news bool) (*Receipt, error) {
 	r := &Receipt{Recorded: news, UnprovenAlgorithm: unprovenAlgorithm(v, con, st.Key, st.Instance, s.now())}
 	r.Digest, r.RevokedRoots = set.Digest, revokedRoots(v, st.Key, st.CRLs)
+	r.ListsIgnored = (st.KRLVersion != nil || st.CRLs != nil) && v.Cluster().Format < command.Format7
 	r.Have, r.Expect = s.counts.of(v, con, st.Key, set.Digest, s.now()), con.Expect
 	if row := v.Confirmation(con.Name, st.Key, st.Instance); row != nil {
 		r.Proven, r.ExpiresAt = row.Proven, row.ExpiresAt

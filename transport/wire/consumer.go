@@ -256,4 +256,7 @@ type Confirmed struct {
 
 	// RevokedRoots are the reported roots that must be removed from the trust store, as KEY/VERSION.
 	RevokedRoots []string `json:"revoked_roots,omitempty"`
+
+	// ListsIgnored means that the cluster cannot record the KRL version or the CRLs until its upgrade is finished.
+	ListsIgnored bool `json:"lists_ignored,omitempty"`
 }
