@@ -25,6 +25,7 @@ type agent struct {
 	files        *installer
 	reporter     *reporter
 	savePosition func()
+	missedPoll   bool // a poll has failed since the last trust set was received
 
 	// encode returns --out for a trust set. It is nil unless that file has public keys. With an error,
 	// it may still return a text, which is installed but not reported.
@@ -85,14 +86,12 @@ func (a *agent) run(ctx context.Context) (err error) {
 	running.Go(func() { a.reporter.run(ctx) })
 	running.Go(func() {
 		for sleepUntil(ctx, time.Now().Add(min(a.every, retryDelay))) {
-			warn(ctx, a.follower, "the verifier has not loaded its files; will retry", a.files.repair(ctx))
+			warn(ctx, a.follower, "the verifier has not loaded its files; will retry", a.files.retry(ctx))
 		}
 	})
 	var digest string
 	a.follower.Client.WatchTrustSet(ctx, a.follower.Key, a.every, func(claims *wire.TrustSetClaims, failed error) {
-		if failed == nil {
-			failed = a.useTrustSet(ctx, claims)
-		}
+		failed = a.usePoll(ctx, claims, failed)
 		if isUsageError(failed) {
 			err = failed
 			stop()
@@ -107,7 +106,17 @@ func (a *agent) run(ctx context.Context) (err error) {
 	return err
 }
 
-// useTrustSet installs a trust set. If the format has no public keys, it only wakes the reporter.
+// usePoll handles the result of a poll of the trust set.
+func (a *agent) usePoll(ctx context.Context, claims *wire.TrustSetClaims, failed error) error {
+	if failed != nil {
+		a.missedPoll = true
+		return failed
+	}
+	return a.useTrustSet(ctx, claims)
+}
+
+// useTrustSet installs a trust set, and repairs the files. If the format has no public keys, a new set
+// only wakes the reporter.
 func (a *agent) useTrustSet(ctx context.Context, claims *wire.TrustSetClaims) error {
 	var text []byte
 	var kids []string
@@ -123,7 +132,10 @@ func (a *agent) useTrustSet(ctx context.Context, claims *wire.TrustSetClaims) er
 	var isNew bool
 	err := errors.Join(errEncode, a.files.update(ctx, func(c *contents) {
 		isNew = text != nil && c.trustSet.digest != claims.Digest
-		c.trustSet = trustSetID{claims.Digest, claims.NextAlgorithmOf, claims.Position.Epoch}
+		if a.missedPoll || c.trustSet.digest != claims.Digest {
+			c.trustSet.changes++
+		}
+		a.missedPoll, c.trustSet = false, trustSetID{claims.Digest, claims.NextAlgorithmOf, claims.Position.Epoch, c.trustSet.changes}
 		if text != nil {
 			a.files.stage(a.files.out, text, cmdutil.ReplacePublicFile)
 		}
@@ -131,6 +143,9 @@ func (a *agent) useTrustSet(ctx context.Context, claims *wire.TrustSetClaims) er
 			c.jwks = claims.JWKS
 		}
 	}))
+	if text != nil || a.encode == nil { // otherwise the last text may have a revoked key
+		err = errors.Join(err, a.files.repair(ctx))
+	}
 	if err == nil && isNew {
 		a.follower.Log.Info("the trust set is in use", "key", a.follower.Key, "digest", claims.Digest, "kids", kids)
 	}

@@ -46,6 +46,7 @@ type testAgent struct {
 	result    wire.ProbeReport
 	probeTime time.Duration
 	probes    int
+	fetches   int
 	log       bytes.Buffer
 }
 
@@ -102,7 +103,7 @@ func (a *testAgent) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func (a *testAgent) Fetch(context.Context, *client.Client, string, string) (samples *wire.Samples, _ error) {
-	a.locked(func() { samples = new(a.samples) })
+	a.locked(func() { samples, a.fetches = new(a.samples), a.fetches+1 })
 	return samples, nil
 }
 
@@ -157,12 +158,12 @@ func TestAgentReportsWhatIsLoaded(t *testing.T) {
 		a.after(a.every, 4)
 
 		a.locked(func() { a.reloadErr = errors.New("exit status 1") })
-		if a.install(3) == nil || a.files.repair(t.Context()) == nil {
+		if a.install(3) == nil || a.files.retry(t.Context()) == nil {
 			t.Fatal("the failed reload is not an error")
 		}
 		a.after(time.Minute, 4)
 		a.locked(func() { a.reloadErr = nil })
-		if err := a.files.repair(t.Context()); err != nil {
+		if err := a.files.retry(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		a.after(time.Second, 5)
@@ -191,13 +192,108 @@ func TestAgentRetractsUntilRepaired(t *testing.T) {
 			t.Errorf("got %+v, want a report that confirms nothing", got)
 		}
 		a.locked(func() { a.reloadErr = nil })
-		if err := a.files.repair(t.Context()); err != nil {
+		if err := a.files.retry(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		if text, err := os.ReadFile(a.files.out); err != nil || string(text) != "2" || a.after(time.Second, 3).NoFiles {
 			t.Errorf("the file has %q, %v", text, err)
 		}
 	})
+}
+
+func TestAgentRetractsAfterFailedReload(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestAgent(t)
+		go a.reporter.run(t.Context())
+		for n, cause := range []func() error{
+			func() error { return a.install(1) }, // the last report is that of an earlier run
+			func() error { return a.files.update(t.Context(), func(*contents) { a.files.requireReload() }) },
+		} {
+			a.locked(func() { a.reloadErr = errors.New("exit status 1") })
+			if cause() == nil || !a.after(time.Minute, 2*n+1).NoFiles {
+				t.Fatalf("failure %d was not retracted", n)
+			}
+			a.locked(func() { a.reloadErr = nil })
+			if err := a.files.retry(t.Context()); err != nil || a.after(time.Minute, 2*n+2).NoFiles {
+				t.Fatalf("no report after failure %d: %v", n, err)
+			}
+		}
+	})
+}
+
+// poll passes the result of a poll to the agent. An empty digest is a failure.
+func (a *testAgent) poll(digest string) {
+	a.t.Helper()
+	var failed error
+	if digest == "" {
+		failed = errors.New("no quorum")
+	}
+	if err := a.usePoll(a.t.Context(), &wire.TrustSetClaims{Digest: digest, JWKS: []byte(emptyJWKS)}, failed); !errors.Is(err, failed) {
+		a.t.Fatal(err)
+	}
+}
+
+func TestAgentKeepsEditDuringOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestAgent(t)
+		a.encode = encodeJWKS
+		a.poll("a")
+		if err := os.WriteFile(a.files.out, []byte("edited"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		for _, step := range []struct {
+			digest, want string
+			loaded       error
+		}{{"", "edited", errAltered}, {"a", emptyJWKS, nil}} {
+			a.poll(step.digest)
+			errRetry := a.files.retry(t.Context())
+			text, errRead := os.ReadFile(a.files.out)
+			if _, err := a.files.loaded(); !errors.Is(err, step.loaded) || string(text) != step.want {
+				t.Errorf("got %q, want %q: %v", text, step.want, errors.Join(errRetry, errRead, err))
+			}
+		}
+	})
+}
+
+func TestAgentReportsSetThatChangedBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestAgent(t)
+		a.encode = encodeJWKS
+		for _, step := range []struct {
+			polls  []string
+			report bool
+		}{{[]string{"a"}, true}, {[]string{"a"}, false}, {[]string{"b", "a"}, true}, {[]string{"", "a"}, true}} {
+			for _, digest := range step.polls {
+				a.poll(digest)
+			}
+			if result, err := a.reporter.step(t.Context()); (result != nil) != step.report {
+				t.Errorf("after %q: got %v, %v", step.polls, result, err)
+			}
+		}
+	})
+}
+
+func TestFleetSpacesSampleRequests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestAgent(t)
+		a.expect, a.reporter.probes = 10_000, &probeSchedule{prober: a}
+		go a.reporter.run(t.Context())
+		a.mustInstall(1)
+		a.after(time.Hour, 1)
+		a.locked(func() {
+			if a.fetches < 20 || a.fetches > 40 {
+				t.Errorf("%d requests for samples in an hour", a.fetches)
+			}
+		})
+	})
+}
+
+func TestProbeWithoutControlNeedsFiles(t *testing.T) {
+	for _, hasFiles := range []bool{false, true} {
+		if err := (&outcome{new(wire.Confirmed), new(wire.ProbeReport), hasFiles}).check(); (err == nil) != hasFiles {
+			t.Errorf("with files: %t: got %v", hasFiles, err)
+		}
+	}
 }
 
 func TestFleetSpacesReports(t *testing.T) {
@@ -226,6 +322,10 @@ func TestAgentWithReleasedNode(t *testing.T) {
 		a.mustInstall(1)
 		if result, err := a.reporter.step(t.Context()); result == nil {
 			t.Errorf("no fallback without the KRL version: %v", err)
+		}
+		time.Sleep(time.Minute)
+		if result, err := a.reporter.step(t.Context()); result == nil {
+			t.Errorf("the ignored KRL version was not sent again: %v", err)
 		}
 		a.reporter.probes = &probeSchedule{prober: a}
 		if _, err := a.reporter.step(t.Context()); err == nil {
@@ -305,7 +405,7 @@ func TestDescribeCRLs(t *testing.T) {
 	}
 	root, sign := newCA()
 	_, forge := newCA()
-	c := &crlFiles{follower: &client.Follower{Client: new(client.Client)}, updater: new(crlupdate.Updater)}
+	c := &crlFiles{updater: new(crlupdate.Updater)}
 	var before string
 	for _, step := range []struct {
 		name       string
@@ -314,7 +414,7 @@ func TestDescribeCRLs(t *testing.T) {
 		reportable bool
 	}{
 		{"first", [][]byte{sign(1, 7)}, 1, true},
-		{"routine", [][]byte{sign(2, 7)}, 2, false},
+		{"same entries", [][]byte{sign(2, 7)}, 2, true},
 		{"another signer", [][]byte{sign(2, 7), forge(1, 8)}, 2, false},
 		{"revocation", [][]byte{sign(3, 7, 8)}, 3, true},
 		{"two of one key", [][]byte{sign(5, 7, 8), sign(4, 7)}, 4, true},

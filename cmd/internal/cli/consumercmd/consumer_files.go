@@ -16,7 +16,7 @@ import (
 
 var (
 	errNotInstalled = errors.New("the verifier has not loaded its files")
-	errAltered      = errors.New("another process has changed the verifier's files, and the repair has failed")
+	errAltered      = errors.New("the verifier's files may differ from the last report, and the agent has not loaded them again")
 )
 
 // contents describes a verifier's files. The values that it points to are never modified.
@@ -35,6 +35,10 @@ type trustSetID struct {
 	digest          string
 	nextAlgorithmOf uint64
 	epoch           uint64
+
+	// changes counts the changes and outages. The cluster requires a report after each revocation, also if
+	// the key was published and revoked between two reports.
+	changes uint64
 }
 
 // An installer writes a verifier's files, repairs them, and runs --exec.
@@ -43,6 +47,7 @@ type installer struct {
 	reload  func(context.Context) error // nil without --exec
 	log     *slog.Logger
 	changed chan struct{} // wakes the reporter
+	krl     *installer    // nil without a KRL
 
 	// mu is held from the first write until the reload has ended, so that the reporter never sees
 	// contents that the verifier has not loaded.
@@ -51,7 +56,7 @@ type installer struct {
 	files    []*managedFile
 	staged   bool // something has changed since the last attempt to write and reload
 	pending  bool // the last attempt has failed
-	altered  bool // another process has changed a file since the last reload
+	altered  bool // since the last reload, the agent has started or another process has changed a file
 }
 
 type managedFile struct {
@@ -62,7 +67,14 @@ type managedFile struct {
 }
 
 func newInstaller(out string, reload func(context.Context) error, log *slog.Logger) *installer {
-	return &installer{out: out, reload: reload, log: log, changed: make(chan struct{}, 1)}
+	return &installer{out: out, reload: reload, log: log, changed: make(chan struct{}, 1), altered: true}
+}
+
+// addKRL returns a separate installer for the KRL. sshd reads that file at each login, so it neither
+// needs --exec nor waits for it.
+func (in *installer) addKRL() *installer {
+	in.krl = &installer{log: in.log, changed: in.changed, altered: true}
+	return in.krl
 }
 
 // update calls edit, and installs what that has staged.
@@ -94,7 +106,7 @@ func (in *installer) stage(path string, text []byte, write func(string, []byte) 
 }
 
 // requireReload is stage for a file that the operator has changed.
-func (in *installer) requireReload() { in.staged = true }
+func (in *installer) requireReload() { in.staged, in.altered = true, true }
 
 func (in *installer) file(path string) *managedFile {
 	if i := slices.IndexFunc(in.files, func(f *managedFile) bool { return f.path == path }); i >= 0 {
@@ -103,15 +115,35 @@ func (in *installer) file(path string) *managedFile {
 	return nil
 }
 
-// repair restores files that another process has changed, and retries a failed write or reload.
+// repair restores files that another process has changed. Call it only after the cluster has confirmed
+// their text, because during an outage an operator may have removed a key by hand.
 func (in *installer) repair(ctx context.Context) error {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if !in.pending && !slices.ContainsFunc(in.files, (*managedFile).differs) {
+	if !slices.ContainsFunc(in.files, (*managedFile).overwritten) {
 		return nil
 	}
 	return in.install(ctx)
 }
+
+// retry retries a failed write or reload. If another process has changed a file, it leaves that to repair,
+// and has the report retracted.
+func (in *installer) retry(ctx context.Context) (err error) {
+	if in.krl != nil {
+		err = in.krl.retry(ctx)
+	}
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if slices.ContainsFunc(in.files, (*managedFile).overwritten) {
+		in.pending, in.altered = true, true
+		in.notify()
+	} else if in.pending {
+		err = errors.Join(err, in.install(ctx))
+	}
+	return err
+}
+
+func (f *managedFile) overwritten() bool { return f.written && f.differs() }
 
 func (f *managedFile) differs() bool {
 	text, err := readRegularFile(f.path, int64(len(f.text))+1)
@@ -169,13 +201,21 @@ func (in *installer) notify() {
 func (in *installer) loaded() (contents, error) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	switch c := in.contents; {
-	case in.altered:
+	c := in.contents
+	if in.pending && in.altered {
 		return contents{}, errAltered
-	case in.pending, in.out != "" && c.jwks == nil && c.crls == nil:
+	}
+	if in.krl != nil {
+		krl, err := in.krl.loaded()
+		if err != nil {
+			return contents{}, err
+		}
+		c.krlVersion, c.lists, c.generation = krl.krlVersion, krl.lists, c.generation+krl.generation
+	}
+	if in.pending || in.out != "" && c.jwks == nil && c.crls == nil {
 		return contents{}, errNotInstalled
 	}
-	return in.contents, nil
+	return c, nil
 }
 
 // readRegularFile is safe for any goroutine, unlike Session.ReadFile, and never waits for a pipe.

@@ -1,9 +1,12 @@
 package consumercmd
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 	"slices"
 
 	pqx509 "filippo.io/mldsa/x509"
@@ -16,25 +19,30 @@ import (
 
 // A pemFile lists public keys. The active one is first, because most programs read only one key.
 type pemFile struct {
-	follower  *client.Follower
-	status    *wire.StatusClaims // the last one that was not indeterminate
-	installed bool
+	follower *client.Follower
+	out      string
+	status   wire.StatusClaims // the last one that was not indeterminate
 }
 
 // encode requests the key's status each time, because an activation does not change the trust set.
-// Once it has installed the file, no error keeps it from removing a revoked key.
+// If the file exists, no error keeps it from removing a revoked key.
 func (p *pemFile) encode(ctx context.Context, set *client.KeySet, _ []byte) ([]byte, error) {
 	status, err := p.follower.Client.KeyStatus(ctx, p.follower.Key)
 	if err == nil && status.Freshness == wire.Stale {
 		err = errors.New("no node has a current state")
 	}
 	if err == nil {
-		p.status = &status.StatusClaims
-	} else if err = fmt.Errorf("find the active key: %w", err); p.status == nil {
+		p.status = status.StatusClaims
+	} else if err = fmt.Errorf("find the active key: %w", err); !p.exists() {
 		return nil, err
 	}
 	text, problem := p.encodeFor(set)
 	return text, errors.Join(err, problem)
+}
+
+func (p *pemFile) exists() bool {
+	_, err := os.Stat(p.out)
+	return !errors.Is(err, fs.ErrNotExist)
 }
 
 func (p *pemFile) encodeFor(set *client.KeySet) (text []byte, problem error) {
@@ -49,9 +57,10 @@ func (p *pemFile) encodeFor(set *client.KeySet) (text []byte, problem error) {
 				v.Version, p.follower.Key)
 		}
 	}
-	if problem != nil && !p.installed {
+	if problem != nil && !p.exists() {
 		return nil, cmdutil.Usagef("%v", problem)
 	}
+	old, _ := readRegularFile(p.out, maxKeySetFile) // without it, the keys are in the set's order
 	text = []byte{}
 	others := slices.DeleteFunc(set.KIDs(), func(kid string) bool { return slices.Contains(active, kid) })
 	for _, kid := range slices.Concat(active, others) {
@@ -59,8 +68,11 @@ func (p *pemFile) encodeFor(set *client.KeySet) (text []byte, problem error) {
 		if err != nil {
 			return nil, fmt.Errorf("encode key %s: %w", kid, err)
 		}
-		text = append(text, publish.EncodePEM(spki)...)
+		if key := publish.EncodePEM(spki); len(active) == 0 && bytes.HasPrefix(old, key) {
+			text = append(key, text...) // it was active at the last update
+		} else {
+			text = append(text, key...)
+		}
 	}
-	p.installed = true
 	return text, problem
 }

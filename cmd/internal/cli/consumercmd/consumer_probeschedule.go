@@ -44,6 +44,9 @@ type probeSchedule struct {
 	retryAt    time.Time // zero if it left nothing to wait for
 	backoff    time.Duration
 	abandoned  int
+
+	trustSet trustSetID // when the samples were last fetched
+	fetchAt  time.Time  // when to fetch them again without a change
 }
 
 // isDue reports whether to probe although nothing has changed. A renewal needs a recent result.
@@ -55,18 +58,24 @@ func (p *probeSchedule) isDue(renewAt time.Time) bool {
 	return !now.Before(renewAt) && (p.at.Before(renewAt) || now.Sub(p.at) > maxProbeBackoff)
 }
 
-// probe returns a result that is newer than a generation of the files, for the current samples. It
+// probe returns a result that is newer than the files, for the current samples. It
 // returns nil after an error, and if a change has made the running probe obsolete.
-func (r *reporter) probe(ctx context.Context, generation uint64) (*wire.ProbeReport, error) {
-	p := r.probes
+func (r *reporter) probe(ctx context.Context, files contents) (*wire.ProbeReport, error) {
+	p, generation := r.probes, files.generation
+	reloaded := generation != p.generation
+	if !reloaded && files.trustSet == p.trustSet && time.Now().Before(p.fetchAt) && !p.isDue(r.renewAt) {
+		return p.result, nil
+	}
+	p.fetchAt = time.Time{} // until there is a result for the new samples
 	samples, err := r.fetchSamples(ctx)
 	if err != nil {
 		return nil, err
 	}
-	reloaded := generation != p.generation
+	p.trustSet = files.trustSet
 	if p.result == nil || reloaded || samples.Digest != p.digest {
 		p.backoff = firstProbeBackoff
 	} else if !p.isDue(r.renewAt) {
+		p.fetchAt = time.Now().Add(r.sampleInterval())
 		return p.result, nil
 	}
 	round, cancel := context.WithCancel(ctx)
@@ -102,6 +111,9 @@ func (r *reporter) probe(ctx context.Context, generation uint64) (*wire.ProbeRep
 	return result, nil
 }
 
+// sampleInterval limits a fleet to 100 requests for samples a second, each of which involves the leader.
+func (r *reporter) sampleInterval() time.Duration { return listSpacing * r.window() }
+
 func (r *reporter) fetchSamples(ctx context.Context) (*wire.Samples, error) {
 	samples, err := r.probes.prober.Fetch(ctx, r.follower.Client, r.follower.Consumer, r.follower.Key)
 	if err != nil {
@@ -112,7 +124,7 @@ func (r *reporter) fetchSamples(ctx context.Context) (*wire.Samples, error) {
 
 // awaitObsolete returns when the files or the samples have changed, or ctx ends.
 func (r *reporter) awaitObsolete(ctx context.Context, generation uint64, digest string) {
-	for sleepUntil(ctx, time.Now().Add(max(r.every, r.window(), quickProbe))) {
+	for sleepUntil(ctx, time.Now().Add(max(r.every, r.sampleInterval(), quickProbe))) {
 		if files, err := r.files.loaded(); err != nil || files.generation != generation {
 			return
 		}
@@ -138,6 +150,8 @@ func describeProbe(p *wire.ProbeReport) string {
 		return "the verifier accepts what is revoked: " + strings.Join(accepted, ", ")
 	case p.Inconclusive != "":
 		return "inconclusive: " + p.Inconclusive
+	case len(p.Controls) == 0:
+		return "not tested: the cluster has no valid key or certificate to offer as a control"
 	}
 	return fmt.Sprintf("%d revoked samples rejected, %d trusted keys accepted", len(p.Rejected), len(p.Controls))
 }

@@ -37,6 +37,7 @@ type reporter struct {
 	fleet atomic.Int64 // the number of the consumer's machines
 
 	sent         reportState // zero before the first report
+	retracted    bool
 	epoch        uint64
 	renewAt      time.Time
 	resendAt     time.Time // earlier than renewAt while a proof is missing
@@ -95,11 +96,12 @@ func (r *reporter) run(ctx context.Context) {
 func (r *reporter) step(ctx context.Context) (*outcome, error) {
 	files, err := r.files.loaded()
 	if errors.Is(err, errAltered) {
-		return nil, r.retract(ctx)
+		warn(ctx, r.follower, "cannot retract the last report", r.retract(ctx)) // the installer's error decides the exit code
+		return nil, nil
 	} else if err != nil {
 		return nil, nil //nolint:nilerr // the installer reports the cause
 	}
-	if epoch, _ := r.follower.Client.Seen(); epoch > r.epoch { // a recovery may have lost the last report
+	if epoch, _ := r.follower.Client.Seen(); epoch != r.epoch { // a recovery may have lost the last report
 		r.epoch, r.renewAt, r.resendAt = epoch, time.Now(), time.Time{}
 	}
 	sameKeys := files.trustSet == r.sent.trustSet
@@ -108,7 +110,7 @@ func (r *reporter) step(ctx context.Context) (*outcome, error) {
 	}
 	state := reportState{trustSet: files.trustSet, lists: files.lists}
 	if r.probes != nil {
-		if state.probe, err = r.probe(ctx, files.generation); state.probe == nil {
+		if state.probe, err = r.probe(ctx, files); state.probe == nil {
 			return nil, err
 		}
 	}
@@ -135,10 +137,10 @@ func (r *reporter) step(ctx context.Context) (*outcome, error) {
 	if state.token != r.sent.token {
 		r.checkTokenAt = time.Time{}
 	}
-	r.sent, r.epoch = state, max(r.epoch, done.Position.Epoch)
+	r.sent, r.retracted, r.epoch = state, false, max(r.epoch, done.Position.Epoch)
 	r.schedule(done, files.jwks != nil)
 	r.checkSetup(ctx, files.jwks != nil)
-	return &outcome{done, state.probe}, nil
+	return &outcome{done, state.probe, r.files.out != ""}, nil
 }
 
 func (r *reporter) send(ctx context.Context, files contents, probe *wire.ProbeReport) (_ *wire.Confirmed, err error) {
@@ -154,19 +156,21 @@ func (r *reporter) send(ctx context.Context, files contents, probe *wire.ProbeRe
 	// A probe is never omitted, because the files alone would pass for a verifier that accepts a sample.
 	if refused, ok := errors.AsType[*wire.Error](err); ok && refused.MayNeedNewerServer() && req.KRLVersion != nil && probe == nil {
 		req.KRLVersion = nil
-		return f.Client.ConfirmTrustSet(ctx, f.Consumer, *req)
+		if done, err = f.Client.ConfirmTrustSet(ctx, f.Consumer, *req); err == nil {
+			done.ListsIgnored = true
+		}
 	}
 	return done, err
 }
 
-// retract replaces a report that is no longer true with one that confirms nothing.
+// retract replaces the last report, which may be that of an earlier run, with one that confirms nothing.
 func (r *reporter) retract(ctx context.Context) error {
-	if r.sent == (reportState{}) {
+	if r.retracted {
 		return nil
 	}
 	_, err := r.send(ctx, contents{}, &wire.ProbeReport{Inconclusive: errAltered.Error()})
 	if err == nil {
-		r.sent, r.resendAt = reportState{}, time.Time{}
+		r.sent, r.retracted, r.resendAt = reportState{}, true, time.Time{}
 	}
 	return err
 }
@@ -184,6 +188,8 @@ func (r *reporter) schedule(done *wire.Confirmed, hasKeys bool) {
 		delay = min(delay, r.every)
 	case !done.Current, done.UnprovenAlgorithm != "" && r.follower.TestAlgorithm != nil: // either can change at any time
 		delay = min(delay, 6*r.every)
+	case done.ListsIgnored: // until the upgrade is finished
+		delay = min(delay, max(6*r.every, 3*listSpacing*r.window()))
 	}
 	r.resendAt = now.Add(delay)
 }
@@ -216,6 +222,8 @@ func (r *reporter) tokenHint() string {
 type outcome struct {
 	*wire.Confirmed
 	Probe *wire.ProbeReport `json:"probe,omitempty"`
+
+	hasFiles bool
 }
 
 // check fails if the verifier trusts something that is revoked, or the probe cannot tell.
@@ -224,7 +232,7 @@ func (o *outcome) check() error {
 	if len(o.RevokedRoots) > 0 {
 		problems = append(problems, "--roots contains a revoked root: remove the certificate of "+strings.Join(o.RevokedRoots, ", ")+" from that file and from every other trust store")
 	}
-	if o.Probe != nil && !passed(o.Probe) {
+	if o.Probe != nil && (!passed(o.Probe) || len(o.Probe.Controls) == 0 && !o.hasFiles) {
 		problems = append(problems, "probe: "+describeProbe(o.Probe))
 	}
 	if len(problems) == 0 {

@@ -179,10 +179,11 @@ func newCmdConsumerRun() *cmdutil.Command {
 		Args:    "NAME",
 		Summary: "keep a verifier's keys and revocation lists up to date",
 		Description: `
-			The command replaces the verifier's files when keys or revocations change, and repairs them
-			if another process changes them. It runs the --exec command at its start and after each
-			update, and then reports to the cluster what the verifier has loaded. Only reporting needs
-			the token. The token and CA files can be replaced without a restart.
+			The command replaces the verifier's files when keys or revocations change. It runs the --exec
+			command at its start and after each change of --out or --roots, and then reports to the
+			cluster what the verifier has loaded. If another process changes a file, the command
+			restores it when the cluster next responds. Only reporting needs the token. The token and
+			CA files can be replaced without a restart.
 
 			The jwks format is a JSON Web Key Set. The pem format lists public keys, the active one
 			first, and requires a key with shared custody. The ssh format writes the files for sshd's
@@ -288,10 +289,10 @@ func runConsumer(s *cmdutil.Session) error {
 		defer crls.updater.Close()
 		a.lists = crls
 	case format == formatSSH:
-		sshd := &sshdFiles{follower: f, files: a.files, revoked: cmp.Or(s.String("revoked-out"), s.String("out")+".krl")}
+		sshd := &sshdFiles{follower: f, keys: s.String("out"), revoked: cmp.Or(s.String("revoked-out"), s.String("out")+".krl"), files: a.files.addKRL()}
 		a.encode, a.lists = sshd.encode, sshd
 	case format == formatPEM:
-		a.encode = (&pemFile{follower: f}).encode
+		a.encode = (&pemFile{follower: f, out: s.String("out")}).encode
 	default:
 		a.encode = encodeJWKS
 	}

@@ -9,7 +9,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/crypto/ssh"
@@ -23,10 +22,9 @@ import (
 // sshdFiles maintains the two files that sshd reads at each login: TrustedUserCAKeys and RevokedKeys.
 type sshdFiles struct {
 	follower *client.Follower
-	files    *installer
-	revoked  string // path of the KRL
-
-	fetched atomic.Bool // a KRL has been received
+	keys     string     // path of TrustedUserCAKeys
+	revoked  string     // path of the KRL
+	files    *installer // of the KRL
 
 	current   []byte // the last KRL received
 	installed []byte // that KRL after merging
@@ -36,8 +34,10 @@ type sshdFiles struct {
 // encode returns TrustedUserCAKeys. sshd rejects all logins without the KRL, so a first installation
 // waits for that. An existing file is always replaced, because it may contain a revoked CA.
 func (f *sshdFiles) encode(_ context.Context, set *client.KeySet, _ []byte) (text []byte, err error) {
-	if _, err := os.Stat(f.files.out); err != nil && !f.fetched.Load() {
-		return nil, errors.New("the revocation list is not installed yet")
+	if _, err := os.Stat(f.keys); err != nil {
+		if list, err := f.files.loaded(); err != nil || list.generation == 0 {
+			return nil, errors.New("the revocation list is not installed yet")
+		}
 	}
 	text = []byte{}
 	for _, kid := range set.KIDs() {
@@ -75,12 +75,12 @@ func (f *sshdFiles) fetchRevoked(ctx context.Context) ([]byte, error) {
 // from a lagging node, it keeps the entries of both. Ignoring the response instead would block new
 // revocations if the cluster's versions had started over.
 func (f *sshdFiles) installRevoked(ctx context.Context, list []byte) error {
-	if bytes.Equal(list, f.current) {
-		return nil
-	}
 	file, err := os.ReadFile(f.revoked)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("read the revocation list: %w", err)
+	}
+	if bytes.Equal(list, f.current) && bytes.Equal(file, f.installed) {
+		return nil
 	}
 	text := list
 	var version *uint64 // unknown for a list of a later release
@@ -97,13 +97,16 @@ func (f *sshdFiles) installRevoked(ctx context.Context, list []byte) error {
 		}
 	}
 	f.current, f.installed = list, text
-	defer f.fetched.Store(true)
-	return f.files.update(ctx, func(c *contents) {
+	err = f.files.update(ctx, func(c *contents) {
 		f.files.stage(f.revoked, text, cmdutil.ReplacePublicFile)
 		if c.krlVersion, c.lists = version, ""; version != nil {
 			c.lists = fmt.Sprint(*version)
 		}
 	})
+	if err != nil {
+		return err
+	}
+	return f.files.repair(ctx)
 }
 
 // follow installs new revocations until ctx ends. While no node responds, the last list stays.

@@ -3,6 +3,7 @@ package consumercmd
 import (
 	"bytes"
 	"context"
+	"errors"
 	"log/slog"
 	"net"
 	"os"
@@ -41,6 +42,24 @@ func TestOlderKRLRemovesNoEntry(t *testing.T) {
 			t.Errorf("%s: reports version %d, not the fetched one", step.name, *f.files.contents.krlVersion)
 		}
 	}
+}
+
+func TestKRLDoesNotUseExec(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestAgent(t)
+		f := &sshdFiles{follower: a.follower, revoked: a.files.out + ".krl", files: a.files.addKRL()}
+		a.encode = encodeJWKS
+		a.poll("a")
+		a.reloadErr = errors.New("--exec has run")
+		a.files.mu.Lock() // as during --exec
+		err := f.installRevoked(t.Context(), (&krl.List{Version: 7}).Marshal())
+		if a.files.mu.Unlock(); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := a.files.loaded(); err != nil || *got.krlVersion != 7 {
+			t.Errorf("got %+v, %v", got, err)
+		}
+	})
 }
 
 func TestKRLIsRetriedDuringOutage(t *testing.T) {
