@@ -17,8 +17,12 @@ import (
 type edgeCluster struct{ *pkiCluster }
 
 func newEdgeCluster(t *testing.T) edgeCluster {
+	return newEdgeClusterIn(t, &command.RaiseFormat{Format: command.MaxFormat})
+}
+
+func newEdgeClusterIn(t *testing.T, format *command.RaiseFormat) edgeCluster {
 	c := newPKICluster(t)
-	c.ledger.Must(t, &command.RaiseFormat{Format: command.MaxFormat})
+	c.ledger.Must(t, format)
 	c.api.Consumers = consumer.New(consumer.Config{Ledger: c.ledger, Peers: alone{}, Audit: c.journal, Clock: c.clock.Now, BatchInterval: time.Nanosecond})
 	c.ledger.Must(t, &command.RegisterConsumer{
 		Consumer:  command.ConsumerRecord{Name: "edge", Owner: "o", Class: lifecycle.Required, Expect: 1, Keys: []lifecycle.KeyID{"corp"}, Lifetime: lifecycle.Day},
@@ -192,4 +196,16 @@ func TestMachineNamesNeedPermission(t *testing.T) {
 func TestRetiringAnEmptyInstanceRetiresNothing(t *testing.T) {
 	c := newEdgeCluster(t)
 	refused(t, c.ask("admin", "POST", wire.Path(wire.PathRetireConsumer, "edge"), `{"instance": ""}`), wire.Invalid)
+}
+
+func TestListsAreIgnoredUntilFormat7(t *testing.T) {
+	c := newEdgeClusterIn(t, &command.RaiseFormat{Format: command.Format6})
+	files := c.download(c.pki.Root.KID)
+	if !c.report(files, nil).ListsIgnored {
+		t.Error("the agent was not told to report again")
+	}
+	c.ledger.Must(t, &command.RaiseFormat{Format: command.Format7})
+	if done := c.report(files, nil); done.ListsIgnored || !done.Recorded {
+		t.Errorf("after the upgrade: %+v", done)
+	}
 }
