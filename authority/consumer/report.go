@@ -118,21 +118,33 @@ func probeResult(v *state.View, p *Probe, previous *lifecycle.ProbeResult, now l
 	}
 	if previous != nil {
 		for _, old := range previous.Accepted {
-			covers := func(s lifecycle.ProbedSample) bool {
-				return s.KID == old.KID && (s.Index == 0 || old.Index != 0 && s.Index >= old.Index)
-			}
+			clears := func(s lifecycle.ProbedSample) bool { return covers(s, old) }
 			superseded := func(s lifecycle.ProbedSample) bool {
 				return s == old || s.KID == old.KID && old.Index != 0 && s.Index != 0
 			}
-			if (old.NotAfter == 0 || now <= old.NotAfter) && !slices.ContainsFunc(cleared, covers) && !slices.ContainsFunc(r.Accepted, superseded) {
+			if (old.NotAfter == 0 || now <= old.NotAfter) && !slices.ContainsFunc(cleared, clears) && !slices.ContainsFunc(r.Accepted, superseded) {
 				r.Accepted = append(r.Accepted, old)
 			}
 		}
 	}
-	if r.Accepted = r.Accepted[:min(len(r.Accepted), lifecycle.MaxReportItems)]; !r.Failed() && (p == nil || len(p.Controls) == 0) {
+	if p != nil && previous != nil && len(r.Accepted) == 0 {
+		// A revoked CA has no sample once its certificates have expired, so earlier rejections remain.
+		for _, old := range previous.Rejected {
+			if !slices.ContainsFunc(r.Rejected, func(s lifecycle.ProbedSample) bool { return covers(s, old) }) {
+				r.Rejected = append(r.Rejected, old)
+			}
+		}
+	}
+	r.Accepted, r.Rejected = r.Accepted[:min(len(r.Accepted), lifecycle.MaxReportItems)], r.Rejected[:min(len(r.Rejected), lifecycle.MaxReportItems)]
+	if !r.Failed() && len(r.Rejected) == 0 && (p == nil || len(p.Controls) == 0) {
 		return nil, nil // no probe, or the cluster had no control to offer
 	}
 	return r, nil
+}
+
+// covers reports whether a service that rejects s also rejects other.
+func covers(s, other lifecycle.ProbedSample) bool {
+	return s.KID == other.KID && (s.Index == 0 || other.Index != 0 && s.Index >= other.Index)
 }
 
 // revocationsOf returns the revocations for which a verifier should reject a sample, nearest first.

@@ -108,7 +108,11 @@ func TestCertificateRevocationIsConfirmed(t *testing.T) {
 	c.report(nil, &wire.ProbeReport{Rejected: sampleOf(second), Controls: controls})
 	c.wantState(op, query, lifecycle.VerifierTested)
 
-	c.report(files, &wire.ProbeReport{}) // there was nothing to probe with
+	c.report(nil, &wire.ProbeReport{Inconclusive: "timeout"})
+	c.wantState(op, query, lifecycle.VerifierSilent)
+	c.report(nil, &wire.ProbeReport{}) // there is nothing left to probe with
+	c.wantState(op, query, lifecycle.VerifierTested)
+	c.report(files, nil)
 	c.wantState(op, query, lifecycle.VerifierLoaded)
 
 	files.CRLs = []wire.LoadedCRL{{KID: c.pki.Corp[1].KID, Number: 1000}} // not signed by this cluster
