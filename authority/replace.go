@@ -144,7 +144,7 @@ func ConfirmationOf(v *state.View, o state.Outcome) Confirmation {
 		}
 	}
 	for _, h := range v.MissingConsumers(o.Key, lifecycle.GateActivate, made, now) {
-		if !slices.ContainsFunc(c.Missing, func(m state.ConsumerStatus) bool { return m.Consumer.Name == h.Consumer.Name }) {
+		if ver.InTrustSet() && !slices.ContainsFunc(c.Missing, func(m state.ConsumerStatus) bool { return m.Consumer.Name == h.Consumer.Name }) {
 			c.Missing = append(c.Missing, h)
 		}
 	}
@@ -154,7 +154,9 @@ func ConfirmationOf(v *state.View, o state.Outcome) Confirmation {
 	c.At = ver.PublishedAt
 	for _, r := range v.RequiredOf(o.Key, lifecycle.GateActivate, made, now) {
 		for _, conf := range v.ConfirmationsOf(r.Consumer.Name, o.Key) {
-			if conf.Standing(now) {
+			if conf.Standing(now) && conf.Report != nil { // its lists or probe may have followed later than its keys
+				c.At = max(c.At, conf.At)
+			} else if conf.Standing(now) {
 				c.At = max(c.At, conf.FirstAt)
 			}
 		}

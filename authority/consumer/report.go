@@ -123,7 +123,9 @@ func probeResult(v *state.View, p *Probe, previous *lifecycle.ProbeResult, now l
 				return s == old || s.KID == old.KID && old.Index != 0 && s.Index != 0
 			}
 			if (old.NotAfter == 0 || now <= old.NotAfter) && !slices.ContainsFunc(cleared, clears) && !slices.ContainsFunc(r.Accepted, superseded) {
-				r.Accepted = append(r.Accepted, old)
+				if r.Accepted = append(r.Accepted, old); p != nil && r.Inconclusive == "" && len(p.Controls)+len(p.Accepted) == 0 {
+					r.Inconclusive = "there is no control: issue a client certificate, and add its key to --probe-keys if you use that"
+				}
 			}
 		}
 	}

@@ -16,7 +16,7 @@ import (
 
 var (
 	custodyProblems = prometheus.NewDesc("chancery_custody_problems", "Number of key and CRL problems that chancery status reports, by problem code.", []string{"code", "severity"}, nil)
-	leakedVerifiers = prometheus.NewDesc("chancery_leaked_key_verifiers", "Number of verifier machines in each state, summed over all compromised keys. Those that trust or are silent may still accept one.", []string{"class", "state"}, nil)
+	leakedVerifiers = prometheus.NewDesc("chancery_leaked_key_verifiers", "Number of verifier machines in each state, summed over all compromised keys. Those that trust or are silent may still accept one. It is recounted every 30 seconds.", []string{"class", "state"}, nil)
 	pkiCRLSigners   = pkiDesc("crl_signers", "Number of running nodes that can sign this CRL.", "issuer", "kid")
 	pkiCRLOutdated  = pkiDesc("crl_outdated", "1 if the CRL that this node serves is missing a revocation, or still lists a reinstated certificate.", "issuer", "kid")
 	pkiCRLInUse     = pkiDesc("crl_in_use", "1 if verifiers still need this CRL. They need it as long as the CA key issues certificates, or any of its certificates is valid.", "issuer", "kid")

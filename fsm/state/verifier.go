@@ -260,6 +260,8 @@ func (t *trustCheck) stateOfKID(row *lifecycle.Confirmation, k *revokedKID) (lif
 		return s.KID == k.kid && (s.Index == 0 || t.CertIndex != 0 && s.Index >= t.CertIndex)
 	})
 	switch {
+	case accepted && probe.Inconclusive != "":
+		return lifecycle.VerifierTrusts, "the running service accepted a sample, and its last probe is inconclusive: " + probe.Inconclusive
 	case accepted:
 		return lifecycle.VerifierTrusts, "the running service accepted a sample"
 	case state == lifecycle.VerifierTrusts:
@@ -270,6 +272,8 @@ func (t *trustCheck) stateOfKID(row *lifecycle.Confirmation, k *revokedKID) (lif
 		return lifecycle.VerifierTested, ""
 	case len(probe.Accepted) > 0:
 		return lifecycle.VerifierSilent, "the running service accepted a sample of another revocation"
+	case state == lifecycle.VerifierLoaded:
+		return state, "its probe had no sample of this revocation, so the service may still accept it"
 	}
 	return state, detail
 }

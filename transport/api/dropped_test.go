@@ -183,6 +183,27 @@ func TestRootIsTrustedUntilItIsRemoved(t *testing.T) {
 	}
 }
 
+func TestSecondReplacementDoesNotConfirmTheFirst(t *testing.T) {
+	n := start(t)
+	n.create(createCI)
+	n.register("deploy", lifecycle.Required)
+	n.confirm("deploy", 1)
+	path := wire.Path(wire.PathReplace, "ci")
+	first := get[wire.Operation](t, n.ask("admin", "POST", path, replaceCI))
+	n.bind("ci", 2)
+	again := replaceCI
+	again.Versions = []uint64{2}
+	get[wire.Operation](t, n.ask("admin", "POST", path, again))
+	n.bind("ci", 3)
+	for _, confirmed := range []bool{false, true} {
+		r := n.ask("admin", "GET", wire.Path(wire.PathOperation, first.RequestID)+"?wait=confirmed&within=1ms", nil)
+		if op := get[wire.Operation](t, r); op.Has(wire.AllConfirmed) != confirmed || op.Complete != confirmed {
+			t.Errorf("operation = %s, want confirmed = %t", r.body, confirmed)
+		}
+		n.confirm("deploy", 3)
+	}
+}
+
 func TestMachineNamesNeedPermission(t *testing.T) {
 	n := start(t)
 	n.create(createCI)

@@ -66,6 +66,10 @@ func (c *call) replaced(op *wire.Operation, v *state.View, levels []authority.Le
 	}
 	op.Reached, op.Complete = wire.Committed, true
 	for _, l := range levels[1:] {
+		if l == authority.Confirmed && conf.At == 0 { // verifiers must drop the old versions even if the new one has ended
+			op.Complete = p.Ended && p.PublishedAt == 0
+			break
+		}
 		if past := p.Ended && l != authority.Fenced && l != authority.Settled; !op.Has(string(l)) && !past {
 			op.Complete = false
 			break
@@ -78,10 +82,8 @@ func (c *call) replaced(op *wire.Operation, v *state.View, levels []authority.Le
 			op.WaitsFor = rotationView(v, k, lifecycle.Instant(c.Clock().UnixMilli())).WaitsFor
 		}
 	}
-	if p.Ended {
-		if op.Has(wire.Fenced) && describeAbandoned(op, v, o) {
-			op.Error = op.Error.WithHint("the old versions are revoked; fix the cause and run the command again")
-		}
+	if p.Ended && op.Has(wire.Fenced) && describeAbandoned(op, v, o) {
+		op.Error = op.Error.WithHint("the old versions are revoked; fix the cause and run the command again")
 		return
 	}
 	op.WaitsFor = append(op.WaitsFor, c.consumerBlockers(conf.Missing)...)

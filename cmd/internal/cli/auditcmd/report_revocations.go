@@ -37,6 +37,7 @@ func newCmdReportRevocations() *cmdutil.Command {
 		},
 		Flags: []cmdutil.Flag{
 			cmdutil.String("key", "filter by `KEY`").Query(wire.QueryKey).Complete(cmdutil.KeyNames),
+			cmdutil.Uint64("version", "list only the revocations of version `N`; use with --key"),
 			cmdutil.String("cert", "report on one X.509 or SSH `CERTIFICATE`, given as a file or serial number"),
 			cmdutil.Bool("verifiers", "list each machine and its state"),
 			cmdutil.Enum("require", "fail unless every machine has reached `STATE`", lifecycle.VerifierLoaded, lifecycle.VerifierTested),
@@ -62,6 +63,9 @@ func reportRevocations(s *cmdutil.Session) error {
 		}
 		filters = append(filters, client.Query(wire.QueryCertificate, text))
 	}
+	if s.IsSet("version") && !s.IsSet("key") {
+		return cmdutil.Usagef("--version requires --key")
+	}
 	required := lifecycle.VerifierState(s.String("require"))
 	if required != "" && !s.Bool("stale") {
 		filters = append(filters, client.Consistency(wire.Linearizable))
@@ -69,6 +73,9 @@ func reportRevocations(s *cmdutil.Session) error {
 	l, err := cmdutil.ListAll(s, (*client.Client).Revocations, filters...)
 	if err != nil {
 		return err
+	}
+	if s.IsSet("version") {
+		l.Items = slices.DeleteFunc(l.Items, func(r wire.KeyRevocation) bool { return !slices.Contains(r.Versions, s.Uint64("version")) })
 	}
 	v := revocationTable(l.Items)
 	if s.Bool("verifiers") {
