@@ -4,64 +4,12 @@ import (
 	"errors"
 	"net/http"
 	"strconv"
-	"time"
 
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
 // anchor is the highest position that the client has seen. Epoch 0 = none.
-type anchor struct {
-	epoch, index uint64
-
-	// suspectSince is when the client stopped trusting a node, which may have forged the position in
-	// order to block all later responses. It is zero once a trusted node has reached the position.
-	suspectSince time.Time
-}
-
-// SuspectGrace is how long a client still requires a position that it may have from a removed node. It
-// exceeds the age of any state that counts as fresh, so a lagging node cannot undo a real change.
-const SuspectGrace = time.Minute
-
-// SeenIsSuspect reports whether the client has stopped trusting a node, and no other node has reached the
-// position of Seen since then. Such a position should not be stored.
-func (c *Client) SeenIsSuspect() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.anchor.suspect()
-}
-
-func (a anchor) suspect() bool { return !a.suspectSince.IsZero() }
-
-func (a anchor) expired() bool { return a.suspect() && time.Since(a.suspectSince) > SuspectGrace }
-
-func (c *Client) suspectAnchor() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.anchor.epoch != 0 {
-		c.anchor.suspectSince = time.Now()
-	}
-}
-
-// expireAnchor drops a suspect index after the grace period. The epoch stays, so that the caller still
-// learns of a recovery.
-func (c *Client) expireAnchor() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.anchor.expired() {
-		c.anchor.index = 0
-	}
-}
-
-// dropSuspectEpoch returns to an earlier epoch if the grace period is over, and reports whether it did.
-func (c *Client) dropSuspectEpoch(epoch uint64) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if !c.anchor.expired() {
-		return false
-	}
-	c.anchor.epoch, c.anchor.index = epoch, 0
-	return true
-}
+type anchor struct{ epoch, index uint64 }
 
 // Seen returns the highest position that any answer named.
 func (c *Client) Seen() (epoch, index uint64) {
@@ -75,8 +23,8 @@ func (c *Client) Seen() (epoch, index uint64) {
 func (c *Client) Anchor(epoch, index uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.anchor.epoch == 0 || c.anchor.epoch == epoch && index >= c.anchor.index {
-		c.anchor = anchor{epoch: epoch, index: index}
+	if c.anchor.epoch == 0 || c.anchor.epoch == epoch && index > c.anchor.index {
+		c.anchor = anchor{epoch, index}
 	}
 }
 
@@ -88,14 +36,10 @@ func (c *Client) ReAnchor() {
 	c.anchor = anchor{}
 }
 
-// acceptRecovery reports whether err is a change to a newer epoch that Config.OnRecovery accepts,
-// or the end of a suspect epoch.
+// acceptRecovery reports whether err is a change to a newer epoch that Config.OnRecovery accepts.
 func (c *Client) acceptRecovery(err error) bool {
 	changed, ok := errors.AsType[*EpochChanged](err)
-	if ok && changed.Now < changed.Was {
-		return c.dropSuspectEpoch(changed.Now)
-	}
-	if !ok || c.cfg.OnRecovery == nil {
+	if !ok || changed.Now < changed.Was || c.cfg.OnRecovery == nil {
 		return false
 	}
 	c.recoveryMu.Lock()
@@ -145,17 +89,15 @@ func (c *Client) observe(h http.Header, asked anchor, read bool) error {
 	case c.anchor.epoch == 0 && read && h.Get(wire.HeaderFreshness) == wire.Stale && h.Get(wire.HeaderAsOf) == "":
 		// No leader has confirmed this node's state yet, so it may be replaying an old epoch.
 	case c.anchor.epoch == 0:
-		c.anchor = anchor{epoch: epoch, index: index}
+		c.anchor = anchor{epoch, index}
 	case c.anchor.epoch != epoch && includes(h, c.anchor):
-		c.anchor.epoch, c.anchor.index = epoch, index
+		c.anchor = anchor{epoch, index}
 	case c.anchor.epoch != epoch:
 		return &EpochChanged{Was: c.anchor.epoch, Now: epoch}
 	case read && asked.epoch == epoch && index < asked.index:
 		return ErrWentBack
-	case c.anchor.suspect() && !asked.suspect():
-		// The request is older than the suspicion, so it may have gone to the removed node.
-	case index >= c.anchor.index:
-		c.anchor = anchor{epoch: epoch, index: index}
+	case index > c.anchor.index:
+		c.anchor.index = index
 	}
 	return nil
 }

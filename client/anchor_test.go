@@ -86,12 +86,12 @@ func TestRecoveredEpoch(t *testing.T) {
 		former string
 		ok     bool
 	}{{"1-40", true}, {"1-39", false}, {"2-40", false}, {"", false}} {
-		cl := &Client{anchor: anchor{epoch: 1, index: 40}}
+		cl := &Client{anchor: anchor{1, 40}}
 		h := http.Header{}
 		h.Set(wire.HeaderEpoch, "2")
 		h.Set(wire.HeaderIndex, "42")
 		h.Set(wire.HeaderFormer, c.former)
-		err := cl.observe(h, anchor{epoch: 1, index: 40}, true)
+		err := cl.observe(h, anchor{1, 40}, true)
 		if epoch, index := cl.Seen(); (err == nil) != c.ok || c.ok && (epoch != 2 || index != 42) {
 			t.Errorf("%q: %v, now at %d-%d", c.former, err, epoch, index)
 		}

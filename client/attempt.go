@@ -22,7 +22,6 @@ var errSlow = errors.New("no answer in time")
 
 // attempt is send, retried once if the cluster was recovered and the caller accepts that.
 func (t *attempts) attempt(ctx context.Context, base string) (r result, redirect string) {
-	t.client.expireAnchor()
 	if r, redirect = t.send(ctx, base); t.client.acceptRecovery(r.err) {
 		r, redirect = t.send(ctx, base)
 	}

@@ -284,9 +284,6 @@ func (c *Client) install(old *memberView, list *wire.MemberList) error {
 	if v.narrows(old) {
 		c.pool.reset() // open connections may lead to a node that is no longer trusted
 	}
-	if v.removesMember(old) {
-		c.suspectAnchor()
-	}
 	c.updateAddrs(false)
 	if err := c.cache.save(list, v.retired); err != nil {
 		c.log.Debug("cannot cache the member list", "err", err)
@@ -312,7 +309,6 @@ func (c *Client) reloadCAFile() {
 	v.members, v.retired = old.members, old.retired
 	c.view.Store(&v)
 	c.pool.reset()
-	c.suspectAnchor()
 }
 
 // updateAddrs brings the addresses in line with the view. The members' addresses are used from the

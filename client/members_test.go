@@ -302,38 +302,14 @@ func TestFollowMembersRereadsCAFile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, _, cfg := threeNodes(t)
 		c := newClient(t, cfg)
-		c.Anchor(1, 1<<60)
 		go c.FollowMembers(t.Context())
 		time.Sleep(time.Second)
 		writeBundle(t, cfg.CAFile, newMember(t, "restored", 4))
 		time.Sleep(followInterval)
-		if _, err := c.Node(t.Context(), "any", Consistency(wire.Stale)); !isUnknownCA(err) || !c.SeenIsSuspect() {
-			t.Errorf("got %v from a node of the old file; position is suspect: %t", err, c.SeenIsSuspect())
+		if _, err := c.Node(t.Context(), "any", Consistency(wire.Stale)); !isUnknownCA(err) {
+			t.Errorf("got %v from a node of the old file", err)
 		}
 	})
-}
-
-func TestPositionOfRemovedNodeExpires(t *testing.T) {
-	for _, seen := range []anchor{{epoch: 1, index: 1 << 60}, {epoch: 1 << 60, index: 1}} {
-		synctest.Test(t, func(t *testing.T) {
-			cluster, nodes, cfg := threeNodes(t)
-			c := newClient(t, cfg)
-			c.Anchor(seen.epoch, seen.index)
-			check := func(when string, members []*testMember, delay time.Duration, ok bool) {
-				cluster.set(members...)
-				if err := c.RefreshMembers(t.Context()); err != nil {
-					t.Fatal(err)
-				}
-				time.Sleep(delay)
-				if _, err := c.Node(t.Context(), "any"); (err == nil) != ok || ok && c.SeenIsSuspect() {
-					t.Errorf("%+v, %s: got %v; position is suspect: %t", seen, when, err, c.SeenIsSuspect())
-				}
-			}
-			check("without a removal", nodes, time.Hour, false)
-			check("while a node may lag", nodes[:2], 0, false)
-			check("after the grace period", nodes[:2], SuspectGrace+time.Second, true)
-		})
-	}
 }
 
 func TestPublicAddrsNeedNoToken(t *testing.T) {

@@ -1,7 +1,6 @@
 package client
 
 import (
-	"bytes"
 	"cmp"
 	"crypto/x509"
 	"crypto/x509/pkix"
@@ -138,13 +137,6 @@ func (v *memberView) narrows(old *memberView) bool {
 		return slices.ContainsFunc(had, func(ca *x509.Certificate) bool { return !slices.ContainsFunc(have, ca.Equal) })
 	}
 	return old.memberCAs == nil || lacks(v.nodeCAs, old.nodeCAs) || lacks(v.memberCAs, old.memberCAs)
-}
-
-// removesMember reports whether v lacks a member of old.
-func (v *memberView) removesMember(old *memberView) bool {
-	return slices.ContainsFunc(old.members, func(was wire.Member) bool {
-		return !slices.ContainsFunc(v.members, func(m wire.Member) bool { return bytes.Equal(m.CA, was.CA) })
-	})
 }
 
 // isMember reports whether host:port is an advertised address of a member.

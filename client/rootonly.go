@@ -85,9 +85,6 @@ func (c *Client) statusView(ctx context.Context, retry bool) (*memberView, error
 		}
 		var v *memberView
 		if v, err = c.fetchStatusView(ctx, base); err == nil {
-			if t.view != nil && v.removesMember(t.view) {
-				c.suspectAnchor()
-			}
 			t.view = v
 			break
 		}

@@ -1,7 +1,6 @@
 package cmdutil
 
 import (
-	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -9,13 +8,10 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"slices"
-	"time"
 
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/client/config"
 	"github.com/chancery-project/chancery/fsm/osfile"
-	"github.com/chancery-project/chancery/transport/wire"
 )
 
 // Commands store the highest log position that they have seen. So if `key create` runs on one
@@ -25,15 +21,6 @@ import (
 type seenPosition struct {
 	Epoch uint64 `json:"epoch"`
 	Index uint64 `json:"index"`
-
-	Members []string `json:"members,omitempty"` // fingerprints of the CAs of the nodes that may have reported it
-}
-
-func memberCAs(c *client.Client) (fingerprints []string) {
-	for _, m := range c.Members() {
-		fingerprints = append(fingerprints, wire.CAFingerprint(m.CA))
-	}
-	return fingerprints
 }
 
 // positionFile returns "" if the cluster or the directory is not known.
@@ -50,21 +37,17 @@ func positionFile(p config.Context) string {
 	return filepath.Join(dir, "seen-"+hex.EncodeToString(sum[:8])+".json")
 }
 
-// readPosition also reports whether to discard the position. A node that has since been removed may have
-// forged it, in order to block all later responses.
-func readPosition(file string, members []string) (p seenPosition, discard bool) {
+func readPosition(file string) (p seenPosition) {
 	b, err := os.ReadFile(file)
 	if err != nil || json.Unmarshal(b, &p) != nil {
-		return seenPosition{}, true // without a readable file there is nothing to wait for
+		return seenPosition{} // without a readable file there is nothing to wait for
 	}
-	removed := len(members) > 0 && slices.ContainsFunc(p.Members, func(ca string) bool { return !slices.Contains(members, ca) })
-	info, err := os.Stat(file)
-	return p, removed && err == nil && time.Since(info.ModTime()) > client.SuspectGrace
+	return p
 }
 
 // anchor makes the client ask for a state at least as new as the last command has seen.
 func anchor(c *client.Client, p config.Context) {
-	if seen, discard := readPosition(positionFile(p), memberCAs(c)); !discard && seen.Epoch > 0 {
+	if seen := readPosition(positionFile(p)); seen.Epoch > 0 {
 		c.Anchor(seen.Epoch, seen.Index)
 	}
 }
@@ -74,13 +57,10 @@ func anchor(c *client.Client, p config.Context) {
 func keepPosition(c *client.Client, p config.Context) error {
 	file := positionFile(p)
 	epoch, index := c.Seen()
-	members := memberCAs(c)
-	old, discard := readPosition(file, members)
-	order := cmp.Or(cmp.Compare(epoch, old.Epoch), cmp.Compare(index, old.Index))
-	if file == "" || epoch == 0 || c.SeenIsSuspect() || order == 0 || order < 0 && !discard {
+	if old := readPosition(file); file == "" || epoch == 0 || old.Epoch > epoch || old.Epoch == epoch && old.Index >= index {
 		return nil
 	}
-	b, err := json.Marshal(seenPosition{epoch, index, members})
+	b, err := json.Marshal(seenPosition{epoch, index})
 	if err != nil {
 		return fmt.Errorf("encode the position: %w", err)
 	}
