@@ -100,20 +100,15 @@ func probeResult(v *state.View, p *Probe, previous *lifecycle.ProbeResult, now l
 	if p != nil {
 		r.Inconclusive = p.Inconclusive
 		for n, sample := range slices.Concat(p.Accepted, p.Rejected) {
-			causes, cert, err := revocationsOf(v, sample)
+			causes, known, err := revocationsOf(v, sample)
 			switch {
 			case err != nil:
 				return nil, err
-			case cert == nil && (sample.Serial != "" || v.VersionByKID(sample.KID) == nil):
+			case !known:
 				r.Inconclusive = "the cluster has no record of a sample"
 			case n < len(p.Accepted):
 				r.Accepted = append(r.Accepted, causes...)
-			case len(causes) == 0 || len(p.Controls) == 0:
-			case cert != nil && cert.WasHeld: // a list from the time of the released hold rejects it too
-				if previous != nil && slices.Contains(previous.Accepted, causes[0]) {
-					cleared = append(cleared, causes[0])
-				}
-			default: // the nearest cause suffices for the rejection
+			case len(causes) > 0 && len(p.Controls) > 0: // the nearest cause suffices for the rejection
 				r.Rejected, cleared = append(r.Rejected, lifecycle.ProbedSample{KID: causes[0].KID, Index: causes[0].Index}), append(cleared, causes...)
 			}
 		}
@@ -155,18 +150,17 @@ func covers(s, other lifecycle.ProbedSample) bool {
 }
 
 // revocationsOf returns the revocations for which a verifier should reject a sample, nearest first.
-// cert is nil unless the sample is a known certificate.
-func revocationsOf(v *state.View, sample ProbedSample) (causes []lifecycle.ProbedSample, cert *lifecycle.Certificate, err error) {
+func revocationsOf(v *state.View, sample ProbedSample) (causes []lifecycle.ProbedSample, known bool, err error) {
 	if sample.Serial == "" {
-		return []lifecycle.ProbedSample{{KID: sample.KID}}, nil, nil
+		return []lifecycle.ProbedSample{{KID: sample.KID}}, v.VersionByKID(sample.KID) != nil, nil
 	}
 	serial, err := lifecycle.ParseSerial(sample.Serial)
 	if err != nil {
-		return nil, nil, authority.Refuse(state.Invalid, "", "%v", err)
+		return nil, false, authority.Refuse(state.Invalid, "", "%v", err)
 	}
-	cert, err = v.Certificate(serial)
+	cert, err := v.Certificate(serial)
 	if cert == nil || err != nil {
-		return nil, nil, err
+		return nil, false, err
 	}
 	if cert.Revocation != nil {
 		causes = append(causes, lifecycle.ProbedSample{KID: cert.IssuerKID, Index: cert.Revocation.ListedIndex(), NotAfter: cert.NotAfter})
@@ -179,7 +173,7 @@ func revocationsOf(v *state.View, sample ProbedSample) (causes []lifecycle.Probe
 			causes = append(causes, lifecycle.ProbedSample{KID: ca.KID})
 		}
 	}
-	return causes, cert, nil
+	return causes, true, nil
 }
 
 // sameEvidence reports whether two reports cover the same revocations. Either may be nil.

@@ -343,7 +343,8 @@ func (s *search) page(q state.CertQuery, follow bool) []*lifecycle.Certificate {
 
 // candidate returns nil unless the row is a valid client certificate of ca.
 func (s *search) candidate(ca *caKey, row *lifecycle.Certificate) *candidate {
-	if row.IssuerKID != ca.kid || row.NotBefore > s.now || s.err != nil {
+	// A list from the time of a released hold rejects the certificate, and so could pass for a new one.
+	if row.IssuerKID != ca.kid || row.NotBefore > s.now || row.WasHeld || s.err != nil {
 		return nil
 	}
 	c, ok := s.parsed[row.Serial]

@@ -122,17 +122,6 @@ func TestCertificateRevocationIsConfirmed(t *testing.T) {
 	refused(t, c.ask("admin", "POST", wire.Path(wire.PathConfirmations, "edge"), wire.ConfirmTrustSet{Key: "corp", Instance: "a", CRLs: files}), wire.Denied)
 }
 
-func TestReleasedHoldProvesNothing(t *testing.T) {
-	c := newEdgeCluster(t)
-	held, other := c.pki.Issue(1, "a.test"), c.pki.Issue(1, "b.test")
-	c.pki.Revoke(held.Serial(), lifecycle.CertificateHold)
-	get[wire.Operation](t, c.ask("admin", "POST", wire.PathReleaseCertificates, wire.ReleaseCertificates{Issuer: "corp", Serials: []string{held.Serial().String()}}))
-	op := c.revoke(other)
-	c.revoke(held)
-	c.report(nil, &wire.ProbeReport{Rejected: sampleOf(held), Controls: []string{held.Issuer.KID}})
-	c.wantState(op, "certificate="+other.Serial().String(), lifecycle.VerifierSilent)
-}
-
 func TestIssuingCAIsDroppedWithItsParentsCRL(t *testing.T) {
 	c := newEdgeCluster(t)
 	root, kid := c.pki.Root.KID, c.pki.Corp[1].KID

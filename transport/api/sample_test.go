@@ -316,7 +316,7 @@ func TestCertificateSamples(t *testing.T) {
 		n.revokeSerial("ci-a", released, lifecycle.CertificateHold)
 		get[wire.Operation](t, n.ask("admin", "POST", wire.PathReleaseCertificates, wire.ReleaseCertificates{Issuer: "ci-a", Serials: []string{released}}))
 		n.revokeSerial("ci-a", released, lifecycle.Superseded)
-		wantSamples(t, "after a released hold", samples(), []string{released, old, held}, []string{control, renewed})
+		wantSamples(t, "after a released hold", samples(), []string{old, held}, []string{renewed, control})
 
 		sibling := issue("ci-b", "client", "sibling", 0)
 		n.ledger.Must(t, &command.Revoke{Key: "ci-a", Versions: []uint64{1}, Reason: lifecycle.KeyCompromise})
