@@ -176,7 +176,7 @@ func levelReached(v *state.View, o state.Outcome, l Level) (reached, over bool) 
 		return false, true
 	}
 	if l == Confirmed {
-		return ConfirmationOf(v, o).At != 0, over && p.PublishedAt == 0
+		return ConfirmationOf(v, o).At != 0, over && p.ActiveAt == 0
 	}
 	return p.At(l) != 0, over
 }

@@ -204,6 +204,17 @@ func TestSecondReplacementDoesNotConfirmTheFirst(t *testing.T) {
 	}
 }
 
+func TestReplacementThatNeverSignedIsNotActive(t *testing.T) {
+	n := start(t)
+	n.create(createCI)
+	op := get[wire.Operation](t, n.ask("admin", "POST", wire.Path(wire.PathReplace, "ci"), replaceCI))
+	n.ledger.Must(t, &command.Revoke{Key: "ci", Versions: []uint64{2}, Reason: lifecycle.KeyCompromise})
+	op = get[wire.Operation](t, n.ask("admin", "GET", wire.Path(wire.PathOperation, op.RequestID), nil))
+	if op.Has(wire.Activated) || op.Has(wire.AllConfirmed) || !op.Complete {
+		t.Errorf("operation = %+v", op)
+	}
+}
+
 func TestMachineNamesNeedPermission(t *testing.T) {
 	n := start(t)
 	n.create(createCI)

@@ -67,14 +67,16 @@ func (c *call) replaced(op *wire.Operation, v *state.View, levels []authority.Le
 	op.Reached, op.Complete = wire.Committed, true
 	for _, l := range levels[1:] {
 		if l == authority.Confirmed && conf.At == 0 { // verifiers must drop the old versions even if the new one has ended
-			op.Complete = p.Ended && p.PublishedAt == 0
+			op.Complete = p.Ended && p.ActiveAt == 0
 			break
 		}
 		if past := p.Ended && l != authority.Fenced && l != authority.Settled; !op.Has(string(l)) && !past {
 			op.Complete = false
 			break
 		}
-		op.Reached = string(l)
+		if op.Has(string(l)) {
+			op.Reached = string(l)
+		}
 	}
 	if p.ActiveAt == 0 && !p.Ended {
 		op.Next = append(op.Next, "chancery wait "+op.RequestID+" --for "+wire.Activated)
