@@ -220,8 +220,8 @@ serve_backups() {
 }
 
 # install_verifiers starts nginx, sshd and a JWT API, each with its chancery-consumer@ unit. After
-# that, only those units update or reload them. The sshd on port 2222 is deliberately stale: it has
-# copies of the files, and its unit only probes.
+# that, only those units update or reload them. The sshd on port 2222 is deliberately stale: its unit
+# writes correct files, but it reads old copies.
 install_verifiers() {
 	sudo install -m 0644 /run/shared/root.pem $ROOT
 	printf '%s\n' URL=http://pki.example.com:7601/crl/tls.pem ROOTS=$ROOT | sudo tee /etc/chancery/crl-web.env
@@ -231,7 +231,7 @@ install_verifiers() {
 		'systemctl try-reload-or-restart nginx.service'
 	start_consumer bastion '--key people --format ssh --out people.pub --revoked-out people.krl --probe ssh://127.0.0.1'
 	start_consumer backend '--key sessions --out jwks.json --probe http://127.0.0.1:9001/' 'systemctl try-restart backend.service'
-	start_consumer stale '--key people --probe ssh://127.0.0.1:2222'
+	start_consumer stale '--key people --format ssh --out people.pub --probe ssh://127.0.0.1:2222'
 	eventually ls $FILES/{edge/crls.pem,bastion/people.{pub,krl},backend/jwks.json}
 
 	register_acme
