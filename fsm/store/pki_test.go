@@ -2,11 +2,14 @@ package store
 
 import (
 	"bytes"
+	"crypto/sha256"
+	"encoding/base64"
 	"errors"
 	"testing"
 
 	bolt "go.etcd.io/bbolt"
 
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/fsmtest"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -76,6 +79,29 @@ func TestCertificatesTravel(t *testing.T) {
 	hasCertificates(t, other)
 }
 
+// sampledKey returns the entries that publish a key and store its sample.
+func sampledKey(t *testing.T, v *state.View) (entries [][]byte) {
+	t.Helper()
+	const name = "sampled"
+	in, spki := command.Intent{Node: fsmtest.NodeID, CKAID: lifecycle.CKAID{2}}, []byte{0x30, 0}
+	sum := sha256.Sum256(spki)
+	kid := base64.RawURLEncoding.EncodeToString(sum[:])
+	for _, body := range []command.Body{
+		&command.CreateKey{Name: name, Purpose: lifecycle.ForArtifact, Alg: lifecycle.ES256, Custody: lifecycle.Distributed, Owner: "release", Reason: "releases",
+			Policy: lifecycle.DefaultPolicy(lifecycle.ForArtifact, lifecycle.ES256), Instances: []command.Intent{in}},
+		&command.BindInstance{Key: name, Version: 1, Node: in.Node, CKAID: in.CKAID, SPKI: spki, KID: kid, Driver: "soft"},
+		&command.PublishVersion{Key: name, Version: 1},
+		&command.RecordSamples{Node: in.Node, Samples: []command.Sample{{KID: kid, Signature: []byte("signature")}}},
+	} {
+		entry, err := (&command.Command{Header: command.Header{At: v.Clock(), Actor: "alice", Node: in.Node}, Body: body}).Encode()
+		if err != nil {
+			t.Fatal(err)
+		}
+		entries = append(entries, entry)
+	}
+	return entries
+}
+
 // TestAlteredCertificatesAreFound: whatever row of them is changed or missing.
 func TestAlteredCertificatesAreFound(t *testing.T) {
 	for _, table := range state.Tables {
@@ -92,7 +118,7 @@ func TestAlteredCertificatesAreFound(t *testing.T) {
 			s := open(t, t.TempDir(), Options{})
 			script := append(certified(), fsmtest.Archive(8, 32)...)
 			apply(t, s, batch(1, script))
-			apply(t, s, batch(uint64(len(script))+1, signedChange(t, s.View())))
+			apply(t, s, batch(uint64(len(script))+1, append(signedChange(t, s.View()), sampledKey(t, s.View())...)))
 			altered := false
 			tamper(t, s, func(tx *bolt.Tx) error {
 				b := tx.Bucket([]byte(table))
