@@ -4,7 +4,7 @@ let unfinished = ''; // path of the request on the screen that still goes on
 
 const versionsOf = r => list(r.versions.map(v => 'v' + v));
 const contacts = consumers => [...new Set(consumers.map(c => [c.owner, c.contact].filter(Boolean).join(', ')))];
-const machinesOf = r => Object.entries(r.verifier_counts || {}).map(([state, n]) => n + ' ' + state).join(', ');
+const machinesOf = r => Object.entries(r.verifier_counts).map(([state, n]) => n + ' ' + state).join(', ');
 const whatWasDone = r => (r.node ? ', the key pair of ' + r.node + ' alone,' : '') + (r.new_version ? ' replaced in an emergency' : ' revoked');
 
 async function revocationsPage(id) {
@@ -16,7 +16,7 @@ async function revocationsPage(id) {
       h('div', {}, f.request_id && command('chancery wait ' + f.request_id + ' --for fenced'))))),
     h('div', { class: 'after' }, table(['=What was revoked and why', 'By', 'When', 'Stopped signing', 'Who trusts it still'], all.items.map(r => [[a('revocations/' + address(r.key, r.index), b(r.key, ' ', versionsOf(r))), whatWasDone(r), small(r.reason, r.comment && [': ', r.comment])], r.by, at(r.at),
       r.fenced_at ? ['everywhere after ', span(Date.parse(r.fenced_at) - Date.parse(r.at))] : [mark('red'), 'not yet everywhere'],
-      r.consumers_still_trusting.length ? [mark('red'), list(r.consumers_still_trusting.map(c => c.name))] : r.verifiers?.length ? [mark(r.verifier_counts.excused ? 'amber' : 'ok'), 'nobody who is registered', small(machinesOf(r))] : [mark('amber'), 'unknown: no verifier is registered']]), 'Suspended and deactivated keys stand in the log.')), rest(0, all.next)];
+      r.consumers_still_trusting.length ? [mark('red'), list(r.consumers_still_trusting.map(c => c.name))] : r.verifiers?.length ? [mark(r.verifier_counts.excused ? 'amber' : 'ok'), 'nobody who is registered', small(machinesOf(r))] : [mark('amber'), 'unknown: none is registered']]), 'Suspended and deactivated keys stand in the log.')), rest(0, all.next)];
 }
 
 // endings says how the right ended on each node: as the request knows it for a day, and
@@ -31,17 +31,17 @@ async function endings(r, operation) {
 function stepsOf(r, operation) {
   const step = (name, when, by, text) => ({ t: Date.parse(when || by) || Infinity, row: h('li', { class: when ? 'ok' : null }, mark(when ? 'ok' : 'idle'), b(name),
     h('span', {}, when ? (Date.parse(when) > Date.parse(r.at) ? 'after ' + span(Date.parse(when) - Date.parse(r.at)) : 'at ' + clock(when) + ' UTC') : by ? 'by ' + clock(by) + ' UTC at the latest' : 'not yet'), h('span', {}, text)) });
-  const caches = operation?.published?.caches_expire_by?.jwks, trusting = r.consumers_still_trusting.length, dropped = !trusting && r.verifiers?.length > 0;
+  const caches = operation?.published?.caches_expire_by?.jwks, trusting = r.consumers_still_trusting.length, dropped = !trusting && r.verifiers.length;
   const steps = [step('Committed', r.at, null, 'a majority has it'), step('Fenced', r.fenced_at, operation?.fenced?.by, 'no node signs with it'), step('Settled', r.settled_at, operation?.settled?.by, 'no late signature is accepted'),
     operation?.published?.pending ? step('Published', null, null, 'the parent’s CRL does not list it') : step('Published', operation?.published?.at || r.fenced_at, null, caches ? 'caches drop the old keys by ' + clock(caches) + ' UTC' : 'verifiers can see it')];
   return h('ol', { class: 'steps' }, steps.sort((x, y) => x.t === y.t ? 0 : x.t - y.t).map(s => s.row),
-    h('li', { class: dropped ? 'ok' : null }, mark(dropped ? 'ok' : 'idle'), b('Dropped'), h('span', {}, trusting ? 'not yet' : dropped ? 'by all who are registered' : 'unknown'), h('span', {}, trusting ? 'waits for ' + many(trusting, 'verifier') : machinesOf(r) || 'no verifier is registered')));
+    h('li', { class: dropped ? 'ok' : null }, mark(dropped ? 'ok' : 'idle'), b('Dropped'), h('span', {}, trusting ? 'not yet' : dropped ? 'by all who are registered' : 'unknown'), h('span', {}, trusting ? 'waits for ' + many(trusting, 'verifier') : machinesOf(r))));
 }
 
 function eachMachine(r) {
-  const shown = (r.verifiers || []).slice(0, 100), color = { trusts: 'red', silent: 'red', excused: 'amber', loaded: 'idle', tested: 'ok' };
-  const rows = [...shown.map(m => [[b(m.consumer), ' ', m.instance], [mark(color[m.state]), m.state], m.detail || '', at(m.at)]),
-    ...(r.unregistered || []).slice(0, 100).map(u => [[b(u.address), small(u.agent || '')], [mark('amber'), 'unknown'], 'it fetches the keys, and is not registered', at(u.last_at)])];
+  const shown = r.verifiers.slice(0, 100), color = { trusts: 'red', silent: 'red', excused: 'amber', loaded: 'idle', tested: 'ok' };
+  const rows = [...shown.map(m => [[b(m.consumer), ' ', m.instance], [mark(color[m.state]), m.state], m.detail, at(m.at)]),
+    ...r.unregistered.slice(0, 100).map(u => [[b(u.address), small(u.agent)], [mark('amber'), 'unknown'], 'not registered', at(u.last_at)])];
   return rows.length > 0 && section('Each machine', table(['Verifier', '=State', 'Why', 'Last report'], rows));
 }
 
@@ -59,7 +59,7 @@ async function revocationPage(key, index) {
   const path = r.request_id && 'operations/' + address(r.request_id), operation = path && await may(path), nodes = await endings(r, operation), trust = r.consumers_still_trusting;
   unfinished = operation && !r.settled_at ? path : '';
   const open = nodes.filter(n => n.outcome === 'pending'), until = open.map(n => n.by).filter(Boolean).sort().at(-1) || operation?.fenced?.by, word = quoted(r.key);
-  const stopped = r.fenced_at, leaked = r.compromised_since, consumers = trust.length ? await may('consumers?limit=1000&key=' + address(key)) : null;
+  const stopped = r.fenced_at, leaked = r.compromised_since;
   return [above('revocations', 'Revocations'), title(a('keys/' + address(r.key), r.key), ': ', versionsOf(r), whatWasDone(r)),
     lead(b(r.by), ' asked ', at(r.at), ', for ', r.reason, r.comment && [': “', r.comment, '”'], '. ', leaked && ['In other hands since ', fixed(leaked, utc(leaked)), '.']),
     h('div', { class: 'ask' },
@@ -68,8 +68,6 @@ async function revocationPage(key, index) {
       h('div', { class: trust.length || !r.verifiers?.length ? 'no' : 'yes' }, h('h2', {}, 'Who still trusts it?'), h('p', {}, trust.length > 2 ? many(trust.length, 'verifier') : trust.length ? list(trust.map(c => c.name)) : r.verifiers?.length ? 'Nobody who is registered' : 'Unknown: no verifier is registered'),
         h('p', {}, trust.length ? 'Ask ' + list(contacts(trust)) + '.' : 'Whoever verifies without being registered is not counted.'))),
     stepsOf(r, operation), eachNode(nodes, r.new_version),
-    trust.length > 0 && section('Who has to drop the key', table(['Verifier and who answers for it', 'Dropped the key', 'Last heard', '=What to type'], trust.map(c => [[b(c.name), c.class !== 'required' && soft(' ' + c.class), small(c.owner, ' ', c.contact || '')],
-      [mark('red'), c.have + ' of ' + (c.expect || consumers?.items.find(x => x.name === c.name)?.expect || 1) + ' instances'], at(c.last_seen_at), command('chancery consumer show ' + quoted(c.name))]))),
     eachMachine(r),
     section('What to type', commands([path && (!r.settled_at || trust.length > 0) && ['Wait for the rest', r.settled_at ? `chancery wait ${r.request_id} --for confirmed` : `chancery wait ${r.request_id} --for settled`],
       ['What it signed', 'chancery report signatures ' + word + (leaked ? ' --since ' + leaked : '')],
