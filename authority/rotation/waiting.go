@@ -132,8 +132,7 @@ func waitsForWithdrawal(g state.Gate, v *lifecycle.Version) []Wait {
 	}
 	waits := waitsForConsumers(g.Holdouts, v.DeactivatedAt)
 	for n := range waits {
-		waits[n].Detail += "; consumer run only drops a version after it is withdrawn"
-		waits[n].Hint = fmt.Sprintf("chancery rotation skip %s --version %d --gate %s --comment TEXT, or %s", v.Key, v.Number, lifecycle.GateWithdraw, remedy)
+		waits[n].Hint = fmt.Sprintf("chancery rotation skip %s --version %d --gate %s --comment TEXT, or %s; consumer run only drops a withdrawn version", v.Key, v.Number, lifecycle.GateWithdraw, remedy)
 	}
 	return waits
 }
