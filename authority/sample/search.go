@@ -325,7 +325,7 @@ func (s *search) newestRevoked(kid string) []*lifecycle.Certificate {
 
 // page returns the first page of a query, or with follow, the first that is not empty.
 func (s *search) page(q state.CertQuery, follow bool) []*lifecycle.Certificate {
-	id := fmt.Sprint(q.KID, "\x00", q.Name, "\x00", q.Profile, "\x00", q.SPKIHash, int64(q.From), q.States)
+	id := fmt.Sprintf("%q %q %q %x %d %v", q.KID, q.Name, q.Profile, q.SPKIHash, int64(q.From), q.States)
 	if rows, ok := s.pages[id]; ok || s.err != nil || len(s.pages) == maxQueries {
 		return rows
 	}

@@ -118,8 +118,8 @@ func TestCertificateRevocationIsConfirmed(t *testing.T) {
 	files.CRLs = []wire.LoadedCRL{{KID: c.pki.Corp[1].KID, Number: 1000}} // not signed by this cluster
 	c.report(files, nil)
 	c.wantState(op, query, lifecycle.VerifierTrusts)
-	refused(t, c.ask("auditor", "GET", wire.PathRevocationReport+"?"+query, nil), wire.CertificateNotFound)
-	refused(t, c.ask("admin", "POST", wire.Path(wire.PathConfirmations, "edge"), wire.ConfirmTrustSet{Key: "corp", Instance: "a", CRLs: files}), wire.Denied)
+	_ = refused(t, c.ask("auditor", "GET", wire.PathRevocationReport+"?"+query, nil), wire.CertificateNotFound)
+	_ = refused(t, c.ask("admin", "POST", wire.Path(wire.PathConfirmations, "edge"), wire.ConfirmTrustSet{Key: "corp", Instance: "a", CRLs: files}), wire.Denied)
 }
 
 func TestIssuingCAIsDroppedWithItsParentsCRL(t *testing.T) {
@@ -231,7 +231,7 @@ func TestMachineNamesNeedPermission(t *testing.T) {
 
 func TestRetiringAnEmptyInstanceRetiresNothing(t *testing.T) {
 	c := newEdgeCluster(t)
-	refused(t, c.ask("admin", "POST", wire.Path(wire.PathRetireConsumer, "edge"), `{"instance": ""}`), wire.Invalid)
+	_ = refused(t, c.ask("admin", "POST", wire.Path(wire.PathRetireConsumer, "edge"), `{"instance": ""}`), wire.Invalid)
 }
 
 func TestListsAreIgnoredUntilFormat7(t *testing.T) {

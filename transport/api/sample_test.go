@@ -237,13 +237,13 @@ func TestSamplesAreOnlyForTheConsumer(t *testing.T) {
 	n.prober("rival", "ci")
 	path := wire.Path(wire.PathSamples, "shop")
 	for _, as := range []string{"admin", "signer", "rival"} {
-		refused(t, n.ask(as, "GET", path+"?key=ci", nil), wire.Denied)
+		_ = refused(t, n.ask(as, "GET", path+"?key=ci", nil), wire.Denied)
 	}
-	refused(t, n.ask("", "GET", path+"?key=ci", nil), wire.Unauthenticated)
-	refused(t, n.ask("shop", "GET", path+"?key=other", nil), wire.Denied)
+	_ = refused(t, n.ask("", "GET", path+"?key=ci", nil), wire.Unauthenticated)
+	_ = refused(t, n.ask("shop", "GET", path+"?key=other", nil), wire.Denied)
 	hash := strings.Repeat("ab", sha256.Size)
 	for _, query := range []string{"", "?key=ci&subject_keys=", "?key=ci&subject_keys=abcd", "?key=ci&subject_keys=" + strings.Repeat(hash+",", wire.MaxSubjectKeys) + hash} {
-		refused(t, n.ask("shop", "GET", path+query, nil), wire.Invalid)
+		_ = refused(t, n.ask("shop", "GET", path+query, nil), wire.Invalid)
 	}
 }
 

@@ -24,7 +24,7 @@ func TestTokensAreNotEchoed(t *testing.T) {
 		{"GET", "/v1/" + token, nil, wire.NotFound},
 	} {
 		r := n.ask("admin", tt.method, tt.path, tt.body)
-		refused(t, r, tt.code)
+		_ = refused(t, r, tt.code)
 		if strings.Contains(string(r.body)+n.log.String(), secret) {
 			t.Errorf("%s %s: the secret is in the response or the log: %s", tt.method, tt.path, r.body)
 		}

@@ -143,7 +143,7 @@ func (p *Prober) handshakes(roots *x509.CertPool) protocol {
 func (p *Prober) logins(roots *x509.CertPool, keys keySet) protocol {
 	try := func(ctx context.Context, cert *tls.Certificate) (status int, err error) {
 		err = p.withClientCertificate(ctx, roots, cert, func(conn *tls.Conn) error {
-			resp, err := p.get(conn, http.Header{})
+			resp, err := p.get(conn, http.Header{}) //nolint:bodyclose // Close would read the body, and the connection is discarded
 			if err == nil {
 				status = resp.StatusCode
 			}

@@ -13,8 +13,7 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"io"
-	"log"
+	"log/slog"
 	"math/big"
 	"net"
 	"net/http"
@@ -82,7 +81,7 @@ func (ca *testCA) verifying(revoked wire.Sample, staleEvery int32) *tls.Config {
 
 func serveTLS(t *testing.T, config *tls.Config, handler http.HandlerFunc) (address string) {
 	server := httptest.NewUnstartedServer(handler)
-	server.TLS, server.Config.ErrorLog = config, log.New(io.Discard, "", 0)
+	server.TLS, server.Config.ErrorLog = config, slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)
 	server.StartTLS()
 	t.Cleanup(server.Close)
 	return server.Listener.Addr().String()
