@@ -48,6 +48,7 @@ type Response struct {
 	CRL          []byte        `json:"crl,omitempty"`  // DER
 	Certificates []SignedCA    `json:"certificates"`
 	Copies       []WrappedCopy `json:"copies"`
+	Kit          *Public       `json:"kit,omitempty"` // nil if an older release ran the ceremony
 }
 
 // SignedCA is a new certificate for an issuing CA.
