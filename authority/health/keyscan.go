@@ -10,8 +10,8 @@ import (
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
-// maxKeyFindings bounds a KeyScan. It is far more than a status lists, because a caller may see
-// only some of them.
+// maxKeyFindings bounds the findings of each code and severity in a KeyScan, so that a frequent code
+// hides no other. It is far more than a status lists, because a caller may see only some of them.
 const maxKeyFindings = 2000
 
 // KeyScan has the counts and problems of all keys in one state. Creating it is most of the work for
@@ -30,6 +30,12 @@ type KeyScan struct {
 func (c Cluster) ScanKeys() KeyScan {
 	scan, nodes := KeyScan{Outages: c.Outages, unusable: unusableKeys{}, placements: placements{}}, c.View.Nodes()
 	p := &problems{Status: Status{Cluster: c}, topic: AboutKey}
+	type kind struct {
+		code     Code
+		critical bool
+	}
+	counts := map[kind]int{}
+	var warnings []Finding
 	c.View.EachKey("", func(k *lifecycle.Key) bool {
 		scan.Total++
 		c.addToCeremony(&scan.ceremony, k)
@@ -46,19 +52,25 @@ func (c Cluster) ScanKeys() KeyScan {
 		if k.Active == 0 && !ended {
 			scan.WithoutActive++
 		}
-		if len(p.found) < maxKeyFindings {
-			p.key(k, late, ended)
-		}
+		p.found = p.found[:0]
+		p.key(k, late, ended)
 		for _, problem := range c.KeyProblems(k) {
-			if len(p.found) < maxKeyFindings || problem.Critical && p.criticals < maxKeyFindings {
-				p.record(problem, string(problem.Key), "")
+			p.record(problem, string(problem.Key), "")
+		}
+		for _, f := range p.found {
+			of := kind{f.Code, f.Critical}
+			switch counts[of]++; {
+			case counts[of] > maxKeyFindings:
+			case f.Critical:
+				scan.found = append(scan.found, f)
+			default:
+				warnings = append(warnings, f)
 			}
 		}
 		return true
 	})
 	// A status takes findings until it is full, so critical ones come first.
-	warnings := slices.DeleteFunc(slices.Clone(p.found), func(f Finding) bool { return f.Critical })
-	scan.found = append(slices.DeleteFunc(p.found, func(f Finding) bool { return !f.Critical }), warnings...)
+	scan.found = append(scan.found, warnings...)
 	return scan
 }
 

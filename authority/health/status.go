@@ -79,9 +79,8 @@ const warning, critical severity = false, true
 // problems collects the findings of rules.
 type problems struct {
 	Status
-	topic     Topic // of the rule that is running
-	found     []Finding
-	criticals int
+	topic Topic // of the rule that is running
+	found []Finding
 }
 
 func (p *problems) run(topic Topic, rules ...func()) {
@@ -96,9 +95,6 @@ func (p *problems) add(s severity, code Code, subject, hint, format string, args
 }
 
 func (p *problems) record(problem Problem, subject, confidential string) {
-	if problem.Critical {
-		p.criticals++
-	}
 	p.found = append(p.found, Finding{Problem: problem, Topic: p.topic, Subject: subject, Confidential: confidential})
 }
 
