@@ -54,6 +54,7 @@ func (c Cluster) ScanKeys() KeyScan {
 		}
 		p.found = p.found[:0]
 		p.key(k, late, ended)
+		p.keyCertificates(k)
 		for _, problem := range c.KeyProblems(k) {
 			p.record(problem, string(problem.Key), "")
 		}

@@ -33,10 +33,10 @@ const (
 )
 
 // ProfileAnyPurpose is the code of a profile whose certificates have no extended key usage. It
-// concerns no key, so it has no metric.
+// concerns no key, so it is not among Codes.
 const ProfileAnyPurpose Code = "profile_any_purpose"
 
-// Codes that only status reports. Each needs a row in docs/reference/problems.md.
+// Codes that no other package refers to. Each needs a row in docs/reference/problems.md.
 const (
 	codeNodeDrained         Code = "node_drained"
 	codeNodeGivenUp         Code = "node_given_up"
@@ -89,6 +89,7 @@ const (
 
 	codeConsumerTokenExpiring Code = "consumer_token_expiring"
 	codeConsumerTokenInvalid  Code = "consumer_token_invalid"
+	codeKeyCertificateInvalid Code = "key_certificate_invalid"
 )
 
 // Codes of notices.
