@@ -189,6 +189,9 @@ func New(c Config) *API {
 	for _, r := range a.operations {
 		r.metrics = a.counters.Route(r.name)
 	}
+	if c.Metrics != nil {
+		c.Metrics.MustRegister(problemCollector{a})
+	}
 	a.handler = a.mux()
 	return a
 }

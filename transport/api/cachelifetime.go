@@ -14,7 +14,7 @@ import (
 // While the state does not change, an answer is good for unchangedFor. After a change, an answer
 // from few rows is made again at once. One from many rows is used for another millisecond per row,
 // so that making it takes at most a hundredth of a processor. A caller who asks for a minimum index
-// always gets an answer from that state.
+// always gets an answer from that state. Scrapes get that millisecond per row even without a change.
 type cacheLifetime struct {
 	epoch, index uint64
 	at           lifecycle.Instant
@@ -43,8 +43,14 @@ func (l *cacheLifetime) serves(c *call, now lifecycle.Instant) bool {
 	if l.at == 0 || now < l.at || pos.Epoch != l.epoch {
 		return false
 	}
+	if c.scrape && now < l.at.Add(l.afterChange) {
+		return true
+	}
 	if pos.Index == l.index {
 		return now < l.at.Add(unchangedFor)
+	}
+	if c.scrape {
+		return false
 	}
 	asked, err := transport.ParseFreshness(c.r.Header, true)
 	return err == nil && asked.Level != ledger.Linearizable && asked.MinIndex <= l.index && now < l.at.Add(l.afterChange)

@@ -41,6 +41,7 @@ type call struct {
 	receivedAt time.Duration // reading of the signer's clock, for the age limit of signatures; kind sign only
 
 	authenticated bool
+	scrape        bool // it collects metrics, and has no request, route or caller
 
 	query     url.Values
 	body      []byte

@@ -21,17 +21,21 @@ func visibleProblems(v *state.View, me *lifecycle.Principal, found []health.Find
 	health.SortByUrgency(found)
 	problems, groups := []wire.Problem{}, health.Summaries(found)
 	for i, f := range found {
-		w := wire.Problem{Severity: wire.Warning, Code: string(f.Code), Subject: f.Subject, Message: f.Message, Hint: f.Hint,
+		w := wire.Problem{Severity: severityOf(f), Code: string(f.Code), Subject: f.Subject, Message: f.Message, Hint: f.Hint,
 			Link: transport.ConsoleLink(v, consolePage(v, f)...), Deadline: wire.Time(f.Deadline), Group: groups[i]}
 		if f.Confidential != "" && access.Decide(me, access.LogRead, "").Allowed {
 			w.Message += "; " + f.Confidential
 		}
-		if f.Critical {
-			w.Severity = wire.Critical
-		}
 		problems = append(problems, w)
 	}
 	return problems
+}
+
+func severityOf(f health.Finding) string {
+	if f.Critical {
+		return wire.Critical
+	}
+	return wire.Warning
 }
 
 // visibleFindings filters findings by permission. It hides those with an unknown topic.

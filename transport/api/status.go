@@ -2,6 +2,7 @@ package api
 
 import (
 	"cmp"
+	"context"
 	"maps"
 	"slices"
 	"time"
@@ -28,28 +29,17 @@ func (c *call) showStatus() (any, error) {
 	if row == nil {
 		return nil, wire.Errorf(wire.NotInitialised, "the cluster has no genesis yet").WithHint("chancery init --config FILE")
 	}
-	var known ClusterStatus
-	if c.Cluster != nil {
-		known = c.Cluster(c.r.Context())
-	}
-	c.outages = known.Outages(c.snap.View)
-	leadership := c.Service.Ledger().Leadership()
 	me := c.snap.Principal(c.caller.Principal)
 	mayRead := func(id lifecycle.KeyID) bool { return access.Decide(me, access.KeyRead, id).Allowed }
+	s, fences := c.statusInput(c.r.Context(), mayRead)
+	known := s.Known
 	out := wire.Status{Cluster: row.Name, Epoch: row.Epoch, Format: wire.FormatStatus{Current: row.Format, CanRaiseTo: max(authority.FormatKnown(c.snap.View), row.Format)},
-		Leader: wire.Text(nodeName(c.snap.View, leadership.Leader)), Term: leadership.Term, Nodes: []wire.NodeStatus{}, OpenFences: c.openFences(mayRead),
+		Leader: wire.Text(nodeName(c.snap.View, s.Leader)), Term: c.Service.Ledger().Leadership().Term, Nodes: []wire.NodeStatus{}, OpenFences: fences,
 		LastSnapshotAt: wire.AsTime(known.LastSnapshotAt), AnsweredBy: c.Node,
 		Position: transport.Position(c.snap.Position()), AsOf: wire.AsTime(c.snap.AsOf), Freshness: transport.FreshnessOf(c.snap),
 		OpenProposals: len(c.snap.Proposals()), SignedChanges: cmp.Or(row.Settings.SignedChanges, lifecycle.SignaturesOptional)}
-	bounds := authority.BoundsOf(c.snap.View)
-	s := health.Status{Cluster: c.liveHealth(c.snap.View), Known: known, Self: c.Service.Ledger().NodeID(), SelfName: c.Node, Leader: leadership.Leader,
-		Keys: c.scanKeys(), Dependents: &c.caDependents, LateCertificates: c.lateCertificates, Readable: mayRead,
-		FenceLimit: bounds.Fenced + bounds.Election, FenceWaitsFor: map[uint64][]string{}}
 	if c.caller.TokenID == "" && c.caller.Admission.IDP == "" && c.r.TLS != nil && len(c.r.TLS.PeerCertificates) > 0 {
 		s.Certificate = c.r.TLS.PeerCertificates[0]
-	}
-	for _, f := range out.OpenFences {
-		s.FenceWaitsFor[f.Index] = f.WaitsFor
 	}
 	for _, n := range s.Members() {
 		h, heard := known.Nodes[n.ID]
@@ -76,6 +66,24 @@ func (c *call) showStatus() (any, error) {
 		out.Notices = append(out.Notices, notice)
 	}
 	return out, nil
+}
+
+// statusInput polls the nodes, and returns the input of the health rules and the open fences. The
+// status route and the problem metric share it, so it must not use the HTTP request.
+func (c *call) statusInput(ctx context.Context, mayRead func(lifecycle.KeyID) bool) (health.Status, []wire.OpenFence) {
+	var known ClusterStatus
+	if c.Cluster != nil {
+		known = c.Cluster(ctx)
+	}
+	c.outages = known.Outages(c.snap.View)
+	l, bounds, fences := c.Service.Ledger(), authority.BoundsOf(c.snap.View), c.openFences(mayRead)
+	s := health.Status{Cluster: c.liveHealth(c.snap.View), Known: known, Self: l.NodeID(), SelfName: c.Node, Leader: l.Leadership().Leader,
+		Keys: c.scanKeys(), Dependents: &c.caDependents, LateCertificates: c.lateCertificates, Readable: mayRead,
+		FenceLimit: bounds.Fenced + bounds.Election, FenceWaitsFor: map[uint64][]string{}}
+	for _, f := range fences {
+		s.FenceWaitsFor[f.Index] = f.WaitsFor
+	}
+	return s, fences
 }
 
 func nodeStatus(n *lifecycle.Node, h NodeHealth, heard bool, leader lifecycle.NodeID) wire.NodeStatus {

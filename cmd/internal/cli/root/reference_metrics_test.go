@@ -105,7 +105,7 @@ type alertRules struct {
 
 func metricsPage(t *testing.T) string {
 	var all []metric
-	for _, path := range []string{"../../../daemon/metrics.go", "../../../daemon/findings.go", "../../../daemon/metrics_pki.go", "../../../daemon/metrics_health.go", "../../../daemon/metrics_evidence.go", "../../../daemon/backup.go", "../../../../transport/metrics.go", "../../../../cluster/metrics.go"} {
+	for _, path := range []string{"../../../daemon/metrics.go", "../../../daemon/findings.go", "../../../daemon/metrics_pki.go", "../../../daemon/metrics_health.go", "../../../daemon/metrics_evidence.go", "../../../daemon/backup.go", "../../../../transport/metrics.go", "../../../../transport/api/problemmetric.go", "../../../../cluster/metrics.go"} {
 		all = append(all, metricsIn(t, path)...)
 	}
 	slices.SortFunc(all, func(a, b metric) int { return strings.Compare(a.name, b.name) })
