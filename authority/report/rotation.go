@@ -63,10 +63,14 @@ func Total(v *state.View, now lifecycle.Instant) Totals {
 	return t
 }
 
-// Instances counts the findings about all key pairs, by code.
+// Instances counts the findings about all key pairs, by code. It omits those of removed nodes and
+// those that were revoked as lost, because no command would clear their findings.
 func Instances(v *state.View) map[Code]int {
 	found := map[Code]int{}
 	v.EachInstance(func(i *lifecycle.Instance) bool {
+		if n := v.Node(i.Node); n != nil && n.Status == lifecycle.Removed || i.Condition == lifecycle.Lost && i.Revocation != nil {
+			return true
+		}
 		if ver := v.Version(i.Key, i.Version); ver != nil {
 			for _, f := range Instance(ver, i) {
 				found[f.Code]++
