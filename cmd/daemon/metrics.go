@@ -43,6 +43,10 @@ func (d *Daemon) registerMetrics() {
 	gauge("disk_full_in_seconds", "Estimated time until the data_dir disk is full. The value is +Inf if the estimate exceeds a year, or if there is no estimate yet.", d.secondsUntilDiskFull)
 	gauge("audit_head_seq", "Sequence number of the newest audit record on disk.", func() float64 { return float64(d.journal.Head().Seq) })
 	gauge("audit_ok", "1 while the audit journal can be written.", func() float64 { return one(d.journal.CheckStorage() == nil) })
+	gauge("cluster_signer", "1 if this node has the role signer. Other nodes, such as read replicas, never hold a lease.", func() float64 {
+		self := d.node.View().Node(d.node.NodeID())
+		return one(self != nil && self.Signer)
+	})
 	gauge("cluster_log_size", "Number of events in the cluster's replicated log.", func() float64 { return float64(d.node.View().Position().LogSize) })
 	d.metrics.MustRegister(d.node.Collector(), &findings{view: d.node.View, clock: time.Now}, newPKICollector(d.node, d.issuing, d.crls, d.responder),
 		&healthCollector{cluster: d.clusterHealth}, evidenceCollector{d})

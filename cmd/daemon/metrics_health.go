@@ -20,6 +20,7 @@ var (
 	pkiCRLSigners   = pkiDesc("crl_signers", "Number of running nodes that can sign this CRL.", "issuer", "kid")
 	pkiCRLOutdated  = pkiDesc("crl_outdated", "1 if the CRL that this node serves is missing a revocation, or still lists a reinstated certificate.", "issuer", "kid")
 	pkiCRLInUse     = pkiDesc("crl_in_use", "1 if verifiers still need this CRL. They need it as long as the CA key issues certificates, or any of its certificates is valid.", "issuer", "kid")
+	pkiCAActive     = pkiDesc("ca_active", "1 if this CA key belongs to its issuer's active version, and a node of the cluster holds it.", "issuer", "kid")
 	pkiDeadline     = pkiDesc("reissue_deadline_seconds", "Time left to reissue certificates after a CA key is lost. When the CA's last CRL expires, verifiers reject every certificate that chains to the lost key.", "issuer")
 )
 
@@ -59,7 +60,7 @@ func (d *Daemon) unavailableNodes(ctx context.Context) []lifecycle.NodeID {
 
 // Describe implements prometheus.Collector.
 func (c *healthCollector) Describe(out chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{custodyProblems, leakedVerifiers, pkiCRLSigners, pkiCRLOutdated, pkiCRLInUse, pkiDeadline} {
+	for _, d := range []*prometheus.Desc{custodyProblems, leakedVerifiers, pkiCRLSigners, pkiCRLOutdated, pkiCRLInUse, pkiCAActive, pkiDeadline} {
 		out <- d
 	}
 }
@@ -99,6 +100,7 @@ func (c *healthCollector) Collect(out chan<- prometheus.Metric) {
 			signers = l.Holders.Running()
 		}
 		emit(pkiCRLSigners, signers, string(ca.Issuer), ca.KID)
+		emit(pkiCAActive, oneIf(h.View.Key(ca.Issuer).Active == ca.Version && len(l.Holders.Remaining()) > 0), string(ca.Issuer), ca.KID)
 		emit(pkiCRLOutdated, oneIf(l.Outdated), string(ca.Issuer), ca.KID)
 		emit(pkiCRLInUse, oneIf(c.dependents.InUse(h, ca)), string(ca.Issuer), ca.KID)
 	}

@@ -30,6 +30,7 @@ var (
 	pkiAge      = pkiDesc("crl_age_seconds", "Age of the CRL that this node serves.", "issuer", "kid")
 	pkiNext     = pkiDesc("crl_next_update_seconds", "Time until the CRL that this node serves expires (its nextUpdate). The metric is absent if the node has no CRL.", "issuer", "kid")
 	pkiAnswers  = pkiDesc("ocsp_responses_total", "OCSP responses sent by this node.", "kind")
+	pkiTryLater = pkiDesc("ocsp_try_later_total", "OCSP requests about this CA key's certificates that this node answered with tryLater.", "issuer", "kid")
 )
 
 func pkiDesc(name, help string, labels ...string) *prometheus.Desc {
@@ -66,7 +67,7 @@ func newPKICollector(node ledger.Ledger, service *issuing.Service, crls *crl.Sto
 // Describe implements prometheus.Collector.
 func (c *pkiCollector) Describe(out chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{pkiIssued, pkiRefused, pkiRecorded, pkiRevoked, pkiHeld, pkiIntents, pkiEnding, pkiCAEnds,
-		pkiEntries, pkiNumber, pkiAge, pkiNext, pkiAnswers} {
+		pkiEntries, pkiNumber, pkiAge, pkiNext, pkiAnswers, pkiTryLater} {
 		out <- d
 	}
 }
@@ -116,6 +117,7 @@ func (c *pkiCollector) instance(out chan<- prometheus.Metric, v *state.View, ca 
 	t := v.CertTally(ca.KID)
 	show(pkiRecorded, prometheus.CounterValue, float64(t.Issued))
 	show(pkiRevoked, prometheus.CounterValue, float64(t.Revoked))
+	show(pkiTryLater, prometheus.CounterValue, float64(c.responder.TryLaterCount(ca.KID)))
 	show(pkiHeld, prometheus.GaugeValue, float64(t.Held))
 	show(pkiIntents, prometheus.GaugeValue, float64(t.Intents))
 	show(pkiEntries, prometheus.GaugeValue, float64(t.OnCRL))

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"net/http"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -74,8 +75,9 @@ type Responder struct {
 	Config
 	Counters Counters
 
-	cache cache
-	slots chan struct{}
+	cache     cache
+	slots     chan struct{}
+	tryLaters sync.Map // kid of a known CA -> *atomic.Uint64
 }
 
 // Counters of a Responder.
@@ -136,7 +138,7 @@ func (r *Responder) Respond(ctx context.Context, der []byte) *Answer {
 		if one && made != nil && made.certStatus.Status != Unknown {
 			r.cache.note(p, made)
 		}
-		return r.orLater(a)
+		return r.orLater(kid, a)
 	}
 	now, k := r.Clock(), r.cache.get(p)
 	if k.valid(now) && r.isCurrent(ctx, p, k) && (now.Before(k.renewAt) || !k.renewing.CompareAndSwap(false, true)) {
@@ -194,15 +196,25 @@ func (r *Responder) renew(ctx context.Context, p cacheKey, k *cachedResponse, q 
 		r.Counters.Cached.Add(1)
 		return k.Answer
 	}
-	return r.orLater(nil)
+	return r.orLater(p.kid, nil)
 }
 
-func (r *Responder) orLater(a *Answer) *Answer {
+func (r *Responder) orLater(kid string, a *Answer) *Answer {
 	if a == nil {
 		r.Counters.TryLater.Add(1)
+		base, _ := splitKID(kid)
+		r.tryLaterCounter(base).Add(1)
 		return tryLater
 	}
 	return a
+}
+
+// TryLaterCount returns the number of tryLater responses about the certificates of one CA key.
+func (r *Responder) TryLaterCount(kid string) uint64 { return r.tryLaterCounter(kid).Load() }
+
+func (r *Responder) tryLaterCounter(kid string) *atomic.Uint64 {
+	n, _ := r.tryLaters.LoadOrStore(kid, new(atomic.Uint64))
+	return n.(*atomic.Uint64) //nolint:forcetypeassert // nothing else is stored
 }
 
 // errStateChanged is returned if the state has changed while an answer was made.

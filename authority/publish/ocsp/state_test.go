@@ -131,6 +131,11 @@ func TestStateWithoutDelegate(t *testing.T) {
 	if e, ok := err.(xocsp.ResponseError); !ok || e.Status != xocsp.TryLater {
 		t.Errorf("under a certificate for another key: %v", err)
 	}
+	for kid, want := range map[string]uint64{w.Root.KID: 1, w.Corp[0].KID: 1, w.Corp[1].KID: 0} {
+		if got := w.responder.TryLaterCount(kid); got != want {
+			t.Errorf("TryLaterCount(%s) = %d, want %d", kid, got, want)
+		}
+	}
 }
 
 func TestStaleState(t *testing.T) {
