@@ -3,6 +3,7 @@ package daemon
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"io"
 	"log/slog"
 	"net/http"
@@ -18,6 +19,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/chancery-project/chancery/authority/health"
+	"github.com/chancery-project/chancery/authority/pki/pkitest"
 	reports "github.com/chancery-project/chancery/authority/report"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
@@ -82,7 +84,7 @@ func scrape(t *testing.T) map[string]bool {
 
 var (
 	metricName = regexp.MustCompile(`\bchancery[a-z_]*(?::[a-z_]+)*\b`)
-	codeLabel  = regexp.MustCompile(`code="([^"]*)"`)
+	codeLabel  = regexp.MustCompile(`(\w+)\{code="([^"]*)"`)
 	duration   = regexp.MustCompile(`^[0-9]+[smhd]$`)
 )
 
@@ -105,6 +107,10 @@ func TestPrometheusRules(t *testing.T) {
 	}
 	for _, code := range slices.Concat(health.Codes, health.EvidenceCodes) {
 		codes[string(code)] = true
+	}
+	problemCodes, err := os.ReadFile("../../docs/reference/problems.md")
+	if err != nil {
+		t.Fatal(err)
 	}
 	seen := map[string]bool{}
 	for _, g := range readRules(t).Groups {
@@ -130,11 +136,56 @@ func TestPrometheusRules(t *testing.T) {
 				}
 			}
 			for _, c := range codeLabel.FindAllStringSubmatch(r.Expr, -1) {
-				if !codes[c[1]] {
-					t.Errorf("%s asks for findings %q, which are not counted", name, c[1])
+				counted := codes[c[2]]
+				if c[1] == "chancery_problems" {
+					counted = bytes.Contains(problemCodes, []byte("`"+c[2]+"`"))
+				}
+				if !counted {
+					t.Errorf("%s asks for findings %q, which are not counted", name, c[2])
 				}
 			}
 		}
+	}
+	for _, query := range dashboardQueries(t) {
+		for _, m := range metricName.FindAllString(query, -1) {
+			if !served[m] {
+				t.Errorf("the dashboard queries %s, which no node serves", m)
+			}
+		}
+	}
+}
+
+func dashboardQueries(t *testing.T) (queries []string) {
+	t.Helper()
+	b, err := os.ReadFile("../../scripts/prometheus/chancery.dashboard.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var dashboard struct {
+		Panels []struct{ Targets []struct{ Expr string } }
+	}
+	if err := json.Unmarshal(b, &dashboard); err != nil {
+		t.Fatal(err)
+	}
+	for _, p := range dashboard.Panels {
+		for _, target := range p.Targets {
+			queries = append(queries, target.Expr)
+		}
+	}
+	if len(queries) == 0 {
+		t.Fatal("the dashboard has no queries")
+	}
+	return queries
+}
+
+// TestRemovedNodesHaveNoFindings guards against an alert that no command clears.
+func TestRemovedNodesHaveNoFindings(t *testing.T) {
+	l := pkitest.NewPKI(t, 3).Ledger
+	gone := l.View().NodeByName("node3").ID
+	l.Must(t, &command.SetNodeStatus{ID: gone, Status: lifecycle.Quarantined, Reason: "test"})
+	l.Must(t, &command.SetNodeStatus{ID: gone, Status: lifecycle.Removed, Reason: "test", Lost: true})
+	if n, ok := values(t, &findings{view: l.View, clock: l.Clock().Now})["chancery_report_findings instance_lost warning"]; !ok || n != 0 {
+		t.Errorf("instance_lost = %v (present: %t), want 0", n, ok)
 	}
 }
 

@@ -5,10 +5,62 @@
 #     - job_name: chancery
 #       static_configs: [{targets: ["n1:7604", "n2:7604", "n3:7604"]}]
 #
-# The metrics listener is 127.0.0.1:7604 unless listen.metrics says otherwise. Nodes say
-# the same of keys, each from its own state, so rules about keys take the greatest.
-# Each alert names the command that shows the matter, and the controls it speaks to.
+# The job may have any name. Set listen.metrics, which is 127.0.0.1:7604 by default. Every node
+# reports on all keys, so rules about keys take the maximum. Each alert has a command to start with.
+#
+# The first group covers every problem of `chancery status`, and nodes that are down. The others add
+# detail and compliance controls, so one cause can raise an alert there too.
 groups:
+  - name: chancery-status
+    rules:
+      - alert: ChanceryCriticalProblem
+        expr: max by (job, code) (chancery_problems{severity="critical"}) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "The cluster has the critical problem {{ $labels.code }}."
+          command: chancery status
+
+      - alert: ChanceryProblem
+        expr: max by (job, code) (chancery_problems{severity="warning"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The cluster has the problem {{ $labels.code }}."
+          command: chancery status
+
+      # `up` for each target that is, or has ever been, a node. The rule reads its own result, so it
+      # recognizes a dead node until the target is deleted, even after Prometheus was off for hours.
+      - record: chancery:node:up
+        expr: up and (chancery_cluster_term or last_over_time(chancery:node:up[6h]))
+
+      # The other nodes know the members. They report a node whose target has disappeared, as with
+      # Kubernetes service discovery, and ignore a removed node that is still a target.
+      - alert: ChanceryNodeDown
+        expr: max by (job) (chancery_problems{code="node_unreachable"}) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} nodes do not respond to the other nodes."
+          command: chancery status
+
+      # The second operand detects a dead cluster while another job's cluster is running.
+      - alert: ChanceryClusterDown
+        expr: absent(chancery_cluster_term) or on () max by (job) (chancery:node:up) == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: Prometheus cannot scrape any node. If all are down, nothing is signed, and CRLs and OCSP are unavailable.
+          command: chancery status
+
+      - alert: ChanceryScrapeFailed
+        expr: chancery:node:up == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Prometheus cannot scrape {{ $labels.instance }}. If you removed that node, delete its target."
+          command: chancery status
+
   - name: chancery-keys
     interval: 1m
     rules:
@@ -97,12 +149,12 @@ groups:
           controls: "NIST SP 800-57 Part 1 Rev. 5, 7"
 
       - alert: ChanceryInstanceLost
-        expr: max(chancery_report_findings{code="instance_lost"}) > 0 or max(chancery_provision_missing) > 0
+        expr: max(chancery_problems{code="instance_lost"}) > 0 or max(chancery_provision_missing) > 0
         for: 5m
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} key pairs are missing from their HSM partition."
-          command: chancery report inventory
+          command: chancery status
           controls: "NIST SP 800-57 Part 1 Rev. 5, 7; NIST SP 800-207, 2.1 tenet 5"
 
       - alert: ChanceryKeyUnavailable
@@ -173,7 +225,7 @@ groups:
           command: chancery status
 
       - alert: ChanceryNodeCannotSign
-        expr: chancery_cluster_lease_usable == 0
+        expr: chancery_cluster_lease_usable == 0 unless chancery_cluster_signer == 0
         for: 2m
         labels: {severity: warning}
         annotations:
@@ -340,8 +392,9 @@ groups:
           summary: "{{ $value }} webhooks are failing."
           command: chancery status
 
+      # A window of rate() must be shorter than `for`. Otherwise a short burst fires after it is over.
       - alert: ChanceryWithheldSignatures
-        expr: rate(chancery_signing_withheld_total[10m]) > 0.1 * rate(chancery_signing_released_total[10m]) and rate(chancery_signing_withheld_total[10m]) > 0.1
+        expr: rate(chancery_signing_withheld_total[3m]) > 0.1 * rate(chancery_signing_released_total[3m]) and rate(chancery_signing_withheld_total[3m]) > 0.1
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -402,7 +455,7 @@ groups:
           command: chancery status
 
       - alert: ChanceryCRLNotFetched
-        expr: max by (issuer, kid) (chancery_pki_crl_number) - min by (issuer, kid) (chancery_pki_crl_number) > 0
+        expr: max by (issuer, kid) (chancery_pki_crl_number) - min by (issuer, kid) (chancery_pki_crl_number) > 0 unless max by (issuer, kid) (chancery_pki_crl_in_use) == 0
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -410,7 +463,7 @@ groups:
           command: chancery issuer show {{ $labels.issuer }}
 
       - alert: ChanceryCACertificateExpires
-        expr: min by (issuer, node) (chancery_pki_ca_certificate_expires_seconds) < 30 * 86400
+        expr: min by (issuer, node) (chancery_pki_ca_certificate_expires_seconds unless ignoring (node) chancery_pki_ca_active == 0) < 30 * 86400
         for: 1h
         labels: {severity: warning}
         annotations:
@@ -426,15 +479,16 @@ groups:
           command: chancery issuer show {{ $labels.issuer }}
 
       - alert: ChanceryCertificatesRefused
-        expr: rate(chancery_pki_certificates_refused_total[10m]) > 0.2 * rate(chancery_pki_certificates_issued_total[10m]) and rate(chancery_pki_certificates_refused_total[10m]) > 0.05
+        expr: rate(chancery_pki_certificates_refused_total[3m]) > 0.2 * rate(chancery_pki_certificates_issued_total[3m]) and rate(chancery_pki_certificates_refused_total[3m]) > 0.05
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} refuses many certificate requests for issuer {{ $labels.issuer }} and profile {{ $labels.profile }}."
           command: chancery audit list
 
+      # A revoked or lost CA gets no more responder certificates, so requests about it do not count.
       - alert: ChanceryOCSPTryLater
-        expr: rate(chancery_pki_ocsp_responses_total{kind="try_later"}[5m]) > 0
+        expr: rate(chancery_pki_ocsp_responses_total{kind="try_later"}[3m]) > 0 unless ignoring (kind) sum without (issuer, kid) (rate(chancery_pki_ocsp_try_later_total[3m]) * chancery_pki_crl_in_use) == 0
         for: 5m
         labels: {severity: critical}
         annotations:

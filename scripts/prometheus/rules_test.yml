@@ -1,0 +1,127 @@
+# Unit tests of chancery.rules.yml, which `make drill` runs: promtool test rules rules_test.yml
+rule_files: [chancery.rules.yml]
+evaluation_interval: 1m
+tests:
+  - name: a problem needs no rule of its own
+    interval: 1m
+    input_series:
+      - {series: 'chancery_cluster_term{job="pki", instance="n1"}', values: 1x500}
+      - {series: 'chancery_problems{job="pki", instance="n1", code="new", severity="critical"}', values: 1x20 stale}
+      - {series: 'chancery_problems{job="pki", instance="n1", code="other", severity="warning"}', values: 1x20 stale}
+    promql_expr_test:
+      - {eval_time: 1m, expr: &firing 'count by (alertname, severity, code) (ALERTS{alertstate="firing"})'}
+      - eval_time: 2m
+        expr: *firing
+        exp_samples:
+          - {labels: '{alertname="ChanceryCriticalProblem", severity="critical", code="new"}', value: 1}
+      - eval_time: 15m
+        expr: *firing
+        exp_samples:
+          - {labels: '{alertname="ChanceryCriticalProblem", severity="critical", code="new"}', value: 1}
+          - {labels: '{alertname="ChanceryProblem", severity="warning", code="other"}', value: 1}
+      - {eval_time: 21m, expr: *firing}
+
+  - name: a node is off for hours, and then removed, but stays a target
+    interval: 1m
+    input_series:
+      - {series: 'chancery_cluster_term{job="pki", instance="n1"}', values: 1x500}
+      - {series: 'up{job="pki", instance="n1"}', values: 1x500}
+      - {series: 'chancery_cluster_term{job="pki", instance="n2"}', values: 1 stale}
+      - {series: 'up{job="pki", instance="n2"}', values: 1 0x500}
+      - {series: 'chancery_problems{job="pki", instance="n1", code="node_unreachable", severity="warning"}', values: _ 1x450 stale}
+      - {series: 'up{job="pki", instance="not-a-node"}', values: 0x500}
+    promql_expr_test:
+      - {eval_time: 5m, expr: *firing}
+      - eval_time: 6m
+        expr: *firing
+        exp_samples:
+          - {labels: '{alertname="ChanceryNodeDown", severity="critical"}', value: 1}
+          - {labels: '{alertname="ChanceryScrapeFailed", severity="warning"}', value: 1}
+      - eval_time: 7h
+        expr: *firing
+        exp_samples:
+          - {labels: '{alertname="ChanceryNodeDown", severity="critical"}', value: 1}
+          - {labels: '{alertname="ChanceryScrapeFailed", severity="warning"}', value: 1}
+          - {labels: '{alertname="ChanceryProblem", severity="warning", code="node_unreachable"}', value: 1}
+      - eval_time: 8h
+        expr: *firing
+        exp_samples:
+          - {labels: '{alertname="ChanceryScrapeFailed", severity="warning"}', value: 1}
+
+  - name: all pods disappear, and return with other addresses
+    interval: 1m
+    input_series:
+      - {series: 'chancery_cluster_term{job="pki", instance="a"}', values: 1 stale}
+      - {series: 'up{job="pki", instance="a"}', values: 1 stale}
+      - {series: 'chancery_cluster_term{job="pki", instance="b"}', values: _x10 1x10}
+      - {series: 'up{job="pki", instance="b"}', values: _x10 1x10}
+    promql_expr_test:
+      - {eval_time: 2m, expr: *firing}
+      - eval_time: 3m
+        expr: *firing
+        exp_samples:
+          - {labels: '{alertname="ChanceryClusterDown", severity="critical"}', value: 1}
+      - {eval_time: 10m, expr: *firing}
+
+  - name: one of two clusters is off
+    interval: 1m
+    input_series:
+      - {series: 'chancery_cluster_term{job="pki", instance="n1"}', values: 1x500}
+      - {series: 'up{job="pki", instance="n1"}', values: 1x10}
+      - {series: 'chancery_cluster_term{job="lab", instance="m1"}', values: 1 stale}
+      - {series: 'up{job="lab", instance="m1"}', values: 1 0x10}
+    promql_expr_test:
+      - eval_time: 3m
+        expr: *firing
+        exp_samples:
+          - {labels: '{alertname="ChanceryClusterDown", severity="critical"}', value: 1}
+
+  - name: a read replica has no lease
+    interval: 1m
+    input_series:
+      - {series: 'chancery_cluster_term{job="pki", instance="n1"}', values: 1x500}
+      - {series: 'chancery_cluster_lease_usable{job="pki", instance="n1"}', values: 0x20}
+      - {series: 'chancery_cluster_signer{job="pki", instance="n1"}', values: 0x9 1x10}
+    promql_expr_test:
+      - {eval_time: 9m, expr: *firing}
+      - eval_time: 12m
+        expr: *firing
+        exp_samples:
+          - {labels: '{alertname="ChanceryNodeCannotSign", severity="warning"}', value: 1}
+
+  - name: an expiring CA is replaced
+    interval: 1m
+    input_series:
+      - {series: 'chancery_cluster_term{job="pki", instance="n1"}', values: 1x500}
+      - {series: 'chancery_pki_ca_certificate_expires_seconds{job="pki", instance="n1", issuer="tls", kid="k", node="n1"}', values: 86400x70}
+      - {series: 'chancery_pki_ca_active{job="pki", instance="n1", issuer="tls", kid="k"}', values: 1x60 0x10}
+    promql_expr_test:
+      - eval_time: 60m
+        expr: *firing
+        exp_samples:
+          - {labels: '{alertname="ChanceryCACertificateExpires", severity="warning"}', value: 1}
+      - {eval_time: 61m, expr: *firing}
+
+  - name: OCSP fails for a CA until it is no longer in use
+    interval: 1m
+    input_series:
+      - {series: 'chancery_cluster_term{job="pki", instance="n1"}', values: 1x500}
+      - {series: 'chancery_pki_ocsp_responses_total{job="pki", instance="n1", kind="try_later"}', values: 0+1x20}
+      - {series: 'chancery_pki_ocsp_try_later_total{job="pki", instance="n1", issuer="tls", kid="k"}', values: 0+1x20}
+      - {series: 'chancery_pki_crl_in_use{job="pki", instance="n1", issuer="tls", kid="k"}', values: 1x10 0x10}
+    promql_expr_test:
+      - eval_time: 10m
+        expr: *firing
+        exp_samples:
+          - {labels: '{alertname="ChanceryOCSPTryLater", severity="critical"}', value: 1}
+      - {eval_time: 11m, expr: *firing}
+
+  - name: OCSP fails during a restart
+    interval: 1m
+    input_series:
+      - {series: 'chancery_cluster_term{job="pki", instance="n1"}', values: 1x500}
+      - {series: 'chancery_pki_ocsp_responses_total{job="pki", instance="n1", kind="try_later"}', values: 0 5 9x20}
+      - {series: 'chancery_pki_ocsp_try_later_total{job="pki", instance="n1", issuer="tls", kid="k"}', values: 0 5 9x20}
+      - {series: 'chancery_pki_crl_in_use{job="pki", instance="n1", issuer="tls", kid="k"}', values: 1x20}
+    promql_expr_test:
+      - {eval_time: 6m, expr: *firing}
