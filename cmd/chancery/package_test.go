@@ -34,7 +34,8 @@ var installedInput = []string{
 }
 
 // machineShells returns a function that opens each machine's shell, and opens it again after a
-// reboot. The host "room" is outside the machines, and controls their power and disks.
+// reboot. The host "room" is outside the machines, and controls their power and disks. The host
+// "monitor" runs Prometheus.
 func machineShells(t *testing.T) func(host string) *pageRun {
 	t.Helper()
 	if err := os.WriteFile("/run/shared/passphrase", []byte("correct horse battery staple\n"), 0o644); err != nil {
@@ -52,8 +53,12 @@ func machineShells(t *testing.T) func(host string) *pageRun {
 			p.shell = []string{"machine", "shell", host}
 		}
 		p.startShell(t)
-		p.source(t, "checks.sh")
-		p.source(t, "verifiers.sh")
+		for _, name := range []string{"checks.sh", "monitoring.sh", "verifiers.sh"} {
+			p.source(t, name)
+		}
+		if host == "monitor" {
+			p.run(t, step{command: "start_prometheus", hidden: true})
+		}
 		shells[host] = p
 		return p
 	}

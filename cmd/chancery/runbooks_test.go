@@ -3,6 +3,7 @@
 package main
 
 import (
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -60,7 +61,7 @@ func TestRunbooksAreShort(t *testing.T) {
 			counts[s.phase] += len(separator.Split(s.command, -1))
 		}
 	}
-	for phase, limit := range map[string]int{"installation": 12, "destroyed node": 8, "compromised node": 12, "total loss": 20} {
+	for phase, limit := range map[string]int{"installation": 11, "destroyed node": 7, "compromised node": 11, "total loss": 20} {
 		t.Logf("%s: %d commands", phase, counts[phase])
 		if counts[phase] == 0 || counts[phase] > limit {
 			t.Errorf("%s takes %d commands, want 1 to %d", phase, counts[phase], limit)
@@ -72,11 +73,14 @@ func TestRunbooksAreShort(t *testing.T) {
 type runbook []step
 
 // readRunbooks returns the runbooks by link, such as "backups.md#enable-backups".
-func readRunbooks(t *testing.T) map[string]runbook {
+func readRunbooks(t *testing.T) map[string]runbook { return readSections(t, "operations") }
+
+// readSections is readRunbooks for any directory of docs.
+func readSections(t *testing.T, dir string) map[string]runbook {
 	t.Helper()
-	pages, err := filepath.Glob("../../docs/operations/*.md")
+	pages, err := filepath.Glob("../../docs/" + dir + "/*.md")
 	if err != nil || len(pages) == 0 {
-		t.Fatalf("no pages in docs/operations: %v", err)
+		t.Fatalf("no pages in docs/%s: %v", dir, err)
 	}
 	runbooks := map[string]runbook{}
 	for _, page := range pages {
@@ -126,6 +130,7 @@ type scenarioStep struct {
 func readScenario(t *testing.T, name string) (scenario []scenarioStep) {
 	t.Helper()
 	runbooks := readRunbooks(t)
+	maps.Copy(runbooks, readSections(t, "guides"))
 	done := map[string]int{}
 	phase := ""
 	for i, line := range strings.Split(readPage(t, filepath.Join("testdata/runbooks", name)), "\n") {
@@ -161,10 +166,11 @@ func readScenario(t *testing.T, name string) (scenario []scenarioStep) {
 	return scenario
 }
 
-// runScenario runs a scenario in the shells that shell returns for the prompts.
+// runScenario runs a scenario in the shells that shell returns for the prompts. If there is a host
+// named monitor, it checks the alert rules after each step, and logs changes of the firing alerts.
 func runScenario(t *testing.T, name string, shell func(host string) *pageRun) {
 	t.Helper()
-	phase := ""
+	var phase, logged string
 	for _, s := range readScenario(t, name) {
 		if s.phase != phase {
 			phase = s.phase
@@ -176,6 +182,16 @@ func runScenario(t *testing.T, name string, shell func(host string) *pageRun) {
 		}
 		host.name = s.source
 		host.run(t, s.step)
+		if monitor := shell("monitor"); monitor != nil {
+			code, firing, err := monitor.exec("alerts", false)
+			if err != nil || code != 0 {
+				t.Fatalf("%s:%d: evaluate the alert rules: exit code %d, %v\n%s", s.source, s.line, code, err, firing)
+			}
+			if firing != logged {
+				t.Logf("alerts after %s:%d:\n%s", s.source, s.line, firing)
+				logged = firing
+			}
+		}
 	}
 }
 

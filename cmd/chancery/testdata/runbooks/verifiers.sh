@@ -11,6 +11,7 @@ CONSUMERS=(edge bastion backend stale)
 FILES=/var/lib/chancery-consumer
 PROBE_KEYS=$CREDENTIALS/probe-keys
 FAKETIME_FILE=/run/shared/faketime
+JOURNALS=/run/shared/journals
 
 clock_offset() { od -An -td8 /run/shared/clock | tr -d ' '; }
 
@@ -18,10 +19,6 @@ clock_offset() { od -An -td8 /run/shared/clock | tr -d ' '; }
 now() { faketime -f "+$(clock_offset)" "$@"; }
 
 # Functions for the admin.
-
-# problems CODE... checks that status settles on exactly these problems.
-problems() { eventually has_problems "$@" 2>/dev/null || { chancery status; return 1; }; }
-has_problems() { [[ $(chancery status -o json | jq -r '[.problems[].code] | unique | join(" ")') == "$*" ]]; }
 
 # declare_keys prints what the drill adds to pki.toml. With the issuer tls, that is ten shared keys.
 # Certificates last a year or more, so that only their revocation makes a verifier reject them.
@@ -174,14 +171,19 @@ exercise() {
 	cmp current-root.pem /run/shared/root.pem
 }
 
-# pass_hours N moves the clock, so that all JWTs expire.
-pass_hours() {
+# move_clock HOURS also deletes the JWTs, which have then expired.
+move_clock() {
 	sudo perl -e 'open my $f, "+<", "/run/shared/clock" or die; print $f pack "q", shift' $(($(clock_offset) + $1 * 3600))
 	echo "+$(clock_offset)" >$FAKETIME_FILE.new
 	mv $FAKETIME_FILE{.new,}
 	rm -f $CREDENTIALS/good/*.jwt
 	# A log entry wakes the background loops, whose timers do not follow the wall clock.
 	eventually chancery key confirm tls --reason drill >/dev/null 2>&1
+}
+
+# pass_hours N moves the clock, and waits until the cluster has renewed what has expired.
+pass_hours() {
+	move_clock "$1"
 	eventually has_caught_up || { chancery status; return 1; }
 }
 
@@ -217,6 +219,30 @@ serve_backups() {
 		http { server { listen 80; root /srv; dav_methods PUT; dav_access all:r; client_max_body_size 0; } }
 	END
 	sudo systemd-run --quiet --property Type=forking nginx -c "$PWD/backups.conf"
+}
+
+# save_journals NAME copies the audit journals that are in the backup storage.
+save_journals() {
+	mkdir -p "$JOURNALS/$1"
+	cp /srv/chancery/journal-* "$JOURNALS/$1"
+}
+
+# check_journals KEY checks that the copy named last has every record of the other copies.
+check_journals() {
+	journal_records "$1" $JOURNALS/last/* | sort -u >last.records
+	journal_records "$1" $JOURNALS/before-*/* | sort -u >earlier.records
+	grep -qF release-1 earlier.records
+	diff /dev/null <(comm -13 last.records earlier.records | head)
+}
+
+# journal_records KEY FILE... decrypts the files one by one, because their segments share names.
+journal_records() {
+	local file dir
+	for file in "${@:2}"; do
+		dir=$(mktemp -d)
+		chancery backup decrypt --identity "$1" --dir "$dir" "$file" >&2
+		cat "$dir"/*.jsonl
+	done
 }
 
 # install_verifiers starts nginx, sshd and a JWT API, each with its chancery-consumer@ unit. After
@@ -348,6 +374,12 @@ check_nginx() {
 		each unrecorded pem expect '^SUCCESS$' ask_nginx &&
 		each revoked pem expect '^FAILED:certificate revoked$' ask_nginx &&
 		each exposed pem expect '^FAILED:' ask_nginx
+}
+
+# ask_openssl FILE verifies a chain against freshly downloaded CRLs.
+ask_openssl() {
+	curl -fsS -o crls.pem http://pki.example.com:7601/crl/tls.pem &&
+		now openssl verify -crl_check_all -CAfile $ROOT -CRLfile crls.pem -untrusted "$1" "$1"
 }
 
 ask_ocsp() {
