@@ -135,7 +135,10 @@ func Unmarshal[D Document](name string, file []byte, d D) (Fingerprint, error) {
 	if c.SHA256 == "" || c.SHA256 != fingerprintOf(c.Content) {
 		return "", &userinput.Error{Name: name, Cause: "was modified after it was written", Remedy: remedy}
 	}
-	if err := json.Unmarshal(c.Content, d); err != nil {
+	if err = checkLimits(c.Content); err == nil {
+		err = json.Unmarshal(c.Content, d)
+	}
+	if err != nil {
 		return "", &userinput.Error{Name: name, Cause: "is not a valid " + want.name, Remedy: err.Error()}
 	}
 	return c.SHA256, nil
