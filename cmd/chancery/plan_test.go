@@ -27,7 +27,7 @@ const planScript = "testdata/plans/destructive.txtar"
 var nonDestructive = []string{
 	"acme bind", "acme list", "agent", "audit acknowledge", "audit export", "audit list", "audit verify",
 	"auth can-i", "auth renew", "auth whoami", "backup create-key", "backup decrypt", "backup now",
-	"ceremony check", "ceremony export", "ceremony init", "ceremony request",
+	"ceremony check", "ceremony export", "ceremony init", "ceremony rekey", "ceremony request",
 	"ceremony deliver", "ceremony run", // they publish revocations that key revoke has made
 	"cert import", "cert issue", "cert list", "cert release", "cert renew", "cert show", "cert sign", "cert status",
 	"cluster bootstrap", "cluster ca", "cluster confirm-recovery", "cluster raise-format", "cluster rotate-ca",

@@ -21,11 +21,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
+	"slices"
 	"time"
 
 	"filippo.io/age"
-	"filippo.io/age/armor"
 	pqx509 "filippo.io/mldsa/x509"
 
 	"github.com/chancery-project/chancery/authority/hsm/envelope"
@@ -43,13 +42,7 @@ const (
 
 	kitFormat  = 1
 	escrowBits = 3072
-
-	// maxWorkFactor limits the memory that a damaged file can make scrypt use to 1 GiB.
-	maxWorkFactor = 20
 )
-
-// workFactor is the scrypt cost of a new file, as a power of two. Tests lower it.
-var workFactor = 18
 
 // Kit is the decrypted content of a kit file.
 type Kit struct {
@@ -98,6 +91,7 @@ type record struct {
 // appendix, so it must hold only what the kit can work without.
 type appendix struct {
 	LastSigned map[string][]byte `json:"last_signed,omitempty"`
+	Sharing    *sharing          `json:"sharing,omitempty"` // only in kits with custodians, which older releases cannot open
 }
 
 // Options describes a new kit.
@@ -174,77 +168,46 @@ func spkiOf(key crypto.Signer) []byte {
 	return spki
 }
 
-// Encrypt returns the content of the kit's file: ASCII-armored age with a passphrase.
-func (k *Kit) Encrypt(passphrase string) ([]byte, error) {
-	recipient, err := age.NewScryptRecipient(passphrase)
+// Encrypt returns the content of the kit's file.
+func (k *Kit) Encrypt(key Key) ([]byte, error) {
+	plain, err := k.encode(key.sharing)
 	if err != nil {
 		return nil, err
 	}
-	recipient.SetWorkFactor(workFactor)
+	defer clear(plain)
+	body, err := encrypt(plain, key.passphrase)
+	if err != nil {
+		return nil, err
+	}
+	return formatFile(body, key.sharing)
+}
+
+// encode returns the plaintext of the kit's file.
+func (k *Kit) encode(s *sharing) ([]byte, error) {
 	plain, err := json.Marshal(k.stored)
 	if err != nil {
 		return nil, err
 	}
 	defer clear(plain)
-	var file bytes.Buffer
-	armored := armor.NewWriter(&file)
-	w, err := age.Encrypt(armored, recipient)
-	if err != nil {
-		return nil, err
-	}
-	if _, err = w.Write(plain); err == nil {
-		err = json.NewEncoder(w).Encode(appendix{k.LastSigned})
-	}
-	if err := errors.Join(err, w.Close(), armored.Close()); err != nil {
-		return nil, err
-	}
-	if file.Len() > MaxSize {
-		return nil, fmt.Errorf("the kit would be larger than %d bytes, so it could not be opened again", MaxSize)
-	}
-	return file.Bytes(), nil
+	more, err := json.Marshal(appendix{k.LastSigned, s})
+	return slices.Concat(plain, more, []byte("\n")), err
 }
 
-// Decrypt opens the content of a kit file. It calls passphrase only if data looks like a kit. name is
-// used in errors.
-func Decrypt(name string, data []byte, passphrase func() (string, error)) (*Kit, error) {
-	text, err := userinput.Text(name, data)
-	if err != nil || !bytes.HasPrefix(bytes.TrimSpace([]byte(text)), []byte(armor.Header)) {
-		return nil, &userinput.Error{Name: name, Cause: "is not a kit", Remedy: "use the file that chancery ceremony init created, without .pub"}
-	}
-	secret, err := passphrase()
-	if err != nil {
-		return nil, err
-	}
-	identity, err := age.NewScryptIdentity(secret)
-	if err != nil {
-		return nil, err
-	}
-	identity.SetMaxWorkFactor(maxWorkFactor)
-	r, err := age.Decrypt(armor.NewReader(bytes.NewReader([]byte(text))), identity)
-	if _, wrong := errors.AsType[*age.NoIdentityMatchError](err); wrong {
-		return nil, &userinput.Error{Name: name, Cause: "cannot be decrypted", Remedy: "the passphrase is wrong"}
-	}
-	var plain []byte
-	if err == nil {
-		plain, err = io.ReadAll(r)
-	}
-	defer clear(plain)
-	if err != nil {
-		return nil, &userinput.Error{Name: name, Cause: "is damaged", Remedy: "use another copy of the kit"}
-	}
+// decodeKit is the inverse of encode. name is used in errors.
+func decodeKit(name string, plain []byte) (*Kit, *sharing, error) {
 	// A field that this release does not know would be lost when it writes the kit.
 	k := new(Kit)
 	d := json.NewDecoder(bytes.NewReader(plain))
 	d.DisallowUnknownFields()
 	var more appendix
 	if d.Decode(&k.stored) != nil || k.Format != kitFormat || d.More() && d.Decode(&more) != nil {
-		return nil, &userinput.Error{Name: name, Cause: "is not a kit, or is from a later release", Remedy: "install a newer release on this machine"}
+		return nil, nil, &userinput.Error{Name: name, Cause: "is not a kit, or is from a later release", Remedy: "install a newer release on this machine"}
 	}
 	k.LastSigned = more.LastSigned
 	if err := k.parseKeys(); err != nil {
-		return nil, fmt.Errorf("%s: %w", name, err)
+		return nil, nil, fmt.Errorf("%s: %w", name, err)
 	}
-	return k, nil
+	return k, more.Sharing, nil
 }
 
 // BackupIdentity returns the age identity file that decrypts the cluster's backups.

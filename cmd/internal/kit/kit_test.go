@@ -56,30 +56,42 @@ func passphrase(s string) func() (string, error) {
 	return func() (string, error) { return s, nil }
 }
 
-// reopen returns a copy of the kit as a later ceremony would read it.
-func reopen(k *Kit) *Kit {
-	return must(Decrypt("kit", must(k.Encrypt("secret")), passphrase("secret")))
+func open(file []byte, a Access) (*Kit, error) {
+	f, err := Parse("kit", file)
+	if err != nil {
+		return nil, err
+	}
+	k, _, err := f.openAs(a)
+	return k, err
 }
+
+var (
+	secret    = Access{Passphrase: "secret"}
+	secretKey = PassphraseKey(secret.Passphrase)
+)
+
+// reopen returns a copy of the kit as a later ceremony would read it.
+func reopen(k *Kit) *Kit { return must(open(must(k.Encrypt(secretKey)), secret)) }
 
 func TestDecrypt(t *testing.T) {
 	k := newKit()
-	file := must(k.Encrypt("secret"))
+	file := must(k.Encrypt(secretKey))
 	if bytes.Contains(file, []byte(k.BackupKey)) {
 		t.Fatal("the file is not encrypted")
 	}
 	windows := append([]byte("\ufeff"), bytes.ReplaceAll(file, []byte("\n"), []byte("\r\n"))...)
-	if got := must(Decrypt("kit", windows, passphrase("secret"))); got.BackupKey != k.BackupKey || !bytes.Equal(got.RootKey, k.RootKey) {
+	if got := must(open(windows, secret)); got.BackupKey != k.BackupKey || !bytes.Equal(got.RootKey, k.RootKey) {
 		t.Error("the keys have changed")
 	}
-	_, err := Decrypt("kit", file, passphrase("Secret"))
+	_, err := open(file, Access{Passphrase: "Secret"})
 	wantError(t, err, "the passphrase is wrong")
-	_, err = Decrypt("kit", file[:len(file)-200], passphrase("secret"))
+	_, err = open(file[:len(file)-200], secret)
 	wantError(t, err, "is damaged")
 	public, _, err := Marshal(k.Public())
-	_, err = Decrypt("kit.pub", must(public, err), nil)
+	_, err = Parse("kit.pub", must(public, err))
 	wantError(t, err, "is not a kit")
 	k.Format++
-	_, err = Decrypt("kit", must(k.Encrypt("secret")), passphrase("secret"))
+	_, err = open(must(k.Encrypt(secretKey)), secret)
 	wantError(t, err, "later release")
 }
 
@@ -105,7 +117,10 @@ func TestKitIsCompatibleWithPreviousRelease(t *testing.T) {
 		KeyNames    json.RawMessage `json:"key_names"`
 		CRLNumber   json.RawMessage `json:"crl_number"`
 	}
-	d := json.NewDecoder(must(age.Decrypt(armor.NewReader(bytes.NewReader(must(k.Encrypt("secret")))), must(age.NewScryptIdentity("secret")))))
+	if file := must(k.Encrypt(secretKey)); !bytes.HasPrefix(file, []byte(armor.Header)) {
+		t.Fatalf("the previous release does not recognize a file that starts with %.40q", file)
+	}
+	d := json.NewDecoder(must(age.Decrypt(armor.NewReader(bytes.NewReader(must(k.Encrypt(secretKey)))), must(age.NewScryptIdentity("secret")))))
 	d.DisallowUnknownFields()
 	if err := d.Decode(&released); err != nil {
 		t.Fatalf("the previous release cannot open the kit: %v", err)
@@ -117,7 +132,7 @@ func TestKitIsCompatibleWithPreviousRelease(t *testing.T) {
 	w := must(age.Encrypt(armored, recipient))
 	must(w.Write(must(json.Marshal(released))))
 	must(0, errors.Join(w.Close(), armored.Close()))
-	if got := must(Decrypt("kit", file.Bytes(), passphrase("secret"))); len(got.Certificates) != 1 || got.LastSigned != nil {
+	if got := must(open(file.Bytes(), secret)); len(got.Certificates) != 1 || got.LastSigned != nil {
 		t.Errorf("after the previous release has written the kit: %+v", got.record)
 	}
 }

@@ -29,6 +29,7 @@ func NewCmdCeremony() *cmdutil.Command {
 			newCmdDeliver(),
 			newCmdCheck(),
 			newCmdExport(),
+			newCmdRekey(),
 		},
 	}
 }
@@ -38,7 +39,15 @@ func checkOutput(s *cmdutil.Session, name string) error {
 	if info, err := os.Stat(name); name == "-" || err == nil && !info.Mode().IsRegular() {
 		return cmdutil.Usagef("--out must be a regular file")
 	}
-	for _, in := range []string{s.Arg(0), s.String("kit"), s.String("password-file")} {
+	custodians, err := custody.CustodianSources(s, "custodian")
+	if err != nil {
+		return err
+	}
+	inputs := []string{s.Arg(0), s.String("kit"), s.String("password-file")}
+	for _, c := range custodians {
+		inputs = append(inputs, c.File)
+	}
+	for _, in := range inputs {
 		if cmdutil.SameFile(in, name) {
 			return cmdutil.Usagef("--out would overwrite the input file %s", name)
 		}

@@ -81,7 +81,7 @@ func runInit(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
-	passphrase, err := custody.NewPassphrase(s, result.Kit)
+	passphrase, err := custody.KitSource(s, "password-file").ReadNew(s)
 	if err != nil {
 		return err
 	}
@@ -93,7 +93,7 @@ func runInit(s *cmdutil.Session) error {
 	if result.Fingerprint, err = writeDocument(result.Public, k.Public()); err != nil {
 		return err
 	}
-	if err := saveKit(result.Kit, k, passphrase); err != nil {
+	if err := saveKit(result.Kit, k, kit.PassphraseKey(passphrase), nil); err != nil {
 		return errors.Join(err, os.Remove(result.Public))
 	}
 	v := output.View{Names: []string{result.Kit}}

@@ -29,7 +29,7 @@ func newCmdCheck() *cmdutil.Command {
 			kit's recovery admin may restore it, and decrypts the escrow copy of every shared key in
 			memory. It exits with status 5 if a check fails.`,
 		Examples: []string{"chancery ceremony check --kit kit state.age"},
-		Flags:    []cmdutil.Flag{custody.KitFlag().Required(), custody.KitPasswordFlag()},
+		Flags:    []cmdutil.Flag{custody.KitFlag().Required(), custody.KitPasswordFlag(), custody.CustodianFlag()},
 		Run:      runCheck,
 	}
 }
@@ -94,6 +94,7 @@ func newCmdExport() *cmdutil.Command {
 		Flags: []cmdutil.Flag{
 			custody.KitFlag().Required(),
 			custody.KitPasswordFlag(),
+			custody.CustodianFlag(),
 			cmdutil.String("dir", "create `DIR` for the files").Required(),
 		},
 		Run: runExport,

@@ -43,6 +43,7 @@ func newCmdRun() *cmdutil.Command {
 		Flags: []cmdutil.Flag{
 			custody.KitFlag().Required(),
 			custody.KitPasswordFlag(),
+			custody.CustodianFlag(),
 			cmdutil.OutputFile("out", "write the response to `FILE`").Required(),
 			cmdutil.Duration("crl-valid", "make the root's CRL valid for `DURATION`", kit.DefaultCRLValidity),
 			cmdutil.Duration("extend-root", "re-sign the root with the same key, valid for `DURATION` from now", 0),
@@ -85,7 +86,7 @@ func runRun(s *cmdutil.Session) (err error) {
 		return err
 	}
 	defer lock.Close() // it is empty
-	k, passphrase, err := custody.OpenKit(s)
+	k, key, err := custody.OpenKit(s)
 	if err != nil {
 		return err
 	}
@@ -105,7 +106,7 @@ func runRun(s *cmdutil.Session) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := saveKit(path, k, passphrase); err != nil {
+	if err := saveKit(path, k, key, nil); err != nil {
 		return fmt.Errorf("%w; no response was written, and you can run the command again", err)
 	}
 	if result.Fingerprint, err = writeDocument(result.File, response); err != nil {
@@ -124,24 +125,27 @@ func runRun(s *cmdutil.Session) (err error) {
 		Message: "the response is incomplete: " + strings.Join(result.Rejected, "; "), Hint: "deliver its other items with " + deliver}}
 }
 
-// lockKit keeps two ceremonies from overwriting each other's records. It returns the kit's path
-// without symbolic links, which saveKit would replace.
+// lockKit keeps a ceremony or a rekey from undoing a concurrent one, if it is called before the kit
+// is read. It returns the kit's path without symbolic links, which saveKit would replace.
 func lockKit(name string) (path string, lock *os.File, err error) {
 	if path, err = filepath.EvalSymlinks(name); err != nil {
 		return "", nil, fmt.Errorf("open the kit: %w", err)
 	}
 	lock, err = osfile.Lock(filepath.Join(filepath.Dir(path), "."+filepath.Base(path)+".lock"))
-	if err != nil && !errors.Is(err, osfile.ErrLocked) {
+	if errors.Is(err, osfile.ErrLocked) {
+		err = fmt.Errorf("%s is locked: %w", name, err)
+	} else if err != nil {
 		err = fmt.Errorf("the ceremony must update the kit, so copy it to a writable directory: %w", err)
 	}
 	return path, lock, err
 }
 
-// saveKit replaces a kit atomically, so that a crash or a full disk leaves the previous one.
-func saveKit(path string, k *kit.Kit, passphrase string) error {
-	data, err := k.Encrypt(passphrase)
+// saveKit replaces a kit atomically, so that a crash or a full disk leaves the previous one. check
+// may be nil, or inspects the new file before it replaces the kit.
+func saveKit(path string, k *kit.Kit, key kit.Key, check func(*os.File) error) error {
+	data, err := k.Encrypt(key)
 	if err == nil {
-		err = osfile.AtomicWriter{Perm: cmdutil.SecretMode, Sync: osfile.SyncIfSupported}.WriteFile(path, data)
+		err = osfile.AtomicWriter{Perm: cmdutil.SecretMode, Sync: osfile.SyncIfSupported, Check: check}.WriteFile(path, data)
 	}
 	if err != nil {
 		return fmt.Errorf("write the kit: %w", err)

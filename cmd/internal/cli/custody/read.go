@@ -56,14 +56,18 @@ func readKey(s *cmdutil.Session, name string, header *keyfile.JOSEHeader) (keyfi
 // readPassword reads --password-file, or prompts for the secret that label names.
 func readPassword(s *cmdutil.Session, label, keyName string) (string, error) {
 	if name := s.String("password-file"); name != "" {
-		data, err := s.ReadFile(name, maxPasswordFile)
-		if err != nil {
-			return "", err
-		}
-		defer clear(data)
-		return userinput.Secret(name, data)
+		return readPasswordFile(s, name)
 	}
 	return Prompt(s, label+" for "+output.Sanitize(keyName)+": ", keyName+" is encrypted: add --password-file FILE")
+}
+
+func readPasswordFile(s *cmdutil.Session, name string) (string, error) {
+	data, err := s.ReadFile(name, maxPasswordFile)
+	if err != nil {
+		return "", err
+	}
+	defer clear(data)
+	return userinput.Secret(name, data)
 }
 
 // Prompt reads a secret without echo, and restores the terminal if the user interrupts it. Without a

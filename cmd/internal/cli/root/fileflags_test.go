@@ -123,6 +123,10 @@ var fileFlagCases = map[string]fileFlagCase{
 	"status --cert":                   {"cert.pem", "--cert-key key.pem"},
 	"status --cert-key":               {"key.pem", "--cert cert.pem"},
 	"verify --jwks":                   {"keys.jwks", "x --offline"},
+
+	"ceremony rekey --kit":               {"kit", "--new-password-file token"},
+	"ceremony rekey --new-password-file": {sample: "token"},
+	"ceremony rekey --password-file":     {"token", "--new-password-file token"},
 }
 
 // requiredValues has the required flags that do not accept the value x.
