@@ -34,7 +34,7 @@ func TestRunbooksAreCovered(t *testing.T) {
 		line int
 	}
 	covered := map[place]bool{}
-	for _, name := range append([]string{"routine.txt", "recovery.txt"}, installedScenarios...) {
+	for _, name := range append([]string{"routine.txt", "recovery.txt", "custodians.txt"}, installedScenarios...) {
 		for _, s := range readScenario(t, name) {
 			if slices.Contains(installedScenarios, name) || !needsPackage.MatchString(s.source) {
 				covered[place{s.source, s.line}] = true
