@@ -201,27 +201,9 @@ func (s *Survivor) Begin(head command.Header, body *command.BeginEpoch, more ...
 // BeginSigned is like Begin, and signs those of more that require a caller's signature with key,
 // which must belong to head.Actor.
 func (s *Survivor) BeginSigned(key crypto.Signer, head command.Header, body *command.BeginEpoch, more ...command.Body) error {
-	t, err := s.newTrial()
+	entries, err := s.signedEntries(key, head, body, more)
 	if err != nil {
 		return err
-	}
-	if err := tryBegin(t, head, body); err != nil {
-		return err
-	}
-	commands := []*command.Command{{Header: head, Body: body}}
-	for _, b := range more {
-		commands = append(commands, &command.Command{Header: head, Body: b})
-	}
-	if s.View.Cluster().Settings.RequiresSignatures() {
-		if err := signChanges(t, key, commands[1:]); err != nil {
-			return fmt.Errorf("begin epoch %d: %w", body.Epoch, err)
-		}
-	}
-	entries := make([][]byte, len(commands))
-	for i, cmd := range commands {
-		if entries[i], err = cmd.Encode(); err != nil {
-			return fmt.Errorf("begin epoch %d: %w", body.Epoch, err)
-		}
 	}
 	term, err := s.newTerm()
 	if err != nil {
@@ -244,6 +226,38 @@ func (s *Survivor) BeginSigned(key crypto.Signer, head command.Header, body *com
 		return fmt.Errorf("write the first entries of epoch %d: %w", body.Epoch, err)
 	}
 	return s.Dir.FinishRecovery(body.Incarnation)
+}
+
+// CheckSigned returns the error with which BeginSigned would reject its arguments. It writes nothing.
+func (s *Survivor) CheckSigned(key crypto.Signer, head command.Header, body *command.BeginEpoch, more ...command.Body) error {
+	_, err := s.signedEntries(key, head, body, more)
+	return err
+}
+
+func (s *Survivor) signedEntries(key crypto.Signer, head command.Header, body *command.BeginEpoch, more []command.Body) ([][]byte, error) {
+	t, err := s.newTrial()
+	if err != nil {
+		return nil, err
+	}
+	if err := tryBegin(t, head, body); err != nil {
+		return nil, err
+	}
+	commands := []*command.Command{{Header: head, Body: body}}
+	for _, b := range more {
+		commands = append(commands, &command.Command{Header: head, Body: b})
+	}
+	if s.View.Cluster().Settings.RequiresSignatures() {
+		if err := signChanges(t, key, commands[1:]); err != nil {
+			return nil, fmt.Errorf("begin epoch %d: %w", body.Epoch, err)
+		}
+	}
+	entries := make([][]byte, len(commands))
+	for i, cmd := range commands {
+		if entries[i], err = cmd.Encode(); err != nil {
+			return nil, fmt.Errorf("begin epoch %d: %w", body.Epoch, err)
+		}
+	}
+	return entries, nil
 }
 
 // currentTermKey is Raft's own key in the stable store.

@@ -32,7 +32,11 @@ type RecoverOptions struct {
 	// Evidence finds withdrawals that a state does not know of; nil = nobody has any.
 	Evidence    func(*state.View) (*backup.Evidence, error)
 	EvidenceDir string // may also have data directories of other nodes
+
+	Plan bool // change nothing, but check that Key may authorize the recovery
 }
+
+func (o *RecoverOptions) planOnly() bool { return o.Plan || o.Key == nil }
 
 // RecoveryPlan says what a recovery does, or has done.
 type RecoveryPlan struct {
@@ -121,7 +125,7 @@ func (o *RecoverOptions) begin(s *cluster.Survivor, begin *command.BeginEpoch, p
 	admin := "restore"
 	if o.Key != nil {
 		if admin, err = s.Sign(begin, o.Key, now); err != nil {
-			return err
+			return fmt.Errorf("%w; pass the key of an admin in this state to --sign-as, or use an older backup", err)
 		}
 	}
 	head := s.Head(admin, now)
@@ -152,6 +156,9 @@ func (o *RecoverOptions) begin(s *cluster.Survivor, begin *command.BeginEpoch, p
 	}
 	if _, err := s.Sign(begin, o.Key, now); err != nil { // the evidence may have changed Held
 		return err
+	}
+	if o.Plan {
+		return s.CheckSigned(o.Key, head, begin, append(first, withdraw...)...)
 	}
 	return s.BeginSigned(o.Key, head, begin, append(first, withdraw...)...)
 }
@@ -237,7 +244,7 @@ func describeWithdrawal(w backup.Withdrawal) string {
 	return fmt.Sprintf("%s %s, at %s by %s", w.Kind, w.Record.Subject(), w.At, w.Actor)
 }
 
-// Recover lets a stopped node go on alone. Without a key it changes nothing.
+// Recover lets a stopped node go on alone. A plan changes nothing.
 func Recover(ctx context.Context, c Config, o RecoverOptions, log *slog.Logger) (plan RecoveryPlan, err error) {
 	p, err := openNodeFiles(c)
 	if err != nil {
@@ -288,7 +295,7 @@ func Recover(ctx context.Context, c Config, o RecoverOptions, log *slog.Logger) 
 	if err := o.begin(s, begin, &plan, now); err != nil {
 		return plan, err
 	}
-	plan.Done = o.Key != nil
+	plan.Done = !o.planOnly()
 	return plan, nil
 }
 

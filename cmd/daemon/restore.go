@@ -13,6 +13,10 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sys/unix"
+
+	"github.com/chancery-project/chancery/authority/hsm"
+	"github.com/chancery-project/chancery/authority/hsm/remote"
 	"github.com/chancery-project/chancery/cluster"
 	"github.com/chancery-project/chancery/cluster/identity"
 	"github.com/chancery-project/chancery/cluster/keyring"
@@ -32,12 +36,15 @@ type RestoreOptions struct {
 
 // Restore makes an empty data directory that of a new node, which goes on alone with the
 // state of a backup. The node of the same name in that state is removed, and the new one may
-// take over the key pairs in its key store. Without a key Restore changes nothing.
+// take over the key pairs in its key store. A plan changes nothing.
 func Restore(ctx context.Context, c Config, o RestoreOptions, log *slog.Logger) (plan RecoveryPlan, err error) {
 	if founded(c.DataDir) {
 		return plan, occupiedError(c.DataDir, o.Cluster)
 	}
-	if o.Key == nil {
+	if o.planOnly() {
+		if err := checkRestoreTarget(ctx, c, o.Cluster, log); err != nil {
+			return plan, fmt.Errorf("restore: %w", err)
+		}
 		// The plan is made from the same files, in a directory of its own.
 		c.KeyStore.ProtectIdentity = false // its identity is discarded, and the token must not change
 		c.DataDir, err = os.MkdirTemp(filepath.Dir(filepath.Clean(c.DataDir)), ".chancery-plan-")
@@ -74,7 +81,7 @@ func Restore(ctx context.Context, c Config, o RestoreOptions, log *slog.Logger) 
 	}
 	record := p.record(c, o.Version)
 	begin.Node, begin.Incarnation = &record, record.Incarnation
-	if err := o.begin(s, begin, &plan, now); err != nil || o.Key == nil {
+	if err := o.begin(s, begin, &plan, now); err != nil || o.planOnly() {
 		return plan, err
 	}
 	if err := p.finishRestore(c, s.View, now); err != nil {
@@ -82,6 +89,46 @@ func Restore(ctx context.Context, c Config, o RestoreOptions, log *slog.Logger) 
 	}
 	plan.Done = true
 	return plan, nil
+}
+
+// checkRestoreTarget checks what a plan does not use, but the restore does: the data directory, and
+// the key store that encrypts the new identity. It changes neither.
+func checkRestoreTarget(ctx context.Context, c Config, clusterID string, log *slog.Logger) (err error) {
+	access := func(path string, mode uint32) error {
+		return unix.Faccessat(unix.AT_FDCWD, path, mode, unix.AT_EACCESS)
+	}
+	dir := filepath.Clean(c.DataDir)
+	for notExist(access(dir, unix.F_OK)) && dir != filepath.Dir(dir) {
+		dir = filepath.Dir(dir)
+	}
+	if err := access(dir+"/.", unix.W_OK); err != nil {
+		return fmt.Errorf("cannot write to %s: %w", dir, err)
+	}
+	if !c.KeyStore.ProtectIdentity {
+		return nil
+	}
+	keys, err := os.MkdirTemp("", "chancery-plan-") // opening a software key store may create files
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(keys)) }()
+	ks, err := c.openKeyStore(ctx, keys, clusterID, remote.Open, log)
+	if err != nil {
+		return c.identityUnavailable(err)
+	}
+	defer func() { err = errors.Join(err, ks.Close()) }()
+	keeper, ok := ks.(hsm.IdentityKeeper)
+	if !ok {
+		return errNoIdentityKey
+	}
+	existing, err := keeper.IdentityKeys(ctx)
+	for _, key := range existing {
+		clear(key)
+	}
+	if err != nil {
+		return c.identityUnavailable(err)
+	}
+	return nil
 }
 
 // occupiedError explains why a backup cannot be restored into the data directory of a member.

@@ -67,7 +67,7 @@ func runRecover(s *cmdutil.Session) error {
 		conf.WithoutGuard()
 	}
 	gone := strings.FieldsFunc(s.String("gone"), func(r rune) bool { return r == ',' || r == ' ' || r == ';' }) // n2,n3 or "n2 n3"
-	o := daemon.RecoverOptions{Gone: gone, NothingWithdrawn: s.Bool("nothing-withdrawn")}
+	o := daemon.RecoverOptions{Gone: gone, NothingWithdrawn: s.Bool("nothing-withdrawn"), Plan: s.Bool("plan")}
 	stopped, err := s.PastTime("others-stopped")
 	if err != nil {
 		return err
@@ -102,9 +102,9 @@ func runRecover(s *cmdutil.Session) error {
 
 func hasAdminKey(s *cmdutil.Session) bool { return s.IsSet("kit") || s.IsSet("sign-as") }
 
-// adminKey reads the key that begins a new epoch. It is nil with --plan.
+// adminKey reads the key that begins a new epoch. It is nil for a plan without --kit or --sign-as.
 func adminKey(s *cmdutil.Session, k *kit.Kit) (crypto.Signer, error) {
-	if s.Bool("plan") {
+	if s.Bool("plan") && !hasAdminKey(s) {
 		return nil, nil
 	}
 	name := s.String("sign-as")

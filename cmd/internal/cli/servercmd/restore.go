@@ -88,7 +88,8 @@ func runRestore(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
-	o := daemon.RestoreOptions{Cluster: b.Cluster, Index: b.Index, Version: cmdutil.Version, RecoverOptions: daemon.RecoverOptions{NothingWithdrawn: s.Bool("nothing-withdrawn")}}
+	o := daemon.RestoreOptions{Cluster: b.Cluster, Index: b.Index, Version: cmdutil.Version,
+		RecoverOptions: daemon.RecoverOptions{NothingWithdrawn: s.Bool("nothing-withdrawn"), Plan: s.Bool("plan")}}
 	if o.Key, err = signAs(); err != nil {
 		return err
 	}
