@@ -266,7 +266,7 @@ func (s *Service) handOverLeadership(ctx context.Context, req Request, n *lifecy
 	if req.DryRun {
 		return nil
 	}
-	if err := s.members.TransferLeadership(ctx, ""); err != nil {
+	if err := s.members.TransferLeadership(ctx, ""); err != nil && !errors.Is(err, ledger.ErrNotLeader) {
 		return Refuse(state.LeaderCannotLeave, "chancery node transfer-leader, then remove it", "node %s leads the cluster, and leadership could not be handed over: %v", n.Name, err)
 	}
 	return ledger.ErrNotLeader
