@@ -35,6 +35,7 @@ type RunOptions struct {
 	ExtendRoot  time.Duration // if not 0, re-sign the root to be valid for this long
 	Revoke      []string      // kids of CAs to revoke although the request does not
 	Skip        []string      // keys and issuers that get no copy and no certificate
+	Move        []string      // issuers to sign although another root has certified them
 	NewCluster  bool          // accept a cluster other than the kit's
 }
 
@@ -58,6 +59,7 @@ type Plan struct {
 	request *Request
 	root    *x509.Certificate // the newest certificate of the kit's root, or nil
 	skip    []string
+	move    []string
 	next    record // the kit's record after the ceremony
 	wraps   []wrap // one for each of Copies
 }
@@ -79,7 +81,7 @@ func (k *Kit) Plan(r *Request, o RunOptions) (*Plan, error) {
 	if err := k.checkRequest(r, o); err != nil {
 		return nil, err
 	}
-	p := &Plan{Cluster: r.Cluster, ClusterID: r.ClusterID, FirstUse: k.ClusterID != r.ClusterID, kit: k, request: r, root: k.root, skip: o.Skip, next: record{
+	p := &Plan{Cluster: r.Cluster, ClusterID: r.ClusterID, FirstUse: k.ClusterID != r.ClusterID, kit: k, request: r, root: k.root, skip: o.Skip, move: o.Move, next: record{
 		Cluster: r.Cluster, ClusterID: r.ClusterID, LastRequest: r.CreatedAt, Nodes: r.Nodes, KeyNames: map[string]string{},
 		Certificates: slices.Clone(k.Certificates), Revocations: slices.Clone(k.Revocations), CRLNumber: k.CRLNumber, LastSigned: map[string][]byte{},
 	}}

@@ -62,6 +62,12 @@ func (p *Plan) planRoot(o RunOptions) error {
 			return err
 		}
 	}
+	for _, name := range o.Move {
+		if !slices.ContainsFunc(r.CAs, func(ca wire.ExternalCA) bool { return ca.Issuer == name && p.isOurs(ca) }) {
+			return fmt.Errorf("cannot move %q, because the request has no new version of it with this kit's escrow key, or the kit has no root: "+
+				"run chancery key rotate NAME --custody shared --escrow escrow.pub, and create a new request", name)
+		}
+	}
 	if root == nil && o.ExtendRoot != 0 {
 		return errors.New("the kit has no root to extend")
 	}
@@ -87,7 +93,8 @@ func (p *Plan) planRoot(o RunOptions) error {
 		switch {
 		case r.CSRs[ca.KID] == "", p.skips(ca.Issuer, ca.KID):
 		case !p.isOurs(ca):
-			p.warnf("skipping the certificate of %s, which is not under this kit's root: have its CA sign the output of chancery issuer csr %[1]s", ca.Issuer)
+			p.warnf("skipping the certificate of %s, which is not under this kit's root: have its CA sign the output of chancery issuer csr %[1]s, "+
+				"or add --move %[1]s if this kit replaces that CA", ca.Issuer)
 		default:
 			if err := p.planCertificate(ca); err != nil {
 				p.rejectf("cannot sign %s version %d: %v", ca.Issuer, ca.Version, err)
@@ -175,6 +182,9 @@ func (p *Plan) planRevocations(byOperator []string) error {
 // that another CA signs, also after the kit has signed them. Those return once the other CA's
 // versions are revoked.
 func (p *Plan) isOurs(ca wire.ExternalCA) bool {
+	if slices.Contains(p.move, ca.Issuer) { // a version with the former kit's escrow key may have leaked with that kit
+		return p.kit.root != nil && ca.EscrowKeySHA256 == p.kit.escrowSHA256() && (ca.Certificate == nil || p.kit.signedByRoot(ca.Certificate) != nil)
+	}
 	if slices.ContainsFunc(p.next.Certificates, func(c Certificate) bool { return c.Issuer == ca.Issuer }) {
 		return !slices.ContainsFunc(p.request.CAs, func(c wire.ExternalCA) bool {
 			return c.Issuer == ca.Issuer && c.Certificate != nil && c.Revocation == nil && p.kit.signedByRoot(c.Certificate) == nil

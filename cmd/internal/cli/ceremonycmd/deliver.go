@@ -32,9 +32,13 @@ func newCmdDeliver() *cmdutil.Command {
 		Description: `
 			The command reports each item, and returns when the running nodes can use them. A node
 			that is down receives its keys if it returns within seven days. You can safely run the
-			command again.`,
+			command again.
+
+			It also records the kit's public keys, so that 'chancery status' can report when the kit
+			could no longer restore the cluster.`,
 		Examples: []string{"chancery ceremony deliver response"},
 		Flags: []cmdutil.Flag{
+			cmdutil.StringSlice("move", "let the issuer `NAME` move from another root to the response's, when you replace a kit"),
 			cmdutil.ProposalCommentFlag(),
 			operation.BreakGlassFlag(),
 		},
@@ -167,8 +171,8 @@ func (d *delivery) sendCertificate(ca kit.SignedCA) (itemStatus, error) {
 	if i < 0 {
 		return failed, errors.New("the cluster no longer uses that key")
 	}
-	if d.movesToAnotherRoot(ca.Issuer) {
-		return failed, errors.New("it would move " + ca.Issuer + " to another root")
+	if d.movesToAnotherRoot(ca.Issuer) && !slices.Contains(d.s.StringSlice("move"), ca.Issuer) {
+		return failed, fmt.Errorf("it would move %s to another root: if you are replacing the kit, add --move %[1]s", ca.Issuer)
 	}
 	have := &d.needs.CAs[i]
 	if current, err := x509.ParseCertificate(have.Certificate); err == nil {
