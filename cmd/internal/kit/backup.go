@@ -46,6 +46,8 @@ func (k *Kit) CheckBackup(r io.Reader) (*BackupCheck, error) {
 		return nil, err
 	}
 	c, recovery := new(BackupCheck), k.Public().RecoveryKeySHA256()
+	isCA := map[lifecycle.KeyID]bool{}
+	var shared []*lifecycle.Version
 	err = in.Rows(func(t state.Table, _ string, row []byte) error {
 		switch t {
 		case state.TablePrincipals:
@@ -53,30 +55,42 @@ func (k *Kit) CheckBackup(r io.Reader) (*BackupCheck, error) {
 			if err := command.Unmarshal(row, &p); err != nil {
 				return err
 			}
-			if p.RevokedAt == 0 && slices.Contains(p.Certs, recovery) && slices.Contains(p.Grants, lifecycle.Grant{Role: lifecycle.Admin, Keys: "*"}) {
+			if p.RevokedAt == 0 && !p.SSOOnly && slices.Contains(p.Certs, recovery) && slices.Contains(p.Grants, lifecycle.Grant{Role: lifecycle.Admin, Keys: "*"}) {
 				c.RecoveryAdmin = p.Name
 			}
+		case state.TableIssuers:
+			var is lifecycle.Issuer
+			if err := command.Unmarshal(row, &is); err != nil {
+				return err
+			}
+			isCA[is.Name] = true
 		case state.TableVersions:
 			var v lifecycle.Version
 			if err := command.Unmarshal(row, &v); err != nil {
 				return err
 			}
-			c.addVersion(k, &v)
+			if v.Shared != nil {
+				shared = append(shared, &v)
+			}
 		}
 		return nil
 	})
+	for _, v := range shared {
+		c.addVersion(k, v, isCA[v.Key])
+	}
 	if c.RecoveryAdmin == "" {
 		c.Failures = append(c.Failures, "no admin has the kit's recovery key: apply the pki.toml from chancery cluster bootstrap --kit")
 	}
 	return c, err
 }
 
-func (c *BackupCheck) addVersion(k *Kit, v *lifecycle.Version) {
+func (c *BackupCheck) addVersion(k *Kit, v *lifecycle.Version, isCA bool) {
 	name := fmt.Sprintf("%s version %d", v.Key, v.Number)
 	switch {
-	case v.Shared == nil || v.Shared.KID == "" || v.Erasing || v.Distrusts() || v.State == lifecycle.Destroyed:
+	case v.Shared.KID == "" || v.Erasing || v.Distrusts() || v.State == lifecycle.Destroyed:
 	case v.Shared.Escrow == nil:
 		c.NotEscrowed = append(c.NotEscrowed, name)
+	case v.State == lifecycle.Deactivated && !isCA && v.Shared.EscrowKeyHash() != k.escrowSHA256(): // it never signs again
 	default:
 		if _, err := k.openEscrow(v.Shared.Escrow, v.Shared.KID); err != nil {
 			c.Failures = append(c.Failures, fmt.Sprintf("the kit cannot open the escrow copy of %s: %v", name, err))
