@@ -366,6 +366,11 @@ func (s *Service) TransferLeadership(ctx context.Context, req Request, name stri
 // SetSettings changes the cluster's settings. ifMatch is the revision that the caller has
 // read, 0 = any.
 func (s *Service) SetSettings(ctx context.Context, req Request, ifMatch uint64, edit func(lifecycle.Settings) (lifecycle.Settings, error)) (Result, error) {
+	return s.SetSettingsAndKit(ctx, req, ifMatch, nil, edit)
+}
+
+// SetSettingsAndKit is like SetSettings, and also records the offline kit unless it is nil.
+func (s *Service) SetSettingsAndKit(ctx context.Context, req Request, ifMatch uint64, kit *lifecycle.Kit, edit func(lifecycle.Settings) (lifecycle.Settings, error)) (Result, error) {
 	var warnings []string
 	r, err := s.change(ctx, req, access.ClusterEdit, "", func(v *state.View) (command.Body, []command.RowRef, error) {
 		c := v.Cluster()
@@ -398,7 +403,7 @@ func (s *Service) SetSettings(ctx context.Context, req Request, ifMatch uint64, 
 				return nil, nil, Refuse(state.Invalid, "chancery cluster show", "backup: %v", err)
 			}
 		}
-		return &command.SetSettings{Settings: settings}, []command.RowRef{state.RefCluster(c)}, nil
+		return &command.SetSettings{Settings: settings, Kit: kit}, []command.RowRef{state.RefCluster(c)}, nil
 	})
 	r.Warnings = append(r.Warnings, warnings...)
 	return r, err

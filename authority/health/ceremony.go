@@ -17,6 +17,8 @@ const CeremonyHint = hint.Ceremony
 type Ceremony struct {
 	CAs  []ExternalCA
 	Keys []EscrowedKey
+
+	Generating []string // external issuers with a new version that cannot be certified yet
 }
 
 // ExternalCA is one key pair of an external issuer.
@@ -51,6 +53,9 @@ func (c Cluster) addToCeremony(all *Ceremony, k *lifecycle.Key) {
 		}
 		if is == nil || is.Kind != lifecycle.ExternalIssuer {
 			continue
+		}
+		if ver.State == lifecycle.PreActivation && ver.PublishedAt == 0 && !is.IsImported(ver.Number) {
+			all.Generating = append(all.Generating, string(k.ID))
 		}
 		for _, i := range c.View.PublicKeys(ver) {
 			cert := c.View.CACertByKID(i.KID)

@@ -21,6 +21,7 @@ type ceremonyDue struct {
 	Problem
 	reasons     []string
 	rootExpires bool
+	formerRoot  bool // a reason concerns a root that the kit does not have
 }
 
 func (d *ceremonyDue) because(s severity, deadline lifecycle.Instant, format string, args ...any) {
@@ -37,8 +38,10 @@ func (d *ceremonyDue) because(s severity, deadline lifecycle.Instant, format str
 func (c Cluster) CeremonyProblems(all Ceremony) []Problem {
 	d := &ceremonyDue{Problem: Problem{Code: CeremonyDue, Hint: CeremonyHint}}
 	for _, ca := range all.CAs {
-		if c.View.CertifiedByCeremony(ca.Version.Key) {
+		if c.View.CertifiedByCeremony(ca.Version.Key) && !c.underRetiredRoot(all, ca) {
+			before := len(d.reasons)
 			c.dueForCA(d, ca)
+			d.formerRoot = d.formerRoot || len(d.reasons) > before && c.underFormerRoot(ca)
 		}
 	}
 	var keys, nodes []string
@@ -61,6 +64,9 @@ func (c Cluster) CeremonyProblems(all Ceremony) []Problem {
 	}
 	if d.rootExpires {
 		d.Hint += "; add --extend-root DURATION to ceremony run, and " + hint.ExtendRoot
+	}
+	if d.formerRoot {
+		d.Hint += "; if that root's kit is gone, revoke every CA below it: " + replaceKitGuide + "#retire-the-old-kit"
 	}
 	d.Message = "an offline ceremony is due: " + strings.Join(d.reasons, "; ")
 	return []Problem{d.Problem}

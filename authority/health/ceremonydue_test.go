@@ -10,8 +10,12 @@ import (
 
 // externalIssuer creates the shared issuer "tls", which has no CA certificate. escrow may be nil.
 func externalIssuer(escrow []byte) func(*world) {
+	return externalIssuerWithKey(escrow, []byte("public key of tls"))
+}
+
+func externalIssuerWithKey(escrow, spki []byte) func(*world) {
 	return func(w *world) {
-		instances, spki := w.intents("tls", 1), []byte("public key of tls")
+		instances := w.intents("tls", 1)
 		w.do(&command.CreateIssuer{Of: lifecycle.ExternalIssuer, Terms: lifecycle.DefaultIssuerTerms(lifecycle.ExternalIssuer, "tls"),
 			Key: command.CreateKey{Name: "tls", Purpose: lifecycle.ForCertificate, Alg: lifecycle.ES256, Custody: lifecycle.Shared, Owner: "o", Reason: "r",
 				Policy: lifecycle.DefaultPolicy(lifecycle.ForCertificate, lifecycle.ES256), Instances: instances,

@@ -169,6 +169,26 @@ func (p *problems) key(k *lifecycle.Key, late, ended bool) {
 	p.allWait(k)
 }
 
+// revokedByRecovery reports keys that cannot sign because a recovery reapplied their revocation. It is
+// a notice, because the evidence does not show whether a replacement was lost.
+func (p *problems) revokedByRecovery() {
+	r := p.View.Cluster().Recovery
+	if r == nil {
+		return
+	}
+	p.View.EachKey("", func(k *lifecycle.Key) bool {
+		if k.Active != 0 {
+			return true
+		}
+		newest := p.View.Version(k.ID, k.Newest)
+		if rev := newest.Revocation; rev != nil && rev.Index > r.Began.Index && rev.At < max(r.Began.At, r.WallTime) && newest.State != lifecycle.Destroyed {
+			p.add(warning, codeNoActiveVersion, string(k.ID), "if you still need it: "+RevocationHint(p.View, k.ID, rev.Reason),
+				"%s cannot sign: the recovery revoked version %d again, and lost any version that replaced it", k.ID, k.Newest)
+		}
+		return true
+	})
+}
+
 // allWait reports an active version that has lost all its key pairs, while their replacements
 // are still in their lead.
 func (p *problems) allWait(k *lifecycle.Key) {

@@ -23,6 +23,9 @@ func (s Status) Notices() []Finding {
 	p.run(AboutPrincipals, p.teamCAs, p.teamHeldKeys, p.teamRules)
 	p.run(AboutCluster, func() { p.unconfirmedKeys(false) })
 	p.run(AboutConsumers, func() { p.consumerTokens(false) })
+	p.run(AboutCluster, p.kitUnknown)
+	p.run(AboutIssuer, p.retiredRoots)
+	p.run(AboutKey, func() { p.kitEscrow(true) }, p.revokedByRecovery)
 	return p.found
 }
 

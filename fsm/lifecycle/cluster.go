@@ -115,6 +115,8 @@ type Cluster struct {
 	SequenceFloor *SequenceFloor `cbor:"31,keyasint,omitempty"` // nil until node reapply sets it; from Format 5 on
 
 	Rejected *RejectedEntries `cbor:"32,keyasint,omitempty"` // nil = none; from Format 5 on
+
+	Kit *Kit `cbor:"33,keyasint,omitempty"` // nil = unknown; from Format 7 on
 }
 
 // SequenceFloor keeps KRL versions and SPIFFE sequence numbers above those of lost entries.

@@ -77,22 +77,38 @@ func (r rows) CRLsAbove(ca *lifecycle.CACert) (crls []*lifecycle.ParentCRL) {
 }
 
 // CertifiedByCeremony reports whether an issuer gets its CA certificates from offline ceremonies.
-// The state does not know the kit. It assumes one if the CRL of the issuer's parent was imported, or
-// if an external issuer with escrow is waiting for its first certificate.
+// It assumes so if the CRL of the issuer's parent was imported, or if an external issuer with the
+// kit's escrow key is waiting for its first certificate.
 func (v *View) CertifiedByCeremony(name lifecycle.KeyID) bool {
 	if is := v.Issuer(name); is == nil || is.Kind != lifecycle.ExternalIssuer {
 		return false
 	}
 	cas, sharing := v.CACerts(name), v.Key(name).Sharing
 	if len(cas) == 0 {
-		return v.Issuer(name).Imported == nil && sharing != nil && sharing.EscrowKey != nil
+		return v.Issuer(name).Imported == nil && sharing != nil && v.mayUseKitEscrow(sharing)
 	}
 	return slices.ContainsFunc(cas, func(ca *lifecycle.CACert) bool { return len(v.CRLsAbove(ca)) > 0 })
 }
 
 // SharedByCeremony reports whether nodes get their copies of a version from offline ceremonies.
 func (r rows) SharedByCeremony(v *lifecycle.Version) bool {
-	return v != nil && v.Shared != nil && v.Shared.Escrow != nil && len(r.ParentCRLs()) > 0
+	return v != nil && v.Shared != nil && v.Shared.Escrow != nil && r.mayUseKitEscrow(&v.Shared.Sharing) && len(r.ParentCRLs()) > 0
+}
+
+// mayUseKitEscrow reports whether s has the kit's escrow key, or any escrow key if the kit is unknown.
+func (r rows) mayUseKitEscrow(s *lifecycle.Sharing) bool {
+	kit := r.Cluster().Kit
+	return s.EscrowKey != nil && (kit == nil || kit.EscrowKeySHA256 == s.EscrowKeyHash())
+}
+
+// RestoreKeys returns the hashes of the client certificate keys that can authorize a restore.
+func (v *View) RestoreKeys() (hashes []string) {
+	for _, p := range v.Principals() {
+		if p.RevokedAt == 0 && administers(p.Grants) && !p.SSOOnly {
+			hashes = append(hashes, p.Certs...)
+		}
+	}
+	return hashes
 }
 
 // signedCRL is a CRL with the certificate of the CA that signed it.

@@ -35,6 +35,10 @@ func (c *call) showCeremony() (any, error) {
 	cluster, needs := v.Cluster(), c.liveHealth(v).Ceremony()
 	w := wire.Ceremony{Cluster: cluster.Name, ClusterID: cluster.ID, Epoch: cluster.Epoch, PublicURLs: append([]string{}, publish.Bases(v, "")...),
 		Nodes: []wire.CeremonyNode{}, CAs: []wire.ExternalCA{}, Keys: []wire.EscrowedKey{}, ParentCRLs: [][]byte{}, Position: transport.Position(v.Position())}
+	w.Generating, w.Restore = needs.Generating, &wire.RestoreAccess{AdminKeys: append([]string{}, v.RestoreKeys()...), BackupRecipients: []string{}}
+	if backup := cluster.Settings.Backup; backup != nil {
+		w.Restore.BackupRecipients = backup.Recipients
+	}
 	for _, n := range v.Nodes() {
 		if n.Status == lifecycle.Member {
 			w.Nodes = append(w.Nodes, wire.CeremonyNode{Name: n.Name, ID: n.ID})

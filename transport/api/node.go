@@ -35,6 +35,9 @@ func init() {
 	declare(changing("cluster.set", wire.PathCluster, "Replace the settings", (*call).setCluster,
 		effects(func(p *planned, c *command.SetSettings) {
 			settingsEffects(p, c.Settings)
+			if c.Kit != nil {
+				p.say("the kit with the backup recipient %s would be recorded as the cluster's", c.Kit.BackupRecipient)
+			}
 			signedChangeEffects(p.say, p.v, c.Settings)
 		})).put())
 	declare(changing("cluster.raise-format", wire.PathRaiseFormat, "End the way back to an older version, a day early", (*call).raiseFormat))
@@ -203,7 +206,7 @@ func (c *call) showCluster() (any, error) {
 	c.w.Header()["Etag"] = []string{wire.ETag(row.Rev)}
 	out := wire.Cluster{ID: row.ID, Name: row.Name, Epoch: row.Epoch, Format: row.Format, Revision: row.Rev, Settings: row.Settings,
 		CABundle: caBundle(c.snap.View, c.now()), Created: origin(row.Created), Position: transport.Position(c.snap.Position()),
-		JoinPending: c.snap.HasUsableJoinToken()}
+		JoinPending: c.snap.HasUsableJoinToken(), Kit: row.Kit}
 	if !c.seesWebhookURLs() {
 		out.Settings = redactSettings(out.Settings)
 	}
@@ -231,7 +234,7 @@ func (c *call) setCluster(req authority.Request, in *wire.SetCluster) (any, erro
 		return nil, err
 	}
 	req.Comment = in.Comment
-	r, err := c.Service.SetSettings(c.r.Context(), req, revision, func(lifecycle.Settings) (lifecycle.Settings, error) { return in.Settings, nil })
+	r, err := c.Service.SetSettingsAndKit(c.r.Context(), req, revision, in.Kit, func(lifecycle.Settings) (lifecycle.Settings, error) { return in.Settings, nil })
 	return c.reachable(c.operation(requested{comment: in.Comment}, r, err))
 }
 

@@ -283,7 +283,7 @@ func (c *teamCluster) wantStatus(problem, notice string) {
 }
 
 func TestChangedLimitsMakeACeremonyDue(t *testing.T) {
-	c := newTeamCluster(t)
+	c := newKitCluster(t)
 	c.ceremony()
 	c.wantStatus("", "")
 
@@ -315,7 +315,7 @@ func TestChangedLimitsMakeACeremonyDue(t *testing.T) {
 
 // A parent other than the kit may add limits, and would add them again to a new certificate.
 func TestLimitsOfAnotherParentNeedNoCeremony(t *testing.T) {
-	c := newTeamCluster(t)
+	c := newKitCluster(t)
 	c.crlLinks = nil
 	c.must("admin", "issuer.set", "tls", wire.IssuerTerms{ExtendedUsage: &[]string{"serverAuth"}})
 	c.ceremony()

@@ -34,6 +34,15 @@ type Ceremony struct {
 	Keys       []EscrowedKey  `json:"keys"`
 	ParentCRLs [][]byte       `json:"parent_crls"` // DER; the newest imported CRL of each external CA
 	Position   Position       `json:"position"`
+
+	Restore    *RestoreAccess `json:"restore,omitempty"`    // nil from older releases
+	Generating []string       `json:"generating,omitempty"` // external issuers with a new version that CAs does not list yet
+}
+
+// RestoreAccess lists the keys that can decrypt a backup and authorize its restore.
+type RestoreAccess struct {
+	AdminKeys        []string `json:"admin_keys"` // as in a principal's certs
+	BackupRecipients []string `json:"backup_recipients"`
 }
 
 // CeremonyNode is a member of the cluster.

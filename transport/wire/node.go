@@ -119,6 +119,8 @@ type Cluster struct {
 
 	// JoinPending is set while a join token is neither used nor expired.
 	JoinPending bool `json:"join_pending,omitempty"`
+
+	Kit *lifecycle.Kit `json:"kit,omitempty"` // nil = no offline kit has been recorded
 }
 
 // GossipKey identifies a secret that the members share: the gossip key, or that of ACME
@@ -145,4 +147,5 @@ type RaiseFormat struct{}
 type SetCluster struct {
 	Settings lifecycle.Settings `json:"settings"`
 	Comment  string             `json:"comment,omitempty"` // the reason, for those who approve the change
+	Kit      *lifecycle.Kit     `json:"kit,omitempty"`     // records the offline kit; nil = keep the current record
 }

@@ -109,6 +109,7 @@ func (k *Kit) Plan(r *Request, o RunOptions) (*Plan, error) {
 		return nil, err
 	}
 	p.planCopies()
+	p.reviewRestore()
 	return p, nil
 }
 
@@ -288,7 +289,7 @@ func (p *Plan) Execute(ctx context.Context, pin PINFunc) (*Response, error) {
 		}
 		p.kit.root, p.kit.Root, out.Root = p.root, p.root.Raw, p.root.Raw
 	}
-	p.kit.record = p.next
+	p.kit.record, out.Kit = p.next, p.kit.Public()
 	return out, nil
 }
 

@@ -23,7 +23,8 @@ func init() {
 }
 
 func (b *builder) setCluster() command.Body {
-	return &command.SetSettings{Settings: request[wire.SetCluster](b).Settings}
+	in := request[wire.SetCluster](b)
+	return &command.SetSettings{Settings: in.Settings, Kit: in.Kit}
 }
 
 func (b *builder) confirmRecovery() command.Body {

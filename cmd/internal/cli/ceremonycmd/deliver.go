@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/client"
@@ -111,8 +112,29 @@ func runDeliver(s *cmdutil.Session) (err error) {
 	for _, retry := range d.postponed {
 		retry()
 	}
+	if err := d.recordKit(); err != nil {
+		d.result.Warnings = append(d.result.Warnings, "the cluster has not recorded this kit: "+err.Error())
+	}
 	d.awaitIssuers()
 	return d.print()
+}
+
+// recordKit replaces the recorded kit only with one that an admin has given access to the cluster. A
+// late response from a former kit, or a forged one, would otherwise change what status checks.
+func (d *delivery) recordKit() error {
+	public := d.response.Kit
+	switch {
+	case public == nil || d.needs.Restore == nil:
+		return errors.New("upgrade the nodes and the offline machine before the next ceremony")
+	case !bytes.Equal(public.Root, d.response.Root):
+		return errors.New("the response contains two different roots")
+	}
+	return custody.RecordKit(d.s, d.conn, public, func() error {
+		if reasons := public.MissingAccess(d.needs.Restore); len(reasons) > 0 {
+			return fmt.Errorf("it has another kit, and %s; to replace that kit, see docs/operations/lost-kit.md", strings.Join(reasons, " and "))
+		}
+		return nil
+	})
 }
 
 // check returns why no part of the response may be delivered, or "".

@@ -108,6 +108,9 @@ func runClusterBootstrap(s *cmdutil.Session) error {
 	if err := saveBootstrapContext(s, spec.Name, files, result.Addrs); err != nil {
 		return err
 	}
+	if err := spec.recordKit(s); err != nil {
+		s.Notef("warning: the cluster has no record of this kit until its first ceremony: %v", err)
+	}
 	return printBootstrapResult(s, result)
 }
 

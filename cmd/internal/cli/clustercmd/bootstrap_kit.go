@@ -50,6 +50,18 @@ func (spec *bootstrapSpec) readKit(s *cmdutil.Session) error {
 	return nil
 }
 
+// recordKit records the kit in a cluster that has formed. It does nothing without --kit.
+func (spec bootstrapSpec) recordKit(s *cmdutil.Session) error {
+	if spec.Kit == nil {
+		return nil
+	}
+	conn, err := s.Client()
+	if err != nil {
+		return err
+	}
+	return custody.RecordKit(s, conn, spec.Kit, func() error { return nil })
+}
+
 // TLSNames returns the DNS names among TLSHosts.
 func (spec bootstrapSpec) TLSNames() (names []string) {
 	for _, host := range spec.TLSHosts {
@@ -85,7 +97,7 @@ func (d bootstrapDir) createLayout(spec bootstrapSpec) error {
 			return err
 		}
 		if blocks, err := userinput.Blocks(f.name, content); err != nil || len(blocks) != 1 || !bytes.Equal(blocks[0].DER, f.block.Bytes) {
-			return cmdutil.Usagef("%s is not from this kit: move it and %s away, or choose another --dir", d.path(f.name), d.path(pkiFile))
+			return cmdutil.Usagef("%s is not from this kit: to replace a kit, move %s, %s and %s away, or choose another --dir", d.path(f.name), escrowFile, rootFile, pkiFile)
 		}
 	}
 	_, err := d.ensureFile(pkiFile, cmdutil.ReplacePublicFile, func() ([]byte, error) { return spec.render(pkiTemplate) })
