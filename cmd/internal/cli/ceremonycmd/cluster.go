@@ -30,14 +30,15 @@ type cluster struct {
 	dissenters []string // nodes that report other members or CAs than needs has
 }
 
-func connect(s *cmdutil.Session) (*cluster, error) {
+// connect waits up to keyWait for the keys of new issuers.
+func connect(s *cmdutil.Session, keyWait time.Duration) (*cluster, error) {
 	custody.ExtendTimeout(s)
 	conn, err := s.Client()
 	if err != nil {
 		return nil, err
 	}
 	c := &cluster{s: s, conn: conn, running: map[lifecycle.NodeID]wire.Node{}, stalled: map[lifecycle.NodeID]bool{}}
-	if c.needs, err = conn.Ceremony(s.Ctx, client.Consistency(wire.Linearizable)); err != nil {
+	if err := c.readNeeds(keyWait); err != nil {
 		return nil, err
 	}
 	nodes, err := conn.Nodes(s.Ctx, client.Page(wire.MaxListLimit, ""))
@@ -67,6 +68,16 @@ func connect(s *cmdutil.Session) (*cluster, error) {
 	}
 	probes.Wait()
 	return c, nil
+}
+
+func (c *cluster) readNeeds(keyWait time.Duration) (err error) {
+	const pollInterval = 200 * time.Millisecond
+	for deadline := time.Now().Add(keyWait); ; time.Sleep(pollInterval) {
+		c.needs, err = c.conn.Ceremony(c.s.Ctx, client.Consistency(wire.Linearizable))
+		if err != nil || len(c.needs.Generating) == 0 || !time.Now().Before(deadline) {
+			return err
+		}
+	}
 }
 
 // sameTrust reports whether two nodes agree on the members, the CA keys and which of those are revoked.

@@ -89,7 +89,7 @@ func runDeliver(s *cmdutil.Session) (err error) {
 	if d.result.Fingerprint, err = custody.ReadDocument(s, s.Arg(0), d.response); err != nil {
 		return err
 	}
-	if d.cluster, err = connect(s); err != nil {
+	if d.cluster, err = connect(s, 0); err != nil {
 		return err
 	}
 	if cause := d.check(); cause != "" {

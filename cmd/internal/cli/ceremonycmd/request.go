@@ -1,6 +1,7 @@
 package ceremonycmd
 
 import (
+	"cmp"
 	"context"
 	"crypto/ed25519"
 	"crypto/x509"
@@ -26,7 +27,10 @@ func newCmdRequest() *cmdutil.Command {
 		Description: `
 			The request asks for the certificates and revocations of issuing CAs, a new root CRL, and
 			a copy of each shared key for each running node that lacks one. It contains no plaintext
-			secret. Carry it to the offline machine, and deliver the response within seven days.`,
+			secret. Carry it to the offline machine, and deliver the response within seven days.
+
+			If a copy awaits approval, the command writes the request without it, and exits with the
+			status of a pending approval.`,
 		Examples: []string{"chancery ceremony request --out request"},
 		Flags: []cmdutil.Flag{
 			cmdutil.OutputFile("out", "write the request to `FILE`").Required(),
@@ -53,24 +57,28 @@ type collector struct {
 	*cluster
 	request *kit.Request
 	result  requestResult
+	pending error // of an omitted item that awaits approval
 }
 
 func runRequest(s *cmdutil.Session) error {
 	if err := checkOutput(s, s.String("out")); err != nil {
 		return err
 	}
-	cluster, err := connect(s)
+	cluster, err := connect(s, probeTimeout)
 	if err != nil {
 		return err
 	}
 	c := collector{cluster: cluster, request: &kit.Request{Ceremony: *cluster.needs, CSRs: map[string]string{}, Escrow: map[string][]byte{}},
 		result: requestResult{File: s.String("out"), Nodes: cluster.needs.Nodes, Copies: []kit.Copy{}, Omitted: []string{}}}
-	if len(c.needs.CAs)+len(c.needs.Keys) == 0 {
+	if len(c.needs.CAs)+len(c.needs.Keys)+len(c.needs.Generating) == 0 {
 		return errors.New("the cluster has no external issuer and no key with escrow: first apply the pki.toml from chancery cluster bootstrap --kit")
 	}
 	if len(c.dissenters) > 0 {
 		return fmt.Errorf("the node that answered first disagrees with %s about the cluster's members or CAs: run the command again. If they still disagree, "+
 			"compare each node's output of chancery issuer show ISSUER --addr NODE, and remove the one that differs with chancery node remove --compromised", strings.Join(c.dissenters, ", "))
+	}
+	for _, issuer := range c.needs.Generating {
+		c.omitIf(errors.New("its new key is not ready; run chancery key wait "+issuer+" --for published, and create a new request"), "the certificate of %s", issuer)
 	}
 	c.collectCopies()
 	for _, ca := range c.needs.CAs {
@@ -85,12 +93,15 @@ func runRequest(s *cmdutil.Session) error {
 	if c.result.Fingerprint, err = writeDocument(c.result.File, c.request); err != nil {
 		return err
 	}
-	return s.Print(c.view())
+	return cmp.Or(s.Print(c.view()), c.pending)
 }
 
 func (c *collector) omitIf(err error, format string, args ...any) {
 	if err != nil {
 		c.result.Omitted = append(c.result.Omitted, fmt.Sprintf(format, args...)+": "+err.Error())
+		if cmdutil.DescribeError(err).Exit == cmdutil.ExitPending {
+			c.pending = err
+		}
 	}
 }
 
