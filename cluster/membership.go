@@ -79,13 +79,21 @@ func configuration(f raft.IndexFuture) error {
 	switch err := f.Error(); {
 	case err == nil:
 		return nil
-	case errors.Is(err, raft.ErrNotLeader):
+	case neverStarted(err):
 		return ledger.ErrNotLeader
-	case errors.Is(err, raft.ErrLeadershipLost):
+	case errors.Is(err, raft.ErrEnqueueTimeout):
+		return ledger.ErrBusy
+	case errors.Is(err, raft.ErrLeadershipLost), errors.Is(err, raft.ErrRaftShutdown):
 		return fmt.Errorf("%w: %w", ledger.ErrIndeterminate, err)
 	default:
 		return fmt.Errorf("change the raft configuration: %w", err)
 	}
+}
+
+// neverStarted reports whether Raft rejected a request because this node is not the leader, or is
+// transferring leadership. The caller can retry.
+func neverStarted(err error) bool {
+	return errors.Is(err, raft.ErrNotLeader) || errors.Is(err, raft.ErrLeadershipTransferInProgress)
 }
 
 // TransferLeadership returns when another node leads. Raft's own call returns when it has
@@ -98,7 +106,9 @@ func (n *Node) TransferLeadership(ctx context.Context, to lifecycle.NodeID) erro
 		return nil
 	}
 	term := n.raft.CurrentTerm()
-	if err := n.startTransfer(to); err != nil {
+	if err := n.startTransfer(to); neverStarted(err) {
+		return ledger.ErrNotLeader
+	} else if err != nil {
 		return fmt.Errorf("hand leadership over: %w", err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, configurationLimit)

@@ -72,6 +72,30 @@ func TestTransferLeadershipFailsOnReelection(t *testing.T) {
 	})
 }
 
+func TestMembershipChangeDuringTransferIsRetryable(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		l := newCluster(t, 3)
+		leader := l.leader()
+		n, target := leader.node.Load(), l.others(leader)[0]
+		server := string(target.node.Load().serverID)
+		l.network.cut(raftPath, leader, target)
+		l.write() // the transfer waits for the target to receive this entry
+		transfer := make(chan error, 1)
+		go func() { transfer <- n.TransferLeadership(t.Context(), target.id) }()
+		synctest.Wait()
+		for name, err := range map[string]error{
+			"AddNonvoter": n.AddNonvoter(t.Context(), server, target.name), "DemoteVoter": n.DemoteVoter(t.Context(), server),
+			"RemoveServer": n.RemoveServer(t.Context(), server), "TransferLeadership": n.TransferLeadership(t.Context(), ""),
+		} {
+			if !errors.Is(err, ledger.ErrNotLeader) {
+				t.Errorf("%s = %v, want %v", name, err, ledger.ErrNotLeader)
+			}
+		}
+		<-transfer
+		l.network.heal()
+	})
+}
+
 func TestMembershipIsRepeatable(t *testing.T) { simulate(t, testMembershipIsRepeatable) }
 
 func testMembershipIsRepeatable(t *testing.T) {
