@@ -105,7 +105,8 @@ func (c Cluster) readAdminCert(now time.Time) (*x509.Certificate, error) {
 }
 
 // applyPeerDefaults derives node_name and the advertised addresses from this machine's entry in
-// cluster.peers, so that all nodes can share one configuration file.
+// cluster.peers, so that all nodes can share one configuration file. A member keeps its name when its
+// address changes.
 func (c *Config) applyPeerDefaults() error {
 	peers, err := c.Cluster.parsePeers()
 	if err != nil || peers == nil {
@@ -120,7 +121,7 @@ func (c *Config) applyPeerDefaults() error {
 		return err
 	}
 	short, _, _ := strings.Cut(strings.ToLower(hostname), ".")
-	c.NodeName = cmp.Or(c.NodeName, self.ShortName(), short)
+	c.NodeName = cmp.Or(c.NodeName, storedNodeName(c.DataDir), self.ShortName(), short)
 	c.Advertise.Node = string(self)
 	for advertise, listen := range map[*string]string{&c.Advertise.API: c.Listen.API, &c.Advertise.Public: c.Listen.Public, &c.Advertise.Gossip: c.Listen.Gossip} {
 		if host, port, err := net.SplitHostPort(listen); *advertise == "" && err == nil && unspecified(host) { // check reports a bad address

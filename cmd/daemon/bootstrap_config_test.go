@@ -76,6 +76,28 @@ func TestClusterConfig(t *testing.T) {
 	}
 }
 
+func TestMemberKeepsItsNameAtANewAddress(t *testing.T) {
+	dataDir := t.TempDir()
+	config := writeTemp(t, "[keystore]\nkey_file = 'k'\n[advertise]\nnode = 'ca3.dc2.example.test'\n"+
+		"[cluster]\npeers = ['n3.example.test']\nsecret_file = 's'\nadmin_cert = 'a'\n")
+	check := func(want string, environ ...string) {
+		t.Helper()
+		c, err := LoadConfig(config, append(environ, "CHANCERY_DATA_DIR="+dataDir))
+		if err != nil || c.NodeName != want || c.Advertise.API != "ca3.dc2.example.test:7600" {
+			t.Errorf("got node %q at %s, %v; want %s at the new address", c.NodeName, c.Advertise.API, err, want)
+		}
+	}
+	check("ca3")
+	if err := os.Mkdir(filepath.Join(dataDir, "identity"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(dataDir, "identity", membershipFile), []byte(`{"node_name": "n3"}`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	check("n3")
+	check("other", "CHANCERY_NODE_NAME=other") // loadMembership rejects it
+}
+
 func TestReadClusterSecret(t *testing.T) {
 	utf16File := []byte{0xff, 0xfe}
 	for _, unit := range utf16.Encode([]rune(testClusterSecret + "\r\n")) {

@@ -83,7 +83,7 @@ func (p *nodeFiles) loadMembership(c Config) error {
 		return fmt.Errorf("read the membership: %w", err)
 	}
 	if p.member.NodeName != c.NodeName {
-		return fmt.Errorf("node_name is %q, but this data directory is %q's: a node keeps its name for life", c.NodeName, p.member.NodeName)
+		return fmt.Errorf("node_name is %q, but this data directory is %q's: a node cannot be renamed, so set node_name = %[2]q", c.NodeName, p.member.NodeName)
 	}
 	return nil
 }
@@ -118,6 +118,17 @@ func newNodeFiles(c Config, clusterID string, now time.Time) (*nodeFiles, error)
 func founded(root string) bool {
 	_, err := os.Stat(filepath.Join(root, "identity", membershipFile))
 	return err == nil
+}
+
+// storedNodeName returns the name of the member that owns a data directory. It returns "" if there is
+// none or the file is unusable, which loadMembership reports.
+func storedNodeName(root string) string {
+	var m membership
+	text, err := readText(filepath.Join(root, "identity", membershipFile), maxConfigBytes)
+	if err != nil || json.Unmarshal([]byte(text), &m) != nil {
+		return ""
+	}
+	return m.NodeName
 }
 
 func inCluster(root string) error {
