@@ -22,6 +22,7 @@ func (s Status) Notices() []Finding {
 	p.run(AboutCertificates, p.delegatedProfiles)
 	p.run(AboutPrincipals, p.teamCAs, p.teamHeldKeys, p.teamRules)
 	p.run(AboutCluster, func() { p.unconfirmedKeys(false) })
+	p.run(AboutCluster, p.missingRegions)
 	p.run(AboutConsumers, func() { p.consumerTokens(false) })
 	p.run(AboutCluster, p.kitUnknown)
 	p.run(AboutIssuer, p.retiredRoots)

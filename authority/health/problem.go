@@ -98,6 +98,7 @@ const (
 	codeTeamCAUnconfined Code = "team_ca_unconfined"
 	codeTeamHoldsKey     Code = "team_holds_key"
 	codeJWTRuleOverlap   Code = "jwt_rule_overlap"
+	codeRegionMissing    Code = "region_missing"
 )
 
 // Codes lists the codes of problems with keys and CRLs.

@@ -324,6 +324,10 @@ var ruleCases = []ruleCase{
 	{"profile_any_purpose", nil, delegateCA("serverAuth")},
 	{"jwt_rule_overlap", warns(principals, "pay-job", "tokens of shop-job"), rulesOfTwoTeams("1")},
 	{"jwt_rule_overlap", nil, rulesOfTwoTeams("2")},
+	{"region_missing", warns(cluster, "node3", "other nodes have one"), setRegions(0, 1)},
+	{"region_missing", warns(cluster, "node3", "--region eu-west"), replaceNodeInRegion},
+	{"region_missing", nil, setRegions(0, 1, 2)},
+	{"region_missing", nil, setRegions()},
 }
 
 const (

@@ -334,6 +334,7 @@ func nodeToken(s *cmdutil.Session) error {
 		}
 		t.Token = ""
 	}
+	warnAboutRegion(s, c, cmp.Or(req.Replace, req.Adopt))
 	switch {
 	case s.Format == output.FormatJSON || s.Format == output.FormatYAML:
 		return s.Print(output.View{Value: t})
@@ -345,6 +346,17 @@ func nodeToken(s *cmdutil.Session) error {
 	}
 	s.Notef("join token %s, for one node, until %s", t.ID, output.Time(t.ExpiresAt))
 	return nil
+}
+
+// warnAboutRegion reminds the operator that a new node does not inherit the region of the one that it
+// replaces. The token exists already, so a failed read is ignored; status then reports the region.
+func warnAboutRegion(s *cmdutil.Session, c *client.Client, replaced string) {
+	if replaced == "" {
+		return
+	}
+	if n, err := c.Node(s.Ctx, replaced); err == nil && n.Region != "" {
+		s.Notef("warning: %s is in the region %s, which the new node does not inherit: pass --region %[2]s to setup-node, or set region in its chancery.toml", n.Name, n.Region)
+	}
 }
 
 // joinScript returns a script that passes the join token in a file, because other users can
