@@ -3,6 +3,7 @@ package authority
 import (
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -39,6 +40,9 @@ type Refusal struct {
 	Code    state.Code
 	Message string
 	Hint    string
+
+	// RetryAfter is set if an earlier retry is unlikely to succeed.
+	RetryAfter time.Duration
 }
 
 func (r *Refusal) Error() string { return r.Message }

@@ -56,7 +56,7 @@ func (c *Client) do(ctx context.Context, cl *call, out any) (io.ReadCloser, erro
 		case round == nil:
 			return nil, t.noAnswerError(ctx)
 		}
-		answered := slices.ContainsFunc(round, func(r result) bool { return r.answered && waitingMayHelp(r.err) })
+		answered := slices.ContainsFunc(round, func(r result) bool { return r.answered && waitingMayHelp(r) })
 		if t.findNodes(ctx, round) && time.Now().Before(t.giveUp) {
 			continue
 		}
@@ -137,10 +137,13 @@ func (c *Client) applyDefaults(cl *call) {
 	}
 }
 
-// waitingMayHelp reports whether waiting may help. It does not if the node lacks the instance
-// or its token refused the PIN.
-func waitingMayHelp(err error) bool {
-	code := wire.CodeOf(err)
+// waitingMayHelp reports whether waiting may help. It does not if the node lacks the instance,
+// its token refused the PIN, or an admin has to import the CA certificate.
+func waitingMayHelp(r result) bool {
+	code := wire.CodeOf(r.err)
+	if code == wire.NoCACertificate {
+		return r.after < time.Minute
+	}
 	return code != wire.InstanceNotHere && code != wire.KeystoreLocked
 }
 

@@ -47,7 +47,7 @@ func Failure(err error) *wire.Error {
 		return e
 	case errors.As(err, &refusal):
 		e := wire.Errorf(wire.Code(refusal.Code), "%s", refusal.Message)
-		e.Hint = refusal.Hint
+		e.Hint, e.After = refusal.Hint, refusal.RetryAfter
 		return e
 	case errors.As(err, &denied):
 		return wire.Errorf(wire.Denied, "%s", denied.Why).WithHint("chancery auth whoami")

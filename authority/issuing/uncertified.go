@@ -1,8 +1,10 @@
 package issuing
 
 import (
+	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/internal/hint"
@@ -14,11 +16,18 @@ import (
 // it: in an emergency that may be a node that is down.
 func noCACertificate(v *state.View, id lifecycle.KeyID) error {
 	is, next, from := v.Issuer(id), "chancery issuer show "+string(id), ""
+	var retryAfter time.Duration
 	switch {
 	case is.MissingCRLEntries() > 0:
 		next, from = "chancery issuer import-crl "+string(id)+" --crl FILE", ": the import of its previous CRL is incomplete"
 	case is.Kind == lifecycle.ExternalIssuer:
 		next, from = hint.Certify(v, id, "chancery issuer csr "+string(id)), ": the CA above it has to sign one"
+		if v.CertifiedByCeremony(id) {
+			from += ", in a ceremony if that is the kit's root"
+		}
+		if !slices.ContainsFunc(v.CACerts(id), func(ca *lifecycle.CACert) bool { return ca.Version == v.Key(id).Active }) {
+			retryAfter = time.Minute // no node can issue until an admin acts
+		}
 	case is.Parent != "":
 		if revoked := revokedAbove(v, is.Parent); revoked != nil {
 			return authority.Refuse(state.KeyRevoked, "chancery status reports what "+string(revoked.CA.Issuer)+" needs",
@@ -28,7 +37,8 @@ func noCACertificate(v *state.View, id lifecycle.KeyID) error {
 			next, from = "chancery status", ": "+string(is.Parent)+" signs it, on "+strings.Join(nodes, " or ")+", which has to be up"
 		}
 	}
-	return authority.Refuse(state.NoCACertificate, next, "this node's instance of %s has no CA certificate yet%s", id, from)
+	return &authority.Refusal{Code: state.NoCACertificate, Hint: next, RetryAfter: retryAfter,
+		Message: fmt.Sprintf("this node's instance of %s has no CA certificate yet%s", id, from)}
 }
 
 // revokedAbove returns a revoked CA if every key pair of a parent's active version has one in its chain.

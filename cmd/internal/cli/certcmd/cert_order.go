@@ -129,8 +129,8 @@ func issueCert(s *cmdutil.Session) error {
 		return err
 	}
 	hint := fmt.Sprintf("the key is kept in %s: to get its certificate, retry with --request-id %s", file, id)
-	if unwritten, ok := errors.AsType[*cmdutil.Error](err); ok && unwritten.Hint != "" {
-		hint += "; " + unwritten.Hint
+	if e := cmdutil.DescribeError(err); e.Hint != "" && e.Exit != cmdutil.ExitUnknown { // that hint is the same
+		hint += "; " + e.Hint
 	}
 	return &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{Hint: hint, RequestID: id}, Cause: err}
 }
@@ -183,6 +183,9 @@ func unwrittenCertificate(serial string, err error) error {
 // will exist for the request.
 func refusedForGood(err error) bool {
 	e := cmdutil.DescribeError(err)
+	if e.Exit == cmdutil.ExitUnavailable && e.Code == string(wire.NoCACertificate) {
+		return true // the next attempt may be days later, after a ceremony
+	}
 	var refused *wire.Error
 	return errors.As(err, &refused) && e.Exit == cmdutil.ExitRefused && !e.Retryable && refused.Code != wire.Internal
 }

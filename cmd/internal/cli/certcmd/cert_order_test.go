@@ -96,6 +96,36 @@ func TestKeyOfRefusedRequest(t *testing.T) {
 	}
 }
 
+func TestIssueBeforeTheCeremony(t *testing.T) {
+	const hint = "chancery ceremony request --out FILE"
+	dir := t.TempDir()
+	d := &desk{answer: func(w http.ResponseWriter) {
+		w.Header().Set("Retry-After", "60")
+		w.WriteHeader(http.StatusServiceUnavailable)
+		clitest.Respond(w, wire.Errorf(wire.NoCACertificate, "no CA certificate").WithHint(hint))
+	}}
+	got, e := d.issue(t, dir, "")
+	if got.Code != cmdutil.ExitUnavailable || e.Hint != hint || len(d.ids) > 4 {
+		t.Errorf("after %d attempts: %+v, want exit code 3 and the hint after at most 4", len(d.ids), got)
+	}
+	d.answer = certify
+	if got, _ = d.issue(t, dir, ""); got.Code != cmdutil.ExitOK {
+		t.Errorf("after the ceremony: %+v", got)
+	}
+}
+
+func TestKeptKeyDoesNotHideTheHint(t *testing.T) {
+	dir := t.TempDir()
+	d := &desk{answer: func(w http.ResponseWriter) {
+		w.WriteHeader(http.StatusServiceUnavailable)
+		clitest.Respond(w, wire.Errorf(wire.InstanceNotHere, "no instance").WithHint("restore the key"))
+	}}
+	got := clitest.RunUntilTimeout(t, d.handle, "cert issue --issuer corp --dns a.test --out "+dir+"/a.pem --key-out "+dir+"/a.key")
+	if !strings.Contains(got.Stderr, "restore the key") || !strings.Contains(got.Stderr, "--request-id") {
+		t.Errorf("got %+v, want both hints", got)
+	}
+}
+
 // TestKeyOfEarlierRequest: what this run did not make it does not remove.
 func TestKeyOfEarlierRequest(t *testing.T) {
 	dir := t.TempDir()
