@@ -57,7 +57,7 @@ func (s *Service) CreateKey(ctx context.Context, req Request, spec KeySpec) (Res
 			return nil, nil, err
 		}
 		warnings, err = s.checkKeyStores(v, c)
-		warnings = append(warnings, redundancyRisk(v, c)...)
+		warnings = slices.Concat(warnings, redundancyRisk(v, c), shortTimestamps(v, c, s.Now()))
 		return c, []command.RowRef{{Table: string(state.TableKeys), Key: spec.Name}}, err
 	})
 	r.Warnings = warnings
