@@ -35,13 +35,14 @@ func (d *Daemon) startListeners(ctx context.Context) error {
 		return err
 	}
 	limits := transport.ServerOptions{MaxConnections: most, Logger: d.log, Metrics: d.metrics, Proxies: apiProxies}
+	peers := newRelayTransport(d.relayTLS(), d.memberDialer(relayConnectTimeout))
 	var pages http.Handler
 	if d.config.Console {
 		pages = console.NewWithSSO(func(ctx context.Context, remote, token string, index uint64) (time.Time, error) {
 			return d.api.Session(ctx, remote, token, index)
 		}, consoleSSO{d}, time.Now)
+		pages = &consoleRelay{local: pages, self: d.node.NodeID(), view: d.node.View, peers: peers}
 	}
-	peers := newRelayTransport(d.relayTLS(), d.memberDialer(relayConnectTimeout))
 	d.traffic = &trafficCheck{self: d.node.NodeID(), view: d.node.View, peers: peers}
 	d.api = api.New(api.Config{Pages: pages, Node: d.config.NodeName, Version: d.version, Service: d.service, Signer: d.signer, Issuing: d.issuing, ACME: d.acme, Consumers: d.consumers, Sets: d.sets, Logger: d.log, Metrics: d.metrics, Ready: d.readyFor,
 		ForwardTransport: peers,

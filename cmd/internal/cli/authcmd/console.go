@@ -1,11 +1,18 @@
 package authcmd
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"net"
+	"net/http"
+	"net/url"
 
+	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/cmd/internal/consolelink"
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -15,6 +22,9 @@ func NewCmdConsole() *cmdutil.Command {
 		Name:     "console",
 		Category: cmdutil.CategoryAudit,
 		Summary:  "open the read-only web console",
+		Description: `
+			If the cluster has the setting tls_names, the link uses the first of those names, so
+			that your browser needs only the root. Pass --addr to link to that address instead.`,
 		Examples: []string{
 			"chancery console",
 			"chancery console --print",
@@ -39,6 +49,7 @@ func console(s *cmdutil.Session) error {
 	var failed []error
 	for _, addr := range s.Profile.Addrs { // only the node that made a login code accepts it
 		if link, err = c.ConsoleLink(s.Ctx, addr, in); err == nil {
+			link = preferTLSName(s, c, addr, link)
 			break
 		}
 		failed = append(failed, err)
@@ -55,4 +66,24 @@ func console(s *cmdutil.Session) error {
 	}
 	s.Notef("opened the console in your browser until %s, as %s; to log out: chancery token revoke %s", output.Time(in.ExpiresAt), in.Principal, in.TokenID)
 	return nil
+}
+
+// preferTLSName moves a link from the node at addr to a name that the root covers. That name can lead
+// to any node, and all of them relay login codes only from format 7 on. After an error, the original
+// link still works.
+func preferTLSName(s *cmdutil.Session, c *client.Client, addr, link string) string {
+	var node string
+	cluster, err := c.Cluster(s.Ctx, client.At(addr), client.OnAnswer(func(_ string, h http.Header) { node = h.Get(wire.HeaderNode) }))
+	if err != nil || node == "" || cluster.Format < command.Format7 || len(cluster.Settings.TLSNames) == 0 {
+		return link
+	}
+	u, err := url.Parse(link)
+	if err != nil {
+		return link
+	}
+	u.Fragment += consolelink.Tag(node)
+	if !s.IsSet("addr") {
+		u.Host = net.JoinHostPort(cluster.Settings.TLSNames[0], cmp.Or(u.Port(), "443"))
+	}
+	return u.String()
 }
