@@ -49,6 +49,7 @@ func newCmdRun() *cmdutil.Command {
 			cmdutil.Duration("extend-root", "re-sign the root with the same key, valid for `DURATION` from now", 0),
 			cmdutil.StringSlice("revoke", "revoke the CA with the key ID `KID`, although the request does not ask for it"),
 			cmdutil.StringSlice("skip", "do not sign or copy the issuer or key `NAME`; its revocations still apply"),
+			cmdutil.StringSlice("move", "sign the issuer `NAME` although another root has certified it, when you replace a kit"),
 			cmdutil.Bool("new-cluster", "move the kit to the request's cluster, because the kit's cluster is gone"),
 			cmdutil.YesFlag(),
 		},
@@ -67,7 +68,7 @@ type runResult struct {
 func runRun(s *cmdutil.Session) (err error) {
 	s.NoTimeout()
 	o := kit.RunOptions{Now: time.Now(), CRLValidity: s.Duration("crl-valid"), ExtendRoot: s.Duration("extend-root"),
-		Revoke: s.StringSlice("revoke"), Skip: s.StringSlice("skip"), NewCluster: s.Bool("new-cluster")}
+		Revoke: s.StringSlice("revoke"), Skip: s.StringSlice("skip"), Move: s.StringSlice("move"), NewCluster: s.Bool("new-cluster")}
 	if o.CRLValidity < minCRLValidity || o.CRLValidity > maxCRLValidity {
 		return cmdutil.Usagef("--crl-valid must be between one day and five years")
 	}
