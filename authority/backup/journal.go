@@ -9,7 +9,6 @@ import (
 	"io"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"filippo.io/age"
 
@@ -30,6 +29,9 @@ func (s *Service) copyJournal(ctx context.Context, c *lifecycle.Cluster, to []ag
 		}
 	}()
 	names, err := audit.SegmentNames(s.Journal)
+	if err == nil {
+		err = s.identifyJournal(names, c)
+	}
 	if err != nil {
 		return err
 	}
@@ -56,10 +58,6 @@ type segmentCopy struct {
 	force bool // write the copy even if it is up to date
 }
 
-func (s *Service) copyPath(segment string, c *lifecycle.Cluster) string {
-	return filepath.Join(s.Dir, journalPrefix+strings.TrimSuffix(strings.TrimPrefix(segment, segmentPrefix), segmentSuffix)+tail(s.Node, c.ID))
-}
-
 func (s *Service) copySegment(ctx context.Context, c *lifecycle.Cluster, to []age.Recipient, req segmentCopy) (written bool, err error) {
 	segment, err := audit.OpenSegment(s.Journal, req.name)
 	if err != nil {
@@ -74,7 +72,7 @@ func (s *Service) copySegment(ctx context.Context, c *lifecycle.Cluster, to []ag
 			intact, err = s.segmentContains(segment, req.name, was)
 		}
 		if err == nil && !intact {
-			err = s.preserveCopies(filepath.Base(path), c.ID)
+			err = s.preserveCopies(filepath.Base(path))
 		}
 		if err != nil {
 			return false, err
@@ -126,6 +124,13 @@ func (s *Service) rewriteCopies(ctx context.Context, names []string) (paths []st
 	c, to, err := s.recipients(s.Ledger.View())
 	if err != nil {
 		return nil, err
+	}
+	all, err := audit.SegmentNames(s.Journal)
+	if err == nil {
+		err = s.identifyJournal(all, c)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read the audit journal: %w", err)
 	}
 	for _, name := range names {
 		if _, err := s.copySegment(ctx, c, to, segmentCopy{name: name, force: true}); err != nil {

@@ -29,8 +29,8 @@ func hashSegmentEnd(segment io.ReaderAt, size int64) ([]byte, error) {
 	return sum[:], nil
 }
 
-// segmentContains reports whether a segment still has every record of an earlier copy. A new
-// journal reuses the segment names of the one that was lost.
+// segmentContains reports whether a segment still has every record of an earlier copy. It
+// does not after a truncation or a rollback of the disk.
 func (s *Service) segmentContains(segment io.ReaderAt, name string, copied Note) (bool, error) {
 	if copied.SegmentSize <= 0 { // written by an older release
 		created, err := audit.SegmentCreated(s.Journal, name)
@@ -45,7 +45,7 @@ func (s *Service) segmentContains(segment io.ReaderAt, name string, copied Note)
 
 // preserveCopies renames this node's journal copies from first on. It renames first last, so
 // that the next backup finishes an interrupted run.
-func (s *Service) preserveCopies(first, cluster string) error {
+func (s *Service) preserveCopies(first string) error {
 	files, err := os.ReadDir(s.Dir)
 	if err != nil {
 		return err
@@ -53,8 +53,7 @@ func (s *Service) preserveCopies(first, cluster string) error {
 	prefix := lostPrefix + s.Clock().UTC().Format(nameTime) + "-"
 	for _, f := range slices.Backward(files) {
 		name := f.Name()
-		// Segment numbers have a fixed width, so the length tells node "a" from node "b-a".
-		if name < first || len(name) != len(first) || !strings.HasPrefix(name, journalPrefix) || !strings.HasSuffix(name, tail(s.Node, cluster)) {
+		if name < first || !strings.HasSuffix(name, suffix) || journalOf(name) != journalOf(first) {
 			continue
 		}
 		kept := filepath.Join(s.Dir, prefix+name)

@@ -60,8 +60,7 @@ func TestSealedSegmentsReplaceEarlierCopies(t *testing.T) {
 	current := n.appendAudit("bob", 20)
 	n.sealAudit()
 	n.now()
-	n.verifyCopies(lostPrefix, head)
-	n.verifyCopies(journalPrefix, current)
+	n.verifyJournals(n.Dir, head, current)
 }
 
 func TestDamagedSealedFileDoesNotReplaceItsCopy(t *testing.T) {

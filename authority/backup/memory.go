@@ -25,6 +25,8 @@ type memory struct {
 	Inventory     string `json:"inventory,omitempty"`      // inventoryDigest of the newest backup
 	Access        string `json:"access,omitempty"`         // its accessDigest
 
+	Journal journalID `json:"journal,omitzero"`
+
 	PendingUploads []string `json:"failed_uploads,omitempty"` // files for which the hook has not succeeded yet
 }
 

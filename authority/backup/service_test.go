@@ -339,8 +339,7 @@ func TestJournalIsCopied(t *testing.T) {
 			if err = errors.Join(err, f.Close()); err != nil {
 				t.Fatal(err)
 			}
-			number := strings.TrimSuffix(strings.TrimPrefix(name, journalPrefix), tail(n.Node, note.Cluster))
-			if err := os.WriteFile(filepath.Join(dir, segmentPrefix+number+segmentSuffix), b, 0o600); err != nil {
+			if err := os.WriteFile(filepath.Join(dir, PlainName(name, note)), b, 0o600); err != nil {
 				t.Fatal(err)
 			}
 		}

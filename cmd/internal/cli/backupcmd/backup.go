@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 
@@ -32,6 +33,9 @@ func newCmdBackupDecrypt() *cmdutil.Command {
 		Name:    "decrypt",
 		Args:    "FILE ...",
 		Summary: "decrypt backup files, such as archived audit journals",
+		Description: `
+			A replaced node starts a new audit journal. If the files contain several journals of one
+			node, the newest is written to DIR, and each earlier one to a subdirectory.`,
 		Examples: []string{
 			"chancery backup decrypt --identity backup.key --dir n2 backups/journal-*-n2-*.age",
 		},
@@ -47,8 +51,15 @@ func decryptBackups(s *cmdutil.Session) error {
 	s.NoTimeout() // there may be many
 	v := output.View{Header: []string{"FILE", "CONTENTS", "NODE", "WRITTEN", "DECRYPTED"}}
 	rows := []decryptedFile{}
+	earlier := backup.EarlierJournals(s.Args().Slice())
 	for _, name := range s.Args().Slice() {
-		row, err := decryptBackup(s, name)
+		dir := filepath.Join(s.String("dir"), earlier[name])
+		if earlier[name] != "" {
+			if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+				return fmt.Errorf("decrypt %s: %w", name, err)
+			}
+		}
+		row, err := decryptBackup(s, name, dir)
 		if err != nil {
 			return err
 		}
@@ -68,7 +79,7 @@ type decryptedFile struct {
 	Decrypted string      `json:"decrypted"`
 }
 
-func decryptBackup(s *cmdutil.Session, name string) (row decryptedFile, err error) {
+func decryptBackup(s *cmdutil.Session, name, dir string) (row decryptedFile, err error) {
 	identity, err := s.Identity()
 	if err != nil {
 		return row, err
@@ -78,7 +89,7 @@ func decryptBackup(s *cmdutil.Session, name string) (row decryptedFile, err erro
 		return row, cmdutil.CheckFailedf("%v", err)
 	}
 	defer r.Close() // read only
-	row = decryptedFile{name, note.Kind, note.Node, wire.Time(note.At), filepath.Join(s.String("dir"), backup.PlainName(name, note))}
+	row = decryptedFile{name, note.Kind, note.Node, wire.Time(note.At), filepath.Join(dir, backup.PlainName(name, note))}
 	f, err := os.OpenFile(row.Decrypted, os.O_WRONLY|os.O_CREATE|os.O_EXCL, cmdutil.SecretMode)
 	if err != nil {
 		return row, fmt.Errorf("decrypt %s: %w", name, err)
