@@ -1,6 +1,8 @@
 package health
 
 import (
+	"cmp"
+	"crypto/x509"
 	"fmt"
 	"slices"
 
@@ -26,6 +28,9 @@ type Deadline struct {
 	CA    *lifecycle.CACert // the link of the chain that fails first
 
 	Original bool // the link is in the chain that came with the certificate, which has been replaced
+
+	missing bool   // the node has no CRL of CA to serve
+	parent  string // the subject of the external CA above CA whose CRL has expired
 }
 
 // earlier returns the earlier deadline, or a if they are equal. Either may be nil.
@@ -45,10 +50,14 @@ func (d *Deadline) String() string {
 }
 
 func (d *Deadline) describeCause() string {
-	switch d.Cause {
-	case CARevoked:
+	switch {
+	case d.Cause == CARevoked:
 		return fmt.Sprintf("CA %q was revoked", d.CA.Subject)
-	case CAKeyLost:
+	case d.parent != "":
+		return fmt.Sprintf("the imported CRL of CA %q has expired", d.parent)
+	case d.missing:
+		return fmt.Sprintf("this node has no CRL of CA %q, and none is being signed", d.CA.Subject)
+	case d.Cause == CAKeyLost:
 		return fmt.Sprintf("the key of CA %q is lost, so its CRL cannot be re-signed", d.CA.Subject)
 	default:
 		return fmt.Sprintf("the CRL of CA %q has not been re-signed since %s", d.CA.Subject, d.Since)
@@ -70,8 +79,7 @@ func Chain(v *state.View, ca *lifecycle.CACert) []*lifecycle.CACert {
 	return chain
 }
 
-// Validity computes deadlines from the replicated state alone, so every node returns the same
-// dates. It caches them by kid and is not safe for concurrent use.
+// Validity computes deadlines. It caches them by kid and is not safe for concurrent use.
 type Validity struct {
 	cluster Cluster
 	byKID   map[string]*Deadline
@@ -82,10 +90,17 @@ type Validity struct {
 	permanent bool // see NewPermanentValidity
 }
 
-// NewValidity returns a Validity for one state and time.
+// NewValidity returns a Validity that uses the replicated state alone, so every node returns the same
+// dates.
 func NewValidity(v *state.View, now lifecycle.Instant) *Validity {
-	return &Validity{cluster: Cluster{View: v, Now: now}, byKID: map[string]*Deadline{}, byLink: map[string]*Deadline{},
-		history: map[string][]*lifecycle.Certificate{}}
+	return Cluster{View: v, Now: now}.Validity()
+}
+
+// Validity is like NewValidity, but also knows which CRLs this node serves. It ignores outages,
+// because the CRLs outlast them.
+func (c Cluster) Validity() *Validity {
+	c.Outages = nil
+	return &Validity{cluster: c, byKID: map[string]*Deadline{}, byLink: map[string]*Deadline{}, history: map[string][]*lifecycle.Certificate{}}
 }
 
 // NewPermanentValidity is NewValidity for a decision that cannot be taken back, such as an event. It
@@ -105,6 +120,9 @@ func (v *Validity) linkDeadline(ca *lifecycle.CACert) *Deadline {
 	if !ok {
 		if d = v.cluster.deadline(ca); v.permanent && d != nil && d.Cause == CRLOverdue {
 			d = nil
+		}
+		if !v.permanent && (d == nil || d.Cause != CARevoked) {
+			d = earlier(d, v.cluster.expiredParentCRL(ca))
 		}
 		v.byLink[ca.KID] = d
 	}
@@ -173,15 +191,38 @@ func (c Cluster) deadline(ca *lifecycle.CACert) *Deadline {
 		}
 		return &Deadline{At: at, Since: at, Cause: CARevoked, CA: ca}
 	}
-	switch {
-	case len(l.Holders.Remaining()) == 0 && l.NextUpdate == 0:
-		return &Deadline{At: ca.BoundAt, Since: ca.BoundAt, Cause: CAKeyLost, CA: ca}
-	case len(l.Holders.Remaining()) == 0:
-		return &Deadline{At: l.NextUpdate, Since: l.SignedAt, Cause: CAKeyLost, CA: ca}
-	case l.Overdue:
-		return &Deadline{At: l.NextUpdate, Since: l.SignedAt, Cause: CRLOverdue, CA: ca}
+	d := &Deadline{At: l.NextUpdate, Since: l.SignedAt, Cause: CRLOverdue, CA: ca}
+	if len(l.Holders.Remaining()) == 0 {
+		d.Cause = CAKeyLost
 	}
-	return nil
+	switch {
+	case d.Cause == CAKeyLost && l.NextUpdate == 0:
+		d.At, d.Since = ca.BoundAt, ca.BoundAt
+	case l.Missing && !l.Expired && (l.Blocked() || l.Overdue): // a backup contains no CRLs
+		d.At, d.missing = min(l.SignedAt, c.Now), true
+		if r := c.View.Cluster().Recovery; r != nil {
+			d.At = min(max(d.At, r.Began.At), c.Now)
+		}
+	case d.Cause == CRLOverdue && !l.Overdue:
+		return nil
+	}
+	return d
+}
+
+// expiredParentCRL returns the deadline that an external CA above ca has missed, or nil. A CRL that is
+// still valid sets no deadline, because the next ceremony replaces it.
+func (c Cluster) expiredParentCRL(ca *lifecycle.CACert) (first *Deadline) {
+	for _, row := range c.View.CRLsAbove(ca) {
+		if c.Now <= row.NextUpdate {
+			continue
+		}
+		d := &Deadline{At: row.NextUpdate, Since: min(row.ImportedAt, row.NextUpdate), Cause: CRLOverdue, CA: ca, parent: "above " + ca.Subject}
+		if parent, err := x509.ParseCertificate(row.Parent); err == nil {
+			d.parent = cmp.Or(parent.Subject.CommonName, parent.Subject.String(), d.parent)
+		}
+		first = earlier(first, d)
+	}
+	return first
 }
 
 // DistrustedAt returns when a CA certificate or its key was revoked, or 0 if it is trusted.

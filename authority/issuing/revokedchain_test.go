@@ -83,6 +83,30 @@ func TestRootRevokesChainAtEveryDepth(t *testing.T) {
 	}
 }
 
+func TestExpiredRootCRLIsADeadline(t *testing.T) {
+	c, mid := newRevocableCluster(t)
+	c.createIssuer("low", "mid", lifecycle.Shared, 0)
+	c.log.Must(t, c.rootCRL(1, mid, ""))
+	expiry := c.View().ParentCRLs()[0].NextUpdate
+	for _, issuer := range []string{"mid", "low"} {
+		cert := must(c.tryIssue(c.live(), issuer, "a.test", pkitest.Key(t)))[0]
+		row := must(c.View().Certificate(lifecycle.Serial(cert.SerialNumber.Bytes())))
+		if d := health.NewValidity(c.View(), expiry).Deadline(row); d != nil {
+			t.Errorf("%s has a deadline while the root's CRL is valid: %s", issuer, d)
+		}
+		later := health.NewValidity(c.View(), expiry+1)
+		if d := later.Deadline(row); d == nil || d.At != expiry || d.String() != `the imported CRL of CA "Offline root" has expired` {
+			t.Errorf("the deadline of %s = %v, want the expiry of the root's CRL", issuer, d)
+		}
+		if _, early := later.EarlyRenewal(row); early {
+			t.Errorf("%s asks for a renewal, which would not help", issuer)
+		}
+		if d := health.NewPermanentValidity(c.View(), expiry+1).Deadline(row); d != nil {
+			t.Errorf("%s has a permanent deadline: %s", issuer, d)
+		}
+	}
+}
+
 // setTLSIssuer also adds two nodes that have identity keys, and hold no CA.
 func (c *cluster) setTLSIssuer(issuer string) {
 	for _, name := range []string{"tls1", "tls2"} {

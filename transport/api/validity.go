@@ -18,7 +18,7 @@ func init() {
 // validity returns the certificate deadlines in the request's state.
 func (c *call) validity() *health.Validity {
 	if c.deadlines == nil {
-		c.deadlines = health.NewValidity(c.snap.View, c.now())
+		c.deadlines = c.localHealth(c.snap.View).Validity()
 	}
 	return c.deadlines
 }

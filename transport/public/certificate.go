@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -129,11 +130,25 @@ func (c *call) certStatusByIssuer() error {
 func (s *statement) certificate(subject, serial string, status publish.Certificate) (*answer, error) {
 	expires := s.expires(status.Answer)
 	out := &wire.CertificateAnswer{CertificateStatus: certificateView(serial, status), Position: transport.Position(s.snap.Position()), AsOf: wire.AsTime(s.snap.AsOf), Freshness: transport.FreshnessOf(s.snap)}
-	out.Deadline = transport.ChainDeadline(status.Deadline, instant(s.now))
+	out.Deadline = transport.ChainDeadline(s.deadline(status), instant(s.now))
 	out.MaxAgeSeconds = s.maxAge(status.Answer, expires)
 	return s.finish(wire.TypCertificate, func(notAfter time.Time, node string) any {
 		return &wire.CertificateClaims{Statement: s.commonFields(subject, expires, notAfter, node), CertificateStatus: out.CertificateStatus}
 	}, out, &out.Signed, &out.JWS)
+}
+
+// deadline returns the deadline of status, or the one that has passed because of the CRLs that this
+// node serves.
+func (s *statement) deadline(status publish.Certificate) *health.Deadline {
+	now := instant(s.now)
+	if s.CRLs == nil || now > status.NotAfter || status.Deadline != nil && status.Deadline.At <= now {
+		return status.Deadline
+	}
+	node := health.Cluster{View: s.snap.View, Now: now, Served: s.CRLs.Served}
+	if d := node.Validity().ChainDeadline(status.IssuerKID); d != nil && d.At <= now {
+		return d
+	}
+	return status.Deadline
 }
 
 // certificateView omits who requested and who revoked the certificate.
