@@ -92,6 +92,11 @@ func TestNodeTLSIsRevokedWithItsNode(t *testing.T) {
 		if c, err := p.l.View().NodeTLSCertificate(id, p.now()); err != nil || c == nil || c.Serial != newer {
 			t.Fatalf("the node's certificate is %+v, %v, want %s", c, err, newer)
 		}
+		if rows, err := p.l.View().ToRenew(p.now(), p.now().Add(lifecycle.NodeTLSLifetime), func(s lifecycle.Serial, _ lifecycle.Instant, _ bool) {
+			t.Errorf("%s is listed for renewal, but the node renews it", s)
+		}); err != nil || rows == 0 {
+			t.Errorf("ToRenew() = %d, %v", rows, err)
+		}
 		p.ok(&command.SetNodeStatus{ID: id, Status: lifecycle.Quarantined, Reason: "test"})
 		p.ok(&command.SetNodeStatus{ID: id, Status: lifecycle.Removed, Reason: "test", Compromised: compromised})
 		p.is(older, lifecycle.CertRevoked, true)
