@@ -117,6 +117,9 @@ type Report struct {
 	Guard    string `json:"guard,omitempty"`     // whether the node has a rollback guard, or why not
 
 	Saturated bool `json:"saturated,omitempty"` // its key store does not keep up with requests
+
+	// From Format 7 on.
+	BackupMS int64 `json:"backup_ms,omitempty"` // unix milliseconds of its newest backup
 }
 
 // LeaseReport describes a node's right to release signatures, as the node itself measures it.

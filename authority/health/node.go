@@ -45,6 +45,8 @@ type NodeHealth struct {
 	GuardTrouble  string // why its rollback guard is behind
 	BackupTrouble string // why its backups are failing or overdue
 
+	BackupAt lifecycle.Instant // of its newest backup; 0 = none or unknown
+
 	UnreachableIDPs map[string]string // why it could not fetch the keys of identity providers
 
 	Storage Storage

@@ -76,6 +76,17 @@ func TestConsole(t *testing.T) {
 			t.Errorf("%s does not say %q:\n%s", page, want, text)
 		}
 	}
+	if text := b.visit("issuers/corp"); !strings.Contains(text, "permitted dns: corp.test") {
+		t.Errorf("the issuer's page omits its name constraints:\n%s", text)
+	}
+	if got := b.run(`const root = { subject: 'Offline', not_after: '2099-01-01T00:00:00Z', crl_next_update: '2001-01-01T00:00:00Z' };
+		return crlState({ crl: {}, in_use: true, external: [root] })[0] + '|' + externalLink(root).textContent`); !strings.HasPrefix(got, "red|↳ Offline") || !strings.Contains(got, "its CRL expired") {
+		t.Errorf("a root whose CRL has expired = %q", got)
+	}
+	if got := b.run(`return backupLines({ nodes: [{ node: 'n1', backup_at: '2001-01-01T00:00:00Z' }, { node: 'n2' }, { node: 'n3' }], problems: [{ code: 'backup_failed', subject: 'n2' }] })
+		.map(p => p.textContent).join('|')`); !strings.HasPrefix(got, "n1 last written") || !strings.HasSuffix(got, "|n2 is failing; last written never") {
+		t.Errorf("backups = %q", got)
+	}
 	if text := b.visit("log/3"); !strings.Contains(text, "This browser has checked it.") {
 		t.Errorf("a leaf without its proof:\n%s", text)
 	}

@@ -193,6 +193,9 @@ func (d *Daemon) reportTrouble(r *cluster.Report) {
 		d.reportHistory(r, c.Format)
 		if s := d.backups.Load(); s != nil {
 			r.BackupTrouble = s.Trouble()
+			if written := s.Stats().Written; c.Format >= command.Format7 && !written.IsZero() {
+				r.BackupMS = written.UnixMilli()
+			}
 		}
 		if d.releasing.Load() != nil { // set after service
 			r.UnreachableIDPs = d.service.UnreachableIDPs()

@@ -94,7 +94,7 @@ func nodeHealth(r cluster.Report, state string) api.NodeHealth {
 	h.Storage.AuditError, h.Storage.NoBackupDir = r.AuditError, r.NoBackupDir
 	h.Storage.AuditDamage, h.Storage.AuditRetentionBlocked = r.AuditDamage, r.AuditRetentionBlocked
 	h.Storage.ArchiveProblem, h.Storage.ArchiveOverdue = r.ArchiveProblem, r.ArchiveOverdue
-	h.Storage.Rollback = r.Rollback
+	h.Storage.Rollback, h.BackupAt = r.Rollback, lifecycle.Instant(r.BackupMS)
 	h.DiskFree, h.Guard, h.Saturated = r.DiskFree, health.GuardState(r.Guard), r.Saturated
 	if s := r.RejectedSnapshot; s != nil && s.Unsigned { // the leader resolves the other reasons by itself
 		h.Storage.UnsignedSnapshot = s.Reason

@@ -1,9 +1,13 @@
 package api
 
 import (
+	"bytes"
+	"cmp"
+	"crypto/x509"
 	"slices"
 
 	"github.com/chancery-project/chancery/authority/health"
+	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport"
@@ -40,7 +44,10 @@ func (c *call) describeCAs(issuer lifecycle.KeyID) []wire.CAHealth {
 		w := wire.CAHealth{KID: ca.KID, Version: ca.Version, Holders: []wire.Holder{}, Revoked: h.DistrustedAt(ca) != 0, InUse: c.caDependents.InUse(h, ca),
 			CRL: wire.CRLHealth{SignedAt: wire.Time(l.SignedAt), NextUpdate: wire.Time(l.NextUpdate), Blocked: l.Blocked(), Overdue: l.Overdue, Expired: l.Expired, Outdated: l.Outdated, Missing: l.Missing}}
 		for _, link := range health.Chain(h.View, ca) {
-			w.Chain = append(w.Chain, wire.ChainLink{Issuer: string(link.Issuer), KID: link.KID, Subject: link.Subject, NotAfter: wire.Time(link.NotAfter)})
+			cert, _ := x509.ParseCertificate(link.DER) // nil if it is invalid
+			w.Chain = append(w.Chain, wire.ChainLink{Issuer: string(link.Issuer), KID: link.KID, Subject: link.Subject, NotAfter: wire.Time(link.NotAfter),
+				Constraints: nameConstraints(cert)})
+			w.External = externalLinks(h.View, link)
 		}
 		for _, holder := range l.Holders {
 			w.Holders = append(w.Holders, wire.Holder{Node: holder.Node.Name, State: string(holder.State)})
@@ -49,4 +56,34 @@ func (c *call) describeCAs(issuer lifecycle.KeyID) []wire.CAHealth {
 		cas = append(cas, w)
 	}
 	return cas
+}
+
+// externalLinks describes the CAs outside the cluster that are directly above ca.
+func externalLinks(v *state.View, ca *lifecycle.CACert) (above []wire.ExternalLink) {
+	crls := v.CRLsAbove(ca)
+	for _, der := range ca.Above {
+		cert, err := x509.ParseCertificate(der)
+		if err != nil || ca.ParentKID != "" {
+			break
+		}
+		w := wire.ExternalLink{Subject: cmp.Or(cert.Subject.CommonName, cert.Subject.String()), NotAfter: wire.AsTime(cert.NotAfter), Constraints: nameConstraints(cert)}
+		for _, row := range crls {
+			if signer, _ := lifecycle.ReadCertificate(row.Parent); bytes.Equal(signer.SPKI, cert.RawSubjectPublicKeyInfo) && bytes.Equal(signer.Subject, cert.RawSubject) {
+				w.CRLNextUpdate = wire.Time(row.NextUpdate)
+			}
+		}
+		above = append(above, w)
+	}
+	return above
+}
+
+// nameConstraints returns nil if cert is nil or has no name constraints.
+func nameConstraints(cert *x509.Certificate) *lifecycle.NameConstraints {
+	if cert == nil {
+		return nil
+	}
+	if names := compose.NameConstraints(cert); !names.Empty() {
+		return &names
+	}
+	return nil
 }

@@ -267,6 +267,28 @@ func TestStatusSearchesCertificatesIncrementally(t *testing.T) {
 	c.wantProblems("admin")
 }
 
+func TestIssuerShowsItsOfflineRoot(t *testing.T) {
+	c := newCeremonyCluster(t)
+	c.certify(1000 * day)
+	root := func() wire.ExternalLink {
+		t.Helper()
+		cas := get[wire.Issuer](t, c.ask("admin", "GET", wire.Path(wire.PathIssuer, "tls"), nil)).CAs
+		if len(cas) != 1 || len(cas[0].External) != 1 {
+			t.Fatalf("cas = %+v, want one below one root", cas)
+		}
+		return cas[0].External[0]
+	}
+	want := wire.ExternalLink{Subject: "Offline Root", NotAfter: wire.AsTime(c.root.NotAfter)}
+	if got := root(); got != want {
+		t.Errorf("root = %+v, want %+v", got, want)
+	}
+	get[wire.Operation](t, c.importCRL("admin", c.crl(1, 0, day)))
+	want.CRLNextUpdate = wire.AsTime(c.clock.Now().Add(day).Truncate(time.Second))
+	if got := root(); got != want {
+		t.Errorf("root = %+v, want %+v", got, want)
+	}
+}
+
 func TestQuarantinedHolderIsNotReportedAsLost(t *testing.T) {
 	n := start(t)
 	n.create(createCI)

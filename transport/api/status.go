@@ -91,6 +91,7 @@ func nodeStatus(n *lifecycle.Node, h NodeHealth, heard bool, leader lifecycle.No
 		AppliedIndex: h.AppliedIndex, StalenessMS: ms(h.Staleness), ClockOffsetMS: ms(h.ClockOffset), CertExpiresAt: wire.AsTime(h.CertExpiresAt), DiskFullInMS: ms(h.DiskFullIn),
 		Lease:    wire.Lease{Usable: h.LeaseUsable, ExpiresInMS: ms(h.LeaseExpires), Why: wire.Text(h.LeaseWhy)},
 		Keystore: wire.Keystore{Driver: n.Driver, OK: h.Keystore.OK, Orphans: h.Orphans, Missing: h.Missing, Why: wire.Text(h.Keystore.Why)}}
+	w.BackupAt = wire.Time(h.BackupAt)
 	if h.Version != "" {
 		w.Version = h.Version
 	}

@@ -28,8 +28,8 @@ var source embed.FS
 // scripts are put together in this order.
 var scripts = []string{"text.js", "parts.js", "data.js", "live.js", "overview.js", "keys.js", "issuers.js", "revocations.js", "certificates.js", "approvals.js", "log.js", "nodes.js", "sso.js", "frame.js"}
 
-// commentLine matches a line of a script that is only a comment, which the browser does not need.
-var commentLine = regexp.MustCompile(`(?m)^ *//.*\n`)
+// unneeded matches a script's comment lines and indentation, which the browser does not need.
+var unneeded = regexp.MustCompile(`(?m)^ *//.*\n|^ +`)
 
 // policy lets the page run the script and use the style that are in it, by their hashes, and
 // talk to its own node. Nothing parses HTML.
@@ -41,7 +41,7 @@ func document() (page []byte, allows string) {
 	var script bytes.Buffer
 	script.WriteString("'use strict';\n")
 	for _, name := range scripts {
-		script.Write(commentLine.ReplaceAll(read(name), nil))
+		script.Write(unneeded.ReplaceAll(read(name), nil))
 	}
 	style, icon := read("console.css"), "data:image/svg+xml;base64,"+base64.StdEncoding.EncodeToString(read("icon.svg"))
 	page = read("page.html")

@@ -42,6 +42,16 @@ type CAHealth struct {
 	InUse    bool           `json:"in_use"` // verifiers need its CRL
 	CRL      CRLHealth      `json:"crl"`
 	Deadline *ChainDeadline `json:"deadline,omitempty"`
+
+	External []ExternalLink `json:"external,omitempty"` // continues Chain; the root last
+}
+
+// ExternalLink is a CA outside the cluster, such as an offline root.
+type ExternalLink struct {
+	Subject       string                     `json:"subject"` // common name
+	NotAfter      Time                       `json:"not_after"`
+	Constraints   *lifecycle.NameConstraints `json:"name_constraints,omitempty"`
+	CRLNextUpdate Time                       `json:"crl_next_update"` // null if no CRL of it was imported
 }
 
 // ChainLink is one CA certificate of a chain.
@@ -50,6 +60,8 @@ type ChainLink struct {
 	KID      string `json:"kid"`
 	Subject  string `json:"subject"` // common name
 	NotAfter Time   `json:"not_after"`
+
+	Constraints *lifecycle.NameConstraints `json:"name_constraints,omitempty"` // in the certificate
 }
 
 // Holder is a node that has, or had, a private key.

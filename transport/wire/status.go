@@ -81,6 +81,9 @@ type NodeStatus struct {
 
 	// DiskFullInMS estimates when the data volume is full. It is absent if that is more than a year away or not known yet.
 	DiskFullInMS *int64 `json:"disk_full_in_ms,omitempty"`
+
+	// BackupAt is when the node wrote its newest backup. It is absent if there is none, or that is not known.
+	BackupAt Time `json:"backup_at,omitempty"`
 }
 
 // Lease is a node's right to release signatures.

@@ -2,12 +2,15 @@
 
 const issuerLink = name => a('issuers/' + address(name), name);
 
+const crlExpired = ca => Date.parse(ca.crl_next_update) < now();
+
 // crlState returns a mark and a label.
-function crlState({ crl, revoked, in_use }) {
+function crlState({ crl, revoked, in_use, external }) {
   if (revoked) return ['idle', 'CA revoked'];
   if (crl.outdated && !crl.expired) return crl.blocked ? ['red', 'lacks a revocation'] : ['amber', 'being updated'];
   if (!in_use && (crl.blocked || crl.overdue)) return ['idle', 'no longer needed'];
   if (crl.expired) return ['red', 'expired'];
+  if (in_use && external?.some(crlExpired)) return ['red', 'expired above this CA'];
   if (crl.missing) return [crl.blocked ? 'red' : 'amber', 'missing on this node'];
   if (!crl.next_update) return ['amber', 'not signed yet'];
   return crl.blocked ? ['amber', 'cannot be re-signed'] : crl.overdue ? ['amber', 'overdue'] : ['ok', 'current'];
@@ -30,9 +33,15 @@ const holderLine = ({ node, state }) => h('div', {}, mark({ running: 'ok', remov
 function issuerRow(issuer) {
   const rank = ca => ['red', 'amber', 'ok', 'idle'].indexOf(crlState(ca)[0]), cas = [...issuer.cas || []].sort((x, y) => rank(x) - rank(y));
   const holders = new Map(cas.filter(ca => ca.in_use).flatMap(ca => currentHolders(ca.holders)).map(x => [x.node + x.state, x]));
-  return [[b(issuerLink(issuer.name)), small(issuer.business_reason)], issuer.parent ? issuerLink(issuer.parent) : issuer.kind === 'root' ? 'itself (root)' : 'an external CA',
+  return [[b(issuerLink(issuer.name)), small(issuer.business_reason)], issuer.parent ? issuerLink(issuer.parent) : issuer.kind === 'root' ? 'itself (root)' : cas[0]?.external?.[0].subject || 'an external CA',
     [...holders.keys()].sort().map(id => holderLine(holders.get(id))), cas.length ? crlCell(cas[0]) : soft('no CA certificate')];
 }
+
+// limits lists the name constraints of a CA certificate.
+const limits = ca => Object.entries(ca.name_constraints || {}).map(([kind, names]) => small(kind.replace('_', ' '), ': ', names.join(', ')));
+
+const externalLink = ca => h('div', {}, '↳ ', ca.subject, limits(ca), small('external, expires ', at(ca.not_after)),
+  ca.crl_next_update ? small(mark(crlExpired(ca) && 'red'), crlExpired(ca) ? 'its CRL expired ' : 'its CRL expires ', at(ca.crl_next_update)) : small('its CRL was not imported'));
 
 async function issuersPage(name) {
   if (name) return issuerPage(name);
@@ -46,7 +55,7 @@ async function issuerPage(name) {
   if (!issuer) return [back, title('Issuer ', name, ' not found')];
   const cas = issuer.cas || [], parents = cas.flatMap(ca => ca.chain.map(link => link.issuer));
   const row = ca => [[b('v' + ca.version), ' ', h('code', { title: ca.kid }, ca.kid.slice(0, 8)), small('expires ', at(ca.chain[0].not_after))],
-    ca.chain.map((link, i) => h('div', {}, i ? ['↳ ', a('issuers/' + address(link.issuer), link.subject)] : link.subject)), currentHolders(ca.holders).map(holderLine), crlCell(ca)];
+    [ca.chain.map((link, i) => h('div', {}, i ? ['↳ ', a('issuers/' + address(link.issuer), link.subject)] : link.subject, limits(link))), ca.external?.map(externalLink)], currentHolders(ca.holders).map(holderLine), crlCell(ca)];
   return [back, title(name), lead(capital(issuer.business_reason), '.'), problemsOf(name, ...parents),
     facts([['Owner', ownerName(issuer.owner)], ['Kind', issuer.kind + ', ' + issuer.alg], ...key ? custodyFacts(key) : [], ['CRL lifetime', lengthOf(issuer.terms.crl_valid)],
       issuer.root_elsewhere && ['External root', issuer.root_elsewhere]]),

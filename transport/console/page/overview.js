@@ -86,6 +86,11 @@ const nodeRow = n => h('tr', {}, h('td', {}, a('nodes/' + address(n.node), b(n.n
   h('td', {}, signs(n) ? [mark(), 'signs'] : n.lease.usable ? [mark('amber'), 'may sign'] : [mark(n.roles.includes('signer') ? 'red' : 'idle'), 'does not sign']),
   h('td', { class: 'num soft' }, n.lease.usable && n.lease.expires_in_ms != null ? 'lease ' + span(n.lease.expires_in_ms) : 'no lease', n.staleness_ms != null && small('state ' + span(n.staleness_ms) + ' old')));
 
+function backupLines(s) {
+  const failed = n => s.problems.some(p => p.code === 'backup_failed' && p.subject === n.node), writers = nodesByName(s).filter(n => n.backup_at || failed(n));
+  return writers.length ? writers.map(n => h('p', {}, mark(failed(n) && 'amber'), n.node, soft(failed(n) && ' is failing;', ' last written ', at(n.backup_at)))) : h('p', { class: 'soft' }, 'No node reports a backup.');
+}
+
 async function overviewPage() {
   const [s, rotations, ending, waiting] = await Promise.all([need('status'), may('rotations?state=soon&limit=15'), may('reports/certificates'), status?.open_proposals ? may('proposals') : null]);
   const proposals = waiting?.items || [], mine = proposals.filter(forMe).length, red = s.problems.filter(p => p.severity === 'critical').length, others = s.problems.length - red;
@@ -96,5 +101,6 @@ async function overviewPage() {
     h('div', { class: 'cols' },
       section('What happens next', next.length ? agendaList(next.slice(0, 15)) : h('p', { class: 'soft' }, 'Nothing that has a date.'), h('p', { class: 'after' }, a('certificates', 'Calendar of certificates'))),
       h('div', {}, section('Nodes', h('table', {}, h('tbody', {}, nodesByName(s).map(nodeRow)))),
+        section('Backups', backupLines(s)),
         section('Keys', h('p', {}, a('keys', many(s.keys.total, 'key')), soft(', ', number(s.keys.overdue), ' overdue, ', number(s.keys.without_active), ' without an active version')))))];
 }
