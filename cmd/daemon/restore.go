@@ -32,19 +32,27 @@ type RestoreOptions struct {
 	Index    uint64    // of the newest entry in the snapshot
 	Version  string    // of this program
 	RecoverOptions
+
+	// Rehearse is like Plan, but works beside the running cluster: it ignores this node's data
+	// directory and key store, and the members that still run.
+	Rehearse bool
 }
 
 // Restore makes an empty data directory that of a new node, which goes on alone with the
 // state of a backup. The node of the same name in that state is removed, and the new one may
 // take over the key pairs in its key store. A plan changes nothing.
 func Restore(ctx context.Context, c Config, o RestoreOptions, log *slog.Logger) (plan RecoveryPlan, err error) {
-	if founded(c.DataDir) {
+	switch {
+	case o.Rehearse:
+		o.Plan = true
+	case founded(c.DataDir):
 		return plan, occupiedError(c.DataDir, o.Cluster)
-	}
-	if o.planOnly() {
+	case o.planOnly():
 		if err := checkRestoreTarget(ctx, c, o.Cluster, log); err != nil {
 			return plan, fmt.Errorf("restore: %w", err)
 		}
+	}
+	if o.planOnly() {
 		// The plan is made from the same files, in a directory of its own.
 		c.KeyStore.ProtectIdentity = false // its identity is discarded, and the token must not change
 		c.DataDir, err = os.MkdirTemp(filepath.Dir(filepath.Clean(c.DataDir)), ".chancery-plan-")
@@ -140,7 +148,7 @@ func occupiedError(dataDir, backupCluster string) error {
 			"To replace that cluster with the backup, stop all nodes, move each node's data directory aside, and run this command again. Keep the other nodes stopped until this one is running",
 			dataDir, m.ClusterID, backupCluster)
 	}
-	return fmt.Errorf("restore: the data directory %s belongs to a cluster already. If it is whole: chancery recover. If not, move it away first", dataDir)
+	return fmt.Errorf("restore: the data directory %s belongs to a cluster already. If it is whole: chancery recover. If not, move it away first. To test a backup, use --rehearse", dataDir)
 }
 
 func planRestore(ctx context.Context, c Config, s *cluster.Survivor, o *RestoreOptions) (plan RecoveryPlan, begin *command.BeginEpoch, err error) {
@@ -157,13 +165,13 @@ func planRestore(ctx context.Context, c Config, s *cluster.Survivor, o *RestoreO
 		} else {
 			plan.Gone = append(plan.Gone, n.Name)
 		}
-		if n.Addrs.Node != c.Advertise.Node {
+		if n.Addrs.Node != c.Advertise.Node && !o.Rehearse {
 			others = append(others, n)
 		}
 	}
 	slices.Sort(plan.Gone)
 	if alive := runningMembers(ctx, s.View.Cluster().ID, others); len(alive) > 0 {
-		return plan, nil, fmt.Errorf("restore: %s answers and may still be a member of this cluster. If it has its data, use chancery join or chancery recover instead. Otherwise stop it and retry", strings.Join(alive, " and "))
+		return plan, nil, fmt.Errorf("restore: %s answers and may still be a member of this cluster. If it has its data, use chancery join or chancery recover instead. Otherwise stop it and retry. To test a backup while the cluster runs, use --rehearse", strings.Join(alive, " and "))
 	}
 	return plan, begin, nil
 }

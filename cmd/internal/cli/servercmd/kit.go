@@ -4,6 +4,10 @@ package servercmd
 
 import (
 	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/chancery-project/chancery/authority/backup"
@@ -58,4 +62,38 @@ func kitOrigin(s *cmdutil.Session, k *kit.Kit, i backup.Info) (writer, warning s
 			"specify another node's backup as FILE, or pass a CA bundle that contains its signer with --ca")
 	}
 	return "", "", err
+}
+
+// unverifiedError adds the file's name to a failure of kitOrigin. If the command chose the file, it
+// also names the newest backup that verifies. It does not restore that one, which may lack changes.
+func unverifiedError(s *cmdutil.Session, k *kit.Kit, file string, err error) error {
+	if cmdutil.DescribeError(err).Exit != cmdutil.ExitCheckFailed {
+		return err
+	}
+	if s.Arg(0) == "" {
+		if older := newestVerified(s, k, file); older != "" {
+			return cmdutil.CheckFailedf("%s: %v. The newest backup that verifies is %s", file, err, older)
+		}
+	}
+	return cmdutil.CheckFailedf("%s: %v", file, err)
+}
+
+// newestVerified returns the newest backup before file in its directory whose signer is verified, or "".
+func newestVerified(s *cmdutil.Session, k *kit.Kit, file string) string {
+	dir, newest := filepath.Split(file)
+	entries, _ := os.ReadDir(filepath.Clean(dir)) // sorted by name, and so by time
+	for _, e := range slices.Backward(entries) {
+		if e.Name() >= newest || !strings.HasPrefix(e.Name(), "state-") || !strings.HasSuffix(e.Name(), ".age") {
+			continue
+		}
+		b, err := s.OpenBackup(dir + e.Name())
+		if err != nil {
+			continue
+		}
+		_ = b.Close() // read only
+		if _, warning, err := kitOrigin(s, k, b.Info); err == nil && warning == "" {
+			return dir + e.Name()
+		}
+	}
+	return ""
 }

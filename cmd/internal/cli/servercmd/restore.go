@@ -27,9 +27,14 @@ func NewCmdRestore() *cmdutil.Command {
 			restores the newest backup in --evidence, or else in this node's backup directory.
 
 			The kit decrypts and verifies the backup, and authorizes the restore. Without --kit, pass
-			--identity, --sign-as and the cluster's CA bundle in --ca.`,
+			--identity, --sign-as and the cluster's CA bundle in --ca.
+
+			--rehearse tests a restore while the cluster runs, on a node or a spare machine. It restores
+			into a temporary directory, which it deletes, and starts no node. With --kit, it also
+			decrypts every escrow copy.`,
 		Examples: []string{
 			"chancery restore --kit kit --evidence backups/",
+			"chancery restore --kit kit --rehearse",
 			"chancery restore state.age --identity backup.key --ca ca.pem --check",
 			"chancery restore state.age --identity backup.key --ca ca.pem --evidence found/ --sign-as admin.key",
 		},
@@ -41,6 +46,7 @@ func NewCmdRestore() *cmdutil.Command {
 			signAsFlag(),
 			evidenceFlag(),
 			cmdutil.Bool("check", "verify and summarize the backup without restoring it"),
+			cmdutil.Bool("rehearse", "test the restore while the cluster runs, and change nothing"),
 			cmdutil.Bool("nothing-withdrawn",
 				"resume signing immediately; use only if nothing was revoked or suspended after the backup"),
 		},
@@ -52,6 +58,13 @@ func NewCmdRestore() *cmdutil.Command {
 func runRestore(s *cmdutil.Session) error {
 	if err := guard.Secrets(); err != nil { // for --sign-as and --identity
 		return err
+	}
+	rehearse := s.Bool("rehearse")
+	switch {
+	case rehearse && s.Bool("check"):
+		return cmdutil.Usagef("--rehearse and --check cannot be used together")
+	case rehearse && !hasAdminKey(s):
+		return cmdutil.Usagef("--rehearse requires --kit, or --sign-as with the private key of an admin's client certificate")
 	}
 	s.NoTimeout() // a large state takes long
 	file, err := backupFile(s)
@@ -75,7 +88,7 @@ func runRestore(s *cmdutil.Session) error {
 	defer b.Close() // read only
 	origin, warning, err := kitOrigin(s, k, b.Info)
 	if err != nil {
-		return err
+		return unverifiedError(s, k, file, err)
 	}
 	if warning != "" {
 		s.Notef("warning: %s", warning)
@@ -88,7 +101,13 @@ func runRestore(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
-	o := daemon.RestoreOptions{Cluster: b.Cluster, Index: b.Index, Version: cmdutil.Version,
+	var escrow string
+	if rehearse {
+		if escrow, err = rehearseEscrow(s, k, file); err != nil {
+			return err
+		}
+	}
+	o := daemon.RestoreOptions{Cluster: b.Cluster, Index: b.Index, Version: cmdutil.Version, Rehearse: rehearse,
 		RecoverOptions: daemon.RecoverOptions{NothingWithdrawn: s.Bool("nothing-withdrawn"), Plan: s.Bool("plan")}}
 	if o.Key, err = signAs(); err != nil {
 		return err
@@ -107,6 +126,9 @@ func runRestore(s *cmdutil.Session) error {
 	restoreArchives(s, conf, file, plan)
 	v := recoveryView(plan, s.Format, hasAdminKey(s))
 	v.Value = restorePlan{plan, warning}
+	if rehearse {
+		v = rehearsalView(v, escrow)
+	}
 	if warning != "" {
 		v.AddField("warning", warning)
 	}

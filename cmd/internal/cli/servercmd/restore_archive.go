@@ -25,7 +25,7 @@ func restoreArchives(s *cmdutil.Session, conf daemon.Config, backupFile string, 
 	dir, failed := archive.NewDir(filepath.Join(conf.DataDir, archive.DirName)), 0
 	plan.Archives = slices.DeleteFunc(plan.Archives, func(a *lifecycle.Archive) bool {
 		_, err := os.Stat(dir.Path(a))
-		return err == nil
+		return err == nil && !s.Bool("rehearse") // a rehearsal must not rely on a running node's files
 	})
 	if len(plan.Archives) == 0 {
 		return
