@@ -28,9 +28,13 @@ func (p *problems) kitAccess() {
 	if !slices.Contains(p.View.RestoreKeys(), c.Kit.RecoveryKeySHA256) {
 		p.add(warning, codeKitCannotRestore, "", hint, "the kit cannot authorize a restore: no admin of all keys has its recovery key")
 	}
-	if b := c.Settings.Backup; b == nil || !slices.Contains(b.Recipients, c.Kit.BackupRecipient) {
+	if !kitIsRecipient(c) {
 		p.add(warning, codeKitCannotRestore, "", hint, "the kit cannot decrypt new backups: the setting backup lacks its recipient")
 	}
+}
+
+func kitIsRecipient(c *lifecycle.Cluster) bool {
+	return c.Settings.Backup != nil && slices.Contains(c.Settings.Backup.Recipients, c.Kit.BackupRecipient)
 }
 
 // kitEscrow reports the versions that a restore would need, and whose escrow copy the kit cannot
@@ -61,6 +65,8 @@ func (p *problems) hasTeamEscrow(ver *lifecycle.Version) bool {
 func (c Cluster) escrowHint(ver *lifecycle.Version, kit *lifecycle.Kit) string {
 	k := c.View.Key(ver.Key)
 	switch {
+	case !kitIsRecipient(c.View.Cluster()): // the recorded kit may be the one that is being replaced
+		return "give the kit its access back, or finish the move to a new kit: " + replaceKitGuide
 	case k.Sharing != nil && k.Sharing.EscrowKeyHash() != kit.EscrowKeySHA256:
 		rotate := rotateHint(k) + " --custody shared --escrow escrow.pub"
 		for _, id := range k.Sharing.Nodes {
@@ -102,6 +108,11 @@ func (c Cluster) underRetiredRoot(all Ceremony, ca ExternalCA) bool {
 	}
 	root := rootKeyHash(ca)
 	return !slices.ContainsFunc(all.CAs, func(other ExternalCA) bool { return other.Revocation == nil && rootKeyHash(other) == root })
+}
+
+// SignedByFormerKit reports whether ca is below the root of a kit that has been replaced.
+func (c Cluster) SignedByFormerKit(ca *lifecycle.CACert) bool {
+	return c.underFormerRoot(ExternalCA{Version: c.View.Version(ca.Issuer, ca.Version), Certificate: ca})
 }
 
 // underFormerRoot reports whether a kit other than the recorded one signed ca. A kit without a root

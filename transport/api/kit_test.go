@@ -183,7 +183,10 @@ func TestRootOfAFormerKitCanBeRetired(t *testing.T) {
 func TestFormerRootWithALiveCAIsNotRetired(t *testing.T) {
 	c := newKitCluster(t)
 	c.setRecipients(kitWith(c.offlineRoot("New Root"), otherEscrow), kitRecipient)
-	c.must("admin", "key.revoke", "tls", wire.Revoke{Reason: lifecycle.KeyCompromise})
+	op := get[wire.Operation](t, c.must("admin", "key.revoke", "tls", wire.Revoke{Reason: lifecycle.KeyCompromise}))
+	if text := fmt.Sprint(op.Warnings, op.Next); !strings.Contains(text, "former kit's root") || strings.Contains(text, "ceremony request") {
+		t.Errorf("key revoke suggests %s", text)
+	}
 	if due, _ := c.findings("ceremony_due"); !strings.Contains(due, "tls version 1 is revoked") || !strings.Contains(due, "revoke every CA below it") {
 		t.Errorf("ceremony_due = %q", due)
 	}

@@ -254,6 +254,10 @@ func markPending(op *wire.Operation) {
 func (c *call) describeBlockers(op *wire.Operation, v *state.View, p publication) (blocked bool) {
 	for _, ca := range p.external {
 		blocked = true
+		if (health.Cluster{View: v}).SignedByFormerKit(ca) {
+			op.Warnings = append(op.Warnings, fmt.Sprintf("verifiers accept CA %q (serial %x) until they remove the former kit's root, or that kit revokes the CA", ca.Subject, ca.Serial))
+			continue
+		}
 		if !v.CertifiedByCeremony(ca.Issuer) {
 			op.Warnings = append(op.Warnings, fmt.Sprintf("CA %q is on no CRL of this cluster: have the external CA revoke serial %x", ca.Subject, ca.Serial))
 			for _, r := range ca.Replaced {

@@ -49,7 +49,7 @@ func (p *Plan) reviewRestore() {
 		}
 	}
 	if len(foreign) > 0 {
-		p.warnf("this kit cannot restore %d key versions, such as %s, which have another escrow key: run chancery status after the delivery",
+		p.warnf("this kit cannot restore versions with another escrow key (%d in all): %s; run chancery status after the delivery",
 			len(foreign), strings.Join(foreign[:min(len(foreign), maxNamed)], ", "))
 	}
 }

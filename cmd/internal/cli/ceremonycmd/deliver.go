@@ -103,16 +103,18 @@ func runDeliver(s *cmdutil.Session) (err error) {
 			return d.sendCertificate(ca)
 		})
 	}
+	rootRejected := false
 	if d.root != nil {
 		d.sendExtendedRoot(before)
 		status, err := d.sendCRL()
+		rootRejected = err != nil
 		d.report(status, err, "CRL of %s", d.root.Subject)
 	}
 	d.sendCopies()
 	for _, retry := range d.postponed {
 		retry()
 	}
-	if err := d.recordKit(); err != nil {
+	if err := d.recordKit(rootRejected); err != nil {
 		d.result.Warnings = append(d.result.Warnings, "the cluster has not recorded this kit: "+err.Error())
 	}
 	d.awaitIssuers()
@@ -121,13 +123,15 @@ func runDeliver(s *cmdutil.Session) (err error) {
 
 // recordKit replaces the recorded kit only with one that an admin has given access to the cluster. A
 // late response from a former kit, or a forged one, would otherwise change what status checks.
-func (d *delivery) recordKit() error {
+func (d *delivery) recordKit(rootRejected bool) error {
 	public := d.response.Kit
 	switch {
 	case public == nil || d.needs.Restore == nil:
 		return errors.New("upgrade the nodes and the offline machine before the next ceremony")
 	case !bytes.Equal(public.Root, d.response.Root):
 		return errors.New("the response contains two different roots")
+	case rootRejected:
+		return errors.New("the CRL of its root was not delivered")
 	}
 	return custody.RecordKit(d.s, d.conn, public, func() error {
 		if reasons := public.MissingAccess(d.needs.Restore); len(reasons) > 0 {
