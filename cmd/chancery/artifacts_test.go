@@ -46,7 +46,7 @@ printf 'name = chancery\nlibrary = %s\n' /usr/lib/*/pkcs11/p11-kit-client.so > j
 openssl ts -verify -queryfile q -in r -CAfile root.pem`
 	}
 	windows := func(agent, at string) string {
-		return `. ./` + agent + `; rm -f b.exe; osslsigncode sign -pkcs11engine /usr/lib/*/engines-3/pkcs11.so -pkcs11module /usr/lib/*/pkcs11/p11-kit-client.so \
+		return `. ./` + agent + `; rm -f b.exe; osslsigncode sign -pkcs11module /usr/lib/*/pkcs11/p11-kit-client.so \
   -pkcs11cert 'pkcs11:object=app;type=cert' -key 'pkcs11:object=app;type=private' -ac chain.pem -h sha256 -ts ` + at + `/tsa/tsa -in a.exe -out b.exe 2>&1
 osslsigncode verify -CAfile root.pem -TSA-CAfile root.pem -in b.exe`
 	}

@@ -147,7 +147,9 @@ func (p *pageRun) useCluster(env []string) {
 		"CHANCERY_CONFIG_DIR="+filepath.Join(p.dir, ".config"))
 	public := strings.Split(p.getenv("CHANCERY_PUBLIC"), ",")
 	p.replace = append(p.replace, "pki.example.com:7601", strings.TrimPrefix(public[0], "http://"))
-	for i, api := range strings.Split(p.getenv("CHANCERY_ADDRS"), ",") {
+	apis := strings.Split(p.getenv("CHANCERY_ADDRS"), ",")
+	p.replace = append(p.replace, "pki.example.com:7600", strings.TrimPrefix(apis[0], "https://"))
+	for i, api := range apis {
 		p.replace = append(p.replace,
 			fmt.Sprintf("n%d.example.com:7600", i+1), strings.TrimPrefix(api, "https://"),
 			fmt.Sprintf("n%d.example.com:7601", i+1), strings.TrimPrefix(public[i], "http://"))
