@@ -364,7 +364,7 @@ package-test: deps-machines ## install, upgrade and remove the Debian package, a
 drill: deps-machines ## follow the installation guide and every disaster runbook on systemd machines (root)
 	@dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && \
 	  DIST=$$dir DPKG_DEB_COMPRESSOR_TYPE=none GOFLAGS="$$(go env GOFLAGS) -overlay=$$(scripts/test/clock-overlay)" scripts/package-debian && \
-	  scripts/test/package-test "$$dir"/chancery_*.deb TestDrill TestKit TestMigration
+	  scripts/test/package-test "$$dir"/chancery_*.deb TestDrill TestGuidesInstalled TestKit TestMigration
 
 .PHONY: deps-machines
 deps-machines: # install the tools of scripts/test/test-machines

@@ -53,7 +53,7 @@ func machineShells(t *testing.T) func(host string) *pageRun {
 			p.shell = []string{"machine", "shell", host}
 		}
 		p.startShell(t)
-		for _, name := range []string{"checks.sh", "kit.sh", "monitoring.sh", "verifiers.sh"} {
+		for _, name := range []string{"checks.sh", "guides.sh", "kit.sh", "monitoring.sh", "verifiers.sh"} {
 			p.source(t, name)
 		}
 		if host == "monitor" {
