@@ -72,12 +72,20 @@ func (s *Session) ProtectKeys(outs ...string) error {
 		if err != nil {
 			return err
 		}
-		if userinput.HoldsPrivateKey(b) || bytes.Contains(b, []byte(armor.Header)) { // the latter is a kit
+		if userinput.HoldsPrivateKey(b) || holdsKit(b) {
 			return &wire.Error{Code: "key_exists", Message: name + " holds a private key and will not be overwritten",
 				Hint: "choose another file"}
 		}
 	}
 	return nil
+}
+
+// holdsKit recognizes a kit in every encoding and layout in which it opens.
+func holdsKit(b []byte) bool {
+	if text, err := userinput.Normalize("", b); err == nil {
+		b = text
+	}
+	return bytes.Contains(bytes.Join(bytes.Fields(b), []byte(" ")), []byte(armor.Header))
 }
 
 // SecretFile is the file for a secret that the cluster shows only once. It is created before
