@@ -12,5 +12,6 @@ func TestCustodianRunbooks(t *testing.T) {
 	t.Parallel()
 	offline := &pageRun{name: "offline", dir: t.TempDir(), env: append(os.Environ(), "WEAK_KIT=1", "CHANCERY_CONFIG_DIR="+t.TempDir())}
 	offline.startShell(t)
-	runScenario(t, "custodians.txt", func(string) *pageRun { return offline })
+	hosts := map[string]*pageRun{"offline": offline}
+	runScenario(t, "custodians.txt", func(host string) *pageRun { return hosts[host] })
 }
