@@ -38,12 +38,12 @@ func kitIsRecipient(c *lifecycle.Cluster) bool {
 }
 
 // kitEscrow reports the versions that a restore would need, and whose escrow copy the kit cannot
-// open. Those with a team's own escrow key are notices, which it reports if ofTeams is true.
-func (p *problems) kitEscrow(ofTeams bool) {
+// open. Those with a separate escrow key may be intended, so it reports them only if notices is true.
+func (p *problems) kitEscrow(notices bool) {
 	kit := p.View.Cluster().Kit
 	for _, escrowed := range p.Keys.ceremony.Keys {
 		ver := escrowed.Version
-		if kit == nil || ver.Shared.EscrowKeyHash() == kit.EscrowKeySHA256 || p.hasTeamEscrow(ver) != ofTeams {
+		if kit == nil || ver.Shared.EscrowKeyHash() == kit.EscrowKeySHA256 || p.hasSeparateEscrow(ver) != notices {
 			continue
 		}
 		p.record(Problem{Code: codeKitCannotRestore, Key: ver.Key, Hint: p.escrowHint(ver, kit),
@@ -51,13 +51,13 @@ func (p *problems) kitEscrow(ofTeams bool) {
 	}
 }
 
-// hasTeamEscrow reports whether a team created a key with an escrow key that was never a kit's.
-func (p *problems) hasTeamEscrow(ver *lifecycle.Version) bool {
+// hasSeparateEscrow reports whether no CA below a kit's root has ever had the escrow key of a version.
+func (p *problems) hasSeparateEscrow(ver *lifecycle.Version) bool {
 	sameEscrow := func(other *lifecycle.Version) bool {
 		return other.Shared != nil && slices.Equal(other.Shared.EscrowKey, ver.Shared.EscrowKey)
 	}
-	return p.isScoped(p.View.Key(ver.Key).Created.By) && !slices.ContainsFunc(p.View.Issuers(), func(is *lifecycle.Issuer) bool {
-		return is.Kind == lifecycle.ExternalIssuer && slices.ContainsFunc(p.View.Versions(is.Name), sameEscrow)
+	return !slices.ContainsFunc(p.View.Issuers(), func(is *lifecycle.Issuer) bool {
+		return slices.ContainsFunc(p.View.Versions(is.Name), sameEscrow) && p.View.CertifiedByCeremony(is.Name)
 	})
 }
 

@@ -148,13 +148,15 @@ func TestRecordKit(t *testing.T) {
 	}
 }
 
-func TestTeamsOwnEscrowKeyIsANotice(t *testing.T) {
+func TestSeparateEscrowKeyIsANotice(t *testing.T) {
 	c := newKitCluster(t)
 	for name, escrow := range map[string][]byte{"pay-own": otherEscrow, "pay-kit": kitEscrow} {
 		c.allow("key.create", "", wire.CreateKey{Name: name, Purpose: lifecycle.ForArtifact, Alg: lifecycle.ES256, Custody: lifecycle.Shared,
 			Sharing: sharedWith(escrow), Owner: "o", BusinessReason: "r"})
 	}
-	if problems, notices := c.findings("kit_cannot_restore"); problems != "" || !strings.Contains(notices, "pay-own version 1") {
+	c.must("admin", "key.create", "", wire.CreateKey{Name: "firmware", Purpose: lifecycle.ForArtifact, Alg: lifecycle.ES256, Custody: lifecycle.Shared,
+		Sharing: sharedWith(otherEscrow), Owner: "o", BusinessReason: "r"})
+	if problems, notices := c.findings("kit_cannot_restore"); problems != "" || !strings.Contains(notices, "pay-own version 1") || !strings.Contains(notices, "firmware version 1") {
 		t.Errorf("problems %q, notices %q", problems, notices)
 	}
 	c.setRecipients(kitWith(c.root, []byte("escrow key of a new kit")), kitRecipient)
