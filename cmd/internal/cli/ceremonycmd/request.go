@@ -1,7 +1,6 @@
 package ceremonycmd
 
 import (
-	"cmp"
 	"context"
 	"crypto/ed25519"
 	"crypto/x509"
@@ -27,10 +26,7 @@ func newCmdRequest() *cmdutil.Command {
 		Description: `
 			The request asks for the certificates and revocations of issuing CAs, a new root CRL, and
 			a copy of each shared key for each running node that lacks one. It contains no plaintext
-			secret. Carry it to the offline machine, and deliver the response within seven days.
-
-			If a copy awaits approval, the command writes the request without it, and exits with the
-			status of a pending approval.`,
+			secret. Carry it to the offline machine, and deliver the response within seven days.`,
 		Examples: []string{"chancery ceremony request --out request"},
 		Flags: []cmdutil.Flag{
 			cmdutil.OutputFile("out", "write the request to `FILE`").Required(),
@@ -57,7 +53,6 @@ type collector struct {
 	*cluster
 	request *kit.Request
 	result  requestResult
-	pending error // of an omitted item that awaits approval
 }
 
 func runRequest(s *cmdutil.Session) error {
@@ -93,14 +88,14 @@ func runRequest(s *cmdutil.Session) error {
 	if c.result.Fingerprint, err = writeDocument(c.result.File, c.request); err != nil {
 		return err
 	}
-	return cmp.Or(s.Print(c.view()), c.pending)
+	return s.Print(c.view())
 }
 
 func (c *collector) omitIf(err error, format string, args ...any) {
 	if err != nil {
 		c.result.Omitted = append(c.result.Omitted, fmt.Sprintf(format, args...)+": "+err.Error())
 		if cmdutil.DescribeError(err).Exit == cmdutil.ExitPending {
-			c.pending = err
+			c.s.Notef("warning: the request omits %s, which awaits approval: create a new request afterwards", fmt.Sprintf(format, args...))
 		}
 	}
 }
