@@ -1,6 +1,7 @@
 package custody
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/chancery-project/chancery/client"
@@ -27,6 +28,8 @@ func RecordKit(s *cmdutil.Session, conn *client.Client, public *kit.Public, mayR
 	case cluster.Kit == nil:
 	case *cluster.Kit == record:
 		return nil
+	case cluster.Kit.RecoveryKeySHA256 == record.RecoveryKeySHA256: // no command changes a kit's keys
+		return errors.New("it has the recorded kit's recovery key, but other keys differ, so the file may be forged: copy it from the offline machine again")
 	default:
 		if err := mayReplace(); err != nil {
 			return err
