@@ -21,6 +21,8 @@ func openKit(s *cmdutil.Session) (*kit.Kit, error) {
 	switch {
 	case !s.IsSet("kit") && s.IsSet("password-file"):
 		return nil, cmdutil.Usagef("--password-file requires --kit")
+	case !s.IsSet("kit") && s.IsSet("custodian"):
+		return nil, cmdutil.Usagef("--custodian requires --kit")
 	case !s.IsSet("kit"):
 		return nil, nil
 	case s.IsSet("identity"):

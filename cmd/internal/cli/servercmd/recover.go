@@ -42,6 +42,7 @@ func NewCmdRecover() *cmdutil.Command {
 				"declare that all other nodes had stopped by `TIME`, such as 2026-12-18T09:30:15Z"),
 			custody.KitFlag(),
 			custody.KitPasswordFlag(),
+			custody.CustodianFlag(),
 			signAsFlag(),
 			evidenceFlag(),
 			cmdutil.IdentityFlag(),

@@ -42,6 +42,7 @@ func NewCmdRestore() *cmdutil.Command {
 			configFlag(),
 			custody.KitFlag(),
 			custody.KitPasswordFlag(),
+			custody.CustodianFlag(),
 			cmdutil.IdentityFlag(),
 			signAsFlag(),
 			evidenceFlag(),
@@ -101,9 +102,9 @@ func runRestore(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
-	var escrow string
+	var tested *rehearsal
 	if rehearse {
-		if escrow, err = rehearseEscrow(s, k, file); err != nil {
+		if tested, err = rehearseEscrow(s, k, file); err != nil {
 			return err
 		}
 	}
@@ -125,9 +126,9 @@ func runRestore(s *cmdutil.Session) error {
 	}
 	restoreArchives(s, conf, file, plan)
 	v := recoveryView(plan, s.Format, hasAdminKey(s))
-	v.Value = restorePlan{plan, warning}
+	v.Value = restorePlan{plan, warning, tested}
 	if rehearse {
-		v = rehearsalView(v, escrow)
+		v = tested.view(v)
 	}
 	if warning != "" {
 		v.AddField("warning", warning)
@@ -138,7 +139,8 @@ func runRestore(s *cmdutil.Session) error {
 // restorePlan is the JSON output of restore.
 type restorePlan struct {
 	daemon.RecoveryPlan
-	Warning string `json:"warning,omitempty"`
+	Warning   string     `json:"warning,omitempty"`
+	Rehearsal *rehearsal `json:"rehearsal,omitempty"`
 }
 
 // progressReader shows how much of a backup has been read.
