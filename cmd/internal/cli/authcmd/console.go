@@ -12,6 +12,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/cmd/internal/consolelink"
+	"github.com/chancery-project/chancery/cmd/shell"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -84,6 +85,7 @@ func preferTLSName(s *cmdutil.Session, c *client.Client, addr, link string) stri
 	u.Fragment += consolelink.Tag(node)
 	if !s.IsSet("addr") {
 		u.Host = net.JoinHostPort(cluster.Settings.TLSNames[0], cmp.Or(u.Port(), "443"))
+		s.Notef("if your browser cannot reach %s, run: chancery console --addr %s", u.Host, shell.Quote(addr))
 	}
 	return u.String()
 }
