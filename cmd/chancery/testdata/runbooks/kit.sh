@@ -51,6 +51,15 @@ timestamps() {
 	done
 }
 
+# only_members_wrote DIR checks that a backup directory has no snapshot or journal of a restored node.
+only_members_wrote() {
+	local file
+	for file in "$1"/state-*; do
+		chancery restore --check --identity /run/shared/old/backup.key --ca /run/shared/members.pem "$file"
+	done
+	diff /dev/null <(ls "$1" | grep -E '^journal-0+1-' | grep -Eo -- '-n[0-9]-' | sort | uniq -d)
+}
+
 # save_records NAME writes every audit record in the backup storage to a file. It fails unless they
 # include a signature of each node.
 save_records() {
