@@ -355,7 +355,7 @@ func warnAboutRegion(s *cmdutil.Session, c *client.Client, replaced string) {
 		return
 	}
 	if n, err := c.Node(s.Ctx, replaced); err == nil && n.Region != "" {
-		s.Notef("warning: %s is in the region %s, which the new node does not inherit: pass --region %[2]s to setup-node, or set region in its chancery.toml", n.Name, n.Region)
+		s.Notef("warning: %s is in the region %s, which the new node does not inherit: pass that region to setup-node, or set region = %[2]q in its chancery.toml", n.Name, n.Region)
 	}
 }
 

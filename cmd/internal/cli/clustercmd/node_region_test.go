@@ -22,7 +22,7 @@ func TestNodeTokenWarnsAboutRegion(t *testing.T) {
 	}
 	for flags, want := range map[string]bool{"--replace n3": true, "--adopt n3": true, "--replace n2": false, "--voter": false} {
 		got := clitest.Run(t, handle, "node token "+flags)
-		if got.Code != 0 || got.Stdout != "secret\n" || strings.Contains(got.Stderr, "pass --region eu-west") != want {
+		if got.Code != 0 || got.Stdout != "secret\n" || strings.Contains(got.Stderr, `region = "eu-west"`) != want {
 			t.Errorf("%s: got %+v, want a warning: %t", flags, got, want)
 		}
 	}
