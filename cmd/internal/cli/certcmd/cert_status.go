@@ -1,10 +1,12 @@
 package certcmd
 
 import (
+	"bytes"
 	"crypto/x509"
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -171,6 +173,9 @@ func offlineStatuses(s *cmdutil.Session, now time.Time) (found []*client.Standin
 	}
 	if len(lists) > 0 {
 		st, err := client.StandingByCRL(cert, issuer, now, lists...)
+		if err == nil && st.Good() {
+			err = checkChainCRLs(issuerChain(s, issuer), lists, now)
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -188,6 +193,41 @@ func offlineStatuses(s *cmdutil.Session, now time.Time) (found []*client.Standin
 		found = append(found, st)
 	}
 	return found, nil
+}
+
+// issuerChain returns ca and the CAs above it in --issuer-cert, without the root.
+func issuerChain(s *cmdutil.Session, ca *x509.Certificate) (chain []*x509.Certificate) {
+	const maxChain = 8
+	for ca != nil && len(chain) < maxChain && !bytes.Equal(ca.RawIssuer, ca.RawSubject) {
+		chain = append(chain, ca)
+		ca, _ = issuerOf(s, ca) // the rest of the chain is optional
+	}
+	return chain
+}
+
+// checkChainCRLs fails if lists contain the CRLs for a CA of chain, and those revoke it or have all
+// expired. It does not verify their signatures, because they can only make the check fail.
+func checkChainCRLs(chain []*x509.Certificate, lists [][]byte, now time.Time) error {
+	for _, ca := range chain {
+		var expiry time.Time
+		for _, der := range lists {
+			crl, err := x509.ParseRevocationList(der)
+			if err != nil || !bytes.Equal(crl.RawIssuer, ca.RawIssuer) ||
+				len(crl.AuthorityKeyId) > 0 && len(ca.AuthorityKeyId) > 0 && !bytes.Equal(crl.AuthorityKeyId, ca.AuthorityKeyId) {
+				continue
+			}
+			if slices.ContainsFunc(crl.RevokedCertificateEntries, func(e x509.RevocationListEntry) bool { return e.SerialNumber.Cmp(ca.SerialNumber) == 0 }) {
+				return fmt.Errorf("the CRL of %q lists the CA %q, which is in its chain", ca.Issuer, ca.Subject)
+			}
+			if crl.NextUpdate.After(expiry) {
+				expiry = crl.NextUpdate
+			}
+		}
+		if !expiry.IsZero() && now.After(expiry) {
+			return fmt.Errorf("the CRL of %q, which is in its chain, expired at %s", ca.Issuer, expiry.UTC().Format(time.RFC3339))
+		}
+	}
+	return nil
 }
 
 // issuerOf finds the CA certificate that signed cert among the trusted ones.
