@@ -1,6 +1,7 @@
 package backupcmd
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -54,10 +55,8 @@ func decryptBackups(s *cmdutil.Session) error {
 	earlier := backup.EarlierJournals(s.Args().Slice())
 	for _, name := range s.Args().Slice() {
 		dir := filepath.Join(s.String("dir"), earlier[name])
-		if earlier[name] != "" {
-			if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
-				return fmt.Errorf("decrypt %s: %w", name, err)
-			}
+		if err := os.MkdirAll(cmp.Or(dir, "."), 0o700); err != nil {
+			return fmt.Errorf("decrypt %s: %w", name, err)
 		}
 		row, err := decryptBackup(s, name, dir)
 		if err != nil {
@@ -91,7 +90,9 @@ func decryptBackup(s *cmdutil.Session, name, dir string) (row decryptedFile, err
 	defer r.Close() // read only
 	row = decryptedFile{name, note.Kind, note.Node, wire.Time(note.At), filepath.Join(dir, backup.PlainName(name, note))}
 	f, err := os.OpenFile(row.Decrypted, os.O_WRONLY|os.O_CREATE|os.O_EXCL, cmdutil.SecretMode)
-	if err != nil {
+	if errors.Is(err, fs.ErrExist) && note.Kind == backup.Journal {
+		return row, fmt.Errorf("decrypt %s: %w; use an empty --dir for each node's journal", name, err)
+	} else if err != nil {
 		return row, fmt.Errorf("decrypt %s: %w", name, err)
 	}
 	_, err = io.Copy(f, r)
