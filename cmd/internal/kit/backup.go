@@ -37,6 +37,10 @@ type BackupCheck struct {
 	Opened        []string `json:"opened"`         // key versions whose escrow copy the kit decrypted
 	NotEscrowed   []string `json:"not_escrowed"`   // shared key versions without an escrow copy
 	Failures      []string `json:"failures"`
+
+	// SeparateEscrow has the versions among Failures whose escrow key no external issuer has used. Their
+	// owners may have chosen that key.
+	SeparateEscrow []string `json:"separate_escrow,omitempty"`
 }
 
 // CheckBackup reads a decrypted backup, and opens every escrow copy in it.
@@ -46,7 +50,7 @@ func (k *Kit) CheckBackup(r io.Reader) (*BackupCheck, error) {
 		return nil, err
 	}
 	c, recovery := new(BackupCheck), k.Public().RecoveryKeySHA256()
-	isCA := map[lifecycle.KeyID]bool{}
+	issuers := map[lifecycle.KeyID]*lifecycle.Issuer{}
 	var shared []*lifecycle.Version
 	err = in.Rows(func(t state.Table, _ string, row []byte) error {
 		switch t {
@@ -63,7 +67,7 @@ func (k *Kit) CheckBackup(r io.Reader) (*BackupCheck, error) {
 			if err := command.Unmarshal(row, &is); err != nil {
 				return err
 			}
-			isCA[is.Name] = true
+			issuers[is.Name] = &is
 		case state.TableVersions:
 			var v lifecycle.Version
 			if err := command.Unmarshal(row, &v); err != nil {
@@ -75,8 +79,14 @@ func (k *Kit) CheckBackup(r io.Reader) (*BackupCheck, error) {
 		}
 		return nil
 	})
+	kitEscrows := map[string]bool{k.escrowSHA256(): true} // this kit's, and those that may be a former kit's
 	for _, v := range shared {
-		c.addVersion(k, v, isCA[v.Key])
+		if is := issuers[v.Key]; is != nil && is.Kind == lifecycle.ExternalIssuer {
+			kitEscrows[v.Shared.EscrowKeyHash()] = true
+		}
+	}
+	for _, v := range shared {
+		c.addVersion(k, v, issuers[v.Key] != nil, !kitEscrows[v.Shared.EscrowKeyHash()])
 	}
 	if c.RecoveryAdmin == "" {
 		c.Failures = append(c.Failures, "no admin has the kit's recovery key: apply the pki.toml from chancery cluster bootstrap --kit")
@@ -84,7 +94,7 @@ func (k *Kit) CheckBackup(r io.Reader) (*BackupCheck, error) {
 	return c, err
 }
 
-func (c *BackupCheck) addVersion(k *Kit, v *lifecycle.Version, isCA bool) {
+func (c *BackupCheck) addVersion(k *Kit, v *lifecycle.Version, isCA, separateEscrow bool) {
 	name := fmt.Sprintf("%s version %d", v.Key, v.Number)
 	switch {
 	case v.Shared.KID == "" || v.Erasing || v.Distrusts() || v.State == lifecycle.Destroyed:
@@ -94,6 +104,9 @@ func (c *BackupCheck) addVersion(k *Kit, v *lifecycle.Version, isCA bool) {
 	default:
 		if _, err := k.openEscrow(v.Shared.Escrow, v.Shared.KID); err != nil {
 			c.Failures = append(c.Failures, fmt.Sprintf("the kit cannot open the escrow copy of %s: %v", name, err))
+			if separateEscrow {
+				c.SeparateEscrow = append(c.SeparateEscrow, name)
+			}
 		} else {
 			c.Opened = append(c.Opened, name)
 		}

@@ -32,7 +32,7 @@ func rehearseEscrow(s *cmdutil.Session, k *kit.Kit, file string) (*rehearsal, er
 	switch {
 	case err != nil:
 		return nil, cmdutil.CheckFailedf("%s: %v", file, err)
-	case len(check.Failures) > 0:
+	case len(check.Failures) > len(check.SeparateEscrow):
 		return nil, cmdutil.CheckFailedf("the kit cannot fully restore %s: %s", file, strings.Join(check.Failures, "; "))
 	}
 	return &rehearsal{check}, nil
@@ -46,6 +46,7 @@ func (r *rehearsal) view(v output.View) output.View {
 	} else {
 		v.AddField("escrow copies", fmt.Sprintf("%d opened", len(r.Kit.Opened)))
 		v.AddField("without escrow", strings.Join(r.Kit.NotEscrowed, ", "))
+		v.AddField("needs another escrow key", strings.Join(r.Kit.SeparateEscrow, ", "))
 	}
 	v.AddField("rehearsal", "ok; nothing was changed")
 	return v
