@@ -368,8 +368,9 @@ groups:
           summary: "{{ $labels.instance }} is not storing audit records."
           command: chancery audit verify
 
+      # Staleness is absent until the node has reached a leader, which checks its clock.
       - alert: ChanceryWallClockWrong
-        expr: chancery_cluster_wall_clock_usable == 0
+        expr: chancery_cluster_wall_clock_usable == 0 and chancery_cluster_staleness_seconds
         for: 1m
         labels: {severity: critical}
         annotations:

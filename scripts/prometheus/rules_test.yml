@@ -89,6 +89,19 @@ tests:
         exp_samples:
           - {labels: '{alertname="ChanceryNodeCannotSign", severity="warning"}', value: 1}
 
+  - name: a clock is not wrong before a leader has checked it
+    interval: 1m
+    input_series:
+      - {series: 'chancery_cluster_term{job="pki", instance="n1"}', values: 1x20}
+      - {series: 'chancery_cluster_wall_clock_usable{job="pki", instance="n1"}', values: 0x20}
+      - {series: 'chancery_cluster_staleness_seconds{job="pki", instance="n1"}', values: _x10 0x10}
+    promql_expr_test:
+      - {eval_time: 9m, expr: *firing}
+      - eval_time: 11m
+        expr: *firing
+        exp_samples:
+          - {labels: '{alertname="ChanceryWallClockWrong", severity="critical"}', value: 1}
+
   - name: an expiring CA is replaced
     interval: 1m
     input_series:
