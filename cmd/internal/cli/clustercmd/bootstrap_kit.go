@@ -12,6 +12,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/custody"
 	"github.com/chancery-project/chancery/cmd/internal/kit"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
@@ -59,7 +60,7 @@ func (spec bootstrapSpec) recordKit(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
-	return custody.RecordKit(s, conn, spec.Kit, func() error { return nil })
+	return custody.RecordKit(s, conn, spec.Kit, func(*lifecycle.Kit) error { return nil })
 }
 
 // TLSNames returns the DNS names among TLSHosts.

@@ -1,19 +1,19 @@
 package custody
 
 import (
-	"errors"
 	"fmt"
 
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/kit"
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
 // RecordKit stores the kit's public keys in the cluster, so that status can tell whether the kit could
 // restore it. If another kit is recorded, it replaces that one only if mayReplace returns nil.
-func RecordKit(s *cmdutil.Session, conn *client.Client, public *kit.Public, mayReplace func() error) error {
+func RecordKit(s *cmdutil.Session, conn *client.Client, public *kit.Public, mayReplace func(recorded *lifecycle.Kit) error) error {
 	record, err := public.Record()
 	if err != nil {
 		return err
@@ -28,10 +28,8 @@ func RecordKit(s *cmdutil.Session, conn *client.Client, public *kit.Public, mayR
 	case cluster.Kit == nil:
 	case *cluster.Kit == record:
 		return nil
-	case cluster.Kit.RecoveryKeySHA256 == record.RecoveryKeySHA256: // no command changes a kit's keys
-		return errors.New("it has the recorded kit's recovery key, but other keys differ, so the file may be forged: copy it from the offline machine again")
 	default:
-		if err := mayReplace(); err != nil {
+		if err := mayReplace(cluster.Kit); err != nil {
 			return err
 		}
 	}
