@@ -51,13 +51,17 @@ func (p *problems) kitEscrow(notices bool) {
 	}
 }
 
-// hasSeparateEscrow reports whether no CA below a kit's root has ever had the escrow key of a version.
+// hasSeparateEscrow reports whether neither a former kit nor an issuer below a kit's root has had the
+// escrow key of a version. The issuers also reveal a kit that was replaced before it was recorded.
 func (p *problems) hasSeparateEscrow(ver *lifecycle.Version) bool {
+	if slices.Contains(p.View.Cluster().FormerKitEscrow, ver.Shared.EscrowKeyHash()) {
+		return false
+	}
 	sameEscrow := func(other *lifecycle.Version) bool {
 		return other.Shared != nil && slices.Equal(other.Shared.EscrowKey, ver.Shared.EscrowKey)
 	}
-	return !slices.ContainsFunc(p.View.Issuers(), func(is *lifecycle.Issuer) bool {
-		return slices.ContainsFunc(p.View.Versions(is.Name), sameEscrow) && p.View.CertifiedByCeremony(is.Name)
+	return !slices.ContainsFunc(p.Keys.ceremony.CAs, func(ca ExternalCA) bool {
+		return slices.ContainsFunc(p.View.Versions(ca.Version.Key), sameEscrow) && signedByAKit(ca)
 	})
 }
 

@@ -117,6 +117,8 @@ type Cluster struct {
 	Rejected *RejectedEntries `cbor:"32,keyasint,omitempty"` // nil = none; from Format 5 on
 
 	Kit *Kit `cbor:"33,keyasint,omitempty"` // nil = unknown; from Format 7 on
+	// FormerKitEscrow has the EscrowKeySHA256 of each kit that Kit has replaced. From Format 7 on.
+	FormerKitEscrow []string `cbor:"34,keyasint,omitempty"`
 }
 
 // SequenceFloor keeps KRL versions and SPIFFE sequence numbers above those of lost entries.

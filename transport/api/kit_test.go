@@ -165,6 +165,17 @@ func TestSeparateEscrowKeyIsANotice(t *testing.T) {
 	}
 }
 
+func TestFormerKitsEscrowKeyIsAProblemWithoutACA(t *testing.T) {
+	c := newKitCluster(t)
+	c.setRecipients(kitWith(c.root, otherEscrow), kitRecipient)
+	c.must("admin", "key.create", "", wire.CreateKey{Name: "firmware", Purpose: lifecycle.ForArtifact, Alg: lifecycle.ES256, Custody: lifecycle.Shared,
+		Sharing: sharedWith(otherEscrow), Owner: "o", BusinessReason: "r"})
+	c.setRecipients(kitWith(c.root, kitEscrow), kitRecipient)
+	if problems, _ := c.findings("kit_cannot_restore"); !strings.Contains(problems, "firmware version 1") {
+		t.Errorf("problems = %q, want one about firmware", problems)
+	}
+}
+
 func TestRootOfAFormerKitCanBeRetired(t *testing.T) {
 	c := newKitCluster(t)
 	c.ceremony()

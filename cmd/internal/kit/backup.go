@@ -38,8 +38,8 @@ type BackupCheck struct {
 	NotEscrowed   []string `json:"not_escrowed"`   // shared key versions without an escrow copy
 	Failures      []string `json:"failures"`
 
-	// SeparateEscrow has the versions among Failures whose escrow key no external issuer has used. Their
-	// owners may have chosen that key.
+	// SeparateEscrow has the versions among Failures whose escrow key neither a former kit nor an external
+	// issuer has used. Their owners may have chosen that key.
 	SeparateEscrow []string `json:"separate_escrow,omitempty"`
 }
 
@@ -51,6 +51,7 @@ func (k *Kit) CheckBackup(r io.Reader) (*BackupCheck, error) {
 	}
 	c, recovery := new(BackupCheck), k.Public().RecoveryKeySHA256()
 	issuers := map[lifecycle.KeyID]*lifecycle.Issuer{}
+	kitEscrows := map[string]bool{k.escrowSHA256(): true} // this kit's, and those that may be a former kit's
 	var shared []*lifecycle.Version
 	err = in.Rows(func(t state.Table, _ string, row []byte) error {
 		switch t {
@@ -61,6 +62,17 @@ func (k *Kit) CheckBackup(r io.Reader) (*BackupCheck, error) {
 			}
 			if p.RevokedAt == 0 && !p.SSOOnly && slices.Contains(p.Certs, recovery) && slices.Contains(p.Grants, lifecycle.Grant{Role: lifecycle.Admin, Keys: "*"}) {
 				c.RecoveryAdmin = p.Name
+			}
+		case state.TableCluster:
+			var cluster lifecycle.Cluster
+			if err := command.Unmarshal(row, &cluster); err != nil {
+				return err
+			}
+			if cluster.Kit != nil {
+				kitEscrows[cluster.Kit.EscrowKeySHA256] = true
+			}
+			for _, hash := range cluster.FormerKitEscrow {
+				kitEscrows[hash] = true
 			}
 		case state.TableIssuers:
 			var is lifecycle.Issuer
@@ -79,7 +91,6 @@ func (k *Kit) CheckBackup(r io.Reader) (*BackupCheck, error) {
 		}
 		return nil
 	})
-	kitEscrows := map[string]bool{k.escrowSHA256(): true} // this kit's, and those that may be a former kit's
 	for _, v := range shared {
 		if is := issuers[v.Key]; is != nil && is.Kind == lifecycle.ExternalIssuer {
 			kitEscrows[v.Shared.EscrowKeyHash()] = true
