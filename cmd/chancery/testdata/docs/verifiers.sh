@@ -18,6 +18,8 @@ start_agent() {
 	trap 'stop_agent $agent' EXIT
 }
 
+await_probe() { eventually chancery report revocations --key plugins --require tested; }
+
 check_dropped() {
 	chancery log list --kind consumer.dropped -o json | check_json 'any(..; .consumer? == "updater")'
 }
