@@ -66,6 +66,20 @@ func scrape(t *testing.T) map[string]bool {
 		t.Fatal(err)
 	}
 	start(t, c)
+	for { // some metrics exist only once the node has caught up with the leader
+		if names := metricNames(t, c); names["chancery_cluster_staleness_seconds"] {
+			return names
+		}
+		select {
+		case <-ctx.Done():
+			t.Fatal("the node did not catch up")
+		case <-time.After(20 * time.Millisecond):
+		}
+	}
+}
+
+func metricNames(t *testing.T, c Config) map[string]bool {
+	t.Helper()
 	resp, err := http.Get("http://" + c.Listen.Metrics + "/metrics")
 	if err != nil {
 		t.Fatal(err)
