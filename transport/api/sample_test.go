@@ -288,7 +288,7 @@ func TestCertificateSamples(t *testing.T) {
 		wantSamples(t, "with only a server certificate", samples(), nil, nil)
 
 		held, old, control := issue("ci-a", "client", "held", 0), issue("ci-a", "client", "old", 0), issue("ci-a", "client", "valid", 2*lifecycle.Hour)
-		expiring := issue("ci-a", "client", "short", lifecycle.Hour)
+		expiring := issue("ci-a", "client", "short", 30*lifecycle.Minute)
 		wantSamples(t, "before a revocation", samples(), nil, []string{control})
 		get[wire.Certificate](t, n.ask("edge", "GET", wire.Path(wire.PathCertificate, control), nil)) // so the route reveals nothing new
 
@@ -298,7 +298,7 @@ func TestCertificateSamples(t *testing.T) {
 		n.revokeSerial("ci-a", expiring, lifecycle.KeyCompromise)
 		n.revokeSerial("ci-a", server, lifecycle.KeyCompromise)
 		wantSamples(t, "after the revocations", samples(), []string{expiring, old, held}, []string{control})
-		n.clock.Advance(59 * time.Minute)
+		n.clock.Advance(29 * time.Minute)
 		time.Sleep(time.Minute)
 		got := samples()
 		wantSamples(t, "when the newest expires", got, []string{old, held}, []string{control})

@@ -10,11 +10,12 @@ import (
 	"github.com/chancery-project/chancery/fsm/fsmtest/memnet"
 )
 
-// simulate runs a test on a fake clock. The clock starts at the real time, because request
-// IDs contain a timestamp that never decreases within a process.
+// simulate runs a test on a fake clock. The clock starts near the real time, because request
+// IDs contain a timestamp that never decreases within a process. It starts on a whole second, so
+// that a certificate's dates, which have no fractions, are rounded alike in every run.
 func simulate(t *testing.T, test func(*testing.T)) {
 	t.Helper()
-	now := time.Now().Round(0)
+	now := time.Now().Truncate(time.Second).Add(time.Second)
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(now))
 		defer time.Sleep(time.Second) // lets the batchers' goroutines exit
