@@ -60,8 +60,8 @@ func (p *problems) hasSeparateEscrow(ver *lifecycle.Version) bool {
 	sameEscrow := func(other *lifecycle.Version) bool {
 		return other.Shared != nil && slices.Equal(other.Shared.EscrowKey, ver.Shared.EscrowKey)
 	}
-	return !slices.ContainsFunc(p.Keys.ceremony.CAs, func(ca ExternalCA) bool {
-		return slices.ContainsFunc(p.View.Versions(ca.Version.Key), sameEscrow) && signedByAKit(ca)
+	return !slices.ContainsFunc(p.View.CACerts(""), func(ca *lifecycle.CACert) bool { // also expired ones
+		return slices.ContainsFunc(p.View.Versions(ca.Issuer), sameEscrow) && signedByAKit(ExternalCA{Certificate: ca})
 	})
 }
 

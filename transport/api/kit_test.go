@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/pki/pkitest"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/epoch"
@@ -173,6 +174,28 @@ func TestFormerKitsEscrowKeyIsAProblemWithoutACA(t *testing.T) {
 	c.setRecipients(kitWith(c.root, kitEscrow), kitRecipient)
 	if problems, _ := c.findings("kit_cannot_restore"); !strings.Contains(problems, "firmware version 1") {
 		t.Errorf("problems = %q, want one about firmware", problems)
+	}
+}
+
+func TestUnrecordedKitsEscrowKeyIsAProblemAfterItsCAsExpire(t *testing.T) {
+	c := newTeamCluster(t)
+	c.must("admin", "key.create", "", wire.CreateKey{Name: "firmware", Purpose: lifecycle.ForArtifact, Alg: lifecycle.ES256, Custody: lifecycle.Shared,
+		Sharing: sharedWith(kitEscrow), Owner: "o", BusinessReason: "r"})
+	for _, issuer := range []lifecycle.KeyID{"tls", "pay-ca"} { // an active version would need a renewal
+		c.ledger.Must(t, &command.Revoke{Key: issuer, Versions: []uint64{1}, Reason: lifecycle.Superseded})
+	}
+	c.setRecipients(kitWith(c.offlineRoot("New Root"), otherEscrow), kitRecipient)
+	if problems, _ := c.findings("kit_cannot_restore"); !strings.Contains(problems, "firmware version 1") {
+		t.Errorf("problems = %q, want one about firmware", problems)
+	}
+	v := c.ledger.View()
+	for _, now := range []lifecycle.Instant{c.clock.At(), v.CACerts("pay-ca")[0].NotAfter.Add(lifecycle.Day)} {
+		h := health.Cluster{View: v, Now: now}
+		for _, notice := range (health.Status{Cluster: h, Keys: h.ScanKeys()}).Notices() {
+			if notice.Code == "kit_cannot_restore" {
+				t.Errorf("at %s, only a notice: %s", now, notice.Message)
+			}
+		}
 	}
 }
 
