@@ -134,15 +134,20 @@ func (d *delivery) recordKit(rootRejected bool) error {
 		return errors.New("the CRL of its root was not delivered")
 	}
 	return custody.RecordKit(d.s, d.conn, public, func(recorded *lifecycle.Kit) error {
-		if recorded.RecoveryKeySHA256 == public.RecoveryKeySHA256() { // no command changes a kit's keys
-			return errors.New("it has a kit with the same recovery key and other keys, so this response or an earlier one was forged; " +
-				"to record the real kit, run chancery cluster bootstrap again with its --kit")
-		}
-		if reasons := public.MissingAccess(d.needs.Restore); len(reasons) > 0 {
-			return fmt.Errorf("it has another kit, and %s; to replace that kit, see docs/operations/lost-kit.md", strings.Join(reasons, " and "))
-		}
-		return nil
+		return checkReplacement(recorded, public, d.needs.Restore)
 	})
+}
+
+// checkReplacement returns why a response's kit may not replace the recorded one, which differs from it.
+func checkReplacement(recorded *lifecycle.Kit, public *kit.Public, access *wire.RestoreAccess) error {
+	if recorded.RecoveryKeySHA256 == public.RecoveryKeySHA256() { // no command changes a kit's keys
+		return errors.New("it has a kit with the same recovery key and other keys, so this response or an earlier one was forged; " +
+			"to record the real kit, run chancery cluster bootstrap again with its --kit")
+	}
+	if reasons := public.MissingAccess(access); len(reasons) > 0 {
+		return fmt.Errorf("it has another kit, and %s; to replace that kit, see docs/operations/lost-kit.md", strings.Join(reasons, " and "))
+	}
+	return nil
 }
 
 // check returns why no part of the response may be delivered, or "".
