@@ -51,17 +51,23 @@ func (p *problems) kitEscrow(notices bool) {
 	}
 }
 
-// hasSeparateEscrow reports whether neither a former kit nor an issuer below a kit's root has had the
-// escrow key of a version. The issuers also reveal a kit that was replaced before it was recorded.
+// hasSeparateEscrow reports whether nothing suggests that a former kit had the escrow key of a version.
+// A kit that was replaced before it was recorded is known only by its external issuers: its root
+// signed them, or they have moved to the current kit's escrow key.
 func (p *problems) hasSeparateEscrow(ver *lifecycle.Version) bool {
-	if slices.Contains(p.View.Cluster().FormerKitEscrow, ver.Shared.EscrowKeyHash()) {
+	c := p.View.Cluster()
+	if slices.Contains(c.FormerKitEscrow, ver.Shared.EscrowKeyHash()) {
 		return false
 	}
 	sameEscrow := func(other *lifecycle.Version) bool {
 		return other.Shared != nil && slices.Equal(other.Shared.EscrowKey, ver.Shared.EscrowKey)
 	}
 	return !slices.ContainsFunc(p.View.CACerts(""), func(ca *lifecycle.CACert) bool { // also expired ones
-		return slices.ContainsFunc(p.View.Versions(ca.Issuer), sameEscrow) && signedByAKit(ExternalCA{Certificate: ca})
+		if len(ca.Above) == 0 || !slices.ContainsFunc(p.View.Versions(ca.Issuer), sameEscrow) {
+			return false
+		}
+		current := p.View.Key(ca.Issuer).Sharing
+		return current != nil && current.EscrowKeyHash() == c.Kit.EscrowKeySHA256 || signedByAKit(ExternalCA{Certificate: ca})
 	})
 }
 

@@ -199,6 +199,22 @@ func TestUnrecordedKitsEscrowKeyIsAProblemAfterItsCAsExpire(t *testing.T) {
 	}
 }
 
+func TestIssuerThatMovesToTheKitRevealsAnUnrecordedKit(t *testing.T) {
+	c := newKitCluster(t)
+	c.crlLinks = nil // so that another CA has signed it, as with a kit that has no root
+	c.must("admin", "issuer.create", "", newCA("corp", lifecycle.ExternalIssuer, "", sharedWith(otherEscrow), nil))
+	c.must("admin", "issuer.import", "corp", c.signCA(c.offlineRoot("Corporate Root"), "corp", 1))
+	c.must("admin", "key.create", "", wire.CreateKey{Name: "firmware", Purpose: lifecycle.ForArtifact, Alg: lifecycle.ES256, Custody: lifecycle.Shared,
+		Sharing: sharedWith(otherEscrow), Owner: "o", BusinessReason: "r"})
+	if problems, notices := c.findings("kit_cannot_restore"); problems != "" || !strings.Contains(notices, "corp version 1") {
+		t.Errorf("with its own escrow key: problems %q, notices %q", problems, notices)
+	}
+	c.must("admin", "key.rotate", "corp", wire.Rotate{Sharing: sharedWith(kitEscrow)})
+	if problems, _ := c.findings("kit_cannot_restore"); !strings.Contains(problems, "corp version 1") || !strings.Contains(problems, "firmware version 1") {
+		t.Errorf("after the move: problems %q", problems)
+	}
+}
+
 func TestRootOfAFormerKitCanBeRetired(t *testing.T) {
 	c := newKitCluster(t)
 	c.ceremony()
