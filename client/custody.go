@@ -123,12 +123,13 @@ type Import struct {
 	Wrap func(recipient []byte) ([]byte, error)
 }
 
-// importTimeout is how long ImportKey waits for the holders' transport keys.
-const importTimeout = 2 * time.Minute
+// importTimeout is how long ImportKey waits for the holders' transport keys. Slow HSMs need
+// minutes for one, and take turns.
+const importTimeout = 10 * time.Minute
 
 // ImportKey creates a shared key and delivers it to its holders. It returns the operation of the
 // creation, at the level that opts request. If that needs approvals, call ImportKey again once they
-// are given. It also resumes an interrupted import. If a holder is not ready within two minutes, it
+// are given. It also resumes an interrupted import. If a holder is not ready within ten minutes, it
 // cancels the import.
 func (c *Client) ImportKey(ctx context.Context, in Import, opts ...Option) (*wire.Operation, error) {
 	requested := newCall(http.MethodPost, "", opts)

@@ -125,6 +125,8 @@ func TestReprovisionedHolder(t *testing.T) {
 
 	f.Must(t, &command.ShareKey{Key: "rel", Version: 1, Instance: command.Intent{Node: f.nodes[2], CKAID: ledgertest.CKAID("again")}})
 	f.want(missing)
+	f.Pass(t, 8*time.Minute) // two slow HSMs in turn
+	f.want(missing)
 	f.Pass(t, time.Hour)
 	f.want(expected{health.TransferStuck, false, "log of node3"}, missing)
 	f.Must(t, &command.AnnounceTransportKey{TransferRef: command.RefOf(f.View().OpenTransfer("rel", 1, f.nodes[2])), SPKI: []byte("transport key")})

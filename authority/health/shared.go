@@ -9,8 +9,14 @@ import (
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
-// transferGrace is longer than a slow HSM needs to generate a transport key and unwrap a key.
-const transferGrace = 2 * lifecycle.Minute
+// transferGrace returns how long a transfer may stay open before it is a problem. Slow HSMs need
+// minutes for each RSA key, and take turns.
+func (c Cluster) transferGrace(t *lifecycle.Transfer, ver *lifecycle.Version, n *lifecycle.Node) lifecycle.Milliseconds {
+	if c.nodeState(n, t.Key) == Running && (t.TransportKey == nil || len(ver.Shared.Holders) == 0) {
+		return 2 * lifecycle.CreationTimeout
+	}
+	return 2 * lifecycle.Minute
+}
 
 func (c Cluster) sharedProblems(k *lifecycle.Key, ver *lifecycle.Version) []Problem {
 	var problems []Problem
@@ -24,7 +30,7 @@ func (c Cluster) sharedProblems(k *lifecycle.Key, ver *lifecycle.Version) []Prob
 			Message: fmt.Sprintf("%s version %d is still trusted, but the compromised key store of %s had a copy", k.ID, ver.Number, strings.Join(names, ", "))})
 	}
 	for _, n := range c.View.Nodes() {
-		if t := c.View.OpenTransfer(k.ID, ver.Number, n.ID); t != nil && c.Now > t.Opened.At.Add(transferGrace) && (t.Envelope != nil || !n.Signs() || !c.awaitsCeremony(ver)) {
+		if t := c.View.OpenTransfer(k.ID, ver.Number, n.ID); t != nil && c.Now > t.Opened.At.Add(c.transferGrace(t, ver, n)) && (t.Envelope != nil || !n.Signs() || !c.awaitsCeremony(ver)) {
 			problems = append(problems, c.stuckTransfer(t, ver, n))
 		}
 	}
@@ -144,7 +150,7 @@ func (c Cluster) redundancy(k *lifecycle.Key, ver *lifecycle.Version) []Problem 
 	}
 	var lacking []string
 	for _, n := range c.View.Nodes() {
-		if t := c.View.OpenTransfer(k.ID, ver.Number, n.ID); t != nil && c.Now <= t.Opened.At.Add(transferGrace) && (t.Envelope != nil || ver.Provenance() == lifecycle.Adopted) {
+		if t := c.View.OpenTransfer(k.ID, ver.Number, n.ID); t != nil && c.Now <= t.Opened.At.Add(c.transferGrace(t, ver, n)) && (t.Envelope != nil || ver.Provenance() == lifecycle.Adopted) {
 			return nil // about to change
 		}
 		if holders.lack(ver, n) {

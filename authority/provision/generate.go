@@ -186,7 +186,7 @@ func (r *Reconciler) findOrGenerate(ctx context.Context, view *state.View, h hol
 	if err := r.noteGeneration(view, h.i); err != nil {
 		return hsm.Object{}, err
 	}
-	ctx, cancel := withDeviceTimeout(ctx)
+	ctx, cancel := context.WithTimeout(ctx, generateTimeout)
 	defer cancel()
 	began := time.Now()
 	if r.Store.Driver() != hsm.DriverSoft {

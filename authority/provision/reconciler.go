@@ -34,7 +34,8 @@ const (
 	maxSleep        = time.Minute // longest sleep, because the wall clock may be changed
 	firstDelay      = time.Second // after the first failure; each further one doubles it
 	longestDelay    = time.Minute
-	deviceTimeout   = 2 * time.Minute // for a call to the key store: RSA-4096 is slow on a small HSM
+	deviceTimeout   = 2 * time.Minute // for a call to the key store
+	generateTimeout = 5 * time.Minute // for one key pair: RSA-4096 can take a YubiHSM 2 four minutes
 )
 
 // Config of a Reconciler. Log has a default.

@@ -24,6 +24,9 @@ type transferAttempt struct {
 	backoff  pause
 	dealable time.Time // since when the key could be dealt; zero = not yet
 	started  bool      // this process has begun to generate the transport key
+
+	ahead      int       // the last result of transportKeysAhead
+	progressAt time.Time // when it changed
 }
 
 // transferStep is one step of a transfer. Each is safe to repeat after a crash.
@@ -57,7 +60,7 @@ func (r *Reconciler) reconcileTransfers(ctx context.Context, view *state.View) {
 // advance takes one step, and closes the transfer if a retry cannot help. It reads the state
 // from the leader first: a stale one could recreate a transport key, or destroy a newer one.
 func (r *Reconciler) advance(ctx context.Context, ref command.TransferRef, a *transferAttempt) error {
-	ctx, cancel := withDeviceTimeout(ctx)
+	ctx, cancel := context.WithTimeout(ctx, 2*generateTimeout) // a driver's first deal also generates a test key
 	defer cancel()
 	fresh, err := r.Ledger.Read(ctx, ledger.Freshness{Level: ledger.Linearizable})
 	if err != nil {
@@ -100,7 +103,7 @@ func (r *Reconciler) nextStep(view *state.View, t *lifecycle.Transfer, a *transf
 		return r.adopt
 	case t.Envelope != nil:
 		return r.receive
-	case t.TransportKey == nil && r.mayAnnounce(view, t, v):
+	case t.TransportKey == nil && r.mayAnnounce(view, t, v, a):
 		return func(ctx context.Context, view *state.View, t *lifecycle.Transfer) error {
 			return r.announce(ctx, view, t, a)
 		}
@@ -113,20 +116,20 @@ func (r *Reconciler) nextStep(view *state.View, t *lifecycle.Transfer, a *transf
 }
 
 // mayAnnounce reports whether the node should generate its transport key now.
-func (r *Reconciler) mayAnnounce(view *state.View, t *lifecycle.Transfer, v *lifecycle.Version) bool {
+func (r *Reconciler) mayAnnounce(view *state.View, t *lifecycle.Transfer, v *lifecycle.Version, a *transferAttempt) bool {
 	for _, old := range view.TransfersOf(t.Key) {
 		if old.CKAID == t.CKAID && !old.Open() && !old.Cleaned {
 			return false // its cleanup would destroy the new transport key
 		}
 	}
-	// An HSM may not sign while it generates an RSA key, so the last holder waits for another.
-	all := view.OpenTransfers(t.Key, t.Version)
-	others := all[:len(all)-1]
-	if r.Store.Driver() == hsm.DriverSoft || v.Emergency || all[len(others)].ID != t.ID || r.since(t.Opened.At) >= urgentTurnPatience {
+	if r.Store.Driver() == hsm.DriverSoft || v.Emergency {
 		return true
 	}
-	return slices.ContainsFunc(others, func(o *lifecycle.Transfer) bool { return o.TransportKey != nil }) ||
-		!slices.ContainsFunc(others, func(o *lifecycle.Transfer) bool { return r.Reachable(o.Node) })
+	ahead := r.transportKeysAhead(view, t)
+	if ahead != a.ahead {
+		a.ahead, a.progressAt = ahead, r.Clock()
+	}
+	return ahead == 0 || r.Clock().Sub(a.progressAt) >= turnPatience
 }
 
 func (r *Reconciler) since(at lifecycle.Instant) time.Duration {
@@ -134,16 +137,20 @@ func (r *Reconciler) since(at lifecycle.Instant) time.Duration {
 }
 
 // mayDeal reports whether the holders are ready and it is this node's turn to generate the key.
-// Two dealers do no harm, because Apply accepts one deal.
+// Apply accepts only one deal, but an HSM may be unable to sign while it generates a slow key.
 func (r *Reconciler) mayDeal(view *state.View, v *lifecycle.Version, a *transferAttempt) bool {
 	var delay time.Duration
+	turn := dealerDelay
+	if !v.Emergency && r.isSlow(view.Key(v.Key).ForVersion(v.Number)) {
+		turn = turnPatience
+	}
 	for _, t := range view.OpenTransfers(v.Key, v.Number) {
 		switch {
 		case view.TransferObstacle(t) != "":
 			return false // the leader is about to close it
 		case t.TransportKey != nil:
 			if t.Node < r.Ledger.NodeID() && r.Reachable(t.Node) {
-				delay += dealerDelay
+				delay += turn
 			}
 		case !v.Emergency:
 			return false

@@ -1,6 +1,8 @@
 package provision
 
 import (
+	"cmp"
+	"slices"
 	"time"
 
 	"github.com/chancery-project/chancery/authority/hsm"
@@ -17,7 +19,7 @@ import (
 // time.
 const (
 	slowPair           = time.Second      // a caller may wait as long for a signature when the HSM is busy
-	turnPatience       = deviceTimeout    // wait for each node ahead, since the last progress of any of them
+	turnPatience       = generateTimeout  // wait for each node ahead, since the last progress of any of them
 	urgentTurnPatience = 15 * time.Second // the same for an emergency replacement
 	turnEvery          = time.Second      // between two checks; changes of the log cause further ones
 )
@@ -90,6 +92,32 @@ func (r *Reconciler) nodesAhead(view *state.View, self *lifecycle.Node) (busy in
 		}
 	}
 	return busy, moved
+}
+
+// transportKeysAhead returns how many transport keys the version's other holders must generate
+// before t's, or 0 if one of them has none and can sign meanwhile. All nodes order the transfers
+// alike, so one holder stays free even if several keys are created at once.
+func (r *Reconciler) transportKeysAhead(view *state.View, t *lifecycle.Transfer) (ahead int) {
+	all := slices.SortedStableFunc(slices.Values(view.Transfers()), func(a, b *lifecycle.Transfer) int { return cmp.Compare(a.Opened.At, b.Opened.At) })
+	pending := map[lifecycle.NodeID]int{}
+	for _, o := range all {
+		if o.ID == t.ID {
+			break
+		}
+		if o.Open() && o.TransportKey == nil {
+			pending[o.Node]++
+		}
+	}
+	for _, o := range view.OpenTransfers(t.Key, t.Version) {
+		if o.Node == t.Node || !r.Reachable(o.Node) {
+			continue
+		}
+		if pending[o.Node] == 0 {
+			return 0
+		}
+		ahead += pending[o.Node]
+	}
+	return ahead
 }
 
 func joinedBefore(a, b *lifecycle.Node) bool {

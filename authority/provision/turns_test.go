@@ -8,7 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/chancery-project/chancery/authority/background"
 	"github.com/chancery-project/chancery/authority/hsm"
+	"github.com/chancery-project/chancery/authority/hsm/envelope"
 	"github.com/chancery-project/chancery/authority/hsm/hsmtest"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
@@ -149,4 +151,114 @@ func testWhoCannotIsNotWaitedFor(t *testing.T) {
 	w.keyOf("a", lifecycle.RS256, 2048)
 	w.eventually("the others make theirs", func() bool { return w.ready("a") == 2 })
 	w.Must(t, &command.Revoke{Key: "a", Reason: lifecycle.Superseded})
+}
+
+// slowToken is a holder's token that needs minutes for each RSA key.
+type slowToken struct {
+	*memoryToken
+	line  *line
+	node  lifecycle.NodeID
+	takes time.Duration
+}
+
+func (s slowToken) generateRSA(ctx context.Context) error {
+	s.line.enter(s.node)
+	defer s.line.leave()
+	background.Wait(ctx, s.takes)
+	return ctx.Err()
+}
+
+func (s slowToken) TransportKey(ctx context.Context, id hsm.ObjectID) ([]byte, error) {
+	if err := s.generateRSA(ctx); err != nil {
+		return nil, err
+	}
+	return s.memoryToken.TransportKey(ctx, id)
+}
+
+func (s slowToken) Deal(ctx context.Context, spec hsm.Spec, recipients [][]byte) (hsm.Dealt, error) {
+	if !spec.Alg.IsRSA() {
+		return s.memoryToken.Deal(ctx, spec, recipients)
+	}
+	key := rsaKeys()[0]
+	d := hsm.Dealt{SPKI: spkiOf(key)}
+	for _, r := range recipients {
+		d.Envelopes = append(d.Envelopes, must(envelope.Seal(r, key)))
+	}
+	return d, s.generateRSA(ctx)
+}
+
+// runSlowTokens runs the nodes concurrently on slow tokens for 20 minutes.
+func (c *custodyCluster) runSlowTokens(takes time.Duration) *line {
+	var l line
+	var running sync.WaitGroup
+	ctx, cancel := context.WithCancel(c.t.Context())
+	for _, n := range c.nodes {
+		r := must(Open(Config{Ledger: n, Store: slowToken{n.token, &l, n.id, takes}, Reporter: n.reporter, NotesDir: c.t.TempDir(), Save: writeFile,
+			Clock: c.Clock().Now, Log: slog.New(slog.DiscardHandler)}))
+		running.Go(func() { r.Run(ctx) })
+		n.r = nil // so that tick leaves it alone
+	}
+	for range 600 {
+		time.Sleep(2 * time.Second)
+		synctest.Wait()
+		c.tick()
+	}
+	cancel()
+	running.Wait()
+	return &l
+}
+
+func TestSharedRSAKeyOnSlowTokens(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCustodyCluster(t)
+		spec := keySpec(sharedKey, withEscrow())
+		spec.Alg, spec.Bits = "RS256", 2048
+		c.ok(c.CreateKey(t.Context(), asAdmin, spec))
+		if l := c.runSlowTokens(4 * time.Minute); l.most != 2 || len(l.order) != 4 {
+			t.Errorf("%d generations, up to %d at once; want three transport keys and one deal, with one node free", len(l.order), l.most)
+		}
+		c.wantHolders(1, c.nodes...)
+	})
+}
+
+func TestOneHolderSignsWhileSeveralKeysAreShared(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCustodyCluster(t)
+		for _, name := range []string{sharedKey, "another"} {
+			c.ok(c.CreateKey(t.Context(), asAdmin, keySpec(name, withEscrow())))
+		}
+		if l := c.runSlowTokens(2 * time.Minute); l.most != 2 || len(l.order) != 6 {
+			t.Errorf("%d generations, up to %d at once; want six, with one node free", len(l.order), l.most)
+		}
+	})
+}
+
+func TestLastHolderStopsWaitingForStuckOnes(t *testing.T) {
+	c := newCustodyCluster(t)
+	for _, n := range c.nodes[:2] {
+		n.store.Fail(hsmtest.OpTransportKey, hsm.ErrBusy, -1)
+	}
+	c.create(withEscrow())
+	last := c.nodes[2].store
+	if c.settle(); last.Calls(hsmtest.OpTransportKey) != 0 {
+		t.Error("the last holder did not wait")
+	}
+	if c.after(3 * lifecycle.Minute); last.Calls(hsmtest.OpTransportKey) != 1 {
+		t.Error("the last holder still waits")
+	}
+}
+
+func TestGenerationOfFourMinutes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newTrio(t, 4*time.Minute)
+		w.keyOf("a", lifecycle.RS256, 2048)
+		for range 13 * 6 {
+			time.Sleep(10 * time.Second)
+			synctest.Wait()
+			w.Clock().Advance(10 * time.Second)
+		}
+		if w.ready("a") != 3 || w.line.most != 1 {
+			t.Errorf("%d key pairs are ready, and %d were generated at once; want 3 and 1", w.ready("a"), w.line.most)
+		}
+	})
 }

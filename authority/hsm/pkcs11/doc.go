@@ -17,5 +17,5 @@
 //
 // A call in the library cannot be cancelled. It runs on a worker goroutine, so that its
 // caller can leave at the deadline. The worker remains busy, and if all workers have been
-// busy for AbandonAfter, the process ends.
+// busy for AbandonAfter, the process ends. Waiting for an RSA key generation does not count.
 package pkcs11

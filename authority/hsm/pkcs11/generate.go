@@ -160,6 +160,7 @@ func (w *worker) request(spec hsm.Spec, t template, public, private []*pkcs11.At
 	case lifecycle.ES384:
 		signer, err = p11.GenerateECDSAKeyPairWithAttributes(publicSet, privateSet, elliptic.P384())
 	default:
+		defer w.store.beginRSA()()
 		signer, err = p11.GenerateRSAKeyPairWithAttributes(publicSet, privateSet, spec.Bits)
 	}
 	if err == nil {
@@ -177,6 +178,9 @@ func (w *worker) requestRaw(spec hsm.Spec, public, private []*pkcs11.Attribute) 
 	generator := []*pkcs11.Mechanism{pkcs11.NewMechanism(w.store.mechanisms.Load().generator(spec.Alg), nil)}
 	if set, ok := parameterSets[spec.Alg]; ok {
 		return raw.GenerateKeyPair(session, generator, append(slices.Clip(public), pkcs11.NewAttribute(ckaParameterSet, set)), private)
+	}
+	if spec.Alg.IsRSA() {
+		defer w.store.beginRSA()()
 	}
 	for _, kind := range kinds[spec.Alg] {
 		withKind := append(public[:len(public):len(public)], pkcs11.NewAttribute(pkcs11.CKA_EC_PARAMS, kind))

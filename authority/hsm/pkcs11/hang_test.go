@@ -146,3 +146,50 @@ func TestHungGenerationEndsTheProcess(t *testing.T) {
 	}
 	tokens.clear(t, "hang.C_GenerateKeyPair")
 }
+
+// TestSlowRSAGeneration imitates a YubiHSM 2, on which signatures wait for an RSA key generation.
+func TestSlowRSAGeneration(t *testing.T) {
+	for name, generate := range map[string]func(context.Context, *Store, hsm.Spec) error{
+		"signing key": func(ctx context.Context, s *Store, spec hsm.Spec) error {
+			_, err := s.Generate(ctx, spec)
+			return err
+		},
+		"transport key": func(ctx context.Context, s *Store, spec hsm.Spec) error {
+			_, err := s.TransportKey(ctx, spec.ID)
+			return err
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			tokens := newProfile(t, "yubihsm2")
+			s, ref := hangingStore(t, tokens, make(chan string, 1))
+			spec, limit := hsmtest.SpecFor(t, lifecycle.RS256), s.cfg.AbandonAfter
+			tokens.set(t, "hang.C_GenerateKeyPair", 0)
+			tokens.set(t, "hang.C_Sign", 0)
+			defer tokens.clear(t, "hang.C_Sign")
+			abandon(t, tokens, func(ctx context.Context) error { return generate(ctx, s, spec) })
+			for range 2 {
+				abandon(t, tokens, failingSign(t, s, ref))
+			}
+			want := func(when, reason string) {
+				t.Helper()
+				if got := s.hung(); (got == "") != (reason == "") || !strings.Contains(got, reason) {
+					t.Errorf("%s: hung() = %q, want %q", when, got, reason)
+				}
+			}
+			backdate(s.signers, 9*limit)
+			backdate(s.admin, 9*limit)
+			s.rsaBeganAt.Add(-int64(9 * limit))
+			want("during a slow generation", "")
+			s.rsaBeganAt.Add(-int64(limit))
+			want("during a generation that hangs", "RSA key generation")
+
+			tokens.set(t, "hang.C_FindObjectsInit", 0) // holds the admin call after the generation
+			tokens.clear(t, "hang.C_GenerateKeyPair")
+			eventually(t, "the generation ends", func() bool { return s.rsaBeganAt.Load() == 0 })
+			want("right after the generation", "")
+			s.rsaEndedAt.Add(-int64(limit))
+			want("if the signers do not resume", "all 2 calls")
+			tokens.clear(t, "hang.C_FindObjectsInit")
+		})
+	}
+}

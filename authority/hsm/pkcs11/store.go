@@ -52,6 +52,9 @@ type Store struct {
 	wrappable  atomic.Bool // the token wraps non-extractable keys
 	wrapTested bool        // guarded by the module's exclusive lock
 
+	rsaBeganAt atomic.Int64 // stamp of the running RSA key generation, 0 = none
+	rsaEndedAt atomic.Int64 // stamp of the end of the last one, 0 = none
+
 	mechanisms atomic.Pointer[mechanismTable]
 	health     atomic.Pointer[hsm.Health]
 	locked     atomic.Bool // the token has refused the PIN

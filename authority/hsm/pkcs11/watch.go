@@ -10,9 +10,20 @@ import (
 	"github.com/chancery-project/chancery/authority/hsm/internal/stall"
 )
 
-// exclusivePatience is the time limit for a generation, destruction or recovery in multiples
-// of AbandonAfter. Some tokens need a minute for an RSA key.
-const exclusivePatience = 4
+// Time limits, in multiples of AbandonAfter.
+const (
+	exclusivePatience = 4  // for a look-up, generation, destruction or recovery
+	rsaTimeoutFactor  = 10 // for generating one RSA key, which can take a YubiHSM 2 four minutes
+)
+
+// beginRSA tells the watchdog that the admin worker is generating an RSA key, until it calls end.
+func (s *Store) beginRSA() (end func()) {
+	s.rsaBeganAt.Store(stamp())
+	return func() {
+		s.rsaEndedAt.Store(stamp()) // first, so that hung sees at least one of the two stamps
+		s.rsaBeganAt.Store(0)
+	}
+}
 
 // watch looks for hung calls, and repairs a lost connection in the background, so that a node
 // recovers even without requests.
@@ -34,19 +45,33 @@ func (s *Store) watch() {
 }
 
 // hung returns why the process must end, "" if it need not.
+//
+// Some devices block every session while they generate an RSA key. During that time only the
+// generation itself can time out, and afterwards the time limits of waiting calls restart.
 func (s *Store) hung() string {
 	now, limit := stamp(), int64(s.cfg.AbandonAfter)
-	if since := s.module.exclusiveAt.Load(); since != 0 && now-since > exclusivePatience*limit {
+	if since := s.rsaBeganAt.Load(); since != 0 {
+		if now-since <= rsaTimeoutFactor*limit {
+			return ""
+		}
+		return fmt.Sprintf("token %s: an RSA key generation has been inside the PKCS#11 module for %v. Only a new process can load the module afresh",
+			s.tokenName(), rsaTimeoutFactor*s.cfg.AbandonAfter)
+	}
+	resumed := s.rsaEndedAt.Load()
+	overdue := func(since, limit int64) bool {
+		return since != 0 && now-since > limit && (resumed == 0 || now-resumed > limit)
+	}
+	if overdue(s.module.exclusiveAt.Load(), exclusivePatience*limit) {
 		return fmt.Sprintf("token %s: a generation, destruction or recovery has been inside the PKCS#11 module for %v. Only a new process can load the module afresh",
 			s.tokenName(), exclusivePatience*s.cfg.AbandonAfter)
 	}
-	if since := s.admin.workers[0].sinceAt.Load(); since != 0 && now-since > exclusivePatience*limit {
+	if overdue(s.admin.workers[0].sinceAt.Load(), exclusivePatience*limit) {
 		return fmt.Sprintf("token %s: a look-up, generation or destruction has been inside the PKCS#11 module for %v. Only a new process can load the module afresh",
 			s.tokenName(), exclusivePatience*s.cfg.AbandonAfter)
 	}
 	signers, stuck := s.signers.running(), 0
 	for _, w := range signers {
-		if since := w.sinceAt.Load(); since != 0 && now-since > limit {
+		if overdue(w.sinceAt.Load(), limit) {
 			stuck++
 		}
 	}

@@ -274,7 +274,7 @@ static word C_GetTokenInfo(ARGS)
 		*(word *)((char *)b + 96) &= ~flags;
 	if (rv == 0 && number("", "sessions", &sessions)) /* ulMaxRwSessionCount */
 		*(word *)((char *)b + 120) = sessions;
-	if (rv == 0 && number("", "maker", &ignored))
+	if (rv == 0 && (profile != NONE || number("", "maker", &ignored)))
 		memset((char *)b + 32, 'x', 32);
 	if (rv == 0 && number("", "twins", &ignored))
 		memset((char *)b + 80, '0', 16);

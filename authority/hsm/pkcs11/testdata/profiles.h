@@ -1,6 +1,7 @@
 /* Device profiles: a layer between the faults and SoftHSM that offers the mechanisms of one
  * device, and refuses what that device refuses. The profile is the first of these files that
  * exists in $CHANCERY_FAULT_DIR when the module is loaded. No profile was compared with hardware.
+ * Each hides SoftHSM as the token's manufacturer, which the driver would treat specially.
  *
  * luna7: a Thales Luna 7 partition in cloning mode, which is the default. Sources: the Luna SDK
  * reference ("Supported Mechanisms"), "Configuring the Partition for Cloning or Export of Private

@@ -17,8 +17,8 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
-// distributionTimeout leaves each holder time to generate an RSA transport key.
-const distributionTimeout = 3 * time.Minute
+// distributionTimeout leaves slow HSMs time to generate their RSA transport keys in turn.
+const distributionTimeout = 10 * time.Minute
 
 // ExtendTimeout restarts the command's default timeout with enough time to distribute a key.
 func ExtendTimeout(s *cmdutil.Session) {
