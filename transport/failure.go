@@ -131,7 +131,7 @@ var failures = []struct {
 	{hsm.ErrNoNotes, wire.Unsupported, "the key store of this node holds nothing but keys", "name a directory on another volume for the rollback guard: guard = \"file:DIR\""},
 	{hsm.ErrInput, wire.BadDigest, "", "hash with the key's own algorithm"},
 	{hsm.ErrUnavailable, wire.KeystoreUnavailable, "the key store does not answer: nothing was signed", "try another node"},
-	{hsm.ErrDenied, wire.KeystoreUnavailable, "the key store denied this node access: nothing was signed", "try another node, and check this node's IAM policy"},
+	{hsm.ErrDenied, wire.KeystoreUnavailable, "the key store denied this node access: nothing was signed", "try another node, and check this node's IAM policy or HSM permissions"},
 	{hsm.ErrNotVisible, wire.KeystoreUnavailable, "the key store did not find the key pair, which may be too new: nothing was signed", "retry, or try another node"},
 	{hsm.ErrNotFound, wire.KeystoreUnavailable, "the key store holds no such key pair any more: nothing was signed", "try another node; chancery status shows what is missing"},
 	{hsm.ErrMismatch, wire.KeystoreUnavailable, "the key store holds another key pair in its place: nothing was signed", "try another node; chancery status shows what is missing"},

@@ -207,3 +207,26 @@ func TestSigningBesideGeneration(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// TestRefusedSignature uses the codes of a YubiHSM 2 for a long message and a missing capability.
+func TestRefusedSignature(t *testing.T) {
+	tokens := newFaulty(t, "a")
+	s := open(t, tokens.Config("a"))
+	ref := hsmtest.RefTo(hsmtest.Generate(t, s, lifecycle.EdDSA), lifecycle.EdDSA)
+	for _, c := range []struct {
+		code         uint
+		size, logins int
+		want         error
+	}{
+		{pkcs11.CKR_ARGUMENTS_BAD, 3135, 1, hsm.ErrInput},
+		{pkcs11.CKR_BUFFER_TOO_SMALL, 2048, 1, hsm.ErrInput},
+		{pkcs11.CKR_FUNCTION_REJECTED, 32, 1, hsm.ErrDenied},
+		{pkcs11.CKR_ARGUMENTS_BAD, 32, 2, nil}, // succeeds after a reconnect
+	} {
+		tokens.set(t, "once.C_Sign", c.code)
+		_, err := s.Sign(hsmtest.Context(t), ref, make([]byte, c.size))
+		if logins := tokens.logins(t); !errors.Is(err, c.want) || logins != c.logins {
+			t.Errorf("%v for %d bytes: got %v after %d logins, want %v after %d", pkcs11.Error(c.code), c.size, err, logins, c.want, c.logins)
+		}
+	}
+}

@@ -51,6 +51,7 @@ var refusals = map[pkcs11.Error]error{
 	pkcs11.CKR_TOKEN_WRITE_PROTECTED:        hsm.ErrUnsupported,
 	pkcs11.CKR_DATA_LEN_RANGE:               hsm.ErrInput,
 	pkcs11.CKR_DATA_INVALID:                 hsm.ErrInput,
+	pkcs11.CKR_FUNCTION_REJECTED:            hsm.ErrDenied,
 	pkcs11.CKR_CRYPTOKI_ALREADY_INITIALIZED: hsm.ErrUnavailable,
 }
 

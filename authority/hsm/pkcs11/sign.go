@@ -154,9 +154,20 @@ func (w *worker) signRaw(private pkcs11.ObjectHandle, mechanism []*pkcs11.Mechan
 	sig, err := raw.Sign(session, input)
 	if err != nil {
 		w.dropSession() // the operation may still be active in it
+		if tooLong(input, err) {
+			return nil, fmt.Errorf("%w: the token cannot sign a message of %d bytes: %w", hsm.ErrInput, len(input), err)
+		}
 		return nil, fail("sign", err)
 	}
 	return sig, nil
+}
+
+// tooLong reports whether C_Sign failed because the input exceeds the device's buffer. A YubiHSM 2
+// uses generic codes for that, which mean a broken device if the input is short.
+func tooLong(input []byte, err error) bool {
+	const smallestBuffer = 1024
+	code, _ := errors.AsType[pkcs11.Error](err)
+	return len(input) > smallestBuffer && (code == pkcs11.CKR_ARGUMENTS_BAD || code == pkcs11.CKR_BUFFER_TOO_SMALL)
 }
 
 // ownKey looks up a key again in the worker's own session if another worker's handle is
