@@ -46,14 +46,19 @@ func (w *worker) unwrapAES(transport transportKey, sealed []byte, readable bool)
 	if err != nil {
 		return 0, nil, err
 	}
-	aesKey, err := w.unwrapKey(oaepMechanism(), transport.private, encryptedAES, []*pkcs11.Attribute{
+	attributes := []*pkcs11.Attribute{
 		pkcs11.NewAttribute(pkcs11.CKA_CLASS, pkcs11.CKO_SECRET_KEY),
 		pkcs11.NewAttribute(pkcs11.CKA_KEY_TYPE, pkcs11.CKK_AES),
 		pkcs11.NewAttribute(pkcs11.CKA_TOKEN, false),
 		pkcs11.NewAttribute(pkcs11.CKA_UNWRAP, true),
 		pkcs11.NewAttribute(pkcs11.CKA_SENSITIVE, !readable),
 		pkcs11.NewAttribute(pkcs11.CKA_EXTRACTABLE, readable),
-	})
+	}
+	aesKey, err := w.unwrapKey(oaepMechanism(), transport.private, encryptedAES, attributes)
+	if refusalOf(err) != noRefusal { // a Luna may require the length, which other tokens reject
+		attributes = append(attributes, pkcs11.NewAttribute(pkcs11.CKA_VALUE_LEN, envelope.AESKeySize))
+		aesKey, err = w.unwrapKey(oaepMechanism(), transport.private, encryptedAES, attributes)
+	}
 	return aesKey, wrapped, unwrapFailure(err)
 }
 

@@ -8,7 +8,8 @@
  * Keys", and users' reports on unwrap templates.
  *   - RFC 5649 has a vendor's number, and CKM_AES_KEY_WRAP_PAD is another format.
  *   - No private key can be wrapped, and secret keys must be sensitive.
- *   - C_UnwrapKey rejects CKA_EC_PARAMS.
+ *   - C_UnwrapKey rejects CKA_EC_PARAMS, and needs CKA_VALUE_LEN for an AES key. The latter is
+ *     reported for AES key wrap, and assumed for OAEP.
  *
  * cloudhsm5: AWS CloudHSM with Client SDK 5. Source: the PKCS #11 library's pages on mechanisms,
  * key types, API operations and attributes in the AWS CloudHSM User Guide.
@@ -49,7 +50,7 @@ enum {
 	CKR_ATTRIBUTE_TYPE_INVALID = 0x12, CKR_ATTRIBUTE_VALUE_INVALID = 0x13, CKR_DATA_INVALID = 0x20,
 	CKR_DEVICE_ERROR = 0x30, CKR_FUNCTION_NOT_SUPPORTED = 0x54, CKR_KEY_NOT_WRAPPABLE = 0x69,
 	CKR_MECHANISM_INVALID = 0x70, CKR_TEMPLATE_INCONSISTENT = 0xd1,
-	CKR_WRAPPED_KEY_LEN_RANGE = 0x112,
+	CKR_TEMPLATE_INCOMPLETE = 0xd0, CKR_WRAPPED_KEY_LEN_RANGE = 0x112,
 };
 
 struct mechanism { word type; void *parameter; word size; };
@@ -178,6 +179,11 @@ static word admit(int function, word class, word key_type, struct template *t)
 	case LUNA:
 		if (function == UNWRAP_KEY && lookup(t, CKA_EC_PARAMS))
 			return CKR_ATTRIBUTE_TYPE_INVALID;
+		if (function == UNWRAP_KEY && key_type == CKK_AES) {
+			if (value(t, CKA_VALUE_LEN) != 32)
+				return CKR_TEMPLATE_INCOMPLETE;
+			drop(t, CKA_VALUE_LEN);
+		}
 		if (class >= CKO_PRIVATE_KEY && (value(t, CKA_SENSITIVE) == 0 || value(t, CKA_PRIVATE) == 0))
 			return CKR_TEMPLATE_INCONSISTENT;
 		break;
