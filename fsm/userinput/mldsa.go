@@ -53,7 +53,9 @@ func parseMLDSA(der []byte) (crypto.Signer, error) {
 		return nil, mldsaError("whose algorithm identifier has parameters")
 	}
 	var both struct{ Seed, Expanded []byte }
-	if rest, err := asn1.UnmarshalWithParams(info.Key, &both.Seed, "tag:0"); err != nil || len(rest) > 0 {
+	if len(info.Key) == mldsa.PrivateKeySize { // OpenSSL's bare-seed, which predates the RFC
+		both.Seed = info.Key
+	} else if rest, err := asn1.UnmarshalWithParams(info.Key, &both.Seed, "tag:0"); err != nil || len(rest) > 0 {
 		if rest, err := asn1.Unmarshal(info.Key, &both); err != nil || len(rest) > 0 {
 			return nil, mldsaError("without its seed")
 		}

@@ -49,7 +49,7 @@ func seedAndExpanded(seed, expanded []byte) any {
 func TestMLDSAPrivateKey(t *testing.T) {
 	f, alg := newMLDSAFile(t), signatureAlgorithm(18)
 	seed := f.key.Bytes()
-	for name, content := range map[string]any{"seed": seedOnly(seed), "both": seedAndExpanded(seed, f.expanded)} {
+	for name, content := range map[string]any{"seed": seedOnly(seed), "bare seed": asn1.RawValue{FullBytes: seed}, "both": seedAndExpanded(seed, f.expanded)} {
 		der := f.encode(alg, content)
 		for _, file := range [][]byte{der, []byte(armour("PRIVATE KEY", der))} {
 			if key, err := PrivateKey("key", file); err != nil || !f.key.Equal(key) || !HoldsPrivateKey(file) {
