@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"filippo.io/mldsa"
+	pqx509 "filippo.io/mldsa/x509"
 	"golang.org/x/crypto/ssh"
 
 	"github.com/chancery-project/chancery/fsm/userinput"
@@ -19,6 +21,15 @@ func SameKey(a, b crypto.PublicKey) bool {
 	return ok && key.Equal(b)
 }
 
+// publicKeyOf returns the key of a certificate, or nil if its type is unknown. Package x509 does not
+// parse ML-DSA keys.
+func publicKeyOf(c *x509.Certificate) crypto.PublicKey {
+	if key, err := pqx509.ParsePKIXPublicKey(c.RawSubjectPublicKeyInfo); err == nil {
+		return key
+	}
+	return c.PublicKey
+}
+
 func hasCertificates(blocks []userinput.Block) bool {
 	return slices.ContainsFunc(blocks, func(b userinput.Block) bool {
 		return strings.HasSuffix(b.Type, "CERTIFICATE") || b.Type == "PKCS7"
@@ -28,8 +39,13 @@ func hasCertificates(blocks []userinput.Block) bool {
 // issued reports whether parent signed the certificate of another key. Unlike
 // CheckSignatureFrom it accepts SHA-1, because it only determines the order.
 func issued(parent, child *x509.Certificate) bool {
-	return !SameKey(parent.PublicKey, child.PublicKey) && bytes.Equal(parent.RawSubject, child.RawIssuer) &&
-		parent.CheckSignature(child.SignatureAlgorithm, child.RawTBSCertificate, child.Signature) == nil
+	if !bytes.Equal(parent.RawSubject, child.RawIssuer) || SameKey(publicKeyOf(parent), publicKeyOf(child)) {
+		return false
+	}
+	if key, ok := publicKeyOf(parent).(*mldsa.PublicKey); ok {
+		return mldsa.Verify(key, child.RawTBSCertificate, child.Signature, nil) == nil
+	}
+	return parent.CheckSignature(child.SignatureAlgorithm, child.RawTBSCertificate, child.Signature) == nil
 }
 
 // Chain returns the certificate of a key followed by its issuers, or nil if there are no
@@ -43,7 +59,7 @@ func Chain(name string, key crypto.PublicKey, certificates []*x509.Certificate) 
 	})
 	var chain, rest []*x509.Certificate
 	for _, c := range slices.CompactFunc(sorted, (*x509.Certificate).Equal) {
-		if SameKey(key, c.PublicKey) {
+		if SameKey(key, publicKeyOf(c)) {
 			chain = append(chain, c)
 		} else {
 			rest = append(rest, c)
@@ -83,11 +99,11 @@ func ParsePublic(name string, data []byte) (crypto.PublicKey, []*x509.Certificat
 		if slices.ContainsFunc(certificates, func(child *x509.Certificate) bool { return issued(c, child) }) {
 			continue
 		}
-		if key != nil && !SameKey(key, c.PublicKey) {
+		if key != nil && !SameKey(key, publicKeyOf(c)) {
 			key = nil
 			break
 		}
-		key = c.PublicKey
+		key = publicKeyOf(c)
 	}
 	if key == nil {
 		return nil, nil, &userinput.Error{Name: name, Cause: "is not a single certificate chain", Remedy: "keep only the key's certificate and its issuers"}

@@ -8,8 +8,10 @@ import (
 	"encoding/pem"
 	"fmt"
 	"testing"
+	"time"
 
 	"filippo.io/mldsa"
+	pqx509 "filippo.io/mldsa/x509"
 	"github.com/youmark/pkcs8"
 )
 
@@ -98,4 +100,46 @@ func TestParseEncryptedMLDSA(t *testing.T) {
 	wantError(t, err, "cannot be decrypted")
 	_, err = Parse(t.Context(), "key.pem", encryptedMLDSA(t, key.Bytes()[1:]), password(testPassword))
 	wantError(t, err, "key.pem holds an ML-DSA key whose seed has 31 bytes")
+}
+
+// mldsaCertificate returns a certificate for key, signed by issuerKey.
+func mldsaCertificate(t *testing.T, subject string, key *mldsa.PrivateKey, issuer string, issuerKey *mldsa.PrivateKey) []byte {
+	t.Helper()
+	must := func(der []byte, err error) []byte {
+		if err != nil {
+			t.Fatal(err)
+		}
+		return der
+	}
+	alg := pkix.AlgorithmIdentifier{Algorithm: asn1.ObjectIdentifier{2, 16, 840, 1, 101, 3, 4, 3, 17}}
+	tbs := must(asn1.Marshal(struct {
+		Serial    int
+		Algorithm pkix.AlgorithmIdentifier
+		Issuer    pkix.RDNSequence
+		Validity  []time.Time
+		Subject   pkix.RDNSequence
+		Key       asn1.RawValue
+	}{1, alg, pkix.Name{CommonName: issuer}.ToRDNSequence(), []time.Time{time.Unix(0, 0).UTC(), time.Unix(1, 0).UTC()},
+		pkix.Name{CommonName: subject}.ToRDNSequence(), asn1.RawValue{FullBytes: must(pqx509.MarshalPKIXPublicKey(key.PublicKey()))}}))
+	signature := must(issuerKey.Sign(nil, tbs, &mldsa.Options{}))
+	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: must(asn1.Marshal([]any{
+		asn1.RawValue{FullBytes: tbs}, alg, asn1.BitString{Bytes: signature, BitLength: 8 * len(signature)},
+	}))})
+}
+
+func TestMLDSACertificates(t *testing.T) {
+	root, key := newMLDSA(t), newMLDSA(t)
+	certificates := append(mldsaCertificate(t, "root", root, "root", root), mldsaCertificate(t, "leaf", key, "root", root)...)
+	file, err := Parse(t.Context(), "key.pem", append(encryptedMLDSA(t, key.Bytes()), certificates...), password(testPassword))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if chain, err := Chain("key.pem", file.Key.Public(), file.Certificates); err != nil || subjects(chain) != "leaf root" {
+		t.Errorf("Chain = %q, %v", subjects(chain), err)
+	}
+	_, err = Chain("key.pem", newMLDSA(t).Public(), file.Certificates)
+	wantError(t, err, "does not match the key")
+	if public, chain, err := ParsePublic("chain.pem", certificates); err != nil || !SameKey(public, key.Public()) || subjects(chain) != "leaf root" {
+		t.Errorf("ParsePublic = %T, %q, %v", public, subjects(chain), err)
+	}
 }
