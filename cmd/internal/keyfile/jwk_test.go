@@ -47,6 +47,7 @@ func TestParseJWK(t *testing.T) {
 	private := marshalJWK(t, ec)
 	for text, want := range map[string]string{
 		marshalJWK(t, ec.Public()):                                   "contains no private key",
+		"# exported in 2024\n" + private:                             "if it is a JWK, remove the text before",
 		`{"keys":[1,null]}`:                                          "contains no private key",
 		`{"keys":[` + private + "," + private + `]}`:                 "more than one private key",
 		marshalJWK(t, []byte(testPassword)):                          "shared secret",

@@ -51,6 +51,9 @@ func Parse(ctx context.Context, name string, data []byte, password PasswordFunc)
 	if err != nil {
 		return File{}, err
 	}
+	if len(blocks) == 0 && bytes.ContainsRune(data, '{') {
+		return File{}, &userinput.Error{Name: name, Cause: "holds no private key", Remedy: `it is neither PEM nor DER; if it is a JWK, remove the text before the first "{"`}
+	}
 	decode, err := decoderFor(name, data, blocks)
 	if err != nil {
 		return File{}, err
