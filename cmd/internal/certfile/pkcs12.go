@@ -28,7 +28,7 @@ type (
 	pfx struct {
 		Version  int
 		AuthSafe dataInfo
-		MAC      pbe.MAC
+		MAC      pbe.MAC `asn1:"optional"`
 	}
 	dataInfo struct {
 		Type    asn1.ObjectIdentifier
@@ -79,6 +79,9 @@ func RenewPKCS12(der []byte, password string, r Renewal) ([]byte, error) {
 	var infos []asn1.RawValue
 	if err := errors.Join(pbe.Unmarshal(der, &file), pbe.Unmarshal(file.AuthSafe.Content, &infos)); err != nil {
 		return nil, err
+	}
+	if file.MAC.Digest.Value == nil {
+		return nil, errors.New("it has no MAC")
 	}
 	if err := file.MAC.Verify(file.AuthSafe.Content, password); err != nil {
 		return nil, err

@@ -145,3 +145,11 @@ func FuzzRenewPKCS12(f *testing.F) {
 		}
 	})
 }
+
+func TestRenewPKCS12WithoutMAC(t *testing.T) {
+	c := testCertificates(t)
+	der := must(pkcs12.Passwordless.Encode(pkitest.Key(t), c["old"], nil, ""))
+	if _, err := RenewPKCS12(der, "", Renewal{Old: c["old"], New: c["new"]}); err == nil || !strings.Contains(err.Error(), "no MAC") {
+		t.Errorf("got error %v, want one about the missing MAC", err)
+	}
+}

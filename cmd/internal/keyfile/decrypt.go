@@ -46,8 +46,6 @@ func pkcs12Decoder(name string, der []byte) decoder {
 	return func(password string) (File, error) {
 		key, first, rest, err := pkcs12.DecodeChain(der, password)
 		switch {
-		case errors.Is(err, pkcs12.ErrIncorrectPassword), errors.Is(err, pkcs12.ErrDecryption):
-			return File{}, errPassword
 		case err == nil:
 			return fileOf(name, key, append([]*x509.Certificate{first}, rest...)...)
 		// The library has no sentinel errors for these cases.
@@ -55,9 +53,20 @@ func pkcs12Decoder(name string, der []byte) decoder {
 			return File{}, &userinput.Error{Name: name, Cause: "contains no private key", Remedy: "export it again with the key included"}
 		case strings.Contains(err.Error(), "exactly one key bag"):
 			return File{}, &userinput.Error{Name: name, Cause: "contains more than one private key", Remedy: "export one of them, for example with `keytool -importkeystore -srcalias ALIAS`"}
+		case lacksMAC(der): // the library then accepts only the empty password
+			return File{}, unreadable(name, errors.New("it has no MAC"), convertPKCS12)
+		case errors.Is(err, pkcs12.ErrIncorrectPassword), errors.Is(err, pkcs12.ErrDecryption):
+			return File{}, errPassword
 		}
 		return File{}, unreadable(name, err, convertPKCS12)
 	}
+}
+
+// lacksMAC reports whether a PKCS#12 file omits its optional third field (RFC 7292 section 4).
+func lacksMAC(der []byte) bool {
+	var fields []asn1.RawValue
+	_, err := asn1.Unmarshal(der, &fields)
+	return err == nil && len(fields) == 2
 }
 
 func init() {

@@ -108,6 +108,8 @@ func TestExportedFiles(t *testing.T) {
 	for name, want := range map[string]string{
 		"nokey.p12":     "no private key",
 		"nocert.p12":    convertPKCS12,
+		"nomac.p12":     "it has no MAC",
+		"sha384.p12":    convertPKCS12,
 		"truncated.p12": "cut off",
 		"pbes1.pem":     convertPEM,
 		"two.pem":       "more than one private key",

@@ -38,6 +38,8 @@ pkcs12=(openssl pkcs12 -export -in rsa.crt -inkey rsa-pkcs8.pem -certfile issuer
 "${pkcs12[@]}" "${out[@]}" -legacy -descert -LMK -keysig -CSP 'Microsoft Software Key Storage Provider' -out rsa-encrypted-chain-windows.p12
 "${pkcs12[@]}" -passout pass: -out rsa-chain-empty-password.p12
 "${pkcs12[@]}" "${out[@]}" -nokeys -out nokey.p12
+"${pkcs12[@]}" "${out[@]}" -nomac -out nomac.p12
+"${pkcs12[@]}" "${out[@]}" -macalg sha384 -out sha384.p12
 openssl pkcs12 -export -inkey rsa-pkcs8.pem "${out[@]}" -nocerts -out nocert.p12
 
 cat ec-pkcs8.pem rsa-encrypted.pem >two.pem
