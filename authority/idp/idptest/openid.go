@@ -36,6 +36,10 @@ type Behavior struct {
 	Response  map[string]any // of the token endpoint
 	Disabled  bool           // the account is disabled, so no token is issued
 	Unhealthy bool           // every request fails with status 503
+
+	// AdminConsent imitates an Entra ID tenant in which only admins may consent. It refuses
+	// prompt=consent, which the code flow otherwise needs for a refresh token.
+	AdminConsent bool
 }
 
 type login struct{ refreshToken string } // the valid one; "" after a revocation
@@ -108,6 +112,9 @@ func (o *OpenID) authorize(w http.ResponseWriter, r *http.Request) {
 	request, code := r.URL.Query(), rand.Text()
 	o.codes[code] = request
 	query := url.Values{}
+	if o.behavior.AdminConsent && request.Get("prompt") == "consent" {
+		query.Set("error", "consent_required")
+	}
 	for name, value := range override(o.behavior.Redirect, map[string]any{"code": code, "state": request.Get("state"), "iss": o.URL}) {
 		query.Set(name, value.(string))
 	}
@@ -139,7 +146,7 @@ func (o *OpenID) token(w http.ResponseWriter, r *http.Request) {
 	}
 	var l *login
 	offline := slices.Contains(strings.Fields(request.Get("scope")), "offline_access") || request.Get("access_type") == "offline"
-	if offline && request.Get("prompt") == "consent" {
+	if offline && (request.Get("prompt") == "consent" || o.behavior.AdminConsent || r.Form.Has("device_code")) {
 		l = new(login)
 	}
 	o.issue(w, request.Get("nonce"), l)

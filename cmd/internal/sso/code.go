@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"sync"
 	"sync/atomic"
 
 	"golang.org/x/oauth2"
@@ -65,8 +66,20 @@ func (p *Provider) BrowserLogin(ctx context.Context, port uint16, open func(url 
 	config := p.config("http://" + listener.Addr().String() + callbackPath)
 	options := p.requestRefreshToken(config)
 	a := authorize(config, options...)
+	// OpenID Connect Core, section 11, lets a provider require prompt=consent for a refresh token. Entra ID
+	// then ignores an admin's consent and may lock out all other users, so it is only the second attempt.
+	withConsent := authorize(config, append(options, oauth2.SetAuthURLParam("prompt", "consent"))...)
 
-	cb := &callback{state: a.State, response: make(chan url.Values, 1)}
+	cb := &callback{attempts: []Authorization{a, withConsent}, done: make(chan struct{})}
+	cb.redeem = func(a Authorization, query url.Values) (Tokens, error) {
+		if query.Has("iss") && query.Get("iss") != p.settings.Issuer { // RFC 9207
+			return Tokens{}, wire.Errorf(wire.LoginFailed, "the browser returned from the issuer %.200q, not %q", query.Get("iss"), p.settings.Issuer)
+		}
+		if query.Has("error") {
+			return Tokens{}, p.refused(query.Get("error"), query.Get("error_description"))
+		}
+		return p.Redeem(ctx, config.RedirectURL, query.Get("code"), a.Verifier, a.Nonce)
+	}
 	server := &http.Server{Handler: cb, ReadHeaderTimeout: requestTimeout}
 	go func() { _ = server.Serve(listener) }() // it fails only when it is closed
 	defer server.Close()
@@ -75,14 +88,8 @@ func (p *Provider) BrowserLogin(ctx context.Context, port uint16, open func(url 
 	select {
 	case <-ctx.Done():
 		return Tokens{}, abandoned(ctx, cb.ignored.Load())
-	case query := <-cb.response:
-		if query.Has("iss") && query.Get("iss") != p.settings.Issuer { // RFC 9207
-			return Tokens{}, wire.Errorf(wire.LoginFailed, "the browser returned from the issuer %.200q, not %q", query.Get("iss"), p.settings.Issuer)
-		}
-		if query.Has("error") {
-			return Tokens{}, p.refused(query.Get("error"), query.Get("error_description"))
-		}
-		return p.Redeem(ctx, config.RedirectURL, query.Get("code"), a.Verifier, a.Nonce)
+	case <-cb.done:
+		return cb.tokens, cb.err
 	}
 }
 
@@ -101,9 +108,14 @@ func abandoned(ctx context.Context, wrongState bool) error {
 // callback receives the provider's redirect. A request with another state does not end the login,
 // because any web page can send one.
 type callback struct {
-	state    string
-	response chan url.Values
-	ignored  atomic.Bool
+	redeem  func(Authorization, url.Values) (Tokens, error)
+	ignored atomic.Bool
+	done    chan struct{} // closed when tokens and err are final
+
+	mu       sync.Mutex      // guards the rest, and is held while redeeming so that a reload cannot use a code twice
+	attempts []Authorization // the current one first; empty once done is closed
+	tokens   Tokens
+	err      error
 }
 
 func (c *callback) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -112,9 +124,19 @@ func (c *callback) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	query := r.URL.Query()
-	if subtle.ConstantTimeCompare([]byte(query.Get("state")), []byte(c.state)) != 1 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.attempts) == 0 || subtle.ConstantTimeCompare([]byte(query.Get("state")), []byte(c.attempts[0].State)) != 1 {
 		c.ignored.Store(true)
 		http.Error(w, "This response has the wrong state. Open the link that chancery login printed last.", http.StatusBadRequest)
+		return
+	}
+	// If the person cannot consent, the first login still works until its ID token expires.
+	if tokens, err := c.redeem(c.attempts[0], query); err == nil || c.tokens.ID == "" {
+		c.tokens, c.err = tokens, err
+	}
+	if c.attempts = c.attempts[1:]; c.err == nil && c.tokens.Refresh == "" && len(c.attempts) > 0 {
+		http.Redirect(w, r, c.attempts[0].URL, http.StatusSeeOther)
 		return
 	}
 	// The page contains nothing from the request. It is complete before the login continues,
@@ -125,8 +147,6 @@ func (c *callback) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Cache-Control", "no-store")
 	_, _ = w.Write([]byte(page)) // the login does not depend on the browser any more
 	_ = http.NewResponseController(w).Flush()
-	select {
-	case c.response <- query:
-	default: // the page was reloaded
-	}
+	c.attempts = nil
+	close(c.done)
 }

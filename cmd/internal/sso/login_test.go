@@ -71,6 +71,7 @@ func TestBrowserLogin(t *testing.T) {
 	for name, behavior := range map[string]idptest.Behavior{
 		"standard":               {},
 		"without offline_access": {Metadata: values{"scopes_supported": []string{"openid"}}},
+		"only admins consent":    {AdminConsent: true},
 		"without iss":            {Redirect: values{"iss": nil}},
 		"several audiences":      {Claims: values{"aud": []string{"api", "chancery"}, "azp": "chancery"}},
 	} {
@@ -78,6 +79,14 @@ func TestBrowserLogin(t *testing.T) {
 		if tokens, err := browserLogin(t, settings); err != nil || tokens.ID == "" || !o.Accepts(tokens.Refresh) {
 			t.Errorf("%s: tokens %+v, error %v", name, tokens, err)
 		}
+	}
+}
+
+func TestLoginSurvivesRefusedConsent(t *testing.T) {
+	o, settings := startProvider(t)
+	o.Behave(idptest.Behavior{AdminConsent: true, Response: values{"refresh_token": nil}})
+	if tokens, err := browserLogin(t, settings); err != nil || tokens.ID == "" || tokens.Refresh != "" {
+		t.Errorf("tokens %+v, error %v, want only an ID token", tokens, err)
 	}
 }
 

@@ -139,15 +139,14 @@ func (p *Provider) config(redirectURI string) *oauth2.Config {
 // requestRefreshToken adds what the provider requires for a refresh token to config, and returns
 // the parameters for the authorization request.
 func (p *Provider) requestRefreshToken(config *oauth2.Config) []oauth2.AuthCodeOption {
-	consent := oauth2.SetAuthURLParam("prompt", "consent") // OpenID Connect Core, section 11
 	// Google rejects the standard scope.
 	if len(p.metadata.Scopes) > 0 && !slices.Contains(p.metadata.Scopes, offlineScope) {
-		return []oauth2.AuthCodeOption{consent, oauth2.AccessTypeOffline}
+		return []oauth2.AuthCodeOption{oauth2.AccessTypeOffline}
 	}
 	if !slices.Contains(config.Scopes, offlineScope) {
 		config.Scopes = append(config.Scopes, offlineScope)
 	}
-	return []oauth2.AuthCodeOption{consent}
+	return nil
 }
 
 // withClient makes oauth2 use the provider's HTTP client.

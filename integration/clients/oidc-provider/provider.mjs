@@ -31,13 +31,13 @@ const provider = new Provider(`https://127.0.0.1:${port}`, {
 provider.on('grant.success', ctx => console.log('granted', ctx.oidc.params.grant_type));
 
 async function interact(req, res) {
-  const accountId = new URL(req.url, provider.issuer).searchParams.get('account');
+  const { params, session } = await provider.interactionDetails(req, res);
+  const accountId = new URL(req.url, provider.issuer).searchParams.get('account') ?? (params.prompt === 'consent' && session?.accountId);
   if (!accountId) {
     res.setHeader('Content-Type', 'text/html');
     res.end('<form id="login"><input name="account"></form>');
     return;
   }
-  const { params } = await provider.interactionDetails(req, res);
   const grant = new provider.Grant({ accountId, clientId: params.client_id });
   grant.addOIDCScope(params.scope);
   await provider.interactionFinished(req, res, { login: { accountId }, consent: { grantId: await grant.save() } });
