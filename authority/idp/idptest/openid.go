@@ -140,7 +140,7 @@ func (o *OpenID) token(w http.ResponseWriter, r *http.Request) {
 	delete(o.codes, code)
 	challenge := sha256.Sum256([]byte(r.FormValue("code_verifier")))
 	proven := request.Get("code_challenge") == base64.RawURLEncoding.EncodeToString(challenge[:]) && request.Get("redirect_uri") == r.FormValue("redirect_uri")
-	if !known || o.behavior.Disabled || r.Form.Has("code") && !proven {
+	if !known || o.behavior.Disabled || !proven {
 		refuse(w, "invalid_grant", "invalid code "+code)
 		return
 	}
