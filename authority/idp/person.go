@@ -62,21 +62,25 @@ func selectPrincipal(t *token, found []*lifecycle.Principal, requested string) (
 	case i >= 0:
 		return found[i], nil
 	case len(found) == 0:
-		return nil, fmt.Errorf("no principal matches the login of %s at %s%s: an admin can run chancery principal grant NAME --jwt '%.300s'", t.person.Name(), t.idp.Name, t.overflowNote(), suggestRule(t))
+		return nil, fmt.Errorf("no principal matches the login of %s at %s%s: an admin can run chancery principal grant NAME --jwt '%.300s'", t.person.Name(), t.idp.Name, t.missingClaimsNote(requested), suggestRule(t))
 	case requested != "":
-		return nil, fmt.Errorf("%s cannot log in as %.80q%s, only as %s", t.person.Name(), requested, t.overflowNote(), strings.Join(names, ", "))
+		return nil, fmt.Errorf("%s cannot log in as %.80q%s, only as %s", t.person.Name(), requested, t.missingClaimsNote(requested), strings.Join(names, ", "))
 	case len(found) > 1:
 		return nil, &AmbiguousError{Person: t.person, Principals: names}
 	}
 	return found[0], nil
 }
 
-// overflowNote explains that Entra ID replaces more than 200 groups by a reference.
-func (t *token) overflowNote() string {
-	if len(t.claims.Values("_claim_names.groups")) == 0 {
-		return ""
+// missingClaimsNote explains why a token may lack the claims that a rule requires. Entra ID replaces
+// more than 200 groups by a reference. A saved login always requests its principal.
+func (t *token) missingClaimsNote(requested string) string {
+	switch {
+	case len(t.claims.Values("_claim_names.groups")) > 0:
+		return " (the token has _claim_names in place of too many groups; make the provider send only the groups assigned to the application)"
+	case requested != "":
+		return " (if this worked before, run chancery login again: some providers omit claims such as groups when they refresh a token)"
 	}
-	return " (the token has _claim_names in place of too many groups; make the provider send only the groups assigned to the application)"
+	return ""
 }
 
 func principalNames(principals []*lifecycle.Principal) (names []string) {

@@ -88,6 +88,18 @@ func TestPersonSelectsPrincipal(t *testing.T) {
 	}
 }
 
+func TestTokenThatLostItsClaimsSuggestsLogin(t *testing.T) {
+	f := newFixture(t)
+	f.enableSSO(lifecycle.EmailClaim)
+	for _, want := range []string{"no principal matches", "only as carol"} {
+		_, err := f.verifier.IdentifyAs(f.l.View(), f.idToken("team", "none"), "engineers", lifecycle.Instant(time.Now().UnixMilli()))
+		if err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "run chancery login again") {
+			t.Errorf("got %v, want %q and the advice to log in", err, want)
+		}
+		f.principal("carol", "github sub=carol")
+	}
+}
+
 func TestWorkloadHasNoPersonAndNoChoice(t *testing.T) {
 	f := newFixture(t)
 	f.principal("engineers", "github team=eng")
