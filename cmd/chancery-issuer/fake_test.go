@@ -34,6 +34,7 @@ type fixture struct {
 	issuer    wire.Issuer
 	profile   wire.Profile
 	issueErr  *wire.Error
+	authErr   *wire.Error // the response to every request
 	members   func(nonce string) []wire.MemberStatement
 	tokens    map[string]bool // all that Chancery has received
 	orders    []wire.IssueCertificate
@@ -96,6 +97,9 @@ func (f *fixture) serve(w http.ResponseWriter, r *http.Request) {
 		response = wire.MemberStatements{Statements: f.members(r.URL.Query().Get(wire.QueryNonce))}
 	default:
 		response = wire.Errorf(wire.NotFound, "there is no %s", r.URL.Path)
+	}
+	if f.authErr != nil {
+		response = f.authErr
 	}
 	w.Header().Set("Content-Type", wire.TypeJSON)
 	if refused, ok := response.(*wire.Error); ok {

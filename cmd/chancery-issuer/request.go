@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -51,6 +52,9 @@ func (r requestReconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctr
 		return ctrl.Result{}, nil
 	}
 	message, err := r.sign(ctx, cr)
+	if wire.CodeOf(err) == wire.Unauthenticated {
+		message, err = r.checkAndSign(ctx, cr)
+	}
 	switch {
 	case err == nil:
 		return ctrl.Result{}, r.setReady(ctx, cr, cmapi.CertificateRequestReasonIssued, message)
@@ -107,6 +111,24 @@ func (c *connector) sign(ctx context.Context, cr *cmapi.CertificateRequest) (str
 	}
 	cr.Status.Certificate, cr.Status.CA = []byte(cert.PEM+cert.ChainPEM), []byte(roots)
 	return strings.Join(slices.Insert(cert.Warnings, 0, "issued certificate "+cert.Serial), "; "), nil
+}
+
+// checkAndSign retries a request whose token was rejected. Chancery rejects all tokens while it lacks
+// Kubernetes' new signing key or a clock is wrong, and the issuer's condition may not show that yet.
+// So the rejection is permanent only if the issuer passes its check now.
+func (c *connector) checkAndSign(ctx context.Context, cr *cmapi.CertificateRequest) (string, error) {
+	spec, err := c.readyIssuer(ctx, cr)
+	if err != nil {
+		return "", err
+	}
+	namespace := c.namespace
+	if cr.Spec.IssuerRef.Kind == kindIssuer {
+		namespace = cr.Namespace
+	}
+	if err := c.check(ctx, namespace, spec); err != nil {
+		return "", fmt.Errorf("issuer %s is not ready: %s", cr.Spec.IssuerRef.Name, describe(err)) // not wrapped, for isPermanent
+	}
+	return c.sign(ctx, cr)
 }
 
 // readyIssuer returns the spec of the issuer that a request refers to.

@@ -142,6 +142,20 @@ func TestDenialsArePermanentAndOutagesAreRetried(t *testing.T) {
 	}
 }
 
+func TestRequestWaitsWhileAllTokensAreRejected(t *testing.T) {
+	for kind, namespace := range map[string]string{kindClusterIssuer: "", kindIssuer: "shop"} {
+		f := newFixture(t)
+		f.addIssuer(namespace)
+		cr := newRequest("shop")
+		cr.Spec.IssuerRef.Kind = kind
+		f.create(cr)
+		f.authErr = wire.Errorf(wire.Unauthenticated, "unknown signing key")
+		f.wantReady(cr, "Pending", "unknown signing key")
+		f.authErr = nil
+		f.wantReady(cr, "Issued", "certificate 1")
+	}
+}
+
 func TestLostStatusUpdateYieldsSameCertificate(t *testing.T) {
 	f := newFixture(t)
 	f.addIssuer("")
