@@ -62,6 +62,31 @@ metadata:
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: chancery-issuer}
 subjects:
   - {kind: ServiceAccount, name: chancery-issuer, namespace: {{ quote .Release.Namespace }}}
+---
+# As with cert-manager's Issuer, a namespace's editors manage its issuers. These use only that
+# namespace's token. Editors cannot set their status.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: chancery-issuer-edit
+  labels:
+    rbac.authorization.k8s.io/aggregate-to-admin: "true"
+    rbac.authorization.k8s.io/aggregate-to-edit: "true"
+rules:
+  - apiGroups: [chancery-project.github.io]
+    resources: [chanceryissuers]
+    verbs: [get, list, watch, create, update, patch, delete, deletecollection]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: chancery-issuer-view
+  labels:
+    rbac.authorization.k8s.io/aggregate-to-view: "true"
+rules:
+  - apiGroups: [chancery-project.github.io]
+    resources: [chanceryissuers]
+    verbs: [get, list, watch]
 {{- if .Values.approver.name }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
