@@ -319,6 +319,8 @@ func (cfg *Config) tls() (*tls.Config, error) {
 
 var dialer = &net.Dialer{Timeout: dialTimeout, KeepAlive: 15 * time.Second}
 
+var errOutsideValidity = errors.New("the server's certificate is not valid by this host's clock")
+
 // verifyServer accepts a node CA's certificate for a member (chancery://<cluster>/node/<id>), or any
 // trusted CA's certificate for the dialled host. Other CAs may put such a URI in anyone's certificate.
 func verifyServer(cs tls.ConnectionState, view *memberView, host string) error {
@@ -334,6 +336,8 @@ func verifyServer(cs tls.ConnectionState, view *memberView, host string) error {
 	if err != nil {
 		if id := view.differentCluster(leaf); id != "" {
 			err = fmt.Errorf("%w (its ID is %.32q, not %q): %w", errDifferentCluster, id, view.cluster, err)
+		} else if invalid, ok := errors.AsType[x509.CertificateInvalidError](err); ok && invalid.Reason == x509.Expired {
+			return fmt.Errorf("%w: %w", errOutsideValidity, err)
 		}
 		return fmt.Errorf("%w: %w", errUntrustedCertificate, err)
 	}

@@ -218,6 +218,7 @@ type attempts struct {
 	tried     []string
 	untrusted []string             // nodes whose certificate did not verify at their last attempt
 	foreign   bool                 // a server belongs to a different cluster
+	misdated  bool                 // a certificate was outside its validity period
 	silent    map[string]time.Time // when a node gave no answer in time
 	slowDials map[string]int       // by base URL, the attempts that timed out while connecting
 	last      error
@@ -268,6 +269,7 @@ func (t *attempts) try(ctx context.Context, base string) result {
 			t.untrusted = append(t.untrusted, base)
 		}
 		t.foreign = t.foreign || errors.Is(r.err, errDifferentCluster)
+		t.misdated = t.misdated || errors.Is(r.err, errOutsideValidity)
 		t.client.log.DebugContext(ctx, "attempt failed", "node", base, "request_id", t.call.requestID, "retry", r.retry, "err", userinput.Redact(r.err.Error()))
 	}
 	return r
@@ -328,7 +330,7 @@ func (t *attempts) noAnswerError(ctx context.Context) error {
 }
 
 func (t *attempts) unavailable(err error) *Unavailable {
-	return &Unavailable{Tried: lastOf(t.tried), Err: err, UntrustedCertificate: len(t.untrusted) > 0, DifferentCluster: t.foreign}
+	return &Unavailable{Tried: lastOf(t.tried), Err: err, UntrustedCertificate: len(t.untrusted) > 0, DifferentCluster: t.foreign, OutsideValidity: t.misdated}
 }
 
 const maxTried = 8 // the last few attempts say enough

@@ -59,6 +59,10 @@ type Unavailable struct {
 
 	// DifferentCluster is set if a server presented the certificate of a cluster that is not in Config.CAFile.
 	DifferentCluster bool
+
+	// OutsideValidity is set if a server's certificate or its CA had expired or was not yet valid by
+	// this host's clock.
+	OutsideValidity bool
 }
 
 func (e *Unavailable) Error() string {

@@ -40,7 +40,8 @@ func (c *Client) dialMember(ctx context.Context, network, addr string, timeout t
 			strings.HasPrefix(server.ConnectionState().PeerCertificates[0].Subject.CommonName, lifecycle.NodeTLSSubjectPrefix) {
 			c.namesReserved.Store(true)
 		}
-		if !rootOnly || !errors.Is(err, errUntrustedCertificate) || slices.Contains(c.configured, "https://"+addr) {
+		rejected := errors.Is(err, errUntrustedCertificate) || errors.Is(err, errOutsideValidity)
+		if !rootOnly || !rejected || slices.Contains(c.configured, "https://"+addr) {
 			return conn, err
 		}
 	}

@@ -64,6 +64,9 @@ func refuseUnsigned(it *command.IssueItem, g state.GroupOutcome) error {
 			hint = "generate a new key pair: ssh-keygen -t ed25519"
 		}
 	}
+	if g.Code == state.StaleRequestID {
+		hint = "a request ID contains its creation time: check the client's clock"
+	}
 	return authority.Refuse(g.Code, hint, "the log refuses the certificate: %s: nothing was signed", g.Detail)
 }
 

@@ -76,7 +76,7 @@ func watchStatus(s *cmdutil.Session) error {
 // command has seen. Without a quorum, no node ever would.
 func readStatus(s *cmdutil.Session) (*wire.Status, error) {
 	st, err := cmdutil.Call(s, (*client.Client).Status, client.Patience(time.Second))
-	if gone, ok := errors.AsType[*client.Unavailable](err); ok && wire.CodeOf(gone.Err) == "" && !gone.UntrustedCertificate && !gone.DifferentCluster {
+	if gone, ok := errors.AsType[*client.Unavailable](err); ok && wire.CodeOf(gone.Err) == "" && !gone.UntrustedCertificate && !gone.DifferentCluster && !gone.OutsideValidity {
 		// The default hint would be this command.
 		return nil, &cmdutil.Error{Cause: err, ErrorInfo: cmdutil.ErrorInfo{
 			Hint: "check --addr and that the nodes are running: systemctl status chancery; if all are lost, see docs/operations/total-loss.md"}}

@@ -112,6 +112,9 @@ func describeRefusal(err error) ErrorInfo {
 	case errors.As(err, &gone):
 		out.Code, out.Exit, out.Retryable = "unavailable", ExitUnavailable, true
 		out.Hint = "check --addr and that the nodes are running: chancery status"
+		if gone.OutsideValidity {
+			out.Hint = "check this host's clock; if it is right, check the node's clock and the dates in your CA file"
+		}
 		if gone.UntrustedCertificate { // at one node; others may be down
 			out.Hint = "this client cannot verify the cluster's current nodes; export a new CA bundle on a node: chancery cluster ca --config FILE --out ca.pem"
 		}
@@ -138,6 +141,9 @@ func describeRefusal(err error) ErrorInfo {
 		}
 		if refused.MayNeedNewerServer() {
 			out.Hint = "a node may run an older release than this client; check the versions with chancery status, and upgrade every node"
+		}
+		if refused.Code == wire.StaleRequestID {
+			out.Hint = "a request ID contains its creation time: check this host's clock, unless you passed an old --request-id"
 		}
 		if refused.Code == wire.Unauthenticated && out.Hint == "" {
 			out.Hint = "log in with chancery login --ssh-key FILE or chancery login --sso NAME, or pass --token-file"
@@ -195,7 +201,11 @@ func WantsJSON(args []string) bool {
 func VerificationError(err error) error {
 	for _, bad := range []error{client.ErrForged, client.ErrExpired, client.ErrOtherQuestion, client.ErrUnsigned} {
 		if errors.Is(err, bad) {
-			return CheckFailedf("no answer can be believed, so nothing is known about the key: %v", err)
+			failed := CheckFailedf("no answer can be believed, so nothing is known about the key: %v", err)
+			if errors.Is(err, client.ErrExpired) {
+				return &Error{ErrorInfo: ErrorInfo{Hint: "check this host's clock"}, Cause: failed}
+			}
+			return failed
 		}
 	}
 	return err
