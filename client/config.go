@@ -11,6 +11,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -19,6 +20,7 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
+	"github.com/chancery-project/chancery/client/config"
 	"github.com/chancery-project/chancery/fsm/nodetrust"
 	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -100,7 +102,7 @@ type Config struct {
 	// begins when the last byte is sent.
 	SignDeadline time.Duration
 	// Dial connects to a node, for instance through a tunnel. TLS runs on top of it. nil = a
-	// plain connection.
+	// plain connection, or one through the HTTP proxy in the environment variable CHANCERY_PROXY.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 	// Logger receives failed attempts at debug level. nil = none.
 	Logger *slog.Logger
@@ -124,6 +126,8 @@ type Client struct {
 	workload workload
 	tls      *tls.Config
 	pool     connectionPool
+
+	ignoresProxy bool // the host sets https_proxy, but the client connects directly
 
 	configured []string // base URLs of Config.Addrs
 	view       atomic.Pointer[memberView]
@@ -167,8 +171,9 @@ func New(cfg Config) (*Client, error) {
 	if cfg.SignDeadline <= 0 {
 		cfg.SignDeadline = defaultSign
 	}
-	if cfg.Dial == nil {
-		cfg.Dial = redialing(dialer.DialContext)
+	ignoresProxy, err := cfg.setDefaultDial()
+	if err != nil {
+		return nil, err
 	}
 	trips := newDistances(cfg.Dial)
 	cfg.Dial = trips.connect
@@ -179,7 +184,7 @@ func New(cfg Config) (*Client, error) {
 	if len(cfg.Addrs) == 0 {
 		return nil, fmt.Errorf("no address of the cluster: give at least one host:port of an api listener")
 	}
-	c := &Client{cfg: cfg, log: log, trips: trips, token: &token{text: cfg.Token, file: cfg.TokenFile, source: cfg.TokenSource}}
+	c := &Client{cfg: cfg, log: log, trips: trips, ignoresProxy: ignoresProxy, token: &token{text: cfg.Token, file: cfg.TokenFile, source: cfg.TokenSource}}
 	secure := false
 	for _, a := range cfg.Addrs {
 		base, err := baseURL(a)
@@ -220,7 +225,7 @@ func New(cfg Config) (*Client, error) {
 		}
 	}
 	c.pool.current.Store(&http.Transport{
-		Proxy:               nil, // a proxy would see the token
+		Proxy:               nil, // cfg.Dial tunnels through a proxy, which would otherwise see the token
 		DialContext:         cfg.Dial,
 		DialTLSContext:      c.dialTLS,
 		TLSNextProto:        map[string]func(string, *tls.Conn) http.RoundTripper{}, // HTTP/1.1, so that a slow answer does not delay others
@@ -232,6 +237,26 @@ func New(cfg Config) (*Client, error) {
 	})
 	c.http = &http.Client{Transport: &c.pool, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	return c, nil
+}
+
+// setDefaultDial sets Dial if it is nil, and reports whether that bypasses the proxy in https_proxy.
+// Many hosts set that variable for the internet, and must still reach the cluster directly.
+func (cfg *Config) setDefaultDial() (ignoresProxy bool, err error) {
+	if cfg.Dial != nil {
+		return false, nil
+	}
+	proxy, err := config.ProxyDialer()
+	switch {
+	case err != nil:
+		return false, err
+	case proxy == nil:
+		cfg.Dial = redialing(dialer.DialContext)
+		return os.Getenv("https_proxy")+os.Getenv("HTTPS_PROXY") != "", nil
+	case slices.ContainsFunc(cfg.Addrs, func(addr string) bool { return strings.HasPrefix(strings.ToLower(addr), "http://") }):
+		return false, errors.New("an http:// address would reveal credentials to the proxy: use https, or unset CHANCERY_PROXY")
+	}
+	cfg.Dial = proxy
+	return false, nil
 }
 
 // Close closes idle connections. Running calls continue. With Config.CacheDir, it waits up to two

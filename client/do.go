@@ -330,7 +330,9 @@ func (t *attempts) noAnswerError(ctx context.Context) error {
 }
 
 func (t *attempts) unavailable(err error) *Unavailable {
-	return &Unavailable{Tried: lastOf(t.tried), Err: err, UntrustedCertificate: len(t.untrusted) > 0, DifferentCluster: t.foreign, OutsideValidity: t.misdated}
+	reached := t.refused != nil || len(t.untrusted) > 0 || t.misdated
+	return &Unavailable{Tried: lastOf(t.tried), Err: err, UntrustedCertificate: len(t.untrusted) > 0, DifferentCluster: t.foreign, OutsideValidity: t.misdated,
+		mayNeedProxy: t.client.ignoresProxy && !reached}
 }
 
 const maxTried = 8 // the last few attempts say enough

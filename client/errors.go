@@ -63,10 +63,16 @@ type Unavailable struct {
 	// OutsideValidity is set if a server's certificate or its CA had expired or was not yet valid by
 	// this host's clock.
 	OutsideValidity bool
+
+	mayNeedProxy bool // no node was reached, and the client ignored https_proxy
 }
 
 func (e *Unavailable) Error() string {
-	return "no node could do it: " + strings.Join(e.Tried, "; ")
+	text := "no node could do it: " + strings.Join(e.Tried, "; ")
+	if e.mayNeedProxy {
+		text += " (https_proxy is ignored; to reach the cluster through a proxy, set CHANCERY_PROXY to its URL)"
+	}
+	return text
 }
 
 func (e *Unavailable) Unwrap() error { return e.Err }

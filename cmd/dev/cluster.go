@@ -197,7 +197,8 @@ func (c *Cluster) adminClient() (*client.Client, error) {
 		ca = c.ca()
 	}
 	return client.New(client.Config{Addrs: addrs, CAFile: ca, CertFile: filepath.Join(c.admin(), "admin.crt"),
-		KeyFile: filepath.Join(c.admin(), "admin.key"), Timeout: time.Minute})
+		KeyFile: filepath.Join(c.admin(), "admin.key"), Timeout: time.Minute,
+		Dial: new(net.Dialer).DialContext}) // the nodes are local, so CHANCERY_PROXY does not apply
 }
 
 // people adds the principals alice and bob, with a token each.

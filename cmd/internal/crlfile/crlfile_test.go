@@ -193,6 +193,15 @@ func TestDownload(t *testing.T) {
 			checkText(t, path, fmt.Sprintf("%d CRLs, %d signers, %v", len(r.CRLs), len(r.Signers), r.Err), want)
 		}
 	}
+
+	// A tunnel gets the host name, which only the proxy may be able to resolve.
+	d = Downloader{Direct: true, Tunnel: func(ctx context.Context, network, addr string) (net.Conn, error) {
+		checkText(t, "tunnel", addr, "localhost:1")
+		return new(net.Dialer).DialContext(ctx, network, server.Listener.Addr().String())
+	}}
+	if got := d.Download(t.Context(), []*url.URL{{Scheme: "http", Host: "localhost:1", Path: "/crl/tls.pem"}}); len(got) != 1 || got[0].Err != nil {
+		t.Errorf("through a tunnel: got %+v, want one response", got)
+	}
 }
 
 func TestMergeWhileAURLIsDown(t *testing.T) {

@@ -50,9 +50,11 @@ type Downloader struct {
 	LookupHost func(ctx context.Context, host string) ([]string, error)
 	// Cache may be nil. Otherwise, the caller must call its Save after each download.
 	Cache *Cache
-	// Direct is for the addresses of nodes. It uses no proxy, and treats HTTPS like HTTP, because a node's
-	// certificate need not contain its host name. Only its signature authenticates a CRL.
+	// Direct is for the addresses of nodes. It ignores http_proxy, and treats HTTPS like HTTP, because a
+	// node's certificate need not contain its host name. Only its signature authenticates a CRL.
 	Direct bool
+	// Tunnel may be nil. Otherwise, it resolves host names and opens all connections.
+	Tunnel func(ctx context.Context, network, addr string) (net.Conn, error)
 
 	transport http.RoundTripper // replaces the network in tests
 }
@@ -166,7 +168,7 @@ func (d Downloader) server(r *Response, headerTimeout time.Duration) *server {
 
 // addresses returns the IP addresses of u's host, or one empty address if a proxy resolves it.
 func (d Downloader) addresses(ctx context.Context, u *url.URL) ([]string, error) {
-	if proxy, err := http.ProxyFromEnvironment(&http.Request{URL: u}); !d.Direct && (err != nil || proxy != nil) {
+	if proxy, err := http.ProxyFromEnvironment(&http.Request{URL: u}); d.Tunnel != nil || !d.Direct && (err != nil || proxy != nil) {
 		return []string{""}, nil //nolint:nilerr // the request reports an invalid proxy
 	}
 	addrs, err := d.LookupHost(ctx, u.Hostname())
@@ -189,7 +191,10 @@ func (d Downloader) client(ip string, headerTimeout time.Duration) *http.Client 
 	if d.Direct {
 		proxy = nil
 	}
-	dialer := &net.Dialer{Timeout: responseTimeout}
+	dial := d.Tunnel
+	if dial == nil {
+		dial = (&net.Dialer{Timeout: responseTimeout}).DialContext
+	}
 	return &http.Client{
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		Transport: &http.Transport{
@@ -201,7 +206,7 @@ func (d Downloader) client(ip string, headerTimeout time.Duration) *http.Client 
 				if _, port, err := net.SplitHostPort(addr); err == nil && ip != "" {
 					addr = net.JoinHostPort(ip, port)
 				}
-				return dialer.DialContext(ctx, network, addr)
+				return dial(ctx, network, addr)
 			},
 		},
 	}

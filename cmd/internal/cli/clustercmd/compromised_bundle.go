@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/chancery-project/chancery/client/config"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/userinput"
@@ -102,8 +103,13 @@ func (in *incident) probeCertificates() (stale, unreachable []string, err error)
 func probeCertificate(ctx context.Context, addr string, roots *x509.CertPool) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	dial := cmdutil.DialNode
-	if dial == nil {
+	dial, err := config.ProxyDialer()
+	switch {
+	case err != nil:
+		return err
+	case cmdutil.DialNode != nil:
+		dial = cmdutil.DialNode
+	case dial == nil:
 		dial = new(net.Dialer).DialContext
 	}
 	raw, err := dial(ctx, "tcp", addr)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/client"
+	"github.com/chancery-project/chancery/client/config"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/crlupdate"
 	"github.com/chancery-project/chancery/cmd/internal/crlfile"
@@ -65,6 +66,11 @@ func openCRLFiles(s *cmdutil.Session, f *client.Follower, files *installer) (*cr
 		return nil, err
 	}
 	c.updater.Downloader.Roots, c.updater.Downloader.Direct = roots, len(c.urls) == 0
+	if c.updater.Downloader.Direct {
+		if c.updater.Downloader.Tunnel, err = config.ProxyDialer(); err != nil {
+			return nil, err
+		}
+	}
 	c.updater.Warn = func(text string) { f.Log.Warn(text) }
 	c.updater.Write = func([]byte) error { return nil } // install passes the text to the installer
 	return c, nil

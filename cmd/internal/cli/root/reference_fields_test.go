@@ -211,6 +211,7 @@ func configurationPage(t *testing.T) string {
 	}
 	rows = append(rows, []string{"`CHANCERY_PUBLIC`", "`--public`"},
 		[]string{"`CHANCERY_CONFIRM`", "`--confirm` for `key revoke` and `key replace`, when set to `1`"},
+		[]string{"`CHANCERY_PROXY`", "the URL of an [HTTP proxy](../operations/network.md#connect-through-a-proxy) for all connections to nodes"},
 		[]string{"`CHANCERY_CONFIG_DIR`", "the directory for contexts and saved logins (default `~/.config/chancery`)"})
 	markdownTable(&b, []string{"Variable", "Sets"}, rows)
 	return b.String()
