@@ -259,7 +259,7 @@ func (t *attempts) try(ctx context.Context, base string) result {
 			t.client.trips.failed(base)
 		}
 		t.last = r.err
-		if wire.CodeOf(r.err) != "" || errors.Is(r.err, ErrWentBack) {
+		if wire.CodeOf(r.err) != "" || errors.Is(r.err, ErrWentBack) || t.refused == nil && errors.Is(r.err, ErrLate) {
 			t.refused = r.err
 		}
 		t.client.forgetLeader(base)
@@ -330,7 +330,8 @@ func (t *attempts) noAnswerError(ctx context.Context) error {
 }
 
 func (t *attempts) unavailable(err error) *Unavailable {
-	reached := t.refused != nil || len(t.untrusted) > 0 || t.misdated
+	// ErrLate can also follow a connection attempt that timed out.
+	reached := t.refused != nil && !errors.Is(t.refused, ErrLate) || len(t.untrusted) > 0 || t.misdated
 	return &Unavailable{Tried: lastOf(t.tried), Err: err, UntrustedCertificate: len(t.untrusted) > 0, DifferentCluster: t.foreign, OutsideValidity: t.misdated,
 		mayNeedProxy: t.client.ignoresProxy && !reached}
 }

@@ -112,6 +112,9 @@ func describeRefusal(err error) ErrorInfo {
 	case errors.As(err, &gone):
 		out.Code, out.Exit, out.Retryable = "unavailable", ExitUnavailable, true
 		out.Hint = "check --addr and that the nodes are running: chancery status"
+		if errors.Is(gone.Err, client.ErrLate) {
+			out.Hint += "; a signature must arrive within request_age, and the CLI waits at most 2s, so if the HSM is too slow for a large ML-DSA message, sign a file that contains its checksum"
+		}
 		if gone.OutsideValidity {
 			out.Hint = "check this host's clock; if it is right, check the node's clock and the dates in your CA file"
 		}

@@ -1,6 +1,7 @@
 package cmdutil_test
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"testing"
@@ -33,5 +34,11 @@ func TestWrongClockHint(t *testing.T) {
 		if e := cmdutil.DescribeError(err); !strings.Contains(e.Hint, "check this host's clock") || e.Exit != exit {
 			t.Errorf("got %+v, want a hint about the clock and exit code %d", e, exit)
 		}
+	}
+}
+
+func TestLateSignatureHint(t *testing.T) {
+	if e := cmdutil.DescribeError(&client.Unavailable{Err: errors.Join(context.DeadlineExceeded, client.ErrLate)}); !strings.Contains(e.Hint, "request_age") {
+		t.Errorf("hint %q", e.Hint)
 	}
 }
