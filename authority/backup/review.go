@@ -11,6 +11,7 @@ import (
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/shell"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -138,7 +139,7 @@ func scopeFlags(have, want pki.CAScope) (flags []string) {
 			values = []string{"none"}
 		}
 		for _, value := range values {
-			flags = append(flags, flag, hint.Quote(value))
+			flags = append(flags, flag, shell.QuoteAlways(value))
 		}
 	}
 	add("--path-len", []string{fmt.Sprint(have.PathLen)}, []string{fmt.Sprint(want.PathLen)})
@@ -190,7 +191,7 @@ func nextCommand(w *lifecycle.Withdrawal) string {
 	case lifecycle.TokenRevoked, lifecycle.AccountRekeyed, lifecycle.AuthorizationDeactivated:
 		return "token revoke " + name
 	case lifecycle.SourceRevoked:
-		return "cert list --source " + name
+		return "cert list --source " + shell.Quote(name)
 	case lifecycle.ProviderRemoved:
 		return "idp remove " + name
 	case lifecycle.ProviderNarrowed:

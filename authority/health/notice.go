@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/chancery-project/chancery/authority/internal/hint"
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/permission"
+	"github.com/chancery-project/chancery/fsm/shell"
 )
 
 const teamsGuide = "docs/guides/teams.md#give-a-team-its-own-ca"
@@ -183,7 +183,7 @@ func (p *problems) teamRules() {
 				}
 			}
 			if len(others) > 0 {
-				p.add(warning, codeJWTRuleOverlap, account.Name, fmt.Sprintf("narrow or remove it: chancery principal ungrant %s --jwt %s", account.Name, hint.Quote(rule.String())),
+				p.add(warning, codeJWTRuleOverlap, account.Name, fmt.Sprintf("narrow or remove it: chancery principal ungrant %s --jwt %s", account.Name, shell.QuoteAlways(rule.String())),
 					"rule '%s' of the team account %s can match tokens of %s, which are then rejected as ambiguous", rule, account.Name, shortList(others))
 			}
 		}

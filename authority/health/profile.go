@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/chancery-project/chancery/authority/internal/hint"
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/shell"
 )
 
 // identityProviders reports providers and stored token rules that admit no token.
@@ -37,7 +37,7 @@ func (p *problems) tokenRules(principal *lifecycle.Principal) {
 		}
 		repaired := rule.WithTenant(provider.Issuer, "<ID>")
 		hint := fmt.Sprintf("chancery principal ungrant %[1]s --jwt %[2]s && chancery principal grant %[1]s --jwt %[3]s",
-			principal.Name, hint.Quote(rule.String()), hint.Quote(repaired.String()))
+			principal.Name, shell.QuoteAlways(rule.String()), shell.QuoteAlways(repaired.String()))
 		p.add(warning, codeJWTRuleInvalid, principal.Name, hint,
 			"rule '%s' of %s is ignored because it does not restrict the repository or owner: replace it, using your %s for <ID>",
 			rule, principal.Name, repaired.Claims[0].Name)

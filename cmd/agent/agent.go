@@ -20,7 +20,7 @@ import (
 
 	"github.com/chancery-project/chancery/cluster/disk"
 	"github.com/chancery-project/chancery/cmd/guard"
-	"github.com/chancery-project/chancery/cmd/shell"
+	"github.com/chancery-project/chancery/fsm/shell"
 )
 
 // Variable tells other programs where a surface is.
@@ -86,7 +86,7 @@ func checkPrivate(dir string) error {
 		return fmt.Errorf("look at the agent's directory: %w", err)
 	}
 	if !at.IsDir() || at.Mode().Perm()&0o077 != 0 {
-		return fmt.Errorf("%s is no directory of this user alone: chmod 700 %s, or name another one", dir, dir)
+		return fmt.Errorf("%s is no directory of this user alone: chmod 700 %s, or name another one", dir, shell.Quote(dir))
 	}
 	return nil
 }

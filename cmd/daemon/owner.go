@@ -6,6 +6,8 @@ import (
 	"io/fs"
 	"os"
 	"syscall"
+
+	"github.com/chancery-project/chancery/fsm/shell"
 )
 
 // close releases the directory after a command of an operator. Root runs such commands, and the
@@ -47,7 +49,7 @@ func giveToOwner(dir string) (err error) {
 		return top.Lchown(name, int(owner.Uid), int(owner.Gid))
 	})
 	if err != nil {
-		return fmt.Errorf("give the files in %s to its owner: %w; next: chown -R --reference=%s %s", dir, err, dir, dir)
+		return fmt.Errorf("give the files in %s to its owner: %w; next: chown -R --reference=%s %[3]s", dir, err, shell.Quote(dir))
 	}
 	return nil
 }

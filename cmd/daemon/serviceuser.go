@@ -12,6 +12,7 @@ import (
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/cluster/disk"
 	"github.com/chancery-project/chancery/cmd/internal/sudo"
+	"github.com/chancery-project/chancery/fsm/shell"
 )
 
 // SwitchUser makes an offline command that root started run as the node's service user: the owner
@@ -34,7 +35,7 @@ func (c *Config) SwitchUser(stderr io.Writer) error {
 		return err
 	}
 	if rootOnly {
-		_, _ = fmt.Fprintf(stderr, "warning: %[1]s belongs to root. Unless systemd passes the file to the service as a credential, run: sudo chown %[2]s %[1]s\n", secret, u.Name)
+		_, _ = fmt.Fprintf(stderr, "warning: %[1]s belongs to root. Unless systemd passes the file to the service as a credential, run: sudo chown %[2]s %[3]s\n", secret, shell.Quote(u.Name), shell.Quote(secret))
 		if c.KeyStore.Driver == hsm.DriverPKCS11 {
 			if c.pin, err = hsm.ReadPIN("pin_file", secret); err != nil {
 				return err
@@ -89,8 +90,8 @@ func (c *Config) switchTo(u sudo.User) error {
 		err = chownEmptyDir(filepath.Clean(c.DataDir), u)
 	}
 	if errors.Is(err, syscall.ENOTEMPTY) {
-		return fmt.Errorf("%[1]s belongs to user %[2]s, but %[3]s belongs to user %[4]s. Both must belong to the user that runs the node. If that user is %[4]s, run: sudo chown -R %[4]s %[1]s",
-			c.DataDir, owner.Name, c.secretFile(), u.Name)
+		return fmt.Errorf("%[1]s belongs to user %[2]s, but %[3]s belongs to user %[4]s. Both must belong to the user that runs the node. If that user is %[4]s, run: sudo chown -R %[5]s %[6]s",
+			c.DataDir, owner.Name, c.secretFile(), u.Name, shell.Quote(u.Name), shell.Quote(c.DataDir))
 	}
 	if err != nil {
 		return fmt.Errorf("prepare the data directory for user %s: %w", u.Name, err)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/cluster/disk"
+	"github.com/chancery-project/chancery/fsm/shell"
 )
 
 // The control socket accepts one line, "stop", "kill N" or "start N", and answers with one
@@ -115,7 +116,7 @@ func awaitEnd(socket string) error {
 func (o *Options) listenControl() (net.Listener, error) {
 	if conn, err := disk.DialSocket(context.Background(), o.socket()); err == nil {
 		_ = conn.Close() // the connection only shows that a cluster is running
-		return nil, fmt.Errorf("a cluster runs in %s already: stop it with `chancery dev stop --dir %s`", o.Dir, o.Dir)
+		return nil, fmt.Errorf("a cluster runs in %s already: stop it with `chancery dev stop --dir %s`", o.Dir, shell.Quote(o.Dir))
 	}
 	if err := os.Remove(o.socket()); err != nil && !os.IsNotExist(err) {
 		return nil, fmt.Errorf("take the control socket: %w", err)

@@ -1,14 +1,7 @@
-// Package shell writes lines that people and scripts give to a POSIX shell.
+// Package shell keeps a released name. New code imports fsm/shell.
 package shell
 
-import "strings"
+import "github.com/chancery-project/chancery/fsm/shell"
 
-const harmless = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.,:/@%+="
-
-// Quote quotes a word, unless no shell sees anything in it.
-func Quote(word string) string {
-	if word != "" && strings.Trim(word, harmless) == "" {
-		return word
-	}
-	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
-}
+// Quote returns word as one word of a POSIX shell command.
+func Quote(word string) string { return shell.Quote(word) }

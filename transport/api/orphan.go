@@ -14,6 +14,7 @@ import (
 	"github.com/chancery-project/chancery/authority/provision"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/shell"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -39,7 +40,7 @@ func (c *call) ownPartition() error {
 	case err != nil:
 		return err
 	case n.ID != c.Service.Ledger().NodeID():
-		return wire.Errorf(wire.NotAvailable, "%s alone knows what is in its key store, and this is %s", n.Name, c.Node).WithHint("ask it: --addr %s", n.Addrs.API)
+		return wire.Errorf(wire.NotAvailable, "%s alone knows what is in its key store, and this is %s", n.Name, c.Node).WithHint("ask it: --addr %s", shell.Quote(n.Addrs.API))
 	case c.Partition == nil:
 		return wire.Errorf(wire.NotAvailable, "this node has no key store")
 	}

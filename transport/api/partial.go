@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/shell"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -29,7 +30,7 @@ func partialRevocation(op *wire.Operation, lost lostSources) error {
 	}
 	for _, s := range lost.remainder.Uses {
 		left = append(left, fmt.Sprintf("the renewal of certificates that %s requested with %s", s.Principal(), s.Credential()))
-		steps = append(steps, "revoke the certificates with chancery cert revoke --source "+string(s))
+		steps = append(steps, "revoke the certificates with chancery cert revoke --source "+shell.Quote(s))
 	}
 	if len(lost.remainder.JoinTokens)+len(lost.remainder.Uses) > 0 {
 		steps = append(steps, "to revoke the rest, upgrade every node, run chancery cluster raise-format and run this command again; "+

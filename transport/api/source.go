@@ -10,6 +10,7 @@ import (
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/shell"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -213,12 +214,12 @@ func (c *call) describeDerivedCertificates(op *wire.Operation, lost lostSources,
 	d.Unrecorded = count(unrecorded, fmt.Sprintf("from before state format %d may be derived from %s; they", command.Format6, lost.String()))
 	for _, s := range recorded[:min(len(recorded), maxListedIDs)] {
 		if d.Certificates != (wire.LiveCertificates{}) {
-			op.Next = append(op.Next, "chancery cert list --source "+string(s))
+			op.Next = append(op.Next, "chancery cert list --source "+shell.Quote(s))
 		}
 	}
 	for _, s := range unrecorded[:min(len(unrecorded), maxListedIDs)] {
 		if d.Unrecorded != (wire.LiveCertificates{}) {
-			op.Next = append(op.Next, "chancery cert list --source "+string(s))
+			op.Next = append(op.Next, "chancery cert list --source "+shell.Quote(s))
 		}
 	}
 }

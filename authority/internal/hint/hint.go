@@ -3,7 +3,6 @@ package hint
 
 import (
 	"fmt"
-	"strings"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -78,6 +77,3 @@ const ExtendRoot = `follow "Extend a root" to keep its key: docs/guides/ca-migra
 func UseNow(key lifecycle.KeyID) string {
 	return fmt.Sprintf("if that is too late: chancery key rotate %s, then chancery key activate %s --early --comment TEXT", key, key)
 }
-
-// Quote returns s as one word of a shell command.
-func Quote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }

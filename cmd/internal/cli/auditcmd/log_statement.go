@@ -5,6 +5,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/shell"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -46,7 +47,7 @@ func showStatement(s *cmdutil.Session) error {
 			return err
 		}
 	}
-	s.Notef("wrote %[1]s and %[1]s.sig; verify them with: ssh-keygen -Y verify -f ALLOWED_SIGNERS -I %[2]s -n %[3]s -s %[1]s.sig < %[1]s", out, st.Actor, command.ChangeNamespace)
+	s.Notef("wrote %[1]s and %[1]s.sig; verify them with: ssh-keygen -Y verify -f ALLOWED_SIGNERS -I %[2]s -n %[3]s -s %[4]s.sig < %[4]s", out, st.Actor, command.ChangeNamespace, shell.Quote(out))
 	if s.Format == output.FormatJSON || s.Format == output.FormatYAML {
 		return s.Print(view)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/osfile"
+	"github.com/chancery-project/chancery/fsm/shell"
 )
 
 // writePrivate replaces a file of mode 0600 in one step.
@@ -76,7 +77,7 @@ func addContext(s *cmdutil.Session) error {
 	if key := cmp.Or(s.String("sign-as"), os.Getenv("CHANCERY_SIGN_AS")); key != "" {
 		credential := cmp.Or(p.TokenFile, p.Cert)
 		if credential == "" {
-			s.Notef("the context has no credential yet: run chancery login --context %s --ssh-key %s", name, key)
+			s.Notef("the context has no credential yet: run chancery login --context %s --ssh-key %s", shell.Quote(name), shell.Quote(key))
 		} else if err := cmdutil.StoreSigningKey(credential, key); err != nil {
 			return fmt.Errorf("store --sign-as: %w", err)
 		}

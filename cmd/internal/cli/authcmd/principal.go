@@ -16,6 +16,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/shell"
 	"github.com/chancery-project/chancery/fsm/sshsig"
 	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -281,7 +282,7 @@ func sshKeyLines(s *cmdutil.Session, file string) ([]string, error) {
 	case strings.Contains(text, "PRIVATE KEY"), strings.Contains(text, "PuTTY-User-Key-File"):
 		return nil, cmdutil.Usagef("%s is a private key: give its .pub file", file)
 	case strings.Contains(text, "BEGIN SSH2 PUBLIC KEY"):
-		return nil, cmdutil.Usagef("%s is in PuTTY format; to convert it: ssh-keygen -i -f %s", file, file)
+		return nil, cmdutil.Usagef("%s is in PuTTY format; to convert it: ssh-keygen -i -f %s", file, shell.Quote(file))
 	}
 	var out []string
 	for line := range strings.Lines(text) {

@@ -11,6 +11,7 @@ import (
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/fsm/shell"
 	"github.com/chancery-project/chancery/fsm/snapshot"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -98,7 +99,7 @@ func inspectSnapshot(s *cmdutil.Session, name string, allowNewer bool) error {
 		return cmdutil.CheckFailedf("%s is not a valid snapshot: %v", name, err)
 	}
 	if newer {
-		s.Notef("warning: only the checksums were verified, because format %d is newer than this CLI: upgrade it, then run chancery snapshot inspect %s", info.Header.Format, name)
+		s.Notef("warning: only the checksums were verified, because format %d is newer than this CLI: upgrade it, then run chancery snapshot inspect %s", info.Header.Format, shell.Quote(name))
 	}
 	return s.Print(snapshotView(name, info, newer))
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/cmd/internal/kit"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/shell"
 	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
@@ -107,7 +108,7 @@ func runInit(s *cmdutil.Session) error {
 		v.AddField("root sha256", result.RootSHA256)
 		v.AddField("permitted DNS", cmp.Or(strings.Join(k.PermitDNS, ", "), "any"))
 	}
-	v.AddField("next", "chancery cluster bootstrap NAME --peers HOSTS --tls-host HOST --kit "+result.Public)
+	v.AddField("next", "chancery cluster bootstrap NAME --peers HOSTS --tls-host HOST --kit "+shell.Quote(result.Public))
 	v.Value = result
 	return s.Print(v)
 }

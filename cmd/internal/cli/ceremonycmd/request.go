@@ -16,6 +16,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/cmd/internal/kit"
+	"github.com/chancery-project/chancery/fsm/shell"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -228,6 +229,6 @@ func (c *collector) view() output.View {
 	for _, line := range r.Warnings {
 		v.AddField("warning", line)
 	}
-	v.AddField("next", "on the offline machine: chancery ceremony run "+r.File+" --kit kit --out response")
+	v.AddField("next", "on the offline machine: chancery ceremony run "+shell.Quote(r.File)+" --kit kit --out response")
 	return v
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/chancery-project/chancery/cmd/internal/certfile"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/fsm/shell"
 )
 
 // issueBackoff is the longest wait between attempts to get the first certificate, for which an
@@ -26,7 +27,7 @@ func newIssueDaemon(s *cmdutil.Session) (*renewer, error) {
 		return nil, cmdutil.Usagef("--daemon cannot write to stdout: give --out and --key-out a file")
 	}
 	if cmdutil.IsPKCS12(s.String("out")) {
-		return nil, cmdutil.Usagef("--daemon needs PEM files; for PKCS#12, omit it and then run: chancery cert renew %s --daemon", s.String("out"))
+		return nil, cmdutil.Usagef("--daemon needs PEM files; for PKCS#12, omit it and then run: chancery cert renew %s --daemon", shell.Quote(s.String("out")))
 	}
 	s.NoTimeout()
 	r, err := newRenewer(s, s.String("out"), s.String("key-out"))

@@ -22,6 +22,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/keyfile"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/shell"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -152,7 +153,7 @@ func (r *renewer) start(s *cmdutil.Session) error {
 func newRenewalLoop(s *cmdutil.Session, file string) (*renewer, error) {
 	switch {
 	case s.Bool("plan"):
-		return nil, cmdutil.Usagef("renewal does not support --plan; to see the expiry date: chancery cert show %s", file)
+		return nil, cmdutil.Usagef("renewal does not support --plan; to see the expiry date: chancery cert show %s", shell.Quote(file))
 	case s.Bool("daemon") && s.RequestID() != "":
 		return nil, cmdutil.Usagef("--daemon cannot be combined with --request-id")
 	case s.Bool("daemon") && s.String("out") != "" && s.String("out") != file:

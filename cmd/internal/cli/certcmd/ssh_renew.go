@@ -17,6 +17,7 @@ import (
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/shell"
 	"github.com/chancery-project/chancery/fsm/sshsign"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -62,7 +63,7 @@ func refuseSSHCertificate(s *cmdutil.Session, file string) error {
 	if sshCertificateIn(s, file) == nil {
 		return nil
 	}
-	err := fmt.Errorf("%s is an SSH certificate: run chancery ssh renew %[1]s", file)
+	err := fmt.Errorf("%s is an SSH certificate: run chancery ssh renew %s", file, shell.Quote(file))
 	if s.String("key-file") == "" {
 		return cmdutil.Usagef("%v", err)
 	}

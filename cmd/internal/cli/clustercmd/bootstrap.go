@@ -16,6 +16,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/shell"
 )
 
 const bootstrapPollInterval = 500 * time.Millisecond
@@ -79,7 +80,7 @@ func runClusterBootstrap(s *cmdutil.Session) error {
 	s.Notef("Copy %s to every node, and install it there: sudo /usr/share/chancery/setup-node node", result.NodeDir)
 	s.Notef("Do not copy %s: it is the admin's private key.", files.path(adminKeyFile))
 	if spec.Kit != nil {
-		s.Notef("When the cluster is ready, run: chancery apply -f %s", files.path(pkiFile))
+		s.Notef("When the cluster is ready, run: chancery apply -f %s", shell.Quote(files.path(pkiFile)))
 		if config, err := files.read(nodeConfigFile); err == nil && !bytes.Contains(config, []byte("protect_identity")) {
 			s.Notef("warning: %s already existed: add protect_identity = true under [keystore], and a [backup] dir", files.path(nodeConfigFile))
 		}
@@ -181,7 +182,7 @@ func saveBootstrapContext(s *cmdutil.Session, name string, files bootstrapDir, a
 	}
 	s.Notef("The cluster is ready. Context %s is now the default.", name)
 	if len(config.Environment().Addrs) > 0 || cmp.Or(os.Getenv("CHANCERY_CONTEXT"), name) != name {
-		s.Notef("warning: CHANCERY_ADDR, CHANCERY_ADDRS or CHANCERY_CONTEXT overrides the default context: unset it, or pass --context %s", name)
+		s.Notef("warning: CHANCERY_ADDR, CHANCERY_ADDRS or CHANCERY_CONTEXT overrides the default context: unset it, or pass --context %s", shell.Quote(name))
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/fsm/shell"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -103,7 +104,7 @@ func ListAction[T any](list Request[wire.List[T]], table output.View, cells func
 func (s *Session) PrintPage(v output.View, next wire.Text) error {
 	err := s.Print(v)
 	if next != "" && s.Format != output.FormatJSON && s.Format != output.FormatYAML {
-		s.Notef("more results are available: --cursor %s", next)
+		s.Notef("more results are available: --cursor %s", shell.Quote(next))
 	}
 	return err
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/shell"
 	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -185,7 +186,7 @@ func registered(s *cmdutil.Session, reg *wire.ConsumerRegistration, err error, f
 		if err := file.Write(reg.EnrolmentToken, "chancery consumer register "+s.Arg(0)+" --again --out FILE"); err != nil {
 			return err
 		}
-		s.Notef("the enrolment token is in %s and can be used once, until %s: chancery consumer enrol %s --enrolment %s --out TOKENFILE", out, output.Time(reg.EnrolmentExpiresAt), s.Arg(0), out)
+		s.Notef("the enrolment token is in %s and can be used once, until %s: chancery consumer enrol %s --enrolment %s --out TOKENFILE", out, output.Time(reg.EnrolmentExpiresAt), s.Arg(0), shell.Quote(out))
 		return operation.Finish(s, &reg.Operation, nil, "")
 	}
 	if s.Format == output.FormatJSON || s.Format == output.FormatYAML {

@@ -22,6 +22,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/cmd/internal/crlfile"
 	"github.com/chancery-project/chancery/fsm/osfile"
+	"github.com/chancery-project/chancery/fsm/shell"
 	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
@@ -158,7 +159,7 @@ var singleCRLPath = regexp.MustCompile(`^(.*/crl/[^/]+)/[\w-]{43}(\.\d+)?\.crl$`
 func bundleHint(urls []*url.URL) string {
 	for _, u := range urls {
 		if m := singleCRLPath.FindStringSubmatch(u.Path); m != nil {
-			return "download all CRLs of the issuer: --url " + u.ResolveReference(&url.URL{Path: m[1] + ".pem"}).Redacted()
+			return "download all CRLs of the issuer: --url " + shell.Quote(u.ResolveReference(&url.URL{Path: m[1] + ".pem"}).Redacted())
 		}
 	}
 	return ""

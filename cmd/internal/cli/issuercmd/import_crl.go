@@ -8,6 +8,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/custody"
 	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
+	"github.com/chancery-project/chancery/fsm/shell"
 	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -93,7 +94,7 @@ func finishImport(s *cmdutil.Session, name string, list *pki.ExistingCRL) error 
 }
 
 func importCRLHint(s *cmdutil.Session, name string) string {
-	hint := "chancery issuer import-crl " + name + " --crl " + s.String("crl")
+	hint := "chancery issuer import-crl " + name + " --crl " + shell.Quote(s.String("crl"))
 	if s.Bool("old-crl") {
 		hint += " --old-crl"
 	}

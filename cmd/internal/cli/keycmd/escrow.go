@@ -14,6 +14,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/custody"
 	"github.com/chancery-project/chancery/cmd/internal/keyfile"
+	"github.com/chancery-project/chancery/fsm/shell"
 	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
@@ -92,7 +93,7 @@ func runKeyRewrap(s *cmdutil.Session) error {
 	if request.Envelope, err = envelope.Seal(request.TransportKey, key); err != nil {
 		return err
 	}
-	return writeTransferFile(s, out, request, fmt.Sprintf("chancery key share %s --node %s --envelope %s", request.Key, request.Node, out))
+	return writeTransferFile(s, out, request, fmt.Sprintf("chancery key share %s --node %s --envelope %s", request.Key, request.Node, shell.Quote(out)))
 }
 
 // readSharedKey reads an escrow envelope, or a key file if escrowKeyName is empty.

@@ -12,6 +12,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/custody"
 	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/shell"
 	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -136,7 +137,7 @@ func requestShare(s *cmdutil.Session, c *client.Client, share wire.ShareKey) err
 		source = "KEY"
 	}
 	return writeTransferFile(s, file, transferFile{Transfer: *transfer},
-		fmt.Sprintf("chancery key rewrap %s --file %s --out %s.env", file, source, transfer.Node))
+		fmt.Sprintf("chancery key rewrap %s --file %s --out %s.env", shell.Quote(file), source, transfer.Node))
 }
 
 func deliverEnvelope(s *cmdutil.Session, c *client.Client, share wire.ShareKey) error {

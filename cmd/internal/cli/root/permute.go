@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
-	"github.com/chancery-project/chancery/cmd/shell"
+	"github.com/chancery-project/chancery/fsm/shell"
 )
 
 // permute puts argv into the order that urfave/cli needs: global flags, the command words,

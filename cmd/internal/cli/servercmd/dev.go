@@ -18,6 +18,7 @@ import (
 
 	"github.com/chancery-project/chancery/cmd/dev"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/fsm/shell"
 )
 
 const devDetachTimeout = 3 * time.Minute
@@ -176,7 +177,7 @@ func awaitDev(c *cli.Context, cmd *exec.Cmd, env, log string) error {
 	defer tick.Stop()
 	for {
 		if _, err := os.Stat(env); err == nil {
-			fmt.Fprintf(c.App.ErrWriter, "%d nodes are up and can sign.\nNext: . %s\nTo stop them: chancery dev stop --dir %s\n", c.Int("nodes"), env, filepath.Dir(env))
+			fmt.Fprintf(c.App.ErrWriter, "%d nodes are up and can sign.\nNext: . %s\nTo stop them: chancery dev stop --dir %s\n", c.Int("nodes"), shell.Quote(env), shell.Quote(filepath.Dir(env)))
 			return nil
 		}
 		select {

@@ -8,6 +8,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/chancery-project/chancery/cmd/daemon"
+	"github.com/chancery-project/chancery/fsm/shell"
 )
 
 // packageConfig is the configuration file that the package's systemd unit uses.
@@ -30,5 +31,5 @@ func startCommand(c *cli.Context) string {
 	if c.String("config") == packageConfig && noSystemd == nil && noUnit == nil {
 		return "sudo systemctl start chancery && sudo systemctl enable chancery"
 	}
-	return "chancery server --config " + c.String("config")
+	return "chancery server --config " + shell.Quote(c.String("config"))
 }
