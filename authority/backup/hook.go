@@ -9,13 +9,16 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/chancery-project/chancery/fsm/shell"
 )
 
 // Limits of the hook.
 const (
-	hookWait      = 5 * time.Second // for its output, after its end
-	maxHookFiles  = 100             // in one run, so that the arguments always fit
-	maxHookOutput = 200             // bytes of the last line, for the message
+	hookWait       = 5 * time.Second // for its output, after its end
+	maxHookFiles   = 100             // in one run, so that the arguments always fit
+	maxHookOutput  = 200             // bytes of the last line, for the message
+	maxHookCapture = 64 << 10        // bytes; more than any private key, so that its first line is seen
 )
 
 // runHook runs a program, without a shell, with the files as its last arguments.
@@ -43,14 +46,14 @@ type lastLine struct{ text []byte }
 
 func (l *lastLine) Write(b []byte) (int, error) {
 	l.text = append(l.text, b...)
-	if over := len(l.text) - 16*maxHookOutput; over > 0 {
+	if over := len(l.text) - maxHookCapture; over > 0 {
 		l.text = append(l.text[:0], l.text[over:]...)
 	}
 	return len(b), nil
 }
 
 func (l *lastLine) String() string {
-	text := strings.TrimSpace(string(l.text))
+	text := strings.TrimSpace(shell.Redact(string(l.text)))
 	text = text[strings.LastIndexByte(text, '\n')+1:]
 	return strings.ToValidUTF8(text[:min(len(text), maxHookOutput)], "")
 }

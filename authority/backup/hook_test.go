@@ -38,6 +38,7 @@ func TestHookFailures(t *testing.T) {
 		"no program": {[]string{"/nowhere/upload"}, time.Minute, "no such file"},
 		"its exit":   {[]string{"/bin/sh", "-c", "echo first; echo 'access denied' >&2; exit 3"}, time.Minute, "exit status 3: access denied"},
 		"it hangs":   {[]string{"/bin/sh", "-c", "sleep 600 & wait"}, 50 * time.Millisecond, "did not end within 50ms and was stopped"},
+		"a key":      {[]string{"/bin/sh", "-c", "echo -----BEGIN PRIVATE KEY-----; echo c2VjcmV0; exit 3"}, time.Minute, "exit status 3: [redacted]"},
 	} {
 		begun := time.Now()
 		err := runHook(t.Context(), c.argv, nil, c.limit)

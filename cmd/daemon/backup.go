@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"regexp"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -33,11 +34,27 @@ func (c *Config) checkBackup() error {
 	return nil
 }
 
+// shellArgument matches an argument that is a shell operator, a redirection or a variable.
+var shellArgument = regexp.MustCompile(`^(?:[&|;]+|[0-9&]?[<>]\S*|"?\$[\w@{]\S*)$`)
+
+// shellSyntax returns an argument of a hook that only a shell would interpret, or "".
+func shellSyntax(hook []string) string {
+	for i, arg := range hook {
+		if shellArgument.MatchString(arg) && (i == 0 || hook[i-1] != "-c") {
+			return arg
+		}
+	}
+	return ""
+}
+
 // startBackups writes backups if the configuration names a directory for them.
 func (d *Daemon) startBackups(ctx context.Context) {
 	c := d.config.Backup
 	if c.Dir == "" {
 		return
+	}
+	if arg := shellSyntax(c.Hook); arg != "" {
+		d.log.Warn("backup.hook runs without a shell, so this argument has no special meaning; to use a shell, start the hook with sh -c", "argument", arg)
 	}
 	s := backup.New(backup.Config{Ledger: d.node, Pin: func() (backup.Pinned, error) { return d.node.Pin() }, Key: d.files.key.Signer(), Leaf: d.cert.Leaf, Node: d.config.NodeName,
 		Dir: c.Dir, Hook: c.Hook, HookTime: time.Duration(c.HookSeconds) * time.Second, Journal: d.files.dir.Audit(), Archive: d.archive, Memory: filepath.Join(d.files.dir.Root(), backupsFile),

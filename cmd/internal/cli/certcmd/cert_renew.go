@@ -162,9 +162,9 @@ func newRenewalLoop(s *cmdutil.Session, file string) (*renewer, error) {
 		return nil, cmdutil.Usagef("--exec-timeout must be positive")
 	}
 	out := cmp.Or(s.String("out"), file)
-	words, err := splitWords(s.String("exec"))
+	words, err := execWords(s)
 	if err != nil {
-		return nil, cmdutil.Usagef("--exec: %v", err)
+		return nil, err
 	}
 	share, err := parseShare(cmp.Or(s.String("renew-at"), "2/3"))
 	if err != nil {

@@ -72,10 +72,10 @@ func runCRLFetch(s *cmdutil.Session) error {
 		return err
 	}
 	out := s.String("out")
-	words, err := splitWords(s.String("exec"))
+	words, err := execWords(s)
 	switch {
 	case err != nil:
-		return cmdutil.Usagef("--exec: %v", err)
+		return err
 	case s.Duration("exec-timeout") <= 0:
 		return cmdutil.Usagef("--exec-timeout must be positive")
 	case s.IsSet("every") && !s.Bool("daemon"):

@@ -1,20 +1,23 @@
 package cmdutil
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
+	"strings"
 	"time"
 
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/fsm/shell"
 )
 
-// maxShown is how many bytes of a failed command's output are shown.
-const maxShown = 500
+const (
+	maxShown    = 500      // bytes of a failed command's output
+	maxCaptured = 64 << 10 // before redaction, so that the text after a key is still shown
+)
 
 // RunHook runs a command, or nothing if there are no words. The end of ctx does not stop the
 // command, because an interrupted reload could leave the server broken.
@@ -40,7 +43,8 @@ func RunHookOf(ctx context.Context, flag string, words []string, within time.Dur
 	case ctx.Err() != nil:
 		return fmt.Errorf("%s: %s timed out after %s", flag, words[0], within)
 	case errors.As(err, &exit):
-		return fmt.Errorf("%s: %s failed with exit code %d: %s", flag, words[0], exit.ExitCode(), cmp.Or(output.Sanitize(string(bytes.TrimSpace(printed.kept))), "no output"))
+		text := strings.TrimSpace(shell.Redact(string(printed.kept)))
+		return fmt.Errorf("%s: %s failed with exit code %d: %s", flag, words[0], exit.ExitCode(), cmp.Or(output.Sanitize(text[:min(len(text), maxShown)]), "no output"))
 	case err != nil:
 		return fmt.Errorf("%s: %w", flag, err)
 	}
@@ -51,6 +55,6 @@ func RunHookOf(ctx context.Context, flag string, words []string, within time.Dur
 type headBuffer struct{ kept []byte }
 
 func (h *headBuffer) Write(b []byte) (int, error) {
-	h.kept = append(h.kept, b[:min(len(b), maxShown-len(h.kept))]...)
+	h.kept = append(h.kept, b[:min(len(b), maxCaptured-len(h.kept))]...)
 	return len(b), nil
 }

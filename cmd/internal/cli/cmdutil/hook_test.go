@@ -30,3 +30,11 @@ func TestExecute(t *testing.T) {
 		}
 	}
 }
+
+func TestHookErrorOmitsPrivateKey(t *testing.T) {
+	key := "-----BEGIN PRIVATE KEY-----\n" + strings.Repeat("c2VjcmV0\n", maxShown) + "-----END PRIVATE KEY-----"
+	err := RunHook(t.Context(), []string{"sh", "-c", `echo "$KEY"; echo no such file; exit 1`}, time.Minute, "KEY="+key)
+	if err == nil || strings.Contains(err.Error(), "c2Vj") || !strings.Contains(err.Error(), "no such file") {
+		t.Errorf("got %v, want the cause without the key", err)
+	}
+}
