@@ -2,7 +2,10 @@ package kms
 
 import (
 	"bytes"
+	"crypto/sha256"
+	"crypto/sha512"
 	"encoding/json"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -93,5 +96,33 @@ func TestLongMessageIsNotTruncated(t *testing.T) {
 	}
 	if message, _, _, err := input(lifecycle.EdDSA, nil, bytes.NewReader(make([]byte, 2*wire.MaxMessageBytes))); err == nil {
 		t.Errorf("a longer message: got %d bytes and no error", len(message))
+	}
+}
+
+func TestVerifyRequestsCoverEarlierAlgorithms(t *testing.T) {
+	k := &wire.Key{Name: "ci", Alg: lifecycle.MLDSA65, ActiveVersion: 5, Versions: []wire.Version{{Version: 5},
+		{Version: 4, Alg: lifecycle.EdDSA}, {Version: 3, Alg: lifecycle.ES384}, {Version: 2, Alg: lifecycle.RS256}, {Version: 1, Alg: lifecycle.ES256}}}
+	requestsFor := func(message []byte) []wire.VerifyRequest {
+		short, long := sha256.Sum256(message), sha512.Sum384(message)
+		return []wire.VerifyRequest{{Message: message}, {Digest: long[:], Hash: lifecycle.SHA384}, {Digest: short[:], Hash: lifecycle.SHA256}}
+	}
+	blob, large := []byte("blob"), make([]byte, 2*wire.MaxMessageBytes)
+	all := requestsFor(blob)
+	for name, c := range map[string]struct {
+		version         uint64
+		message, digest []byte
+		want            []wire.VerifyRequest
+	}{
+		"message":         {message: blob, want: all},
+		"large message":   {message: large, want: requestsFor(large)[1:]},
+		"digest":          {digest: all[2].Digest, want: all[2:]},
+		"one version":     {version: 3, message: blob, want: all[1:2]},
+		"ML-DSA version":  {version: 5, message: blob},
+		"unknown version": {version: 6, message: blob},
+	} {
+		got, err := verifyRequests(k, reference{key: "ci", version: c.version}, c.digest, bytes.NewReader(c.message))
+		if !reflect.DeepEqual(got, c.want) || (err != nil) != (c.want == nil) {
+			t.Errorf("%s: got %d requests and error %v, want %d", name, len(got), err, len(c.want))
+		}
 	}
 }

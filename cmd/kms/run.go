@@ -1,6 +1,7 @@
 package kms
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/sha256"
@@ -134,17 +135,19 @@ func verify(ctx context.Context, c *client.Client, ref reference, signature, dig
 	if err != nil {
 		return err
 	}
-	alg, err := algorithmOf(k, ref)
+	requests, err := verifyRequests(k, ref, digest, in)
 	if err != nil {
-		return err
-	}
-	r := wire.VerifyRequest{Signature: signature}
-	if r.Message, r.Digest, r.Hash, err = input(alg, digest, in); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	v, err := c.Verify(ctx, ref.key, r)
+	var v *wire.Verification
+	for _, r := range requests {
+		r.Signature = signature
+		if v, err = c.Verify(ctx, ref.key, r); err != nil || v.Version != 0 || v.Valid {
+			break
+		}
+	}
 	switch {
 	case err != nil:
 		return err
@@ -154,6 +157,48 @@ func verify(ctx context.Context, c *client.Client, ref reference, signature, dig
 		return fmt.Errorf("version %d on %s made the signature, and another one is asked for", v.Version, string(v.Node))
 	}
 	return nil
+}
+
+// verifyRequests returns one request for each hash that the versions in ref use, because the key's
+// algorithm may have changed since the signature. It reads the message once.
+func verifyRequests(k *wire.Key, ref reference, digest []byte, in io.Reader) (requests []wire.VerifyRequest, err error) {
+	message, sums := new(prefix), map[lifecycle.Hash]hash.Hash{lifecycle.SHA256: sha256.New(), lifecycle.SHA384: sha512.New384()}
+	if digest == nil {
+		if _, err := io.Copy(io.MultiWriter(message, sums[lifecycle.SHA256], sums[lifecycle.SHA384]), in); err != nil {
+			return nil, fmt.Errorf("read the message: %w", err)
+		}
+	}
+	unfit := fmt.Errorf("%s has no version that fits chancery://%s: chancery key show %[1]s", k.Name, ref)
+	for _, v := range k.Versions {
+		if ref.version != 0 && v.Version != ref.version {
+			continue
+		}
+		alg, err := algorithmOf(k, reference{key: ref.key, version: v.Version})
+		sum, r := digest, wire.VerifyRequest{}
+		if h := sums[alg.Hash()]; h != nil && digest == nil {
+			sum = h.Sum(nil)
+		}
+		if err == nil {
+			r.Message, r.Digest, r.Hash, err = input(alg, sum, bytes.NewReader(*message))
+		}
+		if err != nil {
+			unfit = err
+		} else if !slices.ContainsFunc(requests, func(other wire.VerifyRequest) bool { return other.Hash == r.Hash }) {
+			requests = append(requests, r)
+		}
+	}
+	if len(requests) == 0 {
+		return nil, unfit
+	}
+	return requests, nil
+}
+
+// prefix stores enough of a message for input to accept or reject it.
+type prefix []byte
+
+func (p *prefix) Write(b []byte) (int, error) {
+	*p = append(*p, b[:min(len(b), wire.MaxMessageBytes+1-len(*p))]...)
+	return len(b), nil
 }
 
 func getKey(ctx context.Context, c *client.Client, name string, o ...client.Option) (*wire.Key, error) {
