@@ -1,6 +1,7 @@
 package keycmd
 
 import (
+	"bytes"
 	"fmt"
 	"strings"
 
@@ -307,6 +308,9 @@ func exportKey(s *cmdutil.Session) error {
 	b, err := cmdutil.Call(s, cmdutil.WithArg((*client.Client).Export, s.Arg(0)), chosen...)
 	if err != nil {
 		return err
+	}
+	if n := bytes.Count(b, []byte("-----BEGIN ")); n > 1 {
+		s.Notef("exporting %d public keys, oldest first; cosign and OpenSSL read only the first: select one with --version, --node or --kid", n)
 	}
 	return s.WriteFile(s.String("out"), b, 0o644)
 }
