@@ -42,7 +42,7 @@ func inventoryCSV(items []wire.InventoryItem) (any, error) {
 }
 
 func cell(s string) string {
-	if s != "" && strings.ContainsRune("=+-@\t\r", rune(s[0])) {
+	if strings.IndexAny(strings.TrimLeft(s, " "), "=+-@\t\r＝＋－＠") == 0 {
 		return "'" + s
 	}
 	return s

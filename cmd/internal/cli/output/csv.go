@@ -3,6 +3,7 @@ package output
 import (
 	"encoding/csv"
 	"io"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,9 +13,13 @@ import (
 // spreadsheets has it.
 const ByteOrderMark = "\ufeff"
 
-// ownColumns hold values that the cluster made. They are printed unchanged, even if they
-// begin like a formula, as one kid in 64 does, because scripts look them up.
+// ownColumns hold identifiers that the cluster generated. They are printed unchanged, even if they
+// begin like a formula, as one kid in 64 does, because scripts look them up. These columns can also
+// hold user text, such as an imported kid or a path, so the value must match ownValue too.
 var ownColumns = []string{"cka_id", "digest", "hash", "id", "kid", "request", "request_id", "serial", "token"}
+
+// ownValue matches base64url that is no shorter than an abbreviated kid.
+var ownValue = regexp.MustCompile(`^[\w-]{8,}$`)
 
 // WriteCSV writes a view as CSV, optionally escaped for spreadsheets.
 func WriteCSV(w io.Writer, v View, forSpreadsheet bool) error {
@@ -58,7 +63,7 @@ func WriteCSV(w io.Writer, v View, forSpreadsheet bool) error {
 				if name == "value" {
 					name = columnName(row[0])
 				}
-				if part = Sanitize(part); forSpreadsheet || !slices.Contains(ownColumns, name) {
+				if part = Sanitize(part); forSpreadsheet || !slices.Contains(ownColumns, name) || !ownValue.MatchString(part) {
 					part = escapeFormula(part)
 				}
 				cells = append(cells, part)

@@ -96,3 +96,14 @@ func TestJSONOutput(t *testing.T) {
 		t.Errorf("%q", b.String())
 	}
 }
+
+func TestCSVEscapesUserTextInIdentifierColumns(t *testing.T) {
+	for _, text := range []string{"=1+1", "@SUM", "-A1", "-2+3+4+5+6", "+A1/B1234"} {
+		v := View{}
+		v.AddField("kid", text)
+		v.AddField("request", text)
+		if rows := csvOf(t, v, false); rows[1][1] != "'"+text || rows[2][1] != "'"+text {
+			t.Errorf("%s: got %q", text, rows)
+		}
+	}
+}
