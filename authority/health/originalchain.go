@@ -47,7 +47,8 @@ func (v *Validity) deliveredWith(cert *lifecycle.Certificate, ca *lifecycle.CACe
 	for _, c := range v.certificatesOfCA(ca) {
 		// A CA certificate is recorded first, and bound to its key by a later entry.
 		unbound := isCurrent(ca, c) && ca.BoundAt > cert.IssuedAt
-		if c.Index < cert.Index && !unbound && (last == nil || last.Index < c.Index) {
+		older := c.Index < cert.Index || cert.Index == 0 && c.IssuedAt <= cert.IssuedAt // an unstored certificate has no index
+		if older && !unbound && (last == nil || last.Index < c.Index) {
 			last = c
 		}
 	}
@@ -79,7 +80,7 @@ func (v *Validity) formerDeadlines(ca *lifecycle.CACert) (all []*Deadline) {
 // certificatesOfCA returns the certificates that the parents of an intermediate have issued for it.
 func (v *Validity) certificatesOfCA(ca *lifecycle.CACert) []*lifecycle.Certificate {
 	certs, ok := v.history[ca.KID]
-	if ok || v.cluster.View.Issuer(ca.Issuer).Kind != lifecycle.IssuingIssuer {
+	if is := v.cluster.View.Issuer(ca.Issuer); ok || is == nil || is.Kind != lifecycle.IssuingIssuer { // an SSH CA is no issuer
 		return certs
 	}
 	for _, old := range v.cluster.View.Issuer(ca.Issuer).ExternalCerts {

@@ -15,12 +15,13 @@ type Cause string
 
 // Causes of a Deadline.
 const (
-	CARevoked  Cause = "ca_revoked"  // a CA of the chain is revoked or distrusted
-	CAKeyLost  Cause = "ca_key_lost" // no holder is left to sign a CRL of the chain
-	CRLOverdue Cause = "crl_overdue" // the deadline disappears when a holder signs the CRL again
+	CARevoked   Cause = "ca_revoked"   // a CA of the chain is revoked or distrusted
+	CAKeyLost   Cause = "ca_key_lost"  // no holder is left to sign a CRL of the chain
+	CAWithdrawn Cause = "ca_withdrawn" // a root or an SSH CA key has left the trust set without a revocation
+	CRLOverdue  Cause = "crl_overdue"  // the deadline disappears when a holder signs the CRL again
 )
 
-// Deadline is when verifiers that check revocation start rejecting the certificates below a CA.
+// Deadline is when verifiers with the current trust set and revocation lists start rejecting the certificates below a CA.
 type Deadline struct {
 	At    lifecycle.Instant
 	Since lifecycle.Instant // the revocation, or the signing of the last CRL
@@ -53,6 +54,8 @@ func (d *Deadline) describeCause() string {
 	switch {
 	case d.Cause == CARevoked:
 		return fmt.Sprintf("CA %q was revoked", d.CA.Subject)
+	case d.Cause == CAWithdrawn:
+		return fmt.Sprintf("CA %q was withdrawn from the trust set", d.CA.Subject)
 	case d.parent != "":
 		return fmt.Sprintf("the imported CRL of CA %q has expired", d.parent)
 	case d.missing:
@@ -124,6 +127,10 @@ func (v *Validity) linkDeadline(ca *lifecycle.CACert) *Deadline {
 		if !v.permanent && (d == nil || d.Cause != CARevoked) {
 			d = earlier(d, v.cluster.expiredParentCRL(ca))
 		}
+		// A withdrawn intermediate still verifies under its root.
+		if ca.ParentKID == ca.KID && (d == nil || d.Cause != CARevoked) {
+			d = earlier(d, v.cluster.withdrawal(ca))
+		}
 		v.byLink[ca.KID] = d
 	}
 	return d
@@ -137,6 +144,9 @@ func (v *Validity) ChainDeadline(kid string) *Deadline {
 	}
 	for _, ca := range Chain(v.cluster.View, v.cluster.View.CACertByKID(kid)) {
 		first = earlier(first, v.linkDeadline(ca))
+	}
+	if ca := sshCA(v.cluster.View, kid); ca != nil {
+		first = v.cluster.sshDeadline(ca)
 	}
 	v.byKID[kid] = first
 	return first
@@ -171,7 +181,13 @@ func (v *Validity) Deadlines(ca *lifecycle.CACert) []*Deadline {
 // Failing returns the CAs whose unexpired certificates may have a deadline.
 func (v *Validity) Failing() []*lifecycle.CACert {
 	var failing []*lifecycle.CACert
-	for _, ca := range v.cluster.View.CACerts("") {
+	cas := v.cluster.View.CACerts("")
+	for _, tally := range v.cluster.View.CertTallies() {
+		if ca := sshCA(v.cluster.View, tally.KID); ca != nil {
+			cas = append(cas, ca)
+		}
+	}
+	for _, ca := range cas {
 		last := v.cluster.View.CertTally(ca.KID).LastNotAfter
 		if last < v.cluster.Now {
 			continue
@@ -207,6 +223,38 @@ func (c Cluster) deadline(ca *lifecycle.CACert) *Deadline {
 		return nil
 	}
 	return d
+}
+
+// withdrawal returns the deadline of verifiers that trust ca directly, or nil if its version has not
+// been withdrawn.
+func (c Cluster) withdrawal(ca *lifecycle.CACert) *Deadline {
+	ver := c.View.Version(ca.Issuer, ca.Version)
+	if ver == nil || !ver.Withdrawn {
+		return nil
+	}
+	at := cmp.Or(ver.LeftTrustSetAt(), ver.SinceAt)
+	return &Deadline{At: at, Since: at, Cause: CAWithdrawn, CA: ca}
+}
+
+// sshCA describes a key pair of an SSH CA as a CA without a certificate. It returns nil for other kids.
+func sshCA(v *state.View, kid string) *lifecycle.CACert {
+	i := v.SSHKeyOf(kid)
+	if i == nil {
+		return nil
+	}
+	return &lifecycle.CACert{Issuer: i.Key, Version: i.Version, Node: i.Node, KID: kid, Subject: fmt.Sprintf("%s/%d", i.Key, i.Version)}
+}
+
+// sshDeadline returns when an SSH CA key was put on the KRL or left the trust set, or nil.
+func (c Cluster) sshDeadline(ca *lifecycle.CACert) *Deadline {
+	at := c.DistrustedAt(ca)
+	if r := c.View.SSHCARevocation(ca.KID); r != nil {
+		at = r.At
+	}
+	if at == 0 {
+		return c.withdrawal(ca)
+	}
+	return earlier(&Deadline{At: at, Since: at, Cause: CARevoked, CA: ca}, c.withdrawal(ca))
 }
 
 // expiredParentCRL returns the deadline that an external CA above ca has missed, or nil. A CRL that is
@@ -246,13 +294,16 @@ func (d *Deadline) lateWindow() Window {
 // schedule applies. That includes a deadline that the replacement would share, since clients
 // would otherwise renew in a loop.
 func (v *Validity) EarlyRenewal(cert *lifecycle.Certificate) (w Window, ok bool) {
-	ca := v.cluster.View.CACertByKID(cert.IssuerKID)
-	if ca == nil {
+	ca, d := v.cluster.View.CACertByKID(cert.IssuerKID), v.Deadline(cert)
+	if ca != nil { // some verifiers trust the issuer's chain.pem instead of its root
+		d = earlier(d, v.cluster.withdrawal(ca))
+	}
+	if d == nil || d.At >= cert.NotAfter {
 		return Window{}, false
 	}
-	d := v.Deadline(cert)
-	if d == nil {
-		return Window{}, false
+	immediately := Window{d.At.Add(-lifecycle.Hour), min(d.At, v.cluster.Now-1)}
+	if ca == nil { // SSH: the successor has a trusted CA key, or the renewal reports why there is none
+		return immediately, true
 	}
 	if d.Original {
 		// Not at once, because the new root may still be missing from trust stores.
@@ -260,8 +311,8 @@ func (v *Validity) EarlyRenewal(cert *lifecycle.Certificate) (w Window, ok bool)
 	}
 	lost := len(v.cluster.CAHolders(ca).Remaining()) == 0
 	switch span := d.At - d.Since; {
-	case d.Cause == CARevoked:
-		return Window{d.At.Add(-lifecycle.Hour), min(d.At, v.cluster.Now-1)}, cert.IssuedAt <= d.At || v.hasBetterCA(cert.Issuer, d)
+	case d.Cause == CARevoked || d.Cause == CAWithdrawn:
+		return immediately, cert.IssuedAt <= d.At || v.hasBetterCA(cert.Issuer, d)
 	case d.Cause == CAKeyLost || lost:
 		return Window{d.Since, d.Since + max(span/3, lifecycle.Instant(lifecycle.Second))}, lost || v.hasBetterCA(cert.Issuer, d)
 	default: // a short outage should not cause renewals

@@ -1,6 +1,7 @@
 package publish
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"slices"
 
@@ -60,7 +61,14 @@ func importedStatus(view *state.View, ca *lifecycle.CACert, serial lifecycle.Raw
 		return Certificate{Answer: absent(fresh)}, err
 	}
 	if c == nil {
-		return untrackedStatus(view, ca.Issuer, ca.KID, serial, fresh)
+		out, err := untrackedStatus(view, ca.Issuer, ca.KID, serial, fresh)
+		unstored := &lifecycle.Certificate{Issuer: ca.Issuer, IssuerKID: ca.KID, IssuedAt: now, NotAfter: ca.NotAfter}
+		if own, ok := lifecycle.SerialOf(serial.Bytes()); ok {
+			unstored.IssuedAt = own.At()
+		}
+		validity := health.NewValidity(view, now)
+		out.Deadline = validity.Deadline(unstored)
+		return out, cmp.Or(err, validity.Err())
 	}
 	facts, _ := lifecycle.ReadCertificate(c.DER) // Apply has parsed it
 	sum := sha256.Sum256(c.DER)

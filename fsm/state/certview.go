@@ -62,15 +62,16 @@ func (v *View) MayUphold(i *lifecycle.Instance, ver *lifecycle.Version) bool {
 	return i.MayUphold(ver) && (ver.State != lifecycle.PreActivation || v.Cluster().Format >= command.Format4)
 }
 
-// ParentCARevoked reports whether the CA certificate above one was revoked. The certificates below
-// remain trustworthy, and the parent's next version may certify the CA again.
+// ParentCARevoked reports whether the CA certificate above one was revoked, or is a withdrawn root. The
+// certificates below remain trustworthy, and the parent's next version may certify the CA again.
 func (v *View) ParentCARevoked(ca *lifecycle.CACert) bool {
 	above := v.CACertByKID(ca.ParentKID)
 	if above == nil || above.KID == ca.KID {
 		return false
 	}
 	if v.Cluster().Format >= command.Format7 { // a compromised instance or a revoked CA further up counts too
-		return v.RevokedInChain(above) != nil
+		ver := v.Version(above.Issuer, above.Version)
+		return v.RevokedInChain(above) != nil || above.ParentKID == above.KID && ver != nil && ver.Withdrawn
 	}
 	ver := v.Version(above.Issuer, above.Version)
 	return above.Revocation != nil || ver == nil || ver.Distrusts()

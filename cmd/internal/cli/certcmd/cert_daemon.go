@@ -44,7 +44,7 @@ type renewer struct {
 type renewable struct {
 	serial              []byte
 	notBefore, notAfter time.Time
-	needsRecord         bool                                                          // it cannot be renewed if the cluster has not stored it
+	x509                *x509.Certificate                                             // nil for SSH
 	issueCommand        string                                                        // replaces the certificate once it has expired
 	renew               func(ctx context.Context, requestID string) (*renewed, error) // returns after the file has been written
 }
@@ -63,7 +63,7 @@ func loadX509(read func() (*x509.Certificate, error), renew func(ctx context.Con
 		if err != nil {
 			return nil, err
 		}
-		return &renewable{serial: cert.SerialNumber.Bytes(), notBefore: cert.NotBefore, notAfter: cert.NotAfter, issueCommand: "chancery cert issue",
+		return &renewable{serial: cert.SerialNumber.Bytes(), notBefore: cert.NotBefore, notAfter: cert.NotAfter, x509: cert, issueCommand: "chancery cert issue",
 			renew: func(ctx context.Context, id string) (*renewed, error) {
 				issued, err := renew(ctx, cert, id)
 				if err != nil {

@@ -35,8 +35,8 @@ func newCmdCertRenew() *cmdutil.Command {
 			The certificate's private key authenticates the request, so no other credential is
 			needed unless its names depend on the claims of a JWT, or a person requested it with single
 			sign-on. With --renew-at or --daemon, the command renews early if a CA in the
-			certificate's chain has been revoked. It also renews early if one of those CAs can no
-			longer sign CRLs, for example because its key is lost.
+			certificate's chain has been revoked or withdrawn. It also renews early if one of those
+			CAs can no longer sign CRLs, for example because its key is lost.
 
 			Only the certificate and its chain change. The file keeps its other contents, its owner
 			and its permissions. If that is not possible, the command fails before it sends a request.
@@ -47,9 +47,8 @@ func newCmdCertRenew() *cmdutil.Command {
 
 			The cluster has no record of some certificates. This can happen after a restore or a CA
 			import, or if the profile has store = false. To renew such a certificate, you must also
-			authenticate as a user or service that may request the names in it. With --renew-at or
-			--daemon, the command waits for such a certificate's usual renewal time, even if its CA
-			has been revoked.
+			authenticate as a user or service that may request the names in it. The command renews
+			such a certificate early only once its chain has stopped verifying.
 
 			The --exec command runs without a shell. It receives the certificate's path in the
 			environment variable CHANCERY_CERT_FILE. If the --exec command fails, the next 'chancery

@@ -17,22 +17,47 @@ const (
 	renewalInfoTimeout  = 5 * time.Second
 )
 
-// fetchRenewalInfo returns no advice for a certificate or route that the node does not know, unless
-// the certificate cannot be renewed without its record.
+// fetchRenewalInfo returns no advice if the node does not know the route.
 func fetchRenewalInfo(ctx context.Context, c *client.Client, cert *renewable) (*wire.RenewalInfo, error) {
-	serial, ok := lifecycle.SerialOf(cert.serial)
-	if !ok {
-		return &wire.RenewalInfo{}, nil
-	}
 	ctx, cancel := context.WithTimeout(ctx, renewalInfoTimeout)
 	defer cancel()
+	serial, ok := lifecycle.SerialOf(cert.serial)
+	if !ok {
+		return untrackedRenewalInfo(ctx, c, cert)
+	}
 	info, err := c.RenewalInfo(ctx, serial.String())
-	if code := wire.CodeOf(err); code == wire.CertificateNotFound && cert.needsRecord {
-		return nil, fmt.Errorf("the cluster has no record of it, so its renewal will fail: replace it with %s", cert.issueCommand)
-	} else if code == wire.NotFound || code == wire.CertificateNotFound {
+	switch wire.CodeOf(err) {
+	case wire.CertificateNotFound:
+		return untrackedRenewalInfo(ctx, c, cert)
+	case wire.NotFound:
 		return &wire.RenewalInfo{}, nil
 	}
 	return info, err
+}
+
+// untrackedRenewalInfo derives advice from the public status of a certificate that has no record.
+func untrackedRenewalInfo(ctx context.Context, c *client.Client, cert *renewable) (*wire.RenewalInfo, error) {
+	if cert.x509 == nil {
+		return nil, fmt.Errorf("the cluster has no record of it, so its renewal will fail: replace it with %s", cert.issueCommand)
+	}
+	status, err := c.CertificateStatusByIssuer(ctx, cert.x509)
+	if wire.CodeOf(err) == wire.NotFound {
+		return &wire.RenewalInfo{}, nil
+	} else if err != nil {
+		return nil, err
+	}
+	info := new(wire.RenewalInfo)
+	if r := status.Revocation; r != nil {
+		info.RevocationReason = r.Reason
+	}
+	if d := status.Deadline; d != nil && d.Passed {
+		info.Deadline = d
+		// Otherwise the certificate was issued with a failing chain, and its successor would be too.
+		if d.OriginalChain || !bornAt(cert).After(d.At.Time()) {
+			info.RenewEarlyAt = wire.AsTime(cert.notBefore)
+		}
+	}
+	return info, nil
 }
 
 // renewalAdvice is the cluster's last response about one certificate.

@@ -33,6 +33,9 @@ func newCmdSSHRenew() *cmdutil.Command {
 			sign-on, or it was derived from a compromised credential or node. The new certificate has
 			the same key, names and profile. The file keeps its owner and its permissions.
 
+			With --renew-at or --daemon, the command renews early if the CA key that signed the
+			certificate has left the trust set. It fails if that key has been revoked.
+
 			You cannot renew a user certificate, or one that the cluster has no record of. Issue a new
 			one with 'chancery ssh sign'.
 
@@ -183,7 +186,7 @@ func (f hostFiles) load(c *client.Client) (*renewable, error) {
 		return &renewed{serial: issued.Serial, node: issued.Node, notAfter: issued.NotAfter, view: sshView(issued, f.cert)}, nil
 	}
 	return &renewable{serial: serial[:], notBefore: time.Unix(int64(cert.ValidAfter), 0), notAfter: time.Unix(int64(cert.ValidBefore), 0),
-		needsRecord: true, issueCommand: "chancery ssh sign", renew: renew}, nil
+		issueCommand: "chancery ssh sign", renew: renew}, nil
 }
 
 // request signs a request for the successor of cert with the host's key.

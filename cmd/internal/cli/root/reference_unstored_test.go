@@ -26,7 +26,7 @@ func writeUnstoredSection(b *strings.Builder) {
 		{"Key compromise", "`keyCompromise` blocks the key, but you must revoke its other X.509 certificates one by one. For SSH, an operator's report puts the key on the KRL."},
 		{"OCSP and `cert status`", "The status is `unknown` unless the certificate is revoked. It has no OCSP address."},
 		{"Lists, reports and plans", "They omit unstored certificates, and warn that they are incomplete. There is no expiry warning."},
-		{"`cert renew`", "It needs a credential as well as the private key, and `--profile` if several profiles match. `--daemon` does not renew early if the CA is revoked."},
+		{"`cert renew`", "It needs a credential as well as the private key, and `--profile` if several profiles match. It renews early only once the chain has stopped verifying."},
 		{"`ssh renew`", "It is refused. Issue a new certificate with `ssh sign`."},
 		{"Retries", "A retry with the same request ID issues another certificate. One that was signed just before a crash stays valid."},
 		{"Key reuse", "The check that one key is not certified for two requesters misses these certificates."},
