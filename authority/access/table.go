@@ -203,6 +203,7 @@ var Table = []Row{
 	{Route: "report.revocations", Words: words("report revocations"), Right: KeyRead},
 	{Route: "report.certificates", Words: words("report certificates"), Right: CertRead},
 	{Route: "report.signatures", Words: words("report signatures"), Right: AuditRead},
+	{Route: "lookup", Words: words("scan"), Right: CertRead}, // each match also needs the permission to read its object
 	{Route: "snapshot.save", Words: words("snapshot save", "snapshot diff"), Right: SnapshotSave},
 	{Words: words("apply"), Right: ClusterRead},                               // each change also needs the permission of its own route
 	{Words: words("ceremony request", "ceremony deliver"), Right: KeyCustody}, // likewise

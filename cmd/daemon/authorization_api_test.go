@@ -128,6 +128,11 @@ func (f *tenantFixture) apiRows() []apiRow {
 		{name: "key.sign: with a timestamp key", object: "$t-tsa", body: signBody, want: expect{"wrong_purpose": asOwner | asSigner}},
 		{name: "key.jwt", object: "$t-jwt", body: `{"claims":{"sub":"test","aud":"test"}}`, want: only(asOwner | asSigner)},
 		{name: "key.verify", object: "$t-key", body: `{"message":"aGk=","signature":"MAYCAQECAQE="}`, want: only(keyReaders)},
+		{name: "lookup", body: `{"kids":["$kid"]}`, shows: "$t-key", want: expect{allowed: keyReaders, hidden: asOtherTenant}},
+		{name: "lookup: issuer", body: `{"issuers":["$issuerHash"]}`, shows: "$caKID", want: only(anyRole)},
+		{name: "lookup: certificate", body: `{"serials":["$caKID:$serial"]}`, shows: `"owner":"$t"`, want: only(anyRole)},
+		{name: "lookup: token", body: `{"tokens":["$tokenHash"]}`, shows: "$token", want: expect{allowed: asOwner | asAdmin, hidden: asOtherTenant | asAuditor | notAuditors}},
+		{name: "lookup: login key", body: `{"keys":["$sshKeyHash"]}`, shows: "ssh_login", want: expect{allowed: asOwner | auditors, hidden: asOtherTenant | notAuditors}},
 		{name: "ssh.sign", object: "$t-ssh", body: `{"public_key":$sshKey,"hosts":["$t.test"]}`, want: only(asOwner | asSigner)},
 		{name: "ssh.sign: login root", object: "$t-ssh", body: `{"public_key":$sshKey,"logins":["root"]}`, want: needsProfileRule},
 

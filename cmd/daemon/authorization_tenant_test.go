@@ -159,6 +159,8 @@ func (f *tenantFixture) addPrincipal(t *testing.T, o *tenant, roles ...string) {
 		Certs: []string{identity.SPKIHashOf(o.clientCert.Leaf)}, JWTs: []string{"ci sub=" + o.name, "corp groups=" + o.name}}))
 	token := f.createToken(t, o.name)
 	o.token, o.vars["token"] = token.Secret, token.ID
+	o.vars["tokenHash"] = fmt.Sprintf("%x", sha256.Sum256([]byte(token.Secret)))
+	o.vars["sshKeyHash"] = fmt.Sprintf("%x", sha256.Sum256(o.sshKey.PublicKey().Marshal()))
 	o.session = fromJSON[wire.Login](t, f.postAs(t, o, "/v1/auth/session", `{}`)).Token
 }
 

@@ -16,7 +16,7 @@ import (
 // unsignedRoutes never need the caller's signature.
 var unsignedRoutes = []string{
 	// These propose no command in the caller's name.
-	"key.sign", "key.jwt", "key.verify", "ssh.sign", "issuer.csr", "login.challenge", "auth.can-i", "auth.renew",
+	"key.sign", "key.jwt", "key.verify", "ssh.sign", "issuer.csr", "login.challenge", "auth.can-i", "auth.renew", "lookup",
 	"node.rebuild", "node.remove-orphan", "cluster.transfer-leader",
 	// These withdraw trust.
 	"key.suspend", "rotation.pause", "rotation.rollback", "token.revoke", "source.revoke", "idp.remove", "cert.revoke", "cert.revoke-one",
