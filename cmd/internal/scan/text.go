@@ -1,0 +1,332 @@
+package scan
+
+import (
+	"bytes"
+	"encoding/base64"
+	"iter"
+	"regexp"
+	"strings"
+)
+
+// minRun is less than the length of any encoded key, token or signature.
+const minRun = 40
+
+type alphabet [256]bool
+
+func newAlphabet(punctuation string) *alphabet {
+	var a alphabet
+	for _, c := range []byte("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789" + punctuation) {
+		a[c] = true
+	}
+	return &a
+}
+
+var alphanumeric, stdBase64, urlBase64, anyBase64 = newAlphabet(""), newAlphabet("+/"), newAlphabet("-_"), newAlphabet("+/-_")
+
+// end returns the end of the run of a's characters that begins at i.
+func (a *alphabet) end(text []byte, i int) int {
+	for i < len(text) && a[text[i]] {
+		i++
+	}
+	return i
+}
+
+// start returns the start of the run that ends at i.
+func (a *alphabet) start(text []byte, i int) int {
+	for i > 0 && a[text[i-1]] {
+		i--
+	}
+	return i
+}
+
+// runs yields the runs of at least minRun characters that begin in text[from:to]. It tests each
+// candidate from its end, and so skips most of an ordinary text.
+func (a *alphabet) runs(text []byte, from, to int) iter.Seq2[int, int] {
+	return func(yield func(start, end int) bool) {
+		for start := from; start < to && start+minRun <= len(text); {
+			i := start + minRun
+			for i > start && a[text[i-1]] {
+				i--
+			}
+			if i == start {
+				if i = a.end(text, start+minRun); !yield(start, i) {
+					return
+				}
+			}
+			start = i
+		}
+	}
+}
+
+// occurrences yields each index of word that is in [from, to).
+func occurrences(text []byte, word string, from, to int) iter.Seq[int] {
+	return func(yield func(int) bool) {
+		for text := text[:min(len(text), to+len(word)-1)]; ; from++ {
+			i := bytes.Index(text[from:], []byte(word))
+			if from += i; i < 0 || !yield(from) {
+				return
+			}
+		}
+	}
+}
+
+// text finds the objects that begin in text[from:to].
+func (f *finder) text(text []byte, from, to int) {
+	type span struct{ start, end int }
+	var blocks []span
+	for i := range occurrences(text, "BEGIN ", from, to) {
+		if end, ok := f.pem(text, i); ok {
+			blocks = append(blocks, span{i, end})
+		}
+	}
+	end := 0
+	for i := range occurrences(text, "kty", from, to) {
+		if i >= end {
+			end = f.jwk(text, end, i)
+		}
+	}
+	decoded := 0
+	for start, end := range anyBase64.runs(text, from, to) {
+		f.moveTo(start)
+		f.tokens(text, start, end)
+		f.jwt(text, start)
+		for ; len(blocks) > 0 && blocks[0].start < start; blocks = blocks[1:] {
+			decoded = max(decoded, blocks[0].end)
+		}
+		if run := text[start:end]; bytes.IndexByte(run, '-') < 0 && bytes.IndexByte(run, '_') < 0 {
+			if start >= decoded {
+				decoded = f.base64(text, start, end, start == from)
+			}
+			continue
+		}
+		for start, end := range stdBase64.runs(text[:end], start, end) {
+			if start >= decoded {
+				decoded = f.base64(text, start, end, false)
+			}
+		}
+	}
+}
+
+// marker returns the first byte of the line that contains text[i], or 0 if that is far away.
+func marker(text []byte, i int) byte {
+	from := max(0, i-256)
+	if n := bytes.LastIndexByte(text[from:i], '\n'); n >= 0 {
+		return text[from+n+1]
+	}
+	return 0
+}
+
+// The sides of a unified diff. Text may or may not be one, so every reading is tried.
+const (
+	notDiff = 0
+	oldSide = '-'
+	newSide = '+'
+)
+
+func otherSide(side, marker byte) bool {
+	return side == oldSide && marker == newSide || side == newSide && marker == oldSide
+}
+
+// linesOf yields the lines that belong to a side, without their markers. The first line is incomplete,
+// and has no marker.
+func linesOf(text []byte, side byte) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		first := true
+		for line := range bytes.Lines(text) {
+			if !first && otherSide(side, line[0]) {
+				continue
+			} else if !first && side != notDiff && line[0] == side {
+				line = line[1:]
+			}
+			if first = false; !yield(line) {
+				return
+			}
+		}
+	}
+}
+
+var (
+	pemBegin  = regexp.MustCompile(`^BEGIN ([A-Z0-9 ]{0,30}(?:KEY|CERTIFICATE|PKCS7|PKCS12|CMS))-----`)
+	dekInfo   = regexp.MustCompile(`DEK-Info: *[\w-]+,[[:xdigit:]]+`)
+	ansiColor = regexp.MustCompile(`\x1b\[[0-9;]*m`)
+	unescaper = strings.NewReplacer(`\\r`, "", `\\n`, "\n", `\r`, "", `\n`, "\n", `\t`, " ", `\/`, "/", `\u002B`, "+", `\u002b`, "+", `\u003d`, "=", `\u003D`, "=",
+		"&#13;", "", "&#xD;", "", "&#10;", "\n", "&#xA;", "\n")
+)
+
+// pem reads the block whose word BEGIN is at text[begin]. It returns the block's end, and whether it
+// has understood the block.
+func (f *finder) pem(text []byte, begin int) (end int, ok bool) {
+	m := pemBegin.FindSubmatch(text[begin:min(begin+64, len(text))])
+	if m == nil {
+		return 0, false
+	}
+	f.moveTo(begin)
+	label, start, damaged := string(m[1]), begin+len(m[0]), false
+	var previous []byte
+	for _, side := range []byte{notDiff, oldSide, newSide} {
+		body := pemBody(text, start, side)
+		size := len(body)
+		if bytes.IndexByte(body, '\x1b') >= 0 {
+			body = ansiColor.ReplaceAll(body, nil)
+		}
+		if body == nil || side != notDiff && !bytes.Contains(body, []byte{'\n', oldSide}) && !bytes.Contains(body, []byte{'\n', newSide}) {
+			continue
+		}
+		data, dek := pemData(body, side)
+		if !bytes.Equal(data, previous) && f.block(label, dek, data) {
+			end, ok = max(end, start+size), true
+		}
+		previous = data
+		// Code may mention both labels, and a diff may omit the middle of a block.
+		for range stdBase64.runs(body, 0, len(body)) {
+			damaged = !bytes.Contains(body, []byte("\n@@ "))
+			break
+		}
+	}
+	if !ok && damaged && strings.HasSuffix(label, "PRIVATE KEY") {
+		f.add(Find{Kind: Unreadable, Problem: "a private key is damaged"})
+	}
+	return end, ok
+}
+
+// pemBody returns the text up to the END line of a side, or nil.
+func pemBody(text []byte, start int, side byte) []byte {
+	const maxBoundaries = 6 // keeps the work linear
+	text = text[:min(len(text), start+lookahead)]
+	for i, n := start, 0; n < maxBoundaries; n++ {
+		next := bytes.Index(text[i:], []byte("-----"))
+		if next < 0 {
+			break
+		}
+		rest := bytes.TrimLeft(text[i+next:], "-")
+		if bytes.HasPrefix(rest, []byte("END ")) && !otherSide(side, marker(text, i+next)) {
+			return text[start : i+next]
+		} else if bytes.HasPrefix(rest, []byte("BEGIN ")) && !otherSide(side, marker(text, i+next)) {
+			break
+		}
+		i = len(text) - len(rest)
+	}
+	return nil
+}
+
+// pemData decodes a body. It takes the last word of each line, which drops indentation, quotes, comment
+// signs and the timestamps of a log. dek is the DEK-Info header of an encrypted key.
+func pemData(body []byte, side byte) (data, dek []byte) {
+	var digits []byte
+	for line := range linesOf(body, side) {
+		if bytes.ContainsAny(line, `\&`) {
+			line = []byte(unescaper.Replace(string(line)))
+		}
+		if bytes.Contains(line, []byte("DEK-Info")) {
+			dek = dekInfo.Find(line)
+		}
+		if bytes.IndexByte(body, '\n') < 0 && bytes.IndexByte(line, '\n') < 0 { // an unquoted shell variable has spaces for line breaks
+			line = bytes.ReplaceAll(line, []byte(" "), []byte("\n"))
+		}
+		for len(line) > 0 && len(digits) < lookahead {
+			var part []byte
+			var complete bool
+			if part, line, complete = bytes.Cut(line, []byte("\n")); !complete && len(digits) > 0 && stdBase64.end(part, 0) < len(bytes.TrimRight(part, "=")) {
+				break // the prefix of the END line
+			}
+			if bytes.Contains(part, []byte("-----")) || bytes.Contains(part, []byte("Proc-Type")) || bytes.Contains(part, []byte("DEK-Info")) {
+				continue
+			}
+			part = bytes.TrimRight(part, " \t\r")
+			if before, ok := bytes.CutSuffix(part, []byte("+")); ok && !stdBase64[lastByte(before)] { // concatenated strings
+				part = before
+			}
+			end := len(bytes.TrimRightFunc(part, func(r rune) bool { return r > 'z' || !stdBase64[r] }))
+			digits = append(digits, part[stdBase64.start(part, end):end]...)
+		}
+	}
+	return decode(digits), dek
+}
+
+func lastByte(b []byte) byte {
+	if len(b) == 0 {
+		return 0
+	}
+	return b[len(b)-1]
+}
+
+// decode returns as much as digits, which are base64 without padding, encode.
+func decode(digits []byte) []byte {
+	if len(digits)%4 == 1 {
+		digits = digits[:len(digits)-1]
+	}
+	data, _ := base64.RawStdEncoding.AppendDecode(nil, digits) // all digits are valid
+	return data
+}
+
+// base64 decodes the run text[start:end] if it may encode an object or text. It returns the end of what
+// it has read. cut means that the window may have cut off the start of the run.
+func (f *finder) base64(text []byte, start, end int, cut bool) (next int) {
+	shifts := 1
+	if cut || !alphanumeric[text[start]] || lastByte(text[:start]) == '\\' { // a diff's marker or an escape looks like base64
+		shifts = 4
+	}
+	next = end
+	for limit := start + shifts; start < limit; start++ {
+		if !plausible(text[start:]) {
+			continue
+		}
+		digits, last := unwrap(text, start, end)
+		next = max(next, last)
+		data := decode(digits)
+		switch {
+		case f.binary(data) || last > end && data[0] == 0 && f.binary(decode(text[start:end])): // a word may follow an SSH key
+			if bytes.HasPrefix(bytes.TrimLeft(text[last:min(last+32, len(text))], "=+- \r\n"), []byte("Private-Lines:")) {
+				f.add(Find{Kind: Unreadable, Problem: "a private key is in PuTTY's format; convert it with puttygen -O private-openssh"})
+			}
+		case !f.nested:
+			if isUTF16(data) {
+				data = dropNULs(data)
+			}
+			f.nested = true
+			f.text(data, 0, len(data))
+			f.nested = false
+		}
+	}
+	return next
+}
+
+// plausible reports whether digits begin like DER, a Java keystore, an SSH key or text.
+func plausible(digits []byte) bool {
+	var head [12]byte
+	_, _ = base64.RawStdEncoding.Decode(head[:], digits[:16]) // all digits are valid
+	printable, other := 0, 0
+	for _, c := range head {
+		if ' ' <= c && c <= '~' || c == '\n' || c == '\r' || c == '\t' {
+			printable++
+		} else if c != 0 {
+			other++
+		}
+	}
+	return printable >= 4 && other <= 3 || head[0] == 0x30 && (head[1]&^3 == 0x80 || head[2] == 0x02 || head[2] == 0x30) || isJavaKeystore(head[:])
+}
+
+// unwrap joins the run text[start:end] with the lines that continue it, and returns their end.
+func unwrap(text []byte, start, end int) ([]byte, int) {
+	const minWidth, maxWidth = 60, 80
+	digits, width := text[start:end:end], end-start
+	if width < minWidth || width > maxWidth {
+		return digits, end
+	}
+	side := marker(text, start)
+	for n := width; n == width; {
+		rest := bytes.TrimPrefix(text[end:], []byte("\r"))
+		rest, ok := bytes.CutPrefix(rest, []byte("\n"))
+		if !ok {
+			rest, ok = bytes.CutPrefix(rest, []byte(`\n`))
+		} else if side == oldSide || side == newSide {
+			rest, ok = bytes.CutPrefix(rest, []byte{side})
+		}
+		rest = bytes.TrimLeft(rest, " \t")
+		if n = stdBase64.end(rest, 0); !ok || n == 0 || n > width {
+			break
+		}
+		digits, end = append(digits, rest[:n]...), len(text)-len(rest)+n
+	}
+	return digits, end
+}
