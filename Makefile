@@ -221,6 +221,10 @@ survival: deps ## destroy each node with its HSM over 120 days, checked by nginx
 bench-regions: build ## a cluster over three regions, on simulated links (REGIONSFLAGS='-only sign,kill'); needs root
 	go run ./integration/regions $(REGIONSFLAGS)
 
+.PHONY: bench-scan
+bench-scan: build ## time and memory of chancery scan on 1 GB, beside grep -r; needs GNU time
+	@scripts/test/bench-scan $(CURDIR)/bin/chancery
+
 .PHONY: bench-peers
 bench-peers: deps-test build ## Chancery beside Vault, in one run (PEERSFLAGS='-softhsm -rows sign,jwt,idle'); Linux only
 	@scripts/test/bench-peers -chancery $(CURDIR)/bin/chancery $(PEERSFLAGS)

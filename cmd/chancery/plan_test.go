@@ -46,7 +46,7 @@ var nonDestructive = []string{
 	"operations list", "operations show", "principal grant", "principal list", "principal rescue", "principal show",
 	"profile check", "profile list", "profile set", "profile show", "proposal approve", "proposal list", "proposal show",
 	"report certificates", "report dependents", "report inventory", "report revocations", "report rotation", "report signatures",
-	"rotation list", "rotation pause", "rotation resume", "rotation show", "server", "sign",
+	"rotation list", "rotation pause", "rotation resume", "rotation show", "scan", "server", "sign",
 	"snapshot diff", "snapshot inspect", "snapshot save", "ssh renew", "ssh sign", "status", "token create", "token list",
 	"unseal", "verify", "version", "wait",
 }

@@ -26,6 +26,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/keycmd"
 	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/cmd/internal/cli/scancmd"
 	"github.com/chancery-project/chancery/cmd/internal/cli/signcmd"
 	"github.com/chancery-project/chancery/fsm/userinput"
 )
@@ -59,6 +60,7 @@ func clientCommands() []*cmdutil.Command {
 		auditcmd.NewCmdLog(),
 		auditcmd.NewCmdAudit(),
 		auditcmd.NewCmdReport(),
+		scancmd.NewCmdScan(),
 		applycmd.NewCmdApply(),
 		applycmd.NewCmdExport(),
 		clustercmd.NewCmdCluster(),

@@ -118,6 +118,7 @@ var fileFlagCases = map[string]fileFlagCase{
 	"principal ungrant --ssh-key":     {sample: "id_ecdsa.pub"},
 	"recover --identity":              {"id_ecdsa", "--config valid.toml --plan"},
 	"recover --sign-as":               {"key.pem", "--config valid.toml"},
+	"scan --password-file":            {"token", "key.pem"},
 	"ssh renew --key-file":            {"id_ecdsa", "host-cert.pub"},
 	"ssh sign --public-key":           {"id_ecdsa.pub", "x --login x"},
 	"status --cert":                   {"cert.pem", "--cert-key key.pem"},

@@ -1,0 +1,372 @@
+package scancmd
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/sha256"
+	"crypto/x509"
+	"encoding/binary"
+	"encoding/hex"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"golang.org/x/crypto/ssh"
+
+	"github.com/chancery-project/chancery/authority/pki"
+	"github.com/chancery-project/chancery/authority/publish"
+	"github.com/chancery-project/chancery/cmd/internal/scan"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+const (
+	maxBatch       = wire.MaxLookup / 2 // a find adds at most two elements to a list
+	maxBatchBytes  = 8 << 20
+	maxForeignKeys = 20_000
+)
+
+// A find is an object whose matches are being looked up.
+type find struct {
+	scan.Find
+	at place
+
+	kid       string              // of its key, or in a JWT's header
+	keyHashes []string            // of its key
+	issuerKID string              // of an SSH certificate whose signature is valid
+	issuers   []string            // hashes that identify the issuer of an X.509 certificate
+	serial    lifecycle.RawSerial // of a certificate
+	notAfter  time.Time           // of a certificate; zero if it never expires
+	signed    string              // KID:SERIAL, once a CA of ours has proved to be its issuer
+}
+
+// A matcher looks finds up in batches, and retains only what is ours.
+type matcher struct {
+	lookup func(wire.Lookup) (*wire.LookupResult, error)
+	leaked bool
+	flags  string // appended to each command
+	report report
+	count  int // of all finds
+
+	batch      []*find
+	batchBytes int
+	restricted []wire.MatchType
+	listed     map[entry]int // index in report.Items or report.Skipped
+
+	// The cluster cannot identify the key of a certificate that it has not stored. finish pairs the two
+	// by the key's hash, if the sources contain both.
+	foreignKeys map[string]*find
+	unrecorded  map[string]pairing
+}
+
+// An entry is listed once, however often a file repeats it.
+type entry struct {
+	path, file string
+	kind       scan.Kind
+	identity   string
+}
+
+type pairing struct {
+	certificate *find
+	match       wire.Match
+}
+
+func newMatcher(leaked bool, flags string) *matcher {
+	return &matcher{leaked: leaked, flags: flags, report: report{Items: []item{}, Skipped: []skipped{}},
+		listed: map[entry]int{}, foreignKeys: map[string]*find{}, unrecorded: map[string]pairing{}}
+}
+
+func (m *matcher) skip(at place, reason string) {
+	key := entry{at.Path, at.File, scan.Unreadable, reason}
+	if _, ok := m.listed[key]; !ok {
+		m.listed[key] = len(m.report.Skipped)
+		m.report.Skipped = append(m.report.Skipped, skipped{at, reason})
+	}
+}
+
+func (m *matcher) warn(text string) {
+	if !slices.Contains(m.report.Warnings, text) {
+		m.report.Warnings = append(m.report.Warnings, text)
+	}
+}
+
+func (m *matcher) add(f find) error {
+	if m.count++; f.Kind == scan.Unreadable {
+		m.skip(f.at, f.Problem)
+		return nil
+	}
+	f.identify()
+	m.batch, m.batchBytes = append(m.batch, &f), m.batchBytes+len(f.X509)+len(f.SSHCertificate)+len(f.SPKI)
+	if f.Token != nil {
+		m.batchBytes += f.Token.Size()
+	}
+	if len(m.batch) < maxBatch && m.batchBytes < maxBatchBytes {
+		return nil
+	}
+	return m.flush()
+}
+
+func (m *matcher) finish() error {
+	if err := m.flush(); err != nil {
+		return err
+	}
+	for _, hash := range slices.Sorted(maps.Keys(m.unrecorded)) {
+		if key, pair := m.foreignKeys[hash], m.unrecorded[hash]; key != nil {
+			key.X509, key.SSHCertificate = pair.certificate.X509, pair.certificate.SSHCertificate
+			m.list(key, pair.match)
+		}
+	}
+	return nil
+}
+
+func hashOf(b []byte) string {
+	sum := sha256.Sum256(b)
+	return hex.EncodeToString(sum[:])
+}
+
+// identify computes what a lookup needs. None of it is secret, or can stand in for a secret.
+func (f *find) identify() {
+	for _, key := range [][]byte{f.SPKI, f.SSHKey} {
+		if key != nil {
+			f.keyHashes = append(f.keyHashes, hashOf(key))
+		}
+	}
+	f.kid, _ = publish.Thumbprint(f.SPKI) // our keys have one
+	switch {
+	case f.Token != nil:
+		f.kid = f.Token.KID
+	case f.X509 != nil:
+		cert, err := x509.ParseCertificate(f.X509)
+		facts, errFacts := lifecycle.ReadCertificate(f.X509)
+		if err != nil || errFacts != nil {
+			return // only its key can match
+		}
+		f.serial, f.notAfter, f.issuers = lifecycle.NewRawSerial(facts.Serial), cert.NotAfter, []string{hashOf(cert.RawIssuer)}
+		if len(cert.AuthorityKeyId) > 0 { // the CA may have been renamed
+			f.issuers = append(f.issuers, hashOf(cert.AuthorityKeyId))
+		}
+	case f.SSHCertificate != nil:
+		f.identifySSH()
+	}
+}
+
+// identifySSH derives the serial number as authority.IdentifySSHCertificate does.
+func (f *find) identifySSH() {
+	key, _ := ssh.ParsePublicKey(f.SSHCertificate) // the scanner has parsed it
+	cert := key.(*ssh.Certificate)
+	unsigned := *cert
+	unsigned.Signature = nil
+	tbs := unsigned.Marshal()
+	tbs = tbs[:len(tbs)-4] // the length of the empty signature
+	ca, ok := cert.SignatureKey.(ssh.CryptoPublicKey)
+	if !ok || cert.SignatureKey.Verify(tbs, cert.Signature) != nil {
+		return
+	}
+	if spki, err := x509.MarshalPKIXPublicKey(ca.CryptoPublicKey()); err == nil {
+		f.issuerKID, _ = publish.Thumbprint(spki) // our keys have one
+	}
+	hash := sha256.Sum256(tbs)
+	f.serial = lifecycle.NewRawSerial(binary.BigEndian.AppendUint64(append([]byte{2}, hash[:15]...), cert.Serial))
+	if serial, err := pki.ParseSSHKeyID(cert.KeyId); err == nil && serial.SSH() == cert.Serial {
+		f.serial = lifecycle.NewRawSerial(serial[:])
+	}
+	if cert.ValidBefore <= math.MaxUint32 {
+		f.notAfter = time.Unix(int64(cert.ValidBefore), 0)
+	}
+}
+
+// matches holds the results of lookups by query.
+type matches map[string][]wire.Match
+
+func (ms matches) of(query string, types ...wire.MatchType) []wire.Match {
+	return slices.DeleteFunc(slices.Clone(ms[query]), func(m wire.Match) bool { return !slices.Contains(types, m.Type) })
+}
+
+func (m *matcher) request(q wire.Lookup, into matches) error {
+	size := 0
+	for _, list := range []*[]string{&q.KIDs, &q.Keys, &q.Tokens, &q.Issuers, &q.Serials} {
+		slices.Sort(*list)
+		*list = slices.DeleteFunc(slices.Compact(*list), func(s string) bool { return s == "" })
+		size += len(*list)
+	}
+	if size == 0 {
+		return nil
+	}
+	result, err := m.lookup(q)
+	if err != nil {
+		return err
+	}
+	for _, match := range result.Matches {
+		into[match.Query] = append(into[match.Query], match)
+	}
+	m.restricted = result.Restricted
+	return nil
+}
+
+// flush looks up the batch. A second request has the serial numbers of the certificates that our CAs
+// have provably signed.
+func (m *matcher) flush() error {
+	var first, second wire.Lookup
+	for _, f := range m.batch {
+		first.KIDs = append(first.KIDs, f.kid, f.issuerKID)
+		first.Keys = append(first.Keys, f.keyHashes...)
+		first.Tokens = append(first.Tokens, hex.EncodeToString(f.TokenHash))
+		first.Issuers = append(first.Issuers, f.issuers...)
+	}
+	found := matches{}
+	if err := m.request(first, found); err != nil {
+		return err
+	}
+	for _, f := range m.batch {
+		if kid := f.signer(found); kid != "" && f.serial.Check() == nil {
+			f.signed = kid + ":" + string(f.serial)
+			second.Serials = append(second.Serials, f.signed)
+		}
+	}
+	if err := m.request(second, found); err != nil {
+		return err
+	}
+	for _, f := range m.batch {
+		switch f.Kind {
+		case scan.JWT:
+			m.matchJWT(f, found)
+		case scan.APIToken:
+			m.matchToken(f, found)
+		default:
+			m.matchKey(f, found)
+		}
+	}
+	clear(m.batch)
+	m.batch, m.batchBytes = m.batch[:0], 0
+	return nil
+}
+
+// signer returns the kid of the CA of ours that signed a certificate, or "".
+func (f *find) signer(found matches) string {
+	for _, ca := range found.of(f.issuerKID, wire.MatchSigningKey) {
+		if ca.ID == f.issuerKID {
+			return ca.ID
+		}
+	}
+	for _, hash := range f.issuers {
+		for _, ca := range found.of(hash, wire.MatchIssuer) {
+			cert, errCert := x509.ParseCertificate(f.X509)
+			key, errKey := x509.ParsePKIXPublicKey(ca.PublicKey)
+			if errCert == nil && errKey == nil && (&x509.Certificate{PublicKey: key}).CheckSignature(cert.SignatureAlgorithm, cert.RawTBSCertificate, cert.Signature) == nil {
+				return ca.ID
+			}
+		}
+	}
+	return ""
+}
+
+// warnIfRestricted explains that an unmatched secret may be ours, if the caller cannot read all of these types.
+func (m *matcher) warnIfRestricted(what string, types ...wire.MatchType) {
+	if m.leaked && slices.ContainsFunc(types, func(t wire.MatchType) bool { return slices.Contains(m.restricted, t) }) {
+		m.warn("found " + what + " that may belong to this cluster, but your roles do not let you identify it: ask an admin to scan again")
+	}
+}
+
+func (m *matcher) matchToken(f *find, found matches) {
+	tokens := found.of(hex.EncodeToString(f.TokenHash), wire.MatchToken, wire.MatchEnrolment, wire.MatchJoinToken)
+	for _, match := range tokens {
+		m.list(f, match)
+	}
+	if len(tokens) == 0 {
+		m.warnIfRestricted("a Chancery token", wire.MatchToken)
+	}
+}
+
+// expiring returns a match with the expiry of the object that was found.
+func expiring(match wire.Match, at time.Time) wire.Match {
+	if match.ExpiresAt = 0; !at.IsZero() {
+		match.ExpiresAt = wire.AsTime(at)
+		if isValid(match.Status) && time.Now().After(at) {
+			match.Status = wire.MatchExpired
+		}
+	}
+	return match
+}
+
+// matchJWT lists one JWT for each file, key and status: the one that expires last. A log may have millions.
+func (m *matcher) matchJWT(f *find, found matches) {
+	t, ours := f.Token, false
+	for _, match := range found.of(f.kid, wire.MatchSigningKey, wire.MatchProvider) {
+		if match.Type == wire.MatchProvider && (t.Issuer != match.Issuer && t.Issuer != "" || !slices.Contains(t.Audiences, match.Audience)) {
+			continue // the provider also signs JWTs for others
+		}
+		if match = expiring(match, t.Expiry); !t.Expiry.IsZero() && time.Now().After(t.Expiry) {
+			match.Status = wire.MatchExpired // whatever became of its key
+		}
+		i, listed := m.listed[f.entry(match)]
+		if listed && cmp.Or(m.report.Items[i].ExpiresAt, math.MaxInt64) >= cmp.Or(match.ExpiresAt, math.MaxInt64) {
+			ours = true
+		} else if t.SignedBy(match.PublicKey) {
+			if listed {
+				m.report.Items[i].place, m.report.Items[i].ExpiresAt = f.at, match.ExpiresAt
+			}
+			m.list(f, match)
+			ours = true
+		}
+	}
+	if !ours {
+		m.warnIfRestricted("a JWT", wire.MatchSigningKey, wire.MatchProvider)
+	}
+}
+
+// matchKey lists every use of a private key, because each needs its own revocation. Of a public key or
+// certificate, it lists the worst.
+func (m *matcher) matchKey(f *find, found matches) {
+	all := slices.DeleteFunc(found.of(f.kid, wire.MatchSigningKey), func(key wire.Match) bool { return !bytes.Equal(key.PublicKey, f.SPKI) })
+	for _, cert := range found.of(f.signed, wire.MatchCertificate) {
+		cert = expiring(cert, f.notAfter)
+		if all = append(all, cert); cert.ID == "" && len(f.keyHashes) > 0 && (isValid(cert.Status) || m.unrecorded[f.keyHashes[0]].certificate == nil) {
+			m.unrecorded[f.keyHashes[0]] = pairing{f, cert}
+		}
+	}
+	types := []wire.MatchType{wire.MatchSSHLogin, wire.MatchCertLogin, wire.MatchNode}
+	if len(all) == 0 { // otherwise, the key's other certificates are beside the point
+		types = append(types, wire.MatchCertificate)
+	}
+	for _, hash := range f.keyHashes {
+		all = append(all, found.of(hash, types...)...)
+	}
+	if f.Kind != scan.PrivateKey {
+		if len(all) > 0 {
+			m.list(f, all[max(0, slices.IndexFunc(all, func(match wire.Match) bool { return isDistrusted(match.Status) }))])
+		}
+		return
+	}
+	for _, match := range all {
+		m.list(f, match)
+	}
+	if slices.ContainsFunc(all, func(match wire.Match) bool { return match.Final || isValid(match.Status) }) {
+		return
+	}
+	m.warnIfRestricted("a private key", wire.MatchSigningKey, wire.MatchSSHLogin)
+	if hash := f.keyHashes[0]; m.foreignKeys[hash] == nil && len(m.foreignKeys) < maxForeignKeys {
+		m.foreignKeys[hash] = &find{Find: scan.Find{Kind: f.Kind}, at: f.at, keyHashes: f.keyHashes}
+	} else if m.foreignKeys[hash] == nil {
+		m.warn(fmt.Sprintf("only the first %d unknown private keys were compared with unstored certificates", maxForeignKeys))
+	}
+}
+
+func (f *find) entry(match wire.Match) entry {
+	return entry{f.at.Path, f.at.File, f.Kind, fmt.Sprintln(match.Query, match.Type, match.Name, match.ID, match.Owner, match.Status)}
+}
+
+func (m *matcher) list(f *find, match wire.Match) {
+	key := f.entry(match)
+	if _, ok := m.listed[key]; ok {
+		return
+	}
+	m.listed[key] = len(m.report.Items)
+	next := []string{}
+	for _, command := range commands(f, match, m.leaked) {
+		next = append(next, command+m.flags)
+	}
+	m.report.Items = append(m.report.Items, item{place: f.at, Kind: f.Kind, Status: match.Status, Owner: match.Owner,
+		Description: describe(f, match), ExpiresAt: match.ExpiresAt, Next: next})
+}

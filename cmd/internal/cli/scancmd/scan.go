@@ -1,0 +1,220 @@
+// Package scancmd implements chancery scan.
+package scancmd
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+
+	"github.com/chancery-project/chancery/client"
+	"github.com/chancery-project/chancery/cmd/guard"
+	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/cmd/internal/scan"
+	"github.com/chancery-project/chancery/cmd/shell"
+	"github.com/chancery-project/chancery/fsm/userinput"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+// NewCmdScan returns the scan command.
+func NewCmdScan() *cmdutil.Command {
+	return &cmdutil.Command{
+		Name:     "scan",
+		Args:     "SOURCE...",
+		Category: cmdutil.CategoryAudit,
+		Summary:  "find leaked secrets and revoked keys in files and on servers",
+		Description: `
+			SOURCE is a file, a directory, - for stdin, tls://HOST:PORT, or the URL of a JWKS. The
+			command lists the keys, certificates and tokens in it that belong to this cluster, with
+			their status and owner. It changes nothing, and neither sends nor prints a secret.
+
+			It omits what your roles do not let you read. Only an admin can identify every token.
+
+			The exit code is 5 if something is revoked or withdrawn, or with --leaked, if a secret
+			is still valid. Otherwise, it is 1 if something was skipped because it is unreadable,
+			locked or larger than 64 MiB. Stdin has no size limit.`,
+		Examples: []string{
+			"git log -p --all | chancery scan --leaked -",
+			"chancery scan /etc /opt/app tls://web.example.com:443",
+		},
+		Flags: []cmdutil.Flag{
+			cmdutil.Bool("leaked", "treat the sources as public: fail on valid secrets, and print the commands that revoke them"),
+			cmdutil.PasswordFile("password-file", "try the password in `FILE` on encrypted keys and PKCS#12 files"),
+		},
+		Run: run,
+	}
+}
+
+type place struct {
+	Path string `json:"path"`
+	scan.Place
+}
+
+// An item is something of ours, at one place.
+type item struct {
+	place
+	Kind        scan.Kind        `json:"kind"`
+	Status      wire.MatchStatus `json:"status"`
+	Owner       string           `json:"owner"`
+	Description string           `json:"description"`
+	ExpiresAt   wire.Time        `json:"expires_at,omitzero"`
+	Next        []string         `json:"next"`
+}
+
+type skipped struct {
+	place
+	Reason string `json:"reason"`
+}
+
+type report struct {
+	Items    []item    `json:"items"`
+	Skipped  []skipped `json:"skipped"`
+	Warnings []string  `json:"warnings,omitempty"`
+}
+
+func run(s *cmdutil.Session) error {
+	sources := s.Args().Slice()
+	for _, source := range sources {
+		if _, err := parseURL(source); err != nil {
+			return err
+		}
+	}
+	if err := guard.Secrets(); err != nil {
+		return err
+	}
+	r := &reader{session: s, matcher: newMatcher(s.Bool("leaked"), connectionFlags(s))}
+	if name := s.String("password-file"); name == "-" && slices.Contains(sources, "-") {
+		return cmdutil.Usagef("stdin cannot be both a source and the --password-file")
+	} else if name != "" {
+		data, err := s.ReadFile(name, userinput.MaxCredentialFile)
+		if err == nil {
+			r.scanner.Password, err = userinput.Secret(name, data)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	s.NoTimeout()
+	var options []client.Option
+	if !s.Bool("stale") {
+		options = append(options, client.Consistency(wire.Linearizable))
+	}
+	r.matcher.lookup = func(q wire.Lookup) (*wire.LookupResult, error) {
+		return cmdutil.Call(s, cmdutil.WithArg((*client.Client).Lookup, q), options...)
+	}
+	// Fail before a long scan, and even if there will be nothing to look up.
+	if _, err := r.matcher.lookup(wire.Lookup{}); err != nil {
+		return err
+	}
+	r.progress = s.StartProgress("scanning")
+	err := r.readAll(sources)
+	r.progress.Stop()
+	if err != nil {
+		return err
+	}
+	result := r.matcher.report
+	if err := s.Print(result.view(s.Format)); err != nil {
+		return err
+	}
+	for _, skip := range result.Skipped {
+		s.Notef("skipped %s: %s", skip.place, skip.Reason)
+	}
+	for _, warning := range result.Warnings {
+		s.Notef("warning: %s", warning)
+	}
+	return result.verdict(s.Bool("leaked"), s.Bool("stale"))
+}
+
+// connectionFlags returns the flags without which a printed command might reach another cluster.
+func connectionFlags(s *cmdutil.Session) (flags string) {
+	for _, name := range []string{"context", "addr", "ca", "cert", "cert-key", "token-file", "sign-as"} {
+		value := s.String(name)
+		if name == "addr" {
+			value = strings.Join(s.StringSlice(name), ",")
+		}
+		if s.IsSet(name) {
+			flags += " --" + name + "=" + shell.Quote(value)
+		}
+	}
+	return flags
+}
+
+func isValid(status wire.MatchStatus) bool {
+	return status != wire.MatchExpired && !isDistrusted(status)
+}
+
+func isDistrusted(status wire.MatchStatus) bool {
+	return status == wire.MatchRevoked || status == wire.MatchWithdrawn
+}
+
+func (r report) verdict(leaked, stale bool) error {
+	var secrets, distrusted int
+	for _, it := range r.Items {
+		if isDistrusted(it.Status) {
+			distrusted++
+		} else if leaked && it.Kind.Secret() && isValid(it.Status) {
+			secrets++
+		}
+	}
+	switch {
+	case secrets > 0:
+		return cmdutil.CheckFailedf("leaked and still valid: %d; revoked or withdrawn: %d", secrets, distrusted)
+	case distrusted > 0:
+		return cmdutil.CheckFailedf("revoked or withdrawn: %d", distrusted)
+	case stale:
+		return &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{Code: "incomplete", Exit: cmdutil.ExitUnavailable,
+			Message: "the result is inconclusive, because the node may lack recent keys and revocations", Hint: "scan again without --stale"}}
+	case len(r.Skipped) > 0:
+		return &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{Code: "incomplete", Message: fmt.Sprintf("the scan is incomplete: %d skipped", len(r.Skipped))}}
+	}
+	return nil
+}
+
+func (r report) view(format string) output.View {
+	v := output.View{Value: r, Header: []string{"PATH", "LINE", "COMMIT", "FILE", "KIND", "STATUS", "OWNER", "DESCRIPTION", "EXPIRES", "NEXT"}}
+	var text []string
+	for _, it := range r.Items {
+		v.AddRow(printable(it.Path), printable(it.Path), output.Number(uint64(it.Line)), output.OrDash(it.Commit), output.OrDash(printable(it.File)), string(it.Kind),
+			string(it.Status), output.OrDash(it.Owner), it.Description, output.Time(it.ExpiresAt), strings.Join(it.Next, "; "))
+		rows := [][]string{{"  kind", string(it.Kind)}, {"  matches", it.Description}, {"  status", string(it.Status)}, {"  owner", output.OrDash(it.Owner)}}
+		if it.ExpiresAt != 0 {
+			rows = append(rows, []string{"  expires", output.Time(it.ExpiresAt)})
+		} else if it.Kind == scan.JWT {
+			rows = append(rows, []string{"  expires", "never"})
+		}
+		for _, command := range it.Next {
+			rows = append(rows, []string{"  next", command})
+		}
+		var b strings.Builder
+		_ = output.WriteColumns(&b, rows, 2, ": ") // a Builder never fails
+		text = append(text, it.place.String()+"\n"+b.String())
+	}
+	if format == output.FormatTable {
+		v.Text = strings.Join(text, "\n")
+	}
+	return v
+}
+
+func (p place) String() string {
+	s := printable(p.Path)
+	if p.Line > 0 {
+		s += ":" + strconv.Itoa(p.Line)
+	}
+	if p.File != "" {
+		s += ", file " + printable(p.File)
+	}
+	if p.Commit != "" {
+		s += ", commit " + p.Commit[:min(len(p.Commit), 12)]
+	}
+	return s
+}
+
+// printable quotes a name that could pass for a line of output, or could not be typed as shown.
+func printable(name string) string {
+	if strings.HasPrefix(name, " ") || strings.ContainsFunc(name, func(r rune) bool { return !strconv.IsPrint(r) || r == unicode.ReplacementChar }) {
+		return strconv.Quote(name)
+	}
+	return name
+}

@@ -1,0 +1,214 @@
+package scancmd
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net"
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+	"regexp"
+	"syscall"
+	"time"
+
+	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/cmd/internal/scan"
+	"github.com/chancery-project/chancery/fsm/userinput"
+)
+
+const (
+	maxFileSize     = 64 << 20
+	maxResponseSize = 4 << 20
+	sourceTimeout   = 10 * time.Second // for a server, or a special file that blocks
+)
+
+var errTooLarge = errors.New("it is larger than 64 MiB; pass it on stdin")
+
+// A reader passes the finds of each source to the matcher. A source that fails is skipped, but a failed
+// lookup ends the scan.
+type reader struct {
+	session  *cmdutil.Session
+	scanner  scan.Scanner
+	matcher  *matcher
+	progress *cmdutil.Progress
+	err      error // of a lookup
+}
+
+func (r *reader) stopped() error { return cmp.Or(r.err, r.session.Ctx.Err()) }
+
+func (r *reader) readAll(sources []string) error {
+	for _, source := range sources {
+		switch u, _ := parseURL(source); { // validated by run
+		case source == "-":
+			r.skipIf(source, r.read(source, r.session.In))
+		case u != nil:
+			name := (&url.URL{Scheme: u.Scheme, Host: u.Host, Path: u.Path}).String() // the rest may be secret
+			r.skipIf(name, r.readURL(name, u))
+		default:
+			r.skipIf(source, r.readPath(source))
+		}
+		if err := r.stopped(); err != nil {
+			return err
+		}
+	}
+	return r.matcher.finish()
+}
+
+func (r *reader) skipIf(path string, err error) {
+	if cause, ok := errors.AsType[*fs.PathError](err); ok {
+		err = cause.Err
+	} else if cause, ok := errors.AsType[*url.Error](err); ok {
+		err = cause.Err
+	}
+	if err != nil {
+		r.matcher.skip(place{Path: userinput.Redact(path)}, printable(userinput.Redact(err.Error())))
+	}
+}
+
+func (r *reader) read(path string, in io.Reader) error {
+	return r.scanner.Scan(r.session.Ctx, io.TeeReader(in, r.progress), func(f scan.Find) error {
+		f.File = userinput.Redact(f.File)
+		r.err = r.matcher.add(find{Find: f, at: place{userinput.Redact(path), f.Place}})
+		return r.err
+	})
+}
+
+// readPath follows a link to a directory only if path is that link.
+func (r *reader) readPath(root string) error {
+	switch info, err := os.Stat(root); {
+	case err != nil:
+		return err
+	case info.Mode().IsRegular():
+		return r.readFile(root)
+	case !info.IsDir():
+		return errors.New("it is a pipe or device; pass it on stdin")
+	}
+	if !os.IsPathSeparator(root[len(root)-1]) {
+		root += string(filepath.Separator)
+	}
+	return filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
+		regular := err == nil && entry.Type().IsRegular()
+		if err == nil && entry.Type()&fs.ModeSymlink != 0 {
+			var target fs.FileInfo
+			if target, err = os.Stat(path); errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ELOOP) {
+				return nil // there is no content to miss
+			}
+			regular = err == nil && target.Mode().IsRegular()
+		}
+		if regular {
+			err = r.readFile(path)
+		}
+		r.skipIf(path, err)
+		return r.stopped()
+	})
+}
+
+func (r *reader) readFile(path string) error {
+	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0) // it may have been replaced with a pipe
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	if info, err := f.Stat(); err != nil {
+		return err
+	} else if info.Size() > maxFileSize {
+		return errTooLarge
+	}
+	// Some files in /proc block or never end, although they claim to be regular and empty.
+	_ = f.SetReadDeadline(time.Now().Add(sourceTimeout)) // ordinary files have no deadlines
+	in := &io.LimitedReader{R: f, N: maxFileSize + 1}
+	if err := r.read(path, in); err != nil || in.N > 0 {
+		return err
+	}
+	return errTooLarge
+}
+
+var hasScheme = regexp.MustCompile(`^[a-zA-Z]+://`)
+
+// parseURL returns nil for a path.
+func parseURL(source string) (*url.URL, error) {
+	if !hasScheme.MatchString(source) {
+		return nil, nil
+	}
+	u, err := url.Parse(source)
+	if err != nil || u.Hostname() == "" || u.Scheme != "tls" && u.Scheme != "https" && u.Scheme != "http" {
+		return nil, cmdutil.Usagef("a URL must have the form tls://HOST:PORT, https://HOST/PATH or http://HOST/PATH")
+	}
+	return u, nil
+}
+
+func (r *reader) readURL(name string, u *url.URL) error {
+	ctx, cancel := context.WithTimeout(r.session.Ctx, sourceTimeout)
+	defer cancel()
+	fetch := r.fetchKeys
+	if u.Scheme == "tls" {
+		fetch = fetchChain
+	}
+	data, err := fetch(ctx, u)
+	if err != nil {
+		return err
+	}
+	before := r.matcher.count
+	if err := r.read(name, bytes.NewReader(data)); err != nil {
+		return err
+	}
+	if r.matcher.count == before && !emptyJWKS.Match(data) { // such as a login page
+		return errors.New("the response contains no key or certificate")
+	}
+	return nil
+}
+
+var emptyJWKS = regexp.MustCompile(`"keys"\s*:\s*\[\s*\]`)
+
+// fetchChain returns a server's certificates in PEM. It ends the handshake as soon as it has them, so
+// it needs no client certificate.
+func fetchChain(ctx context.Context, u *url.URL) (chain []byte, _ error) {
+	dialer := tls.Dialer{Config: &tls.Config{MinVersion: tls.VersionTLS10, InsecureSkipVerify: true, VerifyPeerCertificate: func(certs [][]byte, _ [][]*x509.Certificate) error {
+		for _, der := range certs {
+			chain = append(chain, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})...)
+		}
+		return errors.New("the server sent no certificate")
+	}}}
+	conn, err := dialer.DialContext(ctx, "tcp", net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "443")))
+	if err == nil {
+		return chain, conn.Close()
+	} else if chain == nil {
+		return nil, err
+	}
+	return chain, nil
+}
+
+// fetchKeys uses neither proxies nor redirects, so it connects only to the given address.
+func (r *reader) fetchKeys(ctx context.Context, u *url.URL) ([]byte, error) {
+	roots, err := x509.SystemCertPool()
+	if err != nil {
+		roots = x509.NewCertPool()
+	}
+	if bundle, err := os.ReadFile(r.session.Profile.CA); err == nil { // for the cluster's own listeners
+		roots.AppendCertsFromPEM(bundle)
+	}
+	c := http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}, DisableKeepAlives: true},
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+	resp, err := c.Do(req)
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("the server responded with status %d", resp.StatusCode)
+	}
+	return userinput.Read("the response", resp.Body, maxResponseSize)
+}
