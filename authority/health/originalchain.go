@@ -46,7 +46,7 @@ func (v *Validity) deliveredWith(cert *lifecycle.Certificate, ca *lifecycle.CACe
 	}
 	for _, c := range v.certificatesOfCA(ca) {
 		// A CA certificate is recorded first, and bound to its key by a later entry.
-		unbound := isCurrent(ca, c) && ca.BoundAt > cert.IssuedAt
+		unbound := isCurrent(ca, c) && (ca.BoundAt > cert.IssuedAt || cert.Index != 0 && ca.Rev > cert.Index)
 		older := c.Index < cert.Index || cert.Index == 0 && c.IssuedAt <= cert.IssuedAt // an unstored certificate has no index
 		if older && !unbound && (last == nil || last.Index < c.Index) {
 			last = c

@@ -2,6 +2,7 @@ package issuing
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"crypto/x509"
@@ -236,7 +237,9 @@ func (s *Service) issue(ctx context.Context, j *issuance) (*Issued, error) {
 	done := &Issued{Serial: j.draft.Serial, DER: j.der, Profile: j.Profile, Node: sig.Node, Index: sig.RecordIndex, Position: sig.Position,
 		Unstored: j.unstored != nil, Deadline: sig.Deadline, Warnings: j.draft.Warnings, draft: j.draft}
 	if j.ca != nil {
-		done.Chain = Chain(s.Ledger.View(), j.ca)
+		// If the CA was certified again meanwhile, early renewal assumes that the new chain was delivered.
+		v := s.Ledger.View()
+		done.Chain = Chain(v, cmp.Or(v.CACertByKID(j.ca.KID), j.ca))
 	}
 	return done, nil
 }
