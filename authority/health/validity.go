@@ -17,7 +17,7 @@ type Cause string
 const (
 	CARevoked   Cause = "ca_revoked"   // a CA of the chain is revoked or distrusted
 	CAKeyLost   Cause = "ca_key_lost"  // no holder is left to sign a CRL of the chain
-	CAWithdrawn Cause = "ca_withdrawn" // a root or an SSH CA key has left the trust set without a revocation
+	CAWithdrawn Cause = "ca_withdrawn" // a root or an SSH CA key has left the trust set
 	CRLOverdue  Cause = "crl_overdue"  // the deadline disappears when a holder signs the CRL again
 )
 
@@ -225,14 +225,18 @@ func (c Cluster) deadline(ca *lifecycle.CACert) *Deadline {
 	return d
 }
 
-// withdrawal returns the deadline of verifiers that trust ca directly, or nil if its version has not
-// been withdrawn.
+// withdrawal returns the deadline of verifiers that trust ca directly, or nil if neither its version
+// has been withdrawn nor its key pair distrusted.
 func (c Cluster) withdrawal(ca *lifecycle.CACert) *Deadline {
-	ver := c.View.Version(ca.Issuer, ca.Version)
-	if ver == nil || !ver.Withdrawn {
+	var at lifecycle.Instant
+	switch ver, i := c.View.Version(ca.Issuer, ca.Version), c.View.Instance(ca.Issuer, ca.Version, ca.Node); {
+	case i != nil && i.Condition == lifecycle.InstanceBad && i.Revocation != nil:
+		at = i.Revocation.At
+	case ver != nil && ver.Withdrawn:
+		at = cmp.Or(ver.LeftTrustSetAt(), ver.SinceAt)
+	default:
 		return nil
 	}
-	at := cmp.Or(ver.LeftTrustSetAt(), ver.SinceAt)
 	return &Deadline{At: at, Since: at, Cause: CAWithdrawn, CA: ca}
 }
 

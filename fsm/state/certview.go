@@ -70,8 +70,7 @@ func (v *View) ParentCARevoked(ca *lifecycle.CACert) bool {
 		return false
 	}
 	if v.Cluster().Format >= command.Format7 { // a compromised instance or a revoked CA further up counts too
-		ver := v.Version(above.Issuer, above.Version)
-		return v.RevokedInChain(above) != nil || above.ParentKID == above.KID && ver != nil && ver.Withdrawn
+		return v.RevokedInChain(above) != nil || above.ParentKID == above.KID && !v.CATrusted(above, above.NotBefore)
 	}
 	ver := v.Version(above.Issuer, above.Version)
 	return above.Revocation != nil || ver == nil || ver.Distrusts()

@@ -200,6 +200,15 @@ func TestStatusWithoutTheRootsNode(t *testing.T) {
 	c.wantProblems("admin")
 }
 
+func TestDistrustedRootKeyPairIsADeadline(t *testing.T) {
+	c := newPKICluster(t)
+	leaf := c.pki.Issue(1, "a.test")
+	get[wire.Operation](t, c.ask("admin", "POST", wire.Path(wire.PathRevoke, "root"), `{"node": "n1", "reason": "superseded", "distrust": true}`))
+	if info := c.renewal(leaf); info.Deadline == nil || !info.Deadline.Passed || info.RenewEarlyAt == 0 {
+		t.Errorf("renewal = %+v, want a passed deadline and an early renewal", info)
+	}
+}
+
 func TestShortOutageCausesNoRenewal(t *testing.T) {
 	c := newPKICluster(t)
 	leaf := c.pki.Issue(2, "a.test")
