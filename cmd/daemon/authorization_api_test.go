@@ -132,7 +132,7 @@ func (f *tenantFixture) apiRows() []apiRow {
 		{name: "lookup: issuer", body: `{"issuers":["$issuerHash"]}`, shows: "$caKID", want: only(anyRole)},
 		{name: "lookup: certificate", body: `{"serials":["$caKID:$serial"]}`, shows: `"owner":"$t"`, want: only(anyRole)},
 		{name: "lookup: token", body: `{"tokens":["$tokenHash"]}`, shows: "$token", want: expect{allowed: asOwner | asAdmin, hidden: asOtherTenant | asAuditor | notAuditors}},
-		{name: "lookup: login key", body: `{"keys":["$sshKeyHash"]}`, shows: "ssh_login", want: expect{allowed: asOwner | auditors, hidden: asOtherTenant | notAuditors}},
+		{name: "lookup: login key", body: `{"keys":["$sshKeyHash"]}`, shows: `"owner":"$t"`, want: expect{allowed: asOwner | auditors, hidden: asOtherTenant | notAuditors}},
 		{name: "ssh.sign", object: "$t-ssh", body: `{"public_key":$sshKey,"hosts":["$t.test"]}`, want: only(asOwner | asSigner)},
 		{name: "ssh.sign: login root", object: "$t-ssh", body: `{"public_key":$sshKey,"logins":["root"]}`, want: needsProfileRule},
 
