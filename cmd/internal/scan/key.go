@@ -9,7 +9,6 @@ import (
 	"crypto/rsa"
 	"math"
 	"math/big"
-	"regexp"
 	"strings"
 
 	"filippo.io/mldsa"
@@ -189,7 +188,21 @@ func (f *finder) sshKey(blob []byte) bool {
 	return true
 }
 
-var jwkMember = regexp.MustCompile(`(?:^|[^\w-])(kty|crv|alg|[nedpqxy]|pub|priv)\\*["']?\s*:\s*\\*["']((?:[\w+/-]|\\/)+)`)
+// readMembers adds the members of a line whose values are strings of base64 or names.
+func readMembers(line []byte, members map[string]string) {
+	for before, after, ok := bytes.Cut(line, []byte(":")); ok; before, after, ok = bytes.Cut(after, []byte(":")) {
+		before = bytes.TrimRight(before, `\"' `)
+		name, quoted := before[urlBase64.start(before, len(before)):], bytes.TrimLeft(after, "\\ \t")
+		if len(name) > len("priv") || !bytes.HasPrefix(quoted, []byte(`"`)) && !bytes.HasPrefix(quoted, []byte("'")) {
+			continue
+		}
+		end := anyBase64.end(quoted, 1)
+		for bytes.HasPrefix(quoted[end:], []byte(`\/`)) {
+			end = anyBase64.end(quoted, end+1)
+		}
+		members[string(name)] = string(quoted[1:end])
+	}
+}
 
 // jwk reads the JWK around the word kty at text[i], and returns its end. It begins at or after from. It need
 // not be valid JSON, because it may be inside a string, a program or a diff.
@@ -211,9 +224,7 @@ func (f *finder) jwk(text []byte, from, i int) (end int) {
 	for _, side := range sides {
 		members := map[string]string{}
 		for line := range linesOf(object, side) {
-			for _, m := range jwkMember.FindAllSubmatch(line, -1) {
-				members[string(m[1])] = string(m[2])
-			}
+			readMembers(line, members)
 		}
 		private, public := jwkKeys(members)
 		// A public half that belongs to another key is a find of its own.

@@ -159,7 +159,6 @@ func dropNULs(b []byte) []byte { return slices.DeleteFunc(b, func(c byte) bool {
 type cursor struct {
 	Place
 	offset int
-	inDiff bool
 }
 
 var (
@@ -170,23 +169,25 @@ var (
 func (c *cursor) advance(window []byte, to int) Place {
 	const commit, diff, maxHeader = "\ncommit ", "\ndiff --git ", 4096
 	c.Line += bytes.Count(window[c.offset:to], []byte("\n"))
-	from := max(0, c.offset-len(diff)) // a header may straddle the previous offset
-	passed := window[from:to]
+	last := func(word string) int { // bytes.LastIndex is many times slower
+		found := -1
+		for i := range occurrences(window, word, max(0, c.offset-1), to) {
+			found = i
+		}
+		return found
+	}
 	field := func(header *regexp.Regexp, i int) string {
-		if m := header.FindSubmatch(window[from+i : min(from+i+maxHeader, len(window))]); m != nil {
+		if m := header.FindSubmatch(window[i:min(i+maxHeader, len(window))]); m != nil {
 			return string(m[1])
 		}
 		return ""
 	}
-	// LastIndex is slow if there is no match, so it runs only in a diff.
-	if c.inDiff = c.inDiff || bytes.Contains(passed, []byte(diff)); c.inDiff {
-		lastCommit, lastDiff := bytes.LastIndex(passed, []byte(commit)), bytes.LastIndex(passed, []byte(diff))
-		if lastCommit >= 0 {
-			c.Commit, c.File = field(commitHeader, lastCommit), ""
-		}
-		if lastDiff > lastCommit {
-			c.File = field(diffHeader, lastDiff)
-		}
+	lastCommit, lastDiff := last(commit), last(diff)
+	if lastCommit >= 0 {
+		c.Commit, c.File = field(commitHeader, lastCommit), ""
+	}
+	if lastDiff > lastCommit {
+		c.File = field(diffHeader, lastDiff)
 	}
 	c.offset = to
 	return c.Place

@@ -39,11 +39,26 @@ func (a *alphabet) start(text []byte, i int) int {
 	return i
 }
 
+// hasAll avoids branches, which the processor could not predict.
+func (a *alphabet) hasAll(b *[8]byte) bool {
+	bit := func(c byte) (n byte) {
+		if a[c] {
+			n = 1
+		}
+		return n
+	}
+	return bit(b[0])&bit(b[1])&bit(b[2])&bit(b[3])&bit(b[4])&bit(b[5])&bit(b[6])&bit(b[7]) != 0
+}
+
 // runs yields the runs of at least minRun characters that begin in text[from:to]. It tests each
 // candidate from its end, and so skips most of an ordinary text.
 func (a *alphabet) runs(text []byte, from, to int) iter.Seq2[int, int] {
 	return func(yield func(start, end int) bool) {
 		for start := from; start < to && start+minRun <= len(text); {
+			if !a.hasAll((*[8]byte)(text[start+minRun-8:])) {
+				start += minRun - 7
+				continue
+			}
 			i := start + minRun
 			for i > start && a[text[i-1]] {
 				i--

@@ -26,12 +26,13 @@ var bearerToken = regexp.MustCompile(`^(?:chy_(?:[0-9a-f]{16}|enrol)_[\w-]{43}|c
 // tokens finds Chancery's tokens anywhere in the run text[start:end], so a prefix such as chylogin_ does not
 // hide one.
 func (f *finder) tokens(text []byte, start, end int) {
-	const maxToken, maxJoinToken = 256, 16 << 10
+	const maxToken = 256
+	parsed := start // keeps the work linear
 	for i := range occurrences(text[:end], "chy", start, end) {
 		var secret []byte
-		if bytes.HasPrefix(text[i:], []byte(authority.JoinTokenPrefix+"eyJ")) {
-			word := text[i:min(i+maxJoinToken, end)]
-			if t, err := authority.ParseJoinToken(string(word[:urlBase64.end(word, 0)])); err == nil {
+		if i >= parsed && bytes.HasPrefix(text[i:], []byte(authority.JoinTokenPrefix)) {
+			parsed = urlBase64.end(text, i)
+			if t, err := authority.ParseJoinToken(string(text[i:parsed])); err == nil {
 				secret = compose.JoinPublicKey(compose.JoinSeed([16]byte(t.Secret)))
 			}
 		} else {
@@ -66,7 +67,7 @@ func (f *finder) jwt(text []byte, signature int) {
 	if i := bytes.Index(text[start:payload], []byte("eyJ")); i >= 0 && !bytes.HasPrefix(text[start:], []byte("ew")) && !bytes.HasPrefix(text[start:], []byte("eyA")) {
 		start += i // after a prefix such as chylogin_ or %20
 	}
-	if end-start > wire.MaxCompactJWSBytes {
+	if text[start] != 'e' || end-start > wire.MaxCompactJWSBytes { // an encoded JSON object begins with e
 		return
 	}
 	var header, claims map[string]any // a struct would also match "EXP"
