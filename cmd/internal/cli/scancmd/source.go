@@ -140,7 +140,7 @@ func parseURL(source string) (*url.URL, error) {
 		return nil, nil
 	}
 	u, err := url.Parse(source)
-	if err != nil || u.Hostname() == "" || u.Scheme != "tls" && u.Scheme != "https" && u.Scheme != "http" {
+	if err != nil || u.Hostname() == "" || u.Scheme != "tls" && u.Scheme != "https" && u.Scheme != "http" || u.Scheme == "tls" && len(u.Path) > 1 {
 		return nil, cmdutil.Usagef("a URL must have the form tls://HOST:PORT, https://HOST/PATH or http://HOST/PATH")
 	}
 	return u, nil
@@ -154,7 +154,9 @@ func (r *reader) readURL(name string, u *url.URL) error {
 		fetch = fetchChain
 	}
 	data, err := fetch(ctx, u)
-	if err != nil {
+	if errors.Is(err, context.DeadlineExceeded) {
+		return fmt.Errorf("the server did not respond within %s", sourceTimeout)
+	} else if err != nil {
 		return err
 	}
 	before := r.matcher.count
