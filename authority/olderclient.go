@@ -38,6 +38,7 @@ var (
 		{"signed_changes", command.Format5, true},
 		{"tls_issuer", command.Format6, true},
 		{"tls_names", command.Format6, true},
+		{"vault_mounts", command.Format7, true},
 	}
 	addedPolicyFields = []addedField{
 		{"require", command.Format4, true},

@@ -32,6 +32,7 @@ func approvable() []Body {
 			c.Settings.Timing, c.Settings.LeaderRegions, c.Settings.RegionURLs = lifecycle.TimingWAN, []string{"eu-west"}, []string{"eu-west=http://eu.keys.example"}
 			c.Settings.AuditRetention, c.Settings.CertificateRetention = 90*lifecycle.Day, 30*lifecycle.Day
 			c.Settings.TLSIssuer, c.Settings.TLSNames = "tls", []string{"pki.keys.example"}
+			c.Settings.VaultMounts = []string{"pki=corp", "transit=*"}
 			hash := strings.Repeat("0", 64)
 			c.Kit = &lifecycle.Kit{RecoveryKeySHA256: hash, BackupRecipient: "age1a", EscrowKeySHA256: hash, RootKeySHA256: hash}
 			out = append(out, c)

@@ -50,6 +50,10 @@ type Settings struct {
 	// for those names. From Format 6 on.
 	TLSIssuer string   `cbor:"26,keyasint,omitempty" json:"tls_issuer,omitempty"`
 	TLSNames  []string `cbor:"27,keyasint,omitempty" json:"tls_names,omitempty"`
+
+	// VaultMounts maps the paths of the listener for Vault's clients to keys. Each entry is
+	// PATH=NAME. From Format 7 on.
+	VaultMounts []string `cbor:"28,keyasint,omitempty" json:"vault_mounts,omitempty"`
 }
 
 // Timing profiles.

@@ -225,9 +225,9 @@ func newCmdClusterSet() *cmdutil.Command {
 			copy of the output of 'chancery cluster show'.
 
 			To remove approvals, backup, break_glass, public_url, public_urls, region_urls, tls_issuer,
-			tls_names or webhooks, pass the value 'none', as in backup=none. An empty value resets
-			break_glass, console_url, leader_regions, public_url, public_urls, region_urls, timing or a
-			retention period, and is an error for all other settings.`,
+			tls_names, vault_mounts or webhooks, pass the value 'none', as in backup=none. An empty value
+			resets break_glass, console_url, leader_regions, public_url, public_urls, region_urls, timing
+			or a retention period, and is an error for all other settings.`,
 		Examples: []string{
 			"chancery cluster set max_token_ttl=90d",
 			"chancery cluster set public_url=http://pki.example.com lease=5s",

@@ -20,7 +20,7 @@ var resetByEmpty = append([]string{"break_glass", "console_url", "leader_regions
 
 // resetByNone lists the settings that the value "none" resets. A file may leave them empty, because
 // that is how cluster show prints them.
-var resetByNone = []string{"public_url", "public_urls", "region_urls", "break_glass", "tls_issuer", "tls_names"}
+var resetByNone = []string{"public_url", "public_urls", "region_urls", "break_glass", "tls_issuer", "tls_names", "vault_mounts"}
 
 // removedByNone lists the safeguards that the value "none" removes.
 var removedByNone = []string{"approvals", "backup", "webhooks"}
@@ -70,6 +70,7 @@ func Settings() []Setting {
 			"every voter's public address"},
 		{"tls_issuer", "issuer of each node's server certificate for tls_names, so that clients of the API and public ports need only that issuer's root", "none"},
 		{"tls_names", "comma-separated host names that lead to all nodes, such as pki.example.com. No caller can get a certificate for these names, or a wildcard that covers them", "none"},
+		{"vault_mounts", "paths of the listener for Vault's clients, as comma-separated PATH=NAME pairs, such as pki_int=corp,ssh=people,transit=*. NAME is an issuer, an SSH key, or a pattern of transit keys. A mount grants no permission, but publishes an SSH key's public key", "none"},
 		{"console_url", "base URL for console links in status and events, such as https://console.example.com:7600",
 			"no links"},
 		{"lease", "how long a node may keep signing after losing contact with the leader",
