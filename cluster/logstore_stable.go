@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
@@ -45,8 +46,22 @@ func (s *LogStore) Get(key []byte) ([]byte, error) {
 	return stored[:n], nil
 }
 
+// Raft's keys for its last vote.
+var voteTermKey, voteCandidateKey = []byte("LastVoteTerm"), []byte("LastVoteCand")
+
+// noCandidate matches no server's address.
+const noCandidate = "(none)"
+
 // SetUint64 stores a number durably.
+//
+// Raft writes a vote's term before its candidate. A crash in between would grant the new term's vote
+// to the previous candidate, without a comparison of logs (raft #661), so that candidate is cleared first.
 func (s *LogStore) SetUint64(key []byte, value uint64) error {
+	if bytes.Equal(key, voteTermKey) {
+		if err := s.Set(voteCandidateKey, []byte(noCandidate)); err != nil {
+			return err
+		}
+	}
 	return s.Set(key, binary.BigEndian.AppendUint64(nil, value))
 }
 

@@ -53,6 +53,8 @@ type member struct {
 	diskFull   atomic.Bool            // its log accepts no entries
 	crashed    atomic.Bool            // it has a crash image
 
+	snapshotDelay atomic.Int64 // how long its next own snapshot takes
+
 	mu     sync.Mutex
 	reason error // why it stopped by itself
 }
@@ -84,7 +86,8 @@ func (m *member) tryStart() error {
 		Clock: m.clock, WaitForReleases: m.waitForReleases, Hold: func() string { return text(&m.hold) },
 		Guard: m.guard, WithoutGuard: m.withoutGuard, SyncBolt: m.syncBolt, AcceptLeader: m.acceptLeader,
 		maxAppendEntries: l.maxAppendEntries, wrapLogStore: func(s raft.LogStore) raft.LogStore { return fillableLog{s, &m.diskFull} },
-		HSM: func() (bool, string) { why := text(&m.hsm); return why == "", why },
+		wrapSnapshots: func(s raft.SnapshotStore) raft.SnapshotStore { return delayedSnapshots{s, &m.snapshotDelay} },
+		HSM:           func() (bool, string) { why := text(&m.hsm); return why == "", why },
 	})
 	if err != nil {
 		l.network.detach(m)

@@ -73,8 +73,9 @@ type Config struct {
 	RefreshEvery  time.Duration // read-index exchange: 500 ms
 
 	// The simulation sets these.
-	maxAppendEntries int                               // per Raft request: 256
-	wrapLogStore     func(raft.LogStore) raft.LogStore // injects errors; may be nil
+	maxAppendEntries int                                         // per Raft request: 256
+	wrapLogStore     func(raft.LogStore) raft.LogStore           // injects errors; may be nil
+	wrapSnapshots    func(raft.SnapshotStore) raft.SnapshotStore // injects delays; may be nil
 }
 
 // Streams are Raft's connections to other nodes, each authenticated by the other node's
@@ -319,7 +320,11 @@ func (n *Node) open() (err error) {
 		store = n.wrapLogStore(store)
 	}
 	store = &raftLogStore{LogStore: store, fatal: n.Fatal, committed: n.queuedCommand, base: n.snapshotBase}
-	n.raft, err = raft.NewRaft(n.raftConfig(), &signingFSM{durableFSM: durableFSM{watched, n}}, store, logs, machine.Snapshots(), n.transport)
+	snapshots := machine.Snapshots()
+	if n.wrapSnapshots != nil {
+		snapshots = n.wrapSnapshots(snapshots)
+	}
+	n.raft, err = raft.NewRaft(n.raftConfig(), newOrderedFSM(&signingFSM{durableFSM: durableFSM{watched, n}}), store, logs, snapshots, n.transport)
 	if err != nil {
 		return errors.Join(fmt.Errorf("start raft: %w", err), n.transport.Close())
 	}

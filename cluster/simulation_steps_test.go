@@ -20,11 +20,13 @@ var steps = []struct {
 	{4, (*simulation).awaitElection},
 	{3, (*simulation).strandLeader},
 	{2, (*simulation).replaceStrandedLog},
+	{1, (*simulation).snapshotDuringInstall},
 	{3, (*simulation).partition},
 	{1, (*simulation).fillDisk},
 	{5, (*simulation).heal},
 	{3, (*simulation).crashOne},
 	{2, (*simulation).crashDuringInstall},
+	{1, (*simulation).crashDuringVote},
 	{5, (*simulation).restartOne},
 	{4, (*simulation).transfer},
 	{2, (*simulation).joinOne},
@@ -152,6 +154,30 @@ func (s *simulation) snapshotSome() {
 	}
 }
 
+// snapshotDuringInstall makes a node fall behind, and finish its own snapshot after it has installed
+// the leader's. Raft takes no part in signed snapshots.
+func (s *simulation) snapshotDuringInstall() {
+	leader, m := s.readyLeader(), pick(s, s.running())
+	if s.signed || leader == nil || m == leader {
+		return
+	}
+	s.logf("isolate %s", m.name)
+	s.network.isolate(m, true)
+	s.startWrites(leader, 6)
+	s.wait(20 * time.Millisecond)
+	s.snapshotSome()
+	if m.node.Load() == nil {
+		return
+	}
+	s.logf("start a slow snapshot at %s", m.name)
+	done := m.startSlowSnapshot()
+	s.heal()
+	s.waitFor(settleTimeout, func() bool { return len(done) > 0 })
+	if m.node.Load() != nil {
+		m.checkLastSnapshot()
+	}
+}
+
 func (s *simulation) snapshotSigned(members []*member, trailing uint64) {
 	leader := s.readyLeader()
 	if leader == nil || !leader.node.Load().proposeSystem(&command.MarkCheckpoint{Snapshot: true}) {
@@ -216,6 +242,33 @@ func (s *simulation) crashNow(m *member) {
 		m.saveCrashImage()
 		s.finishCrash(m)
 	}
+}
+
+// crashDuringVote crashes a node between the writes of a vote. Every other node then requests that vote.
+func (s *simulation) crashDuringVote() {
+	m := pick(s, s.running())
+	if m == nil {
+		return
+	}
+	s.network.isolate(m, true)
+	s.wait(0)
+	if n := m.node.Load(); n == nil || n.View().Position().Index == 0 {
+		return
+	}
+	term, err := m.tearVote()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	s.logf("tear the vote of %s in term %d", m.name, term)
+	m.saveCrashImage()
+	s.finishCrash(m)
+	m.set(nil) // or else the start would end the isolation
+	s.network.isolate(m, true)
+	s.restart(m)
+	for _, candidate := range s.others(m) {
+		m.checkDeniesEmptyLog(candidate, term)
+	}
+	s.network.isolate(m, false)
 }
 
 // crashDuringInstall makes a node crash in its next install, before it has deleted its old log.
