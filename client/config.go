@@ -309,7 +309,7 @@ func (cfg *Config) trust(needed bool) (*memberView, error) {
 		if err != nil {
 			return nil, fmt.Errorf("read the cluster's CA: %w", err)
 		}
-		return viewOfFile(certs), nil
+		return viewOfFile(certs).withoutFormerVoters(b), nil
 	}
 	if cfg.CA == nil && needed {
 		return nil, fmt.Errorf("no CA of the cluster: name its bundle, the ca.pem that `chancery init` or `dev` wrote")

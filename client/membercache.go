@@ -33,6 +33,11 @@ func newMemberCache(dir, caFile string, file *memberView) memberCache {
 	for _, ca := range file.nodeCAs {
 		bundle = append(bundle, ca.Raw...)
 	}
+	if len(file.voters) < len(file.nodeCAs) { // a recovery from one survivor changes nothing else
+		for _, ca := range file.voters {
+			bundle = append(bundle, ca.Raw...)
+		}
+	}
 	name := sha256.Sum256([]byte(file.cluster + "\n" + abs))
 	return memberCache{filepath.Join(dir, fmt.Sprintf("members-%x.json", name[:8])), wire.CAFingerprint(bundle)}
 }

@@ -301,7 +301,10 @@ func (c *Client) reloadCAFile() {
 	defer c.trustMu.Unlock()
 	old := c.view.Load()
 	file, err := c.cfg.trust(true)
-	if err != nil || file.roots.Equal(c.caFile.roots) || file.cluster != old.cluster && file.cluster != "" && old.cluster != "" {
+	if err != nil || file.cluster != old.cluster && file.cluster != "" && old.cluster != "" {
+		return
+	}
+	if file.roots.Equal(c.caFile.roots) && len(file.voters) == len(c.caFile.voters) {
 		return
 	}
 	c.caFile, c.cache = file, newMemberCache(c.cfg.CacheDir, c.cfg.CAFile, file)

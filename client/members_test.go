@@ -18,11 +18,14 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/nodetrust"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -296,6 +299,50 @@ func TestRunningClientRereadsCAFile(t *testing.T) {
 			t.Error(err)
 		}
 	})
+}
+
+// A bundle that is exported after a recovery still has the CAs of the lost nodes.
+func TestBundleOfSoleSurvivor(t *testing.T) {
+	for name, save := range map[string]func(string) string{
+		"as exported":  func(s string) string { return s },
+		"BOM and CRLF": func(s string) string { return "\ufeff" + strings.ReplaceAll(s, "\n", "\r\n") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				cluster, nodes, cfg := threeNodes(t)
+				writeBundle(t, cfg.CAFile, nodes...)
+				running := newClient(t, cfg)
+				if err := running.RefreshMembers(t.Context()); err != nil {
+					t.Fatal(err)
+				}
+				nodes[1].stop()
+				nodes[2].stop()
+				joined := cluster.start("n4", 4)
+				cluster.set(nodes[0], joined)
+				if _, err := running.Node(t.Context(), "any", At(joined.addr)); err == nil {
+					t.Fatal("one of three nodes has added a member")
+				}
+
+				comments := nodetrust.FormerComments([]*lifecycle.Node{
+					{CACert: nodes[0].ca.Raw, Status: lifecycle.Member, Voter: true},
+					{CACert: nodes[1].ca.Raw, Status: lifecycle.Quarantined},
+					{CACert: nodes[2].ca.Raw, Status: lifecycle.Removed},
+				}, [][]byte{nodes[0].ca.Raw, nodes[1].ca.Raw, nodes[2].ca.Raw})
+				bundle, err := os.ReadFile(cfg.CAFile)
+				if err == nil {
+					err = os.WriteFile(cfg.CAFile, []byte(save(comments+string(bundle))), 0o600)
+				}
+				if err != nil {
+					t.Fatal(err)
+				}
+				for name, c := range map[string]*Client{"new": newClient(t, cfg), "running": running} {
+					if _, err := c.Node(t.Context(), "any", At(joined.addr)); err != nil {
+						t.Errorf("%s client: %v", name, err)
+					}
+				}
+			})
+		})
+	}
 }
 
 func TestFollowMembersRereadsCAFile(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/chancery-project/chancery/fsm/nodetrust"
+	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -53,6 +54,21 @@ func viewOfFile(certs []*x509.Certificate) *memberView {
 	}
 	v.roots, v.rootOnly = poolOf(certs), len(v.nodeCAs) == 0
 	return v
+}
+
+// withoutFormerVoters returns the view of a CA file, less the voters that the file's content marks as
+// former nodes. Their CAs still verify what those nodes have signed.
+func (v *memberView) withoutFormerVoters(file []byte) *memberView {
+	text, err := userinput.Text("the CA file", file)
+	if err != nil { // DER has no comments
+		return v
+	}
+	next, comments := *v, nodetrust.Comments(text)
+	next.voters = slices.DeleteFunc(slices.Clone(v.voters), func(ca *x509.Certificate) bool { return nodetrust.IsFormer(comments, ca.Raw) })
+	if len(next.voters) == 0 {
+		return v
+	}
+	return &next
 }
 
 // viewOfPool returns the view of a client that knows only Config.CA. A pool does not reveal its

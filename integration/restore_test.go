@@ -187,6 +187,13 @@ func TestRestoreWithoutKeyStores(t *testing.T) {
 		t.Errorf("the old disk shows nothing:\n%s", r.stdout)
 	}
 	first.start(t)
+	// An operator is slower than the node, which adds the lost nodes' CAs to its bundle when it starts.
+	eventually(t, 30*time.Second, "the bundle has the lost nodes", func() string {
+		if r := must(t, nil, "cluster", "ca", "--config", first.config); strings.Count(r.stdout, "BEGIN CERTIFICATE") == 1 {
+			return r.stdout
+		}
+		return ""
+	})
 	must(t, nil, "cluster", "ca", "--config", first.config, "--out", c.path("ca.pem"))
 	c.admin.Close()
 	c.admin = c.client()

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/chancery-project/chancery/fsm/nodetrust"
 	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
@@ -17,8 +18,9 @@ const MaxBundle = 64
 // Bundle is the set of CA certificates that the clients of a cluster trust. It is immutable.
 // Equal sets have equal encodings.
 type Bundle struct {
-	certs []*x509.Certificate
-	pool  *x509.CertPool
+	certs    []*x509.Certificate
+	pool     *x509.CertPool
+	comments string // see nodetrust.FormerComments
 }
 
 // NewBundle returns a bundle of self-signed CA certificates, sorted and without duplicates.
@@ -52,8 +54,15 @@ func ParseBundle(text []byte) (*Bundle, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read CA bundle: %w", err)
 	}
-	return NewBundle(certs...)
+	b, err := NewBundle(certs...)
+	if err != nil {
+		return nil, err
+	}
+	return b.WithComments(nodetrust.Comments(string(text))), nil
 }
+
+// WithComments returns a bundle whose PEM begins with the result of nodetrust.FormerComments.
+func (b *Bundle) WithComments(comments string) *Bundle { return &Bundle{b.certs, b.pool, comments} }
 
 // With returns a bundle with more certificates.
 func (b *Bundle) With(certs ...*x509.Certificate) (*Bundle, error) {
@@ -64,7 +73,7 @@ func (b *Bundle) With(certs ...*x509.Certificate) (*Bundle, error) {
 func (b *Bundle) Certificates() []*x509.Certificate { return slices.Clone(b.certs) }
 
 // PEM returns the content of the file that clients get.
-func (b *Bundle) PEM() []byte { return encodeCertificates(b.certs...) }
+func (b *Bundle) PEM() []byte { return append([]byte(b.comments), encodeCertificates(b.certs...)...) }
 
 func checkAuthority(c *x509.Certificate) error {
 	if !c.BasicConstraintsValid || !c.IsCA || c.KeyUsage&x509.KeyUsageCertSign == 0 {

@@ -16,6 +16,7 @@ import (
 	"github.com/chancery-project/chancery/cluster/identity"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/nodetrust"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -65,7 +66,8 @@ func (a Issued) parse() (*x509.Certificate, *identity.Bundle, error) {
 func (i *Issuer) Bundle() (*identity.Bundle, error) {
 	v := i.View()
 	var certs []*x509.Certificate
-	for _, der := range v.NodeCAs(lifecycle.Instant(i.Now().Add(-identity.LeafLifetime).UnixMilli())) {
+	ders := v.NodeCAs(lifecycle.Instant(i.Now().Add(-identity.LeafLifetime).UnixMilli()))
+	for _, der := range ders {
 		c, err := x509.ParseCertificate(der)
 		if err != nil {
 			return nil, fmt.Errorf("read the CA certificate of a node: %w", err)
@@ -73,7 +75,11 @@ func (i *Issuer) Bundle() (*identity.Bundle, error) {
 		certs = append(certs, c)
 	}
 	if v.Node(i.Node) != nil {
-		return identity.NewBundle(certs...)
+		bundle, err := identity.NewBundle(certs...)
+		if err != nil {
+			return nil, err
+		}
+		return bundle.WithComments(nodetrust.FormerComments(v.Nodes(), ders)), nil
 	}
 	// This node has not applied the entry of its own join yet.
 	bundle, err := i.Store.LoadBundle()

@@ -9,6 +9,7 @@ import (
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/nodetrust"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/discovery"
@@ -221,8 +222,9 @@ func (c *call) showCluster() (any, error) {
 
 // caBundle returns the CA certificates with which a client verifies all nodes.
 func caBundle(v *state.View, now lifecycle.Instant) string {
-	text := ""
-	for _, der := range v.NodeCAs(now.Add(-discovery.RetiredCALifetime)) {
+	cas := v.NodeCAs(now.Add(-discovery.RetiredCALifetime))
+	text := nodetrust.FormerComments(v.Nodes(), cas)
+	for _, der := range cas {
 		text += pemOf(der)
 	}
 	return text
