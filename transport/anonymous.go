@@ -38,6 +38,13 @@ func classOf(r *http.Request) admission.Class {
 		return admission.Class{Name: "members", Blocking: true}
 	case strings.HasPrefix(path, wire.PathLogin):
 		return admission.Class{Name: "login", Blocking: true}
+	// The remaining routes are those of the listener for Vault's clients.
+	case path == "/v1/sys/health":
+		return admission.Class{Name: "health", Blocking: true}
+	case strings.HasPrefix(path, "/v1/auth/") && strings.HasSuffix(path, "/login"):
+		return admission.Class{Name: "login", Blocking: true}
+	case first == "v1" && strings.Contains(path, "/ocsp"):
+		return admission.Class{Name: "ocsp"}
 	case r.Method == http.MethodGet || r.Method == http.MethodHead:
 		return admission.Class{Name: "read"}
 	}

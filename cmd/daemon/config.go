@@ -56,7 +56,10 @@ type Listen struct {
 	Node    string `toml:"node"`
 	Gossip  string `toml:"gossip"`
 	Metrics string `toml:"metrics"` // "off" = none
+	Vault   string `toml:"vault"`   // "off" or "" = none
 }
+
+func (l Listen) servesVault() bool { return l.Vault != "" && l.Vault != "off" }
 
 // Advertise has the addresses that others use. A missing one is the listen address, which
 // must then contain a host name.
@@ -151,7 +154,7 @@ func LoadConfig(path string, environ []string) (Config, error) {
 	c := Config{
 		WriteAhead: true,
 		Console:    true,
-		Listen:     Listen{API: ":7600", Public: ":7601", Node: ":7602", Gossip: ":7603", Metrics: "127.0.0.1:7604"},
+		Listen:     Listen{API: ":7600", Public: ":7601", Node: ":7602", Gossip: ":7603", Metrics: "127.0.0.1:7604", Vault: "off"},
 		TLS:        TLS{APIMinVersion: "1.3"},
 		KeyStore:   KeyStore{Driver: hsm.DriverSoft, Process: processChild},
 		Backup:     Backup{HookSeconds: 600},
@@ -192,7 +195,7 @@ func (c *Config) spell() {
 	for _, of := range []struct {
 		value *string
 		words []string
-	}{{&c.KeyStore.Driver, []string{hsm.DriverSoft, hsm.DriverPKCS11, hsm.DriverAWSKMS}}, {&c.KeyStore.Process, []string{processChild, processInside}}, {&c.Log.Format, []string{"text", "json"}}, {&c.Log.Level, []string{"debug", "info", "warn", "error"}}, {&c.Listen.Metrics, []string{"off"}}} {
+	}{{&c.KeyStore.Driver, []string{hsm.DriverSoft, hsm.DriverPKCS11, hsm.DriverAWSKMS}}, {&c.KeyStore.Process, []string{processChild, processInside}}, {&c.Log.Format, []string{"text", "json"}}, {&c.Log.Level, []string{"debug", "info", "warn", "error"}}, {&c.Listen.Metrics, []string{"off"}}, {&c.Listen.Vault, []string{"off"}}} {
 		if word, is := userinput.Word(*of.value, of.words...); is {
 			*of.value = word
 		}
@@ -357,9 +360,9 @@ func (c *Config) check() error {
 // check requires different addresses for all listeners.
 func (l Listen) check() error {
 	taken := map[string]string{}
-	for _, a := range [][2]string{{"api", l.API}, {"public", l.Public}, {"node", l.Node}, {"gossip", l.Gossip}, {"metrics", l.Metrics}} {
+	for _, a := range [][2]string{{"api", l.API}, {"public", l.Public}, {"node", l.Node}, {"gossip", l.Gossip}, {"metrics", l.Metrics}, {"vault", l.Vault}} {
 		key, addr := a[0], a[1]
-		if key == "metrics" && addr == "off" {
+		if key == "metrics" && addr == "off" || key == "vault" && !l.servesVault() {
 			continue
 		}
 		_, port, err := splitAddr(addr)

@@ -21,7 +21,11 @@ func (d *Daemon) maxConnections() (int, error) {
 		return 0, fmt.Errorf("ask how many files this process may open: %w", err)
 	}
 	wanted := cmp.Or(d.config.Limits.Connections, transport.DefaultConnections)
-	n := connectionsOf(wanted, files.Cur)
+	shared := files.Cur
+	if d.config.Listen.servesVault() {
+		shared = shared / 3 * 2 // three listeners get what two would
+	}
+	n := connectionsOf(wanted, shared)
 	if n < wanted {
 		d.log.Warn("fewer connections than wanted: raise the limit of open files (LimitNOFILE)", "open_files", files.Cur, "connections", n, "wanted", wanted)
 	}

@@ -23,7 +23,7 @@ import (
 	"github.com/chancery-project/chancery/transport/public"
 )
 
-// startListeners opens the API, public and metrics listeners.
+// startListeners opens the API, public, Vault and metrics listeners.
 func (d *Daemon) startListeners(ctx context.Context) error {
 	ctx, d.closeListeners = context.WithCancel(ctx)
 	most, err := d.maxConnections()
@@ -56,7 +56,7 @@ func (d *Daemon) startListeners(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("listen for the API: %w", err)
 	}
-	apiTLS, publicTLS, err := d.listenerTLS()
+	apiTLS, publicTLS, vaultTLS, err := d.listenerTLS()
 	if err != nil {
 		return err
 	}
@@ -78,6 +78,9 @@ func (d *Daemon) startListeners(ctx context.Context) error {
 		options.TLS, options.PlainToo = publicTLS, true // verifiers ask for CRLs and OCSP without TLS (RFC 5280 section 8)
 	}
 	d.serveRequests("the public", func() error { return transport.Serve(ctx, verifiers, pub, options) })
+	if err := d.startVault(ctx, pub, vaultTLS, limits); err != nil {
+		return err
+	}
 
 	if d.config.Listen.Metrics == "off" {
 		return nil

@@ -14,12 +14,12 @@ import (
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
-// listenerTLS returns the TLS configurations of the API and public listeners. For each client, they
-// present the first of these that applies: tls.browser_cert, the certificate for the setting
+// listenerTLS returns the TLS configurations of the API, public and Vault listeners. For each client,
+// they present the first of these that applies: tls.browser_cert, the certificate for the setting
 // tls_names, and the certificate from the node's own CA.
-func (d *Daemon) listenerTLS() (api, public *tls.Config, err error) {
+func (d *Daemon) listenerTLS() (api, public, vault *tls.Config, err error) {
 	issued := &issuedCert{node: d.node.NodeID(), view: d.node.View, own: d.cert.TLS}
-	api = &tls.Config{MinVersion: tls.VersionTLS13, GetCertificate: func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+	byName := func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 		cert, err := issued.forClient(hello)
 		if err != nil {
 			d.log.Warn("cannot load the certificate for tls_names", "err", err)
@@ -28,22 +28,36 @@ func (d *Daemon) listenerTLS() (api, public *tls.Config, err error) {
 			cert = d.cert.TLS()
 		}
 		return cert, nil
+	}
+	api = &tls.Config{MinVersion: tls.VersionTLS13, GetCertificate: func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+		if pinsNodeCAs(hello) {
+			return d.cert.TLS(), nil
+		}
+		return byName(hello)
 	}}
+	// No SDK connects to the Vault listener, and a Vault client in Go can look like one.
+	vault = &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: byName}
 	public = &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: api.GetCertificate}
 	files := d.config.TLS
 	if files.APIMinVersion == "1.2" {
 		api.MinVersion = tls.VersionTLS12
 	}
 	if files.BrowserCert == "" {
-		return api, public, nil
+		return api, public, vault, nil
 	}
 	b := &browserCert{certFile: files.BrowserCert, keyFile: files.BrowserKey, callers: func() []byte { return d.cert.Bundle().PEM() }, log: d.log}
 	if err := b.load(time.Now()); err != nil {
-		return nil, nil, err
+		return nil, nil, nil, err
 	}
 	api.GetConfigForClient = b.forClient
+	vault.GetCertificate = func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+		if c := b.configFor(hello); c != nil {
+			return &c.Certificates[0], nil
+		}
+		return byName(hello)
+	}
 	if files.BrowserAPIOnly {
-		return api, public, nil
+		return api, public, vault, nil
 	}
 	public.GetCertificate = func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 		if c := b.configFor(hello); c != nil && !pinsNodeCAs(hello) {
@@ -51,7 +65,7 @@ func (d *Daemon) listenerTLS() (api, public *tls.Config, err error) {
 		}
 		return api.GetCertificate(hello)
 	}
-	return api, public, nil
+	return api, public, vault, nil
 }
 
 // extensionSCT is the TLS extension signed_certificate_timestamp (RFC 6962).
@@ -88,7 +102,7 @@ const issuedCertKept = 250 * time.Millisecond
 // forClient returns nil if the client should get the certificate from the node's own CA.
 func (c *issuedCert) forClient(hello *tls.ClientHelloInfo) (cert *tls.Certificate, err error) {
 	v, name, now := c.view(), strings.ToLower(hello.ServerName), time.Now()
-	if v.Cluster() == nil || !slices.Contains(v.Cluster().Settings.TLSNames, name) || pinsNodeCAs(hello) {
+	if v.Cluster() == nil || !slices.Contains(v.Cluster().Settings.TLSNames, name) {
 		return nil, nil
 	}
 	c.mu.Lock()

@@ -92,6 +92,10 @@ func (c *Cluster) setUp(ctx context.Context) error {
 			return err
 		}
 		addrs := []string{conf.Listen.API, conf.Listen.Public, conf.Listen.Node, conf.Listen.Gossip, conf.Listen.Metrics}
+		if conf.Listen.Vault != "off" { // as in directories of earlier releases
+			addrs = append(addrs, conf.Listen.Vault)
+			c.claims = append(c.claims, claim(conf.Listen.Vault)...)
+		}
 		for _, addr := range addrs {
 			given[addr] = true // perhaps from an earlier run
 		}
@@ -262,15 +266,19 @@ func (c *Cluster) writeEnv(ctx context.Context, admin *client.Client) error {
 	if err := os.WriteFile(c.ca(), []byte(cluster.CABundle), 0o644); err != nil {
 		return fmt.Errorf("write the CA bundle: %w", err)
 	}
-	var apis, publics []string
+	var apis, publics, vaults []string
 	for _, conf := range c.configs {
 		apis = append(apis, "https://"+conf.Advertise.API)
 		publics = append(publics, "http://"+conf.Advertise.Public)
+		if conf.Listen.Vault != "off" {
+			vaults = append(vaults, "https://"+conf.Listen.Vault)
+		}
 	}
 	var b strings.Builder
 	for _, v := range [][2]string{
 		{"CHANCERY_ADDR", apis[0]}, {"CHANCERY_ADDRS", strings.Join(apis, ",")}, {"CHANCERY_PUBLIC", strings.Join(publics, ",")}, {"CHANCERY_CA", c.ca()},
 		{"CHANCERY_CERT", filepath.Join(c.admin(), "admin.crt")}, {"CHANCERY_CERT_KEY", filepath.Join(c.admin(), "admin.key")}, {"CHANCERY_DEV_DIR", c.Dir},
+		{"CHANCERY_VAULT", strings.Join(vaults, ",")},
 	} {
 		fmt.Fprintf(&b, "export %s=%s\n", v[0], shell.Quote(v[1]))
 	}

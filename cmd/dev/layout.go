@@ -67,6 +67,7 @@ public = "{{index .Addr 1}}"
 node = "{{index .Addr 2}}"
 gossip = "{{index .Addr 3}}"
 metrics = "{{index .Addr 4}}"
+vault = "{{index .Addr 5}}"
 
 [cluster]
 name = "dev"
@@ -99,7 +100,7 @@ func (o *Options) layOut(i int, given map[string]bool) error {
 	if err := o.layOutKeyStore(i); err != nil {
 		return err
 	}
-	addr, err := freeAddresses(5, given)
+	addr, err := freeAddresses(6, given)
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,112 @@
+package vault
+
+import (
+	"cmp"
+	"net/http"
+	"strings"
+
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+// loginPrefix precedes the credential in the result of a login. A login stores nothing, because
+// cert-manager logs in for every request. The prefix keeps revoke-self from revoking the credential,
+// and makes the value invalid on other listeners.
+const loginPrefix = "chylogin_"
+
+func clientToken(r *http.Request) string {
+	if token := r.Header.Get("X-Vault-Token"); token != "" {
+		return token
+	}
+	if scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " "); strings.EqualFold(scheme, "Bearer") {
+		return strings.TrimSpace(token)
+	}
+	return ""
+}
+
+type auth struct {
+	ClientToken   string            `json:"client_token"`
+	Accessor      string            `json:"accessor"`
+	Policies      []string          `json:"policies"`
+	TokenPolicies []string          `json:"token_policies"`
+	Metadata      map[string]string `json:"metadata"`
+	LeaseDuration int64             `json:"lease_duration"`
+	Renewable     bool              `json:"renewable"`
+	TokenType     string            `json:"token_type"`
+}
+
+func (c *call) login() error {
+	f := c.readFields()
+	f.ignore("role", "role_id") // the credential determines the principal
+	c.credential = strings.TrimSpace(cmp.Or(f.text("jwt"), f.text("secret_id")))
+	if c.credential == "" {
+		f.failf("jwt or secret_id is required: only JWT, Kubernetes and AppRole logins are supported")
+	}
+	if err := c.checkFields(); err != nil {
+		return err
+	}
+	return c.respondWithAuth(loginPrefix + c.credential)
+}
+
+// renewSelf extends nothing: a token expires with its credential.
+func (c *call) renewSelf() error { return c.respondWithAuth(clientToken(c.r)) }
+
+func (c *call) respondWithAuth(token string) error {
+	var who wire.WhoAmI
+	if err := c.get(wire.PathWhoAmI, &who); err != nil {
+		return err
+	}
+	return c.writeEnvelope(envelope{Auth: &auth{ClientToken: token, Policies: who.Roles, TokenPolicies: who.Roles,
+		Metadata: map[string]string{"principal": who.Principal}, LeaseDuration: c.secondsUntil(who.ExpiresAt), TokenType: "service"}})
+}
+
+// secondsUntil never returns 0, which Vault's clients take for a token that does not expire.
+func (c *call) secondsUntil(t wire.Time) int64 {
+	return max(1, int64(t.Instant()-c.now())/int64(lifecycle.Second))
+}
+
+func (c *call) lookupSelf() error {
+	var who wire.WhoAmI
+	if err := c.get(wire.PathWhoAmI, &who); err != nil {
+		return err
+	}
+	return c.respond(object{"id": clientToken(c.r), "accessor": "", "display_name": who.Principal, "policies": who.Roles,
+		"ttl": c.secondsUntil(who.ExpiresAt), "expire_time": who.ExpiresAt, "renewable": false, "type": "service"})
+}
+
+func (c *call) revokeSelf() error {
+	var who wire.WhoAmI
+	if err := c.get(wire.PathWhoAmI, &who); err != nil {
+		return err
+	}
+	if c.isLogin || who.TokenID == "" {
+		c.warnings = append(c.warnings, "nothing was revoked: a login stays valid until its JWT or secret ID expires or is revoked")
+		return c.respond(nil)
+	}
+	if _, err := c.commit(wire.Path(wire.PathRevokeToken, string(who.TokenID)), struct{}{}); err != nil {
+		return err
+	}
+	if len(c.warnings) > 0 {
+		return c.respond(nil)
+	}
+	c.w.WriteHeader(http.StatusNoContent)
+	return nil
+}
+
+// commit requests a revocation, and fails unless it is committed.
+func (c *call) commit(path string, in any) (at wire.Time, err error) {
+	var op wire.Operation
+	switch err := c.post(path, in, &op); {
+	case err != nil:
+		return 0, err
+	case op.Status == wire.PendingApproval:
+		return 0, wire.Errorf(wire.Denied, "nothing was revoked yet: proposal %s requires approval", op.Proposal)
+	case op.Committed == nil || op.Committed.At == 0:
+		return 0, wire.Errorf(wire.OutcomeUnknown, "the revocation is not known to be committed: retry")
+	}
+	c.warnings = append(c.warnings, op.Warnings...)
+	if op.Fenced != nil && op.Fenced.At == 0 {
+		c.warnings = append(c.warnings, "the revocation is committed, but not every node has confirmed it: run chancery operations show "+op.RequestID)
+	}
+	return op.Committed.At, nil
+}

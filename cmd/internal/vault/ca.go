@@ -1,0 +1,137 @@
+package vault
+
+import (
+	"net/http"
+	"strings"
+
+	"github.com/chancery-project/chancery/authority/issuing"
+	"github.com/chancery-project/chancery/authority/publish/crl"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+// activeCA returns the CA certificate with which the mount's issuer signs.
+func (c *call) activeCA(v *state.View) (*lifecycle.CACert, error) {
+	issuer := lifecycle.KeyID(c.target)
+	for _, ca := range v.CACerts(issuer) {
+		if ca.Version == v.Key(issuer).Active && v.CATrusted(ca, c.now()) {
+			return ca, nil
+		}
+	}
+	return nil, errNoCA(c.target)
+}
+
+func errNoCA(issuer string) error {
+	return wire.Errorf(wire.NotFound, "issuer %s has no valid CA certificate", issuer)
+}
+
+// linkedCA returns the CA for the routes ca and crl. Only certificates that Vault issued link to them,
+// so the imported CA takes precedence until it expires, even after a rotation or revocation.
+func (c *call) linkedCA() (*lifecycle.CACert, error) {
+	if err := c.checkMountable(); err != nil {
+		return nil, err
+	}
+	issuer := lifecycle.KeyID(c.target)
+	var newest *lifecycle.CACert
+	for _, ca := range c.view.CACerts(issuer) {
+		if c.now() > ca.NotAfter {
+			continue
+		}
+		if c.view.Issuer(issuer).IsImported(ca.Version) {
+			return ca, nil
+		}
+		if active := c.view.Key(issuer).Active; active == 0 || ca.Version <= active {
+			newest = ca
+		}
+	}
+	if newest == nil {
+		return nil, errNoCA(c.target)
+	}
+	return newest, nil
+}
+
+func (c *call) caDER() error {
+	ca, err := c.linkedCA()
+	if err != nil {
+		return err
+	}
+	return c.servePublic("/issuers/" + c.target + "/" + ca.KID + ".crt")
+}
+
+func (c *call) crlDER() error {
+	ca, err := c.linkedCA()
+	if err != nil {
+		return err
+	}
+	return c.servePublic(crl.Path(ca.Issuer, ca.KID, 0))
+}
+
+// crlPEM serves the CRLs of all versions, oldest first, and then those of the CAs above.
+func (c *call) crlPEM() error { return c.servePublic("/crl/" + c.target + ".pem") }
+
+func (c *call) ocsp() error { return c.servePublic(wire.PathOCSP + "/" + c.arg) }
+
+// chain returns the active CA certificate and those above it, in PEM.
+func (c *call) chain() ([]string, error) {
+	v, err := c.publishedView()
+	if err != nil {
+		return nil, err
+	}
+	ca, err := c.activeCA(v)
+	if err != nil {
+		return nil, err
+	}
+	if c.r.TLS == nil && isRoot(ca) {
+		return nil, errNeedsTLS
+	}
+	ders, root := issuing.Path(issuing.Chain(v, ca))
+	if root != nil {
+		ders = append(ders, root)
+	}
+	chain := []string{strings.TrimSpace(encodePEM("CERTIFICATE", ca.DER))}
+	for _, der := range ders {
+		if text := strings.TrimSpace(encodePEM("CERTIFICATE", der)); text != chain[0] {
+			chain = append(chain, text)
+		}
+	}
+	return chain, nil
+}
+
+func isRoot(ca *lifecycle.CACert) bool {
+	facts, err := lifecycle.ReadCertificate(ca.DER)
+	return err != nil || string(facts.Issuer) == string(facts.Subject)
+}
+
+func (c *call) caPEM() error {
+	chain, err := c.chain()
+	if err != nil {
+		return err
+	}
+	return c.write(http.StatusOK, wire.TypePEM, []byte(chain[0]+"\n"))
+}
+
+func (c *call) chainPEM() error {
+	chain, err := c.chain()
+	if err != nil {
+		return err
+	}
+	return c.write(http.StatusOK, wire.TypePEM, []byte(strings.Join(chain, "\n")+"\n"))
+}
+
+func (c *call) caJSON() error {
+	chain, err := c.chain()
+	if err != nil {
+		return err
+	}
+	return c.respond(object{"certificate": chain[0], "revocation_time": 0})
+}
+
+func (c *call) chainJSON() error {
+	chain, err := c.chain()
+	if err != nil {
+		return err
+	}
+	text := strings.Join(chain, "\n")
+	return c.respond(object{"certificate": text, "ca_chain": text, "revocation_time": 0})
+}
