@@ -304,7 +304,7 @@ func (c *Client) reloadCAFile() {
 	if err != nil || file.cluster != old.cluster && file.cluster != "" && old.cluster != "" {
 		return
 	}
-	if file.roots.Equal(c.caFile.roots) && len(file.voters) == len(c.caFile.voters) {
+	if file.roots.Equal(c.caFile.roots) && slices.EqualFunc(file.voters, c.caFile.voters, (*x509.Certificate).Equal) {
 		return
 	}
 	c.caFile, c.cache = file, newMemberCache(c.cfg.CacheDir, c.cfg.CAFile, file)

@@ -18,6 +18,7 @@ import (
 	kube "sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/chancery-project/chancery/client"
+	"github.com/chancery-project/chancery/fsm/nodetrust"
 )
 
 const (
@@ -62,10 +63,22 @@ func (c *connector) connect(trust *corev1.ConfigMap, token string) (*client.Clie
 		key = bundleKey
 	}
 	pool := x509.NewCertPool()
-	if !pool.AppendCertsFromPEM([]byte(trust.Data[key])) {
+	if !pool.AppendCertsFromPEM(withoutFormerCAs(trust.Data[key])) {
 		return nil, fmt.Errorf("the ConfigMap %s/%s has no PEM certificate under the key %s", c.namespace, c.caConfigMap, key)
 	}
 	return client.New(client.Config{Addrs: strings.Split(c.addrs, ","), CA: pool, Token: token, Timeout: callTimeout, AttemptTimeout: callTimeout / 2})
+}
+
+// withoutFormerCAs removes the CAs that a bundle marks as those of lost nodes. Every CA in a pool counts
+// as a signer of member lists, so the client would wait for them forever.
+func withoutFormerCAs(bundle string) (current []byte) {
+	comments := nodetrust.Comments(bundle)
+	for block, rest := pem.Decode([]byte(bundle)); block != nil; block, rest = pem.Decode(rest) {
+		if !nodetrust.IsFormer(comments, block.Bytes) {
+			current = append(current, pem.EncodeToMemory(block)...)
+		}
+	}
+	return current
 }
 
 func (c *connector) readTrust(ctx context.Context) (*corev1.ConfigMap, error) {

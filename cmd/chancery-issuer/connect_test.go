@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/nodetrust"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -111,6 +113,20 @@ func TestTrustFollowsMembers(t *testing.T) {
 	wantStored(nodes[7:], nodes[7:])
 	if len(f.tokens) > 0 {
 		t.Errorf("an unverified server received the tokens %v", f.tokens)
+	}
+}
+
+func TestTrustFollowsSoleSurvivor(t *testing.T) {
+	f := newFixture(t)
+	survivor, lost, joined := newNode(t, 1), newNode(t, 2), newNode(t, 3)
+	comments := nodetrust.FormerComments([]*lifecycle.Node{{CACert: survivor.ca.Raw, Voter: true}}, [][]byte{survivor.ca.Raw, lost.ca.Raw})
+	f.setBundle(comments + bundleOf([]node{survivor, lost}))
+	f.setMembers([]node{survivor, joined})
+	check(t, f.learnMembers(t.Context()))
+	trust, err := f.readTrust(t.Context())
+	check(t, err)
+	if got, want := trust.Data[learnedKey(trust)], bundleOf([]node{survivor, joined}); got != want {
+		t.Errorf("learned %s, want %s", got, want)
 	}
 }
 

@@ -117,6 +117,9 @@ func (d *Daemon) rememberMembers() error {
 
 // followBundle trusts the CA certificates of new members.
 func (d *Daemon) followBundle() error {
+	if d.node.View().Node(d.node.NodeID()) == nil {
+		return nil // the state predates this node's join or restore, so its bundle is newer
+	}
 	bundle, err := d.issuer.Bundle()
 	if err != nil {
 		return err

@@ -4,6 +4,8 @@ import (
 	"encoding/pem"
 
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/nodetrust"
 )
 
 // exportCachedCAs writes the node CAs that the client trusts. It sends no request.
@@ -13,7 +15,9 @@ func exportCachedCAs(s *cmdutil.Session) error {
 		return err
 	}
 	var bundle []byte
+	var cas [][]byte
 	for _, ca := range c.NodeCAs() {
+		cas = append(cas, ca.Raw)
 		bundle = append(bundle, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ca.Raw})...)
 	}
 	if len(bundle) == 0 {
@@ -22,5 +26,11 @@ func exportCachedCAs(s *cmdutil.Session) error {
 	if len(c.Members()) == 0 {
 		s.Notef("warning: this client has cached no nodes for %s, so the bundle has only the CAs in that file", s.Profile.CA)
 	}
-	return s.WriteFile(s.String("out"), bundle, 0o644)
+	var voters []*lifecycle.Node
+	for _, m := range c.Members() {
+		if m.Voter {
+			voters = append(voters, &lifecycle.Node{CACert: m.CA, Voter: true})
+		}
+	}
+	return s.WriteFile(s.String("out"), append([]byte(nodetrust.FormerComments(voters, cas)), bundle...), 0o644)
 }
