@@ -10,9 +10,10 @@ import (
 )
 
 // transferGrace returns how long a transfer may stay open before it is a problem. Slow HSMs need
-// minutes for each RSA key, and take turns.
+// minutes for each RSA key, and take turns. An adoption generates no key, and an emergency is urgent.
 func (c Cluster) transferGrace(t *lifecycle.Transfer, ver *lifecycle.Version, n *lifecycle.Node) lifecycle.Milliseconds {
-	if c.nodeState(n, t.Key) == Running && (t.TransportKey == nil || len(ver.Shared.Holders) == 0) {
+	generates := ver.Provenance() != lifecycle.Adopted && (t.TransportKey == nil || len(ver.Shared.Holders) == 0)
+	if generates && !ver.Emergency && c.nodeState(n, t.Key) == Running {
 		return 2 * lifecycle.CreationTimeout
 	}
 	return 2 * lifecycle.Minute

@@ -2,6 +2,7 @@ package provision
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,29 +33,52 @@ type transferAttempt struct {
 // transferStep is one step of a transfer. Each is safe to repeat after a crash.
 type transferStep func(context.Context, *state.View, *lifecycle.Transfer) error
 
-// reconcileTransfers takes the next step of each transfer to this node.
+// reconcileTransfers takes the next step of each transfer to this node. A step can take minutes, so
+// emergency replacements get one before each of the others.
 func (r *Reconciler) reconcileTransfers(ctx context.Context, view *state.View) {
 	attempts := map[lifecycle.CKAID]*transferAttempt{}
+	step := func(view *state.View, t *lifecycle.Transfer) (taken bool) {
+		if attempts[t.ID] == nil {
+			attempts[t.ID] = cmp.Or(r.transfers[t.ID], new(transferAttempt))
+		}
+		return r.stepTransfer(ctx, view, t, attempts[t.ID])
+	}
+	stepEmergencies := func(view *state.View) {
+		for _, t := range view.Transfers() {
+			if isEmergency(view, t) {
+				step(view, t)
+			}
+		}
+	}
+	stepEmergencies(view)
 	for _, t := range view.Transfers() {
-		a := r.transfers[t.ID]
-		if a == nil {
-			a = new(transferAttempt)
+		if !isEmergency(view, t) && step(view, t) {
+			stepEmergencies(r.Ledger.View())
 		}
-		attempts[t.ID] = a
-		if ctx.Err() != nil || r.nextStep(view, t, a) == nil {
-			continue
-		}
-		if r.Clock().Before(a.backoff.until) {
-			r.queued = true
-			continue
-		}
-		if err := r.advance(ctx, command.RefOf(t), a); err != nil {
-			a.backoff, r.queued = a.backoff.longer(r.Clock()), true
-			r.Log.Warn("key transfer step failed", "key", t.Key, "version", t.Version, "err", err, "retry_in", a.backoff.delay.String())
-		}
-		r.provisionUrgent(ctx, r.Ledger.View())
 	}
 	r.transfers = attempts
+}
+
+func isEmergency(view *state.View, t *lifecycle.Transfer) bool {
+	v := view.Version(t.Key, t.Version)
+	return v != nil && v.Emergency
+}
+
+// stepTransfer reports whether a step of t was due.
+func (r *Reconciler) stepTransfer(ctx context.Context, view *state.View, t *lifecycle.Transfer, a *transferAttempt) bool {
+	if ctx.Err() != nil || r.nextStep(view, t, a) == nil {
+		return false
+	}
+	if r.Clock().Before(a.backoff.until) {
+		r.queued = true
+		return false
+	}
+	if err := r.advance(ctx, command.RefOf(t), a); err != nil {
+		a.backoff, r.queued = a.backoff.longer(r.Clock()), true
+		r.Log.Warn("key transfer step failed", "key", t.Key, "version", t.Version, "err", err, "retry_in", a.backoff.delay.String())
+	}
+	r.provisionUrgent(ctx, r.Ledger.View())
+	return true
 }
 
 // advance takes one step, and closes the transfer if a retry cannot help. It reads the state

@@ -3,11 +3,13 @@ package provision
 import (
 	"context"
 	"log/slog"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/background"
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/authority/hsm/envelope"
@@ -231,6 +233,24 @@ func TestOneHolderSignsWhileSeveralKeysAreShared(t *testing.T) {
 			t.Errorf("%d generations, up to %d at once; want six, with one node free", len(l.order), l.most)
 		}
 	})
+}
+
+func TestEmergencyTransferGoesFirst(t *testing.T) {
+	c := newCustodyCluster(t)
+	c.create(withEscrow())
+	c.settle()
+	c.ok(c.CreateKey(t.Context(), asAdmin, keySpec("a-sorts-first", withEscrow())))
+	c.ok(c.Replace(t.Context(), asAdmin, authority.ReplaceSpec{Key: sharedKey, Reason: "keyCompromise"}))
+	for _, n := range c.nodes {
+		n.store.Fail(hsmtest.OpTransportKey, hsm.ErrBusy, -1)
+	}
+	var log strings.Builder
+	r := c.nodes[0].r
+	r.Log = slog.New(slog.NewTextHandler(&log, nil))
+	r.reconcileTransfers(t.Context(), c.View())
+	if first, _, _ := strings.Cut(log.String(), "\n"); !strings.Contains(first, "key="+sharedKey+" version=2") {
+		t.Errorf("the first step is not the replacement's:\n%s", &log)
+	}
 }
 
 func TestLastHolderStopsWaitingForStuckOnes(t *testing.T) {
