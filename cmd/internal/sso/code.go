@@ -87,6 +87,11 @@ func (p *Provider) BrowserLogin(ctx context.Context, port uint16, open func(url 
 	open(a.URL)
 	select {
 	case <-ctx.Done():
+		cb.mu.Lock()
+		defer cb.mu.Unlock()
+		if cb.tokens.ID != "" && errors.Is(ctx.Err(), context.DeadlineExceeded) { // the consent page never redirected
+			return cb.tokens, nil
+		}
 		return Tokens{}, abandoned(ctx, cb.ignored.Load())
 	case <-cb.done:
 		return cb.tokens, cb.err

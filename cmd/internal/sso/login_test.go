@@ -90,6 +90,47 @@ func TestLoginSurvivesRefusedConsent(t *testing.T) {
 	}
 }
 
+// expiredContext reports its cancellation as a timeout.
+type expiredContext struct{ context.Context }
+
+func (c expiredContext) Err() error {
+	if c.Context.Err() != nil {
+		return context.DeadlineExceeded
+	}
+	return nil
+}
+
+func TestLoginSurvivesAbandonedConsent(t *testing.T) {
+	o, settings := startProvider(t)
+	o.Behave(idptest.Behavior{Response: values{"refresh_token": nil}})
+	ctx, expire := context.WithCancel(t.Context())
+	defer expire()
+	p, err := Discover(ctx, settings)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer p.Close()
+	tokens, err := p.BrowserLogin(expiredContext{ctx}, 0, func(link string) {
+		defer expire()
+		browser := &http.Client{Transport: p.http.Transport, CheckRedirect: func(r *http.Request, _ []*http.Request) error {
+			if r.URL.Query().Has("prompt") {
+				return http.ErrUseLastResponse
+			}
+			return nil
+		}}
+		resp, err := browser.Get(link)
+		if err == nil {
+			err = resp.Body.Close()
+		}
+		if err != nil {
+			t.Error(err)
+		}
+	})
+	if err != nil || tokens.ID == "" {
+		t.Errorf("tokens %+v, error %v, want the first attempt's ID token", tokens, err)
+	}
+}
+
 func TestBrowserLoginRejectsBadInput(t *testing.T) {
 	o, settings := startProvider(t)
 	for want, behavior := range map[string]idptest.Behavior{
