@@ -15,6 +15,7 @@ import (
 	"github.com/chancery-project/chancery/fsm"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/shell"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -48,7 +49,7 @@ func OpenSurvivor(config Config) (s *Survivor, err error) {
 	n := &Node{Config: config}
 	failed := func(reason error) { config.Logger.Error("the node's data cannot be used", "reason", reason) }
 	s = &Survivor{ID: config.ID, Address: config.Address, Dir: config.Dir}
-	elsewhere := fmt.Errorf("this node cannot go on alone. Recover from another one, or restore a backup, and let it read what is left here: --evidence %s", config.Dir.Root())
+	elsewhere := fmt.Errorf("this node cannot go on alone. Recover from another one, or restore a backup, and let it read what is left here: --evidence %s", shell.Quote(config.Dir.Root()))
 	if s.logs, err = OpenLogStore(config.Dir.RaftLog(), LogStoreOptions{Fatal: func(error) {}, Next: elsewhere}); err != nil { // later calls return the reason
 		return nil, fmt.Errorf("open the raft log: %w", err)
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/chancery-project/chancery/fsm/osfile"
+	"github.com/chancery-project/chancery/fsm/shell"
 	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
@@ -93,7 +94,7 @@ func checkSecret(what, path string, info os.FileInfo) error {
 		forbidden = 0o037
 	}
 	if perm := info.Mode().Perm(); perm&forbidden != 0 {
-		return fmt.Errorf("%w: %s %s has mode %04o, so other users can use it. Run: chmod 600 %s", ErrSecretFile, what, path, perm, path)
+		return fmt.Errorf("%w: %s %s has mode %04o, so other users can use it. Run: chmod 600 %s", ErrSecretFile, what, path, perm, shell.Quote(path))
 	}
 	return checkOwner(what, path, info)
 }

@@ -17,6 +17,7 @@ import (
 	"sync"
 
 	"github.com/chancery-project/chancery/fsm/osfile"
+	"github.com/chancery-project/chancery/fsm/shell"
 )
 
 // Permissions of everything below a data directory.
@@ -129,7 +130,7 @@ func (d *Dir) inspect() (fresh bool, err error) {
 	if info.Mode().Perm()&0o077 != 0 {
 		if !fresh {
 			return false, fmt.Errorf("open %s: %w (mode %04o): run chmod -R go= %s, and replace the node's identity if others could log in here",
-				d.root, ErrPermissions, info.Mode().Perm(), d.root)
+				d.root, ErrPermissions, info.Mode().Perm(), shell.Quote(d.root))
 		}
 		if err := os.Chmod(d.root, DirMode); err != nil {
 			return false, fmt.Errorf("restrict data directory: %w", err)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/chancery-project/chancery/client/config"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/cmd/shell"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -47,7 +48,7 @@ func (in *incident) checkCallerBundle() error {
 		return err
 	}
 	return wire.Errorf(wire.NotReady, "%s lacks the CAs of other voters, so you would lose access when the node is removed", file).
-		WithHint("update it, then run this command again: chancery cluster ca --out %s", file)
+		WithHint("update it, then run this command again: chancery cluster ca --out %s", shell.Quote(file))
 }
 
 // awaitRenewals waits until no reachable node uses a certificate from the removed node's CA.
