@@ -159,7 +159,7 @@ func (f *liarFixture) cases() []liarCase {
 // notThroughLiar lists the commands that send a POST and have no case. No route of theirs can be signed.
 var notThroughLiar = []string{
 	"sign", "jwt sign", "verify", "jwt verify", "ssh sign", "ssh renew", "ssh revoke", "agent", "cert issue", "cert sign", "cert renew", "issuer csr",
-	"auth can-i", "auth renew", "console", "consumer confirm", "consumer run", "node rebuild",
+	"auth can-i", "auth renew", "console", "consumer confirm", "consumer run", "node rebuild", "scan",
 }
 
 // TestLyingNodeGainsNothing runs every changing command against a node that falsifies one field at a
