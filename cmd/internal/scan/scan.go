@@ -86,6 +86,7 @@ func (s *Scanner) Scan(ctx context.Context, r io.Reader, found func(Find) error)
 		f := &finder{ctx: ctx, password: s.Password}
 		if first {
 			f.binary(window[from:])
+			at.detect(window)
 		}
 		to := len(window)
 		if !in.eof {
@@ -158,7 +159,8 @@ func dropNULs(b []byte) []byte { return slices.DeleteFunc(b, func(c byte) bool {
 // A cursor tracks the place of an offset in the window.
 type cursor struct {
 	Place
-	offset int
+	offset        int
+	inLog, inDiff bool
 }
 
 var (
@@ -166,31 +168,52 @@ var (
 	diffHeader   = regexp.MustCompile(`^\ndiff --git [^\n]* "?[a-z]/([^\n"]*)`)
 )
 
+const (
+	commitPrefix, diffPrefix = "\ncommit ", "\ndiff --git "
+	headerStep               = 64 << 10
+)
+
+// detect decides by the start of a stream whether to track git's headers, which would slow down other input.
+func (c *cursor) detect(window []byte) {
+	head := window[:min(len(window), headerStep)]
+	c.inLog = bytes.HasPrefix(head, []byte(commitPrefix))
+	c.inDiff = c.inLog || bytes.Contains(head, []byte(diffPrefix))
+}
+
 func (c *cursor) advance(window []byte, to int) Place {
-	const commit, diff, maxHeader = "\ncommit ", "\ndiff --git ", 4096
 	c.Line += bytes.Count(window[c.offset:to], []byte("\n"))
-	last := func(word string) int { // bytes.LastIndex is many times slower
-		found := -1
-		for i := range occurrences(window, word, max(0, c.offset-1), to) {
-			found = i
+	from, commit := c.offset-1, -1
+	if c.inLog {
+		if commit = lastOccurrence(window, commitPrefix, from, to); commit >= 0 {
+			c.Commit, c.File = field(commitHeader, window[commit:]), ""
 		}
-		return found
 	}
-	field := func(header *regexp.Regexp, i int) string {
-		if m := header.FindSubmatch(window[i:min(i+maxHeader, len(window))]); m != nil {
-			return string(m[1])
+	if c.inDiff {
+		if diff := lastOccurrence(window, diffPrefix, max(from, commit), to); diff >= 0 {
+			c.File = field(diffHeader, window[diff:])
 		}
-		return ""
-	}
-	lastCommit, lastDiff := last(commit), last(diff)
-	if lastCommit >= 0 {
-		c.Commit, c.File = field(commitHeader, lastCommit), ""
-	}
-	if lastDiff > lastCommit {
-		c.File = field(diffHeader, lastDiff)
 	}
 	c.offset = to
 	return c.Place
+}
+
+func field(header *regexp.Regexp, text []byte) string {
+	const maxHeader = 4096
+	if m := header.FindSubmatch(text[:min(len(text), maxHeader)]); m != nil {
+		return string(m[1])
+	}
+	return ""
+}
+
+// lastOccurrence returns -1 if there is none. bytes.LastIndex is many times slower.
+func lastOccurrence(text []byte, word string, from, to int) int {
+	last := -1
+	for ; last < 0 && to > from; to -= headerStep {
+		for i := range occurrences(text, word, max(from, to-headerStep), to) {
+			last = i
+		}
+	}
+	return last
 }
 
 // A finder collects the finds of one window.
