@@ -72,7 +72,7 @@ var (
 		loginToken, consoleSession, tunnel, eventStream, renewableCertificate, successorCertificate, hostCertificate, successorHostCertificate,
 		apiToken, secondGenerationToken, acmeAccount, acmeBinding, joinToken,
 		nodeTLSCertificate, nodeStatusCertificate, nodeBackup, nodeMembership, nodeSuccessorCertificate, sharedCACertificate, rekeyedCertificate,
-		personalCertificate, ssoSession, idToken,
+		personalCertificate, ssoSession, idToken, vaultLogin,
 	}
 )
 
@@ -90,6 +90,33 @@ var consoleSession = &derivedKind{name: "a console session", route: "auth.sessio
 	h.noError(err)
 	return h.useToken(session.Token)
 }}
+
+var vaultLogin = &derivedKind{name: "a login of a Vault client",
+	sources: []lifecycle.SourceKind{lifecycle.FromToken, lifecycle.FromSSHKey, lifecycle.FromJWTRule, lifecycle.FromIDP, lifecycle.FromPerson},
+	derive: func(h *heldCredential) useFunc {
+		var login struct {
+			Auth struct {
+				Token string `json:"client_token"`
+			}
+		}
+		post := func(n *node, path, body string) error {
+			req, err := http.NewRequest(http.MethodPost, "https://"+n.vault+path, strings.NewReader(body))
+			h.noError(err)
+			req.Header.Set("X-Vault-Token", login.Auth.Token)
+			resp, err := h.https.Do(req)
+			if err != nil {
+				return err
+			}
+			defer resp.Body.Close()
+			if resp.StatusCode != http.StatusOK {
+				return refusedIf(resp.StatusCode == http.StatusForbidden, errors.New(resp.Status))
+			}
+			return json.NewDecoder(resp.Body).Decode(&login)
+		}
+		h.catchUp(h.survivor)
+		h.retry("log in as a Vault client", func() error { return post(h.survivor, "/v1/auth/jwt/login", fmt.Sprintf(`{"jwt":%q}`, h.token)) })
+		return func(n *node) error { return post(n, "/v1/auth/token/renew-self", "") }
+	}}
 
 var idToken = &derivedKind{name: "an ID token", sources: []lifecycle.SourceKind{lifecycle.FromPerson},
 	derive: func(h *heldCredential) useFunc { return h.useToken(h.token) }}

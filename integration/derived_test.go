@@ -26,10 +26,10 @@ type revocationCase struct {
 }
 
 var (
-	sessions   = []*derivedKind{loginToken, consoleSession, tunnel, eventStream}
+	sessions   = []*derivedKind{loginToken, vaultLogin, consoleSession, tunnel, eventStream}
 	ownedByIt  = slices.Concat(sessions, []*derivedKind{renewableCertificate, successorCertificate, hostCertificate, successorHostCertificate})
 	everything = slices.Concat(ownedByIt, []*derivedKind{apiToken, secondGenerationToken, acmeAccount, acmeBinding, joinToken})
-	ofPerson   = []*derivedKind{idToken, ssoSession, consoleSession, tunnel, eventStream, apiToken, acmeAccount, acmeBinding, joinToken, personalCertificate}
+	ofPerson   = []*derivedKind{idToken, vaultLogin, ssoSession, consoleSession, tunnel, eventStream, apiToken, acmeAccount, acmeBinding, joinToken, personalCertificate}
 	ofNode     = []*derivedKind{nodeTLSCertificate, nodeStatusCertificate, nodeBackup, nodeMembership, nodeSuccessorCertificate}
 )
 

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -25,6 +26,8 @@ import (
 // lab is a set of real servers on the loopback interface, made by the commands
 // an operator would type.
 type lab struct {
+	vault bool // nodes listen for Vault's clients; those with a host of their own always do
+
 	t     *testing.T
 	dir   string
 	nodes []*node
@@ -52,6 +55,7 @@ type node struct {
 	dir                                string
 	voter                              bool
 	api, public, peer, gossip, metrics string // addresses
+	vault                              string // "" = no listener for Vault's clients
 }
 
 func (n *node) data(elem ...string) string {
@@ -130,6 +134,9 @@ func (c *lab) layOut() *node {
 	p.Log = filepath.Join(dir, "log")
 	a := c.place(p, dir)
 	n := &node{c: c, dir: dir, api: a[0], public: a[1], peer: a[2], gossip: a[3], metrics: a[4], process: p}
+	if len(a) > 5 {
+		n.vault, n.env = a[5], append(slices.Clip(n.env), "CHANCERY_LISTEN_VAULT="+a[5])
+	}
 	c.nodes = append(c.nodes, n)
 	level := "debug"
 	if c.net != nil {
@@ -147,12 +154,15 @@ func (c *lab) layOut() *node {
 	return n
 }
 
-// place chooses where a node runs: five ports of this machine, or a host of its own.
+// place chooses where a node runs: ports of this machine, or a host of its own.
 func (c *lab) place(p *process, dir string) (addresses []string) {
 	if c.net != nil {
 		return c.placeOnHost(p, dir)
 	}
 	for range 5 {
+		addresses = append(addresses, testport.Reserve(c.t))
+	}
+	if c.vault {
 		addresses = append(addresses, testport.Reserve(c.t))
 	}
 	return addresses

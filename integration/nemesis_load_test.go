@@ -61,6 +61,15 @@ var loadKinds = [...]struct {
 		return c.longPoll(ctx, wire.Path(wire.PathTrustSet, loadKey)) // fails unless the node has a leader
 	}},
 	{"long poll, changing", 50, func(c *loadClient, ctx context.Context) error { return c.longPoll(ctx, "/crl/corp.pem") }},
+	{"Vault CRL", 10, func(c *loadClient, ctx context.Context) error {
+		return c.callVault(ctx, http.MethodGet, "pki/crl", "", http.StatusOK)
+	}},
+	{"Vault login, refused", 10, func(c *loadClient, ctx context.Context) error {
+		return c.callVault(ctx, http.MethodPost, "auth/approle/login", `{"secret_id":"wrong"}`, http.StatusForbidden, http.StatusTooManyRequests)
+	}},
+	{"Vault issue, refused", 10, func(c *loadClient, ctx context.Context) error {
+		return c.callVault(ctx, http.MethodPost, "pki/issue/server", `{"common_name":"a.test"}`, http.StatusForbidden, http.StatusTooManyRequests)
+	}},
 }
 
 // anonymousLoad is a fault: many clients without a credential send requests to every node.
@@ -84,6 +93,7 @@ func (p *pkiLab) prepareAnonymousLoad() *anonymousLoad {
 		p.t.Fatal(err)
 	}
 	p.importLargeCA()
+	p.mountLargeCA()
 	return &anonymousLoad{ocspRequest: request}
 }
 
@@ -109,6 +119,18 @@ func (c *lab) importLargeCA() {
 			return ""
 		})
 		k.transport.CloseIdleConnections()
+	}
+}
+
+// mountLargeCA serves loadIssuer to Vault's clients as pki.
+func (c *lab) mountLargeCA() {
+	cluster, err := c.admin.Cluster(ctx(c.t), client.Consistency(wire.Linearizable))
+	if err == nil {
+		cluster.Settings.VaultMounts = []string{"pki=" + loadIssuer}
+		_, err = c.admin.SetCluster(ctx(c.t), wire.SetCluster{Settings: cluster.Settings}, client.IfMatch(cluster.Revision))
+	}
+	if err != nil {
+		c.t.Fatal(err)
 	}
 }
 
@@ -179,8 +201,8 @@ func (c *loadCounts) reset() (was [len(loadKinds)]loadCount) {
 
 // loadTarget is the node of one child process.
 type loadTarget struct {
-	Public, API string
-	OCSPRequest []byte
+	Public, API, Vault string
+	OCSPRequest        []byte
 }
 
 const envLoadTarget = "CHANCERY_TEST_LOAD_TARGET"
@@ -209,7 +231,7 @@ func init() {
 // loadNode runs the clients of one node until ctx ends. They run in the node's network namespace,
 // because the laboratory's links would saturate before the node does.
 func (l *anonymousLoad) loadNode(ctx context.Context, n *node, counts *loadCounts) error {
-	target, err := json.Marshal(loadTarget{n.public, n.api, l.ocspRequest})
+	target, err := json.Marshal(loadTarget{n.public, n.api, n.vault, l.ocspRequest})
 	if err != nil {
 		return err
 	}
@@ -277,7 +299,8 @@ type loadClient struct {
 // absorb the load.
 func newLoadClient(target loadTarget, id uint16) *loadClient {
 	dialer := net.Dialer{Timeout: 3 * time.Second, LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 1, byte(id>>8), byte(id))}}
-	return &loadClient{target: target, transport: &http.Transport{DialContext: dialer.DialContext, MaxConnsPerHost: 1, DisableCompression: true}}
+	return &loadClient{target: target, transport: &http.Transport{DialContext: dialer.DialContext, MaxConnsPerHost: 1, DisableCompression: true,
+		TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}} // it sends no secret
 }
 
 // run sends requests until the process exits. It ignores Retry-After, as a careless client does.
@@ -328,6 +351,25 @@ func (c *loadClient) postOCSP(ctx context.Context) error {
 		return fmt.Errorf("OCSP error response %x", response.Bytes())
 	}
 	return nil
+}
+
+// callVault sends a request with an invalid token to the Vault listener, and expects one of the statuses.
+func (c *loadClient) callVault(ctx context.Context, method, path, body string, want ...int) error {
+	req, err := http.NewRequestWithContext(ctx, method, "https://"+c.target.Vault+"/v1/"+path, strings.NewReader(body))
+	if err != nil {
+		return err
+	}
+	req.Header.Set("X-Vault-Token", "wrong")
+	resp, err := c.transport.RoundTrip(req)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	if !slices.Contains(want, resp.StatusCode) {
+		return fmt.Errorf("%s %s: %s", method, path, resp.Status)
+	}
+	_, err = io.Copy(io.Discard, resp.Body)
+	return err
 }
 
 // handshake completes a full TLS handshake with the API listener, and disconnects.

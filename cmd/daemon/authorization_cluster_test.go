@@ -31,6 +31,7 @@ import (
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cluster"
 	"github.com/chancery-project/chancery/fsm/fsmtest/testenv"
+	"github.com/chancery-project/chancery/fsm/fsmtest/testport"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/fsm/userinput"
@@ -89,6 +90,7 @@ func (n authzNode) id() lifecycle.NodeID { return n.node.NodeID() }
 func authzConfig(t *testing.T, name string) Config {
 	c := configure(t, name)
 	c.TLS.PlainPublic, c.Log.Level, c.Backup.Dir = false, "error", t.TempDir()
+	c.Listen.Vault = testport.Reserve(t)
 	c.Cluster.SecretFile = writeTemp(t, testClusterSecret)
 	return c
 }

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/client"
+	"github.com/chancery-project/chancery/fsm/fsmtest/testport"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -81,6 +82,7 @@ func TestOneTrustAnchor(t *testing.T) {
 	}
 	first, second, admin := configure(t, "n1"), configure(t, "n2"), filepath.Join(t.TempDir(), "admin")
 	first.TLS.PlainPublic, second.TLS.PlainPublic = false, false
+	first.Listen.Vault = testport.Reserve(t)
 	var browserDER []byte
 	first.TLS.BrowserCert, first.TLS.BrowserKey, browserDER = writeCertificate(t, t.TempDir(), "for browsers", "console.example.com")
 	check(Init(ctx, first, admin, "test", slog.New(slog.DiscardHandler)))
@@ -132,6 +134,13 @@ func TestOneTrustAnchor(t *testing.T) {
 	browserRoots := x509.NewCertPool()
 	browserRoots.AddCert(browser)
 	awaitCertificate(ctx, t, first.Advertise.Public, "console.example.com", browserRoots, nil)
+
+	// On the Vault listener, a client that looks like a released SDK gets these certificates too.
+	for serverName, pool := range map[string]*x509.CertPool{name: roots, "console.example.com": browserRoots} {
+		conn, err := tls.Dial("tcp", first.Listen.Vault, &tls.Config{ServerName: serverName, RootCAs: pool, MinVersion: tls.VersionTLS13, NextProtos: []string{"http/1.1"}})
+		check(conn, err)
+		conn.Close()
+	}
 
 	// A new connection of a client with the node CAs works under the same name.
 	check(connect(first, filepath.Join(admin, "ca.pem")).Cluster(ctx))

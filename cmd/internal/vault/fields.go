@@ -79,7 +79,7 @@ func (f *fields) refuse(names ...string) {
 		case map[string]any:
 			set = len(v) > 0
 		default:
-			set = v != "" && v != json.Number("0")
+			set = v != "" && v != json.Number("0") && v != any(false)
 		}
 		if set {
 			f.failf("%s is not supported", name)

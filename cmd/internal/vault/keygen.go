@@ -17,6 +17,9 @@ import (
 // rsaQueueTimeout is shorter than the 60 s after which Vault's clients give up.
 const rsaQueueTimeout = 30 * time.Second
 
+// cheapKeyType costs about as much to generate as a JWT to verify.
+const cheapKeyType = "P-256"
+
 // leafKeyTypes maps the entries of a profile's keys.
 var leafKeyTypes = map[string]struct {
 	alg  lifecycle.Algorithm

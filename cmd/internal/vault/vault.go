@@ -159,14 +159,14 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 func (c *call) run() error {
 	switch {
-	case c.r.TLS == nil && (c.route == nil || c.route.access != plainHTTP):
-		return errNeedsTLS
 	case c.route == nil:
 		if _, err := c.freshView(); err != nil { // the mount may be missing only from this node's state
 			return err
 		}
 		// Terraform takes 404 for a deleted resource.
 		return wire.Errorf(wire.MethodNotAllowed, "%.10s %.100q is unsupported or not mounted", c.r.Method, c.r.URL.Path).WithHint("see vault_mounts in chancery cluster show")
+	case c.r.TLS == nil && c.route.access != plainHTTP:
+		return errNeedsTLS
 	case c.route.access == needsToken && c.credential == "":
 		return wire.Errorf(wire.Unauthenticated, "missing client token")
 	}

@@ -1,0 +1,220 @@
+package vault
+
+import (
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"iter"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"golang.org/x/crypto/ssh"
+
+	"github.com/chancery-project/chancery/authority"
+	"github.com/chancery-project/chancery/authority/audit"
+	"github.com/chancery-project/chancery/authority/hsm"
+	"github.com/chancery-project/chancery/authority/issuing"
+	"github.com/chancery-project/chancery/authority/pki"
+	"github.com/chancery-project/chancery/authority/pki/pkitest"
+	"github.com/chancery-project/chancery/authority/publish"
+	"github.com/chancery-project/chancery/authority/signing"
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
+	"github.com/chancery-project/chancery/transport/api"
+	"github.com/chancery-project/chancery/transport/public"
+)
+
+// The tokens of the principals app, which may use every key, and tenant, which may use none.
+const (
+	appToken    = "chy_0000000000000001_secretsecretsecret"
+	tenantToken = "chy_0000000000000002_secretsecretsecret"
+)
+
+// A fixture is a Handler in front of the real API and public handlers of a node in memory.
+type fixture struct {
+	*pkitest.PKI
+	handler *Handler
+	journal *journal
+	ready   error
+	inner   []*http.Request // what the last request sent to the API
+	log     strings.Builder
+}
+
+// A journal collects audit records, and can hold a request between its admission and its release.
+type journal struct {
+	mu       sync.Mutex
+	records  []audit.Record
+	onIntent func()
+}
+
+func (j *journal) AppendAsync(r audit.Record) error {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.records = append(j.records, r)
+	return nil
+}
+
+func (j *journal) Append(_ context.Context, r audit.Record) (uint64, error) {
+	return 0, j.AppendAsync(r)
+}
+
+func (*journal) Head() audit.Head { return audit.Head{} }
+
+func (*journal) Unsettled() iter.Seq2[audit.Entry, error] {
+	return func(func(audit.Entry, error) bool) {}
+}
+
+func (j *journal) AppendBatch(context.Context, []audit.Record) (uint64, error) {
+	if j.onIntent != nil {
+		j.onIntent()
+	}
+	return 0, nil
+}
+
+func (j *journal) Begin(ctx context.Context, rs ...audit.Record) (func(context.Context) error, error) {
+	_, err := j.AppendBatch(ctx, rs)
+	return func(context.Context) error { return nil }, err
+}
+
+func newFixture(t testing.TB) *fixture {
+	f := &fixture{PKI: pkitest.NewPKI(t, 1), journal: new(journal)}
+	l, logger := f.Ledger, slog.New(slog.NewTextHandler(&f.log, &slog.HandlerOptions{Level: slog.LevelDebug}))
+	clock, elapsed := l.Clock().Now, func() time.Duration { return 0 }
+	signer := signing.New(signing.Config{Ledger: l, Lease: l, Store: f.Store, Audit: f.journal, Clock: clock, Elapsed: elapsed, MaxAge: time.Minute,
+		Record: func(ctx context.Context, groups []command.SignatureGroup) (state.Outcome, error) {
+			return l.Propose(ctx, l.Command(&command.RecordSignatures{Node: l.NodeID(), Groups: groups}))
+		}})
+	certificates := issuing.New(issuing.Config{Ledger: l, Signer: signer, Journal: f.journal, Logger: logger, Clock: clock, Elapsed: elapsed,
+		Propose: func(ctx context.Context, c command.Body) (state.Outcome, error) { return l.Propose(ctx, l.Command(c)) },
+		Bases:   func() []string { return []string{"http://127.0.0.1:1"} }})
+	check(t, certificates.Recover(t.Context()))
+	config := api.Config{Node: "n1", Service: authority.New(authority.Config{Ledger: l, Audit: f.journal, Clock: clock, Logger: logger}),
+		Signer: signer, Issuing: certificates, Clock: clock, Logger: logger}
+	config.Limits.Failures.PerSecond, config.Limits.Failures.Burst = 1e6, 1e6
+	inner := api.New(config).Handler()
+	f.handler = New(Config{Ledger: l, Clock: clock, Logger: logger,
+		Public: public.New(public.Config{Ledger: l, Clock: clock, Logger: logger, Ready: func(string) error { return f.ready }}),
+		API: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			f.inner = append(f.inner, r)
+			inner.ServeHTTP(w, r)
+		})})
+
+	for name, p := range map[string]struct{ token, keys string }{"app": {appToken, "*"}, "tenant": {tenantToken, "tenant-*"}} {
+		l.Must(t, &command.AddPrincipal{Principal: command.PrincipalRecord{Name: name, Kind: lifecycle.Service,
+			Grants: []lifecycle.Grant{{Role: lifecycle.Signer, Keys: p.keys}}}})
+		hash := authority.HashToken(p.token)
+		l.Must(t, &command.AddToken{ID: p.token[4:20], Principal: name, Hash: hash[:], ExpiresAt: l.Clock().At().Add(lifecycle.Hour)})
+	}
+	f.addProfile(t, "root-web-server", "P-256")
+	f.addKey(t, "release", lifecycle.ForArtifact, lifecycle.ES256)
+	f.addKey(t, "people", lifecycle.ForSSH, lifecycle.EdDSA)
+	f.mount(t, "pki=root", "shop/pki=root", "ssh=people", "transit=*", "rel=rel*")
+	return f
+}
+
+func check(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func (f *fixture) mount(t testing.TB, mounts ...string) {
+	s := f.Ledger.View().Cluster().Settings
+	s.VaultMounts = mounts
+	f.Ledger.Must(t, &command.SetSettings{Settings: s})
+}
+
+func (f *fixture) addProfile(t testing.TB, name string, keys ...string) {
+	terms := pki.Builtin("server").Terms
+	terms.Keys, terms.CommonName, terms.DefaultValidity, terms.MaxValidity = keys, "request", lifecycle.Hour, 2*lifecycle.Hour
+	terms.Names = []lifecycle.NameRule{{Requester: "*", DNS: []string{"**.corp.test"}, IPs: []string{"127.0.0.0/8"}, URIs: []string{"spiffe://corp.test/*"}}}
+	f.Ledger.Must(t, &command.SetProfile{Name: name, Terms: terms})
+}
+
+func (f *fixture) addKey(t testing.TB, name lifecycle.KeyID, purpose lifecycle.Purpose, alg lifecycle.Algorithm) {
+	c := &command.CreateKey{Name: name, Purpose: purpose, Alg: alg, Custody: lifecycle.Singleton, Node: f.Nodes[0], Owner: "platform", Reason: "test",
+		Policy: lifecycle.DefaultPolicy(purpose, alg), Instances: []command.Intent{{Node: f.Nodes[0], CKAID: ledgertest.CKAID(string(name))}}}
+	if alg.IsRSA() {
+		c.Bits = lifecycle.MinRSABits
+	}
+	f.Ledger.Must(t, c)
+	o, err := f.Store.Generate(t.Context(), hsm.Spec{ID: hsm.ObjectID(c.Instances[0].CKAID), Alg: alg, Bits: c.Bits})
+	check(t, err)
+	kid, err := publish.Thumbprint(o.SPKI)
+	check(t, err)
+	f.Ledger.Must(t, &command.BindInstance{Key: name, Version: 1, Node: f.Nodes[0], CKAID: c.Instances[0].CKAID, SPKI: o.SPKI, KID: kid, Driver: "soft"})
+	f.Ledger.Must(t, &command.ActivateVersion{Key: name, Version: 1})
+}
+
+// A reply is a response, and the connection's write deadline.
+type reply struct {
+	*httptest.ResponseRecorder
+	deadline time.Time
+
+	Data     map[string]any
+	Auth     auth
+	Warnings []string
+	Errors   []string
+}
+
+func (r *reply) SetWriteDeadline(t time.Time) error { r.deadline = t; return nil }
+
+func (r *reply) text(field string) string {
+	s, _ := r.Data[field].(string)
+	return s
+}
+
+// newRequest takes the method and the path below /v1/.
+func newRequest(token, request, body string) *http.Request {
+	method, path, _ := strings.Cut(request, " ")
+	r := httptest.NewRequest(method, "/v1/"+path, strings.NewReader(body))
+	r.TLS, r.RemoteAddr = new(tls.ConnectionState), "127.0.0.9:1234"
+	r.Header.Set("X-Vault-Token", token)
+	return r
+}
+
+func (f *fixture) serve(r *http.Request) *reply {
+	f.inner = nil
+	w := &reply{ResponseRecorder: httptest.NewRecorder()}
+	f.handler.ServeHTTP(w, r)
+	_ = json.Unmarshal(w.Body.Bytes(), &struct{ Data, Auth, Warnings, Errors any }{&w.Data, &w.Auth, &w.Warnings, &w.Errors}) // some responses are not JSON
+	return w
+}
+
+// expect sends a request, and requires the status.
+func (f *fixture) expect(t *testing.T, status int, token, request, body string) *reply {
+	t.Helper()
+	r := f.serve(newRequest(token, request, body))
+	if r.Code != status || status >= http.StatusBadRequest && len(r.Errors) != 1 {
+		t.Fatalf("%s %.200s: got %d %s, want %d", request, body, r.Code, r.Body, status)
+	}
+	return r
+}
+
+func (f *fixture) ok(t *testing.T, request, body string) *reply {
+	t.Helper()
+	return f.expect(t, http.StatusOK, appToken, request, body)
+}
+
+// signingRequests returns a valid body for each route that signs.
+func signingRequests(t testing.TB) map[string]string {
+	key, err := new(call).generateKey(cheapKeyType, false)
+	check(t, err)
+	public, err := ssh.NewPublicKey(pkitest.Key(t).Public())
+	check(t, err)
+	return map[string]string{
+		"POST pki/sign/web_server":  `{"common_name":"a.corp.test","csr":` + strconv.Quote(key.csr) + `}`,
+		"POST pki/issue/web_server": `{"common_name":"a.corp.test"}`,
+		"POST ssh/sign/ops":         `{"valid_principals":"app","public_key":` + strconv.Quote(string(ssh.MarshalAuthorizedKey(public))) + `}`,
+		"POST transit/sign/release": `{"input":"aGk="}`,
+	}
+}
