@@ -152,9 +152,13 @@ func (f *fields) list(name string) (items []string) {
 	value := f.take(name)
 	values, isArray := value.([]any)
 	if !isArray {
-		for part := range strings.SplitSeq(f.scalar(name, value), ",") {
+		for _, part := range strings.SplitN(f.scalar(name, value), ",", lifecycle.MaxCertificateNames+1) {
 			values = append(values, part)
 		}
+	}
+	if len(values) > lifecycle.MaxCertificateNames { // the caller is not authenticated yet
+		f.failf("%s must have at most %d items", name, lifecycle.MaxCertificateNames)
+		return nil
 	}
 	for _, v := range values {
 		if item := strings.TrimSpace(f.scalar(name, v)); item != "" {

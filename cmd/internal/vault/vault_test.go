@@ -224,6 +224,15 @@ func TestBadInput(t *testing.T) {
 	}
 }
 
+func TestLongListIsRejectedEarly(t *testing.T) {
+	f := newFixture(t)
+	for _, names := range []string{`"` + strings.Repeat("a,", 1000) + `"`, "[" + strings.Repeat(`"a",`, 1000) + `"a"]`} {
+		if r := f.expect(t, http.StatusBadRequest, appToken, issueWeb, `{"alt_names":`+names+"}"); !strings.Contains(r.Errors[0], "alt_names must have at most") {
+			t.Errorf("got %s", r.Body)
+		}
+	}
+}
+
 func TestLongestMountWins(t *testing.T) {
 	f := newFixture(t)
 	f.mount(t, "a=*", "a/keys=people", "shop/a=root")
