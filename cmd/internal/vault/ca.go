@@ -1,6 +1,8 @@
 package vault
 
 import (
+	"cmp"
+	"encoding/pem"
 	"net/http"
 	"strings"
 
@@ -26,45 +28,52 @@ func errNoCA(issuer string) error {
 	return wire.Errorf(wire.NotFound, "issuer %s has no valid CA certificate", issuer)
 }
 
-// linkedCA returns the CA for the routes ca and crl. Only certificates that Vault issued link to them,
-// so the imported CA takes precedence until it expires, even after a rotation or revocation.
-func (c *call) linkedCA() (*lifecycle.CACert, error) {
-	if err := c.checkMountable(); err != nil {
-		return nil, err
-	}
+// importedCA returns the mount's imported CA certificate, or nil if it has none or that has expired.
+// Certificates that Vault issued link to the routes ca and crl, so those serve the imported CA even
+// after its rotation or revocation.
+func (c *call) importedCA() *lifecycle.CACert {
 	issuer := lifecycle.KeyID(c.target)
-	var newest *lifecycle.CACert
 	for _, ca := range c.view.CACerts(issuer) {
-		if c.now() > ca.NotAfter {
-			continue
-		}
-		if c.view.Issuer(issuer).IsImported(ca.Version) {
-			return ca, nil
-		}
-		if active := c.view.Key(issuer).Active; active == 0 || ca.Version <= active {
-			newest = ca
+		if c.view.Issuer(issuer).IsImported(ca.Version) && c.now() <= ca.NotAfter {
+			return ca
 		}
 	}
-	if newest == nil {
-		return nil, errNoCA(c.target)
-	}
-	return newest, nil
+	return nil
 }
 
 func (c *call) caDER() error {
-	ca, err := c.linkedCA()
+	if ca := c.importedCA(); ca != nil {
+		return c.servePublic("/issuers/" + c.target + "/" + ca.KID + ".crt")
+	}
+	chain, err := c.chain()
 	if err != nil {
 		return err
 	}
-	return c.servePublic("/issuers/" + c.target + "/" + ca.KID + ".crt")
+	block, _ := pem.Decode([]byte(chain[0]))
+	return c.write(http.StatusOK, wire.TypeCertificate, block.Bytes)
 }
 
 func (c *call) crlDER() error {
-	ca, err := c.linkedCA()
-	if err != nil {
+	ca := cmp.Or(c.importedCA(), c.currentCA())
+	if ca == nil {
+		return errNoCA(c.target)
+	}
+	if err := c.checkMountable(); err != nil {
 		return err
 	}
 	return c.servePublic(crl.Path(ca.Issuer, ca.KID, 0))
+}
+
+// currentCA returns the CA certificate of the active version, or else the newest, because a CRL stays
+// valid while its issuer is suspended.
+func (c *call) currentCA() (current *lifecycle.CACert) {
+	issuer := lifecycle.KeyID(c.target)
+	for _, ca := range c.view.CACerts(issuer) {
+		if active := c.view.Key(issuer).Active; active == 0 || ca.Version <= active {
+			current = ca
+		}
+	}
+	return current
 }
 
 // crlPEM serves the CRLs of all versions, oldest first, and then those of the CAs above.

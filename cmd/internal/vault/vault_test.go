@@ -256,7 +256,7 @@ func TestKeyCreatedAfterItsMountIsChecked(t *testing.T) {
 
 func TestTrustAnchorsNeedTLSAndAFreshState(t *testing.T) {
 	f := newFixture(t)
-	anchors := []string{"GET pki/ca/pem", "GET pki/ca_chain", "GET pki/cert/ca", "GET pki/cert/ca_chain", "GET ssh/public_key"}
+	anchors := []string{"GET pki/ca", "GET pki/ca/pem", "GET pki/ca_chain", "GET pki/cert/ca", "GET pki/cert/ca_chain", "GET ssh/public_key"}
 	plain := func(request, body string) int {
 		r := newRequest(appToken, request, body)
 		r.TLS = nil
@@ -267,8 +267,8 @@ func TestTrustAnchorsNeedTLSAndAFreshState(t *testing.T) {
 			t.Errorf("%s without TLS: got %d", request, got)
 		}
 	}
-	if got := plain("GET pki/ca", ""); got != http.StatusOK {
-		t.Errorf("the link in old certificates: got %d", got)
+	if r := f.ok(t, "GET pki/ca", ""); r.Body.String() != string(f.Root.Cert.Raw) {
+		t.Errorf("pki/ca is not the CA certificate in DER: %.40q", r.Body)
 	}
 	f.Ledger.SetStale(true)
 	for _, request := range append(anchors, "GET unknown/ca") {
