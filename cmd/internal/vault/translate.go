@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"strings"
 
 	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport"
@@ -99,11 +100,16 @@ func (w *recorder) Unwrap() http.ResponseWriter { return w.outer }
 
 func (w *recorder) WriteHeader(status int) {
 	if w.status = status; w.stream && status < http.StatusBadRequest {
+		// Caches must not serve one namespace's CA or CRL to another. Older nginx reads only one line.
+		w.header.Set("Vary", strings.Join(append([]string{"X-Vault-Namespace"}, w.header["Vary"]...), ", "))
 		w.outer.WriteHeader(status)
 	}
 }
 
 func (w *recorder) Write(p []byte) (int, error) {
+	if w.status == 0 {
+		w.WriteHeader(http.StatusOK)
+	}
 	if w.stream && w.status < http.StatusBadRequest {
 		return w.outer.Write(p)
 	}

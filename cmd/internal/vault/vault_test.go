@@ -285,6 +285,17 @@ func TestTrustAnchorsNeedTLSAndAFreshState(t *testing.T) {
 	}
 }
 
+func TestCacheableResponsesVaryByNamespace(t *testing.T) {
+	f := newFixture(t)
+	f.handler.Public = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Vary", "Accept")
+		fmt.Fprint(w, "a CRL")
+	})
+	if got := f.ok(t, "GET pki/crl", "").Header().Get("Vary"); got != "X-Vault-Namespace, Accept" {
+		t.Errorf("got Vary: %s", got)
+	}
+}
+
 func TestHealthFollowsReadiness(t *testing.T) {
 	f := newFixture(t)
 	f.ok(t, "GET sys/health", "")
