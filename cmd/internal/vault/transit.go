@@ -160,7 +160,7 @@ func (s *signingRequest) check(alg lifecycle.Algorithm) error {
 		return invalid("%s is an %s key: pass hash_algorithm=%s, not %.20q", s.key, alg, hash, s.hash)
 	case alg.IsRSA() && s.padding != padding:
 		return invalid("%s is an %s key: pass signature_algorithm=%s", s.key, alg, padding)
-	case alg == lifecycle.PS256 && s.salt != "" && s.salt != "auto" && s.salt != "hash" && s.salt != "32":
+	case alg == lifecycle.PS256 && s.salt != "" && s.salt != "hash" && s.salt != "32":
 		return invalid("%s uses a salt as long as its hash: pass salt_length=hash", s.key)
 	}
 	return nil
@@ -239,6 +239,9 @@ func (c *call) verify() error {
 	}
 	if !verdict.Valid {
 		c.warnings = append(c.warnings, string(verdict.Why))
+		if k.Alg == lifecycle.PS256 && verdict.Version == 0 {
+			c.warnings = append(c.warnings, "only PSS signatures with salt_length=hash verify here, and Vault's default is a longer salt")
+		}
 	}
 	return c.respond(object{"valid": verdict.Valid})
 }

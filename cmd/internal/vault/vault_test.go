@@ -156,7 +156,7 @@ func TestTransit(t *testing.T) {
 		{lifecycle.ES384, "ecdsa-p384", `"input":"aGk=","hash_algorithm":"sha2-384"`, `"input":"aGk="`},
 		{lifecycle.EdDSA, "ed25519", `"input":"aGk="`, prehashed},
 		{lifecycle.RS256, "rsa-2048", `"input":"aGk=","signature_algorithm":"pkcs1v15"`, `"input":"aGk="`},
-		{lifecycle.PS256, "rsa-2048", `"input":"aGk="`, `"input":"aGk=","salt_length":20`},
+		{lifecycle.PS256, "rsa-2048", `"input":"aGk="`, `"input":"aGk=","salt_length":"auto"`},
 	} {
 		name := fmt.Sprint("key-", i)
 		f.addKey(t, lifecycle.KeyID(name), lifecycle.ForArtifact, c.alg)
@@ -170,7 +170,8 @@ func TestTransit(t *testing.T) {
 			t.Errorf("%s: %d inner requests for a signature", c.alg, len(f.inner))
 		}
 		for message, want := range map[string]bool{"aGk=": true, "aG8=": false} {
-			if r := f.ok(t, "POST transit/verify/"+name, "{"+signature+c.fields+`,"prehashed":false,"input":"`+message+`"}`); r.Data["valid"] != want {
+			if r := f.ok(t, "POST transit/verify/"+name, "{"+signature+c.fields+`,"prehashed":false,"input":"`+message+`"}`); r.Data["valid"] != want ||
+				strings.Contains(r.Body.String(), "salt") != (c.alg == lifecycle.PS256 && !want) {
 				t.Errorf("%s with %s: got %s", c.alg, message, r.Body)
 			}
 		}
