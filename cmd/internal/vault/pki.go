@@ -1,6 +1,7 @@
 package vault
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/x509"
 	"encoding/base64"
@@ -200,16 +201,17 @@ func (c *call) revoke() error {
 	if (serial == "") == (certificate == "") {
 		f.failf("send either serial_number or certificate")
 	}
-	err := c.checkFields()
-	if err != nil {
+	if err := c.checkFields(); err != nil {
 		return err
 	}
 	in := wire.RevokeCertificates{Issuer: c.target, Reason: lifecycle.Unspecified}
-	if certificate != "" {
-		in.Certificates, serial = []string{certificate}, serialOf(certificate)
-	} else if serial, err = parseSerial(serial); err != nil {
+	serial, err := parseSerial(cmp.Or(serial, serialOf(certificate)))
+	switch {
+	case certificate != "" && (err != nil || !c.isStored(serial, certificate)):
+		in.Certificates = []string{certificate}
+	case err != nil:
 		return err
-	} else {
+	default: // only by its serial number can a requester revoke its own certificate
 		in.Serials = []string{serial}
 	}
 	at, err := c.commit(wire.PathRevokeCertificates, in)
@@ -222,6 +224,13 @@ func (c *call) revoke() error {
 		return err
 	}
 	return c.respond(object{"state": "revoked", "revocation_time": at.Time().Unix(), "revocation_time_rfc3339": at.String()})
+}
+
+// isStored reports whether certificate is the one that the mount's issuer has under serial.
+func (c *call) isStored(serial, certificate string) bool {
+	stored, err := c.certificate(serial)
+	presented, rest := pem.Decode([]byte(certificate))
+	return err == nil && presented != nil && len(bytes.TrimSpace(rest)) == 0 && stored.PEM == encodePEM("CERTIFICATE", presented.Bytes)
 }
 
 // serialOf leaves it to the API to reject an invalid certificate.

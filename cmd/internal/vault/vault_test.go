@@ -113,9 +113,14 @@ func TestRevoke(t *testing.T) {
 		f.Ledger.Pass(t, time.Minute)
 	}
 
+	own := parseCertificates(t, f.ok(t, issueWeb, forA).text("certificate"))[0].Raw
+	forged := slices.Clone(own)
+	forged[len(forged)-1] ^= 1
+	f.expect(t, http.StatusBadRequest, appToken, "POST pki/revoke", fmt.Sprintf(`{"certificate":%q}`, encodePEM("CERTIFICATE", forged)))
+	f.ok(t, "POST pki/revoke", fmt.Sprintf(`{"certificate":%q}`, encodePEM("CERTIFICATE", own)))
+
 	f.Ledger.Must(t, &command.AddPrincipal{Replace: true, Principal: command.PrincipalRecord{Name: "app", Kind: lifecycle.Service,
 		Grants: []lifecycle.Grant{{Role: lifecycle.Signer, Keys: "*"}, {Role: lifecycle.Operator, Keys: "*"}}}})
-	f.ok(t, "POST pki/revoke", fmt.Sprintf(`{"certificate":%q}`, f.ok(t, issueWeb, forA).text("certificate")))
 	other := f.Issue(0, "a.corp.test")
 	f.expect(t, http.StatusNotFound, appToken, "GET pki/cert/"+other.Serial().String(), "")
 	f.expect(t, http.StatusBadRequest, appToken, "POST pki/revoke", `{"serial_number":"`+other.Serial().String()+`"}`)
