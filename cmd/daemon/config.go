@@ -338,6 +338,9 @@ func (c *Config) check() error {
 	if _, _, err := c.Proxies.parse(); err != nil {
 		return err
 	}
+	if _, err := c.Proxies.parseVault(); err != nil {
+		return err
+	}
 	if c.Pprof && c.Listen.Metrics == "off" {
 		return errors.New("pprof requires the metrics listener: set listen.metrics to an address")
 	}

@@ -78,7 +78,7 @@ func (d *Daemon) startListeners(ctx context.Context) error {
 		options.TLS, options.PlainToo = publicTLS, true // verifiers ask for CRLs and OCSP without TLS (RFC 5280 section 8)
 	}
 	d.serveRequests("the public", func() error { return transport.Serve(ctx, verifiers, pub, options) })
-	if err := d.startVault(ctx, pub, vaultTLS, limits); err != nil {
+	if err := d.startVault(ctx, pub, vaultTLS, most); err != nil {
 		return err
 	}
 

@@ -17,6 +17,8 @@ type TrustedProxies struct {
 	APIHeader    transport.ProxyHeader `toml:"api_header"`
 	Public       []string              `toml:"public"`
 	PublicHeader transport.ProxyHeader `toml:"public_header"`
+	Vault        []string              `toml:"vault"`
+	VaultHeader  transport.ProxyHeader `toml:"vault_header"`
 }
 
 func (p TrustedProxies) parse() (api, public transport.TrustedProxies, err error) {
@@ -27,6 +29,14 @@ func (p TrustedProxies) parse() (api, public transport.TrustedProxies, err error
 		return api, public, fmt.Errorf("trusted_proxies.public and public_header: %w", err)
 	}
 	return api, public, nil
+}
+
+func (p TrustedProxies) parseVault() (transport.TrustedProxies, error) {
+	proxies, err := transport.ParseTrustedProxies(p.Vault, p.VaultHeader)
+	if err != nil {
+		return proxies, fmt.Errorf("trusted_proxies.vault and vault_header: %w", err)
+	}
+	return proxies, nil
 }
 
 // relayTLS returns the TLS configuration for relaying requests to the leader. The node's

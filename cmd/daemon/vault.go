@@ -12,17 +12,22 @@ import (
 	"github.com/chancery-project/chancery/transport"
 )
 
-// startVault opens the listener for Vault's clients, if one is configured. options are those of the API.
-func (d *Daemon) startVault(ctx context.Context, public http.Handler, config *tls.Config, options transport.ServerOptions) error {
+// startVault opens the listener for Vault's clients, if one is configured.
+func (d *Daemon) startVault(ctx context.Context, public http.Handler, config *tls.Config, connections int) error {
 	if !d.config.Listen.servesVault() {
 		return nil
+	}
+	proxies, err := d.config.Proxies.parseVault()
+	if err != nil {
+		return err
 	}
 	l, err := net.Listen("tcp", d.config.Listen.Vault)
 	if err != nil {
 		return fmt.Errorf("listen for Vault's clients: %w", err)
 	}
 	h := vault.New(vault.Config{API: d.api.Handler(), Public: public, Ledger: d.node, Clock: time.Now, Logger: d.log})
-	options.TLS, options.PlainToo, options.Authenticates = config, true, h.Authenticates
+	options := transport.ServerOptions{TLS: config, PlainToo: true, Proxies: proxies, Authenticates: h.Authenticates,
+		MaxConnections: connections, Logger: d.log, Metrics: d.metrics}
 	d.serveRequests("Vault's clients", func() error { return transport.Serve(ctx, l, h, options) })
 	return nil
 }
