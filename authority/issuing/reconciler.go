@@ -54,6 +54,9 @@ func Plan(v *state.View, self lifecycle.NodeID, now lifecycle.Instant) (tasks []
 				if i.Condition != lifecycle.Ready || !due(v, have, now) && !rootTooShort(v, is, have) {
 					continue
 				}
+				if ver.Withdrawn && have != nil && v.ParentCARevoked(have) {
+					continue // a new CA certificate would make verifiers accept the withdrawn key again
+				}
 				if is.Kind == lifecycle.RootIssuer {
 					for rank, holder := range v.Holders(is.Name, ver.Number) {
 						if holder.Node == self && holder.MayIntroduce(ver) {
