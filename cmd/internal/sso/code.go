@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/oauth2"
 
@@ -70,7 +71,7 @@ func (p *Provider) BrowserLogin(ctx context.Context, port uint16, open func(url 
 	// then ignores an admin's consent and may lock out all other users, so it is only the second attempt.
 	withConsent := authorize(config, append(options, oauth2.SetAuthURLParam("prompt", "consent"))...)
 
-	cb := &callback{attempts: []Authorization{a, withConsent}, done: make(chan struct{})}
+	cb := &callback{attempts: []Authorization{a, withConsent}, consentTimeout: p.consentTimeout, done: make(chan struct{})}
 	cb.redeem = func(a Authorization, query url.Values) (Tokens, error) {
 		if query.Has("iss") && query.Get("iss") != p.settings.Issuer { // RFC 9207
 			return Tokens{}, wire.Errorf(wire.LoginFailed, "the browser returned from the issuer %.200q, not %q", query.Get("iss"), p.settings.Issuer)
@@ -87,11 +88,6 @@ func (p *Provider) BrowserLogin(ctx context.Context, port uint16, open func(url 
 	open(a.URL)
 	select {
 	case <-ctx.Done():
-		cb.mu.Lock()
-		defer cb.mu.Unlock()
-		if cb.tokens.ID != "" && errors.Is(ctx.Err(), context.DeadlineExceeded) { // the consent page never redirected
-			return cb.tokens, nil
-		}
 		return Tokens{}, abandoned(ctx, cb.ignored.Load())
 	case <-cb.done:
 		return cb.tokens, cb.err
@@ -113,9 +109,10 @@ func abandoned(ctx context.Context, wrongState bool) error {
 // callback receives the provider's redirect. A request with another state does not end the login,
 // because any web page can send one.
 type callback struct {
-	redeem  func(Authorization, url.Values) (Tokens, error)
-	ignored atomic.Bool
-	done    chan struct{} // closed when tokens and err are final
+	redeem         func(Authorization, url.Values) (Tokens, error)
+	consentTimeout time.Duration
+	ignored        atomic.Bool
+	done           chan struct{} // closed when tokens and err are final
 
 	mu       sync.Mutex      // guards the rest, and is held while redeeming so that a reload cannot use a code twice
 	attempts []Authorization // the current one first; empty once done is closed
@@ -141,6 +138,14 @@ func (c *callback) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		c.tokens, c.err = tokens, err
 	}
 	if c.attempts = c.attempts[1:]; c.err == nil && c.tokens.Refresh == "" && len(c.attempts) > 0 {
+		time.AfterFunc(c.consentTimeout, func() { // a page that says to ask an admin never redirects
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			if len(c.attempts) > 0 {
+				c.attempts = nil
+				close(c.done)
+			}
+		})
 		http.Redirect(w, r, c.attempts[0].URL, http.StatusSeeOther)
 		return
 	}

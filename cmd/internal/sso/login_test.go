@@ -90,28 +90,16 @@ func TestLoginSurvivesRefusedConsent(t *testing.T) {
 	}
 }
 
-// expiredContext reports its cancellation as a timeout.
-type expiredContext struct{ context.Context }
-
-func (c expiredContext) Err() error {
-	if c.Context.Err() != nil {
-		return context.DeadlineExceeded
-	}
-	return nil
-}
-
 func TestLoginSurvivesAbandonedConsent(t *testing.T) {
 	o, settings := startProvider(t)
 	o.Behave(idptest.Behavior{Response: values{"refresh_token": nil}})
-	ctx, expire := context.WithCancel(t.Context())
-	defer expire()
-	p, err := Discover(ctx, settings)
+	p, err := Discover(t.Context(), settings)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer p.Close()
-	tokens, err := p.BrowserLogin(expiredContext{ctx}, 0, func(link string) {
-		defer expire()
+	p.consentTimeout = 0
+	tokens, err := p.BrowserLogin(t.Context(), 0, func(link string) {
 		browser := &http.Client{Transport: p.http.Transport, CheckRedirect: func(r *http.Request, _ []*http.Request) error {
 			if r.URL.Query().Has("prompt") {
 				return http.ErrUseLastResponse

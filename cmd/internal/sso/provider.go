@@ -39,6 +39,8 @@ type Provider struct {
 	settings wire.LoginProvider
 	metadata metadata
 	http     *http.Client
+
+	consentTimeout time.Duration // after which a login continues without a refresh token
 }
 
 // metadata is the part of the discovery document that a login uses.
@@ -67,7 +69,7 @@ func Discover(ctx context.Context, settings wire.LoginProvider) (*Provider, erro
 
 // DiscoverVia is like Discover, but sends all requests through transport.
 func DiscoverVia(ctx context.Context, transport http.RoundTripper, settings wire.LoginProvider) (*Provider, error) {
-	p := &Provider{settings: settings, http: &http.Client{Transport: transport, Timeout: requestTimeout,
+	p := &Provider{settings: settings, consentTimeout: 90 * time.Second, http: &http.Client{Transport: transport, Timeout: requestTimeout,
 		// A redirect could take a code or refresh token to another host.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}}
 	if err := p.discover(ctx); err != nil {
