@@ -38,7 +38,7 @@ func FormerComments(nodes []*lifecycle.Node, cas [][]byte) string {
 // Comments returns the lines of a bundle that came from FormerComments.
 func Comments(bundle string) string {
 	var comments strings.Builder
-	for line := range strings.Lines(bundle) {
+	for line := range strings.Lines(strings.TrimPrefix(bundle, "\ufeff")) {
 		if line = strings.TrimSpace(line); strings.HasPrefix(line, formerPrefix) {
 			comments.WriteString(line + "\n")
 		}

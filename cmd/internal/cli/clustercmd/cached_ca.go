@@ -2,10 +2,12 @@ package clustercmd
 
 import (
 	"encoding/pem"
+	"os"
 
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/nodetrust"
+	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
 // exportCachedCAs writes the node CAs that the client trusts. It sends no request.
@@ -23,14 +25,22 @@ func exportCachedCAs(s *cmdutil.Session) error {
 	if len(bundle) == 0 {
 		return cmdutil.Usagef("--cached requires a CA file with a node's CA: select the context, or pass the --ca file, that you used with the cluster")
 	}
-	if len(c.Members()) == 0 {
-		s.Notef("warning: this client has cached no nodes for %s, so the bundle has only the CAs in that file", s.Profile.CA)
-	}
 	var voters []*lifecycle.Node
 	for _, m := range c.Members() {
 		if m.Voter {
 			voters = append(voters, &lifecycle.Node{CACert: m.CA, Voter: true})
 		}
 	}
-	return s.WriteFile(s.String("out"), append([]byte(nodetrust.FormerComments(voters, cas)), bundle...), 0o644)
+	comments := nodetrust.FormerComments(voters, cas)
+	if len(c.Members()) == 0 {
+		s.Notef("warning: this client has cached no nodes for %s, so the bundle has only the CAs in that file", s.Profile.CA)
+		if info, err := os.Stat(s.Profile.CA); err == nil && info.Mode().IsRegular() { // a pipe can be read only once
+			file, err := s.ReadFile(s.Profile.CA, userinput.MaxCertificateFile)
+			if err != nil {
+				return err
+			}
+			comments = nodetrust.Comments(string(file))
+		}
+	}
+	return s.WriteFile(s.String("out"), append([]byte(comments), bundle...), 0o644)
 }
