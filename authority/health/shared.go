@@ -13,7 +13,8 @@ import (
 // minutes for each RSA key, and take turns. An adoption generates no key, and an emergency is urgent.
 func (c Cluster) transferGrace(t *lifecycle.Transfer, ver *lifecycle.Version, n *lifecycle.Node) lifecycle.Milliseconds {
 	generates := ver.Provenance() != lifecycle.Adopted && (t.TransportKey == nil || len(ver.Shared.Holders) == 0)
-	if generates && !ver.Emergency && c.nodeState(n, t.Key) == Running {
+	urgent := ver.Emergency && ver.State == lifecycle.PreActivation
+	if generates && !urgent && c.nodeState(n, t.Key) == Running {
 		return 2 * lifecycle.CreationTimeout
 	}
 	return 2 * lifecycle.Minute
