@@ -21,7 +21,8 @@
 // Threat model: credentials are sent only over TLS 1.3, to a server whose certificate is by
 // the cluster's CA and names a node or the dialled host. A redirect may lead to another
 // address of the cluster, but never to another path or to plain HTTP. The size of answers is
-// limited. A node that follows the protocol and lies is not detected here.
+// limited. A read is as trustworthy as the node that serves it. If a change is built from a read, pass
+// BasedOn, so that the client does not sign what a compromised node made up.
 //
 // Any number of goroutines may use a Client. Its lock protects the order of the nodes and the
 // highest position, and is never held during I/O.

@@ -219,7 +219,7 @@ var Codes = []CodeInfo{
 	{NotFenced, http.StatusConflict, true, "the node cannot be removed until it is known to have stopped signing"},
 	{Behind, http.StatusPreconditionFailed, true, "the node did not catch up in time with the Raft log position that the request requires"},
 	{EpochChanged, http.StatusPreconditionFailed, false, "the cluster was restored, so the Raft log position that the client sent is no longer valid; retry without that position"},
-	{PreconditionFailed, http.StatusPreconditionFailed, false, "the resource has changed since the revision in the If-Match header"},
+	{PreconditionFailed, http.StatusPreconditionFailed, false, "the resource has changed since the If-Match revision or the read that the request is based on, or a node has no lost entries that can be reapplied"},
 	{PreconditionRequired, http.StatusPreconditionRequired, false, "the request needs an If-Match header with the resource's current revision"},
 
 	{TooLarge, http.StatusRequestEntityTooLarge, false, "the body or one of its parts is too large"},

@@ -54,7 +54,7 @@ func newCmdKeyRewrap() *cmdutil.Command {
 
 			The command prints the ID of the node that signed the public key in REQUEST. Before you
 			upload the encrypted key, compare that ID with the receiving node's ID. To get the
-			receiving node's ID, run 'chancery node show' with --addr set to that node. If the IDs
+			receiving node's ID, run 'chancery keystore check --id' on that node. If the IDs
 			differ, an attacker may have replaced REQUEST to obtain the shared key.`,
 		Examples: []string{
 			"chancery key rewrap n4.req --file root.escrow --escrow-key escrow.key --out n4.env",
