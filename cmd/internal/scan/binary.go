@@ -3,6 +3,7 @@ package scan
 import (
 	"bytes"
 	"context"
+	"crypto/ed25519"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
@@ -142,6 +143,9 @@ func (f *finder) encrypted(label string, dek, data []byte) bool {
 	file, ok := unlock(f, "a private key", func(password string) (keyfile.File, error) {
 		return keyfile.Parse(f.ctx, "it", text, func() (string, error) { return password, nil })
 	})
+	if key, unchecked := file.Key.(ed25519.PrivateKey); unchecked { // x/crypto copies the stored public half
+		return f.key(PrivateKey, ed25519Key(key.Seed()))
+	}
 	return ok && f.key(PrivateKey, file.Key.Public())
 }
 

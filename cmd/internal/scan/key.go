@@ -32,6 +32,10 @@ var curves = map[string]elliptic.Curve{
 
 // key adds a key, unless public is nil or of an unsupported type.
 func (f *finder) key(kind Kind, public crypto.PublicKey) bool {
+	if _, ok := public.(untested); ok {
+		f.add(Find{Kind: Unreadable, Problem: "an RSA private key of more than 4096 bits lacks its primes"})
+		return true
+	}
 	find := withKey(Find{Kind: kind}, public)
 	if find.SPKI != nil {
 		f.add(find)
@@ -78,6 +82,9 @@ func rsaPublicKey(n, e *big.Int) crypto.PublicKey {
 	return &rsa.PublicKey{N: n, E: int(e.Int64())}
 }
 
+// untested stands for the public key of a private key that is too costly to test.
+type untested struct{}
+
 // rsaKey returns the public key that the primes belong to, or else the one that d belongs to. Absent
 // numbers are zero.
 func rsaKey(n, e, d, p, q *big.Int) crypto.PublicKey {
@@ -92,12 +99,12 @@ func rsaKey(n, e, d, p, q *big.Int) crypto.PublicKey {
 		if rsaPublicKey(n, e) == nil {
 			e = big.NewInt(65537)
 		}
-	case d.BitLen() < minPrimeBits || rsaPublicKey(n, e) == nil:
+	case d.Sign() <= 0 || d.BitLen() < minPrimeBits || d.Cmp(n) >= 0 || rsaPublicKey(n, e) == nil:
 		return nil
-	case max(n.BitLen(), d.BitLen()) <= maxExpBits: // a larger one is too costly to test
-		if two := big.NewInt(2); new(big.Int).Exp(two, new(big.Int).Mul(e, d), n).Cmp(two) != 0 {
-			return nil
-		}
+	case n.BitLen() > maxExpBits:
+		return untested{}
+	case new(big.Int).Exp(big.NewInt(2), new(big.Int).Mul(e, d), n).Cmp(big.NewInt(2)) != 0:
+		return nil
 	}
 	return rsaPublicKey(n, e)
 }

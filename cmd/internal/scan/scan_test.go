@@ -11,6 +11,7 @@ import (
 	"crypto/rsa"
 	"crypto/sha256"
 	"crypto/x509"
+	"encoding/asn1"
 	"encoding/base64"
 	"encoding/binary"
 	"encoding/json"
@@ -252,6 +253,31 @@ func TestForgedPublicHalf(t *testing.T) {
 		public["d"] = members["d"]
 		if finds := scanAll(t, string(must(json.Marshal(public)))); has(finds, PrivateKey, other) || !has(finds, PublicKey, other) {
 			t.Errorf("a public %T with another key's d gives %+v", other, finds)
+		}
+	}
+}
+
+func TestPublicKeyCannotPassAsPrivate(t *testing.T) {
+	victim := newEd25519()
+	forged := ed25519.PrivateKey(append(make([]byte, ed25519.SeedSize), victim.Public().(ed25519.PublicKey)...))
+	if finds := scanAll(t, string(pem.EncodeToMemory(must(ssh.MarshalPrivateKeyWithPassphrase(forged, "", []byte("secret")))))); has(finds, PrivateKey, victim) {
+		t.Errorf("an encrypted key with another's public half gives %+v", finds)
+	}
+	power := func(bits uint) *big.Int { return new(big.Int).Lsh(big.NewInt(1), bits) }
+	for name, c := range map[string]struct {
+		n, d *big.Int
+		want []Kind
+	}{
+		"large d":    {rsaTestKey().N, power(4160), nil},
+		"negative d": {power(2047), new(big.Int).Neg(power(300)), nil},
+		"large n":    {power(8191), power(4160), []Kind{Unreadable}},
+	} {
+		var got []Kind
+		for _, f := range scanAll(t, string(must(asn1.Marshal([]*big.Int{new(big.Int), c.n, big.NewInt(65537), c.d, new(big.Int), new(big.Int), new(big.Int)})))) {
+			got = append(got, f.Kind)
+		}
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%s: found %v, want %v", name, got, c.want)
 		}
 	}
 }
