@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"encoding/base64"
 	"encoding/hex"
+	"math"
 	"slices"
 	"strings"
 
@@ -22,9 +23,6 @@ func init() {
 	declare(posting("lookup", wire.PathLookup, "Identify keys, tokens and certificates by their hashes and kids", (*call).lookup).
 		ofKind(read, wire.MaxAdminBytes).answers(of[wire.LookupResult]()))
 }
-
-// maxImportedMatches limits the imported certificates that a lookup reads for one key and CA.
-const maxImportedMatches = 100
 
 // A matcher serves one lookup. Each match needs the permission of the route that shows its object.
 type matcher struct {
@@ -82,8 +80,12 @@ func (m *matcher) allows(verb access.Verb, key lifecycle.KeyID) bool {
 	return access.Decide(m.principal, verb, key).Allowed
 }
 
+func (m *matcher) readsAllKeys() bool {
+	return slices.ContainsFunc(m.principal.Grants, func(g lifecycle.Grant) bool { return g.Keys == "*" })
+}
+
 func (m *matcher) restricted() (types []wire.MatchType) {
-	if !slices.ContainsFunc(m.principal.Grants, func(g lifecycle.Grant) bool { return g.Keys == "*" }) {
+	if !m.readsAllKeys() {
 		types = append(types, wire.MatchSigningKey)
 	}
 	if !m.allows(access.PrincipalRead, "") {
@@ -253,19 +255,20 @@ func (m *matcher) matchSubjectKey(query string) error {
 		}
 	}
 	for row, err := range m.snap.AllCertificates(state.CertQuery{SPKIHash: hash}) {
-		if err != nil {
+		if err := cmp.Or(err, m.r.Context().Err()); err != nil {
 			return err
 		}
 		add(m.storedMatch(row))
 	}
-	imported, err := m.snap.ImportedWithKey(hash, maxImportedMatches)
+	imported, err := m.snap.ImportedWithKey(hash, math.MaxInt)
 	if err != nil {
 		return err
 	}
 	for _, cert := range imported {
 		add(m.untrackedMatch(m.snap.CACertByKID(cert.ID.KID).Issuer, cert.ID.KID, cert.Revocation, cert))
 	}
-	if len(valid) == 0 && !invalid.Final { // the revoked certificate may be unstored or archived
+	// The revoked certificate may be unstored or archived. The mark may also be that of a signing key.
+	if len(valid) == 0 && !invalid.Final && m.readsAllKeys() {
 		if because, err := m.snap.Compromised(hash); err != nil {
 			return err
 		} else if because != "" {

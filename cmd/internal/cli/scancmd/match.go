@@ -25,7 +25,7 @@ import (
 const (
 	maxBatch       = wire.MaxLookup / 2 // a find adds at most two elements to a list
 	maxBatchBytes  = 8 << 20
-	maxForeignKeys = 20_000
+	maxPrivateKeys = 20_000
 )
 
 // A find is an object whose matches are being looked up.
@@ -57,8 +57,8 @@ type matcher struct {
 
 	// The cluster cannot identify the key of a certificate that it has not stored. finish pairs the two
 	// by the key's hash, if the sources contain both.
-	foreignKeys map[string]*find
-	unrecorded  map[string]pairing
+	privateKeys map[string]*find
+	unrecorded  map[string][]pairing
 }
 
 // An entry is listed once, however often a file repeats it.
@@ -75,7 +75,7 @@ type pairing struct {
 
 func newMatcher(leaked bool, flags string) *matcher {
 	return &matcher{leaked: leaked, flags: flags, report: report{Items: []item{}, Skipped: []skipped{}},
-		listed: map[entry]int{}, foreignKeys: map[string]*find{}, unrecorded: map[string]pairing{}}
+		listed: map[entry]int{}, privateKeys: map[string]*find{}, unrecorded: map[string][]pairing{}}
 }
 
 func (m *matcher) skip(at place, reason string) {
@@ -83,12 +83,6 @@ func (m *matcher) skip(at place, reason string) {
 	if _, ok := m.listed[key]; !ok {
 		m.listed[key] = len(m.report.Skipped)
 		m.report.Skipped = append(m.report.Skipped, skipped{at, reason})
-	}
-}
-
-func (m *matcher) warn(text string) {
-	if !slices.Contains(m.report.Warnings, text) {
-		m.report.Warnings = append(m.report.Warnings, text)
 	}
 }
 
@@ -113,9 +107,11 @@ func (m *matcher) finish() error {
 		return err
 	}
 	for _, hash := range slices.Sorted(maps.Keys(m.unrecorded)) {
-		if key, pair := m.foreignKeys[hash], m.unrecorded[hash]; key != nil {
-			key.X509, key.SSHCertificate = pair.certificate.X509, pair.certificate.SSHCertificate
-			m.list(key, pair.match)
+		for _, pair := range m.unrecorded[hash] {
+			if key := m.privateKeys[hash]; key != nil {
+				key.X509, key.SSHCertificate = pair.certificate.X509, pair.certificate.SSHCertificate
+				m.list(key, pair.match)
+			}
 		}
 	}
 	return nil
@@ -262,10 +258,10 @@ func (f *find) signer(found matches) string {
 	return ""
 }
 
-// warnIfRestricted explains that an unmatched secret may be ours, if the caller cannot read all of these types.
-func (m *matcher) warnIfRestricted(what string, types ...wire.MatchType) {
+// skipIfRestricted reports an unmatched secret as unchecked, if the caller cannot read all of these types.
+func (m *matcher) skipIfRestricted(f *find, what string, types ...wire.MatchType) {
 	if m.leaked && slices.ContainsFunc(types, func(t wire.MatchType) bool { return slices.Contains(m.restricted, t) }) {
-		m.warn("found " + what + " that may belong to this cluster, but your roles do not let you identify it: ask an admin to scan again")
+		m.skip(f.at, what+" may belong to this cluster, but your roles do not let you identify it; ask an admin to scan it")
 	}
 }
 
@@ -275,7 +271,7 @@ func (m *matcher) matchToken(f *find, found matches) {
 		m.list(f, match)
 	}
 	if len(tokens) == 0 {
-		m.warnIfRestricted("a Chancery token", wire.MatchToken)
+		m.skipIfRestricted(f, "a Chancery token", wire.MatchToken)
 	}
 }
 
@@ -311,8 +307,8 @@ func (m *matcher) matchJWT(f *find, found matches) {
 			ours = true
 		}
 	}
-	if !ours {
-		m.warnIfRestricted("a JWT", wire.MatchSigningKey, wire.MatchProvider)
+	if !ours && (t.Expiry.IsZero() || time.Now().Before(t.Expiry)) {
+		m.skipIfRestricted(f, "a JWT", wire.MatchSigningKey, wire.MatchProvider)
 	}
 }
 
@@ -322,12 +318,14 @@ func (m *matcher) matchKey(f *find, found matches) {
 	all := slices.DeleteFunc(found.of(f.kid, wire.MatchSigningKey), func(key wire.Match) bool { return !bytes.Equal(key.PublicKey, f.SPKI) })
 	for _, cert := range found.of(f.signed, wire.MatchCertificate) {
 		cert = expiring(cert, f.notAfter)
-		if all = append(all, cert); cert.ID == "" && len(f.keyHashes) > 0 && (isValid(cert.Status) || m.unrecorded[f.keyHashes[0]].certificate == nil) {
-			m.unrecorded[f.keyHashes[0]] = pairing{f, cert}
+		if all = append(all, cert); cert.ID == "" && len(f.keyHashes) > 0 {
+			if pairs := m.unrecorded[f.keyHashes[0]]; !slices.ContainsFunc(pairs, func(p pairing) bool { return p.match.Query == cert.Query }) {
+				m.unrecorded[f.keyHashes[0]] = append(pairs, pairing{f, cert})
+			}
 		}
 	}
 	types := []wire.MatchType{wire.MatchSSHLogin, wire.MatchCertLogin, wire.MatchNode}
-	if len(all) == 0 { // otherwise, the key's other certificates are beside the point
+	if len(all) == 0 || f.Kind == scan.PrivateKey { // otherwise, the key's other certificates are beside the point
 		types = append(types, wire.MatchCertificate)
 	}
 	for _, hash := range f.keyHashes {
@@ -340,16 +338,17 @@ func (m *matcher) matchKey(f *find, found matches) {
 		return
 	}
 	for _, match := range all {
-		m.list(f, match)
+		if bare := match.Type == wire.MatchCertificate && match.Name == ""; !bare || len(all) == 1 { // it only repeats the revocation
+			m.list(f, match)
+		}
 	}
-	if slices.ContainsFunc(all, func(match wire.Match) bool { return match.Final || isValid(match.Status) }) {
-		return
+	if !slices.ContainsFunc(all, func(match wire.Match) bool { return match.Final || isValid(match.Status) }) {
+		m.skipIfRestricted(f, "a private key", wire.MatchSigningKey, wire.MatchSSHLogin)
 	}
-	m.warnIfRestricted("a private key", wire.MatchSigningKey, wire.MatchSSHLogin)
-	if hash := f.keyHashes[0]; m.foreignKeys[hash] == nil && len(m.foreignKeys) < maxForeignKeys {
-		m.foreignKeys[hash] = &find{Find: scan.Find{Kind: f.Kind}, at: f.at, keyHashes: f.keyHashes}
-	} else if m.foreignKeys[hash] == nil {
-		m.warn(fmt.Sprintf("only the first %d unknown private keys were compared with unstored certificates", maxForeignKeys))
+	if hash := f.keyHashes[0]; m.privateKeys[hash] == nil && len(m.privateKeys) < maxPrivateKeys {
+		m.privateKeys[hash] = &find{Find: scan.Find{Kind: f.Kind}, at: f.at, keyHashes: f.keyHashes}
+	} else if m.privateKeys[hash] == nil && m.leaked {
+		m.skip(f.at, fmt.Sprintf("only the first %d private keys were compared with unstored certificates", maxPrivateKeys))
 	}
 }
 

@@ -33,8 +33,9 @@ func NewCmdScan() *cmdutil.Command {
 			It omits what your roles do not let you read. Only an admin can identify every token.
 
 			The exit code is 5 if something is revoked or withdrawn, or with --leaked, if a secret
-			is still valid. Otherwise, it is 1 if something was skipped because it is unreadable,
-			locked or larger than 64 MiB. Stdin has no size limit.`,
+			is still valid. Otherwise, it is 1 if something was skipped: it is unreadable, locked or
+			larger than 64 MiB, or with --leaked, a secret that you may not identify. Stdin has no
+			size limit.`,
 		Examples: []string{
 			"git log -p --all | chancery scan --leaked -",
 			"chancery scan /etc /opt/app tls://web.example.com:443",
@@ -69,9 +70,8 @@ type skipped struct {
 }
 
 type report struct {
-	Items    []item    `json:"items"`
-	Skipped  []skipped `json:"skipped"`
-	Warnings []string  `json:"warnings,omitempty"`
+	Items   []item    `json:"items"`
+	Skipped []skipped `json:"skipped"`
 }
 
 func run(s *cmdutil.Session) error {
@@ -120,9 +120,6 @@ func run(s *cmdutil.Session) error {
 	}
 	for _, skip := range result.Skipped {
 		s.Notef("skipped %s: %s", skip.place, skip.Reason)
-	}
-	for _, warning := range result.Warnings {
-		s.Notef("warning: %s", warning)
 	}
 	return result.verdict(s.Bool("leaked"), s.Bool("stale"))
 }

@@ -12,6 +12,7 @@ import (
 	"encoding/pem"
 	"fmt"
 	"io"
+	"math/big"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -20,6 +21,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 	"unicode"
 
 	"github.com/chancery-project/chancery/authority/publish"
@@ -164,6 +166,30 @@ func TestNamesStayText(t *testing.T) {
 	words := strings.Split(string(must(exec.Command("sh", "-c", `chancery() { printf '%s\n' "$@"; }; `+command).Output())), "\n")
 	if words[2] != hostile.Name || !strings.HasPrefix(words[len(words)-2], "--addr=http://127.0.0.1:") {
 		t.Errorf("%s has the words %q", command, words)
+	}
+}
+
+func TestListsEveryUseOfKey(t *testing.T) {
+	t.Chdir(t.TempDir())
+	check(t, os.WriteFile("key", keyPEM, 0o600))
+	hash := func(b []byte) string { return fmt.Sprintf("%x", sha256.Sum256(b)) }
+	matches := []wire.Match{ourKey, {Query: hash(spki), Type: wire.MatchCertificate, Status: wire.MatchGood, Name: "ca", ID: "03"}}
+	caKey := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
+	for serial := range int64(2) { // of unstored certificates
+		template := &x509.Certificate{SerialNumber: big.NewInt(serial + 1), NotAfter: time.Unix(4e9, 0)}
+		cert := must(x509.ParseCertificate(must(x509.CreateCertificate(nil, template, template, key.Public(), caKey))))
+		check(t, os.WriteFile(fmt.Sprint(serial), cert.Raw, 0o600))
+		matches = append(matches, wire.Match{Query: hash(cert.RawIssuer), Type: wire.MatchIssuer, ID: "ca", PublicKey: must(x509.MarshalPKIXPublicKey(caKey.Public()))},
+			wire.Match{Query: fmt.Sprintf("ca:%02x", serial+1), Type: wire.MatchCertificate, Status: wire.MatchGood, Name: "ca"})
+	}
+	revocations := map[string]bool{}
+	for _, it := range scanJSON(t, node(t, new([]string), matches...), 5, "--leaked", ".").Items {
+		if it.Kind == "private_key" {
+			revocations[it.Next[0]] = true
+		}
+	}
+	if len(revocations) != 4 {
+		t.Errorf("got %v, want one revocation for the signing key and one for each certificate", revocations)
 	}
 }
 
