@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"context"
 	"crypto/ed25519"
+	"crypto/rsa"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
+	"math/big"
 	"slices"
 	"strings"
 	"time"
@@ -143,8 +145,11 @@ func (f *finder) encrypted(label string, dek, data []byte) bool {
 	file, ok := unlock(f, "a private key", func(password string) (keyfile.File, error) {
 		return keyfile.Parse(f.ctx, "it", text, func() (string, error) { return password, nil })
 	})
-	if key, unchecked := file.Key.(ed25519.PrivateKey); unchecked { // x/crypto copies the stored public half
+	switch key := file.Key.(type) {
+	case ed25519.PrivateKey: // x/crypto copies the stored public half
 		return f.key(PrivateKey, ed25519Key(key.Seed()))
+	case *rsa.PrivateKey: // Go does not validate a key with more than two primes
+		return f.key(PrivateKey, rsaKey(key.N, big.NewInt(int64(key.E)), key.D, key.Primes[0], key.Primes[1]))
 	}
 	return ok && f.key(PrivateKey, file.Key.Public())
 }

@@ -263,6 +263,17 @@ func TestPublicKeyCannotPassAsPrivate(t *testing.T) {
 	if finds := scanAll(t, string(pem.EncodeToMemory(must(ssh.MarshalPrivateKeyWithPassphrase(forged, "", []byte("secret")))))); has(finds, PrivateKey, victim) {
 		t.Errorf("an encrypted key with another's public half gives %+v", finds)
 	}
+	type prime struct{ Prime, Exponent, Coefficient *big.Int }
+	three := big.NewInt(3)
+	multiPrime := must(asn1.Marshal(struct {
+		Version                     int
+		N, E, D, P, Q, Dp, Dq, Qinv *big.Int
+		Others                      []prime
+	}{1, rsaTestKey().N, big.NewInt(65537), three, three, big.NewInt(5), three, three, three, []prime{{big.NewInt(7), three, three}}}))
+	locked := must(x509.EncryptPEMBlock(rand.Reader, "RSA PRIVATE KEY", multiPrime, []byte("secret"), x509.PEMCipherAES128)) //nolint:staticcheck // such files exist
+	if finds := scanAll(t, string(pem.EncodeToMemory(locked))); has(finds, PrivateKey, rsaTestKey()) {
+		t.Errorf("an encrypted key with another's modulus gives %+v", finds)
+	}
 	power := func(bits uint) *big.Int { return new(big.Int).Lsh(big.NewInt(1), bits) }
 	for name, c := range map[string]struct {
 		n, d *big.Int

@@ -337,9 +337,13 @@ func (m *matcher) matchKey(f *find, found matches) {
 		}
 		return
 	}
+	// A bare match says only that the key was reported as compromised, which another revocation implies.
+	isBare := func(match wire.Match) bool { return match.Type == wire.MatchCertificate && match.Name == "" }
+	revoked := slices.ContainsFunc(all, func(match wire.Match) bool { return !isBare(match) && isDistrusted(match.Status) })
 	for _, match := range all {
-		if bare := match.Type == wire.MatchCertificate && match.Name == ""; !bare || len(all) == 1 { // it only repeats the revocation
+		if !isBare(match) || !revoked {
 			m.list(f, match)
+			revoked = revoked || isBare(match)
 		}
 	}
 	if !slices.ContainsFunc(all, func(match wire.Match) bool { return match.Final || isValid(match.Status) }) {

@@ -193,6 +193,14 @@ func TestListsEveryUseOfKey(t *testing.T) {
 	}
 }
 
+func TestCompromisedKeyWithExpiredCertificate(t *testing.T) {
+	t.Chdir(t.TempDir())
+	check(t, os.WriteFile("key", keyPEM, 0o600))
+	hash := fmt.Sprintf("%x", sha256.Sum256(spki))
+	scanJSON(t, node(t, new([]string), wire.Match{Query: hash, Type: wire.MatchCertificate, Status: wire.MatchRevoked, Final: true},
+		wire.Match{Query: hash, Type: wire.MatchCertificate, Status: wire.MatchExpired, Name: "ca", ID: "03"}), 5, "--leaked", ".")
+}
+
 func TestListsLatestJWT(t *testing.T) {
 	t.Chdir(t.TempDir())
 	log := jwt(1) + "\n" + jwt(4e9+1) + "\n" + strings.Repeat(jwt(4e9)+"\n", wire.MaxLookup)
