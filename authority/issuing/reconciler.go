@@ -54,7 +54,7 @@ func Plan(v *state.View, self lifecycle.NodeID, now lifecycle.Instant) (tasks []
 				if i.Condition != lifecycle.Ready || !due(v, have, now) && !rootTooShort(v, is, have) {
 					continue
 				}
-				if ver.Withdrawn && have != nil && v.ParentCARevoked(have) {
+				if ver.Withdrawn && have != nil && v.ParentCARevoked(have) && !hasTrustedChild(v, have, now) {
 					continue // a new CA certificate would make verifiers accept the withdrawn key again
 				}
 				if is.Kind == lifecycle.RootIssuer {
@@ -84,6 +84,13 @@ func due(v *state.View, have *lifecycle.CACert, now lifecycle.Instant) bool {
 		return true
 	}
 	return have.Revocation == nil && (now > have.NotBefore+(have.NotAfter-have.NotBefore)/2 || v.ParentCARevoked(have) || v.SignedByFormerParent(have))
+}
+
+// hasTrustedChild reports whether a CA in use still chains through ca.
+func hasTrustedChild(v *state.View, ca *lifecycle.CACert, now lifecycle.Instant) bool {
+	return slices.ContainsFunc(v.CACerts(""), func(child *lifecycle.CACert) bool {
+		return child.ParentKID == ca.KID && child.KID != ca.KID && v.CATrusted(child, now)
+	})
 }
 
 // rootTooShort reports whether a root's ca_validity was raised after its certificate was signed.
