@@ -340,6 +340,10 @@ func (m *matcher) certificateMatch(issuer lifecycle.KeyID, kid string, r *lifecy
 	if held && match.Status == wire.MatchGood {
 		match.Status = wire.MatchOnHold
 	}
+	// An X.509 CA can be certified again, but ssh trusts only the CA key itself.
+	if ca := m.snap.SSHKeyOf(kid); ca != nil && match.Status == wire.MatchGood && m.snap.Version(ca.Key, ca.Version).Withdrawn {
+		match.Status = wire.MatchWithdrawn
+	}
 	return match
 }
 
