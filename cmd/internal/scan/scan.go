@@ -13,6 +13,8 @@ import (
 	"io"
 	"regexp"
 	"slices"
+	"strconv"
+	"strings"
 )
 
 // Kind is what a Find is.
@@ -25,7 +27,7 @@ const (
 	Certificate Kind = "certificate"
 	JWT         Kind = "jwt"
 	APIToken    Kind = "api_token"
-	Unreadable  Kind = "unreadable" // a private key or keystore that is locked or damaged
+	Unreadable  Kind = "unreadable" // a private key or keystore that is locked or damaged, or a file that a diff omits
 )
 
 // Secret reports whether an object of this kind grants access.
@@ -78,6 +80,7 @@ func (s *Scanner) Scan(ctx context.Context, r io.Reader, found func(Find) error)
 	in := &input{r: r}
 	window, from := append(s.buffer[:0], '\n'), 1 // so that every line follows a line break
 	at := cursor{Place: Place{Line: 1}, offset: from}
+	omitted := false
 	for first := true; ; first = false {
 		var err error
 		if window, err = in.fill(ctx, window); err != nil {
@@ -86,13 +89,21 @@ func (s *Scanner) Scan(ctx context.Context, r io.Reader, found func(Find) error)
 		f := &finder{ctx: ctx, password: s.Password}
 		if first {
 			f.binary(window[from:])
-			at.detect(window)
+			if at.detect(window); at.inDiff { // any of its files may be in UTF-16
+				in.utf16 = true
+				if window, err = in.fill(ctx, dropNULs(window)); err != nil {
+					return err
+				}
+			}
 		}
 		to := len(window)
 		if !in.eof {
 			to -= lookahead
 		}
 		f.text(window, from, to)
+		if at.inDiff && !omitted {
+			omitted = f.omittedFile(window, from, to)
+		}
 		if err := context.Cause(ctx); err != nil {
 			return err
 		}
@@ -154,7 +165,12 @@ func isUTF16(b []byte) bool {
 		b[0] != 0 && b[1] == 0 && b[2] != 0 && b[3] == 0 || b[0] == 0 && b[1] != 0 && b[2] == 0 && b[3] != 0)
 }
 
-func dropNULs(b []byte) []byte { return slices.DeleteFunc(b, func(c byte) bool { return c == 0 }) }
+func dropNULs(b []byte) []byte {
+	if bytes.IndexByte(b, 0) < 0 { // many times faster
+		return b
+	}
+	return slices.DeleteFunc(b, func(c byte) bool { return c == 0 })
+}
 
 // A cursor tracks the place of an offset in the window.
 type cursor struct {
@@ -165,7 +181,7 @@ type cursor struct {
 
 var (
 	commitHeader = regexp.MustCompile(`^\ncommit ([0-9a-f]{7,64})\b`)
-	diffHeader   = regexp.MustCompile(`^\ndiff --git [^\n]* "?[a-z]/([^\n"]*)`)
+	diffHeader   = regexp.MustCompile(`^\ndiff --git [^\n]* ("?[a-z]/[^\r\n]*)`)
 )
 
 const (
@@ -190,11 +206,20 @@ func (c *cursor) advance(window []byte, to int) Place {
 	}
 	if c.inDiff {
 		if diff := lastOccurrence(window, diffPrefix, max(from, commit), to); diff >= 0 {
-			c.File = field(diffHeader, window[diff:])
+			c.File = diffPath(field(diffHeader, window[diff:]))
 		}
 	}
 	c.offset = to
 	return c.Place
+}
+
+// diffPath removes git's quotes and its prefix, such as b/, from the path in a diff header.
+func diffPath(text string) string {
+	if unquoted, err := strconv.Unquote(text); err == nil {
+		text = unquoted
+	}
+	_, path, _ := strings.Cut(text, "/")
+	return path
 }
 
 func field(header *regexp.Regexp, text []byte) string {
@@ -228,6 +253,18 @@ type finder struct {
 func (f *finder) add(find Find) {
 	find.offset = f.offset
 	f.finds = append(f.finds, find)
+}
+
+// omittedFile reports the first file of a diff whose content git has left out, and whether there is one.
+func (f *finder) omittedFile(text []byte, from, to int) bool {
+	for i := range occurrences(text, "Binary files ", from, to) {
+		if text[i-1] == '\n' {
+			f.moveTo(i)
+			f.add(Find{Kind: Unreadable, Problem: "git omits the content of this and other binary or UTF-16 files; pass --text to git"})
+			return true
+		}
+	}
+	return false
 }
 
 func (f *finder) moveTo(offset int) {

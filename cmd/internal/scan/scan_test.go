@@ -257,6 +257,21 @@ func TestForgedPublicHalf(t *testing.T) {
 	}
 }
 
+func TestBinaryFilesInDiff(t *testing.T) {
+	const header = "commit 0123456789ab\n\ndiff --git \"a/s\\303\\244\\\".pem\" \"b/s\\303\\244\\\".pem\"\n"
+	key := newEd25519()
+	text := string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: must(x509.MarshalPKCS8PrivateKey(key))}))
+	for _, order := range []unicode.Endianness{unicode.LittleEndian, unicode.BigEndian} {
+		file := utf16(order, unicode.UseBOM)(strings.ReplaceAll(text, "\n", "\r\n"))
+		if finds := scanAll(t, header+"+"+strings.ReplaceAll(file, "\n", "\n+")); !has(finds, PrivateKey, key) || finds[0].File != `sä".pem` {
+			t.Errorf("found %+v, want the key in its file", finds)
+		}
+	}
+	if finds := scanAll(t, strings.Repeat(header+"Binary files a/x and b/x differ\n", 2)); len(finds) != 1 || finds[0].Kind != Unreadable {
+		t.Errorf("found %+v, want one omitted file", finds)
+	}
+}
+
 func TestPublicKeyCannotPassAsPrivate(t *testing.T) {
 	victim := newEd25519()
 	forged := ed25519.PrivateKey(append(make([]byte, ed25519.SeedSize), victim.Public().(ed25519.PublicKey)...))
