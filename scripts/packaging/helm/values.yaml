@@ -76,6 +76,10 @@ metrics:
   # Serve /metrics on port 7604 of each pod, without authentication.
   enabled: false
 
+vault:
+  # Serve Vault's clients on port 8200 of the client Service; see docs/guides/vault-clients.md.
+  enabled: false
+
 # Kubernetes does not let you change the next two sections after the installation.
 # An empty storageClass selects the default class.
 

@@ -17,6 +17,9 @@ CHANCERY_ADVERTISE_PUBLIC: $(POD_NAME).{{ $domain }}:7601
 CHANCERY_ADVERTISE_NODE: $(POD_NAME).{{ $domain }}:7602
 CHANCERY_ADVERTISE_GOSSIP: $(POD_NAME).{{ $domain }}:7603
 CHANCERY_LISTEN_METRICS: {{ ternary ":7604" "off" .Values.metrics.enabled | quote }}
+{{- if include "chancery.vault" . }}
+CHANCERY_LISTEN_VAULT: ":8200"
+{{- end }}
 
 {{- $short := printf "%s.%s" $name .Release.Namespace }}
 {{- $hosts := list $name $short (printf "%s.svc" $short) (include "chancery.serviceHost" .) "localhost" }}

@@ -46,6 +46,11 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- end -}}
 {{- end }}
 
+{{/* Not empty if the pods serve Vault's clients. With --reuse-values, the section may be missing. */}}
+{{- define "chancery.vault" -}}
+{{- if (.Values.vault).enabled }}true{{ end -}}
+{{- end }}
+
 {{/* A claim template. The argument is a dict with name, size and storageClass. */}}
 {{- define "chancery.claim" -}}
 - metadata:

@@ -13,6 +13,9 @@ spec:
   ports:
     - {name: api, port: 7600, targetPort: api}
     - {name: public, port: 7601, targetPort: public}
+    {{- if include "chancery.vault" . }}
+    - {name: vault, port: 8200, targetPort: vault}
+    {{- end }}
 ---
 apiVersion: v1
 kind: Service

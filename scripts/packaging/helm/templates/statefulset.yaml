@@ -106,6 +106,9 @@ spec:
             {{- if .Values.metrics.enabled }}
             - {name: metrics, containerPort: 7604}
             {{- end }}
+            {{- if include "chancery.vault" . }}
+            - {name: vault, containerPort: 8200}
+            {{- end }}
           resources: {{- toYaml .Values.resources | nindent 12 }}
           securityContext: {{- toYaml .Values.securityContext | nindent 12 }}
           volumeMounts:
