@@ -262,7 +262,7 @@ aws-kms: build ## the AWS KMS driver and a cluster on local-kms, with only loopb
 # Software that nobody here wrote judges what a cluster gives out.
 
 .PHONY: clients
-clients: clients-acme clients-cosign clients-failover clients-kubernetes clients-migration clients-mldsa clients-profiles clients-sso clients-tools clients-typescript clients-verifiers ## other people's servers, tools and libraries against a cluster
+clients: clients-acme clients-cosign clients-failover clients-kubernetes clients-migration clients-mldsa clients-profiles clients-sso clients-tools clients-typescript clients-vault clients-verifiers ## other people's servers, tools and libraries against a cluster
 
 .PHONY: clients-verifiers
 clients-verifiers: build # revocation: nginx, Apache, HAProxy, PostgreSQL, Java, NSS and others, with a node down
@@ -324,6 +324,15 @@ clients-migration: # the migration guide with Vault, step-ca and easy-rsa, in a 
 	  step_ca=$$(CGO_ENABLED=0 scripts/test/client-program step-ca 0.28.4 github.com/smallstep/certificates/cmd/step-ca) && \
 	  VAULT=$$vault STEP_CA=$$step_ca \
 	  go test -tags extended,clients -vet=off -count=1 -exec $(CURDIR)/scripts/test/loopback-only -run '^TestMigrateFrom' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./cmd/chancery
+
+.PHONY: clients-vault
+clients-vault: # Vault's CLI, hvac and cosign at the listener for them, in a network namespace that has only loopback
+	@scripts/deps
+	@/usr/bin/python3 -c 'import hvac' 2>/dev/null || scripts/deps python3-hvac:python3-hvac
+	@vault=$$(scripts/test/client-program vault 2.0.1 github.com/hashicorp/vault) && \
+	  cosign=$$(scripts/test/client-program cosign 3.1.3 github.com/sigstore/cosign/v3/cmd/cosign) && \
+	  VAULT=$$vault COSIGN=$$cosign \
+	  go test -tags extended,clients -vet=off -count=1 -exec $(CURDIR)/scripts/test/loopback-only -run '^TestVaultClients$$' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./cmd/chancery
 
 # Clients that are generated from the OpenAPI description of a node. They need npm.
 

@@ -2,7 +2,12 @@
 
 package main
 
-import "testing"
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+)
 
 // migrate follows the migration guide with a real CA, which testdata/docs/migrate-NAME.sh sets up.
 // That script also defines the guide's hidden checks, and check_finally.
@@ -12,8 +17,19 @@ func migrate(t *testing.T, name string, headings ...string) {
 	runPage(t, "migrate-"+name+".md", steps, startCluster(t, "--keystore", "pkcs11"))
 }
 
+// TestMigrateFromVault follows both guides on the production layout, which its script installs,
+// while a Vault agent renews a certificate.
 func TestMigrateFromVault(t *testing.T) {
-	migrate(t, "vault", "Migrate without the key", "Vault or OpenBao", "Import the old CA")
+	requireLoopbackOnly(t, "clients-migration")
+	self, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := t.TempDir()
+	copyProgram(t, self, filepath.Join(dir, "chancery"))
+	steps := slices.Concat(migrationSteps(t, "Migrate without the key", "Vault or OpenBao", "Import the old CA"),
+		vaultClientSteps(t), []step{{command: "check_finally", hidden: true}})
+	runPage(t, "migrate-vault.md", steps, []string{"DEV=" + filepath.Join(dir, "nodes")})
 }
 
 func TestMigrateFromEasyRSA(t *testing.T) {

@@ -21,6 +21,26 @@ check_import() {
 	check_statuses
 	crl_entry served.crl retired.pem | grep 'Key Compromise'
 	check_client_renewal
+	check_proxy
+}
+
+# The guide's nginx server answers at the old CA's URLs.
+check_proxy() {
+	local kid old=http://127.0.0.1
+	kid=$(basename "$(chancery issuer show legacy -o json | jq -r '.instances[0].crl_url')" .crl)
+	openssl x509 -in root.pem -outform der -out legacy-ca.der
+	{
+		echo "daemon off; master_process off; pid $PWD/nginx.pid; events {} http { access_log off;"
+		reference_block nginx | sed "s|KID|$kid|; s|http://pki[a-z.]*:7601|$public|; s|/etc/nginx|$PWD|"
+		echo '}'
+	} >nginx.conf
+	PATH=$PATH:/usr/sbin nginx -e "$PWD/nginx.log" -c "$PWD/nginx.conf" >nginx.out 2>&1 &
+	eventually curl -fsS $old/ca.crt -o served-ca.der
+	cmp served-ca.der legacy-ca.der
+	curl -fsS $old/ca.crl | openssl crl -inform der -out old-url.crl
+	refused 'certificate revoked' openssl verify -crl_check -CRLfile old-url.crl -CAfile root.pem retired.pem
+	ocsp_says $old/ocsp retired.pem revoked
+	ocsp_says $old/ocsp kept.pem good
 }
 
 # A default client certificate has an RSA-2048 key. Both options of the reference page work.

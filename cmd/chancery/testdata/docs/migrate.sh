@@ -29,6 +29,14 @@ has_status() {
 	if [[ $2 == good ]]; then "${verify[@]}"; else refused 'certificate revoked' "${verify[@]}"; fi
 }
 
+# ocsp_says URL CERT STATUS sends a request with POST, and then with GET.
+ocsp_says() {
+	local ocsp=(openssl ocsp -CAfile root.pem -issuer issuer.pem -cert "$2")
+	"${ocsp[@]}" -url "$1" -reqout request.der | grep "$2: $3"
+	curl -fsS "$1/$(base64 -w0 request.der | jq -Rr @uri)" -o response.der
+	"${ocsp[@]}" -respin response.der -no_nonce | grep "$2: $3"
+}
+
 check_statuses() {
 	for cert in server.pem kept.pem serial.pem; do
 		has_status $cert good

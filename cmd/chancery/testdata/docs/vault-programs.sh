@@ -1,0 +1,62 @@
+# Real clients of Vault, on the cluster that vault-clients.md has set up.
+why=(--custody shared --no-escrow --owner it@example.com --reason test)
+chancery key create people --purpose ssh "${why[@]}"
+chancery key create release --purpose artifact "${why[@]}"
+chancery principal grant web-agent --role signer:people --role signer:release
+PATH=$(dirname "$VAULT"):$PATH
+export HOME=$PWD VAULT_ADDR=${CHANCERY_VAULT##*,} VAULT_CACERT=$CHANCERY_CA
+VAULT_TOKEN=$(vault write -field=token auth/approle/login role_id=any secret_id=@secret-id)
+export VAULT_TOKEN
+
+check_cli() {
+	vault status
+	vault token lookup
+	openssl req -new -newkey rsa:2048 -nodes -keyout cli.key -subj /CN=cli.corp.test -out cli.csr
+	vault write -field=certificate pki/sign/web csr=@cli.csr common_name=cli.corp.test >cli.pem
+	openssl verify -verify_hostname cli.corp.test -CAfile root.pem cli.pem
+	vault write pki/revoke certificate=@cli.pem
+	refused revoked chancery cert status cli.pem
+	refused 'Code: 400' vault write pki/issue/web common_name=www.example.org
+	refused 'Code: 405' vault read secret/db
+
+	ssh-keygen -q -t ed25519 -N '' -f id
+	vault write -field=signed_key ssh/sign/any public_key=@id.pub valid_principals=web-agent >id-cert.pub
+	curl -fsS --cacert "$VAULT_CACERT" "$VAULT_ADDR/v1/ssh/public_key" >people.pub
+	ssh-keygen -Lf id-cert.pub | grep -F "$(ssh-keygen -lf people.pub | cut -d' ' -f2)"
+}
+
+check_hvac() {
+	/usr/bin/python3 - <<'END'
+import base64, os, pathlib
+import hvac
+
+client = hvac.Client(os.environ["VAULT_ADDR"], token="", verify=os.environ["VAULT_CACERT"])
+client.auth.approle.login("any", pathlib.Path("secret-id").read_text().strip())
+issued = client.secrets.pki.generate_certificate("web", "hvac.corp.test")["data"]
+pathlib.Path("hvac.pem").write_text(issued["certificate"])
+pathlib.Path("hvac.key").write_text(issued["private_key"])
+
+signed, other = (base64.b64encode(text).decode() for text in (b"signed", b"other"))
+transit = client.secrets.transit
+signature = transit.sign_data("release", signed)["data"]["signature"]
+assert transit.verify_signed_data("release", signed, signature=signature)["data"]["valid"]
+assert not transit.verify_signed_data("release", other, signature=signature)["data"]["valid"]
+END
+	openssl verify -verify_hostname hvac.corp.test -CAfile root.pem hvac.pem
+	cmp <(openssl pkey -in hvac.key -pubout) <(openssl x509 -in hvac.pem -noout -pubkey)
+}
+
+check_cosign() {
+	local verify=("$COSIGN" verify-blob --insecure-ignore-tlog --bundle bundle)
+	echo release >blob
+	"$COSIGN" sign-blob --yes --use-signing-config=false --tlog-upload=false --bundle bundle --key hashivault://release blob
+	chancery key export release --out release.pub
+	"${verify[@]}" --key release.pub blob
+	"${verify[@]}" --key hashivault://release blob
+	refused signature "${verify[@]}" --key hashivault://release root.pem
+}
+
+check_revoked_token() {
+	chancery token revoke "$(chancery token list -o json | jq -r '.items[] | select(.principal == "web-agent").id')"
+	refused 'Code: 403' vault write pki/issue/web common_name=late.corp.test
+}
