@@ -115,7 +115,7 @@ func (b *bench) withDevices(d device, size int, fn func(*deviceCluster) error) (
 	}
 	c := &deviceCluster{pkiCluster: &pkiCluster{cluster: started}, device: d, rate: float64(size*d.engines) * 1000 / float64(d.signMS)}
 	defer func() { err = errors.Join(err, c.stop()) }()
-	if err := errors.Join(c.createIssuer(b), c.key(b.ctx, deviceKey, "")); err != nil {
+	if err := errors.Join(c.createIssuer(b, nil), c.key(b.ctx, deviceKey, "")); err != nil {
 		return err
 	}
 	if c.csr, err = newCSR(0); err != nil {

@@ -33,7 +33,7 @@ func (f *fleet) anonymousRoutes() ([]anonymousRoute, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := f.createIssuer(f.bench); err != nil {
+	if err := f.createIssuer(f.bench, nil); err != nil {
 		return nil, err
 	}
 	if _, err := f.client.SetIssuer(f.ctx, issuerName, wire.IssuerTerms{ACME: &[]string{"server"}}); err != nil {

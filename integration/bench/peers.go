@@ -34,13 +34,13 @@ const (
 	opRevoke
 )
 
-// A peerRow is one line of the comparison with Vault.
+// A peerRow is one line of a comparison.
 type peerRow struct {
 	name    string // for -rows
 	title   string
 	op      operation
 	callers int
-	target  float64 // lowest acceptable rate with software keys, relative to Vault's; 0 = none
+	target  float64 // lowest acceptable rate with software keys, relative to the baseline; 0 = none
 }
 
 var peerRows = []peerRow{
@@ -74,7 +74,8 @@ type comparison struct {
 	vault   string // path of the program
 	softHSM bool
 	idleFor time.Duration // of each round; 0 = idle CPU time is not measured
-	rows    []peerRow
+
+	rows, listenerRows []peerRow
 }
 
 // comparePeers is the subcommand "peers".
@@ -99,7 +100,7 @@ func comparePeers(args []string) error {
 
 func parseComparison(args []string) (*comparison, error) {
 	names := []string{idleRow}
-	for _, r := range peerRows {
+	for _, r := range slices.Concat(peerRows, listenerRows) {
 		names = append(names, r.name)
 	}
 	c := &comparison{bench: &bench{}}
@@ -125,7 +126,8 @@ func parseComparison(args []string) (*comparison, error) {
 			return nil, fmt.Errorf("unknown row %q: choose from %s", name, strings.Join(names, ","))
 		}
 	}
-	c.rows = slices.DeleteFunc(slices.Clone(peerRows), func(r peerRow) bool { return !slices.Contains(selected, r.name) })
+	omitted := func(r peerRow) bool { return !slices.Contains(selected, r.name) }
+	c.rows, c.listenerRows = slices.DeleteFunc(slices.Clone(peerRows), omitted), slices.DeleteFunc(slices.Clone(listenerRows), omitted)
 	if slices.Contains(selected, idleRow) {
 		c.idleFor = 5 * c.each
 	}
@@ -152,11 +154,23 @@ func requireLoopbackOnly() error {
 	return nil
 }
 
-func (c *comparison) run() (err error) {
+func (c *comparison) run() error {
 	in, err := newInputs()
 	if err != nil {
 		return err
 	}
+	if len(c.rows) > 0 || c.idleFor > 0 {
+		if err := c.compareVault(in); err != nil {
+			return err
+		}
+	}
+	if len(c.listenerRows) == 0 {
+		return nil
+	}
+	return c.compareListener(in)
+}
+
+func (c *comparison) compareVault(in *inputs) (err error) {
 	vault, err := startVault(c.ctx, c.vault, filepath.Join(c.dir, "vault"))
 	if err != nil {
 		return err
@@ -185,24 +199,32 @@ func (c *comparison) run() (err error) {
 	}
 
 	report := &peerReport{out: os.Stdout, products: products}
-	report.header(vault.version, c.rounds, c.each)
+	report.header("Chancery beside Vault "+vault.version, c.rounds, c.each)
 	var idle [][]float64
 	if c.idleFor > 0 { // first, because both products have work left over after the load
 		if idle, err = c.measureIdle(products); err != nil {
 			return err
 		}
 	}
-	for _, row := range c.rows {
-		samples, err := c.measureRow(row, products)
-		if err != nil {
-			return fmt.Errorf("measure %s: %w", row.name, err)
-		}
-		report.row(row, samples)
+	if err := c.measureRows(c.rows, report); err != nil {
+		return err
 	}
 	if idle != nil {
 		report.idle(idle)
 	}
 	report.footer()
+	report.printf("The products do not do the same work: see docs/performance.md.\n\n")
+	return nil
+}
+
+func (c *comparison) measureRows(rows []peerRow, report *peerReport) error {
+	for _, row := range rows {
+		samples, err := c.measureRow(row, report.products)
+		if err != nil {
+			return fmt.Errorf("measure %s: %w", row.name, err)
+		}
+		report.row(row, samples)
+	}
 	return nil
 }
 

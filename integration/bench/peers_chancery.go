@@ -22,7 +22,7 @@ import (
 func (b *bench) chanceryProduct(name string, c *cluster, in *inputs) (*product, error) {
 	keys := map[string]*jose.JSONWebKeySet{}
 	for key, purpose := range map[string]lifecycle.Purpose{"sig": "artifact", "jwt": "token", "ssh": lifecycle.ForSSH} {
-		set, err := b.createExported(c, key, purpose)
+		set, err := b.createExported(c, key, purpose, nil)
 		if err != nil {
 			return nil, fmt.Errorf("create key %s: %w", key, err)
 		}
@@ -36,32 +36,14 @@ func (b *bench) chanceryProduct(name string, c *cluster, in *inputs) (*product, 
 		}
 		sshCAs = append(sshCAs, public)
 	}
-	// afterLeader selects the leader for 0 and a follower for 1.
-	afterLeader := func(offset int, listener func(node int) *target) func() (*target, error) {
-		return func() (*target, error) {
-			node, err := c.leader(b.ctx)
-			if err != nil || node == 0 {
-				return nil, errors.Join(errors.New("cannot find the leader"), err)
-			}
-			return listener((node-1+offset)%nodes + 1), nil
-		}
-	}
-	leader := afterLeader(0, c.api)
-	ca := &peerCA{serials: map[string]bool{}, ocspPath: wire.PathOCSP, responder: afterLeader(0, func(node int) *target {
+	leader := b.afterLeader(c, 0, c.api)
+	ca := &peerCA{serials: map[string]bool{}, ocspPath: wire.PathOCSP, responder: b.afterLeader(c, 0, func(node int) *target {
 		return &target{address: c.public(node).address, tls: c.api(node).tls} // with TLS, like Vault's
 	})}
-	if err := b.createPeerIssuer(c, ca); err != nil {
+	if err := b.createPeerIssuer(c, ca, nil); err != nil {
 		return nil, err
 	}
-	issue := func(profile string, ttl time.Duration, stored bool) *workload {
-		return b.withStore(c, profile, stored, &workload{target: leader, calls: pooled(poolSize, func(t *target, i int) call {
-			body := wire.IssueCertificate{Profile: profile, CSR: in.csrs[i].pem, TTL: lifecycle.Milliseconds(ttl.Milliseconds())}
-			return jsonCall(t, "POST", wire.Path(wire.PathIssueCertificate, issuerName), body, func(r *wire.IssuedCertificate) error {
-				return errors.Join(checkStored(!r.Unstored, stored), ca.check(in.csrs[i], r.PEM, profile == "server"))
-			})
-		})})
-	}
-	ca.issue = issue("server", 72*time.Hour, true)
+	ca.issue = b.issueWorkload(c, ca, in, "server", 72*time.Hour, true)
 	issueSSH := func(stored bool) *workload {
 		return b.withStore(c, lifecycle.ProfileSSHLogin, stored, &workload{target: leader, calls: pooled(poolSize, func(t *target, i int) call {
 			body := wire.SignSSH{PublicKey: string(ssh.MarshalAuthorizedKey(in.sshKeys[i])), Logins: []string{sshLogin}}
@@ -72,26 +54,18 @@ func (b *bench) chanceryProduct(name string, c *cluster, in *inputs) (*product, 
 	}
 
 	return &product{name: name, cpu: c.cpu, cluster: c, workloads: map[operation]*workload{
-		opSign: {target: leader, calls: pooled(poolSize, func(t *target, i int) call {
-			return jsonCall(t, "POST", wire.Path(wire.PathSign, "sig"), wire.SignRequest{Message: in.messages[i]}, func(r *wire.Signature) error {
-				found := keys["sig"].Key(r.KID)
-				if len(found) == 0 {
-					return errors.New("unknown kid")
-				}
-				return checkSignature(found[0].Key, in.messages[i], r.Signature)
-			})
-		})},
+		opSign: signWorkload(leader, keys["sig"], in),
 		opJWT: {target: leader, calls: pooled(poolSize, func(t *target, i int) call {
 			body := wire.JWTRequest{Claims: fmt.Appendf(nil, `{"sub":"user-%d","aud":%q}`, i, audience), TTL: lifecycle.Milliseconds((5 * time.Minute).Milliseconds())}
 			return jsonCall(t, "POST", wire.Path(wire.PathJWT, "jwt"), body, func(r *wire.JWT) error { return checkJWT(keys["jwt"], r.Token) })
 		})},
 		opCert:         ca.issue,
-		opShortCert:    issue("workload", 24*time.Hour, true),
-		opUnstoredCert: issue("workload", 24*time.Hour, false),
+		opShortCert:    b.issueWorkload(c, ca, in, "workload", 24*time.Hour, true),
+		opUnstoredCert: b.issueWorkload(c, ca, in, "workload", 24*time.Hour, false),
 		opSSH:          issueSSH(true),
 		opUnstoredSSH:  issueSSH(false),
 		opOCSP:         ca.ocspWorkload(),
-		opMetadata: {target: afterLeader(1, c.api), calls: pooled(1, func(t *target, _ int) call {
+		opMetadata: {target: b.afterLeader(c, 1, c.api), calls: pooled(1, func(t *target, _ int) call {
 			return jsonCall(t, "GET", wire.Path(wire.PathKey, "sig"), nil, func(r *struct{ Name string }) error { return checkName(r.Name, "sig") })
 		})},
 		opRevoke: ca.revokeWorkload(leader, func(t *target, serial []byte) call {
@@ -104,6 +78,38 @@ func (b *bench) chanceryProduct(name string, c *cluster, in *inputs) (*product, 
 			})
 		}),
 	}}, nil
+}
+
+// afterLeader selects the leader for offset 0 and a follower for offset 1.
+func (b *bench) afterLeader(c *cluster, offset int, listener func(node int) *target) func() (*target, error) {
+	return func() (*target, error) {
+		node, err := c.leader(b.ctx)
+		if err != nil || node == 0 {
+			return nil, errors.Join(errors.New("cannot find the leader"), err)
+		}
+		return listener((node-1+offset)%nodes + 1), nil
+	}
+}
+
+func signWorkload(node func() (*target, error), keys *jose.JSONWebKeySet, in *inputs) *workload {
+	return &workload{target: node, calls: pooled(poolSize, func(t *target, i int) call {
+		return jsonCall(t, "POST", wire.Path(wire.PathSign, "sig"), wire.SignRequest{Message: in.messages[i]}, func(r *wire.Signature) error {
+			found := keys.Key(r.KID)
+			if len(found) == 0 {
+				return errors.New("unknown kid")
+			}
+			return checkSignature(found[0].Key, in.messages[i], r.Signature)
+		})
+	})}
+}
+
+func (b *bench) issueWorkload(c *cluster, ca *peerCA, in *inputs, profile string, ttl time.Duration, stored bool) *workload {
+	return b.withStore(c, profile, stored, &workload{target: b.afterLeader(c, 0, c.api), calls: pooled(poolSize, func(t *target, i int) call {
+		body := wire.IssueCertificate{Profile: profile, CSR: in.csrs[i].pem, TTL: lifecycle.Milliseconds(ttl.Milliseconds())}
+		return jsonCall(t, "POST", wire.Path(wire.PathIssueCertificate, issuerName), body, func(r *wire.IssuedCertificate) error {
+			return errors.Join(checkStored(!r.Unstored, stored), ca.check(in.csrs[i], r.PEM, profile == "server"))
+		})
+	})})
 }
 
 // withStore makes w set the store option of a profile before each round, because the rows with and
@@ -134,8 +140,8 @@ func checkStored(got, want bool) error {
 }
 
 // createExported creates an ES256 key and returns its public keys.
-func (b *bench) createExported(c *cluster, name string, purpose lifecycle.Purpose) (*jose.JSONWebKeySet, error) {
-	k := wire.CreateKey{Name: name, Purpose: purpose, Alg: lifecycle.ES256, Owner: "bench@example.com", BusinessReason: "measure"}
+func (b *bench) createExported(c *cluster, name string, purpose lifecycle.Purpose, sharing *wire.Sharing) (*jose.JSONWebKeySet, error) {
+	k := wire.CreateKey{Name: name, Purpose: purpose, Alg: lifecycle.ES256, Owner: "bench@example.com", BusinessReason: "measure", Sharing: sharing}
 	if _, err := c.client.CreateKey(b.ctx, k, client.Wait(wire.Activated, time.Minute)); err != nil {
 		return nil, err
 	}
@@ -148,8 +154,8 @@ func (b *bench) createExported(c *cluster, name string, purpose lifecycle.Purpos
 }
 
 // createPeerIssuer creates the issuer and adds its certificates to ca.
-func (b *bench) createPeerIssuer(c *cluster, ca *peerCA) error {
-	if err := (&pkiCluster{cluster: c}).createIssuer(b); err != nil {
+func (b *bench) createPeerIssuer(c *cluster, ca *peerCA, sharing *wire.Sharing) error {
+	if err := (&pkiCluster{cluster: c}).createIssuer(b, sharing); err != nil {
 		return err
 	}
 	issuer, err := c.client.Issuer(b.ctx, issuerName)

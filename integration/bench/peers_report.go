@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// A peerReport prints the comparison row by row. Its first product is Vault, and its second
-// is Chancery with software keys, to which the targets apply.
+// A peerReport prints the comparison row by row. Its first product is the baseline, and the
+// targets apply to the second.
 type peerReport struct {
 	out           io.Writer
 	products      []*product
@@ -21,8 +21,8 @@ func (r *peerReport) printf(format string, args ...any) {
 	_, _ = fmt.Fprintf(r.out, format, args...)
 }
 
-func (r *peerReport) header(vaultVersion string, rounds int, each time.Duration) {
-	r.printf("Chancery beside Vault %s on %d processors: three nodes each, TLS and audit on.\n", vaultVersion, runtime.NumCPU())
+func (r *peerReport) header(title string, rounds int, each time.Duration) {
+	r.printf("%s on %d processors: three nodes each, TLS and audit on.\n", title, runtime.NumCPU())
 	r.printf("Medians of %d rounds of %v. CPU is the time of all three nodes per operation. Ratios are taken within a round.\n\n", rounds, each)
 	r.printf("%-42s %7s", "operation", "callers")
 	for i, p := range r.products {
@@ -90,5 +90,4 @@ func (r *peerReport) target(sign string, target float64, met bool) {
 
 func (r *peerReport) footer() {
 	r.printf("\nAll %d responses were checked and are valid. %d other requests failed and do not count.\n", r.valid, r.failed)
-	r.printf("The products do not do the same work: see docs/performance.md.\n")
 }

@@ -126,15 +126,7 @@ func (v *vaultCluster) product(in *inputs) (*product, error) {
 	})}
 
 	return &product{name: "Vault", cpu: v.cpu, workloads: map[operation]*workload{
-		opSign: {target: leader, calls: pooled(poolSize, func(t *target, i int) call {
-			return jsonCall(t, "POST", "/v1/transit/sign/sig", vaultObject{"input": in.messages[i]}, func(r *vaultResponse) error {
-				signature, err := base64.StdEncoding.DecodeString(strings.TrimPrefix(r.Data.Signature, "vault:v1:"))
-				if err != nil {
-					return err
-				}
-				return checkSignature(signingKey, in.messages[i], signature)
-			})
-		})},
+		opSign: transitWorkload(leader, signingKey, in),
 		opJWT: {target: v.afterLeader(0, s.entityToken.Auth.ClientToken), calls: pooled(1, func(t *target, _ int) call {
 			return jsonCall(t, "GET", "/v1/identity/oidc/token/bench", nil, func(r *vaultResponse) error { return checkJWT(&s.jwks, r.Data.Token) })
 		})},
@@ -157,4 +149,17 @@ func (v *vaultCluster) product(in *inputs) (*product, error) {
 			})
 		}),
 	}}, nil
+}
+
+// transitWorkload signs with the transit key sig, whose public key is key.
+func transitWorkload(node func() (*target, error), key any, in *inputs) *workload {
+	return &workload{target: node, calls: pooled(poolSize, func(t *target, i int) call {
+		return jsonCall(t, "POST", "/v1/transit/sign/sig", vaultObject{"input": in.messages[i]}, func(r *vaultResponse) error {
+			signature, err := base64.StdEncoding.DecodeString(strings.TrimPrefix(r.Data.Signature, "vault:v1:"))
+			if err != nil {
+				return err
+			}
+			return checkSignature(key, in.messages[i], signature)
+		})
+	})}
 }

@@ -50,15 +50,15 @@ func (b *bench) startPKI() (*pkiCluster, error) {
 		return nil, err
 	}
 	b.pki = &pkiCluster{cluster: c}
-	if err := b.pki.createIssuer(b); err != nil {
+	if err := b.pki.createIssuer(b, nil); err != nil {
 		return nil, err
 	}
 	return b.pki, b.pki.prepare()
 }
 
 // createIssuer creates a root and an issuing CA, and waits until the latter is ready.
-func (p *pkiCluster) createIssuer(b *bench) error {
-	for _, is := range []wire.CreateIssuer{{Name: issuerName + "-root", Kind: "root", Node: "n1"}, {Name: issuerName, Kind: "issuing", Parent: issuerName + "-root"}} {
+func (p *pkiCluster) createIssuer(b *bench, sharing *wire.Sharing) error {
+	for _, is := range []wire.CreateIssuer{{Name: issuerName + "-root", Kind: "root", Node: "n1"}, {Name: issuerName, Kind: "issuing", Parent: issuerName + "-root", Sharing: sharing}} {
 		is.Owner, is.Reason = "bench@example.com", "measure"
 		if _, err := p.client.CreateIssuer(b.ctx, is); err != nil {
 			return fmt.Errorf("create the issuer %s: %w", is.Name, err)

@@ -114,7 +114,7 @@ func (b *bench) startAging() (*agingCluster, error) {
 		return nil, err
 	}
 	a.pkiCluster = &pkiCluster{cluster: c}
-	if err := a.createIssuer(b); err != nil {
+	if err := a.createIssuer(b, nil); err != nil {
 		return nil, errors.Join(err, a.stop())
 	}
 	return a, nil
