@@ -1,6 +1,6 @@
-// Command certmanager runs cert-manager's controllers for Certificates, and its approver, with the
-// kubeconfig in $KUBECONFIG. scripts/test/issuer-test needs it, because cert-manager's own command
-// cannot be built with `go install`.
+// Command certmanager runs cert-manager's controllers for Certificates, its approver and its Vault
+// issuer, with the kubeconfig in $KUBECONFIG. scripts/test/issuer-test needs it, because
+// cert-manager's own command cannot be built with `go install`.
 package main
 
 import (
@@ -11,11 +11,14 @@ import (
 
 	"github.com/cert-manager/cert-manager/pkg/controller"
 	_ "github.com/cert-manager/cert-manager/pkg/controller/certificaterequests/approver"
+	_ "github.com/cert-manager/cert-manager/pkg/controller/certificaterequests/vault"
 	_ "github.com/cert-manager/cert-manager/pkg/controller/certificates/issuing"
 	_ "github.com/cert-manager/cert-manager/pkg/controller/certificates/keymanager"
 	_ "github.com/cert-manager/cert-manager/pkg/controller/certificates/readiness"
 	_ "github.com/cert-manager/cert-manager/pkg/controller/certificates/requestmanager"
 	_ "github.com/cert-manager/cert-manager/pkg/controller/certificates/trigger"
+	_ "github.com/cert-manager/cert-manager/pkg/controller/issuers"
+	_ "github.com/cert-manager/cert-manager/pkg/issuer/vault"
 )
 
 func main() {
