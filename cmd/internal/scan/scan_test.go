@@ -285,7 +285,8 @@ func TestPublicKeyCannotPassAsPrivate(t *testing.T) {
 		N, E, D, P, Q, Dp, Dq, Qinv *big.Int
 		Others                      []prime
 	}{1, rsaTestKey().N, big.NewInt(65537), three, three, big.NewInt(5), three, three, three, []prime{{big.NewInt(7), three, three}}}))
-	locked := must(x509.EncryptPEMBlock(rand.Reader, "RSA PRIVATE KEY", multiPrime, []byte("secret"), x509.PEMCipherAES128)) //nolint:staticcheck // such files exist
+	//lint:ignore SA1019 The format is deprecated, but existing keys use it.
+	locked := must(x509.EncryptPEMBlock(rand.Reader, "RSA PRIVATE KEY", multiPrime, []byte("secret"), x509.PEMCipherAES128)) //nolint:staticcheck // see above
 	if finds := scanAll(t, string(pem.EncodeToMemory(locked))); has(finds, PrivateKey, rsaTestKey()) {
 		t.Errorf("an encrypted key with another's modulus gives %+v", finds)
 	}
@@ -345,7 +346,8 @@ func TestUnreadable(t *testing.T) {
 	key := newECDSA()
 	store := must(pkcs12.Modern2023.Encode(key, selfSigned(key), nil, "unknown"))
 	costly := must(pkcs12.Modern2023.WithIterations(1<<15).Encode(key, selfSigned(key), nil, "secret"))
-	legacy := must(x509.EncryptPEMBlock(rand.Reader, "EC PRIVATE KEY", make([]byte, 121), []byte("unknown"), x509.PEMCipherAES128)) //nolint:staticcheck // such files exist
+	//lint:ignore SA1019 The format is deprecated, but existing keys use it.
+	legacy := must(x509.EncryptPEMBlock(rand.Reader, "EC PRIVATE KEY", make([]byte, 121), []byte("unknown"), x509.PEMCipherAES128)) //nolint:staticcheck // see above
 	for name, input := range map[string]string{
 		"PKCS#12":           string(store),
 		"truncated PKCS#12": string(store[:len(store)-1]),

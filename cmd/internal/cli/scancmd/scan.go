@@ -186,7 +186,7 @@ func (r report) view(format string) output.View {
 		}
 		var b strings.Builder
 		_ = output.WriteColumns(&b, rows, 2, ": ") // a Builder never fails
-		text = append(text, it.place.String()+"\n"+b.String())
+		text = append(text, it.String()+"\n"+b.String())
 	}
 	if format == output.FormatTable {
 		v.Text = strings.Join(text, "\n")
