@@ -2,6 +2,7 @@ package authcmd
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
@@ -76,7 +77,7 @@ func runTokenRevoke(s *cmdutil.Session) error {
 	if s.IsSet("person") {
 		return revokePerson(s, s.String("person"))
 	}
-	id := userinput.TokenID(s.Arg(0))
+	id := userinput.TokenID(strings.TrimPrefix(s.Arg(0), "chylogin_")) // a Vault login wraps its token
 	return revokeCredential(s, cmdutil.WithArg((*client.Client).RevokeToken, id), lifecycle.FromToken.Of(id))
 }
 
