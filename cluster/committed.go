@@ -24,7 +24,12 @@ func (n *Node) committedCommand() (uint64, error) {
 			break
 		}
 		var l raft.Log
-		if err := n.logs.GetLog(index, &l); err != nil {
+		err := n.logs.GetLog(index, &l)
+		if errors.Is(err, raft.ErrLogNotFound) {
+			// This node's own snapshot has replaced this entry and all earlier ones. It may be newer than applied.
+			return n.fsm.Position().Index, nil
+		}
+		if err != nil {
 			return 0, fmt.Errorf("%w: look at committed entry %d: %w", ledger.ErrStale, index, err)
 		}
 		if l.Type == raft.LogCommand {
@@ -37,10 +42,7 @@ func (n *Node) committedCommand() (uint64, error) {
 // queuedCommand returns the last command that the state has, or that Raft has queued for it.
 func (n *Node) queuedCommand() (uint64, error) {
 	if n.raftStarted.Load() {
-		// An entry is missing only if this node's own snapshot has replaced it and all earlier ones.
-		if index, err := n.committedCommand(); !errors.Is(err, raft.ErrLogNotFound) {
-			return index, err
-		}
+		return n.committedCommand()
 	}
 	return n.fsm.Position().Index, nil
 }
