@@ -54,7 +54,7 @@ func Plan(v *state.View, self lifecycle.NodeID, now lifecycle.Instant) (tasks []
 				if i.Condition != lifecycle.Ready || !due(v, have, now) && !rootTooShort(v, is, have) {
 					continue
 				}
-				if ver.Withdrawn && have != nil && v.ParentCARevoked(have) && !hasTrustedChild(v, have, now) {
+				if ver.Withdrawn && have != nil && v.ParentCARevoked(have) && !hasTrustedDescendant(v, have, now) {
 					continue // a new CA certificate would make verifiers accept the withdrawn key again
 				}
 				if is.Kind == lifecycle.RootIssuer {
@@ -86,11 +86,20 @@ func due(v *state.View, have *lifecycle.CACert, now lifecycle.Instant) bool {
 	return have.Revocation == nil && (now > have.NotBefore+(have.NotAfter-have.NotBefore)/2 || v.ParentCARevoked(have) || v.SignedByFormerParent(have))
 }
 
-// hasTrustedChild reports whether a CA in use still chains through ca.
-func hasTrustedChild(v *state.View, ca *lifecycle.CACert, now lifecycle.Instant) bool {
-	return slices.ContainsFunc(v.CACerts(""), func(child *lifecycle.CACert) bool {
-		return child.ParentKID == ca.KID && child.KID != ca.KID && v.CATrusted(child, now)
-	})
+// hasTrustedDescendant reports whether a CA in use still chains through ca.
+func hasTrustedDescendant(v *state.View, ca *lifecycle.CACert, now lifecycle.Instant) bool {
+	for _, below := range v.CACerts("") {
+		if below.KID == ca.KID || !v.CATrusted(below, now) {
+			continue
+		}
+		for seen := map[string]bool{}; below != nil && !seen[below.KID]; below = v.CACertByKID(below.ParentKID) {
+			if below.KID == ca.KID {
+				return true
+			}
+			seen[below.KID] = true
+		}
+	}
+	return false
 }
 
 // rootTooShort reports whether a root's ca_validity was raised after its certificate was signed.
