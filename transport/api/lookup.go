@@ -308,6 +308,10 @@ func (m *matcher) matchSerial(query string) error {
 	if row != nil && row.IssuerKID == kid {
 		match = m.storedMatch(row)
 	}
+	// ssh rejects the certificate of a withdrawn CA key. Its own key stays good, because it can still renew.
+	if ca := m.snap.SSHKeyOf(kid); ca != nil && match.Status == wire.MatchGood && m.snap.Version(ca.Key, ca.Version).Withdrawn {
+		match.Status = wire.MatchWithdrawn
+	}
 	match.Query = query
 	m.matches = append(m.matches, match)
 	return nil
@@ -339,10 +343,6 @@ func (m *matcher) certificateMatch(issuer lifecycle.KeyID, kid string, r *lifecy
 		ExpiresAt: wire.Time(notAfter), Final: r != nil && r.Reason.IsCompromise()}
 	if held && match.Status == wire.MatchGood {
 		match.Status = wire.MatchOnHold
-	}
-	// An X.509 CA can be certified again, but ssh trusts only the CA key itself.
-	if ca := m.snap.SSHKeyOf(kid); ca != nil && match.Status == wire.MatchGood && m.snap.Version(ca.Key, ca.Version).Withdrawn {
-		match.Status = wire.MatchWithdrawn
 	}
 	return match
 }

@@ -339,7 +339,7 @@ func (m *matcher) matchKey(f *find, found matches) {
 	}
 	// A bare match says only that the key was reported as compromised, which another revocation implies.
 	isBare := func(match wire.Match) bool { return match.Type == wire.MatchCertificate && match.Name == "" }
-	revoked := slices.ContainsFunc(all, func(match wire.Match) bool { return !isBare(match) && isDistrusted(match.Status) })
+	revoked := slices.ContainsFunc(all, func(match wire.Match) bool { return !isBare(match) && match.Status == wire.MatchRevoked })
 	for _, match := range all {
 		if !isBare(match) || !revoked {
 			m.list(f, match)
