@@ -24,6 +24,7 @@ var outsideGate = map[string]string{
 	"bench-growth":  "measures speed",
 	"bench-peers":   "measures speed",
 	"bench-regions": "measures speed",
+	"bench-scan":    "measures speed",
 	"microbench":    "measures speed",
 }
 

@@ -37,7 +37,7 @@ func NewCmdScan() *cmdutil.Command {
 			larger than 64 MiB, or with --leaked, a secret that you may not identify. Stdin has no
 			size limit.`,
 		Examples: []string{
-			"git log -p --all --text | chancery scan --leaked -",
+			"git log -p -a --all | chancery scan --leaked -",
 			"chancery scan /etc /opt/app tls://web.example.com:443",
 		},
 		Flags: []cmdutil.Flag{
