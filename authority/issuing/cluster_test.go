@@ -241,10 +241,17 @@ func (c *cluster) createIssuer(name, parent string, custody lifecycle.Custody, p
 // activate stands in for provisioning and rotation. key is used if the version is shared.
 func (c *cluster) activate(name lifecycle.KeyID, key crypto.Signer) {
 	c.t.Helper()
-	ver := c.View().Version(name, 1)
+	c.provision(name, 1, key)
+	c.log.Must(c.t, &command.ActivateVersion{Key: name, Version: 1})
+}
+
+// provision binds, publishes and certifies the instances of a version.
+func (c *cluster) provision(name lifecycle.KeyID, version uint64, key crypto.Signer) {
+	c.t.Helper()
+	ver := c.View().Version(name, version)
 	if ver.Shared != nil {
-		deal := &command.DealKey{Key: name, Version: 1, SPKI: spkiOf(key), KID: must(publish.Thumbprint(spkiOf(key)))}
-		for _, t := range c.View().OpenTransfers(name, 1) {
+		deal := &command.DealKey{Key: name, Version: version, SPKI: spkiOf(key), KID: must(publish.Thumbprint(spkiOf(key)))}
+		for _, t := range c.View().OpenTransfers(name, version) {
 			c.log.Must(c.t, &command.AnnounceTransportKey{TransferRef: command.RefOf(t), SPKI: spkiOf(pkitest.Key(c.t))})
 			deal.Envelopes = append(deal.Envelopes, command.KeyEnvelope{Node: t.Node, Transfer: t.ID, Data: []byte("envelope")})
 		}
@@ -256,19 +263,18 @@ func (c *cluster) activate(name lifecycle.KeyID, key crypto.Signer) {
 		}
 		c.log.Must(c.t, deal)
 	}
-	for _, i := range c.View().Instances(name, 1) {
+	for _, i := range c.View().Instances(name, version) {
 		if ver.Shared == nil {
 			key = pkitest.Key(c.t)
 		}
 		spki := spkiOf(key)
 		c.keys.bySPKI[string(spki)] = key
-		c.log.Must(c.t, &command.BindInstance{Key: name, Version: 1, Node: i.Node, CKAID: i.CKAID, SPKI: spki, KID: must(publish.Thumbprint(spki)), Driver: "soft"})
+		c.log.Must(c.t, &command.BindInstance{Key: name, Version: version, Node: i.Node, CKAID: i.CKAID, SPKI: spki, KID: must(publish.Thumbprint(spki)), Driver: "soft"})
 	}
-	if c.View().Version(name, 1).PublishedAt == 0 {
-		c.log.Must(c.t, &command.PublishVersion{Key: name, Version: 1})
+	if c.View().Version(name, version).PublishedAt == 0 {
+		c.log.Must(c.t, &command.PublishVersion{Key: name, Version: version})
 	}
 	c.run(3)
-	c.log.Must(c.t, &command.ActivateVersion{Key: name, Version: 1})
 }
 
 func (c *cluster) ca(issuer lifecycle.KeyID) *lifecycle.CACert { return c.View().CACerts(issuer)[0] }

@@ -54,7 +54,7 @@ func Plan(v *state.View, self lifecycle.NodeID, now lifecycle.Instant) (tasks []
 				if i.Condition != lifecycle.Ready || !due(v, have, now) && !rootTooShort(v, is, have) {
 					continue
 				}
-				if ver.Withdrawn && have != nil && v.ParentCARevoked(have) && !hasTrustedDescendant(v, have, now) {
+				if ver.Withdrawn && have != nil && slices.ContainsFunc(Chain(v, have), v.ParentCARevoked) && !hasTrustedDescendant(v, have, now) {
 					continue // a new CA certificate would make verifiers accept the withdrawn key again
 				}
 				if is.Kind == lifecycle.RootIssuer {
@@ -86,10 +86,11 @@ func due(v *state.View, have *lifecycle.CACert, now lifecycle.Instant) bool {
 	return have.Revocation == nil && (now > have.NotBefore+(have.NotAfter-have.NotBefore)/2 || v.ParentCARevoked(have) || v.SignedByFormerParent(have))
 }
 
-// hasTrustedDescendant reports whether a CA in use still chains through ca.
+// hasTrustedDescendant reports whether a CA in use still chains through ca. A CA with a revoked
+// chain does not count, because it moves to its parent's next version.
 func hasTrustedDescendant(v *state.View, ca *lifecycle.CACert, now lifecycle.Instant) bool {
 	for _, below := range v.CACerts("") {
-		if below.KID == ca.KID || !v.CATrusted(below, now) {
+		if below.KID == ca.KID || !v.CATrusted(below, now) || v.ParentCARevoked(below) {
 			continue
 		}
 		for seen := map[string]bool{}; below != nil && !seen[below.KID]; below = v.CACertByKID(below.ParentKID) {
