@@ -308,8 +308,7 @@ func (m *matcher) matchSerial(query string) error {
 	if row != nil && row.IssuerKID == kid {
 		match = m.storedMatch(row)
 	}
-	// ssh rejects the certificate of a withdrawn CA key. Its own key stays good, because it can still renew.
-	if ca := m.snap.SSHKeyOf(kid); ca != nil && match.Status == wire.MatchGood && m.snap.Version(ca.Key, ca.Version).Withdrawn {
+	if match.Status == wire.MatchGood && m.sshCAWithdrawn(kid) {
 		match.Status = wire.MatchWithdrawn
 	}
 	match.Query = query
@@ -320,7 +319,17 @@ func (m *matcher) matchSerial(query string) error {
 func (m *matcher) storedMatch(row *lifecycle.Certificate) wire.Match {
 	match := m.certificateMatch(row.Issuer, row.IssuerKID, row.Revocation, row.NotAfter)
 	match.ID, match.Owner = row.Serial.String(), row.Requester
+	// A host's key stays good, because it can still renew its certificate.
+	if match.Status == wire.MatchGood && len(row.Hosts) == 0 && m.sshCAWithdrawn(row.IssuerKID) {
+		match.Status = wire.MatchWithdrawn
+	}
 	return match
+}
+
+// sshCAWithdrawn reports whether kid is a withdrawn SSH CA key, whose certificates ssh rejects.
+func (m *matcher) sshCAWithdrawn(kid string) bool {
+	ca := m.snap.SSHKeyOf(kid)
+	return ca != nil && m.snap.Version(ca.Key, ca.Version).Withdrawn
 }
 
 // untrackedMatch describes a certificate without a row. revocation and imported may be nil.
