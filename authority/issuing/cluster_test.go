@@ -80,10 +80,12 @@ func must[T any](v T, err error) T {
 
 func spkiOf(key crypto.Signer) []byte { return must(x509.MarshalPKIXPublicKey(key.Public())) }
 
-func newCluster(t *testing.T) *cluster {
+func newCluster(t *testing.T) *cluster { return newClusterInFormat(t, command.MaxFormat) }
+
+func newClusterInFormat(t *testing.T, format uint64) *cluster {
 	c := &cluster{t: t, log: ledgertest.New(t), keys: keyring{bySPKI: map[string]crypto.Signer{}}, crlsSeen: map[string][]byte{}}
 	c.log.Clock().Advance(time.Since(c.now())) // pkitest's certificates use the real time
-	ids := ledgertest.GenesisIn(t, c.log, command.MaxFormat, "leader", "node1", "node2", "node3")
+	ids := ledgertest.GenesisIn(t, c.log, format, "leader", "node1", "node2", "node3")
 	c.log.Must(t, &command.SetNodeRoles{ID: ids[0], Voter: true}) // it holds no keys and never fails
 	c.Service = authority.New(authority.Config{Ledger: c.log, Audit: c.openJournal(), Clock: c.now})
 	c.addAdmin("ada", "*")

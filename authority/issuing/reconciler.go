@@ -54,7 +54,7 @@ func Plan(v *state.View, self lifecycle.NodeID, now lifecycle.Instant) (tasks []
 				if i.Condition != lifecycle.Ready || !due(v, have, now) && !rootTooShort(v, is, have) {
 					continue
 				}
-				if ver.Withdrawn && have != nil && slices.ContainsFunc(Chain(v, have), v.ParentCARevoked) && !hasTrustedDescendant(v, have, now) {
+				if ver.Withdrawn && have != nil && hasDistrustedAncestor(v, have) && !hasTrustedDescendant(v, have, now) {
 					continue // a new CA certificate would make verifiers accept the withdrawn key again
 				}
 				if is.Kind == lifecycle.RootIssuer {
@@ -84,6 +84,16 @@ func due(v *state.View, have *lifecycle.CACert, now lifecycle.Instant) bool {
 		return true
 	}
 	return have.Revocation == nil && (now > have.NotBefore+(have.NotAfter-have.NotBefore)/2 || v.ParentCARevoked(have) || v.SignedByFormerParent(have))
+}
+
+// hasDistrustedAncestor reports whether a CA above ca was revoked, or its root was withdrawn.
+func hasDistrustedAncestor(v *state.View, ca *lifecycle.CACert) bool {
+	chain := Chain(v, ca)
+	top := chain[len(chain)-1]
+	if len(chain) > 1 && top.ParentKID == top.KID && !v.CATrusted(top, top.NotBefore) {
+		return true // before format 7, ParentCARevoked ignores a withdrawn root
+	}
+	return slices.ContainsFunc(chain, v.ParentCARevoked)
 }
 
 // hasTrustedDescendant reports whether a CA in use still chains through ca. A CA with a revoked

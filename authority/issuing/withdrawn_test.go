@@ -2,6 +2,8 @@ package issuing_test
 
 import (
 	"crypto/x509"
+	"errors"
+	"fmt"
 	"testing"
 	"time"
 
@@ -11,8 +13,8 @@ import (
 )
 
 // newFourLevels has the issuers root, top, mid and low, each below the previous one.
-func newFourLevels(t *testing.T) *cluster {
-	c := newCluster(t)
+func newFourLevels(t *testing.T, format uint64) *cluster {
+	c := newClusterInFormat(t, format)
 	c.createIssuer("root", "", lifecycle.Singleton, 3)
 	c.createIssuer("top", "root", lifecycle.Distributed, 2)
 	c.createIssuer("mid", "top", lifecycle.Distributed, 1)
@@ -46,20 +48,21 @@ func (c *cluster) checkFirstVersion(issuer lifecycle.KeyID, want bool) {
 		for _, above := range issuing.Chain(v, ca)[1:] {
 			opts.Intermediates.AddCert(must(x509.ParseCertificate(above.DER)))
 		}
-		if _, err := must(x509.ParseCertificate(ca.DER)).Verify(opts); (err == nil) != want {
+		_, err := must(x509.ParseCertificate(ca.DER)).Verify(opts)
+		if want && err != nil || !want && !errors.As(err, new(x509.UnknownAuthorityError)) {
 			c.t.Errorf("verifying version 1 of %s: got error %v, want accepted = %t", issuer, err, want)
 		}
 	}
 }
 
 func TestIssuerKeepsChainBelowWithdrawnCAs(t *testing.T) {
-	c := newFourLevels(t)
+	c := newFourLevels(t, command.MaxFormat)
 	c.withdraw("top", "mid", "root")
 	c.checkFirstVersion("low", true)
 }
 
 func TestRevokedChainDoesNotRecertifyWithdrawnCA(t *testing.T) {
-	c := newFourLevels(t)
+	c := newFourLevels(t, command.MaxFormat)
 	c.withdraw("top")
 	c.log.Must(t, &command.Revoke{Key: "mid", Reason: lifecycle.Superseded, Distrust: true})
 	c.withdraw("root")
@@ -67,12 +70,16 @@ func TestRevokedChainDoesNotRecertifyWithdrawnCA(t *testing.T) {
 }
 
 func TestRenewalDoesNotRecertifyWithdrawnCA(t *testing.T) {
-	c := newFourLevels(t)
-	c.withdraw("top", "mid", "low", "root")
-	low := c.View().CACert("low", 1, c.nodes[0].id)
-	c.log.Pass(t, time.Duration(low.NotAfter-c.Now())*time.Millisecond*2/3) // past the time of renewal
-	c.run(5)
-	for _, issuer := range []lifecycle.KeyID{"top", "mid", "low"} {
-		c.checkFirstVersion(issuer, false)
+	for _, format := range []uint64{command.Format6, command.MaxFormat} {
+		t.Run(fmt.Sprint("format", format), func(t *testing.T) {
+			c := newFourLevels(t, format)
+			c.withdraw("top", "mid", "low", "root")
+			low := c.View().CACert("low", 1, c.nodes[0].id)
+			c.log.Pass(t, time.Duration(low.NotAfter-c.Now())*time.Millisecond*2/3) // past the time of renewal
+			c.run(5)
+			for _, issuer := range []lifecycle.KeyID{"top", "mid", "low"} {
+				c.checkFirstVersion(issuer, false)
+			}
+		})
 	}
 }
