@@ -268,7 +268,8 @@ func (n *Node) open() (err error) {
 	if err != nil {
 		return err
 	}
-	machine, err := fsm.Start(fsm.Options{Dir: n.Dir.State(), Unclean: n.Dir.Unclean(), Snapshots: files, Log: logs, Archive: n.Archive, Logger: n.Logger, Stop: n.Fatal})
+	machine, err := fsm.Start(fsm.Options{Dir: n.Dir.State(), Unclean: n.Dir.Unclean(), Snapshots: files, Log: logs, Archive: n.Archive, Logger: n.Logger, Stop: n.Fatal,
+		ReleaseReserve: n.Dir.ReleaseReserveIfFull})
 	if err != nil {
 		return err
 	}

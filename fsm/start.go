@@ -23,6 +23,8 @@ type Options struct {
 	Archive   *archive.Dir       // nil = archive.Beside Dir
 	Logger    *slog.Logger       // nil = slog.Default
 	Stop      func(reason error) // called once; must not call Close; nil = Exit
+
+	ReleaseReserve func() error // see store.Options
 }
 
 // Start opens the state and brings it to the point where Raft continues. Raft assumes that
@@ -55,7 +57,7 @@ func Start(o Options) (*FSM, error) {
 // open opens the state file. It moves a damaged one away and makes an empty one, because
 // snapshots and log contain everything.
 func open(o Options, fatal func(error)) (*store.Store, error) {
-	so := store.Options{Unclean: o.Unclean, Logger: o.Logger, Fatal: fatal, Archive: o.Archive}
+	so := store.Options{Unclean: o.Unclean, Logger: o.Logger, Fatal: fatal, Archive: o.Archive, ReleaseReserve: o.ReleaseReserve}
 	if o.Unclean {
 		o.Logger.Warn("the machine stopped while the state file was open: making it again from snapshot and log")
 	}

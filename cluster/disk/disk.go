@@ -96,7 +96,7 @@ func Open(root string, opts Options) (*Dir, error) {
 	if d.lock, err = acquire(d.path("lock"), root); err != nil {
 		return nil, err
 	}
-	if err := errors.Join(DropUnfinished(d.Snapshots(), ""), d.OpenReserve().relieve(), d.prepare(fresh, boot)); err != nil {
+	if err := errors.Join(DropUnfinished(d.Snapshots(), ""), d.ReleaseReserveIfFull(), d.prepare(fresh, boot)); err != nil {
 		_ = d.lock.Close() // closing only releases the lock: err is the error to report
 		return nil, err
 	}

@@ -38,6 +38,10 @@ func (d *Dir) OpenReserve() *Reserve {
 	return &Reserve{path: d.path("reserve"), fill: allocate, space: func() (uint64, uint64, error) { return spaceOf(d.root) }}
 }
 
+// ReleaseReserveIfFull releases the reserve without waiting for the next Tend, which then reports
+// the disk as full. It is safe for concurrent use.
+func (d *Dir) ReleaseReserveIfFull() error { return d.OpenReserve().relieve() }
+
 // relieve releases an existing reserve if the disk is full, so that the directory can be
 // opened at all. It never creates one.
 func (r *Reserve) relieve() error {

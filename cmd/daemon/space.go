@@ -8,7 +8,7 @@ import (
 )
 
 // lookAtSpaceEvery is how often the free space is checked. The space that Raft's log and the
-// journal have reserved lasts longer than that.
+// journal have reserved lasts longer than that. The state file releases the reserve itself.
 const lookAtSpaceEvery = 500 * time.Millisecond
 
 // diskFull is the reason that everybody gets while the reserve is released.

@@ -1,7 +1,9 @@
 package store
 
 import (
+	"errors"
 	"fmt"
+	"syscall"
 	"time"
 
 	bolt "go.etcd.io/bbolt"
@@ -81,8 +83,21 @@ func (s *Store) endCommit(err error) error {
 	return nil
 }
 
-// writeFile writes p.below in one transaction.
-func (s *Store) writeFile(p *published) (err error) {
+// writeFile writes p.below. A retry after ENOSPC is safe, because a commit never syncs, and bbolt
+// has rolled the transaction back.
+func (s *Store) writeFile(p *published) error {
+	err := s.writeTransaction(p)
+	if !errors.Is(err, syscall.ENOSPC) || s.opts.ReleaseReserve == nil {
+		return err
+	}
+	if releaseErr := s.opts.ReleaseReserve(); releaseErr != nil {
+		return errors.Join(err, releaseErr)
+	}
+	return s.writeTransaction(p)
+}
+
+// writeTransaction writes p.below in one transaction.
+func (s *Store) writeTransaction(p *published) (err error) {
 	if err := s.step("commit: begin"); err != nil {
 		return err
 	}

@@ -47,6 +47,10 @@ type Options struct {
 	Fatal     func(error)   // called by the sync loop after a failed sync; required; must not call Close
 	Archive   *archive.Dir  // nil = archive.Beside the state directory
 
+	// ReleaseReserve frees reserved disk space. If it is set, a commit that finds the disk full
+	// calls it and is retried once.
+	ReleaseReserve func() error
+
 	commitEvery time.Duration // tests only; 0 = commitEvery
 
 	// crash is called by tests before each important step, to look at the directory as it
