@@ -15,6 +15,7 @@ import (
 	"github.com/chancery-project/chancery/fsm"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/fault"
+	"github.com/chancery-project/chancery/fsm/osfile"
 )
 
 // commitSyncEvery limits how long the commit index of an ordinary entry stays in memory.
@@ -122,7 +123,7 @@ func (n *Node) keepCommitIndex(ctx context.Context) {
 // syncCommitIndex stops the node if the disk fails or hangs. A full disk must not stop revocations.
 func (n *Node) syncCommitIndex() {
 	defer n.watchdog.End(n.watchdog.Begin("SyncCommitIndex"))
-	if err := n.logs.write("the commit index", n.commits.Sync); noRoom(err) {
+	if err := n.logs.write("the commit index", n.commits.Sync); osfile.IsNoSpace(err) {
 		n.Logger.Warn("the commit index was not stored", "err", err)
 	}
 }

@@ -4,18 +4,16 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"os"
-	"slices"
 	"sync/atomic"
-	"syscall"
 
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	bolterrors "go.etcd.io/bbolt/errors"
 
 	"github.com/chancery-project/chancery/fsm"
+	"github.com/chancery-project/chancery/fsm/osfile"
 )
 
 // ErrBroken is returned by every call after damage was found or a write failed.
@@ -108,17 +106,8 @@ func (s *failStop) write(what string, f func() error) error {
 		return err
 	}
 	err := f()
-	if err == nil || errors.Is(err, bolterrors.ErrDatabaseNotOpen) || noRoom(err) {
+	if err == nil || errors.Is(err, bolterrors.ErrDatabaseNotOpen) || osfile.IsNoSpace(err) {
 		return err
 	}
 	return s.fail(fmt.Errorf("write %s: %w: %w", what, err, errDisk))
-}
-
-// noRoom reports whether a write was refused because the disk is full, or the creation or
-// removal of a file. On NFS and thin volumes only the sync reports that, and then it is unknown
-// what was written. Such a write must not be repeated.
-func noRoom(err error) bool {
-	var refused *fs.PathError
-	return errors.As(err, &refused) && slices.Contains([]string{"write", "open", "remove"}, refused.Op) &&
-		(errors.Is(refused.Err, syscall.ENOSPC) || errors.Is(refused.Err, syscall.EDQUOT))
 }

@@ -25,6 +25,9 @@ type LogStoreOptions struct {
 	Fatal func(reason error)
 	// Next says at the end of a reason what to do after damage; nil = rebuild this node.
 	Next error
+	// ReleaseReserve frees reserved disk space. If it is set, a transaction that finds the disk
+	// full calls it and is retried once.
+	ReleaseReserve func() error
 }
 
 // LogStore is the Raft log and the stable store, on raft-boltdb. Every change is synced, and
@@ -66,7 +69,7 @@ func OpenLogStore(path string, opts LogStoreOptions) (*LogStore, error) {
 		opts.Fatal = Exit(slog.Default())
 	}
 	stop := &failStop{fatal: opts.Fatal, next: opts.Next}
-	s := &LogStore{failStop: stop, bolt: &boltStore{failStop: stop}}
+	s := &LogStore{failStop: stop, bolt: &boltStore{failStop: stop, releaseReserve: opts.ReleaseReserve}}
 	// The watchdog is off while the log is opened: reading a large log from a cold disk may take longer
 	// than any call should, and nobody waits for this node yet.
 	err := s.bolt.call("Open", func() (err error) {

@@ -16,6 +16,8 @@ import (
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
+
+	"github.com/chancery-project/chancery/fsm/osfile"
 )
 
 // initialMmapBytes is far more than a compacted log has: 8 GiB on 64-bit systems.
@@ -86,6 +88,8 @@ type boltStore struct {
 	db       *raftboltdb.BoltStore
 	watchdog *Watchdog
 
+	releaseReserve func() error // see LogStoreOptions
+
 	mu      sync.Mutex // protects writes: those of bbolt, which come one at a time anyway, and those of reserve
 	reserve *reservation
 }
@@ -112,10 +116,12 @@ func (b *boltStore) reading(name, what string, f func() error) error {
 
 func (b *boltStore) writing(name, what string, f func() error) error {
 	return b.write(what, func() error {
-		return b.call(name, func() error {
-			b.mu.Lock()
-			defer b.mu.Unlock()
-			return f()
+		return osfile.RetryIfFull(b.releaseReserve, func() error {
+			return b.call(name, func() error {
+				b.mu.Lock()
+				defer b.mu.Unlock()
+				return f()
+			})
 		})
 	})
 }

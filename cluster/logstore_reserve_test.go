@@ -123,6 +123,23 @@ func TestReserveOnAFullDisk(t *testing.T) {
 	}
 }
 
+func TestTransactionReleasesReserve(t *testing.T) {
+	full := true
+	s, err := OpenLogStore(filepath.Join(t.TempDir(), "log.db"), LogStoreOptions{ReleaseReserve: func() error { full = false; return nil }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = s.bolt.writing("Set", "term", func() error {
+		if full {
+			return &os.PathError{Op: "write", Path: "log.db", Err: syscall.ENOSPC}
+		}
+		return nil
+	})
+	if err := errors.Join(err, s.Close()); err != nil {
+		t.Error(err)
+	}
+}
+
 func firstHole(t *testing.T, path string) int64 {
 	t.Helper()
 	f, err := os.Open(path)

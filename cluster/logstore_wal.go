@@ -107,7 +107,7 @@ func (s *walStore) load() (had []span, err error) {
 		}
 	}
 	s.bytes = sizeOf(s.waiting)
-	if err := s.endFile(); err != nil && !noRoom(err) {
+	if err := s.endFile(); err != nil && !osfile.IsNoSpace(err) {
 		return nil, err
 	}
 	return had, nil
@@ -122,7 +122,7 @@ func (s *walStore) close() error {
 	defer s.storing.Unlock()
 	s.on.Store(false)
 	err := s.endFile()
-	if noRoom(err) || s.usable() != nil {
+	if osfile.IsNoSpace(err) || s.usable() != nil {
 		err = nil
 	}
 	if s.file != nil {
@@ -148,7 +148,7 @@ func (s *walStore) StoreLogs(logs []*raft.Log) error {
 			return err
 		}
 		if continues {
-			if err := s.append(logs); !noRoom(err) {
+			if err := s.append(logs); !osfile.IsNoSpace(err) {
 				return err
 			}
 		}

@@ -251,7 +251,7 @@ func Start(c Config) (*Node, error) {
 }
 
 func (n *Node) open() (err error) {
-	logs, err := OpenLogStore(n.Dir.RaftLog(), LogStoreOptions{Watchdog: n.watchdog, Fatal: n.Fatal})
+	logs, err := OpenLogStore(n.Dir.RaftLog(), LogStoreOptions{Watchdog: n.watchdog, Fatal: n.Fatal, ReleaseReserve: n.Dir.ReleaseReserveIfFull})
 	if err != nil {
 		return fmt.Errorf("open the raft log: %w", err)
 	}

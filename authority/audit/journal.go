@@ -19,6 +19,10 @@ type Options struct {
 	FlushDelay   time.Duration    // the longest that AppendAsync lets a record wait for a sync; 1 s when 0
 	QueryWait    time.Duration    // the longest that Query waits for queued records to be synced; FlushDelay when 0
 
+	// ReleaseReserve frees reserved disk space. If it is set, a write of records that finds the
+	// disk full calls it and is retried once.
+	ReleaseReserve func() error
+
 	disk disk // tests only
 }
 

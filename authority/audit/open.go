@@ -94,7 +94,7 @@ func (o *Options) complete() error {
 // restart, a failed sync may have marked pages as clean without writing them. New records
 // after such lines would depend on records that are not on the disk.
 func openTail(dir string, o Options) (tail, int64, error) {
-	t := tail{disk: o.disk, limit: o.SegmentBytes, hash: zeroHash}
+	t := tail{disk: reserveDisk{o.disk, o.ReleaseReserve}, limit: o.SegmentBytes, hash: zeroHash}
 	if err := removePartials(dir); err != nil {
 		return t, 0, err
 	}

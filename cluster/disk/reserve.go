@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"sync"
 	"sync/atomic"
 )
 
@@ -15,9 +16,12 @@ const (
 	lowShare     = 4        // the disk counts as full when less than this part of a reserve is free
 )
 
+// reserveMu keeps a release from truncating a reserve that is being refilled, which would leave a hole.
+var reserveMu sync.Mutex
+
 // Reserve holds back space in the data directory, so that a node whose file system is full can
 // still record revocations and other changes that take rights away. The reserve is released
-// before the first write fails. From then on the disk counts as full, also after a restart,
+// when space runs low or a write fails. From then on the disk counts as full, also after a restart,
 // until there is room for the whole reserve again. Meanwhile the owner of a Reserve refuses
 // all other changes.
 //
@@ -45,6 +49,8 @@ func (d *Dir) ReleaseReserveIfFull() error { return d.OpenReserve().relieve() }
 // relieve releases an existing reserve if the disk is full, so that the directory can be
 // opened at all. It never creates one.
 func (r *Reserve) relieve() error {
+	reserveMu.Lock()
+	defer reserveMu.Unlock()
 	free, total, err := r.space()
 	if err != nil {
 		return fmt.Errorf("ask for free space: %w", err)
@@ -67,6 +73,8 @@ func (r *Reserve) Free() uint64 { return r.free.Load() }
 // Tend releases the reserve if the disk is full, and creates it if there is room. It reports
 // whether Full has changed.
 func (r *Reserve) Tend() (changed bool, err error) {
+	reserveMu.Lock()
+	defer reserveMu.Unlock()
 	free, total, err := r.space()
 	if err != nil {
 		return false, fmt.Errorf("ask for free space: %w", err)

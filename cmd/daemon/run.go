@@ -164,7 +164,7 @@ func (d *Daemon) start(ctx context.Context) (err error) {
 	if err = d.openKeyStoreAndIdentity(ctx); err != nil {
 		return err
 	}
-	if d.journal, err = audit.Open(d.files.dir.Audit(), audit.Options{Node: d.config.NodeName, Logger: d.log}); err != nil {
+	if d.journal, err = audit.Open(d.files.dir.Audit(), audit.Options{Node: d.config.NodeName, Logger: d.log, ReleaseReserve: d.files.dir.ReleaseReserveIfFull}); err != nil {
 		return fmt.Errorf("open the audit journal: %w", err)
 	}
 	if _, err = d.journal.Append(ctx, audit.Record{Kind: audit.Start, Detail: "version " + d.version}); err != nil {

@@ -7,8 +7,8 @@ import (
 	"github.com/chancery-project/chancery/cluster/clock"
 )
 
-// lookAtSpaceEvery is how often the free space is checked. The space that Raft's log and the
-// journal have reserved lasts longer than that. The state file releases the reserve itself.
+// lookAtSpaceEvery is how often the free space is checked. If the disk fills up in between, the
+// state file, Raft's log or the journal releases the reserve.
 const lookAtSpaceEvery = 500 * time.Millisecond
 
 // diskFull is the reason that everybody gets while the reserve is released.

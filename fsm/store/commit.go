@@ -1,12 +1,12 @@
 package store
 
 import (
-	"errors"
 	"fmt"
-	"syscall"
 	"time"
 
 	bolt "go.etcd.io/bbolt"
+
+	"github.com/chancery-project/chancery/fsm/osfile"
 )
 
 // commitEvery is how long applied rows stay in memory only. A killed process forgets them, and
@@ -86,14 +86,7 @@ func (s *Store) endCommit(err error) error {
 // writeFile writes p.below. A retry after ENOSPC is safe, because a commit never syncs, and bbolt
 // has rolled the transaction back.
 func (s *Store) writeFile(p *published) error {
-	err := s.writeTransaction(p)
-	if !errors.Is(err, syscall.ENOSPC) || s.opts.ReleaseReserve == nil {
-		return err
-	}
-	if releaseErr := s.opts.ReleaseReserve(); releaseErr != nil {
-		return errors.Join(err, releaseErr)
-	}
-	return s.writeTransaction(p)
+	return osfile.RetryIfFull(s.opts.ReleaseReserve, func() error { return s.writeTransaction(p) })
 }
 
 // writeTransaction writes p.below in one transaction.

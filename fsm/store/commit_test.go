@@ -20,6 +20,7 @@ func TestCommitReleasesReserve(t *testing.T) {
 		wantErr  error
 	}{
 		{"full disk", syscall.ENOSPC, 1, 1, nil},
+		{"quota exceeded", syscall.EDQUOT, 1, 1, nil},
 		{"reserve used up", syscall.ENOSPC, 2, 1, syscall.ENOSPC},
 		{"broken disk", syscall.EIO, 1, 0, syscall.EIO},
 	} {
