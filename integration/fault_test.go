@@ -125,8 +125,8 @@ func ask(t *testing.T, c *lab, n *node) chan string {
 	return out
 }
 
-// TestFullDisk fills the disk of a follower, and then of the leader. The others go on;
-// what has no space either stops or waits, and comes back when there is some.
+// TestFullDisk fills the disk of a follower, and then of the leader. The others go on.
+// The node keeps running on its reserve, and signs again when there is space.
 func TestFullDisk(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 2)
@@ -160,19 +160,13 @@ func TestFullDisk(t *testing.T) {
 			return ""
 		})
 		eventually(t, 20*time.Second, "n3 says that its disk is full", func() string {
-			switch text := n3.Text()[before:]; {
-			case strings.Contains(text, "stopping: ") && n3.Alive():
-				return "it has not ended yet"
-			case !strings.Contains(text, "no space left on device") && !strings.Contains(text, "the disk is full"):
+			if !strings.Contains(n3.Text()[before:], "has released its reserve") {
 				return "it does not\n" + n3.Tail(20)
 			}
 			return ""
 		})
+		c.agree() // n3 stores the writes in the space of its reserve
 		free()
-		if !n3.Alive() {
-			t.Logf("the %s ended: %s", role, n3.Tail(1))
-			n3.start(t)
-		}
 		c.waitReady(n3, "?for=sign")
 		c.mustSign(n3, "ci")
 		checkAgreement(t, c)
@@ -205,10 +199,7 @@ func TestReserve(t *testing.T) {
 
 	var free []func()
 	for _, n := range c.nodes {
-		// A running node could release its reserve before fill ends, and fill would take that too.
-		n.Signal(syscall.SIGSTOP)
 		free = append(free, fill(t, n))
-		n.Signal(syscall.SIGCONT)
 	}
 	eventually(t, 30*time.Second, "every node says that its disk is full", func() string {
 		s, err := c.admin.Status(ctx(t), client.Consistency(wire.Stale))
@@ -294,6 +285,15 @@ func smallDisk(t *testing.T, path string) {
 // fill writes until the node's disk is full, and returns what frees it again.
 func fill(t *testing.T, n *node) (free func()) {
 	t.Helper()
+	eventually(t, 20*time.Second, n.name+" holds its reserve", func() string {
+		if info, err := os.Stat(n.data("reserve")); err != nil || info.Size() == 0 {
+			return fmt.Sprint("the file is empty or missing: ", err)
+		}
+		return ""
+	})
+	// A running node could release its reserve before the disk is full, and lose that space too.
+	n.Signal(syscall.SIGSTOP)
+	defer n.Signal(syscall.SIGCONT)
 	path := n.data("ballast")
 	f, err := os.Create(path)
 	if err != nil {
