@@ -65,7 +65,7 @@ func (r *reservation) extend() error {
 	}
 	r.filled = max(r.filled, used)
 	for end := used + reserveStep; r.filled < end; r.filled += int64(len(zeros)) {
-		if _, err := r.writeAt(zeros[:], r.filled); errors.Is(err, syscall.ENOSPC) {
+		if _, err := r.writeAt(zeros[:], r.filled); errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
 			return nil
 		} else if err != nil {
 			return fmt.Errorf("reserve space for the raft log: %w", err)

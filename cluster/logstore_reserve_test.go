@@ -117,8 +117,12 @@ func TestReserveOnAFullDisk(t *testing.T) {
 	if asked == 0 || len(stop.reasons) != 0 {
 		t.Fatalf("asked %d times for room, stopped: %v", asked, stop.reasons)
 	}
+	answer = syscall.EDQUOT
+	if err := s.StoreLogs(big(4)); err != nil {
+		t.Fatal(err)
+	}
 	answer = syscall.EIO
-	if err := s.StoreLogs(big(4)); err == nil || len(stop.reasons) != 1 || !errors.Is(stop.reasons[0], syscall.EIO) {
+	if err := s.StoreLogs(big(5)); err == nil || len(stop.reasons) != 1 || !errors.Is(stop.reasons[0], syscall.EIO) {
 		t.Errorf("%v, stopped: %v", err, stop.reasons)
 	}
 }
