@@ -27,6 +27,7 @@ func (p *planner) review(w Withdrawal, g state.GroupOutcome) error {
 	case p.changesIssuer(r) && (g.NeedsReview() || p.losesPurposes(r) || p.reported[r.Target()]):
 		p.reportIssuer(w, g)
 	case !g.NeedsReview():
+		return p.reportMissingSSHKey(w)
 	case r.Kind == lifecycle.ProfileDropped && pki.Builtin(r.Name) == nil:
 		return p.doOrReport(w, &command.DropProfile{Name: r.Name})
 	case r.Kind == lifecycle.ProfileDropped:
@@ -39,6 +40,20 @@ func (p *planner) review(w Withdrawal, g state.GroupOutcome) error {
 		p.report(w, g.Detail)
 	}
 	return nil
+}
+
+// reportMissingSSHKey reports a compromised SSH key that the KRL cannot list. Before format 7,
+// reapplying a compromise does not add the key to an earlier revocation of an untracked certificate.
+func (p *planner) reportMissingSSHKey(w Withdrawal) error {
+	v, c := p.trial.View(), w.Record.Certificate
+	if c == nil || len(c.SSHKey) == 0 || !w.Record.Reason.IsCompromise() || v.Cluster().Format >= command.Format7 {
+		return nil
+	}
+	row, err := v.Untracked(c.ID)
+	if row != nil && len(row.SSHKey) == 0 {
+		p.report(w, fmt.Sprintf("the certificate is revoked, but listing its public key in the KRL needs state format %d: run chancery cluster raise-format, then repeat the revocation", command.Format7))
+	}
+	return err
 }
 
 // overrideBuiltin reapplies a change of a profile for which the state uses the built-in one.

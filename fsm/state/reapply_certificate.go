@@ -54,6 +54,9 @@ func (x *tx) reapplyToUntracked(c *lifecycle.WithdrawnCertificate, r lifecycle.C
 		if r.Reason == lifecycle.CertificateHold {
 			return unchanged()
 		}
+		if r.Reason.IsCompromise() && x.addsSSHKey(old, c.SSHKey) {
+			old.SSHKey, changed = c.SSHKey, true
+		}
 		if !changed && (len(old.SPKIHash) > 0 || len(c.KeyHash) == 0) {
 			return Outcome{}
 		}

@@ -1,7 +1,9 @@
 package state
 
 import (
+	"bytes"
 	"cmp"
+	"crypto/sha256"
 	"fmt"
 	"strings"
 
@@ -101,6 +103,9 @@ func (x *tx) putUntracked(it *command.UntrackedItem) (*lifecycle.UntrackedRevoca
 		t.Revoked++
 	case old.EscalatedBy(it.Reason, it.Scope):
 		row.At, row.InvalidityAt = old.At, cmp.Or(it.InvalidityAt, old.InvalidityAt)
+	case it.Reason.IsCompromise() && x.addsSSHKey(old, it.SSHKey): // a recovery before format 7 lost the key
+		*row = *old
+		row.SSHKey, row.Index = it.SSHKey, x.index
 	default:
 		return nil, refuse(CertificateRevoked, string(it.ID.Serial), "the certificate was revoked at %s (%s)", old.At, old.Reason)
 	}
@@ -108,6 +113,13 @@ func (x *tx) putUntracked(it *command.UntrackedItem) (*lifecycle.UntrackedRevoca
 	t.RevokedIndex, t.LastNotAfter = x.index, max(t.LastNotAfter, it.NotAfter)
 	x.coldPut(TableUntracked, untrackedKey(it.ID), command.Marshal(row))
 	return row, Outcome{}
+}
+
+// addsSSHKey reports whether key is the public key of which old has only the hash. The KRL needs the
+// key itself, and only the report of a compromise supplies it.
+func (x *tx) addsSSHKey(old *lifecycle.UntrackedRevocation, key []byte) bool {
+	hash := sha256.Sum256(key)
+	return x.Cluster().Format >= command.Format7 && len(old.SSHKey) == 0 && len(key) > 0 && bytes.Equal(old.SPKIHash, hash[:])
 }
 
 // releaseUntracked ends the hold of one certificate. The outcome's Key is its issuer.
