@@ -53,7 +53,7 @@ func (p *planner) repeatCommand(w *lifecycle.Withdrawal) (string, error) {
 		if p.affected[w.Target()] {
 			return fmt.Sprintf("cert release %s (only if the hold is not genuine)", cert), nil
 		}
-	case now.Reason == lifecycle.CertificateHold, w.Reason.IsCompromise() && !now.Reason.IsCompromise():
+	case now.Reason == lifecycle.CertificateHold, now.EscalatedBy(w.Reason, w.Certificate.Scope):
 		return fmt.Sprintf("cert revoke %s --reason %s", cert, w.Reason), nil
 	}
 	return "", nil

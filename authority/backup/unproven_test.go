@@ -38,3 +38,19 @@ func TestPlanListsUnprovenWithdrawals(t *testing.T) {
 		t.Errorf("commands:\n got %q\nwant %q", got, want)
 	}
 }
+
+func TestPlanListsUnprovenWiderCompromise(t *testing.T) {
+	p := pkitest.NewPKIWithFormat(t, command.Format6, 1)
+	serial := p.Issue(0, "a.test").Serial()
+	report := func(scope lifecycle.CompromiseScope) {
+		p.Ledger.Must(t, &command.RevokeCertificates{Items: []command.RevokeItem{{Serial: serial, Reason: lifecycle.KeyCompromise, Scope: scope}}})
+	}
+	report(lifecycle.ScopeRequester)
+	backup := p.Ledger.View()
+	report(lifecycle.ScopeCluster)
+
+	plan, _ := restoreOn(t, historyOf(t, backup, p.Ledger.View(), ""), backup)
+	if want := "chancery cert revoke " + serial.String() + " --reason keyCompromise"; len(plan.Unproven) != 1 || plan.Unproven[0].Next != want {
+		t.Errorf("got %+v, want the command %q", plan.Unproven, want)
+	}
+}
