@@ -51,7 +51,8 @@ func (p *planner) reportMissingSSHKey(w Withdrawal) error {
 	}
 	row, err := v.Untracked(c.ID)
 	if row != nil && len(row.SSHKey) == 0 {
-		p.report(w, fmt.Sprintf("the certificate is revoked, but listing its public key in the KRL needs state format %d: run chancery cluster raise-format, then repeat the revocation", command.Format7))
+		p.report(w, fmt.Sprintf("the certificate is revoked, but servers still accept its public key, because listing it in the KRL needs state format %d: "+
+			"replace or remove any lost nodes, run chancery cluster raise-format, then repeat the revocation", command.Format7))
 	}
 	return err
 }

@@ -54,8 +54,8 @@ func (x *tx) reapplyToUntracked(c *lifecycle.WithdrawnCertificate, r lifecycle.C
 		if r.Reason == lifecycle.CertificateHold {
 			return unchanged()
 		}
-		if r.Reason.IsCompromise() && x.addsSSHKey(old, c.SSHKey) {
-			old.SSHKey, changed = c.SSHKey, true
+		if r.Reason.IsCompromise() && x.completeSubject(old, c) {
+			changed = true
 		}
 		if !changed && (len(old.SPKIHash) > 0 || len(c.KeyHash) == 0) {
 			return Outcome{}
@@ -69,11 +69,27 @@ func (x *tx) reapplyToUntracked(c *lifecycle.WithdrawnCertificate, r lifecycle.C
 			x.coldPut(TableUntracked, untrackedKey(c.ID), command.Marshal(old))
 			x.tally(c.ID.KID).RevokedIndex = x.index
 			x.followImportedCA(c.ID, &merged)
+			if x.Cluster().Format >= command.Format7 {
+				issuer, _ := x.findUntrackedIssuer(c.ID.KID)
+				x.recordUntracked(issuer, c.ID, old)
+			}
 			return Outcome{}
 		}
 	}
 	return x.revokeUntracked(&command.UntrackedItem{ID: c.ID, Reason: r.Reason, At: r.At, InvalidityAt: r.InvalidityAt, Comment: r.Comment,
 		NotAfter: c.NotAfter, SPKIHash: c.KeyHash, Scope: c.Scope, Requester: c.Requester, Person: c.Person, SSHKey: c.SSHKey, SSHKeyID: c.SSHKeyID})
+}
+
+// completeSubject adds what the KRL needs for a compromise to an earlier revocation of the
+// certificate, and reports whether anything was missing.
+func (x *tx) completeSubject(old *lifecycle.UntrackedRevocation, c *lifecycle.WithdrawnCertificate) (changed bool) {
+	if x.addsSSHKey(old, c.SSHKey) {
+		old.SSHKey, changed = c.SSHKey, true
+	}
+	if x.Cluster().Format >= command.Format7 && old.Requester == "" && c.Requester != "" && bytes.Equal(old.SPKIHash, c.KeyHash) {
+		old.Requester, old.Person, changed = c.Requester, c.Person, true
+	}
+	return changed
 }
 
 // mergeRevocations combines a certificate's revocation, which may be nil, with a reapplied one. The

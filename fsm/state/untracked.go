@@ -59,12 +59,16 @@ func (x *tx) revokeUntracked(it *command.UntrackedItem) Outcome {
 		return o
 	}
 	x.followImportedCA(it.ID, &row.CertRevocation)
-	x.record(Leaf{Kind: EventCertRevoked, Key: issuer, KID: it.ID.KID, Untracked: []lifecycle.RawSerial{it.ID.Serial},
-		Reason: string(it.Reason), Detail: it.Comment, After: row.State().String()})
+	x.recordUntracked(issuer, it.ID, row)
 	if it.Reason.IsCompromise() {
 		x.revokeKeyOf(&lifecycle.Certificate{Issuer: issuer, Requester: it.Requester, Person: it.Person, SPKIHash: it.SPKIHash, Revocation: &row.CertRevocation}, string(it.ID.Serial))
 	}
 	return Outcome{Key: issuer}
+}
+
+func (x *tx) recordUntracked(issuer lifecycle.KeyID, id lifecycle.UntrackedID, row *lifecycle.UntrackedRevocation) {
+	x.record(Leaf{Kind: EventCertRevoked, Key: issuer, KID: id.KID, Untracked: []lifecycle.RawSerial{id.Serial},
+		Reason: string(row.Reason), Detail: row.Comment, After: row.State().String()})
 }
 
 // revokeKeyless reports a compromise for a row of RevokeUnrecorded, which has no public key.
@@ -104,8 +108,9 @@ func (x *tx) putUntracked(it *command.UntrackedItem) (*lifecycle.UntrackedRevoca
 	case old.EscalatedBy(it.Reason, it.Scope):
 		row.At, row.InvalidityAt = old.At, cmp.Or(it.InvalidityAt, old.InvalidityAt)
 	case it.Reason.IsCompromise() && x.addsSSHKey(old, it.SSHKey): // a recovery before format 7 lost the key
+		merged, _ := mergeRevocations(&old.CertRevocation, row.CertRevocation)
 		*row = *old
-		row.SSHKey, row.Index = it.SSHKey, x.index
+		row.CertRevocation, row.SSHKey = merged, it.SSHKey
 	default:
 		return nil, refuse(CertificateRevoked, string(it.ID.Serial), "the certificate was revoked at %s (%s)", old.At, old.Reason)
 	}
