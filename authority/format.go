@@ -55,12 +55,20 @@ const selfCertificationWarning = "in the new format, each node presents certific
 	"Programs that do not discover nodes, such as curl, proxies and ACME clients, cannot verify a node whose CA is missing from their bundle. " +
 	"Give them the current bundle: chancery cluster ca --out ca.pem"
 
+const olderCLIWarning = "an older CLI cannot read snapshots or backups of the new format, so its snapshot save exits with 5. " +
+	"Upgrade the CLI of jobs that run chancery snapshot or chancery ceremony check"
+
 // formatWarning returns what operators must do before the format rises to next, or "".
 func (s *Service) formatWarning(v *state.View, next uint64) string {
-	if v.Cluster().Format < command.Format6 && next >= command.Format6 && len(v.NodeCAs(s.Now())) > 1 {
-		return selfCertificationWarning
+	var warnings []string
+	current := v.Cluster().Format
+	if current < command.Format7 && next >= command.Format7 {
+		warnings = append(warnings, olderCLIWarning)
 	}
-	return ""
+	if current < command.Format6 && next >= command.Format6 && len(v.NodeCAs(s.Now())) > 1 {
+		warnings = append(warnings, selfCertificationWarning)
+	}
+	return strings.Join(warnings, ". Also, ")
 }
 
 // olderNodes returns the names of the members that do not report this program's newest format.

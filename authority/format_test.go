@@ -103,6 +103,18 @@ func TestNextFormatRaise(t *testing.T) {
 	}
 }
 
+func TestRaiseToFormat7WarnsAboutOlderCLIs(t *testing.T) {
+	f := buildWithFormat(t, command.Format6)
+	raise, err := f.service.NextFormatRaise(f.ledger.View())
+	if err != nil || !strings.Contains(raise.Warning, "snapshot save") {
+		t.Errorf("before the raise: got %+v, %v; want a warning about snapshot save", raise, err)
+	}
+	r, err := f.service.RaiseFormat(ctx, as("admin"))
+	if err != nil || len(r.Warnings) != 1 || r.Warnings[0] != raise.Warning {
+		t.Errorf("RaiseFormat: got warnings %q, %v; want %q", r.Warnings, err, raise.Warning)
+	}
+}
+
 func TestFormatWaitsADayAfterRemovalOfHoldingNode(t *testing.T) {
 	f := buildWithFormat(t, command.MaxFormat-1)
 	n := f.ledger.View().Node(f.node2)
