@@ -36,13 +36,11 @@ type Service struct {
 	known  atomic.Pointer[knownSigner]
 }
 
-// knownSigner caches the signer of an instance while its rows do not change. After an hour,
-// the CA certificates above its issuer are searched again.
+// knownSigner caches the signer of an instance until the instance or its chain changes.
 type knownSigner struct {
 	signer
 	instance *lifecycle.Instance
-	issuer   *lifecycle.CACert
-	until    time.Time
+	path     [][]byte
 }
 
 // New makes a Service.
@@ -93,11 +91,10 @@ func (s *Service) Stamp(ctx context.Context, r Request) (*Timestamp, error) {
 		if err != nil {
 			return nil, err
 		}
-		now := s.clock()
-		if by, err = s.signerOf(a, now); err != nil {
+		if by, err = s.signerOf(a); err != nil {
 			return nil, err
 		}
-		info = q.info(policy, serial, now)
+		info = q.info(policy, serial, s.clock())
 		signed = attributes(by.alg, info, by.hash)
 		return signed, nil
 	}}
@@ -121,19 +118,19 @@ func choosePolicy(k *lifecycle.Key, asked []byte) ([]byte, error) {
 
 // signerOf describes the instance's certificate, with those above it that a client needs to
 // find its root.
-func (s *Service) signerOf(a signing.Authorization, now time.Time) (*signer, error) {
+func (s *Service) signerOf(a signing.Authorization) (*signer, error) {
 	i := a.Instance
-	ca := a.View.CACertByKID(i.Certificate.IssuerKID)
-	if k := s.known.Load(); k != nil && k.instance == i && k.issuer == ca && now.Before(k.until) {
+	path := issuing.InstancePath(a.View, i)
+	if k := s.known.Load(); k != nil && k.instance == i && slices.EqualFunc(k.path, path, bytes.Equal) {
 		return &k.signer, nil
 	}
 	facts, err := lifecycle.ReadCertificate(i.Certificate.DER)
 	if err != nil {
 		return nil, fmt.Errorf("read the certificate of %s: %w", i.KID, err)
 	}
-	all := append([][]byte{i.Certificate.DER}, issuing.InstancePath(a.View, i)...)
+	all := append([][]byte{i.Certificate.DER}, path...)
 	slices.SortFunc(all, bytes.Compare) // DER requires this order in a SET OF
-	k := &knownSigner{instance: i, issuer: ca, until: now.Add(time.Hour),
+	k := &knownSigner{instance: i, path: path,
 		signer: signer{alg: a.Key.Alg, hash: sha256.Sum256(i.Certificate.DER), issuer: facts.Issuer, serial: facts.Serial, certs: slices.Concat(all...)}}
 	s.known.Store(k)
 	return &k.signer, nil

@@ -117,6 +117,28 @@ func TestOpenSSLVerifies(t *testing.T) {
 	}
 }
 
+// A cross-certificate changes the chain, but neither the key's certificate nor that of its issuer.
+func TestTimestampFollowsChainAboveIssuer(t *testing.T) {
+	f := build(t, lifecycle.ES256, nil)
+	query := f.query("-cert")
+	if _, err := f.stamp(query); err != nil {
+		t.Fatal(err)
+	}
+	other := f.CrossSignByNewRoot("other", 0)
+	body, err := f.stamp(query)
+	if err != nil {
+		t.Fatal(err)
+	}
+	reply := filepath.Join(f.dir, "reply.tsr")
+	if err := os.WriteFile(reply, body, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	root := pkitest.WritePEM(t, f.dir, "other.pem", "CERTIFICATE", other.Cert.Raw)
+	if out, err := pkitest.Run(t, "openssl", "ts", "-verify", "-queryfile", filepath.Join(f.dir, "query.tsq"), "-in", reply, "-CAfile", root); err != nil {
+		t.Errorf("verify with the other root: %v, %s", err, out)
+	}
+}
+
 // TestRecord: every timestamp stands in the journal with its serial number, and that of a
 // strict key in the log.
 func TestRecord(t *testing.T) {

@@ -17,6 +17,17 @@ func (p *PKI) CrossSignedRoot(name lifecycle.KeyID, node int) {
 	p.record(p.Root, RootName, p.Nodes[0], create(p.t, template, p.Root.Cert, ca.Key, p.Root.Key), lifecycle.ProfileCA)
 }
 
+// CrossSignByNewRoot creates another root on a node, has it cross-sign Root, and returns it. It requires format 5.
+func (p *PKI) CrossSignByNewRoot(name lifecycle.KeyID, node int) *CA {
+	p.t.Helper()
+	ca := p.newRoot(name, node)
+	p.Ledger.Must(p.t, &command.CrossSignRoot{Issuer: RootName, By: name})
+	template := Template(p.Root.Cert.Subject.CommonName, time.Hour)
+	template.IsCA, template.BasicConstraintsValid = true, true
+	p.record(ca, name, p.Nodes[node], create(p.t, template, ca.Cert, p.Root.Key, ca.Key), lifecycle.ProfileCA)
+	return ca
+}
+
 // MoveToNewRoot creates another root on a node and has it certify corp. Corp keeps the former
 // certificates. It requires format 5.
 func (p *PKI) MoveToNewRoot(name lifecycle.KeyID, node int) {
