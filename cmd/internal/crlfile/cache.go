@@ -93,6 +93,16 @@ func (c *Cache) Save(responses []*Response, installed [][]byte) error {
 	return nil
 }
 
+// Signers returns the CA certificates that the servers last listed. They have not been verified.
+func (c *Cache) Signers() (signers []wire.CRLSigner) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, l := range c.listings {
+		signers = append(signers, l.Signers...)
+	}
+	return signers
+}
+
 func (c *Cache) add(ders ...[]byte) (entries []wire.IndexedCRL) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

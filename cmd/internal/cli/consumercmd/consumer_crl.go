@@ -34,6 +34,10 @@ type crlFiles struct {
 	timeout   time.Duration // of a download
 	minPoll   time.Duration // between polls, each of which queries all nodes and parses all CRLs
 
+	// cachedSigners identify the installed CRLs if the command starts while no server responds.
+	// Without them, the report would omit those CRLs, and show their revocations as still trusted.
+	cachedSigners []*x509.Certificate
+
 	inputs      crlInputs
 	loadedRoots []*x509.Certificate                  // at the last reload
 	known       map[[sha256.Size]byte]wire.LoadedCRL // the file's verified CRLs, by the hash of their DER
@@ -69,6 +73,11 @@ func openCRLFiles(s *cmdutil.Session, f *client.Follower, files *installer) (*cr
 	if c.updater.Downloader.Direct {
 		if c.updater.Downloader.Tunnel, err = config.ProxyDialer(); err != nil {
 			return nil, err
+		}
+	}
+	for _, signer := range c.updater.Downloader.Cache.Signers() {
+		if cert, err := x509.ParseCertificate(signer.Certificate); err == nil && !slices.ContainsFunc(c.cachedSigners, cert.Equal) {
+			c.cachedSigners = append(c.cachedSigners, cert)
 		}
 	}
 	c.updater.Warn = func(text string) { f.Log.Warn(text) }
@@ -175,7 +184,7 @@ func (c *crlFiles) describe(roots []*x509.Certificate, responses []*crlfile.Resp
 
 	// A root's revocation is in no CRL. It only ends the need for the root's own CRL, and the response
 	// to the report then says that the root must be removed.
-	signers, unneeded := slices.Clone(roots), map[string]bool{}
+	signers, unneeded := slices.Concat(roots, c.cachedSigners), map[string]bool{}
 	for _, r := range responses {
 		for _, s := range r.Signers {
 			cert, err := x509.ParseCertificate(s.Certificate)
