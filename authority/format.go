@@ -56,7 +56,7 @@ const selfCertificationWarning = "in the new format, each node presents certific
 	"Give them the current bundle: chancery cluster ca --out ca.pem"
 
 const olderCLIWarning = "an older CLI cannot read snapshots or backups of the new format, so its snapshot save exits with 5. " +
-	"Upgrade the CLI of jobs that run chancery snapshot or chancery ceremony check"
+	"Upgrade the CLI of jobs that save, inspect or compare snapshots, or that run chancery ceremony check"
 
 // formatWarning returns what operators must do before the format rises to next, or "".
 func (s *Service) formatWarning(v *state.View, next uint64) string {
