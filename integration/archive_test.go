@@ -3,6 +3,7 @@
 package integration
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -159,6 +160,16 @@ func TestArchive(t *testing.T) {
 		t.Fatal(err)
 	}
 	a.pass(time.Hour)
+	// A fetch that began before the copy existed can fail after the clock has moved. The node then
+	// retries a minute later.
+	for _, n := range []*node{n1, n2} {
+		eventually(t, time.Minute+patience, n.name+" repairs "+name, func() string {
+			if got, err := os.ReadFile(n.data("archive", name)); err != nil || !bytes.Equal(got, content) {
+				return fmt.Sprintf("it has %d of %d bytes: %v", len(got), len(content), err)
+			}
+			return ""
+		})
+	}
 	checkHistory(n1)
 	checkHistory(n2)
 
