@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -51,7 +52,7 @@ func (c *lab) agree() {
 // artifact names a file that outlives the test, for whoever looks into a failure.
 func artifact(t *testing.T, name string) string {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "chancery-"+t.Name()+"-")
+	dir, err := os.MkdirTemp("", "chancery-"+strings.ReplaceAll(t.Name(), "/", "-")+"-")
 	if err != nil {
 		t.Fatal(err)
 	}
