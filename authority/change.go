@@ -205,7 +205,7 @@ func (s *Service) planAndPropose(ctx context.Context, known *state.View, req Req
 	var fence *lifecycle.Fence
 	var planned command.Body
 	waits := ""
-	for range maxPlans {
+	for attempt := range maxPlans {
 		v := s.ledger.View()
 		// The same request may have been executed since it was looked up. Then its outcome
 		// is the answer, and not a refusal caused by that outcome.
@@ -226,6 +226,9 @@ func (s *Service) planAndPropose(ctx context.Context, known *state.View, req Req
 				return Result{}, Refuse(state.PreconditionFailed, "run the command again", "the object has changed since the request was built from it")
 			}
 			reads = append(reads, v.BaseReads(body)...) // Apply rejects the entry if the object changes meanwhile
+		}
+		if attempt < maxPlans-1 { // a node that keeps changing must not block an emergency replacement
+			reads = append(reads, holderReads(v, body)...)
 		}
 		planned = body
 		reads = append(reads, state.RefPrincipal(caller))

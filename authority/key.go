@@ -176,6 +176,17 @@ func (s *Service) intents(v *state.View, placed func(lifecycle.NodeID) bool) (ou
 	return out, nil
 }
 
+// holderReads returns the rows of the nodes that are to hold a new version. If one is quarantined or
+// removed before the commit, the change is then planned again instead of being refused.
+func holderReads(v *state.View, body command.Body) (reads []command.RowRef) {
+	for _, intent := range command.FirstInstances(body) {
+		if n := v.Node(intent.Node); n != nil {
+			reads = append(reads, state.RefNode(n))
+		}
+	}
+	return reads
+}
+
 // RotateKey prepares the next version. It is published when its instances are ready, and
 // activated when its lead has passed. The lifecycle log keeps the request's comment.
 //

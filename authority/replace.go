@@ -59,7 +59,7 @@ func (s *Service) Replace(ctx context.Context, req Request, spec ReplaceSpec) (R
 			return nil, nil, err
 		}
 		warnings = successorWarnings(v, k, intents)
-		// Like a revocation it depends on no row: it ends the versions in whatever state
+		// Like a revocation it depends on no row of the key: it ends the versions in whatever state
 		// they are. Apply only checks that the number of the new version is free.
 		return &command.Replace{Key: k.ID, Versions: spec.Versions, Version: k.Newest + 1, Instances: intents, Reason: reason,
 			CompromisedSince: spec.CompromisedSince, Comment: spec.Comment, Distrust: spec.Distrust}, nil, nil

@@ -17,6 +17,48 @@ func leak(key string, versions ...uint64) authority.ReplaceSpec {
 	return authority.ReplaceSpec{Key: key, Versions: versions, Reason: "keyCompromise", Comment: "keys in a public repository"}
 }
 
+// raceWithQuarantine quarantines the second node between the next change's plan and its commit.
+func (f *fixture) raceWithQuarantine(t *testing.T) {
+	f.race.before = func() {
+		f.race.before = nil
+		f.ledger.Must(t, &command.SetNodeStatus{ID: f.node2, Status: lifecycle.Quarantined, Reason: "test"})
+	}
+}
+
+func TestNewVersionOmitsNodeQuarantinedAfterPlan(t *testing.T) {
+	for name, change := range map[string]func(*fixture) (authority.Result, error){
+		"replace": func(f *fixture) (authority.Result, error) { return f.service.Replace(ctx, as("admin"), leak("ci")) },
+		"rotate":  func(f *fixture) (authority.Result, error) { return f.service.RotateKey(ctx, as("admin"), "ci", nil) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := build(t)
+			f.create("ci")
+			f.raceWithQuarantine(t)
+			if _, err := change(f); err != nil {
+				t.Fatal(err)
+			}
+			if got := f.ledger.View().Instances("ci", 2); len(got) != 1 || got[0].Node == f.node2 {
+				t.Errorf("got instances %+v, want one on the other node", got)
+			}
+		})
+	}
+}
+
+func TestReplaceSucceedsWhileNodeKeepsChanging(t *testing.T) {
+	f := build(t)
+	f.create("ci")
+	f.race.before = func() {
+		n := f.ledger.View().Node(f.node2)
+		f.ledger.Must(t, &command.UpdateNode{ID: n.ID, Addrs: n.Addrs, MaxFormat: n.MaxFormat, Version: n.Version + "+", Driver: n.Driver})
+	}
+	if _, err := f.service.Replace(ctx, as("admin"), leak("ci")); err != nil {
+		t.Fatal(err)
+	}
+	if got := f.ledger.View().Version("ci", 1).State; got != lifecycle.Compromised {
+		t.Errorf("version 1 is %s, want compromised", got)
+	}
+}
+
 // TestReplace: one request, one entry; a repeat is the same request.
 func TestReplace(t *testing.T) {
 	f := build(t)

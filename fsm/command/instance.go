@@ -14,6 +14,19 @@ type Intent struct {
 	CKAID lifecycle.CKAID  `cbor:"2,keyasint"`
 }
 
+// createsVersion is a command that creates a version of a key.
+type createsVersion interface {
+	firstInstances() []Intent
+}
+
+// FirstInstances returns the instances of the version that a command creates, or nil if it creates none.
+func FirstInstances(b Body) []Intent {
+	if c, ok := b.(createsVersion); ok {
+		return c.firstInstances()
+	}
+	return nil
+}
+
 func checkIntents(in []Intent) error {
 	if len(in) == 0 {
 		return fmt.Errorf("no node would hold an instance")
