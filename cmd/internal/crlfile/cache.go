@@ -62,6 +62,7 @@ func OpenCache(path string, installed [][]byte) *Cache {
 }
 
 // Save evicts all but the latest responses and the installed CRLs, and writes the file if it changed.
+// If no server sent CRLs, it retains the listings, so that an outage does not erase the signers.
 func (c *Cache) Save(responses []*Response, installed [][]byte) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -78,6 +79,9 @@ func (c *Cache) Save(responses []*Response, installed [][]byte) error {
 				room -= len(der)
 			}
 		}
+	}
+	if !slices.ContainsFunc(responses, func(r *Response) bool { return len(r.CRLs) > 0 }) {
+		file.Listings = c.listings
 	}
 	c.listings, c.crls = file.Listings, crls
 	text, err := json.Marshal(file)

@@ -247,6 +247,30 @@ func TestRootCRLNeedsNoSigners(t *testing.T) {
 	}
 }
 
+func TestCachedSignersSurviveOutage(t *testing.T) {
+	runFleet(t, "web server", func(t *testing.T, f *fleet) {
+		signers := func(w http.ResponseWriter, _ *http.Request) {
+			if err := json.NewEncoder(w).Encode(wire.CRLSigners{Signers: []wire.CRLSigner{{Certificate: f.root.cert.Raw}}}); err != nil {
+				t.Error(err)
+			}
+		}
+		for _, step := range []struct {
+			name    string
+			servers []http.HandlerFunc
+		}{
+			{"a download", []http.HandlerFunc{except("signers.json", signers, f.webServer(1))}},
+			{"a failed download of the signers", []http.HandlerFunc{except("signers.json", status(http.StatusInternalServerError), f.webServer(2))}},
+			{"a run that found no server", nil},
+		} {
+			d, urls := f.connect(step.servers...)
+			f.install(d, d.Download(t.Context(), urls))
+			if got := OpenCache(f.cachePath, f.installed).Signers(); len(got) != 1 || !bytes.Equal(got[0].Certificate, f.root.cert.Raw) {
+				t.Errorf("after %s, the cache has %d signers, want the root", step.name, len(got))
+			}
+		}
+	})
+}
+
 func FuzzApplyPatch(f *testing.F) {
 	base := bytes.Repeat([]byte("entry "), 50)
 	f.Add(makePatch(base, base[3:]))

@@ -49,6 +49,9 @@ func (s *server) fetch(ctx context.Context, r *Response, t *turns) error {
 	} else {
 		r.CRLs, _ = s.cache.resolve(l.CRLs)
 		r.Signers, err = s.fetchSigners(ctx) // last, so that they are at least as new as the CRLs
+		if l.Signers = r.Signers; err != nil {
+			l.Signers = known.Signers
+		}
 	}
 	s.cache.setListing(s.source, l)
 	return err
