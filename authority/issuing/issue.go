@@ -216,6 +216,10 @@ type issuance struct {
 	admitted *state.View // in which a caller's request was admitted and drafted
 }
 
+// returnsChain reports whether the response includes the CA certificates. An ACME client, whose
+// orders set Store, downloads them later.
+func (j *issuance) returnsChain() bool { return j.admitted != nil && j.ca != nil && !j.Store }
+
 func (s *Service) issue(ctx context.Context, j *issuance) (*Issued, error) {
 	draft, purpose := s.draft, lifecycle.ForCertificate
 	if j.ssh != nil {
@@ -237,7 +241,7 @@ func (s *Service) issue(ctx context.Context, j *issuance) (*Issued, error) {
 	done := &Issued{Serial: j.draft.Serial, DER: j.der, Profile: j.Profile, Node: sig.Node, Index: sig.RecordIndex, Position: sig.Position,
 		Unstored: j.unstored != nil, Deadline: sig.Deadline, Warnings: j.draft.Warnings, draft: j.draft}
 	if j.ca != nil {
-		// If the CA was certified again meanwhile, early renewal assumes that the new chain was delivered.
+		// Early renewal assumes that the chain is at least as new as the certificate's record.
 		v := s.Ledger.View()
 		done.Chain = Chain(v, cmp.Or(v.CACertByKID(j.ca.KID), j.ca))
 	}
@@ -418,7 +422,11 @@ func (s *Service) sign(ctx context.Context, j *issuance, st signing.Structure, d
 		if err := j.checkRolesKept(s.Ledger.View()); err != nil {
 			return 0, err
 		}
-		return s.recordOne(ctx, j, sig)
+		index, err := s.recordOne(ctx, j, sig)
+		if err == nil && j.returnsChain() {
+			err = s.waitApplied(ctx, index)
+		}
+		return index, err
 	}
 	if j.announced = mustAnnounce(s.Ledger.View(), lifecycle.KeyID(j.Issuer), j.Profile); j.announced {
 		j.unstored = nil

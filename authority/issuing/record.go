@@ -98,6 +98,21 @@ func (s *Service) recordOne(ctx context.Context, j *issuance, sig []byte) (uint6
 	return r.index, nil
 }
 
+// waitApplied waits until this node has applied the record of a certificate. Otherwise a follower
+// could return a replaced chain, and the cluster would assume that it had returned the new one.
+// The release check must follow, so that it sees revocations that were applied during the wait.
+func (s *Service) waitApplied(ctx context.Context, index uint64) error {
+	if s.Ledger.View().Position().Index >= index {
+		return nil
+	}
+	if _, err := s.Ledger.Read(ctx, ledger.Freshness{Level: ledger.Stale, MinIndex: index}); err != nil {
+		// Not wrapped, because callers would forward the request on the ledger's errors.
+		return authority.Refuse(state.NotRecorded, "retry on another node with the same request ID",
+			"the certificate was recorded, but this node has not applied its record: %v", err)
+	}
+	return nil
+}
+
 func (s *Service) announce(ctx context.Context, items []command.IssueItem) ([]state.GroupOutcome, error) {
 	out, err := s.Propose(ctx, &command.IssueIntents{Node: s.Ledger.NodeID(), Items: items})
 	if err = accepted(out, err); err != nil {

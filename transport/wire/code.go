@@ -285,7 +285,7 @@ var Codes = []CodeInfo{
 	{AuditUnavailable, http.StatusServiceUnavailable, true, "the request was rejected because the audit journal cannot be written"},
 	{TooLate, http.StatusServiceUnavailable, true, "the signing request timed out; no signature was returned"},
 	{Sealed, http.StatusServiceUnavailable, true, "signing on this node was stopped with `chancery seal`"},
-	{NotRecorded, http.StatusServiceUnavailable, true, "the signature was discarded because it could not be recorded in the log"},
+	{NotRecorded, http.StatusServiceUnavailable, true, "the signature was withheld because this node could not confirm that the log has recorded it"},
 	{NoStatusKey, http.StatusServiceUnavailable, true, "the node's certificate for signing revocation status responses is missing or expired; try another node"},
 
 	{OutcomeUnknown, http.StatusServiceUnavailable, true, "the leader changed during the request, so the change may or may not have been applied; retry with the same request ID"},

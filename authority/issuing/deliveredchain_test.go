@@ -1,0 +1,106 @@
+package issuing_test
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/x509"
+	"testing"
+
+	"github.com/chancery-project/chancery/authority"
+	"github.com/chancery-project/chancery/authority/health"
+	"github.com/chancery-project/chancery/authority/issuing"
+	"github.com/chancery-project/chancery/authority/pki/pkitest"
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/ledger"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
+)
+
+// laggingLedger is a follower that applies entries only when a read waits for them.
+type laggingLedger struct {
+	ledger.Ledger
+	applied *state.View
+	stuck   bool
+}
+
+func (l *laggingLedger) View() *state.View { return l.applied }
+
+func (l *laggingLedger) Read(ctx context.Context, f ledger.Freshness) (ledger.Snapshot, error) {
+	if f.MinIndex > l.applied.Position().Index {
+		if l.stuck {
+			return ledger.Snapshot{}, ledger.ErrBehind
+		}
+		l.applied = l.Ledger.View()
+	}
+	snap, err := l.Ledger.Read(ctx, f)
+	snap.View = l.applied
+	return snap, err
+}
+
+// lag makes m miss what happens during fn.
+func (m *member) lag(fn func()) *laggingLedger {
+	l := &laggingLedger{Ledger: m, applied: m.View()}
+	fn()
+	m.issuing.Ledger = l
+	return l
+}
+
+// newMovedIssuer has moved corp from the root old to the root new, which has not certified it yet.
+func newMovedIssuer(t *testing.T) *cluster {
+	c := newRollover(t, 1)
+	must(c.MoveIssuer(t.Context(), c.as("ada"), "corp", "new"))
+	return c
+}
+
+func (c *cluster) order(issuer, profile string) issuing.Order {
+	req := c.as("ada")
+	csr := must(x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{DNSNames: []string{"web.corp.test"}}, pkitest.Key(c.t)))
+	return issuing.Order{Caller: req.Caller, RequestID: req.RequestID, Issuer: issuer, Profile: profile, CSR: csr}
+}
+
+func rootOf(is *issuing.Issued) lifecycle.KeyID { return is.Chain[len(is.Chain)-1].Issuer }
+
+// renewsEarlyWithoutOldRoot distrusts the root old, and reports whether the cluster then asks for a renewal.
+func (c *cluster) renewsEarlyWithoutOldRoot(is *issuing.Issued) bool {
+	c.log.Must(c.t, &command.Revoke{Key: "old", Reason: lifecycle.Superseded, Distrust: true})
+	_, early := health.NewValidity(c.View(), c.Now()).EarlyRenewal(must(c.View().Certificate(is.Serial)))
+	return early
+}
+
+func TestLaggingFollowerDeliversNewChain(t *testing.T) {
+	c := newMovedIssuer(t)
+	m := c.nodes[1]
+	m.lag(func() { c.run(2) })
+	is := must(m.issuing.Issue(t.Context(), c.order("corp", "server")))
+	if root, early := rootOf(is), c.renewsEarlyWithoutOldRoot(is); root != "new" || early {
+		t.Errorf("root = %s, early renewal = %t; want new, false", root, early)
+	}
+}
+
+func TestStuckFollowerWithholdsCertificate(t *testing.T) {
+	c := newMovedIssuer(t)
+	m, order := c.nodes[1], c.order("corp", "server")
+	m.lag(func() { c.run(2) }).stuck = true
+	if _, err := m.issuing.Issue(t.Context(), order); authority.CodeOf(err) != state.NotRecorded {
+		t.Fatalf("got error %v, want %s", err, state.NotRecorded)
+	}
+	if is := must(c.nodes[2].issuing.Issue(t.Context(), order)); !is.Replayed || rootOf(is) != "new" {
+		t.Errorf("retry on another node: replayed = %t, root = %s; want true, new", is.Replayed, rootOf(is))
+	}
+}
+
+// The log cannot tell which chain such a certificate got, so it assumes the old one.
+func TestRecertificationBetweenRecordAndResponse(t *testing.T) {
+	c := newMovedIssuer(t)
+	m := c.nodes[1]
+	propose := m.issuing.Propose
+	m.issuing.Propose = func(ctx context.Context, body command.Body) (state.Outcome, error) {
+		m.issuing.Propose = propose
+		defer c.run(2)
+		return propose(ctx, body)
+	}
+	is := must(m.issuing.Issue(t.Context(), c.order("corp", "server")))
+	if root, early := rootOf(is), c.renewsEarlyWithoutOldRoot(is); root != "new" || !early {
+		t.Errorf("root = %s, early renewal = %t; want new, true", root, early)
+	}
+}
