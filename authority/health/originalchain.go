@@ -41,21 +41,29 @@ func (v *Validity) originalDeadline(cert *lifecycle.Certificate) *Deadline {
 
 // deliveredWith returns the certificate that ca had when cert was issued, or nil for its current one.
 func (v *Validity) deliveredWith(cert *lifecycle.Certificate, ca *lifecycle.CACert) (last *lifecycle.Certificate) {
-	if ca.BoundAt < cert.IssuedAt {
+	if ca.Binding().Precedes(cert) {
 		return nil
 	}
 	for _, c := range v.certificatesOfCA(ca) {
-		// A CA certificate is recorded first, and bound to its key by a later entry.
-		unbound := isCurrent(ca, c) && (ca.BoundAt > cert.IssuedAt || cert.Index != 0 && ca.Rev > cert.Index)
 		older := c.Index < cert.Index || cert.Index == 0 && c.IssuedAt <= cert.IssuedAt // an unstored certificate has no index
-		if older && !unbound && (last == nil || last.Index < c.Index) {
+		if older && boundBefore(ca, c, cert) && (last == nil || last.Index < c.Index) {
 			last = c
 		}
 	}
-	if last != nil && isCurrent(ca, last) {
-		return nil
-	}
 	return last
+}
+
+// boundBefore reports whether c, a certificate for ca, was bound before cert was issued. A CA
+// certificate is recorded first, and bound by a later entry that may never follow. If c predates the
+// known bindings, it is assumed to have been bound at once.
+func boundBefore(ca *lifecycle.CACert, c, cert *lifecycle.Certificate) bool {
+	bindings := ca.Bindings()
+	for _, b := range bindings {
+		if bytes.Equal(b.Serial, c.Serial[:]) {
+			return b.Precedes(cert)
+		}
+	}
+	return !bindings[0].Precedes(c)
 }
 
 // formerDeadlines returns the deadlines that only replaced chains of ca have.

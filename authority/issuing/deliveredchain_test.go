@@ -4,7 +4,9 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/x509"
+	"errors"
 	"testing"
+	"time"
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/health"
@@ -63,6 +65,10 @@ func rootOf(is *issuing.Issued) lifecycle.KeyID { return is.Chain[len(is.Chain)-
 // renewsEarlyWithoutOldRoot distrusts the root old, and reports whether the cluster then asks for a renewal.
 func (c *cluster) renewsEarlyWithoutOldRoot(is *issuing.Issued) bool {
 	c.log.Must(c.t, &command.Revoke{Key: "old", Reason: lifecycle.Superseded, Distrust: true})
+	return c.renewsEarly(is)
+}
+
+func (c *cluster) renewsEarly(is *issuing.Issued) bool {
 	_, early := health.NewValidity(c.View(), c.Now()).EarlyRenewal(must(c.View().Certificate(is.Serial)))
 	return early
 }
@@ -102,5 +108,83 @@ func TestRecertificationBetweenRecordAndResponse(t *testing.T) {
 	is := must(m.issuing.Issue(t.Context(), c.order("corp", "server")))
 	if root, early := rootOf(is), c.renewsEarlyWithoutOldRoot(is); root != "new" || !early {
 		t.Errorf("root = %s, early renewal = %t; want new, true", root, early)
+	}
+}
+
+// onBind calls fn before each entry that binds m's CA certificate. An error from fn loses the entry.
+func (c *cluster) onBind(m *member, fn func() error) (restore func()) {
+	saved := map[*member]func(context.Context, command.Body) (state.Outcome, error){}
+	for _, signer := range c.nodes {
+		saved[signer] = signer.issuing.Propose
+		signer.issuing.Propose = func(ctx context.Context, body command.Body) (state.Outcome, error) {
+			if bind, ok := body.(*command.BindCACert); ok && bind.Node == m.id {
+				if err := fn(); err != nil {
+					return state.Outcome{}, err
+				}
+			}
+			return saved[signer](ctx, body)
+		}
+	}
+	return func() {
+		for signer, propose := range saved {
+			signer.issuing.Propose = propose
+		}
+	}
+}
+
+func TestUnboundCACertificateWasNotDelivered(t *testing.T) {
+	c := newMovedIssuer(t)
+	m, v, errLost, lost := c.nodes[1], c.View(), errors.New("leader lost"), 0
+	restore := c.onBind(m, func() error { return errLost })
+	for _, signer := range c.nodes {
+		for _, task := range issuing.Plan(v, signer.id, c.Now()) {
+			if task.Kind == lifecycle.ProfileCA && task.Instance.Node == m.id && signer.issuing.Do(t.Context(), v, task) != nil {
+				lost++
+			}
+		}
+	}
+	if restore(); lost == 0 {
+		t.Fatal("no binding was lost")
+	}
+	c.log.Pass(t, time.Hour)
+	is := must(m.issuing.Issue(t.Context(), c.order("corp", "server")))
+	c.run(5)
+	if root, early := rootOf(is), c.renewsEarlyWithoutOldRoot(is); root != "old" || !early {
+		t.Errorf("root = %s, early renewal = %t; want old, true", root, early)
+	}
+}
+
+func TestDeliveredChainAfterTwoMoves(t *testing.T) {
+	c := newMovedIssuer(t)
+	m := c.nodes[1]
+	issue := func() *issuing.Issued { return must(m.issuing.Issue(t.Context(), c.order("corp", "server"))) }
+	var beforeBind *issuing.Issued
+	restore := c.onBind(m, func() error { beforeBind = issue(); return nil })
+	c.run(5)
+	restore()
+	afterBind := issue()
+	c.createIssuer("third", "", lifecycle.Shared, 2)
+	must(c.MoveIssuer(t.Context(), c.as("ada"), "corp", "third"))
+	c.run(5)
+
+	if root, early := rootOf(beforeBind), c.renewsEarlyWithoutOldRoot(beforeBind); root != "old" || !early {
+		t.Errorf("before the binding: root = %s, early renewal = %t; want old, true", root, early)
+	}
+	if root, early := rootOf(afterBind), c.renewsEarly(afterBind); root != "new" || early {
+		t.Errorf("after the binding: root = %s, early renewal = %t; want new, false", root, early)
+	}
+}
+
+func TestFormerBindingsNeedFormat7(t *testing.T) {
+	for format, want := range map[uint64]int{command.Format6: 0, command.Format7: 1} {
+		c := newClusterInFormat(t, format)
+		c.createIssuer("old", "", lifecycle.Singleton, 1)
+		c.createIssuer("corp", "old", lifecycle.Distributed, 0)
+		c.createIssuer("new", "", lifecycle.Singleton, 1)
+		must(c.MoveIssuer(t.Context(), c.as("ada"), "corp", "new"))
+		c.run(5)
+		if ca := c.ca("corp"); ca.ParentKID != c.ca("new").KID || len(ca.FormerBindings) != want {
+			t.Errorf("format %d: got parent %s and %d former bindings, want the new root and %d", format, ca.ParentKID, len(ca.FormerBindings), want)
+		}
 	}
 }

@@ -213,6 +213,31 @@ type CACert struct {
 
 	// Anchor is set if ParentKID is empty, but the chain leads back into the cluster. From Format 7 on.
 	Anchor *Anchor `cbor:"18,keyasint,omitempty"`
+
+	// FormerBindings has the earlier certificates of an issuing CA that were still valid when this one
+	// was bound, oldest first. From Format 7 on.
+	FormerBindings []CABinding `cbor:"19,keyasint,omitempty"`
+}
+
+// A CABinding records when a certificate became the current one of a CA.
+type CABinding struct {
+	Serial   []byte  `cbor:"1,keyasint"`
+	NotAfter Instant `cbor:"2,keyasint"`
+	At       Instant `cbor:"3,keyasint"`
+	Index    uint64  `cbor:"4,keyasint"` // of the entry that bound it, or of a later one that changed its row
+}
+
+// Binding returns the binding of the current certificate.
+func (c *CACert) Binding() CABinding {
+	return CABinding{Serial: c.Serial, NotAfter: c.NotAfter, At: c.BoundAt, Index: c.Rev}
+}
+
+// Bindings returns the former bindings, followed by the current one.
+func (c *CACert) Bindings() []CABinding { return append(slices.Clone(c.FormerBindings), c.Binding()) }
+
+// Precedes reports whether the binding happened before cert was issued.
+func (b CABinding) Precedes(cert *Certificate) bool {
+	return b.At < cert.IssuedAt || b.At == cert.IssuedAt && (cert.Index == 0 || b.Index <= cert.Index)
 }
 
 // An Anchor is the lowest certificate in an external issuer's chain that a CA of the cluster has signed.
