@@ -19,7 +19,23 @@ func (v *Validity) originalDeadline(cert *lifecycle.Certificate) *Deadline {
 	if cert.Instance != "" || cert.NodeTLS() || cert.Profile == lifecycle.ProfileCA || cert.Profile == lifecycle.ProfileOCSP {
 		return nil // the cluster serves its own certificates with the current chain
 	}
-	var first *Deadline
+	first := v.deliveredDeadline(cert)
+	for _, at := range v.unappliedBindings(cert) {
+		before := *cert
+		before.IssuedAt = at - 1
+		first = earlier(first, v.deliveredDeadline(&before))
+	}
+	if first == nil || first.At >= cert.NotAfter {
+		return nil
+	}
+	d := *first
+	d.Original = true
+	return &d
+}
+
+// deliveredDeadline returns when the chain that was current at the issuance of cert fails, or nil if
+// that chain is still the current one.
+func (v *Validity) deliveredDeadline(cert *lifecycle.Certificate) (first *Deadline) {
 	ca, replaced := v.cluster.View.CACertByKID(cert.IssuerKID), false
 	for n := 0; ca != nil && ca.ParentKID != ca.KID && n < maxChain; n++ {
 		parent := ca.ParentKID
@@ -31,12 +47,7 @@ func (v *Validity) originalDeadline(cert *lifecycle.Certificate) *Deadline {
 			first = earlier(first, v.linkDeadline(ca))
 		}
 	}
-	if first == nil || first.At >= cert.NotAfter {
-		return nil
-	}
-	d := *first
-	d.Original = true
-	return &d
+	return first
 }
 
 // deliveredWith returns the certificate that ca had when cert was issued, or nil for its current one.

@@ -11,6 +11,7 @@ import (
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/issuing"
+	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/authority/pki/pkitest"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger"
@@ -185,6 +186,36 @@ func TestFormerBindingsNeedFormat7(t *testing.T) {
 		c.run(5)
 		if ca := c.ca("corp"); ca.ParentKID != c.ca("new").KID || len(ca.FormerBindings) != want {
 			t.Errorf("format %d: got parent %s and %d former bindings, want the new root and %d", format, ca.ParentKID, len(ca.FormerBindings), want)
+		}
+	}
+}
+
+func TestUnstoredCertificateFromLaggingFollower(t *testing.T) {
+	c := newRollover(t, 1)
+	terms := pki.Builtin("server").Terms
+	terms.Store, terms.DefaultValidity, terms.MaxValidity = new(false), lifecycle.Day, lifecycle.Day
+	terms.Names = []lifecycle.NameRule{{Requester: "role:admin", DNS: []string{"*.corp.test"}}}
+	c.log.Must(t, &command.SetProfile{Name: "unstored", Terms: terms})
+	issue := func(m *member) *issuing.Issued {
+		return must(m.issuing.Issue(t.Context(), c.order("corp", "unstored")))
+	}
+	m := c.nodes[1]
+	issue(m) // reserves the lifetime, so that the next request needs no entry
+
+	m.issuing.Signer.Ledger = m.lag(func() {
+		must(c.MoveIssuer(t.Context(), c.as("ada"), "corp", "new"))
+		c.run(2)
+	})
+	lagging := issue(m)
+	c.log.Pass(t, time.Minute)
+	later := issue(c.nodes[2])
+	c.log.Must(t, &command.Revoke{Key: "old", Reason: lifecycle.Superseded, Distrust: true})
+
+	for is, want := range map[*issuing.Issued]lifecycle.KeyID{lagging: "old", later: "new"} {
+		cert := &lifecycle.Certificate{Issuer: "corp", IssuerKID: is.Chain[0].KID, IssuedAt: is.Serial.At(), NotAfter: is.Chain[0].NotAfter}
+		deadline := health.NewValidity(c.View(), c.Now()).Deadline(cert)
+		if !is.Unstored || rootOf(is) != want || (deadline != nil) != (want == "old") {
+			t.Errorf("unstored = %t, root = %s, deadline = %v; want root %s, and a deadline only for old", is.Unstored, rootOf(is), deadline, want)
 		}
 	}
 }
