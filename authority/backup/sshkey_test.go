@@ -22,7 +22,7 @@ func TestRestoreSSHKeyOfEscalatedRevocation(t *testing.T) {
 		id := lifecycle.UntrackedID{KID: p.Corp[0].KID, Serial: "02"}
 		compromise := func(scope lifecycle.CompromiseScope) command.Body {
 			return &command.RevokeCertificates{Untracked: []command.UntrackedItem{
-				{ID: id, Reason: lifecycle.KeyCompromise, SPKIHash: hash[:], SSHKey: key, Scope: scope, Requester: "web-01"}}}
+				{ID: id, Reason: lifecycle.KeyCompromise, SPKIHash: hash[:], SSHKey: key, Scope: scope}}}
 		}
 		backups := map[string]*state.View{"valid": p.Ledger.View()}
 		p.Ledger.Must(t, &command.RevokeCertificates{Untracked: []command.UntrackedItem{{ID: id, Reason: lifecycle.Superseded, SPKIHash: hash[:]}}})
@@ -56,8 +56,8 @@ func TestRestoreSSHKeyOfEscalatedRevocation(t *testing.T) {
 				}
 				apply(compromise(lifecycle.ScopeIssuer), state.CertificateRevoked)
 				row, err := trial.View().Untracked(id)
-				if err != nil || !bytes.Equal(row.SSHKey, key) || row.Scope != lifecycle.ScopeCluster || row.Requester != "web-01" {
-					t.Errorf("got %+v, %v; want the key with its original scope and its requester", row, err)
+				if err != nil || !bytes.Equal(row.SSHKey, key) || row.Scope != lifecycle.ScopeCluster {
+					t.Errorf("got %+v, %v; want the key with its original scope", row, err)
 				}
 				checkSameCRL(t, id.KID, trial.View(), lost)
 			})

@@ -111,9 +111,6 @@ func (x *tx) putUntracked(it *command.UntrackedItem) (*lifecycle.UntrackedRevoca
 		merged, _ := mergeRevocations(&old.CertRevocation, row.CertRevocation)
 		*row = *old
 		row.CertRevocation, row.SSHKey = merged, it.SSHKey
-		if row.Requester == "" {
-			row.Requester, row.Person = it.Requester, it.Person
-		}
 	default:
 		return nil, refuse(CertificateRevoked, string(it.ID.Serial), "the certificate was revoked at %s (%s)", old.At, old.Reason)
 	}
