@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -62,7 +63,7 @@ func OpenCache(path string, installed [][]byte) *Cache {
 }
 
 // Save evicts all but the latest responses and the installed CRLs, and writes the file if it changed.
-// If no server sent CRLs, it retains the listings, so that an outage does not erase the signers.
+// It retains the listings of a URL that is down, so that an outage does not erase their signers.
 func (c *Cache) Save(responses []*Response, installed [][]byte) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -71,7 +72,10 @@ func (c *Cache) Save(responses []*Response, installed [][]byte) error {
 		crls[digestOf(der)] = der
 	}
 	for _, r := range responses {
-		l := c.listings[r.Source]
+		l, ok := c.listings[r.Source]
+		if !ok {
+			continue
+		}
 		file.Listings[r.Source] = l
 		for _, entry := range l.CRLs {
 			if der := c.crls[entry.SHA256]; len(r.CRLs) > 0 && der != nil && crls[entry.SHA256] == nil && len(der) <= room {
@@ -80,8 +84,16 @@ func (c *Cache) Save(responses []*Response, installed [][]byte) error {
 			}
 		}
 	}
-	if !slices.ContainsFunc(responses, func(r *Response) bool { return len(r.CRLs) > 0 }) {
-		file.Listings = c.listings
+	down := map[string]bool{} // by URL
+	for _, r := range responses {
+		u := urlOfSource(r.Source)
+		wasDown, seen := down[u]
+		down[u] = len(r.CRLs) == 0 && (wasDown || !seen)
+	}
+	for source, l := range c.listings {
+		if len(responses) == 0 || down[urlOfSource(source)] {
+			file.Listings[source] = l
+		}
 	}
 	c.listings, c.crls = file.Listings, crls
 	text, err := json.Marshal(file)
@@ -95,6 +107,11 @@ func (c *Cache) Save(responses []*Response, installed [][]byte) error {
 	}
 	c.saved = sum
 	return nil
+}
+
+func urlOfSource(source string) string {
+	u, _, _ := strings.Cut(source, addressSeparator)
+	return u
 }
 
 // Signers returns the CA certificates that the servers last listed. They have not been verified.

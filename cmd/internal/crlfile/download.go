@@ -42,6 +42,9 @@ type Response struct {
 	late chan *Response // receives the result of a Follower's download that is still running
 }
 
+// addressSeparator separates the URL from the address in Response.Source.
+const addressSeparator = " at "
+
 // A Downloader fetches CRLs from every server behind some URLs.
 type Downloader struct {
 	// Roots are trusted for HTTPS, in addition to the system's roots.
@@ -83,7 +86,7 @@ func (d Downloader) resolve(ctx context.Context, urls []*url.URL) (responses []*
 		for _, addr := range addrs {
 			r := &Response{Source: u.Redacted(), url: u, ip: addr}
 			if addr != "" && addr != u.Hostname() {
-				r.Source += " at " + addr
+				r.Source += addressSeparator + addr
 			}
 			responses = append(responses, r)
 		}
