@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -13,23 +14,34 @@ func UnstoredWarning(until lifecycle.Instant) string {
 	return fmt.Sprintf("certificates from profiles with store = false are not included, and may be valid until %s: find them with chancery audit list", until)
 }
 
-// maxSignerLag returns how far, by its own clock, a node that still signs can be behind the log.
-func (c Cluster) maxSignerLag() lifecycle.Milliseconds {
-	lease, _ := c.View.Cluster().LongestTerms()
-	return lease + lifecycle.Milliseconds(ledger.MaxClockOffset.Milliseconds())
+// appliedBy returns the time, by its own clock, after which a node cannot sign without having applied b.
+func (c Cluster) appliedBy(b lifecycle.CABinding) lifecycle.Instant {
+	current, _ := c.View.Cluster().LongestTerms()
+	return b.At.Add(cmp.Or(b.Lease, current) + lifecycle.Milliseconds(ledger.MaxClockOffset.Milliseconds()))
 }
 
-// unappliedBindings returns the times of the CA certificates in the chain of an unstored certificate
-// that were bound so shortly before its issuance that its node may not have applied them.
+// unappliedBindings returns the binding times of the CA certificates above an unstored certificate
+// that its node may not have applied when it issued the certificate.
 func (v *Validity) unappliedBindings(cert *lifecycle.Certificate) (times []lifecycle.Instant) {
 	if cert.Index != 0 {
 		return nil // the node applied its record
 	}
 	c := v.cluster
-	for _, link := range Chain(c.View, c.View.CACertByKID(cert.IssuerKID)) {
-		for _, b := range link.Bindings() {
-			if b.At <= cert.IssuedAt && cert.IssuedAt <= b.At.Add(c.maxSignerLag()) {
+	links := Chain(c.View, c.View.CACertByKID(cert.IssuerKID))
+	for n := 0; n < len(links); n++ {
+		for _, b := range links[n].Bindings() {
+			if b.At <= cert.IssuedAt && cert.IssuedAt <= c.appliedBy(b) {
 				times = append(times, b.At)
+			}
+		}
+		if cert.IssuedAt > c.appliedBy(links[n].Binding()) {
+			continue // its former parents cannot be in the delivered chain
+		}
+		for _, old := range v.certificatesOfCA(links[n]) {
+			for _, above := range Chain(c.View, c.View.CACertByKID(old.IssuerKID)) {
+				if !slices.Contains(links, above) {
+					links = append(links, above)
+				}
 			}
 		}
 	}
@@ -43,7 +55,7 @@ func (v *Validity) unstoredChainProblems(ca *lifecycle.CACert, deadlines []*Dead
 	tally := c.View.CertTally(ca.KID)
 	var replaced lifecycle.Instant
 	for _, link := range Chain(c.View, ca) {
-		replaced = max(replaced, link.BoundAt.Add(c.maxSignerLag()))
+		replaced = max(replaced, c.appliedBy(link.Binding()))
 	}
 	until := min(tally.UnstoredUntil, replaced.Add(tally.UnstoredValidity))
 	i := slices.IndexFunc(deadlines, func(d *Deadline) bool { return d.At < until })

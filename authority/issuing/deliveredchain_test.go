@@ -184,38 +184,66 @@ func TestFormerBindingsNeedFormat7(t *testing.T) {
 		c.createIssuer("new", "", lifecycle.Singleton, 1)
 		must(c.MoveIssuer(t.Context(), c.as("ada"), "corp", "new"))
 		c.run(5)
-		if ca := c.ca("corp"); ca.ParentKID != c.ca("new").KID || len(ca.FormerBindings) != want {
+		ca := c.ca("corp")
+		if ca.ParentKID != c.ca("new").KID || len(ca.FormerBindings) != want {
 			t.Errorf("format %d: got parent %s and %d former bindings, want the new root and %d", format, ca.ParentKID, len(ca.FormerBindings), want)
+		}
+		if recorded := ca.BoundLease != 0; recorded != (want > 0) {
+			t.Errorf("format %d: BoundLease = %d", format, ca.BoundLease)
 		}
 	}
 }
 
+func (c *cluster) setLease(lease lifecycle.Milliseconds) {
+	settings := c.View().Cluster().Settings
+	settings.Lease = lease
+	c.log.Must(c.t, &command.SetSettings{Settings: settings})
+}
+
 func TestUnstoredCertificateFromLaggingFollower(t *testing.T) {
-	c := newRollover(t, 1)
-	terms := pki.Builtin("server").Terms
-	terms.Store, terms.DefaultValidity, terms.MaxValidity = new(false), lifecycle.Day, lifecycle.Day
-	terms.Names = []lifecycle.NameRule{{Requester: "role:admin", DNS: []string{"*.corp.test"}}}
-	c.log.Must(t, &command.SetProfile{Name: "unstored", Terms: terms})
-	issue := func(m *member) *issuing.Issued {
-		return must(m.issuing.Issue(t.Context(), c.order("corp", "unstored")))
-	}
-	m := c.nodes[1]
-	issue(m) // reserves the lifetime, so that the next request needs no entry
+	const lease = 30 * lifecycle.Second
+	for name, afterwards := range map[string]func(*cluster){
+		"no change": func(*cluster) {},
+		"CA leaves the chain": func(c *cluster) {
+			must(c.MoveIssuer(c.t.Context(), c.as("ada"), "corp", "new"))
+			c.run(5)
+		},
+		"longer lease": func(c *cluster) { c.setLease(2 * lease) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(t)
+			c.createIssuer("old", "", lifecycle.Singleton, 2)
+			c.createIssuer("mid", "old", lifecycle.Shared, 1)
+			c.createIssuer("corp", "mid", lifecycle.Distributed, 0)
+			c.createIssuer("new", "", lifecycle.Shared, 2)
+			c.setLease(lease)
+			terms := pki.Builtin("server").Terms
+			terms.Store, terms.DefaultValidity, terms.MaxValidity = new(false), lifecycle.Day, lifecycle.Day
+			terms.Names = []lifecycle.NameRule{{Requester: "role:admin", DNS: []string{"*.corp.test"}}}
+			c.log.Must(t, &command.SetProfile{Name: "unstored", Terms: terms})
+			c.log.Pass(t, time.Hour)
+			m := c.nodes[1]
+			issue := func() *issuing.Issued { return must(m.issuing.Issue(t.Context(), c.order("corp", "unstored"))) }
+			issue() // reserves the lifetime, so that the next requests need no entry
 
-	m.issuing.Signer.Ledger = m.lag(func() {
-		must(c.MoveIssuer(t.Context(), c.as("ada"), "corp", "new"))
-		c.run(2)
-	})
-	lagging := issue(m)
-	c.log.Pass(t, time.Minute)
-	later := issue(c.nodes[2])
-	c.log.Must(t, &command.Revoke{Key: "old", Reason: lifecycle.Superseded, Distrust: true})
+			m.issuing.Signer.Ledger = m.lag(func() {
+				must(c.MoveIssuer(t.Context(), c.as("ada"), "mid", "new"))
+				c.run(20)
+			})
+			lagging := issue()
+			m.issuing.Signer.Ledger, m.issuing.Ledger = m, m
+			c.run(20)
+			later := issue()
+			afterwards(c)
+			c.log.Must(t, &command.Revoke{Key: "old", Reason: lifecycle.Superseded, Distrust: true})
 
-	for is, want := range map[*issuing.Issued]lifecycle.KeyID{lagging: "old", later: "new"} {
-		cert := &lifecycle.Certificate{Issuer: "corp", IssuerKID: is.Chain[0].KID, IssuedAt: is.Serial.At(), NotAfter: is.Chain[0].NotAfter}
-		deadline := health.NewValidity(c.View(), c.Now()).Deadline(cert)
-		if !is.Unstored || rootOf(is) != want || (deadline != nil) != (want == "old") {
-			t.Errorf("unstored = %t, root = %s, deadline = %v; want root %s, and a deadline only for old", is.Unstored, rootOf(is), deadline, want)
-		}
+			for is, want := range map[*issuing.Issued]lifecycle.KeyID{lagging: "old", later: "new"} {
+				cert := &lifecycle.Certificate{Issuer: "corp", IssuerKID: is.Chain[0].KID, IssuedAt: is.Serial.At(), NotAfter: is.Serial.At().Add(lifecycle.Day)}
+				deadline := health.NewValidity(c.View(), c.Now()).Deadline(cert)
+				if !is.Unstored || rootOf(is) != want || (deadline != nil) != (want == "old") {
+					t.Errorf("unstored = %t, root = %s, deadline = %v; want root %s, and a deadline only for old", is.Unstored, rootOf(is), deadline, want)
+				}
+			}
+		})
 	}
 }

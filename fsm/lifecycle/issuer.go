@@ -217,6 +217,10 @@ type CACert struct {
 	// FormerBindings has the earlier certificates of an issuing CA that were still valid when this one
 	// was bound, oldest first. From Format 7 on.
 	FormerBindings []CABinding `cbor:"19,keyasint,omitempty"`
+
+	// BoundLease is the longest signing lease at BoundAt, if this certificate replaced another one of an
+	// issuing CA. From Format 7 on.
+	BoundLease Milliseconds `cbor:"20,keyasint,omitempty"`
 }
 
 // A CABinding records when a certificate became the current one of a CA.
@@ -225,11 +229,13 @@ type CABinding struct {
 	NotAfter Instant `cbor:"2,keyasint"`
 	At       Instant `cbor:"3,keyasint"`
 	Index    uint64  `cbor:"4,keyasint"` // of the entry that bound it, or of a later one that changed its row
+
+	Lease Milliseconds `cbor:"5,keyasint,omitempty"` // see CACert.BoundLease
 }
 
 // Binding returns the binding of the current certificate.
 func (c *CACert) Binding() CABinding {
-	return CABinding{Serial: c.Serial, NotAfter: c.NotAfter, At: c.BoundAt, Index: c.Rev}
+	return CABinding{Serial: c.Serial, NotAfter: c.NotAfter, At: c.BoundAt, Index: c.Rev, Lease: c.BoundLease}
 }
 
 // Bindings returns the former bindings, followed by the current one.
