@@ -63,7 +63,8 @@ func OpenCache(path string, installed [][]byte) *Cache {
 }
 
 // Save evicts all but the latest responses and the installed CRLs, and writes the file if it changed.
-// It retains the listings of a URL that is down, so that an outage does not erase their signers.
+// It retains the listings of a URL that is down, and all listings if every URL is down, so that an
+// outage does not erase their signers.
 func (c *Cache) Save(responses []*Response, installed [][]byte) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -90,8 +91,9 @@ func (c *Cache) Save(responses []*Response, installed [][]byte) error {
 		wasDown, seen := down[u]
 		down[u] = len(r.CRLs) == 0 && (wasDown || !seen)
 	}
+	allDown := !slices.ContainsFunc(responses, func(r *Response) bool { return len(r.CRLs) > 0 })
 	for source, l := range c.listings {
-		if len(responses) == 0 || down[urlOfSource(source)] {
+		if allDown || down[urlOfSource(source)] {
 			file.Listings[source] = l
 		}
 	}

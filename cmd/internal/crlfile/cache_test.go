@@ -19,6 +19,7 @@ func TestSaveRetainsSignersOfFailedURL(t *testing.T) {
 		{"host not found", []*Response{{Source: url, Err: errors.New("no such host")}, root}, 1},
 		{"server replaced", []*Response{{Source: url + " at 127.0.0.3", CRLs: [][]byte{{2}}}, {Source: url + " at 127.0.0.4"}, root}, 0},
 		{"URL removed", []*Response{root}, 0},
+		{"URL changed during an outage", []*Response{{Source: "http://other.test/crl/corp.pem", Err: errors.New("no such host")}}, 1},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "cache")
