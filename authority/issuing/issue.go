@@ -241,7 +241,7 @@ func (s *Service) issue(ctx context.Context, j *issuance) (*Issued, error) {
 	done := &Issued{Serial: j.draft.Serial, DER: j.der, Profile: j.Profile, Node: sig.Node, Index: sig.RecordIndex, Position: sig.Position,
 		Unstored: j.unstored != nil, Deadline: sig.Deadline, Warnings: j.draft.Warnings, draft: j.draft}
 	if j.ca != nil {
-		// Early renewal assumes that the chain has every CA certificate that was bound before the record.
+		// Early renewal assumes that the chain reflects every binding that precedes the record.
 		v := s.Ledger.View()
 		done.Chain = Chain(v, cmp.Or(v.CACertByKID(j.ca.KID), j.ca))
 	}
