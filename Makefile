@@ -23,7 +23,7 @@ LDFLAGS := -X main.version=$(VERSION) -X main.commit=$(COMMIT)
 
 TESTFLAGS   ?=
 TESTTIMEOUT ?= 30m
-FUZZTIME    ?= 10s
+FUZZTIME    ?= 10000x
 BENCH       ?= .
 BENCHTIME   ?= 1s
 BENCHFLAGS  ?=
@@ -142,8 +142,10 @@ seeded: # errors that we put into our own protocol: its simulator must find each
 	failed=0; scripts/test/go-test -vet=off -tags chancery_faults -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./fsm/fault || failed=1; \
 	  seeds=$$(go run ./integration/seeds) && scripts/test/go-test -vet=off -tags chancery_faults -overlay "$$seeds" -run Seeded -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./cluster/lease && exit $$failed
 
+# The default is a count, so that a busy machine tries as many inputs as an idle one. With a duration,
+# Go 1.26 can also report the end of the run as a failure: "context deadline exceeded".
 .PHONY: fuzz
-fuzz: ## each fuzz target for FUZZTIME (10s)
+fuzz: ## each fuzz target for FUZZTIME, a number of inputs (10000x) or a duration
 	@scripts/test/fuzz $(FUZZTIME) $(PKGS)
 
 .PHONY: bench
