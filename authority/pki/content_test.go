@@ -365,6 +365,18 @@ func TestOversizedCertificateIsRejected(t *testing.T) {
 	wantError(t, err, "request fewer attributes")
 }
 
+func TestOmittedEscapesInvalidUTF8(t *testing.T) {
+	t.Parallel()
+	for value, want := range map[string]string{
+		"M\xfcller\x00": `"O=M\ufffdller\x00"`,
+		"M\ufffdller":   `"O=M\ufffdller"`,
+		"Müller":        `"O=Müller"`,
+	} {
+		r := &Request{Subject: Subject{{"2.5.4.10", value}}}
+		wantOmitted(t, r, &x509.Certificate{}, want)
+	}
+}
+
 // FuzzCSRContent reaches the parsers that the signature check hides from FuzzParseCSR.
 func FuzzCSRContent(f *testing.F) {
 	for _, name := range []string{"extensions", "printable-at", "sub-ca", "upn", "usages"} {

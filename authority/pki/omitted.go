@@ -6,6 +6,7 @@ import (
 	"encoding/asn1"
 	"fmt"
 	"slices"
+	"strings"
 
 	"golang.org/x/crypto/cryptobyte"
 	cbasn1 "golang.org/x/crypto/cryptobyte/asn1"
@@ -36,6 +37,8 @@ func (r *Request) Omitted(cert *x509.Certificate) (warnings []string) {
 		parts = append(parts, "attribute "+describeOID(oid))
 	}
 	for _, part := range parts {
+		// Invalid UTF-8 has become U+FFFD, which %q does not escape and lifecycle.Printable rejects.
+		part = strings.ReplaceAll(part, "\ufffd", `\ufffd`)
 		warnings = append(warnings, "the certificate omits the requested "+part)
 	}
 	return warnings
