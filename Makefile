@@ -15,7 +15,7 @@ GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.10.0
 # `make lint` ignores code that this commit already had.
 LINTBASE ?= c7f3cb1
 # The last release, for `make compat` and `make helm-upgrade-test`.
-RELEASE ?= b734c86
+RELEASE ?= 3b9723b
 
 VERSION := $(shell scripts/package/version 2>/dev/null || echo unknown)
 COMMIT  := $(shell git rev-parse HEAD 2>/dev/null || echo unknown)

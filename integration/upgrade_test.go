@@ -26,7 +26,13 @@ type release struct {
 	format uint64 // the newest that it knows
 }
 
-var releases = []release{{"4ffc078", 3}, {"c7f3cb1", command.Format4}, {"08e4196", command.Format5}, {"b734c86", command.Format6}}
+var releases = []release{
+	{"4ffc078", 3},
+	{"c7f3cb1", command.Format4},
+	{"08e4196", command.Format5},
+	{"b734c86", command.Format6},
+	{"3b9723b", command.Format7},
+}
 
 // TestUpgrade upgrades a cluster of each release node by node, goes back to the release,
 // and forth again, while callers work on keys and nodes are killed. Then it checks all
