@@ -231,11 +231,11 @@ bench-scan: build ## time and memory of chancery scan on 1 GB, beside grep -r; n
 bench-peers: deps-test build ## Chancery beside Vault, in one run (PEERSFLAGS='-softhsm -rows sign,jwt,idle'); Linux only
 	@scripts/test/bench-peers -chancery $(CURDIR)/bin/chancery $(PEERSFLAGS)
 
-# The PKCS#11 driver on devices. `make test` tries it on SoftHSM and NSS softokn.
+# The PKCS#11 driver on devices. `make test` runs its conformance suite on SoftHSM, and `make extended` on NSS.
 
 .PHONY: hsm
 hsm: deps ## the PKCS#11 driver on SoftHSM, NSS, imitated devices and a TPM, or on the one you name (docs/operations/hsm.md)
-	go test -vet=off -count=1 -run 'TestConformance(OfNSS)?$$' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./authority/hsm/pkcs11
+	go test -tags extended -vet=off -count=1 -run 'TestConformance(OfNSS)?$$' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./authority/hsm/pkcs11
 	go test -tags devices -count=1 -run 'TestProductionLayoutOnProfiles$$' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./cmd/chancery
 	@if [[ -n "$${CHANCERY_TEST_PKCS11_MODULE:-}" ]]; then run=; else scripts/test/deps-hsm; run=scripts/test/with-tpm; fi; \
 	  $$run go test -vet=off -count=1 -v -run 'TestConformanceOfDevice$$' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./authority/hsm/pkcs11

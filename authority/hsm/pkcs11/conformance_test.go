@@ -38,16 +38,6 @@ func TestConformance(t *testing.T) {
 	})
 }
 
-func TestConformanceOfNSS(t *testing.T) {
-	hsmtest.Run(t, func(t *testing.T) hsmtest.Factory {
-		f := factory(hsmtest.NewNSS(t))
-		f.Duplicate = nil // a second pair takes the first one's place
-		f.Offers = []lifecycle.Algorithm{lifecycle.ES256, lifecycle.ES384, lifecycle.RS256, lifecycle.PS256}
-		f.Slow = true // its RSA keys take a second each
-		return f
-	})
-}
-
 // TestConformanceOfDevice judges the token that the environment names.
 func TestConformanceOfDevice(t *testing.T) {
 	cfg := hsmtest.Device(t)
