@@ -105,10 +105,11 @@ func RefTo(o hsm.Object, alg lifecycle.Algorithm) hsm.Ref {
 	return hsm.Ref{ID: o.ID, SPKI: o.SPKI, Alg: alg}
 }
 
-// Context is a context that ends with the test, or when the device is stuck.
+// Context is a context that ends with the test, or when the device is stuck. The timeout only
+// guards against a hang: RSA key generation can take over a minute on a busy machine.
 func Context(t testing.TB) context.Context {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
 	t.Cleanup(cancel)
 	return ctx
 }
