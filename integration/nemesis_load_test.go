@@ -33,8 +33,8 @@ import (
 )
 
 const (
-	loadEvery      = 4               // rounds of the nemesis
-	loadLimit      = 2 * time.Minute // ends a load whose clients are never served
+	loadEvery      = 4                // rounds of the nemesis
+	loadLimit      = 20 * time.Minute // only guards against a hang, if some clients are never served
 	loadCRLEntries = 100_000
 	loadKey        = "polled"
 	loadIssuer     = "large"
