@@ -12,12 +12,14 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/client"
+	"github.com/chancery-project/chancery/fsm/fsmtest/testenv"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
 // TestAdopt: a node loses its disk and keeps its key store, and signs on with the same key
 // pair, under its old name and at its old addresses.
 func TestAdopt(t *testing.T) {
+	testenv.NeedServers(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	first, admin := configure(t, "n1"), filepath.Join(t.TempDir(), "admin")

@@ -126,6 +126,7 @@ type authzCluster struct {
 }
 
 func newAuthzCluster(t *testing.T) *authzCluster {
+	testenv.NeedServers(t)
 	config, dir := authzConfig(t, "n1"), filepath.Join(t.TempDir(), "admin")
 	must(Init(t.Context(), config, dir, "test", slog.New(slog.DiscardHandler)))(t)
 	f := &authzCluster{n1: startAuthzNode(t, config)}

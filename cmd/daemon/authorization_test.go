@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/chancery-project/chancery/fsm/fsmtest/testenv"
 )
 
 // TestAuthorization sends a well-formed request to every entry point as every kind of caller.
@@ -16,6 +18,7 @@ import (
 // docs/reference/roles.md and docs/security.md. When you add an entry point, add a row that
 // lists who may use it: every caller that the row does not list must be rejected.
 func TestAuthorization(t *testing.T) {
+	testenv.NeedServers(t)
 	t.Run("tenants", func(t *testing.T) {
 		f := newTenantFixture(t)
 		t.Run("api", f.apiMatrix().run)

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/chancery-project/chancery/authority/hsm"
+	"github.com/chancery-project/chancery/fsm/fsmtest/testenv"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -50,6 +51,7 @@ func TestAwaitDependencyReportsItsReason(t *testing.T) {
 }
 
 func TestGuardDirectory(t *testing.T) {
+	testenv.NeedServers(t)
 	c := configure(t, "n1")
 	dir := filepath.Join(t.TempDir(), "guard")
 	c.Guard = guardFile + dir

@@ -109,6 +109,7 @@ func (c *bootstrapCluster) awaitFormed(t *testing.T) (status bootstrap.Status) {
 }
 
 func TestBootstrapFormsOneCluster(t *testing.T) {
+	testenv.NeedServers(t)
 	t.Parallel()
 	c := newBootstrapCluster(t)
 	n1, n2, n3 := c.nodes[0], c.nodes[1], c.nodes[2]
@@ -162,6 +163,7 @@ func leaveUnfinished(t *testing.T, c Config, attempt disk.Attempt) {
 }
 
 func TestBootstrapRequiresBlankNode(t *testing.T) {
+	testenv.NeedServers(t)
 	t.Parallel()
 	for want, leave := range map[string]func(*testing.T, *Config){
 		"the key store has key pairs": func(t *testing.T, c *Config) {

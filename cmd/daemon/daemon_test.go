@@ -123,6 +123,7 @@ func TestInitNeedsAPlaceForTheCredential(t *testing.T) {
 // TestThreeNodes founds a cluster, lets two nodes join with tokens, and signs on
 // each, through the real listeners.
 func TestThreeNodes(t *testing.T) {
+	testenv.NeedServers(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	first := configure(t, "n1")

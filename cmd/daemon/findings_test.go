@@ -22,6 +22,7 @@ import (
 	"github.com/chancery-project/chancery/authority/pki/pkitest"
 	reports "github.com/chancery-project/chancery/authority/report"
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/fsmtest/testenv"
 	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
@@ -59,6 +60,7 @@ func readRules(t *testing.T) (r rules) {
 // scrape starts a node and returns the names of the metrics it serves.
 func scrape(t *testing.T) map[string]bool {
 	t.Helper()
+	testenv.NeedServers(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	c := configure(t, "n1")

@@ -14,12 +14,14 @@ import (
 
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cluster/keyring"
+	"github.com/chancery-project/chancery/fsm/fsmtest/testenv"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
 // TestGossipKeyReachesMembers: a member gets a new key from the leader by itself, also
 // one that was away when it was drawn.
 func TestGossipKeyReachesMembers(t *testing.T) {
+	testenv.NeedServers(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	first, second := configure(t, "n1"), configure(t, "n2")

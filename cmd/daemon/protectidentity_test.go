@@ -14,9 +14,11 @@ import (
 	"github.com/chancery-project/chancery/authority/hsm/softkey"
 	"github.com/chancery-project/chancery/cluster/disk"
 	"github.com/chancery-project/chancery/cluster/identity"
+	"github.com/chancery-project/chancery/fsm/fsmtest/testenv"
 )
 
 func TestProtectedIdentityRequiresItsKeyFile(t *testing.T) {
+	testenv.NeedServers(t)
 	c := configure(t, "n1")
 	c.KeyStore.ProtectIdentity = true
 	if _, err := Init(t.Context(), c, filepath.Join(t.TempDir(), "admin"), "test", slog.New(slog.DiscardHandler)); err != nil {

@@ -9,10 +9,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/chancery-project/chancery/fsm/fsmtest/testenv"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
 func TestOnlyPossibleMembersBlockRecovery(t *testing.T) {
+	testenv.NeedServers(t)
 	t.Parallel()
 	log := slog.New(slog.DiscardHandler)
 	c := newBootstrapCluster(t)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/client"
+	"github.com/chancery-project/chancery/fsm/fsmtest/testenv"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/tlsmux"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -16,6 +17,7 @@ import (
 
 // TestARemovedNodeIsTold asks through the real port, as a node that no other protocol lets in.
 func TestARemovedNodeIsTold(t *testing.T) {
+	testenv.NeedServers(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	first, admin := configure(t, "n1"), filepath.Join(t.TempDir(), "admin")

@@ -22,6 +22,7 @@ import (
 // TestSealLocally seals a key and then the node over its socket, restarts it in
 // between, and lifts both through the API.
 func TestSealLocally(t *testing.T) {
+	testenv.NeedServers(t)
 	testenv.NeedLinux(t, "the admin socket")
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()

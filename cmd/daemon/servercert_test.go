@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/client"
+	"github.com/chancery-project/chancery/fsm/fsmtest/testenv"
 	"github.com/chancery-project/chancery/fsm/fsmtest/testport"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -71,6 +72,7 @@ func awaitCertificate(ctx context.Context, t *testing.T, addr, name string, root
 }
 
 func TestOneTrustAnchor(t *testing.T) {
+	testenv.NeedServers(t)
 	const name = "pki.example.com"
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
@@ -182,6 +184,7 @@ func TestOneTrustAnchor(t *testing.T) {
 }
 
 func TestBrowserCertOnlyOnAPI(t *testing.T) {
+	testenv.NeedServers(t)
 	const name = "pki.example.com"
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

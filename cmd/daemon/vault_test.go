@@ -9,10 +9,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/chancery-project/chancery/fsm/fsmtest/testenv"
 )
 
 // If the Vault listener inherited the API's proxies, it would expect a PROXY header from this client.
 func TestVaultListenerHasItsOwnProxies(t *testing.T) {
+	testenv.NeedServers(t)
 	config := authzConfig(t, "n1")
 	config.Proxies.API, config.Proxies.APIHeader = []string{"127.0.0.1"}, "proxy-protocol"
 	config.Proxies.Vault, config.Proxies.VaultHeader = []string{"127.0.0.2"}, "proxy-protocol"
