@@ -37,6 +37,17 @@ CLUSTERS    ?= 3
 PEERSFLAGS  ?=
 VULNDB      ?= https://vuln.go.dev
 
+# Most of a cold test run is compilation, so CI's stages build this module without inlining and debug
+# information. GOFLAGS reaches the go commands that tests and linters run, so all share one build.
+# OPTIMIZED=1, which the release gate sets, selects the compiler's defaults.
+OPTIMIZED ?=
+ifeq ($(OPTIMIZED),)
+USER_GOFLAGS := $(shell go env GOFLAGS 2>/dev/null)
+vet staticcheck lint test test-servers extended seeded: export GOFLAGS = $(USER_GOFLAGS) '-gcflags=github.com/chancery-project/chancery/...=-l -dwarf=false'
+# The race detector needs its own build, and instruments every call that is not inlined.
+race: export GOFLAGS = $(USER_GOFLAGS) -gcflags=all=-dwarf=false
+endif
+
 .PHONY: help
 help: ## list these targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  %-13s %s\n", $$1, $$2}' $(MAKEFILE_LIST)

@@ -100,6 +100,7 @@ func TestReleaseCheck(t *testing.T) {
 SEEDS ?= 2000
 good:
 	test "$(SEEDS)$$RAPID_SEED$$CHANCERY_TEST_NO_SSH" = 2000
+	test "$(OPTIMIZED)" = 1
 bad:
 	test -e bin/fixed || { mkdir -p testdata/fuzz; touch testdata/fuzz/input; false; }
 unsupported:
