@@ -48,6 +48,10 @@ vet staticcheck lint test test-servers extended seeded: export GOFLAGS = $(USER_
 race: export GOFLAGS = $(USER_GOFLAGS) -gcflags=all=-dwarf=false
 endif
 
+# Linters are faster with fewer garbage collections. The soft limit restrains the largest of them.
+vet staticcheck lint: export GOGC ?= 400
+vet staticcheck lint: export GOMEMLIMIT ?= 6GiB
+
 .PHONY: help
 help: ## list these targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  %-13s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
