@@ -43,7 +43,11 @@ VULNDB      ?= https://vuln.go.dev
 OPTIMIZED ?=
 ifeq ($(OPTIMIZED),)
 USER_GOFLAGS := $(shell go env GOFLAGS 2>/dev/null)
-vet staticcheck lint test test-servers extended seeded: export GOFLAGS = $(USER_GOFLAGS) '-gcflags=github.com/chancery-project/chancery/...=-l -dwarf=false'
+MODULE := github.com/chancery-project/chancery
+# TestOrdinaryBuildCannotBeBroken checks that inlining removes the fault points of these packages.
+INLINED := fsm/fault authority/signing cluster
+QUICK_BUILD := '-gcflags=$(MODULE)/...=-l -dwarf=false' $(INLINED:%=-gcflags=$(MODULE)/%=-dwarf=false)
+vet staticcheck lint test test-servers extended seeded: export GOFLAGS = $(USER_GOFLAGS) $(QUICK_BUILD)
 # The race detector needs its own build, and instruments every call that is not inlined.
 race: export GOFLAGS = $(USER_GOFLAGS) -gcflags=all=-dwarf=false
 endif
