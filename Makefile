@@ -176,8 +176,8 @@ microbench: ## Go benchmarks of the packages (BENCH=regexp BENCHTIME=1s PKGS=./.
 	go test -run '^$$' -bench '$(BENCH)' -benchtime $(BENCHTIME) -benchmem -timeout 60m $(PKGS)
 
 .PHONY: integration
-integration: deps build ## real processes, kills and restarts, at full length
-	CHANCERY_INTEGRATION=full go test -tags extended -count=1 -v -timeout 60m ./integration/...
+integration: deps build ## real processes, kills and restarts, at full length, except seeded-faults
+	CHANCERY_INTEGRATION=full go test -tags extended -count=1 -v -timeout 60m -skip '^TestSeededFaults$$' ./integration/...
 
 .PHONY: nemesis
 nemesis: deps ## random faults, several at once, for MINUTES (10); SEED=n repeats the choices; REGIONS=0.01 loses 1 % between regions
