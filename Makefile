@@ -91,12 +91,12 @@ test-servers: deps-test ## the packages whose tests start servers, including the
 
 # `extended` mostly waits while `race` computes, so they run side by side.
 .PHONY: test-rest
-test-rest: deps ## extended tests, race detector, seeded faults and go install (root)
-	@failed=0; $(MAKE) extended & $(MAKE) -k race seeded install-test || failed=1; wait $$! && exit $$failed
+test-rest: deps ## extended tests, race detector and seeded faults (root)
+	@failed=0; $(MAKE) extended & $(MAKE) -k race seeded || failed=1; wait $$! && exit $$failed
 
 RELEASE_CHECKS := test-all compat race-daemon cross issuer-test fuzz zlint simulation integration seeded-faults \
   nemesis recovery-model apply-test upgrade ageing survival hsm hsm-mldsa hsm-clusters aws-kms clients \
-  package package-test drill deploy-test
+  install-test package package-test drill deploy-test
 
 .PHONY: release-check
 release-check: ## every check that a release must pass; takes hours, and resumes where it stopped (root)
