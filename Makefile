@@ -94,13 +94,20 @@ test-servers: deps-test ## the packages whose tests start servers, including the
 test-rest: deps ## extended tests, race detector and seeded faults (root)
 	@failed=0; $(MAKE) extended & $(MAKE) -k race seeded || failed=1; wait $$! && exit $$failed
 
-RELEASE_CHECKS := test-all compat race-daemon cross issuer-test fuzz zlint simulation integration seeded-faults \
-  nemesis recovery-model apply-test upgrade ageing survival hsm hsm-mldsa hsm-clusters aws-kms clients \
-  install-test package package-test drill deploy-test
+RELEASE_CHECKS := test-all compat upgrade nemesis cross issuer-test install-test package package-test
 
 .PHONY: release-check
-release-check: ## every check that a release must pass; takes hours, and resumes where it stopped (root)
+release-check: ## the checks that the released commit must pass; resumes where it stopped (root)
 	@scripts/test/release-check $(RELEASE_CHECKS)
+	@echo "Also run make vuln, which needs the network, and the targets of make periodic that are due."
+
+# CONTRIBUTING.md lists the area of each.
+PERIODIC_CHECKS := race-daemon fuzz zlint simulation integration seeded-faults recovery-model apply-test \
+  ageing survival hsm hsm-mldsa hsm-clusters aws-kms clients drill deploy-test
+
+.PHONY: periodic
+periodic: ## the checks that must pass once per release; takes hours, and resumes where it stopped (root)
+	@scripts/test/release-check $(PERIODIC_CHECKS)
 
 .PHONY: compat
 compat: deps ## the CLI tests and Go API of the last RELEASE against this source

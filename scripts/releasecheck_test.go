@@ -4,18 +4,20 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/chancery-project/chancery/fsm/fsmtest/testenv"
 )
 
-// outsideGate explains why release-check does not run these targets of `make help`.
+// outsideGate explains why neither release-check nor periodic runs these targets of `make help`.
 var outsideGate = map[string]string{
 	"help":          "checks nothing",
 	"clean":         "checks nothing",
 	"dev":           "runs until it is stopped; TestMainJob starts the same cluster",
 	"release-check": "is the gate",
+	"periodic":      "runs the periodic checks",
 	"kills":         "integration runs the same tests",
 	"reference":     "rewrites files; test fails if they are outdated",
 	"pictures":      "rewrites files; extended runs the same test",
@@ -30,7 +32,7 @@ var outsideGate = map[string]string{
 
 var (
 	makeRule      = regexp.MustCompile(`(?m)^([a-z -]+):([^#\n]*)(##)?.*\n((?:\t.*\n)*)`)
-	makeRecursion = regexp.MustCompile(`(?:\$\(MAKE\)(?: -k)?|RELEASE_CHECKS :=) ([a-z -]+)`)
+	makeRecursion = regexp.MustCompile(`(?:\$\(MAKE\)(?: -k)?|_CHECKS :=) ([a-z -]+)`)
 )
 
 func readText(t *testing.T, path string) string {
@@ -46,7 +48,9 @@ func readText(t *testing.T, path string) string {
 func readMakefile(t *testing.T) (runs map[string][]string, listed map[string]bool) {
 	t.Helper()
 	text := strings.ReplaceAll(readText(t, "../Makefile"), "\\\n", "")
-	text = strings.ReplaceAll(text, "$(RELEASE_CHECKS)", regexp.MustCompile(`RELEASE_CHECKS :=.*`).FindString(text))
+	for _, list := range []string{"RELEASE_CHECKS", "PERIODIC_CHECKS"} {
+		text = strings.ReplaceAll(text, "$("+list+")", regexp.MustCompile(list+` :=.*`).FindString(text))
+	}
 	runs, listed = map[string][]string{}, map[string]bool{}
 	for _, rule := range makeRule.FindAllStringSubmatch(text, -1) {
 		targets, prerequisites, help, recipe := rule[1], rule[2], rule[3], rule[4]
@@ -66,7 +70,7 @@ func readMakefile(t *testing.T) (runs map[string][]string, listed map[string]boo
 func TestGateReachesEveryTarget(t *testing.T) {
 	runs, listed := readMakefile(t)
 	reached := map[string]bool{}
-	for queue := runs["release-check"]; len(queue) > 0; queue = queue[1:] {
+	for queue := slices.Concat(runs["release-check"], runs["periodic"]); len(queue) > 0; queue = queue[1:] {
 		next, defined := runs[queue[0]]
 		if !defined {
 			t.Errorf("the gate runs %s, which is not a target", queue[0])
@@ -76,13 +80,44 @@ func TestGateReachesEveryTarget(t *testing.T) {
 	}
 	for target := range runs {
 		if listed[target] && !reached[target] && outsideGate[target] == "" {
-			t.Errorf("add %s to RELEASE_CHECKS, or to outsideGate with the reason", target)
+			t.Errorf("add %s to RELEASE_CHECKS or PERIODIC_CHECKS, or to outsideGate with the reason", target)
 		}
 	}
 	for target := range outsideGate {
 		if !listed[target] || reached[target] {
 			t.Errorf("remove %s from outsideGate", target)
 		}
+	}
+}
+
+func TestLongTargetsAreInOneList(t *testing.T) {
+	const (
+		gate     = "test-all compat upgrade nemesis cross issuer-test install-test package package-test"
+		periodic = "race-daemon fuzz zlint simulation integration seeded-faults recovery-model apply-test " +
+			"ageing survival hsm hsm-mldsa hsm-clusters aws-kms clients drill deploy-test"
+	)
+	runs, _ := readMakefile(t)
+	for list, targets := range map[string]string{"release-check": gate, "periodic": periodic} {
+		for target := range strings.FieldsSeq(targets) {
+			if !slices.Contains(runs[list], target) {
+				t.Errorf("%s does not run %s", list, target)
+			}
+		}
+	}
+	for _, target := range runs["periodic"] {
+		if slices.Contains(runs["release-check"], target) {
+			t.Errorf("%s is in both lists", target)
+		}
+	}
+}
+
+func TestPeriodicTargetsHaveAreas(t *testing.T) {
+	runs, _ := readMakefile(t)
+	_, section, _ := strings.Cut(readText(t, "../CONTRIBUTING.md"), "\n## Periodic checks\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	got := joinMatches(regexp.MustCompile("(?m)^\\| `([a-z-]+)` "), section)
+	if want := strings.Join(runs["periodic"], ","); got != want {
+		t.Errorf("CONTRIBUTING.md lists the areas of %s, want %s", got, want)
 	}
 }
 
