@@ -102,7 +102,7 @@ release-check: ## the checks that the released commit must pass; resumes where i
 	@echo "Also run make vuln, which needs the network, and the targets of make periodic that are due."
 
 # CONTRIBUTING.md lists the area of each.
-PERIODIC_CHECKS := race-daemon fuzz zlint simulation integration seeded-faults recovery-model apply-test \
+PERIODIC_CHECKS := race-daemon fuzz zlint simulation integration seeded-faults recovery-model ca-model apply-test \
   ageing survival hsm hsm-mldsa hsm-clusters aws-kms clients drill deploy-test
 
 .PHONY: periodic
@@ -239,6 +239,10 @@ apply-test: ## test chancery apply on real clusters, also with a node down
 .PHONY: recovery-model
 recovery-model: deps-test ## random withdrawals, restores, rollbacks and power losses on CLUSTERS (3) clusters; SEED=n repeats a run
 	CHANCERY_INTEGRATION_SEED=$(SEED) go test -tags extended -count=1 -v -timeout 0 -run 'TestRecoveryModel$$' ./integration -recovery-clusters $(CLUSTERS)
+
+.PHONY: ca-model
+ca-model: ## 10,000 random CA hierarchies, compared with an independent model
+	go test -count=1 -timeout 0 -run 'TestCAModel$$' ./integration/camodel -ca-seeds 10000
 
 .PHONY: survival
 survival: deps ## destroy each node with its HSM over 120 days, checked by nginx, openssl, sshd and cosign (root)

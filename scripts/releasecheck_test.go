@@ -93,7 +93,7 @@ func TestGateReachesEveryTarget(t *testing.T) {
 func TestLongTargetsAreInOneList(t *testing.T) {
 	const (
 		gate     = "test-all compat upgrade nemesis cross issuer-test install-test package package-test"
-		periodic = "race-daemon fuzz zlint simulation integration seeded-faults recovery-model apply-test " +
+		periodic = "race-daemon fuzz zlint simulation integration seeded-faults recovery-model ca-model apply-test " +
 			"ageing survival hsm hsm-mldsa hsm-clusters aws-kms clients drill deploy-test"
 	)
 	runs, _ := readMakefile(t)
