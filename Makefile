@@ -58,7 +58,8 @@ vet staticcheck lint: export GOMEMLIMIT ?= 6GiB
 
 .PHONY: help
 help: ## list these targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  %-13s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -v everyday='build dev test test-servers check lint reference deps clean help' \
+	  -v gate='release-check $(RELEASE_CHECKS)' -v periodic='periodic $(PERIODIC_CHECKS)' -f scripts/test/help.awk $(MAKEFILE_LIST)
 
 .PHONY: build
 build: ## build bin/chancery, with the PKCS#11 driver where cgo is on

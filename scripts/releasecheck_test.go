@@ -121,6 +121,17 @@ func TestPeriodicTargetsHaveAreas(t *testing.T) {
 	}
 }
 
+func TestHelpListsEachTargetOnce(t *testing.T) {
+	r := command(t, []string{"MAKEFLAGS="}, testenv.Tool(t, "make"), "-C", "..", "help")
+	inOrder(t, r.stdout, "Everyday:", "  test ", "Release gate:", "  compat ", "Periodic checks:", "  fuzz ", "Benchmarks:", "  bench ")
+	_, listed := readMakefile(t)
+	for target, hasHelp := range listed {
+		if n := strings.Count(r.stdout, "\n  "+target+" "); hasHelp && n != 1 {
+			t.Errorf("make help lists %s %d times", target, n)
+		}
+	}
+}
+
 func TestCIRunsTestAll(t *testing.T) {
 	runs, _ := readMakefile(t)
 	if want := "for target in " + strings.Join(runs["test-all"], " ") + ";"; !strings.Contains(readText(t, "../.ci/run"), want) {
