@@ -13,7 +13,7 @@ GOLANGCI_LINT := v2.12.2
 GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.10.0
 
 # `make lint` ignores code that this commit already had.
-LINTBASE ?= c7f3cb1
+LINTBASE ?= 3b9723b
 # The last release, for `make compat` and `make helm-upgrade-test`.
 RELEASE ?= 3b9723b
 
