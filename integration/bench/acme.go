@@ -3,18 +3,13 @@
 package main
 
 import (
-	"crypto/x509"
-	"encoding/base64"
-	"encoding/hex"
 	"encoding/json"
 	"encoding/pem"
-	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -82,7 +77,7 @@ func (b *bench) acme() error {
 			}
 			csr, name, err := p.csr(int(turn.Add(1)))
 			if err == nil {
-				err = c.order(csr, name, "")
+				err = c.order(csr, name)
 			}
 			return true, err
 		})
@@ -163,132 +158,4 @@ func together(clients []*acmeClient, work func(*acmeClient, time.Time) (bool, er
 	default:
 		return int(done.Load()), nil
 	}
-}
-
-// storm revokes the CA above many certificates. Their clients ask whether to renew, as they do by
-// themselves, and all renew at once. They keep to Retry-After; any other refusal ends the
-// measurement.
-func (b *bench) storm() error {
-	p, err := b.startACME()
-	if err != nil {
-		return err
-	}
-	began := time.Now()
-	clients, open := make([]*acmeClient, acmeCallers), make(chan struct{}, b.accounts)
-	for range b.accounts {
-		open <- struct{}{}
-	}
-	close(open)
-	var wg sync.WaitGroup
-	failed := make(chan error, len(clients))
-	for i := range clients {
-		wg.Go(func() {
-			for range open { // each caller plays its accounts one after the other, and goes on with the last
-				if clients[i] != nil {
-					_ = clients[i].conn.Close()
-				}
-				c, err := p.newACMEClient(b, 1+i%nodes)
-				if err != nil {
-					failed <- err
-					return
-				}
-				clients[i] = c
-			}
-		})
-	}
-	wg.Wait()
-	if len(failed) > 0 {
-		return <-failed
-	}
-	opened := time.Since(began)
-	lead, err := p.leader(b.ctx)
-	if err != nil {
-		return err
-	}
-	serials, err := p.certified(lead, b.renewals)
-	if err != nil {
-		return err
-	}
-	ids, err := p.keyIDs(b)
-	if err != nil {
-		return err
-	}
-	if _, err := p.client.Replace(b.ctx, issuerName, wire.Replace{Emergency: true, Reason: "keyCompromise", Comment: "storm"}, client.Wait("active", time.Minute)); err != nil {
-		return fmt.Errorf("replace the issuer's key: %w", err)
-	}
-	var next atomic.Int64
-	began = time.Now()
-	done, err := together(clients, func(c *acmeClient, _ time.Time) (bool, error) {
-		n := int(next.Add(1)) - 1
-		if n >= len(serials) {
-			return false, nil
-		}
-		id, err := c.due(ids, serials[n])
-		for end := time.Now().Add(time.Minute); errors.Is(err, errNotDue) && time.Now().Before(end); id, err = c.due(ids, serials[n]) {
-			time.Sleep(time.Second) // this node has not applied the revocation yet
-		}
-		if err != nil {
-			return true, err
-		}
-		csr, name, err := p.csr(n)
-		if err == nil {
-			err = c.order(csr, name, id)
-		}
-		return true, err
-	})
-	if err != nil {
-		return fmt.Errorf("after %d of %d renewals: %w", done, len(serials), err)
-	}
-	took, waits := time.Since(began), 0
-	for _, c := range clients {
-		waits += c.waits
-	}
-	b.table.atLeast(fmt.Sprintf("storm: %d accounts, %d certificates renewed", b.accounts, b.renewals), float64(done)/took.Seconds(), 0, "/s",
-		fmt.Sprintf("no error; %s, %d times asked to wait; accounts opened at %.0f/s", took.Round(time.Second), waits, float64(b.accounts)/opened.Seconds()))
-	return nil
-}
-
-// keyIDs are those of the issuer's CA certificates, by which clients name a certificate.
-func (p *pkiCluster) keyIDs(b *bench) (out [][]byte, err error) {
-	is, err := p.client.Issuer(b.ctx, issuerName)
-	if err != nil {
-		return nil, err
-	}
-	for _, i := range is.Instances {
-		block, _ := pem.Decode([]byte(i.PEM))
-		if block == nil {
-			return nil, fmt.Errorf("the instance of node %s shows no CA certificate", i.Node)
-		}
-		cert, err := x509.ParseCertificate(block.Bytes)
-		if err != nil {
-			return nil, err
-		}
-		out = append(out, cert.SubjectKeyId)
-	}
-	return out, nil
-}
-
-var errNotDue = errors.New("the issuer was revoked, and its certificate is not to be renewed now")
-
-// due asks when to renew a certificate, which must be now, and returns its id.
-func (c *acmeClient) due(ids [][]byte, serial string) (id string, err error) {
-	number, err := hex.DecodeString(serial)
-	if err != nil {
-		return "", err
-	}
-	for _, ca := range ids {
-		id = base64.RawURLEncoding.EncodeToString(ca) + "." + base64.RawURLEncoding.EncodeToString(number)
-		var info struct {
-			Window struct {
-				End time.Time `json:"end"`
-			} `json:"suggestedWindow"`
-		}
-		if err = c.get(c.url("renewal-info/"+id), &info); err == nil {
-			if info.Window.End.Before(time.Now()) {
-				return id, nil
-			}
-			return "", errNotDue
-		}
-	}
-	return "", err
 }

@@ -29,7 +29,6 @@ type acmeClient struct {
 	key     *ecdsa.PrivateKey
 	kid     string
 	nonce   string
-	waits   int // how often the server asked it to come back later
 }
 
 // acmePatience is how long certbot waits for an answer.
@@ -114,7 +113,6 @@ func (c *acmeClient) send(render func() ([]byte, error), into any) error {
 			if parsed != nil {
 				return errors.Join(err, parsed)
 			}
-			c.waits++
 			time.Sleep(time.Duration(seconds) * time.Second)
 			continue
 		}
@@ -168,16 +166,13 @@ func (c *acmeClient) post(url string, payload, into any) error {
 }
 
 // order gets a certificate with all that clients ask for on the way.
-func (c *acmeClient) order(csr []byte, name, replaces string) error {
+func (c *acmeClient) order(csr []byte, name string) error {
 	var o struct {
 		Authorizations []string `json:"authorizations"`
 		Finalize       string   `json:"finalize"`
 		Certificate    string   `json:"certificate"`
 	}
 	ask := map[string]any{"identifiers": []map[string]string{{"type": "dns", "value": name}}}
-	if replaces != "" {
-		ask["replaces"] = replaces
-	}
 	if err := c.post(c.url("new-order"), ask, &o); err != nil {
 		return fmt.Errorf("order: %w", err)
 	}

@@ -76,23 +76,21 @@ func bareSign([]string) error {
 		w.Header().Set("Content-Type", "application/json")
 		_ = json.NewEncoder(w).Encode(map[string][]byte{"signature": sig}) // the caller has gone
 	})
-	return serveBare(mux, true)
+	return serveBare(mux)
 }
 
 // serveBare serves until standard input closes.
-func serveBare(h http.Handler, withTLS bool) error {
+func serveBare(h http.Handler) error {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return err
 	}
 	fmt.Println(l.Addr())
-	if withTLS {
-		cert, err := selfSigned()
-		if err != nil {
-			return err
-		}
-		l = tls.NewListener(l, &tls.Config{Certificates: []tls.Certificate{cert}, MinVersion: tls.VersionTLS13, NextProtos: []string{"http/1.1"}})
+	cert, err := selfSigned()
+	if err != nil {
+		return err
 	}
+	l = tls.NewListener(l, &tls.Config{Certificates: []tls.Certificate{cert}, MinVersion: tls.VersionTLS13, NextProtos: []string{"http/1.1"}})
 	srv := &http.Server{Handler: h, ReadHeaderTimeout: 5 * time.Second}
 	failed := make(chan error, 1)
 	go func() { failed <- srv.Serve(l) }()

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
@@ -148,6 +149,6 @@ func (i *intake) populate(tb testing.TB) (kids []string, err error) {
 	i.Must(tb, &command.ActivateVersion{Key: c.Name, Version: 1})
 	i.Must(tb, &command.RegisterConsumer{Consumer: command.ConsumerRecord{Name: confirmer, Owner: "edge@example.com", Contact: "edge@example.com", Class: lifecycle.Required,
 		Expect: lifecycle.MaxExpect, Keys: []lifecycle.KeyID{confirmedKey}, Lifetime: lifecycle.Day},
-		Enrolment: command.Enrolment{Hash: secretOf(1), ExpiresAt: i.Clock().At().Add(lifecycle.Hour)}})
+		Enrolment: command.Enrolment{Hash: bytes.Repeat([]byte{7}, 32), ExpiresAt: i.Clock().At().Add(lifecycle.Hour)}})
 	return kids, nil
 }

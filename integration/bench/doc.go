@@ -10,7 +10,7 @@
 //
 // Everything happens on the loopback interface and in one temporary directory.
 //
-//	go run ./integration/bench [-only gate,driver,sign,read,write,strict,fence,emergency,acme,pkistate,fail,fleet] [-rounds 9] [-each 500ms]
+//	go run ./integration/bench [-only gate,driver,sign,write,strict,fence,acme,pkistate,fail,fleet] [-rounds 9] [-each 500ms]
 //
 // With the first argument "peers" it compares Chancery with Vault instead; see make bench-peers.
 package main

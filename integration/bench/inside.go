@@ -42,10 +42,6 @@ func serveInside(s *signing.Signer, dir string) error {
 		rate, err := workInside(r, s)
 		answer(w, rate, err)
 	})
-	orders.HandleFunc("/certify", func(w http.ResponseWriter, r *http.Request) {
-		serials, err := certifyInside(r, s)
-		answer(w, serials, err)
-	})
 	go func() { _ = http.Serve(l, orders) }() // ends with the process, and so does its error
 	return os.WriteFile(filepath.Join(dir, insideFile), []byte(l.Addr().String()), 0o600)
 }

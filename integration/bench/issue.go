@@ -44,7 +44,6 @@ func (b *bench) issue() error {
 			return err
 		}
 		defer l.close()
-		l.seen = s.seen
 		made, _, err = l.run(2 * time.Second)
 		return err
 	})

@@ -26,8 +26,6 @@ type options struct {
 	entries      int
 	certificates int
 	revoked      int
-	accounts     int
-	renewals     int
 	verifiers    int
 	clients      int
 	routes       string
@@ -40,7 +38,7 @@ type options struct {
 
 // roles are what a child process of this program can be.
 var roles = map[string]func([]string) error{
-	"server": serveNode, "bare-sign": bareSign, "raw-sign": rawSign, "bare-read": bareRead, "bare-raft": bareRaft,
+	"server": serveNode, "bare-sign": bareSign, "raw-sign": rawSign, "bare-raft": bareRaft,
 	"pki-state": pkiStateChild, "backup": backupChild,
 	"busy-loop": busyLoop, "lone-caller": loneCaller, "followers": runFollowers, "flood": runFlood,
 	"peers":    comparePeers,
@@ -69,16 +67,14 @@ func exit(err error) {
 
 func run() error {
 	var o options
-	only := flag.String("only", "reports,gate,driver,sign,sign-shared,apart,read,write,strict,fence,emergency,fail,issue,issue-shared,acme,ocsp,revoke,pkistate,backup,signed,mldsa,devices,reject,fleet", "which groups to measure; fleet is fleet-verifiers,fleet-crl,fleet-routes; fleet-replace runs only if named")
+	only := flag.String("only", "gate,driver,sign,sign-shared,apart,write,strict,fence,fail,issue,issue-shared,acme,pkistate,backup,signed,mldsa,devices,reject,fleet", "which groups to measure; fleet is fleet-verifiers,fleet-crl,fleet-routes; fleet-replace runs only if named")
 	dir := flag.String("dir", "", "where the nodes live: the disk to measure; a temporary directory if empty")
 	flag.IntVar(&o.rounds, "rounds", 9, "rounds of each measurement")
 	flag.DurationVar(&o.each, "each", 500*time.Millisecond, "length of a round")
 	flag.IntVar(&o.kills, "kills", 7, "leaders to kill")
 	flag.IntVar(&o.entries, "entries", 100_000, "log entries of the node that restarts")
 	flag.IntVar(&o.certificates, "certificates", 1_000_000, "certificates in the state of one node")
-	flag.IntVar(&o.revoked, "revoked", 100_000, "certificates that are revoked before revoking is measured again, and entries of the fleet's CRL")
-	flag.IntVar(&o.accounts, "accounts", 10_000, "ACME accounts of the storm, which runs with -only storm")
-	flag.IntVar(&o.renewals, "renewals", 50_000, "certificates that they renew")
+	flag.IntVar(&o.revoked, "revoked", 100_000, "entries of the fleet's CRL")
 	flag.IntVar(&o.verifiers, "verifiers", 10_000, "verifiers of the fleet")
 	flag.DurationVar(&o.poll, "poll", 5*time.Minute, "time between a waiting verifier's polls; with the SDK's default of 10s, the verifiers need processors of their own")
 	flag.IntVar(&o.clients, "clients", 3000, "clients that load each anonymous route")
@@ -112,7 +108,7 @@ func run() error {
 	for _, g := range []struct {
 		name string
 		run  func() error
-	}{{"reports", b.reports}, {"gate", b.gate}, {"driver", b.driver}, {"sign", b.sign}, {"sign-shared", b.signShared}, {"apart", b.apart}, {"read", b.read}, {"write", b.write}, {"strict", b.strict}, {"fence", b.fence}, {"emergency", b.emergency}, {"fail", b.fail}, {"issue", b.issue}, {"issue-shared", b.issueShared}, {"acme", b.acme}, {"ocsp", b.ocsp}, {"revoke", b.revoke}, {"pkistate", b.pkiState}, {"backup", b.backups}, {"signed", b.signedChanges}, {"mldsa", b.signMLDSA}, {"devices", b.devices}, {"storm", b.storm}, {"journal", b.journalGrowth}, {"history", b.historyGrowth},
+	}{{"gate", b.gate}, {"driver", b.driver}, {"sign", b.sign}, {"sign-shared", b.signShared}, {"apart", b.apart}, {"write", b.write}, {"strict", b.strict}, {"fence", b.fence}, {"fail", b.fail}, {"issue", b.issue}, {"issue-shared", b.issueShared}, {"acme", b.acme}, {"pkistate", b.pkiState}, {"backup", b.backups}, {"signed", b.signedChanges}, {"mldsa", b.signMLDSA}, {"devices", b.devices}, {"journal", b.journalGrowth}, {"history", b.historyGrowth},
 		{"reject", b.onFleet("reject", (*fleet).rejections)},
 		{"fleet-verifiers", b.onFleet("verifiers", func(f *fleet) error { return f.followKey(f.revokeFollowedKey) })},
 		{"fleet-replace", b.onFleet("replace", func(f *fleet) error { return f.followKey(f.replaceFollowedKey) })},

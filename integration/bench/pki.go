@@ -3,7 +3,7 @@
 package main
 
 import (
-	"bytes"
+	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -12,9 +12,9 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 
+	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -22,18 +22,15 @@ const (
 	issuerName   = "pki"
 	issuerReady  = time.Minute
 	issueCallers = 32
+	revokers     = 16
 	// preparedRequests are made in advance, each with a key of its own.
 	preparedRequests = 4096
 )
 
-// pkiCluster is a cluster with software key stores and an issuer, and the certificates that
-// it has issued.
+// pkiCluster is a cluster with software key stores and an issuer.
 type pkiCluster struct {
 	*cluster
 	bodies [][]byte // of requests to issue
-
-	mu      sync.Mutex // owns what follows
-	serials []string   // issued and not revoked yet
 }
 
 // startPKI brings the cluster up, once a run, and waits until each node can issue,
@@ -118,11 +115,11 @@ func newCSR(host int) (string, error) {
 // issuing is a side whose callers issue certificates on all three nodes.
 func (p *pkiCluster) issuing(callers int) *side {
 	s := p.issuingFrom(issuerName, callers)
-	s.name, s.seen = "issue", func(_ int, body []byte) { p.issued(body) }
+	s.name = "issue"
 	return s
 }
 
-// issuingFrom is issuing for any issuer. It does not collect the serials.
+// issuingFrom is issuing for any issuer.
 func (p *pkiCluster) issuingFrom(issuer string, callers int) *side {
 	var apis []*target
 	for node := 1; node <= nodes; node++ {
@@ -135,50 +132,10 @@ func (p *pkiCluster) issuingFrom(issuer string, callers int) *side {
 		}}
 }
 
-// issued remembers the serial in an answer.
-func (p *pkiCluster) issued(body []byte) {
-	_, rest, _ := bytes.Cut(body, []byte(`"serial":"`))
-	serial, _, ok := bytes.Cut(rest, []byte{'"'})
-	if !ok {
-		return // fewer to be revoked: take says so
-	}
-	p.mu.Lock()
-	p.serials = append(p.serials, string(serial))
-	p.mu.Unlock()
-}
-
-// take is a certificate that is not revoked yet; "" = there are no more.
-func (p *pkiCluster) take() string {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if len(p.serials) == 0 {
-		return ""
-	}
-	serial := p.serials[0]
-	p.serials = p.serials[1:]
-	return serial
-}
-
-func (p *pkiCluster) left() int {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return len(p.serials)
-}
-
-// stock issues until n certificates are there to be revoked.
-func (p *pkiCluster) stock(b *bench, n int) error {
-	s := p.issuing(issueCallers)
-	l, err := newLoad(s.target, s.callers, s.request, s.further...)
+func (p *pkiCluster) revokeOne(ctx context.Context, serials ...string) error {
+	_, err := p.client.RevokeCertificates(ctx, wire.RevokeCertificates{Issuer: issuerName, Serials: serials, Reason: lifecycle.Superseded})
 	if err != nil {
-		return err
-	}
-	defer l.close()
-	l.seen = s.seen
-	for p.left() < n {
-		if _, _, err := l.run(time.Second); err != nil {
-			return fmt.Errorf("issue in advance: %w", err)
-		}
-		b.say("%d of %d certificates issued in advance", p.left(), n)
+		return fmt.Errorf("revoke: %w", err)
 	}
 	return nil
 }

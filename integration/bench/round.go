@@ -19,7 +19,6 @@ type side struct {
 	further []*target // where the second caller goes, and the third, and so on
 	callers int
 	request func(caller, turn int) []byte
-	seen    func(caller int, body []byte)
 	pid     int      // whose CPU counts
 	node    int      // that answers; 0 = none, and then none is profiled
 	of      *cluster // whose node that is; nil = the one that most groups share
@@ -35,7 +34,6 @@ func (b *bench) alternate(sides []*side, measure func(*load, time.Duration, int)
 		if s.load, err = newLoad(s.target, s.callers, s.request, s.further...); err != nil {
 			return fmt.Errorf("connect to %s: %w", s.name, err)
 		}
-		s.load.seen = s.seen
 		defer s.load.close()
 		if _, _, err := s.load.run(b.each / 4); err != nil {
 			return fmt.Errorf("warm %s up: %w", s.name, err)

@@ -64,7 +64,7 @@ func (b *bench) write() error {
 	return nil
 }
 
-// rateAndCPU is rateOf, and says what CPU the nodes have used.
+// rateAndCPU is load.rate, and says what CPU the nodes have used.
 func (b *bench) rateAndCPU(l *load, d time.Duration, _ int) (float64, error) {
 	var before [nodes]time.Duration
 	for i := range before {
