@@ -124,7 +124,7 @@ extended: ## tests with the build tag extended: faults, model checker, browser, 
 	@scripts/test/test-tag extended -vet=off -parallel 2 -timeout $(TESTTIMEOUT) $(TESTFLAGS)
 
 .PHONY: lint
-lint: ## golangci-lint (pinned) on the code written since LINTBASE
+lint: ## golangci-lint (pinned) and two style rules on the code written since LINTBASE
 	@scripts/test/lint-go $(GOLANGCI_LINT) $(LINTBASE)
 
 .PHONY: check

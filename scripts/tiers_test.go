@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -96,6 +97,28 @@ func TestLintWithoutBaseCommit(t *testing.T) {
 		r := command(t, nil, "sh", "-c", setup+` && "$0" v2.12.2 c7f3cb1`, lint)
 		if r.code != 0 || !strings.Contains(r.stdout, "nothing was linted") {
 			t.Errorf("after %q: %+v", setup, r)
+		}
+	}
+}
+
+func TestLintRejectsNewDenseCode(t *testing.T) {
+	testenv.Tool(t, "git")
+	lint := filepath.Join(enterTree(t, map[string]string{
+		"go.mod": "module m\ngo 1.26\n", "old.go": "package m\nvar _ = a && b || c\n", "golangci-lint": "#!/bin/sh\n",
+	}), "test", "lint-go")
+	const setup = "mkdir -p chancery-lint/fake && mv golangci-lint chancery-lint/fake && git init -q && git add . && " +
+		"git -c user.name=a -c user.email=a@example.com -c commit.gpgsign=false commit -qm a"
+	finding := regexp.MustCompile(`(?m)^(\w+\.go:\d+): `)
+	for _, step := range []struct{ change, want string }{
+		{setup, ""},
+		{"echo 'var _ = d || e && f' >>old.go", "old.go:3"},
+		{"git checkout -q . && echo 'package m; func f() { if x = y; z {} }' >new.go", "new.go:1"},
+		{"cp old.go new.go && echo 'package m' >old.go", ""},
+	} {
+		// XDG_CACHE_HOME selects the fake linter, and must not move go's build cache.
+		r := command(t, nil, "bash", "-c", step.change+` && export GOCACHE=$(go env GOCACHE) && XDG_CACHE_HOME=$PWD "$0" fake HEAD`, lint)
+		if joinMatches(finding, r.stdout) != step.want || (r.code == 0) != (step.want == "") {
+			t.Errorf("after %q: got %+v, want %q", step.change, r, step.want)
 		}
 	}
 }
