@@ -208,7 +208,8 @@ type CACert struct {
 	Cross       *InstanceCertificate `cbor:"16,keyasint,omitempty"` // nil until CrossSigner has issued it
 
 	// Replaced has the earlier certificates from an external parent that were still valid when this
-	// one was bound. From Format 7 on.
+	// one was bound. From Format 7 on. Format 8 adds those from an imported parent, and the earlier
+	// chains of this certificate.
 	Replaced []ReplacedCACert `cbor:"17,keyasint,omitempty"`
 
 	// Anchor is set if ParentKID is empty, but the chain leads back into the cluster. From Format 7 on.
@@ -258,7 +259,15 @@ type ReplacedCACert struct {
 	DER      []byte   `cbor:"1,keyasint"`
 	Above    [][]byte `cbor:"2,keyasint,omitempty"`
 	NotAfter Instant  `cbor:"3,keyasint"`
+
+	Binding *CABinding `cbor:"4,keyasint,omitempty"` // from Format 8 on
 }
+
+// IsRoot reports whether the certificate is self-signed.
+func (c *CACert) IsRoot() bool { return c.ParentKID == c.KID }
+
+// AwaitsCrossCertificate reports whether CrossSigner has yet to certify this root.
+func (c *CACert) AwaitsCrossCertificate() bool { return c.CrossSigner != "" && c.Cross == nil }
 
 // Shared reports whether the certificate is for a shared key. Node is then empty.
 func (c *CACert) Shared() bool { return c.Node == "" }

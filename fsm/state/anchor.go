@@ -77,26 +77,9 @@ func isListed(ca *lifecycle.CACert) bool {
 	return ca.Revocation != nil || ca.Anchor != nil && ca.Anchor.Revocation != nil
 }
 
-// anchorSigner returns the cluster's nearest CA above an external issuer, or nil. It skips CAs that were
-// only destroyed, because no CRL shows that, and their keys may still be in use outside the cluster.
-func (r rows) anchorSigner(anchor *lifecycle.Anchor) *lifecycle.CACert {
-	ca := r.caCertByKID(anchor.SignerKID)
-	for n := 0; ca != nil && n < maxChain && r.isOnlyDestroyed(ca); n++ {
-		switch {
-		case ca.ParentKID == ca.KID:
-			return nil
-		case ca.Anchor != nil:
-			ca = r.caCertByKID(ca.Anchor.SignerKID)
-		default:
-			ca = r.caCertByKID(ca.ParentKID)
-		}
-	}
-	return ca
-}
-
 func (r rows) isOnlyDestroyed(ca *lifecycle.CACert) bool {
 	v := r.Version(ca.Issuer, ca.Version)
-	return v != nil && v.State == lifecycle.Destroyed && !v.Distrusted && !isListed(ca) && r.CACompromise(ca) == nil
+	return v != nil && v.State == lifecycle.Destroyed && !v.Distrusted && !isListed(ca) && r.compromiseInRows(ca) == nil
 }
 
 // checkNewAnchor refuses to replace an external issuer's certificate or chain if that would hide a
@@ -112,8 +95,19 @@ func (x *tx) checkNewAnchor(old, row *lifecycle.CACert) Outcome {
 		return refuse(CertificateRevoked, name, "certificate %x of its chain was revoked: make another version of the key", old.Anchor.Serial)
 	case old.Anchor != nil && anchor == nil && !bytes.Equal(top.Issuer, top.Subject):
 		return refuse(Invalid, name, "its current chain includes a CA of this cluster: import the certificate with its whole chain")
-	case anchor != nil && !bytes.Equal(old.DER, row.DER) && (anchor.Revocation != nil || x.RevokedInChain(x.anchorSigner(anchor)) != nil):
+	case anchor != nil && !bytes.Equal(old.DER, row.DER) && x.isRevokedAbove(anchor):
 		return refuse(CertificateRevoked, name, "a CA in its chain is revoked or on hold, so it cannot replace the current certificate")
 	}
 	return Outcome{}
+}
+
+// isRevokedAbove reports whether an anchor, or a CA above it, is revoked or on hold.
+func (x *tx) isRevokedAbove(anchor *lifecycle.Anchor) bool {
+	if anchor.Revocation != nil {
+		return true
+	}
+	if !x.enforces(command.Format8) {
+		return x.revokedInFormat7(x.anchorSigner(anchor)) != nil
+	}
+	return x.RevokedInChain(x.operatedCA(anchor.SignerKID)) != nil
 }

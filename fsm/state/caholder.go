@@ -54,15 +54,15 @@ func (x *tx) sharedSigner(node lifecycle.NodeID, kid string) lifecycle.NodeID {
 }
 
 // CATrusted reports whether a CA certificate is valid and its key is in the trust set.
-func (v *View) CATrusted(ca *lifecycle.CACert, now lifecycle.Instant) bool {
-	ver := v.Version(ca.Issuer, ca.Version)
+func (r rows) CATrusted(ca *lifecycle.CACert, now lifecycle.Instant) bool {
+	ver := r.Version(ca.Issuer, ca.Version)
 	if ver == nil || ca.Revocation != nil || now > ca.NotAfter {
 		return false
 	}
 	if ca.Shared() {
 		return ver.InTrustSet()
 	}
-	i := v.Instance(ca.Issuer, ca.Version, ca.Node)
+	i := r.Instance(ca.Issuer, ca.Version, ca.Node)
 	return i != nil && i.InTrustSet(ver)
 }
 

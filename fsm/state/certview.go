@@ -62,43 +62,6 @@ func (v *View) MayUphold(i *lifecycle.Instance, ver *lifecycle.Version) bool {
 	return i.MayUphold(ver) && (ver.State != lifecycle.PreActivation || v.Cluster().Format >= command.Format4)
 }
 
-// ParentCARevoked reports whether the CA certificate above one was revoked, or is a withdrawn root. The
-// certificates below remain trustworthy, and the parent's next version may certify the CA again.
-func (v *View) ParentCARevoked(ca *lifecycle.CACert) bool {
-	above := v.CACertByKID(ca.ParentKID)
-	if above == nil || above.KID == ca.KID {
-		return false
-	}
-	if v.Cluster().Format >= command.Format7 { // a compromised instance or a revoked CA further up counts too
-		return v.RevokedInChain(above) != nil || above.ParentKID == above.KID && !v.CATrusted(above, above.NotBefore)
-	}
-	ver := v.Version(above.Issuer, above.Version)
-	return above.Revocation != nil || ver == nil || ver.Distrusts()
-}
-
-// CACompromise says since when and why nothing that an instance has signed can be trusted:
-// its CA certificate, its version or the instance itself was revoked because of a
-// compromise. It returns nil if none is known. A revoked CA certificate further up does not
-// count, see RevokedInChain.
-func (r rows) CACompromise(ca *lifecycle.CACert) *lifecycle.CertRevocation {
-	if ca.Revocation != nil && ca.Revocation.Reason.IsCompromise() {
-		return ca.Revocation
-	}
-	var of []*lifecycle.Revocation // their revocation may be in the state before that of the CA certificate
-	if ver := r.Version(ca.Issuer, ca.Version); ver != nil {
-		of = append(of, ver.Revocation)
-	}
-	if i := r.Instance(ca.Issuer, ca.Version, r.caNode(ca.Issuer, ca.Version, ca.Node)); i != nil {
-		of = append(of, i.Revocation)
-	}
-	for _, rev := range of {
-		if rev != nil && rev.Reason.IsCompromise() {
-			return &lifecycle.CertRevocation{Reason: rev.Reason, At: rev.At, By: rev.By, Comment: rev.Comment, Index: rev.Index}
-		}
-	}
-	return nil
-}
-
 // CACertByKID returns the CA certificate of the instance with this kid, nil if there is
 // none.
 func (v *View) CACertByKID(kid string) *lifecycle.CACert { return v.caCertByKID(kid) }

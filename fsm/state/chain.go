@@ -1,29 +1,64 @@
 package state
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
-// maxChain stops the walk up a chain whose rows form a loop.
-const maxChain = 8
-
 // A RevokedCA is a CA certificate below which verifiers accept nothing.
 type RevokedCA struct {
 	CA *lifecycle.CACert
 	At lifecycle.Instant
+
+	Withdrawn bool // CA is a root that was not revoked, but has left the trust set
 }
 
-// CADistrustedAt returns when a CA certificate was revoked or put on hold, or its key was distrusted.
-// It returns 0 if neither happened, and ignores the CAs above.
-func (r rows) CADistrustedAt(ca *lifecycle.CACert) lifecycle.Instant {
+// CACompromise returns why nothing that a CA key has signed can be trusted, or nil: the key or a
+// certificate in use for it was revoked as compromised. It ignores the CAs above; see RevokedInChain.
+func (r rows) CACompromise(ca *lifecycle.CACert) *lifecycle.CertRevocation {
+	if compromise := r.compromiseInRows(ca); compromise != nil {
+		return compromise
+	}
+	if ca.Cross != nil && reportsCompromise(ca.Cross.Revocation) {
+		return ca.Cross.Revocation
+	}
+	if ca.Anchor != nil && reportsCompromise(ca.Anchor.Revocation) {
+		return r.CurrentLink(ca).Compromise()
+	}
+	return nil
+}
+
+// compromiseInRows looks only at the revocations of ca's own row, its version and its key pair.
+func (r rows) compromiseInRows(ca *lifecycle.CACert) *lifecycle.CertRevocation {
+	if ca.Revocation != nil && ca.Revocation.Reason.IsCompromise() {
+		return ca.Revocation
+	}
+	var of []*lifecycle.Revocation // their revocation may be in the state before that of the CA certificate
+	if ver := r.Version(ca.Issuer, ca.Version); ver != nil {
+		of = append(of, ver.Revocation)
+	}
+	if i := r.Instance(ca.Issuer, ca.Version, r.caNode(ca.Issuer, ca.Version, ca.Node)); i != nil {
+		of = append(of, i.Revocation)
+	}
+	for _, rev := range of {
+		if rev != nil && rev.Reason.IsCompromise() {
+			return &lifecycle.CertRevocation{Reason: rev.Reason, At: rev.At, By: rev.By, Comment: rev.Comment, Index: rev.Index}
+		}
+	}
+	return nil
+}
+
+// CAKeyDistrustedAt returns when a CA key was compromised, distrusted or destroyed, or 0. That
+// concerns every certificate of the key.
+func (r rows) CAKeyDistrustedAt(ca *lifecycle.CACert) lifecycle.Instant {
 	if compromise := r.CACompromise(ca); compromise != nil {
 		return compromise.At
 	}
-	if ca.Revocation != nil {
-		return ca.Revocation.At
+	if i := r.Instance(ca.Issuer, ca.Version, ca.Node); i != nil && i.Condition == lifecycle.InstanceBad && i.Revocation != nil {
+		return i.Revocation.At
 	}
 	switch v := r.Version(ca.Issuer, ca.Version); {
 	case v == nil || !v.Distrusts():
@@ -35,30 +70,82 @@ func (r rows) CADistrustedAt(ca *lifecycle.CACert) lifecycle.Instant {
 	}
 }
 
-// RevokedInChain returns the nearest revoked CA in the chain that begins with ca, or nil if there is
-// none or ca is nil. It decides for issuance, renewal, release and status alike.
-//
-// An imported CRL that lists a CA outside the cluster revokes the topmost row below that CA. A revoked
-// Anchor is reported in the same way, with a copy of that row.
+// CAKeyRevoked reports whether a CA key was compromised or distrusted, and not merely destroyed.
+func (r rows) CAKeyRevoked(ca *lifecycle.CACert) bool {
+	if v := r.Version(ca.Issuer, ca.Version); v != nil && v.State == lifecycle.Destroyed {
+		return v.Distrusted || r.CACompromise(ca) != nil
+	}
+	return r.CAKeyDistrustedAt(ca) != 0
+}
+
+// CADistrustedAt returns when a CA's current certificate was revoked or put on hold, or its key was
+// distrusted. It returns 0 if neither happened, and ignores the CAs above.
+func (r rows) CADistrustedAt(ca *lifecycle.CACert) lifecycle.Instant {
+	if ca.Revocation != nil && r.CACompromise(ca) == nil {
+		return ca.Revocation.At
+	}
+	return r.CAKeyDistrustedAt(ca)
+}
+
+// RevokedInChain returns the nearest revoked CA in the current chain of ca, or nil if there is none
+// or ca is nil. A revoked CA outside the cluster is reported as the revocation of the row below it.
 func (r rows) RevokedInChain(ca *lifecycle.CACert) *RevokedCA {
-	for n := 0; ca != nil && n < maxChain; n++ {
+	for _, ca := range r.CAChain(ca) {
 		if at := r.CADistrustedAt(ca); at != 0 {
-			return &RevokedCA{ca, at}
+			return &RevokedCA{CA: ca, At: at}
 		}
-		switch {
-		case ca.ParentKID == ca.KID:
-			return nil
-		case ca.Anchor != nil && ca.Anchor.Revocation != nil:
-			row := *ca
-			row.Revocation = ca.Anchor.Revocation
-			return &RevokedCA{&row, row.Revocation.At}
-		case ca.Anchor != nil:
-			ca = r.anchorSigner(ca.Anchor)
-		default:
-			ca = r.caCertByKID(ca.ParentKID)
+		if isListed(ca) {
+			return revokedAtAnchor(ca)
 		}
 	}
 	return nil
+}
+
+func revokedAtAnchor(ca *lifecycle.CACert) *RevokedCA {
+	row := *ca
+	row.Revocation = ca.Anchor.Revocation
+	return &RevokedCA{CA: &row, At: row.Revocation.At}
+}
+
+// enforcedRevocation is RevokedInChain for the rules of Apply.
+func (x *tx) enforcedRevocation(ca *lifecycle.CACert) *RevokedCA {
+	if !x.enforces(command.Format8) {
+		return x.revokedInFormat7(ca)
+	}
+	return x.RevokedInChain(ca)
+}
+
+// WithdrawnRoot returns the root of ca's current chain if it has left the trust set, and no
+// cross-certificate leads to another root. Otherwise it returns nil.
+func (r rows) WithdrawnRoot(ca *lifecycle.CACert, now lifecycle.Instant) *RevokedCA {
+	for _, root := range r.CAChain(ca) {
+		if !root.IsRoot() {
+			continue
+		}
+		if v := r.Version(root.Issuer, root.Version); v.Withdrawn && r.CrossCertificate(root, now) == nil {
+			return &RevokedCA{CA: root, At: cmp.Or(v.LeftTrustSetAt(), v.SinceAt), Withdrawn: true}
+		}
+	}
+	return nil
+}
+
+// ParentCARevoked reports whether a CA above ca was revoked, or its parent is a withdrawn root. Apply
+// then accepts another certificate for ca, even one that does not expire later.
+func (v *View) ParentCARevoked(ca *lifecycle.CACert) bool {
+	above := v.CACertByKID(ca.ParentKID)
+	if above == nil || above.KID == ca.KID {
+		return false
+	}
+	switch format := v.Cluster().Format; {
+	case format < command.Format7:
+		ver := v.Version(above.Issuer, above.Version)
+		return above.Revocation != nil || ver == nil || ver.Distrusts()
+	case above.IsRoot() && !v.CATrusted(above, above.NotBefore):
+		return true
+	case format < command.Format8:
+		return v.revokedInFormat7(above) != nil
+	}
+	return v.RevokedInChain(above) != nil
 }
 
 // fenceTimestamps opens a fence if the entry revoked a CA certificate and a key signs timestamps. Apply

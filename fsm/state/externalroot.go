@@ -15,22 +15,7 @@ import (
 // BelowExternalRoot reports whether a CA outside the cluster certifies an issuer, directly or through
 // its parents. Former parents count, because the certificates that they issued are still valid.
 func (r rows) BelowExternalRoot(issuer lifecycle.KeyID) bool {
-	chain := []lifecycle.KeyID{issuer}
-	for i := 0; i < len(chain); i++ {
-		is := r.Issuer(chain[i])
-		if is == nil {
-			continue
-		}
-		if is.Kind == lifecycle.ExternalIssuer {
-			return true
-		}
-		for _, parent := range append([]lifecycle.KeyID{is.Parent}, is.FormerParents...) {
-			if !slices.Contains(chain, parent) {
-				chain = append(chain, parent)
-			}
-		}
-	}
-	return false
+	return slices.ContainsFunc(reachable(issuer, r.assignedParents), r.isExternalIssuer)
 }
 
 // keyBelowExternalRoot is BelowExternalRoot for an issuer's key, or a key that an issuer certifies.
@@ -117,14 +102,4 @@ func (r rows) InTeamHierarchy(issuer lifecycle.KeyID) bool {
 	}
 	creator := get[lifecycle.Principal](r.hot, TablePrincipals, top.Created.By)
 	return creator != nil && !administers(creator.Grants)
-}
-
-// topIssuer returns the root or external issuer at the top of an issuer's chain, or nil if the issuer
-// does not exist.
-func (r rows) topIssuer(issuer lifecycle.KeyID) *lifecycle.Issuer {
-	top := r.Issuer(issuer)
-	for top != nil && top.Parent != "" { // path lengths rule out cycles
-		top = r.Issuer(top.Parent)
-	}
-	return top
 }

@@ -189,14 +189,16 @@ func (x *tx) checkIssueRight(node *lifecycle.Node, version uint64, c *lifecycle.
 // every signer.
 func (x *tx) checkX509Right(node *lifecycle.Node, version uint64, c *lifecycle.Certificate) Outcome {
 	name := c.Serial.String()
+	// OCSP must continue while another certificate of the CA is valid.
+	survivesRevocation := c.Profile == lifecycle.ProfileOCSP && x.Cluster().Format >= command.Format8
 	switch ca := x.CACert(c.Issuer, version, node.ID); {
 	case ca == nil || ca.KID != c.IssuerKID:
 		return refuse(NoCACertificate, name, "the instance of node %s has no CA certificate", node.Name)
-	case ca.Revocation != nil:
+	case ca.Revocation != nil && (!survivesRevocation || x.CACompromise(ca) != nil):
 		return refuse(NoCACertificate, name, "the CA certificate of node %s is on the CRL since %s (%s)", node.Name, ca.Revocation.At, ca.Revocation.Reason)
 	case x.clock > ca.NotAfter:
 		return refuse(NoCACertificate, name, "the CA certificate of node %s ended at %s", node.Name, ca.NotAfter)
-	case c.Profile != lifecycle.ProfileOCSP && x.enforces(command.Format7) && x.RevokedInChain(ca) != nil: // rightToSign covers only callers
+	case c.Profile != lifecycle.ProfileOCSP && x.enforces(command.Format7) && x.enforcedRevocation(ca) != nil: // rightToSign covers only callers
 		return refuse(NoCACertificate, name, "a CA in the chain of node %s was revoked or put on hold", node.Name)
 	}
 	if o := x.checkForInstance(name, c); !o.OK() {

@@ -120,8 +120,7 @@ type signedCRL struct {
 
 // verifyParentCRL returns nil unless a CA above one of cas signed the CRL.
 func (x *tx) verifyParentCRL(der []byte, facts *lifecycle.CRLFacts, cas []*lifecycle.CACert) *signedCRL {
-	for _, ca := range cas {
-		chain := externalChain(ca)
+	for _, chain := range x.externalChains(cas) {
 		for i := 1; i < len(chain); i++ {
 			if parent := certFacts(chain[i]); bytes.Equal(parent.Subject, facts.Issuer) && parent.Signed(der) {
 				return &signedCRL{facts, lifecycle.ParentCRL{DER: der, Number: facts.Number, NextUpdate: facts.NextUpdate, ImportedAt: x.now(),
@@ -130,6 +129,22 @@ func (x *tx) verifyParentCRL(der []byte, facts *lifecycle.CRLFacts, cas []*lifec
 		}
 	}
 	return nil
+}
+
+// externalChains returns the imported chains of cas. From format 8 on, the former ones count too.
+func (x *tx) externalChains(cas []*lifecycle.CACert) (chains [][][]byte) {
+	for _, ca := range cas {
+		chains = append(chains, externalChain(ca))
+	}
+	if x.Cluster().Format < command.Format8 {
+		return chains
+	}
+	for _, ca := range cas {
+		for _, link := range x.importedLinks(ca) {
+			chains = append(chains, link.DERs())
+		}
+	}
+	return chains
 }
 
 // entryFor returns the entry that lists ca or a certificate above it, or nil.
@@ -195,6 +210,9 @@ func (x *tx) putParentCRL(crl *signedCRL, issuer lifecycle.KeyID, comment string
 			if e := before.entryFor(ca); e != nil && e.Reason != lifecycle.CertificateHold && x.now() <= ca.NotAfter && crl.entryFor(ca) == nil {
 				return refuse(Invalid, name, "the CRL omits serial %s, which CRL %d revoked: have the parent revoke it again", e.Serial, old.Number)
 			}
+			if e := x.omittedFormerEntry(ca, before, crl); e != nil && x.enforces(command.Format8) {
+				return refuse(Invalid, name, "the CRL omits serial %s, which CRL %d revoked: have the parent revoke it again", e.Serial, old.Number)
+			}
 		}
 		row.Parent, row.First = old.Parent, old.First
 		if old.KeyID != nil {
@@ -205,6 +223,22 @@ func (x *tx) putParentCRL(crl *signedCRL, issuer lifecycle.KeyID, comment string
 	sum := sha256.Sum256(row.DER)
 	x.record(Leaf{Kind: EventParentCRLImported, Key: issuer, Count: len(crl.Entries), Digest: hex.EncodeToString(sum[:]), After: fmt.Sprint(row.Number), Detail: comment})
 	return Outcome{}
+}
+
+// omittedFormerEntry returns the revocation of an unexpired former certificate of ca that the CRL
+// before has and next lacks, or nil.
+func (x *tx) omittedFormerEntry(ca *lifecycle.CACert, before, next *signedCRL) *lifecycle.CRLEntry {
+	for _, link := range x.importedLinks(ca) {
+		for _, cert := range link.Certs {
+			row := &lifecycle.CACert{DER: cert.DER}
+			e := before.entryFor(row)
+			revoked := e != nil && e.Reason != lifecycle.CertificateHold
+			if revoked && x.now() <= min(cert.NotAfter, link.Own().NotAfter) && next.entryFor(row) == nil {
+				return e
+			}
+		}
+	}
+	return nil
 }
 
 // followParentCRLs revokes the CA certificates that the stored CRLs list. If release is set, it

@@ -56,7 +56,11 @@ func (x *tx) whyKeyCannotRenew(c *lifecycle.Certificate, version uint64) string 
 // sharedKeyLeaked reports whether the key of a shared version may be in other hands. The report can
 // also come from the CA above it, such as an offline root.
 func (x *tx) sharedKeyLeaked(v *lifecycle.Version) bool {
-	if ca := x.CACert(v.Key, v.Number, ""); ca != nil && x.CACompromise(ca) != nil && x.enforces(command.Format7) {
+	compromise := x.compromiseInRows
+	if x.enforces(command.Format8) {
+		compromise = x.CACompromise
+	}
+	if ca := x.CACert(v.Key, v.Number, ""); ca != nil && compromise(ca) != nil && x.enforces(command.Format7) {
 		return true
 	}
 	return v.Revocation != nil && v.Revocation.Reason.IsCompromise() || len(v.Shared.Exposed) > 0 ||

@@ -72,7 +72,7 @@ const (
 	LacksAdmission                     // the caller's credential must be checked again
 	LacksCertificate                   // the instance has no valid certificate, for a timestamp
 	LacksConfirmation                  // the key waits for the confirmation of a recovery
-	LacksChain                         // a CA above the certificate or timestamp is revoked
+	LacksChain                         // a CA above the certificate or timestamp is revoked, or the certificate's root was withdrawn
 
 	OfCaller = LacksCaller | LacksToken | LacksRole | LacksPermission | LacksAdmission
 )
@@ -148,7 +148,10 @@ func (x *tx) rightToSign(r *SigningRequest) SigningRight {
 	lacks(LacksInstance, !instance || r.KID != "" && s.Instance.KID != r.KID)
 	lacks(LacksCertificate, r.Use == ForAnybody && s.Instance != nil && !s.Instance.Certified(x.clock))
 	if ca := x.chainOf(r, &s); ca != nil && x.enforces(command.Format7) {
-		s.RevokedCA, s.otherRows = x.RevokedInChain(ca), true
+		s.RevokedCA, s.otherRows = x.enforcedRevocation(ca), true
+		if s.RevokedCA == nil && r.Use == ForCaller && x.enforces(command.Format8) {
+			s.RevokedCA = x.WithdrawnRoot(ca, x.clock)
+		}
 		lacks(LacksChain, s.RevokedCA != nil)
 	}
 	return s

@@ -28,7 +28,7 @@ type Verifier struct {
 // Verifiers returns the state of every machine that may have trusted what is revoked, by consumer
 // and instance. Every report, wait and alert derives from it.
 func (v *View) Verifiers(r Revoked, now lifecycle.Instant) (out []Verifier) {
-	check := v.newTrustCheck(r, now)
+	check := v.newReportCheck(r, now)
 	if check == nil {
 		return nil
 	}
@@ -47,7 +47,7 @@ func (v *View) Verifiers(r Revoked, now lifecycle.Instant) (out []Verifier) {
 // Holdouts summarizes Verifiers: it returns the consumers with a machine that trusts what is revoked
 // or is silent, by name. Still counts those machines, and Have the ones that have dropped it.
 func (v *View) Holdouts(r Revoked, now lifecycle.Instant) (out []ConsumerStatus) {
-	check := v.newTrustCheck(r, now)
+	check := v.newReportCheck(r, now)
 	if check == nil {
 		return nil
 	}
@@ -80,6 +80,8 @@ type trustCheck struct {
 	// A consumer reports for the first of these groups of which it lists a key: the revoked key,
 	// the CAs above and below it, and other keys that it certifies. See keyGroups.
 	groups [][]lifecycle.KeyID
+
+	revokedLinks []CALink // the CAs whose chains contain a revoked certificate
 }
 
 type revokedKID struct {
@@ -103,6 +105,16 @@ func (r rows) newTrustCheck(revoked Revoked, now lifecycle.Instant) *trustCheck 
 	return t
 }
 
+// newReportCheck is newTrustCheck for readers. It also finds the CAs below revoked certificates, which
+// needs cold rows.
+func (v *View) newReportCheck(revoked Revoked, now lifecycle.Instant) *trustCheck {
+	t := v.newTrustCheck(revoked, now)
+	if t != nil && revoked.CertIndex != 0 {
+		t.revokedLinks = v.LinksRevokedBy(revoked.Key, revoked.CertIndex)
+	}
+	return t
+}
+
 // keyGroups computes groups on first use, because that visits every issuer.
 func (t *trustCheck) keyGroups() [][]lifecycle.KeyID {
 	if t.groups != nil {
@@ -110,11 +122,14 @@ func (t *trustCheck) keyGroups() [][]lifecycle.KeyID {
 	}
 	var below, certified []lifecycle.KeyID
 	if t.CertIndex == 0 {
-		below = t.rows.IssuersBelow(t.Key)
-		for _, name := range slices.Concat(below, []lifecycle.KeyID{t.Key}) {
-			if is := t.rows.Issuer(name); is != nil {
-				certified = append(certified, is.Certifies...)
-			}
+		below = append(t.rows.IssuersBelow(t.Key), t.Key)
+	}
+	for _, link := range t.revokedLinks {
+		below = slices.Concat(below, []lifecycle.KeyID{link.CA.Issuer}, t.rows.IssuersBelow(link.CA.Issuer))
+	}
+	for _, name := range below {
+		if is := t.rows.Issuer(name); is != nil {
+			certified = append(certified, is.Certifies...)
 		}
 	}
 	t.groups = [][]lifecycle.KeyID{{t.Key}, slices.Concat(t.rows.IssuersAbove(t.Key), below), certified}

@@ -1,0 +1,250 @@
+package state
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/sha256"
+	"slices"
+
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+)
+
+// The CAs form a graph, whose nodes are CA keys and whose edges are the CALinks of calink.go. This
+// file has every traversal of it. None limits the depth, and none visits a node twice.
+
+// reachable returns start and the nodes that next leads to from there, nearest first. It ignores
+// zero values.
+func reachable[Node comparable](start Node, next func(Node) []Node) []Node {
+	var none Node
+	if start == none {
+		return nil
+	}
+	found, seen := []Node{start}, map[Node]bool{none: true, start: true}
+	for n := 0; n < len(found); n++ {
+		for _, node := range next(found[n]) {
+			if !seen[node] {
+				seen[node] = true
+				found = append(found, node)
+			}
+		}
+	}
+	return found
+}
+
+// LinksAbove returns the links that lead upward from ca, nearest first. follow selects the links of
+// each CA that is reached. ca may be nil.
+func LinksAbove(ca *lifecycle.CACert, follow func(*lifecycle.CACert) []CALink) (links []CALink) {
+	reachable(ca, func(ca *lifecycle.CACert) (signers []*lifecycle.CACert) {
+		for _, link := range follow(ca) {
+			links = append(links, link)
+			signers = append(signers, link.Signer)
+		}
+		return signers
+	})
+	return links
+}
+
+// CAChain returns ca, which may be nil, and the cluster's CAs in the chain of its new certificates.
+// It follows the current links without building them, because every signature needs it.
+func (r rows) CAChain(ca *lifecycle.CACert) []*lifecycle.CACert {
+	return reachable(ca, func(ca *lifecycle.CACert) []*lifecycle.CACert { return []*lifecycle.CACert{r.currentSigner(ca)} })
+}
+
+// ChainCertificates returns the certificates of a CAChain in DER, with those of the outside CAs
+// between and above its rows. The last one is the root, if that is known.
+func ChainCertificates(chain []*lifecycle.CACert) (ders [][]byte) {
+	for n, ca := range chain {
+		var signer *lifecycle.CACert
+		if n+1 < len(chain) {
+			signer = chain[n+1]
+		}
+		ders = append(ders, certificatesUpTo(ca, signer)...)
+	}
+	for _, ca := range chain { // the top CA may have been imported with less of the chain than one below it
+		top := ders[len(ders)-1]
+		if n := slices.IndexFunc(ca.Above, func(der []byte) bool { return bytes.Equal(der, top) }); n >= 0 {
+			ders = append(ders, ca.Above[n+1:]...)
+		}
+	}
+	return ders
+}
+
+// ChainCrossCertificate returns the cross-certificate of the root of a DeliveryChain in DER, or nil.
+func ChainCrossCertificate(chain []*lifecycle.CACert) []byte {
+	if cross := chain[len(chain)-1].Cross; cross != nil {
+		return cross.DER
+	}
+	return nil
+}
+
+// DeliveryChain is CAChain, but its root has a cross-certificate only while that is valid.
+func (v *View) DeliveryChain(ca *lifecycle.CACert) []*lifecycle.CACert {
+	chain := v.CAChain(ca)
+	if top := chain[len(chain)-1]; top.Cross != nil && v.CrossCertificate(top, v.Clock()) == nil {
+		plain := *top
+		plain.Cross = nil
+		chain[len(chain)-1] = &plain
+	}
+	return chain
+}
+
+// AcceptedLinks returns the links through which verifiers with the current roots and CRLs may accept
+// what a CA key signs. It assumes that they trust every outside root, and counts a hold as released.
+func (v *View) AcceptedLinks(ca *lifecycle.CACert, now lifecycle.Instant) ([]CALink, error) {
+	return v.linksToRoots(ca, now, CALink.Revoked)
+}
+
+// linksToRoots returns the links of ca that begin an unexpired chain without a rejected link, up to a
+// published root or a CA outside the cluster.
+func (v *View) linksToRoots(ca *lifecycle.CACert, now lifecycle.Instant, rejected func(CALink) bool) ([]CALink, error) {
+	var failed error
+	usable := func(ca *lifecycle.CACert) []CALink {
+		links, err := v.CALinks(ca)
+		failed = cmp.Or(failed, err)
+		return slices.DeleteFunc(links, func(l CALink) bool {
+			withdrawn := l.SelfSigned() && !v.CATrusted(ca, now)
+			return withdrawn || now > l.Own().NotAfter || rejected(l)
+		})
+	}
+	reachesRoot := func(l CALink) bool { return l.Signer == nil }
+	accepted := slices.DeleteFunc(usable(ca), func(l CALink) bool {
+		return !reachesRoot(l) && !slices.ContainsFunc(LinksAbove(l.Signer, usable), reachesRoot)
+	})
+	return accepted, failed
+}
+
+// NeedsRevocationData reports whether verifiers need the CRLs and OCSP responses of a CA key: it is
+// not revoked, or only one of several certificates is.
+func (v *View) NeedsRevocationData(ca *lifecycle.CACert, now lifecycle.Instant) bool {
+	return v.CADistrustedAt(ca) == 0 || v.HasValidChain(ca, now)
+}
+
+// HasValidChain reports whether any chain of a CA key is free of revocations, holds and distrusted
+// keys. After a read error, it assumes so.
+func (v *View) HasValidChain(ca *lifecycle.CACert, now lifecycle.Instant) bool {
+	if v.CAKeyDistrustedAt(ca) != 0 {
+		return false
+	}
+	links, err := v.linksToRoots(ca, now, func(l CALink) bool { return l.Revocation() != nil || v.CAKeyDistrustedAt(l.CA) != 0 })
+	return err != nil || len(links) > 0
+}
+
+// ChainIssuers returns an issuer followed by every issuer that can occur above it in a deployed
+// chain. Verifiers need the CRLs of all.
+func (v *View) ChainIssuers(name lifecycle.KeyID, now lifecycle.Instant) []lifecycle.KeyID {
+	return reachable(name, func(name lifecycle.KeyID) (parents []lifecycle.KeyID) {
+		for _, ca := range v.CACerts(name) {
+			if now <= ca.NotAfter {
+				parents = slices.Concat(parents, v.certifiersOf(ca), v.Issuer(name).FormerParents)
+			}
+		}
+		return parents
+	})
+}
+
+// FormerParentCRLs returns the imported CRLs that the unexpired former links of ca need.
+func (r rows) FormerParentCRLs(ca *lifecycle.CACert, now lifecycle.Instant) (crls []*lifecycle.ParentCRL) {
+	for _, link := range r.importedLinks(ca) {
+		if now <= link.Own().NotAfter {
+			crls = append(crls, link.ParentCRLs...)
+		}
+	}
+	return crls
+}
+
+// IssuersAbove returns the issuers to which a chain from a key's CA certificates can lead.
+func (r rows) IssuersAbove(key lifecycle.KeyID) []lifecycle.KeyID {
+	if r.Issuer(key) == nil {
+		return nil
+	}
+	return reachable(key, r.parentsOf)[1:]
+}
+
+// IssuersBelow returns the issuers whose chains can lead to a key.
+func (r rows) IssuersBelow(key lifecycle.KeyID) []lifecycle.KeyID {
+	if r.Issuer(key) == nil {
+		return nil
+	}
+	children := map[lifecycle.KeyID][]lifecycle.KeyID{}
+	for _, is := range list[lifecycle.Issuer](r.hot, TableIssuers, "") {
+		for _, parent := range r.parentsOf(is.Name) {
+			children[parent] = append(children[parent], is.Name)
+		}
+	}
+	return reachable(key, func(k lifecycle.KeyID) []lifecycle.KeyID { return children[k] })[1:]
+}
+
+// parentsOf returns the issuers that have certified a key or are about to, with repetitions. It reads
+// only hot rows, because the events of Apply depend on it.
+func (r rows) parentsOf(key lifecycle.KeyID) []lifecycle.KeyID {
+	if r.Cluster().Format < command.Format8 {
+		return r.parentsInFormat7(key)
+	}
+	parents := r.assignedParents(key)
+	for _, ca := range list[lifecycle.CACert](r.hot, TableCACerts, string(key)+"\x00") {
+		parents = append(parents, r.certifiersOf(ca)...)
+	}
+	return parents
+}
+
+// assignedParents returns the former parents of an issuer, and the one that it has now.
+func (r rows) assignedParents(name lifecycle.KeyID) []lifecycle.KeyID {
+	is := r.Issuer(name)
+	if is == nil {
+		return nil
+	}
+	return slices.Concat(is.FormerParents, []lifecycle.KeyID{is.Parent})
+}
+
+// certifiersOf returns the issuers that signed the links in hot rows, or were asked to cross-sign ca.
+func (r rows) certifiersOf(ca *lifecycle.CACert) (issuers []lifecycle.KeyID) {
+	if signer := r.currentSigner(ca); signer != nil {
+		issuers = append(issuers, signer.Issuer)
+	}
+	for _, link := range r.importedLinks(ca) {
+		if link.Signer != nil {
+			issuers = append(issuers, link.Signer.Issuer)
+		}
+	}
+	return append(issuers, ca.CrossSigner)
+}
+
+// LinksRevokedBy returns the links below an issuer of which the log entry at index revoked a
+// certificate. After a read error, it also returns the current link of the CA concerned.
+func (v *View) LinksRevokedBy(issuer lifecycle.KeyID, index uint64) (revoked []CALink) {
+	for _, below := range v.IssuersBelow(issuer) {
+		for _, ca := range v.CACerts(below) {
+			links, err := v.CALinks(ca)
+			if err != nil {
+				revoked = append(revoked, v.CurrentLink(ca))
+			}
+			for _, link := range links {
+				if link.revokedBy(issuer, index) {
+					revoked = append(revoked, link)
+				}
+			}
+		}
+	}
+	return revoked
+}
+
+// topIssuer returns the root or external issuer at the top of an issuer's chain, or nil if the issuer
+// does not exist.
+func (r rows) topIssuer(issuer lifecycle.KeyID) *lifecycle.Issuer {
+	top := r.Issuer(issuer)
+	for top != nil && top.Parent != "" { // path lengths rule out cycles
+		top = r.Issuer(top.Parent)
+	}
+	return top
+}
+
+// CAByPublicKey returns the CA whose SubjectPublicKeyInfo has this SHA-256, or nil.
+func (v *View) CAByPublicKey(spkiHash []byte) *lifecycle.CACert {
+	for _, ca := range v.CACerts("") {
+		if sum := sha256.Sum256(certFacts(ca.DER).SPKI); bytes.Equal(sum[:], spkiHash) {
+			return ca
+		}
+	}
+	return nil
+}
