@@ -73,7 +73,7 @@ func drainWarnings(v *state.View, n *lifecycle.Node, until lifecycle.Instant) (o
 		out = append(out, fmt.Sprintf("nobody signs meanwhile with %s: only %s can", strings.Join(alone, ", "), n.Name))
 	}
 	for _, ca := range v.CACerts("") {
-		if row := v.CRLState(ca.KID, 0); (ca.Node == n.ID || slices.Equal(v.CASigners(ca), []lifecycle.NodeID{n.ID})) && ca.Revocation == nil && row != nil && row.NextUpdate < until {
+		if row := v.CRLState(ca.KID, 0); (ca.Node == n.ID || slices.Equal(v.CASigners(ca), []lifecycle.NodeID{n.ID})) && v.NeedsRevocationData(ca, v.Clock()) && row != nil && row.NextUpdate < until {
 			out = append(out, fmt.Sprintf("the CRL of %s by %s ends at %s, before the drain does, and nobody else can sign the next one: choose a shorter time", ca.Issuer, n.Name, row.NextUpdate))
 		}
 	}

@@ -191,7 +191,7 @@ func (s *Service) ImportCACert(ctx context.Context, req Request, name string, de
 // nor changes its limits. Apply cannot compare them, because it parses no extensions.
 func checkReplaces(v *state.View, is *lifecycle.Issuer, i *lifecycle.Instance, cert *x509.Certificate) error {
 	old := v.CACert(is.Name, i.Version, i.Node)
-	if old == nil || old.Revocation != nil || v.ParentCARevoked(old) {
+	if old == nil || v.RevokedInChain(old) != nil || v.WithdrawnRoot(old, v.Clock()) != nil {
 		return nil
 	}
 	current, err := pki.ParseCA(old.DER)

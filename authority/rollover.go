@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/chancery-project/chancery/authority/access"
-	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -56,10 +55,11 @@ func lowerPathLenHint(issuer lifecycle.KeyID, pathLen int) string {
 	return fmt.Sprintf("if %s needs no longer chains: chancery issuer set %[1]s --path-len %d", issuer, pathLen)
 }
 
-// certifiedBy returns the trusted CA certificates that an issuer has signed for other issuers.
+// certifiedBy returns the trusted CA certificates that an issuer has signed for other issuers, directly or
+// through outside CAs.
 func certifiedBy(v *state.View, issuer lifecycle.KeyID, now lifecycle.Instant) []*lifecycle.CACert {
 	return slices.DeleteFunc(slices.Clone(v.CACerts("")), func(ca *lifecycle.CACert) bool {
-		parent := v.CACertByKID(ca.ParentKID)
+		parent := v.CurrentLink(ca).Signer
 		return parent == nil || parent.Issuer != issuer || ca.Issuer == issuer || !v.CATrusted(ca, now)
 	})
 }
@@ -68,7 +68,7 @@ func certifiedBy(v *state.View, issuer lifecycle.KeyID, now lifecycle.Instant) [
 func depthBelow(v *state.View, issuer lifecycle.KeyID, now lifecycle.Instant, limit int) (depth int) {
 	for _, ca := range certifiedBy(v, issuer, now) {
 		if limit > 0 {
-			depth = max(depth, 1+depthBelow(v, ca.Issuer, now, limit-1))
+			depth = max(depth, len(v.CurrentLink(ca).Certs)+depthBelow(v, ca.Issuer, now, limit-1))
 		}
 	}
 	return depth
@@ -78,9 +78,14 @@ func depthBelow(v *state.View, issuer lifecycle.KeyID, now lifecycle.Instant, li
 // the current one.
 func checkUnpinned(v *state.View, issuer lifecycle.KeyID, now lifecycle.Instant) error {
 	for _, ca := range certifiedBy(v, issuer, now) {
-		cert, err := pki.ParseCA(ca.DER)
+		link := v.CurrentLink(ca)
+		cert, err := pki.ParseCA(link.Top().DER)
 		if err != nil {
 			return err
+		}
+		if pki.PinsIssuer(cert) && link.Parent() == nil {
+			return Refuse(state.Invalid, fmt.Sprintf("reissue that certificate with chancery cert sign, then run chancery issuer import %s with the new chain", ca.Issuer),
+				"%s", pinned("an outside CA above "+ca.Issuer, issuer))
 		}
 		if pki.PinsIssuer(cert) {
 			return Refuse(state.Invalid, reissueHint(v, ca, issuer, now), "%s", pinned(ca.Issuer, issuer))
@@ -110,19 +115,24 @@ func reissueHint(v *state.View, ca *lifecycle.CACert, parent lifecycle.KeyID, no
 // certificate.
 func pinWarnings(v *state.View, issuer lifecycle.KeyID, cert *x509.Certificate) []string {
 	parent, _ := signingCA(v, cert) // the plan has reported the error
-	if parent == nil || parent.Issuer == issuer || !pki.PinsIssuer(cert) || parent.CrossSigner == "" && len(v.Issuer(parent.Issuer).ExternalCerts) == 0 {
+	if parent == nil || parent.Issuer == issuer || !pki.PinsIssuer(cert) {
+		return nil
+	}
+	if links, err := v.CALinks(parent); err == nil && len(links) == 1 && !parent.AwaitsCrossCertificate() {
 		return nil
 	}
 	return []string{fmt.Sprintf("%s, which has one. Reissue it: chancery issuer move %s --parent %s", pinned(issuer, parent.Issuer), issuer, parent.Issuer)}
 }
 
 // unlinkedWarnings reports the issuers whose chain leads to root through a CA outside the cluster.
+// The state links those from format 7 on.
 func unlinkedWarnings(v *state.View, root lifecycle.KeyID, now lifecycle.Instant) (warnings []string) {
 	for _, ca := range v.CACerts("") {
-		if ca.ParentKID != "" || len(ca.Above) == 0 || !v.CATrusted(ca, now) {
+		link := v.CurrentLink(ca)
+		if link.Signer != nil || link.SelfSigned() || !v.CATrusted(ca, now) {
 			continue
 		}
-		top := ca.Above[len(ca.Above)-1]
+		top := link.Top().DER
 		if slices.ContainsFunc(v.CACerts(root), func(r *lifecycle.CACert) bool { return bytes.Equal(r.DER, top) }) {
 			warnings = append(warnings, fmt.Sprintf("the chains of %s will not include the cross-certificate, because its parent CA is outside the cluster: import that CA", ca.Issuer))
 		}
@@ -209,12 +219,7 @@ func checkKeepsConstraints(v *state.View, is *lifecycle.Issuer, parent lifecycle
 
 // parseChain returns a CA certificate and all known ones above it, including those of external CAs.
 func parseChain(v *state.View, ca *lifecycle.CACert) (chain []*x509.Certificate, err error) {
-	var ders [][]byte
-	rows := health.Chain(v, ca)
-	for _, row := range rows {
-		ders = append(ders, row.DER)
-	}
-	for _, der := range append(ders, rows[len(rows)-1].Above...) {
+	for _, der := range state.ChainCertificates(v.CAChain(ca)) {
 		cert, err := pki.ParseCA(der)
 		if err != nil {
 			return nil, err
@@ -229,7 +234,7 @@ func moveWarnings(v *state.View, is *lifecycle.Issuer, parent *lifecycle.CACert,
 	former := is.Parent
 	if is.Kind == lifecycle.ExternalIssuer {
 		for _, ca := range v.CACerts(is.Name) {
-			if signer := v.CACertByKID(ca.ParentKID); signer != nil {
+			if signer := v.CurrentLink(ca).Parent(); signer != nil {
 				former = signer.Issuer
 			}
 		}

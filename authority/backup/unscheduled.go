@@ -70,7 +70,8 @@ func accessDigest(v *state.View) string {
 func inventoryDigest(v *state.View) string {
 	var b []byte
 	for _, ca := range v.CACerts("") {
-		b = fmt.Appendln(b, "ca", ca.KID, ca.Serial, ca.Cross != nil, v.Key(ca.Issuer).Active)
+		_, crossSigned := v.CrossLink(ca)
+		b = fmt.Appendln(b, "ca", ca.KID, ca.Serial, crossSigned, v.Key(ca.Issuer).Active)
 	}
 	for _, crl := range v.ParentCRLs() {
 		b = fmt.Appendln(b, "parent-crl", crl.Rev)

@@ -6,7 +6,6 @@ import (
 	"sort"
 
 	"github.com/chancery-project/chancery/authority"
-	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -172,26 +171,12 @@ func revocationsOf(v *state.View, sample ProbedSample) (causes []lifecycle.Probe
 			slices.Reverse(causes)
 		}
 	}
-	for _, ca := range chainOfSample(v, cert) {
-		if v.CADistrustedAt(ca) != 0 || ca.Anchor != nil && ca.Anchor.Revocation != nil {
+	for _, ca := range v.CAChain(v.CACertByKID(cert.IssuerKID)) {
+		if v.CADistrustedAt(ca) != 0 || v.CurrentLink(ca).Revocation() != nil {
 			causes = append(causes, lifecycle.ProbedSample{KID: ca.KID})
 		}
 	}
 	return causes, true, nil
-}
-
-// chainOfSample returns the cluster's CAs above a certificate. It continues above an external issuer's
-// anchor if the chain is revoked from there on.
-func chainOfSample(v *state.View, cert *lifecycle.Certificate) (chain []*lifecycle.CACert) {
-	for ca := v.CACertByKID(cert.IssuerKID); ca != nil && !slices.Contains(chain, ca); {
-		chain = append(chain, health.Chain(v, ca)...)
-		top := chain[len(chain)-1]
-		if top.Anchor == nil || v.RevokedInChain(top) == nil {
-			break
-		}
-		ca = v.CACertByKID(top.Anchor.SignerKID)
-	}
-	return chain
 }
 
 // sameEvidence reports whether two reports cover the same revocations. Either may be nil.

@@ -1,10 +1,8 @@
 package consumer
 
 import (
-	"bytes"
 	"slices"
 
-	"github.com/chancery-project/chancery/authority/issuing"
 	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -52,57 +50,72 @@ func (c *chainCheck) list(kid string) *lifecycle.LoadedList {
 // accepts reports whether any certificate of a CA key chains to the roots without being revoked.
 func (c *chainCheck) accepts(ca *lifecycle.CACert) bool {
 	accepted, decided := c.decided[ca.KID]
-	if !decided {
-		c.decided[ca.KID] = true // ends a cycle of cross-signatures
-		accepted = slices.Contains(c.Roots, ca.KID) || c.hasChain(ca)
-		c.decided[ca.KID] = accepted
+	if decided {
+		return accepted
 	}
+	state.LinksAbove(ca, func(ca *lifecycle.CACert) (onward []state.CALink) {
+		if accepted || slices.Contains(c.Roots, ca.KID) {
+			accepted = true
+			return nil
+		}
+		links, err := c.view.CALinks(ca)
+		accepted = err != nil
+		for _, link := range links {
+			switch c.follow(link) {
+			case linkAccepted:
+				accepted = true
+			case linkContinues:
+				onward = append(onward, link)
+			}
+		}
+		return onward
+	})
+	c.decided[ca.KID] = accepted
 	return accepted
 }
 
-func (c *chainCheck) hasChain(ca *lifecycle.CACert) bool {
-	via := func(parentKID string, r *lifecycle.CertRevocation) bool {
-		if l := c.list(parentKID); parentKID == ca.KID || r != nil && l != nil && l.Index >= r.Index {
-			return false
+// linkResult is what a verifier makes of one link.
+type linkResult uint8
+
+const (
+	linkAccepted  linkResult = iota // it leads to one of the verifier's roots, or may
+	linkRejected                    // the verifier knows of its revocation, or lacks its root
+	linkContinues                   // its signer decides
+)
+
+// follow checks the certificates of a link against the verifier's roots and CRLs, from the bottom up.
+func (c *chainCheck) follow(link state.CALink) linkResult {
+	if link.Kind != state.LinkCurrent && c.now > link.Own().NotAfter {
+		return linkRejected
+	}
+	for n, above := range link.Certs[1:] {
+		cert, err := lifecycle.ReadCertificate(link.Certs[n].DER)
+		parent, errParent := lifecycle.ReadCertificate(above.DER)
+		kid, errKID := publish.Thumbprint(parent.SPKI)
+		switch {
+		case err != nil || errParent != nil || errKID != nil:
+			return linkAccepted
+		case link.Certs[n].Revocation != nil && c.listedBy(kid, &parent, &cert):
+			return linkRejected
+		case slices.Contains(c.Roots, kid):
+			return linkAccepted
 		}
-		parent := c.view.CACertByKID(parentKID)
-		return parent == nil || c.accepts(parent)
 	}
-	if ca.ParentKID == "" && c.hasExternalChain(ca, ca.DER, ca.Above) || ca.ParentKID != "" && via(ca.ParentKID, ca.Revocation) {
-		return true
+	switch {
+	case link.EndsAtRoot():
+		return linkRejected
+	case link.Signer == nil: // an incomplete chain may lead to any root
+		return linkAccepted
+	case c.hasRevocation(link.Signer.KID, link.Top().Revocation):
+		return linkRejected
 	}
-	for _, former := range c.view.Issuer(ca.Issuer).ExternalCerts {
-		if former.KID == ca.KID && former.ParentKID == "" && c.now <= former.NotAfter && c.hasExternalChain(ca, former.DER, former.Above) {
-			return true
-		}
-	}
-	for _, r := range ca.Replaced {
-		if c.now <= r.NotAfter && c.hasExternalChain(ca, r.DER, r.Above) {
-			return true
-		}
-	}
-	others, err := issuing.CertificatesOfCA(c.view, ca, c.now)
-	return err != nil || slices.ContainsFunc(others, func(o issuing.CACertificate) bool { return via(o.ID.KID, o.Revocation) })
+	return linkContinues
 }
 
-// hasExternalChain follows one certificate of ca through those above it, and checks the imported CRLs.
-func (c *chainCheck) hasExternalChain(ca *lifecycle.CACert, own []byte, above [][]byte) bool {
-	cert, err := lifecycle.ReadCertificate(own)
-	for _, der := range above {
-		parent, errParent := lifecycle.ReadCertificate(der)
-		kid, errKID := publish.Thumbprint(parent.SPKI)
-		if err != nil || errParent != nil || errKID != nil {
-			return true
-		}
-		if ca.Revocation != nil && c.listedBy(kid, &parent, &cert) {
-			return false
-		}
-		if slices.Contains(c.Roots, kid) {
-			return true
-		}
-		cert = parent
-	}
-	return err != nil || !bytes.Equal(cert.Issuer, cert.Subject) // an incomplete chain may lead to any root
+// hasRevocation reports whether the verifier's CRL of a CA contains r, which may be nil.
+func (c *chainCheck) hasRevocation(kid string, r *lifecycle.CertRevocation) bool {
+	l := c.list(kid)
+	return r != nil && l != nil && l.Index >= r.Index
 }
 
 // listedBy reports whether the verifier has the imported CRL of parent, and that revokes cert.

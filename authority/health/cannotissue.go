@@ -53,15 +53,33 @@ func (c Cluster) certificateDefect(is *lifecycle.Issuer, i *lifecycle.Instance) 
 		link := revoked.CA
 		switch held := link.Revocation != nil && link.Revocation.Reason == lifecycle.CertificateHold; {
 		case held:
-			return fmt.Sprintf("the CA certificate of %s is on hold", link.Issuer), hint.Release(link)
+			return fmt.Sprintf("the CA certificate of %s is on hold", link.Issuer), hint.Release(c.View, link.KID)
 		case link.KID == ca.KID:
 			return ownCertificateRevoked, hint.Successor(c.View, is.Name)
 		}
 		return fmt.Sprintf("%s, a CA in its chain, is revoked", link.Issuer), c.certifyHint(is)
 	}
+	if root := c.View.WithdrawnRoot(ca, c.Now); root != nil {
+		// The CA next to the root needs another certificate. The cluster issues it unless that CA is external.
+		chain := Chain(c.View, ca)
+		below := c.View.Issuer(chain[max(0, len(chain)-2)].Issuer)
+		cause = fmt.Sprintf("its root %s was withdrawn from the trust set", caName(root.CA))
+		switch {
+		case below.Kind == lifecycle.ExternalIssuer:
+			return cause, c.certifyHint(below)
+		case c.Now >= root.At.Add(certificationGrace) || c.View.Key(root.CA.Issuer).Active == 0:
+			return cause, alternatives(c.certifyHint(below), "chancery key rotate "+string(is.Name))
+		}
+	}
 	for _, link := range Chain(c.View, ca) {
-		if c.Now > link.NotAfter {
-			return fmt.Sprintf("the CA certificate of %s expired at %s", link.Issuer, link.NotAfter), c.certifyHint(is)
+		for n, cert := range c.View.CurrentLink(link).Certs {
+			switch {
+			case c.Now <= cert.NotAfter:
+			case n == 0:
+				return fmt.Sprintf("the CA certificate of %s expired at %s", link.Issuer, cert.NotAfter), c.certifyHint(is)
+			default:
+				return fmt.Sprintf("a certificate in the imported chain of %s expired at %s", link.Issuer, cert.NotAfter), c.certifyHint(c.View.Issuer(link.Issuer))
+			}
 		}
 	}
 	return "", ""

@@ -59,7 +59,7 @@ func (c Cluster) addToCeremony(all *Ceremony, k *lifecycle.Key) {
 		}
 		for _, i := range c.View.PublicKeys(ver) {
 			cert := c.View.CACertByKID(i.KID)
-			if cert != nil && cert.ParentKID != "" { // the cluster has imported its parent
+			if cert != nil && c.View.CurrentLink(cert).Parent() != nil { // the cluster has its parent
 				continue
 			}
 			ca := ExternalCA{Version: ver, Instance: i, Certificate: cert, Revocation: keyPairRevocation(ver, i, cert)}

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 	"sync"
@@ -20,8 +21,27 @@ type Dependents struct {
 }
 
 type searchID struct {
-	kid      string
-	original bool // only certificates whose original chain fails
+	kid    string
+	filter searchFilter
+}
+
+// searchFilter selects certificates by their Deadline.
+type searchFilter uint8
+
+const (
+	anyChain searchFilter = iota
+	originalChainFails
+	chainHasFailed
+)
+
+func (f searchFilter) matches(v *Validity, cert *lifecycle.Certificate) bool {
+	switch f {
+	case originalChainFails:
+		return v.originalDeadline(cert) != nil
+	case chainHasFailed:
+		return v.End(cert) <= max(v.cluster.Now, v.cluster.View.Clock())
+	}
+	return true
 }
 
 type search struct {
@@ -33,7 +53,7 @@ type search struct {
 
 // InUse reports whether verifiers need the CRL of ca.
 func (d *Dependents) InUse(c Cluster, ca *lifecycle.CACert) bool {
-	if c.Now > ca.NotAfter || c.DistrustedAt(ca) != 0 {
+	if c.Now > ca.NotAfter || !c.View.NeedsRevocationData(ca, c.Now) {
 		return false
 	}
 	if d.usedDirectly(c, ca) {
@@ -43,7 +63,7 @@ func (d *Dependents) InUse(c Cluster, ca *lifecycle.CACert) bool {
 		return false
 	}
 	return slices.ContainsFunc(c.View.CACerts(""), func(below *lifecycle.CACert) bool {
-		if cross := below.Cross; cross != nil && cross.IssuerKID == ca.KID && cross.Revocation == nil && c.Now <= cross.NotAfter {
+		if cross, ok := c.View.CrossLink(below); ok && cross.Signer == ca && cross.Valid(c.Now) {
 			return true
 		}
 		return below != ca && slices.Contains(Chain(c.View, below), ca) && c.Now <= below.NotAfter && c.DistrustedAt(below) == 0 && d.usedDirectly(c, below)
@@ -55,14 +75,15 @@ func (d *Dependents) usedDirectly(c Cluster, ca *lifecycle.CACert) bool {
 		return true // the cluster has no record of its earlier certificates
 	}
 	if len(c.CAHolders(ca).Remaining()) == 0 {
-		return d.hasUnrenewed(c, ca)
+		return d.hasUnrenewed(NewValidity(c.View, c.Now), ca, anyChain)
 	}
 	tally := c.View.CertTally(ca.KID)
 	return c.View.Key(ca.Issuer).Active == ca.Version || tally.Lasting || c.Now <= tally.LastNotAfter
 }
 
 // hasUnrenewed reports whether ca may have a valid leaf certificate without a successor.
-func (d *Dependents) hasUnrenewed(c Cluster, ca *lifecycle.CACert) bool {
+func (d *Dependents) hasUnrenewed(v *Validity, ca *lifecycle.CACert, filter searchFilter) bool {
+	c := v.cluster
 	tally := c.View.CertTally(ca.KID)
 	if c.Now > tally.LastNotAfter {
 		return false
@@ -70,7 +91,13 @@ func (d *Dependents) hasUnrenewed(c Cluster, ca *lifecycle.CACert) bool {
 	if tally.HasUnstored(c.Now) {
 		return true
 	}
-	_, complete := d.findUnrenewed(NewValidity(c.View, c.Now), searchID{kid: ca.KID}, strconv.FormatUint(tally.IssuedIndex, 10), state.DefaultCertPage)
+	inputs := strconv.FormatUint(tally.IssuedIndex, 10)
+	if filter == chainHasFailed {
+		for _, deadline := range v.Deadlines(ca) {
+			inputs += fmt.Sprintln(deadline.CA.KID, deadline.At, deadline.At <= c.Now)
+		}
+	}
+	_, complete := d.findUnrenewed(v, searchID{ca.KID, filter}, inputs, state.DefaultCertPage)
 	return !complete
 }
 
@@ -92,7 +119,8 @@ func (d *Dependents) findUnrenewed(v *Validity, id searchID, inputs string, limi
 		return nil, false
 	}
 	for _, cert := range page.Certificates {
-		if cert.State != lifecycle.CertHeld && !cert.ToRenew() || id.original && v.originalDeadline(cert) == nil {
+		inUse := cert.State == lifecycle.CertHeld || cert.ToRenew()
+		if !inUse || !id.filter.matches(v, cert) {
 			continue
 		}
 		if reissued, err := v.Reissued(cert); err != nil || !reissued {

@@ -22,16 +22,7 @@ type Impact struct {
 // DistrustImpact finds the certificates that have one of cas in their current or original chain.
 func DistrustImpact(view *state.View, now lifecycle.Instant, cas []*lifecycle.CACert) (Impact, error) {
 	v, impact, pages := NewValidity(view, now), Impact{Incomplete: true}, 0
-	for _, ca := range cas {
-		v.byLink[ca.KID] = earlier(v.linkDeadline(ca), &Deadline{At: now, Since: now, Cause: CARevoked, CA: ca})
-	}
-	for _, below := range view.CACerts("") {
-		for _, above := range chainFromAnchor(view, below.Anchor) {
-			if slices.Contains(cas, above) {
-				v.byLink[below.KID] = earlier(v.linkDeadline(below), v.byLink[above.KID])
-			}
-		}
-	}
+	v.planned = cas
 	planned := func(d *Deadline) bool { return d != nil && slices.Contains(cas, d.CA) }
 	for _, ca := range v.Failing() {
 		if t := view.CertTally(ca.KID); t.HasUnstored(now) && slices.ContainsFunc(v.Deadlines(ca), planned) {
@@ -60,16 +51,4 @@ func DistrustImpact(view *state.View, now lifecycle.Instant, cas []*lifecycle.CA
 	}
 	impact.Incomplete = v.Err() != nil
 	return impact, v.Err()
-}
-
-// chainFromAnchor returns the cluster's CAs above an anchor, which may be nil.
-func chainFromAnchor(v *state.View, anchor *lifecycle.Anchor) (chain []*lifecycle.CACert) {
-	for anchor != nil && len(chain) < maxChain {
-		part := Chain(v, v.CACertByKID(anchor.SignerKID))
-		if len(part) == 0 {
-			break
-		}
-		chain, anchor = append(chain, part...), part[len(part)-1].Anchor
-	}
-	return chain
 }

@@ -26,8 +26,8 @@ func (c Cluster) importProblems(k *lifecycle.Key, active *lifecycle.Version) []P
 	for _, i := range c.View.PublicKeys(active) {
 		if ca := c.View.CACertByKID(i.KID); ca != nil && issuer.IsImported(active.Number) && issuer.Kind != lifecycle.IssuingIssuer {
 			notAfter = ca.NotAfter
-			for _, der := range ca.Above {
-				if above, err := lifecycle.ReadCertificate(der); err == nil && above.NotAfter < notAfter && ca.ParentKID == "" {
+			for _, above := range c.View.CurrentLink(ca).Certs {
+				if above.NotAfter < notAfter {
 					notAfter, what = above.NotAfter, "a certificate in the imported chain"
 				}
 			}

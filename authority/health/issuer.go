@@ -20,12 +20,12 @@ func (c Cluster) IssuerProblems(dependents *Dependents) []Problem {
 		if c.Now > ca.NotAfter {
 			continue
 		}
-		if d := c.revokedLink(ca); d == nil {
-			problems = append(problems, validity.originalChainProblems(ca, dependents)...)
-		} else if dependents.hasUnrenewed(c, ca) {
+		if d := validity.failedLink(ca); d != nil && dependents.hasUnrenewed(validity, ca, chainHasFailed) {
 			problems = append(problems, unverifiable(ca, d, c.reissueHint(d.CA)))
+		} else {
+			problems = append(problems, validity.originalChainProblems(ca, dependents)...)
 		}
-		if c.DistrustedAt(ca) != 0 {
+		if !c.View.NeedsRevocationData(ca, c.Now) {
 			continue
 		}
 		l := c.CRL(ca)
@@ -49,9 +49,24 @@ func unverifiable(ca *lifecycle.CACert, d *Deadline, hint string) Problem {
 		Message: fmt.Sprintf("certificates of %s %s %s and have not been renewed: %s", caName(ca), since, d.At, d)}
 }
 
+// failedLink returns why the current chain of ca has failed, or nil. CRLs have their own problems.
+func (v *Validity) failedLink(ca *lifecycle.CACert) *Deadline {
+	c := v.cluster
+	if d := c.revokedLink(ca); d != nil {
+		return d
+	}
+	if root := c.View.WithdrawnRoot(ca, c.Now); root != nil {
+		return c.withdrawal(root.CA)
+	}
+	if d := v.ChainDeadline(ca.KID); d != nil && d.Cause == CAExpired && d.At <= c.Now {
+		return d
+	}
+	return nil
+}
+
 func (c Cluster) revokedLink(ca *lifecycle.CACert) *Deadline {
 	if revoked := c.View.RevokedInChain(ca); revoked != nil {
-		return c.deadline(revoked.CA)
+		return c.deadline(revoked.CA, revoked.At)
 	}
 	return nil
 }
@@ -111,6 +126,8 @@ func (c Cluster) reissueHint(ca *lifecycle.CACert) string {
 		return renewHint
 	case c.DistrustedAt(ca) != 0:
 		return replaceRootHint
+	case c.withdrawal(ca) != nil:
+		return renewHint
 	}
 	return newRootHint
 }

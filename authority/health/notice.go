@@ -11,6 +11,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/fsm/shell"
+	"github.com/chancery-project/chancery/fsm/state"
 )
 
 const teamsGuide = "docs/guides/teams.md#give-a-team-its-own-ca"
@@ -25,7 +26,7 @@ func (s Status) Notices() []Finding {
 	p.run(AboutCluster, p.missingRegions)
 	p.run(AboutConsumers, func() { p.consumerTokens(false) })
 	p.run(AboutCluster, p.kitUnknown)
-	p.run(AboutIssuer, p.retiredRoots)
+	p.run(AboutIssuer, p.retiredRoots, func() { p.unlistedCAs(false) })
 	p.run(AboutKey, func() { p.kitEscrow(true) }, p.revokedByRecovery)
 	return p.found
 }
@@ -118,14 +119,12 @@ func (p *problems) issuingScopes(is *lifecycle.Issuer) (chains [][]pki.CAScope) 
 			continue
 		}
 		var chain []pki.CAScope
-		for _, link := range Chain(p.View, ca) {
-			for _, der := range slices.Concat([][]byte{link.DER}, link.Above) {
-				var scope pki.CAScope // an unreadable certificate limits nothing
-				if cert, err := pki.ParseCA(der); err == nil {
-					scope = pki.ScopeOf(cert)
-				}
-				chain = append(chain, scope)
+		for _, der := range state.ChainCertificates(p.View.CAChain(ca)) {
+			var scope pki.CAScope // an unreadable certificate limits nothing
+			if cert, err := pki.ParseCA(der); err == nil {
+				scope = pki.ScopeOf(cert)
 			}
+			chain = append(chain, scope)
 		}
 		chains = append(chains, chain)
 	}

@@ -1,8 +1,6 @@
 package health
 
 import (
-	"bytes"
-	"crypto/sha256"
 	"fmt"
 	"slices"
 
@@ -11,138 +9,108 @@ import (
 )
 
 // A move, a renewal or a new parent key replaces a CA's certificate. Servers keep sending the chain
-// that came with their own certificate, so that original chain can fail while the current one works.
+// that came with their own certificate, so that original chain can fail while the current one works,
+// and the other way round.
 
-// originalDeadline returns when the chain that was delivered with cert fails. It returns nil if
-// that chain is still the current one, or outlasts cert.
+// followsCurrentChain reports whether the cluster itself serves cert, always with the current chain.
+func followsCurrentChain(cert *lifecycle.Certificate) bool {
+	if cert.Instance != "" || cert.NodeTLS() {
+		return true
+	}
+	return cert.Profile == lifecycle.ProfileCA || cert.Profile == lifecycle.ProfileOCSP
+}
+
+// originalDeadline returns the Deadline of cert if the current chain does not share it.
 func (v *Validity) originalDeadline(cert *lifecycle.Certificate) *Deadline {
-	if cert.Instance != "" || cert.NodeTLS() || cert.Profile == lifecycle.ProfileCA || cert.Profile == lifecycle.ProfileOCSP {
-		return nil // the cluster serves its own certificates with the current chain
+	if d := v.Deadline(cert); d != nil && d.Original {
+		return d
 	}
-	first := v.deliveredDeadline(cert)
-	for _, at := range v.unappliedBindings(cert) {
-		before := *cert
-		before.IssuedAt = at - 1
-		first = earlier(first, v.deliveredDeadline(&before))
-	}
-	if first == nil || first.At >= cert.NotAfter {
-		return nil
-	}
-	d := *first
-	d.Original = true
-	return &d
+	return nil
 }
 
-// deliveredDeadline returns when the chain that was current at the issuance of cert fails, or nil if
-// that chain is still the current one.
-func (v *Validity) deliveredDeadline(cert *lifecycle.Certificate) (first *Deadline) {
-	ca, replaced := v.cluster.View.CACertByKID(cert.IssuerKID), false
-	for n := 0; ca != nil && ca.ParentKID != ca.KID && n < maxChain; n++ {
-		parent := ca.ParentKID
-		if old := v.deliveredWith(cert, ca); old != nil {
-			parent, replaced = old.IssuerKID, true
-			first = earlier(first, revocationDeadline(ca, old))
-		}
-		if ca = v.cluster.View.CACertByKID(parent); ca != nil && replaced {
-			first = earlier(first, v.linkDeadline(ca))
-		}
+// deliveredDeadline returns when the chain fails that ca delivered with cert, or nil.
+func (v *Validity) deliveredDeadline(ca *lifecycle.CACert, cert *lifecycle.Certificate) *Deadline {
+	chain := state.LinksAbove(ca, func(ca *lifecycle.CACert) []state.CALink { return v.deliveredLinks(ca, cert) })
+	d, current := v.deadlineOf(chain, cert), v.ChainDeadline(ca.KID)
+	if d == nil || (current != nil && *d == *current) {
+		return d
 	}
-	return first
+	original := *d
+	original.Original = true
+	return &original
 }
 
-// deliveredWith returns the certificate that ca had when cert was issued, or nil for its current one.
-func (v *Validity) deliveredWith(cert *lifecycle.Certificate, ca *lifecycle.CACert) (last *lifecycle.Certificate) {
-	if ca.Binding().Precedes(cert) {
-		return nil
+// deliveredLinks returns the link that was current for ca when cert was issued. If that is uncertain,
+// it returns every candidate, newest first.
+func (v *Validity) deliveredLinks(ca *lifecycle.CACert, cert *lifecycle.Certificate) (candidates []state.CALink) {
+	if ca.IsRoot() || v.cluster.appliedBefore(ca.Binding(), cert) {
+		return v.currentLink(ca)
 	}
-	for _, c := range v.certificatesOfCA(ca) {
-		older := c.Index < cert.Index || cert.Index == 0 && c.IssuedAt <= cert.IssuedAt // an unstored certificate has no index
-		if older && boundBefore(ca, c, cert) && (last == nil || last.Index < c.Index) {
-			last = c
-		}
-	}
-	return last
-}
-
-// boundBefore reports whether c, a certificate for ca, was bound before cert was issued. A CA
-// certificate is recorded first, and bound by a later entry that may never follow. If c predates the
-// known bindings, it is assumed to have been bound at once.
-func boundBefore(ca *lifecycle.CACert, c, cert *lifecycle.Certificate) bool {
-	bindings := ca.Bindings()
-	for _, b := range bindings {
-		if bytes.Equal(b.Serial, c.Serial[:]) {
-			return b.Precedes(cert)
-		}
-	}
-	return !bindings[0].Precedes(c)
-}
-
-// formerDeadlines returns the deadlines that only replaced chains of ca have.
-func (v *Validity) formerDeadlines(ca *lifecycle.CACert) (all []*Deadline) {
-	links := Chain(v.cluster.View, ca)
-	for n := 0; n < len(links); n++ {
-		for _, old := range v.certificatesOfCA(links[n]) {
-			if isCurrent(links[n], old) || old.NotAfter < v.cluster.Now {
-				continue
+	links := v.allLinks(ca)
+	for _, link := range slices.Backward(links) {
+		switch own := link.Own(); {
+		case link.Kind == state.LinkUnused:
+		case link.Binding.At == 0:
+			if own.NotBefore <= cert.IssuedAt && cert.IssuedAt <= own.NotAfter {
+				candidates = append(candidates, link)
 			}
-			all = append(all, revocationDeadline(links[n], old))
-			for _, above := range Chain(v.cluster.View, v.cluster.View.CACertByKID(old.IssuerKID)) {
-				if !slices.Contains(links, above) {
-					links, all = append(links, above), append(all, v.linkDeadline(above))
-				}
-			}
+		case v.cluster.appliedBefore(link.Binding, cert):
+			return append(candidates, link)
+		case link.Binding.Precedes(cert):
+			candidates = append(candidates, link)
 		}
 	}
-	return slices.DeleteFunc(all, func(d *Deadline) bool { return d == nil })
+	if len(candidates) == 0 { // cert is from before the import of its CA
+		return links[:1]
+	}
+	return candidates
 }
 
-// certificatesOfCA returns the certificates that the parents of an intermediate have issued for it.
-func (v *Validity) certificatesOfCA(ca *lifecycle.CACert) []*lifecycle.Certificate {
-	certs, ok := v.history[ca.KID]
-	if is := v.cluster.View.Issuer(ca.Issuer); ok || is == nil || is.Kind != lifecycle.IssuingIssuer { // an SSH CA is no issuer
-		return certs
-	}
-	for _, old := range v.cluster.View.Issuer(ca.Issuer).ExternalCerts {
-		if old.KID == ca.KID && !bytes.Equal(old.DER, ca.DER) {
-			certs = append(certs, v.externalCertificate(&old))
+// deliveredCrossLink returns the cross-certificate that was certainly delivered with cert, or that of
+// the current chain if cert is nil.
+func (v *Validity) deliveredCrossLink(root *lifecycle.CACert, cert *lifecycle.Certificate) (state.CALink, bool) {
+	newest, _ := v.cluster.View.CrossLink(root) // earlier ones were revoked or have expired
+	for _, link := range v.allLinks(root) {
+		if newest.CA == nil || link.Own().ID != newest.Own().ID {
+			continue
 		}
-	}
-	facts, _ := lifecycle.ReadCertificate(ca.DER) // Apply has parsed it
-	hash := sha256.Sum256(facts.SPKI)
-	for c, err := range v.cluster.View.AllCertificates(state.CertQuery{SPKIHash: hash[:], Profile: lifecycle.ProfileCA}) {
-		if err != nil {
-			v.err = fmt.Errorf("read the CA certificates of %s: %w", ca.Issuer, err)
+		if cert == nil {
+			return link, true
+		}
+		record := link.Own().Record
+		if record == nil {
 			break
 		}
-		if c.IssuedAt != 0 { // not merely announced
-			certs = append(certs, c)
+		since := link.Binding
+		if record.WasHeld { // chains omitted it until its release
+			since = lifecycle.CABinding{At: v.cluster.entryTime(record.Rev), Index: record.Rev}
 		}
+		return link, v.cluster.appliedBefore(since, cert)
 	}
-	v.history[ca.KID] = certs
-	return certs
+	return state.CALink{}, false
 }
 
-// externalCertificate describes a CA certificate from before a move as if it were the first record.
-func (v *Validity) externalCertificate(ca *lifecycle.CACert) *lifecycle.Certificate {
-	c := &lifecycle.Certificate{IssuerKID: ca.ParentKID, NotAfter: ca.NotAfter}
-	r, err := v.cluster.View.Untracked(lifecycle.UntrackedID{KID: ca.ParentKID, Serial: lifecycle.NewRawSerial(ca.Serial)})
-	if err != nil {
-		v.err = fmt.Errorf("read the CA certificates of %s: %w", ca.Issuer, err)
-	} else if r != nil {
-		c.Revocation = &r.CertRevocation
-	}
-	return c
-}
-
-func isCurrent(ca *lifecycle.CACert, c *lifecycle.Certificate) bool {
-	return bytes.Equal(ca.Serial, c.Serial[:])
-}
-
-func revocationDeadline(ca *lifecycle.CACert, c *lifecycle.Certificate) *Deadline {
-	if c.Revocation == nil {
+// formerDeadlines returns the deadlines that only replaced chains of ca have. Each of those chains
+// was the current one just before some link above ca was bound.
+func (v *Validity) formerDeadlines(ca *lifecycle.CACert) (all []*Deadline) {
+	if v.cluster.View.Issuer(ca.Issuer) == nil { // an SSH CA
 		return nil
 	}
-	return &Deadline{At: c.Revocation.At, Since: c.Revocation.At, Cause: CARevoked, CA: ca}
+	own := v.allLinks(ca)
+	oldest := slices.IndexFunc(own, func(l state.CALink) bool { return v.cluster.Now <= l.Own().NotAfter })
+	if oldest < 0 {
+		return nil
+	}
+	for _, link := range state.LinksAbove(ca, v.allLinks) {
+		last := &lifecycle.Certificate{IssuedAt: link.Binding.At, Index: link.Binding.Index - 1}
+		if link.Binding.At == 0 || (!ca.IsRoot() && !own[oldest].Binding.Precedes(last)) {
+			continue
+		}
+		if d := v.deliveredDeadline(ca, last); d != nil && d.Original {
+			all = append(all, d)
+		}
+	}
+	return all
 }
 
 // originalChainProblems reports unrenewed certificates of ca whose original chain fails.
@@ -163,7 +131,7 @@ func (v *Validity) originalChainProblems(ca *lifecycle.CACert, dependents *Depen
 	for _, d := range deadlines {
 		inputs = append(inputs, d.At)
 	}
-	cert, complete := dependents.findUnrenewed(v, searchID{ca.KID, true}, fmt.Sprint(inputs), state.MaxCertPage)
+	cert, complete := dependents.findUnrenewed(v, searchID{ca.KID, originalChainFails}, fmt.Sprint(inputs), state.MaxCertPage)
 	if complete {
 		return v.unstoredChainProblems(ca, deadlines)
 	}

@@ -91,6 +91,8 @@ const (
 	codeConsumerTokenExpiring Code = "consumer_token_expiring"
 	codeConsumerTokenInvalid  Code = "consumer_token_invalid"
 	codeKeyCertificateInvalid Code = "key_certificate_invalid"
+	codeRevokedCAAccepted     Code = "revoked_ca_accepted"
+	codeTaskFailing           Code = "task_failing"
 )
 
 // Codes of notices.

@@ -20,32 +20,10 @@ func (c Cluster) appliedBy(b lifecycle.CABinding) lifecycle.Instant {
 	return b.At.Add(cmp.Or(b.Lease, current) + lifecycle.Milliseconds(ledger.MaxClockOffset.Milliseconds()))
 }
 
-// unappliedBindings returns the binding times of the CA certificates above an unstored certificate
-// that its node may not have applied when it issued the certificate.
-func (v *Validity) unappliedBindings(cert *lifecycle.Certificate) (times []lifecycle.Instant) {
-	if cert.Index != 0 {
-		return nil // the node applied its record
-	}
-	c := v.cluster
-	links := Chain(c.View, c.View.CACertByKID(cert.IssuerKID))
-	for n := 0; n < len(links); n++ {
-		for _, b := range links[n].Bindings() {
-			if b.At <= cert.IssuedAt && cert.IssuedAt <= c.appliedBy(b) {
-				times = append(times, b.At)
-			}
-		}
-		if cert.IssuedAt > c.appliedBy(links[n].Binding()) {
-			continue // its former parents cannot be in the delivered chain
-		}
-		for _, old := range v.certificatesOfCA(links[n]) {
-			for _, above := range Chain(c.View, c.View.CACertByKID(old.IssuerKID)) {
-				if !slices.Contains(links, above) {
-					links = append(links, above)
-				}
-			}
-		}
-	}
-	return times
+// appliedBefore reports whether the node that issued cert had certainly applied b. For an unstored
+// certificate, it need not have applied the newest entries.
+func (c Cluster) appliedBefore(b lifecycle.CABinding, cert *lifecycle.Certificate) bool {
+	return b.Precedes(cert) && (cert.Index != 0 || cert.IssuedAt > c.appliedBy(b))
 }
 
 // unstoredChainProblems reports that unstored certificates of ca may have been delivered with a

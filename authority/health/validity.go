@@ -19,6 +19,7 @@ const (
 	CAKeyLost   Cause = "ca_key_lost"  // no holder is left to sign a CRL of the chain
 	CAWithdrawn Cause = "ca_withdrawn" // a root or an SSH CA key has left the trust set
 	CRLOverdue  Cause = "crl_overdue"  // the deadline disappears when a holder signs the CRL again
+	CAExpired   Cause = "ca_expired"   // a CA certificate of the chain expires first
 )
 
 // Deadline is when verifiers with the current trust set and revocation lists start rejecting the certificates below a CA.
@@ -56,6 +57,8 @@ func (d *Deadline) describeCause() string {
 		return fmt.Sprintf("CA %q was revoked", d.CA.Subject)
 	case d.Cause == CAWithdrawn:
 		return fmt.Sprintf("CA %q was withdrawn from the trust set", d.CA.Subject)
+	case d.Cause == CAExpired:
+		return fmt.Sprintf("the chain of CA %q is valid only until %s", d.CA.Subject, d.At)
 	case d.parent != "":
 		return fmt.Sprintf("the imported CRL of CA %q has expired", d.parent)
 	case d.missing:
@@ -67,30 +70,20 @@ func (d *Deadline) describeCause() string {
 	}
 }
 
-// maxChain stops the walk up a chain whose rows form a loop.
-const maxChain = 8
-
 // Chain returns ca followed by the CA certificates above it that this cluster operates.
-func Chain(v *state.View, ca *lifecycle.CACert) []*lifecycle.CACert {
-	var chain []*lifecycle.CACert
-	for ca != nil && len(chain) < maxChain {
-		if chain = append(chain, ca); ca.ParentKID == ca.KID {
-			break
-		}
-		ca = v.CACertByKID(ca.ParentKID)
-	}
-	return chain
-}
+func Chain(v *state.View, ca *lifecycle.CACert) []*lifecycle.CACert { return v.CAChain(ca) }
 
 // Validity computes deadlines. It caches them by kid and is not safe for concurrent use.
 type Validity struct {
 	cluster Cluster
 	byKID   map[string]*Deadline
-	byLink  map[string]*Deadline
-	history map[string][]*lifecycle.Certificate
+	byLink  map[linkID]*Deadline
+	current map[string][]state.CALink
+	history map[string][]state.CALink
 	err     error
 
-	permanent bool // see NewPermanentValidity
+	permanent bool                // see NewPermanentValidity
+	planned   []*lifecycle.CACert // count as distrusted; see DistrustImpact
 }
 
 // NewValidity returns a Validity that uses the replicated state alone, so every node returns the same
@@ -103,7 +96,8 @@ func NewValidity(v *state.View, now lifecycle.Instant) *Validity {
 // because the CRLs outlast them.
 func (c Cluster) Validity() *Validity {
 	c.Outages = nil
-	return &Validity{cluster: c, byKID: map[string]*Deadline{}, byLink: map[string]*Deadline{}, history: map[string][]*lifecycle.Certificate{}}
+	return &Validity{cluster: c, byKID: map[string]*Deadline{}, byLink: map[linkID]*Deadline{},
+		current: map[string][]state.CALink{}, history: map[string][]state.CALink{}}
 }
 
 // NewPermanentValidity is NewValidity for a decision that cannot be taken back, such as an event. It
@@ -117,36 +111,14 @@ func NewPermanentValidity(v *state.View, now lifecycle.Instant) *Validity {
 // Err returns the read error, if any, that may have hidden the deadline of an original chain.
 func (v *Validity) Err() error { return v.err }
 
-// linkDeadline returns the deadline of ca itself and of its external chain, without its parent's.
-func (v *Validity) linkDeadline(ca *lifecycle.CACert) *Deadline {
-	d, ok := v.byLink[ca.KID]
-	if !ok {
-		if d = v.cluster.deadline(ca); v.permanent && d != nil && d.Cause == CRLOverdue {
-			d = nil
-		}
-		if !v.permanent && (d == nil || d.Cause != CARevoked) {
-			d = earlier(d, v.cluster.expiredParentCRL(ca))
-		}
-		if ca.Anchor != nil {
-			d = earlier(d, v.cluster.revokedLink(ca))
-		}
-		// A withdrawn intermediate still verifies under its root.
-		if ca.ParentKID == ca.KID && (d == nil || d.Cause != CARevoked) {
-			d = earlier(d, v.cluster.withdrawal(ca))
-		}
-		v.byLink[ca.KID] = d
-	}
-	return d
-}
-
 // ChainDeadline returns the earliest deadline in the current chain of kid, or nil if there is none.
 func (v *Validity) ChainDeadline(kid string) *Deadline {
 	first, ok := v.byKID[kid]
 	if ok {
 		return first
 	}
-	for _, ca := range Chain(v.cluster.View, v.cluster.View.CACertByKID(kid)) {
-		first = earlier(first, v.linkDeadline(ca))
+	if ca := v.cluster.View.CACertByKID(kid); ca != nil {
+		first = v.deadlineOf(state.LinksAbove(ca, v.currentLink), nil)
 	}
 	if ca := sshCA(v.cluster.View, kid); ca != nil {
 		first = v.cluster.sshDeadline(ca)
@@ -155,10 +127,14 @@ func (v *Validity) ChainDeadline(kid string) *Deadline {
 	return first
 }
 
-// Deadline returns when the current or the original chain of cert stops verifying, or nil if both
-// verify until cert expires.
+// Deadline returns when the chain that was delivered with cert stops verifying, or nil if it verifies
+// until cert expires.
 func (v *Validity) Deadline(cert *lifecycle.Certificate) *Deadline {
-	if d := earlier(v.ChainDeadline(cert.IssuerKID), v.originalDeadline(cert)); d != nil && d.At < cert.NotAfter {
+	d := v.ChainDeadline(cert.IssuerKID)
+	if ca := v.cluster.View.CACertByKID(cert.IssuerKID); ca != nil && !followsCurrentChain(cert) {
+		d = v.deliveredDeadline(ca, cert)
+	}
+	if d != nil && d.At < cert.NotAfter {
 		return d
 	}
 	return nil
@@ -202,9 +178,10 @@ func (v *Validity) Failing() []*lifecycle.CACert {
 	return failing
 }
 
-func (c Cluster) deadline(ca *lifecycle.CACert) *Deadline {
+// deadline returns the deadline that ca's own CRL sets, or its revocation if revokedAt is not 0.
+func (c Cluster) deadline(ca *lifecycle.CACert, revokedAt lifecycle.Instant) *Deadline {
 	l := c.CRL(ca)
-	if at := c.DistrustedAt(ca); at != 0 {
+	if at := revokedAt; at != 0 {
 		if l.Expired {
 			at = min(at, l.NextUpdate)
 		}
@@ -266,8 +243,8 @@ func (c Cluster) sshDeadline(ca *lifecycle.CACert) *Deadline {
 
 // expiredParentCRL returns the deadline that an external CA above ca has missed, or nil. A CRL that is
 // still valid sets no deadline, because the next ceremony replaces it.
-func (c Cluster) expiredParentCRL(ca *lifecycle.CACert) (first *Deadline) {
-	for _, row := range c.View.CRLsAbove(ca) {
+func (c Cluster) expiredParentCRL(ca *lifecycle.CACert, crls []*lifecycle.ParentCRL) (first *Deadline) {
+	for _, row := range crls {
 		if c.Now <= row.NextUpdate {
 			continue
 		}
@@ -367,4 +344,28 @@ func CARevocation(v *state.View, kid string) *lifecycle.CertRevocation {
 		return r
 	}
 	return nil
+}
+
+// CARevocation is the function of that name for one certificate. If only the CA's current certificate
+// is revoked, it returns nil for a certificate that verifies with an earlier one.
+func (v *Validity) CARevocation(cert *lifecycle.Certificate) *lifecycle.CertRevocation {
+	view := v.cluster.View
+	r := CARevocation(view, cert.IssuerKID)
+	if r == nil {
+		return nil
+	}
+	ca := view.CACertByKID(cert.IssuerKID)
+	if view.CAKeyDistrustedAt(ca) != 0 {
+		return r
+	}
+	links := v.deliveredLinks(ca, cert)
+	if cert.Profile == lifecycle.ProfileCA { // it is delivered with every chain that its signer has had
+		links = v.allLinks(ca)
+	} else if followsCurrentChain(cert) {
+		return r
+	}
+	if slices.ContainsFunc(links, func(l state.CALink) bool { return !l.Revoked() }) {
+		return nil
+	}
+	return r
 }

@@ -79,30 +79,9 @@ func (s *Service) links(row *lifecycle.CACert) (out pki.Links) {
 	return out
 }
 
-// maxChain bounds the length of a chain, so that rows that form a loop cannot hang Chain.
-const maxChain = 8
-
 // Chain returns a CA certificate and the known ones above it, the root last. The root has its
 // cross-certificate only while that is valid.
-func Chain(v *state.View, row *lifecycle.CACert) []*lifecycle.CACert {
-	chain := []*lifecycle.CACert{row}
-	for len(chain) < maxChain {
-		last := chain[len(chain)-1]
-		if last.ParentKID == "" || last.ParentKID == last.KID {
-			break
-		}
-		above := v.CACertByKID(last.ParentKID)
-		if above == nil {
-			break
-		}
-		chain = append(chain, above)
-	}
-	if top := chain[len(chain)-1]; top.Cross != nil && v.CrossCertificate(top, v.Clock()) == nil {
-		plain := *top
-		plain.Cross, chain[len(chain)-1] = nil, &plain
-	}
-	return chain
-}
+func Chain(v *state.View, row *lifecycle.CACert) []*lifecycle.CACert { return v.DeliveryChain(row) }
 
 // Path splits a chain into the CA certificates that a server sends, the issuer's own
 // first, and the root that a verifier must already trust. root is nil if it belongs to an
@@ -110,8 +89,8 @@ func Chain(v *state.View, row *lifecycle.CACert) []*lifecycle.CACert {
 // so that verifiers may trust either root.
 func Path(chain []*lifecycle.CACert) (below [][]byte, root []byte) {
 	below, root = directPath(chain)
-	if cross := chain[len(chain)-1].Cross; cross != nil {
-		below = append(below, cross.DER)
+	if cross := state.ChainCrossCertificate(chain); cross != nil {
+		below = append(below, cross)
 	}
 	return below, root
 }
@@ -133,11 +112,7 @@ func selfIssued(der []byte) bool {
 
 // directPath is Path without a cross-certificate.
 func directPath(chain []*lifecycle.CACert) (below [][]byte, root []byte) {
-	var ders [][]byte
-	for _, row := range chain {
-		ders = append(ders, row.DER)
-	}
-	ders = append(ders, chain[len(chain)-1].Above...)
+	ders := state.ChainCertificates(chain)
 	top := ders[len(ders)-1]
 	if selfIssued(top) {
 		return ders[:len(ders)-1], top

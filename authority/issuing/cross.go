@@ -15,7 +15,7 @@ const TaskCross = "cross"
 // key is not needed, so its node may be down.
 func crossTasks(v *state.View, self lifecycle.NodeID, now lifecycle.Instant) (tasks []Task) {
 	for _, root := range v.CACerts("") {
-		if root.CrossSigner == "" || root.Cross != nil || !v.CATrusted(root, now) {
+		if !root.AwaitsCrossCertificate() || !v.CATrusted(root, now) {
 			continue
 		}
 		for _, i := range v.ByKID(root.KID) {

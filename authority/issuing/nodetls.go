@@ -83,7 +83,9 @@ func (s *Service) issueNodeTLS(ctx context.Context, v *state.View, n *lifecycle.
 
 // KeepNodeTLS issues and renews the nodes' certificates for the setting tls_names, until ctx ends.
 // It is separate from KeepCertificates, so that names that the issuer cannot certify delay nothing else.
-func (s *Service) KeepNodeTLS(ctx context.Context) { s.keep(ctx, nodeTLSTasks) }
+func (s *Service) KeepNodeTLS(ctx context.Context) {
+	s.keep(ctx, nodeTLSTasks, new(failureStreak)) // status reports node_tls_missing instead
+}
 
 // NodeTLSChain returns the certificate that a node presents for the setting tls_names, followed by
 // its CA certificates without the root. It returns nil if the node has none.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
+	"fmt"
 	"slices"
 	"time"
 
@@ -90,7 +91,7 @@ func due(v *state.View, have *lifecycle.CACert, now lifecycle.Instant) bool {
 func hasDistrustedAncestor(v *state.View, ca *lifecycle.CACert) bool {
 	chain := Chain(v, ca)
 	top := chain[len(chain)-1]
-	if len(chain) > 1 && top.ParentKID == top.KID && !v.CATrusted(top, top.NotBefore) {
+	if len(chain) > 1 && top.IsRoot() && !v.CATrusted(top, top.NotBefore) {
 		return true // before format 7, ParentCARevoked ignores a withdrawn root
 	}
 	return slices.ContainsFunc(chain, v.ParentCARevoked)
@@ -103,11 +104,8 @@ func hasTrustedDescendant(v *state.View, ca *lifecycle.CACert, now lifecycle.Ins
 		if below.KID == ca.KID || !v.CATrusted(below, now) || v.ParentCARevoked(below) {
 			continue
 		}
-		for seen := map[string]bool{}; below != nil && !seen[below.KID]; below = v.CACertByKID(below.ParentKID) {
-			if below.KID == ca.KID {
-				return true
-			}
-			seen[below.KID] = true
+		if slices.Contains(v.CAChain(below), ca) {
+			return true
 		}
 	}
 	return false
@@ -157,7 +155,7 @@ func responderTasks(v *state.View, self lifecycle.NodeID, now lifecycle.Instant)
 		} else if ca.Node != self {
 			continue
 		}
-		if rank < 0 || ca.Revocation != nil || now >= ca.NotAfter || ver == nil || is == nil {
+		if rank < 0 || !mayCertifyResponders(v, ca, now) || now >= ca.NotAfter || ver == nil || is == nil {
 			continue
 		}
 		if i := v.Instance(ca.Issuer, ca.Version, self); i == nil || !v.MayUphold(i, ver) {
@@ -186,6 +184,11 @@ func responderTasks(v *state.View, self lifecycle.NodeID, now lifecycle.Instant)
 	return tasks
 }
 
+// mayCertifyResponders reports whether a revocation of ca's certificate leaves OCSP necessary and allowed.
+func mayCertifyResponders(v *state.View, ca *lifecycle.CACert, now lifecycle.Instant) bool {
+	return ca.Revocation == nil || (v.Cluster().Format >= command.Format8 && v.NeedsRevocationData(ca, now))
+}
+
 func subjectOf(der []byte) []byte {
 	c, _ := lifecycle.ReadCertificate(der) // MakeCSR has read it
 	return c.Subject
@@ -203,17 +206,18 @@ func sameKey(r *lifecycle.Responder, n *lifecycle.Node) bool {
 }
 
 // KeepCertificates makes the certificates that Plan lists, until ctx ends.
-func (s *Service) KeepCertificates(ctx context.Context) { s.keep(ctx, Plan) }
+func (s *Service) KeepCertificates(ctx context.Context) { s.keep(ctx, Plan, &s.keepFailures) }
 
-func (s *Service) keep(ctx context.Context, plan func(*state.View, lifecycle.NodeID, lifecycle.Instant) []Task) {
+func (s *Service) keep(ctx context.Context, plan func(*state.View, lifecycle.NodeID, lifecycle.Instant) []Task, failures *failureStreak) {
 	pause := firstPause
 	var turns takeover
 	for ctx.Err() == nil {
 		v := s.Ledger.View()
 		tasks, rest := turns.ready(plan(v, s.Ledger.NodeID(), s.now()), s.Elapsed())
 		failed := s.makeMissing(ctx, v, tasks)
+		failures.note(failed, s.Clock())
 		changed := s.Ledger.Changed(v.Position().Index)
-		if failed { // only time wakes it
+		if failed != nil { // only time wakes it
 			rest, changed, pause = min(pause, rest), nil, min(2*pause, maxPause)
 		} else {
 			pause = firstPause
@@ -223,16 +227,15 @@ func (s *Service) keep(ctx context.Context, plan func(*state.View, lifecycle.Nod
 	}
 }
 
-// makeMissing makes all missing certificates, parents before children, and reports whether one
-// could not be made.
-func (s *Service) makeMissing(ctx context.Context, v *state.View, tasks []Task) (failed bool) {
+// makeMissing makes all missing certificates, parents before children, and returns the last error.
+func (s *Service) makeMissing(ctx context.Context, v *state.View, tasks []Task) (failed error) {
 	slices.SortStableFunc(tasks, func(a, b Task) int { return taskOrder(a) - taskOrder(b) })
 	for _, t := range tasks {
 		if ctx.Err() != nil {
-			return true
+			return ctx.Err()
 		}
 		if err := s.Do(ctx, v, t); err != nil {
-			failed = true
+			failed = fmt.Errorf("%s certificate of %s: %w", t.Kind, t.Issuer.Name, err)
 			s.Logger.Warn("a certificate of the cluster's own could not be made; it is tried again", "kind", t.Kind, "issuer", t.Issuer.Name, "err", err)
 			continue
 		}

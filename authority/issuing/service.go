@@ -59,6 +59,8 @@ type Service struct {
 	unsettled         unsettled
 	reserving         chan struct{} // capacity 1: held while a ReserveUnstored is in flight
 
+	keepFailures, settleFailures failureStreak
+
 	mu  sync.Mutex // guards the fields below
 	cas map[string]*preparedCA
 }

@@ -120,6 +120,7 @@ func (s *Service) Run(ctx context.Context) {
 	pause := firstPause
 	for ctx.Err() == nil {
 		err := s.Recover(ctx)
+		s.settleFailures.note(err, s.Clock())
 		if err == nil {
 			break
 		}
@@ -133,7 +134,9 @@ func (s *Service) Run(ctx context.Context) {
 		if background.Wait(ctx, settleEvery, s.unsettled.lost) {
 			background.Wait(ctx, settlePause)
 		}
-		if err := s.settleEnded(ctx); err != nil && ctx.Err() == nil {
+		err := s.settleEnded(ctx)
+		s.settleFailures.note(err, s.Clock())
+		if err != nil && ctx.Err() == nil {
 			s.Logger.Warn("certificates that were signed and not recorded are not revoked yet; it is tried again", "err", err)
 			background.Wait(ctx, firstPause)
 			s.unsettled.wake()

@@ -2,8 +2,8 @@ package issuing
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
-	"slices"
 	"time"
 
 	"github.com/chancery-project/chancery/authority/background"
@@ -24,6 +24,8 @@ type Sweeper struct {
 
 	pruned   time.Time // last search for old CRL entries and expiring imported certificates
 	imported uint64    // lastImport at that time
+	swept    uint64    // caRevision at the last pass
+	failures failureStreak
 }
 
 // Timing of a Sweeper. The search for old CRL entries reads all of them from the disk. The
@@ -49,7 +51,9 @@ func (s *Sweeper) watch(ctx context.Context) {
 	for thorough := true; turn.Err() == nil; thorough = false {
 		moved := s.Ledger.LeadershipChanged() // before the check, so that no change is missed
 		v, changed := s.Ledger.View(), (<-chan struct{})(nil)
-		if lead := s.Ledger.Leadership(); lead.Self && lead.Ready && s.pass(ctx, v, thorough) {
+		if lead := s.Ledger.Leadership(); !lead.Self || !lead.Ready {
+			s.failures.note(nil, s.Clock()) // the next leader reports its own
+		} else if s.pass(ctx, v, thorough) {
 			changed = s.Ledger.Changed(v.Position().Index)
 		}
 		select {
@@ -67,32 +71,38 @@ func (s *Sweeper) watch(ctx context.Context) {
 // not try again at every log entry.
 func (s *Sweeper) pass(ctx context.Context, v *state.View, thorough bool) (done bool) {
 	now := max(lifecycle.Instant(s.Clock().UnixMilli()), v.Clock())
-	bodies, err := caRevocations(v, now, false)
+	var bodies []command.Body
+	var err error
+	revision := caRevision(v)
 	if thorough {
 		prune := s.Clock().Sub(s.pruned) >= pruneEvery || lastImport(v) != s.imported
 		if prune {
 			s.pruned, s.imported = s.Clock(), lastImport(v)
 		}
 		bodies, err = Due(v, now, prune)
+	} else if revision != s.swept {
+		bodies, err = caRevocations(v, now)
 	}
+	s.swept = revision
 	if err != nil {
 		s.Log.Error("look for certificates that are due", "err", err)
 	}
-	done = err == nil
+	failed := err
 	for _, body := range bodies {
 		cmd := &command.Command{Body: body, Header: command.Header{At: now, Actor: "system", Node: s.Ledger.NodeID()}}
 		if o := state.DryRun(v, cmd); !o.OK() {
 			s.Log.Warn("a due change of certificates would be refused", "kind", body.Kind().String(), "reason", o.Code, "detail", o.Detail)
-			done = false
+			failed = fmt.Errorf("%s: %w", body.Kind(), o.Err())
 			continue
 		}
 		o, err := s.Ledger.Propose(ctx, cmd)
 		if err = accepted(o, err); err != nil {
 			s.Log.Warn("a due change of certificates was not made; it is tried again", "kind", body.Kind().String(), "err", err)
-			done = false
+			failed = fmt.Errorf("%s: %w", body.Kind(), err)
 		}
 	}
-	return done
+	s.failures.note(failed, s.Clock())
+	return failed == nil
 }
 
 // Due lists the commands that are due for certificates. It depends only on its arguments.
@@ -124,77 +134,12 @@ func Due(v *state.View, now lifecycle.Instant, prune bool) (bodies []command.Bod
 	} else if w != nil {
 		bodies = append(bodies, w)
 	}
-	revocations, err := caRevocations(v, now, true)
+	revocations, err := caRevocations(v, now)
 	if bodies = append(bodies, revocations...); err != nil || !prune {
 		return bodies, err
 	}
 	warnings, err := importedWarnings(v, now)
 	return append(bodies, warnings...), err
-}
-
-// caRevocations revokes the certificates of CA keys that are no longer usable. Those of a
-// compromised key are revoked at once. Those of a lost key are revoked when its last CRL
-// expires, because until then verifiers still accept the certificates it signed.
-//
-// Unless thorough is set, it skips a key whose newest certificate is revoked or on hold.
-func caRevocations(v *state.View, now lifecycle.Instant, thorough bool) (bodies []command.Body, err error) {
-	c := new(command.RevokeCertificates)
-	for _, ca := range v.CACerts("") {
-		is, ver := v.Issuer(ca.Issuer), v.Version(ca.Issuer, ca.Version)
-		revocable := ca.ParentKID != "" && ca.ParentKID != ca.KID && ca.Revocation == nil && now <= ca.NotAfter
-		if ca.Cross != nil {
-			revocable = ca.Cross.Revocation == nil && now <= ca.Cross.NotAfter
-		}
-		if is == nil || ver == nil {
-			continue
-		}
-		if mayHaveOthers := now <= ca.NotAfter || len(is.FormerParents)+len(is.ExternalCerts) > 0; !revocable && (!thorough || !mayHaveOthers) {
-			continue
-		}
-		reason, why, ok := caRevocationReason(v, ca, ver, now)
-		if !ok {
-			continue
-		}
-		issued, err := CertificatesOfCA(v, ca, now)
-		if err != nil {
-			return nil, err
-		}
-		for _, cert := range issued {
-			switch r := cert.Revocation; {
-			case r != nil && (r.Reason != lifecycle.CertificateHold || r.Reason == reason):
-			case cert.Serial.Valid():
-				c.Items = append(c.Items, command.RevokeItem{Serial: cert.Serial, Reason: reason, Comment: why})
-			default:
-				c.Untracked = append(c.Untracked, command.UntrackedItem{ID: cert.ID, Reason: reason, Comment: why, NotAfter: cert.NotAfter})
-			}
-		}
-	}
-	if len(c.Items)+len(c.Untracked) == 0 {
-		return nil, nil
-	}
-	slices.SortFunc(c.Items, func(a, b command.RevokeItem) int { return slices.Compare(a.Serial[:], b.Serial[:]) })
-	c.Items = c.Items[:min(len(c.Items), command.MaxRevokeItems)]
-	c.Untracked = c.Untracked[:min(len(c.Untracked), command.MaxRevokeItems-len(c.Items))]
-	return []command.Body{c}, nil
-}
-
-func caRevocationReason(v *state.View, ca *lifecycle.CACert, ver *lifecycle.Version, now lifecycle.Instant) (reason lifecycle.Reason, why string, ok bool) {
-	i := v.Instance(ca.Issuer, ca.Version, ca.Node)
-	if ver.Distrusts() || i != nil && i.Condition == lifecycle.InstanceBad {
-		r := ver.Revocation
-		if i != nil && i.Revocation != nil {
-			r = i.Revocation
-		}
-		if r != nil && !r.Reason.IsCompromise() {
-			return r.Reason, "the instance was revoked", true
-		}
-		return lifecycle.CACompromise, "the instance was revoked: its key may be in other hands", true
-	}
-	restoring := len(v.OpenTransfers(ca.Issuer, ca.Version)) > 0
-	if at, gone := VerifiableUntil(v, ca); gone && now > max(at, RestorableUntil(v, ca)) && !restoring {
-		return lifecycle.CessationOfOperation, "the instance is gone, and its last CRL ended at " + at.String(), true
-	}
-	return "", "", false
 }
 
 // RestorableUntil returns until when a CA without holders is not revoked, because `key share` can

@@ -51,6 +51,7 @@ func CertificateStatus(view *state.View, serial lifecycle.Serial, now lifecycle.
 	out.Issuer, out.IssuerKID, out.NotBefore, out.NotAfter, out.Revocation = c.Issuer, c.IssuerKID, c.NotBefore, c.NotAfter, c.Revocation
 	validity := health.NewValidity(view, now)
 	out.Deadline = validity.Deadline(c)
+	caRevoked := validity.CARevocation(c)
 	if err := validity.Err(); err != nil {
 		return out, err
 	}
@@ -64,7 +65,7 @@ func CertificateStatus(view *state.View, serial lifecycle.Serial, now lifecycle.
 			return out, nil
 		}
 	}
-	switch caRevoked := health.CARevocation(view, c.IssuerKID); {
+	switch {
 	case c.State == lifecycle.CertRevoked:
 		out.Answer = Revoked
 	case caRevoked != nil && caRevoked.At <= c.NotAfter:
@@ -95,7 +96,10 @@ func Chain(view *state.View, issuer lifecycle.KeyID, now lifecycle.Instant) (der
 			continue
 		}
 		ders = append(ders, c.DER)
-		for _, above := range c.Above {
+		if view.Issuer(issuer).Kind != lifecycle.ExternalIssuer {
+			continue
+		}
+		for _, above := range state.ChainCertificates(view.CAChain(c))[1:] {
 			facts, err := lifecycle.ReadCertificate(above)
 			root := err != nil || bytes.Equal(facts.Issuer, facts.Subject)
 			if !root && !slices.ContainsFunc(between, func(b []byte) bool { return bytes.Equal(b, above) }) {

@@ -92,7 +92,7 @@ func x509CAs(v *state.View, key *lifecycle.Key, now lifecycle.Instant) (cas []*c
 		}
 		ca := &caKey{kid: row.KID, trusted: v.CATrusted(row, now)}
 		if r := v.RevokedInChain(row); r != nil {
-			if r.CA.Revocation == nil && v.CACompromise(r.CA) == nil && v.Version(r.CA.Issuer, r.CA.Version).Revocation == nil {
+			if r.CA.Revocation == nil && !v.CAKeyRevoked(r.CA) && v.Version(r.CA.Issuer, r.CA.Version).Revocation == nil {
 				continue // destroyed, which no CRL shows
 			}
 			ca.revokedAt, ca.trusted = r.At, false

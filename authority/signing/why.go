@@ -58,6 +58,10 @@ func (s *Signer) whyNot(v *state.View, r *Request, right *state.SigningRight) er
 // cluster is about to replace the chain.
 func whyNotBelow(v *state.View, r *Request, right *state.SigningRight) error {
 	id, link := right.Key.ID, right.RevokedCA.CA
+	if right.RevokedCA.Withdrawn {
+		return authority.Refuse(state.NoCACertificate, "retry; if the error persists, chancery status reports which CA needs a new certificate",
+			"%s cannot issue: its root, version %d of %s, was withdrawn from the trust set at %s", id, link.Version, link.Issuer, right.RevokedCA.At)
+	}
 	if r.use == state.ForAnybody {
 		return authority.Refuse(state.InstanceNotHere, "try another node; chancery status reports what the CA needs",
 			"the CA certificate of %s, above that of %s on this node, was revoked at %s", link.Issuer, id, right.RevokedCA.At)
@@ -72,7 +76,7 @@ func whyNotBelow(v *state.View, r *Request, right *state.SigningRight) error {
 	case hasValidChain(v, link.Issuer):
 		return authority.Refuse(state.NoCACertificate, "retry, or try another node; if the error persists, run chancery status", "%s cannot issue on this node: %s", id, cause)
 	case link.Revocation != nil && link.Revocation.Reason == lifecycle.CertificateHold:
-		return authority.Refuse(state.KeySuspended, hint.Release(link), "%s cannot issue: %s", id, cause)
+		return authority.Refuse(state.KeySuspended, hint.Release(v, link.KID), "%s cannot issue: %s", id, cause)
 	case link.Issuer == id:
 		return authority.Refuse(state.KeyRevoked, "chancery key rotate "+string(id), "%s cannot issue: %s", id, cause)
 	}

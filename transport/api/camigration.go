@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/chancery-project/chancery/authority"
-	"github.com/chancery-project/chancery/authority/issuing"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -81,26 +80,10 @@ func describeOrigin(w *wire.Issuer, v *state.View, is *lifecycle.Issuer) {
 			continue
 		}
 		cross := wire.CrossCertificate{Version: ca.Version, By: string(ca.CrossSigner)}
-		if c := ca.Cross; c != nil {
-			cross.Serial, cross.NotAfter, cross.Revocation, cross.PEM = c.Serial.String(), wire.Time(c.NotAfter), certRevocation(c.Revocation), pemOf(c.DER)
+		if link, ok := v.CrossLink(ca); ok {
+			c := link.Own()
+			cross.Serial, cross.NotAfter, cross.Revocation, cross.PEM = string(c.ID.Serial), wire.Time(c.NotAfter), certRevocation(c.Revocation), pemOf(c.DER)
 		}
 		w.CrossCertificates = append(w.CrossCertificates, cross)
 	}
-}
-
-// formerRoots returns the trusted roots above the former parents of an issuer or its ancestors.
-// Certificates from before a move are deployed with chains to them.
-func formerRoots(v *state.View, is *lifecycle.Issuer, now lifecycle.Instant) (roots [][]byte) {
-	for ; is != nil; is = v.Issuer(is.Parent) {
-		for _, parent := range is.FormerParents {
-			for _, ca := range v.CACerts(parent) {
-				chain := issuing.Chain(v, ca)
-				_, root := issuing.Path(chain)
-				if root != nil && !slices.ContainsFunc(chain, func(ca *lifecycle.CACert) bool { return !v.CATrusted(ca, now) }) {
-					roots = append(roots, root)
-				}
-			}
-		}
-	}
-	return roots
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/access"
-	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -49,7 +48,7 @@ func (t *crlTracker) revokedCertificates(v *state.View) (revoked []state.Revoked
 		revoked[n].KIDs = append(revoked[n].KIDs, kid)
 	}
 	for _, ca := range v.CACerts("") {
-		if r := ca.Revocation; r != nil && r.Index == t.outcome.Index && t.kids[ca.ParentKID] {
+		if r := ca.Revocation; r != nil && r.Index == t.outcome.Index && t.kids[v.CurrentLink(ca).Own().ID.KID] {
 			revoked = append(revoked, state.Revoked{Key: ca.Issuer, KIDs: []string{ca.KID}, At: r.At})
 		}
 	}
@@ -162,9 +161,7 @@ func siblingWarnings(v *state.View, r state.Revoked) []string {
 // rootsOf returns the topmost certificates of an issuer's chains, in DER.
 func rootsOf(v *state.View, issuer lifecycle.KeyID) (roots []string) {
 	for _, ca := range v.CACerts(issuer) {
-		chain := health.Chain(v, ca)
-		top := chain[len(chain)-1]
-		ders := slices.Concat([][]byte{top.DER}, top.Above)
+		ders := state.ChainCertificates(v.CAChain(ca))
 		roots = append(roots, string(ders[len(ders)-1]))
 	}
 	return roots

@@ -47,7 +47,10 @@ func (c *call) describeCAs(issuer lifecycle.KeyID) []wire.CAHealth {
 			cert, _ := x509.ParseCertificate(link.DER) // nil if it is invalid
 			w.Chain = append(w.Chain, wire.ChainLink{Issuer: string(link.Issuer), KID: link.KID, Subject: link.Subject, NotAfter: wire.Time(link.NotAfter),
 				Constraints: nameConstraints(cert)})
-			w.External = externalLinks(h.View, link)
+			if h.View.CurrentLink(link).Parent() == nil {
+				w.External = externalLinks(h.View, link)
+				break
+			}
 		}
 		for _, holder := range l.Holders {
 			w.Holders = append(w.Holders, wire.Holder{Node: holder.Node.Name, State: string(holder.State)})
@@ -58,12 +61,12 @@ func (c *call) describeCAs(issuer lifecycle.KeyID) []wire.CAHealth {
 	return cas
 }
 
-// externalLinks describes the CAs outside the cluster that are directly above ca.
+// externalLinks describes the certificates above a CA whose parent is outside the cluster.
 func externalLinks(v *state.View, ca *lifecycle.CACert) (above []wire.ExternalLink) {
 	crls := v.CRLsAbove(ca)
-	for _, der := range ca.Above {
+	for _, der := range state.ChainCertificates(v.CAChain(ca))[1:] {
 		cert, err := x509.ParseCertificate(der)
-		if err != nil || ca.ParentKID != "" {
+		if err != nil {
 			break
 		}
 		w := wire.ExternalLink{Subject: cmp.Or(cert.Subject.CommonName, cert.Subject.String()), NotAfter: wire.AsTime(cert.NotAfter), Constraints: nameConstraints(cert)}

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"crypto/x509"
 	"encoding/hex"
 	"encoding/pem"
 	"slices"
@@ -143,36 +142,11 @@ func (c *call) showIssuer() (any, error) {
 		return nil, err
 	}
 	w := c.issuerView(is)
-	c.addRoots(&w, is)
+	if err := c.addRoots(&w, is); err != nil {
+		return nil, err
+	}
 	w.Readiness = c.issuerReadiness(is)
 	return w, nil
-}
-
-// addRoots adds what verifiers of the issuer load: the roots above its valid CA certificates.
-// If the root of an external issuer was not imported, it adds the root's name.
-func (c *call) addRoots(w *wire.Issuer, is *lifecycle.Issuer) {
-	seen := map[string]bool{}
-	add := func(to *string, text string) {
-		if !seen[text] {
-			seen[text] = true
-			*to += text
-		}
-	}
-	for _, row := range c.snap.CACerts(is.Name) {
-		chain := issuing.Chain(c.snap.View, row)
-		if slices.ContainsFunc(chain, func(row *lifecycle.CACert) bool { return !publish.CATrusted(c.snap.View, row, c.now()) }) {
-			continue
-		}
-		below, root := issuing.Path(chain)
-		if root != nil {
-			add(&w.RootsPEM, pemOf(root))
-		} else if top, err := x509.ParseCertificate(below[len(below)-1]); err == nil {
-			add(&w.RootElsewhere, top.Issuer.String())
-		}
-	}
-	for _, root := range formerRoots(c.snap.View, is, c.now()) {
-		add(&w.RootsPEM, pemOf(root))
-	}
 }
 
 func (c *call) issuerView(is *lifecycle.Issuer) wire.Issuer {
@@ -200,7 +174,9 @@ func issuerInstance(v *state.View, ver *lifecycle.Version, i *lifecycle.Instance
 	if row == nil {
 		return w
 	}
-	if parent := v.CACertByKID(row.ParentKID); parent != nil {
+	if row.IsRoot() {
+		w.CertifiedBy = string(row.Issuer)
+	} else if parent := v.CurrentLink(row).Parent(); parent != nil {
 		w.CertifiedBy = string(parent.Issuer)
 	}
 	w.Subject, w.Serial, w.NotBefore, w.NotAfter = "CN="+row.Subject, hex.EncodeToString(row.Serial), wire.Time(row.NotBefore), wire.Time(row.NotAfter)

@@ -363,7 +363,11 @@ func (m *matcher) certificateMatch(issuer lifecycle.KeyID, kid string, r *lifecy
 // issuerRevoked reports whether a revocation or hold of a CA key invalidates its certificates.
 func (m *matcher) issuerRevoked(kid string) bool {
 	if ca := m.snap.CACertByKID(kid); ca != nil {
-		return m.snap.RevokedInChain(ca) != nil
+		if revoked := m.snap.RevokedInChain(ca); revoked == nil || m.snap.CAKeyDistrustedAt(ca) != 0 {
+			return revoked != nil
+		}
+		// Whoever has a leaked key can present any chain of its CA.
+		return !m.snap.HasValidChain(ca, m.now())
 	}
 	return m.snap.SSHCARevocation(kid) != nil
 }

@@ -34,10 +34,11 @@ func (c *call) lossOf(v *state.View, n *lifecycle.Node, gone map[lifecycle.KeyID
 		return true
 	})
 	for _, ca := range v.CACerts("") {
-		retiredRoot := ca.ParentKID == ca.KID && v.Version(ca.Issuer, ca.Version).Distrusts()
-		if !retiredRoot && dependsOn(v, ca, n.ID) && ends(ca.Issuer, ca.Version) && ca.Revocation == nil && c.now() <= ca.NotAfter {
+		retiredRoot := ca.IsRoot() && v.Version(ca.Issuer, ca.Version).Distrusts()
+		accepted := ca.Revocation == nil || v.NeedsRevocationData(ca, c.now())
+		if !retiredRoot && dependsOn(v, ca, n.ID) && ends(ca.Issuer, ca.Version) && accepted && c.now() <= ca.NotAfter {
 			lost := c.lostIssuer(l, v, ca, n.ID)
-			above := v.CACertByKID(ca.ParentKID)
+			above := v.CurrentLink(ca).Parent()
 			if above != nil && above.KID != ca.KID && (dependsOn(v, above, n.ID) && ends(above.Issuer, above.Version) || isGone(v, above)) {
 				lost.RevokedAt = 0
 				if lost.Next == "" {

@@ -323,7 +323,7 @@ func drainEffects(say func(string, ...any), v *state.View, n *lifecycle.Node) {
 		say("no node would sign with %s", truncateKeys(alone))
 	}
 	for _, ca := range v.CACerts("") {
-		if crl := v.CRLState(ca.KID, 0); crl != nil && ca.Revocation == nil && slices.Equal(v.CASigners(ca), []lifecycle.NodeID{n.ID}) {
+		if crl := v.CRLState(ca.KID, 0); crl != nil && v.NeedsRevocationData(ca, v.Clock()) && slices.Equal(v.CASigners(ca), []lifecycle.NodeID{n.ID}) {
 			say("only %s can renew its CRL for %s version %d, which expires at %s", n.Name, ca.Issuer, ca.Version, crl.NextUpdate)
 		}
 	}

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -10,7 +9,6 @@ import (
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/health"
-	"github.com/chancery-project/chancery/authority/issuing"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -37,7 +35,7 @@ func waitLevels(k command.Kind) []authority.Level {
 type publication struct {
 	at        lifecycle.Instant   // the newest CRL that has the change
 	pending   []*lifecycle.CACert // CAs whose CRL lacks it
-	external  []*lifecycle.CACert // revoked CAs that only an external parent can list
+	external  []state.CALink      // certificates of revoked CAs that only an external parent can list
 	importing bool                // more batches of an imported CRL must arrive first
 }
 
@@ -46,8 +44,8 @@ func (p *publication) complete() bool { return len(p.pending)+len(p.external) ==
 // require adds the CRL of ca, which must reflect the log entry at index.
 func (p *publication) require(h health.Cluster, ca *lifecycle.CACert, index uint64) {
 	at := h.PublishedAt(ca.KID, index)
-	if r := ca.Revocation; at == 0 && r != nil && r.Reason != lifecycle.CertificateHold {
-		at = cmp.Or(h.PublishedAt(ca.ParentKID, r.Index), listedByExternalCA(h.View, ca)) // verifiers reject everything below a listed CA
+	if at == 0 && ca.Revocation != nil && !mayBeAccepted(h, ca) {
+		at = listedAt(h, h.View.CurrentLink(ca)) // verifiers reject everything below a listed CA
 	}
 	if at == 0 && !slices.Contains(p.pending, ca) {
 		p.pending = append(p.pending, ca)
@@ -55,11 +53,23 @@ func (p *publication) require(h health.Cluster, ca *lifecycle.CACert, index uint
 	p.at = max(p.at, at)
 }
 
-// listedByExternalCA returns when the newest CRL above ca was imported, or 0 if no such CRL has revoked ca.
-func listedByExternalCA(v *state.View, ca *lifecycle.CACert) (at lifecycle.Instant) {
-	if r := ca.Revocation; r != nil && r.Reason != lifecycle.CertificateHold {
-		for _, crl := range v.CRLsAbove(ca) {
-			at = max(at, crl.ImportedAt)
+// mayBeAccepted reports whether ca has an unrevoked chain, or that is unknown.
+func mayBeAccepted(h health.Cluster, ca *lifecycle.CACert) bool {
+	links, err := h.View.AcceptedLinks(ca, h.Now)
+	return err != nil || len(links) > 0
+}
+
+// listedAt returns the time of a served CRL that has revoked a link, or 0 if there is none.
+func listedAt(h health.Cluster, link state.CALink) (at lifecycle.Instant) {
+	for _, cert := range link.Certs {
+		switch r := cert.Revocation; {
+		case r == nil || r.Reason == lifecycle.CertificateHold:
+		case cert.ID.KID != "":
+			at = max(at, h.PublishedAt(cert.ID.KID, r.Index))
+		default:
+			for _, crl := range link.ParentCRLs {
+				at = max(at, crl.ImportedAt)
+			}
 		}
 	}
 	return at
@@ -87,45 +97,40 @@ func (t *crlTracker) importedCRL(h health.Cluster) (p publication) {
 	return p
 }
 
-// caPublication follows the revocation of an issuer's key, which the parent's CRL publishes.
+// caPublication follows the revocation of an issuer's key, which the CRLs of its parents publish.
 func caPublication(h health.Cluster, o state.Outcome) publication {
 	var p publication
 	for _, ca := range h.View.CACerts(o.Key) {
-		if !slices.Contains(o.Versions, ca.Version) || h.Now > ca.NotAfter || h.DistrustedAt(ca) == 0 {
+		if !slices.Contains(o.Versions, ca.Version) || h.DistrustedAt(ca) == 0 {
 			continue
 		}
-		switch parent := h.View.CACertByKID(ca.ParentKID); {
-		case parent == ca: // a root is withdrawn from the trust bundle instead
-		case parent == nil && listedByExternalCA(h.View, ca) != 0:
-			p.at = max(p.at, listedByExternalCA(h.View, ca))
-		case parent == nil:
-			p.external = append(p.external, ca)
-		case ca.Revocation == nil: // the leader revokes it in a later entry
-			p.require(h, parent, h.View.Position().Index+1)
-		default:
-			p.require(h, parent, ca.Revocation.Index)
+		links, err := h.View.CALinks(ca)
+		if err != nil { // publication cannot be confirmed
+			p.pending = append(p.pending, ca)
 		}
-		p.requireOtherParents(h, ca)
+		for _, link := range slices.Backward(links) {
+			p.requireListing(h, link)
+		}
 	}
 	return p
 }
 
-// requireOtherParents adds the CRLs of trusted former parents and cross-signing roots, because
-// deployed chains may lead to them.
-func (p *publication) requireOtherParents(h health.Cluster, ca *lifecycle.CACert) {
-	later := h.View.Position().Index + 1
-	certs, err := issuing.CertificatesOfCA(h.View, ca, h.Now)
-	if err != nil { // publication cannot be confirmed
-		p.pending = append(p.pending, ca)
-	}
-	for _, cert := range certs {
-		switch parent := h.View.CACertByKID(cert.ID.KID); {
-		case !h.View.CATrusted(parent, h.Now):
-		case cert.Revocation != nil:
-			p.require(h, parent, cert.Revocation.Index)
-		case h.View.CACompromise(ca) != nil || h.View.Version(ca.Issuer, ca.Version).Distrusts():
-			p.require(h, parent, later)
-		}
+// requireListing adds what must happen before verifiers reject one link of a revoked CA.
+func (p *publication) requireListing(h health.Cluster, link state.CALink) {
+	listed, parent := listedAt(h, link), link.Parent()
+	switch {
+	case link.SelfSigned(): // a root is withdrawn from the trust bundle instead
+	case h.Now > link.Own().NotAfter:
+	case listed != 0:
+		p.at = max(p.at, listed)
+	case link.Revocation() == nil && h.View.CAKeyDistrustedAt(link.CA) == 0: // only another certificate was revoked
+	case link.Kind != state.LinkCurrent && link.Signer != nil && !mayBeAccepted(h, link.Signer):
+	case parent == nil:
+		p.external = append(p.external, link)
+	case link.Revocation() == nil: // the leader revokes it in a later entry
+		p.require(h, parent, h.View.Position().Index+1)
+	default:
+		p.require(h, parent, link.Revocation().Index)
 	}
 }
 
@@ -252,19 +257,19 @@ func markPending(op *wire.Operation) {
 // describeBlockers adds a warning for each CRL that needs an operator, and reports whether
 // there is one.
 func (c *call) describeBlockers(op *wire.Operation, v *state.View, p publication) (blocked bool) {
-	for _, ca := range p.external {
+	for _, link := range p.external {
 		blocked = true
+		ca, own := link.CA, link.Own()
+		if link.Kind != state.LinkCurrent {
+			op.Warnings = append(op.Warnings, fmt.Sprintf("an earlier certificate for the same key is valid until %s: have serial %s revoked too", own.NotAfter, own.ID.Serial))
+			continue
+		}
 		if (health.Cluster{View: v}).SignedByFormerKit(ca) {
 			op.Warnings = append(op.Warnings, fmt.Sprintf("verifiers accept CA %q (serial %x) until they remove the former kit's root, or that kit revokes the CA", ca.Subject, ca.Serial))
 			continue
 		}
 		if !v.CertifiedByCeremony(ca.Issuer) {
 			op.Warnings = append(op.Warnings, fmt.Sprintf("CA %q is on no CRL of this cluster: have the external CA revoke serial %x", ca.Subject, ca.Serial))
-			for _, r := range ca.Replaced {
-				if cert, err := lifecycle.ReadCertificate(r.DER); err == nil && c.now() <= r.NotAfter {
-					op.Warnings = append(op.Warnings, fmt.Sprintf("an earlier certificate for the same key is valid until %s: have serial %x revoked too", r.NotAfter, cert.Serial))
-				}
-			}
 			continue
 		}
 		op.Warnings = append(op.Warnings, fmt.Sprintf("verifiers accept CA %q (serial %x) until a ceremony puts it on the root's CRL", ca.Subject, ca.Serial))

@@ -37,7 +37,7 @@ func (c *call) issuerReadiness(is *lifecycle.Issuer) []wire.Readiness {
 				pending = append(pending, "the import of its previous CRL")
 			case ca != nil && ca.Revocation == nil && v.SignedByFormerParent(ca):
 				pending = append(pending, "a CA certificate from "+string(is.Parent))
-			case ca != nil && ca.CrossSigner != "" && ca.Cross == nil:
+			case ca != nil && ca.AwaitsCrossCertificate():
 				pending = append(pending, "a cross-certificate from "+string(ca.CrossSigner))
 			case ca != nil:
 				pending = append(pending, c.missingRevocationData(ca)...)

@@ -1,8 +1,10 @@
 package public
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
+	"slices"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -47,18 +49,48 @@ func listCRLSigners(v *state.View, name lifecycle.KeyID, now lifecycle.Instant) 
 			}
 			add(crlRequired(v, ca, now), append(former, ca.DER)...)
 			add(false, ca.Above...)
-			if ca.Cross != nil {
-				add(false, ca.Cross.DER)
+			others, err := otherCertificates(v, ca, now)
+			if err != nil {
+				return nil, fmt.Errorf("list CRL signers: %w", err)
+			}
+			for _, der := range others {
+				if !slices.ContainsFunc(signers, func(s wire.CRLSigner) bool { return bytes.Equal(s.Certificate, der) }) {
+					add(false, der)
+				}
 			}
 		}
 	}
 	return signers, nil
 }
 
+// otherCertificates returns the certificates of ca's former chains and its cross-certificate. A verifier
+// that trusts only another root needs them to verify the CRL of ca.
+func otherCertificates(v *state.View, ca *lifecycle.CACert, now lifecycle.Instant) (ders [][]byte, err error) {
+	links, err := v.CALinks(ca)
+	if err != nil {
+		return nil, err
+	}
+	for _, link := range links {
+		own := link.Own()
+		if link.Kind == state.LinkCurrent || link.Kind == state.LinkUnused || now > own.NotAfter {
+			continue
+		}
+		if own.DER == nil {
+			der, err := v.CertificateDER(own.Record.Serial)
+			if err != nil {
+				return nil, err
+			}
+			ders = append(ders, der)
+		}
+		ders = append(ders, link.DERs()...)
+	}
+	return ders, nil
+}
+
 // crlRequired reports whether verifiers must have a current CRL of ca. The CRL of a retired or
 // compromised CA key is left to expire.
 func crlRequired(v *state.View, ca *lifecycle.CACert, now lifecycle.Instant) bool {
-	if ca.Revocation != nil || v.CACompromise(ca) != nil {
+	if !v.NeedsRevocationData(ca, now) {
 		return false
 	}
 	tally := v.CertTally(ca.KID)

@@ -69,7 +69,7 @@ func checkParentCRLConfirmed(v *state.View, row *lifecycle.ParentCRL) error {
 	}
 	var below []lifecycle.KeyID
 	for _, ca := range v.CACerts("") {
-		if slices.Contains(v.CRLsAbove(ca), row) {
+		if slices.Contains(v.CRLsAbove(ca), row) || slices.Contains(v.FormerParentCRLs(ca, v.Clock()), row) {
 			below = append(below, ca.Issuer)
 		}
 	}
@@ -80,7 +80,7 @@ func checkParentCRLConfirmed(v *state.View, row *lifecycle.ParentCRL) error {
 func parentCRLs(v *state.View, name lifecycle.KeyID, now lifecycle.Instant) (crls []*lifecycle.ParentCRL) {
 	for _, issuer := range v.ChainIssuers(name, now) {
 		for _, ca := range v.CACerts(issuer) {
-			for _, row := range v.CRLsAbove(ca) {
+			for _, row := range append(v.CRLsAbove(ca), v.FormerParentCRLs(ca, now)...) {
 				if now <= ca.NotAfter && !slices.Contains(crls, row) {
 					crls = append(crls, row)
 				}

@@ -31,15 +31,22 @@ func Recertify(v *state.View, is *lifecycle.Issuer) string {
 	return "chancery key rotate " + string(is.Name)
 }
 
-// Release returns how to end the hold of a CA certificate.
-func Release(ca *lifecycle.CACert) string {
-	if a := ca.Anchor; a != nil && a.Revocation != nil && a.Revocation.Reason == lifecycle.CertificateHold {
-		return fmt.Sprintf("chancery cert release %x --ca-cert", a.Serial)
+// Release returns how to end a hold in the current link of a CA key.
+func Release(v *state.View, kid string) string {
+	link := v.CurrentLink(v.CACertByKID(kid))
+	if top := link.Top(); link.Signer != nil && top.Revocation != nil {
+		return fmt.Sprintf("chancery cert release %s --ca-cert", top.ID.Serial)
 	}
-	if ca.ParentKID == "" {
-		return fmt.Sprintf("have its parent release it, then run chancery issuer import-crl %s --parent --crl FILE", ca.Issuer)
+	return fmt.Sprintf("have its parent release it, then run chancery issuer import-crl %s --parent --crl FILE", link.CA.Issuer)
+}
+
+// RevokeCAKey returns the command that revokes only the key of ca, without the reason.
+func RevokeCAKey(v *state.View, ca *lifecycle.CACert) string {
+	revoke := fmt.Sprintf("chancery key revoke %s --version %d", ca.Issuer, ca.Version)
+	if ca.Shared() || len(v.Instances(ca.Issuer, ca.Version)) == 1 {
+		return revoke
 	}
-	return fmt.Sprintf("chancery cert release %x --ca-cert", ca.Serial)
+	return fmt.Sprintf("chancery key revoke %s --instance=%s", ca.Issuer, ca.KID)
 }
 
 // Share returns how a node gets a copy of a version. share is the command for a cluster without a kit.

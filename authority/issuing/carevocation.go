@@ -1,0 +1,100 @@
+package issuing
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
+)
+
+// caRevocations revokes the certificates of CA keys that are no longer usable. Those of a
+// compromised key are revoked at once. Those of a lost key are revoked when its last CRL
+// expires, because until then verifiers still accept the certificates it signed.
+func caRevocations(v *state.View, now lifecycle.Instant) (bodies []command.Body, err error) {
+	c := new(command.RevokeCertificates)
+	for _, ca := range v.CACerts("") {
+		reason, why, unusable := caRevocationReason(v, ca, v.Version(ca.Issuer, ca.Version), now)
+		links, err := v.CALinks(ca)
+		if err != nil {
+			return nil, err
+		}
+		if !unusable {
+			if revoke := reportedKeyRevocation(v, ca, links, now); revoke != nil {
+				bodies = append(bodies, revoke)
+			}
+			continue
+		}
+		if !v.CAKeyRevoked(ca) { // an imported key may still use these outside the cluster
+			links = slices.DeleteFunc(links, func(l state.CALink) bool { return l.Kind == state.LinkUnused && l.Own().Record.CA })
+		}
+		for _, cert := range revocableCertificates(links, now) {
+			switch r := cert.Revocation; {
+			case r != nil && (r.Reason != lifecycle.CertificateHold || r.Reason == reason):
+			case cert.Serial.Valid():
+				c.Items = append(c.Items, command.RevokeItem{Serial: cert.Serial, Reason: reason, Comment: why})
+			default:
+				c.Untracked = append(c.Untracked, command.UntrackedItem{ID: cert.ID, Reason: reason, Comment: why, NotAfter: cert.NotAfter})
+			}
+		}
+	}
+	if len(c.Items)+len(c.Untracked) == 0 {
+		return bodies, nil
+	}
+	slices.SortFunc(c.Items, func(a, b command.RevokeItem) int { return slices.Compare(a.Serial[:], b.Serial[:]) })
+	c.Items = c.Items[:min(len(c.Items), command.MaxRevokeItems)]
+	c.Untracked = c.Untracked[:min(len(c.Untracked), command.MaxRevokeItems-len(c.Items))]
+	return append(bodies, c), nil
+}
+
+// reportedKeyRevocation revokes a CA key if one of its certificates was revoked as compromised, and
+// another one was not. That happens if the report comes from an imported CRL, or the other certificate
+// has no record. It returns nil for a root: removing that from the trust set is left to an operator.
+func reportedKeyRevocation(v *state.View, ca *lifecycle.CACert, links []state.CALink, now lifecycle.Instant) *command.Revoke {
+	reported := slices.IndexFunc(links, func(l state.CALink) bool { return l.Compromise() != nil })
+	remains := slices.ContainsFunc(links, func(l state.CALink) bool { return !l.Revoked() && now <= l.Own().NotAfter })
+	if reported < 0 || !remains || ca.IsRoot() {
+		return nil
+	}
+	link := links[reported]
+	revoke := &command.Revoke{Key: ca.Issuer, Versions: []uint64{ca.Version}, Reason: link.Compromise().Reason,
+		Comment: fmt.Sprintf("its certificate %s was revoked as compromised", link.Own().ID.Serial)}
+	if len(v.Instances(ca.Issuer, ca.Version)) > 1 {
+		revoke.Node = ca.Node // empty for a shared key
+	}
+	return revoke
+}
+
+// caRevision returns a number that grows when a CA is revoked, or a CRL that may list one is imported.
+func caRevision(v *state.View) (newest uint64) {
+	for _, ca := range v.CACerts("") {
+		newest = max(newest, ca.Rev, v.Issuer(ca.Issuer).Rev, v.Version(ca.Issuer, ca.Version).Rev)
+		if i := v.Instance(ca.Issuer, ca.Version, ca.Node); i != nil {
+			newest = max(newest, i.Rev)
+		}
+	}
+	for _, crl := range v.ParentCRLs() {
+		newest = max(newest, crl.Rev)
+	}
+	return newest
+}
+
+func caRevocationReason(v *state.View, ca *lifecycle.CACert, ver *lifecycle.Version, now lifecycle.Instant) (reason lifecycle.Reason, why string, ok bool) {
+	i := v.Instance(ca.Issuer, ca.Version, ca.Node)
+	if ver.Distrusts() || i != nil && i.Condition == lifecycle.InstanceBad {
+		r := ver.Revocation
+		if i != nil && i.Revocation != nil {
+			r = i.Revocation
+		}
+		if r != nil && !r.Reason.IsCompromise() {
+			return r.Reason, "the instance was revoked", true
+		}
+		return lifecycle.CACompromise, "the instance was revoked: its key may be in other hands", true
+	}
+	restoring := len(v.OpenTransfers(ca.Issuer, ca.Version)) > 0
+	if at, gone := VerifiableUntil(v, ca); gone && now > max(at, RestorableUntil(v, ca)) && !restoring {
+		return lifecycle.CessationOfOperation, "the instance is gone, and its last CRL ended at " + at.String(), true
+	}
+	return "", "", false
+}
