@@ -30,6 +30,9 @@ type RevokedCertificate struct {
 
 	// The same for imported certificates. They may include the revoked certificate itself.
 	AlsoRevokedImported, StillValidImported []lifecycle.RawSerial
+
+	// CAWarning is set if it certifies a CA of the cluster that has other valid certificates.
+	CAWarning string
 }
 
 // maxSameKey bounds how many certificates of one key are looked at.
@@ -52,6 +55,11 @@ func (s *Service) DescribeRevoked(v *state.View, serials []lifecycle.Serial) ([]
 		}
 		if r := c.Revocation; r != nil && r.Reason.IsCompromise() && len(c.SPKIHash) > 0 {
 			if err := errors.Join(w.sameKey(v), w.findSuccessors(v), w.findBranches(v)); err != nil {
+				return nil, err
+			}
+		}
+		if isCACertificate(c) {
+			if w.CAWarning, err = remainingCAWarning(v, c.SPKIHash); err != nil {
 				return nil, err
 			}
 		}

@@ -53,6 +53,9 @@ func prepareRevokeItems(v *state.View, principal string, items []command.RevokeI
 		if items[i].Reason.IsCompromise() {
 			items[i].Scope, err = compromiseScope(v, principal, rows[i])
 		}
+		if row := rows[i]; err == nil && items[i].Reason.IsCompromise() && isCACertificate(row) {
+			err = checkStopsCA(v, lifecycle.UntrackedID{KID: row.IssuerKID, Serial: lifecycle.NewRawSerial(row.Serial[:])}, row.SPKIHash, items[i].Scope)
+		}
 	}
 	return err
 }

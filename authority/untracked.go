@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"crypto/x509"
 	"slices"
 
@@ -77,6 +78,9 @@ func (s *Service) RevokeSelection(ctx context.Context, req Request, sel Certific
 			it, err := s.untrackedItem(p, spec)
 			if err == nil && spec.Reason.IsCompromise() {
 				it.Scope, err = untrackedScope(v, req.Caller.Principal, p, it.SPKIHash)
+			}
+			if err == nil && spec.Reason.IsCompromise() && p.isCA() {
+				err = checkStopsCA(v, it.ID, it.SPKIHash, it.Scope)
 			}
 			if err != nil {
 				return nil, nil, err
@@ -165,6 +169,12 @@ func (p PresentedCertificate) DescribeRevoked(v *state.View) (RevokedCertificate
 		w.IssuerSubject = ca.Subject
 	}
 	r, err := v.Untracked(p.ID)
+	if err == nil && p.isCA() {
+		key := sha256.Sum256(p.Cert.RawSubjectPublicKeyInfo)
+		if w.CAWarning, err = remainingCAWarning(v, key[:]); err != nil {
+			return w, err
+		}
+	}
 	if r == nil || r.SPKIHash == nil || !r.Reason.IsCompromise() {
 		return w, err
 	}

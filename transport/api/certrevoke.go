@@ -1,6 +1,8 @@
 package api
 
 import (
+	"slices"
+
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -133,6 +135,9 @@ func addRevoked(op *wire.Operation, serial string, g authority.RevokedCertificat
 	w := wire.RevokedCertificate{Serial: serial, Subject: g.Subject, Issuer: string(g.Issuer), IssuerSubject: g.IssuerSubject}
 	w.AlsoRevoked, w.StillValid, w.Principal = serialTexts(g.AlsoRevoked), serialTexts(g.StillValid), g.Principal
 	w.Successors = serialTexts(g.Successors)
+	if g.CAWarning != "" && !slices.Contains(op.Warnings, g.CAWarning) {
+		op.Warnings = append(op.Warnings, g.CAWarning)
+	}
 	for _, s := range g.AlsoRevokedImported {
 		if string(s) != serial {
 			w.AlsoRevoked = append(w.AlsoRevoked, string(s))

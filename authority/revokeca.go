@@ -1,0 +1,62 @@
+package authority
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/chancery-project/chancery/authority/internal/hint"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
+)
+
+// checkStopsCA refuses to report a CA key of the cluster as compromised through a certificate whose
+// revocation would leave that key in use. Revoking the key takes another permission, and a fence.
+func checkStopsCA(v *state.View, id lifecycle.UntrackedID, spkiHash []byte, scope lifecycle.CompromiseScope) error {
+	ca := v.CAByPublicKey(spkiHash)
+	if ca == nil || v.CAKeyDistrustedAt(ca) != 0 || v.Clock() > ca.NotAfter {
+		return nil
+	}
+	links, err := v.CALinks(ca)
+	if err != nil {
+		return err
+	}
+	for _, link := range links {
+		own := link.Own()
+		// Apply also revokes the recorded certificates that have the same public key.
+		revokedAlong := own.Record != nil && len(own.Record.SPKIHash) > 0 && !scope.Limited()
+		if link.Kind == state.LinkCurrent && (own.ID == id || revokedAlong) {
+			return nil
+		}
+	}
+	return Refuse(state.Invalid, hint.RevokeCAKey(v, ca)+" --reason keyCompromise; if only this certificate must go, use --reason privilegeWithdrawn",
+		"certificate %s is for the key of %s, which has another certificate and would keep signing: nothing was revoked", id.Serial, ca.Issuer)
+}
+
+// remainingCAWarning lists the valid certificates that a CA key of the cluster has left, or returns "".
+func remainingCAWarning(v *state.View, spkiHash []byte) (string, error) {
+	ca := v.CAByPublicKey(spkiHash)
+	if ca == nil || ca.IsRoot() {
+		return "", nil
+	}
+	links, err := v.AcceptedLinks(ca, v.Clock())
+	var remaining []string
+	for _, link := range links {
+		parent := "an external CA"
+		if signer := link.Parent(); signer != nil {
+			parent = string(signer.Issuer)
+		}
+		if link.Revocation() == nil {
+			remaining = append(remaining, fmt.Sprintf("%s from %s", link.Own().ID.Serial, parent))
+		}
+	}
+	if len(remaining) == 0 {
+		return "", err
+	}
+	return fmt.Sprintf("verifiers still accept %s with its other certificates (%s); to revoke them all: %s --reason privilegeWithdrawn --distrust",
+		ca.Issuer, strings.Join(slices.Compact(remaining), ", "), hint.RevokeCAKey(v, ca)), err
+}
+
+func isCACertificate(c *lifecycle.Certificate) bool { return c.CA || c.Profile == lifecycle.ProfileCA }
+
+func (p PresentedCertificate) isCA() bool { return p.Cert != nil && p.Cert.IsCA }
