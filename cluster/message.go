@@ -120,6 +120,9 @@ type Report struct {
 
 	// From Format 7 on.
 	BackupMS int64 `json:"backup_ms,omitempty"` // unix milliseconds of its newest backup
+
+	// From Format 8 on.
+	FailingTasks map[string]string `json:"failing_tasks,omitempty"` // the last error, by what the task does
 }
 
 // LeaseReport describes a node's right to release signatures, as the node itself measures it.

@@ -48,6 +48,7 @@ type NodeHealth struct {
 	BackupAt lifecycle.Instant // of its newest backup; 0 = none or unknown
 
 	UnreachableIDPs map[string]string // why it could not fetch the keys of identity providers
+	FailingTasks    map[string]string // the last error of each background task that keeps failing
 
 	Storage Storage
 }
@@ -194,6 +195,10 @@ func (p *problems) health(n *lifecycle.Node, h NodeHealth, heard bool) {
 	for _, name := range slices.Sorted(maps.Keys(h.UnreachableIDPs)) {
 		p.add(warning, codeIDPUnreachable, name, "look at the way from "+n.Name+" to its address: chancery idp show "+name,
 			"the keys of identity provider %s cannot be fetched, so only those that are known count: %s", name, h.UnreachableIDPs[name])
+	}
+	for _, task := range slices.Sorted(maps.Keys(h.FailingTasks)) {
+		problem := Problem{Code: codeTaskFailing, Message: n.Name + " keeps failing to " + task, Hint: "read its log, on " + n.Name + ": journalctl -u chancery"}
+		p.record(problem, n.Name, h.FailingTasks[task]) // the error can name any team's keys
 	}
 	p.lease(n, h)
 	if n.Signer && !h.Keystore.OK {

@@ -200,6 +200,9 @@ func (d *Daemon) reportTrouble(r *cluster.Report) {
 		if d.releasing.Load() != nil { // set after service
 			r.UnreachableIDPs = d.service.UnreachableIDPs()
 		}
+		if c.Format >= command.Format8 {
+			r.FailingTasks = d.failingTasks()
+		}
 		if c.Format >= command.Format5 {
 			r.NoBackupDir = d.config.Backup.Dir == ""
 			if err := d.journal.CheckStorage(); err != nil {

@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"maps"
 	"time"
 
 	"github.com/chancery-project/chancery/authority/issuing"
@@ -15,6 +16,23 @@ func (d *Daemon) startIssuing(ctx context.Context) {
 	d.background(func() { d.issuing.Run(ctx) })
 	d.background(func() { d.issuing.KeepCertificates(ctx) })
 	d.background(func() { d.issuing.KeepNodeTLS(ctx) })
-	sweeper := issuing.Sweeper{Ledger: &audited{d.node, d.journal}, Clock: time.Now, Log: d.log}
+	sweeper := &issuing.Sweeper{Ledger: &audited{d.node, d.journal}, Clock: time.Now, Log: d.log}
+	d.sweeper.Store(sweeper)
 	d.background(func() { sweeper.Run(ctx) })
+}
+
+// failingTasks returns the last error of each background task that keeps failing, and that no other
+// status problem covers.
+func (d *Daemon) failingTasks() map[string]string {
+	sweeper := d.sweeper.Load()
+	if sweeper == nil {
+		return nil
+	}
+	tasks := map[string]string{
+		"revoke and prune the certificates that are due":            sweeper.Trouble(),
+		"issue the cluster's own certificates":                      d.issuing.CertificatesTrouble(),
+		"revoke the certificates that it signed but never recorded": d.issuing.SettleTrouble(),
+	}
+	maps.DeleteFunc(tasks, func(_, trouble string) bool { return trouble == "" })
+	return tasks
 }

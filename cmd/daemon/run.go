@@ -73,6 +73,7 @@ type Daemon struct {
 	reporter  *reporter
 	consumers *consumer.Service
 	issuing   *issuing.Service
+	sweeper   atomic.Pointer[issuing.Sweeper] // set after issuing
 	acme      *acme.Service
 	acmeHTTP  *acmehttp.Handler
 	crls      *crl.Store

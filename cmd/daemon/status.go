@@ -30,6 +30,9 @@ func (d *Daemon) clusterStatus(ctx context.Context) api.ClusterStatus {
 		if r.Node != d.node.NodeID() {
 			h.LeaseUsable, h.LeaseWhy, h.LeaseExpires = leaseOf(r, heard, d.longestLease())
 		}
+		if r.Node == d.node.NodeID() { // before format 8, reports omit them
+			h.FailingTasks = d.failingTasks()
+		}
 		if !heard {
 			h.ClockOffset = nil // unknown at present
 		}
@@ -95,6 +98,7 @@ func nodeHealth(r cluster.Report, state string) api.NodeHealth {
 	h.Storage.AuditDamage, h.Storage.AuditRetentionBlocked = r.AuditDamage, r.AuditRetentionBlocked
 	h.Storage.ArchiveProblem, h.Storage.ArchiveOverdue = r.ArchiveProblem, r.ArchiveOverdue
 	h.Storage.Rollback, h.BackupAt = r.Rollback, lifecycle.Instant(r.BackupMS)
+	h.FailingTasks = r.FailingTasks
 	h.DiskFree, h.Guard, h.Saturated = r.DiskFree, health.GuardState(r.Guard), r.Saturated
 	if s := r.RejectedSnapshot; s != nil && s.Unsigned { // the leader resolves the other reasons by itself
 		h.Storage.UnsignedSnapshot = s.Reason
