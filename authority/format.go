@@ -58,12 +58,17 @@ const selfCertificationWarning = "in the new format, each node presents certific
 const olderCLIWarning = "an older CLI cannot read snapshots or backups of the new format, so its snapshot save exits with 5. " +
 	"Upgrade the CLI of jobs that save, inspect or compare snapshots, or that run chancery ceremony check"
 
+const format7CLIWarning = "an older CLI cannot read snapshots or backups of the new format. " +
+	"Upgrade the CLI of jobs that inspect or compare snapshots, or that run chancery ceremony check or chancery restore --check"
+
 // formatWarning returns what operators must do before the format rises to next, or "".
 func (s *Service) formatWarning(v *state.View, next uint64) string {
 	var warnings []string
 	current := v.Cluster().Format
 	if current < command.Format7 && next >= command.Format7 {
 		warnings = append(warnings, olderCLIWarning)
+	} else if current < command.Format8 && next >= command.Format8 {
+		warnings = append(warnings, format7CLIWarning)
 	}
 	if current < command.Format6 && next >= command.Format6 && len(v.NodeCAs(s.Now())) > 1 {
 		warnings = append(warnings, selfCertificationWarning)
