@@ -110,6 +110,7 @@ var ruleCases = []ruleCase{
 	{"backup_failed", nil, func(w *world) { w.node2.BackupTrouble = "no recipients" }},
 	{"backups_off", warns(cluster, "", "no recipients"), func(w *world) { w.node2.BackupTrouble = "no recipients" }},
 	{"idp_unreachable", warns(cluster, "github", "no route"), func(w *world) { w.node2.UnreachableIDPs = map[string]string{"github": "no route"} }},
+	{"task_failing", warns(cluster, "node2", "keeps failing to sweep"), func(w *world) { w.node2.FailingTasks = map[string]string{"sweep": "refused"} }},
 	{"keystore_saturated", warns(cluster, "node2", "faster than it signs"), func(w *world) { w.node2.Saturated = true }},
 	{"keystore_failed", critical(cluster, "node2", "token gone"), func(w *world) { w.node2.Keystore = hsm.Health{Why: "token gone"} }},
 	{"instances_missing", critical(cluster, "node2", "2 key pairs"), func(w *world) { w.node2.Missing = 2 }},
@@ -296,6 +297,11 @@ var ruleCases = []ruleCase{
 	{"issuer_cannot_issue", critical(issuer, "corp", "expired at"), func(w *world) { w.pass(3000 * day) }},
 	{"issuer_cannot_issue", critical(issuer, "corp", "root has not signed its CA certificate"), replaceCorp(2 * time.Minute)},
 	{"issuer_cannot_issue", nil, replaceCorp(time.Second)},
+	{"revoked_ca_accepted", critical(issuer, "corp", "chancery cert revoke"), func(w *world) {
+		w.do(&command.Revoke{Key: "corp", Node: w.nodes[1], Reason: lifecycle.KeyCompromise})
+		w.pass(2 * time.Minute)
+	}},
+	{"revoked_ca_accepted", nil, func(w *world) { w.do(&command.Revoke{Key: "corp", Reason: lifecycle.KeyCompromise}) }},
 	{"revocation_lost", warns(issuer, "gone", "a recovery lost the CA key gone"), func(w *world) {
 		w.do(&command.ReapplyWithdrawals{Records: []lifecycle.Withdrawal{{Kind: lifecycle.CertificateRevoked, Key: "gone", At: w.Clock().At(), Reason: lifecycle.Superseded,
 			Certificate: &lifecycle.WithdrawnCertificate{ID: lifecycle.UntrackedID{KID: strings.Repeat("A", 43), Serial: "02"}}}}})

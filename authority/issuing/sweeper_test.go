@@ -2,14 +2,18 @@ package issuing
 
 import (
 	"context"
+	"errors"
 	"log/slog"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
 )
 
 // TestGoneInstance: an instance that was revoked because it is gone, and in nobody's
@@ -75,5 +79,31 @@ func testSweeperWakes(t *testing.T) {
 		if time.Now().After(end) {
 			t.Fatal("the CA certificate is not revoked")
 		}
+	}
+}
+
+// unwritableLedger fails every proposal.
+type unwritableLedger struct{ ledger.Ledger }
+
+func (unwritableLedger) Propose(context.Context, *command.Command) (state.Outcome, error) {
+	return state.Outcome{}, errors.New("no space left")
+}
+
+func TestSweeperReportsRepeatedFailures(t *testing.T) {
+	f := build(t)
+	f.keep()
+	f.ledger.Must(t, &command.Revoke{Key: "corp", Reason: lifecycle.KeyCompromise})
+	sweeper := Sweeper{Ledger: unwritableLedger{f.ledger}, Clock: f.ledger.Clock().Now, Log: slog.New(slog.DiscardHandler)}
+	for elapsed := time.Duration(0); elapsed <= time.Minute; elapsed += sweepEvery {
+		sweeper.pass(ctx, f.ledger.View(), true)
+		if got := sweeper.Trouble(); strings.Contains(got, "no space left") != (elapsed == time.Minute) {
+			t.Errorf("after %s: Trouble() = %q", elapsed, got)
+		}
+		f.ledger.Pass(t, sweepEvery)
+	}
+	sweeper.Ledger = f.ledger
+	sweeper.pass(ctx, f.ledger.View(), true)
+	if got := sweeper.Trouble(); got != "" {
+		t.Errorf("after a success: Trouble() = %q", got)
 	}
 }

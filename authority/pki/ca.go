@@ -202,11 +202,7 @@ func NewCAOrder(is *lifecycle.Issuer, i *lifecycle.Instance, have *lifecycle.CAC
 	if have != nil {
 		o.Subject, o.Before = have.Subject, have.DER
 	}
-	for _, external := range is.ExternalCerts { // the key's own, or else the newest
-		if o.external = external.DER; external.KID == i.KID {
-			break
-		}
-	}
+	o.external = is.CertificateBeforeMove(i.KID)
 	return o
 }
 

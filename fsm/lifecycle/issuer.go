@@ -90,6 +90,18 @@ type Issuer struct {
 	ExternalCerts []CACert `cbor:"11,keyasint,omitempty"`
 }
 
+// CertificateBeforeMove returns the certificate that a key had while the issuer was external, in DER.
+// For a later key it returns the newest of those, and nil if the issuer never was external.
+func (i *Issuer) CertificateBeforeMove(kid string) (der []byte) {
+	for _, external := range i.ExternalCerts {
+		der = external.DER
+		if external.KID == kid {
+			break
+		}
+	}
+	return der
+}
+
 // DefaultIssuerTerms returns the settings of a new issuer.
 func DefaultIssuerTerms(kind IssuerKind, commonName string) IssuerTerms {
 	t := IssuerTerms{CommonName: commonName, CAValidity: 3 * 365 * Day, CRLEvery: Hour, CRLValid: 72 * Hour, OCSPValid: Hour}

@@ -1,0 +1,178 @@
+package issuing_test
+
+import (
+	"crypto/rand"
+	"crypto/x509"
+	"fmt"
+	"math/big"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/crypto/ocsp"
+
+	"github.com/chancery-project/chancery/authority/pki/pkitest"
+	"github.com/chancery-project/chancery/authority/publish"
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
+)
+
+// inBothFormats runs a test before and after the raise to format 8.
+func inBothFormats(t *testing.T, test func(t *testing.T, format uint64)) {
+	for _, format := range []uint64{command.Format7, command.Format8} {
+		t.Run(fmt.Sprint("format", format), func(t *testing.T) { test(t, format) })
+	}
+}
+
+// statusOf returns the word that cert status prints.
+func (c *cluster) statusOf(certs chain) string {
+	serial, _ := lifecycle.SerialOf(certs[0].SerialNumber.Bytes())
+	status := must(publish.CertificateStatus(c.View(), serial, c.Now(), true))
+	if d := status.Deadline; status.Answer == publish.Good && d != nil && d.At <= c.Now() {
+		return "unverifiable"
+	}
+	return string(status.Answer)
+}
+
+// recertify imports another certificate for an imported CA, which expires an hour later.
+func (c *cluster) recertify(name string, ca, parent *pkitest.CA) *pkitest.CA {
+	template := *ca.Cert
+	template.SerialNumber = new(big.Int).Add(ca.Cert.SerialNumber, big.NewInt(1))
+	template.NotAfter = ca.Cert.NotAfter.Add(time.Hour)
+	der := must(x509.CreateCertificate(rand.Reader, &template, parent.Cert, ca.Key.Public(), parent.Key))
+	c.run(1)
+	must(c.ImportCACert(c.t.Context(), c.as("ada"), name, [][]byte{der, parent.Cert.Raw}))
+	c.run(1)
+	return &pkitest.CA{Cert: must(x509.ParseCertificate(der)), Key: ca.Key, Parent: parent}
+}
+
+func TestStolenSubordinateReachesItsParentsCRL(t *testing.T) {
+	inBothFormats(t, func(t *testing.T, format uint64) {
+		c := newClusterInFormat(t, format)
+		c.createIssuer("root", "", lifecycle.Shared, 2)
+		c.importCA("mesh", c.subordinate("root", "mesh", true), nil)
+		issued := c.issue(c.live(), "mesh")
+		c.log.Must(t, &command.Revoke{Key: "mesh", Reason: lifecycle.KeyCompromise})
+		c.run(3)
+		c.verify(issued, "root", revoked)
+	})
+}
+
+func TestDistrustedRootKeyPairStopsIssuance(t *testing.T) {
+	inBothFormats(t, func(t *testing.T, format uint64) {
+		c := newFourLevels(t, format)
+		c.log.Must(t, &command.Revoke{Key: "root", Node: c.ca("root").Node, Reason: lifecycle.Superseded, Distrust: true})
+		c.wantIssuance("below the distrusted root", "low", state.KeyRevoked)
+	})
+}
+
+func TestCompromiseThroughCrossCertificate(t *testing.T) {
+	c := newRollover(t, 1)
+	c.crossSign("old", "new")
+	cross := c.issue(c.live(), "corp")[2]
+	_, err := c.revoke("ada", lifecycle.KeyCompromise, cross)
+	wantError(t, err, "would keep signing")
+	c.wantIssuance("after the refusal", "corp", state.OK)
+
+	// An older leader accepts the report.
+	serial, _ := lifecycle.SerialOf(cross.SerialNumber.Bytes())
+	c.log.Must(t, &command.RevokeCertificates{Items: []command.RevokeItem{{Serial: serial, Reason: lifecycle.KeyCompromise}}})
+	c.wantIssuance("after the report", "corp", state.KeyRevoked)
+	_, err = c.CrossSignRoot(t.Context(), c.as("ada"), "old", "new")
+	wantError(t, err, "reported as compromised")
+}
+
+func TestEarlierCertificateOutlivesRevokedCurrentOne(t *testing.T) {
+	c := newRollover(t, 1)
+	before := c.issue(c.live(), "corp")
+	c.move("corp", "new", 0)
+	after := c.issue(c.live(), "corp")
+	must(c.revoke("ada", lifecycle.PrivilegeWithdrawn, after[1]))
+	c.run(3)
+	c.verify(before, "old", accepted)
+	c.verify(after, "new", revoked)
+	if earlier, later := c.statusOf(before), c.statusOf(after); earlier != "good" || later != "revoked" {
+		t.Errorf("got %s before the move and %s after it, want good and revoked", earlier, later)
+	}
+	described := must(c.selection(after[1]).Presented[0].DescribeRevoked(c.View()))
+	if want := fmt.Sprintf("%x from old", before[1].SerialNumber); !strings.Contains(described.CAWarning, want) {
+		t.Errorf("got the warning %q, want %q in it", described.CAWarning, want)
+	}
+	c.checkOCSP(before[0], ocsp.Good)
+}
+
+func TestEveryImportedCertificateIsRevokedWithItsKey(t *testing.T) {
+	c := newCluster(t)
+	root, sub := externalHierarchy(t)
+	c.importCA("root", root, nil)
+	c.importCA("sub", sub, nil)
+	var issued []chain
+	for range 3 {
+		issued = append(issued, c.issue(c.live(), "sub"))
+		sub = c.recertify("sub", sub, root)
+	}
+	must(c.revoke("ada", lifecycle.CertificateHold, issued[1][1]))
+	for n, want := range []string{"good", "unverifiable", "good"} {
+		if got := c.statusOf(issued[n]); got != want {
+			t.Errorf("certificate %d is %s, want %s", n, got, want)
+		}
+	}
+	c.log.Must(t, &command.Revoke{Key: "sub", Reason: lifecycle.KeyCompromise})
+	c.run(3)
+	for _, certs := range issued {
+		c.verify(certs, "root", revoked)
+	}
+}
+
+func TestCompromiseOnFormerParentsCRLStopsTheKey(t *testing.T) {
+	c := newCluster(t)
+	_, mid := externalHierarchy(t)
+	c.importCA("mid", mid, nil)
+	c.recertify("mid", mid, externalCA(t, nil, "New root", nil))
+	c.log.Must(t, c.rootCRL(1, mid, lifecycle.Superseded))
+	c.run(1)
+	c.wantIssuance("after its earlier certificate was superseded", "mid", state.OK)
+	wantError(t, state.DryRun(c.View(), c.log.Command(c.rootCRL(2, mid, ""))).Err(), "omits serial")
+	c.log.Must(t, c.rootCRL(2, mid, lifecycle.KeyCompromise))
+	c.run(1)
+	c.wantIssuance("after the compromise", "mid", state.KeyRevoked)
+}
+
+func TestRevocationReachesTheEndOfALongChain(t *testing.T) {
+	c := newCluster(t)
+	var ca *pkitest.CA
+	const depth = 10
+	for n := range depth {
+		name := fmt.Sprint("ca", n)
+		parent := ca
+		ca = externalCA(t, parent, name, nil)
+		c.importCA(name, &pkitest.CA{Cert: ca.Cert, Key: ca.Key}, nil)
+	}
+	last := fmt.Sprint("ca", depth-1)
+	c.verify(c.issue(c.live(), last), "ca0", accepted)
+	c.log.Must(t, &command.Revoke{Key: "ca0", Reason: lifecycle.KeyCompromise})
+	c.wantIssuance("below the compromised root", last, state.KeyRevoked)
+}
+
+func TestCAsThatCertifyEachOther(t *testing.T) {
+	c := newCluster(t)
+	a, b := externalCA(t, nil, "A", nil), externalCA(t, nil, "B", nil)
+	certifiedBy := func(ca, parent *pkitest.CA) *pkitest.CA {
+		template := *ca.Cert
+		template.SerialNumber = big.NewInt(2)
+		der := must(x509.CreateCertificate(rand.Reader, &template, parent.Cert, ca.Key.Public(), parent.Key))
+		return &pkitest.CA{Cert: must(x509.ParseCertificate(der)), Key: ca.Key, Parent: parent}
+	}
+	c.importCA("a", certifiedBy(a, b), nil)
+	c.importCA("b", certifiedBy(b, a), nil)
+	if issued := c.issue(c.live(), "a"); len(issued) != 3 || c.statusOf(issued) != "good" {
+		t.Errorf("got %d certificates with the status %s, want 3 and good", len(issued), c.statusOf(issued))
+	}
+	c.log.Must(t, &command.Revoke{Key: "b", Reason: lifecycle.KeyCompromise})
+	c.run(2)
+	c.wantIssuance("below the compromised CA", "a", state.KeyRevoked)
+	if c.ca("b").Revocation == nil {
+		t.Error("a has not revoked the certificate of b")
+	}
+}
