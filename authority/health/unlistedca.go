@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/chancery-project/chancery/authority/internal/hint"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -12,6 +13,9 @@ import (
 func (p *problems) unlistedCAs(certain bool) {
 	for _, ca := range p.View.CACerts("") {
 		if !p.View.CAKeyRevoked(ca) {
+			if certain {
+				p.reportedCompromise(ca)
+			}
 			continue
 		}
 		links, err := p.View.AcceptedLinks(ca, p.Now)
@@ -23,6 +27,24 @@ func (p *problems) unlistedCAs(certain bool) {
 				p.add(severity(certain), codeRevokedCAAccepted, string(ca.Issuer), next,
 					"the key of %s is compromised or distrusted, but verifiers may accept its certificate %s until %s", caName(ca), link.Own().ID.Serial, link.Own().NotAfter)
 			}
+		}
+	}
+}
+
+// reportedCompromise reports a key that is still trusted, although a former parent has revoked one of
+// its certificates as compromised.
+func (p *problems) reportedCompromise(ca *lifecycle.CACert) {
+	links, err := p.View.CALinks(ca)
+	if err != nil {
+		p.add(warning, codeRevokedCAAccepted, string(ca.Issuer), "check this node's disk", "cannot tell whether %s was reported as compromised: %v", caName(ca), err)
+	}
+	for _, link := range links {
+		r := link.Own().Revocation
+		reported := link.Kind != state.LinkUnused && r != nil && r.Reason.IsCompromise()
+		if reported && p.View.HasValidChain(ca, p.Now) {
+			p.add(critical, codeRevokedCAAccepted, string(ca.Issuer), hint.RevokeCAKey(p.View, ca)+" --reason keyCompromise",
+				"the certificate %s of %s was revoked as compromised, but its key has another valid certificate", link.Own().ID.Serial, caName(ca))
+			return
 		}
 	}
 }

@@ -5,12 +5,14 @@ import (
 	"crypto/x509"
 	"fmt"
 	"math/big"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"golang.org/x/crypto/ocsp"
 
+	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/pki/pkitest"
 	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/fsm/command"
@@ -125,18 +127,46 @@ func TestEveryImportedCertificateIsRevokedWithItsKey(t *testing.T) {
 	}
 }
 
-func TestCompromiseOnFormerParentsCRLStopsTheKey(t *testing.T) {
+func TestImportedCRLReportsEarlierCertificateAsCompromised(t *testing.T) {
+	for _, sameParent := range []bool{true, false} {
+		c := newCluster(t)
+		parent, mid := externalHierarchy(t)
+		c.importCA("mid", mid, nil)
+		want := state.KeyRevoked
+		if !sameParent {
+			parent, want = externalCA(t, nil, "New root", nil), state.OK
+		}
+		c.recertify("mid", mid, parent)
+		c.log.Must(t, c.rootCRL(1, mid, lifecycle.Superseded))
+		c.run(1)
+		c.wantIssuance("after its earlier certificate was superseded", "mid", state.OK)
+		wantError(t, state.DryRun(c.View(), c.log.Command(c.rootCRL(2, mid, ""))).Err(), "omits serial")
+		c.log.Must(t, c.rootCRL(2, mid, lifecycle.KeyCompromise))
+		c.run(1)
+		c.wantIssuance("after the compromise", "mid", want)
+
+		status := health.Status{Cluster: health.Cluster{View: c.View(), Now: c.Now()}, Dependents: new(health.Dependents),
+			LateCertificates: func(lifecycle.Instant) (int, []string) { return 0, nil }}
+		asks := slices.ContainsFunc(status.Findings(), func(f health.Finding) bool { return strings.HasPrefix(f.Hint, "chancery key revoke mid") })
+		if asks == sameParent {
+			t.Errorf("same parent: %t, but status asks to revoke the key: %t", sameParent, asks)
+		}
+	}
+}
+
+func TestCertificateInAnotherCAsChainIsRevokedWithItsKey(t *testing.T) {
 	c := newCluster(t)
-	_, mid := externalHierarchy(t)
-	c.importCA("mid", mid, nil)
-	c.recertify("mid", mid, externalCA(t, nil, "New root", nil))
-	c.log.Must(t, c.rootCRL(1, mid, lifecycle.Superseded))
-	c.run(1)
-	c.wantIssuance("after its earlier certificate was superseded", "mid", state.OK)
-	wantError(t, state.DryRun(c.View(), c.log.Command(c.rootCRL(2, mid, ""))).Err(), "omits serial")
-	c.log.Must(t, c.rootCRL(2, mid, lifecycle.KeyCompromise))
-	c.run(1)
-	c.wantIssuance("after the compromise", "mid", state.KeyRevoked)
+	root := externalCA(t, nil, "Old root", nil)
+	mid := externalCA(t, root, "Old intermediate", func(c *x509.Certificate) { c.SerialNumber = big.NewInt(2) })
+	c.importCA("root", root, nil)
+	c.importCA("low", externalCA(t, mid, "Old issuing", nil), nil)
+	second := *mid.Cert
+	second.SerialNumber = big.NewInt(3)
+	der := must(x509.CreateCertificate(rand.Reader, &second, root.Cert, mid.Key.Public(), root.Key))
+	c.importCA("mid", &pkitest.CA{Cert: must(x509.ParseCertificate(der)), Key: mid.Key, Parent: root}, nil)
+	c.log.Must(t, &command.Revoke{Key: "mid", Reason: lifecycle.KeyCompromise})
+	c.run(3)
+	c.verify(chain{mid.Cert}, "root", revoked)
 }
 
 func TestRevocationReachesTheEndOfALongChain(t *testing.T) {

@@ -27,7 +27,10 @@ func caRevocations(v *state.View, now lifecycle.Instant) (bodies []command.Body,
 			continue
 		}
 		if !v.CAKeyRevoked(ca) { // an imported key may still use these outside the cluster
-			links = slices.DeleteFunc(links, func(l state.CALink) bool { return l.Kind == state.LinkUnused && l.Own().Record.CA })
+			links = slices.DeleteFunc(links, func(l state.CALink) bool {
+				record := l.Own().Record
+				return l.Kind == state.LinkUnused && (record == nil || record.CA)
+			})
 		}
 		for _, cert := range revocableCertificates(links, now) {
 			switch r := cert.Revocation; {
@@ -50,9 +53,16 @@ func caRevocations(v *state.View, now lifecycle.Instant) (bodies []command.Body,
 
 // reportedKeyRevocation revokes a CA key if one of its certificates was revoked as compromised, and
 // another one was not. That happens if the report comes from an imported CRL, or the other certificate
-// has no record. It returns nil for a root: removing that from the trust set is left to an operator.
+// has no record.
+//
+// The report must come from the CA's current parent or from an operator of all keys, who can stop the
+// CA anyway. A former parent may belong to another team. Status leaves its reports, and all reports
+// about a root, to an operator.
 func reportedKeyRevocation(v *state.View, ca *lifecycle.CACert, links []state.CALink, now lifecycle.Instant) *command.Revoke {
-	reported := slices.IndexFunc(links, func(l state.CALink) bool { return l.Compromise() != nil })
+	reported := slices.IndexFunc(links, func(l state.CALink) bool {
+		r := l.Compromise()
+		return r != nil && (r.Scope == lifecycle.ScopeCluster || l.HasParentOf(v.CurrentLink(ca)))
+	})
 	remains := slices.ContainsFunc(links, func(l state.CALink) bool { return !l.Revoked() && now <= l.Own().NotAfter })
 	if reported < 0 || !remains || ca.IsRoot() {
 		return nil
@@ -89,6 +99,9 @@ func caRevocationReason(v *state.View, ca *lifecycle.CACert, ver *lifecycle.Vers
 		}
 		if r != nil && !r.Reason.IsCompromise() {
 			return r.Reason, "the instance was revoked", true
+		}
+		if !v.CAKeyRevoked(ca) {
+			return lifecycle.CessationOfOperation, "the key was destroyed", true
 		}
 		return lifecycle.CACompromise, "the instance was revoked: its key may be in other hands", true
 	}

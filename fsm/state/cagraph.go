@@ -92,23 +92,28 @@ func (v *View) DeliveryChain(ca *lifecycle.CACert) []*lifecycle.CACert {
 // AcceptedLinks returns the links through which verifiers with the current roots and CRLs may accept
 // what a CA key signs. It assumes that they trust every outside root, and counts a hold as released.
 func (v *View) AcceptedLinks(ca *lifecycle.CACert, now lifecycle.Instant) ([]CALink, error) {
-	return v.linksToRoots(ca, now, CALink.Revoked)
+	return v.LinksToRoots(ca, now, CALink.Revoked)
 }
 
-// linksToRoots returns the links of ca that begin an unexpired chain without a rejected link, up to a
+// LinksToRoots returns the links of ca that begin an unexpired chain without a rejected link, up to a
 // published root or a CA outside the cluster.
-func (v *View) linksToRoots(ca *lifecycle.CACert, now lifecycle.Instant, rejected func(CALink) bool) ([]CALink, error) {
+func (v *View) LinksToRoots(ca *lifecycle.CACert, now lifecycle.Instant, rejected func(CALink) bool) ([]CALink, error) {
 	var failed error
+	read := map[string][]CALink{}
 	usable := func(ca *lifecycle.CACert) []CALink {
+		if links, ok := read[ca.KID]; ok {
+			return links
+		}
 		links, err := v.CALinks(ca)
 		failed = cmp.Or(failed, err)
-		return slices.DeleteFunc(links, func(l CALink) bool {
+		read[ca.KID] = slices.DeleteFunc(links, func(l CALink) bool {
 			withdrawn := l.SelfSigned() && !v.CATrusted(ca, now)
 			return withdrawn || now > l.Own().NotAfter || rejected(l)
 		})
+		return read[ca.KID]
 	}
 	reachesRoot := func(l CALink) bool { return l.Signer == nil }
-	accepted := slices.DeleteFunc(usable(ca), func(l CALink) bool {
+	accepted := slices.DeleteFunc(slices.Clone(usable(ca)), func(l CALink) bool {
 		return !reachesRoot(l) && !slices.ContainsFunc(LinksAbove(l.Signer, usable), reachesRoot)
 	})
 	return accepted, failed
@@ -126,7 +131,7 @@ func (v *View) HasValidChain(ca *lifecycle.CACert, now lifecycle.Instant) bool {
 	if v.CAKeyDistrustedAt(ca) != 0 {
 		return false
 	}
-	links, err := v.linksToRoots(ca, now, func(l CALink) bool { return l.Revocation() != nil || v.CAKeyDistrustedAt(l.CA) != 0 })
+	links, err := v.LinksToRoots(ca, now, func(l CALink) bool { return l.Revocation() != nil || v.CAKeyDistrustedAt(l.CA) != 0 })
 	return err != nil || len(links) > 0
 }
 

@@ -44,7 +44,7 @@ func (v *View) CACerts(issuer lifecycle.KeyID) []*lifecycle.CACert {
 // revoked, because verifiers then ignore what it signs.
 func (v *View) ListedUntil(key lifecycle.KeyID, version uint64) (until lifecycle.Instant) {
 	for _, i := range v.Instances(key, version) {
-		if ca := v.CACert(key, version, i.Node); ca != nil && ca.Revocation == nil {
+		if ca := v.CACert(key, version, i.Node); ca != nil && (ca.Revocation == nil || v.mayOutliveRevocation(ca)) {
 			t := v.CertTally(ca.KID)
 			last := t.LastNotAfter
 			if t.Lasting {

@@ -148,12 +148,32 @@ func (v *View) ParentCARevoked(ca *lifecycle.CACert) bool {
 	return v.RevokedInChain(above) != nil
 }
 
+// stopsCA reports whether a change of a CA's row, either of which may be nil, revokes its chain.
+func (x *tx) stopsCA(old, now *lifecycle.CACert) bool {
+	switch {
+	case old == nil || now == nil:
+		return false
+	case !isListed(old) && isListed(now):
+		return true
+	}
+	return x.Cluster().Format >= command.Format8 && x.CADistrustedAt(old) == 0 && x.CADistrustedAt(now) != 0
+}
+
+// mayOutliveRevocation reports whether verifiers may accept a CA through an earlier certificate, although
+// its current one is revoked. It overestimates, because hot rows lack the revocations of the others.
+func (r rows) mayOutliveRevocation(ca *lifecycle.CACert) bool {
+	if r.Cluster().Format < command.Format8 || r.CAKeyDistrustedAt(ca) != 0 {
+		return false
+	}
+	return len(ca.FormerBindings)+len(ca.Replaced) > 0
+}
+
 // fenceTimestamps opens a fence if the entry revoked a CA certificate and a key signs timestamps. Apply
 // does not see timestamps, so only the signing node can withhold them.
 func (x *tx) fenceTimestamps() {
 	for i := range x.writes {
 		old, now := hotChange[lifecycle.CACert](&x.writes[i])
-		if old == nil || now == nil || isListed(old) || !isListed(now) {
+		if !x.stopsCA(old, now) {
 			continue
 		}
 		signsTimestamps := func(k *lifecycle.Key) bool { return k.Purpose == lifecycle.ForTimestamp }

@@ -210,7 +210,7 @@ func (x *tx) putParentCRL(crl *signedCRL, issuer lifecycle.KeyID, comment string
 			if e := before.entryFor(ca); e != nil && e.Reason != lifecycle.CertificateHold && x.now() <= ca.NotAfter && crl.entryFor(ca) == nil {
 				return refuse(Invalid, name, "the CRL omits serial %s, which CRL %d revoked: have the parent revoke it again", e.Serial, old.Number)
 			}
-			if e := x.omittedFormerEntry(ca, before, crl); e != nil && x.enforces(command.Format8) {
+			if e := x.omittedFormerEntry(ca, before, crl); e != nil {
 				return refuse(Invalid, name, "the CRL omits serial %s, which CRL %d revoked: have the parent revoke it again", e.Serial, old.Number)
 			}
 		}
@@ -228,6 +228,9 @@ func (x *tx) putParentCRL(crl *signedCRL, issuer lifecycle.KeyID, comment string
 // omittedFormerEntry returns the revocation of an unexpired former certificate of ca that the CRL
 // before has and next lacks, or nil.
 func (x *tx) omittedFormerEntry(ca *lifecycle.CACert, before, next *signedCRL) *lifecycle.CRLEntry {
+	if x.Cluster().Format < command.Format8 {
+		return nil
+	}
 	for _, link := range x.importedLinks(ca) {
 		for _, cert := range link.Certs {
 			row := &lifecycle.CACert{DER: cert.DER}

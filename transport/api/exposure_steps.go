@@ -45,11 +45,20 @@ func (c *call) externalCASteps(n *lifecycle.Node) (steps []wire.ManualStep) {
 	v := c.snap.View
 	var byCeremony, byParent []string
 	for _, ca := range v.CACerts("") {
-		if v.Issuer(ca.Issuer).Kind != lifecycle.ExternalIssuer || ca.Revocation != nil || c.now() > ca.NotAfter {
+		if !heldCAKey(v, n, ca) {
 			continue
 		}
-		if heldCAKey(v, n, ca) {
-			if name := fmt.Sprintf("%s/%d (serial %x)", ca.Issuer, ca.Version, ca.Serial); v.CertifiedByCeremony(ca.Issuer) {
+		links, err := v.AcceptedLinks(ca, c.now())
+		if err != nil {
+			links = []state.CALink{v.CurrentLink(ca)}
+		}
+		for _, link := range links {
+			replacedByOperator := link.Kind == state.LinkCurrent && v.Issuer(ca.Issuer).Kind == lifecycle.ExternalIssuer
+			if link.SelfSigned() || (link.Parent() != nil && !replacedByOperator) {
+				continue
+			}
+			name := fmt.Sprintf("%s/%d (serial %s)", ca.Issuer, ca.Version, link.Own().ID.Serial)
+			if v.CertifiedByCeremony(ca.Issuer) {
 				byCeremony = append(byCeremony, name)
 			} else {
 				byParent = append(byParent, name)

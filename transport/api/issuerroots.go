@@ -42,7 +42,7 @@ func (c *call) addRoots(w *wire.Issuer, is *lifecycle.Issuer) (failed error) {
 	for _, ca := range v.CACerts(is.Name) {
 		for _, link := range state.LinksAbove(ca, follow) {
 			// An outside root is trusted only for as long as a key below it is.
-			inUse := link.SelfSigned() || v.Version(ca.Issuer, ca.Version).InTrustSet()
+			inUse := link.SelfSigned() || (v.CATrusted(link.CA, now) && v.Version(ca.Issuer, ca.Version).InTrustSet())
 			if link.EndsAtRoot() && inUse {
 				add(&w.RootsPEM, pemOf(link.Top().DER))
 			}

@@ -53,9 +53,9 @@ func (p *publication) require(h health.Cluster, ca *lifecycle.CACert, index uint
 	p.at = max(p.at, at)
 }
 
-// mayBeAccepted reports whether ca has an unrevoked chain, or that is unknown.
+// mayBeAccepted reports whether ca has a chain that no served CRL revokes, or that is unknown.
 func mayBeAccepted(h health.Cluster, ca *lifecycle.CACert) bool {
-	links, err := h.View.AcceptedLinks(ca, h.Now)
+	links, err := h.View.LinksToRoots(ca, h.Now, func(l state.CALink) bool { return listedAt(h, l) != 0 })
 	return err != nil || len(links) > 0
 }
 

@@ -75,6 +75,9 @@ func otherCertificates(v *state.View, ca *lifecycle.CACert, now lifecycle.Instan
 		if link.Kind == state.LinkCurrent || link.Kind == state.LinkUnused || now > own.NotAfter {
 			continue
 		}
+		if slices.ContainsFunc(link.ParentCRLs, func(crl *lifecycle.ParentCRL) bool { return now > crl.NextUpdate }) {
+			continue // a former outside parent was retired, and verifiers must not require its CRL
+		}
 		if own.DER == nil {
 			der, err := v.CertificateDER(own.Record.Serial)
 			if err != nil {
