@@ -24,7 +24,8 @@ type Certificate struct {
 	Revocation *lifecycle.CertRevocation // nil = never put on the CRL, or taken off
 	Deadline   *health.Deadline          // nil = it verifies until NotAfter
 
-	Fingerprint []byte // SHA-256 of the DER; set only for an imported certificate
+	Fingerprint  []byte // SHA-256 of the stored certificate; CertificateStatus leaves it empty
+	IssuerIsRoot bool   // set only if the caller specified the issuer by its key
 }
 
 // CertificateStatus returns the status of one certificate. fresh means that the View is as

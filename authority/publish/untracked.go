@@ -3,44 +3,115 @@ package publish
 import (
 	"cmp"
 	"crypto/sha256"
+	"fmt"
 	"slices"
 
 	"github.com/chancery-project/chancery/authority/health"
+	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
-// CertificateStatusByIssuer returns the status of a certificate with any serial number.
-// issuerHash is the SHA-256 of its DER issuer name, or of the whole DER of an imported certificate.
-// The result has no Issuer if the hash identifies no CA key. A certificate without a row is Good
-// only if it was imported, and no other CA has one with this issuer name and serial number.
-func CertificateStatusByIssuer(view *state.View, issuerHash [sha256.Size]byte, serial lifecycle.RawSerial, now lifecycle.Instant, fresh bool) (Certificate, error) {
-	cas := view.CACerts("")
-	importers := slices.DeleteFunc(view.ImportedCAs(), func(ca *lifecycle.CACert) bool { return !importedUnder(view, ca, serial, issuerHash) })
-	var ca *lifecycle.CACert
-	if i := slices.IndexFunc(cas, func(ca *lifecycle.CACert) bool { return hasSubject(ca, issuerHash) }); i >= 0 {
-		ca = cas[i]
-	} else if len(importers) > 0 {
-		ca = importers[0]
-	}
-	if ca != nil {
-		if own, ok := lifecycle.SerialOf(serial.Bytes()); ok {
-			if status, err := CertificateStatus(view, own, now, fresh); err != nil || hasSubject(view.CACertByKID(status.IssuerKID), issuerHash) {
-				return status, err
-			}
-		}
-		status, err := importedStatus(view, ca, serial, now, fresh)
-		if status.Answer == Good && len(importers) > 1 { // the caller may have the other CA's certificate
-			status = Certificate{Answer: absent(fresh), Issuer: ca.Issuer, IssuerKID: ca.KID}
-		}
-		for _, r := range []*lifecycle.CertRevocation{view.CACompromise(ca), health.CARevocation(view, ca.KID)} {
-			if r != nil && status.Answer != Revoked {
-				status.Answer, status.Revocation = Revoked, r
-			}
-		}
+// CertificateStatusBySerial is CertificateStatus with the Fingerprint, by which a caller can tell
+// the stored certificate from another one with its serial number.
+func CertificateStatusBySerial(view *state.View, serial lifecycle.Serial, now lifecycle.Instant, fresh bool) (Certificate, error) {
+	status, err := CertificateStatus(view, serial, now, fresh)
+	if err != nil || status.Issuer == "" {
 		return status, err
 	}
-	return Certificate{Answer: absent(fresh)}, nil
+	der, err := view.CertificateDER(serial)
+	if err != nil {
+		return status, fmt.Errorf("look up a certificate: %w", err)
+	}
+	if der == nil && now > status.NotAfter {
+		_, der, _ = view.ArchivedCertificate(serial) // a node can lack archive files
+	}
+	if der != nil {
+		sum := sha256.Sum256(der)
+		status.Fingerprint = sum[:]
+	}
+	return status, nil
+}
+
+// CertificateStatusByIssuer returns the status of a certificate with any serial number. issuerHash
+// is the SHA-256 of one of these:
+//   - the whole DER of a stored or imported certificate
+//   - its DER issuer name
+//   - that name followed by the authority key identifier, if several CAs have the name
+//   - the SubjectPublicKeyInfo of its signer; see statusBySigner
+//
+// The result has no Issuer unless the hash and the serial number identify exactly one CA key. A
+// certificate without a row is Good only if it was imported.
+func CertificateStatusByIssuer(view *state.View, issuerHash [sha256.Size]byte, serial lifecycle.RawSerial, now lifecycle.Instant, fresh bool) (Certificate, error) {
+	var bySerial Certificate
+	own, isOwn := lifecycle.SerialOf(serial.Bytes())
+	if isOwn {
+		var err error
+		bySerial, err = CertificateStatusBySerial(view, own, now, fresh)
+		if err != nil || slices.Equal(bySerial.Fingerprint, issuerHash[:]) {
+			return bySerial, err
+		}
+	}
+	cas := casByName(view, issuerHash)
+	if containsKID(cas, bySerial.IssuerKID) { // the cluster chose the serial number, so it identifies the CA
+		return bySerial, nil
+	}
+	for _, ca := range view.ImportedCAs() {
+		if !containsKID(cas, ca.KID) && importedUnder(view, ca, serial, issuerHash) {
+			cas = append(cas, ca)
+		}
+	}
+	if len(cas) == 0 {
+		return statusBySigner(view, issuerHash, serial, fresh)
+	}
+	if len(cas) > 1 && !isOwn { // it was signed outside the cluster
+		cas = slices.DeleteFunc(cas, func(ca *lifecycle.CACert) bool {
+			v := view.Version(ca.Issuer, ca.Version)
+			return v != nil && SignsOnlyInCluster(v)
+		})
+	}
+	if len(cas) != 1 {
+		return Certificate{Answer: absent(fresh)}, nil
+	}
+	ca := cas[0]
+	status, err := importedStatus(view, ca, serial, now, fresh)
+	for _, r := range []*lifecycle.CertRevocation{view.CACompromise(ca), health.CARevocation(view, ca.KID)} {
+		if r != nil && status.Answer != Revoked {
+			status.Answer, status.Revocation = Revoked, r
+		}
+	}
+	return status, err
+}
+
+func containsKID(cas []*lifecycle.CACert, kid string) bool {
+	return slices.ContainsFunc(cas, func(ca *lifecycle.CACert) bool { return ca.KID == kid })
+}
+
+// casByName returns the CAs with this hash of their subject, or of their subject and key identifier.
+// Anonymous callers reach it, so it parses extensions only where a subject is ambiguous.
+func casByName(view *state.View, hash [sha256.Size]byte) []*lifecycle.CACert {
+	bySubject := map[[sha256.Size]byte][]*lifecycle.CACert{}
+	for _, ca := range view.CACerts("") {
+		facts, _ := lifecycle.ReadCertificate(ca.DER) // Apply has parsed it
+		subject := sha256.Sum256(facts.Subject)
+		bySubject[subject] = append(bySubject[subject], ca)
+	}
+	if cas := bySubject[hash]; cas != nil {
+		return cas
+	}
+	var found []*lifecycle.CACert
+	for _, cas := range bySubject {
+		if len(cas) == 1 {
+			continue
+		}
+		for _, ca := range cas {
+			cert, err := pki.ParseCA(ca.DER)
+			if err == nil && sha256.Sum256(slices.Concat(cert.RawSubject, cert.SubjectKeyId)) == hash {
+				found = append(found, ca)
+			}
+		}
+	}
+	return found
 }
 
 // importedUnder reports whether ca has an imported certificate with this serial number, and with
@@ -92,14 +163,6 @@ func importedStatus(view *state.View, ca *lifecycle.CACert, serial lifecycle.Raw
 	validity := health.NewValidity(view, now)
 	out.Deadline = validity.Deadline(&lifecycle.Certificate{Issuer: ca.Issuer, IssuerKID: ca.KID, IssuedAt: facts.NotBefore, NotAfter: c.NotAfter, Index: c.Index})
 	return out, validity.Err()
-}
-
-func hasSubject(ca *lifecycle.CACert, hash [sha256.Size]byte) bool {
-	if ca == nil {
-		return false
-	}
-	facts, err := lifecycle.ReadCertificate(ca.DER)
-	return err == nil && sha256.Sum256(facts.Subject) == hash
 }
 
 // SignsOnlyInCluster reports whether no one can have a copy of a private key, so that the

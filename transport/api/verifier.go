@@ -56,7 +56,7 @@ func publicRoutes() []*route {
 		reading[wire.KeyStatus]("status.key", wire.PathKeyStatus, "Whether a key can be trusted now, signed", nil, wire.QueryNonce),
 		reading[wire.KeyStatus]("status.kid", wire.PathKIDStatus, "Whether a key pair can be trusted now, signed", nil, wire.QueryNonce),
 		reading[wire.CertificateAnswer]("status.certificate", wire.PathCertStatus, "Whether a certificate is good, signed", nil, wire.QueryNonce),
-		reading[wire.CertificateAnswer]("status.issued-by", wire.PathCertStatusByIssuer, "Signed status of a certificate with any serial number, by the hex SHA-256 of its DER issuer name or, if it was imported, of its whole DER", nil, wire.QueryNonce),
+		reading[wire.CertificateAnswer]("status.issued-by", wire.PathCertStatusByIssuer, "Signed status of a certificate with any serial number, by the hex SHA-256 of its whole DER, of its DER issuer name (followed by the authority key identifier if CAs share the name), or of its signer's SubjectPublicKeyInfo, which only reports revocations", nil, wire.QueryNonce),
 		file("issuer.certificate", "/issuers/{name}/{kid}.crt", "The CA certificate of one instance of an issuer", wire.TypeCertificate),
 		file("issuer.chain", "/issuers/{name}/chain.pem", "The CA certificates of an issuer and those above it", wire.TypePEM),
 		file("roots", wire.PathRoots, "The roots that verifiers load", wire.TypePEM),

@@ -97,7 +97,7 @@ func (c *call) certStatus() error {
 	}
 	subject := wire.CertificateSubject(serial.String())
 	return c.answerStatus(subject, (*state.View).AwaitsConfirmation, func(s *statement) (*answer, error) {
-		status, err := publish.CertificateStatus(s.snap.View, serial, instant(s.now), s.snap.Fresh)
+		status, err := publish.CertificateStatusBySerial(s.snap.View, serial, instant(s.now), s.snap.Fresh)
 		if err != nil {
 			return nil, err
 		}
@@ -154,7 +154,7 @@ func (s *statement) deadline(status publish.Certificate) *health.Deadline {
 // certificateView omits who requested and who revoked the certificate.
 func certificateView(serial string, c publish.Certificate) wire.CertificateStatus {
 	out := wire.CertificateStatus{Serial: serial, Status: string(c.Answer), Issuer: wire.Text(c.Issuer), IssuerKID: wire.Text(c.IssuerKID),
-		NotBefore: wire.Time(c.NotBefore), NotAfter: wire.Time(c.NotAfter), FingerprintSHA256: hex.EncodeToString(c.Fingerprint)}
+		NotBefore: wire.Time(c.NotBefore), NotAfter: wire.Time(c.NotAfter), FingerprintSHA256: hex.EncodeToString(c.Fingerprint), IssuerIsRoot: c.IssuerIsRoot}
 	if c.Answer == publish.OnHold {
 		out.Status = wire.CertificateOnHold
 	}

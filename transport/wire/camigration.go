@@ -25,8 +25,14 @@ const (
 )
 
 // IssuedBySubject returns the subject of a status answer about a certificate with any serial
-// number. issuerHash is the SHA-256 of the certificate's DER issuer name, or of the whole DER of an
-// imported certificate.
+// number. issuerHash is the SHA-256 of one of these:
+//   - The whole DER of a stored or imported certificate.
+//   - Its DER issuer name. If that leaves several CAs, the status is unknown, without an issuer.
+//   - That name followed by the authority key identifier, if several CAs have the name.
+//   - The DER SubjectPublicKeyInfo of its signer, which may be an external CA whose CRL was imported.
+//     The status is unknown unless that key has revoked or held the serial number, or is distrusted.
+//
+// Older nodes recognize only the name and the DER of an imported certificate.
 func IssuedBySubject(issuerHash [sha256.Size]byte, serial lifecycle.RawSerial) string {
 	return "issued-by/" + hex.EncodeToString(issuerHash[:]) + "/" + string(serial)
 }

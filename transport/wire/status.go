@@ -197,9 +197,13 @@ type CertificateStatus struct {
 
 	Deadline *ChainDeadline `json:"deadline,omitempty"` // set if it stops verifying before not_after
 
-	// FingerprintSHA256 is set for an imported certificate, whose issuer name and serial number
-	// another CA may have used too.
+	// FingerprintSHA256 is the hash of the stored certificate that the status is about. Compare it,
+	// because anyone can copy an issuer name and a serial number. Older nodes set it only for an
+	// imported certificate.
 	FingerprintSHA256 string `json:"fingerprint_sha256,omitempty"`
+
+	// IssuerIsRoot is set if the request specified the public key of one of the cluster's roots.
+	IssuerIsRoot bool `json:"issuer_is_root,omitempty"`
 }
 
 // CertificateRevocation has the same information as a CRL entry.
