@@ -48,6 +48,7 @@ func StandingByCRL(cert, issuer *x509.Certificate, now time.Time, lists ...[]byt
 		return nil, err
 	}
 	var newest *x509.RevocationList
+	var namesake error // from a list of another CA with the same name
 	for _, der := range lists {
 		l, err := userinput.ParseCRL(der)
 		if err != nil {
@@ -57,11 +58,18 @@ func StandingByCRL(cert, issuer *x509.Certificate, now time.Time, lists ...[]byt
 			continue
 		}
 		if err := checkList(l, issuer, now); err != nil {
+			if hasOtherKeyID(l, issuer) && l.CheckSignatureFrom(issuer) != nil {
+				namesake = err
+				continue
+			}
 			return nil, err
 		}
 		if newest == nil || l.Number.Cmp(newest.Number) > 0 {
 			newest = l
 		}
+	}
+	if newest == nil && namesake != nil {
+		return nil, namesake
 	}
 	if newest == nil {
 		return nil, fmt.Errorf("%w: no CRL by %s is among %d", ErrOtherQuestion, issuer.Subject, len(lists))
@@ -147,6 +155,10 @@ func inTime(what string, from, to, now time.Time) error {
 	return nil
 }
 
+func hasOtherKeyID(l *x509.RevocationList, issuer *x509.Certificate) bool {
+	return len(issuer.SubjectKeyId) > 0 && len(l.AuthorityKeyId) > 0 && !bytes.Equal(l.AuthorityKeyId, issuer.SubjectKeyId)
+}
+
 // checkList verifies a CRL: its signature, its dates, and that it is a complete list. It
 // refuses every critical extension: an issuing distribution point means that the list is
 // partial, a delta indicator that it contains only changes.
@@ -154,7 +166,7 @@ func checkList(l *x509.RevocationList, issuer *x509.Certificate, now time.Time) 
 	if err := l.CheckSignatureFrom(issuer); err != nil {
 		return fmt.Errorf("%w: the CRL: %w", ErrForged, err)
 	}
-	if len(issuer.SubjectKeyId) > 0 && len(l.AuthorityKeyId) > 0 && !bytes.Equal(l.AuthorityKeyId, issuer.SubjectKeyId) {
+	if hasOtherKeyID(l, issuer) {
 		return fmt.Errorf("%w: the CRL is by another key of %s", ErrForged, issuer.Subject)
 	}
 	if l.Number == nil {

@@ -122,6 +122,7 @@ func TestStandingByCRL(t *testing.T) {
 		"revoked since":            {[][]byte{s.list(1, nil), s.list(2, nil, entry(7, 1))}, wire.Revoked, nil},
 		"none":                     {nil, "", ErrOtherQuestion},
 		"same name, another key":   {[][]byte{unknownCA.list(1, nil)}, "", ErrForged},
+		"beside a namesake's":      {[][]byte{unknownCA.list(2, nil, entry(7, 1)), s.list(1, nil)}, wire.Good, nil},
 		"forged beside a good one": {[][]byte{s.list(1, nil), broken}, "", ErrForged},
 		"over": {[][]byte{s.list(1, func(l *x509.RevocationList) {
 			l.ThisUpdate, l.NextUpdate = s.now.Add(-time.Hour), s.now.Add(-2*time.Minute)
