@@ -56,7 +56,8 @@ func (s *CertificateStatus) Good() bool {
 }
 
 // CertificateStatus asks the public listeners whether a certificate may be trusted now. It
-// fails closed, like KeyStatus. The serial number is 40 lower-case hex digits.
+// fails closed, like KeyStatus. The serial number is 40 lower-case hex digits. Anyone can copy a
+// serial number, so call CertificateStatusByIssuer if you have the certificate.
 func (c *Client) CertificateStatus(ctx context.Context, serial string, opts ...Option) (*CertificateStatus, error) {
 	return c.certificateStatus(ctx, wire.CertificateSubject(serial), opts)
 }

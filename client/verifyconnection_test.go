@@ -1,20 +1,29 @@
 package client
 
 import (
+	"cmp"
+	"crypto"
+	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"math/big"
 	"net/http"
 	"path"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/go-jose/go-jose/v4"
+
 	"github.com/chancery-project/chancery/fsm/fsmtest/memnet"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -25,6 +34,8 @@ type certificateNode struct {
 
 	mu     sync.Mutex
 	status wire.CertificateStatus // without a Status, the node is unavailable
+
+	bySubject map[string]wire.CertificateStatus // if set, it replaces status; other subjects are unknown
 }
 
 func startCertificateNode(t *testing.T) (*certificateNode, *Client) {
@@ -39,6 +50,11 @@ func startCertificateNode(t *testing.T) (*certificateNode, *Client) {
 		}
 		s := wire.CertificateClaims{Statement: claims().Statement, CertificateStatus: n.status}
 		s.Issuer, s.Serial, s.Subject = "corp", path.Base(r.URL.Path), strings.TrimPrefix(r.URL.Path, "/status/")
+		s.FingerprintSHA256 = path.Base(path.Dir(r.URL.Path))
+		if n.bySubject != nil {
+			s.CertificateStatus = n.bySubject[s.Subject]
+			s.Serial, s.Status = path.Base(r.URL.Path), cmp.Or(s.Status, wire.Unknown)
+		}
 		s.AsOf, s.ExpiresAt, s.Nonce = wire.AsTime(time.Now()), wire.AsTime(time.Now().Add(5*time.Second)), r.URL.Query().Get(wire.QueryNonce)
 		header := n.ca.header()
 		header["typ"] = wire.TypCertificate
@@ -123,7 +139,7 @@ func TestVerifyConnectionCaches(t *testing.T) {
 		cache := &statusCache{client: c, maxAge: time.Minute, limit: 3}
 		n.report(wire.Good, nil)
 		for serial := range int64(5) {
-			if err := cache.check(n.issue(10 + serial).Leaf); err != nil {
+			if _, err := cache.checkLeaf(n.issue(10 + serial).Leaf); err != nil {
 				t.Error(err)
 			}
 		}
@@ -165,6 +181,81 @@ func TestVerifyConnectionChecksResumedSessions(t *testing.T) {
 		time.Sleep(time.Minute)
 		if resumed, err := handshake(); !resumed || err == nil || !strings.Contains(err.Error(), "revoked") {
 			t.Errorf("after maxAge: resumed %t, %v", resumed, err)
+		}
+	})
+}
+
+func TestVerifyConnectionChecksPresentedChain(t *testing.T) {
+	type chain = []*x509.Certificate
+	type statuses = map[string]wire.CertificateStatus
+	subject := func(cert *x509.Certificate, id []byte) string {
+		return wire.IssuedBySubject(sha256.Sum256(id), lifecycle.NewRawSerial(cert.SerialNumber.Bytes()))
+	}
+	link := func(cert, signer *x509.Certificate) string { return subject(cert, signer.RawSubjectPublicKeyInfo) }
+	name := func(cert *x509.Certificate) string { return subject(cert, cert.RawIssuer) }
+	synctest.Test(t, func(t *testing.T) {
+		by := func(ca *x509.Certificate, status string) wire.CertificateStatus {
+			kid, err := (&jose.JSONWebKey{Key: ca.PublicKey}).Thumbprint(crypto.SHA256)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return wire.CertificateStatus{Status: status, Issuer: "corp", IssuerKID: wire.Text(base64.RawURLEncoding.EncodeToString(kid))}
+		}
+		a, b := newTestCA(t), newTestCA(t) // two roots with one name
+		root, other, webKey := a.ca, b.ca, a.newKey()
+		cross := a.certify(a.template(2, root.Subject.CommonName), other, a.key, b.key)
+		web := a.certify(a.template(3, "web"), root, webKey, a.key)
+		earlier := a.certify(a.template(4, "web"), root, webKey, a.key)
+		twin := a.certify(a.template(5, "web"), root, b.key, a.key)
+		leaf := a.certify(a.template(7, "app"), web, a.newKey(), webKey)
+		copied := a.certify(a.template(7, "admin"), twin, a.newKey(), b.key)
+		direct, crossed, long := chain{leaf, web, root}, chain{leaf, web, cross, other}, chain{leaf, web}
+		for i := range int64(maxChainLookups) {
+			long = append(long, a.certify(a.template(10+i, root.Subject.CommonName), root, a.key, a.key))
+		}
+		for _, tt := range []struct {
+			name      string
+			olderNode bool
+			chains    []chain
+			statuses  statuses
+			wantError string
+		}{
+			{"no revocation", false, []chain{crossed}, statuses{}, ""},
+			{"copied serial number", false, []chain{{copied, twin, root}}, statuses{}, "different certificate"},
+			{"revoked earlier certificate", false, []chain{{leaf, earlier, root}}, statuses{link(earlier, root): by(root, wire.Revoked)}, "revoked"},
+			{"the CA's other certificate", false, []chain{direct}, statuses{link(earlier, root): by(root, wire.Revoked)}, ""},
+			{"hold", false, []chain{direct}, statuses{link(web, root): by(root, wire.CertificateOnHold)}, "on_hold"},
+			{"indeterminate", false, []chain{direct}, statuses{link(web, root): {Status: wire.Indeterminate}}, "indeterminate"},
+			{"invalid response", false, []chain{direct}, statuses{link(web, root): {Status: "fine"}}, "in its chain"},
+			{"external CA's CRL", false, []chain{direct}, statuses{link(web, root): {Status: wire.Revoked}}, "revoked"},
+			{"revoked cross-certificate", false, []chain{crossed}, statuses{link(cross, other): by(other, wire.Revoked)}, "revoked"},
+			{"second chain", false, []chain{crossed, direct}, statuses{link(cross, other): by(other, wire.Revoked)}, ""},
+			{"revoked trust anchor", false, []chain{{leaf, earlier}}, statuses{subject(earlier, earlier.Raw): by(root, wire.Revoked)}, "revoked"},
+			{"revoked namesake", false, []chain{direct}, statuses{name(web): by(other, wire.Revoked)}, ""},
+			{"too long", false, []chain{slices.Concat(long, chain{root})}, statuses{}, "more than 32"},
+			{"no revocation", true, []chain{direct}, statuses{name(web): by(root, wire.Good)}, ""},
+			{"copied serial number", true, []chain{{copied, twin, root}}, statuses{}, "another key"},
+			{"revoked cross-certificate", true, []chain{crossed}, statuses{name(cross): by(other, wire.Revoked)}, "revoked"},
+		} {
+			stored := by(web, wire.Good)
+			if !tt.olderNode {
+				stored.FingerprintSHA256 = fmt.Sprintf("%x", sha256.Sum256(leaf.Raw))
+				tt.statuses[subject(leaf, leaf.Raw)] = stored
+			}
+			tt.statuses[name(leaf)] = stored
+			n, c := startCertificateNode(t)
+			n.mu.Lock()
+			n.bySubject = tt.statuses
+			n.mu.Unlock()
+			verify, peer := c.VerifyConnection(time.Minute), tls.ConnectionState{VerifiedChains: tt.chains}
+			err := verify(peer)
+			if (err == nil) != (tt.wantError == "") || !strings.Contains(fmt.Sprint(err), tt.wantError) {
+				t.Errorf("%s, older node %t: got %v, want %q", tt.name, tt.olderNode, err, tt.wantError)
+			}
+			before := len(n.requests())
+			if err == nil && (verify(peer) != nil || len(n.requests()) != before) {
+				t.Errorf("%s: the chain was not cached", tt.name)
+			}
 		}
 	})
 }
