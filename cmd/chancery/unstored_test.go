@@ -8,3 +8,8 @@ import "testing"
 func TestUnstored(t *testing.T) {
 	liveStories(t, "testdata/unstored")
 }
+
+// TestNamesakes has its own cluster, because its unstored profile adds warnings to other scripts' output.
+func TestNamesakes(t *testing.T) {
+	liveStories(t, "testdata/namesakes", "--nodes", "1")
+}

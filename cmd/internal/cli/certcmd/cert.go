@@ -42,6 +42,7 @@ type named struct {
 	serial string            // "" if the certificate's serial number is not in the cluster's format
 	cert   *x509.Certificate // nil = named by its serial number
 	file   string
+	all    []*x509.Certificate // in the file
 }
 
 // certificateOf reads an argument that is a serial number or the file of a certificate. acts
@@ -53,15 +54,15 @@ func certificateOf(s *cmdutil.Session, arg string, acts bool) (named, error) {
 	if _, err := os.Stat(arg); arg != "-" && errors.Is(err, os.ErrNotExist) {
 		return named{}, cmdutil.Usagef("%q is neither a serial (40 hex digits that begin with 01) nor a file", arg)
 	}
-	cert, err := s.ReadCertificate(arg, acts)
+	cert, all, err := s.ReadCertificateAndChain(arg, acts)
 	if err != nil {
 		return named{}, err
 	}
 	serial, ok := lifecycle.SerialOf(cert.SerialNumber.Bytes())
 	if !ok {
-		return named{cert: cert, file: arg}, nil
+		return named{cert: cert, file: arg, all: all}, nil
 	}
-	return named{serial.String(), cert, arg}, nil
+	return named{serial.String(), cert, arg, all}, nil
 }
 
 // row returns the cluster's record of a certificate.
@@ -76,11 +77,21 @@ func row(s *cmdutil.Session, c *client.Client, n named) (*wire.Certificate, erro
 	}
 	row, err := c.Certificate(s.Ctx, n.serial)
 	// A CA that signs outside the cluster can reuse the serial number of another certificate.
-	other := err == nil && row.FingerprintSHA256 != "" && row.FingerprintSHA256 != fmt.Sprintf("%x", sha256.Sum256(n.cert.Raw))
+	other := err == nil && (hashDiffers(row.FingerprintSHA256, n.cert.Raw) || hasOtherKey(row, n.cert))
 	if other || wire.CodeOf(err) == wire.CertificateNotFound || wire.CodeOf(err) == wire.Invalid { // or several imported CAs did
 		return nil, notFound
 	}
 	return row, err
+}
+
+// hasOtherKey tells cert from a row without a fingerprint, such as that of an SSH certificate.
+func hasOtherKey(row *wire.Certificate, cert *x509.Certificate) bool {
+	return row.FingerprintSHA256 == "" && hashDiffers(row.SPKISHA256, cert.RawSubjectPublicKeyInfo)
+}
+
+// hashDiffers reports whether hash is set, and is not the hex SHA-256 of data.
+func hashDiffers(hash string, data []byte) bool {
+	return hash != "" && hash != fmt.Sprintf("%x", sha256.Sum256(data))
 }
 
 func newCmdCertList() *cmdutil.Command {

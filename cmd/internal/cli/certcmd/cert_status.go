@@ -2,6 +2,7 @@ package certcmd
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -25,7 +26,10 @@ func newCmdCertStatus() *cmdutil.Command {
 		Description: `
 			By default, the command queries a node and verifies the node's signature on the
 			response. The exit code is 5 for any status other than "good". If the cluster has no
-			record of the certificate, the status is "unknown".`,
+			record of the certificate, the status is "unknown".
+
+			A FILE is "good" only if it has the very certificate that the cluster has stored, and no
+			CA certificate of the chain in that file is revoked.`,
 		Examples: []string{"chancery cert status db.pem"},
 		Flags: []cmdutil.Flag{
 			cmdutil.Duration("max-age", "reject the status 'good' if the node's response is older than `DURATION`", 5*time.Second),
@@ -68,6 +72,13 @@ func certStatus(s *cmdutil.Session) error {
 		}
 		s.Notef("the certificate is not revoked, but the cluster has no record of its issuance; to check it against the CRL, add --crl and --issuer-cert")
 	}
+	if n.cert != nil && answer.Deadline.Status(answer.Status) == wire.Good {
+		deadline, err := checkFileChain(s, n, answer, opts)
+		if err != nil {
+			return cmdutil.VerificationError(err)
+		}
+		answer.Deadline = cmp.Or(deadline, answer.Deadline)
+	}
 	status := answer.Deadline.Status(answer.Status)
 	if err := s.Print(certStatusView(answer)); err != nil || answer.Good() && status == wire.Good {
 		return err
@@ -88,11 +99,13 @@ func fetchStatus(s *cmdutil.Session, n named, opts []client.Option) (*client.Cer
 	}
 	byIssuer, err := cmdutil.Call(s, issuerRequest, opts...)
 	switch {
+	case hashDiffers(bySerial.FingerprintSHA256, n.cert.Raw):
+		return byIssuer, err
 	case wire.CodeOf(err) == wire.NotFound: // an older server
 		return bySerial, nil
 	case err != nil:
 		return nil, err
-	case byIssuer.Issuer == "": // a renamed CA
+	case byIssuer.Issuer == "": // a renamed CA, or one that shares its name
 		return bySerial, nil
 	case byIssuer.IssuerKID == bySerial.IssuerKID && byIssuer.Status == bySerial.Status:
 		return bySerial, nil
@@ -155,11 +168,15 @@ func offlineStatus(s *cmdutil.Session) error {
 }
 
 func offlineStatuses(s *cmdutil.Session, now time.Time) (found []*client.Standing, err error) {
-	cert, err := s.ReadCertificate(s.Arg(0), false)
+	cert, inFile, err := s.ReadCertificateAndChain(s.Arg(0), false)
 	if err != nil {
 		return nil, err
 	}
-	issuer, err := issuerOf(s, cert)
+	given, err := readIssuerCerts(s)
+	if err != nil {
+		return nil, err
+	}
+	issuer, err := issuerOf(given, cert)
 	if err != nil {
 		return nil, err
 	}
@@ -173,11 +190,17 @@ func offlineStatuses(s *cmdutil.Session, now time.Time) (found []*client.Standin
 	}
 	if len(lists) > 0 {
 		st, err := client.StandingByCRL(cert, issuer, now, lists...)
-		if err == nil && st.Good() {
-			err = checkChainCRLs(issuerChain(s, issuer), lists, now)
-		}
 		if err != nil {
 			return nil, err
+		}
+		if st.Good() {
+			cas, err := casAbove(cert, issuer, given, inFile)
+			if err != nil {
+				return nil, err
+			}
+			if err := checkChainCRLs(cas, lists, now); err != nil {
+				return nil, err
+			}
 		}
 		found = append(found, st)
 	}
@@ -193,16 +216,6 @@ func offlineStatuses(s *cmdutil.Session, now time.Time) (found []*client.Standin
 		found = append(found, st)
 	}
 	return found, nil
-}
-
-// issuerChain returns ca and the CAs above it in --issuer-cert, without the root.
-func issuerChain(s *cmdutil.Session, ca *x509.Certificate) (chain []*x509.Certificate) {
-	const maxChain = 8
-	for ca != nil && len(chain) < maxChain && !bytes.Equal(ca.RawIssuer, ca.RawSubject) {
-		chain = append(chain, ca)
-		ca, _ = issuerOf(s, ca) // the rest of the chain is optional
-	}
-	return chain
 }
 
 // checkChainCRLs fails if lists contain the CRLs for a CA of chain, and those revoke it or have all
@@ -230,8 +243,7 @@ func checkChainCRLs(chain []*x509.Certificate, lists [][]byte, now time.Time) er
 	return nil
 }
 
-// issuerOf finds the CA certificate that signed cert among the trusted ones.
-func issuerOf(s *cmdutil.Session, cert *x509.Certificate) (*x509.Certificate, error) {
+func readIssuerCerts(s *cmdutil.Session) (all []*x509.Certificate, err error) {
 	for _, file := range s.StringSlice("issuer-cert") {
 		b, err := s.ReadFile(file, userinput.MaxCertificateFile)
 		if err != nil {
@@ -241,10 +253,16 @@ func issuerOf(s *cmdutil.Session, cert *x509.Certificate) (*x509.Certificate, er
 		if err != nil {
 			return nil, err
 		}
-		for _, ca := range cas {
-			if cert.CheckSignatureFrom(ca) == nil {
-				return ca, nil
-			}
+		all = append(all, cas...)
+	}
+	return all, nil
+}
+
+// issuerOf finds the CA certificate that signed cert among the trusted ones.
+func issuerOf(trusted []*x509.Certificate, cert *x509.Certificate) (*x509.Certificate, error) {
+	for _, ca := range trusted {
+		if cert.CheckSignatureFrom(ca) == nil {
+			return ca, nil
 		}
 	}
 	return nil, errors.New("no certificate in --issuer-cert signed it; each node may have its own CA certificate: chancery issuer show")

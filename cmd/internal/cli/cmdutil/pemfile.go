@@ -22,6 +22,19 @@ func (s *Session) ReadCertificate(file string, acts bool) (*x509.Certificate, er
 	return s.selectCertificate(file, b, acts)
 }
 
+// ReadCertificateAndChain is like ReadCertificate, but also returns all certificates of the file.
+func (s *Session) ReadCertificateAndChain(file string, acts bool) (cert *x509.Certificate, all []*x509.Certificate, err error) {
+	b, err := s.ReadFile(file, userinput.MaxCertificateFile)
+	if err != nil {
+		return nil, nil, err
+	}
+	if cert, err = s.selectCertificate(file, b, acts); err != nil {
+		return nil, nil, err
+	}
+	all, err = userinput.Certificates(file, b)
+	return cert, all, err
+}
+
 // ReadClientCertificate reads the certificate that a client authenticates with. It accepts a
 // lone self-signed certificate even if it is a CA's, because openssl req -x509 sets CA:TRUE.
 func (s *Session) ReadClientCertificate(file string) (*x509.Certificate, error) {
