@@ -355,16 +355,10 @@ func (v *Validity) CARevocation(cert *lifecycle.Certificate) *lifecycle.CertRevo
 		return nil
 	}
 	ca := view.CACertByKID(cert.IssuerKID)
-	if view.CAKeyDistrustedAt(ca) != 0 {
+	if view.CAKeyDistrustedAt(ca) != 0 || followsCurrentChain(cert) {
 		return r
 	}
-	links := v.deliveredLinks(ca, cert)
-	if cert.Profile == lifecycle.ProfileCA { // it is delivered with every chain that its signer has had
-		links = v.allLinks(ca)
-	} else if followsCurrentChain(cert) {
-		return r
-	}
-	if slices.ContainsFunc(links, func(l state.CALink) bool { return !l.Revoked() }) {
+	if slices.ContainsFunc(v.deliveredLinks(ca, cert), func(l state.CALink) bool { return !l.Revoked() }) {
 		return nil
 	}
 	return r

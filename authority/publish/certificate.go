@@ -26,6 +26,17 @@ type Certificate struct {
 
 	Fingerprint  []byte // SHA-256 of the stored certificate; CertificateStatus leaves it empty
 	IssuerIsRoot bool   // set only if the caller specified the issuer by its key
+
+	issued *lifecycle.Certificate // selects the delivered chain; nil if the CA is unknown
+}
+
+// DeadlineFor returns the certificate's deadline according to validity, which may know more than the
+// replicated state.
+func (c Certificate) DeadlineFor(validity *health.Validity) *health.Deadline {
+	if c.issued == nil {
+		return validity.ChainDeadline(c.IssuerKID)
+	}
+	return validity.Deadline(c.issued)
 }
 
 // CertificateStatus returns the status of one certificate. fresh means that the View is as
@@ -51,6 +62,7 @@ func CertificateStatus(view *state.View, serial lifecycle.Serial, now lifecycle.
 	}
 	out.Issuer, out.IssuerKID, out.NotBefore, out.NotAfter, out.Revocation = c.Issuer, c.IssuerKID, c.NotBefore, c.NotAfter, c.Revocation
 	validity := health.NewValidity(view, now)
+	out.issued = c
 	out.Deadline = validity.Deadline(c)
 	caRevoked := validity.CARevocation(c)
 	if err := validity.Err(); err != nil {

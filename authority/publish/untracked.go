@@ -1,7 +1,6 @@
 package publish
 
 import (
-	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"slices"
@@ -75,12 +74,15 @@ func CertificateStatusByIssuer(view *state.View, issuerHash [sha256.Size]byte, s
 	}
 	ca := cas[0]
 	status, err := importedStatus(view, ca, serial, now, fresh)
-	for _, r := range []*lifecycle.CertRevocation{view.CACompromise(ca), health.CARevocation(view, ca.KID)} {
-		if r != nil && status.Answer != Revoked {
-			status.Answer, status.Revocation = Revoked, r
-		}
+	if err != nil {
+		return status, err
 	}
-	return status, err
+	validity := health.NewValidity(view, now)
+	status.Deadline = status.DeadlineFor(validity)
+	if r := validity.CARevocation(status.issued); r != nil && status.Answer != Revoked {
+		status.Answer, status.Revocation = Revoked, r
+	}
+	return status, validity.Err()
 }
 
 func containsKID(cas []*lifecycle.CACert, kid string) bool {
@@ -137,9 +139,8 @@ func importedStatus(view *state.View, ca *lifecycle.CACert, serial lifecycle.Raw
 		if own, ok := lifecycle.SerialOf(serial.Bytes()); ok {
 			unstored.IssuedAt = own.At()
 		}
-		validity := health.NewValidity(view, now)
-		out.Deadline = validity.Deadline(unstored)
-		return out, cmp.Or(err, validity.Err())
+		out.issued = unstored
+		return out, err
 	}
 	facts, _ := lifecycle.ReadCertificate(c.DER) // Apply has parsed it
 	sum := sha256.Sum256(c.DER)
@@ -160,9 +161,8 @@ func importedStatus(view *state.View, ca *lifecycle.CACert, serial lifecycle.Raw
 	default:
 		out.Answer = Good
 	}
-	validity := health.NewValidity(view, now)
-	out.Deadline = validity.Deadline(&lifecycle.Certificate{Issuer: ca.Issuer, IssuerKID: ca.KID, IssuedAt: facts.NotBefore, NotAfter: c.NotAfter, Index: c.Index})
-	return out, validity.Err()
+	out.issued = &lifecycle.Certificate{Issuer: ca.Issuer, IssuerKID: ca.KID, IssuedAt: facts.NotBefore, NotAfter: c.NotAfter, Index: c.Index}
+	return out, nil
 }
 
 // SignsOnlyInCluster reports whether no one can have a copy of a private key, so that the

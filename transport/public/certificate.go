@@ -145,7 +145,7 @@ func (s *statement) deadline(status publish.Certificate) *health.Deadline {
 		return status.Deadline
 	}
 	node := health.Cluster{View: s.snap.View, Now: now, Served: s.CRLs.Served}
-	if d := node.Validity().ChainDeadline(status.IssuerKID); d != nil && d.At <= now {
+	if d := status.DeadlineFor(node.Validity()); d != nil && d.At <= now {
 		return d
 	}
 	return status.Deadline
