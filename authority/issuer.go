@@ -5,6 +5,8 @@ import (
 	"cmp"
 	"context"
 	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/asn1"
 	"fmt"
 	"slices"
 
@@ -107,8 +109,33 @@ func (s *Service) planIssuer(v *state.View, spec IssuerSpec, existing *pki.Exist
 	}
 	if existing != nil {
 		err = planImport(v, c, existing, spec.CRL)
+	} else if c.Of == lifecycle.RootIssuer {
+		err = checkRootSubject(v, c)
 	}
 	return c, err
+}
+
+// checkRootSubject refuses a new root whose certificate Apply would reject for its subject.
+func checkRootSubject(v *state.View, c *command.CreateIssuer) error {
+	name := pkix.Name{CommonName: c.Terms.CommonName}
+	if c.Terms.Organization != "" {
+		name.Organization = []string{c.Terms.Organization}
+	}
+	subject, err := asn1.Marshal(name.ToRDNSequence())
+	if err != nil {
+		return Refuse(state.Invalid, "", "encode the subject: %v", err)
+	}
+	for _, ca := range v.CACerts("") {
+		if ca.Issuer != c.Key.Name && bytes.Equal(subjectOf(ca), subject) && v.ReservesSubject(ca.Issuer, c.Key.Name) {
+			return Refuse(state.AlreadyExists, "choose another --cn", "issuer %s has a CA certificate with the same subject: verifiers would confuse their CRLs", ca.Issuer)
+		}
+	}
+	return nil
+}
+
+func subjectOf(ca *lifecycle.CACert) []byte {
+	facts, _ := lifecycle.ReadCertificate(ca.DER) // Apply has parsed it
+	return facts.Subject
 }
 
 // SetIssuer changes the terms of an issuer's next CA certificates, CRLs and OCSP answers.

@@ -23,13 +23,16 @@ func (s *Service) CrossSignRoot(ctx context.Context, req Request, name, by strin
 		if err != nil {
 			return nil, nil, err
 		}
-		_, have, err := s.activeCA(v, req.Caller, by)
+		signer, have, err := s.activeCA(v, req.Caller, by)
 		if err != nil {
 			return nil, nil, err
 		}
 		c := &command.CrossSignRoot{Issuer: root.Name, By: lifecycle.KeyID(by)}
 		if root.Kind != lifecycle.RootIssuer || name == by {
 			return c, nil, nil // Apply rejects it
+		}
+		if err := checkDistinctSubject(v, root.Name, signer, s.Now()); err != nil {
+			return nil, nil, err
 		}
 		if err := checkUnpinned(v, root.Name, s.Now()); err != nil {
 			return nil, nil, err
@@ -49,6 +52,16 @@ func (s *Service) CrossSignRoot(ctx context.Context, req Request, name, by strin
 	})
 	r.Warnings = warnings
 	return r, err
+}
+
+// checkDistinctSubject refuses to have signer certify a namesake, whose certificate would look self-signed.
+func checkDistinctSubject(v *state.View, issuer lifecycle.KeyID, signer *lifecycle.CACert, now lifecycle.Instant) error {
+	for _, ca := range v.CACerts(issuer) {
+		if v.CATrusted(ca, now) && bytes.Equal(subjectOf(ca), subjectOf(signer)) {
+			return Refuse(state.Invalid, "create the new root with another --cn", "%s cannot certify %s, because they have the same subject", signer.Issuer, issuer)
+		}
+	}
+	return nil
 }
 
 func lowerPathLenHint(issuer lifecycle.KeyID, pathLen int) string {

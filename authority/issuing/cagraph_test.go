@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/crypto/ocsp"
 
+	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/pki/pkitest"
 	"github.com/chancery-project/chancery/authority/publish"
@@ -205,4 +206,12 @@ func TestCAsThatCertifyEachOther(t *testing.T) {
 	if c.ca("b").Revocation == nil {
 		t.Error("a has not revoked the certificate of b")
 	}
+}
+
+func TestRootWithTakenSubjectIsRefused(t *testing.T) {
+	c := newCluster(t)
+	c.createIssuer("first", "", lifecycle.Shared, 1)
+	terms := c.View().Issuer("first").IssuerTerms
+	_, err := c.CreateIssuer(t.Context(), c.as("ada"), authority.IssuerSpec{Kind: "root", Key: keySpec("second", nil), Terms: &terms})
+	wantError(t, err, "same subject")
 }
