@@ -28,10 +28,23 @@ func (v *Validity) originalDeadline(cert *lifecycle.Certificate) *Deadline {
 	return nil
 }
 
+// DeliveredChain returns the links of the chain that ca delivered with cert. If cert is nil, it returns
+// those of every chain that ca may have delivered.
+func (v *Validity) DeliveredChain(ca *lifecycle.CACert, cert *lifecycle.Certificate) []state.CALink {
+	return state.LinksAbove(ca, func(ca *lifecycle.CACert) []state.CALink {
+		switch {
+		case cert == nil:
+			return slices.DeleteFunc(slices.Clone(v.allLinks(ca)), func(l state.CALink) bool { return l.Kind != state.LinkCurrent && l.Kind != state.LinkFormer })
+		case followsCurrentChain(cert):
+			return v.currentLink(ca)
+		}
+		return v.deliveredLinks(ca, cert)
+	})
+}
+
 // deliveredDeadline returns when the chain fails that ca delivered with cert, or nil.
 func (v *Validity) deliveredDeadline(ca *lifecycle.CACert, cert *lifecycle.Certificate) *Deadline {
-	chain := state.LinksAbove(ca, func(ca *lifecycle.CACert) []state.CALink { return v.deliveredLinks(ca, cert) })
-	d, current := v.deadlineOf(chain, cert), v.ChainDeadline(ca.KID)
+	d, current := v.deadlineOf(v.DeliveredChain(ca, cert), cert), v.ChainDeadline(ca.KID)
 	if d == nil || (current != nil && *d == *current) {
 		return d
 	}

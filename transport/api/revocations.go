@@ -6,7 +6,6 @@ import (
 	"strconv"
 
 	"github.com/chancery-project/chancery/authority/access"
-	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -101,22 +100,50 @@ func (c *call) certificateRevocations(text string) ([]state.KeyRevocation, lifec
 		return nil, "", wire.Errorf(wire.CertificateNotFound, "no CA that you may read has issued this certificate").WithHint("chancery cert list")
 	}
 	if record != nil {
-		return []state.KeyRevocation{{Revoked: state.Revoked{Key: ver.Key, KIDs: []string{id.KID}, At: record.At, CertIndex: record.ListedIndex()}, Versions: []uint64{ver.Number},
-			Record: &lifecycle.Revocation{Reason: record.Reason, At: record.At, By: record.By, CompromisedSince: record.InvalidityAt, Comment: record.Comment, Index: record.Index}}}, id.Serial, nil
+		return []state.KeyRevocation{certificateRevocation(ver, id.KID, record)}, id.Serial, nil
 	}
-	signers := []*lifecycle.CACert{{Issuer: ver.Key, KID: id.KID}} // an SSH CA has no certificate
-	if chain := health.Chain(c.snap.View, c.snap.CACertByKID(id.KID)); chain != nil {
-		signers = chain
+	found := c.revocationsOfKID(ver.Key, id.KID) // an SSH CA has no chain
+	if ca := c.snap.CACertByKID(id.KID); ca != nil {
+		found, err = c.chainRevocations(ca, id)
 	}
-	var found []state.KeyRevocation
-	for _, ca := range signers {
-		for _, r := range c.snap.KeyRevocations(ca.Issuer) {
-			if slices.Contains(r.KIDs, ca.KID) && c.readsKey(ca.Issuer) {
+	return slices.DeleteFunc(found, func(r state.KeyRevocation) bool { return !c.readsKey(r.Key) }), "", err
+}
+
+// certificateRevocation describes the revocation of a certificate that a key pair of signer has signed.
+func certificateRevocation(signer *lifecycle.Version, kid string, r *lifecycle.CertRevocation) state.KeyRevocation {
+	return state.KeyRevocation{Revoked: state.Revoked{Key: signer.Key, KIDs: []string{kid}, At: r.At, CertIndex: r.ListedIndex()}, Versions: []uint64{signer.Number},
+		Record: &lifecycle.Revocation{Reason: r.Reason, At: r.At, By: r.By, CompromisedSince: r.InvalidityAt, Comment: r.Comment, Index: r.Index}}
+}
+
+func (c *call) revocationsOfKID(key lifecycle.KeyID, kid string) []state.KeyRevocation {
+	return slices.DeleteFunc(c.snap.KeyRevocations(key), func(r state.KeyRevocation) bool { return !slices.Contains(r.KIDs, kid) })
+}
+
+// chainRevocations returns the revocations of the CA keys and CA certificates that were delivered with
+// the certificate id.
+func (c *call) chainRevocations(ca *lifecycle.CACert, id lifecycle.UntrackedID) (found []state.KeyRevocation, err error) {
+	serial, _ := lifecycle.SerialOf(id.Serial.Bytes()) // no row has the zero serial
+	row, err := c.snap.Certificate(serial)
+	if err != nil {
+		return nil, err
+	}
+	if row != nil && row.IssuerKID != id.KID {
+		row = nil
+	}
+	for _, link := range c.validity().DeliveredChain(ca, row) {
+		revocations := c.revocationsOfKID(link.CA.Issuer, link.CA.KID)
+		// The revocation of a CA is confirmed only once verifiers reject all its certificates.
+		covered := c.snap.CADistrustedAt(link.CA) != 0 && len(revocations) > 0
+		if r := link.Top().Revocation; r != nil && link.Signer != nil && !covered {
+			revocations = append(revocations, certificateRevocation(c.snap.VersionByKID(link.Signer.KID), link.Signer.KID, r))
+		}
+		for _, r := range revocations {
+			if !slices.ContainsFunc(found, func(o state.KeyRevocation) bool { return o.Key == r.Key && o.Record.Index == r.Record.Index }) {
 				found = append(found, r)
 			}
 		}
 	}
-	return found, "", nil
+	return found, c.validity().Err()
 }
 
 // findRevocation identifies a certificate, and returns its revocation if it has one.
