@@ -189,8 +189,12 @@ func sameEvidence(a, b *lifecycle.VerifierReport) bool {
 }
 
 // predatesRevocation reports whether a key was revoked after a confirmation. The machine may have loaded
-// that key in between, so only a new confirmation shows that it has not.
+// that key in between, so only a new confirmation shows that it has not. Likewise, its rejection of a CA
+// counts for no revocation once that CA has another chain.
 func predatesRevocation(v *state.View, old *lifecycle.Confirmation) bool {
+	if slices.ContainsFunc(old.Reported().RejectedCAs, func(kid string) bool { return old.At < v.ChainChangedAt(kid) }) {
+		return true
+	}
 	return slices.ContainsFunc(v.KeyRevocations(old.Key), func(r state.KeyRevocation) bool { return old.At < r.At })
 }
 

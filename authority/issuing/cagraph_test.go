@@ -13,6 +13,7 @@ import (
 	"golang.org/x/crypto/ocsp"
 
 	"github.com/chancery-project/chancery/authority"
+	"github.com/chancery-project/chancery/authority/consumer"
 	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/pki/pkitest"
 	"github.com/chancery-project/chancery/authority/publish"
@@ -214,4 +215,19 @@ func TestRootWithTakenSubjectIsRefused(t *testing.T) {
 	terms := c.View().Issuer("first").IssuerTerms
 	_, err := c.CreateIssuer(t.Context(), c.as("ada"), authority.IssuerSpec{Kind: "root", Key: keySpec("second", nil), Terms: &terms})
 	wantError(t, err, "same subject")
+}
+
+func TestRejectionFromBeforeAnotherChainIsNotLoaded(t *testing.T) {
+	c := newRollover(t, 1)
+	c.log.Must(t, &command.RegisterConsumer{
+		Consumer:  command.ConsumerRecord{Name: "web", Owner: "pki", Class: lifecycle.Required, Expect: 1, Keys: []lifecycle.KeyID{"corp"}, Lifetime: lifecycle.Day},
+		Enrolment: command.Enrolment{Hash: make([]byte, 32), ExpiresAt: c.Now().Add(lifecycle.Day)}})
+	consumers := consumer.New(consumer.Config{Ledger: c.log, Audit: c.openJournal(), Clock: c.now})
+	must(consumers.Confirm(t.Context(), consumer.Statement{Consumer: "web", Instance: "a", Key: "corp", CRLs: &consumer.TrustStore{Roots: []string{c.ca("new").KID}}}))
+	c.crossSign("old", "new")
+	c.log.Must(t, &command.Revoke{Key: "corp", Reason: lifecycle.KeyCompromise})
+	machines := c.View().Verifiers(c.View().RevokedVersions("corp", []uint64{1}), c.Now())
+	if len(machines) != 1 || machines[0].State != lifecycle.VerifierTrusts {
+		t.Errorf("got %+v, want one machine that trusts the key", machines)
+	}
 }

@@ -51,6 +51,18 @@ func (r rows) CAChain(ca *lifecycle.CACert) []*lifecycle.CACert {
 	return reachable(ca, func(ca *lifecycle.CACert) []*lifecycle.CACert { return []*lifecycle.CACert{r.currentSigner(ca)} })
 }
 
+// ChainChangedAt returns when a CA in the current chain of a key last got a certificate or a
+// cross-certificate, or 0 if the key has no CA certificate.
+func (r rows) ChainChangedAt(kid string) (at lifecycle.Instant) {
+	for _, ca := range r.CAChain(r.caCertByKID(kid)) {
+		at = max(at, ca.BoundAt)
+		if ca.Cross != nil {
+			at = max(at, ca.Cross.Serial.At())
+		}
+	}
+	return at
+}
+
 // ChainCertificates returns the certificates of a CAChain in DER, with those of the outside CAs
 // between and above its rows. The last one is the root, if that is known.
 func ChainCertificates(chain []*lifecycle.CACert) (ders [][]byte) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
@@ -88,6 +89,7 @@ type revokedKID struct {
 	kid         string
 	listedIndex uint64            // a KRL or CRL with this entry rejects what is revoked; 0 = none does
 	removedAt   lifecycle.Instant // when it was revoked, or left the trust set if that was earlier; 0 = neither
+	certifiedAt lifecycle.Instant // see ChainChangedAt
 }
 
 // newTrustCheck returns nil if there is nothing that a verifier could accept, or no consumer.
@@ -151,6 +153,9 @@ func (t *trustCheck) describe(kid string) revokedKID {
 	ver := t.rows.VersionByKID(kid)
 	if ver == nil {
 		return k
+	}
+	if t.rows.Cluster().Format >= command.Format8 { // the events of Apply depend on it
+		k.certifiedAt = t.rows.ChainChangedAt(kid)
 	}
 	record := ver.Revocation
 	for _, i := range t.rows.Instances(ver.Key, ver.Number) {
@@ -305,7 +310,9 @@ func (t *trustCheck) stateOfFiles(row *lifecycle.Confirmation, k *revokedKID) (l
 		return lifecycle.VerifierSilent, "it reports no files, and has not been probed with a sample of this revocation"
 	case report.Files == lifecycle.CRLFiles:
 		// A root that was absent may have been added since, so an expired report must postdate the revocation.
-		if slices.Contains(report.RejectedCAs, k.kid) && (row.Standing(t.now) || row.At >= k.removedAt) || covers(report.List(k.kid)) {
+		// So must one from before the CA got another chain, which may lead to one of the machine's roots.
+		recent := row.At >= k.removedAt || (row.Standing(t.now) && row.At >= k.certifiedAt)
+		if (recent && slices.Contains(report.RejectedCAs, k.kid)) || covers(report.List(k.kid)) {
 			return lifecycle.VerifierLoaded, ""
 		}
 		return lifecycle.VerifierTrusts, "its roots and CRLs accept it"
