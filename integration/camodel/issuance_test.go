@@ -1,0 +1,107 @@
+package camodel
+
+import (
+	"crypto/ecdsa"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"slices"
+
+	"github.com/chancery-project/chancery/authority/issuing"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+// activeKeys returns the keys of an issuer's active version that a node holds.
+func (w *world) activeKeys(is *issuer) []*caKey {
+	return filter(w.keysOf(is, 0), func(k *caKey) bool { return k.inState(lifecycle.Active) && slices.ContainsFunc(w.nodes, k.heldBy) })
+}
+
+// holderOf returns the oldest node that has a key.
+func (w *world) holderOf(k *caKey) *node { return w.nodes[slices.IndexFunc(w.nodes, k.heldBy)] }
+
+// mustIssue reports whether an active key has no reason to refuse.
+func (w *world) mustIssue(k *caKey) bool {
+	return k.current != nil && !k.disturbed && w.untouched(k.currentChain())
+}
+
+// checkIssuance requests a certificate from each active key of an issuer.
+func (w *world) checkIssuance(is *issuer) {
+	profile := "leaf"
+	if !is.Terms.StrictIssuance && w.oneIn(6, "unstored "+is.Name) {
+		profile = "unstored"
+	}
+	var refusal error
+	var signed bool
+	keys := w.activeKeys(is)
+	for _, k := range keys {
+		in := wire.IssueCertificate{Profile: profile, CSR: w.leafCSR, DNS: []string{fmt.Sprintf("host%d.example.test", len(w.leaves))}}
+		issued, err := call[wire.IssuedCertificate](w.holderOf(k), wire.Path(wire.PathIssueCertificate, is.Name), in)
+		switch {
+		case err == nil:
+			signed = true
+			w.checkFresh(w.addLeaf(issued))
+		case w.mustIssue(k):
+			broken("bystander-issues", "nothing happened to the chain %v, but %s refuses: %v", k.currentChain(), is, err)
+		case k.current != nil:
+			refusal = err
+		}
+	}
+	if len(keys) == 0 {
+		return
+	}
+	reported := w.reportsKey([]string{"issuer_cannot_issue"}, keys[0])
+	if signed && reported {
+		broken("cannot-issue-false", "%s issues, but status reports issuer_cannot_issue", is)
+	}
+	if !signed && refusal != nil && !reported {
+		broken("cannot-issue-missing", "status does not report that %s refuses: %v", is, refusal)
+	}
+}
+
+// checkFresh requires that a new certificate verifies with its issuer's files.
+func (w *world) checkFresh(l *leaf) {
+	if l.delivered.condemned() {
+		broken("fresh-condemned", "%s was issued with a revoked certificate or key in its chain", l.describe())
+	}
+	// An outage of a CRL does not stop issuance.
+	got := l.signer.issuer.own.verify(l.delivered.parsed())
+	outage := got.lacksCRL() && w.reports(crlProblems, l.delivered)
+	if got != accepted && !outage {
+		broken("fresh-verifies", "%s was just issued, but %s", l.describe(), got)
+	}
+	// issuer cross-sign warns that a chain through an outside CA lacks the cross-certificate.
+	direct := l.delivered.direct()
+	if slices.ContainsFunc(direct, func(c *certificate) bool { return c.signer.issuer == nil }) {
+		return
+	}
+	for _, c := range direct[len(direct)-1].signer.certs {
+		if c.isCross() && w.untouched(chain{c}) && len(direct) == len(l.delivered) {
+			broken("fresh-cross", "%s came without the cross-certificate %s", l.describe(), c)
+		}
+	}
+}
+
+// renew requests the successor of a certificate with a proof by its key.
+func (w *world) renew() bool {
+	old := pick(w, "leaf", filter(w.watchedLeaves(), func(l *leaf) bool { return !l.unrecorded })...)
+	k := pick(w, "key", w.activeKeys(old.signer.issuer)...)
+	digest := sha256.Sum256(issuing.RenewalStatement(old.Raw, w.requestID(), w.clock.At(), []byte(w.leafCSR)))
+	in := wire.RenewCertificate{CSR: w.leafCSR, At: wire.Time(w.clock.At()), Proof: must(ecdsa.SignASN1(rand.Reader, w.leafKey, digest[:]))}
+	issued, err := call[wire.IssuedCertificate](w.holderOf(k), wire.Path(wire.PathRenewCertificate, hex.EncodeToString(old.SerialNumber.Bytes())), in)
+	renewable := old.revoked == "" && w.published.current(old.Certificate)
+	if !w.did(err, "cert renew %s", old) {
+		if renewable && w.mustIssue(k) {
+			broken("renewal-refused", "%s can issue, but does not renew %s: %v", k, old.describe(), err)
+		}
+		return false
+	}
+	if !renewable {
+		broken("renewal-granted", "%s is revoked or expired, but was renewed", old.describe())
+	}
+	old.renewed = true
+	w.fetch()
+	w.checkFresh(w.addLeaf(issued))
+	return true
+}

@@ -1,0 +1,96 @@
+// Package camodel generates histories of CA hierarchies, and checks after each step that the product
+// agrees with an independent validator and with what the operator intended.
+//
+//	go test ./integration/camodel -ca-seeds 1000   # seeds 1 to 1000
+//	go test ./integration/camodel -ca-seed 17 -v   # one seed, with its history
+//
+// The services and HTTP handlers are the real ones, called in process. Raft, the key stores and their
+// reconcilers, the audit journal and the offline CAs are stand-ins.
+//
+// In a history, ca3/2@node1 is the key pair of version 2 of ca3 on node1, and ca3/2@node1#1 is its first
+// certificate. The number in a name is the step that created it.
+package camodel
+
+import (
+	"flag"
+	"maps"
+	"os"
+	"runtime"
+	"runtime/debug"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+)
+
+const (
+	fixedSeeds = 200
+	shortSeeds = 20
+)
+
+var (
+	seedCount = flag.Int("ca-seeds", 0, "run the seeds from 1 to `N` (default 200, or 20 with -short outside CI)")
+	onlySeed  = flag.Int("ca-seed", 0, "run only seed `N`, and log its history")
+)
+
+func seedRange() (first, last int) {
+	switch {
+	case *onlySeed > 0:
+		return *onlySeed, *onlySeed
+	case *seedCount > 0:
+		return 1, *seedCount
+	case testing.Short() && os.Getenv("CI") == "":
+		return 1, shortSeeds
+	}
+	return 1, fixedSeeds
+}
+
+func TestCAModel(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(800)) // the heap is small, and collected too often
+	first, last := seedRange()
+	var mu sync.Mutex // guards the two maps
+	done, failed := map[string]int{}, map[string][]int{}
+	record := func(seed int, r result) (newRule bool) {
+		mu.Lock()
+		defer mu.Unlock()
+		for name := range r.done {
+			done[name]++
+		}
+		if r.violation == nil {
+			return false
+		}
+		failed[r.violation.rule] = append(failed[r.violation.rule], seed)
+		return len(failed[r.violation.rule]) == 1
+	}
+	var started atomic.Int64
+	var workers sync.WaitGroup
+	for range runtime.GOMAXPROCS(0) {
+		workers.Go(func() {
+			for {
+				seed := first - 1 + int(started.Add(1))
+				if seed > last {
+					return
+				}
+				t.Run(strconv.Itoa(seed), func(t *testing.T) {
+					switch r := play(t, seed, historyOf(seed)); {
+					case record(seed, r):
+						t.Errorf("-ca-seed %d breaks %s", seed, shrink(t, seed, r))
+					case r.violation != nil:
+						t.Errorf("-ca-seed %d breaks rule %s: %s", seed, r.violation.rule, r.violation.detail)
+					case first == last:
+						t.Logf("\n%s", r)
+					}
+				})
+			}
+		})
+	}
+	workers.Wait()
+	for _, rule := range slices.Sorted(maps.Keys(failed)) {
+		t.Logf("%d seeds break %s: %v", len(failed[rule]), rule, failed[rule])
+	}
+	t.Logf("seeds by what they did: %v", done)
+	if last-first+1 >= fixedSeeds && !t.Failed() {
+		checkCoverage(t, done)
+	}
+}

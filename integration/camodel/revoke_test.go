@@ -1,0 +1,141 @@
+package camodel
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+// revocable returns the unexpired CA certificates that are not revoked for good, and whose signer is
+// in the cluster or is not.
+func (w *world) revocable(inCluster bool) []*certificate {
+	return filter(w.caCerts, func(c *certificate) bool {
+		if c.isRoot() || !w.published.current(c.Certificate) {
+			return false
+		}
+		return (c.signer.issuer != nil) == inCluster && (c.revoked == "" || c.revoked == lifecycle.CertificateHold)
+	})
+}
+
+func (w *world) certificates() []*certificate {
+	all := slices.Clone(w.caCerts)
+	for _, l := range w.leaves {
+		all = append(all, l.certificate)
+	}
+	return all
+}
+
+func (w *world) watchedLeaves() []*leaf {
+	return filter(w.leaves, func(l *leaf) bool { return l.watched })
+}
+
+func (w *world) revokeLeaf() bool {
+	l := pick(w, "leaf", filter(w.watchedLeaves(), func(l *leaf) bool { return l.revoked == "" })...)
+	return w.revoke(l.certificate, pick(w, "reason", lifecycle.Superseded, lifecycle.CertificateHold))
+}
+
+func (w *world) revokeCACert() bool {
+	return w.revoke(pick(w, "certificate", w.revocable(true)...),
+		pick(w, "reason", lifecycle.Superseded, lifecycle.PrivilegeWithdrawn, lifecycle.KeyCompromise, lifecycle.CACompromise))
+}
+
+func (w *world) hold() bool {
+	return w.revoke(pick(w, "certificate", w.revocable(true)...), lifecycle.CertificateHold)
+}
+
+func (w *world) revoke(c *certificate, reason lifecycle.Reason) bool {
+	in := wire.RevokeCertificates{Certificates: []string{encodePEM(c.Certificate)}, Reason: reason, CA: c.IsCA}
+	if !w.did(w.change(wire.PathRevokeCertificates, "", in), "cert revoke %s --reason %s", c, reason) {
+		return false
+	}
+	c.markRevoked(reason)
+	if c.key != nil && c != c.key.current {
+		w.done["revoke-other-cert"] = true
+	}
+	return true
+}
+
+func (c *certificate) markRevoked(reason lifecycle.Reason) {
+	c.revoked = reason
+	if isCompromise(reason) {
+		c.key.end(reason)
+	}
+}
+
+func (w *world) release() bool {
+	c := pick(w, "certificate", filter(w.certificates(), func(c *certificate) bool { return c.revoked == lifecycle.CertificateHold })...)
+	if c.signer.issuer == nil {
+		return w.relist(c, "")
+	}
+	in := wire.ReleaseCertificates{Certificates: []string{encodePEM(c.Certificate)}, Comment: comment}
+	if !w.did(w.change(wire.PathReleaseCertificates, "", in), "cert release %s", c) {
+		return false
+	}
+	c.revoked = ""
+	return true
+}
+
+// A keyRevocation is the reason of key revoke or key replace.
+type keyRevocation struct {
+	reason   lifecycle.Reason
+	distrust bool
+}
+
+var keyRevocations = []keyRevocation{{lifecycle.KeyCompromise, false}, {lifecycle.Superseded, true}, {lifecycle.Superseded, false}}
+
+func (r keyRevocation) String() string {
+	if r.distrust {
+		return fmt.Sprintf("--reason %s --distrust", r.reason)
+	}
+	return fmt.Sprintf("--reason %s", r.reason)
+}
+
+func (r keyRevocation) apply(keys []*caKey) {
+	for _, k := range keys {
+		if r.distrust || isCompromise(r.reason) {
+			k.end(r.reason)
+			k.revokedAsKey = true
+		}
+	}
+}
+
+var revocationScopes = []string{"key", "version", "key-pair"}
+
+func (w *world) revokeKey() bool {
+	k, how := w.pickKey(), pick(w, "reason", keyRevocations...)
+	in := wire.Revoke{Reason: how.reason, Distrust: how.distrust}
+	scope := pick(w, "scope", revocationScopes...)
+	keys := w.keysOf(k.issuer, 0)
+	switch scope {
+	case "version":
+		in.Versions = []uint64{k.version}
+		keys = w.keysOf(k.issuer, k.version)
+	case "key-pair":
+		in.KID = k.kid
+		keys = []*caKey{k}
+	}
+	if !w.did(w.change(wire.PathRevoke, k.issuer.Name, in), "key revoke %s %s, the %s %v", k.issuer, how, scope, keys) {
+		return false
+	}
+	how.apply(keys)
+	if scope == "key-pair" { // it signs no further CRL
+		k.disturbed = true
+	}
+	w.done[fmt.Sprint(scope, " ", how)] = true
+	return true
+}
+
+func (w *world) replace() bool {
+	k, how := w.pickKey(lifecycle.Active), pick(w, "reason", keyRevocations...)
+	in := wire.Replace{Emergency: true, Versions: []uint64{k.version}, Reason: how.reason, Distrust: how.distrust}
+	op, err := call[wire.Operation](w.leader(), wire.Path(wire.PathReplace, k.issuer.Name)+"?wait=committed", in)
+	if !w.did(err, "key replace %s --emergency --version %d %s", k.issuer, k.version, how) {
+		return false
+	}
+	for _, version := range append(op.Versions, k.version) { // it also revokes the upcoming version
+		how.apply(w.keysOf(k.issuer, version))
+	}
+	return true
+}

@@ -1,0 +1,216 @@
+package camodel
+
+import (
+	"crypto/sha256"
+	"crypto/x509"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+// Codes of docs/reference/problems.md.
+var (
+	// crlProblems report that verifiers lack a valid CRL.
+	crlProblems = []string{"crl_expired", "ceremony_due"}
+	// pendingProblems report that verifiers cannot know of a revocation until the operator acts.
+	pendingProblems = []string{"revocation_unpublished", "revocation_lost", "revoked_ca_accepted", "root_retired", "ceremony_due"}
+	// chainProblems report that certificates fail.
+	chainProblems = slices.Concat(crlProblems, pendingProblems, []string{"certificates_unverifiable", "issuer_cannot_issue"})
+)
+
+// checkRules waits for the cluster, and compares everything that it reports with the validator.
+func (w *world) checkRules() {
+	_ = w.settle()
+	w.pass(2 * time.Minute) // longer than the grace periods of status
+	failing := w.settle()
+	w.showIssuers()
+	w.fetch()
+	status := must(call[wire.Status](w.leader(), wire.PathStatus, nil))
+	w.problems = slices.Concat(status.Problems, status.Notices)
+	if failing != nil {
+		broken("background-succeeds", "%v", failing)
+	}
+	w.checkEndedKeys()
+	w.checkRevokedCerts()
+	w.checkProblems()
+	for _, is := range w.issuers {
+		w.checkIssuance(is)
+	}
+	for _, l := range w.watchedLeaves() {
+		got := w.published.verify(l.delivered.parsed())
+		w.checkBystander(l, got)
+		w.checkIssuerFiles(l, got)
+		w.checkStatus(l, got)
+		w.checkOCSP(l, got)
+	}
+	w.checkConsumers()
+}
+
+// reports returns whether status has one of the problems about a CA of a chain.
+func (w *world) reports(codes []string, ch chain) bool {
+	return slices.ContainsFunc(ch, func(c *certificate) bool { return w.reportsKey(codes, c.key) || w.reportsKey(codes, c.signer) })
+}
+
+func (w *world) reportsKey(codes []string, k *caKey) bool {
+	if k == nil || k.issuer == nil {
+		return false
+	}
+	return slices.ContainsFunc(w.problems, func(p wire.Problem) bool {
+		about := p.Subject == k.issuer.Name || (p.Subject == "" && strings.Contains(p.Message, k.issuer.Name+" "))
+		return about && slices.Contains(codes, p.Code)
+	})
+}
+
+// awaitsOperator reports whether the cluster cannot put a certificate on a CRL, and status shows that.
+func (w *world) awaitsOperator(c *certificate) bool {
+	return (c.signer.issuer == nil || c.signer.disturbed) && w.reports(pendingProblems, chain{c})
+}
+
+// checkEndedKeys requires that no certificate of a compromised or distrusted key verifies, with any chain.
+func (w *world) checkEndedKeys() {
+	pool := chain(w.caCerts).parsed()
+	for _, c := range w.caCerts {
+		switch {
+		case !c.key.ended:
+		case slices.Contains(w.published.roots, c.Certificate):
+			broken("ended-root", "%s is compromised or distrusted, but /roots.pem has it", c.key)
+		case !c.isRoot() && w.published.reaches(chain{c}.parsed(), pool) && !w.awaitsOperator(c):
+			broken("ended-key", "%s is compromised or distrusted, but %s verifies, and status requests nothing", c.key, c)
+		}
+	}
+}
+
+// checkRevokedCerts requires that no revoked certificate verifies, with any chain.
+func (w *world) checkRevokedCerts() {
+	pool := chain(w.caCerts).parsed()
+	for _, c := range w.certificates() {
+		if c.revoked == "" || c.signer.ended { // checkEndedKeys covers all that an ended key has signed
+			continue
+		}
+		if w.published.reaches(chain{c}.parsed(), pool) && !w.awaitsOperator(c) {
+			broken("revoked-cert", "%s is revoked, but it verifies, and status requests nothing", c)
+		}
+	}
+}
+
+// untouched reports whether nothing has happened that could make a chain fail.
+func (w *world) untouched(ch chain) bool {
+	for _, c := range ch {
+		if c.revoked != "" || c.signer.disturbed || !w.published.current(c.Certificate) {
+			return false
+		}
+		if c.signer.issuer == nil && (c.signer.outside.crl == nil || w.clock.Now().After(c.signer.outside.crl.NextUpdate)) {
+			return false
+		}
+	}
+	return w.published.current(ch[len(ch)-1].signer.current.Certificate)
+}
+
+func (w *world) checkBystander(l *leaf, got verdict) {
+	if got != accepted && w.untouched(l.delivered.direct()) {
+		broken("bystander-verifies", "nothing happened to %s, but %s", l.describe(), got)
+	}
+}
+
+// checkIssuerFiles requires that the issuer's bundle is as good as all CRLs, for a verifier of each root.
+func (w *world) checkIssuerFiles(l *leaf, got verdict) {
+	is, delivered := l.signer.issuer, l.delivered.parsed()
+	for _, root := range w.published.roots {
+		v := w.published
+		v.roots = []*x509.Certificate{root}
+		want := v.verify(delivered)
+		v.crls = is.own.crls
+		if own := v.verify(delivered); (own == accepted) != (want == accepted) {
+			broken("crl-bundle", "%s under %s, with all CRLs: %s; with /crl/%s.pem: %s", l.describe(), w.known[root], want, is, own)
+		}
+	}
+	own := is.own.verify(delivered)
+	if own == accepted && got != accepted {
+		broken("issuer-roots-stale", "%s verifies with the roots_pem of %s, but with /roots.pem: %s", l.describe(), is, got)
+	}
+	if own != accepted && w.untouched(l.delivered.direct()) {
+		broken("issuer-roots", "nothing happened to %s, but with the roots_pem of %s: %s", l.describe(), is, own)
+	}
+}
+
+// statusOf sends the request of chancery cert status FILE.
+func (w *world) statusOf(l *leaf) wire.CertificateStatus {
+	serial := lifecycle.NewRawSerial(l.SerialNumber.Bytes())
+	return decode[wire.CertificateStatus](w.download("/status/" + wire.IssuedBySubject(sha256.Sum256(l.RawIssuer), serial)))
+}
+
+// pathOf returns the part of a delivered chain that the validator uses, without the root.
+func (w *world) pathOf(l *leaf) chain {
+	if path := w.published.path(l.delivered.parsed()); path != nil {
+		return l.delivered[:len(path)-1]
+	}
+	return l.delivered
+}
+
+// checkStatus requires that a certificate is good exactly if its delivered chain verifies.
+func (w *world) checkStatus(l *leaf, got verdict) {
+	s := w.statusOf(l)
+	text, passed := s.Status, s.Deadline != nil && s.Deadline.Passed
+	if passed {
+		text += ", but " + s.Deadline.Detail
+	}
+	switch good := s.Status == wire.Good && !passed; {
+	case s.Status == wire.Unknown && l.unrecorded && !passed: // only a record makes a certificate good
+	case good && got != accepted:
+		broken("status-good", "%s is good, but %s", l.describe(), got)
+	case good && w.pathOf(l).condemned():
+		broken("status-condemned", "%s is good, but its chain is revoked", l.describe())
+	case !good && got == accepted && !w.pathOf(l).condemned(): // status may know of a revocation that awaits the operator
+		broken("status-bad", "%s verifies, but is %s", l.describe(), text)
+	}
+}
+
+// checkOCSP compares the response about one certificate. OCSP does not cover the rest of its chain.
+func (w *world) checkOCSP(l *leaf, got verdict) {
+	if !w.published.current(l.Certificate) {
+		return
+	}
+	answer := w.published.askOCSP(l.Certificate, l.signer.current.Certificate, func(request []byte) []byte {
+		return must(w.serve(w.public, http.MethodPost, wire.PathOCSP, http.Header{"Content-Type": {wire.TypeOCSPRequest}}, request))
+	})
+	switch {
+	case answer == "good" && (l.revoked != "" || l.signer.compromised):
+		broken("ocsp-good", "OCSP reports good for %s, but it is revoked, or its CA is compromised", l.describe())
+	case answer == "good" || got != accepted || w.pathOf(l).condemned():
+	case answer == "unknown" && l.unrecorded:
+	case answer == "revoked" || !l.signer.disturbed: // a lost or suspended key cannot certify responders
+		broken("ocsp-bad", "%s verifies, but OCSP reports: %s", l.describe(), answer)
+	}
+}
+
+// checkProblems requires that status reports the issuers of failing certificates, and no others.
+func (w *world) checkProblems() {
+	failing := map[*issuer]bool{}
+	for _, l := range w.leaves {
+		got := w.published.verify(l.delivered.parsed())
+		if got != accepted || w.pathOf(l).condemned() {
+			failing[l.signer.issuer] = true
+		}
+		inUse := l.revoked == "" && !l.renewed && w.published.current(l.Certificate)
+		if got == accepted || !inUse || l.unrecorded {
+			continue
+		}
+		if !w.reports(chainProblems, l.delivered) {
+			broken("problem-missing", "status reports nothing about %s, but %s", l.describe(), got)
+		}
+	}
+	for _, c := range w.caCerts {
+		if c.key.outside != nil && !w.untouched(append(chain{c}, c.signer.currentChain()...)) {
+			failing[c.signer.issuer] = true
+		}
+	}
+	for _, k := range w.keys {
+		if !failing[k.issuer] && w.reportsKey([]string{"certificates_unverifiable"}, k) {
+			broken("problem-false", "status reports certificates_unverifiable, but all certificates of %s verify", k.issuer)
+		}
+	}
+}
