@@ -5,18 +5,25 @@ import (
 	"net/url"
 	"slices"
 
+	"github.com/chancery-project/chancery/authority"
+	"github.com/chancery-project/chancery/authority/consumer"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
 // checkConsumers compares report revocations --verifiers with the delivered chains. Each issuer has one
 // consumer.
 func (w *world) checkConsumers() {
+	for _, is := range w.issuers {
+		w.confirm(is)
+	}
 	for _, c := range w.caCerts {
 		if c.revoked == "" || c.signer.issuer == nil || !w.published.current(c.Certificate) {
 			continue
 		}
 		report := w.revocations(wire.QueryCertificate, encodePEM(c.Certificate))
 		w.checkListed(c, c.key, report, func(link *certificate) bool { return link == c })
+		w.checkLoaded(report, c)
 	}
 	for _, k := range w.keys {
 		if !k.revokedAsKey || k.current == nil {
@@ -24,6 +31,59 @@ func (w *world) checkConsumers() {
 		}
 		report := w.revocations(wire.QueryKey, k.issuer.Name)
 		w.checkListed(k, k, report, func(link *certificate) bool { return link.signer == k })
+		w.checkLoaded(filter(report, k.revokedBy), k.certs...)
+	}
+}
+
+// confirm sometimes has the machine of a consumer report its issuer's current or previous files.
+func (w *world) confirm(is *issuer) {
+	if !w.oneIn(3, "confirm "+is.Name) {
+		return
+	}
+	files := is.own
+	if w.oneIn(2, "stale "+is.Name) {
+		files = is.previous
+	}
+	files.roots = slices.Concat(files.roots, is.machine.roots) // few operators remove a root
+	store := &consumer.TrustStore{CRLs: map[string]uint64{}}
+	for _, k := range w.keys {
+		if slices.ContainsFunc(k.certs, func(c *certificate) bool { return slices.Contains(files.roots, c.Certificate) }) {
+			store.Roots = append(store.Roots, k.kid)
+		}
+		if k.current == nil {
+			continue
+		}
+		if list := files.crlOf(k.current.Certificate); list != nil {
+			store.CRLs[k.kid] = list.Number.Uint64()
+		}
+	}
+	must(w.leader().consumers.Confirm(w.t.Context(), consumer.Statement{Caller: authority.Caller{Principal: consumerOf(is)},
+		Consumer: consumerOf(is), Instance: "machine", Key: lifecycle.KeyID(is.Name), CRLs: store}))
+	is.machine = files
+}
+
+func (k *caKey) revokedBy(r wire.KeyRevocation) bool {
+	onNode := func(i wire.IssuerInstance) bool { return i.KID == k.kid && i.Node == string(r.Node) }
+	return !r.NothingToDrop && slices.Contains(r.Versions, k.version) && (r.Node == "" || slices.ContainsFunc(k.issuer.Instances, onNode))
+}
+
+// checkLoaded requires that a machine in the state loaded rejects the certificates, with any chain.
+func (w *world) checkLoaded(report []wire.KeyRevocation, revoked ...*certificate) {
+	pool := chain(w.caCerts).parsed()
+	for _, is := range w.issuers {
+		loaded := func(v wire.Verifier) bool { return v.Consumer == consumerOf(is) && v.State == lifecycle.VerifierLoaded }
+		if !slices.ContainsFunc(report, func(r wire.KeyRevocation) bool { return slices.ContainsFunc(r.Verifiers, loaded) }) {
+			continue
+		}
+		w.done["loaded"] = true
+		files := is.machine
+		files.signatures, files.now = w.signatures, w.clock.Now()
+		for _, c := range revoked {
+			trusted := slices.Contains(files.roots, c.Certificate) && files.current(c.Certificate)
+			if trusted || files.reaches(chain{c}.parsed(), pool) {
+				broken("consumer-loaded", "%s counts as loaded, but its files accept %s", consumerOf(is), c)
+			}
+		}
 	}
 }
 

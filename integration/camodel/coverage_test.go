@@ -21,7 +21,7 @@ var modelledKinds = strings.Fields(`
 	ScheduleDestroy BeginErasure ConfirmErased ShareKey AnnounceTransportKey DealKey
 	IssueIntents RecordIssued IssueCertificates ReserveUnstored
 	RevokeCertificates GatherRevocations ReleaseCertificates PruneRevoked
-	AllocateCRL AnnounceResponder BindResponder RegisterConsumer
+	AllocateCRL AnnounceResponder BindResponder RegisterConsumer RecordConfirmations
 	SetNodeStatus BeginEpoch RecordLostVersions ReapplyWithdrawals ConfirmRecovery`)
 
 // otherKinds are the remaining commands, by the reason why the model needs no operation for them.
@@ -34,7 +34,7 @@ var otherKinds = map[string]string{
 	"delays or carries another command": `OpenProposal Approve RejectProposal WithdrawProposal ExecuteProposal
 		ExpireProposals BreakGlass GatherIssuance SetPolicy PauseRotation ResumeRotation WaiveConsumer`,
 	"is a note, or concerns one consumer": `ConfirmPurpose NoteWaiting WarnExpiring UpdateConsumer RetireConsumer
-		EnrolConsumer LapseConfirmations RecordSamples RecordConfirmations`,
+		EnrolConsumer LapseConfirmations RecordSamples`,
 	"reports on a key store, which the model replaces": `ReportCondition ReportSeal LiftSeal CloseTransfer ConfirmCleanup`,
 	"concerns certificates that no caller received":    `AbandonIntents RevokeUnrecorded`,
 	"cannot create or certify a CA":                    `CreateKey AuthorizeImport ImportCertificates`,
@@ -42,7 +42,7 @@ var otherKinds = map[string]string{
 
 // variants are the cases of operations that the fixed seeds must reach.
 var variants = strings.Fields(`singleton distributed shared escrow imported adopted same-subject mutual
-	import-root import-own-subordinate import-parent-later revoke-other-cert`)
+	import-root import-own-subordinate import-parent-later revoke-other-cert loaded`)
 
 func checkCoverage(t *testing.T, done map[string]int) {
 	want := slices.Concat(modelledKinds, variants)

@@ -43,21 +43,28 @@ func (w *world) oneIn(n uint64, what string) bool { return draw(w.seed, w.step.i
 
 // historyOf builds a hierarchy, gives its CAs further certificates, and then does anything.
 func historyOf(seed int) (history []step) {
-	add := func(op *operation) { history = append(history, step{len(history) + 1, op}) }
-	for _, name := range strings.Fields(openings[seed%len(openings)]) {
-		add(operations[slices.IndexFunc(operations, func(op *operation) bool { return op.name == name })])
+	add := func(names string) {
+		for name := range strings.FieldsSeq(names) {
+			i := slices.IndexFunc(operations, func(op *operation) bool { return op.name == name })
+			history = append(history, step{len(history) + 1, operations[i]})
+		}
 	}
 	addRandom := func(n int, from []*operation) {
-		var weighted []*operation
+		var weighted []string
 		for _, op := range from {
-			weighted = append(weighted, slices.Repeat([]*operation{op}, op.weight)...)
+			weighted = append(weighted, slices.Repeat([]string{op.name}, op.weight)...)
 		}
-		for range n {
-			add(weighted[draw(seed, len(history))%uint64(len(weighted))])
+		for end := len(history) + n; len(history) < end; {
+			name := weighted[draw(seed, len(history))%uint64(len(weighted))]
+			add(name)
+			if next := sequels[name]; next != nil {
+				add(next[draw(seed, len(history), "sequel")%uint64(len(next))])
+			}
 		}
 	}
+	add(openings[seed%len(openings)])
 	addRandom(2, filter(operations, func(op *operation) bool { return op.effect == builds }))
-	addRandom(10, operations)
+	addRandom(12, operations)
 	return history
 }
 

@@ -49,13 +49,14 @@ var operations = []*operation{
 	{"revoke-ca-cert", 7, withdraws, (*world).revokeCACert},
 	{"hold", 3, withdraws, (*world).hold},
 	{"revoke-key", 6, withdraws, (*world).revokeKey},
-	{"outside-revoke", 3, withdraws, (*world).revokeOutside},
-	{"release", 4, other, (*world).release},
+	{"outside-revoke", 5, withdraws, (*world).revokeOutside},
+	{"release", 2, other, (*world).release},
 	{"replace", 3, other, (*world).replace},
-	{"withdraw", 4, other, (*world).withdraw},
+	{"withdraw", 2, other, (*world).withdraw},
+	{"prepare", 2, other, (*world).prepare},
 	{"roll-back", 1, other, (*world).rollBack},
 	{"suspend", 1, other, (*world).suspend},
-	{"resume", 3, other, (*world).resume},
+	{"resume", 1, other, (*world).resume},
 	{"deactivate", 1, other, (*world).deactivate},
 	{"destroy", 1, other, (*world).destroy},
 	{"set-issuer", 1, other, (*world).setIssuer},
@@ -73,13 +74,27 @@ var openings = []string{
 	"create-root create create-root cross-sign cross-sign",
 	"create-root certify external create",
 	"create-root certify import create-root move",
-	"offline-root external create recertify",
+	"offline-root external create offline-root recertify",
 	"offline-root certify import external import",
 	"create-root create certify external certify recertify",
 	"offline-root external import create-root cross-sign move",
 	"create-root create rotate create",
-	"team-root team-root cross-sign cross-sign create",
+	"team-root team-root create cross-sign",
 	"create-root certify external import recertify",
+}
+
+// sequels are the steps that may follow an operation, because they need what it leaves behind.
+var sequels = map[string][]string{
+	"rotate":         {"", "", "withdraw"},
+	"prepare":        {"", "roll-back", "wait"},
+	"recertify":      {"", "outside-revoke", "revoke-key"},
+	"hold":           {"", "release"},
+	"suspend":        {"", "resume", "wait resume"},
+	"revoke-key":     {"", "", "", "ceremony", "restore"},
+	"outside-revoke": {"", "release", "import"},
+	"wait":           {"", "wait", "ceremony"},
+	"destroy":        {"wait"},
+	"lose-node":      {"", "wait"},
 }
 
 func (w *world) newName(prefix string) string { return fmt.Sprint(prefix, w.step.id) }
@@ -197,9 +212,18 @@ func (w *world) setIssuer() bool {
 	return w.did(w.change(wire.PathIssuerTerms, is.Name, terms), "issuer set %s --ca-validity %s --strict-issuance", is, terms.CAValidity)
 }
 
+// prepare begins a rotation, and leaves the rest to the cluster.
+func (w *world) prepare() bool {
+	return w.prepareVersion(pick(w, "issuer", w.issuers...))
+}
+
+func (w *world) prepareVersion(is *issuer) bool {
+	return w.did(w.change(wire.PathRotate, is.Name, wire.Rotate{}), "key rotate %s", is)
+}
+
 func (w *world) rotate() bool {
 	is := pick(w, "issuer", w.issuers...)
-	if !w.did(w.change(wire.PathRotate, is.Name, wire.Rotate{}), "key rotate %s", is) {
+	if !w.prepareVersion(is) {
 		return false
 	}
 	w.catchUp()
@@ -243,8 +267,8 @@ func (w *world) withdraw() bool {
 }
 
 func (w *world) rollBack() bool {
-	is := w.pickKey(lifecycle.Deactivated).issuer
-	return w.did(w.change(wire.PathRollBack, is.Name, wire.RollBack{Comment: comment}), "rotation rollback %s", is)
+	k := w.pickKey(lifecycle.PreActivation)
+	return w.disturbVersion(k, "rotation rollback", wire.PathRollBack, wire.RollBack{Version: k.version, Comment: comment})
 }
 
 func (w *world) suspend() bool {
@@ -312,6 +336,8 @@ func (w *world) join() bool {
 			w.did(w.change(wire.PathShare, is.Name, wire.ShareKey{Node: name}), "key share %s --node %s", is, name)
 		}
 	}
+	w.catchUp()
+	w.pass(day + time.Hour) // the pre-publication period of its key pairs
 	return true
 }
 
@@ -321,6 +347,9 @@ func (w *world) restoreBackup() bool {
 	}
 	w.did(nil, "restore node1 with its key store, from before the last run of revocations")
 	w.restore(w.backup)
+	for _, is := range w.issuers {
+		is.machine = validator{} // the restore may have lost its last report
+	}
 	for _, c := range w.known {
 		if c.seenAt.After(w.backupAt) {
 			c.unrecorded = true

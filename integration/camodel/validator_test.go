@@ -57,9 +57,10 @@ func (s signatures) issued(ca, cert *x509.Certificate) bool {
 // A validator decides like openssl verify -crl_check_all.
 type validator struct {
 	signatures
-	now   time.Time
-	roots []*x509.Certificate
-	crls  []*x509.RevocationList
+	responses responses
+	now       time.Time
+	roots     []*x509.Certificate
+	crls      []*x509.RevocationList
 }
 
 // path builds the chain from delivered[0] to a root, or returns nil. Like OpenSSL, it prefers a root
@@ -157,13 +158,26 @@ func (v validator) reaches(chain, pool []*x509.Certificate) bool {
 	})
 }
 
+// responses caches the OCSP responses that were verified, by their DER.
+type responses map[string]*ocsp.Response
+
+func (r responses) parse(der []byte, cert, issuer *x509.Certificate) (*ocsp.Response, error) {
+	key := string(der) + string(cert.Signature)
+	if r[key] != nil {
+		return r[key], nil
+	}
+	response, err := ocsp.ParseResponseForCert(der, cert, issuer)
+	r[key] = response
+	return response, err
+}
+
 // askOCSP returns "good", "revoked", "unknown", or why there is no usable response.
 func (v validator) askOCSP(cert, issuer *x509.Certificate, post func(request []byte) []byte) string {
 	request, err := ocsp.CreateRequest(cert, issuer, nil)
 	if err != nil {
 		return err.Error()
 	}
-	response, err := ocsp.ParseResponseForCert(post(request), cert, issuer)
+	response, err := v.responses.parse(post(request), cert, issuer)
 	switch {
 	case err != nil:
 		return err.Error()

@@ -35,6 +35,7 @@ type world struct {
 	certs      parsed[x509.Certificate]
 	lists      parsed[x509.RevocationList]
 	signatures signatures
+	responses  responses
 	leafKey    *ecdsa.PrivateKey
 	leafCSR    string
 
@@ -46,7 +47,9 @@ type world struct {
 // An issuer is the last response of issuer show, and a verifier that has only the issuer's files.
 type issuer struct {
 	wire.Issuer
-	own validator
+	own      validator
+	previous validator // own, one step earlier
+	machine  validator // what the machine of its consumer has last reported
 }
 
 func (is *issuer) String() string { return is.Name }
@@ -139,10 +142,11 @@ func (l *leaf) describe() string {
 
 func newWorld(t *testing.T, seed int) *world {
 	w := &world{cluster: newCluster(t, seed), done: map[string]bool{}, known: map[*x509.Certificate]*certificate{},
-		certs: newParsed(x509.ParseCertificate), lists: newParsed(x509.ParseRevocationList), signatures: signatures{}}
+		certs: newParsed(x509.ParseCertificate), lists: newParsed(x509.ParseRevocationList), signatures: signatures{}, responses: responses{}}
 	w.leafKey = w.generate("leaf")
 	w.leafCSR = requestFor(w.leafKey, "")
 	w.setProfiles()
+	w.note("state format %d", w.log.View().Cluster().Format)
 	return w
 }
 
@@ -228,7 +232,7 @@ func (w *world) keysOf(is *issuer, version uint64) []*caKey {
 
 // fetch downloads what verifiers load. They got the offline roots from their owners.
 func (w *world) fetch() {
-	empty := validator{signatures: w.signatures, now: w.clock.Now()}
+	empty := validator{signatures: w.signatures, responses: w.responses, now: w.clock.Now()}
 	w.published = empty
 	w.published.roots = w.certs.fromPEM(string(w.download(wire.PathRoots)))
 	for _, k := range w.keys {
@@ -246,6 +250,7 @@ func (w *world) fetch() {
 		}
 	}
 	for _, is := range w.issuers {
+		is.previous = is.own
 		is.own = empty
 		is.own.roots = w.certs.fromPEM(is.RootsPEM)
 		is.own.crls = w.lists.fromPEM(string(w.download("/crl/" + is.Name + ".pem")))
