@@ -137,10 +137,19 @@ func (w *world) checkIssuerFiles(l *leaf, got verdict) {
 	}
 }
 
-// statusOf sends the request of chancery cert status FILE.
-func (w *world) statusOf(l *leaf) wire.CertificateStatus {
-	serial := lifecycle.NewRawSerial(l.SerialNumber.Bytes())
-	return decode[wire.CertificateStatus](w.download("/status/" + wire.IssuedBySubject(sha256.Sum256(l.RawIssuer), serial)))
+// statusOf identifies a certificate in one of the ways that chancery cert status uses.
+func (w *world) statusOf(l *leaf) (s wire.CertificateStatus) {
+serial := lifecycle.NewRawSerial(l.SerialNumber.Bytes())
+if !l.unrecorded && w.step.id%2 == 0 {
+return decode[wire.CertificateStatus](w.download("/status/" + wire.CertificateSubject(string(serial))))
+}
+for _, id := range [][]byte{l.Raw, l.RawIssuer, slices.Concat(l.RawIssuer, l.AuthorityKeyId)} {
+s = decode[wire.CertificateStatus](w.download("/status/" + wire.IssuedBySubject(sha256.Sum256(id), serial)))
+if s.Issuer != "" {
+break
+}
+}
+return s
 }
 
 // pathOf returns the part of a delivered chain that the validator uses, without the root.
@@ -159,6 +168,8 @@ func (w *world) checkStatus(l *leaf, got verdict) {
 		text += ", but " + s.Deadline.Detail
 	}
 	switch good := s.Status == wire.Good && !passed; {
+	case s.Issuer != "" && string(s.IssuerKID) != l.signer.kid:
+broken("status-issuer", "the status of %s is that of a certificate of %s", l.describe(), s.Issuer)
 	case s.Status == wire.Unknown && l.unrecorded && !passed: // only a record makes a certificate good
 	case good && got != accepted:
 		broken("status-good", "%s is good, but %s", l.describe(), got)
