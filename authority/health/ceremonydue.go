@@ -104,7 +104,7 @@ func (c Cluster) dueForCA(d *ceremonyDue, ca ExternalCA) {
 	default:
 		d.because(critical, r.At, "%s is revoked, but verifiers accept it until it is on the root's CRL", name)
 	}
-	for _, row := range c.View.CRLsAbove(cert) {
+	for _, row := range c.View.CurrentLink(cert).ParentCRLs {
 		notice := lifecycle.Instant(ceremonyNotice)
 		if crl, err := lifecycle.ReadCRL(row.DER); err == nil { // a short-lived CRL must not be due at once
 			notice = min(notice, (crl.NextUpdate-crl.ThisUpdate)/2)

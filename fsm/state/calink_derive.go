@@ -18,7 +18,7 @@ func (r rows) CurrentLink(ca *lifecycle.CACert) CALink {
 	signer := r.currentSigner(ca)
 	link := newLink(LinkCurrent, ca, certificatesUpTo(ca, signer), signer)
 	link.Binding = ca.Binding()
-	link.ParentCRLs = r.CRLsAbove(ca)
+	link.ParentCRLs = r.currentParentCRLs(link)
 	if ca.Revocation != nil {
 		// The row does not record which certificate an imported CRL listed.
 		r.applyParentCRLs(&link)
@@ -30,6 +30,21 @@ func (r rows) CurrentLink(ca *lifecycle.CACert) CALink {
 		top.Revocation = cmp.Or(ca.Anchor.Revocation, top.Revocation)
 	}
 	return link
+}
+
+// currentParentCRLs returns the imported CRLs that a current link needs. Its Signer signs its own CRL,
+// even if one was imported before its key, and has its own links for the CAs above it.
+func (r rows) currentParentCRLs(link CALink) []*lifecycle.ParentCRL {
+	crls := r.CRLsAbove(link.CA)
+	if link.Signer == nil || len(crls) == 0 {
+		return crls
+	}
+	// The signer may have been imported with less of the chain than the CA below it.
+	whole, ofSigner := ChainCertificates(r.CAChain(link.CA)), ChainCertificates(r.CAChain(link.Signer))
+	return slices.DeleteFunc(crls, func(crl *lifecycle.ParentCRL) bool {
+		signedIt := func(der []byte) bool { return sameCA(der, crl.Parent) }
+		return !slices.ContainsFunc(whole, signedIt) || slices.ContainsFunc(ofSigner, signedIt)
+	})
 }
 
 // CrossLink returns the newest cross-certificate of a root, even if it is revoked or has expired.

@@ -63,7 +63,7 @@ func (c *call) describeCAs(issuer lifecycle.KeyID) []wire.CAHealth {
 
 // externalLinks describes the certificates above a CA whose parent is outside the cluster.
 func externalLinks(v *state.View, ca *lifecycle.CACert) (above []wire.ExternalLink) {
-	crls := v.CRLsAbove(ca)
+	crls := v.CurrentLink(ca).ParentCRLs
 	for _, der := range state.ChainCertificates(v.CAChain(ca))[1:] {
 		cert, err := x509.ParseCertificate(der)
 		if err != nil {

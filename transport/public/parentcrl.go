@@ -80,7 +80,7 @@ func checkParentCRLConfirmed(v *state.View, row *lifecycle.ParentCRL) error {
 func parentCRLs(v *state.View, name lifecycle.KeyID, now lifecycle.Instant) (crls []*lifecycle.ParentCRL) {
 	for _, issuer := range v.ChainIssuers(name, now) {
 		for _, ca := range v.CACerts(issuer) {
-			for _, row := range append(v.CRLsAbove(ca), v.FormerParentCRLs(ca, now)...) {
+			for _, row := range append(v.CurrentLink(ca).ParentCRLs, v.FormerParentCRLs(ca, now)...) {
 				if now <= ca.NotAfter && !slices.Contains(crls, row) {
 					crls = append(crls, row)
 				}
