@@ -1,6 +1,7 @@
 package camodel
 
 import (
+	"crypto/x509"
 	"fmt"
 	"net/url"
 	"slices"
@@ -35,16 +36,21 @@ func (w *world) checkConsumers() {
 	}
 }
 
-// confirm sometimes has the machine of a consumer report its issuer's current or previous files.
+// confirm sometimes has the machine of a consumer load its issuer's current or previous files, and
+// report them. A report is judged when it arrives, so the machine repeats it if a CA has a new certificate.
 func (w *world) confirm(is *issuer) {
-	if !w.oneIn(3, "confirm "+is.Name) {
+	files := is.machine
+	switch {
+	case w.oneIn(5, "current "+is.Name):
+		files = is.own
+	case w.oneIn(5, "previous "+is.Name):
+		files = is.previous
+	case len(files.roots) == 0 || is.confirmedCerts == len(w.caCerts):
 		return
 	}
-	files := is.own
-	if w.oneIn(2, "stale "+is.Name) {
-		files = is.previous
-	}
-	files.roots = slices.Concat(files.roots, is.machine.roots) // few operators remove a root
+	is.confirmedCerts = len(w.caCerts)
+	isNew := func(root *x509.Certificate) bool { return !slices.Contains(is.machine.roots, root) }
+	files.roots = slices.Concat(filter(files.roots, isNew), is.machine.roots) // few operators remove a root
 	store := &consumer.TrustStore{CRLs: map[string]uint64{}}
 	for _, k := range w.keys {
 		if slices.ContainsFunc(k.certs, func(c *certificate) bool { return slices.Contains(files.roots, c.Certificate) }) {

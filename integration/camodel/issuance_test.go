@@ -71,11 +71,7 @@ func (w *world) checkFresh(l *leaf) {
 	if got != accepted && !outage {
 		broken("fresh-verifies", "%s was just issued, but %s", l.describe(), got)
 	}
-	// issuer cross-sign warns that a chain through an outside CA lacks the cross-certificate.
 	direct := l.delivered.direct()
-	if slices.ContainsFunc(direct, func(c *certificate) bool { return c.signer.issuer == nil }) {
-		return
-	}
 	for _, c := range direct[len(direct)-1].signer.certs {
 		if c.isCross() && w.untouched(chain{c}) && len(direct) == len(l.delivered) {
 			broken("fresh-cross", "%s came without the cross-certificate %s", l.describe(), c)

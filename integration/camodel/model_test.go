@@ -31,6 +31,7 @@ const (
 
 var (
 	seedCount = flag.Int("ca-seeds", 0, "run the seeds from 1 to `N` (default 200, or 20 with -short outside CI)")
+	shrinks   = flag.Bool("ca-shrink", true, "shrink the first history that breaks each rule")
 	onlySeed  = flag.Int("ca-seed", 0, "run only seed `N`, and log its history")
 )
 
@@ -74,8 +75,10 @@ func TestCAModel(t *testing.T) {
 				}
 				t.Run(strconv.Itoa(seed), func(t *testing.T) {
 					switch r := play(t, seed, historyOf(seed)); {
-					case record(seed, r):
+					case record(seed, r) && *shrinks:
 						t.Errorf("-ca-seed %d breaks %s", seed, shrink(t, seed, r))
+					case r.violation != nil && !*shrinks:
+						t.Errorf("-ca-seed %d breaks %s", seed, r)
 					case r.violation != nil:
 						t.Errorf("-ca-seed %d breaks rule %s: %s", seed, r.violation.rule, r.violation.detail)
 					case first == last:

@@ -44,6 +44,7 @@ const (
 type cluster struct {
 	t        *testing.T
 	seed     int
+	format   uint64
 	clock    *ledgertest.Clock
 	log      *ledgertest.Ledger
 	nodes    []*node
@@ -76,11 +77,11 @@ func newCluster(t *testing.T, seed int) *cluster {
 	c := &cluster{t: t, seed: seed, clock: ledgertest.NewClock(), private: map[string]*ecdsa.PrivateKey{}}
 	time.Sleep(time.Until(c.clock.Now()))
 	c.log = ledgertest.New(t, ledgertest.WithClock(c.clock))
-	format := command.MaxFormat
+	c.format = command.MaxFormat
 	if seed%4 == 0 { // an upgraded cluster that has not raised its format yet
-		format = command.Format7
+		c.format = command.Format7
 	}
-	ids := ledgertest.GenesisIn(t, c.log, format, "node1", "node2")
+	ids := ledgertest.GenesisIn(t, c.log, c.format, "node1", "node2")
 	c.log.Must(t, &command.AddPrincipal{Replace: true, Principal: command.PrincipalRecord{Name: ledgertest.Admin, Kind: lifecycle.Person,
 		Grants: []lifecycle.Grant{{Role: lifecycle.Admin, Keys: "*"}, {Role: lifecycle.Signer, Keys: "*"}},
 		Certs:  []string{ledgertest.KeyHash(ledgertest.PrincipalKey(ledgertest.Admin))}}})

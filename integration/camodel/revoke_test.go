@@ -59,8 +59,15 @@ func (w *world) revoke(c *certificate, reason lifecycle.Reason) bool {
 
 func (c *certificate) markRevoked(reason lifecycle.Reason) {
 	c.revoked = reason
-	if isCompromise(reason) {
-		c.key.end(reason)
+	switch k := c.key; {
+	case !isCompromise(reason):
+	case c == k.current:
+		k.end(reason)
+	case c.signer.issuer == nil && c.signer != k.current.signer: // the operator decides
+		k.suspected = true
+		k.disturbed = true
+	default: // if the key or its current certificate was revoked before, that reason stays
+		k.end(lifecycle.Unspecified)
 	}
 }
 
@@ -74,6 +81,7 @@ func (w *world) release() bool {
 		return false
 	}
 	c.revoked = ""
+	c.releasedAt = w.clock.Now()
 	return true
 }
 

@@ -67,7 +67,8 @@ func (w *world) reportsKey(codes []string, k *caKey) bool {
 
 // awaitsOperator reports whether the cluster cannot put a certificate on a CRL, and status shows that.
 func (w *world) awaitsOperator(c *certificate) bool {
-	return (c.signer.issuer == nil || c.signer.disturbed) && w.reports(pendingProblems, chain{c})
+	needsOperator := c.signer.issuer == nil || c.signer.disturbed || (c.key != nil && c.key.suspected)
+	return needsOperator && w.reports(pendingProblems, chain{c})
 }
 
 // checkEndedKeys requires that no certificate of a compromised or distrusted key verifies, with any chain.
@@ -75,7 +76,8 @@ func (w *world) checkEndedKeys() {
 	pool := chain(w.caCerts).parsed()
 	for _, c := range w.caCerts {
 		switch {
-		case !c.key.ended:
+		case !c.key.ended && !c.key.suspected:
+		case c.lost():
 		case slices.Contains(w.published.roots, c.Certificate):
 			broken("ended-root", "%s is compromised or distrusted, but /roots.pem has it", c.key)
 		case !c.isRoot() && w.published.reaches(chain{c}.parsed(), pool) && !w.awaitsOperator(c):
@@ -132,24 +134,24 @@ func (w *world) checkIssuerFiles(l *leaf, got verdict) {
 	if own == accepted && got != accepted {
 		broken("issuer-roots-stale", "%s verifies with the roots_pem of %s, but with /roots.pem: %s", l.describe(), is, got)
 	}
-	if own != accepted && w.untouched(l.delivered.direct()) {
+	if own != accepted && w.untouched(l.delivered.direct()) && !l.belowFormerOutsideRoot() {
 		broken("issuer-roots", "nothing happened to %s, but with the roots_pem of %s: %s", l.describe(), is, own)
 	}
 }
 
 // statusOf identifies a certificate in one of the ways that chancery cert status uses.
 func (w *world) statusOf(l *leaf) (s wire.CertificateStatus) {
-serial := lifecycle.NewRawSerial(l.SerialNumber.Bytes())
-if !l.unrecorded && w.step.id%2 == 0 {
-return decode[wire.CertificateStatus](w.download("/status/" + wire.CertificateSubject(string(serial))))
-}
-for _, id := range [][]byte{l.Raw, l.RawIssuer, slices.Concat(l.RawIssuer, l.AuthorityKeyId)} {
-s = decode[wire.CertificateStatus](w.download("/status/" + wire.IssuedBySubject(sha256.Sum256(id), serial)))
-if s.Issuer != "" {
-break
-}
-}
-return s
+	serial := lifecycle.NewRawSerial(l.SerialNumber.Bytes())
+	if !l.unrecorded && w.step.id%2 == 0 {
+		return decode[wire.CertificateStatus](w.download("/status/" + wire.CertificateSubject(string(serial))))
+	}
+	for _, id := range [][]byte{l.Raw, l.RawIssuer, slices.Concat(l.RawIssuer, l.AuthorityKeyId)} {
+		s = decode[wire.CertificateStatus](w.download("/status/" + wire.IssuedBySubject(sha256.Sum256(id), serial)))
+		if s.Issuer != "" {
+			break
+		}
+	}
+	return s
 }
 
 // pathOf returns the part of a delivered chain that the validator uses, without the root.
@@ -169,8 +171,10 @@ func (w *world) checkStatus(l *leaf, got verdict) {
 	}
 	switch good := s.Status == wire.Good && !passed; {
 	case s.Issuer != "" && string(s.IssuerKID) != l.signer.kid:
-broken("status-issuer", "the status of %s is that of a certificate of %s", l.describe(), s.Issuer)
+		broken("status-issuer", "the status of %s is that of a certificate of %s", l.describe(), s.Issuer)
 	case s.Status == wire.Unknown && l.unrecorded && !passed: // only a record makes a certificate good
+	case s.Status == wire.Unknown && slices.ContainsFunc(l.delivered, (*certificate).lost):
+	case passed && s.Deadline.Cause == "ca_withdrawn" && l.predatesReleaseOfCross():
 	case good && got != accepted:
 		broken("status-good", "%s is good, but %s", l.describe(), got)
 	case good && w.pathOf(l).condemned():
@@ -193,7 +197,7 @@ func (w *world) checkOCSP(l *leaf, got verdict) {
 		broken("ocsp-good", "OCSP reports good for %s, but it is revoked, or its CA is compromised", l.describe())
 	case answer == "good" || got != accepted || w.pathOf(l).condemned():
 	case answer == "unknown" && l.unrecorded:
-	case answer == "revoked" || !l.signer.disturbed: // a lost or suspended key cannot certify responders
+	case answer == "revoked" || w.certifiesResponders(l.signer):
 		broken("ocsp-bad", "%s verifies, but OCSP reports: %s", l.describe(), answer)
 	}
 }
@@ -203,7 +207,7 @@ func (w *world) checkProblems() {
 	failing := map[*issuer]bool{}
 	for _, l := range w.leaves {
 		got := w.published.verify(l.delivered.parsed())
-		if got != accepted || w.pathOf(l).condemned() {
+		if got != accepted || w.pathOf(l).condemned() || l.predatesReleaseOfCross() {
 			failing[l.signer.issuer] = true
 		}
 		inUse := l.revoked == "" && !l.renewed && w.published.current(l.Certificate)

@@ -50,6 +50,8 @@ type issuer struct {
 	own      validator
 	previous validator // own, one step earlier
 	machine  validator // what the machine of its consumer has last reported
+
+	confirmedCerts int // the number of CA certificates at that report
 }
 
 func (is *issuer) String() string { return is.Name }
@@ -66,6 +68,7 @@ type caKey struct {
 
 	revokedAsKey bool // by key revoke or key replace, and ended by that
 	compromised  bool
+	suspected    bool // a former parent has reported it as compromised
 	ended        bool // it is compromised or distrusted, so nothing below it should verify
 	disturbed    bool // it is ended, withdrawn, suspended or lost, so what is below it is no bystander
 }
@@ -89,7 +92,8 @@ type certificate struct {
 	signer     *caKey
 	seenAt     time.Time
 	revoked    lifecycle.Reason // as the operator requested
-	unrecorded bool             // it is unstored, or newer than a backup that was restored
+	releasedAt time.Time
+	unrecorded bool // it is unstored, or newer than a backup that was restored
 }
 
 func (c *certificate) String() string { return c.name }
@@ -146,7 +150,7 @@ func newWorld(t *testing.T, seed int) *world {
 	w.leafKey = w.generate("leaf")
 	w.leafCSR = requestFor(w.leafKey, "")
 	w.setProfiles()
-	w.note("state format %d", w.log.View().Cluster().Format)
+	w.note("state format %d", w.format)
 	return w
 }
 
@@ -205,6 +209,9 @@ func (w *world) showIssuers() {
 				w.keys = append(w.keys, k)
 			}
 			k.issuer, k.version = is, i.Version
+			if k.suspected && (i.State == lifecycle.Compromised.String() || i.Condition == lifecycle.InstanceBad) {
+				k.ended = true
+			}
 			for _, cert := range w.certs.fromPEM(i.PEM) {
 				k.current = w.addCACert(k, cert)
 			}
