@@ -213,7 +213,7 @@ func TestRootWithTakenSubjectIsRefused(t *testing.T) {
 	c := newCluster(t)
 	c.createIssuer("first", "", lifecycle.Shared, 1)
 	terms := c.View().Issuer("first").IssuerTerms
-	_, err := c.CreateIssuer(t.Context(), c.as("ada"), authority.IssuerSpec{Kind: "root", Key: keySpec("second", nil), Terms: &terms})
+	_, err := c.CreateIssuer(t.Context(), c.as("ada"), authority.IssuerSpec{Kind: "root", Key: keySpec("second", &authority.SharingSpec{NoEscrow: true}), Terms: &terms})
 	wantError(t, err, "same subject")
 }
 
@@ -230,4 +230,15 @@ func TestRejectionFromBeforeAnotherChainIsNotLoaded(t *testing.T) {
 	if len(machines) != 1 || machines[0].State != lifecycle.VerifierTrusts {
 		t.Errorf("got %+v, want one machine that trusts the key", machines)
 	}
+}
+
+func TestImportedParentKeepsItsRevocations(t *testing.T) {
+	c := newCluster(t)
+	root, mid := externalHierarchy(t)
+	c.importCA("mid", mid, nil)
+	issued := c.issue(c.live(), "mid")
+	c.log.Must(t, c.rootCRL(1, mid, lifecycle.KeyCompromise))
+	c.importCA("root", root, nil)
+	c.run(3)
+	c.verify(issued, "root", revoked)
 }

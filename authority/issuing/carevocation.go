@@ -1,6 +1,8 @@
 package issuing
 
 import (
+	"bytes"
+	"crypto/sha256"
 	"fmt"
 	"slices"
 
@@ -13,6 +15,9 @@ import (
 // compromised key are revoked at once. Those of a lost key are revoked when its last CRL
 // expires, because until then verifiers still accept the certificates it signed.
 func caRevocations(v *state.View, now lifecycle.Instant) (bodies []command.Body, err error) {
+	if bodies, err = inheritedRevocations(v, now); err != nil {
+		return nil, err
+	}
 	c := new(command.RevokeCertificates)
 	for _, ca := range v.CACerts("") {
 		reason, why, unusable := caRevocationReason(v, ca, v.Version(ca.Issuer, ca.Version), now)
@@ -45,18 +50,74 @@ func caRevocations(v *state.View, now lifecycle.Instant) (bodies []command.Body,
 	if len(c.Items)+len(c.Untracked) == 0 {
 		return bodies, nil
 	}
-	slices.SortFunc(c.Items, func(a, b command.RevokeItem) int { return slices.Compare(a.Serial[:], b.Serial[:]) })
+	slices.SortFunc(c.Items, bySerial)
 	c.Items = c.Items[:min(len(c.Items), command.MaxRevokeItems)]
 	c.Untracked = c.Untracked[:min(len(c.Untracked), command.MaxRevokeItems-len(c.Items))]
 	return append(bodies, c), nil
 }
 
+// inheritedRevocations repeats the revocations in the imported CRL of a parent whose key the cluster now
+// has. The cluster's own CRL replaces that one, and the import of the key may have omitted them.
+func inheritedRevocations(v *state.View, now lifecycle.Instant) (bodies []command.Body, err error) {
+	for _, row := range v.ParentCRLs() {
+		parent, _ := lifecycle.ReadCertificate(row.Parent) // Apply has parsed it
+		key := sha256.Sum256(parent.SPKI)
+		ca := v.CAByPublicKey(key[:])
+		if ca == nil || !bytes.Equal(subjectOf(ca.DER), parent.Subject) || v.CAKeyDistrustedAt(ca) != 0 {
+			continue
+		}
+		list, _ := lifecycle.ReadCRL(row.DER) // likewise
+		c := new(command.RevokeCertificates)
+		for _, entry := range list.Entries {
+			if len(c.Items)+len(c.Untracked) == command.MaxRevokeItems {
+				break
+			}
+			if err := addInherited(v, c, ca.KID, entry, now); err != nil {
+				return nil, err
+			}
+		}
+		slices.SortFunc(c.Items, bySerial)
+		if len(c.Items)+len(c.Untracked) > 0 {
+			bodies = append(bodies, c)
+		}
+	}
+	return bodies, nil
+}
+
+// addInherited adds a CRL entry to c, unless the CA has revoked the certificate. It skips holds, which
+// the CA may have released since.
+func addInherited(v *state.View, c *command.RevokeCertificates, kid string, entry lifecycle.CRLEntry, now lifecycle.Instant) error {
+	const comment = "from an imported CRL"
+	id := lifecycle.UntrackedID{KID: kid, Serial: entry.Serial}
+	have, err := v.RevocationByID(id)
+	revoked := have != nil && have.Reason != lifecycle.CertificateHold
+	if err != nil || revoked || entry.Reason == lifecycle.CertificateHold {
+		return err
+	}
+	var scope lifecycle.CompromiseScope
+	if entry.Reason.IsCompromise() {
+		scope = lifecycle.ScopeIssuer // as for any imported CRL
+	}
+	serial, _ := lifecycle.SerialOf(entry.Serial.Bytes()) // no record has the zero serial
+	switch record, err := v.Certificate(serial); {
+	case err != nil:
+		return err
+	case record == nil || record.IssuerKID != kid:
+		c.Untracked = append(c.Untracked, command.UntrackedItem{ID: id, Reason: entry.Reason, At: entry.At, Comment: comment})
+	case now <= record.NotAfter:
+		c.Items = append(c.Items, command.RevokeItem{Serial: serial, Reason: entry.Reason, Scope: scope, Comment: comment})
+	}
+	return nil
+}
+
+func bySerial(a, b command.RevokeItem) int { return slices.Compare(a.Serial[:], b.Serial[:]) }
+
 // reportedKeyRevocation revokes a CA key if one of its certificates was revoked as compromised, and
 // another one was not. That happens if the report comes from an imported CRL, or the other certificate
 // has no record.
 //
-// The report must come from the CA's current parent or from an operator of all keys, who can stop the
-// CA anyway. A former parent may belong to another team. Status leaves its reports, and all reports
+// The report must come from the CA's current parent or have the scope of the whole cluster,
+// because a former parent may belong to another team. Status leaves its reports, and all reports
 // about a root, to an operator.
 func reportedKeyRevocation(v *state.View, ca *lifecycle.CACert, links []state.CALink, now lifecycle.Instant) *command.Revoke {
 	reported := slices.IndexFunc(links, func(l state.CALink) bool {
