@@ -12,21 +12,23 @@ import (
 // with this SubjectPublicKeyInfo hash has revoked the serial number, or is itself distrusted. It
 // ignores that key's certificates, because only the caller knows which of them is in the chain.
 // The answer is never Good, because a serial number does not prove what the key has signed.
-func statusBySigner(view *state.View, keyHash [sha256.Size]byte, serial lifecycle.RawSerial, fresh bool) (Certificate, error) {
+func statusBySigner(view *state.View, keyHash [sha256.Size]byte, serial lifecycle.RawSerial, now lifecycle.Instant, fresh bool) (Certificate, error) {
 	out := Certificate{Answer: absent(fresh)}
+	operated := false
 	for _, ca := range view.CACerts("") {
 		if !hasKey(ca.DER, keyHash) {
 			continue
 		}
 		out.Issuer, out.IssuerKID = ca.Issuer, ca.KID
-		out.IssuerIsRoot = view.Issuer(ca.Issuer).Kind == lifecycle.RootIssuer
+		out.IssuerIsRoot = ca.IsRoot() && view.CATrusted(ca, now)
+		operated = view.OperatedCA(ca.KID) != nil
 		listed, err := view.RevocationByID(lifecycle.UntrackedID{KID: ca.KID, Serial: serial})
 		if err != nil {
 			return out, fmt.Errorf("look up a revocation: %w", err)
 		}
 		out.addRevocation(listed, fresh)
 		out.addRevocation(view.CACompromise(ca), fresh)
-		if key := KIDStatus(view, ca.KID, fresh); key.Answer == Revoked {
+		if key := KIDStatus(view, ca.KID, fresh); key.Answer == Revoked && operated {
 			out.addRevocation(&lifecycle.CertRevocation{Reason: key.Reason, At: key.SinceAt}, fresh)
 		}
 	}
@@ -39,7 +41,8 @@ func statusBySigner(view *state.View, keyHash [sha256.Size]byte, serial lifecycl
 			return out, fmt.Errorf("look up a revocation: %w", err)
 		}
 		for _, e := range crl.Entries {
-			if e.Serial == serial {
+			released := operated && e.Reason == lifecycle.CertificateHold // unless the cluster's own CRL has it
+			if e.Serial == serial && !released {
 				out.addRevocation(&lifecycle.CertRevocation{Reason: e.Reason, At: e.At}, fresh)
 			}
 		}

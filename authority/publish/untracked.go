@@ -61,7 +61,7 @@ func CertificateStatusByIssuer(view *state.View, issuerHash [sha256.Size]byte, s
 		}
 	}
 	if len(cas) == 0 {
-		return statusBySigner(view, issuerHash, serial, fresh)
+		return statusBySigner(view, issuerHash, serial, now, fresh)
 	}
 	if len(cas) > 1 && !isOwn { // it was signed outside the cluster
 		cas = slices.DeleteFunc(cas, func(ca *lifecycle.CACert) bool {

@@ -109,5 +109,5 @@ func (x *tx) isRevokedAbove(anchor *lifecycle.Anchor) bool {
 	if !x.enforces(command.Format8) {
 		return x.revokedInFormat7(x.anchorSigner(anchor)) != nil
 	}
-	return x.RevokedInChain(x.operatedCA(anchor.SignerKID)) != nil
+	return x.RevokedInChain(x.OperatedCA(anchor.SignerKID)) != nil
 }

@@ -100,15 +100,15 @@ func (r rows) currentSigner(ca *lifecycle.CACert) *lifecycle.CACert {
 	case ca.IsRoot():
 		return nil
 	case ca.Anchor != nil:
-		return r.operatedCA(ca.Anchor.SignerKID)
+		return r.OperatedCA(ca.Anchor.SignerKID)
 	}
 	return r.caCertByKID(ca.ParentKID)
 }
 
-// operatedCA returns the CA that an imported chain leads to, or nil if it has left the cluster: an
+// OperatedCA returns the CA that an imported chain leads to, or nil if it has left the cluster: an
 // imported key whose copies were destroyed may still be in use elsewhere. A CA below another one of
 // the cluster never leaves, so that a revocation above it still counts.
-func (r rows) operatedCA(kid string) *lifecycle.CACert {
+func (r rows) OperatedCA(kid string) *lifecycle.CACert {
 	ca := r.caCertByKID(kid)
 	if ca == nil || !r.isOnlyDestroyed(ca) || !r.VersionByKID(kid).Provenance().External() {
 		return ca
@@ -171,19 +171,35 @@ func (r rows) appendLinksInOtherChains(links []CALink, ca *lifecycle.CACert) []C
 		return links // all its certificates have records
 	}
 	key := certFacts(ca.DER).SPKI
-	for _, below := range list[lifecycle.CACert](r.hot, TableCACerts, "") {
-		for n, der := range below.Above {
+	for _, above := range r.importedChains() {
+		for n, der := range above {
 			if !bytes.Contains(der, key) || !sameCA(der, ca.DER) || isSelfIssued(der) {
 				continue
 			}
-			if !slices.ContainsFunc(links, func(l CALink) bool { return l.begins(below.Above[n:]) }) {
-				link := r.importedLink(LinkUnused, ca, below.Above[n:])
+			if !slices.ContainsFunc(links, func(l CALink) bool { return l.begins(above[n:]) }) {
+				link := r.importedLink(LinkUnused, ca, above[n:])
 				r.applyParentCRLs(&link)
 				links = append(links, link)
 			}
 		}
 	}
 	return links
+}
+
+// importedChains returns what was imported above the current and former certificates of all CAs.
+func (r rows) importedChains() (chains [][][]byte) {
+	for _, ca := range list[lifecycle.CACert](r.hot, TableCACerts, "") {
+		if len(ca.Above) > 0 {
+			chains = append(chains, ca.Above)
+		}
+		for _, old := range ca.Replaced {
+			chains = append(chains, old.Above)
+		}
+		if ca.Shared() && r.Issuer(ca.Issuer).IsImported(ca.Version) {
+			chains = append(chains, r.Version(ca.Issuer, ca.Version).Shared.Chain[1:])
+		}
+	}
+	return chains
 }
 
 // importedLink returns the link that an imported chain of ca begins with, without revocations.
@@ -212,7 +228,7 @@ func (r rows) findSigner(ca *lifecycle.CACert, chain [][]byte) (below [][]byte, 
 			if other.KID == ca.KID || !bytes.Contains(other.DER, cert.Issuer) { // cheaper than parsing every CA
 				continue
 			}
-			if signedFirst(other.DER, chain[n:]) && r.operatedCA(other.KID) != nil {
+			if signedFirst(other.DER, chain[n:]) && r.OperatedCA(other.KID) != nil {
 				return chain[:n+1], other
 			}
 		}

@@ -165,7 +165,7 @@ func (r rows) mayOutliveRevocation(ca *lifecycle.CACert) bool {
 	if r.Cluster().Format < command.Format8 || r.CAKeyDistrustedAt(ca) != 0 {
 		return false
 	}
-	return len(ca.FormerBindings)+len(ca.Replaced) > 0
+	return len(ca.FormerBindings) > 0 || len(r.importedLinks(ca)) > 0
 }
 
 // fenceTimestamps opens a fence if the entry revoked a CA certificate and a key signs timestamps. Apply

@@ -310,9 +310,10 @@ func (t *trustCheck) stateOfFiles(row *lifecycle.Confirmation, k *revokedKID) (l
 		return lifecycle.VerifierSilent, "it reports no files, and has not been probed with a sample of this revocation"
 	case report.Files == lifecycle.CRLFiles:
 		// A root that was absent may have been added since, so an expired report must postdate the revocation.
+		recent := row.Standing(t.now) || row.At >= k.removedAt
 		// So must one from before the CA got another chain, which may lead to one of the machine's roots.
-		recent := row.At >= k.removedAt || (row.Standing(t.now) && row.At >= k.certifiedAt)
-		if (recent && slices.Contains(report.RejectedCAs, k.kid)) || covers(report.List(k.kid)) {
+		sawChain := row.At >= min(k.certifiedAt, max(t.At, k.removedAt))
+		if (recent && sawChain && slices.Contains(report.RejectedCAs, k.kid)) || covers(report.List(k.kid)) {
 			return lifecycle.VerifierLoaded, ""
 		}
 		return lifecycle.VerifierTrusts, "its roots and CRLs accept it"

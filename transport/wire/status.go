@@ -202,7 +202,7 @@ type CertificateStatus struct {
 	// imported certificate.
 	FingerprintSHA256 string `json:"fingerprint_sha256,omitempty"`
 
-	// IssuerIsRoot is set if the request specified the public key of one of the cluster's roots.
+	// IssuerIsRoot is set if the request specified the public key of a root in the cluster's trust set.
 	IssuerIsRoot bool `json:"issuer_is_root,omitempty"`
 }
 
