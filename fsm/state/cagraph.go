@@ -153,7 +153,7 @@ func (v *View) ChainIssuers(name lifecycle.KeyID, now lifecycle.Instant) []lifec
 	return reachable(name, func(name lifecycle.KeyID) (parents []lifecycle.KeyID) {
 		for _, ca := range v.CACerts(name) {
 			if now <= ca.NotAfter {
-				parents = slices.Concat(parents, v.certifiersOf(ca), v.Issuer(name).FormerParents)
+				parents = slices.Concat(parents, v.certifiersOf(ca), v.assignedParents(name))
 			}
 		}
 		return parents
