@@ -255,7 +255,9 @@ func (r rows) applyParentCRLs(link *CALink) {
 			if !bytes.Equal(certFacts(row.Parent).Subject, facts.Issuer) || !bytes.Contains(row.DER, facts.Serial) {
 				continue
 			}
-			if e := storedCRL(row).entryFor(&lifecycle.CACert{DER: cert.DER}); e != nil {
+			e := storedCRL(row).entryFor(&lifecycle.CACert{DER: cert.DER})
+			// A signer that was imported after this CRL may have released a hold since.
+			if e != nil && (e.Reason != lifecycle.CertificateHold || cert.ID.KID == "") {
 				cert.Revocation = &lifecycle.CertRevocation{Reason: e.Reason, At: max(1, min(e.At, row.ImportedAt)), Index: row.Rev}
 			}
 		}

@@ -168,11 +168,31 @@ func storedCRL(row *lifecycle.ParentCRL) *signedCRL {
 // externalRevocation returns ca's revocation according to the stored CRLs, or nil.
 func (x *tx) externalRevocation(ca *lifecycle.CACert) (r *lifecycle.CertRevocation) {
 	for _, row := range x.ParentCRLs() {
-		if e := storedCRL(row).entryFor(ca); e != nil && !permanent(r) {
+		if e := storedCRL(row).entryFor(ca); e != nil && !permanent(r) && !x.holdEnded(row, e) {
 			r = &lifecycle.CertRevocation{Reason: e.Reason, At: max(1, min(e.At, x.now())), By: x.head.Actor, Comment: "from the CRL of its parent", Index: x.index}
 		}
 	}
 	return r
+}
+
+// holdEnded reports whether an entry of a stored CRL is a hold that its signer, which was imported
+// since, no longer lists.
+func (x *tx) holdEnded(crl *lifecycle.ParentCRL, e *lifecycle.CRLEntry) bool {
+	if e.Reason != lifecycle.CertificateHold || x.Cluster().Format < command.Format8 {
+		return false
+	}
+	return slices.ContainsFunc(x.view().CACerts(""), func(ca *lifecycle.CACert) bool {
+		isSigner := sameCA(ca.DER, crl.Parent) && x.OperatedCA(ca.KID) != nil
+		return isSigner && x.untracked(lifecycle.UntrackedID{KID: ca.KID, Serial: e.Serial}) == nil
+	})
+}
+
+// followEndedHolds releases the CAs that a parent put on hold before its import, and has released since.
+func (x *tx) followEndedHolds() {
+	if x.Cluster().Format >= command.Format8 && len(x.ParentCRLs()) > 0 {
+		x.followParentCRLs(true)
+		x.linkImportedParents()
+	}
 }
 
 func (x *tx) importParentCRL(c *command.ImportParentCRL) Outcome {
