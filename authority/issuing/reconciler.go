@@ -71,9 +71,19 @@ func Plan(v *state.View, self lifecycle.NodeID, now lifecycle.Instant) (tasks []
 		}
 	}
 	tasks = slices.Concat(tasks, crossTasks(v, self, now), instanceTasks(v, self, now), responderTasks(v, self, now))
+	tasks = slices.DeleteFunc(tasks, func(t Task) bool { return chainExpired(v, t.Parent, now) })
 	// A quarantined node could use a certified key outside the cluster's control.
 	return slices.DeleteFunc(tasks, func(t Task) bool {
 		return t.Node.Distrusted() || t.Instance != nil && v.Node(t.Instance.Node).Distrusted()
+	})
+}
+
+// chainExpired reports whether a certificate in the chain of ca, which may be nil, has expired. The
+// lint would refuse everything that ca signs. An imported certificate can outlast one above it.
+func chainExpired(v *state.View, ca *lifecycle.CACert, now lifecycle.Instant) bool {
+	expired := func(cert state.LinkCert) bool { return now > cert.NotAfter }
+	return slices.ContainsFunc(v.CAChain(ca), func(ca *lifecycle.CACert) bool {
+		return slices.ContainsFunc(v.CurrentLink(ca).Certs, expired)
 	})
 }
 
