@@ -25,7 +25,11 @@ func (p *problems) cannotIssue() {
 			if h.State != Running {
 				continue
 			}
-			if cause, next = p.certificateDefect(is, h.Instance); cause == "" {
+			defect, remedy := p.certificateDefect(is, h.Instance)
+			if defect == "" && p.View.CACertByKID(h.Instance.KID) == nil {
+				continue // it waits for its certificate, so it cannot stand in for the others
+			}
+			if cause, next = defect, remedy; cause == "" {
 				break
 			}
 		}
