@@ -2,12 +2,14 @@ package camodel
 
 import (
 	"crypto/x509"
+	"encoding/hex"
 	"fmt"
 	"net/url"
 	"slices"
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/consumer"
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -36,8 +38,25 @@ func (w *world) checkConsumers() {
 	}
 }
 
+// checkLeafReport requires that the report on a certificate lists its consumer if a CA of the cluster
+// has revoked a part of its chain, and is empty if nothing happened.
+func (w *world) checkLeafReport(l *leaf) {
+	if l.unrecorded {
+		return
+	}
+	report := w.revocations(wire.QueryCertificate, hex.EncodeToString(l.SerialNumber.Bytes()))
+	direct := l.delivered.direct()
+	if w.untouched(l.delivered) && slices.ContainsFunc(report, func(r wire.KeyRevocation) bool { return !r.NothingToDrop }) {
+		broken("report-false", "nothing happened to %s, but its report has a revocation by %s", l.describe(), report[0].Key)
+	}
+	if slices.ContainsFunc(direct, func(c *certificate) bool { return (c.revoked != "" && c.signer.issuer != nil) || c.signer.revokedAsKey }) {
+		w.checkListed(l, l.signer, report, func(link *certificate) bool { return link == l.certificate })
+	}
+}
+
 // confirm sometimes has the machine of a consumer load its issuer's current or previous files, and
-// report them. A report is judged when it arrives, so the machine repeats it if a CA has a new certificate.
+// report them. Format 7 judges a report only when it arrives, so there the machine repeats it if a
+// CA has a new certificate, as a running agent would.
 func (w *world) confirm(is *issuer) {
 	files := is.machine
 	switch {
@@ -45,7 +64,7 @@ func (w *world) confirm(is *issuer) {
 		files = is.own
 	case w.oneIn(5, "previous "+is.Name):
 		files = is.previous
-	case len(files.roots) == 0 || is.confirmedCerts == len(w.caCerts):
+	case w.format > command.Format7, len(files.roots) == 0, is.confirmedCerts == len(w.caCerts):
 		return
 	}
 	is.confirmedCerts = len(w.caCerts)
@@ -69,13 +88,17 @@ func (w *world) confirm(is *issuer) {
 }
 
 func (k *caKey) revokedBy(r wire.KeyRevocation) bool {
-	onNode := func(i wire.IssuerInstance) bool { return i.KID == k.kid && i.Node == string(r.Node) }
-	return !r.NothingToDrop && slices.Contains(r.Versions, k.version) && (r.Node == "" || slices.ContainsFunc(k.issuer.Instances, onNode))
+	if r.NothingToDrop || !slices.Contains(r.Versions, k.version) {
+		return false
+	}
+	// A restored node has the name of its predecessor, and may have another key pair.
+	onNode := filter(k.issuer.Instances, func(i wire.IssuerInstance) bool { return i.Version == k.version && i.Node == string(r.Node) })
+	return !slices.ContainsFunc(onNode, func(i wire.IssuerInstance) bool { return i.KID != k.kid })
 }
 
 // checkLoaded requires that a machine in the state loaded rejects the certificates, with any chain.
 func (w *world) checkLoaded(report []wire.KeyRevocation, revoked ...*certificate) {
-	pool := chain(w.caCerts).parsed()
+	pool := w.pool()
 	for _, is := range w.issuers {
 		loaded := func(v wire.Verifier) bool { return v.Consumer == consumerOf(is) && v.State == lifecycle.VerifierLoaded }
 		if !slices.ContainsFunc(report, func(r wire.KeyRevocation) bool { return slices.ContainsFunc(r.Verifiers, loaded) }) {
@@ -85,6 +108,9 @@ func (w *world) checkLoaded(report []wire.KeyRevocation, revoked ...*certificate
 		files := is.machine
 		files.signatures, files.now = w.signatures, w.clock.Now()
 		for _, c := range revoked {
+			if c.lost() {
+				continue
+			}
 			trusted := slices.Contains(files.roots, c.Certificate) && files.current(c.Certificate)
 			if trusted || files.reaches(chain{c}.parsed(), pool) {
 				broken("consumer-loaded", "%s counts as loaded, but its files accept %s", consumerOf(is), c)

@@ -22,11 +22,11 @@ var modelledKinds = strings.Fields(`
 	IssueIntents RecordIssued IssueCertificates ReserveUnstored
 	RevokeCertificates GatherRevocations ReleaseCertificates PruneRevoked
 	AllocateCRL AnnounceResponder BindResponder RegisterConsumer RecordConfirmations
-	SetNodeStatus BeginEpoch RecordLostVersions ReapplyWithdrawals ConfirmRecovery`)
+	RaiseFormat SetNodeStatus BeginEpoch RecordLostVersions ReapplyWithdrawals ConfirmRecovery`)
 
 // otherKinds are the remaining commands, by the reason why the model needs no operation for them.
 var otherKinds = map[string]string{
-	"concerns the cluster or its log": `Init AdvanceClock RaiseFormat MarkCheckpoint RecordCheckpoint SetSettings
+	"concerns the cluster or its log": `Init AdvanceClock MarkCheckpoint RecordCheckpoint SetSettings
 		NoteDelivered AddJoinToken JoinNode UpdateNode SetNodeRoles RecordFenced RecordSettled RecordSignatures
 		ReportTally RotateGossipKey RotateACMESecret AcknowledgeJournalLoss ArchiveHistory ReleaseArchive DeleteArchive`,
 	"concerns callers and their credentials": `AddPrincipal RevokePrincipal AddToken RevokeToken CollectTokens AddAccount

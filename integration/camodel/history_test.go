@@ -130,7 +130,6 @@ func (w *world) run(s step) (v *violation) {
 		}
 	}()
 	w.step = s
-	w.problems = nil
 	before, lines := w.log.View().Position(), len(w.transcript)
 	if s.op.run(w) {
 		w.done[s.op.name] = true

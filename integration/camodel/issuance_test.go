@@ -26,15 +26,37 @@ func (w *world) mustIssue(k *caKey) bool {
 	return k.current != nil && !k.disturbed && w.untouched(k.currentChain())
 }
 
+// situationOf describes all certificates of the CAs in the current chains of some keys.
+func (w *world) situationOf(keys []*caKey) string {
+	var text []byte
+	for _, k := range keys {
+		text = fmt.Appendln(text, k, k.issuer.Terms.StrictIssuance)
+		for _, link := range k.currentChain() {
+			for _, c := range link.key.certs {
+				text = fmt.Appendln(text, c, c.revoked, c.key.ended, c.key.disturbed, c.signer.ended, c.signer.disturbed, c.signer.issuer == nil)
+			}
+		}
+	}
+	return string(text)
+}
+
 // checkIssuance requests a certificate from each active key of an issuer.
 func (w *world) checkIssuance(is *issuer) {
 	profile := "leaf"
-	if !is.Terms.StrictIssuance && w.oneIn(6, "unstored "+is.Name) {
+	usesUnstored := w.seed%3 == 0 && !is.Terms.StrictIssuance
+	if usesUnstored && w.oneIn(3, "unstored "+is.Name) {
 		profile = "unstored"
 	}
 	var refusal error
 	var signed bool
 	keys := w.activeKeys(is)
+	if len(keys) == 0 {
+		return
+	}
+	reported := w.reportsKey([]string{"issuer_cannot_issue"}, keys[0])
+	if !w.isDue(is, w.situationOf(keys)) && !reported {
+		return
+	}
 	for _, k := range keys {
 		in := wire.IssueCertificate{Profile: profile, CSR: w.leafCSR, DNS: []string{fmt.Sprintf("host%d.example.test", len(w.leaves))}}
 		issued, err := call[wire.IssuedCertificate](w.holderOf(k), wire.Path(wire.PathIssueCertificate, is.Name), in)
@@ -48,10 +70,6 @@ func (w *world) checkIssuance(is *issuer) {
 			refusal = err
 		}
 	}
-	if len(keys) == 0 {
-		return
-	}
-	reported := w.reportsKey([]string{"issuer_cannot_issue"}, keys[0])
 	if signed && reported {
 		broken("cannot-issue-false", "%s issues, but status reports issuer_cannot_issue", is)
 	}

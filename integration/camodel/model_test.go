@@ -30,15 +30,15 @@ const (
 )
 
 var (
-	seedCount = flag.Int("ca-seeds", 0, "run the seeds from 1 to `N` (default 200, or 20 with -short outside CI)")
+	seedCount = flag.Int("ca-seeds", 0, "run `N` seeds (default 200, or 20 with -short outside CI)")
 	shrinks   = flag.Bool("ca-shrink", true, "shrink the first history that breaks each rule")
-	onlySeed  = flag.Int("ca-seed", 0, "run only seed `N`, and log its history")
+	firstSeed = flag.Int("ca-seed", 0, "run only seed `N` and log its history, or start -ca-seeds there")
 )
 
 func seedRange() (first, last int) {
 	switch {
-	case *onlySeed > 0:
-		return *onlySeed, *onlySeed
+	case *firstSeed > 0:
+		return *firstSeed, *firstSeed + max(*seedCount, 1) - 1
 	case *seedCount > 0:
 		return 1, *seedCount
 	case testing.Short() && os.Getenv("CI") == "":
@@ -93,7 +93,7 @@ func TestCAModel(t *testing.T) {
 		t.Logf("%d seeds break %s: %v", len(failed[rule]), rule, failed[rule])
 	}
 	t.Logf("seeds by what they did: %v", done)
-	if last-first+1 >= fixedSeeds && !t.Failed() {
+	if first == 1 && last >= fixedSeeds && !t.Failed() {
 		checkCoverage(t, done)
 	}
 }

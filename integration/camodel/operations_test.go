@@ -65,6 +65,7 @@ var operations = []*operation{
 	{"wait", 5, other, (*world).wait},
 	{"lose-node", 1, other, (*world).loseNode},
 	{"join", 1, other, (*world).join},
+	{"raise-format", 1, other, (*world).raiseFormat},
 	{"restore", 2, other, (*world).restoreBackup},
 }
 
@@ -88,6 +89,7 @@ var sequels = map[string][]string{
 	"rotate":         {"", "", "withdraw"},
 	"prepare":        {"", "roll-back", "wait"},
 	"recertify":      {"", "outside-revoke", "revoke-key"},
+	"revoke-leaf":    {"", "wait wait"},
 	"hold":           {"", "release"},
 	"suspend":        {"", "resume", "wait resume"},
 	"revoke-key":     {"", "", "", "ceremony", "restore"},
@@ -357,4 +359,13 @@ func (w *world) restoreBackup() bool {
 	}
 	w.loseKeys()
 	return true
+}
+
+func (w *world) raiseFormat() bool {
+	if w.format == command.MaxFormat {
+		return false
+	}
+	w.format++
+	check(w.leader().propose(&command.RaiseFormat{Format: w.format}))
+	return w.did(nil, "cluster raise-format")
 }

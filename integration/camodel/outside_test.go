@@ -138,6 +138,9 @@ func (w *world) certifyExternal(k, by *caKey) bool {
 	if err != nil {
 		return w.did(err, "issuer csr for %s", k)
 	}
+	if k.current != nil {
+		w.raiseFormat() // format 7 retains too little of a replaced certificate: see the upgrade notes
+	}
 	csr := newParsed(x509.ParseCertificateRequest).fromPEM(response.PEM)[0]
 	cert := w.signOutside(by, &x509.Certificate{RawSubject: csr.RawSubject, ExtraExtensions: csr.Extensions}, csr.PublicKey, 250*day)
 	in := wire.ImportCACert{Certificate: encodePEM(cert) + encodePEM(by.currentChain().parsed()...)}
@@ -166,7 +169,8 @@ func (w *world) certifyNewKeys(is *issuer) {
 // recertify replaces the certificate of an external issuer, possibly with one of another parent.
 func (w *world) recertify() bool {
 	k := pick(w, "key", filter(w.keys, func(k *caKey) bool { return k.issuer != nil && k.issuer.Kind == lifecycle.ExternalIssuer })...)
-	return w.certifyExternal(k, pick(w, "parent", w.outsideCAs(k.issuer.Terms.PathLen)...))
+	parent := pick(w, "parent", w.outsideCAs(k.issuer.Terms.PathLen)...)
+	return w.certifyExternal(k, parent)
 }
 
 // importCA brings an outside CA into the cluster with its key and its last CRL.

@@ -76,6 +76,9 @@ func (w *world) release() bool {
 	if c.signer.issuer == nil {
 		return w.relist(c, "")
 	}
+	if c.key != nil && c.signer.outside != nil {
+		w.raiseFormat() // the hold may predate the import of its signer: see the upgrade notes
+	}
 	in := wire.ReleaseCertificates{Certificates: []string{encodePEM(c.Certificate)}, Comment: comment}
 	if !w.did(w.change(wire.PathReleaseCertificates, "", in), "cert release %s", c) {
 		return false

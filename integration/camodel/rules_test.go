@@ -3,6 +3,7 @@ package camodel
 import (
 	"crypto/sha256"
 	"crypto/x509"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -45,9 +46,21 @@ func (w *world) checkRules() {
 		w.checkBystander(l, got)
 		w.checkIssuerFiles(l, got)
 		w.checkStatus(l, got)
-		w.checkOCSP(l, got)
+		if w.isDue(l, fmt.Sprint(got, l.revoked, l.signer.ended, l.signer.compromised, l.delivered.condemned())) {
+			w.checkOCSP(l, got)
+			w.checkLeafReport(l)
+		}
 	}
 	w.checkConsumers()
+}
+
+// isDue reports whether a costly check of a subject must run: always after a change of its situation,
+// a wait or a restore, and otherwise after every fourth step.
+func (w *world) isDue(subject fmt.Stringer, situation string) bool {
+	situation += w.clock.Now().Format(time.DateOnly) + string(w.leader().id)
+	changed := w.situations[subject] != situation
+	w.situations[subject] = situation
+	return changed || w.oneIn(4, subject.String())
 }
 
 // reports returns whether status has one of the problems about a CA of a chain.
@@ -73,14 +86,15 @@ func (w *world) awaitsOperator(c *certificate) bool {
 
 // checkEndedKeys requires that no certificate of a compromised or distrusted key verifies, with any chain.
 func (w *world) checkEndedKeys() {
-	pool := chain(w.caCerts).parsed()
+	pool := w.pool()
 	for _, c := range w.caCerts {
 		switch {
 		case !c.key.ended && !c.key.suspected:
 		case c.lost():
 		case slices.Contains(w.published.roots, c.Certificate):
 			broken("ended-root", "%s is compromised or distrusted, but /roots.pem has it", c.key)
-		case !c.isRoot() && w.published.reaches(chain{c}.parsed(), pool) && !w.awaitsOperator(c):
+		case c.signer.ended: // the certificates of the signer decide
+		case w.published.reaches(chain{c}.parsed(), pool) && !w.awaitsOperator(c):
 			broken("ended-key", "%s is compromised or distrusted, but %s verifies, and status requests nothing", c.key, c)
 		}
 	}
@@ -88,7 +102,7 @@ func (w *world) checkEndedKeys() {
 
 // checkRevokedCerts requires that no revoked certificate verifies, with any chain.
 func (w *world) checkRevokedCerts() {
-	pool := chain(w.caCerts).parsed()
+	pool := w.pool()
 	for _, c := range w.certificates() {
 		if c.revoked == "" || c.signer.ended { // checkEndedKeys covers all that an ended key has signed
 			continue
@@ -134,7 +148,7 @@ func (w *world) checkIssuerFiles(l *leaf, got verdict) {
 	if own == accepted && got != accepted {
 		broken("issuer-roots-stale", "%s verifies with the roots_pem of %s, but with /roots.pem: %s", l.describe(), is, got)
 	}
-	if own != accepted && w.untouched(l.delivered.direct()) && !l.belowFormerOutsideRoot() {
+	if own != accepted && w.untouched(l.delivered.direct()) && !w.belowFormerOutsideRoot(l) {
 		broken("issuer-roots", "nothing happened to %s, but with the roots_pem of %s: %s", l.describe(), is, own)
 	}
 }
@@ -207,7 +221,8 @@ func (w *world) checkProblems() {
 	failing := map[*issuer]bool{}
 	for _, l := range w.leaves {
 		got := w.published.verify(l.delivered.parsed())
-		if got != accepted || w.pathOf(l).condemned() || l.predatesReleaseOfCross() {
+		uncertain := l.predatesReleaseOfCross() || w.mayHaveAnyChain(l)
+		if got != accepted || w.pathOf(l).condemned() || uncertain {
 			failing[l.signer.issuer] = true
 		}
 		inUse := l.revoked == "" && !l.renewed && w.published.current(l.Certificate)

@@ -39,6 +39,8 @@ type world struct {
 	leafKey    *ecdsa.PrivateKey
 	leafCSR    string
 
+	situations map[fmt.Stringer]string // see isDue
+
 	// These are fetched after each step.
 	published validator // has every root and CRL
 	problems  []wire.Problem
@@ -145,7 +147,7 @@ func (l *leaf) describe() string {
 }
 
 func newWorld(t *testing.T, seed int) *world {
-	w := &world{cluster: newCluster(t, seed), done: map[string]bool{}, known: map[*x509.Certificate]*certificate{},
+	w := &world{cluster: newCluster(t, seed), done: map[string]bool{}, situations: map[fmt.Stringer]string{}, known: map[*x509.Certificate]*certificate{},
 		certs: newParsed(x509.ParseCertificate), lists: newParsed(x509.ParseRevocationList), signatures: signatures{}, responses: responses{}}
 	w.leafKey = w.generate("leaf")
 	w.leafCSR = requestFor(w.leafKey, "")
@@ -205,6 +207,9 @@ func (w *world) showIssuers() {
 				k = &caKey{name: fmt.Sprintf("%s/%d", is, i.Version), kid: i.KID}
 				if is.Custody == lifecycle.Distributed {
 					k.name += "@" + i.Node
+				}
+				for slices.ContainsFunc(w.keys, func(other *caKey) bool { return other.name == k.name }) {
+					k.name += "'" // of a restored node
 				}
 				w.keys = append(w.keys, k)
 			}
