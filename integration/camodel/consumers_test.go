@@ -39,15 +39,17 @@ func (w *world) checkConsumers() {
 }
 
 // checkLeafReport requires that the report on a certificate lists its consumer if a CA of the cluster
-// has revoked a part of its chain, and is empty if nothing happened.
+// has revoked a part of its chain, and has only revocations of the CAs in that chain.
 func (w *world) checkLeafReport(l *leaf) {
 	if l.unrecorded {
 		return
 	}
 	report := w.revocations(wire.QueryCertificate, hex.EncodeToString(l.SerialNumber.Bytes()))
 	direct := l.delivered.direct()
-	if w.untouched(l.delivered) && slices.ContainsFunc(report, func(r wire.KeyRevocation) bool { return !r.NothingToDrop }) {
-		broken("report-false", "nothing happened to %s, but its report has a revocation by %s", l.describe(), report[0].Key)
+	for _, r := range report {
+		if !slices.ContainsFunc(l.delivered, func(c *certificate) bool { return c.signer.caName() == r.Key }) {
+			broken("report-unrelated", "the report on %s has a revocation by %s", l.describe(), r.Key)
+		}
 	}
 	if slices.ContainsFunc(direct, func(c *certificate) bool { return (c.revoked != "" && c.signer.issuer != nil) || c.signer.revokedAsKey }) {
 		w.checkListed(l, l.signer, report, func(link *certificate) bool { return link == l.certificate })
