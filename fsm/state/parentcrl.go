@@ -187,10 +187,28 @@ func (x *tx) holdEnded(crl *lifecycle.ParentCRL, e *lifecycle.CRLEntry) bool {
 	})
 }
 
-// followEndedHolds releases the CAs that a parent put on hold before its import, and has released since.
-func (x *tx) followEndedHolds() {
-	if x.Cluster().Format >= command.Format8 && len(x.ParentCRLs()) > 0 {
-		x.followParentCRLs(true)
+// followEndedHold releases the CAs that an imported CRL put on hold through the certificate id, whose
+// signer has been imported since. It leaves other holds alone, because the caller has no permission for them.
+func (x *tx) followEndedHold(id lifecycle.UntrackedID) {
+	signer := x.caCertByKID(id.KID)
+	if signer == nil || x.Cluster().Format < command.Format8 {
+		return
+	}
+	isReleased := func(der []byte) bool {
+		return lifecycle.NewRawSerial(certFacts(der).Serial) == id.Serial && signedFirst(signer.DER, [][]byte{der})
+	}
+	released := false
+	for _, ca := range x.view().CACerts("") {
+		held := ca.Revocation != nil && !permanent(ca.Revocation)
+		if held && slices.ContainsFunc(externalChain(ca), isReleased) && x.externalRevocation(ca) == nil {
+			row := *ca
+			row.Revocation = nil
+			x.putCACert(row)
+			x.record(Leaf{Kind: EventIssuerReleased, Key: ca.Issuer, Version: ca.Version, KID: ca.KID})
+			released = true
+		}
+	}
+	if released {
 		x.linkImportedParents()
 	}
 }

@@ -142,7 +142,7 @@ func (x *tx) releaseUntracked(id lifecycle.UntrackedID, comment string) Outcome 
 	t.OnCRL--
 	t.RevokedIndex = x.index
 	x.followImportedCA(id, nil)
-	x.followEndedHolds()
+	x.followEndedHold(id)
 	x.record(Leaf{Kind: EventCertReleased, Key: issuer, KID: id.KID, Untracked: []lifecycle.RawSerial{id.Serial},
 		Detail: comment, After: lifecycle.CertIssued.String()})
 	return Outcome{Key: issuer}
