@@ -63,7 +63,7 @@ func listCRLSigners(v *state.View, name lifecycle.KeyID, now lifecycle.Instant) 
 	return signers, nil
 }
 
-// otherCertificates returns the certificates of ca's former chains and its cross-certificate. A verifier
+// otherCertificates returns the certificates of all links of ca but the current one. A verifier
 // that trusts only another root needs them to verify the CRL of ca.
 func otherCertificates(v *state.View, ca *lifecycle.CACert, now lifecycle.Instant) (ders [][]byte, err error) {
 	links, err := v.CALinks(ca)
@@ -72,7 +72,7 @@ func otherCertificates(v *state.View, ca *lifecycle.CACert, now lifecycle.Instan
 	}
 	for _, link := range links {
 		own := link.Own()
-		if link.Kind == state.LinkCurrent || link.Kind == state.LinkUnused || now > own.NotAfter {
+		if link.Kind == state.LinkCurrent || (link.Kind == state.LinkUnused && link.Revoked()) || now > own.NotAfter {
 			continue
 		}
 		if slices.ContainsFunc(link.ParentCRLs, func(crl *lifecycle.ParentCRL) bool { return now > crl.NextUpdate }) {
