@@ -47,6 +47,7 @@ func (c Cluster) Ceremony() (all Ceremony) {
 
 func (c Cluster) addToCeremony(all *Ceremony, k *lifecycle.Key) {
 	is := c.View.Issuer(k.ID)
+	var certifiedHere *ExternalCA // a key pair whose parent the cluster has
 	for _, ver := range c.View.Versions(k.ID) {
 		if c.needsCopies(k, ver) {
 			all.Keys = append(all.Keys, EscrowedKey{ver, c.lacking(ver)})
@@ -59,7 +60,8 @@ func (c Cluster) addToCeremony(all *Ceremony, k *lifecycle.Key) {
 		}
 		for _, i := range c.View.PublicKeys(ver) {
 			cert := c.View.CACertByKID(i.KID)
-			if cert != nil && c.View.CurrentLink(cert).Parent() != nil { // the cluster has its parent
+			if cert != nil && c.View.CurrentLink(cert).Parent() != nil {
+				certifiedHere = &ExternalCA{Version: ver, Instance: i, Certificate: cert}
 				continue
 			}
 			ca := ExternalCA{Version: ver, Instance: i, Certificate: cert, Revocation: keyPairRevocation(ver, i, cert)}
@@ -68,6 +70,11 @@ func (c Cluster) addToCeremony(all *Ceremony, k *lifecycle.Key) {
 				all.CAs = append(all.CAs, ca)
 			}
 		}
+	}
+	// Without that certificate, the kit would take the issuer for a new one, and move it below its own root.
+	awaitsCertificate := func(ca ExternalCA) bool { return ca.Version.Key == k.ID && ca.NeedsCertificate }
+	if certifiedHere != nil && !c.View.CertifiedByCeremony(k.ID) && slices.ContainsFunc(all.CAs, awaitsCertificate) {
+		all.CAs = append(all.CAs, *certifiedHere)
 	}
 }
 

@@ -51,7 +51,7 @@ func (c Cluster) sharedProblems(k *lifecycle.Key, ver *lifecycle.Version) []Prob
 func exposed(ver *lifecycle.Version) bool { return ver.Shared != nil && len(ver.Shared.Exposed) > 0 }
 
 // caRevoked reports whether the CA certificate of a shared version is permanently revoked. Its key
-// gets no other certificate, and the kit refuses to copy it. ver may be nil.
+// gets no other certificate. ver may be nil.
 func (c Cluster) caRevoked(ver *lifecycle.Version) bool {
 	if ver == nil || ver.Shared == nil {
 		return false
@@ -61,7 +61,17 @@ func (c Cluster) caRevoked(ver *lifecycle.Version) bool {
 }
 
 // mustBeReplaced reports whether more copies of a version would not help.
-func (c Cluster) mustBeReplaced(ver *lifecycle.Version) bool { return exposed(ver) || c.caRevoked(ver) }
+func (c Cluster) mustBeReplaced(ver *lifecycle.Version) bool { return exposed(ver) || c.caEnded(ver) }
+
+// caEnded is caRevoked, unless the key must still sign CRLs for an earlier certificate. A revocation by
+// a kit always ends it, because the kit then refuses to copy the key.
+func (c Cluster) caEnded(ver *lifecycle.Version) bool {
+	if !c.caRevoked(ver) {
+		return false
+	}
+	ca := c.View.CACertByKID(ver.Shared.KID)
+	return signedByAKit(ExternalCA{Certificate: ca}) || !c.View.NeedsRevocationData(ca, c.Now)
+}
 
 func (c Cluster) exposureHint(k *lifecycle.Key, ver *lifecycle.Version) string {
 	active := c.View.Version(k.ID, k.Active)
@@ -129,7 +139,7 @@ func (c Cluster) stuckTransfer(t *lifecycle.Transfer, ver *lifecycle.Version, n 
 	switch {
 	case exposed(ver):
 		step, hint = "the version is compromised", ""
-	case c.caRevoked(ver):
+	case c.caEnded(ver):
 		step, hint = "its CA certificate is revoked", ""
 	case t.TransportKey == nil || t.Envelope != nil:
 	case len(c.View.PublicKeys(ver)) > 0:

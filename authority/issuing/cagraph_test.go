@@ -242,3 +242,29 @@ func TestImportedParentKeepsItsRevocations(t *testing.T) {
 	c.run(3)
 	c.verify(issued, "root", revoked)
 }
+
+func TestCeremonyLearnsThatAnIssuerHasAnotherParent(t *testing.T) {
+	c := newCluster(t)
+	c.createIssuer("root", "", lifecycle.Shared, 2)
+	c.importCA("mesh", c.subordinate("root", "mesh", true), nil)
+	must(c.RotateKey(t.Context(), c.as("ada"), "mesh", nil))
+	c.provision("mesh", 2, pkitest.Key(t))
+	cas := health.Cluster{View: c.View(), Now: c.Now()}.Ceremony().CAs
+	if len(cas) != 2 || !cas[0].NeedsCertificate || cas[1].Certificate != c.ca("mesh") {
+		t.Errorf("got %+v, want the new key and the certificate of the first", cas)
+	}
+}
+
+func TestKeyWithValidEarlierCertificateGetsCopies(t *testing.T) {
+	c := newRollover(t, 1)
+	c.createIssuer("web", "old", lifecycle.Shared, 0)
+	c.issue(c.live(), "web")
+	c.move("web", "new", 0)
+	must(c.revoke("ada", lifecycle.Superseded, c.issue(c.live(), "web")[1]))
+	c.destroy(c.nodes[1])
+	c.destroy(c.nodes[2])
+	problems := health.Cluster{View: c.View(), Now: c.Now()}.KeyProblems(c.View().Key("web"))
+	if !slices.ContainsFunc(problems, func(p health.Problem) bool { return p.Code == health.SingleHolder }) {
+		t.Errorf("got %+v, want a warning about the last copy of the key", problems)
+	}
+}
