@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
+	"github.com/chancery-project/chancery/authority/internal/hint"
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/fsm/command"
@@ -87,9 +88,17 @@ func IdentifyCertificate(v *state.View, cert *x509.Certificate) (PresentedCertif
 		return PresentedCertificate{}, Refuse(state.Invalid, "", "certificate %q: %v", cert.Subject, err)
 	}
 	ca, err := signingCA(v, cert)
+	var own *lifecycle.CACert // the CA that cert is for
+	if ca == nil && cert.IsCA {
+		key := sha256.Sum256(cert.RawSubjectPublicKeyInfo)
+		own = v.CAByPublicKey(key[:])
+	}
 	switch {
 	case err != nil:
 		return PresentedCertificate{}, err
+	case ca == nil && own != nil:
+		return PresentedCertificate{}, Refuse(state.CertificateNotFound, "to stop that CA and see what its parent must revoke: "+hint.RevokeCAKey(v, own)+" --reason REASON --distrust",
+			"this cluster did not issue the certificate %q: an offline or external CA signed it for %s", cert.Subject, own.Issuer)
 	case ca == nil && v.Cluster().Recovery != nil:
 		return PresentedCertificate{}, Refuse(state.CertificateNotFound, "if the recovery lost the issuing CA, revoke that CA's certificate: chancery cert revoke FILE --ca-cert --reason cessationOfOperation",
 			"the cluster does not have the CA %q, which signed the certificate %q", cert.Issuer, cert.Subject)

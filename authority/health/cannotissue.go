@@ -58,6 +58,9 @@ func (c Cluster) certificateDefect(is *lifecycle.Issuer, i *lifecycle.Instance) 
 		switch held := link.Revocation != nil && link.Revocation.Reason == lifecycle.CertificateHold; {
 		case held:
 			return fmt.Sprintf("the CA certificate of %s is on hold", link.Issuer), hint.Release(c.View, link.KID)
+		case link.KID == ca.KID && c.View.CADistrustedAt(ca) == 0:
+			return "a certificate in its imported chain is revoked", fmt.Sprintf("it needs a new key with a new certificate: chancery key rotate %s, unless you have, "+
+				"then chancery issuer csr %[1]s, chancery issuer import %[1]s and chancery key activate %[1]s --early --comment TEXT", is.Name)
 		case link.KID == ca.KID:
 			return ownCertificateRevoked, hint.Successor(c.View, is.Name)
 		}

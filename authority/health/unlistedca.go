@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/chancery-project/chancery/authority/internal/hint"
+	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -53,10 +54,12 @@ func (p *problems) reportedCompromise(ca *lifecycle.CACert, certain bool) {
 // revoke it, or if another finding covers it.
 func (p *problems) listingHint(link state.CALink) string {
 	ca, own := link.CA, link.Own()
+	cert, err := pki.ParseCA(own.DER)
+	fromKit := err == nil && link.Parent() == nil && mayBeFromKit(cert) && p.View.CertifiedByCeremony(ca.Issuer)
 	switch {
 	case link.SelfSigned():
 		return hint.RevokeCAKey(p.View, ca) + " --reason keyCompromise"
-	case link.Parent() == nil && link.Kind == state.LinkCurrent && p.View.CertifiedByCeremony(ca.Issuer):
+	case fromKit && link.HasParentOf(p.View.CurrentLink(ca)) && !p.View.CurrentLink(ca).Revoked():
 		return "" // ceremony_due or root_retired
 	case link.Parent() == nil:
 		return fmt.Sprintf("have the external CA revoke serial %s, then run chancery issuer import-crl %s --parent --crl FILE", own.ID.Serial, ca.Issuer)
