@@ -65,7 +65,7 @@ func (s *Service) Replace(ctx context.Context, req Request, spec ReplaceSpec) (R
 			CompromisedSince: spec.CompromisedSince, Comment: spec.Comment, Distrust: spec.Distrust}, nil, nil
 	})
 	if err == nil && (reason.IsCompromise() || spec.Distrust) {
-		warnings = append(warnings, importedCertificateWarnings(s.View(), r.Outcome)...)
+		warnings = slices.Concat(warnings, importedCertificateWarnings(s.View(), r.Outcome), unknownCertificateWarnings(s.View(), r.Outcome))
 	}
 	r.Warnings = warnings
 	return r, err

@@ -57,6 +57,27 @@ func remainingCAWarning(v *state.View, spkiHash []byte) (string, error) {
 		ca.Issuer, strings.Join(slices.Compact(remaining), ", "), hint.RevokeCAKey(v, ca)), err
 }
 
+// unknownCertificateWarnings points out that a revoked CA key may have certificates of which the state
+// has no trace. Nothing revokes those, and reports do not cover them.
+func unknownCertificateWarnings(v *state.View, o state.Outcome) []string {
+	recovery := v.Cluster().Recovery
+	for _, ca := range v.CACerts(o.Key) {
+		var which string
+		switch parent := v.CurrentLink(ca).Parent(); {
+		case !slices.Contains(o.Versions, ca.Version):
+			continue
+		case recovery != nil && v.Version(ca.Issuer, ca.Version).Created.Index <= recovery.Base:
+			which = "whose record a recovery has lost"
+		case parent != nil && v.Issuer(parent.Issuer).IsImported(parent.Version) && v.Issuer(ca.Issuer).Kind == lifecycle.ExternalIssuer:
+			which = "that " + string(parent.Issuer) + " signed outside the cluster"
+		default:
+			continue
+		}
+		return []string{fmt.Sprintf("this covers the CA certificates of %s that the cluster has; if there is another one %s, run chancery cert revoke FILE --ca-cert", o.Key, which)}
+	}
+	return nil
+}
+
 func isCACertificate(c *lifecycle.Certificate) bool { return c.CA || c.Profile == lifecycle.ProfileCA }
 
 func (p PresentedCertificate) isCA() bool { return p.Cert != nil && p.Cert.IsCA }

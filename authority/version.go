@@ -172,6 +172,9 @@ func (s *Service) Revoke(ctx context.Context, req Request, spec RevokeSpec) (Res
 	if err == nil && spec.Node == "" && (reason.IsCompromise() || spec.Distrust) {
 		r.Warnings = importedCertificateWarnings(s.View(), r.Outcome)
 	}
+	if err == nil && (reason.IsCompromise() || spec.Distrust) {
+		r.Warnings = append(r.Warnings, unknownCertificateWarnings(s.View(), r.Outcome)...)
+	}
 	return r, err
 }
 
