@@ -122,7 +122,10 @@ func TestEveryImportedCertificateIsRevokedWithItsKey(t *testing.T) {
 			t.Errorf("certificate %d is %s, want %s", n, got, want)
 		}
 	}
-	c.log.Must(t, &command.Revoke{Key: "sub", Reason: lifecycle.KeyCompromise})
+	result := must(c.Revoke(t.Context(), c.as("ada"), authority.RevokeSpec{Key: "sub", Reason: "keyCompromise"}))
+	if len(result.Warnings) != 1 || !strings.Contains(result.Warnings[0], "signed outside the cluster") {
+		t.Errorf("got the warnings %q, want one about certificates that were never imported", result.Warnings)
+	}
 	c.run(3)
 	for _, certs := range issued {
 		c.verify(certs, "root", revoked)
@@ -267,4 +270,23 @@ func TestKeyWithValidEarlierCertificateGetsCopies(t *testing.T) {
 	if !slices.ContainsFunc(problems, func(p health.Problem) bool { return p.Code == health.SingleHolder }) {
 		t.Errorf("got %+v, want a warning about the last copy of the key", problems)
 	}
+}
+
+func TestMoveBackKeepsTheParentsCRL(t *testing.T) {
+	c := newRollover(t, 1)
+	c.createIssuer("web", "old", lifecycle.Shared, 0)
+	first := c.issue(c.live(), "web")
+	c.move("web", "new", 0)
+	must(c.revoke("ada", lifecycle.CertificateHold, c.issue(c.live(), "web")[1]))
+	c.move("web", "old", 0)
+	c.verify(first, "old", accepted)
+}
+
+func TestIssuanceStopsWhenACertificateAboveExpires(t *testing.T) {
+	c := newCluster(t)
+	root := externalCA(t, nil, "Old root", func(c *x509.Certificate) { c.NotAfter = c.NotBefore.Add(48 * time.Hour) })
+	c.importCA("sub", externalCA(t, root, "Old issuing", nil), nil)
+	c.wantIssuance("at first", "sub", state.OK)
+	c.log.Pass(t, 72*time.Hour)
+	c.wantIssuance("after its root has expired", "sub", state.CertificateRefused)
 }

@@ -153,7 +153,7 @@ func caRevision(v *state.View) (newest uint64) {
 
 func caRevocationReason(v *state.View, ca *lifecycle.CACert, ver *lifecycle.Version, now lifecycle.Instant) (reason lifecycle.Reason, why string, ok bool) {
 	i := v.Instance(ca.Issuer, ca.Version, ca.Node)
-	if ver.Distrusts() || i != nil && i.Condition == lifecycle.InstanceBad {
+	if ver.Distrusts() || (i != nil && i.Condition == lifecycle.InstanceBad) {
 		r := ver.Revocation
 		if i != nil && i.Revocation != nil {
 			r = i.Revocation

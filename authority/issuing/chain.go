@@ -22,6 +22,11 @@ type preparedCA struct {
 
 // prepareCA prepares the CA certificate of an instance for drafting.
 func (s *Service) prepareCA(v *state.View, row *lifecycle.CACert) (*pki.CA, error) {
+	// A prepared CA verifies its chain only once. The draft itself reports the expiry of row.
+	if now := s.now(); now <= row.NotAfter && chainExpired(v, row, now) {
+		return nil, authority.Refuse(state.CertificateRefused, "chancery status reports which CA needs a new certificate",
+			"%s cannot issue: a certificate in its chain has expired", row.Issuer)
+	}
 	links, rows := s.links(row), Chain(v, row)
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -78,8 +78,8 @@ func Plan(v *state.View, self lifecycle.NodeID, now lifecycle.Instant) (tasks []
 	})
 }
 
-// chainExpired reports whether a certificate in the chain of ca, which may be nil, has expired. The
-// lint would refuse everything that ca signs. An imported certificate can outlast one above it.
+// chainExpired reports whether a certificate in the chain of ca, which may be nil, has expired.
+// An imported certificate can outlast one above it.
 func chainExpired(v *state.View, ca *lifecycle.CACert, now lifecycle.Instant) bool {
 	expired := func(cert state.LinkCert) bool { return now > cert.NotAfter }
 	return slices.ContainsFunc(v.CAChain(ca), func(ca *lifecycle.CACert) bool {
