@@ -59,7 +59,7 @@ const olderCLIWarning = "an older CLI cannot read snapshots or backups of the ne
 	"Upgrade the CLI of jobs that save, inspect or compare snapshots, or that run chancery ceremony check"
 
 const format7CLIWarning = "an older CLI cannot read snapshots or backups of the new format. " +
-	"Upgrade the CLI of jobs that inspect or compare snapshots, or that run chancery ceremony check or chancery restore --check"
+	"Upgrade the CLI of jobs that inspect or compare snapshots, or that run chancery ceremony check, or chancery restore --check"
 
 // formatWarning returns what operators must do before the format rises to next, or "".
 func (s *Service) formatWarning(v *state.View, next uint64) string {
