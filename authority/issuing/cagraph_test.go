@@ -290,3 +290,14 @@ func TestIssuanceStopsWhenACertificateAboveExpires(t *testing.T) {
 	c.log.Pass(t, 72*time.Hour)
 	c.wantIssuance("after its root has expired", "sub", state.CertificateRefused)
 }
+
+func TestImportOfAParentReleasesNoHold(t *testing.T) {
+	c := newCluster(t)
+	root, mid := externalHierarchy(t)
+	c.importCA("mid", mid, nil)
+	hold := c.rootCRL(1, mid, lifecycle.CertificateHold)
+	c.log.Must(t, hold)
+	c.importCA("root", root, nil)
+	c.log.Must(t, hold)
+	c.wantIssuance("after its parent was imported without the hold", "mid", state.KeySuspended)
+}

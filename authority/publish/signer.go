@@ -41,8 +41,17 @@ func statusBySigner(view *state.View, keyHash [sha256.Size]byte, serial lifecycl
 			return out, fmt.Errorf("look up a revocation: %w", err)
 		}
 		for _, e := range crl.Entries {
-			released := operated && e.Reason == lifecycle.CertificateHold // unless the cluster's own CRL has it
-			if e.Serial == serial && !released {
+			if e.Serial != serial {
+				continue
+			}
+			released := false
+			if operated && e.Reason == lifecycle.CertificateHold {
+				released, err = view.HoldReleased(lifecycle.UntrackedID{KID: out.IssuerKID, Serial: serial}, e.At)
+			}
+			if err != nil {
+				return out, fmt.Errorf("look up a revocation: %w", err)
+			}
+			if !released {
 				out.addRevocation(&lifecycle.CertRevocation{Reason: e.Reason, At: e.At}, fresh)
 			}
 		}

@@ -255,9 +255,7 @@ func (r rows) applyParentCRLs(link *CALink) {
 			if !bytes.Equal(certFacts(row.Parent).Subject, facts.Issuer) || !bytes.Contains(row.DER, facts.Serial) {
 				continue
 			}
-			e := storedCRL(row).entryFor(&lifecycle.CACert{DER: cert.DER})
-			// A signer that was imported after this CRL may have released a hold since.
-			if e != nil && (e.Reason != lifecycle.CertificateHold || cert.ID.KID == "") {
+			if e := storedCRL(row).entryFor(&lifecycle.CACert{DER: cert.DER}); e != nil {
 				cert.Revocation = &lifecycle.CertRevocation{Reason: e.Reason, At: max(1, min(e.At, row.ImportedAt)), Index: row.Rev}
 			}
 		}
@@ -282,6 +280,16 @@ func (v *View) readRecord(link *CALink) error {
 				link.Binding = bindingAtIssuance(record)
 			}
 			return nil
+		}
+	}
+	if hold := top.Revocation; hold != nil && !permanent(hold) && link.Kind != LinkCurrent {
+		// It is from a CRL that predates the import of Signer.
+		released, err := v.HoldReleased(top.ID, hold.At)
+		if err != nil {
+			return err
+		}
+		if released {
+			top.Revocation = nil
 		}
 	}
 	untracked, err := v.Untracked(top.ID)

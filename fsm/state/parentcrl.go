@@ -176,14 +176,14 @@ func (x *tx) externalRevocation(ca *lifecycle.CACert) (r *lifecycle.CertRevocati
 }
 
 // holdEnded reports whether an entry of a stored CRL is a hold that its signer, which was imported
-// since, no longer lists.
+// since, has released.
 func (x *tx) holdEnded(crl *lifecycle.ParentCRL, e *lifecycle.CRLEntry) bool {
 	if e.Reason != lifecycle.CertificateHold || x.Cluster().Format < command.Format8 {
 		return false
 	}
 	return slices.ContainsFunc(x.view().CACerts(""), func(ca *lifecycle.CACert) bool {
 		isSigner := sameCA(ca.DER, crl.Parent) && x.OperatedCA(ca.KID) != nil
-		return isSigner && x.untracked(lifecycle.UntrackedID{KID: ca.KID, Serial: e.Serial}) == nil
+		return isSigner && holdReleased(x.coldGet, lifecycle.UntrackedID{KID: ca.KID, Serial: e.Serial}, e.At)
 	})
 }
 
