@@ -63,6 +63,10 @@ func listCRLSigners(v *state.View, name lifecycle.KeyID, now lifecycle.Instant) 
 	return signers, nil
 }
 
+// maxUnusedSigners keeps another CA that certifies a key many times from exceeding the size of
+// signers.json that clients accept.
+const maxUnusedSigners = 16
+
 // otherCertificates returns the certificates of all links of ca but the current one. A verifier
 // that trusts only another root needs them to verify the CRL of ca.
 func otherCertificates(v *state.View, ca *lifecycle.CACert, now lifecycle.Instant) (ders [][]byte, err error) {
@@ -70,6 +74,7 @@ func otherCertificates(v *state.View, ca *lifecycle.CACert, now lifecycle.Instan
 	if err != nil {
 		return nil, err
 	}
+	unused := 0
 	for _, link := range links {
 		own := link.Own()
 		if link.Kind == state.LinkCurrent || (link.Kind == state.LinkUnused && link.Revoked()) || now > own.NotAfter {
@@ -77,6 +82,12 @@ func otherCertificates(v *state.View, ca *lifecycle.CACert, now lifecycle.Instan
 		}
 		if slices.ContainsFunc(link.ParentCRLs, func(crl *lifecycle.ParentCRL) bool { return now > crl.NextUpdate }) {
 			continue // a former outside parent was retired, and verifiers must not require its CRL
+		}
+		if link.Kind == state.LinkUnused {
+			unused++
+		}
+		if unused > maxUnusedSigners {
+			break // unused links come last
 		}
 		if own.DER == nil {
 			der, err := v.CertificateDER(own.Record.Serial)
