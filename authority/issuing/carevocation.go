@@ -72,11 +72,15 @@ func inheritedRevocations(v *state.View, now lifecycle.Instant) (bodies []comman
 			if len(c.Items)+len(c.Untracked) == command.MaxRevokeItems {
 				break
 			}
+			if entry.Serial.Check() != nil {
+				continue // it would invalidate the whole command
+			}
 			if err := addInherited(v, c, ca.KID, entry, now); err != nil {
 				return nil, err
 			}
 		}
 		slices.SortFunc(c.Items, bySerial)
+		c.Items = slices.CompactFunc(c.Items, func(a, b command.RevokeItem) bool { return a.Serial == b.Serial })
 		if len(c.Items)+len(c.Untracked) > 0 {
 			bodies = append(bodies, c)
 		}
@@ -103,7 +107,7 @@ func addInherited(v *state.View, c *command.RevokeCertificates, kid string, entr
 	case err != nil:
 		return err
 	case record == nil || record.IssuerKID != kid:
-		c.Untracked = append(c.Untracked, command.UntrackedItem{ID: id, Reason: entry.Reason, At: entry.At, Comment: comment})
+		c.Untracked = append(c.Untracked, command.UntrackedItem{ID: id, Reason: entry.Reason, At: max(1, entry.At), Comment: comment})
 	case now <= record.NotAfter:
 		c.Items = append(c.Items, command.RevokeItem{Serial: serial, Reason: entry.Reason, Scope: scope, Comment: comment})
 	}

@@ -22,7 +22,7 @@ type preparedCA struct {
 
 // prepareCA prepares the CA certificate of an instance for drafting.
 func (s *Service) prepareCA(v *state.View, row *lifecycle.CACert) (*pki.CA, error) {
-	// A prepared CA verifies its chain only once. The draft itself reports the expiry of row.
+	// A draft checks only row, and the CAs above it that have name constraints.
 	if now := s.now(); now <= row.NotAfter && chainExpired(v, row, now) {
 		return nil, authority.Refuse(state.CertificateRefused, "chancery status reports which CA needs a new certificate",
 			"%s cannot issue: a certificate in its chain has expired", row.Issuer)
