@@ -19,7 +19,13 @@ type RevokedCA struct {
 // CACompromise returns why nothing that a CA key has signed can be trusted, or nil: the key or a
 // certificate in use for it was revoked as compromised. It ignores the CAs above; see RevokedInChain.
 func (r rows) CACompromise(ca *lifecycle.CACert) *lifecycle.CertRevocation {
-	if compromise := r.compromiseInRows(ca); compromise != nil {
+	row := ca
+	if len(ca.Replaced) > 0 && ca.Revocation != nil && r.CurrentLink(ca).Own().Revocation == nil {
+		// The row has the revocation of an outside CA above it, which its earlier chains may not contain.
+		row = new(*ca)
+		row.Revocation = nil
+	}
+	if compromise := r.compromiseInRows(row); compromise != nil {
 		return compromise
 	}
 	if ca.Cross != nil && reportsCompromise(ca.Cross.Revocation) {
