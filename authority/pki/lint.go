@@ -118,7 +118,13 @@ func (ca *CA) verify(c *x509.Certificate) error {
 }
 
 func (ca *CA) verifyAsGo(c *x509.Certificate) error {
-	_, err := c.Verify(x509.VerifyOptions{Roots: ca.roots, Intermediates: ca.inter, CurrentTime: c.NotBefore.Add(time.Second),
+	from := c.NotBefore
+	for _, above := range ca.chain { // c is backdated, and a CA above may have just been certified again
+		if above.NotBefore.After(from) {
+			from = above.NotBefore
+		}
+	}
+	_, err := c.Verify(x509.VerifyOptions{Roots: ca.roots, Intermediates: ca.inter, CurrentTime: from.Add(time.Second),
 		KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}})
 	return err
 }
