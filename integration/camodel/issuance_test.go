@@ -91,7 +91,8 @@ func (w *world) checkFresh(l *leaf) {
 	}
 	direct := l.delivered.direct()
 	for _, c := range direct[len(direct)-1].signer.certs {
-		if c.isCross() && w.untouched(chain{c}) && len(direct) == len(l.delivered) {
+		valid := w.untouched(chain{c}) && w.published.verify(chain{c}.parsed()) == accepted // that of a lost root is revoked
+		if c.isCross() && valid && len(direct) == len(l.delivered) {
 			broken("fresh-cross", "%s came without the cross-certificate %s", l.describe(), c)
 		}
 	}
