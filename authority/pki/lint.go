@@ -118,9 +118,10 @@ func (ca *CA) verify(c *x509.Certificate) error {
 }
 
 func (ca *CA) verifyAsGo(c *x509.Certificate) error {
-	from := c.NotBefore
+	serial, _ := lifecycle.SerialOf(c.SerialNumber.Bytes())
+	from, issued := c.NotBefore, timeOf(serial.At())
 	for _, above := range ca.chain { // c is backdated, and a CA above may have just been certified again
-		if above.NotBefore.After(from) {
+		if above.NotBefore.After(from) && !above.NotBefore.After(issued) {
 			from = above.NotBefore
 		}
 	}
