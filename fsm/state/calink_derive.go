@@ -22,7 +22,8 @@ func (r rows) CurrentLink(ca *lifecycle.CACert) CALink {
 	if ca.Revocation != nil {
 		// The row does not record which certificate an imported CRL listed.
 		r.applyParentCRLs(&link)
-		if link.Revocation() == nil || link.Own().Revocation != nil {
+		listedAbove := link.Revocation() != nil || r.inheritsListing(ca, signer)
+		if link.Own().Revocation != nil || !listedAbove {
 			link.Certs[0].Revocation = ca.Revocation
 		}
 	}
@@ -30,6 +31,17 @@ func (r rows) CurrentLink(ca *lifecycle.CACert) CALink {
 		top.Revocation = cmp.Or(ca.Anchor.Revocation, top.Revocation)
 	}
 	return link
+}
+
+// inheritsListing reports whether an imported CRL revoked ca through a CA that has been imported since,
+// and whose own link now has that revocation.
+func (r rows) inheritsListing(ca, signer *lifecycle.CACert) bool {
+	if ca.Anchor == nil || !slices.ContainsFunc(r.CAChain(signer), isListed) {
+		return false
+	}
+	above := newLink(LinkUnused, ca, ca.Above, nil)
+	r.applyParentCRLs(&above)
+	return above.Revocation() != nil
 }
 
 // currentParentCRLs returns the imported CRLs that a current link needs. Its Signer signs its own CRL,
