@@ -301,3 +301,16 @@ func TestImportOfAParentReleasesNoHold(t *testing.T) {
 	c.log.Must(t, hold)
 	c.wantIssuance("after its parent was imported without the hold", "mid", state.KeySuspended)
 }
+
+func TestCompromiseInEveryChainReachesOCSP(t *testing.T) {
+	c := newCluster(t)
+	root := externalCA(t, nil, "Old root", nil)
+	outside := externalCA(t, root, "Outside", func(c *x509.Certificate) { c.SerialNumber = big.NewInt(2) })
+	mid := externalCA(t, outside, "Old issuing", func(c *x509.Certificate) { c.MaxPathLenZero = true })
+	c.importCA("mid", mid, nil)
+	mid = c.recertify("mid", mid, outside)
+	must(c.ImportCACert(t.Context(), c.as("ada"), "mid", [][]byte{mid.Cert.Raw, outside.Cert.Raw, root.Cert.Raw}))
+	issued := c.issue(c.live(), "mid")
+	c.log.Must(t, c.rootCRL(1, outside, lifecycle.CACompromise))
+	c.checkOCSP(issued[0], ocsp.Revoked)
+}

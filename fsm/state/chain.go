@@ -20,8 +20,8 @@ type RevokedCA struct {
 // certificate in use for it was revoked as compromised. It ignores the CAs above; see RevokedInChain.
 func (r rows) CACompromise(ca *lifecycle.CACert) *lifecycle.CertRevocation {
 	row := ca
-	if len(ca.Replaced) > 0 && ca.Revocation != nil && r.CurrentLink(ca).Own().Revocation == nil {
-		// The row has the revocation of an outside CA above it, which its earlier chains may not contain.
+	if ca.Revocation != nil && r.hasUnlistedFormerLink(ca) && r.CurrentLink(ca).Own().Revocation == nil {
+		// The row has the revocation of an outside CA above it, which an earlier chain does not contain.
 		row = new(*ca)
 		row.Revocation = nil
 	}
@@ -35,6 +35,15 @@ func (r rows) CACompromise(ca *lifecycle.CACert) *lifecycle.CertRevocation {
 		return r.CurrentLink(ca).Compromise()
 	}
 	return nil
+}
+
+// hasUnlistedFormerLink reports whether ca has a former imported chain that no imported CRL revokes.
+func (r rows) hasUnlistedFormerLink(ca *lifecycle.CACert) bool {
+	return slices.ContainsFunc(ca.Replaced, func(old lifecycle.ReplacedCACert) bool {
+		link := newLink(LinkFormer, ca, slices.Concat([][]byte{old.DER}, old.Above), nil)
+		r.applyParentCRLs(&link)
+		return !link.Revoked()
+	})
 }
 
 // compromiseInRows looks only at the revocations of ca's own row, its version and its key pair.
