@@ -314,3 +314,19 @@ func TestCompromiseInEveryChainReachesOCSP(t *testing.T) {
 	c.log.Must(t, c.rootCRL(1, outside, lifecycle.CACompromise))
 	c.checkOCSP(issued[0], ocsp.Revoked)
 }
+
+func TestOCSPFollowsTheDeliveredChainBelowACompromise(t *testing.T) {
+	c := newCluster(t)
+	root := externalCA(t, nil, "Old root", nil)
+	outside := externalCA(t, root, "Outside", func(c *x509.Certificate) { c.SerialNumber = big.NewInt(20) })
+	mid := externalCA(t, root, "Old issuing", func(c *x509.Certificate) { c.MaxPathLenZero = true })
+	c.importCA("mid", mid, nil)
+	belowRoot := c.issue(c.live(), "mid")
+	mid = c.recertify("mid", mid, outside)
+	must(c.ImportCACert(t.Context(), c.as("ada"), "mid", [][]byte{mid.Cert.Raw, outside.Cert.Raw, root.Cert.Raw}))
+	c.run(1)
+	belowOutside := c.issue(c.live(), "mid")
+	c.log.Must(t, c.rootCRL(1, outside, lifecycle.CACompromise))
+	c.checkOCSP(belowRoot[0], ocsp.Good)
+	c.checkOCSP(belowOutside[0], ocsp.Revoked)
+}

@@ -51,12 +51,6 @@ func splitKID(s string) (kid, mark string) {
 	return kid, mark
 }
 
-// revokedIssuer is an instance whose key is compromised, and the entry that revoked it.
-type revokedIssuer struct {
-	certStatus CertStatus
-	index      uint64
-}
-
 // storedDelegate is a Delegate with the revision of its row and the directory that it was
 // made with. If the row is unusable, the Delegate is nil.
 type storedDelegate struct {
@@ -96,28 +90,15 @@ func (s *State) current() *indexed {
 			now.newest = max(now.newest, i.Rev)
 		}
 	}
+	now.newest = max(now.newest, lastParentCRL(v))
 	if old != nil && old.at.Epoch == at.Epoch && old.newest == now.newest && old.count == now.count && old.format == now.format {
 		now.Directory, now.fallen, now.former = old.Directory, old.fallen, old.former
 	} else {
 		now.former = s.formerOf(v, rows)
-		now.Directory, now.fallen = s.index(rows, now.former), fellOf(v, rows)
+		now.Directory, now.fallen = s.index(rows, now.former), revokedIssuers(v, rows)
 	}
 	s.directory.CompareAndSwap(old, now) // if another reader was faster, this one is made again
 	return now
-}
-
-// fellOf returns the instances whose key is compromised. RFC 6960 section 2.7 then allows the
-// responder to say revoked for all certificates of this CA. That is necessary, because the CA
-// also certified our responder certificates, and a verifier cannot distinguish them from
-// those of an attacker.
-func fellOf(v *state.View, rows []*lifecycle.CACert) map[string]revokedIssuer {
-	out := map[string]revokedIssuer{}
-	for _, c := range rows {
-		if r := v.CACompromise(c); r != nil {
-			out[c.KID] = revokedIssuer{CertStatus{Status: Revoked, RevokedAt: r.At, Reason: lifecycle.CACompromise}, max(c.Rev, r.Index)}
-		}
-	}
-	return out
 }
 
 // formerOf returns the CA certificates that instances had under other subjects.
@@ -243,12 +224,14 @@ func (s *State) Look(ctx context.Context, kid string, serials []lifecycle.Serial
 			}
 		}
 		if c == nil && out[i].Status == Unknown {
-			if c, _, err := snap.ArchivedCertificate(serial); err == nil { // otherwise it stays unknown
+			if c, _, err = snap.ArchivedCertificate(serial); err == nil { // otherwise it stays unknown
 				out[i] = certStatus(c, kid)
 			}
 		}
-		if down && (out[i].Status == Good || out[i].Reason == lifecycle.CertificateHold) {
-			out[i] = fell.certStatus
+		if down {
+			if out[i], err = fell.statusOf(snap.View, c, out[i]); err != nil {
+				return Basis{}, err
+			}
 		}
 	}
 	return b, nil

@@ -58,14 +58,16 @@ func (s *State) untracked(kid string, serial []byte) (CertStatus, error) {
 		}
 		return CertStatus{Status: Revoked, RevokedAt: r.At, Reason: r.Reason}, nil
 	}
-	fell, compromised := s.current().fallen[kid]
-	switch r := imported.Revocation; {
-	case compromised && (r == nil || r.State() == lifecycle.CertHeld):
-		return fell.certStatus, nil
-	case r != nil:
-		return CertStatus{Status: Revoked, RevokedAt: r.At, Reason: r.Reason}, nil
+	own := CertStatus{Status: Good}
+	if r := imported.Revocation; r != nil {
+		own = CertStatus{Status: Revoked, RevokedAt: r.At, Reason: r.Reason}
 	}
-	return CertStatus{Status: Good}, nil
+	issuer, compromised := s.current().fallen[kid]
+	if !compromised {
+		return own, nil
+	}
+	facts, _ := lifecycle.ReadCertificate(imported.DER) // Apply has parsed it
+	return issuer.statusOf(v, &lifecycle.Certificate{IssuerKID: kid, IssuedAt: facts.NotBefore, Index: imported.Index}, own)
 }
 
 // lookAll is Source.Look, extended to the serial numbers of q that do not fit a lifecycle.Serial.
