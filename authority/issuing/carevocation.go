@@ -2,6 +2,7 @@ package issuing
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"slices"
@@ -14,16 +15,16 @@ import (
 // caRevocations revokes the certificates of CA keys that are no longer usable. Those of a
 // compromised key are revoked at once. Those of a lost key are revoked when its last CRL
 // expires, because until then verifiers still accept the certificates it signed.
-func caRevocations(v *state.View, now lifecycle.Instant) (bodies []command.Body, err error) {
-	if bodies, err = inheritedRevocations(v, now); err != nil {
-		return nil, err
-	}
+// After a read error, it still returns the commands for the other CAs.
+func caRevocations(v *state.View, now lifecycle.Instant) ([]command.Body, error) {
+	bodies, failed := inheritedRevocations(v, now)
 	c := new(command.RevokeCertificates)
 	for _, ca := range v.CACerts("") {
 		reason, why, unusable := caRevocationReason(v, ca, v.Version(ca.Issuer, ca.Version), now)
 		links, err := v.CALinks(ca)
 		if err != nil {
-			return nil, err
+			failed = cmp.Or(failed, err)
+			continue
 		}
 		if !unusable {
 			if revoke := reportedKeyRevocation(v, ca, links, now); revoke != nil {
@@ -48,12 +49,12 @@ func caRevocations(v *state.View, now lifecycle.Instant) (bodies []command.Body,
 		}
 	}
 	if len(c.Items)+len(c.Untracked) == 0 {
-		return bodies, nil
+		return bodies, failed
 	}
 	slices.SortFunc(c.Items, bySerial)
 	c.Items = c.Items[:min(len(c.Items), command.MaxRevokeItems)]
 	c.Untracked = c.Untracked[:min(len(c.Untracked), command.MaxRevokeItems-len(c.Items))]
-	return append(bodies, c), nil
+	return append(bodies, c), failed
 }
 
 // inheritedRevocations repeats the revocations in the imported CRL of a parent whose key the cluster now
