@@ -107,7 +107,7 @@ func (p *Public) openBundle(name lifecycle.KeyID) (crlBundle, error) {
 func (p *Public) openLists(v *state.View, name lifecycle.KeyID) (open crlBundle, err error) {
 	now := instant(p.Clock())
 	for _, issuer := range v.ChainIssuers(name, now) {
-		for _, ca := range v.CACerts(issuer) {
+		for _, ca := range activeCAsFirst(v, issuer) {
 			if now > ca.NotAfter {
 				continue
 			}
@@ -136,4 +136,18 @@ func (p *Public) openLists(v *state.View, name lifecycle.KeyID) (open crlBundle,
 		}
 	}
 	return open, nil
+}
+
+// activeCAsFirst returns an issuer's CAs, starting with those of its active version, because some
+// servers read only the first CRL of a file.
+func activeCAsFirst(v *state.View, issuer lifecycle.KeyID) []*lifecycle.CACert {
+	var active, others []*lifecycle.CACert
+	for _, ca := range v.CACerts(issuer) {
+		if ca.Version == v.Key(issuer).Active {
+			active = append(active, ca)
+		} else {
+			others = append(others, ca)
+		}
+	}
+	return append(active, others...)
 }

@@ -61,8 +61,8 @@ func (r *Result) PEM() (text []byte) {
 type list struct {
 	*x509.RevocationList
 	installed bool
-	source    string // the first server that sent it; "" = none
-	claimed   bool   // a CA that chains to the roots has signed it
+	source    string            // the first server that sent it; "" = none
+	signer    *x509.Certificate // nil unless a CA that chains to the roots has signed it
 }
 
 // A caID identifies a CA, which can have several certificates.
@@ -90,17 +90,15 @@ func Merge(installed [][]byte, responses []*Response, roots []*x509.Certificate,
 		return nil, err
 	}
 	m.walk(roots)
-	if !slices.ContainsFunc(m.lists, func(l *list) bool { return l.claimed && l.source != "" }) {
+	if !slices.ContainsFunc(m.lists, func(l *list) bool { return l.signer != nil && l.source != "" }) {
 		return nil, cmp.Or(m.unsupported, ErrUnverified)
 	}
 	for _, l := range m.lists {
-		if !l.claimed {
+		if l.signer == nil {
 			m.handleUnclaimed(l)
 		}
 	}
-	slices.SortStableFunc(m.CRLs, func(a, b *x509.RevocationList) int {
-		return cmp.Or(bytes.Compare(a.RawIssuer, b.RawIssuer), bytes.Compare(a.AuthorityKeyId, b.AuthorityKeyId))
-	})
+	m.sort(responses)
 	return &m.Result, nil
 }
 
@@ -229,7 +227,7 @@ func (m *merger) claim(ca *x509.Certificate) (newest *list) {
 		if !l.isSignedBy(ca) {
 			continue
 		}
-		l.claimed = true
+		l.signer = ca
 		if !l.installed && l.ThisUpdate.After(m.now.Add(clockSkew)) {
 			m.warnf("%s: ignored CRL %d of %s, which is not valid before %s: check the clocks", l.source, l.Number, l.Issuer, formatTime(l.ThisUpdate))
 			continue
