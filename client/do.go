@@ -219,6 +219,7 @@ type attempts struct {
 	untrusted []string             // nodes whose certificate did not verify at their last attempt
 	foreign   bool                 // a server belongs to a different cluster
 	misdated  bool                 // a certificate was outside its validity period
+	behind    bool                 // a node has not reached the client's position
 	silent    map[string]time.Time // when a node gave no answer in time
 	slowDials map[string]int       // by base URL, the attempts that timed out while connecting
 	last      error
@@ -268,6 +269,7 @@ func (t *attempts) try(ctx context.Context, base string) result {
 		if errors.Is(r.err, errUntrustedCertificate) {
 			t.untrusted = append(t.untrusted, base)
 		}
+		t.behind = t.behind || refusesPosition(r.err)
 		t.foreign = t.foreign || errors.Is(r.err, errDifferentCluster)
 		t.misdated = t.misdated || errors.Is(r.err, errOutsideValidity)
 		t.client.log.DebugContext(ctx, "attempt failed", "node", base, "request_id", t.call.requestID, "retry", r.retry, "err", userinput.Redact(r.err.Error()))
@@ -333,7 +335,7 @@ func (t *attempts) unavailable(err error) *Unavailable {
 	// ErrLate can also follow a connection attempt that timed out.
 	reached := t.refused != nil && !errors.Is(t.refused, ErrLate) || len(t.untrusted) > 0 || t.misdated
 	return &Unavailable{Tried: lastOf(t.tried), Err: err, UntrustedCertificate: len(t.untrusted) > 0, DifferentCluster: t.foreign, OutsideValidity: t.misdated,
-		mayNeedProxy: t.client.ignoresProxy && !reached}
+		positionRefused: t.behind, mayNeedProxy: t.client.ignoresProxy && !reached}
 }
 
 const maxTried = 8 // the last few attempts say enough

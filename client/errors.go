@@ -64,7 +64,8 @@ type Unavailable struct {
 	// this host's clock.
 	OutsideValidity bool
 
-	mayNeedProxy bool // no node was reached, and the client ignored https_proxy
+	positionRefused bool // a node has not reached the position that the client has seen
+	mayNeedProxy    bool // no node was reached, and the client ignored https_proxy
 }
 
 func (e *Unavailable) Error() string {

@@ -14,6 +14,9 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
+// maxLongPoll stays below the timeouts of 50 and 60 s that many proxies have.
+const maxLongPoll = 45 * time.Second
+
 // longPollGrace is how late the response to a long poll may be before the connection counts as dead.
 const longPollGrace = 3 * time.Second
 
@@ -31,7 +34,7 @@ func (c *Client) longPoll(ctx context.Context, cl *call, nodes []string, etag st
 	err, held := errNoLongPoll, false
 	for len(nodes) > 0 && time.Now().Before(deadline) {
 		began := time.Now()
-		cl.hold = min(time.Until(deadline).Truncate(time.Second)+time.Second, wire.MaxHold)
+		cl.hold = min(time.Until(deadline).Truncate(time.Second)+time.Second, maxLongPoll)
 		cl.header.Set("Prefer", fmt.Sprintf("wait=%d; etag=%s", cl.hold/time.Second, etag))
 		t := c.newAttempts(cl)
 		t.giveUp = began.Add(cl.hold + longPollGrace)
@@ -185,6 +188,9 @@ func (c *Client) WaitForKRL(ctx context.Context, key string, current []byte, tim
 	}
 	if current == nil {
 		err = c.getPublic(ctx, cl, nodes)
+		if c.dropFalsePosition(ctx, key, err) {
+			err = c.getPublic(ctx, cl, nodes)
+		}
 	} else {
 		err = c.longPoll(ctx, cl, nodes, fmt.Sprintf(`"sha256:%x"`, sha256.Sum256(current)), deadline)
 	}

@@ -80,8 +80,17 @@ func standing[T any](ctx context.Context, c *Client, path, subject string, opts 
 	return best, proof, err
 }
 
-// TrustSet loads a key's signed trust set from the public listeners.
+// TrustSet loads a key's signed trust set from the public listeners. If a majority of the voters
+// contradicts the position that the client has seen, it continues from theirs.
 func (c *Client) TrustSet(ctx context.Context, key string, opts ...Option) (set *KeySet, claims *wire.TrustSetClaims, err error) {
+	set, claims, err = c.fetchTrustSet(ctx, key, opts)
+	if c.dropFalsePosition(ctx, key, err) {
+		return c.fetchTrustSet(ctx, key, opts)
+	}
+	return set, claims, err
+}
+
+func (c *Client) fetchTrustSet(ctx context.Context, key string, opts []Option) (set *KeySet, claims *wire.TrustSetClaims, err error) {
 	err = c.attested(ctx, wire.Path(wire.PathTrustSet, key), wire.TrustSetSubject(key), opts, func(body []byte, e Expect) (wire.Position, bool, error) {
 		ks, cl, err := VerifyTrustSet(string(body), e)
 		if err != nil {

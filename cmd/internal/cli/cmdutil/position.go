@@ -1,6 +1,7 @@
 package cmdutil
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -45,22 +46,32 @@ func readPosition(file string) (p seenPosition) {
 	return p
 }
 
+func (p seenPosition) before(other seenPosition) bool {
+	return cmp.Or(cmp.Compare(p.Epoch, other.Epoch), cmp.Compare(p.Index, other.Index)) < 0
+}
+
 // anchor makes the client ask for a state at least as new as the last command has seen.
-func anchor(c *client.Client, p config.Context) {
-	if seen := readPosition(positionFile(p)); seen.Epoch > 0 {
-		c.Anchor(seen.Epoch, seen.Index)
+func (s *Session) anchor(c *client.Client) {
+	if s.position = readPosition(positionFile(s.Profile)); s.position.Epoch > 0 {
+		c.Anchor(s.position.Epoch, s.position.Index)
 	}
 }
 
 // keepPosition stores the position that this command has seen. An error is only shown with
 // --verbose, because the position is a convenience.
-func keepPosition(c *client.Client, p config.Context) error {
-	file := positionFile(p)
-	epoch, index := c.Seen()
-	if old := readPosition(file); file == "" || epoch == 0 || old.Epoch > epoch || old.Epoch == epoch && old.Index >= index {
+func (s *Session) keepPosition() error {
+	file := positionFile(s.Profile)
+	epoch, index := s.Conn.Seen()
+	if file == "" || epoch == 0 {
 		return nil
 	}
-	b, err := json.Marshal(seenPosition{epoch, index})
+	seen := seenPosition{epoch, index}
+	dropped := seen.before(s.position) // a majority of the voters has contradicted it
+	s.position = seen
+	if !dropped && !readPosition(file).before(seen) {
+		return nil
+	}
+	b, err := json.Marshal(seen)
 	if err != nil {
 		return fmt.Errorf("encode the position: %w", err)
 	}
@@ -70,7 +81,7 @@ func keepPosition(c *client.Client, p config.Context) error {
 // SavePosition stores the position that the command has seen. Every command does that when it ends.
 // A service also calls it after a change, so that a lagging node cannot undo that after a crash.
 func (s *Session) SavePosition() {
-	if err := keepPosition(s.Conn, s.Profile); err != nil && s.Bool("verbose") {
+	if err := s.keepPosition(); err != nil && s.Bool("verbose") {
 		s.Notef("chancery: %v", err)
 	}
 }

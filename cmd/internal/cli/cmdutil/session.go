@@ -39,8 +39,9 @@ type Session struct {
 	TokenSource client.TokenSource // replaces the token in Profile; nil = none
 	Conn        *client.Client
 	flags       []Flag
-	identity    []byte // content of --identity, which may be a pipe
-	aged        bool   // the user was told that the answer may be old
+	identity    []byte       // content of --identity, which may be a pipe
+	aged        bool         // the user was told that the answer may be old
+	position    seenPosition // of Conn, when it was last loaded or saved
 	responded   atomic.Bool
 	longRunning bool // NoTimeout was called
 
@@ -140,7 +141,7 @@ func (s *Session) Client() (*client.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	anchor(conn, s.Profile)
+	s.anchor(conn)
 	s.Conn = conn
 	return conn, nil
 }
