@@ -24,6 +24,7 @@ import (
 // that resource, so it must be cheap and must not use this one.
 func (c *call) awaitChange(resource string, etag func() (string, error)) error {
 	prefer := parsePrefer(c.r.Header["Prefer"])
+	prefer.wait = min(prefer.wait, maxWait)
 	if prefer.wait == 0 || viaProxy(c.r.Header) || !c.isFresh() {
 		return nil
 	}
@@ -48,6 +49,10 @@ func (c *call) awaitChange(resource string, etag func() (string, error)) error {
 	}
 	return err
 }
+
+// maxWait stays below nginx's default timeout of 60 s, after which it considers the node failed.
+// It cannot be lower: released clients request 60 s, and back off if the wait ends before 54 s.
+const maxWait = 55 * time.Second
 
 // writeAfterWait is the time that any other request has to read its response.
 const writeAfterWait = wire.MaxHold + 15*time.Second

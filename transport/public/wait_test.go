@@ -64,6 +64,7 @@ func TestLongPoll(t *testing.T) {
 				if w := expect("another key changes", done, 30*time.Second); w.Code != http.StatusNotModified || w.Header().Get("Preference-Applied") != "wait=30" {
 					t.Errorf("timeout: %d %v", w.Code, w.Header())
 				}
+				expect("below a proxy's timeout", s.startLongPoll(path, "Prefer", "wait=60"), 55*time.Second)
 				expect("outdated client", s.startLongPoll(path, "If-None-Match", `"old"`), 0)
 				expect("outdated client of a cache", s.startLongPoll(path, "Prefer", `wait=30; etag="old"`), 0)
 				expect("shared cache", s.startLongPoll(path, "Via", "1.1 cache"), 0)

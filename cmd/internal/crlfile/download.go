@@ -39,6 +39,7 @@ type Response struct {
 	retried bool   // a Follower has queried the server again after a failure
 	reports int    // changes that the server has reported since a Follower last installed a new CRL
 
+	poll *longPoll      // set by a Follower
 	late chan *Response // receives the result of a Follower's download that is still running
 }
 

@@ -2,16 +2,11 @@ package crlfile
 
 import (
 	"context"
-	"fmt"
 	"math/rand/v2"
-	"net/http"
 	"net/url"
 	"slices"
-	"strings"
 	"sync"
 	"time"
-
-	"github.com/chancery-project/chancery/transport/wire"
 )
 
 // firstDelay is the longest delay between a reported change and its download. It spreads the
@@ -41,6 +36,8 @@ type Follower struct {
 	Timeout time.Duration
 	// Install merges the responses and saves the cache. It reports whether the installed CRLs changed.
 	Install func([]*Response) bool
+	// Warn is called at most once for each server at which waiting for a change does not work. It may be nil.
+	Warn func(string)
 
 	downloads *sync.WaitGroup
 }
@@ -81,6 +78,10 @@ func (f Follower) runInterval(ctx context.Context, previous []*Response) (respon
 	responses = f.resolve(lookup, f.URLs)
 	stop()
 	for _, r := range responses {
+		r.poll = f.newLongPoll(r.Source)
+		if i := slices.IndexFunc(previous, func(old *Response) bool { return old.Source == r.Source }); i >= 0 {
+			*r.poll = *previous[i].poll
+		}
 		if i := slices.IndexFunc(previous, func(old *Response) bool { return old.late != nil && old.Source == r.Source }); i >= 0 {
 			r.Err, r.late, previous[i].late = errLate, previous[i].late, nil
 		}
@@ -141,9 +142,9 @@ func (f Follower) awaitAny(ctx context.Context, responses []*Response) []*Respon
 			if r.retried && healthy {
 				return // it may stall every download, which delays the other servers
 			}
-			s := f.server(r, wire.MaxHold+responseTimeout)
+			s := f.server(r, maxWait+responseTimeout)
 			defer s.client.CloseIdleConnections()
-			if s.awaitChange(ctx, r.Err != nil) {
+			if s.awaitChange(ctx, r.Err != nil, r.poll) {
 				r.retried, r.Err = r.Err != nil, nil
 				changed[i] = r
 				delay := firstDelay << min(r.reports, maxDoublings) // false reports must not cause a busy loop
@@ -155,48 +156,4 @@ func (f Follower) awaitAny(ctx context.Context, responses []*Response) []*Respon
 	<-ctx.Done()
 	waiting.Wait()
 	return slices.DeleteFunc(changed, func(r *Response) bool { return r == nil })
-}
-
-// awaitChange reports whether the server's CRLs change before ctx's deadline. It reconnects after a
-// failure, but gives up on a server that does not wait, such as a cache or an older node.
-func (s *server) awaitChange(ctx context.Context, failed bool) bool {
-	etag := strings.TrimPrefix(s.cache.listing(s.source).ETag, "W/")
-	if etag == "" && failed {
-		etag = `"none"` // nothing is cached, so the server reports a change as soon as it is up
-	}
-	deadline, _ := ctx.Deadline()
-	for backoff := firstBackoff; ; {
-		if failed {
-			select {
-			case <-ctx.Done():
-				return false
-			case <-time.After(backoff - rand.N(backoff/2)):
-				backoff = min(2*backoff, wire.MaxHold)
-			}
-		}
-		began, wait := time.Now(), min(time.Until(deadline), wire.MaxHold).Truncate(time.Second)
-		if etag == "" || wait <= 0 {
-			return false
-		}
-		resp, err := s.request(ctx, http.MethodHead, s.url, http.Header{"Accept": {acceptIndex}, "Cache-Control": {"no-cache"},
-			"If-None-Match": {etag}, "Prefer": {fmt.Sprintf("wait=%d; etag=%s", wait/time.Second, etag)}})
-		if isAbsent(err) {
-			return false
-		} else if err != nil {
-			failed = true
-			continue
-		}
-		_ = resp.Body.Close() // it is empty
-		if current := strings.TrimPrefix(resp.Header.Get("Etag"), "W/"); resp.StatusCode == http.StatusOK && current != "" && current != etag {
-			return true
-		}
-		// A node releases the request when it stops, and does not wait until it has caught up again.
-		early := time.Since(began) < wait*9/10
-		if early && !failed && resp.Header.Get("Preference-Applied") == "" {
-			return false
-		}
-		if failed = early; !failed {
-			backoff = firstBackoff
-		}
-	}
 }

@@ -17,11 +17,11 @@ func TestFollower(t *testing.T) {
 		within      time.Duration
 		maxRequests int
 	}{
-		"node":                    {nil, time.Second, 30},
+		"node":                    {nil, time.Second, 40},
 		"does not wait":           {status(304), time.Minute, 30},
 		"fails":                   {status(503), time.Minute, 70},
-		"restarts":                {nil, time.Second, 35},
-		"other node falls silent": {nil, time.Second, 30},
+		"restarts":                {nil, time.Second, 45},
+		"other node falls silent": {nil, time.Second, 40},
 		"dead connection":         {stall, time.Minute, 30},
 		"cache": {func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Etag", "W/"+r.Header.Get("If-None-Match"))

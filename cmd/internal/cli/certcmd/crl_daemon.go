@@ -32,7 +32,7 @@ func (f *crlFetcher) follow() {
 		return update.Changed
 	}
 	// An explicit --timeout ends f.s.Ctx. It must limit each download, not the daemon.
-	crlfile.Follower{Downloader: &f.Downloader, URLs: f.URLs, Every: f.s.Duration("every"), Timeout: f.s.Timeout, Install: install}.Run(f.s.Context.Context)
+	crlfile.Follower{Downloader: &f.Downloader, URLs: f.URLs, Every: f.s.Duration("every"), Timeout: f.s.Timeout, Install: install, Warn: f.Warn}.Run(f.s.Context.Context)
 }
 
 // reread picks up new roots, and notices a deleted or altered --out, which the next merge then

@@ -130,6 +130,7 @@ func (c *crlFiles) update(ctx context.Context) error {
 // follow starts a new crlfile.Follower whenever the roots or the nodes change.
 func (c *crlFiles) follow(ctx context.Context, every time.Duration) {
 	follower := crlfile.Follower{Downloader: &c.updater.Downloader, Every: max(every, c.minPoll), Timeout: c.timeout,
+		Warn: func(text string) { c.follower.Log.Warn(text) },
 		Install: func(responses []*crlfile.Response) bool {
 			changed, err := c.install(ctx, responses)
 			warn(ctx, c.follower, "the CRLs are not current; will retry", errors.Join(c.inputs.err, err))

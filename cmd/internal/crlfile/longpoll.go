@@ -1,0 +1,101 @@
+package crlfile
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+const (
+	// maxWait stays below the timeouts of 50 and 60 s that many proxies have.
+	maxWait = 45 * time.Second
+	// minProxyTimeout is how long a request must last before its failure can be a proxy's timeout.
+	minProxyTimeout = 4 * time.Second
+)
+
+// A longPoll is what a Follower has learned about waiting at one server. One goroutine uses it at a time.
+type longPoll struct {
+	maxWait    time.Duration
+	lastCutOff time.Duration // how long the last failed request lasted
+	warn       func(string)  // nil after the first warning
+}
+
+func (f Follower) newLongPoll(source string) *longPoll {
+	poll := &longPoll{maxWait: maxWait}
+	if f.Warn != nil {
+		poll.warn = func(text string) { f.Warn(source + ": " + text) }
+	}
+	return poll
+}
+
+// noteCutOff records a request that failed after some time, and reports whether a proxy's timeout is
+// the cause. It takes two failures after the same time, because a node's crash also ends a request.
+func (p *longPoll) noteCutOff(after time.Duration) bool {
+	if after < minProxyTimeout || after > p.maxWait+time.Second {
+		return false
+	}
+	repeated := (after - p.lastCutOff).Abs() < time.Second
+	p.lastCutOff = after
+	if repeated {
+		p.maxWait = (after * 3 / 4).Truncate(time.Second)
+		p.warnOnce(fmt.Sprintf("requests time out after %v, so they now wait %v for a change: raise the proxy's timeout to 70s", after.Round(time.Second), p.maxWait))
+	}
+	return repeated
+}
+
+func (p *longPoll) warnOnce(text string) {
+	if p.warn != nil {
+		p.warn(text)
+		p.warn = nil
+	}
+}
+
+// awaitChange reports whether the server's CRLs change before ctx's deadline. It reconnects after a
+// failure, but gives up on a server that does not wait, such as a cache or an older node.
+func (s *server) awaitChange(ctx context.Context, failed bool, poll *longPoll) bool {
+	etag := strings.TrimPrefix(s.cache.listing(s.source).ETag, "W/")
+	if etag == "" && failed {
+		etag = `"none"` // nothing is cached, so the server reports a change as soon as it is up
+	}
+	deadline, _ := ctx.Deadline()
+	for backoff := firstBackoff; ; {
+		if failed {
+			select {
+			case <-ctx.Done():
+				return false
+			case <-time.After(backoff - rand.N(backoff/2)):
+				backoff = min(2*backoff, wire.MaxHold)
+			}
+		}
+		began, wait := time.Now(), min(time.Until(deadline), poll.maxWait).Truncate(time.Second)
+		if etag == "" || wait <= 0 {
+			return false
+		}
+		resp, err := s.request(ctx, http.MethodHead, s.url, http.Header{"Accept": {acceptIndex}, "Cache-Control": {"no-cache"},
+			"If-None-Match": {etag}, "Prefer": {fmt.Sprintf("wait=%d; etag=%s", wait/time.Second, etag)}})
+		if isAbsent(err) {
+			return false
+		} else if err != nil {
+			failed = ctx.Err() != nil || !poll.noteCutOff(time.Since(began))
+			continue
+		}
+		_ = resp.Body.Close() // it is empty
+		if current := strings.TrimPrefix(resp.Header.Get("Etag"), "W/"); resp.StatusCode == http.StatusOK && current != "" && current != etag {
+			return true
+		}
+		// A node releases the request when it stops, and does not wait until it has caught up again.
+		early := time.Since(began) < wait*9/10
+		if early && !failed && resp.Header.Get("Preference-Applied") == "" {
+			poll.warnOnce("the server does not wait for changes, so a new CRL can take until the next poll")
+			return false
+		}
+		if failed = early; !failed {
+			backoff = firstBackoff
+		}
+	}
+}
