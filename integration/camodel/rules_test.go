@@ -216,6 +216,14 @@ func (w *world) checkOCSP(l *leaf, got verdict) {
 	}
 }
 
+// isReissued reports whether a later certificate for the same names verifies, as when one predecessor
+// was renewed twice.
+func (w *world) isReissued(l *leaf) bool {
+	return slices.ContainsFunc(w.leaves[slices.Index(w.leaves, l)+1:], func(later *leaf) bool {
+		return slices.Equal(later.DNSNames, l.DNSNames) && w.published.verify(later.delivered.parsed()) == accepted
+	})
+}
+
 // checkProblems requires that status reports the issuers of failing certificates, and no others.
 func (w *world) checkProblems() {
 	failing := map[*issuer]bool{}
@@ -229,7 +237,7 @@ func (w *world) checkProblems() {
 		if got == accepted || !inUse || l.unrecorded {
 			continue
 		}
-		if !w.reports(chainProblems, l.delivered) {
+		if !w.reports(chainProblems, l.delivered) && !w.isReissued(l) {
 			broken("problem-missing", "status reports nothing about %s, but %s", l.describe(), got)
 		}
 	}
