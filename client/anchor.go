@@ -19,7 +19,7 @@ func (c *Client) Seen() (epoch, index uint64) {
 }
 
 // Anchor makes later reads see at least this position, for instance that of another process's
-// change.
+// change. TrustSet and WaitForKRL drop a position that a majority of the voters contradicts.
 func (c *Client) Anchor(epoch, index uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -12,7 +12,8 @@
 // request, so reads never go back in time, whichever node answers. A new epoch means that the
 // cluster was restored. Every call then fails with *EpochChanged until ReAnchor is called or
 // Config.OnRecovery accepts the new epoch. A change that fails this way was not applied.
-// Revocations, suspensions and quarantines still succeed.
+// Revocations, suspensions and quarantines still succeed. TrustSet and WaitForKRL drop a position
+// that a majority of the voters contradicts, so that a faulty node cannot freeze a verifier.
 //
 // Signatures have a deadline: the client discards one that arrives later than
 // Config.SignDeadline after its request was sent. So a signature that was on its way while

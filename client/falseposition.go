@@ -34,15 +34,28 @@ func (c *Client) dropFalsePosition(ctx context.Context, key string, err error) b
 	}
 	epoch, index := c.Seen()
 	seen := anchor{epoch, index}
-	if _, ok := c.majorityBefore(ctx, key, seen); !ok {
+	_ = c.RefreshMembers(ctx) // after a failure, the known voters decide
+	view, err := c.statusView(ctx, true)
+	if err != nil {
+		return false
+	}
+	first := c.pollVoters(ctx, view, key)
+	if _, ok := c.contradiction(first, seen); !ok {
 		return false
 	}
 	// The nodes may only lag. After this pause, a fresh state has every entry that existed before it.
 	if wait(ctx, freshnessBound+time.Second) != nil {
 		return false
 	}
-	actual, ok := c.majorityBefore(ctx, key, seen)
-	if !ok || (actual.epoch != seen.epoch && c.cfg.OnRecovery == nil) {
+	second := c.pollVoters(ctx, view, key)
+	for i := range second {
+		// Without TLS, the network can relax the bound, so require a new contact with a quorum.
+		if first[i].ca == nil || second[i].asOf.Sub(first[i].asOf) < time.Second {
+			second[i] = positionVote{}
+		}
+	}
+	actual, ok := c.contradiction(second, seen)
+	if !ok {
 		return false
 	}
 	c.mu.Lock()
@@ -61,47 +74,56 @@ func refusesPosition(err error) bool {
 	return code == wire.Behind || code == wire.EpochChanged || errors.Is(err, ErrWentBack) || missedRecovery(err)
 }
 
-// majorityBefore returns the highest position that a majority of the voters has reached, if a majority
-// has a fresh state that is before seen.
-func (c *Client) majorityBefore(ctx context.Context, key string, seen anchor) (actual anchor, ok bool) {
-	_ = c.RefreshMembers(ctx) // after a failure, the known voters decide
-	view, err := c.statusView(ctx, true)
-	if err != nil {
-		return actual, false
-	}
-	nodes, err := c.PublicAddrs(ctx)
-	if err != nil {
-		return actual, false
-	}
-	scheme, _, _ := strings.Cut(nodes[0], "://")
-	nodes = appendNew(nodes, view.publicURLs(scheme)...)
-	votes := make([]positionVote, len(nodes))
-	var requests sync.WaitGroup
-	for i, base := range nodes {
-		requests.Go(func() { votes[i] = c.fetchPosition(ctx, view, base, key) })
-	}
-	requests.Wait()
-
-	// Count CAs and not node IDs, because a node's CA can certify any ID.
+// contradiction returns the highest position that a majority has reached, if enough voters are before
+// seen. An epoch takes all of them, because a recovery can leave the former majority running.
+func (c *Client) contradiction(votes []positionVote, seen anchor) (actual anchor, ok bool) {
 	var positions []anchor
-	for _, voter := range view.voters {
-		i := slices.IndexFunc(votes, func(v positionVote) bool { return voter.Equal(v.ca) })
-		if i >= 0 && votes[i].position.compare(seen) < 0 {
-			positions = append(positions, votes[i].position)
+	for _, vote := range votes {
+		if vote.ca != nil && vote.position.compare(seen) < 0 {
+			positions = append(positions, vote.position)
 		}
 	}
-	majority := len(view.voters)/2 + 1
+	majority := len(votes)/2 + 1
 	if len(positions) < majority {
 		return actual, false
 	}
 	slices.SortFunc(positions, anchor.compare)
-	return positions[len(positions)-majority], true
+	actual = positions[len(positions)-majority]
+	if actual.epoch == seen.epoch {
+		return actual, true
+	}
+	return actual, len(positions) == len(votes) && c.cfg.OnRecovery != nil
+}
+
+// pollVoters returns one vote for each voter of view. It identifies them by their CAs, because a
+// node's CA can certify any node ID.
+func (c *Client) pollVoters(ctx context.Context, view *memberView, key string) []positionVote {
+	votes := make([]positionVote, len(view.voters))
+	nodes, err := c.PublicAddrs(ctx)
+	if err != nil {
+		return votes
+	}
+	scheme, _, _ := strings.Cut(nodes[0], "://")
+	nodes = appendNew(nodes, view.publicURLs(scheme)...)
+	responses := make([]positionVote, len(nodes))
+	var requests sync.WaitGroup
+	for i, base := range nodes {
+		requests.Go(func() { responses[i] = c.fetchPosition(ctx, view, base, key) })
+	}
+	requests.Wait()
+	for _, vote := range responses {
+		if i := slices.IndexFunc(view.voters, vote.ca.Equal); i >= 0 {
+			votes[i] = vote
+		}
+	}
+	return votes
 }
 
 // A positionVote is the position of a node's fresh state, with the node CA that vouches for it.
 type positionVote struct {
 	ca       *x509.Certificate // nil if the node sent no valid statement
 	position anchor
+	asOf     time.Time
 }
 
 func (c *Client) fetchPosition(ctx context.Context, view *memberView, base, key string) (vote positionVote) {
@@ -113,7 +135,7 @@ func (c *Client) fetchPosition(ctx context.Context, view *memberView, base, key 
 		_, claims, err := VerifyTrustSet(string(body), Expect{Roots: view.roots, view: view, lastSigner: &signer, Cluster: c.cfg.Cluster,
 			Subject: wire.TrustSetSubject(key), Nonce: nonce, Skew: c.cfg.Skew})
 		if err == nil {
-			vote = positionVote{signer.Load().root, anchor{claims.Position.Epoch, claims.Position.Index}}
+			vote = positionVote{signer.Load().root, anchor{claims.Position.Epoch, claims.Position.Index}, claims.AsOf.Time()}
 		}
 		return err
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // trustSetAt serves a trust set from a node whose position depends on the time since the test began.
-func (ca *statusCA) trustSetAt(t *testing.T, index func(time.Duration) uint64) *fakeNode {
+func (ca *statusCA) trustSetAt(t *testing.T, index func(time.Duration) uint64, partitioned bool) *fakeNode {
 	began, jwks := time.Now(), []byte(`{"keys":[]}`)
 	return startNode(t, func(w http.ResponseWriter, r *http.Request) {
 		about := claims().Statement
@@ -19,6 +19,9 @@ func (ca *statusCA) trustSetAt(t *testing.T, index func(time.Duration) uint64) *
 		about.Nonce = r.URL.Query().Get(wire.QueryNonce)
 		about.AsOf, about.ExpiresAt = wire.AsTime(time.Now()), wire.AsTime(time.Now().Add(time.Minute))
 		about.Position.Index = index(time.Since(began))
+		if partitioned {
+			about.AsOf = wire.AsTime(began)
+		}
 		header := ca.header()
 		header["typ"] = wire.TypTrustSet
 		_, _ = w.Write([]byte(ca.jws(header, wire.TrustSetClaims{Statement: about, Digest: digestOf(jwks), JWKS: jwks})))
@@ -37,16 +40,19 @@ func TestFalsePosition(t *testing.T) {
 		seen        anchor
 		signers     []int // of the responses, among three voters and a fourth node
 		index       func(time.Duration) uint64
+		partitioned bool
 		fixedEpoch  bool
 		wantDropped bool
 	}{
-		"false index":             {seen: anchor{1, 99}, signers: []int{0, 1}, index: idle, wantDropped: true},
-		"false epoch":             {seen: anchor{9, 1}, signers: []int{0, 1}, index: idle, wantDropped: true},
-		"without OnRecovery":      {seen: anchor{9, 1}, signers: []int{0, 1}, index: idle, fixedEpoch: true},
-		"one voter":               {seen: anchor{1, 99}, signers: []int{0}, index: idle},
-		"one voter, several URLs": {seen: anchor{1, 99}, signers: []int{0, 0, 0}, index: idle},
-		"a voter and a non-voter": {seen: anchor{1, 99}, signers: []int{0, 3}, index: idle},
-		"the majority only lags":  {seen: anchor{1, 99}, signers: []int{0, 1}, index: lagging},
+		"false index":                {seen: anchor{1, 99}, signers: []int{0, 1}, index: idle, wantDropped: true},
+		"false epoch":                {seen: anchor{9, 1}, signers: []int{0, 1, 2}, index: idle, wantDropped: true},
+		"without OnRecovery":         {seen: anchor{9, 1}, signers: []int{0, 1, 2}, index: idle, fixedEpoch: true},
+		"majority before a recovery": {seen: anchor{2, 1}, signers: []int{0, 1}, index: idle},
+		"majority without a quorum":  {seen: anchor{1, 99}, signers: []int{0, 1}, index: idle, partitioned: true},
+		"one voter":                  {seen: anchor{1, 99}, signers: []int{0}, index: idle},
+		"one voter, several URLs":    {seen: anchor{1, 99}, signers: []int{0, 0, 0}, index: idle},
+		"a voter and a non-voter":    {seen: anchor{1, 99}, signers: []int{0, 3}, index: idle},
+		"the majority only lags":     {seen: anchor{1, 99}, signers: []int{0, 1}, index: lagging},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -59,7 +65,7 @@ func TestFalsePosition(t *testing.T) {
 				}
 				var nodes []*fakeNode
 				for _, i := range tc.signers {
-					nodes = append(nodes, cas[i].trustSetAt(t, tc.index))
+					nodes = append(nodes, cas[i].trustSetAt(t, tc.index, tc.partitioned))
 				}
 				c, view := statusClient(t, cas[0], nodes...), viewOfFile(certs)
 				view.voters = certs[:3]
