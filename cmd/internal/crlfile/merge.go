@@ -98,7 +98,7 @@ func Merge(installed [][]byte, responses []*Response, roots []*x509.Certificate,
 			m.handleUnclaimed(l)
 		}
 	}
-	m.sort(responses)
+	m.sort(installed, responses)
 	return &m.Result, nil
 }
 

@@ -9,9 +9,9 @@ import (
 
 // sort puts the CRL of the active issuing CA first, because some servers, such as etcd 3.4, read only
 // one. The others are sorted by name, so that the file does not depend on which servers have responded.
-func (m *merger) sort(responses []*Response) {
+func (m *merger) sort(installed [][]byte, responses []*Response) {
 	slices.SortStableFunc(m.CRLs, compareCAs)
-	first := m.activeCRL(responses)
+	first := m.activeCRL(installed, responses)
 	if first == nil && m.lists[0].installed {
 		first = m.lists[0].RevocationList
 	}
@@ -27,31 +27,42 @@ func compareCAs(a, b *x509.RevocationList) int {
 	return cmp.Or(bytes.Compare(a.RawIssuer, b.RawIssuer), bytes.Compare(a.AuthorityKeyId, b.AuthorityKeyId))
 }
 
-// activeCRL returns the CRL that the servers of the first bundle list first, or nil if none has
-// responded. If they disagree, it selects the newest CA, because some have missed a rotation.
-func (m *merger) activeCRL(responses []*Response) *x509.RevocationList {
+// activeCRL returns the CRL that most servers of the first bundle list first, or nil if none has
+// responded. In a tie, the newest CA wins, because a server may have missed a rotation.
+func (m *merger) activeCRL(installed [][]byte, responses []*Response) *x509.RevocationList {
 	var candidates []*list
-	for _, r := range responses {
-		sameBundle := r.url == responses[0].url || r.url.Path == responses[0].url.Path
-		if r.Err != nil || !sameBundle {
-			continue
-		}
-		if l := m.firstIssuingCRL(r); l != nil {
+	votes := map[*x509.Certificate]int{}
+	vote := func(ders [][]byte) {
+		if l := m.firstIssuingCRL(ders); l != nil {
 			candidates = append(candidates, l)
+			votes[l.signer]++
+		}
+	}
+	incomplete := false
+	for _, r := range responses {
+		switch sameBundle := r.url == responses[0].url || r.url.Path == responses[0].url.Path; {
+		case !sameBundle:
+		case r.Err != nil:
+			incomplete = true
+		default:
+			vote(r.CRLs)
 		}
 	}
 	if len(candidates) == 0 {
 		return nil
 	}
+	if incomplete {
+		vote(installed) // for the servers that have not responded
+	}
 	return slices.MaxFunc(candidates, func(a, b *list) int {
-		return cmp.Or(a.signer.NotBefore.Compare(b.signer.NotBefore), compareCAs(a.RevocationList, b.RevocationList))
+		return cmp.Or(votes[a.signer]-votes[b.signer], a.signer.NotBefore.Compare(b.signer.NotBefore), compareCAs(a.RevocationList, b.RevocationList))
 	}).RevocationList
 }
 
-// firstIssuingCRL returns the first verified CRL of r whose CA is not the parent of another one, or nil.
-func (m *merger) firstIssuingCRL(r *Response) *list {
+// firstIssuingCRL returns the first verified CRL whose CA is not the parent of another one, or nil.
+func (m *merger) firstIssuingCRL(ders [][]byte) *list {
 	verified := slices.DeleteFunc(slices.Clone(m.lists), func(l *list) bool { return l.signer == nil })
-	for _, der := range r.CRLs {
+	for _, der := range ders {
 		i := slices.IndexFunc(verified, func(l *list) bool { return bytes.Equal(l.Raw, der) })
 		if i >= 0 && !slices.ContainsFunc(verified, verified[i].isAbove) {
 			return verified[i]

@@ -27,12 +27,14 @@ func TestActiveCRLComesFirst(t *testing.T) {
 		responses      []*Response
 		want           string
 	}{
-		"file of an earlier release":  {root, []*Response{bundle("/tls", active, root)}, "da"},
-		"after a rotation":            {retired, []*Response{bundle("/tls", active, retired, root)}, "dab"},
-		"server lists the root first": {active, []*Response{bundle("/tls", root, active)}, "da"},
-		"first node is down":          {retired, []*Response{down, bundle("/tls", active, retired, root)}, "dab"},
-		"two bundles":                 {root, []*Response{bundle("/other", other, root), bundle("/tls", active, root)}, "cad"},
-		"first bundle is down":        {active, []*Response{down, bundle("/other", other, root)}, "dac"},
+		"file of an earlier release":   {root, []*Response{bundle("/tls", active, root)}, "da"},
+		"after a rotation":             {retired, []*Response{bundle("/tls", active, retired, root)}, "dab"},
+		"server lists the root first":  {active, []*Response{bundle("/tls", root, active)}, "da"},
+		"first node is down":           {retired, []*Response{down, bundle("/tls", active, retired, root)}, "dab"},
+		"only a lagging node responds": {active, []*Response{down, bundle("/tls", retired, active, root)}, "dab"},
+		"one node disagrees":           {other, []*Response{bundle("/tls", active, root), bundle("/tls", other, root), bundle("/tls", other, root)}, "cad"},
+		"two bundles":                  {root, []*Response{bundle("/other", other, root), bundle("/tls", active, root)}, "cad"},
+		"first bundle is down":         {active, []*Response{down, bundle("/other", other, root)}, "dac"},
 	} {
 		result, err := Merge([][]byte{tc.installedFirst.crl(1)}, tc.responses, []*x509.Certificate{root.cert}, start)
 		if err != nil {
