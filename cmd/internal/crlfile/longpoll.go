@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"os"
 	"strings"
 	"time"
 
@@ -35,8 +36,8 @@ func (f Follower) newLongPoll(source string) *longPoll {
 
 // noteCutOff records a request that failed after some time, and reports whether a proxy's timeout is
 // the cause. It takes two failures after the same time, because a node's crash also ends a request.
-func (p *longPoll) noteCutOff(after time.Duration) bool {
-	if after < minProxyTimeout || after > p.maxWait+time.Second {
+func (p *longPoll) noteCutOff(err error, after time.Duration) bool {
+	if after < minProxyTimeout || os.IsTimeout(err) { // our own timeout means that the server is unreachable
 		return false
 	}
 	repeated := (after - p.lastCutOff).Abs() < time.Second
@@ -81,7 +82,7 @@ func (s *server) awaitChange(ctx context.Context, failed bool, poll *longPoll) b
 		if isAbsent(err) {
 			return false
 		} else if err != nil {
-			failed = ctx.Err() != nil || !poll.noteCutOff(time.Since(began))
+			failed = ctx.Err() != nil || !poll.noteCutOff(err, time.Since(began))
 			continue
 		}
 		_ = resp.Body.Close() // it is empty
@@ -96,6 +97,9 @@ func (s *server) awaitChange(ctx context.Context, failed bool, poll *longPoll) b
 		}
 		if failed = early; !failed {
 			backoff = firstBackoff
+			if wait > poll.lastCutOff {
+				poll.lastCutOff = 0
+			}
 		}
 	}
 }
