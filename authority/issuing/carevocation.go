@@ -59,7 +59,7 @@ func caRevocations(v *state.View, now lifecycle.Instant) ([]command.Body, error)
 
 // inheritedRevocations repeats the revocations in the imported CRL of a parent whose key the cluster now
 // has. The cluster's own CRL replaces that one, and the import of the key may have omitted them.
-func inheritedRevocations(v *state.View, now lifecycle.Instant) (bodies []command.Body, err error) {
+func inheritedRevocations(v *state.View, now lifecycle.Instant) (bodies []command.Body, failed error) {
 	for _, row := range v.ParentCRLs() {
 		parent, _ := lifecycle.ReadCertificate(row.Parent) // Apply has parsed it
 		key := sha256.Sum256(parent.SPKI)
@@ -76,9 +76,7 @@ func inheritedRevocations(v *state.View, now lifecycle.Instant) (bodies []comman
 			if entry.Serial.Check() != nil {
 				continue // it would invalidate the whole command
 			}
-			if err := addInherited(v, c, ca.KID, entry, now); err != nil {
-				return nil, err
-			}
+			failed = cmp.Or(failed, addInherited(v, c, ca.KID, entry, now))
 		}
 		slices.SortFunc(c.Items, bySerial)
 		c.Items = slices.CompactFunc(c.Items, func(a, b command.RevokeItem) bool { return a.Serial == b.Serial })
@@ -86,7 +84,7 @@ func inheritedRevocations(v *state.View, now lifecycle.Instant) (bodies []comman
 			bodies = append(bodies, c)
 		}
 	}
-	return bodies, nil
+	return bodies, failed
 }
 
 // addInherited adds a CRL entry to c, unless the CA has revoked the certificate. It skips holds, which

@@ -1,6 +1,7 @@
 package issuing
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -106,12 +107,10 @@ func (s *Sweeper) pass(ctx context.Context, v *state.View, thorough bool) (done 
 }
 
 // Due lists the commands that are due for certificates. It depends only on its arguments.
+// After a read error, it still returns the commands that do not need that record.
 func Due(v *state.View, now lifecycle.Instant, prune bool) (bodies []command.Body, err error) {
-	lost, err := v.DueIntents(now, command.MaxRevokeItems)
-	if err != nil {
-		return nil, err
-	}
-	if len(lost) > 0 {
+	lost, failed := v.DueIntents(now, command.MaxRevokeItems)
+	if failed == nil && len(lost) > 0 {
 		bodies = append(bodies, &command.AbandonIntents{Serials: lost})
 	}
 	for _, t := range v.CertTallies() {
@@ -122,24 +121,22 @@ func Due(v *state.View, now lifecycle.Instant, prune bool) (bodies []command.Bod
 			continue
 		}
 		old, err := v.Prunable(t.KID, command.MaxRevokeItems)
-		if err != nil {
-			return bodies, err
-		}
-		if len(old) > 0 {
+		failed = cmp.Or(failed, err)
+		if err == nil && len(old) > 0 {
 			bodies = append(bodies, &command.PruneRevoked{Serials: old})
 		}
 	}
 	if w, err := v.Warning(now); err != nil {
-		return bodies, err
+		failed = cmp.Or(failed, err)
 	} else if w != nil {
 		bodies = append(bodies, w)
 	}
 	revocations, err := caRevocations(v, now)
 	if bodies = append(bodies, revocations...); err != nil || !prune {
-		return bodies, err
+		return bodies, cmp.Or(failed, err)
 	}
 	warnings, err := importedWarnings(v, now)
-	return append(bodies, warnings...), err
+	return append(bodies, warnings...), cmp.Or(failed, err)
 }
 
 // RestorableUntil returns until when a CA without holders is not revoked, because `key share` can
