@@ -15,8 +15,8 @@ import (
 	"testing"
 )
 
-// testPostgreSQL runs a server of its own: as the package's user, because it refuses root.
-func (f *fixture) testPostgreSQL(t *testing.T) {
+// startPostgreSQL runs a server of its own: as the package's user, because it refuses root.
+func (f *fixture) startPostgreSQL(t *testing.T, port int) (reload func() error) {
 	programs, err := filepath.Glob("/usr/lib/postgresql/*/bin/postgres")
 	if err != nil || len(programs) == 0 {
 		t.Fatal("there is no PostgreSQL: scripts/test/deps-clients installs it")
@@ -51,7 +51,7 @@ func (f *fixture) testPostgreSQL(t *testing.T) {
 	if err := os.Chown(dir, uid, -1); err != nil {
 		t.Fatal(err)
 	}
-	data, port := filepath.Join(dir, "data"), freePort(t, "127.0.0.1")
+	data := filepath.Join(dir, "data")
 	if out, err := as("initdb", "--no-sync", "--username=alice", "-D", data).CombinedOutput(); err != nil {
 		t.Fatalf("initdb: %v\n%s", err, out)
 	}
@@ -61,9 +61,18 @@ func (f *fixture) testPostgreSQL(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f.start(t, as("postgres", "-D", data))
+	server := f.start(t, as("postgres", "-D", data))
+	return func() error {
+		crls, err := os.ReadFile(f.file("crls.pem"))
+		return errors.Join(err, os.WriteFile(filepath.Join(dir, "crls.pem"), crls, 0o600), server.Signal(syscall.SIGHUP))
+	}
+}
+
+func (f *fixture) testPostgreSQL(t *testing.T) {
+	port := freePort(t, "127.0.0.1")
+	f.startPostgreSQL(t, port)
 	query := func(holder string) error {
-		out, err := exec.Command(filepath.Join(bin, "psql"), "-XAtc", "select 'in'", fmt.Sprintf("host=%s port=%d user=alice dbname=postgres sslmode=verify-full sslrootcert=%s sslcert=%s sslkey=%s",
+		out, err := exec.Command("psql", "-XAtc", "select 'in'", fmt.Sprintf("host=%s port=%d user=alice dbname=postgres sslmode=verify-full sslrootcert=%s sslcert=%s sslkey=%s",
 			serverName, port, f.file("root.pem"), f.file(holder+".pem"), f.file(holder+".key"))).CombinedOutput()
 		if err != nil {
 			return fmt.Errorf("psql: %w: %s", err, out)

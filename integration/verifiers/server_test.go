@@ -21,7 +21,7 @@ import (
 )
 
 // start runs a server of somebody else until the test ends, with what it says in a file.
-func (f *fixture) start(t *testing.T, cmd *exec.Cmd) {
+func (f *fixture) start(t *testing.T, cmd *exec.Cmd) *os.Process {
 	t.Helper()
 	log, err := os.CreateTemp(f.files, "server-*.log")
 	if err != nil {
@@ -43,6 +43,7 @@ func (f *fixture) start(t *testing.T, cmd *exec.Cmd) {
 			t.Logf("%s: %v\n%s", cmd.Args[0], err, b)
 		}
 	})
+	return cmd.Process
 }
 
 // write makes a file beside the certificates.
@@ -96,7 +97,7 @@ func (f *fixture) judges(t *testing.T, port int) {
 	}
 }
 
-func (f *fixture) nginx(t *testing.T, port int, lines string) {
+func (f *fixture) nginx(t *testing.T, port int, lines string) *os.Process {
 	t.Helper()
 	dir := t.TempDir()
 	config := "daemon off; pid " + dir + "/pid; error_log stderr info;\nevents {}\nhttp { access_log off;\n"
@@ -104,7 +105,7 @@ func (f *fixture) nginx(t *testing.T, port int, lines string) {
 		config += kind + "_temp_path " + dir + "/" + kind + ";\n"
 	}
 	config += fmt.Sprintf("server { listen 127.0.0.1:%d ssl;\n%s\nlocation / { return 200 ok; } } }\n", port, lines)
-	f.start(t, exec.Command("/usr/sbin/nginx", "-p", dir, "-c", f.write(t, fmt.Sprintf("nginx-%d.conf", port), config)))
+	return f.start(t, exec.Command("/usr/sbin/nginx", "-p", dir, "-c", f.write(t, fmt.Sprintf("nginx-%d.conf", port), config)))
 }
 
 func (f *fixture) testNginx(t *testing.T) {
@@ -157,23 +158,32 @@ func recipes(crl, ocsp string) map[string]string {
 func (f *fixture) testApache(t *testing.T) {
 	for name, recipe := range recipes(f.page.block("apache", 0), f.page.block("apache", 1)) {
 		t.Run(name, func(t *testing.T) {
-			port, dir := freePort(t, "127.0.0.1"), t.TempDir()
-			config := fmt.Sprintf("ServerRoot %s\nServerName %s\nPidFile pid\nDefaultRuntimeDir %[1]s\nErrorLog /dev/stderr\nMutex file:%[1]s default\nListen 127.0.0.1:%[3]d\n", dir, serverName, port)
-			for _, m := range []string{"mpm_event", "authz_core", "ssl", "dir"} {
-				config += fmt.Sprintf("LoadModule %s_module /usr/lib/apache2/modules/mod_%[1]s.so\n", m)
-			}
-			config += fmt.Sprintf("DocumentRoot %s\nSSLSessionCache none\nSSLEngine on\nSSLCertificateFile %s\nSSLCertificateKeyFile %s\n", f.files, f.file("server.pem"), f.file("server.key"))
-			f.start(t, exec.Command("/usr/sbin/apache2", "-DFOREGROUND", "-f", f.write(t, "apache-"+name+".conf", config+recipe)))
+			port := freePort(t, "127.0.0.1")
+			f.apache(t, port, recipe)
 			f.judges(t, port)
 		})
 	}
 }
 
+func (f *fixture) apache(t *testing.T, port int, recipe string) *os.Process {
+	dir := t.TempDir()
+	config := fmt.Sprintf("ServerRoot %s\nServerName %s\nPidFile pid\nDefaultRuntimeDir %[1]s\nErrorLog /dev/stderr\nMutex file:%[1]s default\nListen 127.0.0.1:%[3]d\n", dir, serverName, port)
+	for _, m := range []string{"mpm_event", "authz_core", "ssl", "dir"} {
+		config += fmt.Sprintf("LoadModule %s_module /usr/lib/apache2/modules/mod_%[1]s.so\n", m)
+	}
+	config += fmt.Sprintf("DocumentRoot %s\nSSLEngine on\nSSLCertificateFile %s\nSSLCertificateKeyFile %s\n", f.files, f.file("server.pem"), f.file("server.key"))
+	return f.start(t, exec.Command("/usr/sbin/apache2", "-DFOREGROUND", "-f", f.write(t, fmt.Sprintf("apache-%d.conf", port), config+recipe)))
+}
+
 func (f *fixture) testHAProxy(t *testing.T) {
 	port := freePort(t, "127.0.0.1")
-	config := "global\n  maxconn 100\ndefaults\n  mode http\n  timeout connect 5s\n  timeout client 20s\n  timeout server 20s\nfrontend web\n" +
-		strings.Replace(f.page.block("haproxy", 0), "bind :8443", fmt.Sprintf("bind 127.0.0.1:%d", port), 1) +
-		"http-request return status 200 content-type text/plain string ok\n"
-	f.start(t, exec.Command("/usr/sbin/haproxy", "-db", "-f", f.write(t, "haproxy.cfg", config)))
+	f.haproxy(t, port, f.page.block("haproxy", 0))
 	f.judges(t, port)
+}
+
+func (f *fixture) haproxy(t *testing.T, port int, bind string) *os.Process {
+	config := "global\n  maxconn 100\ndefaults\n  mode http\n  timeout connect 5s\n  timeout client 20s\n  timeout server 20s\nfrontend web\n" +
+		strings.Replace(bind, "bind :8443", fmt.Sprintf("bind 127.0.0.1:%d", port), 1) +
+		"http-request return status 200 content-type text/plain string ok\n"
+	return f.start(t, exec.Command("/usr/sbin/haproxy", "-W", "-db", "-f", f.write(t, "haproxy.cfg", config)))
 }
