@@ -38,6 +38,9 @@ func (s *Service) RegisterConsumer(ctx context.Context, req Request, r command.C
 		}
 		return &command.RegisterConsumer{Consumer: r, Enrolment: enrolment}, nil, nil
 	})
+	if err == nil && !access.Decide(s.View().Principal(req.Caller.Principal), access.ConsumerEdit, lifecycle.KeyID(r.Name)).Allowed {
+		res.Warnings = append(res.Warnings, "the name "+r.Name+" is outside your key patterns, and no other principal can ever have it: prefer a name with your team's prefix")
+	}
 	if err != nil || res.DryRun || res.Outcome.Replayed {
 		return res, "", 0, err
 	}

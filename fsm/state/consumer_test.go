@@ -474,3 +474,22 @@ func BenchmarkRecordConfirmations(b *testing.B) {
 	}
 	b.ReportMetric(float64(b.N)*1000/b.Elapsed().Seconds(), "confirmations/s")
 }
+
+func TestConsumerCannotTakeAnotherTeamsName(t *testing.T) {
+	f := newFixture(t).active(1)
+	f.ok(withCertificate("paula", lifecycle.Admin, "pay-*"))
+	f.ok(withCertificate("wendy", lifecycle.Admin, "web-*"))
+	record := func(name string) command.ConsumerRecord {
+		return command.ConsumerRecord{Name: name, Owner: "ops", Class: lifecycle.Advisory, Expect: 1, Keys: []lifecycle.KeyID{"ci"}, Lifetime: lifecycle.Day}
+	}
+	register := func(name string) command.Body {
+		return &command.RegisterConsumer{Consumer: record(name), Enrolment: command.Enrolment{Hash: hash32([]byte(name)), ExpiresAt: f.l.View().Clock().Add(lifecycle.Hour)}}
+	}
+	f.refused(state.Denied, "paula", register("web-api"))
+	f.ok(register("web-api"))
+	for _, body := range []command.Body{register("pay-api"), register("edge"), &command.UpdateConsumer{Consumer: record("web-api")}} {
+		if o := f.as("paula", body); !o.OK() {
+			t.Errorf("%+v: %s", body, o.Detail)
+		}
+	}
+}
