@@ -72,19 +72,40 @@ func Authenticate(v *state.View, c Credential, now time.Time) (Caller, error) {
 		return Caller{}, fmt.Errorf("%w: the credential belongs to %s, but the request selects %.80q", ErrUnauthenticated, caller.Principal, c.Principal)
 	case caller.Person == "" && v.Principal(caller.Principal).SSOOnly:
 		return Caller{}, fmt.Errorf("%w: %s is limited to single sign-on: run chancery login --sso PROVIDER", ErrUnauthenticated, caller.Principal)
-	case caller.earliestIssue < 0 && caller.loginRevoked(v):
+	case caller.earliestIssue < 0 && caller.personRevoked(v):
 		return Caller{}, fmt.Errorf("%w: an admin revoked the logins of %s, and an ID token without the claim iat may predate that: make %s include the claim",
 			ErrUnauthenticated, caller.Person.Name(), caller.Person.Provider())
-	case caller.loginRevoked(v):
+	case caller.personRevoked(v):
 		return Caller{}, fmt.Errorf("%w: an admin revoked the logins of %s: unless the account is disabled at the provider, wait a minute, then run chancery login --sso %s",
 			ErrUnauthenticated, caller.Person.Name(), caller.Person.Provider())
+	case caller.earliestIssue < 0 && caller.loginRevoked(v):
+		return Caller{}, fmt.Errorf("%w: JWTs like this one were reported as compromised, and one without the claim iat may predate that: make %s include the claim",
+			ErrUnauthenticated, caller.Admission.IDP)
+	case caller.loginRevoked(v):
+		return Caller{}, fmt.Errorf("%w: the JWT may predate the report of a compromise: get a new one from %s, at least a minute after the report",
+			ErrUnauthenticated, caller.Admission.IDP)
 	}
 	return caller, nil
 }
 
-// loginRevoked reports whether the caller has an ID token that may predate its person's revocation. Such
-// a token could otherwise replace everything that the revocation ended.
+// checkKeyNotBlocked rejects a key of p that was registered again after it was reported as compromised.
+func checkKeyNotBlocked(v *state.View, p *lifecycle.Principal, key lifecycle.Source) error {
+	if v.KeyBlocked(p, key) {
+		return fmt.Errorf("%w: the key %s was reported as compromised: ask an admin to grant %s a new key; if no admin can log in, run chancery principal rescue",
+			ErrUnauthenticated, key.Name(), p.Name)
+	}
+	return nil
+}
+
+// loginRevoked reports whether the caller has a JWT that may predate the report of a compromise.
 func (c Caller) loginRevoked(v *state.View) bool {
+	return c.Admission.IDP != "" && v.JWTRevoked(state.JWTLogin{Principal: c.Principal, Provider: c.Admission.IDP, Rule: c.Source, Claims: c.Claims,
+		Person: c.Person, PersonSub: c.PersonSub, EarliestIssue: c.earliestIssue})
+}
+
+// personRevoked reports whether the caller has an ID token that may predate its person's revocation. Such
+// a token could otherwise replace everything that the revocation ended.
+func (c Caller) personRevoked(v *state.View) bool {
 	if c.Person == "" || c.Admission.IDP == "" {
 		return false
 	}
@@ -111,6 +132,9 @@ func resolve(v *state.View, c Credential, now time.Time) (Caller, error) {
 			return Caller{}, fmt.Errorf("%w: the client certificate belongs to no principal of this cluster", ErrUnauthenticated)
 		}
 		caller := Caller{Principal: p.Name, Remote: c.Remote, Source: lifecycle.ClientCertSource(c.CertSPKI)}
+		if err := checkKeyNotBlocked(v, p, caller.Source); err != nil {
+			return Caller{}, err
+		}
 		if v.Cluster().Format >= command.Format4 { // nodes of older formats cannot read it in an entry
 			caller.Admission.Index = v.Position().Index
 		}
@@ -158,6 +182,11 @@ func byToken(v *state.View, c Credential, now lifecycle.Instant) (Caller, error)
 	p := v.Principal(t.Principal)
 	if p == nil || p.RevokedAt != 0 {
 		return Caller{}, fmt.Errorf("%w: the token's principal was revoked", ErrUnauthenticated)
+	}
+	if t.Created.By == p.Name {
+		if err := checkKeyNotBlocked(v, p, t.Source.Credential()); err != nil {
+			return Caller{}, err
+		}
 	}
 	caller := Caller{Principal: p.Name, TokenID: t.ID, Remote: c.Remote, Source: lifecycle.FromToken.Of(t.ID)}
 	if t.Owner().Person != "" && !session {

@@ -94,6 +94,9 @@ func (s *Service) Login(ctx context.Context, req Request, nonce, signature strin
 	if key == "" {
 		return Result{}, "", fmt.Errorf("%w: the signature is not from an SSH key of %s", ErrUnauthenticated, c.principal)
 	}
+	if err := checkKeyNotBlocked(s.View(), p, key); err != nil {
+		return Result{}, "", err
+	}
 	req.Caller = Caller{Principal: p.Name, Remote: req.Caller.Remote, Source: key}
 	return s.makeToken(ctx, req, access.TokenSelf, TokenPrefix, p.Name, compose.LoginLabel, s.LoginTTL())
 }

@@ -40,6 +40,9 @@ func verifyBindingSignature(v *state.View, req Request, b *Binding) (sshsig.Key,
 	if !hasSigningKey(caller, key) {
 		return reject("the binding is signed with " + key.Fingerprint() + ", which is not a key of " + caller.Name + " or was removed")
 	}
+	if err := checkKeyNotBlocked(v, caller, state.SigningKeySource(caller, key)); err != nil {
+		return sshsig.Key{}, err
+	}
 	digest := sha256.Sum256(statement)
 	b.ID, b.ExpiresAt = hex.EncodeToString(digest[:bindingIDBytes]), req.Signature.Time
 	return key, nil

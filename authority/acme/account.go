@@ -109,6 +109,9 @@ func (d *Service) Open(ctx context.Context, m Message) (*Account, error) {
 	}
 	add.Principal, add.Issuer, add.SPKI, add.Contact = binding.Principal, is.Name, s.spki, in.Contact
 	err = d.addAccount(ctx, *add, binding, m.Remote)
+	if authority.CodeOf(err) == state.KeyCompromised {
+		return nil, refuse(BadPublicKey, "%v", err)
+	}
 	if rejected, ok := errors.AsType[*state.Rejection](err); ok && rejected.Outcome.Code == state.TokenSpent {
 		if binding.Uses > 1 {
 			return nil, refuse(Unauthorized, "the binding has registered all of its %d accounts: request another", binding.Uses)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 
+	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -29,6 +30,9 @@ func (d *Service) ChangeKey(ctx context.Context, m Message) (*Account, error) {
 		return nil, refuse(BadPublicKey, "%v", err)
 	}
 	r, err := d.Authority.ChangeAccount(ctx, s.caller(), spki, s.account.Account.Contact)
+	if authority.CodeOf(err) == state.KeyCompromised {
+		return nil, refuse(BadPublicKey, "%v", err)
+	}
 	if rejected, ok := errors.AsType[*state.Rejection](err); ok && rejected.Outcome.Code == state.AlreadyExists {
 		return nil, &Problem{Kind: Conflict, Detail: "the new key has an account already", Account: rejected.Outcome.Subject}
 	}

@@ -52,7 +52,7 @@ func (e *Evidence) Plan(t *state.Trial, head command.Header) (Plan, error) {
 	if err := p.raiseFormat(); err != nil {
 		return Plan{}, fmt.Errorf("raise the state format: %w", err)
 	}
-	for _, format := range []uint64{command.Format6, command.Format7} {
+	for _, format := range []uint64{command.Format6, command.Format7, command.Format8} {
 		if err := p.allowFormat(format, proven); err != nil {
 			return Plan{}, fmt.Errorf("raise the state format: %w", err)
 		}

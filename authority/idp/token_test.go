@@ -240,3 +240,14 @@ func BenchmarkIdentify(b *testing.B) {
 		})
 	}
 }
+
+func TestReportedProviderKeyStaysRejected(t *testing.T) {
+	f := newFixture(t)
+	f.l.Must(t, &command.RevokeSources{Sources: []lifecycle.Source{"idp:github"}})
+	forged := f.provider.Token(audience, "sub", "job")
+	f.provider.Rotate("k1", "k2")
+	f.l.Must(t, f.add("renamed", f.provider.URL, f.provider.Keys()))
+	f.principal("ci", "renamed sub=job")
+	f.refused(forged, "reported as compromised")
+	f.is(f.provider.Token(audience, "sub", "job"), "ci")
+}

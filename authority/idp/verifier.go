@@ -69,6 +69,9 @@ func (r *Verifier) IdentifyAs(v *state.View, compact, principal string, now life
 	if !r.trusts(v, t.idp.Name, t.key) {
 		return nil, &UnconfirmedKeyError{IDP: t.idp.Name, kid: t.key.KID}
 	}
+	if v.ProviderKeyBlocked(t.idp, t.key) {
+		return nil, fmt.Errorf("the token is signed with key %.80q, which was reported as compromised: replace that key at %s", t.key.KID, t.idp.Name)
+	}
 	p, err := principalOf(v, t, principal)
 	if err != nil {
 		return nil, err
@@ -117,7 +120,8 @@ func (r *Verifier) trusts(v *state.View, provider string, key lifecycle.IDPKey) 
 func (i *Identified) holds(v *state.View) bool {
 	p := v.Principal(i.Principal)
 	return p != nil && p.RevokedAt == 0 && v.Position().Epoch == i.epoch && v.Admits(i.Principal, i.Admission) &&
-		i.Admission.PersonSub == recordedSub(v, i.sub) && !v.PersonRevokedSince(i.Person, i.Admission)
+		i.Admission.PersonSub == recordedSub(v, i.sub) && !v.PersonRevokedSince(i.Person, i.Admission) &&
+		!v.ProviderKeyBlocked(v.IDP(i.Admission.IDP), i.key)
 }
 
 // notOne explains why a token does not belong to exactly one principal.

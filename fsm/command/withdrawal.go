@@ -45,6 +45,9 @@ func (c *ReapplyWithdrawals) format() (need uint64) {
 
 // WithdrawalFormat returns the lowest format in which ReapplyWithdrawals may contain w.
 func WithdrawalFormat(w *lifecycle.Withdrawal) uint64 {
+	if w.Source != nil {
+		return Format8
+	}
 	if r := w.Remaining; r != nil && r.Issuer != nil && len(r.Issuer.ExtendedUsage) > 0 {
 		return Format7
 	}
@@ -79,7 +82,7 @@ func CheckWithdrawal(w *lifecycle.Withdrawal) error {
 		text("entry", w.Entry, false), text("actor", w.By, false), text("key", string(w.Key), false),
 		text("name", w.Name, false), text("comment", w.Comment, false),
 		count("authorizations", len(w.Deactivated), lifecycle.MaxAuthorizations),
-		size("the CRL", len(w.CRL), 0, MaxParentCRLBytes),
+		size("the CRL", len(w.CRL), 0, MaxParentCRLBytes), w.Source.Check(lifecycle.Source(w.Name)),
 		count("public keys", len(w.PublicKeys), MaxListItems), size("withdrawal", len(Marshal(w)), 1, maxWithdrawalBytes))
 	if w.Node != "" {
 		err = cmp.Or(err, lifecycle.CheckNodeID(w.Node))

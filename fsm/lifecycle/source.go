@@ -1,6 +1,7 @@
 package lifecycle
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
@@ -135,6 +136,53 @@ type RevokedSource struct {
 
 	// Principal is the last principal from which the credential was removed, if any.
 	Principal string `cbor:"4,keyasint,omitempty"`
+
+	// The other fields are set from Format 8 on.
+
+	Removed  *SourceDetail `cbor:"5,keyasint,omitempty" json:",omitempty"` // the source at its last removal
+	Reported *SourceDetail `cbor:"6,keyasint,omitempty" json:",omitempty"` // what its reports cover
+	FirstAt  Instant       `cbor:"7,keyasint,omitempty" json:",omitempty"` // see FirstReport
+
+	// Enforced is set if Apply has refused to register the source's key ever since the first report.
+	Enforced bool `cbor:"8,keyasint,omitempty" json:",omitempty"`
+}
+
+// FirstReport returns the time of the earliest compromise that is recorded, or 0.
+func (r *RevokedSource) FirstReport() Instant { return cmp.Or(r.FirstAt, r.At) }
+
+// Holder returns the principal that had the credential, or "" if none is recorded.
+func (r *RevokedSource) Holder() string { return cmp.Or(r.Source.Principal(), r.Principal) }
+
+// A SourceDetail identifies a source's credential if it is registered again under another name.
+type SourceDetail struct {
+	// KeyHashes has the hex SHA-256 of each SPKI of an SSH key, an ACME account or an identity provider.
+	KeyHashes []string  `cbor:"1,keyasint,omitempty" json:"key_hashes,omitempty"`
+	Issuer    string    `cbor:"2,keyasint,omitempty" json:"issuer,omitempty"` // of an identity provider
+	Rule      *Identity `cbor:"3,keyasint,omitempty" json:"rule,omitempty"`
+}
+
+// Keys returns KeyHashes, or nil if d is nil.
+func (d *SourceDetail) Keys() []string {
+	if d == nil {
+		return nil
+	}
+	return d.KeyHashes
+}
+
+// Check validates the detail of a source. d may be nil.
+func (d *SourceDetail) Check(s Source) error {
+	for _, hash := range d.Keys() {
+		if raw, err := hex.DecodeString(hash); err != nil || len(raw) != sha256.Size {
+			return fmt.Errorf("key hash %q is not a hex SHA-256", short(hash))
+		}
+	}
+	if d == nil || d.Rule == nil {
+		return nil
+	}
+	if d.Rule.Source() != s.Credential() {
+		return fmt.Errorf("the rule does not belong to the source %q", short(string(s)))
+	}
+	return d.Rule.Check()
 }
 
 // A Registration records who gave a principal an SSH key, a client certificate or a JWT rule. That

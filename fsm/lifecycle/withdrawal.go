@@ -133,6 +133,9 @@ type Withdrawal struct {
 
 	// CRL is the DER of the CRL for ParentCRLImported.
 	CRL []byte `cbor:"23,keyasint,omitempty" json:"crl,omitempty"`
+
+	// Source describes the credential for SourceRevoked. From Format 8 on.
+	Source *SourceDetail `cbor:"24,keyasint,omitempty" json:"source,omitempty"`
 }
 
 // WithdrawnKey identifies one public key of a version.

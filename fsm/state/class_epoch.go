@@ -26,7 +26,11 @@ func (x *tx) checkEpochSignature(c *command.BeginEpoch) Outcome {
 	case x.index != c.Base+2: // Raft's new configuration is in between
 		return refuse(SignatureRequired, "", "the recovery was signed for a log that ends at entry %d", c.Base)
 	}
-	return Outcome{}
+	if !slices.ContainsFunc(x.view().Principals(), x.isUsableSigningAdmin) {
+		return Outcome{} // no other key could restore this state
+	}
+	key, _ := sshsig.ClaimedSigner(c.Signature) // EpochSigner has verified it
+	return x.checkKeyNotBlocked(x.principal(admin), key)
 }
 
 // EpochSigner verifies an SSH signature over an epoch statement, and returns the name of the admin

@@ -189,7 +189,14 @@ func (c *Continuity) keepCredentials(v *View, clock lifecycle.Instant) {
 	}
 	for _, old := range list[lifecycle.RevokedSource](v.hot, TableRevokedSources, "") {
 		c.add(old.Rev, finalRow{id: rowID{TableRevokedSources, string(old.Source)}, required: true,
-			holds: onDecoded(func(now *lifecycle.RevokedSource) bool { return now.At >= old.At })})
+			holds: onDecoded(func(now *lifecycle.RevokedSource) bool {
+				if old.At == 0 {
+					return true
+				}
+				retainsDetail := sameEncoding(mergeDetails(old.Reported, now.Reported), now.Reported)
+				retainsFirst := old.FirstAt == 0 || now.FirstAt == old.FirstAt
+				return now.At >= old.At && now.Enforced == old.Enforced && retainsDetail && retainsFirst
+			})})
 	}
 	for _, old := range list[lifecycle.Token](v.hot, TableTokens, "") {
 		if old.RevokedAt != 0 {

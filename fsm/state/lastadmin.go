@@ -66,8 +66,8 @@ func (x *tx) checkAdminCanLogIn(before rows, body command.Body) Outcome {
 		old := before.IDP(now.Name)
 		return old != nil && old.Issuer == now.Issuer && old.Audience == now.Audience
 	}
-	had, name := before.bestAdminLogin(x.clock, "", everyProvider)
-	if has, _ := (rows{x.freeze()}).bestAdminLogin(x.clock, "", sameProvider); has >= had {
+	had, name := x.bestAdminLogin(before, "", everyProvider)
+	if has, _ := x.bestAdminLogin(rows{x.freeze()}, "", sameProvider); has >= had {
 		return Outcome{}
 	}
 	return refuse(IllegalTransition, name, "this is the last admin of all keys who can log in, and the change could lock it out: "+
@@ -105,17 +105,17 @@ func (x *tx) lastAdminWithLogin(p *lifecycle.Principal) bool {
 		return false
 	}
 	r := rows{x.freeze()}
-	others, _ := r.bestAdminLogin(x.clock, p.Name, everyProvider)
-	return others < r.loginOf(p, x.clock, everyProvider)
+	others, _ := x.bestAdminLogin(r, p.Name, everyProvider)
+	return others < r.loginOf(x.withoutBlockedKeys(p), x.clock, everyProvider)
 }
 
 func everyProvider(*lifecycle.IDP) bool { return true }
 
 // bestAdminLogin returns the best login among the admins of all keys other than except, and whose it is.
-func (r rows) bestAdminLogin(now lifecycle.Instant, except string, usable func(*lifecycle.IDP) bool) (best loginLevel, name string) {
+func (x *tx) bestAdminLogin(r rows, except string, usable func(*lifecycle.IDP) bool) (best loginLevel, name string) {
 	ascend(r.hot, TablePrincipals, "", func(p *lifecycle.Principal) bool {
 		if p.RevokedAt == 0 && p.Name != except && administers(p.Grants) {
-			if level := r.loginOf(p, now, usable); level > best {
+			if level := r.loginOf(x.withoutBlockedKeys(p), x.clock, usable); level > best {
 				best, name = level, p.Name
 			}
 		}

@@ -72,13 +72,16 @@ func (x *tx) revokedSource(s lifecycle.Source) lifecycle.RevokedSource {
 }
 
 // noteRemoved records a routine removal, so that an admin can report the source as compromised later.
-func (x *tx) noteRemoved(s lifecycle.Source, principal string) {
+func (x *tx) noteRemoved(s lifecycle.Source, principal string, detail *lifecycle.SourceDetail) {
 	if x.Cluster().Format >= command.Format6 {
 		row := x.revokedSource(s)
 		if row.Principal != "" && row.Principal != principal && x.Cluster().Format >= command.Format7 {
-			x.noteRemoved(s.UsedBy(row.Principal), row.Principal) // the row has room for only one former holder
+			x.noteRemoved(s.UsedBy(row.Principal), row.Principal, nil) // the row has room for only one former holder
 		}
 		row.Principal = principal
+		if x.Cluster().Format >= command.Format8 {
+			row.Removed = detail
+		}
 		put(x, TableRevokedSources, string(s), &row)
 	}
 }
@@ -87,7 +90,7 @@ func (x *tx) noteRemovedCredentials(old, now *lifecycle.Principal) {
 	kept := CredentialsOf(now)
 	for _, s := range CredentialsOf(old) {
 		if !slices.Contains(kept, s) {
-			x.noteRemoved(s, old.Name)
+			x.noteRemoved(s, old.Name, credentialDetail(old, s))
 		}
 	}
 }
@@ -180,12 +183,12 @@ func unrecordedUses(h *hot, s lifecycle.Source) (sources []lifecycle.Source) {
 }
 
 func (x *tx) revokeSources(c *command.RevokeSources) Outcome {
-	x.endSources(c.Sources, x.now())
+	x.endSources(c.Sources, x.now(), rows{x.freeze()}.sourceDetail)
 	return Outcome{Subject: string(c.Sources[0])}
 }
 
 // endSources stores a row for each derived token too, so that a check reads only one source.
-func (x *tx) endSources(sources []lifecycle.Source, at lifecycle.Instant) {
+func (x *tx) endSources(sources []lifecycle.Source, at lifecycle.Instant, describe func(lifecycle.Source) *lifecycle.SourceDetail) {
 	before := x.freeze()
 	derive := derivedFrom
 	if x.Cluster().Format < command.Format7 {
@@ -199,6 +202,7 @@ func (x *tx) endSources(sources []lifecycle.Source, at lifecycle.Instant) {
 	}
 	for _, s := range d.Sources {
 		x.markSourceCompromised(s, at)
+		x.addReportedDetail(s, describe(s))
 		if t := get[lifecycle.Token](x.hot, TableTokens, s.Name()); s.Kind() == lifecycle.FromToken && t != nil && t.RevokedAt == 0 {
 			x.endToken(t)
 			x.openFence(EventTokenRevoked, "", nil, t.ID)
@@ -219,22 +223,45 @@ func (x *tx) endSources(sources []lifecycle.Source, at lifecycle.Instant) {
 
 func (x *tx) markSourceCompromised(s lifecycle.Source, at lifecycle.Instant) {
 	row := x.revokedSource(s)
+	if x.Cluster().Format >= command.Format8 {
+		row.Enforced = row.Enforced || row.At == 0
+		row.FirstAt = cmp.Or(row.FirstReport(), at)
+	}
 	row.At = max(at, row.At+1) // a binding compares the two
 	put(x, TableRevokedSources, string(s), &row)
 	x.record(Leaf{Kind: EventSourceRevoked, Detail: string(s)})
+}
+
+func (x *tx) addReportedDetail(s lifecycle.Source, detail *lifecycle.SourceDetail) {
+	if detail != nil && x.Cluster().Format >= command.Format8 {
+		row := x.revokedSource(s)
+		row.Reported = mergeDetails(row.Reported, detail)
+		put(x, TableRevokedSources, string(s), &row)
+	}
 }
 
 // reapplyToSource dates the compromise at this entry if that is later than the record, because a
 // certificate may have renewed itself since the restore.
 func (x *tx) reapplyToSource(w *lifecycle.Withdrawal) Outcome {
 	s := lifecycle.Source(w.Name)
+	known := x.revokedSource(s).Reported
 	switch {
 	case s.Check() != nil:
 		return incompleteRecord()
-	case x.CompromisedAt(s) >= x.now():
+	case x.CompromisedAt(s) >= x.now() && sameEncoding(known, mergeDetails(known, w.Source)):
 		return unchanged()
 	}
-	x.endSources([]lifecycle.Source{s}, max(x.now(), x.head.At))
+	before := rows{x.freeze()}
+	x.endSources([]lifecycle.Source{s}, max(x.now(), x.head.At), func(derived lifecycle.Source) *lifecycle.SourceDetail {
+		switch {
+		case derived != s:
+			return before.sourceDetail(derived)
+		case s.Kind() == lifecycle.FromIDP: // it may have received new keys since the report
+			return w.Source
+		default:
+			return mergeDetails(before.sourceDetail(s), w.Source)
+		}
+	})
 	return Outcome{}
 }
 

@@ -228,7 +228,7 @@ func (d *detector) token(old, now *lifecycle.Token) {
 
 func (d *detector) source(old, now *lifecycle.RevokedSource) {
 	if now.At != 0 && (old == nil || old.At != now.At) {
-		d.add(lifecycle.Withdrawal{Kind: lifecycle.SourceRevoked, Name: string(now.Source)})
+		d.add(lifecycle.Withdrawal{Kind: lifecycle.SourceRevoked, Name: string(now.Source), Source: now.Reported})
 	}
 }
 

@@ -40,6 +40,9 @@ func sharedCredentialWarnings(v *state.View, from *state.Derived, compromised bo
 		fate := "had %s too, and what it obtained with it stays valid"
 		if b.Current {
 			fate = "has %s too, and can still log in"
+			if compromised && b.Credential.Kind() == lifecycle.FromJWTRule {
+				fate += " with a new JWT"
+			}
 		}
 		warnings = append(warnings, fmt.Sprintf("%s %s: if that credential was stolen, compare it with chancery principal show %[1]s, and run chancery principal ungrant %[1]s --compromised with it",
 			b.Principal, fmt.Sprintf(fate, b.Credential)))

@@ -1,0 +1,127 @@
+package state
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+)
+
+// A JWT rule can be registered again after a compromise, because its workload needs it. The JWTs that
+// matched it until the report stay invalid, whichever rule, principal or provider name accepts them now.
+
+// A JWTLogin is a verified JWT and the principal that it matches.
+type JWTLogin struct {
+	Principal string
+	Provider  string
+	Rule      lifecycle.Source // that matched
+	Claims    lifecycle.TokenClaims
+	Person    lifecycle.PersonID
+	PersonSub lifecycle.PersonSub
+
+	// EarliestIssue allows for clock skew. It is negative if the JWT has no claim iat.
+	EarliestIssue lifecycle.Instant
+}
+
+// JWTRevoked reports whether a JWT may have been issued before its rule, its person or its provider was
+// reported as compromised.
+func (v *View) JWTRevoked(login JWTLogin) bool {
+	p, provider := v.Principal(login.Principal), v.IDP(login.Provider)
+	if p == nil || provider == nil {
+		return true
+	}
+	for _, name := range v.providerNames(provider, login.EarliestIssue >= 0) {
+		for _, report := range v.reportsAtProvider(name, login) {
+			if coversProvider(report, name, provider) && v.coversJWT(report, p, login) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// providerNames returns the names under which a provider's issuer is or was registered. Formats before 8
+// did not record the issuer of a removed provider; withUnknown includes those.
+func (v *View) providerNames(provider *lifecycle.IDP, withUnknown bool) (names []string) {
+	for _, other := range v.IDPs() {
+		if other.Issuer == provider.Issuer {
+			names = append(names, other.Name)
+		}
+	}
+	for _, row := range list[lifecycle.RevokedSource](v.hot, TableRevokedSources, string(lifecycle.FromIDP.Of(""))) {
+		sameIssuer := withUnknown
+		if row.Removed != nil {
+			sameIssuer = row.Removed.Issuer == provider.Issuer
+		}
+		if sameIssuer && !slices.Contains(names, row.Source.Name()) {
+			names = append(names, row.Source.Name())
+		}
+	}
+	return names
+}
+
+// reportsAtProvider returns the reports of a provider, of its rules, and of the login's person there.
+func (v *View) reportsAtProvider(name string, login JWTLogin) []*lifecycle.RevokedSource {
+	sources := []lifecycle.Source{lifecycle.FromIDP.Of(name)}
+	for _, s := range v.PersonSources(login.Person, login.PersonSub) {
+		_, person, _ := strings.Cut(s.Name(), "/")
+		sources = append(sources, lifecycle.FromPerson.Of(name+"/"+person))
+	}
+	found := v.reports(lifecycle.FromJWTRule.Of(name + "/"))
+	for _, s := range sources {
+		if row := get[lifecycle.RevokedSource](v.hot, TableRevokedSources, string(s)); row != nil && row.At != 0 {
+			found = append(found, row)
+		}
+	}
+	return found
+}
+
+// coversProvider reports whether a report at the named provider applies to p. It spares another provider
+// that already existed, because unrelated Kubernetes clusters often have the same issuer.
+func coversProvider(report *lifecycle.RevokedSource, name string, p *lifecycle.IDP) bool {
+	return p.Name == name || p.Created.At > report.FirstReport() || p.Created.Index > report.Rev
+}
+
+func (v *View) coversJWT(report *lifecycle.RevokedSource, p *lifecycle.Principal, login JWTLogin) bool {
+	if login.EarliestIssue > report.At {
+		return false
+	}
+	if report.Source.Kind() != lifecycle.FromJWTRule {
+		return true
+	}
+	// A team lead must not keep others logged out by reporting a former rule again and again.
+	holder := v.Principal(report.Holder())
+	otherTeam := holder != nil && holder.Team != "" && holder.Team != p.Team
+	if otherTeam && login.EarliestIssue > report.FirstReport() {
+		return false
+	}
+	if report.Source.Credential() == login.Rule {
+		return true
+	}
+	if report.Reported != nil && report.Reported.Rule != nil {
+		return report.Reported.Rule.MatchesToken(login.Claims)
+	}
+	// Formats before 8 recorded only the rule's hash, so any rule that was added since may be a wider
+	// one. That suspicion would never end for a JWT without iat.
+	changedSince := p.Rev > report.Rev || p.Created.At > report.FirstReport()
+	return report.Holder() == p.Name || (changedSince && login.EarliestIssue >= 0)
+}
+
+// ProviderKeyBlocked reports whether a key belonged to an identity provider that was reported as
+// compromised. Its thief can sign JWTs with any date.
+func (v *View) ProviderKeyBlocked(p *lifecycle.IDP, key lifecycle.IDPKey) bool {
+	return slices.ContainsFunc(v.reports(lifecycle.FromIDP.Of("")), func(report *lifecycle.RevokedSource) bool {
+		return coversProvider(report, report.Source.Name(), p) && slices.Contains(report.Reported.Keys(), hashSPKI(key.SPKI))
+	})
+}
+
+// providerKeys returns the keys of p, which may be nil.
+func providerKeys(p *lifecycle.IDP) (keys []publicKey) {
+	if p == nil {
+		return nil
+	}
+	for _, key := range p.PublicKeys() {
+		keys = append(keys, keyFromHash(hashSPKI(key.SPKI)))
+	}
+	return keys
+}

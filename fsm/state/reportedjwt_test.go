@@ -1,0 +1,84 @@
+package state_test
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
+)
+
+const withoutIat lifecycle.Instant = -1
+
+// checkJWT checks a JWT that matches the first rule of a principal.
+func (f *fixture) checkJWT(principal, sub string, issued lifecycle.Instant, revoked bool) {
+	f.Helper()
+	v := f.l.View()
+	rule := v.Principal(principal).Identities[0]
+	login := state.JWTLogin{Principal: principal, Provider: rule.IDP, Rule: rule.Source(), EarliestIssue: issued,
+		Claims: lifecycle.StringClaims(claims("sub", sub, "ref", "main"))}
+	if got := v.JWTRevoked(login); got != revoked {
+		f.Errorf("%+v: revoked = %t, want %t", login, got, revoked)
+	}
+}
+
+func TestReportedRuleReturnsForNewJWTs(t *testing.T) {
+	for _, format := range []uint64{command.Format7, command.Format8} {
+		for _, rule := range []string{"github sub=build ref=main", "github ref=main sub=build", "github sub=build", "renamed sub=build"} {
+			for _, name := range []string{"build", "existing", "new"} {
+				t.Run(fmt.Sprint(format, " ", rule, " ", name), func(t *testing.T) {
+					f := newFixtureWithFormat(t, format)
+					f.ok(github(idpKey("a")))
+					f.ok(job(t, "build", "github sub=build ref=main"))
+					f.ok(job(t, "unrelated", "github sub=other"))
+					f.ok(job(t, "existing"))
+					stolen := f.l.View().Clock()
+					f.reportCredential("build")
+
+					renamed, again := github(idpKey("a")), job(t, name, rule)
+					renamed.Name, again.Replace = "renamed", name != "new"
+					f.ok(renamed)
+					f.ok(again)
+					f.checkJWT(name, "build", stolen, true)
+					f.checkJWT(name, "build", f.l.View().Clock(), false)
+					identifiable := format == command.Format8 || name == "build" || rule == "github sub=build ref=main"
+					f.checkJWT(name, "build", withoutIat, identifiable)
+					f.checkJWT("unrelated", "other", stolen, false)
+					f.checkJWT("unrelated", "other", withoutIat, false)
+				})
+			}
+		}
+	}
+}
+
+func TestRepeatedReportOfTeamAccountSparesOthers(t *testing.T) {
+	f := newFixture(t)
+	f.ok(github(idpKey("a")))
+	f.ok(withCertificate("lead", lifecycle.Admin, "pay-*"))
+	f.proposeFrom("lead", "", job(t, "pay-api", "github ref=main"))
+	stolen := f.l.View().Clock()
+	source := f.reportCredential("pay-api")
+	f.ok(job(t, "web", "github sub=web"))
+	issued := f.l.View().Clock()
+	f.ok(revokeSources(source.UsedBy("pay-api")))
+	f.checkJWT("web", "web", stolen, true)
+	f.checkJWT("web", "web", issued, false)
+}
+
+func TestPersonStaysRevokedAtRenamedProvider(t *testing.T) {
+	f := newFixture(t)
+	f.ok(ssoProvider())
+	stolen := f.l.View().Clock()
+	f.ok(revokeSources("person:github/dana"))
+	f.ok(&command.RemoveIDP{Name: "github"})
+	renamed := ssoProvider()
+	renamed.Name = "renamed"
+	f.ok(renamed)
+	f.ok(job(t, "staff", "renamed ref=main"))
+	for person, want := range map[lifecycle.PersonID]bool{"renamed/dana": true, "renamed/erin": false} {
+		if got := f.l.View().JWTRevoked(state.JWTLogin{Principal: "staff", Provider: "renamed", Person: person, EarliestIssue: stolen}); got != want {
+			t.Errorf("%s: revoked = %t, want %t", person, got, want)
+		}
+	}
+}

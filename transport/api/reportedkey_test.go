@@ -1,0 +1,54 @@
+package api
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/crypto/ssh"
+
+	"github.com/chancery-project/chancery/authority"
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/sshsign"
+	"github.com/chancery-project/chancery/fsm/state"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+func TestKeysThatAnOlderLeaderRegisteredAgainAreRejected(t *testing.T) {
+	n, key := startWithSSOIn(t, command.Format7), newKey(t)
+	public, err := ssh.NewPublicKey(key.Public())
+	if err != nil {
+		t.Fatal(err)
+	}
+	dana := command.PrincipalRecord{Name: "dana", Kind: lifecycle.Person, Grants: []lifecycle.Grant{{Role: lifecycle.Admin, Keys: "*"}},
+		SSHKeys: []string{strings.TrimSpace(string(ssh.MarshalAuthorizedKey(public)))}, Certs: []string{strings.Repeat("5a", 32)}}
+	n.ledger.Must(t, &command.AddPrincipal{Principal: dana})
+	sources := state.CredentialsOf(n.ledger.View().Principal("dana"))
+	n.change(wire.PathPrincipals, wire.AddPrincipal{Name: "dana", Take: true, SSHKeys: dana.SSHKeys, Certs: dana.Certs})
+	n.report(sources[0].UsedBy("dana"), sources[1].UsedBy("dana"))
+	n.ledger.Must(t, &command.AddPrincipal{Principal: dana, Replace: true})
+	n.proposeAs(command.Header{Actor: "dana", Source: sources[0]},
+		&command.AddToken{ID: "token-of-dana", Principal: "dana", Hash: tokenHash("chy_dana"), ExpiresAt: n.clock.At().Add(lifecycle.Hour)})
+
+	check := func(what string, err error) {
+		if !errors.Is(err, authority.ErrUnauthenticated) || !strings.Contains(err.Error(), "reported as compromised") {
+			t.Errorf("%s: got %v, want a rejection as compromised", what, err)
+		}
+	}
+	for what, c := range map[string]authority.Credential{"certificate": {CertSPKI: dana.Certs[0]}, "token": {Token: "chy_dana"}} {
+		_, err := authority.Authenticate(n.ledger.View(), c, time.UnixMilli(int64(n.clock.At())))
+		check(what, err)
+	}
+	nonce, text, _, err := n.service.Challenge("dana")
+	if err != nil {
+		t.Fatal(err)
+	}
+	signature, err := sshsign.SignWith(key, authority.LoginNamespace, []byte(text))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, _, err = n.service.Login(t.Context(), authority.Request{RequestID: newID()}, nonce, string(signature))
+	check("login", err)
+}
