@@ -16,7 +16,7 @@ var urgent = []Code{
 	EntriesLost, codeNoQuorum, codeNoLeader, codeNotVoting, codeDiskFull, codeRecoveryUnconfirmed,
 	// Verifiers accept what they should reject.
 	UnsignedChangeRejected, codeFenceOpen, SharedKeyExposed, RevocationUnpublished, CeremonyDue, RevocationLost, codeLeakedKeyTrusted,
-	codeRevokedAccepted,
+	codeRevokedAccepted, codeCompromisedLogin,
 	// A failed node causes many of the problems below.
 	codeKeyStoreFailed, codeClockOff, codeNodeUnreachable,
 	// Verifiers reject what they should accept, or nothing can be signed.

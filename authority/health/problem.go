@@ -84,6 +84,7 @@ const (
 	codeLeakedKeyTrusted    Code = "leaked_key_trusted"
 	codeRevokedAccepted     Code = "revoked_certificate_accepted"
 	codeNodeKeysPending     Code = "node_keys_pending"
+	codeCompromisedLogin    Code = "compromised_key_registered"
 	codeIDPNoKeys           Code = "idp_no_keys"
 	codeJWTRuleInvalid      Code = "jwt_rule_invalid"
 	codeProfileInvalid      Code = "profile_invalid"

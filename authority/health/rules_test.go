@@ -321,6 +321,9 @@ var ruleCases = []ruleCase{
 		w.do(&command.AddIDP{Name: "github", Issuer: gitHub, Audience: "chancery", Replace: true, Keys: lifecycle.EmptyIDPKeys()})
 	}},
 	{"idp_no_keys", nil, addGitHub},
+	{"compromised_key_registered", warns(principals, "dana", "is rejected"), reportKey("dana")},
+	{"compromised_key_registered", critical(principals, "erin", "still works"), reportKey("erin")},
+	{"compromised_key_registered", nil, reportKey()},
 	{"jwt_rule_invalid", warns(principals, "job", `--jwt 'github repository_id=<ID> environment=ann'\''s'`), tokenRule("environment", "ann's")},
 	{"jwt_rule_invalid", nil, tokenRule("repository_id", "1")},
 
@@ -484,6 +487,22 @@ func tokenRule(claim, value string) func(*world) {
 		addGitHub(w)
 		rule := lifecycle.Identity{IDP: "github", Claims: []lifecycle.Claim{{Name: claim, Value: value}}}
 		w.do(&command.AddPrincipal{Principal: command.PrincipalRecord{Name: "job", Kind: lifecycle.Service, Identities: []lifecycle.Identity{rule}}})
+	}
+}
+
+// reportKey reports a key of dana in format 7, and then gives it to the holders.
+func reportKey(holders ...string) func(*world) {
+	return func(w *world) {
+		w.Ledger = ledgertest.New(w.t)
+		w.nodes = ledgertest.GenesisIn(w.t, w.Ledger, command.Format7, "node1")
+		hash := strings.Repeat("5a", sha256.Size)
+		for _, name := range []string{"dana", "erin"} {
+			w.do(&command.AddPrincipal{Principal: command.PrincipalRecord{Name: name, Kind: lifecycle.Person}})
+		}
+		w.do(&command.RevokeSources{Sources: []lifecycle.Source{lifecycle.ClientCertSource(hash).UsedBy("dana")}})
+		for _, name := range holders {
+			w.do(&command.AddPrincipal{Replace: true, Principal: command.PrincipalRecord{Name: name, Kind: lifecycle.Person, Certs: []string{hash}}})
+		}
 	}
 }
 

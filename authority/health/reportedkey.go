@@ -1,0 +1,26 @@
+package health
+
+import (
+	"fmt"
+
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+)
+
+// reportedKeys reports the compromised keys that principals and identity providers still have.
+func (p *problems) reportedKeys() {
+	for _, k := range p.View.RegisteredReportedKeys() {
+		name, kind, flag := k.Holder.Name(), "principal", "--cert-of"
+		if k.Key.Kind() == lifecycle.FromSSHKey {
+			flag = "--ssh-key"
+		}
+		hint := fmt.Sprintf("grant a new key, then run chancery principal ungrant %s %s FILE --compromised", name, flag)
+		if k.Holder.Kind() == lifecycle.FromIDP {
+			kind, hint = "identity provider", "replace the key at the provider, then check chancery idp show "+name
+		}
+		level, effect := critical, "still works"
+		if k.Blocked {
+			level, effect = warning, "is rejected"
+		}
+		p.add(level, codeCompromisedLogin, name, hint, "%s %s has the key %s, which was reported as compromised and %s", kind, name, k.Key.Name(), effect)
+	}
+}
