@@ -98,7 +98,7 @@ func listOf[T any](c *call, items []T, next wire.Text) wire.List[T] {
 
 func (c *call) principal(p *lifecycle.Principal) wire.Principal {
 	w := wire.Principal{Name: p.Name, Kind: p.Kind, Roles: roles(p), SSHKeys: notNil(p.SSHKeys), Certs: notNil(p.Certs), JWTs: []string{}, Team: p.Team, SSOOnly: p.SSOOnly,
-		Created: origin(p.Created), RevokedAt: wire.Time(p.RevokedAt), RevokedBy: wire.Text(p.RevokedBy)}
+		Created: origin(p.Created), RevokedAt: wire.Time(p.RevokedAt), RevokedBy: wire.Text(p.RevokedBy), CompromisedKeys: c.snap.ReportedKeysOf(p.Name)}
 	for _, i := range p.Identities {
 		w.JWTs = append(w.JWTs, i.String())
 		if !i.Extended {

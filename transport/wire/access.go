@@ -19,6 +19,10 @@ type Principal struct {
 	Team string `json:"team,omitempty"` // the key pattern whose admins manage this service account
 
 	SSOOnly bool `json:"sso_only,omitempty"` // it authenticates only with single sign-on
+
+	// CompromisedKeys has its SSH keys and client certificates that were reported as compromised, as
+	// ssh:FINGERPRINT or cert:HASH. No principal can be given them again.
+	CompromisedKeys []lifecycle.Source `json:"compromised_keys,omitempty"`
 }
 
 // AddPrincipal adds a principal or changes one. With add or take, the named roles, keys and

@@ -115,10 +115,35 @@ func (p *planner) planPrincipals() {
 		have := p.state.principals[name]
 		want := e.over(have)
 		want.Kind = cmp.Or(want.Kind, have.Kind, compose.PrincipalKind(&command.PrincipalRecord{SSHKeys: want.SSHKeys}))
+		p.checkCompromised(e.at, have, e.spec)
 		want.SSHKeys = preferStored(have.SSHKeys, want.SSHKeys, sshKeyID)
 		want.JWTs = preferStored(have.JWTs, want.JWTs, ruleID)
 		want.JWTs = preferStored(have.JWTs, want.JWTs, func(text string) string { return exactRuleID(have.JWTs, text) })
 		p.setPrincipal(name, want)
+	}
+}
+
+// checkCompromised rejects the keys in a principal's table that were reported as compromised. It only
+// warns about a key that the principal has, because the file does not change that.
+func (p *planner) checkCompromised(at path, have, want Principal) {
+	check := func(field path, registered bool, sources ...lifecycle.Source) {
+		const problem = "the key %s was reported as compromised; remove it from the file"
+		switch {
+		case len(lifecycle.Intersect(sources, p.state.compromised)) == 0:
+		case registered:
+			p.plan.Warnf("%s: "+problem, p.file.locate(field), sources[0].Name())
+		default:
+			p.addf(field, problem, sources[0].Name())
+		}
+	}
+	for i, line := range want.SSHKeys {
+		if key, err := sshsig.ParseAuthorizedKey(line); err == nil {
+			registered := slices.ContainsFunc(have.SSHKeys, func(stored string) bool { return sshKeyID(stored) == key.String() })
+			check(at.with("ssh_keys", index(i)), registered, lifecycle.FromSSHKey.Of(key.Fingerprint()), lifecycle.ClientCertSource(key.SPKIHash()))
+		}
+	}
+	for i, hash := range want.Certs {
+		check(at.with("certs", index(i)), slices.Contains(have.Certs, hash), lifecycle.ClientCertSource(hash))
 	}
 }
 

@@ -30,6 +30,8 @@ type State struct {
 	recovering bool            // no key signs until an admin confirms the recovery
 	proposals  []wire.Proposal // the caller's own, open or approved
 
+	compromised []lifecycle.Source // the SSH keys and client certificates that cannot be registered again
+
 	// The responses from which idps and principals were converted.
 	idpReads       map[string]wire.IDP
 	principalReads map[string]wire.Principal
@@ -152,6 +154,7 @@ func (s *State) readAccess(ctx context.Context, c *client.Client) error {
 		s.reserved[v.Name] = "belongs to a registered verifier; change it with chancery consumer register"
 	}
 	for _, p := range principals {
+		s.compromised = append(s.compromised, p.CompromisedKeys...)
 		if p.RevokedAt != 0 {
 			s.reserved[p.Name] = "was revoked, and its name cannot be used again"
 		} else if s.reserved[p.Name] == "" {
