@@ -37,7 +37,9 @@ type heldCredential struct {
 	token string           // a bearer token, or ""
 	cert  *tls.Certificate // if there is no token
 
-	provider *idptest.OpenID // at which its person logs in
+	provider *idptest.OpenID   // at which its person logs in
+	issuer   *idptest.Provider // of its JWT
+	rule     string            // that its JWT matches
 
 	stolen keyedCertificate // whose key the command reports
 
@@ -104,6 +106,7 @@ func (h *heldCredential) addAdmin() {
 		p := idptest.New(h.t)
 		h.acknowledged(h.admin.AddIDP(ctx(h.t), wire.AddIDP{Name: h.name, Issuer: p.URL, Audience: "chancery", JWKS: string(p.Keys())}))
 		h.id, h.token = h.name+" sub=job", p.Token("chancery", "sub", "job", "exp", h.started.Unix()+3000)
+		h.issuer, h.rule = p, h.id
 		add("--jwt", h.id)
 	case lifecycle.FromPerson:
 		p := idptest.New(h.t).ServeOpenID("chancery")
@@ -111,7 +114,8 @@ func (h *heldCredential) addAdmin() {
 		h.provider = p
 		h.acknowledged(h.admin.AddIDP(ctx(h.t), wire.AddIDP{Name: h.name, Issuer: p.URL, Audience: "chancery", CA: p.CA, JWKS: string(p.Keys()), SSO: true}))
 		h.id, h.token = h.name+"/dana@example.test", p.Token("chancery", "sub", "dana", "email", "dana@example.test", "exp", h.started.Unix()+3000)
-		add("--jwt", h.name+" sub=dana", "--sso-only")
+		h.issuer, h.rule = p.Provider, h.name+" sub=dana"
+		add("--jwt", h.rule, "--sso-only")
 	default: // The approval rule forbids creating a token for another admin, so this one logs in.
 		public, err := ssh.NewPublicKey(key.Public())
 		h.noError(err)

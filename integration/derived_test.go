@@ -98,6 +98,7 @@ const (
 
 // TestDerivedThingsEndWithTheirSource runs every revoking command against everything that can be
 // derived from its credential. The revocations are lost twice, by a recovery and by a restore.
+// Each time, the test registers the stolen credential again and tries it.
 func TestDerivedThingsEndWithTheirSource(t *testing.T) {
 	t.Parallel()
 	// Removing a node rotates the ACME secret, which would hide what the other commands do to bindings.
@@ -134,6 +135,12 @@ func runRevocationCases(t *testing.T, cases []revocationCase) {
 		}
 		for _, h := range held {
 			h.verify(n, when, revoked)
+		}
+		for _, h := range held {
+			// Undoing a routine revocation would change what the later rounds expect.
+			if (revoked && h.reportsTheft()) || when == afterRestore {
+				h.repeatSetup(n, when)
+			}
 		}
 		m.logf("verified %s", when)
 	}
