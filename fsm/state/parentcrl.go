@@ -165,9 +165,9 @@ func storedCRL(row *lifecycle.ParentCRL) *signedCRL {
 	return &signedCRL{facts, *row, certFacts(row.Parent)}
 }
 
-// externalRevocation returns ca's revocation according to the stored CRLs, or nil.
-func (x *tx) externalRevocation(ca *lifecycle.CACert) (r *lifecycle.CertRevocation) {
-	for _, row := range x.ParentCRLs() {
+// externalRevocation returns ca's revocation according to the stored CRLs and any unstored ones, or nil.
+func (x *tx) externalRevocation(ca *lifecycle.CACert, unstored ...*lifecycle.ParentCRL) (r *lifecycle.CertRevocation) {
+	for _, row := range slices.Concat(x.ParentCRLs(), unstored) {
 		if e := storedCRL(row).entryFor(ca); e != nil && !permanent(r) && !x.holdEnded(row, e) {
 			r = &lifecycle.CertRevocation{Reason: e.Reason, At: max(1, min(e.At, x.now())), By: x.head.Actor, Comment: "from the CRL of its parent", Index: x.index}
 		}
@@ -282,13 +282,13 @@ func (x *tx) omittedFormerEntry(ca *lifecycle.CACert, before, next *signedCRL) *
 	return nil
 }
 
-// followParentCRLs revokes the CA certificates that the stored CRLs list. If release is set, it
-// also ends the holds that they no longer list.
-func (x *tx) followParentCRLs(release bool) {
+// followParentCRLs revokes the CA certificates that the stored CRLs or any unstored ones list. If
+// release is set, it also ends the holds that they no longer list.
+func (x *tx) followParentCRLs(release bool, unstored ...*lifecycle.ParentCRL) {
 	var stopped []lifecycle.KeyID
 	for _, ca := range x.view().CACerts("") {
 		row, old := *ca, ca.Revocation
-		row.Revocation = x.externalRevocation(ca)
+		row.Revocation = x.externalRevocation(ca, unstored...)
 		leaf := Leaf{Kind: EventIssuerReleased, Key: ca.Issuer, Version: ca.Version, KID: ca.KID}
 		switch r := row.Revocation; {
 		case r != nil && (old == nil || permanent(r) && (!permanent(old) || r.Reason.IsCompromise() && !old.Reason.IsCompromise())):
@@ -330,14 +330,31 @@ func (x *tx) reapplyParentCRL(w *lifecycle.Withdrawal) Outcome {
 	case crl == nil:
 		return needsReview("this state has no CA certificate below the parent: import the parent's newest CRL again after the certificate")
 	}
-	if old := get[lifecycle.ParentCRL](x.hot, TableParentCRLs, parentCRLKey(crl.parent)); old != nil && (old.Number > crl.Number || bytes.Equal(old.DER, w.CRL)) {
+	old := get[lifecycle.ParentCRL](x.hot, TableParentCRLs, parentCRLKey(crl.parent))
+	if old != nil && (old.Number > crl.Number || bytes.Equal(old.DER, w.CRL)) {
 		return unchanged()
+	}
+	// Nodes serve the stored CRL, so storing this one would end the hold for verifiers.
+	if old != nil && x.distrustsRecords() && crl.omitsHoldOf(storedCRL(old)) {
+		x.followParentCRLs(false, &crl.row)
+		return needsReview("CRL %d of the parent ends a hold, which requires an admin's signature: the CAs that it lists are revoked, but nodes serve CRL %d until you import it again", crl.Number, old.Number)
 	}
 	if o := x.putParentCRL(crl, w.Key, ""); !o.OK() {
 		return needsReview("%s", o.Detail)
 	}
 	x.followParentCRLs(false)
 	return Outcome{}
+}
+
+// omitsHoldOf reports whether s lacks a certificate that an earlier CRL puts on hold.
+func (s *signedCRL) omitsHoldOf(earlier *signedCRL) bool {
+	listed := map[lifecycle.RawSerial]bool{}
+	for _, e := range s.Entries {
+		listed[e.Serial] = true
+	}
+	return slices.ContainsFunc(earlier.Entries, func(e lifecycle.CRLEntry) bool {
+		return e.Reason == lifecycle.CertificateHold && !listed[e.Serial]
+	})
 }
 
 func (c *Continuity) keepParentCRLs(v *View) {

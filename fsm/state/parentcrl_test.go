@@ -186,3 +186,21 @@ func TestParentCRLIsReapplied(t *testing.T) {
 	}
 	restored.wantCARevoked("one", lifecycle.CACompromise)
 }
+
+func TestUnsignedParentCRLEndsNoHold(t *testing.T) {
+	p := newPKI(t)
+	parent := p.outsideCA()
+	p.ok(parent.certify("one", 10))
+	p.ok(parent.crl("one", 1, lifecycle.CertificateHold, 11))
+	p.l.RequireSignatures(t)
+	g := p.forged(lifecycle.Withdrawal{Kind: lifecycle.ParentCRLImported, Key: "one", CRL: parent.crl("one", 2, lifecycle.Superseded, 10).CRL})
+	if served := p.l.View().ParentCRLs()[0].Number; served != 1 || !g.NeedsReview() {
+		t.Errorf("got CRL %d and %+v, want CRL 1 and a review", served, g)
+	}
+	p.wantCARevoked("one", lifecycle.Superseded)
+
+	g = p.forged(lifecycle.Withdrawal{Kind: lifecycle.ParentCRLImported, Key: "one", CRL: parent.crl("one", 3, lifecycle.Superseded, 10, 11).CRL})
+	if served := p.l.View().ParentCRLs()[0].Number; served != 3 || g.NeedsReview() {
+		t.Errorf("got CRL %d and %+v, want CRL 3", served, g)
+	}
+}
