@@ -243,3 +243,14 @@ func TestSignersBeforeTheFormat(t *testing.T) {
 		}
 	}
 }
+
+func TestRemovingSSHLifetimeNeedsApproval(t *testing.T) {
+	f := governed(t)
+	policy := lifecycle.DefaultPolicy(lifecycle.ForSSH, lifecycle.ES256)
+	f.ok(&command.CreateKey{Name: "ssh", Purpose: lifecycle.ForSSH, Alg: lifecycle.ES256, Custody: lifecycle.Distributed, Owner: "o", Reason: "r",
+		Policy: policy, Instances: []command.Intent{{Node: f.nodes[0], CKAID: ledgertest.CKAID("ssh")}}})
+	policy.MaxTTL = lifecycle.Day
+	f.ok(&command.SetPolicy{Key: "ssh", Policy: policy})
+	policy.MaxTTL = 0
+	f.refused(state.ApprovalRequired, ledgertest.Admin, &command.SetPolicy{Key: "ssh", Policy: policy})
+}
