@@ -331,6 +331,10 @@ func caTemplate(o CAOrder) (*x509.Certificate, crypto.PublicKey, error) {
 			return !inheritsPurposes && !slices.Contains(policyExtensions, e.Id.String())
 		})
 	}
+	// addPurposes skips unknown names, which could leave the certificate without a restriction.
+	if err := checkCAPurposes(o.Terms.ExtendedUsage); err != nil {
+		return nil, nil, fmt.Errorf("%w: %w", ErrOrder, err)
+	}
 	addPurposes(t, o.Terms.ExtendedUsage)
 	return t, key, constrain(t, &o.Terms.Names)
 }

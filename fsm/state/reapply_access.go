@@ -250,7 +250,20 @@ func (r rows) IntersectProfile(old, limit *lifecycle.ProfileTerms) lifecycle.Pro
 	if r.requiresSignatures() && terms.Options().ForceCommand != old.Options().ForceCommand {
 		return old.Disable()
 	}
+	if r.distrustsRecords() && missing(requiredVariables(old), requiredVariables(&terms)) {
+		return old.Disable()
+	}
 	return terms
+}
+
+// requiredVariables returns the patterns with variables that a profile expands for every certificate.
+// A requester who lacks a value is refused, so removing such a pattern admits more requesters.
+func requiredVariables(p *lifecycle.ProfileTerms) []string {
+	patterns := slices.Concat(p.Subject, p.URIs, p.UPNs, p.ExtendedUsage)
+	if p.CA != nil {
+		patterns = slices.Concat(patterns, p.CA.Names.PermittedDNS, p.CA.Names.PermittedURIs)
+	}
+	return slices.DeleteFunc(patterns, func(pattern string) bool { return !strings.Contains(pattern, "{") })
 }
 
 // ProfileCaveat tells an admin how terms, an intersection with limit, fall short of limit. It
@@ -276,6 +289,9 @@ func (x *tx) reapplyToPolicy(w *lifecycle.Withdrawal) Outcome {
 		return incompleteRecord()
 	}
 	limit, digestsNarrowed := *w.Remaining.Policy, false
+	if x.liftsSSHLifetime(k, &limit) {
+		limit.MaxTTL = k.Policy.MaxTTL
+	}
 	if k.Alg.SignsMessages() && x.Cluster().Format >= command.Format6 {
 		digestsNarrowed = x.narrowDigests(*k, limit)
 		limit.Hashes = nil // the key signs no digests now, so its policy cannot list hashes
@@ -351,14 +367,31 @@ func (x *tx) narrowCALimits(issuer lifecycle.KeyID, t, limit *lifecycle.IssuerTe
 	exclude(&n.ExcludedIPs, l.ExcludedIPs)
 	exclude(&n.ExcludedEmails, l.ExcludedEmails)
 	exclude(&n.ExcludedURIs, l.ExcludedURIs)
-	// A CA with the purpose OCSPSigning could sign OCSP responses for its parent.
-	if len(lifecycle.Intersect(limit.ExtendedUsage, []string{"OCSPSigning", "1.3.6.1.5.5.7.3.9"})) == 0 {
+	if x.mayReapplyPurposes(x.Issuer(issuer), limit.ExtendedUsage) {
 		permit(&t.ExtendedUsage, limit.ExtendedUsage, onlyItself)
 	}
 	if limit.PathLen > x.deepest(issuer) {
 		t.PathLen = min(t.PathLen, limit.PathLen)
 	}
 	return !sameEncoding(before, *t)
+}
+
+// namedCAPurposes are the purposes that a record may give to an unrestricted CA. Apply depends on the
+// list, so a new name needs a new format.
+var namedCAPurposes = []string{"serverAuth", "clientAuth", "codeSigning", "emailProtection", "timeStamping"}
+
+// mayReapplyPurposes reports whether it is safe to compare a record's purposes with an issuer's own.
+func (x *tx) mayReapplyPurposes(is *lifecycle.Issuer, purposes []string) bool {
+	// A CA with the purpose OCSPSigning could sign OCSP responses for its parent.
+	if len(lifecycle.Intersect(purposes, []string{"OCSPSigning", "1.3.6.1.5.5.7.3.9"})) > 0 {
+		return false
+	}
+	if len(is.ExtendedUsage) > 0 || !x.distrustsRecords() {
+		return true
+	}
+	// After a move, an empty list stands for the purposes of the external certificate.
+	inherits := is.Kind == lifecycle.ExternalIssuer || len(is.ExternalCerts) > 0
+	return !inherits && !missing(purposes, namedCAPurposes)
 }
 
 // reviewCluster reports changes that cannot be reapplied without trusting a new approver or secret.
