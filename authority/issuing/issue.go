@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/rand"
 	"crypto/sha256"
 	"crypto/x509"
 	"encoding/hex"
@@ -273,7 +274,8 @@ func (s *Service) draft(m signing.Authorization, j *issuance) ([]byte, error) {
 		}
 		reserved = j.reservedNames(m.View)
 	}
-	serial := s.newSerial().Tagged(j.Caller.Principal, profile.Name)
+	j.item = s.newItem(m.View, j, profile.Name)
+	serial := j.item.Serial
 	now := serial.At() // a renewal reads the lifetime from it
 	j.draft, err = ca.Draft(pki.Order{Request: j.request, Requester: callerRequester(m.View, m.Key.ID, j.Caller), Profile: j.lifetime.apply(profile),
 		Serial: serial, Now: now, TTL: j.ttlFrom(now), Unstored: j.unstored != nil, AllowCA: isCA, Reserved: reserved})
@@ -291,25 +293,46 @@ func (s *Service) draft(m signing.Authorization, j *issuance) ([]byte, error) {
 			return nil, err
 		}
 	}
-	j.item = j.announcement(m, profile, now)
+	j.completeItem(m, profile)
 	if o := m.View.CheckIssueFormat(&j.item); !o.OK() { // an older leader could not apply its record
 		return nil, authority.Refuse(o.Code, "", "%s", o.Detail)
 	}
 	return j.draft.TBS, nil
 }
 
-// announcement returns what the log records about a draft before it is signed.
-func (j *issuance) announcement(m signing.Authorization, profile *pki.Profile, now lifecycle.Instant) command.IssueItem {
-	d := j.draft
-	source := j.Caller.RecordedSource(m.View)
-	if j.Caller.TokenID != "" {
-		source = "" // Apply derives it from the token
+// newItem returns the part of a certificate's record that precedes the draft: the request, and the
+// serial number that binds it.
+func (s *Service) newItem(v *state.View, j *issuance, profile string) command.IssueItem {
+	it := command.IssueItem{Profile: profile, Requester: j.Caller.Principal, Person: j.Caller.Person, TokenID: j.Caller.TokenID, Admission: j.Caller.Admission,
+		RequestID: j.RequestID, RequestDigest: j.digest, Replaces: j.Replaces, ByCertificate: j.renews != nil}
+	if it.TokenID == "" { // otherwise Apply derives the source from the token
+		it.Source = j.Caller.RecordedSource(v)
 	}
-	return command.IssueItem{Source: source, Serial: d.Serial, Issuer: m.Key.ID, Version: m.Version.Number, KID: m.Instance.KID, Profile: profile.Name,
-		ProfileHash: profile.Hash[:], TBSHash: d.TBSHash[:], SPKIHash: d.SPKIHash[:], Subject: d.Subject, DNS: d.Names.DNS, IPs: d.Names.IPs,
-		URIs: d.Names.URIs, Emails: d.Names.Emails, Logins: d.Logins, Hosts: d.Hosts, NotBefore: d.NotBefore, NotAfter: d.NotAfter, DeadlineAt: now.Add(intentLife),
-		Requester: j.Caller.Principal, Person: j.Caller.Person, TokenID: j.Caller.TokenID, Admission: j.Caller.Admission, RequestID: j.RequestID, RequestDigest: j.digest,
-		Replaces: j.Replaces, ByCertificate: j.renews != nil, DN: d.DN, UPNs: d.Names.UPNs, CA: d.IsCA}
+	if j.ssh != nil {
+		it.Logins, it.Hosts = j.ssh.Logins, j.ssh.Hosts
+	}
+	switch {
+	case v.Cluster().Format >= command.Format8:
+		it.Salt = make([]byte, command.SaltBytes)
+		rand.Read(it.Salt) // never fails: crypto/rand ends the process instead
+		it.Serial = it.BoundSerial(s.now())
+	case it.SSH():
+		it.Serial = s.newSerial()
+	default:
+		it.Serial = s.newSerial().Tagged(it.Requester, it.Profile)
+	}
+	return it
+}
+
+// completeItem adds the draft and its signer to the certificate's record.
+func (j *issuance) completeItem(m signing.Authorization, profile *pki.Profile) {
+	it, d := &j.item, j.draft
+	it.Issuer, it.Version, it.KID = m.Key.ID, m.Version.Number, m.Instance.KID
+	it.ProfileHash, it.TBSHash, it.SPKIHash = profile.Hash[:], d.TBSHash[:], d.SPKIHash[:]
+	it.Subject, it.DN, it.CA = d.Subject, d.DN, d.IsCA
+	it.DNS, it.IPs, it.URIs, it.Emails, it.UPNs = d.Names.DNS, d.Names.IPs, d.Names.URIs, d.Names.Emails, d.Names.UPNs
+	it.Logins, it.Hosts = d.Logins, d.Hosts
+	it.NotBefore, it.NotAfter, it.DeadlineAt = d.NotBefore, d.NotAfter, it.Serial.At().Add(intentLife)
 }
 
 // requester returns a principal and its roles on the issuer, for the profile's rules.

@@ -95,3 +95,64 @@ func TestRecordDoesNotUndoAnUntrackedRevocation(t *testing.T) {
 	_, err = f.renewWithKey(t, f.recordDER(t, der), key)
 	code(t, err, "certificate_revoked")
 }
+
+// alterRecords makes the leader change the record of every certificate.
+func (f *fixture) alterRecords(alter func(*command.IssueItem)) {
+	f.service.Propose = func(ctx context.Context, body command.Body) (state.Outcome, error) {
+		if c, ok := body.(*command.IssueCertificates); ok {
+			it := c.Items[0]
+			alter(&it.IssueItem)
+			body = &command.IssueCertificates{Node: c.Node, Items: []command.SignedItem{it}}
+		}
+		return f.log.propose(ctx, body)
+	}
+}
+
+func TestAlteredRecordEndsRenewals(t *testing.T) {
+	for name, alter := range map[string]func(*command.IssueItem){
+		"no token":         func(it *command.IssueItem) { it.TokenID = "" },
+		"another source":   func(it *command.IssueItem) { it.TokenID, it.Source = "", "cert:0123456789abcdef" },
+		"as an old record": func(it *command.IssueItem) { it.TokenID, it.Salt = "", nil },
+	} {
+		t.Run(name, func(t *testing.T) {
+			h, key := newSSHHost(t, command.MaxFormat), newKey(t)
+			h.keep()
+			caller := h.addToken(t, "stolen-token")
+			h.ledger.RequireSignatures(t)
+			h.mustRenew(h.request())
+			h.alterRecords(alter)
+			cert := h.issueAs(t, caller, key)
+			h.certify(newKey(t))
+			h.service.Propose = h.log.propose
+
+			_, err := h.renewWithKey(t, cert, key)
+			code(t, err, "denied")
+			h.refused(h.request(), "denied", "does not match its serial number")
+			v := h.ledger.View()
+			page, err := v.FindCertificates(state.CertQuery{Derived: v.DerivedFrom(lifecycle.FromNode.Of("leader"))})
+			if err != nil || len(page.Certificates) != 2 {
+				t.Errorf("removing the leader would revoke %d certificates (%v), want the two altered ones", len(page.Certificates), err)
+			}
+		})
+	}
+}
+
+func TestUnboundCertificateKeepsRenewing(t *testing.T) {
+	f, key := buildWithFormat(t, command.Format7), newKey(t)
+	f.keep()
+	f.ledger.RequireSignatures(t)
+	old := f.issueAs(t, web, key)
+	if old.Serial != old.Serial.Tagged(web.Principal, "server") {
+		t.Error("a released node would reject the serial number")
+	}
+	f.ledger.Must(t, &command.RaiseFormat{Format: command.Format8})
+	for want, cert := range map[lifecycle.SourceBinding]*Issued{lifecycle.SourceUnbound: old, lifecycle.SourceBound: f.issueAs(t, web, key)} {
+		next, err := f.renewWithKey(t, cert, key)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := f.storedCert(next).SourceBinding; got != want {
+			t.Errorf("the successor has binding %d, want %d", got, want)
+		}
+	}
+}

@@ -73,14 +73,15 @@ func (s *Service) draftSSH(m signing.Authorization, j *issuance) ([]byte, error)
 	if err := checkSSHKey(m.View, j.ssh.PublicKey); err != nil {
 		return nil, err
 	}
-	serial := s.newSerial()
+	j.item = s.newItem(m.View, j, profile.Name)
+	serial := j.item.Serial
 	now := serial.At() // a renewal reads the lifetime from it
 	j.draft, err = pki.DraftSSH(pki.SSHOrder{Key: j.ssh.PublicKey, Logins: j.ssh.Logins, Hosts: j.ssh.Hosts, Requester: callerRequester(m.View, m.Key.ID, j.Caller),
 		Profile: j.lifetime.apply(profile), Serial: serial, Now: now, TTL: j.TTL, MaxTTL: m.Key.Policy.MaxTTL, CA: m.Instance.SPKI})
 	if err != nil {
 		return nil, authority.Refuse(state.CertificateRefused, "chancery profile show "+j.Profile, "%v: nothing was signed", err)
 	}
-	j.item = j.announcement(m, profile, now)
+	j.completeItem(m, profile)
 	return j.draft.TBS, nil
 }
 

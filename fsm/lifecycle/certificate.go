@@ -122,7 +122,21 @@ type Certificate struct {
 
 	// WasHeld is set by the release of a hold: an old revocation list may contain it. From Format 7 on.
 	WasHeld bool `cbor:"41,keyasint,omitempty"`
+
+	// SourceBinding covers Sources, Account and the person. From Format 8 on.
+	SourceBinding SourceBinding `cbor:"42,keyasint,omitempty" json:",omitempty"`
 }
+
+// SourceBinding is the result of comparing a certificate's recorded credential and person with its
+// serial number, which the CA has signed. The values are stored and never change.
+type SourceBinding uint8
+
+// Values of SourceBinding.
+const (
+	SourceUnbound SourceBinding = iota // it predates Format 8, or was renewed with the key of an unbound certificate
+	SourceBound                        // the record is what the issuing node sent
+	SourceAltered                      // the record was altered, so the real credential and person are unknown
+)
 
 // SSH reports whether it is an SSH certificate. Such a certificate always has logins or
 // hosts.

@@ -33,7 +33,17 @@ const serialTagStart, serialTagEnd = 7, 12
 // place of the first 40 random bits. The CA's signature then covers both, although the certificate
 // contains neither name.
 func (s Serial) Tagged(requester, profile string) Serial {
-	b := append(make([]byte, 0, 256), "chancery-serial/1\n"...)
+	return s.tagged("chancery-serial/1\n", requester, profile)
+}
+
+// TaggedAsBound is Tagged for a serial number whose last 64 bits are a salted hash of the request's
+// credential. The different tag keeps a leader from passing those bits off as random.
+func (s Serial) TaggedAsBound(requester, profile string) Serial {
+	return s.tagged("chancery-serial/2\n", requester, profile)
+}
+
+func (s Serial) tagged(domain, requester, profile string) Serial {
+	b := append(make([]byte, 0, 256), domain...)
 	b = append(append(b, s[:serialTagStart]...), s[serialTagEnd:]...)
 	b = append(append(append(b, requester...), '\n'), profile...)
 	sum := sha256.Sum256(b)

@@ -70,6 +70,27 @@ func (x *tx) sourcesToRecord(node lifecycle.NodeID, it *command.IssueItem) []lif
 	return slices.Concat(sources[:2], sources[oldestKept:], []lifecycle.Source{node.Source()})
 }
 
+func (x *tx) hasBoundSerial(it *command.IssueItem) bool {
+	return x.Cluster().Format >= command.Format8 && it.HasBoundSerial()
+}
+
+// sourceBinding returns Certificate.SourceBinding. A certificate that inherits the sources of its
+// predecessor also inherits the doubt about them.
+func (x *tx) sourceBinding(it *command.IssueItem) lifecycle.SourceBinding {
+	switch {
+	case !x.hasBoundSerial(it):
+		return lifecycle.SourceUnbound
+	case it.Serial != it.BoundSerial(it.Serial.At()):
+		return lifecycle.SourceAltered
+	case !it.ByCertificate:
+		return lifecycle.SourceBound
+	}
+	if old := x.certificate(*it.Replaces); old != nil {
+		return old.SourceBinding
+	}
+	return lifecycle.SourceUnbound // checkRenewal refuses it
+}
+
 // firstKey returns the source that c passes on to successors with other keys.
 func firstKey(c *lifecycle.Certificate) lifecycle.Source {
 	if len(c.Sources) > 1 && c.Sources[1].Kind() == lifecycle.FromFirstKey {
@@ -118,6 +139,9 @@ func whyFirstKeyCompromised(cold Reader, c *lifecycle.Certificate) (why string) 
 // whySourcesCannotRenew returns why a certificate's sources do not let its key alone renew it, or "" if
 // they do. It reads only hot rows.
 func (r rows) whySourcesCannotRenew(c *lifecycle.Certificate) string {
+	if c.SourceBinding == lifecycle.SourceAltered {
+		return fmt.Sprintf("the record of certificate %s does not match its serial number, so a leader may be compromised", c.Serial)
+	}
 	if c.Person != "" {
 		return fmt.Sprintf("certificate %s was issued to %s after a single sign-on", c.Serial, c.Person)
 	}

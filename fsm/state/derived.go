@@ -38,9 +38,10 @@ func (d *Derived) includesCaller(principal string, credential lifecycle.Source) 
 	return d.Includes(credential.UsedBy(principal)) || d.known[lifecycle.FromPrincipal.Of(principal)]
 }
 
-// isDerived reports whether a certificate was obtained with one of d.Sources.
+// isDerived reports whether a certificate was obtained with one of d.Sources. One whose record was
+// altered may stem from any source.
 func (r rows) isDerived(c *lifecycle.Certificate, d *Derived) bool {
-	return d.IncludesPerson(c.Person, c.PersonSub) ||
+	return c.SourceBinding == lifecycle.SourceAltered || d.IncludesPerson(c.Person, c.PersonSub) ||
 		slices.ContainsFunc(r.SourcesOf(c), func(s lifecycle.Source) bool { return d.Includes(s.UsedBy(c.Requester)) })
 }
 
