@@ -304,3 +304,17 @@ func TestPersonsKeyCannotRenewAlone(t *testing.T) {
 		t.Errorf("MayIssue = %+v, %v", g, err)
 	}
 }
+
+func TestReleasedClientSignsWithoutPerson(t *testing.T) {
+	f := requiringSignatures(t)
+	f.signed(ssoProvider())
+	f.signed(job(t, "bot"))
+	cmd := f.signedBy("ops", f.tokenFor("bot", "token-service", ""))
+	cmd.Header.Person = personCarol
+	if o := f.propose(cmd); !o.OK() {
+		t.Fatal(o.Err())
+	}
+	if token := f.l.View().Token("token-service"); token.Unsigned || token.Person != personCarol {
+		t.Errorf("got %+v, want a signed token of the person", token)
+	}
+}

@@ -50,7 +50,7 @@ func withSigningInputs(err error) error {
 	e := wire.Errorf(wire.SignatureRequired, "%s", needed.Why).
 		WithHint("run the command with a current client, and with a client certificate or --sign-as and an SSH key of %s", change.Actor)
 	e.Signing = &wire.SigningInputs{Cluster: change.Cluster, Epoch: change.Epoch, Actor: change.Actor, SSHKeys: notNil(needed.SSHKeys),
-		BaseRevision: change.Base.Revision, Base: change.Base.Content,
+		BaseRevision: change.Base.Revision, Base: change.Base.Content, Person: change.Person, PersonSub: change.PersonSub,
 		Kind: uint16(change.Body.Kind()), Plan: command.Marshal(change.Body), Nodes: map[string]string{}}
 	for _, id := range command.NamedNodes(requested) {
 		e.Signing.Nodes[change.NodeName(id)] = string(id)

@@ -39,6 +39,11 @@ type SigningInputs struct {
 	Kind  uint16            `json:"kind"`
 	Plan  []byte            `json:"plan"`  // CBOR of the command as the leader planned it
 	Nodes map[string]string `json:"nodes"` // ids by name
+
+	// Person and PersonSub identify who logged in as Actor with single sign-on. They are omitted until
+	// every node can verify a statement that contains them.
+	Person    lifecycle.PersonID  `json:"person_id,omitempty"`
+	PersonSub lifecycle.PersonSub `json:"person_sub,omitempty"`
 }
 
 // ChangeSignature is a caller's signature over a change, with the values that the client chose in

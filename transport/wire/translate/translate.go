@@ -115,6 +115,7 @@ func (b *builder) finish(body command.Body) (*Signable, error) {
 	}
 	in := b.inputs
 	b.out.Change = &command.Change{Cluster: in.Cluster, Epoch: in.Epoch, Actor: in.Actor, RequestID: strings.ToLower(b.RequestID), Body: body,
+		Person: in.Person, PersonSub: in.PersonSub,
 		Base: command.Base{Revision: in.BaseRevision, Content: in.Base}, NodeName: func(id lifecycle.NodeID) string { return names[id] }}
 	return &b.out, nil
 }
