@@ -18,10 +18,10 @@ func (p *Peer) RecordSamples(ctx context.Context, c *command.RecordSamples) (sta
 	if err := c.Check(); err != nil {
 		return state.Outcome{}, Refuse(state.Invalid, "", "%v", err)
 	}
-	v, missing := p.s.View(), &command.RecordSamples{Node: c.Node}
+	v, missing := p.s.View(), false
 	for _, s := range c.Samples {
 		i := v.InstanceByKID(s.KID, c.Node)
-		if !v.MaySignSample(i) { // revoked since it signed
+		if i == nil || !v.Key(i.Key).Purpose.HasSamples() {
 			continue
 		}
 		message, alg := v.SampleMessage(i)
@@ -32,15 +32,22 @@ func (p *Peer) RecordSamples(ctx context.Context, c *command.RecordSamples) (sta
 		if err != nil {
 			return state.Outcome{}, err
 		}
-		if stored == nil {
-			missing.Samples = append(missing.Samples, s)
+		if stored == nil && v.MaySignSample(i) { // it may have been revoked since it signed
+			missing = true
 		}
 	}
 	switch {
-	case len(missing.Samples) == 0:
+	case !missing:
 		return state.Outcome{}, nil
 	case p.s.full():
 		return state.Outcome{}, ErrFull
 	}
-	return p.s.proposeStatement(ctx, n, missing, nil)
+	cmd, o, err := p.s.prepareStatement(n, c, p.signature)
+	if err != nil {
+		return o, err
+	}
+	if p.signature == nil { // if the format is raised first, the entry must not be reported as forged
+		cmd.Header.Reads = append(cmd.Header.Reads, state.RefCluster(v.Cluster()))
+	}
+	return p.s.commitStatement(ctx, cmd)
 }

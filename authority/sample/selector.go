@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/authority"
+	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -184,7 +185,7 @@ func signatures(v *state.View, key *lifecycle.Key) (*Set, error) {
 			switch s.Signature, err = v.Sample(i.KID); {
 			case err != nil:
 				return nil, err
-			case s.Signature == nil:
+			case s.Signature == nil, !verifies(v, i, s.Signature):
 			case trusted:
 				set.Controls = append(set.Controls, s)
 			default:
@@ -195,4 +196,11 @@ func signatures(v *state.View, key *lifecycle.Key) (*Set, error) {
 	}
 	set.sortAndLimit(maxKeyControls)
 	return set, nil
+}
+
+// verifies reports whether a stored sample is genuine. A faulty node may have stored another one,
+// which would fail every probe of the key.
+func verifies(v *state.View, i *lifecycle.Instance, signature []byte) bool {
+	message, alg := v.SampleMessage(i)
+	return hsm.VerifySignature(alg, i.SPKI, hsm.Digest(alg, message), signature) == nil
 }

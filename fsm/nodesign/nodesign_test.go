@@ -164,3 +164,16 @@ func TestJoinNeedsTheTokensSignature(t *testing.T) {
 	c.expect("signed", state.OK, join, sign(tokenKey, id))
 	c.expect("replayed", state.TokenSpent, join, sign(tokenKey, id))
 }
+
+func TestSampleNeedsItsHoldersSignature(t *testing.T) {
+	c, _ := newCluster(t)
+	body := &command.RecordSamples{Node: node, Samples: []command.Sample{{KID: kid("ready"), Signature: []byte("sample")}}}
+	c.expect("unsigned", state.SignatureRequired, body, nil)
+	c.expect("signed by the leader", state.SignatureRequired, body, must(nodesign.Sign(leaderKey, c.View(), body)))
+	c.expect("signed", state.OK, body, must(nodesign.Sign(nodeKey, c.View(), body)))
+
+	old := cluster{ledgertest.New(t), t}
+	ledgertest.GenesisIn(t, old.Ledger, command.Format7)
+	old.RequireSignatures(t)
+	old.expect("unsigned at format 7", state.OK, body, nil)
+}

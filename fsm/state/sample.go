@@ -12,7 +12,26 @@ import (
 const TableSamples Table = "samples"
 
 func init() {
-	entries[command.KindRecordSamples] = &entry[*command.RecordSamples]{apply: (*tx).recordSamples, free: true}
+	entries[command.KindRecordSamples] = &entry[*command.RecordSamples]{
+		apply:   (*tx).recordSamples,
+		class:   classifySamples,
+		authors: func(x *tx, c *command.RecordSamples) ([]lifecycle.NodeID, Outcome) { return x.onlyMember(c.Node) },
+		nodeBase: func(r rows, c *command.RecordSamples) rowID {
+			if r.Cluster().Format < command.Format8 {
+				return rowID{}
+			}
+			return rowID{TableNodes, string(c.Node)}
+		},
+	}
+}
+
+// classifySamples requires the holder's signature, because a false sample would block the real one
+// forever. It does not use tx.enforces, because released nodes send no signature.
+func classifySamples(x *tx, _ *command.RecordSamples) Class {
+	if x.Cluster().Format < command.Format8 {
+		return ClassFree
+	}
+	return ClassNode
 }
 
 // MaySignSample reports whether an instance may sign the sample of its kid. It must be published, but

@@ -371,3 +371,13 @@ func TestSSHSamples(t *testing.T) {
 	wantSamples(t, "after the last revocation", samples(), []string{control}, nil)
 	probe(wire.ProbeReport{Rejected: []wire.SampleID{{KID: kid, Serial: control}}}, lifecycle.VerifierTested)
 }
+
+func TestProbesGetNoFalseSample(t *testing.T) {
+	n := start(t, withConsumers)
+	n.create(createCI)
+	n.ledger.Must(t, &command.RecordSamples{Node: n.ledger.NodeID(), Samples: []command.Sample{{KID: n.kid("ci", 1), Signature: []byte("junk")}}})
+	if !n.hasSample("ci", 1) {
+		t.Fatal("the false sample was not stored")
+	}
+	wantSamples(t, "with a false sample", n.prober("web", "ci")(), nil, nil)
+}
