@@ -56,7 +56,7 @@ func (c *call) nodeExposure() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	out.Steps = slices.Concat(c.keySteps(n, out.Keys), c.externalCASteps(n), c.missingCopySteps(n), tlsSteps, c.clusterSteps(n, responders))
+	out.Steps = slices.Concat(c.keySteps(n, out.Keys), c.externalCASteps(n), c.missingCopySteps(n), tlsSteps, c.clusterSteps(n, responders), c.unsignedFieldSteps(n))
 	return out, nil
 }
 
