@@ -31,7 +31,8 @@ func readDeclarations(t *testing.T) map[string]declared {
 		t.Fatal(err)
 	}
 	byName := map[string]declared{}
-	for line := range strings.Lines(string(page)) {
+	commands, _, _ := strings.Cut(string(page), "## Fields")
+	for line := range strings.Lines(commands) {
 		if cells := strings.Split(line, "|"); strings.HasPrefix(line, "| `") {
 			byName[strings.Trim(cells[1], " `")] = declared{permission: cmp.Or(quotedVerbs(cells[3])...), approvals: quotedVerbs(cells[5])}
 		}

@@ -128,6 +128,7 @@ func TestAuthorizationReference(t *testing.T) {
 	for _, body := range everyCommand() {
 		page += authorizationRow(body.Kind(), verbs[body.Kind()])
 	}
+	page += fieldReference()
 	const file = "../../docs/reference/authorization.md"
 	if *updateReference {
 		if err := os.WriteFile(file, []byte(page), 0o644); err != nil {
