@@ -31,10 +31,12 @@ var purePackages = []struct {
 	}},
 	{folder: "fsm/state", also: []string{
 		modulePath + "/fsm/lifecycle", modulePath + "/fsm/command", modulePath + "/fsm/sshsig", modulePath + "/fsm/permission",
+		modulePath + "/fsm/internal/verifier",
 		modulePath + "/fsm/tree",      // the hot tables, persistent and ordered
 		"golang.org/x/mod/sumdb/tlog", // RFC 6962 hashes
 	}},
 	{folder: "fsm/tree"},
+	{folder: "fsm/internal/verifier", also: []string{modulePath + "/fsm/lifecycle"}},
 	{folder: "fsm/permission", also: []string{modulePath + "/fsm/lifecycle"}},
 	{folder: "fsm/sshsig", also: []string{
 		"crypto/ecdsa", "crypto/ed25519", "crypto/elliptic", "crypto/sha512", // verification only, see drawsRandomness

@@ -88,6 +88,10 @@ type Confirmation struct {
 	// From Format 7 on.
 	Report    *VerifierReport `cbor:"14,keyasint,omitempty"`
 	RetiredAt Instant         `cbor:"15,keyasint,omitempty"` // an operator declared the machine gone; its next confirmation clears that
+
+	// From Format 8 on.
+	ExposureLoggedAt Instant `cbor:"16,keyasint,omitempty" json:",omitempty"` // of its last event consumer.exposed
+	ExposureOpen     bool    `cbor:"17,keyasint,omitempty" json:",omitempty"` // no event has ended that exposure yet
 }
 
 // Lists reports whether the consumer is registered for the key.

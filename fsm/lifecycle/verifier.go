@@ -43,6 +43,9 @@ type VerifierReport struct {
 	Lists       []LoadedList  `cbor:"2,keyasint,omitempty"`
 	RejectedCAs []string      `cbor:"3,keyasint,omitempty"` // kids that have no valid chain with its roots and CRLs
 	Probe       *ProbeResult  `cbor:"4,keyasint,omitempty"`
+
+	// CoversSiblings means that RejectedCAs also covers the other revoked CAs under the same root. From Format 8 on.
+	CoversSiblings bool `cbor:"5,keyasint,omitempty" json:",omitempty"`
 }
 
 // LoadedList is a CRL or KRL that a machine has loaded.
@@ -57,6 +60,11 @@ type ProbeResult struct {
 	Inconclusive string         `cbor:"1,keyasint,omitempty"` // the cause; "" if the probe was conclusive
 	Accepted     []ProbedSample `cbor:"2,keyasint,omitempty"`
 	Rejected     []ProbedSample `cbor:"3,keyasint,omitempty"`
+
+	// From Format 8 on.
+	RefusedKeys []string `cbor:"4,keyasint,omitempty" json:",omitempty"` // current or next kids that it refused while it accepted another
+	Withdrawn   []string `cbor:"5,keyasint,omitempty" json:",omitempty"` // withdrawn kids that it still accepts
+	HasRejected bool     `cbor:"6,keyasint,omitempty" json:",omitempty"` // it has rejected a revoked or withdrawn sample at some time
 }
 
 // Failed reports whether a sample was accepted or the probe was inconclusive. p may be nil.
@@ -68,6 +76,10 @@ type ProbedSample struct {
 	Index uint64 `cbor:"2,keyasint,omitempty"` // the entry that revoked the certificate; 0 if the key is revoked
 
 	NotAfter Instant `cbor:"3,keyasint,omitempty"` // of an accepted certificate
+
+	// From Format 8 on.
+	Serial string  `cbor:"4,keyasint,omitempty" json:",omitempty"` // of the certificate that was offered
+	At     Instant `cbor:"5,keyasint,omitempty" json:",omitempty"` // of the first acceptance, or the last recorded rejection
 }
 
 // Check validates the report's size and values.
@@ -80,7 +92,15 @@ func (r *VerifierReport) Check() error {
 		if len(p.Inconclusive) > MaxNameTextBytes || !Printable(p.Inconclusive) {
 			return fmt.Errorf("the cause of an inconclusive probe is longer than %d bytes, or has a control character", MaxNameTextBytes)
 		}
-		longest = max(longest, len(p.Accepted), len(p.Rejected))
+		longest = max(longest, len(p.Accepted), len(p.Rejected), len(p.RefusedKeys), len(p.Withdrawn))
+		for _, s := range slices.Concat(p.Accepted, p.Rejected) {
+			if s.Serial == "" {
+				continue
+			}
+			if serial, err := ParseSerial(s.Serial); err != nil || serial.String() != s.Serial {
+				return fmt.Errorf("a sample has the invalid serial number %q", short(s.Serial))
+			}
+		}
 	}
 	if longest > MaxReportItems {
 		return fmt.Errorf("a list in the report has %d items: at most %d are allowed", longest, MaxReportItems)

@@ -192,6 +192,28 @@ func (r rows) IssuersBelow(key lifecycle.KeyID) []lifecycle.KeyID {
 	return reachable(key, func(k lifecycle.KeyID) []lifecycle.KeyID { return children[k] })[1:]
 }
 
+// SiblingIssuers returns the issuers that have a root in common with key, but are neither above nor below it.
+func (v *View) SiblingIssuers(key lifecycle.KeyID) (siblings []lifecycle.KeyID) {
+	rootOf := func(ca *lifecycle.CACert) []byte {
+		ders := ChainCertificates(v.CAChain(ca))
+		return ders[len(ders)-1]
+	}
+	roots := map[string]bool{}
+	for _, ca := range v.CACerts(key) {
+		roots[string(rootOf(ca))] = true
+	}
+	if len(roots) == 0 {
+		return nil
+	}
+	lineage := slices.Concat([]lifecycle.KeyID{key}, v.IssuersAbove(key), v.IssuersBelow(key))
+	for _, ca := range v.CACerts("") {
+		if roots[string(rootOf(ca))] && !slices.Contains(lineage, ca.Issuer) {
+			siblings = append(siblings, ca.Issuer)
+		}
+	}
+	return slices.Compact(siblings)
+}
+
 // parentsOf returns the issuers that have certified a key or are about to, with repetitions. It reads
 // only hot rows, because the events of Apply depend on it.
 func (r rows) parentsOf(key lifecycle.KeyID) []lifecycle.KeyID {

@@ -63,10 +63,11 @@ func (x *tx) recordEviction(c *lifecycle.Consumer, evicted *lifecycle.Confirmati
 
 // weakerReport returns a report that shows only what both show.
 func weakerReport(a, b lifecycle.VerifierReport) *lifecycle.VerifierReport {
+	coversSiblings := a.CoversSiblings || b.CoversSiblings // or the machines would vanish from those reports
 	if a.Files != b.Files || a.Probe.Failed() || b.Probe.Failed() {
-		return &lifecycle.VerifierReport{Files: lifecycle.NoFiles}
+		return &lifecycle.VerifierReport{Files: lifecycle.NoFiles, CoversSiblings: coversSiblings}
 	}
-	both := &lifecycle.VerifierReport{Files: a.Files}
+	both := &lifecycle.VerifierReport{Files: a.Files, CoversSiblings: coversSiblings}
 	for _, l := range a.Lists {
 		if other := b.List(l.KID); other != nil {
 			both.Lists = append(both.Lists, lifecycle.LoadedList{KID: l.KID, Index: min(l.Index, other.Index)})

@@ -67,11 +67,11 @@ func (in *confirmationBatch) recordDropped(before rows) {
 
 // improves reports whether a machine has become loaded or tested.
 func (t *trustCheck) improves(change replacedRow) bool {
-	now, _ := t.stateOf(change.now)
+	now := t.stateOf(change.now, t.kids).State
 	if !now.AtLeast(lifecycle.VerifierLoaded) || change.old == nil {
 		return now.AtLeast(lifecycle.VerifierLoaded)
 	}
-	old, _ := t.stateOf(change.old)
+	old := t.stateOf(change.old, t.kids).State
 	return !old.AtLeast(now)
 }
 

@@ -14,6 +14,9 @@ type Revoked struct {
 
 	// CertIndex is the log entry that revoked certificates of KIDs. It is 0 if KIDs are revoked.
 	CertIndex uint64
+
+	// Untestable is why no probe can show that a verifier rejects it. Machines are then loaded at best.
+	Untestable string
 }
 
 // KeyRevocation is one log entry's revocation of a key's versions, key pairs or CA certificates.

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/internal/verifier"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
@@ -23,7 +24,8 @@ type Verifier struct {
 	Machines int             // 1, unless Instance is empty
 	State    lifecycle.VerifierState
 	At       lifecycle.Instant // of its last report
-	Detail   string            // why it is not loaded or tested
+	Detail   string            // why it is not tested
+	TestedAt lifecycle.Instant // of the oldest rejection on which the state tested rests; 0 if unknown
 }
 
 // Verifiers returns the state of every machine that may have trusted what is revoked, by consumer
@@ -70,26 +72,33 @@ func (v *View) Holdouts(r Revoked, now lifecycle.Instant) (out []ConsumerStatus)
 	return out
 }
 
+// UntestedKIDs returns the key pairs for which a machine in the result of Verifiers is not tested.
+func (v *View) UntestedKIDs(r Revoked, m Verifier, now lifecycle.Instant) (kids []string) {
+	row := v.Confirmation(m.Consumer.Name, m.Key, m.Instance)
+	for _, k := range v.newReportCheck(r, now).kids {
+		if row == nil || k.StateOf(row, now).State != lifecycle.VerifierTested {
+			kids = append(kids, k.KID)
+		}
+	}
+	return kids
+}
+
 // trustCheck compares confirmations with one revocation.
 type trustCheck struct {
 	Revoked
 	rows    rows
 	now     lifecycle.Instant
 	purpose lifecycle.Purpose
-	kids    []revokedKID
+	kids    []verifier.Revocation
 
 	// A consumer reports for the first of these groups of which it lists a key: the revoked key,
-	// the CAs above and below it, and other keys that it certifies. See keyGroups.
+	// the CAs above and below it, other keys that it certifies, and its siblings. See keyGroups.
 	groups [][]lifecycle.KeyID
 
 	revokedLinks []CALink // the CAs whose chains contain a revoked certificate
-}
 
-type revokedKID struct {
-	kid         string
-	listedIndex uint64            // a KRL or CRL with this entry rejects what is revoked; 0 = none does
-	removedAt   lifecycle.Instant // when it was revoked, or left the trust set if that was earlier; 0 = neither
-	certifiedAt lifecycle.Instant // see ChainChangedAt
+	siblings    []lifecycle.KeyID     // the other CAs under the same root
+	siblingKIDs []verifier.Revocation // those of kids for which their consumers count
 }
 
 // newTrustCheck returns nil if there is nothing that a verifier could accept, or no consumer.
@@ -107,14 +116,46 @@ func (r rows) newTrustCheck(revoked Revoked, now lifecycle.Instant) *trustCheck 
 	return t
 }
 
-// newReportCheck is newTrustCheck for readers. It also finds the CAs below revoked certificates, which
-// needs cold rows.
+// newReportCheck is newTrustCheck for readers. It adds what needs cold rows, and what the events of Apply omit.
 func (v *View) newReportCheck(revoked Revoked, now lifecycle.Instant) *trustCheck {
 	t := v.newTrustCheck(revoked, now)
-	if t != nil && revoked.CertIndex != 0 {
+	if t == nil {
+		return nil
+	}
+	stands := v.cachedRejectionStands()
+	for n := range t.kids {
+		t.kids[n].Stands = stands
+	}
+	if revoked.CertIndex != 0 {
 		t.revokedLinks = v.LinksRevokedBy(revoked.Key, revoked.CertIndex)
+		return t
+	}
+	for _, k := range t.kids {
+		// An upgrade must not reopen an incident that was closed without the siblings.
+		if v.kidRevokedAt(k.KID) > v.Cluster().Format8At {
+			k.Untestable = "it is registered for another CA under the same root, so its probe gets no samples of " + string(k.Key)
+			t.siblingKIDs = append(t.siblingKIDs, k)
+		}
+	}
+	if len(t.siblingKIDs) > 0 {
+		t.siblings = v.SiblingIssuers(revoked.Key)
 	}
 	return t
+}
+
+// cachedRejectionStands reads each certificate once, because all machines get the same samples.
+func (v *View) cachedRejectionStands() func(lifecycle.ProbedSample) bool {
+	cache := map[lifecycle.ProbedSample]bool{}
+	return func(s lifecycle.ProbedSample) bool {
+		if s.Index == 0 {
+			return v.RejectionStands(s)
+		}
+		s.At = 0
+		if _, known := cache[s]; !known {
+			cache[s] = v.RejectionStands(s)
+		}
+		return cache[s]
+	}
 }
 
 // keyGroups computes groups on first use, because that visits every issuer.
@@ -134,7 +175,7 @@ func (t *trustCheck) keyGroups() [][]lifecycle.KeyID {
 			certified = append(certified, is.Certifies...)
 		}
 	}
-	t.groups = [][]lifecycle.KeyID{{t.Key}, slices.Concat(t.rows.IssuersAbove(t.Key), below), certified}
+	t.groups = [][]lifecycle.KeyID{{t.Key}, slices.Concat(t.rows.IssuersAbove(t.Key), below), certified, t.siblings}
 	return t.groups
 }
 
@@ -148,14 +189,16 @@ func (r rows) caUnusable(kid string, now lifecycle.Instant) bool {
 	return ca == nil || now > ca.NotAfter && (tally == nil || !tally.Lasting)
 }
 
-func (t *trustCheck) describe(kid string) revokedKID {
-	k := revokedKID{kid: kid, listedIndex: t.CertIndex}
+func (t *trustCheck) describe(kid string) verifier.Revocation {
+	k := verifier.Revocation{Key: t.Key, Purpose: t.purpose, KID: kid, At: t.At, CertIndex: t.CertIndex, ListedIndex: t.CertIndex,
+		Untestable: t.Untestable, Stands: func(lifecycle.ProbedSample) bool { return true }}
 	ver := t.rows.VersionByKID(kid)
 	if ver == nil {
 		return k
 	}
 	if t.rows.Cluster().Format >= command.Format8 { // the events of Apply depend on it
-		k.certifiedAt = t.rows.ChainChangedAt(kid)
+		k.CertifiedAt = t.rows.ChainChangedAt(kid)
+		k.Stands = t.rows.keyRejectionStands
 	}
 	record := ver.Revocation
 	for _, i := range t.rows.Instances(ver.Key, ver.Number) {
@@ -163,17 +206,17 @@ func (t *trustCheck) describe(kid string) revokedKID {
 			record = own
 		}
 	}
-	k.removedAt = t.At
+	k.RemovedAt = t.At
 	if record != nil && (t.CertIndex == 0 || record.At < t.At) {
-		k.removedAt = record.At
+		k.RemovedAt = record.At
 	} else if ca := t.rows.caCertByKID(kid); t.CertIndex == 0 && ca != nil && ca.Revocation != nil {
-		k.removedAt = ca.Revocation.At
+		k.RemovedAt = ca.Revocation.At
 	}
-	if left := ver.LeftTrustSetAt(); left != 0 && left < k.removedAt {
-		k.removedAt = left
+	if left := ver.LeftTrustSetAt(); left != 0 && left < k.RemovedAt {
+		k.RemovedAt = left
 	}
 	if t.CertIndex == 0 && t.purpose == lifecycle.ForSSH && record != nil {
-		k.listedIndex = record.Index
+		k.ListedIndex = record.Index
 	}
 	return k
 }
@@ -209,126 +252,83 @@ func (t *trustCheck) keysOf(c *lifecycle.Consumer) (keys []lifecycle.KeyID) {
 // each calls yield for the machines of a consumer until it returns false.
 func (t *trustCheck) each(c *lifecycle.Consumer, yield func(Verifier) bool) {
 	for _, key := range t.keysOf(c) {
-		missing, more := c.Expect, true
-		ascend(t.rows.hot, TableConfirmations, confirmationPrefix(c.Name, key), func(row *lifecycle.Confirmation) bool {
-			m := Verifier{Consumer: c, Key: key, Instance: row.Instance, Machines: 1, At: row.At}
-			m.State, m.Detail = t.stateOf(row)
-			dropped, deleted := m.State.AtLeast(lifecycle.VerifierLoaded), c.Ephemeral && t.now >= row.ExpiresAt
-			counts := !isEvicted(row)
-			switch retiredAt := cmp.Or(row.RetiredAt, c.RetiredAt); {
-			case retiredAt != 0 && retiredAt < t.At, deleted && (dropped || row.ExpiresAt < t.At):
-				return true
-			case dropped:
-			case retiredAt != 0:
-				m.State, m.Detail = lifecycle.VerifierExcused, "it was retired"
-			case deleted:
-				m.State, m.Detail = lifecycle.VerifierExcused, "it is ephemeral, and its report has expired"
-				counts = false // otherwise a fleet that lost its token would be excused as a whole
-			}
-			if counts {
-				missing--
-			}
-			more = yield(m)
-			return more
-		})
-		if more && missing > 0 && len(t.kids) > 0 {
-			m := Verifier{Consumer: c, Key: key, Machines: missing, State: lifecycle.VerifierSilent,
-				Detail: fmt.Sprintf("%d of %d expected machines have not reported", missing, c.Expect)}
-			if c.RetiredAt != 0 {
-				m.State = lifecycle.VerifierExcused
-			}
-			more = yield(m)
+		each := t.eachExpected
+		if slices.Contains(t.siblings, key) {
+			each = t.eachOfSibling
 		}
-		if !more {
+		if !each(c, key, yield) {
 			return
 		}
 	}
 }
 
-// stateOf returns the state of a machine, disregarding its retirement.
-func (t *trustCheck) stateOf(row *lifecycle.Confirmation) (lifecycle.VerifierState, string) {
-	state, detail := lifecycle.VerifierTested, ""
-	if len(t.kids) == 0 {
-		state = lifecycle.VerifierLoaded
-	}
-	for n := range t.kids {
-		if s, d := t.stateOfKID(row, &t.kids[n]); !s.AtLeast(state) {
-			state, detail = s, d
+// eachExpected yields the machines that have reported for a key, and then those that should have. It
+// returns false if yield did.
+func (t *trustCheck) eachExpected(c *lifecycle.Consumer, key lifecycle.KeyID, yield func(Verifier) bool) bool {
+	missing, more := c.Expect, true
+	ascend(t.rows.hot, TableConfirmations, confirmationPrefix(c.Name, key), func(row *lifecycle.Confirmation) bool {
+		m, presence := t.machine(c, row, t.kids)
+		if presence == verifier.Omitted {
+			return true
 		}
+		if presence != verifier.Deleted && !isEvicted(row) {
+			missing--
+		}
+		more = yield(m)
+		return more
+	})
+	if !more || missing <= 0 || len(t.kids) == 0 {
+		return more
+	}
+	m := Verifier{Consumer: c, Key: key, Machines: missing, State: lifecycle.VerifierSilent,
+		Detail: fmt.Sprintf("%d of %d expected machines have not reported", missing, c.Expect)}
+	if c.RetiredAt != 0 {
+		m.State = lifecycle.VerifierExcused
+	}
+	return yield(m)
+}
+
+// eachOfSibling is like eachExpected, but yields only the machines whose reports can show the revocation.
+func (t *trustCheck) eachOfSibling(c *lifecycle.Consumer, key lifecycle.KeyID, yield func(Verifier) bool) bool {
+	more := true
+	ascend(t.rows.hot, TableConfirmations, confirmationPrefix(c.Name, key), func(row *lifecycle.Confirmation) bool {
+		m, presence := t.machine(c, row, t.siblingKIDs)
+		if row.Reported().CoversSiblings && presence != verifier.Omitted {
+			more = yield(m)
+		}
+		return more
+	})
+	return more
+}
+
+func (t *trustCheck) machine(c *lifecycle.Consumer, row *lifecycle.Confirmation, kids []verifier.Revocation) (Verifier, verifier.Presence) {
+	r := t.stateOf(row, kids)
+	m := Verifier{Consumer: c, Key: row.Key, Instance: row.Instance, Machines: 1, At: row.At, State: r.State, Detail: r.Detail, TestedAt: r.TestedAt}
+	presence := verifier.PresenceOf(c, row, r.State, t.At, t.now)
+	switch presence {
+	case verifier.Retired:
+		m.State, m.Detail = lifecycle.VerifierExcused, "it was retired"
+	case verifier.Deleted:
+		m.State, m.Detail = lifecycle.VerifierExcused, "it is ephemeral, and its report has expired"
+	}
+	return m, presence
+}
+
+// stateOf returns the least safe state of a machine for the key pairs, disregarding its retirement.
+func (t *trustCheck) stateOf(row *lifecycle.Confirmation, kids []verifier.Revocation) verifier.Result {
+	least := verifier.Result{State: lifecycle.VerifierLoaded, Detail: "the CA has no valid certificate, so there is nothing to test"}
+	for n := range kids {
+		r := kids[n].StateOf(row, t.now)
+		if n == 0 || !r.State.AtLeast(least.State) {
+			least = r
+		}
+		least.TestedAt = min(least.TestedAt, r.TestedAt)
 	}
 	switch {
-	case state.AtLeast(lifecycle.VerifierLoaded) || row.Standing(t.now):
-		return state, detail
+	case least.State.AtLeast(lifecycle.VerifierLoaded) || row.Standing(t.now):
+		return least
 	case isEvicted(row):
-		return lifecycle.VerifierSilent, "the consumer had more machine names than are stored: raise --expect"
+		return verifier.Result{State: lifecycle.VerifierSilent, Detail: "the consumer had more machine names than are stored: raise --expect"}
 	}
-	return lifecycle.VerifierSilent, "its report has expired"
-}
-
-// stateOfKID combines the probe and the files. If they disagree, the less safe one counts.
-func (t *trustCheck) stateOfKID(row *lifecycle.Confirmation, k *revokedKID) (lifecycle.VerifierState, string) {
-	state, detail := t.stateOfFiles(row, k)
-	probe := row.Reported().Probe
-	if probe == nil {
-		return state, detail
-	}
-	// Lists only grow, so a service that rejects a certificate also rejects those revoked before it.
-	accepted := slices.ContainsFunc(probe.Accepted, func(s lifecycle.ProbedSample) bool {
-		return s.KID == k.kid && (s.Index == 0) == (t.CertIndex == 0) && s.Index <= t.CertIndex
-	})
-	rejected := slices.ContainsFunc(probe.Rejected, func(s lifecycle.ProbedSample) bool {
-		return s.KID == k.kid && (s.Index == 0 || t.CertIndex != 0 && s.Index >= t.CertIndex)
-	})
-	switch {
-	case accepted && probe.Inconclusive != "":
-		return lifecycle.VerifierTrusts, "the running service accepted a sample, and its last probe is inconclusive: " + probe.Inconclusive
-	case accepted:
-		return lifecycle.VerifierTrusts, "the running service accepted a sample"
-	case state == lifecycle.VerifierTrusts:
-		return state, detail
-	case probe.Inconclusive != "":
-		return lifecycle.VerifierSilent, "its probe is inconclusive: " + probe.Inconclusive
-	case rejected:
-		return lifecycle.VerifierTested, ""
-	case len(probe.Accepted) > 0:
-		return lifecycle.VerifierSilent, "the running service accepted a sample of another revocation"
-	case state == lifecycle.VerifierLoaded:
-		return state, "its probe had no sample of this revocation, so the service may still accept it"
-	}
-	return state, detail
-}
-
-func (t *trustCheck) stateOfFiles(row *lifecycle.Confirmation, k *revokedKID) (lifecycle.VerifierState, string) {
-	report, hasKey := row.Reported(), listed(row.KIDs, k.kid)
-	covers := func(list *lifecycle.LoadedList) bool {
-		return list != nil && k.listedIndex != 0 && list.Index >= k.listedIndex
-	}
-	switch {
-	case report.Files == lifecycle.NoFiles && hasKey && t.CertIndex == 0:
-		return lifecycle.VerifierTrusts, "the running service accepted the key"
-	case report.Files == lifecycle.NoFiles:
-		return lifecycle.VerifierSilent, "it reports no files, and has not been probed with a sample of this revocation"
-	case report.Files == lifecycle.CRLFiles:
-		// A root that was absent may have been added since, so an expired report must postdate the revocation.
-		recent := row.Standing(t.now) || row.At >= k.removedAt
-		// So must one from before the CA got another chain, which may lead to one of the machine's roots.
-		sawChain := row.At >= min(k.certifiedAt, max(t.At, k.removedAt))
-		if (recent && sawChain && slices.Contains(report.RejectedCAs, k.kid)) || covers(report.List(k.kid)) {
-			return lifecycle.VerifierLoaded, ""
-		}
-		return lifecycle.VerifierTrusts, "its roots and CRLs accept it"
-	case t.purpose == lifecycle.ForCertificate:
-		return lifecycle.VerifierSilent, "it reports public keys, not CRLs: run consumer run --format crl for " + string(t.Key)
-	case covers(report.List("")):
-		return lifecycle.VerifierLoaded, ""
-	case hasKey && t.CertIndex == 0:
-		return lifecycle.VerifierTrusts, "it has the key"
-	case hasKey && report.List("") != nil:
-		return lifecycle.VerifierTrusts, "it has an older KRL"
-	case hasKey:
-		return lifecycle.VerifierSilent, "it reports no KRL: run consumer run --format ssh of this release"
-	case k.removedAt == 0 && row.Standing(t.now), k.removedAt != 0 && row.At >= k.removedAt:
-		return lifecycle.VerifierLoaded, ""
-	}
-	return lifecycle.VerifierSilent, "it may have loaded the key after its last report"
+	return verifier.Result{State: lifecycle.VerifierSilent, Detail: "its report has expired"}
 }

@@ -193,3 +193,45 @@ func TestExcusingMachinesNeedsApproval(t *testing.T) {
 	f.no(state.ApprovalRequired, &command.UpdateConsumer{Consumer: record})
 	f.no(state.ApprovalRequired, &command.RetireConsumer{Name: eu, Instance: "a"})
 }
+
+func TestRefusedKeyLosesItsProof(t *testing.T) {
+	f := consumers(t).published(2)
+	f.says(confirming(eu, f.kids(2), f.kids(2), "a", "b"))
+	f.holds(lifecycle.GateActivate, 2)
+	f.probes("a", lifecycle.KeyFiles, f.kids(2), lifecycle.ProbeResult{RefusedKeys: f.kids(2)[:1]})
+	f.holds(lifecycle.GateActivate, 2, eu+" 1/2")
+	f.probes("a", lifecycle.KeyFiles, f.kids(2), lifecycle.ProbeResult{Inconclusive: "timeout"})
+	f.holds(lifecycle.GateActivate, 2)
+}
+
+func TestExposuresCannotFloodTheLog(t *testing.T) {
+	f := consumers(t)
+	f.leak(1)
+	accepts, rejects := lifecycle.ProbeResult{Accepted: samplesOf(f.kids(1))}, lifecycle.ProbeResult{Rejected: samplesOf(f.kids(1))}
+	want := func(when string, exposed, ended int) {
+		t.Helper()
+		got := map[string]int{}
+		for _, kind := range f.leafKinds(0) {
+			got[kind]++
+		}
+		if got[state.EventConsumerExposed] != exposed || got[state.EventConsumerExposureEnded] != ended {
+			t.Errorf("%s: events %v, want %d exposures and %d ends", when, got, exposed, ended)
+		}
+	}
+	for range 5 {
+		f.probes("a", lifecycle.KeyFiles, nil, rejects)
+		f.probes("a", lifecycle.KeyFiles, nil, accepts)
+	}
+	want("a flapping machine", 1, 1)
+	for range 2 {
+		f.pass(lifecycle.Hour)
+		f.probes("a", lifecycle.KeyFiles, nil, accepts)
+		want("a lasting exposure", 2, 1)
+	}
+	for _, result := range []lifecycle.ProbeResult{accepts, rejects} {
+		for n := range 30 {
+			f.probes(fmt.Sprint("pod-", n), lifecycle.KeyFiles, nil, result)
+		}
+	}
+	want("a fleet", 22, 21)
+}

@@ -1,0 +1,153 @@
+// Package verifier has the rules that turn a machine's reports into its state for a revocation.
+//
+// A machine is tested only if its service was seen to reject a sample of that revocation, of a later one
+// on the same list, or of the key that signed the certificate, and the sample is still revoked.
+//
+// The events of Apply depend on these rules, so the result for a revoked key and a report of a released
+// format must not change.
+package verifier
+
+import (
+	"slices"
+
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+)
+
+// A Revocation revokes one key pair, or certificates that it has signed.
+type Revocation struct {
+	Key     lifecycle.KeyID
+	Purpose lifecycle.Purpose
+	KID     string
+	At      lifecycle.Instant
+
+	CertIndex   uint64            // the entry that revoked the certificates; 0 if the key pair is revoked
+	ListedIndex uint64            // a KRL or CRL with this entry rejects what is revoked; 0 = none does
+	RemovedAt   lifecycle.Instant // when the key pair was revoked, or left the trust set if that was earlier; 0 = neither
+	CertifiedAt lifecycle.Instant // when a CA in its chain last got a certificate
+	Untestable  string            // why no probe can show a rejection; "" if one can
+
+	// Stands reports whether the revocation for which a sample was rejected is still in force.
+	Stands func(lifecycle.ProbedSample) bool
+}
+
+// A Result is the state of a machine.
+type Result struct {
+	State    lifecycle.VerifierState
+	Detail   string            // why it is not tested
+	TestedAt lifecycle.Instant // 0 unless it is tested and the time is on record
+}
+
+func trusts(why string) Result { return Result{State: lifecycle.VerifierTrusts, Detail: why} }
+func silent(why string) Result { return Result{State: lifecycle.VerifierSilent, Detail: why} }
+func loaded(why string) Result { return Result{State: lifecycle.VerifierLoaded, Detail: why} }
+
+// StateOf combines a machine's probe and files. If they disagree, the less safe one counts.
+func (r *Revocation) StateOf(row *lifecycle.Confirmation, now lifecycle.Instant) Result {
+	files, probe := r.stateOfFiles(row, now), row.Reported().Probe
+	if probe == nil {
+		return files
+	}
+	accepted := slices.ContainsFunc(probe.Accepted, r.isMissedWith)
+	rejection := slices.IndexFunc(probe.Rejected, r.isShownBy)
+	switch {
+	case accepted && probe.Inconclusive != "":
+		return trusts("the running service accepted a sample, and its last probe is inconclusive: " + probe.Inconclusive)
+	case accepted:
+		return trusts("the running service accepted a sample")
+	case files.State == lifecycle.VerifierTrusts:
+		return files
+	case probe.Inconclusive != "":
+		return silent("its probe is inconclusive: " + probe.Inconclusive)
+	case rejection >= 0 && r.Untestable != "":
+		return loaded(r.Untestable)
+	case rejection >= 0:
+		return Result{State: lifecycle.VerifierTested, TestedAt: probe.Rejected[rejection].At}
+	case len(probe.Accepted) > 0:
+		return silent("the running service accepted a sample of another revocation")
+	}
+	return files
+}
+
+func (r *Revocation) revokesKey() bool { return r.CertIndex == 0 }
+
+func isOfKey(s lifecycle.ProbedSample) bool { return s.Index == 0 }
+
+// isMissedWith reports whether a service that accepts a sample lacks this revocation too.
+func (r *Revocation) isMissedWith(accepted lifecycle.ProbedSample) bool {
+	return accepted.KID == r.KID && isOfKey(accepted) == r.revokesKey() && accepted.Index <= r.CertIndex
+}
+
+// isShownBy reports whether a rejection shows that the service enforces this revocation.
+func (r *Revocation) isShownBy(rejected lifecycle.ProbedSample) bool {
+	return Covers(rejected, lifecycle.ProbedSample{KID: r.KID, Index: r.CertIndex}) && r.Stands(rejected)
+}
+
+// Covers reports whether a service that enforces the revocation of s also rejects other.
+func Covers(s, other lifecycle.ProbedSample) bool {
+	listedLater := !isOfKey(other) && s.Index >= other.Index
+	return s.KID == other.KID && (isOfKey(s) || listedLater)
+}
+
+func (r *Revocation) stateOfFiles(row *lifecycle.Confirmation, now lifecycle.Instant) Result {
+	report := row.Reported()
+	_, hasKey := slices.BinarySearch(row.KIDs, r.KID)
+	hasRevokedKey := hasKey && r.revokesKey()
+	switch {
+	case report.Files == lifecycle.NoFiles && hasRevokedKey:
+		return trusts("the running service accepted the key")
+	case report.Files == lifecycle.NoFiles:
+		return silent("it reports no files, and " + r.whyUntested(report.Probe))
+	case report.Files == lifecycle.CRLFiles:
+		if r.lacksChain(row, now) || r.isOn(report.List(r.KID)) {
+			return loaded(r.whyUntested(report.Probe))
+		}
+		return trusts("its roots and CRLs accept it")
+	case r.Purpose == lifecycle.ForCertificate:
+		return silent("it reports public keys, not CRLs: run consumer run --format crl for " + string(r.Key))
+	case r.isOn(report.List("")):
+		return loaded(r.whyUntested(report.Probe))
+	case hasRevokedKey:
+		return trusts("it has the key")
+	case hasKey && report.List("") != nil:
+		return trusts("it has an older KRL")
+	case hasKey:
+		return silent("it reports no KRL: run consumer run --format ssh of this release")
+	case r.mayHaveLoadedSince(row, now):
+		return silent("it may have loaded the key after its last report")
+	}
+	return loaded(r.whyUntested(report.Probe))
+}
+
+// isOn reports whether a CRL or KRL, which may be nil, contains the revocation.
+func (r *Revocation) isOn(list *lifecycle.LoadedList) bool {
+	return list != nil && r.ListedIndex != 0 && list.Index >= r.ListedIndex
+}
+
+// lacksChain reports whether the machine's roots and CRLs leave the CA without a valid chain.
+func (r *Revocation) lacksChain(row *lifecycle.Confirmation, now lifecycle.Instant) bool {
+	// A root that was absent may have been added since, so an expired report must postdate the revocation.
+	recent := row.Standing(now) || row.At >= r.RemovedAt
+	// So must one from before the CA got another chain, which may lead to one of the machine's roots.
+	sawChain := row.At >= min(r.CertifiedAt, max(r.At, r.RemovedAt))
+	return recent && sawChain && slices.Contains(row.Reported().RejectedCAs, r.KID)
+}
+
+// mayHaveLoadedSince reports whether a machine that reported without the key can have it by now.
+func (r *Revocation) mayHaveLoadedSince(row *lifecycle.Confirmation, now lifecycle.Instant) bool {
+	if r.RemovedAt == 0 {
+		return !row.Standing(now)
+	}
+	return row.At < r.RemovedAt
+}
+
+func (r *Revocation) whyUntested(probe *lifecycle.ProbeResult) string {
+	switch {
+	case r.Untestable != "":
+		return r.Untestable
+	case probe == nil:
+		return "its running service was not probed"
+	case r.Purpose.HasSamples():
+		return "its probe had no sample of this revocation, so the service may still accept it"
+	}
+	return "its probe had no sample of this revocation, or no control with the same names, so the service may still accept it"
+}
