@@ -22,10 +22,11 @@ const (
 	Settled   Level = "settled"   // and no Chancery client accepts one that was on its way at that time
 	Destroyed Level = "destroyed" // every private key of the version is erased, with evidence
 	Confirmed Level = "confirmed" // every required consumer has dropped the old versions and loaded the new one
+	Tested    Level = "tested"    // the running services of all required consumers have rejected a sample
 )
 
 // AllLevels lists all levels.
-var AllLevels = []Level{Committed, Approved, Prepared, Published, Activated, Fenced, Settled, Destroyed, Confirmed}
+var AllLevels = []Level{Committed, Approved, Prepared, Published, Activated, Fenced, Settled, Destroyed, Confirmed, Tested}
 
 // Levels returns the levels that a command of a kind can reach, in order. Most commands are
 // complete with their log entry and have only the first.

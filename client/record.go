@@ -42,7 +42,7 @@ func (c *Client) waitAt(ctx context.Context, first, requestID, level string, pro
 		if progress != nil {
 			progress(op)
 		}
-		pending := level == wire.Published && op.AwaitsCRL() || level == wire.AllConfirmed && op.AwaitsVerifiers()
+		pending := (level == wire.Published && op.AwaitsCRL()) || (level == wire.AllConfirmed && op.AwaitsVerifiers()) || level == wire.Tested
 		if op.Has(level) || op.Complete && !pending || op.Error != nil || op.Status == wire.PendingApproval && level != wire.Approved {
 			return op, nil
 		}

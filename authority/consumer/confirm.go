@@ -98,9 +98,11 @@ func (s *Service) confirm(ctx context.Context, v *state.View, st *Statement) (*R
 	if err != nil {
 		return nil, err
 	}
-	if report.Probe, err = probeResult(v, st.Probe, previous.Probe, s.now()); err != nil {
+	round, err := st.Probe.round(v, s.now())
+	if err != nil {
 		return nil, err
 	}
+	report.Probe = v.MergeProbe(previous.Probe, round, s.now())
 	item := command.ConfirmationItem{Consumer: con.Name, Instance: st.Instance}
 	if err := s.addProofs(ctx, v, st, set.KIDs, &item); err != nil {
 		return nil, err

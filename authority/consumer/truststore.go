@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/chancery-project/chancery/authority/publish"
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -17,10 +18,11 @@ type TrustStore struct {
 // chainCheck decides which CAs a verifier with a TrustStore accepts. If in doubt, it accepts.
 type chainCheck struct {
 	TrustStore
-	view     *state.View
-	now      lifecycle.Instant
-	previous *lifecycle.VerifierReport // of the same machine; may be nil
-	decided  map[string]bool
+	view       *state.View
+	parentCRLs []*lifecycle.ParentCRL
+	now        lifecycle.Instant
+	previous   *lifecycle.VerifierReport // of the same machine; may be nil
+	decided    map[string]bool
 }
 
 // list returns which revocations the verifier's CRL of a CA contains, or nil if it has none.
@@ -120,7 +122,7 @@ func (c *chainCheck) hasRevocation(kid string, r *lifecycle.CertRevocation) bool
 
 // listedBy reports whether the verifier has the imported CRL of parent, and that revokes cert.
 func (c *chainCheck) listedBy(kid string, parent, cert *lifecycle.CertFacts) bool {
-	for _, row := range c.view.ParentCRLs() {
+	for _, row := range c.parentCRLs {
 		if number, loaded := c.CRLs[kid]; !loaded || number != row.Number || !parent.Signed(row.DER) {
 			continue
 		}
@@ -135,7 +137,7 @@ func (c *chainCheck) listedBy(kid string, parent, cert *lifecycle.CertFacts) boo
 func (c *chainCheck) report(key lifecycle.KeyID) *lifecycle.VerifierReport {
 	r := &lifecycle.VerifierReport{Files: lifecycle.CRLFiles}
 	for _, ca := range relatedCAs(c.view, key) {
-		if c.now > ca.NotAfter && !c.view.CertTally(ca.KID).Lasting {
+		if c.hasExpired(ca) {
 			continue
 		}
 		// Omitting an item only makes the machine look less safe.
@@ -146,7 +148,29 @@ func (c *chainCheck) report(key lifecycle.KeyID) *lifecycle.VerifierReport {
 			r.RejectedCAs = append(r.RejectedCAs, ca.KID)
 		}
 	}
+	r.CoversSiblings = c.view.Cluster().Format >= command.Format8
+	if r.CoversSiblings {
+		rejected := c.rejectedSiblings(key)
+		r.RejectedCAs = append(r.RejectedCAs, rejected[:min(len(rejected), lifecycle.MaxReportItems-len(r.RejectedCAs))]...)
+	}
 	return r
+}
+
+// rejectedSiblings returns the other revoked CAs under the root of key that the verifier rejects.
+func (c *chainCheck) rejectedSiblings(key lifecycle.KeyID) (kids []string) {
+	for _, issuer := range c.view.SiblingIssuers(key) {
+		for _, ca := range c.view.CACerts(issuer) {
+			if c.view.RevokedInChain(ca) != nil && !c.hasExpired(ca) && !c.accepts(ca) {
+				kids = append(kids, ca.KID)
+			}
+		}
+	}
+	return kids
+}
+
+// hasExpired reports whether nothing that a CA has signed can still be verified.
+func (c *chainCheck) hasExpired(ca *lifecycle.CACert) bool {
+	return c.now > ca.NotAfter && !c.view.CertTally(ca.KID).Lasting
 }
 
 // kids returns the kids of a trust set whose certificates the verifier can check. It includes those

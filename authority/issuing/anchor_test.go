@@ -3,7 +3,6 @@ package issuing_test
 import (
 	"crypto/rand"
 	"crypto/x509"
-	"slices"
 	"testing"
 
 	"github.com/chancery-project/chancery/authority"
@@ -195,7 +194,7 @@ func TestProbeRecordsAcceptedSampleBelowSubordinate(t *testing.T) {
 		must(consumers.Confirm(t.Context(), consumer.Statement{Consumer: "web", Instance: "a", Key: "low", NoFiles: true,
 			Probe: &consumer.Probe{Accepted: []consumer.ProbedSample{{KID: c.ca("low").KID, Serial: serial.String()}}}}))
 		got := c.View().Confirmation("web", "low", "a").Reported().Probe
-		if got == nil || !slices.Equal(got.Accepted, []lifecycle.ProbedSample{{KID: c.ca(cause).KID}}) {
+		if got == nil || len(got.Accepted) != 1 || got.Accepted[0].KID != c.ca(cause).KID || got.Accepted[0].Index != 0 {
 			t.Errorf("got the probe %+v, want an accepted sample of %s", got, cause)
 		}
 	}

@@ -45,6 +45,23 @@ func ParseCertificate(raw []byte) (*Certificate, error) {
 		names: fmt.Sprintf("%q %q %q %q %q", c.Subject, c.DNSNames, c.EmailAddresses, c.IPAddresses, c.URIs)}, nil
 }
 
+// WhyUntestable explains why no probe can show that verifiers reject a certificate, or returns "" if one
+// can. raw is as for ParseCertificate, or nil if the certificate is unknown.
+func WhyUntestable(raw []byte) string {
+	if raw == nil {
+		return "the certificate is not stored, so it may be for a server, and a probe tests only clients"
+	}
+	c, err := ParseCertificate(raw)
+	if err != nil || (c.X509 != nil && authenticatesServers(c.X509)) {
+		return "the certificate is not only for clients, and a probe does not test which servers or signatures a service accepts"
+	}
+	return ""
+}
+
+func authenticatesServers(c *x509.Certificate) bool {
+	return len(c.ExtKeyUsage) == 0 || slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageServerAuth) || slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageAny)
+}
+
 func parseSSH(raw []byte) (*Certificate, error) {
 	key, err := ssh.ParsePublicKey(raw)
 	if err != nil {

@@ -119,20 +119,11 @@ func (s *search) stamps() (revoked, issued string) {
 // run also reports whether every CA key and sample has what it needs.
 func (s *search) run() (set *Set, complete bool, err error) {
 	set, complete = new(Set), true
-	addControl := func(c *candidate) {
-		if !slices.ContainsFunc(set.Controls, func(have Sample) bool { return have.Serial == c.Serial }) {
-			set.Controls = append(set.Controls, c.Sample)
-		}
-	}
 	for _, ca := range s.cas {
 		pairs := s.choose(ca)
 		for _, p := range pairs {
-			sample := p.sample.Sample
-			sample.revokedAt = pairs[0].sample.revokedAt // so that sorting keeps the order of their listing
-			if sample.controlled = p.control != nil; sample.controlled {
-				addControl(p.control)
-			}
-			set.Samples, complete = append(set.Samples, sample), complete && sample.controlled
+			set.add(p, pairs[0].sample.revokedAt) // so that sorting keeps the order of their listing
+			complete = complete && p.hasSameNames()
 		}
 	}
 	// A rotation needs a control of each CA key.
@@ -142,7 +133,7 @@ func (s *search) run() (set *Set, complete bool, err error) {
 		}
 		found := false
 		for c := range s.unrevoked(ca, nil) {
-			addControl(c)
+			set.addControl(c)
 			found = true
 			break
 		}
@@ -154,6 +145,24 @@ func (s *search) run() (set *Set, complete bool, err error) {
 
 // A pair lacks its control if there is none. A rejection then shows nothing, but an acceptance does.
 type pair struct{ sample, control *candidate }
+
+func (p pair) hasSameNames() bool { return p.control != nil && p.control.cert.SameNames(p.sample.cert) }
+
+func (s *Set) add(p pair, revokedAt lifecycle.Instant) {
+	sample := p.sample.Sample
+	sample.revokedAt = revokedAt
+	sample.controlled, sample.sameNames = p.control != nil, p.hasSameNames()
+	s.Samples = append(s.Samples, sample)
+	if sample.controlled {
+		s.addControl(p.control)
+	}
+}
+
+func (s *Set) addControl(c *candidate) {
+	if !slices.ContainsFunc(s.Controls, func(have Sample) bool { return have.Serial == c.Serial }) {
+		s.Controls = append(s.Controls, c.Sample)
+	}
+}
 
 // choose returns the samples of a CA key. A revoked CA key needs unrevoked certificates, or a rejection
 // would not show that the CA's revocation is known; but see revokedAfterSSHCA.

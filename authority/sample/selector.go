@@ -29,8 +29,9 @@ const (
 
 // Set is the samples and controls of one key.
 type Set struct {
-	Samples  []Sample // the latest revocation first
-	Controls []Sample
+	Samples   []Sample // the latest revocation first
+	Controls  []Sample
+	Withdrawn []Sample // see WithWithdrawn
 }
 
 // Sample is a stored signature or a certificate.
@@ -48,6 +49,7 @@ type Sample struct {
 	revokedAt  lifecycle.Instant
 	listed     bool // the certificate is revoked, not its CA
 	controlled bool // the set has a control for the certificate
+	sameNames  bool // that control has its names
 }
 
 // Digest identifies what a probe with the set can show. It ignores which unrevoked certificate
@@ -58,7 +60,10 @@ func (s *Set) Digest() string {
 		if !sample.listed {
 			sample.Serial = lifecycle.Serial{}
 		}
-		fmt.Fprintln(h, sample.KID, sample.Serial, sample.controlled)
+		fmt.Fprintln(h, sample.KID, sample.Serial, sample.controlled, sample.sameNames, int64(sample.revokedAt))
+	}
+	for _, sample := range s.Withdrawn {
+		fmt.Fprintln(h, sample.KID)
 	}
 	var kids []string
 	for _, control := range s.Controls {

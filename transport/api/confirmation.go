@@ -178,9 +178,17 @@ func (c *call) probeOf(key lifecycle.KeyID, in *wire.ProbeReport) *consumer.Prob
 		}
 		return out
 	}
-	p := &consumer.Probe{Inconclusive: in.Inconclusive, Accepted: samples(in.Accepted), Rejected: samples(in.Rejected)}
-	for _, kid := range in.Controls {
-		p.Controls = append(p.Controls, c.snap.ResolveKID(key, kid))
+	resolve := func(kids []string) (out []string) {
+		for _, kid := range kids {
+			out = append(out, c.snap.ResolveKID(key, kid))
+		}
+		return out
+	}
+	p := &consumer.Probe{Inconclusive: in.Inconclusive, Accepted: samples(in.Accepted), Rejected: samples(in.Rejected), Controls: resolve(in.Controls)}
+	if d := in.Details; d != nil {
+		p.Age = lifecycle.Milliseconds(d.AgeMS)
+		p.Refused, p.RefusedKeys = samples(d.Refused), resolve(d.RefusedKeys)
+		p.WithdrawnAccepted, p.WithdrawnRejected = resolve(d.WithdrawnAccepted), resolve(d.WithdrawnRejected)
 	}
 	return p
 }

@@ -226,10 +226,14 @@ func probeText(p *lifecycle.ProbeResult) string {
 		return "accepted a revoked sample"
 	case p.Inconclusive != "":
 		return "inconclusive: " + p.Inconclusive
-	case len(p.Rejected) > 0:
+	case len(p.RefusedKeys) > 0:
+		return "refuses the trusted key " + p.RefusedKeys[0] + ": make the service reload its keys"
+	case len(p.Withdrawn) > 0:
+		return "accepts the withdrawn key " + p.Withdrawn[0]
+	case len(p.Rejected) > 0 || p.HasRejected:
 		return "rejected every sample"
 	}
-	return "accepted a control; there are no samples"
+	return "accepted a control; there are no samples with a comparable control"
 }
 
 // consumerCounts returns the number of required consumers of a key, and how many of them have

@@ -36,6 +36,9 @@ func (t *crlTracker) revokedCertificates(v *state.View) (revoked []state.Revoked
 	if t.kids == nil {
 		t.kids = t.call.changedKIDs(v, t.outcome, t.requestID)
 	}
+	if t.untestable == nil {
+		t.untestable = new(t.whyCertificatesUntestable(v))
+	}
 	for _, kid := range slices.Sorted(maps.Keys(t.kids)) {
 		ver := v.VersionByKID(kid)
 		if ver == nil {
@@ -43,7 +46,7 @@ func (t *crlTracker) revokedCertificates(v *state.View) (revoked []state.Revoked
 		}
 		n := slices.IndexFunc(revoked, func(r state.Revoked) bool { return r.Key == ver.Key })
 		if n < 0 {
-			n, revoked = len(revoked), append(revoked, state.Revoked{Key: ver.Key, At: t.at, CertIndex: t.outcome.Index})
+			n, revoked = len(revoked), append(revoked, state.Revoked{Key: ver.Key, At: t.at, CertIndex: t.outcome.Index, Untestable: *t.untestable})
 		}
 		revoked[n].KIDs = append(revoked[n].KIDs, kid)
 	}
@@ -105,13 +108,37 @@ func (c *call) describeVerifiers(op *wire.Operation, v *state.View, t *crlTracke
 	if len(waiting) > 0 {
 		op.StillTrusting = c.dependents(waiting)
 	}
+	skips := withdrawCommands(v, revoked)
 	switch waiting = slices.DeleteFunc(waiting, func(h state.ConsumerStatus) bool { return !isRequired(h) }); {
+	case len(waiting) > 0 && len(skips) > 0:
+		op.Confirmed = &wire.Reached{}
+		op.Warnings = append(op.Warnings, stillPublished)
+		op.Next = append(op.Next, skips...)
 	case len(waiting) > 0 || !known && asked:
 		op.Confirmed, op.WaitsFor = &wire.Reached{}, append(op.WaitsFor, c.consumerBlockers(waiting)...)
 		op.Next = append(op.Next, "chancery wait "+op.RequestID+" --for "+wire.AllConfirmed)
 	case known && (required || asked):
 		op.Confirmed = &wire.Reached{At: wire.Time(max(lastAt, t.at)), MS: max(0, int64(lastAt-t.at))}
 	}
+}
+
+const stillPublished = "the key stays published so that its earlier signatures verify, and verifiers keep it until it is withdrawn"
+
+// withdrawCommands returns the commands that unpublish the revoked versions of a JWT or artifact key.
+func withdrawCommands(v *state.View, revoked []state.Revoked) (commands []string) {
+	for _, r := range revoked {
+		for _, kid := range r.KIDs {
+			ver := v.VersionByKID(kid)
+			if ver != nil && ver.State == lifecycle.Deactivated && ver.Revocation != nil && awaitsWithdrawal(v, ver) {
+				commands = append(commands, fmt.Sprintf("chancery rotation skip %s --version %d --gate %s --comment TEXT", ver.Key, ver.Number, lifecycle.GateWithdraw))
+			}
+		}
+	}
+	return slices.Compact(commands)
+}
+
+func awaitsWithdrawal(v *state.View, ver *lifecycle.Version) bool {
+	return v.Key(ver.Key).Purpose.HasSamples() && ver.InTrustSet()
 }
 
 // countVerifiers sets op.Verifiers. It returns whether a required consumer is among them, and the time
@@ -129,7 +156,7 @@ func (c *call) countVerifiers(op *wire.Operation, v *state.View, revoked []state
 			lastAt, required = max(lastAt, m.At), true
 		}
 	}
-	if c.query.Get(wire.QueryWait) != string(authority.Confirmed) {
+	if level := c.query.Get(wire.QueryWait); level != wire.AllConfirmed && level != wire.Tested {
 		return lastAt, required
 	}
 	for _, r := range revoked {
@@ -142,29 +169,21 @@ func (c *call) countVerifiers(op *wire.Operation, v *state.View, revoked []state
 }
 
 // siblingWarnings points out the verifiers that trust the same root as a revoked CA, but are not counted
-// because they are registered for another CA.
+// because they are registered for another CA, and their reports cannot show the revocation.
 func siblingWarnings(v *state.View, r state.Revoked) []string {
 	if r.CertIndex != 0 || v.Issuer(r.Key) == nil || !v.HasConsumers() {
 		return nil
 	}
-	counted := slices.Concat([]lifecycle.KeyID{r.Key}, v.IssuersAbove(r.Key), v.IssuersBelow(r.Key))
-	roots := rootsOf(v, r.Key)
-	for _, is := range v.Issuers() {
-		omits := func(con *lifecycle.Consumer) bool { return !slices.ContainsFunc(counted, con.Lists) }
-		if slices.ContainsFunc(v.ConsumersOf(is.Name), omits) && slices.ContainsFunc(rootsOf(v, is.Name), func(root string) bool { return slices.Contains(roots, root) }) {
-			return []string{fmt.Sprintf("verifiers of other CAs under the same root are not counted, and may accept %s until they load the root's CRL: to track one, register it for %[1]s too", r.Key)}
+	counted := map[string]int{}
+	for _, m := range v.Verifiers(r, v.Clock()) {
+		counted[m.Consumer.Name] += m.Machines
+	}
+	for _, sibling := range v.SiblingIssuers(r.Key) {
+		if slices.ContainsFunc(v.ConsumersOf(sibling), func(con *lifecycle.Consumer) bool { return counted[con.Name] < con.Expect }) {
+			return []string{fmt.Sprintf("some verifiers of other CAs under the same root are not counted, and may accept %s until they load the root's CRL: to track one, register it for %[1]s too", r.Key)}
 		}
 	}
 	return nil
-}
-
-// rootsOf returns the topmost certificates of an issuer's chains, in DER.
-func rootsOf(v *state.View, issuer lifecycle.KeyID) (roots []string) {
-	for _, ca := range v.CACerts(issuer) {
-		ders := state.ChainCertificates(v.CAChain(ca))
-		roots = append(roots, string(ders[len(ders)-1]))
-	}
-	return roots
 }
 
 func verifierCounts(machines []state.Verifier) wire.VerifierCounts {

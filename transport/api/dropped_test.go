@@ -73,7 +73,7 @@ func sampleOf(leaf *pkitest.Leaf) []wire.SampleID {
 func TestCertificateRevocationIsConfirmed(t *testing.T) {
 	c := newEdgeCluster(t)
 	root, controls := c.pki.Root.KID, []string{c.pki.Corp[1].KID}
-	first, second := c.pki.Issue(1, "a.test"), c.pki.Issue(1, "b.test")
+	first, second := c.pki.IssueClient(1, "a.test"), c.pki.IssueClient(1, "b.test")
 	stale := c.download(root)
 	op, query := c.revoke(first), "certificate="+first.Serial().String()
 	c.wantState(op, query, lifecycle.VerifierSilent)
@@ -137,6 +137,9 @@ func TestIssuingCAIsDroppedWithItsParentsCRL(t *testing.T) {
 	c.wantState(op, "key=corp", lifecycle.VerifierTrusts)
 	c.report(c.download(root), nil)
 	c.wantState(op, "key=corp", lifecycle.VerifierLoaded)
+	c.report(stale, nil)
+	c.wantState(op, "key=corp", lifecycle.VerifierTrusts)
+	c.report(c.download(root), nil)
 
 	// This key pair stays trusted, which must not reopen the other node's revocation.
 	c.ledger.Must(t, &command.Revoke{Key: "corp", Versions: []uint64{1}, Node: c.pki.Nodes[2], Reason: lifecycle.CessationOfOperation})

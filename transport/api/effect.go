@@ -31,7 +31,7 @@ type about[B command.Body] struct {
 	crls      func(*crlTracker, health.Cluster) publication
 	crlsLater bool // the first response precedes the CRLs, so it does not look at them
 
-	// revokes adds the level "confirmed", and returns what verifiers must drop for it.
+	// revokes adds the levels "confirmed" and "tested", and returns what verifiers must drop for them.
 	revokes func(*crlTracker, *state.View) (revoked []state.Revoked, known bool)
 }
 

@@ -59,7 +59,7 @@ func visibleFindings(v *state.View, me *lifecycle.Principal, found []health.Find
 		case health.AboutPrincipals:
 			visible = may(access.PrincipalRead, "")
 		case health.AboutConsumers:
-			visible = hasRoom && may(access.ConsumerRead, "")
+			visible = hasRoom && may(access.ConsumerRead, "") && (f.Key == "" || may(access.KeyRead, f.Key))
 		}
 		if !visible {
 			continue

@@ -25,10 +25,15 @@ func waitLevels(k command.Kind) []authority.Level {
 	if descriptions[k].crls != nil {
 		levels = append(levels, authority.Published)
 	}
-	if descriptions[k].revokes != nil {
+	if tracksConfirmation(k) {
 		levels = append(levels, authority.Confirmed)
 	}
 	return levels
+}
+
+// tracksConfirmation reports whether a command is confirmed as soon as verifiers drop what it revoked.
+func tracksConfirmation(k command.Kind) bool {
+	return descriptions[k].revokes != nil && !descriptions[k].ownLevels
 }
 
 // publication is the progress of a change towards the CRLs that this node serves.
@@ -172,6 +177,8 @@ type crlTracker struct {
 	requestID string
 	at        lifecycle.Instant // when it was committed; only set to describe it
 	kids      map[string]bool   // see changedKIDs; nil until they are needed
+
+	untestable *string // see whyCertificatesUntestable; nil until it is needed
 }
 
 func (t *crlTracker) progress(v *state.View) publication {
@@ -192,7 +199,7 @@ func (t *crlTracker) certificates(h health.Cluster) publication {
 
 // awaitLevel is await for a command of kind k.
 func (c *call) awaitLevel(k command.Kind, o state.Outcome, requestID string, l authority.Level) (*state.View, bool) {
-	confirms := l == authority.Confirmed && descriptions[k].revokes != nil
+	confirms := l == authority.Confirmed && tracksConfirmation(k)
 	if !confirms && (l != authority.Published || descriptions[k].crls == nil) {
 		return c.await(o, l)
 	}

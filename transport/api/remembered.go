@@ -146,6 +146,8 @@ func (c *call) showOperation() (any, error) {
 	}
 	switch {
 	case level == "" || level == authority.Committed || !op.Outcome.OK():
+	case level == authority.Tested && descriptions[kind].revokes != nil:
+		return c.showTested(kind, op)
 	case level != authority.Approved && !slices.Contains(waitLevels(kind), level):
 		return nil, wire.Errorf(wire.Invalid, "wait: %q is not a level of %q, which are %v", level, titleOf(kind), waitLevels(kind))
 	default:

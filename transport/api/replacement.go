@@ -13,7 +13,7 @@ import (
 
 func init() {
 	declare(changing("key.replace", wire.PathReplace, "Revoke and re-issue in one act", (*call).replaceKey,
-		about[*command.Replace]{preview: (*call).previewReplace, progress: (*call).replacementProgress, ownLevels: true}))
+		about[*command.Replace]{preview: (*call).previewReplace, progress: (*call).replacementProgress, ownLevels: true, revokes: (*crlTracker).replacedKeys}))
 }
 
 func (c *call) replaceKey(req authority.Request, in *wire.Replace) (any, error) {
@@ -31,6 +31,11 @@ func (c *call) replaceKey(req authority.Request, in *wire.Replace) (any, error) 
 func exchangedVersions(o state.Outcome) (old []uint64, made uint64) {
 	old, made = authority.ReplacedVersions(o)
 	return notNil(old), made
+}
+
+func (t *crlTracker) replacedKeys(v *state.View) (revoked []state.Revoked, known bool) {
+	old, _ := exchangedVersions(t.outcome)
+	return []state.Revoked{v.RevokedVersions(t.outcome.Key, old)}, true
 }
 
 func (c *call) replacementProgress(op *wire.Operation, done applied) {

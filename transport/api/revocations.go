@@ -42,6 +42,9 @@ func (c *call) listRevocations() (any, error) {
 		if found, serial, err = c.certificateRevocations(c.query.Get(wire.QueryCertificate)); err != nil {
 			return nil, err
 		}
+		for n := range found {
+			found[n].Untestable = whyUntestable(c.snap.View, c.query.Get(wire.QueryCertificate))
+		}
 	default:
 		c.snap.EachKey("", func(k *lifecycle.Key) bool {
 			if (only == "" || k.ID == only) && c.readsKey(k.ID) {
@@ -194,6 +197,7 @@ func (c *call) describeRevoked(r state.KeyRevocation, serial lifecycle.RawSerial
 		item := wire.Verifier{Consumer: hiddenConsumer, State: m.State}
 		if visible[m.Consumer] {
 			item.Consumer, item.At, item.Key = m.Consumer.Name, wire.Time(m.At), string(m.Key)
+			item.TestedAt = wire.Time(m.TestedAt)
 			if readsConsumers || m.Consumer.Name == c.caller.Principal {
 				item.Instance, item.Detail = m.Instance, m.Detail
 			}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/sample"
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -14,7 +15,7 @@ import (
 
 func init() {
 	declare(reading[wire.Samples]("consumer.samples", wire.PathSamples, "Samples with which to test that a running verifier rejects what is revoked", (*call).samples,
-		wire.QueryKey, wire.QuerySubjectKeys).scoped())
+		wire.QueryKey, wire.QuerySubjectKeys, wire.QueryInstance).scoped())
 }
 
 func (c *call) samples() (any, error) {
@@ -42,7 +43,30 @@ func (c *call) samples() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return wire.Samples{Key: string(id), Purpose: key.Purpose, Digest: set.Digest(), Samples: wireSamples(v, set.Samples), Controls: wireSamples(v, set.Controls)}, nil
+	machines := c.askingMachines(con, id)
+	if set, err = set.WithAccepted(v, key, machines, subjectKeys, c.now()); err != nil {
+		return nil, err
+	}
+	extended := c.query.Has(wire.QueryInstance) && v.Cluster().Format >= command.Format8
+	if extended {
+		if set, err = set.WithWithdrawn(v, key, machines); err != nil {
+			return nil, err
+		}
+	}
+	return wire.Samples{Key: string(id), Purpose: key.Purpose, Digest: set.Digest(), Samples: wireSamples(v, set.Samples), Controls: wireSamples(v, set.Controls),
+		Extended: extended, Withdrawn: wireSamples(v, set.Withdrawn)}, nil
+}
+
+// askingMachines returns the last report of the caller's machine. An older agent does not send its name,
+// and can be any of them.
+func (c *call) askingMachines(con *lifecycle.Consumer, key lifecycle.KeyID) []*lifecycle.Confirmation {
+	if !c.query.Has(wire.QueryInstance) {
+		return c.snap.ConfirmationsOf(con.Name, key)
+	}
+	if row := c.snap.Confirmation(con.Name, key, c.query.Get(wire.QueryInstance)); row != nil {
+		return []*lifecycle.Confirmation{row}
+	}
+	return nil
 }
 
 func (c *call) subjectKeys() (hashes [][]byte, err error) {

@@ -308,8 +308,8 @@ func TestCertificateSamples(t *testing.T) {
 		renewed := issue("ci-a", "client", "old", 0)
 		wantSamples(t, "with --probe-keys", samples("&subject_keys=", hashes[held], ",", hashes[renewed]), []string{held}, []string{renewed})
 		time.Sleep(time.Minute)
-		if again := samples(); len(again.Controls) != 2 || again.Controls[0].Serial != renewed || again.Digest != got.Digest {
-			t.Errorf("the control with the sample's name is not preferred, or changes the digest")
+		if again := samples(); len(again.Controls) != 2 || again.Controls[0].Serial != renewed || again.Digest == got.Digest {
+			t.Errorf("the control with the sample's name is not preferred, or does not cause another probe")
 		}
 
 		released := issue("ci-a", "client", "released", 0)

@@ -17,6 +17,10 @@ const (
 	AllConfirmed = "confirmed" // every required consumer has removed the old versions and loaded the new one
 )
 
+// Tested is reached when the running services of all required consumers have rejected a sample of a
+// revocation. Only PathOperation can wait for it.
+const Tested = "tested"
+
 // Approved is reached when a change has its approvals and was carried out. A change that
 // needs none reaches it when it is committed.
 const Approved = "approved"
@@ -70,6 +74,7 @@ type Operation struct {
 	Import           *ImportCounts     `json:"import,omitempty"`            // one batch of cert import
 	NeedsApproval    bool              `json:"needs_approval,omitempty"`    // plan only: the change would open a proposal
 	Verifiers        VerifierCounts    `json:"verifiers,omitzero"`          // a revocation: the machines of its consumers
+	Tested           *Reached          `json:"tested,omitempty"`            // only if the caller waits for it
 }
 
 // LiveCertificates counts a principal's certificates that are neither expired nor revoked.
@@ -199,6 +204,8 @@ func (o *Operation) Has(level string) bool {
 		return at(o.Destroyed)
 	case AllConfirmed:
 		return at(o.Confirmed)
+	case Tested:
+		return at(o.Tested)
 	}
 	return false
 }

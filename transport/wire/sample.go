@@ -2,7 +2,7 @@ package wire
 
 import "github.com/chancery-project/chancery/fsm/lifecycle"
 
-// PathSamples takes QueryKey, and optionally QuerySubjectKeys.
+// PathSamples takes QueryKey, and optionally QuerySubjectKeys and QueryInstance.
 const PathSamples = "/v1/consumers/{name}/samples"
 
 // QuerySubjectKeys restricts samples and controls to the certificates of some public keys. Its value
@@ -20,6 +20,11 @@ type Samples struct {
 
 	Samples  []Sample `json:"samples"`  // a verifier must reject these; the latest revocation first
 	Controls []Sample `json:"controls"` // a verifier should accept these
+
+	// Extended means that the request had QueryInstance, and that all nodes accept ProbeReport.Details.
+	Extended bool `json:"extended,omitempty"`
+	// Withdrawn has samples of keys that a rotation has unpublished, if Extended is set. They are not revoked.
+	Withdrawn []Sample `json:"withdrawn,omitempty"`
 }
 
 // Sample is a certificate, or a signature over a fixed message: an expired JWT for a key that signs

@@ -33,6 +33,21 @@ type ProbeReport struct {
 	Accepted []SampleID `json:"accepted,omitempty"`
 	Rejected []SampleID `json:"rejected,omitempty"`
 	Controls []string   `json:"controls,omitempty"` // trusted kids whose control was accepted; without one, Rejected is ignored
+
+	Details *ProbeDetails `json:"details,omitempty"` // only if Samples.Extended was set
+}
+
+// ProbeDetails is the part of a ProbeReport that older nodes do not accept.
+type ProbeDetails struct {
+	AgeMS uint32 `json:"age_ms,omitempty"` // since the probe ended
+
+	// Refused are samples that the service refused, possibly for their names. That only ends their acceptance.
+	Refused []SampleID `json:"refused,omitempty"`
+	// RefusedKeys are trusted kids whose signatures it refused. A rotation to one of them waits.
+	RefusedKeys []string `json:"refused_keys,omitempty"`
+
+	WithdrawnAccepted []string `json:"withdrawn_accepted,omitempty"` // kids of Samples.Withdrawn
+	WithdrawnRejected []string `json:"withdrawn_rejected,omitempty"`
 }
 
 // SampleID identifies a sample.
@@ -47,8 +62,9 @@ type Verifier struct {
 	Instance string                  `json:"instance"` // "" for expected machines that have never reported
 	State    lifecycle.VerifierState `json:"state"`
 	At       Time                    `json:"at"`  // of its last report
-	Key      string                  `json:"key"` // that it is registered for: the revoked key, or a CA above or below it
+	Key      string                  `json:"key"` // that it is registered for: the revoked key, or a CA under the same root
 	Detail   string                  `json:"detail,omitempty"`
+	TestedAt Time                    `json:"tested_at,omitzero"` // when its service rejected the sample
 }
 
 // VerifierCounts is the number of machines in each state.

@@ -70,6 +70,16 @@ func NewPKIWithFormat(t testing.TB, format uint64, nodes int) *PKI {
 	return p
 }
 
+// Sibling adds another issuer below the root, with a key pair on the first node.
+func (p *PKI) Sibling(name lifecycle.KeyID) {
+	p.t.Helper()
+	p.issuer(name, lifecycle.IssuingIssuer, RootName, p.Nodes[:1])
+	ca := certified(p.t, p.Root, string(name)+" CA", p.key(name, p.Nodes[0]))
+	p.record(p.Root, RootName, p.Nodes[0], ca.Cert, lifecycle.ProfileCA)
+	p.Ledger.Must(p.t, &command.BindCACert{Issuer: name, Version: 1, Node: p.Nodes[0], DER: ca.Cert.Raw, Subject: ca.Cert.Subject.CommonName})
+	p.use(name)
+}
+
 func (p *PKI) issuer(name lifecycle.KeyID, kind lifecycle.IssuerKind, parent lifecycle.KeyID, nodes []lifecycle.NodeID) {
 	p.t.Helper()
 	c := &command.CreateIssuer{Of: kind, Parent: parent, Terms: lifecycle.DefaultIssuerTerms(kind, string(name)+" CA"),
@@ -130,6 +140,31 @@ func (p *PKI) Issue(node int, host string) *Leaf {
 	l := p.Corp[node].Issue(p.t, host, nil)
 	p.record(p.Corp[node], CorpName, p.Nodes[node], l.Cert, "server")
 	return l
+}
+
+// IssueClient is Issue for a certificate that cannot authenticate a server.
+func (p *PKI) IssueClient(node int, host string) *Leaf {
+	p.t.Helper()
+	l := p.Corp[node].Issue(p.t, host, func(c *x509.Certificate) { c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth} })
+	p.record(p.Corp[node], CorpName, p.Nodes[node], l.Cert, "client")
+	return l
+}
+
+// CurrentCRL returns the number of a CA's newest CRL. It first allocates another if that lacks a
+// revocation, unless the CA is revoked. Nothing is signed.
+func (p *PKI) CurrentCRL(ca *CA) uint64 {
+	p.t.Helper()
+	v, now := p.Ledger.View(), p.Ledger.Clock().At()
+	row, next := v.CACertByKID(ca.KID), uint64(1)
+	if last := v.CRLState(ca.KID, 0); last != nil {
+		if last.AtIndex >= v.CertTally(ca.KID).RevokedIndex || !v.CATrusted(row, now) {
+			return last.Number
+		}
+		next += last.Number
+	}
+	p.Ledger.Must(p.t, &command.AllocateCRL{Node: row.Node, KID: ca.KID, Number: next, TBSHash: make([]byte, sha256.Size),
+		ThisUpdate: now, NextUpdate: now.Add(lifecycle.Hour), Entries: v.CertTally(ca.KID).OnCRL, AtIndex: v.Position().Index})
+	return next
 }
 
 // Announce makes a certificate as Issue does, and records no more than the intent.
@@ -228,7 +263,7 @@ func (p *PKI) intentFor(instance string, ca *CA, issuer lifecycle.KeyID, node li
 	}
 	instant := func(t time.Time) lifecycle.Instant { return lifecycle.Instant(t.UnixMilli()) }
 	requester := "node:n1"
-	if profile == "server" {
+	if profile == "server" || profile == "client" {
 		requester = requesterName
 	}
 	it := command.IssueItem{Serial: s, Issuer: issuer, Version: 1, KID: ca.KID, Profile: profile, ProfileHash: hash([]byte(profile)),

@@ -26,7 +26,8 @@ func newCmdReportRevocations() *cmdutil.Command {
 			Each machine of a registered verifier has one of five states. It "trusts" if it has the
 			key or an older list, or if its service accepted a sample. It is "silent" if that is
 			unknown, and "excused" if it was retired first. It is "loaded" if its files are correct,
-			and "tested" if its running service rejected a sample.
+			and "tested" if its running service rejected a sample. A certificate that can authenticate
+			a server is "loaded" at best.
 
 			With --require, the exit code is 5 if a machine is below that state, if a revocation has
 			no registered verifier, or if nothing is revoked.`,
@@ -119,16 +120,16 @@ func revocationTable(items []wire.KeyRevocation) output.View {
 }
 
 func verifierTable(items []wire.KeyRevocation) output.View {
-	v := output.View{Header: []string{"KEY", "VERSIONS", "CONSUMER", "INSTANCE", "STATE", "LAST SEEN", "DETAIL"}}
+	v := output.View{Header: []string{"KEY", "VERSIONS", "CONSUMER", "INSTANCE", "STATE", "LAST SEEN", "DETAIL", "TESTED"}}
 	for _, r := range items {
 		if len(r.Verifiers) == 0 && !r.NothingToDrop {
-			v.AddRow(r.Key, r.Key, versionsText(&r), "-", "-", "unknown", "-", "no verifier is registered")
+			v.AddRow(r.Key, r.Key, versionsText(&r), "-", "-", "unknown", "-", "no verifier is registered", "-")
 		}
 		for _, m := range r.Verifiers {
-			v.AddRow(r.Key, r.Key, versionsText(&r), m.Consumer, output.OrDash(m.Instance), string(m.State), output.Time(m.At), m.Detail)
+			v.AddRow(r.Key, r.Key, versionsText(&r), m.Consumer, output.OrDash(m.Instance), string(m.State), output.Time(m.At), m.Detail, output.Time(m.TestedAt))
 		}
 		for _, u := range r.Unregistered {
-			v.AddRow(r.Key, r.Key, versionsText(&r), "-", u.Address, "unknown", output.Time(u.LastAt), strings.TrimSpace("unregistered client "+u.Agent))
+			v.AddRow(r.Key, r.Key, versionsText(&r), "-", u.Address, "unknown", output.Time(u.LastAt), strings.TrimSpace("unregistered client "+u.Agent), "-")
 		}
 	}
 	return v

@@ -8,7 +8,7 @@ import (
 // Levels lists every level that an operation can reach.
 var Levels = []string{
 	wire.Committed, wire.Approved, wire.Prepared, wire.Published, wire.Activated,
-	wire.Fenced, wire.Settled, wire.AllConfirmed, wire.Destroyed,
+	wire.Fenced, wire.Settled, wire.AllConfirmed, wire.Destroyed, wire.Tested,
 }
 
 var levelMeanings = map[string]string{
@@ -21,6 +21,7 @@ var levelMeanings = map[string]string{
 	wire.Settled:      "signing requests that were already in progress have finished or timed out",
 	wire.AllConfirmed: "every machine of every required verifier has loaded the updated public keys or revocation lists",
 	wire.Destroyed:    "the private keys are erased",
+	wire.Tested:       "the running service on every machine of every required verifier has rejected a sample of the revocation",
 }
 
 // WaitFlag declares --wait with the levels that a command can reach.

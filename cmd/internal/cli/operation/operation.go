@@ -313,6 +313,7 @@ func levelPairs(v *output.View, op *wire.Operation) {
 	}
 	level("active", op.Active)
 	level("confirmed", op.Confirmed)
+	level("tested", op.Tested)
 	level("destroyed", op.Destroyed)
 }
 

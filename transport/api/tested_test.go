@@ -1,0 +1,117 @@
+package api
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+func testedPath(op wire.Operation) string {
+	return wire.Path(wire.PathOperation, op.RequestID) + "?wait=tested&within=1ms"
+}
+
+func (n *node) wantUntestable(op wire.Operation, why string) {
+	n.t.Helper()
+	if e := refused(n.t, n.ask("admin", "GET", testedPath(op), nil), wire.IllegalTransition); !strings.Contains(e.Message, why) {
+		n.t.Errorf("got %q, want %q", e.Message, why)
+	}
+}
+
+func TestWaitForTested(t *testing.T) {
+	c := newEdgeCluster(t)
+	server, client := c.pki.Issue(1, "db.test"), c.pki.IssueClient(1, "a.test")
+	ofServer, ofClient := c.revoke(server), c.revoke(client)
+	files := c.download(c.pki.Root.KID)
+	for _, probe := range []*wire.ProbeReport{nil, {Rejected: sampleOf(client), Controls: []string{client.Issuer.KID}}} {
+		c.report(files, probe)
+		r := c.ask("admin", "GET", testedPath(ofClient), nil)
+		if op := get[wire.Operation](t, r); op.Has(wire.Tested) != (probe != nil) || (r.status == accepted) != (probe == nil) {
+			t.Errorf("with the probe %+v: %d %s", probe, r.status, r.body)
+		}
+		c.wantUntestable(ofServer, "not only for clients")
+		c.wantState(ofServer, "certificate="+server.Serial().String(), lifecycle.VerifierLoaded)
+	}
+	ofCA := get[wire.Operation](t, c.ask("admin", "POST", wire.Path(wire.PathRevoke, "corp"), wire.Revoke{KID: c.pki.Corp[2].KID, Reason: lifecycle.KeyCompromise}))
+	c.wantUntestable(ofCA, "no stored, valid client certificate")
+	c.ledger.Must(t, &command.RetireConsumer{Name: "edge"})
+	c.wantUntestable(ofClient, "no machine of a required consumer")
+}
+
+func TestRevokedKeyThatStaysPublished(t *testing.T) {
+	n := start(t, withConsumers)
+	n.create(createCI)
+	n.register("deploy", lifecycle.Required)
+	n.confirm("deploy", 1)
+	op := get[wire.Operation](t, n.ask("admin", "POST", wire.Path(wire.PathRevoke, "ci"), wire.Revoke{Reason: lifecycle.Superseded}))
+	if next := strings.Join(op.Next, "\n"); !strings.Contains(next, "rotation skip ci --version 1 --gate withdraw") || strings.Contains(next, "confirmed") || len(op.WaitsFor) > 0 {
+		t.Errorf("next = %q, waits for %+v", next, op.WaitsFor)
+	}
+	n.wantUntestable(op, "stays published")
+	n.wantUntestable(get[wire.Operation](t, n.ask("admin", "POST", wire.Path(wire.PathReplace, "ci"), replaceCI)), "has no sample")
+}
+
+func TestAcceptedSampleIsOfferedAgain(t *testing.T) {
+	c := newEdgeCluster(t)
+	leaked := c.pki.IssueClient(1, "api.test")
+	c.revoke(leaked)
+	c.report(nil, &wire.ProbeReport{Accepted: sampleOf(leaked)})
+	for _, name := range "abcdefgh" {
+		c.revoke(c.pki.IssueClient(1, string(name)+".test"))
+	}
+	for query, want := range map[string]bool{"&instance=a": true, "&instance=b": false, "": true} {
+		got := get[wire.Samples](t, c.ask("edge", "GET", wire.Path(wire.PathSamples, "edge")+"?key=corp"+query, nil))
+		offered := slices.ContainsFunc(got.Samples, func(s wire.Sample) bool { return s.SampleID == sampleOf(leaked)[0] })
+		if offered != want || got.Extended != (query != "") {
+			t.Errorf("%q: offered = %t, extended = %t", query, offered, got.Extended)
+		}
+	}
+}
+
+func TestProbeBeforeFormat8(t *testing.T) {
+	c := newEdgeClusterIn(t, &command.RaiseFormat{Format: command.Format7})
+	leaf := c.pki.IssueClient(1, "a.test")
+	op, query := c.revoke(leaf), "certificate="+leaf.Serial().String()
+	if get[wire.Samples](t, c.ask("edge", "GET", wire.Path(wire.PathSamples, "edge")+"?key=corp&instance=a", nil)).Extended {
+		t.Error("the agent is told to send fields that an older leader refuses")
+	}
+	c.report(c.download(c.pki.Root.KID), &wire.ProbeReport{Rejected: sampleOf(leaf), Controls: []string{leaf.Issuer.KID}})
+	c.wantState(op, query, lifecycle.VerifierTested)
+	c.ledger.Must(t, &command.RaiseFormat{Format: command.Format8})
+	c.wantState(op, query, lifecycle.VerifierTested)
+}
+
+func TestConsumersOfSiblingCAs(t *testing.T) {
+	c := newEdgeClusterIn(t, &command.RaiseFormat{Format: command.Format7})
+	c.pki.Sibling("before")
+	c.pki.Sibling("after")
+	revoke := func(key string) wire.Operation {
+		c.clock.Advance(time.Second)
+		return get[wire.Operation](t, c.ask("admin", "POST", wire.Path(wire.PathRevoke, key), wire.Revoke{Reason: lifecycle.KeyCompromise}))
+	}
+	wantOnlyWarning := func(key string) {
+		t.Helper()
+		report := get[wire.List[wire.KeyRevocation]](t, c.ask("admin", "GET", wire.PathRevocationReport+"?key="+key, nil))
+		if len(report.Items[0].Verifiers) > 0 || !strings.Contains(strings.Join(report.Warnings, " "), "not counted") {
+			t.Errorf("report = %+v", report)
+		}
+	}
+	stale := c.download(c.pki.Root.KID)
+	c.report(stale, nil)
+	revoke("before")
+	c.ledger.Must(t, &command.RaiseFormat{Format: command.Format8})
+	op := revoke("after")
+	wantOnlyWarning("after") // the machine's report cannot show it
+	c.report(stale, nil)
+	wantOnlyWarning("before")
+	c.wantState(op, "key=after", lifecycle.VerifierTrusts)
+	c.report(nil, &wire.ProbeReport{Inconclusive: "the files were altered"})
+	c.wantState(op, "key=after", lifecycle.VerifierSilent)
+	c.report(c.download(c.pki.Root.KID), nil)
+	c.wantState(op, "key=after", lifecycle.VerifierLoaded)
+	c.wantUntestable(op, "another CA under the same root")
+}
