@@ -86,12 +86,8 @@ func (p *problems) revokedAccepted() {
 		if len(rows) == 0 {
 			continue
 		}
-		where := rows[0].Instance
-		if len(rows) > 1 {
-			where += fmt.Sprintf(" and %d more", len(rows)-1)
-		}
 		p.add(warning, codeRevokedAccepted, c.Name, "check that the service loads and enforces its current keys and revocation list, then restart its agent",
-			"consumer %s of %s accepted a revoked certificate or key on %s", c.Name, c.Owner, where)
+			"consumer %s of %s accepted a revoked certificate or key on %s", c.Name, c.Owner, machineNames(rows))
 	}
 }
 

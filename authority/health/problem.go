@@ -91,6 +91,9 @@ const (
 
 	codeConsumerTokenExpiring Code = "consumer_token_expiring"
 	codeConsumerTokenInvalid  Code = "consumer_token_invalid"
+	codeProbeFailing          Code = "probe_failing"
+	codeWithdrawnAccepted     Code = "withdrawn_key_accepted"
+	codeConsumerUntested      Code = "consumer_untested"
 	codeKeyCertificateInvalid Code = "key_certificate_invalid"
 	codeRevokedCAAccepted     Code = "revoked_ca_accepted"
 	codeTaskFailing           Code = "task_failing"

@@ -242,6 +242,12 @@ var ruleCases = []ruleCase{
 	{"revoked_certificate_accepted", nil, acceptRevoked(lifecycle.Advisory, lifecycle.Day)},
 	{"revoked_certificate_accepted", warns(health.AboutConsumers, "deploy", "on web-1"), acceptDistrustedKey(lifecycle.Superseded)},
 	{"revoked_certificate_accepted", nil, acceptDistrustedKey(lifecycle.KeyCompromise)},
+	{"probe_failing", warns(health.AboutConsumers, "deploy", "on web-1"), probed(lifecycle.Required, lifecycle.ProbeResult{Inconclusive: "timeout"})},
+	{"probe_failing", warns(health.AboutConsumers, "deploy", "on web-1"), probed(lifecycle.Required, lifecycle.ProbeResult{RefusedKeys: []string{"next"}})},
+	{"probe_failing", nil, probed(lifecycle.Advisory, lifecycle.ProbeResult{Inconclusive: "timeout"})},
+	{"withdrawn_key_accepted", warns(health.AboutConsumers, "deploy", "of ci on web-1"), probed(lifecycle.Required, lifecycle.ProbeResult{Withdrawn: []string{"old"}})},
+	{"consumer_untested", warns(health.AboutConsumers, "deploy", "rehearse"), probed(lifecycle.Required, lifecycle.ProbeResult{})},
+	{"consumer_untested", nil, probed(lifecycle.Required, lifecycle.ProbeResult{HasRejected: true})},
 	{"consumer_token_expiring", nil, consumerTokenAged(59 * day)},
 	{"consumer_token_expiring", warns(health.AboutConsumers, "deploy", "expires in 8d0h"), consumerTokenAged(82 * day)},
 	{"consumer_token_expiring", nil, consumerTokenAged(82*day, renewConsumerToken)},
@@ -441,7 +447,19 @@ func acceptDistrustedKey(reason lifecycle.Reason) func(*world) {
 }
 
 func (w *world) reportAccepted(sample lifecycle.ProbedSample) {
-	report := &lifecycle.VerifierReport{Files: lifecycle.NoFiles, Probe: &lifecycle.ProbeResult{Accepted: []lifecycle.ProbedSample{sample}}}
+	w.reportProbe(lifecycle.ProbeResult{Accepted: []lifecycle.ProbedSample{sample}})
+}
+
+func probed(class lifecycle.ConsumerClass, result lifecycle.ProbeResult) func(*world) {
+	return func(w *world) {
+		w.activeKey(0, 1, 2)
+		w.registerConsumer(class)
+		w.reportProbe(result)
+	}
+}
+
+func (w *world) reportProbe(result lifecycle.ProbeResult) {
+	report := &lifecycle.VerifierReport{Files: lifecycle.NoFiles, Probe: &result}
 	w.doAsSystem(&command.RecordConfirmations{Sets: []command.LoadedSet{{Key: "ci", Digest: "sha256:" + strings.Repeat("0", 64)}},
 		Items: []command.ConfirmationItem{{Consumer: "deploy", Instance: "web-1", Report: report}}})
 }

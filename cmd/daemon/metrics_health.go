@@ -17,6 +17,7 @@ import (
 var (
 	custodyProblems = prometheus.NewDesc("chancery_custody_problems", "Number of key and CRL problems that chancery status reports, by problem code.", []string{"code", "severity"}, nil)
 	leakedVerifiers = prometheus.NewDesc("chancery_leaked_key_verifiers", "Number of verifier machines in each state, summed over all compromised keys. Those that trust or are silent may still accept one. It is recounted every 30 seconds.", []string{"class", "state"}, nil)
+	probeNotices    = prometheus.NewDesc("chancery_consumer_probe_notice", "1 for each required consumer with the notice probe_failing, withdrawn_key_accepted or consumer_untested.", []string{"consumer", "code"}, nil)
 	pkiCRLSigners   = pkiDesc("crl_signers", "Number of running nodes that can sign this CRL.", "issuer", "kid")
 	pkiCRLOutdated  = pkiDesc("crl_outdated", "1 if the CRL that this node serves is missing a revocation, or still lists a reinstated certificate.", "issuer", "kid")
 	pkiCRLInUse     = pkiDesc("crl_in_use", "1 if verifiers still need this CRL. They need it as long as the CA key issues certificates, or any of its certificates is valid.", "issuer", "kid")
@@ -60,7 +61,7 @@ func (d *Daemon) unavailableNodes(ctx context.Context) []lifecycle.NodeID {
 
 // Describe implements prometheus.Collector.
 func (c *healthCollector) Describe(out chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{custodyProblems, leakedVerifiers, pkiCRLSigners, pkiCRLOutdated, pkiCRLInUse, pkiCAActive, pkiDeadline} {
+	for _, d := range []*prometheus.Desc{custodyProblems, leakedVerifiers, probeNotices, pkiCRLSigners, pkiCRLOutdated, pkiCRLInUse, pkiCAActive, pkiDeadline} {
 		out <- d
 	}
 }
@@ -76,6 +77,9 @@ func (c *healthCollector) Collect(out chan<- prometheus.Metric) {
 		for _, state := range lifecycle.VerifierStates {
 			emit(leakedVerifiers, verifiers[verifierLabels{class, state}], string(class), string(state))
 		}
+	}
+	for _, n := range h.ProbeNotices() {
+		emit(probeNotices, 1, n.Subject, string(n.Code))
 	}
 	deadlines := map[lifecycle.KeyID]lifecycle.Instant{}
 	for _, p := range h.IssuerProblems(&c.dependents) {
