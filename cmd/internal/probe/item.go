@@ -46,9 +46,14 @@ func (it *item) String() string {
 
 func (it *item) expired() bool { return it.cert != nil && time.Until(it.notAfter) < maxClockSkew }
 
-// controls reports whether a verifier that accepts it has no reason to reject sample but a revocation.
+// controls reports whether a verifier that accepts it has no reason to reject sample but a revocation,
+// or its names.
 func (it *item) controls(sample *item) bool {
 	return it.cert == nil || it.login == sample.login && it.cert.Controls(sample.cert)
+}
+
+func (it *item) hasNamesOf(sample *item) bool {
+	return it.cert == nil || it.cert.SameNames(sample.cert)
 }
 
 // verifyAll omits expired certificates. Every verifier would reject an invalid sample, so one is an error.

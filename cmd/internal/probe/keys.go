@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto"
 	"crypto/sha256"
+	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -17,12 +18,13 @@ import (
 // A keySet has private keys by the SHA-256 hash of their SubjectPublicKeyInfo.
 type keySet map[[sha256.Size]byte]crypto.Signer
 
-// find returns nil if the set lacks the certificate's key.
-func (s keySet) find(c *x509.Certificate) crypto.PrivateKey {
-	if key, ok := s[sha256.Sum256(c.RawSubjectPublicKeyInfo)]; ok {
-		return key
+// certificate returns an item's chain with its private key.
+func (s keySet) certificate(it *item) (*tls.Certificate, error) {
+	key, ok := s[sha256.Sum256(it.cert.X509.RawSubjectPublicKeyInfo)]
+	if !ok {
+		return nil, fmt.Errorf("--probe-keys lacks the key of %s", it)
 	}
-	return nil
+	return &tls.Certificate{Certificate: it.tlsChain(), PrivateKey: key}, nil
 }
 
 // readKeys reads the unencrypted private keys in dir, and skips other files, such as certificates.

@@ -44,9 +44,13 @@ const (
 // Config specifies the verifier. Exactly one of URL and Command is set.
 type Config struct {
 	URL     string // http, https, tls or ssh
-	KeyDir  string // private keys with which to log in to an https URL
+	KeyDir  string // private keys with which to log in to an https URL, or with Command
 	Command string // for sh
 	Log     *slog.Logger
+
+	// Simulate replaces the connections to URL in model tests. It returns whether the service accepts a
+	// sample or control, and if not, whether it gives a revocation as the reason.
+	Simulate func(wire.Sample) (accepts, saysRevoked bool)
 }
 
 // A Prober tests one verifier. Only one Run may be in progress, but Fetch can be called at any time.
@@ -79,8 +83,8 @@ func New(ctx context.Context, c Config) (*Prober, error) {
 	if c.KeyDir == "" {
 		return p, nil
 	}
-	if p.scheme() != "https" {
-		return nil, errors.New("--probe-keys requires an https URL in --probe")
+	if p.url != nil && p.scheme() != "https" {
+		return nil, errors.New("--probe-keys requires an https URL in --probe, or --probe-exec")
 	}
 	if _, err := readKeys(ctx, c.KeyDir); err != nil {
 		return nil, err
@@ -115,7 +119,7 @@ func (p *Prober) scheme() string {
 }
 
 // Fetch reads the current samples and controls. It needs the consumer's token.
-func (p *Prober) Fetch(ctx context.Context, c *client.Client, consumer, key string) (*wire.Samples, error) {
+func (p *Prober) Fetch(ctx context.Context, c *client.Client, consumer, key, instance string) (*wire.Samples, error) {
 	opts := []client.Option{client.Consistency(wire.Linearizable)}
 	if p.config.KeyDir != "" {
 		keys, err := readKeys(ctx, p.config.KeyDir)
@@ -128,7 +132,11 @@ func (p *Prober) Fetch(ctx context.Context, c *client.Client, consumer, key stri
 		}
 		opts = append(opts, client.Query(wire.QuerySubjectKeys, strings.Join(hashes, ",")))
 	}
-	return c.Samples(ctx, consumer, key, opts...)
+	samples, err := c.Samples(ctx, consumer, key, append(opts, client.Query(wire.QueryInstance, instance))...)
+	if wire.CodeOf(err) == wire.Invalid { // an older node does not know the parameter
+		return c.Samples(ctx, consumer, key, opts...)
+	}
+	return samples, err
 }
 
 // A verdict is the verifier's response to one offer.
@@ -137,13 +145,19 @@ type verdict struct {
 	response string // for comparing signatures; for a certificate, what to show in errors
 }
 
+func (v verdict) isAcceptance() bool { return v.outcome == accepted }
+func (v verdict) isRejection() bool  { return v.outcome >= failed }
+
+// Outcomes are ordered by how strongly they indicate a revocation.
 type outcome int
 
 const (
-	unclear  outcome = iota // refused, but not like a forgery or an untrusted certificate
-	accepted                // it passed the check of the key or certificate
-	rejected                // like a forgery or an untrusted certificate
-	revoked                 // the verifier has reported a revocation
+	unclear   outcome = iota // refused, but not like a forgery or an untrusted certificate
+	accepted                 // it passed the check of the key or certificate
+	failed                   // a login has failed, for any reason
+	rejected                 // like a forgery, or with an alert that can also be about the certificate's names
+	untrusted                // after the handshake, exactly like a self-signed certificate
+	revoked                  // the verifier has reported a revocation
 )
 
 // An offer presents one item to the verifier, on a new connection.
@@ -157,7 +171,9 @@ func (p *Prober) protocolFor(ctx context.Context, purpose lifecycle.Purpose, con
 	scheme, withKeys := p.scheme(), p.config.KeyDir != ""
 	var use string
 	switch {
-	case purpose.HasSamples() && scheme == "":
+	case p.config.Simulate != nil:
+		return p.simulation, nil
+	case purpose.HasSamples() && scheme == "" && !withKeys:
 		return compareSignatures(p.runCommand), nil
 	case purpose.SignsTokens() && strings.HasPrefix(scheme, "http") && !withKeys:
 		return compareSignatures(p.sendToken), nil
@@ -165,15 +181,18 @@ func (p *Prober) protocolFor(ctx context.Context, purpose lifecycle.Purpose, con
 		return p.handshakes(serverRoots(controls)), nil
 	case purpose == lifecycle.ForCertificate && withKeys:
 		keys, err := readKeys(ctx, p.config.KeyDir)
+		if scheme == "" {
+			return p.commandLogins(keys), err
+		}
 		return p.logins(serverRoots(controls), keys), err
 	case purpose == lifecycle.ForSSH && scheme == "ssh":
 		return p.sshQueries, nil
 	case purpose.SignsTokens():
 		use = "--probe with an http or https URL and no --probe-keys, or --probe-exec"
 	case purpose.SignsBytes():
-		use = "--probe-exec"
+		use = "--probe-exec without --probe-keys"
 	case purpose == lifecycle.ForCertificate:
-		use = "--probe tls://HOST:PORT, or an https URL with --probe-keys"
+		use = "--probe tls://HOST:PORT, or an https URL with --probe-keys, or --probe-exec with --probe-keys"
 	case purpose == lifecycle.ForSSH:
 		use = "--probe ssh://HOST"
 	default:
@@ -182,164 +201,17 @@ func (p *Prober) protocolFor(ctx context.Context, purpose lifecycle.Purpose, con
 	return nil, fmt.Errorf("for a key of purpose %.20s, use %s", purpose, use)
 }
 
-// Run probes the verifier once. It reports an accepted sample even if the round is inconclusive. If the
-// cluster has no control, the report has neither controls nor rejections, and is not inconclusive.
-func (p *Prober) Run(ctx context.Context, s *wire.Samples) *wire.ProbeReport {
-	ctx, cancel := context.WithTimeout(ctx, roundTimeout)
-	defer cancel()
-	r := &round{Prober: p, verdicts: map[*item]verdict{}}
-	if err := r.run(ctx, s); err != nil {
-		return &wire.ProbeReport{Accepted: r.report.Accepted, Inconclusive: printable(err.Error())}
-	}
-	return &r.report
-}
-
-type round struct {
-	*Prober
-	samples, controls []*item
-	verdicts          map[*item]verdict
-	report            wire.ProbeReport
-}
-
-func (r *round) run(ctx context.Context, s *wire.Samples) (err error) {
-	if r.samples, err = verifyAll(s.Purpose, s.Samples); err != nil {
-		return err
-	}
-	if r.controls, err = verifyAll(s.Purpose, s.Controls); err != nil {
-		return err
-	}
-	start, err := r.protocolFor(ctx, s.Purpose, r.controls)
-	if err != nil {
-		return err
-	}
-	controlRepeats := repeats // a control is proof for a rotation, so every worker must accept it
-	if s.Purpose == lifecycle.ForSSH {
-		r.chooseLogins()
-		controlRepeats = 1 // sshd penalizes each connection
-	}
-
-	// A control with a new kid can make the verifier refresh its keys, and so hide a stale cache.
-	var errs []error
-	for _, sample := range r.samples {
-		if r.isCovered(sample) {
-			continue
+// simulation is the protocol for Config.Simulate.
+func (p *Prober) simulation(_ context.Context, it *item) (offer, error) {
+	return func(context.Context) (verdict, error) {
+		switch accepts, saysRevoked := p.config.Simulate(it.Sample); {
+		case accepts:
+			return verdict{accepted, "accepted"}, nil
+		case saysRevoked:
+			return verdict{revoked, "revoked"}, nil
 		}
-		v, err := repeat(ctx, start, sample, repeats, rejected, revoked)
-		if r.verdicts[sample] = v; err == nil && v.outcome == accepted {
-			r.report.Accepted = append(r.report.Accepted, sample.SampleID)
-		} else if err != nil {
-			if errs = append(errs, err); len(errs) == maxErrors {
-				break
-			}
-		}
-	}
-	if len(errs) > 0 {
-		return errs[0]
-	}
-	for _, control := range r.controls {
-		if r.verdicts[control], err = repeat(ctx, start, control, controlRepeats, accepted); err != nil {
-			return err
-		}
-		if r.verdicts[control].outcome == accepted && !slices.Contains(r.report.Controls, control.KID) {
-			r.report.Controls = append(r.report.Controls, control.KID)
-		}
-	}
-	switch {
-	case len(r.controls) == 0 && r.config.KeyDir == "": // not the service's fault
-		r.config.Log.Warn("no rejection can be tested, because the cluster has no control: the key needs an active version, and a CA a valid client or login certificate")
-		return nil
-	case len(r.report.Controls) == 0:
-		return r.noControl(s.Purpose)
-	}
-	for _, sample := range r.samples {
-		if err := r.conclude(sample); err != nil {
-			return err
-		}
-	}
-	// A rejection covers the older revocations of a CA key, so an acceptance by the same key voids it.
-	r.report.Rejected = slices.DeleteFunc(r.report.Rejected, func(id wire.SampleID) bool {
-		return slices.ContainsFunc(r.report.Accepted, func(a wire.SampleID) bool { return a.KID == id.KID })
-	})
-	return nil
-}
-
-// repeat offers an item up to n times, and returns the first verdict that is not expected, or the last.
-func repeat(ctx context.Context, start protocol, it *item, n int, expected ...outcome) (v verdict, err error) {
-	offer, err := start(ctx, it)
-	if err != nil {
-		return v, err
-	}
-	explicit := true
-	for range n {
-		if v, err = offer(ctx); err != nil || !slices.Contains(expected, v.outcome) {
-			return v, err
-		}
-		explicit = explicit && v.outcome == revoked
-	}
-	if v.outcome == revoked && !explicit {
-		v.outcome = rejected
-	}
-	return v, nil
-}
-
-// isCovered reports whether the verifier has called a later certificate of the same CA key revoked.
-func (r *round) isCovered(sample *item) bool {
-	return slices.ContainsFunc(r.samples, func(later *item) bool { return later.KID == sample.KID && r.verdicts[later].outcome == revoked })
-}
-
-// conclude reports a sample as rejected, if only its revocation explains that.
-func (r *round) conclude(sample *item) error {
-	v, offered := r.verdicts[sample]
-	switch {
-	case !offered || v.outcome == accepted || sample.expired():
-		return nil
-	case v.outcome == unclear:
-		return fmt.Errorf("%s was refused, but not as untrusted: %s", sample, v.response)
-	}
-	if control := r.control(sample); sample.cert == nil && r.verdicts[control].response == v.response {
-		return errors.New("the service responds to a revoked key and its forgery as it does to a trusted key: it must check the signature before the expiry")
-	} else if control != nil || v.outcome == revoked {
-		r.report.Rejected = append(r.report.Rejected, sample.SampleID)
-		return nil
-	}
-	// A service need not admit every client, as long as another sample tests the CA key.
-	if slices.ContainsFunc(r.samples, func(other *item) bool { return other.KID == sample.KID && r.control(other) != nil }) {
-		return nil
-	}
-	for _, control := range r.controls {
-		if c := r.verdicts[control]; control.controls(sample) && c.outcome != accepted {
-			return fmt.Errorf("the service also refuses %s, which is not revoked (%s): probe a service that accepts it", control, c.response)
-		}
-	}
-	r.config.Log.Warn("a rejected certificate does not count as tested: issue one with the same profile, logins and type of key", "serial", sample.Serial)
-	return nil
-}
-
-// control returns an accepted control for a sample, or nil. If the service has shown that it selects
-// clients by name, the control needs the sample's names.
-func (r *round) control(sample *item) *item {
-	sameNames := func(c *item) bool { return c.cert == nil || c.cert.SameNames(sample.cert) }
-	selective := slices.ContainsFunc(r.controls, func(c *item) bool {
-		return c.controls(sample) && r.verdicts[c].outcome != accepted && (sameNames(c) || slices.Contains(r.report.Controls, c.KID))
-	})
-	for _, c := range r.controls {
-		if c.controls(sample) && r.verdicts[c].outcome == accepted && (!selective || sameNames(c)) {
-			return c
-		}
-	}
-	return nil
-}
-
-func (r *round) noControl(purpose lifecycle.Purpose) error {
-	switch {
-	case len(r.controls) == 0:
-		return errors.New("there is no control: add the key of a valid client certificate to --probe-keys")
-	case !purpose.HasSamples():
-		return fmt.Errorf("the service refuses every valid certificate, such as %s (%s): check its CAs and revocation lists", r.controls[0], r.verdicts[r.controls[0]].response)
-	case r.url == nil:
-		return errors.New("the command rejects every trusted key: it must exit with 0 for a valid signature, even of an expired JWT")
-	}
-	return errors.New("the service responds to every trusted key as to a forgery: it lacks the keys, or its errors do not distinguish an expired token from a bad signature")
+		return verdict{rejected, "rejected"}, nil
+	}, nil
 }
 
 // dial opens a connection that fails when ctx is done or the attempt times out. Call done to close it.

@@ -5,10 +5,6 @@ import (
 	"context"
 	"encoding/base64"
 	"errors"
-	"fmt"
-	"os"
-	"os/exec"
-	"path/filepath"
 
 	"github.com/chancery-project/chancery/authority/signing"
 )
@@ -89,33 +85,5 @@ func (p *Prober) runCommand(ctx context.Context, it *item, signature []byte) (re
 		}
 		files["token"] = []byte(token)
 	}
-	dir, err := os.MkdirTemp("", "chancery-probe-")
-	if err != nil {
-		return response{}, err
-	}
-	defer os.RemoveAll(dir)
-	for name, data := range files {
-		if err := os.WriteFile(filepath.Join(dir, name), data, 0o600); err != nil {
-			return response{}, err
-		}
-	}
-	ctx, cancel := context.WithTimeout(ctx, p.timeout)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, "sh", "-c", p.config.Command)
-	cmd.Env = append(os.Environ(), "CHANCERY_TEST="+dir)
-	err = cmd.Run()
-	exit, exited := errors.AsType[*exec.ExitError](err)
-	switch {
-	case ctx.Err() != nil:
-		return response{}, fmt.Errorf("the command did not finish within %s", p.timeout)
-	case err == nil:
-		return response{text: "exit status 0", success: true}, nil
-	case !exited || !isVerdict(exit.ExitCode()):
-		return response{}, fmt.Errorf("the command could not run, or was killed: %w", err)
-	}
-	return response{text: exit.Error(), failure: true}, nil
+	return p.runWithFiles(ctx, files)
 }
-
-// isVerdict excludes the exit codes with which timeout(1) and the shell report a timeout, a missing
-// program or a signal.
-func isVerdict(code int) bool { return code > 0 && (code < 124 || code > 128+64) }

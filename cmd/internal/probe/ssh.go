@@ -47,7 +47,7 @@ func (p *Prober) sshQueries(_ context.Context, it *item) (offer, error) {
 		signers := []ssh.Signer{
 			&querySigner{key: it.cert.SSH, onSign: func() { v = verdict{outcome: accepted} }},
 			&querySigner{key: it.cert.SSH, onPublicKey: func() {
-				v = verdict{rejected, "the login is denied"}
+				v = verdict{failed, "the login is denied"}
 				done()
 			}},
 		}

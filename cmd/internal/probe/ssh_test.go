@@ -75,7 +75,7 @@ func TestSSH(t *testing.T) {
 		"the control's login":  {sshd(both, 1), "", certificates(both, control), "accepted"},
 		"the URL's login":      {sshd(both, 0), "root@", certificates(both, ca.issue("ada", "root")), "tested"},
 		"no control for login": {sshd(ada, 1), "", certificates(ada, control), "controls"},
-		"no such account":      {sshd(ada, 1), "", certificates(ada, control, ca.issue("ada")), "also refuses certificate"},
+		"no such account":      {sshd(ada, 1), "", certificates(ada, control, ca.issue("ada")), "controls"},
 		"rejects everything":   {sshd(ada, 1), "", certificates(ada, ca.issue("ada")), "refuses every valid certificate"},
 		"accepts everything":   {&ssh.ServerConfig{NoClientAuth: true}, "", certificates(sample, control), "lets anyone log in"},
 		"disconnects":          {oneTry, "", certificates(sample, control), "MaxAuthTries"},

@@ -18,6 +18,7 @@ import (
 	"net"
 	"net/http"
 	"slices"
+	"syscall"
 	"time"
 )
 
@@ -28,6 +29,7 @@ const (
 	alertCertificateRevoked tls.AlertError = 44
 	alertCertificateUnknown tls.AlertError = 46
 	alertUnknownCA          tls.AlertError = 48
+	alertAccessDenied       tls.AlertError = 49
 	alertDecryptError       tls.AlertError = 51
 )
 
@@ -99,13 +101,22 @@ func (p *Prober) withClientCertificate(ctx context.Context, roots *x509.CertPool
 	switch err := client.Handshake(); {
 	case !requested && (err == nil || isAlert(err)):
 		return errors.New("the service does not request a client certificate in its handshake: check the port and the host name")
+	case !requested && isNotTLS(err):
+		return errNotTLS
 	case err != nil:
 		return err
 	}
 	return use(client)
 }
 
-var errNoAlert = errors.New("the service does not reject an untrusted certificate during the handshake: use an https URL with --probe-keys")
+var errNotTLS = errors.New("the service does not respond to a TLS handshake: check the port; if it starts TLS within its own protocol, as PostgreSQL does, run its client with --probe-exec and --probe-keys")
+
+func isNotTLS(err error) bool {
+	_, otherProtocol := errors.AsType[tls.RecordHeaderError](err)
+	return otherProtocol || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET)
+}
+
+var errNoAlert = errors.New("the service does not reject an untrusted certificate during the handshake: use --probe-keys, with an https URL or with its client in --probe-exec")
 
 // handshakes returns the protocol for tls URLs. It presents certificates without their private keys, so
 // every handshake fails. A server that trusts the certificate proceeds to the signature, and so sends
@@ -125,11 +136,11 @@ func (p *Prober) handshakes(roots *x509.CertPool) protocol {
 		return alertVerdict(err)
 	}
 	return func(ctx context.Context, it *item) (offer, error) {
-		untrusted, err := selfSigned()
+		forged, err := selfSigned()
 		if err != nil {
 			return nil, err
 		}
-		if v, err := try(ctx, untrusted.Certificate, untrusted.PrivateKey.(crypto.Signer).Public()); err != nil {
+		if v, err := try(ctx, forged.Certificate, forged.PrivateKey.(crypto.Signer).Public()); err != nil {
 			return nil, err
 		} else if v.outcome != rejected {
 			return nil, errNoAlert
@@ -152,15 +163,15 @@ func (p *Prober) logins(roots *x509.CertPool, keys keySet) protocol {
 		return status, err
 	}
 	return func(ctx context.Context, it *item) (offer, error) {
-		cert := &tls.Certificate{Certificate: it.tlsChain(), PrivateKey: keys.find(it.cert.X509)}
-		if cert.PrivateKey == nil {
-			return nil, fmt.Errorf("--probe-keys lacks the key of %s", it)
-		}
-		untrusted, err := selfSigned()
+		cert, err := keys.certificate(it)
 		if err != nil {
 			return nil, err
 		}
-		refusal, err := try(ctx, untrusted)
+		forged, err := selfSigned()
+		if err != nil {
+			return nil, err
+		}
+		refusal, err := try(ctx, forged)
 		closes := errors.Is(err, errClosed)
 		switch {
 		case err != nil && !closes && !isAlert(err):
@@ -173,13 +184,15 @@ func (p *Prober) logins(roots *x509.CertPool, keys keySet) protocol {
 			text := fmt.Sprint("status ", status)
 			switch {
 			case closes && errors.Is(err, errClosed):
-				return verdict{rejected, err.Error()}, nil
+				return verdict{untrusted, err.Error()}, nil
+			case errors.Is(err, errClosed), isAlert(err, alertAccessDenied): // from etcd and GnuTLS
+				return verdict{failed, err.Error()}, nil
 			case err != nil:
 				return alertVerdict(err)
 			case status/100 == 2:
 				return verdict{accepted, text}, nil
 			case status == refusal:
-				return verdict{rejected, text}, nil
+				return verdict{untrusted, text}, nil
 			}
 			return verdict{unclear, text + " instead of 200"}, nil
 		}, nil

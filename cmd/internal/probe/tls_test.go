@@ -139,8 +139,9 @@ func TestRejectionForTheName(t *testing.T) {
 			}
 			return nil
 		}}, nil)})
-	check(t, p.Run(t.Context(), certificates(revokedDB, web, db)), "also refuses certificate")
-	check(t, p.Run(t.Context(), certificates(revokedDB, web, mail)), "also refuses certificate")
+	check(t, p.Run(t.Context(), certificates(revokedDB, web, db)), "controls")
+	check(t, p.Run(t.Context(), certificates(revokedDB, web, mail)), "controls")
+	check(t, p.Run(t.Context(), certificates(revokedDB, web)), "controls")
 	both := certificates(revokedDB, web)
 	both.Samples = append(both.Samples, revokedWeb)
 	if r := p.Run(t.Context(), both); len(r.Accepted) != 1 || len(r.Rejected) != 0 {
@@ -163,31 +164,22 @@ func TestRemoteServerNeedsACertificate(t *testing.T) {
 
 func TestLogin(t *testing.T) {
 	ca, dir := newCA(), t.TempDir()
-	var issued []wire.Sample
-	for n := range 2 {
-		key := newKey()
-		issued = append(issued, ca.issue(key))
-		for name, block := range map[string]*pem.Block{"key": {Type: "PRIVATE KEY", Bytes: must(x509.MarshalPKCS8PrivateKey(key))}, "pem": {Type: "CERTIFICATE", Bytes: issued[n].Certificate}} {
-			if err := os.WriteFile(filepath.Join(dir, fmt.Sprint(n, ".", name)), pem.EncodeToMemory(block), 0o600); err != nil {
-				t.Fatal(err)
-			}
-		}
-	}
+	issued := ca.withKeys(t, dir, "client", "client")
 	sample, control := issued[0], issued[1]
 	for name, c := range map[string]struct {
 		sample, control, untrusted int // 0 = it closes the connection
 		want                       string
 	}{
-		"current":             {400, 200, 400, "tested"},
-		"stale":               {200, 200, 400, "accepted"},
-		"not authorized":      {403, 200, 400, "status 403 instead of 200"},
-		"accepts everything":  {200, 200, 200, "accepts a self-signed"},
-		"rejects everything":  {400, 400, 400, "refuses every valid certificate"},
-		"redirect":            {400, 302, 400, "the service redirects"},
-		"closes":              {0, 200, 0, "tested"},
-		"closes unexpectedly": {0, 200, 400, "closes the connection"},
-		"always closes":       {0, 0, 0, "refuses every valid certificate"},
-		"server error":        {500, 200, 500, "status 500"},
+		"current":            {400, 200, 400, "tested"},
+		"stale":              {200, 200, 400, "accepted"},
+		"not authorized":     {403, 200, 400, "status 403 instead of 200"},
+		"accepts everything": {200, 200, 200, "accepts a self-signed"},
+		"rejects everything": {400, 400, 400, "refuses every valid certificate"},
+		"redirect":           {400, 302, 400, "the service redirects"},
+		"closes":             {0, 200, 0, "tested"},
+		"closes if revoked":  {0, 200, 400, "tested"},
+		"always closes":      {0, 0, 0, "refuses every valid certificate"},
+		"server error":       {500, 200, 500, "status 500"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			address := serveTLS(t, &tls.Config{ClientAuth: tls.RequireAnyClientCert}, func(w http.ResponseWriter, r *http.Request) {
@@ -211,4 +203,75 @@ func TestLogin(t *testing.T) {
 	p := newProber(t, Config{URL: "https://" + serveTLS(t, ca.verifying(sample, 0), func(http.ResponseWriter, *http.Request) {}), KeyDir: dir})
 	check(t, p.Run(t.Context(), certificates(sample, control)), "tested")
 	check(t, p.Run(t.Context(), certificates(ca.issue(newKey()), control)), "lacks the key")
+}
+
+// withKeys issues a certificate for each name, and writes them with their keys to N.pem and N.key in dir.
+func (ca *testCA) withKeys(t *testing.T, dir string, names ...string) (issued []wire.Sample) {
+	for n, name := range names {
+		key := newKey()
+		issued = append(issued, ca.issue(key, func(c *x509.Certificate) { c.Subject.CommonName = name }))
+		for suffix, block := range map[string]*pem.Block{"key": {Type: "PRIVATE KEY", Bytes: must(x509.MarshalPKCS8PrivateKey(key))}, "pem": {Type: "CERTIFICATE", Bytes: issued[n].Certificate}} {
+			if err := os.WriteFile(filepath.Join(dir, fmt.Sprint(n, ".", suffix)), pem.EncodeToMemory(block), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	return issued
+}
+
+func TestLoginWithOtherNames(t *testing.T) {
+	ca, dir := newCA(), t.TempDir()
+	issued := ca.withKeys(t, dir, "revoked", "admitted", "refused")
+	handler := func(w http.ResponseWriter, r *http.Request) {
+		if r.TLS.PeerCertificates[0].Subject.CommonName != "admitted" {
+			w.WriteHeader(http.StatusBadRequest)
+		}
+	}
+	nginx := newProber(t, Config{URL: "https://" + serveTLS(t, &tls.Config{ClientAuth: tls.RequireAnyClientCert}, handler), KeyDir: dir})
+	check(t, nginx.Run(t.Context(), certificates(issued[0], issued[1])), "tested")
+	check(t, nginx.Run(t.Context(), certificates(issued[0], issued[1:]...)), "controls")
+	alerts := newProber(t, Config{URL: "https://" + serveTLS(t, ca.verifying(issued[0], 0), handler), KeyDir: dir})
+	check(t, alerts.Run(t.Context(), certificates(issued[0], issued[1])), "controls")
+}
+
+func TestClientCommand(t *testing.T) {
+	ca, dir := newCA(), t.TempDir()
+	issued := ca.withKeys(t, dir, "db", "db", "web")
+	prefix := "cd " + dir + `; is() { cmp -s $1.pem "$CHANCERY_TEST/cert.pem" && cmp -s $1.key "$CHANCERY_TEST/key.pem"; }; `
+	for name, c := range map[string]struct {
+		command string
+		control int
+		want    string
+	}{
+		"current":       {`is 1 && ls -l "$CHANCERY_TEST/key.pem" | grep -q '^-rw-------'`, 1, "tested"},
+		"stale":         {"is 0 || is 1", 1, "accepted"},
+		"was starting":  {"{ is 1 && : >up; } || { is 0 && test -e up; }", 1, "accepted"},
+		"other names":   {"is 2", 2, "controls"},
+		"always fails":  {"false", 1, "refuses every valid certificate"},
+		"never fails":   {"true", 1, "succeeds with a self-signed"},
+		"lacks program": {"is 1 || exit 127", 1, "could not run"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			samples := certificates(issued[0], issued[c.control])
+			samples.Extended = true
+			r := newProber(t, Config{Command: prefix + c.command, KeyDir: dir}).Run(t.Context(), samples)
+			check(t, r, c.want)
+			if len(r.Details.Refused) > 0 {
+				t.Error("a failure without a control would end an acceptance")
+			}
+		})
+	}
+}
+
+// PostgreSQL closes a connection that starts with a TLS handshake.
+func TestServiceWithoutTLS(t *testing.T) {
+	ca, l := newCA(), must(net.Listen("tcp", "127.0.0.1:0"))
+	defer l.Close()
+	go func() {
+		for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
+			_, _ = conn.Read(make([]byte, 4096))
+			_ = conn.Close()
+		}
+	}()
+	check(t, newProber(t, Config{URL: "tls://" + l.Addr().String()}).Run(t.Context(), certificates(ca.issue(newKey()), ca.issue(newKey()))), "does not respond to a TLS handshake")
 }

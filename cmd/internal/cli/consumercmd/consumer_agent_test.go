@@ -102,7 +102,7 @@ func (a *testAgent) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(response) // the client sees what has arrived
 }
 
-func (a *testAgent) Fetch(context.Context, *client.Client, string, string) (samples *wire.Samples, _ error) {
+func (a *testAgent) Fetch(context.Context, *client.Client, string, string, string) (samples *wire.Samples, _ error) {
 	a.locked(func() { samples, a.fetches = new(a.samples), a.fetches+1 })
 	return samples, nil
 }
@@ -345,7 +345,7 @@ func TestProbeSchedule(t *testing.T) {
 		}
 		go a.reporter.run(t.Context())
 		a.mustInstall(1)
-		if n := probesAfter(time.Hour); n != 1 || a.after(0, 1).Probe == nil {
+		if n := probesAfter(probeInterval / 2); n != 1 || a.after(0, 1).Probe == nil {
 			t.Fatalf("%d probes without a change", n)
 		}
 
@@ -360,8 +360,8 @@ func TestProbeSchedule(t *testing.T) {
 		a.locked(func() { a.result.Controls = []string{"next"} })
 		a.after(maxControlBackoff, 4)
 		probesAfter(0)
-		if n := probesAfter(16 * time.Hour); n != 1 {
-			t.Errorf("%d probes until after the renewal, want 1", n)
+		if n := probesAfter(16 * time.Hour); n < 16 || n > 20 {
+			t.Errorf("%d probes until after the renewal, want about one an hour", n)
 		}
 		a.after(0, 5)
 
@@ -375,6 +375,27 @@ func TestProbeSchedule(t *testing.T) {
 			t.Errorf("reported version %d, want 3", *got.KRLVersion)
 		}
 	})
+}
+
+func TestWhichProbesDelayARotation(t *testing.T) {
+	refuses := &wire.ProbeReport{Controls: []string{"old"}, Details: &wire.ProbeDetails{RefusedKeys: []string{"new"}}}
+	for name, c := range map[string]struct {
+		schedule probeSchedule
+		delays   bool
+	}{
+		"refuses the key": {probeSchedule{hasKeyControls: true, result: refuses}, true},
+		"older cluster":   {probeSchedule{hasKeyControls: true, result: &wire.ProbeReport{Controls: refuses.Controls}}, true},
+		"pem":             {probeSchedule{hasKeyControls: true, result: refuses, readsOneKey: true}, false},
+		"inconclusive":    {probeSchedule{hasKeyControls: true, result: &wire.ProbeReport{Inconclusive: "timeout"}}, false},
+		"SSH CA":          {probeSchedule{result: &wire.ProbeReport{Controls: refuses.Controls}}, false},
+	} {
+		req := &wire.ConfirmTrustSet{Challenge: "c", Verified: map[string][]int{"new": {1}}, Probe: c.schedule.result}
+		c.schedule.complete(req)
+		refused := req.Probe.Details != nil && len(req.Probe.Details.RefusedKeys) > 0
+		if (req.Verified == nil || refused) != c.delays {
+			t.Errorf("%s: sends %+v", name, req)
+		}
+	}
 }
 
 func TestDescribeCRLs(t *testing.T) {

@@ -10,7 +10,9 @@ import (
 const probeHelp = `
 
 			A probe tests the running service. It offers samples of revoked keys and certificates, and
-			controls of trusted ones. None of them is a credential, and all look like failed logins.
+			controls of trusted ones. None of them is a credential, and all look like failed logins. It
+			runs after each change, and hourly. A rotation waits while the service refuses the new key
+			and accepts another, except with --format=pem.
 
 			For JWTs, --probe is an http or https URL that requires a bearer token, and whose errors
 			distinguish an expired token from a bad signature. For a CA, it is tls://HOST:PORT or
@@ -21,20 +23,24 @@ const probeHelp = `
 
 			The --probe-exec command must exit with 0 only for a valid signature. The directory
 			CHANCERY_TEST has the files message and signature, and for JWTs an expired token. It has no
-			public key: the command must use the verifier's own.`
+			public key: the command must use the verifier's own.
+
+			For an X.509 CA, the --probe-exec command is the service's own client, such as psql. It must
+			log in with cert.pem and key.pem in CHANCERY_TEST, and exit with 0 only if that succeeds. Put
+			the keys of a revoked and a valid certificate with the same names in --probe-keys.`
 
 func probeFlags() []cmdutil.Flag {
 	return []cmdutil.Flag{
 		cmdutil.String("probe", "test that the service at `URL` rejects what is revoked: http, https, tls or ssh"),
-		cmdutil.String("probe-keys", "log in to an https --probe with the certificates of the private keys in `DIR`"),
-		cmdutil.String("probe-exec", "test that the shell `COMMAND` rejects the signatures of revoked keys"),
+		cmdutil.String("probe-keys", "log in with the certificates of the private keys in `DIR`; use with an https --probe or --probe-exec"),
+		cmdutil.String("probe-exec", "test that the shell `COMMAND` fails for revoked keys or certificates"),
 	}
 }
 
 // newProber returns nil if no probe is configured.
 func newProber(s *cmdutil.Session) (*probe.Prober, error) {
 	c := probe.Config{URL: s.String("probe"), KeyDir: s.String("probe-keys"), Command: s.String("probe-exec")}
-	if c == (probe.Config{}) {
+	if c.URL == "" && c.KeyDir == "" && c.Command == "" {
 		return nil, nil
 	}
 	c.Log = slog.New(slog.NewTextHandler(s.ErrOut, nil))

@@ -3,6 +3,7 @@ package consumercmd
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -21,7 +22,9 @@ const (
 	firstProbeBackoff = time.Second
 	maxProbeBackoff   = 5 * time.Minute
 	// maxControlBackoff is longer, because a verifier may never accept some trusted keys.
-	maxControlBackoff = time.Hour
+	maxControlBackoff = probeInterval
+	// probeInterval is how long a change of the service alone can go unnoticed.
+	probeInterval = time.Hour
 	// maxAbandoned limits the consecutive probes that a change may cancel, so that a slow probe still
 	// leads to reports during continuous revocations.
 	maxAbandoned = 3
@@ -29,21 +32,25 @@ const (
 
 // A sampleProber is a *probe.Prober, except in tests.
 type sampleProber interface {
-	Fetch(ctx context.Context, c *client.Client, consumer, key string) (*wire.Samples, error)
+	Fetch(ctx context.Context, c *client.Client, consumer, key, instance string) (*wire.Samples, error)
 	Run(ctx context.Context, samples *wire.Samples) *wire.ProbeReport
 }
 
 // A probeSchedule has the last probe's result, and decides when to probe again.
 type probeSchedule struct {
 	prober sampleProber
+	// readsOneKey means that the service gets a new key only at its activation, so a rotation must not
+	// wait until it accepts that key.
+	readsOneKey bool
 
-	result     *wire.ProbeReport
-	generation uint64    // of the files that were loaded before the probe
-	digest     string    // of its samples
-	at         time.Time // when it ended
-	retryAt    time.Time // zero if it left nothing to wait for
-	backoff    time.Duration
-	abandoned  int
+	result         *wire.ProbeReport
+	generation     uint64    // of the files that were loaded before the probe
+	digest         string    // of its samples
+	at             time.Time // when it ended
+	retryAt        time.Time // when to probe again without a change
+	hasKeyControls bool      // its controls were signatures, not certificates
+	backoff        time.Duration
+	abandoned      int
 
 	trustSet trustSetID // when the samples were last fetched
 	fetchAt  time.Time  // when to fetch them again without a change
@@ -99,9 +106,11 @@ func (r *reporter) probe(ctx context.Context, files contents) (*wire.ProbeReport
 		return nil, ctx.Err()
 	}
 	p.result, p.generation, p.digest, p.abandoned = result, generation, samples.Digest, 0
-	p.at, p.retryAt = time.Now(), time.Time{}
+	p.at = time.Now()
+	p.retryAt = p.at.Add(jitter(probeInterval))
+	p.hasKeyControls = samples.Purpose.HasSamples()
 	// A verifier may need time to learn a new key, and a rotation waits for that.
-	if !passed(result) || slices.ContainsFunc(samples.Controls, func(c wire.Sample) bool { return !slices.Contains(result.Controls, c.KID) }) {
+	if !passed(result) || len(keptKeys(result)) > 0 || slices.ContainsFunc(samples.Controls, func(c wire.Sample) bool { return !slices.Contains(result.Controls, c.KID) }) {
 		delay := min(p.backoff, maxControlBackoff)
 		if !passed(result) {
 			delay = min(delay, maxProbeBackoff)
@@ -111,11 +120,39 @@ func (r *reporter) probe(ctx context.Context, files contents) (*wire.ProbeReport
 	return result, nil
 }
 
+// complete adds the age of the last result to its report, and removes the proofs that it contradicts. The
+// agent verifies canaries with its own copy of the keys, which shows nothing about the service.
+func (p *probeSchedule) complete(req *wire.ConfirmTrustSet) {
+	if p.result.Details != nil {
+		report, details := *p.result, *p.result.Details
+		details.AgeMS = uint32(min(time.Since(p.at).Milliseconds(), math.MaxUint32))
+		if p.readsOneKey {
+			details.RefusedKeys = nil
+		}
+		report.Details = &details
+		req.Probe = &report
+	}
+	if p.hasKeyControls && !p.readsOneKey && len(p.result.Controls) > 0 {
+		req.Verified = nil // the accepted controls are the proofs
+		if len(req.VerifiedAlgorithm) == 0 {
+			req.Challenge = ""
+		}
+	}
+}
+
+// keptKeys returns the withdrawn kids that the service has accepted.
+func keptKeys(p *wire.ProbeReport) []string {
+	if p.Details == nil {
+		return nil
+	}
+	return p.Details.WithdrawnAccepted
+}
+
 // sampleInterval limits a fleet to 100 requests for samples a second, each of which involves the leader.
 func (r *reporter) sampleInterval() time.Duration { return listSpacing * r.window() }
 
 func (r *reporter) fetchSamples(ctx context.Context) (*wire.Samples, error) {
-	samples, err := r.probes.prober.Fetch(ctx, r.follower.Client, r.follower.Consumer, r.follower.Key)
+	samples, err := r.probes.prober.Fetch(ctx, r.follower.Client, r.follower.Consumer, r.follower.Key, r.follower.Instance)
 	if err != nil {
 		return nil, fmt.Errorf("fetch the samples for the probe: %w", err)
 	}
@@ -153,5 +190,12 @@ func describeProbe(p *wire.ProbeReport) string {
 	case len(p.Controls) == 0:
 		return "not tested: the cluster has no valid key or certificate to offer as a control"
 	}
-	return fmt.Sprintf("%d revoked samples rejected, %d trusted keys accepted", len(p.Rejected), len(p.Controls))
+	text := fmt.Sprintf("%d revoked samples rejected, %d trusted keys accepted", len(p.Rejected), len(p.Controls))
+	if p.Details != nil && len(p.Details.RefusedKeys) > 0 {
+		text += fmt.Sprintf(", %d refused", len(p.Details.RefusedKeys))
+	}
+	if kept := keptKeys(p); len(kept) > 0 {
+		text += "; it still accepts withdrawn keys: " + strings.Join(kept, ", ")
+	}
+	return text
 }

@@ -51,6 +51,7 @@ type reportState struct {
 	trustSet trustSetID
 	lists    string
 	probe    *wire.ProbeReport
+	samples  string // their digest; a rejection counts only for the revocations before its report
 	token    string // a new token can mean a new registration
 }
 
@@ -113,6 +114,7 @@ func (r *reporter) step(ctx context.Context) (*outcome, error) {
 		if state.probe, err = r.probe(ctx, files); state.probe == nil {
 			return nil, err
 		}
+		state.samples = r.probes.digest
 	}
 	if r.token != nil {
 		bearer, _ := r.token(ctx) // the request fails with the same error
@@ -152,6 +154,9 @@ func (r *reporter) send(ctx context.Context, files contents, probe *wire.ProbeRe
 		}
 	}
 	req.KRLVersion, req.Probe = files.krlVersion, probe
+	if r.probes != nil && probe == r.probes.result { // not a retraction
+		r.probes.complete(req)
+	}
 	done, err := f.Client.ConfirmTrustSet(ctx, f.Consumer, *req)
 	// A probe is never omitted, because the files alone would pass for a verifier that accepts a sample.
 	if refused, ok := errors.AsType[*wire.Error](err); ok && refused.MayNeedNewerServer() && req.KRLVersion != nil && probe == nil {

@@ -277,7 +277,7 @@ func runConsumer(s *cmdutil.Session) error {
 	a := newAgent(f, s.String("out"), reloadCommand(s), s.Duration("every"))
 	a.savePosition, a.reporter.token = s.SavePosition, s.TokenSource
 	if prober != nil {
-		a.reporter.probes = &probeSchedule{prober: prober}
+		a.reporter.probes = &probeSchedule{prober: prober, readsOneKey: s.String("format") == formatPEM}
 	}
 	switch format := s.String("format"); {
 	case s.String("out") == "":
