@@ -183,6 +183,8 @@ func fetchChain(ctx context.Context, u *url.URL) (chain []byte, _ error) {
 	conn, err := dialer.DialContext(ctx, "tcp", net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "443")))
 	if err == nil {
 		return chain, conn.Close()
+	} else if chain == nil && (errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)) {
+		return nil, fmt.Errorf("the server closed the connection without a TLS handshake; if it starts TLS within its own protocol, as PostgreSQL does, scan its certificate file: %w", err)
 	} else if chain == nil {
 		return nil, err
 	}
