@@ -104,7 +104,7 @@ release-check: ## the checks that the released commit must pass; resumes where i
 
 # CONTRIBUTING.md lists the area of each.
 PERIODIC_CHECKS := race-daemon fuzz zlint simulation integration seeded-faults recovery-model ca-model apply-test \
-  ageing survival hsm hsm-mldsa hsm-clusters aws-kms clients drill deploy-test
+  verifier-model ageing survival hsm hsm-mldsa hsm-clusters aws-kms clients drill deploy-test
 
 .PHONY: periodic
 periodic: ## the checks that must pass once per release; takes hours, and resumes where it stopped (root)
@@ -244,6 +244,10 @@ recovery-model: deps-test ## random withdrawals, restores, rollbacks and power l
 .PHONY: ca-model
 ca-model: ## 10,000 random CA hierarchies, compared with an independent model
 	go test -count=1 -timeout 0 -run 'TestCAModel$$' ./integration/camodel -ca-seeds 10000
+
+.PHONY: verifier-model
+verifier-model: ## 10,000 random histories of a probed service, compared with the report
+	go test -count=1 -timeout 0 -run 'TestVerifierModel$$' ./cmd/internal/cli/consumercmd -verifier-seeds 10000
 
 .PHONY: survival
 survival: deps ## destroy each node with its HSM over 120 days, checked by nginx, openssl, sshd and cosign (root)

@@ -94,7 +94,7 @@ func TestLongTargetsAreInOneList(t *testing.T) {
 	const (
 		gate     = "test-all compat upgrade nemesis cross issuer-test install-test package package-test"
 		periodic = "race-daemon fuzz zlint simulation integration seeded-faults recovery-model ca-model apply-test " +
-			"ageing survival hsm hsm-mldsa hsm-clusters aws-kms clients drill deploy-test"
+			"verifier-model ageing survival hsm hsm-mldsa hsm-clusters aws-kms clients drill deploy-test"
 	)
 	runs, _ := readMakefile(t)
 	for list, targets := range map[string]string{"release-check": gate, "periodic": periodic} {

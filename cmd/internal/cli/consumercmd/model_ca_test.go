@@ -1,0 +1,122 @@
+package consumercmd
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/chancery-project/chancery/authority/pki/pkitest"
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+// A caSubject is an issuer with two CA keys, of which the second can be revoked.
+type caSubject struct {
+	*world
+	pki       *pkitest.PKI
+	cas       []*credential
+	revocable []*credential
+}
+
+func newCASubject(t *testing.T, w *world) subject {
+	s := &caSubject{world: w, pki: pkitest.NewPKI(t, 2)}
+	w.modelCluster = newModelCluster(t, s.pki.Ledger)
+	w.follower = w.register(pkitest.CorpName)
+	for n, ca := range s.pki.Corp {
+		serial, _ := lifecycle.SerialOf(ca.Cert.SerialNumber.Bytes())
+		c := &credential{id: serial.String(), name: fmt.Sprint("ca", n)}
+		w.credentials[c.id] = c
+		s.cas = append(s.cas, c)
+		w.watched = append(w.watched, s.issue(n, "web", false))
+	}
+	return s
+}
+
+func (s *caSubject) behaviors() []behavior {
+	return []behavior{correct, neverReloads, ignoresCRLs, readsOneCRL, filtersNames, filtersAndChecks, rejectsEverything}
+}
+
+func (s *caSubject) issue(ca int, name string, server bool) *credential {
+	issue := s.pki.IssueClient
+	if server {
+		issue = s.pki.Issue
+	}
+	c := &credential{id: issue(ca, name+".test").Serial().String(), name: fmt.Sprintf("%s#%d of ca%d", name, len(s.credentials), ca), ca: s.cas[ca], server: server}
+	s.credentials[c.id] = c
+	s.logf("issue %s; for servers too: %t", c.name, server)
+	return c
+}
+
+func (s *caSubject) operate() {
+	ca := s.random.IntN(2)
+	if s.cas[ca].revoked {
+		ca = 0
+	}
+	switch n := s.random.IntN(24); {
+	case n == 0: // enough to displace every earlier sample
+		for job := range 8 {
+			s.toggle(s.issue(ca, fmt.Sprint("job", job), false))
+		}
+	case n < 8:
+		s.toggle(s.cas[1])
+	case n < 14 && len(s.revocable) > 0:
+		s.toggle(pick(s.world, s.revocable))
+	default:
+		c := s.issue(ca, pick(s.world, []string{"web", "api", "job"}), s.oneIn(6))
+		s.revocable = append(s.revocable, c)
+		s.watched = append(s.watched, c)
+		if !s.oneIn(4) {
+			s.toggle(c)
+		}
+	}
+}
+
+// toggle revokes or holds a valid certificate, and releases a held one.
+func (s *caSubject) toggle(c *credential) {
+	serial := must(lifecycle.ParseSerial(c.id))
+	switch {
+	case c.held:
+		s.logf("release %s", c.name)
+		s.log.Must(s.t, &command.ReleaseCertificates{Serials: []lifecycle.Serial{serial}})
+		c.revoked, c.held = false, false
+	case c.revoked:
+		return
+	default:
+		c.revoked, c.held, c.revokedAt = true, !s.oneIn(3), time.Now()
+		reason := lifecycle.Superseded
+		if c.held {
+			reason = lifecycle.CertificateHold
+		}
+		s.logf("revoke %s: %s", c.name, reason)
+		s.pki.Revoke(serial, reason)
+	}
+	// The reports on these are now about another revocation than the one that a probe has seen.
+	for _, other := range s.watched {
+		if other == c || (other.ca == c && !other.revoked) {
+			other.acceptedBy = nil
+		}
+	}
+}
+
+func (s *caSubject) settle() {}
+
+func (s *caSubject) download(files *contents) map[*credential]bool {
+	files.crls = &wire.LoadedCRLs{Roots: []string{s.pki.Root.KID}}
+	for _, ca := range slices.Concat([]*pkitest.CA{s.pki.Root}, s.pki.Corp) {
+		files.crls.CRLs = append(files.crls.CRLs, wire.LoadedCRL{KID: ca.KID, Number: s.pki.CurrentCRL(ca)})
+	}
+	files.lists = fmt.Sprint(*files.crls)
+	listed := map[*credential]bool{}
+	for _, c := range s.credentials {
+		if c.revoked {
+			listed[c] = true
+		}
+	}
+	return listed
+}
+
+func (s *caSubject) report(c *credential) []wire.KeyRevocation {
+	return s.revocations(wire.QueryCertificate + "=" + c.id)
+}
