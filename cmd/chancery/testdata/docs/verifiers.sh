@@ -18,7 +18,9 @@ start_agent() {
 	trap 'stop_agent $agent' EXIT
 }
 
-await_probe() { eventually chancery report revocations --key plugins --require tested; }
+await_probe() {
+	chancery wait "$(chancery report revocations --key plugins -o json | jq -r '.items[0].request_id')" --for tested --timeout 5m
+}
 
 check_dropped() {
 	chancery log list --kind consumer.dropped -o json | check_json 'any(..; .consumer? == "updater")'
