@@ -100,6 +100,10 @@ func TestEvictionDoesNotHideAMachine(t *testing.T) {
 		want += fmt.Sprintf(" pod-%03d=loaded", n)
 	}
 	f.wantVerifiers("evicted-machines=silent" + want)
+	v := f.l.View()
+	if m := v.Verifiers(v.RevokedVersions(ci, []uint64{1}), f.now())[0]; !strings.Contains(m.Detail, "--expect") {
+		t.Errorf("detail = %q", m.Detail)
+	}
 	f.ok(&command.RetireConsumer{Name: eu, Instance: "evicted-machines"})
 	f.wantVerifiers("evicted-machines=excused" + want)
 }
@@ -234,4 +238,13 @@ func TestExposuresCannotFloodTheLog(t *testing.T) {
 		}
 	}
 	want("a fleet", 22, 21)
+	err := f.l.View().Leaves(0, func(_ uint64, l *state.Leaf, _ []byte) bool {
+		if l.Kind == state.EventConsumerExposed && !strings.Contains(l.Detail, f.kids(1)[0]) {
+			t.Errorf("the event lacks the key: %q", l.Detail)
+		}
+		return true
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
 }

@@ -115,3 +115,15 @@ func TestConsumersOfSiblingCAs(t *testing.T) {
 	c.wantState(op, "key=after", lifecycle.VerifierLoaded)
 	c.wantUntestable(op, "another CA under the same root")
 }
+
+func TestConsumerMustReportForEachCABelowARoot(t *testing.T) {
+	c := newEdgeCluster(t)
+	c.pki.Sibling("mesh")
+	c.ledger.Must(t, &command.UpdateConsumer{Consumer: command.ConsumerRecord{Name: "edge", Owner: "o", Class: lifecycle.Required, Expect: 1,
+		Keys: []lifecycle.KeyID{"corp", "mesh"}, Lifetime: lifecycle.Day}})
+	c.report(c.download(), nil)
+	op := get[wire.Operation](t, c.ask("admin", "POST", wire.Path(wire.PathRevoke, "root"), wire.Revoke{Reason: lifecycle.KeyCompromise}))
+	if got := op.Verifiers.String(); got != "1 silent, 1 loaded" {
+		t.Errorf("machines: %s", got)
+	}
+}

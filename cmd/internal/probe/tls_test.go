@@ -149,6 +149,17 @@ func TestRejectionForTheName(t *testing.T) {
 	}
 }
 
+func TestAcceptanceVoidsRejectionsOnItsList(t *testing.T) {
+	ca := newCA()
+	samples := certificates(ca.issue(newKey()), ca.issue(newKey()))
+	samples.Samples = append(samples.Samples, ca.issue(newKey()))
+	samples.Extended = true
+	r := newProber(t, Config{URL: "tls://" + serveTLS(t, ca.verifying(samples.Samples[0], 0), nil)}).Run(t.Context(), samples)
+	if len(r.Accepted) != 1 || len(r.Rejected) != 0 || len(r.Details.Refused) != 1 {
+		t.Errorf("got %+v with %+v", r, r.Details)
+	}
+}
+
 func TestRemoteServerNeedsACertificate(t *testing.T) {
 	ca, key := newCA(), newKey()
 	samples := certificates(ca.issue(newKey()), ca.issue(newKey()))
