@@ -133,8 +133,8 @@ func (x *tx) narrowPrincipal(p *lifecycle.Principal, limit lifecycle.Remaining) 
 
 // lastSigningAdmin reports whether signed_changes=required would lock out every admin without p.
 func (x *tx) lastSigningAdmin(p *lifecycle.Principal) bool {
-	return x.requiresSignatures() && isSigningAdmin(p) &&
-		!slices.ContainsFunc(x.view().Principals(), func(other *lifecycle.Principal) bool { return other.Name != p.Name && isSigningAdmin(other) })
+	return x.requiresSignatures() && x.isUsableSigningAdmin(p) &&
+		!slices.ContainsFunc(x.view().Principals(), func(other *lifecycle.Principal) bool { return other.Name != p.Name && x.isUsableSigningAdmin(other) })
 }
 
 func (x *tx) reapplyToToken(w *lifecycle.Withdrawal) Outcome {
