@@ -58,7 +58,11 @@ func (v *Validity) failedLink(ca *lifecycle.CACert) *Deadline {
 	if root := c.View.WithdrawnRoot(ca, c.Now); root != nil {
 		return c.withdrawal(root.CA)
 	}
-	if d := v.ChainDeadline(ca.KID); d != nil && d.Cause == CAExpired && d.At <= c.Now {
+	d := v.ChainDeadline(ca.KID)
+	if d == nil || d.At > c.Now {
+		return nil
+	}
+	if d.Cause == CAExpired || d.Cause == CAWithdrawn { // a root's cross-certificate may have failed earlier
 		return d
 	}
 	return nil
