@@ -228,7 +228,7 @@ type CACert struct {
 	Anchor *Anchor `cbor:"18,keyasint,omitempty"`
 
 	// FormerBindings has the earlier certificates of an issuing CA that were still valid when this one
-	// was bound, oldest first. From Format 7 on.
+	// was bound, oldest first. From Format 7 on. Format 8 also retains the expired ones after a valid one.
 	FormerBindings []CABinding `cbor:"19,keyasint,omitempty"`
 
 	// BoundLease is the longest signing lease at BoundAt, if this certificate replaced another one of an
