@@ -187,7 +187,13 @@ func (c *chainCheck) kids(set *publish.TrustSet) (loaded []string) {
 
 // relatedCAs returns the CA certificates of key, and of the issuers above and below it.
 func relatedCAs(v *state.View, key lifecycle.KeyID) (cas []*lifecycle.CACert) {
-	for _, issuer := range slices.Concat([]lifecycle.KeyID{key}, v.IssuersAbove(key), v.IssuersBelow(key)) {
+	issuers := slices.Concat([]lifecycle.KeyID{key}, v.IssuersAbove(key), v.IssuersBelow(key))
+	for _, above := range v.ChainIssuers(key, v.Clock()) { // adds former cross-signers
+		if !slices.Contains(issuers, above) {
+			issuers = append(issuers, above)
+		}
+	}
+	for _, issuer := range issuers {
 		cas = append(cas, v.CACerts(issuer)...)
 	}
 	return cas

@@ -153,11 +153,25 @@ func (v *View) ChainIssuers(name lifecycle.KeyID, now lifecycle.Instant) []lifec
 	return reachable(name, func(name lifecycle.KeyID) (parents []lifecycle.KeyID) {
 		for _, ca := range v.CACerts(name) {
 			if now <= ca.NotAfter {
-				parents = slices.Concat(parents, v.certifiersOf(ca), v.assignedParents(name))
+				parents = slices.Concat(parents, v.certifiersOf(ca), v.assignedParents(name), v.crossSigners(ca, now))
 			}
 		}
 		return parents
 	})
+}
+
+// crossSigners returns the issuers of a root's unexpired cross-certificates. Its row has only the newest.
+func (v *View) crossSigners(root *lifecycle.CACert, now lifecycle.Instant) (issuers []lifecycle.KeyID) {
+	if root.CrossSigner == "" {
+		return nil
+	}
+	links, _ := v.recordedLinks(root, nil) // without a signer's CRL, verifiers reject its chains
+	for _, link := range links {
+		if link.Kind == LinkCross && now <= link.Own().NotAfter {
+			issuers = append(issuers, link.Signer.Issuer)
+		}
+	}
+	return issuers
 }
 
 // FormerParentCRLs returns the imported CRLs that the unexpired former links of ca need.
@@ -252,8 +266,10 @@ func (r rows) certifiersOf(ca *lifecycle.CACert) (issuers []lifecycle.KeyID) {
 // LinksRevokedBy returns the links below an issuer of which the log entry at index revoked a
 // certificate. After a read error, it also returns the current link of the CA concerned.
 func (v *View) LinksRevokedBy(issuer lifecycle.KeyID, index uint64) (revoked []CALink) {
-	for _, below := range v.IssuersBelow(issuer) {
-		for _, ca := range v.CACerts(below) {
+	below := v.IssuersBelow(issuer)
+	for _, ca := range v.CACerts("") {
+		// The issuer may have signed an earlier cross-certificate of any root.
+		if ca.CrossSigner != "" || slices.Contains(below, ca.Issuer) {
 			links, err := v.CALinks(ca)
 			if err != nil {
 				revoked = append(revoked, v.CurrentLink(ca))
