@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/chancery-project/chancery/authority/access"
+	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -153,13 +154,35 @@ func (s *Service) ReleaseSelection(ctx context.Context, req Request, sel Certifi
 		}
 		c := &command.ReleaseCertificates{Comment: comment}
 		for _, row := range rows {
+			if err := checkReleasable(v, row.IssuerKID, row.Revocation); err != nil {
+				return nil, nil, err
+			}
 			c.Serials = append(c.Serials, row.Serial)
 		}
 		for _, p := range untracked {
+			hold, err := v.RevocationByID(p.ID)
+			if err := cmp.Or(err, checkReleasable(v, p.ID.KID, hold)); err != nil {
+				return nil, nil, err
+			}
 			c.Untracked = append(c.Untracked, p.ID)
 		}
 		return c, nil, nil
 	})
+}
+
+// checkReleasable refuses to end a hold that is on the last CRL of a lost CA key. The certificate's
+// status would be good, while verifiers keep rejecting it.
+func checkReleasable(v *state.View, kid string, hold *lifecycle.CertRevocation) error {
+	ca, crl := v.CACertByKID(kid), v.CRLState(kid, 0)
+	if ca == nil || crl == nil || hold == nil {
+		return nil
+	}
+	listed := hold.Reason == lifecycle.CertificateHold && hold.ListedIndex() <= crl.AtIndex
+	if !listed || len(health.Cluster{View: v}.CAHolders(ca).Remaining()) > 0 {
+		return nil
+	}
+	return Refuse(state.Invalid, "chancery issuer show "+string(ca.Issuer),
+		"no node has the key of CA %q, so its CRL keeps listing the hold: restore that key first, or issue a new certificate", ca.Subject)
 }
 
 // DescribeRevoked is Service.DescribeRevoked for a presented certificate.
