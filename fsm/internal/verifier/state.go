@@ -129,6 +129,9 @@ func (r *Revocation) lacksChain(row *lifecycle.Confirmation, now lifecycle.Insta
 	recent := row.Standing(now) || row.At >= r.RemovedAt
 	// So must one from before the CA got another chain, which may lead to one of the machine's roots.
 	sawChain := row.At >= min(r.CertifiedAt, max(r.At, r.RemovedAt))
+	if r.CertIndex != 0 { // the CA is still in use, so a later chain is as good as the first
+		sawChain = row.At >= r.CertifiedAt
+	}
 	return recent && sawChain && slices.Contains(row.Reported().RejectedCAs, r.KID)
 }
 

@@ -64,6 +64,8 @@ func TestStateOf(t *testing.T) {
 	server.Untestable = "a server"
 	recertified.CertifiedAt = revokedAt
 	published.RemovedAt = 0
+	crossSigned := cert
+	crossSigned.CertifiedAt = revokedAt + 1
 	current := list("k", 10)
 	for name, c := range map[string]struct {
 		revoked Revocation
@@ -87,6 +89,7 @@ func TestStateOf(t *testing.T) {
 		"no chain":                {ca, machine(crls, withoutChain, early), "loaded"},
 		"no chain, then silent":   {ca, machine(crls, withoutChain, expired), "loaded"},
 		"no chain long ago":       {ca, machine(crls, withoutChain, early, expired), "trusts"},
+		"before a later chain":    {crossSigned, machine(crls, withoutChain), "trusts"},
 		"before the CA's new one": {recertified, machine(crls, withoutChain, early), "trusts"},
 
 		"no KRL":          {sshCert, machine(keys, withKey), "silent: it reports no KRL"},
