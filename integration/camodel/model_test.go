@@ -97,3 +97,22 @@ func TestCAModel(t *testing.T) {
 		checkCoverage(t, done)
 	}
 }
+
+// TestRareHistories runs the seeds of the long target that have found a disagreement.
+func TestRareHistories(t *testing.T) {
+	for name, seed := range map[string]int{
+		"compromised outside CA in one chain":            796,
+		"certificate that was renewed twice":             5224,
+		"release below a lost CA key":                    6599,
+		"expired binding between two others":             6833,
+		"replaced cross-signer":                          8664,
+		"cross-certificate after a report":               8671,
+		"withdrawn root with a failed cross-certificate": 9408,
+	} {
+		t.Run(name, func(t *testing.T) {
+			if r := play(t, seed, historyOf(seed)); r.violation != nil {
+				t.Errorf("-ca-seed %d breaks %s", seed, r)
+			}
+		})
+	}
+}
