@@ -244,13 +244,43 @@ func TestSignersBeforeTheFormat(t *testing.T) {
 	}
 }
 
-func TestRemovingSSHLifetimeNeedsApproval(t *testing.T) {
-	f := governed(t)
+func sshLifetime(ttl lifecycle.Milliseconds) *command.SetPolicy {
 	policy := lifecycle.DefaultPolicy(lifecycle.ForSSH, lifecycle.ES256)
+	policy.MaxTTL, policy.VerifyWindow = ttl, max(policy.VerifyWindow, ttl)
+	return &command.SetPolicy{Key: "ssh", Policy: policy}
+}
+
+func (f *fixture) withSSHLifetime(ttl lifecycle.Milliseconds) *fixture {
+	f.Helper()
 	f.ok(&command.CreateKey{Name: "ssh", Purpose: lifecycle.ForSSH, Alg: lifecycle.ES256, Custody: lifecycle.Distributed, Owner: "o", Reason: "r",
-		Policy: policy, Instances: []command.Intent{{Node: f.nodes[0], CKAID: ledgertest.CKAID("ssh")}}})
-	policy.MaxTTL = lifecycle.Day
-	f.ok(&command.SetPolicy{Key: "ssh", Policy: policy})
-	policy.MaxTTL = 0
-	f.refused(state.ApprovalRequired, ledgertest.Admin, &command.SetPolicy{Key: "ssh", Policy: policy})
+		Policy: sshLifetime(ttl).Policy, Instances: []command.Intent{{Node: f.nodes[0], CKAID: ledgertest.CKAID("ssh")}}})
+	return f
+}
+
+func TestRemovingSSHLifetimeNeedsApproval(t *testing.T) {
+	f := governed(t).withSSHLifetime(0)
+	f.ok(sshLifetime(lifecycle.Day))
+	f.refused(state.ApprovalRequired, ledgertest.Admin, sshLifetime(0))
+}
+
+func TestFirstSSHLifetimeNarrows(t *testing.T) {
+	if newFixtureWithFormat(t, command.Format7).withSSHLifetime(0).opensFence(sshLifetime(lifecycle.Day)) {
+		t.Error("format 7 opened a fence, unlike released nodes")
+	}
+	lost, restored := newFixture(t).withSSHLifetime(0), newFixture(t).withSSHLifetime(0)
+	if !lost.opensFence(sshLifetime(lifecycle.Day)) {
+		t.Error("the limit opened no fence")
+	}
+	restored.reapplyFrom(lost)
+	if got := restored.l.View().Key("ssh").Policy.MaxTTL; got != lifecycle.Day {
+		t.Errorf("max_ttl after a restore = %s, want one day", got)
+	}
+}
+
+func TestReappliedSSHLifetimeFitsVerifyWindow(t *testing.T) {
+	f := newFixture(t).withSSHLifetime(0)
+	g := f.forged(lifecycle.Withdrawal{Kind: lifecycle.PolicyNarrowed, Key: "ssh", Remaining: &lifecycle.Remaining{Policy: &sshLifetime(60 * lifecycle.Day).Policy}})
+	if got := f.l.View().Key("ssh").Policy; got.MaxTTL != got.VerifyWindow || !g.NeedsReview() {
+		t.Errorf("got max_ttl %s and %+v, want %s and a review", got.MaxTTL, g, got.VerifyWindow)
+	}
 }

@@ -289,26 +289,30 @@ func (x *tx) reapplyToPolicy(w *lifecycle.Withdrawal) Outcome {
 		return incompleteRecord()
 	}
 	limit, digestsNarrowed := *w.Remaining.Policy, false
-	if x.liftsSSHLifetime(k, &limit) {
-		limit.MaxTTL = k.Policy.MaxTTL
-	}
 	if k.Alg.SignsMessages() && x.Cluster().Format >= command.Format6 {
 		digestsNarrowed = x.narrowDigests(*k, limit)
 		limit.Hashes = nil // the key signs no digests now, so its policy cannot list hashes
 	}
-	if !digestsNarrowed && !policyExceeds(&k.Policy, &limit) {
+	if !digestsNarrowed && !x.policyExceeds(k, &k.Policy, &limit) {
 		return unchanged()
 	}
-	policy := k.Policy.Intersect(limit)
+	current := x.comparablePolicy(k, k.Policy)
+	policy := current.Intersect(x.comparablePolicy(k, limit))
+	switch {
+	case policy.MaxTTL == unlimitedTTL:
+		policy.MaxTTL = 0
+	case current.MaxTTL == unlimitedTTL && policy.VerifyWindow > 0:
+		policy.MaxTTL = min(policy.MaxTTL, policy.VerifyWindow) // a longer one would make the policy invalid
+	}
 	if x.requiresSignatures() {
 		policy.Issuer = k.Policy.Issuer // OIDC discovery would list the key for the verifiers of that issuer
 	}
-	if digestsNarrowed || policy.Narrows(k.Policy) {
+	if digestsNarrowed || x.comparablePolicy(k, policy).Narrows(current) {
 		if o := x.run(&command.SetPolicy{Key: k.ID, Policy: policy}); !o.OK() {
 			return o
 		}
 	}
-	if policyExceeds(&policy, &limit) {
+	if x.policyExceeds(k, &policy, &limit) {
 		return notFullyReapplied()
 	}
 	return Outcome{}

@@ -157,15 +157,15 @@ func (d *detector) instance(_, now *lifecycle.Instance) {
 
 func sameApprovals(a, b []lifecycle.ApprovalRule) bool { return slices.EqualFunc(a, b, sameEncoding) }
 
-// policyExceeds reports whether p may allow something that limit refuses.
-func policyExceeds(p, limit *lifecycle.Policy) bool {
-	return p.Widens(*limit) || !sameApprovals(p.Approvals, limit.Approvals)
+// policyExceeds reports whether p may allow something with k that limit refuses.
+func (r rows) policyExceeds(k *lifecycle.Key, p, limit *lifecycle.Policy) bool {
+	return r.comparablePolicy(k, *p).Widens(r.comparablePolicy(k, *limit)) || !sameApprovals(p.Approvals, limit.Approvals)
 }
 
 func (d *detector) policy(old, now *lifecycle.Key) {
 	// A restore may bring back the former algorithm, whose callers still need to send digests.
 	before, after := old.PolicyWithDigests(), now.PolicyWithDigests()
-	if old.PolicyVersion != now.PolicyVersion && policyExceeds(&before, &after) {
+	if old.PolicyVersion != now.PolicyVersion && d.policyExceeds(now, &before, &after) {
 		d.add(lifecycle.Withdrawal{Kind: lifecycle.PolicyNarrowed, Key: now.ID, Remaining: &lifecycle.Remaining{Policy: &after}})
 	}
 	if old.Alg != now.Alg || old.Bits != now.Bits { // only Format6 has entries that change them
