@@ -284,3 +284,21 @@ func TestReappliedSSHLifetimeFitsVerifyWindow(t *testing.T) {
 		t.Errorf("got max_ttl %s and %+v, want %s and a review", got.MaxTTL, g, got.VerifyWindow)
 	}
 }
+
+func TestLeaderKeepsSSHLifetimeBeforeFormat8(t *testing.T) {
+	f := newFixtureWithFormat(t, command.Format7).withSSHLifetime(lifecycle.Day)
+	if o := state.DryRun(f.l.View(), f.l.Command(sshLifetime(0))); !o.OK() {
+		t.Errorf("without approval rules: %v", o.Err())
+	}
+	for _, name := range approverNames {
+		f.ok(approver(name, ed25519Key(name)))
+	}
+	f.ok(f.settings(func(s *lifecycle.Settings) { s.Approvals = allRules() }))
+	cmd := f.l.Command(sshLifetime(0))
+	if o := state.DryRun(f.l.View(), cmd); o.Code != state.FormatTooLow {
+		t.Errorf("dry run: got %+v, want %s", o, state.FormatTooLow)
+	}
+	if o, err := f.l.Propose(t.Context(), cmd); err != nil || !o.OK() {
+		t.Errorf("a released leader's entry: got %+v and %v, want it applied", o, err)
+	}
+}
