@@ -229,7 +229,7 @@ func (x *tx) importParentCRL(c *command.ImportParentCRL) Outcome {
 	if o := x.putParentCRL(crl, c.Issuer, c.Comment); !o.OK() {
 		return o
 	}
-	x.followParentCRLs(true)
+	x.followParentCRLs(crl)
 	return Outcome{Subject: name, Key: c.Issuer}
 }
 
@@ -282,9 +282,18 @@ func (x *tx) omittedFormerEntry(ca *lifecycle.CACert, before, next *signedCRL) *
 	return nil
 }
 
+// mayEndHold reports whether importing crl, which may be nil, can release ca. Another parent's CRL
+// must not: the hold may come from a reapplied CRL that awaits review, and is not stored.
+func (x *tx) mayEndHold(crl *signedCRL, ca *lifecycle.CACert) bool {
+	if crl == nil {
+		return false
+	}
+	return x.Cluster().Format < command.Format8 || x.verifyParentCRL(crl.row.DER, crl.CRLFacts, []*lifecycle.CACert{ca}) != nil
+}
+
 // followParentCRLs revokes the CA certificates that the stored CRLs or any unstored ones list. If
-// release is set, it also ends the holds that they no longer list.
-func (x *tx) followParentCRLs(release bool, unstored ...*lifecycle.ParentCRL) {
+// a caller has imported a CRL, it also ends the holds below its signer that they no longer list.
+func (x *tx) followParentCRLs(imported *signedCRL, unstored ...*lifecycle.ParentCRL) {
 	var stopped []lifecycle.KeyID
 	for _, ca := range x.view().CACerts("") {
 		row, old := *ca, ca.Revocation
@@ -294,7 +303,7 @@ func (x *tx) followParentCRLs(release bool, unstored ...*lifecycle.ParentCRL) {
 		case r != nil && (old == nil || permanent(r) && (!permanent(old) || r.Reason.IsCompromise() && !old.Reason.IsCompromise())):
 			leaf.Kind, leaf.Reason = EventIssuerRevoked, string(r.Reason)
 			stopped = append(stopped, ca.Issuer)
-		case r != nil || old == nil || permanent(old) || ca.ParentKID != "" || !release:
+		case r != nil || old == nil || permanent(old) || ca.ParentKID != "" || !x.mayEndHold(imported, ca):
 			continue
 		}
 		x.putCACert(row)
@@ -336,13 +345,13 @@ func (x *tx) reapplyParentCRL(w *lifecycle.Withdrawal) Outcome {
 	}
 	// Nodes serve the stored CRL, so storing this one would end the hold for verifiers.
 	if old != nil && x.distrustsRecords() && crl.omitsHoldOf(storedCRL(old)) {
-		x.followParentCRLs(false, &crl.row)
+		x.followParentCRLs(nil, &crl.row)
 		return needsReview("CRL %d of the parent ends a hold, which requires an admin's signature: the CAs that it lists are revoked, but nodes serve CRL %d until you import it again", crl.Number, old.Number)
 	}
 	if o := x.putParentCRL(crl, w.Key, ""); !o.OK() {
 		return needsReview("%s", o.Detail)
 	}
-	x.followParentCRLs(false)
+	x.followParentCRLs(nil)
 	return Outcome{}
 }
 

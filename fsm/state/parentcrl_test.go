@@ -204,3 +204,17 @@ func TestUnsignedParentCRLEndsNoHold(t *testing.T) {
 		t.Errorf("got CRL %d and %+v, want CRL 3", served, g)
 	}
 }
+
+func TestAnotherParentsCRLEndsNoHold(t *testing.T) {
+	p := newPKI(t)
+	parent, other := p.outsideCA(), p.outsideCA()
+	p.ok(parent.certify("one", 10))
+	p.ok(other.certify("two", 20))
+	p.ok(parent.crl("one", 1, lifecycle.CertificateHold, 11))
+	p.l.RequireSignatures(t)
+	p.forged(lifecycle.Withdrawal{Kind: lifecycle.ParentCRLImported, Key: "one", CRL: parent.crl("one", 2, lifecycle.CertificateHold, 10).CRL})
+	p.fixture.signed(other.crl("two", 1, ""))
+	p.wantCARevoked("one", lifecycle.CertificateHold)
+	p.fixture.signed(parent.crl("one", 3, ""))
+	p.wantCARevoked("one", "")
+}
