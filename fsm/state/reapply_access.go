@@ -88,7 +88,8 @@ func (x *tx) narrowPrincipal(p *lifecycle.Principal, limit lifecycle.Remaining) 
 	lastLogin := x.lastAdminWithLogin(p) && p.CanSignChanges() // it has keys to keep
 	if x.lastSigningAdmin(p) || lastLogin {
 		keep.Grants = slices.Concat(keep.Grants, grantsOf(lifecycle.Admin, p.Grants))
-		if len(lifecycle.Intersect(p.SSHKeys, keep.SSHKeys))+len(lifecycle.Intersect(p.Certs, keep.Certs)) == 0 {
+		usable := x.withoutBlockedKeys(p)
+		if len(lifecycle.Intersect(usable.SSHKeys, keep.SSHKeys))+len(lifecycle.Intersect(usable.Certs, keep.Certs)) == 0 {
 			keep.SSHKeys, keep.Certs = p.SSHKeys, p.Certs
 		}
 	}
