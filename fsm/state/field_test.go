@@ -31,12 +31,14 @@ var (
 	chosenSecret     = fieldClass{"exclusion", "Choose the next gossip key or ACME secret"}
 	discardedCommand = fieldClass{"exclusion", "discard your commands"}
 	falseDescription = fieldClass{"exclusion", "Show an approver a false description"}
+	falseExpiry      = fieldClass{"exclusion", "Record a false expiry"}
 	falseRecord      = fieldClass{"exclusion", "Add false records"}
 	falseReport      = fieldClass{"exclusion", "falsely report"}
 	fasterRotation   = fieldClass{"exclusion", "Speed up rotations"}
 	forgedAccount    = fieldClass{"exclusion", "Create ACME accounts"}
 	omittedCRLEntry  = fieldClass{"exclusion", "Omit entries of an imported CA's previous CRL"}
 	omittedValue     = fieldClass{"exclusion", "some values that you omit"}
+	shorterDrain     = fieldClass{"exclusion", "Shorten another node's drain"}
 	unsignedToken    = fieldClass{"exclusion", "Create unsigned tokens"}
 )
 
@@ -73,7 +75,8 @@ var fieldTable = []struct {
 	{command.NoteDelivered{}, falseRecord, "Items"},
 	{command.Delivered{}, falseRecord, "Webhook After Why"},
 	{command.SetNodeRoles{}, derivedField, "ID Voter Signer Vote Replaces"},
-	{command.SetNodeStatus{}, onlyNarrows, "ID Lost Until Compromised"},
+	{command.SetNodeStatus{}, onlyNarrows, "ID Lost Compromised"},
+	{command.SetNodeStatus{}, shorterDrain, "Until"},
 	{command.SetNodeStatus{}, derivedField, "Status"},
 	{command.SetNodeStatus{}, falseRecord, "Reason"},
 	{command.RotateGossipKey{}, chosenSecret, "Digest"},
@@ -221,7 +224,8 @@ var fieldTable = []struct {
 	{command.IssueIntents{}, falseRecord, "Node"},
 	{command.IssueIntents{}, nodeSigned, "Items"},
 	{command.IssueItem{}, serialBound, "Requester Profile TokenID Source Person Admission Replaces ByCertificate Salt"},
-	{command.IssueItem{}, nodeSigned, "Serial KID TBSHash SPKIHash NotBefore NotAfter Logins Hosts"},
+	{command.IssueItem{}, nodeSigned, "Serial KID TBSHash SPKIHash NotBefore Logins Hosts"},
+	{command.IssueItem{}, falseExpiry, "NotAfter"},
 	{command.IssueItem{}, derivedField, "Issuer Version Instance"},
 	{command.IssueItem{}, onlyNarrows, "DeadlineAt"},
 	{command.IssueItem{}, falseRecord, "ProfileHash Subject DNS IPs URIs Emails DN UPNs CA RequestID RequestDigest"},
@@ -249,13 +253,14 @@ var fieldTable = []struct {
 	{command.RevokeUnrecorded{}, onlyNarrows, "Node Items"},
 	{command.RevokeUnrecorded{}, falseRecord, "Lost"},
 	{command.UnrecordedItem{}, onlyNarrows, "Serial KID"},
-	{command.UnrecordedItem{}, falseRecord, "Digest At NotAfter Requester RequestID"},
+	{command.UnrecordedItem{}, falseRecord, "Digest At Requester RequestID"},
+	{command.UnrecordedItem{}, falseExpiry, "NotAfter"},
 	{command.AbandonIntents{}, derivedField, "Serials"},
 	{command.PruneRevoked{}, derivedField, "Serials"},
 	{command.WarnExpiring{}, falseRecord, "From To Serials Imported"},
 	{lifecycle.CertMark{}, falseRecord, "NotAfter Serial"},
-	{command.AllocateCRL{}, derivedField, "Number Shard"},
-	{command.AllocateCRL{}, falseRecord, "Node KID TBSHash ThisUpdate NextUpdate Entries AtIndex"},
+	{command.AllocateCRL{}, derivedField, "Number"},
+	{command.AllocateCRL{}, falseRecord, "Node KID Shard TBSHash ThisUpdate NextUpdate Entries AtIndex"},
 }
 
 // hasUnsignedForm is false if every entry of a kind needs a statement of the whole body. A node signs
