@@ -90,3 +90,22 @@ func TestWithdrawalsKeepLastSigningAdmin(t *testing.T) {
 		}
 	}
 }
+
+func TestWithdrawalKeepsLastAdminsUsableKey(t *testing.T) {
+	f := newFixtureWithFormat(t, command.Format7)
+	f.ok(withCertificate("ops", lifecycle.Admin, "*"))
+	admin := replace(withCertificate(ledgertest.Admin, lifecycle.Admin, "*"))
+	admin.Principal.Certs = []string{ledgertest.KeyHash(ledgertest.PrincipalKey("laptop"))}
+	f.ok(admin)
+	f.reportCredential("ops")
+	ops := replace(withCertificate("ops", lifecycle.Admin, "*"))
+	onlyBlocked := &lifecycle.Remaining{Grants: ops.Principal.Grants, Certs: ops.Principal.Certs}
+	ops.Principal.Certs = append(ops.Principal.Certs, ledgertest.KeyHash(ledgertest.PrincipalKey("spare")))
+	f.l.Must(t, ops)
+	f.ok(&command.RaiseFormat{Format: command.Format8})
+	f.l.RequireSignatures(t)
+	f.ok(&command.RevokePrincipal{Name: ledgertest.Admin})
+	if g := f.forged(lifecycle.Withdrawal{Kind: lifecycle.PrincipalNarrowed, Name: "ops", Remaining: onlyBlocked}); !g.NeedsReview() {
+		t.Errorf("got %+v, want a review", g)
+	}
+}
