@@ -43,7 +43,7 @@ type ProbeDetails struct {
 
 	// Refused are samples that the service refused, possibly for their names. That only ends their acceptance.
 	Refused []SampleID `json:"refused,omitempty"`
-	// RefusedKeys are trusted kids whose signatures it refused. A rotation to one of them waits.
+	// RefusedKeys are trusted kids whose controls it refused. A rotation to one of them waits.
 	RefusedKeys []string `json:"refused_keys,omitempty"`
 
 	WithdrawnAccepted []string `json:"withdrawn_accepted,omitempty"` // kids of Samples.Withdrawn

@@ -125,11 +125,31 @@ func (r *round) offerControls(ctx context.Context) error {
 			return err
 		case v.isAcceptance() && !slices.Contains(r.report.Controls, control.KID):
 			r.report.Controls = append(r.report.Controls, control.KID)
-		case !v.isAcceptance() && control.cert == nil: // a certificate can be refused for its names
+		}
+	}
+	for _, control := range r.controls {
+		if r.refusesKeyOf(control) && !slices.Contains(r.details.RefusedKeys, control.KID) {
 			r.details.RefusedKeys = append(r.details.RefusedKeys, control.KID)
 		}
 	}
 	return nil
+}
+
+// refusesKeyOf reports whether the service has refused a control because of its key. A certificate can also
+// be refused for its names, so the service must have accepted those from another CA key.
+func (r *round) refusesKeyOf(control *item) bool {
+	if !r.refusesAllControlsOf(control.KID) {
+		return false
+	}
+	return control.cert == nil || slices.ContainsFunc(r.controls, func(c *item) bool {
+		return r.verdicts[c].isAcceptance() && c.controls(control) && c.hasNamesOf(control)
+	})
+}
+
+// refusesAllControlsOf reports whether a key has controls, and the service has accepted none of them.
+func (r *round) refusesAllControlsOf(kid string) bool {
+	offered := slices.ContainsFunc(r.controls, func(c *item) bool { return c.KID == kid })
+	return offered && !slices.Contains(r.report.Controls, kid)
 }
 
 // offerWithdrawn runs last and only logs its errors, so that it cannot change the result for a revocation.
@@ -194,6 +214,9 @@ func (r *round) conclude(sample *item) error {
 // showsRevocation reports whether the service had no other reason to reject a sample.
 func (r *round) showsRevocation(sample *item) bool {
 	outcome := r.verdicts[sample].outcome
+	if outcome != revoked && r.refusesAllControlsOf(sample.KID) { // it may lack that CA's certificate or CRL
+		return false
+	}
 	ignoresNames := outcome == untrusted && !r.selectsClients()
 	return outcome == revoked || slices.ContainsFunc(r.controls, func(c *item) bool {
 		return r.verdicts[c].isAcceptance() && c.controls(sample) && (ignoresNames || c.hasNamesOf(sample))

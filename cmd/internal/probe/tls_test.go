@@ -20,6 +20,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -146,6 +147,17 @@ func TestRejectionForTheName(t *testing.T) {
 	both.Samples = append(both.Samples, revokedWeb)
 	if r := p.Run(t.Context(), both); len(r.Accepted) != 1 || len(r.Rejected) != 0 {
 		t.Errorf("with an older sample for web: %+v", r)
+	}
+}
+
+func TestServiceWithoutTheNewCAKey(t *testing.T) {
+	old, next := newCA(), newCA()
+	revoked := next.issue(newKey())
+	samples := certificates(revoked, next.issue(newKey()), old.issue(newKey()))
+	samples.Extended = true
+	r := newProber(t, Config{URL: "tls://" + serveTLS(t, old.verifying(wire.Sample{}, 0), nil)}).Run(t.Context(), samples)
+	if len(r.Rejected) != 0 || !slices.Equal(r.Details.RefusedKeys, []string{revoked.KID}) {
+		t.Errorf("got %+v with %+v, want no rejection and the new key refused", r, r.Details)
 	}
 }
 
