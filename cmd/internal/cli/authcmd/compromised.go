@@ -51,16 +51,23 @@ func removeThenRevoke(s *cmdutil.Session, routine removal, done wire.Code, sourc
 	if s.IsSet("request-id") {
 		return cmdutil.Usagef("--compromised does not support --request-id: you can safely run the command again")
 	}
-	removed, err := cmdutil.Call(s, routine, append(operation.WaitOptions(s, s.String("wait")), client.Patience(cmdutil.LeaderTimeout))...)
+	removed, err := cmdutil.Call(s, routine, s.ChangeOptions(client.Patience(cmdutil.LeaderTimeout))...)
 	removalErr := err
+	// Printing is left to the second request, unless the command ends here.
+	awaitRemoval := func() error {
+		return operation.FinishWith(s, func(*wire.Operation) error { return nil }, removed, nil, s.String("wait"))
+	}
+	committed := false
 	switch {
 	case wire.CodeOf(err) == done:
 		removed = &wire.Operation{}
 	case err != nil:
 		return err
-	case !removed.Plan:
-		// Printing is left to the second request, unless the command ends here.
-		if err := operation.FinishWith(s, func(*wire.Operation) error { return nil }, removed, nil, s.String("wait")); err != nil {
+	case removed.Plan:
+	case removed.Status != wire.PendingApproval:
+		committed = true // report the compromise before any wait, which can time out or be interrupted
+	default:
+		if err := awaitRemoval(); err != nil {
 			s.Notef("when the removal is complete, run this command again to revoke what was derived from the credential")
 			return err
 		}
@@ -74,6 +81,11 @@ func removeThenRevoke(s *cmdutil.Session, routine removal, done wire.Code, sourc
 		opts = append(opts, client.Plan())
 	}
 	op, err := revokeSources(sources...)(c, s.Ctx, opts...)
+	if committed {
+		if errWait := awaitRemoval(); errWait != nil && err == nil {
+			return errWait
+		}
+	}
 	if partial, ok := errors.AsType[*wire.Error](err); ok && partial.Operation != nil {
 		partial.Operation.Effects = slices.Concat(removed.Effects, partial.Operation.Effects)
 		return finishPartial(s, partial)
