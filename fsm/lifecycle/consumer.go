@@ -90,8 +90,9 @@ type Confirmation struct {
 	RetiredAt Instant         `cbor:"15,keyasint,omitempty"` // an operator declared the machine gone; its next confirmation clears that
 
 	// From Format 8 on.
-	ExposureLoggedAt Instant `cbor:"16,keyasint,omitempty" json:",omitempty"` // of its last event consumer.exposed
-	ExposureOpen     bool    `cbor:"17,keyasint,omitempty" json:",omitempty"` // no event has ended that exposure yet
+	ExposureLoggedAt Instant `cbor:"16,keyasint,omitempty" json:",omitempty"` // of the first of Exposures
+	ExposureOpen     bool    `cbor:"17,keyasint,omitempty" json:",omitempty"` // no event has ended the last exposure yet
+	Exposures        int     `cbor:"18,keyasint,omitempty" json:",omitempty"` // its events consumer.exposed within an hour
 }
 
 // Lists reports whether the consumer is registered for the key.

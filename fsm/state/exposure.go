@@ -19,11 +19,12 @@ func init() {
 	eventRegistry[EventConsumerExposureEnded] = noWithdrawal
 }
 
-// Within exposureWindow, the log gets one exposure of a machine, and maxExposures of a consumer and key.
+// Within exposureWindow, the log gets maxMachineExposures of a machine, and maxExposures of a consumer and key.
 // An exposure beyond these limits is logged with a later report, if it lasts until then.
 const (
-	exposureWindow = lifecycle.Hour
-	maxExposures   = 20
+	exposureWindow      = lifecycle.Hour
+	maxExposures        = 20
+	maxMachineExposures = 6 // a probe that overlaps a reload must not hide the next exposure
 )
 
 // recordExposure logs that a machine has begun or stopped accepting revoked samples, and notes that in
@@ -31,6 +32,7 @@ const (
 func (in *confirmationBatch) recordExposure(old, row *lifecycle.Confirmation) {
 	if old != nil && old.RetiredAt == 0 {
 		row.ExposureLoggedAt, row.ExposureOpen = old.ExposureLoggedAt, old.ExposureOpen
+		row.Exposures = in.recentExposures(old)
 	}
 	probe := row.Reported().Probe
 	exposed := probe != nil && len(probe.Accepted) > 0
@@ -39,8 +41,12 @@ func (in *confirmationBatch) recordExposure(old, row *lifecycle.Confirmation) {
 	case !exposed:
 		row.ExposureOpen = false
 		in.record(Leaf{Kind: EventConsumerExposureEnded, Consumer: row.Consumer, Key: row.Key, Detail: row.Instance})
-	case !in.loggedRecently(row) && in.countExposure(row) <= maxExposures:
-		row.ExposureLoggedAt, row.ExposureOpen = in.now(), true
+	case row.Exposures < maxMachineExposures && in.countExposure(row) <= maxExposures:
+		if row.Exposures == 0 {
+			row.ExposureLoggedAt = in.now()
+		}
+		row.Exposures++
+		row.ExposureOpen = true
 		first := slices.MinFunc(probe.Accepted, func(a, b lifecycle.ProbedSample) int { return cmp.Compare(a.At, b.At) })
 		what := fmt.Sprintf("key %.43q", first.KID)
 		if first.Serial != "" {
@@ -51,8 +57,11 @@ func (in *confirmationBatch) recordExposure(old, row *lifecycle.Confirmation) {
 	}
 }
 
-func (in *confirmationBatch) loggedRecently(row *lifecycle.Confirmation) bool {
-	return row.ExposureLoggedAt != 0 && in.now() < row.ExposureLoggedAt.Add(exposureWindow)
+func (in *confirmationBatch) recentExposures(row *lifecycle.Confirmation) int {
+	if in.now() >= row.ExposureLoggedAt.Add(exposureWindow) {
+		return 0
+	}
+	return row.Exposures
 }
 
 // countExposure adds one to the recent exposures of a row's consumer and key, and returns their number.
@@ -60,9 +69,7 @@ func (in *confirmationBatch) countExposure(row *lifecycle.Confirmation) int {
 	prefix := confirmationPrefix(row.Consumer, row.Key)
 	if in.exposures[prefix] == 0 {
 		ascend(in.freeze(), TableConfirmations, prefix, func(r *lifecycle.Confirmation) bool {
-			if in.loggedRecently(r) {
-				in.exposures[prefix]++
-			}
+			in.exposures[prefix] += in.recentExposures(r)
 			return true
 		})
 	}

@@ -222,22 +222,22 @@ func TestExposuresCannotFloodTheLog(t *testing.T) {
 			t.Errorf("%s: events %v, want %d exposures and %d ends", when, got, exposed, ended)
 		}
 	}
-	for range 5 {
+	for range 10 {
 		f.probes("a", lifecycle.KeyFiles, nil, rejects)
 		f.probes("a", lifecycle.KeyFiles, nil, accepts)
 	}
-	want("a flapping machine", 1, 1)
+	want("a flapping machine", 6, 6)
 	for range 2 {
 		f.pass(lifecycle.Hour)
 		f.probes("a", lifecycle.KeyFiles, nil, accepts)
-		want("a lasting exposure", 2, 1)
+		want("a lasting exposure", 7, 6)
 	}
 	for _, result := range []lifecycle.ProbeResult{accepts, rejects} {
 		for n := range 30 {
 			f.probes(fmt.Sprint("pod-", n), lifecycle.KeyFiles, nil, result)
 		}
 	}
-	want("a fleet", 22, 21)
+	want("a fleet", 27, 26)
 	err := f.l.View().Leaves(0, func(_ uint64, l *state.Leaf, _ []byte) bool {
 		if l.Kind == state.EventConsumerExposed && !strings.Contains(l.Detail, f.kids(1)[0]) {
 			t.Errorf("the event lacks the key: %q", l.Detail)
