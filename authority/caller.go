@@ -173,7 +173,7 @@ func byToken(v *state.View, c Credential, now lifecycle.Instant) (Caller, error)
 		return Caller{}, fmt.Errorf("%w: a bearer token begins with %s, or is a JWT of an identity provider", ErrUnauthenticated, TokenPrefix)
 	}
 	t := v.TokenBySecret(HashToken(c.Token))
-	if t == nil || t.RevokedAt != 0 {
+	if t == nil || t.RevokedAt != 0 || secretReported(v, c.Token) {
 		return Caller{}, fmt.Errorf("%w: the token is unknown or was revoked", ErrUnauthenticated)
 	}
 	if t.Ended(now) {
@@ -200,6 +200,14 @@ func byToken(v *state.View, c Credential, now lifecycle.Instant) (Caller, error)
 		}
 	}
 	return caller, nil
+}
+
+// secretReported reports whether the ID within a token's secret was reported as compromised. A client
+// that signs its changes chooses the hash, so it can register an old secret under a new ID.
+func secretReported(v *state.View, token string) bool {
+	_, afterPrefix, _ := strings.Cut(token, "_")
+	id, _, _ := strings.Cut(afterPrefix, "_")
+	return v.CompromisedAt(lifecycle.FromToken.Of(id)) != 0
 }
 
 // HashToken returns the hash under which a token is stored. A plain hash is enough, because

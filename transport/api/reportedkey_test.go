@@ -10,6 +10,7 @@ import (
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/sshsign"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -51,4 +52,21 @@ func TestKeysThatAnOlderLeaderRegisteredAgainAreRejected(t *testing.T) {
 	}
 	_, _, err = n.service.Login(t.Context(), authority.Request{RequestID: newID()}, nonce, string(signature))
 	check("login", err)
+}
+
+func TestReportedTokenSecretCannotReturn(t *testing.T) {
+	n, id := startWithSSOIn(t, command.Format7), compose.NewTokenID()
+	secret := compose.NewToken(authority.TokenPrefix, id)
+	registerAndUse := func(id string) error {
+		n.ledger.Must(t, &command.AddToken{ID: id, Principal: "engineers", Hash: tokenHash(secret), ExpiresAt: n.clock.At().Add(lifecycle.Hour)})
+		_, err := authority.Authenticate(n.ledger.View(), authority.Credential{Token: secret}, time.UnixMilli(int64(n.clock.At())))
+		return err
+	}
+	if err := registerAndUse(id); err != nil {
+		t.Fatal(err)
+	}
+	n.report(lifecycle.FromToken.Of(id))
+	if err := registerAndUse(compose.NewTokenID()); !errors.Is(err, authority.ErrUnauthenticated) {
+		t.Errorf("under a new ID: got %v, want %v", err, authority.ErrUnauthenticated)
+	}
 }
