@@ -76,6 +76,15 @@ func (r rows) loginReports(key publicKey) []*lifecycle.RevokedSource {
 // A keySet contains public keys by their sources.
 type keySet map[lifecycle.Source]bool
 
+func (s keySet) add(keys []publicKey) {
+	for _, key := range keys {
+		s[key.source] = true
+		if key.spkiHash != "" {
+			s[lifecycle.ClientCertSource(key.spkiHash)] = true
+		}
+	}
+}
+
 func (s keySet) has(key publicKey) bool {
 	return s[key.source] || (key.spkiHash != "" && s[lifecycle.ClientCertSource(key.spkiHash)])
 }
@@ -115,6 +124,35 @@ func (x *tx) checkNewKeys(subject string, old, next []publicKey) Outcome {
 
 func (x *tx) checkNewSPKI(subject string, spki []byte) Outcome {
 	return x.checkNewKeys(subject, nil, []publicKey{keyFromHash(hashSPKI(spki))})
+}
+
+// checkTeamKeys keeps a team lead from registering a key of another principal or of an identity provider,
+// in any form. Registration needs only the public key, and the lead could then report it.
+func (x *tx) checkTeamKeys(old *lifecycle.Principal, next *command.PrincipalRecord) Outcome {
+	if !x.enforces(command.Format8) || !IsTeamLead(x.principal(x.head.Actor)) {
+		return Outcome{}
+	}
+	v, taken := x.view(), keySet{}
+	for _, other := range v.Principals() {
+		if other.Name == next.Name || other.RevokedAt != 0 {
+			continue
+		}
+		protected := lifecycle.Principal{SSHKeys: other.SSHKeys}
+		if x.Cluster().Format >= command.Format8 { // earlier formats let two certificates share a source, and a report spares the other
+			protected.Certs = other.Certs
+		}
+		taken.add(loginKeys(&protected))
+	}
+	for _, provider := range v.IDPs() {
+		taken.add(providerKeys(provider))
+	}
+	had := loginKeys(old)
+	for _, key := range loginKeys(&lifecycle.Principal{SSHKeys: next.SSHKeys, Certs: next.Certs}) {
+		if taken.has(key) && !slices.Contains(had, key) {
+			return refuse(Denied, next.Name, "another principal or an identity provider has the key %s: generate a new key pair", key.source.Name())
+		}
+	}
+	return Outcome{}
 }
 
 // isBlocked reports whether p was given the key after its report, which formats before 8 allowed.

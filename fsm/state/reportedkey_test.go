@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"crypto/x509"
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/chancery-project/chancery/fsm/command"
@@ -179,6 +180,28 @@ func TestUnsignedReportLocksNoAdminOut(t *testing.T) {
 		f.ok(revokeSources("principal:ops"))
 	}
 	if o := f.propose(f.signedBy("ops", approver("erin"))); !o.OK() {
+		t.Error(o.Detail)
+	}
+}
+
+func TestLeadCannotRegisterKeyOfOthers(t *testing.T) {
+	f, ofDana, ofErin := newFixture(t), ed25519Key("dana"), ed25519Key("erin")
+	erinsCert := ledgertest.KeyHash(ofErin.private)
+	f.ok(withCertificate("lead", lifecycle.Admin, "pay-*"))
+	f.ok(approver("dana", ofDana))
+	f.ok(person("erin", erinsCert))
+	f.ok(github(idpKey("a")))
+	for _, record := range []command.PrincipalRecord{
+		{Certs: []string{ledgertest.KeyHash(ofDana.private)}},
+		{SSHKeys: []string{ofErin.line()}},
+		{Certs: []string{erinsCert[:32] + strings.Repeat("0", 32)}}, // a source has only a prefix of the hash
+		{Certs: []string{fmt.Sprintf("%x", sha256.Sum256(idpKey("a").SPKI))}},
+	} {
+		record.Name, record.Kind = "pay-api", lifecycle.Service
+		f.refused(state.Denied, "lead", &command.AddPrincipal{Principal: record})
+	}
+	own := command.PrincipalRecord{Name: "pay-api", Kind: lifecycle.Service, Certs: []string{certA}}
+	if o := f.as("lead", &command.AddPrincipal{Principal: own}); !o.OK() {
 		t.Error(o.Detail)
 	}
 }
