@@ -20,7 +20,8 @@ func (s *Service) RevokeSources(ctx context.Context, req Request, sources []life
 	if affectsOnly(s.View(), req.Caller.Owner(), sources) {
 		verb = access.TokenSelf
 	}
-	return s.change(ctx, req.of("source.revoke"), verb, "", func(v *state.View) (command.Body, []command.RowRef, error) {
+	var added []lifecycle.Source
+	res, err := s.change(ctx, req.of("source.revoke"), verb, "", func(v *state.View) (command.Body, []command.RowRef, error) {
 		body := &command.RevokeSources{Sources: sources}
 		if err := body.Check(); err != nil {
 			return nil, nil, Refuse(state.Invalid, "", "%v", err)
@@ -33,7 +34,13 @@ func (s *Service) RevokeSources(ctx context.Context, req Request, sources []life
 				return nil, nil, err
 			}
 		}
+		added = v.UsesUnblockedBy(sources)
+		isAdmin := access.Decide(v.Principal(req.Caller.Principal), access.TokenEdit, "").Allowed
+		if len(added) > 0 && !isAdmin && !affectsOnly(v, req.Caller.Owner(), added) {
+			return nil, nil, Refuse(state.Denied, "ask an admin of all keys to run this command", "a principal outside your team was given the key after its first report")
+		}
 		if v.Cluster().Format != command.Format6 {
+			body.Sources = slices.Concat(sources, added)
 			return body, nil, nil
 		}
 		if body.Sources = v.Format6Sources(sources); len(body.Sources) == 0 {
@@ -42,6 +49,13 @@ func (s *Service) RevokeSources(ctx context.Context, req Request, sources []life
 		}
 		return body, nil, nil
 	})
+	if err != nil {
+		return res, err
+	}
+	for _, use := range added {
+		res.Warnings = append(res.Warnings, use.Principal()+" was given "+string(use.Credential())+" after its first report, so this report also covers what it obtained with that key")
+	}
+	return res, nil
 }
 
 // affectsOnly reports whether the sources, and everything derived from them, are tokens of the caller,

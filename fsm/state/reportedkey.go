@@ -185,6 +185,27 @@ func (v *View) KeyBlocked(p *lifecycle.Principal, s lifecycle.Source) bool {
 	}
 }
 
+// UsesUnblockedBy returns the uses of keys that a repeated report of the sources would unblock. Format 7
+// stores only the time of the last report, so a principal that was created in between would seem older.
+func (v *View) UsesUnblockedBy(sources []lifecycle.Source) (uses []lifecycle.Source) {
+	if v.Cluster().Format != command.Format7 {
+		return nil
+	}
+	repeated := v.DerivedFrom(sources...)
+	for _, p := range v.Principals() {
+		for _, key := range loginKeys(p) {
+			blockedByTime := slices.ContainsFunc(v.loginReports(key), func(report *lifecycle.RevokedSource) bool {
+				return repeated.Includes(report.Source) && p.Created.At > report.FirstReport()
+			})
+			use := key.source.UsedBy(p.Name)
+			if blockedByTime && p.RevokedAt == 0 && v.CompromisedAt(use) == 0 {
+				uses = append(uses, use)
+			}
+		}
+	}
+	return uses
+}
+
 // checkKeyNotBlocked refuses a signature by a blocked key of p.
 func (x *tx) checkKeyNotBlocked(p *lifecycle.Principal, key sshsig.Key) Outcome {
 	if x.enforces(command.Format8) && (rows{x.freeze()}).isBlocked(p, keyFromSSH(key)) {

@@ -70,3 +70,17 @@ func TestReportedTokenSecretCannotReturn(t *testing.T) {
 		t.Errorf("under a new ID: got %v, want %v", err, authority.ErrUnauthenticated)
 	}
 }
+
+func TestRepeatedReportInFormat7UnblocksNoKey(t *testing.T) {
+	n, certs := startWithSSOIn(t, command.Format7), []string{strings.Repeat("5a", 32)}
+	key := lifecycle.ClientCertSource(certs[0])
+	n.ledger.Must(t, &command.AddPrincipal{Principal: command.PrincipalRecord{Name: "dana", Kind: lifecycle.Person, Certs: certs}})
+	n.change(wire.PathPrincipals, wire.AddPrincipal{Name: "dana", Take: true, Certs: certs})
+	n.report(key.UsedBy("dana"))
+	n.clock.Advance(time.Second)
+	n.ledger.Must(t, &command.AddPrincipal{Principal: command.PrincipalRecord{Name: "dana2", Kind: lifecycle.Person, Certs: certs}})
+	n.report(key.UsedBy("dana"))
+	if v := n.ledger.View(); !v.KeyBlocked(v.Principal("dana2"), key) {
+		t.Error("the key works again")
+	}
+}
