@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -81,4 +82,36 @@ func TestPersonStaysRevokedAtRenamedProvider(t *testing.T) {
 			t.Errorf("%s: revoked = %t, want %t", person, got, want)
 		}
 	}
+}
+
+func TestReportedKeyCannotMoveToOlderProvider(t *testing.T) {
+	f, older := newFixture(t), github(idpKey("own"))
+	older.Name = "older"
+	f.ok(older)
+	f.ok(github(idpKey("stolen")))
+	f.ok(revokeSources("idp:github"))
+	f.pass(lifecycle.Minute)
+	moved := github(idpKey("own"), idpKey("stolen"))
+	moved.Name, moved.Replace = "older", true
+	f.ok(moved)
+	v := f.l.View()
+	for kid, want := range map[string]bool{"own": false, "stolen": true} {
+		if got := v.ProviderKeyBlocked(v.IDP("older"), idpKey(kid)); got != want {
+			t.Errorf("%s: blocked = %t, want %t", kid, got, want)
+		}
+	}
+}
+
+func TestProviderWithBlockedKeysIsNoAdminLogin(t *testing.T) {
+	f := newFixture(t)
+	f.ok(replace(withCertificate(ledgertest.Admin, lifecycle.Admin, "*")))
+	f.ok(github(idpKey("stolen")))
+	f.ok(revokeSources("idp:github"))
+	f.ok(github(idpKey("stolen")))
+	deploy := job(t, "deploy", "github sub=deploy")
+	deploy.Principal.Grants = []lifecycle.Grant{{Role: lifecycle.Admin, Keys: "*"}}
+	f.ok(deploy)
+	f.no(state.IllegalTransition, &command.RevokePrincipal{Name: ledgertest.Admin})
+	f.ok(&command.RecordIDPKeys{Name: "github", Keys: []lifecycle.IDPKey{idpKey("new"), idpKey("stolen")}})
+	f.ok(&command.RevokePrincipal{Name: ledgertest.Admin})
 }

@@ -214,7 +214,7 @@ func (x *tx) checkKeyNotBlocked(p *lifecycle.Principal, key sshsig.Key) Outcome 
 	return Outcome{}
 }
 
-// withoutBlockedKeys returns p with only the keys that work, for the checks against a lockout.
+// withoutBlockedKeys returns p with only the keys and JWT rules that work, for the checks against a lockout.
 func (x *tx) withoutBlockedKeys(p *lifecycle.Principal) *lifecycle.Principal {
 	if !x.enforces(command.Format8) || x.recovering() { // its entries must not depend on Held, which isBlocked reads
 		return p
@@ -224,6 +224,9 @@ func (x *tx) withoutBlockedKeys(p *lifecycle.Principal) *lifecycle.Principal {
 	usable.SSHKeys = slices.DeleteFunc(slices.Clone(p.SSHKeys), func(line string) bool {
 		key, err := sshsig.ParseAuthorizedKey(line)
 		return err == nil && r.isBlocked(p, keyFromSSH(key))
+	})
+	usable.Identities = slices.DeleteFunc(slices.Clone(p.Identities), func(rule lifecycle.Identity) bool {
+		return x.view().hasOnlyBlockedKeys(r.IDP(rule.IDP))
 	})
 	return &usable
 }
