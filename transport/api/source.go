@@ -29,6 +29,9 @@ func init() {
 				if s.Kind() == lifecycle.FromIDP && p.v.IDP(s.Name()) != nil {
 					idpRemovalEffects(p.say, p.v, s.Name())
 				}
+				if s.Kind() == lifecycle.FromIDP && p.v.Cluster().Format >= command.Format8 {
+					p.say("the keys of %s would stay invalid, even if you add the provider again", s.Name())
+				}
 				if s.Kind() != lifecycle.FromUnrecorded {
 					p.say("%s would be revoked as compromised, with everything that was derived from it", s)
 				}

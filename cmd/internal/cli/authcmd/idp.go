@@ -77,9 +77,13 @@ func newCmdIDPShow() *cmdutil.Command {
 
 func newCmdIDPRemove() *cmdutil.Command {
 	return &cmdutil.Command{
-		Name:     "remove",
-		Args:     "NAME",
-		Summary:  "remove an identity provider and reject its JWTs",
+		Name:    "remove",
+		Args:    "NAME",
+		Summary: "remove an identity provider and reject its JWTs",
+		Description: `
+			With --compromised, all keys that the provider has now stay invalid, even if you add it
+			again. You cannot undo that. If only JWTs leaked, or the provider has already replaced the
+			stolen key, run 'chancery principal ungrant --jwt RULE --compromised' for each rule instead.`,
 		Examples: []string{"chancery idp remove github", "chancery idp remove github --compromised"},
 		Flags: []cmdutil.Flag{
 			compromisedFlag(),
