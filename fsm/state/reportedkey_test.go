@@ -10,6 +10,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/sshsign"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -93,6 +94,15 @@ func TestReportedKeyCannotReturn(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestReportedKeyCannotBeImported(t *testing.T) {
+	f, key := newFixture(t), bind(ci, 1, "a file")
+	f.ok(person("dana", fmt.Sprintf("%x", sha256.Sum256(key.SPKI))))
+	f.reportCredential("dana")
+	c := newDealtKey(ci, f.nodes...)
+	c.Sharing = &command.Sharing{Provenance: lifecycle.Imported, SPKI: key.SPKI, KID: key.KID}
+	f.no(state.KeyCompromised, c)
 }
 
 func TestApprovedProposalCannotReturnReportedKey(t *testing.T) {
@@ -203,5 +213,45 @@ func TestLeadCannotRegisterKeyOfOthers(t *testing.T) {
 	own := command.PrincipalRecord{Name: "pay-api", Kind: lifecycle.Service, Certs: []string{certA}}
 	if o := f.as("lead", &command.AddPrincipal{Principal: own}); !o.OK() {
 		t.Error(o.Detail)
+	}
+}
+
+func TestBlockedKeySignsRecoveryOnlyAsLastResort(t *testing.T) {
+	f, key := newFixtureWithFormat(t, command.Format7), ledgertest.PrincipalKey("ops")
+	f.ok(withCertificate("ops", lifecycle.Admin, "*"))
+	f.l.RequireSignatures(t)
+	recovery := func() *command.Command {
+		v := f.l.View()
+		begin := &command.BeginEpoch{Epoch: 2, Incarnation: "0011223344556677", Base: v.Position().Index - 1, Gone: f.nodes[1:], Held: true}
+		begin.Statement = begin.StatementFor(v.Cluster().ID, f.nodes[0], "2026-01-02T12:00:00Z")
+		var err error
+		if begin.SPKI, err = x509.MarshalPKIXPublicKey(key.Public()); err != nil {
+			t.Fatal(err)
+		}
+		if begin.Signature, err = sshsign.SignWith(key, command.EpochNamespace, []byte(begin.Statement)); err != nil {
+			t.Fatal(err)
+		}
+		return &command.Command{Header: command.Header{At: v.Clock(), Actor: "ops", Node: f.nodes[0]}, Body: begin}
+	}
+	blocked := func(name string) bool {
+		v := f.l.View()
+		return v.KeyBlocked(v.Principal(name), lifecycle.ClientCertSource(ledgertest.KeyHash(ledgertest.PrincipalKey(name))))
+	}
+
+	f.l.Must(t, revokeSources("principal:ops"))
+	if o := state.DryRun(f.l.View(), recovery()); o.Code != state.KeyCompromised {
+		t.Errorf("while another admin has a key: %+v", o)
+	}
+	f.l.Must(t, revokeSources(lifecycle.FromPrincipal.Of(ledgertest.Admin)))
+	if o := state.DryRun(f.l.View(), recovery()); !o.OK() {
+		t.Fatalf("without another key: %+v", o)
+	}
+	if o := f.propose(recovery()); !o.OK() {
+		t.Fatal(o.Detail)
+	}
+	for name, want := range map[string]bool{"ops": false, ledgertest.Admin: true} {
+		if got := blocked(name); got != want {
+			t.Errorf("during the recovery, the key of %s: blocked = %t, want %t", name, got, want)
+		}
 	}
 }

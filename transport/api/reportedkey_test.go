@@ -84,3 +84,19 @@ func TestRepeatedReportInFormat7UnblocksNoKey(t *testing.T) {
 		t.Error("the key works again")
 	}
 }
+
+func TestConsumerNameOutsideOwnPatternsWarns(t *testing.T) {
+	n := consuming(t)
+	get[wire.Operation](t, n.ask("admin", "POST", wire.PathPrincipals, wire.AddPrincipal{Name: "lead", Roles: []string{"admin:ci", "admin:ci-*"}}))
+	secrets["lead"] = "chy_lead"
+	t.Cleanup(func() { delete(secrets, "lead") })
+	n.ledger.Must(t, &command.AddToken{ID: "token-lead", Principal: "lead", Hash: tokenHash("chy_lead"), ExpiresAt: n.clock.At().Add(lifecycle.Day)})
+	for name, want := range map[string]bool{"ci-edge": false, "edge": true} {
+		in := deployEU
+		in.Name = name
+		reg := get[wire.ConsumerRegistration](t, n.ask("lead", "POST", wire.PathConsumers, in))
+		if got := strings.Contains(strings.Join(reg.Warnings, "\n"), "outside your key patterns"); got != want {
+			t.Errorf("%s: got the warnings %q", name, reg.Warnings)
+		}
+	}
+}

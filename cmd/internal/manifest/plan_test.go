@@ -389,3 +389,12 @@ func TestRedactedWebhookURL(t *testing.T) {
 		t.Errorf("a reader's export: got %v", err)
 	}
 }
+
+func TestPlanWarnsOfRegisteredCompromisedKey(t *testing.T) {
+	s := stateOf(t, cluster, "admin")
+	s.compromised = []lifecycle.Source{lifecycle.ClientCertSource(botCert)}
+	plan := mustPlan(t, "principals.bot.certs = ['"+botCert+"']", s)
+	if !strings.Contains(fmt.Sprint(plan.Warnings), "reported as compromised") {
+		t.Errorf("got the warnings %q", plan.Warnings)
+	}
+}
