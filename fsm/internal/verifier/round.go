@@ -32,6 +32,15 @@ type Round struct {
 
 func (r *Round) isConclusive() bool { return r.Inconclusive == "" && r.HasControl }
 
+// proves reports whether the rejection of a sample shows that the service enforces its nearest cause. Older
+// agents also report a rejection that an acceptance of the same round contradicts.
+func (r *Round) proves(rejected Causes) bool {
+	contradicted := slices.ContainsFunc(r.Accepted, func(accepted Causes) bool {
+		return slices.ContainsFunc(accepted, func(s lifecycle.ProbedSample) bool { return Covers(rejected[0], s) })
+	})
+	return !rejected.isAmbiguous() && !contradicted
+}
+
 // clears reports whether the service has stopped accepting a sample.
 func (r *Round) clears(accepted lifecycle.ProbedSample) bool {
 	refuses := func(c Causes) bool {
@@ -40,7 +49,7 @@ func (r *Round) clears(accepted lifecycle.ProbedSample) bool {
 		}
 		return containsSample(c, accepted)
 	}
-	enforces := func(c Causes) bool { return refuses(c) || (!c.isAmbiguous() && anyCovers(c, accepted)) }
+	enforces := func(c Causes) bool { return refuses(c) || (r.proves(c) && anyCovers(c, accepted)) }
 	return r.isConclusive() && (slices.ContainsFunc(r.Refused, refuses) || slices.ContainsFunc(r.Rejected, enforces))
 }
 
@@ -111,7 +120,7 @@ func (r *Round) acceptances(previous []lifecycle.ProbedSample, now lifecycle.Ins
 // sample once its certificates have expired.
 func (r *Round) rejections(previous []lifecycle.ProbedSample) (kept []lifecycle.ProbedSample) {
 	for _, causes := range r.Rejected {
-		if r.isConclusive() && !causes.isAmbiguous() {
+		if r.isConclusive() && r.proves(causes) {
 			nearest := causes[0]
 			nearest.NotAfter = 0
 			kept = append(kept, nearest)

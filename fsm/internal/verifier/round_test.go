@@ -36,6 +36,8 @@ func TestMerge(t *testing.T) {
 		"rejects it":            {exposed, &Round{HasControl: true, Rejected: one(valid)}, &tested},
 		"rejects a later one":   {exposed, &Round{HasControl: true, Rejected: one(later)}, &probe{Rejected: samples{later}, HasRejected: true}},
 		"rejects an older one":  {exposed, &Round{HasControl: true, Rejected: one(earlier)}, &probe{Accepted: samples{same}, Rejected: samples{earlier}, HasRejected: true}},
+		"contradicts itself":    {exposed, &Round{HasControl: true, Accepted: one(again), Rejected: one(later)}, &exposed},
+		"has an older list":     {probe{}, &Round{HasControl: true, Accepted: one(same), Rejected: one(earlier)}, &probe{Accepted: samples{same}, Rejected: samples{earlier}, HasRejected: true}},
 		"rejects everything":    {exposed, &Round{Rejected: one(same)}, &probe{Accepted: samples{same}, Inconclusive: noControl}},
 		"inconclusive":          {exposed, &Round{Inconclusive: "x", HasControl: true, Rejected: one(same), RefusedKeys: old}, &probe{Accepted: samples{same}, Inconclusive: "x"}},
 		"refuses it":            {exposed, &Round{HasControl: true, Refused: one(same)}, &probe{}},
