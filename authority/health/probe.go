@@ -37,7 +37,7 @@ func (p *problems) probes(c *lifecycle.Consumer) {
 		}
 		hasRejected = hasRejected || probe.HasRejected || len(probe.Rejected) > 0
 	}
-	// The key hides a notice from other teams.
+	// A notice with a key is visible only to the readers of that key.
 	add := func(code Code, key lifecycle.KeyID, hint, format string, args ...any) {
 		p.record(Problem{Code: code, Key: key, Message: fmt.Sprintf(format, args...), Hint: hint}, c.Name, "")
 	}
@@ -51,7 +51,7 @@ func (p *problems) probes(c *lifecycle.Consumer) {
 	}
 	inUse := c.EnrolledAt != 0 || len(rows) > 0
 	if inUse && !hasRejected && slices.ContainsFunc(c.Keys, p.canBeProbed) {
-		add(codeConsumerUntested, c.Keys[0], "give its agent a probe, and rehearse a revocation: docs/guides/verifiers.md#rehearse",
+		add(codeConsumerUntested, "", "give its agent a probe, and rehearse a revocation: docs/guides/verifiers.md#rehearse",
 			"no probe has seen consumer %s of %s reject a key or certificate", c.Name, c.Owner)
 	}
 }

@@ -197,8 +197,11 @@ func verifierCounts(machines []state.Verifier) wire.VerifierCounts {
 // seesConsumer reports whether the caller may read one of a consumer's keys. The revocation of a CA
 // also concerns the consumers of the CAs above and below it, which other teams may own.
 func (c *call) seesConsumer(con *lifecycle.Consumer) bool {
-	me := c.snap.Principal(c.caller.Principal)
-	return slices.ContainsFunc(con.Keys, func(k lifecycle.KeyID) bool { return access.Decide(me, access.KeyRead, k).Allowed })
+	return readsAnyKey(c.snap.Principal(c.caller.Principal), con.Keys)
+}
+
+func readsAnyKey(me *lifecycle.Principal, keys []lifecycle.KeyID) bool {
+	return slices.ContainsFunc(keys, func(k lifecycle.KeyID) bool { return access.Decide(me, access.KeyRead, k).Allowed })
 }
 
 // dependents describes consumers and what they have confirmed.

@@ -41,6 +41,10 @@ func severityOf(f health.Finding) string {
 // visibleFindings filters findings by permission. It hides those with an unknown topic.
 func visibleFindings(v *state.View, me *lifecycle.Principal, found []health.Finding) (shown []health.Finding) {
 	may := func(verb access.Verb, key lifecycle.KeyID) bool { return access.Decide(me, verb, key).Allowed }
+	readsConsumer := func(name string) bool {
+		con := v.Consumer(name)
+		return con != nil && may(access.ConsumerRead, "") && readsAnyKey(me, con.Keys)
+	}
 	inOwnChain := sync.OnceValue(func() map[lifecycle.KeyID]bool { return readableChains(v, me) })
 	critical := 0
 	for _, f := range found {
@@ -59,7 +63,8 @@ func visibleFindings(v *state.View, me *lifecycle.Principal, found []health.Find
 		case health.AboutPrincipals:
 			visible = may(access.PrincipalRead, "")
 		case health.AboutConsumers:
-			visible = hasRoom && may(access.ConsumerRead, "") && (f.Key == "" || may(access.KeyRead, f.Key))
+			readsKey := f.Key == "" || may(access.KeyRead, f.Key)
+			visible = hasRoom && readsKey && readsConsumer(f.Subject)
 		}
 		if !visible {
 			continue

@@ -49,6 +49,27 @@ func TestProblemsAreFilteredByPermission(t *testing.T) {
 	}
 }
 
+func TestConsumerProblemsAreHiddenFromOtherTeams(t *testing.T) {
+	c := newEdgeCluster(t)
+	c.pki.Sibling("mesh")
+	c.ledger.Must(t, &command.UpdateConsumer{Consumer: command.ConsumerRecord{Name: "edge", Owner: "o", Class: lifecycle.Required, Expect: 1,
+		Keys: []lifecycle.KeyID{"corp", "mesh"}, Lifetime: lifecycle.Day}})
+	found := []health.Finding{
+		{Topic: health.AboutConsumers, Subject: "edge"},
+		{Topic: health.AboutConsumers, Subject: "edge", Problem: health.Problem{Key: "corp"}},
+	}
+	for caller, want := range map[*lifecycle.Principal]int{
+		holding(lifecycle.Admin, "corp"):    2,
+		holding(lifecycle.Admin, "mesh"):    1,
+		holding(lifecycle.Admin, "other-*"): 0,
+		holding(lifecycle.Signer, "corp"):   0,
+	} {
+		if got := visibleFindings(c.ledger.View(), caller, found); len(got) != want {
+			t.Errorf("%v sees %d findings, want %d", caller.Grants, len(got), want)
+		}
+	}
+}
+
 func TestWarningsDoNotCrowdOutCriticalProblems(t *testing.T) {
 	v := pkitest.NewPKI(t, 1).Ledger.View()
 	found := slices.Concat(
