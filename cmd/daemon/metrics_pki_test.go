@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/chancery-project/chancery/authority/pki/pkitest"
 	"github.com/chancery-project/chancery/authority/publish/crl"
 	"github.com/chancery-project/chancery/authority/publish/ocsp"
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
@@ -114,6 +116,37 @@ func TestHealthMetrics(t *testing.T) {
 	} {
 		if n, ok := got[name]; !ok || n != want {
 			t.Errorf("%s = %v (exported: %t), want %v", name, n, ok, want)
+		}
+	}
+}
+
+func TestProbeNoticeMetric(t *testing.T) {
+	l := pkitest.NewPKI(t, 1).Ledger
+	l.Must(t, &command.RegisterConsumer{
+		Consumer:  command.ConsumerRecord{Name: "edge", Owner: "o", Class: lifecycle.Required, Expect: 2, Keys: []lifecycle.KeyID{"corp"}, Lifetime: lifecycle.Day},
+		Enrolment: command.Enrolment{Hash: make([]byte, 32), ExpiresAt: l.Clock().At().Add(lifecycle.Day)}})
+	collector := &healthCollector{cluster: func() health.Cluster { return health.Cluster{View: l.View(), Now: l.Clock().At()} }}
+	for _, step := range []struct {
+		probe lifecycle.ProbeResult
+		want  float64
+	}{
+		{lifecycle.ProbeResult{Inconclusive: "timeout", Withdrawn: []string{"old"}}, 1},
+		{lifecycle.ProbeResult{HasRejected: true}, 0},
+	} {
+		// A series for each machine would be a duplicate, which fails the whole scrape.
+		report := &lifecycle.VerifierReport{Files: lifecycle.NoFiles, Probe: &step.probe}
+		cmd := l.Command(&command.RecordConfirmations{
+			Sets:  []command.LoadedSet{{Key: "corp", Digest: "sha256:" + strings.Repeat("0", 64)}},
+			Items: []command.ConfirmationItem{{Consumer: "edge", Instance: "a", Report: report}, {Consumer: "edge", Instance: "b", Report: report}}})
+		cmd.Header.Actor = "system"
+		if o, err := l.Propose(t.Context(), cmd); err != nil || !o.OK() {
+			t.Fatal(o, err)
+		}
+		got := values(t, collector)
+		for _, code := range []string{"probe_failing", "withdrawn_key_accepted", "consumer_untested"} {
+			if n := got["chancery_consumer_probe_notice "+code+" edge"]; n != step.want {
+				t.Errorf("after %+v: %s = %v, want %v", step.probe, code, n, step.want)
+			}
 		}
 	}
 }
