@@ -26,6 +26,11 @@ type ParentCRL struct {
 	Parent []byte `cbor:"6,keyasint"`           // the CA's certificate
 	KeyID  []byte `cbor:"7,keyasint,omitempty"` // the CA's key identifier, from a certificate that it signed
 	First  uint64 `cbor:"8,keyasint"`           // the entry's index
+
+	// Pending is a newer CRL that a recovery has left for review. It stops the CAs that it lists, but is
+	// not served. From Format 8 on.
+	Pending       []byte `cbor:"9,keyasint,omitempty" json:",omitempty"`
+	PendingNumber uint64 `cbor:"10,keyasint,omitempty" json:",omitempty"`
 }
 
 // CRLFacts are the parts of a full CRL that the state machine uses.

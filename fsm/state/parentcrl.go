@@ -165,9 +165,20 @@ func storedCRL(row *lifecycle.ParentCRL) *signedCRL {
 	return &signedCRL{facts, *row, certFacts(row.Parent)}
 }
 
-// externalRevocation returns ca's revocation according to the stored CRLs and any unstored ones, or nil.
-func (x *tx) externalRevocation(ca *lifecycle.CACert, unstored ...*lifecycle.ParentCRL) (r *lifecycle.CertRevocation) {
-	for _, row := range slices.Concat(x.ParentCRLs(), unstored) {
+// withPending appends a row for each pending CRL.
+func withPending(stored []*lifecycle.ParentCRL) []*lifecycle.ParentCRL {
+	all := slices.Clone(stored)
+	for _, row := range stored {
+		if row.Pending != nil {
+			all = append(all, &lifecycle.ParentCRL{DER: row.Pending, Parent: row.Parent})
+		}
+	}
+	return all
+}
+
+// externalRevocation returns ca's revocation according to the stored and pending CRLs, or nil.
+func (x *tx) externalRevocation(ca *lifecycle.CACert) (r *lifecycle.CertRevocation) {
+	for _, row := range withPending(x.ParentCRLs()) {
 		if e := storedCRL(row).entryFor(ca); e != nil && !permanent(r) && !x.holdEnded(row, e) {
 			r = &lifecycle.CertRevocation{Reason: e.Reason, At: max(1, min(e.At, x.now())), By: x.head.Actor, Comment: "from the CRL of its parent", Index: x.index}
 		}
@@ -229,7 +240,7 @@ func (x *tx) importParentCRL(c *command.ImportParentCRL) Outcome {
 	if o := x.putParentCRL(crl, c.Issuer, c.Comment); !o.OK() {
 		return o
 	}
-	x.followParentCRLs(crl)
+	x.followParentCRLs(true)
 	return Outcome{Subject: name, Key: c.Issuer}
 }
 
@@ -253,6 +264,9 @@ func (x *tx) putParentCRL(crl *signedCRL, issuer lifecycle.KeyID, comment string
 			}
 		}
 		row.Parent, row.First = old.Parent, old.First
+		if row.Number < old.PendingNumber {
+			row.Pending, row.PendingNumber = old.Pending, old.PendingNumber
+		}
 		if old.KeyID != nil {
 			row.KeyID = old.KeyID
 		}
@@ -282,28 +296,19 @@ func (x *tx) omittedFormerEntry(ca *lifecycle.CACert, before, next *signedCRL) *
 	return nil
 }
 
-// mayEndHold reports whether importing crl, which may be nil, can release ca. Another parent's CRL
-// must not: the hold may come from a reapplied CRL that awaits review, and is not stored.
-func (x *tx) mayEndHold(crl *signedCRL, ca *lifecycle.CACert) bool {
-	if crl == nil {
-		return false
-	}
-	return x.Cluster().Format < command.Format8 || x.verifyParentCRL(crl.row.DER, crl.CRLFacts, []*lifecycle.CACert{ca}) != nil
-}
-
-// followParentCRLs revokes the CA certificates that the stored CRLs or any unstored ones list. If
-// a caller has imported a CRL, it also ends the holds below its signer that they no longer list.
-func (x *tx) followParentCRLs(imported *signedCRL, unstored ...*lifecycle.ParentCRL) {
+// followParentCRLs revokes the CA certificates that the stored CRLs list. If release is set, it
+// also ends the holds that they no longer list.
+func (x *tx) followParentCRLs(release bool) {
 	var stopped []lifecycle.KeyID
 	for _, ca := range x.view().CACerts("") {
 		row, old := *ca, ca.Revocation
-		row.Revocation = x.externalRevocation(ca, unstored...)
+		row.Revocation = x.externalRevocation(ca)
 		leaf := Leaf{Kind: EventIssuerReleased, Key: ca.Issuer, Version: ca.Version, KID: ca.KID}
 		switch r := row.Revocation; {
 		case r != nil && (old == nil || permanent(r) && (!permanent(old) || r.Reason.IsCompromise() && !old.Reason.IsCompromise())):
 			leaf.Kind, leaf.Reason = EventIssuerRevoked, string(r.Reason)
 			stopped = append(stopped, ca.Issuer)
-		case r != nil || old == nil || permanent(old) || ca.ParentKID != "" || !x.mayEndHold(imported, ca):
+		case r != nil || old == nil || permanent(old) || ca.ParentKID != "" || !release:
 			continue
 		}
 		x.putCACert(row)
@@ -344,14 +349,20 @@ func (x *tx) reapplyParentCRL(w *lifecycle.Withdrawal) Outcome {
 		return unchanged()
 	}
 	// Nodes serve the stored CRL, so storing this one would end the hold for verifiers.
-	if old != nil && x.distrustsRecords() && crl.omitsHoldOf(storedCRL(old)) {
-		x.followParentCRLs(nil, &crl.row)
+	newer := old != nil && crl.Number > old.Number
+	if newer && x.distrustsRecords() && crl.omitsHoldOf(storedCRL(old)) {
+		if crl.Number > old.PendingNumber {
+			row := *old
+			row.Pending, row.PendingNumber = crl.row.DER, crl.Number
+			put(x, TableParentCRLs, parentCRLKey(crl.parent), &row)
+			x.followParentCRLs(false)
+		}
 		return needsReview("CRL %d of the parent ends a hold, which requires an admin's signature: the CAs that it lists are revoked, but nodes serve CRL %d until you import it again", crl.Number, old.Number)
 	}
 	if o := x.putParentCRL(crl, w.Key, ""); !o.OK() {
 		return needsReview("%s", o.Detail)
 	}
-	x.followParentCRLs(nil)
+	x.followParentCRLs(false)
 	return Outcome{}
 }
 
