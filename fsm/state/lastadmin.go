@@ -106,7 +106,7 @@ func (x *tx) lastAdminWithLogin(p *lifecycle.Principal) bool {
 	}
 	r := rows{x.freeze()}
 	others, _ := x.bestAdminLogin(r, p.Name, everyProvider)
-	return others < r.loginOf(x.withoutBlockedKeys(p), x.clock, everyProvider)
+	return others < x.workingLogin(r, p, everyProvider)
 }
 
 func everyProvider(*lifecycle.IDP) bool { return true }
@@ -115,7 +115,7 @@ func everyProvider(*lifecycle.IDP) bool { return true }
 func (x *tx) bestAdminLogin(r rows, except string, usable func(*lifecycle.IDP) bool) (best loginLevel, name string) {
 	ascend(r.hot, TablePrincipals, "", func(p *lifecycle.Principal) bool {
 		if p.RevokedAt == 0 && p.Name != except && administers(p.Grants) {
-			if level := r.loginOf(x.withoutBlockedKeys(p), x.clock, usable); level > best {
+			if level := x.workingLogin(r, p, usable); level > best {
 				best, name = level, p.Name
 			}
 		}

@@ -110,19 +110,19 @@ func (v *View) coversJWT(report *lifecycle.RevokedSource, p *lifecycle.Principal
 // ProviderKeyBlocked reports whether a key belonged to an identity provider that was reported as
 // compromised. Its thief can sign JWTs with any date. Another provider that already had the key can use it
 // until its keys change.
-func (v *View) ProviderKeyBlocked(p *lifecycle.IDP, key lifecycle.IDPKey) bool {
-	return slices.ContainsFunc(v.reports(lifecycle.FromIDP.Of("")), func(report *lifecycle.RevokedSource) bool {
+func (r rows) ProviderKeyBlocked(p *lifecycle.IDP, key lifecycle.IDPKey) bool {
+	return slices.ContainsFunc(r.reports(lifecycle.FromIDP.Of("")), func(report *lifecycle.RevokedSource) bool {
 		covered := coversProvider(report, report.Source.Name(), p) || p.KeysAt > report.FirstReport()
 		return covered && slices.Contains(report.Reported.Keys(), hashSPKI(key.SPKI))
 	})
 }
 
 // hasOnlyBlockedKeys reports whether p, which may be nil, has keys and all of them are blocked.
-func (v *View) hasOnlyBlockedKeys(p *lifecycle.IDP) bool {
+func (r rows) hasOnlyBlockedKeys(p *lifecycle.IDP) bool {
 	if p == nil || len(p.PublicKeys()) == 0 {
 		return false
 	}
-	return !slices.ContainsFunc(p.PublicKeys(), func(key lifecycle.IDPKey) bool { return !v.ProviderKeyBlocked(p, key) })
+	return !slices.ContainsFunc(p.PublicKeys(), func(key lifecycle.IDPKey) bool { return !r.ProviderKeyBlocked(p, key) })
 }
 
 // providerKeys returns the keys of p, which may be nil.

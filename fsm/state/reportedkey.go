@@ -214,7 +214,7 @@ func (x *tx) checkKeyNotBlocked(p *lifecycle.Principal, key sshsig.Key) Outcome 
 	return Outcome{}
 }
 
-// withoutBlockedKeys returns p with only the keys and JWT rules that work, for the checks against a lockout.
+// withoutBlockedKeys returns p with only the keys that work, for the checks against a lockout.
 func (x *tx) withoutBlockedKeys(p *lifecycle.Principal) *lifecycle.Principal {
 	if !x.enforces(command.Format8) || x.recovering() { // its entries must not depend on Held, which isBlocked reads
 		return p
@@ -225,10 +225,16 @@ func (x *tx) withoutBlockedKeys(p *lifecycle.Principal) *lifecycle.Principal {
 		key, err := sshsig.ParseAuthorizedKey(line)
 		return err == nil && r.isBlocked(p, keyFromSSH(key))
 	})
-	usable.Identities = slices.DeleteFunc(slices.Clone(p.Identities), func(rule lifecycle.Identity) bool {
-		return x.view().hasOnlyBlockedKeys(r.IDP(rule.IDP))
-	})
 	return &usable
+}
+
+// workingLogin is r.loginOf without blocked keys, and without the providers that have only such keys in r.
+func (x *tx) workingLogin(r rows, p *lifecycle.Principal, usable func(*lifecycle.IDP) bool) loginLevel {
+	enforced := x.enforces(command.Format8) && !x.recovering()
+	return r.loginOf(x.withoutBlockedKeys(p), x.clock, func(provider *lifecycle.IDP) bool {
+		blocked := enforced && r.hasOnlyBlockedKeys(provider)
+		return usable(provider) && !blocked
+	})
 }
 
 // ReportedKeysOf returns the SSH keys and client certificates that were reported as compromised for a
