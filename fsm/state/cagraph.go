@@ -174,6 +174,17 @@ func (v *View) crossSigners(root *lifecycle.CACert, now lifecycle.Instant) (issu
 	return issuers
 }
 
+// issuersCrossSignedBy returns the roots that have any unexpired cross-certificate from an issuer, and the
+// issuers below them.
+func (v *View) issuersCrossSignedBy(signer lifecycle.KeyID, now lifecycle.Instant) (issuers []lifecycle.KeyID) {
+	for _, ca := range v.CACerts("") {
+		if slices.Contains(v.crossSigners(ca, now), signer) {
+			issuers = slices.Concat(issuers, []lifecycle.KeyID{ca.Issuer}, v.IssuersBelow(ca.Issuer))
+		}
+	}
+	return issuers
+}
+
 // FormerParentCRLs returns the imported CRLs that the unexpired former links of ca need.
 func (r rows) FormerParentCRLs(ca *lifecycle.CACert, now lifecycle.Instant) (crls []*lifecycle.ParentCRL) {
 	for _, link := range r.importedLinks(ca) {

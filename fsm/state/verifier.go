@@ -95,7 +95,8 @@ type trustCheck struct {
 	// the CAs above and below it, other keys that it certifies, and its siblings. See keyGroups.
 	groups [][]lifecycle.KeyID
 
-	revokedLinks []CALink // the CAs whose chains contain a revoked certificate
+	revokedLinks []CALink          // the CAs whose chains contain a revoked certificate
+	crossSigned  []lifecycle.KeyID // the CAs below any cross-certificate that the revoked key has signed
 
 	siblings    []lifecycle.KeyID     // the other CAs under the same root
 	siblingKIDs []verifier.Revocation // those of kids for which their consumers count
@@ -139,6 +140,7 @@ func (v *View) newReportCheck(revoked Revoked, now lifecycle.Instant) *trustChec
 	}
 	if len(t.siblingKIDs) > 0 {
 		t.siblings = v.SiblingIssuers(revoked.Key)
+		t.crossSigned = v.issuersCrossSignedBy(revoked.Key, now)
 	}
 	return t
 }
@@ -165,7 +167,7 @@ func (t *trustCheck) keyGroups() [][]lifecycle.KeyID {
 	}
 	var below, certified []lifecycle.KeyID
 	if t.CertIndex == 0 {
-		below = append(t.rows.IssuersBelow(t.Key), t.Key)
+		below = slices.Concat(t.rows.IssuersBelow(t.Key), t.crossSigned, []lifecycle.KeyID{t.Key})
 	}
 	for _, link := range t.revokedLinks {
 		below = slices.Concat(below, []lifecycle.KeyID{link.CA.Issuer}, t.rows.IssuersBelow(link.CA.Issuer))
