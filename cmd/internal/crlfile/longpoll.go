@@ -43,7 +43,7 @@ func (p *longPoll) noteCutOff(err error, after time.Duration) bool {
 	repeated := (after - p.lastCutOff).Abs() < time.Second
 	p.lastCutOff = after
 	if repeated {
-		p.maxWait = (after * 3 / 4).Truncate(time.Second)
+		p.maxWait = min(p.maxWait, (after * 3 / 4).Truncate(time.Second))
 		p.warnOnce(fmt.Sprintf("requests time out after %v, so they now wait %v for a change: raise the proxy's timeout to 70s", after.Round(time.Second), p.maxWait))
 	}
 	return repeated
