@@ -82,8 +82,13 @@ func removeThenRevoke(s *cmdutil.Session, routine removal, done wire.Code, sourc
 	}
 	op, err := revokeSources(sources...)(c, s.Ctx, opts...)
 	if committed {
-		if errWait := awaitRemoval(); errWait != nil && err == nil {
+		switch errWait := awaitRemoval(); {
+		case errWait == nil:
+		case err == nil:
+			s.Notef("the credential was removed and reported as compromised")
 			return errWait
+		default:
+			s.Notef("warning: a node that is cut off may still accept the credential; check that: chancery wait %s --for fenced", removed.RequestID)
 		}
 	}
 	if partial, ok := errors.AsType[*wire.Error](err); ok && partial.Operation != nil {
