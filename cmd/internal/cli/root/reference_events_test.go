@@ -29,7 +29,7 @@ var eventTexts = map[string]string{
 	"cluster.settled":             "All signing requests that started before a change to the cluster settings have finished or timed out.",
 	"consumer.changed":            "The settings of a registered verifier (consumer) were changed.",
 	"consumer.confirmed":          "A registered verifier has loaded a key's current public keys on the required number of machines (`--expect`).",
-	"consumer.exposed":            "A probe has shown that a machine accepts a revoked key or certificate. `detail` has the machine, the sample and the time of its first acceptance. Per hour, the log gets one such event for a machine, and 20 for a consumer and key. Other machines follow with a later report, if they are still exposed.",
+	"consumer.exposed":            "A probe has shown that a machine accepts a revoked key or certificate. `detail` has the machine, the sample and the time of its first acceptance. Per hour, the log gets six such events for a machine, and 20 for a consumer and key. Other machines follow with a later report, if they are still exposed.",
 	"consumer.exposure_ended":     "The machine of a `consumer.exposed` event no longer accepts any sample: its service has rejected them, or they have expired or were released.",
 	"consumer.dropped":            "Every machine of a registered verifier has stopped trusting a revoked key. `after` is `loaded` if their files show that, and `tested` if their running services rejected a sample.",
 	"consumer.instance_retired":   "An operator declared one machine of a registered verifier gone, so revocations no longer wait for it.",
