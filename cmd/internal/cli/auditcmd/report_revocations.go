@@ -120,12 +120,15 @@ func revocationTable(items []wire.KeyRevocation) output.View {
 }
 
 func verifierTable(items []wire.KeyRevocation) output.View {
-	v := output.View{Header: []string{"KEY", "VERSIONS", "CONSUMER", "INSTANCE", "STATE", "LAST SEEN", "DETAIL", "TESTED"}}
+	v := output.View{Columns: 7, Header: []string{"KEY", "VERSIONS", "CONSUMER", "INSTANCE", "STATE", "LAST SEEN", "DETAIL", "TESTED"}}
 	for _, r := range items {
 		if len(r.Verifiers) == 0 && !r.NothingToDrop {
 			v.AddRow(r.Key, r.Key, versionsText(&r), "-", "-", "unknown", "-", "no verifier is registered", "-")
 		}
 		for _, m := range r.Verifiers {
+			if m.Detail == "" && m.TestedAt != 0 {
+				m.Detail = "it rejected a sample at " + output.Time(m.TestedAt)
+			}
 			v.AddRow(r.Key, r.Key, versionsText(&r), m.Consumer, output.OrDash(m.Instance), string(m.State), output.Time(m.At), m.Detail, output.Time(m.TestedAt))
 		}
 		for _, u := range r.Unregistered {
