@@ -25,6 +25,7 @@ func (c Cluster) IssuerProblems(dependents *Dependents) []Problem {
 		} else {
 			problems = append(problems, validity.originalChainProblems(ca, dependents)...)
 		}
+		problems = append(problems, c.pendingParentCRLs(ca)...)
 		if !c.View.NeedsRevocationData(ca, c.Now) {
 			continue
 		}
@@ -47,6 +48,18 @@ func unverifiable(ca *lifecycle.CACert, d *Deadline, hint string) Problem {
 	}
 	return Problem{Code: Unverifiable, Critical: true, Key: ca.Issuer, Deadline: d.At, Hint: hint,
 		Message: fmt.Sprintf("certificates of %s %s %s and have not been renewed: %s", caName(ca), since, d.At, d)}
+}
+
+// pendingParentCRLs reports the CRLs above ca that a recovery has left for review.
+func (c Cluster) pendingParentCRLs(ca *lifecycle.CACert) (problems []Problem) {
+	for _, crl := range c.View.CRLsAbove(ca) {
+		if crl.Pending != nil {
+			problems = append(problems, Problem{Code: RevocationUnpublished, Critical: true, Key: ca.Issuer,
+				Message: fmt.Sprintf("nodes serve CRL %d of a CA above %s, because a recovery has left CRL %d for review", crl.Number, caName(ca), crl.PendingNumber),
+				Hint:    fmt.Sprintf("chancery issuer import-crl %s --parent --crl FILE", ca.Issuer)})
+		}
+	}
+	return problems
 }
 
 // failedLink returns why the current chain of ca has failed, or nil. CRLs have their own problems.

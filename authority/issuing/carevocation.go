@@ -60,7 +60,7 @@ func caRevocations(v *state.View, now lifecycle.Instant) ([]command.Body, error)
 // inheritedRevocations repeats the revocations in the imported CRL of a parent whose key the cluster now
 // has. The cluster's own CRL replaces that one, and the import of the key may have omitted them.
 func inheritedRevocations(v *state.View, now lifecycle.Instant) (bodies []command.Body, failed error) {
-	for _, row := range v.ParentCRLs() {
+	for _, row := range v.KnownParentCRLs() {
 		parent, _ := lifecycle.ReadCertificate(row.Parent) // Apply has parsed it
 		key := sha256.Sum256(parent.SPKI)
 		ca := v.CAByPublicKey(key[:])

@@ -32,7 +32,7 @@ func statusBySigner(view *state.View, keyHash [sha256.Size]byte, serial lifecycl
 			out.addRevocation(&lifecycle.CertRevocation{Reason: key.Reason, At: key.SinceAt}, fresh)
 		}
 	}
-	for _, row := range view.ParentCRLs() {
+	for _, row := range view.KnownParentCRLs() {
 		if !hasKey(row.Parent, keyHash) {
 			continue
 		}

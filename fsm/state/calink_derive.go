@@ -263,7 +263,7 @@ func (r rows) applyParentCRLs(link *CALink) {
 	for n := range link.Certs {
 		cert := &link.Certs[n]
 		facts := certFacts(cert.DER)
-		for _, row := range r.ParentCRLs() {
+		for _, row := range r.KnownParentCRLs() {
 			if !bytes.Equal(certFacts(row.Parent).Subject, facts.Issuer) || !bytes.Contains(row.DER, facts.Serial) {
 				continue
 			}

@@ -165,20 +165,26 @@ func storedCRL(row *lifecycle.ParentCRL) *signedCRL {
 	return &signedCRL{facts, *row, certFacts(row.Parent)}
 }
 
-// withPending appends a row for each pending CRL.
-func withPending(stored []*lifecycle.ParentCRL) []*lifecycle.ParentCRL {
-	all := slices.Clone(stored)
-	for _, row := range stored {
-		if row.Pending != nil {
-			all = append(all, &lifecycle.ParentCRL{DER: row.Pending, Parent: row.Parent})
-		}
+// KnownParentCRLs is ParentCRLs with a row for each pending CRL, which precedes the one that nodes serve.
+func (r rows) KnownParentCRLs() (all []*lifecycle.ParentCRL) {
+	for _, row := range r.ParentCRLs() {
+		all = append(all, withPending(row)...)
 	}
 	return all
 }
 
+func withPending(row *lifecycle.ParentCRL) []*lifecycle.ParentCRL {
+	if row.Pending == nil {
+		return []*lifecycle.ParentCRL{row}
+	}
+	pending := *row
+	pending.DER, pending.Number = row.Pending, row.PendingNumber
+	return []*lifecycle.ParentCRL{&pending, row}
+}
+
 // externalRevocation returns ca's revocation according to the stored and pending CRLs, or nil.
 func (x *tx) externalRevocation(ca *lifecycle.CACert) (r *lifecycle.CertRevocation) {
-	for _, row := range withPending(x.ParentCRLs()) {
+	for _, row := range x.KnownParentCRLs() {
 		if e := storedCRL(row).entryFor(ca); e != nil && !permanent(r) && !x.holdEnded(row, e) {
 			r = &lifecycle.CertRevocation{Reason: e.Reason, At: max(1, min(e.At, x.now())), By: x.head.Actor, Comment: "from the CRL of its parent", Index: x.index}
 		}
@@ -248,25 +254,15 @@ func (x *tx) importParentCRL(c *command.ImportParentCRL) Outcome {
 func (x *tx) putParentCRL(crl *signedCRL, issuer lifecycle.KeyID, comment string) Outcome {
 	name, key, row := string(issuer), parentCRLKey(crl.parent), crl.row
 	if old := get[lifecycle.ParentCRL](x.hot, TableParentCRLs, key); old != nil {
-		before := storedCRL(old)
-		switch {
-		case bytes.Equal(old.DER, row.DER):
+		if bytes.Equal(old.DER, row.DER) {
 			return Outcome{}
-		case row.Number <= old.Number:
-			return refuse(Invalid, name, "the cluster already has CRL %d of this parent, and this is another CRL with number %d: have the parent sign one with a higher number", old.Number, row.Number)
 		}
-		for _, ca := range x.view().CACerts("") {
-			if e := before.entryFor(ca); e != nil && e.Reason != lifecycle.CertificateHold && x.now() <= ca.NotAfter && crl.entryFor(ca) == nil {
-				return refuse(Invalid, name, "the CRL omits serial %s, which CRL %d revoked: have the parent revoke it again", e.Serial, old.Number)
-			}
-			if e := x.omittedFormerEntry(ca, before, crl); e != nil {
-				return refuse(Invalid, name, "the CRL omits serial %s, which CRL %d revoked: have the parent revoke it again", e.Serial, old.Number)
+		for _, known := range withPending(old) {
+			if o := x.checkSupersedes(name, crl, known); !o.OK() {
+				return o
 			}
 		}
 		row.Parent, row.First = old.Parent, old.First
-		if row.Number < old.PendingNumber {
-			row.Pending, row.PendingNumber = old.Pending, old.PendingNumber
-		}
 		if old.KeyID != nil {
 			row.KeyID = old.KeyID
 		}
@@ -274,6 +270,27 @@ func (x *tx) putParentCRL(crl *signedCRL, issuer lifecycle.KeyID, comment string
 	put(x, TableParentCRLs, key, &row)
 	sum := sha256.Sum256(row.DER)
 	x.record(Leaf{Kind: EventParentCRLImported, Key: issuer, Count: len(crl.Entries), Digest: hex.EncodeToString(sum[:]), After: fmt.Sprint(row.Number), Detail: comment})
+	return Outcome{}
+}
+
+// checkSupersedes refuses a CRL that is older than old, or drops one of its permanent revocations of a CA.
+func (x *tx) checkSupersedes(name string, crl *signedCRL, old *lifecycle.ParentCRL) Outcome {
+	row := crl.row
+	before := storedCRL(old)
+	switch {
+	case bytes.Equal(old.DER, row.DER):
+		return Outcome{}
+	case row.Number <= old.Number:
+		return refuse(Invalid, name, "the cluster already has CRL %d of this parent, and this is another CRL with number %d: have the parent sign one with a higher number", old.Number, row.Number)
+	}
+	for _, ca := range x.view().CACerts("") {
+		if e := before.entryFor(ca); e != nil && e.Reason != lifecycle.CertificateHold && x.now() <= ca.NotAfter && crl.entryFor(ca) == nil {
+			return refuse(Invalid, name, "the CRL omits serial %s, which CRL %d revoked: have the parent revoke it again", e.Serial, old.Number)
+		}
+		if e := x.omittedFormerEntry(ca, before, crl); e != nil {
+			return refuse(Invalid, name, "the CRL omits serial %s, which CRL %d revoked: have the parent revoke it again", e.Serial, old.Number)
+		}
+	}
 	return Outcome{}
 }
 
@@ -350,7 +367,7 @@ func (x *tx) reapplyParentCRL(w *lifecycle.Withdrawal) Outcome {
 	}
 	// Nodes serve the stored CRL, so storing this one would end the hold for verifiers.
 	newer := old != nil && crl.Number > old.Number
-	if newer && x.distrustsRecords() && crl.omitsHoldOf(storedCRL(old)) {
+	if newer && x.distrustsRecords() && slices.ContainsFunc(withPending(old), crl.omitsHoldOf) {
 		if crl.Number > old.PendingNumber {
 			row := *old
 			row.Pending, row.PendingNumber = crl.row.DER, crl.Number
@@ -367,12 +384,12 @@ func (x *tx) reapplyParentCRL(w *lifecycle.Withdrawal) Outcome {
 }
 
 // omitsHoldOf reports whether s lacks a certificate that an earlier CRL puts on hold.
-func (s *signedCRL) omitsHoldOf(earlier *signedCRL) bool {
+func (s *signedCRL) omitsHoldOf(earlier *lifecycle.ParentCRL) bool {
 	listed := map[lifecycle.RawSerial]bool{}
 	for _, e := range s.Entries {
 		listed[e.Serial] = true
 	}
-	return slices.ContainsFunc(earlier.Entries, func(e lifecycle.CRLEntry) bool {
+	return slices.ContainsFunc(storedCRL(earlier).Entries, func(e lifecycle.CRLEntry) bool {
 		return e.Reason == lifecycle.CertificateHold && !listed[e.Serial]
 	})
 }
@@ -380,6 +397,8 @@ func (s *signedCRL) omitsHoldOf(earlier *signedCRL) bool {
 func (c *Continuity) keepParentCRLs(v *View) {
 	for _, old := range v.ParentCRLs() {
 		c.add(old.Rev, finalRow{id: rowID{TableParentCRLs, parentCRLKey(certFacts(old.Parent))}, required: true,
-			holds: onDecoded(func(now *lifecycle.ParentCRL) bool { return now.Number >= old.Number })})
+			holds: onDecoded(func(now *lifecycle.ParentCRL) bool {
+				return max(now.Number, now.PendingNumber) >= max(old.Number, old.PendingNumber)
+			})})
 	}
 }

@@ -199,6 +199,11 @@ func TestUnsignedParentCRLEndsNoHold(t *testing.T) {
 	}
 	p.wantCARevoked("one", lifecycle.Superseded)
 
+	g = p.forged(lifecycle.Withdrawal{Kind: lifecycle.ParentCRLImported, Key: "one", CRL: parent.crl("one", 3, lifecycle.CertificateHold, 11).CRL})
+	if served := p.l.View().ParentCRLs()[0].Number; served != 1 || !g.NeedsReview() {
+		t.Errorf("without the pending revocation: got CRL %d and %+v, want CRL 1 and a review", served, g)
+	}
+
 	g = p.forged(lifecycle.Withdrawal{Kind: lifecycle.ParentCRLImported, Key: "one", CRL: parent.crl("one", 3, lifecycle.Superseded, 10, 11).CRL})
 	if served := p.l.View().ParentCRLs()[0].Number; served != 3 || g.NeedsReview() {
 		t.Errorf("got CRL %d and %+v, want CRL 3", served, g)
