@@ -54,7 +54,7 @@ func unverifiable(ca *lifecycle.CACert, d *Deadline, hint string) Problem {
 func (c Cluster) pendingParentCRLs(ca *lifecycle.CACert) (problems []Problem) {
 	for _, crl := range c.View.CRLsAbove(ca) {
 		if crl.Pending != nil {
-			problems = append(problems, Problem{Code: RevocationUnpublished, Critical: true, Key: ca.Issuer,
+			problems = append(problems, Problem{Code: RevocationUnpublished, Critical: true, Key: ca.Issuer, Cause: "a parent's CRL awaits review",
 				Message: fmt.Sprintf("nodes serve CRL %d of a CA above %s, because a recovery has left CRL %d for review", crl.Number, caName(ca), crl.PendingNumber),
 				Hint:    fmt.Sprintf("chancery issuer import-crl %s --parent --crl FILE", ca.Issuer)})
 		}

@@ -369,6 +369,11 @@ func (x *tx) reapplyParentCRL(w *lifecycle.Withdrawal) Outcome {
 	newer := old != nil && crl.Number > old.Number
 	if newer && x.distrustsRecords() && slices.ContainsFunc(withPending(old), crl.omitsHoldOf) {
 		if crl.Number > old.PendingNumber {
+			for _, known := range withPending(old) {
+				if o := x.checkSupersedes(string(w.Key), crl, known); !o.OK() {
+					return needsReview("%s", o.Detail)
+				}
+			}
 			row := *old
 			row.Pending, row.PendingNumber = crl.row.DER, crl.Number
 			put(x, TableParentCRLs, parentCRLKey(crl.parent), &row)
