@@ -253,7 +253,7 @@ func (n *lyingNode) takeSignature(r *http.Request, body []byte) bool {
 		n.t.Errorf("%+v: the client signed a change that cannot be built: %v", n.lie, err)
 		return true
 	}
-	signed := s.Change.Body
+	signed, person, sub := s.Change.Body, s.Change.Person, s.Change.PersonSub
 	statement := func(tokenID string, verifier []byte) []byte {
 		switch c := signed.(type) {
 		case *command.AddToken:
@@ -268,6 +268,7 @@ func (n *lyingNode) takeSignature(r *http.Request, body []byte) bool {
 			s.Change = n.trueChange(request.RequestID, &command.AddToken{})
 			s.Change.Base = generation // assume that the ACME secret reaches it
 		}
+		s.Change.Person, s.Change.PersonSub = person, sub // the leader writes them into the header
 		text, _ := s.Statement()
 		return text
 	}

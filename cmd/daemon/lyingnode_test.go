@@ -106,7 +106,7 @@ func (f *liarFixture) cases() []liarCase {
 		{line: "principal ungrant dana --sso-only", signs: 1},
 		{line: "principal grant bot --sso-only", signs: 1},
 		{line: "apply -f sso.toml", signs: 2, continues: true},
-		{line: "key policy set web --owner dana", signs: 1, as: "dana", principal: "dana"},
+		{line: "key policy set web --owner dana", signs: 1, as: "dana", principal: "dana", chosen: []string{"person", "person-sub"}},
 		{line: "proposal approve " + f.proposals[0] + " --ssh-key ann --intent " + command.IntentDigest(f.view().Proposal(f.proposals[0]).Intent), signs: 1, as: "ann"},
 		// The approver has the digest of what a lying proposal show displayed.
 		{line: "proposal approve " + f.proposals[0] + " --ssh-key ann --intent " + command.IntentDigest(f.view().Proposal(f.proposals[1]).Intent), as: "ann"},
