@@ -233,7 +233,7 @@ func probeText(p *lifecycle.ProbeResult) string {
 	case len(p.Rejected) > 0 || p.HasRejected:
 		return "rejected every sample"
 	}
-	return "accepted a control; there are no samples with a comparable control"
+	return "accepted a control; there are no samples"
 }
 
 // consumerCounts returns the number of required consumers of a key, and how many of them have
