@@ -113,6 +113,9 @@ func runLogList(s *cmdutil.Session) error {
 		if s.Format == output.FormatTable && e.Detail != "" { // the table has no DETAIL column
 			reason = strings.TrimPrefix(reason+": "+e.Detail, ": ")
 		}
+		if e.Consumer != "" && (s.Format == output.FormatTable || s.Format == output.FormatWide) {
+			reason = strings.TrimSpace(fmt.Sprintf("%s (consumer %s)", reason, e.Consumer))
+		}
 		cells := output.EventRow(e)
 		subject, change := cells[2], cells[5]
 		v.AddRow(number, number, output.Time(e.At), e.Kind, subject, e.Actor, change, reason,

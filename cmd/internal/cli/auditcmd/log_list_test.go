@@ -41,3 +41,12 @@ func TestLogList(t *testing.T) {
 		}
 	}
 }
+
+func TestLogListNamesConsumer(t *testing.T) {
+	node := clitest.Pages([]wire.LogEntry{{Event: wire.Event{Kind: "consumer.exposed", Key: "web", Consumer: "edge", Detail: "web-01 accepted certificate 01"}}})
+	for _, format := range []string{"table", "wide"} {
+		if got := clitest.Run(t, node, "log list -o "+format); !strings.Contains(got.Stdout, "(consumer edge)") {
+			t.Errorf("%s: %+v", format, got)
+		}
+	}
+}
