@@ -46,6 +46,12 @@ func TestPruneSelectsSegments(t *testing.T) {
 			if got := must(queryAll(j, Filter{})); got[0].Seq != r.FirstSeq {
 				t.Errorf("a query starts at %d", got[0].Seq)
 			}
+			if got := j.StartWarnings(Filter{}); (got != nil) != r.Pruned {
+				t.Errorf("StartWarnings() = %q", got)
+			}
+			if got := j.StartWarnings(Filter{Since: must(j.PrunedThrough()).Add(time.Second)}); got != nil {
+				t.Errorf("StartWarnings() = %q for a range after the deleted records", got)
+			}
 			if err := j.CheckSealed(t.Context(), 0); err != nil {
 				t.Error(err)
 			}

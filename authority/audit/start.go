@@ -48,6 +48,30 @@ func checkStart(dir string, first segment) error {
 	return err
 }
 
+// StartWarnings reports whether f may select records from before the start of the journal in dir.
+// It ignores unreadable files, which Query reports.
+func StartWarnings(dir string, f Filter) []string {
+	list, err := listSegments(dir)
+	if err != nil || len(list) == 0 || f.AfterSeq+1 >= list[0].firstSeq {
+		return nil
+	}
+	first, err := firstLine(dir, list[0])
+	if err != nil {
+		return nil
+	}
+	cause, through := "are absent", first.at
+	if start, err := readStart(dir); err == nil && !start.PrunedThrough.IsZero() {
+		cause, through = "were deleted by audit_retention", start.PrunedThrough
+	}
+	if f.Since.After(through) {
+		return nil
+	}
+	return []string{fmt.Sprintf("the records of %s up to %s %s: search the backups of its journal", first.node, through.UTC().Format(time.RFC3339), cause)}
+}
+
+// StartWarnings is like the function StartWarnings, for a running node.
+func (j *Journal) StartWarnings(f Filter) []string { return StartWarnings(j.dir, f) }
+
 // recordStart creates the start file unless it exists.
 func (j *Journal) recordStart(first segment) error {
 	if _, err := os.Stat(filepath.Join(j.dir, startFile)); !errors.Is(err, fs.ErrNotExist) {

@@ -150,7 +150,23 @@ func (c *call) listAudit() (any, error) {
 	if len(items) == f.Limit {
 		next = wire.Text(strconv.FormatUint(items[len(items)-1].Seq, 10))
 	}
-	return listOf(c, items, next), nil
+	l := listOf(c, items, next)
+	l.Warnings = slices.Concat(l.Warnings, j.StartWarnings(f), c.journalLossWarnings(instantOf(f.Since)))
+	return l, nil
+}
+
+// journalLossWarnings reports the records that this node lost after since, even if the loss was acknowledged.
+func (c *call) journalLossWarnings(since lifecycle.Instant) (warnings []string) {
+	head := c.snap.LedgerHead(c.Service.Ledger().NodeID())
+	if head == nil {
+		return nil
+	}
+	for _, b := range head.Breaks {
+		if b.At >= since {
+			warnings = append(warnings, fmt.Sprintf("%s lost audit records from before %s: search the backups of its journal", c.Node, b.At))
+		}
+	}
+	return warnings
 }
 
 // AuditRecord converts an entry of an audit journal to its JSON form.

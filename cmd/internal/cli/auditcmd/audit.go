@@ -2,7 +2,6 @@ package auditcmd
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -12,7 +11,6 @@ import (
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
-	"github.com/chancery-project/chancery/transport/api"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -36,28 +34,31 @@ func newCmdAuditList() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:     "list",
 		Summary:  "list audit records",
-		Examples: []string{"chancery audit list --key ci"},
+		Examples: []string{"chancery audit list --key ci", "chancery audit list --all-nodes --denied --since 24h"},
 		Flags:    slices.Concat(journalFlags(), recordFlags()),
 		Run:      runAuditList,
 	}
 }
 
 func runAuditList(s *cmdutil.Session) error {
-	l, err := fetchAudit(s)
+	found, err := findRecords(s)
 	if err != nil {
 		return err
 	}
-	if s.String("node") == "" && s.String("dir") == "" {
-		s.Notef("%s; to read another node's journal, add --node NAME", journalOf(l.Items))
+	l := found.list
+	s.Warn(l.Warnings)
+	v := auditView(l, l.Items)
+	if s.Bool("all-nodes") {
+		v.Columns++ // NODE
 	}
-	return s.PrintPage(auditView(l, l.Items), l.Next)
+	return errors.Join(s.PrintPage(v, l.Next), found.missing.err())
 }
 
 func newCmdAuditExport() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:     "export",
 		Summary:  "export audit records as JSON Lines",
-		Examples: []string{"chancery audit export > audit.jsonl"},
+		Examples: []string{"chancery audit export --all-nodes > audit.jsonl"},
 		Flags: slices.Concat([]cmdutil.Flag{
 			cmdutil.OutputFile("out", "write to a new `FILE`").DefaultText("stdout"),
 		}, journalFlags(), recordFlags()),
@@ -66,29 +67,39 @@ func newCmdAuditExport() *cmdutil.Command {
 }
 
 func runAuditExport(s *cmdutil.Session) error {
-	l, err := fetchAudit(s)
+	found, err := findRecords(s)
 	if err != nil {
 		return err
 	}
-	if s.Format == output.FormatCSV {
-		return s.Print(auditView(l, l.Items))
+	l := found.list
+	if l.Next != "" {
+		l.Warnings = append(l.Warnings, cmdutil.MoreResults(l.Next))
 	}
-	var b bytes.Buffer
-	e := json.NewEncoder(&b)
-	for _, r := range l.Items {
-		if err := e.Encode(r); err != nil {
-			return fmt.Errorf("encode record %d: %w", r.Seq, err)
-		}
+	s.WarnAlways(l.Warnings)
+	data, err := encodeRecords(l.Items, s.Format)
+	if err != nil {
+		return err
 	}
-	return s.WriteFile(s.String("out"), b.Bytes(), 0o600)
+	if err := s.WriteFile(s.String("out"), data, 0o600); err != nil {
+		return err
+	}
+	return found.missing.err()
 }
 
-// journalOf returns the name of the node whose journal was read, if the caller named no node.
-func journalOf(records []wire.AuditRecord) string {
-	if len(records) == 0 {
-		return "no matching records on the node that responded"
+// encodeRecords returns JSON Lines, unless the format is CSV.
+func encodeRecords(records []wire.AuditRecord, format string) ([]byte, error) {
+	var b bytes.Buffer
+	if format == output.FormatCSV {
+		err := output.WriteCSV(&b, auditView(nil, records), false)
+		return b.Bytes(), err
 	}
-	return "from the journal of " + records[0].Node
+	e := json.NewEncoder(&b)
+	for _, r := range records {
+		if err := e.Encode(r); err != nil {
+			return nil, fmt.Errorf("encode record %d: %w", r.Seq, err)
+		}
+	}
+	return b.Bytes(), nil
 }
 
 // nodeAddr finds the API address of a node by its name.
@@ -103,63 +114,22 @@ func nodeAddr(s *cmdutil.Session, c *client.Client, name string) ([]client.Optio
 	return []client.Option{client.At(n.Addrs.API)}, nil
 }
 
-func fetchAudit(s *cmdutil.Session) (l wire.List[wire.AuditRecord], err error) {
-	if s.String("dir") != "" {
-		return readAudit(s)
-	}
-	filters, err := s.Filters()
-	if err != nil {
-		return l, err
-	}
-	c, err := s.Client()
-	if err != nil {
-		return l, err
-	}
-	at, err := nodeAddr(s, c, s.String("node"))
-	if err != nil {
-		return l, err
-	}
-	return cmdutil.ListAll(s, func(c *client.Client, ctx context.Context, o ...client.Option) (wire.List[wire.AuditRecord], error) {
-		l, err := c.Audit(ctx, append(o, at...)...)
-		if err == nil && at == nil && l.Next != "" && len(l.Items) > 0 { // ask the same node for the next page: each node has a journal of its own
-			at, err = nodeAddr(s, c, l.Items[0].Node)
-		}
-		return l, err
-	}, filters...)
+// isRequest reports whether a record is about a request, and not about the node itself.
+func isRequest(r *wire.AuditRecord) bool {
+	return !slices.Contains([]audit.Kind{audit.Start, audit.Stop, audit.Recovered, audit.Pruned}, audit.Kind(r.Kind))
 }
 
-// readAudit reads the journal of a stopped node from its directory.
-func readAudit(s *cmdutil.Session) (l wire.List[wire.AuditRecord], err error) {
-	since, err := s.PastTime("since")
-	if err != nil {
-		return l, err
-	}
-	until, err := s.PastTime("until")
-	if err != nil {
-		return l, err
-	}
-	f := audit.Filter{Key: s.String("key"), Version: s.Uint64("version"), KID: s.String("kid"), Principal: s.String("principal"),
-		Node: s.String("node"), Limit: s.Int("limit"), Since: since.Time(), Until: until.Time()}
-	for e, err := range audit.Query(s.String("dir"), f) {
-		if err != nil {
-			return l, cmdutil.CheckFailedf("read the journal: %v", err)
-		}
-		l.Items = append(l.Items, api.AuditRecord(e))
-	}
-	return l, nil
-}
+func isDenied(r *wire.AuditRecord) bool { return isRequest(r) && !r.Allowed }
 
 func auditView(value any, items []wire.AuditRecord) output.View {
 	v := output.View{Value: value, Columns: 7, Header: []string{"SEQ", "AT", "KIND", "PRINCIPAL", "VERB", "SUBJECT", "RESULT", "NODE", "KID", "REMOTE", "REQUEST", "DETAIL", "DIGEST", "PERSON"}}
 	for _, r := range items {
 		result := "allowed"
-		switch audit.Kind(r.Kind) {
-		case audit.Start, audit.Stop, audit.Recovered, audit.Pruned:
-			result = "-" // no node was asked
-		default:
-			if !r.Allowed {
-				result = "denied"
-			}
+		switch {
+		case isDenied(&r):
+			result = "denied"
+		case !isRequest(&r):
+			result = "-"
 		}
 		if r.Code != "" {
 			result += " " + r.Code
@@ -188,6 +158,9 @@ func newCmdAuditVerify() *cmdutil.Command {
 }
 
 func verifyAudit(s *cmdutil.Session) error {
+	if err := checkAllNodes(s); err != nil {
+		return err
+	}
 	if dir := s.String("dir"); dir != "" {
 		return verifyAuditDir(s, dir)
 	}
@@ -198,6 +171,9 @@ func verifyAudit(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
+	if s.Bool("all-nodes") {
+		return verifyAllJournals(s, c)
+	}
 	at, err := nodeAddr(s, c, s.String("node"))
 	if err != nil {
 		return err
@@ -207,7 +183,7 @@ func verifyAudit(s *cmdutil.Session) error {
 		return err
 	}
 	if s.String("node") == "" {
-		s.Notef("checked only the journal of %s; to check another node's journal, add --node NAME", a.Node)
+		return showAuditCheck(s, a, "checked only the journal of "+a.Node+"; to check another node's journal, add --node NAME, or --all-nodes for all")
 	}
 	return showAuditCheck(s, a)
 }
@@ -233,8 +209,14 @@ func verifyAuditDir(s *cmdutil.Session, dir string) error {
 	return showAuditCheck(s, a)
 }
 
-func showAuditCheck(s *cmdutil.Session, a *wire.AuditCheck) error {
-	v := output.View{Value: a, Names: []string{a.Head}}
+func showAuditCheck(s *cmdutil.Session, a *wire.AuditCheck, warnings ...string) error {
+	warnings = append(warnings, uncheckedStart(a)...)
+	s.Warn(warnings)
+	result := struct {
+		*wire.AuditCheck
+		Warnings []string `json:"warnings,omitempty"`
+	}{a, warnings}
+	v := output.View{Value: result, Names: []string{a.Head}}
 	v.AddField("node", a.Node)
 	v.AddField("records", fmt.Sprint(a.Records))
 	v.AddField("head", fmt.Sprintf("%d:%s", a.HeadSeq, a.Head))
@@ -247,6 +229,14 @@ func showAuditCheck(s *cmdutil.Session, a *wire.AuditCheck) error {
 	}
 	v.AddField("check", string(a.Why))
 	return errors.Join(s.Print(v), cmdutil.CheckFailedf("the audit journal's hash chain is broken: %s", a.Why))
+}
+
+// uncheckedStart returns a warning if the oldest records of a journal are gone.
+func uncheckedStart(a *wire.AuditCheck) []string {
+	if a.FirstSeq <= 1 {
+		return nil
+	}
+	return []string{fmt.Sprintf("the journal of %s starts at %s", a.Node, journalStart(a))}
 }
 
 // journalStart describes where a journal starts whose oldest records are gone.
@@ -262,6 +252,7 @@ func journalFlags() []cmdutil.Flag {
 	return []cmdutil.Flag{
 		cmdutil.String("node", "read the journal of `NODE`").
 			DefaultText("the node that you connect to").Complete(cmdutil.NodeNames),
+		cmdutil.Bool("all-nodes", "read the journal of every node; exit with code 3 if one is missing"),
 		cmdutil.String("dir", "work offline, using the audit journal files in `DIR`"),
 	}
 }
@@ -272,6 +263,7 @@ func recordFlags() []cmdutil.Flag {
 		cmdutil.Uint64("version", "filter by key version `N`").Query(wire.QueryVersion),
 		cmdutil.String("kid", "filter by the key ID `KID`").Query(wire.QueryKID),
 		cmdutil.String("principal", "filter by `PRINCIPAL`").Query(wire.QueryActor).Complete(cmdutil.PrincipalNames),
+		cmdutil.Bool("denied", "select only requests that were denied"),
 		sinceFlag().Query(wire.QuerySince),
 		untilFlag().Query(wire.QueryUntil),
 		cmdutil.LimitFlag(),

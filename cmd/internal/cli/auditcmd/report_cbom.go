@@ -8,7 +8,6 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
-	"github.com/chancery-project/chancery/fsm/shell"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -46,7 +45,7 @@ func printCBOM(s *cmdutil.Session) error {
 		}
 	}
 	if keys.Next != "" {
-		s.Notef("more results are available: --cursor %s", shell.Quote(keys.Next))
+		s.Notef("%s", cmdutil.MoreResults(keys.Next))
 	}
 	return output.WriteJSON(s.Out, bom)
 }

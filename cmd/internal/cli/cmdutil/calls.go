@@ -6,7 +6,6 @@ import (
 
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
-	"github.com/chancery-project/chancery/fsm/shell"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -47,11 +46,7 @@ func ListAll[T any](s *Session, list Request[wire.List[T]], filters ...client.Op
 	if err != nil {
 		return all, err
 	}
-	defer func() {
-		for _, w := range all.Warnings {
-			s.Notef("%s", w)
-		}
-	}()
+	defer func() { s.Warn(all.Warnings) }()
 	page := func(limit int, cursor string) (wire.List[T], error) {
 		return list(c, s.Ctx, append([]client.Option{client.Page(limit, cursor)}, filters...)...)
 	}
@@ -63,6 +58,7 @@ func ListAll[T any](s *Session, list Request[wire.List[T]], filters ...client.Op
 		var more wire.List[T]
 		more, err = page(wire.MaxListLimit, string(all.Next))
 		all.Items, all.Next = append(all.Items, more.Items...), more.Next
+		all.Warnings = MergeWarnings(all.Warnings, more.Warnings)
 	}
 	return all, err
 }
@@ -104,7 +100,7 @@ func ListAction[T any](list Request[wire.List[T]], table output.View, cells func
 func (s *Session) PrintPage(v output.View, next wire.Text) error {
 	err := s.Print(v)
 	if next != "" && s.Format != output.FormatJSON && s.Format != output.FormatYAML {
-		s.Notef("more results are available: --cursor %s", shell.Quote(next))
+		s.Notef("%s", MoreResults(next))
 	}
 	return err
 }

@@ -40,7 +40,7 @@ type Session struct {
 	Conn        *client.Client
 	flags       []Flag
 	identity    []byte       // content of --identity, which may be a pipe
-	aged        bool         // the user was told that the answer may be old
+	aged        atomic.Bool  // the user was told that the answer may be old
 	position    seenPosition // of Conn, when it was last loaded or saved
 	responded   atomic.Bool
 	longRunning bool // NoTimeout was called

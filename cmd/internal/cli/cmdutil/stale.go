@@ -17,10 +17,9 @@ const readPatience = LeaderTimeout
 
 // tellAge tells the user once how old an answer of --stale may be.
 func (s *Session) tellAge(_ string, h http.Header) {
-	if !s.Bool("stale") || s.aged || h.Get(wire.HeaderFreshness) != wire.Stale {
+	if !s.Bool("stale") || h.Get(wire.HeaderFreshness) != wire.Stale || s.aged.Swap(true) {
 		return
 	}
-	s.aged = true
 	asOf := cmp.Or(h.Get(wire.HeaderAsOf), "an unknown time")
 	s.Notef("showing the state of node %s as of %s: later changes may be missing", h.Get(wire.HeaderNode), asOf)
 }

@@ -1,0 +1,80 @@
+package auditcmd_test
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/chancery-project/chancery/cmd/internal/cli/clitest"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+func journal(intact bool, records ...wire.AuditRecord) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == wire.PathAuditCheck {
+			clitest.Respond(w, wire.AuditCheck{OK: intact})
+			return
+		}
+		clitest.Pages(records)(w, r)
+	}
+}
+
+func failing(code wire.Code) http.HandlerFunc {
+	return func(w http.ResponseWriter, _ *http.Request) { clitest.RespondError(code)(w) }
+}
+
+// nodeList serves the members n1 and n2, and a node n0 that was removed in 1970.
+func nodeList(t *testing.T, n1, n2 http.HandlerFunc) http.HandlerFunc {
+	nodes := []wire.Node{{Name: "n0", Status: lifecycle.Removed, RemovedAt: 1}}
+	for name, handler := range map[string]http.HandlerFunc{"n1": n1, "n2": n2} {
+		server := httptest.NewServer(handler)
+		t.Cleanup(server.Close)
+		nodes = append(nodes, wire.Node{Name: name, Status: lifecycle.Quarantined, Addrs: lifecycle.Addrs{API: server.URL}})
+	}
+	return func(w http.ResponseWriter, _ *http.Request) { clitest.Respond(w, wire.List[wire.Node]{Items: nodes}) }
+}
+
+func TestAuditAllNodes(t *testing.T) {
+	// The clock of n1 is set back before its last record.
+	n1 := journal(true, wire.AuditRecord{Seq: 1, At: 10, Kind: "start"}, wire.AuditRecord{Seq: 2, At: 40, Allowed: true}, wire.AuditRecord{Seq: 3, At: 30})
+	n2 := journal(true, wire.AuditRecord{Seq: 7, At: 20})
+	down, denied := failing(wire.NotAvailable), failing(wire.Denied)
+	for _, tt := range []struct {
+		line           string
+		n1, n2         http.HandlerFunc
+		code           int
+		stdout, stderr string
+	}{
+		{"list", n1, n2, 0, "1 7 2 3", "former node n0"},
+		{"list --since 1h", n1, n2, 0, "1 7 2 3", ""},
+		{"list --denied", n1, n2, 0, "7 3", "n0"},
+		{"list --denied --limit 1", n1, n2, 0, "7", "--limit 1"},
+		{"list", n1, down, 3, "1 2 3", "lacks the journal of n2"},
+		{"list", n1, denied, 3, "1 2 3", "lacks the journal of n2"},
+		{"list", denied, denied, 1, "", "chancery:"},
+		{"list --node n1", n1, n2, 2, "", "either"},
+		{"export", down, down, 3, "", "lacks the journal of n1, n2"},
+		{"verify", n1, n2, 0, "", "n0"},
+		{"verify", n1, down, 3, "", "n2"},
+		{"verify", journal(false), down, 5, "", "is broken"},
+	} {
+		got := clitest.Run(t, nodeList(t, tt.n1, tt.n2), "audit "+tt.line+" --all-nodes -o name")
+		stderrMatches := strings.Contains(got.Stderr, tt.stderr) && (got.Stderr == "") == (tt.stderr == "")
+		if got.Code != tt.code || strings.Join(strings.Fields(got.Stdout), " ") != tt.stdout || !stderrMatches {
+			t.Errorf("%s: got %+v, want %d, %q, %q", tt.line, got, tt.code, tt.stdout, tt.stderr)
+		}
+	}
+}
+
+func TestAuditExportWarnsOnStderr(t *testing.T) {
+	node := journal(true, wire.AuditRecord{Seq: 1, Node: "n1"}, wire.AuditRecord{Seq: 2, Node: "n1"})
+	for format, lines := range map[string]int{"table": 1, "json": 1, "csv": 2} {
+		got := clitest.Run(t, node, "audit export --limit 1 -o "+format)
+		warned := strings.Contains(got.Stderr, "--all-nodes") && strings.Contains(got.Stderr, "--cursor")
+		if got.Code != 0 || strings.Count(got.Stdout, "\n") != lines || !warned {
+			t.Errorf("%s: %+v", format, got)
+		}
+	}
+}

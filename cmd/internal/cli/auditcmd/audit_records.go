@@ -1,0 +1,132 @@
+package auditcmd
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/chancery-project/chancery/authority/audit"
+	"github.com/chancery-project/chancery/client"
+	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/transport/api"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+type recordList = wire.List[wire.AuditRecord]
+
+// foundRecords is the result of audit list and audit export.
+type foundRecords struct {
+	list    recordList
+	missing missingNodes // only with --all-nodes
+}
+
+// findRecords reads the journals that the flags select.
+func findRecords(s *cmdutil.Session) (found foundRecords, err error) {
+	if err := checkAllNodes(s); err != nil {
+		return found, err
+	}
+	if s.String("dir") != "" {
+		found.list, err = readRecords(s)
+		return found, err
+	}
+	if limit := s.Int("limit"); limit < 0 {
+		return found, cmdutil.Usagef("--limit %d is negative", limit)
+	}
+	filters, err := s.Filters()
+	if err != nil {
+		return found, err
+	}
+	c, err := s.Client()
+	if err != nil {
+		return found, err
+	}
+	if s.Bool("all-nodes") {
+		return fetchAllJournals(s, c, filters)
+	}
+	at, err := nodeAddr(s, c, s.String("node"))
+	if err != nil {
+		return found, err
+	}
+	found.list, err = fetchRecords(s, c, at, filters)
+	if at == nil {
+		found.list.Warnings = append(found.list.Warnings, journalOf(found.list.Items)+"; to read another node's journal, add --node NAME, or --all-nodes for all")
+	}
+	return found, err
+}
+
+// journalOf returns the name of the node whose journal was read, if the caller named no node.
+func journalOf(records []wire.AuditRecord) string {
+	if len(records) == 0 {
+		return "no matching records on the node that responded"
+	}
+	return "from the journal of " + records[0].Node
+}
+
+// fetchRecords reads the journal of the node that at selects, or of any node if at is nil. It applies
+// --denied in the client, so that it works with older nodes, and no request scans a whole journal.
+func fetchRecords(s *cmdutil.Session, c *client.Client, at, filters []client.Option) (recordList, error) {
+	limit, cursor, denied := s.Int("limit"), s.String("cursor"), s.Bool("denied")
+	if !denied && (limit > 0 || cursor != "") {
+		return c.Audit(s.Ctx, slices.Concat(at, filters, []client.Option{client.Page(limit, cursor)})...)
+	}
+	var found recordList
+	for {
+		page, err := c.Audit(s.Ctx, slices.Concat(at, filters, []client.Option{client.Page(wire.MaxListLimit, cursor)})...)
+		if err != nil {
+			return found, err
+		}
+		found.Position, found.AsOf = page.Position, page.AsOf
+		found.Warnings = cmdutil.MergeWarnings(found.Warnings, page.Warnings)
+		for _, r := range page.Items {
+			if denied && !isDenied(&r) {
+				continue
+			}
+			found.Items = append(found.Items, r)
+			if len(found.Items) == limit {
+				found.Next = wire.Text(fmt.Sprint(r.Seq)) // a journal's cursor is a sequence number
+				return found, nil
+			}
+		}
+		if cursor = string(page.Next); cursor == "" {
+			return found, nil
+		}
+		if at == nil && len(page.Items) > 0 { // the cursor is valid only on this node
+			if at, err = nodeAddr(s, c, page.Items[0].Node); err != nil {
+				return found, err
+			}
+		}
+	}
+}
+
+// readRecords reads the journal of a stopped node from its directory.
+func readRecords(s *cmdutil.Session) (l recordList, err error) {
+	since, err := s.PastTime("since")
+	if err != nil {
+		return l, err
+	}
+	until, err := s.PastTime("until")
+	if err != nil {
+		return l, err
+	}
+	f := audit.Filter{Key: s.String("key"), Version: s.Uint64("version"), KID: s.String("kid"), Principal: s.String("principal"),
+		Node: s.String("node"), Since: since.Time(), Until: until.Time()}
+	l.Warnings = audit.StartWarnings(s.String("dir"), f)
+	for e, err := range audit.Query(s.String("dir"), f) {
+		if err != nil {
+			return l, cmdutil.CheckFailedf("read the journal: %v", err)
+		}
+		r := api.AuditRecord(e)
+		if s.Bool("denied") && !isDenied(&r) {
+			continue
+		}
+		l.Items = append(l.Items, r)
+		if len(l.Items) == s.Int("limit") {
+			l.Warnings = append(l.Warnings, limitWarning(len(l.Items)))
+			break
+		}
+	}
+	return l, nil
+}
+
+func limitWarning(limit int) string {
+	return fmt.Sprintf("stopped at --limit %d: later records may exist", limit)
+}

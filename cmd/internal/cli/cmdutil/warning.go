@@ -1,0 +1,40 @@
+package cmdutil
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/fsm/shell"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+// Warn prints what a result does not cover. Like Notef, it is silent with -o json or yaml, so the
+// result must contain the warnings too.
+func (s *Session) Warn(warnings []string) {
+	for _, w := range warnings {
+		s.Notef("%s", w)
+	}
+}
+
+// WarnAlways is Warn for output that cannot contain warnings, such as JSON Lines.
+func (s *Session) WarnAlways(warnings []string) {
+	for _, w := range warnings {
+		fmt.Fprintln(s.ErrOut, output.Sanitize(w))
+	}
+}
+
+// MergeWarnings appends the elements of more that warnings does not contain.
+func MergeWarnings(warnings, more []string) []string {
+	for _, w := range more {
+		if !slices.Contains(warnings, w) {
+			warnings = append(warnings, w)
+		}
+	}
+	return warnings
+}
+
+// MoreResults returns the warning for a page that is not the last.
+func MoreResults(next wire.Text) string {
+	return "more results are available: --cursor " + shell.Quote(next)
+}
