@@ -147,38 +147,48 @@ func (v *View) HasValidChain(ca *lifecycle.CACert, now lifecycle.Instant) bool {
 	return err != nil || len(links) > 0
 }
 
-// ChainIssuers returns an issuer followed by every issuer that can occur above it in a deployed
-// chain. Verifiers need the CRLs of all.
+// ChainIssuers is ReadChainIssuers without the error. After one, it may omit former cross-signers.
 func (v *View) ChainIssuers(name lifecycle.KeyID, now lifecycle.Instant) []lifecycle.KeyID {
-	return reachable(name, func(name lifecycle.KeyID) (parents []lifecycle.KeyID) {
+	issuers, _ := v.ReadChainIssuers(name, now)
+	return issuers
+}
+
+// ReadChainIssuers returns an issuer followed by every issuer that can occur above it in a deployed
+// chain. Verifiers need the CRLs of all.
+func (v *View) ReadChainIssuers(name lifecycle.KeyID, now lifecycle.Instant) ([]lifecycle.KeyID, error) {
+	var failed error
+	issuers := reachable(name, func(name lifecycle.KeyID) (parents []lifecycle.KeyID) {
 		for _, ca := range v.CACerts(name) {
 			if now <= ca.NotAfter {
-				parents = slices.Concat(parents, v.certifiersOf(ca), v.assignedParents(name), v.crossSigners(ca, now))
+				signers, err := v.crossSigners(ca, now)
+				failed = cmp.Or(failed, err)
+				parents = slices.Concat(parents, v.certifiersOf(ca), v.assignedParents(name), signers)
 			}
 		}
 		return parents
 	})
+	return issuers, failed
 }
 
 // crossSigners returns the issuers of a root's unexpired cross-certificates. Its row has only the newest.
-func (v *View) crossSigners(root *lifecycle.CACert, now lifecycle.Instant) (issuers []lifecycle.KeyID) {
+func (v *View) crossSigners(root *lifecycle.CACert, now lifecycle.Instant) (issuers []lifecycle.KeyID, err error) {
 	if root.CrossSigner == "" {
-		return nil
+		return nil, nil
 	}
-	links, _ := v.recordedLinks(root, nil) // without a signer's CRL, verifiers reject its chains
+	links, err := v.recordedLinks(root, nil)
 	for _, link := range links {
 		if link.Kind == LinkCross && now <= link.Own().NotAfter {
 			issuers = append(issuers, link.Signer.Issuer)
 		}
 	}
-	return issuers
+	return issuers, err
 }
 
 // issuersCrossSignedBy returns the roots that have any unexpired cross-certificate from an issuer, and the
-// issuers below them.
+// issuers below them. It includes a root whose certificates it cannot read.
 func (v *View) issuersCrossSignedBy(signer lifecycle.KeyID, now lifecycle.Instant) (issuers []lifecycle.KeyID) {
 	for _, ca := range v.CACerts("") {
-		if slices.Contains(v.crossSigners(ca, now), signer) {
+		if signers, err := v.crossSigners(ca, now); err != nil || slices.Contains(signers, signer) {
 			issuers = slices.Concat(issuers, []lifecycle.KeyID{ca.Issuer}, v.IssuersBelow(ca.Issuer))
 		}
 	}

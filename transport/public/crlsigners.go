@@ -38,7 +38,11 @@ func listCRLSigners(v *state.View, name lifecycle.KeyID, now lifecycle.Instant) 
 			signers = append(signers, wire.CRLSigner{Certificate: der, Required: required})
 		}
 	}
-	for _, issuer := range v.ChainIssuers(name, now) {
+	issuers, err := v.ReadChainIssuers(name, now)
+	if err != nil {
+		return nil, fmt.Errorf("list CRL signers: %w", err)
+	}
+	for _, issuer := range issuers {
 		for _, ca := range v.CACerts(issuer) {
 			if now > ca.NotAfter {
 				continue

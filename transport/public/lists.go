@@ -87,13 +87,18 @@ func (p *Public) openBundle(name lifecycle.KeyID) (crlBundle, error) {
 	if p.CRLs == nil || v.Issuer(name) == nil {
 		return nil, wire.Errorf(wire.NotFound, "there is no issuer %.63q", string(name))
 	}
-	crls, err := p.openLists(v, name)
+	now := instant(p.Clock())
+	issuers, err := v.ReadChainIssuers(name, now)
+	if err != nil {
+		return nil, fmt.Errorf("serve CRLs: %w", err)
+	}
+	crls, err := p.openLists(v, issuers, now)
 	if err != nil {
 		crls.release()
 		return nil, fmt.Errorf("serve CRLs: %w", err)
 	}
 	// The parent's CRL alone is worth serving, because it may revoke the issuer's only CA.
-	for _, row := range parentCRLs(v, name, instant(p.Clock())) {
+	for _, row := range parentCRLs(v, issuers, now) {
 		crls = append(crls, p.crlCache.openParent(row))
 	}
 	if len(crls) == 0 {
@@ -102,11 +107,10 @@ func (p *Public) openBundle(name lifecycle.KeyID) (crlBundle, error) {
 	return crls, nil
 }
 
-// openLists opens the CRLs of an issuer's instances, under former names too, and of the CAs above it. Expired ones are
+// openLists opens the CRLs of the issuers' instances, under former names too. Expired ones are
 // included, so that a server reports an expired CRL and not a missing one.
-func (p *Public) openLists(v *state.View, name lifecycle.KeyID) (open crlBundle, err error) {
-	now := instant(p.Clock())
-	for _, issuer := range v.ChainIssuers(name, now) {
+func (p *Public) openLists(v *state.View, issuers []lifecycle.KeyID, now lifecycle.Instant) (open crlBundle, err error) {
+	for _, issuer := range issuers {
 		for _, ca := range activeCAsFirst(v, issuer) {
 			if now > ca.NotAfter {
 				continue

@@ -76,9 +76,9 @@ func checkParentCRLConfirmed(v *state.View, row *lifecycle.ParentCRL) error {
 	return transport.CheckConfirmed(v, below...)
 }
 
-// parentCRLs returns the CRLs of the external CAs above an issuer's unexpired CA certificates.
-func parentCRLs(v *state.View, name lifecycle.KeyID, now lifecycle.Instant) (crls []*lifecycle.ParentCRL) {
-	for _, issuer := range v.ChainIssuers(name, now) {
+// parentCRLs returns the CRLs of the external CAs above the issuers' unexpired CA certificates.
+func parentCRLs(v *state.View, issuers []lifecycle.KeyID, now lifecycle.Instant) (crls []*lifecycle.ParentCRL) {
+	for _, issuer := range issuers {
 		for _, ca := range v.CACerts(issuer) {
 			for _, row := range append(v.CurrentLink(ca).ParentCRLs, v.FormerParentCRLs(ca, now)...) {
 				if now <= ca.NotAfter && !slices.Contains(crls, row) {
