@@ -7,7 +7,8 @@ import (
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
 
-// maxAcceptedPerKey keeps the row small if a service accepts every revoked certificate.
+// maxAcceptedPerKey keeps the row small if a service accepts every revoked certificate. The samples of
+// a revoked key are counted apart from its revoked certificates, because neither implies the other.
 const maxAcceptedPerKey = 16
 
 // Causes are the revocations for which a service should reject one sample, nearest first. There is at
@@ -106,11 +107,15 @@ func (r *Round) acceptances(previous []lifecycle.ProbedSample, now lifecycle.Ins
 	open := slices.DeleteFunc(slices.Clone(previous), func(s lifecycle.ProbedSample) bool { return hasExpired(s, now) || r.clears(s) })
 	open = append(open, slices.Concat(r.Accepted...)...)
 	slices.SortStableFunc(open, func(a, b lifecycle.ProbedSample) int { return cmp.Compare(a.Index, b.Index) })
-	perKey := map[string]int{}
+	type group struct {
+		kid   string
+		ofKey bool
+	}
+	counts := map[group]int{}
 	for _, s := range open {
-		if !containsSample(kept, s) && perKey[s.KID] < maxAcceptedPerKey {
+		if g := (group{s.KID, isOfKey(s)}); !containsSample(kept, s) && counts[g] < maxAcceptedPerKey {
 			kept = append(kept, s)
-			perKey[s.KID]++
+			counts[g]++
 		}
 	}
 	return limit(kept)

@@ -3,6 +3,7 @@ package verifier
 import (
 	"reflect"
 	"slices"
+	"strconv"
 	"testing"
 )
 
@@ -67,6 +68,17 @@ func TestMergeKeepsTheEarliestAcceptances(t *testing.T) {
 	}
 	got := Merge(probe{Accepted: samples{same}}, round, now).Accepted
 	if len(got) != maxAcceptedPerKey || !slices.Contains(got, same) {
+		t.Errorf("accepted = %+v", got)
+	}
+}
+
+func TestRevokedCADisplacesNoCertificate(t *testing.T) {
+	round := new(Round)
+	for n := range 2 * maxAcceptedPerKey {
+		round.Accepted = append(round.Accepted, Causes{{KID: "k", Serial: strconv.Itoa(n)}})
+	}
+	got := Merge(probe{Accepted: samples{same}}, round, now).Accepted
+	if len(got) != maxAcceptedPerKey+1 || !slices.Contains(got, same) {
 		t.Errorf("accepted = %+v", got)
 	}
 }
