@@ -55,6 +55,10 @@ func (s *Service) RevokeSources(ctx context.Context, req Request, sources []life
 	for _, use := range added {
 		res.Warnings = append(res.Warnings, use.Principal()+" was given "+string(use.Credential())+" after its first report, so this report also covers what it obtained with that key")
 	}
+	if !req.DryRun && slices.ContainsFunc(sources, s.View().MayMatchOtherRules) {
+		res.Warnings = append(res.Warnings, "the rule was removed before state format 8, so the report lacks its claims: "+
+			"check with chancery principal list that no other principal's rule matches the stolen JWTs")
+	}
 	return res, nil
 }
 

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -32,7 +33,7 @@ func (v *View) JWTRevoked(login JWTLogin) bool {
 	}
 	for _, name := range v.providerNames(provider, login.EarliestIssue >= 0) {
 		for _, report := range v.reportsAtProvider(name, login) {
-			if coversProvider(report, name, provider) && v.coversJWT(report, p, login) {
+			if v.coversProvider(report, name, provider) && v.coversJWT(report, p, login) {
 				return true
 			}
 		}
@@ -76,10 +77,21 @@ func (v *View) reportsAtProvider(name string, login JWTLogin) []*lifecycle.Revok
 	return found
 }
 
-// coversProvider reports whether a report at the named provider applies to p. It spares another provider
-// that already existed, because unrelated Kubernetes clusters often have the same issuer.
-func coversProvider(report *lifecycle.RevokedSource, name string, p *lifecycle.IDP) bool {
-	return p.Name == name || p.Created.At > report.FirstReport() || p.Created.Index > report.Rev
+// coversProvider reports whether a report at the named provider applies to p. Unless it is about a person,
+// it spares another provider that already existed, because unrelated Kubernetes clusters often have the
+// same issuer.
+func (r rows) coversProvider(report *lifecycle.RevokedSource, name string, p *lifecycle.IDP) bool {
+	addedSince := p.Created.At > report.FirstReport() || p.Created.Index > r.removalIndex(report)
+	return p.Name == name || addedSince || report.Source.Kind() == lifecycle.FromPerson
+}
+
+// removalIndex returns the earliest log index that is known for the removal of a reported credential.
+// Repeating a report overwrites its row, but not the row of a rule's removal.
+func (r rows) removalIndex(report *lifecycle.RevokedSource) uint64 {
+	if removal := get[lifecycle.RevokedSource](r.hot, TableRevokedSources, string(report.Source.Credential())); removal != nil {
+		return min(removal.Rev, report.Rev)
+	}
+	return report.Rev
 }
 
 func (v *View) coversJWT(report *lifecycle.RevokedSource, p *lifecycle.Principal, login JWTLogin) bool {
@@ -98,13 +110,40 @@ func (v *View) coversJWT(report *lifecycle.RevokedSource, p *lifecycle.Principal
 	if report.Source.Credential() == login.Rule {
 		return true
 	}
-	if report.Reported != nil && report.Reported.Rule != nil {
-		return report.Reported.Rule.MatchesToken(login.Claims)
+	if rule := v.removedRule(report.Source); rule != nil {
+		return rule.MatchesToken(login.Claims)
 	}
 	// Formats before 8 recorded only the rule's hash, so any rule that was added since may be a wider
 	// one. That suspicion would never end for a JWT without iat.
-	changedSince := p.Rev > report.Rev || p.Created.At > report.FirstReport()
+	changedSince := p.Rev > v.removalIndex(report) || p.Created.At > report.FirstReport()
 	return report.Holder() == p.Name || (changedSince && login.EarliestIssue >= 0)
+}
+
+// removedRule returns the claims of a rule, or nil unless it was removed in format 8 or later.
+func (v *View) removedRule(rule lifecycle.Source) *lifecycle.Identity {
+	for _, s := range []lifecycle.Source{rule, rule.Credential()} {
+		row := get[lifecycle.RevokedSource](v.hot, TableRevokedSources, string(s))
+		if row == nil {
+			continue
+		}
+		if detail := cmp.Or(row.Reported, row.Removed); detail != nil && detail.Rule != nil {
+			return detail.Rule
+		}
+	}
+	return nil
+}
+
+// MayMatchOtherRules reports whether a source is a JWT rule whose claims were not recorded, while another
+// principal has a different rule at its provider. That rule may then accept the reported JWTs.
+func (v *View) MayMatchOtherRules(s lifecycle.Source) bool {
+	if s.Kind() != lifecycle.FromJWTRule || v.removedRule(s) != nil {
+		return false
+	}
+	provider, _, _ := strings.Cut(s.Name(), "/")
+	differs := func(rule lifecycle.Identity) bool { return rule.IDP == provider && rule.Source() != s.Credential() }
+	return slices.ContainsFunc(v.Principals(), func(p *lifecycle.Principal) bool {
+		return p.RevokedAt == 0 && p.Name != s.Principal() && slices.ContainsFunc(p.Identities, differs)
+	})
 }
 
 // ProviderKeyBlocked reports whether a key belonged to an identity provider that was reported as
@@ -112,7 +151,7 @@ func (v *View) coversJWT(report *lifecycle.RevokedSource, p *lifecycle.Principal
 // until its keys change.
 func (r rows) ProviderKeyBlocked(p *lifecycle.IDP, key lifecycle.IDPKey) bool {
 	return slices.ContainsFunc(r.reports(lifecycle.FromIDP.Of("")), func(report *lifecycle.RevokedSource) bool {
-		covered := coversProvider(report, report.Source.Name(), p) || p.KeysAt > report.FirstReport()
+		covered := r.coversProvider(report, report.Source.Name(), p) || p.KeysAt > report.FirstReport()
 		return covered && slices.Contains(report.Reported.Keys(), hashSPKI(key.SPKI))
 	})
 }

@@ -35,7 +35,10 @@ func TestReportedRuleReturnsForNewJWTs(t *testing.T) {
 					f.ok(job(t, "unrelated", "github sub=other"))
 					f.ok(job(t, "existing"))
 					stolen := f.l.View().Clock()
-					f.reportCredential("build")
+					source := f.reportCredential("build").UsedBy("build")
+					if got, want := f.l.View().MayMatchOtherRules(source), format == command.Format7; got != want {
+						t.Errorf("MayMatchOtherRules = %t, want %t", got, want)
+					}
 
 					renamed, again := github(idpKey("a")), job(t, name, rule)
 					renamed.Name, again.Replace = "renamed", name != "new"
@@ -47,6 +50,11 @@ func TestReportedRuleReturnsForNewJWTs(t *testing.T) {
 					f.checkJWT(name, "build", withoutIat, identifiable)
 					f.checkJWT("unrelated", "other", stolen, false)
 					f.checkJWT("unrelated", "other", withoutIat, false)
+
+					f.pass(lifecycle.Minute)
+					f.ok(revokeSources(source))
+					f.checkJWT(name, "build", stolen, true)
+					f.checkJWT("unrelated", "other", stolen, false)
 				})
 			}
 		}
