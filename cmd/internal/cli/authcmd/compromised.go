@@ -38,7 +38,7 @@ func revokeCredential(s *cmdutil.Session, routine removal, source lifecycle.Sour
 	if routineErr := operation.RunFenced(s, routine); routineErr != nil {
 		return errors.Join(routineErr, err)
 	}
-	return derivedRemain(err)
+	return derivedRemain(credentialEnded, err)
 }
 
 // removeThenRevoke runs a command that revokes a principal or removes its credentials. That can need
@@ -81,6 +81,7 @@ func removeThenRevoke(s *cmdutil.Session, routine removal, done wire.Code, sourc
 		opts = append(opts, client.Plan())
 	}
 	op, err := revokeSources(sources...)(c, s.Ctx, opts...)
+	status := credentialEnded
 	if committed {
 		switch errWait := awaitRemoval(); {
 		case errWait == nil:
@@ -89,6 +90,7 @@ func removeThenRevoke(s *cmdutil.Session, routine removal, done wire.Code, sourc
 			return errWait
 		default:
 			s.Notef("warning: a node that is cut off may still accept the credential; check that: chancery wait %s --for fenced", removed.RequestID)
+			status = "the credential was removed"
 		}
 	}
 	if partial, ok := errors.AsType[*wire.Error](err); ok && partial.Operation != nil {
@@ -102,7 +104,7 @@ func removeThenRevoke(s *cmdutil.Session, routine removal, done wire.Code, sourc
 	case removalErr != nil, s.Bool("plan"):
 		return err
 	default:
-		return derivedRemain(err)
+		return derivedRemain(status, err)
 	}
 	op.Effects = slices.Concat(removed.Effects, op.Effects)
 	return operation.Finish(s, op, nil, wire.Fenced)
@@ -129,14 +131,16 @@ func needsUpgrade(err error) bool {
 	return ok && (refused.Code == wire.FormatTooLow || refused.MayNeedNewerServer())
 }
 
-// derivedRemain explains that a credential no longer works, but that what was derived from it does.
-func derivedRemain(err error) error {
+const credentialEnded = "the credential no longer works"
+
+// derivedRemain gives the status of a credential, and explains that what was derived from it still works.
+func derivedRemain(status string, err error) error {
 	hint := "run this command again, as an admin with another credential if you used the revoked one"
 	if needsUpgrade(err) {
 		hint = "upgrade every node, run chancery cluster raise-format and repeat this command; until then, use chancery cert revoke --requester NAME"
 	}
 	return &cmdutil.Error{Cause: err, ErrorInfo: cmdutil.ErrorInfo{Hint: hint,
-		Message: "the credential no longer works, but what was derived from it is still valid: " + err.Error()}}
+		Message: status + ", but what was derived from it is still valid: " + err.Error()}}
 }
 
 // credentialSources returns the credentials in a request to remove them from a principal.
