@@ -4,6 +4,7 @@ package integration
 
 import (
 	"errors"
+	"os"
 	"strings"
 	"time"
 
@@ -44,10 +45,12 @@ func (h *heldCredential) repeatSetup(n *node, when string) {
 		use = func(*node) error {
 			return h.tryCLI("compromised", "cert", "sign", "--issuer", sharedIssuer, "--profile", derivedProfile, "--csr", csr, "--out", h.path(h.newName("again")))
 		}
-	case lifecycle.FromNode, fromSharedCA:
-		// Their private keys never leave a node, so the setup creates new ones. The tests of
-		// fsm/state register the old public keys.
-		return
+	case lifecycle.FromNode:
+		use = h.joinAgain
+	case fromSharedCA: // the issuer signs again, with a new key
+		h.cli("key", "replace", h.name, "--emergency", "--reason", "superseded")
+		h.issueWith(h.admin, h.name)
+		use = h.things[sharedCACertificate]
 	default:
 		h.t.Fatalf("repeatSetup has no case for %s", h.source)
 	}
@@ -66,6 +69,17 @@ func (h *heldCredential) tryCLI(refusal string, args ...string) error {
 
 func (h *heldCredential) logIn(*node) error {
 	return h.tryCLI("SSH key", "login", "--ssh-key", h.path(h.name), "--out", h.path(h.newName("login")))
+}
+
+// joinAgain joins with a new token and the removed node's identity key.
+func (h *heldCredential) joinAgain(*node) error {
+	token, err := h.admin.CreateJoinToken(ctx(h.t), wire.CreateJoinToken{})
+	if err != nil {
+		return err
+	}
+	h.noError(os.RemoveAll(h.node.data("identity", "membership.json")))
+	file := h.writeFile(h.newName("join-token"), []byte(token.Token))
+	return h.tryCLI("as compromised", "join", "--config", h.node.config, "--token-file", file)
 }
 
 // grantKeyAgain gives the key to a new principal and, if it was stolen, to its former one.
