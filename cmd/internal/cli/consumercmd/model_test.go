@@ -50,11 +50,7 @@ func TestVerifierModel(t *testing.T) {
 	for seed := range uint64(seedCount()) {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			ran++
-			cryptotest.SetGlobalRandom(t, seed)
-			synctest.Test(t, func(t *testing.T) {
-				defer time.Sleep(time.Second) // lets the batchers' goroutines exit
-				newWorld(t, seed, seen).play()
-			})
+			playSeed(t, seed, seen)
 		})
 	}
 	t.Logf("checked: %v", seen)
@@ -63,6 +59,21 @@ func TestVerifierModel(t *testing.T) {
 			t.Errorf("no history has reached %s", want)
 		}
 	}
+}
+
+// In these histories, a service accepts more certificates than one round offers, and then their CA is revoked.
+func TestVerifierModelAtTheSampleLimit(t *testing.T) {
+	for _, seed := range []uint64{7048, 8586} {
+		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) { playSeed(t, seed, map[string]int{}) })
+	}
+}
+
+func playSeed(t *testing.T, seed uint64, seen map[string]int) {
+	cryptotest.SetGlobalRandom(t, seed)
+	synctest.Test(t, func(t *testing.T) {
+		defer time.Sleep(time.Second) // lets the batchers' goroutines exit
+		newWorld(t, seed, seen).play()
+	})
 }
 
 // A subject is the key that the service verifies, with its operator.
@@ -187,6 +198,13 @@ func (w *world) respond(s wire.Sample) (accepts, saysRevoked bool) {
 	c.acceptedBy = nil
 	if accepts && c.isRevoked() {
 		c.acceptedBy = w.service
+	}
+	if w.service.lists(c) {
+		for _, other := range w.credentials {
+			if other.ca == c.ca && w.service.lists(other) {
+				other.acceptedBy = nil // the probe has met a service that enforces this revocation too
+			}
+		}
 	}
 	return accepts, w.service.saysRevoked && w.service.lists(c)
 }
