@@ -269,8 +269,8 @@ func (r rows) applyParentCRLs(link *CALink) {
 			}
 			if e := storedCRL(row).entryFor(&lifecycle.CACert{DER: cert.DER}); e != nil {
 				cert.Revocation = &lifecycle.CertRevocation{Reason: e.Reason, At: max(1, min(e.At, row.ImportedAt)), Index: row.Rev}
-				if row.Pending != nil {
-					break // the pending CRL decides, and the served one follows it
+				if row.Pending != nil && permanent(cert.Revocation) {
+					break // the served CRL, which comes next, may still have a hold
 				}
 			}
 		}

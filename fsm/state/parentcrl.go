@@ -371,7 +371,7 @@ func (x *tx) reapplyParentCRL(w *lifecycle.Withdrawal) Outcome {
 		if crl.Number > old.PendingNumber {
 			for _, known := range withPending(old) {
 				if o := x.checkSupersedes(string(w.Key), crl, known); !o.OK() {
-					return needsReview("%s", o.Detail)
+					return needsReview("no revocation of CRL %d was applied: %s", crl.Number, o.Detail)
 				}
 			}
 			row := *old
