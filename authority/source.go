@@ -59,6 +59,10 @@ func (s *Service) RevokeSources(ctx context.Context, req Request, sources []life
 		res.Warnings = append(res.Warnings, "the rule was removed before state format 8, so the report lacks its claims: "+
 			"check with chancery principal list that no other principal's rule matches the stolen JWTs")
 	}
+	if !req.DryRun && slices.ContainsFunc(sources, s.View().MayShareKeys) {
+		res.Warnings = append(res.Warnings, "the provider was removed before state format 8, so the report lacks its keys: "+
+			"check with chancery idp list that no other provider has them")
+	}
 	return res, nil
 }
 

@@ -81,17 +81,18 @@ func (v *View) reportsAtProvider(name string, login JWTLogin) []*lifecycle.Revok
 // it spares another provider that already existed, because unrelated Kubernetes clusters often have the
 // same issuer.
 func (r rows) coversProvider(report *lifecycle.RevokedSource, name string, p *lifecycle.IDP) bool {
-	addedSince := p.Created.At > report.FirstReport() || p.Created.Index > r.removalIndex(report)
+	addedSince := p.Created.At > report.FirstReport() || p.Created.Index > r.reportIndex(report)
 	return p.Name == name || addedSince || report.Source.Kind() == lifecycle.FromPerson
 }
 
-// removalIndex returns the earliest log index that is known for the removal of a reported credential.
-// Repeating a report overwrites its row, but not the row of a rule's removal.
-func (r rows) removalIndex(report *lifecycle.RevokedSource) uint64 {
-	if removal := get[lifecycle.RevokedSource](r.hot, TableRevokedSources, string(report.Source.Credential())); removal != nil {
-		return min(removal.Rev, report.Rev)
+// reportIndex returns the log index after which a principal or provider counts as newer than a report.
+// Before format 8, repeating a report erased its first time, so the rule's removal stands in for that.
+func (r rows) reportIndex(report *lifecycle.RevokedSource) uint64 {
+	removal := get[lifecycle.RevokedSource](r.hot, TableRevokedSources, string(report.Source.Credential()))
+	if removal == nil || (report.Enforced && report.Reported != nil) {
+		return report.Rev
 	}
-	return report.Rev
+	return min(removal.Rev, report.Rev)
 }
 
 func (v *View) coversJWT(report *lifecycle.RevokedSource, p *lifecycle.Principal, login JWTLogin) bool {
@@ -115,7 +116,7 @@ func (v *View) coversJWT(report *lifecycle.RevokedSource, p *lifecycle.Principal
 	}
 	// Formats before 8 recorded only the rule's hash, so any rule that was added since may be a wider
 	// one. That suspicion would never end for a JWT without iat.
-	changedSince := p.Rev > v.removalIndex(report) || p.Created.At > report.FirstReport()
+	changedSince := p.Rev > v.reportIndex(report) || p.Created.At > report.FirstReport()
 	return report.Holder() == p.Name || (changedSince && login.EarliestIssue >= 0)
 }
 
@@ -144,6 +145,13 @@ func (v *View) MayMatchOtherRules(s lifecycle.Source) bool {
 	return slices.ContainsFunc(v.Principals(), func(p *lifecycle.Principal) bool {
 		return p.RevokedAt == 0 && p.Name != s.Principal() && slices.ContainsFunc(p.Identities, differs)
 	})
+}
+
+// MayShareKeys reports whether a source is a reported provider whose keys were not recorded, while
+// another provider exists. That one may have them.
+func (v *View) MayShareKeys(s lifecycle.Source) bool {
+	report := get[lifecycle.RevokedSource](v.hot, TableRevokedSources, string(s))
+	return s.Kind() == lifecycle.FromIDP && report != nil && report.Reported == nil && len(v.IDPs()) > 0
 }
 
 // ProviderKeyBlocked reports whether a key belonged to an identity provider that was reported as

@@ -123,3 +123,17 @@ func TestProviderWithBlockedKeysIsNoAdminLogin(t *testing.T) {
 	f.ok(&command.RecordIDPKeys{Name: "github", Keys: []lifecycle.IDPKey{idpKey("new"), idpKey("stolen")}})
 	f.ok(&command.RevokePrincipal{Name: ledgertest.Admin})
 }
+
+func TestFormat7ReportLacksProviderKeys(t *testing.T) {
+	for format, want := range map[uint64]bool{command.Format7: true, command.Format8: false} {
+		f, other := newFixtureWithFormat(t, format), github(idpKey("b"))
+		other.Name = "other"
+		f.ok(github(idpKey("a")))
+		f.ok(other)
+		source := lifecycle.FromIDP.Of("github")
+		f.ok(revokeSources(source))
+		if got := f.l.View().MayShareKeys(source); got != want {
+			t.Errorf("format %d: MayShareKeys = %t, want %t", format, got, want)
+		}
+	}
+}
