@@ -199,10 +199,11 @@ func (w *world) respond(s wire.Sample) (accepts, saysRevoked bool) {
 	if accepts && c.isRevoked() {
 		c.acceptedBy = w.service
 	}
-	if w.service.lists(c) {
+	rejectsCA := w.service.lists(c) && !w.service.loaded[c] && w.service.behavior != rejectsEverything
+	if rejectsCA {
 		for _, other := range w.credentials {
-			if other.ca == c.ca && w.service.lists(other) {
-				other.acceptedBy = nil // the probe has met a service that enforces this revocation too
+			if other.ca == c.ca {
+				other.acceptedBy = nil // the probe has shown that the service rejects all certificates of the CA
 			}
 		}
 	}
