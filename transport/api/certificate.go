@@ -311,8 +311,9 @@ func (c *call) listCertificates() (any, error) {
 		err = c.appendImported(&list, q, onlyLate)
 	}
 	if q.Person == "" { // a person's certificates are always stored
-		list.Warnings = c.unstoredWarnings(c.snap.View, q.Issuer)
+		list.Warnings = append(list.Warnings, c.unstoredWarnings(c.snap.View, q.Issuer)...)
 	}
+	list.Warnings = append(list.Warnings, c.deletedCertificateWarnings(q)...)
 	return list, err
 }
 

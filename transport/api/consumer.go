@@ -145,7 +145,7 @@ func (c *call) listConsumers() (any, error) {
 			out.Shadow = append(out.Shadow, s)
 		}
 	}
-	out.Warnings = c.unregisteredWarnings()
+	out.Warnings = append(l.Warnings, c.unregisteredWarnings()...)
 	return out, nil
 }
 

@@ -28,7 +28,8 @@ const (
 
 func init() {
 	declare(reading[wire.List[wire.Event]]("event.list", wire.PathEvents, "Events: a page, a long poll with wait, or a stream for Accept: text/event-stream", (*call).events,
-		with(paged, wire.QueryFrom, wire.QueryKey, wire.QueryKind, wire.QueryWait)...).alsoSends(wire.TypeEvents).forConsole())
+		with(paged, wire.QueryFrom, wire.QueryKey, wire.QueryKind, wire.QueryWait)...).alsoSends(wire.TypeEvents).forConsole().
+		omits("events", access.LogRead))
 }
 
 // events returns a page, waits for the next event, or streams events.

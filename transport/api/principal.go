@@ -19,7 +19,8 @@ import (
 )
 
 func init() {
-	declare(reading[wire.List[wire.Principal]]("principal.list", wire.PathPrincipals, "List principals", (*call).listPrincipals, paged...).scoped())
+	declare(reading[wire.List[wire.Principal]]("principal.list", wire.PathPrincipals, "List principals", (*call).listPrincipals, paged...).scoped().
+		omits("principals", access.PrincipalRead))
 	declare(changing("principal.add", wire.PathPrincipals, "Add a principal, or change one", (*call).addPrincipal,
 		effects(func(p *planned, c *command.AddPrincipal) {
 			principalEffects(p.say, p.v.Principal(c.Principal.Name), c.Principal)
@@ -38,7 +39,8 @@ func init() {
 				c.describeLiveCertificates(op, done.v, done.outcome.Subject)
 			},
 		}))
-	declare(reading[wire.List[wire.Token]]("token.list", wire.PathTokens, "List tokens: one's own, or all", (*call).listTokens, with(paged, wire.QueryActor, wire.QueryPerson)...))
+	declare(reading[wire.List[wire.Token]]("token.list", wire.PathTokens, "List tokens: one's own, or all", (*call).listTokens, with(paged, wire.QueryActor, wire.QueryPerson)...).
+		omits("the tokens and ACME accounts of others", access.TokenEdit))
 	declare(changing("token.create", wire.PathTokens, "Make a bearer token; its secret is in the answer and nowhere else", (*call).createToken).answers(of[wire.CreatedToken]()))
 	declare(reading[wire.Token]("token.show", wire.PathToken, "A token without its secret", (*call).showToken))
 	declare(changing("token.revoke", wire.PathRevokeToken, "End a token", (*call).revokeToken,
@@ -82,7 +84,7 @@ func pageOrAll[T any](c *call, all []T, name func(T) string) (items []T, next wi
 }
 
 // pageOf returns the answer for one page of a list. view makes an item of it.
-func pageOf[T, W any](c *call, all []T, name func(T) string, view func(T) W) (any, error) {
+func pageOf[T, W any](c *call, all []T, name func(T) string, view func(T) W) (wire.List[W], error) {
 	rows, next, err := page(c, all, name)
 	items := make([]W, len(rows))
 	for i, row := range rows {
@@ -91,9 +93,14 @@ func pageOf[T, W any](c *call, all []T, name func(T) string, view func(T) W) (an
 	return listOf(c, items, next), err
 }
 
-// listOf returns the answer for a list.
+// listOf returns the answer for a list, with the warnings about the caller's roles and filters.
+// A handler appends its own.
 func listOf[T any](c *call, items []T, next wire.Text) wire.List[T] {
-	return wire.List[T]{Items: items, Next: next, Position: new(transport.Position(c.snap.Position())), AsOf: wire.AsTime(c.snap.AsOf)}
+	l := wire.List[T]{Items: items, Next: next, Position: new(transport.Position(c.snap.Position())), AsOf: wire.AsTime(c.snap.AsOf), Warnings: c.roleWarnings()}
+	if len(items) == 0 && c.query.Get(wire.QueryCursor) == "" {
+		l.Warnings = append(l.Warnings, c.unknownNameWarnings()...)
+	}
+	return l
 }
 
 func (c *call) principal(p *lifecycle.Principal) wire.Principal {
@@ -229,7 +236,9 @@ func (c *call) listTokens() (any, error) {
 			mine = append(mine, t)
 		}
 	}
-	return pageOf(c, mine, func(t *lifecycle.Token) string { return t.ID }, tokenView)
+	l, err := pageOf(c, mine, func(t *lifecycle.Token) string { return t.ID }, tokenView)
+	l.Warnings = append(l.Warnings, c.retentionWarnings("expired tokens", state.ExpiredTokenKept)...)
+	return l, err
 }
 
 func (c *call) showToken() (any, error) {

@@ -16,7 +16,8 @@ import (
 )
 
 func init() {
-	declare(reading[wire.List[wire.Proposal]]("proposal.list", wire.PathProposals, "Changes that wait for approvals, oldest first; with state ended those that are over, newest first; with executed, rejected, withdrawn or expired those that ended so, by id", (*call).listProposals, with(paged, wire.QueryState)...).scoped().forConsole())
+	declare(reading[wire.List[wire.Proposal]]("proposal.list", wire.PathProposals, "Changes that wait for approvals, oldest first; with state ended those that are over, newest first; with executed, rejected, withdrawn or expired those that ended so, by id", (*call).listProposals, with(paged, wire.QueryState)...).scoped().forConsole().
+		omits("proposals", access.ProposalRead))
 	declare(reading[wire.Proposal]("proposal.show", wire.PathProposal, "A proposal, and what it would do", (*call).showProposal).scoped().forConsole())
 	declare(reading[nothing]("proposal.statement", wire.PathStatement, "The exact text that approvers sign", (*call).showStatement).sends(wire.TypeText).scoped().forConsole())
 	declare(changing("proposal.approve", wire.PathApprove, "Add the approval that an SSH signature over the statement is", (*call).approveProposal))

@@ -15,7 +15,8 @@ import (
 )
 
 func init() {
-	declare(reading[wire.List[wire.Operation]]("operation.list", wire.PathOperations, "Remembered requests, newest first", (*call).listOperations, with(paged, wire.QueryActor)...).scoped().forConsole())
+	declare(reading[wire.List[wire.Operation]]("operation.list", wire.PathOperations, "Remembered requests, newest first", (*call).listOperations, with(paged, wire.QueryActor)...).scoped().forConsole().
+		omits("the operations of others", access.LogRead))
 	declare(reading[wire.Operation]("operation.show", wire.PathOperation, "What became of a request", (*call).showOperation, wire.QueryWait, wire.QueryWithin).waitsFor(authority.AllLevels).scoped().forConsole())
 }
 
@@ -189,6 +190,7 @@ func (c *call) listOperations() (any, error) {
 		}
 		out.Items = append(out.Items, op)
 	}
+	out.Warnings = append(out.Warnings, c.retentionWarnings("operations", state.OperationsKept)...)
 	c.status = http.StatusOK // an operation that waits for approval has set 202
 	return out, nil
 }

@@ -2,6 +2,7 @@ package api
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strconv"
 
@@ -12,7 +13,8 @@ import (
 )
 
 func init() {
-	declare(reading[wire.List[wire.KeyRevocation]]("report.revocations", wire.PathRevocationReport, "Every revocation of versions or of one node's key pairs, newest first, and who still trusts them", (*call).listRevocations, with(paged, wire.QueryKey, wire.QueryCertificate)...).scoped().forConsole())
+	declare(reading[wire.List[wire.KeyRevocation]]("report.revocations", wire.PathRevocationReport, "Every revocation of versions or of one node's key pairs, newest first, and who still trusts them", (*call).listRevocations, with(paged, wire.QueryKey, wire.QueryCertificate)...).scoped().forConsole().
+		omits("revocations and the names of consumers", access.KeyRead))
 }
 
 // A page lists at most maxListedVerifiers machines, but at least minListedVerifiers for each revocation.
@@ -63,12 +65,16 @@ func (c *call) listRevocations() (any, error) {
 		found, next = found[:limit], wire.Text(strconv.FormatUint(found[limit-1].Record.Index, 10))
 	}
 	items := make([]wire.KeyRevocation, len(found))
+	machines := max(minListedVerifiers, maxListedVerifiers/max(len(found), 1))
 	for i, r := range found {
-		if items[i], err = c.describeRevoked(r, serial, max(minListedVerifiers, maxListedVerifiers/len(found))); err != nil {
+		if items[i], err = c.describeRevoked(r, serial, machines); err != nil {
 			return nil, err
 		}
 	}
 	l := listOf(c, items, next)
+	if slices.ContainsFunc(items, func(r wire.KeyRevocation) bool { return len(r.Verifiers) == machines }) {
+		l.Warnings = append(l.Warnings, fmt.Sprintf("only the %d least safe machines of each revocation are listed: for more, use --key or --limit", machines))
+	}
 	switch {
 	case len(items) == 0:
 		return l, nil

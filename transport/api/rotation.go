@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/chancery-project/chancery/authority"
+	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/rotation"
 	"github.com/chancery-project/chancery/fsm/command"
@@ -14,7 +15,8 @@ import (
 )
 
 func init() {
-	declare(reading[wire.List[wire.KeyRotation]]("rotation.list", wire.PathRotations, "Rotations under way, paused or on their way out; with state: waiting, paused, soon or all", (*call).listRotations, with(paged, wire.QueryState)...).scoped().forConsole())
+	declare(reading[wire.List[wire.KeyRotation]]("rotation.list", wire.PathRotations, "Rotations under way, paused or on their way out; with state: waiting, paused, soon or all", (*call).listRotations, with(paged, wire.QueryState)...).scoped().forConsole().
+		omits("rotations", access.KeyRead))
 	declare(reading[wire.KeyRotation]("rotation.show", wire.PathRotation, "How far the versions of a key have come, and what they wait for", (*call).showRotation).scoped().forConsole())
 	declare(changing("rotation.pause", wire.PathPauseRotation, "Hold the plan of a key", (*call).pauseRotation,
 		effects(func(p *planned, c *command.PauseRotation) {

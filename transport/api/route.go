@@ -49,6 +49,8 @@ type route struct {
 	upgrades bool // a success is 101 Switching Protocols
 	console  bool // accepts a session of the console
 
+	roleFilter *roleFilter // nil = every caller gets the same rows
+
 	metrics *transport.RouteMetrics
 }
 

@@ -2,9 +2,9 @@ package api
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
-	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/rotation"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -20,18 +20,20 @@ func (c *call) soonRotations(limit int) (any, error) {
 	if c.query.Has(wire.QueryCursor) {
 		return nil, wire.Errorf(wire.Invalid, "%s: a list by dates has one page, of %d rotations at most", wire.QueryCursor, wire.MaxListLimit)
 	}
-	items, me, now := []wire.KeyRotation{}, c.snap.Principal(c.caller.Principal), c.now()
+	l, now := listOf(c, []wire.KeyRotation{}, ""), c.now()
 	all, err := c.byDate(now)
 	for _, d := range all {
 		k := c.snap.Key(d.key)
-		if len(items) == limit {
+		if k == nil || !c.readsKey(k.ID) {
+			continue
+		}
+		if len(l.Items) == limit {
+			l.Warnings = append(l.Warnings, fmt.Sprintf("only the next %d rotations are listed", limit))
 			break
 		}
-		if k != nil && access.Decide(me, access.KeyRead, k.ID).Allowed {
-			items = append(items, c.keyRotation(k, rotation.Explain(c.snap.View, k.ID, now)))
-		}
+		l.Items = append(l.Items, c.keyRotation(k, rotation.Explain(c.snap.View, k.ID, now)))
 	}
-	return listOf(c, items, ""), err
+	return l, err
 }
 
 // byDate returns the keys whose next rotation step has a date, sorted by that date. Finding them

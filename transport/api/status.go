@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -64,6 +65,10 @@ func (c *call) showStatus() (any, error) {
 	for _, notice := range visibleProblems(c.snap.View, me, s.Notices()) {
 		notice.Severity, notice.Group = wire.Notice, ""
 		out.Notices = append(out.Notices, notice)
+	}
+	out.Warnings = c.roleWarnings()
+	if max(len(out.Problems), len(out.Notices)) >= maxProblems {
+		out.Warnings = append(out.Warnings, fmt.Sprintf("the list has reached its limit of %d problems or notices: more may appear when these are fixed", maxProblems))
 	}
 	return out, nil
 }

@@ -385,6 +385,8 @@ type Calendar struct {
 	Position Position      `json:"position"`
 	AsOf     Time          `json:"as_of"`
 	OldKeys  OldKeys       `json:"old_keys"` // whenever they expire
+
+	Warnings []string `json:"warnings,omitempty"` // what the result does not cover
 }
 
 // OldKeys lists the current certificates whose keys were renewed for longer than their profile's

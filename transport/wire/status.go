@@ -29,6 +29,8 @@ type Status struct {
 
 	// Notices list access that is wider than it should be. They do not affect the cluster's health.
 	Notices []Problem `json:"notices,omitempty"`
+
+	Warnings []string `json:"warnings,omitempty"` // what the result does not cover
 }
 
 // FormatRaise announces the automatic switch to a newer format, after which no node can be downgraded.

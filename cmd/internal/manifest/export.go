@@ -7,6 +7,7 @@ import (
 
 	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -51,6 +52,17 @@ func Export(s *State) *Document {
 		}
 	}
 	return d
+}
+
+// ExportWarnings reports what the caller's roles hide from Export.
+func ExportWarnings(s *State) []string {
+	switch {
+	case !s.seesCluster():
+		return []string{"your roles may hide parts of the configuration: a complete export needs the admin role for all keys"}
+	case !s.decide(permission.ClusterEdit, "").Allowed:
+		return []string{"your roles may hide the URLs of webhooks: a complete export needs the admin role for all keys"}
+	}
+	return nil
 }
 
 func (s *State) exportMaterial(k keyState) (m Material, comment string) {

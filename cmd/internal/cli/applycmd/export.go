@@ -39,6 +39,7 @@ func runExport(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
+	s.WarnAlways(manifest.ExportWarnings(state))
 	doc := manifest.Export(state)
 	v := output.View{Value: doc, Text: doc.TOML(), Header: []string{"OBJECT"}}
 	if s.Format == output.FormatTOML {

@@ -2,6 +2,8 @@ package auditcmd
 
 import (
 	"fmt"
+	"math"
+	"time"
 
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
@@ -53,6 +55,10 @@ func followEvents(s *cmdutil.Session, filter []client.Option) error {
 		return err
 	}
 	s.NoTimeout()
+	// A stream has no warnings, so request the empty page after the log's end. Watch reports any error.
+	if page, err := c.Events(s.Ctx, "", client.Page(1, fmt.Sprint(int64(math.MaxInt64))), client.Patience(time.Second)); err == nil {
+		s.WarnAlways(page.Warnings)
+	}
 	for e, err := range c.Watch(s.Ctx, s.String("from"), filter...) {
 		switch {
 		case err != nil && s.Context.Context.Err() != nil:

@@ -102,6 +102,10 @@ func runLogList(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
+	if len(l.Items) == 0 {
+		l.Warnings = unknownNames(s, filter)
+		s.Warn(l.Warnings)
+	}
 	v := output.View{
 		Value:   l,
 		Columns: 7,
@@ -122,4 +126,18 @@ func runLogList(s *cmdutil.Session) error {
 			output.ShortID(string(e.KID)), string(e.RequestID), e.Detail)
 	}
 	return s.PrintPage(v, l.Next)
+}
+
+// unknownNames returns a warning for each name in f that does not exist.
+func unknownNames(s *cmdutil.Session, f logFilter) (warnings []string) {
+	if f.key != "" && s.KeyIsMissing(f.key) {
+		warnings = append(warnings, fmt.Sprintf("found no key named %q: check the name with chancery key list", f.key))
+	}
+	if f.principal == "" {
+		return warnings
+	}
+	if _, err := s.Conn.Principal(s.Ctx, f.principal); wire.CodeOf(err) == wire.PrincipalNotFound {
+		warnings = append(warnings, fmt.Sprintf("found no principal named %q: check the name with chancery principal list", f.principal))
+	}
+	return warnings
 }

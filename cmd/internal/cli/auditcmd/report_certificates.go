@@ -38,6 +38,7 @@ func runReportCertificates(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
+	s.Warn(r.Warnings)
 	if s.Bool("old-keys") {
 		return printOldKeys(s, r.OldKeys)
 	}

@@ -1,6 +1,7 @@
 package authcmd
 
 import (
+	"context"
 	"crypto/sha256"
 	"crypto/x509"
 	"encoding/hex"
@@ -185,7 +186,7 @@ func addPrincipal(s *cmdutil.Session) error {
 			p.Kind = lifecycle.Person
 		}
 	}
-	err := operation.RunFenced(s, cmdutil.WithArg((*client.Client).AddPrincipal, p))
+	err := operation.RunFenced(s, grantRequest(s, p))
 	if wire.CodeOf(err) != wire.AlreadyExists || p.Replace {
 		return err
 	}
@@ -194,6 +195,29 @@ func addPrincipal(s *cmdutil.Session) error {
 		return err
 	}
 	return &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{Hint: "choose another name, or add to the existing principal: chancery principal grant " + p.Name + " --role ROLE"}, Cause: err}
+}
+
+// grantRequest sends p, and then warns about roles for a single key that does not exist. They are
+// valid, because the key may be created later.
+func grantRequest(s *cmdutil.Session, p wire.AddPrincipal) cmdutil.Request[*wire.Operation] {
+	return func(c *client.Client, ctx context.Context, o ...client.Option) (*wire.Operation, error) {
+		op, err := c.AddPrincipal(ctx, p, o...)
+		if err != nil {
+			return op, err
+		}
+		for _, role := range p.Roles {
+			_, key, scoped := strings.Cut(role, ":")
+			if !scoped || strings.Contains(key, "*") || !s.KeyIsMissing(key) {
+				continue
+			}
+			warning := fmt.Sprintf("found no key named %q: the role %s will apply to any key that gets this name", key, role)
+			if s.Format == output.FormatJSON || s.Format == output.FormatYAML {
+				op.Warnings = append(op.Warnings, warning)
+			}
+			s.Notef("%s", warning)
+		}
+		return op, nil
+	}
 }
 
 // editPrincipal returns the command `grant` or `ungrant`, depending on p.
@@ -206,8 +230,11 @@ func editPrincipal(p wire.AddPrincipal) func(*cmdutil.Session) error {
 		if len(p.Roles)+len(p.SSHKeys)+len(p.Certs)+len(p.JWTs) == 0 && !p.SSOOnly {
 			return cmdutil.Usagef("specify at least one of --role, --ssh-key, --cert-of, --jwt and --sso-only")
 		}
+		if !p.Take {
+			return operation.RunFenced(s, grantRequest(s, p))
+		}
 		edit := cmdutil.WithArg((*client.Client).AddPrincipal, p)
-		if !p.Take || !s.Bool("compromised") {
+		if !s.Bool("compromised") {
 			return operation.RunFenced(s, edit)
 		}
 		sources, err := credentialSources(&p)

@@ -51,11 +51,13 @@ func orphans(s *cmdutil.Session) error {
 			return err
 		case err != nil:
 			silent++
-			s.Notef("cannot list the key store of %s: %v", n.Name, err)
+			all.Warnings = append(all.Warnings, fmt.Sprintf("cannot list the key store of %s: %v", n.Name, err))
 			continue
 		}
 		all.Items, all.Position = append(all.Items, l.Items...), l.Position
+		all.Warnings = cmdutil.MergeWarnings(all.Warnings, l.Warnings)
 	}
+	s.Warn(all.Warnings)
 	if silent == len(nodes) {
 		return fmt.Errorf("cannot list the key store of any node: chancery status")
 	}

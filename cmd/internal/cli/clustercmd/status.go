@@ -100,6 +100,7 @@ func showStatus(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
+	s.Warn(st.Warnings)
 	return s.Print(clusterStatusView(st, s.Format))
 }
 

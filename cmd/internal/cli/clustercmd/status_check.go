@@ -65,6 +65,7 @@ func checkStatus(s *cmdutil.Session) error {
 	} else if err := s.Print(clusterStatusView(st, s.Format)); err != nil {
 		return err
 	}
+	s.Warn(st.Warnings)
 	if code == checkFine {
 		return nil
 	}

@@ -116,7 +116,9 @@ func Matching[T any](s *Session, list Request[wire.List[T]], match func(T) bool)
 			if missing <= 0 || page.Next == "" {
 				break
 			}
+			warnings := page.Warnings
 			page, err = list(c, ctx, append(o, client.Page(missing, string(page.Next)))...)
+			page.Warnings = MergeWarnings(warnings, page.Warnings)
 		}
 		page.Items = items
 		return page, err

@@ -3,7 +3,9 @@ package cmdutil
 import (
 	"fmt"
 	"slices"
+	"time"
 
+	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/fsm/shell"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -37,4 +39,11 @@ func MergeWarnings(warnings, more []string) []string {
 // MoreResults returns the warning for a page that is not the last.
 func MoreResults(next wire.Text) string {
 	return "more results are available: --cursor " + shell.Quote(next)
+}
+
+// KeyIsMissing reports whether the cluster confirms that no key has this name. It is for warnings
+// about typos, so it waits only briefly, and ignores other errors.
+func (s *Session) KeyIsMissing(name string) bool {
+	_, err := Call(s, WithArg((*client.Client).Key, name), client.Patience(time.Second))
+	return wire.CodeOf(err) == wire.KeyNotFound
 }

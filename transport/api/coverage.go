@@ -1,0 +1,96 @@
+package api
+
+import (
+	"fmt"
+
+	"github.com/chancery-project/chancery/authority/access"
+	"github.com/chancery-project/chancery/authority/issuing"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+// allKeys is matched only by a grant for all keys, because no key's name contains an asterisk.
+const allKeys lifecycle.KeyID = "*"
+
+// A roleFilter describes what a route omits for callers who lack a permission for all keys.
+type roleFilter struct {
+	permission access.Verb
+	omitted    string
+}
+
+// omits declares the route's roleFilter. The handler still has to filter.
+func (r *route) omits(what string, without access.Verb) *route {
+	r.roleFilter = &roleFilter{permission: without, omitted: what}
+	return r
+}
+
+// roleWarnings depends only on the caller's roles, so it cannot reveal whether hidden rows exist.
+func (c *call) roleWarnings() []string {
+	f := c.route.roleFilter
+	if f == nil || c.holdsForAllKeys(f.permission) {
+		return nil
+	}
+	return []string{fmt.Sprintf("your roles may hide %s: a complete result needs the permission %s for all keys", f.omitted, f.permission)}
+}
+
+func (c *call) holdsForAllKeys(permission access.Verb) bool {
+	return access.Decide(c.snap.Principal(c.caller.Principal), permission, allKeys).Allowed
+}
+
+// unknownNameWarnings reports the filters whose value does not exist. It reveals nothing about a
+// name that the caller may not read.
+func (c *call) unknownNameWarnings() (warnings []string) {
+	unknown := func(kind, name string) {
+		warnings = append(warnings, fmt.Sprintf("found no %s named %.80q: check the name with chancery %[1]s list", kind, name))
+	}
+	visibleKey := func(name string) bool {
+		return c.readsKey(lifecycle.KeyID(name)) && c.snap.Key(lifecycle.KeyID(name)) != nil
+	}
+	if name := c.query.Get(wire.QueryKey); name != "" && !visibleKey(name) {
+		unknown("key", name)
+	}
+	// An SSH CA is a key without an issuer.
+	if name := c.query.Get(wire.QueryIssuer); name != "" && c.snap.Issuer(lifecycle.KeyID(name)) == nil && !visibleKey(name) {
+		unknown("issuer", name)
+	}
+	if name := c.query.Get(wire.QueryProfile); name != "" {
+		if _, err := issuing.Profile(c.snap.View, name); err != nil {
+			unknown("profile", name)
+		}
+	}
+	if name := c.query.Get(wire.QueryActor); name != "" && c.holdsForAllKeys(access.PrincipalRead) && c.snap.Principal(name) == nil {
+		unknown("principal", name)
+	}
+	return warnings
+}
+
+// retentionWarnings returns a warning once the cluster is old enough to have removed such rows.
+func (c *call) retentionWarnings(rows string, retention lifecycle.Milliseconds) []string {
+	cutoff := c.now().Add(-retention)
+	if cutoff <= c.snap.Cluster().Created.At {
+		return nil
+	}
+	return []string{fmt.Sprintf("%s are removed after %s: for older ones, see chancery log list", rows, retention)}
+}
+
+// deletedCertificateWarnings reports whether certificate_retention has deleted certificates that q may select.
+func (c *call) deletedCertificateWarnings(q state.CertQuery) []string {
+	if q.From.Add(state.CertificateGrace) > c.now() { // no such certificate is archived yet
+		return nil
+	}
+	files, err := c.snap.Archives()
+	if err != nil {
+		return []string{"cannot check for deleted certificates: " + err.Error()}
+	}
+	var through lifecycle.Instant
+	for _, a := range files {
+		if a.Stage == lifecycle.ArchiveDeleted {
+			through = max(through, a.LastExpiry)
+		}
+	}
+	if through == 0 || q.From > through {
+		return nil
+	}
+	return []string{fmt.Sprintf("certificate_retention has deleted certificates that expired up to %s: only backups have them", through)}
+}
