@@ -73,6 +73,9 @@ const (
 	SampleRefused  Kind = "sample.refused"
 )
 
+// CanaryVerb is the Verb of a canary: a test signature with which a verifier proves that it has a public key.
+const CanaryVerb = "key.canary"
+
 // Record is one event. Empty strings and zero numbers are left out of the stored
 // line, Allowed is always written.
 type Record struct {

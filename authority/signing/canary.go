@@ -133,7 +133,7 @@ func (s *Signer) canaryView(ctx context.Context, c Canary) *state.View {
 
 func (j *job) canaryRecord(kind audit.Kind, s *Signer, tbs []byte) audit.Record {
 	rec := j.record(kind, s.Clock(), tbs)
-	rec.Verb = "key.canary"
+	rec.Verb = audit.CanaryVerb
 	return rec
 }
 

@@ -50,6 +50,9 @@ type Report struct {
 	OpenUses []Entry
 	Nodes    []NodeReport
 	Next     string // cursor of the next page, "" = no more
+
+	Canaries, Unchecked uint64 // see Answer
+	CallerCanaries      map[string]uint64
 }
 
 // QueryNode asks one node.
@@ -202,20 +205,24 @@ func (n *NodeReport) setState(v *state.View, ask Query, a Answer, err error) {
 // every node has given what it has.
 func (r *Report) merge(ask Query, after map[lifecycle.NodeID]uint64) {
 	r.Complete = true
-	callers, days := map[string]*CallerCount{}, map[string]uint64{}
+	r.CallerCanaries = map[string]uint64{}
+	callers, days := map[string]*CallerCount{}, dayCounts{}
 	for i := range r.Nodes {
 		n := &r.Nodes[i]
 		r.Complete = r.Complete && n.State == Complete
 		r.Released, r.Open, r.Others = r.Released+n.Answer.Released, r.Open+n.Answer.Open, r.Others+n.Answer.Others
+		r.Canaries += n.Answer.Canaries
+		r.Unchecked += n.Answer.Unchecked
 		for _, c := range n.Answer.Callers {
 			if callers[c.Caller] == nil {
 				callers[c.Caller] = &CallerCount{Caller: c.Caller}
 			}
 			callers[c.Caller].Released += c.Released
 			callers[c.Caller].Open += c.Open
+			r.CallerCanaries[c.Caller] += n.Answer.CallerCanaries[c.Caller]
 		}
 		for _, d := range n.Answer.Days {
-			days[d.Day] += d.Released
+			days.add(d)
 		}
 		r.OpenUses = append(r.OpenUses, n.Answer.OpenUses...)
 		r.Entries = append(r.Entries, n.Answer.Entries...)

@@ -158,3 +158,27 @@ func TestSearchReportsTimeout(t *testing.T) {
 		t.Errorf("Search() = %+v, %v, want an answer that is marked as cut", a, err)
 	}
 }
+
+func TestCanariesAreCountedSeparately(t *testing.T) {
+	f := newSegmentedFixture(t)
+	for i := range 20 {
+		r := f.intent(fmt.Sprint("c", i), "alice")
+		r.Kind, r.Verb = audit.SignReleased, audit.CanaryVerb
+		if _, err := f.j.Append(t.Context(), r); err != nil {
+			t.Fatal(err)
+		}
+	}
+	f.signMany(3)
+	query := usage.Query{ByDay: true, Canaries: true}
+	r := f.collect(query, "", silent)
+	if got := []uint64{r.Released, r.Canaries, r.CallerCanaries["alice"], r.Days[0].Canaries}; !slices.Equal(got, []uint64{23, 20, 20, 20}) {
+		t.Errorf("got %+v", r)
+	}
+	f.seal()
+	if r := f.collect(query, "", silent); r.Released != 23 || r.Canaries > 20 || r.Canaries+r.Unchecked < 20 {
+		t.Errorf("after sealing: %+v", r)
+	}
+	if a := f.search(usage.Query{Summary: true}); a.Canaries+a.Unchecked != 0 || len(a.CallerCanaries) > 0 {
+		t.Errorf("the response has fields that an older node rejects: %+v", a)
+	}
+}

@@ -23,6 +23,8 @@ const (
 	maxDays     = 400 // counted, the newest ones
 	// SearchTimeout bounds the reading of one node's journal.
 	SearchTimeout = 8 * time.Second
+	// canaryTimeout bounds the reading of sealed segments for canaries, which their summaries do not count.
+	canaryTimeout = time.Second
 )
 
 // Query is a question to one node.
@@ -36,6 +38,9 @@ type Query struct {
 	Limit    int       `json:"limit"`            // signatures listed, at most MaxEntries
 	Summary  bool      `json:"summary"`          // count everything in the range, not only what is listed
 	ByDay    bool      `json:"by_day,omitempty"` // with Summary: count each day too. Nodes before format 4 do not know it
+
+	// Canaries, with Summary, also counts how many signatures were canaries. From format 8 on.
+	Canaries bool `json:"canaries,omitempty"`
 }
 
 // Entry is one use of a key.
@@ -65,6 +70,7 @@ type CallerCount struct {
 type DayCount struct {
 	Day      string `json:"day"` // as 2006-01-02
 	Released uint64 `json:"released"`
+	Canaries uint64 `json:"canaries,omitempty"` // the part of Released that is known to be canaries
 }
 
 // Answer is what one node's journal says.
@@ -87,6 +93,12 @@ type Answer struct {
 
 	// PrunedThrough is the time of the newest record that audit_retention has deleted. From format 5 on.
 	PrunedThrough time.Time `json:"pruned_through,omitzero"`
+
+	// With Query.Canaries, these are the parts of Released that are canaries, and that were not checked.
+	Canaries  uint64 `json:"canaries,omitempty"`
+	Unchecked uint64 `json:"unchecked,omitempty"`
+	// CallerCanaries has the canaries of each of Callers.
+	CallerCanaries map[string]uint64 `json:"caller_canaries,omitempty"`
 }
 
 // Search reads this node's journal, without delaying signatures. It checks the hash chain
@@ -101,8 +113,8 @@ func Search(ctx context.Context, j *audit.Journal, node lifecycle.NodeID, ask Qu
 	ctx, cancel := context.WithTimeout(ctx, SearchTimeout)
 	defer cancel()
 	_, head, _ := j.Uses()
-	s := &search{ask: ask, node: node, open: map[signatureID][]Entry{}, callers: map[string]*CallerCount{}, days: map[string]uint64{},
-		out: Answer{Through: now, HeadSeq: head.Seq, HeadHash: head.Hash, Callers: []CallerCount{}, Entries: []Entry{}, OpenUses: []Entry{}}}
+	s := &search{ask: ask, node: node, open: map[signatureID][]Entry{}, callers: map[string]*CallerCount{}, days: dayCounts{}, began: time.Now(),
+		out: Answer{Through: now, HeadSeq: head.Seq, HeadHash: head.Hash, Callers: []CallerCount{}, CallerCanaries: map[string]uint64{}, Entries: []Entry{}, OpenUses: []Entry{}}}
 	// Intents are looked for from before the range: their outcomes stand in it.
 	filter := audit.Filter{Key: ask.Key, Version: ask.Version, KID: ask.KID, AfterSeq: ask.AfterSeq}
 	if !ask.Since.IsZero() {
@@ -141,7 +153,8 @@ type search struct {
 	open    map[signatureID][]Entry
 	opened  int
 	callers map[string]*CallerCount
-	days    map[string]uint64
+	days    dayCounts
+	began   time.Time
 	out     Answer
 
 	countsInRange bool // the segment that is being added up lies in the range
@@ -165,6 +178,9 @@ func (s *search) Broken(err error) {
 func (s *search) AcceptCounts(first, last time.Time) bool {
 	s.countsInRange = s.within(first) && s.within(last)
 	outside := last.Before(s.ask.Since) || !s.ask.Until.IsZero() && !first.Before(s.ask.Until)
+	if !outside && s.ask.Canaries && time.Since(s.began) < canaryTimeout {
+		return false
+	}
 	return s.ask.Summary && (outside || s.countsInRange && len(s.out.Entries) == s.ask.Limit)
 }
 
@@ -172,7 +188,10 @@ func (s *search) AcceptCounts(first, last time.Time) bool {
 func (s *search) AddReleased(principal, day string, count uint64) {
 	if s.countsInRange {
 		s.markNextPage()
-		s.count(principal, day, count)
+		s.count(principal, DayCount{Day: day, Released: count})
+		if s.ask.Canaries {
+			s.out.Unchecked += count
+		}
 	}
 }
 
@@ -220,7 +239,11 @@ func (s *search) released(e *audit.Entry) (enough bool) {
 		s.out.Entries = append(s.out.Entries, s.entry(e))
 	}
 	if s.ask.Summary {
-		s.count(e.Principal, e.At.UTC().Format(time.DateOnly), 1)
+		n := DayCount{Day: e.At.UTC().Format(time.DateOnly), Released: 1}
+		if s.ask.Canaries && e.Verb == audit.CanaryVerb {
+			n.Canaries = 1
+		}
+		s.count(e.Principal, n)
 	}
 	return false
 }
@@ -232,15 +255,19 @@ func (s *search) markNextPage() {
 	}
 }
 
-func (s *search) count(principal, day string, released uint64) {
-	s.out.Released += released
+func (s *search) count(principal string, n DayCount) {
+	s.out.Released += n.Released
+	s.out.Canaries += n.Canaries
 	if s.ask.ByDay {
-		s.days[day] += released
+		s.days.add(n)
 	}
 	if c := s.caller(principal); c != nil {
-		c.Released += released
+		c.Released += n.Released
+		if n.Canaries > 0 {
+			s.out.CallerCanaries[principal] += n.Canaries
+		}
 	} else {
-		s.out.Others += released
+		s.out.Others += n.Released
 	}
 }
 
@@ -287,10 +314,19 @@ func (s *search) end() Answer {
 	return s.out
 }
 
+// dayCounts is indexed by DayCount.Day.
+type dayCounts map[string]DayCount
+
+func (d dayCounts) add(n DayCount) {
+	n.Released += d[n.Day].Released
+	n.Canaries += d[n.Day].Canaries
+	d[n.Day] = n
+}
+
 // sortedDays are the newest of the days, oldest first.
-func sortedDays(days map[string]uint64) (out []DayCount) {
+func sortedDays(days dayCounts) (out []DayCount) {
 	for _, day := range slices.Sorted(maps.Keys(days)) {
-		out = append(out, DayCount{day, days[day]})
+		out = append(out, days[day])
 	}
 	return out[max(0, len(out)-maxDays):]
 }

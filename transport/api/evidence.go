@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/csv"
 	"fmt"
+	"slices"
 	"strconv"
 
 	"github.com/chancery-project/chancery/authority"
@@ -54,6 +55,7 @@ func (c *call) signatureReport() (any, error) {
 		return nil, err
 	}
 	ask := usage.Query{Key: string(k.ID), ByDay: c.snap.Cluster().Format >= command.Format4}
+	ask.Canaries = c.snap.Cluster().Format >= command.Format8 && len(c.snap.Consumers()) > 0
 	if ask.Version, err = c.number(wire.QueryVersion, 0); err != nil {
 		return nil, err
 	}
@@ -89,8 +91,9 @@ func (c *call) signatureView(ask *usage.Query, r *usage.Report) *wire.SignatureR
 	out := &wire.SignatureReport{Key: ask.Key, Since: wire.AsTime(ask.Since), Until: wire.AsTime(ask.Until), Complete: r.Complete, Released: r.Released, Open: r.Open,
 		Callers: []wire.CallerCount{}, Days: []wire.DayCount{}, Others: r.Others, Items: c.uses(r.Entries), OpenUses: c.uses(r.OpenUses), Nodes: []wire.LedgerOfANode{}, Next: wire.Text(r.Next),
 		Position: transport.Position(c.snap.Position()), AsOf: wire.AsTime(c.snap.AsOf)}
+	out.Canaries, out.Warnings = r.Canaries, c.signatureWarnings(ask, r)
 	for _, n := range r.Callers {
-		out.Callers = append(out.Callers, wire.CallerCount(n))
+		out.Callers = append(out.Callers, wire.CallerCount{Caller: n.Caller, Released: n.Released, Open: n.Open, Canaries: r.CallerCanaries[n.Caller]})
 	}
 	for _, d := range r.Days {
 		out.Days = append(out.Days, wire.DayCount(d))
@@ -101,6 +104,23 @@ func (c *call) signatureView(ask *usage.Query, r *usage.Report) *wire.SignatureR
 			Missing: n.Missing, HeadSeq: n.Answer.HeadSeq, Head: wire.Text(n.Answer.HeadHash)})
 	}
 	return out
+}
+
+func (c *call) signatureWarnings(ask *usage.Query, r *usage.Report) (warnings []string) {
+	if r.Open > uint64(len(r.OpenUses)) {
+		warnings = append(warnings, fmt.Sprintf("only %d of the %d uses without a known outcome are listed: narrow the range with --since and --until", len(r.OpenUses), r.Open))
+	}
+	if r.Others > 0 {
+		warnings = append(warnings, fmt.Sprintf("the counts by caller omit %d signatures, because there are too many callers", r.Others))
+	}
+	allChecked := ask.Canaries && r.Unchecked == 0
+	mayHaveCanaries := func(n usage.CallerCount) bool {
+		return n.Released > r.CallerCanaries[n.Caller] && c.snap.Consumer(n.Caller) != nil
+	}
+	if !allChecked && slices.ContainsFunc(r.Callers, mayHaveCanaries) {
+		warnings = append(warnings, "the counts of verifiers may include canaries: to see which signatures are, list them with --all")
+	}
+	return warnings
 }
 
 func (c *call) uses(list []usage.Entry) []wire.SignatureUse {

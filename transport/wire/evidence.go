@@ -26,12 +26,16 @@ type SignatureReport struct {
 	Next     Text            `json:"next"`
 	Position Position        `json:"position"`
 	AsOf     Time            `json:"as_of"`
+
+	Canaries uint64   `json:"canaries,omitempty"` // the part of released that is known to be test signatures for verifiers
+	Warnings []string `json:"warnings,omitempty"` // what the result does not cover, besides nodes
 }
 
 // DayCount is the number of signatures released on one day in UTC.
 type DayCount struct {
 	Day      string `json:"day"` // as 2006-01-02
 	Released uint64 `json:"released"`
+	Canaries uint64 `json:"canaries,omitempty"` // the part of released that is known to be canaries
 }
 
 // CallerCount is the number of signatures for one caller.
@@ -39,6 +43,7 @@ type CallerCount struct {
 	Caller   string `json:"caller"`
 	Released uint64 `json:"released"`
 	Open     uint64 `json:"open"`
+	Canaries uint64 `json:"canaries,omitempty"` // the part of released that is known to be canaries
 }
 
 // SignatureUse is one record of a node's journal.

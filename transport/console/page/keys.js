@@ -75,13 +75,16 @@ function signaturesOf(k) {
   const name = k.name, born = Date.parse(k.created.at), none = () => now() - born < 30 * DAY ? ['since it was made, ', at(k.created.at), '.'] : 'in 30 days.', first = Math.floor(now() / DAY) * DAY - 29 * DAY, report = later('reports/signatures/' + address(name) + '?limit=1&since=' + day(first) + 'T00:00:00Z');
   if (report === undefined) return section('Signatures a day', h('p', { class: 'soft' }, 'The nodes are counting ...'));
   if (report === null) return section('Signatures a day', h('p', { class: 'soft' }, 'Only those who may read the audit journal see this.'));
-  const days = new Map(report.days.map(d => [d.day, d.released])), counts = [...Array(30).keys()].map(i => [day(first + i * DAY), days.get(day(first + i * DAY)) || 0]);
+  const signed = count => count.released - (count.canaries || 0);
+  const days = new Map(report.days.map(d => [d.day, signed(d)])), counts = [...Array(30).keys()].map(i => [day(first + i * DAY), days.get(day(first + i * DAY)) || 0]);
   const top = Math.max(...counts.map(c => c[1]), 1), silent = report.nodes.filter(n => n.state !== 'complete').map(n => n.node);
   return h('div', { class: 'cols' },
-    section('Signatures a day', report.released === 0 ? h('p', { class: 'soft' }, 'None ', none()) : [h('div', { class: 'days', role: 'img', 'aria-label': many(report.released, 'signature') + ' in 30 days' }, counts.map(([d, n]) => h('i', { title: number(n) + ' on ' + d, style: { height: n / top * 100 + '%' } }))),
+    section('Signatures a day', signed(report) === 0 ? h('p', { class: 'soft' }, 'None ', none()) : [h('div', { class: 'days', role: 'img', 'aria-label': many(signed(report), 'signature') + ' in 30 days' }, counts.map(([d, n]) => h('i', { title: number(n) + ' on ' + d, style: { height: n / top * 100 + '%' } }))),
       h('p', { class: 'under' }, h('span', {}, '30 days ago'), h('span', {}, 'at most ' + number(top) + ' a day'), h('span', {}, 'today'))],
+      report.canaries > 0 && h('p', { class: 'soft' }, 'Not counted: ', many(report.canaries, 'test signature'), ' (canaries) for verifiers.'),
+      (report.warnings || []).map(w => h('p', { class: 'soft' }, capital(w), '.')),
       silent.length > 0 && h('p', { class: 'amber' }, 'Without all of ', list(silent), ': there may be more.')),
-    section('Who had it sign', table(['Caller', '>Signatures'], report.callers.map(c => [b(c.caller), number(c.released)]), ['Nobody ', none()])));
+    section('Who had it sign', table(['Caller', '>Signatures'], report.callers.filter(c => signed(c) > 0 || c.open > 0).map(c => [b(c.caller), number(signed(c))]), ['Nobody ', none()])));
 }
 
 function verifiers(k, consumers, revocations) {

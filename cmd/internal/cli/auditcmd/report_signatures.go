@@ -3,6 +3,7 @@ package auditcmd
 import (
 	"strings"
 
+	"github.com/chancery-project/chancery/authority/audit"
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
@@ -51,7 +52,7 @@ func reportSignatures(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
-	if err := s.PrintPage(signaturesView(r), r.Next); err != nil {
+	if err := s.PrintPage(signaturesView(r, s.Format), r.Next); err != nil {
 		return err
 	}
 	completeness(s, r)
@@ -81,10 +82,14 @@ func addSilent(r, more *wire.SignatureReport) {
 	}
 }
 
-func signaturesView(r *wire.SignatureReport) output.View {
+func signaturesView(r *wire.SignatureReport, format string) output.View {
 	v := output.View{Value: r, Columns: 6, Header: []string{"AT", "NODE", "VERSION", "CALLER", "OUTCOME", "DIGEST", "REQUEST", "KID", "REMOTE", "VERB", "INDEX", "SEQ", "HASH"}}
 	add := func(outcome string, list []wire.SignatureUse) {
 		for _, u := range list {
+			outcome := outcome
+			if u.Verb == audit.CanaryVerb && format == output.FormatTable { // the other formats have the verb
+				outcome = "canary"
+			}
 			v.AddRow(u.RequestID, output.Time(u.At), u.Node, output.Number(u.Version), u.Caller, outcome, digestCell(u.Digest), u.RequestID, u.KID, string(u.Remote), u.Verb, output.Number(u.Index), output.Number(u.Seq), u.Hash)
 		}
 	}
@@ -104,10 +109,15 @@ func digestCell(d string) string {
 // JSON output contains both.
 func completeness(s *cmdutil.Session, r *wire.SignatureReport) {
 	if s.String("cursor") == "" {
-		s.Notef("%d released, %d without a known outcome", r.Released, r.Open)
+		s.Notef("%d released, %d without a known outcome", r.Released-r.Canaries, r.Open)
+		if r.Canaries > 0 {
+			s.Notef("also %d canaries: test signatures with which verifiers prove that they have the public key", r.Canaries)
+		}
 		var callers []string
 		for _, c := range r.Callers {
-			callers = append(callers, c.Caller+" "+output.Number(c.Released))
+			if c.Released > c.Canaries || c.Open > 0 {
+				callers = append(callers, c.Caller+" "+output.Number(c.Released-c.Canaries))
+			}
 		}
 		if len(callers) > 0 {
 			s.Notef("by caller: %s", strings.Join(callers, ", "))
@@ -121,6 +131,7 @@ func completeness(s *cmdutil.Session, r *wire.SignatureReport) {
 			s.Notef("%s: %s, records up to %s: %s; %d signatures since the key was created, as last counted at %s", n.Node, n.State, output.Time(n.KnownTo), n.Why, n.Tallied, output.Time(n.TalliedTo))
 		}
 	}
+	s.Warn(r.Warnings)
 	if !r.Complete {
 		s.Notef("NOT COMPLETE: assume that these nodes may have signed anything after their last record")
 	}
