@@ -2,6 +2,7 @@ package report
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/hsm"
@@ -61,6 +62,15 @@ func Instance(v *lifecycle.Version, i *lifecycle.Instance) (out []Finding) {
 func Dependents(v *state.View, k *lifecycle.Key, now lifecycle.Instant) (out []Dependent) {
 	for _, c := range v.ConsumersOf(k.ID) {
 		out = append(out, consumer(v, k, c, now))
+	}
+	for _, below := range v.IssuersBelow(k.ID) {
+		for _, c := range v.ConsumersOf(below) {
+			if !slices.ContainsFunc(out, func(d Dependent) bool { return d.Name == c.Name }) {
+				d := consumer(v, v.Key(below), c, now)
+				d.Effect = fmt.Sprintf("it verifies the certificates of %s, which is below %s", below, k.ID)
+				out = append(out, d)
+			}
+		}
 	}
 	for _, p := range v.Principals() {
 		if d, may := caller(k, p); may {

@@ -87,7 +87,8 @@ func (c *call) dependentsReport() (any, error) {
 	}
 	items := []wire.DependentOf{}
 	rows := [][]string{{"key", "kind", "name", "class", "owner", "contact", "expect", "have", "count", "last_seen_at", "effect", "finding", "controls"}}
-	for _, d := range report.Dependents(c.snap.View, k, c.now()) {
+	below := report.Below(c.snap.View, k.ID, func(*lifecycle.CACert) bool { return true }, c.now())
+	for _, d := range append(report.Dependents(c.snap.View, k, c.now()), below.Issuers...) {
 		w := wire.DependentOf{Kind: d.Kind, Name: d.Name, Class: d.Class, Owner: d.Owner, Contact: d.Contact, Expect: d.Expect, Have: d.Have, Count: d.Count,
 			LastSeenAt: wire.Time(d.LastSeenAt), Effect: d.Effect, Findings: findings(d.Findings)}
 		items = append(items, w)
@@ -102,5 +103,7 @@ func (c *call) dependentsReport() (any, error) {
 	if format == "csv" {
 		return csvOf(rows)
 	}
-	return listOf(c, items, ""), nil
+	l := listOf(c, items, "")
+	l.Warnings = append(l.Warnings, below.Warnings...)
+	return l, nil
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/chancery-project/chancery/authority/health"
+	"github.com/chancery-project/chancery/authority/report"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -45,6 +46,12 @@ func (c *call) blastRadius(v *state.View, k *lifecycle.Key, versions []uint64, n
 	if k.Purpose == lifecycle.ForCertificate || k.Purpose == lifecycle.ForSSH {
 		b.Certificates = c.certificates(v, k, versions, node, unknown)
 	}
+	below := report.Below(v, k.ID, func(ca *lifecycle.CACert) bool {
+		onNode := node == "" || ca.Node == node || ca.Shared()
+		return onNode && slices.Contains(versions, ca.Version)
+	}, c.now())
+	b.CertificatesBelow = below.Certificates
+	b.Unknown = append(b.Unknown, below.Warnings...)
 	b.Complete = len(b.Unknown) == 0
 	return b
 }

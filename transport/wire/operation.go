@@ -178,6 +178,8 @@ type BlastRadius struct {
 	SignaturesSince uint64      `json:"signatures_since"`
 	Complete        bool        `json:"complete"`          // false: a part is unknown
 	Unknown         []string    `json:"unknown,omitempty"` // the unknown parts, one sentence each
+
+	CertificatesBelow uint64 `json:"certificates_below,omitempty"` // issued by the CAs below the key, and not counted in certificates
 }
 
 // Has reports whether the operation has reached a level, which need not be the last one that it

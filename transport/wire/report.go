@@ -44,7 +44,7 @@ type KeyFindings struct {
 
 // DependentOf is somebody or something that the end of a key would affect.
 type DependentOf struct {
-	Kind       string    `json:"kind"` // consumer, caller, certificate or timestamp
+	Kind       string    `json:"kind"` // consumer, caller, certificate, timestamp or issuer
 	Name       string    `json:"name"`
 	Class      string    `json:"class,omitempty"`
 	Owner      string    `json:"owner,omitempty"`

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/chancery-project/chancery/authority/report"
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
@@ -57,7 +58,7 @@ func newCmdReportDependents() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:     "dependents",
 		Args:     "NAME",
-		Summary:  "list who can sign with a key and which verifiers depend on it",
+		Summary:  "list who can sign with a key and which verifiers and CAs depend on it",
 		Examples: []string{"chancery report dependents ci"},
 		Complete: []cmdutil.Completer{cmdutil.KeyNames},
 		Run:      runReportDependents,
@@ -71,7 +72,13 @@ func runReportDependents(s *cmdutil.Session) error {
 	}
 	v := output.View{Value: l, Columns: 6, Header: []string{"KIND", "NAME", "CLASS", "OWNER", "HAVE", "LAST SEEN", "CONTACT", "EFFECT", "FINDINGS", "CONTROLS"},
 		Splits: map[string]output.Split{"HAVE": {Separator: "/", First: "have", Second: "expect"}}}
+	var counts []string
+	var total uint64
 	for _, d := range l.Items {
+		if d.Kind == report.DependentIssuer {
+			counts = append(counts, fmt.Sprintf("%s %d", d.Name, d.Count))
+			total += d.Count
+		}
 		var codes, controls []string
 		for _, f := range d.Findings {
 			codes, controls = append(codes, f.Code), append(controls, f.Controls...)
@@ -82,5 +89,9 @@ func runReportDependents(s *cmdutil.Session) error {
 		}
 		v.AddRow(d.Name, d.Kind, d.Name, output.OrDash(d.Class), output.OrDash(d.Owner), have, output.Time(d.LastSeenAt), output.OrDash(d.Contact), d.Effect, strings.Join(codes, "; "), strings.Join(controls, "; "))
 	}
+	if len(counts) > 0 {
+		s.Notef("valid certificates of the CAs below: %d (%s)", total, strings.Join(counts, ", "))
+	}
+	s.Warn(l.Warnings)
 	return s.Print(v)
 }

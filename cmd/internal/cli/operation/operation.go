@@ -360,6 +360,9 @@ func radiusPairs(v *output.View, op *wire.Operation) {
 		v.AddField("consumers", "none is registered")
 	}
 	v.AddField("certificates", fmt.Sprint(b.Certificates))
+	if b.CertificatesBelow > 0 {
+		v.AddField("CAs below", fmt.Sprintf("%d more certificates; to list the CAs: chancery report dependents %s", b.CertificatesBelow, op.Key))
+	}
 	v.AddField("signatures", fmt.Sprint(b.SignaturesSince))
 	for _, u := range b.Unknown {
 		v.AddField("not known", u)
