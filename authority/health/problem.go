@@ -101,6 +101,7 @@ const (
 
 // Codes of notices.
 const (
+	codeRootExpiring     Code = "root_expiring"
 	codeTeamRoot         Code = "team_root"
 	codeTeamCAUnconfined Code = "team_ca_unconfined"
 	codeTeamHoldsKey     Code = "team_holds_key"

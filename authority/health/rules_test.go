@@ -334,6 +334,10 @@ var ruleCases = []ruleCase{
 	{"jwt_rule_invalid", nil, tokenRule("repository_id", "1")},
 
 	// Notices.
+	{"root_expiring", warns(issuer, "root", "redistribute"), func(*world) {}}, // the root is valid for two days
+	{"root_expiring", nil, func(w *world) {
+		w.do(&command.Revoke{Key: "root", Versions: []uint64{1}, Reason: lifecycle.KeyCompromise})
+	}},
 	{"team_root", warns(principals, "root", "trust lead"), addLead("ro*")},
 	{"team_root", nil, addLead("corp")},
 	{"team_ca_unconfined", warns(principals, "corp", "any DNS names, IP addresses, URIs, email addresses, purposes"), addLead("corp")},

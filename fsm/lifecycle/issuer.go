@@ -234,6 +234,10 @@ type CACert struct {
 	// BoundLease is the longest signing lease at BoundAt, if this certificate replaced another one of an
 	// issuing CA. From Format 7 on.
 	BoundLease Milliseconds `cbor:"20,keyasint,omitempty"`
+
+	// EarlierExpiries has the NotAfter of a root's previous certificate, and of older ones that were still
+	// valid at BoundAt. Trust stores may contain any of them. From Format 8 on.
+	EarlierExpiries []Instant `cbor:"21,keyasint,omitempty" json:",omitempty"`
 }
 
 // A CABinding records when a certificate became the current one of a CA.
@@ -244,6 +248,18 @@ type CABinding struct {
 	Index    uint64  `cbor:"4,keyasint"` // of the entry that bound it, or of a later one that changed its row
 
 	Lease Milliseconds `cbor:"5,keyasint,omitempty"` // see CACert.BoundLease
+}
+
+// FirstExpiry returns when the next certificate of a root expires, including those that it had before
+// it was re-signed. For other CAs, it returns NotAfter.
+func (c *CACert) FirstExpiry(now Instant) Instant {
+	first := c.NotAfter
+	for _, at := range c.EarlierExpiries {
+		if at >= now {
+			first = min(first, at)
+		}
+	}
+	return first
 }
 
 // Binding returns the binding of the current certificate.

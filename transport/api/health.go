@@ -56,6 +56,9 @@ func (c *call) describeCAs(issuer lifecycle.KeyID) []wire.CAHealth {
 			w.Holders = append(w.Holders, wire.Holder{Node: holder.Node.Name, State: string(holder.State)})
 		}
 		w.Deadline = transport.ChainDeadline(c.validity().ChainDeadline(ca.KID), h.Now)
+		if at := ca.FirstExpiry(h.Now); at < ca.NotAfter {
+			w.EarlierExpiry = wire.Time(at)
+		}
 		cas = append(cas, w)
 	}
 	return cas

@@ -44,6 +44,9 @@ type CAHealth struct {
 	Deadline *ChainDeadline `json:"deadline,omitempty"`
 
 	External []ExternalLink `json:"external,omitempty"` // continues Chain; the root last
+
+	// EarlierExpiry is when a certificate expires that this root had before it was re-signed.
+	EarlierExpiry Time `json:"earlier_expiry,omitzero"`
 }
 
 // ExternalLink is a CA outside the cluster, such as an offline root.

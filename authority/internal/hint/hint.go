@@ -87,3 +87,15 @@ const ExtendRoot = `follow "Extend a root" to keep its key: docs/guides/ca-migra
 func UseNow(key lifecycle.KeyID) string {
 	return fmt.Sprintf("if that is too late: chancery key rotate %s, then chancery key activate %s --early --comment TEXT", key, key)
 }
+
+// RenewRoot returns what to do before ca.FirstExpiry of a root.
+func RenewRoot(is *lifecycle.Issuer, ca *lifecycle.CACert, now lifecycle.Instant) string {
+	distribute := fmt.Sprintf("redistribute the re-signed root to every verifier: chancery issuer show %s --roots FILE", is.Name)
+	switch {
+	case ca.FirstExpiry(now) < ca.NotAfter:
+		return distribute
+	case is.IsImported(ca.Version):
+		return ExtendRoot
+	}
+	return fmt.Sprintf("after %s, %s", ca.NotBefore+(ca.NotAfter-ca.NotBefore)/2, distribute)
+}

@@ -30,10 +30,14 @@ const holderName = ({ node, state }) => state === 'removed' && status?.nodes.som
 
 const holderLine = ({ node, state }) => h('div', {}, mark({ running: 'ok', removed: 'idle', retired: 'idle' }[state] || 'red'), holderName({ node, state }), state !== 'running' && soft(' ', state.replace('_', ' ')));
 
+// rootExpiry warns if copies of a root in trust stores expire soon.
+const rootExpiry = name => (status?.notices || []).filter(n => n.code === 'root_expiring' && n.subject === name)
+  .map(n => small(mark('amber'), 'Copies of this root expire ', at(n.deadline), '. Redistribute it.'));
+
 function issuerRow(issuer) {
   const rank = ca => ['red', 'amber', 'ok', 'idle'].indexOf(crlState(ca)[0]), cas = [...issuer.cas || []].sort((x, y) => rank(x) - rank(y));
   const holders = new Map(cas.filter(ca => ca.in_use).flatMap(ca => currentHolders(ca.holders)).map(x => [x.node + x.state, x]));
-  return [[b(issuerLink(issuer.name)), small(issuer.business_reason)], issuer.parent ? issuerLink(issuer.parent) : issuer.kind === 'root' ? 'itself (root)' : cas[0]?.external?.[0].subject || 'an external CA',
+  return [[b(issuerLink(issuer.name)), small(issuer.business_reason), rootExpiry(issuer.name)], issuer.parent ? issuerLink(issuer.parent) : issuer.kind === 'root' ? 'itself (root)' : cas[0]?.external?.[0].subject || 'an external CA',
     [...holders.keys()].sort().map(id => holderLine(holders.get(id))), cas.length ? crlCell(cas[0]) : soft('no CA certificate')];
 }
 
@@ -54,7 +58,7 @@ async function issuerPage(name) {
   const [issuer, key] = await Promise.all([may('issuers/' + address(name)), may('keys/' + address(name))]), back = above('issuers', 'Issuers');
   if (!issuer) return [back, title('Issuer ', name, ' not found')];
   const cas = issuer.cas || [], parents = cas.flatMap(ca => ca.chain.map(link => link.issuer));
-  const row = ca => [[b('v' + ca.version), ' ', h('code', { title: ca.kid }, ca.kid.slice(0, 8)), small('expires ', at(ca.chain[0].not_after))],
+  const row = ca => [[b('v' + ca.version), ' ', h('code', { title: ca.kid }, ca.kid.slice(0, 8)), small('expires ', at(ca.chain[0].not_after)), ca.earlier_expiry && small('earlier copies expire ', at(ca.earlier_expiry))],
     [ca.chain.map((link, i) => h('div', {}, i ? ['↳ ', a('issuers/' + address(link.issuer), link.subject)] : link.subject, limits(link))), ca.external?.map(externalLink)], currentHolders(ca.holders).map(holderLine), crlCell(ca)];
   return [back, title(name), lead(capital(issuer.business_reason), '.'), problemsOf(name, ...parents),
     facts([['Owner', ownerName(issuer.owner)], ['Kind', issuer.kind + ', ' + issuer.alg], ...key ? custodyFacts(key) : [], ['CRL lifetime', lengthOf(issuer.terms.crl_valid)],

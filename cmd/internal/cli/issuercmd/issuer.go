@@ -142,6 +142,11 @@ func showIssuer(s *cmdutil.Session) error {
 		}
 		v.AddField(fmt.Sprintf("%s version %d", i.Node, i.Version), text)
 	}
+	for _, ca := range is.CAs {
+		if ca.EarlierExpiry != 0 && !ca.Revoked {
+			v.AddField("re-signed", fmt.Sprintf("an earlier certificate of version %d expires at %s: redistribute the root before then", ca.Version, output.Time(ca.EarlierExpiry)))
+		}
+	}
 	addOrigin(&v, is)
 	addConstraints(&v, is)
 	if len(is.Terms.ExtendedUsage) > 0 {
