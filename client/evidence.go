@@ -44,3 +44,9 @@ func (c *Client) RotationReport(ctx context.Context, opts ...Option) (*wire.Rota
 func (c *Client) Dependents(ctx context.Context, name string, opts ...Option) (wire.List[wire.DependentOf], error) {
 	return list[wire.DependentOf](ctx, c, wire.Path(wire.PathDependents, name), opts)
 }
+
+// Renewals lists the roots, CAs, CRLs, tokens and owners' confirmations that are due within five weeks,
+// or until wire.QueryExpires. For the certificates that CAs have issued, use Certificates.
+func (c *Client) Renewals(ctx context.Context, opts ...Option) (wire.List[wire.DueRenewal], error) {
+	return list[wire.DueRenewal](ctx, c, wire.PathRenewalReport, opts)
+}

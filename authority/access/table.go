@@ -202,6 +202,7 @@ var Table = []Row{
 	{Route: "report.dependents", Words: words("report dependents"), Right: ReportRead},
 	{Route: "report.revocations", Words: words("report revocations"), Right: KeyRead},
 	{Route: "report.certificates", Words: words("report certificates"), Right: CertRead},
+	{Route: "report.renewals", Words: words("report renewals"), Right: CertRead}, // keys and tokens also need the permission to list them
 	{Route: "report.signatures", Words: words("report signatures"), Right: AuditRead},
 	{Route: "lookup", Words: words("scan"), Right: CertRead}, // each match also needs the permission to read its object
 	{Route: "snapshot.save", Words: words("snapshot save", "snapshot diff"), Right: SnapshotSave},

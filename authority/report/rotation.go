@@ -178,5 +178,5 @@ func (r *KeyReport) use(v *state.View, active *lifecycle.Version, now lifecycle.
 
 // Ended reports whether no version will ever sign again without a command.
 func Ended(versions []*lifecycle.Version) bool {
-	return !slices.ContainsFunc(versions, func(v *lifecycle.Version) bool { return !v.State.Terminal() && v.State != lifecycle.Deactivated })
+	return !slices.ContainsFunc(versions, maySignLater)
 }

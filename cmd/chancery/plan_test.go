@@ -45,7 +45,7 @@ var nonDestructive = []string{
 	"node list", "node promote", "node show", "node token", "node transfer-leader", "node wait",
 	"operations list", "operations show", "principal grant", "principal list", "principal rescue", "principal show",
 	"profile check", "profile list", "profile set", "profile show", "proposal approve", "proposal list", "proposal show",
-	"report certificates", "report dependents", "report inventory", "report revocations", "report rotation", "report signatures",
+	"report certificates", "report dependents", "report inventory", "report renewals", "report revocations", "report rotation", "report signatures",
 	"rotation list", "rotation pause", "rotation resume", "rotation show", "scan", "server", "sign",
 	"snapshot diff", "snapshot inspect", "snapshot save", "ssh renew", "ssh sign", "status", "token create", "token list",
 	"unseal", "verify", "version", "wait",

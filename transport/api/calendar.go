@@ -2,10 +2,12 @@ package api
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"time"
 
 	"github.com/chancery-project/chancery/authority/health"
+	"github.com/chancery-project/chancery/authority/report"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport"
@@ -69,9 +71,25 @@ func (c *call) makeCalendar(until lifecycle.Instant) (w wire.Calendar, rows int,
 	if rows += imported; err != nil {
 		return w, rows, err
 	}
+	if err := c.addCAWarnings(&w, until); err != nil {
+		return w, rows, err
+	}
 	oldKeys, read, err := c.oldKeys()
 	w.OldKeys = oldKeys
 	return w, rows + read, err
+}
+
+// addCAWarnings names the roots, CA certificates and CRLs that are due, which the calendar does not count.
+func (c *call) addCAWarnings(w *wire.Calendar, until lifecycle.Instant) error {
+	all, unknown, err := report.CARenewals(c.snap.View, c.now())
+	w.Warnings = append(w.Warnings, unknown...)
+	for _, r := range all {
+		warning := fmt.Sprintf("not counted: the %s of issuer %s expires at %s; %s", r.Kind, r.Name, r.Due, r.Action)
+		if r.Due <= until && !slices.Contains(w.Warnings, warning) {
+			w.Warnings = append(w.Warnings, warning)
+		}
+	}
+	return err
 }
 
 // withDeadlines files certificates whose chain fails by until under that date, which may be in

@@ -168,6 +168,7 @@ func TestStoryOfARotation(t *testing.T) {
 	done(wire.Path(wire.PathRotate, "ci"), wire.Rotate{})
 	done(wire.Path(wire.PathRollBack, "ci"), wire.RollBack{Comment: "not yet"})
 	get[wire.RotationReport](t, n.ask("admin", "GET", wire.PathRotationReport, nil))
+	get[wire.List[wire.DueRenewal]](t, n.ask("admin", "GET", wire.PathRenewalReport, nil))
 	get[wire.List[wire.DependentOf]](t, n.ask("admin", "GET", wire.Path(wire.PathDependents, "ci"), nil))
 	done(wire.PathRotateGossip, wire.RotateGossipKey{})
 	done(wire.PathRotateACME, wire.RotateACMESecret{AtOnce: true})

@@ -121,6 +121,7 @@ const (
 	PathRotationReport   = "/v1/reports/rotation"
 	PathDependents       = "/v1/reports/dependents/{name}"
 	PathRevocationReport = "/v1/reports/revocations"
+	PathRenewalReport    = "/v1/reports/renewals"
 	PathCalendar         = "/v1/reports/certificates"
 	PathSignatureReport  = "/v1/reports/signatures/{name}"
 	PathSnapshot         = "/v1/snapshot"

@@ -76,3 +76,13 @@ type KeyRevocation struct {
 	// NothingToDrop is set if it revoked only an unpublished version, or one node's copy of a shared key.
 	NothingToDrop bool `json:"nothing_to_drop,omitempty"`
 }
+
+// DueRenewal is something that expires unless a person acts.
+type DueRenewal struct {
+	Due    Time   `json:"due"`
+	Kind   string `json:"kind"` // root, ca, crl, certificate, token or confirmation
+	Name   string `json:"name"`
+	ID     Text   `json:"id"` // a kid, serial number or token ID, or the subject of a CA outside the cluster
+	Owner  string `json:"owner"`
+	Action string `json:"action"`
+}

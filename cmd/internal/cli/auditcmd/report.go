@@ -19,6 +19,7 @@ func NewCmdReport() *cmdutil.Command {
 			newCmdReportInventory(),
 			newCmdReportRevocations(),
 			newCmdReportCertificates(),
+			newCmdReportRenewals(),
 			newCmdReportRotation(),
 			newCmdReportDependents(),
 			newCmdReportSignatures(),

@@ -54,6 +54,7 @@ func runReportCertificates(s *cmdutil.Session) error {
 	if r.OldKeys.Count > 0 {
 		s.Notef("keys renewed for longer than their profile allows: %d; to list them: chancery report certificates --old-keys", r.OldKeys.Count)
 	}
+	s.Notef("to list them with the roots, CAs, tokens and confirmations that are due: chancery report renewals")
 	return s.Print(v)
 }
 
