@@ -29,8 +29,9 @@ func (p *problems) consumerTokens(required bool) {
 	}
 	for _, c := range consumers {
 		hint := fmt.Sprintf("chancery consumer register %[1]s --again --out FILE, then on its machine: chancery consumer enrol %[1]s --enrolment FILE --out TOKEN_FILE", c.Name)
+		wasInUse := c.EnrolledAt != 0 || p.lostJWTRule(c.Name)
 		switch t, hadToken := last[c.Name]; {
-		case t == nil && (hadToken || c.EnrolledAt != 0):
+		case t == nil && (hadToken || wasInUse):
 			p.add(warning, codeConsumerTokenInvalid, c.Name, hint+"; if it is no longer needed: chancery consumer retire "+c.Name,
 				"consumer %s of %s has no valid token, so it cannot confirm rotations or revocations", c.Name, c.Owner)
 		case t != nil && t.ExpiresAt > t.Created.At.Add(lifecycle.Day) && p.expiresSoon(t.Created.At, t.ExpiresAt):
@@ -44,4 +45,10 @@ func (p *problems) consumerTokens(required bool) {
 func (p *problems) hasOtherCredential(name string) bool {
 	who := p.View.Principal(name)
 	return who != nil && who.RevokedAt == 0 && len(who.Certs)+len(who.SSHKeys)+len(who.Identities) > 0
+}
+
+// lostJWTRule reports whether a rule was removed from a consumer. Nothing else narrows its principal.
+func (p *problems) lostJWTRule(consumer string) bool {
+	who := p.View.Principal(consumer)
+	return who != nil && who.Narrowed != 0
 }

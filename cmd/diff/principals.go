@@ -13,7 +13,11 @@ import (
 func (c *comparison) principal(was, is *lifecycle.Principal) {
 	switch {
 	case was != nil && c.was.consumers[was.Name] != nil, is != nil && c.is.consumers[is.Name] != nil:
-		return // it has what its consumer has
+		// Only its JWT rules do not follow from its consumer.
+		if was != nil && is != nil && is.RevokedAt == 0 {
+			c.rights(&lifecycle.Principal{Identities: was.Identities}, &lifecycle.Principal{Name: is.Name, Identities: is.Identities})
+		}
+		return
 	case is == nil:
 		if was.RevokedAt == 0 {
 			c.add(Change{Subject: "principal " + was.Name, What: gone, Undo: addPrincipal(was.Name, was)})

@@ -1,0 +1,35 @@
+package state
+
+import (
+	"slices"
+
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+)
+
+// A consumer's JWT rules are those of its principal, and AddPrincipal changes them. They therefore have
+// the permission, signatures, fences and withdrawals of any other rule.
+
+// checkConsumerPrincipal allows a change to a consumer's principal only if it affects nothing but JWT rules.
+func (x *tx) checkConsumerPrincipal(old *lifecycle.Principal, next *command.PrincipalRecord) Outcome {
+	allowed := command.PrincipalRecord{Name: old.Name, Kind: old.Kind, Grants: old.Grants, SSHKeys: old.SSHKeys, Certs: old.Certs,
+		SSOOnly: old.SSOOnly, Identities: next.Identities}
+	if !x.enforces(command.Format8) || !sameEncoding(&allowed, next) {
+		return refuse(IllegalTransition, old.Name, "this is the principal of a consumer, and has its keys: change those with chancery consumer register --replace")
+	}
+	if x.Cluster().Format < command.Format8 {
+		return x.requiresFormat(command.Format8, old.Name, "a JWT rule for a consumer")
+	}
+	if why := (rows{x.freeze()}).sharedCredentialDenial(old, next); why != "" {
+		return refuse(Invalid, old.Name, "%s", why)
+	}
+	return Outcome{}
+}
+
+// letsConfirm reports whether a change gives a consumer a JWT rule. old may be nil.
+func (x *tx) letsConfirm(old *lifecycle.Principal, next *command.PrincipalRecord) bool {
+	if old == nil || x.Consumer(old.Name) == nil || x.Cluster().Format < command.Format8 {
+		return false
+	}
+	return slices.ContainsFunc(next.Identities, func(rule lifecycle.Identity) bool { return !slices.ContainsFunc(old.Identities, rule.Same) })
+}
