@@ -55,3 +55,9 @@ func (c *Client) CanaryChallenge(ctx context.Context, consumer, key, instance st
 func (c *Client) ConfirmTrustSet(ctx context.Context, consumer string, s wire.ConfirmTrustSet, opts ...Option) (*wire.Confirmed, error) {
 	return send[wire.Confirmed](ctx, c, http.MethodPost, wire.Path(wire.PathConfirmations, consumer), s, opts)
 }
+
+// EndReport makes the report of one machine of an ephemeral consumer expire now. Call it only after the
+// service has stopped verifying, because revocations no longer wait for the machine.
+func (c *Client) EndReport(ctx context.Context, consumer string, r wire.EndReport, opts ...Option) (*wire.ReportEnded, error) {
+	return send[wire.ReportEnded](ctx, c, http.MethodPost, wire.Path(wire.PathEndReport, consumer), r, opts)
+}

@@ -82,7 +82,7 @@ const checkedAtUse = "every signature and renewal checks the current row"
 // derivesNothing lists the other routes that respond with something of their own, with the reason
 // that it is not a credential that depends on the caller's.
 var derivesNothing = map[string]string{
-	"auth.can-i": onlyData, "consumer.confirm": onlyData, "issuer.csr": onlyData, "key.verify": onlyData, "login.challenge": onlyData, "lookup": onlyData,
+	"auth.can-i": onlyData, "consumer.confirm": onlyData, "consumer.end-report": onlyData, "issuer.csr": onlyData, "key.verify": onlyData, "login.challenge": onlyData, "lookup": onlyData,
 	"node.reapply": onlyData, "node.remove-orphan": onlyData, "node.reprovision": onlyData,
 	"key.sign": expiresOrIsRevoked, "key.sign-batch": expiresOrIsRevoked, "key.jwt": expiresOrIsRevoked,
 	"auth.renew":        "a client certificate grants nothing unless its key is registered",

@@ -88,7 +88,7 @@ func (s *Service) NoteFetch(v *state.View, r FetchRequest) {
 	if r.Token != "" {
 		if c, err := authority.Authenticate(v, authority.Credential{Token: r.Token, Verifier: s.Verifier}, s.Clock()); err == nil {
 			if con := v.Consumer(c.Principal); con != nil && con.RetiredAt == 0 && con.Lists(r.Set.Key) {
-				s.noteConsumerFetch(con, r)
+				s.noteConsumerFetch(con, c, r)
 				return
 			}
 		}
@@ -98,7 +98,7 @@ func (s *Service) NoteFetch(v *state.View, r FetchRequest) {
 
 // noteConsumerFetch queues weak evidence, once in half of its lifetime. Required consumers
 // must confirm explicitly: their fetches do not count.
-func (s *Service) noteConsumerFetch(con *lifecycle.Consumer, r FetchRequest) {
+func (s *Service) noteConsumerFetch(con *lifecycle.Consumer, caller authority.Caller, r FetchRequest) {
 	addr, ok := address(r.Remote)
 	if !r.Unchanged || con.Class == lifecycle.Required || !ok {
 		return
@@ -107,7 +107,7 @@ func (s *Service) noteConsumerFetch(con *lifecycle.Consumer, r FetchRequest) {
 	if label[0] == ':' {
 		label = "0" + label // ::1: a label begins with a letter or digit
 	}
-	k := fetchKey{con.Name, label, r.Set.Key, r.Set.Digest}
+	k := fetchKey{con.Name, InstanceOf(caller, label), r.Set.Key, r.Set.Digest}
 	now := s.now()
 	f := &s.fetches
 	f.mu.Lock()

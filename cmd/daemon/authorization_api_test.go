@@ -285,6 +285,7 @@ func (f *tenantFixture) apiRows() []apiRow {
 		{name: "consumer.challenge: without the consumer's token", object: consumerChallenge},
 		{name: "consumer.samples: without the consumer's token", object: "$t-app?key=$t-key"},
 		{name: "consumer.confirm: without the consumer's token", object: "$t-app", body: confirmBody},
+		{name: "consumer.end-report: without the consumer's token", object: "$t-app", body: endReportBody},
 
 		{name: "proposal.list", shows: "$proposal", want: expect{allowed: proposalReaders, hidden: outsiders&^asRoleRemoved | asSigner | asConsumer}},
 		{name: "proposal.show", object: "$proposal", want: only(proposalReaders)},
@@ -325,6 +326,7 @@ func (f *tenantFixture) apiMatrix() matrix {
 
 const (
 	signBody          = `{"message":"aGk="}`
+	endReportBody     = `{"key":"$t-key","instance":"stopped"}`
 	confirmBody       = `{"key":"$t-key","instance":"host","digest":"$digest"}`
 	consumerChallenge = "$t-app?key=$t-key&instance=host"
 )
@@ -390,6 +392,7 @@ func (f *tenantFixture) credentialRows() []matrixRow {
 		with(consumerToken, apiRow{name: "consumer.challenge", object: consumerChallenge, want: owner}),
 		with(consumerToken, apiRow{name: "consumer.samples", object: "$t-app?key=$t-key", want: owner}),
 		with(consumerToken, apiRow{name: "consumer.confirm", object: "$t-app", body: confirmBody, want: owner}),
+		with(consumerToken, apiRow{name: "consumer.end-report", object: "$t-app", body: endReportBody, want: expect{"illegal_transition": asOwner}}), // it is not ephemeral
 		with(consumerToken, apiRow{name: "consumer.show: consumer token", object: "$t-app", want: expect{allowed: asOwner | asRoleRemoved}}),
 		with(enrolmentToken, apiRow{name: "auth.whoami: enrolment token", want: expect{unauthenticated: allTenants}}),
 		// The owner comes last, because it uses up the token.

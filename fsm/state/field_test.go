@@ -181,6 +181,7 @@ var fieldTable = []struct {
 	{lifecycle.ProbeResult{}, falseReport, "Inconclusive Accepted Rejected RefusedKeys Withdrawn HasRejected"},
 	{lifecycle.ProbedSample{}, falseReport, "KID Index NotAfter Serial At"},
 	{command.LapseConfirmations{}, fasterRotation, "Items"},
+	{command.LapseConfirmations{}, falseReport, "Stopped"},
 	{command.ConfirmationName{}, fasterRotation, "Consumer Key Instance"},
 
 	// Recovery. TestRandomWithdrawalsWidenNothing in authority/issuing varies the fields of Withdrawal.

@@ -11,6 +11,7 @@ import (
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/authority/signing"
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport"
@@ -25,6 +26,8 @@ func init() {
 		wire.QueryKey, wire.QueryInstance, queryFormat).scoped())
 	declare(posting("consumer.confirm", wire.PathConfirmations, "Say which public keys an instance has loaded, and which canaries verified", (*call).confirm).
 		ofKind(change, maxConfirmationBytes).answers(of[wire.Confirmed]()))
+	declare(posting("consumer.end-report", wire.PathEndReport, "Expire the report of an ephemeral instance whose service has stopped", (*call).endReport).
+		ofKind(change, wire.MaxLoginBytes).answers(of[wire.ReportEnded]()))
 }
 
 // checkConsumer refuses callers who confirm in the name of another consumer.
@@ -62,7 +65,7 @@ func (c *call) canaryChallenge() (any, error) {
 	if err := c.checkConsumer(con.Name, key); err != nil {
 		return nil, err
 	}
-	label := c.query.Get(wire.QueryInstance)
+	label := consumer.InstanceOf(c.caller, c.query.Get(wire.QueryInstance))
 	ch, err := c.Consumers.Challenge(c.r.Context(), c.snap.View, con, key, label)
 	if err != nil {
 		return nil, err
@@ -132,6 +135,7 @@ func (c *call) confirm(in *wire.ConfirmTrustSet) (any, error) {
 	if err := c.checkConsumer(con.Name, key); err != nil {
 		return nil, err
 	}
+	in.Instance = consumer.InstanceOf(c.caller, in.Instance)
 	for n, kid := range in.KIDs {
 		in.KIDs[n] = c.snap.ResolveKID(key, kid)
 	}
@@ -152,6 +156,20 @@ func (c *call) confirm(in *wire.ConfirmTrustSet) (any, error) {
 	return wire.Confirmed{Consumer: con.Name, Key: in.Key, Instance: in.Instance, Digest: r.Digest, Current: r.Current, RevokedRoots: revokedRoots, ListsIgnored: r.ListsIgnored,
 		Proven: verifierKIDs(c.snap.View, r.Proven), Unproven: verifierKIDs(c.snap.View, r.Unproven),
 		ExpiresAt: wire.Time(r.ExpiresAt), Recorded: r.Recorded, Confirmed: r.Have, Expect: r.Expect, Position: c.newPosition(), UnprovenAlgorithm: r.UnprovenAlgorithm}, nil
+}
+
+func (c *call) endReport(in *wire.EndReport) (any, error) {
+	if err := lifecycle.CheckName("key", in.Key); err != nil {
+		return nil, wire.Errorf(wire.Invalid, "%v", err)
+	}
+	name := command.ConfirmationName{Consumer: c.name(), Key: lifecycle.KeyID(in.Key), Instance: consumer.InstanceOf(c.caller, in.Instance)}
+	if err := c.checkConsumer(name.Consumer, name.Key); err != nil {
+		return nil, err
+	}
+	if err := c.Consumers.EndReport(c.r.Context(), c.caller, c.requestID, name); err != nil {
+		return nil, err
+	}
+	return wire.ReportEnded{Instance: name.Instance, Position: c.newPosition()}, nil
 }
 
 // trustStore keeps the lowest number if a CA has several CRLs, because a verifier may use any of them.

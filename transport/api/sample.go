@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/chancery-project/chancery/authority"
+	"github.com/chancery-project/chancery/authority/consumer"
 	"github.com/chancery-project/chancery/authority/sample"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -63,7 +64,7 @@ func (c *call) askingMachines(con *lifecycle.Consumer, key lifecycle.KeyID) []*l
 	if !c.query.Has(wire.QueryInstance) {
 		return c.snap.ConfirmationsOf(con.Name, key)
 	}
-	if row := c.snap.Confirmation(con.Name, key, c.query.Get(wire.QueryInstance)); row != nil {
+	if row := c.snap.Confirmation(con.Name, key, consumer.InstanceOf(c.caller, c.query.Get(wire.QueryInstance))); row != nil {
 		return []*lifecycle.Confirmation{row}
 	}
 	return nil

@@ -233,7 +233,8 @@ func (n *node) examples() (bodies map[string]string, named func(*route) string) 
 		"auth.can-i": `{"verb":"sign"}`, "principal.add": `{"name":"p"}`, "idp.add": `{"name":"i","issuer":"https://idp.test","audience":"a","jwks":` + quoted(idptest.New(n.t).Keys()) + `}`, "consumer.enrol": `{"enrolment_token":"x"}`, "login": `{"challenge":"x","signature":"y"}`,
 		"consumer.register": `{"name":"c","owner":"o@example.com","keys":["ci"]}`, "consumer.change": `{"owner":"o@example.com","keys":["ci"]}`,
 		"consumer.waive": `{"key":"ci","version":1,"gate":"activate","comment":"c"}`, "consumer.confirm": `{"key":"ci","instance":"i","digest":"d"}`,
-		"proposal.approve": `{"signature":"x"}`, "cert.renew": `{"csr":"x","at":"2026-01-01T00:00:00Z","proof":"AA=="}`,
+		"consumer.end-report": `{"key":"ci","instance":"i"}`,
+		"proposal.approve":    `{"signature":"x"}`, "cert.renew": `{"csr":"x","at":"2026-01-01T00:00:00Z","proof":"AA=="}`,
 		"ssh.renew":         `{"at":"2026-01-01T00:00:00Z","proof":"AA=="}`,
 		"source.revoke":     `{"sources":["token:token-nobody"]}`,
 		"audit.acknowledge": `{"comment":"c"}`,
@@ -371,7 +372,7 @@ func isList(r *route) bool {
 // ofOnes tells routes where it also counts who somebody is: a consumer speaks for itself, and a
 // proposal names those who are asked.
 func ofOnes(r *route) bool {
-	return r.name == "consumer.challenge" || r.name == "consumer.samples" || r.name == "consumer.confirm" || strings.HasPrefix(r.name, "proposal.")
+	return r.name == "consumer.challenge" || r.name == "consumer.samples" || r.name == "consumer.confirm" || r.name == "consumer.end-report" || strings.HasPrefix(r.name, "proposal.")
 }
 
 func quoted(b []byte) string {

@@ -260,3 +260,15 @@ type Confirmed struct {
 	// ListsIgnored means that the cluster cannot record the KRL version or the CRLs until its upgrade is finished.
 	ListsIgnored bool `json:"lists_ignored,omitempty"`
 }
+
+// EndReport declares that the service on one machine of an ephemeral consumer has stopped.
+type EndReport struct {
+	Key      string `json:"key"`
+	Instance string `json:"instance"` // ignored if the caller's JWT specifies a pod
+}
+
+// ReportEnded identifies a machine that has no valid report any more.
+type ReportEnded struct {
+	Instance string   `json:"instance"`
+	Position Position `json:"position"`
+}

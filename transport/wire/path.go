@@ -83,6 +83,7 @@ const (
 	PathEnrolConsumer   = "/v1/consumers/{name}/enrol"
 	PathCanaryChallenge = "/v1/consumers/{name}/challenge" // ?key= and &instance=
 	PathConfirmations   = "/v1/consumers/{name}/confirmations"
+	PathEndReport       = "/v1/consumers/{name}/end-report"
 	PathWaiveConsumer   = "/v1/consumers/{name}/waive"
 
 	PathIssuers             = "/v1/issuers"

@@ -22,7 +22,7 @@ var unsignedRoutes = []string{
 	"key.suspend", "rotation.pause", "rotation.rollback", "token.revoke", "source.revoke", "idp.remove", "cert.revoke", "cert.revoke-one",
 	"issuer.import-crl", "proposal.reject", "proposal.withdraw", "node.reapply", "acme.rotate-secret", "cluster.rotate-gossip-key",
 	// These record something.
-	"key.confirm", "cert.issue", "cert.renew", "ssh.renew", "consumer.confirm", "cluster.raise-format",
+	"key.confirm", "cert.issue", "cert.renew", "ssh.renew", "consumer.confirm", "consumer.end-report", "cluster.raise-format",
 	// These create a token that is marked as unsigned. A current client signs a login with translate.Login.
 	"auth.session", "consumer.enrol", "login",
 	"proposal.approve",  // the body contains the approver's signature

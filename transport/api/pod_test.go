@@ -1,0 +1,67 @@
+package api
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/chancery-project/chancery/authority/idp/idptest"
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+func (c edgeCluster) makeEphemeral() {
+	c.ledger.Must(c.t, &command.UpdateConsumer{Consumer: command.ConsumerRecord{Name: "edge", Owner: "o", Class: lifecycle.Required, Expect: 1,
+		Keys: []lifecycle.KeyID{"corp"}, Lifetime: lifecycle.Day, Ephemeral: true}})
+}
+
+func TestPodActsOnlyForItself(t *testing.T) {
+	c, provider := newEdgeCluster(t), idptest.New(t)
+	c.api.Consumers.Signer = c.api.Signer
+	get[wire.Operation](t, c.ask("admin", "POST", wire.PathIDPs, wire.AddIDP{Name: "k8s", Issuer: provider.URL, Audience: "chancery", CA: provider.CA}))
+	get[wire.Operation](t, c.ask("admin", "POST", wire.PathPrincipals, wire.AddPrincipal{Name: "edge", Add: true, JWTs: []string{"k8s sub=edge"}}))
+	defer delete(secrets, "pod")
+	reportAs := func(pod string) string {
+		now := c.clock.Now().Unix()
+		secrets["pod"] = provider.Token("chancery", "sub", "edge", "iat", now, "exp", now+600, "kubernetes.io", map[string]any{"pod": map[string]any{"name": pod}})
+		return get[wire.Confirmed](t, c.ask("pod", "POST", wire.Path(wire.PathConfirmations, "edge"), wire.ConfirmTrustSet{Key: "corp", Instance: "a", CRLs: c.download()})).Instance
+	}
+	isValid := func(instance string) bool {
+		return c.ledger.View().Confirmation("edge", "corp", instance).Standing(c.clock.At())
+	}
+
+	long := strings.Repeat("p", 200)
+	if a, b := reportAs(long+"-1"), reportAs(long+"-2"); a == b {
+		t.Errorf("two pods with long names are both %s", a)
+	}
+	for _, pod := range []string{"edge-1", "edge-2"} {
+		if got := reportAs(pod); got != pod {
+			t.Errorf("%s reported as %s", pod, got)
+		}
+	}
+	challenge := get[wire.CanaryChallenge](t, c.ask("pod", "GET", wire.Path(wire.PathCanaryChallenge, "edge")+"?key=corp&instance=a", nil))
+	if challenge.Instance != "edge-2" {
+		t.Errorf("edge-2 got a challenge for %s", challenge.Instance)
+	}
+
+	path, other := wire.Path(wire.PathEndReport, "edge"), wire.EndReport{Key: "corp", Instance: "edge-1"}
+	_ = refused(t, c.ask("pod", "POST", path, other), wire.IllegalTransition)
+	c.makeEphemeral()
+	_ = refused(t, c.ask("admin", "POST", path, other), wire.Denied)
+	for range 2 { // a retry succeeds too
+		get[wire.ReportEnded](t, c.ask("pod", "POST", path, other))
+		if !isValid("edge-1") || isValid("edge-2") {
+			t.Error("edge-2 did not end exactly its own report")
+		}
+	}
+
+	get[wire.Operation](t, c.ask("admin", "POST", wire.PathPrincipals, wire.AddPrincipal{Name: "edge", Take: true, JWTs: []string{"k8s sub=edge"}}))
+	_ = refused(t, c.ask("pod", "POST", path, other), wire.Unauthenticated)
+}
+
+func TestEndReportNeedsFormat8(t *testing.T) {
+	c := newEdgeClusterIn(t, &command.RaiseFormat{Format: command.Format7})
+	c.makeEphemeral()
+	c.report(c.download(), nil)
+	_ = refused(t, c.ask("edge", "POST", wire.Path(wire.PathEndReport, "edge"), wire.EndReport{Key: "corp", Instance: "a"}), wire.FormatTooLow)
+}
