@@ -84,10 +84,15 @@ func runConsumerRetire(s *cmdutil.Session) error {
 
 func newCmdConsumerRegister() *cmdutil.Command {
 	return &cmdutil.Command{
-		Name:        "register",
-		Args:        "NAME",
-		Summary:     "register a verifier and print its one-time enrolment token",
-		Description: "Specify both --owner and --key, unless you are updating a registered verifier.",
+		Name:    "register",
+		Args:    "NAME",
+		Summary: "register a verifier and print its one-time enrolment token",
+		Description: `
+			Specify both --owner and --key, unless you are updating a registered verifier.
+
+			With --jwt, the verifier logs in with a JWT, such as a pod's service account token, and gets
+			no enrolment token. That also requires the permission principal.write and its approvals.
+			The rules replace any earlier ones, and must not overlap those of another principal.`,
 		Examples: []string{
 			"chancery consumer register eu --owner web@example.com --key web --out eu.enrolment",
 		},
@@ -105,6 +110,7 @@ func newCmdConsumerRegister() *cmdutil.Command {
 			cmdutil.Int("expect", "make rotations wait until `N` of this verifier's machines have loaded the new keys", 0).DefaultText("1"),
 			cmdutil.String("lifetime", "expire the verifier's report of its loaded keys after `DURATION`").DefaultText("24h"),
 			cmdutil.Bool("ephemeral", "stop counting a machine when its report expires; use for pods and other short-lived machines"),
+			cmdutil.StringSlice("jwt", "accept reports with JWTs that match `RULE`, such as 'k8s sub=system:serviceaccount:shop:api'"),
 			cmdutil.OutputFile("out", "write the enrolment token to a new `FILE` with mode 0600").DefaultText("stdout"),
 			cmdutil.Bool("replace", "update an existing consumer; settings that you omit keep their current values"),
 			cmdutil.Bool("again", "update an existing consumer and create a new enrolment token"),
@@ -126,6 +132,9 @@ func registerConsumer(s *cmdutil.Session) error {
 	}
 	if !change && (r.Owner == "" || len(r.Keys) == 0) {
 		return cmdutil.Usagef("a new consumer requires --owner and --key, such as --owner team@example.com --key ci")
+	}
+	if s.IsSet("jwt") {
+		return registerWithJWT(s, r)
 	}
 	c, err := s.Client()
 	if err != nil {

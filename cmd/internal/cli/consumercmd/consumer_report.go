@@ -126,7 +126,11 @@ func (r *reporter) step(ctx context.Context) (*outcome, error) {
 	}
 	done, err := r.send(ctx, files, state.probe)
 	if wire.CodeOf(err) == wire.Unauthenticated {
-		err = &cmdutil.Error{Cause: err, ErrorInfo: cmdutil.ErrorInfo{Hint: r.tokenHint()}}
+		hint := r.tokenHint()
+		if isJWT := strings.Count(state.token, ".") == 2; isJWT {
+			hint = "compare the JWT with the consumer's rules: chancery principal show " + r.follower.Consumer
+		}
+		err = &cmdutil.Error{Cause: err, ErrorInfo: cmdutil.ErrorInfo{Hint: hint}}
 	}
 	if err != nil {
 		return nil, err
