@@ -47,6 +47,7 @@ type testAgent struct {
 	probeTime time.Duration
 	probes    int
 	fetches   int
+	ended     bool
 	log       bytes.Buffer
 }
 
@@ -86,6 +87,8 @@ func (a *testAgent) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch r.URL.Path {
 	case wire.PathWhoAmI:
 		response = wire.WhoAmI{TokenID: "t", ExpiresAt: wire.AsTime(time.Now().Add(tokenNotice / 2))}
+	case wire.Path(wire.PathEndReport, "edge"):
+		a.ended = true
 	case wire.Path(wire.PathConfirmations, "edge"):
 		var in wire.ConfirmTrustSet
 		if err := json.NewDecoder(r.Body).Decode(&in); err != nil {

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -198,7 +199,7 @@ func newCmdConsumerRun() *cmdutil.Command {
 			Before 'chancery key rotate --alg' publishes a new algorithm, the --test-exec command must
 			verify test signatures with your verifier's library. It runs once for each signature, and
 			exits with 0 only if that is valid. The directory CHANCERY_TEST has the files jwks and token
-			for JWTs, and key.pem, message and signature for artifacts.` + probeHelp,
+			for JWTs, and key.pem, message and signature for artifacts.` + sidecarHelp + probeHelp,
 		Examples: []string{
 			"chancery consumer run eu --out web.jwks",
 			"chancery consumer run edge --format crl --roots root.pem --out crls.pem --exec 'systemctl reload nginx'",
@@ -216,6 +217,7 @@ func newCmdConsumerRun() *cmdutil.Command {
 			cmdutil.Duration("exec-timeout", "stop the --exec command after `DURATION`", 30*time.Second),
 			cmdutil.Duration("every", "check for changes every `DURATION`", 10*time.Second),
 			cmdutil.Bool("once", "update once and exit"),
+			cmdutil.String("sidecar-of", "on exit, end this machine's report if the service at `HOST:PORT` has stopped"),
 		}, probeFlags(), instanceFlags()),
 		Complete: []cmdutil.Completer{consumerNames},
 		Run:      runConsumer,
@@ -266,6 +268,9 @@ func runConsumer(s *cmdutil.Session) error {
 	if err := checkRunFlags(s, prober != nil); err != nil {
 		return err
 	}
+	if err := checkSidecarFlag(s); err != nil {
+		return err
+	}
 	if !s.Bool("once") || prober != nil { // a probe limits its own time
 		s.NoTimeout()
 	}
@@ -302,6 +307,10 @@ func runConsumer(s *cmdutil.Session) error {
 	if !s.Bool("once") {
 		if err := s.FollowMembers(); err != nil {
 			return err
+		}
+		if s.IsSet("sidecar-of") {
+			c := &sidecar{follower: f, address: s.String("sidecar-of"), dial: new(net.Dialer).DialContext}
+			return c.run(s.Ctx, a.run)
 		}
 		return a.run(s.Ctx)
 	}
@@ -352,7 +361,7 @@ func instanceFlags() []cmdutil.Flag {
 	return []cmdutil.Flag{
 		cmdutil.String("key", "track the public keys of the signing key `KEY`").
 			DefaultText("the consumer's only key").Complete(cmdutil.KeyNames),
-		cmdutil.Text("instance", "identify this machine to the cluster as `NAME`").DefaultText("the host name"),
+		cmdutil.Text("instance", "identify this machine to the cluster as `NAME`, unless its JWT specifies a pod").DefaultText("the host name"),
 		cmdutil.String("test-exec", "run the shell `COMMAND` to prove that the verifier supports a key's next algorithm"),
 	}
 }
