@@ -66,6 +66,7 @@ func TestApply(t *testing.T) {
 		{name: "round-trip", nodes: "1", empty: true},
 		{name: "access", nodes: "1"},
 		{name: "spelling", nodes: "1"},
+		{name: "consumers", nodes: "1"},
 		{name: "sso", nodes: "1"},
 	}
 	if *applyNodeDown {

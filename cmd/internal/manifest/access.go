@@ -117,8 +117,7 @@ func (p *planner) planPrincipals() {
 		want.Kind = cmp.Or(want.Kind, have.Kind, compose.PrincipalKind(&command.PrincipalRecord{SSHKeys: want.SSHKeys}))
 		p.checkCompromised(e.at, have, e.spec)
 		want.SSHKeys = preferStored(have.SSHKeys, want.SSHKeys, sshKeyID)
-		want.JWTs = preferStored(have.JWTs, want.JWTs, ruleID)
-		want.JWTs = preferStored(have.JWTs, want.JWTs, func(text string) string { return exactRuleID(have.JWTs, text) })
+		want.JWTs = preferStoredRules(have.JWTs, want.JWTs)
 		p.setPrincipal(name, want)
 	}
 }
@@ -163,6 +162,11 @@ func preferStored(stored, wanted []string, id func(string) string) (out []string
 		seen[key], out = true, append(out, value)
 	}
 	return out
+}
+
+func preferStoredRules(stored, wanted []string) []string {
+	wanted = preferStored(stored, wanted, ruleID)
+	return preferStored(stored, wanted, func(text string) string { return exactRuleID(stored, text) })
 }
 
 // sshKeyID ignores the comment of an authorized_keys line.
@@ -267,18 +271,26 @@ func (p *planner) linkPrincipals() {
 			case !exists && p.file.principals[name] != nil:
 				p.addf(at.with("jwts"), "identity provider %s is not in the file%s", providerOf(text), p.orInCluster())
 			case exists && !slices.Contains(have.JWTs, text):
-				if rule, err := lifecycle.ParseRule(text); p.check(at.with("jwts"), err) {
-					if rule.Extended {
-						p.check(at.with("jwts"), rule.CheckTypos())
-					}
-					p.check(at.with("jwts"), rule.CheckTenant(provider.Issuer))
-				}
+				p.checkNewRule(at.with("jwts"), text, provider)
 				c.needs(p.idpChanges[providerOf(text)])
 			case want.SSOOnly && !have.SSOOnly:
 				c.needs(p.idpChanges[providerOf(text)]) // it may turn on sso
 			}
 		}
 	}
+}
+
+// checkNewRule validates a JWT rule that the plan adds. ok is false if it does not parse.
+func (p *planner) checkNewRule(at path, text string, provider IDP) (rule lifecycle.Identity, ok bool) {
+	rule, err := lifecycle.ParseRule(text)
+	if !p.check(at, err) {
+		return rule, false
+	}
+	if rule.Extended {
+		p.check(at, rule.CheckTypos())
+	}
+	p.check(at, rule.CheckTenant(provider.Issuer))
+	return rule, true
 }
 
 // orInCluster completes the error for a reference to a kind of object that pruning removes.

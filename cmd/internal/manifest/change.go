@@ -52,6 +52,10 @@ type Change struct {
 	Shared bool `json:"-"`
 	// External is set for the creation of an issuer that cannot sign until it has a certificate.
 	External bool `json:"-"`
+	// Unfenced is set for a change that is complete once it is committed.
+	Unfenced bool `json:"-"`
+	// Ungoverned is set for a change that never needs approval, and whose route rejects break-glass.
+	Ungoverned bool `json:"-"`
 
 	after      []*Change // changes that must be applied first
 	dependent  bool      // the cluster would reject it until those in after are applied

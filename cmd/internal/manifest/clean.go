@@ -53,10 +53,20 @@ func (d *decoder) cleanPrincipal(e *entry[Principal]) {
 	d.cleanSet(e.at.with("roles"), &p.Roles, cleanRole)
 	d.cleanSet(e.at.with("ssh_keys"), &p.SSHKeys, d.sshKey)
 	d.cleanSet(e.at.with("certs"), &p.Certs, d.certificateHash)
-	d.cleanSet(e.at.with("jwts"), &p.JWTs, func(text string) (string, error) {
-		rule, err := lifecycle.ParseRule(text)
-		return rule.Rule(), err
-	})
+	d.cleanSet(e.at.with("jwts"), &p.JWTs, cleanRule)
+}
+
+func cleanRule(text string) (string, error) {
+	rule, err := lifecycle.ParseRule(text)
+	return rule.Rule(), err
+}
+
+func (d *decoder) cleanConsumer(e *entry[Consumer]) {
+	c := &e.spec
+	c.Owner, c.Contact = userinput.Line(c.Owner), userinput.Line(c.Contact)
+	cleanWord(d, e.at.with("class"), &c.Class, lifecycle.ConsumerClasses...)
+	d.cleanSet(e.at.with("keys"), &c.Keys, func(key string) (string, error) { return key, lifecycle.CheckName("key", key) })
+	d.cleanSet(e.at.with("jwts"), &c.JWTs, cleanRule)
 }
 
 func (d *decoder) cleanKey(e *entry[Key]) {

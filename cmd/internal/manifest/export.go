@@ -65,6 +65,21 @@ func ExportWarnings(s *State) []string {
 	return nil
 }
 
+// AddConsumers adds the consumers whose keys the caller can all read, except retired ones.
+func (d *Document) AddConsumers(s *State) {
+	for _, name := range sortedKeys(s.consumers) {
+		read := s.consumers[name]
+		r := registrationOf(&read)
+		switch {
+		case read.RetiredAt != 0, slices.ContainsFunc(r.Keys, func(key string) bool { return !s.keyNames[key] }):
+		case s.seesCluster():
+			d.add(Consumers, name, Consumer{r, s.loginOf(name)}, "")
+		default: // an empty list would remove the JWT rules that the caller cannot read
+			d.add(Consumers, name, r, "")
+		}
+	}
+}
+
 func (s *State) exportMaterial(k keyState) (m Material, comment string) {
 	m = k.Material
 	lacksKey := func(n wire.NodeStatus) bool { return !slices.Contains(m.Nodes, n.Node) }

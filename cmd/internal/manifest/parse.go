@@ -33,6 +33,7 @@ type File struct {
 	principals map[string]*entry[Principal]
 	issuers    map[string]*entry[Issuer]
 	keys       map[string]*entry[Key]
+	consumers  map[string]*entry[Consumer]
 }
 
 // An entry is the table of one object.
@@ -59,6 +60,7 @@ func (f *File) lists(header string) bool {
 	return map[Table]bool{
 		Settings: f.settings != nil, IDPs: f.idps[name] != nil, Profiles: f.profiles[name] != nil,
 		Principals: f.principals[name] != nil, Issuers: f.issuers[name] != nil, Keys: f.keys[name] != nil,
+		Consumers: f.consumers[name] != nil,
 	}[Table(table)]
 }
 
@@ -89,8 +91,10 @@ func Parse(name string, data []byte, readFile func(name string) ([]byte, error))
 			f.issuers = decodeTable(d, Issuers, raw, nameCheck("issuer"), d.cleanIssuer)
 		case Keys:
 			f.keys = decodeTable(d, Keys, raw, nameCheck("key"), d.cleanKey)
+		case Consumers:
+			f.consumers = decodeTable(d, Consumers, raw, nameCheck("consumer"), d.cleanConsumer)
 		default:
-			d.unknown(nil, table, "table", texts([]Table{Settings, IDPs, Profiles, Principals, Issuers, Keys}))
+			d.unknown(nil, table, "table", texts([]Table{Settings, IDPs, Profiles, Principals, Issuers, Keys, Consumers}))
 		}
 	}
 	for _, name := range sortedKeys(f.keys) {

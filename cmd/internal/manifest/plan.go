@@ -93,6 +93,7 @@ func NewPlan(f *File, s *State, opts Options) (*Plan, error) {
 	if p.Prune {
 		p.prune()
 	}
+	p.planConsumers()
 	if p.rules != nil {
 		p.plan.Changes = append(p.plan.Changes, p.rules)
 	}

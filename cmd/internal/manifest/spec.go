@@ -23,6 +23,7 @@ const (
 	Principals Table = "principals"
 	Issuers    Table = "issuers"
 	Keys       Table = "keys"
+	Consumers  Table = "consumers"
 )
 
 // The json tags of the following types are the field names in a file. Export omits a zero field only
@@ -49,6 +50,28 @@ type Principal struct {
 	Certs   []string                `json:"certs"` // hex SHA-256 of each public key
 	JWTs    []string                `json:"jwts"`
 	SSOOnly bool                    `json:"sso_only,omitempty"`
+}
+
+// Registration holds the fields of a consumer that the permission consumer.write can change.
+type Registration struct {
+	Owner     string                  `json:"owner"`
+	Contact   string                  `json:"contact"`
+	Keys      []string                `json:"keys"`
+	Class     lifecycle.ConsumerClass `json:"class"`
+	Expect    int                     `json:"expect"`
+	Lifetime  lifecycle.Milliseconds  `json:"lifetime"`
+	Ephemeral bool                    `json:"ephemeral"`
+}
+
+// Login holds the field of a consumer that belongs to its principal.
+type Login struct {
+	JWTs []string `json:"jwts"`
+}
+
+// Consumer is a registered verifier.
+type Consumer struct {
+	Registration
+	Login
 }
 
 // Material holds the fields of a key or issuer that are fixed when it is created.

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/chancery-project/chancery/client"
+	"github.com/chancery-project/chancery/cmd/internal/consumerrule"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/permission"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -29,6 +30,10 @@ type State struct {
 	signers    []wire.NodeStatus
 	recovering bool            // no key signs until an admin confirms the recovery
 	proposals  []wire.Proposal // the caller's own, open or approved
+
+	format    uint64
+	consumers map[string]wire.ConsumerView // includes retired ones
+	keyNames  map[string]bool              // all that the caller can read, even if keys omits their details
 
 	compromised []lifecycle.Source // the SSH keys and client certificates that cannot be registered again
 
@@ -74,7 +79,8 @@ func ReadState(ctx context.Context, c *client.Client, wanted func(name string) b
 		return nil, err
 	}
 	s := newState(cluster.Settings, *me)
-	for _, read := range []func(context.Context, *client.Client) error{s.readAccess, s.readPKI, s.readProposals} {
+	s.format = cluster.Format
+	for _, read := range []func(context.Context, *client.Client) error{s.readConsumers, s.readAccess, s.readPKI, s.readProposals} {
 		if err := read(ctx, c); err != nil {
 			return nil, err
 		}
@@ -88,6 +94,7 @@ func newState(settings lifecycle.Settings, me wire.WhoAmI) *State {
 		idps: map[string]IDP{}, profiles: map[string]wire.Profile{}, principals: map[string]Principal{},
 		reserved: map[string]string{}, issuers: map[string]issuerState{}, keys: map[string]keyState{},
 		idpReads: map[string]wire.IDP{}, principalReads: map[string]wire.Principal{},
+		consumers: map[string]wire.ConsumerView{}, keyNames: map[string]bool{},
 	}
 }
 
@@ -122,6 +129,27 @@ func listAll[T any](ctx context.Context, list func(context.Context, ...client.Op
 	}
 }
 
+func (s *State) readConsumers(ctx context.Context, c *client.Client) error {
+	if !s.decide(permission.ConsumerRead, "").Allowed {
+		return nil
+	}
+	consumers, err := listAll(ctx, func(ctx context.Context, opts ...client.Option) (wire.List[wire.ConsumerView], error) {
+		page, err := c.Consumers(ctx, opts...)
+		if err != nil {
+			return wire.List[wire.ConsumerView]{}, err
+		}
+		return wire.List[wire.ConsumerView]{Items: page.Items, Next: page.Next}, nil
+	})
+	if err != nil {
+		return err
+	}
+	for _, v := range consumers {
+		s.consumers[v.Name] = v
+		s.reserved[v.Name] = "belongs to a registered verifier; configure it in [consumers." + v.Name + "]"
+	}
+	return nil
+}
+
 func (s *State) readAccess(ctx context.Context, c *client.Client) error {
 	if !s.seesCluster() {
 		return nil
@@ -140,25 +168,13 @@ func (s *State) readAccess(ctx context.Context, c *client.Client) error {
 	if err != nil {
 		return err
 	}
-	consumers, err := listAll(ctx, func(ctx context.Context, opts ...client.Option) (wire.List[wire.ConsumerView], error) {
-		page, err := c.Consumers(ctx, opts...)
-		if err != nil {
-			return wire.List[wire.ConsumerView]{}, err
-		}
-		return wire.List[wire.ConsumerView]{Items: page.Items, Next: page.Next}, nil
-	})
-	if err != nil {
-		return err
-	}
-	for _, v := range consumers {
-		s.reserved[v.Name] = "belongs to a registered verifier; change it with chancery consumer register"
-	}
 	for _, p := range principals {
 		s.compromised = append(s.compromised, p.CompromisedKeys...)
+		s.principalReads[p.Name] = p
 		if p.RevokedAt != 0 {
 			s.reserved[p.Name] = "was revoked, and its name cannot be used again"
 		} else if s.reserved[p.Name] == "" {
-			s.principals[p.Name], s.principalReads[p.Name] = principalOf(&p), p
+			s.principals[p.Name] = principalOf(&p)
 		}
 	}
 	return nil
@@ -225,6 +241,9 @@ func (s *State) readKeys(ctx context.Context, c *client.Client, wanted func(stri
 	if err != nil {
 		return err
 	}
+	for _, k := range list {
+		s.keyNames[k.Name] = true
+	}
 	list = slices.DeleteFunc(list, func(k wire.KeySummary) bool { return !wanted(k.Name) })
 	keys := make([]keyState, len(list))
 	g, ctx := errgroup.WithContext(ctx)
@@ -269,18 +288,7 @@ func idpOf(p *wire.IDP) (out IDP, err error) {
 }
 
 func principalOf(p *wire.Principal) Principal {
-	out := Principal{Kind: p.Kind, Roles: p.Roles, SSHKeys: p.SSHKeys, Certs: p.Certs, SSOOnly: p.SSOOnly}
-	exact := slices.Clone(p.ExactJWTs)
-	for _, text := range p.JWTs {
-		if i := slices.Index(exact, text); i >= 0 {
-			if rule, err := lifecycle.ParseIdentity(text); err == nil {
-				text = rule.Exact().Rule()
-			}
-			exact = slices.Delete(exact, i, i+1)
-		}
-		out.JWTs = append(out.JWTs, text)
-	}
-	return out
+	return Principal{Kind: p.Kind, Roles: p.Roles, SSHKeys: p.SSHKeys, Certs: p.Certs, JWTs: consumerrule.Of(p), SSOOnly: p.SSOOnly}
 }
 
 func keyOf(k *wire.Key) (keyState, error) {

@@ -23,9 +23,10 @@ func NewCmdApply() *cmdutil.Command {
 		Category: cmdutil.CategoryCluster,
 		Summary:  "create and update the cluster's configuration from a file",
 		Description: `
-			The file describes settings, identity providers, profiles, principals, issuers and keys.
-			To get a file for an existing cluster, run 'chancery export'. The command validates the
-			whole file before it changes anything. It never revokes or destroys a key.
+			The file describes settings, identity providers, profiles, principals, issuers, keys and
+			consumers. To get a file for an existing cluster, run 'chancery export'. The command
+			validates the whole file before it changes anything. It never revokes or destroys a key,
+			and never retires a consumer.
 
 			If a change needs approval, the command applies every change that does not depend on it,
 			and exits with code 6. Run the command again after the approval, or after an

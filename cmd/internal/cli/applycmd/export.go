@@ -22,7 +22,10 @@ func NewCmdExport() *cmdutil.Command {
 			no private keys or tokens, so it is not a backup. To export a key's public keys, use
 			'chancery key export'.`,
 		Examples: []string{"chancery export > all.toml"},
-		Run:      runExport,
+		Flags: []cmdutil.Flag{
+			cmdutil.Bool("consumers", "include registered verifiers; older releases of 'chancery apply' reject such a file"),
+		},
+		Run: runExport,
 	}
 }
 
@@ -41,6 +44,9 @@ func runExport(s *cmdutil.Session) error {
 	}
 	s.WarnAlways(manifest.ExportWarnings(state))
 	doc := manifest.Export(state)
+	if s.Bool("consumers") {
+		doc.AddConsumers(state)
+	}
 	v := output.View{Value: doc, Text: doc.TOML(), Header: []string{"OBJECT"}}
 	if s.Format == output.FormatTOML {
 		if _, err := io.WriteString(s.Out, v.Text); err != nil {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/custody"
 	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
@@ -30,6 +31,14 @@ func (r *run) restartTimeout(c *manifest.Change) {
 	}
 }
 
+// options returns the request options of a change. An empty level waits for nothing.
+func (r *run) options(c *manifest.Change, level string) []client.Option {
+	if c.Ungoverned {
+		return nil
+	}
+	return operation.WaitOptions(r.s, level)
+}
+
 func (r *run) check() error {
 	if err := r.printPlan(); err != nil || len(r.plan.Changes) == 0 {
 		return err
@@ -41,7 +50,7 @@ func (r *run) check() error {
 func (r *run) dryRun() error {
 	for _, c := range r.plan.Changes {
 		r.restartTimeout(c)
-		op, err := c.DryRun(r.s.Ctx, r.s.Conn, r.s.ChangeOptions()...)
+		op, err := c.DryRun(r.s.Ctx, r.s.Conn, r.options(c, "")...)
 		if err != nil {
 			return fmt.Errorf("%s: %w; nothing was changed", r.plan.Locate(c), err)
 		}
@@ -124,8 +133,10 @@ func (r *run) applyChange(c *manifest.Change) error {
 	s, level := r.s, wire.Fenced
 	if createsKey(c) {
 		level = wire.Activated
+	} else if c.Unfenced {
+		level = wire.Committed
 	}
-	op, err := c.Send(s.Ctx, s.Conn, s.String("comment"), operation.WaitOptions(s, level)...)
+	op, err := c.Send(s.Ctx, s.Conn, s.String("comment"), r.options(c, level)...)
 	if err == nil {
 		r.addWarnings(c, op)
 	}

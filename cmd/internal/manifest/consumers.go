@@ -1,0 +1,207 @@
+package manifest
+
+import (
+	"context"
+	"slices"
+
+	"github.com/chancery-project/chancery/client"
+	"github.com/chancery-project/chancery/cmd/internal/consumerrule"
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/permission"
+	"github.com/chancery-project/chancery/transport/wire"
+	"github.com/chancery-project/chancery/transport/wire/translate"
+)
+
+func registrationOf(v *wire.ConsumerView) Registration {
+	r := Registration{Owner: v.Owner, Contact: v.Contact, Class: v.Class, Expect: v.Expect, Lifetime: v.Lifetime, Ephemeral: v.Ephemeral}
+	for _, k := range v.Keys {
+		r.Keys = append(r.Keys, k.Key)
+	}
+	return r
+}
+
+// loginOf returns the JWT rules with which a principal can log in before the plan is applied.
+func (s *State) loginOf(name string) Login {
+	read := s.principalReads[name]
+	if read.RevokedAt != 0 {
+		return Login{}
+	}
+	return Login{consumerrule.Of(&read)}
+}
+
+// planConsumers must run after the keys, providers and principals are planned and pruned.
+func (p *planner) planConsumers() {
+	rules := map[string][]string{} // of every principal, after the plan is applied
+	for name, principal := range p.principals {
+		rules[name] = principal.JWTs
+	}
+	for name := range p.state.consumers {
+		rules[name] = p.state.loginOf(name).JWTs
+	}
+	var withRules []string
+	for _, name := range sortedKeys(p.file.consumers) {
+		e := p.file.consumers[name]
+		if !p.canRead(e.at, permission.ConsumerRead, "") || !p.checkConsumerName(e.at, name) {
+			continue
+		}
+		want, registration := p.planRegistration(name, e)
+		if e.set["jwts"] && p.canRead(e.at.with("jwts"), permission.PrincipalRead, "") {
+			rules[name] = preferStoredRules(rules[name], e.spec.JWTs)
+			p.planLogin(name, want.Keys, Login{rules[name]}, registration)
+			withRules = append(withRules, name)
+		}
+	}
+	for _, name := range withRules {
+		p.linkLogin(name, rules)
+	}
+}
+
+func (p *planner) checkConsumerName(at path, name string) bool {
+	read, exists := p.state.consumers[name]
+	_, isPrincipal := p.principals[name]
+	switch {
+	case read.RetiredAt != 0:
+		p.addf(at, "this consumer was retired, and its name cannot be used again; remove its table from the file")
+	case isPrincipal, !exists && p.state.reserved[name] != "":
+		p.addf(at, "a principal has this name; choose another")
+	default:
+		return true
+	}
+	return false
+}
+
+// planRegistration returns a nil change if the registration matches the file.
+func (p *planner) planRegistration(name string, e *entry[Consumer]) (Registration, *Change) {
+	have := Registration{Class: lifecycle.Required, Expect: 1, Lifetime: lifecycle.DefaultConfirmation}
+	read, exists := p.state.consumers[name]
+	if exists {
+		have = registrationOf(&read)
+	}
+	want := e.over(Consumer{Registration: have}).Registration
+	action, fields := compare(exists, have, &want)
+	if action == "" {
+		return want, nil
+	}
+	c := p.add(action, Consumers, name, fields)
+	c.Unfenced, c.Ungoverned = true, !exists
+	request := wire.RegisterConsumer{Name: name, Owner: want.Owner, Contact: want.Contact, Keys: want.Keys, Class: want.Class,
+		Expect: want.Expect, Lifetime: want.Lifetime, Ephemeral: want.Ephemeral}
+	record := translate.Consumer(name, &request)
+	record.Class, record.Expect, record.Lifetime = want.Class, want.Expect, want.Lifetime // in a file, zero selects no default
+	update := &command.UpdateConsumer{Consumer: record}
+	p.check(e.at, update.Check())
+	if exists {
+		c.before, c.reload, c.basedOn, c.intent = have, reloadRegistration(name), client.BasedOn(&read), update
+	} else if len(e.spec.JWTs) == 0 {
+		p.plan.Warnf("%s has no credential; to get its enrolment token, run chancery consumer register %s --again --out FILE", e.at, name)
+	}
+	c.send = func(ctx context.Context, conn *client.Client, _ string, opts ...client.Option) (*wire.Operation, error) {
+		if exists {
+			return withoutToken(conn.ChangeConsumer(ctx, name, request, opts...))
+		}
+		return withoutToken(conn.RegisterConsumer(ctx, request, opts...))
+	}
+	added := without(want.Keys, have.Keys)
+	for _, key := range slices.Concat(have.Keys, added) {
+		p.require(c, permission.ConsumerEdit, key)
+	}
+	for _, key := range added {
+		p.linkConsumerKey(c, key)
+	}
+	return want, c
+}
+
+// withoutToken discards the enrolment token, because CI systems log the output of apply.
+func withoutToken(r *wire.ConsumerRegistration, err error) (*wire.Operation, error) {
+	if err != nil {
+		return nil, err
+	}
+	return &r.Operation, nil
+}
+
+func reloadRegistration(name string) func(context.Context, *client.Client, ...client.Option) (any, uint64, error) {
+	return func(ctx context.Context, conn *client.Client, opts ...client.Option) (any, uint64, error) {
+		read, err := conn.Consumer(ctx, name, opts...)
+		if err != nil {
+			return nil, 0, err
+		}
+		return registrationOf(read), read.Revision, nil
+	}
+}
+
+func (p *planner) linkConsumerKey(c *Change, key string) {
+	if p.state.keyNames[key] {
+		return
+	}
+	if !p.file.Mentions(key) {
+		p.addf(c.path().with("keys"), "key %s is not in the file or in the cluster", key)
+	}
+	for _, other := range p.plan.Changes {
+		isKey := other.Table == Keys || other.Table == Issuers
+		if isKey && other.Action == Create && other.Name == key {
+			c.needs(other)
+		}
+	}
+}
+
+// planLogin plans the change of a consumer's JWT rules. registration may be nil.
+func (p *planner) planLogin(name string, keys []string, want Login, registration *Change) {
+	have := p.state.loginOf(name)
+	fields := diff(have, &want)
+	if len(fields) == 0 {
+		return
+	}
+	c := p.add(Update, Consumers, name, fields)
+	c.needs(registration)
+	request, basedOn := consumerrule.Request(name, keys, want.JWTs, p.state.principalReads[name])
+	p.check(c.path().with("jwts"), consumerrule.CheckFormat(p.state.format))
+	if record, err := translate.Principal(&request); p.check(c.path(), err) {
+		p.check(c.path(), (&command.AddPrincipal{Principal: record}).Check())
+	}
+	c.before, c.basedOn = have, basedOn
+	c.narrows = len(without(want.JWTs, have.JWTs)) == 0
+	c.reload = func(ctx context.Context, conn *client.Client, opts ...client.Option) (any, uint64, error) {
+		principal, err := conn.Principal(ctx, name, opts...)
+		if err != nil {
+			return nil, 0, err
+		}
+		return Login{consumerrule.Of(principal)}, 0, nil
+	}
+	c.send = func(ctx context.Context, conn *client.Client, comment string, opts ...client.Option) (*wire.Operation, error) {
+		request.Comment = comment
+		return conn.AddPrincipal(ctx, request, opts...)
+	}
+	p.require(c, permission.PrincipalEdit, "")
+	p.accessChanges[name] = c
+}
+
+// linkLogin checks a consumer's JWT rules against the providers, and against the rules of all principals.
+func (p *planner) linkLogin(name string, rules map[string][]string) {
+	at, c, have := pathOf(Consumers, name).with("jwts"), p.accessChanges[name], p.state.loginOf(name).JWTs
+	for _, text := range have {
+		if removal := p.idpChanges[providerOf(text)]; removal != nil && removal.Action == Delete {
+			removal.follows(c) // the removal edits the principal
+		}
+	}
+	for _, text := range rules[name] {
+		provider, exists := p.idps[providerOf(text)]
+		if !exists {
+			p.addf(at, "identity provider %s is not in the file%s", providerOf(text), p.orInCluster())
+		}
+		if !exists || slices.Contains(have, text) {
+			continue
+		}
+		rule, ok := p.checkNewRule(at, text, provider)
+		if !ok {
+			continue
+		}
+		c.needs(p.idpChanges[rule.IDP])
+		for _, other := range without(sortedKeys(rules), []string{name}) {
+			p.check(at, consumerrule.CheckOverlap(provider.Issuer, rule, other, rules[other]))
+			if consumerrule.CheckOverlap(provider.Issuer, rule, other, p.state.loginOf(other).JWTs) != nil {
+				c.needs(p.accessChanges[other]) // the file moves the rule
+			}
+		}
+	}
+}
