@@ -446,10 +446,10 @@ install-test: ## `go install` from a module proxy gives a binary that runs the R
 IMAGE = dist/chancery_$(VERSION)_oci.tar
 
 .PHONY: deploy-test
-deploy-test: helm-test restart-test sidecar-test helm-upgrade-test issuer-pods compose-test ## the Helm chart on real pods, and the Compose file on Docker (root, cgroup v1)
+deploy-test: helm-test restart-test sidecar-test verifier-pods helm-upgrade-test issuer-pods compose-test ## the Helm chart on real pods, and the Compose file on Docker (root, cgroup v1)
 
-.PHONY: helm-test restart-test sidecar-test
-helm-test restart-test sidecar-test: deploy-tools
+.PHONY: helm-test restart-test sidecar-test verifier-pods
+helm-test restart-test sidecar-test verifier-pods: deploy-tools
 	@scripts/test/with-pods $(IMAGE) scripts/test/$@
 
 .PHONY: helm-upgrade-test
