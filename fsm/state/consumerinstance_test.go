@@ -2,6 +2,7 @@ package state_test
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/chancery-project/chancery/fsm/command"
@@ -57,4 +58,19 @@ func TestStoppedMachinesAreEvictedFirst(t *testing.T) {
 	f.leak(1)
 	f.says(confirming(eu, nil, nil, "a", "b"))
 	f.wantVerifiers("a=loaded b=loaded")
+}
+
+func TestLastStoppedMachineDropsTheKey(t *testing.T) {
+	f := consumers(t)
+	f.makeEphemeral()
+	f.says(confirming(eu, f.kids(1), nil, "a", "b"))
+	f.leak(1)
+	f.says(confirming(eu, nil, nil, "c", "d", "e"))
+	for _, pod := range []string{"a", "b", "c"} {
+		size := f.l.View().Position().LogSize
+		f.stopService(pod, "")
+		if kinds := f.leafKinds(size); slices.Contains(kinds, state.EventConsumerDropped) != (pod == "b") {
+			t.Errorf("stopping %s: events %q", pod, kinds)
+		}
+	}
 }

@@ -40,26 +40,55 @@ func (in *confirmationBatch) recordDropped(before rows) {
 			changes[ck] = append(changes[ck], change)
 		}
 	}
-	after := rows{in.freeze()}
-	type event struct {
-		consumer string
-		key      lifecycle.KeyID
-		index    uint64
-	}
-	recorded := map[event]bool{}
+	drops := in.newDropRecorder(before)
 	for _, ck := range order {
-		for _, key := range slices.Concat([]lifecycle.KeyID{ck.key}, after.IssuersAbove(ck.key), after.IssuersBelow(ck.key)) {
-			for _, r := range after.KeyRevocations(key) {
-				check, e := after.newTrustCheck(r.Revoked, in.now()), event{ck.consumer.Name, key, r.Record.Index}
-				if check == nil || len(check.kids) == 0 || recorded[e] || !slices.ContainsFunc(changes[ck], check.improves) {
-					continue
-				}
-				state := check.consumerState(ck.consumer)
-				if check.rows = before; state.AtLeast(lifecycle.VerifierLoaded) && !check.consumerState(ck.consumer).AtLeast(state) {
-					recorded[e] = true
-					in.record(Leaf{Kind: EventConsumerDropped, Consumer: ck.consumer.Name, Key: key, Version: slices.Max(r.Versions), After: string(state),
-						Detail: fmt.Sprintf("revoked by entry %d", r.Record.Index)})
-				}
+		drops.record(ck.consumer, ck.key, func(check *trustCheck) bool { return slices.ContainsFunc(changes[ck], check.improves) })
+	}
+}
+
+// recordDroppedByStop is recordDropped for machines whose service has stopped. In a rollout, the last
+// old pod stops after the new ones have reported.
+func (x *tx) recordDroppedByStop(before rows, stopped []*lifecycle.Confirmation) {
+	drops := x.newDropRecorder(before)
+	for _, row := range stopped {
+		drops.record(x.Consumer(row.Consumer), row.Key, func(check *trustCheck) bool {
+			return !check.stateOf(row, check.kids).State.AtLeast(lifecycle.VerifierLoaded)
+		})
+	}
+}
+
+// A dropRecorder writes the EventConsumerDropped events of one entry, each at most once.
+type dropRecorder struct {
+	tx            *tx
+	before, after rows
+	recorded      map[dropEvent]bool
+}
+
+type dropEvent struct {
+	consumer string
+	key      lifecycle.KeyID
+	index    uint64
+}
+
+func (x *tx) newDropRecorder(before rows) *dropRecorder {
+	return &dropRecorder{tx: x, before: before, after: rows{x.freeze()}, recorded: map[dropEvent]bool{}}
+}
+
+// record handles a consumer whose reports for a key have changed. It scans the consumer's machines only
+// for the revocations that affected selects.
+func (d *dropRecorder) record(c *lifecycle.Consumer, reported lifecycle.KeyID, affected func(*trustCheck) bool) {
+	for _, key := range slices.Concat([]lifecycle.KeyID{reported}, d.after.IssuersAbove(reported), d.after.IssuersBelow(reported)) {
+		for _, r := range d.after.KeyRevocations(key) {
+			check, e := d.after.newTrustCheck(r.Revoked, d.tx.now()), dropEvent{c.Name, key, r.Record.Index}
+			if check == nil || len(check.kids) == 0 || d.recorded[e] || !affected(check) {
+				continue
+			}
+			state := check.consumerState(c)
+			check.rows = d.before
+			if state.AtLeast(lifecycle.VerifierLoaded) && !check.consumerState(c).AtLeast(state) {
+				d.recorded[e] = true
+				d.tx.record(Leaf{Kind: EventConsumerDropped, Consumer: c.Name, Key: key, Version: slices.Max(r.Versions), After: string(state),
+					Detail: fmt.Sprintf("revoked by entry %d", r.Record.Index)})
 			}
 		}
 	}
