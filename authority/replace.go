@@ -152,6 +152,11 @@ func ConfirmationOf(v *state.View, o state.Outcome) Confirmation {
 		return c
 	}
 	c.At = ver.PublishedAt
+	for _, m := range v.Verifiers(v.RevokedVersions(o.Key, old), now) {
+		if m.Consumer.Class == lifecycle.Required {
+			c.At = max(c.At, v.ExcusedAt(m))
+		}
+	}
 	for _, r := range v.RequiredOf(o.Key, lifecycle.GateActivate, made, now) {
 		for _, conf := range v.ConfirmationsOf(r.Consumer.Name, o.Key) {
 			if conf.Standing(now) && conf.Report != nil { // its lists or probe may have followed later than its keys

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/chancery-project/chancery/fsm/command"
@@ -36,6 +37,19 @@ func (x *tx) retireInstance(con *lifecycle.Consumer, c *command.RetireConsumer) 
 	}
 	x.record(Leaf{Kind: EventConsumerInstanceRetired, Consumer: con.Name, Reason: c.Comment, Detail: c.Instance})
 	return Outcome{Subject: con.Name}
+}
+
+// ExcusedAt returns when a machine in the result of Verifiers was excused, or 0 if it is not. It may
+// have accepted what is revoked until then.
+func (v *View) ExcusedAt(m Verifier) lifecycle.Instant {
+	if m.State != lifecycle.VerifierExcused {
+		return 0
+	}
+	row := v.Confirmation(m.Consumer.Name, m.Key, m.Instance)
+	if row == nil {
+		return m.Consumer.RetiredAt
+	}
+	return cmp.Or(row.RetiredAt, m.Consumer.RetiredAt, row.ExpiresAt)
 }
 
 // recordEviction merges an evicted confirmation into one of evictedInstances, which keeps whatever

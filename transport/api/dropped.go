@@ -142,7 +142,7 @@ func awaitsWithdrawal(v *state.View, ver *lifecycle.Version) bool {
 }
 
 // countVerifiers sets op.Verifiers. It returns whether a required consumer is among them, and the time
-// of its last report.
+// at which one of its machines last reported or was excused.
 func (c *call) countVerifiers(op *wire.Operation, v *state.View, revoked []state.Revoked) (lastAt lifecycle.Instant, required bool) {
 	var machines []state.Verifier
 	for _, r := range revoked {
@@ -153,7 +153,7 @@ func (c *call) countVerifiers(op *wire.Operation, v *state.View, revoked []state
 	}
 	for _, m := range machines {
 		if m.Consumer.Class == lifecycle.Required {
-			lastAt, required = max(lastAt, m.At), true
+			lastAt, required = max(lastAt, m.At, v.ExcusedAt(m)), true
 		}
 	}
 	if level := c.query.Get(wire.QueryWait); level != wire.AllConfirmed && level != wire.Tested {

@@ -3,6 +3,7 @@ package api
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/chancery-project/chancery/authority/idp/idptest"
 	"github.com/chancery-project/chancery/fsm/command"
@@ -64,4 +65,18 @@ func TestEndReportNeedsFormat8(t *testing.T) {
 	c.makeEphemeral()
 	c.report(c.download(), nil)
 	_ = refused(t, c.ask("edge", "POST", wire.Path(wire.PathEndReport, "edge"), wire.EndReport{Key: "corp", Instance: "a"}), wire.FormatTooLow)
+}
+
+func TestConfirmedWhenTheLastOldPodStops(t *testing.T) {
+	c := newEdgeCluster(t)
+	c.makeEphemeral()
+	c.report(c.download(c.pki.Root.KID), nil)
+	op := c.revoke(c.pki.IssueClient(1, "a.test"))
+	get[wire.Confirmed](t, c.ask("edge", "POST", wire.Path(wire.PathConfirmations, "edge"), wire.ConfirmTrustSet{Key: "corp", Instance: "b", CRLs: c.download(c.pki.Root.KID)}))
+	c.clock.Advance(time.Second)
+	get[wire.ReportEnded](t, c.ask("edge", "POST", wire.Path(wire.PathEndReport, "edge"), wire.EndReport{Key: "corp", Instance: "a"}))
+	op = get[wire.Operation](t, c.ask("admin", "GET", wire.Path(wire.PathOperation, op.RequestID)+"?wait=confirmed&within=1ms", nil))
+	if op.Confirmed == nil || op.Confirmed.At.Instant() != c.clock.At() {
+		t.Errorf("confirmed = %+v, want %s", op.Confirmed, c.clock.At())
+	}
 }

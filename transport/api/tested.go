@@ -75,13 +75,17 @@ func errUntestable(why string) *wire.Error {
 }
 
 // untested returns one untested machine for each revocation, required consumer and key, and the time of
-// the last test.
+// the last test or excusal.
 func (c *call) untested(revoked []state.Revoked) (waiting []state.Verifier, lastAt lifecycle.Instant, _ error) {
 	v, required := c.snap.View, false
 	for _, r := range revoked {
 		var last state.Verifier
 		for _, m := range v.Verifiers(r, v.Clock()) {
-			if m.Consumer.Class != lifecycle.Required || m.Consumer.RetiredAt != 0 || isRetired(v, m) {
+			if m.Consumer.Class != lifecycle.Required {
+				continue
+			}
+			lastAt = max(lastAt, v.ExcusedAt(m))
+			if m.Consumer.RetiredAt != 0 || isRetired(v, m) {
 				continue
 			}
 			required = true
