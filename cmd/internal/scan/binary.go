@@ -25,6 +25,9 @@ import (
 // unlockTimeout limits the attempts to decrypt one key or keystore, which sets its own cost.
 const unlockTimeout = 5 * time.Second
 
+// archiveUnlockTimeout limits all attempts in the containers of one source, where copies take no space.
+const archiveUnlockTimeout = 30 * time.Second
+
 // Encoded prefixes of object identifiers.
 const (
 	oidPKCS7Data = "\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x07\x01"
@@ -157,7 +160,12 @@ func (f *finder) encrypted(label string, dek, data []byte) bool {
 // unlock calls open with each password, and reports the object as unreadable if none fits. Key derivation
 // cannot be canceled, so open may outlive the call and must not use the window.
 func unlock[T any](f *finder, what string, open func(password string) (T, error)) (content T, ok bool) {
-	ctx, cancel := context.WithTimeout(f.ctx, unlockTimeout)
+	timeout := unlockTimeout
+	if f.decrypting != nil {
+		timeout = min(timeout, archiveUnlockTimeout-*f.decrypting)
+		defer func(start time.Time) { *f.decrypting += time.Since(start) }(time.Now())
+	}
+	ctx, cancel := context.WithTimeout(f.ctx, timeout)
 	defer cancel()
 	opened := make(chan T, 1)
 	go func() {

@@ -7,8 +7,10 @@ import (
 	"crypto/ed25519"
 	"crypto/elliptic"
 	"crypto/rsa"
+	"iter"
 	"math"
 	"math/big"
+	"regexp"
 	"strings"
 
 	"filippo.io/mldsa"
@@ -195,30 +197,96 @@ func (f *finder) sshKey(blob []byte) bool {
 	return true
 }
 
-// readMembers adds the members of a line whose values are strings of base64 or names.
-func readMembers(line []byte, members map[string]string) {
-	for before, after, ok := bytes.Cut(line, []byte(":")); ok; before, after, ok = bytes.Cut(after, []byte(":")) {
-		before = bytes.TrimRight(before, `\"' `)
-		name, quoted := before[urlBase64.start(before, len(before)):], bytes.TrimLeft(after, "\\ \t")
-		if len(name) > len("priv") || !bytes.HasPrefix(quoted, []byte(`"`)) && !bytes.HasPrefix(quoted, []byte("'")) {
-			continue
+// jwkMembers yields the members of a line that may describe a key, in JSON, YAML or TOML.
+func jwkMembers(line []byte) iter.Seq2[string, string] {
+	return func(yield func(name, value string) bool) {
+		for i := bytes.IndexAny(line, ":="); i >= 0; i = bytes.IndexAny(line, ":=") {
+			before := bytes.TrimRight(line[:i], "\\\"' \t")
+			name := string(bytes.TrimLeft(before[urlBase64.start(before, len(before)):], "-"))
+			line = bytes.TrimLeft(line[i+1:], "\\ \t")
+			value := bytes.TrimLeft(line, `"'`)
+			end := anyBase64.end(value, 0)
+			for hasPrefix(value[end:], `\/`) {
+				end = anyBase64.end(value, end+1)
+			}
+			quoted := len(value) < len(line)
+			if isKeyMember(name, value[:end], quoted) && !yield(name, string(value[:end])) {
+				return
+			}
 		}
-		end := anyBase64.end(quoted, 1)
-		for bytes.HasPrefix(quoted[end:], []byte(`\/`)) {
-			end = anyBase64.end(quoted, end+1)
-		}
-		members[string(name)] = string(quoted[1:end])
 	}
 }
+
+// isKeyMember distinguishes a JWK's members from other settings with these short names.
+func isKeyMember(name string, value []byte, quoted bool) bool {
+	switch name {
+	case "kty", "crv":
+		return len(value) > 0 && string(value) != "null"
+	case "alg":
+		return hasPrefix(value, "ML-DSA")
+	case "e":
+		return (quoted && len(value) > 0) || string(value) == "AQAB"
+	case "x", "y", "d", "n", "p", "q", "pub", "priv":
+		return len(value) >= minRun/2
+	}
+	return false
+}
+
+// jwkList reads the keys in lines. Without braces, a key ends before a member that does not fit, or
+// where an item of a YAML list or a TOML table begins.
+func (f *finder) jwkList(lines iter.Seq[[]byte]) {
+	members := map[string]string{}
+	flush := func() {
+		private, public := jwkKeys(members)
+		// A public half that belongs to another key is a find of its own.
+		if !f.key(PrivateKey, private) || !bytes.Equal(f.finds[len(f.finds)-1].SPKI, withKey(Find{}, public).SPKI) {
+			f.key(PublicKey, public)
+		}
+		clear(members)
+	}
+	afterDash := false // in a diff, each removed line has one
+	for line := range lines {
+		line = bytes.TrimLeft(line, "+ ")
+		if len(members) > 0 && !afterDash && listItem.Match(line) {
+			flush()
+		}
+		afterDash = hasPrefix(line, "-")
+		for name, value := range jwkMembers(line) {
+			if beginsNextKey(name, members) {
+				flush()
+			}
+			members[name] = value
+		}
+	}
+	flush()
+}
+
+func beginsNextKey(name string, members map[string]string) bool {
+	if _, repeated := members[name]; repeated {
+		return true
+	}
+	switch members["kty"] {
+	case "RSA":
+		return name == "crv" && members["n"] != ""
+	case "EC", "OKP":
+		return (name == "e" || name == "n") && members["x"] != ""
+	}
+	return false
+}
+
+var listItem = regexp.MustCompile(`^(?:- \w+:|\[+[\w.-]+\]+\s*$)`)
 
 // jwk reads the JWK around the word kty at text[i], and returns its end. It begins at or after from. It need
 // not be valid JSON, because it may be inside a string, a program or a diff.
 func (f *finder) jwk(text []byte, from, i int) (end int) {
 	const maxHalf = 32 << 10
-	if anyBase64[lastByte(text[:i])] || anyBase64.end(text[:min(i+4, len(text))], i) > i+3 {
+	if alphanumeric[lastByte(text[:i])] || anyBase64.end(text[:min(i+4, len(text))], i) > i+3 {
 		return from
 	}
-	f.moveTo(i)
+	f.offset = i
+	if text[from] != '}' { // the previous call may have stopped within a key
+		from = 0
+	}
 	from, end = max(from, i-maxHalf), min(i+maxHalf, len(text))
 	from += max(0, bytes.LastIndexByte(text[from:i], '{'))
 	if n := bytes.IndexByte(text[i:end], '}'); n >= 0 {
@@ -229,15 +297,10 @@ func (f *finder) jwk(text []byte, from, i int) (end int) {
 		sides = []byte{oldSide, newSide}
 	}
 	for _, side := range sides {
-		members := map[string]string{}
-		for line := range linesOf(object, side) {
-			readMembers(line, members)
-		}
-		private, public := jwkKeys(members)
-		// A public half that belongs to another key is a find of its own.
-		if !f.key(PrivateKey, private) || !bytes.Equal(f.finds[len(f.finds)-1].SPKI, withKey(Find{}, public).SPKI) {
-			f.key(PublicKey, public)
-		}
+		f.jwkList(linesOf(object, side))
+	}
+	if end == i+maxHalf {
+		return i + maxHalf/2
 	}
 	return end
 }

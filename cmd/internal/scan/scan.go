@@ -1,20 +1,22 @@
-// Package scan finds keys, certificates and tokens in a stream of any size, in constant memory. It
-// opens neither files nor connections.
+// Package scan finds keys, certificates and tokens in a stream of any size, in bounded memory. It
+// looks into archives, git's objects and encodings, and opens neither files nor connections.
 //
 // All input is hostile. Apart from decryption, which has a time limit, the work is linear in its
 // size. A Find contains no private key and no API token, and no Problem quotes the input.
 package scan
 
 import (
+	"bufio"
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
+	"crypto/sha256"
 	"io"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // Kind is what a Find is.
@@ -28,6 +30,7 @@ const (
 	JWT         Kind = "jwt"
 	APIToken    Kind = "api_token"
 	Unreadable  Kind = "unreadable" // a private key or keystore that is locked or damaged, or a file that a diff omits
+	Unopened    Kind = "unopened"   // a container or an encoding that was not read completely
 )
 
 // Secret reports whether an object of this kind grants access.
@@ -37,7 +40,10 @@ func (k Kind) Secret() bool { return k == PrivateKey || k == JWT || k == APIToke
 type Place struct {
 	Line   int    `json:"line,omitempty"`   // 0 in a binary file
 	Commit string `json:"commit,omitempty"` // in the output of git log
-	File   string `json:"file,omitempty"`   // in a diff
+	File   string `json:"file,omitempty"`   // in a diff or an archive; "!" separates nested names
+
+	History bool `json:"history,omitempty"` // in one of git's objects
+	InDiff  bool `json:"-"`
 }
 
 // Find is an object in a stream.
@@ -52,9 +58,16 @@ type Find struct {
 	X509, SSHCertificate []byte // a Certificate has one of them
 	Token                *Token // of a JWT
 	TokenHash            []byte // of an APIToken: see wire.Lookup
-	Problem              string // why it is Unreadable
+	Problem              string // why it is Unreadable or Unopened
+}
 
-	offset int // in the window
+func (f *Find) identity() string {
+	parts := [][]byte{[]byte(f.Kind), f.SPKI, f.SSHKey, f.X509, f.SSHCertificate, f.TokenHash, []byte(f.Problem)}
+	if f.Token != nil {
+		parts = append(parts, []byte(f.Token.compact))
+	}
+	sum := sha256.Sum256(bytes.Join(parts, []byte{0}))
+	return string(sum[:])
 }
 
 // A window overlaps with its neighbors, so that it contains every object that begins in its middle part.
@@ -68,96 +81,113 @@ const (
 type Scanner struct {
 	// Password is tried for encrypted keys and keystores, like the empty password and "changeit".
 	Password string
+	// History enables reading git's objects. Otherwise, they are Unopened.
+	History bool
 
-	buffer []byte
+	buffers [maxDepth + 1]buffers
 }
 
-// Scan calls found for each object in r, in order. It may report an object twice.
+// Scan calls found for each object in r, in order. It may report an object twice. A large git pack can
+// be read only if r is also an io.ReaderAt.
 func (s *Scanner) Scan(ctx context.Context, r io.Reader, found func(Find) error) error {
-	if s.buffer == nil {
-		s.buffer = make([]byte, windowSize)
-	}
-	in := &input{r: r}
-	window, from := append(s.buffer[:0], '\n'), 1 // so that every line follows a line break
-	at := cursor{Place: Place{Line: 1}, offset: from}
+	w := &walk{Scanner: s, ctx: ctx, found: found, source: &countingReader{r: r}, seen: map[string]bool{}}
+	return w.decode(w.source, layer{})
+}
+
+// readText scans a stream that is not a container, up to its end or its first error.
+func (w *walk) readText(r *bufio.Reader, l layer) {
+	b := &w.buffers[l.depth]
+	head, _ := r.Peek(4) // the next read fails again
+	in := &input{r: r, utf16: isUTF16(head)}
+	b.window = append(b.window[:0], '\n') // so that every line follows a line break
+	at := cursor{Place: Place{Line: 1}}
 	omitted := false
-	for first := true; ; first = false {
-		var err error
-		if window, err = in.fill(ctx, window); err != nil {
-			return err
-		}
-		f := &finder{ctx: ctx, password: s.Password}
-		if first {
-			f.binary(window[from:])
-			if at.detect(window); at.inDiff { // any of its files may be in UTF-16
-				in.utf16 = true
-				if window, err = in.fill(ctx, dropNULs(window)); err != nil {
-					return err
-				}
-			}
-		}
-		to := len(window)
+	for first := true; w.stopped() == nil; first = false {
+		b.window = in.fill(w.ctx, b.window)
+		text, from, to := b.window, lookbehind, len(b.window)
 		if !in.eof {
 			to -= lookahead
 		}
-		f.text(window, from, to)
-		if at.inDiff && !omitted {
-			omitted = f.omittedFile(window, from, to)
+		f := &finder{ctx: w.ctx, password: w.Password}
+		if l.archived {
+			f.decrypting = &w.decrypting
 		}
-		if err := context.Cause(ctx); err != nil {
-			return err
+		if first {
+			from = 1
+			f.binary(text[from:])
+			at.detect(text)
 		}
-		slices.SortStableFunc(f.finds, func(a, b Find) int { return cmp.Compare(a.offset, b.offset) })
-		for _, find := range f.finds {
-			if find.offset > 0 {
-				find.Place = at.advance(window, find.offset)
-			}
-			if err := found(find); err != nil {
-				return err
+		if in.eof && !at.inDiff && endsWithZip(text) {
+			f.add(Find{Kind: Unopened, Problem: "zip archive: it follows other data; unpack it with unzip, and scan the result"})
+		}
+		if at.inDiff {
+			text, from, to = f.binaryFiles(b, from, to)
+			omitted = omitted || f.omittedFile(text, from, to, l)
+		}
+		f.text(text, from, to)
+		at.offset = from
+		slices.SortStableFunc(f.finds, func(a, b candidate) int { return cmp.Compare(a.offset, b.offset) })
+		for _, c := range f.finds {
+			if c.offset > 0 {
+				w.resolve(c, l.at(at.advance(text, c.offset)))
+			} else {
+				w.resolve(c, l)
 			}
 		}
 		if in.eof {
-			return nil
+			return
 		}
-		at.advance(window, to)
-		window, from, at.offset = window[:copy(window, window[to-lookbehind:])], lookbehind, lookbehind
+		at.advance(text, to)
+		b.window = b.window[:copy(b.window, b.window[windowSize-lookahead-lookbehind:])]
+	}
+}
+
+// resolve reports a find, or scans decoded data.
+func (w *walk) resolve(c candidate, l layer) {
+	l.fragment = l.fragment || c.fragment
+	if c.Find != nil {
+		if c.Kind == Unopened && isKeystoreName(l.File) {
+			c.Kind = Unreadable
+		}
+		w.report(l, *c.Find)
+		return
+	}
+	var err error
+	if l.depth > 0 { // alternative readings multiply with each layer
+		err = w.expand(len(c.data))
+	}
+	if err == nil {
+		err = w.decode(bytes.NewReader(c.data), l.member(""))
+	}
+	if err != nil {
+		w.skip(l, "encoded data", err)
 	}
 }
 
 // input reads a stream, and reduces UTF-16 to ASCII.
 type input struct {
-	r                   io.Reader
-	started, utf16, eof bool
+	r          io.Reader
+	utf16, eof bool
 }
 
-// fill appends to b until it is full or the stream ends.
-func (in *input) fill(ctx context.Context, b []byte) ([]byte, error) {
-	for !in.eof && len(b) < cap(b) {
-		var n int
-		var err error
-		free := b[len(b):cap(b)]
-		if in.started {
-			n, err = in.r.Read(free)
-		} else {
-			for n < 4 && err == nil { // io.ReadAtLeast would hide a truncated stream
-				var more int
-				more, err = in.r.Read(free[n:])
-				n += more
-			}
-			in.started, in.utf16 = true, isUTF16(free[:n])
+// fill appends to b until it is a full window, or the stream ends or fails.
+func (in *input) fill(ctx context.Context, b []byte) []byte {
+	const smallWindow = 256 << 10 // enough for most nested streams
+	for !in.eof && len(b) < windowSize {
+		if cap(b) < smallWindow {
+			b = append(make([]byte, 0, smallWindow), b...)
+		} else if len(b) == cap(b) {
+			b = append(make([]byte, 0, windowSize), b...)
 		}
+		free := b[len(b):cap(b)]
+		n, err := in.r.Read(free)
 		if in.utf16 {
 			n = len(dropNULs(free[:n]))
 		}
 		b = b[:len(b)+n]
-		if in.eof = errors.Is(err, io.EOF); in.eof {
-			err = nil
-		}
-		if err := cmp.Or(err, context.Cause(ctx)); err != nil {
-			return nil, err
-		}
+		in.eof = err != nil || ctx.Err() != nil
 	}
-	return b, nil
+	return b
 }
 
 func isUTF16(b []byte) bool {
@@ -241,34 +271,31 @@ func lastOccurrence(text []byte, word string, from, to int) int {
 	return last
 }
 
-// A finder collects the finds of one window.
+// A candidate is either a find, or decoded data that has yet to be scanned.
+type candidate struct {
+	*Find
+	data     []byte
+	offset   int  // in the window
+	fragment bool // see layer
+}
+
+// A finder collects the candidates of one window.
 type finder struct {
-	ctx      context.Context
-	password string
-	finds    []Find
+	ctx        context.Context
+	password   string
+	decrypting *time.Duration // see walk; nil outside containers
+	finds      []candidate
+
 	offset   int  // of the object that is being decoded; 0 for a binary file
-	nested   bool // inside a layer of base64
+	fragment bool // whether that object may be one
+
+	joined, unescaped int // the ends of what joinLines and backslashEscaped have read
 }
 
 func (f *finder) add(find Find) {
-	find.offset = f.offset
-	f.finds = append(f.finds, find)
+	f.finds = append(f.finds, candidate{Find: &find, offset: f.offset, fragment: f.fragment})
 }
 
-// omittedFile reports the first file of a diff whose content git has left out, and whether there is one.
-func (f *finder) omittedFile(text []byte, from, to int) bool {
-	for i := range occurrences(text, "Binary files ", from, to) {
-		if text[i-1] == '\n' {
-			f.moveTo(i)
-			f.add(Find{Kind: Unreadable, Problem: "git omits the content of this and other binary or UTF-16 files; pass --text to git"})
-			return true
-		}
-	}
-	return false
-}
-
-func (f *finder) moveTo(offset int) {
-	if !f.nested {
-		f.offset = offset
-	}
+func (f *finder) nest(data []byte) {
+	f.finds = append(f.finds, candidate{data: data, offset: f.offset, fragment: f.fragment})
 }

@@ -81,7 +81,7 @@ func signJWT(key crypto.Signer, claims string) string {
 	return must(must(signer.Sign([]byte(claims))).CompactSerialize())
 }
 
-var scanner = Scanner{Password: "secret"}
+var scanner = Scanner{Password: "secret", History: true}
 
 func scanAll(t testing.TB, input string) (finds []Find) {
 	t.Helper()
@@ -165,9 +165,6 @@ func TestEncodings(t *testing.T) {
 			"X.509":       {Certificate, armor("CERTIFICATE", selfSigned(key).Raw)},
 		} {
 			for name, encode := range encodings {
-				if format == "SSH" && name == "JSON from PHP" {
-					continue // only PEM and JWK are unescaped
-				}
 				input := encode(c.text)
 				finds := scanAll(t, input)
 				if !has(finds, c.kind, key) || slices.ContainsFunc(finds, func(f Find) bool { return f.Kind == Unreadable }) {
@@ -432,8 +429,9 @@ func FuzzScan(f *testing.F) {
 	}
 	planted := pkcs8PEM(key)
 	f.Fuzz(func(t *testing.T, input string) {
-		// Nothing that precedes a key may hide it.
-		if finds := scanAll(t, input+"\n\n\n\n"+planted); !has(finds, PrivateKey, key) {
+		// Nothing that precedes a key may hide it, except a damaged container that is reported.
+		finds := scanAll(t, input+"\n\n\n\n"+planted)
+		if !has(finds, PrivateKey, key) && !slices.ContainsFunc(finds, func(f Find) bool { return f.Kind == Unopened }) {
 			t.Errorf("the key after %q was not found", input)
 		}
 		scanAll(t, input)
@@ -444,6 +442,7 @@ func FuzzScan(f *testing.F) {
 func BenchmarkScan(b *testing.B) {
 	inputs := map[string]string{"source": string(must(os.ReadFile("text.go"))), "base64": wrapped(strings.Repeat(rand.Text(), 100)), "hashes": fmt.Sprintf("%x\n", sha256.Sum256(nil)),
 		"certificates": armor("CERTIFICATE", selfSigned(newECDSA()).Raw), "run": "A", "dashes": "-", "BEGIN": "-----BEGIN PRIVATE KEY-----", "kty": `"kty"`, "chy": "chyjoin_eyJ",
+		"percent": "%25", "backslashes": strings.Repeat("QUFB", 10) + `\\`, "hunks": "\ndiff --git a/k b/k\n@@ -1 +1 @@\n+\x00",
 		"dots": strings.Repeat("a", minRun) + ".", "diff": "-----BEGIN PRIVATE KEY-----\n+-----END PRIVATE KEY-----\n"}
 	for name, text := range inputs {
 		b.Run(name, func(b *testing.B) {

@@ -14,8 +14,12 @@ const minRun = 40
 type alphabet [256]bool
 
 func newAlphabet(punctuation string) *alphabet {
+	return alphabetOf("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789" + punctuation)
+}
+
+func alphabetOf(characters string) *alphabet {
 	var a alphabet
-	for _, c := range []byte("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789" + punctuation) {
+	for _, c := range []byte(characters) {
 		a[c] = true
 	}
 	return &a
@@ -85,9 +89,23 @@ func occurrences(text []byte, word string, from, to int) iter.Seq[int] {
 	}
 }
 
+// lineStarts yields the occurrences of prefix that begin a line. from must be positive.
+func lineStarts(text []byte, prefix string, from, to int) iter.Seq[int] {
+	return func(yield func(int) bool) {
+		for i := range occurrences(text, prefix, from, to) {
+			if text[i-1] == '\n' && !yield(i) {
+				return
+			}
+		}
+	}
+}
+
+type span struct{ start, end int }
+
+func (s span) len() int { return s.end - s.start }
+
 // text finds the objects that begin in text[from:to].
 func (f *finder) text(text []byte, from, to int) {
-	type span struct{ start, end int }
 	var blocks []span
 	for i := range occurrences(text, "BEGIN ", from, to) {
 		if end, ok := f.pem(text, i); ok {
@@ -100,25 +118,32 @@ func (f *finder) text(text []byte, from, to int) {
 			end = f.jwk(text, end, i)
 		}
 	}
+	f.percentEncoded(text, from, to)
+	f.escapedDigits(text, from, to)
 	decoded := 0
 	for start, end := range anyBase64.runs(text, from, to) {
-		f.moveTo(start)
+		f.offset = start
 		f.tokens(text, start, end)
 		f.jwt(text, start)
 		for ; len(blocks) > 0 && blocks[0].start < start; blocks = blocks[1:] {
 			decoded = max(decoded, blocks[0].end)
 		}
+		if start >= decoded {
+			f.backslashEscaped(text, span{start, end})
+		}
 		if run := text[start:end]; bytes.IndexByte(run, '-') < 0 && bytes.IndexByte(run, '_') < 0 {
 			if start >= decoded {
-				decoded = f.base64(text, start, end, start == from)
+				decoded = f.base64(text, start, end, start == from && text[from-1] != '\n')
 			}
 			continue
 		}
+		f.fragment = start >= decoded && f.base64URL(text[start:end])
 		for start, end := range stdBase64.runs(text[:end], start, end) {
 			if start >= decoded {
 				decoded = f.base64(text, start, end, false)
 			}
 		}
+		f.fragment = false
 	}
 }
 
@@ -175,7 +200,7 @@ func (f *finder) pem(text []byte, begin int) (end int, ok bool) {
 	if m == nil {
 		return 0, false
 	}
-	f.moveTo(begin)
+	f.offset = begin
 	label, start, damaged := string(m[1]), begin+len(m[0]), false
 	var previous []byte
 	for _, side := range []byte{notDiff, oldSide, newSide} {
@@ -190,6 +215,8 @@ func (f *finder) pem(text []byte, begin int) (end int, ok bool) {
 		data, dek := pemData(body, side)
 		if !bytes.Equal(data, previous) && f.block(label, dek, data) {
 			end, ok = max(end, start+size), true
+		} else if !ok && side == notDiff && f.embeddedBlock(label, dek, body) {
+			end, ok = start+size, true
 		}
 		previous = data
 		// Code may mention both labels, and a diff may omit the middle of a block.
@@ -202,6 +229,23 @@ func (f *finder) pem(text []byte, begin int) (end int, ok bool) {
 		f.add(Find{Kind: Unreadable, Problem: "a private key is damaged"})
 	}
 	return end, ok
+}
+
+// embeddedBlock reads a body whose lines are followed by other words, as in a structured log.
+func (f *finder) embeddedBlock(label string, dek, body []byte) bool {
+	if bytes.Contains(body, []byte{'\n', oldSide}) && bytes.Contains(body, []byte{'\n', newSide}) {
+		return false // the lines of two keys would be mixed
+	}
+	for start, end := range stdBase64.runs(body, 0, len(body)) {
+		if lastByte(body[:start]) == '\\' {
+			start++
+		}
+		if lowerHex.end(body, start) < end {
+			digits, _ := joinLines(body, start, end)
+			return f.block(label, dek, decode(digits))
+		}
+	}
+	return false
 }
 
 // pemBody returns the text up to the END line of a side, or nil.
@@ -272,76 +316,4 @@ func decode(digits []byte) []byte {
 	}
 	data, _ := base64.RawStdEncoding.AppendDecode(nil, digits) // all digits are valid
 	return data
-}
-
-// base64 decodes the run text[start:end] if it may encode an object or text. It returns the end of what
-// it has read. cut means that the window may have cut off the start of the run.
-func (f *finder) base64(text []byte, start, end int, cut bool) (next int) {
-	shifts := 1
-	if cut || !alphanumeric[text[start]] || lastByte(text[:start]) == '\\' { // a diff's marker or an escape looks like base64
-		shifts = 4
-	}
-	next = end
-	for limit := start + shifts; start < limit; start++ {
-		if !plausible(text[start:]) {
-			continue
-		}
-		digits, last := unwrap(text, start, end)
-		next = max(next, last)
-		data := decode(digits)
-		switch {
-		case f.binary(data) || last > end && data[0] == 0 && f.binary(decode(text[start:end])): // a word may follow an SSH key
-			if bytes.HasPrefix(bytes.TrimLeft(text[last:min(last+32, len(text))], "=+- \r\n"), []byte("Private-Lines:")) {
-				f.add(Find{Kind: Unreadable, Problem: "a private key is in PuTTY's format; convert it with puttygen -O private-openssh"})
-			}
-		case !f.nested:
-			if isUTF16(data) {
-				data = dropNULs(data)
-			}
-			f.nested = true
-			f.text(data, 0, len(data))
-			f.nested = false
-		}
-	}
-	return next
-}
-
-// plausible reports whether digits begin like DER, a Java keystore, an SSH key or text.
-func plausible(digits []byte) bool {
-	var head [12]byte
-	_, _ = base64.RawStdEncoding.Decode(head[:], digits[:16]) // all digits are valid
-	printable, other := 0, 0
-	for _, c := range head {
-		if ' ' <= c && c <= '~' || c == '\n' || c == '\r' || c == '\t' {
-			printable++
-		} else if c != 0 {
-			other++
-		}
-	}
-	return printable >= 4 && other <= 3 || head[0] == 0x30 && (head[1]&^3 == 0x80 || head[2] == 0x02 || head[2] == 0x30) || isJavaKeystore(head[:])
-}
-
-// unwrap joins the run text[start:end] with the lines that continue it, and returns their end.
-func unwrap(text []byte, start, end int) ([]byte, int) {
-	const minWidth, maxWidth = 60, 80
-	digits, width := text[start:end:end], end-start
-	if width < minWidth || width > maxWidth {
-		return digits, end
-	}
-	side := marker(text, start)
-	for n := width; n == width; {
-		rest := bytes.TrimPrefix(text[end:], []byte("\r"))
-		rest, ok := bytes.CutPrefix(rest, []byte("\n"))
-		if !ok {
-			rest, ok = bytes.CutPrefix(rest, []byte(`\n`))
-		} else if side == oldSide || side == newSide {
-			rest, ok = bytes.CutPrefix(rest, []byte{side})
-		}
-		rest = bytes.TrimLeft(rest, " \t")
-		if n = stdBase64.end(rest, 0); !ok || n == 0 || n > width {
-			break
-		}
-		digits, end = append(digits, rest[:n]...), len(text)-len(rest)+n
-	}
-	return digits, end
 }

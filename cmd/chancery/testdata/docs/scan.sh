@@ -10,6 +10,16 @@ check_hook() {
 	install pre-commit .git/hooks/pre-commit
 	git rm -q deploy.env
 	commit 'remove the token'
+	refused 'leaked and still valid' chancery scan --leaked .git
+	printf '\211PNG\r\n\32\n\0\0\0\rIHDR' >picture.png
+	git add picture.png
+	commit 'add a picture'
+	openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out site.key
+	chancery key import site --purpose token --file site.key --owner web@example.com --reason test
+	openssl pkcs12 -export -nocerts -inkey site.key -passout pass: -out site.p12
+	git add site.p12
+	refused 'leaked and still valid' commit 'add a keystore'
+	git rm -qf site.p12
 	git add site.token
 	refused 'leaked and still valid' commit 'add the token again'
 }

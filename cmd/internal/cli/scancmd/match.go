@@ -27,12 +27,14 @@ const (
 	maxBatch       = wire.MaxLookup / 2 // a find adds at most two elements to a list
 	maxBatchBytes  = 8 << 20
 	maxPrivateKeys = 20_000
+	maxSkipped     = 10_000
 )
 
 // A find is an object whose matches are being looked up.
 type find struct {
 	scan.Find
-	at place
+	at          place
+	inDirectory bool // its file was not named as an argument
 
 	kid       string              // of its key, or in a JWT's header
 	keyHashes []string            // of its key
@@ -79,17 +81,38 @@ func newMatcher(leaked bool, flags string) *matcher {
 		listed: map[entry]int{}, privateKeys: map[string]*find{}, unrecorded: map[string][]pairing{}}
 }
 
+// skip lists something that was not checked. It fails the scan, unless it is in git's objects.
 func (m *matcher) skip(at place, reason string) {
-	key := entry{at.Path, at.File, scan.Unreadable, reason}
+	m.addSkipped(skipped{place: at, Reason: reason, StrictOnly: at.History})
+}
+
+func (m *matcher) addSkipped(s skipped) {
+	if len(m.report.Skipped) >= maxSkipped {
+		s.Place, s.Reason = scan.Place{}, "more was skipped than can be listed; scan it separately"
+	}
+	key := entry{s.Path, s.listedFile(), scan.Unreadable, fmt.Sprint(s.Reason, s.StrictOnly)}
 	if _, ok := m.listed[key]; !ok {
 		m.listed[key] = len(m.report.Skipped)
-		m.report.Skipped = append(m.report.Skipped, skipped{at, reason})
+		m.report.Skipped = append(m.report.Skipped, s)
 	}
 }
 
+// listedFile treats all objects of a git pack as one file, because each version of a file is an object.
+func (p place) listedFile() string {
+	if p.History {
+		return ""
+	}
+	return p.File
+}
+
 func (m *matcher) add(f find) error {
-	if m.count++; f.Kind == scan.Unreadable {
+	m.count++
+	switch f.Kind {
+	case scan.Unreadable:
 		m.skip(f.at, f.Problem)
+		return nil
+	case scan.Unopened:
+		m.addSkipped(skipped{place: f.at, Reason: f.Problem, StrictOnly: f.inDirectory || f.InDiff || f.History})
 		return nil
 	}
 	f.identify()
@@ -365,11 +388,13 @@ func (m *matcher) matchKey(f *find, found matches) {
 		m.privateKeys[hash] = &find{Find: scan.Find{Kind: f.Kind}, at: f.at, keyHashes: f.keyHashes}
 	} else if m.privateKeys[hash] == nil && m.leaked {
 		m.skip(f.at, fmt.Sprintf("only the first %d private keys were compared with unstored certificates", maxPrivateKeys))
+	} else if key := m.privateKeys[hash]; key != nil && key.at.History {
+		key.at = f.at // a copy outside git's objects fails the scan even if it is revoked
 	}
 }
 
 func (f *find) entry(match wire.Match) entry {
-	return entry{f.at.Path, f.at.File, f.Kind, fmt.Sprintln(match.Query, match.Type, match.Name, match.ID, match.Owner, match.Status)}
+	return entry{f.at.Path, f.at.listedFile(), f.Kind, fmt.Sprintln(f.at.History, match.Query, match.Type, match.Name, match.ID, match.Owner, match.Status)}
 }
 
 func (m *matcher) list(f *find, match wire.Match) {

@@ -30,18 +30,26 @@ func NewCmdScan() *cmdutil.Command {
 			command lists the keys, certificates and tokens in it that belong to this cluster, with
 			their status and owner. It changes nothing, and neither sends nor prints a secret.
 
+			It opens gzip, zstd, zip and tar, and decodes base64 and URL encoding, up to 12 layers
+			deep and up to 100 times a file's size plus 64 MiB. With --leaked, it also reads the
+			objects of git repositories. It lists other archives, such as xz, as skipped.
+
 			It omits what your roles do not let you read. Only an admin can identify every token.
 
 			The exit code is 5 if something is revoked or withdrawn, or with --leaked, if a secret
 			is still valid. Otherwise, it is 1 if something was skipped: it is unreadable, locked or
 			larger than 64 MiB, or with --leaked, a secret that you may not identify. Stdin has no
-			size limit.`,
+			size limit.
+
+			In git's objects, only a valid secret gives 5. What is skipped there, and an unreadable
+			archive within a directory or diff, give 1 only with --strict.`,
 		Examples: []string{
-			"git log -p -a --all | chancery scan --leaked -",
+			"chancery scan --leaked --strict . backup.tgz",
 			"chancery scan /etc /opt/app tls://web.example.com:443",
 		},
 		Flags: []cmdutil.Flag{
 			cmdutil.Bool("leaked", "treat the sources as public: fail on valid secrets, and print the commands that revoke them"),
+			cmdutil.Bool("strict", "exit with 1 if anything is skipped, including archives and parts of git's history"),
 			cmdutil.PasswordFile("password-file", "try the password in `FILE` on encrypted keys and PKCS#12 files"),
 		},
 		Run: run,
@@ -66,12 +74,21 @@ type item struct {
 
 type skipped struct {
 	place
-	Reason string `json:"reason"`
+	Reason     string `json:"reason"`
+	StrictOnly bool   `json:"strict_only,omitempty"` // it affects the exit code only with --strict
 }
 
 type report struct {
-	Items   []item    `json:"items"`
-	Skipped []skipped `json:"skipped"`
+	Items    []item    `json:"items"`
+	Skipped  []skipped `json:"skipped"`
+	Read     amount    `json:"read"`
+	Warnings []string  `json:"warnings,omitempty"`
+}
+
+// An amount counts sources as they are stored: an archive is one file, with its compressed size.
+type amount struct {
+	Files int   `json:"files"`
+	Bytes int64 `json:"bytes"`
 }
 
 func run(s *cmdutil.Session) error {
@@ -115,13 +132,27 @@ func run(s *cmdutil.Session) error {
 		return err
 	}
 	result := r.matcher.report
-	if err := s.Print(result.view(s.Format)); err != nil {
+	if err := result.print(s); err != nil {
 		return err
 	}
-	for _, skip := range result.Skipped {
+	return result.verdict(s.Bool("leaked"), s.Bool("stale"), s.Bool("strict"))
+}
+
+func (r report) print(s *cmdutil.Session) error {
+	isTable := s.Format == output.FormatTable || s.Format == output.FormatWide
+	if len(r.Items) > 0 || !isTable { // an empty table would print "none", whatever was skipped
+		if err := s.Print(r.view(s.Format)); err != nil {
+			return err
+		}
+	}
+	for _, skip := range r.Skipped {
 		s.Notef("skipped %s: %s", skip.place, skip.Reason)
 	}
-	return result.verdict(s.Bool("leaked"), s.Bool("stale"))
+	for _, warning := range r.Warnings {
+		s.Notef("warning: %s", warning)
+	}
+	s.Notef("files read: %d (%d bytes); matches: %d; skipped: %d", r.Read.Files, r.Read.Bytes, len(r.Items), len(r.Skipped))
+	return nil
 }
 
 // connectionFlags returns the flags without which a printed command might reach another cluster.
@@ -146,10 +177,10 @@ func isDistrusted(status wire.MatchStatus) bool {
 	return status == wire.MatchRevoked || status == wire.MatchWithdrawn
 }
 
-func (r report) verdict(leaked, stale bool) error {
+func (r report) verdict(leaked, stale, strict bool) error {
 	var secrets, distrusted int
 	for _, it := range r.Items {
-		if isDistrusted(it.Status) {
+		if isDistrusted(it.Status) && !it.History {
 			distrusted++
 		} else if leaked && it.Kind.Secret() && isValid(it.Status) {
 			secrets++
@@ -163,7 +194,7 @@ func (r report) verdict(leaked, stale bool) error {
 	case stale:
 		return &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{Code: "incomplete", Exit: cmdutil.ExitUnavailable,
 			Message: "the result is inconclusive, because the node may lack recent keys and revocations", Hint: "scan again without --stale"}}
-	case len(r.Skipped) > 0:
+	case slices.ContainsFunc(r.Skipped, func(s skipped) bool { return strict || !s.StrictOnly }):
 		return &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{Code: "incomplete", Message: fmt.Sprintf("the scan is incomplete: %d skipped", len(r.Skipped))}}
 	}
 	return nil

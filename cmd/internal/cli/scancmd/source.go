@@ -17,6 +17,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"syscall"
 	"time"
 
@@ -49,7 +50,7 @@ func (r *reader) readAll(sources []string) error {
 	for _, source := range sources {
 		switch u, _ := parseURL(source); { // validated by run
 		case source == "-":
-			r.skipIf(source, r.read(source, r.session.In))
+			r.skipIf(source, r.readStdin())
 		case u != nil:
 			name := (&url.URL{Scheme: u.Scheme, Host: u.Host, Path: u.Path}).String() // the rest may be secret
 			r.skipIf(name, r.readURL(name, u))
@@ -74,12 +75,41 @@ func (r *reader) skipIf(path string, err error) {
 	}
 }
 
-func (r *reader) read(path string, in io.Reader) error {
-	return r.scanner.Scan(r.session.Ctx, io.TeeReader(in, r.progress), func(f scan.Find) error {
+// A source is a file or stream, and how the scan reached it.
+type source struct {
+	path        string
+	inDirectory bool
+	linked      bool // a directory has a link to it
+	gitObjects  bool // it is in the object directory of a repository
+}
+
+// Write counts the bytes that are read.
+func (r *reader) Write(b []byte) (int, error) {
+	r.matcher.report.Read.Bytes += int64(len(b))
+	return r.progress.Write(b)
+}
+
+func (r *reader) read(src source, in io.Reader) error { return r.scan(src, io.TeeReader(in, r)) }
+
+func (r *reader) scan(src source, in io.Reader) error {
+	r.matcher.report.Read.Files++
+	r.scanner.History = r.matcher.leaked && !src.linked
+	return r.scanner.Scan(r.session.Ctx, in, func(f scan.Find) error {
 		f.File = userinput.Redact(f.File)
-		r.err = r.matcher.add(find{Find: f, at: place{userinput.Redact(path), f.Place}})
+		f.History = f.History || src.gitObjects
+		r.err = r.matcher.add(find{Find: f, at: place{userinput.Redact(src.path), f.Place}, inDirectory: src.inDirectory})
 		return r.err
 	})
+}
+
+func (r *reader) readStdin() error {
+	result := &r.matcher.report
+	before := result.Read.Bytes
+	err := r.read(source{path: "-"}, r.session.In)
+	if err == nil && result.Read.Bytes == before {
+		result.Warnings = append(result.Warnings, "stdin was empty; check that the command before the pipe succeeded")
+	}
+	return err
 }
 
 // readPath follows a link to a directory only if path is that link.
@@ -88,16 +118,33 @@ func (r *reader) readPath(root string) error {
 	case err != nil:
 		return err
 	case info.Mode().IsRegular():
-		return r.readFile(root)
+		return r.readFile(source{path: root})
 	case !info.IsDir():
 		return errors.New("it is a pipe or device; pass it on stdin")
 	}
 	if !os.IsPathSeparator(root[len(root)-1]) {
 		root += string(filepath.Separator)
 	}
+	objects := "" // the last object directory, with a trailing separator
 	return filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
-		regular := err == nil && entry.Type().IsRegular()
-		if err == nil && entry.Type()&fs.ModeSymlink != 0 {
+		if err != nil {
+			r.skipIf(path, err)
+			return r.stopped()
+		}
+		if entry.IsDir() && isObjectDirectory(path) {
+			objects = filepath.Clean(path) + string(filepath.Separator)
+		}
+		src := source{path: path, inDirectory: true, linked: entry.Type()&fs.ModeSymlink != 0}
+		src.gitObjects = objects != "" && strings.HasPrefix(path, objects)
+		if gap := historyGap(root, src, entry, r.matcher.leaked); gap != "" {
+			r.matcher.addSkipped(skipped{place: place{Path: userinput.Redact(path)}, Reason: gap, StrictOnly: true})
+			if entry.IsDir() {
+				return fs.SkipDir
+			}
+			return nil
+		}
+		regular := entry.Type().IsRegular()
+		if src.linked {
 			var target fs.FileInfo
 			if target, err = os.Stat(path); errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ELOOP) {
 				return nil // there is no content to miss
@@ -105,28 +152,35 @@ func (r *reader) readPath(root string) error {
 			regular = err == nil && target.Mode().IsRegular()
 		}
 		if regular {
-			err = r.readFile(path)
+			err = r.readFile(src)
 		}
 		r.skipIf(path, err)
 		return r.stopped()
 	})
 }
 
-func (r *reader) readFile(path string) error {
-	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0) // it may have been replaced with a pipe
+func (r *reader) readFile(src source) error {
+	f, err := os.OpenFile(src.path, os.O_RDONLY|syscall.O_NONBLOCK, 0) // it may have been replaced with a pipe
 	if err != nil {
 		return err
 	}
 	defer f.Close()
+	limit := int64(maxFileSize)
 	if info, err := f.Stat(); err != nil {
 		return err
-	} else if info.Size() > maxFileSize {
+	} else if src.gitObjects {
+		limit = max(limit, info.Size())
+	} else if info.Size() > limit {
 		return errTooLarge
 	}
 	// Some files in /proc block or never end, although they claim to be regular and empty.
 	_ = f.SetReadDeadline(time.Now().Add(sourceTimeout)) // ordinary files have no deadlines
-	in := &io.LimitedReader{R: f, N: maxFileSize + 1}
-	if err := r.read(path, in); err != nil || in.N > 0 {
+	in := &io.LimitedReader{R: f, N: limit + 1}
+	file := struct {
+		io.Reader
+		io.ReaderAt
+	}{io.TeeReader(in, r), f}
+	if err := r.scan(src, file); err != nil || in.N > 0 {
 		return err
 	}
 	return errTooLarge
@@ -160,7 +214,7 @@ func (r *reader) readURL(name string, u *url.URL) error {
 		return err
 	}
 	before := r.matcher.count
-	if err := r.read(name, bytes.NewReader(data)); err != nil {
+	if err := r.read(source{path: name}, bytes.NewReader(data)); err != nil {
 		return err
 	}
 	if r.matcher.count == before && !emptyJWKS.Match(data) { // such as a login page

@@ -1,0 +1,165 @@
+package scan
+
+import (
+	"archive/zip"
+	"bufio"
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"hash/crc32"
+	"io"
+	"math"
+
+	"github.com/klauspost/compress/flate"
+)
+
+// Signatures of the records in a zip archive.
+const (
+	zipMember     = "PK\x03\x04"
+	zipDescriptor = "PK\x07\x08"
+	zipDirectory  = "PK\x01\x02"
+	zipEnd        = "PK\x05\x06"
+)
+
+// Flags of a member.
+const (
+	zipEncrypted     = 1 << 0
+	zipHasDescriptor = 1 << 3 // its size and checksum follow its data
+)
+
+type zipHeader struct {
+	Signature               uint32
+	Version, Flags, Method  uint16
+	Modified, CRC           uint32
+	CompressedSize, Size    uint32
+	NameLength, ExtraLength uint16
+}
+
+// readZip follows the members' own headers. archive/zip needs random access and holds the whole
+// directory in memory, so it could read neither a large nested archive nor a truncated one.
+func (w *walk) readZip(in *bufio.Reader, l layer) error {
+	compressed := bufio.NewReader(nil)
+	inflater := flate.NewReader(compressed)
+	for startsWith(in, zipMember) {
+		data, err := openZipMember(in)
+		if err != nil {
+			return err
+		}
+		member, sum := l.member(data.name), crc32.NewIEEE()
+		switch {
+		case data.Flags&zipEncrypted != 0:
+			err = problem("it is encrypted; unpack it, and scan the result")
+		case data.Method == zip.Store:
+			err = w.decode(io.TeeReader(data, sum), member)
+		case data.Method == zip.Deflate:
+			compressed.Reset(data)
+			_ = inflater.(flate.Resetter).Reset(compressed, nil) // it never fails
+			err = w.decode(io.TeeReader(expansion{w, inflater}, sum), member)
+		default:
+			err = problem("its compression method is not supported; unpack it, and scan the result")
+		}
+		if _, err := io.Copy(io.Discard, data); err != nil || w.stopped() != nil {
+			return cmp.Or(w.stopped(), err)
+		}
+		if err == nil && sum.Sum32() != data.CRC {
+			err = zip.ErrChecksum
+		}
+		if err != nil {
+			w.skip(member, "zip member", err)
+		}
+	}
+	if !startsWith(in, zipDirectory) {
+		return zip.ErrFormat
+	}
+	return nil
+}
+
+// zipData reads the compressed data of a member. CRC is valid once it has returned io.EOF.
+type zipData struct {
+	zipHeader
+	name       string
+	in         *bufio.Reader
+	read, size uint64 // size is unknownSize until the descriptor is found
+}
+
+const unknownSize = math.MaxUint64
+
+func openZipMember(in *bufio.Reader) (*zipData, error) {
+	d := &zipData{in: in}
+	if err := binary.Read(in, binary.LittleEndian, &d.zipHeader); err != nil {
+		return nil, err
+	}
+	fields := make([]byte, int(d.NameLength)+int(d.ExtraLength))
+	if _, err := io.ReadFull(in, fields); err != nil {
+		return nil, err
+	}
+	d.name, d.size = string(fields[:d.NameLength]), uint64(d.CompressedSize)
+	if d.Flags&zipHasDescriptor != 0 {
+		d.size = unknownSize
+	} else if d.CompressedSize == math.MaxUint32 {
+		d.size = zip64Size(fields[d.NameLength:])
+	}
+	return d, nil
+}
+
+// zip64Size returns the compressed size in a member's extra fields.
+func zip64Size(extra []byte) uint64 {
+	const zip64Tag, zip64Length = 1, 20
+	for len(extra) >= zip64Length {
+		if binary.LittleEndian.Uint16(extra) == zip64Tag {
+			return binary.LittleEndian.Uint64(extra[12:])
+		}
+		extra = extra[min(len(extra), 4+int(binary.LittleEndian.Uint16(extra[2:]))):]
+	}
+	return unknownSize
+}
+
+func (d *zipData) Read(b []byte) (int, error) {
+	available := d.size - d.read
+	if d.size == unknownSize {
+		n, err := d.beforeDescriptor(len(b))
+		if err != nil {
+			return 0, unexpectedEOF(err)
+		}
+		available = uint64(n)
+	}
+	if d.read == d.size {
+		return 0, io.EOF
+	}
+	n, err := d.in.Read(b[:min(uint64(len(b)), available)])
+	d.read += uint64(n)
+	return n, unexpectedEOF(err)
+}
+
+// beforeDescriptor returns how many of the next limit bytes are certainly data. If the descriptor is
+// next, it consumes it. The descriptor differs from data by stating the number of bytes before it.
+func (d *zipData) beforeDescriptor(limit int) (int, error) {
+	const short, long = 16, 24 // with sizes of 32 and of 64 bits
+	if _, err := d.in.Peek(long); err != nil {
+		return 0, err
+	}
+	b, _ := d.in.Peek(d.in.Buffered())
+	limit = min(limit, len(b)-long+1)
+	for i := range occurrences(b, zipDescriptor, 0, limit) {
+		if binary.LittleEndian.Uint32(b[i+8:]) != uint32(d.read+uint64(i)) {
+			continue
+		}
+		if i > 0 {
+			return i, nil
+		}
+		d.CRC, d.size = binary.LittleEndian.Uint32(b[4:]), d.read
+		length := long
+		if hasPrefix(b[short:], zipMember) || hasPrefix(b[short:], zipDirectory) {
+			length = short
+		}
+		_, err := d.in.Discard(length)
+		return 0, err
+	}
+	return limit, nil
+}
+
+// endsWithZip reports whether an archive is appended to other data, as in an executable JAR file.
+func endsWithZip(data []byte) bool {
+	const endLength = 22
+	return len(data) > endLength && hasPrefix(data[len(data)-endLength:], zipEnd) && bytes.Contains(data, []byte(zipMember))
+}
