@@ -1,11 +1,14 @@
 package custody
 
 import (
+	"context"
+	"regexp"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/kit"
+	"github.com/chancery-project/chancery/cmd/internal/scan"
 )
 
 // minPassphrase is the minimum length of a kit's passphrase, in characters.
@@ -51,6 +54,9 @@ func (p PassphraseSource) ReadNew(s *cmdutil.Session) (string, error) {
 	if !utf8.ValidString(passphrase) {
 		return "", cmdutil.Usagef("the new passphrase for %s is not UTF-8, so it could not be typed on another machine: save its file as UTF-8, or use a UTF-8 terminal", p.Owner)
 	}
+	if isPublicKey(passphrase) {
+		return "", cmdutil.Usagef("the new passphrase for %s is a public key, so anyone who has that key could open the kit: a kit is encrypted with passphrases, not to recipients; choose a secret passphrase", p.Owner)
+	}
 	if utf8.RuneCountInString(passphrase) < minPassphrase {
 		s.Notef("warning: the passphrase has fewer than %d characters, so someone who steals the kit could guess it (passphrase for %s)", minPassphrase, p.Owner)
 	}
@@ -62,4 +68,16 @@ func (p PassphraseSource) ReadNew(s *cmdutil.Session) (string, error) {
 		err = cmdutil.Usagef("the passphrases are empty or differ: run the command again")
 	}
 	return passphrase, err
+}
+
+// publicKeyText matches an age recipient, and the first line of a key that was pasted at a prompt.
+var publicKeyText = regexp.MustCompile(`\bage1[a-z0-9]{58,}|BEGIN [A-Z0-9 ]*(?:PUBLIC KEY|CERTIFICATE)`)
+
+func isPublicKey(passphrase string) bool {
+	public := publicKeyText.MatchString(passphrase)
+	_ = new(scan.Scanner).Scan(context.Background(), strings.NewReader(passphrase), func(f scan.Find) error { // neither the reader nor this fails
+		public = public || f.Kind == scan.PublicKey || f.Kind == scan.Certificate
+		return nil
+	})
+	return public
 }
