@@ -52,6 +52,9 @@ type Config struct {
 
 	Clock  func() time.Time
 	Logger *slog.Logger
+
+	// CheckClock returns why Clock is too unreliable to date a statement. It may be nil.
+	CheckClock func() error
 }
 
 // Service is one node's authority.
@@ -75,6 +78,7 @@ type Service struct {
 	upgrade   upgradeWatch
 
 	unavailable func(context.Context) []lifecycle.NodeID // may be nil
+	checkClock  func() error                             // may be nil
 
 	names nameRecorder
 
@@ -96,6 +100,7 @@ func New(c Config) *Service {
 	if s.offered == nil {
 		s.offered = func() Offered { return nil }
 	}
+	s.checkClock = c.CheckClock
 	s.names.propose = c.Propose
 	s.log = cmp.Or(s.log, slog.Default())
 	s.logins = &challenges{open: map[string]challenge{}}

@@ -113,6 +113,9 @@ var failures = []struct {
 
 	{authority.ErrFull, wire.DiskFull, "the leader's disk is full, and its reserve is for changes that take rights away: nothing was done", "free some space under data_dir on the leader; revoke and suspend go on"},
 
+	{authority.ErrCannotVouch, wire.NotAvailable, "", "try another node; chancery node list shows their status"},
+	{authority.ErrLogUnconfirmed, wire.RecoveryUnconfirmed, "", "repeat any missing revocations, then run chancery cluster confirm-recovery"},
+
 	{state.ErrArchiveUnavailable, wire.ArchiveUnavailable, "", "chancery status shows which nodes lack archive files; cert list --status good and log list --since 1d work without them"},
 
 	{ledger.ErrNotLeader, wire.NotLeader, "no leader is known to this node: nothing was done", "try again in a moment, or another node"},

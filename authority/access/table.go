@@ -193,6 +193,7 @@ var Table = []Row{
 	{Route: "event.list", Words: words("events"), Right: StatusRead},
 	{Route: "log.list", Words: words("log list", "log show"), Right: LogRead},
 	{Route: "log.statement", Words: words("log statement"), Right: LogRead},
+	{Route: "log.head", Right: LogRead},
 	{Route: "log.proof", Right: LogRead},
 	{Route: "audit.list", Words: words("audit list", "audit export"), Right: AuditRead},
 	{Route: "audit.check", Words: words("audit verify"), Right: AuditRead},

@@ -300,6 +300,7 @@ func (f *tenantFixture) apiRows() []apiRow {
 		{name: "status", shows: "$t-suspended", want: eventList},
 		{name: "log.list", want: only(auditors)},
 		{name: "log.statement", object: "019b7dd0-2c7b-7000-8000-000000000001", want: expect{"not_found": auditors}},
+		{name: "log.head", object: "?size=1", want: only(auditors)},
 		{name: "log.proof", object: "?leaf=1", want: only(auditors)},
 		{name: "audit.list", object: "?key=$t-key", want: only(auditors)},
 		{name: "audit.check", want: only(auditors)},

@@ -243,7 +243,7 @@ func (r *route) querySchema(name string) object {
 		return object{"type": "string", "description": "next of the page before"}
 	case wire.QueryWithin:
 		return object{"type": "string", "description": "how long to hold the request for the level", "examples": []string{"30s"}}
-	case wire.QueryVersion, wire.QueryLeaf, wire.QueryOldSize:
+	case wire.QueryVersion, wire.QueryLeaf, wire.QueryOldSize, wire.QuerySize:
 		return object{"type": "integer", "format": "int64", "minimum": 0}
 	case wire.QuerySince, wire.QueryUntil, wire.QueryExpires:
 		return object{"type": "string", "format": "date-time"}
