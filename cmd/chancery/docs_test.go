@@ -19,12 +19,14 @@ import (
 )
 
 // TestPages runs the commands of the README and the manual (see parseSteps), except for the pages
-// that need an ACME client or a JDK. To run one page: go test -run TestPages/pki.md.
+// that need an ACME client, Python or a JDK. To run one page: go test -run TestPages/pki.md.
 func TestPages(t *testing.T) {
 	runPages(t, func(page string) bool { return !needsClients(page) })
 }
 
-func needsClients(page string) bool { return page == "acme.md" || page == "code-signing.md" }
+func needsClients(page string) bool {
+	return page == "acme.md" || page == "code-signing.md" || page == "audit-evidence.md"
+}
 
 var (
 	htmlComment = regexp.MustCompile(`(?s)<!--.*?-->`)

@@ -4,7 +4,7 @@ package main
 
 import "testing"
 
-// TestAllPages runs the pages that TestPages omits, which use certbot, lego and a JDK.
+// TestAllPages runs the pages that TestPages omits, which use certbot, lego, Python and a JDK.
 func TestAllPages(t *testing.T) {
 	runPages(t, needsClients)
 }

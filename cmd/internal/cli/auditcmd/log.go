@@ -1,19 +1,17 @@
 package auditcmd
 
 import (
-	"bytes"
+	"crypto/sha256"
 	"encoding/base64"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
+	"slices"
 
 	"golang.org/x/mod/sumdb/tlog"
 
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
-	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -35,10 +33,49 @@ func NewCmdLog() *cmdutil.Command {
 }
 
 func fetchLog(s *cmdutil.Session, from uint64) (wire.List[wire.LogEntry], error) {
-	if dir := s.String("dir"); dir != "" {
-		return readLogDir(dir, from)
-	}
 	return cmdutil.ListAll(s, (*client.Client).Log, client.Query(wire.QueryFrom, fmt.Sprint(from)))
+}
+
+// An eventFunc receives the events of a log in order. An error ends the read.
+type eventFunc func(*wire.LogEntry) error
+
+// readLog streams the events of the cluster or of --dir, from number from up to the position that it returns.
+func readLog(s *cmdutil.Session, from uint64, each eventFunc) (*wire.Position, error) {
+	if dir := s.String("dir"); dir != "" {
+		return readLogDir(dir, from, each)
+	}
+	first, err := cmdutil.Call(s, (*client.Client).Log, client.Page(wire.MaxListLimit, ""), client.Query(wire.QueryFrom, fmt.Sprint(from)))
+	if err != nil {
+		return nil, err
+	}
+	return readPages(s, first, from, each)
+}
+
+// readPages continues from a first page that begins at event number next. It stops at that page's
+// position, because the position's root does not cover later events.
+func readPages(s *cmdutil.Session, page wire.List[wire.LogEntry], next uint64, each eventFunc) (_ *wire.Position, err error) {
+	end := page.Position
+	for {
+		for i := range page.Items {
+			if end != nil && next >= end.LogSize {
+				return end, nil
+			}
+			if err := each(&page.Items[i]); err != nil {
+				return nil, err
+			}
+			next++
+		}
+		if page.Next == "" {
+			break
+		}
+		if page, err = cmdutil.Call(s, (*client.Client).Log, client.Page(wire.MaxListLimit, string(page.Next))); err != nil {
+			return nil, err
+		}
+	}
+	if end != nil && next < end.LogSize {
+		return nil, cmdutil.CheckFailedf("the log has %d events, but the node's responses end after %d; try another node", end.LogSize, next)
+	}
+	return end, nil
 }
 
 func newCmdLogShow() *cmdutil.Command {
@@ -76,35 +113,37 @@ func showLeaf(s *cmdutil.Session) error {
 	return s.Print(output.View{Value: l.Items[0], Names: []string{fmt.Sprint(n)}, Text: l.Items[0].Leaf, Rows: [][]string{{"leaf", l.Items[0].Leaf}}})
 }
 
-// tree computes an RFC 6962 root leaf by leaf. It keeps every stored hash, 64 bytes for each
-// leaf: 64 MB for a million leaves.
+// tree computes an RFC 6962 root leaf by leaf.
 type tree struct {
-	hashes []tlog.Hash
-	size   int64
-}
-
-func (t *tree) ReadHashes(indexes []int64) ([]tlog.Hash, error) {
-	out := make([]tlog.Hash, len(indexes))
-	for i, x := range indexes {
-		if x >= int64(len(t.hashes)) {
-			return nil, fmt.Errorf("hash %d is not there yet", x)
-		}
-		out[i] = t.hashes[x]
-	}
-	return out, nil
+	edge []tlog.Hash // the roots of the complete subtrees, the largest first
+	size uint64
 }
 
 func (t *tree) add(e *wire.LogEntry) error {
-	if e.Number != uint64(t.size) {
+	if e.Number != t.size {
 		return cmdutil.CheckFailedf("found event %d, expected event %d", e.Number, t.size)
 	}
-	h, err := tlog.StoredHashes(t.size, []byte(e.Leaf), t)
-	if err != nil {
-		return fmt.Errorf("hash leaf %d: %w", e.Number, err)
+	h := tlog.RecordHash([]byte(e.Leaf))
+	for n := t.size; n&1 != 0; n >>= 1 {
+		last := len(t.edge) - 1
+		h = tlog.NodeHash(t.edge[last], h)
+		t.edge = t.edge[:last]
 	}
-	t.hashes = append(t.hashes, h...)
+	t.edge = append(t.edge, h)
 	t.size++
 	return nil
+}
+
+func (t *tree) root() tlog.Hash {
+	if t.size == 0 {
+		return sha256.Sum256(nil)
+	}
+	last := len(t.edge) - 1
+	h := t.edge[last]
+	for _, left := range slices.Backward(t.edge[:last]) {
+		h = tlog.NodeHash(left, h)
+	}
+	return h
 }
 
 // proven turns a proof that is wrong into a failed check.
@@ -113,165 +152,6 @@ func proven(err error) error {
 		return cmdutil.CheckFailedf("%v", err)
 	}
 	return err
-}
-
-// extendLog verifies that the log has only grown since its size and root were noted.
-func extendLog(s *cmdutil.Session) error {
-	if s.String("file") != "" || s.String("dir") != "" {
-		return cmdutil.Usagef("--size cannot be combined with --file or --dir")
-	}
-	root, err := base64.StdEncoding.DecodeString(s.String("root"))
-	if err != nil || len(root) != tlog.HashSize {
-		return cmdutil.Usagef("--size needs --root, the root that the log had at that size: 32 bytes in base64")
-	}
-	c, err := s.Client()
-	if err != nil {
-		return err
-	}
-	p, err := c.ProveExtends(s.Ctx, s.Uint64("size"), root)
-	if err != nil {
-		return proven(err)
-	}
-	now := base64.StdEncoding.EncodeToString(p.LogRoot)
-	v := output.View{Value: map[string]any{"ok": true, "leaves": p.LogSize, "log_root": now, "extends": s.Uint64("size")}, Names: []string{now}}
-	v.AddField("leaves", fmt.Sprint(p.LogSize))
-	v.AddField("root", now)
-	v.AddField("check", fmt.Sprintf("ok: it begins with the log of %d leaves", s.Uint64("size")))
-	return s.Print(v)
-}
-
-func newCmdLogVerify() *cmdutil.Command {
-	return &cmdutil.Command{
-		Name:    "verify",
-		Summary: "check that the log has not been tampered with",
-		Description: `
-			The command downloads every event and recomputes the log's Merkle root hash. It prints
-			the root hash and the number of events (leaves).
-
-			Save the root hash and the event count that the command prints. To check later that no
-			earlier event has changed, pass the hash with --root and the count with --size. This
-			check uses a Merkle proof, so it does not download the events.`,
-		Examples: []string{"chancery log verify"},
-		Flags: []cmdutil.Flag{
-			dataDirFlag(),
-			cmdutil.InputFile("file", "verify `FILE`, the output of 'chancery log dump'; requires --root"),
-			cmdutil.String("root", "compare the log with the root `HASH` that an earlier run printed"),
-			cmdutil.Uint64("size", "check only the first `N` events, where N is the count that was printed with the --root hash"),
-		},
-		Run: verifyLog,
-	}
-}
-
-func verifyLog(s *cmdutil.Session) error {
-	if s.IsSet("size") {
-		return extendLog(s)
-	}
-	t := new(tree)
-	want := s.String("root")
-	var position *wire.Position
-	if file := s.String("file"); file != "" {
-		if s.String("dir") != "" {
-			return cmdutil.Usagef("--file cannot be combined with --dir")
-		}
-		if want == "" {
-			return cmdutil.Usagef("--file requires --root, a trusted root hash to compare with")
-		}
-		if err := readDump(s, file, t.add); err != nil {
-			return err
-		}
-	} else {
-		l, err := fetchLog(s, 0)
-		if err != nil {
-			return err
-		}
-		for i := range l.Items {
-			if err := t.add(&l.Items[i]); err != nil {
-				return err
-			}
-		}
-		if position = l.Position; want == "" && position != nil {
-			want = base64.StdEncoding.EncodeToString(position.LogRoot)
-		}
-	}
-	return compareRoot(s, t, want, position)
-}
-
-// compareRoot compares the computed root with the node's. Leaves may have been added while
-// they were read, so the node's root is only compared at its own size.
-func compareRoot(s *cmdutil.Session, t *tree, want string, position *wire.Position) error {
-	size := t.size
-	if position != nil && position.LogSize < uint64(size) {
-		size = int64(position.LogSize)
-	}
-	root, err := tlog.TreeHash(size, t)
-	if err != nil {
-		return fmt.Errorf("compute the root: %w", err)
-	}
-	got := base64.StdEncoding.EncodeToString(root[:])
-	v := output.View{Value: map[string]any{"ok": got == want, "leaves": size, "log_root": got, "expected": want}, Names: []string{got}}
-	v.AddField("leaves", fmt.Sprint(size))
-	v.AddField("root", got)
-	if got == want {
-		v.AddField("check", "ok")
-		return s.Print(v)
-	}
-	v.AddField("expected", want)
-	return errors.Join(s.Print(v), cmdutil.CheckFailedf("the root of %d events is %s, not %s: an event was changed, added or removed", size, got, want))
-}
-
-func readDump(s *cmdutil.Session, file string, each func(*wire.LogEntry) error) error {
-	f, err := s.Open(file)
-	if errors.Is(err, userinput.ErrEmpty) {
-		return cmdutil.CheckFailedf("%v", err)
-	} else if err != nil {
-		return err
-	}
-	defer f.Close()
-	d := json.NewDecoder(f)
-	for n := 1; ; n++ {
-		var e wire.LogEntry
-		if err := d.Decode(&e); errors.Is(err, io.EOF) {
-			return nil
-		} else if err != nil {
-			return cmdutil.CheckFailedf("line %d of the dump cannot be read: %v", n, err)
-		}
-		if err := each(&e); err != nil {
-			return err
-		}
-	}
-}
-
-func newCmdLogDump() *cmdutil.Command {
-	return &cmdutil.Command{
-		Name:     "dump",
-		Summary:  "export the log as JSON Lines",
-		Examples: []string{"chancery log dump --out log.jsonl"},
-		Flags: []cmdutil.Flag{
-			cmdutil.OutputFile("out", "write to `FILE`").DefaultText("stdout"),
-			fromFlag(),
-			dataDirFlag(),
-		},
-		Run: dumpLog,
-	}
-}
-
-func dumpLog(s *cmdutil.Session) error {
-	l, err := fetchLog(s, s.Uint64("from"))
-	if err != nil {
-		return err
-	}
-	var b bytes.Buffer
-	e := json.NewEncoder(&b)
-	e.SetEscapeHTML(false)
-	for _, item := range l.Items {
-		if err := e.Encode(item); err != nil {
-			return fmt.Errorf("encode leaf %d: %w", item.Number, err)
-		}
-	}
-	if p := l.Position; p != nil {
-		s.Notef("%d events; the node's root at size %d is %s", len(l.Items), p.LogSize, base64.StdEncoding.EncodeToString(p.LogRoot))
-	}
-	return s.WriteFile(s.String("out"), b.Bytes(), 0o644)
 }
 
 func fromFlag() cmdutil.Flag {

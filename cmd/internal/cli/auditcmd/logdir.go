@@ -15,25 +15,26 @@ import (
 
 // readLogDir reads the lifecycle log of a stopped node, beginning with leaf number `from`.
 // The position is that of the node's state, which has been verified as a whole.
-func readLogDir(dir string, from uint64) (l wire.List[wire.LogEntry], err error) {
+func readLogDir(dir string, from uint64, each eventFunc) (position *wire.Position, err error) {
+	var errEach error
 	err = store.Inspect(filepath.Join(dir, "state"), func(v *state.View) error {
 		at := v.Position()
-		l.Position = &wire.Position{Epoch: at.Epoch, Index: at.Index, LogSize: at.LogSize, LogRoot: at.LogRoot[:]}
+		position = &wire.Position{Epoch: at.Epoch, Index: at.Index, LogSize: at.LogSize, LogRoot: at.LogRoot[:]}
 		return v.Leaves(from, func(n uint64, leaf *state.Leaf, raw []byte) bool {
-			l.Items = append(l.Items, wire.LogEntry{Number: n, Leaf: string(raw), Event: transport.Event(v, leaf)})
-			return true
+			errEach = each(&wire.LogEntry{Number: n, Leaf: string(raw), Event: transport.Event(v, leaf)})
+			return errEach == nil
 		})
 	})
 	var altered *store.Altered
 	switch {
 	case err == nil:
-		return l, nil
+		return position, errEach
 	case errors.Is(err, store.ErrInUse):
-		return l, fmt.Errorf("a node is running in %s: stop it, or omit --dir to query it", dir)
+		return nil, fmt.Errorf("a node is running in %s: stop it, or omit --dir to query it", dir)
 	case errors.Is(err, fs.ErrNotExist):
-		return l, cmdutil.Usagef("--dir: %s holds no state: specify a node's data directory", dir)
+		return nil, cmdutil.Usagef("--dir: %s holds no state: specify a node's data directory", dir)
 	case errors.Is(err, store.ErrDamaged), errors.As(err, &altered):
-		return l, cmdutil.CheckFailedf("the state in %s is damaged: %v; start the node to rebuild it from its snapshot and log", dir, err)
+		return nil, cmdutil.CheckFailedf("the state in %s is damaged: %v; start the node to rebuild it from its snapshot and log", dir, err)
 	}
-	return l, err
+	return nil, err
 }

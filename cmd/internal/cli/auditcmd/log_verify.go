@@ -1,0 +1,257 @@
+package auditcmd
+
+import (
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"golang.org/x/mod/sumdb/tlog"
+
+	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
+	"github.com/chancery-project/chancery/transport"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+func newCmdLogVerify() *cmdutil.Command {
+	return &cmdutil.Command{
+		Name:    "verify",
+		Summary: "check that the log has not been tampered with",
+		Description: `
+			The command downloads every event and recomputes the log's Merkle root hash. It prints
+			the root hash and the number of events (leaves). Without --root or --heads, it compares
+			that hash only with the one that the same node reports.
+
+			Save the root hash and the event count that the command prints. To check later that no
+			earlier event has changed, pass the hash with --root and the count with --size. This
+			check uses a Merkle proof, so it does not download the events.
+
+			With --file, it works offline, and also compares each readable event with its hashed
+			leaf. A leaf lacks the names of nodes, the link, and the epoch in the event's id, so
+			those stay unchecked. With --heads, it checks that a majority of --nodes signed exactly
+			this dump, and prints the time until which the dump lacks no event.`,
+		Examples: []string{
+			"chancery log verify",
+			"chancery log verify --file log.jsonl --heads heads.json --nodes nodes.txt",
+		},
+		Flags: []cmdutil.Flag{
+			dataDirFlag(),
+			cmdutil.InputFile("file", "verify `FILE`, the output of 'chancery log dump'; requires --root or --heads"),
+			cmdutil.String("root", "compare the log with the root `HASH` that an earlier run printed"),
+			cmdutil.Uint64("size", "check only the first `N` events, where N is the count that was printed with the --root hash"),
+			cmdutil.InputFile("heads", "verify the signatures in `FILE`, from 'chancery log dump --heads'; requires --nodes"),
+			cmdutil.InputFile("nodes", "trust the voters whose IDs are in `FILE`, one on each line"),
+			cmdutil.Uint64("quorum", "require the signatures of `N` of those nodes").DefaultText("a majority"),
+			cmdutil.Duration("max-age", "fail if the dump may lack events that are older than `DURATION`", 0),
+			cmdutil.String("key", "also print the verified events of `KEY`").Complete(cmdutil.KeyNames),
+		},
+		Run: verifyLog,
+	}
+}
+
+func checkVerifyFlags(s *cmdutil.Session) error {
+	for _, name := range []string{"nodes", "quorum", "max-age"} {
+		if s.IsSet(name) && s.String("heads") == "" {
+			return cmdutil.Usagef("--%s requires --heads", name)
+		}
+	}
+	hasFile, hasHeads := s.String("file") != "", s.String("heads") != ""
+	switch {
+	case s.IsSet("size") && (hasFile || s.String("dir") != ""):
+		return cmdutil.Usagef("--size cannot be combined with --file or --dir")
+	case s.IsSet("size") && s.IsSet("key"):
+		return cmdutil.Usagef("--size cannot be combined with --key, because it reads no events")
+	case hasFile && s.String("dir") != "":
+		return cmdutil.Usagef("--file cannot be combined with --dir")
+	case hasHeads && !hasFile:
+		return cmdutil.Usagef("--heads requires --file, the dump that was signed")
+	case hasHeads && s.String("nodes") == "":
+		return cmdutil.Usagef("--heads requires --nodes, a trusted list of the voters' IDs; chancery keystore check --id prints each")
+	case hasFile && !hasHeads && s.String("root") == "":
+		return cmdutil.Usagef("--file requires --root, a trusted root hash to compare with, or --heads")
+	}
+	return nil
+}
+
+type logResult struct {
+	Expected string `json:"expected"`
+	Leaves   uint64 `json:"leaves"`
+	Root     string `json:"log_root"`
+	OK       bool   `json:"ok"`
+
+	Cluster       string             `json:"cluster,omitempty"`
+	SignedBy      []lifecycle.NodeID `json:"signed_by,omitempty"`
+	CompleteUntil wire.Time          `json:"complete_until,omitzero"`
+	Recoveries    []wire.Event       `json:"recoveries,omitempty"`
+	Events        []wire.Event       `json:"events,omitempty"`
+	Warnings      []string           `json:"warnings,omitempty"`
+}
+
+// A logSummary retains what log verify needs of a log of any size.
+type logSummary struct {
+	tree
+	key                   lifecycle.KeyID // "" selects no events
+	keyEvents, recoveries []*state.Leaf
+}
+
+func (l *logSummary) add(e *wire.LogEntry) error {
+	if err := l.tree.add(e); err != nil {
+		return err
+	}
+	isRecovery := strings.Contains(e.Leaf, "\nkind: "+state.EventEpochChanged+"\n")
+	if l.key == "" && !isRecovery { // a newer node's leaves may have unknown fields
+		return nil
+	}
+	leaf, err := state.ParseLeaf([]byte(e.Leaf))
+	if err != nil {
+		return cmdutil.CheckFailedf("event %d cannot be read: %v", e.Number, err)
+	}
+	if isRecovery {
+		l.recoveries = append(l.recoveries, leaf)
+	} else if leaf.Key == l.key {
+		l.keyEvents = append(l.keyEvents, leaf)
+	}
+	return nil
+}
+
+// events converts leaves. As in a node's responses, all IDs have the log's last epoch.
+func (l *logSummary) events(leaves []*state.Leaf) (events []wire.Event) {
+	epoch := uint64(1)
+	if n := len(l.recoveries); n > 0 {
+		epoch, _ = strconv.ParseUint(l.recoveries[n-1].After, 10, 64) // the state machine wrote it
+	}
+	for _, leaf := range leaves {
+		events = append(events, transport.OfflineEvent(epoch, leaf))
+	}
+	return events
+}
+
+func verifyLog(s *cmdutil.Session) (err error) {
+	if err := checkVerifyFlags(s); err != nil {
+		return err
+	}
+	if s.IsSet("size") {
+		return extendLog(s)
+	}
+	var policy *headPolicy
+	var heads []signedHead
+	if name := s.String("heads"); name != "" {
+		if policy, err = readHeadPolicy(s); err != nil {
+			return err
+		}
+		if heads, err = readHeads(s, name); err != nil {
+			return err
+		}
+	}
+	log := &logSummary{key: lifecycle.KeyID(s.String("key"))}
+	result, err := log.read(s)
+	if err != nil {
+		return err
+	}
+	if policy != nil {
+		if err := policy.check(heads, &log.tree, result); err != nil {
+			return err
+		}
+		if result.Expected == "" {
+			result.Expected = result.Root // a quorum signed it
+		}
+	}
+	if result.Root != result.Expected {
+		return errors.Join(s.Print(result.view()),
+			cmdutil.CheckFailedf("the root of %d events is %s, not %s: an event was changed, added or removed", result.Leaves, result.Root, result.Expected))
+	}
+	if log.key != "" && len(log.keyEvents) == 0 {
+		return wire.Errorf(wire.KeyNotFound, "the log has no events of key %q", log.key).WithHint("check the name, or omit --key")
+	}
+	result.OK, result.Events, result.Recoveries = true, log.events(log.keyEvents), log.events(log.recoveries)
+	for _, e := range result.Recoveries {
+		result.Warnings = append(result.Warnings, fmt.Sprintf("%s at %s: a recovery began epoch %s, and may have lost events before it", e.Kind, e.At, e.After))
+	}
+	for _, warning := range result.Warnings {
+		s.Notef("warning: %s", warning)
+	}
+	return s.Print(result.view())
+}
+
+// read reads the log from the source that the flags select.
+func (l *logSummary) read(s *cmdutil.Session) (*logResult, error) {
+	result := &logResult{Expected: s.String("root")}
+	if file := s.String("file"); file != "" {
+		firstRelease, err := readDump(s, file, l.add)
+		if err != nil {
+			return nil, err
+		}
+		if firstRelease {
+			result.Warnings = append(result.Warnings, "the events lack consumer and proposal, as in dumps of an earlier release; read those in each leaf")
+		}
+	} else {
+		position, err := readLog(s, 0, l.add)
+		if err != nil {
+			return nil, err
+		}
+		if result.Expected == "" && position != nil {
+			result.Expected = base64.StdEncoding.EncodeToString(position.LogRoot)
+		}
+	}
+	result.Leaves, result.Root = l.size, l.root().String()
+	return result, nil
+}
+
+func (r *logResult) view() output.View {
+	v := output.View{Value: r, Names: []string{r.Root}}
+	v.AddField("leaves", fmt.Sprint(r.Leaves))
+	v.AddField("root", r.Root)
+	if !r.OK {
+		v.AddField("expected", r.Expected)
+		return v
+	}
+	v.AddField("check", "ok")
+	if len(r.SignedBy) > 0 {
+		v.AddField("cluster", r.Cluster)
+		for _, node := range r.SignedBy {
+			v.AddField("signed by", string(node))
+		}
+		until := r.CompleteUntil.String()
+		if len(r.Recoveries) > 0 {
+			until += ", except for events that a recovery lost"
+		}
+		v.AddField("complete until", until)
+	}
+	for _, e := range r.Events {
+		text := fmt.Sprintf("%s %s by %s", e.At, e.Kind, e.Actor)
+		if e.Version != 0 {
+			text += fmt.Sprintf(", version %d", e.Version)
+		}
+		if e.Reason != "" {
+			text += ": " + string(e.Reason)
+		}
+		v.AddField("event", text)
+	}
+	return v
+}
+
+// extendLog verifies that the log has only grown since its size and root were noted.
+func extendLog(s *cmdutil.Session) error {
+	root, err := base64.StdEncoding.DecodeString(s.String("root"))
+	if err != nil || len(root) != tlog.HashSize {
+		return cmdutil.Usagef("--size needs --root, the root that the log had at that size: 32 bytes in base64")
+	}
+	c, err := s.Client()
+	if err != nil {
+		return err
+	}
+	p, err := c.ProveExtends(s.Ctx, s.Uint64("size"), root)
+	if err != nil {
+		return proven(err)
+	}
+	now := base64.StdEncoding.EncodeToString(p.LogRoot)
+	v := output.View{Value: map[string]any{"ok": true, "leaves": p.LogSize, "log_root": now, "extends": s.Uint64("size")}, Names: []string{now}}
+	v.AddField("leaves", fmt.Sprint(p.LogSize))
+	v.AddField("root", now)
+	v.AddField("check", fmt.Sprintf("ok: it begins with the log of %d leaves", s.Uint64("size")))
+	return s.Print(v)
+}
