@@ -28,6 +28,12 @@ func (c *Client) do(ctx context.Context, cl *call, out any) (io.ReadCloser, erro
 	if strings.HasSuffix(cl.path, "/") { // the server would drop the slash and serve the whole collection
 		return nil, wire.Errorf(wire.NotFound, "the name after %s is empty", cl.path)
 	}
+	if !cl.public && strings.HasPrefix(strings.ToLower(cl.pinned), "http:") {
+		// The address may be one that a node advertises, and must not turn off TLS.
+		if _, err := baseURL(cl.pinned); err != nil {
+			return nil, err
+		}
+	}
 	var body []byte
 	if cl.body != nil {
 		var err error
