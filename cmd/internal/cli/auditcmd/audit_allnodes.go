@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -42,7 +43,7 @@ func (m missingNodes) err() error {
 
 // queryMembers calls query for all members in parallel, and returns the results in name order. The
 // warnings name the members that failed, and the nodes that were removed after since.
-func queryMembers[T any](s *cmdutil.Session, c *client.Client, since time.Time, query func(at client.Option) (T, error)) (all wire.List[T], missing missingNodes, err error) {
+func queryMembers[T any](s *cmdutil.Session, c *client.Client, since time.Time, query func(at []client.Option) (T, error)) (all wire.List[T], missing missingNodes, err error) {
 	nodes, err := c.Nodes(s.Ctx)
 	if err != nil {
 		return all, nil, err
@@ -62,7 +63,7 @@ func queryMembers[T any](s *cmdutil.Session, c *client.Client, since time.Time, 
 	results, errs := make([]T, len(members)), make([]error, len(members))
 	var wg sync.WaitGroup
 	for i, n := range members {
-		wg.Go(func() { results[i], errs[i] = query(client.At(n.Addrs.API)) })
+		wg.Go(func() { results[i], errs[i] = queryMember(&n, query) })
 	}
 	wg.Wait()
 
@@ -84,13 +85,29 @@ func queryMembers[T any](s *cmdutil.Session, c *client.Client, since time.Time, 
 	return all, missing, nil
 }
 
+// queryMember fails if another node responds at the address of n, which TLS does not rule out.
+// It does not contact a quarantined node, which could reuse the caller's token.
+func queryMember[T any](n *wire.Node, query func(at []client.Option) (T, error)) (result T, err error) {
+	if n.Status == lifecycle.Quarantined && n.DrainedUntil == 0 { // a drained node is not suspected
+		return result, fmt.Errorf("it is quarantined; to send it your credential anyway, use --node %s", n.Name)
+	}
+	var wrongNode error
+	checkNode := func(addr string, h http.Header) {
+		if name := h.Get(wire.HeaderNode); name != n.Name {
+			wrongNode = fmt.Errorf("node %q responded at its address %s; check its advertise.api", name, addr)
+		}
+	}
+	result, err = query([]client.Option{client.At(n.Addrs.API), client.OnAnswer(checkNode)})
+	return result, cmp.Or(err, wrongNode)
+}
+
 func fetchAllJournals(s *cmdutil.Session, c *client.Client, filters []client.Option) (foundRecords, error) {
 	since, err := s.PastTime("since")
 	if err != nil {
 		return foundRecords{}, err
 	}
-	journals, missing, err := queryMembers(s, c, since.Time(), func(at client.Option) (recordList, error) {
-		return fetchRecords(s, c, []client.Option{at}, filters)
+	journals, missing, err := queryMembers(s, c, since.Time(), func(at []client.Option) (recordList, error) {
+		return fetchRecords(s, c, at, filters)
 	})
 	if err != nil {
 		return foundRecords{}, err
@@ -123,8 +140,8 @@ func mergeByTime(a, b []wire.AuditRecord) []wire.AuditRecord {
 }
 
 func verifyAllJournals(s *cmdutil.Session, c *client.Client) error {
-	checks, missing, err := queryMembers(s, c, time.Time{}, func(at client.Option) (*wire.AuditCheck, error) {
-		return c.AuditCheck(s.Ctx, at)
+	checks, missing, err := queryMembers(s, c, time.Time{}, func(at []client.Option) (*wire.AuditCheck, error) {
+		return c.AuditCheck(s.Ctx, at...)
 	})
 	if err != nil {
 		return err

@@ -29,9 +29,12 @@ func failing(code wire.Code) http.HandlerFunc {
 func nodeList(t *testing.T, n1, n2 http.HandlerFunc) http.HandlerFunc {
 	nodes := []wire.Node{{Name: "n0", Status: lifecycle.Removed, RemovedAt: 1}}
 	for name, handler := range map[string]http.HandlerFunc{"n1": n1, "n2": n2} {
-		server := httptest.NewServer(handler)
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set(wire.HeaderNode, name)
+			handler(w, r)
+		}))
 		t.Cleanup(server.Close)
-		nodes = append(nodes, wire.Node{Name: name, Status: lifecycle.Quarantined, Addrs: lifecycle.Addrs{API: server.URL}})
+		nodes = append(nodes, wire.Node{Name: name, Status: lifecycle.Member, Addrs: lifecycle.Addrs{API: server.URL}})
 	}
 	return func(w http.ResponseWriter, _ *http.Request) { clitest.Respond(w, wire.List[wire.Node]{Items: nodes}) }
 }
@@ -40,6 +43,10 @@ func TestAuditAllNodes(t *testing.T) {
 	// The clock of n1 is set back before its last record.
 	n1 := journal(true, wire.AuditRecord{Seq: 1, At: 10, Kind: "start"}, wire.AuditRecord{Seq: 2, At: 40, Allowed: true}, wire.AuditRecord{Seq: 3, At: 30})
 	n2 := journal(true, wire.AuditRecord{Seq: 7, At: 20})
+	misrouted := func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set(wire.HeaderNode, "n1")
+		n1(w, r)
+	}
 	down, denied := failing(wire.NotAvailable), failing(wire.Denied)
 	for _, tt := range []struct {
 		line           string
@@ -53,6 +60,8 @@ func TestAuditAllNodes(t *testing.T) {
 		{"list --denied --limit 1", n1, n2, 0, "7", "--limit 1"},
 		{"list", n1, down, 3, "1 2 3", "lacks the journal of n2"},
 		{"list", n1, denied, 3, "1 2 3", "lacks the journal of n2"},
+		{"list", n1, misrouted, 3, "1 2 3", `node "n1" responded`},
+		{"verify", n1, misrouted, 3, "", "lacks the journal of n2"},
 		{"list", denied, denied, 1, "", "chancery:"},
 		{"list --node n1", n1, n2, 2, "", "either"},
 		{"export", down, down, 3, "", "lacks the journal of n1, n2"},
@@ -75,6 +84,22 @@ func TestAuditExportWarnsOnStderr(t *testing.T) {
 		warned := strings.Contains(got.Stderr, "--all-nodes") && strings.Contains(got.Stderr, "--cursor")
 		if got.Code != 0 || strings.Count(got.Stdout, "\n") != lines || !warned {
 			t.Errorf("%s: %+v", format, got)
+		}
+	}
+}
+
+func TestAuditAllNodesProtectsCredential(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("the node was contacted") }))
+	defer server.Close()
+	for want, node := range map[string]wire.Node{
+		"quarantined":   {Name: "n1", Status: lifecycle.Quarantined, Addrs: lifecycle.Addrs{API: server.URL}},
+		"write it like": {Name: "n1", Status: lifecycle.Member, Addrs: lifecycle.Addrs{API: server.URL + "/invalid"}},
+	} {
+		list := func(w http.ResponseWriter, _ *http.Request) {
+			clitest.Respond(w, wire.List[wire.Node]{Items: []wire.Node{node}})
+		}
+		if got := clitest.Run(t, list, "audit list --all-nodes"); got.Code != 3 || !strings.Contains(got.Stderr, want) {
+			t.Errorf("got %+v, want exit code 3 and %q", got, want)
 		}
 	}
 }
