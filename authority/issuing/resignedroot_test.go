@@ -100,3 +100,22 @@ func TestImportResignedRootWithoutCommonName(t *testing.T) {
 		t.Error("the root still has its old certificate")
 	}
 }
+
+func TestEarlierExpiriesNeedFormat8(t *testing.T) {
+	for _, format := range []uint64{command.Format7, command.Format8} {
+		c := newClusterInFormat(t, format)
+		c.createIssuer("root", "", lifecycle.Singleton, 1)
+		first := c.ca("root").NotAfter
+		terms := c.View().Issuer("root").IssuerTerms
+		terms.CAValidity += 365 * lifecycle.Day
+		must(c.SetIssuer(t.Context(), c.as("ada"), "root", terms))
+		c.run(5)
+		ca := c.ca("root")
+		if ca.NotAfter <= first {
+			t.Fatalf("format %d: the root was not re-signed", format)
+		}
+		if recorded := ca.FirstExpiry(c.Now()) == first; recorded != (format == command.Format8) {
+			t.Errorf("format %d: EarlierExpiries = %v", format, ca.EarlierExpiries)
+		}
+	}
+}
