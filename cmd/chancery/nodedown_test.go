@@ -33,6 +33,7 @@ echo hello > message
 for node in $N1 $N2 $N3; do rm -f sig; chancery sign files --in message --out sig --addr $node; done
 echo '{"sub": "me"}' | chancery jwt sign web --claims - --addr $N3 > jwt
 chancery cert issue --issuer corp --dns a.test --ttl 1d --out a.pem --key-out a.key --addr $N3 -o name > serial
+chancery issuer show corp --roots roots.pem
 chancery consumer register edge --owner edge@example.com --key old --out enrolment
 chancery key revoke old --reason keyCompromise
 chancery key export web --format jwks > idp.jwks
@@ -57,6 +58,7 @@ var readArguments = map[string]string{
 	"cert show":         "$(cat serial)",
 	"cert status":       "a.pem",
 	"consumer show":     "edge",
+	"crl fetch":         "--url ${CHANCERY_PUBLIC%%,*}/crl/corp.pem --roots roots.pem --out $(rm -f crls.pem*)crls.pem",
 	"export":            "",
 	"idp show":          "ci",
 	"issuer affected":   "corp --node n3",
@@ -202,7 +204,10 @@ func TestReadsWithNodeDown(t *testing.T) {
 	if got := read("audit list --all-nodes --key files", 3); !got.reportsOutage() || got["0.items.0.key"] != "files" {
 		t.Errorf("audit list --all-nodes = %v", got)
 	}
-	for _, command := range []string{"consumer list", "node orphans", "report revocations", "report signatures"} {
+	if got := read("key revoke files --reason keyCompromise --plan", 0); got["0.blast_radius.complete"] != "false" {
+		t.Errorf("the plan claims to count every signature: %v", got)
+	}
+	for _, command := range []string{"consumer list", "key show", "key versions", "node orphans", "report revocations", "report rotation", "report signatures"} {
 		if !marked[command] {
 			t.Errorf("%s needs every node, but does not report the outage", command)
 		}

@@ -2,6 +2,7 @@ package api
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/authority/issuing"
@@ -93,4 +94,36 @@ func (c *call) deletedCertificateWarnings(q state.CertQuery) []string {
 		return nil
 	}
 	return []string{fmt.Sprintf("certificate_retention has deleted certificates that expired up to %s: only backups have them", through)}
+}
+
+// signatureCountWarnings reports why the signature counts of keys may be too high or too low.
+// It can wait for an unresponsive node, so routes that signing clients depend on must not call it.
+func (c *call) signatureCountWarnings(keys ...lifecycle.KeyID) []string {
+	signers := map[lifecycle.NodeID]bool{}
+	for _, key := range keys {
+		for _, ver := range c.snap.Versions(key) {
+			for _, i := range c.snap.Instances(key, ver.Number) {
+				if i.AdmittedAt != 0 && i.Node != c.Service.Ledger().NodeID() {
+					signers[i.Node] = true
+				}
+			}
+		}
+	}
+	warnings := canaryWarnings(c.snap.View, keys...)
+	for _, n := range c.snap.Nodes() {
+		if signers[n.ID] && c.isSilent(n.ID) {
+			warnings = append(warnings, fmt.Sprintf("signature counts may omit the last signatures of %s, which is down or removed: see chancery report signatures", n.Name))
+		}
+	}
+	return warnings
+}
+
+// canaryWarnings returns a warning if a consumer, even a retired one, is registered for one of keys.
+func canaryWarnings(v *state.View, keys ...lifecycle.KeyID) []string {
+	for _, consumer := range v.Consumers() {
+		if slices.ContainsFunc(keys, consumer.Lists) {
+			return []string{"signature counts and times of last use include any canaries (test signatures for verifiers): to separate them, see chancery report signatures"}
+		}
+	}
+	return nil
 }

@@ -33,11 +33,13 @@ func (c *call) rotationReport() (any, error) {
 	now := c.now()
 	items := []wire.KeyFindings{}
 	next := wire.Text("")
+	var checked []lifecycle.KeyID // also those without findings, because canaries can hide that a key is unused
 	report.Keys(c.snap.View, now, lifecycle.KeyID(c.query.Get(wire.QueryCursor)), func(r *report.KeyReport) bool {
 		if len(items) == limit {
 			next = wire.Text(r.Key.ID)
 			return false
 		}
+		checked = append(checked, r.Key.ID)
 		if len(r.Findings) > 0 {
 			items = append(items, wire.KeyFindings{Key: string(r.Key.ID), Owner: r.Key.Owner, Purpose: string(r.Key.Purpose), ActiveVersion: r.Key.Active,
 				ActivatedAt: wire.Time(r.ActivatedAt), DueAt: wire.Time(r.DueAt), ConfirmBy: wire.Time(r.Key.ConfirmBy), Signatures: r.Released,
@@ -49,6 +51,7 @@ func (c *call) rotationReport() (any, error) {
 		return rotationCSV(items)
 	}
 	out := wire.RotationReport{Items: items, Next: next, Position: new(transport.Position(c.snap.Position())), AsOf: wire.AsTime(c.snap.AsOf)}
+	out.Warnings = c.signatureCountWarnings(checked...)
 	if c.query.Get(wire.QueryCursor) == "" {
 		t := report.Total(c.snap.View, now)
 		out.Totals = &wire.RotationTotals{Keys: t.Keys, Ended: t.Ended, WithinPolicy: t.WithinPolicy, WithinPolicyPerc: float64(t.ShareWithinPolicy()) / 10, Findings: map[string]int{}}
@@ -105,5 +108,8 @@ func (c *call) dependentsReport() (any, error) {
 	}
 	l := listOf(c, items, "")
 	l.Warnings = append(l.Warnings, below.Warnings...)
+	if k.Purpose == lifecycle.ForTimestamp { // its timestamps are counted as signatures
+		l.Warnings = append(l.Warnings, c.signatureCountWarnings(k.ID)...)
+	}
 	return l, nil
 }

@@ -219,7 +219,9 @@ func (c *call) listVersions() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return listOf(c, c.versions(c.snap.View, k), ""), nil
+	l := listOf(c, c.versions(c.snap.View, k), "")
+	l.Warnings = append(l.Warnings, c.signatureCountWarnings(k.ID)...)
+	return l, nil
 }
 
 func (c *call) exportKey() (any, error) {

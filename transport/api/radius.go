@@ -43,6 +43,9 @@ func (c *call) blastRadius(v *state.View, k *lifecycle.Key, versions []uint64, n
 			}
 		}
 	}
+	if b.SignaturesSince > 0 {
+		b.Warnings = canaryWarnings(v, k.ID)
+	}
 	if k.Purpose == lifecycle.ForCertificate || k.Purpose == lifecycle.ForSSH {
 		b.Certificates = c.certificates(v, k, versions, node, unknown)
 	}
@@ -71,7 +74,7 @@ func (c *call) signatures(v *state.View, i *lifecycle.Instance, since lifecycle.
 	case i.Node == c.Service.Ledger().NodeID():
 	case head == nil:
 		unknown("signatures: %s has not accounted for its own yet", node)
-	case c.now() > head.At.Add(talliedLately) && !c.heard(i.Node):
+	case c.isSilent(i.Node), c.Cluster == nil && c.now() > head.At.Add(talliedLately):
 		unknown("signatures: those of %s are known to %s", node, head.At)
 	}
 	switch {
@@ -83,11 +86,14 @@ func (c *call) signatures(v *state.View, i *lifecycle.Instance, since lifecycle.
 	return count
 }
 
-// heard reports whether a node answers. Without a new report it has then signed nothing
-// since.
-func (c *call) heard(id lifecycle.NodeID) bool {
+// isSilent reports whether a node is known not to respond. It may then have signed after its last
+// report, however recent that is.
+func (c *call) isSilent(id lifecycle.NodeID) bool {
+	if c.Cluster == nil {
+		return false
+	}
 	h, ok := c.health()[id]
-	return ok && h.State != unreachable
+	return !ok || h.State == unreachable
 }
 
 // mostCertificates limits the number of certificates that are counted for one answer.

@@ -180,6 +180,8 @@ type BlastRadius struct {
 	Unknown         []string    `json:"unknown,omitempty"` // the unknown parts, one sentence each
 
 	CertificatesBelow uint64 `json:"certificates_below,omitempty"` // issued by the CAs below the key, and not counted in certificates
+
+	Warnings []string `json:"warnings,omitempty"` // why a count may be too high
 }
 
 // Has reports whether the operation has reached a level, which need not be the last one that it

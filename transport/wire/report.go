@@ -17,6 +17,8 @@ type RotationReport struct {
 	Next     Text            `json:"next"`
 	Position *Position       `json:"position,omitempty"`
 	AsOf     Time            `json:"as_of,omitzero"`
+
+	Warnings []string `json:"warnings,omitempty"` // what the result does not cover
 }
 
 // RotationTotals counts keys. Retired keys are counted only in Ended.

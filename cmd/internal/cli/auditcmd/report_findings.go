@@ -36,12 +36,13 @@ func runReportRotation(s *cmdutil.Session) error {
 		if r.Totals != nil {
 			all.Totals = r.Totals
 		}
-		return wire.List[wire.KeyFindings]{Items: r.Items, Next: r.Next, Position: r.Position, AsOf: r.AsOf}, nil
+		return wire.List[wire.KeyFindings]{Items: r.Items, Next: r.Next, Position: r.Position, AsOf: r.AsOf, Warnings: r.Warnings}, nil
 	})
 	if err != nil {
 		return err
 	}
 	all.Items, all.Next, all.Position, all.AsOf = l.Items, l.Next, l.Position, l.AsOf
+	all.Warnings = l.Warnings
 	v := output.View{Value: all, Columns: 5, Header: []string{"KEY", "OWNER", "SEVERITY", "FINDING", "MESSAGE", "ACTIVATED", "DUE", "LAST USED", "SIGNATURES", "HINT", "CONTROLS"}}
 	for _, k := range l.Items {
 		for _, f := range k.Findings {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
@@ -100,8 +101,28 @@ func newCmdKeyShow() *cmdutil.Command {
 		Summary:  "show a key, its versions and each node's key pairs",
 		Examples: []string{"chancery key show ci"},
 		Complete: []cmdutil.Completer{cmdutil.KeyNames},
-		Run:      cmdutil.ShowAction((*client.Client).Key, keyView),
+		Run:      runKeyShow,
 	}
+}
+
+func runKeyShow(s *cmdutil.Session) error {
+	k, err := cmdutil.Call(s, cmdutil.WithArg((*client.Client).Key, s.Arg(0)))
+	if err != nil {
+		return err
+	}
+	// Signing clients also read the key, so only the list of versions waits for the other nodes' health.
+	versions, err := cmdutil.Call(s, cmdutil.WithArg((*client.Client).Versions, s.Arg(0)), client.Patience(time.Second))
+	warnings := versions.Warnings
+	if err != nil {
+		warnings = []string{"cannot check whether the signature counts are complete: " + err.Error()}
+	}
+	s.Warn(warnings)
+	v := keyView(k)
+	v.Value = struct {
+		*wire.Key
+		Warnings []string `json:"warnings,omitempty"`
+	}{k, warnings}
+	return s.Print(v)
 }
 
 func newCmdKeyVersions() *cmdutil.Command {
@@ -111,8 +132,17 @@ func newCmdKeyVersions() *cmdutil.Command {
 		Summary:  "list a key's versions, newest first",
 		Examples: []string{"chancery key versions ci"},
 		Complete: []cmdutil.Completer{cmdutil.KeyNames},
-		Run:      cmdutil.ShowAction((*client.Client).Versions, versionsView),
+		Run:      runKeyVersions,
 	}
+}
+
+func runKeyVersions(s *cmdutil.Session) error {
+	l, err := cmdutil.Call(s, cmdutil.WithArg((*client.Client).Versions, s.Arg(0)))
+	if err != nil {
+		return err
+	}
+	s.Warn(l.Warnings)
+	return s.Print(versionsView(l))
 }
 
 func newCmdKeyConfirm() *cmdutil.Command {

@@ -364,6 +364,9 @@ func radiusPairs(v *output.View, op *wire.Operation) {
 		v.AddField("CAs below", fmt.Sprintf("%d more certificates; to list the CAs: chancery report dependents %s", b.CertificatesBelow, op.Key))
 	}
 	v.AddField("signatures", fmt.Sprint(b.SignaturesSince))
+	for _, w := range b.Warnings {
+		v.AddField("note", w)
+	}
 	for _, u := range b.Unknown {
 		v.AddField("not known", u)
 	}
