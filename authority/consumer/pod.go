@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"strings"
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/audit"
@@ -13,21 +14,21 @@ import (
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
-const podNameClaim = "kubernetes.io.pod.name"
-
 // InstanceOf returns the machine for which a caller reports. The pod in a JWT overrides the requested
-// name, so that a pod can neither report for another nor count twice.
+// name, so that a pod cannot report for another.
+//
+// A pod's instance is POD_NAMESPACE_HASH, shortened before the hash if necessary. The hash separates
+// equal names in two clusters, and a StatefulSet's pod from a predecessor that is still running.
 func InstanceOf(caller authority.Caller, requested string) string {
-	names := caller.Claims.Values(podNameClaim)
-	if len(names) == 0 {
+	claim := func(name string) string { return strings.Join(caller.Claims.Values("kubernetes.io."+name), ".") }
+	pod, namespace := claim("pod.name"), claim("namespace")
+	if pod == "" {
 		return requested
 	}
-	pod := names[0]
-	if len(pod) <= lifecycle.MaxLabelOfInstance {
-		return pod
-	}
-	suffix := fmt.Sprintf("_%.8x", sha256.Sum256([]byte(pod))) // no pod's name contains an underscore
-	return pod[:lifecycle.MaxLabelOfInstance-len(suffix)] + suffix
+	identity := fmt.Appendf(nil, "%q %q %q %q", caller.Admission.IDP, namespace, pod, claim("pod.uid"))
+	suffix := fmt.Sprintf("_%.6x", sha256.Sum256(identity))
+	name := pod + "_" + namespace
+	return name[:min(len(name), lifecycle.MaxLabelOfInstance-len(suffix))] + suffix
 }
 
 // EndReport makes the report of a machine whose service has stopped expire now. It runs on the leader,

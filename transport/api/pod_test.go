@@ -22,9 +22,10 @@ func TestPodActsOnlyForItself(t *testing.T) {
 	get[wire.Operation](t, c.ask("admin", "POST", wire.PathIDPs, wire.AddIDP{Name: "k8s", Issuer: provider.URL, Audience: "chancery", CA: provider.CA}))
 	get[wire.Operation](t, c.ask("admin", "POST", wire.PathPrincipals, wire.AddPrincipal{Name: "edge", Add: true, JWTs: []string{"k8s sub=edge"}}))
 	defer delete(secrets, "pod")
-	reportAs := func(pod string) string {
+	reportAs := func(namespace, pod, uid string) string {
 		now := c.clock.Now().Unix()
-		secrets["pod"] = provider.Token("chancery", "sub", "edge", "iat", now, "exp", now+600, "kubernetes.io", map[string]any{"pod": map[string]any{"name": pod}})
+		secrets["pod"] = provider.Token("chancery", "sub", "edge", "iat", now, "exp", now+600, "kubernetes.io",
+			map[string]any{"namespace": namespace, "pod": map[string]any{"name": pod, "uid": uid}})
 		return get[wire.Confirmed](t, c.ask("pod", "POST", wire.Path(wire.PathConfirmations, "edge"), wire.ConfirmTrustSet{Key: "corp", Instance: "a", CRLs: c.download()})).Instance
 	}
 	isValid := func(instance string) bool {
@@ -32,27 +33,29 @@ func TestPodActsOnlyForItself(t *testing.T) {
 	}
 
 	long := strings.Repeat("p", 200)
-	if a, b := reportAs(long+"-1"), reportAs(long+"-2"); a == b {
+	if a, b := reportAs("shop", long+"-1", ""), reportAs("shop", long+"-2", ""); a == b {
 		t.Errorf("two pods with long names are both %s", a)
 	}
-	for _, pod := range []string{"edge-1", "edge-2"} {
-		if got := reportAs(pod); got != pod {
-			t.Errorf("%s reported as %s", pod, got)
-		}
+	if a, b := reportAs("shop", long, ""), reportAs("bank", long, ""); a == b {
+		t.Errorf("the pods of two namespaces are both %s", a)
+	}
+	predecessor, own := reportAs("shop", "edge-0", "1"), reportAs("shop", "edge-0", "2")
+	if own == predecessor || !strings.HasPrefix(own, "edge-0_shop_") {
+		t.Errorf("edge-0 reported as %s, and its predecessor as %s", own, predecessor)
 	}
 	challenge := get[wire.CanaryChallenge](t, c.ask("pod", "GET", wire.Path(wire.PathCanaryChallenge, "edge")+"?key=corp&instance=a", nil))
-	if challenge.Instance != "edge-2" {
-		t.Errorf("edge-2 got a challenge for %s", challenge.Instance)
+	if challenge.Instance != own {
+		t.Errorf("the pod got a challenge for %s", challenge.Instance)
 	}
 
-	path, other := wire.Path(wire.PathEndReport, "edge"), wire.EndReport{Key: "corp", Instance: "edge-1"}
+	path, other := wire.Path(wire.PathEndReport, "edge"), wire.EndReport{Key: "corp", Instance: predecessor}
 	_ = refused(t, c.ask("pod", "POST", path, other), wire.IllegalTransition)
 	c.makeEphemeral()
 	_ = refused(t, c.ask("admin", "POST", path, other), wire.Denied)
 	for range 2 { // a retry succeeds too
 		get[wire.ReportEnded](t, c.ask("pod", "POST", path, other))
-		if !isValid("edge-1") || isValid("edge-2") {
-			t.Error("edge-2 did not end exactly its own report")
+		if !isValid(predecessor) || isValid(own) {
+			t.Error("the pod did not end exactly its own report")
 		}
 	}
 
