@@ -26,6 +26,26 @@ func (x *tx) checkConsumerPrincipal(old *lifecycle.Principal, next *command.Prin
 	return Outcome{}
 }
 
+// checkConsumerOverlap refuses a new rule that can match the JWTs of a consumer, whose reports would
+// then be rejected as ambiguous. old may be nil.
+func (x *tx) checkConsumerOverlap(old *lifecycle.Principal, next *command.PrincipalRecord) Outcome {
+	if x.Cluster().Format < command.Format8 {
+		return Outcome{}
+	}
+	for _, rule := range next.Identities {
+		if old != nil && slices.ContainsFunc(old.Identities, rule.Same) {
+			continue
+		}
+		for _, c := range x.view().Consumers() {
+			p := x.principal(c.Name)
+			if p != nil && p.Name != next.Name && x.RuleMeets(rule, p.Identities) {
+				return refuse(Invalid, next.Name, "the rule '%s' can match the JWTs of consumer %s: use another service account, or specify sub in both rules", rule, c.Name)
+			}
+		}
+	}
+	return Outcome{}
+}
+
 // letsConfirm reports whether a change gives a consumer a JWT rule. old may be nil.
 func (x *tx) letsConfirm(old *lifecycle.Principal, next *command.PrincipalRecord) bool {
 	if old == nil || x.Consumer(old.Name) == nil || x.Cluster().Format < command.Format8 {

@@ -35,7 +35,9 @@ func TestConsumerJWTRules(t *testing.T) {
 	}
 	f.ok(consumerRules(t, "github sub=api", "github sub=old"))
 
-	f.ok(job(t, "ci-b", "github env=prod")) // a later overlap must not block a removal
+	f.no(state.Invalid, job(t, "ci-b", "github env=prod"))
+	f.no(state.Invalid, replace(job(t, "ci-a", "github sub=job", "github sub=api")))
+	f.ok(job(t, "ci-b", "github sub=job")) // the rules of other principals may overlap each other
 	if !f.opensFence(consumerRules(t, "github sub=api")) {
 		t.Error("removing a rule opened no fence")
 	}
@@ -43,6 +45,7 @@ func TestConsumerJWTRules(t *testing.T) {
 	if found := f.l.View().Identified("github", claims("sub", "api")); len(found) > 0 {
 		t.Errorf("a retired consumer's rule matches %v", found)
 	}
+	f.ok(job(t, "ci-c", "github sub=api"))
 }
 
 func TestConsumerWithJWTRuleHasFewerKeys(t *testing.T) {

@@ -271,7 +271,9 @@ func (p *planner) linkPrincipals() {
 			case !exists && p.file.principals[name] != nil:
 				p.addf(at.with("jwts"), "identity provider %s is not in the file%s", providerOf(text), p.orInCluster())
 			case exists && !slices.Contains(have.JWTs, text):
-				p.checkNewRule(at.with("jwts"), text, provider)
+				if rule, ok := p.checkNewRule(at.with("jwts"), text, provider); ok {
+					p.linkConsumerRules(c, provider, rule)
+				}
 				c.needs(p.idpChanges[providerOf(text)])
 			case want.SSOOnly && !have.SSOOnly:
 				c.needs(p.idpChanges[providerOf(text)]) // it may turn on sso

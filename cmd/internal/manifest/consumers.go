@@ -205,3 +205,17 @@ func (p *planner) linkLogin(name string, rules map[string][]string) {
 		}
 	}
 }
+
+// linkConsumerRules checks a rule that c gives to a principal against the stored rules of consumers.
+// If the file removes an overlapping rule, c waits for that.
+func (p *planner) linkConsumerRules(c *Change, provider IDP, rule lifecycle.Identity) {
+	for _, name := range sortedKeys(p.state.consumers) {
+		stored := p.state.loginOf(name).JWTs
+		err := consumerrule.CheckOverlap(provider.Issuer, rule, name, stored)
+		if change := p.accessChanges[name]; err != nil && change != nil {
+			c.needs(change)
+			err = consumerrule.CheckOverlap(provider.Issuer, rule, name, preferStoredRules(stored, p.file.consumers[name].spec.JWTs))
+		}
+		p.check(c.path().with("jwts"), err)
+	}
+}
