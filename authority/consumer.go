@@ -32,6 +32,19 @@ func (s *Service) newEnrolment() (secret string, e command.Enrolment) {
 // repeat of the request returns the outcome and an empty token.
 func (s *Service) RegisterConsumer(ctx context.Context, req Request, r command.ConsumerRecord) (Result, string, lifecycle.Instant, error) {
 	secret, enrolment := s.newEnrolment()
+	res, err := s.registerConsumer(ctx, req, r, enrolment)
+	if err != nil || res.DryRun || res.Outcome.Replayed {
+		return res, "", 0, err
+	}
+	return res, secret, enrolment.ExpiresAt, nil
+}
+
+// RegisterConsumerWithoutToken registers a verifier that gets its credential later. It requires format 8.
+func (s *Service) RegisterConsumerWithoutToken(ctx context.Context, req Request, r command.ConsumerRecord) (Result, error) {
+	return s.registerConsumer(ctx, req, r, command.Enrolment{})
+}
+
+func (s *Service) registerConsumer(ctx context.Context, req Request, r command.ConsumerRecord, enrolment command.Enrolment) (Result, error) {
 	res, err := s.change(ctx, req, access.ConsumerEdit, "", func(v *state.View) (command.Body, []command.RowRef, error) {
 		if err := mayEditConsumer(v, req.Caller, r.Keys); err != nil {
 			return nil, nil, err
@@ -41,10 +54,7 @@ func (s *Service) RegisterConsumer(ctx context.Context, req Request, r command.C
 	if err == nil && !access.Decide(s.View().Principal(req.Caller.Principal), access.ConsumerEdit, lifecycle.KeyID(r.Name)).Allowed {
 		res.Warnings = append(res.Warnings, "the name "+r.Name+" is outside your key patterns, and no other principal can ever have it: prefer a name with your team's prefix")
 	}
-	if err != nil || res.DryRun || res.Outcome.Replayed {
-		return res, "", 0, err
-	}
-	return res, secret, enrolment.ExpiresAt, nil
+	return res, err
 }
 
 // UpdateConsumer changes the registration of a consumer. With enrol it makes another

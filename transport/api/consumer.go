@@ -45,6 +45,10 @@ func (c *call) registerConsumer(req authority.Request, in *wire.RegisterConsumer
 		return nil, wire.Errorf(wire.Invalid, "enrol is for a consumer that is registered: a new one gets its enrolment token anyway")
 	}
 	rec := translate.Consumer(in.Name, in)
+	if in.NoToken {
+		r, err := c.Service.RegisterConsumerWithoutToken(c.r.Context(), req, rec)
+		return c.registration(requested{subject: rec.Name}, r, "", 0, err)
+	}
 	r, secret, expires, err := c.Service.RegisterConsumer(c.r.Context(), req, rec)
 	return c.registration(requested{subject: rec.Name}, r, secret, expires, err)
 }
@@ -56,6 +60,9 @@ func (c *call) changeConsumer(req authority.Request, in *wire.RegisterConsumer) 
 	}
 	if in.Name != "" && in.Name != c.name() {
 		return nil, wire.Errorf(wire.Invalid, "the path names consumer %.80q, the body %.80q: a consumer keeps its name", c.name(), in.Name)
+	}
+	if in.NoToken {
+		return nil, wire.Errorf(wire.Invalid, "no_token is only for a new consumer: omit it, because an update creates a token only with enrol")
 	}
 	rec := translate.Consumer(c.name(), in)
 	r, secret, expires, err := c.Service.UpdateConsumer(c.r.Context(), req, revision, rec, in.Enrol)

@@ -83,3 +83,17 @@ func TestConfirmedWhenTheLastOldPodStops(t *testing.T) {
 		t.Errorf("confirmed = %+v, want %s", op.Confirmed, c.clock.At())
 	}
 }
+
+func TestRegistrationWithoutToken(t *testing.T) {
+	request := wire.RegisterConsumer{Name: "pods", Owner: "o", Keys: []string{"corp"}, NoToken: true}
+	old := newEdgeClusterIn(t, &command.RaiseFormat{Format: command.Format7})
+	_ = refused(t, old.ask("admin", "POST", wire.PathConsumers, request), wire.FormatTooLow)
+
+	c := newEdgeCluster(t)
+	if reg := get[wire.ConsumerRegistration](t, c.ask("admin", "POST", wire.PathConsumers, request)); reg.EnrolmentToken != "" {
+		t.Error("the response has an enrolment token")
+	}
+	_ = refused(t, c.ask("", "POST", wire.Path(wire.PathEnrolConsumer, "pods"), wire.Enrol{EnrolmentToken: wire.EnrolPrefix}), wire.LoginFailed)
+	revision := wire.ETag(c.ledger.View().Consumer("pods").Rev)
+	_ = refused(t, c.ask("admin", "PUT", wire.Path(wire.PathConsumer, "pods"), request, "If-Match", revision), wire.Invalid)
+}

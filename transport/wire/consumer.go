@@ -22,6 +22,9 @@ type RegisterConsumer struct {
 
 	// Ephemeral excuses machines whose confirmation has expired, such as deleted pods.
 	Ephemeral bool `json:"ephemeral,omitempty"`
+
+	// NoToken registers the consumer without an enrolment token. It is for POST only, and requires format 8.
+	NoToken bool `json:"no_token,omitempty"`
 }
 
 // ConsumerRegistration is the operation and the enrolment token. A repeated request does not

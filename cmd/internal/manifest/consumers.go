@@ -87,6 +87,7 @@ func (p *planner) planRegistration(name string, e *entry[Consumer]) (Registratio
 	c.Unfenced, c.Ungoverned = true, !exists
 	request := wire.RegisterConsumer{Name: name, Owner: want.Owner, Contact: want.Contact, Keys: want.Keys, Class: want.Class,
 		Expect: want.Expect, Lifetime: want.Lifetime, Ephemeral: want.Ephemeral}
+	request.NoToken = !exists && p.state.format >= command.Format8
 	record := translate.Consumer(name, &request)
 	record.Class, record.Expect, record.Lifetime = want.Class, want.Expect, want.Lifetime // in a file, zero selects no default
 	update := &command.UpdateConsumer{Consumer: record}
@@ -112,7 +113,8 @@ func (p *planner) planRegistration(name string, e *entry[Consumer]) (Registratio
 	return want, c
 }
 
-// withoutToken discards the enrolment token, because CI systems log the output of apply.
+// withoutToken discards the enrolment token that formats before 8 always create, because CI systems log
+// the output of apply.
 func withoutToken(r *wire.ConsumerRegistration, err error) (*wire.Operation, error) {
 	if err != nil {
 		return nil, err

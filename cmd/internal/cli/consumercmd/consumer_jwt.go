@@ -15,7 +15,7 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
-// registerWithJWT registers or updates a consumer, and then replaces its JWT rules. It discards the
+// registerWithJWT registers or updates a consumer, and then replaces its JWT rules. It creates no
 // enrolment token.
 func registerWithJWT(s *cmdutil.Session, r wire.RegisterConsumer) error {
 	rules, err := parseJWTFlags(s)
@@ -39,6 +39,7 @@ func registerWithJWT(s *cmdutil.Session, r wire.RegisterConsumer) error {
 	} else if s.Bool("plan") {
 		opts = append(opts, client.Plan())
 	}
+	r.NoToken = !s.Bool("replace")
 	reg, err := register(s, c, r, s.Bool("replace"), opts)
 	if err != nil {
 		return err
