@@ -48,7 +48,11 @@ func (c *call) unknownNameWarnings() (warnings []string) {
 	visibleKey := func(name string) bool {
 		return c.readsKey(lifecycle.KeyID(name)) && c.snap.Key(lifecycle.KeyID(name)) != nil
 	}
-	if name := c.query.Get(wire.QueryKey); name != "" && !visibleKey(name) {
+	switch name := c.query.Get(wire.QueryKey); {
+	case name == "":
+	case !c.readsKey(lifecycle.KeyID(name)):
+		warnings = append(warnings, "found no such key among those that you may read: check your roles with chancery auth whoami")
+	case !visibleKey(name):
 		unknown("key", name)
 	}
 	// An SSH CA is a key without an issuer.
