@@ -27,42 +27,79 @@ func openEvidence(s *cmdutil.Session, name string) (io.ReadCloser, error) {
 	return f, err
 }
 
-// readDump passes on each line of a dump whose readable event agrees with its hashed leaf. It reports
-// whether the dump has the form of the first release, whose events lack consumer and proposal.
-func readDump(s *cmdutil.Session, file string, each eventFunc) (firstRelease bool, _ error) {
+// A dumpFormat records which fields a dump's events lack because an older CLI or node produced them.
+type dumpFormat struct {
+	current      bool            // no field may be missing
+	firstRelease bool            // consumer and proposal are absent instead of null
+	omits        map[string]bool // by field, from the first event whose leaf has a value for it
+}
+
+// clearOmitted clears the fields of want that the dump omits. An older release omits a field from every
+// event, so a dump that lacks it only in some was edited.
+func (f *dumpFormat) clearOmitted(want *wire.Event, got wire.Event) {
+	omitted := func(name string, missing bool) bool {
+		if _, known := f.omits[name]; !known {
+			f.omits[name] = missing && !f.current
+		}
+		return f.omits[name]
+	}
+	if want.Consumer != "" && omitted("consumer", got.Consumer == "") {
+		want.Consumer = ""
+	}
+	if want.Proposal != "" && omitted("proposal", got.Proposal == "") {
+		want.Proposal = ""
+	}
+	if want.PersonID != "" && omitted("person_id", got.PersonID == "") {
+		want.PersonID = ""
+	}
+}
+
+func (f *dumpFormat) warnings() (warnings []string) {
+	for _, name := range slices.Sorted(maps.Keys(f.omits)) {
+		if f.omits[name] {
+			warnings = append(warnings, fmt.Sprintf("the events lack %s: an older release wrote the dump, or the field was removed; read it in each leaf, or request a new dump", name))
+		}
+	}
+	return warnings
+}
+
+// readDump passes on each line of a dump whose readable event agrees with its hashed leaf. It returns a
+// warning for each field that only the leaves have.
+func readDump(s *cmdutil.Session, file string, each eventFunc) (warnings []string, _ error) {
 	f, err := openEvidence(s, file)
 	if err != nil {
-		return false, err
+		return nil, err
 	}
 	defer f.Close()
+	format := &dumpFormat{current: s.IsSet("heads"), omits: map[string]bool{}} // older releases cannot write heads
 	d := json.NewDecoder(f)
 	for n := 1; ; n++ {
 		var line json.RawMessage
 		var e wire.LogEntry
 		err := d.Decode(&line)
 		if errors.Is(err, io.EOF) {
-			return firstRelease, nil
+			return format.warnings(), nil
 		} else if err == nil {
 			err = json.Unmarshal(line, &e)
 		}
 		if err != nil {
-			return false, cmdutil.CheckFailedf("line %d of the dump cannot be read: %v", n, err)
+			return nil, cmdutil.CheckFailedf("line %d of the dump cannot be read: %v", n, err)
 		}
-		if n == 1 && !s.IsSet("heads") {
-			firstRelease = !bytes.Contains(line, []byte(`"proposal"`))
+		if n == 1 && !format.current {
+			format.firstRelease = !bytes.Contains(line, []byte(`"proposal"`))
 		}
-		if err := checkLine(line, e, firstRelease); err != nil {
-			return false, cmdutil.CheckFailedf("line %d of the dump does not agree with its leaf: %v", n, err)
+		if err := format.checkLine(line, e); err != nil {
+			return nil, cmdutil.CheckFailedf("line %d of the dump does not agree with its leaf: %v", n, err)
 		}
 		if err := each(&e); err != nil {
-			return false, err
+			return nil, err
 		}
 	}
 }
 
 // checkLine compares a line, which decodes to got, with the line that its leaf produces. It takes from
 // got only what the leaf lacks: the epoch, the link and the names of nodes.
-func checkLine(line []byte, got wire.LogEntry, firstRelease bool) error {
+func (f *dumpFormat) checkLine(line []byte, got wire.LogEntry) error {
 	leaf, err := state.ParseLeaf([]byte(got.Leaf))
 	if err != nil {
 		return err
@@ -76,7 +113,8 @@ func checkLine(line []byte, got wire.LogEntry, firstRelease bool) error {
 	if fenced, ok := want.Data["nodes"].([]wire.FencedNode); ok {
 		want.Data["nodes"] = withNamesOf(got.Event.Data["nodes"], fenced)
 	}
-	if !firstRelease {
+	f.clearOmitted(&want, got.Event)
+	if !f.firstRelease {
 		return checkJSON(line, wire.LogEntry{Number: got.Number, Leaf: got.Leaf, Event: want})
 	}
 	var event map[string]any

@@ -181,13 +181,11 @@ func verifyLog(s *cmdutil.Session) (err error) {
 func (l *logSummary) read(s *cmdutil.Session) (*logResult, error) {
 	result := &logResult{Expected: s.String("root")}
 	if file := s.String("file"); file != "" {
-		firstRelease, err := readDump(s, file, l.add)
+		warnings, err := readDump(s, file, l.add)
 		if err != nil {
 			return nil, err
 		}
-		if firstRelease {
-			result.Warnings = append(result.Warnings, "the events lack consumer and proposal, as in dumps of an earlier release; read those in each leaf")
-		}
+		result.Warnings = warnings
 	} else {
 		position, err := readLog(s, 0, l.add)
 		if err != nil {

@@ -40,7 +40,7 @@ func newSampleLog(t *testing.T) *sampleLog {
 	for i, leaf := range []*state.Leaf{
 		{Kind: state.EventEpochChanged, Node: "id1", Before: "1", After: "2"},
 		{Kind: state.EventKeyRevoked, Key: "rel", Version: 1, Person: "corp/ann", Proposal: "p1", Reason: "keyCompromise", Serials: []lifecycle.Serial{lifecycle.NewSerial(1, [13]byte{})}},
-		{Kind: "key.fenced", Key: "other", Fence: 2, Nodes: []lifecycle.FencedNode{{Node: "id1", Outcome: lifecycle.Acked, At: 5}}},
+		{Kind: "key.fenced", Key: "other", Person: "corp/bob", Consumer: "web", Fence: 2, Nodes: []lifecycle.FencedNode{{Node: "id1", Outcome: lifecycle.Acked, At: 5}}},
 	} {
 		leaf.At, leaf.Index, leaf.Actor = 1000, uint64(i+1), "admin"
 		e := wire.LogEntry{Number: uint64(i), Leaf: string(leaf.Encode()), Event: transport.OfflineEvent(2, leaf)}
@@ -100,6 +100,8 @@ func TestEditedDump(t *testing.T) {
 		{`"2-2"`, `"2-9"`, 5},
 		{`01.000Z"`, `02.000Z"`, 5},
 		{`,"person_id":"corp/ann"`, ``, 5},
+		{`,"person_id":"corp/bob"`, ``, 5},
+		{`"person_id":"corp/`, `"person_id":"other/`, 5},
 		{`"serials":\["`, `"serials":["0`, 5},
 		{`"outcome":"\w+"`, `"outcome":"expired"`, 5},
 		{`"node":null`, `"node":"n1"`, 5},
@@ -113,6 +115,25 @@ func TestEditedDump(t *testing.T) {
 		l.write("log", edited)
 		if got := offline(t, "log", "verify", "--file", "log", "--root", l.head.Root.String()); got.Code != c.code || edited == l.dump {
 			t.Errorf("replacing %s with %s gives %+v, want exit code %d", c.pattern, c.replacement, got, c.code)
+		}
+	}
+}
+
+func TestDumpOfOlderRelease(t *testing.T) {
+	l := newSampleLog(t)
+	l.write("heads", l.encode(map[string]any{"heads": []wire.LogHead{l.sign("n1"), l.sign("n2")}}))
+	for name, c := range map[string]struct{ pattern, replacement, warning string }{
+		"older CLI":  {`,"person_id":"[^"]*"`, ``, "lack person_id"},
+		"first CLI":  {`,"(consumer|proposal|person_id)":[^,}]*`, ``, "lack proposal"},
+		"first node": {`"(consumer|proposal)":"\w+"`, `"$1":null`, "lack consumer"},
+	} {
+		l.write("log", regexp.MustCompile(c.pattern).ReplaceAllString(l.dump, c.replacement))
+		got := offline(t, "log", "verify", "--file", "log", "--root", l.head.Root.String(), "-o", "json")
+		if got.Code != 0 || !strings.Contains(got.Stdout, c.warning) {
+			t.Errorf("%s: got %+v, want exit code 0 and %q", name, got, c.warning)
+		}
+		if got := offline(t, strings.Fields("log verify --file log --heads heads --nodes nodes")...); got.Code != 5 {
+			t.Errorf("%s with --heads: got %+v, want exit code 5", name, got)
 		}
 	}
 }
