@@ -222,6 +222,14 @@ func (l *sampleLog) serve(entries []wire.LogEntry, heads []wire.LogHead) http.Ha
 	}
 }
 
+func TestDumpNamesMissingVoterWithJSON(t *testing.T) {
+	l := newSampleLog(t)
+	got := clitest.Run(t, l.serve(l.entries, []wire.LogHead{l.sign("n1"), l.sign("n2"), {}}), "log dump --heads heads -o json")
+	if got.Code != 0 || strings.Count(got.Stdout, "\n") != len(l.entries) || !strings.Contains(got.Stderr, "n3 did not sign") {
+		t.Errorf("got %+v, want the dump on stdout and n3 on stderr", got)
+	}
+}
+
 func TestDumpWithHeads(t *testing.T) {
 	l := newSampleLog(t)
 	n1, n2 := l.sign("n1"), l.sign("n2")
