@@ -59,6 +59,8 @@ func TestRepositoriesAndArchives(t *testing.T) {
 		"keystore in a diff":  {script: "jks >k; staged", args: "--leaked diff", code: 1, strict: 1, output: "keytool"},
 		"archived keystore":   {script: "jks | gzip >k.gz", args: "--leaked repo", code: 1, strict: 1, output: "keytool"},
 		"keystore in history": {script: "jks >k; commit; rm k", args: "--leaked repo", strict: 1, output: "keytool"},
+		"hex":                 {script: "od -An -tx1 ../key >k", args: "--leaked repo", output: "not searched: hex"},
+		"embedded gzip":       {script: "{ picture; seq 900 | cat - ../key | gzip; } >k", args: "--leaked repo -o json", output: "in the middle of a file"},
 		"empty stdin":         {args: "--leaked -", output: "stdin was empty"},
 	} {
 		t.Run(name, func(t *testing.T) {

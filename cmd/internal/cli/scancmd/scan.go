@@ -83,6 +83,16 @@ type report struct {
 	Skipped  []skipped `json:"skipped"`
 	Read     amount    `json:"read"`
 	Warnings []string  `json:"warnings,omitempty"`
+
+	NotSearched []string `json:"not_searched"`
+}
+
+// notSearched is what a scan can miss without listing it as skipped.
+var notSearched = []string{
+	"hex and other unsupported encodings",
+	"DER or compressed data in the middle of a file",
+	"encrypted files other than keys and keystores",
+	"linked subdirectories",
 }
 
 // An amount counts sources as they are stored: an archive is one file, with its compressed size.
@@ -132,6 +142,7 @@ func run(s *cmdutil.Session) error {
 		return err
 	}
 	result := r.matcher.report
+	result.NotSearched = notSearched
 	if err := result.print(s); err != nil {
 		return err
 	}
@@ -151,6 +162,7 @@ func (r report) print(s *cmdutil.Session) error {
 	for _, warning := range r.Warnings {
 		s.Notef("warning: %s", warning)
 	}
+	s.Notef("not searched: %s", strings.Join(r.NotSearched, "; "))
 	s.Notef("files read: %d (%d bytes); matches: %d; skipped: %d", r.Read.Files, r.Read.Bytes, len(r.Items), len(r.Skipped))
 	return nil
 }
