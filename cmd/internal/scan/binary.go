@@ -9,6 +9,7 @@ import (
 	"encoding/pem"
 	"errors"
 	"math/big"
+	"runtime"
 	"slices"
 	"strings"
 	"time"
@@ -146,6 +147,7 @@ func (f *finder) encrypted(label string, dek, data []byte) bool {
 	}
 	text := pem.EncodeToMemory(block)
 	file, ok := unlock(f, "a private key", func(password string) (keyfile.File, error) {
+		defer runtime.GC() // lets the next attempt reuse scrypt's memory, which is 64 MiB for a cosign key
 		return keyfile.Parse(f.ctx, "it", text, func() (string, error) { return password, nil })
 	})
 	switch key := file.Key.(type) {

@@ -3,6 +3,7 @@ package scancmd
 
 import (
 	"fmt"
+	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
@@ -101,6 +102,10 @@ type amount struct {
 	Bytes int64 `json:"bytes"`
 }
 
+// softMemoryLimit prevents the heap from growing to twice its live size while a git pack's cache and a
+// key derivation are both in memory.
+const softMemoryLimit = 96 << 20
+
 func run(s *cmdutil.Session) error {
 	sources := s.Args().Slice()
 	for _, source := range sources {
@@ -123,6 +128,9 @@ func run(s *cmdutil.Session) error {
 			return err
 		}
 	}
+	previousLimit := debug.SetMemoryLimit(-1)
+	debug.SetMemoryLimit(min(previousLimit, softMemoryLimit))
+	defer debug.SetMemoryLimit(previousLimit)
 	s.NoTimeout()
 	var options []client.Option
 	if !s.Bool("stale") {
