@@ -148,7 +148,10 @@ func (f *finder) encrypted(label string, dek, data []byte) bool {
 	text := pem.EncodeToMemory(block)
 	file, ok := unlock(f, "a private key", func(password string) (keyfile.File, error) {
 		defer runtime.GC() // lets the next attempt reuse scrypt's memory, which is 64 MiB for a cosign key
-		return keyfile.Parse(f.ctx, "it", text, func() (string, error) { return password, nil })
+		return keyfile.Parse(f.ctx, "it", text, func() (string, error) {
+			runtime.GC() // Parse has already tried the empty password
+			return password, nil
+		})
 	})
 	switch key := file.Key.(type) {
 	case ed25519.PrivateKey: // x/crypto copies the stored public half
