@@ -57,7 +57,7 @@ func (w *worker) destroy(id hsm.ObjectID, spki []byte) error {
 			return fmt.Errorf("key %s: %w", id, err)
 		}
 	}
-	return w.confirmGone(id)
+	return w.confirmGone(id, pair.private, pair.public)
 }
 
 // leftPublic looks up the public key again, because some tokens remove it with the private
@@ -75,7 +75,13 @@ func (w *worker) leftPublic(id hsm.ObjectID, spki []byte) (pkcs11.ObjectHandle, 
 	return 0, nil
 }
 
+// remove destroys an object that may be a key, and so restarts any scan.
 func (w *worker) remove(handle pkcs11.ObjectHandle) error {
+	w.generation++
+	return w.destroyObject(handle)
+}
+
+func (w *worker) destroyObject(handle pkcs11.ObjectHandle) error {
 	raw, session, err := w.raw()
 	if err != nil {
 		return err
@@ -87,15 +93,25 @@ func (w *worker) remove(handle pkcs11.ObjectHandle) error {
 }
 
 // confirmGone verifies with two look-ups that nothing is left, by id and in a list of
-// everything, because some tokens use different indexes for them.
-func (w *worker) confirmGone(id hsm.ObjectID) error {
+// everything, because some tokens use different indexes for them. Of that list it reads only
+// the removed handles, because all signing waits meanwhile.
+func (w *worker) confirmGone(id hsm.ObjectID, removed ...pkcs11.ObjectHandle) error {
 	byID, err := w.search(id[:])
 	if err != nil {
 		return fmt.Errorf("key %s: confirm destruction: %w", id, err)
 	}
-	all, err := w.search(nil)
+	handles, err := w.handles(nil)
 	if err != nil {
 		return fmt.Errorf("key %s: confirm destruction: %w", id, err)
+	}
+	var all halves
+	for _, handle := range handles {
+		if !slices.Contains(removed, handle) {
+			continue
+		}
+		if err := w.sort(&all, handle); err != nil {
+			return fmt.Errorf("key %s: confirm destruction: %w", id, err)
+		}
 	}
 	same := func(h half) bool { return bytes.Equal(h.id, id[:]) }
 	if len(byID.private)+len(byID.public) > 0 || slices.ContainsFunc(all.private, same) || slices.ContainsFunc(all.public, same) {

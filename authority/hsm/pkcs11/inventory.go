@@ -14,12 +14,27 @@ import (
 // Inventory implements hsm.KeyStore. If several objects have one CKA_ID, it lists each of
 // them. A private key without its public key, or of an unsupported type, is listed without
 // SPKI. A single public key, or an object whose CKA_ID does not have 16 bytes, is only
-// logged.
+// logged. It may omit a key pair that is created meanwhile.
 func (s *Store) Inventory(ctx context.Context) ([]hsm.Object, error) {
+	var expected []hsm.ObjectID
+	for id := range s.known.Range {
+		expected = append(expected, id.(hsm.ObjectID))
+	}
 	var objects []hsm.Object
-	err := s.do(ctx, func(w *worker) (err error) {
-		objects, err = w.inventory()
-		return err
+	err := s.scanKeys(ctx, func(sc *scan) error {
+		l := &listing{publics: map[hsm.ObjectID][]pkcs11.ObjectHandle{}, objects: make([]hsm.Object, 0, len(sc.private))}
+		if err := sc.each(ctx, sc.public, l.addPublic); err != nil {
+			return err
+		}
+		if err := sc.each(ctx, sc.private, l.addPrivate); err != nil {
+			return err
+		}
+		objects = l.objects
+		return sc.step(ctx, func(*worker) error {
+			s.logStrays(l)
+			s.compareKnown(expected, l.objects)
+			return nil
+		})
 	})
 	if err != nil {
 		return nil, fmt.Errorf("list keys: %w", err)
@@ -30,78 +45,80 @@ func (s *Store) Inventory(ctx context.Context) ([]hsm.Object, error) {
 	return objects, nil
 }
 
-func (w *worker) inventory() ([]hsm.Object, error) {
-	found, err := w.search(nil)
-	if err != nil {
-		return nil, err
-	}
-	publics := map[hsm.ObjectID][]half{}
-	foreign := 0
-	for _, h := range found.public {
-		if len(h.id) != len(hsm.ObjectID{}) {
-			foreign++
-			continue
-		}
-		publics[hsm.ObjectID(h.id)] = append(publics[hsm.ObjectID(h.id)], h)
-	}
-	objects := make([]hsm.Object, 0, len(found.private))
-	for _, h := range found.private {
-		if len(h.id) != len(hsm.ObjectID{}) {
-			foreign++
-			continue
-		}
-		id := hsm.ObjectID(h.id)
-		object, err := w.pairUp(id, h, publics)
-		if err != nil {
-			return nil, fmt.Errorf("key %s: %w", id, err)
-		}
-		objects = append(objects, object)
-	}
-	lone := 0
-	for _, rest := range publics {
-		lone += len(rest)
-	}
-	if lone+foreign > 0 {
-		w.store.log.Info("token holds objects that are none of ours", "node", w.store.cfg.NodeName, "lone_public_keys", lone, "foreign_ids", foreign)
-	}
-	w.store.compareKnown(objects)
-	return objects, nil
+// A listing pairs the keys of a scan.
+type listing struct {
+	objects []hsm.Object
+	publics map[hsm.ObjectID][]pkcs11.ObjectHandle // not paired yet
+	foreign int                                    // keys whose CKA_ID has another length
 }
 
-// pairUp describes a private key with the next unused public key of the same id.
-func (w *worker) pairUp(id hsm.ObjectID, private half, publics map[hsm.ObjectID][]half) (hsm.Object, error) {
-	label, err := w.attributes(private.handle, pkcs11.CKA_LABEL)
+// identify reads a key's CKA_ID. It counts the key and returns false if that is not an ObjectID.
+func (l *listing) identify(w *worker, handle pkcs11.ObjectHandle) (id hsm.ObjectID, ok bool, err error) {
+	values, err := w.attributes(handle, pkcs11.CKA_ID)
 	if err != nil {
-		return hsm.Object{}, err
+		return id, false, err
+	}
+	if len(values[0]) != len(id) {
+		l.foreign++
+		return id, false, nil
+	}
+	return hsm.ObjectID(values[0]), true, nil
+}
+
+func (l *listing) addPublic(w *worker, handle pkcs11.ObjectHandle) error {
+	id, ok, err := l.identify(w, handle)
+	if ok {
+		l.publics[id] = append(l.publics[id], handle)
+	}
+	return err
+}
+
+// addPrivate describes a private key with the next unused public key of the same id.
+func (l *listing) addPrivate(w *worker, handle pkcs11.ObjectHandle) error {
+	id, ok, err := l.identify(w, handle)
+	if !ok {
+		return err
+	}
+	label, err := w.attributes(handle, pkcs11.CKA_LABEL)
+	if err != nil {
+		return fmt.Errorf("key %s: %w", id, err)
 	}
 	object := hsm.Object{ID: id, Label: string(label[0])}
-	if object.Attributes, err = w.protection(private.handle); err != nil {
-		return hsm.Object{}, err
+	if object.Attributes, err = w.protection(handle); err != nil {
+		return fmt.Errorf("key %s: %w", id, err)
 	}
-	if rest := publics[id]; len(rest) > 0 {
-		publics[id] = rest[1:]
-		object.SPKI, err = w.publicKey(rest[0].handle)
-		if err != nil && broken(err) {
-			return hsm.Object{}, err
+	if rest := l.publics[id]; len(rest) > 0 {
+		l.publics[id] = rest[1:]
+		object.SPKI, err = w.publicKey(rest[0])
+		if broken(err) {
+			return fmt.Errorf("key %s: %w", id, err)
 		} // otherwise the type is unsupported and the SPKI stays empty
 	}
-	return object, nil
+	l.objects = append(l.objects, object)
+	return nil
 }
 
-// compareKnown reports keys that are missing in an inventory, and remembers new ones.
-func (s *Store) compareKnown(objects []hsm.Object) {
+func (s *Store) logStrays(l *listing) {
+	lone := 0
+	for _, rest := range l.publics {
+		lone += len(rest)
+	}
+	if lone+l.foreign > 0 {
+		s.log.Info("token holds objects that are none of ours", "node", s.cfg.NodeName, "lone_public_keys", lone, "foreign_ids", l.foreign)
+	}
+}
+
+// compareKnown reports the expected keys that are missing in an inventory, and remembers new ones.
+func (s *Store) compareKnown(expected []hsm.ObjectID, objects []hsm.Object) {
 	listed := make(map[hsm.ObjectID]bool, len(objects))
 	for _, o := range objects {
 		listed[o.ID] = true
+		s.known.Store(o.ID, struct{}{})
 	}
-	s.known.Range(func(id, _ any) bool {
-		if !listed[id.(hsm.ObjectID)] {
-			s.disappeared(id.(hsm.ObjectID))
+	for _, id := range expected {
+		if !listed[id] {
+			s.disappeared(id)
 		}
-		return true
-	})
-	for id := range listed {
-		s.known.Store(id, struct{}{})
 	}
 }
 

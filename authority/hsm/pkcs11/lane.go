@@ -44,6 +44,9 @@ type worker struct {
 	epoch   uint64               // in which the session was opened
 	undo    func() error         // removes the last key pair that the worker made
 	keys    map[keyName]*key     // keys with handles of this session, for tokens whose handles belong to a session
+
+	// generation changes when a key's handle may have become invalid: with the session, or when a key is removed.
+	generation uint64
 }
 
 // call is one request to the device. It has its own buffers, because an abandoned call

@@ -239,7 +239,7 @@ func (w *worker) dropNotes() error {
 	newest := newestNote(objects)
 	for i := range objects {
 		if o := &objects[i]; newest != nil && o != newest {
-			if err := w.remove(o.handle); err != nil {
+			if err := w.destroyObject(o.handle); err != nil {
 				return err
 			}
 		}

@@ -26,6 +26,7 @@ func (w *worker) raw() (*pkcs11.Ctx, pkcs11.SessionHandle, error) {
 		return nil, 0, fail("open session", err)
 	}
 	w.session, w.epoch, w.keys = session, conn.epoch, nil
+	w.generation++
 	return ctx, session, nil
 }
 
