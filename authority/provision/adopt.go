@@ -84,6 +84,7 @@ func (r *Reconciler) discoverAdopted(ctx context.Context, view *state.View, vers
 		if !view.MayAdopt(v, r.Ledger.NodeID()) || view.OpenTransfer(v.Key, v.Number, r.Ledger.NodeID()) != nil {
 			continue
 		}
+		r.yieldToUrgent(ctx)
 		t := lifecycle.Transfer{Key: v.Key, Version: v.Number}
 		rand.Read(t.CKAID[:])
 		if err := r.adopt(ctx, view, &t); err != nil && !errors.Is(err, hsm.ErrNotFound) {

@@ -22,6 +22,7 @@
 // signed.
 //
 // Concurrency: the goroutine of Run decides everything. It starts others only for calls that
-// take long: to make several key pairs at the same time, and to report them to the leader.
-// State and Usable may be called from any goroutine.
+// take long: to make several key pairs at the same time, to report them to the leader, and to list
+// the key store while it serves emergencies. State, Usable, CheckUsable and StoreChecked may be
+// called from any goroutine.
 package provision

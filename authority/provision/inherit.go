@@ -47,6 +47,7 @@ func (r *Reconciler) bindAllInherited(ctx context.Context, view *state.View, byI
 	r.disabledPairs = map[lifecycle.CKAID]string{}
 	r.foreignStore = len(inheritable) > 0 && !r.hasInherited(view) && !restored(view, view.Node(r.Ledger.NodeID()))
 	for id, h := range inheritable {
+		r.yieldToUrgent(ctx)
 		found := byID[id]
 		if h.adopted() {
 			if o, err := r.locate(ctx, view, h.v); err == nil {
@@ -86,6 +87,7 @@ func (r *Reconciler) bindAllInherited(ctx context.Context, view *state.View, byI
 		proven = append(proven, made{h, b})
 	}
 	for some := range slices.Chunk(proven, MaxBindings) {
+		r.yieldToUrgent(ctx)
 		r.bindInherited(ctx, some)
 	}
 	r.inherited, r.inheritanceKnown = awaited, true

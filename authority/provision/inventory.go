@@ -16,7 +16,7 @@ import (
 
 // inventory compares the whole partition with the log. The View is older than the listing,
 // and only this goroutine changes the partition. So every key pair that the View calls
-// ready must be in the listing.
+// ready must be in the listing. It ignores those of emergencies that are newer than the View.
 func (r *Reconciler) inventory(ctx context.Context, view *state.View, mine []holding) {
 	objects, err := r.list(ctx)
 	if err != nil {
@@ -28,6 +28,7 @@ func (r *Reconciler) inventory(ctx context.Context, view *state.View, mine []hol
 		r.mu.Lock()
 		r.state.Err, r.state.Looked = err.Error(), looked
 		r.mu.Unlock()
+		r.firstUse.inventoried.Store(looked)
 		r.Log.Warn("inventory failed; nothing is concluded from it", "err", err, "retry_in", r.inventories.delay.String())
 		return
 	}
@@ -43,6 +44,7 @@ func (r *Reconciler) inventory(ctx context.Context, view *state.View, mine []hol
 	bound := 0
 	var left []hsm.Object // not needed, according to this View
 	for _, h := range mine {
+		r.yieldToUrgent(ctx)
 		found := byID[h.i.CKAID]
 		delete(byID, h.i.CKAID)
 		switch {
@@ -72,6 +74,7 @@ func (r *Reconciler) inventory(ctx context.Context, view *state.View, mine []hol
 	for _, o := range r.strayTransportKeys(ctx, view) {
 		byID[lifecycle.CKAID(o.ID)] = append(byID[lifecycle.CKAID(o.ID)], o)
 	}
+	maps.DeleteFunc(byID, func(id lifecycle.CKAID, _ []hsm.Object) bool { return r.urgent.started[id] })
 	s.Orphans, r.unclaimed = r.countOrphans(byID), byID
 	for _, found := range byID {
 		left = append(left, found...)
@@ -85,9 +88,11 @@ func (r *Reconciler) inventory(ctx context.Context, view *state.View, mine []hol
 	r.mu.Lock()
 	r.state = s
 	r.mu.Unlock()
+	r.firstUse.inventoried.Store(true)
 	r.forgetNotes(mine)
 	r.inventoryAt = r.Clock().Add(DefaultInterval)
-	if r.unreported || r.foreignStore { // try again soon
+	refilled := s.Wiped && len(r.urgent.started) > 0
+	if r.unreported || r.foreignStore || refilled { // try again soon
 		r.inventories = r.inventories.longer(r.Clock())
 		r.inventoryAt = r.inventories.until
 	} else {
@@ -103,6 +108,7 @@ func (r *Reconciler) checkEach(ctx context.Context, view *state.View, mine []hol
 		if !h.wanted() {
 			continue
 		}
+		r.yieldToUrgent(ctx)
 		if h.adopted() {
 			if r.checkAdopted(ctx, view, h) != nil {
 				return false
@@ -120,10 +126,17 @@ func (r *Reconciler) checkEach(ctx context.Context, view *state.View, mine []hol
 	return true
 }
 
-func (r *Reconciler) list(ctx context.Context) ([]hsm.Object, error) {
-	ctx, cancel := withDeviceTimeout(ctx)
-	defer cancel()
-	objects, err := r.Store.Inventory(ctx)
+// list lists the key store, which can take minutes, and serves emergencies meanwhile.
+func (r *Reconciler) list(ctx context.Context) (objects []hsm.Object, err error) {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		ctx, cancel := context.WithTimeout(ctx, listTimeout)
+		defer cancel()
+		objects, err = r.Store.Inventory(ctx)
+	}()
+	r.serveUrgent(ctx, done)
+	<-done
 	if err != nil {
 		return nil, fmt.Errorf("take inventory: %w", err)
 	}
@@ -153,24 +166,29 @@ func (r *Reconciler) reportMissing(ctx context.Context, h holding) int {
 	return 1
 }
 
-// checkPresent checks the key pair with the CKA_ID of an instance.
-func (r *Reconciler) checkPresent(ctx context.Context, view *state.View, h holding, found []hsm.Object) {
-	why := ""
+// defect returns why the objects with an instance's CKA_ID must not sign, or "". said has the
+// attributes of the first.
+func (r *Reconciler) defect(h holding, found []hsm.Object, said []string) string {
 	switch {
 	case len(found) > 1:
-		why = fmt.Sprintf("%d key pairs share its CKA_ID", len(found))
+		return fmt.Sprintf("%d key pairs share its CKA_ID", len(found))
 	case found[0].Disabled != "":
-		why = printable(found[0].Disabled)
+		return printable(found[0].Disabled)
 	case !bytes.Equal(found[0].SPKI, h.i.SPKI):
-		why = "the key pair under its CKA_ID has another public key"
+		return "the key pair under its CKA_ID has another public key"
+	case r.Store.Driver() == hsm.DriverSoft:
+		return ""
 	}
+	if err := checkStillProtected(h.i, found[0].Attributes, said); err != nil {
+		return "the token does not protect the private key: " + err.Error()
+	}
+	return ""
+}
+
+// checkPresent checks the key pair with the CKA_ID of an instance.
+func (r *Reconciler) checkPresent(ctx context.Context, view *state.View, h holding, found []hsm.Object) {
 	said := attributes(r.Store.Driver(), found[0].Attributes)
-	if why == "" && r.Store.Driver() != hsm.DriverSoft {
-		if err := checkStillProtected(h.i, found[0].Attributes, said); err != nil {
-			why = "the token does not protect the private key: " + err.Error()
-		}
-	}
-	if why != "" {
+	if why := r.defect(h, found, said); why != "" {
 		r.setQuarantine(h.i, why)
 		r.report(ctx, h, lifecycle.Lost, why)
 		return

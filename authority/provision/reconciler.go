@@ -34,8 +34,9 @@ const (
 	maxSleep        = time.Minute // longest sleep, because the wall clock may be changed
 	firstDelay      = time.Second // after the first failure; each further one doubles it
 	longestDelay    = time.Minute
-	deviceTimeout   = 2 * time.Minute // for a call to the key store
-	generateTimeout = 5 * time.Minute // for one key pair: RSA-4096 can take a YubiHSM 2 four minutes
+	deviceTimeout   = 2 * time.Minute  // for a call to the key store
+	generateTimeout = 5 * time.Minute  // for one key pair: RSA-4096 can take a YubiHSM 2 four minutes
+	listTimeout     = 30 * time.Minute // for a listing: some 30,000 key pairs on a network HSM
 )
 
 // Config of a Reconciler. Log has a default.
@@ -62,6 +63,7 @@ type Reconciler struct {
 	done     chan struct{}
 
 	quarantine atomic.Pointer[problems] // replaced, never changed in place
+	firstUse   firstUse
 
 	removals chan removal
 	unused   sync.Mutex // held by noteUnused
@@ -93,6 +95,7 @@ type Reconciler struct {
 	collected        []holding                               // by generate, for makePairs
 	transfers        map[lifecycle.CKAID]*transferAttempt    // by transfer ID
 	registration     registration
+	urgent           urgentWork
 	destructions     map[string]destruction // by CKA_ID; replaced, never changed in place
 	idle             time.Duration          // in this pass, waiting for the leader
 	seen             seen
@@ -128,6 +131,8 @@ func Open(c Config) (*Reconciler, error) {
 		pauses: map[lifecycle.CKAID]pause{}, sent: map[lifecycle.CKAID]lifecycle.Condition{},
 		details: map[lifecycle.CKAID]string{}, orphans: map[hsm.ObjectID]bool{}, took: map[keyKind]time.Duration{},
 		registration: registration{answers: make(chan answer, maxRequests)},
+		transfers:    map[lifecycle.CKAID]*transferAttempt{},
+		urgent:       urgentWork{started: map[lifecycle.CKAID]bool{}},
 	}
 	r.quarantine.Store(&problems{})
 	if r.Reachable == nil {
@@ -230,11 +235,13 @@ func (r *Reconciler) pass(ctx context.Context) time.Duration {
 		return maxSleep // the leader accepts nothing from this node
 	}
 	r.queued, r.outdated = false, false
+	r.urgent = urgentWork{started: map[lifecycle.CKAID]bool{}}
 	r.provisionUrgent(ctx, view)
 	mine := r.holdings(view)
 	r.observeDestructions(mine)
 	if full || r.missingGivenUp(mine) || r.orphanClaimed(mine) && !now.Before(r.inventories.until) {
 		clear(r.sent) // report again what may have been lost
+		r.checkStore(ctx, view, mine)
 		r.inventory(ctx, view, mine)
 	}
 	r.pruneProblems(mine)
@@ -294,16 +301,6 @@ func (r *Reconciler) reconcileInstance(ctx context.Context, view *state.View, h 
 		return false
 	}
 	return true
-}
-
-// provisionUrgent makes this node's key pairs for emergency replacements, and nothing else.
-func (r *Reconciler) provisionUrgent(ctx context.Context, view *state.View) {
-	for _, v := range view.Emergencies() {
-		if i := view.Instance(v.Key, v.Number, r.Ledger.NodeID()); i != nil && i.Condition == lifecycle.Pending {
-			r.reconcileInstance(ctx, view, holding{i, v, view.Key(v.Key).ForVersion(v.Number)})
-			r.finishRegistration(ctx)
-		}
-	}
 }
 
 // holdings lists this node's instances.

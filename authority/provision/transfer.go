@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -36,36 +37,32 @@ type transferStep func(context.Context, *state.View, *lifecycle.Transfer) error
 // reconcileTransfers takes the next step of each transfer to this node. A step can take minutes, so
 // emergency replacements get one before each of the others.
 func (r *Reconciler) reconcileTransfers(ctx context.Context, view *state.View) {
-	attempts := map[lifecycle.CKAID]*transferAttempt{}
-	step := func(view *state.View, t *lifecycle.Transfer) (taken bool) {
-		if attempts[t.ID] == nil {
-			attempts[t.ID] = cmp.Or(r.transfers[t.ID], new(transferAttempt))
-		}
-		return r.stepTransfer(ctx, view, t, attempts[t.ID])
-	}
-	stepEmergencies := func(view *state.View) {
-		for _, t := range view.Transfers() {
-			if isEmergency(view, t) {
-				step(view, t)
-			}
-		}
-	}
-	stepEmergencies(view)
+	var emergencies, routine []*lifecycle.Transfer
 	for _, t := range view.Transfers() {
-		if !isEmergency(view, t) && step(view, t) {
-			stepEmergencies(r.Ledger.View())
+		switch v := view.Version(t.Key, t.Version); {
+		case t.Open() && r.urgent.started[t.CKAID]: // it has had its step
+		case v != nil && v.Emergency:
+			emergencies = append(emergencies, t)
+		default:
+			routine = append(routine, t)
 		}
 	}
-	r.transfers = attempts
-}
-
-func isEmergency(view *state.View, t *lifecycle.Transfer) bool {
-	v := view.Version(t.Key, t.Version)
-	return v != nil && v.Emergency
+	for _, t := range slices.Concat(emergencies, routine) {
+		if r.stepTransfer(ctx, view, t) {
+			r.provisionUrgent(ctx, r.Ledger.View())
+		}
+	}
+	current := map[lifecycle.CKAID]bool{}
+	for _, t := range r.Ledger.View().Transfers() {
+		current[t.ID] = true
+	}
+	maps.DeleteFunc(r.transfers, func(id lifecycle.CKAID, _ *transferAttempt) bool { return !current[id] })
 }
 
 // stepTransfer reports whether a step of t was due.
-func (r *Reconciler) stepTransfer(ctx context.Context, view *state.View, t *lifecycle.Transfer, a *transferAttempt) bool {
+func (r *Reconciler) stepTransfer(ctx context.Context, view *state.View, t *lifecycle.Transfer) bool {
+	a := cmp.Or(r.transfers[t.ID], new(transferAttempt))
+	r.transfers[t.ID] = a
 	if ctx.Err() != nil || r.nextStep(view, t, a) == nil {
 		return false
 	}
@@ -77,7 +74,6 @@ func (r *Reconciler) stepTransfer(ctx context.Context, view *state.View, t *life
 		a.backoff, r.queued = a.backoff.longer(r.Clock()), true
 		r.Log.Warn("key transfer step failed", "key", t.Key, "version", t.Version, "err", err, "retry_in", a.backoff.delay.String())
 	}
-	r.provisionUrgent(ctx, r.Ledger.View())
 	return true
 }
 

@@ -55,7 +55,7 @@ func (r *Reconciler) waitsForOthers(view *state.View, h holding) bool {
 	if !r.isSlow(h.k) || !self.Signs() {
 		return false
 	}
-	busy, moved := r.nodesAhead(view, self)
+	busy, moved := r.nodesAhead(view, self, h.v)
 	patience := turnPatience
 	if h.v.Emergency {
 		patience = urgentTurnPatience
@@ -65,8 +65,8 @@ func (r *Reconciler) waitsForOthers(view *state.View, h holding) bool {
 }
 
 // nodesAhead counts the nodes that come before this one and have key pairs to make. moved
-// is the time of their last progress.
-func (r *Reconciler) nodesAhead(view *state.View, self *lifecycle.Node) (busy int, moved lifecycle.Instant) {
+// is the time of their last progress. If v is an emergency replacement, only its own key pairs count.
+func (r *Reconciler) nodesAhead(view *state.View, self *lifecycle.Node, v *lifecycle.Version) (busy int, moved lifecycle.Instant) {
 	before := map[lifecycle.NodeID]bool{} // true = it has key pairs to make
 	for _, n := range view.Nodes() {
 		if n.Signs() && joinedBefore(n, self) && r.Reachable(n.ID) {
@@ -78,6 +78,9 @@ func (r *Reconciler) nodesAhead(view *state.View, self *lifecycle.Node) (busy in
 	}
 	view.EachInstance(func(i *lifecycle.Instance) bool {
 		if _, counts := before[i.Node]; !counts {
+			return true
+		}
+		if v.Emergency && (i.Key != v.Key || i.Version != v.Number) {
 			return true
 		}
 		moved = max(moved, i.ReadyAt)

@@ -82,8 +82,5 @@ func (d *Daemon) usable(key lifecycle.KeyID, version uint64) error {
 	if leaf := d.cert.Leaf(); time.Now().After(leaf.NotAfter) {
 		return fmt.Errorf("its node certificate expired at %s", leaf.NotAfter.UTC().Format(time.RFC3339))
 	}
-	if !d.provision.Usable(key, version) {
-		return errors.New("its key pair is in quarantine, or was not found in the key store")
-	}
-	return nil
+	return d.provision.CheckUsable(key, version)
 }

@@ -5,7 +5,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
@@ -31,10 +30,11 @@ func (d *Daemon) whyNoLease() string {
 	if d.full.Load() {
 		return diskFull
 	}
+	checked := d.provision.StoreChecked() // first, so that State includes the result of that check
 	switch s := d.provision.State(); {
 	case s.Wiped:
 		return "its partition of the key store is empty, and should not be: put the device back that holds its keys"
-	case !s.Looked && d.store.Driver() != hsm.DriverSoft: // a key pair may have lost its protection meanwhile
+	case !checked:
 		return strings.TrimSuffix("it has not checked its key pairs since it started: "+s.Err, ": ")
 	}
 	if leaf := d.cert.Leaf(); time.Now().After(leaf.NotAfter) {
