@@ -44,6 +44,7 @@ var (
 		{"require", command.Format4, true},
 		{"after_recovery", command.Format4, true},
 		{"hashes", command.Format5, true},
+		{"erase_superseded", command.Format8, true},
 	}
 	addedConsumerFields = []addedField{
 		{"ephemeral", command.Format7, true},

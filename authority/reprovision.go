@@ -125,7 +125,14 @@ func instancesToRevoke(v *state.View, node lifecycle.NodeID, spec ReprovisionSpe
 	}
 	v.EachInstance(func(i *lifecycle.Instance) bool {
 		ver := v.Version(i.Key, i.Version)
-		if i.Node == node && i.KID != "" && i.Revocation != nil && ver.Shared != nil && ver.InTrustSet() && !slices.Contains(ver.Shared.Exposed, node) {
+		if i.Node != node || i.KID == "" || !ver.InTrustSet() {
+			return true
+		}
+		exposed := i.VerifyOnly(ver) // the key store may have leaked it before the erasure
+		if ver.Shared != nil {
+			exposed = (exposed || i.Revocation != nil) && !slices.Contains(ver.Shared.Exposed, node)
+		}
+		if exposed {
 			gone[i.Key] = append(gone[i.Key], i.Version)
 			slices.Sort(gone[i.Key])
 		}

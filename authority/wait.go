@@ -78,7 +78,7 @@ func ProgressOf(v *state.View, key lifecycle.KeyID, number uint64) Progress {
 		if i.ReadyAt != 0 {
 			ready, readyAt = ready+1, max(readyAt, i.ReadyAt)
 		}
-		if i.Condition == lifecycle.Erased {
+		if i.IsErased() {
 			erased, erasedAt = erased+1, max(erasedAt, i.ErasedAt)
 		}
 	}
@@ -94,7 +94,7 @@ func ProgressOf(v *state.View, key lifecycle.KeyID, number uint64) Progress {
 	}
 	if ver.State == lifecycle.Destroyed {
 		p.DestroyedAt = ver.SinceAt
-	} else if planned > 0 && erased == planned {
+	} else if ver.State == lifecycle.Compromised && planned > 0 && erased == planned {
 		p.DestroyedAt = erasedAt
 	}
 	switch ver.State {

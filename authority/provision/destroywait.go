@@ -30,17 +30,26 @@ func destructionKey(i *lifecycle.Instance) string {
 	return fmt.Sprintf("%s/%d/%s", i.Key, i.Version, i.CKAID)
 }
 
+// erasureOrder identifies the scheduled destruction or erasure by policy of a key pair, or returns 0.
+func erasureOrder(view *state.View, h holding) lifecycle.Instant {
+	if h.v.VerifyOnlyAt != 0 || view.ErasureDueAt(h.k, h.v) != 0 {
+		return h.v.DeactivatedAt
+	}
+	return h.v.DestroyAt
+}
+
 // observeDestructions records new destructions, and drops the cancelled and completed ones. It
 // does so under any signed_changes, so that switching the setting restarts no wait.
-func (r *Reconciler) observeDestructions(mine []holding) {
+func (r *Reconciler) observeDestructions(view *state.View, mine []holding) {
 	scheduled := map[string]destruction{}
 	for _, h := range mine {
-		if h.v.DestroyAt == 0 || h.i.Condition == lifecycle.Erased {
+		order := erasureOrder(view, h)
+		if order == 0 || h.i.IsErased() {
 			continue
 		}
 		d := r.destructions[destructionKey(h.i)]
-		if d.DestroyAt != h.v.DestroyAt {
-			d = destruction{h.v.DestroyAt, lifecycle.Instant(r.Clock().UnixMilli()), h.k.Policy.DestroyWait}
+		if d.DestroyAt != order {
+			d = destruction{order, lifecycle.Instant(r.Clock().UnixMilli()), h.k.Policy.DestroyWait}
 		}
 		scheduled[destructionKey(h.i)] = d
 	}

@@ -87,3 +87,29 @@ func TestSecondDestructionRestartsTheWait(t *testing.T) {
 		f.Must(t, &command.ScheduleDestroy{Key: "k", Version: 1, Cancel: true})
 	}
 }
+
+func TestErasureByPolicyWaitsOnTheNodesClock(t *testing.T) {
+	f := newFixture(t)
+	f.made("k")
+	policy := f.View().Key("k").Policy
+	policy.EraseSuperseded, policy.DestroyWait = true, lifecycle.Milliseconds(testDestroyWait.Milliseconds())
+	f.Must(t, &command.SetPolicy{Key: "k", Policy: policy})
+	f.Must(t, &command.ActivateVersion{Key: "k", Version: 1})
+	f.Must(t, &command.RecordSamples{Node: f.nodes[0], Samples: []command.Sample{{KID: f.mine("k").KID, Signature: make([]byte, 64)}}})
+	f.Must(t, &command.PrepareVersion{Key: "k", Version: 2, Instances: f.secondVersionIntents()})
+	f.pass()
+	f.Must(t, &command.ActivateVersion{Key: "k", Version: 2, Early: true, Comment: "c"})
+	f.pass()
+	now := new(f.Clock().Now().Add(testDestroyWait - time.Second))
+	f.Pass(t, testDestroyWait)
+	f.Must(t, &command.BeginErasure{Key: "k", Version: 1, VerifyOnly: true})
+	f.RequireSignatures(t)
+	f.restartAt(now)
+	for _, want := range []int{2, 1} {
+		f.pass()
+		if got := f.objects(); got != want {
+			t.Errorf("%d key pairs at %s, want %d", got, now, want)
+		}
+		*now = now.Add(time.Second)
+	}
+}

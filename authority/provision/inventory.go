@@ -48,7 +48,7 @@ func (r *Reconciler) inventory(ctx context.Context, view *state.View, mine []hol
 		found := byID[h.i.CKAID]
 		delete(byID, h.i.CKAID)
 		switch {
-		case h.i.Condition == lifecycle.Erased:
+		case h.i.IsErased():
 			s.Returned += r.countReturned(h, len(found))
 			left = append(left, found...)
 		case h.i.Condition == lifecycle.Pending:
@@ -145,7 +145,7 @@ func (r *Reconciler) list(ctx context.Context) (objects []hsm.Object, err error)
 
 // wanted reports whether the log has a public key for the instance and needs the key pair.
 func (h holding) wanted() bool {
-	return h.i.KID != "" && !h.v.Erasing && h.i.Revocation == nil &&
+	return h.i.KID != "" && !h.v.ErasesKeys() && h.i.Revocation == nil &&
 		(h.i.Condition == lifecycle.Ready || h.i.Condition == lifecycle.Lost)
 }
 
@@ -307,7 +307,7 @@ func (r *Reconciler) noteLeft(left []hsm.Object) {
 func (r *Reconciler) forgetNotes(mine []holding) {
 	noted, err := r.notes.list()
 	for _, h := range mine {
-		if err == nil && h.i.Condition == lifecycle.Erased && noted[h.i.CKAID.String()] {
+		if err == nil && h.i.IsErased() && noted[h.i.CKAID.String()] {
 			err = r.notes.remove(h.i.CKAID)
 		}
 	}

@@ -131,7 +131,7 @@ func (w knownPairs) classifyKnown(out Orphan, i *lifecycle.Instance, o hsm.Objec
 		out.Node = n.Name
 	}
 	switch {
-	case i.Condition == lifecycle.Erased:
+	case i.IsErased():
 		out.Why = "it was erased and is there again: the token was put back from a copy"
 	case w.isInherited(i, o):
 		return out, &Needed{fmt.Sprintf("it is the key pair of %s version %d on %s, which this node takes over", i.Key, i.Version, out.Node)}

@@ -210,7 +210,7 @@ type holding struct {
 // toMake reports whether the key pair has to be made. A version that was revoked before
 // gets none, and a shared key arrives through a transfer.
 func (h holding) toMake() bool {
-	if h.i.Condition != lifecycle.Pending || h.v.Erasing || h.v.Shared != nil {
+	if h.i.Condition != lifecycle.Pending || h.v.ErasesKeys() || h.v.Shared != nil {
 		return false
 	}
 	switch h.v.State {
@@ -220,7 +220,7 @@ func (h holding) toMake() bool {
 	return false
 }
 
-func (h holding) toErase() bool { return h.v.Erasing && h.i.Condition != lifecycle.Erased }
+func (h holding) toErase() bool { return h.v.ErasesKeys() && !h.i.IsErased() }
 
 // pass does what is due and returns the time until the next task.
 func (r *Reconciler) pass(ctx context.Context) time.Duration {
@@ -238,7 +238,7 @@ func (r *Reconciler) pass(ctx context.Context) time.Duration {
 	r.urgent = urgentWork{started: map[lifecycle.CKAID]bool{}}
 	r.provisionUrgent(ctx, view)
 	mine := r.holdings(view)
-	r.observeDestructions(mine)
+	r.observeDestructions(view, mine)
 	if full || r.missingGivenUp(mine) || r.orphanClaimed(mine) && !now.Before(r.inventories.until) {
 		clear(r.sent) // report again what may have been lost
 		r.checkStore(ctx, view, mine)

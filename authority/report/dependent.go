@@ -36,7 +36,7 @@ type Dependent struct {
 // Instance returns the findings about one key pair.
 func Instance(v *lifecycle.Version, i *lifecycle.Instance) (out []Finding) {
 	name := string(i.Key)
-	if v.State == lifecycle.Destroyed || i.Condition == lifecycle.Erased {
+	if v.State == lifecycle.Destroyed || i.IsErased() {
 		return nil
 	}
 	known := false

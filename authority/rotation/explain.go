@@ -262,7 +262,7 @@ func (p *planner) explainVerified(k *lifecycle.Key, v *lifecycle.Version) Progre
 func (p *planner) unerased(k *lifecycle.Key, v *lifecycle.Version) (out []Wait) {
 	for _, i := range p.view.Instances(k.ID, v.Number) {
 		n := p.nodes[i.Node]
-		if i.Condition == lifecycle.Erased || p.removed(i.Node) {
+		if i.IsErased() || p.removed(i.Node) {
 			continue
 		}
 		out = append(out, Wait{Kind: "instance", Name: n.Name, SinceAt: v.DestroyAt,

@@ -27,6 +27,10 @@ func (p *planner) planRetired(k *lifecycle.Key, v *lifecycle.Version) {
 		p.add(stepID{key: k.ID, version: v.Number}, &command.ScheduleDestroy{Key: k.ID, Version: v.Number, DestroyAt: at.Add(destroySlack), Comment: "out of the trust set"},
 			"it is out of the trust set", state.RefKey(k), state.RefVersion(v))
 		return
+	case k.Pause == nil && p.due(p.view.ErasureDueAt(k, v)) && p.view.SamplesStored(v):
+		p.add(stepID{key: k.ID, version: v.Number}, &command.BeginErasure{Key: k.ID, Version: v.Number, VerifyOnly: true},
+			"it is superseded and its waiting period is over", state.RefKey(k), state.RefVersion(v))
+		return
 	}
 	if v.State != lifecycle.Deactivated || !v.InTrustSet() || k.Pause != nil {
 		return
@@ -62,6 +66,6 @@ func (p *planner) needsApproval(k *lifecycle.Key, v *lifecycle.Version) bool {
 // "compromised", so it does not tell.
 func (p *planner) erased(v *lifecycle.Version) bool {
 	return v.State == lifecycle.Compromised && !slices.ContainsFunc(p.view.Instances(v.Key, v.Number), func(i *lifecycle.Instance) bool {
-		return i.Condition != lifecycle.Erased && !p.removed(i.Node)
+		return !i.IsErased() && !p.removed(i.Node)
 	})
 }

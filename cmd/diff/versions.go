@@ -44,6 +44,9 @@ func (c *comparison) version(was, is *lifecycle.Version) {
 	if ch.What != "" {
 		c.add(ch)
 	}
+	if is.VerifyOnlyAt != 0 && was.VerifyOnlyAt == 0 {
+		c.add(Change{Subject: ch.Subject, What: "had its private keys erased by policy", Acts: acts(state.EventKeyVerifyOnly), Note: "this does not affect its signatures"})
+	}
 	switch {
 	case is.DestroyAt != 0 && was.DestroyAt == 0 && !is.Erasing:
 		c.add(Change{Subject: ch.Subject, What: "will be destroyed from " + is.DestroyAt.String() + " on", Acts: acts(state.EventKeyDestroyScheduled), Undo: of("destroy", "--cancel")})

@@ -88,6 +88,7 @@ func TestEveryPolicyFieldWidens(t *testing.T) {
 		"ConfirmActivate": func(p *Policy) { p.ConfirmActivate = false }, "ConfirmWithdraw": func(p *Policy) { p.ConfirmWithdraw = true },
 		"DestroyRetired": func(p *Policy) { p.DestroyRetired = true }, "Require": func(p *Policy) { p.Require = []string{GeneratedInside} },
 		"AfterRecovery": func(p *Policy) { p.AfterRecovery = SignAfterRecovery }, "Hashes": func(p *Policy) { p.Hashes = nil },
+		"EraseSuperseded": func(p *Policy) { p.EraseSuperseded = true },
 	}
 	for i := range reflect.TypeOf(base).NumField() {
 		name := reflect.TypeOf(base).Field(i).Name

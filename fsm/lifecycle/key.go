@@ -50,6 +50,9 @@ type Key struct {
 	Algorithms []VersionAlgorithm `cbor:"24,keyasint,omitempty"`
 	// Digests is set while the key has moved to an algorithm that cannot sign digests. From Format 6 on.
 	Digests *DigestPolicy `cbor:"25,keyasint,omitempty"`
+
+	// EraseEnabledAt is since when the policy has EraseSuperseded, or 0. From Format 8 on.
+	EraseEnabledAt Instant `cbor:"26,keyasint,omitempty" json:",omitempty"`
 }
 
 // Revocation says why a version or instance must not be trusted, and since when.
@@ -89,7 +92,14 @@ type Version struct {
 	WithdrawnAt   Instant     `cbor:"21,keyasint,omitempty"` // when it was withdrawn from the trust set; from Format 4 on
 
 	Shared *SharedVersion `cbor:"22,keyasint,omitempty"` // nil = each instance has its own key pair
+
+	// VerifyOnlyAt is when Policy.EraseSuperseded ordered the nodes to erase the private keys. Unlike
+	// Erasing, it affects neither the state nor the trust set, and it stays set. From Format 8 on.
+	VerifyOnlyAt Instant `cbor:"23,keyasint,omitempty" json:",omitempty"`
 }
+
+// ErasesKeys reports whether nodes must erase their private keys of the version.
+func (v *Version) ErasesKeys() bool { return v.Erasing || v.VerifyOnlyAt != 0 }
 
 // Instance is the key pair of a Version in the HSM partition of one node.
 type Instance struct {
@@ -132,6 +142,15 @@ func (c *InstanceCertificate) Imported() bool { return c.IssuerKID == "" }
 func (i *Instance) Certified(now Instant) bool {
 	c := i.Certificate
 	return c != nil && c.Revocation == nil && now <= c.NotAfter
+}
+
+// IsErased reports whether the node has erased the private key. In a verify-only version, a compromised
+// instance keeps the condition InstanceBad, which is what excludes it from the trust set.
+func (i *Instance) IsErased() bool { return i.Condition == Erased || i.ErasedAt != 0 }
+
+// VerifyOnly reports whether the instance is erased, but can still be revoked. v is its version.
+func (i *Instance) VerifyOnly(v *Version) bool {
+	return i.Condition == Erased && i.KID != "" && v.VerifyOnlyAt != 0 && v.State != Destroyed
 }
 
 // Inheritable reports whether another node that has the key store of a removed one may take

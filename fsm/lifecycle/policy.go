@@ -40,6 +40,10 @@ type Policy struct {
 	// Hashes restricts the hash functions of digests that callers submit. Empty allows all that
 	// the algorithm supports. It requires format 5.
 	Hashes []Hash `cbor:"23,keyasint,omitempty" json:"hashes,omitempty"`
+
+	// EraseSuperseded erases a version's private keys DestroyWait after a later version was activated.
+	// Its signatures still verify. It requires format 8.
+	EraseSuperseded bool `cbor:"24,keyasint,omitempty" json:"erase_superseded,omitempty"`
 }
 
 // SignAfterRecovery is the value of Policy.AfterRecovery.
@@ -127,6 +131,9 @@ func (p Policy) Check(purpose Purpose, alg Algorithm) error {
 	}
 	if err := cmp.Or(p.CheckTexts(), p.checkCallers()); err != nil {
 		return err
+	}
+	if p.EraseSuperseded && purpose == ForCertificate {
+		return fmt.Errorf("policy erase_superseded is not allowed for an X.509 CA, whose old keys sign CRLs: set verify_window and destroy_retired instead")
 	}
 	if purpose == ForTimestamp {
 		if err := p.checkTimestamps(); err != nil {

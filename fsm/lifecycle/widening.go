@@ -29,7 +29,7 @@ func (p Policy) Widens(old Policy) bool {
 		return true
 	case p.ConfirmWithdraw != old.ConfirmWithdraw: // a version leaves the trust set earlier or later, as with the verify window
 		return true
-	case p.DestroyRetired && !old.DestroyRetired:
+	case p.DestroyRetired && !old.DestroyRetired, p.EraseSuperseded && !old.EraseSuperseded:
 		return true
 	case !within(old.Require, p.Require):
 		return true

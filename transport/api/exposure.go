@@ -71,7 +71,7 @@ func (c *call) exposedKeys(n *lifecycle.Node) (keys []wire.ExposedKey, err error
 		e := wire.ExposedKey{Key: string(k.ID), KeyPairs: []uint64{}, Shared: []uint64{}, Active: k.Active}
 		for _, ver := range v.Versions(k.ID) {
 			if ver.Shared == nil {
-				if i := v.Instance(k.ID, ver.Number, n.ID); i != nil && i.KID != "" && i.Condition != lifecycle.Erased {
+				if i := v.Instance(k.ID, ver.Number, n.ID); i != nil && i.KID != "" && (i.Condition != lifecycle.Erased || i.VerifyOnly(ver)) {
 					e.KeyPairs = append(e.KeyPairs, ver.Number)
 				}
 			} else if slices.Contains(ver.Shared.Holders, n.ID) && !ver.Distrusts() {

@@ -352,6 +352,9 @@ func policyEffects(p *planned, c *command.SetPolicy) {
 		return
 	}
 	differences(p.say, "policy of "+string(k.ID), k.Policy, c.Policy, "unset")
+	if c.Policy.EraseSuperseded {
+		p.say("the private keys of superseded versions would be erased after %s, without further approval", c.Policy.DestroyWait)
+	}
 	if n := len(signingNodes(p.v)); c.Policy.MinReady > n {
 		p.say("no version could be activated: min_ready asks for %d ready instances, and %d nodes sign", c.Policy.MinReady, n)
 	}

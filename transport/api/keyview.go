@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"encoding/json"
 	"time"
 
@@ -63,6 +64,7 @@ func (a *API) versions(v *state.View, k *lifecycle.Key) []wire.Version {
 		if k := v.Key(ver.Key); k.ForVersion(ver.Number) != k {
 			w.Alg, w.Bits = k.ForVersion(ver.Number).Alg, k.ForVersion(ver.Number).Bits
 		}
+		w.EraseAt = wire.Time(cmp.Or(ver.VerifyOnlyAt, v.ErasureDueAt(k, ver)))
 		if ver.State == lifecycle.Suspended {
 			w.SuspendedFrom = wire.Text(ver.SuspendedFrom.String())
 		}

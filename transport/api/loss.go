@@ -27,7 +27,7 @@ func (c *call) lossOf(v *state.View, n *lifecycle.Node, gone map[lifecycle.KeyID
 	}
 	stays := gone != nil
 	v.EachInstance(func(i *lifecycle.Instance) bool {
-		if i.Node == n.ID && i.KID != "" && i.Condition != lifecycle.Erased && ends(i.Key, i.Version) {
+		if i.Node == n.ID && i.KID != "" && !i.IsErased() && ends(i.Key, i.Version) {
 			l.Instances++
 			c.loseKey(l, v, i, stays)
 		}

@@ -122,7 +122,7 @@ func (c *call) showNode() (any, error) {
 func countPairs(v *state.View, n *lifecycle.Node) (has int, toTakeOver []*lifecycle.Instance) {
 	v.EachInstance(func(i *lifecycle.Instance) bool {
 		switch {
-		case i.Node == n.ID && i.KID != "" && i.Condition != lifecycle.Erased && i.Condition != lifecycle.Lost:
+		case i.Node == n.ID && i.KID != "" && !i.IsErased() && i.Condition != lifecycle.Lost:
 			has++
 		case n.Predecessor != "" && i.Node == n.Predecessor && i.Inheritable(v.Version(i.Key, i.Version)):
 			if own := v.Instance(i.Key, i.Version, n.ID); own == nil || own.KID == "" {

@@ -44,6 +44,9 @@ func init() {
 				p.say("the private keys of version [%d] of %s would be kept: their erasure would be cancelled", c.Version, c.Key)
 			} else {
 				p.say("the private keys of version [%d] of %s would be erased after the waiting period", c.Version, c.Key)
+				if v := p.v.Version(c.Key, c.Version); v != nil && v.VerifyOnlyAt != 0 && v.InTrustSet() {
+					p.say("its signatures would no longer verify")
+				}
 			}
 		})))
 }

@@ -87,6 +87,9 @@ type Version struct {
 
 	Provenance lifecycle.Provenance `json:"provenance,omitempty"`
 	Shared     *SharedVersion       `json:"shared,omitempty"`
+
+	// EraseAt is when erase_superseded erases the private keys at the earliest, or began to.
+	EraseAt Time `json:"erase_at,omitzero"`
 }
 
 // Instance is a version's key pair in one node's key store.

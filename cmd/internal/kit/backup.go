@@ -108,7 +108,7 @@ func (k *Kit) CheckBackup(r io.Reader) (*BackupCheck, error) {
 func (c *BackupCheck) addVersion(k *Kit, v *lifecycle.Version, isCA, separateEscrow bool) {
 	name := fmt.Sprintf("%s version %d", v.Key, v.Number)
 	switch {
-	case v.Shared.KID == "" || v.Erasing || v.Distrusts() || v.State == lifecycle.Destroyed:
+	case v.Shared.KID == "" || v.ErasesKeys() || v.Distrusts() || v.State == lifecycle.Destroyed:
 	case v.Shared.Escrow == nil:
 		c.NotEscrowed = append(c.NotEscrowed, name)
 	case v.State == lifecycle.Deactivated && !isCA && v.Shared.EscrowKeyHash() != k.escrowSHA256(): // it never signs again

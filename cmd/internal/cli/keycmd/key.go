@@ -242,6 +242,9 @@ func versionText(v *wire.Version) string {
 	if v.Revocation != nil {
 		s += fmt.Sprintf(", revoked by %s (%s)", v.Revocation.By, v.Revocation.Reason)
 	}
+	if v.EraseAt != 0 {
+		s += ", erasure of private keys from " + output.Time(v.EraseAt)
+	}
 	if v.DestroyAt != 0 {
 		s += ", to be destroyed after " + output.Time(v.DestroyAt)
 	}

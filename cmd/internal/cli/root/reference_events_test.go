@@ -80,6 +80,7 @@ var eventTexts = map[string]string{
 	"key.destroy_cancelled":       "The scheduled erasure of a key version was canceled.",
 	"key.destroy_scheduled":       "A key version's private keys were scheduled for erasure.",
 	"key.destroyed":               "All private keys of a key version have been erased.",
+	"key.verify_only":             "The nodes started erasing a superseded version's private keys by policy. Its signatures still verify.",
 	"key.erasing":                 "The nodes started erasing a key version's private keys.",
 	"key.exposed":                 "A node that had a copy of a shared key was reported as compromised.",
 	"key.fenced":                  "Every node enforces a key's revocation, suspension or other restriction.",

@@ -41,6 +41,7 @@ var fieldTexts = map[string]string{
 	"allowed_callers":  "Names or patterns of the principals that may sign, if they also have the `signer` role. An empty list allows all.",
 	"confirm_activate": "Activate a version only after all required consumers have loaded it. Advisory consumers (`--class`) do not count.",
 	"confirm_withdraw": "Unpublish an old version as soon as all required consumers have dropped it, even before `verify_window` ends.",
+	"erase_superseded": "[Erase](#erase-superseded-keys) a version's private keys `destroy_wait` after a later version is activated. Its signatures still verify. Not for X.509 CAs.",
 	"destroy_retired":  "Erase a rotated version's private keys `destroy_wait` after it is unpublished.",
 	"require":          "Attributes that the HSM must report for each key pair: `non-extractable`, `generated-inside`. Nodes with the software key store cannot meet either requirement.",
 	"hashes":           "Allowed hashes for submitted digests: `SHA-256`, `SHA-384`, `SHA-512`. An empty list allows all, or only SHA-256 for PS256. Messages and JWTs always use the algorithm's hash.",
