@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/chancery-project/chancery/authority/publish/crl"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -44,7 +45,7 @@ func listCRLSigners(v *state.View, name lifecycle.KeyID, now lifecycle.Instant) 
 	}
 	for _, issuer := range issuers {
 		for _, ca := range v.CACerts(issuer) {
-			if now > ca.NotAfter {
+			if now > ca.NotAfter || crl.Obsolete(v, ca, now) {
 				continue
 			}
 			former, err := v.FormerCAs(ca)

@@ -91,8 +91,15 @@ func (m *Maker) Run(ctx context.Context) {
 func (m *Maker) RunDue(ctx context.Context) (next time.Duration) {
 	next = rest
 	v := m.Ledger.View()
+	var cas []*lifecycle.CACert
+	now := lifecycle.Instant(m.Clock().UnixMilli())
+	for _, ca := range v.CACerts("") {
+		if !Obsolete(v, ca, now) {
+			cas = append(cas, ca)
+		}
+	}
 	for _, own := range []bool{true, false} {
-		for _, ca := range v.CACerts("") {
+		for _, ca := range cas {
 			is := v.Issuer(ca.Issuer)
 			if is == nil || own != (v.InstanceByKID(ca.KID, m.Ledger.NodeID()) != nil) {
 				continue
