@@ -157,14 +157,15 @@ func (t *attempts) answer(ctx context.Context, base string, resp *http.Response,
 	if resp.StatusCode/100 != 2 {
 		return t.refusal(resp, asked), ""
 	}
-	b, err := io.ReadAll(io.LimitReader(resp.Body, wire.MaxAnswerBytes+1))
+	limit := cmp.Or(cl.maxBytes, wire.MaxAnswerBytes)
+	b, err := io.ReadAll(io.LimitReader(resp.Body, int64(limit)+1))
 	switch {
 	case err != nil:
 		t.uncertain = true
 		return t.unanswered(ctx, fmt.Errorf("read the answer: %w", err)), ""
-	case len(b) > wire.MaxAnswerBytes:
+	case len(b) > limit:
 		t.uncertain = true
-		return result{err: fmt.Errorf("the answer has more than %d bytes: ask for less with a limit", wire.MaxAnswerBytes)}, ""
+		return result{err: fmt.Errorf("the answer has more than %d bytes: ask for less with a limit", limit)}, ""
 	case cl.deadline > 0 && elapsed(started, time.Now()) > cl.deadline:
 		return result{err: ErrLate, retry: true, answered: true}, ""
 	}

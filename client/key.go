@@ -61,12 +61,19 @@ func (c *Client) Keys(ctx context.Context, opts ...Option) (wire.List[wire.KeySu
 
 // Key returns one key with its versions and instances.
 func (c *Client) Key(ctx context.Context, name string, opts ...Option) (*wire.Key, error) {
-	return one[wire.Key](ctx, c, wire.Path(wire.PathKey, name), opts)
+	return one[wire.Key](ctx, c, wire.Path(wire.PathKey, name), withHistory(opts))
 }
 
 // Versions lists the versions of a key, newest first.
 func (c *Client) Versions(ctx context.Context, name string, opts ...Option) (wire.List[wire.Version], error) {
-	return list[wire.Version](ctx, c, wire.Path(wire.PathVersions, name), opts)
+	return list[wire.Version](ctx, c, wire.Path(wire.PathVersions, name), withHistory(opts))
+}
+
+// maxHistoryBytes limits a response that lists every key pair that a key has ever had.
+const maxHistoryBytes = 256 << 20
+
+func withHistory(opts []Option) []Option {
+	return append([]Option{func(cl *call) { cl.maxBytes = maxHistoryBytes }}, opts...)
 }
 
 // History lists what happened to a key, oldest first.

@@ -17,6 +17,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"filippo.io/mldsa"
@@ -44,7 +45,16 @@ type trusted struct {
 }
 
 // maxKeySet bounds a JWK Set in bytes.
-const maxKeySet = 1 << 20
+const maxKeySet = lifecycle.MaxTrustSetBytes
+
+// lastKeySet caches the last valid JWK Set. A verifier parses the same text several times in each poll,
+// and after years of rotation it has thousands of keys.
+var lastKeySet atomic.Pointer[parsedKeySet]
+
+type parsedKeySet struct {
+	text string
+	keys []trusted // never modified
+}
 
 // ParseKeySet reads a JWK Set (RFC 7517). Every key must name its algorithm, and have a kid of
 // its own: its thumbprint (RFC 7638), or an imported kid that cannot be another key's thumbprint.
@@ -52,23 +62,27 @@ func ParseKeySet(b []byte) (*KeySet, error) {
 	if len(b) > maxKeySet {
 		return nil, fmt.Errorf("a JWK Set of %d bytes: at most %d are read", len(b), maxKeySet)
 	}
+	if last := lastKeySet.Load(); last != nil && last.text == string(b) {
+		return &KeySet{keys: last.keys}, nil
+	}
 	keys, err := decodeKeySet(b)
 	if err != nil {
 		return nil, fmt.Errorf("read the JWK Set: %w", err)
 	}
-	ks := new(KeySet)
+	thumbprints := make(map[string]string, len(keys))
 	for _, t := range keys {
-		if err := cmp.Or(t.check(), ks.checkKID(t)); err != nil {
+		if err := cmp.Or(t.check(), t.checkKID(thumbprints)); err != nil {
 			return nil, fmt.Errorf("read the JWK Set: key %q: %w", t.kid, err)
 		}
-		ks.keys = append(ks.keys, t)
+		thumbprints[t.kid] = t.thumbprint
 	}
-	return ks, nil
+	lastKeySet.Store(&parsedKeySet{string(b), keys})
+	return &KeySet{keys: keys}, nil
 }
 
-// checkKID refuses a new key whose kid could identify another key.
-func (ks *KeySet) checkKID(t trusted) error {
-	if slices.ContainsFunc(ks.keys, func(other trusted) bool { return other.kid == t.kid && other.thumbprint != t.thumbprint }) {
+// checkKID refuses a new key whose kid could identify another key. thumbprints has the earlier keys, by kid.
+func (t trusted) checkKID(thumbprints map[string]string) error {
+	if other, taken := thumbprints[t.kid]; taken && other != t.thumbprint {
 		return errors.New("another key has the same kid")
 	}
 	if t.kid == t.thumbprint {

@@ -31,6 +31,7 @@ type call struct {
 	pinned       string        // base URL of the only node to ask
 	first        string        // base URL of the node to ask first; "" = the nearest
 	target       target        // what the call signs with
+	maxBytes     int           // of the response; 0 = wire.MaxAnswerBytes
 	stale        bool          // an old answer is accepted
 	answer       func(addr string, h http.Header)
 

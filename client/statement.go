@@ -81,8 +81,8 @@ func VerifyTrustSet(jws string, e Expect) (*KeySet, *wire.TrustSetClaims, error)
 }
 
 // maxStatement bounds a status answer in bytes: certificates of 2 KiB, and a key with
-// hundreds of versions.
-const maxStatement = 1 << 20
+// tens of thousands of key pairs.
+const maxStatement = 8 << 20
 
 // verify goes from the cheapest check to the dearest but looks at no claim before the
 // signature is known to be good.

@@ -165,6 +165,9 @@ func (v *Version) Distrusts() bool {
 	return v.State == Compromised || v.State == Destroyed || v.Distrusted
 }
 
+// MaxTrustSetBytes is the size of the largest JWK Set that clients read.
+const MaxTrustSetBytes = 8 << 20
+
 // InTrustSet reports whether verifiers must accept signatures of the version.
 func (v *Version) InTrustSet() bool {
 	return v.PublishedAt != 0 && !v.Withdrawn && !v.Distrusts()
