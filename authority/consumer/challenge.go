@@ -75,7 +75,7 @@ func (s *Service) Challenge(ctx context.Context, v *state.View, con *lifecycle.C
 	var ask []*lifecycle.Instance
 	for _, i := range set.Instances {
 		switch {
-		case slices.Contains(proven, i.KID):
+		case hasKID(proven, i.KID):
 			c.Proven = append(c.Proven, i.KID)
 		case slices.ContainsFunc(v.InstancesByKID(i.KID), v.Provable) && len(ask) < maxKIDs:
 			ask = append(ask, i)

@@ -98,6 +98,9 @@ func (s *Service) confirm(ctx context.Context, v *state.View, st *Statement) (*R
 	if err != nil {
 		return nil, err
 	}
+	if err := checkSetSize(v, set.KIDs); err != nil { // it would make the log refuse the whole batch
+		return nil, err
+	}
 	round, err := st.Probe.round(v, s.now())
 	if err != nil {
 		return nil, err
@@ -128,14 +131,27 @@ func (s *Service) confirm(ctx context.Context, v *state.View, st *Statement) (*R
 	return s.receipt(s.Ledger.View(), con, st, set, news)
 }
 
+func checkSetSize(v *state.View, kids []string) error {
+	if limit := command.KIDLimit(v.Cluster().Format); len(kids) > limit {
+		return authority.Refuse(state.Invalid, "the key has too many published versions: chancery status", "%d kids: at most %d are taken", len(kids), limit)
+	}
+	return nil
+}
+
+// hasKID searches an ascending list.
+func hasKID(kids []string, kid string) bool {
+	_, found := slices.BinarySearch(kids, kid)
+	return found
+}
+
 // loaded returns the set that the statement is about, with a digest that this node
 // computed.
 func (s *Service) loaded(v *state.View, st *Statement) (*command.LoadedSet, error) {
 	if err := lifecycle.CheckTrustSetDigest(st.Digest); err != nil {
 		return nil, authority.Refuse(state.Invalid, "", "%v", err)
 	}
-	if len(st.KIDs) > command.MaxKIDs {
-		return nil, authority.Refuse(state.Invalid, "", "%d kids: at most %d are taken", len(st.KIDs), command.MaxKIDs)
+	if err := checkSetSize(v, st.KIDs); err != nil {
+		return nil, err
 	}
 	if st.Empty && len(st.KIDs) > 0 {
 		return nil, authority.Refuse(state.Invalid, "", "the set is said to be empty, and to have %d kids", len(st.KIDs))
@@ -227,7 +243,7 @@ func (s *Service) receipt(v *state.View, con *lifecycle.Consumer, st *Statement,
 	}
 	r.Current = now.Digest == set.Digest
 	for _, i := range now.Instances {
-		if slices.Contains(set.KIDs, i.KID) && !slices.Contains(r.Proven, i.KID) && slices.ContainsFunc(v.InstancesByKID(i.KID), v.Provable) {
+		if hasKID(set.KIDs, i.KID) && !hasKID(r.Proven, i.KID) && slices.ContainsFunc(v.InstancesByKID(i.KID), v.Provable) {
 			r.Unproven = append(r.Unproven, i.KID)
 		}
 	}

@@ -280,7 +280,7 @@ func (s *Service) RecordFetches(list []Fetch) error {
 			loaded.KIDs = append(loaded.KIDs, i.KID)
 		}
 		item := command.ConfirmationItem{Consumer: con.Name, Instance: f.Instance, Weak: true}
-		if len(loaded.KIDs) > command.MaxKIDs || !s.addsWeakEvidence(v, con, &loaded, &item) {
+		if len(loaded.KIDs) > command.KIDLimit(v.Cluster().Format) || !s.addsWeakEvidence(v, con, &loaded, &item) {
 			continue
 		}
 		accepted = append(accepted, confirmation{loaded, item})

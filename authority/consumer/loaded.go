@@ -19,7 +19,7 @@ type loadedSets struct {
 	known map[[sha256.Size]byte]*command.LoadedSet
 }
 
-// maxLoadedSets bounds the memory: at most some MiB, of sets with 256 kids each.
+// maxLoadedSets bounds the memory: at most 40 MiB, because the sets share their kids with the state.
 const maxLoadedSets = 256
 
 // of returns the set of exactly these kids of a key, in their order. The result is shared

@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/chancery-project/chancery/authority/publish"
@@ -136,15 +137,16 @@ func (c *chainCheck) listedBy(kid string, parent, cert *lifecycle.CertFacts) boo
 // report describes the trust store for a consumer of key.
 func (c *chainCheck) report(key lifecycle.KeyID) *lifecycle.VerifierReport {
 	r := &lifecycle.VerifierReport{Files: lifecycle.CRLFiles}
-	for _, ca := range relatedCAs(c.view, key) {
-		if c.hasExpired(ca) {
-			continue
-		}
+	cas := slices.DeleteFunc(relatedCAs(c.view, key), c.hasExpired)
+	if len(cas) > lifecycle.MaxReportItems { // old CAs must not displace those of today's revocations
+		slices.SortStableFunc(cas, func(a, b *lifecycle.CACert) int { return cmp.Compare(c.trustedUntil(b), c.trustedUntil(a)) })
+	}
+	for _, ca := range cas {
 		// Omitting an item only makes the machine look less safe.
 		if l := c.list(ca.KID); l != nil && len(r.Lists) < lifecycle.MaxReportItems {
 			r.Lists = append(r.Lists, *l)
 		}
-		if !c.accepts(ca) && len(r.RejectedCAs) < lifecycle.MaxReportItems {
+		if len(r.RejectedCAs) < lifecycle.MaxReportItems && !c.accepts(ca) {
 			r.RejectedCAs = append(r.RejectedCAs, ca.KID)
 		}
 	}
@@ -154,6 +156,18 @@ func (c *chainCheck) report(key lifecycle.KeyID) *lifecycle.VerifierReport {
 		r.RejectedCAs = append(r.RejectedCAs, rejected[:min(len(rejected), lifecycle.MaxReportItems-len(r.RejectedCAs))]...)
 	}
 	return r
+}
+
+// trustedUntil returns when a CA's version was last revoked or unpublished, or now if it is published.
+func (c *chainCheck) trustedUntil(ca *lifecycle.CACert) lifecycle.Instant {
+	switch v := c.view.Version(ca.Issuer, ca.Version); {
+	case v.InTrustSet():
+		return c.now
+	case v.Revocation != nil:
+		return v.Revocation.At
+	default:
+		return v.LeftTrustSetAt()
+	}
 }
 
 // rejectedSiblings returns the other revoked CAs under the root of key that the verifier rejects.

@@ -7,32 +7,49 @@ import (
 	"github.com/fxamacker/cbor/v2"
 )
 
-var encMode, decMode, partMode = modes()
+// maxRowItems limits the lists of a row. Some grow with a key's history, such as the versions of a
+// revocation, and a node must be able to read every row that Apply has written.
+const maxRowItems = 1 << 20
 
-func modes() (cbor.EncMode, cbor.DecMode, cbor.DecMode) {
-	enc, err := cbor.CoreDetEncOptions().EncMode()
+var (
+	encMode     = newEncMode()
+	commandMode = newDecMode(MaxListItems, cbor.ExtraDecErrorUnknownField)
+	rowMode     = newDecMode(maxRowItems, cbor.ExtraDecErrorUnknownField)
+	partMode    = newDecMode(maxRowItems, cbor.ExtraDecErrorNone)
+
+	confirmationMode = newDecMode(maxKIDsFormat8, cbor.ExtraDecErrorUnknownField)
+)
+
+func newEncMode() cbor.EncMode {
+	mode, err := cbor.CoreDetEncOptions().EncMode()
 	if err != nil {
 		panic(err) // the options are constants
 	}
-	options := cbor.DecOptions{
+	return mode
+}
+
+func newDecMode(maxItems int, extraErrors cbor.ExtraDecErrorCond) cbor.DecMode {
+	mode, err := cbor.DecOptions{
 		DupMapKey:         cbor.DupMapKeyEnforcedAPF,
 		IndefLength:       cbor.IndefLengthForbidden,
 		TagsMd:            cbor.TagsForbidden,
-		ExtraReturnErrors: cbor.ExtraDecErrorUnknownField,
+		ExtraReturnErrors: extraErrors,
 		MaxNestedLevels:   16,
-		MaxArrayElements:  MaxListItems,
+		MaxArrayElements:  maxItems,
 		MaxMapPairs:       256,
-	}
-	dec, err := options.DecMode()
+	}.DecMode()
 	if err != nil {
-		panic(err)
+		panic(err) // the options are constants
 	}
-	options.ExtraReturnErrors = cbor.ExtraDecErrorNone
-	part, err := options.DecMode()
-	if err != nil {
-		panic(err)
+	return mode
+}
+
+// modeOf returns the decoder for the entries of a kind.
+func modeOf(kind Kind) cbor.DecMode {
+	if kind == KindRecordConfirmations {
+		return confirmationMode
 	}
-	return enc, dec, part
+	return commandMode
 }
 
 // Marshal encodes a row or a command body in deterministic CBOR (RFC 8949 section 4.2.1). It
@@ -47,8 +64,10 @@ func Marshal(v any) []byte {
 
 // Unmarshal decodes only what Marshal can write: v must encode to the same bytes. So two
 // nodes cannot read one row differently.
-func Unmarshal(b []byte, v any) error {
-	if err := decMode.Unmarshal(b, v); err != nil {
+func Unmarshal(b []byte, v any) error { return unmarshal(rowMode, b, v) }
+
+func unmarshal(mode cbor.DecMode, b []byte, v any) error {
+	if err := mode.Unmarshal(b, v); err != nil {
 		return fmt.Errorf("decode %T: %w", v, err)
 	}
 	again := sameBytes{want: b}

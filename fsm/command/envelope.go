@@ -127,10 +127,10 @@ func Decode(b []byte) (*Command, error) {
 		return nil, fmt.Errorf("%w %d: the entry was written by a newer version", ErrUnknownKind, kind)
 	}
 	var w wireBody
-	if err := Unmarshal(b[headerBytes:], &w); err != nil {
+	if err := unmarshal(modeOf(kind), b[headerBytes:], &w); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
-	if err := Unmarshal(w.Command, body); err != nil {
+	if err := unmarshal(modeOf(kind), w.Command, body); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
 	return &Command{Header: w.Header, Body: body, Digest: sha256.Sum256(b)}, nil

@@ -10,7 +10,7 @@ import (
 // All limits of the log, each with its reason.
 const (
 	MaxEntryBytes        = 1 << 20 // a larger Raft entry delays heartbeats on a slow link
-	MaxListItems         = 4096    // elements in any list of a command
+	MaxListItems         = 4096    // elements in any list of a command, except the kids of a confirmation
 	MaxNodes             = 64      // voters and non-voters together
 	MaxTextBytes         = 1024    // owner, business reason, comment, detail: they must fit on one screen
 	MaxLabels            = 32      // labels of a key
@@ -42,7 +42,7 @@ const (
 	MaxOpenOfOne     = 64                 // of one requester, so that others can also open some
 	MaxProposalLife  = 30 * lifecycle.Day // later, people have forgotten what the proposal was about
 
-	MaxKIDs          = 256  // public keys in a trust set that somebody confirms
+	MaxKIDs          = 256  // public keys in a trust set that somebody confirms, before Format8; see KIDLimit
 	MaxConfirmations = 2000 // in one entry; Apply needs some 30 ms for them
 	MaxIssueItems    = 256  // certificates that one entry announces or records; MaxEntryBytes limits the total
 	MaxWarnItems     = 64   // certificates that one entry reports as expiring
@@ -64,6 +64,17 @@ const (
 	// of such instants do not overflow.
 	MaxInstant lifecycle.Instant = 253_402_300_799_999
 )
+
+// maxKIDsFormat8 keeps a confirmation within one entry.
+const maxKIDsFormat8 = 10_000
+
+// KIDLimit returns how many public keys a confirmed trust set may have at a state format.
+func KIDLimit(format uint64) int {
+	if format < Format8 {
+		return MaxKIDs
+	}
+	return maxKIDsFormat8
+}
 
 func text(what, s string, required bool) error {
 	if required && s == "" {

@@ -25,7 +25,7 @@ func (p Plan) Open() (Body, error) {
 	if b == nil {
 		return nil, fmt.Errorf("the plan is of an unknown kind, %d", p.Kind)
 	}
-	if err := Unmarshal(p.Body, b); err != nil {
+	if err := unmarshal(commandMode, p.Body, b); err != nil {
 		return nil, fmt.Errorf("read the plan: %w", err)
 	}
 	if _, _, _, ok := IntentOf(b); !ok {

@@ -29,9 +29,15 @@ type KeyRevocation struct {
 
 // KeyRevocations returns all revocations of a key.
 func (r rows) KeyRevocations(key lifecycle.KeyID) (out []KeyRevocation) {
+	type revokedKID struct {
+		index uint64
+		kid   string
+	}
+	places, seen := map[uint64]int{}, map[revokedKID]bool{}
 	add := func(record *lifecycle.Revocation, version uint64, node lifecycle.NodeID, instances ...*lifecycle.Instance) {
-		n := slices.IndexFunc(out, func(k KeyRevocation) bool { return k.Record.Index == record.Index })
-		if n < 0 {
+		n, known := places[record.Index]
+		if !known {
+			places[record.Index] = len(out)
 			n, out = len(out), append(out, KeyRevocation{Revoked: Revoked{Key: key, At: record.At}, Record: record, Node: node})
 		}
 		k := &out[n]
@@ -42,7 +48,8 @@ func (r rows) KeyRevocations(key lifecycle.KeyID) (out []KeyRevocation) {
 			k.Versions = append(k.Versions, version)
 		}
 		for _, i := range instances {
-			if i.PublishedAt != 0 && !slices.Contains(k.KIDs, i.KID) {
+			if id := (revokedKID{record.Index, i.KID}); i.PublishedAt != 0 && !seen[id] {
+				seen[id] = true
 				k.KIDs = append(k.KIDs, i.KID)
 			}
 		}

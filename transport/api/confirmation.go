@@ -18,8 +18,8 @@ import (
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
-// maxConfirmationBytes is the longest confirmation: 256 kids, 16 items for 64 of them, and a probe.
-const maxConfirmationBytes = 128 << 10
+// maxConfirmationBytes is the longest confirmation: 10,000 kids, 16 items for 64 of them, and a probe.
+const maxConfirmationBytes = 640 << 10
 
 func init() {
 	declare(reading[wire.CanaryChallenge]("consumer.challenge", wire.PathCanaryChallenge, "Canaries to prove one's public keys with", (*call).canaryChallenge,

@@ -147,9 +147,18 @@ func (a *agent) useTrustSet(ctx context.Context, claims *wire.TrustSetClaims) er
 		err = errors.Join(err, a.files.repair(ctx))
 	}
 	if err == nil && isNew {
-		a.follower.Log.Info("the trust set is in use", "key", a.follower.Key, "digest", claims.Digest, "kids", kids)
+		a.follower.Log.Info("the trust set is in use", "key", a.follower.Key, "digest", claims.Digest, "kids", loggedKIDs(kids))
 	}
 	return err
+}
+
+// loggedKIDs shortens a list of kids, which has thousands after years of rotation.
+func loggedKIDs(kids []string) []string {
+	const limit = 32
+	if len(kids) <= limit {
+		return kids
+	}
+	return append(kids[:limit:limit], fmt.Sprintf("and %d more", len(kids)-limit))
 }
 
 // warn logs err unless it is nil or the command is stopping.

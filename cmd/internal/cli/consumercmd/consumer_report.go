@@ -135,7 +135,7 @@ func (r *reporter) step(ctx context.Context) (*outcome, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.follower.Log.Info("confirmed", "key", done.Key, "digest", done.Digest, "proven", done.Proven, "unproven", done.Unproven, "expires_at", done.ExpiresAt.String())
+	r.follower.Log.Info("confirmed", "key", done.Key, "digest", done.Digest, "proven", loggedKIDs(done.Proven), "unproven", done.Unproven, "expires_at", done.ExpiresAt.String())
 	r.fleet.Store(int64(max(done.Expect, done.Confirmed)))
 	if sameKeys && !unchanged && r.sent != (reportState{}) {
 		r.quietUntil = time.Now().Add(listSpacing*r.window() + rand.N(r.window()))

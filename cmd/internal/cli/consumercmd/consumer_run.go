@@ -18,6 +18,7 @@ import (
 	"github.com/chancery-project/chancery/client/config"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/osfile"
 	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -164,7 +165,7 @@ func confirmedView(c *wire.Confirmed) output.View {
 }
 
 // maxKeySetFile is the size of the largest JWK Set that is read.
-const maxKeySetFile = 1 << 20
+const maxKeySetFile = lifecycle.MaxTrustSetBytes
 
 // Values of --format.
 const (
