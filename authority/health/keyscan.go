@@ -20,6 +20,7 @@ type KeyScan struct {
 	Total, Overdue, WithoutActive int
 	Outages                       Outages // that the scan assumed
 	found                         []Finding
+	notices                       []Finding
 	unusable                      unusableKeys
 	ceremony                      Ceremony
 	placements                    placements
@@ -30,6 +31,7 @@ type KeyScan struct {
 func (c Cluster) ScanKeys() KeyScan {
 	scan, nodes := KeyScan{Outages: c.Outages, unusable: unusableKeys{}, placements: placements{}}, c.View.Nodes()
 	p := &problems{Status: Status{Cluster: c}, topic: AboutKey}
+	notices := &problems{Status: Status{Cluster: c}, topic: AboutKey}
 	type kind struct {
 		code     Code
 		critical bool
@@ -52,6 +54,10 @@ func (c Cluster) ScanKeys() KeyScan {
 		if k.Active == 0 && !ended {
 			scan.WithoutActive++
 		}
+		if len(notices.found) < maxKeyFindings {
+			notices.keyGrowth(k, false)
+			notices.blockedErasures(k)
+		}
 		p.found = p.found[:0]
 		p.key(k, late, ended)
 		p.keyCertificates(k)
@@ -72,6 +78,7 @@ func (c Cluster) ScanKeys() KeyScan {
 	})
 	// A status takes findings until it is full, so critical ones come first.
 	scan.found = append(scan.found, warnings...)
+	scan.notices = notices.found
 	return scan
 }
 

@@ -29,7 +29,7 @@ func (s Status) Notices() []Finding {
 	p.run(AboutCluster, p.kitUnknown)
 	p.run(AboutIssuer, p.retiredRoots, p.expiringRoots, func() { p.unlistedCAs(false) })
 	p.run(AboutKey, func() { p.kitEscrow(true) }, p.revokedByRecovery)
-	return p.found
+	return append(p.found, s.Keys.notices...)
 }
 
 // DelegationWarning describes a profile that gives non-admins a CA for any purpose, or returns "".

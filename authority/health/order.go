@@ -66,6 +66,7 @@ var summaries = map[Code]string{
 	codeKeyPairsWait:          "{n} keys cannot sign until verifiers have loaded their new key pairs",
 	codeNoActiveVersion:       "{n} keys have no active version",
 	codeRotationOverdue:       "{n} keys are overdue for rotation",
+	codeKeyNearLimit:          "{n} keys are near a limit",
 	codeRotationWaiting:       "{n} rotations are waiting",
 	codeRotationPaused:        "{n} rotations are paused",
 	codeBusinessReasonStale:   "the business reasons of {n} keys need confirmation",

@@ -80,6 +80,8 @@ const (
 	codeInstanceNotMade     Code = "instance_not_made"
 	codeInstanceLost        Code = "instance_lost"
 	codeRotationPaused      Code = "rotation_paused"
+	codeKeyNearLimit        Code = "key_near_limit"
+	codeErasureBlocked      Code = "erasure_blocked"
 	codeRotationWaiting     Code = "rotation_waiting"
 	codeLeakedKeyTrusted    Code = "leaked_key_trusted"
 	codeRevokedAccepted     Code = "revoked_certificate_accepted"

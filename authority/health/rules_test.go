@@ -231,6 +231,9 @@ var ruleCases = []ruleCase{
 		w.pass(time.Duration(w.View().Key("ci").Policy.Lead+lifecycle.Minute) * time.Millisecond)
 		w.doAsSystem(&command.NoteWaiting{Key: "ci", Version: 2, For: "deploy"})
 	}},
+	{"key_near_limit", nil, rotatedWithProbe(42)},
+	{"key_near_limit", warns(key, "ci", "129 published key pairs: above 256"), rotatedWithProbe(43)},
+	{"erasure_blocked", warns(key, "ci", "no stored sample: 1"), eraseWithoutSamples},
 	{"instance_not_made", warns(key, "ci", "node2 has no key pair of ci version 1: wiped"), func(w *world) { w.planKey("ci"); w.loseKeyPair(1) }},
 	{"instance_lost", critical(key, "ci", "chancery node reprovision node2"), func(w *world) { w.activeKey(0, 1, 2); w.loseKeyPair(1) }},
 	{"key_pairs_wait", critical(key, "ci", "chancery key activate ci --early"), func(w *world) { w.activeKey(1); w.remove(1) }},
