@@ -2,6 +2,7 @@ package keycmd
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/chancery-project/chancery/client"
@@ -98,7 +99,12 @@ func blockers(waits []wire.Blocker) (out []string) {
 }
 
 func retiringText(steps []wire.Step) string {
+	const maxListed = 10
 	var parts []string
+	if older := len(steps) - maxListed; older > 0 {
+		parts = append(parts, fmt.Sprintf("%d older", older))
+		steps = steps[older:]
+	}
 	for _, r := range steps {
 		parts = append(parts, fmt.Sprintf("%d %s", r.Version, r.Phase))
 	}
@@ -131,10 +137,38 @@ func rotationPairs(v *output.View, r *wire.Rotation) {
 		v.AddField("rotation", fmt.Sprintf("version %d is %s%s", r.Version, r.Phase, nextText(&r.Step)))
 	}
 	waitPairs(v, r.WaitsFor)
-	for _, old := range r.Retiring {
+	retiring := slices.Clone(r.Retiring)
+	if summary := publishedSummary(retiring); summary != "" {
+		v.AddField("retiring", summary)
+		retiring = slices.DeleteFunc(retiring, staysPublished)
+	}
+	for _, old := range retiring {
 		v.AddField("retiring", fmt.Sprintf("version %d is %s%s", old.Version, old.Phase, nextText(&old)))
 		waitPairs(v, old.WaitsFor)
 	}
+}
+
+func staysPublished(s wire.Step) bool { return s.Phase == "deactivated" }
+
+// publishedSummary describes the old versions that the policy keeps published. It omits their consumers,
+// which are right to trust them. It returns "" if there is nothing to shorten or omit.
+func publishedSummary(retiring []wire.Step) string {
+	steps := slices.DeleteFunc(slices.Clone(retiring), func(s wire.Step) bool { return !staysPublished(s) })
+	if len(steps) == 0 {
+		return ""
+	}
+	first, last := steps[0], steps[len(steps)-1]
+	text := fmt.Sprintf("%d versions (%d to %d) are deactivated and stay published", len(steps), first.Version, last.Version)
+	if len(steps) == 1 {
+		if !slices.ContainsFunc(first.WaitsFor, func(b wire.Blocker) bool { return b.Kind == "consumer" }) {
+			return ""
+		}
+		text = fmt.Sprintf("version %d is deactivated and stays published", first.Version)
+	}
+	if first.EarliestAt == 0 {
+		return text + ", because the policy has no verify_window"
+	}
+	return text + " for verify_window" + nextText(&first)
 }
 
 func nextText(s *wire.Step) string {
