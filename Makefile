@@ -104,7 +104,7 @@ release-check: ## the checks that the released commit must pass; resumes where i
 
 # CONTRIBUTING.md lists the area of each.
 PERIODIC_CHECKS := race-daemon fuzz zlint simulation integration seeded-faults recovery-model ca-model apply-test \
-  verifier-model ageing survival hsm hsm-mldsa hsm-clusters aws-kms clients drill deploy-test
+  verifier-model rotations ageing survival hsm hsm-mldsa hsm-clusters aws-kms clients drill deploy-test
 
 .PHONY: periodic
 periodic: ## the checks that must pass once per release; takes hours, and resumes where it stopped (root)
@@ -248,6 +248,10 @@ ca-model: ## 10,000 random CA hierarchies, compared with an independent model
 .PHONY: verifier-model
 verifier-model: ## 10,000 random histories of a probed service, compared with the report
 	go test -count=1 -timeout 0 -run 'TestVerifierModel$$' ./cmd/internal/cli/consumercmd -verifier-seeds 10000
+
+.PHONY: rotations
+rotations: ## rotate an artifact, a JWT, an SSH and a CA key 1,000 times each, with agents and a simulated clock
+	go test -count=1 -v -timeout 0 -run 'TestUnattendedRotations$$' ./cmd/internal/cli/consumercmd -rotations 1000
 
 .PHONY: survival
 survival: deps ## destroy each node with its HSM over 120 days, checked by nginx, openssl, sshd and cosign (root)
