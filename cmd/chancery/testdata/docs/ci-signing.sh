@@ -21,3 +21,11 @@ check_blocked() {
 	confirm_archive
 	chancery sign release --in app.tar.gz --out old.sig 2>&1 | grep 'version 1'
 }
+
+await_erasure() {
+	echo '{"destroy_wait": "0s"}' >erase.json
+	chancery key policy set release --policy erase.json
+	until chancery key show release -o json | jq -e 'all(.versions[-1].instances[]; .condition == "erased")'; do
+		sleep 0.2
+	done
+}
