@@ -109,7 +109,7 @@ func signArtifact(n *rotatingNode) func(string) error {
 
 func signToken(n *rotatingNode) func(string) error {
 	signed := must(n.admin.SignJWT(n.cluster.t.Context(), rotatingKey, wire.JWTRequest{Claims: []byte(`{"sub":"job"}`), TTL: lifecycle.Hour}))
-	token := must(jose.ParseSigned(signed.Token, []jose.SignatureAlgorithm{jose.ES256}))
+	token := must(jose.ParseSignedCompact(signed.Token, []jose.SignatureAlgorithm{jose.ES256}))
 	return func(file string) error {
 		key, err := installedKey(file, token.Signatures[0].Header.KeyID)
 		if err == nil {
