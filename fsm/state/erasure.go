@@ -14,7 +14,8 @@ const EventKeyVerifyOnly = "key.verify_only"
 func init() { eventRegistry[EventKeyVerifyOnly] = noWithdrawal }
 
 // ErasureDueAt returns when erase_superseded erases a version's private keys, or 0 if it does not. The
-// wait starts no earlier than the policy was enabled, so that a mistake can be undone.
+// wait starts no earlier than the policy was enabled, so that a mistake can be undone. A recovery may have
+// lost the change that disabled it, so it restarts the wait and must be confirmed first.
 func (r rows) ErasureDueAt(k *lifecycle.Key, v *lifecycle.Version) lifecycle.Instant {
 	switch {
 	case !k.Policy.EraseSuperseded, v.State != lifecycle.Deactivated, v.VerifyOnlyAt != 0:
@@ -24,9 +25,16 @@ func (r rows) ErasureDueAt(k *lifecycle.Key, v *lifecycle.Version) lifecycle.Ins
 	case v.Provenance() == lifecycle.Adopted: // it belongs to another program
 		return 0
 	}
+	since := max(v.DeactivatedAt, k.EraseEnabledAt)
+	if recovery := r.Cluster().Recovery; recovery != nil {
+		if recovery.Held {
+			return 0
+		}
+		since = max(since, recovery.Began.At)
+	}
 	for n := v.Number + 1; n <= k.Newest; n++ {
 		if later := r.Version(k.ID, n); later != nil && later.ActivatedAt != 0 {
-			return max(later.ActivatedAt, v.DeactivatedAt, k.EraseEnabledAt).Add(k.Policy.DestroyWait)
+			return max(later.ActivatedAt, since).Add(k.Policy.DestroyWait)
 		}
 	}
 	return 0

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
@@ -163,6 +164,32 @@ func TestErasurePolicyNeedsPermission(t *testing.T) {
 		p := &lifecycle.Principal{Name: "p", Grants: []lifecycle.Grant{{Role: role, Keys: "*"}}}
 		if why := v.MissingReferencePermission(p, erasingAfter(0)); (why == "") != want {
 			t.Errorf("%s: denial %q, want allowed: %t", role, why, want)
+		}
+	}
+}
+
+// restoreFirstNode begins an epoch on a new node that has the key store of the first.
+func (f *fixture) restoreFirstNode(held bool) lifecycle.NodeID {
+	restored := ledgertest.Record(ledgertest.NodeID("restored"), "restored")
+	begin := &command.BeginEpoch{Epoch: 2, Incarnation: restored.Incarnation, Gone: f.nodes[1:], Held: held, Statement: "s", Node: &restored, Replaces: f.nodes[0]}
+	o, err := f.l.Propose(f.Context(), &command.Command{Header: command.Header{At: f.now(), Actor: ledgertest.Admin, Node: restored.ID}, Body: begin})
+	if err != nil || !o.OK() {
+		f.Fatalf("restore: %+v, %v", o, err)
+	}
+	return restored.ID
+}
+
+func TestRecoveryDelaysErasure(t *testing.T) {
+	for _, held := range []bool{true, false} {
+		f := erasureDue(t)
+		want := f.now().Add(lifecycle.Day)
+		if held {
+			want = 0
+		}
+		f.restoreFirstNode(held)
+		v := f.l.View()
+		if got := v.ErasureDueAt(v.Key(ci), v.Version(ci, 1)); got != want {
+			t.Errorf("held = %t: due at %s, want %s", held, got, want)
 		}
 	}
 }
