@@ -193,3 +193,16 @@ func TestRecoveryDelaysErasure(t *testing.T) {
 		}
 	}
 }
+
+func TestErasedKeyPairsStayWithThePredecessor(t *testing.T) {
+	for _, revoked := range [][]uint64{{2}, {1, 2}} {
+		f := erasureDue(t)
+		f.eraseFirstVersion()
+		f.ok(revoke(lifecycle.KeyCompromise, revoked...))
+		id := f.restoreFirstNode(false)
+		v := f.l.View()
+		if got, want := len(v.TrustedPredecessors(v.Node(id))), 2-len(revoked); got != want {
+			t.Errorf("with versions %v revoked: got %d predecessors, want %d", revoked, got, want)
+		}
+	}
+}

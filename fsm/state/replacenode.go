@@ -107,3 +107,21 @@ func (x *tx) bindInherited(c *command.BindInstance, old *lifecycle.Instance) Out
 		Before: old.Condition.String(), After: i.Condition.String(), Detail: i.Detail})
 	return Outcome{Subject: name, Key: k.ID, Versions: []uint64{v.Number}}
 }
+
+// TrustedPredecessors returns the former users of a node's key store that still have published key pairs.
+// Erased and missing ones are not inherited, so revoking the node's own key pairs omits them.
+func (v *View) TrustedPredecessors(n *lifecycle.Node) (found []*lifecycle.Node) {
+	trusted := map[lifecycle.NodeID]bool{}
+	v.EachInstance(func(i *lifecycle.Instance) bool {
+		if i.InTrustSet(v.Version(i.Key, i.Version)) {
+			trusted[i.Node] = true
+		}
+		return true
+	})
+	for old := v.Node(n.Predecessor); old != nil; old = v.Node(old.Predecessor) {
+		if trusted[old.ID] && !old.Compromised {
+			found = append(found, old)
+		}
+	}
+	return found
+}

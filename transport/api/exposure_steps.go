@@ -181,6 +181,10 @@ func (c *call) clusterSteps(n *lifecycle.Node, responders []*lifecycle.Certifica
 				"Remove %s too if the attacker could use the HSM that it adopted from this node", other.Name))
 		}
 	}
+	for _, old := range v.TrustedPredecessors(n) {
+		steps = append(steps, manualStep(wire.StopSigning, "chancery node remove "+old.ID.Short()+" --compromised",
+			"Report the former node %s too if the attacker could use this HSM before %s. Its erased or missing key pairs are still trusted", old.Name, n.Joined.At))
+	}
 	if !v.Cluster().Settings.RequiresSignatures() {
 		steps = append(steps, manualStep(wire.Review, "chancery log list", "Review recent changes. Without signed_changes=required, a compromised voter can forge them"))
 	}
