@@ -315,7 +315,8 @@ func lostPairs(s *cmdutil.Session, name string, r wire.Rotate) (map[string]strin
 		return nil, cmdutil.Usagef("the key pairs called %s are %s, not %s: pass the --alg and --bits of the lost version", label, other, want)
 	}
 	if len(pairs) == 0 {
-		return nil, cmdutil.Usagef("no key store has a key pair called %s: chancery node orphans", label)
+		return nil, cmdutil.Usagef("no key store has a key pair called %s: chancery node orphans. "+
+			"If that lists a later version, this one was erased: skip its number with chancery key rotate %s, then retry", label, name)
 	}
 	return pairs, nil
 }
