@@ -30,7 +30,7 @@ func (r rows) ErasureDueAt(k *lifecycle.Key, v *lifecycle.Version) lifecycle.Ins
 		if recovery.Held {
 			return 0
 		}
-		since = max(since, recovery.Began.At)
+		since = max(since, recovery.Began.At, recovery.WallTime)
 	}
 	for n := v.Number + 1; n <= k.Newest; n++ {
 		if later := r.Version(k.ID, n); later != nil && later.ActivatedAt != 0 {
