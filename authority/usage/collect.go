@@ -107,10 +107,14 @@ func holders(v *state.View, ask Query) (out []lifecycle.NodeID) {
 			if i.KID == "" || !ask.covers(i.Version, i.KID) {
 				continue
 			}
-			out = append(out, i.Node)
+			owners := []lifecycle.NodeID{i.Node}
 			for n := v.Node(i.Node); n != nil && n.Predecessor != "" && n.Joined.Index > ver.Created.Index; n = v.Node(n.Predecessor) {
-				out = append(out, n.Predecessor)
+				if slices.Contains(owners, n.Predecessor) { // a removed node can join again, which forms a cycle
+					break
+				}
+				owners = append(owners, n.Predecessor)
 			}
+			out = append(out, owners...)
 		}
 	}
 	slices.Sort(out)

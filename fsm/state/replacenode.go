@@ -118,7 +118,9 @@ func (v *View) TrustedPredecessors(n *lifecycle.Node) (found []*lifecycle.Node) 
 		}
 		return true
 	})
-	for old := v.Node(n.Predecessor); old != nil; old = v.Node(old.Predecessor) {
+	// A removed node can join again, so predecessors can form a cycle.
+	predecessor := func(n *lifecycle.Node) []*lifecycle.Node { return []*lifecycle.Node{v.Node(n.Predecessor)} }
+	for _, old := range reachable(n, predecessor)[1:] {
 		if trusted[old.ID] && !old.Compromised {
 			found = append(found, old)
 		}
