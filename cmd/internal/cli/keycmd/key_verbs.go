@@ -316,7 +316,7 @@ func lostPairs(s *cmdutil.Session, name string, r wire.Rotate) (map[string]strin
 	}
 	if len(pairs) == 0 {
 		return nil, cmdutil.Usagef("no key store has a key pair called %s: chancery node orphans. "+
-			"If that lists a later version, this one was erased: skip its number with chancery key rotate %s, then retry", label, name)
+			"If every HSM is back and only later versions remain, skip this number with chancery key rotate %s, then retry", label, name)
 	}
 	return pairs, nil
 }
