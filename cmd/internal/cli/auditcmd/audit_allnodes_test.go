@@ -57,6 +57,7 @@ func TestAuditAllNodes(t *testing.T) {
 		{"list", n1, n2, 0, "1 7 2 3", "former node n0"},
 		{"list --since 1h", n1, n2, 0, "1 7 2 3", ""},
 		{"list --denied", n1, n2, 0, "7 3", "n0"},
+		{"list --denied", n1, n2, 0, "7 3", "failed authentication"},
 		{"list --denied --limit 1", n1, n2, 0, "7", "--limit 1"},
 		{"list", n1, down, 3, "1 2 3", "lacks the journal of n2"},
 		{"list", n1, denied, 3, "1 2 3", "lacks the journal of n2"},

@@ -19,8 +19,16 @@ type foundRecords struct {
 	missing missingNodes // only with --all-nodes
 }
 
-// findRecords reads the journals that the flags select.
-func findRecords(s *cmdutil.Session) (found foundRecords, err error) {
+// findRecords returns the records that the flags select.
+func findRecords(s *cmdutil.Session) (foundRecords, error) {
+	found, err := readJournals(s)
+	if s.Bool("denied") {
+		found.list.Warnings = append(found.list.Warnings, "journals omit requests that failed authentication, such as those with an expired or revoked credential")
+	}
+	return found, err
+}
+
+func readJournals(s *cmdutil.Session) (found foundRecords, err error) {
 	if err := checkAllNodes(s); err != nil {
 		return found, err
 	}
