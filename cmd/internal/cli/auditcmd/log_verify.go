@@ -47,7 +47,7 @@ func newCmdLogVerify() *cmdutil.Command {
 			cmdutil.InputFile("nodes", "trust the voters whose IDs are in `FILE`, one on each line"),
 			cmdutil.Uint64("quorum", "require the signatures of `N` of those nodes").DefaultText("a majority"),
 			cmdutil.Duration("max-age", "fail if the dump may lack events that are older than `DURATION`", 0),
-			cmdutil.String("key", "also print the verified events of `KEY`").Complete(cmdutil.KeyNames),
+			cmdutil.String("key", "print the verified events of `KEY`").Complete(cmdutil.KeyNames),
 		},
 		Run: verifyLog,
 	}

@@ -36,9 +36,9 @@ func historyGap(root string, src source, entry fs.DirEntry, leaked bool) string 
 	case src.gitObjects && name == "alternates", name == ".git" && !refersWithin(root, src.path, entry):
 		return elsewhere
 	case src.gitObjects && strings.HasSuffix(name, ".promisor"):
-		return "a partial clone lacks some files of its history; scan a clone without --filter"
+		return "a partial clone lacks some files of its history; scan a full clone"
 	case name == "shallow" && isGitDirectory(filepath.Dir(src.path)):
-		return "a shallow clone lacks older commits; run git fetch --unshallow, and scan again"
+		return "a shallow clone lacks older commits; fetch the full history, and scan again"
 	}
 	return ""
 }
