@@ -19,9 +19,9 @@ func TestLogHead(t *testing.T) {
 		t.Errorf("%+v is signed by %s, %v", head, key, err)
 	}
 	for _, query := range []string{"", "?size=0", "?size=-1", "?size=x", "?size=1000000"} {
-		refused(t, n.ask("auditor", "GET", wire.PathLogHead+query, nil), wire.Invalid)
+		_ = refused(t, n.ask("auditor", "GET", wire.PathLogHead+query, nil), wire.Invalid)
 	}
-	refused(t, n.ask("signer", "GET", path, nil), wire.Denied)
+	_ = refused(t, n.ask("signer", "GET", path, nil), wire.Denied)
 	n.ledger.SetStale(true)
-	refused(t, n.ask("auditor", "GET", path, nil, wire.HeaderConsistency, wire.Stale), wire.IsStale)
+	_ = refused(t, n.ask("auditor", "GET", path, nil, wire.HeaderConsistency, wire.Stale), wire.IsStale)
 }
