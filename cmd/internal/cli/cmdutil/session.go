@@ -117,13 +117,16 @@ func (s *Session) SetTimeout(d time.Duration) {
 // DialNode connects to a node; nil means TCP. Tests that run on a fake clock replace it.
 var DialNode func(ctx context.Context, network, addr string) (net.Conn, error)
 
+// ErrNoCluster is the usage error of a valid command line that has no cluster to connect to.
+var ErrNoCluster = Usagef("no cluster is configured: set --addr or CHANCERY_ADDR, save a context (chancery context add), or start a local cluster: chancery dev")
+
 // Client connects to the cluster that the flags, the environment or the context name.
 func (s *Session) Client() (*client.Client, error) {
 	if s.Conn != nil {
 		return s.Conn, nil
 	}
 	if len(s.Profile.Addrs) == 0 {
-		return nil, Usagef("no cluster is configured: set --addr or CHANCERY_ADDR, save a context (chancery context add), or start a local cluster: chancery dev")
+		return nil, ErrNoCluster
 	}
 	level := slog.LevelError
 	if s.Bool("verbose") {

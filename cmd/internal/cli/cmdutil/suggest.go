@@ -9,11 +9,3 @@ func DidYouMean(word string, known []string) string {
 	}
 	return ""
 }
-
-// DidYouMeanFlag is like DidYouMean, for flag names.
-func DidYouMeanFlag(name string, known []string) string {
-	if best := userinput.Nearest(name, known); best != "" {
-		return ": did you mean --" + best + "?"
-	}
-	return ""
-}

@@ -3,6 +3,7 @@ package root
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"os/signal"
@@ -140,7 +141,14 @@ func RunContext(ctx context.Context, args []string, in io.Reader, out, errOut io
 	case clustercmd.IsStatusCheck(args):
 		return clustercmd.PrintCheckError(out, err)
 	}
-	return cmdutil.PrintError(errOut, cmdutil.WantsJSON(args), err)
+	asJSON := cmdutil.WantsJSON(args)
+	exit := cmdutil.PrintError(errOut, asJSON, err)
+	if advised, ok := errors.AsType[*advisedError](err); ok && !asJSON {
+		for _, line := range advised.advice {
+			fmt.Fprintln(errOut, line)
+		}
+	}
+	return exit
 }
 
 func execute(ctx context.Context, root *cmdutil.Command, args []string, in io.Reader, out, errOut io.Writer) error {
@@ -167,7 +175,7 @@ func execute(ctx context.Context, root *cmdutil.Command, args []string, in io.Re
 		DisableSliceFlagSeparator: true,
 		ExitErrHandler:            func(*cli.Context, error) {}, // RunContext chooses the exit code
 	}
-	return app.RunContext(ctx, line.argv)
+	return line.advise(app.RunContext(ctx, line.argv))
 }
 
 // redactTokens removes the secret from each argument that is a token, so that no command can print

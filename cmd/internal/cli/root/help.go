@@ -54,7 +54,8 @@ func helpPage(name string, c *cmdutil.Command, terminal bool) string {
 	switch {
 	case name == "":
 		b.WriteString("\nRun 'chancery COMMAND --help' for a command's options and examples.\n" +
-			"See also 'chancery help verbs' (the key lifecycle) and 'chancery help exit-codes'.\n")
+			"See also 'chancery help verbs' (the key lifecycle), 'chancery help roles' and\n" +
+			"'chancery help exit-codes'.\n")
 	case c.Run != nil && !terminal:
 		b.WriteString("\nGLOBAL OPTIONS (see 'chancery --help'):\n")
 		var terms []cmdutil.Term

@@ -48,6 +48,8 @@ type commandLine struct {
 	command *cmdutil.Command
 	help    bool     // print the command's help instead of running it
 	argv    []string // for urfave/cli
+
+	advise func(error) error // adds an example to a usage error of the command
 }
 
 type permuter struct {
@@ -77,8 +79,7 @@ func (p *permuter) word(word string, rest []string) error {
 		return p.word(word, rest)
 	}
 	if i < 0 {
-		prefix := "chancery " + p.name()
-		return cmdutil.Usagef("unknown command %q%s\nsee: %s", strings.TrimSpace(p.name()+" "+word), suggestCommand(p.command(), word, rest), strings.TrimSpace(prefix)+" --help")
+		return p.unknownCommand(word, rest)
 	}
 	p.path = append(p.path, p.commands[i])
 	p.commands = p.commands[i].Subcommands
@@ -115,12 +116,12 @@ func (p *permuter) flag(word string, rest []string) (used int, err error) {
 		f = p.findLocal(name)
 	}
 	if f == nil {
-		return 0, cmdutil.Usagef("unknown flag %s%s", strings.SplitN(word, "=", 2)[0], cmdutil.DidYouMeanFlag(name, p.known()))
+		return 0, p.unknownFlag("unknown flag "+strings.SplitN(word, "=", 2)[0], name)
 	}
 	words := []string{word}
 	if !hasValue && f.TakesValue() {
 		if len(rest) == 0 {
-			return 0, cmdutil.Usagef("flag %s needs a value", word)
+			return 0, p.advise(cmdutil.Usagef("flag %s needs a value", word))
 		}
 		words = append(words, rest[0])
 		used = 1
@@ -158,22 +159,9 @@ func findBelow(commands []*cmdutil.Command, name string) *cmdutil.Flag {
 	return nil
 }
 
-// known returns the names of all flags that are possible here.
-func (p *permuter) known() []string {
-	flags := p.app.Flags
-	if len(p.path) > 0 {
-		flags = append(slices.Clone(flags), p.path[len(p.path)-1].Flags...)
-	}
-	out := []string{"help"}
-	for _, f := range visibleFlags(flags) {
-		out = append(out, f.Names()[0])
-	}
-	return out
-}
-
 // join assembles the result.
 func (p *permuter) join(program string) (*commandLine, error) {
-	line := &commandLine{name: p.name(), command: p.command()}
+	line := &commandLine{name: p.name(), command: p.command(), advise: p.advise}
 	out := []string{program}
 	for _, g := range p.global {
 		out = append(out, g.words...)
@@ -187,7 +175,7 @@ func (p *permuter) join(program string) (*commandLine, error) {
 			return line, nil
 		}
 		if len(p.path) == 0 || cmdutil.FindFlag(p.path[len(p.path)-1].Flags, l.name) == nil {
-			return nil, cmdutil.Usagef("chancery %s has no flag --%s%s", p.name(), l.name, cmdutil.DidYouMeanFlag(l.name, p.known()))
+			return nil, p.unknownFlag(fmt.Sprintf("chancery %s has no flag --%s", p.name(), l.name), l.name)
 		}
 		out = append(out, l.words...)
 	}
@@ -195,7 +183,7 @@ func (p *permuter) join(program string) (*commandLine, error) {
 		return &commandLine{command: p.app, help: true}, nil
 	}
 	if err := cmp.Or(p.checkValues(p.global, p.app.Flags), p.checkValues(p.local, line.command.Flags)); err != nil {
-		return nil, err
+		return nil, p.advise(err)
 	}
 	line.argv = append(append(out, "--"), p.args...)
 	return line, nil

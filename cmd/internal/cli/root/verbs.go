@@ -116,6 +116,7 @@ func newCmdHelp() *cmdutil.Command {
 		Subcommands: []*cmdutil.Command{
 			newCmdHelpVerbs(),
 			newCmdHelpExitCodes(),
+			newCmdHelpRoles(),
 		},
 	}
 }
