@@ -23,8 +23,13 @@ func (c *call) replaceKey(req authority.Request, in *wire.Replace) (any, error) 
 	}
 	spec := authority.ReplaceSpec{Key: c.name(), Versions: in.Versions, Reason: string(in.Reason), CompromisedSince: in.CompromisedSince.Instant(),
 		Comment: in.Comment, Distrust: in.Distrust}
+	before := c.Service.View()
 	r, err := c.Service.Replace(c.r.Context(), req, spec)
-	return c.operation(requested{key: c.name(), reason: in.Reason, since: in.CompromisedSince, comment: in.Comment}, r, err)
+	response, err := c.operation(requested{key: c.name(), reason: in.Reason, since: in.CompromisedSince, comment: in.Comment}, r, err)
+	if replace, ok := r.Change.(*command.Replace); ok && !r.DryRun {
+		c.addDistrusted(response, before, replace.Revocation())
+	}
+	return response, err
 }
 
 // exchangedVersions returns the versions that a replacement ended, and the one that it made.

@@ -75,8 +75,21 @@ func (c *call) destroyVersion(req authority.Request, in *wire.Destroy) (any, err
 func (c *call) revokeKey(req authority.Request, in *wire.Revoke) (any, error) {
 	spec := authority.RevokeSpec{Key: c.name(), Versions: in.Versions, Instance: in.KID, Node: in.Node, Reason: string(in.Reason),
 		CompromisedSince: in.CompromisedSince.Instant(), Comment: in.Comment, Distrust: in.Distrust, KeepShared: in.KeepShared}
+	before := c.Service.View()
 	r, err := c.Service.Revoke(c.r.Context(), req, spec)
-	return c.operation(requested{key: c.name(), reason: in.Reason, since: in.CompromisedSince, comment: in.Comment}, r, err)
+	response, err := c.operation(requested{key: c.name(), reason: in.Reason, since: in.CompromisedSince, comment: in.Comment}, r, err)
+	if revoke, ok := r.Change.(*command.Revoke); ok && !r.DryRun {
+		c.addDistrusted(response, before, revoke)
+	}
+	return response, err
+}
+
+// addDistrusted adds the plan's count of certificates to the response to a revocation. It runs after
+// the commit, so that a CA with many certificates cannot delay its own revocation.
+func (c *call) addDistrusted(response any, before *state.View, r *command.Revoke) {
+	if op, ok := response.(*wire.Operation); ok && op.Committed != nil {
+		c.describeDistrust(op, before, r)
+	}
 }
 
 func (c *call) previewRevoke(op *wire.Operation, p *planned, r *command.Revoke) error {
@@ -211,7 +224,8 @@ func signersOf(v *state.View, key lifecycle.KeyID) (names []string) {
 	return names
 }
 
-// describeDistrust warns about the certificates that a planned revocation of a CA key would break.
+// describeDistrust warns about the certificates that the revocation of a CA key breaks. v is the
+// state before the revocation.
 func (c *call) describeDistrust(op *wire.Operation, v *state.View, r *command.Revoke) {
 	cas := slices.DeleteFunc(v.CACerts(lifecycle.KeyID(op.Key)), func(ca *lifecycle.CACert) bool {
 		return !slices.Contains(op.Versions, ca.Version) || !distrusts(r, ca)
@@ -223,7 +237,11 @@ func (c *call) describeDistrust(op *wire.Operation, v *state.View, r *command.Re
 	if impact == (health.Impact{}) {
 		return
 	}
-	warning := fmt.Sprintf("certificates with %s in their chain would stop verifying; not renewed yet: %d", op.Key, impact.Count)
+	tense := "will"
+	if op.Committed == nil || op.Committed.At == 0 {
+		tense = "would"
+	}
+	warning := fmt.Sprintf("certificates with %s in their chain %s stop verifying; not renewed yet: %d", op.Key, tense, impact.Count)
 	if impact.Incomplete || impact.UnstoredUntil != 0 {
 		warning += " or more"
 	}
