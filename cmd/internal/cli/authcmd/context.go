@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/chancery-project/chancery/client/config"
@@ -112,7 +113,26 @@ func useContext(s *cmdutil.Session) error {
 		return cmdutil.UnknownContextError(all, name, err)
 	}
 	all.Current = name
-	return cmdutil.SaveContexts(all)
+	if err := cmdutil.SaveContexts(all); err != nil {
+		return err
+	}
+	warnIfOverridden(s, all)
+	return nil
+}
+
+// warnIfOverridden warns if the environment sends commands elsewhere than the default context.
+func warnIfOverridden(s *cmdutil.Session, all config.Contexts) {
+	if all.Current == "" {
+		return
+	}
+	addrs, selected := config.Environment().Addrs, os.Getenv("CHANCERY_CONTEXT")
+	switch {
+	case len(addrs) > 0 && !slices.Equal(addrs, all.Contexts[all.Current].Addrs):
+		s.Notef("warning: commands go to %s, because CHANCERY_ADDR or CHANCERY_ADDRS is set; unset the CHANCERY_ variables, or pass --context %s",
+			strings.Join(addrs, ","), all.Current)
+	case selected != "" && selected != all.Current:
+		s.Notef("warning: commands use the context %s instead of %s, because CHANCERY_CONTEXT is set", selected, all.Current)
+	}
 }
 
 func newCmdContextList() *cmdutil.Command {
@@ -152,5 +172,6 @@ func listContexts(s *cmdutil.Session) error {
 		contexts[name] = listed{p, keys.For(p), nodes}
 		v.AddRow(name, star, name, strings.Join(p.Addrs, ","), p.CA, p.TokenFile, strings.Join(nodes, ","), keys.For(p))
 	}
+	warnIfOverridden(s, all)
 	return s.Print(v)
 }

@@ -3,6 +3,7 @@ package keycmd
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
@@ -150,6 +151,10 @@ func printCreated(s *cmdutil.Session, op *wire.Operation) error {
 	if err != nil { // the key exists, so the command has succeeded
 		s.Notef("cannot fetch the public keys (%v); to retry: chancery key export %s", err, name)
 		return nil
+	}
+	if n := strings.Count(string(pem), "-----BEGIN "); n > 1 {
+		s.Notef("each of %d nodes signs with its own key pair, so verifiers need all of these public keys; "+
+			"for a verifier that takes only one, such as cosign or OpenSSL, create a key with --custody shared", n)
 	}
 	return s.Print(output.View{Text: "\n" + string(pem)})
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/custody"
 	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
+	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -70,7 +71,32 @@ func runKeyRotate(s *cmdutil.Session) error {
 			return err
 		}
 	}
-	return operation.Run(s, level, cmdutil.WithName(s, (*client.Client).Rotate, r))
+	op, err := cmdutil.Call(s, cmdutil.WithName(s, (*client.Client).Rotate, r), operation.WaitOptions(s, level)...)
+	return operation.FinishWith(s, func(op *wire.Operation) error { return printRotated(s, op) }, op, err, level)
+}
+
+// printRotated prints the operation, and when the new version can sign.
+func printRotated(s *cmdutil.Session, op *wire.Operation) error {
+	if err := s.Print(operation.View(op)); err != nil {
+		return err
+	}
+	waiting := !op.Plan && !op.Complete && op.Committed != nil && !op.Has(wire.Activated)
+	if waiting && (s.Format == output.FormatTable || s.Format == output.FormatWide) {
+		noteActivationDelay(s, op.Key, op.Committed.At)
+	}
+	return nil
+}
+
+func noteActivationDelay(s *cmdutil.Session, name string, committed wire.Time) {
+	k, err := cmdutil.Call(s, cmdutil.WithArg((*client.Client).Key, name))
+	if err != nil || k.Policy == nil { // the rotation has begun, so the command has succeeded
+		s.Notef("to see when the new version starts signing: chancery rotation show %s", name)
+		return
+	}
+	if delay := k.Policy.Lead; delay > 0 {
+		s.Notef("the key's policy gives verifiers %s to load the new version, so expect it to sign from about %s; to check: chancery rotation show %s",
+			delay, output.Time(wire.Time(committed.Instant().Add(delay))), name)
+	}
 }
 
 func newCmdKeyActivate() *cmdutil.Command {

@@ -29,6 +29,10 @@ func Activate(s *cmdutil.Session, name string, v wire.VersionVerb, level string)
 		err = &cmdutil.Error{Cause: err, ErrorInfo: cmdutil.ErrorInfo{
 			Hint: "retry when the nodes have their key pairs and certificates; before you skip anything, see what is missing: chancery rotation show " + name}}
 	}
+	if wire.CodeOf(err) == wire.LeadNotPassed {
+		err = &cmdutil.Error{Cause: err, ErrorInfo: cmdutil.ErrorInfo{
+			Hint: "wait until then, or, if all verifiers already have the new public keys: chancery key activate " + name + " --early --comment TEXT"}}
+	}
 	return Finish(s, op, err, level)
 }
 
