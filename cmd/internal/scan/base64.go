@@ -24,14 +24,14 @@ func (f *finder) base64(text []byte, start, end int, cut bool) (next int) {
 			continue
 		}
 		// Lines may be parts of one value or separate values, so both readings are tried.
-		if start >= f.joined {
+		if start >= f.ends.joined {
 			if joined, joinedEnd := joinLines(text, start, end); len(joined) > len(digits) {
-				f.joined = joinedEnd
+				f.ends.joined = joinedEnd
 				f.decoded(decode(joined), isEscape(text[joinedEnd:]))
 			}
 		}
 		data := decode(digits)
-		ok := f.decoded(data, last < f.joined || isEscape(text[last:]))
+		ok := f.decoded(data, last < f.ends.joined || isEscape(text[last:]))
 		if !ok && last > end && data[0] == 0 { // a word may follow an SSH key
 			ok = f.binary(decode(text[start:end]))
 		}

@@ -34,6 +34,7 @@ const (
 	oidPKCS7Data = "\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x07\x01"
 	oidPKCS5     = "\x2a\x86\x48\x86\xf7\x0d\x01\x05"
 	oidPKCS12PBE = "\x2a\x86\x48\x86\xf7\x0d\x01\x0c\x01"
+	oidScrypt    = "\x2b\x06\x01\x04\x01\xda\x47\x04\x0b"
 	oidJavaKey   = "\x2b\x06\x01\x04\x01\x2a\x02" // Sun's algorithms, which protect the keys in JKS and JCEKS
 )
 
@@ -41,10 +42,13 @@ func headContains(data []byte, oid string) bool {
 	return bytes.Contains(data[:min(len(data), 32)], []byte(oid))
 }
 
+func isCosign(label string) bool {
+	return label == "ENCRYPTED SIGSTORE PRIVATE KEY" || label == "ENCRYPTED COSIGN PRIVATE KEY"
+}
+
 // block reads the content of a PEM block, and reports whether it has understood it.
 func (f *finder) block(label string, dek, data []byte) bool {
-	cosign := label == "ENCRYPTED SIGSTORE PRIVATE KEY" || label == "ENCRYPTED COSIGN PRIVATE KEY"
-	if (dek != nil || cosign) && len(data) >= minRun {
+	if (dek != nil || isCosign(label)) && len(data) >= minRun {
 		f.encrypted(label, dek, data)
 		return true
 	}
@@ -146,10 +150,14 @@ func (f *finder) encrypted(label string, dek, data []byte) bool {
 		block.Headers = map[string]string{"Proc-Type": "4,ENCRYPTED", "DEK-Info": strings.TrimSpace(cipher)}
 	}
 	text := pem.EncodeToMemory(block)
+	freeMemory := func() {}
+	if isCosign(label) || bytes.Contains(data, []byte(oidScrypt)) {
+		freeMemory = runtime.GC // lets the next attempt reuse scrypt's memory
+	}
 	file, ok := unlock(f, "a private key", func(password string) (keyfile.File, error) {
-		defer runtime.GC() // lets the next attempt reuse scrypt's memory, which is 64 MiB for a cosign key
+		defer freeMemory()
 		return keyfile.Parse(f.ctx, "it", text, func() (string, error) {
-			runtime.GC() // Parse has already tried the empty password
+			freeMemory() // Parse has already tried the empty password
 			return password, nil
 		})
 	})

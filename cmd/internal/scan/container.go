@@ -73,7 +73,14 @@ func startsWith(in *bufio.Reader, prefix string) bool {
 }
 
 func magic(prefixes ...string) func([]byte) bool {
+	var first alphabet // a shortcut, because every run of base64 is tested
+	for _, p := range prefixes {
+		first[p[0]] = true
+	}
 	return func(head []byte) bool {
+		if len(head) == 0 || !first[head[0]] {
+			return false
+		}
 		return slices.ContainsFunc(prefixes, func(p string) bool { return hasPrefix(head, p) })
 	}
 }

@@ -11,24 +11,23 @@ import (
 
 var hunkHeader = regexp.MustCompile(`^@@ -(\d+)(?:,\d+)? \+(\d+)`)
 
-// binaryFiles reads the binary files of the diff in b.window[from:to]. It returns the window as text,
-// with the corresponding offsets.
+// binaryFiles reads the binary files of the diff in b.window[from:to]. It returns the window without
+// its NUL bytes, with the corresponding offsets.
 func (f *finder) binaryFiles(b *buffers, from, to int) (text []byte, textFrom, textTo int) {
-	text = b.window
 	first := len(f.finds)
-	f.binaryHunks(text, from, to)
-	if bytes.IndexByte(text, 0) >= 0 {
-		offsets := []*int{&from}
-		for i := first; i < len(f.finds); i++ {
-			offsets = append(offsets, &f.finds[i].offset)
-		}
-		b.narrow = withoutNULs(b.narrow[:0], text, append(offsets, &to))
-		text = b.narrow
+	f.binaryHunks(b.window, from, to, true)
+	offsets := []*int{&from}
+	for i := first; i < len(f.finds); i++ {
+		offsets = append(offsets, &f.finds[i].offset)
 	}
-	for f.offset = range lineStarts(text, "GIT binary patch", from, to) {
+	b.narrow = withoutNULs(b.narrow[:0], b.window, append(offsets, &to))
+	return b.narrow, from, to
+}
+
+func (f *finder) binaryPatches(diff []byte, from, to int) {
+	for f.offset = range lineStarts(diff, "GIT binary patch", from, to) {
 		f.add(binaryPatch)
 	}
-	return text, from, to
 }
 
 // omittedFile reports the first file of a diff whose content git has left out, and whether there is one.
@@ -45,17 +44,19 @@ func (f *finder) omittedFile(text []byte, from, to int, l layer) bool {
 }
 
 // binaryHunks reassembles the binary files whose hunks begin in diff[from:to].
-func (f *finder) binaryHunks(diff []byte, from, to int) {
+func (f *finder) binaryHunks(diff []byte, from, to int, mayHaveNUL bool) {
 	const header, sample = "@@ -", 128
+	beginsAsText := func(body []byte) bool { return utf8.Valid(body[:min(len(body), sample)]) }
 	for start := range lineStarts(diff, header, from, to) {
-		hunk := diff[start:]
+		first, body, _ := bytes.Cut(diff[start:], []byte("\n"))
+		if !mayHaveNUL && beginsAsText(body) { // saves the search for its end
+			continue
+		}
 		for next := range lineStarts(diff, header, start+1, len(diff)) {
-			hunk = diff[start:next]
+			body = diff[start+len(first)+1 : next]
 			break
 		}
-		hasNUL := bytes.IndexByte(hunk, 0) >= 0
-		first, body, _ := bytes.Cut(hunk, []byte("\n"))
-		if !hasNUL && utf8.Valid(body[:min(len(body), sample)]) {
+		if beginsAsText(body) && bytes.IndexByte(first, 0) < 0 && bytes.IndexByte(body, 0) < 0 {
 			continue
 		}
 		firstLines := hunkHeader.FindSubmatch(first)

@@ -3,7 +3,6 @@ package scan
 import (
 	"bytes"
 	"encoding/hex"
-	"strings"
 	"unicode/utf8"
 )
 
@@ -32,13 +31,12 @@ func isEscapedDigit(text []byte) bool {
 
 // percentEncoded decodes the parts of URLs and forms that have an escape in text[from:to].
 func (f *finder) percentEncoded(text []byte, from, to int) {
-	end := 0
 	for i := range occurrences(text, "%", from, to) {
-		if i < end || !isPercentEscape(text[i:]) {
+		if i < f.ends.percent || !isPercentEscape(text[i:]) {
 			continue
 		}
-		end = urlText.end(text, i)
-		value := text[urlText.start(text, i):end]
+		f.ends.percent = urlText.end(text, i)
+		value := text[urlText.start(text, i):f.ends.percent]
 		if len(value) < minRun {
 			continue
 		}
@@ -79,24 +77,56 @@ func percentDecode(text []byte, plus byte) []byte {
 	return data
 }
 
-var backslashUnescaper = strings.NewReplacer(`\\`, `\`, `\"`, `"`, `\/`, "/", `\n`, "\n", `\r`, "\r", `\t`, "\t",
-	`\u002B`, "+", `\u002b`, "+", `\u003D`, "=", `\u003d`, "=")
+// unescape removes one level of the escapes that occur in encoded keys, and retains all others.
+func unescape(text []byte) []byte {
+	data := make([]byte, 0, len(text))
+	for i := 0; i < len(text); i++ {
+		c := text[i]
+		if c == '\\' && i+1 < len(text) {
+			var length int
+			c, length = escapedByte(text[i+1:])
+			i += length
+		}
+		data = append(data, c)
+	}
+	return data
+}
+
+// escapedByte returns the byte that a backslash before text stands for, and how much of text that consumes.
+func escapedByte(text []byte) (c byte, length int) {
+	switch text[0] {
+	case '\\', '"', '/':
+		return text[0], 1
+	case 'n':
+		return '\n', 1
+	case 'r':
+		return '\r', 1
+	case 't':
+		return '\t', 1
+	}
+	switch code := text[:min(len(text), len("u0000"))]; string(code) {
+	case "u002B", "u002b":
+		return '+', len(code)
+	case "u003D", "u003d":
+		return '=', len(code)
+	}
+	return '\\', 0
+}
 
 // unescapeLine removes one level of escapes from the line around text[i].
 func unescapeLine(text []byte, i int) (data []byte, line span) {
 	line.start = bytes.LastIndexByte(text[:i], '\n') + 1
 	escaped, _, _ := bytes.Cut(text[line.start:], []byte("\n"))
 	line.end = line.start + len(escaped)
-	return []byte(backslashUnescaper.Replace(string(escaped))), line
+	return unescape(escaped), line
 }
 
 // escapedDigits decodes the lines in which an escape may interrupt base64, as in JSON from PHP.
 func (f *finder) escapedDigits(text []byte, from, to int) {
-	end := 0
 	for i := range occurrences(text, `\`, from, to) {
-		if i >= end && isEscapedDigit(text[i+1:]) {
+		if i >= f.ends.escapedDigits && isEscapedDigit(text[i+1:]) {
 			data, line := unescapeLine(text, i)
-			f.offset, end = i, line.end
+			f.offset, f.ends.escapedDigits = i, line.end
 			if len(data) >= minRun && utf8.Valid(data) { // a keystore may have these bytes by chance
 				f.nest(data)
 			}
@@ -107,11 +137,11 @@ func (f *finder) escapedDigits(text []byte, from, to int) {
 // backslashEscaped decodes the line of a run that ends at an escape, such as a document in a JSON string.
 // The result is a fragment, because other lines may continue it.
 func (f *finder) backslashEscaped(text []byte, run span) {
-	if run.start < f.unescaped || !hasPrefix(bytes.TrimLeft(text[run.end:], "="), `\`) {
+	if run.start < f.ends.unescaped || !hasPrefix(bytes.TrimLeft(text[run.end:], "="), `\`) {
 		return
 	}
 	data, line := unescapeLine(text, run.start)
-	f.unescaped = line.end
+	f.ends.unescaped = line.end
 	for i := range occurrences(text, `\`, line.start, line.end) {
 		if isEscapedDigit(text[i+1:]) {
 			return // escapedDigits decodes it

@@ -77,6 +77,10 @@ const (
 	lookahead  = 3 << 19  // a Kubernetes Secret of 1 MiB, in base64
 )
 
+// chunkSize is the part of a window that all searches finish before the next, so that only the first of
+// them misses the processor's cache.
+const chunkSize = 64 << 10
+
 // Scanner scans one stream after another. The zero value is ready to use.
 type Scanner struct {
 	// Password is tried for encrypted keys and keystores, like the empty password and "changeit".
@@ -98,7 +102,7 @@ func (s *Scanner) Scan(ctx context.Context, r io.Reader, found func(Find) error)
 func (w *walk) readText(r *bufio.Reader, l layer) {
 	b := &w.buffers[l.depth]
 	head, _ := r.Peek(4) // the next read fails again
-	in := &input{r: r, utf16: isUTF16(head)}
+	in := &input{r: r, utf16: isUTF16(head), sinceNUL: windowSize}
 	b.window = append(b.window[:0], '\n') // so that every line follows a line break
 	at := cursor{Place: Place{Line: 1}}
 	omitted := false
@@ -120,19 +124,30 @@ func (w *walk) readText(r *bufio.Reader, l layer) {
 		if in.eof && !at.inDiff && endsWithZip(text) {
 			f.add(Find{Kind: Unopened, Problem: "zip archive: it follows other data; unpack it with unzip, and scan the result"})
 		}
-		if at.inDiff {
+		narrowed := at.inDiff && in.sinceNUL < len(text)
+		if narrowed {
 			text, from, to = f.binaryFiles(b, from, to)
-			omitted = omitted || f.omittedFile(text, from, to, l)
 		}
-		f.text(text, from, to)
-		at.offset = from
-		slices.SortStableFunc(f.finds, func(a, b candidate) int { return cmp.Compare(a.offset, b.offset) })
-		for _, c := range f.finds {
-			if c.offset > 0 {
-				w.resolve(c, l.at(at.advance(text, c.offset)))
-			} else {
-				w.resolve(c, l)
+		f.start, at.offset, at.counted = from, from, from
+		for done := false; !done; from += chunkSize {
+			end := min(from+chunkSize, to)
+			done = end == to
+			if at.inDiff {
+				if !narrowed {
+					f.binaryHunks(text, from, end, false)
+				}
+				f.binaryPatches(text, from, end)
+				omitted = omitted || f.omittedFile(text, from, end, l)
 			}
+			f.text(text, from, end)
+			for _, c := range f.take(end) {
+				if c.offset > 0 {
+					w.resolve(c, l.at(at.advance(text, c.offset)))
+				} else {
+					w.resolve(c, l)
+				}
+			}
+			at.countLines(text, end)
 		}
 		if in.eof {
 			return
@@ -168,6 +183,7 @@ func (w *walk) resolve(c candidate, l layer) {
 type input struct {
 	r          io.Reader
 	utf16, eof bool
+	sinceNUL   int // at least this many of the last bytes are not NUL
 }
 
 // fill appends to b until it is a full window, or the stream ends or fails.
@@ -179,10 +195,14 @@ func (in *input) fill(ctx context.Context, b []byte) []byte {
 		} else if len(b) == cap(b) {
 			b = append(make([]byte, 0, windowSize), b...)
 		}
-		free := b[len(b):cap(b)]
+		free := b[len(b):min(cap(b), len(b)+smallWindow)]
 		n, err := in.r.Read(free)
 		if in.utf16 {
 			n = len(dropNULs(free[:n]))
+		}
+		in.sinceNUL = min(in.sinceNUL+n, windowSize)
+		if bytes.IndexByte(free[:n], 0) >= 0 {
+			in.sinceNUL = 0
 		}
 		b = b[:len(b)+n]
 		in.eof = err != nil || ctx.Err() != nil
@@ -205,7 +225,8 @@ func dropNULs(b []byte) []byte {
 // A cursor tracks the place of an offset in the window.
 type cursor struct {
 	Place
-	offset        int
+	offset        int // of Commit and File
+	counted       int // the offset of Line
 	inLog, inDiff bool
 }
 
@@ -216,18 +237,23 @@ var (
 
 const (
 	commitPrefix, diffPrefix = "\ncommit ", "\ndiff --git "
-	headerStep               = 64 << 10
+	detectSize               = 64 << 10
 )
 
 // detect decides by the start of a stream whether to track git's headers, which would slow down other input.
 func (c *cursor) detect(window []byte) {
-	head := window[:min(len(window), headerStep)]
+	head := window[:min(len(window), detectSize)]
 	c.inLog = bytes.HasPrefix(head, []byte(commitPrefix))
 	c.inDiff = c.inLog || bytes.Contains(head, []byte(diffPrefix))
 }
 
+func (c *cursor) countLines(window []byte, to int) {
+	c.Line += bytes.Count(window[c.counted:to], []byte("\n"))
+	c.counted = to
+}
+
 func (c *cursor) advance(window []byte, to int) Place {
-	c.Line += bytes.Count(window[c.offset:to], []byte("\n"))
+	c.countLines(window, to)
 	from, commit := c.offset-1, -1
 	if c.inLog {
 		if commit = lastOccurrence(window, commitPrefix, from, to); commit >= 0 {
@@ -263,8 +289,8 @@ func field(header *regexp.Regexp, text []byte) string {
 // lastOccurrence returns -1 if there is none. bytes.LastIndex is many times slower.
 func lastOccurrence(text []byte, word string, from, to int) int {
 	last := -1
-	for ; last < 0 && to > from; to -= headerStep {
-		for i := range occurrences(text, word, max(from, to-headerStep), to) {
+	for ; last < 0 && to > from; to -= chunkSize {
+		for i := range occurrences(text, word, max(from, to-chunkSize), to) {
 			last = i
 		}
 	}
@@ -289,7 +315,23 @@ type finder struct {
 	offset   int  // of the object that is being decoded; 0 for a binary file
 	fragment bool // whether that object may be one
 
-	joined, unescaped int // the ends of what joinLines and backslashEscaped have read
+	start     int    // of the window's first chunk
+	pemBlocks []span // decoded, but not yet reached by the search for runs
+
+	// ends has the end of what each decoder has read, which may be in a later chunk.
+	ends struct{ jwk, percent, escapedDigits, run, base64, joined, unescaped int }
+}
+
+// take removes the candidates up to an offset, and returns them in order.
+func (f *finder) take(offset int) []candidate {
+	slices.SortStableFunc(f.finds, func(a, b candidate) int { return cmp.Compare(a.offset, b.offset) })
+	n := 0
+	for n < len(f.finds) && f.finds[n].offset <= offset {
+		n++
+	}
+	taken := f.finds[:n]
+	f.finds = f.finds[n:]
+	return taken
 }
 
 func (f *finder) add(find Find) {

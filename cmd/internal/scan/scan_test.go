@@ -20,7 +20,9 @@ import (
 	"fmt"
 	"io"
 	"math/big"
+	"net/url"
 	"os"
+	"reflect"
 	"regexp"
 	"runtime"
 	"slices"
@@ -454,5 +456,32 @@ func BenchmarkScan(b *testing.B) {
 				}
 			}
 		})
+	}
+}
+
+func TestChunkBoundaries(t *testing.T) {
+	key := newEd25519()
+	pem := pkcs8PEM(key)
+	for _, text := range []string{pem, jwkOf(key), wrapped(pem), inJSON(inJSON(pem)), url.QueryEscape(pem), inDiff(gzipped(pem))} {
+		const header = "diff --git a/k b/k\n"
+		want := scanAll(t, header+text)
+		for before := range len(text) {
+			lines := chunkSize - len(header) - before
+			got := scanAll(t, header+strings.Repeat("\n", lines)+text)
+			for i := range got {
+				got[i].Line -= lines
+			}
+			if !has(got, PrivateKey, key) || !reflect.DeepEqual(got, want) {
+				t.Fatalf("%q, %d bytes before a chunk's end: found %+v, want %+v", text, before, got, want)
+			}
+		}
+	}
+}
+
+func TestBinaryFileAtWindowBoundary(t *testing.T) {
+	key := newEd25519()
+	for _, offset := range []int{windowSize - lookahead - 50, windowSize - lookahead + 50, windowSize - 50} {
+		input := "diff --git a/k b/k\n" + strings.Repeat("\n", offset) + utf16(unicode.LittleEndian, unicode.UseBOM)(pkcs8PEM(key))
+		checkFound(t, fmt.Sprint(offset), input+strings.Repeat("\n", windowSize), PrivateKey, key)
 	}
 }

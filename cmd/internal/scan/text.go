@@ -43,50 +43,76 @@ func (a *alphabet) start(text []byte, i int) int {
 	return i
 }
 
-// hasAll avoids branches, which the processor could not predict.
-func (a *alphabet) hasAll(b *[8]byte) bool {
-	bit := func(c byte) (n byte) {
-		if a[c] {
-			n = 1
-		}
-		return n
+// bit returns 1 if c is in a. Combining bits avoids branches, which the processor could not predict.
+func (a *alphabet) bit(c byte) (n byte) {
+	if a[c] {
+		n = 1
 	}
-	return bit(b[0])&bit(b[1])&bit(b[2])&bit(b[3])&bit(b[4])&bit(b[5])&bit(b[6])&bit(b[7]) != 0
+	return n
 }
 
-// runs yields the runs of at least minRun characters that begin in text[from:to]. It tests each
-// candidate from its end, and so skips most of an ordinary text.
+// nextRun returns the start of the first run of minRun characters that begins in text[from:to], or -1.
+// It tests each candidate from its end, and so skips most of an ordinary text.
+func (a *alphabet) nextRun(text []byte, from, to int) int {
+	to = min(to, len(text)-minRun+1)
+	for from < to {
+		b := (*[minRun]byte)(text[from:])
+		if a.bit(b[32])&a.bit(b[33])&a.bit(b[34])&a.bit(b[35])&a.bit(b[36])&a.bit(b[37])&a.bit(b[38])&a.bit(b[39]) == 0 {
+			from += 33 // a run that began earlier would include those eight bytes
+			continue
+		}
+		if a.bit(b[24])&a.bit(b[25])&a.bit(b[26])&a.bit(b[27])&a.bit(b[28])&a.bit(b[29])&a.bit(b[30])&a.bit(b[31]) == 0 {
+			from += 25
+			continue
+		}
+		start := a.start(text[from:], minRun)
+		if start == 0 {
+			return from
+		}
+		from += start
+	}
+	return -1
+}
+
+// runs yields the runs of at least minRun characters that begin in text[from:to].
 func (a *alphabet) runs(text []byte, from, to int) iter.Seq2[int, int] {
 	return func(yield func(start, end int) bool) {
-		for start := from; start < to && start+minRun <= len(text); {
-			if !a.hasAll((*[8]byte)(text[start+minRun-8:])) {
-				start += minRun - 7
-				continue
+		for start := a.nextRun(text, from, to); start >= 0; {
+			end := a.end(text, start+minRun)
+			if !yield(start, end) {
+				return
 			}
-			i := start + minRun
-			for i > start && a[text[i-1]] {
-				i--
-			}
-			if i == start {
-				if i = a.end(text, start+minRun); !yield(start, i) {
-					return
-				}
-			}
-			start = i
+			start = a.nextRun(text, end, to)
 		}
 	}
 }
 
-// occurrences yields each index of word that is in [from, to).
+// occurrences yields each index of word that is in [from, to). It searches for a byte of word that is rare
+// in source code, whereas bytes.Index would stop at every occurrence of the first.
 func occurrences(text []byte, word string, from, to int) iter.Seq[int] {
 	return func(yield func(int) bool) {
-		for text := text[:min(len(text), to+len(word)-1)]; ; from++ {
-			i := bytes.Index(text[from:], []byte(word))
-			if from += i; i < 0 || !yield(from) {
+		rare := rareIndex(word)
+		for to := min(to, len(text)-len(word)+1); from < to; from++ {
+			i := bytes.IndexByte(text[from+rare:to+rare], word[rare])
+			if i < 0 {
+				return
+			}
+			from += i
+			last := len(word) - 1
+			if text[from+last] == word[last] && hasPrefix(text[from:], word[:last]) && !yield(from) {
 				return
 			}
 		}
 	}
+}
+
+func rareIndex(word string) int {
+	for i := range len(word) {
+		if c := word[i]; c == '@' || c == 'G' || c == '-' {
+			return i
+		}
+	}
+	return 0
 }
 
 // lineStarts yields the occurrences of prefix that begin a line. from must be positive.
@@ -104,47 +130,50 @@ type span struct{ start, end int }
 
 func (s span) len() int { return s.end - s.start }
 
-// text finds the objects that begin in text[from:to].
+// text finds the objects that begin in text[from:to]. Calls must cover a window in ascending order.
 func (f *finder) text(text []byte, from, to int) {
-	var blocks []span
 	for i := range occurrences(text, "BEGIN ", from, to) {
 		if end, ok := f.pem(text, i); ok {
-			blocks = append(blocks, span{i, end})
+			f.pemBlocks = append(f.pemBlocks, span{i, end})
 		}
 	}
-	end := 0
 	for i := range occurrences(text, "kty", from, to) {
-		if i >= end {
-			end = f.jwk(text, end, i)
+		if i >= f.ends.jwk {
+			f.ends.jwk = f.jwk(text, f.ends.jwk, i)
 		}
 	}
 	f.percentEncoded(text, from, to)
 	f.escapedDigits(text, from, to)
-	decoded := 0
-	for start, end := range anyBase64.runs(text, from, to) {
-		f.offset = start
-		f.tokens(text, start, end)
-		f.jwt(text, start)
-		for ; len(blocks) > 0 && blocks[0].start < start; blocks = blocks[1:] {
-			decoded = max(decoded, blocks[0].end)
-		}
-		if start >= decoded {
-			f.backslashEscaped(text, span{start, end})
-		}
-		if run := text[start:end]; bytes.IndexByte(run, '-') < 0 && bytes.IndexByte(run, '_') < 0 {
-			if start >= decoded {
-				decoded = f.base64(text, start, end, start == from && text[from-1] != '\n')
-			}
-			continue
-		}
-		f.fragment = start >= decoded && f.base64URL(text[start:end])
-		for start, end := range stdBase64.runs(text[:end], start, end) {
-			if start >= decoded {
-				decoded = f.base64(text, start, end, false)
-			}
-		}
-		f.fragment = false
+	for start, end := range anyBase64.runs(text, max(from, f.ends.run), to) {
+		f.run(text, start, end)
 	}
+}
+
+// run reads text[start:end], which consists of the digits of either base64 alphabet.
+func (f *finder) run(text []byte, start, end int) {
+	f.offset, f.ends.run = start, end
+	f.tokens(text, start, end)
+	f.jwt(text, start)
+	for ; len(f.pemBlocks) > 0 && f.pemBlocks[0].start < start; f.pemBlocks = f.pemBlocks[1:] {
+		f.ends.base64 = max(f.ends.base64, f.pemBlocks[0].end)
+	}
+	unread := start >= f.ends.base64
+	if unread {
+		f.backslashEscaped(text, span{start, end})
+	}
+	if run := text[start:end]; bytes.IndexByte(run, '-') < 0 && bytes.IndexByte(run, '_') < 0 {
+		if unread {
+			f.ends.base64 = f.base64(text, start, end, start == f.start && text[start-1] != '\n')
+		}
+		return
+	}
+	f.fragment = unread && f.base64URL(text[start:end])
+	for start, end := range stdBase64.runs(text[:end], start, end) {
+		if start >= f.ends.base64 {
+			f.ends.base64 = f.base64(text, start, end, false)
+		}
+	}
+	f.fragment = false
 }
 
 // marker returns the first byte of the line that contains text[i], or 0 if that is far away.
