@@ -1,6 +1,7 @@
 package certfile
 
 import (
+	"context"
 	"encoding/asn1"
 	"errors"
 
@@ -9,8 +10,9 @@ import (
 )
 
 // PKCS12Contents returns the DER of every certificate and private key in a PKCS#12 file. Unlike
-// keyfile.Parse, it accepts trust stores, several keys, and files without a MAC.
-func PKCS12Contents(name string, der []byte, password string) (contents [][]byte, err error) {
+// keyfile.Parse, it accepts trust stores, several keys, and files without a MAC. Each bag can require a
+// key derivation, so it checks ctx between them.
+func PKCS12Contents(ctx context.Context, name string, der []byte, password string) (contents [][]byte, err error) {
 	var file struct {
 		Version  int
 		AuthSafe dataInfo
@@ -22,11 +24,17 @@ func PKCS12Contents(name string, der []byte, password string) (contents [][]byte
 	}
 	// The MAC is not verified. It proves nothing about the keys, and a wrong password fails below.
 	for _, info := range infos {
+		if err := ctx.Err(); err != nil {
+			return nil, err
+		}
 		var s safe
 		if err := s.open(info, password); err != nil {
 			return nil, err
 		}
 		for _, raw := range s.bags {
+			if err := ctx.Err(); err != nil {
+				return nil, err
+			}
 			if err := keyfile.CheckCost(name, raw.FullBytes); err != nil { // the safe may have hidden the parameters
 				return nil, err
 			}

@@ -171,26 +171,28 @@ func legacyPEMDecoder(name string, block userinput.Block, cipher string) decoder
 	}
 }
 
+type cosignBox struct {
+	KDF struct {
+		Name   string
+		Params struct{ N, R, P int }
+		Salt   []byte
+	}
+	Cipher struct {
+		Name  string
+		Nonce []byte
+	}
+	Ciphertext []byte
+}
+
 // cosignDecoder reads the output of `cosign generate-key-pair`: PKCS#8 in a NaCl secretbox.
 func cosignDecoder(name string, body []byte) (decoder, error) {
 	const keySize, nonceSize = 32, 24
-	var box struct {
-		KDF struct {
-			Name   string
-			Params struct{ N, R, P int }
-			Salt   []byte
-		}
-		Cipher struct {
-			Name  string
-			Nonce []byte
-		}
-		Ciphertext []byte
-	}
+	var box cosignBox
 	if json.Unmarshal(body, &box) != nil || box.KDF.Name != "scrypt" || box.Cipher.Name != "nacl/secretbox" || len(box.Cipher.Nonce) != nonceSize {
 		return nil, damaged(name)
 	}
 	params := box.KDF.Params
-	if !scryptAffordable(params.N, params.R, params.P) {
+	if !parseLimits.scryptAffordable(params.N, params.R, params.P) {
 		return nil, tooCostly(name)
 	}
 	return func(password string) (File, error) {

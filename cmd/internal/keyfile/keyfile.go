@@ -88,9 +88,9 @@ func decoderFor(name string, data []byte, blocks []userinput.Block) (decoder, er
 	}
 	switch key.Type {
 	case "PKCS12":
-		return pkcs12Decoder(name, key.DER), checkCost(name, key.DER)
+		return pkcs12Decoder(name, key.DER), CheckCost(name, key.DER)
 	case "ENCRYPTED PRIVATE KEY":
-		return pkcs8Decoder(name, key.DER), checkCost(name, key.DER)
+		return pkcs8Decoder(name, key.DER), CheckCost(name, key.DER)
 	case "OPENSSH PRIVATE KEY":
 		return openSSHDecoder(name, key), nil
 	case "ENCRYPTED SIGSTORE PRIVATE KEY", "ENCRYPTED COSIGN PRIVATE KEY":

@@ -29,6 +29,14 @@ const unlockTimeout = 5 * time.Second
 // archiveUnlockTimeout limits all attempts in the containers of one source, where copies take no space.
 const archiveUnlockTimeout = 30 * time.Second
 
+// A key derivation cannot be canceled, so none begins that would take much longer than unlockTimeout,
+// or more than the 64 MiB of a cosign key.
+var derivationLimits = keyfile.Limits{Iterations: 5_000_000, ScryptCost: 1 << 19}
+
+const maxBcryptRounds = 512 // of an OpenSSH key
+
+var tooCostly = Find{Kind: Unreadable, Problem: "a private key or PKCS#12 file takes too long to decrypt, or too much memory; decrypt it, and pass it on stdin"}
+
 // Encoded prefixes of object identifiers.
 const (
 	oidPKCS7Data = "\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x07\x01"
@@ -48,7 +56,8 @@ func isCosign(label string) bool {
 
 // block reads the content of a PEM block, and reports whether it has understood it.
 func (f *finder) block(label string, dek, data []byte) bool {
-	if (dek != nil || isCosign(label)) && len(data) >= minRun {
+	legacy := dek != nil && label != "OPENSSH PRIVATE KEY"
+	if (legacy || isCosign(label)) && len(data) >= minRun {
 		f.encrypted(label, dek, data)
 		return true
 	}
@@ -93,15 +102,17 @@ func (f *finder) der(der []byte) bool {
 		return len(certs) > 0
 	case label == "PRIVATE KEY":
 		return f.privateDER(der)
-	case (label == "ENCRYPTED PRIVATE KEY" || label == "PKCS12") && keyfile.CheckCost("", der) != nil:
-		f.add(Find{Kind: Unreadable, Problem: "a private key or PKCS#12 file takes too long to decrypt"})
+	case (label == "ENCRYPTED PRIVATE KEY" || label == "PKCS12") && !derivationLimits.Allow(der):
+		f.add(tooCostly)
 		return true
 	case label == "ENCRYPTED PRIVATE KEY" && (headContains(der, oidPKCS5) || headContains(der, oidPKCS12PBE)):
 		f.encrypted(label, nil, der)
 		return true
 	case label == "PKCS12" && headContains(der, oidPKCS7Data):
 		der = bytes.Clone(der) // see unlock
-		contents, _ := unlock(f, "a PKCS#12 file", func(password string) ([][]byte, error) { return certfile.PKCS12Contents("it", der, password) })
+		contents, _ := unlock(f, "a PKCS#12 file", func(ctx context.Context, password string) ([][]byte, error) {
+			return certfile.PKCS12Contents(ctx, "it", der, password)
+		})
 		for _, content := range contents {
 			_ = f.certificate(content) || f.privateDER(content)
 		}
@@ -145,6 +156,10 @@ func (f *finder) javaKeystore(data []byte) {
 
 // encrypted reads an encrypted private key, and reports whether it could be decrypted.
 func (f *finder) encrypted(label string, dek, data []byte) bool {
+	if !derivationLimits.Allow(data) {
+		f.add(tooCostly)
+		return false
+	}
 	block := &pem.Block{Type: label, Bytes: data}
 	if _, cipher, ok := strings.Cut(string(dek), ":"); ok {
 		block.Headers = map[string]string{"Proc-Type": "4,ENCRYPTED", "DEK-Info": strings.TrimSpace(cipher)}
@@ -154,9 +169,9 @@ func (f *finder) encrypted(label string, dek, data []byte) bool {
 	if isCosign(label) || bytes.Contains(data, []byte(oidScrypt)) {
 		freeMemory = runtime.GC // lets the next attempt reuse scrypt's memory
 	}
-	file, ok := unlock(f, "a private key", func(password string) (keyfile.File, error) {
+	file, ok := unlock(f, "a private key", func(ctx context.Context, password string) (keyfile.File, error) {
 		defer freeMemory()
-		return keyfile.Parse(f.ctx, "it", text, func() (string, error) {
+		return keyfile.Parse(ctx, "it", text, func() (string, error) {
 			freeMemory() // Parse has already tried the empty password
 			return password, nil
 		})
@@ -172,7 +187,7 @@ func (f *finder) encrypted(label string, dek, data []byte) bool {
 
 // unlock calls open with each password, and reports the object as unreadable if none fits. Key derivation
 // cannot be canceled, so open may outlive the call and must not use the window.
-func unlock[T any](f *finder, what string, open func(password string) (T, error)) (content T, ok bool) {
+func unlock[T any](f *finder, what string, open func(ctx context.Context, password string) (T, error)) (content T, ok bool) {
 	timeout := unlockTimeout
 	if f.decrypting != nil {
 		timeout = min(timeout, archiveUnlockTimeout-*f.decrypting)
@@ -187,7 +202,7 @@ func unlock[T any](f *finder, what string, open func(password string) (T, error)
 			if ctx.Err() != nil {
 				return
 			}
-			if content, err := open(password); err == nil {
+			if content, err := open(ctx, password); err == nil {
 				opened <- content
 				return
 			}

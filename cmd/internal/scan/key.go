@@ -150,7 +150,14 @@ func (f *finder) openSSH(data []byte) bool {
 		return false
 	}
 	if file.Cipher != "none" {
-		if !f.encrypted("OPENSSH PRIVATE KEY", nil, data) {
+		var bcrypt struct {
+			Salt   string
+			Rounds uint32
+		}
+		if ssh.Unmarshal([]byte(file.Options), &bcrypt) == nil && bcrypt.Rounds > maxBcryptRounds {
+			f.add(tooCostly)
+			f.sshKey(file.Public)
+		} else if !f.encrypted("OPENSSH PRIVATE KEY", nil, data) {
 			f.sshKey(file.Public)
 		}
 		return true

@@ -485,3 +485,30 @@ func TestBinaryFileAtWindowBoundary(t *testing.T) {
 		checkFound(t, fmt.Sprint(offset), input+strings.Repeat("\n", windowSize), PrivateKey, key)
 	}
 }
+
+func TestCostlyKeysAreSkipped(t *testing.T) {
+	key := newEd25519()
+	cosign := func(n, r int) string {
+		return armor("ENCRYPTED SIGSTORE PRIVATE KEY", fmt.Appendf(nil, `{"kdf":{"name":"scrypt","params":{"N":%d,"r":%d,"p":1}}}`, n, r))
+	}
+	// edited raises a parameter of 1<<15 after the encryption.
+	edited := func(kdf pkcs8.KDFOpts, value string) string {
+		der := must(pkcs8.MarshalPrivateKey(key, []byte("secret"), &pkcs8.Opts{Cipher: pkcs8.AES256CBC, KDFOpts: kdf}))
+		return strings.Replace(string(der), "\x02\x03\x00\x80\x00", "\x02\x03"+value, 1)
+	}
+	openSSH := must(ssh.MarshalPrivateKeyWithPassphrase(key, "", []byte("secret")))
+	for name, input := range map[string]string{
+		"cosign":       cosign(1<<17, 8),
+		"large blocks": cosign(2, 1<<18),
+		"scrypt":       edited(pkcs8.ScryptOpts{SaltSize: 8, CostParameter: 1 << 15, BlockSize: 2, ParallelizationParameter: 1}, "\x40\x00\x00"),
+		"PBKDF2":       edited(pkcs8.PBKDF2Opts{SaltSize: 8, IterationCount: 1 << 15, HMACHash: crypto.SHA256}, "\x7f\x00\x00"),
+		"bcrypt":       strings.Replace(string(openSSH.Bytes), "\x00\x10\x00\x00\x00\x01", "\x08\x00\x00\x00\x00\x01", 1),
+	} {
+		if finds := scanAll(t, input); len(finds) == 0 || finds[0].Problem != tooCostly.Problem {
+			t.Errorf("%s: found %+v, want it skipped for its cost", name, finds)
+		}
+	}
+	if finds := scanAll(t, cosign(1<<16, 8)); len(finds) != 1 || !strings.Contains(finds[0].Problem, "locked") {
+		t.Errorf("cosign's default: found %+v, want an attempt to decrypt it", finds)
+	}
+}
