@@ -82,7 +82,7 @@ type walk struct {
 	expanded int64 // bytes that decoding has produced
 	excess   int64 // the part of those that the source bytes up to settled have not made up for
 	settled  int64
-	inPack   bool // a pack is decoded only after all of it was read, so excess does not apply
+	credit   int64 // the allowance of the current pack, which is decoded only after all of it was read
 
 	last Place
 	seen map[string]bool // the finds at last, which several decodings may reach
@@ -153,11 +153,8 @@ func (w *walk) report(l layer, f Find) {
 func (w *walk) expand(n int) error {
 	w.excess = max(0, w.excess-maxExpansion*(w.source.n-w.settled))
 	w.settled = w.source.n
-	expanded, excess := w.expanded+int64(n), w.excess
-	if !w.inPack {
-		excess += int64(n)
-	}
-	if excess > baseExpansion || expanded > baseExpansion+maxExpansion*w.source.n {
+	expanded, excess := w.expanded+int64(n), w.excess+int64(n)
+	if excess > baseExpansion+w.credit || expanded > baseExpansion+maxExpansion*w.source.n {
 		return errBomb
 	}
 	w.expanded, w.excess = expanded, excess

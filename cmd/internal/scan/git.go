@@ -122,6 +122,7 @@ func (w *walk) readPack(in *bufio.Reader, l layer) error {
 	if l.History { // each enclosing pack would hold a cache
 		return errNestedPack
 	}
+	start := w.source.n
 	file, err := w.randomAccess(in, l)
 	if err != nil {
 		return err
@@ -132,8 +133,11 @@ func (w *walk) readPack(in *bufio.Reader, l layer) error {
 		p.hash, intact = sha256.New(), true
 	}
 	l.History = true
-	w.inPack = true
-	defer func() { w.inPack = false }()
+	w.credit = maxExpansion * (w.source.n - start)
+	defer func() {
+		w.excess = max(0, w.excess-w.credit)
+		w.credit = 0
+	}()
 	if err := p.scanAll(l); err != nil || intact {
 		return err
 	}
@@ -309,6 +313,10 @@ func (p *pack) content() (_ io.Reader, err error) {
 func (p *pack) inflate(e packEntry) ([]byte, error) {
 	if e.size > maxGitObject {
 		return nil, errLargeObject
+	}
+	const maxDeflateRatio = 1032
+	if int64(e.size) > maxDeflateRatio*p.file.Size() { // keeps tiny packs from allocating large buffers
+		return nil, errBadPack
 	}
 	content, err := p.content()
 	if err != nil {

@@ -5,8 +5,10 @@ import (
 	"compress/zlib"
 	"crypto/sha1"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -93,4 +95,30 @@ func FuzzDelta(f *testing.F) {
 			t.Errorf("the key after the delta %q was missed silently", delta)
 		}
 	})
+}
+
+func TestPackHasOnlyItsOwnAllowance(t *testing.T) {
+	mebibyte := strings.Repeat(" ", 1<<20)
+	trees := slices.Repeat([]string{packed(gitTree, "", mebibyte)}, 90)
+	finds := scanAll(t, tarOf("long", mebibyte, "bomb", packOf(trees...)))
+	if len(finds) != 1 || !strings.Contains(finds[0].Problem, string(errBomb)) {
+		t.Errorf("after a long member: found %+v, want the pack skipped", finds)
+	}
+	noise := make([]byte, 1<<19)
+	must(rand.NewChaCha8([32]byte{}).Read(noise))
+	if finds := scanAll(t, packOf(append(trees, packed(gitTree, "", string(noise)))...)); len(finds) > 0 {
+		t.Errorf("in a larger pack: found %+v, want nothing skipped", finds)
+	}
+}
+
+func TestDeltasExhaustTheAllowance(t *testing.T) {
+	const size = 1 << 16 // what the instruction 0x80 copies
+	p := &pack{w: &walk{ctx: t.Context(), source: &countingReader{}, excess: baseExpansion - size}}
+	base, delta := object{gitBlob, make([]byte, size)}, []byte(varint(size)+varint(size)+"\x80")
+	for range deltaDiscount {
+		must(p.patch(base, delta))
+	}
+	if _, err := p.patch(base, delta); !errors.Is(err, errBomb) {
+		t.Errorf("got %v, want %v", err, errBomb)
+	}
 }
