@@ -99,6 +99,9 @@ func (w *walk) decode(r io.Reader, l layer) error {
 	}
 	counted := &countingReader{r: r}
 	in := w.buffers[l.depth].reader(counted)
+	if w.History && l.archived {
+		w.reportHistoryGap(in, l)
+	}
 	for w.stopped() == nil {
 		head, _ := in.Peek(headSize) // counted retains the error
 		if len(head) == 0 {

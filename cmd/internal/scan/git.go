@@ -10,8 +10,10 @@ import (
 	"fmt"
 	"hash"
 	"io"
+	"path"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/klauspost/compress/zlib"
 )
@@ -74,6 +76,30 @@ func (w *walk) readLooseObject(in *bufio.Reader, l layer) error {
 	}
 	l.History = true
 	return w.decode(content, l.member(""))
+}
+
+// Reasons for which a repository lacks a part of its history.
+const (
+	ShallowClone     = "a shallow clone lacks older commits; fetch the full history, and scan again"
+	PartialClone     = "a partial clone lacks some files of its history; scan a full clone"
+	HistoryElsewhere = "git history is stored elsewhere, and links are not followed; scan the repository that this refers to"
+)
+
+var shallowCommit = regexp.MustCompile(`^(?:[0-9a-f]{40}|[0-9a-f]{64})\n`)
+
+// reportHistoryGap lists a member of an archive that shows that its repository is incomplete.
+func (w *walk) reportHistoryGap(in *bufio.Reader, l layer) {
+	head, _ := in.Peek(headSize) // the next read fails again
+	dir, name := path.Split(l.File[strings.LastIndexByte(l.File, '!')+1:])
+	l.History = true
+	switch {
+	case name == "shallow" && shallowCommit.Match(head):
+		w.report(l, Find{Kind: Unopened, Problem: ShallowClone})
+	case path.Ext(name) == ".promisor" && strings.HasSuffix(dir, "objects/pack/"):
+		w.report(l, Find{Kind: Unopened, Problem: PartialClone})
+	case name == "alternates" && strings.HasSuffix(dir, "objects/info/"):
+		w.report(l, Find{Kind: Unopened, Problem: HistoryElsewhere})
+	}
 }
 
 // An objectType is the type of an entry in a pack.

@@ -5,6 +5,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/chancery-project/chancery/cmd/internal/scan"
 )
 
 func isGitDirectory(dir string) bool {
@@ -22,7 +24,6 @@ func isObjectDirectory(path string) bool {
 
 // historyGap returns why a directory entry shows that the scan of root misses git history, or "".
 func historyGap(root string, src source, entry fs.DirEntry, leaked bool) string {
-	const elsewhere = "git history is stored elsewhere, and links are not followed; scan the repository that this refers to"
 	name, isObjects := entry.Name(), isObjectDirectory(src.path)
 	switch {
 	case !leaked && isObjects:
@@ -30,15 +31,15 @@ func historyGap(root string, src source, entry fs.DirEntry, leaked bool) string 
 	case !leaked:
 		return ""
 	case src.linked && (src.gitObjects || isObjects || name == ".git"):
-		return elsewhere
+		return scan.HistoryElsewhere
 	case !entry.Type().IsRegular():
 		return ""
 	case src.gitObjects && name == "alternates", name == ".git" && !refersWithin(root, src.path, entry):
-		return elsewhere
+		return scan.HistoryElsewhere
 	case src.gitObjects && strings.HasSuffix(name, ".promisor"):
-		return "a partial clone lacks some files of its history; scan a full clone"
+		return scan.PartialClone
 	case name == "shallow" && isGitDirectory(filepath.Dir(src.path)):
-		return "a shallow clone lacks older commits; fetch the full history, and scan again"
+		return scan.ShallowClone
 	}
 	return ""
 }
