@@ -77,10 +77,25 @@ func Dependents(v *state.View, k *lifecycle.Key, now lifecycle.Instant) (out []D
 			out = append(out, d)
 		}
 	}
+	valid := map[string]uint64{} // by kid
+	var countErr error
+	if v.Issuer(k.ID) != nil {
+		countErr = eachValid(v, k.ID, now, func(cert *lifecycle.Certificate) { valid[cert.IssuerKID]++ })
+	}
 	for _, ver := range v.Versions(k.ID) {
 		for _, i := range v.PublicKeys(ver) {
-			if t := v.CertTally(i.KID); t.Issued > t.Revoked {
-				out = append(out, Dependent{Kind: DependentCerts, Name: i.KID, Count: t.Issued - t.Revoked, Effect: fmt.Sprintf("%d certificates were issued and not revoked", t.Issued-t.Revoked)})
+			if t := v.CertTally(i.KID); t.Issued > t.Revoked || valid[i.KID] > 0 {
+				d := Dependent{Kind: DependentCerts, Name: i.KID, Count: valid[i.KID]}
+				switch {
+				case countErr != nil:
+					d.Count = max(d.Count, t.Issued-min(t.Issued, t.Revoked))
+					d.Effect = fmt.Sprintf("%d certificates were issued and not revoked; some may have expired", d.Count)
+				case t.Issued > t.Revoked+d.Count:
+					d.Effect = fmt.Sprintf("%d certificates were issued and not revoked, besides those that have expired", d.Count)
+				default:
+					d.Effect = fmt.Sprintf("%d certificates were issued and not revoked", d.Count)
+				}
+				out = append(out, d)
 			}
 			if t := v.CertTally(i.KID); t.HasUnstored(now) {
 				out = append(out, Dependent{Kind: DependentCerts, Name: i.KID, Class: "unstored", Effect: fmt.Sprintf("an unknown number of unstored certificates may be valid until %s", t.UnstoredUntil)})

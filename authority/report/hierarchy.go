@@ -75,20 +75,28 @@ func countValid(v *state.View, now lifecycle.Instant) (map[string]uint64, error)
 	if _, err := v.ImportedToRenew(now, math.MaxInt64, func(id lifecycle.UntrackedID, _, _ lifecycle.Instant) { counts[id.KID]++ }); err != nil {
 		return counts, err
 	}
+	err := eachValid(v, "", now, func(cert *lifecycle.Certificate) {
+		if cert.Profile != lifecycle.ProfileCA && cert.Profile != lifecycle.ProfileOCSP && !cert.NodeTLS() {
+			counts[cert.IssuerKID]++
+		}
+	})
+	return counts, err
+}
+
+// eachValid visits the unexpired, unrevoked certificates of an issuer, or of all if issuer is empty.
+func eachValid(v *state.View, issuer lifecycle.KeyID, now lifecycle.Instant, visit func(*lifecycle.Certificate)) error {
 	cursor := ""
 	for range maxCountedPages {
-		page, err := v.Affected("", "", now, cursor, state.MaxCertPage)
+		page, err := v.Affected(issuer, "", now, cursor, state.MaxCertPage)
 		if err != nil {
-			return counts, err
+			return err
 		}
 		for _, cert := range page.Certificates {
-			if cert.Profile != lifecycle.ProfileCA && cert.Profile != lifecycle.ProfileOCSP && !cert.NodeTLS() {
-				counts[cert.IssuerKID]++
-			}
+			visit(cert)
 		}
 		if cursor = page.Next; cursor == "" {
-			return counts, nil
+			return nil
 		}
 	}
-	return counts, errors.New("there are too many to count; see chancery cert list --issuer NAME --status good")
+	return errors.New("there are too many to count; see chancery cert list --issuer NAME --status good")
 }

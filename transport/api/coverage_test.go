@@ -111,3 +111,19 @@ func TestCertificateListReportsRetention(t *testing.T) {
 		}
 	}
 }
+
+func TestDependentsOmitExpiredCertificates(t *testing.T) {
+	c := newPKICluster(t)
+	count := func() (n uint64) {
+		for _, d := range get[wire.List[wire.DependentOf]](t, c.ask(c.afresh("admin"), "GET", wire.Path(wire.PathDependents, "corp"), nil)).Items {
+			n += d.Count
+		}
+		return n
+	}
+	c.pki.Issue(0, "old.test")
+	before := count()
+	c.ledger.Pass(t, 20*24*time.Hour)
+	if after := count(); before == 0 || after != 0 {
+		t.Errorf("counted %d certificates before their expiry, and %d after it", before, after)
+	}
+}
