@@ -13,7 +13,7 @@ type Use struct {
 	Intents  uint64
 	Released uint64
 	Refused  uint64
-	LastAt   time.Time // of the newest intent
+	LastAt   time.Time // of the newest intent, except for canaries
 }
 
 // Open returns the number of uses without an outcome.
@@ -26,6 +26,7 @@ type use struct {
 	version uint64
 	kid     string
 	at      time.Time
+	canary  bool
 }
 
 // countable reports whether the record is about a use of a key pair. Requests that were
@@ -50,7 +51,9 @@ func (j *Journal) count(batch []*waiter) {
 			switch n.kind {
 			case SignIntent:
 				u.Intents++
-				u.LastAt = n.at
+				if !n.canary {
+					u.LastAt = n.at
+				}
 			case SignReleased:
 				u.Released++
 			case SignRefused:

@@ -218,7 +218,9 @@ func (r *Reporter) catchUp(ctx context.Context, known *lifecycle.LedgerHead, ope
 		switch e.Kind {
 		case audit.SignIntent:
 			u.Intents++
-			u.LastAt = e.At
+			if e.Verb != audit.CanaryVerb {
+				u.LastAt = e.At
+			}
 		case audit.SignReleased:
 			u.Released++
 		case audit.SignRefused:

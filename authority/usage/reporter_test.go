@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chancery-project/chancery/authority/audit"
 	"github.com/chancery-project/chancery/authority/usage"
 )
 
@@ -149,5 +150,27 @@ func TestReportAfterJournalLossKeepsEarlierDate(t *testing.T) {
 	}
 	if head := f.l.View().LedgerHead(f.nodes[0]); head.At != before || head.Released != 2 {
 		t.Errorf("got %d signatures at %s, want 2 at %s", head.Released, head.At, before)
+	}
+}
+
+// Otherwise, a verifier would keep the reports from finding that a key is unused.
+func TestCanaryIsNotLastUse(t *testing.T) {
+	for _, restart := range []bool{false, true} {
+		f := newFixture(t)
+		used := f.l.Clock().At()
+		f.sign("r1", "bob", true)
+		for _, kind := range []audit.Kind{audit.SignIntent, audit.SignReleased} {
+			canary := audit.Record{At: f.l.Clock().Now(), Kind: kind, Verb: audit.CanaryVerb, Key: string(ci), Version: 1, KID: kid(0), Allowed: true}
+			if _, err := f.j.Append(t.Context(), canary); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if restart {
+			f.restart()
+		}
+		f.wantCount(2, 0)
+		if got := f.tally().LastAt; got != used {
+			t.Errorf("restart %v: last used at %s, want %s", restart, got, used)
+		}
 	}
 }

@@ -126,7 +126,7 @@ func (c *call) signatureCountWarnings(keys ...lifecycle.KeyID) []string {
 func canaryWarnings(v *state.View, keys ...lifecycle.KeyID) []string {
 	for _, consumer := range v.Consumers() {
 		if slices.ContainsFunc(keys, consumer.Lists) {
-			return []string{"signature counts and times of last use include any canaries (test signatures for verifiers): to separate them, see chancery report signatures"}
+			return []string{"signature counts include any canaries (test signatures for verifiers): to separate them, see chancery report signatures"}
 		}
 	}
 	return nil
