@@ -115,8 +115,14 @@ func (c *call) signatureCountWarnings(keys ...lifecycle.KeyID) []string {
 	}
 	warnings := canaryWarnings(c.snap.View, keys...)
 	for _, n := range c.snap.Nodes() {
-		if signers[n.ID] && c.isSilent(n.ID) {
-			warnings = append(warnings, fmt.Sprintf("signature counts may omit the last signatures of %s, which is down or removed: see chancery report signatures", n.Name))
+		if !signers[n.ID] {
+			continue
+		}
+		const format = "signature counts may omit the last signatures of %s: see chancery report signatures"
+		if n.Status == lifecycle.Removed { // a running node may have its name
+			warnings = append(warnings, fmt.Sprintf(format, fmt.Sprintf("the former node %s (%s), removed at %s", n.Name, n.ID.Short(), n.RemovedAt)))
+		} else if c.isSilent(n.ID) {
+			warnings = append(warnings, fmt.Sprintf(format, n.Name+", which is down"))
 		}
 	}
 	return warnings

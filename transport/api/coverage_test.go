@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -125,5 +126,21 @@ func TestDependentsOmitExpiredCertificates(t *testing.T) {
 	c.ledger.Pass(t, 20*24*time.Hour)
 	if after := count(); before == 0 || after != 0 {
 		t.Errorf("counted %d certificates before their expiry, and %d after it", before, after)
+	}
+}
+
+func TestCountsDistinguishFormerNode(t *testing.T) {
+	n := start(t)
+	gone := ledgertest.NodeID("node2")
+	get[wire.Operation](t, n.ask("admin", "POST", wire.PathKeys, createCI))
+	n.bind("ci", 1)
+	n.ledger.Must(t, &command.BindInstance{Key: "ci", Version: 1, Node: gone, CKAID: n.ledger.View().Instance("ci", 1, gone).CKAID,
+		SPKI: []byte{0x30, 0}, KID: strings.Repeat("A", 43), Driver: "soft"})
+	n.ledger.Must(t, &command.ActivateVersion{Key: "ci", Version: 1})
+	n.ledger.Must(t, &command.BeginEpoch{Epoch: 2, Incarnation: "0011223344556677", Gone: []lifecycle.NodeID{gone}})
+	n.ledger.Must(t, &command.SetNodeStatus{ID: gone, Status: lifecycle.Removed, Reason: "test"})
+	l := get[anyList](t, n.ask("admin", "GET", wire.Path(wire.PathVersions, "ci"), nil))
+	if !hasWarning(l, "the former node node2 ("+gone.Short()) || hasWarning(l, "down") {
+		t.Errorf("warnings %q", l.Warnings)
 	}
 }
