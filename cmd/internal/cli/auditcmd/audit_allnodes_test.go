@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/chancery-project/chancery/authority/audit"
 	"github.com/chancery-project/chancery/cmd/internal/cli/clitest"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -103,4 +104,35 @@ func TestAuditAllNodesProtectsCredential(t *testing.T) {
 			t.Errorf("got %+v, want exit code 3 and %q", got, want)
 		}
 	}
+}
+
+func TestDeniedOmitsAnsweredChallenges(t *testing.T) {
+	outcome := func(seq uint64, principal, request string, code wire.Code) wire.AuditRecord {
+		return wire.AuditRecord{Seq: seq, Kind: string(audit.Outcome), Principal: principal, RequestID: request, Code: string(code), Allowed: code == ""}
+	}
+	n1 := journal(true,
+		outcome(1, "ann", "signed", wire.SignatureRequired), outcome(2, "ann", "signed", ""),
+		outcome(3, "eve", "unsigned", wire.SignatureRequired), outcome(4, "ann", "unsigned", ""), outcome(5, "eve", "other", ""),
+		outcome(6, "eve", "forged", wire.SignatureRequired),
+		wire.AuditRecord{Seq: 7, Kind: "decision", Principal: "eve", RequestID: "forged", Allowed: true},
+		outcome(8, "eve", "forged", wire.SignatureRequired))
+	for flags, want := range map[string]string{"--denied": "3 6 8", "--denied --limit 1": "3", "": "1 2 3 4 5 6 7 8"} {
+		got := clitest.Run(t, nodeList(t, n1, journal(true)), "audit list --all-nodes -o name "+flags)
+		if strings.Join(strings.Fields(got.Stdout), " ") != want {
+			t.Errorf("%q: got %+v, want %s", flags, got, want)
+		}
+	}
+}
+
+func TestMissingJournalIsRetryable(t *testing.T) {
+	for _, command := range []string{"list", "export", "verify"} {
+		got := clitest.Run(t, nodeList(t, journal(true), failing(wire.NotAvailable)), "audit "+command+" --all-nodes -o json")
+		if got.Code != 3 || !isRetryable(got.Stdout+got.Stderr) {
+			t.Errorf("%s: %+v", command, got)
+		}
+	}
+}
+
+func isRetryable(output string) bool {
+	return strings.Contains(strings.ReplaceAll(output, " ", ""), `"retryable":true`)
 }

@@ -77,6 +77,7 @@ func fetchRecords(s *cmdutil.Session, c *client.Client, at, filters []client.Opt
 		return c.Audit(s.Ctx, slices.Concat(at, filters, []client.Option{client.Page(limit, cursor)})...)
 	}
 	var found recordList
+	selected := selection{denied: denied, limit: limit}
 	for {
 		page, err := c.Audit(s.Ctx, slices.Concat(at, filters, []client.Option{client.Page(wire.MaxListLimit, cursor)})...)
 		if err != nil {
@@ -85,12 +86,8 @@ func fetchRecords(s *cmdutil.Session, c *client.Client, at, filters []client.Opt
 		found.Position, found.AsOf = page.Position, page.AsOf
 		found.Warnings = cmdutil.MergeWarnings(found.Warnings, page.Warnings)
 		for _, r := range page.Items {
-			if denied && !isDenied(&r) {
-				continue
-			}
-			found.Items = append(found.Items, r)
-			if len(found.Items) == limit {
-				found.Next = wire.Text(fmt.Sprint(r.Seq)) // a journal's cursor is a sequence number
+			if selected.add(&found, r) {
+				found.Next = wire.Text(fmt.Sprint(found.Items[limit-1].Seq)) // a journal's cursor is a sequence number
 				return found, nil
 			}
 		}
@@ -118,21 +115,60 @@ func readRecords(s *cmdutil.Session) (l recordList, err error) {
 	f := audit.Filter{Key: s.String("key"), Version: s.Uint64("version"), KID: s.String("kid"), Principal: s.String("principal"),
 		Node: s.String("node"), Since: since.Time(), Until: until.Time()}
 	l.Warnings = audit.StartWarnings(s.String("dir"), f)
+	selected := selection{denied: s.Bool("denied"), limit: s.Int("limit")}
 	for e, err := range audit.Query(s.String("dir"), f) {
 		if err != nil {
 			return l, cmdutil.CheckFailedf("read the journal: %v", err)
 		}
-		r := api.AuditRecord(e)
-		if s.Bool("denied") && !isDenied(&r) {
-			continue
-		}
-		l.Items = append(l.Items, r)
-		if len(l.Items) == s.Int("limit") {
+		if selected.add(&l, api.AuditRecord(e)) {
 			l.Warnings = append(l.Warnings, limitWarning(len(l.Items)))
 			break
 		}
 	}
 	return l, nil
+}
+
+// A selection applies --denied and --limit to the records of one journal.
+type selection struct {
+	denied bool
+	limit  int
+}
+
+// add appends r to l if it is selected, and reports whether l is full.
+func (s selection) add(l *recordList, r wire.AuditRecord) (full bool) {
+	if s.denied {
+		l.Items = withoutChallenge(l.Items, &r)
+		if !isDenied(&r) {
+			return false
+		}
+	}
+	l.Items = append(l.Items, r)
+	if s.limit <= 0 || len(l.Items) < s.limit {
+		return false
+	}
+	if s.denied && len(l.Items) == s.limit && isChallenge(&r) { // its retry may follow
+		return false
+	}
+	l.Items = l.Items[:s.limit]
+	return true
+}
+
+func isChallenge(r *wire.AuditRecord) bool { return r.Code == string(wire.SignatureRequired) }
+
+// withoutChallenge removes the signature_required response that preceded a signed change, which is a
+// normal step. One without a valid retry stays, because a stolen token would cause it.
+func withoutChallenge(denied []wire.AuditRecord, retry *wire.AuditRecord) []wire.AuditRecord {
+	if audit.Kind(retry.Kind) != audit.Outcome || retry.RequestID == "" || isChallenge(retry) {
+		return denied
+	}
+	const reach = 100 // keeps the work linear
+	older := max(0, len(denied)-reach)
+	recent := slices.DeleteFunc(denied[older:], func(r wire.AuditRecord) bool {
+		sameRequest := r.RequestID == retry.RequestID && r.Principal == retry.Principal
+		sameChange := r.Verb == retry.Verb && r.Key == retry.Key
+		return isChallenge(&r) && sameRequest && sameChange
+	})
+	return denied[:older+len(recent)]
 }
 
 func limitWarning(limit int) string {
