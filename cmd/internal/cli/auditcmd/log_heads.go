@@ -86,7 +86,7 @@ func collectHeads(s *cmdutil.Session, size uint64) ([]signedHead, error) {
 		}
 	}
 	if len(heads) < majorityOf(len(voters)) {
-		return nil, &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{Code: "incomplete", Exit: cmdutil.ExitUnavailable, Hint: "chancery status",
+		return nil, &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{Code: "incomplete", Exit: cmdutil.ExitUnavailable, Retryable: true, Hint: "chancery status",
 			Message: fmt.Sprintf("only %d of %d voters signed the log, so nothing was written; %s", len(heads), len(voters), strings.Join(missing, "; "))}}
 	}
 	for _, reason := range missing {
@@ -97,6 +97,9 @@ func collectHeads(s *cmdutil.Session, size uint64) ([]signedHead, error) {
 }
 
 func requestHead(ctx context.Context, c *client.Client, n wire.Node, size uint64) (signedHead, error) {
+	if n.Status == lifecycle.Quarantined && n.DrainedUntil == 0 { // it could reuse the caller's token
+		return signedHead{}, errors.New("it is quarantined")
+	}
 	response, err := c.LogHead(ctx, size, client.At(n.Addrs.API))
 	if e, ok := errors.AsType[*wire.Error](err); ok && e.MayNeedNewerServer() {
 		return signedHead{}, errors.New("it runs an older release; upgrade it")

@@ -261,3 +261,20 @@ func TestDumpWithHeads(t *testing.T) {
 		}
 	}
 }
+
+func TestDumpWithQuarantinedVoter(t *testing.T) {
+	l := newSampleLog(t)
+	voter := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("the voter was contacted") }))
+	defer voter.Close()
+	cluster := func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == wire.PathLog {
+			l.serve(l.entries, nil)(w, r)
+			return
+		}
+		clitest.Pages([]wire.Node{{Name: "n1", Status: lifecycle.Quarantined, Roles: []string{"voter"}, Addrs: lifecycle.Addrs{API: voter.URL}}})(w, r)
+	}
+	got := clitest.Run(t, cluster, "log dump --heads heads -o json")
+	if output := got.Stdout + got.Stderr; got.Code != 3 || !strings.Contains(output, "quarantined") || !isRetryable(output) {
+		t.Errorf("got %+v, want a retryable error about the quarantine", got)
+	}
+}
