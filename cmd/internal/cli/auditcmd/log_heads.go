@@ -241,5 +241,21 @@ func (p *headPolicy) check(heads []signedHead, t *tree, result *logResult) error
 	}
 	result.Cluster, result.SignedBy, result.CompleteUntil = best.cluster, slices.Sorted(maps.Keys(signers)), wire.AsTime(until)
 	result.Warnings = append(result.Warnings, ignored...)
+	result.Warnings = append(result.Warnings, p.forkWarnings()...)
 	return nil
+}
+
+// forkWarnings returns a warning if a quorum and a majority may have only one node in common. As the
+// leader, that node could show each of them another log.
+func (p *headPolicy) forkWarnings() []string {
+	n := len(p.nodes)
+	safeQuorum := n - majorityOf(n) + 2
+	if p.quorum >= safeQuorum {
+		return nil
+	}
+	warning := fmt.Sprintf("a quorum of %d of %d does not exclude that a hostile leader has forked the log or withheld its newest events", p.quorum, n)
+	if safeQuorum <= n {
+		warning += fmt.Sprintf(": to exclude that, pass --quorum %d", safeQuorum)
+	}
+	return []string{warning}
 }

@@ -278,3 +278,14 @@ func TestDumpWithQuarantinedVoter(t *testing.T) {
 		t.Errorf("got %+v, want a retryable error about the quarantine", got)
 	}
 }
+
+func TestBareMajorityWarnsOfFork(t *testing.T) {
+	l := newSampleLog(t)
+	l.write("heads", l.encode(map[string]any{"heads": []wire.LogHead{l.sign("n1"), l.sign("n2"), l.sign("n3")}}))
+	for flags, want := range map[string]bool{"": true, "-o json": true, "--quorum 3": false} {
+		got := offline(t, strings.Fields("log verify --file log --heads heads --nodes nodes "+flags)...)
+		if got.Code != 0 || strings.Contains(got.Stdout+got.Stderr, "pass --quorum 3") != want {
+			t.Errorf("%q: got %+v, want a warning: %v", flags, got, want)
+		}
+	}
+}
