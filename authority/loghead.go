@@ -21,6 +21,7 @@ const LogHeadNamespace = "chancery-log"
 // Reasons for which a node signs no LogHead.
 var (
 	ErrCannotVouch    = errors.New("this node is quarantined or has no identity key, so it does not sign the log")
+	ErrDrainedVoter   = errors.New("this node is drained, so it does not sign the log until it resumes")
 	ErrLogUnconfirmed = errors.New("the cluster was recovered and may lack events, so it does not sign the log yet")
 )
 
@@ -79,7 +80,11 @@ func (s *Service) SignLogHead(ctx context.Context, caller Caller, size uint64) (
 }
 
 func (s *Service) checkCanVouch(v *state.View) error {
-	if me := v.Node(s.ledger.NodeID()); s.key == nil || me == nil || me.Status != lifecycle.Member {
+	me := v.Node(s.ledger.NodeID())
+	if me != nil && me.DrainedUntil != 0 {
+		return ErrDrainedVoter
+	}
+	if s.key == nil || me == nil || me.Status != lifecycle.Member {
 		return ErrCannotVouch
 	}
 	if v.AwaitsConfirmation() {

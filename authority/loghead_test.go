@@ -93,6 +93,9 @@ func TestLogHeadRefusals(t *testing.T) {
 		"quarantined": func(n *headSigner) {
 			n.Must(t, &command.SetNodeStatus{ID: n.NodeID(), Status: lifecycle.Quarantined, Reason: "test"})
 		},
+		"is drained": func(n *headSigner) {
+			n.Must(t, &command.SetNodeStatus{ID: n.NodeID(), Status: lifecycle.Quarantined, Reason: "test", Until: n.Clock().At().Add(lifecycle.Hour)})
+		},
 		"recovered": func(n *headSigner) {
 			n.Must(t, &command.BeginEpoch{Epoch: 2, Incarnation: "0011223344556677", Gone: n.nodes[1:], Held: true})
 		},

@@ -113,6 +113,7 @@ var failures = []struct {
 
 	{authority.ErrFull, wire.DiskFull, "the leader's disk is full, and its reserve is for changes that take rights away: nothing was done", "free some space under data_dir on the leader; revoke and suspend go on"},
 
+	{authority.ErrDrainedVoter, wire.NotAvailable, "", "try another node, or end the drain with chancery node resume"},
 	{authority.ErrCannotVouch, wire.NotAvailable, "", "try another node; chancery node list shows their status"},
 	{authority.ErrLogUnconfirmed, wire.RecoveryUnconfirmed, "", "repeat any missing revocations, then run chancery cluster confirm-recovery"},
 
