@@ -87,6 +87,7 @@ func describeError(err error) ErrorInfo {
 	}
 	out.Code, out.Message, out.Hint, out.Exit = cmp.Or(own.Code, out.Code), err.Error(), cmp.Or(own.Hint, out.Hint), cmp.Or(own.Exit, out.Exit)
 	out.RequestID, out.Operation = cmp.Or(own.RequestID, out.RequestID), cmp.Or(own.Operation, out.Operation)
+	out.Retryable = out.Retryable || own.Retryable
 	return out
 }
 
