@@ -355,6 +355,7 @@ clients-failover: build # clients while every node is replaced, and behind HAPro
 clients-kubernetes: # kube-apiserver and etcd, in a network namespace that has only loopback
 	@scripts/deps
 	@bin=$$(scripts/test/kubernetes-programs) && KUBE_APISERVER=$$bin/kube-apiserver ETCD=$$bin/etcd \
+	  KUBECTL_TOOLS=$$(scripts/test/conda-tools kubectl kubernetes-client=1.34) \
 	  go test -tags extended,clients -vet=off -count=1 -exec $(CURDIR)/scripts/test/loopback-only -run '^TestKubernetes' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./cmd/chancery
 
 .PHONY: clients-migration
@@ -382,10 +383,10 @@ clients-typescript: build ## a generated TypeScript client compiles, and creates
 	@scripts/test/client-typescript bin/chancery
 
 .PHONY: clients-tools
-clients-tools: # signing tools from Debian and conda-forge, and ACME clients behind nginx, with only loopback
+clients-tools: # signing tools from Debian and conda-forge, rclone, and ACME clients behind nginx, with only loopback
 	@scripts/deps
 	@scripts/test/deps-clients
-	@prefix=$$(scripts/test/conda-tools) && CONDA_TOOLS=$$prefix \
+	@prefix=$$(scripts/test/conda-tools) && s3=$$(scripts/test/conda-tools s3 rclone=1.73) && CONDA_TOOLS=$$prefix S3_TOOLS=$$s3 \
 	  go test -tags extended,clients -vet=off -count=1 -exec $(CURDIR)/scripts/test/loopback-only -run '^TestTools' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./cmd/chancery
 
 .PHONY: clients-mldsa

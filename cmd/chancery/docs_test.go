@@ -16,6 +16,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/chancery-project/chancery/fsm/fsmtest/testport"
 )
 
 // TestPages runs the commands of the README and the manual (see parseSteps), except for the pages
@@ -87,7 +89,7 @@ func runPages(t *testing.T, include func(page string) bool) {
 		}
 		name := filepath.Base(path)
 		runbook := filepath.Base(filepath.Dir(path)) == "operations" // see TestRunbooks
-		if len(steps) == 0 || runbook || name == caMigrationPage || !include(name) {
+		if len(steps) == 0 || runbook || name == caMigrationPage || name == publishingPage || !include(name) {
 			continue
 		}
 		t.Run(name, func(t *testing.T) {
@@ -111,9 +113,15 @@ func startSignedCluster(t *testing.T, flags ...string) []string {
 // caMigrationPage is run by TestCAMigration.
 const caMigrationPage = "ca-migration.md"
 
+// publishingPage is run by TestToolsPublishToS3 and TestKubernetesPublishToConfigMap.
+const publishingPage = "publishing.md"
+
 func runPage(t *testing.T, name string, steps []step, cluster []string) {
 	p := &pageRun{name: name, dir: t.TempDir(), env: os.Environ()}
 	p.useCluster(cluster)
+	if name == "tutorial.md" {
+		p.replace = append(p.replace, ":8443", strings.TrimPrefix(testport.Reserve(t), "127.0.0.1"))
+	}
 	p.startShell(t)
 	for _, s := range steps {
 		p.run(t, s)

@@ -1,0 +1,31 @@
+# The test defines "download FILE", which prints the published copy.
+chancery key create sessions --purpose token --owner o --reason r
+chancery issuer create tls --owner o --reason r
+trap 'for pid in $(jobs -p); do stop_agent "$pid"; done' EXIT
+
+check_published() {
+	local jwt request
+	local verify=(openssl verify -crl_check_all -CAfile root.pem -CRLfile copy.pem -untrusted alice.pem alice.pem)
+	jwt=$(echo '{"sub":"alice"}' | chancery jwt sign sessions --claims -)
+	chancery cert issue --issuer tls --profile client --cn alice --out alice.pem --key-out alice.key
+	eventually download jwks.json
+	eventually download crls.pem
+	download jwks.json >copy.json
+	download crls.pem >copy.pem
+	chancery jwt verify --jwks copy.json "$jwt"
+	"${verify[@]}"
+
+	# A failed upload confirms nothing, and is retried.
+	chmod -x publish
+	request=$(chancery cert revoke alice.pem --reason keyCompromise -o name)
+	eventually refused revoked "${verify[@]/copy.pem/crls.pem}"
+	refused trusts chancery report revocations --cert alice.pem --verifiers --require loaded
+	chmod +x publish
+	chancery wait "$request" --for confirmed --timeout 3m
+	chancery key replace sessions --emergency --reason keyCompromise --wait confirmed --timeout 3m
+
+	download crls.pem >copy.pem
+	refused revoked "${verify[@]}"
+	download jwks.json >new.json
+	jq -s '[.[] | [.keys[].kid]]' copy.json new.json | check_json '.[1] != [] and .[1] - .[0] == .[1]'
+}
