@@ -39,7 +39,6 @@ func TestToolsSign(t *testing.T) {
 	s.run(`chancery key create rsa --purpose code --alg RS256 --bits 4096 --timeout 10m --issuer corp --owner o --reason r
 chancery key create ec --purpose code --alg ES256 --issuer corp --owner o --reason r
 openssl genrsa 2048 | openssl pkey -pubout -out escrow.pub
-chancery key create repo --purpose code --alg RS256 --timeout 10m --custody shared --escrow escrow.pub --issuer corp --owner o --reason r
 openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=android -days 10000 -addext basicConstraints=CA:false -keyout android.key -out android.pem
 cat android.key android.pem > android.both
 chancery key import imported --purpose code --file android.both --owner o --reason r`)
@@ -52,7 +51,7 @@ chancery key import imported --purpose code --file android.both --owner o --reas
 		"debian":      "BIN=/usr/bin\nMODULE=" + debian[0],
 		"conda-forge": "BIN=" + conda + "/bin\nMODULE=" + conda + "/lib/pkcs11/p11-kit-client.so",
 	} {
-		for _, script := range []string{"java-sign", "java-server", "pkcs11-tool", "apt"} {
+		for _, script := range []string{"java-sign", "java-server", "pkcs11-tool", "apt", "rpm"} {
 			s.runToolScript(name+"/"+script, script+".sh", strings.Split(env, "\n")...)
 		}
 	}

@@ -1,20 +1,5 @@
 # apt accepts a repository that gpg signed with a shared key, through gnupg-pkcs11-scd and the agent.
-cd "$(mktemp -d "$PWD/XXXX")"
-export GNUPGHOME=$PWD/gnupg
-mkdir -m 700 gnupg
-eval "$(chancery agent --pkcs11 repo)"
-trap 'cat "$(dirname "${P11_KIT_SERVER_ADDRESS#unix:path=}")/log"; gpgconf --kill all; kill $P11_KIT_SERVER_PID' EXIT
-echo 'scdaemon-program /usr/bin/gnupg-pkcs11-scd' >gnupg/gpg-agent.conf
-printf 'providers chancery\nprovider-chancery-library %s\n' "$MODULE" >gnupg/gnupg-pkcs11-scd.conf
-gpg --card-status
-grip=$(gpg-connect-agent 'SCD LEARN --force' /bye | awk '$2 == "KEYPAIRINFO" { print $3 }' | sed -n 1p)
-gpg --batch --generate-key <<END
-Key-Type: RSA
-Key-Grip: $grip
-Key-Usage: sign
-Name-Email: repo@example.com
-END
-gpg --export >repo.gpg
+. "$(dirname "$SCRIPT")/gpg.sh"
 
 mkdir -p repo apt/lists/partial apt/empty
 printf 'Package: hello\nVersion: 1\nArchitecture: all\nFilename: hello.deb\nSize: 1\n' >repo/Packages
@@ -39,6 +24,20 @@ apt-get update --error-on=any
 apt-cache policy hello | grep 'Candidate: 1'
 
 rm -f apt/lists/*Release apt/lists/*Packages*
+cp repo/InRelease signed
 sed -i 's/^Date: /Origin: changed\nDate: /' repo/InRelease
 apt-get update --error-on=any >out 2>&1 && exit 1
 grep BADSIG out
+
+# apt does not notice a revocation in the cluster, after which gpg can no longer sign its own.
+cp signed repo/InRelease
+cp gnupg/openpgp-revocs.d/*.rev repo.rev
+chancery key revoke "$GPG_KEY" --reason keyCompromise
+gpg --batch --clearsign --output refused Release && exit 1
+apt-get update --error-on=any
+
+sed 's/^:-----/-----/' repo.rev | gpg --import
+gpg --export repo@example.com >repo.gpg
+rm -f apt/lists/*Release apt/lists/*Packages*
+apt-get update --error-on=any >out 2>&1 && exit 1
+grep REVKEYSIG out
