@@ -29,9 +29,9 @@ func TestToolsPublishToS3(t *testing.T) {
 	steps := []step{{hidden: true, command: `PATH=${S3_TOOLS:?run make clients-tools}/bin:$PATH
 unset AWS_CA_BUNDLE
 mkdir -p buckets/pki
-rclone serve s3 --addr 127.0.0.1:9000 --auth-key id,secret buckets &
+rclone serve s3 --addr 127.0.0.1:9000 --auth-key test-key-id,test-secret buckets &
 export RCLONE_CONFIG=$PWD/rclone.conf
-rclone config create s3 s3 provider=Rclone endpoint=http://127.0.0.1:9000 access_key_id=id secret_access_key=secret
+rclone config create s3 s3 provider=Rclone endpoint=http://127.0.0.1:9000 access_key_id=test-key-id secret_access_key=test-secret
 eventually rclone lsd s3:
 download() { rclone cat "s3:pki/$1" | grep .; }`}}
 	steps = append(steps, publishingSteps(t, "Register the publisher", "S3", "Run the agents")...)
