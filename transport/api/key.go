@@ -20,7 +20,7 @@ import (
 func init() {
 	declare(changing("key.create", wire.PathKeys, "Make a key with its first version", (*call).createKey, effects(newKeyEffects)))
 	declare(reading[wire.List[wire.KeySummary]]("key.list", wire.PathKeys, "List keys in name order", (*call).listKeys,
-		with(paged, wire.QuerySelector, wire.QueryPurpose, wire.QueryState, wire.QueryOwner, wire.QueryMatch)...).scoped().forConsole().
+		with(paged, wire.QuerySelector, wire.QueryPurpose, wire.QueryState, wire.QueryOwner, wire.QueryMatch, wire.QueryKID)...).scoped().forConsole().
 		omits("keys", access.KeyRead))
 	declare(reading[wire.Key]("key.show", wire.PathKey, "A key with its versions and instances", (*call).showKey).scoped().forConsole())
 	declare(reading[wire.List[wire.Version]]("key.versions", wire.PathVersions, "The versions of a key, newest first", (*call).listVersions).scoped())
@@ -106,6 +106,18 @@ func pageOfKeys[T any](c *call, limit int, item func(*lifecycle.Key) (T, bool)) 
 // returns an empty page with a cursor instead of reading everything.
 const maxScan = 10_000
 
+// hasKIDPrefix accepts a prefix, because tables abbreviate key IDs.
+func (c *call) hasKIDPrefix(key lifecycle.KeyID, prefix string) bool {
+	for _, ver := range c.snap.Versions(key) {
+		for _, i := range c.snap.Instances(key, ver.Number) {
+			if strings.HasPrefix(i.KID, prefix) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // keyFilter reads the filters of a list of keys.
 func (c *call) keyFilter() (func(*lifecycle.Key, *wire.KeySummary) bool, error) {
 	selects, err := parseSelector(c.query.Get(wire.QuerySelector))
@@ -125,7 +137,11 @@ func (c *call) keyFilter() (func(*lifecycle.Key, *wire.KeySummary) bool, error) 
 		}
 	}
 	part := strings.ToLower(c.query.Get(wire.QueryMatch))
+	kid := c.snap.ResolveKID("", c.query.Get(wire.QueryKID))
 	return func(k *lifecycle.Key, s *wire.KeySummary) bool {
+		if kid != "" && !c.hasKIDPrefix(k.ID, kid) {
+			return false
+		}
 		if part != "" && !slices.ContainsFunc([]string{string(k.ID), k.Owner, k.Reason}, func(s string) bool { return strings.Contains(strings.ToLower(s), part) }) {
 			return false
 		}
