@@ -177,7 +177,7 @@ func (c *call) firstOf(day []toRenew) ([]wire.EndingCertificate, error) {
 	for _, cert := range found {
 		if cert != nil {
 			out = append(out, wire.EndingCertificate{Serial: cert.Serial.String(), Name: nameOf(cert), Requester: cert.Requester, NotAfter: wire.Time(cert.NotAfter), Late: late[cert.Serial],
-				Deadline: transport.ChainDeadline(c.validity().Deadline(cert), c.now())})
+				Deadline: transport.ChainDeadline(c.validity().Deadline(cert), c.now()), SSH: cert.SSH()})
 		}
 	}
 	return out, err

@@ -424,4 +424,6 @@ type EndingCertificate struct {
 	Late      bool   `json:"late"`
 
 	Deadline *ChainDeadline `json:"deadline,omitempty"` // set if it stops verifying before not_after
+
+	SSH bool `json:"ssh,omitempty"` // Name is an SSH login or host
 }
