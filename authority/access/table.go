@@ -193,9 +193,11 @@ var Table = []Row{
 	{Route: "event.list", Words: words("events"), Right: StatusRead},
 	{Route: "log.list", Words: words("log list", "log show"), Right: LogRead},
 	{Route: "log.statement", Words: words("log statement"), Right: LogRead},
+	{Route: "log.search", Right: StatusRead}, // filtered like event.list
 	{Route: "log.head", Right: LogRead},
 	{Route: "log.proof", Right: LogRead},
 	{Route: "audit.list", Words: words("audit list", "audit export"), Right: AuditRead},
+	{Route: "audit.denials", Right: AuditRead},
 	{Route: "audit.check", Words: words("audit verify"), Right: AuditRead},
 	{Route: "audit.acknowledge", Words: words("audit acknowledge"), Right: NodeEdit, Kind: command.KindAcknowledgeJournalLoss},
 	{Route: "status", Words: words("status"), Right: StatusRead},
@@ -205,6 +207,7 @@ var Table = []Row{
 	{Route: "report.revocations", Words: words("report revocations"), Right: KeyRead},
 	{Route: "report.certificates", Words: words("report certificates"), Right: CertRead},
 	{Route: "report.renewals", Words: words("report renewals"), Right: CertRead}, // keys and tokens also need the permission to list them
+	{Route: "report.trust", Right: CertRead},                                     // keys, principals and consumers also need the permission to read them
 	{Route: "report.signatures", Words: words("report signatures"), Right: AuditRead},
 	{Route: "lookup", Words: words("scan"), Right: CertRead}, // each match also needs the permission to read its object
 	{Route: "snapshot.save", Words: words("snapshot save", "snapshot diff"), Right: SnapshotSave},

@@ -144,6 +144,7 @@ type API struct {
 	endings      cached[endings]
 	keyProblems  cached[health.KeyScan]
 	calendar     cached[wire.Calendar] // of the usual time range: consoles ask for it again and again
+	certCounts   cached[certificateCounts]
 	soon         cached[[]dated]
 	keys         transport.Bodies
 	operations   []*route
@@ -183,6 +184,7 @@ func New(c Config) *API {
 		tunnels:     &tunnelSlots{free: c.Limits.maxTunnels(), held: map[string]int{}},
 		uploads:     &uploadBudget{free: uploadBudgetBytes, held: map[string]int64{}},
 	}
+	a.certCounts.costly = true
 	a.operations = routes()
 	a.describes = sync.OnceValues(func() ([]byte, error) { return json.MarshalIndent(describe(a.operations), "", " ") })
 	a.counters = transport.NewMetrics(c.Metrics)

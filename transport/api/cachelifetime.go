@@ -19,6 +19,7 @@ type cacheLifetime struct {
 	epoch, index uint64
 	at           lifecycle.Instant
 	afterChange  lifecycle.Milliseconds
+	unchanged    lifecycle.Milliseconds // replaces unchangedFor if it is longer
 }
 
 const (
@@ -47,7 +48,7 @@ func (l *cacheLifetime) serves(c *call, now lifecycle.Instant) bool {
 		return true
 	}
 	if pos.Index == l.index {
-		return now < l.at.Add(unchangedFor)
+		return now < l.at.Add(max(unchangedFor, l.unchanged))
 	}
 	if c.scrape {
 		return false
@@ -61,6 +62,9 @@ type cached[T any] struct {
 	mu       sync.Mutex // held while the answer is made, so that simultaneous requests share the work
 	lifetime cacheLifetime
 	answer   T
+
+	// costly makes the millisecond per row apply even while the state does not change.
+	costly bool
 }
 
 // get returns the cached answer if it can be used, and otherwise has another one made. Readers of
@@ -74,6 +78,9 @@ func (k *cached[T]) get(c *call, now lifecycle.Instant, produce func() (answer T
 	answer, rows, err := produce()
 	if err == nil {
 		k.answer, k.lifetime = answer, startLifetime(c, now, rows)
+		if k.costly {
+			k.lifetime.unchanged = k.lifetime.afterChange
+		}
 	}
 	return answer, err
 }

@@ -19,13 +19,13 @@ import (
 )
 
 func init() {
-	declare(reading[wire.List[wire.Principal]]("principal.list", wire.PathPrincipals, "List principals", (*call).listPrincipals, paged...).scoped().
+	declare(reading[wire.List[wire.Principal]]("principal.list", wire.PathPrincipals, "List principals", (*call).listPrincipals, paged...).scoped().forConsole().
 		omits("principals", access.PrincipalRead))
 	declare(changing("principal.add", wire.PathPrincipals, "Add a principal, or change one", (*call).addPrincipal,
 		effects(func(p *planned, c *command.AddPrincipal) {
 			principalEffects(p.say, p.v.Principal(c.Principal.Name), c.Principal)
 		})))
-	declare(reading[wire.Principal]("principal.show", wire.PathPrincipal, "A principal", (*call).showPrincipal).scoped())
+	declare(reading[wire.Principal]("principal.show", wire.PathPrincipal, "A principal", (*call).showPrincipal).scoped().forConsole())
 	declare(changing("principal.revoke", wire.PathRevokePrincipal, "End a principal and its tokens", (*call).revokePrincipal,
 		about[*command.RevokePrincipal]{
 			effects: func(p *planned, c *command.RevokePrincipal) {

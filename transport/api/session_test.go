@@ -56,7 +56,7 @@ func TestSession(t *testing.T) {
 func TestConsoleRoutes(t *testing.T) {
 	want := []string{"status", "auth.whoami", "node.list", "operation.list", "operation.show", "event.list", "log.list", "log.proof",
 		"key.list", "key.show", "key.history", "rotation.list", "rotation.show", "consumer.list", "consumer.show", "cert.list", "cert.show",
-		"issuer.list", "issuer.show",
+		"issuer.list", "issuer.show", "principal.list", "principal.show", "report.trust", "log.search", "audit.denials",
 		"proposal.list", "proposal.show", "proposal.statement", "report.revocations", "report.certificates", "report.signatures"}
 	for _, r := range routes() {
 		if r.console != slices.Contains(want, r.name) {

@@ -120,6 +120,11 @@ func BenchmarkConsole(b *testing.B) {
 		view(b)
 	})
 	measure("first view", view)
+	measure("trust map, uncached", func(b *testing.B) {
+		n.api.certCounts.lifetime = cacheLifetime{}
+		ask(b, wire.PathTrustMap+"?limit=1000")
+	})
+	measure("trust map", func(b *testing.B) { ask(b, wire.PathTrustMap+"?limit=1000") })
 	measure("50 consoles for a second", func(b *testing.B) {
 		for range 25 {
 			ask(b, wire.PathStatus)

@@ -1,0 +1,87 @@
+package api
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+func (n *node) trustNodes(as string) map[string]wire.TrustNode {
+	n.t.Helper()
+	nodes := map[string]wire.TrustNode{}
+	for _, item := range allPages[wire.TrustNode](n, as, wire.PathTrustMap+"?limit=1") {
+		nodes[item.Name] = item
+	}
+	return nodes
+}
+
+func TestTrustMapIncludesFormerChains(t *testing.T) {
+	c, _, _ := newMovedCluster(t)
+	c.pki.Revoke(c.pki.Issue(0, "revoked.test").Serial(), lifecycle.Superseded)
+	corp := c.trustNodes("admin")["corp"]
+	slices.Sort(corp.Above)
+	if corp.Parent != "root2" || !slices.Equal(corp.Above, []string{"root", "root2"}) {
+		t.Errorf("parent %q, above %q", corp.Parent, corp.Above)
+	}
+	if corp.Certificates != 2 || corp.ExpiresAt == 0 {
+		t.Errorf("corp = %+v", corp)
+	}
+}
+
+func TestTrustMapVerifiers(t *testing.T) { simulate(t, testTrustMapVerifiers) }
+
+func testTrustMapVerifiers(t *testing.T) {
+	n := enrolled(t)
+	check := func(when string, want wire.TrustState) {
+		t.Helper()
+		if got := n.trustNodes("admin")["ci"].Verifiers; len(got) != 1 || got[0].State != want {
+			t.Errorf("%s: %+v, want %s", when, got, want)
+		}
+	}
+	confirm := func(machine string) {
+		digest, spki := n.loadKeys()
+		c := get[wire.CanaryChallenge](t, n.ask("deploy-eu", "GET", wire.Path(wire.PathCanaryChallenge, "deploy-eu")+"?key=ci&instance="+machine, nil))
+		get[wire.Confirmed](t, n.ask("deploy-eu", "POST", wire.Path(wire.PathConfirmations, "deploy-eu"),
+			wire.ConfirmTrustSet{Key: "ci", Instance: machine, Digest: digest, Challenge: c.Challenge, Verified: verifiedItems(c, spki)}))
+	}
+	check("without a report", wire.TrustUnknown)
+	confirm("a")
+	check("after a report", wire.TrustLoaded)
+	n.clock.Advance(time.Hour)
+	confirm("b")
+	check("with one expired report of two", wire.TrustUnknown)
+	get[wire.Operation](t, n.ask("admin", "POST", wire.Path(wire.PathRevoke, "ci"), `{"reason": "keyCompromise"}`))
+	check("after a revocation", wire.TrustRevoked)
+
+	if got := n.trustNodes("signer")["ci"]; len(got.Verifiers) != 0 || !slices.Equal(got.Signers, []string{"signer"}) {
+		t.Errorf("a signer reads %+v", got)
+	}
+	if got := n.trustNodes("deploy-eu")["ci"]; len(got.Verifiers) != 1 || len(got.Signers) != 0 {
+		t.Errorf("a consumer reads %+v", got)
+	}
+}
+
+func TestReportFault(t *testing.T) {
+	for name, tc := range map[string]struct {
+		digest string
+		weak   bool
+		probe  lifecycle.ProbeResult
+		want   wire.TrustState
+	}{
+		"current":       {},
+		"other keys":    {digest: "other", want: wire.TrustOutdated},
+		"only fetched":  {weak: true, want: wire.TrustUnknown},
+		"accepted":      {probe: lifecycle.ProbeResult{Accepted: []lifecycle.ProbedSample{{}}}, want: wire.TrustRevoked},
+		"inconclusive":  {probe: lifecycle.ProbeResult{Inconclusive: "timeout"}, want: wire.TrustUnknown},
+		"refused key":   {probe: lifecycle.ProbeResult{RefusedKeys: []string{"kid"}}, want: wire.TrustOutdated},
+		"withdrawn key": {probe: lifecycle.ProbeResult{Withdrawn: []string{"kid"}}, want: wire.TrustOutdated},
+	} {
+		row := &lifecycle.Confirmation{Digest: tc.digest, Weak: tc.weak, ExpiresAt: 2, Report: &lifecycle.VerifierReport{Probe: &tc.probe}}
+		if got, _ := reportFault(row, "", 1); got != tc.want {
+			t.Errorf("%s: %q, want %q", name, got, tc.want)
+		}
+	}
+}

@@ -1,0 +1,128 @@
+package api
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+// trustStates is ordered the least safe first.
+var trustStates = []wire.TrustState{wire.TrustRevoked, wire.TrustOutdated, wire.TrustUnknown, wire.TrustLoaded, wire.TrustTested}
+
+func lessSafe(a, b wire.TrustVerifier) wire.TrustVerifier {
+	if slices.Index(trustStates, b.State) < slices.Index(trustStates, a.State) {
+		return b
+	}
+	return a
+}
+
+type verifiedKey struct {
+	consumer string
+	key      lifecycle.KeyID
+}
+
+// A verifierSummary reduces all machines and revocations to one state for each consumer and key. It must
+// not be cached across requests, or a verifier would look safe just after a revocation.
+type verifierSummary struct {
+	view    *state.View
+	now     lifecycle.Instant
+	checked map[lifecycle.KeyID]bool // keys whose revocations are in worst
+	worst   map[verifiedKey]wire.TrustVerifier
+}
+
+func newVerifierSummary(v *state.View, now lifecycle.Instant) *verifierSummary {
+	s := &verifierSummary{view: v, now: now, checked: map[lifecycle.KeyID]bool{}, worst: map[verifiedKey]wire.TrustVerifier{}}
+	for _, is := range v.Issuers() { // their revocations also concern the verifiers of other keys
+		s.checkRevocations(is.Name)
+	}
+	return s
+}
+
+// stateOf returns a consumer's state for a key whose published trust set has this digest.
+func (s *verifierSummary) stateOf(con *lifecycle.Consumer, key lifecycle.KeyID, digest string) wire.TrustVerifier {
+	s.checkRevocations(key)
+	worst, hasRevocations := s.worst[verifiedKey{con.Name, key}]
+	if !hasRevocations {
+		worst.State = wire.TrustLoaded
+	}
+	reported := 0
+	for _, row := range s.view.ConfirmationsOf(con.Name, key) {
+		deleted := con.Ephemeral && !row.Standing(s.now)
+		if row.RetiredAt != 0 || deleted {
+			continue
+		}
+		reported++
+		if fault, why := reportFault(row, digest, s.now); fault != "" {
+			worst = lessSafe(wire.TrustVerifier{State: fault, Detail: row.Instance + ": " + why}, worst)
+		}
+	}
+	if reported < con.Expect {
+		worst = lessSafe(wire.TrustVerifier{State: wire.TrustUnknown, Detail: fmt.Sprintf("%d of %d machines have reported", reported, con.Expect)}, worst)
+	}
+	return worst
+}
+
+// reportFault returns "" if a machine's report shows that it has the current keys.
+func reportFault(row *lifecycle.Confirmation, digest string, now lifecycle.Instant) (fault wire.TrustState, why string) {
+	switch probe := row.Reported().Probe; {
+	case probe != nil && len(probe.Accepted) > 0:
+		return wire.TrustRevoked, probeText(probe)
+	case !row.Standing(now):
+		return wire.TrustUnknown, "its report has expired"
+	case probe.Failed():
+		return wire.TrustUnknown, "its probe is inconclusive"
+	case probe != nil && len(probe.RefusedKeys)+len(probe.Withdrawn) > 0:
+		return wire.TrustOutdated, probeText(probe)
+	case row.Digest != digest:
+		return wire.TrustOutdated, "it has not confirmed the current keys"
+	case row.Weak:
+		return wire.TrustUnknown, "it fetched the keys, but has not confirmed that it loaded them"
+	}
+	return "", ""
+}
+
+// checkRevocations covers a key's own revocations, and the last change to each of its revocation lists.
+func (s *verifierSummary) checkRevocations(key lifecycle.KeyID) {
+	if s.checked[key] {
+		return
+	}
+	s.checked[key] = true
+	for _, r := range s.view.KeyRevocations(key) {
+		s.record(r.Revoked, wire.TrustRevoked, "a revoked key of "+string(key))
+	}
+	for _, ver := range s.view.Versions(key) {
+		for _, i := range s.view.PublicKeys(ver) {
+			// The change may have been the release of a hold, so it proves only that the list is outdated.
+			if index := s.view.CertTally(i.KID).RevokedIndex; index != 0 && i.InTrustSet(ver) {
+				s.record(state.Revoked{Key: key, KIDs: []string{i.KID}, At: s.now, CertIndex: index}, wire.TrustOutdated, "the last certificate revoked by "+string(key))
+			}
+		}
+	}
+}
+
+// record adds the machines that a revocation concerns. Those that have missed it get the state missed.
+func (s *verifierSummary) record(r state.Revoked, missed wire.TrustState, subject string) {
+	for _, m := range s.view.Verifiers(r, s.now) {
+		found := wire.TrustVerifier{State: wire.TrustUnknown, Detail: fmt.Sprintf("%s, for %s: %s", cmp.Or(m.Instance, m.Consumer.Name), subject, m.Detail)}
+		switch m.State {
+		case lifecycle.VerifierTrusts:
+			found.State = missed
+		case lifecycle.VerifierLoaded:
+			found.State = wire.TrustLoaded
+		case lifecycle.VerifierTested:
+			found = wire.TrustVerifier{State: wire.TrustTested}
+		case lifecycle.VerifierExcused:
+			continue // the machine is gone
+		case lifecycle.VerifierSilent: // stays unknown
+		}
+		id := verifiedKey{m.Consumer.Name, m.Key}
+		if earlier, ok := s.worst[id]; ok {
+			found = lessSafe(earlier, found)
+		}
+		s.worst[id] = found
+	}
+}
