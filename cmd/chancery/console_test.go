@@ -67,10 +67,10 @@ func TestConsole(t *testing.T) {
 		t.Errorf("the reason is not shown as it was written:\n%s", text)
 	}
 	for page, want := range map[string]string{
-		"approvals/" + ended: "Carried out", "approvals/" + open: "1 more approval needed, from ann", "approvals": "Carried out",
+		"approvals/" + ended: "Executed", "approvals/" + open: "1 more approval needed, from ann", "approvals": "Executed",
 		"overview": "vpn.corp.test expires", "certificates": "pki@example.com",
 		"nodes":   "n3 has the only live copy of",
-		"issuers": "itself (root)", "issuers/corp": "distributed", "keys/corp-root": "singleton, on n3", "keys/apt": "generated once, and copied to each holder",
+		"issuers": "under corp-root", "issuers/corp": "distributed", "keys/corp-root": "singleton, on n3", "keys/apt": "generated once, and copied to each holder",
 	} {
 		if text := b.visit(page); !strings.Contains(text, want) {
 			t.Errorf("%s does not say %q:\n%s", page, want, text)
@@ -172,6 +172,12 @@ func (b *browser) visit(page string) (text string) {
 	if empty := b.run(`return [...document.querySelectorAll('main section, main table, main ul, main dl')].filter(e => !e.innerText.trim()).map(e => e.outerHTML).join('\n')`); empty != "" {
 		b.t.Errorf("%s has an empty frame: %s", page, empty)
 	}
+	if skipped := b.run(`return [...document.querySelectorAll('main :is(h1, h2, h3, h4)')].filter((e, i, all) => e.tagName[1] - (all[i - 1]?.tagName[1] || 0) > 1).map(e => e.outerHTML).join()`); skipped != "" {
+		b.t.Errorf("%s skips a heading level: %s", page, skipped)
+	}
+	if mislabeled := b.run(`return [...document.querySelectorAll('a, button')].filter(e => e.checkVisibility() && (e.ariaLabel ? !e.ariaLabel.includes(e.innerText.trim()) : !e.innerText.trim())).map(e => e.outerHTML).join()`); mislabeled != "" {
+		b.t.Errorf("%s has controls whose accessible name is empty or lacks their text: %s", page, mislabeled)
+	}
 	return text
 }
 
@@ -220,6 +226,7 @@ func (b *browser) checkLostRoot(env []string) {
 	b.wait("the unpublished revocation", `status.problems.some(p => p.code === 'revocation_unpublished')`)
 	for page, want := range map[string]string{
 		"overview": "A revocation is on no CRL.", "keys": "cannot sign", "keys/corp-root": "no node can sign with it",
+		"map/corp": "cannot sign", "consumers": "Unregistered clients of n3 are not listed",
 		"issuers": "lacks a revocation", "issuers/corp": "chancery node token --adopt n3",
 	} {
 		if text := b.visit(page); !strings.Contains(text, want) {
@@ -248,7 +255,7 @@ func (b *browser) alone(env []string, dir string) {
 	green := colour()
 	shell(b.t, env, `chancery dev kill 2 --dir '%s'`, dir)
 	b.wait("the loss of the leader", `!status.leader`)
-	for _, page := range []string{"overview", "keys", "keys/ci", "revocations", "certificates", "approvals", "log", "nodes"} {
+	for _, page := range []string{"overview", "keys", "keys/ci", "map", "consumers", "revocations", "certificates", "approvals", "log", "nodes"} {
 		text := b.visit(page)
 		if page == "nodes" && !strings.HasPrefix(text, "No node leads: nothing can be changed") {
 			b.t.Errorf("without a leader:\n%s", text)

@@ -47,10 +47,47 @@ async function may(path) {
   }
 }
 
+const maxPages = 10, pageSize = 100;
+
+// readAll is like may, but joins the pages of a list. It adds a warning if there are too many.
+async function readAll(path) {
+  const first = await may(path);
+  if (!first) return null;
+  const parts = [first];
+  while (parts.at(-1).next && parts.length < maxPages) parts.push(await need(path + '&cursor=' + address(parts.at(-1).next)));
+  const items = parts.flatMap(p => p.items), warnings = parts.flatMap(p => p.warnings || []);
+  if (parts.at(-1).next) warnings.push(`this page is incomplete: it covers only the first ${number(items.length)} entries of a longer list`);
+  return { ...first, items, warnings, next: parts.at(-1).next };
+}
+
+// searchBackwards follows a newest-first list until it has a page of results, or has sent maxPages requests.
+async function searchBackwards(path, cursor) {
+  const first = await may(path + (cursor ? '&cursor=' + address(cursor) : ''));
+  if (!first) return null;
+  const result = { items: [...first.items], next: first.next, warnings: [...first.warnings || []] };
+  try {
+    for (let n = 1; n < maxPages && result.next && result.items.length < pageSize; n++) {
+      const older = await need(path + '&cursor=' + result.next);
+      result.items.push(...older.items);
+      result.next = older.next;
+    }
+  } catch (e) {
+    if (e.status === 401) throw e;
+    result.warnings.push('older records are unavailable: ' + e.message);
+  }
+  return result;
+}
+
+// changesSilently reports whether a response can change without an event, as when a verifier's report expires.
+const changesSilently = path => /^(reports\/trust|consumers)/.test(path) || (path.startsWith('audit') && !path.includes('cursor='));
+
 // concerns says whether an event can change an answer. Names in paths spare those of other keys.
 function concerns(event, path) {
   const about = event.kind.split('.')[0], [what, name] = path.split('?')[0].split('/');
-  if (what === 'log' || what === 'events') return true;
+  if (/^principal\.(changed|revoked)$/.test(event.kind) && [event.before, event.after].includes(me?.principal)) return true;
+  if (what === 'log' || what === 'events') return !path.includes('cursor=');
+  if (path.startsWith(trustReport)) return event.kind !== 'cert.issued' && !['signature', 'token', 'responder'].includes(about);
+  if (what === 'principals') return ['principal', 'token', 'consumer'].includes(about);
   if (about === 'cert' || about === 'issuer') return what === 'certificates' || path === 'reports/certificates';
   if (about === 'signature') return what === 'keys' && name === event.key;
   if (['token', 'principal', 'crl', 'responder', 'profile'].includes(about)) return false;

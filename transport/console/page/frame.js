@@ -2,8 +2,10 @@
 
 let me = null; // who the node takes this browser for
 const $ = selector => document.querySelector(selector);
-const pages = { overview: overviewPage, keys: keysPage, issuers: issuersPage, revocations: revocationsPage, certificates: certificatesPage, approvals: approvalsPage, log: logPage, nodes: nodesPage };
-const menu = [['overview', 'Overview', 'o'], ['keys', 'Keys', 'k'], ['issuers', 'Issuers', 'i'], ['revocations', 'Revocations', 'r'], ['certificates', 'Certificates', 'c'], ['approvals', 'Approvals', 'a'], ['log', 'Log', 'l'], ['nodes', 'Nodes', 'n']];
+const pages = { overview: overviewPage, map: mapPage, keys: keysPage, issuers: issuersPage, certificates: certificatesPage, consumers: consumersPage, principals: principalsPage,
+  revocations: revocationsPage, approvals: approvalsPage, log: logPage, denials: denialsPage, nodes: nodesPage, search: searchPage };
+const menu = [['overview', 'Overview', 'o'], ['map', 'Trust map', 'm'], ['keys', 'Keys', 'k'], ['issuers', 'Issuers', 'i'], ['certificates', 'Certificates', 'c'], ['consumers', 'Consumers', 'v'],
+  ['principals', 'Principals', 'p'], ['revocations', 'Revocations', 'r'], ['approvals', 'Approvals', 'a'], ['log', 'Log', 'l'], ['denials', 'Denials', 'x'], ['nodes', 'Nodes', 'n']];
 
 // counts stand beside the names of pages, where there is something to say.
 function counts(s) {
@@ -14,7 +16,7 @@ function counts(s) {
 function drawFrame(page) {
   const n = status ? counts(status) : {};
   patchAll($('nav'), [...menu.map(([to, name, key]) => h('a', { href: '#/' + to, title: 'g ' + key, 'aria-current': to === page ? 'page' : null }, name, n[to] && soft(n[to]))),
-    h('p', {}, 'Signed in as ', b(me.principal), me.person && [' (', me.person, ')'], '. The console changes nothing: every change is a command, to read and to copy.'), h('p', {}, me.token_id && h('button', { class: 'plain', type: 'button', 'data-do': 'out' }, 'Sign out')), h('p', {}, h('button', { class: 'plain', type: 'button', 'data-do': 'help' }, 'Keyboard: ', h('kbd', {}, '?')))]);
+    h('p', {}, 'Signed in as ', principalLink(me.principal), me.person && [' (', me.person, ')'], '. The console is read-only.'), h('p', {}, me.token_id && h('button', { class: 'plain', type: 'button', 'data-do': 'out' }, 'Sign out')), h('p', {}, h('button', { class: 'plain', type: 'button', 'data-do': 'help' }, 'Keyboard: ', h('kbd', {}, '?')))]);
   if (status) patchAll($('#fresh'), [b(status.cluster), h('span', { class: 'wide' }, ', status from ' + status.answered_by), ' ', at(status.as_of)]);
 }
 
@@ -25,6 +27,7 @@ function patch(old, fresh) {
   if (old.nodeType === Node.TEXT_NODE) { if (old.data !== fresh.data) old.data = fresh.data; return; }
   for (const { name } of [...old.attributes]) if (!fresh.hasAttribute(name) && name !== 'style' && name !== 'open') old.removeAttribute(name);
   for (const { name, value } of fresh.attributes) if (name !== 'style' && old.getAttribute(name) !== value) old.setAttribute(name, value);
+  if (old.dataset.filter && old !== document.activeElement) old.value = fresh.value;
   if (old.style.cssText !== fresh.style.cssText) old.style.cssText = fresh.style.cssText;
   patchAll(old, [...fresh.childNodes]);
 }
@@ -65,12 +68,13 @@ async function draw(turn, still) {
     content = await pages[page](id, q);
   } catch (e) {
     if (e.status === 401) { signedOut(ended); return; }
-    if (still) { shown = before; return; } // the page stays, and says how old it is
+    if (still) { shown = before; failingSince ||= now(); age(); return; } // the page stays, and says how old it is
     if (!(e instanceof Refused)) console.error(e);
     content = [title('This page could not be read'), lead(e instanceof Refused ? e.message : 'The node does not answer.', ' It is tried again by itself.')];
     setTimeout(soon, 2000);
   }
   if (turn !== drawing) return;
+  failingSince = 0;
   document.body.classList.remove('busy');
   drawFrame(page);
   patchAll($('main'), content);
@@ -89,7 +93,10 @@ async function signIn(session) {
 }
 
 function signedOut(why) {
+  outdated(() => true); // the next user must not get the responses that are still in flight
+  asked.clear();
   me = null; status = null; lastEvent = ''; answers.clear(); drawing++;
+  closeSearch();
   document.body.classList.remove('busy', 'old');
   $('nav').replaceChildren(); $('#fresh').replaceChildren(); $('#old').hidden = true;
   $('main').replaceChildren(title('Sign in to see this cluster'), why ? h('p', { class: 'alert' }, mark('red'), h('span', {}, why)) : '', h('div', { id: 'providers' }), lead('Type this where you use the command line; it opens this page with a session that can only read:'), h('p', { class: 'after' }, command('chancery console')),
@@ -124,38 +131,6 @@ async function start() {
   age();
   await show();
 }
-
-// ---- search: keys, and what is on the pages that were read
-
-const everyKey = 'keys?limit=1000';
-
-function found(text) {
-  const of = path => answers.get(path)?.value?.items || [], index = [...menu.map(m => [m[1], 'page', m[0]]), ...of(everyKey).map(k => [k.name, 'key', 'keys/' + address(k.name)]),
-    ...(status?.nodes || []).map(n => [n.node, 'node', 'nodes/' + address(n.node)]), ...of('proposals').map(p => [wish(p), 'approval', 'approvals/' + address(p.id)])];
-  const hits = index.filter(i => i[0].toLowerCase().includes(text)).sort((x, y) => x[0].toLowerCase().indexOf(text) - y[0].toLowerCase().indexOf(text)).slice(0, 8);
-  return [...hits, ['Certificates for “' + text + '”', 'certificates', 'certificates?q=' + encodeURIComponent(text)]];
-}
-
-let pick = 0;
-function search(move = 0) {
-  const text = $('#q').value.trim().toLowerCase(), hits = text ? found(text) : [];
-  pick = move ? (pick + move + hits.length) % Math.max(1, hits.length) : 0;
-  $('#hits').hidden = !text;
-  $('#q').setAttribute('aria-expanded', String(Boolean(text)));
-  $('#hits').replaceChildren(...hits.map(([name, kind, to], i) => h('a', { href: '#/' + to, role: 'option', id: 'hit' + i, 'aria-selected': String(i === pick) }, h('span', {}, name), h('span', {}, kind))));
-  if (text) $('#q').setAttribute('aria-activedescendant', 'hit' + pick); else $('#q').removeAttribute('aria-activedescendant');
-}
-
-// choose goes to what was found, of everything there is.
-async function choose() {
-  await may(everyKey).catch(() => null);
-  if (!$('#hit' + pick) || !pick) search();
-  const hit = $('#hit' + pick);
-  if (hit) location.hash = hit.getAttribute('href');
-  closeSearch();
-}
-
-function closeSearch() { $('#q').value = ''; search(); $('#q').blur(); }
 
 // ---- what people do
 
@@ -198,18 +173,14 @@ document.addEventListener('submit', async e => {
   await start();
 });
 
-document.addEventListener('focusin', e => { if (e.target.id === 'q' && me) may(everyKey).then(() => search(), () => null); });
-
 let typed;
 document.addEventListener('input', e => {
-  if (e.target.id === 'q') search();
+  clearTimeout(typed);
+  if (e.target.id === 'q') typed = setTimeout(suggest, 150);
   const page = e.target.dataset.filter;
   if (!page) return;
-  clearTimeout(typed);
   typed = setTimeout(() => { // the address says what is shown, and the way back leads to the page before
-    const q = new URLSearchParams(location.hash.split('?')[1]);
-    if (e.target.value) q.set('q', e.target.value); else q.delete('q');
-    history.replaceState(null, '', '#/' + page + (String(q) && '?' + q));
+    history.replaceState(null, '', '#/' + withQuery(page, location.hash.split('?')[1], { [e.target.name || 'q']: e.target.value, cursor: '' }));
     show(true);
   }, 250);
 });
@@ -217,7 +188,7 @@ document.addEventListener('input', e => {
 let chord = 0;
 document.addEventListener('keydown', e => {
   if (e.target.id === 'q') {
-    if (e.key === 'ArrowDown' || e.key === 'ArrowUp') { e.preventDefault(); search(e.key === 'ArrowDown' ? 1 : -1); }
+    if (e.key === 'ArrowDown' || e.key === 'ArrowUp') { e.preventDefault(); drawSuggestions(e.key === 'ArrowDown' ? 1 : -1); }
     if (e.key === 'Enter') choose();
     if (e.key === 'Escape') closeSearch();
   }

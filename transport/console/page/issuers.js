@@ -34,11 +34,14 @@ const holderLine = ({ node, state }) => h('div', {}, mark({ running: 'ok', remov
 const rootExpiry = name => (status?.notices || []).filter(n => n.code === 'root_expiring' && n.subject === name)
   .map(n => small(mark('amber'), 'Copies of this root expire ', at(n.deadline), '. Redistribute it.'));
 
-function issuerRow(issuer) {
-  const rank = ca => ['red', 'amber', 'ok', 'idle'].indexOf(crlState(ca)[0]), cas = [...issuer.cas || []].sort((x, y) => rank(x) - rank(y));
+function issuerRow(node, depth, issuer, trust) {
+  const rank = ca => ['red', 'amber', 'ok', 'idle'].indexOf(crlState(ca)[0]), cas = [...issuer?.cas || []].sort((x, y) => rank(x) - rank(y));
   const holders = new Map(cas.filter(ca => ca.in_use).flatMap(ca => currentHolders(ca.holders)).map(x => [x.node + x.state, x]));
-  return [[b(issuerLink(issuer.name)), small(issuer.business_reason), rootExpiry(issuer.name)], issuer.parent ? issuerLink(issuer.parent) : issuer.kind === 'root' ? 'itself (root)' : cas[0]?.external?.[0].subject || 'an external CA',
-    [...holders.keys()].sort().map(id => holderLine(holders.get(id))), cas.length ? crlCell(cas[0]) : soft('no CA certificate')];
+  const below = nodesBelow(trust.items, node.name).filter(isCA), external = !node.parent && cas[0]?.external?.[0].subject, health = healthOf(node);
+  return [indented(depth, b(issuerLink(node.name)), small(external ? ['under ', external] : node.parent ? ['under ', node.parent] : typeOf(node), ' · ', node.owner), rootExpiry(node.name)),
+    [stateLine(health), node.expires_at && !health.label.startsWith('expires') && small('expires ', day(node.expires_at))],
+    [certificateCount([node, ...below]), below.length > 0 && small('with ', many(below.length, 'CA'), ' below')],
+    h('div', { class: 'holders' }, [...holders.keys()].sort().map(id => holderLine(holders.get(id)))), cas.length ? crlCell(cas[0]) : soft(issuer ? 'no CA certificate' : 'unknown')];
 }
 
 // limits lists the name constraints of a CA certificate.
@@ -49,21 +52,33 @@ const externalLink = ca => h('div', {}, '↳ ', ca.subject, limits(ca), small('e
 
 async function issuersPage(name) {
   if (name) return issuerPage(name);
-  const { items, next } = await need('issuers?limit=' + most);
-  return [title(next && 'More than ', many(items.length, 'issuer')), lead('Verifiers that check CRLs need a current one from every CA in a chain. Only a holder of the CA key can sign it.'),
-    h('div', { class: 'after' }, table(['Issuer', 'Certified by', 'Holders', '=CRL'], items.map(issuerRow), 'No issuer exists yet.'))];
+  const [all, trust] = await Promise.all([readAll('issuers?limit=' + most), readTrust()]);
+  if (!all) return forbidden('issuers');
+  const details = new Map(all.items.map(issuer => [issuer.name, issuer]));
+  const rows = asTree(trust.items.filter(n => n.issuer_kind)).map(({ node, depth }) => issuerRow(node, depth, details.get(node.name), trust));
+  return [title(many(rows.length, 'issuer')), lead('Verifiers that check CRLs need a current one from every CA in a chain. Only a holder of the CA key can sign it.'), notices(all, trust),
+    h('div', { class: 'after' }, table(['Issuer', '=State', '>Valid certificates', '=Holders', '=CRL'], rows, 'No issuer exists yet.'))];
 }
 
+function childrenOf(name, trust) {
+  const row = ({ node, depth }) => [indented(depth, b(node.issuer_kind ? issuerLink(node.name) : a('keys/' + address(node.name), node.name))),
+    soft(ownerName(node.owner)), stateLine(healthOf(node)), isCA(node) && certificateCount([node])];
+  const rows = asTree(nodesBelow(trust.items, name)).map(row);
+  return rows.length > 0 && section('CAs and keys below', table(['Name', '=Owner', '=State', '>Valid certificates'], rows));
+}
+
+const rootDownload = issuer => h('a', { href: 'data:application/x-pem-file,' + encodeURIComponent(issuer.roots_pem), download: issuer.name + '-roots.pem' }, 'Download root certificates');
+
 async function issuerPage(name) {
-  const [issuer, key] = await Promise.all([may('issuers/' + address(name)), may('keys/' + address(name))]), back = above('issuers', 'Issuers');
-  if (!issuer) return [back, title('Issuer ', name, ' not found')];
+  const [issuer, key, trust] = await Promise.all([may('issuers/' + address(name)), may('keys/' + address(name)), readTrust()]), back = above('issuers', 'Issuers');
+  if (!issuer) return notFound('issuers', 'Issuers', 'Issuer', name);
   const cas = issuer.cas || [], parents = cas.flatMap(ca => ca.chain.map(link => link.issuer));
   const row = ca => [[b('v' + ca.version), ' ', h('code', { title: ca.kid }, ca.kid.slice(0, 8)), small('expires ', at(ca.chain[0].not_after)), ca.earlier_expiry && small('earlier copies expire ', at(ca.earlier_expiry))],
     [ca.chain.map((link, i) => h('div', {}, i ? ['↳ ', a('issuers/' + address(link.issuer), link.subject)] : link.subject, limits(link))), ca.external?.map(externalLink)], currentHolders(ca.holders).map(holderLine), crlCell(ca)];
-  return [back, title(name), lead(capital(issuer.business_reason), '.'), problemsOf(name, ...parents),
+  return [back, title(name), lead(capital(issuer.business_reason), '. ', impactLink(name), issuer.roots_pem && [' · ', rootDownload(issuer)]), notices(trust), problemsOf(name, ...parents),
     facts([['Owner', ownerName(issuer.owner)], ['Kind', issuer.kind + ', ' + issuer.alg], ...key ? custodyFacts(key) : [], ['CRL lifetime', lengthOf(issuer.terms.crl_valid)],
       issuer.root_elsewhere && ['External root', issuer.root_elsewhere]]),
-    section('CA certificates', table(['Key', '=Chain', 'Holders', '=CRL'], cas.map(row), 'No valid CA certificate.')),
+    childrenOf(name, trust), section('CA certificates', table(['Key', '=Chain', 'Holders', '=CRL'], cas.map(row), 'No valid CA certificate.')),
     section('Commands', commands([['Export the root', `chancery issuer show ${quoted(name)} --roots root.pem`], ['List its certificates', 'chancery cert list --issuer ' + quoted(name)]])),
     key && h('p', { class: 'after' }, a('keys/' + address(name), 'Key versions'))];
 }

@@ -20,12 +20,12 @@ const keyState = k => cannotSign(k) ? ['red', 'cannot sign'] : ({ active: ['ok',
 function comesNext(k) {
   const r = k.rotation, waits = r.waits_for.filter(w => w.kind === 'consumer').map(w => w.name);
   if (nextHasNoHolder(k.key || k.name)) return h('span', { class: 'amber' }, 'the next version has no holder, so it cannot sign');
-  if (r.paused) return ['held by ', r.paused_by, r.pause_reason && [': ', r.pause_reason]];
+  if (r.paused) return ['paused by ', r.paused_by, r.pause_reason && [': ', r.pause_reason]];
   if (r.next === 'activate') {
     const ahead = Date.parse(r.earliest_at) > now();
     return ['v' + r.version + ' signs ', ahead ? at(r.earliest_at) : waits.length ? '' : 'soon', waits.length > 0 && [ahead && ', ', 'when ', haveLoaded(waits)]];
   }
-  if (r.next === 'publish') return 'v' + r.version + ' is being made';
+  if (r.next === 'publish') return 'v' + r.version + ' is being generated';
   if (k.overdue) return h('span', { class: 'amber' }, 'overdue: rotate it by hand');
   return r.next === 'prepare' && r.earliest_at ? ['next version ', at(r.earliest_at)] : soft('no change is planned');
 }
@@ -39,16 +39,16 @@ async function keysPage(name, q) {
   const plans = new Map((rotations?.items || []).map(r => [r.key, r]));
   const found = keys.items.filter(k => (!kind || (kind === 'ended' ? !k.active_version : purposes[kind]?.test(k.purpose)))
     && [k.name, k.owner, k.business_reason].some(s => s.toLowerCase().includes(text)));
-  return [title(keys.next ? 'More than ' : '', kind || text ? number(found.length) + ' of ' : '', many(status?.keys.total || keys.items.length, 'key')),
-    lead('Which keys exist, why, and who answers for them. With every key pair, for an auditor: ', command('chancery report inventory -o csv')),
+  return [title(keys.next ? 'More than ' : '', kind || text ? number(found.length) + ' of ' : '', many((!keys.warnings && status?.keys.total) || keys.items.length, 'key')),
+    lead('To export the inventory: ', command('chancery report inventory -o csv')),
     h('div', { class: 'chips' }, filter('keys', q.get('q') || '', 'Name, owner or reason'),
       chips('keys' + (kind && '?f=' + kind), [['keys', 'All'], ['keys?f=prod', 'Code and artifacts'], ['keys?f=token', 'JWTs'], ['keys?f=certificate', 'X.509 and SSH CAs'], ['keys?f=ended', 'No active version']])),
-    table(['Key', '=Why it exists', 'Owner', 'Now', '=What comes next'], found.slice(0, most).map(k => [[a('keys/' + address(k.name), b(k.name)), small(k.custody, /imported|adopted/.test(k.provenance) && [', ', k.provenance])], k.business_reason, soft(ownerName(k.owner)),
+    notices(keys), table(['Key', '=Business reason', 'Owner', 'State', '=Next step'], found.slice(0, most).map(k => [[a('keys/' + address(k.name), b(k.name)), small(k.custody, /imported|adopted/.test(k.provenance) && [', ', k.provenance])], k.business_reason, soft(ownerName(k.owner)),
       [mark(keyState(k)[0]), keyState(k)[1], k.active_version > 0 && soft(' v' + k.active_version)], plans.has(k.name) ? comesNext(plans.get(k.name)) : '']),
-      keys.items.length ? 'No key has that.' : 'There is no key yet, or none that you may see.'), rest(found.length, keys.next)];
+      keys.items.length ? 'No keys match.' : 'There is no key yet, or none that you may see.'), rest(found.length, keys.next)];
 }
 
-const versionState = v => v.revocation ? v.state === 'compromised' ? 'compromised' : 'revoked' : { 'pre-activation': v.published_at ? 'published' : 'being made', active: 'active', suspended: 'suspended', destroyed: 'destroyed' }[v.state] || (v.in_trust_set ? 'only verifies' : 'withdrawn');
+const versionState = v => v.revocation ? v.state === 'compromised' ? 'compromised' : 'revoked' : { 'pre-activation': v.published_at ? 'published' : 'being generated', active: 'active', suspended: 'suspended', destroyed: 'destroyed' }[v.state] || (v.in_trust_set ? 'only verifies' : 'withdrawn');
 
 // lifeOf draws each version from its publication to its end.
 function lifeOf(versions) {
@@ -62,39 +62,41 @@ function lifeOf(versions) {
       v.published_at && bar('pre', v.published_at, v.activated_at || off || today, 'published'),
       v.activated_at && bar(v.state === 'suspended' ? 'hold' : 'on', v.activated_at, off || today, 'signed from'),
       v.deactivated_at && (v.in_trust_set || left) && bar('off', v.deactivated_at, left || today, 'only verified from'),
-      left && !end && h('i', { class: 'seg gone', title: 'not to be trusted since ' + utc(left), style: { left: place(left) + '%' } }),
+      left && !end && h('i', { class: 'seg gone', title: 'withdrawn ' + utc(left), style: { left: place(left) + '%' } }),
       end && h('i', { class: 'seg end', title: 'revoked ' + utc(end), style: { left: place(end) + '%' } }))];
   };
-  const kinds = [['pre', 'published, does not sign yet'], ['on', 'signs'], ['off', 'only verifies'], ['gone', 'not to be trusted any more'], ['end', 'revoked']];
+  const kinds = [['pre', 'published, does not sign yet'], ['on', 'signs'], ['off', 'only verifies'], ['gone', 'withdrawn'], ['end', 'revoked']];
   return [h('div', { class: 'life' }, versions.map(row), h('div', {}), h('div', { class: 't axis' }, h('span', {}, day(from)), h('span', {}, 'now'))),
     h('p', { class: 'key', 'aria-hidden': 'true' }, kinds.map(([kind, text]) => h('span', {}, h('i', { class: 'seg ' + kind }), text)))];
 }
 
 // signaturesOf asks every node for its journal, which takes a moment: the page does not wait.
 function signaturesOf(k) {
-  const name = k.name, born = Date.parse(k.created.at), none = () => now() - born < 30 * DAY ? ['since it was made, ', at(k.created.at), '.'] : 'in 30 days.', first = Math.floor(now() / DAY) * DAY - 29 * DAY, report = later('reports/signatures/' + address(name) + '?limit=1&since=' + day(first) + 'T00:00:00Z');
-  if (report === undefined) return section('Signatures a day', h('p', { class: 'soft' }, 'The nodes are counting ...'));
-  if (report === null) return section('Signatures a day', h('p', { class: 'soft' }, 'Only those who may read the audit journal see this.'));
+  const name = k.name, born = Date.parse(k.created.at), none = () => now() - born < 30 * DAY ? ['since it was created, ', at(k.created.at), '.'] : 'in 30 days.', first = Math.floor(now() / DAY) * DAY - 29 * DAY, report = later('reports/signatures/' + address(name) + '?limit=1&since=' + day(first) + 'T00:00:00Z');
+  if (report === undefined) return section('Signatures per day', h('p', { class: 'soft' }, 'The nodes are counting ...'));
+  if (report === null) return section('Signatures per day', h('p', { class: 'soft' }, 'Only those who may read the audit journal see this.'));
   const signed = count => count.released - (count.canaries || 0);
   const days = new Map(report.days.map(d => [d.day, signed(d)])), counts = [...Array(30).keys()].map(i => [day(first + i * DAY), days.get(day(first + i * DAY)) || 0]);
   const top = Math.max(...counts.map(c => c[1]), 1), silent = report.nodes.filter(n => n.state !== 'complete').map(n => n.node);
   return h('div', { class: 'cols' },
-    section('Signatures a day', signed(report) === 0 ? h('p', { class: 'soft' }, 'None ', none()) : [h('div', { class: 'days', role: 'img', 'aria-label': many(signed(report), 'signature') + ' in 30 days' }, counts.map(([d, n]) => h('i', { title: number(n) + ' on ' + d, style: { height: n / top * 100 + '%' } }))),
+    section('Signatures per day', signed(report) === 0 ? h('p', { class: 'soft' }, 'None ', none()) : [h('div', { class: 'days', role: 'img', 'aria-label': many(signed(report), 'signature') + ' in 30 days' }, counts.map(([d, n]) => h('i', { title: number(n) + ' on ' + d, style: { height: n / top * 100 + '%' } }))),
       h('p', { class: 'under' }, h('span', {}, '30 days ago'), h('span', {}, 'at most ' + number(top) + ' a day'), h('span', {}, 'today'))],
       report.canaries > 0 && h('p', { class: 'soft' }, 'Not counted: ', many(report.canaries, 'test signature'), ' (canaries) for verifiers.'),
       (report.warnings || []).map(w => h('p', { class: 'soft' }, capital(w), '.')),
       silent.length > 0 && h('p', { class: 'amber' }, 'Without all of ', list(silent), ': there may be more.')),
-    section('Who had it sign', table(['Caller', '>Signatures'], report.callers.filter(c => signed(c) > 0 || c.open > 0).map(c => [b(c.caller), number(signed(c))]), ['Nobody ', none()])));
+    section('Signatures by caller', table(['Caller', '>Signatures'], report.callers.filter(c => signed(c) > 0 || c.open > 0).map(c => [b(c.caller), number(signed(c))]), ['None ', none()])));
 }
 
-function verifiers(k, consumers, revocations) {
-  const trusting = name => revocations.filter(r => r.consumers_still_trusting.some(c => c.name === name)).flatMap(r => r.versions).sort();
-  const of = c => c.keys.find(x => x.key === k.name);
-  return section('Who verifies', table(['Verifier and who answers for it', 'Has today’s keys', 'Revoked ones', 'Last heard'], consumers.map(c => {
-    const own = of(c), bad = trusting(c.name);
-    return [[b(c.name), c.class !== 'required' && soft(' ' + c.class), small(c.owner, ' ', c.contact || '')], [mark(own.confirmed >= own.expect ? 'ok' : 'amber'), own.confirmed + ' of ' + own.expect + ' instances'],
-      bad.length ? h('span', { class: 'red' }, mark('red'), 'trusts ', list(bad.map(v => 'v' + v))) : revocations.length ? [mark(), 'dropped'] : soft('none'), at(own.last_seen_at)];
-  }), 'No verifier is registered: nobody can say who trusts this key.'));
+function verifiers(k, consumers, trust) {
+  if (!consumers) return section('Verifiers', h('p', { class: 'soft' }, 'Unknown: your roles do not allow you to read consumers.'));
+  const verifierOf = verifierIndex(trust);
+  const row = c => {
+    const own = c.keys.find(x => x.key === k.name);
+    return [[consumerLink(c.name), c.class !== 'required' && soft(' ' + c.class), small(c.owner, ' ', c.contact)], verifierCell(verifierOf(c.name, k.name)),
+      `${own.confirmed} of ${own.expect} expected`, at(own.last_seen_at)];
+  };
+  return [section('Verifiers', notices(consumers), table(['Consumer', '=State', '=Machines with current keys', 'Last report'], consumers.items.map(row), 'Unknown: no verifier is registered for this key.')),
+    unregisteredClients(consumers.shadow)];
 }
 
 function keyPairs(k) {
@@ -104,25 +106,25 @@ function keyPairs(k) {
     const i = v.instances.find(x => x.node === node && x.condition === 'ready') || v.instances.find(x => x.node === node); // a replacement may reuse the name
     if (!i) return soft('none');
     const kind = i.condition === 'pending' ? 'amber' : i.condition !== 'ready' || i.revocation || v.revocation ? 'red' : i.may_sign && !unheard.has(node) ? 'ok' : 'idle';
-    return [mark(kind), i.kid ? [h('code', { title: i.kid }, i.kid.slice(0, 8)), small(i.signatures ? [many(i.signatures, 'signature'), ', last ', at(i.last_used_at)] : 'never used')] : 'not made yet'];
+    return [mark(kind), i.kid ? [h('code', { title: i.kid }, i.kid.slice(0, 8)), small(i.signatures ? [many(i.signatures, 'signature'), ', last ', at(i.last_used_at)] : 'never used')] : 'not generated yet'];
   };
   return section('Key pairs by node', table(['Version', ...nodes.map(n => n + (unheard.has(n) ? ', does not answer' : ''))], versions.map(v => [[b('v' + v.version), soft(' ', versionState(v)), small(v.provenance === 'dealt' ? 'shared' : v.provenance)], ...nodes.map(n => cell(v, n))]), 'None that is trusted.'));
 }
 
 async function keyPage(name) {
-  const path = address(name), [k, consumers, gone] = await Promise.all([may('keys/' + path), may('consumers?limit=1000&key=' + path), may('reports/revocations?key=' + path)]);
-  if (!k) return [above('keys', 'Keys'), title('There is no key ', name, ' that you may see')];
+  const path = address(name), [k, consumers, gone, trust] = await Promise.all([may('keys/' + path), readAll(everyConsumer + '&key=' + path), may('reports/revocations?key=' + path), readTrust()]);
+  if (!k) return notFound('keys', 'Keys', 'Key', name);
   const root = k.purpose === 'certificate' && (await may('issuers/' + path))?.kind === 'root';
   const revocations = gone?.items || [], leaked = revocations.find(r => r.consumers_still_trusting.length), word = quoted(k.name);
   const today = k.active_version ? ['Version ', k.active_version, cannotSign(k) ? ' is active, but no node can sign with it; ' : ' signs; ', comesNext(k), '.'] : 'No version signs.';
-  return [above('keys', 'Keys'), title(k.name), lead(capital(k.business_reason), '. ', today, k.purpose === 'certificate' && [' ', a('issuers/' + path, 'Chain and CRLs')]), problemsOf(k.name),
+  return [above('keys', 'Keys'), title(k.name), lead(capital(k.business_reason), '. ', today, ' ', impactLink(name), k.purpose === 'certificate' && [' · ', a('issuers/' + path, 'Chain and CRLs')]), problemsOf(k.name),
     leaked && h('p', { class: 'alert' }, mark('red'), h('span', {}, list(leaked.versions.map(v => 'v' + v)), ' was revoked for ', leaked.reason, '; ', b(list(leaked.consumers_still_trusting.map(c => c.name))), ' still trusts it. ', a('revocations/' + address(k.name, leaked.index), 'Follow the revocation'))),
-    facts([['Owner', ownerName(k.owner)], ['For', k.purpose + ', ' + k.alg], ...custodyFacts(k), ['Made', [at(k.created.at), ' by ', k.created.by]], ['Approved by', list(k.created.approvals.map(x => x.by)) || 'nobody: it needed no approval'], k.policy && ['Rotates', +k.policy.rotate_every.replace(/\D+$/, '') ? 'every ' + lengthOf(k.policy.rotate_every) : 'by hand'],
-      k.policy && ['Published before use', lengthOf(k.policy.lead)], ['Reason to be confirmed', k.business_reason_confirm_by ? at(k.business_reason_confirm_by) : 'never'],
+    facts([['Owner', ownerName(k.owner)], ['Purpose', k.purpose + ', ' + k.alg], ...custodyFacts(k), ['Created', [at(k.created.at), ' by ', k.created.by]], ['Approved by', list(k.created.approvals.map(x => x.by)) || 'nobody: it needed no approval'], k.policy && ['Rotates', +k.policy.rotate_every.replace(/\D+$/, '') ? 'every ' + lengthOf(k.policy.rotate_every) : 'by hand'],
+      k.policy && ['Published before use', lengthOf(k.policy.lead)], ['Next owner review', k.business_reason_confirm_by ? at(k.business_reason_confirm_by) : 'never'],
       Object.keys(k.labels).length > 0 && ['Labels', Object.entries(k.labels).map(([name, value]) => name + '=' + value).join(', ')]]),
-    section('Versions', lifeOf(k.versions)), verifiers(k, consumers?.items || [], revocations), signaturesOf(k), keyPairs(k),
-    section('What to type', commands([root && ['It has leaked: create a new root', 'chancery issuer create NEW_ROOT --root --owner OWNER --reason TEXT'],
+    section('Versions', lifeOf(k.versions)), verifiers(k, consumers, trust), signaturesOf(k), keyPairs(k),
+    section('Commands', commands([root && ['It has leaked: create a new root', 'chancery issuer create NEW_ROOT --root --owner OWNER --reason TEXT'],
       !root && ['It has leaked: preview the replacement', `chancery key replace ${word} --emergency --reason keyCompromise`], !root && ['It has leaked: replace it', `chancery key replace ${word} --emergency --reason keyCompromise`, true],
-      ['New key pairs without haste', 'chancery key rotate ' + word], ['What verifiers load', `chancery key export ${word} --format jwks`], ['Every signature it made', 'chancery report signatures ' + word]])),
-    h('p', { class: 'after' }, a('log?key=' + path, 'Everything that happened to it'))];
+      ['Rotate', 'chancery key rotate ' + word], ['Export public keys', `chancery key export ${word} --format jwks`], ['List signatures', 'chancery report signatures ' + word]])),
+    h('p', { class: 'after' }, a('log?key=' + path, 'History'))];
 }

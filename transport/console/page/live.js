@@ -3,6 +3,7 @@
 
 const ended = 'The session has ended.';
 let status = null, lastEvent = '', lost = false, streaming = false;
+let failingSince = 0; // when a refresh of the page first failed
 const tooOld = 10e3; // the state of a node that works is a second old
 const visible = () => document.visibilityState === 'visible';
 const pause = ms => new Promise(done => setTimeout(done, ms));
@@ -15,13 +16,14 @@ async function readStatus() {
 
 // watchStatus asks as long as somebody looks, more often while a right is being withdrawn.
 async function watchStatus() {
-  for (;;) {
+  for (let round = 1; ; round++) {
     await pause(status?.open_fences.length ? 500 : 2000);
     if (!visible() || !me) continue;
     const before = status?.position;
     try { await readStatus(); } catch (e) { if (e.status === 401) signedOut(ended); age(); continue; }
     if (!streaming && before?.index !== status.position.index) outdated(() => true);
     outdated(path => path.startsWith('issuers')); // outages and CRL expiry produce no events
+    if (round % 5 === 0) outdated(path => changesSilently(path) && answers.get(path)?.value !== null);
     if (unfinished) outdated(path => path === unfinished);
     age();
     show(true);
@@ -30,11 +32,11 @@ async function watchStatus() {
 
 // age says how old this page's truth is. What is too old claims nothing: its green goes.
 function age() {
-  const old = !status || now() - Date.parse(status.as_of) > tooOld;
+  const asOf = status && Math.min(Date.parse(status.as_of), failingSince || Infinity), old = !status || now() - asOf > tooOld;
   document.body.classList.toggle('old', old);
   const line = document.getElementById('old');
   line.hidden = !old || !status;
-  if (!line.hidden) line.replaceChildren('No newer state than that of ', b(utc(status.as_of)), '. What has changed since is not on this page.');
+  if (!line.hidden) line.replaceChildren('No newer state than that of ', b(utc(asOf)), '. What has changed since is not on this page.');
 }
 
 // watchEvents reads the stream with fetch: it brings the cookie, goes on where it broke off,

@@ -9,11 +9,11 @@ async function nodesPage() {
     silent(n) ? soft('not known') : n.keystore.ok ? n.keystore.driver + ', works' : h('span', { class: 'red' }, n.keystore.why || 'not heard'), n.clock_offset_ms == null ? 'not known' : (n.clock_offset_ms < 0 ? '−' : '') + span(n.clock_offset_ms), at(n.cert_expires_at)];
   const one = n => {
     const word = quoted(n.node), gone = silent(n), m = about.get(n.node);
-    return h('section', { id: n.node }, h('h2', {}, n.node, soft(' · ', m ? m.addrs.api + ' · ' : '', 'version ', n.version || 'not known')),
+    return h('section', { id: n.node }, h('h2', {}, n.node, soft(' · ', m ? m.addrs.api + ' · ' : '', 'version ', n.version || 'not known', ' · ', a('log?f=all&node=' + address(n.node), 'History'))),
       gone && h('p', {}, n.lease.usable ? 'It does not answer. It may sign until its lease ends.' : 'It does not answer, and its lease has run out: wherever it is, it does not sign.'),
       commands(gone ? [['Start it, on its machine', 'systemctl start chancery'], ['It is lost, but its HSM is intact', 'chancery node token --adopt ' + word], ['It is lost with its HSM', `chancery node remove ${word} --lost`], ['Its disk was wiped', 'chancery node rebuild ' + word], ['Its HSM is lost', 'chancery node reprovision ' + word]]
-        : [['Stop it from signing', 'chancery node quarantine ' + word], n.state === 'leader' && ['Let another node lead', 'chancery node transfer-leader']]));
+        : [['Quarantine', 'chancery node quarantine ' + word], n.state === 'leader' && ['Transfer leadership', 'chancery node transfer-leader']]));
   };
   return [title(heading), lead(r.why && r.why + '. ', q.reachable + ' of ' + many(q.voters, 'voter') + (q.reachable === 1 ? ' answers. ' : ' answer. '), s.leader && [b(s.leader), ' leads, in term ' + s.term + '. '], 'Without a leader, certificates and other strict signatures stop at once, and the rest when the leases expire.'),
-    h('div', { class: 'after' }, table(['Node', 'Signs', '>Lease expires', '>State age', '>Entry', 'Key store', '>Clock is off by', '>Certificate expires'], nodesByName(s).map(row))), nodesByName(s).sort((x, y) => x.lease.usable - y.lease.usable).map(one)];
+    h('div', { class: 'after' }, table(['Node', 'Signs', '>Lease expires', '>State age', '>Entry', 'Key store', '>Clock offset', '>Certificate expires'], nodesByName(s).map(row))), nodesByName(s).sort((x, y) => x.lease.usable - y.lease.usable).map(one)];
 }

@@ -48,7 +48,7 @@ const headlines = [[/^(crl_expired|certificates_unverifiable)$/, 'Verifiers reje
 function verdict(s, red, others) {
   const all = signers(s).length, sign = signers(s).filter(signs).length;
   const works = sign === 0 ? signers(s).some(n => n.lease.usable) ? 'No node is known to sign. ' : 'No node signs. ' : sign === all ? 'Every node signs. ' : 'Signing works, on ' + sign + ' of ' + many(all, 'node') + '. ';
-  if (!red && !others) return works + 'Nothing is wrong.';
+  if (!red && !others) return works + (s.warnings?.length ? 'No problems are visible to you.' : 'Nothing is wrong.');
   const headline = sign > 0 && headlines.find(([code]) => s.problems.some(p => p.severity === 'critical' && code.test(p.code)))?.[1];
   return (headline || works) + [red && many(red, 'critical problem'), others && many(others, 'warning')].filter(Boolean).join(', ') + '.';
 }
@@ -62,14 +62,14 @@ function agenda(rotations, days, proposals) {
       if (step.next === 'prepare') add(step.earliest_at, 'idle', key, ' gets its next version');
       if (step.next === 'activate' && !nextHasNoHolder(k.key)) add(step.earliest_at, waits.length ? 'amber' : 'idle', key, ' v' + step.version + ' starts to sign', waits.length > 0 && ', if ' + haveLoaded(waits));
     }
-    for (const old of k.rotation.retiring) if (old.next === 'withdraw') add(old.earliest_at, 'idle', a('keys/' + address(k.key), k.key), ' v' + old.version + ' is no longer to be trusted');
+    for (const old of k.rotation.retiring) if (old.next === 'withdraw') add(old.earliest_at, 'idle', a('keys/' + address(k.key), k.key), ' v' + old.version + ' is withdrawn');
   }
   for (const d of days.slice(0, 15)) {
-    for (const c of d.first) add(endOf(c), c.late ? 'amber' : 'idle', a('certificates/' + c.serial, c.name), ' expires', c.late ? ', and ' + c.requester + ' has not renewed it' : '; ' + c.requester + ' has to renew it');
+    for (const c of d.first) add(endOf(c), c.late ? 'amber' : 'idle', c.ssh ? 'SSH certificate for ' : 'Certificate for ', a('certificates/' + c.serial, c.name), ' expires', soft(c.late ? ' · not renewed by ' : ' · requested by ', c.requester));
     const more = d.ending - d.first.length;
     if (more > 0) add(d.day + 'T23:59:59Z', 'idle', a('certificates?day=' + d.day, many(more, 'more certificate')), more > 1 ? ' expire on that day' : ' expires on that day');
   }
-  for (const p of proposals) add(p.expires_at, 'idle', a('approvals/' + address(p.id), wish(p)), ' lapses without more approvals');
+  for (const p of proposals) add(p.expires_at, 'idle', a('approvals/' + address(p.id), wish(p)), ' expires without more approvals');
   return out.sort((x, y) => x.t < y.t ? -1 : 1);
 }
 
@@ -95,11 +95,11 @@ async function overviewPage() {
   const [s, rotations, ending, waiting] = await Promise.all([need('status'), may('rotations?state=soon&limit=15'), may('reports/certificates'), status?.open_proposals ? may('proposals') : null]);
   const proposals = waiting?.items || [], mine = proposals.filter(forMe).length, red = s.problems.filter(p => p.severity === 'critical').length, others = s.problems.length - red;
   const next = agenda(rotations?.items || [], ending?.days || [], proposals);
-  return [title(verdict(s, red, others)),
+  return [title(verdict(s, red, others)), notices(s),
     (s.problems.length > 0 || proposals.length > 0) && h('ul', { class: 'rows' }, groupedRows(s),
       proposals.length > 0 && h('li', {}, mark('idle'), b(a('approvals', 'approvals')), h('div', {}, many(proposals.length, 'change'), proposals.length > 1 ? ' wait' : ' waits', mine > 0 && [', ', b(mine, ' for you')]), h('div', {}, command('chancery proposal list')))),
     h('div', { class: 'cols' },
-      section('What happens next', next.length ? agendaList(next.slice(0, 15)) : h('p', { class: 'soft' }, 'Nothing that has a date.'), h('p', { class: 'after' }, a('certificates', 'Calendar of certificates'))),
+      section('Upcoming', next.length ? agendaList(next.slice(0, 15)) : h('p', { class: 'soft' }, 'Nothing is scheduled.'), h('p', { class: 'after' }, a('certificates', 'Calendar of certificates'))),
       h('div', {}, section('Nodes', h('table', {}, h('tbody', {}, nodesByName(s).map(nodeRow)))),
         section('Backups', backupLines(s)),
         section('Keys', h('p', {}, a('keys', many(s.keys.total, 'key')), soft(', ', number(s.keys.overdue), ' overdue, ', number(s.keys.without_active), ' without an active version')))))];

@@ -43,3 +43,31 @@ const filter = (page, value, hint) => h('input', { type: 'search', 'data-filter'
 
 const most = 200; // rows of a list; then it is to be filtered
 const rest = (n, more) => (n > most || more) && h('p', { class: 'soft', style: { marginTop: '12px' } }, 'Only the first ' + number(Math.min(n, most)) + ' are shown. Filter them to see others.');
+const truncated = (n, text) => n > most && h('p', { class: 'soft after' }, `Only ${most} of ${number(n)} are shown. For all: `, command(text));
+const someOf = (names, limit = 4) => list(names.length > limit ? [...names.slice(0, limit - 1), number(names.length - limit + 1) + ' more'] : names);
+
+// notices lists what the given responses do not cover.
+function notices(...responses) {
+  const warnings = new Set(responses.flatMap(r => r?.warnings || []).filter(Boolean));
+  return warnings.size > 0 && h('ul', { class: 'notices' }, [...warnings].map(w => h('li', {}, timed(capital(w)))));
+}
+
+// notFound reads the same whether the object is hidden or does not exist.
+const notFound = (page, pageName, type, name) => [above(page, pageName), title(type, ' ', name, ' not found'), lead('It does not exist, or your roles do not allow you to read it.')];
+const forbidden = what => [title('Your roles do not allow you to read ', what), lead('To see your roles: ', command('chancery auth whoami'))];
+
+// withQuery returns an address with the parameters q, and changes to them. An empty value removes one.
+function withQuery(path, q, changes) {
+  const changed = new URLSearchParams(q);
+  for (const [name, value] of Object.entries(changes)) {
+    if (value) changed.set(name, value); else changed.delete(name);
+  }
+  return path + (String(changed) && '?' + changed);
+}
+
+const activeFilters = (page, q, names) => names.filter(name => q.get(name))
+  .map(name => h('a', { href: '#/' + withQuery(page, q, { [name]: '', cursor: '' }), 'aria-current': 'true', title: 'Remove this filter' }, capital(name), ': ', q.get(name), ' ×'));
+
+// pager follows a list that is ordered newest first.
+const pager = (page, q, next) => h('p', { class: 'chips pager' }, q.get('cursor') && a(withQuery(page, q, { cursor: '' }), 'Newest'),
+  next && a(withQuery(page, q, { cursor: next }), 'Older'), soft(next ? 'Older records have not been searched yet.' : 'There are no older results.'));

@@ -11,12 +11,12 @@ async function revocationsPage(id) {
   const [key, index] = id.split('/');
   if (index) return revocationPage(key, +index);
   const all = await need('reports/revocations?limit=200'), open = (status?.open_fences || []).filter(f => !all.items.some(r => r.index === f.index));
-  return [title(all.items.length ? many(all.items.length, 'revocation') : 'No key was ever revoked'), lead('What took the trust in a key away, since when nobody can sign with it, and who trusts it still.'),
+  return [title(all.items.length ? many(all.items.length, 'revocation') : 'No key revocations found'), lead('Revoked keys, when they stopped signing, and who still trusts them.'), notices(all),
     open.length > 0 && h('ul', { class: 'rows' }, open.map(f => h('li', {}, mark('red'), b(f.key || f.subject || 'cluster'), h('div', {}, f.cause.replace(/[._]/g, ' '), ': ', f.waits_for.length ? list(f.waits_for) + ' may still sign' : 'nearly everywhere', small('over at the latest ', at(f.by))),
       h('div', {}, f.request_id && command('chancery wait ' + f.request_id + ' --for fenced'))))),
-    h('div', { class: 'after' }, table(['=What was revoked and why', 'By', 'When', 'Stopped signing', 'Who trusts it still'], all.items.map(r => [[a('revocations/' + address(r.key, r.index), b(r.key, ' ', versionsOf(r))), whatWasDone(r), small(r.reason, r.comment && [': ', r.comment])], r.by, at(r.at),
+    h('div', { class: 'after' }, table(['=Key and reason', 'By', 'When', 'Stopped signing', 'Still trusted by'], all.items.map(r => [[a('revocations/' + address(r.key, r.index), b(r.key, ' ', versionsOf(r))), whatWasDone(r), small(r.reason, r.comment && [': ', r.comment])], r.by, at(r.at),
       r.fenced_at ? ['everywhere after ', span(Date.parse(r.fenced_at) - Date.parse(r.at))] : [mark('red'), 'not yet everywhere'],
-      r.consumers_still_trusting.length ? [mark('red'), list(r.consumers_still_trusting.map(c => c.name))] : r.verifiers?.length ? [mark(r.verifier_counts.excused ? 'amber' : 'ok'), 'nobody who is registered', small(machinesOf(r))] : [mark('amber'), 'unknown: none is registered']]), 'Suspended and deactivated keys stand in the log.')), rest(0, all.next)];
+      r.consumers_still_trusting.length ? [mark('red'), list(r.consumers_still_trusting.map(c => c.name))] : r.verifiers?.length ? [mark(r.verifier_counts.excused ? 'amber' : 'ok'), 'nobody who is registered', small(machinesOf(r))] : [mark('amber'), 'unknown: none is registered']]), 'Suspended and deactivated keys are in the log.')), rest(0, all.next)];
 }
 
 // endings says how the right ended on each node: as the request knows it for a day, and
@@ -42,14 +42,15 @@ function eachMachine(r) {
   const shown = r.verifiers.slice(0, 100), color = { trusts: 'red', silent: 'red', excused: 'amber', loaded: 'idle', tested: 'ok' };
   const rows = [...shown.map(m => [[b(m.consumer), ' ', m.instance], [mark(color[m.state]), m.state], m.detail, at(m.at)]),
     ...r.unregistered.slice(0, 100).map(u => [[b(u.address), small(u.agent)], [mark('amber'), 'unknown'], 'not registered', at(u.last_at)])];
-  return rows.length > 0 && section('Each machine', table(['Verifier', '=State', 'Why', 'Last report'], rows));
+  return rows.length > 0 && section('Machines', table(['Verifier', '=State', 'Why', 'Last report'], rows),
+    rows.length < r.verifiers.length + r.unregistered.length && h('p', { class: 'soft after' }, 'For the other machines: ', command(`chancery report revocations --key ${quoted(r.key)} --verifiers`)));
 }
 
 function eachNode(nodes, replaced) {
   const longest = Math.max(5e3, ...nodes.map(n => n.ms || 0)), pending = n => n.outcome === 'pending';
   const said = n => pending(n) ? [mark('red'), 'may sign', n.by && ' until ' + clock(n.by) + ' UTC'] : [mark(), { acked: 'stopped after ', lease_expired: 'lease ran out after ' }[n.outcome] || 'removed before, ', span(n.ms || 0)];
   const made = i => !i ? soft('none') : i.may_sign ? [mark(), 'signs after ', span(i.ms)] : [mark('amber'), i.why || 'is being made'];
-  return section('Each node', table(['Node', '=The old key', '=Could sign', ...(replaced ? ['=The new key'] : [])], nodes.map(n => [b(n.node), said(n),
+  return section('Nodes', table(['Node', '=The old key', '=Could sign', ...(replaced ? ['=The new key'] : [])], nodes.map(n => [b(n.node), said(n),
     h('div', { class: 'race' }, h('i', { class: pending(n) ? 'hot' : null, style: { width: (pending(n) ? 100 : (n.ms || 0) / longest * 100) + '%' } })), ...(replaced ? [made(n.instance)] : [])]), 'How it ended on each node is not known here.'));
 }
 
@@ -61,15 +62,15 @@ async function revocationPage(key, index) {
   const open = nodes.filter(n => n.outcome === 'pending'), until = open.map(n => n.by).filter(Boolean).sort().at(-1) || operation?.fenced?.by, word = quoted(r.key);
   const stopped = r.fenced_at, leaked = r.compromised_since;
   return [above('revocations', 'Revocations'), title(a('keys/' + address(r.key), r.key), ': ', versionsOf(r), whatWasDone(r)),
-    lead(b(r.by), ' asked ', at(r.at), ', for ', r.reason, r.comment && [': “', r.comment, '”'], '. ', leaked && ['In other hands since ', fixed(leaked, utc(leaked)), '.']),
+    lead(b(r.by), ' asked ', at(r.at), ', for ', r.reason, r.comment && [': “', r.comment, '”'], '. ', leaked && ['Compromised since ', fixed(leaked, utc(leaked)), '.']),
     h('div', { class: 'ask' },
       h('div', { class: stopped ? 'yes' : 'no' }, h('h2', {}, 'Has it stopped signing everywhere?'), h('p', { id: 'stopped' }, stopped ? 'Yes, since ' + clock(stopped) + ' UTC' : ['Not yet', open.length > 0 && [': ', list(open.map(n => n.node)), ' may'], until && ', until ' + clock(until) + ' UTC']),
         h('p', {}, stopped ? 'No node signs with it any more, not even one that is cut off.' : 'The lease of a node that nobody hears runs out by itself. There is nothing to do but wait.')),
       h('div', { class: trust.length || !r.verifiers?.length ? 'no' : 'yes' }, h('h2', {}, 'Who still trusts it?'), h('p', {}, trust.length > 2 ? many(trust.length, 'verifier') : trust.length ? list(trust.map(c => c.name)) : r.verifiers?.length ? 'Nobody who is registered' : 'Unknown: no verifier is registered'),
         h('p', {}, trust.length ? 'Ask ' + list(contacts(trust)) + '.' : 'Whoever verifies without being registered is not counted.'))),
-    stepsOf(r, operation), eachNode(nodes, r.new_version),
+    notices(all), stepsOf(r, operation), eachNode(nodes, r.new_version),
     eachMachine(r),
-    section('What to type', commands([path && (!r.settled_at || trust.length > 0) && ['Wait for the rest', r.settled_at ? `chancery wait ${r.request_id} --for confirmed` : `chancery wait ${r.request_id} --for settled`],
-      ['What it signed', 'chancery report signatures ' + word + (leaked ? ' --since ' + leaked : '')],
+    section('Commands', commands([path && (!r.settled_at || trust.length > 0) && ['Wait for the rest', r.settled_at ? `chancery wait ${r.request_id} --for confirmed` : `chancery wait ${r.request_id} --for settled`],
+      ['List signatures', 'chancery report signatures ' + word + (leaked ? ' --since ' + leaked : '')],
       !stopped && ['No majority? On each machine, as root', `chancery seal --local --key ${word} --reason ${quoted(r.comment || r.reason)}`, true]]))];
 }

@@ -1,0 +1,80 @@
+// The trust report, which the map and the pages of issuers, keys, consumers and principals share.
+
+const trustReport = 'reports/trust?limit=1000';
+
+async function readTrust() {
+  const trust = await readAll(trustReport) || { items: [], warnings: ['your roles do not allow you to read keys or issuers'] };
+  return trust.next ? { ...trust, items: trust.items.map(n => ({ ...n, uncounted: isCA(n) })) } : trust; // CAs below may be missing
+}
+
+const severities = ['red', 'amber', 'idle', 'ok'];
+const bySeverity = (x, y) => severities.indexOf(x.kind) - severities.indexOf(y.kind);
+const leastSafe = states => [...states].sort(bySeverity)[0];
+const stateLine = state => [mark(state.kind), state.label];
+
+const verifierStates = {
+  trusts: { kind: 'red', label: 'trusts revoked' },
+  outdated: { kind: 'amber', label: 'out of date' },
+  unknown: { kind: 'amber', label: 'unknown' },
+  loaded: { kind: 'idle', label: 'loaded, not tested' },
+  tested: { kind: 'ok', label: 'tested' },
+};
+const verifierState = verifier => verifierStates[verifier?.state] || verifierStates.unknown;
+const verifierCell = verifier => [stateLine(verifierState(verifier)), verifier?.detail && small(verifier.detail)];
+
+const isCA = node => node.purpose === 'certificate' || node.purpose === 'ssh';
+
+function typeOf(node) {
+  if (node.issuer_kind) return { root: 'root CA', external: 'CA with external parent' }[node.issuer_kind] || 'CA';
+  return { ssh: 'SSH CA', token: 'JWT key' }[node.purpose] || node.purpose + ' key';
+}
+
+// healthOf returns the most urgent fact about a key or CA.
+function healthOf(node) {
+  const problem = status?.problems.find(p => p.subject === node.name && (ofKey.test(p.code) || ofIssuer.test(p.code)));
+  const expiry = Date.parse(node.expires_at), deadline = Date.parse(node.deadline?.at), rotation = Date.parse(node.rotate_by);
+  const nextMonth = now() + 30 * DAY;
+  if (node.state !== 'active') return { kind: { compromised: 'red', suspended: 'amber' }[node.state] || 'idle', label: node.state };
+  if (node.issuer_kind && !expiry) return { kind: 'red', label: 'no valid chain' };
+  if (node.deadline?.passed || expiry < now()) return { kind: 'red', label: 'verifiers reject it' };
+  if (node.unavailable) return { kind: 'red', label: 'cannot sign' };
+  if (problem) return { kind: problem.severity === 'critical' ? 'red' : 'amber', label: problem.code.replaceAll('_', ' ').replace('crl', 'CRL') };
+  if (deadline < Math.min(expiry, nextMonth)) return { kind: 'amber', label: 'chain fails ' + relative(deadline) };
+  if (expiry < nextMonth) return { kind: 'amber', label: 'expires ' + relative(expiry) };
+  if (rotation < now()) return { kind: 'amber', label: 'rotation overdue' };
+  if (expiry) return { kind: 'ok', label: 'expires ' + day(expiry) };
+  return { kind: 'ok', label: rotation ? 'rotate by ' + day(rotation) : 'active' };
+}
+
+// certificateCount ends with a plus sign if it is a lower bound.
+const certificateCount = nodes => number(nodes.reduce((sum, n) => sum + n.certificates, 0)) + (nodes.some(n => n.uncounted) ? '+' : '');
+
+const nodesBelow = (nodes, name) => nodes.filter(n => n.above?.includes(name));
+
+// groupBy puts each item under every key that keysOf returns.
+function groupBy(items, keysOf) {
+  const groups = new Map();
+  for (const item of items) {
+    for (const key of keysOf(item)) {
+      if (!groups.has(key)) groups.set(key, []);
+      groups.get(key).push(item);
+    }
+  }
+  return groups;
+}
+
+// asTree returns each node once, after its parent and with its depth, even if the parents form a cycle.
+function asTree(nodes) {
+  const names = new Set(nodes.map(n => n.name)), children = groupBy(nodes, n => [n.parent]), rows = new Map();
+  const visit = (node, depth) => {
+    if (rows.has(node.name)) return;
+    rows.set(node.name, { node, depth });
+    for (const child of children.get(node.name) || []) visit(child, depth + 1);
+  };
+  for (const node of [...nodes.filter(n => !names.has(n.parent)), ...nodes]) visit(node, 0);
+  return [...rows.values()];
+}
+
+const maxIndent = 5;
+const indented = (depth, ...content) => h('div', { class: depth ? 'branch' : null, style: { marginLeft: Math.min(depth, maxIndent) * 20 + 'px' } }, content);
+const impactLink = name => a('map/' + address(name), 'What breaks if I revoke this?');
