@@ -486,7 +486,7 @@ reference: ## write docs/reference anew from the code
 
 .PHONY: pictures
 pictures: deps ## take the pictures of the docs anew, from a cluster that loses a node
-	go test -tags extended -vet=off ./cmd/chancery -run 'TestConsole$$' -update-pictures
+	go test -tags extended -vet=off ./cmd/chancery -run 'TestConsole(TrustMap)?$$' -update-pictures
 
 .PHONY: cross
 cross: ## compile for every platform we promise, without cgo

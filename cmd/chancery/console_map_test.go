@@ -1,0 +1,120 @@
+//go:build extended && !clientonly && !windows
+
+package main
+
+import (
+	_ "embed"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+var (
+	//go:embed testdata/console/estate.sh
+	estateScript string
+	//go:embed testdata/console/large.js
+	largeEstateScript string
+)
+
+func TestConsoleTrustMap(t *testing.T) {
+	t.Parallel()
+	b := startBrowser(t)
+	env, work := append(os.Environ(), startCluster(t, "--nodes", "1")...), t.TempDir()
+	// The verifier is named like a property of every JavaScript object.
+	owner, verifier, machine := hostile[:120], "constructor", strings.Repeat("w", 60)
+	if *pictures {
+		owner, verifier = "web@example.com", "edge-nginx"
+	}
+	env = append(env, "PATH="+filepath.Dir(shell(t, env, `echo "$DEV"`))+":"+os.Getenv("PATH"), "OWNER="+owner, "VERIFIER="+verifier, "MACHINE="+machine)
+	run := func(script string) string { return shell(t, env, "cd '%s'\n%s", work, script) }
+	run(estateScript)
+	kid := run(`jq -r '.keys[0].kid' mirror.out`)
+	serial := run(`openssl x509 -in old.data.pem -noout -serial`)
+
+	signIn(t, b, env)
+	for _, width := range []int{390, 1280} {
+		b.width(width)
+		b.shows("map", "corp-root 7 certificates", "logins 1 certificate", "mirror trusts revoked", "envoy unknown", "postgres out of date", verifier+" loaded, not tested")
+		b.shows("map?owner="+url.QueryEscape(owner), "2 keys", "releases")
+		b.shows("map/corp-root", "Valid certificates 7 ", "CAs and keys below 4 ", "Registered verifiers 4 ", "cert-manager", owner)
+		b.shows("issuers/corp-root", "web-ca", owner, "Download root certificates")
+		b.shows("consumers", "5 consumers", owner)
+		b.shows("consumers/"+verifier, owner, machine, "not probed")
+		b.shows("principals", "admin:pay-*")
+		b.shows("principals/cert-manager", "web-ca", owner)
+		b.shows("denials?principal=pat", "key.rotate", "Only the journal of n1")
+		b.shows("search?q="+url.QueryEscape(owner), owner, "Nothing found")
+	}
+	b.shows("map/web-ca", "Valid certificates 3 ", "same root may also trust it: postgres, envoy and pay-gateway")
+	b.shows("map/pay-receipts", "Verifiers Unknown")
+	b.shows("overview", "SSH certificate for root expires")
+	b.shows("log?f=off", "releases v1 was revoked", "of data-ca revoked", "no older results")
+	b.shows("log?f=all", "Older records have not been searched")
+	b.shows(b.run(`return document.querySelector('.pager a').hash.slice(2)`), "Newest")
+	b.shows("log?day=2001-01-01", "No matching events")
+	b.shows("certificates?q="+url.QueryEscape(serial), "old.data.test")
+	for text, heading := range map[string]string{serial: "old.data.test", kid: "releases", "envoy": "envoy", "db-oper": "db-operator"} {
+		b.keys("/" + text + "\ue007")
+		b.wait("the result for "+text, `document.querySelector('h1').textContent === arguments[0]`, heading)
+	}
+	if *pictures {
+		b.picture("map/corp-root", "../../docs/images/console-map.png")
+	}
+
+	b.visit("map/web-ca")
+	run(`chancery key revoke web-ca --reason keyCompromise`)
+	b.wait("the revocation on the open map", `document.querySelector('.map path.red')`)
+	b.shows("map/corp-root", "Valid certificates 4 ", verifier+" trusts revoked")
+
+	b.run(`signOut(); return ''`)
+	b.wait("the form", `document.getElementById('token')`)
+	b.signInWith(func() string { return run("cat pat.token") }, `me`)
+	b.checkTeamLead(kid)
+	b.checkLargeMap()
+}
+
+// shows visits a page, and returns its text with single spaces.
+func (b *browser) shows(page string, want ...string) string {
+	b.t.Helper()
+	text := strings.Join(strings.Fields(b.visit(page)), " ")
+	for _, w := range want {
+		if !strings.Contains(text, w) {
+			b.t.Errorf("%s lacks %q:\n%s", page, w, text)
+		}
+	}
+	return text
+}
+
+func (b *browser) checkTeamLead(hiddenKID string) {
+	b.t.Helper()
+	for page, want := range map[string]string{
+		"map": "pay-receipts", "map/corp-root": "Signers 2+", "map/data-ca": "postgres unknown", "consumers/pay-gateway": "pay-ca",
+		"principals": "pay-api", "principals/pay-api": "pay-receipts", "log?f=all": "pay-receipts was created", "search?q=" + hiddenKID: "Nothing found",
+	} {
+		text := b.shows(page, want, "Your roles may hide")
+		for _, hidden := range []string{"releases", "logins", "cert-manager", "db-operator"} {
+			if strings.Contains(text, hidden) {
+				b.t.Errorf("%s shows %s to another team's lead:\n%s", page, hidden, text)
+			}
+		}
+	}
+	b.shows("denials", "Your roles do not allow")
+	for page, hidden := range map[string]string{"map/": "releases", "log?key=": "releases", "principals/": "db-operator"} {
+		if got, want := strings.ReplaceAll(b.visit(page+hidden), hidden, "nosuch"), b.visit(page+"nosuch"); got != want {
+			b.t.Errorf("%s reveals that %s exists:\n%s\nwant:\n%s", page, hidden, got, want)
+		}
+	}
+}
+
+func (b *browser) checkLargeMap() {
+	b.t.Helper()
+	b.run(largeEstateScript)
+	b.shows("map/root", "Valid certificates 30 000", "CAs and keys below 60 ", "53 more CAs")
+	b.shows("map", "2 000 keys", "key-1999", "app-199 trusts revoked", "ca-60 500 certificates cannot sign")
+	if got := b.run(`return String(document.querySelector('.map').offsetHeight < 1300)`); got != "true" {
+		b.t.Error("the map grows with the number of keys")
+	}
+	b.shows(b.run(`return document.querySelector('.card.rest').hash.slice(2)`), "29 more CAs")
+}
