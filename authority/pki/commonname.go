@@ -39,6 +39,22 @@ func namesOnlyRequester(r Requester, n *Names) bool {
 		!slices.ContainsFunc(slices.Concat(n.Emails, n.UPNs), func(name string) bool { return !strings.HasPrefix(name, r.Name+"@") })
 }
 
+// normalCommonName returns the requested common name. If that is allowed only as another spelling of
+// an alternative name, it returns the alternative name, because a server may map the requester's
+// spelling to a different account.
+func normalCommonName(o Order, names *Names) string {
+	cn := o.Request.CommonName
+	if authorizeCommonName(o, cn, names) == nil {
+		return cn
+	}
+	for _, form := range NormalForms(cn) {
+		if slices.Contains(commonNameCandidates(names), form) {
+			return form
+		}
+	}
+	return cn
+}
+
 // authorizeCommonName checks a requested common name. Every requester may use its own name or
 // one of the certificate's alternative names. Admins and operators may use other text, but a
 // host name or address must match their rule, because verifiers fall back to the common name.
@@ -47,10 +63,13 @@ func authorizeCommonName(o Order, cn string, names *Names) error {
 	if cn == "" || own && !identifiesServer(o, names) || slices.Contains(commonNameCandidates(names), cn) || o.allowsAttribute(Attribute{oidCommonName, cn}) {
 		return nil
 	}
+	implied := impliedNames(cn)
 	if !own && !administersIssuer(o.Requester) {
+		if len(implied.IPs) > 0 {
+			return fmt.Errorf("%w: the common name %q is an IP address, which requires a subject pattern in the requester's rule: request it only as an alternative name", ErrName, cn)
+		}
 		return fmt.Errorf("%w: the common name %q is neither the requester's name nor one of the names asked for, and no subject pattern of its rule allows it%s", ErrName, cn, o.Requester.claimHint(o.subjectPatterns(oidCommonName)))
 	}
-	implied := impliedNames(cn)
 	if err := allow(o.Profile.Name, o.Profile.Terms.Names, o.Requester, &implied); err != nil {
 		return fmt.Errorf("common name %q: %w", cn, err)
 	}

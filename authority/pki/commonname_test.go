@@ -66,3 +66,33 @@ func TestDottedPrincipalIsNotAServerName(t *testing.T) {
 		}
 	}
 }
+
+func TestCommonNameInAnotherSpelling(t *testing.T) {
+	ca := newRoot(t, lifecycle.ES256).issuing(t, lifecycle.ES256, nil)
+	profile := clientProfile(Builtin("server").Terms.Names[0])
+	profile.Terms.Names[0].Requester = "*"
+	admin := Requester{Name: "admin", Roles: []lifecycle.Role{lifecycle.Admin}}
+	for _, tt := range []struct {
+		requester Requester
+		cn        string
+		names     Names
+		want      string // "" if it is refused
+	}{
+		{webSigner, "WEB01.corp.test", Names{DNS: []string{"WEB01.corp.test"}}, "web01.corp.test"},
+		{webSigner, "web01.corp.test.", Names{DNS: []string{"web01.corp.test"}}, "web01.corp.test"},
+		{webSigner, "bücher.corp.test", Names{DNS: []string{"xn--bcher-kva.corp.test"}}, "xn--bcher-kva.corp.test"},
+		{webSigner, "ann@CORP.test", Names{Emails: []string{"ann@CORP.test"}}, "ann@corp.test"},
+		{webSigner, "WEB02.corp.test", Names{DNS: []string{"web01.corp.test"}}, ""},
+		{webSigner, "127.0.0.1", Names{IPs: []string{"127.0.0.1"}}, ""},
+		{admin, "WEB01.corp.test", Names{DNS: []string{"web01.corp.test"}}, "WEB01.corp.test"},
+	} {
+		var got string
+		d, err := ca.Draft(Order{Request: request(t, keyOf(t, KeyP256), tt.cn, tt.names), Requester: tt.requester, Profile: profile, Serial: serial(t), Now: now})
+		if err == nil {
+			got = ca.sign(t, d).Subject.CommonName
+		}
+		if got != tt.want {
+			t.Errorf("%s requests %q: got %q (%v), want %q", tt.requester.Name, tt.cn, got, err, tt.want)
+		}
+	}
+}

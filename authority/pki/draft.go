@@ -216,7 +216,6 @@ func (e *KeyTypeError) Unwrap() error { return ErrOrder }
 // commonName returns the common name according to the profile. If the certificate has
 // names, it is one of them, because some verifiers still use it.
 func commonName(o Order, names *Names) (string, error) {
-	asked := o.Request.CommonName
 	switch o.Profile.Terms.CommonName {
 	case "first":
 		if len(names.DNS) > 0 && len(names.DNS[0]) <= lifecycle.MaxSubjectBytes {
@@ -224,7 +223,7 @@ func commonName(o Order, names *Names) (string, error) {
 		}
 		return "", nil
 	case "request":
-		asked = cmp.Or(asked, o.ruleCommonName(), defaultCommonName(o.Requester, names))
+		asked := cmp.Or(normalCommonName(o, names), o.ruleCommonName(), defaultCommonName(o.Requester, names))
 		if len(asked) > lifecycle.MaxSubjectBytes || !lifecycle.Printable(asked) {
 			return "", fmt.Errorf("%w: a common name of %d bytes or with control characters: at most %d bytes are allowed", ErrName, len(asked), lifecycle.MaxSubjectBytes)
 		}
