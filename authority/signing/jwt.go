@@ -173,6 +173,13 @@ func object(dec *json.Decoder, depth int) (any, error) {
 
 const defaultTTL = 5 * lifecycle.Minute
 
+// Limits of the claim iat, in seconds. Callers backdate it to allow for a verifier's clock, usually by
+// a minute.
+const (
+	maxIATAge   = 300
+	maxIATAhead = 60
+)
+
 // completeClaims sets iat, exp and iss if they are missing, checks the times and aud, and
 // returns when the token expires. Times may have a fraction (RFC 7519 section 2). The
 // caller's values are signed unchanged.
@@ -182,8 +189,8 @@ func completeClaims(k *lifecycle.Key, set map[string]any, now int64, ttl lifecyc
 		return authority.Refuse(state.ClaimsRefused, "chancery key policy get "+string(k.ID), format, args...)
 	}
 	iat, err := claimTime(set, "iat", now)
-	if err != nil || iat > float64(now+60) || iat < float64(now-60) {
-		return 0, bad("iat must be now, as a number of seconds; leave it out and it is set")
+	if err != nil || iat > float64(now+maxIATAhead) || iat < float64(now-maxIATAge) {
+		return 0, bad("iat must be a number of seconds from %d s before to %d s after the node's time, which is %d; omit it to use that time", maxIATAge, maxIATAhead, now)
 	}
 	most := p.LongestTTL()
 	if ttl == 0 {

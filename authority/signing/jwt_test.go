@@ -163,3 +163,15 @@ func TestJWS(t *testing.T) {
 	_, err = f.signer.Sign(ctx, f.request("ci-jws"), []signing.Input{hello})
 	code(t, err, "input_refused")
 }
+
+func TestBackdatedJWT(t *testing.T) {
+	f := build(t)
+	f.create("ci-tokens", lifecycle.ForToken, lifecycle.ES256, nil)
+	now := f.ledger.Clock().Now().Unix()
+	for offset, allowed := range map[int64]bool{-301: false, -300: true, -61: true, 60: true, 61: false} {
+		claims := fmt.Appendf(nil, `{"iat":%d,"exp":%d}`, now+offset, now+120)
+		if _, err := f.signer.SignJWT(ctx, f.request("ci-tokens"), claims, "", 0); (err == nil) != allowed {
+			t.Errorf("iat at %+d s: error = %v", offset, err)
+		}
+	}
+}
