@@ -85,8 +85,12 @@ func issueCert(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
-	if s.String("cn") != "" && slices.ContainsFunc(s.StringSlice("subject"), isCommonName) {
+	inSubject := slices.ContainsFunc(s.StringSlice("subject"), isCommonName)
+	if s.String("cn") != "" && inSubject {
 		return cmdutil.Usagef("--cn cannot be combined with --subject CN=...")
+	}
+	if s.IsSet("cn") && s.String("cn") == "" && !inSubject {
+		s.WarnAlways([]string{"warning: --cn is empty, so the profile chooses the common name, which may be your own name; check for an unset variable"})
 	}
 	if _, err := s.Client(); err != nil {
 		return err

@@ -260,3 +260,17 @@ func TestUsageOfIssueMakesNoKey(t *testing.T) {
 		t.Errorf("%+v, asked %v", got, d.ids)
 	}
 }
+
+func TestEmptyCommonNameWarns(t *testing.T) {
+	t.Chdir(t.TempDir())
+	deny := func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusForbidden)
+		clitest.Respond(w, wire.Errorf(wire.Denied, "reached the node"))
+	}
+	for flags, want := range map[string]bool{"--cn=": true, "--cn=a.test": false, "--cn= --subject CN=a.test": false, "": false} {
+		got := clitest.Run(t, deny, "cert issue --issuer corp --dns a.test --out a.pem --key-out a.key "+flags)
+		if strings.Contains(got.Stderr, "warning: --cn is empty") != want || !strings.Contains(got.Stderr, "reached the node") {
+			t.Errorf("%q: %+v", flags, got)
+		}
+	}
+}
