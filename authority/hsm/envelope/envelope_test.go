@@ -45,8 +45,12 @@ func TestOpenSSLOpensEnvelope(t *testing.T) {
 		t.Fatal(err)
 	}
 	openssl := func(input []byte, args ...string) []byte {
-		cmd := exec.Command(testenv.Tool(t, "openssl"), args...)
-		cmd.Stdin, cmd.Stderr = bytes.NewReader(input), t.Output()
+		in := filepath.Join(t.TempDir(), "input") // OpenSSL 3.6 does not unwrap a key from a pipe
+		if err := os.WriteFile(in, input, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		cmd := exec.Command(testenv.Tool(t, "openssl"), append(args, "-in", in)...)
+		cmd.Stderr = t.Output()
 		out, err := cmd.Output()
 		if err != nil {
 			t.Fatal(err)
