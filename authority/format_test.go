@@ -130,3 +130,15 @@ func TestFormatWaitsADayAfterRemovalOfHoldingNode(t *testing.T) {
 		f.ledger.Pass(t, 25*time.Hour)
 	}
 }
+
+func TestHardwareRecipientRequiresFormat8(t *testing.T) {
+	for format, allowed := range map[uint64]bool{command.Format7: false, command.Format8: true} {
+		_, err := buildWithFormat(t, format).service.SetSettings(ctx, as("admin"), 0, func(s lifecycle.Settings) (lifecycle.Settings, error) {
+			s.Backup = &lifecycle.Backup{Recipients: []string{"age1tag1qwe0kafsjrar4txm6heqnhpfuggzr0gvznz7fvygxrlq90u5mq2pysxtw6h"}}
+			return s, nil
+		})
+		if (err == nil) != allowed {
+			t.Errorf("format %d: error = %v", format, err)
+		}
+	}
+}

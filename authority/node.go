@@ -402,6 +402,10 @@ func (s *Service) SetSettingsAndKit(ctx context.Context, req Request, ifMatch ui
 			if _, err := backup.ParseRecipients(b.Recipients); err != nil {
 				return nil, nil, Refuse(state.Invalid, "chancery cluster show", "backup: %v", err)
 			}
+			if c.Format < command.Format8 && slices.ContainsFunc(b.Recipients, backup.IsHardwareRecipient) { // older nodes would stop writing backups
+				return nil, nil, Refuse(state.FormatTooLow, "upgrade every node, then run chancery cluster raise-format",
+					"a hardware key as backup recipient requires format %d and the cluster is at %d", command.Format8, c.Format)
+			}
 		}
 		return &command.SetSettings{Settings: settings, Kit: kit}, []command.RowRef{state.RefCluster(c)}, nil
 	})

@@ -4,10 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"strings"
 
 	"filippo.io/age"
 	"filippo.io/age/agessh"
+	"filippo.io/age/plugin"
 	"golang.org/x/crypto/ssh"
 
 	"github.com/chancery-project/chancery/fsm/userinput"
@@ -33,7 +35,7 @@ func readIdentities(file io.Reader) ([]age.Identity, error) {
 		if line = strings.TrimSpace(line); line == "" || strings.HasPrefix(line, "#") {
 			continue
 		}
-		found, err := age.ParseIdentities(strings.NewReader(line))
+		found, err := parseIdentity(line)
 		switch {
 		case strings.HasPrefix(line, "age1"):
 			return nil, fmt.Errorf("%s: line %d is a recipient, the public half: name the file of its private key, which begins with AGE-SECRET-KEY-", identityName, i+1)
@@ -46,6 +48,33 @@ func readIdentities(file io.Reader) ([]age.Identity, error) {
 		return nil, fmt.Errorf("%s contains no identity: one begins with AGE-SECRET-KEY-", identityName)
 	}
 	return out, nil
+}
+
+// parseIdentity also accepts the identity of a hardware key. Decrypting with it runs age-plugin-NAME
+// from PATH, which may prompt for a PIN or a touch.
+func parseIdentity(line string) ([]age.Identity, error) {
+	if !strings.HasPrefix(line, "AGE-PLUGIN-") {
+		return age.ParseIdentities(strings.NewReader(line))
+	}
+	notify := func(format string, args ...any) { fmt.Fprintf(os.Stderr, format+"\n", args...) }
+	id, err := plugin.NewIdentity(line, plugin.NewTerminalUI(notify, notify))
+	if err != nil {
+		return nil, err
+	}
+	return []age.Identity{pluginIdentity{id}}, nil
+}
+
+var errPlugin = errors.New("cannot use the hardware key")
+
+// A pluginIdentity marks its errors, so that a missing device is not reported as a damaged backup.
+type pluginIdentity struct{ *plugin.Identity }
+
+func (p pluginIdentity) Unwrap(stanzas []*age.Stanza) ([]byte, error) {
+	fileKey, err := p.Identity.Unwrap(stanzas)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w: check the device, and that age-plugin-%s is in PATH", errPlugin, err, p.Name())
+	}
+	return fileKey, nil
 }
 
 func sshIdentity(text string) ([]age.Identity, error) {

@@ -151,6 +151,9 @@ func decrypt(file io.Reader, identities []age.Identity) (Note, io.Reader, error)
 		}
 		return note.note, nil, fmt.Errorf("the identity does not open this backup: it was encrypted for other recipients.%s Look for the private key that belongs to the setting backup of that time", from)
 	}
+	if errors.Is(err, errPlugin) {
+		return note.note, nil, err
+	}
 	if err != nil {
 		return note.note, nil, fmt.Errorf("%w: %w", errCut, err)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"filippo.io/age"
 	"filippo.io/age/agessh"
+	"filippo.io/age/tag"
 )
 
 // maxPluginName tells a plugin's name from key data with a mistyped 1.
@@ -32,6 +33,12 @@ func ParseRecipients(list []string) ([]age.Recipient, error) {
 	return out, nil
 }
 
+// IsHardwareRecipient reports whether text has the prefix of age's tagged recipients. Only decryption
+// requires their plugin.
+func IsHardwareRecipient(text string) bool {
+	return strings.HasPrefix(text, "age1tag1") || strings.HasPrefix(text, "age1tagpq1")
+}
+
 func parseRecipient(text string) (age.Recipient, error) {
 	text = strings.TrimSpace(text)
 	switch {
@@ -43,13 +50,19 @@ func parseRecipient(text string) (age.Recipient, error) {
 			return nil, fmt.Errorf("%.60q is no SSH key that age can use: those are ssh-ed25519 and ssh-rsa", text)
 		}
 		return r, nil
+	case IsHardwareRecipient(text):
+		r, err := tag.ParseRecipient(text)
+		if err != nil {
+			return nil, fmt.Errorf("%.60q is no recipient: it is incomplete or has a typo, so copy it again", text)
+		}
+		return r, nil
 	}
 	r, err := age.ParseRecipients(strings.NewReader(text))
 	if err != nil || len(r) != 1 {
 		// A plugin's recipient has the form age1NAME1DATA, and Bech32 data never contains a 1.
 		if rest, ok := strings.CutPrefix(text, "age1"); ok {
 			if plugin, _, ok := strings.Cut(rest, "1"); ok && plugin != "" && plugin != "pq" && len(plugin) <= maxPluginName {
-				return nil, fmt.Errorf("%.60q requires age-plugin-%s, and nodes do not run age plugins: use a key from age-keygen or an SSH key", text, plugin)
+				return nil, fmt.Errorf("%.60q requires age-plugin-%s, and nodes do not run age plugins: use the plugin's age1tag1 recipient, a key from age-keygen or an SSH key", text, plugin)
 			}
 			return nil, fmt.Errorf("%.60q is no recipient: it is incomplete or has a typo, so copy it again", text)
 		}
