@@ -23,7 +23,7 @@ type Credential struct {
 	Remote   string // network address, for the audit record
 	Looks    bool   // the request only reads what the console shows, so a session of the console is enough
 
-	// Principal selects one of the principals that a person's ID token matches. Any other credential
+	// Principal selects one of the principals that a JWT matches. Any other credential
 	// must belong to it. "" = the credential's only principal.
 	Principal string
 

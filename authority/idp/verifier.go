@@ -52,8 +52,8 @@ func (r *Verifier) Identify(v *state.View, compact string, now lifecycle.Instant
 	return r.IdentifyAs(v, compact, "", now)
 }
 
-// IdentifyAs is Identify for a request that may select one of the principals that a person's token
-// matches. A workload's token must match only one, and principal has no effect on it.
+// IdentifyAs is Identify for a request that may select one of the principals that the token
+// matches. If a workload's token matches only one, principal has no effect.
 func (r *Verifier) IdentifyAs(v *state.View, compact, principal string, now lifecycle.Instant) (*Identified, error) {
 	key := cacheKey{sha256.Sum256([]byte(compact)), principal}
 	if known := r.known(key); known != nil && known.holds(v) && r.trusts(v, known.Admission.IDP, known.key) {
@@ -94,10 +94,13 @@ func principalOf(v *state.View, t *token, requested string) (*lifecycle.Principa
 	switch found := v.PrincipalsOfToken(t.idp.Name, t.claims); {
 	case t.person != "":
 		return selectPrincipal(t, found, requested)
-	case len(found) != 1:
-		return nil, notOne(t, found)
-	default:
+	case len(found) == 1:
 		return found[0], nil
+	default:
+		if i := slices.Index(principalNames(found), requested); i >= 0 {
+			return found[i], nil
+		}
+		return nil, notOne(t, found)
 	}
 }
 
@@ -129,7 +132,7 @@ func notOne(t *token, found []*lifecycle.Principal) error {
 	if len(found) == 0 {
 		return fmt.Errorf("no principal has the claims of this token of %s; an admin gives it to one with: chancery principal grant NAME --jwt '%.300s'", t.idp.Name, suggestRule(t))
 	}
-	return fmt.Errorf("the token stands for %d principals, %s: an admin names further claims for one of them (--jwt)", len(found), strings.Join(principalNames(found), " and "))
+	return fmt.Errorf("the token stands for %d principals, %s: an admin names further claims for one of them (--jwt), or the request selects one, with a Vault login's role or the header Chancery-Principal", len(found), strings.Join(principalNames(found), " and "))
 }
 
 func (r *Verifier) known(key cacheKey) *Identified {
