@@ -30,6 +30,7 @@ type SSHOrder struct {
 	Logins     []string
 	Hosts      []string
 	TTL        lifecycle.Milliseconds // 0 = the profile's default
+	Extensions map[string]string      // see pki.SSHOrder
 }
 
 func (o *SSHOrder) digest() [sha256.Size]byte {
@@ -38,6 +39,9 @@ func (o *SSHOrder) digest() [sha256.Size]byte {
 		fmt.Fprintf(h, "%d:%s", len(s), s)
 	}
 	h.Write([]byte(o.Profile))
+	if o.Extensions != nil {
+		fmt.Fprintf(h, "\x00%q", o.Extensions) // fmt sorts the keys
+	}
 	return [sha256.Size]byte(h.Sum(nil))
 }
 
@@ -77,7 +81,7 @@ func (s *Service) draftSSH(m signing.Authorization, j *issuance) ([]byte, error)
 	serial := j.item.Serial
 	now := serial.At() // a renewal reads the lifetime from it
 	j.draft, err = pki.DraftSSH(pki.SSHOrder{Key: j.ssh.PublicKey, Logins: j.ssh.Logins, Hosts: j.ssh.Hosts, Requester: callerRequester(m.View, m.Key.ID, j.Caller),
-		Profile: j.lifetime.apply(profile), Serial: serial, Now: now, TTL: j.TTL, MaxTTL: m.Key.Policy.MaxTTL, CA: m.Instance.SPKI})
+		Profile: j.lifetime.apply(profile), Serial: serial, Now: now, TTL: j.TTL, MaxTTL: m.Key.Policy.MaxTTL, CA: m.Instance.SPKI, Extensions: j.ssh.Extensions})
 	if err != nil {
 		return nil, authority.Refuse(state.CertificateRefused, "chancery profile show "+j.Profile, "%v: nothing was signed", err)
 	}

@@ -7,6 +7,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"maps"
 	"math/big"
 	"net/netip"
 	"regexp"
@@ -102,7 +103,28 @@ func (o *SSHOrder) extensions() (map[string]string, error) {
 		}
 		extensions[name] = values[0]
 	}
-	return extensions, nil
+	return o.selectExtensions(extensions)
+}
+
+// selectExtensions removes the permissions that the order does not request. A vendor's extension
+// stays, because it may be a restriction.
+func (o *SSHOrder) selectExtensions(allowed map[string]string) (map[string]string, error) {
+	if o.Extensions == nil {
+		return allowed, nil
+	}
+	for _, name := range slices.Sorted(maps.Keys(o.Extensions)) {
+		switch value, ok := allowed[name]; {
+		case !ok:
+			return nil, fmt.Errorf("%w: the extension %.80q is not in the extended_usage of profile %s", ErrOrder, name, o.Profile.Name)
+		case value != o.Extensions[name]:
+			return nil, fmt.Errorf("%w: profile %s allows only the value %q for the extension %s", ErrOrder, o.Profile.Name, value, name)
+		}
+	}
+	maps.DeleteFunc(allowed, func(name, _ string) bool {
+		_, requested := o.Extensions[name]
+		return !requested && !vendorExtension.MatchString(name)
+	})
+	return allowed, nil
 }
 
 // SSHOrder is a request for an SSH certificate, for people (Logins) or for a host.
@@ -117,6 +139,9 @@ type SSHOrder struct {
 	TTL       lifecycle.Milliseconds // 0 = the profile's default
 	MaxTTL    lifecycle.Milliseconds // of the key's policy; 0 = only the profile limits it
 	CA        []byte                 // SubjectPublicKeyInfo of the signing key
+
+	// Extensions selects among the profile's extensions. nil selects all.
+	Extensions map[string]string
 }
 
 var sshCAKeys = hsm.KeyCache{Parse: hsm.ParseSPKI}
@@ -190,6 +215,8 @@ func (o *SSHOrder) check() error {
 		return fmt.Errorf("%w: a certificate without a login would open no account, or with old servers all of them: name one at least", ErrName)
 	case len(o.Logins) > 0 && len(o.Hosts) > 0:
 		return fmt.Errorf("%w: logins and hosts: a certificate is for one of both", ErrName)
+	case len(o.Hosts) > 0 && len(o.Extensions) > 0:
+		return fmt.Errorf("%w: a host certificate has no extensions", ErrOrder)
 	case !slices.Equal(p.Usage, []string{usage}):
 		return fmt.Errorf("%w: the profile %s has the usage %v, and must have %s", ErrOrder, o.Profile.Name, p.Usage, usage)
 	case !slices.Contains(p.Keys, kind):

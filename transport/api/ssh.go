@@ -28,7 +28,7 @@ func (c *call) signSSH(in *wire.SignSSH) (any, error) {
 	}
 	c.signsWith.key = lifecycle.KeyID(c.name())
 	is, err := service.IssueSSH(c.r.Context(), issuing.SSHOrder{Caller: c.caller, RequestID: c.requestID, ReceivedAt: c.receivedAt, Key: c.name(), PublicKey: key,
-		Logins: in.Logins, Hosts: in.Hosts, TTL: in.TTL, Profile: in.Profile})
+		Logins: in.Logins, Hosts: in.Hosts, TTL: in.TTL, Profile: in.Profile, Extensions: in.Extensions})
 	if err != nil {
 		return nil, err
 	}

@@ -10,6 +10,11 @@ type SignSSH struct {
 	Hosts     []string               `json:"hosts,omitempty"`
 	TTL       lifecycle.Milliseconds `json:"ttl,omitempty"`     // 0 = as the profile says, otherwise 8h for people and 30d for hosts
 	Profile   string                 `json:"profile,omitempty"` // "" = ssh-login or ssh-host
+
+	// Extensions limits a user certificate to these of the profile's extensions, such as
+	// {"permit-pty": ""}. If it is absent, the certificate has all of them. It always has the profile's
+	// vendor extensions.
+	Extensions map[string]string `json:"extensions,omitzero"`
 }
 
 // PathRenewSSH takes a RenewSSH and returns an SSHCertificate. The name is the serial number that
