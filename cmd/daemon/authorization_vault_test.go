@@ -81,6 +81,8 @@ func (f *tenantFixture) vaultMatrix(t *testing.T) matrix {
 		signers    = asOwner | asSigner
 		keyReaders = asOwner | globalRoles
 		input      = `{"input":"aGk="}`
+
+		noChildTokens = `{"errors":["child tokens are not supported (in Terraform's provider, set skip_child_token = true; otherwise, run chancery token create)"]}`
 	)
 	everyone, only := expect{allowed: allTenants}, func(callers callerSet) expect { return expect{allowed: callers} }
 	return matrix{entryPoints: vault.Routes(), rows: []matrixRow{
@@ -88,6 +90,8 @@ func (f *tenantFixture) vaultMatrix(t *testing.T) matrix {
 		{"GET sys/seal-status", allTenants, everyone, send("GET sys/seal-status", "")},
 		{"GET sys/leader", allTenants, everyone, send("GET sys/leader", "")},
 		{"GET sys/internal/ui/mounts/*", allTenants, expect{`{"errors":["unsupported path"]}`: allTenants}, send("GET sys/internal/ui/mounts/$t/pki", "")},
+		{"GET sys/mounts/*", allUsers, only(identified), send("GET sys/mounts/$t/pki", "")},
+		{"POST auth/token/create", allUsers, expect{noChildTokens: allUsers}, send("POST auth/token/create", "")},
 		{"POST auth/*/login", allUsers, only(identified), func(t *testing.T, c callerSet) response {
 			return f.callVault(t, "", http.MethodPost, "auth/approle/login", fmt.Sprintf(`{"secret_id":%q}`, cmp.Or(f.credential(c).token, "wrong")))
 		}},
@@ -107,6 +111,8 @@ func (f *tenantFixture) vaultMatrix(t *testing.T) matrix {
 
 		{"pki POST sign/*", allUsers, only(signers), afterLogin("POST $t/pki/sign/server", `{"csr":$csr,"alt_names":"$t.test"}`)},
 		{"pki POST issue/*", allUsers, only(signers), send("POST $t/pki/issue/server", `{"common_name":"$t.test"}`)},
+		{"pki POST issuer/default/sign/*", allUsers, only(signers), send("POST $t/pki/issuer/default/sign/server", `{"csr":$csr,"alt_names":"$t.test"}`)},
+		{"pki POST issuer/default/issue/*", allUsers, only(signers), send("POST $t/pki/issuer/default/issue/server", `{"common_name":"$t.test"}`)},
 		{"pki POST revoke", allUsers, only(asOwner | asAdmin | asOperator), revoke("$t")},
 		{"pki POST revoke: through another mount", asOtherTenant | asAdmin, expect{noEffect: asOtherTenant | asAdmin}, revoke("bob")},
 		{"pki GET cert/*", allUsers, only(anyRole | sessions), send("GET $t/pki/cert/$serial", "")},
@@ -117,6 +123,14 @@ func (f *tenantFixture) vaultMatrix(t *testing.T) matrix {
 		{"pki GET cert/ca_chain", allTenants, everyone, send("GET $t/pki/cert/ca_chain", "")},
 		{"pki GET crl", allTenants, everyone, send("GET $t/pki/crl", "")},
 		{"pki GET crl/pem", allTenants, everyone, send("GET $t/pki/crl/pem", "")},
+		{"pki GET cert/crl", allTenants, everyone, send("GET $t/pki/cert/crl", "")},
+		{"pki GET issuer/default", allTenants, everyone, send("GET $t/pki/issuer/default", "")},
+		{"pki GET issuer/default/json", allTenants, everyone, send("GET $t/pki/issuer/default/json", "")},
+		{"pki GET issuer/default/der", allTenants, everyone, send("GET $t/pki/issuer/default/der", "")},
+		{"pki GET issuer/default/pem", allTenants, everyone, send("GET $t/pki/issuer/default/pem", "")},
+		{"pki GET issuer/default/crl", allTenants, everyone, send("GET $t/pki/issuer/default/crl", "")},
+		{"pki GET issuer/default/crl/der", allTenants, everyone, send("GET $t/pki/issuer/default/crl/der", "")},
+		{"pki GET issuer/default/crl/pem", allTenants, everyone, send("GET $t/pki/issuer/default/crl/pem", "")},
 		{"pki POST ocsp", allTenants, everyone, func(t *testing.T, c callerSet) response {
 			return f.callVault(t, "", http.MethodPost, f.target(c).name+"/pki/ocsp", string(ocspRequest(t, c))).showing(string(f.target(c).leaf.SerialNumber.Bytes()))
 		}},
@@ -126,6 +140,7 @@ func (f *tenantFixture) vaultMatrix(t *testing.T) matrix {
 		}},
 
 		{"ssh POST sign/*", allUsers, only(signers), send("POST $t/ssh/sign/any", `{"public_key":$sshKey,"cert_type":"host","valid_principals":"$t.test"}`)},
+		{"ssh GET config/ca", allTenants, everyone, send("GET $t/ssh/config/ca", "")},
 		{"ssh GET public_key", allTenants, everyone, send("GET $t/ssh/public_key", "")},
 
 		{"transit GET keys/*", allUsers, only(keyReaders | asSession), send("GET transit/keys/$t-shared", "")},

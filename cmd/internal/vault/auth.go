@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/chancery-project/chancery/authority/idp"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -13,6 +14,16 @@ import (
 // cert-manager logs in for every request. The prefix keeps revoke-self from revoking the credential,
 // and makes the value invalid on other listeners.
 const loginPrefix = "chylogin_"
+
+// readToken sets the caller's credential. A login whose role selected a principal has the form
+// chylogin_PRINCIPAL:JWT. It needs no integrity, because the API checks that the JWT matches the principal.
+func (c *call) readToken() {
+	c.credential, c.isLogin = strings.CutPrefix(clientToken(c.r), loginPrefix)
+	principal, jwt, found := strings.Cut(c.credential, ":")
+	if c.isLogin && found && lifecycle.CheckPrincipalName(principal) == nil {
+		c.principal, c.credential = principal, jwt
+	}
+}
 
 func clientToken(r *http.Request) string {
 	if token := r.Header.Get("X-Vault-Token"); token != "" {
@@ -37,7 +48,9 @@ type auth struct {
 
 func (c *call) login() error {
 	f := c.readFields()
-	f.ignore("role", "role_id") // the credential determines the principal
+	f.ignore("role_id") // the secret ID determines the principal
+	role := strings.ToLower(f.text("role"))
+	c.principal, c.isLogin = "", false // clients may still send their previous login
 	c.credential = strings.TrimSpace(cmp.Or(f.text("jwt"), f.text("secret_id")))
 	if c.credential == "" {
 		f.failf("jwt or secret_id is required: only JWT, Kubernetes and AppRole logins are supported")
@@ -45,19 +58,43 @@ func (c *call) login() error {
 	if err := c.checkFields(); err != nil {
 		return err
 	}
-	return c.respondWithAuth(loginPrefix + c.credential)
+	err := c.respondWithAuth(loginPrefix + c.credential)
+	if !mayBeAmbiguous(err) || !idp.IsToken(c.credential) || lifecycle.CheckPrincipalName(role) != nil {
+		return err
+	}
+	c.principal = role
+	c.w.Header().Del("Retry-After")
+	errWithRole := c.respondWithAuth(loginPrefix + role + ":" + c.credential)
+	if hasCode(errWithRole, wire.Unauthenticated) {
+		return err // it has the cause even if the role is irrelevant
+	}
+	return errWithRole
+}
+
+// mayBeAmbiguous reports whether the API can return err for a JWT that matches several principals.
+// After many failed authentications from one address, it reports only the rate limit.
+func mayBeAmbiguous(err error) bool {
+	return hasCode(err, wire.Unauthenticated) || hasCode(err, wire.AmbiguousPrincipal) || hasCode(err, wire.RateLimited)
+}
+
+func (c *call) createToken() error {
+	return wire.Errorf(wire.MethodNotAllowed, "child tokens are not supported").
+		WithHint("in Terraform's provider, set skip_child_token = true; otherwise, run chancery token create")
 }
 
 // renewSelf extends nothing: a token expires with its credential.
 func (c *call) renewSelf() error { return c.respondWithAuth(clientToken(c.r)) }
 
+// respondWithAuth reports a login as renewable, like a Vault token that has reached its maximum TTL.
+// Otherwise, Nomad and Spring Vault would not track its expiry, and never log in again.
 func (c *call) respondWithAuth(token string) error {
 	var who wire.WhoAmI
 	if err := c.get(wire.PathWhoAmI, &who); err != nil {
 		return err
 	}
 	return c.writeEnvelope(envelope{Auth: &auth{ClientToken: token, Policies: who.Roles, TokenPolicies: who.Roles,
-		Metadata: map[string]string{"principal": who.Principal}, LeaseDuration: c.secondsUntil(who.ExpiresAt), TokenType: "service"}})
+		Metadata: map[string]string{"principal": who.Principal}, LeaseDuration: c.secondsUntil(who.ExpiresAt), TokenType: "service",
+		Renewable: strings.HasPrefix(token, loginPrefix)}})
 }
 
 // secondsUntil never returns 0, which Vault's clients take for a token that does not expire.
@@ -71,7 +108,7 @@ func (c *call) lookupSelf() error {
 		return err
 	}
 	return c.respond(object{"id": clientToken(c.r), "accessor": "", "display_name": who.Principal, "policies": who.Roles,
-		"ttl": c.secondsUntil(who.ExpiresAt), "expire_time": who.ExpiresAt, "renewable": false, "type": "service"})
+		"ttl": c.secondsUntil(who.ExpiresAt), "expire_time": who.ExpiresAt, "renewable": c.isLogin, "type": "service"})
 }
 
 func (c *call) revokeSelf() error {

@@ -1,13 +1,11 @@
 package vault
 
 import (
-	"cmp"
 	"encoding/pem"
 	"net/http"
 	"strings"
 
 	"github.com/chancery-project/chancery/authority/issuing"
-	"github.com/chancery-project/chancery/authority/publish/crl"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -45,6 +43,10 @@ func (c *call) caDER() error {
 	if ca := c.importedCA(); ca != nil {
 		return c.servePublic("/issuers/" + c.target + "/" + ca.KID + ".crt")
 	}
+	return c.issuerDER()
+}
+
+func (c *call) issuerDER() error {
 	chain, err := c.chain()
 	if err != nil {
 		return err
@@ -52,32 +54,6 @@ func (c *call) caDER() error {
 	block, _ := pem.Decode([]byte(chain[0]))
 	return c.write(http.StatusOK, wire.TypeCertificate, block.Bytes)
 }
-
-func (c *call) crlDER() error {
-	ca := cmp.Or(c.importedCA(), c.currentCA())
-	if ca == nil {
-		return errNoCA(c.target)
-	}
-	if err := c.checkMountable(); err != nil {
-		return err
-	}
-	return c.servePublic(crl.Path(ca.Issuer, ca.KID, 0))
-}
-
-// currentCA returns the CA certificate of the active version, or else the newest, because a CRL stays
-// valid while its issuer is suspended.
-func (c *call) currentCA() (current *lifecycle.CACert) {
-	issuer := lifecycle.KeyID(c.target)
-	for _, ca := range c.view.CACerts(issuer) {
-		if active := c.view.Key(issuer).Active; active == 0 || ca.Version <= active {
-			current = ca
-		}
-	}
-	return current
-}
-
-// crlPEM serves the CRLs of all versions, oldest first, and then those of the CAs above.
-func (c *call) crlPEM() error { return c.servePublic("/crl/" + c.target + ".pem") }
 
 func (c *call) ocsp() error { return c.servePublic(wire.PathOCSP + "/" + c.arg) }
 
@@ -143,4 +119,15 @@ func (c *call) chainJSON() error {
 	}
 	text := strings.Join(chain, "\n")
 	return c.respond(object{"certificate": text, "ca_chain": text, "revocation_time": 0})
+}
+
+func (c *call) issuerJSON() error {
+	chain, err := c.chain()
+	if err != nil {
+		return err
+	}
+	for i := range chain {
+		chain[i] += "\n" // as in Vault, whose clients concatenate them
+	}
+	return c.respond(object{"certificate": chain[0], "ca_chain": chain, "issuer_id": "default", "issuer_name": ""})
 }

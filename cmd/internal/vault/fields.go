@@ -32,6 +32,9 @@ func (c *call) readFields() *fields {
 	switch {
 	case err != nil:
 		f.failf("the body ended early")
+	case len(body) > wire.MaxSignBytes && c.route.mount == transitMount:
+		f.failf("the body has more than %d bytes, which limits input to about %d KiB: send its hash with prehashed=true, or use chancery sign for an Ed25519 key",
+			wire.MaxSignBytes, base64.StdEncoding.DecodedLen(wire.MaxSignBytes)>>10)
 	case len(body) > wire.MaxSignBytes:
 		f.failf("the body has more than %d bytes", wire.MaxSignBytes)
 	case len(bytes.TrimSpace(body)) > 0:
@@ -71,20 +74,22 @@ func (f *fields) ignore(names ...string) {
 // refuse rejects fields that would change the result in Vault.
 func (f *fields) refuse(names ...string) {
 	for _, name := range names {
-		var set bool
-		switch v := f.take(name).(type) {
-		case nil:
-		case []any:
-			set = len(v) > 0
-		case map[string]any:
-			set = len(v) > 0
-		default:
-			set = v != "" && v != json.Number("0") && v != any(false)
-		}
-		if set {
+		if !isEmpty(f.take(name)) {
 			f.failf("%s is not supported", name)
 		}
 	}
+}
+
+func isEmpty(value any) bool {
+	switch v := value.(type) {
+	case nil:
+		return true
+	case []any:
+		return len(v) == 0
+	case object:
+		return len(v) == 0
+	}
+	return value == "" || value == json.Number("0") || value == any(false)
 }
 
 func (f *fields) text(name string) string { return f.scalar(name, f.take(name)) }
@@ -166,6 +171,23 @@ func (f *fields) list(name string) (items []string) {
 		}
 	}
 	return items
+}
+
+// stringMap accepts an object of strings. It returns nil for an empty one.
+func (f *fields) stringMap(name string) map[string]string {
+	value := f.take(name)
+	if isEmpty(value) {
+		return nil
+	}
+	members, isObject := value.(object)
+	if !isObject {
+		f.failf("%s must be a JSON object", name)
+	}
+	m := map[string]string{}
+	for key, v := range members {
+		m[key] = f.scalar("each value of "+name, v)
+	}
+	return m
 }
 
 // duration accepts seconds, days such as 30d, and Go's durations.

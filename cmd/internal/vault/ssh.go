@@ -2,56 +2,108 @@ package vault
 
 import (
 	"cmp"
+	"fmt"
 	"net/http"
+	"strings"
 
 	"github.com/chancery-project/chancery/authority/issuing"
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
 func (c *call) signSSH() error {
 	c.permission = wire.CanI{Verb: "ssh sign", Key: c.target}
 	f := c.readFields()
-	f.refuse("critical_options", "extensions", "key_id")
+	f.refuse("critical_options", "key_id")
 	f.ignore("name") // hvac repeats the role
-	in := wire.SignSSH{PublicKey: f.required("public_key"), TTL: f.duration("ttl"), Logins: f.list("valid_principals")}
-	if len(in.Logins) == 0 {
-		f.failf("valid_principals is required")
-	}
+	in := wire.SignSSH{PublicKey: f.required("public_key"), TTL: f.duration("ttl"), Logins: f.list("valid_principals"), Extensions: f.stringMap("extensions")}
 	if f.choice("cert_type", "user", "host") == "host" {
 		in.Logins, in.Hosts = nil, in.Logins
+		if len(in.Hosts) == 0 {
+			f.failf("valid_principals is required for a host certificate")
+		}
 	}
 	role, err := localName("role", c.arg)
 	if err := cmp.Or(c.checkFields(), err, c.checkMountable()); err != nil {
 		return err
 	}
-	for _, name := range []string{c.target + "-" + role, role} {
-		if name != role && pki.Builtin(name) != nil {
-			continue // with a key named ssh, the default ssh-login must not hide the profile login
+	if in.Profile, err = c.sshProfile(role); err != nil {
+		return err
+	}
+	if len(in.Logins)+len(in.Hosts) == 0 {
+		var who wire.WhoAmI
+		if err := c.get(wire.PathWhoAmI, &who); err != nil {
+			return err
 		}
-		if p, err := issuing.Profile(c.view, name); err == nil && p.ForSSH() {
-			in.Profile = name
-			break
-		}
+		in.Logins = []string{who.Principal}
 	}
 	var cert wire.SSHCertificate
 	if err := c.post(wire.Path(wire.PathSSH, c.target), in, &cert); err != nil {
 		return err
 	}
+	if in.Profile == "" {
+		c.warnings = append(c.warnings, fmt.Sprintf("role %s has no SSH profile, so the default profile %s was used: to restrict the role, run chancery profile set %s-%[1]s",
+			role, cert.Profile, c.target))
+	}
 	return c.respond(object{"signed_key": cert.Certificate, "serial_number": cert.Serial})
 }
 
-// sshPublicKey serves a line for each trusted version.
-func (c *call) sshPublicKey() error {
+// sshProfile returns the profile for a role, or "" for the default one. The default may allow more
+// than any role, so it applies only while the key has no profile of its own.
+func (c *call) sshProfile(role string) (string, error) {
+	if name := c.target + "-" + role; c.isKeyProfile(c.view, name) {
+		return name, nil
+	}
+	if isSSHProfile(c.view, role) {
+		return role, nil
+	}
+	v, err := c.freshView() // an old state may lack the profiles
+	if err != nil {
+		return "", err
+	}
+	for _, p := range v.Profiles() {
+		if c.isKeyProfile(v, p.Name) {
+			return "", wire.Errorf(wire.ProfileNotFound, "unknown role: there is no SSH profile %s-%s or %[2]s", c.target, role).WithHint("chancery profile list")
+		}
+	}
+	return "", nil
+}
+
+// isKeyProfile reports whether name is an SSH profile of the form KEY-ROLE. The defaults ssh-login and
+// ssh-host are not, even for a key named ssh.
+func (c *call) isKeyProfile(v *state.View, name string) bool {
+	return strings.HasPrefix(name, c.target+"-") && pki.Builtin(name) == nil && isSSHProfile(v, name)
+}
+
+func isSSHProfile(v *state.View, name string) bool {
+	p, err := issuing.Profile(v, name)
+	return err == nil && p.ForSSH()
+}
+
+// sshKeys returns a line for each trusted version.
+func (c *call) sshKeys() ([]byte, error) {
 	v, err := c.publishedView()
 	if err != nil {
-		return err
+		return nil, err
 	}
-	lines, err := publish.Export(v, lifecycle.KeyID(c.target), publish.Selection{}, publish.SSH)
+	return publish.Export(v, lifecycle.KeyID(c.target), publish.Selection{}, publish.SSH)
+}
+
+func (c *call) sshPublicKey() error {
+	lines, err := c.sshKeys()
 	if err != nil {
 		return err
 	}
 	return c.write(http.StatusOK, "text/plain; charset=utf-8", lines)
+}
+
+func (c *call) sshConfig() error {
+	lines, err := c.sshKeys()
+	if err != nil {
+		return err
+	}
+	return c.respond(object{"public_key": string(lines)})
 }

@@ -45,3 +45,15 @@ func (c *call) leader() error {
 
 // mountInfo responds like a Vault without this route, so that templates do not assume a KV mount.
 func (c *call) mountInfo() error { return wire.Errorf(wire.NotFound, "unsupported path") }
+
+// readMount confirms that a mount exists. Terraform checks that when it refreshes a certificate.
+func (c *call) readMount() error {
+	if err := c.authorize(); err != nil {
+		return err
+	}
+	kind, rest := c.findMount(c.arg + "/")
+	if kind == unmounted || rest != "" {
+		return c.unsupportedPath()
+	}
+	return c.respond(object{"type": kind, "description": "", "accessor": "", "config": object{}, "options": nil, "local": false, "seal_wrap": false})
+}

@@ -39,6 +39,9 @@ func (c *call) post(path string, in, out any) error {
 func (c *call) apiRequest(method, path string) *http.Request {
 	r := http.Request{Method: method, URL: &url.URL{Path: path}, Host: innerHost, RemoteAddr: c.r.RemoteAddr, Body: http.NoBody,
 		Header: http.Header{"Authorization": {wire.BearerScheme + c.credential}, "User-Agent": {c.r.UserAgent()}}}
+	if c.principal != "" {
+		r.Header.Set(wire.HeaderPrincipal, c.principal)
+	}
 	return r.WithContext(c.r.Context())
 }
 
@@ -183,8 +186,14 @@ func (c *call) fail(err error) {
 		c.Logger.Error("serve a Vault client", "err", userinput.Redact(err.Error()))
 	}
 	status, text := c.statusOf(e), e.Error()
+	if e.HTTPStatus() == http.StatusUnauthorized {
+		text = "invalid token: " + text // Vault's agent logs in again only after a 403 with these words
+		if c.isLogin {
+			e.Hint = "a login expires with its JWT or secret ID: log in again, just before signing"
+		}
+	}
 	if status == http.StatusForbidden {
-		text = "permission denied: " + text // the agent logs in again when it finds these words
+		text = "permission denied: " + text // Nomad logs in again if a renewal fails with these words
 	}
 	if e.Hint != "" {
 		text += " (" + e.Hint + ")"

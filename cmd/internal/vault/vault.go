@@ -76,6 +76,8 @@ var routes = []route{
 	{unmounted, "GET sys/seal-status", needsTLS, (*call).sealStatus},
 	{unmounted, "GET sys/leader", needsTLS, (*call).leader},
 	{unmounted, "GET sys/internal/ui/mounts/*", needsTLS, (*call).mountInfo},
+	{unmounted, "GET sys/mounts/*", needsToken, (*call).readMount},
+	{unmounted, "POST auth/token/create", needsTLS, (*call).createToken},
 	{unmounted, "GET auth/token/lookup-self", needsToken, (*call).lookupSelf},
 	{unmounted, "POST auth/token/lookup-self", needsToken, (*call).lookupSelf},
 	{unmounted, "POST auth/token/renew-self", needsToken, (*call).renewSelf},
@@ -90,14 +92,25 @@ var routes = []route{
 	{pkiMount, "GET ca_chain", needsTLS, (*call).chainPEM},
 	{pkiMount, "GET cert/ca", needsTLS, (*call).caJSON},
 	{pkiMount, "GET cert/ca_chain", needsTLS, (*call).chainJSON},
+	{pkiMount, "GET cert/crl", needsTLS, (*call).crlAsCertificate},
 	{pkiMount, "GET cert/*", needsToken, (*call).readCertificate},
 	{pkiMount, "GET crl", plainHTTP, (*call).crlDER},
 	{pkiMount, "GET crl/pem", plainHTTP, (*call).crlPEM},
 	{pkiMount, "POST ocsp", plainHTTP, (*call).ocsp},
 	{pkiMount, ocspByGET, plainHTTP, (*call).ocsp},
+	{pkiMount, "POST issuer/default/sign/*", needsToken, (*call).signCSR},
+	{pkiMount, "POST issuer/default/issue/*", needsToken, (*call).issue},
+	{pkiMount, "GET issuer/default", needsTLS, (*call).issuerJSON},
+	{pkiMount, "GET issuer/default/json", needsTLS, (*call).issuerJSON},
+	{pkiMount, "GET issuer/default/der", plainHTTP, (*call).issuerDER},
+	{pkiMount, "GET issuer/default/pem", plainHTTP, (*call).caPEM},
+	{pkiMount, "GET issuer/default/crl", needsTLS, (*call).issuerCRLJSON},
+	{pkiMount, "GET issuer/default/crl/der", plainHTTP, (*call).issuerCRLDER},
+	{pkiMount, "GET issuer/default/crl/pem", plainHTTP, (*call).crlPEM},
 
 	{sshMount, "POST sign/*", needsToken, (*call).signSSH},
 	{sshMount, "GET public_key", needsTLS, (*call).sshPublicKey},
+	{sshMount, "GET config/ca", needsTLS, (*call).sshConfig},
 
 	{transitMount, "GET keys/*", needsToken, (*call).readKey},
 	{transitMount, "POST sign/*", needsToken, (*call).sign},
@@ -128,7 +141,8 @@ type call struct {
 	arg    string
 
 	credential string
-	isLogin    bool // the credential had loginPrefix
+	principal  string // that the login selected, if any
+	isLogin    bool   // the credential had loginPrefix
 	fields     fields
 	warnings   []string
 	requestID  string
@@ -139,7 +153,7 @@ type call struct {
 
 func (h *Handler) newCall(w http.ResponseWriter, r *http.Request) *call {
 	c := &call{Handler: h, w: w, r: r, view: h.Ledger.View()}
-	c.credential, c.isLogin = strings.CutPrefix(clientToken(r), loginPrefix)
+	c.readToken()
 	c.findRoute()
 	return c
 }
@@ -160,11 +174,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (c *call) run() error {
 	switch {
 	case c.route == nil:
-		if _, err := c.freshView(); err != nil { // the mount may be missing only from this node's state
-			return err
-		}
-		// Terraform takes 404 for a deleted resource.
-		return wire.Errorf(wire.MethodNotAllowed, "%.10s %.100q is unsupported or not mounted", c.r.Method, c.r.URL.Path).WithHint("see vault_mounts in chancery cluster show")
+		return c.unsupportedPath()
 	case c.r.TLS == nil && c.route.access != plainHTTP:
 		return errNeedsTLS
 	case c.route.access == needsToken && c.credential == "":
@@ -177,6 +187,15 @@ func (c *call) run() error {
 		return cmp.Or(c.authorize(), err)
 	}
 	return err
+}
+
+// unsupportedPath returns the error for a path that has no route or mount.
+func (c *call) unsupportedPath() error {
+	if _, err := c.freshView(); err != nil { // the mount may be missing only from this node's state
+		return err
+	}
+	// Terraform takes 404 for a deleted resource.
+	return wire.Errorf(wire.MethodNotAllowed, "%.10s %.100q is unsupported or not mounted", c.r.Method, c.r.URL.Path).WithHint("see vault_mounts in chancery cluster show")
 }
 
 var errNeedsTLS = wire.Errorf(wire.NeedsTLS, "plain HTTP serves only intermediate CA certificates, CRLs and OCSP: use https")
@@ -199,9 +218,6 @@ func (c *call) findRoute() {
 	}
 	kind := unmounted
 	if !strings.HasPrefix(path, "sys/") && !strings.HasPrefix(path, "auth/") {
-		if namespace := strings.Trim(c.r.Header.Get("X-Vault-Namespace"), "/"); namespace != "" && namespace != "root" {
-			path = namespace + "/" + path
-		}
 		if kind, path = c.findMount(path); kind == unmounted {
 			return
 		}
@@ -249,8 +265,12 @@ func isCanonical(r *http.Request) bool {
 		!strings.Contains(strings.ToLower(r.URL.RawPath), "%2f")
 }
 
-// findMount sets target from the longest mount above path, and returns the rest of path.
+// findMount sets target from the longest mount above path in the request's namespace, and returns the
+// rest of path.
 func (c *call) findMount(path string) (kind mountKind, rest string) {
+	if namespace := strings.Trim(c.r.Header.Get("X-Vault-Namespace"), "/"); namespace != "" && namespace != "root" {
+		path = namespace + "/" + path
+	}
 	cluster := c.view.Cluster()
 	if cluster == nil {
 		return unmounted, ""

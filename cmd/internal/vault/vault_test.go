@@ -269,7 +269,7 @@ func TestBadInput(t *testing.T) {
 		issueWeb: {`"not_after":"2030-01-01T00:00:00Z"`, `"other_sans":["1.2;UTF8:a"]`, `"key_type":"rsa"`, `"issuer_ref":"next"`, `"format":"p12"`,
 			`"ttl":"soon"`, `"ttl":-5`, `"ttl":"1ns"`, `"ttl":{}`, `"exclude_cn_from_sans":"maybe"`, `"alt_names":"a.example.org"`, `"ip_sans":"x"`},
 		"POST pki/sign/web_server":  {`"csr":""`, `"csr":"x"`},
-		"POST ssh/sign/ops":         {`"extensions":{"permit-pty":""}`, `"critical_options":{"force-command":"x"}`, `"key_id":"x"`, `"cert_type":"x"`, `"valid_principals":""`, `"valid_principals":"root"`},
+		"POST ssh/sign/ops":         {`"extensions":"permit-pty"`, `"critical_options":{"force-command":"x"}`, `"key_id":"x"`, `"cert_type":"x"`, `"cert_type":"host","valid_principals":""`, `"valid_principals":"root"`},
 		"POST transit/sign/release": {`"key_version":2`, `"key_version":-1`, `"input":"!"`, `"input":null`, `"prehashed":true`},
 	} {
 		for _, field := range fields {
@@ -326,7 +326,8 @@ func TestKeyCreatedAfterItsMountIsChecked(t *testing.T) {
 
 func TestTrustAnchorsNeedTLSAndAFreshState(t *testing.T) {
 	f := newFixture(t)
-	anchors := []string{"GET pki/ca", "GET pki/ca/pem", "GET pki/ca_chain", "GET pki/cert/ca", "GET pki/cert/ca_chain", "GET ssh/public_key"}
+	anchors := []string{"GET pki/ca", "GET pki/ca/pem", "GET pki/ca_chain", "GET pki/cert/ca", "GET pki/cert/ca_chain", "GET ssh/public_key",
+		"GET pki/issuer/default", "GET pki/issuer/default/json", "GET pki/issuer/default/der", "GET pki/issuer/default/pem", "GET ssh/config/ca"}
 	plain := func(request, body string) int {
 		r := newRequest(appToken, request, body)
 		r.TLS = nil
@@ -363,6 +364,43 @@ func TestCacheableResponsesVaryByNamespace(t *testing.T) {
 	})
 	if got := f.ok(t, "GET pki/crl", "").Header().Get("Vary"); got != "X-Vault-Namespace, Accept" {
 		t.Errorf("got Vary: %s", got)
+	}
+}
+
+func TestCRLAsJSON(t *testing.T) {
+	f := newFixture(t)
+	bundle := encodePEM("X509 CRL", make([]byte, 100_000))
+	f.handler.Public = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		http.ServeContent(w, r, "", time.Time{}, strings.NewReader(bundle))
+	})
+	for request, field := range map[string]string{"GET pki/cert/crl": "certificate", "GET pki/issuer/default/crl": "crl"} {
+		r := newRequest("", request, "")
+		r.Header.Set("Range", "bytes=0-9")
+		if got := f.serve(r); got.Code != http.StatusOK || got.text(field) != bundle || got.Header().Get("Content-Length") != "" {
+			t.Errorf("%s: got %d %v %.200s", request, got.Code, got.Header(), got.Body)
+		}
+	}
+}
+
+func TestReadMount(t *testing.T) {
+	f := newFixture(t)
+	for path, want := range map[string]string{"pki": "pki", "shop/pki/": "pki", "ssh": "ssh", "rel": "transit"} {
+		if got := f.ok(t, "GET sys/mounts/"+path, "").text("type"); got != want {
+			t.Errorf("%s has the type %q, want %q", path, got, want)
+		}
+	}
+	for _, path := range []string{"shop", "pki/tune", "secret"} {
+		f.expect(t, http.StatusMethodNotAllowed, appToken, "GET sys/mounts/"+path, "")
+	}
+}
+
+func TestErrorsNameTheRemedy(t *testing.T) {
+	f := newFixture(t)
+	body := `{"input":"` + strings.Repeat("A", 200_000) + `"}`
+	for request, want := range map[string]string{"POST auth/token/create": "skip_child_token", "POST transit/sign/release": "72 KiB: send its hash with prehashed=true"} {
+		if r := f.serve(newRequest(appToken, request, body)); r.Code/100 != 4 || !strings.Contains(r.Errors[0], want) {
+			t.Errorf("%s: got %d %s", request, r.Code, r.Body)
+		}
 	}
 }
 

@@ -1,0 +1,85 @@
+package vault
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+
+	"golang.org/x/crypto/ssh"
+
+	"github.com/chancery-project/chancery/authority/pki"
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/userinput"
+)
+
+func (f *fixture) addSSHProfile(t *testing.T, name string, extensions ...string) {
+	terms := pki.Builtin(lifecycle.ProfileSSHLogin).Terms
+	terms.Names = []lifecycle.NameRule{{Requester: "app", Logins: []string{"app"}}}
+	terms.ExtendedUsage = extensions
+	f.Ledger.Must(t, &command.SetProfile{Name: name, Terms: terms})
+}
+
+// sshRequest returns a valid body, in which field overrides any of the same name.
+func sshRequest(t *testing.T, field string) string {
+	return strings.TrimSuffix(signingRequests(t)["POST ssh/sign/ops"], "}") + "," + field + "}"
+}
+
+func (r *reply) sshCertificate(t *testing.T) *ssh.Certificate {
+	cert, err := userinput.SSHCertificate("response", []byte(r.text("signed_key")))
+	check(t, err)
+	return cert
+}
+
+func TestUnknownSSHRole(t *testing.T) {
+	f := newFixture(t)
+	body := signingRequests(t)["POST ssh/sign/ops"]
+	f.addProfile(t, "people-tls", "P-256")
+	f.addSSHProfile(t, "admins")
+	if r := f.ok(t, "POST ssh/sign/opps", body); len(r.Warnings) != 1 || !strings.Contains(r.Warnings[0], "ssh-login was used") || !strings.HasSuffix(r.Warnings[0], "people-opps") {
+		t.Errorf("the default profile gives the warnings %q", r.Warnings)
+	}
+
+	f.addSSHProfile(t, "people-ops")
+	for _, role := range []string{"opps", "tls", "server"} {
+		f.expect(t, http.StatusBadRequest, appToken, "POST ssh/sign/"+role, body)
+		f.expect(t, http.StatusForbidden, tenantToken, "POST ssh/sign/"+role, body)
+	}
+	for _, role := range []string{"ops", "admins"} {
+		if r := f.ok(t, "POST ssh/sign/"+role, body); len(r.Warnings) > 0 {
+			t.Errorf("%s gives the warnings %q", role, r.Warnings)
+		}
+	}
+
+	f.addKey(t, "ssh", lifecycle.ForSSH, lifecycle.EdDSA)
+	f.addSSHProfile(t, lifecycle.ProfileSSHLogin)
+	f.mount(t, "ssh=ssh")
+	f.ok(t, "POST ssh/sign/opps", body)
+}
+
+func TestSSHLoginDefaultsToCaller(t *testing.T) {
+	cert := newFixture(t).ok(t, "POST ssh/sign/ops", sshRequest(t, `"valid_principals":""`)).sshCertificate(t)
+	if !slices.Equal(cert.ValidPrincipals, []string{"app"}) {
+		t.Errorf("got the logins %q", cert.ValidPrincipals)
+	}
+}
+
+func TestSSHExtensionsStayWithinProfile(t *testing.T) {
+	f := newFixture(t)
+	f.addSSHProfile(t, "people-ops", "permit-pty", "permit-user-rc", "login@corp.test=app")
+	for requested, want := range map[string]string{
+		`{}`:                        "map[login@corp.test:app permit-pty: permit-user-rc:]",
+		`{"permit-pty":""}`:         "map[login@corp.test:app permit-pty:]",
+		`{"login@corp.test":"app"}`: "map[login@corp.test:app]",
+	} {
+		cert := f.ok(t, "POST ssh/sign/ops", sshRequest(t, `"extensions":`+requested)).sshCertificate(t)
+		if got := fmt.Sprint(cert.Extensions); got != want {
+			t.Errorf("%s: got %s, want %s", requested, got, want)
+		}
+	}
+	for _, requested := range []string{`{"permit-port-forwarding":""}`, `{"login@corp.test":"root"}`, `{"permit-pty":"no"}`, `["permit-pty"]`} {
+		f.expect(t, http.StatusBadRequest, appToken, "POST ssh/sign/ops", sshRequest(t, `"extensions":`+requested))
+	}
+}
