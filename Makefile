@@ -368,13 +368,16 @@ clients-migration: # the migration guide with Vault, step-ca and easy-rsa, in a 
 	  go test -tags extended,clients -vet=off -count=1 -exec $(CURDIR)/scripts/test/loopback-only -run '^TestMigrateFrom' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./cmd/chancery
 
 .PHONY: clients-vault
-clients-vault: # Vault's CLI, hvac and cosign at the listener for them, in a network namespace that has only loopback
+clients-vault: # Vault's CLI and agent, hvac, cosign and Terraform at the listener, and a comparison with Vault, in a network namespace that has only loopback
 	@scripts/deps
 	@/usr/bin/python3 -c 'import hvac' 2>/dev/null || scripts/deps python3-hvac:python3-hvac
+	@scripts/deps haproxy:haproxy
 	@vault=$$(scripts/test/client-program vault 2.0.1 github.com/hashicorp/vault) && \
 	  cosign=$$(scripts/test/client-program cosign 3.1.3 github.com/sigstore/cosign/v3/cmd/cosign) && \
-	  VAULT=$$vault COSIGN=$$cosign \
-	  go test -tags extended,clients -vet=off -count=1 -exec $(CURDIR)/scripts/test/loopback-only -run '^TestVaultClients$$' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./cmd/chancery
+	  terraform=$$(scripts/test/client-program terraform 1.15.5 github.com/hashicorp/terraform) && \
+	  plugins=$$(scripts/test/terraform-provider vault 5.9.0) && \
+	  VAULT=$$vault COSIGN=$$cosign TERRAFORM=$$terraform TERRAFORM_PLUGINS=$$plugins \
+	  go test -tags extended,clients -vet=off -count=1 -exec $(CURDIR)/scripts/test/loopback-only -run '^TestVault' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./cmd/chancery
 
 # Clients that are generated from the OpenAPI description of a node. They need npm.
 

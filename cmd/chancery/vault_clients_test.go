@@ -2,7 +2,10 @@
 
 package main
 
-import "testing"
+import (
+	"os"
+	"testing"
+)
 
 func vaultClientSteps(t *testing.T) []step {
 	t.Helper()
@@ -13,12 +16,26 @@ func vaultClientSteps(t *testing.T) []step {
 	return steps
 }
 
-// TestVaultClients follows the guide, and then runs Vault's CLI, hvac and cosign.
-func TestVaultClients(t *testing.T) {
+// followVaultGuide follows the guide on a new cluster, sources vault-programs.sh, and runs the commands.
+func followVaultGuide(t *testing.T, commands ...string) *pageRun {
 	requireLoopbackOnly(t, "clients-vault")
-	steps := vaultClientSteps(t)
-	for _, check := range []string{`. "$TESTDATA/vault-programs.sh"`, "check_cli", "check_hvac", "check_cosign", "check_revoked_token"} {
-		steps = append(steps, step{command: check, hidden: true})
+	p := &pageRun{name: "vault-clients.md", dir: t.TempDir(), env: os.Environ()}
+	p.useCluster(startSignedCluster(t))
+	p.startShell(t)
+	for _, s := range vaultClientSteps(t) {
+		p.run(t, s)
 	}
-	runPage(t, "vault-clients.md", steps, startSignedCluster(t))
+	p.run(t, step{command: `. "$TESTDATA/vault-programs.sh"`, hidden: true})
+	for _, command := range commands {
+		p.run(t, step{command: command, hidden: true})
+	}
+	return p
+}
+
+func TestVaultClients(t *testing.T) {
+	followVaultGuide(t, "check_cli", "check_hvac", "check_cosign", "check_terraform", "check_revoked_token")
+}
+
+func TestVaultAgentKeepsValidCertificate(t *testing.T) {
+	followVaultGuide(t, `. "$TESTDATA/vault-agent.sh"`, "check_expired_login", "check_rotated_credential", "check_rotated_ca", "check_lost_node", "stop_agents")
 }

@@ -8,6 +8,22 @@ export HOME=$PWD VAULT_ADDR=${CHANCERY_VAULT##*,} VAULT_CACERT=$CHANCERY_CA
 VAULT_TOKEN=$(vault write -field=token auth/approle/login role_id=any secret_id=@secret-id)
 export VAULT_TOKEN
 
+idp=https://127.0.0.1:1
+openssl genrsa -out idp.key 2048
+openssl pkey -in idp.key -pubout -out idp.pub
+chancery idp add ci --issuer $idp --audience vault --jwks idp.pub
+
+base64url() { basenc --base64url -w0 | tr -d =; }
+
+# workload_jwt SECONDS prints a JWT with the claims sub=job and ref=main.
+workload_jwt() {
+	local header claims
+	header=$(printf '{"alg":"RS256"}' | base64url)
+	claims=$(printf '{"iss":"%s","aud":"vault","sub":"job","ref":"main","iat":%d,"exp":%d}' $idp "$EPOCHSECONDS" $((EPOCHSECONDS + $1)) | base64url)
+	printf %s "$header.$claims."
+	printf %s "$header.$claims" | openssl dgst -sha256 -sign idp.key | base64url
+}
+
 check_cli() {
 	vault status
 	vault token lookup
@@ -23,6 +39,7 @@ check_cli() {
 	vault write -field=signed_key ssh/sign/any public_key=@id.pub valid_principals=web-agent >id-cert.pub
 	curl -fsS --cacert "$VAULT_CACERT" "$VAULT_ADDR/v1/ssh/public_key" >people.pub
 	ssh-keygen -Lf id-cert.pub | grep -F "$(ssh-keygen -lf people.pub | cut -d' ' -f2)"
+	vault ssh -mode=ca -role=any -public-key-path=id.pub -private-key-path=id -host-key-mount-point=ssh -ssh-executable=true web-agent@127.0.0.1
 }
 
 check_hvac() {
@@ -54,6 +71,38 @@ check_cosign() {
 	"${verify[@]}" --key release.pub blob
 	"${verify[@]}" --key hashivault://release blob
 	refused signature "${verify[@]}" --key hashivault://release root.pem
+}
+
+check_terraform() {
+	local -x CHECKPOINT_DISABLE=1
+	cat >main.tf <<'END'
+variable "skip_child_token" { default = true }
+provider "vault" { skip_child_token = var.skip_child_token }
+
+resource "vault_pki_secret_backend_cert" "issued" {
+  backend     = "pki"
+  name        = "web"
+  common_name = "terraform.corp.test"
+  revoke      = true
+}
+
+resource "vault_pki_secret_backend_sign" "signed" {
+  backend     = "pki"
+  name        = "web"
+  common_name = "cli.corp.test"
+  csr         = file("cli.csr")
+}
+
+output "certificate" { value = vault_pki_secret_backend_cert.issued.certificate }
+END
+	"$TERRAFORM" init -plugin-dir "$TERRAFORM_PLUGINS"
+	refused 'child tokens' "$TERRAFORM" apply -auto-approve -var skip_child_token=false
+	"$TERRAFORM" apply -auto-approve
+	"$TERRAFORM" plan -detailed-exitcode
+	"$TERRAFORM" output -raw certificate >terraform.pem
+	openssl verify -verify_hostname terraform.corp.test -CAfile root.pem terraform.pem
+	"$TERRAFORM" destroy -auto-approve
+	refused revoked chancery cert status terraform.pem
 }
 
 check_revoked_token() {
