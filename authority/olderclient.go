@@ -39,6 +39,9 @@ var (
 		{"tls_issuer", command.Format6, true},
 		{"tls_names", command.Format6, true},
 		{"vault_mounts", command.Format7, true},
+		{"webhooks.format", command.Format8, false},
+		{"webhooks.owners", command.Format8, false},
+		{"webhooks.notice", command.Format8, false},
 	}
 	addedPolicyFields = []addedField{
 		{"require", command.Format4, true},

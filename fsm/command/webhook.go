@@ -3,6 +3,7 @@ package command
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
@@ -12,6 +13,9 @@ type Delivered struct {
 	Webhook string `cbor:"1,keyasint"`
 	After   uint64 `cbor:"2,keyasint"`           // events up to this entry have been delivered, or were not requested
 	Why     string `cbor:"3,keyasint,omitempty"` // why the next event cannot be delivered; empty = there is no problem
+
+	// Reminders replaces the stored ones unless it is nil. From Format 8 on.
+	Reminders *lifecycle.SentReminders `cbor:"4,keyasint,omitempty"`
 }
 
 // NoteDelivered records the positions of webhooks, so that the next leader continues there.
@@ -28,9 +32,34 @@ func (c *NoteDelivered) Check() error {
 		return fmt.Errorf("no webhooks")
 	}
 	for _, i := range c.Items {
-		if err := cmp.Or(lifecycle.CheckName("webhook", i.Webhook), text("why", i.Why, false)); err != nil {
+		if err := cmp.Or(lifecycle.CheckName("webhook", i.Webhook), text("why", i.Why, false), checkReminders(i.Reminders)); err != nil {
 			return err
 		}
 	}
 	return count("webhooks", len(c.Items), lifecycle.MaxWebhooks)
+}
+
+func (c *NoteDelivered) format() uint64 {
+	return format8If(slices.ContainsFunc(c.Items, func(i Delivered) bool { return i.Reminders != nil }))
+}
+
+const maxReminderKinds = 32
+
+func checkReminders(sent *lifecycle.SentReminders) error {
+	if sent == nil {
+		return nil
+	}
+	for _, r := range sent.Last {
+		if err := text("kind of reminder", r.Kind, true); err != nil {
+			return err
+		}
+	}
+	return count("reminders", len(sent.Last), maxReminderKinds)
+}
+
+// webhooksFormat returns the state format that the webhooks require.
+func webhooksFormat(hooks []lifecycle.Webhook) uint64 {
+	return format8If(slices.ContainsFunc(hooks, func(w lifecycle.Webhook) bool {
+		return w.Format != "" || len(w.Owners) > 0 || w.Notice != 0
+	}))
 }

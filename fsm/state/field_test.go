@@ -63,7 +63,7 @@ var fieldTable = []struct {
 	{lifecycle.Addrs{}, derivedField, "Node API Public Gossip"},
 	{lifecycle.Settings{}, derivedField, "PublicURL CheckpointEvery MaxTokenTTL InsecureTrustAnchors BusinessReasonConfirm Lease RequestAge Approvals BreakGlass Webhooks PublicURLs ConsoleURL Backup Timing LeaderRegions RegionURLs AuditRetention CertificateRetention SignedChanges TLSIssuer TLSNames VaultMounts"},
 	{lifecycle.ApprovalRule{}, derivedField, "Verb Needs Approvers"},
-	{lifecycle.Webhook{}, derivedField, "Name URL Kinds CA"},
+	{lifecycle.Webhook{}, derivedField, "Name URL Kinds CA Format Owners Notice"},
 	{lifecycle.Backup{}, derivedField, "Every Keep Recipients"},
 
 	// The cluster and its nodes.
@@ -73,7 +73,9 @@ var fieldTable = []struct {
 	{command.MarkCheckpoint{}, falseRecord, "Snapshot"},
 	{command.RecordCheckpoint{}, nodeSigned, "MarkIndex LogSize Root Digest Voters"},
 	{command.NoteDelivered{}, falseRecord, "Items"},
-	{command.Delivered{}, falseRecord, "Webhook After Why"},
+	{command.Delivered{}, falseRecord, "Webhook After Why Reminders"},
+	{lifecycle.SentReminders{}, falseRecord, "Last"},
+	{lifecycle.SentReminder{}, falseRecord, "Kind At Digest"},
 	{command.SetNodeRoles{}, derivedField, "ID Voter Signer Vote Replaces"},
 	{command.SetNodeStatus{}, onlyNarrows, "ID Lost Compromised"},
 	{command.SetNodeStatus{}, shorterDrain, "Until"},

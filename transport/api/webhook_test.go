@@ -88,3 +88,22 @@ func TestWebhookURLNeedsClusterWrite(t *testing.T) {
 		t.Errorf("the approver reads %s", r.body)
 	}
 }
+
+func TestOwnerFilterIsNeverDropped(t *testing.T) {
+	n := start(t)
+	put := func(owners []string, header ...string) reply {
+		settings := n.ledger.View().Cluster().Settings
+		settings.Webhooks = []lifecycle.Webhook{{Name: "chat", URL: "http://localhost/hook", Kinds: []string{"key"}, Owners: owners}}
+		return n.ask("admin", "PUT", wire.PathCluster, wire.SetCluster{Settings: settings}, append(header, "If-Match", wire.ETag(n.ledger.View().Cluster().Rev))...)
+	}
+	get[wire.Operation](t, put([]string{"web"}))
+	for name, r := range map[string]reply{
+		"an empty list":      put([]string{}),
+		"an older client":    put(nil, "Chancery-Format", "7"),
+		"an unversioned SDK": put(nil, "User-Agent", "Go-http-client/2.0"),
+	} {
+		if e := refused(t, r, wire.Invalid); !strings.Contains(e.Message, "owners") {
+			t.Errorf("%s: %v", name, e)
+		}
+	}
+}
