@@ -363,3 +363,14 @@ func (v *Validity) CARevocation(cert *lifecycle.Certificate) *lifecycle.CertRevo
 	}
 	return r
 }
+
+// LastExpiry bounds the expiry of the stored certificates whose End is between from and to.
+func (v *Validity) LastExpiry(from, to lifecycle.Instant) lifecycle.Instant {
+	last := to
+	for _, ca := range v.Failing() {
+		if slices.ContainsFunc(v.Deadlines(ca), func(d *Deadline) bool { return from <= d.At && d.At <= to }) {
+			last = max(last, v.cluster.View.CertTally(ca.KID).LastNotAfter)
+		}
+	}
+	return last
+}

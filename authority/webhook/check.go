@@ -5,7 +5,10 @@ import (
 	"fmt"
 	"net"
 	"net/url"
+	"slices"
+	"strings"
 
+	"github.com/chancery-project/chancery/authority/internal/reminder"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/fsm/userinput"
@@ -23,12 +26,31 @@ func Check(w lifecycle.Webhook) error {
 		return fmt.Errorf("webhook %s: %w", w.Name, err)
 	}
 	for _, k := range w.Kinds {
-		if k == lifecycle.EveryKind {
-			continue
-		}
-		if err := state.CheckEventKind(k); err != nil {
+		if err := checkKind(w.Format, k); err != nil {
 			return fmt.Errorf("webhook %s: %w", w.Name, err)
 		}
+	}
+	if w.Notice != 0 && !slices.ContainsFunc(reminder.Topics, func(t reminder.Topic) bool { return t.WantedBy(&w) }) {
+		return fmt.Errorf("webhook %s: notice applies only to reminders: set format to %q, and add %q to kinds", w.Name, lifecycle.WebhookSlack, reminder.Group)
+	}
+	return nil
+}
+
+func checkKind(format lifecycle.WebhookFormat, kind string) error {
+	switch {
+	case kind == lifecycle.EveryKind:
+		return nil
+	case !strings.HasPrefix(kind, reminder.Group):
+		return state.CheckEventKind(kind)
+	case format != lifecycle.WebhookSlack:
+		return fmt.Errorf("reminders require the format %q", lifecycle.WebhookSlack)
+	}
+	known := []string{reminder.Group}
+	for _, topic := range reminder.Topics {
+		known = append(known, string(topic.Kind))
+	}
+	if !slices.Contains(known, kind) {
+		return fmt.Errorf("unknown kind %q: use one of %s", kind, strings.Join(known, ", "))
 	}
 	return nil
 }

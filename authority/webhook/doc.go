@@ -6,11 +6,15 @@
 // every few seconds (command.NoteDelivered). So after a change of the leader the last
 // events may be sent twice, and a receiver recognizes them by their number.
 //
+// A Slack webhook gets batches of events as text, and reminders. Reminders are derived from the
+// state and are not events, so other webhooks never see them. The time and digest of the last
+// one are recorded with the position, and only after it has arrived.
+//
 // Threat model. Whoever can configure webhooks can make the leader connect to a host. So
 // only HTTPS with a verified certificate is allowed, or HTTP to the node itself, without
 // redirects or proxies, and at most a few KiB of the answer are read. A receiver must
 // verify the signature of an event (client.VerifyEvent), because anybody can send it one.
 //
 // Concurrency. One goroutine (Run) starts another one for each webhook while this node
-// leads. They share only a progress, under its lock.
+// leads. They share only a progress and the listCaches, each under its lock.
 package webhook

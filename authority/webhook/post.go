@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -58,19 +59,19 @@ func onlyHere(_, address string, _ syscall.RawConn) error {
 }
 
 // post sends one event. It has arrived if the status is 200 to 299.
-func post(ctx context.Context, c *http.Client, to, jws string) error {
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, to, strings.NewReader(jws))
+func post(ctx context.Context, c *http.Client, to, mediaType, body string) error {
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, to, strings.NewReader(body))
 	if err != nil {
 		return fmt.Errorf("make the request: %w", err)
 	}
-	req.Header.Set("Content-Type", contentType)
+	req.Header.Set("Content-Type", mediaType)
 	req.Header.Set("User-Agent", "chancery")
 	resp, err := c.Do(req)
 	if err != nil {
 		if what, ok := errors.AsType[*url.Error](err); ok { // its text contains the whole URL, which may include a secret
 			err = what.Err
 		}
-		return err
+		return withoutPath(err, req.URL)
 	}
 	defer resp.Body.Close()
 	_, _ = io.CopyN(io.Discard, resp.Body, maxAnswerBytes) // only to keep the connection usable
@@ -80,5 +81,26 @@ func post(ctx context.Context, c *http.Client, to, jws string) error {
 	case resp.StatusCode >= 300 && resp.StatusCode < 400:
 		return fmt.Errorf("it answered %d, and redirects are not followed: set the url it redirects to", resp.StatusCode)
 	}
-	return fmt.Errorf("it answered %d", resp.StatusCode)
+	seconds, _ := strconv.ParseUint(resp.Header.Get("Retry-After"), 10, 32) // 0 if it is missing
+	return &statusError{resp.StatusCode, time.Duration(seconds) * time.Second}
+}
+
+// statusError is a response that refuses a request.
+type statusError struct {
+	status     int
+	retryAfter time.Duration
+}
+
+func (e *statusError) Error() string { return fmt.Sprintf("it answered %d", e.status) }
+
+// withoutPath removes a URL's path and query from err. The errors of net/http quote malformed responses,
+// which may echo them.
+func withoutPath(err error, u *url.URL) error {
+	text := err.Error()
+	for _, secret := range []string{u.EscapedPath(), u.RawQuery} {
+		if len(secret) > 1 {
+			text = strings.ReplaceAll(text, secret, "#redacted")
+		}
+	}
+	return errors.New(text)
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"slices"
 
 	"github.com/chancery-project/chancery/authority/background"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -35,6 +36,9 @@ func (s *Sender) start(ctx context.Context, w lifecycle.Webhook, d *lifecycle.De
 	ctx, cancel := context.WithCancel(ctx)
 	r := &runner{sender: s, hook: w, cancel: cancel, done: make(chan struct{})}
 	r.progress.after, r.progress.why = d.After, d.Why
+	if d.Reminders != nil {
+		r.progress.reminders = slices.Clone(d.Reminders.Last)
+	}
 	go func() {
 		defer close(r.done)
 		r.run(ctx)
@@ -56,10 +60,18 @@ func (r *runner) run(ctx context.Context) {
 	}
 	defer c.CloseIdleConnections()
 	r.client = c
+	if r.hook.Format == lifecycle.WebhookSlack {
+		(&slackRunner{runner: r}).run(ctx)
+		return
+	}
 	l := r.sender.config.Ledger
 	next, known := uint64(0), false
 	for try := 0; ctx.Err() == nil; {
 		v := l.View()
+		if w := v.Cluster().Settings.Webhook(r.hook.Name); w != nil && !slices.Equal(w.Owners, r.hook.Owners) {
+			background.Wait(ctx, r.sender.config.Timing.Commit) // for the Sender to start a runner with the new filter
+			continue
+		}
 		var batch []pending
 		var err error
 		if !known {
@@ -109,7 +121,13 @@ func (r *runner) handle(ctx context.Context, v *state.View, p pending) bool {
 		return true
 	}
 	for try := 1; ; try++ {
-		err := r.send(ctx, v, p)
+		wanted, err := r.passesFilter(v, p.leaf)
+		if wanted {
+			err = r.send(ctx, v, p)
+		} else if err == nil {
+			r.clearFailure() // the event may have failed under an earlier filter
+			return true
+		}
 		if ctx.Err() != nil {
 			return false
 		}
@@ -121,6 +139,15 @@ func (r *runner) handle(ctx context.Context, v *state.View, p pending) bool {
 		r.sender.config.Log.Warn("a webhook was not told of an event; it is tried again", "webhook", r.hook.Name, "kind", p.leaf.Kind, "index", p.leaf.Index, "try", try, "err", err)
 		r.rest(ctx, try)
 	}
+}
+
+// passesFilter reports whether an event concerns one of the webhook's owners.
+func (r *runner) passesFilter(v *state.View, l *state.Leaf) (bool, error) {
+	if r.hook.Owners == nil {
+		return true, nil
+	}
+	items, err := subjects(v, &r.hook, l)
+	return len(items) > 0, err
 }
 
 // send makes one attempt. It signs the event each time, because the signed text contains the
@@ -136,7 +163,7 @@ func (r *runner) send(ctx context.Context, v *state.View, p pending) error {
 	if err != nil {
 		return fmt.Errorf("the event could not be signed: %w", err)
 	}
-	return post(ctx, r.client, r.hook.URL, jws)
+	return post(ctx, r.client, r.hook.URL, contentType, jws)
 }
 
 // rest waits before the next attempt. The wait grows with each attempt and has a random part.
@@ -180,4 +207,10 @@ func (r *runner) noteFailure(err error) {
 	r.progress.mu.Lock()
 	defer r.progress.mu.Unlock()
 	r.progress.why = why
+}
+
+func (r *runner) clearFailure() {
+	r.progress.mu.Lock()
+	defer r.progress.mu.Unlock()
+	r.progress.why = ""
 }

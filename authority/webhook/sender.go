@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/authority/background"
+	"github.com/chancery-project/chancery/authority/internal/reminder"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -26,11 +27,13 @@ type Timing struct {
 	Commit  time.Duration // shortest time between two records of the positions
 	First   time.Duration // wait after the first failure; it doubles with each failure
 	Longest time.Duration // longest wait between two attempts
+
+	SlackGap time.Duration // shortest time between two requests to a Slack webhook
 }
 
 // DefaultTiming is used by nodes. It causes one log entry in five seconds while events are
 // sent. A receiver that was away gets its events at most five minutes after it is back.
-var DefaultTiming = Timing{Commit: 5 * time.Second, First: time.Second, Longest: 5 * time.Minute}
+var DefaultTiming = Timing{Commit: 5 * time.Second, First: time.Second, Longest: 5 * time.Minute, SlackGap: time.Second}
 
 // Body encodes an event for a webhook. number is the position of its leaf in the log.
 type Body func(v *state.View, webhook string, number uint64, leaf *state.Leaf) ([]byte, error)
@@ -53,6 +56,8 @@ type Sender struct {
 	config  Config
 	runners map[string]*runner // by name; only Run uses it
 	noted   time.Time          // when the positions were last recorded
+
+	lists map[reminder.Kind]*listCache
 }
 
 // New makes a Sender; it starts nothing.
@@ -61,7 +66,11 @@ func New(c Config) *Sender {
 		c.Timing = DefaultTiming
 	}
 	c.Log = cmp.Or(c.Log, slog.Default())
-	return &Sender{config: c, runners: map[string]*runner{}}
+	lists := map[reminder.Kind]*listCache{}
+	for _, topic := range reminder.Topics {
+		lists[topic.Kind] = &listCache{topic: topic, minTTL: c.Timing.Commit}
+	}
+	return &Sender{config: c, runners: map[string]*runner{}, lists: lists}
 }
 
 // Run works until ctx ends.
@@ -89,7 +98,7 @@ func (s *Sender) Run(ctx context.Context) {
 func (s *Sender) updateRunners(ctx context.Context, v *state.View) {
 	settings := v.Cluster().Settings
 	for name, r := range s.runners {
-		if now := settings.Webhook(name); now == nil || !same(*now, r.hook) {
+		if now := settings.Webhook(name); now == nil || !now.Equal(&r.hook) {
 			r.stop()
 			delete(s.runners, name)
 		}
@@ -99,10 +108,6 @@ func (s *Sender) updateRunners(ctx context.Context, v *state.View) {
 			s.runners[w.Name] = s.start(ctx, w, d)
 		}
 	}
-}
-
-func same(a, b lifecycle.Webhook) bool {
-	return a.URL == b.URL && a.CA == b.CA && slices.Equal(a.Kinds, b.Kinds)
 }
 
 // stopAll stops all runners and waits for them.
@@ -118,19 +123,23 @@ func (s *Sender) recordProgress(ctx context.Context, v *state.View, term uint64)
 	if time.Since(s.noted) < s.config.Timing.Commit {
 		return // this node no longer leads
 	}
-	c := &command.NoteDelivered{}
+	var items []command.Delivered
 	for _, w := range v.Cluster().Settings.Webhooks {
 		r, d := s.runners[w.Name], v.Delivery(w.Name)
 		if r == nil || d == nil {
 			continue
 		}
-		if after, why, worth := r.progress.since(d); worth {
-			c.Items = append(c.Items, command.Delivered{Webhook: w.Name, After: after, Why: why})
+		reminders := r.progress.unrecordedReminders(d)
+		if after, why, worth := r.progress.since(d); worth || reminders != nil {
+			items = append(items, command.Delivered{Webhook: w.Name, After: after, Why: why, Reminders: reminders})
 		}
 	}
-	if len(c.Items) == 0 {
-		return
+	for chunk := range slices.Chunk(items, lifecycle.MaxWebhooks) {
+		s.propose(ctx, &command.NoteDelivered{Items: chunk}, term)
 	}
+}
+
+func (s *Sender) propose(ctx context.Context, c *command.NoteDelivered, term uint64) {
 	s.noted = time.Now()
 	ctx, cancel := context.WithTimeout(ctx, s.config.Timing.Commit)
 	defer cancel()
@@ -150,6 +159,8 @@ type progress struct {
 	after uint64     // as in lifecycle.Delivery
 	sent  uint64     // log entry of the last event that arrived
 	why   string
+
+	reminders []lifecycle.SentReminder
 }
 
 // worthNoting is how many entries without events for the webhook may be read again after a

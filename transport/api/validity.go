@@ -68,12 +68,7 @@ func (c *call) findByEnd(q state.CertQuery) (state.CertPage, error) {
 	}
 	q.From = max(q.From, from)
 	if to != 0 {
-		lastExpiry := to // the index is ordered by expiry, which may be later than the deadline
-		for _, ca := range c.validity().Failing() {
-			if slices.ContainsFunc(c.validity().Deadlines(ca), func(d *health.Deadline) bool { return from <= d.At && d.At <= to }) {
-				lastExpiry = max(lastExpiry, c.snap.CertTally(ca.KID).LastNotAfter)
-			}
-		}
+		lastExpiry := c.validity().LastExpiry(from, to) // the index is ordered by expiry
 		q.To = min(cmp.Or(q.To, lastExpiry), lastExpiry)
 	}
 	page, err := c.snap.FindCertificates(q)
