@@ -2,6 +2,8 @@ package diff
 
 import (
 	"fmt"
+	"reflect"
+	"slices"
 	"strings"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -25,6 +27,10 @@ func (c *comparison) settings() {
 		}
 		if f.name == "tls_issuer" || f.name == "tls_names" {
 			tls = append(tls, f)
+			continue
+		}
+		if f.name == "webhooks" && slices.ContainsFunc(slices.Concat(was.Settings.Webhooks, is.Settings.Webhooks), isSlack) {
+			c.slackWebhooks(was.Settings, is.Settings)
 			continue
 		}
 		c.setting(f)
@@ -54,4 +60,13 @@ func (c *comparison) setting(fields ...difference) {
 		ch.Undo = fed([]string{object(fields)}, "cluster", "set", "--file", "-")
 	}
 	c.add(ch)
+}
+
+func isSlack(w lifecycle.Webhook) bool { return w.Format == lifecycle.WebhookSlack }
+
+// slackWebhooks reports changed webhooks without an undo command, which would contain their secrets.
+func (c *comparison) slackWebhooks(was, is lifecycle.Settings) {
+	redacted := func(s lifecycle.Settings) []byte { return encode(reflect.ValueOf(s.WithoutSlackURLs().Webhooks)) }
+	c.add(Change{Subject: "settings", What: changed([]difference{{"webhooks", redacted(was), redacted(is)}}),
+		Acts: c.is.acts("", state.EventClusterSettingsChanged), Note: "Slack URLs are redacted: restore the webhooks with chancery cluster set --file FILE"})
 }

@@ -13,14 +13,20 @@ var (
 	tokenID       = regexp.MustCompile(`^\s*chy(?:session)?_([0-9a-f]{16})_`)
 )
 
+// slackURL captures the part of a Slack webhook's URL that is not secret.
+var slackURL = regexp.MustCompile(`(hooks\.slack(?:-gov)?\.com/)[\w/-]+`)
+
 // HasToken reports whether s contains the secret of an API, session, enrolment or join token.
 func HasToken(s string) bool { return strings.Contains(s, "chy") && chanceryToken.MatchString(s) }
 
-// Redact replaces the secrets of Chancery's tokens, and the signatures of JWTs, with REDACTED.
+// Redact replaces the secrets of Chancery's tokens and of Slack URLs, and the signatures of JWTs, with REDACTED.
 func Redact(s string) string {
 	const replacement = "${1}REDACTED"
 	if HasToken(s) {
 		s = chanceryToken.ReplaceAllString(s, replacement)
+	}
+	if strings.Contains(s, "hooks.slack") {
+		s = slackURL.ReplaceAllString(s, replacement)
 	}
 	if strings.Contains(s, ".eyJ") {
 		s = signedJWT.ReplaceAllString(s, replacement)

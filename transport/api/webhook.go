@@ -47,12 +47,14 @@ func redactLines(lines []string) []string {
 // settingsEffects describes how the settings would change.
 func settingsEffects(p *planned, next lifecycle.Settings) {
 	old := p.v.Cluster().Settings
-	if p.redacts {
-		for _, w := range next.Webhooks {
-			if was := old.Webhook(w.Name); was != nil && was.URL != w.URL {
-				p.say("settings: the URL of webhook %s would change", w.Name)
-			}
+	for _, w := range next.Webhooks {
+		hidden := p.redacts || w.Format == lifecycle.WebhookSlack
+		if was := old.Webhook(w.Name); hidden && was != nil && was.URL != w.URL {
+			p.say("settings: the URL of webhook %s would change", w.Name)
 		}
+	}
+	old, next = old.WithoutSlackURLs(), next.WithoutSlackURLs()
+	if p.redacts {
 		old, next = redactSettings(old), redactSettings(next)
 	}
 	differences(p.say, "settings", old, next, "reset to its default")

@@ -25,7 +25,7 @@ type section struct {
 func Export(s *State) *Document {
 	d := &Document{}
 	if slices.ContainsFunc(grants(s.Caller.Roles), func(g lifecycle.Grant) bool { return g.Keys == "*" }) {
-		d.add(Settings, "", s.settings, "")
+		d.add(Settings, "", s.settings.WithoutSlackURLs(), "")
 		for _, name := range sortedKeys(s.idps) {
 			d.add(IDPs, name, s.idps[name], "")
 		}

@@ -3,6 +3,8 @@ package manifest
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
+	"fmt"
 	"slices"
 
 	"github.com/chancery-project/chancery/client"
@@ -22,6 +24,12 @@ func (p *planner) planSettings() {
 	want := e.over(have)
 	keepEquivalent(have, &want)
 	p.matchRedactedURLs(e.at.with("webhooks"), &want)
+	for _, w := range want.Webhooks {
+		if w.Owners != nil && len(w.Owners) == 0 { // diff would take it for an omitted list
+			p.addf(e.at.with("webhooks"), "the owners of %s "+emptyValue, w.Name)
+			return
+		}
+	}
 	if len(diff(have, &want)) == 0 || !p.check(e.at, (&command.SetSettings{Settings: want}).Check()) {
 		return
 	}
@@ -47,6 +55,10 @@ func (p *planner) matchRedactedURLs(at path, want *lifecycle.Settings) {
 		case have != nil && have.URL == w.RedactedURL():
 			want.Webhooks[i].URL = have.URL
 			p.plan.Warnf("only the scheme and host of webhook %s were compared, because reading its whole URL requires %s", w.Name, permission.ClusterEdit)
+		case have != nil && w.Format == lifecycle.WebhookSlack && w.URL == have.RedactedURL(): // as export writes it
+			want.Webhooks[i].URL = have.URL
+		case w.Format == lifecycle.WebhookSlack && w.URL == w.RedactedURL():
+			p.addf(at, "the url of %s is redacted, and the cluster has no such webhook: write the whole url", w.Name)
 		case w.URL == w.RedactedURL():
 			p.addf(at, "the url of %s is redacted: write the whole url, or export the file as an admin", w.Name)
 		}
@@ -86,6 +98,11 @@ func settingsChange(have, want lifecycle.Settings) *Change {
 	if len(fields) == 0 {
 		return nil
 	}
+	for i, f := range fields {
+		if f.Field == "webhooks" {
+			fields[i].Old, fields[i].New = printableWebhooks(have), printableWebhooks(want)
+		}
+	}
 	c := newChange(Update, Settings, "", fields)
 	c.before, c.basedOn = have, client.BasedOn(&wire.Cluster{Settings: have})
 	c.reload = func(ctx context.Context, conn *client.Client, opts ...client.Option) (any, uint64, error) {
@@ -99,6 +116,17 @@ func settingsChange(have, want lifecycle.Settings) *Change {
 		return conn.SetCluster(ctx, wire.SetCluster{Settings: want, Comment: comment}, opts...)
 	}
 	return c
+}
+
+// printableWebhooks keeps Slack URLs out of the plan, which CI systems log. A digest shows whether they change.
+func printableWebhooks(s lifecycle.Settings) any {
+	hooks := s.WithoutSlackURLs().Webhooks
+	for i, w := range s.Webhooks {
+		if hooks[i].URL != w.URL {
+			hooks[i].URL += fmt.Sprintf(" (SHA-256 %.8x)", sha256.Sum256([]byte(w.URL)))
+		}
+	}
+	return plainOf(hooks)
 }
 
 // A policyChange creates or updates the policy of a key or issuer.

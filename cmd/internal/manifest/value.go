@@ -66,7 +66,7 @@ func tagsOf(t reflect.Type) (tags []fieldTag) {
 	complete := t == reflect.TypeFor[lifecycle.Settings]() || t == reflect.TypeFor[lifecycle.Backup]() || t == reflect.TypeFor[lifecycle.Policy]()
 	for _, f := range reflect.VisibleFields(t) {
 		if name, options, _ := strings.Cut(f.Tag.Get("json"), ","); name != "" {
-			tags = append(tags, fieldTag{name, f.Index, options == "omitempty" && !complete})
+			tags = append(tags, fieldTag{name, f.Index, strings.HasPrefix(options, "omit") && !complete})
 		}
 	}
 	tagCache.Store(t, tags)

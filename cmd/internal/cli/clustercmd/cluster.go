@@ -175,7 +175,7 @@ func clusterView(cl *wire.Cluster) (output.View, error) {
 	if k := cl.Gossip; k != nil {
 		v.AddField("gossip key", fmt.Sprintf("generation %d, drawn %s by %s", k.Generation, output.Time(k.Rotated.At), k.Rotated.By))
 	}
-	fields, err := settingFields(cl.Settings)
+	fields, err := settingFields(cl.Settings.WithoutSlackURLs())
 	if err != nil {
 		return v, err
 	}
@@ -251,6 +251,9 @@ func setCluster(s *cmdutil.Session) error {
 	changes, err := readSettings(s)
 	if err != nil {
 		return cmdutil.AsUsageError(err)
+	}
+	if err := checkNullOwners(changes); err != nil {
+		return err
 	}
 	for _, a := range s.Args().Slice() {
 		name, value, found := strings.Cut(a, "=")

@@ -36,6 +36,19 @@ func emptySettingError(name string) error {
 	return cmdutil.EmptyError(name, remedy)
 }
 
+// checkNullOwners rejects "owners": null, which a template writes for a missing value. It would
+// decode as a webhook without a filter.
+func checkNullOwners(changes map[string]any) error {
+	hooks, _ := changes["webhooks"].([]any)
+	for _, hook := range hooks {
+		fields, _ := hook.(map[string]any)
+		if owners, ok := fields["owners"]; ok && owners == nil {
+			return cmdutil.EmptyError("the owners of a webhook", "list the owners, or remove the field")
+		}
+	}
+	return nil
+}
+
 // removedSafeguards returns a warning for each safeguard that is in before but not in after.
 func removedSafeguards(before, after lifecycle.Settings) (warnings []string) {
 	if before.SignedChanges == lifecycle.SignaturesRequired && after.SignedChanges != lifecycle.SignaturesRequired {
@@ -55,6 +68,11 @@ func removedSafeguards(before, after lifecycle.Settings) (warnings []string) {
 	}
 	if len(before.Webhooks) > 0 && len(after.Webhooks) == 0 {
 		warnings = append(warnings, "this change removes all webhooks")
+	}
+	for _, w := range after.Webhooks {
+		if old := before.Webhook(w.Name); old != nil && old.Owners != nil && w.Owners == nil {
+			warnings = append(warnings, "this change removes the owners of webhook "+w.Name+": it then receives the events of all owners")
+		}
 	}
 	return warnings
 }
@@ -87,7 +105,7 @@ func Settings() []Setting {
 		{"approvals", "rules that specify which changes require approval, and from whom. Set them with --file", "none"},
 		{"signed_changes", "whether callers must sign requests that can grant more access, such as adding a role: 'optional' or 'required'. Callers sign with an SSH key or a client certificate's key. With 'required', every node rejects such a request if it is unsigned", string(lifecycle.SignaturesOptional)},
 		{"break_glass", "comma-separated admins who may bypass approval rules with --break-glass. Each bypass is logged as an event", "none"},
-		{"webhooks", "endpoints that receive events. Set them with --file", "none"},
+		{"webhooks", "endpoints that receive signed events or Slack messages, each with a name, url and kinds, and optionally a format, owners, notice and ca. Set them with --file", "none"},
 		{"backup", "backup interval, retention and encryption recipients, such as " +
 			`'{"every": "6h", "keep": "14d", "recipients": ["age1..."]}'`, "none"},
 		{"audit_retention", "how long nodes keep audit records: at least 1d, or forever. A record is " +

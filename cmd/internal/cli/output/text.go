@@ -49,7 +49,13 @@ func Cell(x any) string {
 			return fmt.Sprintf("every %v, kept for %v, for %s", cmp.Or(x["every"], any(every)), cmp.Or(x["keep"], any(keep)), Cell(x["recipients"]))
 		}
 		if x["url"] != nil {
-			return fmt.Sprintf("%v is told of %s at %v", x["name"], Cell(x["kinds"]), x["url"])
+			text := fmt.Sprintf("%v is told of %s at %v", x["name"], Cell(x["kinds"]), x["url"])
+			for _, name := range []string{"format", "owners", "notice"} {
+				if x[name] != nil {
+					text += fmt.Sprintf(" (%s: %s)", name, Cell(x[name]))
+				}
+			}
+			return text
 		}
 		return fmt.Sprintf("%v needs %v of %s", x["verb"], x["needs"], Cell(x["approvers"]))
 	case string:
