@@ -53,7 +53,7 @@ var Table = []Row{
 	{Route: "key.versions", Words: words("key versions"), Right: KeyRead},
 	{Route: "key.history", Words: words("key history"), Right: KeyRead},
 	{Route: "key.policy.get", Words: words("key policy get"), Right: KeyRead},
-	{Route: "key.policy.set", Words: words("key policy set"), Right: KeyPolicy, Kind: command.KindSetPolicy, Ends: Fenced, Governed: true},
+	{Route: "key.policy.set", Words: words("key policy set", "key reassign"), Right: KeyPolicy, Kind: command.KindSetPolicy, Ends: Fenced, Governed: true},
 	{Route: "key.export", Words: words("key export"), Right: KeyRead},
 	{Route: "key.confirm", Words: words("key confirm"), Right: KeyConfirm, Kind: command.KindConfirmPurpose},
 	{Route: "key.rotate", Words: words("key rotate"), Right: KeyRotate, Kind: command.KindPrepareVersion, Ends: Signing, Governed: true, Rule: KeyCustody},

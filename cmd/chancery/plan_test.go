@@ -38,7 +38,7 @@ var nonDestructive = []string{
 	"issuer affected", "issuer create", "issuer cross-sign", "issuer csr", "issuer import", "issuer list", "issuer move",
 	"issuer set", "issuer show", "join", "jwt sign", "jwt verify",
 	"key adopt", "key confirm", "key create", "key export", "key history", "key import", "key list", "key policy get",
-	"key policy set", "key rewrap", "key rotate", "key show", "key status", "key versions", "key wait",
+	"key policy set", "key reassign", "key rewrap", "key rotate", "key show", "key status", "key versions", "key wait",
 	"keystore check", "keystore create-key-file", "keystore orphans", "keystore serve",
 	"log dump", "log list", "log show", "log statement", "log verify", "login",
 	"logout", // it changes nothing in the cluster

@@ -79,6 +79,7 @@ func (f *liarFixture) cases() []liarCase {
 		{line: "key adopt new --purpose artifact --object pkcs11:object=a --public-key import.pub" + named, signs: 1, chosen: []string{"kid", "object"},
 			plan: &command.CreateKey{Sharing: &command.Sharing{KID: "kid", Object: "pkcs11:object=a"}}},
 		{line: "key policy set web --owner other", signs: 1},
+		{line: "key reassign --from leaver --to other", signs: 1},
 		{line: "key rotate web", signs: 1, chosen: nextVersion},
 		{line: "key rotate web --alg RS256", signs: 1, chosen: nextVersion},
 		{line: "key replace web --emergency --reason keyCompromise --yes", signs: 1, chosen: nextVersion},
@@ -308,7 +309,7 @@ func newLiarFixture(t *testing.T) *liarFixture {
 	for _, name := range []string{"web", "held", "paused", "rolling", "guarded"} {
 		f.do(t, "key create "+name+" --purpose artifact --label team=a"+named)
 	}
-	f.do(t, "key suspend held", "key suspend held-shared", "rotation pause paused --reason r",
+	f.do(t, "key policy set paused --owner leaver", "key suspend held", "key suspend held-shared", "rotation pause paused --reason r",
 		"key rotate shared --wait published", "key rotate rolling", "key activate rolling --early --comment c", "key rotate rolling --wait published",
 		"consumer register app --owner me --contact me@example.test --key web --key rolling --out app.enrolment")
 	for _, file := range []string{"a", "b"} {

@@ -2,6 +2,7 @@ package api
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"sort"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"github.com/chancery-project/chancery/authority/access"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/shell"
 	"github.com/chancery-project/chancery/fsm/sshsig"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport"
@@ -33,10 +35,12 @@ func init() {
 			},
 			preview: func(c *call, op *wire.Operation, p *planned, r *command.RevokePrincipal) error {
 				c.describeLiveCertificates(op, p.v, r.Name)
+				c.describeOwnedKeys(op, p.v, r.Name)
 				return nil
 			},
 			progress: func(c *call, op *wire.Operation, done applied) {
 				c.describeLiveCertificates(op, done.v, done.outcome.Subject)
+				c.describeOwnedKeys(op, done.v, done.outcome.Subject)
 			},
 		}))
 	declare(reading[wire.List[wire.Token]]("token.list", wire.PathTokens, "List tokens: one's own, or all", (*call).listTokens, with(paged, wire.QueryActor, wire.QueryPerson)...).
@@ -208,6 +212,32 @@ func (c *call) revokePrincipal(req authority.Request, _ *nothing) (any, error) {
 	lost := lostSources{before: c.Service.View(), sources: []lifecycle.Source{lifecycle.FromPrincipal.Of(c.name())}, escalate: "chancery principal revoke " + c.name() + " --compromised"}
 	r, err := c.Service.RevokePrincipal(c.r.Context(), req, c.name())
 	return c.revocation(requested{subject: c.name()}, r, err, lost)
+}
+
+// maxOwnedKeys is how many keys of one owner a warning lists.
+const maxOwnedKeys = 20
+
+// describeOwnedKeys lists the readable keys that a revoked principal may own. Owners are free text and
+// often email addresses, so it also matches the part before an @.
+func (c *call) describeOwnedKeys(op *wire.Operation, v *state.View, principal string) {
+	caller := v.Principal(c.caller.Principal)
+	owned := map[string][]string{}
+	v.EachKey("", func(k *lifecycle.Key) bool {
+		mailbox, _, _ := strings.Cut(k.Owner, "@")
+		if strings.EqualFold(mailbox, principal) && access.Decide(caller, access.KeyRead, k.ID).Allowed {
+			owned[k.Owner] = append(owned[k.Owner], string(k.ID))
+		}
+		return true
+	})
+	for _, owner := range slices.Sorted(maps.Keys(owned)) {
+		keys := owned[owner]
+		list := strings.Join(keys[:min(len(keys), maxOwnedKeys)], ", ")
+		if len(keys) > maxOwnedKeys {
+			list += fmt.Sprintf(" and %d more", len(keys)-maxOwnedKeys)
+		}
+		op.Warnings = append(op.Warnings, fmt.Sprintf("%s still owns these keys: %s; to hand them over: chancery key reassign --from %s --to OWNER",
+			owner, list, shell.Quote(owner)))
+	}
 }
 
 func tokenView(t *lifecycle.Token) wire.Token {

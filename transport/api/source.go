@@ -63,10 +63,19 @@ func (c *call) revokeSources(req authority.Request, in *wire.RevokeSources) (any
 		lost.remainder = c.Service.View().Format6Remainder(in.Sources, planned)
 	}
 	response, err := c.revocation(requested{subject: lost.String()}, r, nil, lost)
-	if op, ok := response.(*wire.Operation); ok && err == nil && !lost.remainder.Empty() {
+	op, ok := response.(*wire.Operation)
+	if !ok || err != nil {
+		return response, err
+	}
+	for _, s := range in.Sources {
+		if s.Kind() == lifecycle.FromPrincipal {
+			c.describeOwnedKeys(op, before, s.Name())
+		}
+	}
+	if !lost.remainder.Empty() {
 		return nil, partialRevocation(op, lost)
 	}
-	return response, err
+	return op, nil
 }
 
 // lostSources are the credentials that a change revokes or removes.

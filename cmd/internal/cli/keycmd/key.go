@@ -38,6 +38,7 @@ func NewCmdKey() *cmdutil.Command {
 			newCmdKeyShare(),
 			newCmdKeyRewrap(),
 			newCmdKeyPolicy(),
+			newCmdKeyReassign(),
 			newCmdKeyConfirm(),
 			newCmdKeyRotate(),
 			newCmdKeyWait(),
