@@ -94,7 +94,7 @@ func runPages(t *testing.T, include func(page string) bool) {
 		}
 		t.Run(name, func(t *testing.T) {
 			env := cluster
-			if name == "approvals.md" { // its rules would block the other pages
+			if name == "approvals.md" || name == "notifications.md" { // their rules would block the other pages
 				env = startSignedCluster(t, "--nodes", "1")
 			}
 			runPage(t, name, steps, env)

@@ -27,3 +27,21 @@ refused() {
 
 # check_json FILTER checks the JSON on stdin. Unlike `jq -e` in jq 1.6, it fails on empty input.
 check_json() { jq -en "input | $1"; }
+
+# Starts a receiver on loopback and points the webhooks in the file $1 at it.
+start_receiver() {
+	perl - >received <<'END' &
+use IO::Socket::INET; $| = 1;
+my $s = IO::Socket::INET->new(Listen => 5, LocalAddr => "127.0.0.1") or die "listen: $!";
+open my $port, ">", "port" or die; print $port $s->sockport, "\n"; close $port;
+while (my $c = $s->accept) {
+  my $length = 0;
+  while (<$c>) { $length = $1 if /^content-length: *(\d+)/i; last if /^\r?$/ }
+  read $c, my $event, $length; print "$event\n";
+  print $c "HTTP/1.1 204 No Content\r\nConnection: close\r\n\r\n"; close $c;
+}
+END
+	eventually test -s port
+	jq ".webhooks[].url = \"http://127.0.0.1:$(cat port)/hook\"" "$1" >local.json
+	mv local.json "$1"
+}
