@@ -26,7 +26,8 @@ func approvable() []Body {
 			c.Settings.Lease, c.Settings.RequestAge, c.Settings.BreakGlass = 5000, 2000, []string{"eve"}
 			c.Settings.Approvals = append(rules, lifecycle.ApprovalRule{Verb: lifecycle.ApproveCluster, Needs: 1, Approvers: []string{"ada"}},
 				lifecycle.ApprovalRule{Verb: lifecycle.ApprovePrincipals, Needs: 1, Approvers: []string{"ada"}})
-			c.Settings.Webhooks = []lifecycle.Webhook{{Name: "chat", URL: "https://chat.test/hook", Kinds: []string{"key.revoked", "key.fenced"}, CA: "pem"}}
+			c.Settings.Webhooks = []lifecycle.Webhook{{Name: "chat", URL: "https://chat.test/hook", Kinds: []string{"key.revoked", "key.fenced"}, CA: "pem",
+				Format: lifecycle.WebhookSlack, Owners: []string{"web"}, Notice: lifecycle.Day}}
 			c.Settings.PublicURLs = []string{"http://eu.keys.example", "http://us.keys.example"}
 			c.Settings.Backup = &lifecycle.Backup{Every: 3600000, Keep: 86400000, Recipients: []string{"age1a", "age1b"}}
 			c.Settings.Timing, c.Settings.LeaderRegions, c.Settings.RegionURLs = lifecycle.TimingWAN, []string{"eu-west"}, []string{"eu-west=http://eu.keys.example"}
