@@ -158,11 +158,12 @@ func (v *View) ChainIssuers(name lifecycle.KeyID, now lifecycle.Instant) []lifec
 func (v *View) ReadChainIssuers(name lifecycle.KeyID, now lifecycle.Instant) ([]lifecycle.KeyID, error) {
 	var failed error
 	issuers := reachable(name, func(name lifecycle.KeyID) (parents []lifecycle.KeyID) {
+		assigned := v.assignedParents(name)
 		for _, ca := range v.CACerts(name) {
 			if now <= ca.NotAfter {
 				signers, err := v.crossSigners(ca, now)
 				failed = cmp.Or(failed, err)
-				parents = slices.Concat(parents, v.certifiersOf(ca), v.assignedParents(name), signers)
+				parents = append(parents, slices.Concat(v.certifiersOf(ca), assigned, signers)...)
 			}
 		}
 		return parents
@@ -189,7 +190,8 @@ func (v *View) crossSigners(root *lifecycle.CACert, now lifecycle.Instant) (issu
 func (v *View) issuersCrossSignedBy(signer lifecycle.KeyID, now lifecycle.Instant) (issuers []lifecycle.KeyID) {
 	for _, ca := range v.CACerts("") {
 		if signers, err := v.crossSigners(ca, now); err != nil || slices.Contains(signers, signer) {
-			issuers = slices.Concat(issuers, []lifecycle.KeyID{ca.Issuer}, v.IssuersBelow(ca.Issuer))
+			issuers = append(issuers, ca.Issuer)
+			issuers = append(issuers, v.IssuersBelow(ca.Issuer)...)
 		}
 	}
 	return issuers

@@ -170,7 +170,8 @@ func (t *trustCheck) keyGroups() [][]lifecycle.KeyID {
 		below = slices.Concat(t.rows.IssuersBelow(t.Key), t.crossSigned, []lifecycle.KeyID{t.Key})
 	}
 	for _, link := range t.revokedLinks {
-		below = slices.Concat(below, []lifecycle.KeyID{link.CA.Issuer}, t.rows.IssuersBelow(link.CA.Issuer))
+		below = append(below, link.CA.Issuer)
+		below = append(below, t.rows.IssuersBelow(link.CA.Issuer)...)
 	}
 	for _, name := range below {
 		if is := t.rows.Issuer(name); is != nil {

@@ -78,6 +78,9 @@ func checkParentCRLConfirmed(v *state.View, row *lifecycle.ParentCRL) error {
 
 // parentCRLs returns the CRLs of the external CAs above the issuers' unexpired CA certificates.
 func parentCRLs(v *state.View, issuers []lifecycle.KeyID, now lifecycle.Instant) (crls []*lifecycle.ParentCRL) {
+	if len(v.ParentCRLs()) == 0 { // avoids reading the links of thousands of retired CAs
+		return nil
+	}
 	for _, issuer := range issuers {
 		for _, ca := range v.CACerts(issuer) {
 			for _, row := range append(v.CurrentLink(ca).ParentCRLs, v.FormerParentCRLs(ca, now)...) {
