@@ -35,7 +35,8 @@ const emptyJWKS = `{"keys":[]}`
 // A testAgent is an agent with a fake API, verifier and prober. It runs under synctest.
 type testAgent struct {
 	*agent
-	t *testing.T
+	t       *testing.T
+	latency time.Duration // of a report
 
 	mu        sync.Mutex // guards the rest
 	reports   []wire.ConfirmTrustSet
@@ -81,6 +82,9 @@ func (a *testAgent) Write(b []byte) (n int, err error) {
 }
 
 func (a *testAgent) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if r.URL.Path == wire.Path(wire.PathConfirmations, "edge") {
+		time.Sleep(a.latency)
+	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	var response any = struct{}{}

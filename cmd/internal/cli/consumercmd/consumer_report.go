@@ -33,6 +33,7 @@ type reporter struct {
 	every    time.Duration
 	probes   *probeSchedule     // nil without a probe
 	token    client.TokenSource // nil without a token file
+	drain    time.Duration      // how long a report in flight may continue after a shutdown
 
 	fleet atomic.Int64 // the number of the consumer's machines
 
@@ -161,6 +162,8 @@ func (r *reporter) send(ctx context.Context, files contents, probe *wire.ProbeRe
 	if r.probes != nil && probe == r.probes.result { // not a retraction
 		r.probes.complete(req)
 	}
+	ctx, cancel := withGracePeriod(ctx, r.drain)
+	defer cancel()
 	done, err := f.Client.ConfirmTrustSet(ctx, f.Consumer, *req)
 	// A probe is never omitted, because the files alone would pass for a verifier that accepts a sample.
 	if refused, ok := errors.AsType[*wire.Error](err); ok && refused.MayNeedNewerServer() && req.KRLVersion != nil && probe == nil {
@@ -170,6 +173,19 @@ func (r *reporter) send(ctx context.Context, files contents, probe *wire.ProbeRe
 		}
 	}
 	return done, err
+}
+
+// withGracePeriod returns a context that is canceled d after its parent.
+func withGracePeriod(parent context.Context, d time.Duration) (context.Context, context.CancelFunc) {
+	if d == 0 || parent.Err() != nil {
+		return context.WithCancel(parent)
+	}
+	ctx, cancel := context.WithCancel(context.WithoutCancel(parent))
+	stop := context.AfterFunc(parent, func() { time.AfterFunc(d, cancel) })
+	return ctx, func() {
+		stop()
+		cancel()
+	}
 }
 
 // retract replaces the last report, which may be that of an earlier run, with one that confirms nothing.

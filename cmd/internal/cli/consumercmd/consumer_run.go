@@ -311,6 +311,7 @@ func runConsumer(s *cmdutil.Session) error {
 		}
 		if s.IsSet("sidecar-of") {
 			c := &sidecar{follower: f, address: s.String("sidecar-of"), dial: new(net.Dialer).DialContext}
+			a.reporter.drain = reportDrainTimeout
 			return c.run(s.Ctx, a.run)
 		}
 		return a.run(s.Ctx)

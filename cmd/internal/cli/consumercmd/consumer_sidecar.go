@@ -25,7 +25,8 @@ const sidecarHelp = `
 const (
 	serviceStopTimeout   = 20 * time.Second
 	serviceCheckInterval = time.Second
-	endReportTimeout     = 7 * time.Second
+	reportDrainTimeout   = 3 * time.Second // a report that arrived after the end would undo it
+	endReportTimeout     = 5 * time.Second
 )
 
 // A sidecar ends a machine's report when both the agent and its service stop. A signal alone is not
@@ -69,7 +70,7 @@ func (c *sidecar) run(ctx context.Context, agent func(context.Context) error) er
 	if err != nil {
 		return err
 	}
-	time.Sleep(serviceCheckInterval) // a report that is still in flight would undo the end
+	time.Sleep(serviceCheckInterval) // the service may only be restarting
 	if !stopped || !c.hasStopped(detached) {
 		c.follower.Log.Warn("the service was not seen to stop, so this machine's report stays valid", "address", c.address, "was_listening", c.wasListening)
 		return nil

@@ -53,3 +53,15 @@ func TestSidecarEndsReportOnlyAfterItsService(t *testing.T) {
 		})
 	}
 }
+
+func TestShutdownWaitsForReportInFlight(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newTestAgent(t)
+		a.latency, a.reporter.drain = 2*time.Second, reportDrainTimeout
+		a.mustInstall(1)
+		ctx, cancel := context.WithTimeout(t.Context(), a.latency/2)
+		defer cancel()
+		a.reporter.run(ctx)
+		a.after(0, 1)
+	})
+}
