@@ -240,7 +240,7 @@ func (d *decoder) providerKeys(value string) (_ string, err error) {
 	case strings.HasPrefix(value, "http://"):
 		return "", errors.New("must be an https URL, a JWK set or a file name")
 	case !strings.HasPrefix(strings.TrimSpace(value), "{"):
-		if content, err = d.readFile(value); err != nil {
+		if content, err = d.readJWKS(value); err != nil {
 			return "", err
 		}
 	}
@@ -249,6 +249,19 @@ func (d *decoder) providerKeys(value string) (_ string, err error) {
 		return "", err
 	}
 	return encodeJWKS(set.Keys)
+}
+
+// readJWKS returns a file that is a JWK set, and converts the other forms that idp add accepts.
+func (d *decoder) readJWKS(file string) ([]byte, error) {
+	content, err := d.readFile(file)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := jwkset.Parse(content); err == nil {
+		return content, nil
+	}
+	text, err := keyfile.PublicJWKS(file, content)
+	return []byte(text), err
 }
 
 func isURL(jwks string) bool { return strings.HasPrefix(jwks, "https://") }
