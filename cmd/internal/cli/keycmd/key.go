@@ -270,7 +270,7 @@ func versionsView(l wire.List[wire.Version]) output.View {
 			v.AddRow(output.Number(ver.Version), output.Number(ver.Version), ver.State.String(), output.Time(ver.Since), output.YesNo(ver.InTrustSet))
 		}
 		for _, i := range ver.Instances {
-			trusted := ver.InTrustSet && i.Condition != lifecycle.InstanceBad
+			trusted := ver.InTrustSet && i.Condition != lifecycle.InstanceBad && i.Condition != lifecycle.Pending
 			v.Rows = append(v.Rows, []string{output.Number(ver.Version), ver.State.String(), output.Time(ver.Since), output.YesNo(trusted), i.Node, output.OrDash(output.ShortID(string(i.KID))),
 				i.Condition.String(), string(i.Driver), i.CKAID, fmt.Sprint(i.Signatures), string(ver.Provenance)})
 			v.Names = append(v.Names, string(i.KID))
