@@ -194,6 +194,17 @@ func TestRecoveryDelaysErasure(t *testing.T) {
 	}
 }
 
+func TestErasureWaitsFromTheWallTimeOfARecovery(t *testing.T) {
+	f := erasureDue(t)
+	f.restoreFirstNode(false)
+	wallTime := f.now().Add(30 * lifecycle.Day)
+	f.ok(&command.RecordLostVersions{At: wallTime})
+	v := f.l.View()
+	if got, want := v.ErasureDueAt(v.Key(ci), v.Version(ci, 1)), wallTime.Add(lifecycle.Day); got != want {
+		t.Errorf("due at %s, want %s", got, want)
+	}
+}
+
 func TestErasedKeyPairsStayWithThePredecessor(t *testing.T) {
 	for _, revoked := range [][]uint64{{2}, {1, 2}} {
 		f := erasureDue(t)
