@@ -74,6 +74,10 @@ func firstEmpty(value any, t reflect.Type) string {
 		if present && value == nil && t == of[wire.Revoke]() && f.Type.Kind() == reflect.String {
 			value = ""
 		}
+		// A webhook without owners receives the events of all owners.
+		if present && value == nil && name == "owners" {
+			return "." + name
+		}
 		// In a request to sign, kid only selects among key pairs that the caller may use anyway.
 		if name == "kid" && t == of[wire.SignRequest]() {
 			continue

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"encoding/json"
 	"strconv"
 	"strings"
 	"testing"
@@ -97,7 +98,17 @@ func TestOwnerFilterIsNeverDropped(t *testing.T) {
 		return n.ask("admin", "PUT", wire.PathCluster, wire.SetCluster{Settings: settings}, append(header, "If-Match", wire.ETag(n.ledger.View().Cluster().Rev))...)
 	}
 	get[wire.Operation](t, put([]string{"web"}))
+	cluster := n.ledger.View().Cluster()
+	body, err := json.Marshal(wire.SetCluster{Settings: cluster.Settings})
+	if err != nil {
+		t.Fatal(err)
+	}
+	putJSON := func(owners string) reply {
+		return n.ask("admin", "PUT", wire.PathCluster, strings.Replace(string(body), `["web"]`, owners, 1), "If-Match", wire.ETag(cluster.Rev))
+	}
 	for name, r := range map[string]reply{
+		"null":               putJSON(`null`),
+		"an empty owner":     putJSON(`[""]`),
 		"an empty list":      put([]string{}),
 		"an older client":    put(nil, "Chancery-Format", "7"),
 		"an unversioned SDK": put(nil, "User-Agent", "Go-http-client/2.0"),
@@ -106,4 +117,5 @@ func TestOwnerFilterIsNeverDropped(t *testing.T) {
 			t.Errorf("%s: %v", name, e)
 		}
 	}
+	refused(t, putJSON(`[null]`), wire.Invalid)
 }
