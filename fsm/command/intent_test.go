@@ -1,6 +1,8 @@
 package command
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"reflect"
 	"slices"
 	"strings"
@@ -179,6 +181,23 @@ func checkEveryFieldHasALine(t *testing.T, body Body, planned []string, lines fu
 		}
 	}
 	walk(body.Kind().String(), reflect.ValueOf(body).Elem())
+}
+
+// Released clients sign the line of a webhook without a format, so it must not change.
+func TestWebhookIntentLines(t *testing.T) {
+	const url = "https://chat.test/hook"
+	for format, want := range map[lifecycle.WebhookFormat]string{
+		"":                     "webhook: chat " + url + " key.revoked key.fenced",
+		lifecycle.WebhookSlack: fmt.Sprintf("webhook-slack: chat https://chat.test#redacted sha256:%x key.revoked key.fenced", sha256.Sum256([]byte(url))),
+	} {
+		hook := lifecycle.Webhook{Name: "chat", URL: url, Kinds: []string{"key.revoked", "key.fenced"}, CA: "pem", Format: format}
+		_, _, lines, _ := IntentOf(&SetSettings{Settings: lifecycle.Settings{Webhooks: []lifecycle.Webhook{hook}}})
+		got := slices.DeleteFunc(lines, func(line string) bool { return !strings.HasPrefix(line, "webhook") })
+		ca := fmt.Sprintf("webhook-ca: chat sha256:%x", sha256.Sum256([]byte(hook.CA)))
+		if !slices.Equal(got, []string{want, ca}) {
+			t.Errorf("got %q, want %q and %q", got, want, ca)
+		}
+	}
 }
 
 func TestIntentLeavesPlannedTimesOut(t *testing.T) {
