@@ -167,7 +167,7 @@ func TestCertificatesGiveOneReminder(t *testing.T) {
 	p := pkitest.NewPKI(t, 1)
 	f := build(t)
 	f.l = p.Ledger
-	const n = state.MaxCertPage + 1
+	const n = 3000 // several pages of a search
 	for i := range n {
 		p.Issue(0, fmt.Sprintf("web-%d.test", i))
 	}
