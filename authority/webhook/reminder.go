@@ -3,6 +3,7 @@ package webhook
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"slices"
 	"sync"
 	"time"
@@ -25,13 +26,13 @@ func (r *slackRunner) sendReminders(ctx context.Context) error {
 			return fmt.Errorf("collect %s: %w", topic.Kind, err)
 		}
 		switch {
-		case summary.Count > 0 && !summary.AlreadySent(&r.hook, last, now):
+		case !summary.Empty() && !summary.AlreadySent(&r.hook, last, now):
 			if err := r.post(ctx, reminderMessage(v, &r.hook, topic, summary, now)); err != nil {
 				return err
 			}
 			r.sender.Sent.Add(1)
 			r.progress.setReminder(lifecycle.SentReminder{Kind: last.Kind, At: now, Digest: summary.Digest})
-		case summary.Count == 0 && last.Digest != 0: // the same list counts as a change if it returns
+		case summary.Empty() && last.Digest != 0: // the same list counts as a change if it returns
 			r.progress.setReminder(lifecycle.SentReminder{Kind: last.Kind, At: last.At})
 		}
 	}
@@ -46,6 +47,7 @@ const cacheFactor = 200
 type listCache struct {
 	topic  reminder.Topic
 	minTTL time.Duration
+	log    *slog.Logger
 
 	mu        sync.Mutex // held while collecting, so that the runners do not all scan the state
 	settings  lifecycle.Settings
@@ -53,14 +55,18 @@ type listCache struct {
 	expires   time.Time
 }
 
+// get fails only if ctx ends. An unreadable list must not delay events and the other reminders.
 func (c *listCache) get(ctx context.Context, v *state.View, w *lifecycle.Webhook, now lifecycle.Instant) (reminder.Summary, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	start := time.Now()
 	if cached := c.settings.Webhook(w.Name); cached == nil || !cached.Equal(w) || start.After(c.expires) {
 		summaries, err := c.topic.Collect(ctx, v, now)
+		if ctx.Err() != nil {
+			return reminder.Summary{}, ctx.Err()
+		}
 		if err != nil {
-			return reminder.Summary{}, err
+			c.log.Warn("collect a reminder; it will be marked as incomplete", "kind", c.topic.Kind, "err", err)
 		}
 		c.settings, c.summaries = v.Cluster().Settings, summaries
 		cost := min(time.Since(start), c.minTTL) // a stalled process must not delay reminders for hours

@@ -68,7 +68,7 @@ func New(c Config) *Sender {
 	c.Log = cmp.Or(c.Log, slog.Default())
 	lists := map[reminder.Kind]*listCache{}
 	for _, topic := range reminder.Topics {
-		lists[topic.Kind] = &listCache{topic: topic, minTTL: c.Timing.Commit}
+		lists[topic.Kind] = &listCache{topic: topic, minTTL: c.Timing.Commit, log: c.Log}
 	}
 	return &Sender{config: c, runners: map[string]*runner{}, lists: lists}
 }

@@ -82,6 +82,12 @@ func eventParagraph(l *state.Leaf, item reminder.Item, now lifecycle.Instant) st
 func reminderMessage(v *state.View, w *lifecycle.Webhook, t reminder.Topic, s reminder.Summary, now lifecycle.Instant) string {
 	more := func(n int) string { return "\n" + line("And %d more: %s", n, t.Command(w)) }
 	text, left := heading(v)+line("%s: %d", t.Title, s.Count), s.Count
+	if s.Incomplete {
+		text += line("Warning: the list is incomplete, because the leader could not read it. See its log, and run: %s", t.Command(w))
+	}
+	if s.Warning != "" {
+		text += line("Warning: %s", s.Warning)
+	}
 	for _, item := range s.First {
 		longer := text + "\n" + line("%s", item.Name) + itemLines(item, now)
 		if len(longer)+len(more(left)) > maxText {

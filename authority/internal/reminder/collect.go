@@ -14,7 +14,7 @@ import (
 )
 
 // Collect returns the topic's list for each webhook that subscribes to it, by name. It reads the state
-// once for all of them.
+// once for all of them. With an error, it returns what it has read, marked as incomplete.
 func (t Topic) Collect(ctx context.Context, v *state.View, now lifecycle.Instant) (map[string]Summary, error) {
 	c := &collector{Cluster: health.Cluster{View: v, Now: now}, kind: t.Kind, summaries: map[string]Summary{}}
 	for _, w := range v.Cluster().Settings.Webhooks {
@@ -39,9 +39,15 @@ func (t Topic) Collect(ctx context.Context, v *state.View, now lifecycle.Instant
 		c.keyRenewals()
 		err = c.certificates(ctx)
 	default:
-		var all []report.Renewal
-		all, _, err = report.CARenewals(v, now)
-		c.addRenewals(all)
+		err = c.caRenewals()
+	}
+	for _, w := range c.hooks {
+		s := c.summaries[w.Name]
+		s.Warning = c.warning
+		if err != nil {
+			s.markIncomplete()
+		}
+		c.summaries[w.Name] = s
 	}
 	return c.summaries, err
 }
@@ -52,6 +58,7 @@ type collector struct {
 	hooks     []*lifecycle.Webhook
 	until     lifecycle.Instant // the end of the longest notice period
 	summaries map[string]Summary
+	warning   string // every webhook receives it, so it must not name any owner's objects
 }
 
 func (c *collector) add(item Item) {
@@ -112,6 +119,15 @@ func (c *collector) keyRenewals() {
 	})
 }
 
+func (c *collector) caRenewals() error {
+	all, unknownDates, err := report.CARenewals(c.View, c.Now)
+	if len(unknownDates) > 0 && c.kind == renewal(report.RenewRoot) {
+		c.warning = "older copies of a root may expire earlier: chancery report renewals"
+	}
+	c.addRenewals(all)
+	return err
+}
+
 func (c *collector) addRenewals(all []report.Renewal) {
 	seen := map[report.Renewal]bool{}
 	for _, r := range all {
@@ -131,6 +147,9 @@ func (c *collector) addRenewals(all []report.Renewal) {
 }
 
 func (c *collector) certificates(ctx context.Context) error {
+	if until := c.View.UnstoredUntil("", c.Now); until != 0 {
+		c.warning = health.UnstoredWarning(until)
+	}
 	validity := c.Validity()
 	q := state.CertQuery{From: c.Now, To: validity.LastExpiry(0, c.until), ToRenew: true, Limit: state.MaxCertPage}
 	for cert, err := range c.View.AllCertificates(q) {

@@ -95,7 +95,18 @@ type Item struct {
 type Summary struct {
 	Count  int
 	First  []Item // those with the earliest deadlines
-	Digest uint64 // independent of the order; 0 for an empty list
+	Digest uint64 // independent of the order; 0 if there is nothing to send
+
+	Warning    string // what the list cannot cover; it is no reason to send an empty list
+	Incomplete bool   // the state could not be read, so even an empty list is sent
+}
+
+// Empty reports whether the list is known to have no items.
+func (s *Summary) Empty() bool { return s.Count == 0 && !s.Incomplete }
+
+func (s *Summary) markIncomplete() {
+	s.Incomplete = true
+	s.Digest++ // the same items count as a change once the list is complete
 }
 
 func (s *Summary) add(item Item) {
