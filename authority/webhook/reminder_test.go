@@ -112,3 +112,17 @@ func TestReminderWarnsOfUnstoredCertificates(t *testing.T) {
 	p.Issue(0, "web.test")
 	f.wantMessage(s, "Certificates to renew", "renew: 1\nWarning: certificates from profiles with store = false")
 }
+
+func TestImportedCertificateReminder(t *testing.T) {
+	f, p := buildPKI(t)
+	ca := f.adoptCA()
+	soon := func(c *x509.Certificate) { c.NotAfter = f.l.Clock().Now().Add(time.Hour) }
+	f.importCertificates(ca.Issue(t, "due.test", soon).Cert.Raw, ca.Issue(t, "renewed.test", soon).Cert.Raw)
+	p.Issue(0, "renewed.test")
+	s := newSlack(t)
+	hook := s.hook("chat", "reminder.certificate")
+	hook.Notice = 2 * lifecycle.Hour
+	f.hooks(hook)
+	f.start()
+	f.wantMessage(s, "Certificates to renew", "renew: 1\n", "for due.test\nOwner: pki\n")
+}

@@ -176,7 +176,17 @@ func (c *collector) certificates(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		c.addCertificate(cert, string(id.Serial), validity.End(cert))
+		end := validity.End(cert)
+		if end > c.until {
+			continue
+		}
+		renewed, err := validity.ImportedRenewed(cert)
+		if err != nil {
+			return err
+		}
+		if !renewed {
+			c.addCertificate(cert, string(id.Serial), end)
+		}
 	}
 	return validity.Err()
 }
