@@ -186,6 +186,16 @@ func TestCertificatesGiveOneReminder(t *testing.T) {
 	}
 }
 
+func TestEventNamesUntrackedCertificate(t *testing.T) {
+	f, _ := buildPKI(t)
+	id := lifecycle.UntrackedID{KID: f.adoptCA().KID, Serial: "2a"}
+	s := newSlack(t)
+	f.hooks(s.hook("chat", "cert.revoked"))
+	f.l.Must(t, &command.RevokeCertificates{Untracked: []command.UntrackedItem{{ID: id, Reason: lifecycle.Superseded}}})
+	f.start()
+	f.wantMessage(s, "cert.revoked", "certificate 2a of issuer legacy", "Owner: pki")
+}
+
 func TestReminderSchedule(t *testing.T) {
 	f := build(t)
 	s := newSlack(t)

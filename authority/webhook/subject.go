@@ -13,8 +13,15 @@ import (
 // subjects returns the objects of an event that pass the webhook's owner filter. Only an event about
 // certificates can have several.
 func subjects(v *state.View, w *lifecycle.Webhook, l *state.Leaf) (items []reminder.Item, err error) {
-	if len(l.Serials) == 0 {
+	if len(l.Serials) == 0 && len(l.Untracked) == 0 {
 		items = append(items, subject(v, l))
+	}
+	for _, serial := range l.Untracked {
+		items = append(items, reminder.Item{
+			Name:   fmt.Sprintf("certificate %s of issuer %s", serial, l.Key),
+			Owners: reminder.Owners(v, l.Key, ""),
+			Next:   listCommand(l.Kind),
+		})
 	}
 	for _, serial := range l.Serials {
 		cert, err := v.Certificate(serial)
@@ -33,7 +40,7 @@ func subjects(v *state.View, w *lifecycle.Webhook, l *state.Leaf) (items []remin
 	return slices.DeleteFunc(items, func(item reminder.Item) bool { return !w.WantsOwners(item.Owners) }), nil
 }
 
-// subject describes the object of an event without stored certificates.
+// subject describes the object of an event without certificates.
 func subject(v *state.View, l *state.Leaf) reminder.Item {
 	item := reminder.Item{Owners: reminder.Owners(v, l.Key, l.Consumer), Next: listCommand(l.Kind)}
 	var names []string
