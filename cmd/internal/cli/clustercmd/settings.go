@@ -1,6 +1,8 @@
 package clustercmd
 
 import (
+	"encoding/json"
+	"fmt"
 	"slices"
 
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
@@ -39,10 +41,18 @@ func emptySettingError(name string) error {
 // checkNullOwners rejects "owners": null, which a template writes for a missing value. It would
 // decode as a webhook without a filter.
 func checkNullOwners(changes map[string]any) error {
-	hooks, _ := changes["webhooks"].([]any)
-	for _, hook := range hooks {
-		fields, _ := hook.(map[string]any)
-		if owners, ok := fields["owners"]; ok && owners == nil {
+	encoded, err := json.Marshal(changes)
+	if err != nil {
+		return fmt.Errorf("encode the settings: %w", err)
+	}
+	var settings struct { // like lifecycle.Settings, it matches names in any case
+		Webhooks []struct{ Owners json.RawMessage }
+	}
+	if err := json.Unmarshal(encoded, &settings); err != nil {
+		return fmt.Errorf("decode the webhooks: %w", err)
+	}
+	for _, w := range settings.Webhooks {
+		if string(w.Owners) == "null" {
 			return cmdutil.EmptyError("the owners of a webhook", "list the owners, or remove the field")
 		}
 	}
