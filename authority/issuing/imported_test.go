@@ -20,6 +20,7 @@ import (
 	"github.com/chancery-project/chancery/authority/issuing"
 	"github.com/chancery-project/chancery/authority/pki/pkitest"
 	"github.com/chancery-project/chancery/authority/publish"
+	"github.com/chancery-project/chancery/authority/report"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -315,5 +316,23 @@ func TestImportedIssuerNameVariants(t *testing.T) {
 	_, err := authority.IdentifyCertificate(c.View(), externalLeaf(other, 20, pkitest.Key(t)))
 	if err == nil {
 		t.Error("a certificate with the name of another CA was accepted")
+	}
+}
+
+func TestDependentsCountImportedCertificates(t *testing.T) {
+	c, old := newCluster(t), externalCA(t, nil, "Old CA", nil)
+	c.importCA("old", old, nil)
+	c.importCertificates("old", externalLeaf(old, 10, pkitest.Key(t)))
+	count := func() (n uint64) {
+		v := c.View()
+		for _, d := range report.Dependents(v, v.Key("old"), v.Clock()) {
+			n += d.Count
+		}
+		return n
+	}
+	want := count() + 1
+	c.importCertificates("old", externalLeaf(old, 11, pkitest.Key(t)))
+	if got := count(); got != want {
+		t.Errorf("got %d certificates, want %d", got, want)
 	}
 }

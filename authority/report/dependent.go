@@ -77,11 +77,7 @@ func Dependents(v *state.View, k *lifecycle.Key, now lifecycle.Instant) (out []D
 			out = append(out, d)
 		}
 	}
-	valid := map[string]uint64{} // by kid
-	var countErr error
-	if v.Issuer(k.ID) != nil {
-		countErr = eachValid(v, k.ID, now, func(cert *lifecycle.Certificate) { valid[cert.IssuerKID]++ })
-	}
+	valid, countErr := countSigned(v, k, now)
 	for _, ver := range v.Versions(k.ID) {
 		for _, i := range v.PublicKeys(ver) {
 			if t := v.CertTally(i.KID); t.Issued > t.Revoked || valid[i.KID] > 0 {

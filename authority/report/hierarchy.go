@@ -71,15 +71,33 @@ func casBelow(v *state.View, key lifecycle.KeyID, selected func(*lifecycle.CACer
 
 // countValid counts certificates by their issuer's kid. With an error, the counts are lower bounds.
 func countValid(v *state.View, now lifecycle.Instant) (map[string]uint64, error) {
-	counts := map[string]uint64{}
-	if _, err := v.ImportedToRenew(now, math.MaxInt64, func(id lifecycle.UntrackedID, _, _ lifecycle.Instant) { counts[id.KID]++ }); err != nil {
+	counts, err := countImported(v, now)
+	if err != nil {
 		return counts, err
 	}
-	err := eachValid(v, "", now, func(cert *lifecycle.Certificate) {
+	err = eachValid(v, "", now, func(cert *lifecycle.Certificate) {
 		if cert.Profile != lifecycle.ProfileCA && cert.Profile != lifecycle.ProfileOCSP && !cert.NodeTLS() {
 			counts[cert.IssuerKID]++
 		}
 	})
+	return counts, err
+}
+
+// countSigned is countValid for the kids of one key. It includes the certificates of CAs and responders.
+func countSigned(v *state.View, k *lifecycle.Key, now lifecycle.Instant) (map[string]uint64, error) {
+	if v.Issuer(k.ID) == nil && k.Purpose != lifecycle.ForSSH {
+		return map[string]uint64{}, nil
+	}
+	counts, err := countImported(v, now)
+	if err != nil {
+		return counts, err
+	}
+	return counts, eachValid(v, k.ID, now, func(cert *lifecycle.Certificate) { counts[cert.IssuerKID]++ })
+}
+
+func countImported(v *state.View, now lifecycle.Instant) (map[string]uint64, error) {
+	counts := map[string]uint64{}
+	_, err := v.ImportedToRenew(now, math.MaxInt64, func(id lifecycle.UntrackedID, _, _ lifecycle.Instant) { counts[id.KID]++ })
 	return counts, err
 }
 
