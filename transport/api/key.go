@@ -87,22 +87,22 @@ func pageOfKeys[T any](c *call, limit int, item func(*lifecycle.Key) (T, bool)) 
 	out := listOf(c, []T{}, "")
 	me, seen := c.snap.Principal(c.caller.Principal), 0
 	c.snap.EachKey(lifecycle.KeyID(c.query.Get(wire.QueryCursor)), func(k *lifecycle.Key) bool {
-		readable := access.Decide(me, access.KeyRead, k.ID).Allowed
-		if seen++; seen > maxScan || readable && len(out.Items) == limit { // the cursor reveals the name
+		if !access.Decide(me, access.KeyRead, k.ID).Allowed {
+			return true // a page must not end here, because the cursor would reveal the name
+		}
+		if seen++; seen > maxScan || len(out.Items) == limit {
 			out.Next = wire.Text(k.ID)
 			return false
 		}
-		if readable {
-			if w, ok := item(k); ok {
-				out.Items = append(out.Items, w)
-			}
+		if w, ok := item(k); ok {
+			out.Items = append(out.Items, w)
 		}
 		return true
 	})
 	return out
 }
 
-// maxScan limits the rows that are read for one page. A filter that matches nothing then
+// maxScan limits the readable keys that are examined for one page. A filter that matches nothing then
 // returns an empty page with a cursor instead of reading everything.
 const maxScan = 10_000
 

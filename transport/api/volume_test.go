@@ -142,3 +142,19 @@ func processorTime(b *testing.B) time.Duration {
 	}
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
+
+func TestKeyCursorOmitsHiddenKeys(t *testing.T) {
+	n := start(t)
+	n.create(createCI)
+	for i := range maxScan {
+		name := fmt.Sprintf("key-%04d", i)
+		n.ledger.Must(t, &command.CreateKey{Name: lifecycle.KeyID(name), Purpose: lifecycle.ForToken, Alg: lifecycle.ES256, Custody: lifecycle.Distributed, Owner: "o", Reason: "r",
+			Policy: lifecycle.DefaultPolicy(lifecycle.ForToken, lifecycle.ES256), Instances: []command.Intent{{Node: n.ledger.NodeID(), CKAID: ledgertest.CKAID(name)}}})
+	}
+	for as, want := range map[string]wire.Text{"signer": "", "admin": "key-9999"} {
+		l := get[wire.List[wire.KeySummary]](t, n.ask(as, "GET", wire.PathKeys+"?purpose=artifact", nil))
+		if len(l.Items) != 1 || l.Next != want {
+			t.Errorf("%s: %d keys and the cursor %q, want 1 and %q", as, len(l.Items), l.Next, want)
+		}
+	}
+}
