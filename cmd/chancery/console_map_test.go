@@ -36,7 +36,7 @@ func TestConsoleTrustMap(t *testing.T) {
 	signIn(t, b, env)
 	for _, width := range []int{390, 1280} {
 		b.width(width)
-		b.shows("map", "corp-root 7 certificates", "logins 1 certificate", "mirror trusts revoked", "envoy unknown", "postgres out of date", verifier+" loaded, not tested")
+		b.shows("map", "corp-root 7 certificates", "logins 1 certificate", "mirror trusts revoked", "envoy unknown", "postgres trusts revoked", verifier+" loaded, not tested")
 		b.shows("map?owner="+url.QueryEscape(owner), "2 keys", "releases")
 		b.shows("map/corp-root", "Valid certificates 7 ", "CAs and keys below 4 ", "Registered verifiers 4 ", "cert-manager", owner)
 		b.shows("issuers/corp-root", "web-ca", owner, "Download root certificates")

@@ -85,3 +85,32 @@ func TestReportFault(t *testing.T) {
 		}
 	}
 }
+
+func TestTrustMapFollowsCertificateRevocations(t *testing.T) {
+	c := newEdgeCluster(t)
+	check := func(when string, want wire.TrustState) {
+		t.Helper()
+		if got := c.trustNodes("admin")["corp"].Verifiers; len(got) != 1 || got[0].State != want {
+			t.Errorf("%s: %+v, want %s", when, got, want)
+		}
+	}
+	leaked, held := c.pki.IssueClient(1, "a.test"), c.pki.IssueClient(1, "b.test")
+	probe := &wire.ProbeReport{Controls: []string{leaked.Issuer.KID}}
+	reload := func() { c.report(c.download(c.pki.Root.KID), probe) }
+	reload()
+	check("with nothing to reject", wire.TrustLoaded)
+	c.revoke(leaked)
+	check("with a CRL from before the revocation", wire.TrustRevoked)
+	reload()
+	check("with the new CRL", wire.TrustLoaded)
+	probe.Rejected = sampleOf(leaked)
+	reload()
+	check("after a rejection", wire.TrustTested)
+
+	c.pki.Revoke(held.Serial(), lifecycle.CertificateHold)
+	check("with a CRL from before the hold", wire.TrustRevoked)
+	reload()
+	check("with a rejection of only the earlier revocation", wire.TrustLoaded)
+	get[wire.Operation](t, c.ask("admin", "POST", wire.PathReleaseCertificates, wire.ReleaseCertificates{Issuer: "corp", Serials: []string{held.Serial().String()}}))
+	check("with a CRL from before the release", wire.TrustOutdated)
+}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -92,25 +93,25 @@ func (s *verifierSummary) checkRevocations(key lifecycle.KeyID) {
 	}
 	s.checked[key] = true
 	for _, r := range s.view.KeyRevocations(key) {
-		s.record(r.Revoked, wire.TrustRevoked, "a revoked key of "+string(key))
+		s.record(r.Revoked, "a revoked key of "+string(key))
 	}
 	for _, ver := range s.view.Versions(key) {
 		for _, i := range s.view.PublicKeys(ver) {
-			// The change may have been the release of a hold, so it proves only that the list is outdated.
 			if index := s.view.CertTally(i.KID).RevokedIndex; index != 0 && i.InTrustSet(ver) {
-				s.record(state.Revoked{Key: key, KIDs: []string{i.KID}, At: s.now, CertIndex: index}, wire.TrustOutdated, "the last certificate revoked by "+string(key))
+				s.record(state.Revoked{Key: key, KIDs: []string{i.KID}, At: s.now, CertIndex: index}, "the last change to the revocation list of "+string(key))
 			}
 		}
 	}
 }
 
-// record adds the machines that a revocation concerns. Those that have missed it get the state missed.
-func (s *verifierSummary) record(r state.Revoked, missed wire.TrustState, subject string) {
+// record adds the machines that a revocation concerns.
+func (s *verifierSummary) record(r state.Revoked, subject string) {
+	missed := sync.OnceValue(func() wire.TrustState { return s.stateIfMissed(r) })
 	for _, m := range s.view.Verifiers(r, s.now) {
 		found := wire.TrustVerifier{State: wire.TrustUnknown, Detail: fmt.Sprintf("%s, for %s: %s", cmp.Or(m.Instance, m.Consumer.Name), subject, m.Detail)}
 		switch m.State {
 		case lifecycle.VerifierTrusts:
-			found.State = missed
+			found.State = missed()
 		case lifecycle.VerifierLoaded:
 			found.State = wire.TrustLoaded
 		case lifecycle.VerifierTested:
@@ -125,4 +126,18 @@ func (s *verifierSummary) record(r state.Revoked, missed wire.TrustState, subjec
 		}
 		s.worst[id] = found
 	}
+}
+
+// stateIfMissed returns the state of a machine that lacks r. A revocation list also changes when a
+// hold is released, which only the log can tell from a revocation.
+func (s *verifierSummary) stateIfMissed(r state.Revoked) wire.TrustState {
+	if r.CertIndex == 0 {
+		return wire.TrustRevoked
+	}
+	revokes := false
+	err := eachLeafOf(s.view, r.CertIndex, func(l *state.Leaf) { revokes = revokes || l.Kind == state.EventCertRevoked })
+	if revokes || err != nil {
+		return wire.TrustRevoked
+	}
+	return wire.TrustOutdated
 }
