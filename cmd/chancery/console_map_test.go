@@ -100,6 +100,7 @@ func (b *browser) checkTeamLead(hiddenKID string) {
 			}
 		}
 	}
+	b.shows("map/data-ca", "not checked")
 	b.shows("denials", "Your roles do not allow")
 	for page, hidden := range map[string]string{"map/": "releases", "log?key=": "releases", "principals/": "db-operator"} {
 		if got, want := strings.ReplaceAll(b.visit(page+hidden), hidden, "nosuch"), b.visit(page+"nosuch"); got != want {

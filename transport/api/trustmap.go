@@ -89,9 +89,9 @@ func (c *call) newTrustMapper() (*trustMapper, error) {
 
 func (m *trustMapper) describe(k *lifecycle.Key) (wire.TrustNode, error) {
 	s := m.summary(k)
-	n := wire.TrustNode{Name: s.Name, Purpose: k.Purpose, Owner: k.Owner, State: s.State, Unavailable: s.Unavailable,
+	n := wire.TrustNode{Name: s.Name, Purpose: k.Purpose, Owner: k.Owner, State: s.State, Unavailable: s.Unavailable, Restricted: !m.readsKey(k.ID),
 		Certificates: m.counts.byKey[k.ID], Signers: []string{}, Verifiers: []wire.TrustVerifier{}}
-	if age := k.Policy.Overdue(); age > 0 && k.Active != 0 && m.readsKey(k.ID) {
+	if age := k.Policy.Overdue(); age > 0 && k.Active != 0 && !n.Restricted {
 		n.RotateBy = wire.Time(s.ActivatedAt.Instant().Add(age))
 	}
 	if k.Purpose == lifecycle.ForCertificate || k.Purpose == lifecycle.ForSSH {

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -113,4 +114,13 @@ func TestTrustMapFollowsCertificateRevocations(t *testing.T) {
 	check("with a rejection of only the earlier revocation", wire.TrustLoaded)
 	get[wire.Operation](t, c.ask("admin", "POST", wire.PathReleaseCertificates, wire.ReleaseCertificates{Issuer: "corp", Serials: []string{held.Serial().String()}}))
 	check("with a CRL from before the release", wire.TrustOutdated)
+}
+
+func TestTrustMapMarksRestrictedIssuers(t *testing.T) {
+	c := newPKICluster(t)
+	c.ledger.Must(t, &command.AddPrincipal{Replace: true, Principal: command.PrincipalRecord{Name: "signer", Kind: lifecycle.Service,
+		Grants: []lifecycle.Grant{{Role: lifecycle.Signer, Keys: "root"}}}})
+	if got := c.trustNodes("signer"); got["root"].Restricted || !got["corp"].Restricted {
+		t.Errorf("a signer of root reads %+v", got)
+	}
 }

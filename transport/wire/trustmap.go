@@ -12,6 +12,7 @@ type TrustNode struct {
 	Owner       string            `json:"owner"`
 	State       lifecycle.State   `json:"state"`                 // of the active version, or else the newest
 	Unavailable bool              `json:"unavailable,omitempty"` // no running node can sign with the active version
+	Restricted  bool              `json:"restricted,omitempty"`  // the caller's roles do not cover it, so status may omit its problems
 	RotateBy    Time              `json:"rotate_by,omitzero"`
 
 	IssuerKind lifecycle.IssuerKind `json:"issuer_kind,omitempty"`

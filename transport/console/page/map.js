@@ -27,7 +27,8 @@ function keyCard(node, depth, view) {
 
 function groupCard(nodes, card) {
   const states = nodes.map(healthOf), { kind } = leastSafe(states);
-  const label = number(states.filter(s => s.kind === kind).length) + { red: ' critical', amber: ' with warnings', idle: ' inactive', ok: ' active' }[kind];
+  const idle = nodes.some(n => n.restricted) ? ' not checked' : ' inactive';
+  const label = number(states.filter(s => s.kind === kind).length) + { red: ' critical', amber: ' with warnings', idle, ok: ' active' }[kind];
   return { nodes, state: { kind, label }, count: certificateLabel(nodes), note: '', ...card };
 }
 

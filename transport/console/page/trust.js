@@ -42,6 +42,7 @@ function healthOf(node) {
   if (deadline < Math.min(expiry, nextMonth)) return { kind: 'amber', label: 'chain fails ' + relative(deadline) };
   if (expiry < nextMonth) return { kind: 'amber', label: 'expires ' + relative(expiry) };
   if (rotation < now()) return { kind: 'amber', label: 'rotation overdue' };
+  if (node.restricted) return { kind: 'idle', label: 'not checked' }; // status hides its problems
   if (expiry) return { kind: 'ok', label: 'expires ' + day(expiry) };
   return { kind: 'ok', label: rotation ? 'rotate by ' + day(rotation) : 'active' };
 }
