@@ -107,21 +107,27 @@ func listOf[T any](c *call, items []T, next wire.Text) wire.List[T] {
 	return l
 }
 
-func (c *call) principal(p *lifecycle.Principal) wire.Principal {
+func (c *call) principal(p *lifecycle.Principal, tokens int) wire.Principal {
 	w := wire.Principal{Name: p.Name, Kind: p.Kind, Roles: roles(p), SSHKeys: notNil(p.SSHKeys), Certs: notNil(p.Certs), JWTs: []string{}, Team: p.Team, SSOOnly: p.SSOOnly,
-		Created: origin(p.Created), RevokedAt: wire.Time(p.RevokedAt), RevokedBy: wire.Text(p.RevokedBy), CompromisedKeys: c.snap.ReportedKeysOf(p.Name)}
+		Created: origin(p.Created), RevokedAt: wire.Time(p.RevokedAt), RevokedBy: wire.Text(p.RevokedBy), CompromisedKeys: c.snap.ReportedKeysOf(p.Name), Tokens: tokens}
 	for _, i := range p.Identities {
 		w.JWTs = append(w.JWTs, i.String())
 		if !i.Extended {
 			w.ExactJWTs = append(w.ExactJWTs, i.String())
 		}
 	}
+	return w
+}
+
+// countValidTokens returns the number of each principal's valid tokens.
+func (c *call) countValidTokens() map[string]int {
+	counts, now := map[string]int{}, c.now()
 	for _, t := range c.snap.Tokens() {
-		if t.Principal == p.Name && t.RevokedAt == 0 && c.now() < t.ExpiresAt {
-			w.Tokens++
+		if t.RevokedAt == 0 && now < t.ExpiresAt {
+			counts[t.Principal]++
 		}
 	}
-	return w
+	return counts
 }
 
 func roles(p *lifecycle.Principal) []string {
@@ -149,7 +155,9 @@ func (c *call) listPrincipals() (any, error) {
 	if err := c.may(verb, ""); err != nil {
 		return nil, err
 	}
-	return pageOf(c, all, func(p *lifecycle.Principal) string { return p.Name }, c.principal)
+	tokens := c.countValidTokens()
+	return pageOf(c, all, func(p *lifecycle.Principal) string { return p.Name },
+		func(p *lifecycle.Principal) wire.Principal { return c.principal(p, tokens[p.Name]) })
 }
 
 func (c *call) showPrincipal() (any, error) {
@@ -164,7 +172,7 @@ func (c *call) showPrincipal() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return c.principal(p), nil
+	return c.principal(p, c.countValidTokens()[p.Name]), nil
 }
 
 func (c *call) addPrincipal(req authority.Request, in *wire.AddPrincipal) (any, error) {
