@@ -89,3 +89,22 @@ func TestRetireRoot(t *testing.T) {
 		}
 	}
 }
+
+func TestRevocationCountsBrokenCertificates(t *testing.T) {
+	for path, body := range map[string]string{
+		wire.PathRevoke:  `{"reason": "keyCompromise"}`,
+		wire.PathReplace: `{"reason": "keyCompromise", "emergency": true}`,
+	} {
+		c := newPKICluster(t)
+		c.pki.Issue(1, "a.test")
+		for _, step := range []struct{ query, want string }{
+			{"?" + wire.QueryPlan + "=true", "would stop verifying; not renewed yet: 1,"},
+			{"?wait=committed", "will stop verifying; not renewed yet: 1,"},
+		} {
+			op := get[wire.Operation](t, c.ask("admin", "POST", wire.Path(path, "corp")+step.query, body))
+			if strings.Count(strings.Join(op.Warnings, "\n"), step.want) != 1 {
+				t.Errorf("%s%s: warnings = %q, want %q", path, step.query, op.Warnings, step.want)
+			}
+		}
+	}
+}
