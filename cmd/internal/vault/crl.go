@@ -51,6 +51,9 @@ func (c *call) issuerCRLJSON() error    { return c.serveBundleAs("crl") }
 func (c *call) serveBundleAs(field string) error {
 	// The caller's headers could select a range, a compression or an empty response.
 	r := http.Request{Method: http.MethodGet, URL: &url.URL{Path: c.bundlePath()}, Header: http.Header{}, RemoteAddr: c.r.RemoteAddr, TLS: c.r.TLS}
+	if c.r.Method == http.MethodHead { // otherwise, the node would encode a bundle that the caller need not download
+		r.Method = http.MethodHead
+	}
 	out := &fieldWriter{ResponseWriter: c.w, field: field}
 	w := &recorder{outer: out, header: http.Header{}, stream: true}
 	c.Public.ServeHTTP(w, r.WithContext(c.r.Context()))
@@ -72,6 +75,7 @@ func (w *fieldWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
 func (w *fieldWriter) WriteHeader(status int) {
 	transport.JSON(w.Header())
+	w.Header().Set("Transfer-Encoding", "chunked") // subjects the response to the limits on anonymous downloads
 	w.ResponseWriter.WriteHeader(status)
 	_, _ = fmt.Fprintf(w.ResponseWriter, `{"lease_id":"","renewable":false,"lease_duration":0,"data":{%q:"`, w.field)
 }

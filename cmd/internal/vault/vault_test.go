@@ -376,9 +376,16 @@ func TestCRLAsJSON(t *testing.T) {
 	for request, field := range map[string]string{"GET pki/cert/crl": "certificate", "GET pki/issuer/default/crl": "crl"} {
 		r := newRequest("", request, "")
 		r.Header.Set("Range", "bytes=0-9")
-		if got := f.serve(r); got.Code != http.StatusOK || got.text(field) != bundle || got.Header().Get("Content-Length") != "" {
+		got := f.serve(r)
+		if got.Header().Get("Transfer-Encoding") != "chunked" {
+			t.Errorf("%s would not count as a download", request)
+		}
+		if got.Code != http.StatusOK || got.text(field) != bundle || got.Header().Get("Content-Length") != "" {
 			t.Errorf("%s: got %d %v %.200s", request, got.Code, got.Header(), got.Body)
 		}
+	}
+	if got := f.expect(t, http.StatusOK, "", "HEAD pki/cert/crl", ""); got.text("certificate") != "" {
+		t.Error("HEAD encoded the bundle")
 	}
 }
 

@@ -70,10 +70,14 @@ func (w *response) start() error {
 	return nil
 }
 
+// isDownload reports whether the body is large, or the handler has declared its length unknown.
 func (w *response) isDownload() bool {
-	length := w.Header()["Content-Length"]
-	if w.head || len(length) == 0 {
+	if w.head {
 		return false
+	}
+	length := w.Header()["Content-Length"]
+	if len(length) == 0 {
+		return w.Header().Get("Transfer-Encoding") == "chunked"
 	}
 	n, err := strconv.ParseInt(length[0], 10, 64)
 	return err == nil && n >= downloadBytes
