@@ -88,12 +88,17 @@ func (r *noteReader) Unwrap(stanzas []*age.Stanza) ([]byte, error) {
 			r.found = json.Unmarshal(s.Body, &r.note) == nil
 		}
 	}
+	failure := age.ErrIncorrectIdentity
 	for _, id := range r.identities {
-		if key, err := id.Unwrap(stanzas); !errors.Is(err, age.ErrIncorrectIdentity) {
+		switch key, err := id.Unwrap(stanzas); {
+		case errors.Is(err, age.ErrIncorrectIdentity):
+		case errors.Is(err, errPlugin): // a lost device must not block the spare key after it
+			failure = err
+		default:
 			return key, err
 		}
 	}
-	return nil, age.ErrIncorrectIdentity
+	return nil, failure
 }
 
 // errNoNote is returned for a file that this package has not written.
