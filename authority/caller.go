@@ -23,9 +23,11 @@ type Credential struct {
 	Remote   string // network address, for the audit record
 	Looks    bool   // the request only reads what the console shows, so a session of the console is enough
 
-	// Principal selects one of the principals that a JWT matches. Any other credential
+	// Principal selects one of the principals that a person's ID token matches. Any other credential
 	// must belong to it. "" = the credential's only principal.
 	Principal string
+	// VaultLogin lets Principal select for a workload's JWT too.
+	VaultLogin bool
 
 	Verifier *idp.Verifier // remembers tokens of identity providers; nil = each is verified every time
 }
@@ -118,7 +120,11 @@ func (c Caller) personRevoked(v *state.View) bool {
 func resolve(v *state.View, c Credential, now time.Time) (Caller, error) {
 	switch {
 	case idp.IsToken(c.Token):
-		who, err := c.Verifier.IdentifyAs(v, c.Token, c.Principal, lifecycle.Instant(now.UnixMilli()))
+		identify := c.Verifier.IdentifyAs
+		if c.VaultLogin {
+			identify = c.Verifier.IdentifyByRole
+		}
+		who, err := identify(v, c.Token, c.Principal, lifecycle.Instant(now.UnixMilli()))
 		if err != nil {
 			return Caller{}, fmt.Errorf("%w: %w", ErrUnauthenticated, err)
 		}

@@ -100,7 +100,7 @@ func TestTokenThatLostItsClaimsSuggestsLogin(t *testing.T) {
 	}
 }
 
-func TestWorkloadHasNoPersonAndSelectsAmongItsMatches(t *testing.T) {
+func TestWorkloadHasNoPersonAndNoChoice(t *testing.T) {
 	f := newFixture(t)
 	f.principal("engineers", "github team=eng")
 	token := f.idToken("email_verified", false, "azp", "other")
@@ -108,12 +108,8 @@ func TestWorkloadHasNoPersonAndSelectsAmongItsMatches(t *testing.T) {
 		t.Errorf("a workload has the person %q", who.Person)
 	}
 	f.principal("carol", "github sub=carol")
-	f.principal("dana", "github sub=dana")
-	for principal, allowed := range map[string]bool{"carol": true, "engineers": true, "dana": false, "unknown": false} {
-		who, err := f.verifier.IdentifyAs(f.l.View(), token, principal, lifecycle.Instant(time.Now().UnixMilli()))
-		if (err == nil) != allowed || (allowed && who.Principal != principal) {
-			t.Errorf("selecting %s: got %+v, %v", principal, who, err)
-		}
+	if who, err := f.verifier.IdentifyAs(f.l.View(), token, "carol", lifecycle.Instant(time.Now().UnixMilli())); err == nil {
+		t.Errorf("a workload selected %s among two principals", who.Principal)
 	}
 }
 

@@ -29,6 +29,7 @@ type Verifier struct {
 type cacheKey struct {
 	digest    [sha256.Size]byte
 	principal string
+	byRole    bool // see IdentifyByRole
 }
 
 // Identified says which principal a token belongs to.
@@ -52,10 +53,20 @@ func (r *Verifier) Identify(v *state.View, compact string, now lifecycle.Instant
 	return r.IdentifyAs(v, compact, "", now)
 }
 
-// IdentifyAs is Identify for a request that may select one of the principals that the token
-// matches. If a workload's token matches only one, principal has no effect.
+// IdentifyAs is Identify for a request that may select one of the principals that a person's token
+// matches. A workload's token must match only one, and principal has no effect on it.
 func (r *Verifier) IdentifyAs(v *state.View, compact, principal string, now lifecycle.Instant) (*Identified, error) {
-	key := cacheKey{sha256.Sum256([]byte(compact)), principal}
+	return r.identify(v, compact, principal, false, now)
+}
+
+// IdentifyByRole is IdentifyAs for a Vault login, whose role also selects among the principals that a
+// workload's token matches.
+func (r *Verifier) IdentifyByRole(v *state.View, compact, role string, now lifecycle.Instant) (*Identified, error) {
+	return r.identify(v, compact, role, true, now)
+}
+
+func (r *Verifier) identify(v *state.View, compact, principal string, byRole bool, now lifecycle.Instant) (*Identified, error) {
+	key := cacheKey{sha256.Sum256([]byte(compact)), principal, byRole}
 	if known := r.known(key); known != nil && known.holds(v) && r.trusts(v, known.Admission.IDP, known.key) {
 		if err := known.times.check(now); err != nil {
 			return nil, err
@@ -72,7 +83,7 @@ func (r *Verifier) IdentifyAs(v *state.View, compact, principal string, now life
 	if v.ProviderKeyBlocked(t.idp, t.key) {
 		return nil, fmt.Errorf("the token is signed with key %.80q, which was reported as compromised: replace that key at %s", t.key.KID, t.idp.Name)
 	}
-	p, err := principalOf(v, t, principal)
+	p, err := principalOf(v, t, principal, byRole)
 	if err != nil {
 		return nil, err
 	}
@@ -90,17 +101,16 @@ func (r *Verifier) IdentifyAs(v *state.View, compact, principal string, now life
 	return who, nil
 }
 
-func principalOf(v *state.View, t *token, requested string) (*lifecycle.Principal, error) {
+func principalOf(v *state.View, t *token, requested string, byRole bool) (*lifecycle.Principal, error) {
 	switch found := v.PrincipalsOfToken(t.idp.Name, t.claims); {
 	case t.person != "":
 		return selectPrincipal(t, found, requested)
-	case len(found) == 1:
-		return found[0], nil
-	default:
-		if i := slices.Index(principalNames(found), requested); i >= 0 {
-			return found[i], nil
-		}
+	case byRole && slices.Contains(principalNames(found), requested):
+		return v.Principal(requested), nil
+	case len(found) != 1:
 		return nil, notOne(t, found)
+	default:
+		return found[0], nil
 	}
 }
 
@@ -132,7 +142,7 @@ func notOne(t *token, found []*lifecycle.Principal) error {
 	if len(found) == 0 {
 		return fmt.Errorf("no principal has the claims of this token of %s; an admin gives it to one with: chancery principal grant NAME --jwt '%.300s'", t.idp.Name, suggestRule(t))
 	}
-	return fmt.Errorf("the token stands for %d principals, %s: an admin names further claims for one of them (--jwt), or the request selects one, with a Vault login's role or the header Chancery-Principal", len(found), strings.Join(principalNames(found), " and "))
+	return fmt.Errorf("the token stands for %d principals, %s: an admin names further claims for one of them (--jwt), or a Vault login's role selects one", len(found), strings.Join(principalNames(found), " and "))
 }
 
 func (r *Verifier) known(key cacheKey) *Identified {

@@ -164,6 +164,7 @@ func (c *call) identify(address string) (err error) {
 	if cred.Principal, err = selectedPrincipal(c.r); err != nil {
 		return err
 	}
+	cred.VaultLogin = cred.Principal != "" && c.isVaultLogin()
 	if cred.Token == "" && cred.Looks {
 		cred.Token = c.sessionCookie()
 	}

@@ -107,6 +107,9 @@ func (c *call) sendTo(ctx context.Context, addr string) (*http.Response, error) 
 	}
 	req.Header.Set("User-Agent", c.r.UserAgent()) // if empty, this suppresses Go's default, which implies an older SDK
 	req.Header[headerForwarded] = []string{c.Node}
+	if c.isVaultLogin() {
+		req.Header.Add(headerForwarded, forwardedVaultLogin)
+	}
 	req.Header[headerClientAddr] = []string{c.r.RemoteAddr}
 	req.Header.Del("X-Forwarded-For") // the leader may count this node among its trusted proxies
 	return c.ForwardTransport.RoundTrip(req)

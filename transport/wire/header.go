@@ -65,7 +65,7 @@ const (
 	TypeBinary = "application/octet-stream"
 )
 
-// HeaderPrincipal selects one of the principals that a JWT matches. With any other
+// HeaderPrincipal selects one of the principals that a person's ID token matches. With any other
 // credential, it must be absent or specify that credential's principal.
 const HeaderPrincipal = "Chancery-Principal"
 

@@ -3,6 +3,7 @@ package vault
 import (
 	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/chancery-project/chancery/authority/idp/idptest"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/transport/wire"
 )
 
 // addProvider adds the identity provider ci, and returns a five-minute JWT of project 22 on main.
@@ -62,6 +64,22 @@ func TestRoleSelectsAmongMatchingPrincipals(t *testing.T) {
 
 	f.setWorkload(t, "build", "ci project=24", "root")
 	sign(http.StatusForbidden, build) // it must not become the remaining match
+}
+
+func TestAPIPortRejectsJWTWithSeveralMatches(t *testing.T) {
+	f := newFixture(t)
+	jwt := f.addProvider(t)
+	f.setWorkload(t, "build", "ci project=22", "root")
+	f.setWorkload(t, "deploy", "ci project=22 ref=main", "release")
+	f.login(t, http.StatusOK, "deploy", jwt) // the verifier caches this selection
+
+	w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, wire.PathWhoAmI, nil)
+	r.Header.Set("Authorization", wire.BearerScheme+jwt)
+	r.Header.Set(wire.HeaderPrincipal, "deploy")
+	f.handler.API.ServeHTTP(w, r)
+	if w.Code != http.StatusUnauthorized || !strings.Contains(w.Body.String(), "2 principals") {
+		t.Errorf("got %d %s", w.Code, w.Body)
+	}
 }
 
 func TestRenewalReportsRemainingLifetime(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport"
+	"github.com/chancery-project/chancery/transport/api"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -41,6 +42,7 @@ func (c *call) apiRequest(method, path string) *http.Request {
 		Header: http.Header{"Authorization": {wire.BearerScheme + c.credential}, "User-Agent": {c.r.UserAgent()}}}
 	if c.principal != "" {
 		r.Header.Set(wire.HeaderPrincipal, c.principal)
+		return r.WithContext(api.WithVaultLogin(c.r.Context()))
 	}
 	return r.WithContext(c.r.Context())
 }
