@@ -34,6 +34,8 @@ func newCmdIssuerCreate() *cmdutil.Command {
 			prints a warning if a node is not ready.`,
 		Examples: []string{
 			"chancery issuer create corp --owner pki@example.com --reason 'internal TLS' --permit-dns corp.test",
+			"chancery issuer create acme --root --cn 'Acme Root' --owner pki --reason TLS",
+			"chancery issuer create web --parent acme --owner pki --reason TLS",
 			"chancery issuer create corp --custody shared --escrow escrow.pub --owner pki --reason TLS",
 			"chancery issuer create old --file ca.p12 --password-file pw --crl old.crl --owner pki --reason TLS",
 		},

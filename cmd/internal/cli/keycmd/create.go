@@ -46,6 +46,7 @@ func newCmdKeyCreate() *cmdutil.Command {
 		Examples: []string{
 			"chancery key create ci --purpose artifact --alg ES256 --owner release@example.com --reason 'sign release tarballs'",
 			"chancery key create web --purpose token --owner auth@example.com --reason 'session tokens' --label team=auth",
+			"chancery key create people --purpose ssh --owner ops@example.com --reason 'SSH logins'",
 			"chancery key create rel --purpose artifact --custody shared --escrow escrow.pub --owner release@example.com --reason 'sign releases'",
 		},
 		Flags: newKeyFlags(append([]cmdutil.Flag{

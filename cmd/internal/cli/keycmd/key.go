@@ -316,6 +316,7 @@ func newCmdKeyExport() *cmdutil.Command {
 		Examples: []string{
 			"chancery key export ci --format jwks > ci.jwks",
 			"chancery key export ci --node n1 --format pem > n1.pem",
+			"chancery key export people --format ssh > people.pub",
 			"chancery key export root --format escrow --out root.escrow",
 		},
 		Flags: []cmdutil.Flag{

@@ -17,6 +17,7 @@ type suggestion struct {
 	name    string // such as "key create"
 	command *cmdutil.Command
 	flag    string // the flag that its example should have, or ""
+	typed   string // other words that its example should have
 }
 
 // A commandName is a set of words that leads to a command: its path, or one of the phrases.

@@ -1,20 +1,30 @@
 package root
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 )
 
-// synonymousFlag returns the flag that does what name does in other tools, or "".
-func synonymousFlag(name string, flags []cmdutil.Flag) string {
-	for _, candidate := range append([]string{name}, translate(flagSynonyms, name)...) {
-		if cmdutil.FindFlag(flags, candidate) != nil {
-			return candidate
+// synonymousFlags returns the flags that do what name does in other tools.
+func synonymousFlags(name string, flags []cmdutil.Flag) []string {
+	if cmdutil.FindFlag(flags, name) != nil {
+		return []string{name}
+	}
+	var found []string
+	for _, candidate := range translate(flagSynonyms, name) {
+		if cmdutil.FindFlag(flags, candidate) != nil && !slices.Contains(found, candidate) {
+			found = append(found, candidate)
 		}
 	}
-	return ""
+	return found
+}
+
+// synonymousFlag returns the first of synonymousFlags, or "".
+func synonymousFlag(name string, flags []cmdutil.Flag) string {
+	return cmp.Or(synonymousFlags(name, flags)...)
 }
 
 // similarFlag returns the only flag that name misspells, abbreviates or extends, or "". A shared

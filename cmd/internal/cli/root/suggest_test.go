@@ -52,6 +52,7 @@ func TestSearch(t *testing.T) {
 		"get jwks":                     "key export",
 		"ssh cert list":                "cert list",
 		"isuer lsit":                   "issuer list",
+		"cluster join-token":           "node token",
 		"frobnicate":                   "",
 		"mode":                         "",
 		"/":                            "",
@@ -91,6 +92,9 @@ func TestUsageErrors(t *testing.T) {
 		"key show":                       "example: chancery key show ci",
 		"acme bind":                      "example: chancery acme bind",
 		"events ci":                      "--key",
+		"ssh ca create users":            "--purpose ssh",
+		"ca create root --common-name a": "--root --cn",
+		"key create web --type jwt":      "did you mean --alg or --purpose?",
 		"kv get password":                "does not store secrets",
 
 		// A line break after the word shows that nothing is suggested.

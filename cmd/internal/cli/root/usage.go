@@ -62,6 +62,7 @@ func (p *permuter) alternatives(words []string) []string {
 
 // unknownCommand returns the error for a word that is no subcommand of the command so far.
 func (p *permuter) unknownCommand(word string, rest []string) error {
+	typed := strings.Join(append([]string{p.name(), word}, rest...), " ")
 	firstFlag := ""
 	if i := slices.IndexFunc(rest, func(w string) bool { return strings.HasPrefix(w, "-") }); i >= 0 {
 		firstFlag = strings.TrimLeft(rest[i], "-")
@@ -77,9 +78,12 @@ func (p *permuter) unknownCommand(word string, rest []string) error {
 	}
 	var names []string
 	for _, s := range found {
-		s.flag = cmp.Or(s.flag, firstFlag)
+		s.flag, s.typed = cmp.Or(s.flag, firstFlag), typed
 		names = append(names, p.correction(s, rest))
 		advice = append(advice, s.advice()...)
+	}
+	if len(found) == 1 && firstFlag != "" {
+		advice = append(advice, optionsLine(found[0].command)...)
 	}
 	question := ""
 	if len(found) > 0 {
@@ -128,17 +132,24 @@ func (p *permuter) unknownFlag(message, name string) error {
 	} else {
 		current.flag = cmp.Or(synonymousFlag(name, own), similarFlag(name, own), synonymousFlag(name, all), similarFlag(name, all))
 	}
-	if current.flag != "" {
-		message += ": did you mean --" + current.flag + "?"
+	meant := synonymousFlags(name, own)
+	if len(meant) == 0 && current.flag != "" {
+		meant = []string{current.flag}
+	}
+	if len(meant) > 0 {
+		message += ": did you mean --" + strings.Join(meant, " or --") + "?"
 	}
 	err := cmdutil.Usagef("%s", message)
 	if len(p.path) == 0 {
 		return &advisedError{err, []string{"see: chancery --help, or chancery version"}}
 	}
-	advice := current.advice()
-	if f := cmdutil.FindFlag(all, current.flag); f != nil {
-		advice = slices.Insert(advice, 0, f.Synopsis()+": "+f.Usage())
-	} else if arg == "" {
+	var advice []string
+	for _, flag := range meant {
+		f := cmdutil.FindFlag(all, flag)
+		advice = append(advice, f.Synopsis()+": "+f.Usage())
+	}
+	advice = append(advice, current.advice()...)
+	if len(meant) == 0 && arg == "" {
 		advice = append(advice, p.siblingWithFlag(name)...)
 	}
 	return &advisedError{err, slices.Concat(advice, optionsLine(current.command), p.alternatives(append(slices.Clone(p.args), name)))}
@@ -173,19 +184,29 @@ func (s suggestion) advice() []string {
 	return lines
 }
 
-// example returns the first example that runs the command, preferring one that has s.flag.
+// example returns the first example that runs the command. It prefers one that has s.flag, and then
+// the one with the most typed words.
 func (s suggestion) example() string {
-	first := ""
+	var best string
+	var bestRank []int
 	for _, example := range s.command.Examples {
 		if !strings.Contains(example, "chancery "+s.name) {
 			continue
 		}
-		if s.flag != "" && slices.Contains(strings.Fields(example), "--"+s.flag) {
-			return example
+		fields, rank := strings.Fields(example), []int{0, 0}
+		if s.flag != "" && slices.Contains(fields, "--"+s.flag) {
+			rank[0] = 1
 		}
-		first = cmp.Or(first, example)
+		for _, word := range splitWords(s.typed) {
+			if slices.Contains(fields, word) || slices.Contains(fields, "--"+word) {
+				rank[1]++
+			}
+		}
+		if slices.Compare(rank, bestRank) > 0 {
+			best, bestRank = example, rank
+		}
 	}
-	return first
+	return best
 }
 
 func optionsLine(c *cmdutil.Command) []string {

@@ -55,7 +55,7 @@ var wordSynonyms = []translation{
 var phrases = []translation{
 	{"list", "key list"},
 	{"genrsa, genpkey, ecparam, keygen, jwk create, crypto keypair, write key", "key create"},
-	{"public key, pubkey, pkey, jwks, jwks export, key jwks, key pub, key pubkey", "key export"},
+	{"public key, pubkey, pkey, jwks, jwt jwks, jwks export, key jwks, key pub, key pubkey", "key export"},
 	{"key set, key label, key annotate, key owner, key chown, set owner", "key policy set"},
 	{"key log", "key history"},
 	{"key sign, sign blob, sign file, attest", "sign"},
@@ -81,6 +81,7 @@ var phrases = []translation{
 	{"ssh cert, ssh issue, ssh login", "ssh sign"},
 	{"ssh list, ssh cert list", "cert list"},
 	{"ssh ca create, ssh init", "key create"},
+	{"ssh ca show, ssh ca export, ssh public key, ssh roots", "key export"},
 	{"ssh cert revoke", "ssh revoke"},
 	{"ssh cert renew", "ssh renew"},
 	{"acme enable", "issuer set --acme"},
@@ -100,7 +101,8 @@ var phrases = []translation{
 	{"provisioner, provisioner add", "idp add, principal add, acme bind"},
 	{"provisioner list", "idp list, principal list, acme list"},
 	{"info, cluster status, ca health, server status, dev status, autopilot", "status"},
-	{"node add, node join", "node token, join"},
+	{"node add, node join, cluster join", "node token, join"},
+	{"cluster join token, node join token, join token create, node invite", "node token"},
 	{"step down", "node transfer-leader"},
 	{"setting, setting show, setting list", "cluster show"},
 	{"setting set, webhook", "cluster set"},
@@ -124,7 +126,7 @@ const qualifiers = "operator, raft, sys, transit, crypto, pki, ca, cluster, auth
 // unsupported holds the words for what Chancery does not do. "backup decrypt" is not what they mean.
 const unsupported = "secret, kv, encrypt, decrypt, enc"
 
-// flagSynonyms maps a flag to ours. The first one that the command has is suggested.
+// flagSynonyms maps a flag to ours. Those that the command has are suggested.
 var flagSynonyms = []translation{
 	{"json, yaml, csv, format, outform, jq, wide, ojson, oyaml, owide", "format, output"},
 	{"address, server, url, endpoint, ca-url", "addr"},
