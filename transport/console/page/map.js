@@ -90,7 +90,7 @@ function drawMap(rows, view, showsSigners = () => true) {
   const signing = signerCards(placed.filter(p => showsSigners(p.node)), view);
   const verifying = sideCards(placed.flatMap(p => p.node.verifiers.map(v => ({ ...p, name: v.consumer, state: verifierState(v) }))), 'consumers');
   return [diagram(fitColumn(signing, 'signer', view), rows, fitColumn(verifying, 'verifier', view)),
-    h('p', { class: 'soft after' }, 'Only registered verifiers are shown. A CA’s count includes the CAs below it, and can be a minute old. It omits the cluster’s own certificates, such as those of its nodes, and any that it has no record of.')];
+    h('p', { class: 'soft after' }, 'Only registered verifiers are shown. Their state covers revoked keys and each CA’s latest certificate revocation; for earlier ones, run chancery report revocations. A CA’s count includes the CAs below it, and can be a minute old. It omits the cluster’s own certificates, such as those of its nodes, and any that it has no record of.')];
 }
 
 async function mapPage(name, q) {
