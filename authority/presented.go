@@ -15,6 +15,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
+	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
 // PresentedCertificate is a certificate from a caller whose signature by one of the cluster's
@@ -142,7 +143,7 @@ func IdentifySSHCertificate(v *state.View, cert *ssh.Certificate) (PresentedCert
 	}
 	unsigned := *cert
 	unsigned.Signature = nil
-	tbs := unsigned.Marshal()
+	tbs := userinput.EncodableSSHKey(&unsigned).Marshal()
 	tbs = tbs[:len(tbs)-4] // the length of the empty signature
 	if err := cert.SignatureKey.Verify(tbs, cert.Signature); err != nil {
 		return PresentedCertificate{}, Refuse(state.Invalid, "", "the certificate %.80q has an invalid signature", cert.KeyId)

@@ -48,7 +48,7 @@ func (ca *legacyCA) ok(err error) {
 }
 
 func (ca *legacyCA) sign(key ssh.PublicKey, serial uint64, id string) *ssh.Certificate {
-	cert := &ssh.Certificate{Key: key, Serial: serial, KeyId: id, CertType: ssh.UserCert, ValidBefore: ssh.CertTimeInfinity}
+	cert := &ssh.Certificate{Key: key, Serial: serial, KeyId: id, CertType: ssh.UserCert, ValidPrincipals: []string{"deploy"}, ValidBefore: ssh.CertTimeInfinity}
 	ca.ok(cert.SignCert(rand.Reader, ca.signer))
 	return cert
 }

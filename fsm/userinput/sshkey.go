@@ -106,7 +106,7 @@ func SSHCertificate(name string, b []byte) (*ssh.Certificate, error) {
 	if strings.Contains(s, "PRIVATE KEY") || strings.Contains(s, "PuTTY-User-Key-File") {
 		return nil, &Error{Name: name, Cause: "is a private key", Remedy: "give its certificate, the file that ends in -cert.pub", kind: ErrNoSSHCertificate}
 	}
-	key, _, _, rest, err := ssh.ParseAuthorizedKey([]byte(s))
+	key, rest, err := parseAuthorizedKey(s)
 	if err != nil {
 		return nil, &Error{Name: name, Cause: "is no SSH certificate", Remedy: "its file ends in -cert.pub", kind: ErrNoSSHCertificate}
 	}

@@ -188,7 +188,7 @@ func (f *finder) openSSH(data []byte) bool {
 
 // sshKey reads a public key or certificate in SSH wire format.
 func (f *finder) sshKey(blob []byte) bool {
-	key, err := ssh.ParsePublicKey(blob)
+	key, err := userinput.ParseSSHKey(blob)
 	if err != nil {
 		return false
 	}

@@ -96,7 +96,7 @@ func certificateText(s *cmdutil.Session, arg string) (string, error) {
 		return "", err
 	}
 	if cert, err := userinput.SSHCertificate(arg, data); err == nil {
-		return string(ssh.MarshalAuthorizedKey(cert)), nil
+		return string(ssh.MarshalAuthorizedKey(userinput.EncodableSSHKey(cert))), nil
 	}
 	certs, err := userinput.Certificates(arg, data)
 	if err != nil {

@@ -113,7 +113,7 @@ func (sel selection) fields() (issuer string, serials, certificates []string) {
 		certificates = append(certificates, encodeCertificate(cert))
 	}
 	for _, cert := range sel.untrackedSSH {
-		certificates = append(certificates, string(ssh.MarshalAuthorizedKey(cert)))
+		certificates = append(certificates, string(ssh.MarshalAuthorizedKey(userinput.EncodableSSHKey(cert))))
 	}
 	return sel.issuer, serials, certificates
 }

@@ -189,7 +189,7 @@ func writeSamples(t *testing.T) {
 	ceremony, _, err := kit.Marshal(new(kit.Request))
 	must(nil, err)
 	serial := lifecycle.NewSerial(1, [13]byte{})
-	host := &ssh.Certificate{Key: sshKey, CertType: ssh.HostCert, KeyId: "x/" + serial.String(), Serial: serial.SSH()}
+	host := &ssh.Certificate{Key: sshKey, CertType: ssh.HostCert, KeyId: "x/" + serial.String(), Serial: serial.SSH(), ValidPrincipals: []string{"web.test"}}
 	signer, err := ssh.NewSignerFromKey(key)
 	must(nil, err)
 	must(nil, host.SignCert(rand.Reader, signer))

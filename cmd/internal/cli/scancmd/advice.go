@@ -10,6 +10,7 @@ import (
 
 	"github.com/chancery-project/chancery/cmd/internal/scan"
 	"github.com/chancery-project/chancery/cmd/shell"
+	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -55,11 +56,11 @@ func commandLine(words ...string) string {
 func piped(data, command string) string { return "echo " + shell.Quote(data) + " | " + command }
 
 func authorizedKey(blob []byte) string {
-	key, _ := ssh.ParsePublicKey(blob) // the scanner has parsed it, or a node has matched it
+	key, _ := userinput.ParseSSHKey(blob) // the scanner has parsed it, or a node has matched it
 	if key == nil {
 		return ""
 	}
-	return strings.TrimSpace(string(ssh.MarshalAuthorizedKey(key)))
+	return strings.TrimSpace(string(ssh.MarshalAuthorizedKey(userinput.EncodableSSHKey(key))))
 }
 
 // commands returns what to run about a find, the revocation first. A key in its proper place needs none,

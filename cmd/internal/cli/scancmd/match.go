@@ -20,6 +20,7 @@ import (
 	"github.com/chancery-project/chancery/authority/publish"
 	"github.com/chancery-project/chancery/cmd/internal/scan"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -174,11 +175,11 @@ func (f *find) identify() {
 
 // identifySSH derives the serial number as authority.IdentifySSHCertificate does.
 func (f *find) identifySSH() {
-	key, _ := ssh.ParsePublicKey(f.SSHCertificate) // the scanner has parsed it
+	key, _ := userinput.ParseSSHKey(f.SSHCertificate) // the scanner has parsed it
 	cert := key.(*ssh.Certificate)
 	unsigned := *cert
 	unsigned.Signature = nil
-	tbs := unsigned.Marshal()
+	tbs := userinput.EncodableSSHKey(&unsigned).Marshal()
 	tbs = tbs[:len(tbs)-4] // the length of the empty signature
 	ca, ok := cert.SignatureKey.(ssh.CryptoPublicKey)
 	if !ok || cert.SignatureKey.Verify(tbs, cert.Signature) != nil {
