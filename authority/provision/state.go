@@ -110,8 +110,12 @@ func (r *Reconciler) pruneProblems(mine []holding) {
 	waiting, erasing := map[versionID]bool{}, map[versionID]bool{}
 	for _, h := range mine {
 		at := versionID{h.i.Key, h.i.Version}
-		waiting[at] = h.toMake()
-		erasing[at] = h.toErase()
+		if h.toMake() {
+			waiting[at] = true
+		}
+		if h.toErase() {
+			erasing[at] = true
+		}
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
