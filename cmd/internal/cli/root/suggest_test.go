@@ -81,21 +81,26 @@ func TestSearchFindsEveryCommandVerbFirst(t *testing.T) {
 func TestUsageErrors(t *testing.T) {
 	t.Setenv("CHANCERY_CONFIG_DIR", t.TempDir())
 	for line, want := range map[string]string{
-		"sign ci app.tar":                "example: chancery sign ci --in",
-		"sign --key ci":                  "pass KEY as an argument",
-		"sign jwt --claims -":            "chancery jwt sign",
-		"export key ci":                  "chancery key export",
-		"verify ci --signature s":        "did you mean --sig?",
-		"cert list --expires-within 30d": "did you mean --expires-before?",
-		"cert issue --csr r":             "an option of: chancery cert sign",
-		"key list --json":                "did you mean --output?",
-		"key show":                       "example: chancery key show ci",
-		"acme bind":                      "example: chancery acme bind",
-		"events ci":                      "--key",
-		"ssh ca create users":            "--purpose ssh",
-		"ca create root --common-name a": "--root --cn",
-		"key create web --type jwt":      "did you mean --alg or --purpose?",
-		"kv get password":                "does not store secrets",
+		"sign ci app.tar":                 "example: chancery sign ci --in",
+		"sign --key ci":                   "pass KEY as an argument",
+		"sign jwt --claims -":             "chancery jwt sign",
+		"export key ci":                   "chancery key export",
+		"verify ci --signature s":         "did you mean --sig?",
+		"cert list --expires-within 30d":  "did you mean --expires-before?",
+		"cert issue --csr r":              "an option of: chancery cert sign",
+		"key list --json":                 "did you mean --output?",
+		"key show":                        "example: chancery key show ci",
+		"acme bind":                       "example: chancery acme bind",
+		"events ci":                       "--key",
+		"ssh ca create users":             "--purpose ssh",
+		"ca create root --common-name a":  "--root --cn",
+		"key create web --type jwt":       "did you mean --alg or --purpose?",
+		"key create web --usage jwt":      "  token: ",
+		"cert issue --san 127.0.0.1":      "did you mean --dns or --ip?",
+		"crl get corp":                    "/crl/ISSUER.pem",
+		"user disable ada":                "is permanent",
+		"key update ci --auto-rotate 30d": "rotate_every",
+		"kv get password":                 "does not store secrets",
 
 		// A line break after the word shows that nothing is suggested.
 		"cert list --expires-on 30d": "--expires-on\n",
@@ -134,6 +139,9 @@ func TestVocabulary(t *testing.T) {
 				}
 			}
 		}
+	}
+	for name, note := range commandNotes {
+		check([]translation{{note, name}}, commands)
 	}
 	check(wordSynonyms, words)
 	check(phrases, commands)

@@ -147,6 +147,9 @@ func (p *permuter) unknownFlag(message, name string) error {
 	for _, flag := range meant {
 		f := cmdutil.FindFlag(all, flag)
 		advice = append(advice, f.Synopsis()+": "+f.Usage())
+		for _, term := range f.Terms() {
+			advice = append(advice, "  "+term.Name+": "+term.Text)
+		}
 	}
 	advice = append(advice, current.advice()...)
 	if len(meant) == 0 && arg == "" {
@@ -172,11 +175,14 @@ func (p *permuter) siblingWithFlag(flag string) []string {
 	return lines
 }
 
-// advice returns a command's example, and a group's commands.
+// advice returns a command's example and note, and a group's commands.
 func (s suggestion) advice() []string {
 	var lines []string
 	if example := s.example(); example != "" {
 		lines = append(lines, "example: "+example)
+	}
+	if note := commandNotes[s.name]; note != "" {
+		lines = append(lines, "note: "+note)
 	}
 	if names := cmdutil.CommandNames(s.command.Subcommands); len(names) > 0 {
 		lines = append(lines, s.name+" commands: "+strings.Join(names, ", "))

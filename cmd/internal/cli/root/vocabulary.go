@@ -93,7 +93,7 @@ var phrases = []translation{
 	{"role, role list, role show, rbac", "help roles"},
 	{"role add, role grant, role set, rolebinding, principal set, principal add role", "principal grant"},
 	{"role remove, principal remove role", "principal ungrant"},
-	{"principal disable", "principal revoke"},
+	{"principal disable, principal suspend", "principal ungrant, principal revoke"},
 	{"policy, policy list, policy show", "help roles, key policy get"},
 	{"policy set, policy create", "principal grant, key policy set"},
 	{"auth enable", "idp add"},
@@ -118,6 +118,14 @@ var phrases = []translation{
 	{"diff, plan", "apply --plan"},
 	{"up, server dev", "dev"},
 	{"start", "dev, server"},
+}
+
+// commandNotes adds what a newcomer cannot tell from a command's example.
+var commandNotes = map[string]string{
+	"crl fetch":        "an issuer's CRLs are at http://PUBLIC/crl/ISSUER.pem; for PUBLIC, run: chancery node list -o wide",
+	"key policy set":   `policy.json has the fields to change, such as {"rotate_every": "30d"}; to see all, run: chancery key policy get NAME`,
+	"key revoke":       "revoking a key is permanent; to pause it, run: chancery key suspend NAME",
+	"principal revoke": "revoking a principal is permanent, and its name cannot be reused",
 }
 
 // qualifiers are words that can precede a command without changing its meaning.
@@ -146,6 +154,8 @@ var flagSynonyms = []translation{
 	{"expires-within, expiring, expiring-within, expiring-in, within", "expires-before"},
 	{"common-name, subj, subject", "cn"},
 	{"san, alt-names, domain, host, hostname, d", "dns, host"},
+	{"san, ip-sans", "ip"},
+	{"auto-rotate, auto-rotate-period, rotate-every, rotation-period", "policy"},
 	{"san, domain, host, hostname, dns, cn, common-name", "name"},
 	{"sub, subject, aud, audience, iss", "claims"},
 	{"org", "organization"},
