@@ -29,16 +29,25 @@ function typeOf(node) {
   return { ssh: 'SSH CA', token: 'JWT key' }[node.purpose] || node.purpose + ' key';
 }
 
-// healthOf returns the most urgent fact about a key or CA.
+const problemState = p => ({ kind: p.severity === 'critical' ? 'red' : 'amber', label: p.code.replaceAll('_', ' ').replace('crl', 'CRL') });
+
+// healthOf returns the most urgent fact about a key or CA. A leak that verifiers still trust comes first.
 function healthOf(node) {
-  const problem = status?.problems.find(p => p.subject === node.name && (ofKey.test(p.code) || ofIssuer.test(p.code)));
+  const problems = status?.problems.filter(p => p.subject === node.name && (ofKey.test(p.code) || ofIssuer.test(p.code))) || [];
+  const own = ownState(node), states = problems.map(problemState);
+  const worst = leastSafe(own.kind === 'red' || node.state !== 'active' ? [own, ...states] : [...states, own]);
+  const leak = problems.find(p => p.code === 'leaked_key_trusted');
+  return leak ? { ...problemState(leak), kind: worst.kind } : worst;
+}
+
+// ownState returns the most urgent fact in the trust report, which lacks the problems of status.
+function ownState(node) {
   const expiry = Date.parse(node.expires_at), deadline = Date.parse(node.deadline?.at), rotation = Date.parse(node.rotate_by);
   const nextMonth = now() + 30 * DAY;
   if (node.state !== 'active') return { kind: { compromised: 'red', suspended: 'amber' }[node.state] || 'idle', label: node.state };
   if (node.issuer_kind && !expiry) return { kind: 'red', label: 'no valid chain' };
   if (node.deadline?.passed || expiry < now()) return { kind: 'red', label: 'verifiers reject it' };
   if (node.unavailable) return { kind: 'red', label: 'cannot sign' };
-  if (problem) return { kind: problem.severity === 'critical' ? 'red' : 'amber', label: problem.code.replaceAll('_', ' ').replace('crl', 'CRL') };
   if (deadline < Math.min(expiry, nextMonth)) return { kind: 'amber', label: 'chain fails ' + relative(deadline) };
   if (expiry < nextMonth) return { kind: 'amber', label: 'expires ' + relative(expiry) };
   if (rotation < now()) return { kind: 'amber', label: 'rotation overdue' };
