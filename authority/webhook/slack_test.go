@@ -158,7 +158,7 @@ func TestSlackEscapesAndSummarizes(t *testing.T) {
 	}
 	f.events(0, 1)
 	f.start()
-	for _, text := range []string{"&lt;!channel&gt;", "And 20 more: chancery log list --kind key.created", "token.created", "Keys to confirm: 30"} {
+	for _, text := range []string{"&lt;!channel&gt;", "And 20 more: chancery events --kind key.created", "token.created", "Keys to confirm: 30"} {
 		f.await(s, text)
 	}
 }

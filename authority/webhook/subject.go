@@ -69,4 +69,5 @@ func subject(v *state.View, l *state.Leaf) reminder.Item {
 	return item
 }
 
-func listCommand(kind string) string { return "chancery log list --kind " + kind }
+// listCommand returns a command that team leads can run too. They cannot read the log.
+func listCommand(kind string) string { return "chancery events --kind " + kind }

@@ -47,7 +47,7 @@ type Topic struct {
 var Topics = []Topic{
 	{leakedKey, "Verifiers that may still trust a leaked key", "chancery report revocations --verifiers", lifecycle.Minute},
 	{approval, "Changes that await approval", "chancery proposal list", lifecycle.Minute},
-	{rotation, "Overdue rotations", "chancery report rotation", lifecycle.Hour},
+	{rotation, "Overdue rotations", "chancery rotation list --state all", lifecycle.Hour},
 	{renewal(report.RenewRoot), "Roots to renew", "", lifecycle.Hour},
 	{renewal(report.RenewCA), "CA certificates to renew", "", lifecycle.Hour},
 	{renewal(report.RenewCRL), "CRLs to import", "", lifecycle.Hour},
