@@ -47,7 +47,12 @@ func TestConsoleTrustMap(t *testing.T) {
 		b.shows("denials?principal=pat", "key.rotate", "Only the journal of n1")
 		b.shows("search?q="+url.QueryEscape(owner), owner, "Nothing found")
 	}
-	b.shows("map/web-ca", "Valid certificates 3 ", "same root may also trust it: postgres, envoy and pay-gateway")
+	b.shows("map/web-ca", "Valid certificates 3 ", "cert list --issuer web-ca", "same root may also trust it: postgres, envoy and pay-gateway")
+	for _, node := range []string{`state: 'active', unavailable: true`, `state: 'suspended'`, `state: 'deactivated'`} {
+		if got := b.run(`const s = healthOf({name: 'releases', ` + node + `}); return s.kind + ' ' + s.label`); got != "red leaked key trusted" {
+			t.Errorf("a leaked key with %s is shown as %q", node, got)
+		}
+	}
 	b.shows("map/pay-receipts", "Verifiers Unknown")
 	b.shows("overview", "SSH certificate for root expires")
 	b.shows("log?f=off", "releases v1 was revoked", "of data-ca revoked", "no older results")
@@ -101,6 +106,9 @@ func (b *browser) checkTeamLead(hiddenKID string) {
 		}
 	}
 	b.shows("map/data-ca", "not checked")
+	b.visit("keys")
+	b.wait("the number of readable keys in the sidebar",
+		`document.querySelector('nav a[href="#/keys"]').textContent === 'Keys' + document.querySelectorAll('main tbody tr').length`)
 	b.shows("denials", "Your roles do not allow")
 	for page, hidden := range map[string]string{"map/": "releases", "log?key=": "releases", "principals/": "db-operator"} {
 		if got, want := strings.ReplaceAll(b.visit(page+hidden), hidden, "nosuch"), b.visit(page+"nosuch"); got != want {

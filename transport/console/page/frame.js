@@ -10,11 +10,21 @@ const menu = [['overview', 'Overview', 'o'], ['map', 'Trust map', 'm'], ['keys',
 // counts stand beside the names of pages, where there is something to say.
 function counts(s) {
   const open = new Set([...s.open_fences.map(f => f.key || f.index), ...s.problems.filter(p => p.code === 'leaked_key_trusted').map(p => p.subject)]).size, late = answers.get('reports/certificates')?.value?.late;
-  return { keys: number(s.keys.total), revocations: open ? open + ' open' : '', certificates: late ? number(late) + ' late' : '', approvals: s.open_proposals || '', nodes: s.nodes.filter(signs).length + '/' + s.nodes.length };
+  return { revocations: open ? open + ' open' : '', certificates: late ? number(late) + ' late' : '', nodes: s.nodes.filter(signs).length + '/' + s.nodes.length };
 }
 
-function drawFrame(page) {
-  const n = status ? counts(status) : {};
+// readableCounts counts the keys and proposals that the caller can read. Status counts those of all teams.
+async function readableCounts(s) {
+  const count = async path => {
+    const l = await may(path).catch(() => null); // a missing count must not hide the page
+    return l?.items.length ? number(l.items.length) + (l.next ? '+' : '') : '';
+  };
+  const [keys, approvals] = await Promise.all([s.warnings?.length ? count('keys?limit=1000') : number(s.keys.total), s.open_proposals ? count('proposals') : '']);
+  return { keys, approvals };
+}
+
+function drawFrame(page, readable) {
+  const n = status ? { ...counts(status), ...readable } : {};
   patchAll($('nav'), [...menu.map(([to, name, key]) => h('a', { href: '#/' + to, title: 'g ' + key, 'aria-current': to === page ? 'page' : null }, name, n[to] && soft(n[to]))),
     h('p', {}, 'Signed in as ', principalLink(me.principal), me.person && [' (', me.person, ')'], '. The console is read-only.'), h('p', {}, me.token_id && h('button', { class: 'plain', type: 'button', 'data-do': 'out' }, 'Sign out')), h('p', {}, h('button', { class: 'plain', type: 'button', 'data-do': 'help' }, 'Keyboard: ', h('kbd', {}, '?')))]);
   if (status) patchAll($('#fresh'), [b(status.cluster), h('span', { class: 'wide' }, ', status from ' + status.answered_by), ' ', at(status.as_of)]);
@@ -73,10 +83,11 @@ async function draw(turn, still) {
     content = [title('This page could not be read'), lead(e instanceof Refused ? e.message : 'The node does not answer.', ' It is tried again by itself.')];
     setTimeout(soon, 2000);
   }
+  const readable = status && await readableCounts(status);
   if (turn !== drawing) return;
   failingSince = 0;
   document.body.classList.remove('busy');
-  drawFrame(page);
+  drawFrame(page, readable);
   patchAll($('main'), content);
   performance.mark('shown');
   document.title = ($('main h1')?.textContent || 'Chancery') + ' · Chancery';

@@ -40,7 +40,7 @@ async function keysPage(name, q) {
   const found = keys.items.filter(k => (!kind || (kind === 'ended' ? !k.active_version : purposes[kind]?.test(k.purpose)))
     && [k.name, k.owner, k.business_reason].some(s => s.toLowerCase().includes(text)));
   return [title(keys.next ? 'More than ' : '', kind || text ? number(found.length) + ' of ' : '', many((!keys.warnings && status?.keys.total) || keys.items.length, 'key')),
-    lead('To export the inventory: ', command('chancery report inventory -o csv')),
+    lead('A cluster-wide admin, operator or auditor can export the inventory: ', command('chancery report inventory -o csv')),
     h('div', { class: 'chips' }, filter('keys', q.get('q') || '', 'Name, owner or reason'),
       chips('keys' + (kind && '?f=' + kind), [['keys', 'All'], ['keys?f=prod', 'Code and artifacts'], ['keys?f=token', 'JWTs'], ['keys?f=certificate', 'X.509 and SSH CAs'], ['keys?f=ended', 'No active version']])),
     notices(keys), table(['Key', '=Business reason', 'Owner', 'State', '=Next step'], found.slice(0, most).map(k => [[a('keys/' + address(k.name), b(k.name)), small(k.custody, /imported|adopted/.test(k.provenance) && [', ', k.provenance])], k.business_reason, soft(ownerName(k.owner)),
@@ -125,6 +125,6 @@ async function keyPage(name) {
     section('Versions', lifeOf(k.versions)), verifiers(k, consumers, trust), signaturesOf(k), keyPairs(k),
     section('Commands', commands([root && ['It has leaked: create a new root', 'chancery issuer create NEW_ROOT --root --owner OWNER --reason TEXT'],
       !root && ['It has leaked: preview the replacement', `chancery key replace ${word} --emergency --reason keyCompromise`], !root && ['It has leaked: replace it', `chancery key replace ${word} --emergency --reason keyCompromise`, true],
-      ['Rotate', 'chancery key rotate ' + word], ['Export public keys', `chancery key export ${word} --format jwks`], ['List signatures', 'chancery report signatures ' + word]])),
+      ['Rotate', 'chancery key rotate ' + word], ['Export public keys', `chancery key export ${word} --format jwks`], ['List signatures (cluster-wide admin or auditor)', 'chancery report signatures ' + word]])),
     h('p', { class: 'after' }, a('log?key=' + path, 'History'))];
 }

@@ -139,6 +139,8 @@ function impactPage(name, trust, view) {
     lead('The shaded cards are lost if all its versions are revoked as compromised. ', a((key.issuer_kind ? 'issuers/' : 'keys/') + address(name), 'Details of ', name)),
     impactFigures(affected, verifying.size, trust.warnings.length > 0), notices(trust, status, { warnings }),
     drawMap(treeCards(nodes, { ...view, styleOf, pinned: [name, ...parents] }), view, node => lost.has(node)),
-    section('Owners to notify', h('p', { class: 'names' }, someOf([...new Set(affected.map(n => n.owner))], most))),
-    section('Commands', commands([['Preview the revocation', `chancery key revoke ${quoted(name)} --reason keyCompromise`], ['List every dependent', 'chancery report dependents ' + quoted(name)]]))];
+    section('Owners to notify', h('p', { class: 'names' }, someOf([...new Set(affected.map(n => n.owner))], most)),
+      isCA(key) && h('p', { class: 'soft after' }, 'Also notify each CA’s certificate requesters, for example: ',
+        command(`chancery cert list --issuer ${quoted(affected.find(n => n.certificates)?.name || name)} --status good --leaf`))),
+    section('Commands', commands([['Preview the revocation', `chancery key revoke ${quoted(name)} --reason keyCompromise`], ['List every dependent (cluster-wide admin, operator or auditor)', 'chancery report dependents ' + quoted(name)]]))];
 }

@@ -102,5 +102,5 @@ async function overviewPage() {
       section('Upcoming', next.length ? agendaList(next.slice(0, 15)) : h('p', { class: 'soft' }, 'Nothing is scheduled.'), h('p', { class: 'after' }, a('certificates', 'Calendar of certificates'))),
       h('div', {}, section('Nodes', h('table', {}, h('tbody', {}, nodesByName(s).map(nodeRow)))),
         section('Backups', backupLines(s)),
-        section('Keys', h('p', {}, a('keys', many(s.keys.total, 'key')), soft(', ', number(s.keys.overdue), ' overdue, ', number(s.keys.without_active), ' without an active version')))))];
+        section('Keys', h('p', {}, a('keys', many(s.keys.total, 'key')), soft(' in the cluster, ', number(s.keys.overdue), ' overdue, ', number(s.keys.without_active), ' without an active version')))))];
 }

@@ -71,6 +71,6 @@ async function revocationPage(key, index) {
     notices(all), stepsOf(r, operation), eachNode(nodes, r.new_version),
     eachMachine(r),
     section('Commands', commands([path && (!r.settled_at || trust.length > 0) && ['Wait for the rest', r.settled_at ? `chancery wait ${r.request_id} --for confirmed` : `chancery wait ${r.request_id} --for settled`],
-      ['List signatures', 'chancery report signatures ' + word + (leaked ? ' --since ' + leaked : '')],
+      ['List signatures (cluster-wide admin or auditor)', 'chancery report signatures ' + word + (leaked ? ' --since ' + leaked : '')],
       !stopped && ['No majority? On each machine, as root', `chancery seal --local --key ${word} --reason ${quoted(r.comment || r.reason)}`, true]]))];
 }

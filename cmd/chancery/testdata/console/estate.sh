@@ -46,3 +46,9 @@ chancery consumer register envoy --key mesh-ca --owner mesh@example.com
 chancery cert revoke old.data.pem --reason superseded
 chancery key replace releases --emergency --reason keyCompromise
 if as pat key rotate releases; then exit 1; fi
+
+# A team lead can run the commands that the map and Slack suggest.
+as pat report revocations
+as pat cert list --issuer pay-ca --status good --leaf | grep api.pay.test
+as pat events --kind key.created | grep pay-receipts
+as pat rotation list --state all | grep pay-receipts
