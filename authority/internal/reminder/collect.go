@@ -140,7 +140,7 @@ func (c *collector) addRenewals(all []report.Renewal) {
 			item.Name += " (" + r.ID + ")"
 		}
 		if r.Kind == report.RenewToken {
-			item.Owners = distinct(append([]string{r.Owner, r.Name}, Owners(c.View, "", r.Name)...))
+			item.Owners = distinct(append([]string{r.Owner, r.Name, teamLead(c.View, r.Name)}, Owners(c.View, "", r.Name)...))
 		}
 		c.add(item)
 	}

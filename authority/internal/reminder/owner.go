@@ -18,10 +18,23 @@ func Owners(v *state.View, key lifecycle.KeyID, consumer string) (owners []strin
 	return distinct(owners)
 }
 
-// CertificateOwners returns the person and the principal that requested a certificate, and the owner
-// of its issuer.
+// CertificateOwners returns the person and the principal that requested a certificate, that
+// principal's team lead, and the owner of its issuer.
 func CertificateOwners(v *state.View, c *lifecycle.Certificate) []string {
-	return distinct(append([]string{string(c.Person), c.Requester}, Owners(v, c.Issuer, "")...))
+	return distinct(append([]string{string(c.Person), c.Requester, teamLead(v, c.Requester)}, Owners(v, c.Issuer, "")...))
+}
+
+// teamLead returns the creator of a team's service account if they still lead that team, and otherwise "".
+func teamLead(v *state.View, principal string) string {
+	account := v.Principal(principal)
+	if account == nil {
+		return ""
+	}
+	lead := v.Principal(account.Created.By)
+	if !state.InTeamOf(lead, account) || lead.RevokedAt != 0 {
+		return ""
+	}
+	return lead.Name
 }
 
 // CertificateName identifies a certificate by its first name and its serial number.
