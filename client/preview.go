@@ -14,6 +14,10 @@ import (
 // A compromised node can drop plan=true from a request. A preview therefore never carries a
 // signature, and the client checks the caller's key itself.
 
+// warningKeyUnchecked replaces the advice to specify a key if the caller has done so. Checking that key
+// could prompt for its passphrase.
+const warningKeyUnchecked = "the real change will be signed with your key, which this preview has not checked"
+
 func isPreview(opts []Option) bool { return newCall("", "", opts).query.Get(wire.QueryPlan) != "" }
 
 // preview sends a call that has Plan. With Signed, it first checks that the change could be signed.
@@ -21,6 +25,11 @@ func (c *Client) preview(ctx context.Context, cl *call, out any) error {
 	_, err := c.do(ctx, cl, out)
 	refusal := signatureRequest(err)
 	if refusal == nil || cl.header.Get(wire.HeaderSignature) == "" {
+		if op, ok := out.(*wire.Operation); ok && c.cfg.SignAs != nil {
+			if i := slices.Index(op.Warnings, wire.WarningTokenCannotSign); i >= 0 {
+				op.Warnings[i] = warningKeyUnchecked
+			}
+		}
 		return err
 	}
 	if _, err := c.buildChange(cl, refusal.Signing); err != nil {
