@@ -25,6 +25,17 @@ func (c *call) readToken() {
 	}
 }
 
+// credentialHint replaces the API's hint for a rejected credential, which is for Chancery's own CLI.
+func (c *call) credentialHint() string {
+	switch {
+	case c.isLogin:
+		return "a login expires with its JWT or secret ID: log in again, just before signing"
+	case idp.IsToken(c.credential):
+		return "send an unexpired JWT that matches a rule in chancery principal show NAME"
+	}
+	return "a Vault token or AppRole secret ID must be a valid API token: create one with chancery token create NAME --out FILE"
+}
+
 func clientToken(r *http.Request) string {
 	if token := r.Header.Get("X-Vault-Token"); token != "" {
 		return token

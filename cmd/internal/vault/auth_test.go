@@ -111,3 +111,16 @@ func TestOnlyFailedAuthenticationIsAnInvalidToken(t *testing.T) {
 		}
 	}
 }
+
+func TestFailedLoginHints(t *testing.T) {
+	f := newFixture(t)
+	for _, tt := range []struct{ request, body, want string }{
+		{"POST auth/approle/login", `{"role_id":"web","secret_id":"wrong"}`, "chancery token create"},
+		{"POST auth/jwt/login", fmt.Sprintf(`{"jwt":%q}`, f.addProvider(t)), "chancery principal show"},
+	} {
+		got := f.expect(t, http.StatusForbidden, "", tt.request, tt.body).Errors[0]
+		if !strings.Contains(got, tt.want) || strings.Contains(got, "--token-file") {
+			t.Errorf("%s: got %q, want a hint with %q", tt.request, got, tt.want)
+		}
+	}
+}

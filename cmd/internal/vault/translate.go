@@ -190,9 +190,7 @@ func (c *call) fail(err error) {
 	status, text := c.statusOf(e), e.Error()
 	if e.HTTPStatus() == http.StatusUnauthorized {
 		text = "invalid token: " + text // Vault's agent logs in again only after a 403 with these words
-		if c.isLogin {
-			e.Hint = "a login expires with its JWT or secret ID: log in again, just before signing"
-		}
+		e.Hint = c.credentialHint()
 	}
 	if status == http.StatusForbidden {
 		text = "permission denied: " + text // Nomad logs in again if a renewal fails with these words
