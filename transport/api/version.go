@@ -227,6 +227,7 @@ func signersOf(v *state.View, key lifecycle.KeyID) (names []string) {
 // describeDistrust warns about the certificates that the revocation of a CA key breaks. v is the
 // state before the revocation.
 func (c *call) describeDistrust(op *wire.Operation, v *state.View, r *command.Revoke) {
+	warnTrustedSSHCA(op, v, r)
 	cas := slices.DeleteFunc(v.CACerts(lifecycle.KeyID(op.Key)), func(ca *lifecycle.CACert) bool {
 		return !slices.Contains(op.Versions, ca.Version) || !distrusts(r, ca)
 	})
@@ -254,6 +255,27 @@ func (c *call) describeDistrust(op *wire.Operation, v *state.View, r *command.Re
 	op.Warnings = append(op.Warnings, warning)
 	if impact.UnstoredUntil != 0 {
 		op.Warnings = append(op.Warnings, health.UnstoredWarning(impact.UnstoredUntil))
+	}
+}
+
+// warnTrustedSSHCA warns about each version of an SSH CA that r revokes but leaves in the trust set.
+// v is the state before the revocation.
+func warnTrustedSSHCA(op *wire.Operation, v *state.View, r *command.Revoke) {
+	if k := v.Key(r.Key); k == nil || k.Purpose != lifecycle.ForSSH {
+		return
+	}
+	if r.Distrust || r.Reason.IsCompromise() || r.Node != "" {
+		return
+	}
+	for _, n := range op.Versions {
+		if version := v.Version(r.Key, n); version == nil || !version.InTrustSet() {
+			continue
+		}
+		warning := fmt.Sprintf("%s/%d stays among the published CA keys, so only servers with the current KRL reject its certificates", r.Key, n)
+		if r.Reason != lifecycle.CertificateHold { // a hold cannot distrust
+			warning += fmt.Sprintf("; to withdraw it, run chancery key revoke %s --version %d --reason %s --distrust, then update the servers' CA keys", r.Key, n, r.Reason)
+		}
+		op.Warnings = append(op.Warnings, warning)
 	}
 }
 
