@@ -3,6 +3,7 @@ package authority
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -145,10 +146,23 @@ func Approvers(p *lifecycle.Proposal) []string {
 	return names
 }
 
-// execute executes an approved change, with a plan for the current state. The requester
-// must still have the right to make the change: approvals do not replace it.
-func (s *Service) execute(ctx context.Context, p *lifecycle.Proposal) error {
-	v := s.View()
+// CheckProposal returns the error with which v refuses to execute p. It returns nil if p has ended, or
+// is only known to lack approvals. The leader retries until p expires, so the refusal is not final.
+func (s *Service) CheckProposal(v *state.View, p *lifecycle.Proposal) error {
+	if p.Status.Ended() {
+		return nil
+	}
+	_, err := s.planExecution(v, p)
+	lacksApprovals := p.Status == lifecycle.ProposalOpen || v.ApprovalCount(p) < p.Needs
+	if r, ok := errors.AsType[*state.Rejection](err); ok && r.Outcome.Code == state.NotApproved && lacksApprovals {
+		return nil
+	}
+	return err
+}
+
+// planExecution returns the command that executes p, if it passes a dry run in v. The requester
+// must still have the permission to make the change: approvals do not replace it.
+func (s *Service) planExecution(v *state.View, p *lifecycle.Proposal) (*command.Command, error) {
 	asker := v.Principal(p.RequestedBy)
 	verb := access.Verb(p.Verb)
 	forTeams := func(r access.Row) bool { return r.Kind == command.Kind(p.PlanKind) && r.Own == access.PrincipalTeam }
@@ -156,14 +170,14 @@ func (s *Service) execute(ctx context.Context, p *lifecycle.Proposal) error {
 		verb = access.PrincipalTeam // authorizeReferences limits it to the team
 	}
 	if d := access.Decide(asker, verb, p.Key); !d.Allowed {
-		return &Denied{d.Why}
+		return nil, &Denied{d.Why}
 	}
 	body, err := PlanOf(p)
 	if err != nil {
-		return fmt.Errorf("open the plan of %s: %w", p.ID, err)
+		return nil, fmt.Errorf("open the plan of %s: %w", p.ID, err)
 	}
 	if err := authorizeReferences(v, asker, body); err != nil {
-		return err
+		return nil, err
 	}
 	if d, ok := body.(*command.ScheduleDestroy); ok {
 		if k := v.Key(d.Key); k != nil { // the waiting period starts now
@@ -178,7 +192,17 @@ func (s *Service) execute(ctx context.Context, p *lifecycle.Proposal) error {
 	}
 	cmd := s.commandOf(systemActor, &command.ExecuteProposal{Proposal: p.ID, Plan: command.PlanOf(body)}, state.RefPrincipal(asker))
 	if o := state.DryRun(v, cmd); !o.OK() {
-		return o.Err()
+		return nil, o.Err()
+	}
+	return cmd, nil
+}
+
+// execute executes an approved change, with a plan for the current state.
+func (s *Service) execute(ctx context.Context, p *lifecycle.Proposal) error {
+	v := s.View()
+	cmd, err := s.planExecution(v, p)
+	if err != nil {
+		return err
 	}
 	if _, err := s.audit.Append(ctx, audit.Record{Kind: audit.Decision, Principal: p.RequestedBy, Person: string(p.Person), Verb: string(p.Verb), Key: string(p.Key), RequestID: p.RequestID,
 		Allowed: true, Detail: "approved as " + p.ID, Index: v.Position().Index}); err != nil {

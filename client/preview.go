@@ -112,7 +112,7 @@ func (c *Client) previewApproval(ctx context.Context, id string, a wire.Approve)
 	case err != nil || !hasSSHKey(me, key):
 		return nil, wire.Errorf(wire.ApprovalInvalid, "the statement of %s is not signed with an SSH key of %s", id, me.Name)
 	}
-	op := &wire.Operation{Verb: "proposal approve", Actor: me.Name, Subject: id, Plan: true, Proposal: id, Needs: p.Needs, Have: &p.Have, Next: []string{},
+	op := &wire.Operation{Verb: "proposal approve", Actor: me.Name, Subject: id, Plan: true, Proposal: id, Needs: p.Needs, Have: &p.Have, Blocked: p.Blocked, Next: []string{},
 		Effects: []string{fmt.Sprintf("%s would approve %s, which has %d of %d approvals", me.Name, id, p.Have, p.Needs)}}
 	if p.Position != nil {
 		op.Position = *p.Position

@@ -9,3 +9,7 @@ import "testing"
 func TestApprovals(t *testing.T) {
 	liveStories(t, "testdata/approvals", "--nodes", "1")
 }
+
+func TestBlockedProposals(t *testing.T) {
+	liveStories(t, "testdata/blocked", "--nodes", "1")
+}

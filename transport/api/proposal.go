@@ -54,6 +54,20 @@ func pending(op *wire.Operation, v *state.View, p *lifecycle.Proposal) bool {
 	return false
 }
 
+// proposalBlocker returns why v refuses to apply p, or nil.
+func (c *call) proposalBlocker(v *state.View, p *lifecycle.Proposal) *wire.Error {
+	err := c.Service.CheckProposal(v, p)
+	if err == nil {
+		return nil
+	}
+	cause := transport.Failure(err)
+	if cause.Code == wire.Code(state.ClockAhead) { // this node's clock does not stop the leader
+		return nil
+	}
+	return wire.Errorf(cause.Code, "proposal %s cannot be applied: %s", p.ID, strings.TrimPrefix(cause.Message, p.ID+": ")).
+		WithHint("run chancery proposal withdraw %[1]s as %[2]s, or chancery proposal reject %[1]s as an approver; then request the change again", p.ID, p.RequestedBy)
+}
+
 // proposed describes a request that became a proposal. If the proposal was carried out,
 // carried is true and o is the outcome of the change.
 func (c *call) proposed(op *wire.Operation, v *state.View, p *lifecycle.Proposal) (o state.Outcome, carried bool) {
@@ -66,6 +80,9 @@ func (c *call) proposed(op *wire.Operation, v *state.View, p *lifecycle.Proposal
 	}
 	op.Position = transport.Position(v.Position())
 	if pending(op, v, p) {
+		if op.Blocked = c.proposalBlocker(v, p); op.Blocked != nil {
+			op.Next = []string{"chancery proposal show " + p.ID, "chancery proposal withdraw " + p.ID}
+		}
 		c.status = accepted
 		return o, false
 	}
@@ -134,7 +151,7 @@ func (c *call) proposalView(p *lifecycle.Proposal) wire.Proposal {
 	w := wire.Proposal{ID: p.ID, Status: p.Status, Verb: p.Verb, Subject: p.Subject, Key: string(p.Key), Reason: p.Reason, RequestedBy: p.RequestedBy,
 		RequestID: p.RequestID, OpenedAt: wire.Time(p.OpenedAt), ExpiresAt: wire.Time(p.ExpiresAt), Needs: p.Needs, Have: len(p.Approvals),
 		Approvers: authority.Approvers(p), Approvals: []wire.Consent{}, Intent: c.visibleIntent(p), IntentDigest: p.IntentDigest,
-		EndedAt: wire.Time(p.EndedAt), EndedBy: wire.Text(p.EndedBy), Comment: p.Comment}
+		EndedAt: wire.Time(p.EndedAt), EndedBy: wire.Text(p.EndedBy), Comment: p.Comment, Blocked: c.proposalBlocker(c.snap.View, p)}
 	for _, a := range p.Approvals {
 		w.Approvals = append(w.Approvals, wire.Consent{By: a.Principal, Key: a.KeyFingerprint, At: wire.Time(a.At), Index: a.Index, Signature: string(a.Signature)})
 	}
@@ -208,6 +225,9 @@ func (c *call) proposalAnswer(a requested, r authority.Result, err error) (any, 
 		op.Proposal, op.Needs, op.Have = p.ID, p.Needs, new(len(p.Approvals))
 		if !p.Status.Ended() {
 			op.Have = new(c.snap.ApprovalCount(p))
+		}
+		if !op.Plan {
+			op.Blocked = c.proposalBlocker(c.snap.View, p)
 		}
 	}
 	return op, nil

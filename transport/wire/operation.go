@@ -62,6 +62,7 @@ type Operation struct {
 	Warnings         []string             `json:"warnings,omitempty"` // consequences that the caller may not have intended, one sentence each
 	Next             []string             `json:"next,omitzero"`      // useful next commands
 	Status           string               `json:"status,omitempty"`   // PendingApproval
+	Blocked          *Error               `json:"blocked,omitempty"`  // see Proposal.Blocked
 	Proposal         string               `json:"proposal,omitempty"` // the proposal that the change waits for, or that carried it out
 	Needs            int                  `json:"needs,omitempty"`
 	Have             *int                 `json:"have,omitempty"` // number of valid approvals; nil if none are needed

@@ -37,6 +37,10 @@ type Proposal struct {
 	Comment      string                   `json:"comment,omitempty"` // of the person who rejected or withdrew it
 	Index        uint64                   `json:"index,omitempty"`   // log entry that carried it out
 	Position     *Position                `json:"position,omitempty"`
+
+	// Blocked is why the cluster currently refuses to apply the change. The proposal has not ended, and
+	// can still be applied if the cause goes away.
+	Blocked *Error `json:"blocked,omitempty"`
 }
 
 // Consent is one person's signature over the statement of a proposal.

@@ -208,13 +208,18 @@ func (c *Change) Await(proposal string, have, needs int) {
 	c.Detail = fmt.Sprintf("proposal %s has %d of %d approvals", proposal, have, needs)
 }
 
-// ReuseProposals marks the changes for which the caller has an unexpired proposal as pending.
+// ReuseProposals marks the changes for which the caller has an unexpired proposal as pending,
+// unless the cluster refuses to apply it.
 func (p *Plan) ReuseProposals(s *State, now lifecycle.Instant) {
 	for _, proposal := range s.proposals {
 		if proposal.ExpiresAt.Instant() <= now {
 			continue
 		}
 		if i := slices.IndexFunc(p.Changes, func(c *Change) bool { return c.Status == Planned && c.proposedBy(&proposal) }); i >= 0 {
+			if proposal.Blocked != nil {
+				p.Warnf("%s; to cancel it, run chancery proposal withdraw %s", proposal.Blocked.Message, proposal.ID)
+				continue
+			}
 			p.Changes[i].Await(proposal.ID, proposal.Have, proposal.Needs)
 			p.Changes[i].RequestID = proposal.RequestID
 			continue

@@ -140,6 +140,11 @@ func proposalView(p *wire.Proposal) output.View {
 	switch p.Status {
 	case lifecycle.ProposalOpen, lifecycle.ProposalApproved:
 		v.AddField("expires", output.Time(p.ExpiresAt))
+		if p.Blocked != nil {
+			v.AddField("blocked", p.Blocked.Message)
+			v.AddField("next", p.Blocked.Hint)
+			break
+		}
 		v.AddField("next", "chancery proposal approve "+p.ID+" --ssh-key FILE --intent "+command.IntentDigest(p.Intent))
 		v.AddField("next", "chancery proposal reject "+p.ID+" --comment TEXT")
 	default:

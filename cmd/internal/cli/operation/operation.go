@@ -148,6 +148,8 @@ func FinishWith(s *cmdutil.Session, show func(*wire.Operation) error, op *wire.O
 		waitErr = PendingApprovalError(op)
 	case op.Error != nil && waitErr == nil: // the proposal ended without being carried out
 		waitErr = op.Error
+	case op.Blocked != nil && !op.Plan && op.Standing() >= op.Needs:
+		waitErr = approvedButBlocked(op)
 	}
 	if waitErr != nil && s.Format == output.FormatJSON {
 		return waitErr // the printed error object contains the operation
@@ -189,6 +191,9 @@ func progress(o *wire.Operation, level string) string {
 	line := fmt.Sprintf("%s: %s, waiting for %s", o.RequestID, output.OrDash(o.Reached), level)
 	if o.Status == wire.PendingApproval {
 		line = fmt.Sprintf("%s: proposal %s has %d of %d approvals", o.RequestID, o.Proposal, o.Standing(), o.Needs)
+	}
+	if o.Blocked != nil {
+		line += "; " + o.Blocked.Message
 	}
 	for _, n := range o.Missing() {
 		line += "; " + n.Node + " " + FormatNode(&n)
@@ -252,6 +257,9 @@ func View(op *wire.Operation) output.View {
 	}
 	if op.Proposal != "" {
 		v.AddField("proposal", fmt.Sprintf("%s, %d of %d approvals", op.Proposal, op.Standing(), op.Needs))
+	}
+	if op.Blocked != nil {
+		v.AddField("blocked", op.Blocked.Message)
 	}
 	if op.ExpiresAt != 0 {
 		v.AddField("expires", output.Time(op.ExpiresAt))

@@ -59,8 +59,18 @@ func waitTimedOut(op *wire.Operation, level string, gone error) error {
 
 // PendingApprovalError reports an operation that waits for approval.
 func PendingApprovalError(op *wire.Operation) error {
+	if op.Blocked != nil {
+		return &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{Code: wire.PendingApproval, Message: op.Blocked.Message,
+			Hint: op.Blocked.Hint, RequestID: op.RequestID, Operation: op, Exit: cmdutil.ExitPending}}
+	}
 	return &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{Code: wire.PendingApproval, Message: fmt.Sprintf("waiting for approval: proposal %s has %d of %d", op.Proposal, op.Standing(), op.Needs),
 		Hint: "chancery proposal show " + op.Proposal, RequestID: op.RequestID, Operation: op, Exit: cmdutil.ExitPending}}
+}
+
+// approvedButBlocked reports that the last required approval did not apply the change.
+func approvedButBlocked(op *wire.Operation) error {
+	return &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{Code: string(op.Blocked.Code), Message: "the approval was recorded, but " + op.Blocked.Message,
+		Hint: op.Blocked.Hint, RequestID: op.RequestID, Operation: op, Exit: cmdutil.ExitRefused}}
 }
 
 // neverReached reports an operation that ended before the expected level.
