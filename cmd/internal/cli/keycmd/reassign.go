@@ -145,7 +145,7 @@ func setOwner(s *cmdutil.Session, key string, open []wire.Proposal) (*wire.Opera
 	set := wire.SetPolicy{Policy: current.Policy, Owner: s.String("to"), Comment: s.String("comment")}
 	_, _, intent, _ := command.IntentOf(translate.SetPolicy(key, &set))
 	for _, p := range open {
-		if slices.Equal(p.Intent, intent) && !s.IsSet("break-glass") {
+		if p.Blocked == nil && slices.Equal(p.Intent, intent) && !s.IsSet("break-glass") {
 			return &wire.Operation{Status: wire.PendingApproval, Proposal: p.ID}, nil
 		}
 	}
