@@ -117,5 +117,5 @@ func TestOwnerFilterIsNeverDropped(t *testing.T) {
 			t.Errorf("%s: %v", name, e)
 		}
 	}
-	refused(t, putJSON(`[null]`), wire.Invalid)
+	_ = refused(t, putJSON(`[null]`), wire.Invalid)
 }
