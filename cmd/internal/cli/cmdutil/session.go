@@ -142,11 +142,19 @@ func (s *Session) Client() (*client.Client, error) {
 	sso.Configure(&cfg)
 	conn, err := client.New(cfg)
 	if err != nil {
-		return nil, err
+		return nil, explainCAFlag(err, cfg.CAFile)
 	}
 	s.anchor(conn)
 	s.Conn = conn
 	return conn, nil
+}
+
+// explainCAFlag adds a hint if --ca seems to name an issuer, as it does in other tools.
+func explainCAFlag(err error, ca string) error {
+	if _, errStat := os.Stat(ca); errStat == nil || ca == "" || strings.ContainsAny(ca, `./\`) {
+		return err
+	}
+	return &Error{Cause: err, ErrorInfo: ErrorInfo{Hint: "--ca is the file that verifies the cluster's TLS certificates; to select an issuer or key, see the command's --help"}}
 }
 
 // RequestID returns the id of a request that is to be repeated, "" for a new request.

@@ -157,3 +157,19 @@ func TestHelpExplainsEveryRole(t *testing.T) {
 		}
 	}
 }
+
+func TestCAFlagWithIssuerName(t *testing.T) {
+	t.Setenv("CHANCERY_CONFIG_DIR", t.TempDir())
+	run := func(ca string) (code int, hinted bool) {
+		var out, errOut bytes.Buffer
+		code = RunContext(t.Context(), []string{"chancery", "cert", "list", "--addr", "127.0.0.1:1", "--ca", ca}, nil, &out, &errOut)
+		return code, strings.Contains(errOut.String(), "to select an issuer")
+	}
+	want, hinted := run("missing.pem")
+	if hinted {
+		t.Error("a file name gets the hint")
+	}
+	if code, hinted := run("corp"); code != want || !hinted {
+		t.Errorf("got exit code %d, hint %t; want %d with the hint", code, hinted, want)
+	}
+}
