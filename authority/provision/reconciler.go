@@ -95,6 +95,7 @@ type Reconciler struct {
 	collected        []holding                               // by generate, for makePairs
 	transfers        map[lifecycle.CKAID]*transferAttempt    // by transfer ID
 	registration     registration
+	holdings         holdingList
 	urgent           urgentWork
 	destructions     map[string]destruction // by CKA_ID; replaced, never changed in place
 	idle             time.Duration          // in this pass, waiting for the leader
@@ -237,7 +238,7 @@ func (r *Reconciler) pass(ctx context.Context) time.Duration {
 	r.queued, r.outdated = false, false
 	r.urgent = urgentWork{started: map[lifecycle.CKAID]bool{}}
 	r.provisionUrgent(ctx, view)
-	mine := r.holdings(view)
+	mine := r.holdings.update(view, self.ID)
 	r.observeDestructions(view, mine)
 	if full || r.missingGivenUp(mine) || r.orphanClaimed(mine) && !now.Before(r.inventories.until) {
 		clear(r.sent) // report again what may have been lost
@@ -301,18 +302,6 @@ func (r *Reconciler) reconcileInstance(ctx context.Context, view *state.View, h 
 		return false
 	}
 	return true
-}
-
-// holdings lists this node's instances.
-func (r *Reconciler) holdings(view *state.View) (mine []holding) {
-	self := r.Ledger.NodeID()
-	view.EachInstance(func(i *lifecycle.Instance) bool {
-		if i.Node == self {
-			mine = append(mine, holding{i, view.Version(i.Key, i.Version), view.Key(i.Key).ForVersion(i.Version)})
-		}
-		return true
-	})
-	return mine
 }
 
 // notePause delays the next attempt after a failure.
