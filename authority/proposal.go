@@ -179,9 +179,10 @@ func (s *Service) planExecution(v *state.View, p *lifecycle.Proposal) (*command.
 	if err := authorizeReferences(v, asker, body); err != nil {
 		return nil, err
 	}
+	at := s.Now()
 	if d, ok := body.(*command.ScheduleDestroy); ok {
-		if k := v.Key(d.Key); k != nil { // the waiting period starts now
-			d.DestroyAt = s.Now().Add(max(lifecycle.Milliseconds(d.DestroyAt-p.OpenedAt), k.Policy.DestroyWait+1))
+		if k := v.Key(d.Key); k != nil { // the waiting period starts at the cluster's time
+			d.DestroyAt = max(at, v.Clock()).Add(max(lifecycle.Milliseconds(d.DestroyAt-p.OpenedAt), k.Policy.DestroyWait+1))
 		}
 	}
 	if c, ok := body.(*command.CreateIssuer); ok && c.Key.Sharing == nil { // nodes that joined later make their instances as for any key
@@ -191,6 +192,7 @@ func (s *Service) planExecution(v *state.View, p *lifecycle.Proposal) (*command.
 		})
 	}
 	cmd := s.commandOf(systemActor, &command.ExecuteProposal{Proposal: p.ID, Plan: command.PlanOf(body)}, state.RefPrincipal(asker))
+	cmd.Header.At = at
 	if o := state.DryRun(v, cmd); !o.OK() {
 		return nil, o.Err()
 	}

@@ -300,6 +300,24 @@ func TestDestructionWaitsFromItsExecution(t *testing.T) {
 	}
 }
 
+func TestDestructionIsExecutedWithASlowClock(t *testing.T) {
+	f := build(t)
+	f.create("ci")
+	f.ledger.Must(t, &command.DeactivateVersion{Key: "ci", Version: 1})
+	k := f.governed()
+	r, err := f.service.DestroyVersion(ctx, as("op"), authority.DestroySpec{VersionSpec: authority.VersionSpec{Key: "ci", Version: 1}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	f.ledger.Clock().Advance(-time.Second)
+	if err := f.approve(k, "ann", r.Outcome.Proposal); err != nil {
+		t.Fatal(err)
+	}
+	if v := f.ledger.View(); v.Version("ci", 1).DestroyAt == 0 {
+		t.Errorf("not executed: %v", f.service.CheckProposal(v, v.Proposal(r.Outcome.Proposal)))
+	}
+}
+
 func TestBreakGlass(t *testing.T) {
 	f := build(t)
 	f.suspended("ci")
