@@ -62,7 +62,12 @@ func TestSSH(t *testing.T) {
 	ca := newSSHCA()
 	sample, control, ada, both := ca.issue("root"), ca.issue("root"), ca.issue("ada"), ca.issue("ada", "root")
 	oneTry := sshd(sample, 0)
-	oneTry.MaxAuthTries = 1
+	// OpenSSH counts a rejected query toward MaxAuthTries, but package ssh does not.
+	oneTry.AuthLogCallback = func(c ssh.ConnMetadata, method string, err error) {
+		if method == "publickey" && err != nil {
+			_ = c.(ssh.Conn).Close()
+		}
+	}
 	for name, c := range map[string]struct {
 		server  *ssh.ServerConfig
 		user    string
