@@ -66,7 +66,7 @@ func (f *tenantFixture) migrationMatrix(t *testing.T) matrix {
 	rejected := expect{unauthenticated: asOwner}
 	m.rows = append(m.rows,
 		matrixRow{"key.jwt: claims do not reach the header", signers, expect{hidden: signers}, f.signThumbprintClaims},
-		matrixRow{"ssh.sign: vendor extension in the request", signers, expect{"malformed": signers}, ownValue},
+		matrixRow{"ssh.sign: vendor extension in the request", signers, expect{"certificate_refused": signers}, ownValue},
 		matrixRow{"key.sign: one of several scopes", asOwner, expect{allowed: asOwner}, scope("read sign")},
 		matrixRow{"key.sign: scopes that contain the word", asOwner, rejected, scope("signer cosign sign:none")},
 		matrixRow{"key.sign: scope in another case", asOwner, rejected, scope("SIGN")},
