@@ -218,8 +218,7 @@ func releaseBinary(t *testing.T, release string) string {
 	t.Helper()
 	dir := t.TempDir()
 	program := filepath.Join(dir, "chancery")
-	build := exec.Command("bash", "-euo", "pipefail", "-c",
-		`mkdir "$1/source" && git -C .. archive "$2" | tar -x -C "$1/source" && cd "$1/source" && go build -trimpath -o "$1/chancery" ./cmd/chancery`, "build", dir, release)
+	build := exec.Command("../scripts/test/build-release", release, dir)
 	build.Env = os.Environ()
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build %s: %v\n%s(a shallow clone lacks it: git fetch --unshallow)", release, err, strings.TrimSpace(string(out)))
