@@ -3,7 +3,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -102,6 +101,23 @@ func (b *bench) startCluster(name, keystore string) (*cluster, error) {
 
 // startWith is startCluster for any number of nodes and any module.
 func (b *bench) startWith(name string, o dev.Options) (*cluster, error) {
+	o.Dir = filepath.Join(b.dir, name)
+	start := b.startSelf
+	if b.binary != "" {
+		start = b.startBinary
+	}
+	c, err := start(o)
+	if err != nil {
+		return nil, err
+	}
+	if err := c.connect(b.ctx); err != nil {
+		return nil, errors.Join(err, c.stop())
+	}
+	return c, nil
+}
+
+// startSelf starts a cluster whose nodes are copies of this program.
+func (b *bench) startSelf(o dev.Options) (*cluster, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, fmt.Errorf("find this program: %w", err)
@@ -112,10 +128,10 @@ func (b *bench) startWith(name string, o dev.Options) (*cluster, error) {
 		}
 	}
 	ctx, cancel := context.WithCancel(b.ctx)
-	c := &cluster{dir: filepath.Join(b.dir, name), cancel: cancel, done: make(chan error, 1)}
+	c := &cluster{dir: o.Dir, cancel: cancel, done: make(chan error, 1)}
 	ready := make(chan struct{})
 	var once sync.Once
-	o.Dir, o.Binary, o.Say = c.dir, cmp.Or(b.binary, self), b.say
+	o.Binary, o.Say = self, b.say
 	go func() {
 		c.done <- dev.Run(ctx, o, "bench", func() { once.Do(func() { close(ready) }) })
 	}()
@@ -124,24 +140,35 @@ func (b *bench) startWith(name string, o dev.Options) (*cluster, error) {
 	case err := <-c.done:
 		return nil, err
 	}
-	return c, c.connect(b.ctx, o.Nodes)
+	if err := c.loadConfigs(o.Nodes); err != nil {
+		return nil, errors.Join(err, c.stop())
+	}
+	return c, nil
 }
 
 func (c *cluster) stop() error {
-	c.client.Close()
+	if c.client != nil {
+		c.client.Close()
+	}
 	c.cancel()
 	return <-c.done
 }
 
-// connect reads where everybody is and makes the principal that calls.
-func (c *cluster) connect(ctx context.Context, size int) error {
-	var addrs []string
+func (c *cluster) loadConfigs(size int) error {
 	for i := 1; i <= size; i++ {
 		conf, err := daemon.LoadConfig(filepath.Join(c.dir, "n"+strconv.Itoa(i), "chancery.toml"), nil)
 		if err != nil {
 			return err
 		}
 		c.configs = append(c.configs, conf)
+	}
+	return nil
+}
+
+// connect creates the admin's client and the principal that calls.
+func (c *cluster) connect(ctx context.Context) error {
+	var addrs []string
+	for _, conf := range c.configs {
 		addrs = append(addrs, conf.Advertise.API)
 	}
 	ca := filepath.Join(c.dir, "ca.pem")
@@ -183,7 +210,7 @@ func (c *cluster) public(node int) *target {
 
 // cpu is what all nodes together have used.
 func (c *cluster) cpu() (sum time.Duration, err error) {
-	for node := 1; node <= nodes; node++ {
+	for node := 1; node <= len(c.configs); node++ {
 		pid, err := c.pid(node)
 		if err != nil {
 			return 0, err
@@ -237,21 +264,33 @@ func (b *bench) profileNodes(c *cluster, name string, fn func() error) error {
 	if b.profile == "" {
 		return fn()
 	}
-	saved := make(chan error, nodes)
-	for node := 1; node <= nodes; node++ {
-		addr, err := os.ReadFile(filepath.Join(c.dir, "n"+strconv.Itoa(node), "pprof"))
+	saved := make(chan error, len(c.configs))
+	for _, conf := range c.configs {
+		addr, err := c.profileAddress(&conf)
 		if err != nil {
-			return fmt.Errorf("profile node %d: %w", node, err)
+			return fmt.Errorf("profile node %s: %w", conf.NodeName, err)
 		}
-		go func() {
-			saved <- save(fmt.Sprintf("http://%s/debug/pprof/profile?seconds=%d", addr, max(1, int(b.each.Seconds()))), filepath.Join(b.profile, fmt.Sprintf("%s-n%d.pprof", name, node)))
-		}()
+		go func() { saved <- b.saveProfile(addr, name+"-"+conf.NodeName) }()
 	}
 	err := fn()
-	for range nodes {
+	for range c.configs {
 		err = errors.Join(err, <-saved)
 	}
 	return err
+}
+
+func (c *cluster) profileAddress(conf *daemon.Config) (string, error) {
+	if conf.Pprof {
+		return conf.Listen.Metrics, nil
+	}
+	addr, err := os.ReadFile(filepath.Join(c.dir, conf.NodeName, "pprof"))
+	return string(addr), err
+}
+
+// saveProfile profiles the server at addr for the length of a round.
+func (b *bench) saveProfile(addr, name string) error {
+	url := fmt.Sprintf("http://%s/debug/pprof/profile?seconds=%d", addr, max(1, int(b.each.Seconds())))
+	return save(url, filepath.Join(b.profile, name+".pprof"))
 }
 
 func save(url, path string) error {

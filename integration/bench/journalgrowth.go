@@ -3,7 +3,6 @@
 package main
 
 import (
-	"context"
 	"crypto/rand"
 	"encoding/hex"
 	"encoding/json"
@@ -20,7 +19,6 @@ import (
 
 	"github.com/chancery-project/chancery/authority/audit"
 	"github.com/chancery-project/chancery/client"
-	"github.com/chancery-project/chancery/cmd/daemon"
 	"github.com/chancery-project/chancery/cmd/dev"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -38,8 +36,7 @@ const (
 // journalNode is a one-node cluster that runs the real binary.
 type journalNode struct {
 	*cluster
-	bench  *bench
-	binary string
+	bench *bench
 }
 
 // journalGrowth measures the size of the sealed journal, and reports on a rarely used key. The
@@ -48,27 +45,17 @@ type journalNode struct {
 func (b *bench) journalGrowth() (err error) {
 	dir := filepath.Join(b.dir, "journal")
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	n, err := b.startJournalNode(dir)
+	withBinary := *b
+	if withBinary.binary, err = b.buildChancery(dir); err != nil {
+		return err
+	}
+	n, err := withBinary.startJournalNode()
 	if err != nil {
 		return err
 	}
-	defer func() {
-		n.cancel()
-		err = errors.Join(err, <-n.done)
-	}()
-	for _, key := range []string{"busy", "rare"} {
-		if _, err := n.run("key", "create", key, "--purpose", "artifact", "--owner", "bench", "--reason", "measure"); err != nil {
-			return err
-		}
-		if err := n.sign(key); err != nil {
-			return err
-		}
-	}
-	busy, rare, err := n.fill(*journalSignatures)
+	defer func() { err = errors.Join(err, n.stop()) }()
+	busy, rare, err := n.populate(*journalSignatures)
 	if err != nil {
-		return err
-	}
-	if err := dev.Control(n.dir, "start", "1"); err != nil {
 		return err
 	}
 	stopSampling := n.sampleMemory()
@@ -84,37 +71,38 @@ func (b *bench) journalGrowth() (err error) {
 	return nil
 }
 
-func (b *bench) startJournalNode(dir string) (*journalNode, error) {
-	program, err := b.buildChancery(dir)
+func (b *bench) journalDir() string { return filepath.Join(b.dir, "journal", "cluster") }
+
+func (b *bench) startJournalNode() (*journalNode, error) {
+	c, err := b.startBinary(dev.Options{Dir: b.journalDir(), Nodes: 1, KeyStore: "soft"})
 	if err != nil {
 		return nil, err
 	}
-	n := &journalNode{bench: b, binary: program}
-	ctx, cancel := context.WithCancel(b.ctx)
-	n.cluster = &cluster{dir: filepath.Join(dir, "cluster"), cancel: cancel, done: make(chan error, 1)}
-	ready := make(chan struct{})
-	go func() {
-		n.done <- dev.Run(ctx, dev.Options{Dir: n.dir, Nodes: 1, KeyStore: "soft", Binary: n.binary, Say: b.say}, "bench", func() { close(ready) })
-	}()
-	select {
-	case <-ready:
-	case err := <-n.done:
-		return nil, errors.Join(errors.New("the node did not start"), err)
+	return &journalNode{cluster: c, bench: b}, nil
+}
+
+// populate creates a busy and a rare key, fills the journal and restarts the node. It returns how
+// many signatures each key has.
+func (n *journalNode) populate(count int) (busy, rare uint64, err error) {
+	for _, key := range []string{"busy", "rare"} {
+		if _, err := n.run("key", "create", key, "--purpose", "artifact", "--owner", "bench", "--reason", "measure"); err != nil {
+			return 0, 0, err
+		}
+		if err := n.sign(key); err != nil {
+			return 0, 0, err
+		}
 	}
-	config, err := daemon.LoadConfig(filepath.Join(n.dir, "n1", "chancery.toml"), nil)
-	if err != nil {
-		cancel()
-		return nil, errors.Join(err, <-n.done)
+	if busy, rare, err = n.fill(count); err != nil {
+		return 0, 0, err
 	}
-	n.configs = []daemon.Config{config}
-	return n, nil
+	return busy, rare, dev.Control(n.dir, "start", "1")
 }
 
 func (n *journalNode) auditDir() string { return filepath.Join(n.configs[0].DataDir, "audit") }
 
 // run runs the command line as the admin, and returns its JSON output.
 func (n *journalNode) run(args ...string) ([]byte, error) {
-	cmd := exec.CommandContext(n.bench.ctx, n.binary, append(args, "-o", "json")...)
+	cmd := exec.CommandContext(n.bench.ctx, n.bench.binary, append(args, "-o", "json")...)
 	cmd.Env = []string{"HOME=" + n.dir, "CHANCERY_ADDRS=" + n.configs[0].Advertise.API, "CHANCERY_CA=" + filepath.Join(n.dir, "ca.pem"),
 		"CHANCERY_CERT=" + filepath.Join(n.dir, "admin", "admin.crt"), "CHANCERY_CERT_KEY=" + filepath.Join(n.dir, "admin", "admin.key")}
 	out, err := cmd.Output()
