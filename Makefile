@@ -14,7 +14,7 @@ GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.10.0
 
 # `make lint` ignores code that this commit already had.
 LINTBASE ?= 3b9723b
-# The last release, for `make compat` and `make helm-upgrade-test`.
+# The last release, for `make compat`, `make bench-release` and `make helm-upgrade-test`.
 RELEASE ?= 3b9723b
 
 VERSION := $(shell scripts/package/version 2>/dev/null || echo unknown)
@@ -104,7 +104,7 @@ release-check: ## the checks that the released commit must pass; resumes where i
 
 # CONTRIBUTING.md lists the area of each.
 PERIODIC_CHECKS := race-daemon fuzz zlint simulation integration seeded-faults recovery-model ca-model apply-test \
-  verifier-model rotations ageing survival hsm hsm-mldsa hsm-clusters aws-kms clients drill deploy-test
+  verifier-model rotations ageing survival hsm hsm-mldsa hsm-clusters aws-kms clients drill deploy-test bench-release
 
 .PHONY: periodic
 periodic: ## the checks that must pass once per release; takes hours, and resumes where it stopped (root)
@@ -269,6 +269,11 @@ bench-scan: build ## time and memory of chancery scan on 1 GB, beside grep -r; n
 .PHONY: bench-peers
 bench-peers: deps-test build ## Chancery beside Vault, in one run (PEERSFLAGS='-softhsm -rows sign,jwt,idle'); Linux only
 	@scripts/test/bench-peers -chancery $(CURDIR)/bin/chancery $(PEERSFLAGS)
+
+.PHONY: bench-release
+bench-release: deps-test build ## this source beside the last RELEASE; fails if it is slower (BENCHFLAGS='-rows cert,fence'); Linux only
+	@dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && scripts/test/build-release $(RELEASE) "$$dir" && \
+	  go run -trimpath ./integration/bench release -release "$$dir/chancery" -checkout bin/chancery $(BENCHFLAGS)
 
 # The PKCS#11 driver on devices. `make test` runs its conformance suite on SoftHSM, and `make extended` on NSS.
 

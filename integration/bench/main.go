@@ -42,13 +42,14 @@ var roles = map[string]func([]string) error{
 	"pki-state": pkiStateChild, "backup": backupChild,
 	"busy-loop": busyLoop, "lone-caller": loneCaller, "followers": runFollowers, "flood": runFlood,
 	"peers":    comparePeers,
+	"release":  compareRelease,
 	"keystore": func([]string) error { return daemon.ServeKeyStore() }, // a node's, of this same program
 }
 
 func main() {
 	if len(os.Args) > 1 {
 		if role, ok := roles[os.Args[1]]; ok {
-			if !slices.Contains([]string{"peers", "followers", "flood"}, os.Args[1]) { // servers and their baselines run like chancery server
+			if !slices.Contains([]string{"peers", "release", "followers", "flood"}, os.Args[1]) { // servers and their baselines run like chancery server
 				cpu.AddSpareProcs()
 			}
 			exit(role(os.Args[2:]))
