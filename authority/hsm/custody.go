@@ -59,6 +59,22 @@ type Custodian interface {
 	Locate(ctx context.Context, ref Ref) (Object, error)
 }
 
+// Importer is implemented by a Custodian that ties each transport key to an empty key pair, and
+// therefore needs the algorithm first. An envelope with another key uses up that key pair, so the
+// transport key is gone after Receive has returned ErrMismatch.
+type Importer interface {
+	// TransportKeyFor replaces Custodian.TransportKey. It renews a transport key that has expired.
+	TransportKeyFor(ctx context.Context, spec Spec) ([]byte, error)
+}
+
+// TransportKeyFor is like Custodian.TransportKey, but also works if c is an Importer.
+func TransportKeyFor(ctx context.Context, c Custodian, spec Spec) ([]byte, error) {
+	if importer, ok := c.(Importer); ok {
+		return importer.TransportKeyFor(ctx, spec)
+	}
+	return c.TransportKey(ctx, spec.ID)
+}
+
 // Dealt is a new key that exists only in envelopes.
 type Dealt struct {
 	SPKI      []byte

@@ -218,7 +218,7 @@ func (r *Reconciler) announce(ctx context.Context, view *state.View, t *lifecycl
 		}
 	}
 	a.started = true
-	spki, err := store.TransportKey(ctx, spec.ID)
+	spki, err := hsm.TransportKeyFor(ctx, store, spec)
 	if errors.Is(err, hsm.ErrExists) { // a former holder still has its copy
 		o, err := r.find(ctx, t.CKAID)
 		if err != nil {

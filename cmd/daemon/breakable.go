@@ -14,12 +14,19 @@ import (
 // breakable lets tests delay, stop, break and falsify the key store.
 func breakable(s hsm.KeyStore) hsm.KeyStore {
 	if c, ok := s.(hsm.Custodian); ok {
-		return struct {
-			*breakableStore
-			hsm.Custodian
-		}{&breakableStore{s}, c}
+		return breakableCustodian{&breakableStore{s}, c}
 	}
 	return &breakableStore{s}
+}
+
+type breakableCustodian struct {
+	*breakableStore
+	hsm.Custodian
+}
+
+// TransportKeyFor implements hsm.Importer, which the wrapper would otherwise hide.
+func (b breakableCustodian) TransportKeyFor(ctx context.Context, spec hsm.Spec) ([]byte, error) {
+	return hsm.TransportKeyFor(ctx, b.Custodian, spec)
 }
 
 // breakableStore passes calls to the key store, unless a test orders something else.

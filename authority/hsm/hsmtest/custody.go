@@ -60,11 +60,15 @@ func testCustody(t *testing.T, f Factory) {
 		t.Skip("the driver does not implement hsm.Custodian")
 	}
 	spec := SpecFor(t, f.one())
-	transport, err := c.TransportKey(Context(t), spec.ID)
+	transport, err := hsm.TransportKeyFor(Context(t), c, spec)
 	escrow, escrowSPKI := NewKey(t, lifecycle.RS256)
 	var dealt hsm.Dealt
+	_, isImporter := ks.(hsm.Importer)
 	if err == nil {
 		dealt, err = c.Deal(Context(t), spec, [][]byte{transport, escrowSPKI})
+		if isImporter && errors.Is(err, hsm.ErrCannotWrap) {
+			dealt, err = hsm.DealInMemory(spec, [][]byte{transport, escrowSPKI})
+		}
 	}
 	if errors.Is(err, hsm.ErrCannotWrap) && f.MayNotWrap {
 		t.Logf("this device cannot share keys: %v", err)
@@ -90,7 +94,7 @@ func testCustody(t *testing.T, f Factory) {
 	ks = open(t, f)
 	c = ks.(hsm.Custodian)
 	wantContents(t, ks, 0, spec.ID)
-	if again, err := c.TransportKey(Context(t), spec.ID); err != nil || !bytes.Equal(again, transport) {
+	if again, err := hsm.TransportKeyFor(Context(t), c, spec); err != nil || !bytes.Equal(again, transport) {
 		t.Fatalf("the transport key changed after a restart (%v)", err)
 	}
 
@@ -110,13 +114,23 @@ func testCustody(t *testing.T, f Factory) {
 		"another recipient":   {dealt.Envelopes[1], hsm.ErrEnvelope},
 		"damaged AES key":     {flipped(10), hsm.ErrEnvelope},
 		"damaged private key": {flipped(len(good) - 1), hsm.ErrEnvelope},
-		"another key":         {Seal(t, transport, other), hsm.ErrMismatch},
 	} {
 		if _, err := c.Receive(Context(t), hsm.Delivery{Spec: spec, SPKI: dealt.SPKI, Envelope: tt.envelope}); !errors.Is(err, tt.want) {
 			t.Errorf("Receive(%s) = %v, want %v", name, err, tt.want)
 		}
 		wantContents(t, ks, 0, spec.ID)
 	}
+	if _, err := c.Receive(Context(t), hsm.Delivery{Spec: spec, SPKI: dealt.SPKI, Envelope: Seal(t, transport, other)}); !errors.Is(err, hsm.ErrMismatch) {
+		t.Errorf("Receive(another key) = %v, want ErrMismatch", err)
+	}
+	if isImporter { // the transport key is used up
+		wantContents(t, ks, 0)
+		if transport, err = hsm.TransportKeyFor(Context(t), c, spec); err != nil {
+			t.Fatal(err)
+		}
+		good = Seal(t, transport, recovered)
+	}
+	wantContents(t, ks, 0, spec.ID)
 
 	delivery := hsm.Delivery{Spec: spec, SPKI: dealt.SPKI, Envelope: good}
 	for range 2 { // the second call retries after a lost response
@@ -133,7 +147,7 @@ func testCustody(t *testing.T, f Factory) {
 	if _, err := c.Receive(Context(t), hsm.Delivery{Spec: spec, SPKI: otherSPKI, Envelope: good}); !errors.Is(err, hsm.ErrExists) {
 		t.Errorf("Receive over another key = %v, want ErrExists", err)
 	}
-	if _, err := c.TransportKey(Context(t), spec.ID); !errors.Is(err, hsm.ErrExists) {
+	if _, err := hsm.TransportKeyFor(Context(t), c, spec); !errors.Is(err, hsm.ErrExists) {
 		t.Errorf("TransportKey after Receive = %v, want ErrExists", err)
 	}
 	if err := errors.Join(c.DestroyTransportKey(Context(t), spec.ID), ks.Destroy(Context(t), spec.ID, dealt.SPKI)); err != nil {
