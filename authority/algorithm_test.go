@@ -39,7 +39,9 @@ func TestSharedKeyThatNoNodeCanReceive(t *testing.T) {
 	}{
 		{lifecycle.MLDSA65, hsm.DriverPKCS11, 2, "cannot be shared or imported with PKCS#11"},
 		{lifecycle.MLDSA65, hsm.DriverAWSKMS, 2, "AWS KMS"},
-		{lifecycle.ES256, hsm.DriverAWSKMS, 2, "AWS KMS"},
+		{lifecycle.EdDSA, hsm.DriverAWSKMS, 2, "AWS KMS"},
+		{lifecycle.EdDSA, hsm.DriverAWSKMS, 1, ""},
+		{lifecycle.ES256, hsm.DriverAWSKMS, 2, ""},
 		{lifecycle.ES256, hsm.DriverAWSKMS, 1, ""},
 		{lifecycle.ES256, hsm.DriverPKCS11, 2, ""},
 	} {

@@ -10,10 +10,13 @@ import (
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
-// checkCopyable rejects a shared key that would have to be copied into AWS KMS, before any node
-// starts to receive it.
+// checkCopyable rejects an EdDSA or ML-DSA key that would have to be copied into AWS KMS, before any
+// node starts to receive it.
 func checkCopyable(v *state.View, k *command.CreateKey) (warning string, err error) {
 	if k.Sharing == nil || k.Sharing.Provenance == lifecycle.Adopted {
+		return "", nil
+	}
+	if k.Alg != lifecycle.EdDSA && !k.Alg.IsMLDSA() {
 		return "", nil
 	}
 	var unable []string
@@ -26,9 +29,9 @@ func checkCopyable(v *state.View, k *command.CreateKey) (warning string, err err
 		return "", nil
 	}
 	slices.Sort(unable)
-	hint := "create the key in AWS KMS, then run chancery key adopt NAME --object ARN --public-key FILE"
+	hint := "use an ECDSA or RSA key, or create the key in AWS KMS and run chancery key adopt NAME --object ARN --public-key FILE"
 	if len(unable) < len(k.Instances) {
 		hint = "select other nodes with --node"
 	}
-	return "", Refuse(state.Unsupported, hint, "cannot copy or import a key into AWS KMS, the key store of %s", strings.Join(unable, ", "))
+	return "", Refuse(state.Unsupported, hint, "cannot copy or import an %s key into AWS KMS, the key store of %s", k.Alg, strings.Join(unable, ", "))
 }

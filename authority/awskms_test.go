@@ -24,11 +24,12 @@ func TestRootInAWSKMSIsNotToldToShareItsKey(t *testing.T) {
 	}
 }
 
-func TestSharedKeyIsNotCopiedIntoAWSKMS(t *testing.T) {
+func TestSharedEdDSAKeyIsNotCopiedIntoAWSKMS(t *testing.T) {
 	f := build(t)
 	n := f.ledger.View().Node(f.node2)
 	f.ledger.Must(t, &command.UpdateNode{ID: n.ID, Addrs: n.Addrs, MaxFormat: n.MaxFormat, Version: n.Version, Driver: hsm.DriverAWSKMS})
 	k := spec("release")
+	k.Alg = "EdDSA"
 	k.Sharing = &authority.SharingSpec{NoEscrow: true}
 	_, err := f.service.CreateKey(ctx, as("admin"), k)
 	if r, ok := errors.AsType[*authority.Refusal](err); !ok || r.Code != state.Unsupported || !strings.Contains(r.Message, "AWS KMS, the key store of node2") {

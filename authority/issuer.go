@@ -77,7 +77,7 @@ func singleNodeRisk(v *state.View, c *command.CreateIssuer) []string {
 		return nil
 	}
 	node := v.Node(c.Key.Instances[0].Node)
-	if node.Driver == hsm.DriverAWSKMS { // which cannot share a key, but keeps it when the node is lost
+	if node.Driver == hsm.DriverAWSKMS { // which retains the key when the node is lost
 		return []string{fmt.Sprintf("only node %s can sign with root %s. If that node is lost, verifiers that check CRLs reject every certificate below the root within %s. "+
 			"The key remains in AWS KMS, so a replacement node can use it: chancery node token --adopt %[1]s (see docs/operations/aws-kms.md#root-cas)", node.Name, c.Key.Name, c.Terms.CRLValid)}
 	}

@@ -127,8 +127,8 @@ func TestLocalKMSCluster(t *testing.T) {
 		}
 	}
 
-	t.Log("copying a key is rejected")
-	if r := run(t, env, create("key", "create", "copied", "--purpose", "artifact", "--custody", "shared", "--no-escrow")...); r.code == 0 || !strings.Contains(r.stderr, "key adopt") {
+	t.Log("copying an EdDSA key is rejected")
+	if r := run(t, env, create("key", "create", "copied", "--purpose", "artifact", "--alg", "EdDSA", "--custody", "shared", "--no-escrow")...); r.code == 0 || !strings.Contains(r.stderr, "key adopt") {
 		t.Errorf("key create --custody shared: %+v", r)
 	}
 

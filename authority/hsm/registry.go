@@ -52,7 +52,7 @@ type Config struct {
 	PassphraseFile string
 	ClusterID      string // part of each encrypted key, so that it opens in no other cluster
 
-	AWSKMS AWSKMSConfig // awskms also uses ClusterID
+	AWSKMS AWSKMSConfig // awskms also uses ClusterID, and stores import tokens in Dir
 
 	// Fields of all drivers.
 	NodeName     string        // for logs and messages

@@ -84,12 +84,12 @@ func TestConformance(t *testing.T) {
 	hsmtest.Run(t, func(t *testing.T) hsmtest.Factory {
 		f := newFakeKMS(t)
 		return hsmtest.Factory{
-			Open: func(t testing.TB, change func(*hsm.Config)) hsm.KeyStore {
-				s := openAt(t, f.url, f.now, change)
+			Open: func(_ testing.TB, change func(*hsm.Config)) hsm.KeyStore {
+				s := f.open(change)
 				f.advance(consistencyWindow) // until then, an absent key is ErrNotVisible
 				return s
 			},
-			Hold: holdStore, Offers: lifecycle.Algorithms, MayNotWrap: true, MinMessage: 1, MaxMessage: maxMessage,
+			Hold: holdStore, Offers: lifecycle.Algorithms, MinMessage: 1, MaxMessage: maxMessage,
 		}
 	})
 }

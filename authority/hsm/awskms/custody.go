@@ -8,27 +8,6 @@ import (
 	"github.com/chancery-project/chancery/authority/hsm"
 )
 
-var errNoImport = fmt.Errorf("%w: the awskms driver cannot copy or import keys; create the key in AWS KMS and run chancery key adopt --object ARN", hsm.ErrCannotWrap)
-
-// TransportKey implements hsm.Custodian. It always fails.
-func (s *Store) TransportKey(context.Context, hsm.ObjectID) ([]byte, error) { return nil, errNoImport }
-
-// TransportKeys implements hsm.Custodian. There are none.
-func (s *Store) TransportKeys(context.Context) ([]hsm.ObjectID, error) { return nil, nil }
-
-// DestroyTransportKey implements hsm.Custodian. There are none.
-func (s *Store) DestroyTransportKey(context.Context, hsm.ObjectID) error { return nil }
-
-// Deal implements hsm.Custodian. It always fails.
-func (s *Store) Deal(context.Context, hsm.Spec, [][]byte) (hsm.Dealt, error) {
-	return hsm.Dealt{}, errNoImport
-}
-
-// Receive implements hsm.Custodian. It always fails.
-func (s *Store) Receive(context.Context, hsm.Delivery) (hsm.Object, error) {
-	return hsm.Object{}, errNoImport
-}
-
 // Locate implements hsm.Custodian.
 func (s *Store) Locate(ctx context.Context, ref hsm.Ref) (hsm.Object, error) {
 	if err := s.usable(ctx); err != nil {

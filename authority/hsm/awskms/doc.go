@@ -18,6 +18,11 @@
 // its identity key, and would create one at every attempt. While a key without an alias is described
 // as that key, the node therefore creates none, and asks the operator to alias or delete it.
 //
+// A shared key is imported: CreateKey, GetParametersForImport, ImportKeyMaterial, a comparison of the
+// public key, and only then CreateAlias. Until the last step, a synced file has the key's ARN, and
+// TransportKeys reports it. Without that file, Inventory reports the key as an orphan. An abandoned
+// import deletes only the key in its file, never one that is found by its description.
+//
 // Every request is billed. An idle store sends one request per healthInterval. An inventory sends
 // one per key and one per page of each listing; public keys are cached.
 package awskms

@@ -34,14 +34,17 @@ const (
 type fakeKMS struct {
 	t   testing.TB
 	url string
+	dir string // the key directory of node n1
 
 	mu       sync.Mutex
 	clock    time.Time
 	keys     map[string]*fakeKey // by ARN
 	aliases  map[string]fakeAlias
-	delay    time.Duration // until new keys and aliases are visible
+	delay    time.Duration // until new keys, aliases and imports are visible
 	faults   []fault
 	requests map[string]int // by operation
+
+	uniqueWrappingKeys bool
 }
 
 type fakeKey struct {
@@ -49,6 +52,11 @@ type fakeKey struct {
 	signer                                 crypto.Signer
 	tags                                   []fakeTag
 	created, visible, deletion             time.Time
+
+	spec          string
+	tokens        map[string]fakeToken
+	material      []byte
+	importVisible time.Time
 }
 
 type fakeAlias struct {
@@ -72,6 +80,10 @@ type fakeRequest struct {
 	Tags                                                          []fakeTag
 	DryRun                                                        bool
 	PendingWindowInDays                                           int
+
+	Origin, WrappingAlgorithm, WrappingKeySpec, ExpirationModel, ImportType string
+	ImportToken, EncryptedKeyMaterial                                       []byte
+	ValidTo                                                                 float64
 }
 
 type fakeResponse map[string]any
@@ -81,7 +93,7 @@ func failure(code string) fakeResponse {
 }
 
 func newFakeKMS(t testing.TB) *fakeKMS {
-	f := &fakeKMS{t: t, clock: time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC),
+	f := &fakeKMS{t: t, dir: t.TempDir(), clock: time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC),
 		keys: map[string]*fakeKey{}, aliases: map[string]fakeAlias{}, requests: map[string]int{}}
 	server := httptest.NewServer(f)
 	t.Cleanup(server.Close)
@@ -180,6 +192,10 @@ func (f *fakeKMS) apply(operation string, in fakeRequest, k *fakeKey) fakeRespon
 		})
 	case k == nil:
 		return failure("NotFoundException")
+	case operation == "DescribeKey" && f.clock.Before(k.importVisible):
+		stale := *k
+		stale.state = "PendingImport"
+		return stale.metadata()
 	case operation == "DescribeKey":
 		return k.metadata()
 	case k.state == "PendingDeletion":
@@ -193,6 +209,12 @@ func (f *fakeKMS) apply(operation string, in fakeRequest, k *fakeKey) fakeRespon
 	case operation == "ScheduleKeyDeletion":
 		k.state, k.deletion = "PendingDeletion", f.clock.AddDate(0, 0, in.PendingWindowInDays)
 		return fakeResponse{"KeyId": k.arn, "DeletionDate": k.deletion.Unix()}
+	case operation == "GetParametersForImport":
+		return f.getParametersForImport(in, k)
+	case operation == "ImportKeyMaterial":
+		return f.importKeyMaterial(in, k)
+	case k.state == "PendingImport" || f.clock.Before(k.importVisible):
+		return failure("KMSInvalidStateException")
 	case k.state == "Disabled":
 		return failure("DisabledException")
 	case operation == "GetPublicKey":
@@ -224,7 +246,10 @@ func (f *fakeKMS) page(field string, names []string, marker string, entry func(s
 func (f *fakeKMS) createKey(in fakeRequest) *fakeKey {
 	k := &fakeKey{arn: arnPrefix + uuid.NewString(), description: in.Description, usage: in.KeyUsage, tags: in.Tags,
 		origin: "AWS_KMS", state: "Enabled", created: f.clock, visible: f.clock.Add(f.delay)}
-	if in.KeySpec != "HMAC_256" {
+	if in.Origin == "EXTERNAL" {
+		k.origin, k.state = in.Origin, "PendingImport"
+		k.spec, k.tokens = in.KeySpec, map[string]fakeToken{}
+	} else if in.KeySpec != "HMAC_256" {
 		algs := map[string]lifecycle.Algorithm{"ECC_NIST_P256": lifecycle.ES256, "ECC_NIST_P384": lifecycle.ES384,
 			"ECC_NIST_EDWARDS25519": lifecycle.EdDSA, "RSA_2048": lifecycle.RS256,
 			"ML_DSA_44": lifecycle.MLDSA44, "ML_DSA_65": lifecycle.MLDSA65, "ML_DSA_87": lifecycle.MLDSA87}

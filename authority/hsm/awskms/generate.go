@@ -77,20 +77,14 @@ func (s *Store) create(ctx context.Context, alias, label string, spec types.KeyS
 				return nil, err
 			}
 		}
-		if k, err = s.createKey(ctx, description{Label: label, ClusterID: s.clusterID, Alias: alias}, spec, usage); err != nil {
+		if k, err = s.createKey(ctx, description{Label: label, ClusterID: s.clusterID, Alias: alias}, spec, usage, types.OriginTypeAwsKms); err != nil {
 			return nil, err
 		}
 	}
 	if err := s.loadPublicKey(ctx, alias, k); err != nil {
 		return nil, err
 	}
-	_, err = send(ctx, s, s.client.CreateAlias, &kms.CreateAliasInput{AliasName: &alias, TargetKeyId: &k.arn})
-	if errorCode(err) == codeAlreadyExists { // an earlier attempt may have lost its response
-		var owner *key
-		if owner, err = s.describe(ctx, alias); err == nil && owner.arn != k.arn {
-			err = fmt.Errorf("%s refers to %s: %w", alias, owner.arn, hsm.ErrExists)
-		}
-	}
+	err = s.createAlias(ctx, alias, k)
 	if err == nil || errors.Is(err, hsm.ErrExists) {
 		s.mu.Lock()
 		delete(s.creating, alias)
@@ -100,6 +94,18 @@ func (s *Store) create(ctx context.Context, alias, label string, spec types.KeyS
 		return nil, err
 	}
 	return s.record(alias, k), nil
+}
+
+// createAlias returns hsm.ErrExists if another key has the alias.
+func (s *Store) createAlias(ctx context.Context, alias string, k *key) error {
+	_, err := send(ctx, s, s.client.CreateAlias, &kms.CreateAliasInput{AliasName: &alias, TargetKeyId: &k.arn})
+	if errorCode(err) == codeAlreadyExists { // an earlier attempt may have lost its response
+		var owner *key
+		if owner, err = s.describe(ctx, alias); err == nil && owner.arn != k.arn {
+			err = fmt.Errorf("%s refers to %s: %w", alias, owner.arn, hsm.ErrExists)
+		}
+	}
+	return err
 }
 
 // unfinished returns the key that an earlier call of this process created for the alias, or nil.
@@ -132,16 +138,16 @@ func (s *Store) checkAliasFree(ctx context.Context, alias string) error {
 	return fmt.Errorf("%s refers to %s: %w", alias, k.arn, hsm.ErrExists)
 }
 
-func (s *Store) createKey(ctx context.Context, d description, spec types.KeySpec, usage types.KeyUsageType) (*key, error) {
+func (s *Store) createKey(ctx context.Context, d description, spec types.KeySpec, usage types.KeyUsageType, origin types.OriginType) (*key, error) {
 	text, err := json.Marshal(d)
 	if err != nil {
 		return nil, err
 	}
 	out, err := send(ctx, s, s.client.CreateKey, &kms.CreateKeyInput{
-		KeySpec: spec, KeyUsage: usage, Description: aws.String(string(text)),
+		KeySpec: spec, KeyUsage: usage, Origin: origin, Description: aws.String(string(text)),
 		Tags: []types.Tag{{TagKey: aws.String(tagKey), TagValue: &s.config.Namespace}},
 	}, func(o *kms.Options) { o.Retryer = aws.NopRetryer{} }) // each attempt could create a key
-	if code := errorCode(err); code == codeValidation || code == "UnsupportedOperationException" {
+	if code := errorCode(err); code == codeValidation || code == codeUnsupported {
 		return nil, fmt.Errorf("%w: %s", hsm.ErrUnsupported, err.Error())
 	} else if err != nil {
 		return nil, err

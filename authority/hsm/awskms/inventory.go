@@ -188,6 +188,9 @@ func (s *Store) inspectUnaliased(ctx context.Context, arn string) (*key, error) 
 		if used := s.cached(s.identityAlias()); used != nil && used.arn == arn { // its alias was moved or deleted
 			return nil, nil
 		}
+		if used, err := s.isImportInUse(ctx, k); err != nil || used {
+			return nil, err
+		}
 		if err = s.loadPublicKey(ctx, arn, k); err == nil {
 			if k = s.record(arn, k); !k.pendingDeletion() {
 				return k, nil

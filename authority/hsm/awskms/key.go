@@ -3,6 +3,7 @@ package awskms
 import (
 	"bytes"
 	"context"
+	"encoding/asn1"
 	"encoding/json"
 	"fmt"
 	"time"
@@ -76,6 +77,7 @@ type cachedKey struct {
 	key          *key
 	missingSince time.Time // of the first "not found" since KMS last returned the key
 	destroyedAt  time.Time // when this process scheduled the deletion
+	importedAt   time.Time // when this process completed the import
 }
 
 func (s *Store) cached(name string) *key {
@@ -138,19 +140,29 @@ func (s *Store) loadPublicKey(ctx context.Context, name string, k *key) error {
 	if err != nil {
 		return err
 	}
+	// A malformed response must not pass for another key, which Receive would delete.
+	var spki struct{ Algorithm, PublicKey asn1.RawValue }
+	if _, err := asn1.Unmarshal(out.PublicKey, &spki); err != nil {
+		return fmt.Errorf("%w: AWS KMS returned an invalid public key for %s", hsm.ErrUnavailable, k.arn)
+	}
 	k.spki = out.PublicKey
 	return nil
 }
 
 // record caches a response and returns the state to use. A stale response cannot revive a key that
-// this process has just destroyed.
+// this process has just destroyed, or empty one that it has just imported.
 func (s *Store) record(name string, k *key) *key {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if c := s.keys[name]; c != nil && c.key.arn == k.arn && s.recent(c.destroyedAt) {
-		return c.key
+	entry := &cachedKey{key: k}
+	if c := s.keys[name]; c != nil && c.key.arn == k.arn {
+		predatesImport := k.state == types.KeyStatePendingImport && s.recent(c.importedAt)
+		if predatesImport || s.recent(c.destroyedAt) {
+			return c.key
+		}
+		entry.importedAt = c.importedAt
 	}
-	s.keys[name] = &cachedKey{key: k}
+	s.keys[name] = entry
 	return k
 }
 

@@ -24,6 +24,12 @@ const (
 	codeLimitExceeded = "LimitExceededException"
 	codeNotFound      = "NotFoundException"
 	codeValidation    = "ValidationException"
+	codeUnsupported   = "UnsupportedOperationException"
+
+	codeExpiredImportToken   = "ExpiredImportTokenException"
+	codeIncorrectKeyMaterial = "IncorrectKeyMaterialException"
+	codeInvalidCiphertext    = "InvalidCiphertextException"
+	codeInvalidImportToken   = "InvalidImportTokenException"
 )
 
 // requestError is a failed request. It wraps one of the errors of package hsm.

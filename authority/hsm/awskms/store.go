@@ -56,6 +56,11 @@ type Store struct {
 	stop       context.CancelFunc
 	watcher    sync.WaitGroup
 
+	// importMu is held, before mu, by each call that changes an import. It keeps two calls from
+	// creating a key for one ID, and one from deleting the key that another is about to alias.
+	importMu sync.Mutex
+	imports  importDir
+
 	mu       sync.Mutex
 	keys     map[string]*cachedKey   // by alias name or key ARN, whichever was looked up
 	creating map[string]string       // ARNs of new keys, by the alias that they still need
@@ -66,6 +71,7 @@ type Store struct {
 var (
 	_ hsm.Custodian      = (*Store)(nil)
 	_ hsm.IdentityKeeper = (*Store)(nil)
+	_ hsm.Importer       = (*Store)(nil)
 	_ hsm.Prober         = (*Store)(nil)
 )
 
@@ -87,8 +93,8 @@ func open(ctx context.Context, cfg hsm.Config, log *slog.Logger, now func() time
 	s := &Store{
 		client: client, config: cfg.AWSKMS, clusterID: cfg.ClusterID, log: log, now: now, opened: now(),
 		slots: make(chan struct{}, cfg.Concurrency), bound: int64(cfg.Concurrency + cfg.QueueMax),
-		recheck: make(chan struct{}, 1),
-		keys:    map[string]*cachedKey{}, creating: map[string]string{}, foreign: map[string]bool{},
+		recheck: make(chan struct{}, 1), imports: importDir(cfg.Dir),
+		keys: map[string]*cachedKey{}, creating: map[string]string{}, foreign: map[string]bool{},
 	}
 	s.closed, s.stop = context.WithCancel(context.Background())
 	s.health.Store(&hsm.Health{OK: true, Token: s.name()})

@@ -15,7 +15,16 @@ import (
 )
 
 // start opens a store, as a new process of node n1 would.
-func (f *fakeKMS) start() *Store { return openAt(f.t, f.url, f.now, nil) }
+func (f *fakeKMS) start() *Store { return f.open(nil) }
+
+func (f *fakeKMS) open(change func(*hsm.Config)) *Store {
+	return openAt(f.t, f.url, f.now, func(c *hsm.Config) {
+		c.Dir = f.dir
+		if change != nil {
+			change(c)
+		}
+	})
+}
 
 func generate(t *testing.T, s *Store) hsm.Ref {
 	t.Helper()

@@ -76,7 +76,8 @@ func newCmdKeystoreCheck() *cmdutil.Command {
 		Summary: "test the key store by logging in once and signing a message",
 		Description: "It also tries what the production layout needs: a shared key, an identity encryption key and the rollback guard. " +
 			"The test objects are removed afterwards. On a slow device, this can take a minute. Stop the node first. " +
-			"On an HSM or KMS, an existing key signs random test data, even if it is revoked; the signature is discarded.",
+			"On an HSM or KMS, an existing key signs random test data, even if it is revoked; the signature is discarded. " +
+			"In AWS KMS, the shared key is billed, so it is tested only before the node joins a cluster.",
 		Examples: []string{
 			"chancery keystore check",
 			"chancery keystore check -o json",
@@ -125,7 +126,10 @@ func checkKeyStore(c *cli.Context) (err error) {
 		return err
 	}
 	report.Warnings = append(report.Warnings, report.Identity.Warnings...)
-	if report.SharedKeys, err = checkSharedKeys(c.Context, ks, conf.KeyStore.GenerateInMemory); err != nil {
+	if ks.Driver() == hsm.DriverAWSKMS && idErr == nil {
+		report.SharedKeys = sharedKeySupport{InMemory: conf.KeyStore.GenerateInMemory, Untested: true,
+			Why: "the test creates a billed key in AWS KMS, so it runs only before the node joins a cluster"}
+	} else if report.SharedKeys, err = checkSharedKeys(c.Context, ks, conf.KeyStore.GenerateInMemory); err != nil {
 		report.Warnings = append(report.Warnings, err.Error())
 	}
 	return errors.Join(writeKeyStoreReport(c, &report), report.SharedKeys.failure)

@@ -7,6 +7,8 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"slices"
+	"time"
 
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -19,6 +21,7 @@ type sharedKeySupport struct {
 	InMemory  bool   `json:"generate_in_memory"` // the setting
 	Why       string `json:"why,omitempty"`      // it cannot do both
 	Failed    bool   `json:"failed,omitempty"`   // the test did not finish, so support is unknown
+	Untested  bool   `json:"untested,omitempty"` // the test was skipped or not permitted, so support is unknown
 
 	failure error
 }
@@ -41,19 +44,23 @@ func checkSharedKeys(ctx context.Context, ks hsm.KeyStore, inMemory bool) (s sha
 	spki, err := s.transfer(ctx, store, spec)
 	if err != nil {
 		s.Why = err.Error()
-		if s.Failed = !isDeviceLimit(err); s.Failed {
+		s.Untested = errors.Is(err, hsm.ErrDenied) // a node without shared keys needs no permission to import
+		s.Failed = !s.Untested && !isDeviceLimit(err)
+		if s.Failed {
 			s.failure = fmt.Errorf("test a shared key: %w", err)
 		}
 	}
 
 	ctx = context.WithoutCancel(ctx)
+	transportErr := store.DestroyTransportKey(ctx, spec.ID) // first, because it can complete an import
 	if spki != nil {
 		err = ks.Destroy(ctx, spec.ID, spki)
 	}
-	if spki == nil || errors.Is(err, hsm.ErrNotFound) {
+	neverStored := !s.Receives && errors.Is(err, hsm.ErrNotVisible)
+	if spki == nil || neverStored || errors.Is(err, hsm.ErrNotFound) {
 		err = nil
 	}
-	if err = errors.Join(err, store.DestroyTransportKey(ctx, spec.ID)); err != nil {
+	if err = errors.Join(err, transportErr); err != nil {
 		return s, fmt.Errorf("the test key %s may be left on the token; see chancery node orphans: %w", spec.ID, err)
 	}
 	return s, nil
@@ -66,7 +73,7 @@ func isDeviceLimit(err error) bool {
 
 // transfer records in s which steps work. It returns the public key that it has tried to store.
 func (s *sharedKeySupport) transfer(ctx context.Context, store hsm.Custodian, spec hsm.Spec) (spki []byte, _ error) {
-	transport, err := store.TransportKey(ctx, spec.ID)
+	transport, err := retryImport(ctx, store, func() ([]byte, error) { return hsm.TransportKeyFor(ctx, store, spec) })
 	if err != nil {
 		return nil, err
 	}
@@ -78,9 +85,29 @@ func (s *sharedKeySupport) transfer(ctx context.Context, store hsm.Custodian, sp
 	if err != nil {
 		return nil, err
 	}
-	_, err = store.Receive(ctx, hsm.Delivery{Spec: spec, SPKI: dealt.SPKI, Envelope: dealt.Envelopes[0]})
+	delivery := hsm.Delivery{Spec: spec, SPKI: dealt.SPKI, Envelope: dealt.Envelopes[0]}
+	_, err = retryImport(ctx, store, func() (hsm.Object, error) { return store.Receive(ctx, delivery) })
 	s.Receives = err == nil
 	return dealt.SPKI, err
+}
+
+// retryImport retries a step of an hsm.Importer for half a minute. AWS KMS throttles imports, and
+// takes time to show a new key, its state, and the tag that permits access to it.
+func retryImport[T any](ctx context.Context, store hsm.Custodian, step func() (T, error)) (T, error) {
+	const maxDelay = 16 * time.Second
+	transient := []error{hsm.ErrNotVisible, hsm.ErrBusy, hsm.ErrDenied, hsm.ErrUnavailable}
+	_, isImporter := store.(hsm.Importer)
+	for delay := time.Second; ; delay *= 2 {
+		result, err := step()
+		if !isImporter || delay > maxDelay || !slices.ContainsFunc(transient, func(e error) bool { return errors.Is(err, e) }) {
+			return result, err
+		}
+		select {
+		case <-ctx.Done():
+			return result, ctx.Err()
+		case <-time.After(delay):
+		}
+	}
 }
 
 // sharedKeysText says in one line whether shared keys work, and what to do if not.
@@ -88,6 +115,8 @@ func sharedKeysText(s sharedKeySupport) string {
 	switch {
 	case s.Failed:
 		return "unknown, because the test failed: " + s.Why
+	case s.Untested:
+		return "not tested: " + s.Why
 	case !s.Receives:
 		return "none: " + s.Why + ". The production layout and key import need them; give each node its own key (--custody distributed), or adopt one"
 	case s.Generates:
