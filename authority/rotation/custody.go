@@ -5,11 +5,40 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/authority/internal/hint"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 )
+
+// awsImportLifetime is how long AWS KMS accepts envelopes for a transport key.
+const awsImportLifetime = lifecycle.Day
+
+// TransferDeadline returns when an open transfer times out, or 0 if it does not. That is before
+// t.ExpiresAt if a transport key in AWS KMS would expire first.
+func TransferDeadline(view *state.View, t *lifecycle.Transfer) lifecycle.Instant {
+	v := view.Version(t.Key, t.Version)
+	if t.Envelope != nil || v.Provenance() == lifecycle.Adopted {
+		return t.ExpiresAt
+	}
+	waiting := []*lifecycle.Transfer{t}
+	if len(v.Shared.Holders) == 0 { // the first holders get their envelopes together
+		waiting = view.OpenTransfers(t.Key, t.Version)
+	}
+	if !slices.ContainsFunc(waiting, func(w *lifecycle.Transfer) bool { return view.Node(w.Node).Driver == hsm.DriverAWSKMS }) {
+		return t.ExpiresAt
+	}
+	timeout := awsImportLifetime
+	if t.TransportKey == nil { // give up on this node while the others can still import the key
+		timeout -= lifecycle.Hour
+	}
+	deadline := t.Opened.At.Add(timeout)
+	if t.ExpiresAt == 0 {
+		return deadline
+	}
+	return min(deadline, t.ExpiresAt)
+}
 
 // planTransfers closes the transfers that cannot continue or have expired.
 func (p *planner) planTransfers() {
@@ -18,9 +47,13 @@ func (p *planner) planTransfers() {
 			continue
 		}
 		why := p.view.TransferObstacle(t)
-		if why == "" && p.due(t.ExpiresAt) {
+		deadline := TransferDeadline(p.view, t)
+		if why == "" && p.due(deadline) {
 			if waiting := p.transferWaitsFor(t); waiting != "" {
 				why = "timed out waiting for " + waiting
+				if deadline != t.ExpiresAt {
+					why += "; AWS KMS allows 24 hours, so start again, for example with chancery ceremony request"
+				}
 			}
 		}
 		if why != "" {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/access"
+	"github.com/chancery-project/chancery/authority/rotation"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
@@ -105,7 +106,7 @@ func transferView(v *state.View, t *lifecycle.Transfer) wire.Transfer {
 	}
 	s := v.Version(t.Key, t.Version).Shared
 	w.ThroughHost = t.ThroughHost
-	w.Provenance, w.KID, w.PublicKey, w.TransportKey, w.ExpiresAt = s.Provenance, s.KID, s.SPKI, t.TransportKey, wire.Time(t.ExpiresAt)
+	w.Provenance, w.KID, w.PublicKey, w.TransportKey, w.ExpiresAt = s.Provenance, s.KID, s.SPKI, t.TransportKey, wire.Time(rotation.TransferDeadline(v, t))
 	if w.Initial = t.Opened.Index == v.Version(t.Key, t.Version).Created.Index; len(s.Holders) == 0 {
 		w.EscrowKey = s.EscrowKey
 	}

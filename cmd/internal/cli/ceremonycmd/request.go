@@ -27,7 +27,8 @@ func newCmdRequest() *cmdutil.Command {
 		Description: `
 			The request asks for the certificates and revocations of issuing CAs, a new root CRL, and
 			a copy of each shared key for each running node that lacks one. It contains no plaintext
-			secret. Carry it to the offline machine, and deliver the response within seven days.`,
+			secret. Carry it to the offline machine, and deliver the response within seven days.
+			Copies for AWS KMS expire after 24 hours; the command prints the deadline.`,
 		Examples: []string{"chancery ceremony request --out request"},
 		Flags: []cmdutil.Flag{
 			cmdutil.OutputFile("out", "write the request to `FILE`").Required(),
@@ -47,6 +48,7 @@ type requestResult struct {
 	Copies      []kit.Copy          `json:"copies"`
 	Omitted     []string            `json:"omitted"` // what the cluster needs, but the request lacks
 	Warnings    []string            `json:"warnings,omitempty"`
+	Deadline    wire.Time           `json:"deadline,omitzero"` // when the first of the copies expires
 }
 
 // collector builds a request. An item that fails is omitted, so that it cannot delay a revocation.
@@ -194,6 +196,9 @@ func (c *collector) collectTransfer(needed kit.Copy) error {
 		if w := needed.Key + " is an Ed25519 key: if you imported it with --through-host, create this request again with --through-host"; mayNeedHost(t) && !slices.Contains(c.result.Warnings, w) {
 			c.result.Warnings = append(c.result.Warnings, w)
 		}
+		if t.ExpiresAt != 0 && (c.result.Deadline == 0 || t.ExpiresAt < c.result.Deadline) {
+			c.result.Deadline = t.ExpiresAt
+		}
 		c.request.Transfers, c.result.Copies = append(c.request.Transfers, *t), append(c.result.Copies, needed)
 		return nil
 	})
@@ -228,6 +233,9 @@ func (c *collector) view() output.View {
 	}
 	for _, line := range r.Warnings {
 		v.AddField("warning", line)
+	}
+	if r.Deadline != 0 {
+		v.AddField("deadline", "deliver the response before "+output.Time(r.Deadline))
 	}
 	v.AddField("next", "on the offline machine: chancery ceremony run "+shell.Quote(r.File)+" --kit kit --out response")
 	return v
