@@ -300,10 +300,15 @@ hsm-clusters: deps ## whole clusters on SoftHSM, NSS and a TPM: sign, rotate, re
 LOCAL_KMS_VERSION := v0.0.0-20260228092603-2a5e92d09ab6
 
 .PHONY: aws-kms
-aws-kms: build ## the AWS KMS driver and a cluster on local-kms, with only loopback (root)
+aws-kms: build ## the AWS KMS driver and clusters on local-kms and a fake, with only loopback (root)
 	GOBIN=$(CURDIR)/bin go install github.com/nsmithuk/local-kms@$(LOCAL_KMS_VERSION)
 	LOCAL_KMS=$(CURDIR)/bin/local-kms CHANCERY_INTEGRATION_BINARY=$(CURDIR)/bin/chancery \
-	  go test -tags extended,devices -vet=off -count=1 -exec $(CURDIR)/scripts/test/loopback-only -run '^TestLocalKMS' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./authority/hsm/awskms ./integration
+	  go test -tags extended,devices -vet=off -count=1 -exec $(CURDIR)/scripts/test/loopback-only -run '^Test(Local|Fake)KMS' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./authority/hsm/awskms ./integration
+
+.PHONY: aws-kms-account
+aws-kms-account: ## import four billed keys into your AWS account (KMS_REGION=eu-west-1; docs/operations/aws-kms.md)
+	@[[ -n '$(KMS_REGION)' ]] || { echo 'set KMS_REGION to the AWS Region in which to create the keys' >&2; exit 2; }
+	go test -tags devices -vet=off -count=1 -v -run '^TestAccount$$' -timeout 90m ./authority/hsm/awskms -aws-region '$(KMS_REGION)'
 
 # Software that nobody here wrote judges what a cluster gives out.
 

@@ -27,7 +27,9 @@ var outsideGate = map[string]string{
 	"bench-peers":   "measures speed",
 	"bench-regions": "measures speed",
 	"bench-scan":    "measures speed",
-	"microbench":    "measures speed",
+
+	"aws-kms-account": "needs an AWS account; aws-kms runs the same test on a fake",
+	"microbench":      "measures speed",
 }
 
 var (
