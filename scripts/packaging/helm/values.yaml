@@ -41,6 +41,7 @@ keystore:
   # AWS KMS. Set the IAM role in serviceAccount.annotations.
   # driver: awskms
   # region: eu-west-1
+  # generate_in_memory: true
 
   # An HSM. Each pod needs its own token. Mount the module with extraVolumes.
   # Kubernetes restarts a pod whose PIN was rejected, and each restart uses one PIN attempt.
