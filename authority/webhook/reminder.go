@@ -14,7 +14,7 @@ import (
 )
 
 // sendReminders sends each list that has changed or is due again. After a failure, the next call
-// derives the list anew, so an outage leaves no backlog of reminders.
+// derives the list again, so an outage leaves no backlog of reminders.
 func (r *slackRunner) sendReminders(ctx context.Context) error {
 	for _, topic := range reminder.Topics {
 		v, now, last := r.view(), r.now(), r.progress.lastReminder(topic.Kind)
