@@ -129,8 +129,15 @@ func runDev(c *cli.Context) error {
 	return dev.Run(ctx, o, cmdutil.Version, func() { greet(say, o) })
 }
 
+func readyMessage(nodes int) string {
+	if nodes == 1 {
+		return "1 node is up and can sign."
+	}
+	return fmt.Sprintf("%d nodes are up and can sign.", nodes)
+}
+
 func greet(say func(string, ...any), o dev.Options) {
-	say("\n%d nodes are up and can sign. In another terminal:\n", o.Nodes)
+	say("\n%s In another terminal:\n", readyMessage(o.Nodes))
 	say("    . %s", filepath.Join(o.Dir, "env"))
 	say("    chancery key create hello --purpose artifact --alg ES256 --owner you@example.com --reason 'try it out'")
 	say("    echo hello > hello.txt && chancery sign hello --in hello.txt --out hello.sig\n")
@@ -177,7 +184,7 @@ func awaitDev(c *cli.Context, cmd *exec.Cmd, env, log string) error {
 	defer tick.Stop()
 	for {
 		if _, err := os.Stat(env); err == nil {
-			fmt.Fprintf(c.App.ErrWriter, "%d nodes are up and can sign.\nNext: . %s\nTo stop them: chancery dev stop --dir %s\n", c.Int("nodes"), shell.Quote(env), shell.Quote(filepath.Dir(env)))
+			fmt.Fprintf(c.App.ErrWriter, "%s\nNext: . %s\nTo stop the cluster: chancery dev stop --dir %s\n", readyMessage(c.Int("nodes")), shell.Quote(env), shell.Quote(filepath.Dir(env)))
 			return nil
 		}
 		select {
