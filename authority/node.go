@@ -18,6 +18,7 @@ import (
 	"github.com/chancery-project/chancery/fsm/ledger"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
+	"github.com/chancery-project/chancery/fsm/userinput"
 )
 
 // JoinTokenTTL is the default lifetime of a join token.
@@ -396,6 +397,9 @@ func (s *Service) SetSettingsAndKit(ctx context.Context, req Request, ifMatch ui
 		for _, w := range settings.Webhooks {
 			if err := webhook.Check(w); err != nil {
 				return nil, nil, Refuse(state.Invalid, "chancery cluster show", "%v", err)
+			}
+			if w.Format != lifecycle.WebhookSlack && userinput.HasSlackURL(w.URL) {
+				warnings = append(warnings, "webhook "+w.Name+` has a Slack URL without "format": "slack", so approvals and exports show its secret: set the format, and replace the URL if others have seen it`)
 			}
 		}
 		if b := settings.Backup; b != nil {

@@ -19,13 +19,16 @@ var slackURL = regexp.MustCompile(`(hooks\.slack(?:-gov)?\.com/)[\w/-]+`)
 // HasToken reports whether s contains the secret of an API, session, enrolment or join token.
 func HasToken(s string) bool { return strings.Contains(s, "chy") && chanceryToken.MatchString(s) }
 
+// HasSlackURL reports whether s contains the URL of a Slack webhook.
+func HasSlackURL(s string) bool { return strings.Contains(s, "hooks.slack") && slackURL.MatchString(s) }
+
 // Redact replaces the secrets of Chancery's tokens and of Slack URLs, and the signatures of JWTs, with REDACTED.
 func Redact(s string) string {
 	const replacement = "${1}REDACTED"
 	if HasToken(s) {
 		s = chanceryToken.ReplaceAllString(s, replacement)
 	}
-	if strings.Contains(s, "hooks.slack") {
+	if HasSlackURL(s) {
 		s = slackURL.ReplaceAllString(s, replacement)
 	}
 	if strings.Contains(s, ".eyJ") {

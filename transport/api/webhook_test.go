@@ -119,3 +119,16 @@ func TestOwnerFilterIsNeverDropped(t *testing.T) {
 	}
 	_ = refused(t, putJSON(`[null]`), wire.Invalid)
 }
+
+func TestSlackURLWithoutFormatWarns(t *testing.T) {
+	n := start(t)
+	for format, want := range map[lifecycle.WebhookFormat]bool{"": true, lifecycle.WebhookSlack: false} {
+		cluster := n.ledger.View().Cluster()
+		settings := cluster.Settings
+		settings.Webhooks = []lifecycle.Webhook{{Name: "chat", URL: "http://localhost/hooks.slack.com/services/hush", Kinds: []string{"key"}, Format: format}}
+		op := get[wire.Operation](t, n.ask("admin", "PUT", wire.PathCluster, wire.SetCluster{Settings: settings}, "If-Match", wire.ETag(cluster.Rev)))
+		if got := strings.Join(op.Warnings, "\n"); strings.Contains(got, "Slack URL") != want || strings.Contains(got, "hush") {
+			t.Errorf("format %q: got the warnings %q", format, got)
+		}
+	}
+}
