@@ -148,21 +148,35 @@ func Approvers(p *lifecycle.Proposal) []string {
 
 // CheckProposal returns the error with which v refuses to execute p. It returns nil if p has ended, or
 // is only known to lack approvals. The leader retries until p expires, so the refusal is not final.
+//
+// This node's clock and storage do not stop the leader. So it uses the cluster's time, and only logs a read error.
 func (s *Service) CheckProposal(v *state.View, p *lifecycle.Proposal) error {
 	if p.Status.Ended() {
 		return nil
 	}
-	_, err := s.planExecution(v, p)
+	cmd, err := s.planExecution(v, p, v.Clock())
+	if err != nil {
+		return err
+	}
+	err = state.CheckCommand(v, cmd)
+	if err == nil {
+		return nil
+	}
+	r, refused := errors.AsType[*state.Rejection](err)
+	if !refused {
+		s.log.Warn("cannot check whether a proposal is blocked", "proposal", p.ID, "err", err)
+		return nil
+	}
 	lacksApprovals := p.Status == lifecycle.ProposalOpen || v.ApprovalCount(p) < p.Needs
-	if r, ok := errors.AsType[*state.Rejection](err); ok && r.Outcome.Code == state.NotApproved && lacksApprovals {
+	if r.Outcome.Code == state.NotApproved && lacksApprovals {
 		return nil
 	}
 	return err
 }
 
-// planExecution returns the command that executes p, if it passes a dry run in v. The requester
+// planExecution returns the command that executes p at the given time. The requester
 // must still have the permission to make the change: approvals do not replace it.
-func (s *Service) planExecution(v *state.View, p *lifecycle.Proposal) (*command.Command, error) {
+func (s *Service) planExecution(v *state.View, p *lifecycle.Proposal, at lifecycle.Instant) (*command.Command, error) {
 	asker := v.Principal(p.RequestedBy)
 	verb := access.Verb(p.Verb)
 	forTeams := func(r access.Row) bool { return r.Kind == command.Kind(p.PlanKind) && r.Own == access.PrincipalTeam }
@@ -179,7 +193,6 @@ func (s *Service) planExecution(v *state.View, p *lifecycle.Proposal) (*command.
 	if err := authorizeReferences(v, asker, body); err != nil {
 		return nil, err
 	}
-	at := s.Now()
 	if d, ok := body.(*command.ScheduleDestroy); ok {
 		if k := v.Key(d.Key); k != nil { // the waiting period starts at the cluster's time
 			d.DestroyAt = max(at, v.Clock()).Add(max(lifecycle.Milliseconds(d.DestroyAt-p.OpenedAt), k.Policy.DestroyWait+1))
@@ -193,18 +206,18 @@ func (s *Service) planExecution(v *state.View, p *lifecycle.Proposal) (*command.
 	}
 	cmd := s.commandOf(systemActor, &command.ExecuteProposal{Proposal: p.ID, Plan: command.PlanOf(body)}, state.RefPrincipal(asker))
 	cmd.Header.At = at
-	if o := state.DryRun(v, cmd); !o.OK() {
-		return nil, o.Err()
-	}
 	return cmd, nil
 }
 
 // execute executes an approved change, with a plan for the current state.
 func (s *Service) execute(ctx context.Context, p *lifecycle.Proposal) error {
 	v := s.View()
-	cmd, err := s.planExecution(v, p)
+	cmd, err := s.planExecution(v, p, s.Now())
 	if err != nil {
 		return err
+	}
+	if o := state.DryRun(v, cmd); !o.OK() {
+		return o.Err()
 	}
 	if _, err := s.audit.Append(ctx, audit.Record{Kind: audit.Decision, Principal: p.RequestedBy, Person: string(p.Person), Verb: string(p.Verb), Key: string(p.Key), RequestID: p.RequestID,
 		Allowed: true, Detail: "approved as " + p.ID, Index: v.Position().Index}); err != nil {

@@ -318,6 +318,25 @@ func TestDestructionIsExecutedWithASlowClock(t *testing.T) {
 	}
 }
 
+func TestFastClockBlocksNoProposal(t *testing.T) {
+	f := build(t)
+	f.create("ci")
+	f.ledger.Must(t, &command.DeactivateVersion{Key: "ci", Version: 1})
+	f.governed()
+	r, err := f.service.DestroyVersion(ctx, as("op"), authority.DestroySpec{VersionSpec: authority.VersionSpec{Key: "ci", Version: 1}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	f.ledger.Pass(t, 71*time.Hour)
+	v := f.ledger.View()
+	for _, ahead := range []time.Duration{2 * time.Hour, 48 * time.Hour} {
+		f.ledger.Clock().Advance(ahead)
+		if err := f.service.CheckProposal(v, v.Proposal(r.Outcome.Proposal)); err != nil {
+			t.Errorf("with a clock at least %s ahead: %v", ahead, err)
+		}
+	}
+}
+
 func TestBreakGlass(t *testing.T) {
 	f := build(t)
 	f.suspended("ci")

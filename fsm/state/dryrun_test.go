@@ -3,6 +3,7 @@ package state_test
 import (
 	"bytes"
 	"context"
+	"errors"
 	"testing"
 
 	"github.com/chancery-project/chancery/fsm/command"
@@ -97,5 +98,23 @@ func TestDryRunBeforeGenesis(t *testing.T) {
 	}
 	if l.View().Cluster() != nil {
 		t.Error("the trial made a cluster")
+	}
+}
+
+func TestCheckCommandReportsAReadError(t *testing.T) {
+	l := ledgertest.New(t)
+	ledgertest.Genesis(t, l, "n1")
+	m, err := state.LoadMachine(l.Rows())
+	if err != nil {
+		t.Fatal(err)
+	}
+	cmd := l.Command(&command.RevokeCertificates{Items: []command.RevokeItem{{Serial: lifecycle.Serial{1}, Reason: lifecycle.Superseded}}})
+	if _, refused := errors.AsType[*state.Rejection](state.CheckCommand(l.View(), cmd)); !refused {
+		t.Error("an unknown certificate is not a rejection")
+	}
+	failure := errors.New("the disk is gone")
+	broken := state.NewView(m.Root(), func(func(state.Reader) error) error { return failure })
+	if err := state.CheckCommand(broken, cmd); !errors.Is(err, failure) {
+		t.Errorf("got %v, want the read error", err)
 	}
 }

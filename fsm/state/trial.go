@@ -174,18 +174,33 @@ func (v *View) dryRunTx(cmd *command.Command) (*tx, *lazy) {
 }
 
 func dryRun(v *View, cmd *command.Command, preview bool) (Outcome, *lifecycle.Fence) {
+	o, fence, err := tryCommand(v, cmd, preview)
+	if err != nil {
+		return refuse(Conflict, "", "it cannot be tried: %v", err), nil
+	}
+	return o, fence
+}
+
+// CheckCommand is like DryRun, but returns a *Rejection only if the state refuses the command. Any other
+// error means that this node could not read the state.
+func CheckCommand(v *View, cmd *command.Command) error {
+	o, _, err := tryCommand(v, cmd, false)
+	if err != nil {
+		return err
+	}
+	return o.Err()
+}
+
+func tryCommand(v *View, cmd *command.Command, preview bool) (Outcome, *lifecycle.Fence, error) {
 	m := &Machine{hot: v.hot, meta: v.root.Meta}
 	x, file := v.dryRunTx(cmd)
 	x.preview = preview
 	if o := m.admit(x, cmd); !o.OK() {
-		return o, nil
+		return o, nil, file.err
 	}
 	o := execute(x, cmd)
-	if file.err != nil {
-		return refuse(Conflict, "", "it cannot be tried: %v", file.err), nil
+	if file.err != nil || !o.OK() {
+		return o, nil, file.err
 	}
-	if !o.OK() {
-		return o, nil
-	}
-	return o, get[lifecycle.Fence](x.hot, TableFences, fenceKey(fenceOpen, x.index))
+	return o, get[lifecycle.Fence](x.hot, TableFences, fenceKey(fenceOpen, x.index)), nil
 }

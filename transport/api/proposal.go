@@ -61,9 +61,6 @@ func (c *call) proposalBlocker(v *state.View, p *lifecycle.Proposal) *wire.Error
 		return nil
 	}
 	cause := transport.Failure(err)
-	if cause.Code == wire.Code(state.ClockAhead) { // this node's clock does not stop the leader
-		return nil
-	}
 	return wire.Errorf(cause.Code, "proposal %s cannot be applied: %s", p.ID, strings.TrimPrefix(cause.Message, p.ID+": ")).
 		WithHint("run chancery proposal withdraw %[1]s as %[2]s, or chancery proposal reject %[1]s as an approver; then request the change again", p.ID, p.RequestedBy)
 }
