@@ -195,7 +195,7 @@ func (s *Service) planExecution(v *state.View, p *lifecycle.Proposal, at lifecyc
 	}
 	if d, ok := body.(*command.ScheduleDestroy); ok {
 		if k := v.Key(d.Key); k != nil { // the waiting period starts at the cluster's time
-			d.DestroyAt = max(at, v.Clock()).Add(max(lifecycle.Milliseconds(d.DestroyAt-p.OpenedAt), k.Policy.DestroyWait+1))
+			d.DestroyAt = max(at, v.Clock()).Add(max(lifecycle.Milliseconds(d.DestroyAt-p.OpenedAt), k.Policy.DestroyWait+CommitSlack))
 		}
 	}
 	if c, ok := body.(*command.CreateIssuer); ok && c.Key.Sharing == nil { // nodes that joined later make their instances as for any key

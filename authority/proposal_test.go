@@ -318,6 +318,16 @@ func TestDestructionIsExecutedWithASlowClock(t *testing.T) {
 	}
 }
 
+func TestDestructionIsRequestedWithASlowClock(t *testing.T) {
+	f := build(t)
+	f.create("ci")
+	f.ledger.Must(t, &command.DeactivateVersion{Key: "ci", Version: 1})
+	f.ledger.Clock().Advance(-time.Second)
+	if _, err := f.service.DestroyVersion(ctx, as("op"), authority.DestroySpec{VersionSpec: authority.VersionSpec{Key: "ci", Version: 1}}); err != nil {
+		t.Fatal(err)
+	}
+}
+
 func TestFastClockBlocksNoProposal(t *testing.T) {
 	f := build(t)
 	f.create("ci")

@@ -109,7 +109,8 @@ func (s *Service) DestroyVersion(ctx context.Context, req Request, spec DestroyS
 	r, err := s.moveVersion(ctx, req, spec.VersionSpec, access.KeyDestroy, lifecycle.Destroy, func(k *lifecycle.Key, ver *lifecycle.Version) command.Body {
 		c := &command.ScheduleDestroy{Key: k.ID, Version: ver.Number, Cancel: spec.Cancel, Comment: spec.Comment}
 		if !spec.Cancel {
-			c.DestroyAt = s.Now().Add(k.Policy.DestroyWait) + 1
+			// Apply measures the wait from the cluster's time, which other entries advance until the commit.
+			c.DestroyAt = max(s.Now(), s.View().Clock()).Add(k.Policy.DestroyWait + CommitSlack)
 			warnings = unerasableCopies(s.View(), ver)
 		}
 		return c
