@@ -127,6 +127,7 @@ func (c *call) run() (any, error) {
 	if err := c.readBody(); err != nil {
 		return nil, err
 	}
+	c.redactComments()
 	if err := c.checkNoSecret(); err != nil {
 		return nil, err
 	}
