@@ -163,7 +163,6 @@ func (p *problems) key(k *lifecycle.Key, late, ended bool) {
 	if k.ConfirmBy != 0 && p.Now > k.ConfirmBy {
 		p.add(warning, codeBusinessReasonStale, name, "chancery key confirm "+name+" --reason 'why it still exists'", "nobody confirmed since %s why %s exists", k.ConfirmBy, name)
 	}
-	p.leaked(k)
 	p.keyGrowth(k, true)
 	p.rotation(k)
 	p.instances(k)

@@ -54,12 +54,15 @@ func (c Cluster) ScanKeys() KeyScan {
 		if k.Active == 0 && !ended {
 			scan.WithoutActive++
 		}
+		open, closed := c.leakHoldouts(k.ID)
 		if len(notices.found) < maxKeyFindings {
+			notices.leaked(k, closed)
 			notices.keyGrowth(k, false)
 			notices.blockedErasures(k)
 		}
 		p.found = p.found[:0]
 		p.key(k, late, ended)
+		p.leaked(k, open)
 		p.keyCertificates(k)
 		for _, problem := range c.KeyProblems(k) {
 			p.record(problem, string(problem.Key), "")

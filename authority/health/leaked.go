@@ -23,8 +23,7 @@ func (c Cluster) StillTrusting(key lifecycle.KeyID, kids []string, at lifecycle.
 // leaked reports verifiers that still trust compromised key pairs. A problem is visible to the readers
 // of its key, so the consumers of other CAs are only counted. Those below k are named in a problem
 // of their own key.
-func (p *problems) leaked(k *lifecycle.Key) {
-	trusting := p.View.Holdouts(p.Leaked(k.ID), p.Now)
+func (p *problems) leaked(k *lifecycle.Key, trusting []state.ConsumerStatus) {
 	if len(trusting) == 0 {
 		return
 	}

@@ -1,0 +1,72 @@
+package health
+
+import (
+	"slices"
+
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/state"
+)
+
+// leakHoldouts returns the consumers that may still trust a key's compromised key pairs. closed has those
+// that count only because format 7 began to count silent machines: an upgrade must not reopen an incident.
+func (c Cluster) leakHoldouts(key lifecycle.KeyID) (open, closed []state.ConsumerStatus) {
+	leak := c.Leaked(key)
+	all := c.View.Holdouts(leak, c.Now)
+	if len(all) == 0 || !c.leaksPredateFormat7(key) {
+		return all, nil
+	}
+	trusts := map[string]bool{}
+	for _, m := range c.View.Verifiers(leak, c.Now) {
+		if m.State == lifecycle.VerifierTrusts || (m.State == lifecycle.VerifierSilent && c.acceptedSample(m)) {
+			trusts[m.Consumer.Name] = true
+		}
+	}
+	for _, h := range all {
+		if !trusts[h.Consumer.Name] && c.closedInFormat6(key, h.Consumer) {
+			closed = append(closed, h)
+		} else {
+			open = append(open, h)
+		}
+	}
+	return open, closed
+}
+
+func (c Cluster) leaksPredateFormat7(key lifecycle.KeyID) bool {
+	cluster := c.View.Cluster()
+	return cluster.Format < command.Format7 || !slices.ContainsFunc(c.View.KeyRevocations(key), func(r state.KeyRevocation) bool {
+		return r.Record.Reason.IsCompromise() && r.Record.Index >= cluster.Format7Index
+	})
+}
+
+func (c Cluster) acceptedSample(m state.Verifier) bool {
+	row := c.View.Confirmation(m.Consumer.Name, m.Key, m.Instance)
+	return row != nil && row.Reported().Probe != nil && len(row.Reported().Probe.Accepted) > 0
+}
+
+// closedInFormat6 reports whether releases up to format 6 considered a consumer done with a key's leaks.
+// They ignored expired reports, and the consumers of related keys.
+func (c Cluster) closedInFormat6(key lifecycle.KeyID, con *lifecycle.Consumer) bool {
+	if !con.Lists(key) {
+		return true
+	}
+	rows := c.View.ConfirmationsOf(con.Name, key)
+	if len(rows) == 0 {
+		return !slices.ContainsFunc(c.View.KeyRevocations(key), func(r state.KeyRevocation) bool {
+			return r.Record.Reason.IsCompromise() && r.At >= con.Created.At
+		})
+	}
+	leaked, dropped := c.Leaked(key).KIDs, 0
+	for _, row := range rows {
+		if !row.Standing(c.Now) {
+			continue
+		}
+		if slices.ContainsFunc(leaked, func(kid string) bool { return slices.Contains(row.KIDs, kid) }) {
+			return false
+		}
+		if row.Reported().Files != lifecycle.NoFiles {
+			dropped++
+		}
+	}
+	return dropped >= con.Expect
+}
