@@ -46,7 +46,7 @@ func TestNearLimitBecomesAProblem(t *testing.T) {
 	for _, want := range []struct {
 		versions        uint64
 		notice, problem bool
-	}{{42, false, false}, {43, true, false}, {77, false, true}} {
+	}{{42, false, false}, {43, true, false}, {85, true, false}, {86, false, true}} {
 		w.rotateTo(want.versions)
 		notice, problem := slices.ContainsFunc(w.input().Notices(), nearLimit), slices.ContainsFunc(w.input().Findings(), nearLimit)
 		if notice != want.notice || problem != want.problem {
