@@ -56,7 +56,8 @@ const selfCertificationWarning = "in the new format, each node presents certific
 	"Give them the current bundle: chancery cluster ca --out ca.pem"
 
 const olderCLIWarning = "an older CLI cannot read snapshots or backups of the new format, so its snapshot save exits with 5. " +
-	"Upgrade the CLI of jobs that save, inspect or compare snapshots, or that run chancery ceremony check"
+	"Each of its downloads postpones the automatic raise for eight days. " +
+	"Upgrade the CLI of jobs that save, inspect or compare snapshots, or that run chancery ceremony check, or chancery restore --check"
 
 const format7CLIWarning = "an older CLI cannot read snapshots or backups of the new format. " +
 	"Upgrade the CLI of jobs that inspect or compare snapshots, or that run chancery ceremony check, or chancery restore --check"

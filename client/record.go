@@ -4,8 +4,10 @@ import (
 	"context"
 	"io"
 	"net/http"
+	"strconv"
 	"time"
 
+	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -120,6 +122,7 @@ func (c *Client) Inventory(ctx context.Context, opts ...Option) (wire.List[wire.
 // file, because only the hash at its end shows that it is complete.
 func (c *Client) Snapshot(ctx context.Context, opts ...Option) (io.ReadCloser, error) {
 	cl := newCall(http.MethodGet, wire.PathSnapshot, opts)
+	cl.header.Set(wire.HeaderFormat, strconv.FormatUint(command.MaxFormat, 10))
 	cl.raw = true
 	return c.do(ctx, cl, nil)
 }

@@ -18,6 +18,10 @@ type ClusterStatus struct {
 	LastSnapshotAt time.Time
 	Nodes          map[lifecycle.NodeID]NodeHealth    // what each node last reported about itself
 	RoundTrips     map[lifecycle.NodeID]time.Duration // from this node to other voters, as far as known
+
+	// OlderSnapshotClient is the principal for whose downloads this node postpones the format raise, or "".
+	// Nodes do not report it to each other, because older ones reject unknown fields.
+	OlderSnapshotClient string
 }
 
 // NodeHealth is what one node last reported about itself. Missing values are nil.

@@ -108,6 +108,7 @@ const (
 	codeTeamCAUnconfined Code = "team_ca_unconfined"
 	codeTeamHoldsKey     Code = "team_holds_key"
 	codeJWTRuleOverlap   Code = "jwt_rule_overlap"
+	codeRaisePostponed   Code = "raise_postponed"
 	codeRegionMissing    Code = "region_missing"
 )
 

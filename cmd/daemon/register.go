@@ -19,6 +19,9 @@ const introduceEvery = 2 * time.Second
 // gossip connected.
 func (d *Daemon) registerNode(ctx context.Context) {
 	d.seeds, d.anchor = d.files.member.Seeds, d.files.member.Anchor
+	if err := d.loadSnapshotJob(); err != nil {
+		d.log.Warn("read the last snapshot download of an older client", "err", err)
+	}
 	for {
 		if err := d.registerOnce(ctx); err != nil {
 			d.log.Debug("introduce this node", "err", err)
@@ -52,13 +55,19 @@ func (d *Daemon) registerOnce(ctx context.Context) error {
 	if len(row.IdentityKey) == 0 && d.node.View().Cluster().Settings.TLSIssuer != "" {
 		want.IdentityKey = d.cert.Leaf().RawSubjectPublicKeyInfo
 	}
-	if want.Incarnation == "" && want.IdentityKey == nil && row.Addrs == want.Addrs && row.Region == want.Region && row.MaxFormat == want.MaxFormat && row.Version == want.Version && row.Driver == want.Driver {
+	current := want.Incarnation == "" && want.IdentityKey == nil && row.Addrs == want.Addrs && row.Region == want.Region && row.MaxFormat == want.MaxFormat && row.Version == want.Version && row.Driver == want.Driver
+	if current && !d.mustPostponeRaise() {
 		return nil
 	}
+	var err error
 	if lead := d.node.Leadership(); !lead.Self && lead.Leader != "" {
-		return d.reporter.updateNode(ctx, lead.Leader, &want)
+		err = d.reporter.updateNode(ctx, lead.Leader, &want)
+	} else {
+		_, err = d.reporter.Propose(ctx, &want)
 	}
-	_, err := d.reporter.Propose(ctx, &want)
+	if err == nil {
+		d.registeredAt = d.service.Now()
+	}
 	return err
 }
 

@@ -110,6 +110,9 @@ type Daemon struct {
 	closeListeners context.CancelFunc
 	serving        sync.WaitGroup // the API and public listeners, until their last request ends
 
+	snapshotJob  atomic.Pointer[snapshotJob] // nil if there was none
+	registeredAt lifecycle.Instant           // of its last UpdateNode; used by registerNode only
+
 	spaceTrouble string
 	forecast     atomic.Pointer[disk.Forecast] // see diskForecast
 }

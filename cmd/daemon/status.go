@@ -17,6 +17,9 @@ func (d *Daemon) clusterStatus(ctx context.Context) api.ClusterStatus {
 	s := d.node.Survey(ctx)
 	out := api.ClusterStatus{Reachable: map[lifecycle.NodeID]bool{}, Nodes: map[lifecycle.NodeID]api.NodeHealth{}, LastSnapshotAt: d.node.LastSnapshotAt(),
 		RoundTrips: d.node.RoundTrips()}
+	if job := d.snapshotJob.Load(); job.holds(d.node.View().Cluster(), d.service.Now()) {
+		out.OlderSnapshotClient = job.Principal
+	}
 	voters, raftVoters := map[lifecycle.NodeID]bool{}, map[lifecycle.NodeID]bool{}
 	for _, n := range d.node.View().Nodes() {
 		voters[n.ID], raftVoters[n.ID] = n.Voter, n.Voter && s.Servers[n.ServerID()]

@@ -344,13 +344,17 @@ func (c *call) request(body any) (authority.Request, error) {
 func (c *call) takeClientFormat(req *authority.Request) (err error) {
 	header := c.r.Header.Get(wire.HeaderFormat)
 	if header == "" {
-		req.UnversionedSDK = strings.HasPrefix(c.r.UserAgent(), "Go-http-client/")
+		req.UnversionedSDK = c.fromUnversionedSDK()
 		return nil
 	}
 	if req.ClientFormat, err = strconv.ParseUint(header, 10, 64); err != nil || req.ClientFormat == 0 {
 		return wire.Errorf(wire.Invalid, "%s must be a state format, such as %d", wire.HeaderFormat, command.MaxFormat)
 	}
 	return nil
+}
+
+func (c *call) fromUnversionedSDK() bool {
+	return c.r.Header.Get(wire.HeaderFormat) == "" && strings.HasPrefix(c.r.UserAgent(), "Go-http-client/")
 }
 
 // may checks whether the caller's roles allow a read.

@@ -20,6 +20,9 @@ func (c *call) saveSnapshot() (any, error) {
 	if c.Snapshot == nil {
 		return nil, wire.Errorf(wire.NotAvailable, "this node cannot stream a snapshot")
 	}
+	if c.OnUnversionedSnapshot != nil && c.fromUnversionedSDK() {
+		c.OnUnversionedSnapshot(c.caller.Principal)
+	}
 	w := &patientWriter{c: c, control: http.NewResponseController(c.w)}
 	waited := time.AfterFunc(headersAfter, w.promise)
 	err := c.Snapshot(c.r.Context(), w)
