@@ -32,6 +32,10 @@ type Info struct {
 	Encrypted    bool
 	Signer       *x509.Certificate // of the node that has signed the backup, not verified; nil = nobody has
 	Written      lifecycle.Instant // when the node wrote it; 0 for a plain snapshot
+
+	// ChecksumsOnly means that the rows have a newer format. Name, Keys and Certificates are then unknown, and
+	// the signature proves only the header, because the rows were not compared with its digest.
+	ChecksumsOnly bool
 }
 
 // Check refuses a backup of another cluster.
@@ -66,7 +70,16 @@ var errNoIdentity = errors.New("the backup is encrypted: name the file with the 
 // Open reads a whole backup, or a file of `chancery snapshot save`, and verifies it. identity
 // is the file with the private key of one of the recipients: age's own, or an Ed25519 or RSA
 // key of SSH. It is nil for a plain file.
-func Open(path string, identity io.Reader) (b *Backup, err error) {
+func Open(path string, identity io.Reader) (*Backup, error) {
+	return openFile(path, identity, false)
+}
+
+// OpenAnyFormat is like Open, but also accepts a newer state format. See Info.ChecksumsOnly.
+func OpenAnyFormat(path string, identity io.Reader) (*Backup, error) {
+	return openFile(path, identity, true)
+}
+
+func openFile(path string, identity io.Reader, allowNewer bool) (b *Backup, err error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, userinput.Unopened(path, err)
@@ -81,7 +94,17 @@ func Open(path string, identity io.Reader) (b *Backup, err error) {
 	if err := b.recognise(identity); err != nil {
 		return b, err
 	}
-	return b, b.inspect()
+	err = b.inspect(snapshot.Inspect)
+	if allowNewer && errors.Is(err, snapshot.ErrNewer) {
+		b.ChecksumsOnly = true
+		err = b.inspect(inspectChecksums)
+	}
+	return b, err
+}
+
+func inspectChecksums(r io.Reader) (snapshot.Info, error) {
+	h, err := snapshot.VerifyChecksums(r)
+	return snapshot.Info{Header: h, Cluster: lifecycle.Cluster{ID: h.ClusterID}}, err
 }
 
 // Close closes the file.
@@ -200,12 +223,12 @@ func (c *counter) Read(p []byte) (int, error) {
 }
 
 // inspect reads everything once, and so verifies the sums in it.
-func (b *Backup) inspect() error {
+func (b *Backup) inspect(read func(io.Reader) (snapshot.Info, error)) error {
 	if _, err := b.Seek(0, io.SeekStart); err != nil {
 		return err
 	}
 	count := &counter{r: b.content}
-	s, err := snapshot.Inspect(count)
+	s, err := read(count)
 	if err != nil {
 		return err
 	}

@@ -22,7 +22,7 @@ func newerSnapshot() []byte {
 	header := command.Marshal(struct {
 		snapshot.Header
 		Unknown bool `cbor:"99,keyasint"`
-	}{snapshot.Header{Format: command.MaxFormat + 1}, true})
+	}{snapshot.Header{ClusterID: "c1", Format: command.MaxFormat + 1}, true})
 	b := binary.BigEndian.AppendUint32([]byte("CHCYSNAP\x00\x01"), uint32(len(header)))
 	b = withSum(append(b, header...))
 	b = append(b, "T\x06future"+"R\x00\x00\x00\x03\x00\x00\x00\x03keyrow"+"E"...)
@@ -43,6 +43,11 @@ func TestSaveSnapshotOfNewerFormat(t *testing.T) {
 		{"snapshot inspect a.snap", nil, 5, "upgrade this binary"},
 		{"snapshot save truncated.snap", whole[:len(whole)-1], 5, "not a valid snapshot"},
 		{"snapshot save damaged.snap", bytes.Replace(whole, []byte("keyrow"), []byte("keyRow"), 1), 5, "not a valid snapshot"},
+		{"restore a.snap --check", nil, 0, "contents were NOT VERIFIED"},
+		{"restore a.snap --check -o json", nil, 0, `"checksums_only": true`},
+		{"restore a.snap --plan", nil, 5, "upgrade this binary"},
+		{"restore truncated.snap --check", nil, 5, "cut short"},
+		{"restore damaged.snap --check", nil, 5, "SHA-256"},
 	} {
 		got := clitest.Run(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(c.body) }, c.line)
 		if got.Code != c.code || !strings.Contains(got.Stdout+got.Stderr, c.want) {

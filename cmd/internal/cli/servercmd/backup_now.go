@@ -67,6 +67,8 @@ type checkedBackup struct {
 	Keys         int       `json:"keys"`
 	Certificates uint64    `json:"certificates"`
 	SizeBytes    int64     `json:"size_bytes"`
+
+	ChecksumsOnly bool `json:"checksums_only,omitempty"` // Cluster, Keys and Certificates are unknown
 }
 
 // origin describes who wrote a backup, with a warning unless that is verified. It fails if the CA
@@ -102,16 +104,23 @@ func origin(s *cmdutil.Session, i backup.Info) (writer, warning string, err erro
 
 func backupView(name, origin, warning string, i backup.Info) output.View {
 	c := checkedBackup{File: name, Cluster: i.Name, ClusterID: i.Cluster, Time: wire.Time(i.Clock), Epoch: i.Epoch, Entry: i.Index, Format: i.Format,
-		Node: i.Node, Origin: origin, Warning: warning, Encrypted: i.Encrypted, Keys: i.Keys, Certificates: i.Certificates, SizeBytes: i.SizeBytes}
+		Node: i.Node, Origin: origin, Warning: warning, Encrypted: i.Encrypted, Keys: i.Keys, Certificates: i.Certificates, SizeBytes: i.SizeBytes, ChecksumsOnly: i.ChecksumsOnly}
 	v := output.View{Value: c, Names: []string{name}}
 	v.AddField("backup", name)
-	v.AddField("check", "ok")
-	v.AddField("cluster", fmt.Sprintf("%s (%s)", i.Name, i.Cluster))
+	if i.ChecksumsOnly {
+		v.AddField("check", "checksums only")
+		v.AddField("cluster", i.Cluster)
+	} else {
+		v.AddField("check", "ok")
+		v.AddField("cluster", fmt.Sprintf("%s (%s)", i.Name, i.Cluster))
+	}
 	v.AddField("time", output.Time(c.Time))
 	v.AddField("entry", fmt.Sprintf("%d, in epoch %d", i.Index, i.Epoch))
 	v.AddField("made by", origin)
-	v.AddField("keys", fmt.Sprint(i.Keys))
-	v.AddField("certificates", fmt.Sprint(i.Certificates))
+	if !i.ChecksumsOnly {
+		v.AddField("keys", fmt.Sprint(i.Keys))
+		v.AddField("certificates", fmt.Sprint(i.Certificates))
+	}
 	v.AddField("size", fmt.Sprintf("%d bytes", i.SizeBytes))
 	if !i.Encrypted {
 		v.AddField("encrypted", "no")

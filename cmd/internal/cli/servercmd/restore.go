@@ -4,7 +4,9 @@ package servercmd
 
 import (
 	"crypto"
+	"fmt"
 	"os"
+	"strings"
 	"sync"
 
 	"github.com/chancery-project/chancery/authority/backup"
@@ -56,6 +58,9 @@ func NewCmdRestore() *cmdutil.Command {
 	}
 }
 
+const newerFormatWarning = "format %d is newer than this binary, so only the checksums and any signature on the header were verified. " +
+	"The contents were NOT VERIFIED, and could be forged or unusable. Upgrade this binary, and check the backup again."
+
 func runRestore(s *cmdutil.Session) error {
 	if err := guard.Secrets(); err != nil { // for --sign-as and --identity
 		return err
@@ -82,7 +87,11 @@ func runRestore(s *cmdutil.Session) error {
 			return err
 		}
 	}
-	b, err := s.OpenBackup(file)
+	open := s.OpenBackup
+	if s.Bool("check") {
+		open = s.OpenBackupOfAnyFormat
+	}
+	b, err := open(file)
 	if err != nil {
 		return err
 	}
@@ -90,6 +99,10 @@ func runRestore(s *cmdutil.Session) error {
 	origin, warning, err := kitOrigin(s, k, b.Info)
 	if err != nil {
 		return unverifiedError(s, k, file, err)
+	}
+	if b.ChecksumsOnly {
+		origin += " (header only)"
+		warning = strings.TrimSpace(fmt.Sprintf(newerFormatWarning, b.Format) + " " + warning)
 	}
 	if warning != "" {
 		s.Notef("warning: %s", warning)
