@@ -35,6 +35,7 @@ type kind string
 const (
 	corrected kind = "corrected"
 	wording   kind = "wording"
+	newerFile kind = "newer-file"
 )
 
 // An entry permits one difference. differences.toml describes the fields.
@@ -58,8 +59,10 @@ func parseEntries(text string) ([]entry, error) {
 	}
 	for i, e := range file.Difference {
 		switch {
-		case e.Kind != corrected && e.Kind != wording:
-			return nil, fmt.Errorf("entry %d: kind must be %q or %q", i+1, corrected, wording)
+		case e.Kind != corrected && e.Kind != wording && e.Kind != newerFile:
+			return nil, fmt.Errorf("entry %d: kind must be %q, %q or %q", i+1, corrected, wording, newerFile)
+		case e.Kind == newerFile && !slices.Equal(e.Passes, []pass{passRaised}):
+			return nil, fmt.Errorf("entry %d: kind %q is only for the pass %s", i+1, newerFile, passRaised)
 		case len(e.Passes) == 0 || e.Message == "" || e.Reason == "":
 			return nil, fmt.Errorf("entry %d needs passes, a message and a reason", i+1)
 		case !slices.Equal(e.Passes, []pass{passAPI}) && (e.Script == "" || e.Line < 1):

@@ -32,6 +32,7 @@ func TestParseEntries(t *testing.T) {
 		{"passes =", "#", "needs passes"},
 		{"line =", "lines =", "unknown keys"},
 		{"corrected", "deliberate", "kind must be"},
+		{"corrected", "newer-file", "only for the pass raised"},
 		{"new", "old", "unknown pass"},
 	} {
 		_, err := parseEntries(strings.Replace(exampleEntry, c.from, c.to, 1))

@@ -128,7 +128,7 @@ func run(commit string, passes []pass, pattern string) (err error) {
 		log.Printf("%s: %s, %d differences, %s", p, verdict, len(o.differences), time.Since(start).Round(time.Second))
 	}
 	if len(failed) > 0 {
-		return fmt.Errorf("passes %v failed; only corrected results and wording may be listed in %s", failed, differencesFile)
+		return fmt.Errorf("passes %v failed; %s says which differences may be listed", failed, differencesFile)
 	}
 	return nil
 }
