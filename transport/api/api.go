@@ -31,6 +31,7 @@ import (
 	"github.com/chancery-project/chancery/authority/usage"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport"
+	"github.com/chancery-project/chancery/transport/internal/admission"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -160,6 +161,9 @@ type API struct {
 	uploads      *uploadBudget
 	failedSigner atomic.Pointer[string] // the API address at which a relayed signing request last failed
 
+	confirmations        *admission.Keyed // by consumer
+	refusedConfirmations *transport.RouteMetrics
+
 	stopOnce sync.Once
 	stopping chan struct{} // closed to end held requests
 }
@@ -190,6 +194,8 @@ func New(c Config) *API {
 	a.operations = routes()
 	a.describes = sync.OnceValues(func() ([]byte, error) { return json.MarshalIndent(describe(a.operations), "", " ") })
 	a.counters = transport.NewMetrics(c.Metrics)
+	a.confirmations = admission.NewKeyed(confirmationSlots, confirmationQueueTimeout)
+	a.refusedConfirmations = a.counters.Route("queue confirmations")
 	for _, r := range a.operations {
 		r.metrics = a.counters.Route(r.name)
 	}

@@ -43,6 +43,8 @@ type call struct {
 	authenticated bool
 	scrape        bool // it collects metrics, and has no request, route or caller
 
+	release func() // from route.admit; nil = the request holds no slot
+
 	query     url.Values
 	body      []byte
 	caller    authority.Caller
@@ -74,6 +76,7 @@ func (a *API) serve(rt *route) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		c := &call{API: a, w: w, r: a.withRelayedClient(r), route: rt, began: time.Now()}
 		defer c.recover()
+		defer c.releaseSlot()
 		if rt.kind == sign && a.Signer != nil {
 			c.receivedAt = a.Signer.Elapsed()
 		}
@@ -89,6 +92,7 @@ func (a *API) serve(rt *route) http.HandlerFunc {
 		} else if err != nil {
 			err = c.signElsewhere(err)
 		}
+		c.releaseSlot()
 		switch {
 		case err != nil:
 			c.fail(err)
@@ -142,6 +146,12 @@ func (c *call) run() (any, error) {
 		}
 		return c.route.handle(c)
 	}
+	if c.route.admit != nil {
+		var err error
+		if c.release, err = c.route.admit(c); err != nil {
+			return nil, err
+		}
+	}
 	if err := c.identify(address); err != nil {
 		return nil, err
 	}
@@ -154,6 +164,14 @@ func (c *call) run() (any, error) {
 		}
 	}
 	return c.route.handle(c)
+}
+
+// releaseSlot must precede the response, so that a caller who does not read it cannot hold a slot.
+func (c *call) releaseSlot() {
+	if c.release != nil {
+		c.release()
+		c.release = nil
+	}
 }
 
 // identify finds the caller in the state that the answer will come from.

@@ -25,7 +25,7 @@ func init() {
 	declare(reading[wire.CanaryChallenge]("consumer.challenge", wire.PathCanaryChallenge, "Canaries to prove one's public keys with", (*call).canaryChallenge,
 		wire.QueryKey, wire.QueryInstance, queryFormat).scoped())
 	declare(posting("consumer.confirm", wire.PathConfirmations, "Say which public keys an instance has loaded, and which canaries verified", (*call).confirm).
-		ofKind(change, maxConfirmationBytes).answers(of[wire.Confirmed]()))
+		ofKind(change, maxConfirmationBytes).answers(of[wire.Confirmed]()).admittedBy((*call).admitConfirmation))
 	declare(posting("consumer.end-report", wire.PathEndReport, "Expire the report of an ephemeral instance whose service has stopped", (*call).endReport).
 		ofKind(change, wire.MaxLoginBytes).answers(of[wire.ReportEnded]()))
 }

@@ -117,6 +117,7 @@ func (c *call) sendTo(ctx context.Context, addr string) (*http.Response, error) 
 
 // writeRelayed sends another node's response to the caller.
 func (c *call) writeRelayed(resp *http.Response, body []byte) {
+	c.releaseSlot()
 	h := c.w.Header()
 	for name, v := range resp.Header {
 		if strings.HasPrefix(name, "Chancery-") || name == "Content-Type" || name == "Cache-Control" || name == "Retry-After" || name == "Etag" || name == "Www-Authenticate" {

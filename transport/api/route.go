@@ -49,6 +49,8 @@ type route struct {
 	upgrades bool // a success is 101 Switching Protocols
 	console  bool // accepts a session of the console
 
+	admit admitFunc // nil = requests with a credential do not queue
+
 	roleFilter *roleFilter // nil = every caller gets the same rows
 
 	metrics *transport.RouteMetrics
@@ -130,6 +132,11 @@ func (r *route) servesStale() *route                      { r.anyAge = true; ret
 func (r *route) sends(media string) *route                { r.media, r.out = media, nil; return r }
 func (r *route) upTo(limit int64) *route                  { r.limit = limit; return r }
 func (r *route) switchesProtocol() *route                 { r.upgrades = true; return r }
+
+// An admitFunc waits for a slot, which the request holds until it has been handled or relayed.
+type admitFunc func(*call) (release func(), err error)
+
+func (r *route) admittedBy(admit admitFunc) *route { r.admit = admit; return r }
 
 // ofKindOpen removes the authentication of a GET route and keeps its parameters.
 func (r *route) ofKindOpen() *route { r.kind = open; return r }
