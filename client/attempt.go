@@ -55,7 +55,7 @@ func (t *attempts) send(ctx context.Context, base string) (r result, redirect st
 	if cl.brisk {
 		limit = min(limit, briskAttempt)
 	}
-	limit = min(limit+cl.hold+cl.slow, time.Until(t.giveUp))
+	limit = min(limit+cl.hold+cl.slow+cl.backlog, time.Until(t.giveUp))
 	if cl.deadline > 0 && cl.upload == nil {
 		limit = min(limit, cl.deadline)
 	}
@@ -65,6 +65,8 @@ func (t *attempts) send(ctx context.Context, base string) (r result, redirect st
 
 	if t.slowDials[base] >= quickDials {
 		ctx = context.WithValue(ctx, handshakeTimeoutKey{}, queuedHandshakeTimeout)
+	} else if cl.backlog > 0 {
+		ctx = context.WithValue(ctx, handshakeTimeoutKey{}, min(cl.backlog, queuedHandshakeTimeout)+dialTimeout)
 	}
 	var sent atomic.Bool
 	var connected time.Time

@@ -79,7 +79,8 @@ type Config struct {
 	FallbackKey func() (ssh.Signer, error)
 	// Timeout limits one call with all its attempts, unless its context ends sooner. 0 = 30
 	// s. A requested wait for a level is added to it. It does not interrupt the upload of a large
-	// message that makes progress.
+	// message that makes progress. Once Follower.Run or WatchTrustSet has been called, it and
+	// AttemptTimeout are longer for confirmations: by 6 ms for each instance, up to a minute.
 	Timeout time.Duration
 	// AttemptTimeout limits one attempt, so that a hanging node does not use up the whole
 	// Timeout. 0 = 10 s.
@@ -126,6 +127,8 @@ type Client struct {
 	workload workload
 	tls      *tls.Config
 	pool     connectionPool
+
+	fleetSize atomic.Int64 // the number of instances of the consumer, from its last confirmation
 
 	ignoresProxy bool // the host sets https_proxy, but the client connects directly
 

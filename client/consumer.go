@@ -47,13 +47,18 @@ func (c *Client) EnrolConsumer(ctx context.Context, name string, e wire.Enrol, o
 // CanaryChallenge asks for test signatures, with which an instance proves that it has loaded
 // the public keys. Most callers use Client.Confirm instead.
 func (c *Client) CanaryChallenge(ctx context.Context, consumer, key, instance string, opts ...Option) (*wire.CanaryChallenge, error) {
-	return one[wire.CanaryChallenge](ctx, c, wire.Path(wire.PathCanaryChallenge, consumer), append(opts, Query(wire.QueryKey, key), Query(wire.QueryInstance, instance)))
+	return one[wire.CanaryChallenge](ctx, c, wire.Path(wire.PathCanaryChallenge, consumer), append(opts, c.allowBacklog, Query(wire.QueryKey, key), Query(wire.QueryInstance, instance)))
 }
 
 // ConfirmTrustSet reports what an instance has loaded. Most callers use Client.Confirm
 // instead.
 func (c *Client) ConfirmTrustSet(ctx context.Context, consumer string, s wire.ConfirmTrustSet, opts ...Option) (*wire.Confirmed, error) {
-	return send[wire.Confirmed](ctx, c, http.MethodPost, wire.Path(wire.PathConfirmations, consumer), s, opts)
+	done, err := send[wire.Confirmed](ctx, c, http.MethodPost, wire.Path(wire.PathConfirmations, consumer), s, append(opts, c.allowBacklog, staysAtBusyNode))
+	if err != nil {
+		return nil, err
+	}
+	c.fleetSize.Store(int64(max(done.Expect, done.Confirmed)))
+	return done, nil
 }
 
 // EndReport makes the report of one machine of an ephemeral consumer expire now. Call it only after the

@@ -46,7 +46,7 @@ func (c *Client) do(ctx context.Context, cl *call, out any) (io.ReadCloser, erro
 	}
 	c.applyDefaults(cl)
 	t := c.newAttempts(cl)
-	t.body, t.out, t.giveUp = body, out, t.giveUp.Add(cl.hold)
+	t.body, t.out, t.giveUp = body, out, t.giveUp.Add(cl.hold+cl.backlog)
 	if cl.target.path != "" {
 		cl.target.pinned = cl.pinned
 		t.load = c.workload.target(cl.target)
@@ -100,6 +100,8 @@ func (t *attempts) round(ctx context.Context) (last result, failed []result) {
 	preferred := bases[0]
 	for i, planned := 0, len(bases); i < len(bases); i++ {
 		switch {
+		case cl.stays:
+			last = t.tryUntilAdmitted(ctx, bases[i])
 		case t.load == nil:
 			last = t.try(ctx, bases[i])
 		case i < planned && !detour:

@@ -49,15 +49,12 @@ type Follower struct {
 	Every time.Duration // time between two polls; 0 = 10 s
 	Log   *slog.Logger  // nil = none
 
-	epoch  uint64         // of the last trust set received
-	latest taggedTrustSet // zero unless the last poll has succeeded
-	digest string         // of the installed trust set; "" = none yet
-	jwks   []byte         // the installed trust set
-	next   time.Time      // when to confirm again
-	tested uint64         // the last version with another algorithm that has caused a confirmation
-
-	fleet    int       // the number of instances that the consumer expects
-	deferred time.Time // when to confirm a change that woke all of them; zero = none is pending
+	epoch           uint64    // of the last trust set received
+	nextAlgorithmOf uint64    // of the same set
+	digest          string    // of the installed trust set; "" = none yet
+	jwks            []byte    // the installed trust set
+	next            time.Time // when to confirm again
+	tested          uint64    // the last version with another algorithm that has caused a confirmation
 }
 
 const (
@@ -66,90 +63,21 @@ const (
 	renewAfter  = 0.6 // of the lifetime of a confirmation; the cluster does not need a new one sooner
 )
 
-// Run polls until ctx ends, and then returns nil. It logs errors and tries again.
-func (f *Follower) Run(ctx context.Context) error {
-	f.Client.trips.markVerifier()
-	defer func() { f.deferred = time.Time{} }() // a later Step confirms at once
-	// If a fleet abandoned its queued handshakes, each retry would add to the queue.
-	ctx = context.WithValue(ctx, handshakeTimeoutKey{}, queuedHandshakeTimeout)
-	for ctx.Err() == nil {
-		_, err := f.Step(ctx)
-		f.warn(ctx, err)
-		every := f.every()
-		poll := nextPoll(every)
-		if err != nil {
-			poll = retrySoon(poll)
-		}
-		if every >= time.Second { // the shortest wait that a node offers
-			poll = f.installChanges(ctx, poll)
-		}
-		_ = wait(ctx, time.Until(poll)) // the loop checks ctx
-	}
-	return nil
-}
-
 // nextPoll varies the interval, so that instances do not all poll at the same time.
 func nextPoll(every time.Duration) time.Time { return time.Now().Add(every - rand.N(every/8+1)) }
 
 // retrySoon moves a distant poll forward, so that one failure does not cost a long interval.
-func retrySoon(poll time.Time) time.Time {
+func retrySoon(poll time.Time) time.Time { return time.Now().Add(min(time.Until(poll), retryDelay())) }
+
+func retryDelay() time.Duration {
 	const longest = 30 * time.Second
-	return time.Now().Add(min(time.Until(poll), longest-rand.N(longest/2)))
+	return longest - rand.N(longest/2)
 }
 
 func (f *Follower) warn(ctx context.Context, err error) {
 	if err != nil && ctx.Err() == nil {
 		f.log().Warn("follow the trust set; it is tried again", "key", f.Key, "consumer", f.Consumer, "err", err)
 	}
-}
-
-// installChanges installs and confirms the trust sets that are published before the next poll.
-// It returns the time of that poll, which is sooner after a failure.
-func (f *Follower) installChanges(ctx context.Context, poll time.Time) time.Time {
-	for f.latest.etag != "" && time.Now().Before(poll) {
-		deadline, confirm := poll, !f.deferred.IsZero() && f.deferred.Before(poll)
-		if confirm {
-			deadline = f.deferred
-		}
-		if confirm && time.Until(deadline) < time.Second {
-			if wait(ctx, time.Until(deadline)) != nil {
-				break
-			}
-			if done, err := f.confirmIfDue(ctx); err != nil || done != nil && f.next.IsZero() {
-				f.warn(ctx, err)
-				poll = retrySoon(poll)
-			}
-			continue
-		}
-		next, err := f.Client.awaitTrustSet(ctx, f.Key, f.latest, deadline)
-		if errors.Is(err, errNotModified) {
-			continue
-		} else if err != nil {
-			f.log().Debug("cannot wait for a change of the trust set; polling instead", "key", f.Key, "err", err)
-			if errors.Is(err, errNoLongPoll) || confirm {
-				return deadline
-			}
-			return retrySoon(poll)
-		}
-		window := confirmationWindow(f.fleet)
-		quiet := window / 7 // lets the nodes send the change to the other instances first
-		if err := f.use(ctx, next); err != nil {
-			f.warn(ctx, err)
-			poll = retrySoon(poll)
-		} else if f.deferred.IsZero() {
-			f.deferred = time.Now().Add(quiet + rand.N(window))
-		}
-		if wait(ctx, min(quiet, time.Until(poll))) != nil {
-			break
-		}
-	}
-	return poll
-}
-
-// confirmationWindow spreads the confirmations of instances that were woken together, at 500 a second.
-func confirmationWindow(instances int) time.Duration {
-	const maxInstances = 10_000
-	return time.Duration(min(max(instances, 1), maxInstances)) * 2 * time.Millisecond
 }
 
 func (f *Follower) every() time.Duration {
@@ -162,8 +90,7 @@ func (f *Follower) every() time.Duration {
 // Step polls once. It installs a new trust set, and confirms it if a confirmation is due;
 // otherwise the answer is nil.
 func (f *Follower) Step(ctx context.Context) (*wire.Confirmed, error) {
-	set, err := f.Client.pollTrustSet(ctx, f.Key)
-	f.latest = taggedTrustSet{}
+	_, set, err := f.Client.TrustSet(ctx, f.Key)
 	if err != nil {
 		return nil, fmt.Errorf("look at the trust set: %w", err)
 	}
@@ -186,28 +113,20 @@ func (f *Follower) compareLoaded() {
 }
 
 // use installs a trust set, unless it is in use.
-func (f *Follower) use(ctx context.Context, set taggedTrustSet) error {
+func (f *Follower) use(ctx context.Context, set *wire.TrustSetClaims) error {
 	if f.epoch != set.Position.Epoch {
 		f.next = time.Time{} // a recovery or restore may have lost the confirmation
 	}
 	f.epoch = set.Position.Epoch
-	if f.latest = set; set.Digest == f.digest {
+	f.nextAlgorithmOf = set.NextAlgorithmOf
+	if set.Digest == f.digest {
 		return nil
 	}
-	err := f.install(ctx, set.TrustSetClaims)
-	if err != nil {
-		f.deferred = time.Time{} // a failed installation leaves nothing to confirm
-	}
-	return err
+	return f.install(ctx, set)
 }
 
 func (f *Follower) confirmIfDue(ctx context.Context) (_ *wire.Confirmed, err error) {
-	if time.Now().Before(f.deferred) {
-		return nil, nil
-	}
-	f.deferred = time.Time{}
-	claims := f.latest
-	if time.Now().Before(f.next) && claims.NextAlgorithmOf <= f.tested {
+	if time.Now().Before(f.next) && f.nextAlgorithmOf <= f.tested {
 		return nil, nil
 	}
 	jwks := f.jwks
@@ -225,7 +144,7 @@ func (f *Follower) confirmIfDue(ctx context.Context) (_ *wire.Confirmed, err err
 	if err != nil {
 		return nil, err
 	}
-	f.tested, f.fleet = claims.NextAlgorithmOf, done.Expect
+	f.tested = f.nextAlgorithmOf
 	f.schedule(done)
 	return done, nil
 }

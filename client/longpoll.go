@@ -98,21 +98,33 @@ func (c *Client) pollTrustSet(ctx context.Context, key string) (set taggedTrustS
 // as the set changes. It polls like a Follower, but confirms nothing and needs no credential.
 // It returns when ctx ends. If every is not positive, the interval is 10 s.
 func (c *Client) WatchTrustSet(ctx context.Context, key string, every time.Duration, use func(*wire.TrustSetClaims, error)) {
+	c.watchTrustSet(ctx, key, every, func(u trustSetUpdate) { use(u.claims, u.err) })
+}
+
+// A trustSetUpdate is the result of a poll, or a change that a node has announced.
+type trustSetUpdate struct {
+	claims *wire.TrustSetClaims
+	err    error
+	polled bool // the request had a nonce, so claims is the newest set
+}
+
+func (c *Client) watchTrustSet(ctx context.Context, key string, every time.Duration, use func(trustSetUpdate)) {
 	if every <= 0 {
 		every = defaultLook
 	}
 	c.trips.markVerifier()
+	// If a fleet abandoned its queued handshakes, each retry would add to the queue.
 	ctx = context.WithValue(ctx, handshakeTimeoutKey{}, queuedHandshakeTimeout)
 	for {
 		last, err := c.pollTrustSet(ctx, key)
 		if ctx.Err() != nil {
 			return
 		}
-		use(last.TrustSetClaims, err)
+		use(trustSetUpdate{claims: last.TrustSetClaims, err: err, polled: true})
 		poll := nextPoll(every)
 		for err == nil && every >= time.Second && last.etag != "" && time.Now().Before(poll) {
 			if last, err = c.awaitTrustSet(ctx, key, last, poll); err == nil {
-				use(last.TrustSetClaims, nil)
+				use(trustSetUpdate{claims: last.TrustSetClaims})
 			}
 		}
 		if err != nil && !errors.Is(err, errNoLongPoll) {

@@ -87,6 +87,12 @@ func (d *distances) markVerifier() {
 	d.verifier = true
 }
 
+func (d *distances) isVerifier() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.verifier
+}
+
 // compared reports whether the nodes have been compared. The caller holds the mutex.
 func (d *distances) compared() bool {
 	for _, n := range d.nodes {

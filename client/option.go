@@ -26,6 +26,8 @@ type call struct {
 	deadline     time.Duration // the longest time from the request to the answer; 0 = none
 	hold         time.Duration // how long the server may hold the request
 	slow         time.Duration // added to the time limit of each attempt
+	backlog      time.Duration // added to the time limits of the call, of each attempt and of its handshake
+	stays        bool          // see staysAtBusyNode
 	brisk        bool          // an attempt without an answer ends after briskAttempt, and another node is asked
 	patience     time.Duration // how long to look for a leader; 0 = the whole timeout
 	pinned       string        // base URL of the only node to ask

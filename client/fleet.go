@@ -1,0 +1,44 @@
+package client
+
+import (
+	"context"
+	"math/rand/v2"
+	"time"
+
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+// confirmationWindow spreads the confirmations of instances that were woken together, at 500 a second.
+func (c *Client) confirmationWindow() time.Duration {
+	const maxInstances = 10_000
+	return time.Duration(min(max(c.fleetSize.Load(), 1), maxInstances)) * 2 * time.Millisecond
+}
+
+// quietPeriod lets the nodes send a change to the other instances before this one sends more requests.
+func (c *Client) quietPeriod() time.Duration { return c.confirmationWindow() / 7 }
+
+// allowBacklog lets a verifier's request wait behind those of its fleet, on a cluster that records them
+// at a third of their rate. Moving to another node would only repeat the work, because all reports pass
+// through the leader. A small fleet causes no backlog, so it still leaves a frozen node quickly.
+func (c *Client) allowBacklog(cl *call) {
+	if c.trips.isVerifier() {
+		cl.backlog = 3 * c.confirmationWindow()
+	}
+}
+
+// staysAtBusyNode makes a call wait for a busy node's Retry-After instead of trying the next node.
+func staysAtBusyNode(cl *call) { cl.stays = true }
+
+// tryUntilAdmitted is try for a call that stays at a busy node.
+func (t *attempts) tryUntilAdmitted(ctx context.Context, base string) result {
+	for {
+		r := t.try(ctx, base)
+		if wire.CodeOf(r.err) != wire.Busy || r.after <= 0 {
+			return r
+		}
+		pause := r.after + rand.N(time.Second) // Retry-After has whole seconds
+		if pause > time.Until(t.giveUp) || wait(ctx, pause) != nil {
+			return result{err: t.noAnswerError(ctx)}
+		}
+	}
+}
