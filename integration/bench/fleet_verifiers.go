@@ -164,14 +164,22 @@ func (f *fleet) propagate(fs followers, what string, newKIDs int, revoke func() 
 	}
 	var took time.Duration
 	var unconfirmed error
-	start := time.Now()
-	if err := f.profileNodes(f.pkiCluster.cluster, what, func() error {
+	var start time.Time
+	confirm := func() error {
+		start = time.Now()
 		if err := revoke(); err != nil {
 			return fmt.Errorf("revoke the key: %w", err)
 		}
 		unconfirmed = eventually(f.ctx, func() error { return f.checkConfirmed(newKIDs) })
 		took = time.Since(start)
 		return nil
+	}
+	reportsBefore, err := f.countReports()
+	if err != nil {
+		return err
+	}
+	if err := f.watch("key "+what, func() (string, error) {
+		return "while the fleet confirms", f.profileNodes(f.pkiCluster.cluster, what, confirm)
 	}); err != nil {
 		return err
 	}
@@ -193,7 +201,7 @@ func (f *fleet) propagate(fs followers, what string, newKIDs int, revoke func() 
 		note += "; timed out: " + unconfirmed.Error()
 	}
 	f.table.atMost(fmt.Sprintf("key %s: all have confirmed", what), took.Seconds(), 30, "s", note)
-	return nil
+	return f.repeatedReports(what, reportsBefore)
 }
 
 // checkConfirmed fails until every verifier has confirmed the current trust set and proven kids keys.
