@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/chancery-project/chancery/cluster/internal/certsig"
 	"github.com/chancery-project/chancery/fsm/nodetrust"
 	"github.com/chancery-project/chancery/fsm/userinput"
 )
@@ -79,7 +80,7 @@ func checkAuthority(c *x509.Certificate) error {
 	if !c.BasicConstraintsValid || !c.IsCA || c.KeyUsage&x509.KeyUsageCertSign == 0 {
 		return fmt.Errorf("%q is not a CA certificate", c.Subject.CommonName)
 	}
-	if err := c.CheckSignatureFrom(c); err != nil {
+	if err := certsig.Check(c, c); err != nil {
 		return fmt.Errorf("CA certificate %q is not self-signed: %w", c.Subject.CommonName, err)
 	}
 	return nil

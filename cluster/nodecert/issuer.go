@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/chancery-project/chancery/cluster/identity"
+	"github.com/chancery-project/chancery/cluster/internal/certsig"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/nodetrust"
@@ -109,7 +110,7 @@ func (i *Issuer) checkSubject(node lifecycle.NodeID) error {
 // longer a voter, because join tokens do not pin its CA.
 func (i *Issuer) Orphaned(leaf *x509.Certificate) bool {
 	if i.SelfCertifies() {
-		return leaf.CheckSignatureFrom(i.CA.Certificate()) != nil
+		return certsig.Check(leaf, i.CA.Certificate()) != nil
 	}
 	return slices.ContainsFunc(i.View().Nodes(), func(n *lifecycle.Node) bool {
 		if n.Voter && !n.Distrusted() {
