@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 )
@@ -64,4 +65,31 @@ func checkEntry(l *raft.Log) error {
 			l.Index, l.Type, ErrEntryDigest, hex.EncodeToString(l.Extensions[1:]), hex.EncodeToString(sum[:]))
 	}
 	return nil
+}
+
+// verifiedEntries has private copies of the latest entries that match their digests. Raft reads a new
+// entry several times, and comparing it with a copy detects the same damage as hashing it again.
+// It is safe for concurrent use.
+type verifiedEntries [16]atomic.Pointer[raft.Log]
+
+// add copies an entry that matches its digest.
+func (v *verifiedEntries) add(l *raft.Log) {
+	copied := *l
+	copied.AppendedAt = l.AppendedAt.Round(0) // or Equal would compare only the monotonic clock
+	copied.Data = bytes.Clone(l.Data)
+	copied.Extensions = bytes.Clone(l.Extensions)
+	v[l.Index%uint64(len(v))].Store(&copied)
+}
+
+// check returns the same result as checkEntry.
+func (v *verifiedEntries) check(l *raft.Log) error {
+	if known := v[l.Index%uint64(len(v))].Load(); known != nil && identicalEntries(known, l) {
+		return nil
+	}
+	return checkEntry(l)
+}
+
+func identicalEntries(a, b *raft.Log) bool {
+	sameHeader := a.Index == b.Index && a.Term == b.Term && a.Type == b.Type && a.AppendedAt.Equal(b.AppendedAt)
+	return sameHeader && bytes.Equal(a.Extensions, b.Extensions) && bytes.Equal(a.Data, b.Data)
 }

@@ -45,6 +45,8 @@ type LogStoreOptions struct {
 // an entry without Extensions in StoreLogs was made by this node, and gets its digest there.
 // It cannot be a received entry that lost its digest, because Transport refuses those before.
 type LogStore struct {
+	verified verifiedEntries
+
 	*failStop
 	cache *raft.LogCache
 	wal   *walStore
@@ -140,7 +142,7 @@ func (s *LogStore) GetLog(index uint64, l *raft.Log) error {
 	if l.Index != index {
 		return s.damaged("raft entry", fmt.Errorf("index %d: %w: the entry stored there says index %d", index, ErrEntryDigest, l.Index))
 	}
-	if err := checkEntry(l); err != nil {
+	if err := s.verified.check(l); err != nil {
 		return s.damaged("raft entry", err)
 	}
 	return s.usable() // the cache would answer without the layers below
@@ -161,6 +163,7 @@ func (s *LogStore) StoreLogs(logs []*raft.Log) error {
 		} else if err := checkEntry(l); err != nil {
 			return s.damaged("raft entry to be stored", err)
 		}
+		s.verified.add(l)
 	}
 	return s.cache.StoreLogs(logs)
 }
