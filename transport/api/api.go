@@ -161,7 +161,7 @@ type API struct {
 	uploads      *uploadBudget
 	failedSigner atomic.Pointer[string] // the API address at which a relayed signing request last failed
 
-	confirmations        *admission.Keyed // by consumer
+	confirmations        *admission.Keyed // by principal
 	refusedConfirmations *transport.RouteMetrics
 
 	stopOnce sync.Once

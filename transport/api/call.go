@@ -174,14 +174,14 @@ func (c *call) releaseSlot() {
 	}
 }
 
-// identify finds the caller in the state that the answer will come from.
-func (c *call) identify(address string) (err error) {
-	cred := authority.Credential{Remote: c.r.RemoteAddr, Looks: c.route.console, Verifier: c.Service.Verifier()}
+// credential returns what the request presents as its identity, without authenticating it.
+func (c *call) credential() (cred authority.Credential, err error) {
+	cred = authority.Credential{Remote: c.r.RemoteAddr, Looks: c.route.console, Verifier: c.Service.Verifier()}
 	if cred.Token, err = bearer(c.r); err != nil {
-		return err
+		return cred, err
 	}
 	if cred.Principal, err = selectedPrincipal(c.r); err != nil {
-		return err
+		return cred, err
 	}
 	cred.VaultLogin = cred.Principal != "" && c.isVaultLogin()
 	if cred.Token == "" && cred.Looks {
@@ -190,15 +190,24 @@ func (c *call) identify(address string) (err error) {
 	if cred.Token == "" {
 		if cred.CertSPKI = transport.PeerSPKI(c.r); cred.CertSPKI != "" {
 			if err := c.checkValidity(); err != nil {
-				return err
+				return cred, err
 			}
 			if err := sameOrigin.Check(c.r); err != nil { // a browser sends its client certificate with requests of any website
-				return wire.Errorf(wire.Denied, "a page of another site sent this request: %v", err)
+				return cred, wire.Errorf(wire.Denied, "a page of another site sent this request: %v", err)
 			}
 		}
 	}
 	if cred.Token == "" && cred.CertSPKI == "" {
-		return fmt.Errorf("%w: send a client certificate or a bearer token", authority.ErrUnauthenticated)
+		return cred, fmt.Errorf("%w: send a client certificate or a bearer token", authority.ErrUnauthenticated)
+	}
+	return cred, nil
+}
+
+// identify finds the caller in the state that the answer will come from.
+func (c *call) identify(address string) (err error) {
+	cred, err := c.credential()
+	if err != nil {
+		return err
 	}
 	if err := c.openState(); err != nil {
 		return err

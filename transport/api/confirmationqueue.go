@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -23,12 +24,23 @@ const (
 // admitConfirmation waits in the consumer's queue. A refusal precedes the relay and the check of the
 // challenge, so the agent can send the same request again.
 func (c *call) admitConfirmation() (release func(), err error) {
-	release, err = c.confirmations.Acquire(c.r.Context(), c.name())
+	cred, err := c.credential()
+	if err != nil {
+		return nil, err
+	}
+	// The credential selects the queue, so that no caller can fill another's. Those that this node cannot
+	// authenticate share one, because its state may be outdated and only the leader decides.
+	var principal string
+	if caller, err := authority.Authenticate(c.Service.View(), cred, c.Clock()); err == nil {
+		principal = caller.Principal
+		c.authenticated = true
+	}
+	release, err = c.confirmations.Acquire(c.r.Context(), principal)
 	if err == nil {
 		return release, nil
 	}
 	c.refusedConfirmations.Observe(http.StatusServiceUnavailable, time.Since(c.began))
-	spread := min(time.Duration(c.confirmations.Waiting(c.name()))*retrySpreadPerWaiter, maxRetrySpread)
+	spread := min(time.Duration(c.confirmations.Waiting(principal))*retrySpreadPerWaiter, maxRetrySpread)
 	busy := wire.Errorf(wire.Busy, "too many reports of this consumer are queued: nothing was recorded")
 	busy.After = time.Second + rand.N(spread+1)
 	return nil, busy.WithHint("send the report to the same node after the time in Retry-After")

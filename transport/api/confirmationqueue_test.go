@@ -32,9 +32,14 @@ func TestBusyNodeRefusesReportBeforeProcessingIt(t *testing.T) {
 		t.Error("the refused report was recorded")
 	}
 
+	secrets["guess"] = "not a token"
+	defer delete(secrets, "guess")
+	_ = refused(t, c.ask("guess", "POST", path, report), wire.Unauthenticated)
+	_ = refused(t, c.ask("admin", "POST", path, report), wire.Denied)
+
 	// Each of these needs the only slot, so the one before must have released it.
 	release()
-	_ = refused(t, c.ask("admin", "POST", path, report), wire.Denied)
+	_ = refused(t, c.ask("edge", "POST", wire.Path(wire.PathConfirmations, "missing"), report), wire.ConsumerNotFound)
 	get[wire.Confirmed](t, c.ask("edge", "POST", path, report))
 	get[wire.Confirmed](t, c.ask("edge", "POST", path, report))
 }

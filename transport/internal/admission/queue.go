@@ -5,7 +5,7 @@
 // is held while the node waits for the caller, so a slow or silent client cannot occupy one.
 //
 // Requests, TLS handshakes and large responses have separate queues. Nothing waits for a slot while
-// it holds another.
+// it holds another, unless that one is leased for a fixed time.
 package admission
 
 import (
