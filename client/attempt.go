@@ -65,7 +65,7 @@ func (t *attempts) send(ctx context.Context, base string) (r result, redirect st
 
 	if t.slowDials[base] >= quickDials {
 		ctx = context.WithValue(ctx, handshakeTimeoutKey{}, queuedHandshakeTimeout)
-	} else if cl.backlog > 0 {
+	} else if cl.backlog > 0 && ctx.Value(handshakeTimeoutKey{}) == nil {
 		ctx = context.WithValue(ctx, handshakeTimeoutKey{}, min(cl.backlog, queuedHandshakeTimeout)+dialTimeout)
 	}
 	var sent atomic.Bool

@@ -53,7 +53,11 @@ func (c *Client) CanaryChallenge(ctx context.Context, consumer, key, instance st
 // ConfirmTrustSet reports what an instance has loaded. Most callers use Client.Confirm
 // instead.
 func (c *Client) ConfirmTrustSet(ctx context.Context, consumer string, s wire.ConfirmTrustSet, opts ...Option) (*wire.Confirmed, error) {
-	done, err := send[wire.Confirmed](ctx, c, http.MethodPost, wire.Path(wire.PathConfirmations, consumer), s, append(opts, c.allowBacklog, staysAtBusyNode))
+	opts = append(opts, staysAtBusyNode)
+	if s.Probe == nil { // the leader dates a probe by its arrival, so waiting would make it seem newer
+		opts = append(opts, c.allowBacklog)
+	}
+	done, err := send[wire.Confirmed](ctx, c, http.MethodPost, wire.Path(wire.PathConfirmations, consumer), s, opts)
 	if err != nil {
 		return nil, err
 	}

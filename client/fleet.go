@@ -29,16 +29,21 @@ func (c *Client) allowBacklog(cl *call) {
 // staysAtBusyNode makes a call wait for a busy node's Retry-After instead of trying the next node.
 func staysAtBusyNode(cl *call) { cl.stays = true }
 
+// busyRetries is how often a call tries one busy node, which may be the only one with a problem.
+const busyRetries = 3
+
 // tryUntilAdmitted is try for a call that stays at a busy node.
-func (t *attempts) tryUntilAdmitted(ctx context.Context, base string) result {
-	for {
-		r := t.try(ctx, base)
-		if wire.CodeOf(r.err) != wire.Busy || r.after <= 0 {
+func (t *attempts) tryUntilAdmitted(ctx context.Context, base string) (r result) {
+	for range busyRetries {
+		r = t.try(ctx, base)
+		if wire.CodeOf(r.err) != wire.Busy {
 			return r
 		}
 		pause := r.after + rand.N(time.Second) // Retry-After has whole seconds
 		if pause > time.Until(t.giveUp) || wait(ctx, pause) != nil {
+			t.client.trips.failed(base)
 			return result{err: t.noAnswerError(ctx)}
 		}
 	}
+	return r
 }

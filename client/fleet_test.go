@@ -107,3 +107,14 @@ func TestWaitingReportDoesNotDelayInstallation(t *testing.T) {
 		}
 	})
 }
+
+func TestReportLeavesNodeThatStaysBusy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		busy := startNode(t, refusing(wire.Busy))
+		healthy := startNode(t, func(w http.ResponseWriter, _ *http.Request) { answer(w, 1, 1, wire.Confirmed{}) })
+		c := newClient(t, Config{Addrs: []string{busy.URL, healthy.URL}, Timeout: defaultTimeout})
+		if _, err := c.ConfirmTrustSet(t.Context(), "edge", wire.ConfirmTrustSet{}); err != nil || len(busy.requests()) != busyRetries {
+			t.Errorf("error = %v after %d refusals", err, len(busy.requests()))
+		}
+	})
+}

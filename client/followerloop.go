@@ -13,10 +13,13 @@ import (
 const outdatedGrace = time.Second
 
 // Run polls until ctx ends, and then returns nil. It logs errors and tries again.
-// Install, Loaded and TestAlgorithm are called in the goroutine of Run.
+// Install, Loaded and TestAlgorithm are called in the goroutine of Run. The client's own callbacks, such as
+// Config.OnAnswer, are also called in another one.
 func (f *Follower) Run(ctx context.Context) error {
+	// The first report does not know the size of the fleet, whose handshakes it may have to wait for.
+	ctx = context.WithValue(ctx, handshakeTimeoutKey{}, queuedHandshakeTimeout)
+	loop := &followerLoop{Follower: f, updates: make(chan followerUpdate, 1)}
 	for ctx.Err() == nil {
-		loop := &followerLoop{Follower: f, updates: make(chan followerUpdate, 1)}
 		loop.run(ctx)
 	}
 	return nil
@@ -26,7 +29,8 @@ func (f *Follower) Run(ctx context.Context) error {
 // a confirmation that waits at a busy cluster cannot delay a revocation.
 type followerLoop struct {
 	*Follower
-	updates chan followerUpdate // has the newest unhandled one; only watch sends
+	updates    chan followerUpdate // has the newest unhandled one; only watch sends
+	lastDigest string              // of the last handled update, even if its installation has failed
 
 	deferred <-chan time.Time // when to confirm a change that woke the whole fleet; nil = none is pending
 	retry    <-chan time.Time // when to poll early after a failure; nil = nothing has failed
@@ -34,7 +38,8 @@ type followerLoop struct {
 
 type followerUpdate struct {
 	trustSetUpdate
-	current context.Context // ends outdatedGrace after another trust set has arrived
+	received time.Time
+	current  context.Context // ends outdatedGrace after another trust set has arrived
 }
 
 // run returns when ctx ends or an early poll is due.
@@ -45,6 +50,7 @@ func (l *followerLoop) run(ctx context.Context) {
 	defer stop()
 	watcher.Go(func() { l.watch(ctx) })
 
+	l.deferred, l.retry = nil, nil // the first poll replaces both
 	var last followerUpdate
 	for {
 		select {
@@ -81,14 +87,18 @@ func (l *followerLoop) watch(ctx context.Context) {
 			}
 		default:
 		}
-		l.updates <- followerUpdate{u, current}
+		l.updates <- followerUpdate{u, time.Now(), current}
 		if !u.polled {
-			_ = wait(ctx, l.Client.quietPeriod()) // watchTrustSet checks ctx
+			_ = wait(ctx, min(l.Client.quietPeriod(), l.every())) // watchTrustSet checks ctx
 		}
 	})
 }
 
 func (l *followerLoop) handle(ctx context.Context, u followerUpdate) {
+	unchanged := u.err == nil && u.claims.Digest == l.lastDigest
+	if unchanged && u.polled && time.Since(u.received) > outdatedGrace {
+		return // an outage may have begun since this poll, so only the next one may repair the keys
+	}
 	l.retry = nil
 	if u.err != nil {
 		l.warn(ctx, fmt.Errorf("look at the trust set: %w", u.err))
@@ -99,6 +109,7 @@ func (l *followerLoop) handle(ctx context.Context, u followerUpdate) {
 	if u.claims == nil {
 		return
 	}
+	l.lastDigest = u.claims.Digest
 	if err := l.use(ctx, u.claims); err != nil {
 		l.warn(ctx, err)
 		l.deferred = nil // a failed installation leaves nothing to confirm
@@ -106,7 +117,7 @@ func (l *followerLoop) handle(ctx context.Context, u followerUpdate) {
 		return
 	}
 	switch {
-	case l.deferred != nil || u.err != nil:
+	case l.deferred != nil || u.err != nil: // the timer or the next poll confirms
 	case u.polled:
 		l.confirm(u.current)
 	default:

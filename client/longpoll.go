@@ -127,6 +127,9 @@ func (c *Client) watchTrustSet(ctx context.Context, key string, every time.Durat
 				use(trustSetUpdate{claims: last.TrustSetClaims})
 			}
 		}
+		if err != nil && !errors.Is(err, errNotModified) {
+			c.log.DebugContext(ctx, "cannot wait for a change of the trust set; polling instead", "key", key, "err", err)
+		}
 		if err != nil && !errors.Is(err, errNoLongPoll) {
 			poll = retrySoon(poll)
 		}

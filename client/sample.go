@@ -14,7 +14,7 @@ import (
 // Samples returns what a consumer can offer to its running verifier, to test that it rejects revoked
 // keys and certificates. It needs the consumer's own token. Filter: wire.QuerySubjectKeys.
 func (c *Client) Samples(ctx context.Context, consumer, key string, opts ...Option) (*wire.Samples, error) {
-	return one[wire.Samples](ctx, c, wire.Path(wire.PathSamples, consumer), append(opts, Query(wire.QueryKey, key)))
+	return one[wire.Samples](ctx, c, wire.Path(wire.PathSamples, consumer), append(opts, c.allowBacklog, Query(wire.QueryKey, key)))
 }
 
 // isSample reports whether input is the message of the key's sample, or its digest. Every consumer can
