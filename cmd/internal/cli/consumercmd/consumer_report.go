@@ -125,7 +125,7 @@ func (r *reporter) step(ctx context.Context) (*outcome, error) {
 	if unchanged && time.Now().Before(r.resendAt) {
 		return nil, nil
 	}
-	done, err := r.send(ctx, files, state.probe)
+	done, err := r.sendWhileLoaded(ctx, files, state.probe)
 	if wire.CodeOf(err) == wire.Unauthenticated {
 		hint := r.tokenHint()
 		if isJWT := strings.Count(state.token, ".") == 2; isJWT {
@@ -134,6 +134,8 @@ func (r *reporter) step(ctx context.Context) (*outcome, error) {
 		err = &cmdutil.Error{Cause: err, ErrorInfo: cmdutil.ErrorInfo{Hint: hint}}
 	}
 	if err != nil {
+		// The report may have been recorded, so the previous one or its retraction may no longer stand.
+		r.retracted, r.resendAt = false, time.Time{}
 		return nil, err
 	}
 	r.follower.Log.Info("confirmed", "key", done.Key, "digest", done.Digest, "proven", loggedKIDs(done.Proven), "unproven", done.Unproven, "expires_at", done.ExpiresAt.String())
@@ -148,6 +150,25 @@ func (r *reporter) step(ctx context.Context) (*outcome, error) {
 	r.schedule(done, files.jwks != nil)
 	r.checkSetup(ctx, files.jwks != nil)
 	return &outcome{done, state.probe, r.files.out != ""}, nil
+}
+
+// errOutdated cancels a report that waits at a busy cluster.
+var errOutdated = errors.New("the verifier's files have changed during the report")
+
+// sendWhileLoaded is send, canceled if another trust set is loaded or another process changes the files.
+// Newer revocation lists do not cancel it, or continuous revocations would prevent every report.
+func (r *reporter) sendWhileLoaded(ctx context.Context, files contents, probe *wire.ProbeReport) (*wire.Confirmed, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	go func() {
+		for sleepUntil(ctx, time.Now().Add(time.Second)) {
+			now, err := r.files.loaded()
+			if errors.Is(err, errAltered) || (err == nil && now.trustSet.digest != files.trustSet.digest) {
+				cancel(errOutdated)
+			}
+		}
+	}()
+	return r.send(ctx, files, probe)
 }
 
 func (r *reporter) send(ctx context.Context, files contents, probe *wire.ProbeReport) (_ *wire.Confirmed, err error) {
