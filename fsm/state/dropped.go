@@ -28,7 +28,7 @@ func (in *confirmationBatch) recordDropped(before rows) {
 		key := in.sets[t.set].set.Key
 		// A new machine can only matter if the consumer was incomplete. This keeps a large fleet
 		// from being scanned for every revocation whenever a pod starts.
-		completes := in.rows[confirmationPrefix(t.consumer.Name, key)] >= t.consumer.Expect && in.wasIncomplete(t)
+		completes := in.rows[confirmationPrefix(t.consumer.Name, key)] >= t.consumer.Expect && t.wasIncomplete()
 		ck := consumerKey{t.consumer, key}
 		for _, change := range t.replaced {
 			if change.old == nil && !completes {
