@@ -1,5 +1,5 @@
 // Package certsig verifies the signatures of node certificates and caches the valid ones, because a node
-// checks the same few every second.
+// checks the same few every few seconds.
 package certsig
 
 import (
@@ -17,13 +17,13 @@ var (
 	valid = map[pair]bool{}
 )
 
-// Check is cert.CheckSignatureFrom(issuer), for certificates that x509.ParseCertificate has returned.
+// Check is cert.CheckSignatureFrom(issuer).
 func Check(cert, issuer *x509.Certificate) error {
 	p := pair{string(cert.Raw), string(issuer.Raw)}
 	mu.Lock()
 	cached := valid[p]
 	mu.Unlock()
-	if cached {
+	if cached && p.cert != "" && p.issuer != "" { // only a parsed certificate has its DER
 		return nil
 	}
 	if err := cert.CheckSignatureFrom(issuer); err != nil {
