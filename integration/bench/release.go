@@ -105,7 +105,7 @@ func parseReleaseComparison(args []string) (*releaseComparison, error) {
 	flags.IntVar(&r.rounds, "rounds", 12, "rounds of each row")
 	flags.DurationVar(&r.each, "each", 300*time.Millisecond, "length of a round; hsm-cert takes 4 times as long, and idle 10 times")
 	flags.IntVar(&r.signatures, "signatures", 1_000_000, "signatures in the journal of audit-list")
-	flags.IntVar(&r.keys, "keys", 1000, "key pairs that the new node creates in join")
+	flags.IntVar(&r.keys, "keys", 500, "key pairs that the new node creates in join")
 	flags.StringVar(&r.profile, "profile", "", "write CPU profiles of an additional round of each row into this `directory`")
 	flags.BoolVar(&r.verbose, "v", false, "print the result of every round")
 	if err := flags.Parse(args); err != nil {

@@ -20,8 +20,8 @@ type estimate struct {
 }
 
 // estimateRatio returns the Hodges-Lehmann estimate of the rounds' ratios, with the confidence
-// interval of Wilcoxon's signed-rank test. Both use ranks, so one stalled round cannot hide a
-// regression. The interval covers the noise between rounds, but not that between cluster starts.
+// interval of Wilcoxon's signed-rank test. Both use ranks, so one stalled round in twelve cannot hide
+// a regression. The interval covers the noise between rounds, but not that between cluster starts.
 // There must be at least minRounds ratios.
 func estimateRatio(ratios []float64) estimate {
 	var means []float64
