@@ -18,7 +18,7 @@ func (c Cluster) leakHoldouts(key lifecycle.KeyID) (open, closed []state.Consume
 	}
 	trusts := map[string]bool{}
 	for _, m := range c.View.Verifiers(leak, c.Now) {
-		if m.State == lifecycle.VerifierTrusts || (m.State == lifecycle.VerifierSilent && c.acceptedSample(m)) {
+		if m.State == lifecycle.VerifierTrusts || (m.State == lifecycle.VerifierSilent && c.lastSeenTrusting(m, leak)) {
 			trusts[m.Consumer.Name] = true
 		}
 	}
@@ -39,9 +39,27 @@ func (c Cluster) leaksPredateFormat7(key lifecycle.KeyID) bool {
 	})
 }
 
-func (c Cluster) acceptedSample(m state.Verifier) bool {
+// lastSeenTrusting reports whether a silent machine's last report is evidence that no older release has
+// dismissed. The expiry of such a report must not close the incident.
+func (c Cluster) lastSeenTrusting(m state.Verifier, leak state.Revoked) bool {
 	row := c.View.Confirmation(m.Consumer.Name, m.Key, m.Instance)
-	return row != nil && row.Reported().Probe != nil && len(row.Reported().Probe.Accepted) > 0
+	if row == nil {
+		return false
+	}
+	report := row.Reported()
+	if report.Probe != nil && len(report.Probe.Accepted) > 0 {
+		return true
+	}
+	if report.Files == lifecycle.CRLFiles && !row.Standing(c.Now) {
+		return true // it would be loaded if its CRLs had rejected the CA
+	}
+	raisedAt := c.View.Cluster().Format8At
+	outlastedRaise := raisedAt != 0 && row.ExpiresAt > raisedAt
+	return outlastedRaise && hasAnyKID(row, leak.KIDs)
+}
+
+func hasAnyKID(row *lifecycle.Confirmation, kids []string) bool {
+	return slices.ContainsFunc(kids, func(kid string) bool { return slices.Contains(row.KIDs, kid) })
 }
 
 // closedInFormat6 reports whether releases up to format 6 considered a consumer done with a key's leaks.
@@ -61,7 +79,7 @@ func (c Cluster) closedInFormat6(key lifecycle.KeyID, con *lifecycle.Consumer) b
 		if !row.Standing(c.Now) {
 			continue
 		}
-		if slices.ContainsFunc(leaked, func(kid string) bool { return slices.Contains(row.KIDs, kid) }) {
+		if hasAnyKID(row, leaked) {
 			return false
 		}
 		if row.Reported().Files != lifecycle.NoFiles {

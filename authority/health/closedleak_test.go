@@ -20,6 +20,9 @@ func TestUpgradeDoesNotReopenALeak(t *testing.T) {
 	leak := func(w *world) {
 		w.do(&command.Revoke{Key: "ci", Versions: []uint64{1}, Reason: lifecycle.KeyCompromise})
 	}
+	supersede := func(w *world) {
+		w.do(&command.Revoke{Key: "ci", Versions: []uint64{1}, Reason: lifecycle.Superseded})
+	}
 	kid := func(w *world) string { return w.View().Instances("ci", 1)[0].KID }
 	report := func(w *world, machine string, kids ...string) {
 		w.doAsSystem(&command.RecordConfirmations{Sets: []command.LoadedSet{{Key: "ci", KIDs: kids, Digest: "sha256:" + strings.Repeat("0", 64)}},
@@ -27,6 +30,10 @@ func TestUpgradeDoesNotReopenALeak(t *testing.T) {
 	}
 	loads := func(w *world) { report(w, "old-pod", kid(w)) }
 	drops := func(w *world) { report(w, "new-pod") }
+	staleCRLs := func(w *world) {
+		w.doAsSystem(&command.RecordConfirmations{Sets: []command.LoadedSet{{Key: "ci", Digest: "sha256:" + strings.Repeat("0", 64)}},
+			Items: []command.ConfirmationItem{{Consumer: "deploy", Instance: "old-pod", Report: &lifecycle.VerifierReport{Files: lifecycle.CRLFiles}}}})
+	}
 	accepts := func(w *world) { w.reportAccepted(lifecycle.ProbedSample{KID: kid(w)}) }
 	for name, c := range map[string]struct {
 		steps   []step
@@ -39,6 +46,11 @@ func TestUpgradeDoesNotReopenALeak(t *testing.T) {
 		"never reported":        {[]step{register, leak}, true},
 		"all reports expired":   {[]step{register, loads, leak, expire}, true},
 		"has the key":           {[]step{register, loads, leak, drops}, true},
+		"loaded, then silent":   {[]step{register, leak, raise, loads, expire, drops}, true},
+		"stale CRLs, silent":    {[]step{register, leak, raise, staleCRLs, expire, drops}, true},
+		"open at the raise":     {[]step{register, loads, leak, raise, expire, drops}, true},
+		"closed before raise":   {[]step{register, leak, loads, expire, drops, raise}, false},
+		"escalated after raise": {[]step{register, loads, expire, supersede, raise, leak, drops}, true},
 		"accepts a sample":      {[]step{register, leak, raise, accepts, drops}, true},
 		"accepted, then silent": {[]step{register, leak, raise, accepts, expire, drops}, true},
 	} {
