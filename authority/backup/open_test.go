@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"crypto/ed25519"
 	"crypto/rand"
+	"crypto/sha256"
+	"encoding/binary"
 	"encoding/pem"
 	"io"
 	"os"
@@ -205,6 +207,59 @@ func TestRecipientsAreRefusedWithTheCause(t *testing.T) {
 	for text, cause := range map[string]string{secret: "a private key is no recipient", "age1nonsense": "is no recipient", "ssh-dss AAAA": "no SSH key that age can use"} {
 		if _, err := ParseRecipients([]string{text}); err == nil || !strings.Contains(err.Error(), cause) || strings.Contains(err.Error(), secret) {
 			t.Errorf("%.20s: %v", text, err)
+		}
+	}
+}
+
+// emptySnapshot returns a snapshot with valid checksums and no rows.
+func emptySnapshot(h snapshot.Header) []byte {
+	withSum := func(b []byte) []byte {
+		sum := sha256.Sum256(b)
+		return append(b, sum[:]...)
+	}
+	header := command.Marshal(h)
+	b := binary.BigEndian.AppendUint32([]byte(snapshotMagic+"\x00\x01"), uint32(len(header)))
+	return withSum(append(withSum(append(b, header...)), 'Z'))
+}
+
+func TestOpenEncryptedBackupOfNewerFormat(t *testing.T) {
+	n := newNode(t)
+	note, err := noteOf(n.now().File)
+	if err != nil {
+		t.Fatal(err)
+	}
+	header, err := snapshot.Write(io.Discard, n.ledger.Rows())
+	if err != nil {
+		t.Fatal(err)
+	}
+	seal := func(content []byte) []byte {
+		return encrypted(t, content, note, n.ledger.View().Cluster().Settings.Backup.Recipients...)
+	}
+	newer := header
+	newer.Format = command.MaxFormat + 1
+	content := emptySnapshot(newer)
+	whole := seal(content)
+	b, err := OpenAnyFormat(file(t, whole), strings.NewReader(n.identity))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer b.Close()
+	if !b.ChecksumsOnly || b.Signer == nil {
+		t.Errorf("got %+v, want a signer and ChecksumsOnly", b.Info)
+	}
+
+	damaged := bytes.Clone(whole)
+	damaged[len(damaged)-1] ^= 1
+	newer.Digest[0] ^= 1
+	for name, bad := range map[string][]byte{
+		"truncated file":               whole[:len(whole)-1],
+		"damaged file":                 damaged,
+		"truncated content":            seal(content[:len(content)-1]),
+		"another digest":               seal(emptySnapshot(newer)),
+		"missing rows in known format": seal(emptySnapshot(header)),
+	} {
+		if _, err := OpenAnyFormat(file(t, bad), strings.NewReader(n.identity)); err == nil {
+			t.Errorf("%s: no error", name)
 		}
 	}
 }
