@@ -42,6 +42,10 @@ func kitOrigin(s *cmdutil.Session, k *kit.Kit, i backup.Info) (writer, warning s
 	if k == nil {
 		return origin(s, i)
 	}
+	if i.ChecksumsOnly { // the signature does not cover the format, so a forger can claim a newer one
+		return "", "", cmdutil.CheckFailedf("the kit cannot verify a backup of format %d, which is newer than this binary: "+
+			"upgrade this binary. If the cluster does not have that format, the backup is forged", i.Format)
+	}
 	node, err := k.VerifyBackup(i)
 	switch {
 	case err != nil && !errors.Is(err, kit.ErrUnknownSigner):
