@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/chancery-project/chancery/authority/publish/crl"
+	"github.com/chancery-project/chancery/cmd/internal/inproc"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport"
 )
@@ -55,10 +56,10 @@ func (c *call) serveBundleAs(field string) error {
 		r.Method = http.MethodHead
 	}
 	out := &fieldWriter{ResponseWriter: c.w, field: field}
-	w := &recorder{outer: out, header: http.Header{}, stream: true}
+	w := inproc.NewStream(out, http.Header{})
 	c.Public.ServeHTTP(w, r.WithContext(c.r.Context()))
-	if w.status != http.StatusOK {
-		return w.failure()
+	if w.Status() != http.StatusOK {
+		return w.Failure()
 	}
 	out.finish()
 	return nil

@@ -1,34 +1,26 @@
 package vault
 
 import (
-	"context"
 	"crypto/tls"
 	"encoding/json"
-	"iter"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"strconv"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"golang.org/x/crypto/ssh"
 
-	"github.com/chancery-project/chancery/authority"
-	"github.com/chancery-project/chancery/authority/audit"
 	"github.com/chancery-project/chancery/authority/hsm"
-	"github.com/chancery-project/chancery/authority/issuing"
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/authority/pki/pkitest"
 	"github.com/chancery-project/chancery/authority/publish"
-	"github.com/chancery-project/chancery/authority/signing"
+	"github.com/chancery-project/chancery/cmd/internal/inproc/inproctest"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
-	"github.com/chancery-project/chancery/fsm/state"
-	"github.com/chancery-project/chancery/transport/api"
 	"github.com/chancery-project/chancery/transport/public"
 )
 
@@ -42,64 +34,17 @@ const (
 type fixture struct {
 	*pkitest.PKI
 	handler *Handler
-	journal *journal
+	journal *inproctest.Journal
 	ready   error
 	inner   []*http.Request // what the last request sent to the API
 	log     strings.Builder
 }
 
-// A journal collects audit records, and can hold a request between its admission and its release.
-type journal struct {
-	mu       sync.Mutex
-	records  []audit.Record
-	onIntent func()
-}
-
-func (j *journal) AppendAsync(r audit.Record) error {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.records = append(j.records, r)
-	return nil
-}
-
-func (j *journal) Append(_ context.Context, r audit.Record) (uint64, error) {
-	return 0, j.AppendAsync(r)
-}
-
-func (*journal) Head() audit.Head { return audit.Head{} }
-
-func (*journal) Unsettled() iter.Seq2[audit.Entry, error] {
-	return func(func(audit.Entry, error) bool) {}
-}
-
-func (j *journal) AppendBatch(context.Context, []audit.Record) (uint64, error) {
-	if j.onIntent != nil {
-		j.onIntent()
-	}
-	return 0, nil
-}
-
-func (j *journal) Begin(ctx context.Context, rs ...audit.Record) (func(context.Context) error, error) {
-	_, err := j.AppendBatch(ctx, rs)
-	return func(context.Context) error { return nil }, err
-}
-
 func newFixture(t testing.TB) *fixture {
-	f := &fixture{PKI: pkitest.NewPKI(t, 1), journal: new(journal)}
+	f := &fixture{PKI: pkitest.NewPKI(t, 1), journal: new(inproctest.Journal)}
 	l, logger := f.Ledger, slog.New(slog.NewTextHandler(&f.log, &slog.HandlerOptions{Level: slog.LevelDebug}))
-	clock, elapsed := l.Clock().Now, func() time.Duration { return 0 }
-	signer := signing.New(signing.Config{Ledger: l, Lease: l, Store: f.Store, Audit: f.journal, Clock: clock, Elapsed: elapsed, MaxAge: time.Minute,
-		Record: func(ctx context.Context, groups []command.SignatureGroup) (state.Outcome, error) {
-			return l.Propose(ctx, l.Command(&command.RecordSignatures{Node: l.NodeID(), Groups: groups}))
-		}})
-	certificates := issuing.New(issuing.Config{Ledger: l, Signer: signer, Journal: f.journal, Logger: logger, Clock: clock, Elapsed: elapsed,
-		Propose: func(ctx context.Context, c command.Body) (state.Outcome, error) { return l.Propose(ctx, l.Command(c)) },
-		Bases:   func() []string { return []string{"http://127.0.0.1:1"} }})
-	check(t, certificates.Recover(t.Context()))
-	config := api.Config{Node: "n1", Service: authority.New(authority.Config{Ledger: l, Audit: f.journal, Clock: clock, Logger: logger}),
-		Signer: signer, Issuing: certificates, Clock: clock, Logger: logger}
-	config.Limits.Failures.PerSecond, config.Limits.Failures.Burst = 1e6, 1e6
-	inner := api.New(config).Handler()
+	clock := l.Clock().Now
+	inner := inproctest.NewAPI(t, f.PKI, f.journal, logger)
 	f.handler = New(Config{Ledger: l, Clock: clock, Logger: logger,
 		Public: public.New(public.Config{Ledger: l, Clock: clock, Logger: logger, Ready: func(string) error { return f.ready }}),
 		API: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -107,12 +52,8 @@ func newFixture(t testing.TB) *fixture {
 			inner.ServeHTTP(w, r)
 		})})
 
-	for name, p := range map[string]struct{ token, keys string }{"app": {appToken, "*"}, "tenant": {tenantToken, "tenant-*"}} {
-		l.Must(t, &command.AddPrincipal{Principal: command.PrincipalRecord{Name: name, Kind: lifecycle.Service,
-			Grants: []lifecycle.Grant{{Role: lifecycle.Signer, Keys: p.keys}}}})
-		hash := authority.HashToken(p.token)
-		l.Must(t, &command.AddToken{ID: p.token[4:20], Principal: name, Hash: hash[:], ExpiresAt: l.Clock().At().Add(lifecycle.Hour)})
-	}
+	inproctest.AddSigner(t, f.PKI, "app", appToken, "*")
+	inproctest.AddSigner(t, f.PKI, "tenant", tenantToken, "tenant-*")
 	f.addProfile(t, "root-web-server", "P-256")
 	f.addKey(t, "release", lifecycle.ForArtifact, lifecycle.ES256)
 	f.addKey(t, "people", lifecycle.ForSSH, lifecycle.EdDSA)

@@ -5,6 +5,7 @@ import (
 	"net/url"
 	"strconv"
 
+	"github.com/chancery-project/chancery/cmd/internal/inproc"
 	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -14,10 +15,10 @@ const version = "1.14.0"
 
 // sealed reports whether a load balancer should avoid this node.
 func (c *call) sealed() bool {
-	w := &recorder{outer: c.w, header: http.Header{}}
+	w := inproc.NewRecorder(c.w)
 	r := http.Request{Method: http.MethodGet, URL: &url.URL{Path: wire.PathReady, RawQuery: "for=" + transport.ReadyForTraffic}, RemoteAddr: c.r.RemoteAddr}
 	c.Public.ServeHTTP(w, r.WithContext(c.r.Context()))
-	return w.status != http.StatusOK
+	return w.Status() != http.StatusOK
 }
 
 func (c *call) health() error {

@@ -1,23 +1,18 @@
 package vault
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
-	"strconv"
 	"strings"
 
+	"github.com/chancery-project/chancery/cmd/internal/inproc"
 	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport"
 	"github.com/chancery-project/chancery/transport/api"
 	"github.com/chancery-project/chancery/transport/wire"
 )
-
-// innerHost is no node's address, so a node that lacks a key relays the request.
-const innerHost = "vault.invalid"
 
 // get and post call the API with the caller's credential. Parts of path that come from the caller
 // must have been validated.
@@ -26,43 +21,26 @@ func (c *call) get(path string, out any) error {
 }
 
 func (c *call) post(path string, in, out any) error {
-	body, err := json.Marshal(in)
-	if err != nil {
-		return fmt.Errorf("encode a request: %w", err)
-	}
 	r := c.apiRequest(http.MethodPost, path)
-	r.Header["Content-Type"] = []string{wire.TypeJSON}
-	r.Body, r.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
+	if err := inproc.SetJSON(r, in); err != nil {
+		return err
+	}
 	return c.callAPI(r, out)
 }
 
-// apiRequest takes only the address, the context and the User-Agent from the caller's request.
 func (c *call) apiRequest(method, path string) *http.Request {
-	r := http.Request{Method: method, URL: &url.URL{Path: path}, Host: innerHost, RemoteAddr: c.r.RemoteAddr, Body: http.NoBody,
-		Header: http.Header{"Authorization": {wire.BearerScheme + c.credential}, "User-Agent": {c.r.UserAgent()}}}
+	r := inproc.NewRequest(c.r, method, path, c.credential)
 	if c.principal != "" {
 		r.Header.Set(wire.HeaderPrincipal, c.principal)
-		return r.WithContext(api.WithVaultLogin(c.r.Context()))
+		return r.WithContext(api.WithVaultLogin(r.Context()))
 	}
-	return r.WithContext(c.r.Context())
+	return r
 }
 
-func (c *call) callAPI(r *http.Request, out any) error {
+func (c *call) callAPI(r *http.Request, out any) (err error) {
 	c.reachedAPI = true
-	w := &recorder{outer: c.w, header: http.Header{}}
-	w.certificate, _ = out.(*wire.IssuedCertificate)
-	c.API.ServeHTTP(w, r)
-	c.requestID = w.header.Get(wire.HeaderRequestID)
-	if w.status >= http.StatusMultipleChoices {
-		return w.failure()
-	}
-	if w.received {
-		return nil
-	}
-	if err := json.Unmarshal(w.body.Bytes(), out); err != nil {
-		return fmt.Errorf("decode the response of %s: %w", r.URL.Path, err)
-	}
-	return nil
+	c.requestID, err = inproc.Call(c.API, c.w, r, out)
+	return err
 }
 
 // authorize fails unless the credential is valid, and has c.permission if that is set.
@@ -86,62 +64,23 @@ func (c *call) servePublic(path string) error {
 	r.URL = &url.URL{Path: path}
 	r.Header.Del("Accept")                             // it would select another format
 	r.Header.Set("Content-Type", wire.TypeOCSPRequest) // Vault requires none, and other routes have no body
-	w := &recorder{outer: c.w, header: c.w.Header(), stream: true}
+	w := inproc.NewStream(namespaceWriter{c.w}, c.w.Header())
 	c.Public.ServeHTTP(w, r)
-	if w.status >= http.StatusBadRequest {
-		return w.failure()
+	if w.Status() >= http.StatusBadRequest {
+		return w.Failure()
 	}
 	return nil
 }
 
-// A recorder buffers an inner response. Deadlines apply to the caller's connection, so a signature
-// leaves within its age limit or not at all.
-type recorder struct {
-	outer  http.ResponseWriter
-	header http.Header
-	stream bool // pass a successful response on to outer
-	status int
-	body   bytes.Buffer
+// A namespaceWriter keeps caches from serving one namespace's CA or CRL to another.
+type namespaceWriter struct{ http.ResponseWriter }
 
-	certificate *wire.IssuedCertificate // where to store one, if the caller expects it
-	received    bool
-}
+func (w namespaceWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-// ReceiveCertificate lets the API skip JSON for the chain, which would cost 7% of a request's time.
-// A response that another node has sent still arrives through Write.
-func (w *recorder) ReceiveCertificate(cert wire.IssuedCertificate) bool {
-	if w.certificate != nil {
-		*w.certificate, w.received = cert, true
-	}
-	return w.received
-}
-
-func (w *recorder) Header() http.Header         { return w.header }
-func (w *recorder) Unwrap() http.ResponseWriter { return w.outer }
-
-func (w *recorder) WriteHeader(status int) {
-	if w.status = status; w.stream && status < http.StatusBadRequest {
-		// Caches must not serve one namespace's CA or CRL to another. Older nginx reads only one line.
-		w.header.Set("Vary", strings.Join(append([]string{"X-Vault-Namespace"}, w.header["Vary"]...), ", "))
-		w.outer.WriteHeader(status)
-	}
-}
-
-func (w *recorder) Write(p []byte) (int, error) {
-	if w.status == 0 {
-		w.WriteHeader(http.StatusOK)
-	}
-	if w.stream && w.status < http.StatusBadRequest {
-		return w.outer.Write(p)
-	}
-	return w.body.Write(p)
-}
-
-func (w *recorder) failure() error {
-	if after := w.header["Retry-After"]; after != nil {
-		w.outer.Header()["Retry-After"] = after
-	}
-	return wire.ReadError(w.status, &w.body)
+func (w namespaceWriter) WriteHeader(status int) {
+	h := w.Header()
+	h.Set("Vary", strings.Join(append([]string{"X-Vault-Namespace"}, h["Vary"]...), ", ")) // older nginx reads only one line
+	w.ResponseWriter.WriteHeader(status)
 }
 
 // An envelope is the body of Vault's successful responses.
@@ -174,11 +113,7 @@ func (c *call) writeJSON(status int, v any) error {
 }
 
 func (c *call) write(status int, contentType string, body []byte) error {
-	h := c.w.Header()
-	transport.JSON(h)
-	h["Content-Type"], h["Content-Length"] = []string{contentType}, []string{strconv.Itoa(len(body))}
-	c.w.WriteHeader(status)
-	_, _ = c.w.Write(body) // it fails only if the caller has gone
+	inproc.Respond(c.w, status, contentType, body)
 	return nil
 }
 

@@ -122,7 +122,7 @@ func TestPrivateKeyFormats(t *testing.T) {
 		if _, err := tls.X509KeyPair(bundle, bundle); err != nil || r.text("private_key_type") != c.kind || !strings.HasPrefix(r.text("private_key"), "-----BEGIN "+c.block) {
 			t.Errorf("%+v: got %s, %.40q, %v", c, r.text("private_key_type"), r.text("private_key"), err)
 		}
-		if line := strings.Split(r.text("private_key"), "\n")[1]; strings.Contains(f.log.String()+fmt.Sprint(f.journal.records), line) {
+		if line := strings.Split(r.text("private_key"), "\n")[1]; strings.Contains(f.log.String()+fmt.Sprint(f.journal.Records), line) {
 			t.Errorf("%s: the key was logged", c.keyType)
 		}
 	}
@@ -134,8 +134,8 @@ func TestDeniedIssueGeneratesNoRSAKeyAndIsAudited(t *testing.T) {
 	f.handler.rsaSlots = nil // generation would wait, and then fail with 503
 	f.expect(t, http.StatusForbidden, "wrong", "POST pki/issue/rsa", forA)
 	f.expect(t, http.StatusForbidden, tenantToken, "POST pki/issue/rsa", forA)
-	if !slices.ContainsFunc(f.journal.records, func(r audit.Record) bool { return r.Principal == "tenant" && !r.Allowed }) {
-		t.Errorf("the denial is not among %+v", f.journal.records)
+	if !slices.ContainsFunc(f.journal.Records, func(r audit.Record) bool { return r.Principal == "tenant" && !r.Allowed }) {
+		t.Errorf("the denial is not among %+v", f.journal.Records)
 	}
 }
 
@@ -431,8 +431,8 @@ func TestNothingIsReleasedAfterFence(t *testing.T) {
 			&command.RevokeToken{ID: appToken[4:20]}, &command.RevokePrincipal{Name: "app"}, &command.Revoke{Key: key, Reason: lifecycle.KeyCompromise},
 		} {
 			f, held := newFixture(t), false
-			f.journal.onIntent = func() {
-				held, f.journal.onIntent = true, nil
+			f.journal.OnIntent = func() {
+				held, f.journal.OnIntent = true, nil
 				f.Ledger.Must(t, fence)
 			}
 			if r := f.serve(newRequest(loginPrefix+appToken, request, body)); !held || r.Code/100 != 4 || r.Data != nil {
