@@ -33,6 +33,8 @@ type Renewal struct {
 	Authenticate func() (authority.Caller, error)
 
 	DiscardsKey bool // the caller will erase the key of the old certificate
+
+	Handshake *HandshakeProof // if set, it replaces Proof and At
 }
 
 // maxProofAge is the largest difference between the time in a proof and this node's clock.
@@ -69,6 +71,11 @@ func (s *Service) Renew(ctx context.Context, r Renewal) (is *Issued, err error) 
 	csr, err := pki.ParseCSR(r.CSR)
 	if err != nil {
 		return nil, authority.Refuse(state.Invalid, "chancery cert renew makes one", "%v", err)
+	}
+	if r.Handshake != nil {
+		if err := r.Handshake.checkRequest(old, cert, csr); err != nil {
+			return nil, err
+		}
 	}
 	req := csr.Renewing(cert, true)
 	is, err = s.issueSuccessor(ctx, &r, old, issuance{Order: order, request: req, digest: digest[:], verb: "cert.renew"})
@@ -251,6 +258,9 @@ func (r *Renewal) checkFresh(now lifecycle.Instant) error {
 
 // verify checks that the proof is recent and was made with the key of cert.
 func (r *Renewal) verify(cert *x509.Certificate, now lifecycle.Instant) error {
+	if r.Handshake != nil {
+		return r.Handshake.verify(cert)
+	}
 	if err := r.checkFresh(now); err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"context"
 	"crypto/sha256"
 	"crypto/x509"
 	"encoding/hex"
@@ -48,6 +49,14 @@ func (c *call) issueCertificate(in *wire.IssueCertificate) (any, error) {
 	return c.issued(is)
 }
 
+type handshakeKey struct{}
+
+// WithHandshakeProof supplies the proof for a renewal that comes from a listener in this process.
+// Such a request is never relayed.
+func WithHandshakeProof(ctx context.Context, proof *issuing.HandshakeProof) context.Context {
+	return context.WithValue(ctx, handshakeKey{}, proof)
+}
+
 func (c *call) renewCertificate(in *wire.RenewCertificate) (any, error) {
 	if err := c.takeRequestID(); err != nil {
 		return nil, err
@@ -56,7 +65,10 @@ func (c *call) renewCertificate(in *wire.RenewCertificate) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.signsWith.unknown = true
+	handshake, _ := c.r.Context().Value(handshakeKey{}).(*issuing.HandshakeProof)
+	if handshake == nil { // another node could not verify it
+		c.signsWith.unknown = true
+	}
 	if in.Certificate != "" {
 		return c.renewPresented(service, in)
 	}
@@ -68,7 +80,7 @@ func (c *call) renewCertificate(in *wire.RenewCertificate) (any, error) {
 		return nil, wire.Errorf(wire.Invalid, "%v", err)
 	}
 	is, err := service.Renew(c.r.Context(), issuing.Renewal{Serial: serial, CSR: []byte(in.CSR), Proof: in.Proof, At: in.At.Instant(), RequestID: c.requestID,
-		TTL: in.TTL, ReceivedAt: service.Elapsed(), Remote: c.r.RemoteAddr, Authenticate: c.identifyRenewer, DiscardsKey: in.DiscardsKey})
+		TTL: in.TTL, ReceivedAt: service.Elapsed(), Remote: c.r.RemoteAddr, Authenticate: c.identifyRenewer, DiscardsKey: in.DiscardsKey, Handshake: handshake})
 	if err != nil {
 		return nil, c.limitFailedProofs(err)
 	}
