@@ -24,6 +24,8 @@ func classOf(r *http.Request) admission.Class {
 		return admission.Class{Name: "health", Blocking: true}
 	case first == "ocsp":
 		return admission.Class{Name: "ocsp"}
+	case r.Method == http.MethodPost && strings.HasPrefix(path, "/.well-known/est/"):
+		return admission.Class{Name: "write", Blocking: true}
 	case first == "keys" || strings.Contains(path, "/.well-known/"):
 		return admission.Class{Name: "keys"}
 	case first == "status":

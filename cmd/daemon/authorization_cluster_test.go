@@ -91,6 +91,8 @@ func authzConfig(t *testing.T, name string) Config {
 	c := configure(t, name)
 	c.TLS.PlainPublic, c.Log.Level, c.Backup.Dir = false, "error", t.TempDir()
 	c.Listen.Vault = testport.Reserve(t)
+	c.Listen.EST = testport.Reserve(t)
+	c.EST.Labels = []string{"alice-ca.server", "bob-ca.server", "former-ca.server", "revoked-ca.server"}
 	c.Cluster.SecretFile = writeTemp(t, testClusterSecret)
 	return c
 }

@@ -24,6 +24,7 @@ func TestAuthorization(t *testing.T) {
 		t.Run("api", f.apiMatrix().run)
 		t.Run("public", f.publicMatrix().run)
 		t.Run("acme", f.acmeMatrix().run)
+		t.Run("est", f.estMatrix().run)
 		t.Run("vault", func(t *testing.T) { f.vaultMatrix(t).run(t) })
 		t.Run("console", f.consoleMatrix(t).run)
 		t.Run("ssh-agent", f.sshAgentMatrix().run)

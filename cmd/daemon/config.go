@@ -39,6 +39,7 @@ type Config struct {
 	KeyStore   KeyStore       `toml:"keystore"`
 	Backup     Backup         `toml:"backup"`
 	IDP        IDP            `toml:"idp"`
+	EST        EST            `toml:"est"`
 	Limits     Limits         `toml:"limits"`
 	Log        Log            `toml:"log"`
 
@@ -57,9 +58,11 @@ type Listen struct {
 	Gossip  string `toml:"gossip"`
 	Metrics string `toml:"metrics"` // "off" = none
 	Vault   string `toml:"vault"`   // "off" or "" = none
+	EST     string `toml:"est"`     // "off" or "" = none
 }
 
 func (l Listen) servesVault() bool { return l.Vault != "" && l.Vault != "off" }
+func (l Listen) servesEST() bool   { return l.EST != "" && l.EST != "off" }
 
 // Advertise has the addresses that others use. A missing one is the listen address, which
 // must then contain a host name.
@@ -154,7 +157,7 @@ func LoadConfig(path string, environ []string) (Config, error) {
 	c := Config{
 		WriteAhead: true,
 		Console:    true,
-		Listen:     Listen{API: ":7600", Public: ":7601", Node: ":7602", Gossip: ":7603", Metrics: "127.0.0.1:7604", Vault: "off"},
+		Listen:     Listen{API: ":7600", Public: ":7601", Node: ":7602", Gossip: ":7603", Metrics: "127.0.0.1:7604", Vault: "off", EST: "off"},
 		TLS:        TLS{APIMinVersion: "1.3"},
 		KeyStore:   KeyStore{Driver: hsm.DriverSoft, Process: processChild},
 		Backup:     Backup{HookSeconds: 600},
@@ -195,7 +198,7 @@ func (c *Config) spell() {
 	for _, of := range []struct {
 		value *string
 		words []string
-	}{{&c.KeyStore.Driver, []string{hsm.DriverSoft, hsm.DriverPKCS11, hsm.DriverAWSKMS}}, {&c.KeyStore.Process, []string{processChild, processInside}}, {&c.Log.Format, []string{"text", "json"}}, {&c.Log.Level, []string{"debug", "info", "warn", "error"}}, {&c.Listen.Metrics, []string{"off"}}, {&c.Listen.Vault, []string{"off"}}} {
+	}{{&c.KeyStore.Driver, []string{hsm.DriverSoft, hsm.DriverPKCS11, hsm.DriverAWSKMS}}, {&c.KeyStore.Process, []string{processChild, processInside}}, {&c.Log.Format, []string{"text", "json"}}, {&c.Log.Level, []string{"debug", "info", "warn", "error"}}, {&c.Listen.Metrics, []string{"off"}}, {&c.Listen.Vault, []string{"off"}}, {&c.Listen.EST, []string{"off"}}} {
 		if word, is := userinput.Word(*of.value, of.words...); is {
 			*of.value = word
 		}
@@ -341,6 +344,9 @@ func (c *Config) check() error {
 	if _, err := c.Proxies.parseVault(); err != nil {
 		return err
 	}
+	if _, _, err := c.parseEST(); err != nil {
+		return err
+	}
 	if c.Pprof && c.Listen.Metrics == "off" {
 		return errors.New("pprof requires the metrics listener: set listen.metrics to an address")
 	}
@@ -363,9 +369,10 @@ func (c *Config) check() error {
 // check requires different addresses for all listeners.
 func (l Listen) check() error {
 	taken := map[string]string{}
-	for _, a := range [][2]string{{"api", l.API}, {"public", l.Public}, {"node", l.Node}, {"gossip", l.Gossip}, {"metrics", l.Metrics}, {"vault", l.Vault}} {
+	off := map[string]bool{"metrics": l.Metrics == "off", "vault": !l.servesVault(), "est": !l.servesEST()}
+	for _, a := range [][2]string{{"api", l.API}, {"public", l.Public}, {"node", l.Node}, {"gossip", l.Gossip}, {"metrics", l.Metrics}, {"vault", l.Vault}, {"est", l.EST}} {
 		key, addr := a[0], a[1]
-		if key == "metrics" && addr == "off" || key == "vault" && !l.servesVault() {
+		if off[key] {
 			continue
 		}
 		_, port, err := splitAddr(addr)

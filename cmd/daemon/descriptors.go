@@ -21,11 +21,14 @@ func (d *Daemon) maxConnections() (int, error) {
 		return 0, fmt.Errorf("ask how many files this process may open: %w", err)
 	}
 	wanted := cmp.Or(d.config.Limits.Connections, transport.DefaultConnections)
-	shared := files.Cur
+	listeners := uint64(2)
 	if d.config.Listen.servesVault() {
-		shared = shared / 3 * 2 // three listeners get what two would
+		listeners++
 	}
-	n := connectionsOf(wanted, shared)
+	if d.config.Listen.servesEST() {
+		listeners++
+	}
+	n := connectionsOf(wanted, files.Cur/listeners*2) // together, they get what two would
 	if n < wanted {
 		d.log.Warn("fewer connections than wanted: raise the limit of open files (LimitNOFILE)", "open_files", files.Cur, "connections", n, "wanted", wanted)
 	}

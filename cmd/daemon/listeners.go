@@ -23,7 +23,7 @@ import (
 	"github.com/chancery-project/chancery/transport/public"
 )
 
-// startListeners opens the API, public, Vault and metrics listeners.
+// startListeners opens the API, public, Vault, EST and metrics listeners.
 func (d *Daemon) startListeners(ctx context.Context) error {
 	ctx, d.closeListeners = context.WithCancel(ctx)
 	most, err := d.maxConnections()
@@ -81,6 +81,9 @@ func (d *Daemon) startListeners(ctx context.Context) error {
 	if err := d.startVault(ctx, pub, vaultTLS, most); err != nil {
 		return err
 	}
+	if err := d.startEST(ctx, vaultTLS, most); err != nil {
+		return err
+	}
 
 	if d.config.Listen.Metrics == "off" {
 		return nil
@@ -96,6 +99,22 @@ func (d *Daemon) startListeners(ctx context.Context) error {
 	d.serve("metrics", func() error {
 		return transport.Serve(ctx, scrapers, metrics, transport.ServerOptions{MaxConnections: maxScrapers, Logger: d.log, Metrics: d.metrics})
 	})
+	return nil
+}
+
+// A translator serves another protocol by calling the API's handler.
+type translator interface {
+	http.Handler
+	Authenticates(*http.Request) bool
+}
+
+func (d *Daemon) serveTranslator(ctx context.Context, clients, addr string, h translator, o transport.ServerOptions) error {
+	l, err := net.Listen("tcp", addr)
+	if err != nil {
+		return fmt.Errorf("listen for %s: %w", clients, err)
+	}
+	o.Authenticates, o.Logger, o.Metrics = h.Authenticates, d.log, d.metrics
+	d.serveRequests(clients, func() error { return transport.Serve(ctx, l, h, o) })
 	return nil
 }
 

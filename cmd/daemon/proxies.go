@@ -19,6 +19,7 @@ type TrustedProxies struct {
 	PublicHeader transport.ProxyHeader `toml:"public_header"`
 	Vault        []string              `toml:"vault"`
 	VaultHeader  transport.ProxyHeader `toml:"vault_header"`
+	EST          []string              `toml:"est"` // always the PROXY protocol, because TLS must end at the node
 }
 
 func (p TrustedProxies) parse() (api, public transport.TrustedProxies, err error) {

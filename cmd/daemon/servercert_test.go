@@ -85,6 +85,7 @@ func TestOneTrustAnchor(t *testing.T) {
 	first, second, admin := configure(t, "n1"), configure(t, "n2"), filepath.Join(t.TempDir(), "admin")
 	first.TLS.PlainPublic, second.TLS.PlainPublic = false, false
 	first.Listen.Vault = testport.Reserve(t)
+	first.Listen.EST, first.EST.Labels = testport.Reserve(t), []string{"tls.server"}
 	var browserDER []byte
 	first.TLS.BrowserCert, first.TLS.BrowserKey, browserDER = writeCertificate(t, t.TempDir(), "for browsers", "console.example.com")
 	check(Init(ctx, first, admin, "test", slog.New(slog.DiscardHandler)))
@@ -142,6 +143,23 @@ func TestOneTrustAnchor(t *testing.T) {
 		conn, err := tls.Dial("tcp", first.Listen.Vault, &tls.Config{ServerName: serverName, RootCAs: pool, MinVersion: tls.VersionTLS13, NextProtos: []string{"http/1.1"}})
 		check(conn, err)
 		conn.Close()
+	}
+
+	// The EST listener needs no server name, and resumes no session.
+	device := &tls.Config{InsecureSkipVerify: true, MaxVersion: tls.VersionTLS12, ClientSessionCache: tls.NewLRUClientSessionCache(1)}
+	for range 2 {
+		conn, err := tls.Dial("tcp", first.Listen.EST, device)
+		check(conn, err)
+		s := conn.ConnectionState()
+		conn.Close()
+		intermediates := x509.NewCertPool()
+		for _, ca := range s.PeerCertificates[1:] {
+			intermediates.AddCert(ca)
+		}
+		check(s.PeerCertificates[0].Verify(x509.VerifyOptions{DNSName: name, Roots: roots, Intermediates: intermediates}))
+		if s.DidResume {
+			t.Error("the EST listener resumed a session")
+		}
 	}
 
 	// A new connection of a client with the node CAs works under the same name.

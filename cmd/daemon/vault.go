@@ -3,8 +3,6 @@ package daemon
 import (
 	"context"
 	"crypto/tls"
-	"fmt"
-	"net"
 	"net/http"
 	"time"
 
@@ -21,13 +19,7 @@ func (d *Daemon) startVault(ctx context.Context, public http.Handler, config *tl
 	if err != nil {
 		return err
 	}
-	l, err := net.Listen("tcp", d.config.Listen.Vault)
-	if err != nil {
-		return fmt.Errorf("listen for Vault's clients: %w", err)
-	}
 	h := vault.New(vault.Config{API: d.api.Handler(), Public: public, Ledger: d.node, Clock: time.Now, Logger: d.log})
-	options := transport.ServerOptions{TLS: config, PlainToo: true, Proxies: proxies, Authenticates: h.Authenticates,
-		MaxConnections: connections, Logger: d.log, Metrics: d.metrics}
-	d.serveRequests("Vault's clients", func() error { return transport.Serve(ctx, l, h, options) })
-	return nil
+	return d.serveTranslator(ctx, "Vault's clients", d.config.Listen.Vault, h,
+		transport.ServerOptions{TLS: config, PlainToo: true, Proxies: proxies, MaxConnections: connections})
 }
