@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -91,10 +92,15 @@ func (c *Cluster) setUp(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		if c.ESTLabel != "" && !slices.Contains(conf.EST.Labels, c.ESTLabel) {
+			return fmt.Errorf("--est applies only to a new cluster: set listen.est and est.labels in %s, or choose another --dir", c.config(i))
+		}
 		addrs := []string{conf.Listen.API, conf.Listen.Public, conf.Listen.Node, conf.Listen.Gossip, conf.Listen.Metrics}
-		if conf.Listen.Vault != "off" { // as in directories of earlier releases
-			addrs = append(addrs, conf.Listen.Vault)
-			c.claims = append(c.claims, claim(conf.Listen.Vault)...)
+		for _, addr := range []string{conf.Listen.Vault, conf.Listen.EST} {
+			if addr != "off" {
+				addrs = append(addrs, addr)
+				c.claims = append(c.claims, claim(addr)...)
+			}
 		}
 		for _, addr := range addrs {
 			given[addr] = true // perhaps from an earlier run
@@ -266,19 +272,22 @@ func (c *Cluster) writeEnv(ctx context.Context, admin *client.Client) error {
 	if err := os.WriteFile(c.ca(), []byte(cluster.CABundle), 0o644); err != nil {
 		return fmt.Errorf("write the CA bundle: %w", err)
 	}
-	var apis, publics, vaults []string
+	var apis, publics, vaults, ests []string
 	for _, conf := range c.configs {
 		apis = append(apis, "https://"+conf.Advertise.API)
 		publics = append(publics, "http://"+conf.Advertise.Public)
 		if conf.Listen.Vault != "off" {
 			vaults = append(vaults, "https://"+conf.Listen.Vault)
 		}
+		if conf.Listen.EST != "off" {
+			ests = append(ests, "https://"+conf.Listen.EST)
+		}
 	}
 	var b strings.Builder
 	for _, v := range [][2]string{
 		{"CHANCERY_ADDR", apis[0]}, {"CHANCERY_ADDRS", strings.Join(apis, ",")}, {"CHANCERY_PUBLIC", strings.Join(publics, ",")}, {"CHANCERY_CA", c.ca()},
 		{"CHANCERY_CERT", filepath.Join(c.admin(), "admin.crt")}, {"CHANCERY_CERT_KEY", filepath.Join(c.admin(), "admin.key")}, {"CHANCERY_DEV_DIR", c.Dir},
-		{"CHANCERY_VAULT", strings.Join(vaults, ",")},
+		{"CHANCERY_VAULT", strings.Join(vaults, ",")}, {"CHANCERY_EST", strings.Join(ests, ",")},
 	} {
 		fmt.Fprintf(&b, "export %s=%s\n", v[0], shell.Quote(v[1]))
 	}

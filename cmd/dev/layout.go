@@ -16,6 +16,7 @@ import (
 
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/authority/hsm/softkey"
+	"github.com/chancery-project/chancery/cmd/internal/est"
 )
 
 // Options of a development cluster.
@@ -26,6 +27,8 @@ type Options struct {
 	Module   string // pkcs11: "" = look for SoftHSM
 	Binary   string // this program
 	Say      func(format string, args ...any)
+
+	ESTLabel string // ISSUER.PROFILE that new nodes serve over EST; "" = no listener
 }
 
 // MaxNodes of a development cluster.
@@ -37,6 +40,11 @@ func (o *Options) check() error {
 	}
 	if o.KeyStore != hsm.DriverSoft && o.KeyStore != hsm.DriverPKCS11 {
 		return fmt.Errorf("--keystore %q: choose soft or pkcs11", o.KeyStore)
+	}
+	if o.ESTLabel != "" {
+		if _, err := est.ParseLabels([]string{o.ESTLabel}); err != nil {
+			return fmt.Errorf("--est: %w", err)
+		}
 	}
 	abs, err := filepath.Abs(o.Dir)
 	if err != nil {
@@ -68,6 +76,12 @@ node = "{{index .Addr 2}}"
 gossip = "{{index .Addr 3}}"
 metrics = "{{index .Addr 4}}"
 vault = "{{index .Addr 5}}"
+{{- if .ESTLabel}}
+est = "{{index .Addr 6}}"
+
+[est]
+labels = ["{{.ESTLabel}}"]
+{{- end}}
 
 [cluster]
 name = "dev"
@@ -100,12 +114,12 @@ func (o *Options) layOut(i int, given map[string]bool) error {
 	if err := o.layOutKeyStore(i); err != nil {
 		return err
 	}
-	addr, err := freeAddresses(6, given)
+	addr, err := freeAddresses(7, given)
 	if err != nil {
 		return err
 	}
 	var b bytes.Buffer
-	if err := configTemplate.Execute(&b, map[string]any{"Name": nodeName(i), "Addr": addr, "Driver": o.KeyStore, "Module": o.Module}); err != nil {
+	if err := configTemplate.Execute(&b, map[string]any{"Name": nodeName(i), "Addr": addr, "Driver": o.KeyStore, "Module": o.Module, "ESTLabel": o.ESTLabel}); err != nil {
 		return fmt.Errorf("write the configuration of %s: %w", nodeName(i), err)
 	}
 	return os.WriteFile(o.config(i), b.Bytes(), 0o600)

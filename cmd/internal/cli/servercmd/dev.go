@@ -42,6 +42,7 @@ func NewCmdDev() *cmdutil.Command {
 					"pkcs11": "one SoftHSM token per node",
 				}).Lenient().Default("soft"),
 			cmdutil.String("module", "load the PKCS#11 module at `PATH`"),
+			cmdutil.String("est", "serve EST for `LABEL`, which is ISSUER.PROFILE"),
 			cmdutil.Bool("detach", "run in the background, and return once every node can sign"),
 		},
 		RunLocal: startDev,
@@ -125,7 +126,7 @@ func runDev(c *cli.Context) error {
 	ctx, stop := signal.NotifyContext(c.Context, syscall.SIGTERM, os.Interrupt)
 	defer stop()
 	say := func(format string, args ...any) { fmt.Fprintf(c.App.ErrWriter, format+"\n", args...) }
-	o := dev.Options{Dir: c.String("dir"), Nodes: c.Int("nodes"), KeyStore: c.String("keystore"), Module: c.String("module"), Binary: binary, Say: say}
+	o := dev.Options{Dir: c.String("dir"), Nodes: c.Int("nodes"), KeyStore: c.String("keystore"), Module: c.String("module"), ESTLabel: c.String("est"), Binary: binary, Say: say}
 	return dev.Run(ctx, o, cmdutil.Version, func() { greet(say, o) })
 }
 
@@ -166,6 +167,9 @@ func detachDev(c *cli.Context) error {
 	cmd := exec.Command(binary, "dev", "--dir", dir, "--nodes", fmt.Sprint(c.Int("nodes")), "--keystore", c.String("keystore"))
 	if c.IsSet("module") {
 		cmd.Args = append(cmd.Args, "--module", c.String("module"))
+	}
+	if c.IsSet("est") {
+		cmd.Args = append(cmd.Args, "--est", c.String("est"))
 	}
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
