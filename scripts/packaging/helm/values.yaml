@@ -77,6 +77,10 @@ metrics:
   # Serve /metrics on port 7604 of each pod, without authentication.
   enabled: false
 
+est:
+  # Serve EST for each ISSUER.PROFILE on port 8443 of the client Service; see docs/guides/est.md.
+  labels: []
+
 vault:
   # Serve Vault's clients on port 8200 of the client Service; see docs/guides/vault-clients.md.
   enabled: false

@@ -20,6 +20,10 @@ CHANCERY_LISTEN_METRICS: {{ ternary ":7604" "off" .Values.metrics.enabled | quot
 {{- if include "chancery.vault" . }}
 CHANCERY_LISTEN_VAULT: ":8200"
 {{- end }}
+{{- with include "chancery.estLabels" . }}
+CHANCERY_LISTEN_EST: ":8443"
+CHANCERY_EST_LABELS: {{ quote . }}
+{{- end }}
 
 {{- $short := printf "%s.%s" $name .Release.Namespace }}
 {{- $hosts := list $name $short (printf "%s.svc" $short) (include "chancery.serviceHost" .) "localhost" }}

@@ -51,6 +51,11 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- if (.Values.vault).enabled }}true{{ end -}}
 {{- end }}
 
+{{/* The EST labels, separated by commas. It is empty if the pods do not serve EST. */}}
+{{- define "chancery.estLabels" -}}
+{{- (.Values.est).labels | default list | join "," -}}
+{{- end }}
+
 {{/* A claim template. The argument is a dict with name, size and storageClass. */}}
 {{- define "chancery.claim" -}}
 - metadata:

@@ -16,6 +16,9 @@ spec:
     {{- if include "chancery.vault" . }}
     - {name: vault, port: 8200, targetPort: vault}
     {{- end }}
+    {{- if include "chancery.estLabels" . }}
+    - {name: est, port: 8443, targetPort: est}
+    {{- end }}
 ---
 apiVersion: v1
 kind: Service

@@ -109,6 +109,9 @@ spec:
             {{- if include "chancery.vault" . }}
             - {name: vault, containerPort: 8200}
             {{- end }}
+            {{- if include "chancery.estLabels" . }}
+            - {name: est, containerPort: 8443}
+            {{- end }}
           resources: {{- toYaml .Values.resources | nindent 12 }}
           securityContext: {{- toYaml .Values.securityContext | nindent 12 }}
           volumeMounts:
