@@ -76,6 +76,7 @@ type comparison struct {
 	idleFor time.Duration // of each round; 0 = idle CPU time is not measured
 
 	rows, listenerRows []peerRow
+	est                bool // measure estRow
 }
 
 // comparePeers is the subcommand "peers".
@@ -99,7 +100,7 @@ func comparePeers(args []string) error {
 }
 
 func parseComparison(args []string) (*comparison, error) {
-	names := []string{idleRow}
+	names := []string{idleRow, estRow.name}
 	for _, r := range slices.Concat(peerRows, listenerRows) {
 		names = append(names, r.name)
 	}
@@ -128,6 +129,7 @@ func parseComparison(args []string) (*comparison, error) {
 	}
 	omitted := func(r peerRow) bool { return !slices.Contains(selected, r.name) }
 	c.rows, c.listenerRows = slices.DeleteFunc(slices.Clone(peerRows), omitted), slices.DeleteFunc(slices.Clone(listenerRows), omitted)
+	c.est = !omitted(estRow)
 	if slices.Contains(selected, idleRow) {
 		c.idleFor = 5 * c.each
 	}
@@ -161,6 +163,11 @@ func (c *comparison) run() error {
 	}
 	if len(c.rows) > 0 || c.idleFor > 0 {
 		if err := c.compareVault(in); err != nil {
+			return err
+		}
+	}
+	if c.est {
+		if err := c.compareEST(in); err != nil {
 			return err
 		}
 	}
