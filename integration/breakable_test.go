@@ -94,7 +94,7 @@ func (c *lab) placeOnHost(p *process, dir string) (addresses []string) {
 	p.host = h
 	c.placeInRegion(h)
 	p.env = append(p.env, fault.EnvControl+"="+filepath.Join(dir, "control"), fault.EnvRecord+"="+filepath.Join(dir, "record"))
-	for port := uint16(7600); port < 7606; port++ {
+	for port := uint16(7600); port < 7607; port++ {
 		addresses = append(addresses, netip.AddrPortFrom(h.Addr, port).String())
 	}
 	return addresses

@@ -14,7 +14,7 @@ func TestOnlyStateReadsCALinks(t *testing.T) {
 		modulePath + "/fsm/lifecycle.CACert": {"ParentKID", "Anchor", "Cross", "Replaced", "FormerBindings"},
 		modulePath + "/fsm/lifecycle.Issuer": {"FormerParents", "ExternalCerts"},
 	}
-	for _, p := range load(t, "..", false, "./authority/...", "./transport/...", "./cmd/daemon", "./cmd/internal/vault") {
+	for _, p := range load(t, "..", false, "./authority/...", "./transport/...", "./cmd/daemon", "./cmd/internal/est", "./cmd/internal/vault") {
 		for expr, selection := range p.TypesInfo.Selections {
 			row := strings.TrimPrefix(selection.Recv().String(), "*")
 			if selection.Kind() == types.FieldVal && slices.Contains(links[row], expr.Sel.Name) {

@@ -72,7 +72,7 @@ var (
 		loginToken, consoleSession, tunnel, eventStream, renewableCertificate, successorCertificate, hostCertificate, successorHostCertificate,
 		apiToken, secondGenerationToken, acmeAccount, acmeBinding, joinToken,
 		nodeTLSCertificate, nodeStatusCertificate, nodeBackup, nodeMembership, nodeSuccessorCertificate, sharedCACertificate, rekeyedCertificate,
-		personalCertificate, ssoSession, idToken, vaultLogin,
+		personalCertificate, ssoSession, idToken, vaultLogin, estPassword, estCertificate,
 	}
 )
 

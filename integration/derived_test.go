@@ -26,10 +26,10 @@ type revocationCase struct {
 }
 
 var (
-	sessions   = []*derivedKind{loginToken, vaultLogin, consoleSession, tunnel, eventStream}
-	ownedByIt  = slices.Concat(sessions, []*derivedKind{renewableCertificate, successorCertificate, hostCertificate, successorHostCertificate})
+	sessions   = []*derivedKind{loginToken, vaultLogin, estPassword, consoleSession, tunnel, eventStream}
+	ownedByIt  = slices.Concat(sessions, []*derivedKind{renewableCertificate, successorCertificate, estCertificate, hostCertificate, successorHostCertificate})
 	everything = slices.Concat(ownedByIt, []*derivedKind{apiToken, secondGenerationToken, acmeAccount, acmeBinding, joinToken})
-	ofPerson   = []*derivedKind{idToken, vaultLogin, ssoSession, consoleSession, tunnel, eventStream, apiToken, acmeAccount, acmeBinding, joinToken, personalCertificate}
+	ofPerson   = []*derivedKind{idToken, vaultLogin, estPassword, ssoSession, consoleSession, tunnel, eventStream, apiToken, acmeAccount, acmeBinding, joinToken, personalCertificate}
 	ofNode     = []*derivedKind{nodeTLSCertificate, nodeStatusCertificate, nodeBackup, nodeMembership, nodeSuccessorCertificate}
 )
 

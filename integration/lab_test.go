@@ -26,7 +26,7 @@ import (
 // lab is a set of real servers on the loopback interface, made by the commands
 // an operator would type.
 type lab struct {
-	vault bool // nodes listen for Vault's clients; those with a host of their own always do
+	translators bool // nodes listen for Vault and EST clients; those with a host of their own always do
 
 	t     *testing.T
 	dir   string
@@ -56,6 +56,7 @@ type node struct {
 	voter                              bool
 	api, public, peer, gossip, metrics string // addresses
 	vault                              string // "" = no listener for Vault's clients
+	est                                string // "" = no EST listener
 }
 
 func (n *node) data(elem ...string) string {
@@ -124,6 +125,12 @@ func (c *lab) path(elem ...string) string {
 	return filepath.Join(append([]string{c.dir}, elem...)...)
 }
 
+// The EST labels of the derived-credential test and of the anonymous load.
+const (
+	derivedLabel = "shared.derived"
+	loadLabel    = "large.server"
+)
+
 // layOut writes the configuration and the key file of one more node.
 func (c *lab) layOut() *node {
 	c.t.Helper()
@@ -136,6 +143,8 @@ func (c *lab) layOut() *node {
 	n := &node{c: c, dir: dir, api: a[0], public: a[1], peer: a[2], gossip: a[3], metrics: a[4], process: p}
 	if len(a) > 5 {
 		n.vault, n.env = a[5], append(slices.Clip(n.env), "CHANCERY_LISTEN_VAULT="+a[5])
+		n.est = a[6]
+		n.env = append(n.env, "CHANCERY_LISTEN_EST="+n.est, "CHANCERY_EST_LABELS="+derivedLabel+","+loadLabel)
 	}
 	c.nodes = append(c.nodes, n)
 	level := "debug"
@@ -162,8 +171,8 @@ func (c *lab) place(p *process, dir string) (addresses []string) {
 	for range 5 {
 		addresses = append(addresses, testport.Reserve(c.t))
 	}
-	if c.vault {
-		addresses = append(addresses, testport.Reserve(c.t))
+	if c.translators {
+		addresses = append(addresses, testport.Reserve(c.t), testport.Reserve(c.t))
 	}
 	return addresses
 }

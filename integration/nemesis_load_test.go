@@ -61,6 +61,18 @@ var loadKinds = [...]struct {
 		return c.longPoll(ctx, wire.Path(wire.PathTrustSet, loadKey)) // fails unless the node has a leader
 	}},
 	{"long poll, changing", 50, func(c *loadClient, ctx context.Context) error { return c.longPoll(ctx, "/crl/corp.pem") }},
+	{"EST CA certificates", 5, func(c *loadClient, ctx context.Context) error {
+		return c.callEST(ctx, http.MethodGet, "cacerts", http.StatusOK)
+	}},
+	{"EST CSR attributes", 5, func(c *loadClient, ctx context.Context) error {
+		return c.callEST(ctx, http.MethodGet, "csrattrs", http.StatusNoContent)
+	}},
+	{"EST enrollment, refused", 5, func(c *loadClient, ctx context.Context) error {
+		return c.callEST(ctx, http.MethodPost, "simpleenroll", http.StatusUnauthorized, http.StatusTooManyRequests)
+	}},
+	{"EST renewal, refused", 5, func(c *loadClient, ctx context.Context) error {
+		return c.callEST(ctx, http.MethodPost, "simplereenroll", http.StatusUnauthorized)
+	}},
 	{"Vault CRL", 10, func(c *loadClient, ctx context.Context) error {
 		return c.callVault(ctx, http.MethodGet, "pki/crl", "", http.StatusOK)
 	}},
@@ -201,8 +213,8 @@ func (c *loadCounts) reset() (was [len(loadKinds)]loadCount) {
 
 // loadTarget is the node of one child process.
 type loadTarget struct {
-	Public, API, Vault string
-	OCSPRequest        []byte
+	Public, API, Vault, EST string
+	OCSPRequest             []byte
 }
 
 const envLoadTarget = "CHANCERY_TEST_LOAD_TARGET"
@@ -231,7 +243,7 @@ func init() {
 // loadNode runs the clients of one node until ctx ends. They run in the node's network namespace,
 // because the laboratory's links would saturate before the node does.
 func (l *anonymousLoad) loadNode(ctx context.Context, n *node, counts *loadCounts) error {
-	target, err := json.Marshal(loadTarget{n.public, n.api, n.vault, l.ocspRequest})
+	target, err := json.Marshal(loadTarget{n.public, n.api, n.vault, n.est, l.ocspRequest})
 	if err != nil {
 		return err
 	}
@@ -360,13 +372,28 @@ func (c *loadClient) callVault(ctx context.Context, method, path, body string, w
 		return err
 	}
 	req.Header.Set("X-Vault-Token", "wrong")
+	return c.expectStatus(req, want)
+}
+
+// callEST is callVault for the EST listener.
+func (c *loadClient) callEST(ctx context.Context, method, operation string, want ...int) error {
+	req, err := http.NewRequestWithContext(ctx, method, "https://"+c.target.EST+"/.well-known/est/"+loadLabel+"/"+operation, nil)
+	if err != nil {
+		return err
+	}
+	req.Header.Set("Content-Type", "application/pkcs10")
+	req.SetBasicAuth("", "wrong")
+	return c.expectStatus(req, want)
+}
+
+func (c *loadClient) expectStatus(req *http.Request, want []int) error {
 	resp, err := c.transport.RoundTrip(req)
 	if err != nil {
 		return err
 	}
 	defer resp.Body.Close()
 	if !slices.Contains(want, resp.StatusCode) {
-		return fmt.Errorf("%s %s: %s", method, path, resp.Status)
+		return fmt.Errorf("%s %s: %s", req.Method, req.URL.Path, resp.Status)
 	}
 	_, err = io.Copy(io.Discard, resp.Body)
 	return err

@@ -128,7 +128,7 @@ type recoveryModel struct {
 }
 
 func newRecoveryModel(t *testing.T, random *rand.Rand) *recoveryModel {
-	c := &lab{t: t, dir: t.TempDir(), vault: true}
+	c := &lab{t: t, dir: t.TempDir(), translators: true}
 	c.env = []string{"CHANCERY_GUARD=file:" + c.path("guards")}
 	t.Cleanup(c.end)
 	m := &recoveryModel{lab: c, random: random, rejoins: map[*node]int{}, crls: map[string]*crlHistory{}, started: time.Now()}
