@@ -313,7 +313,7 @@ aws-kms-account: ## import four billed keys into your AWS account (KMS_REGION=eu
 # Software that nobody here wrote judges what a cluster gives out.
 
 .PHONY: clients
-clients: clients-acme clients-cosign clients-failover clients-kubernetes clients-migration clients-mldsa clients-profiles clients-sso clients-tools clients-typescript clients-vault clients-verifiers ## other people's servers, tools and libraries against a cluster
+clients: clients-acme clients-cosign clients-est clients-failover clients-kubernetes clients-migration clients-mldsa clients-profiles clients-sso clients-tools clients-typescript clients-vault clients-verifiers ## other people's servers, tools and libraries against a cluster
 
 .PHONY: clients-verifiers
 clients-verifiers: build # revocation: nginx, Apache, HAProxy, PostgreSQL, Java, NSS and others, with a node down
@@ -340,6 +340,14 @@ clients-acme: build # Caddy, Apache, the newest lego 4, and the ACME libraries o
 	  caddy=$$(scripts/test/client-program caddy 2.11.2 github.com/caddyserver/caddy/v2/cmd/caddy) && \
 	  lego=$$(scripts/test/client-program lego 4.35.2 github.com/go-acme/lego/v4/cmd/lego) && \
 	  ACME_LIBRARIES=$$dir/acme CADDY=$$caddy LEGO=$$lego go test -tags extended,clients -vet=off -count=1 -run 'TestOtherACMEClients$$' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./cmd/chancery
+
+.PHONY: clients-est
+clients-est: # strongSwan's pki enrolls and renews over EST, in a network namespace that has only loopback
+	@scripts/deps
+	@scripts/deps pki:strongswan-pki
+	@test -e /usr/lib/ipsec/plugins/libstrongswan-openssl.so || scripts/deps libstrongswan-standard-plugins:libstrongswan-standard-plugins
+	@test -e /usr/lib/ipsec/plugins/libstrongswan-curl.so || scripts/deps libstrongswan-extra-plugins:libstrongswan-extra-plugins
+	go test -tags extended,clients -vet=off -count=1 -exec $(CURDIR)/scripts/test/loopback-only -run '^TestEST' -timeout $(TESTTIMEOUT) $(TESTFLAGS) ./cmd/chancery
 
 .PHONY: clients-profiles
 clients-profiles: # openssl with a subordinate CA, and sshd with critical options

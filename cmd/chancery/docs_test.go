@@ -89,7 +89,8 @@ func runPages(t *testing.T, include func(page string) bool) {
 		}
 		name := filepath.Base(path)
 		runbook := filepath.Base(filepath.Dir(path)) == "operations" // see TestRunbooks
-		if len(steps) == 0 || runbook || name == caMigrationPage || name == publishingPage || !include(name) {
+		hasOwnTest := name == caMigrationPage || name == publishingPage || name == estPage
+		if len(steps) == 0 || runbook || hasOwnTest || !include(name) {
 			continue
 		}
 		t.Run(name, func(t *testing.T) {
@@ -112,6 +113,9 @@ func startSignedCluster(t *testing.T, flags ...string) []string {
 
 // caMigrationPage is run by TestCAMigration.
 const caMigrationPage = "ca-migration.md"
+
+// estPage is run by TestESTWithStrongSwan.
+const estPage = "est.md"
 
 // publishingPage is run by TestToolsPublishToS3 and TestKubernetesPublishToConfigMap.
 const publishingPage = "publishing.md"

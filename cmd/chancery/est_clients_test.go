@@ -1,0 +1,28 @@
+//go:build extended && clients && linux && !clientonly
+
+package main
+
+import (
+	"os"
+	"strings"
+	"testing"
+)
+
+func TestESTWithStrongSwan(t *testing.T) {
+	requireLoopbackOnly(t, "clients-est")
+	steps, err := parseSteps(readPage(t, "../../docs/guides/"+estPage))
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := &pageRun{name: estPage, dir: t.TempDir(), env: os.Environ()}
+	p.useCluster(startSignedCluster(t, "--est", "tls.devices"))
+	first, _, _ := strings.Cut(p.getenv("CHANCERY_EST"), ",")
+	p.replace = append(p.replace, "https://pki.example.com:8443", strings.Replace(first, "127.0.0.1", "localhost", 1))
+	p.startShell(t)
+	for _, s := range steps {
+		p.run(t, s)
+	}
+	for _, command := range []string{"check_rotated_ca", "check_lost_node", "check_revoked_certificate"} {
+		p.run(t, step{command: command, hidden: true})
+	}
+}
