@@ -237,3 +237,20 @@ func TestFormerHolderImportsAgain(t *testing.T) {
 	check(t, x.run(t.Context(), s))
 	hsmtest.SignAndVerify(t, s, x.ref(), "again")
 }
+
+// keystore check takes these steps if the IAM policy permits no import. A key or file that remained
+// would keep the node from bootstrapping.
+func TestDeniedImportLeavesNothing(t *testing.T) {
+	f, x, ctx := newFakeKMS(t), newTransfer(t, lifecycle.ES256), t.Context()
+	f.fail(fault{operation: "GetParametersForImport", code: codeAccessDenied}, fault{operation: "ImportKeyMaterial", code: codeAccessDenied})
+	s := f.start()
+	for range 2 {
+		wantError(t, "import", x.announce(ctx, s), hsm.ErrDenied)
+	}
+	check(t, s.DestroyTransportKey(ctx, x.Spec.ID))
+	f.advance(consistencyWindow)
+	inventory(t, f.start(), 0)
+	if ids, err := s.TransportKeys(ctx); err != nil || len(ids) > 0 || f.billedImports() > 0 {
+		t.Errorf("TransportKeys = %v, %v, and KMS has %d billed keys", ids, err, f.billedImports())
+	}
+}

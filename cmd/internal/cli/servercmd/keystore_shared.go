@@ -44,7 +44,8 @@ func checkSharedKeys(ctx context.Context, ks hsm.KeyStore, inMemory bool) (s sha
 	spki, err := s.transfer(ctx, store, spec)
 	if err != nil {
 		s.Why = err.Error()
-		s.Untested = errors.Is(err, hsm.ErrDenied) // a node without shared keys needs no permission to import
+		// A node without shared keys needs no IAM permission to import.
+		s.Untested = ks.Driver() == hsm.DriverAWSKMS && errors.Is(err, hsm.ErrDenied)
 		s.Failed = !s.Untested && !isDeviceLimit(err)
 		if s.Failed {
 			s.failure = fmt.Errorf("test a shared key: %w", err)

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/chancery-project/chancery/authority/hsm"
 )
@@ -32,6 +33,7 @@ func TestSharedKeyFailureIsNotALimit(t *testing.T) {
 		hsm.ErrUnsupported: "none",
 		hsm.ErrUnavailable: "unknown",
 		hsm.ErrBusy:        "unknown",
+		hsm.ErrDenied:      "unknown",
 		context.Canceled:   "unknown",
 		errors.Join(hsm.ErrCannotWrap, hsm.ErrUnavailable): "unknown",
 	} {
@@ -40,4 +42,38 @@ func TestSharedKeyFailureIsNotALimit(t *testing.T) {
 			t.Errorf("%v: %q, failure %v, %v; want %s", cause, text, s.failure, err, want)
 		}
 	}
+}
+
+// deniedImporter is AWS KMS with an IAM policy that permits CreateKey, but no import.
+type deniedImporter struct {
+	failingCustodian
+	emptyKeys map[hsm.ObjectID]bool
+}
+
+func (deniedImporter) Driver() string { return hsm.DriverAWSKMS }
+
+func (d deniedImporter) TransportKeyFor(_ context.Context, spec hsm.Spec) ([]byte, error) {
+	d.emptyKeys[spec.ID] = true
+	return nil, hsm.ErrDenied
+}
+
+func (d deniedImporter) DestroyTransportKey(_ context.Context, id hsm.ObjectID) error {
+	delete(d.emptyKeys, id)
+	return nil
+}
+
+func TestSharedKeyCheckPassesWithoutImportPermission(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := deniedImporter{emptyKeys: map[hsm.ObjectID]bool{}}
+		s, err := checkSharedKeys(t.Context(), store, false)
+		if err != nil || s.failure != nil {
+			t.Fatalf("checkSharedKeys = %v, with the failure %v", err, s.failure)
+		}
+		if text := sharedKeysText(s); s.Receives || !strings.HasPrefix(text, "not tested") {
+			t.Errorf("shared keys: %s (%+v)", text, s)
+		}
+		if len(store.emptyKeys) > 0 {
+			t.Errorf("%d keys remain", len(store.emptyKeys))
+		}
+	})
 }
