@@ -234,9 +234,9 @@ func (c *collector) view() output.View {
 	for _, line := range r.Warnings {
 		v.AddField("warning", line)
 	}
+	v.AddField("next", "on the offline machine: chancery ceremony run "+shell.Quote(r.File)+" --kit kit --out response")
 	if r.Deadline != 0 {
 		v.AddField("deadline", "deliver the response before "+output.Time(r.Deadline))
 	}
-	v.AddField("next", "on the offline machine: chancery ceremony run "+shell.Quote(r.File)+" --kit kit --out response")
 	return v
 }
