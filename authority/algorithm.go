@@ -59,6 +59,9 @@ func successorWarnings(v *state.View, k *lifecycle.Key, intents []command.Intent
 	if err := checkAnyReceiver(v, next); err != nil {
 		return []string{fmt.Sprintf("this only revokes %s, because no node can receive a new version (%v): create or adopt a key with another name", k.ID, err)}
 	}
+	if isFirstKMSImport(v, k, intents) {
+		return []string{fmt.Sprintf("this only revokes %s, unless %s; otherwise, create or adopt a key with another name", k.ID, kmsImportRequirements)}
+	}
 	return nil
 }
 

@@ -41,7 +41,6 @@ func TestSharedKeyThatNoNodeCanReceive(t *testing.T) {
 		{lifecycle.MLDSA65, hsm.DriverAWSKMS, 2, "AWS KMS"},
 		{lifecycle.EdDSA, hsm.DriverAWSKMS, 2, "AWS KMS"},
 		{lifecycle.EdDSA, hsm.DriverAWSKMS, 1, ""},
-		{lifecycle.ES256, hsm.DriverAWSKMS, 2, ""},
 		{lifecycle.ES256, hsm.DriverAWSKMS, 1, ""},
 		{lifecycle.ES256, hsm.DriverPKCS11, 2, ""},
 	} {

@@ -35,3 +35,24 @@ func checkCopyable(v *state.View, k *command.CreateKey) (warning string, err err
 	}
 	return "", Refuse(state.Unsupported, hint, "cannot copy or import an %s key into AWS KMS, the key store of %s", k.Alg, strings.Join(unable, ", "))
 }
+
+// kmsImportRequirements is what a dealt key needs in AWS KMS. The leader cannot check it.
+const kmsImportRequirements = "the nodes can import keys into AWS KMS, which needs keystore.generate_in_memory " +
+	"and the IAM permissions kms:GetParametersForImport and kms:ImportKeyMaterial"
+
+// isFirstKMSImport reports whether the next version of the shared key k goes only to AWS KMS, and no
+// earlier version was dealt there. Its nodes may then lack kmsImportRequirements.
+func isFirstKMSImport(v *state.View, k *lifecycle.Key, intents []command.Intent) bool {
+	for _, in := range intents {
+		if n := v.Node(in.Node); n != nil && n.Driver != hsm.DriverAWSKMS {
+			return false
+		}
+		for _, version := range v.Versions(k.ID) {
+			held := v.Instance(k.ID, version.Number, in.Node)
+			if version.Provenance() == lifecycle.Dealt && held != nil && held.KID != "" {
+				return false
+			}
+		}
+	}
+	return true
+}

@@ -232,6 +232,9 @@ func (s *Service) Rotate(ctx context.Context, req Request, spec RotateSpec) (Res
 		if warnings, err = s.checkKeyStores(v, next); err != nil {
 			return nil, err
 		}
+		if k.Sharing != nil && isFirstKMSImport(v, k, c.Instances) {
+			warnings = append(warnings, "no node receives the new version, unless "+kmsImportRequirements)
+		}
 		if next.Alg != k.Alg {
 			warnings = append(warnings, algorithmChangeWarnings(v, k, next.Alg)...)
 		}
