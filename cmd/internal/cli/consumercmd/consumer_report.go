@@ -215,8 +215,9 @@ func (r *reporter) retract(ctx context.Context) error {
 		return nil
 	}
 	_, err := r.send(ctx, contents{}, &wire.ProbeReport{Inconclusive: errAltered.Error()})
+	r.resendAt = time.Time{} // even a failed retraction may have been recorded
 	if err == nil {
-		r.sent, r.retracted, r.resendAt = reportState{}, true, time.Time{}
+		r.sent, r.retracted = reportState{}, true
 	}
 	return err
 }
