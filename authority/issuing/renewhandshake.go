@@ -37,15 +37,20 @@ func (p *HandshakeProof) checkRequest(row *lifecycle.Certificate, cert *x509.Cer
 	if row.Issuer != p.Issuer || row.Profile != p.Profile {
 		return &authority.Denied{Why: fmt.Sprintf("certificate %s is not from issuer %s with profile %s", row.Serial, p.Issuer, p.Profile)}
 	}
-	if !csr.Names.Empty() && !repeatsNames(csr.Names, pki.CertificateNames(cert)) {
+	if !csr.Names.Empty() && !repeatsNames(csr.Names, cert) {
 		return authority.Refuse(state.Invalid, "to change them, enroll again", "the request's alternative names differ from those of certificate %s", row.Serial)
 	}
 	return nil
 }
 
-// repeatsNames reports whether requested has the issued names in any order and spelling. It may omit
-// URIs and UPNs, because a profile can add those.
-func repeatsNames(requested, issued pki.Names) bool {
+// repeatsNames reports whether requested has the names of cert in any order and spelling. It may omit
+// what issuance can add: URIs, UPNs, and a sole DNS name that extends the common name.
+func repeatsNames(requested pki.Names, cert *x509.Certificate) bool {
+	issued := pki.CertificateNames(cert)
+	extendsCommonName := len(issued.DNS) == 1 && strings.HasPrefix(issued.DNS[0], strings.ToLower(cert.Subject.CommonName)+".")
+	if len(requested.DNS) == 0 && extendsCommonName {
+		requested.DNS = issued.DNS
+	}
 	requested.DNS = slices.Clone(requested.DNS)
 	for i, name := range requested.DNS {
 		requested.DNS[i] = strings.TrimSuffix(name, ".")
