@@ -2,9 +2,9 @@ package est
 
 import (
 	"bytes"
+	"fmt"
 	"slices"
 
-	"github.com/chancery-project/chancery/authority/issuing"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/state"
 	"github.com/chancery-project/chancery/transport"
@@ -38,24 +38,37 @@ func (c *call) caCerts() error {
 	if len(certs) == 0 {
 		return wire.Errorf(wire.NotFound, "issuer %s has no valid CA certificate", issuer).WithHint("chancery issuer show %s", issuer)
 	}
+	if !slices.ContainsFunc(certs, isRoot) {
+		c.warn("EST clients may reject CA certificates without a root",
+			fmt.Errorf("the chain of %s has no root: if it is external, run chancery issuer import %[1]s with the whole chain", issuer))
+	}
 	return c.respond(typePKCS7, certs...)
 }
 
 // trustedChain returns ca and the certificates above it in DER, or nil if devices must not trust ca.
 func trustedChain(v *state.View, ca *lifecycle.CACert, now lifecycle.Instant) [][]byte {
-	chain := issuing.Chain(v, ca)
+	chain := v.CAChain(ca)
 	invalid := func(ca *lifecycle.CACert) bool {
 		return v.CurrentLink(ca).Revocation() != nil || now > ca.NotAfter || v.CAKeyDistrustedAt(ca) != 0
 	}
 	if !v.CATrusted(ca, now) || !v.HasValidChain(ca, now) || slices.ContainsFunc(chain, invalid) {
 		return nil
 	}
-	below, root := issuing.Path(chain)
+	certs, top := state.ChainCertificates(chain), chain[len(chain)-1]
 	// Devices install a root as a trust anchor. If it is retired, they get only its cross-certificate.
-	top := chain[len(chain)-1]
-	retired := bytes.Equal(root, top.DER) && !v.CATrusted(top, now)
-	if root == nil || retired {
-		return below
+	if top.IsRoot() && !v.CATrusted(top, now) {
+		certs = certs[:len(certs)-1]
 	}
-	return append(below, root)
+	// Every certificate must chain to a root in the response (RFC 7030, section 4.1.3).
+	if cross := v.CrossCertificate(top, now); cross != nil {
+		if signer := v.CACertByKID(cross.IssuerKID); !invalid(signer) {
+			certs = append(certs, cross.DER, signer.DER)
+		}
+	}
+	return certs
+}
+
+func isRoot(der []byte) bool {
+	cert, err := lifecycle.ReadCertificate(der)
+	return err == nil && bytes.Equal(cert.Issuer, cert.Subject)
 }

@@ -5,10 +5,12 @@ import (
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
+	"crypto/x509/pkix"
 	"encoding/base64"
 	"encoding/json"
 	"encoding/pem"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -22,8 +24,10 @@ import (
 	"github.com/chancery-project/chancery/authority/pki/pkitest"
 	"github.com/chancery-project/chancery/cmd/internal/inproc/inproctest"
 	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/ledger/ledgertest"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/userinput"
+	"github.com/chancery-project/chancery/transport/wire"
 )
 
 // The tokens of the principals router, which may use every issuer, and tenant, which may use none.
@@ -123,8 +127,11 @@ func (f *fixture) serve(t testing.TB, r *http.Request) *reply {
 	if challenge := w.Header().Get("WWW-Authenticate"); strings.HasPrefix(challenge, "Basic ") != (w.Code == http.StatusUnauthorized) {
 		t.Errorf("status %d has the challenge %q", w.Code, challenge)
 	}
-	if strings.Contains(f.log.String(), routerToken) {
-		t.Error("the log contains the password")
+	for _, token := range []string{routerToken, tenantToken} {
+		basic := base64.StdEncoding.EncodeToString([]byte("ignored:" + token))
+		if log := f.log.String(); strings.Contains(log, token) || strings.Contains(log, basic) {
+			t.Error("the log contains the password")
+		}
 	}
 	return w
 }
@@ -158,6 +165,65 @@ func TestRenewalKeepsNames(t *testing.T) {
 			t.Errorf("the successor has the wrong key, or the wrong names %v", next.DNSNames)
 		}
 		old = next
+	}
+}
+
+// A CA with name constraints adds such a DNS name to a request that has none.
+func TestRenewalMayOmitExtendedCommonName(t *testing.T) {
+	f := newFixture(t)
+	terms := pki.Builtin("server").Terms
+	terms.DefaultValidity, terms.MaxValidity, terms.CommonName = lifecycle.Hour, lifecycle.Hour, "request"
+	terms.Names = []lifecycle.NameRule{{Requester: "*", DNS: []string{"*.corp.test"}, IPs: []string{"127.0.0.0/8"}}}
+	f.Ledger.Must(t, &command.SetProfile{Name: "devices", Terms: terms})
+	csr := func(names ...string) []byte {
+		template := &x509.CertificateRequest{Subject: pkix.Name{CommonName: "router"}, DNSNames: names, IPAddresses: []net.IP{{127, 0, 0, 9}}}
+		der, err := x509.CreateCertificateRequest(rand.Reader, template, pkitest.Key(t))
+		check(t, err)
+		return der
+	}
+	for name, status := range map[string]int{"router.corp.test": http.StatusOK, "router2.corp.test": http.StatusBadRequest} {
+		old := f.serve(t, post("simpleenroll", routerToken, csr(name))).certificates(t)[0]
+		if got := f.serve(t, post("simplereenroll", "", csr(), old)); got.Code != status {
+			t.Errorf("without %s: got %d %s, want %d", name, got.Code, got.Body, status)
+		}
+	}
+}
+
+func TestNodeWithoutKeyDoesNotRelayRenewal(t *testing.T) {
+	f := newFixture(t)
+	old := f.enroll(t, "root.devices")
+	f.Ledger = ledgertest.New(t, ledgertest.WithNode(f.Nodes[1]), ledgertest.WithState(f.Ledger.Rows()), ledgertest.WithClock(f.Ledger.Clock()))
+	second := inproctest.NewAPI(t, f.PKI, &f.journal, f.handler.Logger)
+	var wouldRelay bool
+	f.handler.API = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		second.ServeHTTP(w, r)
+		wouldRelay = w.Header().Get(wire.HeaderSigners) != "" // without a transport, the API lists the nodes instead
+	})
+	for path, want := range map[string]bool{"simpleenroll": true, "simplereenroll": false} {
+		got := f.serve(t, post(path, routerToken, newCSR(t, old.DNSNames...), old))
+		if got.Code != http.StatusServiceUnavailable || got.Header().Get("Retry-After") == "" || wouldRelay != want {
+			t.Errorf("%s: would relay = %t, got %d %v %s", path, wouldRelay, got.Code, got.Header(), got.Body)
+		}
+	}
+}
+
+func TestLabelWaitsForSharedVersion(t *testing.T) {
+	f := newFixture(t)
+	rotate := &command.PrepareVersion{Key: "corp", Version: 2, Sharing: &command.Sharing{Provenance: lifecycle.Dealt}}
+	for _, node := range f.Nodes {
+		rotate.Instances = append(rotate.Instances, command.Intent{Node: node, CKAID: ledgertest.CKAID("shared" + string(node))})
+	}
+	f.Ledger.Must(t, rotate)
+	ca := pkitest.Root(t, "shared")
+	deal := &command.DealKey{Key: "corp", Version: 2, Dealer: f.Nodes[0], SPKI: ca.Cert.RawSubjectPublicKeyInfo, KID: ca.KID}
+	for _, transfer := range f.Ledger.View().OpenTransfers("corp", 2) {
+		f.Ledger.Must(t, &command.AnnounceTransportKey{TransferRef: command.RefOf(transfer), SPKI: transfer.ID[:]})
+		deal.Envelopes = append(deal.Envelopes, command.KeyEnvelope{Node: transfer.Node, Transfer: transfer.ID, Data: []byte("envelope")})
+	}
+	f.Ledger.Must(t, deal)
+	f.Ledger.Must(t, &command.BindInstance{Key: "corp", Version: 2, Node: f.Nodes[0], CKAID: rotate.Instances[0].CKAID, SPKI: deal.SPKI, KID: deal.KID, Driver: "soft"})
+	if got := f.serve(t, get("corp.devices/cacerts")); got.Code != http.StatusNotFound || !strings.Contains(f.log.String(), "finish the rotation") {
+		t.Errorf("got %d %s\n%s", got.Code, got.Body, &f.log)
 	}
 }
 

@@ -3,6 +3,7 @@ package est
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -47,6 +48,11 @@ func (l Label) check(v *state.View) error {
 	if key.Custody == lifecycle.Distributed {
 		return fmt.Errorf("%s has a different CA certificate on each node, but EST responses have no chain: run chancery key rotate %[1]s --custody shared", l.issuer)
 	}
+	// Custody changes once a node has the shared version, which may be long before that version is active.
+	active := slices.DeleteFunc(v.CACerts(l.issuer), func(ca *lifecycle.CACert) bool { return ca.Version != key.Active })
+	if len(active) > 1 {
+		return fmt.Errorf("the active version of %s still has a different CA certificate on each node: see chancery key show %[1]s, and finish the rotation", l.issuer)
+	}
 	profile, err := issuing.Profile(v, l.profile)
 	if err != nil {
 		return err
@@ -58,7 +64,7 @@ func (l Label) check(v *state.View) error {
 }
 
 // checkLabel fails if the label is unusable. The caller may be anonymous, so the cause goes only to the
-// log, once a minute.
+// log.
 func (c *call) checkLabel() error {
 	cause := c.label.check(c.Ledger.View())
 	if cause == nil {
@@ -67,9 +73,14 @@ func (c *call) checkLabel() error {
 	if _, err := c.freshView(); err != nil { // the issuer or profile may be missing only on this node
 		return err
 	}
+	c.warn("cannot serve an EST label", cause)
+	return wire.Errorf(wire.NotFound, "label %s is unavailable", c.label).WithHint("the node's log has the cause")
+}
+
+// warn logs at most once a minute for each label, because anonymous callers can trigger it.
+func (c *call) warn(message string, cause error) {
 	minute := c.Clock().Truncate(time.Minute)
 	if last, _ := c.lastWarning.Swap(c.label, minute); last != minute {
-		c.Logger.Warn("cannot serve an EST label", "label", c.label.String(), "err", cause)
+		c.Logger.Warn(message, "label", c.label.String(), "err", cause)
 	}
-	return wire.Errorf(wire.NotFound, "label %s is unavailable", c.label).WithHint("the node's log has the cause")
 }
