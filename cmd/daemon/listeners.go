@@ -56,7 +56,7 @@ func (d *Daemon) startListeners(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("listen for the API: %w", err)
 	}
-	apiTLS, publicTLS, vaultTLS, err := d.listenerTLS()
+	apiTLS, publicTLS, vaultTLS, estTLS, err := d.listenerTLS()
 	if err != nil {
 		return err
 	}
@@ -81,7 +81,7 @@ func (d *Daemon) startListeners(ctx context.Context) error {
 	if err := d.startVault(ctx, pub, vaultTLS, most); err != nil {
 		return err
 	}
-	if err := d.startEST(ctx, vaultTLS, most); err != nil {
+	if err := d.startEST(ctx, estTLS, most); err != nil {
 		return err
 	}
 

@@ -14,10 +14,10 @@ import (
 	"github.com/chancery-project/chancery/fsm/state"
 )
 
-// listenerTLS returns the TLS configurations of the API, public and Vault listeners. For each client,
+// listenerTLS returns the TLS configurations of the API, public, Vault and EST listeners. For each client,
 // they present the first of these that applies: tls.browser_cert, the certificate for the setting
 // tls_names, and the certificate from the node's own CA.
-func (d *Daemon) listenerTLS() (api, public, vault *tls.Config, err error) {
+func (d *Daemon) listenerTLS() (api, public, vault, est *tls.Config, err error) {
 	issued := &issuedCert{node: d.node.NodeID(), view: d.node.View, own: d.cert.TLS}
 	byName := func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 		cert, err := issued.forClient(hello)
@@ -37,17 +37,19 @@ func (d *Daemon) listenerTLS() (api, public, vault *tls.Config, err error) {
 	}}
 	// No SDK connects to the Vault listener, and a Vault client in Go can look like one.
 	vault = &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: byName}
+	// Devices trust only the issuer's root, so tls.browser_cert never applies to EST.
+	est = &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: byName}
 	public = &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: api.GetCertificate}
 	files := d.config.TLS
 	if files.APIMinVersion == "1.2" {
 		api.MinVersion = tls.VersionTLS12
 	}
 	if files.BrowserCert == "" {
-		return api, public, vault, nil
+		return api, public, vault, est, nil
 	}
 	b := &browserCert{certFile: files.BrowserCert, keyFile: files.BrowserKey, callers: func() []byte { return d.cert.Bundle().PEM() }, log: d.log}
 	if err := b.load(time.Now()); err != nil {
-		return nil, nil, nil, err
+		return nil, nil, nil, nil, err
 	}
 	api.GetConfigForClient = b.forClient
 	vault.GetCertificate = func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
@@ -57,7 +59,7 @@ func (d *Daemon) listenerTLS() (api, public, vault *tls.Config, err error) {
 		return byName(hello)
 	}
 	if files.BrowserAPIOnly {
-		return api, public, vault, nil
+		return api, public, vault, est, nil
 	}
 	public.GetCertificate = func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 		if c := b.configFor(hello); c != nil && !pinsNodeCAs(hello) {
@@ -65,7 +67,7 @@ func (d *Daemon) listenerTLS() (api, public, vault *tls.Config, err error) {
 		}
 		return api.GetCertificate(hello)
 	}
-	return api, public, vault, nil
+	return api, public, vault, est, nil
 }
 
 // extensionSCT is the TLS extension signed_certificate_timestamp (RFC 6962).

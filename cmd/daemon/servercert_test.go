@@ -208,12 +208,14 @@ func TestBrowserCertOnlyOnAPI(t *testing.T) {
 	defer cancel()
 	config, admin := configure(t, "n1"), filepath.Join(t.TempDir(), "admin")
 	config.TLS.PlainPublic, config.TLS.BrowserAPIOnly, config.TLS.Hosts = false, true, []string{name}
+	config.Listen.EST, config.EST.Labels = testport.Reserve(t), []string{"tls.server"}
 	config.TLS.BrowserCert, config.TLS.BrowserKey, _ = writeCertificate(t, t.TempDir(), "for browsers", name)
 	if _, err := Init(ctx, config, admin, "test", slog.New(slog.DiscardHandler)); err != nil {
 		t.Fatal(err)
 	}
 	start(t, config)
-	for addr, caFile := range map[string]string{config.Advertise.API: config.TLS.BrowserCert, config.Advertise.Public: filepath.Join(admin, "ca.pem")} {
+	nodeCAs := filepath.Join(admin, "ca.pem")
+	for addr, caFile := range map[string]string{config.Advertise.API: config.TLS.BrowserCert, config.Advertise.Public: nodeCAs, config.Listen.EST: nodeCAs} {
 		bundle, err := os.ReadFile(caFile)
 		if err != nil {
 			t.Fatal(err)
