@@ -28,6 +28,7 @@ import (
 
 	"golang.org/x/crypto/ocsp"
 
+	"github.com/chancery-project/chancery/authority/pki/pkitest"
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -70,9 +71,7 @@ var loadKinds = [...]struct {
 	{"EST enrollment, refused", 5, func(c *loadClient, ctx context.Context) error {
 		return c.callEST(ctx, http.MethodPost, "simpleenroll", http.StatusUnauthorized, http.StatusTooManyRequests)
 	}},
-	{"EST renewal, refused", 5, func(c *loadClient, ctx context.Context) error {
-		return c.callEST(ctx, http.MethodPost, "simplereenroll", http.StatusUnauthorized)
-	}},
+	{"EST renewal, refused", 5, (*loadClient).renewUnknown},
 	{"Vault CRL", 10, func(c *loadClient, ctx context.Context) error {
 		return c.callVault(ctx, http.MethodGet, "pki/crl", "", http.StatusOK)
 	}},
@@ -384,6 +383,24 @@ func (c *loadClient) callEST(ctx context.Context, method, operation string, want
 	req.Header.Set("Content-Type", "application/pkcs10")
 	req.SetBasicAuth("", "wrong")
 	return c.expectStatus(req, want)
+}
+
+// renewUnknown presents a self-signed certificate to the EST listener. Its serial number has the
+// cluster's format, so that the node looks it up.
+func (c *loadClient) renewUnknown(ctx context.Context) error {
+	if config := c.transport.TLSClientConfig; config.Certificates == nil {
+		key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+		if err != nil {
+			return err
+		}
+		template := pkitest.Template("unknown", time.Hour)
+		der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+		if err != nil {
+			return err
+		}
+		config.Certificates = []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}
+	}
+	return c.callEST(ctx, http.MethodPost, "simplereenroll", http.StatusForbidden, http.StatusTooManyRequests)
 }
 
 func (c *loadClient) expectStatus(req *http.Request, want []int) error {
