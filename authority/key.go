@@ -232,7 +232,8 @@ func (s *Service) Rotate(ctx context.Context, req Request, spec RotateSpec) (Res
 		if warnings, err = s.checkKeyStores(v, next); err != nil {
 			return nil, err
 		}
-		if k.Sharing != nil && isFirstKMSImport(v, k, c.Instances) {
+		shared := c.Sharing != nil || k.Sharing != nil
+		if shared && isFirstKMSImport(v, k, c.Instances) {
 			warnings = append(warnings, "no node receives the new version, unless "+kmsImportRequirements)
 		}
 		if next.Alg != k.Alg {
