@@ -33,7 +33,7 @@ type Config struct {
 // A Handler serves the EST listener, which must terminate TLS and request client certificates.
 type Handler struct {
 	Config
-	lastWarning sync.Map // from Label to the time.Time, in whole minutes, of its last warning
+	lastWarning sync.Map // from warningKey to the time.Time, in whole minutes, when it was last logged
 }
 
 // New returns a Handler.

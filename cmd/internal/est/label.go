@@ -77,10 +77,15 @@ func (c *call) checkLabel() error {
 	return wire.Errorf(wire.NotFound, "label %s is unavailable", c.label).WithHint("the node's log has the cause")
 }
 
-// warn logs at most once a minute for each label, because anonymous callers can trigger it.
+type warningKey struct {
+	label   Label
+	message string
+}
+
+// warn logs a message at most once a minute for each label, because anonymous callers can trigger it.
 func (c *call) warn(message string, cause error) {
 	minute := c.Clock().Truncate(time.Minute)
-	if last, _ := c.lastWarning.Swap(c.label, minute); last != minute {
+	if last, _ := c.lastWarning.Swap(warningKey{c.label, message}, minute); last != minute {
 		c.Logger.Warn(message, "label", c.label.String(), "err", cause)
 	}
 }

@@ -55,7 +55,7 @@ func (c *call) respond(contentType string, certs ...[]byte) error {
 		body = wrapLines(body)
 	}
 	c.w.Header().Set("Content-Transfer-Encoding", "base64") // for clients that predate RFC 8951
-	inproc.Respond(c.w, http.StatusOK, contentType, body)
+	inproc.Respond(c.singleRecordWriter(len(body)), http.StatusOK, contentType, body)
 	return nil
 }
 
