@@ -36,7 +36,7 @@ func (c *call) caCerts() error {
 		}
 	}
 	if len(certs) == 0 {
-		return wire.Errorf(wire.NotFound, "issuer %s has no valid CA certificate", issuer).WithHint("chancery issuer show %s", issuer)
+		return wire.Errorf(wire.NotFound, "issuer %s has no valid CA certificate: contact the CA's operator", issuer)
 	}
 	if !slices.ContainsFunc(certs, isRoot) {
 		c.warn("EST clients may reject CA certificates without a root",

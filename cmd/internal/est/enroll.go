@@ -58,6 +58,7 @@ func (c *call) reenroll() error {
 	if err != nil {
 		return err
 	}
+	c.renewing = true
 	old := c.r.TLS.PeerCertificates[0]
 	serial, err := lifecycle.ParseSerial(old.SerialNumber.Text(16))
 	if err != nil {

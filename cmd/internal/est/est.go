@@ -91,6 +91,7 @@ type call struct {
 	w          http.ResponseWriter
 	r          *http.Request
 	label      Label
+	renewing   bool
 	reachedAPI bool
 }
 
@@ -107,7 +108,7 @@ func (c *call) run() error {
 	}
 	rt, label := c.findRoute(c.r)
 	if rt == nil {
-		return wire.Errorf(wire.NotFound, "unknown label or operation").WithHint("see est.labels in the node's configuration")
+		return wire.Errorf(wire.NotFound, "unknown label or operation: see est.labels in the node's configuration")
 	}
 	if c.r.Method != rt.method {
 		c.w.Header().Set("Allow", rt.method)

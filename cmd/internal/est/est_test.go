@@ -262,6 +262,32 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
+func TestErrorsHaveNoCLIAdvice(t *testing.T) {
+	f, csr := newFixture(t), newCSR(t, "a.corp.test", "b.corp.test")
+	expect := func(r *http.Request, pattern string) {
+		t.Helper()
+		got := f.serve(t, r).Body.String()
+		if !regexp.MustCompile(pattern).MatchString(got) || strings.Contains(got, "chancery ") || strings.Contains(got, "--") {
+			t.Errorf("got %q, want %q without commands or flags", got, pattern)
+		}
+	}
+	old, revoked := f.enroll(t, "root.devices"), f.enroll(t, "root.devices")
+	f.Revoke(lifecycle.Serial(revoked.SerialNumber.Bytes()), lifecycle.Unspecified)
+	expect(post("simplereenroll", "", csr, revoked), "was revoked.*enroll again with a token")
+	expect(post("simplereenroll", "", []byte("hello"), old), "correct the request")
+	expect(post("simpleenroll", routerToken, newCSR(t)), "needs at least one name")
+	expect(post("simpleenroll", routerToken, newCSR(t, "127.0.0.9")), "ends in a number")
+
+	terms := pki.Builtin("server").Terms
+	terms.DefaultValidity, terms.MaxValidity = lifecycle.Hour, lifecycle.Hour
+	terms.Names = []lifecycle.NameRule{{Requester: "tenant", DNS: []string{"*.corp.test"}}}
+	f.Ledger.Must(t, &command.SetProfile{Name: "unstored", Terms: terms})
+	expect(post("root.unstored/simpleenroll", routerToken, csr), "has no rule.*operator")
+
+	f.Ledger.Must(t, &command.RevokeSources{Sources: []lifecycle.Source{lifecycle.FromToken.Of(routerToken[4:20])}})
+	expect(post("simplereenroll", "", csr, old), "requires a valid credential.*enroll again with a token")
+}
+
 func TestUnusableLabelIsLoggedOnce(t *testing.T) {
 	f := newFixture(t)
 	terms := lifecycle.ProfileTerms{Keys: []string{"P-256"}, DefaultValidity: lifecycle.Hour, MaxValidity: lifecycle.Hour}

@@ -74,7 +74,7 @@ func (c *call) checkLabel() error {
 		return err
 	}
 	c.warn("cannot serve an EST label", cause)
-	return wire.Errorf(wire.NotFound, "label %s is unavailable", c.label).WithHint("the node's log has the cause")
+	return wire.Errorf(wire.NotFound, "label %s is unavailable: the node's log has the cause", c.label)
 }
 
 type warningKey struct {

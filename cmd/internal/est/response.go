@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"fmt"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -82,17 +83,38 @@ func (c *call) fail(err error) {
 	switch status {
 	case http.StatusUnauthorized:
 		h.Set("WWW-Authenticate", `Basic realm="chancery"`)
-		e.Hint = "" // the API's hint is for the CLI
 	case http.StatusServiceUnavailable:
 		h.Set("Retry-After", cmp.Or(h.Get("Retry-After"), "1"))
 		h.Set("Connection", "close") // a load balancer may send the retry to another node
 	}
-	text := e.Error()
-	if e.Hint != "" {
-		text += " (" + e.Hint + ")"
+	text := cliAdvice.ReplaceAllString(e.Error(), "")
+	if hint := c.hint(e); hint != "" {
+		text += " (" + hint + ")"
 	}
 	line := strings.Join(strings.Fields(userinput.Redact(text)), " ")
 	inproc.Respond(c.w, status, "text/plain; charset=utf-8", []byte(line+"\n"))
+}
+
+// cliAdvice matches a clause of a message that mentions a command or a flag. Some of the API's
+// released messages have their advice there instead of in the hint.
+var cliAdvice = regexp.MustCompile(`: [^:"]*([ (]--|chancery )[a-z][^:"]*`)
+
+// hint returns what the user of an EST client can do about e. It replaces e.Hint, which is for the CLI.
+func (c *call) hint(e *wire.Error) string {
+	switch status := statusOf(e); {
+	case e.Code == wire.KeyTooOld:
+		return "generate a new key"
+	case status == http.StatusTooManyRequests, status == http.StatusServiceUnavailable:
+		return "retry later"
+	case status == http.StatusBadRequest && c.renewing:
+		return "correct the request, or enroll again with a token"
+	case status == http.StatusForbidden && c.renewing:
+		return "enroll again with a token, or contact the CA's operator"
+	case status == http.StatusForbidden:
+		return "correct the request, or contact the CA's operator"
+	default:
+		return ""
+	}
 }
 
 func statusOf(e *wire.Error) int {
