@@ -22,7 +22,7 @@ func TestESTWithStrongSwan(t *testing.T) {
 	for _, s := range steps {
 		p.run(t, s)
 	}
-	for _, command := range []string{"check_rotated_ca", "check_large_cacerts", "check_lost_node", "check_revoked_certificate"} {
+	for _, command := range []string{"check_common_name_only", "check_rotated_ca", "check_large_cacerts", "check_lost_node", "check_revoked_certificate"} {
 		p.run(t, step{command: command, hidden: true})
 	}
 }
