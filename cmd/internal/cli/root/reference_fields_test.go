@@ -119,7 +119,7 @@ var configTexts = map[string]string{
 	"tls.plain_public":              "Disable TLS on the public listener. The listener then serves root certificates and public keys only to loopback clients. To serve them to all clients, turn on the cluster setting `insecure_trust_anchors`.",
 	"tls.browser_cert":              "PEM file with a certificate chain that browsers trust. If a client connects to a host name in that certificate, the API, public, Vault and EST listeners present this chain instead of the node's own.",
 	"tls.browser_key":               "Private key for `tls.browser_cert`. The node reloads the key and the certificate when their files change.",
-	"tls.browser_api_only":          "Present `tls.browser_cert` only on the API listener, so that clients of the public listener do not need its CA.",
+	"tls.browser_api_only":          "Present `tls.browser_cert` only on the API and Vault listeners, so that clients of the public listener do not need its CA.",
 	"tls.api_min_version":           "Oldest TLS version that the API listener accepts: `1.2` or `1.3`. With TLS 1.2, an eavesdropper can read client certificates.",
 	"trusted_proxies.api":           "IP addresses and networks of the [proxies](../operations/network.md#client-addresses) that may report a client's address to the API listener.",
 	"trusted_proxies.api_header":    "How the proxies in `trusted_proxies.api` report a client's address: `x-forwarded-for` or `proxy-protocol`.",
