@@ -325,6 +325,9 @@ func (c *call) listCertificates() (any, error) {
 	if q.Person == "" { // a person's certificates are always stored
 		list.Warnings = append(list.Warnings, c.unstoredWarnings(c.snap.View, q.Issuer)...)
 	}
+	if c.query.Get(wire.QueryState) == "good" { // a revocation by filter selects these
+		list.Warnings = append(list.Warnings, c.lostRecordWarnings(c.snap.View, q.Issuer)...)
+	}
 	list.Warnings = append(list.Warnings, c.deletedCertificateWarnings(q)...)
 	return list, err
 }

@@ -481,6 +481,7 @@ func grantText(grants []lifecycle.Grant) string {
 func (a *API) describeLiveCertificates(op *wire.Operation, v *state.View, principal string) {
 	live, err := countLiveCertificates(v, state.CertQuery{Requester: principal}, lifecycle.Instant(a.Clock().UnixMilli()))
 	unstored, none := a.unstoredWarnings(v, ""), live == wire.LiveCertificates{}
+	unstored = append(unstored, a.lostRecordWarnings(v, "")...)
 	live.Incomplete = live.Incomplete || unstored != nil
 	op.LiveCertificates = &live
 	if none {

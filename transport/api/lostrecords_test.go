@@ -1,0 +1,48 @@
+package api
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/chancery-project/chancery/fsm/command"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+func TestLostRecordWarnings(t *testing.T) {
+	c := newPKICluster(t)
+	expect := func(filter string, want bool) {
+		t.Helper()
+		got := get[wire.List[wire.Certificate]](t, c.ask("admin", "GET", wire.PathCertificates+"?state=good&"+filter, nil)).Warnings
+		if strings.Contains(strings.Join(got, "\n"), "chancery cert revoke FILE") != want {
+			t.Errorf("%s: warnings = %q, want one about lost records: %t", filter, got, want)
+		}
+	}
+	expect("principal=signer", false)
+	c.ledger.Must(t, &command.BeginEpoch{Epoch: 2, Incarnation: "0011223344556677", Base: c.ledger.View().Position().Index})
+	expect("principal=signer", true)
+	expect("issuer=corp", true)
+
+	v := c.ledger.View()
+	var op wire.Operation
+	c.api.describeLiveCertificates(&op, v, "signer")
+	if !op.LiveCertificates.Incomplete || len(op.Warnings) == 0 {
+		t.Errorf("revoking a principal: count %+v, warnings %q", op.LiveCertificates, op.Warnings)
+	}
+
+	recovery, expiry := v.Cluster().Recovery, v.CACerts("root")[0].NotAfter
+	for name, tc := range map[string]struct {
+		key  *lifecycle.Key
+		now  lifecycle.Instant
+		want bool
+	}{
+		"valid root":    {v.Key("corp"), expiry, true},
+		"expired chain": {v.Key("corp"), expiry.Add(lifecycle.Day), false},
+		"SSH CA":        {&lifecycle.Key{Purpose: lifecycle.ForSSH}, expiry.Add(lifecycle.Day), true},
+		"newer CA":      {&lifecycle.Key{ID: "corp", Created: recovery.Began}, expiry, false},
+	} {
+		if got := mayHaveLostRecords(v, tc.key, recovery, tc.now); got != tc.want {
+			t.Errorf("%s: got %t", name, got)
+		}
+	}
+}
