@@ -80,7 +80,8 @@ type Config struct {
 	// Timeout limits one call with all its attempts, unless its context ends sooner. 0 = 30
 	// s. A requested wait for a level is added to it. It does not interrupt the upload of a large
 	// message that makes progress. Once Follower.Run or WatchTrustSet has been called, it and
-	// AttemptTimeout are longer for confirmations: by 6 ms for each instance, up to a minute.
+	// AttemptTimeout are longer for their polls and for confirmations: by up to 6 ms for each instance,
+	// and at most a minute.
 	Timeout time.Duration
 	// AttemptTimeout limits one attempt, so that a hanging node does not use up the whole
 	// Timeout. 0 = 10 s.
@@ -128,7 +129,8 @@ type Client struct {
 	tls      *tls.Config
 	pool     connectionPool
 
-	fleetSize atomic.Int64 // the number of instances of the consumer, from its last confirmation
+	fleetSize       atomic.Int64              // the number of instances of the consumer, from its last confirmation
+	trustSetChanged atomic.Pointer[time.Time] // when a watched trust set last changed; nil = never
 
 	ignoresProxy bool // the host sets https_proxy, but the client connects directly
 

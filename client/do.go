@@ -46,7 +46,7 @@ func (c *Client) do(ctx context.Context, cl *call, out any) (io.ReadCloser, erro
 	}
 	c.applyDefaults(cl)
 	t := c.newAttempts(cl)
-	t.body, t.out, t.giveUp = body, out, t.giveUp.Add(cl.hold+cl.backlog)
+	t.body, t.out, t.giveUp = body, out, t.giveUp.Add(cl.hold)
 	if cl.target.path != "" {
 		cl.target.pinned = cl.pinned
 		t.load = c.workload.target(cl.target)
@@ -237,7 +237,7 @@ type attempts struct {
 
 func (c *Client) newAttempts(cl *call) *attempts {
 	now := time.Now()
-	return &attempts{client: c, call: cl, began: now, giveUp: now.Add(c.cfg.Timeout), view: c.view.Load()}
+	return &attempts{client: c, call: cl, began: now, giveUp: now.Add(c.cfg.Timeout + cl.backlog), view: c.view.Load()}
 }
 
 // result of one attempt.

@@ -26,6 +26,18 @@ func (c *Client) allowBacklog(cl *call) {
 	}
 }
 
+// pollBacklog returns how late the response to a verifier's poll may be. A fleet that abandoned late
+// responses would add a handshake for each, and stay overloaded. Waiting also delays the failover from a frozen
+// node, so it is long only while the fleet confirms a change that this instance has already received.
+func (c *Client) pollBacklog() time.Duration {
+	const confirmingWindows = 6
+	window := c.confirmationWindow()
+	if changed := c.trustSetChanged.Load(); changed != nil && time.Since(*changed) < confirmingWindows*window {
+		return window
+	}
+	return 2 * c.quietPeriod()
+}
+
 // staysAtBusyNode makes a call wait for a busy node's Retry-After instead of trying the next node.
 func staysAtBusyNode(cl *call) { cl.stays = true }
 

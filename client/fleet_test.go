@@ -118,3 +118,44 @@ func TestReportLeavesNodeThatStaysBusy(t *testing.T) {
 		}
 	})
 }
+
+func TestFleetWaitsForLateLongPoll(t *testing.T) {
+	for name, tt := range map[string]struct {
+		fleet    int64
+		changed  bool
+		late     time.Duration
+		abandons bool
+	}{
+		"small fleet":              {3, true, 4 * time.Second, true},
+		"large fleet, queued":      {10_000, false, 8 * time.Second, false},
+		"large fleet, frozen node": {10_000, false, 10 * time.Second, true},
+		"large fleet, confirming":  {10_000, true, 20 * time.Second, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				cluster := newFakeCluster(t)
+				var abandoned atomic.Bool
+				cluster.public = startNode(t, func(w http.ResponseWriter, r *http.Request) {
+					if !holdUntilChanged(w, r, cluster.etag) {
+						w.Header().Set("ETag", cluster.etag())
+						cluster.locked(cluster.publish)(w, r)
+					} else if wait(r.Context(), tt.late) != nil {
+						abandoned.Store(true)
+					}
+				})
+				f, _ := cluster.follow(t)
+				f.Client.cfg.AttemptTimeout = defaultAttempt
+				f.Client.fleetSize.Store(tt.fleet)
+				go f.Client.WatchTrustSet(t.Context(), "ci", defaultLook, func(*wire.TrustSetClaims, error) {})
+				time.Sleep(time.Second)
+				if tt.changed {
+					cluster.rotate(p256(t))
+				}
+				time.Sleep(time.Minute)
+				if got := abandoned.Load(); got != tt.abandons {
+					t.Errorf("abandoned a long poll = %t, want %t", got, tt.abandons)
+				}
+			})
+		})
+	}
+}

@@ -36,8 +36,9 @@ func (c *Client) longPoll(ctx context.Context, cl *call, nodes []string, etag st
 		began := time.Now()
 		cl.hold = min(time.Until(deadline).Truncate(time.Second)+time.Second, maxLongPoll)
 		cl.header.Set("Prefer", fmt.Sprintf("wait=%d; etag=%s", cl.hold/time.Second, etag))
+		cl.backlog = c.pollBacklog()
 		t := c.newAttempts(cl)
-		t.giveUp = began.Add(cl.hold + longPollGrace)
+		t.giveUp = began.Add(cl.hold + longPollGrace + cl.backlog)
 		r := t.try(ctx, nodes[0])
 		waited := time.Since(began)
 		held = held || waited > time.Second // if so, the next node may only lack a quorum
@@ -90,7 +91,8 @@ type taggedTrustSet struct {
 }
 
 func (c *Client) pollTrustSet(ctx context.Context, key string) (set taggedTrustSet, err error) {
-	_, set.TrustSetClaims, err = c.TrustSet(ctx, key, OnAnswer(func(_ string, h http.Header) { set.etag = h.Get("ETag") }))
+	backlog := func(cl *call) { cl.backlog = c.pollBacklog() }
+	_, set.TrustSetClaims, err = c.TrustSet(ctx, key, backlog, OnAnswer(func(_ string, h http.Header) { set.etag = h.Get("ETag") }))
 	return set, err
 }
 
@@ -115,16 +117,26 @@ func (c *Client) watchTrustSet(ctx context.Context, key string, every time.Durat
 	c.trips.markVerifier()
 	// If a fleet abandoned its queued handshakes, each retry would add to the queue.
 	ctx = context.WithValue(ctx, handshakeTimeoutKey{}, queuedHandshakeTimeout)
+	var digest string
+	deliver := func(u trustSetUpdate) {
+		if u.err == nil {
+			if digest != "" && digest != u.claims.Digest {
+				c.trustSetChanged.Store(new(time.Now()))
+			}
+			digest = u.claims.Digest
+		}
+		use(u)
+	}
 	for {
 		last, err := c.pollTrustSet(ctx, key)
 		if ctx.Err() != nil {
 			return
 		}
-		use(trustSetUpdate{claims: last.TrustSetClaims, err: err, polled: true})
+		deliver(trustSetUpdate{claims: last.TrustSetClaims, err: err, polled: true})
 		poll := nextPoll(every)
 		for err == nil && every >= time.Second && last.etag != "" && time.Now().Before(poll) {
 			if last, err = c.awaitTrustSet(ctx, key, last, poll); err == nil {
-				use(trustSetUpdate{claims: last.TrustSetClaims})
+				deliver(trustSetUpdate{claims: last.TrustSetClaims})
 			}
 		}
 		if err != nil && !errors.Is(err, errNotModified) {
