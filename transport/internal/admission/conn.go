@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"io"
 	"net"
+	"runtime"
 	"sync/atomic"
 	"time"
 )
@@ -159,6 +160,9 @@ func (h *handshake) acquire(c *Conn) error {
 		return err
 	}
 	h.admitted, h.held = true, true
+	// The requests that follow a handshake may need no slot. Letting all runnable goroutines go
+	// first admits connections only as fast as the node serves them.
+	runtime.Gosched()
 	// Work for clients that have timed out would make the following ones time out too.
 	if first && time.Since(queued) > time.Second && peerClosed(c.socket) {
 		return io.EOF
