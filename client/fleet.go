@@ -26,6 +26,15 @@ func (c *Client) allowBacklog(cl *call) {
 	}
 }
 
+// closeInLargeFleet closes the connection after a verifier's last request for some time. Thousands of idle
+// connections would double a node's memory, and its garbage collections would delay signatures.
+func (c *Client) closeInLargeFleet(cl *call) {
+	const largeFleet = 1000
+	if c.trips.isVerifier() && c.fleetSize.Load() >= largeFleet {
+		cl.header.Set("Connection", "close")
+	}
+}
+
 // pollBacklog returns how late the response to a verifier's poll may be. A fleet that abandoned late
 // responses would add a handshake for each, and stay overloaded. Waiting also delays the failover from a frozen
 // node, so it is long only while the fleet confirms a change that this instance has already received.

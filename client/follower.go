@@ -201,7 +201,7 @@ func (f *Follower) Confirm(ctx context.Context, jwks []byte) (*wire.Confirmed, e
 	if err != nil {
 		return nil, err
 	}
-	done, err := f.Client.ConfirmTrustSet(ctx, f.Consumer, *s)
+	done, err := f.Client.ConfirmTrustSet(ctx, f.Consumer, *s, f.Client.closeInLargeFleet)
 	if err != nil {
 		return nil, fmt.Errorf("confirm: %w", err)
 	}
