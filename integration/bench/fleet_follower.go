@@ -9,9 +9,12 @@ import (
 	"maps"
 	"net"
 	"net/http"
+	"runtime"
+	"runtime/debug"
 	"slices"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -61,6 +64,11 @@ type verifier struct {
 
 // runFollowers is a child that runs verifiers.
 func runFollowers([]string) error {
+	// A collection stalls all verifiers of this process for many seconds, which separate machines would not
+	// experience. It runs before each measurement instead.
+	const memoryLimit = 1 << 30
+	debug.SetGCPercent(-1)
+	debug.SetMemoryLimit(memoryLimit)
 	var spec followerSpec
 	var all []*verifier
 	return answerJSON(&spec, func(command followerCommand) (r followerReport, err error) {
@@ -93,6 +101,9 @@ func runFollowers([]string) error {
 			}
 		}
 		err = group.Wait()
+		if command == closeAPI {
+			runtime.GC()
+		}
 		r.CPU, r.Reconnected = selfCPU(), reconnected.Load()
 		for _, v := range all {
 			v.mu.Lock()
@@ -171,7 +182,7 @@ func (v *verifier) install(_ context.Context, set *client.KeySet, _ []byte) erro
 }
 
 func (v *verifier) dial(ctx context.Context, network, addr string) (net.Conn, error) {
-	conn, err := (&net.Dialer{Timeout: 3 * time.Second}).DialContext(ctx, network, addr) // the SDK's timeout
+	conn, err := (&net.Dialer{Control: limitConnectTime}).DialContext(ctx, network, addr)
 	if err != nil {
 		v.dropped.Add(1)
 		return nil, err
@@ -181,6 +192,17 @@ func (v *verifier) dial(ctx context.Context, network, addr string) (net.Conn, er
 	defer v.mu.Unlock()
 	v.conns[c] = true
 	return c, nil
+}
+
+// limitConnectTime lets the kernel enforce the SDK's timeout of 3 s. Go's own would expire on established
+// connections, because this process makes each verifier wait for thousands of others.
+func limitConnectTime(_, _ string, c syscall.RawConn) error {
+	const retransmissions = 1 // after 1 s; the kernel then waits for 2 s more
+	var err error
+	controlErr := c.Control(func(fd uintptr) {
+		err = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, syscall.TCP_SYNCNT, retransmissions)
+	})
+	return errors.Join(controlErr, err)
 }
 
 // disconnect closes the connections to some addresses, without counting them as dropped.
@@ -196,8 +218,8 @@ func (v *verifier) disconnect(addrs []string) {
 	})
 }
 
-// verifierConn counts as dropped if the client uses and then closes it, which it does after an error or
-// a timeout. Unused connections only measure the distance to a node.
+// verifierConn counts as dropped if the client uses and then closes it, which it does after an error,
+// a timeout or a report. Unused connections only measure the distance to a node.
 type verifierConn struct {
 	net.Conn
 	owner *verifier

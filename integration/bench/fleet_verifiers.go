@@ -196,7 +196,7 @@ func (f *fleet) propagate(fs followers, what string, newKIDs int, revoke func() 
 	}
 	f.table.atMost(fmt.Sprintf("key %s: %d verifiers have the trust set, p99", what, f.verifiers), percentile(delays, 99), 3, "s", fmt.Sprintf("median %.2f s; they poll every %v", median(delays), f.poll))
 	each := func(cpu time.Duration) float64 { return cpu.Seconds() * 1000 / float64(f.verifiers) }
-	note := fmt.Sprintf("CPU per verifier: nodes %.1f ms, its own %.1f ms; %d connections dropped", each(after.cpu-before.cpu), each(r.CPU-idle.CPU), r.Dropped)
+	note := fmt.Sprintf("CPU per verifier: nodes %.1f ms, its own %.1f ms; %d connections closed; nodes use %.0f MB", each(after.cpu-before.cpu), each(r.CPU-idle.CPU), r.Dropped, after.megabytes)
 	if unconfirmed != nil {
 		note += "; timed out: " + unconfirmed.Error()
 	}
