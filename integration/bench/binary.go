@@ -51,6 +51,9 @@ func (b *bench) runDev(o dev.Options) (*cluster, error) {
 	if o.Module != "" {
 		args = append(args, "--module", o.Module)
 	}
+	if o.ESTLabel != "" {
+		args = append(args, "--est", o.ESTLabel)
+	}
 	ctx, cancel := context.WithCancel(b.ctx)
 	c := &cluster{dir: o.Dir, cancel: cancel, done: make(chan error, 1)}
 	cmd := b.command(ctx, args...)
