@@ -162,6 +162,9 @@ func (c *call) describeDerived(op *wire.Operation, lost lostSources) {
 		op.Warnings = append(op.Warnings, "if the credential was stolen, also run: "+lost.escalate)
 	}
 	op.Warnings = append(op.Warnings, c.remainingAccess(lost, from)...)
+	if lost.compromised {
+		op.Warnings = append(op.Warnings, c.lostRecordWarnings(v, "")...)
+	}
 	if lost.compromised && len(d.Tokens)+len(d.ACMEAccounts)+len(d.JoinTokens) > 0 {
 		op.Next = append(op.Next, "chancery log list")
 	}

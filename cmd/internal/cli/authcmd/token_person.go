@@ -91,6 +91,7 @@ func selectCertificatesOf(s *cmdutil.Session, person string, report *wire.Operat
 			if err != nil {
 				return nil, err
 			}
+			report.Warnings = cmdutil.MergeWarnings(report.Warnings, page.Warnings)
 			for _, c := range page.Items {
 				if c.CA {
 					report.Warnings = append(report.Warnings, fmt.Sprintf("CA certificate %s stays valid: to revoke it, run chancery cert revoke %[1]s --reason REASON", c.Serial))

@@ -33,6 +33,7 @@ type incident struct {
 
 	exposure     *wire.NodeExposure
 	certificates map[string][]string // serials by issuer, of the unrevoked certificates that the node issued, and of their successors
+	unlisted     []string            // warnings about the certificates that it lacks
 	canMark      bool                // the state format can record the compromise
 	hasSources   bool                // the state format records what was derived from the node and from tokens
 }
@@ -154,6 +155,7 @@ func (in *incident) loadCertificates(filter client.Option) error {
 			if err != nil {
 				return err
 			}
+			in.unlisted = cmdutil.MergeWarnings(in.unlisted, page.Warnings)
 			for _, cert := range page.Items {
 				// The cluster replaces its own certificates, which other nodes depend on.
 				if cert.Profile != lifecycle.ProfileCA && cert.Profile != lifecycle.ProfileOCSP && cert.Instance == "" && !lifecycle.IsNodeTLS(cert.Profile, cert.Requester) {

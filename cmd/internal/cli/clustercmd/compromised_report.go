@@ -53,7 +53,8 @@ type actionResult struct {
 func (in *incident) newReport() *incidentReport {
 	e := in.exposure
 	r := &incidentReport{Node: e.Node.Name, ID: e.Node.ID, Plan: in.s.Bool("plan"), Keys: e.Keys, Certificates: map[string]int{}, Responders: e.Responders,
-		Tokens: e.Tokens, Secrets: []string{"identity key", "CA key", "status key", "OCSP key"}, Actions: []actionResult{}, Remaining: []wire.ManualStep{}}
+		Warnings: slices.Clone(in.unlisted),
+		Tokens:   e.Tokens, Secrets: []string{"identity key", "CA key", "status key", "OCSP key"}, Actions: []actionResult{}, Remaining: []wire.ManualStep{}}
 	for issuer, serials := range in.certificates {
 		r.Certificates[issuer] = len(serials)
 	}
