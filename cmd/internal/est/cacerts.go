@@ -19,7 +19,7 @@ func (c *call) caCerts() error {
 		return err
 	}
 	issuer, now := c.label.issuer, lifecycle.Instant(c.Clock().UnixMilli())
-	if err := transport.CheckConfirmed(v, issuer); err != nil {
+	if err := transport.CheckConfirmed(v, append(v.IssuersAbove(issuer), issuer)...); err != nil {
 		return err
 	}
 	var active, others, certs [][]byte
