@@ -163,6 +163,9 @@ func (c *Client) attested(ctx context.Context, path, subject string, opts []Opti
 			case r.err != nil && !r.retry:
 				return r.err
 			}
+			if errors.Is(r.err, errSlow) {
+				cl.backlog = 0 // the call has time for it only once
+			}
 			failed = append(failed, r)
 		}
 	}
