@@ -18,7 +18,7 @@ func (c *call) singleRecordWriter(size int) http.ResponseWriter {
 	}
 	if size > maxRecordBytes {
 		c.warn("strongSwan may fail to read a large EST response",
-			fmt.Errorf("its %d bytes exceed one TLS record of %d: see chancery key show %s, and distrust the CA versions that no device needs", size, maxRecordBytes, c.label.issuer))
+			fmt.Errorf("its %d bytes exceed one TLS record of %d: see chancery key show %s, and distrust the CA versions that have no valid certificates", size, maxRecordBytes, c.label.issuer))
 	}
 	return headerFlusher{c.w}
 }

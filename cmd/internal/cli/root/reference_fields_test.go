@@ -117,7 +117,7 @@ var configTexts = map[string]string{
 	"advertise.gossip":              "Address at which other nodes reach `listen.gossip`.",
 	"tls.hosts":                     "Additional DNS names and IP addresses for the node's TLS certificate.",
 	"tls.plain_public":              "Disable TLS on the public listener. The listener then serves root certificates and public keys only to loopback clients. To serve them to all clients, turn on the cluster setting `insecure_trust_anchors`.",
-	"tls.browser_cert":              "PEM file with a certificate chain that browsers trust. If a client connects to a host name in that certificate, the API, public, Vault and EST listeners present this chain instead of the node's own.",
+	"tls.browser_cert":              "PEM file with a certificate chain that browsers trust. If a client connects to a host name in that certificate, the API, public and Vault listeners present this chain instead of the node's own.",
 	"tls.browser_key":               "Private key for `tls.browser_cert`. The node reloads the key and the certificate when their files change.",
 	"tls.browser_api_only":          "Present `tls.browser_cert` only on the API and Vault listeners, so that clients of the public listener do not need its CA.",
 	"tls.api_min_version":           "Oldest TLS version that the API listener accepts: `1.2` or `1.3`. With TLS 1.2, an eavesdropper can read client certificates.",
