@@ -41,7 +41,7 @@ func (b *bench) startBinary(o dev.Options) (*cluster, error) {
 	return b.runDev(o)
 }
 
-// runDev returns once chancery dev has written its env file, which it does when all nodes can sign.
+// runDev returns once the dev command has written its env file, which it does when all nodes can sign.
 func (b *bench) runDev(o dev.Options) (*cluster, error) {
 	env := filepath.Join(o.Dir, "env")
 	if err := os.RemoveAll(env); err != nil {
