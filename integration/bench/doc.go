@@ -13,5 +13,5 @@
 //	go run ./integration/bench [-only gate,driver,sign,write,strict,fence,acme,pkistate,fail,fleet] [-rounds 9] [-each 500ms]
 //
 // With the first argument "peers" it compares Chancery with Vault instead; see make bench-peers.
-// With "release" it compares two chancery programs, and fails on a regression; see make bench-release.
+// With "release" it compares two builds, and fails on a regression; see make bench-release.
 package main
