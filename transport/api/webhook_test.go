@@ -121,8 +121,8 @@ func TestOwnerFilterIsNeverDropped(t *testing.T) {
 }
 
 func TestSlackURLWithoutFormatWarns(t *testing.T) {
-	n := start(t)
 	for format, want := range map[lifecycle.WebhookFormat]bool{"": true, lifecycle.WebhookSlack: false} {
+		n := start(t)
 		cluster := n.ledger.View().Cluster()
 		settings := cluster.Settings
 		settings.Webhooks = []lifecycle.Webhook{{Name: "chat", URL: "http://localhost/hooks.slack.com/services/hush", Kinds: []string{"key"}, Format: format}}
@@ -130,5 +130,27 @@ func TestSlackURLWithoutFormatWarns(t *testing.T) {
 		if got := strings.Join(op.Warnings, "\n"); strings.Contains(got, "Slack URL") != want || strings.Contains(got, "hush") {
 			t.Errorf("format %q: got the warnings %q", format, got)
 		}
+	}
+}
+
+func TestOnlyCurrentClientRemovesWebhookFormat(t *testing.T) {
+	n := start(t)
+	put := func(format lifecycle.WebhookFormat, header, value string) reply {
+		cluster := n.ledger.View().Cluster()
+		settings := cluster.Settings
+		settings.Webhooks = []lifecycle.Webhook{{Name: "chat", URL: "http://localhost/hook", Kinds: []string{"key"}, Format: format}}
+		return n.ask("admin", "PUT", wire.PathCluster, wire.SetCluster{Settings: settings}, "If-Match", wire.ETag(cluster.Rev), header, value)
+	}
+	get[wire.Operation](t, put(lifecycle.WebhookSlack, wire.HeaderFormat, "8"))
+
+	for header, value := range map[string]string{wire.HeaderFormat: "7", "User-Agent": "Go-http-client/2.0"} {
+		if e := refused(t, put("", header, value), wire.Invalid); !strings.Contains(e.Message, "webhooks.format") {
+			t.Errorf("%s %s: got %v, want an error that names webhooks.format", header, value, e)
+		}
+	}
+
+	get[wire.Operation](t, put("", wire.HeaderFormat, "8"))
+	if got := n.ledger.View().Cluster().Settings.Webhooks[0].Format; got != "" {
+		t.Errorf("format = %q after its removal", got)
 	}
 }
