@@ -159,3 +159,39 @@ func TestFleetWaitsForLateLongPoll(t *testing.T) {
 		})
 	}
 }
+
+func TestPollWaitsForBacklogOnlyOnce(t *testing.T) {
+	const backlog = 20 * time.Second
+	for name, closeAfter := range map[string]time.Duration{
+		"attempt times out":                   time.Hour,
+		"connection fails after the backlog":  backlog + time.Second,
+		"connection fails during the backlog": backlog - time.Second,
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				cluster := newFakeCluster(t)
+				failing := startNode(t, func(_ http.ResponseWriter, r *http.Request) {
+					_ = wait(r.Context(), closeAfter)
+					panic(http.ErrAbortHandler)
+				})
+				frozen := startNode(t, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
+				healthy := startNode(t, func(w http.ResponseWriter, r *http.Request) {
+					if wait(r.Context(), 2*time.Second) == nil {
+						cluster.locked(cluster.publish)(w, r)
+					}
+				})
+				c := newClient(t, Config{
+					Addrs:          []string{cluster.api.URL},
+					Public:         []string{failing.URL, frozen.URL, healthy.URL},
+					CA:             cluster.statusCA.pool(),
+					Timeout:        defaultTimeout,
+					AttemptTimeout: defaultAttempt,
+				})
+				c.trips.markVerifier()
+				if _, _, err := c.TrustSet(t.Context(), "ci", func(cl *call) { cl.backlog = backlog }); err != nil {
+					t.Errorf("the poll did not reach the healthy node: %v", err)
+				}
+			})
+		})
+	}
+}

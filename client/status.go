@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -136,6 +137,7 @@ func (c *Client) attested(ctx context.Context, path, subject string, opts []Opti
 		return nil
 	}
 	t := c.newAttempts(cl)
+	backlog := cl.backlog // all attempts share it
 	var failed []result
 	for round := range statusRounds {
 		if round > 0 && (told || !t.sleep(ctx, firstPause)) {
@@ -163,9 +165,7 @@ func (c *Client) attested(ctx context.Context, path, subject string, opts []Opti
 			case r.err != nil && !r.retry:
 				return r.err
 			}
-			if errors.Is(r.err, errSlow) {
-				cl.backlog = 0 // the call has time for it only once
-			}
+			cl.backlog = max(backlog-time.Since(t.began), 0)
 			failed = append(failed, r)
 		}
 	}
