@@ -42,3 +42,8 @@ func mayHaveLostRecords(v *state.View, key *lifecycle.Key, recovery *lifecycle.R
 		return slices.ContainsFunc(v.CAChain(ca), unexpired)
 	})
 }
+
+// uncountedWarnings returns the reasons why a count of stored certificates may miss valid ones.
+func (a *API) uncountedWarnings(v *state.View) []string {
+	return append(a.unstoredWarnings(v, ""), a.lostRecordWarnings(v, "")...)
+}

@@ -46,3 +46,31 @@ func TestLostRecordWarnings(t *testing.T) {
 		}
 	}
 }
+
+func TestDerivedCountReportsMissingRecords(t *testing.T) {
+	newRestoredCluster := func(t *testing.T) *pkiCluster {
+		c := newPKICluster(t)
+		c.ledger.Must(t, &command.BeginEpoch{Epoch: 2, Incarnation: "0011223344556677", Base: c.ledger.View().Position().Index})
+		return c
+	}
+	for name, tc := range map[string]struct {
+		newCluster func(*testing.T) *pkiCluster
+		incomplete bool
+	}{
+		"all stored": {newPKICluster, false},
+		"unstored":   {newUnstoredCluster, true},
+		"restored":   {newRestoredCluster, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := tc.newCluster(t)
+			c.ledger.Must(t, &command.RaiseFormat{Format: command.MaxFormat})
+			get[wire.Operation](t, c.ask("admin", "POST", wire.Path(wire.PathRevokePrincipal, "signer"), struct{}{}))
+			request := wire.RevokeSources{Sources: []lifecycle.Source{lifecycle.FromPrincipal.Of("signer")}}
+			op := get[wire.Operation](t, c.ask("admin", "POST", wire.PathRevokeSources, request))
+			warned := strings.Contains(strings.Join(op.Warnings, "\n"), "are not included")
+			if op.Derived.Certificates.Incomplete != tc.incomplete || warned != tc.incomplete {
+				t.Errorf("count %+v, warnings %q; want incomplete: %t", op.Derived.Certificates, op.Warnings, tc.incomplete)
+			}
+		})
+	}
+}

@@ -162,8 +162,10 @@ func (c *call) describeDerived(op *wire.Operation, lost lostSources) {
 		op.Warnings = append(op.Warnings, "if the credential was stolen, also run: "+lost.escalate)
 	}
 	op.Warnings = append(op.Warnings, c.remainingAccess(lost, from)...)
+	uncounted := c.uncountedWarnings(v)
+	d.Certificates.Incomplete = d.Certificates.Incomplete || len(uncounted) > 0
 	if lost.compromised {
-		op.Warnings = append(op.Warnings, c.lostRecordWarnings(v, "")...)
+		op.Warnings = append(op.Warnings, uncounted...)
 	}
 	if lost.compromised && len(d.Tokens)+len(d.ACMEAccounts)+len(d.JoinTokens) > 0 {
 		op.Next = append(op.Next, "chancery log list")
