@@ -107,7 +107,7 @@ func (in *incident) respond(report *incidentReport) (first error) {
 		}
 	}
 	warnings, err := in.awaitRenewals()
-	report.Warnings = append(report.Warnings, warnings...)
+	report.Warnings = cmdutil.MergeWarnings(report.Warnings, warnings)
 	// Only now can the cluster report the nodes that a replaced key did not reach.
 	final, readErr := in.c.NodeExposure(in.s.Ctx, in.node().ID, client.Consistency(wire.Linearizable))
 	if readErr == nil {
@@ -120,7 +120,7 @@ func (in *incident) perform(a action, report *incidentReport) error {
 	progress := in.s.StartProgress(a.description)
 	defer progress.Stop()
 	warnings, err := a.run()
-	report.Warnings = append(report.Warnings, warnings...)
+	report.Warnings = cmdutil.MergeWarnings(report.Warnings, warnings)
 	if err != nil {
 		report.add(a, actionFailed, err)
 		return fmt.Errorf("%s: %w", a.description, err)
