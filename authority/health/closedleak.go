@@ -9,27 +9,49 @@ import (
 )
 
 // leakHoldouts returns the consumers that may still trust a key's compromised key pairs. closed has those
-// that count only because format 7 began to count silent machines: an upgrade must not reopen an incident.
+// that an older release did not count, and that were not seen to trust them: an upgrade must not reopen
+// an incident.
 func (c Cluster) leakHoldouts(key lifecycle.KeyID) (open, closed []state.ConsumerStatus) {
 	leak := c.Leaked(key)
 	all := c.View.Holdouts(leak, c.Now)
-	if len(all) == 0 || !c.leaksPredateFormat7(key) {
+	if len(all) == 0 || !c.leaksPredateFormat8(key) {
 		return all, nil
 	}
-	trusts := map[string]bool{}
+	trusts, checked := map[string]bool{}, map[string]bool{}
 	for _, m := range c.View.Verifiers(leak, c.Now) {
 		if m.State == lifecycle.VerifierTrusts || (m.State == lifecycle.VerifierSilent && c.lastSeenTrusting(m, leak)) {
-			trusts[m.Consumer.Name] = true
+			name := m.Consumer.Name
+			trusts[name] = true
+			checked[name] = checked[name] || c.reportCovers(m, leak)
 		}
 	}
+	predatesFormat7 := c.leaksPredateFormat7(key)
 	for _, h := range all {
-		if !trusts[h.Consumer.Name] && c.closedInFormat6(key, h.Consumer) {
+		onlySilent := predatesFormat7 && !trusts[h.Consumer.Name] && c.closedInFormat6(key, h.Consumer)
+		onlyUnchecked := !checked[h.Consumer.Name] && !c.View.ConcernedInFormat7(h.Consumer, key)
+		if onlySilent || onlyUnchecked {
 			closed = append(closed, h)
 		} else {
 			open = append(open, h)
 		}
 	}
 	return open, closed
+}
+
+func (c Cluster) leaksPredateFormat8(key lifecycle.KeyID) bool {
+	cluster := c.View.Cluster()
+	return cluster.Format < command.Format8 || !slices.ContainsFunc(c.View.KeyRevocations(key), func(r state.KeyRevocation) bool {
+		return r.Record.Reason.IsCompromise() && r.At > cluster.Format8At
+	})
+}
+
+// reportCovers reports whether a machine's last report is evidence about a leaked former signer of its CA.
+// Leaders of format 7 omitted such a signer from RejectedCAs, even if the machine rejected it.
+func (c Cluster) reportCovers(m state.Verifier, leak state.Revoked) bool {
+	report := c.View.Confirmation(m.Consumer.Name, m.Key, m.Instance).Reported()
+	hasCRL := slices.ContainsFunc(leak.KIDs, func(kid string) bool { return report.List(kid) != nil })
+	acceptedSample := report.Probe != nil && len(report.Probe.Accepted) > 0
+	return report.CoversSiblings || hasCRL || acceptedSample
 }
 
 func (c Cluster) leaksPredateFormat7(key lifecycle.KeyID) bool {

@@ -330,3 +330,53 @@ func TestOCSPFollowsTheDeliveredChainBelowACompromise(t *testing.T) {
 	c.checkOCSP(belowRoot[0], ocsp.Good)
 	c.checkOCSP(belowOutside[0], ocsp.Revoked)
 }
+
+func TestUpgradeDoesNotReopenLeakOfFormerCrossSigner(t *testing.T) {
+	c := newClusterInFormat(t, command.Format7)
+	c.createIssuer("root", "", lifecycle.Shared, 1)
+	c.createIssuer("corp", "root", lifecycle.Distributed, 0)
+	c.createIssuer("leaked", "", lifecycle.Shared, 2)
+	c.createIssuer("new", "", lifecycle.Shared, 2)
+	c.log.Must(t, &command.RegisterConsumer{
+		Consumer:  command.ConsumerRecord{Name: "web", Owner: "pki", Class: lifecycle.Required, Expect: 1, Keys: []lifecycle.KeyID{"corp"}, Lifetime: lifecycle.Day},
+		Enrolment: command.Enrolment{Hash: make([]byte, 32), ExpiresAt: c.Now().Add(lifecycle.Day)}})
+	want := func(when string, wantProblem, wantNotice bool) {
+		t.Helper()
+		now := health.Cluster{View: c.View(), Now: c.Now()}
+		status := health.Status{Cluster: now, Keys: now.ScanKeys(), Dependents: new(health.Dependents),
+			LateCertificates: func(lifecycle.Instant) (int, []string) { return 0, nil }}
+		isLeak := func(f health.Finding) bool { return f.Code == "leaked_key_trusted" }
+		problem, notice := slices.ContainsFunc(status.Findings(), isLeak), slices.ContainsFunc(status.Notices(), isLeak)
+		if problem != wantProblem || notice != wantNotice {
+			t.Errorf("%s: problem %t and notice %t, want %t and %t", when, problem, notice, wantProblem, wantNotice)
+		}
+	}
+	report := func(r lifecycle.VerifierReport) {
+		t.Helper()
+		r.Files = lifecycle.CRLFiles
+		cmd := c.log.Command(&command.RecordConfirmations{Sets: []command.LoadedSet{{Key: "corp", Digest: "sha256:" + strings.Repeat("0", 64)}},
+			Items: []command.ConfirmationItem{{Consumer: "web", Instance: "a", Report: &r}}})
+		cmd.Header.Actor = "system"
+		if o := must(c.log.Propose(t.Context(), cmd)); !o.OK() || o.Groups[0].Code != state.OK {
+			t.Fatalf("the report was refused: %+v", o)
+		}
+	}
+	kid := c.ca("leaked").KID
+	c.crossSign("root", "leaked")
+	must(c.revoke("ada", lifecycle.Superseded, c.issue(c.live(), "corp")[2]))
+	c.log.Must(t, &command.Revoke{Key: "leaked", Reason: lifecycle.KeyCompromise})
+	want("the current cross-signer", true, false)
+
+	c.crossSign("root", "new")
+	report(lifecycle.VerifierReport{Lists: []lifecycle.LoadedList{{KID: kid, Number: 1}}})
+	want("a report that covers the former cross-signer", true, false)
+	report(lifecycle.VerifierReport{})
+	want("a report that an older leader recorded", false, true)
+
+	c.log.Must(t, &command.RaiseFormat{Format: command.Format8})
+	want("that report after the raise", false, true)
+	report(lifecycle.VerifierReport{CoversSiblings: true})
+	want("a new report that trusts it", true, false)
+	report(lifecycle.VerifierReport{CoversSiblings: true, RejectedCAs: []string{kid}})
+	want("a new report that rejects it", false, false)
+}

@@ -229,6 +229,18 @@ func (r rows) IssuersBelow(key lifecycle.KeyID) []lifecycle.KeyID {
 	return reachable(key, func(k lifecycle.KeyID) []lifecycle.KeyID { return children[k] })[1:]
 }
 
+// ConcernedInFormat7 reports whether releases of format 7 counted a consumer for the revocation of a key.
+// They followed neither former cross-certificates nor former imported chains.
+func (v *View) ConcernedInFormat7(c *lifecycle.Consumer, revoked lifecycle.KeyID) bool {
+	if slices.ContainsFunc(reachable(revoked, v.parentsInFormat7), c.Lists) {
+		return true
+	}
+	return slices.ContainsFunc(v.Issuers(), func(is *lifecycle.Issuer) bool {
+		uses := c.Lists(is.Name) || slices.ContainsFunc(is.Certifies, c.Lists)
+		return uses && slices.Contains(reachable(is.Name, v.parentsInFormat7), revoked)
+	})
+}
+
 // SiblingIssuers returns the issuers that have a root in common with key, but are neither above nor below it.
 func (v *View) SiblingIssuers(key lifecycle.KeyID) (siblings []lifecycle.KeyID) {
 	rootOf := func(ca *lifecycle.CACert) []byte {

@@ -140,6 +140,8 @@ func (v *View) newReportCheck(revoked Revoked, now lifecycle.Instant) *trustChec
 	}
 	if len(t.siblingKIDs) > 0 {
 		t.siblings = v.SiblingIssuers(revoked.Key)
+	}
+	if t.purpose == lifecycle.ForCertificate {
 		t.crossSigned = v.issuersCrossSignedBy(revoked.Key, now)
 	}
 	return t
