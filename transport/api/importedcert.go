@@ -183,6 +183,9 @@ func (c *call) appendImported(list *wire.List[wire.Certificate], q state.CertQue
 				return err
 			}
 			if matchesImported(&q, row) && c.endsWithin(row, endsAfter, endsBefore) {
+				if q.ToRenew && c.hasSuccessor(row) {
+					continue
+				}
 				if w := c.importedCertificate(imported, row); w.Late || !onlyLate {
 					list.Items = append(list.Items, w)
 				}

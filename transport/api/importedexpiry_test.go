@@ -36,7 +36,7 @@ func newExpiringImports(t *testing.T) *importFixture {
 
 func TestImportedCertificateIsLate(t *testing.T) {
 	f := newExpiringImports(t)
-	for state, want := range map[string][]string{"late": {"02 late"}, "good": {"02 late", "03", "05", "06", "07"}} {
+	for state, want := range map[string][]string{"late": {"02 late"}, "current": {"02 late", "03", "07"}, "good": {"02 late", "03", "05", "06", "07"}} {
 		var got []string
 		for _, c := range get[wire.List[wire.Certificate]](t, f.ask("admin", "GET", wire.PathCertificates+"?issuer=old&state="+state, nil)).Items {
 			if c.Late {
