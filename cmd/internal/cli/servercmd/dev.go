@@ -62,7 +62,7 @@ func newCmdDevStop() *cmdutil.Command {
 		Flags: []cmdutil.Flag{
 			devDirFlag(),
 		},
-		RunLocal: controlDev(0, "the cluster has stopped; to start it again: chancery dev"),
+		RunLocal: controlDev(0, "the cluster has stopped; to start it again: chancery dev --dir {dir}"),
 	}
 }
 
@@ -75,7 +75,7 @@ func newCmdDevKill() *cmdutil.Command {
 		Flags: []cmdutil.Flag{
 			devDirFlag(),
 		},
-		RunLocal: controlDev(1, "n% was killed; to start it again: chancery dev start %"),
+		RunLocal: controlDev(1, "n{n} was killed; to start it again: chancery dev start {n} --dir {dir}"),
 	}
 }
 
@@ -88,12 +88,12 @@ func newCmdDevStart() *cmdutil.Command {
 		Flags: []cmdutil.Flag{
 			devDirFlag(),
 		},
-		RunLocal: controlDev(1, "n% was started and will sign once it has caught up: chancery status"),
+		RunLocal: controlDev(1, "n{n} was started and will sign once it has caught up: chancery status"),
 	}
 }
 
 // controlDev returns an action that sends its command to the running cluster. It then prints
-// done, with each % replaced by the node's number.
+// done, with {n} replaced by the node's number and {dir} by the cluster's directory.
 func controlDev(args int, done string) func(*cli.Context) error {
 	return func(c *cli.Context) error {
 		if c.NArg() > args {
@@ -103,7 +103,7 @@ func controlDev(args int, done string) func(*cli.Context) error {
 			return err
 		}
 		node := strings.TrimPrefix(c.Args().First(), "n")
-		fmt.Fprintln(c.App.ErrWriter, strings.ReplaceAll(done, "%", node))
+		fmt.Fprintln(c.App.ErrWriter, strings.NewReplacer("{n}", node, "{dir}", shell.Quote(c.String("dir"))).Replace(done))
 		return nil
 	}
 }
