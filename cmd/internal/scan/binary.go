@@ -29,11 +29,11 @@ const unlockTimeout = 5 * time.Second
 // archiveUnlockTimeout limits all attempts in the containers of one source, where copies take no space.
 const archiveUnlockTimeout = 30 * time.Second
 
-// A key derivation cannot be canceled, so none begins that would take much longer than unlockTimeout,
-// or more than the 64 MiB of a cosign key.
+// A key derivation cannot be canceled, so none begins in a container that would take much longer than
+// unlockTimeout, or more than the 64 MiB of a cosign key.
 var derivationLimits = keyfile.Limits{Iterations: 5_000_000, ScryptCost: 1 << 19}
 
-const maxBcryptRounds = 512 // of an OpenSSH key
+const maxBcryptRounds = 512 // of an OpenSSH key in a container
 
 var tooCostly = Find{Kind: Unreadable, Problem: "a private key or PKCS#12 file takes too long to decrypt, or too much memory; decrypt it, and pass it on stdin"}
 
@@ -102,7 +102,7 @@ func (f *finder) der(der []byte) bool {
 		return len(certs) > 0
 	case label == "PRIVATE KEY":
 		return f.privateDER(der)
-	case (label == "ENCRYPTED PRIVATE KEY" || label == "PKCS12") && !derivationLimits.Allow(der):
+	case (label == "ENCRYPTED PRIVATE KEY" || label == "PKCS12") && !f.canAfford(der):
 		f.add(tooCostly)
 		return true
 	case label == "ENCRYPTED PRIVATE KEY" && (headContains(der, oidPKCS5) || headContains(der, oidPKCS12PBE)):
@@ -154,9 +154,19 @@ func (f *finder) javaKeystore(data []byte) {
 	}
 }
 
+func (f *finder) inContainer() bool { return f.decrypting != nil }
+
+// canAfford reports whether the key derivation of an encrypted key or keystore may begin.
+func (f *finder) canAfford(data []byte) bool {
+	if f.inContainer() {
+		return derivationLimits.Allow(data)
+	}
+	return keyfile.CheckCost("", data) == nil
+}
+
 // encrypted reads an encrypted private key, and reports whether it could be decrypted.
 func (f *finder) encrypted(label string, dek, data []byte) bool {
-	if !derivationLimits.Allow(data) {
+	if !f.canAfford(data) {
 		f.add(tooCostly)
 		return false
 	}
@@ -189,7 +199,7 @@ func (f *finder) encrypted(label string, dek, data []byte) bool {
 // cannot be canceled, so open may outlive the call and must not use the window.
 func unlock[T any](f *finder, what string, open func(ctx context.Context, password string) (T, error)) (content T, ok bool) {
 	timeout := unlockTimeout
-	if f.decrypting != nil {
+	if f.inContainer() {
 		timeout = min(timeout, archiveUnlockTimeout-*f.decrypting)
 		defer func(start time.Time) { *f.decrypting += time.Since(start) }(time.Now())
 	}

@@ -154,7 +154,7 @@ func (f *finder) openSSH(data []byte) bool {
 			Salt   string
 			Rounds uint32
 		}
-		if ssh.Unmarshal([]byte(file.Options), &bcrypt) == nil && bcrypt.Rounds > maxBcryptRounds {
+		if f.inContainer() && ssh.Unmarshal([]byte(file.Options), &bcrypt) == nil && bcrypt.Rounds > maxBcryptRounds {
 			f.add(tooCostly)
 			f.sshKey(file.Public)
 		} else if !f.encrypted("OPENSSH PRIVATE KEY", nil, data) {

@@ -504,11 +504,16 @@ func TestCostlyKeysAreSkipped(t *testing.T) {
 		"PBKDF2":       edited(pkcs8.PBKDF2Opts{SaltSize: 8, IterationCount: 1 << 15, HMACHash: crypto.SHA256}, "\x7f\x00\x00"),
 		"bcrypt":       strings.Replace(string(openSSH.Bytes), "\x00\x10\x00\x00\x00\x01", "\x08\x00\x00\x00\x00\x01", 1),
 	} {
-		if finds := scanAll(t, input); len(finds) == 0 || finds[0].Problem != tooCostly.Problem {
+		if finds := scanAll(t, tarOf("key", input)); len(finds) == 0 || finds[0].Problem != tooCostly.Problem {
 			t.Errorf("%s: found %+v, want it skipped for its cost", name, finds)
 		}
 	}
-	if finds := scanAll(t, cosign(1<<16, 8)); len(finds) != 1 || !strings.Contains(finds[0].Problem, "locked") {
-		t.Errorf("cosign's default: found %+v, want an attempt to decrypt it", finds)
+	for name, input := range map[string]string{
+		"cosign's default":   tarOf("key", cosign(1<<16, 8)),
+		"outside an archive": cosign(1<<17, 8),
+	} {
+		if finds := scanAll(t, input); len(finds) != 1 || !strings.Contains(finds[0].Problem, "locked") {
+			t.Errorf("%s: found %+v, want an attempt to decrypt it", name, finds)
+		}
 	}
 }
