@@ -37,7 +37,8 @@ func (t *crlTracker) revokedCertificates(v *state.View) (revoked []state.Revoked
 		t.kids = t.call.changedKIDs(v, t.outcome, t.requestID)
 	}
 	if t.untestable == nil {
-		t.untestable = new(t.whyCertificatesUntestable(v))
+		ofRequest := func(l *state.Leaf) bool { return l.RequestID == t.requestID }
+		t.untestable = new(whyCertificatesUntestable(v, t.outcome.Index, ofRequest))
 	}
 	for _, kid := range slices.Sorted(maps.Keys(t.kids)) {
 		ver := v.VersionByKID(kid)

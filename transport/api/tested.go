@@ -128,11 +128,11 @@ func (c *call) testBlockers(waiting []state.Verifier) (out []wire.Blocker) {
 }
 
 // whyCertificatesUntestable returns a value for state.Revoked.Untestable that covers all certificates
-// that the request revoked.
-func (t *crlTracker) whyCertificatesUntestable(v *state.View) (why string) {
+// that the selected events of a log entry revoked.
+func whyCertificatesUntestable(v *state.View, index uint64, selected func(*state.Leaf) bool) (why string) {
 	var serials []lifecycle.Serial
-	err := eachLeafOf(v, t.outcome.Index, func(l *state.Leaf) {
-		if l.RequestID != t.requestID || l.Kind != state.EventCertRevoked {
+	err := eachLeafOf(v, index, func(l *state.Leaf) {
+		if l.Kind != state.EventCertRevoked || !selected(l) {
 			return
 		}
 		serials = append(serials, l.Serials...)
@@ -140,7 +140,7 @@ func (t *crlTracker) whyCertificatesUntestable(v *state.View) (why string) {
 			why = sample.WhyUntestable(nil)
 		}
 	})
-	if err != nil {
+	if err != nil || len(serials) == 0 { // the events may be archived
 		return sample.WhyUntestable(nil)
 	}
 	for _, serial := range serials {

@@ -2,6 +2,7 @@ package api
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -114,6 +115,18 @@ func TestTrustMapFollowsCertificateRevocations(t *testing.T) {
 	check("with a rejection of only the earlier revocation", wire.TrustLoaded)
 	get[wire.Operation](t, c.ask("admin", "POST", wire.PathReleaseCertificates, wire.ReleaseCertificates{Issuer: "corp", Serials: []string{held.Serial().String()}}))
 	check("with a CRL from before the release", wire.TrustOutdated)
+}
+
+func TestTrustMapDoesNotShowServerCertificateAsTested(t *testing.T) {
+	c := newEdgeCluster(t)
+	server, client := c.pki.Issue(1, "db.test"), c.pki.IssueClient(1, "a.test")
+	c.ledger.Must(t, &command.RevokeCertificates{Items: []command.RevokeItem{
+		{Serial: server.Serial(), Reason: lifecycle.Superseded}, {Serial: client.Serial(), Reason: lifecycle.Superseded}}})
+	c.report(c.download(c.pki.Root.KID), &wire.ProbeReport{Rejected: sampleOf(client), Controls: []string{client.Issuer.KID}})
+	got := c.trustNodes("admin")["corp"].Verifiers
+	if len(got) != 1 || got[0].State != wire.TrustLoaded || !strings.Contains(got[0].Detail, "not only for clients") {
+		t.Errorf("got %+v, want loaded because of the server certificate", got)
+	}
 }
 
 func TestTrustMapMarksRestrictedIssuers(t *testing.T) {

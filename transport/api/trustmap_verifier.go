@@ -33,10 +33,13 @@ type verifierSummary struct {
 	now     lifecycle.Instant
 	checked map[lifecycle.KeyID]bool // keys whose revocations are in worst
 	worst   map[verifiedKey]wire.TrustVerifier
+
+	untestable map[uint64]string // caches whyUntestable, by log index
 }
 
 func newVerifierSummary(v *state.View, now lifecycle.Instant) *verifierSummary {
-	s := &verifierSummary{view: v, now: now, checked: map[lifecycle.KeyID]bool{}, worst: map[verifiedKey]wire.TrustVerifier{}}
+	s := &verifierSummary{view: v, now: now, checked: map[lifecycle.KeyID]bool{}, worst: map[verifiedKey]wire.TrustVerifier{},
+		untestable: map[uint64]string{}}
 	for _, is := range v.Issuers() { // their revocations also concern the verifiers of other keys
 		s.checkRevocations(is.Name)
 	}
@@ -108,6 +111,11 @@ func (s *verifierSummary) checkRevocations(key lifecycle.KeyID) {
 func (s *verifierSummary) record(r state.Revoked, subject string) {
 	missed := sync.OnceValue(func() wire.TrustState { return s.stateIfMissed(r) })
 	for _, m := range s.view.Verifiers(r, s.now) {
+		if m.State == lifecycle.VerifierTested && r.CertIndex != 0 {
+			if why := s.whyUntestable(r.CertIndex); why != "" {
+				m.State, m.Detail = lifecycle.VerifierLoaded, why
+			}
+		}
 		found := wire.TrustVerifier{State: wire.TrustUnknown, Detail: fmt.Sprintf("%s, for %s: %s", cmp.Or(m.Instance, m.Consumer.Name), subject, m.Detail)}
 		switch m.State {
 		case lifecycle.VerifierTrusts:
@@ -126,6 +134,17 @@ func (s *verifierSummary) record(r state.Revoked, subject string) {
 		}
 		s.worst[id] = found
 	}
+}
+
+// whyUntestable may parse every certificate that a log entry revoked, so it is called only for a machine
+// that would otherwise be tested.
+func (s *verifierSummary) whyUntestable(index uint64) string {
+	why, cached := s.untestable[index]
+	if !cached {
+		why = whyCertificatesUntestable(s.view, index, func(*state.Leaf) bool { return true })
+		s.untestable[index] = why
+	}
+	return why
 }
 
 // stateIfMissed returns the state of a machine that lacks r. A revocation list also changes when a
