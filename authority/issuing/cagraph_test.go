@@ -380,3 +380,30 @@ func TestUpgradeDoesNotReopenLeakOfFormerCrossSigner(t *testing.T) {
 	report(lifecycle.VerifierReport{CoversSiblings: true, RejectedCAs: []string{kid}})
 	want("a new report that rejects it", false, false)
 }
+
+func TestSiblingsUnderExternalRoot(t *testing.T) {
+	c := newCluster(t)
+	root := externalCA(t, nil, "Old root", nil)
+	template := *root.Cert
+	template.SerialNumber = big.NewInt(2)
+	der := must(x509.CreateCertificate(rand.Reader, &template, &template, root.Key.Public(), root.Key))
+	resigned := &pkitest.CA{Cert: must(x509.ParseCertificate(der)), Key: root.Key}
+	sameName := externalCA(t, nil, "Old root", nil)
+	for n, tc := range []struct {
+		name                 string
+		signer, importedWith *pkitest.CA
+	}{
+		{"first", root, root},
+		{"resigned", root, resigned},
+		{"rootless", root, nil},
+		{"other-key", sameName, sameName},
+		{"other-name", externalCA(t, nil, "Other root", nil), nil},
+	} {
+		ca := externalCA(t, tc.signer, tc.name, func(c *x509.Certificate) { c.SerialNumber, c.MaxPathLenZero = big.NewInt(int64(10+n)), true })
+		ca.Parent = tc.importedWith
+		c.importCA(tc.name, ca, nil)
+	}
+	if got, want := c.View().SiblingIssuers("first"), []lifecycle.KeyID{"resigned", "rootless"}; !slices.Equal(got, want) {
+		t.Errorf("got the siblings %q, want %q", got, want)
+	}
+}

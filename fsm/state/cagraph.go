@@ -241,22 +241,44 @@ func (v *View) ConcernedInFormat7(c *lifecycle.Consumer, revoked lifecycle.KeyID
 	})
 }
 
+// chainSigner identifies a CA independently of its certificate, which may be re-signed or missing.
+type chainSigner struct {
+	name []byte
+	spki []byte // nil if the chain was imported without this CA
+}
+
+func (s chainSigner) mayBe(other chainSigner) bool {
+	keyUnknown := s.spki == nil || other.spki == nil
+	return bytes.Equal(s.name, other.name) && (keyUnknown || bytes.Equal(s.spki, other.spki))
+}
+
+// chainSigners returns the CAs in the current chain of ca, and the issuer of an incomplete chain's last certificate.
+func (r rows) chainSigners(ca *lifecycle.CACert) (signers []chainSigner) {
+	ders := ChainCertificates(r.CAChain(ca))
+	for n, der := range ders {
+		cert := certFacts(der)
+		signers = append(signers, chainSigner{name: cert.Subject, spki: cert.SPKI})
+		if n == len(ders)-1 && !bytes.Equal(cert.Issuer, cert.Subject) {
+			signers = append(signers, chainSigner{name: cert.Issuer})
+		}
+	}
+	return signers
+}
+
 // SiblingIssuers returns the issuers that have a root in common with key, but are neither above nor below it.
+// It compares whole chains, because an imported one may end below the root.
 func (v *View) SiblingIssuers(key lifecycle.KeyID) (siblings []lifecycle.KeyID) {
-	rootOf := func(ca *lifecycle.CACert) []byte {
-		ders := ChainCertificates(v.CAChain(ca))
-		return ders[len(ders)-1]
-	}
-	roots := map[string]bool{}
+	var own []chainSigner
 	for _, ca := range v.CACerts(key) {
-		roots[string(rootOf(ca))] = true
+		own = append(own, v.chainSigners(ca)...)
 	}
-	if len(roots) == 0 {
+	if len(own) == 0 {
 		return nil
 	}
+	shared := func(s chainSigner) bool { return slices.ContainsFunc(own, s.mayBe) }
 	lineage := slices.Concat([]lifecycle.KeyID{key}, v.IssuersAbove(key), v.IssuersBelow(key))
 	for _, ca := range v.CACerts("") {
-		if roots[string(rootOf(ca))] && !slices.Contains(lineage, ca.Issuer) {
+		if !slices.Contains(lineage, ca.Issuer) && slices.ContainsFunc(v.chainSigners(ca), shared) {
 			siblings = append(siblings, ca.Issuer)
 		}
 	}
