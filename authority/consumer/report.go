@@ -53,7 +53,8 @@ func (s *Service) files(v *state.View, st *Statement, previous *lifecycle.Verifi
 	}
 	if st.NoFiles {
 		// A machine that retracts its files must stay in the reports on sibling CAs.
-		r = &lifecycle.VerifierReport{Files: lifecycle.NoFiles, CoversSiblings: previous.CoversSiblings}
+		retractsCRLs := previous.Files == lifecycle.CRLFiles && v.Cluster().Format >= command.Format8
+		r = &lifecycle.VerifierReport{Files: lifecycle.NoFiles, CoversSiblings: previous.CoversSiblings || retractsCRLs}
 		proven = slices.DeleteFunc(slices.Clone(loadedSet(st.Key, published).KIDs), func(kid string) bool { return !st.Probe.accepts(kid) })
 	} else {
 		check := &chainCheck{TrustStore: *st.CRLs, view: v, parentCRLs: v.ParentCRLs(), now: s.now(), previous: previous, decided: map[string]bool{}}

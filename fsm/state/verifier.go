@@ -133,7 +133,7 @@ func (v *View) newReportCheck(revoked Revoked, now lifecycle.Instant) *trustChec
 	}
 	for _, k := range t.kids {
 		// An upgrade must not reopen an incident that was closed without the siblings.
-		if v.kidRevokedAt(k.KID) > v.Cluster().Format8At {
+		if v.Cluster().Format >= command.Format8 && v.kidRevokedAt(k.KID) > v.Cluster().Format8At {
 			k.Untestable = "it is registered for another CA under the same root, so its probe gets no samples of " + string(k.Key)
 			t.siblingKIDs = append(t.siblingKIDs, k)
 		}
@@ -257,11 +257,7 @@ func (t *trustCheck) keysOf(c *lifecycle.Consumer) (keys []lifecycle.KeyID) {
 // each calls yield for the machines of a consumer until it returns false.
 func (t *trustCheck) each(c *lifecycle.Consumer, yield func(Verifier) bool) {
 	for _, key := range t.keysOf(c) {
-		each := t.eachExpected
-		if slices.Contains(t.siblings, key) {
-			each = t.eachOfSibling
-		}
-		if !each(c, key, yield) {
+		if !t.eachExpected(c, key, yield) {
 			return
 		}
 	}
@@ -270,19 +266,25 @@ func (t *trustCheck) each(c *lifecycle.Consumer, yield func(Verifier) bool) {
 // eachExpected yields the machines that have reported for a key, and then those that should have. It
 // returns false if yield did.
 func (t *trustCheck) eachExpected(c *lifecycle.Consumer, key lifecycle.KeyID, yield func(Verifier) bool) bool {
+	kids, isSibling := t.kids, slices.Contains(t.siblings, key)
+	if isSibling {
+		kids = t.siblingKIDs
+	}
 	missing, more := c.Expect, true
 	ascend(t.rows.hot, TableConfirmations, confirmationPrefix(c.Name, key), func(row *lifecycle.Confirmation) bool {
-		m, presence := t.machine(c, row, t.kids)
+		m, presence := t.machine(c, row, kids)
 		if presence == verifier.Omitted {
 			return true
 		}
 		if presence != verifier.Deleted && !isEvicted(row) {
 			missing--
 		}
-		more = yield(m)
+		if !isSibling || canShowSiblings(row.Reported()) {
+			more = yield(m)
+		}
 		return more
 	})
-	if !more || missing <= 0 || len(t.kids) == 0 {
+	if !more || missing <= 0 || len(kids) == 0 {
 		return more
 	}
 	m := Verifier{Consumer: c, Key: key, Machines: missing, State: lifecycle.VerifierSilent,
@@ -293,17 +295,10 @@ func (t *trustCheck) eachExpected(c *lifecycle.Consumer, key lifecycle.KeyID, yi
 	return yield(m)
 }
 
-// eachOfSibling is like eachExpected, but yields only the machines whose reports can show the revocation.
-func (t *trustCheck) eachOfSibling(c *lifecycle.Consumer, key lifecycle.KeyID, yield func(Verifier) bool) bool {
-	more := true
-	ascend(t.rows.hot, TableConfirmations, confirmationPrefix(c.Name, key), func(row *lifecycle.Confirmation) bool {
-		m, presence := t.machine(c, row, t.siblingKIDs)
-		if row.Reported().CoversSiblings && presence != verifier.Omitted {
-			more = yield(m)
-		}
-		return more
-	})
-	return more
+// canShowSiblings reports whether a machine's next report can show the revocation of a sibling CA. One that
+// only probes or reports public keys cannot, and would block confirmed forever.
+func canShowSiblings(last lifecycle.VerifierReport) bool {
+	return last.CoversSiblings || last.Files == lifecycle.CRLFiles
 }
 
 func (t *trustCheck) machine(c *lifecycle.Consumer, row *lifecycle.Confirmation, kids []verifier.Revocation) (Verifier, verifier.Presence) {

@@ -103,9 +103,12 @@ func TestConsumersOfSiblingCAs(t *testing.T) {
 	stale := c.download(c.pki.Root.KID)
 	c.report(stale, nil)
 	revoke("before")
+	wantOnlyWarning("before")
 	c.ledger.Must(t, &command.RaiseFormat{Format: command.Format8})
 	op := revoke("after")
-	wantOnlyWarning("after") // the machine's report cannot show it
+	c.wantState(op, "key=after", lifecycle.VerifierTrusts) // its report predates the raise
+	c.report(nil, &wire.ProbeReport{Inconclusive: "the files were altered"})
+	c.wantState(op, "key=after", lifecycle.VerifierSilent)
 	c.report(stale, nil)
 	wantOnlyWarning("before")
 	c.wantState(op, "key=after", lifecycle.VerifierTrusts)
@@ -114,6 +117,20 @@ func TestConsumersOfSiblingCAs(t *testing.T) {
 	c.report(c.download(c.pki.Root.KID), nil)
 	c.wantState(op, "key=after", lifecycle.VerifierLoaded)
 	c.wantUntestable(op, "another CA under the same root")
+}
+
+func TestSiblingConsumerWithoutCRLs(t *testing.T) {
+	c := newEdgeCluster(t)
+	c.pki.Sibling("mesh")
+	c.clock.Advance(time.Second)
+	op := get[wire.Operation](t, c.ask("admin", "POST", wire.Path(wire.PathRevoke, "mesh"), wire.Revoke{Reason: lifecycle.KeyCompromise}))
+	c.wantState(op, "key=mesh", lifecycle.VerifierSilent)
+
+	c.report(nil, &wire.ProbeReport{Controls: []string{c.pki.Corp[1].KID}})
+	op = get[wire.Operation](t, c.ask("admin", "GET", wire.Path(wire.PathOperation, op.RequestID)+"?wait=confirmed&within=1ms", nil))
+	if !op.Has(wire.AllConfirmed) || !strings.Contains(strings.Join(op.Warnings, " "), "not counted") {
+		t.Errorf("with a machine that only probes: got %+v, want confirmed with a warning", op)
+	}
 }
 
 func TestConsumerMustReportForEachCABelowARoot(t *testing.T) {
