@@ -120,8 +120,9 @@ func TestTrustMapFollowsCertificateRevocations(t *testing.T) {
 func TestTrustMapDoesNotShowServerCertificateAsTested(t *testing.T) {
 	c := newEdgeCluster(t)
 	server, client := c.pki.Issue(1, "db.test"), c.pki.IssueClient(1, "a.test")
-	c.ledger.Must(t, &command.RevokeCertificates{Items: []command.RevokeItem{
-		{Serial: server.Serial(), Reason: lifecycle.Superseded}, {Serial: client.Serial(), Reason: lifecycle.Superseded}}})
+	items := []command.RevokeItem{{Serial: server.Serial(), Reason: lifecycle.Superseded}, {Serial: client.Serial(), Reason: lifecycle.Superseded}}
+	slices.SortFunc(items, func(a, b command.RevokeItem) int { return slices.Compare(a.Serial[:], b.Serial[:]) })
+	c.ledger.Must(t, &command.RevokeCertificates{Items: items})
 	c.report(c.download(c.pki.Root.KID), &wire.ProbeReport{Rejected: sampleOf(client), Controls: []string{client.Issuer.KID}})
 	got := c.trustNodes("admin")["corp"].Verifiers
 	if len(got) != 1 || got[0].State != wire.TrustLoaded || !strings.Contains(got[0].Detail, "not only for clients") {
