@@ -113,6 +113,16 @@ func TestReminderWarnsOfUnstoredCertificates(t *testing.T) {
 	f.wantMessage(s, "Certificates to renew", "renew: 1\nWarning: certificates from profiles with store = false")
 }
 
+func TestReminderWarnsOfLostRecords(t *testing.T) {
+	f, p := buildPKI(t)
+	p.Issue(0, "web.test")
+	f.l.Must(t, &command.BeginEpoch{Epoch: 2, Incarnation: "0011223344556677", Base: f.l.View().Position().Index})
+	s := newSlack(t)
+	f.hooks(s.hook("chat", "reminder.certificate"))
+	f.start()
+	f.wantMessage(s, "Certificates to renew", "Warning: certificates whose records were lost", "ssh revoke FILE")
+}
+
 func TestImportedCertificateReminder(t *testing.T) {
 	f, p := buildPKI(t)
 	ca := f.adoptCA()

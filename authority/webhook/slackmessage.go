@@ -85,8 +85,8 @@ func reminderMessage(v *state.View, w *lifecycle.Webhook, t reminder.Topic, s re
 	if s.Incomplete {
 		text += line("Warning: the list is incomplete, because the leader could not read it. See its log, and run: %s", t.Command(w))
 	}
-	if s.Warning != "" {
-		text += line("Warning: %s", s.Warning)
+	for _, warning := range s.Warnings {
+		text += line("Warning: %s", warning)
 	}
 	for _, item := range s.First {
 		longer := text + "\n" + line("%s", item.Name) + itemLines(item, now)

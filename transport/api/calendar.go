@@ -45,7 +45,7 @@ func (c *call) makeCalendar(until lifecycle.Instant) (w wire.Calendar, rows int,
 		rows += len(ending)
 	}
 	w = wire.Calendar{Until: wire.Time(until), Days: []wire.CalendarDay{}, Position: transport.Position(c.snap.Position()), AsOf: wire.AsTime(c.snap.AsOf)}
-	w.Warnings = c.unstoredWarnings(c.snap.View, "")
+	w.Warnings = c.uncountedWarnings(c.snap.View, "")
 	for _, e := range ending {
 		day := wire.Time(e.notAfter).Time().UTC().Format(time.DateOnly)
 		if len(w.Days) == 0 || w.Days[len(w.Days)-1].Day != day {

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/chancery-project/chancery/authority"
+	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/authority/issuing"
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
@@ -197,7 +198,7 @@ func (c *call) certificateRow() (*lifecycle.Certificate, error) {
 	row, err := c.snap.CertificateOrArchived(serial)
 	if err == nil && row == nil {
 		hint := "chancery cert list"
-		if c.unstoredWarnings(c.snap.View, "") != nil {
+		if c.snap.UnstoredUntil("", c.now()) != 0 {
 			hint = "if its profile has store = false, only the audit journal records it: chancery audit list"
 		}
 		if c.snap.Cluster().Recovery != nil {
@@ -322,11 +323,10 @@ func (c *call) listCertificates() (any, error) {
 	if err == nil && list.Next == "" {
 		err = c.appendImported(&list, q, onlyLate)
 	}
-	if q.Person == "" { // a person's certificates are always stored
-		list.Warnings = append(list.Warnings, c.unstoredWarnings(c.snap.View, q.Issuer)...)
-	}
-	if c.query.Get(wire.QueryState) == "good" { // a revocation by filter selects these
-		list.Warnings = append(list.Warnings, c.lostRecordWarnings(c.snap.View, q.Issuer)...)
+	if q.Person == "" {
+		list.Warnings = append(list.Warnings, c.uncountedWarnings(c.snap.View, q.Issuer)...)
+	} else { // a person's certificates are always stored
+		list.Warnings = append(list.Warnings, health.Cluster{View: c.snap.View, Now: c.now()}.LostRecordWarnings(q.Issuer)...)
 	}
 	list.Warnings = append(list.Warnings, c.deletedCertificateWarnings(q)...)
 	return list, err
@@ -417,7 +417,7 @@ func (c *call) affected() (any, error) {
 	for i, row := range page.Certificates {
 		list.Items[i].Reissue = reissue(c.snap.View, row)
 	}
-	list.Warnings = c.unstoredWarnings(c.snap.View, is.Name)
+	list.Warnings = c.uncountedWarnings(c.snap.View, is.Name)
 	return list, nil
 }
 

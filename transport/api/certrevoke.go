@@ -125,7 +125,7 @@ func (c *call) certsRevoked(op *wire.Operation, done applied) {
 	if c.certsPublished(op, done); !op.Reason.IsCompromise() {
 		return
 	}
-	for _, w := range c.unstoredWarnings(done.v, "") {
+	for _, w := range c.uncountedWarnings(done.v, "") {
 		op.Warnings = append(op.Warnings, "other certificates may have the same public key: "+w)
 	}
 	op.Warnings = append(op.Warnings, c.archivedKeyWarnings(done.v, done.outcome.Key)...)

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/chancery-project/chancery/authority/health"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -13,7 +14,7 @@ func TestLostRecordWarnings(t *testing.T) {
 	c := newPKICluster(t)
 	expect := func(filter string, want bool) {
 		t.Helper()
-		got := get[wire.List[wire.Certificate]](t, c.ask("admin", "GET", wire.PathCertificates+"?state=good&"+filter, nil)).Warnings
+		got := get[wire.List[wire.Certificate]](t, c.ask("admin", "GET", wire.PathCertificates+"?"+filter, nil)).Warnings
 		if strings.Contains(strings.Join(got, "\n"), "chancery cert revoke FILE") != want {
 			t.Errorf("%s: warnings = %q, want one about lost records: %t", filter, got, want)
 		}
@@ -21,7 +22,12 @@ func TestLostRecordWarnings(t *testing.T) {
 	expect("principal=signer", false)
 	c.ledger.Must(t, &command.BeginEpoch{Epoch: 2, Incarnation: "0011223344556677", Base: c.ledger.View().Position().Index})
 	expect("principal=signer", true)
-	expect("issuer=corp", true)
+	for _, filter := range []string{"issuer=corp", "state=good", "state=current", "state=late"} {
+		expect(filter, true)
+	}
+	if got := get[wire.Calendar](t, c.ask("admin", "GET", wire.PathCalendar, nil)).Warnings; len(got) != 1 {
+		t.Errorf("calendar: warnings = %q, want one", got)
+	}
 
 	v := c.ledger.View()
 	var op wire.Operation
@@ -41,7 +47,7 @@ func TestLostRecordWarnings(t *testing.T) {
 		"SSH CA":        {&lifecycle.Key{Purpose: lifecycle.ForSSH}, expiry.Add(lifecycle.Day), true},
 		"newer CA":      {&lifecycle.Key{ID: "corp", Created: recovery.Began}, expiry, false},
 	} {
-		if got := mayHaveLostRecords(v, tc.key, recovery, tc.now); got != tc.want {
+		if got := (health.Cluster{View: v, Now: tc.now}).MayHaveLostRecords(tc.key); got != tc.want {
 			t.Errorf("%s: got %t", name, got)
 		}
 	}

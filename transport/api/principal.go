@@ -480,7 +480,7 @@ func grantText(grants []lifecycle.Grant) string {
 // count is only a warning, because the revocation has already been committed.
 func (a *API) describeLiveCertificates(op *wire.Operation, v *state.View, principal string) {
 	live, err := countLiveCertificates(v, state.CertQuery{Requester: principal}, lifecycle.Instant(a.Clock().UnixMilli()))
-	unstored, none := a.uncountedWarnings(v), live == wire.LiveCertificates{}
+	unstored, none := a.uncountedWarnings(v, ""), live == wire.LiveCertificates{}
 	live.Incomplete = live.Incomplete || unstored != nil
 	op.LiveCertificates = &live
 	if none {

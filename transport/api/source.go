@@ -162,7 +162,7 @@ func (c *call) describeDerived(op *wire.Operation, lost lostSources) {
 		op.Warnings = append(op.Warnings, "if the credential was stolen, also run: "+lost.escalate)
 	}
 	op.Warnings = append(op.Warnings, c.remainingAccess(lost, from)...)
-	uncounted := c.uncountedWarnings(v)
+	uncounted := c.uncountedWarnings(v, "")
 	d.Certificates.Incomplete = d.Certificates.Incomplete || len(uncounted) > 0
 	if lost.compromised {
 		op.Warnings = append(op.Warnings, uncounted...)

@@ -61,7 +61,7 @@ func (c *call) listTrust() (any, error) {
 	if m.counts.incomplete != nil {
 		out.Warnings = append(out.Warnings, "certificate counts may be too low: "+m.counts.incomplete.Error())
 	}
-	out.Warnings = append(out.Warnings, c.unstoredWarnings(c.snap.View, "")...)
+	out.Warnings = append(out.Warnings, c.uncountedWarnings(c.snap.View, "")...)
 	return out, err
 }
 

@@ -43,7 +43,7 @@ func (t Topic) Collect(ctx context.Context, v *state.View, now lifecycle.Instant
 	}
 	for _, w := range c.hooks {
 		s := c.summaries[w.Name]
-		s.Warning = c.warning
+		s.Warnings = c.warnings
 		if err != nil {
 			s.markIncomplete()
 		}
@@ -58,7 +58,7 @@ type collector struct {
 	hooks     []*lifecycle.Webhook
 	until     lifecycle.Instant // the end of the longest notice period
 	summaries map[string]Summary
-	warning   string // every webhook receives it, so it must not name any owner's objects
+	warnings  []string // every webhook receives them, so they must not name any owner's objects
 }
 
 func (c *collector) add(item Item) {
@@ -122,7 +122,7 @@ func (c *collector) keyRenewals() {
 func (c *collector) caRenewals() error {
 	all, unknownDates, err := report.CARenewals(c.View, c.Now)
 	if len(unknownDates) > 0 && c.kind == renewal(report.RenewRoot) {
-		c.warning = "older copies of a root may expire earlier: chancery report renewals"
+		c.warnings = []string{"older copies of a root may expire earlier: chancery report renewals"}
 	}
 	c.addRenewals(all)
 	return err
@@ -147,9 +147,7 @@ func (c *collector) addRenewals(all []report.Renewal) {
 }
 
 func (c *collector) certificates(ctx context.Context) error {
-	if until := c.View.UnstoredUntil("", c.Now); until != 0 {
-		c.warning = health.UnstoredWarning(until)
-	}
+	c.warnings = c.UncountedWarnings("")
 	validity := c.Validity()
 	q := state.CertQuery{From: c.Now, To: validity.LastExpiry(0, c.until), ToRenew: true, Limit: state.MaxCertPage}
 	for cert, err := range c.View.AllCertificates(q) {

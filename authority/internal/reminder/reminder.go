@@ -97,8 +97,8 @@ type Summary struct {
 	First  []Item // those with the earliest deadlines
 	Digest uint64 // independent of the order; 0 if there is nothing to send
 
-	Warning    string // what the list cannot cover; it is no reason to send an empty list
-	Incomplete bool   // the state could not be read, so even an empty list is sent
+	Warnings   []string // what the list cannot cover; it is no reason to send an empty list
+	Incomplete bool     // the state could not be read, so even an empty list is sent
 }
 
 // Empty reports whether the list is known to have no items.
