@@ -25,8 +25,9 @@ func TestLostRecordWarnings(t *testing.T) {
 	for _, filter := range []string{"issuer=corp", "state=good", "state=current", "state=late"} {
 		expect(filter, true)
 	}
-	if got := get[wire.Calendar](t, c.ask("admin", "GET", wire.PathCalendar, nil)).Warnings; len(got) != 1 {
-		t.Errorf("calendar: warnings = %q, want one", got)
+	calendar := get[wire.Calendar](t, c.ask("admin", "GET", wire.PathCalendar, nil))
+	if !strings.Contains(strings.Join(calendar.Warnings, "\n"), "records were lost") {
+		t.Errorf("calendar: warnings = %q, want one about lost records", calendar.Warnings)
 	}
 
 	v := c.ledger.View()
