@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"net"
 	"net/http"
@@ -47,6 +48,7 @@ type followerReport struct {
 	Dropped     int64         // connections that failed or were closed by a client since the last report
 	CPU         time.Duration // since the process started
 	Reconnected int64
+	Confirmed   int64 // different trust sets per verifier, since the last report
 }
 
 // verifier is one machine of the fleet.
@@ -54,6 +56,7 @@ type verifier struct {
 	follower   client.Follower
 	stop       func() // ends Follower.Run and waits for it
 	dropped    atomic.Int64
+	confirmed  confirmationCounter
 	onResponse atomic.Pointer[context.CancelFunc]
 
 	mu         sync.Mutex // guards what follows
@@ -110,6 +113,7 @@ func runFollowers([]string) error {
 			r.Distrusted = append(r.Distrusted, v.distrusted)
 			v.mu.Unlock()
 			r.Dropped += v.dropped.Swap(0)
+			r.Confirmed += v.confirmed.trustSets.Swap(0)
 		}
 		return r, err
 	})
@@ -122,6 +126,7 @@ func (v *verifier) start(spec followerSpec, n int) error {
 		return err
 	}
 	v.follower = client.Follower{Client: c, Consumer: fleetConsumer, Key: fleetKey, Instance: fmt.Sprint("host-", n), Install: v.install, Every: spec.Poll}
+	v.follower.Log = slog.New(&v.confirmed)
 	ctx := context.Background()
 	err = eventually(ctx, func() error { _, err := v.follower.Step(ctx); return err })
 	if err == nil && len(c.Members()) == 0 {

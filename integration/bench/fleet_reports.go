@@ -3,11 +3,14 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 )
 
@@ -18,19 +21,43 @@ type reportCounts struct {
 	challenges float64
 }
 
-// repeatedReports adds a row with the reports that the leader has processed beyond one per verifier.
-func (f *fleet) repeatedReports(what string, before reportCounts) error {
+// confirmationCounter is a log handler that counts the different trust sets that one Follower confirms.
+type confirmationCounter struct {
+	lastDigest string
+	trustSets  atomic.Int64
+}
+
+func (c *confirmationCounter) Enabled(context.Context, slog.Level) bool { return true }
+func (c *confirmationCounter) WithAttrs([]slog.Attr) slog.Handler       { return c }
+func (c *confirmationCounter) WithGroup(string) slog.Handler            { return c }
+
+func (c *confirmationCounter) Handle(_ context.Context, r slog.Record) error {
+	if r.Message != "confirmed" {
+		return nil
+	}
+	for attr := range r.Attrs {
+		if attr.Key == "digest" && attr.Value.String() != c.lastDigest {
+			c.lastDigest = attr.Value.String()
+			c.trustSets.Add(1)
+		}
+	}
+	return nil
+}
+
+// repeatedReports adds a row with the reports that the leader has processed beyond the distinct ones.
+// A replacement publishes two trust sets, and a quick verifier confirms both.
+func (f *fleet) repeatedReports(what string, before reportCounts, distinct int64) error {
 	time.Sleep(settleTime) // a repeated report can follow the last new one
 	after, err := f.countReports()
 	if err != nil {
 		return err
 	}
 	processed, verifiers := after.processed-before.processed, float64(f.verifiers)
-	note := fmt.Sprintf("%.0f processed, %.0f refused as busy, %.0f challenges", processed, after.refused-before.refused, after.challenges-before.challenges)
+	note := fmt.Sprintf("%.0f processed, %d distinct, %.0f refused as busy, %.0f challenges", processed, distinct, after.refused-before.refused, after.challenges-before.challenges)
 	if processed < verifiers {
 		return fmt.Errorf("the leader has changed, or not all verifiers have reported: %s", note)
 	}
-	f.table.atMost(fmt.Sprintf("key %s: reports processed twice", what), 100*(processed-verifiers)/verifiers, 1, "%", note)
+	f.table.atMost(fmt.Sprintf("key %s: reports processed twice", what), 100*(processed-float64(distinct))/verifiers, 1, "%", note)
 	return nil
 }
 

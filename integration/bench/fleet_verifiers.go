@@ -36,6 +36,7 @@ func (fs followers) tell(command followerCommand) (sum followerReport, err error
 	for _, r := range reports {
 		sum.Distrusted, sum.Dropped = append(sum.Distrusted, r.Distrusted...), sum.Dropped+r.Dropped
 		sum.CPU += r.CPU
+		sum.Confirmed += r.Confirmed
 		sum.Reconnected += r.Reconnected
 	}
 	return sum, err
@@ -201,7 +202,7 @@ func (f *fleet) propagate(fs followers, what string, newKIDs int, revoke func() 
 		note += "; timed out: " + unconfirmed.Error()
 	}
 	f.table.atMost(fmt.Sprintf("key %s: all have confirmed", what), took.Seconds(), 30, "s", note)
-	return f.repeatedReports(what, reportsBefore)
+	return f.repeatedReports(what, reportsBefore, r.Confirmed)
 }
 
 // checkConfirmed fails until every verifier has confirmed the current trust set and proven kids keys.
