@@ -406,4 +406,20 @@ func TestSiblingsUnderExternalRoot(t *testing.T) {
 	if got, want := c.View().SiblingIssuers("first"), []lifecycle.KeyID{"resigned", "rootless"}; !slices.Equal(got, want) {
 		t.Errorf("got the siblings %q, want %q", got, want)
 	}
+
+	// No report can show that a machine rejects a CA without a root, so a wait for that would never end.
+	c.log.Must(t, &command.RegisterConsumer{
+		Consumer:  command.ConsumerRecord{Name: "web", Owner: "pki", Class: lifecycle.Required, Expect: 1, Keys: []lifecycle.KeyID{"first"}, Lifetime: lifecycle.Day},
+		Enrolment: command.Enrolment{Hash: make([]byte, 32), ExpiresAt: c.Now().Add(lifecycle.Day)}})
+	c.log.Clock().Advance(time.Second)
+	holdoutsAfterLeak := func(key lifecycle.KeyID) int {
+		c.log.Must(t, &command.Revoke{Key: key, Reason: lifecycle.KeyCompromise})
+		return len(c.View().Holdouts(health.Cluster{View: c.View(), Now: c.Now()}.Leaked(key), c.Now()))
+	}
+	if got := holdoutsAfterLeak("resigned"); got != 1 {
+		t.Errorf("with a root: got %d holdouts, want 1", got)
+	}
+	if got := holdoutsAfterLeak("rootless"); got != 0 {
+		t.Errorf("without a root: got %d holdouts, want 0", got)
+	}
 }

@@ -265,6 +265,13 @@ func (r rows) chainSigners(ca *lifecycle.CACert) (signers []chainSigner) {
 	return signers
 }
 
+// LacksRoot reports whether kid is a CA whose chain was imported without its root. Such a chain may lead to
+// any of a verifier's roots.
+func (v *View) LacksRoot(kid string) bool {
+	ca := v.caCertByKID(kid)
+	return ca != nil && slices.ContainsFunc(v.chainSigners(ca), func(s chainSigner) bool { return s.spki == nil })
+}
+
 // SiblingIssuers returns the issuers that have a root in common with key, but are neither above nor below it.
 // It compares whole chains, because an imported one may end below the root.
 func (v *View) SiblingIssuers(key lifecycle.KeyID) (siblings []lifecycle.KeyID) {

@@ -179,8 +179,12 @@ func siblingWarnings(v *state.View, r state.Revoked) []string {
 	for _, m := range v.Verifiers(r, v.Clock()) {
 		counted[m.Consumer.Name] += m.Machines
 	}
+	lacksRoot := slices.ContainsFunc(r.KIDs, v.LacksRoot)
+	uncounted := func(con *lifecycle.Consumer) bool {
+		return counted[con.Name] < con.Expect || (lacksRoot && !con.Lists(r.Key))
+	}
 	for _, sibling := range v.SiblingIssuers(r.Key) {
-		if slices.ContainsFunc(v.ConsumersOf(sibling), func(con *lifecycle.Consumer) bool { return counted[con.Name] < con.Expect }) {
+		if slices.ContainsFunc(v.ConsumersOf(sibling), uncounted) {
 			return []string{fmt.Sprintf("some verifiers of other CAs under the same root are not counted, and may accept %s until they load the root's CRL: to track one, register it for %[1]s too", r.Key)}
 		}
 	}
