@@ -45,7 +45,7 @@ func AwaitCRL(s *cmdutil.Session, op *wire.Operation) error {
 		if latest, err := s.Conn.Operation(ctx, op.RequestID, client.Wait(wire.Published, crlHold)); err == nil {
 			op.Published, op.Next, op.Position = latest.Published, latest.Next, latest.Position
 			op.Confirmed, op.Verifiers, op.StillTrusting = latest.Confirmed, latest.Verifiers, latest.StillTrusting
-			op.Warnings = slices.Compact(slices.Concat(warnings, latest.Warnings))
+			op.Warnings = cmdutil.MergeWarnings(slices.Clone(warnings), latest.Warnings)
 		}
 		if op.AwaitsCRL() {
 			<-pause
