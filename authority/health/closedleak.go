@@ -38,6 +38,15 @@ func (c Cluster) leakHoldouts(key lifecycle.KeyID) (open, closed []state.Consume
 	return open, closed
 }
 
+// LeakVerifiers returns the machines that a key's compromised key pairs concern, except those of consumers
+// for which the leak is only a notice.
+func (c Cluster) LeakVerifiers(key lifecycle.KeyID) []state.Verifier {
+	_, closed := c.leakHoldouts(key)
+	return slices.DeleteFunc(c.View.Verifiers(c.Leaked(key), c.Now), func(m state.Verifier) bool {
+		return slices.ContainsFunc(closed, func(h state.ConsumerStatus) bool { return h.Consumer.Name == m.Consumer.Name })
+	})
+}
+
 func (c Cluster) leaksPredateFormat8(key lifecycle.KeyID) bool {
 	cluster := c.View.Cluster()
 	return cluster.Format < command.Format8 || !slices.ContainsFunc(c.View.KeyRevocations(key), func(r state.KeyRevocation) bool {

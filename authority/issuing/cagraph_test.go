@@ -350,6 +350,10 @@ func TestUpgradeDoesNotReopenLeakOfFormerCrossSigner(t *testing.T) {
 		if problem != wantProblem || notice != wantNotice {
 			t.Errorf("%s: problem %t and notice %t, want %t and %t", when, problem, notice, wantProblem, wantNotice)
 		}
+		alerts := slices.ContainsFunc(now.LeakVerifiers("leaked"), func(m state.Verifier) bool { return !m.State.AtLeast(lifecycle.VerifierLoaded) })
+		if alerts != wantProblem {
+			t.Errorf("%s: the metric alerts: %t, want %t", when, alerts, wantProblem)
+		}
 	}
 	report := func(r lifecycle.VerifierReport) {
 		t.Helper()

@@ -118,7 +118,7 @@ func (c *healthCollector) scanKeys(h health.Cluster) (map[problemLabels]int, map
 		c.keyCounts, c.countedAt, c.outages = map[problemLabels]int{}, h.Now, h.Outages
 		c.verifiers = map[verifierLabels]int{}
 		h.View.EachKey("", func(k *lifecycle.Key) bool {
-			for _, m := range h.View.Verifiers(h.Leaked(k.ID), h.Now) {
+			for _, m := range h.LeakVerifiers(k.ID) {
 				c.verifiers[verifierLabels{m.Consumer.Class, m.State}] += m.Machines
 			}
 			for _, p := range h.KeyProblems(k) {
