@@ -411,7 +411,7 @@ func TestSiblingsUnderExternalRoot(t *testing.T) {
 		t.Errorf("got the siblings %q, want %q", got, want)
 	}
 
-	// No report can show that a machine rejects a CA without a root, so a wait for that would never end.
+	// No report can show that a machine rejects a CA without its parent, so a wait for that would never end.
 	c.log.Must(t, &command.RegisterConsumer{
 		Consumer:  command.ConsumerRecord{Name: "web", Owner: "pki", Class: lifecycle.Required, Expect: 1, Keys: []lifecycle.KeyID{"first"}, Lifetime: lifecycle.Day},
 		Enrolment: command.Enrolment{Hash: make([]byte, 32), ExpiresAt: c.Now().Add(lifecycle.Day)}})
@@ -424,6 +424,13 @@ func TestSiblingsUnderExternalRoot(t *testing.T) {
 		t.Errorf("with a root: got %d holdouts, want 1", got)
 	}
 	if got := holdoutsAfterLeak("rootless"); got != 0 {
-		t.Errorf("without a root: got %d holdouts, want 0", got)
+		t.Errorf("without a parent: got %d holdouts, want 0", got)
+	}
+	middle := externalCA(t, root, "Middle", nil)
+	below := externalCA(t, middle, "below", func(c *x509.Certificate) { c.MaxPathLenZero = true })
+	middle.Parent = nil
+	c.importCA("below", below, nil)
+	if got := holdoutsAfterLeak("below"); got != 1 {
+		t.Errorf("with a parent but no root: got %d holdouts, want 1", got)
 	}
 }

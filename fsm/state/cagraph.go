@@ -265,11 +265,15 @@ func (r rows) chainSigners(ca *lifecycle.CACert) (signers []chainSigner) {
 	return signers
 }
 
-// LacksRoot reports whether kid is a CA whose chain was imported without its root. Such a chain may lead to
-// any of a verifier's roots.
-func (v *View) LacksRoot(kid string) bool {
+// LacksParent reports whether kid is a CA that was imported without its parent's certificate. No report of
+// a verifier's CRLs can then show its revocation.
+func (v *View) LacksParent(kid string) bool {
 	ca := v.caCertByKID(kid)
-	return ca != nil && slices.ContainsFunc(v.chainSigners(ca), func(s chainSigner) bool { return s.spki == nil })
+	if ca == nil {
+		return false
+	}
+	signers := v.chainSigners(ca)
+	return len(signers) == 2 && signers[1].spki == nil
 }
 
 // SiblingIssuers returns the issuers that have a root in common with key, but are neither above nor below it.

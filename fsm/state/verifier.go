@@ -134,7 +134,7 @@ func (v *View) newReportCheck(revoked Revoked, now lifecycle.Instant) *trustChec
 	for _, k := range t.kids {
 		// An upgrade must not reopen an incident that was closed without the siblings.
 		afterUpgrade := v.Cluster().Format >= command.Format8 && v.kidRevokedAt(k.KID) > v.Cluster().Format8At
-		if afterUpgrade && !v.LacksRoot(k.KID) { // without its root, no report could show the revocation
+		if afterUpgrade && !v.LacksParent(k.KID) {
 			k.Untestable = "it is registered for another CA under the same root, so its probe gets no samples of " + string(k.Key)
 			t.siblingKIDs = append(t.siblingKIDs, k)
 		}

@@ -157,7 +157,7 @@ func (c *call) countVerifiers(op *wire.Operation, v *state.View, revoked []state
 			lastAt, required = max(lastAt, m.At, v.ExcusedAt(m)), true
 		}
 	}
-	if level := c.query.Get(wire.QueryWait); level != wire.AllConfirmed && level != wire.Tested {
+	if level := c.query.Get(wire.QueryWait); !required && level != wire.AllConfirmed && level != wire.Tested {
 		return lastAt, required
 	}
 	for _, r := range revoked {
@@ -179,13 +179,17 @@ func siblingWarnings(v *state.View, r state.Revoked) []string {
 	for _, m := range v.Verifiers(r, v.Clock()) {
 		counted[m.Consumer.Name] += m.Machines
 	}
-	lacksRoot := slices.ContainsFunc(r.KIDs, v.LacksRoot)
+	lacksParent := slices.ContainsFunc(r.KIDs, v.LacksParent)
+	remedy := fmt.Sprintf("to track one, register it for %s too", r.Key)
+	if lacksParent {
+		remedy = "check them yourself, because it was imported without its parent's certificate"
+	}
 	uncounted := func(con *lifecycle.Consumer) bool {
-		return counted[con.Name] < con.Expect || (lacksRoot && !con.Lists(r.Key))
+		return counted[con.Name] < con.Expect || (lacksParent && !con.Lists(r.Key))
 	}
 	for _, sibling := range v.SiblingIssuers(r.Key) {
 		if slices.ContainsFunc(v.ConsumersOf(sibling), uncounted) {
-			return []string{fmt.Sprintf("some verifiers of other CAs under the same root are not counted, and may accept %s until they load the root's CRL: to track one, register it for %[1]s too", r.Key)}
+			return []string{fmt.Sprintf("some verifiers of other CAs under the same root are not counted, and may accept %s until they load the root's CRL: %s", r.Key, remedy)}
 		}
 	}
 	return nil

@@ -83,8 +83,13 @@ func (c *call) listRevocations() (any, error) {
 	default:
 		l.Warnings = append(l.Warnings, "machine names and unregistered clients are omitted, because you lack the permission "+string(access.ConsumerRead))
 	}
-	if only != "" || c.query.Has(wire.QueryCertificate) {
-		l.Warnings = append(l.Warnings, siblingWarnings(c.snap.View, found[0].Revoked)...)
+	warned := map[lifecycle.KeyID]bool{}
+	for _, r := range found {
+		if !warned[r.Key] {
+			warnings := siblingWarnings(c.snap.View, r.Revoked)
+			warned[r.Key] = len(warnings) > 0
+			l.Warnings = append(l.Warnings, warnings...)
+		}
 	}
 	return l, nil
 }

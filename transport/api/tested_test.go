@@ -104,6 +104,7 @@ func TestConsumersOfSiblingCAs(t *testing.T) {
 	c.report(stale, nil)
 	revoke("before")
 	wantOnlyWarning("before")
+	wantOnlyWarning("") // the report on all keys
 	c.ledger.Must(t, &command.RaiseFormat{Format: command.Format8})
 	op := revoke("after")
 	c.wantState(op, "key=after", lifecycle.VerifierTrusts) // its report predates the raise
