@@ -93,9 +93,9 @@ func TestConsumersOfSiblingCAs(t *testing.T) {
 		c.clock.Advance(time.Second)
 		return get[wire.Operation](t, c.ask("admin", "POST", wire.Path(wire.PathRevoke, key), wire.Revoke{Reason: lifecycle.KeyCompromise}))
 	}
-	wantOnlyWarning := func(key string) {
+	wantOnlyWarning := func(query string) {
 		t.Helper()
-		report := get[wire.List[wire.KeyRevocation]](t, c.ask("admin", "GET", wire.PathRevocationReport+"?key="+key, nil))
+		report := get[wire.List[wire.KeyRevocation]](t, c.ask("admin", "GET", wire.PathRevocationReport+"?"+query, nil))
 		if len(report.Items[0].Verifiers) > 0 || !strings.Contains(strings.Join(report.Warnings, " "), "not counted") {
 			t.Errorf("report = %+v", report)
 		}
@@ -103,7 +103,7 @@ func TestConsumersOfSiblingCAs(t *testing.T) {
 	stale := c.download(c.pki.Root.KID)
 	c.report(stale, nil)
 	revoke("before")
-	wantOnlyWarning("before")
+	wantOnlyWarning("key=before")
 	wantOnlyWarning("") // the report on all keys
 	c.ledger.Must(t, &command.RaiseFormat{Format: command.Format8})
 	op := revoke("after")
@@ -111,7 +111,7 @@ func TestConsumersOfSiblingCAs(t *testing.T) {
 	c.report(nil, &wire.ProbeReport{Inconclusive: "the files were altered"})
 	c.wantState(op, "key=after", lifecycle.VerifierSilent)
 	c.report(stale, nil)
-	wantOnlyWarning("before")
+	wantOnlyWarning("key=before")
 	c.wantState(op, "key=after", lifecycle.VerifierTrusts)
 	c.report(nil, &wire.ProbeReport{Inconclusive: "the files were altered"})
 	c.wantState(op, "key=after", lifecycle.VerifierSilent)
