@@ -418,7 +418,15 @@ func TestSiblingsUnderExternalRoot(t *testing.T) {
 	c.log.Clock().Advance(time.Second)
 	holdoutsAfterLeak := func(key lifecycle.KeyID) int {
 		c.log.Must(t, &command.Revoke{Key: key, Reason: lifecycle.KeyCompromise})
-		return len(c.View().Holdouts(health.Cluster{View: c.View(), Now: c.Now()}.Leaked(key), c.Now()))
+		leak := health.Cluster{View: c.View(), Now: c.Now()}.Leaked(key)
+		holdouts := len(c.View().Holdouts(leak, c.Now()))
+		if omits := c.View().OmitsSiblings(leak, c.Now()); omits != (holdouts == 0) {
+			t.Errorf("%s: OmitsSiblings = %t with %d holdouts", key, omits, holdouts)
+		}
+		if c.View().OmitsSiblings(leak, c.ca(key).NotAfter.Add(lifecycle.Day)) {
+			t.Errorf("%s: OmitsSiblings is true after the CA has expired", key)
+		}
+		return holdouts
 	}
 	if got := holdoutsAfterLeak("resigned"); got != 1 {
 		t.Errorf("with a root: got %d holdouts, want 1", got)

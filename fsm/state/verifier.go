@@ -72,6 +72,37 @@ func (v *View) Holdouts(r Revoked, now lifecycle.Instant) (out []ConsumerStatus)
 	return out
 }
 
+// OmitsSiblings reports whether Verifiers omits a machine that may accept a revoked CA, because it is
+// registered for another CA under the same root, and its reports cannot show the revocation.
+func (v *View) OmitsSiblings(r Revoked, now lifecycle.Instant) bool {
+	if r.CertIndex != 0 || v.Issuer(r.Key) == nil {
+		return false
+	}
+	check := v.newReportCheck(r, now)
+	if check == nil || len(check.kids) == 0 {
+		return false
+	}
+	check.siblings = v.SiblingIssuers(r.Key) // also if they count for no key pair
+	for _, c := range check.consumers() {
+		omitted := func(row *lifecycle.Confirmation) bool {
+			if canShowSiblings(row.Reported()) {
+				return false
+			}
+			m, presence := check.machine(c, row, check.kids)
+			return presence != verifier.Omitted && m.State != lifecycle.VerifierExcused
+		}
+		for _, key := range check.keysOf(c) {
+			if !slices.Contains(check.siblings, key) {
+				continue
+			}
+			if len(check.siblingKIDs) < len(check.kids) || slices.ContainsFunc(v.ConfirmationsOf(c.Name, key), omitted) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // UntestedKIDs returns the key pairs for which a machine in the result of Verifiers is not tested.
 func (v *View) UntestedKIDs(r Revoked, m Verifier, now lifecycle.Instant) (kids []string) {
 	row := v.Confirmation(m.Consumer.Name, m.Key, m.Instance)

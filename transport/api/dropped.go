@@ -148,6 +148,7 @@ func (c *call) countVerifiers(op *wire.Operation, v *state.View, revoked []state
 	var machines []state.Verifier
 	for _, r := range revoked {
 		machines = append(machines, v.Verifiers(r, v.Clock())...)
+		op.Warnings = c.addSiblingWarning(op.Warnings, v, r)
 	}
 	if len(machines) > 0 {
 		op.Verifiers = verifierCounts(machines)
@@ -157,11 +158,8 @@ func (c *call) countVerifiers(op *wire.Operation, v *state.View, revoked []state
 			lastAt, required = max(lastAt, m.At, v.ExcusedAt(m)), true
 		}
 	}
-	if level := c.query.Get(wire.QueryWait); !required && level != wire.AllConfirmed && level != wire.Tested {
+	if level := c.query.Get(wire.QueryWait); level != wire.AllConfirmed && level != wire.Tested {
 		return lastAt, required
-	}
-	for _, r := range revoked {
-		op.Warnings = append(op.Warnings, siblingWarnings(v, r)...)
 	}
 	if !required {
 		op.Warnings = append(op.Warnings, fmt.Sprintf("no required verifier is registered for %s, so this does not show that any verifier rejects it: see docs/guides/verifiers.md", op.Key))
@@ -169,30 +167,24 @@ func (c *call) countVerifiers(op *wire.Operation, v *state.View, revoked []state
 	return lastAt, required
 }
 
-// siblingWarnings points out the verifiers that trust the same root as a revoked CA, but are not counted
-// because they are registered for another CA, and their reports cannot show the revocation.
-func siblingWarnings(v *state.View, r state.Revoked) []string {
-	if r.CertIndex != 0 || v.Issuer(r.Key) == nil || !v.HasConsumers() {
-		return nil
+// addSiblingWarning points out the verifiers that trust the same root as a revoked CA, but are not counted.
+func (c *call) addSiblingWarning(warnings []string, v *state.View, r state.Revoked) []string {
+	if !v.OmitsSiblings(r, v.Clock()) {
+		return warnings
 	}
-	counted := map[string]int{}
-	for _, m := range v.Verifiers(r, v.Clock()) {
-		counted[m.Consumer.Name] += m.Machines
+	name := "the revoked CA"
+	if c.readsKey(r.Key) {
+		name = string(r.Key)
 	}
-	lacksParent := slices.ContainsFunc(r.KIDs, v.LacksParent)
-	remedy := fmt.Sprintf("to track one, register it for %s too", r.Key)
-	if lacksParent {
+	remedy := "to track one, register it for " + name + " too"
+	if slices.ContainsFunc(r.KIDs, v.LacksParent) {
 		remedy = "check them yourself, because it was imported without its parent's certificate"
 	}
-	uncounted := func(con *lifecycle.Consumer) bool {
-		return counted[con.Name] < con.Expect || (lacksParent && !con.Lists(r.Key))
+	warning := fmt.Sprintf("some verifiers of other CAs under the same root are not counted, and may accept %s until they load the root's CRL: %s", name, remedy)
+	if slices.Contains(warnings, warning) {
+		return warnings
 	}
-	for _, sibling := range v.SiblingIssuers(r.Key) {
-		if slices.ContainsFunc(v.ConsumersOf(sibling), uncounted) {
-			return []string{fmt.Sprintf("some verifiers of other CAs under the same root are not counted, and may accept %s until they load the root's CRL: %s", r.Key, remedy)}
-		}
-	}
-	return nil
+	return append(warnings, warning)
 }
 
 func verifierCounts(machines []state.Verifier) wire.VerifierCounts {

@@ -83,13 +83,8 @@ func (c *call) listRevocations() (any, error) {
 	default:
 		l.Warnings = append(l.Warnings, "machine names and unregistered clients are omitted, because you lack the permission "+string(access.ConsumerRead))
 	}
-	warned := map[lifecycle.KeyID]bool{}
 	for _, r := range found {
-		if !warned[r.Key] {
-			warnings := siblingWarnings(c.snap.View, r.Revoked)
-			warned[r.Key] = len(warnings) > 0
-			l.Warnings = append(l.Warnings, warnings...)
-		}
+		l.Warnings = c.addSiblingWarning(l.Warnings, c.snap.View, r.Revoked)
 	}
 	return l, nil
 }

@@ -102,7 +102,9 @@ func TestConsumersOfSiblingCAs(t *testing.T) {
 	}
 	stale := c.download(c.pki.Root.KID)
 	c.report(stale, nil)
-	revoke("before")
+	if op := revoke("before"); !strings.Contains(strings.Join(op.Warnings, " "), "not counted") {
+		t.Errorf("warnings = %q, want one about the siblings", op.Warnings)
+	}
 	wantOnlyWarning("key=before")
 	wantOnlyWarning("") // the report on all keys
 	c.ledger.Must(t, &command.RaiseFormat{Format: command.Format8})
@@ -131,6 +133,13 @@ func TestSiblingConsumerWithoutCRLs(t *testing.T) {
 	op = get[wire.Operation](t, c.ask("admin", "GET", wire.Path(wire.PathOperation, op.RequestID)+"?wait=confirmed&within=1ms", nil))
 	if !op.Has(wire.AllConfirmed) || !strings.Contains(strings.Join(op.Warnings, " "), "not counted") {
 		t.Errorf("with a machine that only probes: got %+v, want confirmed with a warning", op)
+	}
+
+	get[wire.Confirmed](t, c.ask("edge", "POST", wire.Path(wire.PathConfirmations, "edge"),
+		wire.ConfirmTrustSet{Key: "corp", Instance: "b", CRLs: c.download(c.pki.Root.KID)}))
+	op = get[wire.Operation](t, c.ask("admin", "GET", wire.Path(wire.PathOperation, op.RequestID), nil))
+	if got := strings.Count(strings.Join(op.Warnings, " "), "not counted"); got != 1 {
+		t.Errorf("beside a counted machine: got the warnings %q, want one about the other", op.Warnings)
 	}
 }
 
