@@ -188,9 +188,8 @@ func TestArchive(t *testing.T) {
 		t.Errorf("restore: %s", r.stderr)
 	}
 	plugIn(t, n2)
-	n2.start(t)
+	a.startRestored(n2)
 	a.nodes = slices.Clone(a.nodes[1:2])
-	must(t, nil, "cluster", "ca", "--config", n2.config, "--out", a.path("ca.pem"))
 	a.expect(n2, 0, "", "cluster", "confirm-recovery", "--comment", "checked")
 	checkHistory(n2)
 	a.expect(n2, 0, "keyCompromise", "cert", "show", sshSerial)

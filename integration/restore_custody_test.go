@@ -74,8 +74,7 @@ func TestRestoreSharedKeyFromEscrow(t *testing.T) {
 		}
 	}
 	must(t, nil, "restore", c.path("state.snap"), "--config", n.config, "--sign-as", c.path("admin", "admin.key"), "--nothing-withdrawn")
-	n.start(t)
-	must(t, nil, "cluster", "ca", "--config", n.config, "--out", c.path("ca.pem"))
+	c.startRestored(n)
 	c.admin.Close()
 	c.admin = c.client(n)
 	wantNoHolders("key_unavailable")

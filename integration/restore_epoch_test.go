@@ -38,8 +38,7 @@ func TestRestoreTwice(t *testing.T) {
 				t.Errorf("the plan lacks %q:\n%s", want, r.stdout)
 			}
 		}
-		n.start(t)
-		must(t, nil, "cluster", "ca", "--config", n.config, "--out", c.path("ca.pem"))
+		c.startRestored(n)
 		eventually(t, 30*time.Second, "the confirmation", func() string {
 			if r := run(t, env, "cluster", "confirm-recovery", "--comment", "checked"); r.code != 0 {
 				return r.stdout + r.stderr

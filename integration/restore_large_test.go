@@ -73,8 +73,7 @@ func TestRestoreLargeState(t *testing.T) {
 	must(t, nil, "restore", backup, "--identity", c.path("backup.key"), "--config", first.config, "--sign-as", c.path("admin", "admin.key"))
 	since("restored")
 	plugIn(t, first)
-	first.start(t)
-	must(t, nil, "cluster", "ca", "--config", first.config, "--out", c.path("ca.pem"))
+	c.startRestored(first)
 	c.admin.Close()
 	c.admin = c.client()
 	command := func(args ...string) {

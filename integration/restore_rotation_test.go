@@ -74,8 +74,7 @@ func TestRestoreLosesRotatedCA(t *testing.T) {
 		}
 		plan = must(t, nil, "restore", file, "--config", n.config, "--identity", identity, "--sign-as", c.path("admin", "admin.key")).stdout
 		t.Log(plan)
-		n.start(t)
-		must(t, nil, "cluster", "ca", "--config", n.config, "--out", c.path("ca.pem"))
+		c.startRestored(n)
 		chancery("cluster confirm-recovery --comment checked")
 		return plan
 	}

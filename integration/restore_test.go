@@ -97,8 +97,7 @@ func TestRestore(t *testing.T) {
 		t.Errorf("once more: %d %s", r.code, r.stderr)
 	}
 	plugIn(t, first)
-	first.start(t)
-	must(t, nil, "cluster", "ca", "--config", first.config, "--out", c.path("ca.pem"))
+	c.startRestored(first)
 	c.admin.Close()
 	c.admin = c.client()
 	eventually(t, 20*time.Second, "the revocation that the backup lacks", func() string {
@@ -366,4 +365,23 @@ func plugIn(t *testing.T, n *node) {
 	if err := os.Rename(filepath.Join(n.dir, "lost", "keys"), n.data("keys")); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// startRestored starts a restored node, and fetches its CA bundle. Like systemctl start, it waits until the
+// node serves requests, although it may not be ready before the recovery is confirmed.
+func (c *lab) startRestored(n *node) {
+	c.t.Helper()
+	n.start(c.t)
+	eventually(c.t, 10*time.Minute, n.name+" serves requests", func() string {
+		if !n.Alive() {
+			c.t.Fatalf("%s has exited\n%s", n.name, n.Tail(20))
+		}
+		r, err := c.web().Get("http://" + n.public + wire.PathReady)
+		if err != nil {
+			return err.Error()
+		}
+		defer r.Body.Close()
+		return ""
+	})
+	must(c.t, nil, "cluster", "ca", "--config", n.config, "--out", c.path("ca.pem"))
 }
