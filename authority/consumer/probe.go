@@ -131,7 +131,7 @@ func (s *Service) WhyUntestable(ctx context.Context, v *state.View, r state.Revo
 	if r.Untestable != "" {
 		return r.Untestable, nil
 	}
-	if slices.Contains(v.SiblingIssuers(r.Key), m.Key) {
+	if slices.Contains(v.SiblingIssuers(r), m.Key) {
 		return fmt.Sprintf("a consumer of another CA under the same root gets no samples of %s, unless it is registered for that too", r.Key), nil
 	}
 	key := v.Key(m.Key)

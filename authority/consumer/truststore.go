@@ -152,7 +152,7 @@ func (c *chainCheck) report(key lifecycle.KeyID) *lifecycle.VerifierReport {
 	}
 	r.CoversSiblings = c.view.Cluster().Format >= command.Format8
 	if r.CoversSiblings {
-		rejected := c.rejectedSiblings(key)
+		rejected := c.rejectedSiblings(key, cas)
 		r.RejectedCAs = append(r.RejectedCAs, rejected[:min(len(rejected), lifecycle.MaxReportItems-len(r.RejectedCAs))]...)
 	}
 	return r
@@ -170,16 +170,24 @@ func (c *chainCheck) trustedUntil(ca *lifecycle.CACert) lifecycle.Instant {
 	}
 }
 
-// rejectedSiblings returns the other revoked CAs under the root of key that the verifier rejects.
-func (c *chainCheck) rejectedSiblings(key lifecycle.KeyID) (kids []string) {
-	for _, issuer := range c.view.SiblingIssuers(key) {
-		for _, ca := range c.view.CACerts(issuer) {
-			if c.view.RevokedInChain(ca) != nil && !c.hasExpired(ca) && !c.accepts(ca) {
-				kids = append(kids, ca.KID)
+// rejectedSiblings returns the revoked CAs under the roots of key that the verifier rejects, except the related ones.
+func (c *chainCheck) rejectedSiblings(key lifecycle.KeyID, related []*lifecycle.CACert) (kids []string) {
+	for _, is := range c.view.Issuers() {
+		if slices.ContainsFunc(related, func(ca *lifecycle.CACert) bool { return ca.Issuer == is.Name }) {
+			continue
+		}
+		var revoked []string
+		for _, ca := range c.view.CACerts(is.Name) {
+			if !c.hasExpired(ca) && c.view.RevokedInChain(ca) != nil {
+				revoked = append(revoked, ca.KID)
 			}
 		}
+		// A revocation can cover several key pairs. If one shares a root, the verifier must reject all.
+		if len(revoked) > 0 && c.view.SharesRoot(revoked)(key) {
+			kids = append(kids, revoked...)
+		}
 	}
-	return kids
+	return slices.DeleteFunc(kids, func(kid string) bool { return c.accepts(c.view.CACertByKID(kid)) })
 }
 
 // hasExpired reports whether nothing that a CA has signed can still be verified.

@@ -407,9 +407,7 @@ func TestSiblingsUnderExternalRoot(t *testing.T) {
 		ca.Parent = tc.importedWith
 		c.importCA(tc.name, ca, nil)
 	}
-	if got, want := c.View().SiblingIssuers("first"), []lifecycle.KeyID{"resigned", "rootless"}; !slices.Equal(got, want) {
-		t.Errorf("got the siblings %q, want %q", got, want)
-	}
+	c.wantSiblings("first", "resigned", "rootless")
 
 	// No report can show that a machine rejects a CA without its parent, so a wait for that would never end.
 	c.log.Must(t, &command.RegisterConsumer{

@@ -241,61 +241,6 @@ func (v *View) ConcernedInFormat7(c *lifecycle.Consumer, revoked lifecycle.KeyID
 	})
 }
 
-// chainSigner identifies a CA independently of its certificate, which may be re-signed or missing.
-type chainSigner struct {
-	name []byte
-	spki []byte // nil if the chain was imported without this CA
-}
-
-func (s chainSigner) mayBe(other chainSigner) bool {
-	keyUnknown := s.spki == nil || other.spki == nil
-	return bytes.Equal(s.name, other.name) && (keyUnknown || bytes.Equal(s.spki, other.spki))
-}
-
-// chainSigners returns the CAs in the current chain of ca, and the issuer of an incomplete chain's last certificate.
-func (r rows) chainSigners(ca *lifecycle.CACert) (signers []chainSigner) {
-	ders := ChainCertificates(r.CAChain(ca))
-	for n, der := range ders {
-		cert := certFacts(der)
-		signers = append(signers, chainSigner{name: cert.Subject, spki: cert.SPKI})
-		if n == len(ders)-1 && !bytes.Equal(cert.Issuer, cert.Subject) {
-			signers = append(signers, chainSigner{name: cert.Issuer})
-		}
-	}
-	return signers
-}
-
-// LacksParent reports whether kid is a CA that was imported without its parent's certificate. No report of
-// a verifier's CRLs can then show its revocation.
-func (v *View) LacksParent(kid string) bool {
-	ca := v.caCertByKID(kid)
-	if ca == nil {
-		return false
-	}
-	signers := v.chainSigners(ca)
-	return len(signers) == 2 && signers[1].spki == nil
-}
-
-// SiblingIssuers returns the issuers that have a root in common with key, but are neither above nor below it.
-// It compares whole chains, because an imported one may end below the root.
-func (v *View) SiblingIssuers(key lifecycle.KeyID) (siblings []lifecycle.KeyID) {
-	var own []chainSigner
-	for _, ca := range v.CACerts(key) {
-		own = append(own, v.chainSigners(ca)...)
-	}
-	if len(own) == 0 {
-		return nil
-	}
-	shared := func(s chainSigner) bool { return slices.ContainsFunc(own, s.mayBe) }
-	lineage := slices.Concat([]lifecycle.KeyID{key}, v.IssuersAbove(key), v.IssuersBelow(key))
-	for _, ca := range v.CACerts("") {
-		if !slices.Contains(lineage, ca.Issuer) && slices.ContainsFunc(v.chainSigners(ca), shared) {
-			siblings = append(siblings, ca.Issuer)
-		}
-	}
-	return slices.Compact(siblings)
-}
-
 // parentsOf returns the issuers that have certified a key or are about to, with repetitions. It reads
 // only hot rows, because the events of Apply depend on it.
 func (r rows) parentsOf(key lifecycle.KeyID) []lifecycle.KeyID {

@@ -82,7 +82,7 @@ func (v *View) OmitsSiblings(r Revoked, now lifecycle.Instant) bool {
 	if check == nil || len(check.kids) == 0 {
 		return false
 	}
-	check.siblings = v.SiblingIssuers(r.Key) // also if they count for no key pair
+	check.siblings = v.SiblingIssuers(r) // also if they count for no key pair
 	for _, c := range check.consumers() {
 		omitted := func(row *lifecycle.Confirmation) bool {
 			if canShowSiblings(row.Reported()) {
@@ -162,16 +162,18 @@ func (v *View) newReportCheck(revoked Revoked, now lifecycle.Instant) *trustChec
 		t.revokedLinks = v.LinksRevokedBy(revoked.Key, revoked.CertIndex)
 		return t
 	}
+	counted := Revoked{Key: revoked.Key}
 	for _, k := range t.kids {
 		// An upgrade must not reopen an incident that was closed without the siblings.
 		afterUpgrade := v.Cluster().Format >= command.Format8 && v.kidRevokedAt(k.KID) > v.Cluster().Format8At
 		if afterUpgrade && !v.LacksParent(k.KID) {
 			k.Untestable = "it is registered for another CA under the same root, so its probe gets no samples of " + string(k.Key)
 			t.siblingKIDs = append(t.siblingKIDs, k)
+			counted.KIDs = append(counted.KIDs, k.KID)
 		}
 	}
 	if len(t.siblingKIDs) > 0 {
-		t.siblings = v.SiblingIssuers(revoked.Key)
+		t.siblings = v.SiblingIssuers(counted)
 	}
 	if t.purpose == lifecycle.ForCertificate {
 		t.crossSigned = v.issuersCrossSignedBy(revoked.Key, now)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
+	"strings"
 
 	"github.com/chancery-project/chancery/authority"
 	"github.com/chancery-project/chancery/authority/consumer"
@@ -32,9 +33,11 @@ func (w *world) checkConsumers() {
 		if !k.revokedAsKey || k.current == nil {
 			continue
 		}
-		report := w.revocations(wire.QueryKey, k.issuer.Name)
+		page := w.revocationPage(wire.QueryKey, k.issuer.Name)
+		report := page.Items
 		w.checkListed(k, k, report, func(link *certificate) bool { return link.signer == k })
 		w.checkLoaded(filter(report, k.revokedBy), k.certs...)
+		w.checkOmitted(k, filter(report, k.revokedBy), page.Warnings)
 	}
 }
 
@@ -107,22 +110,51 @@ func (w *world) checkLoaded(report []wire.KeyRevocation, revoked ...*certificate
 			continue
 		}
 		w.done["loaded"] = true
-		files := is.machine
-		files.signatures, files.now = w.signatures, w.clock.Now()
-		for _, c := range revoked {
-			if c.lost() {
-				continue
-			}
-			trusted := slices.Contains(files.roots, c.Certificate) && files.current(c.Certificate)
-			if trusted || files.reaches(chain{c}.parsed(), pool) {
-				broken("consumer-loaded", "%s counts as loaded, but its files accept %s", consumerOf(is), c)
-			}
+		if c := w.firstAccepted(is.machine, revoked, pool); c != nil {
+			broken("consumer-loaded", "%s counts as loaded, but its files accept %s", consumerOf(is), c)
 		}
 	}
 }
 
+// checkOmitted requires that the report on a revoked CA key lists every machine that accepts one of its
+// certificates, or warns that it omits some.
+func (w *world) checkOmitted(k *caKey, report []wire.KeyRevocation, warnings []string) {
+	if len(report) == 0 || strings.Contains(strings.Join(warnings, "\n"), "are not counted") {
+		return
+	}
+	pool := w.pool()
+	for _, is := range w.issuers {
+		isMachine := func(v wire.Verifier) bool { return v.Consumer == consumerOf(is) }
+		if slices.ContainsFunc(report, func(r wire.KeyRevocation) bool { return slices.ContainsFunc(r.Verifiers, isMachine) }) {
+			continue
+		}
+		if c := w.firstAccepted(is.machine, k.certs, pool); c != nil {
+			broken("consumer-omitted", "the report on %s omits %s, whose files accept %s", k, consumerOf(is), c)
+		}
+	}
+}
+
+// firstAccepted returns a certificate that a machine's files accept with any chain from pool, or nil.
+func (w *world) firstAccepted(files validator, certs []*certificate, pool []*x509.Certificate) *certificate {
+	files.signatures, files.now = w.signatures, w.clock.Now()
+	for _, c := range certs {
+		if c.lost() {
+			continue
+		}
+		trusted := slices.Contains(files.roots, c.Certificate) && files.current(c.Certificate)
+		if trusted || files.reaches(chain{c}.parsed(), pool) {
+			return c
+		}
+	}
+	return nil
+}
+
 func (w *world) revocations(parameter, value string) []wire.KeyRevocation {
-	return must(call[wire.List[wire.KeyRevocation]](w.leader(), wire.PathRevocationReport+"?"+parameter+"="+url.QueryEscape(value), nil)).Items
+	return w.revocationPage(parameter, value).Items
+}
+
+func (w *world) revocationPage(parameter, value string) wire.List[wire.KeyRevocation] {
+	return must(call[wire.List[wire.KeyRevocation]](w.leader(), wire.PathRevocationReport+"?"+parameter+"="+url.QueryEscape(value), nil))
 }
 
 // checkListed requires that a report lists the consumers of every chain with an affected link, and none
