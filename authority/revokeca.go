@@ -1,6 +1,7 @@
 package authority
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"strings"
@@ -63,13 +64,13 @@ func unknownCertificateWarnings(v *state.View, o state.Outcome) []string {
 	recovery := v.Cluster().Recovery
 	for _, ca := range v.CACerts(o.Key) {
 		var which string
-		switch parent := v.CurrentLink(ca).Parent(); {
+		switch {
 		case !slices.Contains(o.Versions, ca.Version):
 			continue
 		case recovery != nil && v.Version(ca.Issuer, ca.Version).Created.Index <= recovery.Base:
 			which = "whose record a recovery has lost"
-		case parent != nil && v.Issuer(parent.Issuer).IsImported(parent.Version) && v.Issuer(ca.Issuer).Kind == lifecycle.ExternalIssuer:
-			which = "that " + string(parent.Issuer) + " signed outside the cluster"
+		case mayHaveImportedParent(v, ca):
+			which = "that an imported CA signed outside the cluster"
 		default:
 			continue
 		}
@@ -81,3 +82,14 @@ func unknownCertificateWarnings(v *state.View, o state.Outcome) []string {
 func isCACertificate(c *lifecycle.Certificate) bool { return c.CA || c.Profile == lifecycle.ProfileCA }
 
 func (p PresentedCertificate) isCA() bool { return p.Cert != nil && p.Cert.IsCA }
+
+// mayHaveImportedParent reports whether an imported CA may have certified the key of ca. The links do not
+// tell, because formats before 8 did not retain a replaced certificate from such a parent.
+func mayHaveImportedParent(v *state.View, ca *lifecycle.CACert) bool {
+	is := v.Issuer(ca.Issuer)
+	hadCertificate := func(i *lifecycle.Instance) bool { return bytes.Contains(is.CertificateBeforeMove(i.KID), i.SPKI) }
+	if is.Kind != lifecycle.ExternalIssuer && !slices.ContainsFunc(v.InstancesByKID(ca.KID), hadCertificate) {
+		return false
+	}
+	return slices.ContainsFunc(v.ImportedCAs(), func(other *lifecycle.CACert) bool { return other.KID != ca.KID })
+}

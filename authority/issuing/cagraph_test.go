@@ -132,6 +132,27 @@ func TestEveryImportedCertificateIsRevokedWithItsKey(t *testing.T) {
 	}
 }
 
+func TestRevocationAfterMoveWarnsOfUnknownCertificates(t *testing.T) {
+	c := newClusterInFormat(t, command.Format7)
+	root, sub := externalHierarchy(t)
+	c.importCA("root", root, nil)
+	c.importCA("sub", sub, nil)
+	c.recertify("sub", c.recertify("sub", sub, root), root)
+	c.createIssuer("new", "", lifecycle.Shared, 1)
+	c.createIssuer("native", "new", lifecycle.Shared, 0)
+	c.move("sub", "new", 0)
+	warns := func(key string) bool {
+		result := must(c.Revoke(t.Context(), c.as("ada"), authority.RevokeSpec{Key: key, Reason: "keyCompromise"}))
+		return strings.Contains(strings.Join(result.Warnings, "\n"), "signed outside the cluster")
+	}
+	if !warns("sub") {
+		t.Error("no warning for a CA that was moved away from an imported parent")
+	}
+	if warns("native") {
+		t.Error("got a warning for a CA that only the cluster has certified")
+	}
+}
+
 func TestImportedCRLReportsEarlierCertificateAsCompromised(t *testing.T) {
 	for _, sameParent := range []bool{true, false} {
 		c := newCluster(t)
