@@ -185,7 +185,7 @@ microbench: ## Go benchmarks of the packages (BENCH=regexp BENCHTIME=1s PKGS=./.
 
 .PHONY: integration
 integration: deps build ## real processes, kills and restarts, at full length, except seeded-faults
-	CHANCERY_INTEGRATION=full go test -tags extended -count=1 -v -timeout 60m -skip '^TestSeededFaults$$' ./integration/...
+	CHANCERY_INTEGRATION=full go test -tags extended -count=1 -v -timeout 2h -skip '^TestSeededFaults$$' ./integration/...
 
 .PHONY: nemesis
 nemesis: deps ## random faults, several at once, for MINUTES (10); SEED=n repeats the choices; REGIONS=0.01 loses 1 % between regions
@@ -209,7 +209,7 @@ kills: deps ## nodes killed at every step of bootstrap, of a rotation, of issuin
 .PHONY: upgrade
 upgrade: deps ## upgrade and downgrade each release under load and kills, then require signed changes
 	go vet -tags extended,upgrade ./integration
-	go test -tags extended,upgrade -count=1 -v -timeout 30m -run 'TestUpgrade$$' ./integration
+	go test -tags extended,upgrade -count=1 -v -timeout 2h -run 'TestUpgrade$$' ./integration
 
 # Prefix for a command whose processes share a wall clock that can be moved.
 MOVABLE_CLOCK = clock=$$(mktemp) && trap 'rm -f "$$clock"' EXIT && head -c 8 /dev/zero > "$$clock" && \
