@@ -381,6 +381,9 @@ func radiusPairs(v *output.View, op *wire.Operation) {
 }
 
 func consumerText(c *wire.Dependent) string {
+	if c.Owner == "" { // the server omits the details of another team's consumer
+		return fmt.Sprintf("%s (%s)", c.Name, c.Class)
+	}
 	text := fmt.Sprintf("%s (%s) of %s", c.Name, c.Class, strings.TrimSpace(c.Owner+" "+c.Contact))
 	if c.LastSeenAt != 0 {
 		return text + ", last seen " + output.Time(c.LastSeenAt)
