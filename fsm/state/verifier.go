@@ -103,6 +103,17 @@ func (v *View) OmitsSiblings(r Revoked, now lifecycle.Instant) bool {
 	return false
 }
 
+// ConcernedKeys returns the keys whose consumers may accept what the key pairs of a key sign. The key
+// itself comes first, and names may repeat.
+func (v *View) ConcernedKeys(key lifecycle.KeyID, kids []string) []lifecycle.KeyID {
+	check := trustCheck{Revoked: Revoked{Key: key, KIDs: kids}, rows: v.rows}
+	if v.Issuer(key) != nil {
+		check.crossSigned = v.issuersCrossSignedBy(key, v.Clock())
+		check.siblings = v.SiblingIssuers(check.Revoked)
+	}
+	return slices.Concat(check.keyGroups()...)
+}
+
 // UntestedKIDs returns the key pairs for which a machine in the result of Verifiers is not tested.
 func (v *View) UntestedKIDs(r Revoked, m Verifier, now lifecycle.Instant) (kids []string) {
 	row := v.Confirmation(m.Consumer.Name, m.Key, m.Instance)

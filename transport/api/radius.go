@@ -19,19 +19,7 @@ func (c *call) blastRadius(v *state.View, k *lifecycle.Key, versions []uint64, n
 	if k == nil {
 		return b
 	}
-	var consumers []state.ConsumerStatus
-	for _, key := range slices.Concat([]lifecycle.KeyID{k.ID}, v.IssuersAbove(k.ID), v.IssuersBelow(k.ID)) {
-		for _, con := range v.ConsumersOf(key) {
-			h := state.ConsumerStatus{Consumer: con}
-			for _, conf := range v.ConfirmationsOf(con.Name, key) {
-				h.LastAt = max(h.LastAt, conf.At)
-			}
-			if key == k.ID || !slices.ContainsFunc(consumers, func(o state.ConsumerStatus) bool { return o.Consumer == con }) {
-				consumers = append(consumers, h)
-			}
-		}
-	}
-	b.Consumers = c.dependents(consumers)
+	b.Consumers = c.dependents(concernedConsumers(v, k.ID, versions))
 	unknown := func(format string, args ...any) { b.Unknown = append(b.Unknown, fmt.Sprintf(format, args...)) }
 	for _, n := range versions {
 		if p := v.Version(k.ID, n).Provenance(); p.External() {
@@ -57,6 +45,31 @@ func (c *call) blastRadius(v *state.View, k *lifecycle.Key, versions []uint64, n
 	b.Unknown = append(b.Unknown, below.Warnings...)
 	b.Complete = len(b.Unknown) == 0
 	return b
+}
+
+// concernedConsumers returns the consumers that may accept what the versions of a key sign.
+func concernedConsumers(v *state.View, id lifecycle.KeyID, versions []uint64) (consumers []state.ConsumerStatus) {
+	var kids []string
+	for _, ca := range v.CACerts(id) {
+		if slices.Contains(versions, ca.Version) {
+			kids = append(kids, ca.KID)
+		}
+	}
+	seen := map[string]bool{}
+	for _, key := range v.ConcernedKeys(id, kids) {
+		for _, con := range v.ConsumersOf(key) {
+			if seen[con.Name] {
+				continue
+			}
+			seen[con.Name] = true
+			h := state.ConsumerStatus{Consumer: con}
+			for _, conf := range v.ConfirmationsOf(con.Name, key) {
+				h.LastAt = max(h.LastAt, conf.At)
+			}
+			consumers = append(consumers, h)
+		}
+	}
+	return consumers
 }
 
 // talliedLately is the accepted age of a node's last report. Nodes report every ten seconds

@@ -108,7 +108,12 @@ func TestConsumersOfSiblingCAs(t *testing.T) {
 	wantOnlyWarning("key=before")
 	wantOnlyWarning("") // the report on all keys
 	c.ledger.Must(t, &command.RaiseFormat{Format: command.Format8})
+	planPath := wire.Path(wire.PathRevoke, "after") + "?" + wire.QueryPlan + "=true"
+	plan := get[wire.Operation](t, c.ask("admin", "POST", planPath, wire.Revoke{Reason: lifecycle.KeyCompromise}))
 	op := revoke("after")
+	if got := plan.BlastRadius.Consumers; len(got) != 1 || len(op.StillTrusting) != 1 {
+		t.Errorf("the plan lists %+v, but the revocation waits for %+v", got, op.StillTrusting)
+	}
 	c.wantState(op, "key=after", lifecycle.VerifierTrusts) // its report predates the raise
 	c.report(nil, &wire.ProbeReport{Inconclusive: "the files were altered"})
 	c.wantState(op, "key=after", lifecycle.VerifierSilent)
