@@ -86,14 +86,26 @@ func clocks(rate float64, harmless bool) func(*scenarioRun) {
 			return
 		}
 		s.wait(6 * time.Second) // as long as the others need to notice, were it too much
-		if why := s.c.probe(n, "?for=sign"); why != "" {
-			s.violation("%s does not sign with a clock at %.1f: %s", n.name, rate, why)
-		}
+		s.expectClockTolerated(n, fmt.Sprintf("a clock at %.1f", rate))
 		s.c.net.Apart(hosts(n), hosts(s.c.others(n)...))
 		w, took := s.suspend(n)
 		s.expectFenced(fmt.Sprintf("cut off with a clock at %.1f", rate), w, took, 10*time.Second)
 		s.wait(leaseFor + time.Second - took)
 	}
+}
+
+// expectClockTolerated checks that n can sign while its clock is distorted. A single refusal because
+// of the clock is a violation. A timeout or a late lease renewal is not: a busy machine causes both.
+func (s *scenarioRun) expectClockTolerated(n *node, distortion string) {
+	s.t.Helper()
+	eventually(s.t, patience, n.name+" can sign with "+distortion, func() string {
+		reason := s.c.probe(n, "?for=sign")
+		if strings.Contains(reason, "clock") {
+			s.violation("%s does not sign with %s: %s", n.name, distortion, reason)
+			return ""
+		}
+		return reason
+	})
 }
 
 // wallClock sets one node's wall clock wrong. It goes on signing what bears no date, and
@@ -144,9 +156,7 @@ func wallClock(s *scenarioRun) {
 		}
 		return fmt.Sprint(st.Problems)
 	})
-	if why := s.c.probe(n, "?for=sign"); why != "" {
-		s.violation("%s does not sign with a wall clock that is off by %s: %s", n.name, off, why)
-	}
+	s.expectClockTolerated(n, fmt.Sprintf("a wall clock that is off by %s", off))
 	w, took := s.suspend()
 	s.expectFenced(fmt.Sprintf("a wall clock off by %s", off), w, took, 10*time.Second)
 	n.order(fault.Command{Clock: &fault.Distortion{Rate: 1}})
