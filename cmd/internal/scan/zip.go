@@ -132,30 +132,44 @@ func (d *zipData) Read(b []byte) (int, error) {
 }
 
 // beforeDescriptor returns how many of the next limit bytes are certainly data. If the descriptor is
-// next, it consumes it. The descriptor differs from data by stating the number of bytes before it.
+// next, it consumes it.
 func (d *zipData) beforeDescriptor(limit int) (int, error) {
-	const short, long = 16, 24 // with sizes of 32 and of 64 bits
-	if _, err := d.in.Peek(long); err != nil {
+	const needed = longDescriptor + len(zipMember)
+	if _, err := d.in.Peek(needed); err != nil {
 		return 0, err
 	}
 	b, _ := d.in.Peek(d.in.Buffered())
-	limit = min(limit, len(b)-long+1)
+	limit = min(limit, len(b)-needed+1)
 	for i := range occurrences(b, zipDescriptor, 0, limit) {
-		if binary.LittleEndian.Uint32(b[i+8:]) != uint32(d.read+uint64(i)) {
+		length, ok := descriptorLength(b[i:], d.read+uint64(i))
+		if !ok {
 			continue
 		}
 		if i > 0 {
 			return i, nil
 		}
 		d.CRC, d.size = binary.LittleEndian.Uint32(b[4:]), d.read
-		length := long
-		if hasPrefix(b[short:], zipMember) || hasPrefix(b[short:], zipDirectory) {
-			length = short
-		}
 		_, err := d.in.Discard(length)
 		return 0, err
 	}
 	return limit, nil
+}
+
+// The lengths of descriptors with 32-bit and 64-bit sizes.
+const shortDescriptor, longDescriptor = 16, 24
+
+// descriptorLength returns the length of the descriptor at the start of b. ok is false if it is only
+// data with the same signature: a member's descriptor states its size, and another record follows.
+func descriptorLength(b []byte, size uint64) (length int, ok bool) {
+	if binary.LittleEndian.Uint32(b[8:]) != uint32(size) {
+		return 0, false
+	}
+	for _, length := range []int{shortDescriptor, longDescriptor} {
+		if hasPrefix(b[length:], zipMember) || hasPrefix(b[length:], zipDirectory) {
+			return length, true
+		}
+	}
+	return 0, false
 }
 
 // endsWithZip reports whether an archive is appended to other data, as in an executable JAR file.
