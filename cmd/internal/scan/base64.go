@@ -191,12 +191,14 @@ func unwrap(text []byte, start, end int) ([]byte, int) {
 	if width < minWidth || width > maxWidth {
 		return digits, end
 	}
-	side := marker(text, start)
+	side, markers := marker(text, start), nestedMarkers(text, start)
 	for n := width; n == width; {
 		rest := bytes.TrimPrefix(text[end:], []byte("\r"))
 		rest, ok := bytes.CutPrefix(rest, []byte("\n"))
 		if !ok {
 			rest, ok = bytes.CutPrefix(rest, []byte(`\n`))
+		} else if markers != nil && bytes.HasPrefix(rest, markers) {
+			rest = rest[len(markers):]
 		} else if side == oldSide || side == newSide {
 			rest, ok = bytes.CutPrefix(rest, []byte{side})
 		}

@@ -162,6 +162,7 @@ func TestRandomStacks(t *testing.T) {
 
 func FuzzStacks(f *testing.F) {
 	f.Add(uint64(1) << 40)
+	f.Add(uint64(1099511626673)) // an archive in a diff of a diff
 	f.Fuzz(checkStack)
 }
 

@@ -9,13 +9,15 @@ import (
 	"unicode/utf8"
 )
 
+const hunkPrefix = "@@ -"
+
 var hunkHeader = regexp.MustCompile(`^@@ -(\d+)(?:,\d+)? \+(\d+)`)
 
 // binaryFiles reads the binary files of the diff in b.window[from:to]. It returns the window without
 // its NUL bytes, with the corresponding offsets.
 func (f *finder) binaryFiles(b *buffers, from, to int) (text []byte, textFrom, textTo int) {
 	first := len(f.finds)
-	f.binaryHunks(b.window, from, to, true)
+	f.hunks(b.window, from, to, true)
 	offsets := []*int{&from}
 	for i := first; i < len(f.finds); i++ {
 		offsets = append(offsets, &f.finds[i].offset)
@@ -43,20 +45,16 @@ func (f *finder) omittedFile(text []byte, from, to int, l layer) bool {
 	return false
 }
 
-// binaryHunks reassembles the binary files whose hunks begin in diff[from:to].
-func (f *finder) binaryHunks(diff []byte, from, to int, mayHaveNUL bool) {
-	const header, sample = "@@ -", 128
-	beginsAsText := func(body []byte) bool { return utf8.Valid(body[:min(len(body), sample)]) }
-	for start := range lineStarts(diff, header, from, to) {
-		first, body, _ := bytes.Cut(diff[start:], []byte("\n"))
-		if !mayHaveNUL && beginsAsText(body) { // saves the search for its end
-			continue
-		}
-		for next := range lineStarts(diff, header, start+1, len(diff)) {
-			body = diff[start+len(first)+1 : next]
-			break
-		}
-		if beginsAsText(body) && bytes.IndexByte(first, 0) < 0 && bytes.IndexByte(body, 0) < 0 {
+// hunks reassembles the binary files and the patch files whose hunks begin in diff[from:to].
+// Other text can be read in place.
+func (f *finder) hunks(diff []byte, from, to int, mayHaveNUL bool) {
+	const sample = 128
+	for start := range lineStarts(diff, hunkPrefix, from, to) {
+		end, isPatch := hunkEnd(diff, start)
+		hunk := diff[start:end]
+		first, body, _ := bytes.Cut(hunk, []byte("\n"))
+		hasNUL := mayHaveNUL && bytes.IndexByte(hunk, 0) >= 0
+		if !isPatch && !hasNUL && utf8.Valid(body[:min(len(body), sample)]) {
 			continue
 		}
 		firstLines := hunkHeader.FindSubmatch(first)
@@ -64,19 +62,54 @@ func (f *finder) binaryHunks(diff []byte, from, to int, mayHaveNUL bool) {
 			continue
 		}
 		f.offset = start
+		if isPatch && end == len(diff) && len(hunk) >= lookahead { // it may continue after the window
+			f.add(largePatch)
+		}
 		for i, side := range []byte{oldSide, newSide} {
-			data := hunkSide(body, side)
-			isBinary := bytes.IndexByte(data, 0) >= 0 && !isUTF16(data)
-			switch atStart := string(firstLines[i+1]) == "1"; {
-			case atStart && containerOf(data[:min(len(data), headSize)]) != nil:
-				f.nest(data)
-			case atStart:
-				f.binary(data)
-			case isBinary:
-				f.add(partialFile)
+			if data := hunkSide(body, side); data != nil {
+				f.hunkContent(data, string(firstLines[i+1]) == "1", isPatch)
 			}
 		}
 	}
+}
+
+// hunkContent reads one side of a hunk. atStart means that it includes the file's first line.
+func (f *finder) hunkContent(data []byte, atStart, isPatch bool) {
+	if atStart && containerOf(data[:min(len(data), headSize)]) != nil {
+		f.nest(data)
+		return
+	}
+	if atStart {
+		f.binary(data)
+	} else if bytes.IndexByte(data, 0) >= 0 && !isUTF16(data) {
+		f.add(partialFile)
+	}
+	if isPatch {
+		f.nest(data)
+	}
+}
+
+// hunkEnd returns the start of the hunk after the one at diff[start], or the end of diff. isPatch
+// reports whether the content has hunk headers of its own.
+func hunkEnd(diff []byte, start int) (end int, isPatch bool) {
+	for i := range occurrences(diff, hunkPrefix, start+len(hunkPrefix), len(diff)) {
+		if diff[i-1] == '\n' {
+			return i, isPatch
+		}
+		isPatch = isPatch || diff[i-2] == '\n'
+	}
+	return len(diff), isPatch
+}
+
+// nestedMarkers returns the start of the line up to text[i] if it consists of several diff markers,
+// as in a diff of a patch file. Otherwise, it returns nil.
+func nestedMarkers(text []byte, i int) []byte {
+	before := text[max(0, i-maxLineWidth):i]
+	markers := before[bytes.LastIndexByte(before, '\n')+1:]
+	if len(markers) < 2 || len(bytes.Trim(markers, "+- \t")) > 0 {
+		return nil
+	}
+	return markers
 }
 
 // hunkSide returns one side of a hunk, or nil if that side has no lines of its own.
@@ -107,6 +140,7 @@ func hunkSide(body []byte, side byte) (data []byte) {
 
 var (
 	partialFile = Find{Kind: Unopened, Problem: "the diff has only a part of this binary file; pass --unified=1000000 to git, or scan the repository"}
+	largePatch  = Find{Kind: Unopened, Problem: "this patch file is too large to read within a diff; scan the file or the repository"}
 	binaryPatch = Find{Kind: Unopened, Problem: "binary patches are not supported; pass --text to git, or scan the repository"}
 )
 

@@ -134,7 +134,7 @@ func (w *walk) readText(r *bufio.Reader, l layer) {
 			done = end == to
 			if at.inDiff {
 				if !narrowed {
-					f.binaryHunks(text, from, end, false)
+					f.hunks(text, from, end, false)
 				}
 				f.binaryPatches(text, from, end)
 				omitted = omitted || f.omittedFile(text, from, end, l)
