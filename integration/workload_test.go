@@ -73,6 +73,7 @@ func startWorkload(c *lab, random *rand.Rand) *workload {
 		seed := random.Uint64()
 		w.wg.Go(func() { w.slot(ctx, s, seed) })
 	}
+	c.t.Cleanup(w.finish) // if the test fails early, the callers must stop before their files are removed
 	return w
 }
 
