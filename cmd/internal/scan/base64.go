@@ -6,32 +6,36 @@ import (
 	"iter"
 )
 
-// base64 decodes the run text[start:end] if it may encode an object, a container or text. It returns the
-// end of what it has read. cut means that the window may have cut off the start of the run.
-func (f *finder) base64(text []byte, start, end int, cut bool) (next int) {
+// base64 decodes the run text[start:end] if it may encode an object, a container or text. cut means
+// that the window may have cut off the start of the run.
+//
+// Lines may be parts of one value or separate values, so both readings are tried.
+func (f *finder) base64(text []byte, start, end int, cut bool) {
 	shifts := 1
 	if cut || !alphanumeric[text[start]] || lastByte(text[:start]) == '\\' { // a diff's marker or an escape looks like base64
 		shifts = 4
 	}
-	next = end
+	previousEnd := f.ends.wrapped
 	for limit := start + shifts; start < limit; start++ {
 		if !plausible(text[start:]) {
 			continue
 		}
-		digits, last := unwrap(text, start, end)
-		next = max(next, last)
+		digits, last := text[start:end], end
+		if end >= previousEnd { // unwrapping from every line would take quadratic time
+			digits, last = unwrap(text, start, end)
+			f.ends.wrapped = max(f.ends.wrapped, last)
+		}
 		if hasPrefix(digits, "AAAA") && isRevokedHost(text, start) {
 			continue
 		}
-		// Lines may be parts of one value or separate values, so both readings are tried.
-		if start >= f.ends.joined {
+		if start >= max(f.ends.joined, previousEnd) {
 			if joined, joinedEnd := joinLines(text, start, end); len(joined) > len(digits) {
 				f.ends.joined = joinedEnd
 				f.decoded(decode(joined), isEscape(text[joinedEnd:]))
 			}
 		}
 		data := decode(digits)
-		ok := f.decoded(data, last < f.ends.joined || isEscape(text[last:]))
+		ok := f.decoded(data, last <= previousEnd || last < f.ends.joined || isEscape(text[last:]))
 		if !ok && last > end && data[0] == 0 { // a word may follow an SSH key
 			ok = f.binary(decode(text[start:end]))
 		}
@@ -39,7 +43,6 @@ func (f *finder) base64(text []byte, start, end int, cut bool) (next int) {
 			f.add(Find{Kind: Unreadable, Problem: "a private key is in PuTTY's format; convert it with puttygen -O private-openssh"})
 		}
 	}
-	return next
 }
 
 // base64URL decodes a run in the URL-safe alphabet, and reports whether it may encode anything.
@@ -191,14 +194,14 @@ func unwrap(text []byte, start, end int) ([]byte, int) {
 	if width < minWidth || width > maxWidth {
 		return digits, end
 	}
-	side, markers := marker(text, start), nestedMarkers(text, start)
+	side, markers := marker(text, start), nestedMarkers(text, span{start, end})
 	for n := width; n == width; {
 		rest := bytes.TrimPrefix(text[end:], []byte("\r"))
 		rest, ok := bytes.CutPrefix(rest, []byte("\n"))
 		if !ok {
 			rest, ok = bytes.CutPrefix(rest, []byte(`\n`))
-		} else if markers != nil && bytes.HasPrefix(rest, markers) {
-			rest = rest[len(markers):]
+		} else if markers != nil {
+			rest, ok = bytes.CutPrefix(rest, markers)
 		} else if side == oldSide || side == newSide {
 			rest, ok = bytes.CutPrefix(rest, []byte{side})
 		}

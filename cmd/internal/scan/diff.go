@@ -101,12 +101,15 @@ func hunkEnd(diff []byte, start int) (end int, isPatch bool) {
 	return len(diff), isPatch
 }
 
-// nestedMarkers returns the start of the line up to text[i] if it consists of several diff markers,
-// as in a diff of a patch file. Otherwise, it returns nil.
-func nestedMarkers(text []byte, i int) []byte {
-	before := text[max(0, i-maxLineWidth):i]
+// nestedMarkers returns the markers and indentation before a run, if its line and the next look like
+// part of a diff of a patch file. Otherwise, it returns nil. The items of a YAML list look the same.
+func nestedMarkers(text []byte, run span) []byte {
+	before := text[max(0, run.start-maxLineWidth):run.start]
 	markers := before[bytes.LastIndexByte(before, '\n')+1:]
-	if len(markers) < 2 || len(bytes.Trim(markers, "+- \t")) > 0 {
+	if bytes.LastIndexAny(markers, "+-") < 1 || len(bytes.Trim(markers, "+- \t")) > 0 {
+		return nil
+	}
+	if !bytes.HasPrefix(bytes.TrimLeft(text[run.end:], "\r\n"), markers) {
 		return nil
 	}
 	return markers

@@ -155,22 +155,22 @@ func (f *finder) run(text []byte, start, end int) {
 	f.tokens(text, start, end)
 	f.jwt(text, start)
 	for ; len(f.pemBlocks) > 0 && f.pemBlocks[0].start < start; f.pemBlocks = f.pemBlocks[1:] {
-		f.ends.base64 = max(f.ends.base64, f.pemBlocks[0].end)
+		f.ends.pem = max(f.ends.pem, f.pemBlocks[0].end)
 	}
-	unread := start >= f.ends.base64
+	unread := start >= f.ends.pem
 	if unread {
 		f.backslashEscaped(text, span{start, end})
 	}
 	if run := text[start:end]; bytes.IndexByte(run, '-') < 0 && bytes.IndexByte(run, '_') < 0 {
 		if unread {
-			f.ends.base64 = f.base64(text, start, end, start == f.start && text[start-1] != '\n')
+			f.base64(text, start, end, start == f.start && text[start-1] != '\n')
 		}
 		return
 	}
 	f.fragment = unread && f.base64URL(text[start:end])
 	for start, end := range stdBase64.runs(text[:end], start, end) {
-		if start >= f.ends.base64 {
-			f.ends.base64 = f.base64(text, start, end, false)
+		if start >= f.ends.pem {
+			f.base64(text, start, end, false)
 		}
 	}
 	f.fragment = false
