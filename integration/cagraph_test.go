@@ -9,6 +9,9 @@ import (
 
 // TestOnlyStateReadsCALinks keeps other packages from walking a subset of the CA graph.
 func TestOnlyStateReadsCALinks(t *testing.T) {
+	if testing.Short() {
+		t.Skip("type-checks many packages: make test-servers runs it")
+	}
 	t.Parallel()
 	links := map[string][]string{
 		modulePath + "/fsm/lifecycle.CACert": {"ParentKID", "Anchor", "Cross", "Replaced", "FormerBindings"},

@@ -24,6 +24,9 @@ var allowedDispatchers = map[string]string{
 // TestCommandsAreDeclaredOnce finds tables and switches over command kinds. A forgotten case in one
 // compiles, and often means that a check is skipped.
 func TestCommandsAreDeclaredOnce(t *testing.T) {
+	if testing.Short() {
+		t.Skip("type-checks many packages: make test-servers runs it")
+	}
 	t.Parallel()
 	found := map[string]bool{}
 	for _, p := range load(t, "..", false, "./authority/...", "./client/...", "./cluster/...", "./cmd/...", "./fsm/...", "./transport/...") {

@@ -24,6 +24,9 @@ var misleadingRaftMethods = map[string]string{
 // TestNoMisleadingRaftMethods finds calls and method values, through any variable of the
 // type, in code and in tests.
 func TestNoMisleadingRaftMethods(t *testing.T) {
+	if testing.Short() {
+		t.Skip("type-checks many packages: make test-servers runs it")
+	}
 	t.Parallel()
 	loaded := load(t, "..", true, "./fsm/...", "./cluster/...")
 	for _, use := range methodUses(loaded, "github.com/hashicorp/raft", "Raft", misleadingRaftMethods) {

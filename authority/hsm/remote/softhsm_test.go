@@ -157,6 +157,9 @@ func (f *faulty) hold(t testing.TB, ks hsm.KeyStore) (release func()) {
 }
 
 func TestConformanceSoftHSM(t *testing.T) {
+	if testing.Short() {
+		t.Skip("generates many RSA keys: make race runs it")
+	}
 	hsmtest.Run(t, func(t *testing.T) hsmtest.Factory {
 		tokens := newFaulty(t)
 		return hsmtest.Factory{
