@@ -13,9 +13,9 @@ GOLANGCI_LINT := v2.12.2
 GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.10.0
 
 # `make lint` ignores code that this commit already had.
-LINTBASE ?= 3b9723b
+LINTBASE ?= 2726e297
 # The last release, for `make compat`, `make bench-release` and `make helm-upgrade-test`.
-RELEASE ?= 3b9723b
+RELEASE ?= 2726e297
 
 VERSION := $(shell scripts/package/version 2>/dev/null || echo unknown)
 COMMIT  := $(shell git rev-parse HEAD 2>/dev/null || echo unknown)

@@ -32,6 +32,7 @@ var releases = []release{
 	{"08e4196", command.Format5},
 	{"b734c86", command.Format6},
 	{"3b9723b", command.Format7},
+	{"2726e297", command.Format8},
 }
 
 // TestUpgrade upgrades a cluster of each release node by node, goes back to the release,

@@ -285,6 +285,7 @@ func TestReleasedFormatsAreFrozen(t *testing.T) {
 		5: {40, 41, 42, 43, 44, 108, 115, 116, 117, 118, 119, 139, 140, 150, 151, 152, 153},
 		6: {160, 165},
 		7: {87, 161},
+		8: {},
 	}
 	for _, k := range kinds() {
 		format := registry[k].format

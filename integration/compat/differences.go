@@ -36,6 +36,8 @@ const (
 	corrected kind = "corrected"
 	wording   kind = "wording"
 	newerFile kind = "newer-file"
+	// nowAccepted is a command line that was a usage error in the release.
+	nowAccepted kind = "now-accepted"
 )
 
 // An entry permits one difference. differences.toml describes the fields.
@@ -59,8 +61,8 @@ func parseEntries(text string) ([]entry, error) {
 	}
 	for i, e := range file.Difference {
 		switch {
-		case e.Kind != corrected && e.Kind != wording && e.Kind != newerFile:
-			return nil, fmt.Errorf("entry %d: kind must be %q, %q or %q", i+1, corrected, wording, newerFile)
+		case !slices.Contains([]kind{corrected, wording, newerFile, nowAccepted}, e.Kind):
+			return nil, fmt.Errorf("entry %d: kind must be %q, %q, %q or %q", i+1, corrected, wording, newerFile, nowAccepted)
 		case e.Kind == newerFile && !slices.Equal(e.Passes, []pass{passRaised}):
 			return nil, fmt.Errorf("entry %d: kind %q is only for the pass %s", i+1, newerFile, passRaised)
 		case len(e.Passes) == 0 || e.Message == "" || e.Reason == "":
