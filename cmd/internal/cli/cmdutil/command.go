@@ -32,7 +32,9 @@ type Command struct {
 	Complete []Completer
 	// Mutates makes the command accept --plan and reject --stale.
 	Mutates bool
-	Hidden  bool
+	// Sentence is what a terminal shows after a change. Every command that changes something needs one.
+	Sentence Sentence
+	Hidden   bool
 
 	// Run executes the command. RunLocal replaces it for commands that need no Session. A
 	// command with neither only groups its Subcommands.
@@ -148,7 +150,8 @@ func (c *Command) execute(ctx *cli.Context) error {
 		return err
 	}
 	defer s.close()
-	return s.addCause(c.Run(s))
+	s.Sentence = c.Sentence
+	return s.finishText(s.addCause(c.Run(s)))
 }
 
 func (c *Command) checkArgs(name string, args []string) error {

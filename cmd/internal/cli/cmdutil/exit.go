@@ -48,6 +48,8 @@ type ErrorInfo struct {
 type Error struct {
 	ErrorInfo
 	Cause error // nil = none
+	// Unfinished is set if the change continues. The summary of the change then reports the error.
+	Unfinished *Unfinished
 }
 
 func (f *Error) Error() string {
@@ -183,7 +185,10 @@ func PrintError(w io.Writer, asJSON bool, err error) int {
 }
 
 // WantsJSON looks for -o json in arguments that may not be parseable.
-func WantsJSON(args []string) bool {
+func WantsJSON(args []string) bool { return FormatIn(args) == output.FormatJSON }
+
+// FormatIn is ChosenFormat for arguments that may not be parseable.
+func FormatIn(args []string) string {
 	for i, a := range args {
 		if a == "--" {
 			break
@@ -195,9 +200,9 @@ func WantsJSON(args []string) bool {
 		if !found && i+1 < len(args) {
 			value = args[i+1]
 		}
-		return value == "json"
+		return value
 	}
-	return os.Getenv("CHANCERY_OUTPUT") == "json"
+	return os.Getenv("CHANCERY_OUTPUT")
 }
 
 // VerificationError turns an error into a failed check if the answer cannot be trusted. An

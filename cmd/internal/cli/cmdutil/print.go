@@ -60,6 +60,9 @@ func (s *Session) Print(v output.View) error {
 }
 
 func (s *Session) printTable(v output.View) error {
+	if s.IsText() {
+		return s.printText(v)
+	}
 	if v.Text != "" {
 		_, err := io.WriteString(s.Out, output.Sanitize(v.Text))
 		return err

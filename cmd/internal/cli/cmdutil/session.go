@@ -38,6 +38,9 @@ type Session struct {
 	Profile     config.Context     // the cluster and the caller's credentials
 	TokenSource client.TokenSource // replaces the token in Profile; nil = none
 	Conn        *client.Client
+	Sentence    Sentence // of the command; one that does several things may replace it
+	Object      string   // replaces the first argument as {name} in the summary of an operation
+	text        textOutput
 	flags       []Flag
 	identity    []byte       // content of --identity, which may be a pipe
 	aged        atomic.Bool  // the user was told that the answer may be old
@@ -56,9 +59,14 @@ func newSession(c *cli.Context, flags []Flag, extraFormats ...string) (*Session,
 	}
 	s.Profile = p
 	formats := slices.Concat(output.Formats, extraFormats)
-	if s.Format = cmp.Or(c.String("output"), os.Getenv("CHANCERY_OUTPUT"), output.FormatTable); !slices.Contains(formats, s.Format) {
+	chosen := ChosenFormat(c)
+	if s.Format = cmp.Or(chosen, output.FormatTable); !slices.Contains(formats, s.Format) {
 		return nil, Usagef("unknown output format %q: choose one of %s", s.Format, strings.Join(formats, ", "))
 	}
+	if s.Format == output.FormatText {
+		s.Format = output.FormatTable
+	}
+	s.text.stdout, s.text.stderr = TextTerminal(chosen, s.Out, s.Out), TextTerminal(chosen, s.Out, s.ErrOut)
 	if s.Timeout, err = timeLimit(c); err != nil {
 		return nil, err
 	}
@@ -97,6 +105,7 @@ func (s *Session) close() {
 // NoTimeout removes the default time limit, for commands that run until they are stopped.
 func (s *Session) NoTimeout() {
 	s.longRunning = true
+	_ = s.Flush() // the command's next output reports a closed stream
 	if s.IsSet("timeout") {
 		return
 	}
@@ -185,7 +194,7 @@ func (s *Session) Notef(format string, args ...any) {
 	if s.Format == output.FormatJSON || s.Format == output.FormatYAML {
 		return
 	}
-	fmt.Fprintln(s.ErrOut, output.Sanitize(fmt.Sprintf(format, args...)))
+	s.printNote(output.Info, fmt.Sprintf(format, args...))
 }
 
 // Interactive reports whether a person can be asked.
@@ -205,6 +214,9 @@ func (s *Session) Confirm(what, name string) error {
 	}
 	if !s.Interactive() {
 		return Usagef("%s: add --yes to confirm", what)
+	}
+	if err := s.Flush(); err != nil {
+		return err
 	}
 	fmt.Fprintf(s.ErrOut, "%s. Type %q to confirm: ", output.Sanitize(what), output.Sanitize(name))
 	defer s.PauseTimeout()()

@@ -37,7 +37,7 @@ func (s *Session) addCause(err error) error {
 	}
 	for _, p := range slices.Backward(now.Problems) {
 		if strings.HasPrefix(p.Code, "no_quorum") || p.Code == "no_leader" {
-			return &Error{ErrorInfo{Message: p.Message}, err}
+			return &Error{ErrorInfo: ErrorInfo{Message: p.Message}, Cause: err}
 		}
 	}
 	return err

@@ -1,7 +1,6 @@
 package cmdutil
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
@@ -14,15 +13,15 @@ import (
 // Warn prints what a result does not cover. Like Notef, it is silent with -o json or yaml, so the
 // result must contain the warnings too.
 func (s *Session) Warn(warnings []string) {
-	for _, w := range warnings {
-		s.Notef("%s", w)
+	if s.Format != output.FormatJSON && s.Format != output.FormatYAML {
+		s.WarnAlways(warnings)
 	}
 }
 
 // WarnAlways is Warn for output that cannot contain warnings, such as JSON Lines.
 func (s *Session) WarnAlways(warnings []string) {
 	for _, w := range warnings {
-		fmt.Fprintln(s.ErrOut, output.Sanitize(w))
+		s.printNote(output.Warning, w)
 	}
 }
 

@@ -73,10 +73,14 @@ func RunRevocation(s *cmdutil.Session, do cmdutil.Request[*wire.Operation]) erro
 	op, err := cmdutil.Call(s, do, append(WaitOptions(s, level), client.Patience(cmdutil.LeaderTimeout))...)
 	return FinishWith(s, func(op *wire.Operation) error {
 		if !published && !op.AwaitsCRL() {
-			return s.Print(View(op))
+			return Print(s, op)
 		}
-		return PrintAfterCRL(s, op, View)
+		return printResultAfterCRL(s, op)
 	}, op, err, level)
+}
+
+func printResultAfterCRL(s *cmdutil.Session, op *wire.Operation) error {
+	return PrintAfterCRL(s, op, func(op *wire.Operation) output.View { return Result(s, op) })
 }
 
 // PrintAfterCRL calls AwaitCRL and prints the result.

@@ -27,7 +27,7 @@ func RunWithWarnings(s *cmdutil.Session, do cmdutil.Request[*wire.Operation], wa
 	op, err := cmdutil.Call(s, do, append(WaitOptions(s, level), o...)...)
 	return FinishWith(s, func(op *wire.Operation) error {
 		op.Warnings = append(op.Warnings, warnings...)
-		return s.Print(View(op))
+		return Print(s, op)
 	}, op, err, level)
 }
 

@@ -46,7 +46,9 @@ func runWait(s *cmdutil.Session) error {
 	if err == nil && s.String("for") == wire.Published {
 		AwaitPublication(s, op)
 	}
-	return errors.Join(s.Print(View(op)), err)
+	v := View(op)
+	v.Summary = summarizeWait(op, s.String("for"))
+	return errors.Join(s.Print(v), err)
 }
 
 // NewCmdOperations returns the operations command group.
@@ -104,7 +106,7 @@ func WaitOptions(s *cmdutil.Session, level string) []client.Option {
 // Finish prints the outcome of a change after waiting for each given level; "" waits for
 // nothing.
 func Finish(s *cmdutil.Session, op *wire.Operation, err error, levels ...string) error {
-	return FinishWith(s, func(op *wire.Operation) error { return s.Print(View(op)) }, op, err, levels...)
+	return FinishWith(s, func(op *wire.Operation) error { return Print(s, op) }, op, err, levels...)
 }
 
 // FinishWith is like Finish, but calls show to print the operation's last known state.
@@ -157,15 +159,21 @@ func FinishWith(s *cmdutil.Session, show func(*wire.Operation) error, op *wire.O
 	return errors.Join(show(op), waitErr)
 }
 
+// overdueAfter is how long a progress line omits remedies. Most waits end sooner by themselves.
+const overdueAfter = 30 * time.Second
+
 // Follow waits for a level and shows on a terminal what it is waiting for.
 func Follow(s *cmdutil.Session, c *client.Client, op *wire.Operation, level string) (*wire.Operation, error) {
-	said := ""
+	said, started := "", time.Now()
+	status := s.StartTextProgress("waiting for " + waitingFor(op, level, false))
 	last, err := c.WaitFor(s.Ctx, op.RequestID, level, func(o *wire.Operation) {
+		status.Setf("waiting for %s", waitingFor(o, level, time.Since(started) > overdueAfter))
 		if line := progress(o, level); line != said && !o.Has(level) {
-			s.Notef("%s", line)
+			s.Receiptf("%s", line)
 			said = line
 		}
 	})
+	status.Stop()
 	if last == nil {
 		last = op
 	}

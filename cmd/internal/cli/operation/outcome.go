@@ -50,11 +50,17 @@ func waitTimedOut(op *wire.Operation, level string, gone error) error {
 	if why := missing(op); why != "" {
 		message += ". " + why
 	}
+	hint := fmt.Sprintf("chancery wait %s --for %s", op.RequestID, level)
+	unfinished := &cmdutil.Unfinished{
+		Warning: "Stopped waiting for " + waitingFor(op, level, true) + ". The change continues.",
+		Next:    output.Step{Label: waitLabel, Command: hint},
+	}
 	if gone != nil {
 		message += ". Last error: " + gone.Error()
+		unfinished.Warning += " Last error: " + gone.Error()
 	}
-	return &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{Code: "wait_timed_out", Message: message, Hint: fmt.Sprintf("chancery wait %s --for %s", op.RequestID, level),
-		RequestID: op.RequestID, Operation: op, Exit: cmdutil.ExitUnavailable}}
+	return &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{Code: "wait_timed_out", Message: message, Hint: hint,
+		RequestID: op.RequestID, Operation: op, Exit: cmdutil.ExitUnavailable}, Unfinished: unfinished}
 }
 
 // PendingApprovalError reports an operation that waits for approval.
@@ -63,7 +69,8 @@ func PendingApprovalError(op *wire.Operation) error {
 		return &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{Code: wire.PendingApproval, Message: op.Blocked.Message,
 			Hint: op.Blocked.Hint, RequestID: op.RequestID, Operation: op, Exit: cmdutil.ExitPending}}
 	}
-	return &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{Code: wire.PendingApproval, Message: fmt.Sprintf("waiting for approval: proposal %s has %d of %d", op.Proposal, op.Standing(), op.Needs),
+	unfinished := &cmdutil.Unfinished{Next: approvalStep(op)}
+	return &cmdutil.Error{Unfinished: unfinished, ErrorInfo: cmdutil.ErrorInfo{Code: wire.PendingApproval, Message: fmt.Sprintf("waiting for approval: proposal %s has %d of %d", op.Proposal, op.Standing(), op.Needs),
 		Hint: "chancery proposal show " + op.Proposal, RequestID: op.RequestID, Operation: op, Exit: cmdutil.ExitPending}}
 }
 

@@ -151,10 +151,10 @@ func FinishIssuer(s *cmdutil.Session, name string, op *wire.Operation, err error
 				op.Next = append(op.Next, "chancery key wait "+name)
 			}
 			if op.AwaitsCRL() {
-				return PrintAfterCRL(s, op, View)
+				return printResultAfterCRL(s, op)
 			}
 		}
-		return s.Print(View(op))
+		return Print(s, op)
 	}, op, err, level)
 }
 

@@ -1,3 +1,3 @@
-// Package output formats results as tables, JSON, YAML, TOML or CSV. It escapes text that a
+// Package output formats results as text for people, or as tables, JSON, YAML, TOML or CSV. It escapes text that a
 // terminal or a spreadsheet would interpret.
 package output

@@ -16,6 +16,7 @@ import (
 
 // Output formats.
 const (
+	FormatText  = "text" // for people, and the default on a terminal
 	FormatTable = "table"
 	FormatWide  = "wide"
 	FormatJSON  = "json"
@@ -27,7 +28,7 @@ const (
 )
 
 // Formats lists the values of --output.
-var Formats = []string{FormatTable, FormatWide, FormatJSON, FormatYAML, FormatTOML, FormatCSV, FormatExcel, FormatName}
+var Formats = []string{FormatTable, FormatWide, FormatJSON, FormatYAML, FormatTOML, FormatCSV, FormatExcel, FormatName, FormatText}
 
 // View is an answer, ready for every output format.
 type View struct {
@@ -37,6 +38,11 @@ type View struct {
 	Columns int      // the number of columns in a table, 0 = all; wide and csv have all columns
 	Rows    [][]string
 	Text    string // replaces the table; ends with a line break
+
+	// Summary replaces Text and Rows in the text format.
+	Summary *Summary
+	// Optional lists the headings of the columns that a narrow terminal omits, the least useful first.
+	Optional []string
 
 	// Splits lists the columns that hold two values, by heading. CSV has a column for each
 	// value, because spreadsheets read 3/3 and 1-12 as dates.

@@ -141,10 +141,17 @@ func RunContext(ctx context.Context, args []string, in io.Reader, out, errOut io
 	case clustercmd.IsStatusCheck(args):
 		return clustercmd.PrintCheckError(out, err)
 	}
+	var advice []string
+	if advised, ok := errors.AsType[*advisedError](err); ok {
+		advice = advised.advice
+	}
+	if terminal := cmdutil.TextTerminal(cmdutil.FormatIn(args), out, errOut); terminal != nil {
+		return cmdutil.PrintTextError(terminal, err, advice)
+	}
 	asJSON := cmdutil.WantsJSON(args)
 	exit := cmdutil.PrintError(errOut, asJSON, err)
-	if advised, ok := errors.AsType[*advisedError](err); ok && !asJSON {
-		for _, line := range advised.advice {
+	if !asJSON {
+		for _, line := range advice {
 			fmt.Fprintln(errOut, line)
 		}
 	}

@@ -1,0 +1,112 @@
+package output
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/rivo/uniseg"
+)
+
+// programs are the words that start a command in a message.
+var programs = []string{"chancery", "sudo", "systemctl", "journalctl", "ssh-keygen", "openssl", "curl"}
+
+// sentenceOpeners are the words that a message may start with and that are safe to capitalize.
+// Any other first word may be a name, whose letter case matters.
+var sentenceOpeners = strings.Fields(`a add after all also an another any ask assume at based before by cannot certificate
+	certificates check connect consumer could create each every for if increase invalid issuer it its key keys later log make
+	more no node nobody none not nothing once one only pass principal profile proposal retry run see set showing signed skipped some
+	specify start stopped the there these they this timed to unexpected unknown until use verifiers version wait waiting when
+	with without you your`)
+
+// splitWords splits text at spaces, but keeps each command in one piece, so that it can be copied.
+func splitWords(text string) []string {
+	var words []string
+	for text = strings.TrimSpace(text); text != ""; text = strings.TrimLeft(text, " ") {
+		end := strings.IndexByte(text, ' ')
+		switch {
+		case end < 0:
+			end = len(text)
+		case slices.Contains(programs, strings.TrimPrefix(text[:end], "(")):
+			end = commandEnd(text)
+		}
+		words = append(words, text[:end])
+		text = text[end:]
+	}
+	return words
+}
+
+// commandEnd returns the length of the command at the start of text, with the punctuation that ends it.
+func commandEnd(text string) int {
+	quote := byte(0)
+	for i := 0; i < len(text)-1; i++ {
+		switch c := text[i]; {
+		case c == quote:
+			quote = 0
+		case quote != 0:
+		case (c == '\'' || c == '"') && strings.IndexByte(text[i+1:], c) >= 0:
+			quote = c
+		case strings.IndexByte(",;.:)", c) >= 0 && text[i+1] == ' ' && text[i-1] != ' ':
+			return i + 1
+		}
+	}
+	return len(text)
+}
+
+// wrap breaks text into lines of at most width columns. A longer word or command gets its own line.
+// With a width of 0, it breaks nothing.
+func wrap(text string, width int) []string {
+	if width == 0 || displayWidth(text) <= width {
+		return []string{text}
+	}
+	var lines []string
+	var line strings.Builder
+	used := 0
+	for _, word := range splitWords(text) {
+		size := displayWidth(word)
+		if used > 0 && used+1+size > width {
+			lines = append(lines, line.String())
+			line.Reset()
+			used = 0
+		}
+		if line.Len() > 0 {
+			line.WriteByte(' ')
+			used++
+		}
+		line.WriteString(word)
+		used += size
+	}
+	return append(lines, line.String())
+}
+
+// capitalize starts a message with a capital letter, unless its first word may be a name.
+func capitalize(text string) string {
+	first, _, found := strings.Cut(text, " ")
+	if !found || !slices.Contains(sentenceOpeners, first) {
+		return text
+	}
+	return strings.ToUpper(text[:1]) + text[1:]
+}
+
+// oneLine makes text safe for a line whose width is measured.
+func oneLine(text string) string {
+	return strings.NewReplacer("\n", " ", "\t", " ").Replace(Sanitize(text))
+}
+
+func displayWidth(text string) int { return uniseg.StringWidth(text) }
+
+// truncate cuts text to at most width columns.
+func truncate(text string, width int) string {
+	rest, state := text, -1
+	for rest != "" {
+		_, after, size, next := uniseg.FirstGraphemeClusterInString(rest, state)
+		if width -= size; width < 0 {
+			break
+		}
+		rest, state = after, next
+	}
+	return text[:len(text)-len(rest)]
+}
+
+func padding(text string, width int) string {
+	return strings.Repeat(" ", max(0, width-displayWidth(text)))
+}
