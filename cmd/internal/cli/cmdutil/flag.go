@@ -148,8 +148,8 @@ func (f Flag) TakesValue() bool { return f.kind != kindBool }
 // IsHidden reports whether help and completion omit the flag.
 func (f Flag) IsHidden() bool { return f.hidden }
 
-// repeatable reports whether the flag collects several values.
-func (f Flag) repeatable() bool { return f.kind == kindStringSlice || f.kind == kindUint64Slice }
+// IsRepeatable reports whether the flag collects several values.
+func (f Flag) IsRepeatable() bool { return f.kind == kindStringSlice || f.kind == kindUint64Slice }
 
 // IsRequired reports whether the flag must be given.
 func (f Flag) IsRequired() bool { return f.required }
@@ -181,7 +181,7 @@ func (f Flag) Synopsis() string {
 // parse help rely on the mark, because global options are listed without their description.
 func (f Flag) PipedSynopsis() string {
 	text := f.Synopsis()
-	if !f.repeatable() {
+	if !f.IsRepeatable() {
 		return text
 	}
 	return text[:strings.LastIndex(text, " ")+1] + "value ..."
@@ -199,7 +199,7 @@ func (f Flag) Usage() string {
 	if f.required {
 		text += " (required)"
 	}
-	if f.repeatable() {
+	if f.IsRepeatable() {
 		text += " (repeatable)"
 	}
 	if f.defaultText != "" && f.literalDefault() == "" {

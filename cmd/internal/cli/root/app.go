@@ -130,6 +130,7 @@ func RunContext(ctx context.Context, args []string, in io.Reader, out, errOut io
 	if len(args) > 1 && args[1] == completeWord {
 		return complete(app, args[2:], out)
 	}
+	args = expandAliases(app, args)
 	err := execute(ctx, app, args, in, out, errOut)
 	if err == nil {
 		return cmdutil.ExitOK

@@ -127,6 +127,7 @@ func commandsPage() string {
 	markdownTable(&b, []string{"Category", "Commands"}, index)
 	b.WriteString("## Global options\n\n")
 	flagTable(&b, root.Flags)
+	writeAliases(&b)
 	eachCommand(root.Subcommands, func(name string, c *cmdutil.Command) {
 		if c.Hidden {
 			return

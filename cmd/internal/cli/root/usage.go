@@ -28,7 +28,9 @@ func (p *permuter) advise(err error) error {
 	if !current.command.Runnable() {
 		return err
 	}
-	advice := current.advice()
+	// An example that repeats the failed command is no help.
+	typed := strings.Join(append([]string{"example: chancery", p.name()}, p.args...), " ")
+	advice := slices.DeleteFunc(current.advice(), func(line string) bool { return line == typed })
 	if len(p.args) > len(strings.Fields(current.command.Args)) {
 		advice = append(advice, optionsLine(current.command)...)
 	}
@@ -84,6 +86,11 @@ func (p *permuter) unknownCommand(word string, rest []string) error {
 	}
 	if len(found) == 1 && firstFlag != "" {
 		advice = append(advice, optionsLine(found[0].command)...)
+	}
+	if slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name, "chancery ") }) {
+		for i, s := range found { // a lone verb would seem to belong to the other command's group
+			names[i] = "chancery " + s.name
+		}
 	}
 	question := ""
 	if len(found) > 0 {

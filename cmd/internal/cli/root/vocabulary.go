@@ -1,7 +1,7 @@
 package root
 
 // These tables hold the words that users of Vault, step, openssl, kubectl, cosign and gh type.
-// They are suggested and never run, because "delete" could mean revoke or destroy.
+// They are only suggested, because "delete" could mean revoke or destroy. aliases.go has those that run.
 // TestVocabulary checks that everything they suggest exists.
 
 // A translation maps each of the comma-separated entries in from to those in to.
@@ -122,6 +122,8 @@ var phrases = []translation{
 
 // commandNotes adds what a newcomer cannot tell from a command's example.
 var commandNotes = map[string]string{
+	"context use":      "to save a new context, run: chancery context add NAME --addr HOST:PORT --ca FILE --token-file FILE",
+	"key export":       "the command exports public keys without any flag; --format selects their encoding",
 	"crl fetch":        "an issuer's CRLs are at http://PUBLIC/crl/ISSUER.pem; for PUBLIC, run: chancery node list -o wide",
 	"key policy set":   `policy.json has the fields to change, such as {"rotate_every": "30d"}; to see all, run: chancery key policy get NAME`,
 	"key revoke":       "revoking a key is permanent; to pause it, run: chancery key suspend NAME",
