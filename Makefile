@@ -47,7 +47,7 @@ MODULE := github.com/chancery-project/chancery
 # TestOrdinaryBuildCannotBeBroken checks that inlining removes the fault points of these packages.
 INLINED := fsm/fault authority/signing cluster
 QUICK_BUILD := '-gcflags=$(MODULE)/...=-l -dwarf=false' $(INLINED:%=-gcflags=$(MODULE)/%=-dwarf=false)
-vet staticcheck lint test test-servers extended seeded: export GOFLAGS = $(USER_GOFLAGS) $(QUICK_BUILD)
+dev vet staticcheck lint test test-servers extended seeded: export GOFLAGS = $(USER_GOFLAGS) $(QUICK_BUILD)
 # The race detector needs its own build, and instruments every call that is not inlined.
 race: export GOFLAGS = $(USER_GOFLAGS) -gcflags=all=-dwarf=false
 endif
@@ -65,9 +65,12 @@ help: ## list these targets
 build: ## build bin/chancery, with the PKCS#11 driver where cgo is on
 	go build -trimpath -ldflags '$(LDFLAGS)' -o bin/chancery ./cmd/chancery
 
+# This build has the flags of `make test` and no -trimpath, so that the two share the build cache.
 .PHONY: dev
-dev: build ## run a whole cluster here (DEVFLAGS='--nodes 3 --keystore pkcs11')
-	bin/chancery dev --dir .dev $(DEVFLAGS)
+dev: ## run a whole cluster here, with a CA (DEVFLAGS='--nodes 3 --keystore pkcs11')
+	@echo "Building bin/chancery. The first build takes a few minutes."
+	@GOGC=$${GOGC:-400} go build -ldflags '$(LDFLAGS)' -o bin/chancery ./cmd/chancery
+	bin/chancery dev --dir .dev --demo $(DEVFLAGS)
 
 .PHONY: deps
 deps: ## install the tools of every test tier

@@ -64,7 +64,11 @@ func Run(ctx context.Context, o Options, version string, ready func()) (err erro
 			err = errors.Join(err, u.Close())
 		}
 	}()
-	setup, cancel := context.WithTimeout(ctx, setupTimeout)
+	timeout := setupTimeout
+	if o.Demo {
+		timeout += DemoTimeout
+	}
+	setup, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	if err := c.setUp(setup); err != nil {
 		return fmt.Errorf("%w\nthe nodes' logs are in %s", err, filepath.Join(o.Dir, "n*", "log"))
@@ -132,6 +136,11 @@ func (c *Cluster) setUp(ctx context.Context) error {
 	}
 	if err := c.people(ctx, admin); err != nil { // a node that is starting refuses connections
 		return err
+	}
+	if c.Demo {
+		if err := c.createDemoCA(ctx, admin); err != nil {
+			return fmt.Errorf("create the certificate authority %s: %w; to start without it, pass --demo=false", DemoIssuer, err)
+		}
 	}
 	return c.writeEnv(ctx, admin)
 }

@@ -29,6 +29,7 @@ type Options struct {
 	Say      func(format string, args ...any)
 
 	ESTLabel string // ISSUER.PROFILE that new nodes serve over EST; "" = no listener
+	Demo     bool   // create the CA DemoIssuer, unless it exists
 }
 
 // MaxNodes of a development cluster.

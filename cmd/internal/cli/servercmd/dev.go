@@ -18,10 +18,18 @@ import (
 
 	"github.com/chancery-project/chancery/cmd/dev"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/fsm/shell"
 )
 
 const devDetachTimeout = 3 * time.Minute
+
+const (
+	startedDev  cmdutil.Sentence = "Started {name}"
+	stoppedDev  cmdutil.Sentence = "Stopped the development cluster"
+	killedNode  cmdutil.Sentence = "Killed node {name}"
+	startedNode cmdutil.Sentence = "Started node {name}"
+)
 
 // NewCmdDev returns the dev command group.
 func NewCmdDev() *cmdutil.Command {
@@ -31,6 +39,7 @@ func NewCmdDev() *cmdutil.Command {
 		Summary:  "run a local cluster for development",
 		Examples: []string{
 			"chancery dev",
+			"chancery dev --demo",
 			"chancery dev --nodes 5 --keystore pkcs11 --detach",
 		},
 		Flags: []cmdutil.Flag{
@@ -43,8 +52,10 @@ func NewCmdDev() *cmdutil.Command {
 				}).Lenient().Default("soft"),
 			cmdutil.String("module", "load the PKCS#11 module at `PATH`"),
 			cmdutil.String("est", "serve EST for `LABEL`, which is ISSUER.PROFILE"),
+			cmdutil.Bool("demo", "create a certificate authority named "+dev.DemoIssuer+", unless it exists"),
 			cmdutil.Bool("detach", "run in the background, and return once every node can sign"),
 		},
+		Sentence: startedDev,
 		RunLocal: startDev,
 		Subcommands: []*cmdutil.Command{
 			newCmdDevStop(),
@@ -62,7 +73,9 @@ func newCmdDevStop() *cmdutil.Command {
 		Flags: []cmdutil.Flag{
 			devDirFlag(),
 		},
-		RunLocal: controlDev(0, "the cluster has stopped; to start it again: chancery dev --dir {dir}"),
+		Sentence: stoppedDev,
+		RunLocal: controlDev(0, stoppedDev, output.Step{Label: "Start it again", Command: "chancery dev --dir {dir}"},
+			"the cluster has stopped; to start it again: chancery dev --dir {dir}"),
 	}
 }
 
@@ -75,7 +88,9 @@ func newCmdDevKill() *cmdutil.Command {
 		Flags: []cmdutil.Flag{
 			devDirFlag(),
 		},
-		RunLocal: controlDev(1, "n{n} was killed; to start it again: chancery dev start {n} --dir {dir}"),
+		Sentence: killedNode,
+		RunLocal: controlDev(1, killedNode, output.Step{Label: "Start it again", Command: "chancery dev start {n} --dir {dir}"},
+			"n{n} was killed; to start it again: chancery dev start {n} --dir {dir}"),
 	}
 }
 
@@ -88,13 +103,16 @@ func newCmdDevStart() *cmdutil.Command {
 		Flags: []cmdutil.Flag{
 			devDirFlag(),
 		},
-		RunLocal: controlDev(1, "n{n} was started and will sign once it has caught up: chancery status"),
+		Sentence: startedNode,
+		RunLocal: controlDev(1, startedNode, output.Step{Label: "See whether it has caught up", Command: "chancery status"},
+			"n{n} was started and will sign once it has caught up: chancery status"),
 	}
 }
 
 // controlDev returns an action that sends its command to the running cluster. It then prints
-// done, with {n} replaced by the node's number and {dir} by the cluster's directory.
-func controlDev(args int, done string) func(*cli.Context) error {
+// the sentence and the next step in the text format, and done in the others. In next and done, it
+// replaces {n} by the node's number and {dir} by the cluster's directory.
+func controlDev(args int, sentence cmdutil.Sentence, next output.Step, done string) func(*cli.Context) error {
 	return func(c *cli.Context) error {
 		if c.NArg() > args {
 			return cmdutil.Usagef("unexpected argument %q", c.Args().Get(args))
@@ -103,7 +121,12 @@ func controlDev(args int, done string) func(*cli.Context) error {
 			return err
 		}
 		node := strings.TrimPrefix(c.Args().First(), "n")
-		fmt.Fprintln(c.App.ErrWriter, strings.NewReplacer("{n}", node, "{dir}", shell.Quote(c.String("dir"))).Replace(done))
+		fill := strings.NewReplacer("{n}", node, "{dir}", shell.Quote(c.String("dir"))).Replace
+		summary := &output.Summary{Status: output.Done, Sentence: sentence.Past("n" + node),
+			Next: output.Step{Label: next.Label, Command: fill(next.Command)}}
+		if !announceDev(c, summary) {
+			fmt.Fprintln(c.App.ErrWriter, fill(done))
+		}
 		return nil
 	}
 }
@@ -126,8 +149,21 @@ func runDev(c *cli.Context) error {
 	ctx, stop := signal.NotifyContext(c.Context, syscall.SIGTERM, os.Interrupt)
 	defer stop()
 	say := func(format string, args ...any) { fmt.Fprintf(c.App.ErrWriter, format+"\n", args...) }
-	o := dev.Options{Dir: c.String("dir"), Nodes: c.Int("nodes"), KeyStore: c.String("keystore"), Module: c.String("module"), ESTLabel: c.String("est"), Binary: binary, Say: say}
-	return dev.Run(ctx, o, cmdutil.Version, func() { greet(say, o) })
+	o := dev.Options{Dir: c.String("dir"), Nodes: c.Int("nodes"), KeyStore: c.String("keystore"), Module: c.String("module"), ESTLabel: c.String("est"),
+		Demo: c.Bool("demo"), Binary: binary}
+	progress := startDevProgress(c)
+	defer progress.Stop()
+	o.Say = func(format string, args ...any) {
+		if visible := progress.Setf(format, args...); !visible {
+			say(format, args...)
+		}
+	}
+	return dev.Run(ctx, o, cmdutil.Version, func() {
+		progress.Stop()
+		if !announceDev(c, runningSummary(c, binary)) {
+			greet(say, o)
+		}
+	})
 }
 
 func readyMessage(nodes int) string {
@@ -171,6 +207,9 @@ func detachDev(c *cli.Context) error {
 	if c.IsSet("est") {
 		cmd.Args = append(cmd.Args, "--est", c.String("est"))
 	}
+	if c.Bool("demo") {
+		cmd.Args = append(cmd.Args, "--demo")
+	}
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := cmd.Start(); err != nil {
@@ -180,14 +219,24 @@ func detachDev(c *cli.Context) error {
 }
 
 func awaitDev(c *cli.Context, cmd *exec.Cmd, env, log string) error {
-	ctx, cancel := context.WithTimeout(c.Context, devDetachTimeout)
+	timeout := devDetachTimeout
+	if c.Bool("demo") {
+		timeout += dev.DemoTimeout
+	}
+	ctx, cancel := context.WithTimeout(c.Context, timeout)
 	defer cancel()
+	progress := startDevProgress(c)
+	defer progress.Stop()
 	ended := make(chan error, 1)
 	go func() { ended <- cmd.Wait() }()
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
 	for {
 		if _, err := os.Stat(env); err == nil {
+			progress.Stop()
+			if announceDev(c, runningSummary(c, cmd.Path)) {
+				return nil
+			}
 			fmt.Fprintf(c.App.ErrWriter, "%s\nNext: . %s\nTo stop the cluster: chancery dev stop --dir %s\n", readyMessage(c.Int("nodes")), shell.Quote(env), shell.Quote(filepath.Dir(env)))
 			return nil
 		}
