@@ -54,20 +54,29 @@ func replaceKeptKey(s *cmdutil.Session, out *outputFile, file string) (csr []byt
 // issueAndRun calls issue until the cluster has answered, and then keeps the certificate renewed.
 // Like run, it returns nil when ctx ends.
 func (r *renewer) issueAndRun(ctx context.Context, issue func(requestID string) error) error {
+	if done, err := r.retryWhileUnavailable(ctx, issue); !done {
+		return err
+	}
+	return r.run(ctx)
+}
+
+// retryWhileUnavailable calls step until it succeeds or the cluster refuses it. If ctx ends first,
+// the step is not done, and there is no error.
+func (r *renewer) retryWhileUnavailable(ctx context.Context, step func(requestID string) error) (done bool, err error) {
 	for ctx.Err() == nil {
 		id, _ := r.requestID()
-		err := issue(id)
+		err := step(id)
 		if err == nil {
 			r.id, r.fails = "", 0
-			return r.run(ctx)
+			return true, nil
 		}
 		if ctx.Err() != nil {
 			break
 		}
 		if e := cmdutil.DescribeError(err); !e.Retryable && e.Exit != cmdutil.ExitUnavailable && e.Exit != cmdutil.ExitUnknown {
-			return err
+			return false, err
 		}
 		r.sleep(ctx, r.failed("cannot issue the certificate; will retry", err, issueBackoff))
 	}
-	return nil
+	return false, nil
 }

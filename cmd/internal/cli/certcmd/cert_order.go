@@ -19,31 +19,47 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/shell"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
 func newCmdCertIssue() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:    "issue",
+		Args:    "[NAME] ...",
 		Summary: "generate a private key locally and issue a certificate for it",
 		Description: `
-			Use --key-out to choose where the private key is written. To write the key and the
-			certificates to one PKCS#12 file instead, give --out a name that ends in .p12 or .pfx. A
-			PKCS#12 file requires --password-file.
+			Each NAME is a DNS name or an IP address. The command writes the certificate to NAME.pem
+			and the private key to NAME.key, after the first name. It uses the only issuing CA that
+			you may use. If the profile server does not permit your names, it uses the only stored
+			profile for TLS servers that does. Without a NAME, --issuer, --out and --key-out are
+			required.
 
-			With --daemon, the command then keeps running like 'chancery cert renew --daemon', for
-			example as a sidecar. It waits for an unavailable cluster. Each start issues a new
-			certificate, for the key in --key-out if that file exists and the profile's
-			max_key_lifetime allows it.`,
+			Add --root-out to also write the root certificate, with which clients verify the server.
+			For mutual TLS, do so for both services, and have each trust that root. A certificate for
+			names that an admin has granted to a service works for both servers and clients. An admin
+			or operator gets such a certificate with --profile workload.
+
+			With --daemon, the command keeps running and renews the certificate, like 'chancery cert
+			renew --daemon'. It waits for an unavailable cluster. After a restart, it resumes from a
+			valid certificate for the same names, and needs no token. Without a NAME, each start
+			issues a new certificate, for the key in --key-out if that file exists and the profile's
+			max_key_lifetime allows it.
+
+			To write the key and the certificates to one PKCS#12 file, give --out a name that ends in
+			.p12 or .pfx, and add --password-file.`,
 		Examples: []string{
+			"chancery cert issue web.corp.test",
+			"chancery cert issue web.corp.test 10.0.0.5 --root-out root.pem",
+			"chancery --context ./web.context cert issue web.corp.test --daemon --exec 'systemctl reload nginx'",
 			"chancery cert issue --issuer corp --dns db.corp.test --out db.pem --key-out db.key",
-			"chancery cert issue --issuer corp --dns app.corp.test --out app.p12 --password-file pw",
+			"chancery cert issue app.corp.test --out app.p12 --password-file pw",
 		},
-		Flags: slices.Concat(orderFlags(), []cmdutil.Flag{
+		Flags: slices.Concat([]cmdutil.Flag{issuerFlag().DefaultText("the only issuing CA that you may use")}, orderFlags(), []cmdutil.Flag{
 			cmdutil.String("cn", "request the common name `NAME`, if the profile allows it").AllowEmpty(),
 			cmdutil.Enum("key-type", "generate a key of `TYPE`", pki.KeyTypes...).Default(pki.KeyP256),
-			cmdutil.OutputFile("key-out", "write the private key to a new `FILE` as PKCS#8 PEM with mode 0600"),
-			certificateOutFlag().Required(),
+			cmdutil.OutputFile("key-out", "write the private key to a new `FILE` as PKCS#8 PEM with mode 0600").DefaultText("NAME.key"),
+			certificateOutFlag().DefaultText("NAME.pem"),
 			passwordFileFlag(),
 			legacyPKCS12Flag(),
 			rootOutFlag(),
@@ -52,8 +68,9 @@ func newCmdCertIssue() *cmdutil.Command {
 			execFlag(),
 			execTimeoutFlag(),
 		}),
-		Mutates: true,
-		Run:     issueCert,
+		Mutates:  true,
+		Sentence: "Issued a certificate for {name}",
+		Run:      issueCert,
 	}
 }
 
@@ -62,6 +79,10 @@ func newCmdCertIssue() *cmdutil.Command {
 // removes the key only if the cluster has refused for good. If the outcome is unknown, the
 // file is needed to repeat the request: the same key and request id give the same request.
 func issueCert(s *cmdutil.Session) error {
+	names, err := namesAndFiles(s)
+	if err != nil {
+		return err
+	}
 	file := s.String("key-out")
 	if file == "" && !cmdutil.IsPKCS12(s.String("out")) {
 		return cmdutil.Usagef("chancery cert issue requires --key-out FILE, unless --out ends in .p12 or .pfx")
@@ -99,6 +120,21 @@ func issueCert(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
+	switch {
+	case s.NArg() == 0:
+	case daemon == nil:
+		if err := chooseIssuerAndProfile(s, names); err != nil {
+			return err
+		}
+	default:
+		if cert := resumableCertificate(s, daemon, names); cert != nil {
+			return daemon.resume(s, cert)
+		}
+		done, err := daemon.retryWhileUnavailable(s.Ctx, func(string) error { return chooseIssuerAndProfile(s, names) })
+		if !done {
+			return err
+		}
+	}
 	key, made, err := keyToCertify(s, file)
 	if err != nil {
 		return err
@@ -109,14 +145,14 @@ func issueCert(s *cmdutil.Session) error {
 	}
 	out := outputFile{name: s.String("out"), keystore: store, key: key}
 	issue := func(id string) error {
-		err := order(s, csr, ttl, id, out)
+		err := order(s, names, csr, ttl, id, out)
 		if wire.CodeOf(err) != wire.KeyTooOld || daemon == nil || out.newKey != nil {
 			return err
 		}
 		if csr, err = replaceKeptKey(s, &out, file); err != nil {
 			return err
 		}
-		return order(s, csr, ttl, id, out)
+		return order(s, names, csr, ttl, id, out)
 	}
 	if daemon != nil {
 		return daemon.issueAndRun(s.Ctx, issue) // the next start uses the key
@@ -165,8 +201,12 @@ func keyToCertify(s *cmdutil.Session, file string) (key crypto.Signer, made bool
 
 func keptKey(s *cmdutil.Session, file string) (crypto.Signer, error) {
 	if s.RequestID() == "" && !s.Bool("daemon") {
-		return nil, &wire.Error{Code: "key_exists", Message: file + " already exists and will not be overwritten; no request was sent",
-			Hint: "choose another file, or pass --request-id to retry the request that created this key"}
+		hint := "choose another file, or pass --request-id to retry the request that created this key"
+		if _, err := os.Stat(s.String("out")); err == nil && s.NArg() > 0 {
+			hint = "choose other files with --out and --key-out, or renew the certificate: chancery cert renew " +
+				shell.Quote(s.String("out")) + " --key-file " + shell.Quote(file)
+		}
+		return nil, &wire.Error{Code: "key_exists", Message: file + " already exists and will not be overwritten; no request was sent", Hint: hint}
 	}
 	key, err := s.ReadPrivateKey(file)
 	if err != nil {
@@ -199,14 +239,15 @@ func newCmdCertSign() *cmdutil.Command {
 		Name:     "sign",
 		Summary:  "issue a certificate for a certificate signing request",
 		Examples: []string{"chancery cert sign --issuer corp --csr db.csr --out db.pem"},
-		Flags: slices.Concat(orderFlags(), []cmdutil.Flag{
+		Flags: slices.Concat([]cmdutil.Flag{issuerFlag().Required()}, orderFlags(), []cmdutil.Flag{
 			cmdutil.InputFile("csr", "read the PKCS#10 request from `FILE` (PEM or DER)").Required(),
 			cmdutil.Bool("only-names", "ignore the names in the request and use only --dns, --ip, --uri, --email and --upn"),
 			certificateOutFlag(),
 			rootOutFlag(),
 		}),
-		Mutates: true,
-		Run:     signCSR,
+		Mutates:  true,
+		Sentence: "Issued a certificate for {name}",
+		Run:      signCSR,
 	}
 }
 
@@ -225,7 +266,7 @@ func signCSR(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
-	return order(s, csr, ttl, cmp.Or(s.RequestID(), client.NewRequestID()), outputFile{name: s.String("out")})
+	return order(s, flagNames(s), csr, ttl, cmp.Or(s.RequestID(), client.NewRequestID()), outputFile{name: s.String("out")})
 }
 
 func orderTTL(s *cmdutil.Session) (lifecycle.Milliseconds, error) {
@@ -243,10 +284,10 @@ func checkWritable(out, rootOut string) error {
 	return cmp.Or(cmdutil.CheckReplaceable(out), cmdutil.CheckReplaceable(rootOut))
 }
 
-func order(s *cmdutil.Session, csr []byte, ttl lifecycle.Milliseconds, id string, file outputFile) error {
+func order(s *cmdutil.Session, names pki.Names, csr []byte, ttl lifecycle.Milliseconds, id string, file outputFile) error {
 	order := wire.IssueCertificate{Profile: s.String("profile"), CSR: string(csr), TTL: ttl,
-		DNS: s.StringSlice("dns"), IPs: s.StringSlice("ip"), URIs: s.StringSlice("uri"), Emails: s.StringSlice("email"), OnlyNames: s.Bool("only-names"),
-		UPNs: s.StringSlice("upn"), Subject: s.StringSlice("subject"), Policies: s.StringSlice("policy")}
+		DNS: names.DNS, IPs: names.IPs, URIs: names.URIs, Emails: names.Emails, OnlyNames: s.Bool("only-names"),
+		UPNs: names.UPNs, Subject: s.StringSlice("subject"), Policies: s.StringSlice("policy")}
 	out, err := cmdutil.Call(s, func(c *client.Client, ctx context.Context, o ...client.Option) (*wire.IssuedCertificate, error) {
 		return c.IssueCertificate(ctx, s.String("issuer"), order, o...)
 	}, s.ChangeOptions(client.WithRequestID(id))...)
@@ -272,7 +313,7 @@ func keepCertificate(s *cmdutil.Session, out outputFile, c *wire.IssuedCertifica
 	if err := writeIssued(s, out, c); err != nil {
 		return err
 	}
-	if err := s.Print(issuedView(c)); err != nil {
+	if err := s.Print(writtenView(s, c, out.name, s.String("key-out"))); err != nil {
 		return err
 	}
 	return checkRootWritten(s, c)
@@ -325,11 +366,14 @@ func replace(s *cmdutil.Session, name string, b []byte) error {
 	return cmdutil.ReplaceFile(name, b, 0o644)
 }
 
+func issuerFlag() cmdutil.Flag {
+	return cmdutil.String("issuer", "sign the certificate with `ISSUER`").Complete(cmdutil.IssuerNames)
+}
+
 func orderFlags() []cmdutil.Flag {
 	return []cmdutil.Flag{
-		cmdutil.String("issuer", "sign the certificate with `ISSUER`").Required().Complete(cmdutil.IssuerNames),
 		cmdutil.String("profile", "apply the certificate profile `PROFILE`").
-			Default("server").Complete(cmdutil.ProfileNames),
+			Default(defaultProfile).Complete(cmdutil.ProfileNames),
 		cmdutil.StringSlice("dns", "add the DNS name `NAME`"),
 		cmdutil.StringSlice("ip", "add the IP address `ADDRESS`"),
 		cmdutil.StringSlice("uri", "add `URI`, such as spiffe://example.org/service"),

@@ -84,7 +84,7 @@ var fileFlagCases = map[string]fileFlagCase{
 	"restore --sign-as":               {"key.pem", "token"},
 	"seal --config":                   {"invalid.toml", "--local"},
 	"cert renew --key-file":           {"key.pem", "leaf.pem"},
-	"cert issue --password-file":      {"token", "--out output.p12"},
+	"cert issue --password-file":      {"token", "--issuer corp --out output.p12"},
 	"cert renew --password-file":      {"token", "leaf.p12"},
 	"ceremony check --password-file":  {sample: "token"},
 	"ceremony export --password-file": {sample: "token"},
