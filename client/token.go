@@ -7,6 +7,7 @@ import (
 	"os"
 	"sync"
 
+	"github.com/chancery-project/chancery/client/config"
 	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -69,6 +70,9 @@ func (t *token) read() (string, error) {
 	}
 	s, err := userinput.Token(t.file, b)
 	if err != nil {
+		if _, errContext := config.ReadFile(t.file); errContext == nil {
+			return "", fmt.Errorf("%s is a context file: pass its path in --context or CHANCERY_CONTEXT instead", t.file)
+		}
 		return "", fmt.Errorf("read the token: %w", err)
 	}
 	t.text = s

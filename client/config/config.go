@@ -1,5 +1,5 @@
 // Package config finds the cluster and the credentials as the command line does: in the
-// environment, and in the contexts that `chancery context add` stores.
+// environment, in the contexts that `chancery context add` stores, and in context files.
 package config
 
 import (

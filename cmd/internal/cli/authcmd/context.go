@@ -104,6 +104,9 @@ func newCmdContextUse() *cmdutil.Command {
 }
 
 func useContext(s *cmdutil.Session) error {
+	if config.IsFile(s.Arg(0)) {
+		return cmdutil.Usagef("a context file cannot be the default: pass it to --context, or set CHANCERY_CONTEXT=%s", shell.Quote(s.Arg(0)))
+	}
 	all, err := config.Load()
 	if err != nil {
 		return err

@@ -55,6 +55,8 @@ var loginProviderNames = cmdutil.ListCompleter((*client.Client).LoginProviders, 
 
 func login(s *cmdutil.Session) error {
 	switch {
+	case s.ContextFile() != "":
+		return cmdutil.Usagef("%s is a context file, which has its own token: to log in, select a saved context, or create one with chancery context add", s.ContextFile())
 	case s.IsSet("sso") && s.IsSet("ssh-key"):
 		return cmdutil.Usagef("--sso cannot be combined with --ssh-key; to sign changes with that key, pass it to --sign-as")
 	case s.IsSet("sso"):

@@ -155,6 +155,9 @@ func NewCmdLogout() *cmdutil.Command {
 }
 
 func logout(s *cmdutil.Session) error {
+	if file := s.ContextFile(); file != "" {
+		return cmdutil.Usagef("%s is a context file, and not a login: find its token's ID with chancery auth whoami, then run chancery token revoke ID", file)
+	}
 	contextName, file, err := ssoFile(s)
 	if err != nil {
 		return err

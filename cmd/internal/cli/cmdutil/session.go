@@ -148,6 +148,9 @@ func (s *Session) Client() (*client.Client, error) {
 		Timeout: s.Timeout, Patience: readPatience, Stale: s.Bool("stale"), OnAnswer: s.onResponse, OnRecovery: s.onRecovery, Dial: DialNode,
 		Logger: slog.New(slog.NewTextHandler(s.ErrOut, &slog.HandlerOptions{Level: level})),
 	}
+	if cfg.TokenSource == nil {
+		cfg.TokenSource = s.ContextFileToken()
+	}
 	sso.Configure(&cfg)
 	conn, err := client.New(cfg)
 	if err != nil {

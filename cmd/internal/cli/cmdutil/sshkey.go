@@ -84,7 +84,10 @@ func AgentKey(ctx context.Context, publics ...ssh.PublicKey) (*sshsign.Key, erro
 // signAs returns the value of client.Config.SignAs. It opens the key when the first change is signed,
 // so that other commands do not prompt for its passphrase.
 func (s *Session) signAs() func() (ssh.Signer, error) {
-	file := cmp.Or(s.String("sign-as"), os.Getenv("CHANCERY_SIGN_AS"))
+	file := s.String("sign-as")
+	if s.ContextFile() == "" { // a context file borrows no credential from the environment
+		file = cmp.Or(file, os.Getenv("CHANCERY_SIGN_AS"))
+	}
 	if file == "" {
 		return nil
 	}

@@ -98,6 +98,9 @@ func keyCacheFile(consumer, out string) string {
 
 // deferTokenErrors lets the client start without a usable token file, which only reporting needs.
 func deferTokenErrors(s *cmdutil.Session) {
+	if s.TokenSource == nil {
+		s.TokenSource = s.ContextFileToken()
+	}
 	name := s.Profile.TokenFile
 	if info, err := os.Stat(name); name == "" || s.TokenSource != nil || err == nil && !info.Mode().IsRegular() {
 		return // a pipe can be read only once
