@@ -12,10 +12,12 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
+	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/cmd/internal/principalnames"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/shell"
 	"github.com/chancery-project/chancery/fsm/sshsig"
@@ -44,11 +46,12 @@ func newCmdPrincipalGrant() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:     "grant",
 		Args:     "NAME",
-		Summary:  "add roles or credentials to a principal",
-		Examples: []string{"chancery principal grant carol --role 'signer:release-*'"},
+		Summary:  "add roles, credentials or certificate names to a principal",
+		Examples: []string{"chancery principal grant carol --role 'signer:release-*'", "chancery principal grant web --dns www.corp.test"},
 		Flags:    append(grantFlags("add"), ssoOnlyFlag()),
 		Complete: []cmdutil.Completer{cmdutil.PrincipalNames},
 		Mutates:  true,
+		Sentence: "Granted access to {name}",
 		Run:      editPrincipal(wire.AddPrincipal{Add: true}),
 	}
 }
@@ -57,11 +60,12 @@ func newCmdPrincipalUngrant() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:     "ungrant",
 		Args:     "NAME",
-		Summary:  "remove roles or credentials from a principal",
+		Summary:  "remove roles, credentials or certificate names from a principal",
 		Examples: []string{"chancery principal ungrant carol --role operator", "chancery principal ungrant carol --ssh-key stolen.pub --compromised"},
 		Flags:    append(grantFlags("remove"), compromisedFlag(), cmdutil.Bool("sso-only", "allow credentials other than single sign-on again")),
 		Complete: []cmdutil.Completer{cmdutil.PrincipalNames},
 		Mutates:  true,
+		Sentence: "Removed access from {name}",
 		Run:      editPrincipal(wire.AddPrincipal{Take: true}),
 	}
 }
@@ -89,37 +93,54 @@ func newCmdPrincipalShow() *cmdutil.Command {
 		Summary:  "show a principal's roles and credentials",
 		Examples: []string{"chancery principal show carol"},
 		Complete: []cmdutil.Completer{cmdutil.PrincipalNames},
-		Run: cmdutil.ShowAction((*client.Client).Principal, func(p *wire.Principal) output.View {
-			v := output.View{Value: p, Names: []string{p.Name}}
-			v.AddField("principal", p.Name)
-			v.AddField("kind", string(p.Kind))
-			v.AddField("state", revokedText(p.RevokedAt))
-			if p.Team != "" {
-				v.AddField("team", p.Team)
-			}
-			for _, r := range p.Roles {
-				v.AddField("role", r)
-			}
-			for _, k := range p.SSHKeys {
-				v.AddField("ssh key", k)
-			}
-			for _, k := range p.Certs {
-				v.AddField("certificate", k)
-			}
-			for _, i := range p.JWTs {
-				v.AddField("token of", i)
-			}
-			for _, i := range p.ExactJWTs {
-				v.AddField("exact match", i)
-			}
-			if p.SSOOnly {
-				v.AddField("login", "single sign-on only")
-			}
-			v.AddField("live tokens", fmt.Sprint(p.Tokens))
-			v.AddField("created", output.Time(p.Created.At)+" by "+p.Created.By)
-			return v
-		}),
+		Run:      showPrincipal,
 	}
+}
+
+func showPrincipal(s *cmdutil.Session) error {
+	p, err := cmdutil.Call(s, cmdutil.WithArg((*client.Client).Principal, s.Arg(0)))
+	if err != nil {
+		return err
+	}
+	stored, err := readNames(s, p.Name)
+	if err != nil {
+		return err
+	}
+	names := stored.names
+	v := output.View{Names: []string{p.Name}, Value: struct {
+		*wire.Principal
+		DNS  []string `json:"dns,omitempty"`
+		IPs  []string `json:"ips,omitempty"`
+		URIs []string `json:"uris,omitempty"`
+	}{p, names.DNS, names.IPs, names.URIs}}
+	v.AddField("principal", p.Name)
+	v.AddField("kind", string(p.Kind))
+	v.AddField("state", revokedText(p.RevokedAt))
+	if p.Team != "" {
+		v.AddField("team", p.Team)
+	}
+	for _, r := range p.Roles {
+		v.AddField("role", r)
+	}
+	for _, k := range p.SSHKeys {
+		v.AddField("ssh key", k)
+	}
+	for _, k := range p.Certs {
+		v.AddField("certificate", k)
+	}
+	for _, i := range p.JWTs {
+		v.AddField("token of", i)
+	}
+	for _, i := range p.ExactJWTs {
+		v.AddField("exact match", i)
+	}
+	if p.SSOOnly {
+		v.AddField("login", "single sign-on only")
+	}
+	v.AddField("live tokens", fmt.Sprint(p.Tokens))
+	v.AddField("created", output.Time(p.Created.At)+" by "+p.Created.By)
+	v.AddField("certificate names", strings.Join(principalnames.All(names), " "))
+	return s.Print(v)
 }
 
 func newCmdPrincipalRevoke() *cmdutil.Command {
@@ -135,6 +156,7 @@ func newCmdPrincipalRevoke() *cmdutil.Command {
 		},
 		Complete: []cmdutil.Completer{cmdutil.PrincipalNames},
 		Mutates:  true,
+		Sentence: "Revoked principal {name}",
 		Run:      runPrincipalRevoke,
 	}
 }
@@ -156,22 +178,33 @@ func newCmdPrincipalAdd() *cmdutil.Command {
 		Args:    "NAME",
 		Summary: "add a user or service",
 		Description: `
+			With --dns, --ip or --uri, the principal may request TLS server and client certificates for
+			exactly those names, from every issuer on which it has the signer role. The names are
+			stored in the profile principal-NAME, which only an admin of all keys can change.
+
+			With --context-out, the command also creates an API token. Copy that file to the service's
+			machine, and pass its path to --context.
+
 			A team lead, who has a role such as admin:pay-*, can add service accounts with names that
 			match that pattern. They can have the lead's own roles, except admin, operator and approver.`,
 		Examples: []string{
 			"chancery principal add carol --ssh-key carol.pub --role operator",
 			"chancery principal add ci-bot --role signer:ci",
+			"chancery principal add web --role signer:corp --dns web.corp.test --context-out web.context",
 			"chancery principal add ci-job --role signer:ci --jwt 'github repository_id=123 ref=refs/heads/main'",
 			"chancery principal add dana --role admin --jwt 'corp sub=00u1' --ssh-key dana.pub --sso-only",
 		},
 		Flags: slices.Concat([]cmdutil.Flag{
 			cmdutil.Enum("kind", "set the principal's `KIND`", lifecycle.Person, lifecycle.Service).
 				Lenient().DefaultText("person with --ssh-key, otherwise service"),
-			cmdutil.Bool("replace", "replace all roles and credentials of an existing principal"),
+			cmdutil.Bool("replace", "replace all roles, credentials and certificate names of an existing principal"),
 			ssoOnlyFlag(),
+			cmdutil.ContextOutFlag(),
+			cmdutil.String("ttl", "expire the API token of --context-out after `DURATION`, such as 8h or 30d").DefaultText("30d"),
 		}, grantFlags("add")),
 		Complete: []cmdutil.Completer{cmdutil.PrincipalNames},
 		Mutates:  true,
+		Sentence: "Added principal {name}",
 		Run:      addPrincipal,
 	}
 }
@@ -186,7 +219,14 @@ func addPrincipal(s *cmdutil.Session) error {
 			p.Kind = lifecycle.Person
 		}
 	}
-	err := operation.RunFenced(s, grantRequest(s, p))
+	if p.Replace {
+		s.Sentence = "Replaced principal {name}"
+	}
+	names, err := certificateNames(s)
+	if err != nil {
+		return err
+	}
+	err = changePrincipal(s, p, names)
 	if wire.CodeOf(err) != wire.AlreadyExists || p.Replace {
 		return err
 	}
@@ -205,18 +245,30 @@ func grantRequest(s *cmdutil.Session, p wire.AddPrincipal) cmdutil.Request[*wire
 		if err != nil {
 			return op, err
 		}
-		for _, role := range p.Roles {
-			_, key, scoped := strings.Cut(role, ":")
-			if !scoped || strings.Contains(key, "*") || !s.KeyIsMissing(key) {
-				continue
-			}
-			warning := fmt.Sprintf("found no key named %q: the role %s will apply to any key that gets this name", key, role)
-			if s.Format == output.FormatJSON || s.Format == output.FormatYAML {
-				op.Warnings = append(op.Warnings, warning)
-			}
-			s.Notef("%s", warning)
+		if !p.Take {
+			warnAboutMissingKeys(s, op, p.Roles)
 		}
 		return op, nil
+	}
+}
+
+func warnAboutMissingKeys(s *cmdutil.Session, op *wire.Operation, roles []string) {
+	var missing []string
+	for _, role := range roles {
+		_, key, scoped := strings.Cut(role, ":")
+		if !scoped || strings.Contains(key, "*") || !s.KeyIsMissing(key) {
+			continue
+		}
+		warning := fmt.Sprintf("found no key named %q: the role %s will apply to any key that gets this name", key, role)
+		if s.Format == output.FormatJSON || s.Format == output.FormatYAML {
+			op.Warnings = append(op.Warnings, warning)
+		}
+		s.Receiptf("%s", warning)
+		missing = append(missing, role)
+	}
+	if len(missing) > 0 && s.IsText() {
+		op.Warnings = append(op.Warnings, fmt.Sprintf("No key matches %s yet. The %s will apply to any key that gets the name.",
+			output.List(missing), output.Plural(len(missing), "role", "roles")))
 	}
 }
 
@@ -227,22 +279,58 @@ func editPrincipal(p wire.AddPrincipal) func(*cmdutil.Session) error {
 		if err := namePrincipal(s, &p); err != nil {
 			return err
 		}
-		if len(p.Roles)+len(p.SSHKeys)+len(p.Certs)+len(p.JWTs) == 0 && !p.SSOOnly {
-			return cmdutil.Usagef("specify at least one of --role, --ssh-key, --cert-of, --jwt and --sso-only")
+		names, err := certificateNames(s)
+		if err != nil {
+			return err
 		}
-		if !p.Take {
-			return operation.RunFenced(s, grantRequest(s, p))
+		if isEmptyEdit(p) && names.Empty() {
+			return cmdutil.Usagef("specify at least one of --role, --ssh-key, --cert-of, --jwt and --sso-only, or a name with --dns, --ip or --uri")
 		}
-		edit := cmdutil.WithArg((*client.Client).AddPrincipal, p)
+		s.Sentence = editSentence(p, names)
 		if !s.Bool("compromised") {
-			return operation.RunFenced(s, edit)
+			return changePrincipal(s, p, names)
+		}
+		if !names.Empty() {
+			return cmdutil.Usagef("--compromised applies only to credentials: remove --dns, --ip and --uri in a separate command")
 		}
 		sources, err := credentialSources(&p)
 		if err != nil {
 			return err
 		}
-		return removeThenRevoke(s, edit, wire.Invalid, sources)
+		return removeThenRevoke(s, cmdutil.WithArg((*client.Client).AddPrincipal, p), wire.Invalid, sources)
 	}
+}
+
+// isEmptyEdit reports whether p is a grant or ungrant of no role and no credential.
+func isEmptyEdit(p wire.AddPrincipal) bool {
+	return (p.Add || p.Take) && len(p.Roles)+len(p.SSHKeys)+len(p.Certs)+len(p.JWTs) == 0 && !p.SSOOnly
+}
+
+// editSentence states what a grant or ungrant changes.
+func editSentence(p wire.AddPrincipal, names pki.Names) cmdutil.Sentence {
+	var parts []string
+	if len(p.Roles) > 0 {
+		parts = append(parts, output.Plural(len(p.Roles), "the role ", "the roles ")+output.List(p.Roles))
+	}
+	if n := len(p.SSHKeys); n > 0 {
+		parts = append(parts, output.Count(n, "SSH key"))
+	}
+	if n := len(p.Certs); n > 0 {
+		parts = append(parts, output.Count(n, "client certificate"))
+	}
+	if n := len(p.JWTs); n > 0 {
+		parts = append(parts, output.Count(n, "JWT rule"))
+	}
+	if all := principalnames.All(names); len(all) > 0 {
+		parts = append(parts, output.Plural(len(all), "the certificate name ", "the certificate names ")+output.List(all))
+	}
+	if p.SSOOnly {
+		parts = append(parts, "the limit to single sign-on")
+	}
+	if p.Take {
+		return cmdutil.Sentence("Removed " + output.List(parts) + " from {name}")
+	}
+	return cmdutil.Sentence("Added " + output.List(parts) + " to {name}")
 }
 
 // namePrincipal reads the name, roles and keys from the command line.
@@ -355,6 +443,9 @@ func grantFlags(verb string) []cmdutil.Flag {
 	return []cmdutil.Flag{
 		cmdutil.StringSlice("role", verb+" `ROLE`, such as signer (for all keys) or signer:ci-* (for matching keys)").
 			Complete(cmdutil.Words(lifecycle.Roles...)),
+		cmdutil.StringSlice("dns", verb+" permission to request certificates for the DNS `NAME`").List(),
+		cmdutil.StringSlice("ip", verb+" permission to request certificates for the IP `ADDRESS`").List(),
+		cmdutil.StringSlice("uri", verb+" permission to request certificates for `URI`, such as a SPIFFE ID"),
 		cmdutil.InputFiles("ssh-key", verb+" the SSH public key in `FILE`, used for login and approvals"),
 		cmdutil.StringSlice("jwt",
 			verb+" an `IDENTITY` that logs in with a JWT; write it as 'PROVIDER CLAIM=VALUE', such as 'github repository_id=123 ref=refs/tags/v*'"),

@@ -1,6 +1,7 @@
 package authcmd
 
 import (
+	"context"
 	"fmt"
 	"strings"
 
@@ -83,13 +84,13 @@ func runTokenRevoke(s *cmdutil.Session) error {
 
 // makeToken creates a token. If the first answer was lost, and the secret with it, that token is
 // revoked and another one created. A request id that the user gave stands for one token only.
-func makeToken(s *cmdutil.Session, c *client.Client, req wire.CreateToken) (*wire.CreatedToken, error) {
+func makeToken(ctx context.Context, s *cmdutil.Session, c *client.Client, req wire.CreateToken) (*wire.CreatedToken, error) {
 	for {
-		t, err := c.CreateToken(s.Ctx, req, s.ChangeOptions()...)
+		t, err := c.CreateToken(ctx, req, s.ChangeOptions()...)
 		if err != nil || t.Secret != "" || s.RequestID() != "" {
 			return t, err
 		}
-		if _, err := c.RevokeToken(s.Ctx, t.ID); err != nil {
+		if _, err := c.RevokeToken(ctx, t.ID); err != nil {
 			return t, nil //nolint:nilerr // the caller says what to do with it
 		}
 	}
@@ -101,15 +102,17 @@ func newCmdTokenCreate() *cmdutil.Command {
 		Args:        "PRINCIPAL",
 		Summary:     "create an API token",
 		Description: "The secret is shown only once.",
-		Examples:    []string{"chancery token create ci-bot --out ci-bot.token"},
+		Examples:    []string{"chancery token create ci-bot --out ci-bot.token", "chancery token create web --context-out web.context"},
 		Flags: []cmdutil.Flag{
 			cmdutil.String("ttl", "expire the API token after `DURATION`, such as 8h or 30d").
 				DefaultText("30d"),
 			cmdutil.Text("label", "describe the API token with `TEXT`").AllowEmpty(),
 			cmdutil.OutputFile("out", "write the secret to a new `FILE` with mode 0600").DefaultText("stdout"),
+			cmdutil.ContextOutFlag(),
 		},
 		Complete: []cmdutil.Completer{cmdutil.PrincipalNames},
 		Mutates:  true,
+		Sentence: "Created a token for {name}",
 		Run:      createToken,
 	}
 }
@@ -123,21 +126,31 @@ func createToken(s *cmdutil.Session) error {
 	if s.Bool("plan") {
 		return cmdutil.Usagef("creating a token does not support --plan")
 	}
+	if s.IsSet("context-out") {
+		return createTokenInContextFile(s, req)
+	}
 	c, file, err := s.PrepareSecret()
 	if err != nil {
 		return err
 	}
 	defer file.Close()
-	t, err := makeToken(s, c, req)
+	t, err := makeToken(s.Ctx, s, c, req)
 	if err != nil {
 		return err
 	}
 	if t.Secret == "" {
-		return wire.Errorf(wire.RequestIDReused, "this request already created API token %s, whose secret cannot be shown again", t.ID).
-			WithHint("chancery token revoke %s, then create another", t.ID)
+		return secretLostError(t)
 	}
-	return s.WriteSecret(file, t, &t.Secret, t.Secret, "chancery token revoke "+t.ID+", then create another",
-		fmt.Sprintf("token %s of %s, valid until %s", t.ID, t.Principal, output.Time(t.ExpiresAt)))
+	return s.WriteSecret(file, t, &t.Secret, t.Secret, "chancery token revoke "+t.ID+", then create another", tokenReceipt(t))
+}
+
+func tokenReceipt(t *wire.CreatedToken) string {
+	return fmt.Sprintf("token %s of %s, valid until %s", t.ID, t.Principal, output.Time(t.ExpiresAt))
+}
+
+func secretLostError(t *wire.CreatedToken) error {
+	return wire.Errorf(wire.RequestIDReused, "this request already created API token %s, whose secret cannot be shown again", t.ID).
+		WithHint("chancery token revoke %s, then create another", t.ID)
 }
 
 var tokenIDs = cmdutil.ListCompleter((*client.Client).Tokens, func(t wire.Token) string { return t.ID })

@@ -1,0 +1,215 @@
+package authcmd
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/chancery-project/chancery/authority/pki"
+	"github.com/chancery-project/chancery/client"
+	"github.com/chancery-project/chancery/client/config"
+	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/cmd/internal/principalnames"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/fsm/shell"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+// maxNameAttempts limits how often a change of names is rebuilt because another command was faster.
+const maxNameAttempts = 20
+
+// certificateNames reads --dns, --ip and --uri.
+func certificateNames(s *cmdutil.Session) (pki.Names, error) {
+	names, err := principalnames.Normalize(pki.Names{
+		DNS:  config.Split(s.StringSlice("dns")...),
+		IPs:  config.Split(s.StringSlice("ip")...),
+		URIs: s.StringSlice("uri"),
+	})
+	if err != nil {
+		return names, cmdutil.Usagef("%v", err)
+	}
+	return names, nil
+}
+
+// storedNames is what the cluster stores under the name of a principal's profile.
+type storedNames struct {
+	profile     *wire.Profile // nil if it does not exist
+	names       pki.Names
+	handWritten bool // the profile was written or edited with other commands, and names is empty
+}
+
+func readNames(s *cmdutil.Session, principal string, opts ...client.Option) (storedNames, error) {
+	profile, err := cmdutil.Call(s, cmdutil.WithArg((*client.Client).Profile, principalnames.ProfileName(principal)), opts...)
+	if wire.CodeOf(err) == wire.ProfileNotFound {
+		return storedNames{}, nil
+	}
+	if err != nil {
+		return storedNames{}, err
+	}
+	owner, names, ok := principalnames.Parse(profile)
+	if !ok || owner != principal {
+		return storedNames{profile: profile, handWritten: true}, nil
+	}
+	return storedNames{profile: profile, names: names}, nil
+}
+
+// A namesChange adds, removes or replaces the certificate names of a principal.
+type namesChange struct {
+	s         *cmdutil.Session
+	principal wire.AddPrincipal // its Add and Take fields select the operation
+	names     pki.Names         // from the command line
+	stored    storedNames
+}
+
+func (n *namesChange) read() (err error) {
+	n.stored, err = readNames(n.s, n.principal.Name, client.Consistency(wire.Linearizable))
+	return err
+}
+
+// wanted returns the names that the principal has after the change.
+func (n *namesChange) wanted() pki.Names {
+	switch {
+	case n.principal.Add:
+		return principalnames.Union(n.stored.names, n.names)
+	case n.principal.Take:
+		return principalnames.Difference(n.stored.names, n.names)
+	}
+	return n.names
+}
+
+func (n *namesChange) added() pki.Names { return principalnames.Difference(n.wanted(), n.stored.names) }
+func (n *namesChange) removed() pki.Names {
+	return principalnames.Difference(n.stored.names, n.wanted())
+}
+
+// check refuses a change that does not fit the stored profile.
+func (n *namesChange) check() error {
+	name := n.principal.Name
+	if n.stored.handWritten {
+		return wire.Errorf(wire.Invalid, "profile %s was written or edited by hand, so --dns, --ip and --uri do not change it", n.stored.profile.Name).
+			WithHint("edit the output of chancery profile show %[1]s -o toml, and pass it to chancery profile set %[1]s --file FILE", n.stored.profile.Name)
+	}
+	if absent := principalnames.Difference(n.names, n.stored.names); n.principal.Take && !absent.Empty() {
+		return wire.Errorf(wire.Invalid, "%s was not granted %s; another profile may permit it", name, output.List(principalnames.All(absent))).
+			WithHint("chancery principal show %s", name)
+	}
+	wanted := n.wanted()
+	if most := lifecycle.MaxNamesInList; max(len(wanted.DNS), len(wanted.IPs), len(wanted.URIs)) > most {
+		return wire.Errorf(wire.Invalid, "a principal can have at most %d names of each kind", most).
+			WithHint("write a profile with a pattern instead: chancery profile set --help")
+	}
+	return nil
+}
+
+// send stores the names. If the profile has changed since it was read, send applies the change to
+// the new content, so that concurrent grants neither fail nor undo each other.
+func (n *namesChange) send(c *client.Client, ctx context.Context, opts ...client.Option) (*wire.Operation, error) {
+	for attempt := 1; ; attempt++ {
+		if err := n.check(); err != nil {
+			return nil, err
+		}
+		op, err := n.sendOnce(c, ctx, append(slices.Clone(opts), client.BasedOn(n.stored.profile)))
+		if wire.CodeOf(err) != wire.PreconditionFailed || attempt == maxNameAttempts || n.s.RequestID() != "" {
+			return op, err
+		}
+		if err := n.read(); err != nil {
+			return nil, err
+		}
+	}
+}
+
+func (n *namesChange) sendOnce(c *client.Client, ctx context.Context, opts []client.Option) (*wire.Operation, error) {
+	profile, wanted := principalnames.ProfileName(n.principal.Name), n.wanted()
+	if wanted.Empty() {
+		return c.DropProfile(ctx, profile, wire.DropProfile{Comment: n.principal.Comment}, opts...)
+	}
+	return c.SetProfile(ctx, profile, wire.SetProfile{Terms: principalnames.Terms(n.principal.Name, wanted), Comment: n.principal.Comment}, opts...)
+}
+
+// commands returns the command lines that make only this change.
+func (n *namesChange) commands() []string {
+	var commands []string
+	if removed := n.removed(); !removed.Empty() {
+		commands = append(commands, "chancery principal ungrant "+n.principal.Name+nameFlags(removed))
+	}
+	added := n.added()
+	if n.principal.Add {
+		added = n.names
+	}
+	if !added.Empty() {
+		commands = append(commands, "chancery principal grant "+n.principal.Name+nameFlags(added))
+	}
+	return commands
+}
+
+func nameFlags(names pki.Names) string {
+	var flags strings.Builder
+	add := func(flag string, values []string) {
+		for _, value := range values {
+			flags.WriteString(" --" + flag + " " + shell.Quote(value))
+		}
+	}
+	add("dns", names.DNS)
+	add("ip", names.IPs)
+	add("uri", names.URIs)
+	return flags.String()
+}
+
+// warnings returns what the caller may not expect of the change. It refuses to grant names to a
+// principal that is revoked or does not exist, because a later principal of that name would get them.
+func (n *namesChange) warnings() ([]string, error) {
+	name, roles := n.principal.Name, n.principal.Roles
+	var warnings []string
+	if removed := n.removed(); !removed.Empty() {
+		warnings = append(warnings, fmt.Sprintf("existing certificates for %s stay valid, but cannot be renewed; to list them: chancery cert list --requester %s",
+			output.List(principalnames.All(removed)), name))
+	}
+	if n.principal.Take || n.names.Empty() {
+		return warnings, nil
+	}
+	if n.principal.Add {
+		existing, err := cmdutil.Call(n.s, cmdutil.WithArg((*client.Client).Principal, name), client.Consistency(wire.Linearizable))
+		if err != nil {
+			return nil, err
+		}
+		if existing.RevokedAt != 0 {
+			return nil, wire.Errorf(wire.PrincipalNotFound, "principal %s was revoked", name).WithHint("add another one: chancery principal add NAME%s", nameFlags(n.names))
+		}
+		roles = slices.Concat(roles, existing.Roles)
+	}
+	issuers, err := usableIssuers(n.s, roles)
+	switch {
+	case err != nil:
+		return nil, err
+	case len(issuers) == 0:
+		warnings = append(warnings, fmt.Sprintf("%[1]s cannot request certificates until it has the signer role on an issuer: chancery principal grant %[1]s --role signer:ISSUER", name))
+	case len(issuers) > 1:
+		warnings = append(warnings, fmt.Sprintf("%s can request these names from %d issuers: %s", name, len(issuers), output.List(issuers)))
+	}
+	return warnings, nil
+}
+
+// usableIssuers returns the issuers on which the roles include signer.
+func usableIssuers(s *cmdutil.Session, roles []string) ([]string, error) {
+	var principal lifecycle.Principal
+	for _, role := range roles {
+		grant, err := lifecycle.ParseGrant(role)
+		if err != nil {
+			return nil, err
+		}
+		principal.Grants = append(principal.Grants, grant)
+	}
+	issuers, err := cmdutil.ListAll(s, (*client.Client).Issuers)
+	if err != nil {
+		return nil, err
+	}
+	var names []string
+	for _, issuer := range issuers.Items {
+		if principal.SignsWith(lifecycle.KeyID(issuer.Name)) {
+			names = append(names, issuer.Name)
+		}
+	}
+	return names, nil
+}

@@ -1,0 +1,344 @@
+package authcmd
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/chancery-project/chancery/authority/pki"
+	"github.com/chancery-project/chancery/client"
+	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
+	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/cmd/internal/principalnames"
+	"github.com/chancery-project/chancery/fsm/shell"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+// A principalChange is one run of `principal add`, `grant` or `ungrant` that changes certificate names
+// or writes a context file. It sends up to three requests: for the principal, its profile and a token.
+//
+// Each request waits for the one before it. A profile therefore never permits names to a principal
+// whose creation was rejected, and no token is created for a principal that someone else added.
+type principalChange struct {
+	s         *cmdutil.Session
+	principal wire.AddPrincipal
+	names     *namesChange      // nil if they stay as they are
+	token     *wire.CreateToken // nil without --context-out
+
+	done     []*wire.Operation
+	warnings []string
+}
+
+// A step is a request that may need approval.
+type step struct {
+	sentence cmdutil.Sentence
+	send     cmdutil.Request[*wire.Operation]
+	commands []string // that make only this change; empty for the first step
+}
+
+// changePrincipal sends p, and the requests that names and --context-out stand for.
+func changePrincipal(s *cmdutil.Session, p wire.AddPrincipal, names pki.Names) error {
+	c := &principalChange{s: s, principal: p}
+	if err := c.readTokenFlags(); err != nil {
+		return err
+	}
+	if err := c.readNames(names); err != nil {
+		return err
+	}
+	if c.names == nil && c.token == nil {
+		return operation.RunFenced(s, grantRequest(s, p))
+	}
+	if s.RequestID() != "" && !isEmptyEdit(p) {
+		return cmdutil.Usagef("a request ID stands for one change, but this command makes several: omit --request-id and CHANCERY_REQUEST_ID")
+	}
+	plans, err := c.check()
+	if err != nil {
+		return err
+	}
+	if s.Bool("plan") {
+		return c.printPlan(plans)
+	}
+	return c.run()
+}
+
+func (c *principalChange) readTokenFlags() error {
+	switch {
+	case !c.s.IsSet("context-out") && c.s.IsSet("ttl"):
+		return cmdutil.Usagef("--ttl requires --context-out")
+	case !c.s.IsSet("context-out"):
+		return nil
+	case c.principal.SSOOnly:
+		return cmdutil.Usagef("--context-out creates an API token, which --sso-only forbids")
+	}
+	ttl, err := c.s.Milliseconds("ttl")
+	c.token = &wire.CreateToken{Principal: c.principal.Name, Label: "context file", TTL: ttl}
+	return err
+}
+
+func (c *principalChange) readNames(names pki.Names) error {
+	if names.Empty() && !c.principal.Replace {
+		return nil
+	}
+	change := &namesChange{s: c.s, principal: c.principal, names: names}
+	err := change.read()
+	if wire.CodeOf(err) == wire.Denied && names.Empty() {
+		return nil // a caller without any role gets the refusal of the change itself
+	}
+	if err != nil {
+		return err
+	}
+	if c.principal.Replace {
+		if change.stored.handWritten && names.Empty() {
+			c.s.Notef("warning: profile %s was written or edited by hand, so --replace does not change it", change.stored.profile.Name)
+			return nil
+		}
+		if len(change.commands()) == 0 {
+			return nil // so that a team lead can replace the roles alone
+		}
+	}
+	c.names = change
+	return nil
+}
+
+// check previews every request, so that a missing permission is found before the first change.
+func (c *principalChange) check() (plans []*wire.Operation, err error) {
+	preview := append(c.s.ChangeOptions(), client.Plan(), client.Patience(cmdutil.LeaderTimeout))
+	if !isEmptyEdit(c.principal) {
+		plan, err := cmdutil.Call(c.s, cmdutil.WithArg((*client.Client).AddPrincipal, c.principal), preview...)
+		if err != nil {
+			return nil, err
+		}
+		plans = append(plans, plan)
+	}
+	if c.names != nil {
+		plan, err := cmdutil.Call(c.s, c.names.send, preview...)
+		if wire.CodeOf(err) == wire.Denied {
+			return nil, c.needsAdminError(err)
+		}
+		if err != nil {
+			return nil, err
+		}
+		plans = append(plans, plan)
+		if c.warnings, err = c.names.warnings(); err != nil {
+			return nil, err
+		}
+	}
+	// A caller who may add a principal may also create its token, so only the lifetime can be refused.
+	if c.token != nil && c.token.TTL != 0 {
+		cluster, err := cmdutil.Call(c.s, (*client.Client).Cluster)
+		if err != nil {
+			return nil, err
+		}
+		if most := cluster.Settings.MaxTokenTTL; c.token.TTL > most {
+			return nil, wire.Errorf(wire.Invalid, "--ttl %s exceeds max_token_ttl; nothing was changed", c.token.TTL).WithHint("pass --ttl %s or less", most)
+		}
+	}
+	return plans, nil
+}
+
+// needsAdminError leaves only the names to the admin. An account that an admin adds is in no team,
+// so its lead could not manage it.
+func (c *principalChange) needsAdminError(denied error) error {
+	hint := "ask an admin of all keys to run: " + strings.Join(c.names.commands(), " && ")
+	switch {
+	case c.principal.Replace:
+		hint = "first " + hint + "\nthen run this command again"
+	case !isEmptyEdit(c.principal):
+		hint = "run this command without --dns, --ip and --uri, then " + hint
+	}
+	message := "changing certificate names requires the permission profile.write; nothing was changed"
+	return &cmdutil.Error{Cause: denied, ErrorInfo: cmdutil.ErrorInfo{Message: message, Hint: hint}}
+}
+
+func (c *principalChange) printPlan(plans []*wire.Operation) error {
+	op := c.merge(plans)
+	if c.token != nil {
+		path := c.s.String("context-out")
+		if _, err := os.Lstat(path); err == nil {
+			return cmdutil.Usagef("%s already exists: choose a new file for --context-out", path)
+		}
+		op.Effects = append(op.Effects, fmt.Sprintf("a new API token of %s would be written to %s", c.principal.Name, path))
+	}
+	warnAboutMissingKeys(c.s, op, c.grantedRoles())
+	return operation.Print(c.s, op)
+}
+
+func (c *principalChange) grantedRoles() []string {
+	if c.principal.Take {
+		return nil
+	}
+	return c.principal.Roles
+}
+
+// merge returns the first operation, with the effects and warnings of the others.
+func (c *principalChange) merge(ops []*wire.Operation) *wire.Operation {
+	first := ops[0]
+	for _, op := range ops[1:] {
+		first.Effects = append(first.Effects, op.Effects...)
+		first.Warnings = cmdutil.MergeWarnings(first.Warnings, op.Warnings)
+		first.NeedsApproval = first.NeedsApproval || op.NeedsApproval
+	}
+	first.Warnings = cmdutil.MergeWarnings(first.Warnings, c.warnings)
+	return first
+}
+
+func (c *principalChange) steps() []step {
+	if isEmptyEdit(c.principal) {
+		return []step{{sentence: c.s.Sentence, send: c.names.send}}
+	}
+	first := step{sentence: c.s.Sentence, send: grantRequest(c.s, c.principal)}
+	if c.principal.Add || c.principal.Take {
+		first.sentence = editSentence(c.principal, pki.Names{})
+	}
+	if c.names == nil {
+		return []step{first}
+	}
+	return []step{first, {sentence: "Set the certificate names of {name}", send: c.names.send, commands: c.names.commands()}}
+}
+
+func (c *principalChange) run() error {
+	var file *cmdutil.NewContextFile
+	if c.token != nil {
+		var err error
+		if file, err = c.s.CreateContextFile(); err != nil {
+			return err
+		}
+		defer file.Close()
+	}
+	steps := c.steps()
+	for i, step := range steps {
+		if err := c.send(step); err != nil {
+			return c.stop(steps, i, err)
+		}
+	}
+	var token *wire.CreatedToken
+	if c.token != nil {
+		var err error
+		if token, err = writeContextToken(c.s, file, *c.token); err != nil {
+			return c.stop(append(steps, step{sentence: "Created a token for {name}"}), len(steps), err)
+		}
+	}
+	return c.print(token)
+}
+
+// send sends a step, and waits for the level in --wait.
+func (c *principalChange) send(step step) error {
+	level := c.s.String("wait")
+	op, err := cmdutil.Call(c.s, step.send, append(operation.WaitOptions(c.s, level), client.Patience(cmdutil.LeaderTimeout))...)
+	var last *wire.Operation
+	record := func(op *wire.Operation) error {
+		last = op
+		return nil
+	}
+	if err := operation.FinishWith(c.s, record, op, err, level); err != nil {
+		return err
+	}
+	c.done = append(c.done, last)
+	return nil
+}
+
+// stop reports that steps[failed] was refused or has not finished, what is done, and what remains.
+func (c *principalChange) stop(steps []step, failed int, err error) error {
+	name, info := c.principal.Name, cmdutil.DescribeError(err)
+	var done []string
+	for _, step := range steps[:failed] {
+		done = append(done, step.sentence.Past(name))
+	}
+	if op := info.Operation; op != nil { // it waits for approval or for a node, and continues by itself
+		rest := c.remainingCommands(steps[failed+1:])
+		op = c.merge(append([]*wire.Operation{op}, c.done...))
+		summary := operation.Summarize(steps[failed].sentence, name, op)
+		summary.Sentence = strings.Join(append(done, summary.Sentence), " ")
+		if len(rest) > 0 {
+			summary.Messages = append(summary.Messages, output.Message{Status: output.Warning, Text: "Afterwards, finish with:", Details: rest})
+		}
+		op.Next = append(op.Next, rest...)
+		if c.s.Format == output.FormatJSON {
+			return err // the printed error object contains the operation
+		}
+		v := operation.View(op)
+		v.AddField("done", strings.Join(done, " "))
+		v.Summary = summary
+		return errors.Join(c.s.Print(v), err)
+	}
+	unknown := info.Exit == cmdutil.ExitUnknown
+	if len(steps) == 1 && c.token == nil {
+		return err
+	}
+	if failed == 0 && !unknown {
+		return err // nothing was changed
+	}
+	outcome, hint := "Did not ", info.Hint
+	if unknown {
+		outcome = "May have failed to "
+		if steps[failed].send != nil { // the usual hint is --request-id, which this command refuses
+			hint = "check whether it was applied: chancery operations show " + info.RequestID
+		}
+	}
+	message := strings.Join(append(done, outcome+steps[failed].sentence.Infinitive(name)+": "+info.Message), " ")
+	hint = strings.TrimSpace(hint + "\nto finish, run: " + strings.Join(c.remainingCommands(steps[failed:]), " && "))
+	return &cmdutil.Error{Cause: err, ErrorInfo: cmdutil.ErrorInfo{Message: message, Hint: hint}}
+}
+
+// remainingCommands returns the command lines for steps, and for the context file.
+func (c *principalChange) remainingCommands(steps []step) []string {
+	var commands []string
+	for _, step := range steps {
+		commands = append(commands, step.commands...)
+	}
+	if c.token == nil {
+		return commands
+	}
+	create := "chancery token create " + c.principal.Name + " --context-out " + shell.Quote(c.s.String("context-out"))
+	if c.token.TTL != 0 {
+		create += " --ttl " + shell.Quote(c.s.String("ttl"))
+	}
+	return append(commands, create)
+}
+
+// print reports the finished change. token is nil without --context-out.
+func (c *principalChange) print(token *wire.CreatedToken) error {
+	op := c.merge(c.done)
+	result := struct {
+		*wire.Operation
+		Profile        string    `json:"profile,omitempty"`
+		ContextFile    string    `json:"context_file,omitempty"`
+		TokenID        string    `json:"token_id,omitempty"`
+		TokenExpiresAt wire.Time `json:"token_expires_at,omitzero"`
+	}{Operation: op}
+	v := operation.Result(c.s, op)
+	v.Value = &result
+	var names pki.Names
+	if c.names != nil {
+		names = c.names.wanted()
+	}
+	if all := principalnames.All(names); len(all) > 0 {
+		result.Profile = principalnames.ProfileName(c.principal.Name)
+		v.AddField("profile", result.Profile)
+		v.AddField("certificate names", strings.Join(all, " "))
+		if !c.principal.Add && !c.principal.Take { // otherwise the sentence has the names
+			v.Summary.AddSentence("It may request certificates for " + output.List(all) + ".")
+		}
+	}
+	if token != nil {
+		result.ContextFile, result.TokenID, result.TokenExpiresAt = c.s.String("context-out"), token.ID, token.ExpiresAt
+		v.AddField("context file", result.ContextFile)
+		v.AddField("token", token.ID+", valid until "+output.Time(token.ExpiresAt))
+		addContextFile(c.s, v.Summary, token)
+		v.Summary.ReplaceNext(firstUse(result.ContextFile, names))
+	}
+	return c.s.Print(v)
+}
+
+// firstUse returns the command to run on the machine to which a context file was copied.
+func firstUse(path string, names pki.Names) output.Step {
+	command := "auth whoami"
+	if hosts := slices.Concat(names.DNS, names.IPs); len(hosts) > 0 {
+		command = "cert issue " + shell.Quote(hosts[0])
+	}
+	return output.Step{Label: "Copy the file to its machine, and run", Command: "chancery --context " + shell.Quote("./"+filepath.Base(path)) + " " + command}
+}
