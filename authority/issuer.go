@@ -82,7 +82,7 @@ func singleNodeRisk(v *state.View, c *command.CreateIssuer) []string {
 			"The key remains in AWS KMS, so a replacement node can use it: chancery node token --adopt %[1]s (see docs/operations/aws-kms.md#root-cas)", node.Name, c.Key.Name, c.Terms.CRLValid)}
 	}
 	return []string{fmt.Sprintf("the key of root %s exists only on node %s. If that node is lost, verifiers that check CRLs reject every certificate below the root within %s. "+
-		"For production, create the root with --custody shared --escrow FILE", c.Key.Name, node.Name, c.Terms.CRLValid)}
+		"For a trial, --custody shared avoids that. For production, keep the root offline: docs/guides/pki.md", c.Key.Name, node.Name, c.Terms.CRLValid)}
 }
 
 func (s *Service) planIssuer(v *state.View, spec IssuerSpec, existing *pki.ExistingCA) (*command.CreateIssuer, error) {

@@ -48,7 +48,8 @@ func newCmdClusterBootstrap() *cmdutil.Command {
 			cmdutil.String("dir", "write the files to `DIR`").DefaultText("the cluster's name"),
 			cmdutil.Bool("no-wait", "write the files and exit, without waiting for the nodes or saving connection settings"),
 		},
-		Run: runClusterBootstrap,
+		Sentence: "Created cluster {name}",
+		Run:      runClusterBootstrap,
 	}
 }
 
@@ -86,7 +87,8 @@ func runClusterBootstrap(s *cmdutil.Session) error {
 		}
 	}
 	if s.Bool("no-wait") {
-		return printBootstrapResult(s, result)
+		waiting := &output.Summary{Status: output.Waiting, Sentence: "Wrote the files for cluster " + spec.Name + ". It forms when its nodes start."}
+		return printBootstrapResult(s, result, waiting)
 	}
 
 	s.NoTimeout()
@@ -112,7 +114,7 @@ func runClusterBootstrap(s *cmdutil.Session) error {
 	if err := spec.recordKit(s); err != nil {
 		s.Notef("warning: the cluster has no record of this kit until its first ceremony: %v", err)
 	}
-	return printBootstrapResult(s, result)
+	return printBootstrapResult(s, result, s.Summary(spec.Name+", and saved it as the default context"))
 }
 
 func readBootstrapSpec(s *cmdutil.Session) (spec bootstrapSpec, err error) {
@@ -180,15 +182,17 @@ func saveBootstrapContext(s *cmdutil.Session, name string, files bootstrapDir, a
 	if err := cmdutil.SaveContexts(all); err != nil {
 		return err
 	}
-	s.Notef("The cluster is ready. Context %s is now the default.", name)
+	s.Receiptf("The cluster is ready. Context %s is now the default.", name)
 	if len(config.Environment().Addrs) > 0 || cmp.Or(os.Getenv("CHANCERY_CONTEXT"), name) != name {
 		s.Notef("warning: CHANCERY_ADDR, CHANCERY_ADDRS or CHANCERY_CONTEXT overrides the default context: unset it, or pass --context %s", shell.Quote(name))
 	}
 	return nil
 }
 
-func printBootstrapResult(s *cmdutil.Session, r bootstrapResult) error {
-	v := output.View{Value: r, Header: []string{"NAME", "ID", "ADDRS"}}
+func printBootstrapResult(s *cmdutil.Session, r bootstrapResult, sum *output.Summary) error {
+	sum.AddField("Cluster ID", r.ClusterID)
+	sum.AddField("Addresses", strings.Join(r.Addrs, ", "))
+	v := output.View{Value: r, Summary: sum, Header: []string{"NAME", "ID", "ADDRS"}}
 	v.AddRow(r.Name, r.Name, r.ClusterID, strings.Join(r.Addrs, ","))
 	return s.Print(v)
 }

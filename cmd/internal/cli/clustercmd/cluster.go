@@ -101,6 +101,7 @@ func newCmdClusterRaiseFormat() *cmdutil.Command {
 			docs/operations/upgrading.md, and preview the warnings with --plan.`,
 		Examples: []string{"chancery cluster raise-format"},
 		Mutates:  true,
+		Sentence: "Raised the cluster's state format",
 		Run:      runClusterRaiseFormat,
 	}
 }
@@ -122,8 +123,9 @@ func newCmdClusterConfirmRecovery() *cmdutil.Command {
 			operation.ApprovalWaitFlag(),
 			operation.BreakGlassFlag(),
 		},
-		Mutates: true,
-		Run:     runClusterConfirmRecovery,
+		Mutates:  true,
+		Sentence: "Confirmed the recovery",
+		Run:      runClusterConfirmRecovery,
 	}
 }
 
@@ -138,6 +140,7 @@ func newCmdClusterRotateGossipKey() *cmdutil.Command {
 		Description: "The nodes switch to the new key automatically.",
 		Examples:    []string{"chancery cluster rotate-gossip-key"},
 		Mutates:     true,
+		Sentence:    "Started the rotation of the gossip key",
 		Run:         runClusterRotateGossipKey,
 	}
 }
@@ -243,6 +246,7 @@ func newCmdClusterSet() *cmdutil.Command {
 		},
 		Complete: []cmdutil.Completer{settingNames},
 		Mutates:  true,
+		Sentence: "Changed {name}",
 		Run:      setCluster,
 	}
 }
@@ -272,6 +276,7 @@ func setCluster(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
+	s.Object = "the cluster's " + output.Plural(len(changes), "setting ", "settings ") + output.List(output.SortedKeys(changes))
 	// The cluster also changes the row by itself, for instance after the old lease duration
 	// has passed. So a conflict is retried with the newer settings.
 	for try := 1; ; try++ {

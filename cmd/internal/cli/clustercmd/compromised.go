@@ -8,6 +8,7 @@ import (
 
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/fsm/command"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -70,7 +71,7 @@ func removeCompromised(s *cmdutil.Session) (err error) {
 		if err := in.checkCallerBundle(); err != nil {
 			report.Warnings = append(report.Warnings, err.Error())
 		}
-		return s.Print(report.view())
+		return report.print(s)
 	}
 	if err := in.checkCallerBundle(); err != nil {
 		return err
@@ -83,7 +84,7 @@ func removeCompromised(s *cmdutil.Session) (err error) {
 		err = &cmdutil.Error{Cause: err, ErrorInfo: cmdutil.ErrorInfo{Message: "the incident response is incomplete: " + err.Error(),
 			Hint: cmp.Or(cmdutil.DescribeError(err).Hint, "check the cluster: chancery status") + "; then run this command again"}}
 	}
-	return errors.Join(s.Print(report.view()), err)
+	return errors.Join(report.print(s), err)
 }
 
 // respond attempts every action and returns the first error. Only a failed quarantine stops it: a
@@ -190,13 +191,13 @@ func (in *incident) confirmation() string {
 		}
 	}
 	if count := in.certificateCount(); count > 0 && !in.s.Bool("keep-certificates") {
-		text += ", and the " + countOf(count, "certificate") + " that it issued or that were renewed from those"
+		text += ", and the " + output.Count(count, "certificate") + " that it issued or that were renewed from those"
 	}
 	if in.s.Bool("replace-shared-keys") {
 		text += ", and replace its shared keys"
 	}
 	if in.s.Bool("revoke-tokens") {
-		text += ", and revoke " + countOf(len(in.otherTokens()), "API token")
+		text += ", and revoke " + output.Count(len(in.otherTokens()), "API token")
 	}
 	return text + " (preview with --plan)"
 }

@@ -108,7 +108,7 @@ func (in *incident) responderActions() []action {
 	if len(in.exposure.Responders) == 0 {
 		return nil
 	}
-	description := "revoke " + countOf(len(in.exposure.Responders), "OCSP responder certificate")
+	description := "revoke " + output.Count(len(in.exposure.Responders), "OCSP responder certificate")
 	return []action{{revokeResponders, in.node().Name, description, func() (warnings []string, err error) {
 		serials := map[string][]string{}
 		for _, r := range in.exposure.Responders {
@@ -132,7 +132,7 @@ func (in *incident) certificateActions() (actions []action) {
 	}
 	for _, issuer := range output.SortedKeys(in.certificates) {
 		serials := in.certificates[issuer]
-		description := fmt.Sprintf("revoke %s that %s issued for %s", countOf(len(serials), "certificate"), in.node().Name, issuer)
+		description := fmt.Sprintf("revoke %s that %s issued for %s", output.Count(len(serials), "certificate"), in.node().Name, issuer)
 		actions = append(actions, action{revokeCertificates, issuer, description, func() ([]string, error) {
 			return in.revokeSerials(issuer, serials, lifecycle.PrivilegeWithdrawn)
 		}})

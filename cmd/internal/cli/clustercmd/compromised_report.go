@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -207,6 +208,21 @@ func (in *incident) certificateCount() (count int) {
 	return count
 }
 
+func (r *incidentReport) print(s *cmdutil.Session) error {
+	v := r.view()
+	v.Summary = s.Summary(r.Node + " as compromised")
+	switch {
+	case r.Plan:
+	case !r.Complete:
+		v.Summary.Status, v.Summary.Sentence = output.Failed, "The response to the compromise of node "+r.Node+" is incomplete."
+	case len(r.Remaining) > 0:
+		v.Summary.Status = output.Warning
+		v.Summary.AddSentence(output.Count(len(r.Remaining), "step") + output.Plural(len(r.Remaining), " remains.", " remain."))
+	}
+	v.Summary.AddRows(v)
+	return s.Print(v)
+}
+
 func (r *incidentReport) view() output.View {
 	v := output.View{Value: r, Names: []string{r.Node}}
 	v.AddField("node", fmt.Sprintf("%s (%s)", r.Node, lifecycle.NodeID(r.ID).Short()))
@@ -268,12 +284,5 @@ func describeTokens(tokens []wire.ExposedToken) string {
 	if len(names) > maxPrincipalNames {
 		names = append(names[:maxPrincipalNames], fmt.Sprintf("and %d more", len(names)-maxPrincipalNames))
 	}
-	return fmt.Sprintf("%s (%s)", countOf(len(tokens), "API token"), strings.Join(names, ", "))
-}
-
-func countOf(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
+	return fmt.Sprintf("%s (%s)", output.Count(len(tokens), "API token"), strings.Join(names, ", "))
 }

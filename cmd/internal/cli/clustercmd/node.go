@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
@@ -83,12 +84,16 @@ func newCmdNodeQuarantine() *cmdutil.Command {
 		},
 		Complete: []cmdutil.Completer{cmdutil.NodeNames},
 		Mutates:  true,
+		Sentence: "Quarantined node {name}",
 		Run:      runNodeQuarantine,
 	}
 }
 
 func runNodeQuarantine(s *cmdutil.Session) error {
 	q := wire.Quarantine{Reason: s.String("reason"), Release: s.Bool("release")}
+	if q.Release {
+		s.Sentence = "Released node {name} from quarantine"
+	}
 	return operation.RunFenced(s, cmdutil.WithName(s, (*client.Client).Quarantine, q))
 }
 
@@ -106,6 +111,7 @@ func newCmdNodeDrain() *cmdutil.Command {
 		},
 		Complete: []cmdutil.Completer{cmdutil.NodeNames},
 		Mutates:  true,
+		Sentence: "Drained node {name}",
 		Run:      runNodeDrain,
 	}
 }
@@ -116,6 +122,7 @@ func runNodeDrain(s *cmdutil.Session) error {
 		return err
 	}
 	q := wire.Quarantine{Reason: s.String("reason"), Drain: cmp.Or(long, defaultDrain)}
+	s.Object = s.Arg(0) + " for " + output.Duration(time.Duration(q.Drain)*time.Millisecond)
 	return operation.RunFenced(s, cmdutil.WithName(s, (*client.Client).Quarantine, q))
 }
 
@@ -130,6 +137,7 @@ func newCmdNodeResume() *cmdutil.Command {
 		},
 		Complete: []cmdutil.Completer{cmdutil.NodeNames},
 		Mutates:  true,
+		Sentence: "Returned node {name} to service",
 		Run:      runNodeResume,
 	}
 }
@@ -175,6 +183,7 @@ func newCmdNodeRemove() *cmdutil.Command {
 		}, compromisedFlags()),
 		Complete: []cmdutil.Completer{cmdutil.NodeNames},
 		Mutates:  true,
+		Sentence: "Removed node {name}",
 		Run:      runNodeRemove,
 	}
 }
@@ -203,11 +212,13 @@ func newCmdNodeTransferLeader() *cmdutil.Command {
 		Examples: []string{"chancery node transfer-leader n3"},
 		Complete: []cmdutil.Completer{cmdutil.NodeNames},
 		Mutates:  true,
+		Sentence: "Transferred leadership to {name}",
 		Run:      runNodeTransferLeader,
 	}
 }
 
 func runNodeTransferLeader(s *cmdutil.Session) error {
+	s.Object = cmp.Or(s.Arg(0), "another node")
 	return operation.Run(s, "", cmdutil.WithArg((*client.Client).TransferLeader, wire.TransferLeader{Target: s.Arg(0)}))
 }
 
@@ -222,6 +233,7 @@ func newCmdNodeRebuild() *cmdutil.Command {
 		},
 		Complete: []cmdutil.Completer{cmdutil.NodeNames},
 		Mutates:  true,
+		Sentence: "Reset the data of node {name}",
 		Run:      runNodeRebuild,
 	}
 }
@@ -299,8 +311,9 @@ func newCmdNodeToken() *cmdutil.Command {
 			cmdutil.Bool("signer", "allow the new node to hold keys and sign"),
 			cmdutil.Bool("spare", "add a standby node, which replaces any voter that is unreachable for 15 minutes; with signed_changes=required, an admin must promote it"),
 		},
-		Mutates: true,
-		Run:     nodeToken,
+		Mutates:  true,
+		Sentence: "Created a join token {name}",
+		Run:      nodeToken,
 	}
 }
 
@@ -335,16 +348,22 @@ func nodeToken(s *cmdutil.Session) error {
 		t.Token = ""
 	}
 	warnAboutRegion(s, c, cmp.Or(req.Replace, req.Adopt))
+	sum := s.Summary("for one node. It expires " + output.Relative(t.ExpiresAt.Time()))
+	if file != nil {
+		sum.AddField("Token file", s.String("out"))
+	}
+	sum.AddField("Token ID", t.ID)
+	s.Announce(sum)
 	switch {
 	case s.Format == output.FormatJSON || s.Format == output.FormatYAML:
 		return s.Print(output.View{Value: t})
 	case s.Bool("print-command"):
 		return s.WriteFile("", []byte(joinScript(t)), cmdutil.SecretMode)
 	case t.Token != "":
-		s.Notef("join token %s, for one node, until %s", t.ID, output.Time(t.ExpiresAt))
+		s.Receiptf("join token %s, for one node, until %s", t.ID, output.Time(t.ExpiresAt))
 		return s.WriteFile("", []byte(t.Token+"\n"), cmdutil.SecretMode)
 	}
-	s.Notef("join token %s, for one node, until %s", t.ID, output.Time(t.ExpiresAt))
+	s.Receiptf("join token %s, for one node, until %s", t.ID, output.Time(t.ExpiresAt))
 	return nil
 }
 
@@ -384,6 +403,7 @@ func newCmdNodePromote() *cmdutil.Command {
 		},
 		Complete: []cmdutil.Completer{cmdutil.NodeNames},
 		Mutates:  true,
+		Sentence: "Promoted node {name}",
 		Run:      promoteNode,
 	}
 }

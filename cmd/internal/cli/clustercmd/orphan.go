@@ -27,6 +27,7 @@ func newCmdNodeOrphans() *cmdutil.Command {
 			cmdutil.YesFlag(),
 		},
 		Complete: []cmdutil.Completer{cmdutil.NodeNames},
+		Sentence: "Destroyed {name}",
 		Run:      orphans,
 	}
 }
@@ -97,5 +98,7 @@ func removeOrphan(s *cmdutil.Session, c *client.Client) error {
 	v.AddField("removed", r.ID)
 	v.AddField("node", r.Node)
 	v.AddField("request", r.RequestID)
+	v.Summary = s.Summary("key pair " + r.ID + " on node " + r.Node)
+	v.Summary.RequestID = r.RequestID
 	return s.Print(v)
 }

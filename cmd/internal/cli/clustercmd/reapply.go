@@ -30,6 +30,7 @@ func newCmdNodeReapply() *cmdutil.Command {
 		Flags:    []cmdutil.Flag{cmdutil.YesFlag()},
 		Complete: []cmdutil.Completer{cmdutil.NodeNames},
 		Mutates:  true,
+		Sentence: "Reapplied {name}",
 		Run:      runNodeReapply,
 	}
 }
@@ -52,6 +53,11 @@ func runNodeReapply(s *cmdutil.Session) error {
 	case r.ReviewCount == 0:
 		v.AddField("fenced", output.YesNo(r.Fenced))
 		v.AddField("next", "stop "+r.Node+", run chancery node rebuild there, and start it again")
+	}
+	v.Summary = s.Summary(output.Count(r.Count, "lost change") + " from node " + r.Node)
+	v.Summary.AddRows(v)
+	if !r.Plan && !r.Fenced {
+		v.Summary.Status = output.Waiting
 	}
 	if err := s.Print(v); err != nil || r.Plan || r.ReviewCount == 0 {
 		return err

@@ -2,6 +2,7 @@ package clustercmd
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/chancery-project/chancery/client"
@@ -30,6 +31,7 @@ func newCmdNodeReprovision() *cmdutil.Command {
 		},
 		Complete: []cmdutil.Completer{cmdutil.NodeNames},
 		Mutates:  true,
+		Sentence: "Revoked key pairs of node {name}",
 		Run:      reprovisionNode,
 	}
 }
@@ -64,6 +66,7 @@ func reprovisionNode(s *cmdutil.Session) error {
 	for _, n := range r.Next {
 		v.AddField("next", n)
 	}
+	v.Summary = reprovisionSummary(s, r)
 	stage := operation.Stage(s.String("wait"))
 	if err := s.Print(v); err != nil || r.Plan || stage == "" {
 		return err
@@ -77,6 +80,27 @@ func reprovisionNode(s *cmdutil.Session) error {
 		}
 	}
 	return nil
+}
+
+func reprovisionSummary(s *cmdutil.Session, r *wire.Reprovisioned) *output.Summary {
+	sum := s.Summary(r.Node)
+	if !r.Plan {
+		sum.RequestID = r.RequestID
+	}
+	if !r.Plan && !r.Fenced {
+		sum.Status = output.Waiting
+		sum.Warn("The cluster has not confirmed yet that every node enforces it.")
+	}
+	for _, k := range r.Keys {
+		sum.AddField("Key "+k.Key, reprovisionedText(r.Plan, &k))
+	}
+	var lost output.View
+	operation.AddLoss(&lost, r.Loss)
+	sum.AddRows(lost)
+	for _, command := range slices.Backward(r.Next) {
+		sum.ReplaceNext(output.Step{Command: command})
+	}
+	return sum
 }
 
 func reprovisionedText(plan bool, k *wire.ReprovisionedKey) string {

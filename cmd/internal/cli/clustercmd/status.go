@@ -58,8 +58,8 @@ func watchStatus(s *cmdutil.Session) error {
 	tick := time.NewTicker(watchEvery)
 	defer tick.Stop()
 	for {
-		if cmdutil.IsTerminal(s.Out) && s.Format == output.FormatTable {
-			fmt.Fprint(s.Out, "\033[H\033[2J") // move to the top left corner and clear the screen
+		if err := s.ClearScreen(); err != nil {
+			return err
 		}
 		if err := showStatus(s); err != nil && s.Ctx.Err() == nil {
 			s.Notef("chancery: %v", err) // keep watching: this is when the user needs it
@@ -101,7 +101,9 @@ func showStatus(s *cmdutil.Session) error {
 		return err
 	}
 	s.Warn(st.Warnings)
-	return s.Print(clusterStatusView(st, s.Format))
+	v := clusterStatusView(st, s.Format)
+	v.Summary = statusSummary(st, s.IsDevelopment(st.Cluster))
+	return s.Print(v)
 }
 
 // farMS is the round trip from which on a node is shown as one at another place.
@@ -171,7 +173,7 @@ func statusText(st *wire.Status, wide bool) string {
 	fmt.Fprintf(&b, "keys %d, overdue %d, without an active version %d; open proposals %d\n", st.Keys.Total, st.Keys.Overdue, st.Keys.WithoutActive, st.OpenProposals)
 	writeFormatRaise(&b, st)
 	if st.SignedChanges == lifecycle.SignaturesOptional {
-		b.WriteString("signed changes are optional, so one compromised voter can grant access: chancery cluster set signed_changes=required --plan\n")
+		b.WriteString(optionalSignaturesWarning + "\n")
 	}
 	fmt.Fprintf(&b, "answered by %s as of %s (%s), entry %d; last snapshot %s\n\n", st.AnsweredBy, output.Time(st.AsOf), st.Freshness, st.Position.Index, output.Time(st.LastSnapshotAt))
 	for _, f := range st.OpenFences {

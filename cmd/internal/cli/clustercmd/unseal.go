@@ -27,6 +27,7 @@ func NewCmdUnseal() *cmdutil.Command {
 		},
 		Complete: []cmdutil.Completer{cmdutil.NodeNames},
 		Mutates:  true,
+		Sentence: "Lifted a seal of node {name}",
 		Run:      runUnseal,
 	}
 }

@@ -3,6 +3,7 @@ package clustercmd
 import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
+	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 )
 
 func newCmdNodeWait() *cmdutil.Command {
@@ -36,5 +37,7 @@ func waitForNode(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
-	return s.Print(nodeView(node))
+	v := nodeView(node)
+	v.Summary = &output.Summary{Status: output.Done, Sentence: "Node " + node.Name + " is ready."}
+	return s.Print(v)
 }

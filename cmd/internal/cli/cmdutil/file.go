@@ -30,6 +30,7 @@ func (s *Session) WriteFile(name string, b []byte, mode fs.FileMode) error {
 	if IsPKCS12(name) && bytes.HasPrefix(b, []byte("-----BEGIN ")) {
 		return Usagef("this command writes PEM, but %s names a PKCS#12 file: choose a .pem name", name)
 	}
+	s.recordFile(name)
 	flags := os.O_WRONLY | os.O_CREATE | os.O_TRUNC
 	if mode == SecretMode {
 		flags = os.O_WRONLY | os.O_CREATE | os.O_EXCL

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 
@@ -43,6 +44,9 @@ type textOutput struct {
 	mu     sync.Mutex // guards the fields below, because daemons print from several goroutines
 	held   *output.Summary
 	heldOn *output.Terminal
+	// summarized is set by the first summary. A command without one reports the files that it wrote.
+	summarized bool
+	written    []string
 }
 
 // IsText reports whether the format is text. Format is then FormatTable, because both show the
@@ -93,6 +97,7 @@ func (s *Session) hold(on *output.Terminal, next *output.Summary) error {
 		err = s.text.heldOn.Print(output.View{Summary: s.text.held})
 		s.text.held = nil
 	}
+	s.text.summarized = s.text.summarized || next != nil
 	if next != nil && s.longRunning {
 		return errors.Join(err, on.Print(output.View{Summary: next}))
 	}
@@ -108,7 +113,7 @@ func (s *Session) printText(v output.View) error {
 		return err
 	}
 	if v.Text == "" && v.Header != nil && len(v.Rows) == 0 {
-		s.Notef("none")
+		s.printNote(output.Info, "No results.")
 		return nil
 	}
 	return s.text.stdout.Print(v)
@@ -141,6 +146,9 @@ func (s *Session) printNote(status output.Status, text string) {
 
 // finishText prints the last summary, and returns the error that remains to be reported.
 func (s *Session) finishText(err error) error {
+	if files := s.unreportedFiles(); err == nil && len(files) > 0 {
+		s.Announce(&output.Summary{Status: output.Done, Sentence: "Wrote " + output.List(files) + "."})
+	}
 	s.text.mu.Lock()
 	if summary := s.text.held; summary != nil && err != nil {
 		err = s.addError(summary, err)
@@ -150,6 +158,23 @@ func (s *Session) finishText(err error) error {
 		return fmt.Errorf("write output: %w", flushErr)
 	}
 	return err
+}
+
+func (s *Session) recordFile(name string) {
+	s.text.mu.Lock()
+	defer s.text.mu.Unlock()
+	if !slices.Contains(s.text.written, name) {
+		s.text.written = append(s.text.written, name)
+	}
+}
+
+func (s *Session) unreportedFiles() []string {
+	s.text.mu.Lock()
+	defer s.text.mu.Unlock()
+	if s.text.summarized || s.longRunning {
+		return nil
+	}
+	return s.text.written
 }
 
 // addError removes the check mark from the summary of a command that has failed. If the error only

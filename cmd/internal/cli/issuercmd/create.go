@@ -64,8 +64,9 @@ func newCmdIssuerCreate() *cmdutil.Command {
 			operation.NoWaitIssuerFlag(),
 			operation.BreakGlassFlag(),
 		}, caCertificateFlags()),
-		Mutates: true,
-		Run:     createIssuer,
+		Mutates:  true,
+		Sentence: "Created issuer {name}",
+		Run:      createIssuer,
 	}
 }
 
@@ -77,10 +78,21 @@ type creation struct {
 	source   *custody.Source  // nil unless the key is shared
 	crl      *pki.ExistingCRL // of an existing CA
 	warnings []string         // for JSON and YAML output
+
+	textWarnings []string           // not yet shown in the text format
+	root         *wire.CreateIssuer // nil unless this run created the parent
 }
 
 func createIssuer(s *cmdutil.Session) (err error) {
 	cr := &creation{s: s}
+	defer func() {
+		if s.IsText() {
+			s.Warn(cr.textWarnings)
+			if err != nil && cr.root != nil {
+				s.Notef("the root %s was created, and a retry will use it", cr.root.Name)
+			}
+		}
+	}()
 	if err := cr.readFlags(); err != nil {
 		return err
 	}
@@ -116,7 +128,7 @@ func createIssuer(s *cmdutil.Session) (err error) {
 	if op != nil {
 		op.Warnings = append(cr.warnings, op.Warnings...)
 	}
-	return operation.FinishIssuer(s, in.Name, op, err, wire.Activated)
+	return operation.FinishIssuerWith(s, cr.summarize, in.Name, op, err, wire.Activated)
 }
 
 func (cr *creation) readFlags() (err error) {
@@ -202,8 +214,9 @@ func (cr *creation) warn(warnings []string) {
 		cr.warnings = append(cr.warnings, warnings...)
 	}
 	for _, w := range warnings {
-		cr.s.Notef("warning: %s", w)
+		cr.s.Receiptf("warning: %s", w)
 	}
+	cr.textWarnings = append(cr.textWarnings, warnings...)
 }
 
 // send creates one issuer.
@@ -277,6 +290,7 @@ func (cr *creation) createRoot() (proceed bool, err error) {
 			s.Notef("root %s would be created %s, with %s below it", root.Name, where, below.Name)
 			op.Warnings = cr.warnings
 		}
+		s.Object = root.Name
 		return false, operation.Finish(s, op, err, wire.Activated)
 	}
 	var opts []client.Option // --request-id belongs to the intermediate
@@ -293,6 +307,7 @@ func (cr *creation) createRoot() (proceed bool, err error) {
 	if err != nil {
 		return false, fmt.Errorf("create the root %s: %w", root.Name, err)
 	}
-	s.Notef("created root %s %s", root.Name, where)
+	s.Receiptf("created root %s %s", root.Name, where)
+	cr.root = &root
 	return true, nil
 }

@@ -33,6 +33,7 @@ func newCmdIssuerImportCRL() *cmdutil.Command {
 			cmdutil.Bool("parent", "import the CRL of the external CA above the issuer")},
 		Complete: []cmdutil.Completer{cmdutil.IssuerNames},
 		Mutates:  true,
+		Sentence: "Imported a CRL for {name}",
 		Run:      importCRL,
 	}
 }

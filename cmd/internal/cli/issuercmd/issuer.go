@@ -229,6 +229,7 @@ func newCmdIssuerImport() *cmdutil.Command {
 		},
 		Complete: []cmdutil.Completer{cmdutil.IssuerNames},
 		Mutates:  true,
+		Sentence: "Imported a CA certificate for {name}",
 		Run:      importCACert,
 	}
 }

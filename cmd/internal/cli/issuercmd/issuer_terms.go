@@ -140,6 +140,7 @@ func newCmdIssuerSet() *cmdutil.Command {
 		}),
 		Complete: []cmdutil.Completer{cmdutil.IssuerNames},
 		Mutates:  true,
+		Sentence: "Updated the settings of issuer {name}",
 		Run:      setIssuer,
 	}
 }

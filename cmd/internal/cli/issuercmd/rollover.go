@@ -31,7 +31,9 @@ func newCmdIssuerCrossSign() *cmdutil.Command {
 		Flags:    rolloverFlags(cmdutil.String("by", "sign the cross-certificate with `ISSUER`, another root CA")),
 		Complete: []cmdutil.Completer{cmdutil.IssuerNames},
 		Mutates:  true,
+		Sentence: "Cross-signed {name}",
 		Run: func(s *cmdutil.Session) error {
+			s.Object = s.Arg(0) + " with " + s.String("by")
 			return certify(s, cmdutil.WithName(s, (*client.Client).CrossSign, wire.CrossSign{By: s.String("by"), Comment: s.String("comment")}))
 		},
 	}
@@ -53,7 +55,9 @@ func newCmdIssuerMove() *cmdutil.Command {
 		Flags:    rolloverFlags(cmdutil.String("parent", "use `ISSUER` as the new parent")),
 		Complete: []cmdutil.Completer{cmdutil.IssuerNames},
 		Mutates:  true,
+		Sentence: "Moved {name}",
 		Run: func(s *cmdutil.Session) error {
+			s.Object = s.Arg(0) + " below " + s.String("parent")
 			return certify(s, cmdutil.WithName(s, (*client.Client).MoveIssuer, wire.MoveIssuer{Parent: s.String("parent"), Comment: s.String("comment")}))
 		},
 	}

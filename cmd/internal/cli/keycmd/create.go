@@ -58,8 +58,9 @@ func newCmdKeyCreate() *cmdutil.Command {
 			cmdutil.StringSlice("node", "store the key on `NODE`; requires --custody=singleton or --custody=shared").List().
 				Complete(cmdutil.NodeNames),
 		}, custody.EscrowFlags()...)),
-		Mutates: true,
-		Run:     createKey,
+		Mutates:  true,
+		Sentence: "Created key {name}",
+		Run:      createKey,
 	}
 }
 
@@ -131,7 +132,7 @@ func createKey(s *cmdutil.Session) error {
 
 // printCreated prints the operation, or the key with --show. Tables end with the public keys.
 func printCreated(s *cmdutil.Session, op *wire.Operation) error {
-	name, view := s.Arg(0), operation.View(op)
+	name, view := s.Arg(0), operation.Result(s, op)
 	if op.Plan || op.Error != nil || !op.Has(wire.Committed) {
 		return s.Print(view)
 	}
@@ -141,6 +142,9 @@ func printCreated(s *cmdutil.Session, op *wire.Operation) error {
 			return fmt.Errorf("key %s was created, but cannot be shown: %w", name, err)
 		}
 		view = keyView(key)
+	}
+	if sum := view.Summary; sum != nil && sum.Next.Command == "" && op.Has(wire.Activated) {
+		sum.Next = firstUse(name, lifecycle.Purpose(s.String("purpose")))
 	}
 	if err := s.Print(view); err != nil {
 		return err
@@ -154,10 +158,30 @@ func printCreated(s *cmdutil.Session, op *wire.Operation) error {
 		return nil
 	}
 	if n := strings.Count(string(pem), "-----BEGIN "); n > 1 {
-		s.Notef("each of %d nodes signs with its own key pair, so verifiers need all of these public keys; "+
+		s.Receiptf("each of %d nodes signs with its own key pair, so verifiers need all of these public keys; "+
 			"for a verifier that takes only one, such as cosign or OpenSSL, create a key with --custody shared", n)
+		if view.Summary != nil && lifecycle.Purpose(s.String("purpose")).SignsBytes() {
+			view.Summary.Warn(fmt.Sprintf("Each of %d nodes signs with its own key pair. A verifier that takes only one public key, "+
+				"such as OpenSSL or cosign, needs a key with --custody shared.", n))
+		}
+	}
+	if s.IsText() && !s.Bool("show") {
+		return nil
 	}
 	return s.Print(output.View{Text: "\n" + string(pem)})
+}
+
+// firstUse returns the command with which to try a new key.
+func firstUse(name string, purpose lifecycle.Purpose) output.Step {
+	switch {
+	case purpose.SignsTokens():
+		return output.Step{Label: "Sign a JWT", Command: "chancery jwt sign " + name + " --claims FILE"}
+	case purpose == lifecycle.ForSSH:
+		return output.Step{Label: "Export it for sshd", Command: "chancery key export " + name + " --format ssh"}
+	case purpose.SignsBytes():
+		return output.Step{Label: "Sign a file", Command: "chancery sign " + name + " --in FILE --out FILE.sig"}
+	}
+	return output.Step{}
 }
 
 // checkNewKey reports missing fields before the request is sent.
@@ -198,8 +222,10 @@ func sameKey(s *cmdutil.Session, c *client.Client, want wire.CreateKey) error {
 		return wire.Errorf(wire.AlreadyExists, "key %s already exists with %s custody", k.Name, k.Custody).
 			WithHint("chancery key rotate %s --custody shared --escrow FILE", k.Name)
 	}
-	s.Notef("key %s exists", k.Name)
-	return s.Print(keyView(k))
+	s.Receiptf("key %s exists", k.Name)
+	view := keyView(k)
+	view.Summary = &output.Summary{Status: output.Done, Sentence: "Key " + k.Name + " already exists. Nothing was changed."}
+	return s.Print(view)
 }
 
 func bitsFlag() cmdutil.Flag {

@@ -66,7 +66,8 @@ func newCmdKeyRewrap() *cmdutil.Command {
 			custody.PasswordFlag(),
 			cmdutil.OutputFile("out", "write the encrypted key to `FILE`").Required(),
 		},
-		Run: runKeyRewrap,
+		Sentence: "Encrypted {name}",
+		Run:      runKeyRewrap,
 	}
 }
 

@@ -54,8 +54,9 @@ func newCmdKeyImport() *cmdutil.Command {
 			custody.HoldersFlag(),
 			custody.ThroughHostFlag(),
 		}, custody.EscrowFlags())),
-		Mutates: true,
-		Run:     createKey,
+		Mutates:  true,
+		Sentence: "Imported key {name}",
+		Run:      createKey,
 	}
 }
 
@@ -78,7 +79,8 @@ func newCmdKeyAdopt() *cmdutil.Command {
 			kidFlag(),
 			cmdutil.StringSlice("node", "search only the HSM of `NODE`").List().Complete(cmdutil.NodeNames),
 		}),
-		Mutates: true,
-		Run:     createKey,
+		Mutates:  true,
+		Sentence: "Adopted key {name}",
+		Run:      createKey,
 	}
 }

@@ -162,6 +162,7 @@ func newCmdKeyConfirm() *cmdutil.Command {
 		},
 		Complete: []cmdutil.Completer{cmdutil.KeyNames},
 		Mutates:  true,
+		Sentence: "Confirmed that key {name} is still needed",
 		Run:      runKeyConfirm,
 	}
 }
@@ -346,8 +347,8 @@ func exportKey(s *cmdutil.Session) error {
 		return err
 	}
 	if n := bytes.Count(b, []byte("-----BEGIN ")); n > 1 {
-		s.Notef("exporting %d public keys, oldest first; cosign and OpenSSL read only the first: select one with --version, --node or --kid. "+
-			"One node's key pair does not verify another's signatures; to give all nodes the same one: chancery key rotate %s --custody shared --escrow FILE", n, s.Arg(0))
+		s.Warn([]string{fmt.Sprintf("exporting %d public keys, oldest first; cosign and OpenSSL read only the first: select one with --version, --node or --kid. "+
+			"One node's key pair does not verify another's signatures; to give all nodes the same one: chancery key rotate %s --custody shared --escrow FILE", n, s.Arg(0))})
 	}
 	return s.WriteFile(s.String("out"), b, 0o644)
 }

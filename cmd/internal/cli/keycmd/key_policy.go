@@ -89,6 +89,7 @@ func newCmdKeyPolicySet() *cmdutil.Command {
 		},
 		Complete: []cmdutil.Completer{cmdutil.KeyNames},
 		Mutates:  true,
+		Sentence: "Updated the policy of {name}",
 		Run:      setPolicy,
 	}
 }

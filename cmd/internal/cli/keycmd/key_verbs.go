@@ -3,6 +3,8 @@ package keycmd
 import (
 	"fmt"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
@@ -50,6 +52,7 @@ func newCmdKeyRotate() *cmdutil.Command {
 		}, custody.EscrowFlags()...),
 		Complete: []cmdutil.Completer{cmdutil.KeyNames},
 		Mutates:  true,
+		Sentence: "Created {versions} of {name}",
 		Run:      runKeyRotate,
 	}
 }
@@ -77,26 +80,35 @@ func runKeyRotate(s *cmdutil.Session) error {
 
 // printRotated prints the operation, and when the new version can sign.
 func printRotated(s *cmdutil.Session, op *wire.Operation) error {
-	if err := s.Print(operation.View(op)); err != nil {
+	view := operation.Result(s, op)
+	waiting := !op.Plan && !op.Complete && op.Committed != nil && !op.Has(wire.Activated)
+	if !waiting || (s.Format != output.FormatTable && s.Format != output.FormatWide) {
+		if op.Has(wire.Activated) {
+			view.Summary.AddSentence("It signs now.")
+		}
+		return s.Print(view)
+	}
+	show := "chancery rotation show " + op.Key
+	view.Summary.ReplaceNext(output.Step{Label: "Follow the rotation", Command: show})
+	note := ""
+	k, err := cmdutil.Call(s, cmdutil.WithArg((*client.Client).Key, op.Key))
+	switch {
+	case err != nil || k.Policy == nil: // the rotation has begun, so the command has succeeded
+		note = "to see when the new version starts signing: " + show
+	case k.Policy.Lead > 0:
+		from := wire.Time(op.Committed.At.Instant().Add(k.Policy.Lead))
+		note = fmt.Sprintf("the key's policy gives verifiers %s to load the new version, so expect it to sign from about %s; to check: %s",
+			k.Policy.Lead, output.Time(from), show)
+		if from.Time().After(time.Now()) {
+			start := "It starts signing " + output.Relative(from.Time()) + ", once verifiers have loaded it."
+			view.Summary.Sentence = strings.Replace(view.Summary.Sentence, operation.NotSigningYet, start, 1)
+		}
+	}
+	if err := s.Print(view); err != nil || note == "" {
 		return err
 	}
-	waiting := !op.Plan && !op.Complete && op.Committed != nil && !op.Has(wire.Activated)
-	if waiting && (s.Format == output.FormatTable || s.Format == output.FormatWide) {
-		noteActivationDelay(s, op.Key, op.Committed.At)
-	}
+	s.Receiptf("%s", note)
 	return nil
-}
-
-func noteActivationDelay(s *cmdutil.Session, name string, committed wire.Time) {
-	k, err := cmdutil.Call(s, cmdutil.WithArg((*client.Client).Key, name))
-	if err != nil || k.Policy == nil { // the rotation has begun, so the command has succeeded
-		s.Notef("to see when the new version starts signing: chancery rotation show %s", name)
-		return
-	}
-	if delay := k.Policy.Lead; delay > 0 {
-		s.Notef("the key's policy gives verifiers %s to load the new version, so expect it to sign from about %s; to check: chancery rotation show %s",
-			delay, output.Time(wire.Time(committed.Instant().Add(delay))), name)
-	}
 }
 
 func newCmdKeyActivate() *cmdutil.Command {
@@ -122,6 +134,7 @@ func newCmdKeyActivate() *cmdutil.Command {
 		},
 		Complete: []cmdutil.Completer{cmdutil.KeyNames},
 		Mutates:  true,
+		Sentence: "Activated {versions} of {name}",
 		Run:      runKeyActivate,
 	}
 }
@@ -147,6 +160,7 @@ func newCmdKeySuspend() *cmdutil.Command {
 		},
 		Complete: []cmdutil.Completer{cmdutil.KeyNames},
 		Mutates:  true,
+		Sentence: "Suspended {versions} of {name}",
 		Run:      runKeySuspend,
 	}
 }
@@ -169,6 +183,7 @@ func newCmdKeyResume() *cmdutil.Command {
 		},
 		Complete: []cmdutil.Completer{cmdutil.KeyNames},
 		Mutates:  true,
+		Sentence: "Resumed {versions} of {name}",
 		Run:      runKeyResume,
 	}
 }
@@ -191,6 +206,7 @@ func newCmdKeyDeactivate() *cmdutil.Command {
 		},
 		Complete: []cmdutil.Completer{cmdutil.KeyNames},
 		Mutates:  true,
+		Sentence: "Deactivated {versions} of {name}",
 		Run:      runKeyDeactivate,
 	}
 }
@@ -221,6 +237,7 @@ func newCmdKeyDestroy() *cmdutil.Command {
 		},
 		Complete: []cmdutil.Completer{cmdutil.KeyNames},
 		Mutates:  true,
+		Sentence: "Scheduled the erasure of {versions} of {name}",
 		Run:      runKeyDestroy,
 	}
 }
@@ -234,6 +251,9 @@ func runKeyDestroy(s *cmdutil.Session) error {
 		if err := s.Confirm(fmt.Sprintf("This will permanently erase every private key of %s version %d", s.Arg(0), n), s.Arg(0)); err != nil {
 			return err
 		}
+	}
+	if s.Bool("cancel") {
+		s.Sentence = "Canceled the erasure of {versions} of {name}"
 	}
 	d := wire.Destroy{Version: n, Cancel: s.Bool("cancel"), Comment: s.String("comment")}
 	return operation.RunAndWait(s, cmdutil.WithName(s, (*client.Client).Destroy, d))
@@ -269,6 +289,7 @@ func newCmdKeyRevoke() *cmdutil.Command {
 		},
 		Complete: []cmdutil.Completer{cmdutil.KeyNames},
 		Mutates:  true,
+		Sentence: "Revoked {versions} of {name}",
 		Run:      revokeKey,
 	}
 }
@@ -286,6 +307,11 @@ func revokeKey(s *cmdutil.Session) error {
 	}
 	if r.KID != "" && (r.Node != "" || r.Versions != nil) {
 		return cmdutil.Usagef("--instance cannot be combined with --node or --version")
+	}
+	if r.KID != "" {
+		s.Sentence, s.Object = "Revoked {name}", "key pair "+r.KID+" of "+s.Arg(0)
+	} else if r.Node != "" {
+		s.Object = s.Arg(0) + " on node " + r.Node
 	}
 	if r.CompromisedSince, err = s.PastTime("compromised-since"); err != nil {
 		return err

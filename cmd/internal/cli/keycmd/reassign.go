@@ -32,8 +32,9 @@ func newCmdKeyReassign() *cmdutil.Command {
 			cmdutil.ProposalCommentFlag(),
 			operation.BreakGlassFlag(),
 		},
-		Mutates: true,
-		Run:     runKeyReassign,
+		Mutates:  true,
+		Sentence: "Reassigned {name}",
+		Run:      runKeyReassign,
 	}
 }
 
@@ -91,6 +92,10 @@ func runKeyReassign(s *cmdutil.Session) error {
 		v.AddRow(r.Key, r.Key, string(r.Result), output.OrDash(r.Detail))
 		counts[r.Result]++
 	}
+	done := counts[reassignChanged] + counts[reassignPlanned]
+	table := v
+	v.Summary = s.Summary(fmt.Sprintf("%d of %s to %s", done, output.Count(len(results.Items), "key"), s.String("to")))
+	v.Summary.Table = &table
 	return errors.Join(s.Print(v), reassignError(counts, outage))
 }
 

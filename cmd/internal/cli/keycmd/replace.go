@@ -34,6 +34,7 @@ func newCmdKeyReplace() *cmdutil.Command {
 		},
 		Complete: []cmdutil.Completer{cmdutil.KeyNames},
 		Mutates:  true,
+		Sentence: "Revoked {versions} of {name}",
 		Run:      replaceKey,
 	}
 }

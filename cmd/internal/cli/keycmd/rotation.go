@@ -78,6 +78,7 @@ func newCmdRotationResume() *cmdutil.Command {
 		},
 		Complete: []cmdutil.Completer{cmdutil.KeyNames},
 		Mutates:  true,
+		Sentence: "Resumed the rotation of {name}",
 		Run:      runRotationResume,
 	}
 }
@@ -209,6 +210,7 @@ func newCmdRotationPause() *cmdutil.Command {
 		},
 		Complete: []cmdutil.Completer{cmdutil.KeyNames},
 		Mutates:  true,
+		Sentence: "Paused the rotation of {name}",
 		Run:      pauseRotation,
 	}
 }
@@ -241,6 +243,7 @@ func newCmdRotationSkip() *cmdutil.Command {
 		},
 		Complete: []cmdutil.Completer{cmdutil.KeyNames},
 		Mutates:  true,
+		Sentence: "Stopped waiting for the verifiers of {name}",
 		Run:      skipGate,
 	}
 }
@@ -263,6 +266,7 @@ func newCmdRotationRollback() *cmdutil.Command {
 		},
 		Complete: []cmdutil.Completer{cmdutil.KeyNames},
 		Mutates:  true,
+		Sentence: "Canceled the rotation of {name}",
 		Run:      rollBack,
 	}
 }

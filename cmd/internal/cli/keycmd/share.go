@@ -11,6 +11,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/custody"
 	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
+	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/shell"
 	"github.com/chancery-project/chancery/fsm/userinput"
@@ -49,6 +50,7 @@ func newCmdKeyShare() *cmdutil.Command {
 		},
 		Complete: []cmdutil.Completer{cmdutil.KeyNames},
 		Mutates:  true,
+		Sentence: "Copied key {name}",
 		Run:      runKeyShare,
 	}
 }
@@ -65,7 +67,9 @@ func runKeyShare(s *cmdutil.Session) error {
 		Node: s.String("node"), Version: s.Uint64("version"), Cancel: cancel,
 		ThroughHost: s.Bool("through-host"), Comment: s.String("comment"),
 	}
+	s.Object = s.Arg(0) + " to node " + share.Node
 	if cancel {
+		s.Sentence = "Canceled the transfer of key {name}"
 		return operation.Run(s, wire.Committed, cmdutil.WithName(s, (*client.Client).ShareKey, share))
 	}
 	custody.ExtendTimeout(s)
@@ -185,6 +189,8 @@ func printHolders(s *cmdutil.Session, c *client.Client, share wire.ShareKey) err
 	if err != nil {
 		return err
 	}
-	s.Notef("%s holds %s version %d", share.Node, key.Name, share.Version)
-	return s.Print(keyView(key))
+	s.Receiptf("%s holds %s version %d", share.Node, key.Name, share.Version)
+	view := keyView(key)
+	view.Summary = &output.Summary{Status: output.Done, Sentence: fmt.Sprintf("Node %s has version %d of %s.", share.Node, share.Version, key.Name)}
+	return s.Print(view)
 }

@@ -67,5 +67,15 @@ func writeTransferFile(s *cmdutil.Session, name string, f transferFile, next str
 	v.AddField("expires", output.Time(f.ExpiresAt))
 	v.AddField("file", name)
 	v.AddField("next", next)
+	key := fmt.Sprintf("version %d of %s for node %s", f.Version, f.Key, f.Node)
+	v.Summary = &output.Summary{Status: output.Waiting, Sentence: "Requested " + key + ". The node does not have it yet."}
+	if len(f.Envelope) > 0 {
+		v.Summary = s.Summary(key)
+	}
+	v.Summary.AddField("File", name)
+	v.Summary.AddField("Node ID", f.NodeID)
+	v.Summary.AddField("Transport key", fingerprint)
+	v.Summary.AddField("Expires", output.Time(f.ExpiresAt))
+	v.Summary.Next.Command = next
 	return s.Print(v)
 }

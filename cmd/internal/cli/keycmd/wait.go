@@ -1,8 +1,11 @@
 package keycmd
 
 import (
+	"fmt"
+
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
+	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 )
 
 func newCmdKeyWait() *cmdutil.Command {
@@ -42,5 +45,11 @@ func waitForKey(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
-	return s.Print(keyView(key))
+	subject := "The newest version of " + key.Name
+	if version != 0 {
+		subject = fmt.Sprintf("Version %d of %s", version, key.Name)
+	}
+	view := keyView(key)
+	view.Summary = &output.Summary{Status: output.Done, Sentence: fmt.Sprintf("%s is %s on every reachable node.", subject, stage)}
+	return s.Print(view)
 }

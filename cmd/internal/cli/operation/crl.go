@@ -75,12 +75,8 @@ func RunRevocation(s *cmdutil.Session, do cmdutil.Request[*wire.Operation]) erro
 		if !published && !op.AwaitsCRL() {
 			return Print(s, op)
 		}
-		return printResultAfterCRL(s, op)
+		return PrintAfterCRL(s, op, func(op *wire.Operation) output.View { return Result(s, op) })
 	}, op, err, level)
-}
-
-func printResultAfterCRL(s *cmdutil.Session, op *wire.Operation) error {
-	return PrintAfterCRL(s, op, func(op *wire.Operation) output.View { return Result(s, op) })
 }
 
 // PrintAfterCRL calls AwaitCRL and prints the result.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -144,17 +145,34 @@ func AwaitIssuer(s *cmdutil.Session, name string) error {
 // FinishIssuer is like Finish, but then waits until every reachable node can use the issuer, unless
 // --no-wait is set. The change has succeeded by then, so a timeout only adds a warning.
 func FinishIssuer(s *cmdutil.Session, name string, op *wire.Operation, err error, level string) error {
+	return FinishIssuerWith(s, nil, name, op, err, level)
+}
+
+// FinishIssuerWith is FinishIssuer for a command that adds to the summary.
+func FinishIssuerWith(s *cmdutil.Session, amend func(*output.Summary, *wire.Operation), name string, op *wire.Operation, err error, level string) error {
+	usable := true
+	view := func(op *wire.Operation) output.View {
+		return ResultWith(s, op, func(sum *output.Summary, op *wire.Operation) {
+			if !usable {
+				sum.Status = output.Waiting
+			}
+			if amend != nil {
+				amend(sum, op)
+			}
+		})
+	}
 	return FinishWith(s, func(op *wire.Operation) error {
 		if op.Has(cmp.Or(level, wire.Committed)) && !op.Plan && op.Error == nil && !s.Bool("no-wait") {
 			if err := AwaitIssuer(s, name); err != nil {
+				usable = false
 				op.Warnings = append(op.Warnings, fmt.Sprintf("issuer %s may not be usable yet: %v", name, err))
 				op.Next = append(op.Next, "chancery key wait "+name)
 			}
 			if op.AwaitsCRL() {
-				return printResultAfterCRL(s, op)
+				return PrintAfterCRL(s, op, view)
 			}
 		}
-		return Print(s, op)
+		return s.Print(view(op))
 	}, op, err, level)
 }
 

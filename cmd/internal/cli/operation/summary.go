@@ -23,6 +23,15 @@ func Result(s *cmdutil.Session, op *wire.Operation) output.View {
 	return v
 }
 
+// ResultWith is Result for a command that adds to the summary.
+func ResultWith(s *cmdutil.Session, op *wire.Operation, amend func(*output.Summary, *wire.Operation)) output.View {
+	v := Result(s, op)
+	if s.IsText() {
+		amend(v.Summary, op)
+	}
+	return v
+}
+
 // Summarize states how far a change to the named object has come, and claims nothing beyond that.
 func Summarize(sentence cmdutil.Sentence, name string, op *wire.Operation) *output.Summary {
 	if sentence == "" {
@@ -104,24 +113,19 @@ func approvalPhrase(op *wire.Operation) string {
 }
 
 func addPlan(sum *output.Summary, op *wire.Operation) {
+	label := "Effects"
 	for _, effect := range op.Effects {
-		sum.AddField("Would", effect)
+		sum.AddField(label, effect)
+		label = ""
 	}
 	if op.Fenced != nil && op.Fenced.WithinMS > 0 {
 		sum.AddField("Enforced", "by every node "+FormatLevel(op.Fenced))
 	}
 	var affected output.View
 	radiusPairs(&affected, op)
-	addRows(sum, affected)
+	sum.AddRows(affected)
 	if op.NeedsApproval {
 		sum.Warn("the change would wait for approval")
-	}
-}
-
-// addRows adds the fields of a view to a summary.
-func addRows(sum *output.Summary, v output.View) {
-	for _, row := range v.Rows {
-		sum.AddField(strings.ToUpper(row[0][:1])+row[0][1:], row[1])
 	}
 }
 
@@ -170,7 +174,7 @@ func addFence(sum *output.Summary, op *wire.Operation) {
 		if n.Outcome == wire.LeaseExpired {
 			unreachable = append(unreachable, n.Node)
 		}
-		if i := n.Instance; i != nil && !i.MaySign && (i.Why != "" || op.Has(wire.Activated)) {
+		if i := n.Instance; i != nil && !i.MaySign && i.Why != "" {
 			sum.Warn(n.Node + ": " + newPairText(i))
 		}
 	}
@@ -198,7 +202,7 @@ func unfencedText(op *wire.Operation) string {
 func addConsequences(sum *output.Summary, op *wire.Operation) {
 	var lost output.View
 	AddLoss(&lost, op.Loss)
-	addRows(sum, lost)
+	sum.AddRows(lost)
 	if op.Blocked != nil {
 		sum.Warn(op.Blocked.Message)
 	}

@@ -41,8 +41,6 @@ type View struct {
 
 	// Summary replaces Text and Rows in the text format.
 	Summary *Summary
-	// Optional lists the headings of the columns that a narrow terminal omits, the least useful first.
-	Optional []string
 
 	// Splits lists the columns that hold two values, by heading. CSV has a column for each
 	// value, because spreadsheets read 3/3 and 1-12 as dates.

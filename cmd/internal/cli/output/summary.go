@@ -61,6 +61,22 @@ func (s *Summary) AddField(label, value string) {
 	}
 }
 
+// AddRows adds the fields of a view that has no header. Those labeled "warning" and "next" become
+// warnings and commands, and the one labeled "plan" is left to the sentence.
+func (s *Summary) AddRows(v View) {
+	for _, row := range v.Rows {
+		switch label, value := row[0], row[1]; label {
+		case "plan":
+		case "warning":
+			s.Warn(value)
+		case "next":
+			s.ReplaceNext(Step{Command: value})
+		default:
+			s.AddField(strings.ToUpper(label[:1])+label[1:], value)
+		}
+	}
+}
+
 // Warn appends the warnings that the summary does not contain yet.
 func (s *Summary) Warn(warnings ...string) {
 	for _, text := range warnings {

@@ -6,7 +6,7 @@ import (
 )
 
 // stateHeadings are the columns and fields whose values are colored.
-var stateHeadings = []string{"state", "status", "severity", "result", "condition", "signing", "key store"}
+var stateHeadings = []string{"state", "status", "severity", "result", "condition", "role", "signing", "key store"}
 
 // stateStyles maps the first word of a state to its severity.
 var stateStyles = map[string]style{
@@ -30,6 +30,16 @@ func stateStyle(heading, value string) style {
 	}
 	return s
 }
+
+// optionalHeadings are the columns that a narrow terminal omits, the least useful first. The first
+// column of a table and all other columns always stay.
+var optionalHeadings = []string{
+	"DIGEST", "KID", "CREATED", "ALG", "ALGORITHM", "CA CERTIFICATES", "INSTANCES", "ON CRL", "KEYS CHANGED", "KEYS FROM",
+	"CERTS", "SSH KEYS", "CLASS", "PROFILE", "REQUESTER", "NODE", "OWNER", "BY", "LABEL", "ISSUER",
+}
+
+// proseWidth is the width at which a wrapped cell is still easy to read.
+const proseWidth = 40
 
 type column struct {
 	heading string
@@ -85,58 +95,75 @@ func totalWidth(columns []*column, width func(*column) int) int {
 }
 
 func fullWidth(c *column) int      { return c.width }
+func readableWidth(c *column) int  { return min(c.width, max(c.narrowest, proseWidth)) }
 func narrowestWidth(c *column) int { return c.narrowest }
 
-// fit makes a table as narrow as the terminal. It drops empty columns, then the view's optional
-// columns, and then wraps cells at their spaces. It returns the headings of the optional columns that
-// it dropped. The remaining columns can still be too wide, because it never cuts a value.
-func (t *Terminal) fit(columns []*column, optional []string) (kept []*column, hidden []string) {
-	tooWide := func() bool { return t.width > 0 && totalWidth(columns, fullWidth) > t.width }
-	if tooWide() && slices.ContainsFunc(columns, func(c *column) bool { return !c.isEmpty() }) {
-		columns = slices.DeleteFunc(columns, (*column).isEmpty)
-	}
-	for _, heading := range optional {
-		i := slices.IndexFunc(columns, func(c *column) bool { return c.heading == heading })
-		if i >= 0 && len(columns) > 1 && tooWide() {
-			columns = slices.Delete(columns, i, i+1)
-			hidden = append(hidden, heading)
+// A layout assigns the columns of a table to their places. It never cuts a value.
+type layout struct {
+	columns []*column
+	below   []*column // printed as fields below each row
+	hidden  []string  // the headings of the optional columns that are omitted
+}
+
+// fit makes a table as narrow as the terminal. As far as necessary, it drops empty columns, drops
+// optional columns, moves the last columns below their rows, and wraps cells at their spaces.
+func (t *Terminal) fit(columns []*column) layout {
+	l := layout{columns: columns}
+	exceeds := func(width func(*column) int) bool { return t.width > 0 && totalWidth(l.columns, width) > t.width }
+	for i := len(l.columns) - 1; i > 0; i-- {
+		if l.columns[i].isEmpty() && exceeds(fullWidth) {
+			l.columns = slices.Delete(l.columns, i, i+1)
 		}
 	}
-	if totalWidth(columns, narrowestWidth) > t.width {
-		return columns, hidden
+	for _, heading := range optionalHeadings {
+		i := slices.IndexFunc(l.columns, func(c *column) bool { return c.heading == heading })
+		if i > 0 && exceeds(readableWidth) {
+			l.columns = slices.Delete(l.columns, i, i+1)
+			l.hidden = append(l.hidden, heading)
+		}
 	}
-	for tooWide() {
+	for len(l.columns) > 1 && exceeds(narrowestWidth) {
+		last := len(l.columns) - 1
+		l.below = slices.Insert(l.below, 0, l.columns[last])
+		l.columns = l.columns[:last]
+	}
+	for exceeds(fullWidth) {
 		var widest *column
-		for _, c := range columns {
+		for _, c := range l.columns {
 			if c.width > c.narrowest && (widest == nil || c.width > widest.width) {
 				widest = c
 			}
 		}
+		if widest == nil {
+			break
+		}
 		widest.width--
 	}
-	return columns, hidden
+	return l
 }
 
 func (t *Terminal) writeTable(b *strings.Builder, v View) {
-	all := t.columns(v)
-	columns, hidden := t.fit(slices.Clone(all), v.Optional)
-	if t.width > 0 && totalWidth(columns, fullWidth) > t.width {
-		t.writeRecords(b, all, len(v.Rows))
-		return
-	}
-	cells := make([]string, len(columns))
-	for i, c := range columns {
+	l := t.fit(t.columns(v))
+	cells := make([]string, len(l.columns))
+	for i, c := range l.columns {
 		cells[i] = c.heading
 	}
-	t.writeRow(b, columns, cells, func(*column, string) style { return bold })
+	t.writeRow(b, l.columns, cells, func(*column, string) style { return bold })
 	for row := range v.Rows {
-		for i, c := range columns {
+		for i, c := range l.columns {
 			cells[i] = c.cells[row]
 		}
-		t.writeRow(b, columns, cells, func(c *column, cell string) style { return stateStyle(c.heading, cell) })
+		t.writeRow(b, l.columns, cells, func(c *column, cell string) style { return stateStyle(c.heading, cell) })
+		var fields []Field
+		for _, c := range l.below {
+			if cell := c.cells[row]; cell != "" && cell != "-" {
+				fields = append(fields, Field{strings.ToLower(c.heading) + ":", cell})
+			}
+		}
+		t.writeFields(b, indent, fields)
 	}
-	if len(hidden) > 0 {
-		for _, line := range wrap("Add -o wide to see "+List(hidden)+".", t.room(0)) {
+	if len(l.hidden) > 0 {
+		for _, line := range wrap("Add -o wide to see "+List(l.hidden)+".", t.room(0)) {
 			b.WriteString(t.paint(faint, line) + "\n")
 		}
 	}
@@ -159,21 +186,5 @@ func (t *Terminal) writeRow(b *strings.Builder, columns []*column, cells []strin
 			line.WriteString(t.paint(styleOf(c, cells[i]), part) + padding(part, c.width) + indent)
 		}
 		b.WriteString(strings.TrimRight(line.String(), " ") + "\n")
-	}
-}
-
-// writeRecords prints a table that cannot fit as one block of fields for each row.
-func (t *Terminal) writeRecords(b *strings.Builder, columns []*column, rows int) {
-	for row := range rows {
-		if row > 0 {
-			b.WriteString("\n")
-		}
-		var fields []Field
-		for _, c := range columns {
-			if cell := c.cells[row]; cell != "" && cell != "-" {
-				fields = append(fields, Field{strings.ToLower(c.heading) + ":", cell})
-			}
-		}
-		t.writeFields(b, "", fields)
 	}
 }

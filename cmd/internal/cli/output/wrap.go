@@ -10,10 +10,14 @@ import (
 // programs are the words that start a command in a message.
 var programs = []string{"chancery", "sudo", "systemctl", "journalctl", "ssh-keygen", "openssl", "curl"}
 
+// commandEnders are the words with which a sentence continues after a command.
+var commandEnders = strings.Fields(`again and does first for if instead is lets lists needs on once or requires shows
+	then there to will with`)
+
 // sentenceOpeners are the words that a message may start with and that are safe to capitalize.
 // Any other first word may be a name, whose letter case matters.
 var sentenceOpeners = strings.Fields(`a add after all also an another any ask assume at based before by cannot certificate
-	certificates check connect consumer could create each every for if increase invalid issuer it its key keys later log make
+	certificates check connect consumer could create each every exporting for from if increase invalid issuer it its key keys later log make
 	more no node nobody none not nothing once one only pass principal profile proposal retry run see set showing signed skipped some
 	specify start stopped the there these they this timed to unexpected unknown until use verifiers version wait waiting when
 	with without you your`)
@@ -47,6 +51,11 @@ func commandEnd(text string) int {
 			quote = c
 		case strings.IndexByte(",;.:)", c) >= 0 && text[i+1] == ' ' && text[i-1] != ' ':
 			return i + 1
+		case c == ' ':
+			next, _, _ := strings.Cut(text[i+1:], " ")
+			if slices.Contains(commandEnders, strings.TrimRight(next, ",;.:")) {
+				return i
+			}
 		}
 	}
 	return len(text)

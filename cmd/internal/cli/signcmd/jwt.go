@@ -3,6 +3,7 @@ package signcmd
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -43,6 +44,7 @@ func newCmdJWTSign() *cmdutil.Command {
 			cmdutil.String("typ", "set the typ header to `TYPE`").DefaultText("the first type in the key's policy"),
 		},
 		Complete: []cmdutil.Completer{cmdutil.KeyNames},
+		Sentence: "Signed a JWT with {name}",
 		Run:      signJWT,
 	}
 }
@@ -68,8 +70,9 @@ func signJWT(s *cmdutil.Session) error {
 	}
 	warnClaimTypes(s, req.Claims)
 	if s.Format == output.FormatTable || s.Format == output.FormatWide {
-		s.Notef("signed by %s version %d on %s, kid %s, valid until %s%s", t.Key, t.Version, t.Node, t.KID, output.Time(t.ExpiresAt), recordedAt(t.RecordIndex))
+		s.Receiptf("signed by %s version %d on %s, kid %s, valid until %s%s", t.Key, t.Version, t.Node, t.KID, output.Time(t.ExpiresAt), recordedAt(t.RecordIndex))
 	}
+	defer s.Announce(s.Summary(fmt.Sprintf("version %d of %s. It expires %s", t.Version, t.Key, output.Relative(t.ExpiresAt.Time()))))
 	return s.Print(output.View{Value: t, Names: []string{t.Token}, Text: t.Token + "\n", Rows: [][]string{{"token", t.Token}, {"kid", t.KID}, {"expires_at", output.Time(t.ExpiresAt)}}})
 }
 

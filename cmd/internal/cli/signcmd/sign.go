@@ -50,6 +50,7 @@ func NewCmdSign() *cmdutil.Command {
 			cmdutil.OutputFile("bundle", "write a JSON bundle with the signature, key ID and digest to `FILE`"),
 		},
 		Complete: []cmdutil.Completer{cmdutil.KeyNames},
+		Sentence: "Signed {name}",
 		Run:      sign,
 	}
 }
@@ -135,8 +136,21 @@ func putSignature(s *cmdutil.Session, sig *wire.Signature, format string) error 
 		}
 		return s.Print(output.View{Value: sig})
 	}
-	s.Notef("signed by %s version %d on %s, kid %s%s", sig.Key, sig.Version, sig.Node, sig.KID, recordedAt(sig.RecordIndex))
-	return s.WriteFile(s.String("out"), body, 0o644)
+	s.Receiptf("signed by %s version %d on %s, kid %s%s", sig.Key, sig.Version, sig.Node, sig.KID, recordedAt(sig.RecordIndex))
+	if err := s.WriteFile(s.String("out"), body, 0o644); err != nil {
+		return err
+	}
+	input := s.String("in")
+	if input == "" || input == "-" {
+		input = "the input"
+	}
+	sum := s.Summary(fmt.Sprintf("%s with version %d of %s", input, sig.Version, sig.Key))
+	if out := s.String("out"); out != "-" {
+		sum.AddField("Signature", out)
+	}
+	sum.AddField("Bundle", s.String("bundle"))
+	s.Announce(sum)
+	return nil
 }
 
 // recordedAt says which log entry records a strict signature.

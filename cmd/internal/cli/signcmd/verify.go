@@ -116,7 +116,11 @@ func verifyOffline(s *cmdutil.Session, sig signature) error {
 		return errors.Join(s.Print(v), cmdutil.CheckFailedf("the signature is not valid: %v", err))
 	}
 	v.Value = r
-	v.AddField("note", "this trust set was not checked for age: a key may have been revoked since")
+	const caveat = "this trust set was not checked for age: a key may have been revoked since"
+	v.AddField("note", caveat)
+	v.Summary = &output.Summary{Status: output.Done, Sentence: "The signature matches a key in " + s.String("jwks") + "."}
+	v.Summary.AddField("Key ID", kid)
+	v.Summary.Warn(caveat)
 	return s.Print(v)
 }
 
@@ -346,7 +350,30 @@ func showVerification(s *cmdutil.Session, r *wire.Verification, signedBy string)
 	if r.AsOf != 0 {
 		v.AddField("as of", fmt.Sprintf("%s (%s)", r.AsOf, r.Freshness))
 	}
+	if r.Valid {
+		v.Summary = validSummary(r)
+	}
 	return s.Print(v)
+}
+
+// validSummary describes a valid signature. An invalid one shows every field instead.
+func validSummary(r *wire.Verification) *output.Summary {
+	sum := &output.Summary{Status: output.Done, Sentence: fmt.Sprintf("The signature is valid. It is from version %d of %s, which is %s.", r.Version, r.Key, r.State)}
+	if r.Record != nil {
+		sum.AddField("Record", recordLine(r.Record))
+		if r.Record.State != wire.SignatureRecorded {
+			sum.Status = output.Warning
+		}
+	}
+	if r.Canary != nil {
+		sum.AddField("Canary for", r.Canary.Consumer+", instance "+r.Canary.Instance)
+	}
+	sum.AddField("Claims", string(r.Claims))
+	sum.Warn(string(r.Why))
+	if r.Freshness == wire.Stale {
+		sum.Warn("This is the state at " + r.AsOf.String() + ", and the key may have been revoked since.")
+	}
+	return sum
 }
 
 // recordLine says which log entry records a strict signature.

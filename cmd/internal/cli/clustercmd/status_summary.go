@@ -1,0 +1,185 @@
+package clustercmd
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
+	"github.com/chancery-project/chancery/transport/wire"
+)
+
+// statusSummary is the status in the text format. A development cluster gets no advice about production.
+func statusSummary(st *wire.Status, development bool) *output.Summary {
+	sum := &output.Summary{Table: nodeTable(st.Nodes)}
+	switch code, _ := statusVerdict(st); code {
+	case checkFine:
+		sum.Status, sum.Sentence = output.Done, "Cluster "+st.Cluster+" is healthy."
+	case checkWarning:
+		sum.Status, sum.Sentence = output.Warning, "Cluster "+st.Cluster+" has "+output.Count(len(st.Problems), "problem")+"."
+	default:
+		sum.Status, sum.Sentence = output.Failed, "Cluster "+st.Cluster+" has "+output.Count(len(st.Problems), "problem")+"."
+	}
+	if len(st.Problems) == 0 && len(st.Warnings) > 0 {
+		sum.Status, sum.Sentence = output.Info, "Cluster "+st.Cluster+" has no problem that you can see."
+	}
+	sum.AddSentence(redundancySentence(st))
+	addProblems(sum, st.Problems, func(p wire.Problem) string { return p.Group })
+	addProblems(sum, st.Notices, func(p wire.Problem) string { return p.Code })
+	for _, f := range st.OpenFences {
+		sum.Warn("Not every node has confirmed a change: " + fenceText(&f))
+	}
+	if st.Freshness == wire.Stale {
+		sum.Warn(fmt.Sprintf("This is what %s knew at %s, and may be out of date.", st.AnsweredBy, output.Time(st.AsOf)))
+	}
+	if n := st.OpenProposals; n > 0 {
+		sum.Note(output.Count(n, "proposal") + output.Plural(n, " is", " are") + " waiting for approval: chancery proposal list")
+	}
+	if n := st.Keys.WithoutActive; n > 0 {
+		sum.Note(output.Count(n, "key") + output.Plural(n, " has", " have") + " no active version: chancery key list")
+	}
+	var raise strings.Builder
+	writeFormatRaise(&raise, st)
+	for line := range strings.Lines(raise.String()) {
+		sum.Warn(strings.TrimSpace(line))
+	}
+	if st.SignedChanges == lifecycle.SignaturesOptional && !development {
+		sum.Warn(optionalSignaturesWarning)
+	}
+	return sum
+}
+
+const optionalSignaturesWarning = "signed changes are optional, so one compromised voter can grant access: chancery cluster set signed_changes=required --plan"
+
+func redundancySentence(st *wire.Status) string {
+	noun := "node"
+	if st.Quorum.Voters != len(st.Nodes) {
+		noun = "voter"
+	}
+	all := output.Count(st.Quorum.Voters, noun)
+	canLose, reason := st.Quorum.CanLose, ""
+	if r := st.Redundancy; r != nil && r.Why != "" {
+		canLose, reason = r.CanLose, ": "+r.Why
+	}
+	switch {
+	case 2*st.Quorum.Reachable <= st.Quorum.Voters:
+		return fmt.Sprintf("Only %d of its %s %s.", st.Quorum.Reachable, all, output.Plural(st.Quorum.Reachable, "responds", "respond"))
+	case canLose > 0 && st.Quorum.Reachable == st.Quorum.Voters:
+		return fmt.Sprintf("It can lose %d of its %s%s.", canLose, all, reason)
+	case canLose > 0:
+		return fmt.Sprintf("It can lose %s%s.", output.Count(canLose, "more "+noun), reason)
+	case st.Quorum.Reachable == st.Quorum.Voters:
+		return fmt.Sprintf("It cannot afford to lose a %s%s.", noun, reason)
+	}
+	return fmt.Sprintf("It cannot afford to lose another %s%s.", noun, reason)
+}
+
+// maxSubjects is the number of similar problems whose subjects a message lists.
+const maxSubjects = 5
+
+// addProblems adds one message for all problems of the same severity and group. A problem whose group
+// is empty gets its own message.
+func addProblems(sum *output.Summary, problems []wire.Problem, groupOf func(wire.Problem) string) {
+	var groups [][]wire.Problem
+	for _, p := range problems {
+		i := slices.IndexFunc(groups, func(g []wire.Problem) bool {
+			return groupOf(p) != "" && groupOf(g[0]) == groupOf(p) && g[0].Severity == p.Severity
+		})
+		if i < 0 {
+			groups = append(groups, []wire.Problem{p})
+		} else {
+			groups[i] = append(groups[i], p)
+		}
+	}
+	for _, group := range groups {
+		sum.Messages = append(sum.Messages, problemMessage(group))
+	}
+}
+
+func problemMessage(group []wire.Problem) output.Message {
+	first := group[0]
+	m := output.Message{Status: output.Warning, Text: first.Message + " [" + first.Code + "]"}
+	if first.Severity == wire.Critical {
+		m.Status = output.Failed
+	}
+	if first.Hint != "" {
+		m.Details = append(m.Details, "Next: "+first.Hint)
+	}
+	if first.Link != "" {
+		m.Details = append(m.Details, "See: "+first.Link)
+	}
+	if others := group[1:]; len(others) > 0 {
+		var subjects []string
+		for _, p := range others[:min(len(others), maxSubjects)] {
+			subjects = append(subjects, p.Subject)
+		}
+		if more := len(others) - maxSubjects; more > 0 {
+			subjects = append(subjects, fmt.Sprintf("%d more", more))
+		}
+		m.Details = append(m.Details, "Similar for "+output.List(subjects)+": chancery status -o wide")
+	}
+	return m
+}
+
+// nodeTable has the optional columns only if they have something to show.
+func nodeTable(nodes []wire.NodeStatus) *output.View {
+	var versions []string
+	for _, n := range nodes {
+		if n.Version != "" && !slices.Contains(versions, n.Version) {
+			versions = append(versions, n.Version)
+		}
+	}
+	columns := []struct {
+		heading string
+		shown   bool
+		cell    func(n *wire.NodeStatus) string
+	}{
+		{"NODE", true, func(n *wire.NodeStatus) string { return n.Node }},
+		{"REGION", slices.ContainsFunc(nodes, func(n wire.NodeStatus) bool { return n.Region != "" }),
+			func(n *wire.NodeStatus) string { return output.OrDash(n.Region) }},
+		{"ROLE", true, roleCell},
+		{"SIGNING", true, signingCell},
+		{"KEY STORE", true, keystoreCell},
+		{"DISK FULL IN", slices.ContainsFunc(nodes, func(n wire.NodeStatus) bool { return n.DiskFullInMS != nil }),
+			func(n *wire.NodeStatus) string { return formatDays(n.DiskFullInMS) }},
+		{"VERSION", len(versions) > 1, func(n *wire.NodeStatus) string { return output.OrDash(n.Version) }},
+	}
+	v := &output.View{Rows: make([][]string, len(nodes))}
+	for _, c := range columns {
+		if !c.shown {
+			continue
+		}
+		v.Header = append(v.Header, c.heading)
+		for i := range nodes {
+			v.Rows[i] = append(v.Rows[i], c.cell(&nodes[i]))
+		}
+	}
+	return v
+}
+
+func roleCell(n *wire.NodeStatus) string {
+	if !slices.Contains(n.Roles, "voter") {
+		return n.State + " (no vote)"
+	}
+	return n.State
+}
+
+func signingCell(n *wire.NodeStatus) string {
+	switch {
+	case n.State == "unreachable":
+		return "unknown"
+	case !n.Lease.Usable:
+		return signs(n)
+	case n.UnusableKeys > 0:
+		return "not with " + output.Count(n.UnusableKeys, "key")
+	}
+	return "yes"
+}
+
+func keystoreCell(n *wire.NodeStatus) string {
+	if k := &n.Keystore; k.Driver == "" || !k.OK || k.Missing+k.Orphans > 0 {
+		return keystoreText(k)
+	}
+	return "ok"
+}
