@@ -1,5 +1,13 @@
 openssl genrsa 2048 | openssl pkey -pubout -out escrow.pub
 
+create_dev_issuer() {
+	chancery issuer create dev --owner dev --reason development
+}
+
+check_service() {
+	openssl verify -purpose sslclient -verify_hostname api.corp.test -CAfile dev-root.pem -untrusted api.corp.test.pem api.corp.test.pem
+}
+
 # ocsp FILE URL prints the status of a certificate.
 ocsp() {
 	awk '/BEGIN/{n++} n==2' "$1" >issuer.pem

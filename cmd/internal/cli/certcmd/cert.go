@@ -136,7 +136,7 @@ func listCerts(s *cmdutil.Session) error {
 	switch {
 	case s.Bool("leaf"):
 		list = cmdutil.Matching(s, list, func(c wire.Certificate) bool { return !c.CA && !isClusterCert(&c) })
-	case s.Format == output.FormatTable && cmdutil.IsTerminal(s.Out) && s.String("profile") == "": // scripts get every row
+	case s.IsText() && s.String("profile") == "": // scripts get every row
 		list = cmdutil.Matching(s, list, func(c wire.Certificate) bool {
 			if isClusterCert(&c) {
 				hidden++

@@ -50,11 +50,12 @@ type bulk struct {
 	// public key of a compromised one.
 	AlsoRevoked []string `json:"also_revoked,omitempty"`
 
-	serials map[string][]string // by issuer
-	seen    map[string]bool
-	hasCA   bool
-	hold    bool // certificates on hold are left out
-	spares  bool // leaves out CA and OCSP responder certificates unless the caller names their profile
+	serials   map[string][]string // by issuer
+	seen      map[string]bool
+	hasCA     bool
+	awaitsCRL bool // the command stopped waiting for a CRL
+	hold      bool // certificates on hold are left out
+	spares    bool // leaves out CA and OCSP responder certificates unless the caller names their profile
 	// sparesNodes does the same for the nodes' TLS certificates, even with --ca-cert. A node whose key
 	// is reported as compromised gets no other certificate.
 	sparesNodes bool
@@ -159,7 +160,7 @@ func revokeMany(s *cmdutil.Session, c *client.Client, in wire.RevokeCertificates
 }
 
 func showBulk(s *cmdutil.Session, b *bulk) error {
-	v := output.View{Value: b, Names: b.Requests}
+	v := output.View{Value: b, Names: b.Requests, Summary: bulkSummary(s, b)}
 	if b.Plan {
 		v.AddField("plan", "nothing was changed")
 		v.AddField("would revoke", fmt.Sprint(b.Count))
@@ -188,11 +189,8 @@ func showBulk(s *cmdutil.Session, b *bulk) error {
 	for _, c := range b.Spared {
 		v.AddField("left out", c)
 	}
-	if b.Skipped["profile "+lifecycle.ProfileNode] > 0 {
-		s.Notef("skipped the nodes' TLS certificates: select them with --profile %s", lifecycle.ProfileNode)
-	}
-	if len(b.Spared) > b.Skipped["profile "+lifecycle.ProfileNode] {
-		s.Notef("skipped CA and OCSP responder certificates: include them with --ca-cert, or select them with --profile %s or --profile %s", lifecycle.ProfileCA, lifecycle.ProfileOCSP)
+	for _, note := range b.sparedNotes() {
+		s.Receiptf("%s", note)
 	}
 	return s.Print(v)
 }
@@ -355,6 +353,7 @@ func revokeBatches(s *cmdutil.Session, c *client.Client, in wire.RevokeCertifica
 	var committed []*wire.Operation
 	progress := s.StartProgress("revoking certificates")
 	defer progress.Stop()
+	progress.SetTotal(int64(b.Count))
 	for _, issuer := range output.SortedKeys(b.serials) {
 		slices.Sort(b.serials[issuer])
 		for batch := range slices.Chunk(b.serials[issuer], revokeBatch) {
@@ -364,6 +363,7 @@ func revokeBatches(s *cmdutil.Session, c *client.Client, in wire.RevokeCertifica
 			}
 			in.Issuer, in.Serials = issuer, batch
 			op, err := sendRevocation(s, c, in, client.WithRequestID(id))
+			progress.Advance(int64(len(batch)))
 			if wire.CodeOf(err) == wire.CertificateRevoked && in.Reason.IsCompromise() { // by an earlier batch with the same public keys
 				b.Revoked += len(batch)
 				continue
@@ -385,13 +385,14 @@ func revokeBatches(s *cmdutil.Session, c *client.Client, in wire.RevokeCertifica
 			op.Revoked = nil // saves memory
 			committed = append(committed, op)
 			if visible := progress.Setf("revoking certificates: %d of %d", b.Revoked, b.Count); !visible {
-				s.Notef("revoked %d of %d", b.Revoked, b.Count)
+				s.Receiptf("revoked %d of %d", b.Revoked, b.Count)
 			}
 		}
 	}
 	progress.Setf("waiting for the CRLs")
 	for _, op := range committed {
 		err := operation.AwaitCRL(s, op)
+		b.awaitsCRL = b.awaitsCRL || op.AwaitsCRL()
 		for _, w := range op.Warnings {
 			if !slices.Contains(b.Warnings, w) {
 				b.Warnings = append(b.Warnings, w)

@@ -22,14 +22,15 @@ type renewer struct {
 	file  string
 	share float64 // of the certificate's lifetime after which it is renewed
 
-	load   func() (*renewable, error)
-	loaded func(context.Context) error // makes the server load the new file
-	info   func(context.Context, *renewable) (*wire.RenewalInfo, error)
-	newID  func() string
-	now    func() time.Time
-	sleep  func(context.Context, time.Duration) // returns early when the context ends
-	random func() float64                       // in [0, 1)
-	log    *slog.Logger
+	load     func() (*renewable, error)
+	loaded   func(context.Context) error // makes the server load the new file
+	info     func(context.Context, *renewable) (*wire.RenewalInfo, error)
+	describe func(*renewed) output.View // for a single renewal; the daemon logs instead
+	newID    func() string
+	now      func() time.Time
+	sleep    func(context.Context, time.Duration) // returns early when the context ends
+	random   func() float64                       // in [0, 1)
+	log      *slog.Logger
 
 	advice renewalAdvice
 	serial string        // of the certificate for which delay was chosen
@@ -53,7 +54,8 @@ type renewable struct {
 type renewed struct {
 	serial, node string
 	notAfter     wire.Time
-	view         output.View
+	x509         *wire.IssuedCertificate // nil for SSH
+	ssh          *wire.SSHCertificate    // nil for X.509
 }
 
 // loadX509 returns the value of renewer.load for an X.509 certificate.
@@ -69,7 +71,7 @@ func loadX509(read func() (*x509.Certificate, error), renew func(ctx context.Con
 				if err != nil {
 					return nil, err
 				}
-				return &renewed{serial: issued.Serial, node: issued.Node, notAfter: issued.NotAfter, view: issuedView(issued)}, nil
+				return &renewed{serial: issued.Serial, node: issued.Node, notAfter: issued.NotAfter, x509: issued}, nil
 			}}, nil
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -49,8 +50,9 @@ func newCmdCertImport() *cmdutil.Command {
 			operation.BreakGlassFlag(),
 			operation.CRLWaitFlag(),
 		},
-		Mutates: true,
-		Run:     importCerts,
+		Mutates:  true,
+		Sentence: "Imported {name}",
+		Run:      importCerts,
 	}
 }
 
@@ -103,7 +105,7 @@ func importCerts(s *cmdutil.Session) (err error) {
 	case unauthorized != nil && !waits:
 		return unauthorized
 	case im.result.Plan:
-		return s.Print(im.result.view())
+		return im.print(false)
 	}
 	// Revocations need no approval, and the cluster accepts no certificate before them.
 	op, err := custody.UploadCRL(s, im.c, im.result.Issuer, im.crl, "chancery cert import, with the same arguments")
@@ -112,6 +114,7 @@ func importCerts(s *cmdutil.Session) (err error) {
 	}
 	if waits {
 		s.Notef("imported the CRL but no certificates; run this command again once the proposal is approved")
+		s.Object = im.phrase(im.result.Certificates)
 		return operation.Finish(s, authorized, unauthorized, wire.Committed)
 	}
 	if err := im.upload(); err != nil {
@@ -119,7 +122,7 @@ func importCerts(s *cmdutil.Session) (err error) {
 	}
 	err = operation.AwaitCRL(s, op)
 	im.result.Warnings = append(im.result.Warnings, op.Warnings...)
-	return errors.Join(s.Print(im.result.view()), err)
+	return errors.Join(im.print(op.AwaitsCRL()), err)
 }
 
 // readInput reads and verifies the CRL and the certificates.
@@ -189,6 +192,7 @@ func (im *certImport) authorize() (*wire.Operation, error) {
 func (im *certImport) upload() error {
 	progress := im.s.StartProgress("importing certificates")
 	defer progress.Stop()
+	progress.SetTotal(int64(im.result.Certificates))
 	done, total := 0, &im.result.ImportCounts
 	for i, batch := range im.batches {
 		op, err := im.c.ImportCertificates(im.s.Ctx, im.result.Issuer, wire.ImportCertificates{CRLSHA256: im.crl.Info.SHA256, Certificates: batch})
@@ -204,12 +208,52 @@ func (im *certImport) upload() error {
 			total.RevocationLost += n.RevocationLost
 		}
 		done += len(batch)
+		progress.Advance(int64(len(batch)))
 		const batchesPerNote = 20
 		if visible := progress.Setf("importing certificates: %d of %d", done, im.result.Certificates); !visible && (i+1)%batchesPerNote == 0 {
-			im.s.Notef("uploaded %d of %d certificates", done, im.result.Certificates)
+			im.s.Receiptf("uploaded %d of %d certificates", done, im.result.Certificates)
 		}
 	}
 	return nil
+}
+
+func (im *certImport) phrase(certificates int) string {
+	return output.Count(certificates, "certificate") + " into " + im.result.Issuer
+}
+
+func (im *certImport) print(awaitsCRL bool) error {
+	r := &im.result
+	count := r.Imported
+	if r.Plan {
+		count = r.Certificates
+	}
+	summary := im.s.Summary(im.phrase(count))
+	if awaitsCRL {
+		summary.Status = output.Waiting
+		summary.AddSentence("The imported revocations are not on a CRL yet.")
+	}
+	summary.AddField("CRL entries", strconv.Itoa(r.CRLEntries))
+	if r.Plan {
+		summary.AddField("SHA-256", r.SHA256) // approvers compare it with the proposal
+	}
+	for _, skipped := range r.skipped() {
+		summary.AddField("Skipped", fmt.Sprintf("%d (%s)", skipped.n, skipped.why))
+	}
+	summary.Warn(r.Warnings...)
+	v := r.view()
+	v.Summary = summary
+	return im.s.Print(v)
+}
+
+type skippedCount struct {
+	why string
+	n   int
+}
+
+func (r *importResult) skipped() []skippedCount {
+	all := []skippedCount{{"already known", r.AlreadyKnown}, {"expired", r.Expired}, {"key compromised", r.KeyCompromised},
+		{"revoked before a restore", r.RevocationLost}, {"other CA", r.OtherCAs}}
+	return slices.DeleteFunc(all, func(c skippedCount) bool { return c.n == 0 })
 }
 
 func (r *importResult) view() output.View {
@@ -222,14 +266,8 @@ func (r *importResult) view() output.View {
 	} else {
 		v.AddField("imported", strconv.Itoa(r.Imported))
 	}
-	for _, skipped := range []struct {
-		why string
-		n   int
-	}{{"already known", r.AlreadyKnown}, {"expired", r.Expired}, {"key compromised", r.KeyCompromised},
-		{"revoked before a restore", r.RevocationLost}, {"other CA", r.OtherCAs}} {
-		if skipped.n > 0 {
-			v.AddField("skipped, "+skipped.why, strconv.Itoa(skipped.n))
-		}
+	for _, skipped := range r.skipped() {
+		v.AddField("skipped, "+skipped.why, strconv.Itoa(skipped.n))
 	}
 	v.AddField("CRL entries", strconv.Itoa(r.CRLEntries))
 	for _, w := range r.Warnings {

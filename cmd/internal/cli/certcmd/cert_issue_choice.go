@@ -6,6 +6,7 @@ import (
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/cmd/internal/principalnames"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/shell"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -78,11 +79,11 @@ func chooseIssuer(who *caller) (string, error) {
 		WithHint("an admin can create one: chancery issuer create NAME --owner OWNER --reason TEXT")
 }
 
-// isRetired reports whether no version of an issuer will sign again. A suspended issuer is not
-// retired, so that a suspension never moves its callers to another CA.
+// isRetired reports whether no version of an issuer will sign again.
 func isRetired(issuer wire.Issuer) bool {
-	final := []string{lifecycle.Deactivated.String(), lifecycle.Compromised.String(), lifecycle.Destroyed.String()}
-	maySign := func(i wire.IssuerInstance) bool { return !slices.Contains(final, i.State) }
+	maySign := func(i wire.IssuerInstance) bool {
+		return !slices.ContainsFunc(retiredStates, func(state lifecycle.State) bool { return state.String() == i.State })
+	}
 	return len(issuer.Instances) > 0 && !slices.ContainsFunc(issuer.Instances, maySign)
 }
 
@@ -166,22 +167,27 @@ func splitNames(n pki.Names) (all []flaggedName) {
 
 // refusal reports the first name that none of the profiles permits, and how an admin can permit it.
 func (c nameCheck) refusal(profiles []wire.Profile, names pki.Names) error {
-	var refused, permitted []flaggedName
+	principal := c.requester.Name
+	ownProfile := principalnames.ProfileName(principal)
+	var refused, elsewhere []flaggedName
 	for _, name := range splitNames(names) {
-		if slices.ContainsFunc(profiles, func(p wire.Profile) bool { return c.permits(p, name.alone) }) {
-			permitted = append(permitted, name)
-		} else {
+		permits := func(p wire.Profile) bool { return c.permits(p, name.alone) }
+		granted := func(p wire.Profile) bool { return p.Name == ownProfile && permits(p) }
+		switch {
+		case slices.ContainsFunc(profiles, granted):
+		case slices.ContainsFunc(profiles, permits):
+			elsewhere = append(elsewhere, name)
+		default:
 			refused = append(refused, name)
 		}
 	}
-	principal := c.requester.Name
 	err := wire.Errorf(wire.CertificateRefused, "no single profile permits %s to request all of these names", principal)
 	if len(refused) > 0 {
 		err = wire.Errorf(wire.CertificateRefused, "%s may not request a certificate for %s", principal, refused[0].text)
 	}
 	// One profile must permit all names, so the command includes those that another one permits.
 	command := "chancery principal grant " + shell.Quote(principal)
-	for _, name := range slices.Concat(refused, permitted) {
+	for _, name := range slices.Concat(refused, elsewhere) {
 		if name.flag == "" {
 			return err.WithHint("choose a profile with --profile, or have an admin write one: chancery profile set NAME --file FILE")
 		}

@@ -36,9 +36,9 @@ func newCmdCertIssue() *cmdutil.Command {
 			required.
 
 			Add --root-out to also write the root certificate, with which clients verify the server.
-			For mutual TLS, do so for both services, and have each trust that root. A certificate for
-			names that an admin has granted to a service works for both servers and clients. An admin
-			or operator gets such a certificate with --profile workload.
+			For mutual TLS, do so for both services, and have each trust that root. The names that an
+			admin permits with 'chancery principal add --dns' work for both servers and clients. An
+			admin or operator gets such a certificate with --profile workload.
 
 			With --daemon, the command keeps running and renews the certificate, like 'chancery cert
 			renew --daemon'. It waits for an unavailable cluster. After a restart, it resumes from a
@@ -50,7 +50,7 @@ func newCmdCertIssue() *cmdutil.Command {
 			.p12 or .pfx, and add --password-file.`,
 		Examples: []string{
 			"chancery cert issue web.corp.test",
-			"chancery cert issue web.corp.test 10.0.0.5 --root-out root.pem",
+			"chancery --context ./web.context cert issue web.corp.test --root-out root.pem",
 			"chancery --context ./web.context cert issue web.corp.test --daemon --exec 'systemctl reload nginx'",
 			"chancery cert issue --issuer corp --dns db.corp.test --out db.pem --key-out db.key",
 			"chancery cert issue app.corp.test --out app.p12 --password-file pw",
@@ -66,6 +66,7 @@ func newCmdCertIssue() *cmdutil.Command {
 			cmdutil.Bool("daemon", "keep running and renew the certificate whenever it is due"),
 			renewAtFlag().DefaultText("2/3"),
 			execFlag(),
+			execShellFlag(),
 			execTimeoutFlag(),
 		}),
 		Mutates:  true,
@@ -203,8 +204,10 @@ func keptKey(s *cmdutil.Session, file string) (crypto.Signer, error) {
 	if s.RequestID() == "" && !s.Bool("daemon") {
 		hint := "choose another file, or pass --request-id to retry the request that created this key"
 		if _, err := os.Stat(s.String("out")); err == nil && s.NArg() > 0 {
-			hint = "choose other files with --out and --key-out, or renew the certificate: chancery cert renew " +
-				shell.Quote(s.String("out")) + " --key-file " + shell.Quote(file)
+			hint = "choose other files with --out and --key-out, or renew the certificate: chancery cert renew " + shell.Quote(s.String("out"))
+			if keyFileBeside(s.String("out")) != file {
+				hint += " --key-file " + shell.Quote(file)
+			}
 		}
 		return nil, &wire.Error{Code: "key_exists", Message: file + " already exists and will not be overwritten; no request was sent", Hint: hint}
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/cmd/internal/keyfile"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/shell"
@@ -54,13 +55,14 @@ func newCmdCertRenew() *cmdutil.Command {
 			environment variable CHANCERY_CERT_FILE. If the --exec command fails, the next 'chancery
 			cert renew' runs it again. With --daemon, the --exec command also runs at startup.`,
 		Examples: []string{
-			"chancery cert renew db.pem --key-file db.key",
+			"chancery cert renew db.pem",
 			"chancery cert renew db.pem --key-file db.key --new-key",
 			"chancery cert renew app.p12 --password-file pw",
 			"chancery cert renew web.pem --key-file web.key --daemon --exec 'systemctl reload nginx'",
 		},
 		Flags: []cmdutil.Flag{
-			cmdutil.InputFile("key-file", "read the certificate's private key from `FILE`; required unless the certificate is in a PKCS#12 file"),
+			cmdutil.InputFile("key-file", "read the certificate's private key from `FILE`").
+				DefaultText("NAME.key for NAME.pem, or the key in a PKCS#12 file"),
 			cmdutil.Bool("new-key", "generate a new private key, and replace the old one"),
 			cmdutil.Enum("key-type", "make --new-key generate a key of `TYPE`", pki.KeyTypes...).DefaultText("the old key's type"),
 			passwordFileFlag(),
@@ -73,10 +75,12 @@ func newCmdCertRenew() *cmdutil.Command {
 			renewAtFlag().DefaultText("immediately, or 2/3 with --daemon"),
 			cmdutil.Bool("daemon", "keep running and renew the certificate whenever it is due"),
 			execFlag().AllowEmpty(),
+			execShellFlag(),
 			execTimeoutFlag(),
 		},
-		Mutates: true,
-		Run:     renewCert,
+		Mutates:  true,
+		Sentence: "Renewed the certificate for {name}",
+		Run:      renewCert,
 	}
 }
 
@@ -100,7 +104,7 @@ func renewCert(s *cmdutil.Session) error {
 	if err := refuseSSHCertificate(s, s.Arg(0)); err != nil {
 		return err
 	}
-	r, err := newRenewer(s, s.Arg(0), s.String("key-file"))
+	r, err := newRenewer(s, s.Arg(0), cmp.Or(s.String("key-file"), keyFileBeside(s.Arg(0))))
 	if err != nil {
 		return err
 	}
@@ -126,13 +130,14 @@ func (r *renewer) start(s *cmdutil.Session) error {
 		due = r.advance(s.Ctx, cert, dueAt(cert, r.share))
 	}
 	if r.now().Before(due) {
-		s.Notef("%s: not due for renewal until %s", r.file, due.UTC().Format(time.RFC3339))
-		if s.String("exec") != "" && d.isSet() {
+		s.Receiptf("%s: not due for renewal until %s", r.file, due.UTC().Format(time.RFC3339))
+		s.Announce(&output.Summary{Sentence: "Nothing was changed: " + r.file + " is due for renewal " + output.Relative(due) + "."})
+		if hasExec(s) && d.isSet() {
 			return d.reload(s.Ctx, r.loaded)
 		}
 		return nil
 	}
-	if s.String("exec") != "" {
+	if hasExec(s) {
 		if err := d.set(); err != nil {
 			return err
 		}
@@ -141,8 +146,8 @@ func (r *renewer) start(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
-	err = s.Print(issued.view)
-	if s.String("exec") == "" {
+	err = s.Print(r.describe(issued))
+	if !hasExec(s) {
 		return err
 	}
 	return errors.Join(err, d.reload(s.Ctx, r.loaded))
@@ -198,7 +203,9 @@ func newRenewer(s *cmdutil.Session, file, keyFile string) (*renewer, error) {
 	r.info = func(ctx context.Context, cert *renewable) (*wire.RenewalInfo, error) {
 		return fetchRenewalInfo(ctx, c, cert)
 	}
-	r.load = loadX509(files.certificate, (&x509Renewal{files: files, ttl: ttl}).renew)
+	renewal := &x509Renewal{files: files, ttl: ttl}
+	r.load = loadX509(files.certificate, renewal.renew)
+	r.describe = renewal.view
 	return r, nil
 }
 
@@ -211,6 +218,15 @@ type x509Renewal struct {
 	// until it has a certificate, so a crash loses only a certificate that cannot be used.
 	next   crypto.Signer
 	nextID string
+}
+
+// view describes the successor that renew has just written.
+func (x *x509Renewal) view(issued *renewed) output.View {
+	keyFile := ""
+	if x.next != nil {
+		keyFile = x.files.keyFile
+	}
+	return writtenView(x.files.s, issued.x509, x.files.out, keyFile)
 }
 
 // renew keeps the key, unless --new-key is set or the profile refuses it as too old.

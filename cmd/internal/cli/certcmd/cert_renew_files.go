@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -26,6 +27,15 @@ type renewalFiles struct {
 	in, out string
 	keyFile string    // empty if the key is in the PKCS#12 file in
 	store   *keystore // nil if neither file is PKCS#12
+}
+
+// keyFileBeside returns NAME.key for NAME.pem if that file exists, and otherwise "".
+func keyFileBeside(certFile string) string {
+	stem, isPEM := strings.CutSuffix(certFile, ".pem")
+	if _, err := os.Stat(stem + ".key"); !isPEM || err != nil {
+		return ""
+	}
+	return stem + ".key"
 }
 
 func newRenewalFiles(s *cmdutil.Session, in, keyFile, out string) (f renewalFiles, err error) {

@@ -9,17 +9,20 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
 // finishNaming prints the outcome like finish, and names each certificate, so that a caller
 // who gave a file sees what was changed.
 func finishNaming(s *cmdutil.Session, sel selection, op *wire.Operation, err error) error {
+	s.Object = sel.phrase()
 	if err != nil || !op.Plan && !op.Has(wire.Committed) || op.Error != nil {
 		return operation.Finish(s, op, err, wire.Committed)
 	}
 	return operation.PrintAfterCRL(s, op, func(op *wire.Operation) output.View {
-		v := operation.View(op)
+		v := operation.Result(s, op)
+		sel.completeSummary(v.Summary, op)
 		sel.describe(&v, op.Key)
 		for _, c := range op.Revoked {
 			revokedPairs(&v, &c, op.Plan)
@@ -38,10 +41,10 @@ func revokedPairs(v *output.View, c *wire.RevokedCertificate, plan bool) {
 		v.AddField(label, "same public key: "+strings.Join(c.AlsoRevoked, " "))
 	}
 	if len(c.StillValid) > 0 {
-		v.AddField("still valid", "same public key: chancery cert revoke "+strings.Join(c.StillValid, " ")+" --reason keyCompromise")
+		v.AddField("still valid", "same public key: "+compromiseCommand(c.StillValid))
 	}
 	if len(c.Successors) > 0 {
-		v.AddField("still valid", "renewed to other keys; if a thief may have done that: chancery cert revoke "+strings.Join(c.Successors, " ")+" --reason keyCompromise")
+		v.AddField("still valid", "renewed to other keys; if a thief may have done that: "+compromiseCommand(c.Successors))
 	}
 	if c.Principal != "" {
 		v.AddField("still logs in", fmt.Sprintf("%s, with the same key: chancery principal revoke %s", c.Principal, c.Principal))
@@ -90,8 +93,9 @@ func newCmdCertRevoke() *cmdutil.Command {
 			cmdutil.Bool("all", "select every certificate, or every one that matches the filters that you give"),
 			cmdutil.YesFlag(),
 		}, filterFlags()),
-		Mutates: true,
-		Run:     revokeCerts,
+		Mutates:  true,
+		Sentence: "Revoked {name}",
+		Run:      revokeCerts,
 	}
 }
 
@@ -99,6 +103,9 @@ func revokeCerts(s *cmdutil.Session) error {
 	reason, err := s.RevocationReason()
 	if err != nil {
 		return err
+	}
+	if reason == lifecycle.CertificateHold {
+		s.Sentence += " temporarily"
 	}
 	many, err := wantsBulk(s)
 	if err != nil {
@@ -153,8 +160,9 @@ func newCmdCertRelease() *cmdutil.Command {
 			cmdutil.CACertFlag(),
 			operation.CRLWaitFlag(),
 		},
-		Mutates: true,
-		Run:     releaseCerts,
+		Mutates:  true,
+		Sentence: "Reinstated {name}",
+		Run:      releaseCerts,
 	}
 }
 

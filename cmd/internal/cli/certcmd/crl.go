@@ -54,11 +54,13 @@ func newCmdCRLFetch() *cmdutil.Command {
 			cmdutil.InputFile("roots", "verify the CRLs with the root certificates in `FILE`").Required(),
 			cmdutil.OutputFile("out", "update the CRLs in `FILE`").Required(),
 			cmdutil.String("exec", "run `COMMAND` after the file has changed, for example to reload a server").AllowEmpty(),
+			execShellFlag(),
 			cmdutil.Duration("exec-timeout", "stop the --exec command after `DURATION`", 30*time.Second),
 			cmdutil.Bool("daemon", "keep running and update the file whenever a CRL changes"),
 			cmdutil.Duration("every", "poll all servers every `DURATION` with --daemon", time.Minute),
 		},
-		Run: runCRLFetch,
+		Sentence: "Updated the CRLs in {name}",
+		Run:      runCRLFetch,
 	}
 }
 
@@ -99,7 +101,9 @@ func runCRLFetch(s *cmdutil.Session) error {
 	before := f.CRLs
 	update, err := f.Merge(f.Downloader.Download(s.Ctx, urls))
 	if update.CRLs != nil {
-		err = cmp.Or(s.Print(crlFileView(update.CRLs, before, update.Changed)), err)
+		v := crlFileView(update.CRLs, before, update.Changed)
+		v.Summary = crlFileSummary(s, v, update.Changed)
+		err = cmp.Or(s.Print(v), err)
 	}
 	if failed := f.reload(); failed != nil {
 		return errors.Join(err, failed)
@@ -141,6 +145,15 @@ func (f *crlFetcher) reload() error {
 	return f.mark.reload(f.s.Ctx, func(ctx context.Context) error {
 		return cmdutil.RunHook(ctx, f.hook, f.s.Duration("exec-timeout"), "CHANCERY_CRL_FILE="+f.out)
 	})
+}
+
+func crlFileSummary(s *cmdutil.Session, table output.View, changed bool) *output.Summary {
+	summary := s.Summary(s.String("out"))
+	if !changed {
+		summary.Sentence = "Found no newer CRL than those in " + s.String("out") + "."
+	}
+	summary.Table = &table
+	return summary
 }
 
 func crlFileView(crls []*x509.RevocationList, installed [][]byte, changed bool) output.View {

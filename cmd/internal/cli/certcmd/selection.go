@@ -123,6 +123,8 @@ func (sel selection) hasCA() bool {
 		slices.ContainsFunc(sel.untracked, func(c *x509.Certificate) bool { return c.IsCA })
 }
 
+const noSSHSerialNote = "the certificate has no serial number, so the change applies to all of the CA's certificates with that key ID"
+
 // describe adds a line for each certificate.
 func (sel selection) describe(v *output.View, issuer string) {
 	for _, row := range sel.rows {
@@ -134,7 +136,7 @@ func (sel selection) describe(v *output.View, issuer string) {
 	for _, cert := range sel.untrackedSSH {
 		v.AddField("certificate", fmt.Sprintf("key ID %q, SSH serial %d, issued by %s", cert.KeyId, cert.Serial, issuer))
 		if cert.Serial == 0 {
-			v.AddField("note", "the certificate has no serial number, so the change applies to all of the CA's certificates with that key ID")
+			v.AddField("note", noSSHSerialNote)
 		}
 	}
 }

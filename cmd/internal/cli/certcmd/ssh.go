@@ -31,17 +31,33 @@ func NewCmdSSH() *cmdutil.Command {
 
 func newCmdSSHSign() *cmdutil.Command {
 	return &cmdutil.Command{
-		Name:        "sign",
-		Args:        "KEY",
-		Summary:     "issue an SSH user or host certificate",
-		Description: "Specify --login for a user certificate or --host for a host certificate. With the default profile, you may always pass your own Chancery user name to --login.",
+		Name:    "sign",
+		Args:    "[KEY] [FILE]",
+		Summary: "issue an SSH user or host certificate",
+		Description: `
+			The command certifies the public key in FILE, and writes the certificate next to it, where
+			ssh finds it. KEY is the SSH CA, and defaults to the only one that you may use. With
+			--public-key instead of FILE, you must specify KEY, and --login or --host.
+
+			By default, the certificate is for the Unix account with your Chancery user name, which the
+			default profile always permits. Admins and operators may pass any account to --login. For
+			a host certificate, pass --host.
+
+			To set up logins, first create a CA: 'chancery key create people --purpose ssh --custody
+			shared --no-escrow --owner it --reason logins'. Then export its public key: 'chancery key
+			export people --format ssh --out people.pub'. Copy that file to /etc/ssh on each server,
+			add the line "TrustedUserCAKeys /etc/ssh/people.pub" to sshd_config, and reload sshd.
+
+			Other users need the role signer:people. To have servers reject revoked certificates, run
+			'chancery consumer run' on them.`,
 		Examples: []string{
-			"chancery ssh sign people --public-key ~/.ssh/id_ed25519.pub --login deploy --out ~/.ssh/id_ed25519-cert.pub",
-			"chancery ssh sign hosts --public-key /etc/ssh/ssh_host_ed25519_key.pub --host web-1.example.com",
+			"chancery ssh sign ~/.ssh/id_ed25519.pub",
+			"chancery ssh sign people ~/.ssh/id_ed25519.pub --login deploy",
+			"chancery ssh sign hosts /etc/ssh/ssh_host_ed25519_key.pub --host web-1.example.com",
 		},
 		Flags: []cmdutil.Flag{
-			cmdutil.InputFile("public-key", "certify the SSH public key in `FILE`").Required(),
-			cmdutil.StringSlice("login", "make the certificate valid for the Unix account `USER`"),
+			cmdutil.InputFile("public-key", "certify the SSH public key in `FILE`"),
+			cmdutil.StringSlice("login", "make the certificate valid for the Unix account `USER`").DefaultText("your user name"),
 			cmdutil.StringSlice("host", "certify the key for `HOST`, a name or IP address"),
 			cmdutil.String("profile", "apply the SSH profile `PROFILE`").DefaultText("ssh-login with --login, ssh-host with --host").Complete(cmdutil.ProfileNames),
 			ttlFlag().DefaultText("8h with --login, 30d with --host"),
@@ -49,15 +65,18 @@ func newCmdSSHSign() *cmdutil.Command {
 		},
 		Complete: []cmdutil.Completer{cmdutil.KeyNames},
 		Mutates:  true,
+		Sentence: "Issued an SSH certificate for {name}",
 		Run:      signSSH,
 	}
 }
 
 func signSSH(s *cmdutil.Session) error {
 	in := wire.SignSSH{Logins: s.StringSlice("login"), Hosts: s.StringSlice("host"), Profile: s.String("profile")}
-	file := s.String("public-key")
-	switch {
-	case len(in.Logins)+len(in.Hosts) == 0:
+	ca, file, err := sshArguments(s)
+	switch hasNames := len(in.Logins)+len(in.Hosts) > 0; {
+	case err != nil:
+		return err
+	case !hasNames && !hasDefaultLogin(s, file):
 		return cmdutil.Usagef("specify --login for a user certificate or --host for a host certificate")
 	case len(in.Logins) > 0 && len(in.Hosts) > 0:
 		return cmdutil.Usagef("--login cannot be combined with --host")
@@ -93,7 +112,14 @@ func signSSH(s *cmdutil.Session) error {
 		return err
 	}
 	in.PublicKey = string(ssh.MarshalAuthorizedKey(key))
-	cert, err := cmdutil.Call(s, cmdutil.WithName(s, (*client.Client).SignSSH, in), s.ChangeOptions()...)
+	if ca, err = completeSSHRequest(s, ca, &in); err != nil {
+		return err
+	}
+	c, err := s.Client()
+	if err != nil {
+		return err
+	}
+	cert, err := c.SignSSH(s.Ctx, ca, in, s.ChangeOptions()...)
 	if err != nil {
 		return err
 	}
@@ -101,12 +127,13 @@ func signSSH(s *cmdutil.Session) error {
 		return unwrittenCertificate(cert.Serial, err)
 	}
 	if out == "-" {
+		s.Announce(sshView(s, cert, out).Summary)
 		return nil
 	}
-	return s.Print(sshView(cert, out))
+	return s.Print(sshView(s, cert, out))
 }
 
-func sshView(cert *wire.SSHCertificate, file string) output.View {
+func sshView(s *cmdutil.Session, cert *wire.SSHCertificate, file string) output.View {
 	v := output.View{Value: cert, Names: []string{cert.Serial}}
 	v.AddField("serial", cert.Serial)
 	v.AddField("file", file)
@@ -115,8 +142,15 @@ func sshView(cert *wire.SSHCertificate, file string) output.View {
 	v.AddField("key", cert.Key+", instance of "+cert.Node)
 	v.AddField("valid", output.Time(cert.NotBefore)+" to "+output.Time(cert.NotAfter))
 	v.AddField("profile", cert.Profile)
+	names := shortList(cert.Hosts)
+	if len(cert.Logins) > 0 {
+		names = output.Plural(len(cert.Logins), "the login ", "the logins ") + shortList(cert.Logins)
+	}
+	v.Summary = issuedSummary(s, names, cert.NotAfter)
+	v.Summary.AddField("Certificate", fileName(file))
 	if cert.Unstored {
 		v.AddField("stored", "no; keep the file to revoke it")
+		v.Summary.Note(unstoredNote)
 	}
 	return v
 }
@@ -138,8 +172,9 @@ func newCmdSSHRevoke() *cmdutil.Command {
 			cmdutil.RevocationReasonFlag().Default(string(lifecycle.Unspecified)),
 			cmdutil.CommentFlag(),
 		},
-		Mutates: true,
-		Run:     revokeSSH,
+		Mutates:  true,
+		Sentence: "Revoked {name}",
+		Run:      revokeSSH,
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/chancery-project/chancery/authority/pki"
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/fsm/shell"
 	"github.com/chancery-project/chancery/fsm/sshsign"
@@ -53,10 +54,12 @@ func newCmdSSHRenew() *cmdutil.Command {
 			renewAtFlag().DefaultText("immediately, or 2/3 with --daemon"),
 			cmdutil.Bool("daemon", "keep running and renew the certificate whenever it is due"),
 			execFlag().AllowEmpty(),
+			execShellFlag(),
 			execTimeoutFlag(),
 		},
-		Mutates: true,
-		Run:     renewSSH,
+		Mutates:  true,
+		Sentence: "Renewed the SSH certificate for {name}",
+		Run:      renewSSH,
 	}
 }
 
@@ -113,6 +116,7 @@ func renewSSH(s *cmdutil.Session) error {
 		return err
 	}
 	r.load = func() (*renewable, error) { return f.load(c) }
+	r.describe = func(issued *renewed) output.View { return sshView(s, issued.ssh, f.cert) }
 	r.info = func(ctx context.Context, cert *renewable) (*wire.RenewalInfo, error) {
 		return fetchRenewalInfo(ctx, c, cert)
 	}
@@ -183,7 +187,7 @@ func (f hostFiles) load(c *client.Client) (*renewable, error) {
 		if err := replace(f.s, f.cert, []byte(issued.Certificate)); err != nil {
 			return nil, unwrittenCertificate(issued.Serial, err)
 		}
-		return &renewed{serial: issued.Serial, node: issued.Node, notAfter: issued.NotAfter, view: sshView(issued, f.cert)}, nil
+		return &renewed{serial: issued.Serial, node: issued.Node, notAfter: issued.NotAfter, ssh: issued}, nil
 	}
 	return &renewable{serial: serial[:], notBefore: time.Unix(int64(cert.ValidAfter), 0), notAfter: time.Unix(int64(cert.ValidBefore), 0),
 		issueCommand: "chancery ssh sign", renew: renew}, nil
