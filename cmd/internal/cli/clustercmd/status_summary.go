@@ -109,14 +109,16 @@ func problemMessage(group []wire.Problem) output.Message {
 	if first.Link != "" {
 		m.Details = append(m.Details, "See: "+first.Link)
 	}
-	if others := group[1:]; len(others) > 0 {
-		var subjects []string
-		for _, p := range others[:min(len(others), maxSubjects)] {
+	var subjects []string
+	for _, p := range group[1:] {
+		if !slices.Contains(subjects, p.Subject) {
 			subjects = append(subjects, p.Subject)
 		}
-		if more := len(others) - maxSubjects; more > 0 {
-			subjects = append(subjects, fmt.Sprintf("%d more", more))
-		}
+	}
+	if more := len(subjects) - maxSubjects; more > 0 {
+		subjects = append(subjects[:maxSubjects], fmt.Sprintf("%d more", more))
+	}
+	if len(subjects) > 0 {
 		m.Details = append(m.Details, "Similar for "+output.List(subjects)+": chancery status -o wide")
 	}
 	return m
@@ -158,6 +160,8 @@ func nodeTable(nodes []wire.NodeStatus) *output.View {
 	return v
 }
 
+const unreachableState = "unreachable"
+
 func roleCell(n *wire.NodeStatus) string {
 	if !slices.Contains(n.Roles, "voter") {
 		return n.State + " (no vote)"
@@ -167,10 +171,10 @@ func roleCell(n *wire.NodeStatus) string {
 
 func signingCell(n *wire.NodeStatus) string {
 	switch {
-	case n.State == "unreachable":
+	case n.State == unreachableState:
 		return "unknown"
 	case !n.Lease.Usable:
-		return signs(n)
+		return strings.TrimSuffix("no: "+string(n.Lease.Why), ": ")
 	case n.UnusableKeys > 0:
 		return "not with " + output.Count(n.UnusableKeys, "key")
 	}
@@ -178,6 +182,9 @@ func signingCell(n *wire.NodeStatus) string {
 }
 
 func keystoreCell(n *wire.NodeStatus) string {
+	if n.State == unreachableState {
+		return "unknown" // the node reported its key store before it became unreachable
+	}
 	if k := &n.Keystore; k.Driver == "" || !k.OK || k.Missing+k.Orphans > 0 {
 		return keystoreText(k)
 	}

@@ -2,10 +2,12 @@ package cmdutil
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -24,21 +26,42 @@ func (s *Session) tellAge(_ string, h http.Header) {
 	s.Notef("showing the state of node %s as of %s: later changes may be missing", h.Get(wire.HeaderNode), asOf)
 }
 
-// addCause adds to the error of a read that no node could answer without a leader what the
-// cluster lacks.
+// causeTimeout limits the request with which the text format explains a change that found no leader.
+const causeTimeout = 2 * time.Second
+
+// addCause tells what the cluster lacks if no node could answer a read without a leader. The text
+// format does the same for a change, in place of each node's error.
 func (s *Session) addCause(err error) error {
-	var gone *client.Unavailable
-	if !errors.As(err, &gone) || wire.CodeOf(gone.Err) != wire.IsStale || s.Conn == nil {
+	gone, ok := errors.AsType[*client.Unavailable](err)
+	if !ok || s.Conn == nil {
 		return err
 	}
-	now, asked := s.Conn.Status(s.Ctx)
-	if asked != nil {
-		return err // the nodes that answered before do not answer any more
-	}
-	for _, p := range slices.Backward(now.Problems) {
-		if strings.HasPrefix(p.Code, "no_quorum") || p.Code == "no_leader" {
-			return &Error{ErrorInfo: ErrorInfo{Message: p.Message}, Cause: err}
+	switch code := wire.CodeOf(gone.Err); {
+	case code == wire.IsStale:
+		if cause := s.quorumProblem(s.Ctx); cause != "" {
+			return &Error{ErrorInfo: ErrorInfo{Message: cause}, Cause: err}
+		}
+	case code == wire.NotLeader && s.text.stderr != nil:
+		ctx, cancel := context.WithTimeout(s.Context.Context, causeTimeout)
+		defer cancel()
+		if cause := s.quorumProblem(ctx); cause != "" {
+			message := strings.Replace(err.Error(), gone.Error(), "cannot complete the request: "+cause, 1)
+			return &Error{ErrorInfo: ErrorInfo{Message: message}, Cause: err}
 		}
 	}
 	return err
+}
+
+// quorumProblem returns the status message about a missing leader, or "" if there is none.
+func (s *Session) quorumProblem(ctx context.Context) string {
+	now, err := s.Conn.Status(ctx)
+	if err != nil {
+		return "" // the nodes that answered before do not answer any more
+	}
+	for _, p := range slices.Backward(now.Problems) {
+		if strings.HasPrefix(p.Code, "no_quorum") || p.Code == "no_leader" {
+			return p.Message
+		}
+	}
+	return ""
 }

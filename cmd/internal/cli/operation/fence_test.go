@@ -25,7 +25,9 @@ func pendingOn(id string) wire.Operation {
 func TestRunNotFencedInTime(t *testing.T) {
 	asked := map[string]bool{}
 	node := func(w http.ResponseWriter, r *http.Request) {
-		asked[r.Method+" "+r.URL.Query().Get(wire.QueryWait)] = true
+		if r.Method == http.MethodPost || strings.HasSuffix(r.URL.Path, "/r-1") { // the change, and the waits for it
+			asked[r.Method+" "+r.URL.Query().Get(wire.QueryWait)] = true
+		}
 		clitest.Respond(w, pendingOn("r-1"))
 	}
 	for _, command := range []string{"key revoke ci --reason keyCompromise", "key suspend ci", "key deactivate ci", "principal revoke bob", "token revoke t1",

@@ -193,7 +193,7 @@ func unfencedText(op *wire.Operation) string {
 		text = output.List(nodes) + " may not enforce it yet."
 	}
 	if by := op.Fenced.By.Time(); by.After(time.Now().Add(time.Second)) {
-		text += " Every node should enforce it " + output.Relative(by) + "."
+		text += " All nodes should do so " + output.Relative(by) + "."
 	}
 	return text
 }
@@ -296,9 +296,6 @@ func waitingFor(op *wire.Operation, level string, remedies bool) string {
 		return fmt.Sprintf("approval of proposal %s (%d of %d)", op.Proposal, op.Standing(), op.Needs)
 	}
 	var blockers []string
-	for _, n := range op.Missing() {
-		blockers = append(blockers, n.Node)
-	}
 	for _, b := range op.WaitsFor {
 		text := strings.TrimSpace(b.Kind + " " + b.Name)
 		if remedies && b.Hint != "" {

@@ -32,7 +32,9 @@ type Summary struct {
 	// RequestID is shown unless Next contains it.
 	RequestID string
 	Messages  []Message
-	Next      Step
+	// ToDo lists the commands that are needed besides Next.
+	ToDo []string
+	Next Step
 	// Table is an optional view with a header.
 	Table *View
 }
@@ -87,11 +89,11 @@ func (s *Summary) Warn(warnings ...string) {
 // Note appends a remark that needs no action.
 func (s *Summary) Note(text string) { s.add(Message{Status: Info, Text: text}) }
 
-// ReplaceNext sets the next command. A previous one becomes a remark, unless it only waits.
+// ReplaceNext sets the next command. A previous one moves to ToDo, unless it only waits.
 func (s *Summary) ReplaceNext(next Step) {
 	previous := s.Next.Command
 	if previous != "" && previous != next.Command && !strings.HasPrefix(previous, "chancery wait ") {
-		s.Note("To do: " + previous)
+		s.ToDo = append(s.ToDo, previous)
 	}
 	s.Next = next
 }

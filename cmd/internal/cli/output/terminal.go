@@ -136,6 +136,9 @@ func (t *Terminal) writeSummary(b *strings.Builder, s *Summary) {
 	for _, m := range s.Messages {
 		t.writeMessage(b, indent, m)
 	}
+	for _, command := range s.ToDo {
+		t.writeProse(b, indent, indent, "To do: "+oneLine(command))
+	}
 	if s.Next.Command != "" {
 		t.writeProse(b, indent, indent, cmp.Or(s.Next.Label, "Next")+": "+oneLine(s.Next.Command))
 	}

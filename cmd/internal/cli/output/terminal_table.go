@@ -35,7 +35,7 @@ func stateStyle(heading, value string) style {
 // column of a table and all other columns always stay.
 var optionalHeadings = []string{
 	"DIGEST", "KID", "CREATED", "ALG", "ALGORITHM", "CA CERTIFICATES", "INSTANCES", "ON CRL", "KEYS CHANGED", "KEYS FROM",
-	"CERTS", "SSH KEYS", "CLASS", "PROFILE", "REQUESTER", "NODE", "OWNER", "BY", "LABEL", "ISSUER",
+	"CERTS", "SSH KEYS", "CLASS", "PROFILE", "REQUESTER", "NODE", "OWNER", "LABEL", "ISSUER",
 }
 
 // proseWidth is the width at which a wrapped cell is still easy to read.
