@@ -221,7 +221,7 @@ var Table = []Row{
 	// What needs nobody's consent but that of the machine it runs on, or only reads what
 	// everybody may.
 	{Words: words("init", "join", "server", "dev", "dev kill", "dev start", "dev stop", "seal", "backup now", "backup create-key", "backup decrypt", "principal rescue", "keystore check", "keystore create-key-file", "keystore orphans", "keystore serve",
-		"context add", "context list", "context use", "logout", "key rewrap", "ceremony init", "ceremony run", "ceremony check", "ceremony export", "ceremony rekey", "completion", "version", "help verbs", "help exit-codes", "help roles",
+		"context add", "context list", "context use", "logout", "key rewrap", "ceremony init", "ceremony run", "ceremony check", "ceremony export", "ceremony rekey", "completion", "version", "help all", "help examples", "help verbs", "help exit-codes", "help roles",
 		"key status", "cert status", "crl fetch", "log dump", "log verify", "snapshot inspect", "profile check", "recover", "restore", "cluster bootstrap", "cluster rotate-ca")},
 }
 

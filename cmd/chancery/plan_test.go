@@ -34,7 +34,7 @@ var nonDestructive = []string{
 	"cluster rotate-gossip-key", "cluster set", "cluster show", "completion", "console",
 	"consumer confirm", "consumer enrol", "consumer list", "consumer register", "consumer run", "consumer show", "consumer waive",
 	"context add", "context list", "context use", "crl fetch", "dev", "dev kill", "dev start", "dev stop", "events", "export",
-	"help exit-codes", "help roles", "help verbs", "idp add", "idp list", "idp show", "init",
+	"help all", "help examples", "help exit-codes", "help roles", "help verbs", "idp add", "idp list", "idp show", "init",
 	"issuer affected", "issuer create", "issuer cross-sign", "issuer csr", "issuer import", "issuer list", "issuer move",
 	"issuer set", "issuer show", "join", "jwt sign", "jwt verify",
 	"key adopt", "key confirm", "key create", "key export", "key history", "key import", "key list", "key policy get",

@@ -165,7 +165,11 @@ func execute(ctx context.Context, root *cmdutil.Command, args []string, in io.Re
 		return err
 	}
 	if line.help {
-		_, err := io.WriteString(out, helpPage(line.name, line.command, cmdutil.IsTerminal(out)))
+		page := helpPage(line.name, line.command, cmdutil.IsTerminal(out))
+		if line.name == "" && cmdutil.TextTerminal(cmdutil.FormatIn(args), out, out) != nil {
+			page = everydayPage(root)
+		}
+		_, err := io.WriteString(out, page)
 		return err
 	}
 	built := root.Build()

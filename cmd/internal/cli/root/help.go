@@ -55,7 +55,8 @@ func helpPage(name string, c *cmdutil.Command, terminal bool) string {
 	case name == "":
 		b.WriteString("\nRun 'chancery COMMAND --help' for a command's options and examples.\n" +
 			"See also 'chancery help verbs' (the key lifecycle), 'chancery help roles' and\n" +
-			"'chancery help exit-codes'.\n")
+			"'chancery help exit-codes'.\n" +
+			"For TLS, mutual TLS, SSH and file signing step by step, run 'chancery help examples'.\n")
 	case c.Run != nil && !terminal:
 		b.WriteString("\nGLOBAL OPTIONS (see 'chancery --help'):\n")
 		var terms []cmdutil.Term
@@ -63,6 +64,8 @@ func helpPage(name string, c *cmdutil.Command, terminal bool) string {
 			terms = append(terms, cmdutil.Term{Name: synopsis(f, terminal), Text: f.Defaults()})
 		}
 		writeTerms(&b, helpIndent, terms)
+	case c.RunLocal == nil && terminal:
+		b.WriteString("\nRun 'chancery help all' for global options such as --context and --output.\n")
 	case c.RunLocal == nil:
 		b.WriteString("\nRun 'chancery --help' for global options such as --context and --output.\n")
 	}

@@ -42,6 +42,39 @@ func TestHelpFitsIn100Columns(t *testing.T) {
 	}
 }
 
+func TestEverydayHelpIsShort(t *testing.T) {
+	page := stdoutOf(t, "--help", "-o", "text")
+	if lines := strings.Count(page, "\n"); lines > 40 {
+		t.Errorf("the page has %d lines", lines)
+	}
+	for line := range strings.SplitSeq(page+stdoutOf(t, "help", "examples"), "\n") {
+		if len(line) > 80 {
+			t.Errorf("line has %d columns: %s", len(line), line)
+		}
+	}
+	for _, section := range everydayCommands {
+		for _, term := range section.Terms {
+			if !strings.Contains(page, "\n"+helpIndent+term.Name+" ") {
+				t.Errorf("%s is not a command", term.Name)
+			}
+		}
+	}
+}
+
+func TestFullHelpListsEveryCommand(t *testing.T) {
+	piped := stdoutOf(t, "--help")
+	for _, name := range cmdutil.CommandNames(newCmdRoot().Subcommands) {
+		if !strings.Contains(piped, "\n"+helpIndent+"  "+name+" ") {
+			t.Errorf("piped help omits %s", name)
+		}
+	}
+	for _, line := range []string{"help all", "help all -o text", "--help -o table"} {
+		if page := stdoutOf(t, strings.Fields(line)...); page != piped {
+			t.Errorf("%s differs from piped help:\n%s", line, page)
+		}
+	}
+}
+
 func TestTerminalHelpListsGlobalOptionsOnce(t *testing.T) {
 	root := newCmdRoot()
 	pages := helpPage("", root, true)

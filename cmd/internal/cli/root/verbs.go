@@ -114,6 +114,8 @@ func newCmdHelp() *cmdutil.Command {
 		Category: cmdutil.CategoryOther,
 		Summary:  "show help for a command or topic",
 		Subcommands: []*cmdutil.Command{
+			newCmdHelpAll(),
+			newCmdHelpExamples(),
 			newCmdHelpVerbs(),
 			newCmdHelpExitCodes(),
 			newCmdHelpRoles(),
