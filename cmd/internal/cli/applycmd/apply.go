@@ -43,8 +43,9 @@ func NewCmdApply() *cmdutil.Command {
 			cmdutil.ProposalCommentFlag(),
 			operation.BreakGlassFlag(),
 		},
-		Mutates: true,
-		Run:     runApply,
+		Mutates:  true,
+		Sentence: "Applied {name}",
+		Run:      runApply,
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 // maxInlineValues is the length up to which an old and a new value share a line.
 const maxInlineValues = 80
 
-const noChanges = "No changes: the cluster matches the file.\n"
+const noChanges = "No changes: the cluster matches the file."
 
 var symbols = map[manifest.Action]string{manifest.Create: "+", manifest.Update: "~", manifest.Delete: "-"}
 
@@ -42,39 +42,49 @@ func describe(c *manifest.Change, expected manifest.Status) string {
 func statusText(s manifest.Status) string { return strings.ReplaceAll(string(s), "_", " ") }
 
 func (r *run) printPlan() error {
-	var b strings.Builder
 	actions := map[manifest.Action]int{}
 	for _, c := range r.plan.Changes {
-		b.WriteString(describe(c, manifest.Planned))
+		if err := r.printChange(c, manifest.Planned); err != nil {
+			return err
+		}
 		actions[c.Action]++
 	}
-	fmt.Fprintf(&b, "\nPlan: %d to create, %d to update, %d to delete. Nothing was changed.\n",
+	sentence := fmt.Sprintf("Plan: %d to create, %d to update, %d to delete. Nothing was changed.",
 		actions[manifest.Create], actions[manifest.Update], actions[manifest.Delete])
-	return r.print(b.String())
+	return r.print(sentence, &output.Summary{Sentence: sentence})
 }
 
-func (r *run) printProgress(c *manifest.Change) error {
+func (r *run) printChange(c *manifest.Change, expected manifest.Status) error {
 	if !r.printsText() {
 		return nil
 	}
-	return r.s.Print(output.View{Text: describe(c, manifest.Applied)})
+	return r.s.Print(output.View{Text: describe(c, expected)})
 }
 
 func (r *run) printResult() error {
-	applied := 0
+	statuses := map[manifest.Status]int{}
 	for _, c := range r.plan.Changes {
-		if c.Status == manifest.Applied {
-			applied++
-		}
+		statuses[c.Status]++
 	}
-	return r.print(fmt.Sprintf("\nApplied %d of %s.\n", applied, count(len(r.plan.Changes), "change")))
+	all := output.Count(len(r.plan.Changes), "change")
+	applied := fmt.Sprintf("%d of %s", statuses[manifest.Applied], all)
+	summary := r.s.Summary(applied)
+	switch {
+	case statuses[manifest.Applied] == len(r.plan.Changes):
+		summary = r.s.Summary(all)
+	case statuses[manifest.Pending] > 0:
+		summary.Status = output.Waiting
+	default:
+		summary.Status = output.Warning
+	}
+	return r.print("Applied "+applied+".", summary)
 }
 
-// print prints text for people, or the whole plan in the other formats.
-func (r *run) print(text string) error {
-	v := output.View{Value: r.plan, Text: text, Header: []string{"OBJECT", "ACTION", "STATUS", "DETAIL"}}
+// print prints the last line or the summary for people, or the whole plan in the other formats.
+func (r *run) print(lastLine string, summary *output.Summary) error {
+	v := output.View{Value: r.plan, Text: "\n" + lastLine + "\n", Summary: summary, Header: []string{"OBJECT", "ACTION", "STATUS", "DETAIL"}}
 	if len(r.plan.Changes) == 0 {
-		v.Text = noChanges
+		v.Text, v.Summary = noChanges+"\n", &output.Summary{Status: output.Done, Sentence: noChanges}
 	}
 	for _, c := range r.plan.Changes {
 		v.AddRow(c.Object(), c.Object(), string(c.Action), string(c.Status), c.Detail)
@@ -84,11 +94,4 @@ func (r *run) print(text string) error {
 		r.s.Notef("warning: %s", w)
 	}
 	return err
-}
-
-func count(n int, noun string) string {
-	if n != 1 {
-		noun += "s"
-	}
-	return fmt.Sprintf("%d %s", n, noun)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/custody"
 	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
+	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/cmd/internal/manifest"
 	"github.com/chancery-project/chancery/transport/wire"
 )
@@ -43,7 +44,7 @@ func (r *run) check() error {
 	if err := r.printPlan(); err != nil || len(r.plan.Changes) == 0 {
 		return err
 	}
-	return cmdutil.CheckFailedf("the cluster differs from the file by %s", count(len(r.plan.Changes), "change"))
+	return cmdutil.CheckFailedf("the cluster differs from the file by %s", output.Count(len(r.plan.Changes), "change"))
 }
 
 // dryRun has the cluster validate the changes before any of them is applied.
@@ -91,7 +92,7 @@ func (r *run) applyChanges() error {
 		} else if c.Status == manifest.Planned {
 			err = r.applyChange(c)
 		}
-		if err := errors.Join(r.printProgress(c), stopped(c, err)); err != nil {
+		if err := errors.Join(r.printChange(c, manifest.Applied), stopped(c, err)); err != nil {
 			return err
 		}
 	}

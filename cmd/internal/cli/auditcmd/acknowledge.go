@@ -25,6 +25,7 @@ func newCmdAuditAcknowledge() *cmdutil.Command {
 		Flags:    []cmdutil.Flag{cmdutil.CommentFlag().Required()},
 		Complete: []cmdutil.Completer{cmdutil.NodeNames},
 		Mutates:  true,
+		Sentence: "Acknowledged that {name} lost audit records",
 		Run:      runAuditAcknowledge,
 	}
 }

@@ -62,7 +62,8 @@ func newCmdAuditExport() *cmdutil.Command {
 		Flags: slices.Concat([]cmdutil.Flag{
 			cmdutil.OutputFile("out", "write to a new `FILE`").DefaultText("stdout"),
 		}, journalFlags(), recordFlags()),
-		Run: runAuditExport,
+		Sentence: "Exported {name}",
+		Run:      runAuditExport,
 	}
 }
 
@@ -82,6 +83,9 @@ func runAuditExport(s *cmdutil.Session) error {
 	}
 	if err := s.WriteFile(s.String("out"), data, 0o600); err != nil {
 		return err
+	}
+	if out := s.String("out"); !isStdout(out) {
+		s.Announce(s.Summary(output.Count(len(l.Items), "audit record") + " to " + out))
 	}
 	return found.missing.err()
 }
@@ -221,6 +225,9 @@ func showAuditCheck(s *cmdutil.Session, a *wire.AuditCheck, warnings ...string) 
 	v.AddField("records", fmt.Sprint(a.Records))
 	v.AddField("head", fmt.Sprintf("%d:%s", a.HeadSeq, a.Head))
 	if a.OK {
+		v.Summary = &output.Summary{Status: output.Done,
+			Sentence: fmt.Sprintf("The audit journal of %s is intact, and has %s.", a.Node, output.Count(int(a.Records), "record"))}
+		v.Summary.AddField("Head", fmt.Sprintf("%d:%s", a.HeadSeq, a.Head))
 		v.AddField("check", "ok")
 		if a.FirstSeq > 1 {
 			v.AddField("starts", journalStart(a))

@@ -101,13 +101,13 @@ func queryMember[T any](n *wire.Node, query func(at []client.Option) (T, error))
 	return result, cmp.Or(err, wrongNode)
 }
 
-func fetchAllJournals(s *cmdutil.Session, c *client.Client, filters []client.Option) (foundRecords, error) {
+func fetchAllJournals(s *cmdutil.Session, c *client.Client, filters []client.Option, progress *recordProgress) (foundRecords, error) {
 	since, err := s.PastTime("since")
 	if err != nil {
 		return foundRecords{}, err
 	}
 	journals, missing, err := queryMembers(s, c, since.Time(), func(at []client.Option) (recordList, error) {
-		return fetchRecords(s, c, at, filters)
+		return fetchRecords(s, c, at, filters, progress)
 	})
 	if err != nil {
 		return foundRecords{}, err
@@ -158,6 +158,12 @@ func verifyAllJournals(s *cmdutil.Session, c *client.Client) error {
 		checks.Warnings = append(checks.Warnings, uncheckedStart(a)...)
 	}
 	v.Value = checks
+	if len(broken) == 0 && len(missing) == 0 {
+		v.Summary = &output.Summary{Status: output.Done, Sentence: "The audit journal of every node is intact."}
+		for _, a := range checks.Items {
+			v.Summary.AddField(a.Node, fmt.Sprintf("%d:%s", a.HeadSeq, a.Head))
+		}
+	}
 	s.Warn(checks.Warnings)
 	// The first error sets the exit code, so an outage cannot hide tampering.
 	return errors.Join(s.Print(v), errors.Join(broken...), missing.err())

@@ -3,6 +3,7 @@ package auditcmd
 import (
 	"fmt"
 	"slices"
+	"sync/atomic"
 
 	"github.com/chancery-project/chancery/authority/audit"
 	"github.com/chancery-project/chancery/client"
@@ -21,14 +22,27 @@ type foundRecords struct {
 
 // findRecords returns the records that the flags select.
 func findRecords(s *cmdutil.Session) (foundRecords, error) {
-	found, err := readJournals(s)
+	progress := &recordProgress{Progress: s.StartTextProgress("reading audit records")}
+	found, err := readJournals(s, progress)
+	progress.Stop()
 	if s.Bool("denied") {
 		found.list.Warnings = append(found.list.Warnings, "journals omit requests that failed authentication, such as those with an expired or revoked credential")
 	}
 	return found, err
 }
 
-func readJournals(s *cmdutil.Session) (found foundRecords, err error) {
+// recordProgress counts the records that have been read. It has no bar, because a node does not
+// know how many match until it has read its journal.
+type recordProgress struct {
+	*cmdutil.Progress
+	count atomic.Int64
+}
+
+func (p *recordProgress) add(records int) {
+	p.Setf("reading audit records: %d", p.count.Add(int64(records)))
+}
+
+func readJournals(s *cmdutil.Session, progress *recordProgress) (found foundRecords, err error) {
 	if err := checkAllNodes(s); err != nil {
 		return found, err
 	}
@@ -48,13 +62,13 @@ func readJournals(s *cmdutil.Session) (found foundRecords, err error) {
 		return found, err
 	}
 	if s.Bool("all-nodes") {
-		return fetchAllJournals(s, c, filters)
+		return fetchAllJournals(s, c, filters, progress)
 	}
 	at, err := nodeAddr(s, c, s.String("node"))
 	if err != nil {
 		return found, err
 	}
-	found.list, err = fetchRecords(s, c, at, filters)
+	found.list, err = fetchRecords(s, c, at, filters, progress)
 	if at == nil {
 		found.list.Warnings = append(found.list.Warnings, journalOf(found.list.Items)+"; to read another node's journal, add --node NAME, or --all-nodes for all")
 	}
@@ -71,7 +85,7 @@ func journalOf(records []wire.AuditRecord) string {
 
 // fetchRecords reads the journal of the node that at selects, or of any node if at is nil. It applies
 // --denied in the client, so that it works with older nodes, and no request scans a whole journal.
-func fetchRecords(s *cmdutil.Session, c *client.Client, at, filters []client.Option) (recordList, error) {
+func fetchRecords(s *cmdutil.Session, c *client.Client, at, filters []client.Option, progress *recordProgress) (recordList, error) {
 	limit, cursor, denied := s.Int("limit"), s.String("cursor"), s.Bool("denied")
 	if !denied && (limit > 0 || cursor != "") {
 		return c.Audit(s.Ctx, slices.Concat(at, filters, []client.Option{client.Page(limit, cursor)})...)
@@ -83,6 +97,7 @@ func fetchRecords(s *cmdutil.Session, c *client.Client, at, filters []client.Opt
 		if err != nil {
 			return found, err
 		}
+		progress.add(len(page.Items))
 		found.Position, found.AsOf = page.Position, page.AsOf
 		found.Warnings = cmdutil.MergeWarnings(found.Warnings, page.Warnings)
 		for _, r := range page.Items {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -32,7 +33,8 @@ func newCmdLogDump() *cmdutil.Command {
 			fromFlag(),
 			dataDirFlag(),
 		},
-		Run: dumpLog,
+		Sentence: "Exported {name}",
+		Run:      dumpLog,
 	}
 }
 
@@ -40,9 +42,13 @@ func dumpLog(s *cmdutil.Session) error {
 	if s.String("heads") != "" {
 		return dumpSignedLog(s)
 	}
-	return writeDump(s, func(write eventFunc) (*wire.Position, error) {
+	summary, err := writeDump(s, func(write eventFunc) (*wire.Position, error) {
 		return readLog(s, s.Uint64("from"), write)
 	})
+	if err == nil {
+		s.Announce(summary)
+	}
+	return err
 }
 
 func dumpSignedLog(s *cmdutil.Session) error {
@@ -68,7 +74,7 @@ func dumpSignedLog(s *cmdutil.Session) error {
 		return err
 	}
 	t := new(tree)
-	err = writeDump(s, func(write eventFunc) (*wire.Position, error) {
+	summary, err := writeDump(s, func(write eventFunc) (*wire.Position, error) {
 		return readPages(s, first, 0, func(e *wire.LogEntry) error { return errors.Join(t.add(e), write(e)) })
 	})
 	if err != nil {
@@ -83,6 +89,10 @@ func dumpSignedLog(s *cmdutil.Session) error {
 				h.node, h.Root, h.Epoch, t.root())
 		}
 	}
+	if !isStdout(headsOut) {
+		summary.AddField("Signatures", headsOut)
+	}
+	s.Announce(summary)
 	return nil
 }
 
@@ -98,8 +108,9 @@ func sameOutput(a, b string) bool {
 }
 
 // writeDump writes the events that read produces to --out.
-func writeDump(s *cmdutil.Session, read func(eventFunc) (*wire.Position, error)) error {
-	return spool(s, s.String("out"), func(out io.Writer) error {
+func writeDump(s *cmdutil.Session, read func(eventFunc) (*wire.Position, error)) (summary *output.Summary, err error) {
+	name := s.String("out")
+	err = spool(s, name, func(out io.Writer) error {
 		w := bufio.NewWriterSize(out, 1<<20)
 		encoder, count := newDumpEncoder(w), 0
 		p, err := read(func(e *wire.LogEntry) error {
@@ -109,11 +120,20 @@ func writeDump(s *cmdutil.Session, read func(eventFunc) (*wire.Position, error))
 		if err != nil {
 			return err
 		}
+		what := output.Count(count, "event")
+		if !isStdout(name) {
+			what += " to " + name
+		}
+		summary = s.Summary(what)
 		if p != nil {
-			s.Notef("%d events; the node's root at size %d is %s", count, p.LogSize, base64.StdEncoding.EncodeToString(p.LogRoot))
+			root := base64.StdEncoding.EncodeToString(p.LogRoot)
+			s.Receiptf("%d events; the node's root at size %d is %s", count, p.LogSize, root)
+			summary.AddField("Log size", fmt.Sprint(p.LogSize))
+			summary.AddField("Root", root)
 		}
 		return w.Flush()
 	})
+	return summary, err
 }
 
 func newDumpEncoder(w io.Writer) *json.Encoder {

@@ -1,6 +1,7 @@
 package auditcmd
 
 import (
+	"fmt"
 	"github.com/chancery-project/chancery/client"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
@@ -21,7 +22,8 @@ func newCmdLogStatement() *cmdutil.Command {
 			cmdutil.OutputFile("out", "write the text that the caller signed to `FILE`, and the signature to FILE.sig"),
 			cmdutil.String("actor", "select the change made by `PRINCIPAL`, if several principals used the same request ID").Complete(cmdutil.PrincipalNames),
 		},
-		Run: showStatement,
+		Sentence: "Wrote the statement to {name}",
+		Run:      showStatement,
 	}
 }
 
@@ -47,7 +49,12 @@ func showStatement(s *cmdutil.Session) error {
 			return err
 		}
 	}
-	s.Notef("wrote %[1]s and %[1]s.sig; verify them with: ssh-keygen -Y verify -f ALLOWED_SIGNERS -I %[2]s -n %[3]s -s %[4]s.sig < %[4]s", out, st.Actor, command.ChangeNamespace, shell.Quote(out))
+	verify := fmt.Sprintf("ssh-keygen -Y verify -f ALLOWED_SIGNERS -I %s -n %s -s %[3]s.sig < %[3]s", st.Actor, command.ChangeNamespace, shell.Quote(out))
+	s.Receiptf("wrote %[1]s and %[1]s.sig; verify them with: %[2]s", out, verify)
+	summary := s.Summary(out)
+	summary.AddField("Signature", out+".sig")
+	summary.Next = output.Step{Label: "Verify them", Command: verify}
+	s.Announce(summary)
 	if s.Format == output.FormatJSON || s.Format == output.FormatYAML {
 		return s.Print(view)
 	}

@@ -208,6 +208,7 @@ func (r *logResult) view() output.View {
 		return v
 	}
 	v.AddField("check", "ok")
+	details := len(v.Rows)
 	if len(r.SignedBy) > 0 {
 		v.AddField("cluster", r.Cluster)
 		for _, node := range r.SignedBy {
@@ -229,6 +230,9 @@ func (r *logResult) view() output.View {
 		}
 		v.AddField("event", text)
 	}
+	v.Summary = &output.Summary{Status: output.Done, Sentence: "The log's " + output.Count(int(r.Leaves), "event") + output.Plural(int(r.Leaves), " matches", " match") + " its root."}
+	v.Summary.AddField("Root", r.Root)
+	v.Summary.AddRows(output.View{Rows: v.Rows[details:]})
 	return v
 }
 
@@ -251,5 +255,8 @@ func extendLog(s *cmdutil.Session) error {
 	v.AddField("leaves", fmt.Sprint(p.LogSize))
 	v.AddField("root", now)
 	v.AddField("check", fmt.Sprintf("ok: it begins with the log of %d leaves", s.Uint64("size")))
+	v.Summary = &output.Summary{Status: output.Done, Sentence: "The log still begins with the same " + output.Count(int(s.Uint64("size")), "event") + "."}
+	v.Summary.AddField("Log size", fmt.Sprint(p.LogSize))
+	v.Summary.AddField("Root", now)
 	return s.Print(v)
 }

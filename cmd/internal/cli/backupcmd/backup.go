@@ -44,7 +44,8 @@ func newCmdBackupDecrypt() *cmdutil.Command {
 			cmdutil.IdentityFlag(),
 			cmdutil.String("dir", "write the decrypted files to `DIR`").Default("."),
 		},
-		Run: decryptBackups,
+		Sentence: "Decrypted {name}",
+		Run:      decryptBackups,
 	}
 }
 
@@ -66,6 +67,8 @@ func decryptBackups(s *cmdutil.Session) error {
 		v.AddRow(row.Decrypted, name, string(row.Contents), row.Node, output.Time(row.WrittenAt), row.Decrypted)
 	}
 	v.Value = rows
+	v.Summary = s.Summary(output.Count(len(rows), "file"))
+	v.Summary.Table = &output.View{Header: v.Header, Rows: v.Rows}
 	return s.Print(v)
 }
 
@@ -112,6 +115,7 @@ func newCmdBackupCreateKey() *cmdutil.Command {
 			add the public key to "recipients" in the cluster setting named 'backup'. Store FILE
 			away from the nodes.`,
 		Examples: []string{"chancery backup create-key backup.key"},
+		Sentence: "Created a backup key in {name}",
 		Run:      createBackupKey,
 	}
 }
@@ -130,5 +134,8 @@ func createBackupKey(s *cmdutil.Session) error {
 	v := output.View{Value: map[string]string{"file": s.Arg(0), "recipient": recipient}, Names: []string{recipient}}
 	v.AddField("key", s.Arg(0)+": keep it away from the nodes, and a copy of it elsewhere")
 	v.AddField("recipient", recipient)
+	v.Summary = s.Summary(s.Arg(0))
+	v.Summary.AddField("Recipient", recipient)
+	v.Summary.Note("Keep the file away from the nodes, and a copy of it elsewhere.")
 	return s.Print(v)
 }

@@ -41,7 +41,17 @@ func newCmdSnapshotInspect() *cmdutil.Command {
 }
 
 func runSnapshotInspect(s *cmdutil.Session) error {
-	return inspectSnapshot(s, s.Arg(0), false)
+	info, _, err := verifySnapshot(s, s.Arg(0), false)
+	if err != nil {
+		return err
+	}
+	v := snapshotView(s.Arg(0), info, false)
+	v.Summary = &output.Summary{Status: output.Done, Sentence: "The snapshot " + s.Arg(0) + " is valid."}
+	v.Summary.AddField("Cluster", info.Header.ClusterID)
+	v.Summary.AddField("Taken", output.Time(wire.Time(info.Header.Clock)))
+	v.Summary.AddField("Keys", fmt.Sprint(len(info.Keys)))
+	v.Summary.Note("For its digests and tables, add -o wide.")
+	return s.Print(v)
 }
 
 func newCmdSnapshotSave() *cmdutil.Command {
@@ -50,6 +60,7 @@ func newCmdSnapshotSave() *cmdutil.Command {
 		Args:     "FILE",
 		Summary:  "download a snapshot to a new file and verify it",
 		Examples: []string{"chancery snapshot save chancery.snap"},
+		Sentence: "Saved a snapshot to {name}",
 		Run:      saveSnapshot,
 	}
 }
@@ -75,19 +86,33 @@ func saveSnapshot(s *cmdutil.Session) error {
 	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
 		return fmt.Errorf("store the snapshot: %w; %s is incomplete", err, name)
 	}
-	return inspectSnapshot(s, name, true)
+	info, checksumsOnly, err := verifySnapshot(s, name, true)
+	if err != nil {
+		return err
+	}
+	v := snapshotView(name, info, checksumsOnly)
+	v.Summary = s.Summary(name)
+	if checksumsOnly {
+		v.Summary.Status = output.Warning
+	} else {
+		v.Summary.AddSentence("It is valid, and has " + output.Count(len(info.Keys), "key") + ".")
+	}
+	return s.Print(v)
 }
 
-// inspectSnapshot verifies and summarizes a file. With allowNewer, the checksums suffice for a state
+// verifySnapshot verifies and describes a file. With allowNewer, the checksums suffice for a state
 // format that this binary does not know.
-func inspectSnapshot(s *cmdutil.Session, name string, allowNewer bool) error {
+func verifySnapshot(s *cmdutil.Session, name string, allowNewer bool) (info snapshot.Info, checksumsOnly bool, err error) {
 	f, err := os.Open(name)
 	if err != nil {
-		return fmt.Errorf("open the snapshot: %w", err)
+		return info, false, fmt.Errorf("open the snapshot: %w", err)
 	}
 	defer f.Close()
 	progress := s.StartProgress("verifying the snapshot")
-	info, err := snapshot.Inspect(io.TeeReader(f, progress))
+	if stat, err := f.Stat(); err == nil {
+		progress.SetTotal(stat.Size())
+	}
+	info, err = snapshot.Inspect(io.TeeReader(f, progress))
 	newer := allowNewer && errors.Is(err, snapshot.ErrNewer)
 	if newer {
 		if _, err = f.Seek(0, io.SeekStart); err == nil {
@@ -96,12 +121,12 @@ func inspectSnapshot(s *cmdutil.Session, name string, allowNewer bool) error {
 	}
 	progress.Stop()
 	if err != nil {
-		return cmdutil.CheckFailedf("%s is not a valid snapshot: %v", name, err)
+		return info, false, cmdutil.CheckFailedf("%s is not a valid snapshot: %v", name, err)
 	}
 	if newer {
 		s.Notef("warning: only the checksums were verified, because format %d is newer than this CLI: upgrade it, then run chancery snapshot inspect %s", info.Header.Format, shell.Quote(name))
 	}
-	return s.Print(snapshotView(name, info, newer))
+	return info, newer, nil
 }
 
 // contents is the JSON output of `snapshot inspect`.

@@ -43,7 +43,8 @@ func newCmdDeliver() *cmdutil.Command {
 			cmdutil.ProposalCommentFlag(),
 			operation.BreakGlassFlag(),
 		},
-		Run: runDeliver,
+		Sentence: "Delivered {name}",
+		Run:      runDeliver,
 	}
 }
 
@@ -95,7 +96,7 @@ func runDeliver(s *cmdutil.Session) (err error) {
 	if cause := d.check(); cause != "" {
 		return &userinput.Error{Name: s.Arg(0), Cause: cause, Remedy: "nothing was delivered; " + newRequestHint}
 	}
-	s.Notef("response fingerprint: %s", d.result.Fingerprint)
+	s.Receiptf("response fingerprint: %s", d.result.Fingerprint)
 	before := slices.Clone(d.needs.CAs)
 	// The cluster verifies the root's CRL with the root that came with a certificate.
 	for _, ca := range d.response.Certificates {
@@ -364,6 +365,33 @@ func (d *delivery) awaitIssuers() {
 	}
 }
 
+// summary counts the items that were delivered, above a table with the status of each.
+func (d *delivery) summary(table output.View) *output.Summary {
+	count := map[itemStatus]int{}
+	for _, it := range d.result.Items {
+		count[it.Status]++
+	}
+	items := output.Count(len(d.result.Items), "item")
+	sum := d.s.Summary(fmt.Sprintf("%d of %s in %s", count[delivered], items, d.s.Arg(0)))
+	switch {
+	case count[failed] > 0:
+		sum.Status = output.Warning
+	case count[queued] > 0:
+		sum.Status = output.Waiting
+		sum.AddSentence("A node that is down receives its keys when it returns.")
+	case count[delivered] == 0:
+		sum.Sentence = "The cluster already has everything in " + d.s.Arg(0) + "."
+	case count[unchanged] == 0:
+		sum = d.s.Summary(items + " from " + d.s.Arg(0))
+	}
+	sum.AddField("Fingerprint", string(d.result.Fingerprint))
+	if count[failed] == 0 {
+		table.Columns = 2 // without ERROR
+	}
+	sum.Table = &table
+	return sum
+}
+
 func (d *delivery) print() error {
 	v := output.View{Value: d.result, Header: []string{"ITEM", "STATUS", "ERROR"}}
 	var failures []error
@@ -373,6 +401,7 @@ func (d *delivery) print() error {
 			failures = append(failures, it.err)
 		}
 	}
+	v.Summary = d.summary(v)
 	if err := d.s.Print(v); err != nil {
 		return err
 	}

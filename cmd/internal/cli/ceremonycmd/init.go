@@ -54,7 +54,8 @@ func newCmdInit() *cmdutil.Command {
 			cmdutil.InputFile("escrow-key", "use the existing escrow key in `FILE` instead of generating one"),
 			custody.KitPasswordFlag(),
 		},
-		Run: runInit,
+		Sentence: "Created a kit in {name}",
+		Run:      runInit,
 	}
 }
 
@@ -110,6 +111,9 @@ func runInit(s *cmdutil.Session) error {
 	}
 	v.AddField("next", "chancery cluster bootstrap NAME --peers HOSTS --tls-host HOST --kit "+shell.Quote(result.Public))
 	v.Value = result
+	v.Summary = s.Summary(result.Kit)
+	v.Summary.AddSentence("Keep it offline, with a copy in a second place.")
+	v.Summary.AddRows(output.View{Rows: v.Rows[1:]})
 	return s.Print(v)
 }
 

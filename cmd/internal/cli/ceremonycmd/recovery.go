@@ -70,7 +70,10 @@ func runCheck(s *cmdutil.Session) error {
 	for _, f := range r.Failures {
 		v.AddField("failed", f)
 	}
+	v.Summary = &output.Summary{Status: output.Warning, Sentence: "The kit failed " + output.Count(len(r.Failures), "check") + "."}
+	v.Summary.AddRows(v)
 	if len(r.Failures) == 0 {
+		v.Summary.Status, v.Summary.Sentence = output.Done, "The kit can restore this backup."
 		v.AddField("check", "ok")
 	}
 	if err := s.Print(v); err != nil || len(r.Failures) == 0 {
@@ -97,7 +100,8 @@ func newCmdExport() *cmdutil.Command {
 			custody.CustodianFlag(),
 			cmdutil.String("dir", "create `DIR` for the files").Required(),
 		},
-		Run: runExport,
+		Sentence: "Exported the backup key and the recovery admin to {name}",
+		Run:      runExport,
 	}
 }
 
@@ -124,14 +128,15 @@ func runExport(s *cmdutil.Session) error {
 		return err
 	}
 	var result exportResult
-	v := output.View{Header: []string{"FILE"}}
+	v := output.View{Header: []string{"FILE"}, Summary: s.Summary(s.String("dir"))}
+	v.Summary.Warn("The files are not encrypted, so delete them afterwards.")
 	for _, f := range []struct {
-		name    string
-		content []byte
+		label, name string
+		content     []byte
 	}{
-		{"backup.key", k.BackupIdentity()},
-		{"recovery.key", pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})},
-		{"recovery.crt", cert},
+		{"Backup key", "backup.key", k.BackupIdentity()},
+		{"Admin's key", "recovery.key", pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})},
+		{"Admin's certificate", "recovery.crt", cert},
 	} {
 		path := filepath.Join(s.String("dir"), f.name)
 		if err := s.WriteFile(path, f.content, cmdutil.SecretMode); err != nil {
@@ -139,6 +144,7 @@ func runExport(s *cmdutil.Session) error {
 		}
 		result.Files = append(result.Files, path)
 		v.AddRow(path, path)
+		v.Summary.AddField(f.label, path)
 	}
 	v.Value = result
 	return s.Print(v)

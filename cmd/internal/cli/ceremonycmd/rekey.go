@@ -37,7 +37,8 @@ func newCmdRekey() *cmdutil.Command {
 			cmdutil.StringSlice("new-custodian", "give a share to the custodian `NAME[=FILE]`, whose new passphrase is in FILE or is prompted for"),
 			cmdutil.Int("threshold", "require `M` of the new custodians to open the kit", 0),
 		},
-		Run: runRekey,
+		Sentence: "Changed the passphrase or custodians of {name}",
+		Run:      runRekey,
 	}
 }
 
@@ -102,7 +103,7 @@ func runRekey(s *cmdutil.Session) error {
 	case err != nil:
 		return fmt.Errorf("%w; the kit is unchanged, and you can run the command again", err)
 	}
-	if err := s.Print(describeRekey(s.String("kit"), next.Access, removeUnfinished(path))); err != nil {
+	if err := s.Print(describeRekey(s, next.Access, removeUnfinished(path))); err != nil {
 		return fmt.Errorf("the kit now needs the new passphrases, but the result could not be printed: %w", err)
 	}
 	return nil
@@ -166,7 +167,8 @@ func removeUnfinished(path string) error {
 	return err
 }
 
-func describeRekey(name string, a kit.Access, cleanup error) output.View {
+func describeRekey(s *cmdutil.Session, a kit.Access, cleanup error) output.View {
+	name := s.String("kit")
 	r := rekeyResult{Kit: name, Threshold: a.Threshold, Custodians: a.Names(), Warnings: []string{
 		"old copies of the kit still open with the old passphrase or custodians, and contain the same keys: destroy them",
 		"if a copy has leaked, rekeying does not help: replace the kit, as docs/operations/lost-kit.md describes",
@@ -187,5 +189,8 @@ func describeRekey(name string, a kit.Access, cleanup error) output.View {
 	for _, w := range r.Warnings {
 		v.AddField("warning", w)
 	}
+	v.Summary = s.Summary(name)
+	v.Summary.AddSentence("Replace its other copies.")
+	v.Summary.AddRows(output.View{Rows: v.Rows[1:]})
 	return v
 }

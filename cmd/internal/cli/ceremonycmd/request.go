@@ -36,7 +36,8 @@ func newCmdRequest() *cmdutil.Command {
 			cmdutil.ProposalCommentFlag(),
 			operation.BreakGlassFlag(),
 		},
-		Run: runRequest,
+		Sentence: "Wrote the ceremony request to {name}",
+		Run:      runRequest,
 	}
 }
 
@@ -234,9 +235,18 @@ func (c *collector) view() output.View {
 	for _, line := range r.Warnings {
 		v.AddField("warning", line)
 	}
-	v.AddField("next", "on the offline machine: chancery ceremony run "+shell.Quote(r.File)+" --kit kit --out response")
+	v.Summary = c.s.Summary(r.File)
+	v.Summary.AddRows(output.View{Rows: v.Rows[1:]})
+	if len(r.Omitted) > 0 {
+		v.Summary.Status = output.Warning
+		v.Summary.AddSentence("It omits " + output.Count(len(r.Omitted), "item") + ".")
+	}
+	run := "chancery ceremony run " + shell.Quote(r.File) + " --kit kit --out response"
+	v.Summary.Next = output.Step{Label: "On the offline machine", Command: run}
+	v.AddField("next", "on the offline machine: "+run)
 	if r.Deadline != 0 {
 		v.AddField("deadline", "deliver the response before "+output.Time(r.Deadline))
+		v.Summary.Warn("Deliver the response before " + output.Time(r.Deadline) + ".")
 	}
 	return v
 }

@@ -53,7 +53,8 @@ func newCmdRun() *cmdutil.Command {
 			cmdutil.Bool("new-cluster", "move the kit to the request's cluster, because the kit's cluster is gone"),
 			cmdutil.YesFlag(),
 		},
-		Run: runRun,
+		Sentence: "Wrote the ceremony response to {name}",
+		Run:      runRun,
 	}
 }
 
@@ -119,6 +120,13 @@ func runRun(s *cmdutil.Session) (err error) {
 	v.AddField("kit", s.String("kit")+" has changed: replace its other copies")
 	deliver := "chancery ceremony deliver " + shell.Quote(result.File)
 	v.AddField("next", deliver)
+	v.Summary = s.Summary(result.File)
+	v.Summary.AddField("Fingerprint", string(result.Fingerprint))
+	v.Summary.Warn("The kit has changed: replace the other copies of " + s.String("kit") + ".")
+	v.Summary.Next = output.Step{Label: "On your workstation", Command: deliver}
+	if len(result.Rejected) > 0 {
+		v.Summary.Status = output.Warning
+	}
 	if err := s.Print(v); err != nil || len(result.Rejected) == 0 {
 		return err
 	}

@@ -90,6 +90,7 @@ func PlanCRL(s *cmdutil.Session, c *client.Client, name string, list *pki.Existi
 func UploadCRL(s *cmdutil.Session, c *client.Client, name string, list *pki.ExistingCRL, retry string) (*wire.Operation, error) {
 	progress := s.StartProgress("importing the CRL")
 	defer progress.Stop()
+	progress.SetTotal(int64(len(list.Entries)))
 	is, err := c.Issuer(s.Ctx, name)
 	if err == nil {
 		if err := checkCRLOrder(s.String("crl"), DescribeCRL(list), is); err != nil {
@@ -118,6 +119,7 @@ func UploadCRL(s *cmdutil.Session, c *client.Client, name string, list *pki.Exis
 		if err != nil || end == len(list.Entries) {
 			return op, err
 		}
+		progress.Advance(int64(end - offset))
 	}
 }
 

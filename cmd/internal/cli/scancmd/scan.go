@@ -2,6 +2,7 @@
 package scancmd
 
 import (
+	"context"
 	"fmt"
 	"runtime/debug"
 	"slices"
@@ -143,7 +144,9 @@ func run(s *cmdutil.Session) error {
 	if _, err := r.matcher.lookup(wire.Lookup{}); err != nil {
 		return err
 	}
-	r.progress = s.StartProgress("scanning")
+	ctx, cancel := context.WithCancel(s.Ctx)
+	defer cancel()
+	r.progress = startProgress(ctx, s, sources)
 	err := r.readAll(sources)
 	r.progress.Stop()
 	if err != nil {
@@ -154,8 +157,30 @@ func run(s *cmdutil.Session) error {
 	if err := result.print(s); err != nil {
 		return err
 	}
-	return result.verdict(s.Bool("leaked"), s.Bool("stale"), s.Bool("strict"))
+	verdict := result.verdict(s.Bool("leaked"), s.Bool("stale"), s.Bool("strict"))
+	s.Announce(result.summary(verdict == nil))
+	return verdict
 }
+
+// summary has a check mark only if the scan passed without a gap.
+func (r report) summary(passed bool) *output.Summary {
+	found := "nothing that belongs"
+	if n := len(r.Items); n > 0 {
+		found = output.Count(n, "item") + output.Plural(n, " that belongs", " that belong")
+	}
+	sum := &output.Summary{Status: output.Warning, Sentence: fmt.Sprintf("Scanned %s (%s), and found %s to this cluster.",
+		output.Count(r.Read.Files, "file"), output.Bytes(r.Read.Bytes), found)}
+	if passed && len(r.Skipped) == 0 && len(r.Warnings) == 0 {
+		sum.Status = output.Done
+	}
+	for _, skip := range r.Skipped {
+		sum.Messages = append(sum.Messages, output.Message{Status: output.Warning, Text: skip.String()})
+	}
+	sum.Note("Not searched: " + strings.Join(r.NotSearched, "; ") + ".")
+	return sum
+}
+
+func (s skipped) String() string { return fmt.Sprintf("skipped %s: %s", s.place, s.Reason) }
 
 func (r report) print(s *cmdutil.Session) error {
 	isTable := s.Format == output.FormatTable || s.Format == output.FormatWide
@@ -165,13 +190,13 @@ func (r report) print(s *cmdutil.Session) error {
 		}
 	}
 	for _, skip := range r.Skipped {
-		s.Notef("skipped %s: %s", skip.place, skip.Reason)
+		s.Receiptf("%s", skip)
 	}
 	for _, warning := range r.Warnings {
 		s.Notef("warning: %s", warning)
 	}
-	s.Notef("not searched: %s", strings.Join(r.NotSearched, "; "))
-	s.Notef("files read: %d (%d bytes); matches: %d; skipped: %d", r.Read.Files, r.Read.Bytes, len(r.Items), len(r.Skipped))
+	s.Receiptf("not searched: %s", strings.Join(r.NotSearched, "; "))
+	s.Receiptf("files read: %d (%d bytes); matches: %d; skipped: %d", r.Read.Files, r.Read.Bytes, len(r.Items), len(r.Skipped))
 	return nil
 }
 

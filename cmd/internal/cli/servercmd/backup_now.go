@@ -28,7 +28,8 @@ func NewCmdBackupNow() *cmdutil.Command {
 			configFlag(),
 			socketFlag(),
 		},
-		Run: backupNow,
+		Sentence: "Wrote a backup to {name}",
+		Run:      backupNow,
 	}
 }
 
@@ -48,6 +49,7 @@ func backupNow(s *cmdutil.Session) error {
 	v.AddField("backup", a.File)
 	v.AddField("entry", fmt.Sprint(a.Entry))
 	v.AddField("size", fmt.Sprintf("%d bytes", a.Size))
+	v.Summary = s.Summary(fmt.Sprintf("%s (%s)", a.File, output.Bytes(int64(a.Size))))
 	return s.Print(v)
 }
 
@@ -125,8 +127,11 @@ func backupView(name, origin, warning string, i backup.Info) output.View {
 	if !i.Encrypted {
 		v.AddField("encrypted", "no")
 	}
+	v.Summary = &output.Summary{Status: output.Done, Sentence: "The backup " + name + " is valid."}
+	v.Summary.AddRows(output.View{Rows: v.Rows[2:]})
 	if warning != "" {
 		v.AddField("warning", warning)
+		v.Summary.Status, v.Summary.Sentence = output.Warning, "The backup "+name+" is undamaged, but not fully verified."
 	}
 	return v
 }

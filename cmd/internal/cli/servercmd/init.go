@@ -12,9 +12,13 @@ import (
 
 	"github.com/chancery-project/chancery/cmd/daemon"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 )
 
-const initTimeout = time.Minute
+const (
+	initTimeout                   = time.Minute
+	initSentence cmdutil.Sentence = "Created cluster {name}"
+)
 
 // NewCmdInit returns the init command.
 func NewCmdInit() *cmdutil.Command {
@@ -27,6 +31,7 @@ func NewCmdInit() *cmdutil.Command {
 			configFlag(),
 			cmdutil.String("admin-out", "write the first admin's ca.pem, admin.crt and admin.key to `DIR`").Required(),
 		},
+		Sentence: initSentence,
 		RunLocal: runInit,
 	}
 }
@@ -42,7 +47,12 @@ func runInit(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(c.App.ErrWriter, "cluster %s (%s) was created on %s.\nThe admin's credential is in %s. Move admin.key off this server; a node needs it only during recover or restore.\nNext: %s\n",
-		conf.Cluster.Name, id, conf.NodeName, c.String("admin-out"), startCommand(c))
+	summary := done(initSentence, conf.Cluster.Name+" on "+conf.NodeName)
+	summary.AddField("Cluster ID", string(id))
+	summary.AddField("Admin's credential", c.String("admin-out"))
+	summary.Warn("Move admin.key off this server; a node needs it only during recover or restore.")
+	summary.Next = output.Step{Label: "Start the node", Command: startCommand(c)}
+	announce(c, summary, fmt.Sprintf("cluster %s (%s) was created on %s.\nThe admin's credential is in %s. Move admin.key off this server; a node needs it only during recover or restore.\nNext: %s\n",
+		conf.Cluster.Name, id, conf.NodeName, c.String("admin-out"), startCommand(c)))
 	return nil
 }

@@ -10,7 +10,13 @@ import (
 
 	"github.com/chancery-project/chancery/cmd/daemon"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
+)
+
+const (
+	joinSentence    cmdutil.Sentence = "Joined {name} to the cluster"
+	rebuildSentence cmdutil.Sentence = "Reset the data of {name}"
 )
 
 // NewCmdJoin returns the join command.
@@ -30,6 +36,7 @@ func NewCmdJoin() *cmdutil.Command {
 			cmdutil.Bool("adopt",
 				"reuse the keys that are already in this node's HSM; needs a join token created with --adopt"),
 		},
+		Sentence: joinSentence,
 		RunLocal: runJoin,
 	}
 }
@@ -48,10 +55,15 @@ func runJoin(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(c.App.ErrWriter, "%s is a member%s.\nNext: %s\n", conf.NodeName, rolesText(w), startCommand(c))
+	receipt := fmt.Sprintf("%s is a member%s.\nNext: %s\n", conf.NodeName, rolesText(w), startCommand(c))
+	summary := done(joinSentence, conf.NodeName)
+	summary.Note("It is a member" + rolesText(w) + ".")
+	summary.Next = output.Step{Label: "Start it", Command: startCommand(c)}
 	if !w.Signer || w.Vote == "" {
-		fmt.Fprintf(c.App.ErrWriter, "Then, as an admin: chancery node promote %s\n", conf.NodeName)
+		receipt += "Then, as an admin: chancery node promote " + conf.NodeName + "\n"
+		summary.Note("Once it runs, an admin can promote it: chancery node promote " + conf.NodeName)
 	}
+	announce(c, summary, receipt)
 	return nil
 }
 
@@ -69,6 +81,7 @@ func NewCmdNodeRebuild() *cmdutil.Command {
 			configFlag(),
 			cmdutil.Bool("discard-lost-entries", "rebuild even if this node has the only copy of some revocations"),
 		},
+		Sentence: rebuildSentence,
 		RunLocal: runNodeRebuild,
 	}
 }
@@ -88,8 +101,12 @@ func runNodeRebuild(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(c.App.ErrWriter, "the old log and state of %s are in %s.\nNext: %s\nThen, as an admin, to give it its vote back: chancery node promote %s\n",
-		conf.NodeName, aside, startCommand(c), conf.NodeName)
+	summary := done(rebuildSentence, conf.NodeName)
+	summary.AddField("Old log and state", aside)
+	summary.Note("Once it runs, an admin must give it its vote back: chancery node promote " + conf.NodeName)
+	summary.Next = output.Step{Label: "Start it", Command: startCommand(c)}
+	announce(c, summary, fmt.Sprintf("the old log and state of %s are in %s.\nNext: %s\nThen, as an admin, to give it its vote back: chancery node promote %s\n",
+		conf.NodeName, aside, startCommand(c), conf.NodeName))
 	return nil
 }
 

@@ -38,6 +38,8 @@ func NewCmdKeystore() *cmdutil.Command {
 	}
 }
 
+const createKeyFileSentence cmdutil.Sentence = "Created the key store's encryption key in {name}"
+
 func newCmdKeystoreCreateKeyFile() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:        "create-key-file",
@@ -45,6 +47,7 @@ func newCmdKeystoreCreateKeyFile() *cmdutil.Command {
 		Summary:     "generate the encryption key for a software key store",
 		Description: "Store FILE outside data_dir, and keep a copy on another machine.",
 		Examples:    []string{"chancery keystore create-key-file /etc/chancery/keystore.key"},
+		Sentence:    createKeyFileSentence,
 		RunLocal:    runKeystoreCreateKeyFile,
 	}
 }
@@ -53,7 +56,13 @@ func runKeystoreCreateKeyFile(c *cli.Context) error {
 	if err := softkey.CreateKeyFile(c.Args().First()); err != nil {
 		return err
 	}
-	return sudo.ChownToService(c.Args().First())
+	if err := sudo.ChownToService(c.Args().First()); err != nil {
+		return err
+	}
+	summary := done(createKeyFileSentence, c.Args().First())
+	summary.Note("Keep a copy on another machine.")
+	announce(c, summary, "")
+	return nil
 }
 
 func newCmdKeystoreServe() *cmdutil.Command {
@@ -144,7 +153,22 @@ func writeKeyStoreReport(c *cli.Context, report *keyStoreReport) error {
 	case !slices.Contains(output.Formats, format):
 		return cmdutil.Usagef("unknown output format %q: choose one of %s", format, strings.Join(output.Formats, ", "))
 	}
+	if terminal := cmdutil.LocalTerminal(c); terminal != nil {
+		return terminal.Print(output.View{Summary: storeSummary(report)})
+	}
 	return output.WriteColumns(c.App.Writer, storeVerdict(report), 2, ": ")
+}
+
+// storeSummary is storeVerdict for the text format.
+func storeSummary(r *keyStoreReport) *output.Summary {
+	rows := storeVerdict(r)
+	verdict, details, everything := rows[0], rows[1:len(rows)-1], rows[len(rows)-1]
+	summary := &output.Summary{Status: output.Warning, Sentence: verdict[1] + ".", Next: output.Step{Label: "All details", Command: everything[1]}}
+	if r.Verified && !r.SharedKeys.Failed {
+		summary.Status = output.Done
+	}
+	summary.AddRows(output.View{Rows: details})
+	return summary
 }
 
 // keyStoreReport is the JSON output of `keystore check`.

@@ -51,8 +51,9 @@ func NewCmdRecover() *cmdutil.Command {
 			cmdutil.Bool("without-guard",
 				"do not check whether the data directory was restored from an old copy"),
 		},
-		Mutates: true,
-		Run:     runRecover,
+		Mutates:  true,
+		Sentence: "Recovered cluster {name}",
+		Run:      runRecover,
 	}
 }
 
@@ -98,7 +99,26 @@ func runRecover(s *cmdutil.Session) error {
 		return err
 	}
 	restoreArchives(s, conf, "", plan)
-	return s.Print(recoveryView(plan, s.Format, hasAdminKey(s)))
+	v := recoveryView(plan, s.Format, hasAdminKey(s))
+	v.Summary = recoverySummary(s, plan, v)
+	return s.Print(v)
+}
+
+// recoverySummary keeps every line of the view but the first, because each describes a possible
+// loss or a step that the operator must take.
+func recoverySummary(s *cmdutil.Session, p daemon.RecoveryPlan, v output.View) *output.Summary {
+	summary := s.Summary(p.Cluster + " on " + p.Node)
+	if p.Done && p.Held {
+		summary.Status = output.Waiting
+		summary.AddSentence("An admin must confirm the recovery.")
+	}
+	rows := v.Rows[1:]
+	if last := len(rows) - 1; rows[last][0] == "then" { // a summary ends with its next command
+		summary.Note("Once the node runs, " + rows[last][1])
+		rows = rows[:last]
+	}
+	summary.AddRows(output.View{Rows: rows})
+	return summary
 }
 
 func hasAdminKey(s *cmdutil.Session) bool { return s.IsSet("kit") || s.IsSet("sign-as") }

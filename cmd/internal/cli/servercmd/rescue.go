@@ -38,7 +38,8 @@ func NewCmdPrincipalRescue() *cmdutil.Command {
 			configFlag(),
 			socketFlag(),
 		},
-		Run: rescuePrincipal,
+		Sentence: "Created the admin {name}",
+		Run:      rescuePrincipal,
 	}
 }
 
@@ -59,7 +60,10 @@ func rescuePrincipal(s *cmdutil.Session) error {
 		v.AddField("admin", now.Name)
 		v.AddField("agreed", strings.Join(now.By, ", "))
 		v.AddField("created", output.YesNo(now.Done))
+		v.Summary = s.Summary(now.Name)
 		if !now.Done {
+			v.Summary = &output.Summary{Status: output.Waiting,
+				Sentence: fmt.Sprintf("Confirmed the new admin %s. %d of the required %d voters agree.", now.Name, len(now.By), now.Needs)}
 			v.AddField("needs", fmt.Sprintf("%d voters", now.Needs))
 		}
 		return s.Print(v)
@@ -76,6 +80,9 @@ func rescuePrincipal(s *cmdutil.Session) error {
 	v.AddField("principal", name)
 	v.AddField("credential", s.String("out"))
 	v.AddField("next", "revoke the admin whose credential is lost: chancery principal revoke NAME")
+	v.Summary = s.Summary(name)
+	v.Summary.AddField("Credential", s.String("out"))
+	v.Summary.Next = output.Step{Label: "Revoke the admin whose credential is lost", Command: "chancery principal revoke NAME"}
 	return s.Print(v)
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/guard"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/custody"
+	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/cmd/internal/sudo"
 )
 
@@ -53,8 +54,9 @@ func NewCmdRestore() *cmdutil.Command {
 			cmdutil.Bool("nothing-withdrawn",
 				"resume signing immediately; use only if nothing was revoked or suspended after the backup"),
 		},
-		Mutates: true,
-		Run:     runRestore,
+		Mutates:  true,
+		Sentence: "Restored cluster {name}",
+		Run:      runRestore,
 	}
 }
 
@@ -131,6 +133,7 @@ func runRestore(s *cmdutil.Session) error {
 	}
 	o.Evidence, o.EvidenceDir = evidence(s, conf.Backup.Dir), s.String("evidence")
 	progress := s.StartProgress("reading the backup")
+	progress.SetTotal(b.SizeBytes)
 	o.Snapshot = &progressReader{backup: b, progress: progress}
 	plan, err := daemon.Restore(s.Ctx, conf, o, errorLog(s))
 	progress.Stop()
@@ -145,6 +148,10 @@ func runRestore(s *cmdutil.Session) error {
 	}
 	if warning != "" {
 		v.AddField("warning", warning)
+	}
+	v.Summary = recoverySummary(s, plan, v)
+	if rehearse {
+		v.Summary.Status, v.Summary.Sentence = output.Done, "The rehearsal restored cluster "+plan.Cluster+". Nothing was changed."
 	}
 	return s.Print(v)
 }
@@ -165,9 +172,9 @@ type progressReader struct {
 
 func (r *progressReader) Read(p []byte) (int, error) {
 	n, err := r.backup.Read(p)
-	if r.read += int64(n); r.read < r.backup.SizeBytes {
-		r.progress.Setf("reading the backup: %d%%", 100*r.read/r.backup.SizeBytes)
-	} else {
+	r.progress.Advance(int64(n))
+	if r.read += int64(n); r.read >= r.backup.SizeBytes {
+		r.progress.SetTotal(0)
 		r.progress.Setf("rebuilding the state")
 	}
 	return n, err
@@ -183,7 +190,8 @@ func NewCmdClusterCA() *cmdutil.Command {
 			// CHANCERY_CONFIG is not read, because it would select this variant whenever it is set.
 			cmdutil.InputFile("config", "read the bundle from the local node configured in `FILE` instead of querying the cluster"),
 		},
-		Run: runClusterCA,
+		Sentence: "Exported the CA bundle to {name}",
+		Run:      runClusterCA,
 	}
 }
 
@@ -201,8 +209,12 @@ func runClusterCA(s *cmdutil.Session) error {
 	}
 	out := s.String("out")
 	_, missing := os.Lstat(out)
-	if err := s.WriteFile(out, bundle, 0o644); err != nil || missing == nil || out == "" || out == "-" {
+	if err := s.WriteFile(out, bundle, 0o644); err != nil || out == "" || out == "-" {
 		return err
+	}
+	s.Announce(s.Summary(out))
+	if missing == nil {
+		return nil
 	}
 	return sudo.ChownToCaller(out)
 }

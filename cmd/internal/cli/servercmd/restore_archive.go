@@ -46,9 +46,10 @@ func restoreArchives(s *cmdutil.Session, conf daemon.Config, backupFile string, 
 		s.Notef("warning: searching for archive files: %v", err)
 	}
 	progress := s.StartProgress("restoring archive files")
+	progress.SetTotal(int64(len(plan.Archives)))
 	var first error
-	for i, a := range plan.Archives {
-		progress.Setf("restoring archive files: %d of %d", i+1, len(plan.Archives))
+	for _, a := range plan.Archives {
+		progress.Advance(1)
 		if !plan.Done && len(copies[a.FileName()]) > 0 {
 			continue
 		}

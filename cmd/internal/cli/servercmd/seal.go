@@ -29,7 +29,8 @@ func NewCmdSeal() *cmdutil.Command {
 			configFlag(),
 			socketFlag(),
 		},
-		Run: sealLocal,
+		Sentence: "Sealed {name}",
+		Run:      sealLocal,
 	}
 }
 
@@ -53,12 +54,17 @@ func sealLocal(s *cmdutil.Session) error {
 	v.AddField("by", a.By)
 	v.AddField("reason", a.Reason)
 	v.AddField("survives a restart", output.YesNo(a.Kept))
+	unseal := fmt.Sprintf("chancery unseal %s --id %s --reason TEXT", a.Node, a.ID)
+	v.Summary = s.Summary(a.Node)
+	v.Summary.AddSentence("It has stopped signing with " + cmp.Or(a.Key, "every key") + ".")
+	v.Summary.Note("It reports this to the cluster once there is a leader.")
+	v.Summary.Next = output.Step{Label: "To lift the seal", Command: unseal}
 	if err := s.Print(v); err != nil {
 		return err
 	}
 	if !a.Kept {
 		return &cmdutil.Error{ErrorInfo: cmdutil.ErrorInfo{Code: "failed", Message: fmt.Sprintf("%s has stopped signing, but the seal will not survive a restart: %s", a.Node, a.Why), Exit: cmdutil.ExitUnavailable}}
 	}
-	s.Notef("%s has stopped signing and will report this once there is a leader. To lift the seal: chancery unseal %s --id %s --reason TEXT", a.Node, a.Node, a.ID)
+	s.Receiptf("%s has stopped signing and will report this once there is a leader. To lift the seal: %s", a.Node, unseal)
 	return nil
 }

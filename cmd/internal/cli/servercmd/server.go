@@ -19,6 +19,7 @@ import (
 	"github.com/chancery-project/chancery/authority/hsm"
 	"github.com/chancery-project/chancery/cmd/daemon"
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
+	"github.com/chancery-project/chancery/cmd/internal/cli/output"
 	"github.com/chancery-project/chancery/fsm"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 )
@@ -52,7 +53,10 @@ func runServer(c *cli.Context) error {
 		return err
 	}
 	if c.Bool("check-config") {
-		fmt.Fprintf(c.App.ErrWriter, "%s is valid: node %s, data in %s\n", c.String("config"), conf.NodeName, conf.DataDir)
+		summary := &output.Summary{Status: output.Done, Sentence: "The configuration in " + c.String("config") + " is valid."}
+		summary.AddField("Node", conf.NodeName)
+		summary.AddField("Data", conf.DataDir)
+		announce(c, summary, fmt.Sprintf("%s is valid: node %s, data in %s\n", c.String("config"), conf.NodeName, conf.DataDir))
 		return nil
 	}
 	if c.IsSet("accept-leader") {
