@@ -31,7 +31,7 @@ func newCmdCertIssue() *cmdutil.Command {
 		Description: `
 			Each NAME is a DNS name or an IP address. The command writes the certificate to NAME.pem
 			and the private key to NAME.key, after the first name. It uses the only issuing CA that
-			you may use. If the profile server does not permit your names, it uses the only stored
+			you may use. If the profile "server" does not permit your names, it uses the only stored
 			profile for TLS servers that does. Without a NAME, --issuer, --out and --key-out are
 			required.
 

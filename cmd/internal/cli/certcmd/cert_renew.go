@@ -153,7 +153,7 @@ func (r *renewer) start(s *cmdutil.Session) error {
 	return errors.Join(err, d.reload(s.Ctx, r.loaded))
 }
 
-// newRenewalLoop builds a renewer from the flags that X.509 and SSH share. The caller sets load and info.
+// newRenewalLoop builds a renewer from the flags that X.509 and SSH share. The caller sets load, info and describe.
 func newRenewalLoop(s *cmdutil.Session, file string) (*renewer, error) {
 	switch {
 	case s.Bool("plan"):

@@ -43,17 +43,18 @@ func newCmdSSHSign() *cmdutil.Command {
 			default profile always permits. Admins and operators may pass any account to --login. For
 			a host certificate, pass --host.
 
-			To set up logins, first create a CA: 'chancery key create people --purpose ssh --custody
-			shared --no-escrow --owner it --reason logins'. Then export its public key: 'chancery key
-			export people --format ssh --out people.pub'. Copy that file to /etc/ssh on each server,
-			add the line "TrustedUserCAKeys /etc/ssh/people.pub" to sshd_config, and reload sshd.
+			To set up logins, create a CA and export its public key, as in the last two examples. Copy
+			people.pub to /etc/ssh on each server, add the line "TrustedUserCAKeys /etc/ssh/people.pub"
+			to sshd_config, and reload sshd.
 
-			Other users need the role signer:people. To have servers reject revoked certificates, run
-			'chancery consumer run' on them.`,
+			Other users need the role signer:people. To have servers reject revoked
+			certificates, run 'chancery consumer run' on them.`,
 		Examples: []string{
 			"chancery ssh sign ~/.ssh/id_ed25519.pub",
 			"chancery ssh sign people ~/.ssh/id_ed25519.pub --login deploy",
 			"chancery ssh sign hosts /etc/ssh/ssh_host_ed25519_key.pub --host web-1.example.com",
+			"chancery key create people --purpose ssh --custody shared --no-escrow --owner it --reason logins",
+			"chancery key export people --format ssh --out people.pub",
 		},
 		Flags: []cmdutil.Flag{
 			cmdutil.InputFile("public-key", "certify the SSH public key in `FILE`"),
