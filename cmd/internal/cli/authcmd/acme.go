@@ -8,6 +8,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/fsm/userinput"
 	"github.com/chancery-project/chancery/transport/wire"
 )
 
@@ -38,11 +39,13 @@ func newCmdACMERevoke() *cmdutil.Command {
 		},
 		Complete: []cmdutil.Completer{accountIDs},
 		Mutates:  true,
+		Sentence: "Revoked ACME account {name}",
 		Run:      runACMERevoke,
 	}
 }
 
 func runACMERevoke(s *cmdutil.Session) error {
+	s.Object = userinput.TokenID(s.Arg(0)) // the argument may be a secret
 	return operation.RunFenced(s, cmdutil.WithArg((*client.Client).RevokeToken, s.Arg(0)))
 }
 
@@ -59,8 +62,9 @@ func newCmdACMERotateSecret() *cmdutil.Command {
 		Flags: []cmdutil.Flag{
 			cmdutil.Bool("at-once", "reject the old secret now, which invalidates pending orders and unused account bindings"),
 		},
-		Mutates: true,
-		Run:     runACMERotateSecret,
+		Mutates:  true,
+		Sentence: "Rotated the ACME secret",
+		Run:      runACMERotateSecret,
 	}
 }
 
@@ -89,6 +93,7 @@ func newCmdACMEBind() *cmdutil.Command {
 		},
 		Complete: []cmdutil.Completer{cmdutil.PrincipalNames},
 		Mutates:  true,
+		Sentence: "Created an ACME binding for {name}",
 		Run:      bindAccount,
 	}
 }
@@ -120,7 +125,17 @@ func bindAccount(s *cmdutil.Session) error {
 	if b.Directory != "" {
 		note += "\ndirectory: " + b.Directory
 	}
-	return s.WriteSecret(file, b, &b.HMACKey, "ACME_EAB_KID="+b.KeyID+"\nACME_EAB_HMAC_KEY="+b.HMACKey, "create another binding", note)
+	summary := s.Summary(b.Principal)
+	summary.AddSentence(fmt.Sprintf("It can register %s with %s, and expires %s.", accounts, b.Issuer, output.Relative(b.ExpiresAt.Time())))
+	summary.AddField("Directory", b.Directory)
+	return newSecret{
+		response: b,
+		field:    &b.HMACKey,
+		text:     "ACME_EAB_KID=" + b.KeyID + "\nACME_EAB_HMAC_KEY=" + b.HMACKey,
+		undo:     "create another binding",
+		receipt:  note,
+		summary:  summary,
+	}.write(s, file)
 }
 
 func newCmdACMEList() *cmdutil.Command {

@@ -1,7 +1,9 @@
 package authcmd
 
 import (
+	"cmp"
 	"errors"
+	"fmt"
 	"strings"
 
 	"github.com/chancery-project/chancery/authority/access"
@@ -53,7 +55,21 @@ func runAuthWhoami(s *cmdutil.Session) error {
 	if w.PersonSub != "" {
 		v.AddField("sub", string(w.PersonSub))
 	}
+	v.Summary = identitySummary(w)
 	return s.Print(v)
+}
+
+func identitySummary(w *wire.WhoAmI) *output.Summary {
+	summary := &output.Summary{Status: output.Done, Sentence: fmt.Sprintf("You are %s, a %s in cluster %s.", w.Principal, w.Kind, w.Cluster)}
+	summary.AddField("Roles", cmp.Or(strings.Join(shortRoles(w.Roles), ", "), "none"))
+	credential := strings.TrimSpace(w.Via + " " + string(w.TokenID) + of(w.IDP))
+	if w.ExpiresAt != 0 {
+		credential += ", expires " + output.Relative(w.ExpiresAt.Time())
+	}
+	summary.AddField("Credential", credential)
+	summary.AddField("Person", w.Person)
+	summary.AddField("Subject", string(w.PersonSub))
+	return summary
 }
 
 func newCmdAuthCanI() *cmdutil.Command {
@@ -87,7 +103,11 @@ func runAuthCanI(s *cmdutil.Session) error {
 	v.AddField("by", string(d.Grant))
 	v.AddField("why", d.Why)
 	if d.Allowed {
+		v.Summary = &output.Summary{Status: output.Done, Sentence: "Yes: " + d.Why + "."}
 		return s.Print(v)
+	}
+	if s.IsText() { // the error says it all
+		return wire.Errorf(wire.Denied, "no: %s", d.Why)
 	}
 	return errors.Join(s.Print(v), wire.Errorf(wire.Denied, "no: %s", d.Why))
 }
@@ -100,6 +120,7 @@ func newCmdAuthRenew() *cmdutil.Command {
 			The command replaces the certificate file and keeps the private key. You can renew a
 			certificate for up to 30 days after it expires.`,
 		Examples: []string{"chancery auth renew"},
+		Sentence: "Renewed the client certificate of {name}",
 		Run:      renewCredential,
 	}
 }
@@ -120,6 +141,9 @@ func renewCredential(s *cmdutil.Session) error {
 	v.AddField("principal", made.Principal)
 	v.AddField("certificate", s.Profile.Cert)
 	v.AddField("until", output.Time(made.ExpiresAt))
+	v.Summary = s.Summary(made.Principal)
+	v.Summary.AddSentence("It expires " + output.Relative(made.ExpiresAt.Time()) + ".")
+	v.Summary.AddField("Certificate", s.Profile.Cert)
 	return s.Print(v)
 }
 

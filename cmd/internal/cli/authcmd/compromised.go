@@ -16,6 +16,9 @@ import (
 // removal is the request that revokes or removes a credential as a matter of routine.
 type removal = cmdutil.Request[*wire.Operation]
 
+// asCompromised ends a command's sentence once --compromised has taken effect.
+const asCompromised = " as compromised"
+
 func compromisedFlag() cmdutil.Flag {
 	return cmdutil.Bool("compromised", "revoke the tokens and ACME accounts derived from it too, and stop its certificates from renewing")
 }
@@ -30,7 +33,10 @@ func revokeCredential(s *cmdutil.Session, routine removal, source lifecycle.Sour
 	if !s.Bool("compromised") {
 		return operation.RunFenced(s, routine)
 	}
+	routineSentence := s.Sentence
+	s.Sentence += asCompromised
 	err := operation.RunFenced(s, revokeSources(source))
+	s.Sentence = routineSentence
 	if !needsUpgrade(err) || s.Bool("plan") {
 		return err
 	}
@@ -107,6 +113,7 @@ func removeThenRevoke(s *cmdutil.Session, routine removal, done wire.Code, sourc
 		return derivedRemain(status, err)
 	}
 	op.Effects = slices.Concat(removed.Effects, op.Effects)
+	s.Sentence += asCompromised
 	return operation.Finish(s, op, nil, wire.Fenced)
 }
 
@@ -117,7 +124,7 @@ func finishPartial(s *cmdutil.Session, partial *wire.Error) error {
 		if op = last; s.Format == output.FormatJSON {
 			return nil // the printed error object contains the operation
 		}
-		return s.Print(operation.View(op))
+		return operation.Print(s, op)
 	}, op, nil, wire.Fenced)
 	message := partial.Message
 	if err != nil {

@@ -33,7 +33,8 @@ func NewCmdConsole() *cmdutil.Command {
 		Flags: []cmdutil.Flag{
 			cmdutil.Bool("print", "print the login link instead of opening it; the link works once, within a minute"),
 		},
-		Run: console,
+		Sentence: "Opened the console in your browser as {name}",
+		Run:      console,
 	}
 }
 
@@ -65,7 +66,11 @@ func console(s *cmdutil.Session) error {
 	if s.Bool("print") || systemBrowser(link).Run() != nil {
 		return s.Print(output.View{Value: map[string]string{"link": link}, Names: []string{link}, Text: link + "\n"})
 	}
-	s.Notef("opened the console in your browser until %s, as %s; to log out: chancery token revoke %s", output.Time(in.ExpiresAt), in.Principal, in.TokenID)
+	summary := s.Summary(in.Principal)
+	summary.AddSentence("The session expires " + output.Relative(in.ExpiresAt.Time()) + ".")
+	summary.Next = output.Step{Label: "To log out", Command: "chancery token revoke " + in.TokenID}
+	s.Announce(summary)
+	s.Receiptf("opened the console in your browser until %s, as %s; to log out: chancery token revoke %s", output.Time(in.ExpiresAt), in.Principal, in.TokenID)
 	return nil
 }
 

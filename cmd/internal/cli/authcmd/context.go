@@ -48,7 +48,8 @@ func newCmdContextAdd() *cmdutil.Command {
 		Examples: []string{
 			"chancery context add prod --addr n1.example.com:7600,n2.example.com:7600 --ca ca.pem",
 		},
-		Run: addContext,
+		Sentence: "Saved context {name}",
+		Run:      addContext,
 	}
 }
 
@@ -88,7 +89,14 @@ func addContext(s *cmdutil.Session) error {
 	if err := cmdutil.SaveContexts(all); err != nil {
 		return err
 	}
-	s.Notef("saved context %s; the default is %s", name, all.Current)
+	summary := s.Summary(name)
+	if all.Current == name {
+		summary.AddSentence("It is the default.")
+	} else {
+		summary.Next = output.Step{Label: "To make it the default", Command: "chancery context use " + name}
+	}
+	s.Announce(summary)
+	s.Receiptf("saved context %s; the default is %s", name, all.Current)
 	return nil
 }
 
@@ -99,6 +107,7 @@ func newCmdContextUse() *cmdutil.Command {
 		Summary:  "set the default context",
 		Examples: []string{"chancery context use prod"},
 		Complete: []cmdutil.Completer{cmdutil.ContextNames},
+		Sentence: "Switched the default context to {name}",
 		Run:      useContext,
 	}
 }
@@ -119,29 +128,46 @@ func useContext(s *cmdutil.Session) error {
 	if err := cmdutil.SaveContexts(all); err != nil {
 		return err
 	}
+	s.Announce(s.Summary(name))
 	warnIfOverridden(s, all)
 	return nil
 }
 
-// warnIfOverridden warns if the environment sends commands elsewhere than the default context.
+// warnIfOverridden warns if the environment overrides the default context.
 func warnIfOverridden(s *cmdutil.Session, all config.Contexts) {
+	if _, warning := contextInUse(all); warning != "" {
+		s.Notef("warning: %s", warning)
+	}
+}
+
+// contextInUse returns the saved context whose addresses and credential commands use without flags,
+// or "" if there is none. warning explains why that is not the default context.
+func contextInUse(all config.Contexts) (name, warning string) {
+	name = cmp.Or(os.Getenv("CHANCERY_CONTEXT"), all.Current)
 	if all.Current == "" {
-		return
+		return name, ""
 	}
-	addrs, selected := config.Environment().Addrs, os.Getenv("CHANCERY_CONTEXT")
+	if config.IsFile(name) {
+		return "", fmt.Sprintf("commands use the file %s instead of %s, because CHANCERY_CONTEXT is set", name, all.Current)
+	}
+	env, saved := config.Environment(), all.Contexts[name]
+	credential, savedCredential := cmp.Or(env.TokenFile, env.Cert), cmp.Or(saved.TokenFile, saved.Cert)
+	const remedy = "unset the CHANCERY_ variables, or pass --context "
 	switch {
-	case len(addrs) > 0 && !slices.Equal(addrs, all.Contexts[all.Current].Addrs):
-		s.Notef("warning: commands go to %s, because CHANCERY_ADDR or CHANCERY_ADDRS is set; unset the CHANCERY_ variables, or pass --context %s",
-			strings.Join(addrs, ","), all.Current)
-	case selected != "" && selected != all.Current:
-		s.Notef("warning: commands use the context %s instead of %s, because CHANCERY_CONTEXT is set", selected, all.Current)
+	case len(env.Addrs) > 0 && !slices.Equal(env.Addrs, saved.Addrs):
+		return "", fmt.Sprintf("commands go to %s, because CHANCERY_ADDR or CHANCERY_ADDRS is set; %s", strings.Join(env.Addrs, ","), remedy+name)
+	case credential != "" && savedCredential != "" && credential != savedCredential && !cmdutil.SameFile(credential, savedCredential):
+		return "", fmt.Sprintf("commands authenticate with %s, because CHANCERY_TOKEN_FILE or CHANCERY_CERT is set; %s", credential, remedy+name)
+	case name != all.Current:
+		return name, fmt.Sprintf("commands use the context %s instead of %s, because CHANCERY_CONTEXT is set", name, all.Current)
 	}
+	return name, ""
 }
 
 func newCmdContextList() *cmdutil.Command {
 	return &cmdutil.Command{
 		Name:     "list",
-		Summary:  "list contexts and mark the default with *",
+		Summary:  "list contexts and mark the one in use with *",
 		Examples: []string{"chancery context list"},
 		Run:      listContexts,
 	}
@@ -166,9 +192,10 @@ func listContexts(s *cmdutil.Session) error {
 		Current  string            `json:"current"`
 		Contexts map[string]listed `json:"contexts"`
 	}{all.Current, contexts}}
+	used, _ := contextInUse(all)
 	for _, name := range output.SortedKeys(all.Contexts) {
 		p, star := all.Contexts[name], ""
-		if name == all.Current {
+		if name == used {
 			star = "*"
 		}
 		nodes := cmdutil.LearnedAddrs(p)

@@ -91,6 +91,7 @@ func newCmdIDPRemove() *cmdutil.Command {
 		},
 		Complete: []cmdutil.Completer{providerNames},
 		Mutates:  true,
+		Sentence: "Removed identity provider {name}",
 		Run:      runIDPRemove,
 	}
 }
@@ -132,8 +133,9 @@ func newCmdIDPAdd() *cmdutil.Command {
 			operation.FenceOrApprovalWaitFlag(),
 			operation.BreakGlassFlag(),
 		},
-		Mutates: true,
-		Run:     addIDP,
+		Mutates:  true,
+		Sentence: "Added identity provider {name}",
+		Run:      addIDP,
 	}
 }
 
@@ -141,6 +143,9 @@ func addIDP(s *cmdutil.Session) error {
 	p := wire.AddIDP{Name: s.Arg(0), Issuer: s.String("issuer"), Audience: s.String("audience"), Replace: s.Bool("replace"), Comment: s.String("comment")}
 	if err := lifecycle.CheckName("identity provider", p.Name); err != nil {
 		return cmdutil.Usagef("%v", err)
+	}
+	if p.Replace {
+		s.Sentence = "Replaced identity provider {name}"
 	}
 	err := readSSOFlags(s, &p)
 	if err != nil {

@@ -47,7 +47,8 @@ func NewCmdLogin() *cmdutil.Command {
 				DefaultText("the only one that matches").Complete(cmdutil.PrincipalNames),
 			cmdutil.OutputFile("out", "write the API token to `FILE` with mode 0600").DefaultText("the context's token file"),
 		},
-		Run: login,
+		Sentence: "Logged in as {name}",
+		Run:      login,
 	}
 }
 
@@ -101,7 +102,11 @@ func loginWithSSHKey(s *cmdutil.Session) error {
 	}
 	storeSigningKey(s, out, s.String("ssh-key"))
 	l.Token = "" // it is only in the file
-	s.Notef("logged in as %s until %s; the token is in %s", l.Principal, output.Time(l.ExpiresAt), out)
+	summary := s.Summary(l.Principal)
+	summary.AddSentence("The login expires " + output.Relative(l.ExpiresAt.Time()) + ".")
+	summary.AddField("Token file", out)
+	s.Announce(summary)
+	s.Receiptf("logged in as %s until %s; the token is in %s", l.Principal, output.Time(l.ExpiresAt), out)
 	if s.Format == output.FormatJSON || s.Format == output.FormatYAML {
 		return s.Print(output.View{Value: l})
 	}

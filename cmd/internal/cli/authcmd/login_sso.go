@@ -72,7 +72,8 @@ func loginWithSSO(s *cmdutil.Session) error {
 	if key := cmp.Or(s.String("sign-as"), os.Getenv("CHANCERY_SIGN_AS")); key != "" {
 		storeSigningKey(s, string(file), key)
 	}
-	s.Notef("logged in as %s (%s at %s)", me.Principal, me.Person, provider.Name)
+	s.Announce(s.Summary(fmt.Sprintf("%s (%s at %s)", me.Principal, me.Person, provider.Name)))
+	s.Receiptf("logged in as %s (%s at %s)", me.Principal, me.Person, provider.Name)
 	if env := config.Environment(); env.Cert != "" || env.TokenFile != "" {
 		s.Notef("warning: the credential in CHANCERY_CERT or CHANCERY_TOKEN_FILE overrides this login unless you pass --context")
 	}
@@ -150,6 +151,7 @@ func NewCmdLogout() *cmdutil.Command {
 			provider. Certificates and console sessions stay valid. To end a login with an SSH key,
 			use 'chancery token revoke'.`,
 		Examples: []string{"chancery logout"},
+		Sentence: "Logged out of context {name}",
 		Run:      logout,
 	}
 }
@@ -179,6 +181,7 @@ func logout(s *cmdutil.Session) error {
 			Message: "commands still use " + cmp.Or(s.Profile.TokenFile, s.Profile.Cert) + ", which is not a single sign-on login",
 			Hint:    "to revoke an API token, find its ID with chancery auth whoami, then run chancery token revoke ID"}}
 	}
-	s.Notef("logged out of context %s", contextName)
+	s.Announce(s.Summary(contextName))
+	s.Receiptf("logged out of context %s", contextName)
 	return nil
 }

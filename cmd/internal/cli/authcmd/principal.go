@@ -306,11 +306,20 @@ func isEmptyEdit(p wire.AddPrincipal) bool {
 	return (p.Add || p.Take) && len(p.Roles)+len(p.SSHKeys)+len(p.Certs)+len(p.JWTs) == 0 && !p.SSOOnly
 }
 
+// shortRoles writes the roles for all keys as users type them: auditor instead of auditor:*.
+func shortRoles(roles []string) []string {
+	short := make([]string, len(roles))
+	for i, role := range roles {
+		short[i] = strings.TrimSuffix(role, ":*")
+	}
+	return short
+}
+
 // editSentence states what a grant or ungrant changes.
 func editSentence(p wire.AddPrincipal, names pki.Names) cmdutil.Sentence {
 	var parts []string
 	if len(p.Roles) > 0 {
-		parts = append(parts, output.Plural(len(p.Roles), "the role ", "the roles ")+output.List(p.Roles))
+		parts = append(parts, output.Plural(len(p.Roles), "the role ", "the roles ")+output.List(shortRoles(p.Roles)))
 	}
 	if n := len(p.SSHKeys); n > 0 {
 		parts = append(parts, output.Count(n, "SSH key"))

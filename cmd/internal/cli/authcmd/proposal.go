@@ -67,6 +67,7 @@ func newCmdProposalReject() *cmdutil.Command {
 		},
 		Complete: []cmdutil.Completer{proposalIDs},
 		Mutates:  true,
+		Sentence: "Rejected proposal {name}",
 		Run:      endProposal((*client.Client).Reject),
 	}
 }
@@ -82,6 +83,7 @@ func newCmdProposalWithdraw() *cmdutil.Command {
 		},
 		Complete: []cmdutil.Completer{proposalIDs},
 		Mutates:  true,
+		Sentence: "Withdrew proposal {name}",
 		Run:      endProposal((*client.Client).WithdrawProposal),
 	}
 }
@@ -171,6 +173,7 @@ func newCmdProposalApprove() *cmdutil.Command {
 		},
 		Complete: []cmdutil.Completer{proposalIDs},
 		Mutates:  true,
+		Sentence: "Approved proposal {name}",
 		Run:      approveProposal,
 	}
 }
@@ -196,7 +199,13 @@ func approveProposal(s *cmdutil.Session) error {
 	if wire.CodeOf(err) == wire.ApprovalInvalid {
 		return explainApproval(s, c, signature, err)
 	}
-	return operation.Finish(s, op, err, "")
+	return operation.FinishWith(s, func(op *wire.Operation) error {
+		v := operation.Result(s, op)
+		if v.Summary.Status == output.Done && op.Needs > 0 {
+			v.Summary.AddSentence(fmt.Sprintf("It has %d of %s.", op.Standing(), output.Count(op.Needs, "required approval")))
+		}
+		return s.Print(v)
+	}, op, err, "")
 }
 
 // explainApproval adds to a refusal how the signed text differs from the proposal.

@@ -70,6 +70,7 @@ func newCmdTokenRevoke() *cmdutil.Command {
 		},
 		Complete: []cmdutil.Completer{tokenIDs},
 		Mutates:  true,
+		Sentence: "Revoked token {name}",
 		Run:      runTokenRevoke,
 	}
 }
@@ -79,6 +80,7 @@ func runTokenRevoke(s *cmdutil.Session) error {
 		return revokePerson(s, s.String("person"))
 	}
 	id := userinput.TokenID(strings.TrimPrefix(s.Arg(0), "chylogin_")) // a Vault login wraps its token
+	s.Object = id                                                      // the argument may be the secret
 	return revokeCredential(s, cmdutil.WithArg((*client.Client).RevokeToken, id), lifecycle.FromToken.Of(id))
 }
 
@@ -141,7 +143,20 @@ func createToken(s *cmdutil.Session) error {
 	if t.Secret == "" {
 		return secretLostError(t)
 	}
-	return s.WriteSecret(file, t, &t.Secret, t.Secret, "chancery token revoke "+t.ID+", then create another", tokenReceipt(t))
+	summary := s.Summary(t.Principal)
+	addToken(summary, t)
+	return newSecret{
+		response: t,
+		field:    &t.Secret,
+		text:     t.Secret,
+		undo:     "chancery token revoke " + t.ID + ", then create another",
+		receipt:  tokenReceipt(t),
+		summary:  summary,
+	}.write(s, file)
+}
+
+func addToken(summary *output.Summary, t *wire.CreatedToken) {
+	summary.AddField("Token", t.ID+", expires "+output.Relative(t.ExpiresAt.Time()))
 }
 
 func tokenReceipt(t *wire.CreatedToken) string {

@@ -74,5 +74,5 @@ func withGracePeriod(parent context.Context, grace time.Duration) (context.Conte
 
 func addContextFile(s *cmdutil.Session, summary *output.Summary, t *wire.CreatedToken) {
 	summary.AddField("Context file", s.String("context-out"))
-	summary.AddField("Token", t.ID+", expires "+output.Relative(t.ExpiresAt.Time()))
+	addToken(summary, t)
 }

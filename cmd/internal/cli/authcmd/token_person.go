@@ -20,6 +20,7 @@ const personBatch = 100
 // revokePerson revokes all that a person holds. It selects the certificates after the fence, because
 // the person can request more until then.
 func revokePerson(s *cmdutil.Session, person string) error {
+	s.Sentence, s.Object = "Revoked the logins and tokens of {name}", person
 	level := s.String("wait")
 	op, err := cmdutil.Call(s, revokeSources(lifecycle.FromPerson.Of(person)), append(operation.WaitOptions(s, level), client.Patience(cmdutil.LeaderTimeout))...)
 	return operation.FinishWith(s, func(op *wire.Operation) error {
@@ -27,12 +28,14 @@ func revokePerson(s *cmdutil.Session, person string) error {
 		if err != nil && s.Format == output.FormatJSON {
 			return err // a script expects one object
 		}
-		v, label := operation.View(op), "revoked"
+		v, label := operation.Result(s, op), "revoked"
 		if op.Plan {
 			label = "would revoke"
 		}
 		for _, c := range op.Revoked {
-			v.AddField(label, strings.TrimSpace(fmt.Sprintf("certificate %s of %s %s", c.Serial, c.Issuer, c.Subject)))
+			text := strings.TrimSpace(fmt.Sprintf("certificate %s of %s %s", c.Serial, c.Issuer, c.Subject))
+			v.AddField(label, text)
+			v.Summary.AddField(strings.ToUpper(label[:1])+label[1:], text)
 		}
 		return errors.Join(s.Print(v), err)
 	}, op, err, level)

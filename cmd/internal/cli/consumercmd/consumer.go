@@ -70,6 +70,7 @@ func newCmdConsumerRetire() *cmdutil.Command {
 		},
 		Complete: []cmdutil.Completer{consumerNames},
 		Mutates:  true,
+		Sentence: "Retired consumer {name}",
 		Run:      runConsumerRetire,
 	}
 }
@@ -78,6 +79,7 @@ func runConsumerRetire(s *cmdutil.Session) error {
 	r := wire.RetireConsumer{Comment: s.String("comment")}
 	if s.IsSet("instance") {
 		r.Instance = new(s.String("instance"))
+		s.Sentence, s.Object = "Retired machine {name}", *r.Instance+" of consumer "+s.Arg(0)
 	}
 	return operation.RunAndWait(s, cmdutil.WithName(s, (*client.Client).RetireConsumer, r))
 }
@@ -117,8 +119,9 @@ func newCmdConsumerRegister() *cmdutil.Command {
 			operation.ApprovalWaitFlag(),
 			operation.BreakGlassFlag(),
 		},
-		Mutates: true,
-		Run:     registerConsumer,
+		Mutates:  true,
+		Sentence: "Registered consumer {name}",
+		Run:      registerConsumer,
 	}
 }
 
@@ -132,6 +135,9 @@ func registerConsumer(s *cmdutil.Session) error {
 	}
 	if !change && (r.Owner == "" || len(r.Keys) == 0) {
 		return cmdutil.Usagef("a new consumer requires --owner and --key, such as --owner team@example.com --key ci")
+	}
+	if change {
+		s.Sentence = "Updated consumer {name}"
 	}
 	if s.IsSet("jwt") {
 		return registerWithJWT(s, r)
@@ -195,14 +201,32 @@ func registered(s *cmdutil.Session, reg *wire.ConsumerRegistration, err error, f
 		if err := file.Write(reg.EnrolmentToken, "chancery consumer register "+s.Arg(0)+" --again --out FILE"); err != nil {
 			return err
 		}
-		s.Notef("the enrolment token is in %s and can be used once, until %s: chancery consumer enrol %s --enrolment %s --out TOKENFILE", out, output.Time(reg.EnrolmentExpiresAt), s.Arg(0), shell.Quote(out))
-		return operation.Finish(s, &reg.Operation, nil, "")
+		s.Receiptf("the enrolment token is in %s and can be used once, until %s: chancery consumer enrol %s --enrolment %s --out TOKENFILE", out, output.Time(reg.EnrolmentExpiresAt), s.Arg(0), shell.Quote(out))
+		return operation.FinishWith(s, func(op *wire.Operation) error {
+			v := operation.Result(s, op)
+			addEnrolment(v.Summary, s.Arg(0), reg, out)
+			return s.Print(v)
+		}, &reg.Operation, nil, "")
 	}
 	if s.Format == output.FormatJSON || s.Format == output.FormatYAML {
 		return s.Print(output.View{Value: reg})
 	}
-	s.Notef("use this enrolment token once, before %s, on the verifier's machine: chancery consumer enrol %s --out TOKENFILE", output.Time(reg.EnrolmentExpiresAt), s.Arg(0))
+	summary := operation.Result(s, &reg.Operation).Summary
+	addEnrolment(summary, s.Arg(0), reg, "")
+	s.Announce(summary)
+	s.Receiptf("use this enrolment token once, before %s, on the verifier's machine: chancery consumer enrol %s --out TOKENFILE", output.Time(reg.EnrolmentExpiresAt), s.Arg(0))
 	return s.WriteFile("-", []byte(reg.EnrolmentToken+"\n"), 0)
+}
+
+// addEnrolment explains how to use the enrolment token. file is empty if the token was printed.
+func addEnrolment(summary *output.Summary, name string, reg *wire.ConsumerRegistration, file string) {
+	summary.AddSentence("The enrolment token works once, and expires " + output.Relative(reg.EnrolmentExpiresAt.Time()) + ".")
+	summary.AddField("Enrolment token", file)
+	command := "chancery consumer enrol " + name
+	if file != "" {
+		command += " --enrolment " + shell.Quote(file)
+	}
+	summary.ReplaceNext(output.Step{Label: "On its machine, run", Command: command + " --out " + name + ".token"})
 }
 
 func newCmdConsumerList() *cmdutil.Command {
@@ -228,9 +252,7 @@ func listConsumers(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
-	for _, w := range l.Warnings {
-		s.Notef("%s", w)
-	}
+	s.Warn(l.Warnings)
 	v := output.View{Value: l, Header: []string{"CONSUMER", "CLASS", "OWNER", "KEY", "HAVE", "EXPECT", "STATE", "LAST SEEN"}}
 	for _, x := range l.Items {
 		v.Names = append(v.Names, x.Name)
@@ -308,20 +330,29 @@ func newCmdConsumerEnrol() *cmdutil.Command {
 		Summary: "exchange a one-time enrolment token for a verifier's API token",
 		Description: `
 			Run this command on the verifier's machine. It writes the API token to the --out file.
-			In later commands, pass that file with --token-file.`,
-		Examples: []string{"chancery consumer enrol eu --enrolment eu.enrolment --out eu.token"},
+			In later commands, pass that file with --token-file. Alternatively, --context-out writes a
+			file that also has the addresses and the CA bundle.`,
+		Examples: []string{
+			"chancery consumer enrol eu --enrolment eu.enrolment --out eu.token",
+			"chancery consumer enrol eu --enrolment eu.enrolment --context-out eu.context",
+		},
 		Flags: []cmdutil.Flag{
 			cmdutil.InputFile("enrolment", "read the enrolment token from `FILE`, or - for stdin").Default("-"),
-			cmdutil.OutputFile("out", "write the API token to a new `FILE` with mode 0600").Required(),
+			cmdutil.OutputFile("out", "write the API token to a new `FILE` with mode 0600; required without --context-out"),
+			cmdutil.ContextOutFlag(),
 			cmdutil.Text("label", "label the API token with `TEXT`").AllowEmpty().DefaultText("the host name"),
 		},
 		Complete: []cmdutil.Completer{consumerNames},
 		Mutates:  true,
+		Sentence: "Enrolled this machine as consumer {name}",
 		Run:      enrolConsumer,
 	}
 }
 
 func enrolConsumer(s *cmdutil.Session) error {
+	if !s.IsSet("out") && !s.IsSet("context-out") {
+		return cmdutil.Usagef("chancery consumer enrol requires --out FILE or --context-out FILE")
+	}
 	b, err := s.ReadFile(s.String("enrolment"), maxEnrolment)
 	if err != nil {
 		return err
@@ -338,27 +369,55 @@ func enrolConsumer(s *cmdutil.Session) error {
 	}
 	// Enrolment needs no credential, and a configured one may belong to somebody else.
 	s.Profile.Cert, s.Profile.CertKey, s.Profile.TokenFile = "", "", ""
+	request := wire.Enrol{EnrolmentToken: secret, Label: label}
+	if s.IsSet("context-out") {
+		file, err := s.CreateContextFile()
+		if err != nil {
+			return err
+		}
+		defer file.Close()
+		return enrolInto(s, request, file.Write, "Context file", s.String("context-out"))
+	}
 	c, file, err := s.PrepareSecret()
 	if err != nil {
 		return err
 	}
 	defer file.Close()
-	e, err := c.EnrolConsumer(s.Ctx, s.Arg(0), wire.Enrol{EnrolmentToken: secret, Label: label}, s.ChangeOptions()...)
+	if file != nil {
+		return enrolInto(s, request, file.Write, "Token file", s.String("out"))
+	}
+	e, err := c.EnrolConsumer(s.Ctx, s.Arg(0), request, s.ChangeOptions()...)
 	if err != nil {
 		return err
 	}
-	if file == nil {
-		return s.WriteFile("-", []byte(e.Token+"\n"), 0)
+	s.Announce(enrolledSummary(s, e))
+	return s.WriteFile("-", []byte(e.Token+"\n"), 0)
+}
+
+// enrolInto sends the request, and passes the token to write. label and path describe the file.
+func enrolInto(s *cmdutil.Session, request wire.Enrol, write func(token, undo string) error, label, path string) error {
+	e, err := s.Conn.EnrolConsumer(s.Ctx, s.Arg(0), request, s.ChangeOptions()...)
+	if err != nil {
+		return err
 	}
-	if err := file.Write(e.Token, "create another enrolment token: chancery consumer register "+s.Arg(0)+" --again"); err != nil {
+	if err := write(e.Token, "create another enrolment token: chancery consumer register "+s.Arg(0)+" --again"); err != nil {
 		return err
 	}
 	e.Token = "" // it is only in the file
-	s.Notef("enrolled as %s for %s until %s; the token is in %s", e.Consumer, strings.Join(e.Keys, ", "), output.Time(e.ExpiresAt), s.String("out"))
+	summary := enrolledSummary(s, e)
+	summary.AddField(label, path)
+	s.Announce(summary)
+	s.Receiptf("enrolled as %s for %s until %s; the token is in %s", e.Consumer, strings.Join(e.Keys, ", "), output.Time(e.ExpiresAt), path)
 	if s.Format == output.FormatJSON || s.Format == output.FormatYAML {
 		return s.Print(output.View{Value: e})
 	}
 	return nil
+}
+
+func enrolledSummary(s *cmdutil.Session, e *wire.Enrolled) *output.Summary {
+	summary := s.Summary(e.Consumer + " of " + output.List(e.Keys))
+	summary.AddSentence("Its token expires " + output.Relative(e.ExpiresAt.Time()) + ".")
+	return summary
 }
 
 // maxEnrolment is far more than a token needs.
@@ -384,6 +443,7 @@ func newCmdConsumerWaive() *cmdutil.Command {
 		},
 		Complete: []cmdutil.Completer{consumerNames},
 		Mutates:  true,
+		Sentence: "Waived the wait for consumer {name}",
 		Run:      waiveConsumer,
 	}
 }

@@ -127,6 +127,7 @@ func newCmdConsumerConfirm() *cmdutil.Command {
 			cmdutil.InputFile("jwks", "report that the verifier has loaded the JWKS in `FILE`").Required(),
 		}, instanceFlags()),
 		Complete: []cmdutil.Completer{consumerNames},
+		Sentence: "Reported the keys that machine {name} has loaded",
 		Run:      confirmConsumer,
 	}
 }
@@ -149,7 +150,24 @@ func confirmConsumer(s *cmdutil.Session) error {
 	if err != nil {
 		return err
 	}
-	return s.Print(confirmedView(done))
+	v := confirmedView(done)
+	v.Summary = confirmedSummary(s, done)
+	return s.Print(v)
+}
+
+func confirmedSummary(s *cmdutil.Session, c *wire.Confirmed) *output.Summary {
+	summary := s.Summary(c.Instance)
+	summary.AddSentence(fmt.Sprintf("Consumer %s has these keys of %s on %d of %s.", c.Consumer, c.Key, c.Confirmed, output.Count(c.Expect, "machine")))
+	if !c.Current {
+		summary.Warn("These are not the keys that " + c.Key + " publishes now.")
+	}
+	if len(c.Unproven) > 0 {
+		summary.Warn("This machine has not yet verified a test signature of " + output.List(c.Unproven) + ".")
+	}
+	if c.UnprovenAlgorithm != "" {
+		summary.Warn(fmt.Sprintf("This machine has not yet shown that it can verify %s, which needs consumer run --test-exec.", c.UnprovenAlgorithm))
+	}
+	return summary
 }
 
 func confirmedView(c *wire.Confirmed) output.View {
@@ -224,6 +242,7 @@ func newCmdConsumerRun() *cmdutil.Command {
 			cmdutil.String("sidecar-of", "on exit, end this machine's report if the service at `HOST:PORT` has stopped"),
 		}, probeFlags(), instanceFlags()),
 		Complete: []cmdutil.Completer{consumerNames},
+		Sentence: "Reported what machine {name} has loaded",
 		Run:      runConsumer,
 	}
 }
@@ -321,7 +340,14 @@ func runConsumer(s *cmdutil.Session) error {
 	}
 	result, err := a.runOnce(s.Ctx)
 	if result != nil {
-		err = errors.Join(s.Print(result.view()), err)
+		v := result.view()
+		v.Summary = confirmedSummary(s, result.Confirmed)
+		v.Summary.AddField("File", s.String("out"))
+		v.Summary.AddField("Revoked roots", strings.Join(result.RevokedRoots, " "))
+		if result.Probe != nil {
+			v.Summary.AddField("Probe", describeProbe(result.Probe))
+		}
+		err = errors.Join(s.Print(v), err)
 	}
 	return err
 }

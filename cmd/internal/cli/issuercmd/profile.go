@@ -10,6 +10,7 @@ import (
 	"github.com/chancery-project/chancery/cmd/internal/cli/cmdutil"
 	"github.com/chancery-project/chancery/cmd/internal/cli/operation"
 	"github.com/chancery-project/chancery/cmd/internal/cli/output"
+	"github.com/chancery-project/chancery/cmd/internal/principalnames"
 	"github.com/chancery-project/chancery/fsm/compose"
 	"github.com/chancery-project/chancery/fsm/lifecycle"
 	"github.com/chancery-project/chancery/transport/wire"
@@ -36,17 +37,41 @@ func NewCmdProfile() *cmdutil.Command {
 
 func newCmdProfileList() *cmdutil.Command {
 	return &cmdutil.Command{
-		Name:     "list",
-		Summary:  "list profiles",
+		Name:    "list",
+		Summary: "list profiles",
+		Description: `
+			On a terminal, the list omits the profiles that store the names of single principals, which
+			'chancery principal add --dns' creates. Pipes and other formats always include them.`,
 		Examples: []string{"chancery profile list"},
 		Flags: []cmdutil.Flag{
+			cmdutil.Bool("all", "include the profiles of single principals"),
 			cmdutil.LimitFlag(),
 			cmdutil.CursorFlag(),
 		},
-		Run: cmdutil.ListAction((*client.Client).Profiles, output.View{Header: []string{"NAME", "VERSION", "FOR", "KEYS", "LIFETIME", "AT MOST"}}, func(p wire.Profile) []string {
-			return []string{p.Name, profileVersion(&p), output.OrDash(strings.Join(p.Terms.ExtendedUsage, " ")), strings.Join(p.Terms.Keys, " "), p.Terms.DefaultValidity.String(), p.Terms.MaxValidity.String()}
-		}),
+		Run: listProfiles,
 	}
+}
+
+func listProfiles(s *cmdutil.Session) error {
+	omitted := 0
+	list := (*client.Client).Profiles
+	if s.IsText() && !s.Bool("all") {
+		list = cmdutil.Matching(s, list, func(p wire.Profile) bool {
+			_, _, ofPrincipal := principalnames.Parse(&p)
+			if ofPrincipal {
+				omitted++
+			}
+			return !ofPrincipal
+		})
+	}
+	table := output.View{Header: []string{"NAME", "VERSION", "FOR", "KEYS", "LIFETIME", "AT MOST"}}
+	err := cmdutil.ListAction(list, table, func(p wire.Profile) []string {
+		return []string{p.Name, profileVersion(&p), output.OrDash(strings.Join(p.Terms.ExtendedUsage, " ")), strings.Join(p.Terms.Keys, " "), p.Terms.DefaultValidity.String(), p.Terms.MaxValidity.String()}
+	})(s)
+	if err == nil && omitted > 0 {
+		s.Notef("Not shown: %s from principal add --dns. To include them, add --all.", output.Count(omitted, "profile"))
+	}
+	return err
 }
 
 func newCmdProfileShow() *cmdutil.Command {
@@ -87,6 +112,7 @@ func newCmdProfileSet() *cmdutil.Command {
 		},
 		Complete: []cmdutil.Completer{cmdutil.ProfileNames},
 		Mutates:  true,
+		Sentence: "Saved profile {name}",
 		Run:      runProfileSet,
 	}
 }
@@ -158,6 +184,7 @@ func newCmdProfileDrop() *cmdutil.Command {
 		},
 		Complete: []cmdutil.Completer{cmdutil.ProfileNames},
 		Mutates:  true,
+		Sentence: "Deleted profile {name}",
 		Run:      runProfileDrop,
 	}
 }
@@ -189,7 +216,7 @@ func runProfileCheck(s *cmdutil.Session) error {
 	for _, w := range pki.RuleWarnings(terms.Names) {
 		s.Notef("warning: %s", w)
 	}
-	v := output.View{Value: terms}
+	v := output.View{Value: terms, Summary: &output.Summary{Status: output.Done, Sentence: "The profile is valid."}}
 	v.AddField("profile", "good")
 	return s.Print(v)
 }

@@ -68,6 +68,7 @@ var fileFlagCases = map[string]fileFlagCase{
 	"--token-file":                    {sample: "token"},
 	"cert sign --csr":                 {"csr.pem", "--out output"},
 	"cert import --crl":               {"crl.pem", "leaf.pem"},
+	"consumer enrol --enrolment":      {"token", "x --out output"},
 	"consumer run --roots":            {"cert.pem", "x --format crl --out output --once"},
 	"issuer create --crl":             {"crl.pem", "x --file ca.pem --no-escrow"},
 	"issuer create --escrow":          {"public.pem", "x --custody shared"},
