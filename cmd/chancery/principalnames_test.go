@@ -1,0 +1,10 @@
+//go:build !clientonly && !windows
+
+package main
+
+import "testing"
+
+// TestPrincipalNames has its own cluster, because it requires signed changes and approvals.
+func TestPrincipalNames(t *testing.T) {
+	liveStories(t, "testdata/principalnames", "--nodes", "1")
+}
