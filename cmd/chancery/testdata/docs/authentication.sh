@@ -1,3 +1,4 @@
+chancery issuer create services --owner pki@example.com --reason TLS
 cp "$CHANCERY_CA" ca.pem
 cp "$CHANCERY_CERT" admin.crt
 cp "$CHANCERY_CERT_KEY" admin.key
