@@ -36,8 +36,8 @@ type principalChange struct {
 // A step is a request that may need approval.
 type step struct {
 	sentence cmdutil.Sentence
-	send     cmdutil.Request[*wire.Operation]
-	commands []string // that make only this change; empty for the first step
+	send     cmdutil.Request[*wire.Operation] // nil for the token, which run creates itself
+	commands []string                         // that make only this change; empty for the first step
 }
 
 // changePrincipal sends p, and the requests that names and --context-out stand for.
@@ -197,7 +197,7 @@ func (c *principalChange) steps() []step {
 	if c.names == nil {
 		return []step{first}
 	}
-	return []step{first, {sentence: "Set the certificate names of {name}", send: c.names.send, commands: c.names.commands()}}
+	return []step{first, {sentence: "Updated the certificate names of {name}", send: c.names.send, commands: c.names.commands()}}
 }
 
 func (c *principalChange) run() error {
@@ -241,47 +241,63 @@ func (c *principalChange) send(step step) error {
 	return nil
 }
 
-// stop reports that steps[failed] was refused or has not finished, what is done, and what remains.
+// stop reports that steps[failed] has failed or has not finished, what is done, and what remains.
 func (c *principalChange) stop(steps []step, failed int, err error) error {
 	name, info := c.principal.Name, cmdutil.DescribeError(err)
-	var done []string
-	for _, step := range steps[:failed] {
-		done = append(done, step.sentence.Past(name))
-	}
-	if op := info.Operation; op != nil { // it waits for approval or for a node, and continues by itself
-		rest := c.remainingCommands(steps[failed+1:])
-		op = c.merge(append([]*wire.Operation{op}, c.done...))
-		summary := operation.Summarize(steps[failed].sentence, name, op)
-		summary.Sentence = strings.Join(append(done, summary.Sentence), " ")
-		if len(rest) > 0 {
-			summary.Messages = append(summary.Messages, output.Message{Status: output.Warning, Text: "Afterwards, finish with:", Details: rest})
-		}
-		op.Next = append(op.Next, rest...)
-		if c.s.Format == output.FormatJSON {
-			return err // the printed error object contains the operation
-		}
-		v := operation.View(op)
-		v.AddField("done", strings.Join(done, " "))
-		v.Summary = summary
-		return errors.Join(c.s.Print(v), err)
+	if info.Operation != nil {
+		return c.printUnfinished(steps, failed, info.Operation, err)
 	}
 	unknown := info.Exit == cmdutil.ExitUnknown
-	if len(steps) == 1 && c.token == nil {
+	onlyRequest := len(steps) == 1 && c.token == nil
+	nothingChanged := failed == 0 && !unknown
+	if onlyRequest || nothingChanged {
 		return err
 	}
-	if failed == 0 && !unknown {
-		return err // nothing was changed
-	}
-	outcome, hint := "Did not ", info.Hint
+	action := steps[failed].sentence.Infinitive(name)
+	outcome, hint := "Could not "+action, info.Hint
 	if unknown {
-		outcome = "May have failed to "
-		if steps[failed].send != nil { // the usual hint is --request-id, which this command refuses
-			hint = "check whether it was applied: chancery operations show " + info.RequestID
-		}
+		outcome = "The request to " + action + " may or may not have been applied"
 	}
-	message := strings.Join(append(done, outcome+steps[failed].sentence.Infinitive(name)+": "+info.Message), " ")
-	hint = strings.TrimSpace(hint + "\nto finish, run: " + strings.Join(c.remainingCommands(steps[failed:]), " && "))
-	return &cmdutil.Error{Cause: err, ErrorInfo: cmdutil.ErrorInfo{Message: message, Hint: hint}}
+	rest := strings.Join(c.remainingCommands(steps[failed:]), " && ")
+	finish := "to finish, run: " + rest
+	if unknown && steps[failed].send != nil { // the usual hint is --request-id, which this command refuses
+		hint = "to find out, run: chancery operations show " + info.RequestID
+	}
+	if failed == 0 {
+		finish = "if it was not applied, run this command again; if it was, run: " + rest
+	}
+	return &cmdutil.Error{Cause: err, ErrorInfo: cmdutil.ErrorInfo{
+		Message: strings.TrimSpace(c.describeDone(steps[:failed]) + " " + outcome + ": " + info.Message),
+		Hint:    strings.TrimSpace(hint + "\n" + finish),
+	}}
+}
+
+// printUnfinished prints op, the request of steps[current], which still waits for approval or for a
+// node. It returns err, which reports that wait.
+func (c *principalChange) printUnfinished(steps []step, current int, op *wire.Operation, err error) error {
+	done, rest := c.describeDone(steps[:current]), c.remainingCommands(steps[current+1:])
+	op = c.merge(append([]*wire.Operation{op}, c.done...))
+	summary := operation.Summarize(steps[current].sentence, c.principal.Name, op)
+	summary.Sentence = strings.TrimSpace(done + " " + summary.Sentence)
+	if len(rest) > 0 {
+		summary.Messages = append(summary.Messages, output.Message{Status: output.Warning, Text: "Afterwards, finish with:", Details: rest})
+	}
+	op.Next = append(op.Next, rest...)
+	if c.s.Format == output.FormatJSON {
+		return err // the printed error object contains the operation
+	}
+	v := operation.View(op)
+	v.AddField("done", done)
+	v.Summary = summary
+	return errors.Join(c.s.Print(v), err)
+}
+
+func (c *principalChange) describeDone(steps []step) string {
+	var sentences []string
+	for _, step := range steps {
+		sentences = append(sentences, step.sentence.Past(c.principal.Name))
+	}
+	return strings.Join(sentences, " ")
 }
 
 // remainingCommands returns the command lines for steps, and for the context file.
